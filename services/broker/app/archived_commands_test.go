@@ -14,7 +14,7 @@ import (
 
 func TestCommandsNameWhatOnlyTheArchiveHas(t *testing.T) {
 	t.Parallel()
-	ctl := filepath.Join(programtest.Folder(t, "tandemctl"), "tandemctl")
+	ctl := filepath.Join(programtest.BinDir(t, "tandemctl"), "tandemctl")
 	r, mount := startArchived(t)
 	mount()
 	says := func(line, want string) {

@@ -39,13 +39,13 @@ func withBothConsumers(t *testing.T, test func(*testing.T, consuming)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := startReadRig(t, inProcess)
-			if offered := groupnode.Coordinators(nil)(r.cfg.ConfigSync.Advertise) != nil; offered != inProcess {
+			if offered := groupnode.CoordinatorFinder(nil)(r.cfg.ConfigSync.Advertise) != nil; offered != inProcess {
 				t.Fatalf("the coordinator is offered: %v", offered)
 			}
 			c, err := coordinator.Dial(coordinator.Options{
 				Storage:   client.Options{Addresses: []string{r.cfg.Storage.Advertise}},
 				Config:    config.Options{Addresses: []string{r.cfg.ConfigSync.Advertise}},
-				InProcess: groupnode.Coordinators(nil), InProcessStorage: groupnode.Storages(nil),
+				InProcess: groupnode.CoordinatorFinder(nil), InProcessStorage: groupnode.StorageFinder(nil),
 			})
 			r.must(err)
 			t.Cleanup(func() { _ = c.Close() })
@@ -56,7 +56,7 @@ func withBothConsumers(t *testing.T, test func(*testing.T, consuming)) {
 
 func (c consuming) read(req *storagev1.GetRequest) (groupnode.Records, error) {
 	req.Topic = cmp.Or(req.GetTopic(), "orders")
-	return c.Read(c.bounded(), &coordinator.Serving{}, req, groupnode.Padding{Front: 100, Added: 50})
+	return c.Read(c.bounded(), &coordinator.Serving{}, req, groupnode.Padding{Front: 100, PerRecord: 50})
 }
 
 func TestConsumerReadsRecords(t *testing.T) {

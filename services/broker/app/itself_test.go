@@ -33,7 +33,7 @@ func TestATransactionEndsAlikeInBothWays(t *testing.T) {
 	withBothConsumers(t, func(t *testing.T, c consuming) {
 		c.store(1)
 		nodes, err := client.Dial(c.bounded(), client.Options{
-			Addresses: []string{c.cfg.Storage.Advertise}, InProcess: groupnode.Transactions(nil),
+			Addresses: []string{c.cfg.Storage.Advertise}, InProcess: groupnode.TransactionStorageFinder(nil),
 		})
 		c.must(err)
 		defer nodes.Close()

@@ -32,7 +32,7 @@ func TestReleasedFolderWithLiteTopicsAndAnArchive(t *testing.T) {
 
 func TestReleasedArchiveIsRestored(t *testing.T) {
 	t.Parallel()
-	ctl := filepath.Join(programtest.Folder(t, "tandemctl"), "tandemctl")
+	ctl := filepath.Join(programtest.BinDir(t, "tandemctl"), "tandemctl")
 	release.Each(t, 5, func(t *testing.T, from release.Release) {
 		r, url := unpackArchived(t, from)
 		mustRun(t, r.dir, ctl, "archive", "verify", "--archive", url)

@@ -77,7 +77,7 @@ func TestReleasedFolder(t *testing.T) {
 // TestReleasedBackupAndExport makes the same broker of a release's backup and export, by the commands in the manual.
 func TestReleasedBackupAndExport(t *testing.T) {
 	t.Parallel()
-	ctl := filepath.Join(programtest.Folder(t, "tandemctl"), "tandemctl")
+	ctl := filepath.Join(programtest.BinDir(t, "tandemctl"), "tandemctl")
 	release.Each(t, 3, func(t *testing.T, from release.Release) {
 		r := unpackReleased(t, from)
 		mustRun(t, r.dir, ctl, "restore", "backup.tar", "restored")

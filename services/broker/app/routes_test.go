@@ -87,7 +87,7 @@ func agreedMaster(t *testing.T, brokers []*child) (master int) {
 
 func TestAStoppingMasterClosesItsFolderAndServesItsClassicClients(t *testing.T) {
 	t.Parallel()
-	ctl := filepath.Join(programtest.Folder(t, "tandemctl"), "tandemctl")
+	ctl := filepath.Join(programtest.BinDir(t, "tandemctl"), "tandemctl")
 	nodes := strings.Join(freeNodes(t, 3), ",")
 	var brokers []*child
 	for i := range 3 {
@@ -138,7 +138,7 @@ func (c *child) hasRoutes(want clusterv1.ClassicRoutes) {
 
 func TestTheKindOfRoutesOutlastsARestartAndARestore(t *testing.T) {
 	t.Parallel()
-	ctl := filepath.Join(programtest.Folder(t, "tandemctl"), "tandemctl")
+	ctl := filepath.Join(programtest.BinDir(t, "tandemctl"), "tandemctl")
 	check := func(t *testing.T, dir, fileSize string, want clusterv1.ClassicRoutes) {
 		t.Helper()
 		addr := freeNodes(t, 1)[0]

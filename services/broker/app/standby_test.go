@@ -123,7 +123,7 @@ func (s *site) takeOver(known string, force bool) {
 // refusesCommands checks that tandemctl neither sends nor changes anything through a site in half a drill.
 func (s *site) refusesCommands() {
 	s.t.Helper()
-	ctl := filepath.Join(programtest.Folder(s.t, "tandemctl"), "tandemctl")
+	ctl := filepath.Join(programtest.BinDir(s.t, "tandemctl"), "tandemctl")
 	s.await("the config sync node", func(st *storagev1.StatusResponse) bool {
 		return diagnosis.ConfigSyncOf(st).GetAddress() != ""
 	})

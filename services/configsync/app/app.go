@@ -178,7 +178,7 @@ func (a *app) openStorage() error {
 		Interval: c.Storage.Interval, Timeout: c.Storage.Timeout, Drill: c.Drill, LogID: a.logID, Log: a.env.Logger,
 	}, conn)
 	a.queues = storageclient.NewQueues(conn)
-	a.queues.InProcess = groupnode.QueuesAt(a.env.Machine.Network, c.Storage.Address)
+	a.queues.InProcess = groupnode.QueuesFinder(a.env.Machine.Network, c.Storage.Address)
 	return nil
 }
 
@@ -208,7 +208,7 @@ func (a *app) openRole() error {
 	a.role = role.New(role.Options{
 		Address: c.Advertise, Peers: c.otherPeers(), StartWait: c.StartWait, Histories: histories, Log: a.env.Logger,
 		Probe:          a.queues != nil, // without a storage a node becomes master only at its start
-		MissingChanges: a.missingChanges, Tracer: a.tracer(), OtherSite: c.siteKeys().OtherSite(),
+		MissingChanges: a.missingChanges, Tracer: a.tracer(), OtherSite: c.siteKeys().OtherSiteAddrs(),
 	}, a.source, a.registry, a.syncer, a.upstream, epochs, a.roleQueues())
 	set := instrument.New(a.env.MeterProvider.Meter(scope + "role"))
 	set.Gauge("configsync.leading", "{node}", "1 on the node that leads its broker group, else 0", func() int64 {
@@ -227,7 +227,7 @@ func (a *app) openCoordinator() (err error) {
 		SilentPeers: a.role.SilentPeers, Deletions: a.deleter, Replica: a.replica,
 		NodeID: c.BrokerID, MasterLastSeen: a.syncer.LastMasterContact, LogID: a.logID, EpochHistories: a.role.Histories,
 		StartWait: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
-		Tracer: a.tracer(), TakeoverSpan: a.role.ClaimTakeoverSpan, OtherSite: c.siteKeys().OtherSite(),
+		Tracer: a.tracer(), TakeoverSpan: a.role.ClaimTakeoverSpan, OtherSite: c.siteKeys().OtherSiteAddrs(),
 		StartedEmpty: a.registry.Snapshot(entry.Topics).Version().IsZero() && !c.Master.Legacy,
 	}
 	if a.queues != nil {

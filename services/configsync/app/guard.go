@@ -106,7 +106,7 @@ func (a *app) openAccounts() error {
 func (a *app) openCertificates() error {
 	a.certs = certwatch.Open(certwatch.FilesOf(a.cfg.TLS.TLS()),
 		certwatch.Files{CA: a.cfg.Master.TLSCAFile, ReadOnce: true})
-	return a.certs.Measure(a.env.MeterProvider)
+	return a.certs.RegisterGauge(a.env.MeterProvider)
 }
 
 func (a *app) watchCertificates(ctx context.Context) error { return a.certs.Run(ctx, a.env.Logger) }

@@ -18,8 +18,8 @@ var errFolderOfDrill = errdefs.New(errdefs.FailedPrecondition, "STANDBY_IN_DRILL
 	WithRemedy("if the storage has refused the drill or has never run it, remove only this file. Otherwise empty " +
 		"the data directories of the standby's config sync node and of its storage")
 
-func (c *Config) siteKeys() standby.Keys {
-	return standby.Keys{Self: cmp.Or(c.Advertise, c.Listen), Peers: c.Peers, Standby: c.Standby, Drill: c.Drill}
+func (c *Config) siteKeys() standby.Settings {
+	return standby.Settings{Self: cmp.Or(c.Advertise, c.Listen), Peers: c.Peers, Standby: c.Standby, Drill: c.Drill}
 }
 
 // checkStandby comes first among the checks, as it gives the standby its id.
@@ -62,7 +62,7 @@ func (a *app) markDrill() error {
 // upstreamSite returns the nodes of the other site while the storage copies that site.
 func (a *app) upstreamSite() []string {
 	if a.source.Role().Site.GetCopies() {
-		return a.cfg.siteKeys().OtherSite()
+		return a.cfg.siteKeys().OtherSiteAddrs()
 	}
 	return nil
 }
@@ -70,7 +70,7 @@ func (a *app) upstreamSite() []string {
 // previousSite returns the nodes of the other site if that has handed over to this master. They have the last changes.
 func (a *app) previousSite() []string {
 	if a.source.Role().Site.GetSwitched() {
-		return a.cfg.siteKeys().OtherSite()
+		return a.cfg.siteKeys().OtherSiteAddrs()
 	}
 	return nil
 }

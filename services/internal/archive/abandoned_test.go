@@ -9,7 +9,7 @@ import (
 func TestAnAbandonedBranchIsNamedByAnEpochThatHasAHistory(t *testing.T) {
 	shared, brief, uploader := epochs.Key{Number: 1, ID: 1}, epochs.Key{Number: 2, ID: 2}, epochs.Key{Number: 3, ID: 3}
 	standby := epochs.Key{Number: epochs.GenerationFloor(1) + 1, ID: 4}
-	h := epochs.History{shared.At(0), standby.At(100)}
+	h := epochs.History{shared.EntryAt(0), standby.EntryAt(100)}
 	c := Contents{Names: []Name{
 		{Kind: KindEpoch, Epoch: shared},
 		{Kind: KindPoint, Epoch: shared, Range: Range{0, 100}},

@@ -12,8 +12,8 @@ import (
 
 var (
 	one, two = epochs.Key{Number: 1, ID: 11}, epochs.Key{Number: 2, ID: 22}
-	alone    = epochs.History{one.At(0)}
-	changed  = epochs.History{one.At(0), two.At(15)}
+	alone    = epochs.History{one.EntryAt(0)}
+	changed  = epochs.History{one.EntryAt(0), two.EntryAt(15)}
 )
 
 func named(kind Kind, e epochs.Key, from, to, time int64) Name {
@@ -136,7 +136,7 @@ func TestRestoreIgnoresTheLaterPointOfADeposedMaster(t *testing.T) {
 }
 
 func TestHistoryAsks(t *testing.T) {
-	c, rival := bucket(changed), epochs.History{one.At(0), epochs.Key{Number: 2, ID: 33}.At(10)}
+	c, rival := bucket(changed), epochs.History{one.EntryAt(0), epochs.Key{Number: 2, ID: 33}.EntryAt(10)}
 	if h, err := c.History(0); err != nil || !slices.Equal(h, changed) {
 		t.Errorf("one master: got %v, %v", h, err)
 	}
@@ -202,7 +202,7 @@ func TestAPackWithoutAnIndexStaysUnlessItIsReplaced(t *testing.T) {
 		{name: "a gap", h: alone, more: []Name{named(KindGap, one, 0, 100, 2)}, goes: true},
 		{name: "its beginning is in the history", h: changed},
 		{name: "the rest is truncated", h: changed, more: []Name{first}, goes: true},
-		{name: "another history", h: epochs.History{two.At(0)}, goes: true},
+		{name: "another history", h: epochs.History{two.EntryAt(0)}, goes: true},
 		{name: "it came after a later point", h: alone, more: []Name{named(KindPoint, one, 100, 100, -day)}, goes: true},
 	} {
 		b := bucket(c.h, append(c.more, pack, named(KindPoint, c.h.Last().Key(), 100, 100, 0))...)

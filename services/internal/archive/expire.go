@@ -186,7 +186,7 @@ func (c Contents) packedByEpoch() map[epochs.Key]stretches {
 	}
 	packed := map[epochs.Key]stretches{}
 	for e, names := range indexes {
-		packed[e] = CoverOf(epochs.History{e.At(0)}, names, KindIndex).merged()
+		packed[e] = CoverOf(epochs.History{e.EntryAt(0)}, names, KindIndex).merged()
 	}
 	return packed
 }

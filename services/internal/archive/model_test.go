@@ -213,7 +213,7 @@ func (w *world) beginEpoch(n *node, number int64) {
 		h = h[:len(h)-1]
 	}
 	e := epochs.Key{Number: number, ID: w.epochID(w, number)}
-	n.history = append(h, e.At(n.end()))
+	n.history = append(h, e.EntryAt(n.end()))
 	n.master, n.sync, n.point, n.uploaded, n.progress = true, w.chance(2), nil, 0, nil
 	w.masters[e] = append(w.masters[e], n)
 }

@@ -14,7 +14,7 @@ func takenOver(by epochs.Key, more ...Name) (Contents, epochs.History) {
 	return Contents{Names: append([]Name{
 		named(KindEpoch, one, 0, 0, 1), named(KindTail, one, 0, 20, 50), named(KindPoint, one, 0, 10, 50),
 		named(KindEpoch, by, 0, 0, 100), named(KindPoint, by, 0, 15, 110), named(KindPoint, by, 0, 15, 200),
-	}, more...)}, epochs.History{one.At(0), by.At(15)}
+	}, more...)}, epochs.History{one.EntryAt(0), by.EntryAt(15)}
 }
 
 func TestRivals(t *testing.T) {

@@ -12,29 +12,29 @@ func Divergence(a History, aEnd int64, b History, bEnd int64) (offset int64, com
 	for common < len(a) && common < len(b) && a[common] == b[common] {
 		common++
 	}
-	return min(a.start(common), aEnd, b.start(common), bEnd), common
+	return min(a.startOffset(common), aEnd, b.startOffset(common), bEnd), common
 }
 
-// Shared returns the offset below which the log of an epoch has the same bytes as the log of l. For the last epoch of l
+// SharedPrefixEnd returns the offset below which the log of an epoch has the same bytes as the log of l. For the last epoch of l
 // that is math.MaxInt64.
 //
 // The known histories may include that epoch's history, or its tail. Otherwise the epoch is taken to have ended where
 // the next higher epoch of l began. That is exact for an epoch of l, and for an epoch that was dropped from l as empty.
-func (l History) Shared(epoch int64, known []History) int64 {
+func (l History) SharedPrefixEnd(epoch int64, known []History) int64 {
 	other := Find(known, epoch)
 	if other == nil {
-		return l.start(slices.IndexFunc(l, func(e Entry) bool { return e.Epoch > epoch }))
+		return l.startOffset(slices.IndexFunc(l, func(e Entry) bool { return e.Epoch > epoch }))
 	}
 	for i, e := range slices.Backward(other) {
 		if j := slices.Index(l, e); j >= 0 {
-			return min(other.start(i+1), l.start(j+1))
+			return min(other.startOffset(i+1), l.startOffset(j+1))
 		}
 	}
-	return min(other.start(0), l.start(0)) // RocketMQ wrote these bytes before the first epoch.
+	return min(other.startOffset(0), l.startOffset(0)) // RocketMQ wrote these bytes before the first epoch.
 }
 
-// start returns the offset at which entry i begins. An epoch that is not in the history has not begun.
-func (l History) start(i int) int64 {
+// startOffset returns the offset at which entry i begins. An epoch that is not in the history has not begun.
+func (l History) startOffset(i int) int64 {
 	if i < 0 || i >= len(l) {
 		return math.MaxInt64
 	}
@@ -48,11 +48,11 @@ func (l History) Conflicts(epoch int64, known []History) bool {
 	return len(other) > 1 && slices.ContainsFunc(l, func(e Entry) bool { return e.Epoch == epoch && e != other.Last() })
 }
 
-// Excludes reports whether a log with this history and end has messages, and belongs to another broker group than a log
+// IsForeignTo reports whether a log with this history and end has messages, and belongs to another broker group than a log
 // with the given first epoch. A node that is promoted before it has all that RocketMQ wrote, or that a backup had,
 // drops the first epoch. So different numbers prove nothing if both logs began with such bytes, and checksums compare
 // them.
-func (l History) Excludes(end int64, first Entry) bool {
+func (l History) IsForeignTo(end int64, first Entry) bool {
 	own := l.First()
 	if end == 0 || own == first || own.ID == 0 || first.ID == 0 {
 		return false

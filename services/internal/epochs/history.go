@@ -23,8 +23,8 @@ func (k Key) Compare(other Key) int {
 // Generation returns the generation to which the epoch belongs.
 func (k Key) Generation() int64 { return GenerationOf(k.Number) }
 
-// At returns the entry of the epoch in a log in which it begins at an offset.
-func (k Key) At(start int64) Entry { return Entry{Epoch: k.Number, Start: start, ID: k.ID} }
+// EntryAt returns the entry of the epoch in a log in which it begins at an offset.
+func (k Key) EntryAt(start int64) Entry { return Entry{Epoch: k.Number, Start: start, ID: k.ID} }
 
 // Entry is one epoch of a log.
 type Entry struct {
@@ -69,8 +69,8 @@ func (l History) Has(k Key) bool {
 // Tail returns the newest epochs, as many as config sync saves and sends.
 func (l History) Tail() History { return l[max(0, len(l)-MaxTail):] }
 
-// Below returns the epochs that began below an offset.
-func (l History) Below(offset int64) History {
+// StartedBelow returns the epochs that began below an offset.
+func (l History) StartedBelow(offset int64) History {
 	n := len(l)
 	for n > 0 && l[n-1].Start >= offset {
 		n--

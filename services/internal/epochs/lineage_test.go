@@ -24,7 +24,7 @@ func TestShared(t *testing.T) {
 		"the number, another id": {6, History{l[1], {6, 300, 8}}, 300},
 		"no common epoch":        {2, History{{2, 30, 7}}, 30},
 	} {
-		if got := l.Shared(c.epoch, []History{c.known}); got != c.want {
+		if got := l.SharedPrefixEnd(c.epoch, []History{c.known}); got != c.want {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}
 	}

@@ -24,25 +24,25 @@ const (
 
 // presence is what a connection knows about whether its consumer has stayed with it.
 type presence struct {
-	requestAt time.Time // the time of the last pull or commit, or of a query before the first pull
-	paused    bool      // the consumer was silent for pauseTime, and has not pulled since
-	// highest is the highest offset that the consumer has been accepted at or led to. After a seek backwards, a client
+	lastRequestAt time.Time // the time of the last pull or commit, or of a query before the first pull
+	paused        bool      // the consumer was silent for pauseTime, and has not pulled since
+	// highestOffset is the highest offset that the consumer has been accepted at or led to. After a seek backwards, a client
 	// still commits offsets up to there.
-	highest int64
+	highestOffset int64
 	// commitsByTimer says that the client's library commits every 5 s, however slow its application is.
 	commitsByTimer bool
 	// rewoundInTruncation is the log version in which the consumer has last got a correction after a mere pause.
 	rewoundInTruncation uint64
 
-	// absence and leftAt are for the position reports, until the position is accepted or the consumer begins anew.
-	absence Absence
-	leftAt  int64
+	// absence and leftAtOffset are for the position reports, until the position is accepted or the consumer begins anew.
+	absence      Absence
+	leftAtOffset int64
 }
 
 // observeRequest records the time of a pull or a commit.
 func (p *presence) observeRequest(now time.Time) {
-	p.paused = p.paused || !p.requestAt.IsZero() && now.Sub(p.requestAt) >= pauseTime
-	p.requestAt = now
+	p.paused = p.paused || !p.lastRequestAt.IsZero() && now.Sub(p.lastRequestAt) >= pauseTime
+	p.lastRequestAt = now
 }
 
 // absenceBeforePull says what a pull shows that follows neither an offered offset nor a lookup.
@@ -50,7 +50,7 @@ func (p *Position) absenceBeforePull(offset int64) Absence {
 	switch {
 	case !p.location.hasPulled:
 		return NotAbsent
-	case !p.Jumps(offset):
+	case !p.IsOffsetJump(offset):
 		return p.absenceByPause()
 	case p.client.Kind != Plain:
 		return SurelyAbsent
@@ -63,11 +63,11 @@ func (p *Position) absenceBeforePull(offset int64) Absence {
 // absenceBeforeCommit says what a commit shows that comes as a request of its own.
 func (p *Position) absenceBeforeCommit(offset int64) Absence {
 	switch kind, paused := p.client.Kind, p.presence.paused; {
-	case !p.location.hasPulled || offset <= p.location.next:
+	case !p.location.hasPulled || offset <= p.location.nextOffset:
 		return p.absenceByPause()
 	case kind == Push, kind == MaySeek && paused:
 		return SurelyAbsent
-	case paused, kind == MaySeek && offset > p.presence.highest:
+	case paused, kind == MaySeek && offset > p.presence.highestOffset:
 		return MaybeAbsent
 	}
 	return NotAbsent
@@ -78,7 +78,7 @@ func (p *Position) absenceBeforeCommit(offset int64) Absence {
 // each log version, because it would otherwise never advance.
 func (p *Position) absenceByPause() Absence {
 	if p.presence.paused &&
-		(p.presence.commitsByTimer || p.presence.rewoundInTruncation != p.origin.validated.TruncationID) {
+		(p.presence.commitsByTimer || p.presence.rewoundInTruncation != p.origin.validatedEpoch.TruncationID) {
 		return MaybeAbsent
 	}
 	return NotAbsent
@@ -91,12 +91,12 @@ func (p *Position) recordAbsence(absence Absence, offset int64) {
 		return
 	}
 	if p.presence.absence == NotAbsent {
-		p.presence.leftAt = p.location.lastPull // the answer to that pull may not have arrived
-		if p.commits.seen || !p.location.hasPulled {
-			p.presence.leftAt = min(p.location.unfinished, p.location.next) // it may have dropped what it held
+		p.presence.leftAtOffset = p.location.lastPullOffset // the answer to that pull may not have arrived
+		if p.commits.hasCommitted || !p.location.hasPulled {
+			p.presence.leftAtOffset = min(p.location.firstUnfinished, p.location.nextOffset) // it may have dropped what it held
 		}
 	}
-	if offset > p.presence.leftAt {
+	if offset > p.presence.leftAtOffset {
 		p.presence.absence = max(p.presence.absence, absence)
 		p.Invalidate()
 	}
@@ -110,7 +110,7 @@ func (p *Position) settleAbsence(verdict Verdict, truncationID uint64) {
 			p.presence.paused = false
 		}
 		p.presence.absence = NotAbsent
-		p.presence.highest = max(p.presence.highest, p.location.unfinished, p.location.next)
+		p.presence.highestOffset = max(p.presence.highestOffset, p.location.firstUnfinished, p.location.nextOffset)
 	case verdict.isCorrection() && p.presence.absence == MaybeAbsent:
 		p.presence.rewoundInTruncation = truncationID
 	}
@@ -126,7 +126,7 @@ func (s Situation) returnsFromOtherLog(c Report) bool {
 // commitsProgress reports whether the group's offset follows the consumer. An application that commits nothing may read
 // far from that offset.
 func (s Situation) commitsProgress(c Report) bool {
-	return s.movesToGroupOffset(c) && (c.Commits || c.Kind == Push)
+	return s.movesToGroupOffset(c) && (c.HasCommitted || c.Kind == Push)
 }
 
 // rewindForAbsence returns the offset to which an absence rewinds a consumer, or c.Next if it does not.
@@ -135,7 +135,7 @@ func (s Situation) rewindForAbsence(c Report) int64 {
 	case !s.returnsFromOtherLog(c) || s.commitsProgress(c):
 		return c.Next
 	case c.keepsOwnOffsets(): // Its last commit may be of any age.
-		return min(max(c.LeftAt, s.Saved.QueueEnds[s.Saved.Chain.last().LogOffset]), c.Next)
+		return min(max(c.LeftAtOffset, s.Saved.QueueEnds[s.Saved.Chain.last().LogOffset]), c.Next)
 	}
-	return min(c.LeftAt, c.Next)
+	return min(c.LeftAtOffset, c.Next)
 }

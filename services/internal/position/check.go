@@ -5,14 +5,14 @@ package position
 // NoOffset means that there is no offset.
 const NoOffset = -1
 
-// Kind says who chooses where a consumer reads. The numbers are the same as on the wire.
-type Kind int32
+// ConsumerKind says who chooses where a consumer reads. The numbers are the same as on the wire.
+type ConsumerKind int32
 
 // The kinds of consumers.
 const (
 	// MaySeek goes on from the group's offset, unless its application seeks. A lite pull consumer is of this kind, and
 	// so is a consumer of which only commits have been seen.
-	MaySeek Kind = iota
+	MaySeek ConsumerKind = iota
 	// Push always goes on from the group's offset. Its application cannot seek.
 	Push
 	// Plain has an application that names the offset of each pull.
@@ -37,22 +37,22 @@ type Start struct {
 
 // Report is the proxy's question: where a consumer is in a queue, and how it got there.
 type Report struct {
-	Unfinished int64 // the lowest offset that the consumer has not finished: what it commits ("committed" on the wire)
-	Next       int64 // the highest offset at which it may read next, or that it has committed
-	Validated  ValidatedEpoch
-	// LookedUp says that the consumer has just looked this offset up in the present log, as it does for a seek.
-	LookedUp    bool
-	Start       *Start // nil unless a consumer of a group without an offset begins here
-	Kind        Kind
-	Broadcaster string // the client id of a consumer that broadcasts; otherwise empty
-	Commits     bool   // it has sent a commit, which shows even before its heartbeat that it does not broadcast
+	FirstUnfinished int64 // the lowest offset that the consumer has not finished: what it commits ("committed" on the wire)
+	Next            int64 // the highest offset at which it may read next, or that it has committed
+	Validated       ValidatedEpoch
+	// FromLookup says that the consumer has just looked this offset up in the present log, as it does for a seek.
+	FromLookup   bool
+	Start        *Start // nil unless a consumer of a group without an offset begins here
+	Kind         ConsumerKind
+	Broadcaster  string // the client id of a consumer that broadcasts; otherwise empty
+	HasCommitted bool   // it has sent a commit, which shows even before its heartbeat that it does not broadcast
 	// RetryLogEnd is where the client's last retry that no slave has confirmed ends in the log, in bytes; 0: there is
 	// none. It belongs to the connection, so the caller of Position.Report fills it in.
 	RetryLogEnd int64
 	// Absence says whether the consumer has read elsewhere since this connection last served it. If so, it may lack the
-	// messages of the present log from LeftAt on.
-	Absence Absence
-	LeftAt  int64
+	// messages of the present log from LeftAtOffset on.
+	Absence      Absence
+	LeftAtOffset int64
 	// Conn belongs to the connection too; see Position.Connection.
 	Conn Connection
 	// Newcomer is Client.Newcomer.
@@ -64,7 +64,7 @@ func (c Report) broadcasts() bool { return c.Broadcaster != "" }
 // keepsOwnOffsets reports whether the group's offset may say nothing about the consumer, because its application can
 // keep offsets elsewhere. One that has stored a retry relies on its group, and so may one that does not pull.
 func (c Report) keepsOwnOffsets() bool {
-	return !c.broadcasts() && c.RetryLogEnd == 0 && c.Kind != Push && c.Conn.Reading
+	return !c.broadcasts() && c.RetryLogEnd == 0 && c.Kind != Push && c.Conn.IsReading
 }
 
 // Verdict is what a consumer must do. The numbers are the same as on the wire.
@@ -95,8 +95,8 @@ type Answer struct {
 	FromRelease3 bool
 }
 
-// validated returns the validated epoch of a position that this answer accepts or offers.
-func (a Answer) validated() ValidatedEpoch {
+// validatedEpoch returns the validated epoch of a position that this answer accepts or offers.
+func (a Answer) validatedEpoch() ValidatedEpoch {
 	if a.FromRelease3 {
 		return ValidatedEpoch{}
 	}

@@ -4,25 +4,25 @@ import "time"
 
 // commitState is what the proxy knows of a consumer's commits.
 type commitState struct {
-	// pending is the last commit that counts, or NoOffset. It is kept when it has been saved, as a crash may lose it.
-	pending int64
-	// lowers says that pending follows a seek backwards, and so may lower the group's offset.
-	lowers bool
-	// lastExplicit is the offset below which a commit shows a seek backwards, or NoOffset if none is known. It is the last
+	// pendingOffset is the last commit that counts, or NoOffset. It is kept when it has been saved, as a crash may lose it.
+	pendingOffset int64
+	// mayLowerOffset says that pending follows a seek backwards, and so may lower the group's offset.
+	mayLowerOffset bool
+	// lastExplicitOffset is the offset below which a commit shows a seek backwards, or NoOffset if none is known. It is the last
 	// commit that came as a request of its own, or before that the group's offset when the consumer began.
-	lastExplicit int64
+	lastExplicitOffset int64
 	// mayBeStale says that the consumer has been sent elsewhere on this connection, so commits from its old location may
 	// still come. Nothing shows when the last of them has come, so it stays set.
 	mayBeStale bool
 	// A rewind has taken the consumer from rewoundFrom back to rewoundTo. A push consumer never lowers its offset, so
 	// its commits in between may stem from the lost log, even when it has been given those offsets again.
 	rewoundTo, rewoundFrom int64
-	seen                   bool // a commit has counted, even if it was dropped since
+	hasCommitted           bool // a commit has counted, even if it was dropped since
 }
 
 // restart drops the pending commit, because the consumer is given an offset to go on from.
 func (c *commitState) restart(offset int64) {
-	c.pending, c.lowers, c.lastExplicit = NoOffset, false, offset
+	c.pendingOffset, c.mayLowerOffset, c.lastExplicitOffset = NoOffset, false, offset
 }
 
 // recordRewind widens the range of the offsets that may stem from a lost log.
@@ -47,9 +47,9 @@ func (p *Position) ObserveCommit(from Client, offset int64, now time.Time) bool 
 	}
 	p.recordAbsence(p.absenceBeforeCommit(offset), offset)
 	if p.showsSeekBackwards(offset) {
-		p.commits.lowers = true
+		p.commits.mayLowerOffset = true
 	}
-	p.commits.lastExplicit = offset
+	p.commits.lastExplicitOffset = offset
 	p.acceptCommit(offset)
 	return true
 }
@@ -60,7 +60,7 @@ func (p *Position) ObserveCommitInPull(offset int64) bool {
 	if p.isStaleCommit(offset) {
 		return false
 	}
-	p.acceptCommit(max(offset, p.commits.pending))
+	p.acceptCommit(max(offset, p.commits.pendingOffset))
 	return true
 }
 
@@ -68,7 +68,7 @@ func (p *Position) ObserveCommitInPull(offset int64) bool {
 // the correction, such a commit lies beyond the messages that the consumer has been given since.
 func (p *Position) isStaleCommit(offset int64) bool {
 	rewound := p.client.Kind == Push && p.commits.rewoundTo < offset && offset <= p.commits.rewoundFrom
-	return p.hasCorrection() || rewound || p.commits.mayBeStale && offset > p.location.next
+	return p.hasCorrection() || rewound || p.commits.mayBeStale && offset > p.location.nextOffset
 }
 
 // showsSeekBackwards reports whether a commit for ObserveCommit may lower the group's offset. Clients only raise their
@@ -77,24 +77,24 @@ func (p *Position) showsSeekBackwards(offset int64) bool {
 	switch {
 	case p.client.Kind == Push:
 		return false
-	case p.commits.lastExplicit != NoOffset:
-		return offset < p.commits.lastExplicit
+	case p.commits.lastExplicitOffset != NoOffset:
+		return offset < p.commits.lastExplicitOffset
 	}
 	// This is the first commit, so a seek may have come before it. The consumer is believed, unless a low commit may also
 	// be a late one: from before a correction, or from a queue that another member has taken over.
-	return !p.commits.mayBeStale && p.client.OnlyMember
+	return !p.commits.mayBeStale && p.client.IsOnlyMember
 }
 
 func (p *Position) acceptCommit(offset int64) {
-	p.commits.pending, p.commits.seen, p.location.unfinished = offset, true, offset
+	p.commits.pendingOffset, p.commits.hasCommitted, p.location.firstUnfinished = offset, true, offset
 	if p.location.hasPulled {
-		if offset > p.location.next {
+		if offset > p.location.nextOffset {
 			p.observeReadElsewhere()
 		}
 		return
 	}
-	p.location.next = offset
-	if !p.origin.validated.Known { // what the consumer holds beyond this offset is not known, so each commit is checked
+	p.location.nextOffset = offset
+	if !p.origin.validatedEpoch.Known { // what the consumer holds beyond this offset is not known, so each commit is checked
 		p.Invalidate()
 	}
 }
@@ -104,44 +104,44 @@ type Commit struct {
 	Offset int64
 	// Resets is Group.Resets at the last check. The coordinator refuses the commit if the group has been reset since.
 	Resets uint32
-	// Lowers lets the commit lower the group's offset. If it does, that is a reset, which moves the other consumers.
-	Lowers bool
+	// MayLowerOffset lets the commit lower the group's offset. If it does, that is a reset, which moves the other consumers.
+	MayLowerOffset bool
 }
 
-// Commit returns the commit that is to be saved. There is one only in the state Accepted. It must go to the coordinator
+// PendingCommit returns the commit that is to be saved. There is one only in the state Accepted. It must go to the coordinator
 // that has made the last check, and a refusal is a reason for Invalidate.
-func (p *Position) Commit() (_ Commit, ok bool) {
+func (p *Position) PendingCommit() (_ Commit, ok bool) {
 	if !p.HasCommit() || p.State() != Accepted {
 		return Commit{}, false
 	}
-	return Commit{Offset: p.commits.pending, Resets: p.checks.resets, Lowers: p.commits.lowers}, true
+	return Commit{Offset: p.commits.pendingOffset, Resets: p.checks.groupResets, MayLowerOffset: p.commits.mayLowerOffset}, true
 }
 
 // HasCommit reports whether a commit is pending, in whatever state.
-func (p *Position) HasCommit() bool { return p.commits.pending != NoOffset }
+func (p *Position) HasCommit() bool { return p.commits.pendingOffset != NoOffset }
 
 // DropCommit drops the pending commit, as the proxy does if the coordinator refuses to check the position.
-func (p *Position) DropCommit() { p.commits.pending = NoOffset }
+func (p *Position) DropCommit() { p.commits.pendingOffset = NoOffset }
 
 // ObserveLoweredOffset records that a commit with Lowers has been saved. resets is the new Group.Resets, or 0 if the
 // commit has lowered nothing. The consumer has made this reset itself, so it must not be moved by it.
 func (p *Position) ObserveLoweredOffset(offset int64, resets uint32) {
-	if p.commits.pending >= offset { // otherwise the application has meanwhile sought further back
-		p.commits.lowers = false
+	if p.commits.pendingOffset >= offset { // otherwise the application has meanwhile sought further back
+		p.commits.mayLowerOffset = false
 	}
 	if resets == 0 {
 		return
 	}
-	p.checks.resets = resets
-	if p.origin.validated.Known {
-		p.origin.validated.Resets = resets
-		p.origin.lastUsed = p.origin.validated
+	p.checks.groupResets = resets
+	if p.origin.validatedEpoch.Known {
+		p.origin.validatedEpoch.Resets = resets
+		p.origin.lastUsedEpoch = p.origin.validatedEpoch
 	}
 }
 
 // ObserveOffsetSet records that the client has set the group's offset and awaited the result, as tools and connectors
 // do. resets is as for ObserveLoweredOffset.
 func (p *Position) ObserveOffsetSet(offset int64, resets uint32) {
-	p.commits.pending, p.commits.lastExplicit = NoOffset, offset
+	p.commits.pendingOffset, p.commits.lastExplicitOffset = NoOffset, offset
 	p.ObserveLoweredOffset(offset, resets)
 }

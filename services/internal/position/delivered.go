@@ -11,10 +11,10 @@ type ConnectionID struct{ Proxy, Connection uint64 }
 // Connection describes the connection on which a consumer uses a queue. It is zero if the proxy reports no Progress.
 type Connection struct {
 	ID ConnectionID
-	// Reading says that the connection is open, and that the consumer has pulled there and has not paused since.
-	Reading bool
-	// ArrivedAt is the offset of the last pull that did not continue the pull before it.
-	ArrivedAt int64
+	// IsReading says that the connection is open, and that the consumer has pulled there and has not paused since.
+	IsReading bool
+	// ArrivalOffset is the offset of the last pull that did not continue the pull before it.
+	ArrivalOffset int64
 }
 
 // Progress is how far a connection has read in a queue.
@@ -27,45 +27,45 @@ type Progress struct {
 
 // progress is the state from which TakeProgress makes a Progress.
 type progress struct {
-	broadcaster  string
-	truncationID uint64
-	next         int64
-	accepted     bool // a check has accepted a pull
-	reported     bool // nothing of this has changed since the last call of TakeProgress
-	wasReading   bool // Connection.Reading at that call
+	broadcasterID string
+	truncationID  uint64
+	nextOffset    int64
+	pullAccepted  bool // a check has accepted a pull
+	reported      bool // nothing of this has changed since the last call of TakeProgress
+	wasReading    bool // Connection.Reading at that call
 }
 
 // Connection returns the Connection of a position report. isOpen says that the connection is open.
 func (p *Position) Connection(by ConnectionID, isOpen bool, now time.Time) Connection {
 	reading := isOpen && p.location.hasPulled && now.Sub(p.activeAt) < pauseTime
-	return Connection{ID: by, Reading: reading, ArrivedAt: p.location.arrivedAt}
+	return Connection{ID: by, IsReading: reading, ArrivalOffset: p.location.arrivalOffset}
 }
 
 // recordAccepted records that a check has accepted the place of a consumer that has pulled.
 func (p *Position) recordAccepted(id uint64) {
 	p.progress = progress{
-		broadcaster: p.progress.broadcaster, truncationID: id, next: p.location.next, accepted: true,
+		broadcasterID: p.progress.broadcasterID, truncationID: id, nextOffset: p.location.nextOffset, pullAccepted: true,
 	}
 	if p.client.Broadcaster != "" { // A consumer that stops may pull once more after it has given up its name.
-		p.progress.broadcaster = p.client.Broadcaster
+		p.progress.broadcasterID = p.client.Broadcaster
 	}
 }
 
 // TakeProgress returns what has to be reported to the coordinator, if that has changed since the last call.
 func (p *Position) TakeProgress(by ConnectionID, isOpen bool, now time.Time) (_ Progress, changed bool) {
 	known, conn := p.progress, p.Connection(by, isOpen, now)
-	uncertain := conn.Reading && p.State() != Accepted // The progress would vouch for an unchecked offset.
-	if !known.accepted || uncertain || known.reported && known.wasReading == conn.Reading {
+	uncertain := conn.IsReading && p.State() != Accepted // The progress would vouch for an unchecked offset.
+	if !known.pullAccepted || uncertain || known.reported && known.wasReading == conn.IsReading {
 		return Progress{}, false
 	}
-	p.progress.reported, p.progress.wasReading = true, conn.Reading
-	if isOpen && !conn.Reading { // The coordinator has to learn of the consumer's return before it reads on.
+	p.progress.reported, p.progress.wasReading = true, conn.IsReading
+	if isOpen && !conn.IsReading { // The coordinator has to learn of the consumer's return before it reads on.
 		p.Invalidate()
 	}
 	if p.client.Kind == Plain {
-		known.broadcaster = AllPlain
+		known.broadcasterID = AllPlain
 	}
-	return Progress{Conn: conn, Broadcaster: known.broadcaster, TruncationID: known.truncationID, Next: known.next}, true
+	return Progress{Conn: conn, Broadcaster: known.broadcasterID, TruncationID: known.truncationID, Next: known.nextOffset}, true
 }
 
 // RangeState says how exact a DeliveredRange is. The numbers are saved in snapshots.
@@ -101,16 +101,16 @@ type DeliveredRange struct {
 func (r DeliveredRange) Advance(p Progress, logEnd int64) DeliveredRange {
 	switch {
 	case r.State == Untracked || r.TruncationID != p.TruncationID:
-		r = DeliveredRange{TruncationID: p.TruncationID, From: p.Conn.ArrivedAt, Reader: p.Conn.ID}
-	case r.Reader != p.Conn.ID && p.Conn.Reading && (r.State != Reading || p.Next > r.Next):
+		r = DeliveredRange{TruncationID: p.TruncationID, From: p.Conn.ArrivalOffset, Reader: p.Conn.ID}
+	case r.Reader != p.Conn.ID && p.Conn.IsReading && (r.State != Reading || p.Next > r.Next):
 		r.Reader, r.Contested = p.Conn.ID, r.State != Left
 	case r.Reader == p.Conn.ID && p.Next > r.Next:
 		r.Contested = false
 	}
-	r.From, r.Next = min(r.From, p.Conn.ArrivedAt), max(r.Next, p.Next)
+	r.From, r.Next = min(r.From, p.Conn.ArrivalOffset), max(r.Next, p.Next)
 	switch {
 	case r.Reader != p.Conn.ID:
-	case p.Conn.Reading:
+	case p.Conn.IsReading:
 		r.State, r.LostAt = Reading, 0
 	case r.Contested: // The previous connection may have read further.
 		return r.MarkLost(logEnd)
@@ -136,15 +136,15 @@ func (r DeliveredRange) Merge(other DeliveredRange) DeliveredRange {
 	return r
 }
 
-// DeliveredAfter returns the delivered range of the report's group or broadcaster after a verdict.
-func (s Situation) DeliveredAfter(c Report, verdict Verdict) DeliveredRange {
+// DeliveredRangeAfter returns the delivered range of the report's group or broadcaster after a verdict.
+func (s Situation) DeliveredRangeAfter(c Report, verdict Verdict) DeliveredRange {
 	old := s.Saved.Delivered
 	switch {
 	case verdict != Stay:
 		return old
 	case c.Conn == Connection{} || c.Kind == Plain: // No proxy will report its progress.
 		return DeliveredRange{}
-	case !c.Conn.Reading:
+	case !c.Conn.IsReading:
 		return old
 	}
 	next := DeliveredRange{
@@ -159,7 +159,7 @@ func (s Situation) DeliveredAfter(c Report, verdict Verdict) DeliveredRange {
 
 // rangeStart returns where a consumer has begun to read without a gap, perhaps on the earlier connection of r.
 func (s Situation) rangeStart(r DeliveredRange, c Report) int64 {
-	at := c.Conn.ArrivedAt
+	at := c.Conn.ArrivalOffset
 	mayBeUnreported := r.State == Reading || r.State == Lost && at <= s.Saved.QueueEnds[r.LostAt]
 	continues := r.Reader == c.Conn.ID || at <= r.Next || mayBeUnreported && s.OtherLog != DeposedLog
 	if r.State != Untracked && continues {
@@ -180,7 +180,7 @@ func (s Situation) LostLogOffsets(c Report) (offsets []int64) {
 
 // hasForeignOffset reports whether a consumer has its offset neither from this connection nor from its application.
 func (s Situation) hasForeignOffset(c Report) bool {
-	return c.Conn != Connection{} && !c.LookedUp && c.Kind != Plain &&
+	return c.Conn != Connection{} && !c.FromLookup && c.Kind != Plain &&
 		(!c.Validated.Known || c.Absence == SurelyAbsent || s.hasUnknownEpoch(c))
 }
 
@@ -197,7 +197,7 @@ func (s Situation) arrivalOffset(c Report) int64 {
 	case !c.broadcasts() || c.Validated.Known && c.Absence != SurelyAbsent:
 		return c.Next
 	case unnamed.Reader != c.Conn.ID && unnamed.Next < s.deliveredRange(c).Next: // The unnamed range is older.
-		return c.Conn.ArrivedAt
+		return c.Conn.ArrivalOffset
 	}
 	return s.rangeStart(unnamed, c) // It may have read on here before its heartbeat.
 }
@@ -205,7 +205,7 @@ func (s Situation) arrivalOffset(c Report) int64 {
 // exceedsDelivered reports whether a consumer has brought an offset that lies beyond its delivered range.
 func (s Situation) exceedsDelivered(c Report) bool {
 	r := s.deliveredRange(c)
-	isJudgedByNameLater := !c.broadcasts() && !c.Commits && (c.Kind == Push || s.AllBroadcast || !s.usesGroupOffset(c))
+	isJudgedByNameLater := !c.broadcasts() && !c.HasCommitted && (c.Kind == Push || s.AllBroadcast || !s.usesGroupOffset(c))
 	return r.State != Untracked && s.hasForeignOffset(c) && !isJudgedByNameLater && s.arrivalOffset(c) > r.Next
 }
 
@@ -227,7 +227,7 @@ func (s Situation) RevealsOtherLog(c Report) bool {
 
 // needsMasterToVerify reports whether an acting master lacks the part of the log needed to judge a foreign offset.
 func (s Situation) needsMasterToVerify(c Report) bool {
-	return s.ActingMaster != nil && s.exceedsDelivered(c) && s.arrivalOffset(c) > s.ActingMaster.End
+	return s.ActingMaster != nil && s.exceedsDelivered(c) && s.arrivalOffset(c) > s.ActingMaster.QueueEnd
 }
 
 // rewindForUnknownLog returns the offset to which an unknown log rewinds a consumer, or c.Next if it does not.

@@ -6,8 +6,8 @@ import "testing"
 func TestAnAbandonedConnectionDoesNotSayHowFarAConsumerHasRead(t *testing.T) {
 	const logEnd, queueEnd = 5000, 34
 	report := func(connection uint64, offset int64) Report {
-		conn := Connection{ID: ConnectionID{Proxy: 1, Connection: connection}, Reading: true, ArrivedAt: offset}
-		return Report{Unfinished: offset, Next: offset, Kind: Push, Broadcaster: "a", Conn: conn}
+		conn := Connection{ID: ConnectionID{Proxy: 1, Connection: connection}, IsReading: true, ArrivalOffset: offset}
+		return Report{FirstUnfinished: offset, Next: offset, Kind: Push, Broadcaster: "a", Conn: conn}
 	}
 	s := Situation{Group: Group{Offset: NoOffset}, Saved: SavedState{
 		Broadcaster: BroadcasterState{Accepted: true}, Delivered: DeliveredRange{State: Reading, Next: 33},
@@ -15,7 +15,7 @@ func TestAnAbandonedConnectionDoesNotSayHowFarAConsumerHasRead(t *testing.T) {
 	}}
 	abandoned := report(1, 33)
 	paused := Progress{Conn: Connection{ID: abandoned.Conn.ID}, Next: abandoned.Next}
-	s.Saved.Delivered = s.DeliveredAfter(abandoned, Stay).Advance(paused, logEnd)
+	s.Saved.Delivered = s.DeliveredRangeAfter(abandoned, Stay).Advance(paused, logEnd)
 
 	for offset, want := range map[int64]Verdict{queueEnd: Stay, queueEnd + 1: Rewind} {
 		if got := s.Judge(report(2, offset)); got != want {

@@ -137,7 +137,7 @@
 // A consumer that broadcasts, or whose group has no offset, cannot return to the group's offset. If it has missed the
 // truncation and has read beyond 20, the verdict is Rewind: it keeps what it holds, and reads on at 20. A push
 // consumer keeps its offset too, so its commits from 21 to 70 are ignored on that connection. If it is known to
-// commit, its group therefore gets an offset first ([Situation.FirstOffset]), and the verdict is Move.
+// commit, its group therefore gets an offset first ([Situation.InitialGroupOffset]), and the verdict is Move.
 //
 // A pull consumer is rewound too, but never below its group's offset. It is moved only if it has stored a retry.
 //
@@ -217,8 +217,8 @@
 //	such a commit of a lite pull consumer                                         possible; after a pause, certain
 //	any other request after a pause, as the last answer may have been lost        possible
 //
-// A request counts only if it lies beyond [Report.LeftAt]: the last commit, or the last pull if there was no commit.
-// Beside a [DeposedLog], an absent consumer is moved to its group's offset, or is rewound to LeftAt if that offset does
+// A request counts only if it lies beyond [Report.LeftAtOffset]: the last commit, or the last pull if there was no commit.
+// Beside a [DeposedLog], an absent consumer is moved to its group's offset, or is rewound to LeftAtOffset if that offset does
 // not follow it. A [SuspectedLog] only moves a consumer whose absence is certain. A handoff spares the consumer both
 // corrections, and at all other times an absence costs only a check.
 //

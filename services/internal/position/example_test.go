@@ -54,7 +54,7 @@ func Example_truncation() {
 		p.ObservePull(client, 70, position.Lookup{}, now)
 		checkIn(s, &p)
 
-		s.Truncation = position.QueueTruncation{ID: 7, End: 20, Recent: true}
+		s.Truncation = position.QueueTruncation{ID: 7, QueueEnd: 20, Recent: true}
 		p.Invalidate()
 		fmt.Printf("broadcasts: %t, %v to %d\n", broadcaster != "", checkIn(s, &p), p.DeliverCorrection(now))
 	}

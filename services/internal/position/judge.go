@@ -46,8 +46,8 @@ func (g Group) isCatchingUp() bool {
 // QueueTruncation is the last truncation of the log, as it concerns one queue.
 type QueueTruncation struct {
 	ID uint64 // LastTruncation.ID; 0: there has been no truncation
-	// End is the end that the queue had at the truncation. Offsets from there on may name other messages now.
-	End int64
+	// QueueEnd is the end that the queue had at the truncation. Offsets from there on may name other messages now.
+	QueueEnd int64
 	// Recent says that the truncation, and all messages of the queue from End on, are younger than MaxAbsence. The
 	// messages count because a truncation may only be assumed, at the start of an epoch that began long ago (see
 	// Takeover.LastTruncation). To rewind to there would repeat all that has been sent since.
@@ -57,7 +57,7 @@ type QueueTruncation struct {
 // Affects reports whether the verdict on a position report can depend on End and Recent. If it cannot, the coordinator
 // need not ask the storage for them.
 func (t QueueTruncation) Affects(c Report) bool {
-	return t.ID != 0 && !c.LookedUp && !t.precedesValidation(c)
+	return t.ID != 0 && !c.FromLookup && !t.precedesValidation(c)
 }
 
 // precedesValidation reports whether the position was validated after this truncation.
@@ -67,8 +67,8 @@ func (t QueueTruncation) precedesValidation(c Report) bool {
 
 // ActingMaster describes a slave that serves consumers while there is no master. It may lack the end of the log.
 type ActingMaster struct {
-	End      int64 // the end of the queue at this slave
-	Readable int64 // the offset of the log up to which this slave has messages, in bytes
+	QueueEnd       int64 // the end of the queue at this slave
+	ReadableLogEnd int64 // the offset of the log up to which this slave has messages, in bytes
 	// AfterCrash says that the last coordinator has not handed over its final state.
 	AfterCrash bool
 	// AtOtherSite says that the master was at another site, so this slave may lack even a confirmed retry.
@@ -103,8 +103,8 @@ type Situation struct {
 	AllReplicasFollow bool
 	// StartMayBeLost says that the group may have had an earlier start, which a restore has lost.
 	StartMayBeLost bool
-	// NewStart is where a new group would begin. It counts only if RestartsAsNewGroup is true.
-	NewStart int64
+	// NewGroupOffset is where a new group would begin. It counts only if RestartsAsNewGroup is true.
+	NewGroupOffset int64
 	// HasFollowedReset says that FollowsReset has been true since the last reset: for the report's broadcaster, or else
 	// for its group.
 	HasFollowedReset bool
@@ -115,7 +115,7 @@ func (s Situation) Judge(c Report) Verdict {
 	switch {
 	case s.startsTooLate(c):
 		return Move
-	case c.LookedUp:
+	case c.FromLookup:
 		return Stay
 	case s.missedReset(c), s.mustMoveToGroupOffset(c):
 		if s.awaitsHeartbeat(c) || s.isAheadOfActingMaster(c) {
@@ -141,7 +141,7 @@ func (s Situation) FollowsReset(c Report, verdict Verdict) bool {
 // startsTooLate reports whether a consumer has taken its group for new, and has chosen a later start than the one that
 // the coordinator has fixed. A lost master may have started the group before the messages in between.
 func (s Situation) startsTooLate(c Report) bool {
-	refusedBefore := !c.LookedUp // by an acting master, so the correction holds at the next master too
+	refusedBefore := !c.FromLookup // by an acting master, so the correction holds at the next master too
 	uncertain := s.ActingMaster != nil || s.StartMayBeLost || refusedBefore
 	return c.Start != nil && uncertain && s.usesGroupOffset(c) && c.Next > s.Group.Offset
 }
@@ -149,8 +149,8 @@ func (s Situation) startsTooLate(c Report) bool {
 // missedReset reports whether the consumer's position is from before the group's last reset.
 func (s Situation) missedReset(c Report) bool {
 	g := s.Group
-	isAtOffset := c.Unfinished == g.Offset && c.Next == g.Offset // a move would change nothing
-	isOthersOffset := c.broadcasts() && !g.IsAtReset()           // it has advanced, so consumers that commit use it
+	isAtOffset := c.FirstUnfinished == g.Offset && c.Next == g.Offset // a move would change nothing
+	isOthersOffset := c.broadcasts() && !g.IsAtReset()                // it has advanced, so consumers that commit use it
 	if !g.WasReset() || isAtOffset || isOthersOffset {
 		return false
 	}
@@ -171,7 +171,7 @@ func (s Situation) seemsToHaveMissedReset(c Report) bool {
 	if s.HasFollowedReset && c.keepsOwnOffsets() && (c.Kind == Plain || g.IsAtReset()) {
 		return false
 	}
-	if c.Unfinished >= g.Offset { // the consumer is ahead; it may have been there since before a reset backwards
+	if c.FirstUnfinished >= g.Offset { // the consumer is ahead; it may have been there since before a reset backwards
 		return g.isCatchingUp()
 	}
 	// The consumer is behind the group. It has missed a reset forwards, or its application has sought backwards.
@@ -214,14 +214,14 @@ func (s Situation) missedTruncation(c Report) bool {
 	if c.Validated.Known {
 		return c.Validated.TruncationID != t.ID
 	}
-	return t.ID != 0 && (t.Recent || s.Group.Offset <= t.End)
+	return t.ID != 0 && (t.Recent || s.Group.Offset <= t.QueueEnd)
 }
 
 // mayLackRetry reports whether an acting master's log may lack a retry that the consumer has stored at the master.
 // Without a validated epoch the consumer comes from another connection, and what it has stored there is not known.
 func (s Situation) mayLackRetry(c Report) bool {
 	return s.ActingMaster != nil &&
-		(s.ActingMaster.AtOtherSite || c.RetryLogEnd > s.ActingMaster.Readable ||
+		(s.ActingMaster.AtOtherSite || c.RetryLogEnd > s.ActingMaster.ReadableLogEnd ||
 			!c.Validated.Known && s.ActingMaster.AfterCrash)
 }
 
@@ -234,5 +234,5 @@ func (s Situation) awaitsHeartbeat(c Report) bool {
 // isAheadOfActingMaster reports whether the consumer has read messages that the acting master lacks. If the master
 // comes back with them, the consumer need not move at all.
 func (s Situation) isAheadOfActingMaster(c Report) bool {
-	return s.ActingMaster != nil && c.Next > s.ActingMaster.End
+	return s.ActingMaster != nil && c.Next > s.ActingMaster.QueueEnd
 }

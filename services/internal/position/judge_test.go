@@ -11,13 +11,15 @@ func TestJudgeWithoutABasis(t *testing.T) {
 		return Situation{Group: Group{Offset: offset, Resets: 1, LastReset: &ResetRecord{To: 50, End: 100}}}
 	}
 	truncated := func(offset int64, recent bool) Situation { // at 20
-		return Situation{Group: Group{Offset: offset}, Truncation: QueueTruncation{ID: 7, End: 20, Recent: recent}}
+		return Situation{Group: Group{Offset: offset}, Truncation: QueueTruncation{ID: 7, QueueEnd: 20, Recent: recent}}
 	}
-	at := func(offset int64, kind Kind) Report { return Report{Unfinished: offset, Next: offset, Kind: kind} }
-	broadcaster := func(offset int64) Report { return Report{Unfinished: offset, Next: offset, Broadcaster: "a"} }
+	at := func(offset int64, kind ConsumerKind) Report {
+		return Report{FirstUnfinished: offset, Next: offset, Kind: kind}
+	}
+	broadcaster := func(offset int64) Report { return Report{FirstUnfinished: offset, Next: offset, Broadcaster: "a"} }
 	followed, unnamed := reset(50), reset(50)
 	followed.HasFollowedReset, unnamed.AllBroadcast = true, true
-	standIn := Situation{Group: Group{Offset: 5}, ActingMaster: &ActingMaster{End: 10, AfterCrash: true}}
+	standIn := Situation{Group: Group{Offset: 5}, ActingMaster: &ActingMaster{QueueEnd: 10, AfterCrash: true}}
 
 	for name, tc := range map[string]struct {
 		s    Situation
@@ -25,7 +27,7 @@ func TestJudgeWithoutABasis(t *testing.T) {
 		want Verdict
 	}{
 		"at the reset":                      {reset(50), at(50, Push), Stay},
-		"chosen":                            {reset(50), Report{Unfinished: 90, Next: 90, LookedUp: true}, Stay},
+		"chosen":                            {reset(50), Report{FirstUnfinished: 90, Next: 90, FromLookup: true}, Stay},
 		"ahead of a group that catches up":  {reset(99), at(120, Push), Move},
 		"ahead of a group that caught up":   {reset(100), at(120, Push), Stay},
 		"behind, push":                      {reset(60), at(0, Push), Move},
@@ -58,10 +60,10 @@ func TestATakeoverWithoutProofIsATruncation(t *testing.T) {
 		t    Takeover
 		want LastTruncation
 	}{
-		"continues its snapshot":   {Takeover{EpochStart: 500, Saved: &saved, ContinuesSnapshot: true}, saved},
-		"may lack what it covered": {Takeover{EpochStart: 500, Saved: &saved, Complete: true}, truncated},
+		"continues its snapshot":   {Takeover{EpochStart: 500, SavedTruncation: &saved, ContinuesSnapshot: true}, saved},
+		"may lack what it covered": {Takeover{EpochStart: 500, SavedTruncation: &saved, LogIsComplete: true}, truncated},
 		"no snapshot":              {Takeover{EpochStart: 500}, truncated},
-		"no snapshot, complete":    {Takeover{EpochStart: 500, Complete: true}, LastTruncation{}},
+		"no snapshot, complete":    {Takeover{EpochStart: 500, LogIsComplete: true}, LastTruncation{}},
 		"no snapshot, old epoch":   {Takeover{EpochStart: 500, EpochIsOld: true}, LastTruncation{ID: 7, LogOffset: 500}},
 		"a new log":                {Takeover{}, LastTruncation{}},
 		"an emptied log":           {Takeover{HasOffsets: true}, LastTruncation{ID: 7, Time: 900}},

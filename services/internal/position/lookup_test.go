@@ -13,7 +13,7 @@ func TestEachLookupExplainsTheStartOfOneBroadcaster(t *testing.T) {
 	for i, offset := range []int64{70, 72, 70, 70} {
 		p := New()
 		p.ObservePull(Client{Kind: Push, Broadcaster: "a"}, offset, lookup, time.Time{})
-		if report, _ := p.Report(); report.LookedUp != (i < 3) {
+		if report, _ := p.Report(); report.FromLookup != (i < 3) {
 			t.Errorf("pull %d at %d: %+v", i, offset, report)
 		}
 		lookup = lookup.AfterJump(offset)

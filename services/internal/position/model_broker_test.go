@@ -41,7 +41,7 @@ type broker struct {
 // end returns the end of the queue at the node that serves.
 func (b *broker) end() int64 {
 	if b.standIn != nil {
-		return b.standIn.End
+		return b.standIn.QueueEnd
 	}
 	return int64(len(b.log))
 }
@@ -111,7 +111,7 @@ func (w *world) handOver() {
 // loseMaster lets a slave act as master that may lack the last messages.
 func (w *world) loseMaster() {
 	if w.standIn == nil {
-		w.beginSession(&position.ActingMaster{End: max(0, w.end()-w.rand.Int64N(4)), AfterCrash: w.chance(2)})
+		w.beginSession(&position.ActingMaster{QueueEnd: max(0, w.end()-w.rand.Int64N(4)), AfterCrash: w.chance(2)})
 		w.note("a stand-in: %+v", *w.standIn)
 	}
 }
@@ -125,7 +125,7 @@ func (w *world) truncate() {
 	w.note("truncation at %d", end)
 	w.beginSession(nil)
 	w.chain = w.chain.Extend(position.ChainLink{PreviousID: w.history.ID, LogOffset: end})
-	w.history = position.Takeover{EpochID: uint64(w.session), Saved: &w.history}.LastTruncation(w.now)
+	w.history = position.Takeover{EpochID: uint64(w.session), SavedTruncation: &w.history}.LastTruncation(w.now)
 	w.log, w.truncatedEnd, w.floor = w.log[:end], end, min(w.floor, end)
 	if w.group.Offset > end {
 		w.setOffset(end)
@@ -151,11 +151,11 @@ func (w *world) judge(c position.Report) position.Answer {
 		s.OtherLog = position.DeposedLog
 	}
 	if s.Truncation.Affects(c) {
-		s.Truncation.End = w.truncatedEnd
+		s.Truncation.QueueEnd = w.truncatedEnd
 		s.Truncation.Recent = w.now.UnixMilli()-w.history.Time < position.MaxAbsence.Milliseconds()
 	}
 	hasBasis := c.Validated.Known && c.Validated.TruncationID == w.history.ID
-	if c.Kind == position.Plain && c.Unfinished < w.group.Offset && !hasBasis {
+	if c.Kind == position.Plain && c.FirstUnfinished < w.group.Offset && !hasBasis {
 		w.waiveReset() // its application may have chosen to be behind the group
 	}
 	w.waiveShadowed(c)
@@ -178,7 +178,7 @@ func (w *world) save(c position.Commit, session int) (resets uint32, refused boo
 	case c.Offset > w.end(): // the offset service takes none beyond the end
 	case c.Offset >= w.group.Offset:
 		w.group.Offset = c.Offset
-	case c.Lowers:
+	case c.MayLowerOffset:
 		w.setOffset(c.Offset)
 		return w.group.Resets, false
 	}

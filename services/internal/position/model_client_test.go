@@ -10,7 +10,7 @@ import (
 
 // consumer is the client. It knows only offsets; the messages and their rounds are for the account.
 type consumer struct {
-	kind         position.Kind
+	kind         position.ConsumerKind
 	broadcasts   bool
 	renames      bool // it gets a new client id at each start
 	keepsOffsets bool // its application stores the offset, and never commits
@@ -36,11 +36,11 @@ type delivery struct {
 }
 
 // client returns what a request shows of the consumer. guess is its kind as far as the request alone shows it.
-func (w *world) client(guess position.Kind) position.Client {
+func (w *world) client(guess position.ConsumerKind) position.Client {
 	if !w.conn.named {
 		return position.Client{Kind: guess, Newcomer: w.session%2 == 0}
 	}
-	c := position.Client{Kind: guess, OnlyMember: true}
+	c := position.Client{Kind: guess, IsOnlyMember: true}
 	if w.kind == position.Push {
 		c.Kind = position.Push
 	}

@@ -17,7 +17,7 @@ func (w *world) connect() *connection {
 func (w *world) hangUp(c *connection) {
 	c.isClosed = true
 	if c.check != nil { // See Limits: a late position report of a connection that reads would be a second member's.
-		c.check.report.Conn.Reading = false
+		c.check.report.Conn.IsReading = false
 	}
 	w.report(c)
 }
@@ -47,8 +47,8 @@ func (w *world) hasFollowed(client string) bool {
 func (w *world) recall(s *position.Situation, c position.Report) {
 	s.Saved = position.SavedState{
 		Chain: w.chain, QueueEnds: map[int64]int64{},
-		Broadcaster: w.readers[c.Broadcaster], Unnamed: w.readers[""], Shared: w.readers[c.SharedName()],
-		Delivered: w.reaches[c.Broadcaster], UnnamedDelivered: w.reaches[""], SharedDelivered: w.reaches[c.SharedName()],
+		Broadcaster: w.readers[c.Broadcaster], UnnamedBroadcaster: w.readers[""], SharedRewinds: w.readers[c.SharedStateKey()],
+		Delivered: w.reaches[c.Broadcaster], UnnamedDelivered: w.reaches[""], SharedDelivered: w.reaches[c.SharedStateKey()],
 	}
 	for _, point := range s.LostLogOffsets(c) {
 		s.Saved.QueueEnds[point] = point
@@ -60,16 +60,16 @@ func (w *world) recall(s *position.Situation, c position.Report) {
 }
 
 func (w *world) remember(s position.Situation, c position.Report, a position.Answer) {
-	w.readers[c.Broadcaster] = s.BroadcasterAfter(c, a.Verdict)
+	w.readers[c.Broadcaster] = s.BroadcasterStateAfter(c, a.Verdict)
 	if a.Verdict == position.Rewind && c.Broadcaster != "" {
-		w.readers[c.SharedName()] = s.Saved.Shared.AfterRewind(c.Next, a.RewindTo)
+		w.readers[c.SharedStateKey()] = s.Saved.SharedRewinds.AfterRewind(c.Next, a.RewindTo)
 	}
 	if s.FollowsReset(c, a.Verdict) {
 		w.followed[c.Broadcaster], w.follower = w.group.ResetID(), c.Broadcaster
 	}
-	w.reaches[c.Broadcaster] = s.DeliveredAfter(c, a.Verdict)
-	w.reaches[c.SharedName()] = s.SharedDeliveredAfter(c, a.Verdict)
-	if c.Broadcaster != "" && a.Verdict == position.Stay && c.Conn.Reading && w.reaches[""].Reader == c.Conn.ID {
+	w.reaches[c.Broadcaster] = s.DeliveredRangeAfter(c, a.Verdict)
+	w.reaches[c.SharedStateKey()] = s.SharedDeliveredAfter(c, a.Verdict)
+	if c.Broadcaster != "" && a.Verdict == position.Stay && c.Conn.IsReading && w.reaches[""].Reader == c.Conn.ID {
 		delete(w.reaches, "")
 	}
 }

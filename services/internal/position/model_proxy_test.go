@@ -88,12 +88,12 @@ func (w *world) finishCheck(c *connection) {
 func (w *world) stepCommit(c *connection) {
 	sent := c.commit
 	if sent == nil {
-		if pending, ok := c.position.Commit(); ok {
+		if pending, ok := c.position.PendingCommit(); ok {
 			c.commit = &commit{pending, c.checkedBy}
 		}
 		return
 	}
-	if sent.Lowers && c.check != nil { // the proxy lowers no offset during a check
+	if sent.MayLowerOffset && c.check != nil { // the proxy lowers no offset during a check
 		return
 	}
 	c.commit = nil
@@ -101,7 +101,7 @@ func (w *world) stepCommit(c *connection) {
 	switch {
 	case refused:
 		w.event(c, "invalidate", (*position.Position).Invalidate)
-	case sent.Lowers && w.standIn == nil:
+	case sent.MayLowerOffset && w.standIn == nil:
 		c.position.ObserveLoweredOffset(sent.Offset, resets)
 		if !c.queried { // see Limits: the first commit on a new connection is believed
 			w.floor = min(w.floor, sent.Offset)

@@ -26,14 +26,14 @@ const (
 type offeredOffset struct {
 	kind           offerKind
 	offset         int64 // NoOffset if a query has found none
-	validated      ValidatedEpoch
+	validatedEpoch ValidatedEpoch
 	deliveredAt    time.Time      // when the consumer last got the correction; zero: not yet
 	deliveredEpoch ValidatedEpoch // the validated epoch that the correction had then
 
-	// seen says that the application of a plain consumer has got the correction in the answer to a pull. seenEpoch is the
+	// seenByApplication says that the application of a plain consumer has got the correction in the answer to a pull. seenEpoch is the
 	// validated epoch that the correction had then; it may have been renewed since, for a later reset or truncation.
-	seen      bool
-	seenEpoch ValidatedEpoch
+	seenByApplication bool
+	seenEpoch         ValidatedEpoch
 }
 
 func (o offeredOffset) isCorrection() bool {
@@ -53,17 +53,17 @@ func (p *Position) setCorrection(kind offerKind, offset int64, validated Validat
 	if p.offer.kind != kind { // otherwise the correction is only renewed, and keeps what is known of its delivery
 		p.offer = offeredOffset{kind: kind}
 	}
-	p.offer.offset, p.offer.validated = offset, validated
-	p.origin.lookedUp = false // the choice has been refused, and must not hide later events from the next checks
+	p.offer.offset, p.offer.validatedEpoch = offset, validated
+	p.origin.fromLookup = false // the choice has been refused, and must not hide later events from the next checks
 	p.commits.restart(NoOffset)
 }
 
 // DeliverCorrection returns the offset at which the consumer must go on, and records that the caller passes it on: in
 // the answer to a pull if the state is Moving or Rewinding, or in a notice if NeedsResetNotice says so.
 func (p *Position) DeliverCorrection(now time.Time) int64 {
-	p.offer.deliveredAt, p.offer.deliveredEpoch = now, p.offer.validated
+	p.offer.deliveredAt, p.offer.deliveredEpoch = now, p.offer.validatedEpoch
 	if p.offer.isCorrection() && p.location.hasPulled && p.client.Kind == Plain { // such a consumer gets no notice
-		p.offer.seen, p.offer.seenEpoch = true, p.offer.validated
+		p.offer.seenByApplication, p.offer.seenEpoch = true, p.offer.validatedEpoch
 	}
 	if p.offer.kind == moveCorrection {
 		p.movedAt = now
@@ -79,8 +79,8 @@ func (p *Position) recordMove(to int64) {
 	if p.location.hasPulled { // otherwise it asks for the group's offset before it reads anything
 		p.commits.mayBeStale = true
 		// Without a validated epoch, a pull consumer that is behind its group passes for one that has sought backwards.
-		if p.origin.validated.Known || p.client.Kind == Push {
-			p.location.unfinished = min(p.location.unfinished, to)
+		if p.origin.validatedEpoch.Known || p.client.Kind == Push {
+			p.location.firstUnfinished = min(p.location.firstUnfinished, to)
 		}
 	}
 	if p.NeedsCheck() { // a position report that is under way names only the old location

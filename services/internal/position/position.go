@@ -30,10 +30,10 @@ func (s State) String() string {
 
 // Client is what a request and the last heartbeat show of a consumer.
 type Client struct {
-	Kind        Kind
+	Kind        ConsumerKind
 	Broadcaster string // its client id if it broadcasts; otherwise empty
-	// OnlyMember says that the group has no other member, so no commit can come from an earlier owner of the queue.
-	OnlyMember bool
+	// IsOnlyMember says that the group has no other member, so no commit can come from an earlier owner of the queue.
+	IsOnlyMember bool
 	// Newcomer says that its first heartbeat on this connection is still due, and that it is not a member that has just
 	// come from another connection. So it may have been away for any time.
 	Newcomer bool
@@ -57,21 +57,21 @@ type Position struct {
 
 // location is where a consumer is in its queue.
 type location struct {
-	hasPulled  bool  // the consumer has pulled on this connection
-	unfinished int64 // the lowest offset that it has not finished
-	arrivedAt  int64 // Connection.ArrivedAt
-	lastPull   int64 // the offset of its last pull
-	next       int64 // the offset after the messages that it has been given
-	movedTo    int64 // the highest offset that a correction has sent it to, until it shows up at a new place; otherwise 0
+	hasPulled       bool  // the consumer has pulled on this connection
+	firstUnfinished int64 // the lowest offset that it has not finished
+	arrivalOffset   int64 // Connection.ArrivalOffset
+	lastPullOffset  int64 // the offset of its last pull
+	nextOffset      int64 // the offset after the messages that it has been given
+	movedTo         int64 // the highest offset that a correction has sent it to, until it shows up at a new place; otherwise 0
 }
 
 // origin is what the next Report says about how a consumer got to its place.
 type origin struct {
-	validated ValidatedEpoch
-	// lastUsed is the validated epoch that the position had when the consumer last showed that it was there.
-	lastUsed ValidatedEpoch
-	lookedUp bool
-	start    *Start
+	validatedEpoch ValidatedEpoch
+	// lastUsedEpoch is the validated epoch that the position had when the consumer last showed that it was there.
+	lastUsedEpoch ValidatedEpoch
+	fromLookup    bool
+	newGroupStart *Start
 	// fromOtherConn says that the consumer has come with its position from another connection, and has not been moved
 	// since.
 	fromOtherConn bool
@@ -81,12 +81,12 @@ type origin struct {
 type checkState struct {
 	// invalidations counts the reasons for a check, and answered is the count for which the last answer was given. A
 	// count is needed because the position can be invalidated while a check is under way.
-	invalidations, answered CheckID
-	verdict                 Verdict
-	// resets is Group.Resets as a coordinator has last reported it. hasResets is false if none has, or if the consumer
+	invalidations, lastAnswered CheckID
+	verdict                     Verdict
+	// groupResets is Group.Resets as a coordinator has last reported it. knowsGroupResets is false if none has, or if the consumer
 	// has since gone to a place without a validated epoch.
-	resets    uint32
-	hasResets bool
+	groupResets      uint32
+	knowsGroupResets bool
 }
 
 // CheckID ties an Answer to the Report that it answers.
@@ -94,7 +94,7 @@ type CheckID int
 
 // New returns the position of a consumer of which nothing is known yet. It is Unchecked.
 func New() Position {
-	return Position{checks: checkState{invalidations: 1}, commits: commitState{pending: NoOffset, lastExplicit: NoOffset}}
+	return Position{checks: checkState{invalidations: 1}, commits: commitState{pendingOffset: NoOffset, lastExplicitOffset: NoOffset}}
 }
 
 // State returns the present state. It follows from the last verdict and any later invalidation.
@@ -115,7 +115,7 @@ func (p *Position) State() State {
 }
 
 // NeedsCheck reports whether the state is Unchecked or Rechecking.
-func (p *Position) NeedsCheck() bool { return p.checks.invalidations != p.checks.answered }
+func (p *Position) NeedsCheck() bool { return p.checks.invalidations != p.checks.lastAnswered }
 
 // hasCorrection reports whether the state is Moving, Rewinding or Rechecking.
 func (p *Position) hasCorrection() bool { return p.checks.verdict.isCorrection() }
@@ -127,16 +127,16 @@ func (p *Position) Invalidate() { p.checks.invalidations++ }
 func (p *Position) Report() (Report, CheckID) {
 	// The position report covers all that the verdict Stay would let through: the pending commit, even if the consumer
 	// has gone back since, and the offset of a correction that the consumer may be about to follow.
-	next := max(p.location.unfinished, p.location.next, p.commits.pending, p.location.movedTo)
-	unfinished := p.location.unfinished
-	if p.client.Kind == Push && p.commits.pending == 0 { // Its pulls carry every commit except this one.
+	next := max(p.location.firstUnfinished, p.location.nextOffset, p.commits.pendingOffset, p.location.movedTo)
+	unfinished := p.location.firstUnfinished
+	if p.client.Kind == Push && p.commits.pendingOffset == 0 { // Its pulls carry every commit except this one.
 		unfinished = 0
 	}
 	return Report{
-		Unfinished: unfinished, Next: next,
-		Validated: p.origin.validated, LookedUp: p.origin.lookedUp, Start: p.origin.start,
-		Kind: p.client.Kind, Broadcaster: p.client.Broadcaster, Commits: p.commits.seen,
-		Absence: p.presence.absence, LeftAt: p.presence.leftAt, Newcomer: p.client.Newcomer,
+		FirstUnfinished: unfinished, Next: next,
+		Validated: p.origin.validatedEpoch, FromLookup: p.origin.fromLookup, Start: p.origin.newGroupStart,
+		Kind: p.client.Kind, Broadcaster: p.client.Broadcaster, HasCommitted: p.commits.hasCommitted,
+		Absence: p.presence.absence, LeftAtOffset: p.presence.leftAtOffset, Newcomer: p.client.Newcomer,
 	}, p.checks.invalidations
 }
 
@@ -149,15 +149,15 @@ func (p *Position) ApplyAnswer(a Answer, checkID CheckID) bool {
 	if a.FromRelease3 && p.missedResetAtRelease3(a) {
 		verdict = Move
 	}
-	p.checks = checkState{invalidations: checkID, answered: checkID, verdict: verdict, resets: a.Resets, hasResets: true}
+	p.checks = checkState{invalidations: checkID, lastAnswered: checkID, verdict: verdict, groupResets: a.Resets, knowsGroupResets: true}
 	p.settleAbsence(verdict, a.TruncationID)
 	switch verdict {
 	case Stay:
-		p.accept(a)
+		p.applyStayVerdict(a)
 	case Move:
-		p.setCorrection(moveCorrection, a.Offset, a.validated())
+		p.setCorrection(moveCorrection, a.Offset, a.validatedEpoch())
 	case Rewind:
-		p.setCorrection(rewindCorrection, a.RewindTo, a.validated())
+		p.setCorrection(rewindCorrection, a.RewindTo, a.validatedEpoch())
 	case Wait: // the pending commit is kept for the next verdict
 	}
 	return true
@@ -166,31 +166,31 @@ func (p *Position) ApplyAnswer(a Answer, checkID CheckID) bool {
 // missedResetAtRelease3 is the proxy's own judgement where the coordinator gives none: the group has been reset since
 // the last answer, or the consumer has not followed the correction for an earlier reset.
 func (p *Position) missedResetAtRelease3(a Answer) bool {
-	wasReset := p.checks.hasResets && p.checks.resets != a.Resets
+	wasReset := p.checks.knowsGroupResets && p.checks.groupResets != a.Resets
 	return a.Offset != NoOffset && (wasReset || p.hasCorrection())
 }
 
-// accept applies the verdict Stay.
-func (p *Position) accept(a Answer) {
-	wasValidated := p.origin.validated.Known
-	choseItsPlace := p.origin.lookedUp || p.client.Kind == Plain
+// applyStayVerdict applies the verdict Stay.
+func (p *Position) applyStayVerdict(a Answer) {
+	wasValidated := p.origin.validatedEpoch.Known
+	choseItsPlace := p.origin.fromLookup || p.client.Kind == Plain
 	if !wasValidated && p.location.hasPulled && choseItsPlace {
 		// An application that begins below the group's offset, such as a job that is restored, has in effect sought
 		// backwards. So its commits may lower that offset.
-		p.commits.lastExplicit = max(p.commits.lastExplicit, a.Offset)
+		p.commits.lastExplicitOffset = max(p.commits.lastExplicitOffset, a.Offset)
 	}
 	// A consumer that has only committed may hold any messages beyond its commit, and no check has covered those. So it
 	// gets its first validated epoch only when it has pulled.
 	if wasValidated || p.location.hasPulled {
-		p.origin.validated = a.validated()
+		p.origin.validatedEpoch = a.validatedEpoch()
 	}
 	if p.location.hasPulled {
 		p.recordAccepted(a.TruncationID)
 	}
 	if !wasValidated {
-		p.origin.lastUsed = p.origin.validated
+		p.origin.lastUsedEpoch = p.origin.validatedEpoch
 	}
-	p.origin.lookedUp, p.origin.start, p.location.movedTo = false, nil, 0
+	p.origin.fromLookup, p.origin.newGroupStart, p.location.movedTo = false, nil, 0
 	if p.offer.isCorrection() {
 		p.offer = offeredOffset{}
 	}

@@ -63,7 +63,7 @@ func documentedTransitions(t *testing.T) map[transition]bool {
 
 // anyEvent gives a position an event, whether or not a real client would cause it, and returns the event's name.
 func anyEvent(r *rand.Rand, p *position.Position) string {
-	offset, client := r.Int64N(3), position.Client{Kind: position.Kind(r.IntN(3)), Broadcaster: "a"[:r.IntN(2)]}
+	offset, client := r.Int64N(3), position.Client{Kind: position.ConsumerKind(r.IntN(3)), Broadcaster: "a"[:r.IntN(2)]}
 	switch r.IntN(8) {
 	case 0:
 		p.Invalidate()
@@ -131,7 +131,7 @@ func TestOnlyACommitAfterASeekLowersTheOffset(t *testing.T) {
 		p := acceptedAt(t, client, 10)
 		p.ObserveCommit(client, 10, start)
 		p.ObserveCommit(client, 4, start)
-		if commit, ok := p.Commit(); !ok || commit != (position.Commit{Offset: 4, Lowers: want}) {
+		if commit, ok := p.PendingCommit(); !ok || commit != (position.Commit{Offset: 4, MayLowerOffset: want}) {
 			t.Fatalf("%+v: %+v, %t", client, commit, ok)
 		}
 	}
@@ -184,20 +184,20 @@ func TestAPullAllocatesNothing(t *testing.T) {
 		offset++
 		p.ObserveRead(offset)
 	})
-	if _, ok := p.Commit(); !ok || allocations > 0 {
+	if _, ok := p.PendingCommit(); !ok || allocations > 0 {
 		t.Fatalf("%v, with %v allocations", p.State(), allocations)
 	}
 }
 
 func TestAClaimShowsACommitThatAnOrderHasDropped(t *testing.T) {
 	p := position.New()
-	if report, _ := p.Report(); report.Commits {
+	if report, _ := p.Report(); report.HasCommitted {
 		t.Errorf("before a commit: %+v", report)
 	}
 	p.ObserveCommit(position.Client{}, 20, time.Time{})
 	_, checkID := p.Report()
 	p.ApplyAnswer(position.Answer{Verdict: position.Rewind}, checkID)
-	if report, _ := p.Report(); !report.Commits || p.HasCommit() {
+	if report, _ := p.Report(); !report.HasCommitted || p.HasCommit() {
 		t.Errorf("after the order: %+v", report)
 	}
 }

@@ -8,12 +8,12 @@ import (
 // Lookup is what a connection has looked up in a queue since its last jump there. No request says "seek", so a lookup
 // is the only sign that an application has chosen an offset on purpose. The zero value is no lookup.
 type Lookup struct {
-	start  *Start // the last lookup of the queue's end or of a time; nil: there was none
-	offset int64  // the offset that this lookup has returned
-	seeks  bool   // it has asked for the queue's first offset, as clients do to validate a seek
-	// unused has earlier answers that no pull has taken up, the newest first, each plus 1. The consumers of one process
+	start          *Start // the last lookup of the queue's end or of a time; nil: there was none
+	offset         int64  // the offset that this lookup has returned
+	askedMinOffset bool   // it has asked for the queue's first offset, as clients do to validate a seek
+	// unusedOffsets has earlier answers that no pull has taken up, the newest first, each plus 1. The consumers of one process
 	// share a connection, and may all look their starts up before the first of them pulls.
-	unused [8]int64
+	unusedOffsets [8]int64
 }
 
 // ObserveMaxOffset records that the client was given the end of the queue.
@@ -29,55 +29,55 @@ func (l *Lookup) ObserveTimeSearch(timestamp, offset int64) {
 }
 
 // ObserveMinOffset records that the client was given the first offset of the queue.
-func (l *Lookup) ObserveMinOffset() { l.seeks = true }
+func (l *Lookup) ObserveMinOffset() { l.askedMinOffset = true }
 
 // ExplainsJump reports whether the lookup accounts for a jump to an offset.
 func (l Lookup) ExplainsJump(offset int64) bool {
-	return l.seeks || l.start != nil && l.offset == offset
+	return l.askedMinOffset || l.start != nil && l.offset == offset
 }
 
 // ExplainsStart is ExplainsJump for the first pull of a broadcasting consumer.
 func (l Lookup) ExplainsStart(offset int64) bool {
-	return l.ExplainsJump(offset) || slices.Contains(l.unused[:], offset+1)
+	return l.ExplainsJump(offset) || slices.Contains(l.unusedOffsets[:], offset+1)
 }
 
 // keepAsUnused adds the offset of the last lookup to those that no pull has used yet.
 func (l *Lookup) keepAsUnused() {
 	if l.start != nil {
-		copy(l.unused[1:], l.unused[:])
-		l.unused[0] = l.offset + 1
+		copy(l.unusedOffsets[1:], l.unusedOffsets[:])
+		l.unusedOffsets[0] = l.offset + 1
 	}
 }
 
 // AfterJump returns what is left of the lookup after a jump to an offset.
 func (l Lookup) AfterJump(offset int64) Lookup {
 	l.keepAsUnused()
-	if i := slices.Index(l.unused[:], offset+1); i >= 0 {
-		l.unused[i] = 0
+	if i := slices.Index(l.unusedOffsets[:], offset+1); i >= 0 {
+		l.unusedOffsets[i] = 0
 	}
-	return Lookup{unused: l.unused}
+	return Lookup{unusedOffsets: l.unusedOffsets}
 }
 
 // ObserveQuery records that the consumer has asked for the group's offset (request 14), and was given an offset or
 // NoOffset. A consumer that has pulled before may only be looking, so it counts as being there only when it pulls
 // there.
 func (p *Position) ObserveQuery(a Answer, given int64, now time.Time) {
-	p.offer = offeredOffset{kind: queriedOffset, offset: given, validated: a.validated()}
+	p.offer = offeredOffset{kind: queriedOffset, offset: given, validatedEpoch: a.validatedEpoch()}
 	p.commits.restart(given)
 	if p.location.hasPulled {
 		return
 	}
 	// Java clients up to 4.4 pull on another connection, so on this one no pull may ever follow.
-	p.location = location{unfinished: max(given, 0), next: max(given, 0)}
-	p.origin.validated, p.presence.absence = a.validated(), NotAbsent
-	p.presence.requestAt, p.presence.paused = now, false
-	p.checks.verdict, p.checks.resets, p.checks.hasResets = Stay, a.Resets, true
+	p.location = location{firstUnfinished: max(given, 0), nextOffset: max(given, 0)}
+	p.origin.validatedEpoch, p.presence.absence = a.validatedEpoch(), NotAbsent
+	p.presence.lastRequestAt, p.presence.paused = now, false
+	p.checks.verdict, p.checks.groupResets, p.checks.knowsGroupResets = Stay, a.Resets, true
 	p.Invalidate()
 }
 
-// Jumps reports whether a pull at an offset neither continues nor repeats the pull before it.
-func (p *Position) Jumps(offset int64) bool {
-	return !p.location.hasPulled || offset != p.location.next && offset != p.location.lastPull
+// IsOffsetJump reports whether a pull at an offset neither continues nor repeats the pull before it.
+func (p *Position) IsOffsetJump(offset int64) bool {
+	return !p.location.hasPulled || offset != p.location.nextOffset && offset != p.location.lastPullOffset
 }
 
 // ObservePull records a pull at an offset. The lookup counts only if the pull Jumps.
@@ -88,40 +88,40 @@ func (p *Position) ObservePull(from Client, offset int64, lookup Lookup, now tim
 	if p.presence.paused { // The coordinator regards the delivered range as Left, even after a check during the pause.
 		p.Invalidate()
 	}
-	if p.Jumps(offset) {
-		p.location.arrivedAt = offset
+	if p.IsOffsetJump(offset) {
+		p.location.arrivalOffset = offset
 	}
 	switch {
 	case p.offer.isTakenBy(offset): // it goes where a query or a correction has sent it
-		p.restartAt(offset, p.offer.validated)
-	case p.offer.seen && from.Kind == Plain: // its application knows of the correction, and is free to go on elsewhere
+		p.restartAt(offset, p.offer.validatedEpoch)
+	case p.offer.seenByApplication && from.Kind == Plain: // its application knows of the correction, and is free to go on elsewhere
 		p.restartAt(offset, p.offer.seenEpoch)
-	case p.Jumps(offset) && lookup.ExplainsJump(offset), // The application has sought.
+	case p.IsOffsetJump(offset) && lookup.ExplainsJump(offset), // The application has sought.
 		!p.location.hasPulled && from.Broadcaster != "" && lookup.ExplainsStart(offset):
 		p.restartAtLookup(from, offset, lookup)
 	default:
 		p.continueAt(offset)
 	}
 	p.ObserveClient(from)
-	p.activeAt, p.origin.lastUsed, p.presence.paused = now, p.origin.validated, false
-	p.location.hasPulled, p.location.lastPull, p.location.next = true, offset, offset
+	p.activeAt, p.origin.lastUsedEpoch, p.presence.paused = now, p.origin.validatedEpoch, false
+	p.location.hasPulled, p.location.lastPullOffset, p.location.nextOffset = true, offset, offset
 }
 
 // continueAt records a pull that follows neither an offered offset nor a lookup. An ordinary pull, which continues the
 // last one, matches no case.
 func (p *Position) continueAt(offset int64) {
 	p.recordAbsence(p.absenceBeforePull(offset), offset)
-	switch jumps := p.Jumps(offset); {
+	switch jumps := p.IsOffsetJump(offset); {
 	case !p.location.hasPulled: // the consumer brings its position from another connection
-		p.location.unfinished, p.origin.validated, p.origin.fromOtherConn = offset, ValidatedEpoch{}, true
+		p.location.firstUnfinished, p.origin.validatedEpoch, p.origin.fromOtherConn = offset, ValidatedEpoch{}, true
 		p.Invalidate()
 	case p.hasCorrection(): // the correction is to be repeated, and the group's offset may have changed since it was given
 		p.Invalidate()
-	case jumps && offset > p.location.next: // it has returned from another connection, or its application skips messages
-		p.location.unfinished = offset
+	case jumps && offset > p.location.nextOffset: // it has returned from another connection, or its application skips messages
+		p.location.firstUnfinished = offset
 		p.observeReadElsewhere()
 	case jumps: // the application has gone elsewhere, after the check that has accepted its position in this log
-		p.location.unfinished = offset
+		p.location.firstUnfinished = offset
 	}
 }
 
@@ -146,7 +146,7 @@ func (p *Position) setClient(from Client) {
 // of a position from another connection does not count.
 func (p *Position) observeBroadcasterID() {
 	if p.origin.fromOtherConn && p.client.Broadcaster == "" {
-		p.origin.validated, p.origin.lastUsed = ValidatedEpoch{}, ValidatedEpoch{}
+		p.origin.validatedEpoch, p.origin.lastUsedEpoch = ValidatedEpoch{}, ValidatedEpoch{}
 	}
 	p.Invalidate()
 }
@@ -155,12 +155,12 @@ func (p *Position) observeBroadcasterID() {
 func (p *Position) restartAtLookup(from Client, offset int64, lookup Lookup) {
 	beginsGroup := p.startsNewGroup(from, lookup)
 	p.restartAt(offset, ValidatedEpoch{})
-	p.origin.lookedUp, p.origin.fromOtherConn = true, false
+	p.origin.fromLookup, p.origin.fromOtherConn = true, false
 	if beginsGroup {
-		p.origin.start = lookup.start
+		p.origin.newGroupStart = lookup.start
 	}
 	// The next check accepts the choice whatever has happened, so it must not let a commit from the old location through.
-	if p.commits.pending > offset {
+	if p.commits.pendingOffset > offset {
 		p.DropCommit()
 	}
 }
@@ -169,35 +169,35 @@ func (p *Position) restartAtLookup(from Client, offset int64, lookup Lookup) {
 // consumeFromWhere, which is meant for the whole group.
 func (p *Position) startsNewGroup(from Client, lookup Lookup) bool {
 	foundNoOffset := p.offer.kind != noOffer && p.offer.offset == NoOffset
-	return foundNoOffset && !lookup.seeks && from.Kind != Plain && from.Broadcaster == ""
+	return foundNoOffset && !lookup.askedMinOffset && from.Kind != Plain && from.Broadcaster == ""
 }
 
 // restartAt records that the consumer begins anew at an offset. That ends its correction, if it has one.
 func (p *Position) restartAt(offset int64, validated ValidatedEpoch) {
 	if p.hasCorrection() {
-		p.commits.mayBeStale, p.origin.start = true, nil
+		p.commits.mayBeStale, p.origin.newGroupStart = true, nil
 	}
 	if p.offer.kind == rewindCorrection {
-		p.commits.recordRewind(p.location.next, offset)
+		p.commits.recordRewind(p.location.nextOffset, offset)
 	} else { // The consumer has dropped its old offset.
 		p.commits.rewoundFrom = 0
 	}
-	p.location.unfinished, p.location.movedTo, p.origin.validated = offset, 0, validated
-	if p.presence.absence != NotAbsent && p.commits.pending > offset { // The commit may be from another log.
+	p.location.firstUnfinished, p.location.movedTo, p.origin.validatedEpoch = offset, 0, validated
+	if p.presence.absence != NotAbsent && p.commits.pendingOffset > offset { // The commit may be from another log.
 		p.DropCommit()
 	}
-	p.origin.lastUsed, p.presence.absence = validated, NotAbsent
+	p.origin.lastUsedEpoch, p.presence.absence = validated, NotAbsent
 	p.origin.fromOtherConn = p.origin.fromOtherConn && p.offer.kind == rewindCorrection
 	p.offer, p.checks.verdict = offeredOffset{}, Stay
 	if !validated.Known { // at a coordinator of release 3, a reset from before this arrival must not move the consumer
-		p.checks.hasResets = false
+		p.checks.knowsGroupResets = false
 	}
 	p.Invalidate()
 }
 
 // ObserveRead records that the answer to a pull lets the consumer go on at an offset.
 func (p *Position) ObserveRead(next int64) {
-	p.location.next, p.origin.lastUsed = next, p.origin.validated
-	p.progress.next, p.progress.reported = next, p.progress.reported && next == p.progress.next
-	p.presence.highest = max(p.presence.highest, next)
+	p.location.nextOffset, p.origin.lastUsedEpoch = next, p.origin.validatedEpoch
+	p.progress.nextOffset, p.progress.reported = next, p.progress.reported && next == p.progress.nextOffset
+	p.presence.highestOffset = max(p.presence.highestOffset, next)
 }

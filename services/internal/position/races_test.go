@@ -11,7 +11,7 @@ import (
 // truncatedAt returns the situation after a recent truncation at the group's offset.
 func truncatedAt(offset int64) position.Situation {
 	s := groupAt(offset, 0)
-	s.Truncation = position.QueueTruncation{ID: 7, End: offset, Recent: true}
+	s.Truncation = position.QueueTruncation{ID: 7, QueueEnd: offset, Recent: true}
 	return s
 }
 
@@ -57,7 +57,7 @@ func TestAHeartbeatDuringACheckEndsTheWaitForIt(t *testing.T) {
 
 func TestEachWayToBecomeKnownEndsTheWaitOfANewcomer(t *testing.T) {
 	s := groupAt(position.NoOffset, 0)
-	s.Truncation = position.QueueTruncation{ID: 7, End: 200}
+	s.Truncation = position.QueueTruncation{ID: 7, QueueEnd: 200}
 	s.Saved = position.SavedState{Chain: position.TruncationChain{{LogOffset: 20}}, QueueEnds: map[int64]int64{20: 20}}
 	for name, becomeKnown := range map[string]func(*position.Position){
 		"a heartbeat":          func(p *position.Position) { p.ObserveClient(push) },
@@ -91,7 +91,7 @@ func TestACommitFromBeforeAJumpBackDoesNotCrossATruncation(t *testing.T) {
 		p.Invalidate()
 		p.ObservePull(plain, 5, lookup, start)
 		checkIn(truncatedAt(20), p)
-		if commit, ok := p.Commit(); ok {
+		if commit, ok := p.PendingCommit(); ok {
 			t.Fatalf("after the lookup %+v, %+v is saved in the new log", lookup, commit)
 		}
 	}
@@ -114,7 +114,7 @@ func TestAResetBackToTheOldPlaceMovesAConsumerThatHasLeftIt(t *testing.T) {
 
 func TestAStartThatAStandInHasRefusedStaysRefusedAtTheMaster(t *testing.T) {
 	p, standIn := position.New(), groupAt(10, 0)
-	standIn.ActingMaster = &position.ActingMaster{End: 100}
+	standIn.ActingMaster = &position.ActingMaster{QueueEnd: 100}
 	p.ObserveQuery(position.Answer{Offset: position.NoOffset}, position.NoOffset, start)
 	var end position.Lookup
 	end.ObserveMaxOffset(100)
@@ -151,7 +151,7 @@ func TestAConsumerThatReturnsFromADeposedMasterIsMovedBack(t *testing.T) {
 			expect(t, position.Accepted, truncatedAt(74), p)
 			p.ObserveRead(75)
 			comeBack(p)
-			if commit, ok := p.Commit(); ok {
+			if commit, ok := p.PendingCommit(); ok {
 				t.Fatalf("%+v is saved without a check", commit)
 			}
 			expect(t, position.Moving, truncatedAt(74), p)

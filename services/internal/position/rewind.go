@@ -69,12 +69,12 @@ type SavedState struct {
 	Chain TruncationChain
 	// Broadcaster is the state of the consumer that is checked. Unnamed has the rewinds of the group's consumers that no
 	// heartbeat had named yet; it is the BroadcasterState of the empty client id.
-	Broadcaster, Unnamed BroadcasterState
+	Broadcaster, UnnamedBroadcaster BroadcasterState
 	// Delivered is the range of that consumer if it broadcasts, or else of its group. UnnamedDelivered is the
 	// DeliveredRange of the empty client id.
 	Delivered, UnnamedDelivered DeliveredRange
-	// Shared has the rewinds, and SharedDelivered the delivered range, of all consumers with the report's SharedName.
-	Shared          BroadcasterState
+	// SharedRewinds has the rewinds, and SharedDelivered the delivered range, of all consumers with the report's SharedStateKey.
+	SharedRewinds   BroadcasterState
 	SharedDelivered DeliveredRange
 	// QueueEnds has the end that the queue had at each of the offsets that Situation.NeededLogOffsets returns.
 	QueueEnds map[int64]int64
@@ -93,7 +93,7 @@ func (s Situation) NeededLogOffsets(c Report) []int64 {
 // newcomerLogOffsets returns the log offsets that may count for a newcomer once its heartbeat has shown that it
 // broadcasts. Only a push consumer waits for that, as RocketMQ serves all other consumers without a heartbeat.
 func (s Situation) newcomerLogOffsets(c Report) []int64 {
-	if !c.Newcomer || c.Kind != Push || c.Commits || c.Validated.Known || c.LookedUp || len(s.Saved.Chain) == 0 {
+	if !c.Newcomer || c.Kind != Push || c.HasCommitted || c.Validated.Known || c.FromLookup || len(s.Saved.Chain) == 0 {
 		return nil
 	}
 	return []int64{s.Saved.Chain[0].LogOffset}
@@ -112,7 +112,7 @@ func (s Situation) rewindLogOffsets(c Report) []int64 {
 	link, found := s.firstMissedTruncation(c)
 	_, isKnown := s.lastTruncationID(c)
 	switch {
-	case c.LookedUp || s.movesToGroupOffset(c) || len(s.Saved.Chain) == 0:
+	case c.FromLookup || s.movesToGroupOffset(c) || len(s.Saved.Chain) == 0:
 	case s.knowsPresentLog(c):
 		if s.hasNewClientID(c) && !s.wasDelivered(c) { // Only other members of its group know the present log.
 			return []int64{s.Saved.Chain.last().LogOffset}
@@ -129,15 +129,15 @@ func (s Situation) rewindLogOffsets(c Report) []int64 {
 // not known where the logs diverge, so the consumer goes back to where a new group would begin.
 func (s Situation) RestartsAsNewGroup(c Report) bool {
 	_, isCertain := s.firstMissedTruncation(c)
-	isFirstCommit := c.Commits && s.Group.Offset == NoOffset && c.Kind != Plain && !c.broadcasts()
+	isFirstCommit := c.HasCommitted && s.Group.Offset == NoOffset && c.Kind != Plain && !c.broadcasts()
 	uncertain := s.OtherLog != NoOtherLog || s.beganInLostLog(c)
-	return uncertain && isFirstCommit && !c.LookedUp && !isCertain && !s.knowsPresentLog(c)
+	return uncertain && isFirstCommit && !c.FromLookup && !isCertain && !s.knowsPresentLog(c)
 }
 
 // beganInLostLog reports whether a consumer commits for a group that has read nothing since the last truncation,
 // however long ago that was. If the group has no offset, it may have lost that along with messages.
 func (s Situation) beganInLostLog(c Report) bool {
-	return c.Commits && s.hasForeignOffset(c) && s.Truncation.ID != 0 && s.Saved.Delivered.TruncationID != s.Truncation.ID
+	return c.HasCommitted && s.hasForeignOffset(c) && s.Truncation.ID != 0 && s.Saved.Delivered.TruncationID != s.Truncation.ID
 }
 
 // RewindTo returns where a consumer that cannot return to its group's offset reads on. That is c.Next if it has read
@@ -148,37 +148,37 @@ func (s Situation) RewindTo(c Report) int64 {
 		return to
 	}
 	if s.RestartsAsNewGroup(c) {
-		to = min(to, s.NewStart)
+		to = min(to, s.NewGroupOffset)
 	}
 	for _, logOffset := range s.rewindLogOffsets(c) {
 		to = min(to, s.Saved.QueueEnds[logOffset])
 	}
 	if s.Truncation.Recent && s.missedTruncation(c) && !s.wasDelivered(c) {
-		to = min(to, s.Truncation.End)
+		to = min(to, s.Truncation.QueueEnd)
 	}
 	if s.usesGroupOffset(c) {
 		return min(c.Next, max(to, s.Group.Offset))
 	}
-	for _, r := range [...]BroadcasterState{s.broadcasterState(c), s.Saved.Unnamed} {
-		if c.broadcasts() && !c.Validated.Known && r.mayPredateRewind(c.Unfinished) {
+	for _, r := range [...]BroadcasterState{s.broadcasterState(c), s.Saved.UnnamedBroadcaster} {
+		if c.broadcasts() && !c.Validated.Known && r.mayPredateRewind(c.FirstUnfinished) {
 			to = min(to, r.RewoundTo)
 		}
 	}
 	return to
 }
 
-// FirstOffset returns the offset that a group without one has to get before the position report is judged, if there is
+// InitialGroupOffset returns the offset that a group without one has to get before the position report is judged, if there is
 // any. A push consumer is then moved there. After a rewind it would keep its old offset, and its commits would not
 // count until it has passed that, which may be never.
-func (s Situation) FirstOffset(c Report) (_ int64, needed bool) {
-	if s.Group.Offset != NoOffset || c.Kind != Push || !c.Commits || c.broadcasts() || s.Judge(c) != Rewind {
+func (s Situation) InitialGroupOffset(c Report) (_ int64, needed bool) {
+	if s.Group.Offset != NoOffset || c.Kind != Push || !c.HasCommitted || c.broadcasts() || s.Judge(c) != Rewind {
 		return NoOffset, false
 	}
-	return max(0, min(c.Unfinished, s.RewindTo(c))), true
+	return max(0, min(c.FirstUnfinished, s.RewindTo(c))), true
 }
 
-// BroadcasterAfter returns the BroadcasterState of the report's client id after a verdict.
-func (s Situation) BroadcasterAfter(c Report, verdict Verdict) BroadcasterState {
+// BroadcasterStateAfter returns the BroadcasterState of the report's client id after a verdict.
+func (s Situation) BroadcasterStateAfter(c Report, verdict Verdict) BroadcasterState {
 	r := s.Saved.Broadcaster
 	switch {
 	case verdict == Rewind:

@@ -9,8 +9,8 @@ const (
 	AllPlain        = "#plain"
 )
 
-// SharedName returns the name of the saved state that the consumer may share with other members of its group.
-func (c Report) SharedName() string {
+// SharedStateKey returns the name of the saved state that the consumer may share with other members of its group.
+func (c Report) SharedStateKey() string {
 	if c.Kind == Plain {
 		return AllPlain
 	}
@@ -22,10 +22,10 @@ func (p Progress) Broadcasts() bool { return p.Broadcaster != "" && p.Broadcaste
 
 // SharedDeliveredAfter returns SavedState.SharedDelivered after a verdict.
 func (s Situation) SharedDeliveredAfter(c Report, verdict Verdict) DeliveredRange {
-	if verdict != Stay || !c.Conn.Reading || !c.broadcasts() && c.Kind != Plain {
+	if verdict != Stay || !c.Conn.IsReading || !c.broadcasts() && c.Kind != Plain {
 		return s.Saved.SharedDelivered
 	}
-	c.Conn.ArrivedAt = min(c.Conn.ArrivedAt, s.arrivalOffset(c))
+	c.Conn.ArrivalOffset = min(c.Conn.ArrivalOffset, s.arrivalOffset(c))
 	const noLogEnd = 0 // The log's end matters only for a connection that stops reading.
 	return s.Saved.SharedDelivered.Advance(Progress{Conn: c.Conn, TruncationID: s.Truncation.ID, Next: c.Next}, noLogEnd)
 }
@@ -37,20 +37,20 @@ func (s Situation) ReplacesBroadcaster(c Report, earlier DeliveredRange) bool {
 
 // hasNewClientID reports whether a broadcasting consumer brings its position under an id that has never been accepted.
 func (s Situation) hasNewClientID(c Report) bool {
-	return c.broadcasts() && !c.Validated.Known && !c.LookedUp && !s.Saved.Broadcaster.Accepted
+	return c.broadcasts() && !c.Validated.Known && !c.FromLookup && !s.Saved.Broadcaster.Accepted
 }
 
 // broadcasterState returns the BroadcasterState whose rewinds may have left an old offset in the consumer's file.
 func (s Situation) broadcasterState(c Report) BroadcasterState {
 	if s.hasNewClientID(c) {
-		return s.Saved.Shared
+		return s.Saved.SharedRewinds
 	}
 	return s.Saved.Broadcaster
 }
 
 // deliveredRange returns the delivered range by which a consumer is judged.
 func (s Situation) deliveredRange(c Report) DeliveredRange {
-	mayBroadcast := c.Kind == Push && !c.Commits && !c.broadcasts()
+	mayBroadcast := c.Kind == Push && !c.HasCommitted && !c.broadcasts()
 	if c.Kind == Plain || s.hasNewClientID(c) || mayBroadcast {
 		return s.Saved.SharedDelivered
 	}
@@ -64,7 +64,7 @@ func (s Situation) wasDelivered(c Report) bool {
 	switch {
 	case c.Validated.Known || c.Conn == Connection{} || r.State == Untracked || r.TruncationID != s.Truncation.ID:
 		return false
-	case !c.broadcasts() && s.Saved.Shared.mayPredateRewind(c.Unfinished): // Its heartbeat would come too late.
+	case !c.broadcasts() && s.Saved.SharedRewinds.mayPredateRewind(c.FirstUnfinished): // Its heartbeat would come too late.
 		return false
 	case offset > r.Next:
 		return !s.Truncation.Recent && !s.comesFromUnknownLog(c)

@@ -15,29 +15,29 @@ type Takeover struct {
 	EpochID    uint64 // the id of the log's last epoch
 	EpochStart int64  // the offset of the log at which that epoch began, in bytes
 
-	// Saved is the last truncation in the snapshot that the coordinator starts from. It is nil if there is no snapshot.
-	Saved *LastTruncation
+	// SavedTruncation is the last truncation in the snapshot that the coordinator starts from. It is nil if there is no snapshot.
+	SavedTruncation *LastTruncation
 	// ContinuesSnapshot says that the log has every message that was readable in the snapshot's epoch.
 	ContinuesSnapshot bool
 
 	// The following fields count only if there is no snapshot.
 
-	Complete   bool // the storage vouches that the log has every message that was readable in the epoch before
-	EpochIsOld bool // the epoch began before the storage's process did, at a time that is not known
-	HasOffsets bool // some consumer group has an offset
+	LogIsComplete bool // the storage vouches that the log has every message that was readable in the epoch before
+	EpochIsOld    bool // the epoch began before the storage's process did, at a time that is not known
+	HasOffsets    bool // some consumer group has an offset
 }
 
 // LastTruncation returns the last truncation with which the coordinator serves. Where nothing proves that the log is
 // complete, it assumes a truncation at the start of the last epoch.
 func (t Takeover) LastTruncation(now time.Time) LastTruncation {
 	truncated := LastTruncation{ID: t.EpochID, LogOffset: t.EpochStart, Time: now.UnixMilli()}
-	if t.Saved != nil {
+	if t.SavedTruncation != nil {
 		if t.ContinuesSnapshot {
-			return *t.Saved
+			return *t.SavedTruncation
 		}
 		return truncated
 	}
-	if neverUsed := t.EpochStart == 0 && !t.HasOffsets; neverUsed || t.Complete {
+	if neverUsed := t.EpochStart == 0 && !t.HasOffsets; neverUsed || t.LogIsComplete {
 		return LastTruncation{}
 	}
 	if t.EpochIsOld {

@@ -7,9 +7,9 @@ import configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 // Proto returns the position report as the proxy sends it.
 func (c Report) Proto() *configsyncv1.PositionClaim {
 	m := &configsyncv1.PositionClaim{
-		Committed: c.Unfinished, Next: c.Next, Chosen: c.LookedUp, Kind: configsyncv1.PullerKind(c.Kind),
-		Broadcaster: c.Broadcaster, CopyEnd: c.RetryLogEnd, Commits: c.Commits, Newcomer: c.Newcomer,
-		Absence: configsyncv1.PullerAbsence(c.Absence), LeftAt: c.LeftAt, Visit: c.Conn.proto(),
+		Committed: c.FirstUnfinished, Next: c.Next, Chosen: c.FromLookup, Kind: configsyncv1.PullerKind(c.Kind),
+		Broadcaster: c.Broadcaster, CopyEnd: c.RetryLogEnd, Commits: c.HasCommitted, Newcomer: c.Newcomer,
+		Absence: configsyncv1.PullerAbsence(c.Absence), LeftAt: c.LeftAtOffset, Visit: c.Conn.proto(),
 	}
 	if c.Validated.Known {
 		m.Basis = &configsyncv1.PositionBasis{History: c.Validated.TruncationID, ResetEpoch: c.Validated.Resets}
@@ -23,9 +23,9 @@ func (c Report) Proto() *configsyncv1.PositionClaim {
 // ReportFromProto returns the position report that the coordinator has received.
 func ReportFromProto(m *configsyncv1.PositionClaim) Report {
 	c := Report{
-		Unfinished: m.GetCommitted(), Next: m.GetNext(), LookedUp: m.GetChosen(), Kind: Kind(m.GetKind()),
-		Broadcaster: m.GetBroadcaster(), RetryLogEnd: m.GetCopyEnd(), Commits: m.GetCommits(), Newcomer: m.GetNewcomer(),
-		Absence: Absence(m.GetAbsence()), LeftAt: m.GetLeftAt(), Conn: connectionFromProto(m.GetVisit()),
+		FirstUnfinished: m.GetCommitted(), Next: m.GetNext(), FromLookup: m.GetChosen(), Kind: ConsumerKind(m.GetKind()),
+		Broadcaster: m.GetBroadcaster(), RetryLogEnd: m.GetCopyEnd(), HasCommitted: m.GetCommits(), Newcomer: m.GetNewcomer(),
+		Absence: Absence(m.GetAbsence()), LeftAtOffset: m.GetLeftAt(), Conn: connectionFromProto(m.GetVisit()),
 	}
 	if validated := m.GetBasis(); validated != nil {
 		c.Validated = ValidatedEpoch{Known: true, TruncationID: validated.GetHistory(), Resets: validated.GetResetEpoch()}
@@ -56,13 +56,13 @@ func (v Connection) proto() *configsyncv1.PullerVisit {
 		return nil
 	}
 	return &configsyncv1.PullerVisit{
-		Proxy: v.ID.Proxy, Connection: v.ID.Connection, Reading: v.Reading, ArrivedAt: v.ArrivedAt,
+		Proxy: v.ID.Proxy, Connection: v.ID.Connection, Reading: v.IsReading, ArrivedAt: v.ArrivalOffset,
 	}
 }
 
 func connectionFromProto(m *configsyncv1.PullerVisit) Connection {
 	return Connection{
-		ID: ConnectionID{m.GetProxy(), m.GetConnection()}, Reading: m.GetReading(), ArrivedAt: m.GetArrivedAt(),
+		ID: ConnectionID{m.GetProxy(), m.GetConnection()}, IsReading: m.GetReading(), ArrivalOffset: m.GetArrivedAt(),
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 
 func (a *app) openCertificates() error {
 	a.certs = certwatch.Open(certwatch.FilesOf(a.cfg.TLS.TLS()))
-	return a.certs.Measure(a.env.MeterProvider)
+	return a.certs.RegisterGauge(a.env.MeterProvider)
 }
 
 func (a *app) watchCertificates(ctx context.Context) error { return a.certs.Run(ctx, a.env.Logger) }

@@ -98,7 +98,7 @@ func serveAdminAPI(
 		Admit: func(ctx context.Context, stream bool) (context.Context, func(), error) {
 			return limiter.Admit(ctx, gate.AccountOrHost(ctx), stream)
 		},
-		AwaitAccounts: gate.AwaitVersion,
+		AwaitAccounts: gate.AwaitAccountsVersion,
 	}
 	api.Register(to)
 	return service.Actor{Name: "admin API", Run: limiter.Run}, nil

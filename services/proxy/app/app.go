@@ -113,14 +113,14 @@ func redirectClients(l peers.Redirect, server *grpcx.Server, front *classicFront
 	if l.Isolated {
 		front.ReconnectProducers()
 	}
-	front.HandOver(l.Successor)
-	front.TurnAway(l.CutOff && l.Successor == nil)
+	front.HandOver(l.SuccessorAddrs)
+	front.TurnAway(l.CutOff && l.SuccessorAddrs == nil)
 }
 
 func newCore(ctx context.Context, c *Config, env *service.Env, gate *access.Gate) (*core.Core, error) {
 	cluster, err := route.New(ctx, route.Options{
-		Brokers: c.brokers, TLS: c.BrokerTLS.tls(), Credentials: gate.Credentials(), MaxMessage: c.maxBrokerMessage(),
-		CreateTopics: c.AutoCreateTopicEnable, CreateGroups: c.AutoCreateSubscriptionGroup, Queues: c.DefaultTopicQueueNums,
+		Brokers: c.brokers, TLS: c.BrokerTLS.tls(), Credentials: gate.Credentials(), MaxMessageBytes: c.maxBrokerMessage(),
+		CreateTopics: c.AutoCreateTopicEnable, CreateGroups: c.AutoCreateSubscriptionGroup, NewTopicQueues: c.DefaultTopicQueueNums,
 		Log: env.Logger, Tracer: env.TracerProvider, Meter: env.MeterProvider.Meter(scope + "route"),
 		Network: env.Machine.Network,
 	})
@@ -128,7 +128,7 @@ func newCore(ctx context.Context, c *Config, env *service.Env, gate *access.Gate
 		return nil, err
 	}
 	env.Defer("brokers", func(error) error { return cluster.Close() })
-	gate.NodeClusters = cluster.ClusterNames
+	gate.NodeClusterNames = cluster.ClusterNames
 	return core.New(core.Options{
 		CheckTypes: c.EnableTopicMessageTypeCheck, MaxReceives: c.MaxReceives, MaxHeld: min(512<<20, env.MemoryLimit()/4),
 		MaxWaiting: maxWaiting(),

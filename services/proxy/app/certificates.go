@@ -12,9 +12,9 @@ import (
 // watchCertificates has the announcer report the certificates of the clients' port and of the calls to the nodes.
 func watchCertificates(c *Config, env *service.Env, announcer *peers.Announcer) service.Actor {
 	certs := certwatch.Open(certwatch.FilesOf(c.TLS.TLS()), certwatch.FilesOf(c.BrokerTLS.tls()))
-	if err := certs.Measure(env.MeterProvider); err != nil {
+	if err := certs.RegisterGauge(env.MeterProvider); err != nil {
 		env.Logger.Error("metric not registered", slog.Any("error", err))
 	}
-	announcer.Certificates = certs.Expiring
+	announcer.ExpiringCertificates = certs.Expiring
 	return service.Actor{Name: "certificates", Run: func(ctx context.Context) error { return certs.Run(ctx, env.Logger) }}
 }

@@ -142,7 +142,7 @@ func newClassicFront(
 	c *Config, env *service.Env, shared *core.Core, main []net.Listener, announcer *peers.Announcer,
 ) (*classicFront, error) {
 	o := classic.Options{
-		ClusterName: c.Classic.ClusterName, AllowAdmin: c.Classic.AllowAdmin, View: announcer.View, Alone: announcer.Alone,
+		ClusterName: c.Classic.ClusterName, AllowAdmin: c.Classic.AllowAdmin, View: announcer.View, Alone: announcer.IsIsolatedFromPeers,
 		Advertise: map[string]string{}, Ports: map[string]uint16{}, MaxPullMessages: c.Classic.MaxPullMessages,
 		CreateTopics: c.AutoCreateTopicEnable, DefaultQueues: c.DefaultTopicQueueNums, MaxBody: int(c.MaxMessageSize),
 		MaxMemory: max(min(512<<20, env.MemoryLimit()/4), 4*int64(c.MaxMessageSize)),

@@ -154,7 +154,7 @@ func (c *Config) checkBrokers() error {
 		named := func(entry string) bool { return strings.HasPrefix(entry, name+"/") }
 		c.brokers = append(c.brokers, route.Addresses{
 			Name: name, Storages: storages[name], ConfigSyncs: tables[name],
-			Unnamed: !slices.ContainsFunc(slices.Concat(c.Storages, c.ConfigSyncs), named),
+			HasDefaultName: !slices.ContainsFunc(slices.Concat(c.Storages, c.ConfigSyncs), named),
 		})
 	}
 	return nil

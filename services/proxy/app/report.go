@@ -30,10 +30,10 @@ const maxNetworks = 32
 func newAnnouncer(c *Config, env *service.Env, node *Node, shared *core.Core, main net.Listener) *peers.Announcer {
 	host, _ := os.Hostname() // Without a name the address identifies it.
 	a := peers.NewAnnouncer(shared.Cluster, env.Machine.Network, env.Logger)
-	a.Host, a.Listen, a.Version, a.Started = host, main.Addr().String(), env.Version, time.Now()
-	a.Limits, a.Routes = shared.Limits.Report, routeKinds[c.Classic.Routes]
+	a.Host, a.Listen, a.Version, a.StartedAt = host, main.Addr().String(), env.Version, time.Now()
+	a.ReachedLimits, a.RouteMode = shared.Limits.Report, routeKinds[c.Classic.Routes]
 	if node != nil {
-		a.Node = &clusterv1.Node{BrokerName: node.BrokerName, NodeId: node.ID, Address: node.Address, Peers: node.Peers}
+		a.LocalStorage = &clusterv1.Node{BrokerName: node.BrokerName, NodeId: node.ID, Address: node.Address, Peers: node.Peers}
 	}
 	return a
 }
@@ -46,7 +46,7 @@ func (f *classicFront) reportTo(
 		"autoCreateSubscriptionGroup=%t maxMessageSize=%d", c.Classic.ClusterName, c.Classic.AllowAdmin,
 		c.Classic.VIPChannel, strings.EqualFold(c.Rights.Mode, authz.Enforce), c.AutoCreateTopicEnable,
 		c.AutoCreateSubscriptionGroup, int64(c.MaxMessageSize))
-	a.ClassicAddresses, a.Advertises, a.Ready = f.Addresses(main[0].Addr()), f.Advertises, ready
+	a.ClassicAddresses, a.HasAdvertisedAddress, a.Ready = f.Addresses(main[0].Addr()), f.Advertises, ready
 	a.DescribeClassic = func() *clusterv1.ClassicAccess {
 		access := &clusterv1.ClassicAccess{
 			Settings: settings, RequiresTls: !c.AllowPlainText, HasCertificate: c.TLS.CertFile != "",

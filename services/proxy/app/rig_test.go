@@ -86,7 +86,7 @@ func linkBackends() error {
 	self, err := os.Executable()
 	for name := range backends {
 		program := self
-		if built := programtest.Built(); built != "" {
+		if built := programtest.PrebuiltDir(); built != "" {
 			program = filepath.Join(built, name)
 		}
 		err = errors.Join(err, os.Symlink(program, filepath.Join(scratch, name)))

@@ -40,11 +40,11 @@ func namingTLS(err error, keys string) error {
 }
 
 func openGate(c *Config, env *service.Env) (*access.Gate, error) {
-	gate := &access.Gate{Cluster: rights.Cluster(c.Classic.ClusterName), Balancers: c.balancers}
+	gate := &access.Gate{ClusterResource: rights.Cluster(c.Classic.ClusterName), TrustedBalancers: c.balancers}
 	guard, err := authz.Open(authz.Options{
 		Section: c.Rights, Service: "proxy", Cluster: c.Classic.ClusterName, Log: env.Logger, Meters: env.MeterProvider,
 		SelfChecked: []string{v2.MessagingService_ServiceDesc.ServiceName}, FS: env.Machine.FS,
-		Source: gate.Source, NodeClusters: func() []string { return gate.NodeClusters() },
+		Source: gate.ClientAddr, NodeClusters: func() []string { return gate.NodeClusterNames() },
 	})
 	if err != nil {
 		return nil, err

@@ -79,7 +79,7 @@ func TestEveryRequestNeedsItsRight(t *testing.T) {
 
 // brokerRig is newSecuredRig for the proxy inside a broker.
 func brokerRig(t *testing.T) *rig {
-	group, err := startSecured(programtest.Folder(t, "broker"), t.TempDir(), cluster.Broker)
+	group, err := startSecured(programtest.BinDir(t, "broker"), t.TempDir(), cluster.Broker)
 	if group != nil {
 		t.Cleanup(func() { _ = group.Close() })
 	}

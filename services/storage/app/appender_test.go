@@ -141,15 +141,15 @@ func TestAnAppenderKeepsTheTurns(t *testing.T) {
 		var want []string
 		for i := range 30 {
 			p, refused := putOf(fmt.Sprint(i)), i%7 == 6
-			p.Turn = new(turn.Turn)
-			lines.Take(turn.Queue{}, p.Turn)
+			p.OrderTicket = new(turn.Turn)
+			lines.Take(turn.Queue{}, p.OrderTicket)
 			if refused {
 				p.Queue = 1000
 			} else {
 				want = append(want, fmt.Sprint(i))
 			}
 			all.Go(func() {
-				defer p.Turn.End()
+				defer p.OrderTicket.End()
 				if _, err := r.Append(t.Context(), p); refused != (errdefs.ClassOf(err) == errdefs.InvalidArgument) {
 					t.Errorf("put %d: %v", i, err)
 				}
@@ -289,11 +289,11 @@ func TestAnUnconfirmedPutGoesToTheNextMasterFirst(t *testing.T) {
 			ended := make(chan error, 2)
 			send := func(body string) {
 				p := putOf(body)
-				p.Turn, p.Retries = new(turn.Turn), groupnode.RetryEvenIfUnknown
+				p.OrderTicket, p.Retries = new(turn.Turn), groupnode.RetryEvenIfUnknown
 				p.Messages[0].Properties = []byte("UNIQ_KEY\x01id\x02")
-				lines.Take(turn.Queue{}, p.Turn)
+				lines.Take(turn.Queue{}, p.OrderTicket)
 				go func() {
-					defer p.Turn.End()
+					defer p.OrderTicket.End()
 					_, err := a.Append(t.Context(), p)
 					ended <- err
 				}()
@@ -324,19 +324,19 @@ func TestAPutWaitsForOneInTheLogOfAnotherMaster(t *testing.T) {
 		var lines turn.Lines
 		puts := []groupnode.Put{putOf("first"), putOf("second"), putOf("third")}
 		for i := range puts {
-			puts[i].Turn = new(turn.Turn)
-			lines.Take(turn.Queue{}, puts[i].Turn)
+			puts[i].OrderTicket = new(turn.Turn)
+			lines.Take(turn.Queue{}, puts[i].OrderTicket)
 		}
 		ended := make(chan error, 2)
 		for _, p := range puts[:2] {
 			go func() {
-				defer p.Turn.End()
+				defer p.OrderTicket.End()
 				_, err := old.Append(t.Context(), p)
 				ended <- err
 			}()
 		}
 		hang.Await()
-		if err := puts[2].Turn.AwaitFront(t.Context()); err != nil {
+		if err := puts[2].OrderTicket.AwaitFront(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
@@ -365,9 +365,9 @@ func TestARefusedPutDoesNotCountAsInTheLog(t *testing.T) {
 		g[0].awaitSlaves(0)
 		var lines turn.Lines
 		first, second := putOf("first"), putOf("second")
-		first.Turn, second.Turn = new(turn.Turn), new(turn.Turn)
-		lines.Take(turn.Queue{}, first.Turn)
-		lines.Take(turn.Queue{}, second.Turn)
+		first.OrderTicket, second.OrderTicket = new(turn.Turn), new(turn.Turn)
+		lines.Take(turn.Queue{}, first.OrderTicket)
+		lines.Take(turn.Queue{}, second.OrderTicket)
 		if results, err := r.Append(t.Context(), first); err != nil || client.Stored(results[0].GetStatus()) {
 			t.Fatalf("%v, %v", results, err)
 		}

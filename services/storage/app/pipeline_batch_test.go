@@ -24,10 +24,10 @@ func (r *appenderRig) batchesInLine(count int) (bodies []string, wait func()) {
 		for j := range p.Messages {
 			p.Messages[j].Properties = fmt.Appendf(nil, "UNIQ_KEY\x01%s\x02", p.Messages[j].Body)
 		}
-		p.Turn, p.Retries = new(turn.Turn), groupnode.RetryEvenIfUnknown
-		lines.Take(turn.Queue{}, p.Turn)
+		p.OrderTicket, p.Retries = new(turn.Turn), groupnode.RetryEvenIfUnknown
+		lines.Take(turn.Queue{}, p.OrderTicket)
 		all.Go(func() {
-			defer p.Turn.End()
+			defer p.OrderTicket.End()
 			results, err := r.Append(r.t.Context(), p)
 			if err != nil || len(results) != len(p.Messages) {
 				r.t.Errorf("put %d: %v, %v", i, results, err)

@@ -20,12 +20,12 @@ func (r *appenderRig) pipeline(count int) (bodies []string, wait func()) {
 	var all sync.WaitGroup
 	for i := range count {
 		p := putOf(fmt.Sprint(i))
-		p.Turn, p.Retries = new(turn.Turn), groupnode.RetryEvenIfUnknown
+		p.OrderTicket, p.Retries = new(turn.Turn), groupnode.RetryEvenIfUnknown
 		p.Messages[0].Properties = fmt.Appendf(nil, "UNIQ_KEY\x01%d\x02", i)
-		lines.Take(turn.Queue{}, p.Turn)
+		lines.Take(turn.Queue{}, p.OrderTicket)
 		bodies = append(bodies, fmt.Sprint(i))
 		all.Go(func() {
-			defer p.Turn.End()
+			defer p.OrderTicket.End()
 			// Puts that a new master has refused are repeated one by one, which can exceed the default timeout.
 			ctx, cancel := context.WithTimeout(r.t.Context(), 2*testkit.Patience)
 			defer cancel()

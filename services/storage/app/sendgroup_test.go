@@ -25,8 +25,8 @@ func (r *appenderRig) prepare(p groupnode.Put, limit time.Duration) *startedPut 
 	ctx, cancel := context.WithTimeout(r.t.Context(), limit)
 	r.t.Cleanup(cancel)
 	s := &startedPut{tried: make(chan struct{})}
-	r.Prepare(ctx, &p, &s.Try)
-	s.Owner, p.Started = s, &s.Try
+	r.PrepareFirstTry(ctx, &p, &s.Try)
+	s.CallerData, p.FirstTry = s, &s.Try
 	s.outcome = func() (client.Status, error) {
 		<-s.tried
 		results, err := r.Append(ctx, p)
@@ -41,7 +41,7 @@ func (r *appenderRig) prepare(p groupnode.Put, limit time.Duration) *startedPut 
 // Tried implements groupnode.Sender.
 func (*appenderRig) Tried(tries []*groupnode.Try) {
 	for _, try := range tries {
-		s, _ := try.Owner.(*startedPut)
+		s, _ := try.CallerData.(*startedPut)
 		close(s.tried)
 	}
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
-func (c *Config) siteKeys() standby.Keys {
-	return standby.Keys{
-		Prefix: "ha.", Self: cmp.Or(c.Advertise, c.Listen), Peers: c.HA.Peers, Standby: c.HA.Standby, Drill: c.HA.Drill,
+func (c *Config) siteKeys() standby.Settings {
+	return standby.Settings{
+		KeyPrefix: "ha.", Self: cmp.Or(c.Advertise, c.Listen), Peers: c.HA.Peers, Standby: c.HA.Standby, Drill: c.HA.Drill,
 	}
 }
 
@@ -46,7 +46,7 @@ func (c *Config) ownSite() []string {
 func (a *app) sites() mastership.SiteOptions {
 	keys := a.cfg.siteKeys()
 	return mastership.SiteOptions{
-		Other: keys.OtherSite(), Standby: keys.IsStandby(), Drill: keys.Drill, Archives: a.cfg.Archive.URL != "",
+		Other: keys.OtherSiteAddrs(), Standby: keys.IsStandby(), Drill: keys.Drill, Archives: a.cfg.Archive.URL != "",
 		TablesObstacle: func() string { return a.configLink.Report().Reason },
 	}
 }

@@ -149,7 +149,7 @@ func (a *app) progress(out *storagev1.StatusResponse, st *mastership.State) {
 		if !st.Role.Master() && s.State == replication.LinkDisconnected {
 			continue // it was this node's slave when that was a master; a slave of a slave reports itself that it has no upstream
 		}
-		if s.State == replication.LinkDisconnected && slices.Contains(a.cfg.siteKeys().OtherSite(), s.Address) {
+		if s.State == replication.LinkDisconnected && slices.Contains(a.cfg.siteKeys().OtherSiteAddrs(), s.Address) {
 			continue // The status of the sites reports it.
 		}
 		if remedy := st.AbsentSlaves[s.NodeID]; remedy != "" {

@@ -85,6 +85,6 @@ func (q *Queues) LogEnd(ctx context.Context) (int64, error) {
 // HasLog reports whether the storage responds, and has the log of a master with this epoch history up to an end.
 func (q *Queues) HasLog(ctx context.Context, master epochs.History, end int64) bool {
 	st, err := q.admin.Status(tracing.Untraced(ctx), &storagev1.StatusRequest{})
-	shared := epochs.FromProto(st.GetEpochs()).Shared(master.Last().Epoch, []epochs.History{master})
+	shared := epochs.FromProto(st.GetEpochs()).SharedPrefixEnd(master.Last().Epoch, []epochs.History{master})
 	return err == nil && min(shared, st.GetWatermarks().GetWrittenOffset()) >= end
 }

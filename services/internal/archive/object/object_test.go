@@ -18,7 +18,7 @@ import (
 
 var (
 	epoch   = epochs.Key{Number: 3, ID: 0xcd}
-	history = epochs.History{{Epoch: 1, ID: 0xab}, epoch.At(4096)}
+	history = epochs.History{{Epoch: 1, ID: 0xab}, epoch.EntryAt(4096)}
 	point   = Point{FileSize: 4096, Starts: []Start{{"T", 1, 7}}, Tables: map[string][]byte{"topics.json": []byte("{}")}}
 )
 

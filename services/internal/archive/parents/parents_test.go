@@ -174,7 +174,7 @@ func upload(t *testing.T, b bucket.Bucket, id uint64, kind archive.Kind, o Origi
 	t.Helper()
 	a := remote.New(b, remote.Log{Cluster: child.Cluster, Broker: child.Broker, ID: id})
 	n := archive.Name{Kind: archive.KindEpoch, Epoch: epochs.Key{Number: 1, ID: id}, Time: time}
-	_, _, err := a.Write(t.Context(), n, object.EncodeHistory(epochs.History{n.Epoch.At(0)}))
+	_, _, err := a.Write(t.Context(), n, object.EncodeHistory(epochs.History{n.Epoch.EntryAt(0)}))
 	testkit.Must(t, err)
 	data := record.Append(nil, &record.Draft{Topic: "T"}, false)
 	record.Stamp(data, 0, o.Offset, o.StoreTime)

@@ -19,7 +19,7 @@ import (
 
 var (
 	epoch   = epochs.Key{Number: 1, ID: 7}
-	history = epochs.History{epoch.At(0)}
+	history = epochs.History{epoch.EntryAt(0)}
 )
 
 type rig struct {

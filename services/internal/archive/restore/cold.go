@@ -29,7 +29,7 @@ func (r *run) bypassColdEpoch() {
 	if isFirst := n.Epoch.ID == r.log.ID; !cold || !isFirst && !r.SkipOlder {
 		return
 	}
-	alone := epochs.History{n.Epoch.At(0)}
+	alone := epochs.History{n.Epoch.EntryAt(0)}
 	if _, err := r.listing.Restore(alone, r.time); err == nil {
 		r.listing.Histories[n] = alone
 	}

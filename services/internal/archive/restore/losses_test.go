@@ -158,7 +158,7 @@ func TestARecordThatWasDamagedBeforeItsUpload(t *testing.T) {
 func TestTwoHistoriesDemandAChoice(t *testing.T) {
 	for _, number := range []int64{2, epochs.GenerationFloor(1) + 1} {
 		m := usual(t)
-		m.announce(epochs.History{m.epoch.At(0), {Epoch: number, ID: 9, Start: offsetOf(6)}})
+		m.announce(epochs.History{m.epoch.EntryAt(0), {Epoch: number, ID: 9, Start: offsetOf(6)}})
 		m.tail(6, 7)
 		m.point(0, 7)
 		o := m.options(memfs.New(), 0)

@@ -192,7 +192,7 @@ func TestTheOperatorChooses(t *testing.T) {
 	m.restores(choose("", "0000000000000002", 0), 0, 2, 1)
 
 	// Two masters on copies of one folder have each begun an epoch 2, which truncates the log.
-	first := m.epoch.At(0)
+	first := m.epoch.EntryAt(0)
 	m.began = 200
 	for _, id := range []uint64{8, 9} {
 		m.announce(epochs.History{first, {Epoch: 2, ID: id, Start: offsetOf(int(id) - 2)}})

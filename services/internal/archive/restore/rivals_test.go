@@ -15,7 +15,7 @@ import (
 func continued(t *testing.T, number int64, from int) *master {
 	m := usual(t)
 	m.began = 145
-	m.announce(epochs.History{m.epoch.At(0), {Epoch: number, ID: 9, Start: offsetOf(from)}})
+	m.announce(epochs.History{m.epoch.EntryAt(0), {Epoch: number, ID: 9, Start: offsetOf(from)}})
 	m.tail(from, 15)
 	m.point(4, 15)
 	return m

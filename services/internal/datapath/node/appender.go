@@ -36,28 +36,28 @@ const (
 
 // Appender stores messages at the master of a broker group. Its methods may be called concurrently.
 type Appender struct {
-	storages     client.Carrier
-	network      *network.Network
-	shards       uint32
-	largeBatches *semaphore.Weighted // It bounds the memory of large batches.
+	storages        client.Carrier
+	network         *network.Network
+	shardCount      uint32
+	largeBatchSlots *semaphore.Weighted // It bounds the memory of large batches.
 
-	mu     sync.Mutex
-	master string // It is the address that SetMaster was last given.
-	links  map[linkKey]*link
-	closed bool
+	mu         sync.Mutex
+	masterAddr string // It is the address that SetMaster was last given.
+	links      map[linkKey]*link
+	closed     bool
 }
 
 type linkKey struct {
-	addr  string
-	local sendgroup.Storage // It is nil if the node is reached over gRPC.
-	shard int
+	addr         string
+	localStorage sendgroup.Storage // It is nil if the node is reached over gRPC.
+	shard        int
 }
 
 // NewAppender returns the Appender for the storages of a client, in the process that has the network.
 func NewAppender(n *network.Network, c *client.Client) *Appender {
 	return &Appender{
-		storages: c.Carrier(), network: n, shards: uint32(max(runtime.GOMAXPROCS(0)/coresPerShard, 1)),
-		largeBatches: semaphore.NewWeighted(packedbatch.Room), links: map[linkKey]*link{},
+		storages: c.Carrier(), network: n, shardCount: uint32(max(runtime.GOMAXPROCS(0)/coresPerShard, 1)),
+		largeBatchSlots: semaphore.NewWeighted(packedbatch.Room), links: map[linkKey]*link{},
 	}
 }
 
@@ -66,13 +66,13 @@ func NewAppender(n *network.Network, c *client.Client) *Appender {
 func (a *Appender) SetMaster(addr string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.master = addr
+	a.masterAddr = addr
 	a.storages.SetMaster(addr)
 	for key, l := range a.links {
 		switch {
 		case key.addr == addr:
 			continue
-		case key.local != nil:
+		case key.localStorage != nil:
 			l.cancel(ErrReplaced)
 		default: // The stream ends after its last answer. While it is open, the client keeps asking for its node's status.
 			l.close(errNotQueued)
@@ -91,8 +91,8 @@ func (a *Appender) Close() {
 	}
 }
 
-// link returns a shard's link to the node that is taken for the master. It does not wait for a connection.
-func (a *Appender) link(shard int) (*link, error) {
+// linkToMaster returns a shard's link to the node that is taken for the master. It does not wait for a connection.
+func (a *Appender) linkToMaster(shard int) (*link, error) {
 	addr, err := a.storages.Master()
 	if err != nil {
 		return nil, err
@@ -103,8 +103,8 @@ func (a *Appender) link(shard int) (*link, error) {
 		return nil, client.ErrClosed
 	}
 	key := linkKey{addr: addr, shard: shard}
-	if addr == a.master {
-		key.local = storageAt(a.network, addr)
+	if addr == a.masterAddr {
+		key.localStorage = storageAt(a.network, addr)
 	}
 	if l := a.links[key]; l != nil {
 		at, err := l.closeReason()
@@ -113,8 +113,8 @@ func (a *Appender) link(shard int) (*link, error) {
 		}
 	}
 	l := openLink(addr, func(ctx context.Context, l *link) error {
-		if key.local != nil {
-			return l.runInProcess(ctx, key.local)
+		if key.localStorage != nil {
+			return l.runInProcess(ctx, key.localStorage)
 		}
 		return l.runOverGRPC(ctx, a.storages)
 	})
@@ -128,8 +128,8 @@ func (a *Appender) Start(shard uint32, from Sender, tries []*Try) {
 	for _, t := range tries {
 		t.sender = from
 	}
-	if l, err := a.link(int(shard % a.shards)); err == nil {
-		tries = l.add(tries)
+	if l, err := a.linkToMaster(int(shard % a.shardCount)); err == nil {
+		tries = l.enqueue(tries)
 	}
 	for _, t := range tries {
 		t.err = errNotQueued
@@ -137,19 +137,19 @@ func (a *Appender) Start(shard uint32, from Sender, tries []*Try) {
 	notifySenders(tries)
 }
 
-// Prepare makes t the first try of a put, for Start. It reports false for a large put, which only Append takes. The
+// PrepareFirstTry makes t the first try of a put, for Start. It reports false for a large put, which only Append takes. The
 // context must have a deadline.
-func (a *Appender) Prepare(ctx context.Context, p *Put, t *Try) bool {
+func (a *Appender) PrepareFirstTry(ctx context.Context, p *Put, t *Try) bool {
 	if p.isLarge() {
 		return false
 	}
-	ctx, t.putSpan = a.begin(ctx, p)
+	ctx, t.putSpan = a.assignIDsAndSpan(ctx, p)
 	t.prepare(ctx, p)
 	return true
 }
 
-// begin gives a put the ids and the span that all its tries share. The span is nil unless the trace is recorded.
-func (a *Appender) begin(ctx context.Context, p *Put) (_ context.Context, span trace.Span) {
+// assignIDsAndSpan gives a put the ids and the span that all its tries share. The span is nil unless the trace is recorded.
+func (a *Appender) assignIDsAndSpan(ctx context.Context, p *Put) (_ context.Context, span trace.Span) {
 	if p.Retries == RetryEvenIfUnknown {
 		p.Begin()
 		p.addMissingIDs()
@@ -167,15 +167,15 @@ func (a *Appender) begin(ctx context.Context, p *Put) (_ context.Context, span t
 // does not wait if the put was started, and that try is Confirmed.
 func (a *Appender) Append(ctx context.Context, p Put) (results []*client.Result, err error) {
 	var span trace.Span
-	first := p.Started
+	first := p.FirstTry
 	if first.Unclaimed() {
-		first.claimed, span, p.Messages = true, first.putSpan, first.send.Messages
+		first.claimedByAppend, span, p.Messages = true, first.putSpan, first.send.Messages
 		if span != nil {
 			ctx = trace.ContextWithSpan(ctx, span)
 		}
 	} else {
 		first = nil
-		ctx, span = a.begin(ctx, &p)
+		ctx, span = a.assignIDsAndSpan(ctx, &p)
 	}
 	if first != nil && first.Confirmed() {
 		results = first.results

@@ -47,10 +47,10 @@ func appendInLine(t *testing.T, a *Appender, count int) []*client.Result {
 	var all sync.WaitGroup
 	for i := range count {
 		p := numberedPut(i)
-		p.SentAsBatch, p.Turn = i%2 == 1, new(turn.Turn)
-		lines.Take(turn.Queue{}, p.Turn)
+		p.SentAsBatch, p.OrderTicket = i%2 == 1, new(turn.Turn)
+		lines.Take(turn.Queue{}, p.OrderTicket)
 		all.Go(func() {
-			defer p.Turn.End()
+			defer p.OrderTicket.End()
 			if results, err := a.Append(t.Context(), p); err != nil {
 				t.Errorf("put %d: %v", i, err)
 			} else {
@@ -92,7 +92,7 @@ func (s *sessionStorage) Append(group []*sendgroup.Send) {
 	for _, send := range group {
 		s.sends = append(s.sends, *send)
 		o := sendgroup.Outcome{Number: send.Number, Err: sendgroup.ErrNotNext}
-		if send.After == 0 {
+		if send.Predecessor == 0 {
 			o.Results, o.Err = []*client.Result{{Status: client.StatusDiskFull}}, nil
 		}
 		s.answer([]sendgroup.Outcome{o})
@@ -142,16 +142,16 @@ func TestTheLinkToAFormerMasterClosesAndStillTakesAnswers(t *testing.T) {
 	defer l.cancel(nil)
 	a.links[linkKey{addr: l.addr}] = l
 	queue := func() *Try {
-		try := &Try{sender: make(waiter)}
+		try := &Try{sender: make(tryWaiter)}
 		try.prepare(t.Context(), new(numberedPut(0)))
-		l.add([]*Try{try})
+		l.enqueue([]*Try{try})
 		return try
 	}
 	sent := queue()
-	l.takeGroup(nil)
+	l.takeSendGroup(nil)
 	queued := queue()
 	a.SetMaster(master.Addr())
-	l.answer([]sendgroup.Outcome{{Number: 1, Results: []*client.Result{{Status: client.StatusOK}}}})
+	l.deliverOutcomes([]sendgroup.Outcome{{Number: 1, Results: []*client.Result{{Status: client.StatusOK}}}})
 	if !sent.Confirmed() || !errors.Is(queued.err, errNotQueued) || len(a.links) != 0 {
 		t.Errorf("the sent try has %v, the queued one has %v, and %d links are left", sent.err, queued.err, len(a.links))
 	}

@@ -60,7 +60,7 @@ func followOverGRPC(ctx context.Context, m storagev1.MessageServiceClient, f Que
 			}
 		}
 	})
-	return receiveBounds(stream.Recv, f)
+	return receiveQueueBounds(stream.Recv, f)
 }
 
 // watchOverGRPC follows a storage of release 5 or earlier, which always reports all queues.
@@ -69,7 +69,7 @@ func watchOverGRPC(ctx context.Context, m storagev1.MessageServiceClient, f Queu
 	if err != nil {
 		return err
 	}
-	return receiveBounds(stream.Recv, f)
+	return receiveQueueBounds(stream.Recv, f)
 }
 
 // queuePage is an answer of either stream.
@@ -78,7 +78,7 @@ type queuePage interface {
 	GetMore() bool
 }
 
-func receiveBounds[P queuePage](receive func() (P, error), f QueueWatcher) error {
+func receiveQueueBounds[P queuePage](receive func() (P, error), f QueueWatcher) error {
 	for {
 		page, err := receive()
 		if err != nil {

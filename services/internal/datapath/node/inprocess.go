@@ -37,15 +37,15 @@ func storageAt(n *network.Network, addr string) Storage {
 	return s
 }
 
-// Coordinators returns the function that finds the coordinators of a process, for coordinator.Options.InProcess.
-func Coordinators(n *network.Network) func(addr string) coordinator.InProcess {
+// CoordinatorFinder returns the function that finds the coordinators of a process, for coordinator.Options.InProcess.
+func CoordinatorFinder(n *network.Network) func(addr string) coordinator.InProcess {
 	return func(addr string) coordinator.InProcess {
 		c, _ := n.Nodes().At(addr).(coordinator.InProcess)
 		return c
 	}
 }
 
-// Transactions returns the function that finds the storages of a process, for client.Options.InProcess.
-func Transactions(n *network.Network) func(addr string) client.InProcess {
+// TransactionStorageFinder returns the function that finds the storages of a process, for client.Options.InProcess.
+func TransactionStorageFinder(n *network.Network) func(addr string) client.InProcess {
 	return func(addr string) client.InProcess { return storageAt(n, addr) }
 }

@@ -35,54 +35,54 @@ type link struct {
 	cancel context.CancelCauseFunc // It fails all tries of the link with the cause.
 	wake   syncx.Wakeup
 
-	mu         sync.Mutex
-	lastNumber uint64 // It is the number of the last try.
-	queue      []*Try
-	sent       map[uint64]*Try
-	sweeper    *time.Timer
-	sweepAt    time.Time // It is the deadline for which the sweeper is set, or zero.
-	closed     error     // It says why the link takes no more tries.
-	closedAt   time.Time
+	mu            sync.Mutex
+	lastTryNumber uint64 // It is the number of the last try.
+	queuedTries   []*Try
+	sentTries     map[uint64]*Try
+	expiryTimer   *time.Timer
+	nextExpiry    time.Time // It is the deadline for which the sweeper is set, or zero.
+	closeErr      error     // It says why the link takes no more tries.
+	closedAt      time.Time
 }
 
 // openLink returns a link, and calls run in a new goroutine. The link ends with the error of run.
 func openLink(addr string, run func(context.Context, *link) error) *link {
 	ctx, cancel := context.WithCancelCause(tracing.Untraced(context.Background()))
-	l := &link{addr: addr, cancel: cancel, wake: syncx.NewWakeup(), sent: map[uint64]*Try{}}
+	l := &link{addr: addr, cancel: cancel, wake: syncx.NewWakeup(), sentTries: map[uint64]*Try{}}
 	context.AfterFunc(ctx, func() { l.fail(context.Cause(ctx)) })
 	go func() { cancel(run(ctx, l)) }()
 	return l
 }
 
-// add queues the tries that need not wait for an earlier put of their sender, and returns the others.
-func (l *link) add(tries []*Try) (others []*Try) {
+// enqueue queues the tries that need not wait for an earlier put of their sender, and returns the others.
+func (l *link) enqueue(tries []*Try) (others []*Try) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.closed != nil {
+	if l.closeErr != nil {
 		return tries
 	}
 	for _, t := range tries {
-		after, joined := t.turn.Join(l.addr, l, l.lastNumber+1)
+		after, joined := t.orderTicket.Join(l.addr, l, l.lastTryNumber+1)
 		if !joined {
 			others = append(others, t)
 			continue
 		}
-		l.lastNumber++
-		t.setQueued(l.addr, l.lastNumber, after)
-		l.queue = append(l.queue, t)
-		l.sweepAfter(t.send.Deadline)
+		l.lastTryNumber++
+		t.setQueued(l.addr, l.lastTryNumber, after)
+		l.queuedTries = append(l.queuedTries, t)
+		l.scheduleExpiry(t.send.Deadline)
 	}
 	l.wake.Send()
 	return others
 }
 
-// eachGroup passes on the queued tries, with an estimate of their bytes, until the link is closed or carry fails.
-func (l *link) eachGroup(carry func(group []*sendgroup.Send, size int) error) error {
+// forEachSendGroup passes on the queued tries, with an estimate of their bytes, until the link is closed or carry fails.
+func (l *link) forEachSendGroup(carry func(group []*sendgroup.Send, size int) error) error {
 	var group []*sendgroup.Send
 	for {
 		<-l.wake
 		l.mu.Lock()
-		closed, busy, few := l.closed, len(l.sent) > 0 || len(group) > 1, len(l.queue) < enoughSends
+		closed, busy, few := l.closeErr, len(l.sentTries) > 0 || len(group) > 1, len(l.queuedTries) < enoughSends
 		l.mu.Unlock()
 		if closed != nil {
 			return closed
@@ -91,7 +91,7 @@ func (l *link) eachGroup(carry func(group []*sendgroup.Send, size int) error) er
 			runtime.Gosched()
 		}
 		var size int
-		if group, size = l.takeGroup(group[:0]); len(group) == 0 {
+		if group, size = l.takeSendGroup(group[:0]); len(group) == 0 {
 			continue
 		}
 		if err := carry(group, size); err != nil {
@@ -101,12 +101,12 @@ func (l *link) eachGroup(carry func(group []*sendgroup.Send, size int) error) er
 	}
 }
 
-// takeGroup moves the first tries of the queue into an empty group.
-func (l *link) takeGroup(group []*sendgroup.Send) (_ []*sendgroup.Send, size int) {
+// takeSendGroup moves the first tries of the queue into an empty group.
+func (l *link) takeSendGroup(group []*sendgroup.Send) (_ []*sendgroup.Send, size int) {
 	var expired []*Try
 	messages := 0
 	l.mu.Lock()
-	for _, t := range l.queue {
+	for _, t := range l.queuedTries {
 		if t.expire() {
 			expired = append(expired, t)
 			continue
@@ -116,25 +116,25 @@ func (l *link) takeGroup(group []*sendgroup.Send) (_ []*sendgroup.Send, size int
 			l.wake.Send()
 			break
 		}
-		t.wasSent, l.sent[t.send.Number] = true, t
+		t.wasSent, l.sentTries[t.send.Number] = true, t
 		group, size = append(group, &t.send), size+t.size
 	}
-	l.queue = slices.Delete(l.queue, 0, len(group)+len(expired))
+	l.queuedTries = slices.Delete(l.queuedTries, 0, len(group)+len(expired))
 	l.mu.Unlock()
 	notifySenders(expired)
 	return group, size
 }
 
-// answer ends the tries that the storage has answered, unless they have expired.
-func (l *link) answer(outcomes []sendgroup.Outcome) {
+// deliverOutcomes ends the tries that the storage has answered, unless they have expired.
+func (l *link) deliverOutcomes(outcomes []sendgroup.Outcome) {
 	ended := make([]*Try, 0, len(outcomes))
 	l.mu.Lock()
 	for _, o := range outcomes {
-		t := l.sent[o.Number]
+		t := l.sentTries[o.Number]
 		if t == nil {
 			continue
 		}
-		delete(l.sent, o.Number)
+		delete(l.sentTries, o.Number)
 		if t.results, t.err = o.Results, o.Err; o.Err == nil && len(o.Results) != len(t.send.Messages) {
 			t.err = errWrongAnswer
 		}
@@ -144,50 +144,50 @@ func (l *link) answer(outcomes []sendgroup.Outcome) {
 	notifySenders(ended)
 }
 
-// sweepAfter schedules a search for expired tries just after a deadline. The caller holds the lock.
-func (l *link) sweepAfter(deadline time.Time) {
-	if !l.sweepAt.IsZero() && !deadline.Before(l.sweepAt) {
+// scheduleExpiry schedules a search for expired tries just after a deadline. The caller holds the lock.
+func (l *link) scheduleExpiry(deadline time.Time) {
+	if !l.nextExpiry.IsZero() && !deadline.Before(l.nextExpiry) {
 		return
 	}
 	now := time.Now()
-	if !l.sweepAt.IsZero() && !l.sweepAt.After(now) { // The sweep is about to run, and must not be put off.
+	if !l.nextExpiry.IsZero() && !l.nextExpiry.After(now) { // The sweep is about to run, and must not be put off.
 		return
 	}
 	wait := min(max(deadline.Sub(now), 0), sweepEvery)
-	if l.sweepAt = now.Add(wait); l.sweeper == nil {
-		l.sweeper = time.AfterFunc(wait+sweepDelay, l.sweep)
+	if l.nextExpiry = now.Add(wait); l.expiryTimer == nil {
+		l.expiryTimer = time.AfterFunc(wait+sweepDelay, l.expireTries)
 	} else {
-		l.sweeper.Reset(wait + sweepDelay)
+		l.expiryTimer.Reset(wait + sweepDelay)
 	}
 }
 
-// await waits for the end of a try. When ctx ends, it has the sweeper expire that try.
-func (l *link) await(ctx context.Context, done waiter) {
+// awaitTry waits for the end of a try. When ctx ends, it has the sweeper expire that try.
+func (l *link) awaitTry(ctx context.Context, done tryWaiter) {
 	select {
 	case <-done:
 	case <-ctx.Done():
 		l.mu.Lock()
-		l.sweepAfter(time.Now())
+		l.scheduleExpiry(time.Now())
 		l.mu.Unlock()
 		<-done
 	}
 }
 
-// sweep ends the tries that have expired.
-func (l *link) sweep() {
+// expireTries ends the tries that have expired.
+func (l *link) expireTries() {
 	var ended []*Try
 	expires := func(t *Try) bool {
 		if !t.expire() {
-			l.sweepAfter(t.send.Deadline)
+			l.scheduleExpiry(t.send.Deadline)
 			return false
 		}
 		ended = append(ended, t)
 		return true
 	}
 	l.mu.Lock()
-	l.sweepAt = time.Time{}
-	maps.DeleteFunc(l.sent, func(_ uint64, t *Try) bool { return expires(t) })
-	l.queue = slices.DeleteFunc(l.queue, expires)
+	l.nextExpiry = time.Time{}
+	maps.DeleteFunc(l.sentTries, func(_ uint64, t *Try) bool { return expires(t) })
+	l.queuedTries = slices.DeleteFunc(l.queuedTries, expires)
 	l.mu.Unlock()
 	notifySenders(ended)
 }
@@ -196,14 +196,14 @@ func (l *link) sweep() {
 func (l *link) closeReason() (time.Time, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.closedAt, l.closed
+	return l.closedAt, l.closeErr
 }
 
 // close takes no more tries, and fails those that were not sent yet. The others still get their answers.
 func (l *link) close(cause error) {
 	l.mu.Lock()
-	ended := l.queue
-	l.queue, l.closed, l.closedAt = nil, cause, time.Now()
+	ended := l.queuedTries
+	l.queuedTries, l.closeErr, l.closedAt = nil, cause, time.Now()
 	l.mu.Unlock()
 	l.wake.Send()
 	for _, t := range ended {
@@ -216,8 +216,8 @@ func (l *link) close(cause error) {
 func (l *link) fail(cause error) {
 	l.close(cause)
 	l.mu.Lock()
-	ended := slices.Collect(maps.Values(l.sent))
-	clear(l.sent)
+	ended := slices.Collect(maps.Values(l.sentTries))
+	clear(l.sentTries)
 	l.mu.Unlock()
 	for _, t := range ended {
 		t.err, t.answerLost = cause, true
@@ -229,10 +229,10 @@ func (l *link) fail(cause error) {
 func (l *link) runInProcess(ctx context.Context, storage sendgroup.Storage) error {
 	session := storage.OpenSession(ctx, func(outcomes []sendgroup.Outcome) {
 		if ctx.Err() == nil { // Otherwise the cause says more than the waits that it has ended.
-			l.answer(outcomes)
+			l.deliverOutcomes(outcomes)
 		}
 	})
-	return l.eachGroup(func(group []*sendgroup.Send, _ int) error {
+	return l.forEachSendGroup(func(group []*sendgroup.Send, _ int) error {
 		session.Append(group)
 		return nil
 	})

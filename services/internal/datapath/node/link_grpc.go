@@ -59,14 +59,14 @@ func openGroupStream(ctx context.Context, storages client.Carrier, addr string) 
 
 // sendGroups writes to the stream until the link is closed. The reader of the stream learns of any failure.
 func (l *link) sendGroups(stream groupStream, maxSize int) {
-	_ = l.eachGroup(func(group []*sendgroup.Send, size int) error {
+	_ = l.forEachSendGroup(func(group []*sendgroup.Send, size int) error {
 		frame := sendgroup.NewFrame(group, size)
 		if frame.Size() <= maxSize {
 			return stream.SendMsg(frame)
 		}
 		frame.Release() // It would end the stream for all sends.
 		for _, s := range group {
-			l.answer([]sendgroup.Outcome{{Number: s.Number, Err: errTooLarge.With("max", maxSize)}})
+			l.deliverOutcomes([]sendgroup.Outcome{{Number: s.Number, Err: errTooLarge.With("max", maxSize)}})
 		}
 		return nil
 	})
@@ -88,6 +88,6 @@ func (l *link) receiveOutcomes(stream groupStream) error {
 		if outcomes, err = sendgroup.DecodeOutcomes(outcomes[:0], resp.GetOutcomes()); err != nil {
 			return errWrongAnswer.Wrap(err)
 		}
-		l.answer(outcomes)
+		l.deliverOutcomes(outcomes)
 	}
 }

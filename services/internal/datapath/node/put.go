@@ -24,13 +24,13 @@ type Put struct {
 	SentAsBatch bool
 	// Queue is the id of the queue. It comes from a client's route, which may be out of date.
 	Queue   int32
-	Retries Retries
-	// Turn is the ordering ticket that keeps the put behind earlier ones of its sender. It may be nil.
-	Turn *turn.Turn
+	Retries RetryPolicy
+	// OrderTicket is the ordering ticket that keeps the put behind earlier ones of its sender. It may be nil.
+	OrderTicket *turn.Turn
 	// ShardKey is any number that is the same for the puts of one sender. It spreads senders over the cores.
 	ShardKey uint32
-	// Started is the put's first try if Appender.Start has made it, and else nil. Only one Append takes it over.
-	Started *Try
+	// FirstTry is the put's first try if Appender.Start has made it, and else nil. Only one Append takes it over.
+	FirstTry *Try
 	Tries
 }
 
@@ -83,35 +83,35 @@ func (p *Put) addTrace(ctx context.Context) {
 // Tries is what all tries of a put have in common, so that a broker group stores it once. The zero value is for a put
 // that is not repeated.
 type Tries struct {
-	id       uint64 // It is the put id of the first message; the other messages count on from it.
-	began    time.Time
-	repeated bool // An earlier try may be stored.
+	putID       uint64 // It is the put id of the first message; the other messages count on from it.
+	firstTryAt  time.Time
+	mayBeStored bool // An earlier try may be stored.
 }
 
 // Begin is called before each try. The first call gives the put its id.
 func (t *Tries) Begin() {
-	if t.id == 0 {
-		t.id, t.began = record.NewPutID(), time.Now()
+	if t.putID == 0 {
+		t.putID, t.firstTryAt = record.NewPutID(), time.Now()
 	}
 }
 
 // Began returns when Begin was first called.
-func (t *Tries) Began() time.Time { return t.began }
+func (t *Tries) Began() time.Time { return t.firstTryAt }
 
 // End is called with the outcome of a try that another one follows.
 func (t *Tries) End(results []*client.Result, err error) {
 	if errors.Is(err, client.ErrOutcomeUnknown) || err == nil && client.Stored(results[0].GetStatus()) {
-		t.repeated = t.id != 0
+		t.mayBeStored = t.putID != 0
 	}
 }
 
-// Retries says when a put is tried again.
-type Retries uint8
+// RetryPolicy says when a put is tried again.
+type RetryPolicy uint8
 
 // Values of Retries.
 const (
 	// RetryWhileNotStored waits for a master, and stores the messages at most once.
-	RetryWhileNotStored Retries = iota
+	RetryWhileNotStored RetryPolicy = iota
 	// RetryEvenIfUnknown also sends again what may be stored. Only a master of release 3 or older then stores it twice.
 	RetryEvenIfUnknown
 	// NoRetry fails at once without a master.

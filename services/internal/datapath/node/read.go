@@ -48,8 +48,8 @@ type Reader interface {
 	Follow(ctx context.Context, f QueueWatcher) error
 }
 
-// Storages returns the function that finds the storages of a process, for coordinator.Options.InProcessStorage.
-func Storages(n *network.Network) func(addr string) coordinator.InProcessStorage {
+// StorageFinder returns the function that finds the storages of a process, for coordinator.Options.InProcessStorage.
+func StorageFinder(n *network.Network) func(addr string) coordinator.InProcessStorage {
 	return func(addr string) coordinator.InProcessStorage { return storageAt(n, addr) }
 }
 
@@ -61,16 +61,16 @@ func NewConsumer(n *network.Network, c *coordinator.Client) Consumer {
 // consumer leaves the search for nodes, the choice among them and the retries to its client.
 type consumer struct {
 	*coordinator.Client
-	network *network.Network
-	ahead   *readAhead
+	network   *network.Network
+	readAhead *readAhead
 }
 
 // Padding is the number of bytes that a reader wants left free in the buffer of its records.
 type Padding struct {
 	// Front is the free space before the first record.
 	Front int
-	// Added lets record.AppendPatched add so many bytes of properties to each record where it lies.
-	Added int
+	// PerRecord lets record.AppendPatched add so many bytes of properties to each record where it lies.
+	PerRecord int
 }
 
 // Records is the result of a read. Its records are checked copies. A storage of release 2 sends messages instead.
@@ -92,7 +92,7 @@ func (c consumer) ReadAtOnce(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (Records, bool) {
 	req.Raw = true
-	got, ok := c.ahead.readBuffered(by, req, room)
+	got, ok := c.readAhead.readBuffered(by, req, room)
 	if ok {
 		return got, true
 	}
@@ -110,7 +110,7 @@ func (c consumer) Read(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (Records, error) {
 	req.Raw = true
-	return c.ahead.read(ctx, by, req, room, func(req *storagev1.GetRequest, opts ...grpc.CallOption) (Records, error) {
+	return c.readAhead.read(ctx, by, req, room, func(req *storagev1.GetRequest, opts ...grpc.CallOption) (Records, error) {
 		return c.fetch(ctx, by, req, room, opts...)
 	})
 }

@@ -44,27 +44,27 @@ const (
 // nextPullKey names the pull that would continue a read. The proxy has a position checked again after a reset, and when
 // the master changes. Each check yields another Serving, so nothing that was read before a check is used after it.
 type nextPullKey struct {
-	by                 *coordinator.Serving
+	servedBy           *coordinator.Serving
 	group, topic, tags string
 	queue              int32
 	offset             int64
 }
 
-func keyOf(by *coordinator.Serving, req *storagev1.GetRequest, offset int64) nextPullKey {
+func nextPullKeyOf(by *coordinator.Serving, req *storagev1.GetRequest, offset int64) nextPullKey {
 	return nextPullKey{by, req.GetGroup(), req.GetTopic(), req.GetTagFilter(), req.GetQueueId(), offset}
 }
 
 // pullSeries is a series of pulls, each of which continues the last.
 type pullSeries struct {
-	key      nextPullKey
-	buffered *storagev1.GetResponse // It has the records that no pull has taken yet, or is nil.
-	codec    *zeroCopyCodec         // It owns the memory of the buffered records.
-	expires  time.Time
-	pulledAt time.Time // It is when the last pull was answered.
-	slots    int       // It counts the slots that the buffered records take.
-	// The next read may be long until longUntil. onlyLong says that a short read could not serve two pulls.
-	longUntil time.Time
-	onlyLong  bool
+	key         nextPullKey
+	buffered    *storagev1.GetResponse // It has the records that no pull has taken yet, or is nil.
+	codec       *zeroCopyCodec         // It owns the memory of the buffered records.
+	expires     time.Time
+	pulledAt    time.Time // It is when the last pull was answered.
+	bufferSlots int       // It counts the slots that the buffered records take.
+	// The next read may be long until longReadsUntil. needsLongRead says that a short read could not serve two pulls.
+	longReadsUntil time.Time
+	needsLongRead  bool
 }
 
 // readAhead holds the series of pulls of one broker group. The zero value is empty.
@@ -83,26 +83,26 @@ type fetchFunc func(*storagev1.GetRequest, ...grpc.CallOption) (Records, error)
 func (a *readAhead) read(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding, from fetchFunc,
 ) (got Records, err error) {
-	r, began := a.take(keyOf(by, req, req.GetQueueOffset())), time.Now()
-	if r.slots > 0 {
-		got, err = r.next(req, room, from)
+	r, began := a.takeSeries(nextPullKeyOf(by, req, req.GetQueueOffset())), time.Now()
+	if r.bufferSlots > 0 {
+		got, err = r.nextRecords(req, room, from)
 	}
 	// A read ahead may have failed at a damaged record that lies beyond this request.
-	if r.slots == 0 || err != nil && ctx.Err() == nil && !errors.Is(err, coordinator.ErrOtherLog) {
+	if r.bufferSlots == 0 || err != nil && ctx.Err() == nil && !errors.Is(err, coordinator.ErrOtherLog) {
 		var inProcess bool
 		if got, inProcess, err = readExactly(req, room, from); inProcess { // Reading ahead would save no call.
-			a.put(nil, r.slots)
+			a.returnSeries(nil, r.bufferSlots)
 			return got, err
 		}
 		if sizeOf(got) > shortReadBytes/2 {
-			r.longUntil = began.Add(longReadTimePerSlot)
+			r.longReadsUntil = began.Add(longReadTimePerSlot)
 		}
 	}
 	if err != nil {
-		a.put(nil, r.slots)
+		a.returnSeries(nil, r.bufferSlots)
 		return got, err
 	}
-	a.keep(r, by, req, got)
+	a.keepForNextPull(r, by, req, got)
 	return got, nil
 }
 
@@ -125,52 +125,52 @@ func readExactly(req *storagev1.GetRequest, room Padding, from fetchFunc) (got R
 // group only.
 func (a *readAhead) readBuffered(by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (Records, bool) {
 	a.mu.Lock()
-	r := a.series[keyOf(by, req, req.GetQueueOffset())]
+	r := a.series[nextPullKeyOf(by, req, req.GetQueueOffset())]
 	if r == nil || r.buffered == nil || len(req.GetFurtherGroups()) > 0 || time.Now().After(r.expires) {
 		a.mu.Unlock()
 		return Records{}, false
 	}
 	delete(a.series, r.key) // The series keeps its slots.
 	a.mu.Unlock()
-	got, err := r.next(req, room, nil)
+	got, err := r.nextRecords(req, room, nil)
 	if err != nil {
-		a.put(nil, r.slots)
+		a.returnSeries(nil, r.bufferSlots)
 		return Records{}, false
 	}
-	a.keep(*r, by, req, got)
+	a.keepForNextPull(*r, by, req, got)
 	return got, true
 }
 
-// keep saves a series for the pull that follows an answer, if that pull can gain by it.
-func (a *readAhead) keep(r pullSeries, by *coordinator.Serving, req *storagev1.GetRequest, got Records) {
-	held := r.slots
+// keepForNextPull saves a series for the pull that follows an answer, if that pull can gain by it.
+func (a *readAhead) keepForNextPull(r pullSeries, by *coordinator.Serving, req *storagev1.GetRequest, got Records) {
+	held := r.bufferSlots
 	if r.buffered == nil && !isWorthReadingAhead(req, got) {
-		a.put(nil, held)
+		a.returnSeries(nil, held)
 		return
 	}
-	r.key, r.pulledAt = keyOf(by, req, got.GetNextQueueOffset()), time.Now()
+	r.key, r.pulledAt = nextPullKeyOf(by, req, got.GetNextQueueOffset()), time.Now()
 	if r.buffered == nil {
-		r.expires, r.slots, r.onlyLong = r.pulledAt.Add(maxPullGap), 0, sizeOf(got) > shortReadBytes/2
+		r.expires, r.bufferSlots, r.needsLongRead = r.pulledAt.Add(maxPullGap), 0, sizeOf(got) > shortReadBytes/2
 	}
-	a.put(new(r), held)
+	a.returnSeries(new(r), held)
 }
 
-// next returns the buffered records for one pull. It reads ahead first if there are none.
-func (r *pullSeries) next(req *storagev1.GetRequest, room Padding, from fetchFunc) (Records, error) {
+// nextRecords returns the buffered records for one pull. It reads ahead first if there are none.
+func (r *pullSeries) nextRecords(req *storagev1.GetRequest, room Padding, from fetchFunc) (Records, error) {
 	if r.buffered == nil {
 		wide := proto.CloneOf(req)
 		wide.MaxMessages, wide.MaxBytes = shortReadMessages, shortReadBytes
-		if r.slots == longReadSlots {
+		if r.bufferSlots == longReadSlots {
 			wide.MaxMessages, wide.MaxBytes = longReadMessages, longReadBytes
 		}
-		r.codec, r.longUntil = newZeroCopyCodec(), time.Now().Add(time.Duration(r.slots)*longReadTimePerSlot)
+		r.codec, r.longReadsUntil = newZeroCopyCodec(), time.Now().Add(time.Duration(r.bufferSlots)*longReadTimePerSlot)
 		got, err := from(wide, grpc.ForceCodecV2(r.codec))
 		if err != nil {
 			return Records{}, err
 		}
 		r.buffered, r.expires = got.GetResponse, time.Now().Add(readAheadTTL)
 	}
-	first, rest, err := split(r.buffered, req)
+	first, rest, err := splitResponse(r.buffered, req)
 	if r.buffered = rest; rest == nil {
 		defer r.codec.free()
 	}
@@ -180,8 +180,8 @@ func (r *pullSeries) next(req *storagev1.GetRequest, room Padding, from fetchFun
 	return copyToOneBuffer(first, room), nil
 }
 
-// take removes the series that a pull continues. The result has slots if it has buffered records, or may read ahead.
-func (a *readAhead) take(key nextPullKey) pullSeries {
+// takeSeries removes the series that a pull continues. The result has slots if it has buffered records, or may read ahead.
+func (a *readAhead) takeSeries(key nextPullKey) pullSeries {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	r := a.series[key]
@@ -193,22 +193,22 @@ func (a *readAhead) take(key nextPullKey) pullSeries {
 	case now.After(r.expires):
 		return pullSeries{}
 	case r.buffered != nil: // The series keeps its slots.
-	case now.Before(r.longUntil) && a.usedSlots+longReadSlots <= maxSlotsWithLongRead:
-		r.slots = longReadSlots
-	case r.onlyLong:
+	case now.Before(r.longReadsUntil) && a.usedSlots+longReadSlots <= maxSlotsWithLongRead:
+		r.bufferSlots = longReadSlots
+	case r.needsLongRead:
 		return pullSeries{}
 	case a.usedSlots < maxSlots:
-		r.slots = 1
+		r.bufferSlots = 1
 	default:
 		a.outOfSlots = true
 		return pullSeries{}
 	}
-	a.usedSlots += r.slots
+	a.usedSlots += r.bufferSlots
 	return *r
 }
 
-// put gives back the slots that a pull has held, and keeps a series for its next pull unless it is nil.
-func (a *readAhead) put(r *pullSeries, held int) {
+// returnSeries gives back the slots that a pull has held, and keeps a series for its next pull unless it is nil.
+func (a *readAhead) returnSeries(r *pullSeries, held int) {
 	if r == nil && held == 0 {
 		return
 	}
@@ -222,13 +222,13 @@ func (a *readAhead) put(r *pullSeries, held int) {
 		a.series, a.sweeper = map[nextPullKey]*pullSeries{}, time.AfterFunc(maxPullGap, a.sweep)
 	}
 	a.series[r.key] = r
-	a.usedSlots += r.slots
+	a.usedSlots += r.bufferSlots
 }
 
 // remove forgets a series. The caller holds the lock.
 func (a *readAhead) remove(r *pullSeries) {
 	delete(a.series, r.key)
-	a.usedSlots -= r.slots
+	a.usedSlots -= r.bufferSlots
 }
 
 // sweep frees the series whose consumers have not gone on. While slots are short, a pause is enough for that.
@@ -267,8 +267,8 @@ func sizeOf(got Records) (size int) {
 	return size
 }
 
-// split divides an answer into the part that a request has room for, and the rest, which is nil if it has no records.
-func split(all *storagev1.GetResponse, req *storagev1.GetRequest) (first, rest *storagev1.GetResponse, _ error) {
+// splitResponse divides an answer into the part that a request has room for, and the rest, which is nil if it has no records.
+func splitResponse(all *storagev1.GetResponse, req *storagev1.GetRequest) (first, rest *storagev1.GetResponse, _ error) {
 	records, count, size := all.GetRecords(), 0, 0
 	for _, raw := range records {
 		size += len(raw)

@@ -127,7 +127,7 @@ func TestLongReadsKeepTheBoundAndLeavePlaces(t *testing.T) {
 		b.mu.Lock()
 		for _, r := range b.series {
 			held += sizeOf(Records{GetResponse: r.buffered})
-			byPlaces[r.slots]++
+			byPlaces[r.bufferSlots]++
 		}
 		b.mu.Unlock()
 		if held > 16<<20 || byPlaces[longReadSlots] != 12 || byPlaces[1] != 16 {
@@ -173,7 +173,7 @@ func endsARead(got, want Records) bool {
 	if n == 0 || n >= len(want.GetRecords()) {
 		return false
 	}
-	short, _, err := split(want.GetResponse, &storagev1.GetRequest{MaxMessages: int32(n), MaxBytes: longReadBytes})
+	short, _, err := splitResponse(want.GetResponse, &storagev1.GetRequest{MaxMessages: int32(n), MaxBytes: longReadBytes})
 	return err == nil && proto.Equal(got.GetResponse, short)
 }
 

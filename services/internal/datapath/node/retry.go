@@ -29,10 +29,10 @@ const (
 // retrier tries one put until it has an outcome, in the goroutine of its caller.
 type retrier struct {
 	*Appender
-	put         Put
-	search      client.Search
-	failure     error // It is the error of the last try that has failed.
-	mayBeStored bool  // One of the failed tries may be stored.
+	put          Put
+	masterSearch client.Search
+	lastErr      error // It is the error of the last try that has failed.
+	mayBeStored  bool  // One of the failed tries may be stored.
 
 	requeuedBy string // It is the last node that has made the put queue again.
 	requeues   int    // It counts how often that node has done so.
@@ -47,13 +47,13 @@ func (r *retrier) run(ctx context.Context, first *Try) ([]*client.Result, error)
 	}
 	if count := len(r.put.Messages); count > packedbatch.MaxUnpacked {
 		// The put waits for the earlier ones first, or it could hold the memory for which one of them waits.
-		if r.put.Turn.Await(ctx, nil) != nil || r.largeBatches.Acquire(ctx, packedbatch.Weight(count)) != nil {
+		if r.put.OrderTicket.Await(ctx, nil) != nil || r.largeBatchSlots.Acquire(ctx, packedbatch.Weight(count)) != nil {
 			return nil, asCallError(ctx.Err())
 		}
-		defer r.largeBatches.Release(packedbatch.Weight(count))
+		defer r.largeBatchSlots.Release(packedbatch.Weight(count))
 	}
-	r.search = r.storages.Search(ctx, r.put.Retries != NoRetry)
-	defer r.search.End(ctx)
+	r.masterSearch = r.storages.Search(ctx, r.put.Retries != NoRetry)
+	defer r.masterSearch.End(ctx)
 	results, err := r.tryUntilDone(ctx, first)
 	if err != nil && r.mayBeStored {
 		err = client.ErrOutcomeUnknown.Wrap(err)
@@ -65,7 +65,7 @@ func (r *retrier) tryUntilDone(ctx context.Context, t *Try) (_ []*client.Result,
 	for ; ; t = nil {
 		if t == nil {
 			if t, err = r.try(ctx); err != nil {
-				return nil, cmp.Or(r.failure, err)
+				return nil, cmp.Or(r.lastErr, err)
 			}
 		}
 		switch {
@@ -76,42 +76,42 @@ func (r *retrier) tryUntilDone(ctx context.Context, t *Try) (_ []*client.Result,
 			return t.results, nil
 		case errors.Is(t.err, errNotQueued):
 		case errors.Is(t.err, sendgroup.ErrNotNext), errors.Is(t.err, errNoSendGroups):
-			r.requeue(t.addr)
+			r.countRequeue(t.addr)
 		default:
-			if err = r.afterFailure(ctx, t); err != nil {
+			if err = r.prepareRetry(ctx, t); err != nil {
 				return nil, err
 			}
 		}
 	}
 }
 
-// requeue records that a node has not stored the put, for no fault of the put's own.
-func (r *retrier) requeue(addr string) {
-	r.put.Turn.TurnBack()
+// countRequeue records that a node has not stored the put, for no fault of the put's own.
+func (r *retrier) countRequeue(addr string) {
+	r.put.OrderTicket.TurnBack()
 	if r.requeuedBy != addr {
 		r.requeuedBy, r.requeues = addr, 0
 	}
 	if r.requeues++; r.requeues >= maxRequeues {
-		r.put.Turn.Repeat()
+		r.put.OrderTicket.Repeat()
 	}
 }
 
-// afterFailure returns nil when the next try may begin, and else the error of the put.
-func (r *retrier) afterFailure(ctx context.Context, t *Try) error {
-	r.put.Turn.Repeat()
+// prepareRetry returns nil when the next try may begin, and else the error of the put.
+func (r *retrier) prepareRetry(ctx context.Context, t *Try) error {
+	r.put.OrderTicket.Repeat()
 	failure := r.storages.Judge(t.addr, t.err, t.wasSent)
-	r.failure = failure.Err
+	r.lastErr = failure.Err
 	if t.answerLost || failure.MayBeStored {
-		r.mayBeStored, r.put.repeated = true, r.put.id != 0
+		r.mayBeStored, r.put.mayBeStored = true, r.put.putID != 0
 		failure.Passes = r.put.Retries == RetryEvenIfUnknown
 	}
 	switch {
 	case !failure.Passes:
-		return r.failure
-	case r.put.Turn.Behind(): // A sender's first put searches for the master, and the others follow it.
+		return r.lastErr
+	case r.put.OrderTicket.Behind(): // A sender's first put searches for the master, and the others follow it.
 		return nil
 	}
-	return r.search.Next(ctx, t.addr, r.failure)
+	return r.masterSearch.Next(ctx, t.addr, r.lastErr)
 }
 
 // try makes one try at the node that is taken for the master. An error says that none could begin.
@@ -123,11 +123,11 @@ func (r *retrier) try(ctx context.Context) (*Try, error) {
 	if _, err := l.closeReason(); errors.Is(err, errNoSendGroups) {
 		return r.tryUnary(ctx, l.addr)
 	}
-	done := make(waiter)
+	done := make(tryWaiter)
 	t := &Try{sender: done, addr: l.addr}
 	t.prepare(ctx, &r.put)
-	if len(l.add([]*Try{t})) == 0 {
-		l.await(ctx, done)
+	if len(l.enqueue([]*Try{t})) == 0 {
+		l.awaitTry(ctx, done)
 	} else if _, t.err = l.closeReason(); t.err == nil {
 		t.err = errNotQueued
 	}
@@ -136,37 +136,37 @@ func (r *retrier) try(ctx context.Context) (*Try, error) {
 
 // awaitEarlierPuts returns the link on which the put can follow the earlier puts of its sender.
 func (r *retrier) awaitEarlierPuts(ctx context.Context) (*link, error) {
-	shard := int(r.put.ShardKey % r.shards)
+	shard := int(r.put.ShardKey % r.shardCount)
 	if r.put.isLarge() {
 		shard = largePutShard
 	}
 	began := time.Now()
 	for awaited := (*link)(nil); ctx.Err() == nil; {
-		l, err := r.link(shard)
+		l, err := r.linkToMaster(shard)
 		if err != nil {
 			return nil, err
 		}
-		if r.failure != nil || awaited != nil && awaited.addr != l.addr {
-			r.search.Waited(began, r.failure, nil)
+		if r.lastErr != nil || awaited != nil && awaited.addr != l.addr {
+			r.masterSearch.Waited(began, r.lastErr, nil)
 		}
-		if l == awaited || !r.put.Turn.Behind() {
+		if l == awaited || !r.put.OrderTicket.Behind() {
 			return l, nil
 		}
-		r.put.Turn.To(l.addr)
-		if awaited = l; errors.Is(r.put.Turn.AwaitOrMove(ctx, l), turn.ErrMoved) {
+		r.put.OrderTicket.To(l.addr)
+		if awaited = l; errors.Is(r.put.OrderTicket.AwaitOrMove(ctx, l), turn.ErrMoved) {
 			awaited = nil
-			r.search.Waited(began, r.failure, nil)
+			r.masterSearch.Waited(began, r.lastErr, nil)
 		}
 	}
 	err := asCallError(ctx.Err())
-	r.search.Waited(began, r.failure, err)
+	r.masterSearch.Waited(began, r.lastErr, err)
 	return nil, err
 }
 
 // tryUnary makes one try by a call of Put or PutBatch, for a storage that refuses SendGroups.
 func (r *retrier) tryUnary(ctx context.Context, addr string) (*Try, error) {
-	r.put.Turn.To(addr)
-	if err := r.put.Turn.Await(ctx, nil); err != nil {
+	r.put.OrderTicket.To(addr)
+	if err := r.put.OrderTicket.Await(ctx, nil); err != nil {
 		return nil, asCallError(err)
 	}
 	t := &Try{addr: addr}
@@ -178,14 +178,14 @@ func (r *retrier) tryUnary(ctx context.Context, addr string) (*Try, error) {
 		if t.send.PutID != 0 {
 			m.PutId = new(t.send.PutID + uint64(i))
 		}
-		if t.send.FirstTry != 0 {
-			m.Repeat = &storagev1.Repeat{FirstTryTimestamp: t.send.FirstTry, AgeMs: t.send.Age}
+		if t.send.FirstTryMillis != 0 {
+			m.Repeat = &storagev1.Repeat{FirstTryTimestamp: t.send.FirstTryMillis, AgeMs: t.send.AgeMillis}
 		}
 		messages[i] = m
 	}
 	if !trace.SpanFromContext(ctx).IsRecording() {
 		ctx = tracing.Untraced(ctx)
 	}
-	t.results, t.wasSent, t.err = r.storages.PutAt(turn.With(ctx, r.put.Turn), addr, messages, t.send.Batch)
+	t.results, t.wasSent, t.err = r.storages.PutAt(turn.With(ctx, r.put.OrderTicket), addr, messages, t.send.IsBatch)
 	return t, nil
 }

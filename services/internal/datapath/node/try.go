@@ -23,17 +23,17 @@ var (
 
 // Try is one try of a put at one node. It belongs to its link until the Sender gets it back.
 type Try struct {
-	// Owner is any value by which the caller of Start finds its request again.
-	Owner any
+	// CallerData is any value by which the caller of Start finds its request again.
+	CallerData any
 
-	ctx    context.Context //nolint:containedctx // No goroutine waits for a try.
-	send   sendgroup.Send
-	size   int // It estimates the bytes of the try in a group.
-	turn   *turn.Turn
-	sender Sender
+	ctx         context.Context //nolint:containedctx // No goroutine waits for a try.
+	send        sendgroup.Send
+	size        int // It estimates the bytes of the try in a group.
+	orderTicket *turn.Turn
+	sender      Sender
 	// The spans are nil unless the trace is recorded.
-	span, putSpan trace.Span
-	claimed       bool // Append has taken it over.
+	span, putSpan   trace.Span
+	claimedByAppend bool // Append has taken it over.
 
 	addr       string
 	wasSent    bool // It may have reached the storage.
@@ -48,29 +48,29 @@ type Sender interface {
 	Tried(tries []*Try)
 }
 
-// waiter is the Sender of a single try.
-type waiter chan struct{}
+// tryWaiter is the Sender of a single try.
+type tryWaiter chan struct{}
 
-func (w waiter) Tried([]*Try) { close(w) }
+func (w tryWaiter) Tried([]*Try) { close(w) }
 
 // Confirmed reports whether a try has ended with PUT_OK. The storage then no longer reads its messages.
 func (t *Try) Confirmed() bool { return t.err == nil && t.results[0].GetStatus() == client.StatusOK }
 
 // Unclaimed reports whether t is a started try that has not been passed to Append yet. It may be nil.
-func (t *Try) Unclaimed() bool { return t != nil && !t.claimed }
+func (t *Try) Unclaimed() bool { return t != nil && !t.claimedByAppend }
 
 func (t *Try) prepare(ctx context.Context, p *Put) {
-	t.ctx, t.turn, t.size = ctx, p.Turn, p.size()
-	t.send = sendgroup.Send{Messages: p.Messages, Batch: p.IsBatch(), Queue: p.Queue, PutID: p.id}
+	t.ctx, t.orderTicket, t.size = ctx, p.OrderTicket, p.size()
+	t.send = sendgroup.Send{Messages: p.Messages, IsBatch: p.IsBatch(), Queue: p.Queue, PutID: p.putID}
 	t.send.Deadline, _ = ctx.Deadline()
-	if p.repeated {
-		t.send.FirstTry, t.send.Age = p.began.UnixMilli(), time.Since(p.began).Milliseconds()
+	if p.mayBeStored {
+		t.send.FirstTryMillis, t.send.AgeMillis = p.firstTryAt.UnixMilli(), time.Since(p.firstTryAt).Milliseconds()
 	}
 }
 
 // setQueued records that a link has taken the try.
 func (t *Try) setQueued(addr string, number, after uint64) {
-	t.addr, t.send.Number, t.send.After = addr, number, after
+	t.addr, t.send.Number, t.send.Predecessor = addr, number, after
 	if parent := trace.SpanFromContext(t.ctx); parent.IsRecording() {
 		ctx, span := t.send.StartSpan(t.ctx, parent.TracerProvider(), trace.SpanKindClient)
 		span.SetAttributes(tracing.Server(addr)...)

@@ -52,7 +52,7 @@ func (w *zeroCopyCodec) free() {
 func decodeInPlace(frames mem.BufferSlice, resp *storagev1.GetResponse) error {
 	var others []byte
 	records := make([][]byte, 0, min(longReadMessages, frames.Len()/smallestRecord))
-	for in := (fieldReader{later: frames, left: frames.Len()}); in.left > 0; {
+	for in := (fieldReader{laterFrames: frames, unreadBytes: frames.Len()}); in.unreadBytes > 0; {
 		field := in.take(in.nextSize())
 		number, kind, tag := protowire.ConsumeTag(field)
 		if number == recordsField && kind == protowire.BytesType {
@@ -70,24 +70,24 @@ func decodeInPlace(frames mem.BufferSlice, resp *storagev1.GetResponse) error {
 
 // fieldReader reads the fields of a message that is divided into frames.
 type fieldReader struct {
-	frame []byte // what is left of the present frame
-	later mem.BufferSlice
-	left  int // It counts the unread bytes of all frames.
+	frame       []byte // what is left of the present frame
+	laterFrames mem.BufferSlice
+	unreadBytes int // It counts the unread bytes of all frames.
 }
 
 // nextSize returns the size of the next field. At an unusual or broken field, it returns all that is left.
 func (r *fieldReader) nextSize() int {
 	var start [2 * binary.MaxVarintLen64]byte
-	head, ahead := start[:min(len(start), r.left)], *r
+	head, ahead := start[:min(len(start), r.unreadBytes)], *r
 	ahead.copyTo(head)
 	if _, kind, tag := protowire.ConsumeTag(head); kind == protowire.BytesType {
-		if length, n := protowire.ConsumeVarint(head[tag:]); n > 0 && length <= uint64(r.left-tag-n) {
+		if length, n := protowire.ConsumeVarint(head[tag:]); n > 0 && length <= uint64(r.unreadBytes-tag-n) {
 			return tag + n + int(length)
 		}
 	} else if _, _, size := protowire.ConsumeField(head); size > 0 {
 		return size
 	}
-	return r.left
+	return r.unreadBytes
 }
 
 // take returns the next n bytes, which it copies only if they do not lie in the present frame.
@@ -97,15 +97,15 @@ func (r *fieldReader) take(n int) (taken []byte) {
 		r.copyTo(taken)
 		return taken
 	}
-	taken, r.frame, r.left = r.frame[:n], r.frame[n:], r.left-n
+	taken, r.frame, r.unreadBytes = r.frame[:n], r.frame[n:], r.unreadBytes-n
 	return taken
 }
 
 func (r *fieldReader) copyTo(to []byte) {
-	r.left -= len(to)
+	r.unreadBytes -= len(to)
 	for len(to) > 0 {
 		if len(r.frame) == 0 {
-			r.frame, r.later = r.later[0].ReadOnlyData(), r.later[1:]
+			r.frame, r.laterFrames = r.laterFrames[0].ReadOnlyData(), r.laterFrames[1:]
 		}
 		n := copy(to, r.frame)
 		to, r.frame = to[n:], r.frame[n:]
@@ -116,7 +116,7 @@ func (r *fieldReader) copyTo(to []byte) {
 func copyToOneBuffer(resp *storagev1.GetResponse, room Padding) Records {
 	got, size := Records{GetResponse: resp}, 0
 	for _, raw := range resp.GetRecords() {
-		size += len(raw) + room.Added + 1 // the last property may lack its separator
+		size += len(raw) + room.PerRecord + 1 // the last property may lack its separator
 	}
 	var v record.View
 	free := got.Allocate(room, size)
@@ -124,7 +124,7 @@ func copyToOneBuffer(resp *storagev1.GetResponse, room Padding) Records {
 		n := copy(free, raw)
 		resp.Records[i] = free[:n:n]
 		if record.Decode(raw, &v) == nil { // Otherwise the caller meets the error when it decodes the record.
-			n = max(n, record.PatchedSize(&v, room.Added))
+			n = max(n, record.PatchedSize(&v, room.PerRecord))
 		}
 		free = free[n:]
 	}

@@ -76,7 +76,7 @@ func testAnswersOutlive(t *testing.T, pullSize int32) {
 		for len(all) < len(b.records) {
 			req := pullAt(int64(len(all)))
 			req.MaxMessages = pullSize
-			got, err := b.read(t.Context(), by, req, Padding{Front: 100, Added: 50}, overGRPC)
+			got, err := b.read(t.Context(), by, req, Padding{Front: 100, PerRecord: 50}, overGRPC)
 			if err != nil {
 				t.Fatal(err)
 			}

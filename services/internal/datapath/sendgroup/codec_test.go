@@ -28,9 +28,9 @@ func exampleGroup() []*Send {
 		ReconsumeTimes: 3, Body: []byte{}, Properties: []byte("a\x01b\x02"),
 	}
 	return []*Send{
-		{Number: 2, After: 1, Queue: 3, PutID: 5, Deadline: someTime.Add(time.Second), Messages: []Message{message}},
+		{Number: 2, Predecessor: 1, Queue: 3, PutID: 5, Deadline: someTime.Add(time.Second), Messages: []Message{message}},
 		{
-			Number: 4, Batch: true, PutID: 6, FirstTry: 8, Age: 1, Deadline: someTime, TraceParent: "parent",
+			Number: 4, IsBatch: true, PutID: 6, FirstTryMillis: 8, AgeMillis: 1, Deadline: someTime, TraceParent: "parent",
 			Messages: []Message{other, other},
 		},
 	}
@@ -92,8 +92,8 @@ func TestAFrameIsARequestOfProtobuf(t *testing.T) {
 	if err = errors.Join(err, Codec().Unmarshal(data, &request), received.UnmarshalBuffers(data)); err != nil {
 		t.Fatal(err)
 	}
-	group, err := received.Group()
-	if messages, first := Peek(group); err != nil || messages != 3 || first != 2 ||
+	group, err := received.EncodedGroup()
+	if messages, first := PeekHeader(group); err != nil || messages != 3 || first != 2 ||
 		!reflect.DeepEqual(group, request.GetGroup()) {
 		t.Errorf("%x and %x, %v", group, request.GetGroup(), err)
 	}

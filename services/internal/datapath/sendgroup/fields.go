@@ -18,7 +18,7 @@ func appendBytes[T string | []byte](b []byte, value T) []byte {
 	return append(binary.AppendVarint(b, int64(len(value))), value...)
 }
 
-func flagOf(set bool) int64 {
+func boolToInt(set bool) int64 {
 	if set {
 		return 1
 	}
@@ -27,28 +27,28 @@ func flagOf(set bool) int64 {
 
 // fieldReader reads numbers and byte strings. After the first fault, kept in err, it returns the lowest allowed values.
 type fieldReader struct {
-	data []byte
-	at   int
-	err  error
+	data   []byte
+	offset int
+	err    error
 }
 
-func (r *fieldReader) more() bool { return r.err == nil && r.at < len(r.data) }
+func (r *fieldReader) more() bool { return r.err == nil && r.offset < len(r.data) }
 
 func (r *fieldReader) fail(field string) {
 	if r.err == nil {
-		r.err = errdefs.Invalid(field, "is malformed or out of range at byte %d", r.at).
+		r.err = errdefs.Invalid(field, "is malformed or out of range at byte %d", r.offset).
 			WithRemedy("use MessageService; only Tandem's proxy speaks this format")
 	}
-	r.at = len(r.data)
+	r.offset = len(r.data)
 }
 
 func (r *fieldReader) number(field string, least, most int64) int64 {
-	n, size := binary.Varint(r.data[r.at:])
+	n, size := binary.Varint(r.data[r.offset:])
 	if size <= 0 || n < least || n > most {
 		r.fail(field)
 		return least
 	}
-	r.at += size
+	r.offset += size
 	return n
 }
 
@@ -60,10 +60,10 @@ func (r *fieldReader) int64(field string) int64 { return r.number(field, math.Mi
 
 func (r *fieldReader) bytes(field string) []byte {
 	size := int(r.number(field, 0, math.MaxInt32))
-	if size > len(r.data)-r.at {
+	if size > len(r.data)-r.offset {
 		r.fail(field)
 		return nil
 	}
-	r.at += size
-	return r.data[r.at-size : r.at : r.at]
+	r.offset += size
+	return r.data[r.offset-size : r.offset : r.offset]
 }

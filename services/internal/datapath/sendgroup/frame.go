@@ -67,8 +67,8 @@ func (f *Frame) UnmarshalBuffers(data mem.BufferSlice) error {
 	return nil
 }
 
-// Group returns the encoded group of a request. Fields behind it are ignored, as a later release may add some.
-func (f *Frame) Group() ([]byte, error) {
+// EncodedGroup returns the encoded group of a request. Fields behind it are ignored, as a later release may add some.
+func (f *Frame) EncodedGroup() ([]byte, error) {
 	if b := *f.buffer; len(b) > 0 && b[0] == groupTag {
 		if group, size := protowire.ConsumeBytes(b[1:]); size > 0 {
 			return group, nil

@@ -25,8 +25,8 @@ func AppendGroup(b []byte, group []*Send, now time.Time) []byte {
 	b = appendNumbers(b, int64(count))
 	for _, s := range group {
 		left := min(max(s.Deadline.Sub(now), 0), maxTimeLeft)
-		b = appendNumbers(b, int64(s.Number), int64(s.After), flagOf(s.Batch), int64(s.Queue), int64(s.PutID),
-			s.FirstTry, s.Age, left.Milliseconds())
+		b = appendNumbers(b, int64(s.Number), int64(s.Predecessor), boolToInt(s.IsBatch), int64(s.Queue), int64(s.PutID),
+			s.FirstTryMillis, s.AgeMillis, left.Milliseconds())
 		var room [18]byte
 		host, _ := s.Messages[0].BornHost.AppendBinary(room[:0]) // It never fails.
 		b = appendBytes(appendBytes(appendBytes(b, s.TraceParent), s.Messages[0].Topic), host)
@@ -41,9 +41,9 @@ func AppendGroup(b []byte, group []*Send, now time.Time) []byte {
 	return b
 }
 
-// Peek returns how many messages an encoded group claims to have, and the number of its first send. Decode takes memory
+// PeekHeader returns how many messages an encoded group claims to have, and the number of its first send. Decode takes memory
 // for no more messages.
-func Peek(encoded []byte) (messages int, first uint64) {
+func PeekHeader(encoded []byte) (messages int, first uint64) {
 	r := &fieldReader{data: encoded}
 	return r.messageCount(), uint64(r.number("number", 1, math.MaxInt64))
 }
@@ -54,11 +54,11 @@ func (r *fieldReader) messageCount() int {
 
 // Decoder reads the groups of one session. The zero value is ready.
 type Decoder struct {
-	last     uint64 // It is the number of the last send.
-	topic    string // It is the topic of the last send.
-	sends    []Send
-	group    []*Send
-	messages []Message
+	lastSendNumber uint64 // It is the number of the last send.
+	lastTopic      string // It is the topic of the last send.
+	sends          []Send
+	group          []*Send
+	messages       []Message
 }
 
 // Decode checks the form of a group, and returns its sends. They point into encoded, and are valid until Release.
@@ -96,24 +96,24 @@ func (d *Decoder) Release() {
 
 // readSend reads a send, whose messages become the first ones of free.
 func (d *Decoder) readSend(r *fieldReader, free []Message, now time.Time) (s Send) {
-	s.Number = uint64(r.number("number", int64(d.last)+1, math.MaxInt64-1))
-	s.After, d.last = uint64(r.number("after", 0, int64(s.Number)-1)), s.Number
-	s.Batch, s.Queue = r.number("batch", 0, 1) == 1, r.int32("queue_id")
+	s.Number = uint64(r.number("number", int64(d.lastSendNumber)+1, math.MaxInt64-1))
+	s.Predecessor, d.lastSendNumber = uint64(r.number("after", 0, int64(s.Number)-1)), s.Number
+	s.IsBatch, s.Queue = r.number("batch", 0, 1) == 1, r.int32("queue_id")
 	s.PutID = uint64(r.number("put_id", 0, record.MaxPutID-int64(len(free))))
-	s.FirstTry, s.Age = r.number("first_try", 0, math.MaxInt64), r.int64("age")
-	if s.FirstTry != 0 && s.PutID == 0 {
+	s.FirstTryMillis, s.AgeMillis = r.number("first_try", 0, math.MaxInt64), r.int64("age")
+	if s.FirstTryMillis != 0 && s.PutID == 0 {
 		r.fail("put_id")
 	}
 	s.Deadline = now.Add(time.Duration(r.number("time_left", 0, maxTimeLeft.Milliseconds())) * time.Millisecond)
 	s.TraceParent = string(r.bytes("traceparent"))
-	if topic := r.bytes("topic"); string(topic) != d.topic {
-		d.topic = string(topic)
+	if topic := r.bytes("topic"); string(topic) != d.lastTopic {
+		d.lastTopic = string(topic)
 	}
 	var host netip.AddrPort
 	if host.UnmarshalBinary(r.bytes("born_host")) != nil {
 		r.fail("born_host")
 	}
-	if !s.Batch {
+	if !s.IsBatch {
 		free = free[:1]
 	}
 	s.Messages = free[:r.number("messages", 1, int64(len(free)))]
@@ -122,7 +122,7 @@ func (d *Decoder) readSend(r *fieldReader, free []Message, now time.Time) (s Sen
 		m := &s.Messages[i]
 		m.Flag, m.SysFlag, m.ReconsumeTimes = r.int32("flag"), r.int32("sys_flag"), r.int32("reconsume_times")
 		born += r.int64("born_timestamp")
-		m.Topic, m.BornHost, m.BornTimestamp = d.topic, host, born
+		m.Topic, m.BornHost, m.BornTimestamp = d.lastTopic, host, born
 		m.Properties, m.Body = r.bytes("properties"), r.bytes("body")
 	}
 	return s

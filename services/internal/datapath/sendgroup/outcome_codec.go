@@ -29,7 +29,7 @@ func EncodeOutcomes(outcomes []Outcome) []byte {
 		}
 		for _, r := range o.Results {
 			b = appendNumbers(b, int64(r.GetStatus()), r.GetOffset(), int64(r.GetSize()), int64(r.GetQueueId()),
-				r.GetQueueOffset(), int64(r.GetAckedSlaves()), int64(r.GetFlushedSlaves()), flagOf(r.GetRepeat()))
+				r.GetQueueOffset(), int64(r.GetAckedSlaves()), int64(r.GetFlushedSlaves()), boolToInt(r.GetRepeat()))
 			b = appendBytes(appendBytes(b, r.GetMessageId()), r.GetReason())
 			b = appendBytes(appendBytes(b, r.GetTransactionId()), r.GetRecallHandle())
 		}
@@ -42,7 +42,7 @@ func DecodeOutcomes(list []Outcome, encoded []byte) ([]Outcome, error) {
 	r, all := &fieldReader{data: encoded}, string(encoded) // All texts share one string.
 	text := func(field string) string {
 		size := len(r.bytes(field))
-		return all[r.at-size : r.at]
+		return all[r.offset-size : r.offset]
 	}
 	free := NewResults(int(r.number("results", 0, int64(len(encoded)/minResultSize))))
 	for r.more() {

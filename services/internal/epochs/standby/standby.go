@@ -13,10 +13,10 @@ const NodeID = 1000
 // ReasonNotListed marks a slave that has lately followed a node which does not list it. It may be a standby.
 const ReasonNotListed = "STANDBY_NOT_LISTED"
 
-// Keys are a service's settings about the two sites of its group.
-type Keys struct {
-	// Prefix stands before the names peers, standby and drill in the service's configuration.
-	Prefix string
+// Settings are a service's settings about the two sites of its group.
+type Settings struct {
+	// KeyPrefix stands before the names peers, standby and drill in the service's configuration.
+	KeyPrefix string
 	// Self is the address that the process advertises.
 	Self           string
 	Peers, Standby []string
@@ -24,10 +24,10 @@ type Keys struct {
 }
 
 // IsStandby reports whether the process is the standby.
-func (k Keys) IsStandby() bool { return slices.Contains(k.Standby, k.Self) }
+func (k Settings) IsStandby() bool { return slices.Contains(k.Standby, k.Self) }
 
-// OtherSite returns the addresses at the other site that the process may call.
-func (k Keys) OtherSite() []string {
+// OtherSiteAddrs returns the addresses at the other site that the process may call.
+func (k Settings) OtherSiteAddrs() []string {
 	switch {
 	case k.Drill:
 		return nil
@@ -38,27 +38,27 @@ func (k Keys) OtherSite() []string {
 }
 
 // Check returns an error that names the key if the settings cannot work.
-func (k Keys) Check() error {
-	key := k.Prefix + "standby"
+func (k Settings) Check() error {
+	key := k.KeyPrefix + "standby"
 	switch {
 	case k.Drill && !k.IsStandby():
-		return errdefs.Invalid(k.Prefix+"drill", "is only for the standby, and %s does not name %s", key, k.Self)
+		return errdefs.Invalid(k.KeyPrefix+"drill", "is only for the standby, and %s does not name %s", key, k.Self)
 	case len(k.Standby) == 0:
 		return nil
 	case len(k.Standby) > 1:
 		return errdefs.Invalid(key, "has %d entries, and a broker group has one standby", len(k.Standby))
 	case len(k.Peers) == 0:
-		return errdefs.Invalid(key, "needs the group's nodes in %speers, also if there is only one", k.Prefix)
+		return errdefs.Invalid(key, "needs the group's nodes in %speers, also if there is only one", k.KeyPrefix)
 	}
 	if err := identity.CheckAddress(key, k.Standby[0]); err != nil {
 		return err
 	}
-	if err := identity.CheckPeers(k.Prefix+"peers", k.Peers, k.Peers[0], nil); err != nil {
+	if err := identity.CheckPeers(k.KeyPrefix+"peers", k.Peers, k.Peers[0], nil); err != nil {
 		return err
 	}
 	for _, peer := range k.Peers {
 		if identity.Is(k.Standby[0], []identity.Own{{Key: key, Address: peer}}) != "" {
-			return errdefs.Invalid(key, "%s is also one of %speers", k.Standby[0], k.Prefix).
+			return errdefs.Invalid(key, "%s is also one of %speers", k.Standby[0], k.KeyPrefix).
 				WithRemedy("list the standby only in %s", key)
 		}
 	}

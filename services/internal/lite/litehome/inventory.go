@@ -15,14 +15,14 @@ type Inventory struct {
 	// HasDisplaced says that the hash of some of the names leads to another broker group.
 	HasDisplaced bool
 
-	hashes []uint64 // They are sorted.
+	nameHashes []uint64 // They are sorted.
 }
 
 // TakeInventory lists the lite topics of a parent at a storage.
 func TakeInventory(
 	ctx context.Context, storages *client.Client, address, parent string, isDisplaced func(queue string) bool,
 ) (Inventory, error) {
-	node, err := nodeAt(storages, address)
+	node, err := storageAt(storages, address)
 	if err != nil {
 		return Inventory{}, err
 	}
@@ -46,6 +46,6 @@ func TakeInventory(
 
 // Has reports whether the inventory has the queue of a lite topic.
 func (c Inventory) Has(queue string) bool {
-	_, found := slices.BinarySearch(c.hashes, xxhash.Sum64String(queue))
+	_, found := slices.BinarySearch(c.nameHashes, xxhash.Sum64String(queue))
 	return found
 }

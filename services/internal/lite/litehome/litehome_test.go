@@ -13,7 +13,7 @@ import (
 
 func TestChoose(t *testing.T) {
 	none, suspected := Candidate{}, Candidate{MayHavePart: true}
-	older, newer := Candidate{Part: &Part{LastSent: 1}}, Candidate{Part: &Part{LastSent: 2}}
+	older, newer := Candidate{Part: &Part{LastSentAt: 1}}, Candidate{Part: &Part{LastSentAt: 2}}
 	for name, c := range map[string]struct {
 		other, hashed Candidate
 		home          string
@@ -57,7 +57,7 @@ func (q fakeQueue) Get(
 }
 
 func partWith(times ...int64) *Part {
-	return &Part{End: int64(len(times)), LastStored: slices.Max(times), node: fakeQueue{times: times}}
+	return &Part{MaxOffset: int64(len(times)), LastStoredAt: slices.Max(times), storage: fakeQueue{times: times}}
 }
 
 func TestOffsetOptionsSpanTheParts(t *testing.T) {

@@ -12,17 +12,17 @@ const propertyRealTopic = "REAL_TOPIC"
 
 // Part is the messages that one broker group has of a lite topic.
 type Part struct {
-	// First and End are the queue offsets of the first message and of the next one.
-	First, End int64
-	// LastStored is when the last message entered the queue, and LastSent is when it was sent, in milliseconds since
+	// MinOffset and End are the queue offsets of the first message and of the next one.
+	MinOffset, MaxOffset int64
+	// LastStoredAt is when the last message entered the queue, and LastSentAt is when it was sent, in milliseconds since
 	// 1970. They differ only after LoadSendTimes.
-	LastStored, LastSent int64
+	LastStoredAt, LastSentAt int64
 
-	node  storagev1.MessageServiceClient
-	queue string
+	storage storagev1.MessageServiceClient
+	queue   string
 }
 
-func nodeAt(storages *client.Client, address string) (storagev1.MessageServiceClient, error) {
+func storageAt(storages *client.Client, address string) (storagev1.MessageServiceClient, error) {
 	conn, err := storages.Carrier().Connection(address)
 	if err != nil {
 		return nil, err
@@ -33,7 +33,7 @@ func nodeAt(storages *client.Client, address string) (storagev1.MessageServiceCl
 // FindPart asks a storage for the queue of a lite topic, and returns nil if it has none. Only the master's nil is
 // reliable, as a slave may be behind.
 func FindPart(ctx context.Context, storages *client.Client, address, queue string) (*Part, error) {
-	node, err := nodeAt(storages, address)
+	node, err := storageAt(storages, address)
 	if err != nil {
 		return nil, err
 	}
@@ -43,12 +43,12 @@ func FindPart(ctx context.Context, storages *client.Client, address, queue strin
 	}
 	q := resp.GetQueues()[0]
 	return &Part{
-		First: q.GetMinQueueOffset(), End: q.GetMaxQueueOffset(),
-		LastStored: q.GetLastStoreTimestamp(), LastSent: q.GetLastStoreTimestamp(), node: node, queue: queue,
+		MinOffset: q.GetMinQueueOffset(), MaxOffset: q.GetMaxQueueOffset(),
+		LastStoredAt: q.GetLastStoreTimestamp(), LastSentAt: q.GetLastStoreTimestamp(), storage: node, queue: queue,
 	}, nil
 }
 
-// LoadSendTimes sets LastSent, which Choose needs for a lite topic with several parts. A delayed or transactional
+// LoadSendTimes sets LastSentAt, which Choose needs for a lite topic with several parts. A delayed or transactional
 // message can enter a part long after the lite topic has gone on elsewhere, and must not draw it back. A message that
 // cannot be read counts by its store time.
 func LoadSendTimes(ctx context.Context, candidates []Candidate) {
@@ -62,19 +62,19 @@ func LoadSendTimes(ctx context.Context, candidates []Candidate) {
 		return
 	}
 	for _, p := range parts {
-		last, _ := p.messageAt(ctx, p.End-1)
+		last, _ := p.messageAt(ctx, p.MaxOffset-1)
 		if m := last.GetMessage(); m.GetProperties()[propertyRealTopic] != "" {
-			p.LastSent = min(p.LastStored, m.GetBornTimestamp())
+			p.LastSentAt = min(p.LastStoredAt, m.GetBornTimestamp())
 		}
 	}
 }
 
 // messageAt returns nil if the part has no message at that offset.
 func (p *Part) messageAt(ctx context.Context, offset int64) (*storagev1.StoredMessage, error) {
-	if offset < p.First || offset >= p.End {
+	if offset < p.MinOffset || offset >= p.MaxOffset {
 		return nil, nil
 	}
-	resp, err := p.node.Get(ctx, &storagev1.GetRequest{Topic: p.queue, QueueOffset: offset, MaxMessages: 1})
+	resp, err := p.storage.Get(ctx, &storagev1.GetRequest{Topic: p.queue, QueueOffset: offset, MaxMessages: 1})
 	if len(resp.GetMessages()) == 0 {
 		return nil, err
 	}

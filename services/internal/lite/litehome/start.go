@@ -15,7 +15,7 @@ func OffsetsOfLastMessages(ctx context.Context, parts []*Part, n int64) ([]int64
 	var early, late, taken int64
 	var earlier, starts []int64
 	for _, p := range parts {
-		late, earlier, starts = max(late, p.LastStored+1), append(earlier, p.First), append(starts, p.End)
+		late, earlier, starts = max(late, p.LastStoredAt+1), append(earlier, p.MinOffset), append(starts, p.MaxOffset)
 	}
 	for late-early > 1 && taken < n {
 		middle := early + (late-early)/2
@@ -42,7 +42,7 @@ func OffsetsFrom(ctx context.Context, parts []*Part, offset int64) ([]int64, err
 	named, since := -1, int64(0)
 	starts := make([]int64, len(parts))
 	for i, p := range parts {
-		if starts[i] = offset; offset > p.End {
+		if starts[i] = offset; offset > p.MaxOffset {
 			continue
 		}
 		before, err := p.messageAt(ctx, offset-1) // A message that retention has removed has the time 0.
@@ -66,13 +66,13 @@ func OffsetsFrom(ctx context.Context, parts []*Part, offset int64) ([]int64, err
 // offsetsAtTime returns where the messages begin that were stored at or after a time, and how many they are.
 func offsetsAtTime(ctx context.Context, parts []*Part, millis int64) (starts []int64, count int64, _ error) {
 	for _, p := range parts {
-		resp, err := p.node.SearchOffset(ctx,
+		resp, err := p.storage.SearchOffset(ctx,
 			&storagev1.SearchOffsetRequest{Topic: p.queue, StoreTimestamp: millis, Local: true})
 		if err != nil {
 			return nil, 0, err
 		}
-		start := min(resp.GetQueueOffset(), p.End)
-		starts, count = append(starts, start), count+p.End-start
+		start := min(resp.GetQueueOffset(), p.MaxOffset)
+		starts, count = append(starts, start), count+p.MaxOffset-start
 	}
 	return starts, count, nil
 }

@@ -28,12 +28,12 @@ func (n *notes) ReadEntry(r *packed.Reader, change int64, absent uint32) error {
 	return nil
 }
 
-var head = Head{Kind: Groups, From: Version{1, 2, 3}, To: Version{4, 5, 6}, Sum: 7, Entries: 2, Deletions: 2}
+var head = Head{Kind: Groups, From: Version{1, 2, 3}, To: Version{4, 5, 6}, TableHash: 7, Entries: 2, Deletions: 2}
 
 // write returns a chunk with one deletion and one entry.
 func write(h Head, number int, last bool) []byte {
 	b := AppendHead(nil, h, number)
-	if h.HasUnknown(number) {
+	if h.HasUnknownFields(number) {
 		b = packed.AppendText(b, "u")
 	}
 	b = AppendDeletion(AppendDeletionCount(b, 1), "d", int64(number))
@@ -67,7 +67,7 @@ func TestARowIsReadAsItWasWritten(t *testing.T) {
 func TestWhatIsNoCompleteRowIsRefused(t *testing.T) {
 	first, last := write(head, 0, false), write(head, 1, true)
 	other, short := head, head
-	other.Sum, short.Entries = 8, 1
+	other.TableHash, short.Entries = 8, 1
 	changed := func(at int, to byte) []byte {
 		body := slices.Clone(first[:len(first)-checksumSize])
 		body[at] = to
@@ -106,7 +106,7 @@ func FuzzAdd(f *testing.F) {
 			return
 		}
 		want := got.head.Entries + got.head.Deletions
-		if got.head.HasUnknown(0) {
+		if got.head.HasUnknownFields(0) {
 			want++
 		}
 		if len(got.all) != want {

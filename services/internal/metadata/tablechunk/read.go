@@ -21,9 +21,9 @@ var (
 	ErrIncomplete = errdefs.New(errdefs.DataLoss, "TABLE_NOT_WHOLE", "the table is not complete")
 )
 
-// Content receives the entries and deletions of a sequence. Its methods report bytes that they cannot read by failing
+// Receiver receives the entries and deletions of a sequence. Its methods report bytes that they cannot read by failing
 // the reader.
-type Content interface {
+type Receiver interface {
 	// Begin gets the head of each chunk before anything else, and may refuse it.
 	Begin(h Head) error
 	// ReadUnknown reads the top-level JSON fields of the table that Tandem does not know.
@@ -36,20 +36,20 @@ type Content interface {
 
 // Sequence reads the chunks of one change in order. The zero value waits for the first chunk.
 type Sequence struct {
-	// SharesTexts lets the short texts of a complete table share their memory. It is for a caller that keeps all entries
+	// ShareStringMemory lets the short texts of a complete table share their memory. It is for a caller that keeps all entries
 	// of such a table or none; see packed.NewReader.
-	SharesTexts bool
+	ShareStringMemory bool
 
 	head               Head
-	chunks             int
+	chunksRead         int
 	entries, deletions int // These count what has been read so far.
 	done               bool
 }
 
 // Add takes the next chunk, and gives what it holds to c. After an error, the sequence and what c has got must be
 // thrown away.
-func (s *Sequence) Add(data []byte, c Content) error {
-	r, err := s.open(data)
+func (s *Sequence) Add(data []byte, c Receiver) error {
+	r, err := s.verifyChunk(data)
 	if err != nil {
 		return err
 	}
@@ -63,13 +63,13 @@ func (s *Sequence) Add(data []byte, c Content) error {
 	if err := s.checkOrder(h, number); err != nil {
 		return err
 	}
-	if h.HasUnknown(number) {
+	if h.HasUnknownFields(number) {
 		c.ReadUnknown(r)
 	}
 	if err := s.readBody(r, c); err != nil {
 		return err
 	}
-	s.head, s.chunks, s.done = h, s.chunks+1, last
+	s.head, s.chunksRead, s.done = h, s.chunksRead+1, last
 	return s.checkCounts()
 }
 
@@ -79,13 +79,13 @@ func (s *Sequence) Done() bool { return s.done }
 // CheckDone returns ErrIncomplete unless the last chunk has come.
 func (s *Sequence) CheckDone() error {
 	if !s.done {
-		return ErrIncomplete.With("chunks", s.chunks).WithMsg("the last chunk is missing")
+		return ErrIncomplete.With("chunks", s.chunksRead).WithMsg("the last chunk is missing")
 	}
 	return nil
 }
 
-// open checks the size and the checksum of a chunk, and returns a reader of the rest.
-func (s *Sequence) open(data []byte) (*packed.Reader, error) {
+// verifyChunk checks the size and the checksum of a chunk, and returns a reader of the rest.
+func (s *Sequence) verifyChunk(data []byte) (*packed.Reader, error) {
 	if len(data) < checksumSize || len(data) > MaxBytes {
 		return nil, ErrBroken.WithMsg("a chunk of %d bytes", len(data))
 	}
@@ -94,7 +94,7 @@ func (s *Sequence) open(data []byte) (*packed.Reader, error) {
 		return nil, ErrBroken.WithMsg("the checksum of a chunk is wrong")
 	}
 	full := len(body) > flagsIndex && body[flagsIndex]&flagFull != 0
-	return packed.NewReader(body, s.SharesTexts && full), nil
+	return packed.NewReader(body, s.ShareStringMemory && full), nil
 }
 
 func readHead(r *packed.Reader) (h Head, number int, last bool, _ error) {
@@ -106,11 +106,11 @@ func readHead(r *packed.Reader) (h Head, number int, last bool, _ error) {
 	if !known && r.Err() == nil {
 		return h, 0, false, ErrNewer.WithMsg("a chunk of kind %d, with the flags %#x", kind, flags)
 	}
-	h.Kind, h.Full, h.SameUnknown = kind, flags&flagFull != 0, flags&flagSameUnknown != 0
+	h.Kind, h.Full, h.SameUnknownFields = kind, flags&flagFull != 0, flags&flagSameUnknown != 0
 	number = int(r.Uvarint(math.MaxInt32))
 	h.From, h.To = readVersion(r), readVersion(r)
 	if sum := r.Take(8); sum != nil {
-		h.Sum = binary.BigEndian.Uint64(sum)
+		h.TableHash = binary.BigEndian.Uint64(sum)
 	}
 	h.Entries, h.Deletions = int(r.Uvarint(math.MaxInt32)), int(r.Uvarint(math.MaxInt32))
 	return h, number, flags&flagLast != 0, readerError(r)
@@ -122,10 +122,10 @@ func readVersion(r *packed.Reader) Version {
 
 // checkOrder refuses a chunk that is not the next one of this sequence.
 func (s *Sequence) checkOrder(h Head, number int) error {
-	if s.done || number != s.chunks {
-		return ErrIncomplete.With("chunk", number).With("want", s.chunks)
+	if s.done || number != s.chunksRead {
+		return ErrIncomplete.With("chunk", number).With("want", s.chunksRead)
 	}
-	h.SameUnknown = s.head.SameUnknown // it counts only in the first chunk
+	h.SameUnknownFields = s.head.SameUnknownFields // it counts only in the first chunk
 	if number > 0 && h != s.head {
 		return ErrIncomplete.With("chunk", number).WithMsg("a chunk of another table in between")
 	}
@@ -133,7 +133,7 @@ func (s *Sequence) checkOrder(h Head, number int) error {
 }
 
 // readBody reads the deletions and the entries of a chunk.
-func (s *Sequence) readBody(r *packed.Reader, c Content) error {
+func (s *Sequence) readBody(r *packed.Reader, c Receiver) error {
 	for n := r.Uvarint(MaxEntries); n > 0 && r.Err() == nil; n-- {
 		c.Delete(r.Text(), r.Varint())
 		s.deletions++

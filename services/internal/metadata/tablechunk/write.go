@@ -57,19 +57,19 @@ type Head struct {
 	Kind Kind
 	// Full says that the sequence has the complete table. From means nothing then.
 	Full bool
-	// SameUnknown says that the table's top-level JSON fields, which Tandem does not know, have not changed.
-	SameUnknown        bool
+	// SameUnknownFields says that the table's top-level JSON fields, which Tandem does not know, have not changed.
+	SameUnknownFields  bool
 	From, To           Version
-	Sum                uint64 // the hash of the table at To
+	TableHash          uint64 // the hash of the table at To
 	Entries, Deletions int    // of all chunks together
 }
 
-// HasUnknown reports whether the chunk with a number has the table's unknown top-level fields.
-func (h Head) HasUnknown(number int) bool { return number == 0 && !h.SameUnknown }
+// HasUnknownFields reports whether the chunk with a number has the table's unknown top-level fields.
+func (h Head) HasUnknownFields(number int) bool { return number == 0 && !h.SameUnknownFields }
 
 // AppendHead begins the chunk with a number in b, which must be empty. The caller then appends, in this order:
 //
-//   - the unknown fields, if the head HasUnknown for this number;
+//   - the unknown fields, if the head HasUnknownFields for this number;
 //   - AppendDeletionCount, and as many AppendDeletion;
 //   - for each entry AppendEntryStart, and then its key and value;
 //   - AppendEnd.
@@ -78,14 +78,14 @@ func AppendHead(b []byte, h Head, number int) []byte {
 	if h.Full {
 		flags |= flagFull
 	}
-	if h.SameUnknown {
+	if h.SameUnknownFields {
 		flags |= flagSameUnknown
 	}
 	b = append(b, format, byte(h.Kind), flags)
 	b = binary.AppendUvarint(b, uint64(number))
 	b = appendVersion(b, h.From)
 	b = appendVersion(b, h.To)
-	b = binary.BigEndian.AppendUint64(b, h.Sum)
+	b = binary.BigEndian.AppendUint64(b, h.TableHash)
 	b = binary.AppendUvarint(b, uint64(h.Entries))
 	return binary.AppendUvarint(b, uint64(h.Deletions))
 }

@@ -7,16 +7,16 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
 
-// Lacks names the tables in which a node lacks changes. ConfirmedOffsets says that it lacks a change of offsets that
+// MissingChanges names the tables in which a node lacks changes. ConfirmedOffsets says that it lacks a change of offsets that
 // was confirmed to an operator, and not only commits.
-type Lacks struct{ Topics, Groups, Offsets, Accounts, ConfirmedOffsets bool }
+type MissingChanges struct{ Topics, Groups, Offsets, Accounts, ConfirmedOffsets bool }
 
 // Any reports whether the node lacks a change of any table.
-func (l Lacks) Any() bool { return l != Lacks{} }
+func (l MissingChanges) Any() bool { return l != MissingChanges{} }
 
 // Compare returns which committed changes a node with the versions own lacks. Either argument may be nil.
-func Compare(own, committed *storagev1.TableVersions) Lacks {
-	return Lacks{
+func Compare(own, committed *storagev1.TableVersions) MissingChanges {
+	return MissingChanges{
 		Topics:   isBehind(own.GetTopics(), committed.GetTopics()),
 		Groups:   isBehind(own.GetGroups(), committed.GetGroups()),
 		Offsets:  isBehind(own.GetOffsets(), committed.GetOffsets()),
@@ -54,8 +54,8 @@ func precedes(a, b *storagev1.NotedVersion) bool {
 	return cmp.Or(cmp.Compare(a.GetEpoch(), b.GetEpoch()), cmp.Compare(a.GetCounter(), b.GetCounter())) < 0
 }
 
-// Versions returns the versions that the status of a config sync node shows.
-func Versions(st *configsyncv1.StatusResponse) *storagev1.TableVersions {
+// FromStatus returns the versions that the status of a config sync node shows.
+func FromStatus(st *configsyncv1.StatusResponse) *storagev1.TableVersions {
 	byKind := map[configsyncv1.Kind]*storagev1.NotedVersion{}
 	for _, k := range st.GetKinds() {
 		v := k.GetVersion().GetDataVersion()

@@ -25,8 +25,8 @@ const (
 
 // Watcher follows the certificate files of one service. Expiring may be called concurrently, and reads no file.
 type Watcher struct {
-	sets     []*watchedFiles                                  // Only Open and then Run use them.
-	earliest atomic.Pointer[[]*clusterv1.ExpiringCertificate] // one for each file, however late it expires
+	fileSets      []*watchedFiles                                  // Only Open and then Run use them.
+	firstToExpire atomic.Pointer[[]*clusterv1.ExpiringCertificate] // one for each file, however late it expires
 }
 
 // Open reads the files.
@@ -34,7 +34,7 @@ func Open(files ...Files) *Watcher {
 	w := &Watcher{}
 	for _, f := range files {
 		if f.Cert != "" || f.CA != "" {
-			w.sets = append(w.sets, &watchedFiles{Files: f})
+			w.fileSets = append(w.fileSets, &watchedFiles{Files: f})
 		}
 	}
 	w.reload()
@@ -43,9 +43,9 @@ func Open(files ...Files) *Watcher {
 
 func (w *Watcher) reload() {
 	byFile := map[string]*clusterv1.ExpiringCertificate{}
-	for _, set := range w.sets {
+	for _, set := range w.fileSets {
 		set.reload()
-		for file, c := range set.earliest {
+		for file, c := range set.firstToExpire {
 			if other := byFile[file]; other == nil || c.NotAfter.Before(other.GetExpiresAt().AsTime()) {
 				byFile[file] = &clusterv1.ExpiringCertificate{
 					File: file, Subject: c.Subject.String(), ExpiresAt: timestamppb.New(c.NotAfter),
@@ -58,7 +58,7 @@ func (w *Watcher) reload() {
 	for _, file := range slices.Sorted(maps.Keys(byFile)) {
 		all = append(all, byFile[file])
 	}
-	w.earliest.Store(&all)
+	w.firstToExpire.Store(&all)
 }
 
 func timeLeft(c *clusterv1.ExpiringCertificate) time.Duration {
@@ -67,7 +67,7 @@ func timeLeft(c *clusterv1.ExpiringCertificate) time.Duration {
 
 // Expiring returns the certificates that expire within 30 days or have expired. The caller must not change them.
 func (w *Watcher) Expiring() (soon []*clusterv1.ExpiringCertificate) {
-	for _, c := range *w.earliest.Load() {
+	for _, c := range *w.firstToExpire.Load() {
 		if timeLeft(c) <= warningPeriod {
 			soon = append(soon, c)
 		}
@@ -75,12 +75,12 @@ func (w *Watcher) Expiring() (soon []*clusterv1.ExpiringCertificate) {
 	return soon
 }
 
-// Measure makes the gauge of the time that each file has left.
-func (w *Watcher) Measure(meters metric.MeterProvider) error {
+// RegisterGauge makes the gauge of the time that each file has left.
+func (w *Watcher) RegisterGauge(meters metric.MeterProvider) error {
 	set := instrument.New(meters.Meter("github.com/tandemlog/tandem/certwatch"))
 	set.Gauges("tandem.certificate.time_left", "s", "Time until the first certificate of a file expires, by file.",
 		func(observe instrument.Observe) {
-			for _, c := range *w.earliest.Load() {
+			for _, c := range *w.firstToExpire.Load() {
 				observe(int64(timeLeft(c).Seconds()), attribute.String("file", c.GetFile()))
 			}
 		})
@@ -88,11 +88,11 @@ func (w *Watcher) Measure(meters metric.MeterProvider) error {
 }
 
 // warning is what was last logged about a file.
-type warning struct{ expiresAt, at time.Time }
+type warning struct{ expiresAt, loggedAt time.Time }
 
 // Run follows the files until ctx ends. It logs an expiring certificate at once, then daily, and when it has expired.
 func (w *Watcher) Run(ctx context.Context, log *slog.Logger) error {
-	if len(w.sets) == 0 {
+	if len(w.fileSets) == 0 {
 		<-ctx.Done()
 		return nil
 	}
@@ -110,10 +110,10 @@ func (w *Watcher) warn(log *slog.Logger, warned map[string]warning) {
 	now := time.Now()
 	for _, c := range w.Expiring() {
 		last, end := warned[c.GetFile()], c.GetExpiresAt().AsTime()
-		if last.expiresAt.Equal(end) && now.Sub(last.at) < logEvery && last.at.After(end) == now.After(end) {
+		if last.expiresAt.Equal(end) && now.Sub(last.loggedAt) < logEvery && last.loggedAt.After(end) == now.After(end) {
 			continue
 		}
-		warned[c.GetFile()] = warning{expiresAt: end, at: now}
+		warned[c.GetFile()] = warning{expiresAt: end, loggedAt: now}
 		log := log.With(slog.String("file", c.GetFile()), slog.String("subject", c.GetSubject()),
 			slog.Time("not_after", end), slog.Bool("needs_restart", c.GetNeedsRestart()))
 		if now.After(end) {

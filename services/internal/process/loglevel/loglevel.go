@@ -20,11 +20,11 @@ type Failure struct {
 
 // Failed records a failed attempt, and returns the level of its log line. That is Info if the attempt before it has
 // worked, Warn once after WarnAfter and at each later change of the reason, and otherwise Debug.
-func (f *Failure) Failed(reason string) slog.Level { return f.FailedWithin(WarnAfter, reason) }
+func (f *Failure) Failed(reason string) slog.Level { return f.FailedWithWarnDelay(WarnAfter, reason) }
 
-// FailedWithin is Failed with another delay of the warning. The delay at the first failed attempt counts, but zero
+// FailedWithWarnDelay is Failed with another delay of the warning. The delay at the first failed attempt counts, but zero
 // warns at once.
-func (f *Failure) FailedWithin(delay time.Duration, reason string) slog.Level {
+func (f *Failure) FailedWithWarnDelay(delay time.Duration, reason string) slog.Level {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	begins := f.warnAt.IsZero()

@@ -10,17 +10,17 @@ import (
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 )
 
-// Built returns the folder of built programs that TANDEM_TEST_BIN names, or "".
-func Built() string {
+// PrebuiltDir returns the folder of built programs that TANDEM_TEST_BIN names, or "".
+func PrebuiltDir() string {
 	dir := os.Getenv("TANDEM_TEST_BIN")
 	_, _ = os.ReadDir(dir) // This makes go test's cache depend on the programs.
 	return dir
 }
 
-// Folder returns a folder with these programs. Unless Built has them, it builds them, or with -short skips the test.
-func Folder(t *testing.T, programs ...string) string {
+// BinDir returns a folder with these programs. Unless Built has them, it builds them, or with -short skips the test.
+func BinDir(t *testing.T, programs ...string) string {
 	t.Helper()
-	if dir := Built(); dir != "" {
+	if dir := PrebuiltDir(); dir != "" {
 		return dir
 	}
 	if testing.Short() {
@@ -36,12 +36,12 @@ func Folder(t *testing.T, programs ...string) string {
 	if err := build.Wait(); err != nil {
 		t.Fatalf("%v: %v\n%s", build, err, out)
 	}
-	listSources()
+	tieTestCacheToSources()
 	return dir
 }
 
-// listSources makes a change of any source end the cached result of the test.
-func listSources() {
+// tieTestCacheToSources makes a change of any source end the cached result of the test.
+func tieTestCacheToSources() {
 	dir, _ := os.Getwd() // the folder of the package under test
 	top := dir[:max(0, strings.LastIndex(dir, "/services/"))]
 	for _, sources := range []string{"services", "pkg"} {

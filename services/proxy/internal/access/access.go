@@ -24,38 +24,38 @@ import (
 // Gate authenticates the clients of a proxy, and checks their rights.
 type Gate struct {
 	*authz.Guard
-	// Cluster is the resource of requests about brokers.
-	Cluster rights.Resource
-	// Balancers are trusted to name a client's address by the PROXY protocol.
-	Balancers []netip.Prefix
-	// NodeClusters returns the cluster names that the nodes have reported. It is set before the first call arrives.
-	NodeClusters func() []string
+	// ClusterResource is the resource of requests about brokers.
+	ClusterResource rights.Resource
+	// TrustedBalancers are trusted to name a client's address by the PROXY protocol.
+	TrustedBalancers []netip.Prefix
+	// NodeClusterNames returns the cluster names that the nodes have reported. It is set before the first call arrives.
+	NodeClusterNames func() []string
 }
 
 // Enforces reports whether denied requests fail.
 func (g *Gate) Enforces() bool { return g.Mode() == authz.Enforce }
 
-// Peer authenticates the requests of one client connection. It is nil where rights are off. Its methods may be called
+// Authenticator authenticates the requests of one client connection. It is nil where rights are off. Its methods may be called
 // concurrently.
-type Peer struct {
-	gate     *Gate
-	from     netip.AddrPort
-	unsigned authz.Proof
-	verifier signatureVerifier
+type Authenticator struct {
+	gate            *Gate
+	clientAddr      netip.AddrPort
+	proofIfUnsigned authz.Proof
+	verifier        signatureVerifier
 }
 
-// Peer returns the authenticator for a new connection. The state is nil without TLS.
-func (g *Gate) Peer(remote net.Addr, state *tls.ConnectionState) *Peer {
+// NewAuthenticator returns the authenticator for a new connection. The state is nil without TLS.
+func (g *Gate) NewAuthenticator(remote net.Addr, state *tls.ConnectionState) *Authenticator {
 	if !g.On() {
 		return nil
 	}
-	return &Peer{gate: g, from: g.Source(remote), unsigned: authz.ByConnection(state)}
+	return &Authenticator{gate: g, clientAddr: g.ClientAddr(remote), proofIfUnsigned: authz.ByConnection(state)}
 }
 
-// Source returns the address of a connection's client. A PROXY header counts only if a trusted balancer has sent it.
-func (g *Gate) Source(remote net.Addr) netip.AddrPort {
+// ClientAddr returns the address of a connection's client. A PROXY header counts only if a trusted balancer has sent it.
+func (g *Gate) ClientAddr(remote net.Addr) netip.AddrPort {
 	from := addressOf(grpcx.TCPPeer(remote))
-	if slices.ContainsFunc(g.Balancers, func(p netip.Prefix) bool { return p.Contains(from.Addr()) }) {
+	if slices.ContainsFunc(g.TrustedBalancers, func(p netip.Prefix) bool { return p.Contains(from.Addr()) }) {
 		from = addressOf(remote)
 	}
 	return from
@@ -65,13 +65,13 @@ func (g *Gate) Source(remote net.Addr) netip.AddrPort {
 func (g *Gate) AccountOrHost(ctx context.Context) string {
 	name := authz.From(ctx).Name()
 	if p, ok := peer.FromContext(ctx); ok && (name == "" || name == rights.Anonymous) {
-		return "/" + g.Source(p.Addr).Addr().String() // No account has a slash.
+		return "/" + g.ClientAddr(p.Addr).Addr().String() // No account has a slash.
 	}
 	return name
 }
 
-// AwaitVersion waits until this proxy decides by a version of the accounts or a later one, or until ctx ends.
-func (g *Gate) AwaitVersion(ctx context.Context, v rights.Version) {
+// AwaitAccountsVersion waits until this proxy decides by a version of the accounts or a later one, or until ctx ends.
+func (g *Gate) AwaitAccountsVersion(ctx context.Context, v rights.Version) {
 	for {
 		changed := g.Changed()
 		if d := g.Document(); d != nil && d.Version.Compare(v) >= 0 {
@@ -95,7 +95,7 @@ func addressOf(a net.Addr) netip.AddrPort {
 }
 
 // GRPCCaller returns who makes a gRPC call. Besides RocketMQ's signature it takes the tokens of Tandem's own clients.
-func (p *Peer) GRPCCaller(method, authorization, dateTime string) Caller {
+func (p *Authenticator) GRPCCaller(method, authorization, dateTime string) Caller {
 	if p == nil {
 		return Caller{}
 	}
@@ -107,27 +107,27 @@ func (p *Peer) GRPCCaller(method, authorization, dateTime string) Caller {
 		return p.caller(method, name, authz.ByToken(token))
 	}
 	signed, err := parseGRPCSignature(authorization, dateTime)
-	return p.bySignature(method, &signed, err)
+	return p.callerBySignature(method, &signed, err)
 }
 
 // ClassicCaller returns who sends a classic request. Each is verified, as a signature covers only its own body.
-func (p *Peer) ClassicCaller(method string, header *frame.Command, body []byte) Caller {
+func (p *Authenticator) ClassicCaller(method string, header *frame.Command, body []byte) Caller {
 	if p == nil {
 		return Caller{}
 	}
 	signed, err := parseClassicSignature(header, body)
-	return p.bySignature(method, &signed, err)
+	return p.callerBySignature(method, &signed, err)
 }
 
-// bySignature returns who has signed a request, and keeps nothing of that request. After a change of the accounts, the
+// callerBySignature returns who has signed a request, and keeps nothing of that request. After a change of the accounts, the
 // caller stays authenticated as long as its account has the same secret.
-func (p *Peer) bySignature(method string, signed *signedRequest, malformed error) Caller {
+func (p *Authenticator) callerBySignature(method string, signed *signedRequest, malformed error) Caller {
 	name := signed.AccessKey
 	switch {
 	case malformed != nil:
 		return p.caller(method, name, func(*rights.Snapshot) (*rights.Identity, error) { return nil, malformed })
 	case name == "":
-		return p.caller(method, "", p.unsigned)
+		return p.caller(method, "", p.proofIfUnsigned)
 	}
 	var secrets [][]byte
 	if id, err := p.gate.Snapshot().ByName(name); err == nil {
@@ -148,8 +148,8 @@ func (p *Peer) bySignature(method string, signed *signedRequest, malformed error
 	})
 }
 
-func (p *Peer) caller(method, claimed string, proof authz.Proof) Caller {
-	return Caller{p.gate.NewCaller(method, p.from, claimed, proof), p.gate, claimed}
+func (p *Authenticator) caller(method, claimed string, proof authz.Proof) Caller {
+	return Caller{p.gate.NewCaller(method, p.clientAddr, claimed, proof), p.gate, claimed}
 }
 
 // Caller is who makes a request. The zero value serves a proxy whose rights are off, and may do everything.
@@ -226,8 +226,8 @@ func (c Caller) AutoCreateTopic(topic string, create func() error) error {
 	return err
 }
 
-// PreferInvalid returns the error about an invalid name, if there is one, in place of a denial: no grant would help.
-func PreferInvalid(denial, invalid error) error {
+// InvalidNameOrDenial returns the error about an invalid name, if there is one, in place of a denial: no grant would help.
+func InvalidNameOrDenial(denial, invalid error) error {
 	if invalid != nil && errdefs.ClassOf(denial) == errdefs.PermissionDenied {
 		return invalid
 	}

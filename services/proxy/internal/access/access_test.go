@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
 
-func open(t *testing.T, mode string) (*Gate, *Peer) {
+func open(t *testing.T, mode string) (*Gate, *Authenticator) {
 	file := filepath.Join(t.TempDir(), "key")
 	if err := os.WriteFile(file, []byte(rights.NewKey()), 0o600); err != nil {
 		t.Fatal(err)
@@ -27,7 +27,7 @@ func open(t *testing.T, mode string) (*Gate, *Peer) {
 		t.Fatal(err)
 	}
 	g := &Gate{Guard: guard}
-	return g, g.Peer(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}, nil)
+	return g, g.NewAuthenticator(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}, nil)
 }
 
 // install makes one account the only one. Its last secret is the present one.
@@ -39,7 +39,7 @@ func (g *Gate) install(name string, secrets ...string) {
 	g.Install(&rights.Document{Accounts: []rights.Account{a}})
 }
 
-func (p *Peer) signedBy(name, secret string) Caller {
+func (p *Authenticator) signedBy(name, secret string) Caller {
 	mac := hmac.New(sha1.New, []byte(secret))
 	mac.Write([]byte("now"))
 	return p.GRPCCaller("test", fmt.Sprintf("MQv2-HMAC-SHA1 Credential=%s, Signature=%x", name, mac.Sum(nil)), "now")

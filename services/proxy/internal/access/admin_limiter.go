@@ -19,13 +19,13 @@ var ErrTooManyAdminCalls = errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_ADMI
 
 // callLimits apply to one kind of call. The open calls that cannot run wait for their turn.
 type callLimits struct {
-	open, running int64
-	duration      time.Duration
+	maxOpen, maxRunning int64
+	maxDuration         time.Duration
 }
 
 var (
-	unaryLimits  = callLimits{open: 256, running: 32, duration: 10 * time.Minute}
-	streamLimits = callLimits{open: 64, running: 64, duration: 24 * time.Hour}
+	unaryLimits  = callLimits{maxOpen: 256, maxRunning: 32, maxDuration: 10 * time.Minute}
+	streamLimits = callLimits{maxOpen: 64, maxRunning: 64, maxDuration: 24 * time.Hour}
 )
 
 // callersPerLimit is the number of callers that it takes to use up a limit.
@@ -62,13 +62,13 @@ func (l *AdminLimiter) Admit(ctx context.Context, caller string, stream bool) (c
 	if own == nil {
 		return nil, nil, ErrTooManyAdminCalls
 	}
-	ctx, cancel := l.callContext(ctx, p.duration)
+	ctx, cancel := l.callContext(ctx, p.maxDuration)
 	leave := func() { cancel(); p.leave(caller) }
-	if own.slots.Acquire(ctx, 1) == nil {
-		if p.all.slots.Acquire(ctx, 1) == nil {
-			return ctx, func() { p.all.slots.Release(1); own.slots.Release(1); leave() }, nil
+	if own.runSlots.Acquire(ctx, 1) == nil {
+		if p.totalUsage.runSlots.Acquire(ctx, 1) == nil {
+			return ctx, func() { p.totalUsage.runSlots.Release(1); own.runSlots.Release(1); leave() }, nil
 		}
-		own.slots.Release(1)
+		own.runSlots.Release(1)
 	}
 	leave()
 	return nil, nil, context.Cause(ctx)
@@ -86,42 +86,42 @@ func (l *AdminLimiter) callContext(ctx context.Context, limit time.Duration) (co
 type callPool struct {
 	callLimits
 
-	mu      sync.Mutex // guards the map and all counts
-	all     usage
-	callers map[string]*usage // It has only the callers with open calls.
+	mu            sync.Mutex // guards the map and all counts
+	totalUsage    usage
+	usageByCaller map[string]*usage // It has only the callers with open calls.
 }
 
 type usage struct {
-	open  int64
-	slots *semaphore.Weighted
+	openCalls int64
+	runSlots  *semaphore.Weighted
 }
 
 func newPool(b callLimits) *callPool {
-	return &callPool{callLimits: b, all: usage{slots: semaphore.NewWeighted(b.running)}, callers: map[string]*usage{}}
+	return &callPool{callLimits: b, totalUsage: usage{runSlots: semaphore.NewWeighted(b.maxRunning)}, usageByCaller: map[string]*usage{}}
 }
 
 // enter counts an open call, and returns its caller's usage. It returns nil if there is no room.
 func (p *callPool) enter(caller string) *usage {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	own := p.callers[caller]
+	own := p.usageByCaller[caller]
 	if own == nil {
-		own = &usage{slots: semaphore.NewWeighted(p.running / callersPerLimit)}
+		own = &usage{runSlots: semaphore.NewWeighted(p.maxRunning / callersPerLimit)}
 	}
-	if p.all.open == p.open || own.open == p.open/callersPerLimit {
+	if p.totalUsage.openCalls == p.maxOpen || own.openCalls == p.maxOpen/callersPerLimit {
 		return nil
 	}
-	p.callers[caller] = own
-	p.all.open++
-	own.open++
+	p.usageByCaller[caller] = own
+	p.totalUsage.openCalls++
+	own.openCalls++
 	return own
 }
 
 func (p *callPool) leave(caller string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.all.open--
-	if p.callers[caller].open--; p.callers[caller].open == 0 {
-		delete(p.callers, caller)
+	p.totalUsage.openCalls--
+	if p.usageByCaller[caller].openCalls--; p.usageByCaller[caller].openCalls == 0 {
+		delete(p.usageByCaller, caller)
 	}
 }

@@ -50,8 +50,8 @@ func TestEachCallerGetsItsShareUntilTheStop(t *testing.T) {
 		}
 		l.stop()
 		synctest.Wait()
-		if calls.stopped.Load() != 256 || streams.stopped.Load() != 64 || len(l.unary.callers)+len(l.streams.callers) > 0 {
-			t.Fatal(calls.stopped.Load(), streams.stopped.Load(), l.unary.callers, l.streams.callers)
+		if calls.stopped.Load() != 256 || streams.stopped.Load() != 64 || len(l.unary.usageByCaller)+len(l.streams.usageByCaller) > 0 {
+			t.Fatal(calls.stopped.Load(), streams.stopped.Load(), l.unary.usageByCaller, l.streams.usageByCaller)
 		}
 	})
 }
@@ -59,13 +59,13 @@ func TestEachCallerGetsItsShareUntilTheStop(t *testing.T) {
 func TestAWaitingCallRunsWhenTheTimeOfAnotherIsOver(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		l, start := NewAdminLimiter(), time.Now()
-		for range unaryLimits.running / callersPerLimit {
+		for range unaryLimits.maxRunning / callersPerLimit {
 			ctx, leave, _ := l.Admit(t.Context(), "a", false)
 			context.AfterFunc(ctx, leave)
 		}
 		<-time.After(time.Second)
 		_, leave, err := l.Admit(t.Context(), "a", false)
-		if err != nil || time.Since(start) != unaryLimits.duration {
+		if err != nil || time.Since(start) != unaryLimits.maxDuration {
 			t.Fatal(err, time.Since(start))
 		}
 		leave()

@@ -31,7 +31,7 @@ func (r AdminRegistrar) RegisterService(d *grpc.ServiceDesc, impl any) {
 		checked.Methods[i].Handler = func(
 			srv any, ctx context.Context, read func(any) error, outer grpc.UnaryServerInterceptor,
 		) (any, error) {
-			return m.Handler(srv, ctx, func(request any) error { return r.receive(read, request) }, outer)
+			return m.Handler(srv, ctx, func(request any) error { return r.receiveChecked(read, request) }, outer)
 		}
 	}
 	for i, m := range d.Streams {
@@ -42,7 +42,7 @@ func (r AdminRegistrar) RegisterService(d *grpc.ServiceDesc, impl any) {
 	r.Server.RegisterService(&checked, impl)
 }
 
-func (r AdminRegistrar) receive(read func(any) error, request any) error {
+func (r AdminRegistrar) receiveChecked(read func(any) error, request any) error {
 	if r.Refusal != nil {
 		return grpcx.ToStatus(r.Refusal)
 	}
@@ -62,5 +62,5 @@ type checkedStream struct {
 }
 
 func (s checkedStream) RecvMsg(request any) error {
-	return s.registrar.receive(s.ServerStream.RecvMsg, request)
+	return s.registrar.receiveChecked(s.ServerStream.RecvMsg, request)
 }

@@ -33,10 +33,10 @@ var unsignedFields = [...]string{"_UNIQUE_KEY_QUERY", "SecurityToken"}
 type signedRequest struct {
 	AccessKey string
 
-	sum      [sha1.Size]byte
-	dateTime string
-	header   *frame.Command // It is nil for a gRPC call.
-	body     []byte
+	signature [sha1.Size]byte
+	dateTime  string
+	header    *frame.Command // It is nil for a gRPC call.
+	body      []byte
 }
 
 // parseGRPCSignature reads the headers authorization and x-mq-date-time of a gRPC call. After an error the result has
@@ -68,8 +68,8 @@ func parseGRPCSignature(authorization, dateTime string) (signedRequest, error) {
 	case dateTime == "":
 		return s, errBadSignature.WithMsg("the header x-mq-date-time is missing")
 	}
-	if len(digits) == hex.EncodedLen(len(s.sum)) {
-		if _, err := hex.Decode(s.sum[:], []byte(digits)); err == nil {
+	if len(digits) == hex.EncodedLen(len(s.signature)) {
+		if _, err := hex.Decode(s.signature[:], []byte(digits)); err == nil {
 			return s, nil
 		}
 	}
@@ -83,9 +83,9 @@ func parseClassicSignature(header *frame.Command, body []byte) (signedRequest, e
 		return s, nil
 	}
 	var sum [sha1.Size + 1]byte // Base64 decodes three bytes at a time, so it needs one more.
-	if text := header.Field(signatureField); len(text) == base64.StdEncoding.EncodedLen(len(s.sum)) {
-		if n, err := base64.StdEncoding.Decode(sum[:], []byte(text)); err == nil && n == len(s.sum) {
-			copy(s.sum[:], sum[:])
+	if text := header.Field(signatureField); len(text) == base64.StdEncoding.EncodedLen(len(s.signature)) {
+		if n, err := base64.StdEncoding.Decode(sum[:], []byte(text)); err == nil && n == len(s.signature) {
+			copy(s.signature[:], sum[:])
 			return s, nil
 		}
 	}
@@ -94,14 +94,14 @@ func parseClassicSignature(header *frame.Command, body []byte) (signedRequest, e
 
 // signatureVerifier verifies the signatures of one connection, and keeps its keyed hashes from one to the next. The
 // zero value works, also concurrently.
-type signatureVerifier struct{ idle atomic.Pointer[verifyBuffers] }
+type signatureVerifier struct{ idleBuffers atomic.Pointer[verifyBuffers] }
 
 // verifyBuffers is the reusable memory of one verification.
 type verifyBuffers struct {
-	keyed  [2]keyedHash // An account has two secrets during a rotation.
-	fields []frame.Field
-	text   []byte
-	sum    [sha1.Size]byte
+	hmacs      [2]keyedHash // An account has two secrets during a rotation.
+	fields     []frame.Field
+	signedText []byte
+	sum        [sha1.Size]byte
 }
 
 type keyedHash struct {
@@ -115,7 +115,7 @@ const maxKeptBuffer = 4 << 10
 // Verify returns the secret that has signed the request, or nil. The caller must not change the secrets. The
 // time that it takes depends neither on where a signature differs, nor on whether there is one secret or none.
 func (v *signatureVerifier) Verify(s *signedRequest, secrets [][]byte) (secret []byte) {
-	w := v.idle.Swap(nil)
+	w := v.idleBuffers.Swap(nil)
 	if w == nil {
 		w = new(verifyBuffers)
 	}
@@ -128,14 +128,14 @@ func (v *signatureVerifier) Verify(s *signedRequest, secrets [][]byte) (secret [
 		}
 	}
 	clear(w.fields)
-	if cap(w.text) <= maxKeptBuffer && cap(w.fields) <= maxKeptBuffer/32 {
-		v.idle.Store(w)
+	if cap(w.signedText) <= maxKeptBuffer && cap(w.fields) <= maxKeptBuffer/32 {
+		v.idleBuffers.Store(w)
 	}
 	return secret
 }
 
 func (w *verifyBuffers) hashOf(i int, secret []byte) hash.Hash {
-	k := &w.keyed[i%len(w.keyed)]
+	k := &w.hmacs[i%len(w.hmacs)]
 	if k.Hash == nil || subtle.ConstantTimeCompare(k.secret, secret) == 0 {
 		k.Hash, k.secret = hmac.New(sha1.New, secret), secret
 	}
@@ -144,29 +144,29 @@ func (w *verifyBuffers) hashOf(i int, secret []byte) hash.Hash {
 
 // matches tries the texts that clients sign, the usual one first.
 func (w *verifyBuffers) matches(s *signedRequest, mac hash.Hash) bool {
-	if w.matchesWithout(s, mac, "") {
+	if w.matchesWithoutField(s, mac, "") {
 		return true
 	}
 	for _, name := range unsignedFields {
-		if s.header != nil && s.header.Field(name) != "" && w.matchesWithout(s, mac, name) {
+		if s.header != nil && s.header.Field(name) != "" && w.matchesWithoutField(s, mac, name) {
 			return true
 		}
 	}
 	return false
 }
 
-func (w *verifyBuffers) matchesWithout(s *signedRequest, mac hash.Hash, without string) bool {
-	w.fields, w.text = w.fields[:0], append(w.text[:0], s.dateTime...)
+func (w *verifyBuffers) matchesWithoutField(s *signedRequest, mac hash.Hash, without string) bool {
+	w.fields, w.signedText = w.fields[:0], append(w.signedText[:0], s.dateTime...)
 	if s.header != nil {
 		w.fields = s.header.SortedFields(w.fields)
 	}
 	for _, f := range w.fields {
 		if f.Name != signatureField && (f.Name != without || without == "") {
-			w.text = append(w.text, f.Value...)
+			w.signedText = append(w.signedText, f.Value...)
 		}
 	}
 	mac.Reset()
-	mac.Write(w.text)
+	mac.Write(w.signedText)
 	mac.Write(s.body)
-	return hmac.Equal(mac.Sum(w.sum[:0]), s.sum[:])
+	return hmac.Equal(mac.Sum(w.sum[:0]), s.signature[:])
 }

@@ -173,7 +173,7 @@ func FuzzFields(f *testing.F) {
 		fields = maps.Clone(fields)
 		fields[signatureField] = other
 		s, err := parseClassicSignature(&frame.Command{Fields: fields}, body)
-		if err == nil && !bytes.Equal(s.sum[:], right) && v.Verify(&s, secrets("other")) != nil {
+		if err == nil && !bytes.Equal(s.signature[:], right) && v.Verify(&s, secrets("other")) != nil {
 			t.Fatal("a wrong signature is accepted")
 		}
 	})

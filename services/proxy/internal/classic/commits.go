@@ -153,14 +153,14 @@ type pendingCommit struct {
 func (c *cursor) pendingCommit() (_ *pendingCommit, needsCheck bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	commit, ok := c.position.Commit()
+	commit, ok := c.position.PendingCommit()
 	if !ok {
 		return nil, c.position.HasCommit() && c.position.NeedsCheck()
 	}
 	offset := &config.Offset{
 		Group: c.group, Topic: c.topic, QueueId: c.id, Offset: commit.Offset, ResetEpoch: new(commit.Resets),
 	}
-	lower := commit.Lowers && c.checkedBy.StandIn == nil // a seek waits for a master
+	lower := commit.MayLowerOffset && c.checkedBy.StandIn == nil // a seek waits for a master
 	return &pendingCommit{c, offset, c.checkedBy, lower}, false
 }
 

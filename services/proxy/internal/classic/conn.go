@@ -61,7 +61,7 @@ type conn struct {
 	id         uint32           // numbers the connection, and chooses the link for its sends
 	unlocks    []*pendingUnlock // appended to by the reader; requests share the list, so no entry is changed
 	backlog    backlog
-	peer       *access.Peer
+	peer       *access.Authenticator
 	readSlots  chan struct{}
 	closed     chan struct{}
 	close      func()
@@ -116,7 +116,7 @@ func newConn(s *Server, nc net.Conn, port Port) *conn {
 	if secured, ok := nc.(*tls.Conn); ok {
 		state = new(secured.ConnectionState())
 	}
-	c.peer = s.core.Gate.Peer(nc.RemoteAddr(), state)
+	c.peer = s.core.Gate.NewAuthenticator(nc.RemoteAddr(), state)
 	resetAtClose(nc, true)
 	c.close = sync.OnceFunc(func() {
 		resetAtClose(nc, false) // a reset would drop the answers that the kernel has not delivered yet

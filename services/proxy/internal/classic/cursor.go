@@ -164,7 +164,7 @@ type consumerInfo struct {
 }
 
 // consumerInfo describes the client of a request. guess is its kind as far as the request alone shows it.
-func (r *Request) consumerInfo(st memberState, guess position.Kind) consumerInfo {
+func (r *Request) consumerInfo(st memberState, guess position.ConsumerKind) consumerInfo {
 	from := consumerInfo{Client: position.Client{Kind: guess, Newcomer: st.newcomer}, cpp: r.Language == frame.CPP}
 	switch m := st.member; {
 	case m == nil:
@@ -177,7 +177,7 @@ func (r *Request) consumerInfo(st memberState, guess position.Kind) consumerInfo
 	if st.member.GetBroadcasting() {
 		from.Broadcaster = st.member.GetClientId()
 	}
-	from.OnlyMember = st.onlyMember
+	from.IsOnlyMember = st.onlyMember
 	return from
 }
 
@@ -186,7 +186,7 @@ func (c *cursor) observePull(from consumerInfo, offset, commit int64) {
 	var lookup position.Lookup
 	now := time.Now()
 	c.mu.Lock()
-	if c.position.Jumps(offset) {
+	if c.position.IsOffsetJump(offset) {
 		c.mu.Unlock()
 		lookup = c.conn.takeLookup(c.broker, c.queue, offset)
 		if from.Broadcaster != "" && lookup == (position.Lookup{}) {

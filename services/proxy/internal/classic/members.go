@@ -75,11 +75,11 @@ func (s *Server) queryAssignment(ctx context.Context, r *Request) (Answer, error
 	}
 	var all []MessageQueue
 	for _, b := range s.brokers {
-		data, there := t.At(b.Broker)
+		data, there := t.QueuesAt(b.Broker)
 		if !there {
-			data = route.QueueData{Readable: fallback.GetReadQueues()}
+			data = route.QueueData{ReadQueues: fallback.GetReadQueues()}
 		}
-		for id := range data.Readable {
+		for id := range data.ReadQueues {
 			all = append(all, MessageQueue{b.Name, id, body.Topic})
 		}
 	}

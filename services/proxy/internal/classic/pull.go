@@ -61,14 +61,14 @@ type pull struct {
 	subscription          *subscription // nil: the heartbeat's subscription counts
 	subVersion            int64
 	bounds                bounds
-	kind                  position.Kind // the kind of consumer, as far as the request shows it
-	commit                int64         // the offset that it commits, or -1
-	wantsSQL              bool          // its type of expression is not TAG
-	admitted              bool          // admitPull has accepted it, and its cursor counts it
-	unidentified          bool          // its cursor has not seen a heartbeat of the client yet
-	mustNotBlock          bool          // it runs on a goroutine that must not wait
-	now                   time.Time     // when it last began to run
-	archivePause          time.Duration // the wait before the next read, if the last one needed the archive
+	kind                  position.ConsumerKind // the kind of consumer, as far as the request shows it
+	commit                int64                 // the offset that it commits, or -1
+	wantsSQL              bool                  // its type of expression is not TAG
+	admitted              bool                  // admitPull has accepted it, and its cursor counts it
+	unidentified          bool                  // its cursor has not seen a heartbeat of the client yet
+	mustNotBlock          bool                  // it runs on a goroutine that must not wait
+	now                   time.Time             // when it last began to run
+	archivePause          time.Duration         // the wait before the next read, if the last one needed the archive
 	parkState
 	readState
 }
@@ -296,16 +296,16 @@ func (s *Server) checkPull(ctx context.Context, p *pull) error {
 		}
 	}
 	topic, id := p.topic, p.id
-	_, data, err := b.QueueData(ctx, topic, func(_ route.Topic, data route.QueueData) bool { return id < data.Readable })
+	_, data, err := b.QueueData(ctx, topic, func(_ route.Topic, data route.QueueData) bool { return id < data.ReadQueues })
 	switch {
 	case errors.Is(err, route.ErrNoTopic) && topic == rocketmq.RetryPrefix+name && id == 0: // see topicForRoute
 		if b.Leaderless() {
 			return nil // the pull waits at an empty queue
 		}
 		_, _, err = s.ensureRetryTopic(ctx, b, name)
-	case err == nil && id >= data.Readable && b.RefusesReads(ctx):
+	case err == nil && id >= data.ReadQueues && b.RefusesReads(ctx):
 		err = route.ErrBrokerPermission.With("broker", b.Name)
-	case err == nil && id >= data.Readable:
+	case err == nil && id >= data.ReadQueues:
 		err = Refuse(NoPermission, "the topic %s may not be read, or has no read queue %d", topic, id)
 	}
 	return err
@@ -350,7 +350,7 @@ func (s *Server) readOnce(p *pull, cursor *cursor, idle bool) (Code, []byte, err
 	}
 	cursor.withPosition(func(at *position.Position) {
 		// A lite pull consumer abandons its held pull at a seek, so the answer to that pull does not move it.
-		if p.kind != position.MaySeek || !at.Jumps(max(p.askedOffset, 0)) {
+		if p.kind != position.MaySeek || !at.IsOffsetJump(max(p.askedOffset, 0)) {
 			at.ObserveRead(p.next)
 		}
 		if errors.Is(err, coordinator.ErrOtherLog) {

@@ -65,7 +65,7 @@ func (p *pull) fetch(sub *subscription, by *coordinator.Serving, room node.Paddi
 	if err != nil {
 		return node.Records{}, err
 	}
-	ctx, from := p.conn.s.pullContext(), p.broker.Node.Consumer
+	ctx, from := p.conn.s.pullContext(), p.broker.DataPath.Consumer
 	if err := p.reserveMemory(ctx); err != nil {
 		return node.Records{}, err
 	}

@@ -70,7 +70,7 @@ func (r *wakeRound) startReads(answers *flusher) {
 	for _, j := range r.reads {
 		b := j.pulls[0].broker
 		ctx := b.s.pullContext()
-		if got, ok := b.Node.ReadAtOnce(ctx, j.serving, j.req, node.Padding{}); ok {
+		if got, ok := b.DataPath.ReadAtOnce(ctx, j.serving, j.req, node.Padding{}); ok {
 			j.records = got
 			j.resumePulls(answers)
 			continue
@@ -78,7 +78,7 @@ func (r *wakeRound) startReads(answers *flusher) {
 		b.s.runResumed(func() {
 			var answers flusher
 			defer answers.flush()
-			j.records, j.err = b.Node.Scan(ctx, j.serving, j.req, node.Padding{})
+			j.records, j.err = b.DataPath.Scan(ctx, j.serving, j.req, node.Padding{})
 			j.resumePulls(&answers)
 		})
 	}

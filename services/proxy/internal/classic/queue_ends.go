@@ -197,7 +197,7 @@ func (b *Broker) watchQueueEnds(ctx context.Context) {
 		b.ends.mu.Lock()
 		b.ends.cancel = cancel
 		b.ends.mu.Unlock()
-		err := b.Node.Follow(ctx, b.serving.Load(), func() node.QueueWatcher { return b.ends.follow(b.s.resumeWoken) })
+		err := b.DataPath.Follow(ctx, b.serving.Load(), func() node.QueueWatcher { return b.ends.follow(b.s.resumeWoken) })
 		if ctx.Err() != nil {
 			return nil // restart has ended it
 		}

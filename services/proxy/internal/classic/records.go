@@ -51,7 +51,7 @@ func (r *Request) EncodeRecords(b *Broker, messages ...*client.StoredMessage) []
 
 // bufferRoom returns the spare bytes that encoder.body needs in the buffer of a read.
 func (e *encoder) bufferRoom() node.Padding {
-	return node.Padding{Front: headerRoom, Added: len(e.added)}
+	return node.Padding{Front: headerRoom, PerRecord: len(e.added)}
 }
 
 // body returns the records of a read, and their number. Records are patched where they lie, or copied once if they have
@@ -218,8 +218,8 @@ func (r *Request) MessageAt(
 			return nil, err
 		}
 	}
-	_, data, err := b.QueueData(ctx, topic, func(_ route.Topic, data route.QueueData) bool { return data.Searchable > 0 })
-	if err == nil && data.Searchable == 0 {
+	_, data, err := b.QueueData(ctx, topic, func(_ route.Topic, data route.QueueData) bool { return data.SearchQueues > 0 })
+	if err == nil && data.SearchQueues == 0 {
 		err = Refuse(NoPermission, "the topic %s may not be read", topic)
 	}
 	return stored, err

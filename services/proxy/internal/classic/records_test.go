@@ -48,7 +48,7 @@ func inOneBuffer(records [][]byte, views []record.View, room node.Padding) node.
 	buffer, starts := bytes.Repeat([]byte{0xff}, room.Front), []int{}
 	for i, rec := range records {
 		starts = append(starts, len(buffer))
-		gap := max(0, record.PatchedSize(&views[i], room.Added)-len(rec))
+		gap := max(0, record.PatchedSize(&views[i], room.PerRecord)-len(rec))
 		buffer = append(append(buffer, rec...), bytes.Repeat([]byte{0xff}, gap)...)
 	}
 	got := node.Records{GetResponse: &storagev1.GetResponse{}, Buffer: &buffer}

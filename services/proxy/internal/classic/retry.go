@@ -67,7 +67,7 @@ func (s *Server) retryQueue(ctx context.Context, b *Broker, topic string, asked 
 	if err != nil { // the put reports an outage
 		return 0
 	}
-	return rand.Int32N(max(min(asked, data.Readable, data.Writable), 1))
+	return rand.Int32N(max(min(asked, data.ReadQueues, data.WriteQueues), 1))
 }
 
 // storeRetry stores a message that a group has failed on: with its delay in the retry topic, or as a dead letter if it

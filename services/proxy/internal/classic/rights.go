@@ -86,7 +86,7 @@ var (
 // OnCluster requires one of the actions on the cluster.
 func OnCluster(anyOf rights.Action) Right {
 	return Right{actionWords(anyOf) + " on the cluster", func(r *Request) error {
-		return r.Require(anyOf, r.conn.s.core.Gate.Cluster)
+		return r.Require(anyOf, r.conn.s.core.Gate.ClusterResource)
 	}}
 }
 
@@ -150,7 +150,7 @@ func (r *Request) Require(anyOf rights.Action, on rights.Resource) error {
 // RequireTopic is Require for a topic.
 func (r *Request) RequireTopic(anyOf rights.Action, name string) error {
 	if err := r.Require(access.RightForTopic(anyOf, name)); err != nil {
-		return access.PreferInvalid(err, checkReadTopic(name))
+		return access.InvalidNameOrDenial(err, checkReadTopic(name))
 	}
 	return nil
 }
@@ -158,7 +158,7 @@ func (r *Request) RequireTopic(anyOf rights.Action, name string) error {
 // RequireGroup is Require for a consumer group.
 func (r *Request) RequireGroup(anyOf rights.Action, name string) error {
 	if err := r.Require(anyOf, rights.Group(name)); err != nil {
-		return access.PreferInvalid(err, core.CheckGroup(name))
+		return access.InvalidNameOrDenial(err, core.CheckGroup(name))
 	}
 	return nil
 }
@@ -248,7 +248,7 @@ func (r *Request) checkRoute() error {
 	if errdefs.ClassOf(err) == errdefs.PermissionDenied {
 		r.conn.recordDeniedRoute()
 	}
-	return access.PreferInvalid(err, checkReadTopic(name))
+	return access.InvalidNameOrDenial(err, checkReadTopic(name))
 }
 
 // audit writes a request that changes something to the audit log.

@@ -48,8 +48,8 @@ func (r *routeState) observeRequest(req *Request) {
 func (s *Server) HandOver(addresses map[string]string) { s.successor.Store(&addresses) }
 
 // chooseProxy returns the proxy at which the client is to reach a broker group.
-func (c *conn) chooseProxy(v *peers.View, b *Broker) peers.Choice {
-	return v.Choose(c.placementClient(b), b.Name, c.address(b))
+func (c *conn) chooseProxy(v *peers.View, b *Broker) peers.ChosenProxy {
+	return v.ChooseProxy(c.placementClient(b), b.Name, c.address(b))
 }
 
 // placementClient returns what the choice of a proxy needs to know of the client.
@@ -57,14 +57,14 @@ func (c *conn) placementClient(b *Broker) peers.Client {
 	_, secured := c.nc.(*tls.Conn)
 	remote := c.nc.RemoteAddr()
 	client := peers.Client{
-		From: c.remoteAddr.Addr(), Local: c.localAddr, Advertised: b.advertised != "" && !c.isOnInternalPort(), TLS: secured,
-		Forwarded: grpcx.TCPPeer(remote).String() != remote.String(),
+		RemoteIP: c.remoteAddr.Addr(), LocalAddr: c.localAddr, UsesAdvertised: b.advertised != "" && !c.isOnInternalPort(), UsesTLS: secured,
+		HasProxyHeader: grpcx.TCPPeer(remote).String() != remote.String(),
 	}
 	if c.vip {
-		client.Local = netip.AddrPortFrom(c.localAddr.Addr(), c.localAddr.Port()+peers.VIPDistance)
+		client.LocalAddr = netip.AddrPortFrom(c.localAddr.Addr(), c.localAddr.Port()+peers.VIPDistance)
 	}
 	c.mu.Lock()
-	client.VIP = c.vip || c.routing.vip
+	client.NeedsVIPChannel = c.vip || c.routing.vip
 	c.mu.Unlock()
 	return client
 }

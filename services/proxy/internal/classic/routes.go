@@ -42,7 +42,7 @@ func (s *Server) route(ctx context.Context, r *Request) (Answer, error) {
 	}
 	t, fallback, err := s.topicForRoute(ctx, name)
 	if err == nil {
-		t, err = s.core.ForRoute(ctx, t)
+		t, err = s.core.PrepareForRoute(ctx, t)
 	}
 	switch template := name == rocketmq.TopicAutoCreate; {
 	case template && failedRecently(&r.conn.routeUnknownAt):
@@ -58,7 +58,7 @@ func (s *Server) route(ctx context.Context, r *Request) (Answer, error) {
 	var brokers, queues []object
 	for _, b := range s.brokers {
 		entry, perm := fallback, fallback.GetPerm()
-		if data, there := t.At(b.Broker); there {
+		if data, there := t.QueuesAt(b.Broker); there {
 			entry, perm = data.Config, permOf(t, data)
 		} else if named := s.broker(name); named != nil && named != b && name != s.o.ClusterName {
 			continue
@@ -104,7 +104,7 @@ func failedRecently(at *atomic.Int64) bool {
 func (s *Server) topicForRoute(ctx context.Context, name string) (t route.Topic, fallback *config.Topic, err error) {
 	switch {
 	case name == rocketmq.TopicAutoCreate && s.o.CreateTopics:
-		return s.core.AutoCreateTopic(ctx, topicWithQueues(s.o.DefaultQueues, permReadWrite|permInherit)), nil, nil
+		return s.core.AutoCreateTemplate(ctx, topicWithQueues(s.o.DefaultQueues, permReadWrite|permInherit)), nil, nil
 	case name == s.o.ClusterName+ReplyTopicSuffix:
 		return t, topicWithQueues(1, permReadWrite), nil
 	}
@@ -148,13 +148,13 @@ func (b *Broker) QueueData(
 	ctx context.Context, topic string, fits func(route.Topic, route.QueueData) bool,
 ) (route.Topic, route.QueueData, error) {
 	t, err := b.s.core.TopicAt(ctx, b.Broker, topic)
-	data, there := t.At(b.Broker)
+	data, there := t.QueuesAt(b.Broker)
 	if err == nil && (!there || !fits(t, data)) {
 		t, err = b.s.core.CurrentTopic(ctx, topic)
-		data, there = t.At(b.Broker)
+		data, there = t.QueuesAt(b.Broker)
 	}
 	if err == nil && !there {
-		err = t.Incomplete()
+		err = t.IncompleteErr()
 	}
 	if err == nil && !there {
 		err = route.ErrNoTopic.With("topic", topic).With("broker", b.Name).

@@ -199,9 +199,9 @@ func (x *pendingSend) prepare() error {
 	}
 	s, first, batch := x.conn.s, &x.messages[0], &x.batch
 	x.markForwarded(x.topic, x.broker, x.messages)
-	*batch = route.Batch{Messages: x.messages, SentAsBatch: x.isBatch(), Turn: &x.ticket, ShardKey: x.conn.id}
+	*batch = route.Batch{Messages: x.messages, SentAsBatch: x.isBatch(), OrderTicket: &x.ticket, ShardKey: x.conn.id}
 	if x.hasHome {
-		batch.Turn = &x.homeTicket
+		batch.OrderTicket = &x.homeTicket
 	}
 	asked := sendOptionsOf(first)
 	batch.Timed, batch.Half = asked.timed && !batch.SentAsBatch, asked.half && !batch.SentAsBatch
@@ -212,7 +212,7 @@ func (x *pendingSend) prepare() error {
 		return err
 	}
 	if batch.HasPriority {
-		data, _ := x.topic.At(x.broker.Broker)
+		data, _ := x.topic.QueuesAt(x.broker.Broker)
 		x.queueID = data.PriorityQueue(batch.Priority)
 	}
 	if batch.Half {
@@ -261,7 +261,7 @@ func needsItsQueue(batch route.Batch) bool {
 func (b *Broker) divert(
 	ctx context.Context, t route.Topic, queueID int32, batch route.Batch,
 ) ([]*client.Result, error) {
-	batch.Turn.End()
+	batch.OrderTicket.End()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
 	defer cancel()
 	results, err := b.s.core.Divert(ctx, t, b.Broker, queueID, batch)
@@ -281,12 +281,12 @@ func (b *Broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, ba
 	batch.Begin()
 	for try := 1; ; try++ {
 		spared := !batch.Half && t.CanSendElsewhere(b.Broker)
-		if batch.Started.Unclaimed() || refusal == nil && (!spared || !b.Down()) {
+		if batch.FirstTry.Unclaimed() || refusal == nil && (!spared || !b.Down()) {
 			if results, err = b.StoreBatch(ctx, queueID, batch, false); route.IsFinalOutcome(results, err) {
 				break
 			}
 			batch.End(results, err)
-			batch.Turn.Repeat()
+			batch.OrderTicket.Repeat()
 		}
 		if spared {
 			results, err = b.divert(ctx, t, queueID, batch)
@@ -348,7 +348,7 @@ func (s *Server) destination(
 	case !fits(t, data):
 		err = Refuse(notAvailable, "the topic %s has no write queue %d", topic, queueID)
 	case queueID < 0:
-		queueID = rand.Int32N(min(cmp.Or(data.Writable, t.AcceptingQueues(data)), max(data.Config.GetReadQueues(), 1)))
+		queueID = rand.Int32N(min(cmp.Or(data.WriteQueues, t.AcceptingQueues(data)), max(data.Config.GetReadQueues(), 1)))
 	}
 	return t, queueID, err
 }
@@ -359,7 +359,7 @@ func (s *Server) createTopic(ctx context.Context, b *Broker, t route.Topic, topi
 	if topic == b.Name { // `clusterRT` and `sendMsgStatus` send there
 		return b.EnsureTopic(ctx, topic, 1)
 	}
-	if s.core.Retiring(ctx, b.Broker) {
+	if s.core.IsRetiring(ctx, b.Broker) {
 		return Refuse(notAvailable, "the broker group %s is being retired, and gets no new topic", b.Name)
 	}
 	queues := s.o.DefaultQueues
@@ -370,7 +370,7 @@ func (s *Server) createTopic(ctx context.Context, b *Broker, t route.Topic, topi
 		if other == b {
 			return b.EnsureTopic(ctx, topic, queues)
 		}
-		if len(t.QueueDatas) == 0 && !other.Down() && !s.core.Retiring(ctx, other.Broker) {
+		if len(t.QueueDatas) == 0 && !other.Down() && !s.core.IsRetiring(ctx, other.Broker) {
 			s.logFailure("CreateTopic", nil, other.EnsureTopic(ctx, topic, queues)) // its first send tries again
 		}
 		return nil
@@ -382,7 +382,7 @@ func (b *Broker) StoreBatch(
 	ctx context.Context, queueID int32, batch route.Batch, elsewhere bool,
 ) ([]*client.Result, error) {
 	began := batch.Began()
-	if !batch.Started.Unclaimed() { // A send that the reader has started is counted already.
+	if !batch.FirstTry.Unclaimed() { // A send that the reader has started is counted already.
 		began = time.Now()
 		b.sends.count.Add(1)
 	}

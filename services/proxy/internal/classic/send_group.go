@@ -57,7 +57,7 @@ func (c *conn) beginSend(k *RequestType, r *Request, cost int) {
 			go c.writeSoon(true)
 		}
 	case x.broker.PreparePut(x.ctx, x.queueID, &x.batch, &x.try):
-		x.try.Owner = x
+		x.try.CallerData = x
 		x.broker.sends.count.Add(1)
 		c.sendGroup.tries = append(c.sendGroup.tries, &x.try)
 	default:
@@ -78,7 +78,7 @@ func (c *conn) tryFindDestination(x *pendingSend) bool {
 			return false
 		}
 	}
-	data, there := g.topic.At(x.broker.Broker)
+	data, there := g.topic.QueuesAt(x.broker.Broker)
 	if !there || x.queueID < 0 || x.queueID >= g.topic.AcceptingQueues(data) || needsTypeLookup(g.topic, x.messages) {
 		return false
 	}
@@ -102,7 +102,7 @@ func (c *conn) switchSendGroup(b *Broker) {
 func (c *conn) startSends() {
 	g := &c.sendGroup
 	if len(g.tries) > 0 {
-		g.broker.Node.Start(c.id, c, g.tries)
+		g.broker.DataPath.Start(c.id, c, g.tries)
 		g.tries = slices.Delete(g.tries, 0, len(g.tries))
 	}
 	if g.mustWrite {
@@ -115,7 +115,7 @@ func (c *conn) startSends() {
 func (c *conn) Tried(tries []*node.Try) {
 	mustWrite := false
 	for _, try := range tries {
-		x := try.Owner.(*pendingSend) //nolint:errcheck // beginSend has set it.
+		x := try.CallerData.(*pendingSend) //nolint:errcheck // beginSend has set it.
 		if !try.Confirmed() {
 			c.s.workers.run(func() { x.runSteps(x.store) })
 			continue

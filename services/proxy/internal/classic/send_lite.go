@@ -90,7 +90,7 @@ func (x *pendingSend) findHomes() ([]route.QueueData, error) {
 	searches.SetLimit(searchesAtOnce)
 	for name, indexes := range indexesByName {
 		searches.Go(func() error {
-			home, there := x.topic.At(x.broker.Broker)
+			home, there := x.topic.QueuesAt(x.broker.Broker)
 			err := x.refusal
 			if rocketmq.CheckLiteTopic(name) == nil {
 				home, err = x.conn.s.core.LiteHome(ctx, x.topic, name)
@@ -139,8 +139,8 @@ func (x *pendingSend) splitByHome() (parts []*batchPart) {
 	for i, home := range x.homes {
 		at := slices.IndexFunc(parts, func(p *batchPart) bool { return p.home.Broker == home.Broker })
 		if at < 0 {
-			batch := route.Batch{SentAsBatch: true, ShardKey: x.batch.ShardKey, Turn: new(turn.Turn)}
-			x.takeHomeTicket(home, batch.Turn)
+			batch := route.Batch{SentAsBatch: true, ShardKey: x.batch.ShardKey, OrderTicket: new(turn.Turn)}
+			x.takeHomeTicket(home, batch.OrderTicket)
 			at, parts = len(parts), append(parts, &batchPart{home: home, batch: batch})
 		}
 		p := parts[at]
@@ -159,7 +159,7 @@ func (x *pendingSend) storeAtHomes() error {
 	}
 	x.results = make([]*client.Result, len(x.messages))
 	return cmp.Or(route.DoAll(x.splitByHome(), func(p *batchPart) error {
-		defer p.batch.Turn.End()
+		defer p.batch.OrderTicket.End()
 		b, queueID := x.conn.s.broker(p.home.Name), x.queueAt(p.home)
 		if x.OneWay() {
 			return b.putOneWay(x.ctx, x.topic, queueID, p.batch, nil)

@@ -104,7 +104,7 @@ const storagePropertiesRoom = 256
 // markForwarded names the producer group in each consumed message that is forwarded to a topic with deduplication. Two
 // applications can forward equal messages, and only the group tells their sends from a duplicate.
 func (r *Request) markForwarded(t route.Topic, b *Broker, messages []node.Message) {
-	if data, _ := t.At(b.Broker); data.Config.GetAttributes()[rocketmq.AttributeDedupWindow] == "" {
+	if data, _ := t.QueuesAt(b.Broker); data.Config.GetAttributes()[rocketmq.AttributeDedupWindow] == "" {
 		return
 	}
 	group := r.Field(r.sendFields().group)

@@ -110,8 +110,8 @@ func (c *Core) TopicFor(ctx context.Context, name, kind string) (route.Topic, er
 // Readable returns a topic with only the shares that may be read, at least one.
 func (c *Core) Readable(ctx context.Context, name string) (route.Topic, error) {
 	t, err := c.Topic(ctx, name)
-	permitted := slices.ContainsFunc(t.QueueDatas, func(s route.QueueData) bool { return s.Searchable > 0 })
-	t.QueueDatas = slices.DeleteFunc(t.QueueDatas, func(s route.QueueData) bool { return s.Readable == 0 })
+	permitted := slices.ContainsFunc(t.QueueDatas, func(s route.QueueData) bool { return s.SearchQueues > 0 })
+	t.QueueDatas = slices.DeleteFunc(t.QueueDatas, func(s route.QueueData) bool { return s.ReadQueues == 0 })
 	if err == nil && len(t.QueueDatas) == 0 && permitted {
 		err = route.ErrBrokerPermission.With("topic", name)
 	}

@@ -90,7 +90,7 @@ func (c *Core) Receive(ctx context.Context, terms Terms, named string, wait time
 	}
 	end := time.Now().Add(wait)
 	brokers := r.sources(named)
-	if len(r.topic.QueueDatas) == 1 || terms.Renew || !brokers[0].Receivable() {
+	if len(r.topic.QueueDatas) == 1 || terms.Renew || !brokers[0].CanServeReceives() {
 		return r.at(ctx, brokers[0], wait)
 	}
 	turns := r.turns()
@@ -122,7 +122,7 @@ func (r *receive) sources(named string) (brokers []*route.Broker) {
 	shares := r.topic.QueueDatas
 	first := max(0, slices.IndexFunc(shares, func(s route.QueueData) bool { return s.Name == named }))
 	for i := range shares {
-		if b := shares[(first+i)%len(shares)].Broker; !r.terms.Renew && b.Receivable() {
+		if b := shares[(first+i)%len(shares)].Broker; !r.terms.Renew && b.CanServeReceives() {
 			brokers = append(brokers, b)
 		}
 	}
@@ -162,7 +162,7 @@ func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (
 		request.Lite, request.Tags, request.Match = true, "", nil // lite topics have no filters
 		batch, err = r.terms.liteMember(ctx).receive(ctx, r.topic, b, request)
 	} else {
-		batch, err = b.Node.Receive(ctx, request)
+		batch, err = b.DataPath.Receive(ctx, request)
 	}
 	switch {
 	case err == nil && len(batch.Messages) == 0:
@@ -171,7 +171,7 @@ func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (
 		batch.Done(0)
 		return Batch{}, ErrKindUnknown
 	case Outage(err):
-		b.ReceiveFailed()
+		b.RecordReceiveFailure()
 	}
 	return Batch{batch, b}, err
 }

@@ -71,7 +71,7 @@ func (ws *waits) atAll(ctx context.Context, r *receive, brokers []*route.Broker,
 		select {
 		case <-rejoin:
 			for _, s := range r.topic.QueueDatas {
-				if b := s.Broker; open[b] == nil && b.Receivable() && !slices.Contains(refusing, b) {
+				if b := s.Broker; open[b] == nil && b.CanServeReceives() && !slices.Contains(refusing, b) {
 					open[b] = ws.listen(ctx, r, b, end, results)
 				}
 			}

@@ -15,7 +15,7 @@ type connection struct {
 	*grpcx.Connection
 
 	met  sync.Once // sets peer
-	peer *access.Peer
+	peer *access.Authenticator
 
 	mu    sync.Mutex
 	paces map[string]*pace // by client id, as a balancer shares its connections

@@ -63,7 +63,7 @@ func methodRights() map[string]right {
 	return map[string]right{
 		"QueryRoute": on(func(who access.Caller, r withTopic) error {
 			name := r.GetTopic().GetName()
-			return access.PreferInvalid(who.CheckRoute(name), core.CheckTopic(name))
+			return access.InvalidNameOrDenial(who.CheckRoute(name), core.CheckTopic(name))
 		}),
 		"SendMessage": on(checkSend),
 		"ReceiveMessage": on(func(who access.Caller, r *v2.ReceiveMessageRequest) error {
@@ -96,14 +96,14 @@ func checkDeclared(declared map[string]right) error {
 
 func checkTopic(who access.Caller, action rights.Action, topic *v2.Resource) error {
 	if err := who.Check(access.RightForTopic(action, topic.GetName())); err != nil {
-		return access.PreferInvalid(err, core.CheckTopic(topic.GetName()))
+		return access.InvalidNameOrDenial(err, core.CheckTopic(topic.GetName()))
 	}
 	return nil
 }
 
 func checkGroup(who access.Caller, group *v2.Resource) error {
 	if err := who.Check(rights.Sub, rights.Group(group.GetName())); err != nil {
-		return access.PreferInvalid(err, core.CheckSharingGroup(group.GetName()))
+		return access.InvalidNameOrDenial(err, core.CheckSharingGroup(group.GetName()))
 	}
 	return nil
 }
@@ -147,7 +147,7 @@ func (s *Server) identify(ctx context.Context, method string) (context.Context, 
 	conn.met.Do(func() {
 		p, _ := peer.FromContext(ctx) // gRPC gives each call one
 		_, state := authz.PeerOf(ctx)
-		conn.peer = s.core.Gate.Peer(p.Addr, state)
+		conn.peer = s.core.Gate.NewAuthenticator(p.Addr, state)
 	})
 	who := conn.peer.GRPCCaller(method, header(ctx, grpcx.AuthorizationHeader), header(ctx, "x-mq-date-time"))
 	return access.NewContext(ctx, who), who

@@ -28,7 +28,7 @@ func (s *Server) QueryRoute(ctx context.Context, req *v2.QueryRouteRequest) (*v2
 		t, err := s.core.Route(ctx, req.GetTopic().GetName())
 		for id := range int32(maxListed) { // the broker groups alternate, as a simple consumer takes the queues in turn
 			for _, share := range t.QueueDatas {
-				if id < max(share.Readable, share.Writable, 1) {
+				if id < max(share.ReadQueues, share.WriteQueues, 1) {
 					resp.MessageQueues = append(resp.MessageQueues, s.queue(req, t, share, id))
 				}
 			}
@@ -63,7 +63,7 @@ func (s *Server) QueryAssignment(
 		for _, share := range t.QueueDatas {
 			first, end := int32(-1), int32(0) // one for all queues
 			if group.GetConsumeMessageOrderly() && !sub.IsLite(group) {
-				first, end = 0, min(share.Readable, maxListed)
+				first, end = 0, min(share.ReadQueues, maxListed)
 			}
 			for id := first; id < end; id++ {
 				resp.Assignments = append(resp.Assignments, &v2.Assignment{MessageQueue: s.queue(req, t, share, id)})
@@ -91,7 +91,7 @@ type routeRequest interface {
 // queue repeats the endpoints of the request unchanged, so that balancers and port mappings need no configuration.
 func (s *Server) queue(req routeRequest, t route.Topic, share route.QueueData, id int32) *v2.MessageQueue {
 	permission := v2.Permission_NONE
-	switch read, write := max(id, 0) < share.Readable, max(id, 0) < share.Writable && t.ShowsWritable(share); {
+	switch read, write := max(id, 0) < share.ReadQueues, max(id, 0) < share.WriteQueues && t.ShowsWritable(share); {
 	case read && write:
 		permission = v2.Permission_READ_WRITE
 	case read:

@@ -94,8 +94,8 @@ func (s *Server) store(
 	ctx context.Context, t route.Topic, p part, messages []*v2.Message, entries []*v2.SendResultEntry,
 ) error {
 	batch := route.Batch{
-		Key: p.group, Timed: p.kind == v2.MessageType_DELAY, Half: p.kind == v2.MessageType_TRANSACTION,
-		Priority: p.priority, HasPriority: p.kind == v2.MessageType_PRIORITY, Lite: p.kind == v2.MessageType_LITE,
+		OrderingKey: p.group, Timed: p.kind == v2.MessageType_DELAY, Half: p.kind == v2.MessageType_TRANSACTION,
+		Priority: p.priority, HasPriority: p.kind == v2.MessageType_PRIORITY, KeyIsLiteTopic: p.kind == v2.MessageType_LITE,
 	}
 	from, sender := bornHost(ctx), ""
 	if batch.Half {

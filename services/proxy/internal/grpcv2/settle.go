@@ -47,7 +47,7 @@ func (s *Server) acknowledge(
 		}
 	}
 	for b := range handles {
-		for n, err := range b.Node.Ack(ctx, sub.Group, sub.Topic, handles[b]...) {
+		for n, err := range b.DataPath.Ack(ctx, sub.Group, sub.Topic, handles[b]...) {
 			i := places[b][n]
 			results[i].Status = statusOf(s.forgive(ctx, "AckMessage", receipts[i], err))
 			endSpan(spans[i], results[i].GetStatus())
@@ -98,7 +98,7 @@ func (s *Server) ChangeInvisibleDuration(
 		if req.GetSuspend() {
 			return r.broker.Coordinator.Suspend(ctx, sub.Group, sub.Topic, r.handle, d.AsDuration())
 		}
-		return r.broker.Node.ChangeInvisible(ctx, sub.Group, sub.Topic, r.handle, d.AsDuration())
+		return r.broker.DataPath.ChangeInvisible(ctx, sub.Group, sub.Topic, r.handle, d.AsDuration())
 	}
 	status := s.settle(ctx, "ChangeInvisibleDuration", "postpone", req, change)
 	return &v2.ChangeInvisibleDurationResponse{Status: status, ReceiptHandle: req.GetReceiptHandle()}, nil
@@ -110,7 +110,7 @@ func (s *Server) ForwardMessageToDeadLetterQueue(
 ) (*v2.ForwardMessageToDeadLetterQueueResponse, error) {
 	const method = "ForwardMessageToDeadLetterQueue"
 	status := s.settle(ctx, method, "dead-letter", req, func(ctx context.Context, sub core.Subscription, r receipt) error {
-		return r.broker.Node.DeadLetter(ctx, sub.Group, sub.Topic, r.handle)
+		return r.broker.DataPath.DeadLetter(ctx, sub.Group, sub.Topic, r.handle)
 	})
 	return &v2.ForwardMessageToDeadLetterQueueResponse{Status: status}, nil
 }

@@ -28,35 +28,35 @@ type Announcer struct {
 
 	// Host and Listen identify the proxy.
 	Host, Listen, Version string
-	Started               time.Time
+	StartedAt             time.Time
 	Cluster               *route.Cluster
 	// ClassicAddresses has the host:port at which classic clients reach each broker group here, where that is known.
 	ClassicAddresses map[string]string
-	// Limits returns the limits that the proxy has lately reached. It may be nil.
-	Limits func() []*clusterv1.Limit
-	// Advertises reports whether a broker group's classic address is from classic.advertise.
-	Advertises func(broker string) bool
-	// Routes is the key classic.routes.
-	Routes clusterv1.ClassicRoutes
-	// Node is the storage in this process. It is nil if the proxy is a separate service.
-	Node *clusterv1.Node
+	// ReachedLimits returns the limits that the proxy has lately reached. It may be nil.
+	ReachedLimits func() []*clusterv1.Limit
+	// HasAdvertisedAddress reports whether a broker group's classic address is from classic.advertise.
+	HasAdvertisedAddress func(broker string) bool
+	// RouteMode is the key classic.routes.
+	RouteMode clusterv1.ClassicRoutes
+	// LocalStorage is the storage in this process. It is nil if the proxy is a separate service.
+	LocalStorage *clusterv1.Node
 	// Ready is the proxy's health check.
 	Ready func(context.Context) error
 	// DescribeClassic describes the classic ports and their clients. It is called once a second.
 	DescribeClassic func() *clusterv1.ClassicAccess
-	// Certificates returns the expiring certificates of the proxy. It may be nil.
-	Certificates func() []*clusterv1.ExpiringCertificate
+	// ExpiringCertificates returns the expiring certificates of the proxy. It may be nil.
+	ExpiringCertificates func() []*clusterv1.ExpiringCertificate
 
-	log           *slog.Logger
-	network       *network.Network
-	draining      atomic.Bool
-	stopBegun     chan struct{}
-	classicAccess atomic.Pointer[clusterv1.ClassicAccess] // It is the last result of DescribeClassic.
-	directory     directory
-	nodesAsked    atomic.Int32 // It counts the config sync nodes that were asked once.
-	view          atomic.Pointer[datedView]
+	log              *slog.Logger
+	network          *network.Network
+	draining         atomic.Bool
+	stopBegun        chan struct{}
+	classicAccess    atomic.Pointer[clusterv1.ClassicAccess] // It is the last result of DescribeClassic.
+	directory        directory
+	configSyncsAsked atomic.Int32 // It counts the config sync nodes that were asked once.
+	cachedView       atomic.Pointer[datedView]
 	// WatchMasters sets these three.
-	cutOff, isolated, alone atomic.Bool
+	cutOff, isolated, hearsNoPeer atomic.Bool
 }
 
 // NewAnnouncer makes an announcer. The caller sets the other exported fields before it is used.
@@ -74,7 +74,7 @@ func (a *Announcer) BeginStop(ctx context.Context) {
 	var calls sync.WaitGroup
 	for _, b := range a.Cluster.Brokers() {
 		for _, addr := range b.Addresses.ConfigSyncs {
-			if b.Uses(addr) {
+			if b.UsesNode(addr) {
 				calls.Go(func() { a.fetchReports(ctx, b, addr) })
 			}
 		}
@@ -91,31 +91,31 @@ func (a *Announcer) CheckServing(ctx context.Context) error {
 }
 
 // SharesRoutes reports whether the proxy gives shared routes.
-func (a *Announcer) SharesRoutes() bool { return a.routesInForce() == RoutesShared }
+func (a *Announcer) SharesRoutes() bool { return a.effectiveRouteMode() == RoutesShared }
 
 // Report describes the proxy and its broker groups. The caller may change the result.
 func (a *Announcer) Report() *clusterv1.Proxy {
 	p := &clusterv1.Proxy{
-		Host: a.Host, Listen: a.Listen, Version: a.Version, StartedAt: timestamppb.New(a.Started),
+		Host: a.Host, Listen: a.Listen, Version: a.Version, StartedAt: timestamppb.New(a.StartedAt),
 		Draining: a.draining.Load(), KnowsLiteTopics: true,
-		Classic: proto.CloneOf(a.classicAccess.Load()), Node: proto.CloneOf(a.Node),
+		Classic: proto.CloneOf(a.classicAccess.Load()), Node: proto.CloneOf(a.LocalStorage),
 	}
 	if p.Classic != nil {
-		p.Classic.Routes, p.Classic.Ready = a.routesInForce(), a.Ready(context.Background()) == nil
+		p.Classic.Routes, p.Classic.Ready = a.effectiveRouteMode(), a.Ready(context.Background()) == nil
 	}
-	if a.Certificates != nil {
-		p.ExpiringCertificates = a.Certificates()
+	if a.ExpiringCertificates != nil {
+		p.ExpiringCertificates = a.ExpiringCertificates()
 	}
-	if a.Limits != nil {
-		p.Limits = a.Limits()
+	if a.ReachedLimits != nil {
+		p.Limits = a.ReachedLimits()
 	}
 	for _, b := range a.Cluster.Brokers() {
-		_, isMaster := roleInGroup(b, a.Node)
+		_, isMaster := roleInGroup(b, a.LocalStorage)
 		if isMaster {
 			p.Node.Master = true
 		}
 		r := b.Report()
-		r.BesideMaster, r.Advertised, r.ClassicAddress = isMaster, a.Advertises(b.Name), a.ClassicAddresses[b.Name]
+		r.BesideMaster, r.Advertised, r.ClassicAddress = isMaster, a.HasAdvertisedAddress(b.Name), a.ClassicAddresses[b.Name]
 		p.Routes = append(p.Routes, r)
 	}
 	return p
@@ -141,7 +141,7 @@ func (a *Announcer) Run(ctx context.Context) error {
 	})
 	all.Go(func() {
 		for backoff.Sleep(ctx, route.PollInterval/2) {
-			a.askOverdue(ctx)
+			a.askOverdueProxies(ctx)
 		}
 	})
 	for _, b := range a.Cluster.Brokers() {
@@ -165,7 +165,7 @@ func (a *Announcer) reportTo(ctx context.Context, b *route.Broker, addr string) 
 		p.Stopped = stopped
 		_ = node.AnnounceProxy(ctx, p)
 	}
-	countAsked, stopBegun := sync.OnceFunc(func() { a.nodesAsked.Add(1) }), a.stopBegun
+	countAsked, stopBegun := sync.OnceFunc(func() { a.configSyncsAsked.Add(1) }), a.stopBegun
 	// The first reports come sooner, as the polls are just finding the masters.
 	for pause := route.PollInterval / 16; ; pause = min(2*pause, route.HeartbeatInterval) {
 		select {
@@ -176,7 +176,7 @@ func (a *Announcer) reportTo(ctx context.Context, b *route.Broker, addr string) 
 			send(context.WithoutCancel(ctx), stopReportTimeout, true)
 			return
 		}
-		if b.Uses(addr) { // A node of another cluster would lead its operators to this proxy.
+		if b.UsesNode(addr) { // A node of another cluster would lead its operators to this proxy.
 			send(ctx, route.PollTimeout, false)
 			a.fetchReports(ctx, b, addr)
 		}

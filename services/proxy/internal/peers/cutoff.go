@@ -40,8 +40,8 @@ var ErrCutOff = errdefs.New(errdefs.Unavailable, "MASTER_NOT_REACHED",
 type Redirect struct {
 	// CutOff says that the clients must go to another proxy.
 	CutOff bool
-	// Successor has the addresses of that proxy for classic clients, by broker group. It is nil if they are unknown.
-	Successor map[string]string
+	// SuccessorAddrs has the addresses of that proxy for classic clients, by broker group. It is nil if they are unknown.
+	SuccessorAddrs map[string]string
 	// Reconnect says that the clients must try their other addresses now, although the proxy stays.
 	Reconnect bool
 	// Isolated says that the proxy stays for consumers only, as a master may serve elsewhere.
@@ -58,8 +58,8 @@ func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, re
 	for draw := rand.Int(); backoff.Sleep(ctx, route.PollInterval); {
 		own, reports, lacks := a.Report(), others, slices.ContainsFunc(a.Cluster.Brokers(), lacksMaster)
 		if lacks {
-			reports = a.askOthers(ctx, others)
-		} else if time.Since(remembered) >= refreshInterval || time.Since(a.Started) < refreshInterval {
+			reports = a.askOtherProxies(ctx, others)
+		} else if time.Since(remembered) >= refreshInterval || time.Since(a.StartedAt) < refreshInterval {
 			if now, ok := a.otherReports(ctx); ok {
 				others, remembered = now, time.Now()
 			}
@@ -76,7 +76,7 @@ func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, re
 		}
 		next := Redirect{CutOff: !since.IsZero() && time.Since(since) > delay}
 		if next.CutOff {
-			next.Successor = successorWhenCutOff(own, reports, draw)
+			next.SuccessorAddrs = successorWhenCutOff(own, reports, draw)
 		}
 		if a.draining.Load() {
 			break
@@ -85,10 +85,10 @@ func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, re
 		alone.observe(!cutOff && a.seemsIsolated(reports), delivered(), time.Now())
 		next.Isolated = alone.outlastsElection(time.Now())
 		a.setIsolated(next.Isolated)
-		a.alone.Store(next.Isolated && !slices.ContainsFunc(reports, isRunning))
+		a.hearsNoPeer.Store(next.Isolated && !slices.ContainsFunc(reports, isRunning))
 		if alone.beginReconnectRound(time.Now()) {
 			redirect(Redirect{Reconnect: true})
-			backoff.Sleep(ctx, alone.refusalTime())
+			backoff.Sleep(ctx, alone.reconnectRoundDuration())
 		}
 		redirect(next)
 	}
@@ -176,10 +176,10 @@ func sameProxy(a, b *clusterv1.Proxy) bool {
 	return a.GetHost() == b.GetHost() && a.GetListen() == b.GetListen()
 }
 
-// askOthers returns the latest reports of the other proxies. It directly asks those that no config sync node hears
+// askOtherProxies returns the latest reports of the other proxies. It directly asks those that no config sync node hears
 // from, as this proxy may reach no such node. remembered are the reports from before the outage. The directory cannot
 // replace them: it is empty with local routes, and forgets a proxy after two minutes of a partition.
-func (a *Announcer) askOthers(ctx context.Context, remembered []*clusterv1.Proxy) []*clusterv1.Proxy {
+func (a *Announcer) askOtherProxies(ctx context.Context, remembered []*clusterv1.Proxy) []*clusterv1.Proxy {
 	reports, _ := a.otherReports(ctx)
 	for _, old := range remembered {
 		if !slices.ContainsFunc(reports, func(p *clusterv1.Proxy) bool { return sameProxy(p, old) }) {

@@ -67,8 +67,8 @@ func (d *directory) reports() (all []*clusterv1.Proxy) {
 	return all
 }
 
-// has reports whether the report of a proxy that is not silent meets a condition.
-func (d *directory) has(condition func(*clusterv1.Proxy) bool) bool {
+// anyLiveReport reports whether the report of a proxy that is not silent meets a condition.
+func (d *directory) anyLiveReport(condition func(*clusterv1.Proxy) bool) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, e := range d.entries {
@@ -79,9 +79,9 @@ func (d *directory) has(condition func(*clusterv1.Proxy) bool) bool {
 	return false
 }
 
-// askOverdue asks the proxies directly whose reports are late, as the config sync nodes may be away. It also asks the
+// askOverdueProxies asks the proxies directly whose reports are late, as the config sync nodes may be away. It also asks the
 // node of a master that was just lost: a client that is sent to a dead node stays there for 30 s.
-func (a *Announcer) askOverdue(ctx context.Context) {
+func (a *Announcer) askOverdueProxies(ctx context.Context) {
 	hadLostMaster := func(r *clusterv1.Route) bool {
 		b := a.Cluster.Broker(r.GetName())
 		return r.GetBesideMaster() && b != nil && b.Down()

@@ -50,9 +50,9 @@ func TestOneOlderBrokerGroupKeepsRoutesLocal(t *testing.T) {
 		{groups: []*route.MasterInfo{older}, key: RoutesShared, want: RoutesShared},
 		{groups: []*route.MasterInfo{fresh}, key: RoutesLocal, want: RoutesLocal},
 	} {
-		a := &Announcer{Routes: tc.key}
+		a := &Announcer{RouteMode: tc.key}
 		a.directory.record(&clusterv1.Proxy{Classic: &clusterv1.ClassicAccess{Routes: tc.other}}, time.Now())
-		if got := a.routesFor(tc.groups); got != tc.want {
+		if got := a.routeModeFor(tc.groups); got != tc.want {
 			t.Errorf("case %d: %v, want %v", i, got, tc.want)
 		}
 	}

@@ -22,8 +22,8 @@ const (
 
 // isolation decides when an isolated proxy makes its clients reconnect. The zero value is a proxy that is not isolated.
 type isolation struct {
-	since, lastRound, lastDelivery time.Time
-	delivered, rounds              int64
+	since, lastReconnectRound, lastDelivery time.Time
+	deliveredMessages, reconnectRounds      int64
 }
 
 // observe records whether the proxy is isolated now, and the count of the messages that it has delivered.
@@ -32,9 +32,9 @@ func (i *isolation) observe(isolated bool, delivered int64, now time.Time) {
 	case !isolated:
 		*i = isolation{}
 	case i.since.IsZero():
-		*i = isolation{since: now, delivered: delivered}
-	case delivered != i.delivered:
-		i.delivered, i.lastDelivery = delivered, now
+		*i = isolation{since: now, deliveredMessages: delivered}
+	case delivered != i.deliveredMessages:
+		i.deliveredMessages, i.lastDelivery = delivered, now
 	}
 }
 
@@ -45,18 +45,18 @@ func (i *isolation) outlastsElection(now time.Time) bool {
 
 // beginReconnectRound reports whether the clients must reconnect now.
 func (i *isolation) beginReconnectRound(now time.Time) bool {
-	pause := now.Sub(i.lastRound)
+	pause := now.Sub(i.lastReconnectRound)
 	due := i.outlastsElection(now) && (pause >= longestRoundPause || min(pause, now.Sub(i.lastDelivery)) >= roundPause)
 	if due {
-		i.lastRound, i.rounds = now, i.rounds+1
+		i.lastReconnectRound, i.reconnectRounds = now, i.reconnectRounds+1
 	}
 	return due
 }
 
-// refusalTime returns how long the present round lasts. An application that pauses for some seconds after an error
+// reconnectRoundDuration returns how long the present round lasts. An application that pauses for some seconds after an error
 // would miss every round of reconnectTime. Only the second round is longer, because the proxy may be the last one.
-func (i *isolation) refusalTime() time.Duration {
-	if i.rounds == 2 {
+func (i *isolation) reconnectRoundDuration() time.Duration {
+	if i.reconnectRounds == 2 {
 		return 2 * reconnectTime
 	}
 	return reconnectTime
@@ -69,8 +69,8 @@ func (a *Announcer) seemsIsolated(reports []*clusterv1.Proxy) bool {
 		slices.ContainsFunc(a.Cluster.Brokers(), (*route.Broker).MajorityIsSilent)
 }
 
-// Alone reports whether the proxy is isolated and hears from no other proxy.
-func (a *Announcer) Alone() bool { return a.alone.Load() }
+// IsIsolatedFromPeers reports whether the proxy is isolated and hears from no other proxy.
+func (a *Announcer) IsIsolatedFromPeers() bool { return a.hearsNoPeer.Load() }
 
 func (a *Announcer) setIsolated(isolated bool) {
 	switch {

@@ -37,7 +37,7 @@ func TestOneRoundOutlastsAnApplicationsPauseAfterAnError(t *testing.T) {
 	for second := range int64(100) {
 		now := time.Unix(second, 0)
 		if i.observe(true, 0, now); i.beginReconnectRound(now) {
-			outlasts = append(outlasts, i.refusalTime() > pause)
+			outlasts = append(outlasts, i.reconnectRoundDuration() > pause)
 		}
 	}
 	if want := []bool{false, true, false, false}; !slices.Equal(outlasts, want) {

@@ -15,38 +15,38 @@ const VIPDistance = 2
 
 // Client describes a classic client's connection.
 type Client struct {
-	// From is the client's address, and Local is the address at which its connection has arrived.
-	From  netip.Addr
-	Local netip.AddrPort
-	// Advertised says that this proxy's classic.advertise applies to the client.
-	Advertised bool
-	// Forwarded says that the connection began with a header of the PROXY protocol.
-	Forwarded bool
-	TLS       bool
-	// VIP says that the client needs the VIP channel.
-	VIP bool
+	// RemoteIP is the client's address, and Local is the address at which its connection has arrived.
+	RemoteIP  netip.Addr
+	LocalAddr netip.AddrPort
+	// UsesAdvertised says that this proxy's classic.advertise applies to the client.
+	UsesAdvertised bool
+	// HasProxyHeader says that the connection began with a header of the PROXY protocol.
+	HasProxyHeader bool
+	UsesTLS        bool
+	// NeedsVIPChannel says that the client needs the VIP channel.
+	NeedsVIPChannel bool
 }
 
-// Choice is a proxy as a route names it.
-type Choice struct {
+// ChosenProxy is a proxy as a route names it.
+type ChosenProxy struct {
 	Address string
 	// ProxyID is the proxy's ID. It is empty for the proxy that has the view.
 	ProxyID string
 }
 
-// Choose returns the proxy that serves a broker group to a client. The client reaches this proxy at the address own.
-func (v *View) Choose(c Client, broker, own string) Choice {
-	best, bestRank := Choice{Address: own}, []uint64(nil)
+// ChooseProxy returns the proxy that serves a broker group to a client. The client reaches this proxy at the address own.
+func (v *View) ChooseProxy(c Client, broker, own string) ChosenProxy {
+	best, bestRank := ChosenProxy{Address: own}, []uint64(nil)
 	if takesClients(v.self.Proxy) && !v.self.standby {
 		bestRank = v.rank(v.self, c, broker, own)
 	}
-	for _, p := range v.others {
-		addr := v.address(p, c, broker)
+	for _, p := range v.otherProxies {
+		addr := v.addressForClient(p, c, broker)
 		if addr == "" || addr == own {
 			continue
 		}
 		if rank := v.rank(p, c, broker, addr); slices.Compare(rank, bestRank) > 0 {
-			best, bestRank = Choice{Address: addr, ProxyID: proxyID(p.Proxy)}, rank
+			best, bestRank = ChosenProxy{Address: addr, ProxyID: proxyID(p.Proxy)}, rank
 		}
 	}
 	return best
@@ -54,24 +54,24 @@ func (v *View) Choose(c Client, broker, own string) Choice {
 
 // SilentMaster returns the node that was the master of a broker group when all other proxies fell silent, if there is
 // one that the client may be sent to.
-func (v *View) SilentMaster(c Client, broker string) (_ Choice, found bool) {
+func (v *View) SilentMaster(c Client, broker string) (_ ChosenProxy, found bool) {
 	var last *proxy
-	for _, p := range v.silent {
+	for _, p := range v.silentProxies {
 		if p.isMasterOf(broker) && (last == nil || p.GetAge().AsDuration() < last.GetAge().AsDuration()) {
 			last = p
 		}
 	}
 	if last == nil {
-		return Choice{}, false
+		return ChosenProxy{}, false
 	}
-	addr := v.address(last, c, broker)
-	return Choice{Address: addr, ProxyID: proxyID(last.Proxy)}, addr != ""
+	addr := v.addressForClient(last, c, broker)
+	return ChosenProxy{Address: addr, ProxyID: proxyID(last.Proxy)}, addr != ""
 }
 
 // rank orders the proxies for a client. A proxy with other settings might refuse what this one serves, so it gets the
 // client only if this one takes no clients.
 func (v *View) rank(p *proxy, c Client, broker, addr string) []uint64 {
-	draw := sha256.Sum256(append(c.From.AsSlice(), addr...))
+	draw := sha256.Sum256(append(c.RemoteIP.AsSlice(), addr...))
 	return []uint64{
 		oneIf(p.GetClassic().GetSettings() == v.self.GetClassic().GetSettings()),
 		p.masterRank(broker),
@@ -95,18 +95,18 @@ func oneIf(condition bool) uint64 {
 	return 0
 }
 
-// address returns where a client reaches a broker group at another proxy, or "" if that is in doubt.
-func (v *View) address(p *proxy, c Client, broker string) string {
+// addressForClient returns where a client reaches a broker group at another proxy, or "" if that is in doubt.
+func (v *View) addressForClient(p *proxy, c Client, broker string) string {
 	switch {
 	case p.route(broker) == nil, !v.acceptsHandshake(p, c):
 		return ""
-	case c.Advertised:
+	case c.UsesAdvertised:
 		return v.advertisedAddress(p, c, broker)
-	case c.Forwarded:
+	case c.HasProxyHeader:
 		return ""
 	}
 	for _, at := range v.portsFor(p, c, broker) {
-		if ip := v.reachableIP(p, at.Addr(), c.Local.Addr()); ip.IsValid() && (!c.VIP || p.hasVIPPort(at)) {
+		if ip := v.reachableIP(p, at.Addr(), c.LocalAddr.Addr()); ip.IsValid() && (!c.NeedsVIPChannel || p.hasVIPPort(at)) {
 			return netip.AddrPortFrom(ip, at.Port()).String()
 		}
 	}
@@ -114,12 +114,12 @@ func (v *View) address(p *proxy, c Client, broker string) string {
 }
 
 func (v *View) advertisedAddress(p *proxy, c Client, broker string) string {
-	addr := p.advertised(broker)
+	addr := p.advertisedAddress(broker)
 	host, _, _ := net.SplitHostPort(addr) // The other proxy has checked it.
 	ip, _ := netip.ParseAddr(host)        // A name gives the zero address.
 	isLocal := ip.IsLoopback() || strings.EqualFold(host, "localhost")
-	if v.self.behindBalancer || p.behindBalancer || isLocal && (!p.sameMachine || !c.From.IsLoopback()) ||
-		c.VIP && !slices.ContainsFunc(v.portsFor(p, c, broker), p.hasVIPPort) {
+	if v.self.behindBalancer || p.behindBalancer || isLocal && (!p.sameMachine || !c.RemoteIP.IsLoopback()) ||
+		c.NeedsVIPChannel && !slices.ContainsFunc(v.portsFor(p, c, broker), p.hasVIPPort) {
 		return ""
 	}
 	return addr
@@ -128,7 +128,7 @@ func (v *View) advertisedAddress(p *proxy, c Client, broker string) string {
 // acceptsHandshake reports whether the client's handshake, which this proxy has accepted, also succeeds at p.
 func (v *View) acceptsHandshake(p *proxy, c Client) bool {
 	here, there := v.self.GetClassic(), p.GetClassic()
-	if !c.TLS {
+	if !c.UsesTLS {
 		return !there.GetRequiresTls()
 	}
 	return (there.GetHasCertificate() || !here.GetHasCertificate()) &&
@@ -147,11 +147,11 @@ func (v *View) portsFor(p *proxy, c Client, broker string) (ports []port) {
 		return nil
 	case len(p.GetRoutes()) > len(v.self.GetRoutes()): // Requests that name no broker group would be ambiguous there.
 		return slices.DeleteFunc(slices.Clone(p.ports), func(at port) bool { return !isOfGroup(at) })
-	case len(v.self.ports) > 0 && v.self.ports[0].Port() == c.Local.Port():
+	case len(v.self.ports) > 0 && v.self.ports[0].Port() == c.LocalAddr.Port():
 		return p.ports[:min(1, len(p.ports))]
 	}
 	for _, at := range p.ports {
-		if at.broker == "" && at.Port() == c.Local.Port() {
+		if at.broker == "" && at.Port() == c.LocalAddr.Port() {
 			ports = append(ports, at)
 		}
 	}

@@ -42,14 +42,14 @@ type scene struct {
 	own                 string
 }
 
-func (s *scene) at(local string) { s.Local, s.own = netip.MustParseAddrPort(local), local }
+func (s *scene) at(local string) { s.LocalAddr, s.own = netip.MustParseAddrPort(local), local }
 
 func (s *scene) advertise(addresses ...string) {
 	for i, addr := range addresses {
 		r := []*report{s.self, s.master, s.third}[i].Routes[0]
 		r.Advertised, r.ClassicAddress = true, addr
 	}
-	s.Advertised, s.own = true, addresses[0]
+	s.UsesAdvertised, s.own = true, addresses[0]
 }
 
 func (s *scene) onOneMachine(listen string) {
@@ -90,25 +90,25 @@ func TestTheAddressInARoute(t *testing.T) {
 		}},
 		{"one machine", "127.0.0.1:8101", func(s *scene) { s.onOneMachine("[::]:8101") }},
 		{"one machine with two addresses", "127.0.0.2:8081", func(s *scene) { s.onOneMachine("127.0.0.2:8081") }},
-		{"the PROXY protocol", itself, func(s *scene) { s.Forwarded = true }},
+		{"the PROXY protocol", itself, func(s *scene) { s.HasProxyHeader = true }},
 		{"a load balancer", itself, func(s *scene) { s.advertise("lb:1", "lb:1"); s.self.Draining = true }},
 		{"a load balancer before this proxy", itself, func(s *scene) { s.advertise("lb:1", "b:1", "lb:1") }},
 		{"a load balancer before the others", itself, func(s *scene) { s.advertise("a:1", "lb:1", "lb:1") }},
 		{"NAT with host names", "b:2", func(s *scene) { s.advertise("a:1", "b:2") }},
 		{"NAT only here", itself, func(s *scene) { s.advertise("a:1") }},
 		{"loopback is advertised", itself, func(s *scene) { s.advertise("localhost:1", "localhost:2") }},
-		{"inside of externalListen", master, func(s *scene) { s.advertise("a:1", "b:2"); s.Advertised = false }},
+		{"inside of externalListen", master, func(s *scene) { s.advertise("a:1", "b:2"); s.UsesAdvertised = false }},
 		{"plain text is refused there", itself, func(s *scene) { s.master.Classic.RequiresTls = true }},
-		{"TLS", master, func(s *scene) { s.TLS, s.master.Classic.RequiresTls = true, true }},
-		{"no certificate there", itself, func(s *scene) { s.TLS, s.self.Classic.HasCertificate = true, true }},
-		{"mutual TLS there", itself, func(s *scene) { s.TLS, s.master.Classic.RequiresClientCertificate = true, true }},
+		{"TLS", master, func(s *scene) { s.UsesTLS, s.master.Classic.RequiresTls = true, true }},
+		{"no certificate there", itself, func(s *scene) { s.UsesTLS, s.self.Classic.HasCertificate = true, true }},
+		{"mutual TLS there", itself, func(s *scene) { s.UsesTLS, s.master.Classic.RequiresClientCertificate = true, true }},
 		{"the group's port", "10.0.0.2:8092", func(s *scene) { listen(8091, "a", s.self); listen(8092, "a", s.master) }},
 		{"another group's port", itself, func(s *scene) { listen(8091, "a", s.self); listen(8091, "b", s.master) }},
 		{"another group", itself, func(s *scene) { s.master.Routes[0].Name = "b"; s.self.Draining = true }},
 		{"a further port", "10.0.0.2:9876", func(s *scene) { listen(9876, "", s.self, s.master); s.at("10.0.0.1:9876") }},
 		{"a further port only here", itself, func(s *scene) { listen(9876, "", s.self); s.at("10.0.0.1:9876") }},
-		{"the VIP port", master, func(s *scene) { s.VIP = true; listen(8079, "", s.master) }},
-		{"no VIP port", itself, func(s *scene) { s.VIP = true }},
+		{"the VIP port", master, func(s *scene) { s.NeedsVIPChannel = true; listen(8079, "", s.master) }},
+		{"no VIP port", itself, func(s *scene) { s.NeedsVIPChannel = true }},
 		{"release 5", itself, func(s *scene) { s.master.Classic = nil }},
 		{"local routes here", itself, func(s *scene) { s.self.Classic.Routes = local }},
 		{"local routes there", itself, func(s *scene) { s.master.Classic.Routes = local }},
@@ -128,11 +128,11 @@ func TestTheAddressInARoute(t *testing.T) {
 		}},
 	} {
 		s := &scene{self: inBroker(1, false), master: inBroker(2, true), third: inBroker(3, false)}
-		s.From, s.third.Classic.Ready = netip.MustParseAddr("192.0.2.1"), false
+		s.RemoteIP, s.third.Classic.Ready = netip.MustParseAddr("192.0.2.1"), false
 		s.at("10.0.0.1:8081")
 		tc.change(s)
-		got := NewView(s.self, []*report{s.master, s.third}).Choose(s.Client, "a", s.own)
-		if tc.want == itself && got != (Choice{Address: s.own}) || tc.want != itself && got.Address != tc.want {
+		got := NewView(s.self, []*report{s.master, s.third}).ChooseProxy(s.Client, "a", s.own)
+		if tc.want == itself && got != (ChosenProxy{Address: s.own}) || tc.want != itself && got.Address != tc.want {
 			t.Errorf("%s: the route names %+v, want %q", tc.name, got, tc.want)
 		}
 	}
@@ -145,7 +145,7 @@ func agreed(t *testing.T, all []*report, from netip.Addr) string {
 	for i, p := range all {
 		own := fmt.Sprintf("10.0.0.%d:8081", i+1)
 		view := NewView(p, slices.Delete(slices.Clone(all), i, i+1))
-		named = append(named, view.Choose(Client{From: from, Local: netip.MustParseAddrPort(own)}, "a", own).Address)
+		named = append(named, view.ChooseProxy(Client{RemoteIP: from, LocalAddr: netip.MustParseAddrPort(own)}, "a", own).Address)
 	}
 	if len(slices.Compact(slices.Clone(named))) != 1 {
 		t.Fatalf("the proxies name %q to %v", named, from)
@@ -175,14 +175,14 @@ func TestClientsAreSharedAndMoveOnlyFromAProxyThatLeaves(t *testing.T) {
 func TestWhatHoldsAStoppingProxy(t *testing.T) {
 	slave, master := inBroker(1, false), inBroker(2, true)
 	slave.Classic.NamedProxies = []string{proxyID(master)}
-	if v := NewView(slave, []*report{master}); v.MayBeChosen() || v.IsInOthersRoutes() {
+	if v := NewView(slave, []*report{master}); v.MayBeChosenByOthers() || v.IsInOthersRoutes() {
 		t.Error("a slave is held")
 	}
-	if v := NewView(master, []*report{slave}); !v.MayBeChosen() || !v.IsInOthersRoutes() {
+	if v := NewView(master, []*report{slave}); !v.MayBeChosenByOthers() || !v.IsInOthersRoutes() {
 		t.Error("the master is not held")
 	}
 	slave.Draining = true
-	if v := NewView(master, []*report{slave}); v.MayBeChosen() || v.IsInOthersRoutes() {
+	if v := NewView(master, []*report{slave}); v.MayBeChosenByOthers() || v.IsInOthersRoutes() {
 		t.Error("the master is held without a successor")
 	}
 }
@@ -223,9 +223,9 @@ func TestANewMasterPrevailsOverTheLastReportOfALostOne(t *testing.T) {
 		"10.0.0.3:8081": NewView(slave, []*report{lost, promoted}),
 	} {
 		for host := range byte(32) {
-			c := Client{From: netip.AddrFrom4([4]byte{10, 0, 1, host}), Local: netip.MustParseAddrPort(own)}
-			if got := view.Choose(c, "a", own).Address; got != "10.0.0.2:8081" {
-				t.Fatalf("%s sends %s to %s", own, c.From, got)
+			c := Client{RemoteIP: netip.AddrFrom4([4]byte{10, 0, 1, host}), LocalAddr: netip.MustParseAddrPort(own)}
+			if got := view.ChooseProxy(c, "a", own).Address; got != "10.0.0.2:8081" {
+				t.Fatalf("%s sends %s to %s", own, c.RemoteIP, got)
 			}
 		}
 	}

@@ -35,7 +35,7 @@ func (a *Announcer) LocalNodeIsMaster(ctx context.Context) bool {
 	defer cancel()
 	for _, b := range a.Cluster.Brokers() {
 		known := b.LastMaster()
-		if _, was := roleInGroup(b, a.Node); was && known != nil {
+		if _, was := roleInGroup(b, a.LocalStorage); was && known != nil {
 			addr, err := b.Storage().FindMaster(ctx)
 			return err == nil && addr == known.Address
 		}
@@ -46,26 +46,26 @@ func (a *Announcer) LocalNodeIsMaster(ctx context.Context) bool {
 // OwnGroupIsDown reports whether the proxy is part of a broker whose group has no master.
 func (a *Announcer) OwnGroupIsDown() bool {
 	for _, b := range a.Cluster.Brokers() {
-		if belongs, _ := roleInGroup(b, a.Node); belongs {
+		if belongs, _ := roleInGroup(b, a.LocalStorage); belongs {
 			return b.Down()
 		}
 	}
 	return false
 }
 
-// routesInForce resolves RoutesAuto. One older broker group keeps the routes of the whole cluster local. While a group
+// effectiveRouteMode resolves RoutesAuto. One older broker group keeps the routes of the whole cluster local. While a group
 // has had no master since this proxy started, the proxy does what the others do.
-func (a *Announcer) routesInForce() clusterv1.ClassicRoutes {
+func (a *Announcer) effectiveRouteMode() clusterv1.ClassicRoutes {
 	var masters []*route.MasterInfo
 	for _, b := range a.Cluster.Brokers() {
 		masters = append(masters, b.LastMaster())
 	}
-	return a.routesFor(masters)
+	return a.routeModeFor(masters)
 }
 
-func (a *Announcer) routesFor(masters []*route.MasterInfo) clusterv1.ClassicRoutes {
-	if a.Routes != RoutesAuto {
-		return a.Routes
+func (a *Announcer) routeModeFor(masters []*route.MasterInfo) clusterv1.ClassicRoutes {
+	if a.RouteMode != RoutesAuto {
+		return a.RouteMode
 	}
 	knowsAll := true
 	for _, m := range masters {
@@ -74,7 +74,7 @@ func (a *Announcer) routesFor(masters []*route.MasterInfo) clusterv1.ClassicRout
 		}
 		knowsAll = knowsAll && m != nil
 	}
-	if knowsAll || a.directory.has(sharesRoutes) {
+	if knowsAll || a.directory.anyLiveReport(sharesRoutes) {
 		return RoutesShared
 	}
 	return RoutesAuto
@@ -82,7 +82,7 @@ func (a *Announcer) routesFor(masters []*route.MasterInfo) clusterv1.ClassicRout
 
 // mayShareRoutes reports whether the proxy needs the reports of the others.
 func (a *Announcer) mayShareRoutes() bool {
-	routes := a.routesInForce()
+	routes := a.effectiveRouteMode()
 	return routes == RoutesShared || routes == RoutesAuto
 }
 
@@ -94,22 +94,22 @@ type datedView struct {
 
 // View returns what the proxy knows of all proxies. Right after the start it waits a moment for their reports.
 func (a *Announcer) View(ctx context.Context) *View {
-	for ctx.Err() == nil && time.Since(a.Started) < route.ShortTimeout && a.mayShareRoutes() && !a.askedAll() {
+	for ctx.Err() == nil && time.Since(a.StartedAt) < route.ShortTimeout && a.mayShareRoutes() && !a.askedAllConfigSyncs() {
 		backoff.Sleep(ctx, viewCacheTime/10)
 	}
-	v, draining := a.view.Load(), a.draining.Load()
+	v, draining := a.cachedView.Load(), a.draining.Load()
 	if v == nil || time.Since(v.at) >= viewCacheTime || v.draining != draining {
 		v = &datedView{NewView(a.Report(), a.directory.reports()), time.Now(), draining}
-		a.view.Store(v)
+		a.cachedView.Store(v)
 	}
 	return v.View
 }
 
-// askedAll reports whether each config sync node was asked for its reports once.
-func (a *Announcer) askedAll() bool {
+// askedAllConfigSyncs reports whether each config sync node was asked for its reports once.
+func (a *Announcer) askedAllConfigSyncs() bool {
 	nodes := 0
 	for _, b := range a.Cluster.Brokers() {
 		nodes += len(b.Addresses.ConfigSyncs)
 	}
-	return int(a.nodesAsked.Load()) == nodes
+	return int(a.configSyncsAsked.Load()) == nodes
 }

@@ -28,7 +28,7 @@ func (a *Announcer) reportsFromAnyNode(ctx context.Context) ([]*clusterv1.Proxy,
 	for _, b := range a.Cluster.Brokers() {
 		for _, addr := range b.Addresses.ConfigSyncs {
 			node, err := b.Tables().Admin(addr)
-			if err != nil || !b.Uses(addr) {
+			if err != nil || !b.UsesNode(addr) {
 				continue
 			}
 			ask, cancel := context.WithTimeout(ctx, route.ShortTimeout)

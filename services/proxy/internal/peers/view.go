@@ -19,12 +19,12 @@ const (
 // View is what one proxy knows of all proxies at one moment. It does not change.
 type View struct {
 	self *proxy
-	// others are the proxies to which this one may send clients, if the clients can reach them.
-	others []*proxy
-	// silent are the proxies that took clients until they fell silent. It is empty while any other proxy reports.
-	silent []*proxy
-	// awaitsOther says that no other proxy takes clients, but that one may be ready in a moment.
-	awaitsOther bool
+	// otherProxies are the proxies to which this one may send clients, if the clients can reach them.
+	otherProxies []*proxy
+	// silentProxies are the proxies that took clients until they fell silent. It is empty while any other proxy reports.
+	silentProxies []*proxy
+	// awaitsStartingProxy says that no other proxy takes clients, but that one may be ready in a moment.
+	awaitsStartingProxy bool
 }
 
 // proxy is a report with its addresses parsed, and with what follows from the other reports.
@@ -60,18 +60,18 @@ func NewView(own *clusterv1.Proxy, others []*clusterv1.Proxy) *View {
 		limit = isolationTime
 	}
 	for _, p := range others {
-		if !sharesRoutes(own) || !sharesRoutes(p) || !takesClients(p) || !isSameKind(p, own) {
+		if !sharesRoutes(own) || !sharesRoutes(p) || !takesClients(p) || !isSameDeploymentKind(p, own) {
 			continue
 		}
 		other := parseReport(p, own, all)
 		if !other.standby && p.GetAge().AsDuration() < limit {
-			v.others = append(v.others, other)
+			v.otherProxies = append(v.otherProxies, other)
 		}
 		if hearsNone {
-			v.silent = append(v.silent, other)
+			v.silentProxies = append(v.silentProxies, other)
 		}
 	}
-	v.awaitsOther = sharesRoutes(own) && len(v.others) == 0 && slices.ContainsFunc(others, func(p *clusterv1.Proxy) bool {
+	v.awaitsStartingProxy = sharesRoutes(own) && len(v.otherProxies) == 0 && slices.ContainsFunc(others, func(p *clusterv1.Proxy) bool {
 		return isReporting(p) && !p.GetDraining() && p.GetClassic() != nil && !p.GetClassic().GetReady()
 	})
 	return v
@@ -94,9 +94,11 @@ func takesClients(p *clusterv1.Proxy) bool {
 	return p.GetClassic().GetReady() && !p.GetDraining() && !p.GetStopped()
 }
 
-// isSameKind reports whether both proxies are part of a broker, or both are separate. Separate proxies often stand
+// isSameDeploymentKind reports whether both proxies are part of a broker, or both are separate. Separate proxies often stand
 // before brokers so that clients need no access to these.
-func isSameKind(a, b *clusterv1.Proxy) bool { return (a.GetNode() == nil) == (b.GetNode() == nil) }
+func isSameDeploymentKind(a, b *clusterv1.Proxy) bool {
+	return (a.GetNode() == nil) == (b.GetNode() == nil)
+}
 
 func parseReport(report, own *clusterv1.Proxy, all []*clusterv1.Proxy) *proxy {
 	networks := report.GetClassic().GetNetworks()
@@ -131,7 +133,7 @@ func excludesSlave(node, slave *clusterv1.Node) bool {
 
 func (p *proxy) sharesAddressWith(other *clusterv1.Proxy) bool {
 	return slices.ContainsFunc(other.GetRoutes(), func(r *clusterv1.Route) bool {
-		return r.GetClassicAddress() != "" && r.GetClassicAddress() == p.advertised(r.GetName())
+		return r.GetClassicAddress() != "" && r.GetClassicAddress() == p.advertisedAddress(r.GetName())
 	})
 }
 
@@ -145,8 +147,8 @@ func (p *proxy) route(broker string) *clusterv1.Route {
 	return nil
 }
 
-// advertised returns the proxy's classic.advertise for a broker group, or "".
-func (p *proxy) advertised(broker string) string {
+// advertisedAddress returns the proxy's classic.advertise for a broker group, or "".
+func (p *proxy) advertisedAddress(broker string) string {
 	if r := p.route(broker); r.GetAdvertised() {
 		return r.GetClassicAddress()
 	}
@@ -157,21 +159,21 @@ func (p *proxy) isMasterOf(broker string) bool { return p.route(broker).GetBesid
 
 // IsInOthersRoutes reports whether another proxy has given a client a route that names this one and may be in use.
 func (v *View) IsInOthersRoutes() bool {
-	return slices.ContainsFunc(v.others, func(p *proxy) bool {
+	return slices.ContainsFunc(v.otherProxies, func(p *proxy) bool {
 		return slices.Contains(p.GetClassic().GetNamedProxies(), proxyID(v.self.Proxy))
 	})
 }
 
-// MayBeChosen reports whether other proxies may name this one in their next routes, until they learn that it stops.
+// MayBeChosenByOthers reports whether other proxies may name this one in their next routes, until they learn that it stops.
 // That includes a proxy that is about to become ready.
-func (v *View) MayBeChosen() bool {
-	if v.awaitsOther {
+func (v *View) MayBeChosenByOthers() bool {
+	if v.awaitsStartingProxy {
 		return true
 	}
-	if len(v.others) == 0 || v.self.standby || v.self.behindBalancer {
+	if len(v.otherProxies) == 0 || v.self.standby || v.self.behindBalancer {
 		return false
 	}
 	return slices.ContainsFunc(v.self.GetRoutes(), func(r *clusterv1.Route) bool {
-		return !slices.ContainsFunc(v.others, func(p *proxy) bool { return p.isMasterOf(r.GetName()) })
+		return !slices.ContainsFunc(v.otherProxies, func(p *proxy) bool { return p.isMasterOf(r.GetName()) })
 	})
 }

@@ -37,8 +37,8 @@ type brokerTopic struct {
 	restriction restriction
 }
 
-// findCached returns the cached entry of a topic. It returns false if the caller has to wait for a lookup.
-func (b *Broker) findCached(name string, f freshness) (brokerTopic, bool) {
+// findCachedTopic returns the cached entry of a topic. It returns false if the caller has to wait for a lookup.
+func (b *Broker) findCachedTopic(name string, f freshness) (brokerTopic, bool) {
 	e, ok := b.topics.loadCached(name, f)
 	if !ok || e.value == nil {
 		return brokerTopic{cached: e}, ok
@@ -47,8 +47,8 @@ func (b *Broker) findCached(name string, f freshness) (brokerTopic, bool) {
 	return brokerTopic{e, restrictionOf(marker.value)}, ok
 }
 
-// find looks up a topic and the broker group's restriction in parallel.
-func (b *Broker) find(ctx context.Context, name string, f freshness) (found brokerTopic) {
+// findTopic looks up a topic and the broker group's restriction in parallel.
+func (b *Broker) findTopic(ctx context.Context, name string, f freshness) (found brokerTopic) {
 	var marker sync.WaitGroup
 	marker.Go(func() { found.restriction = b.restriction(ctx, f) })
 	found.cached = b.topics.load(ctx, name, f)
@@ -56,10 +56,10 @@ func (b *Broker) find(ctx context.Context, name string, f freshness) (found brok
 	return found
 }
 
-// findAll returns the entries of a topic in all broker groups. The arguments are as for Cluster.findFor.
-func (c *Cluster) findAll(ctx context.Context, name string, f freshness, only *Broker) []brokerTopic {
+// findTopicEntries returns the entries of a topic in all broker groups. The arguments are as for Cluster.findTopicFor.
+func (c *Cluster) findTopicEntries(ctx context.Context, name string, f freshness, only *Broker) []brokerTopic {
 	all, _ := AskAll(c.brokers, func(b *Broker) (brokerTopic, error) {
-		return b.find(ctx, name, c.freshnessFor(b, f, only)), nil
+		return b.findTopic(ctx, name, c.freshnessFor(b, f, only)), nil
 	})
 	return all
 }

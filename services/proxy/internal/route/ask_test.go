@@ -41,7 +41,7 @@ func TestBrokerGroupsAreAskedSideBySide(t *testing.T) {
 	}{
 		"route":    {func(ctx context.Context, c *Cluster) { c.CurrentTopic(ctx, "t") }, 2 * groups},
 		"send":     {func(ctx context.Context, c *Cluster) { c.Topic(ctx, "t") }, 2 * groups},
-		"template": {func(ctx context.Context, c *Cluster) { c.AutoCreateTopic(ctx, &config.Topic{}) }, groups},
+		"template": {func(ctx context.Context, c *Cluster) { c.AutoCreateTemplate(ctx, &config.Topic{}) }, groups},
 		"group":    {func(ctx context.Context, c *Cluster) { c.Group(ctx, "g") }, groups},
 		"copy":     {func(ctx context.Context, c *Cluster) { c.HasGroup(ctx, "g", "t") }, groups},
 	} {

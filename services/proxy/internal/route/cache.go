@@ -34,20 +34,20 @@ type cache[E any] struct {
 	fetch func(ctx context.Context, name string) (*E, error)
 	spawn func(func(context.Context))
 
-	changes atomic.Uint64 // It counts the lookups that have changed a cached value.
+	changeCount atomic.Uint64 // It counts the lookups that have changed a cached value.
 
-	mu      sync.Mutex
-	entries map[string]cached[E]
-	added   int
+	mu           sync.Mutex
+	entries      map[string]cached[E]
+	addedEntries int
 }
 
 type cached[E any] struct {
-	value      *E        // It is nil if the table lacks the name, or no lookup has succeeded.
-	known      bool      // A lookup has succeeded.
-	stale      bool      // The value came from a slave that may be behind.
-	err        error     // It is the error of the last lookup.
-	lookedUpAt time.Time // It is when the last lookup began.
-	running    *lookup
+	value         *E        // It is nil if the table lacks the name, or no lookup has succeeded.
+	everFetched   bool      // A lookup has succeeded.
+	stale         bool      // The value came from a slave that may be behind.
+	err           error     // It is the error of the last lookup.
+	lookedUpAt    time.Time // It is when the last lookup began.
+	runningLookup *lookup
 }
 
 type lookup struct {
@@ -60,19 +60,19 @@ func (c *cache[E]) peek(name string, now time.Time, maxAge time.Duration) cached
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e, there := c.entries[name]
-	if e.running != nil || there && maxAge > 0 && now.Sub(e.lookedUpAt) < maxAge {
+	if e.runningLookup != nil || there && maxAge > 0 && now.Sub(e.lookedUpAt) < maxAge {
 		return e
 	}
 	if c.entries == nil {
 		c.entries = map[string]cached[E]{}
 	}
 	if !there {
-		c.added++
-		if c.added%sweepEvery == 0 {
-			maps.DeleteFunc(c.entries, func(_ string, e cached[E]) bool { return e.value == nil && e.running == nil })
+		c.addedEntries++
+		if c.addedEntries%sweepEvery == 0 {
+			maps.DeleteFunc(c.entries, func(_ string, e cached[E]) bool { return e.value == nil && e.runningLookup == nil })
 		}
 	}
-	e.running = &lookup{began: now, done: make(chan struct{})}
+	e.runningLookup = &lookup{began: now, done: make(chan struct{})}
 	c.entries[name] = e
 	c.spawn(func(ctx context.Context) { c.refresh(ctx, name) })
 	return e
@@ -87,15 +87,15 @@ func (c *cache[E]) refresh(ctx context.Context, name string) {
 	e := c.entries[name]
 	before := e.value
 	if err == nil || errdefs.ClassOf(err) == errdefs.NotFound {
-		e.value, e.known, e.stale, err = value, true, false, nil
-	} else if errors.Is(err, errStale) && (!e.known || e.stale) {
-		e.value, e.known, e.stale = value, true, true
+		e.value, e.everFetched, e.stale, err = value, true, false, nil
+	} else if errors.Is(err, errStale) && (!e.everFetched || e.stale) {
+		e.value, e.everFetched, e.stale = value, true, true
 	}
 	if !sameEntry(before, e.value) {
-		c.changes.Add(1)
+		c.changeCount.Add(1)
 	}
-	close(e.running.done)
-	e.err, e.lookedUpAt, e.running = err, e.running.began, nil
+	close(e.runningLookup.done)
+	e.err, e.lookedUpAt, e.runningLookup = err, e.runningLookup.began, nil
 	c.entries[name] = e
 }
 
@@ -138,7 +138,7 @@ const (
 // get returns the entry, nil if the table has none, and an error if that is not known.
 func (c *cache[E]) get(ctx context.Context, name string, f freshness) (*E, error) {
 	e := c.load(ctx, name, f)
-	return e.value, e.unknownError()
+	return e.value, e.errIfNeverFetched()
 }
 
 // load is like get, but also returns the age and the state of the entry.
@@ -152,10 +152,10 @@ func (c *cache[E]) load(ctx context.Context, name string, f freshness) cached[E]
 	case freshIfQuick:
 	}
 	e := c.peek(name, now, maxAge)
-	if l := e.running; e.mustWait(f, now) {
+	if l := e.runningLookup; e.mustWait(f, now) {
 		e = c.await(ctx, name, l, timeout)
 		if maxAge == 0 && e.err == nil && e.lookedUpAt.Equal(l.began) && l.began.Before(now) { // It may have missed a change.
-			e = c.await(ctx, name, c.peek(name, time.Now(), 0).running, timeout)
+			e = c.await(ctx, name, c.peek(name, time.Now(), 0).runningLookup, timeout)
 		}
 	}
 	return e
@@ -174,15 +174,15 @@ func (c *cache[E]) loadCached(name string, f freshness) (cached[E], bool) {
 // mustWait reports whether a caller waits for the lookup that is running.
 func (e cached[E]) mustWait(f freshness, now time.Time) bool {
 	wanted := f == freshIfQuick || f == recentlyCached && now.Sub(e.lookedUpAt) > staleAge ||
-		f == cachedOrFirstLookup && !e.known
+		f == cachedOrFirstLookup && !e.everFetched
 	// An old failure says nothing about the present, and a client keeps an incomplete route for 30 s.
 	maySucceed := e.err == nil || f == freshIfQuick && now.Sub(e.lookedUpAt) > lookupTimeout+staleAge
-	return e.running != nil && (f == alwaysFresh || wanted && maySucceed)
+	return e.runningLookup != nil && (f == alwaysFresh || wanted && maySucceed)
 }
 
-// unknownError returns why no lookup has succeeded, or nil.
-func (e cached[E]) unknownError() error {
-	if e.known {
+// errIfNeverFetched returns why no lookup has succeeded, or nil.
+func (e cached[E]) errIfNeverFetched() error {
+	if e.everFetched {
 		return nil
 	}
 	return errNoAnswer.Wrap(e.err)
@@ -190,5 +190,5 @@ func (e cached[E]) unknownError() error {
 
 // fresh reports whether the value is the answer to a lookup of a moment ago.
 func (e cached[E]) fresh() bool {
-	return e.known && e.err == nil && time.Since(e.lookedUpAt) <= staleAge
+	return e.everFetched && e.err == nil && time.Since(e.lookedUpAt) <= staleAge
 }

@@ -14,18 +14,18 @@ type clockReading struct{ masterTime, receivedAt time.Time }
 // MasterTime returns the time at a master, or the zero time if none has said it. A master's clock decides when a
 // message is due, so a wrong clock at this proxy must not refuse one.
 func (c *Cluster) MasterTime(ctx context.Context) time.Time {
-	last := c.clock.Load()
+	last := c.masterClock.Load()
 	if last == nil || time.Since(last.receivedAt) >= clockCacheTime {
 		for _, b := range c.brokers {
 			if answer := b.masterTime(ctx); !answer.IsZero() {
-				c.clock.Store(&clockReading{answer, time.Now()})
+				c.masterClock.Store(&clockReading{answer, time.Now()})
 				return answer
 			}
 		}
 		// The old reading goes on, unless another caller has got a new one, and the next message does not ask again.
-		c.clock.CompareAndSwap(last, &clockReading{last.now(), time.Now()})
+		c.masterClock.CompareAndSwap(last, &clockReading{last.now(), time.Now()})
 	}
-	return c.clock.Load().now()
+	return c.masterClock.Load().now()
 }
 
 // now estimates the master's present time. It returns the zero time without a reading.

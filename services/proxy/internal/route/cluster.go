@@ -32,20 +32,20 @@ const avoidAfterFailure = 3 * time.Second
 type Addresses struct {
 	Name                  string
 	Storages, ConfigSyncs []string
-	// Unnamed says that the configuration gives the broker group no name, so Name is the default.
-	Unnamed bool
+	// HasDefaultName says that the configuration gives the broker group no name, so Name is the default.
+	HasDefaultName bool
 }
 
 // Options describe the cluster.
 type Options struct {
 	// Brokers are sorted by name: their order decides the queue of an ordering key.
-	Brokers     []Addresses
-	TLS         grpcx.TLS
-	Credentials grpcx.Credentials // They identify this proxy at the nodes, and may be nil.
-	MaxMessage  int               // It is the largest size of a gRPC message in bytes.
+	Brokers         []Addresses
+	TLS             grpcx.TLS
+	Credentials     grpcx.Credentials // They identify this proxy at the nodes, and may be nil.
+	MaxMessageBytes int               // It is the largest size of a gRPC message in bytes.
 	// CreateTopics and CreateGroups add unknown names to the tables; a topic gets Queues queues in each broker group.
 	CreateTopics, CreateGroups bool
-	Queues                     int32
+	NewTopicQueues             int32
 	// Network makes the connections of this process.
 	Network *network.Network
 
@@ -59,8 +59,8 @@ type Broker struct {
 	Name string
 	// Producer ends transactions and recalls messages.
 	Producer *client.Producer
-	// Node appends, reads, leases and settles messages.
-	Node node.Node
+	// DataPath appends, reads, leases and settles messages.
+	DataPath node.Node
 	// Coordinator knows the members and the positions of consumer groups.
 	Coordinator *coordinator.Client
 
@@ -69,14 +69,14 @@ type Broker struct {
 	topics        cache[config.Topic]
 	topicsVersion atomic.Pointer[config.Version] // It is the topic table's version in the master's last answer.
 	groups        cache[config.Group]
-	startTimes    sync.Map // It has a cachedStart for each subscription that has started here.
+	consumeStarts sync.Map // It has a cachedStart for each subscription that has started here.
 
-	Addresses       Addresses
-	roster          *roster.Roster // It knows which listed nodes really belong to the broker group.
-	health          health
-	sendFailedAt    atomic.Pointer[time.Time] // It is when a send last failed.
-	receiveFailedAt atomic.Pointer[time.Time] // It is when a receive last met an outage.
-	liteTimeouts    sync.Map                  // It has, by address, when a lookup of a lite topic last timed out.
+	Addresses            Addresses
+	roster               *roster.Roster // It knows which listed nodes really belong to the broker group.
+	health               health
+	sendFailedAt         atomic.Pointer[time.Time] // It is when a send last failed.
+	receiveFailedAt      atomic.Pointer[time.Time] // It is when a receive last met an outage.
+	liteLookupTimedOutAt sync.Map                  // It has, by address, when a lookup of a lite topic last timed out.
 }
 
 // Up reports whether the group had a writable master when it was last polled.
@@ -88,7 +88,7 @@ func (b *Broker) Down() bool { return b.health.down.Load() }
 
 // InLongOutage reports whether the group has been Down for longer than an election takes.
 func (b *Broker) InLongOutage() bool {
-	at := b.health.upAt.Load()
+	at := b.health.lastUpAt.Load()
 	return b.Down() && at != nil && time.Since(*at) > ElectionTime
 }
 
@@ -107,28 +107,28 @@ func (b *Broker) RecoveredAt() time.Time {
 	return *cmp.Or(b.health.recoveredAt.Load(), &time.Time{})
 }
 
-// Receivable reports whether the group is up or has an acting master, and no receive has lately met an outage there.
-func (b *Broker) Receivable() bool {
+// CanServeReceives reports whether the group is up or has an acting master, and no receive has lately met an outage there.
+func (b *Broker) CanServeReceives() bool {
 	at := b.receiveFailedAt.Load()
 	return (b.Up() || b.health.hasActingMaster.Load()) && (at == nil || time.Since(*at) >= avoidAfterFailure)
 }
 
-// ReceiveFailed records that a receive has met an outage, so that receives avoid the broker group for a while.
-func (b *Broker) ReceiveFailed() { b.receiveFailedAt.Store(new(time.Now())) }
+// RecordReceiveFailure records that a receive has met an outage, so that receives avoid the broker group for a while.
+func (b *Broker) RecordReceiveFailure() { b.receiveFailedAt.Store(new(time.Now())) }
 
 // Cluster is all broker groups. Its methods may be called concurrently.
 type Cluster struct {
-	o             Options
-	brokers       []*Broker
-	ProxyDialer   *grpcx.Dialer // It connects to other proxies.
-	conns         *grpcx.Conns  // These lead to the config sync nodes.
-	reachedMaster atomic.Bool
-	roundRobin    [256]atomic.Uint32 // These counters choose a topic's next queue, by the hash of its name.
-	clock         atomic.Pointer[clockReading]
-	liteHomes     homeCache
-	liteParents   liteParents
-	rerouted      metric.Int64Counter
-	diverted      metric.Int64Counter
+	options         Options
+	brokers         []*Broker
+	ProxyDialer     *grpcx.Dialer // It connects to other proxies.
+	configSyncConns *grpcx.Conns  // These lead to the config sync nodes.
+	reachedMaster   atomic.Bool
+	roundRobin      [256]atomic.Uint32 // These counters choose a topic's next queue, by the hash of its name.
+	masterClock     atomic.Pointer[clockReading]
+	liteHomes       homeCache
+	liteParents     liteParents
+	reroutedSends   metric.Int64Counter
+	divertedSends   metric.Int64Counter
 
 	spawn func(func(context.Context))
 	stop  func()
@@ -147,11 +147,11 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 	var lookups sync.WaitGroup
 	background, cancel := context.WithCancel(tracing.Untraced(context.WithoutCancel(ctx)))
 	c := &Cluster{
-		o:           o,
-		ProxyDialer: dialer,
-		conns:       conns,
-		spawn:       func(f func(context.Context)) { lookups.Go(func() { f(background) }) },
-		stop:        func() { cancel(); lookups.Wait() },
+		options:         o,
+		ProxyDialer:     dialer,
+		configSyncConns: conns,
+		spawn:           func(f func(context.Context)) { lookups.Go(func() { f(background) }) },
+		stop:            func() { cancel(); lookups.Wait() },
 	}
 	for _, a := range o.Brokers {
 		b, err := c.dial(ctx, a)
@@ -161,8 +161,8 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 		c.brokers = append(c.brokers, b)
 	}
 	set := instrument.New(o.Meter)
-	c.rerouted = set.Counter("proxy.sends.rerouted", "{call}", "Sends that a broker group failed and another one got")
-	c.diverted = set.Counter("proxy.sends.diverted", "{call}",
+	c.reroutedSends = set.Counter("proxy.sends.rerouted", "{call}", "Sends that a broker group failed and another one got")
+	c.divertedSends = set.Counter("proxy.sends.diverted", "{call}",
 		"Sends that may be one-way and were stored in another broker group than their client chose")
 	c.registerHealthGauges(set)
 	set.LogErr(o.Log)
@@ -171,8 +171,8 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 
 func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 	var logged atomic.Int64 // It is the Unix time of the last warning.
-	expected := roster.Options{Name: a.Name, NameIsDefault: a.Unnamed}
-	for _, other := range c.o.Brokers {
+	expected := roster.Options{Name: a.Name, NameIsDefault: a.HasDefaultName}
+	for _, other := range c.options.Brokers {
 		if other.Name != a.Name {
 			expected.OtherNames = append(expected.OtherNames, other.Name)
 		}
@@ -180,18 +180,18 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 	r := roster.New(expected)
 	o := coordinator.Options{
 		Storage: client.Options{
-			Addresses: a.Storages, TLS: c.o.TLS, MaxMessage: c.o.MaxMessage, TracerProvider: c.o.Tracer, Roster: r,
-			Credentials: c.o.Credentials, Network: c.o.Network,
-			InProcess: node.Transactions(c.o.Network),
+			Addresses: a.Storages, TLS: c.options.TLS, MaxMessage: c.options.MaxMessageBytes, TracerProvider: c.options.Tracer, Roster: r,
+			Credentials: c.options.Credentials, Network: c.options.Network,
+			InProcess: node.TransactionStorageFinder(c.options.Network),
 		},
 		Config: config.Options{
-			Addresses: a.ConfigSyncs, TLS: c.o.TLS, TryTimeout: time.Second, TracerProvider: c.o.Tracer, Roster: r,
-			Credentials: c.o.Credentials, Network: c.o.Network, Conns: c.conns,
+			Addresses: a.ConfigSyncs, TLS: c.options.TLS, TryTimeout: time.Second, TracerProvider: c.options.Tracer, Roster: r,
+			Credentials: c.options.Credentials, Network: c.options.Network, Conns: c.configSyncConns,
 		},
-		InProcess: node.Coordinators(c.o.Network), InProcessStorage: node.Storages(c.o.Network),
+		InProcess: node.CoordinatorFinder(c.options.Network), InProcessStorage: node.StorageFinder(c.options.Network),
 		OnError: func(err error) {
 			if now := time.Now().Unix(); logged.Swap(now) != now {
-				c.o.Log.Warn("messages will be handed out again", slog.String("broker", a.Name), slog.Any("error", err))
+				c.options.Log.Warn("messages will be handed out again", slog.String("broker", a.Name), slog.Any("error", err))
 			}
 		},
 	}
@@ -210,12 +210,12 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 	b := &Broker{
 		Name: a.Name, Coordinator: groups, storage: storage, tables: tables, Addresses: a, roster: r,
 		Producer: storage.Producer(client.ProducerOptions{}),
-		Node: node.Node{
-			Appender: node.NewAppender(c.o.Network, storage), Consumer: node.NewConsumer(c.o.Network, groups),
+		DataPath: node.Node{
+			Appender: node.NewAppender(c.options.Network, storage), Consumer: node.NewConsumer(c.options.Network, groups),
 		},
 		groups: cache[config.Group]{fetch: tables.Groups().Get, spawn: c.spawn},
 	}
-	b.health.storages, b.health.configSyncs = newHeartbeats(a.Storages), newHeartbeats(a.ConfigSyncs)
+	b.health.storageHeartbeats, b.health.configSyncHeartbeats = newHeartbeats(a.Storages), newHeartbeats(a.ConfigSyncs)
 	b.topics.fetch, b.topics.spawn = b.fetchTopic, c.spawn
 	return b, nil
 }
@@ -224,10 +224,10 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 func (c *Cluster) Close() (err error) {
 	c.stop()
 	for _, b := range c.brokers {
-		b.Node.Close()
+		b.DataPath.Close()
 		err = errors.Join(err, b.Coordinator.Close(), b.storage.Close(), b.tables.Close())
 	}
-	return errors.Join(err, c.conns.Close())
+	return errors.Join(err, c.configSyncConns.Close())
 }
 
 // Brokers returns all broker groups. The caller must not change the list.

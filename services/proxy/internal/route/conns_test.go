@@ -65,7 +65,9 @@ func TestReadsThatWaitHoldUpNoProducer(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	b := c.brokers[0]
-	reader.Go(func() { _, _ = b.Node.Scan(ctx, new(coordinator.Serving), new(storagev1.GetRequest), node.Padding{}) })
+	reader.Go(func() {
+		_, _ = b.DataPath.Scan(ctx, new(coordinator.Serving), new(storagev1.GetRequest), node.Padding{})
+	})
 	select {
 	case <-storage.reading:
 	case <-ctx.Done():

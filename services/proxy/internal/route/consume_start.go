@@ -20,11 +20,11 @@ func (c *Cluster) AlignConsumeStart(ctx context.Context, b *Broker, t Topic, gro
 	if len(c.brokers) < 2 {
 		return nil
 	}
-	_, started, err := b.startTime(ctx, subscription{group, t.Name})
+	_, started, err := b.consumeStartTime(ctx, subscription{group, t.Name})
 	if err == nil && !started {
 		var since time.Time
 		var found bool
-		if since, found, err = c.startElsewhere(ctx, b, t, group); found && err == nil {
+		if since, found, err = c.earliestStartElsewhere(ctx, b, t, group); found && err == nil {
 			err = b.Coordinator.AlignStart(ctx, group, t.Name, since) // The group stays new if all queues have old messages.
 		}
 	}
@@ -35,32 +35,32 @@ func (c *Cluster) AlignConsumeStart(ctx context.Context, b *Broker, t Topic, gro
 }
 
 // cachedStart is when a consumer group has started in a topic at a broker group, and when that was asked.
-type cachedStart struct{ at, asked time.Time }
+type cachedStart struct{ startedAt, askedAt time.Time }
 
 // isCurrent reports whether the answer needs no check. A group loses its offsets in a deleted topic some seconds after
 // the deletion, and is new to a later topic of that name.
-func (k cachedStart) isCurrent() bool { return time.Since(k.asked) < staleAge }
+func (k cachedStart) isCurrent() bool { return time.Since(k.askedAt) < staleAge }
 
-// startTime returns when a consumer group has started in a topic at b. The last answer counts while b gives no other.
-func (b *Broker) startTime(ctx context.Context, key subscription) (_ time.Time, started bool, _ error) {
+// consumeStartTime returns when a consumer group has started in a topic at b. The last answer counts while b gives no other.
+func (b *Broker) consumeStartTime(ctx context.Context, key subscription) (_ time.Time, started bool, _ error) {
 	kept, known := b.cachedStart(key)
 	if known && (kept.isCurrent() || b.Leaderless()) {
-		return kept.at, true, nil
+		return kept.startedAt, true, nil
 	}
 	at, started, err := b.Coordinator.StartTime(ctx, key.group, key.topic)
 	switch {
 	case started:
-		b.startTimes.Store(key, cachedStart{at, time.Now()})
+		b.consumeStarts.Store(key, cachedStart{at, time.Now()})
 	case err == nil:
-		b.startTimes.Delete(key)
+		b.consumeStarts.Delete(key)
 	case known:
-		return kept.at, true, nil
+		return kept.startedAt, true, nil
 	}
 	return at, started, err
 }
 
 func (b *Broker) cachedStart(key subscription) (cachedStart, bool) {
-	value, _ := b.startTimes.Load(key)
+	value, _ := b.consumeStarts.Load(key)
 	kept, known := value.(cachedStart)
 	return kept, known
 }
@@ -77,9 +77,9 @@ func (c *Cluster) RecordOldMessages(ctx context.Context, b *Broker, topic, group
 	if err != nil || len(t.QueueDatas) < 2 {
 		return err
 	}
-	_, started, err := b.startTime(ctx, key)
+	_, started, err := b.consumeStartTime(ctx, key)
 	if !started && err == nil {
-		_, started, err = c.startElsewhere(ctx, b, t, group)
+		_, started, err = c.earliestStartElsewhere(ctx, b, t, group)
 	}
 	if started || err != nil {
 		return err
@@ -97,20 +97,20 @@ func (c *Cluster) RecordOldMessages(ctx context.Context, b *Broker, topic, group
 	})...)
 }
 
-// startElsewhere returns when the group first started in the topic at another broker group than b. A broker group whose
+// earliestStartElsewhere returns when the group first started in the topic at another broker group than b. A broker group whose
 // lookup is slow is missing from t, so all are asked then.
-func (c *Cluster) startElsewhere(
+func (c *Cluster) earliestStartElsewhere(
 	ctx context.Context, b *Broker, t Topic, group string,
 ) (first time.Time, found bool, _ error) {
 	times, errs := AskAll(c.brokers, func(other *Broker) (_ *time.Time, err error) {
 		var at time.Time
 		var started bool
-		switch _, hasTopic := t.At(other); {
+		switch _, hasTopic := t.QueuesAt(other); {
 		case other == b:
 		case other.Leaderless():
 			kept, known := other.cachedStart(subscription{group, t.Name})
-			at, started = kept.at, known
-		case hasTopic || t.incomplete != nil:
+			at, started = kept.startedAt, known
+		case hasTopic || t.incompleteErr != nil:
 			at, started, err = other.Coordinator.StartTime(ctx, group, t.Name)
 		}
 		if !started {

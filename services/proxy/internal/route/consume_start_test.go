@@ -40,7 +40,7 @@ func TestAlignStartBesideRelease2(t *testing.T) {
 	if err := c.AlignConsumeStart(t.Context(), b, topic, "billing"); err != nil {
 		t.Errorf("at the broker group itself: %v", err)
 	}
-	if _, found, err := c.startElsewhere(t.Context(), b, topic, "billing"); found || err != nil {
+	if _, found, err := c.earliestStartElsewhere(t.Context(), b, topic, "billing"); found || err != nil {
 		t.Errorf("at the other one: %t, %v", found, err)
 	}
 }
@@ -81,7 +81,7 @@ func TestAlignStartAsksABrokerGroupWhoseTopicsAreNotKnownYet(t *testing.T) {
 	var fresh, slow startKeeper
 	slow.started.Store(new(int64(1000)))
 	c := twoBrokers(t, fresh.serve(t), slow.serve(t))
-	topic := Topic{Name: "orders", QueueDatas: []QueueData{{Broker: c.brokers[0]}}, incomplete: errNoAnswer}
+	topic := Topic{Name: "orders", QueueDatas: []QueueData{{Broker: c.brokers[0]}}, incompleteErr: errNoAnswer}
 	if err := c.AlignConsumeStart(t.Context(), c.brokers[0], topic, "billing"); err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +103,7 @@ func TestAGroupIsAlignedAgainInATopicThatWasDeletedAndCreated(t *testing.T) {
 	first.started.Store(new(int64(2000)))
 	key := subscription{"billing", "orders"}
 	kept, _ := b.cachedStart(key)
-	b.startTimes.Store(key, cachedStart{kept.at, kept.asked.Add(-staleAge)})
+	b.consumeStarts.Store(key, cachedStart{kept.startedAt, kept.askedAt.Add(-staleAge)})
 	if err := c.AlignConsumeStart(t.Context(), b, topic, "billing"); err != nil {
 		t.Fatal(err)
 	}

@@ -35,17 +35,17 @@ type health struct {
 	hasLeader       atomic.Bool // A config sync node accepts writes.
 	hasActingMaster atomic.Bool // No config sync node leads, and a slave serves consumers.
 	// These are the opposites of up and hasLeader, but false until the first poll has ended.
-	down, leaderless      atomic.Bool
-	upAt                  atomic.Pointer[time.Time] // It is when a poll last found a master, or the polls began.
-	recoveredAt           atomic.Pointer[time.Time] // It is when the last long outage ended.
-	reachedByOthers       atomic.Bool               // Another proxy reaches the master that this one lacks.
-	masterReport          atomic.Pointer[masterReport]
-	reachability          reachability
-	storages, configSyncs *heartbeats
+	down, leaderless                        atomic.Bool
+	lastUpAt                                atomic.Pointer[time.Time] // It is when a poll last found a master, or the polls began.
+	recoveredAt                             atomic.Pointer[time.Time] // It is when the last long outage ended.
+	reachedByOthers                         atomic.Bool               // Another proxy reaches the master that this one lacks.
+	masterReport                            atomic.Pointer[masterReport]
+	reachability                            reachability
+	storageHeartbeats, configSyncHeartbeats *heartbeats
 	// master is nil until a master has answered.
 	master atomic.Pointer[MasterInfo]
-	// withoutTable counts the storages that check puts without the topic table.
-	withoutTable atomic.Int64
+	// storagesWithoutTopics counts the storages that check puts without the topic table.
+	storagesWithoutTopics atomic.Int64
 }
 
 // masterReport is the last time at which a storage has said that a master serves. It goes on saying so for timeout
@@ -60,7 +60,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	ctx = tracing.Untraced(ctx)
 	var all sync.WaitGroup
 	for _, b := range c.brokers {
-		log := c.o.Log.With(slog.String("broker", b.Name))
+		log := c.options.Log.With(slog.String("broker", b.Name))
 		all.Go(func() { c.pollMaster(ctx, b, log) })
 		all.Go(func() { c.pollLeader(ctx, b, log) })
 		all.Go(func() { b.logForeignNodes(ctx, log) })
@@ -110,27 +110,27 @@ func (b *Broker) poll(
 }
 
 func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
-	b.health.upAt.Store(new(time.Now()))
+	b.health.lastUpAt.Store(new(time.Now()))
 	isNew := true // Other proxies may have seen a long outage before this one started.
 	each := func(ctx context.Context, master string, err error) {
 		if err == nil {
 			if b.InLongOutage() || isNew && b.Down() {
 				b.health.recoveredAt.Store(new(time.Now()))
 			}
-			b.health.upAt.Store(new(time.Now()))
+			b.health.lastUpAt.Store(new(time.Now()))
 			isNew = false
 			b.describeMaster(ctx, master)
 		}
 	}
 	var failure loglevel.Failure
-	b.poll(ctx, b.health.storages, b.storage.FindMaster, each, func(master string, err error) {
+	b.poll(ctx, b.health.storageHeartbeats, b.storage.FindMaster, each, func(master string, err error) {
 		b.health.down.Store(err != nil)
 		b.health.up.Store(err == nil)
 		if err != nil {
 			log.Log(ctx, failure.Failed(""), "the broker group has no writable master", slog.Any("error", err))
 			return
 		}
-		b.Node.SetMaster(master)
+		b.DataPath.SetMaster(master)
 		c.reachedMaster.Store(true)
 		failure.Worked()
 		log.Info("master found", slog.String("address", master))
@@ -149,7 +149,7 @@ func (c *Cluster) pollLeader(ctx context.Context, b *Broker, log *slog.Logger) {
 		}
 	}
 	var failure loglevel.Failure
-	b.poll(ctx, b.health.configSyncs, b.tables.FindMaster, each, func(leader string, err error) {
+	b.poll(ctx, b.health.configSyncHeartbeats, b.tables.FindMaster, each, func(leader string, err error) {
 		b.health.leaderless.Store(err != nil)
 		b.health.hasLeader.Store(err == nil)
 		if err != nil {
@@ -202,21 +202,21 @@ func (b *Broker) watchStorage(ctx context.Context, addr string, log *slog.Logger
 			return
 		}
 		isMaster := st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER || st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER
-		b.health.storages.record(addr, heartbeat{isMaster && st.GetOpen(), st.GetLogId(), st.GetStartedAt().AsTime()})
-		if f := st.GetFailover(); f.GetMasterServes() && b.Uses(addr) {
+		b.health.storageHeartbeats.record(addr, heartbeat{isMaster && st.GetOpen(), st.GetLogId(), st.GetStartedAt().AsTime()})
+		if f := st.GetFailover(); f.GetMasterServes() && b.UsesNode(addr) {
 			b.health.masterReport.Store(&masterReport{time.Now(), f.GetTimeout().AsDuration()})
 		}
 		table := st.GetTopicTable()
-		lacks := b.Uses(addr) &&
+		lacks := b.UsesNode(addr) &&
 			(table == nil || !table.GetKnown() && time.Since(st.GetStartedAt().AsTime()) > startTime)
 		switch {
 		case lacks && !lacked:
-			b.health.withoutTable.Add(1)
+			b.health.storagesWithoutTopics.Add(1)
 			log.Warn("a storage lacks the topic table: sends can fail, and messages can land where no group reads",
 				slog.String("address", addr),
 				slog.String("remedy", "set its configsync.address, and start the config sync node there"))
 		case lacked && !lacks:
-			b.health.withoutTable.Add(-1)
+			b.health.storagesWithoutTopics.Add(-1)
 		}
 		lacked = lacks
 	})
@@ -239,7 +239,7 @@ func (b *Broker) logForeignNodes(ctx context.Context, log *slog.Logger) {
 
 func (b *Broker) countForeignNodes() (n int64) {
 	for _, addr := range slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs) {
-		n += instrument.OneIf(!b.Uses(addr))
+		n += instrument.OneIf(!b.UsesNode(addr))
 	}
 	return n
 }
@@ -258,7 +258,7 @@ func (c *Cluster) registerHealthGauges(set *instrument.Set) {
 	gauge("proxy.configsync.up", "{leader}", "1 if a config sync node of the group leads",
 		func(b *Broker) int64 { return instrument.OneIf(b.health.hasLeader.Load()) })
 	gauge("proxy.storages.without_topic_table", "{node}", "Storages of the group that lack the topic table",
-		func(b *Broker) int64 { return b.health.withoutTable.Load() })
+		func(b *Broker) int64 { return b.health.storagesWithoutTopics.Load() })
 	gauge("proxy.nodes.refused", "{node}", "Listed nodes that are not used, as they belong to another group",
 		(*Broker).countForeignNodes)
 }

@@ -89,7 +89,7 @@ func besideIdleMaster(t *testing.T, f func(*testing.T, *idleMaster, *route.Broke
 			t.Fatal(err)
 		}
 		a := peers.NewAnnouncer(c, network.New(m), slog.New(slog.DiscardHandler))
-		a.Routes, a.Advertises = peers.RoutesShared, func(string) bool { return false }
+		a.RouteMode, a.HasAdvertisedAddress = peers.RoutesShared, func(string) bool { return false }
 		a.DescribeClassic = func() *clusterv1.ClassicAccess { return nil }
 		var all sync.WaitGroup
 		all.Go(func() { server.Serve(m.listener) })

@@ -13,7 +13,7 @@ const HeartbeatInterval = PollInterval - PollInterval/20
 
 // heartbeat is a node's role and identity, taken from a message that the proxy gets anyway.
 type heartbeat struct {
-	leads     bool
+	isLeader  bool
 	logID     uint64
 	startedAt time.Time
 }
@@ -43,7 +43,7 @@ func (hs *heartbeats) record(addr string, beat heartbeat) {
 	defer hs.mu.Unlock()
 	hs.changed = hs.changed || beat != hs.latest[addr].heartbeat
 	hs.latest[addr] = timedHeartbeat{beat, time.Now()}
-	if beat.leads {
+	if beat.isLeader {
 		hs.masterSeen.Send()
 	}
 }
@@ -60,11 +60,11 @@ func (hs *heartbeats) confirmMaster(ctx context.Context, master string) bool {
 	}
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
-	holds := !hs.changed && hs.latest[master].leads
+	holds := !hs.changed && hs.latest[master].isLeader
 	hs.changed = false
 	for _, addr := range hs.nodes {
 		beat := hs.latest[addr]
-		holds = holds && time.Since(beat.at) < PollInterval && beat.leads == (addr == master)
+		holds = holds && time.Since(beat.at) < PollInterval && beat.isLeader == (addr == master)
 	}
 	return holds
 }

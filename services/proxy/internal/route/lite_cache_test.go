@@ -34,8 +34,8 @@ func TestAHomeThatMayChangeIsNotCached(t *testing.T) {
 		"a near expiry":          {time.Minute - homeCacheTime, time.Hour, time.Minute, false},
 		"another part is in use": {0, homeCacheTime, 0, false},
 	} {
-		home := &litehome.Part{LastStored: now.Add(-c.idle).UnixMilli()}
-		other := &litehome.Part{LastStored: now.Add(-c.otherIdle).UnixMilli()}
+		home := &litehome.Part{LastStoredAt: now.Add(-c.idle).UnixMilli()}
+		other := &litehome.Part{LastStoredAt: now.Add(-c.otherIdle).UnixMilli()}
 		if got := mayCacheHome(home, []litehome.Candidate{{Part: home}, {Part: other}, {}}, c.expiry, now); got != c.want {
 			t.Errorf("%s: isLasting returns %v", name, got)
 		}

@@ -50,7 +50,7 @@ func (t Topic) hashedHome(name string) QueueData {
 
 // CachedLiteHome is like LiteHome, but returns false instead of asking the storages.
 func (c *Cluster) CachedLiteHome(t Topic, name string) (QueueData, bool) {
-	home, there := t.At(c.liteHomes.get(t.Name, name, time.Now()))
+	home, there := t.QueuesAt(c.liteHomes.get(t.Name, name, time.Now()))
 	return home, there && home.keepsLiteTopics()
 }
 
@@ -162,9 +162,9 @@ func (b *Broker) LitePart(ctx context.Context, queue string) (*litehome.Part, er
 // litePartAt asks one storage. A storage that hangs would hold up the sends to all broker groups, so it is left
 // out for a while, or until a poll finds a master.
 func (b *Broker) litePartAt(ctx context.Context, address, queue string) (*litehome.Part, error) {
-	saved, _ := b.liteTimeouts.Load(address)
+	saved, _ := b.liteLookupTimedOutAt.Load(address)
 	at, hung := saved.(time.Time)
-	if hung && time.Since(at) < avoidAfterFailure && (!b.Up() || b.health.upAt.Load().Before(at)) {
+	if hung && time.Since(at) < avoidAfterFailure && (!b.Up() || b.health.lastUpAt.Load().Before(at)) {
 		return nil, errHomeUnknown
 	}
 	began := time.Now()
@@ -172,7 +172,7 @@ func (b *Broker) litePartAt(ctx context.Context, address, queue string) (*liteho
 	defer cancel()
 	part, err := litehome.FindPart(ctx, b.storage, address, queue)
 	if err != nil && time.Since(began) >= ShortTimeout {
-		b.liteTimeouts.Store(address, time.Now())
+		b.liteLookupTimedOutAt.Store(address, time.Now())
 	}
 	return part, err
 }

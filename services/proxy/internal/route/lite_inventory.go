@@ -47,8 +47,8 @@ type liteParents struct {
 }
 
 type liteParent struct {
-	layout      string
-	since       time.Time // It is when this proxy first saw the layout.
+	queueLayout string
+	layoutSince time.Time // It is when this proxy first saw the layout.
 	inventories map[*Broker]liteInventory
 }
 
@@ -56,8 +56,8 @@ type liteInventory struct {
 	litehome.Inventory
 	began  time.Time
 	parent Topic // It has the queue counts at the time of the inventory.
-	// isSaved says that the other broker groups have once saved HasDisplaced. Another proxy may change it later.
-	isSaved bool
+	// displacedFlagSaved says that the other broker groups have once saved HasDisplaced. Another proxy may change it later.
+	displacedFlagSaved bool
 }
 
 // isDue reports whether an inventory has to be taken again, given the age of its parent's layout.
@@ -107,10 +107,10 @@ func (p *liteParents) layoutAge(t Topic, now time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	parent := p.entry(t.Name)
-	if parent.layout != layout {
-		parent.layout, parent.since = layout, now
+	if parent.queueLayout != layout {
+		parent.queueLayout, parent.layoutSince = layout, now
 	}
-	return now.Sub(parent.since)
+	return now.Sub(parent.layoutSince)
 }
 
 func (p *liteParents) inventory(name string, b *Broker) (_ liteInventory, taken bool) {
@@ -143,7 +143,7 @@ func (c *Cluster) refreshInventory(ctx context.Context, b *Broker, name string) 
 		c.liteParents.remove(name)
 		return nil
 	}
-	if _, there := t.At(b); !there || countSendQueues(t.QueueDatas) == 0 {
+	if _, there := t.QueuesAt(b); !there || countSendQueues(t.QueueDatas) == 0 {
 		return err
 	}
 	now := time.Now()
@@ -154,7 +154,7 @@ func (c *Cluster) refreshInventory(ctx context.Context, b *Broker, name string) 
 		return nil
 	case !b.Up():
 		if !last.HasDisplaced && queueLayoutOf(last.parent) != queueLayoutOf(t) { // The hashes may lead elsewhere.
-			last.HasDisplaced, last.isSaved = true, false
+			last.HasDisplaced, last.displacedFlagSaved = true, false
 		}
 	case last.isDue(layoutAge, now):
 		last = liteInventory{began: now, parent: t}
@@ -163,8 +163,8 @@ func (c *Cluster) refreshInventory(ctx context.Context, b *Broker, name string) 
 		}
 		c.liteParents.setInventory(name, b, last)
 	}
-	if !last.isSaved {
-		last.isSaved, err = b.saveDisplacedFlag(ctx, t, last.HasDisplaced)
+	if !last.displacedFlagSaved {
+		last.displacedFlagSaved, err = b.saveDisplacedFlag(ctx, t, last.HasDisplaced)
 		c.liteParents.setInventory(name, b, last)
 	}
 	return err

@@ -25,16 +25,16 @@ import (
 // unknown has an error for each of them that has never answered.
 func (t *Topic) useCopiedQueueCounts(unknown []error) {
 	var stale []*Broker
-	for i, b := range t.unanswered {
-		switch away := slices.Contains(t.stale, b); {
+	for i, b := range t.unansweredBrokers {
+		switch away := slices.Contains(t.staleBrokers, b); {
 		case t.useCopiedCountsOf(b, unknown[i] != nil || away):
 		case away:
 			stale = append(stale, b)
 		case unknown[i] != nil:
-			t.incomplete = errdefs.As(unknown[i]).With("broker", b.Name)
+			t.incompleteErr = errdefs.As(unknown[i]).With("broker", b.Name)
 		}
 	}
-	t.stale = stale
+	t.staleBrokers = stale
 }
 
 // useCopiedCountsOf gives t the queue counts of b that another broker group has copied, and reports whether there is a
@@ -45,8 +45,8 @@ func (t *Topic) useCopiedCountsOf(b *Broker, unknown bool) bool {
 	var copied *config.Elsewhere
 	for _, s := range t.QueueDatas {
 		i := slices.IndexFunc(s.Config.GetElsewhere(), func(n *config.Elsewhere) bool { return n.GetBroker() == b.Name })
-		if i >= 0 && !slices.Contains(t.stale, s.Broker) &&
-			(!slices.Contains(t.unanswered, s.Broker) || unknown && copied == nil) {
+		if i >= 0 && !slices.Contains(t.staleBrokers, s.Broker) &&
+			(!slices.Contains(t.unansweredBrokers, s.Broker) || unknown && copied == nil) {
 			from, copied = s.Config, s.Config.GetElsewhere()[i]
 		}
 	}
@@ -67,30 +67,30 @@ func (t *Topic) useCopiedCountsOf(b *Broker, unknown bool) bool {
 	return true
 }
 
-// ForRoute prepares a result of CurrentTopic for a client's route. For an ordered topic it returns all queues or an
+// PrepareForRoute prepares a result of CurrentTopic for a client's route. For an ordered topic it returns all queues or an
 // error, after which clients keep the route that they have. The queue counts are first copied to all broker groups, so
 // any proxy can repeat that route. If some counts may be out of date, only consumers get the route.
-func (c *Cluster) ForRoute(ctx context.Context, t Topic) (Topic, error) {
+func (c *Cluster) PrepareForRoute(ctx context.Context, t Topic) (Topic, error) {
 	if !t.Ordered() {
 		return t, nil
 	}
-	if t.incomplete != nil || len(t.stale) > 0 {
+	if t.incompleteErr != nil || len(t.staleBrokers) > 0 {
 		var err error
-		if t, err = c.find(ctx, t.Name, alwaysFresh); err != nil {
+		if t, err = c.findTopic(ctx, t.Name, alwaysFresh); err != nil {
 			return t, err
 		}
 	}
-	if t.incomplete != nil {
-		return Topic{}, errdefs.As(t.incomplete).
+	if t.incompleteErr != nil {
+		return Topic{}, errdefs.As(t.incompleteErr).
 			WithMsg("the ordered topic %s has no route while it is not known which queues a broker group has", t.Name)
 	}
-	if t.unwritable = len(t.stale) > 0; t.unwritable || len(c.brokers) == 1 {
+	if t.unwritable = len(t.staleBrokers) > 0; t.unwritable || len(c.brokers) == 1 {
 		return t, nil
 	}
 	entries := map[string]*config.Topic{}
 	for _, b := range c.brokers {
-		if s, _ := t.At(b); !slices.Contains(t.unanswered, b) {
-			entries[b.Name] = withRoutePerm(s.Config, s.Writable == 0)
+		if s, _ := t.QueuesAt(b); !slices.Contains(t.unansweredBrokers, b) {
+			entries[b.Name] = withRoutePerm(s.Config, s.WriteQueues == 0)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, ShortTimeout)
@@ -138,7 +138,7 @@ func (c *Cluster) keepQueueCountsCopied(ctx context.Context) {
 				saved = versions
 				failure.Worked()
 			} else if ctx.Err() == nil {
-				c.o.Log.Log(ctx, failure.Failed(""), "ordered topics may have no route while a broker group is down: "+
+				c.options.Log.Log(ctx, failure.Failed(""), "ordered topics may have no route while a broker group is down: "+
 					"their queues were not noted in the other groups", slog.Any("error", err))
 			}
 		}
@@ -168,7 +168,7 @@ func (c *Cluster) copyAllQueueCounts(ctx context.Context, versions []*config.Ver
 		tables[b.Name] = map[string]*config.Topic{}
 		err := b.tables.Topics().List(ctx, "", func(e *config.Topic) error {
 			tables[b.Name][e.GetName()] = e
-			if typeOf(e) == rocketmq.TypeLite {
+			if messageTypeOf(e) == rocketmq.TypeLite {
 				c.liteParents.add(e.GetName())
 			}
 			if config.Ordered(e) || len(e.GetElsewhere()) > 0 {

@@ -32,9 +32,9 @@ type reachability struct {
 	lostSince     timeByAddress // It also has the members that refuse connections.
 	electedMaster string        // It is the address of a master with ha.failover, while that answers.
 	hasWitness    bool
-	// asynchronous says that the last master that has answered needs no other member.
-	asynchronous bool
-	absent       []string // No process answers at the addresses of these storages.
+	// masterIsAsync says that the last master that has answered needs no other member.
+	masterIsAsync  bool
+	absentStorages []string // No process answers at the addresses of these storages.
 }
 
 // observe takes the result of a poll of a storage.
@@ -48,12 +48,12 @@ func (r *reachability) observe(addr string, st *client.NodeStatus, err error, no
 	} else if r.electedMaster == addr {
 		r.electedMaster = ""
 	}
-	r.absent = slices.DeleteFunc(r.absent, func(other string) bool { return other == addr })
+	r.absentStorages = slices.DeleteFunc(r.absentStorages, func(other string) bool { return other == addr })
 	if isAbsence(err) {
-		r.absent = append(r.absent, addr)
+		r.absentStorages = append(r.absentStorages, addr)
 	}
 	if role := st.GetRole(); role == storagev1.Role_ROLE_ASYNC_MASTER || role == storagev1.Role_ROLE_SYNC_MASTER {
-		r.asynchronous = role == storagev1.Role_ROLE_ASYNC_MASTER
+		r.masterIsAsync = role == storagev1.Role_ROLE_ASYNC_MASTER
 	}
 	if witness := st.GetFailover().GetWitness(); witness != nil {
 		r.hasWitness = true
@@ -92,7 +92,7 @@ func isAbsence(err error) bool {
 func (r *reachability) countAbsent() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.absent)
+	return len(r.absentStorages)
 }
 
 // majorityIsSilent reports whether so many members have fallen silent together that they could have a master by
@@ -107,7 +107,7 @@ func (r *reachability) majorityIsSilent(storages int) bool {
 	times := slices.SortedFunc(maps.Values(since), time.Time.Compare)
 	members := storages + int(instrument.OneIf(r.hasWitness))
 	most := members/2 + 1
-	if r.asynchronous {
+	if r.masterIsAsync {
 		most = 1
 	}
 	return len(times) >= most && times[len(times)-1].Sub(times[len(times)-most]) <= partitionWindow
@@ -121,7 +121,7 @@ func (b *Broker) MajorityIsSilent() bool {
 // RecentlyIsolated reports whether the routes that clients have may well be better than any that this proxy can give.
 func (c *Cluster) RecentlyIsolated() bool {
 	return !slices.ContainsFunc(c.brokers, (*Broker).Up) && slices.ContainsFunc(c.brokers, func(b *Broker) bool {
-		return b.Down() && b.MajorityIsSilent() && time.Since(*b.health.upAt.Load()) < oldRouteLife
+		return b.Down() && b.MajorityIsSilent() && time.Since(*b.health.lastUpAt.Load()) < oldRouteLife
 	})
 }
 
@@ -130,7 +130,7 @@ func (c *Cluster) RecentlyIsolated() bool {
 func (c *Cluster) IsLastServingNode(broker string) bool {
 	return slices.ContainsFunc(c.brokers, func(b *Broker) bool {
 		_, hasMaster := b.MasterReported()
-		return (b.Name == broker || b.Addresses.Unnamed) && b.health.hasActingMaster.Load() && b.DownForAllProxies() &&
+		return (b.Name == broker || b.Addresses.HasDefaultName) && b.health.hasActingMaster.Load() && b.DownForAllProxies() &&
 			!hasMaster && 2*b.health.reachability.countAbsent() >= len(b.Addresses.Storages)
 	})
 }

@@ -39,7 +39,7 @@ func TestOnlyANodeWhosePeersAreAbsentServesAsTheLast(t *testing.T) {
 		b := &Broker{Name: "a", Addresses: Addresses{Storages: []string{"own", "peer"}}}
 		b.health.down.Store(true)
 		b.health.hasActingMaster.Store(true)
-		b.health.upAt.Store(new(time.Time))
+		b.health.lastUpAt.Store(new(time.Time))
 		b.health.reachability.observe("peer", nil, tc.err, time.Now())
 		if tc.masterServes {
 			b.health.masterReport.Store(&masterReport{at: time.Now().Add(time.Hour)})

@@ -11,8 +11,8 @@ import (
 // ReadPermit says that a broker group has a consumer group, and a queue that may be read. Its holder need not look at
 // the tables while the permit holds. The zero value does not hold.
 type ReadPermit struct {
-	changes uint64    // It is the caches' count of changes before the permit was made.
-	until   time.Time // It is when one of the cached entries is due for a lookup.
+	tableChanges uint64    // It is the caches' count of changes before the permit was made.
+	validUntil   time.Time // It is when one of the cached entries is due for a lookup.
 }
 
 // PermitRead returns a permit from the caches, and the settings of the consumer group, which may still forbid the read.
@@ -23,7 +23,7 @@ func (b *Broker) PermitRead(group, topic string, queueID int32) (ReadPermit, *co
 	t, hasTopic := b.topics.loadCached(topic, recentlyCached)
 	marker, hasMarker := b.topics.loadCached(rocketmq.TopicWiped, recentlyCached)
 	if !hasGroup || !hasTopic || !hasMarker || g.value == nil || t.value == nil ||
-		queueID >= queueDataOf(b, t.value, restrictionOf(marker.value)).Readable {
+		queueID >= queueDataOf(b, t.value, restrictionOf(marker.value)).ReadQueues {
 		return ReadPermit{}, nil
 	}
 	oldest := slices.MinFunc([]time.Time{g.lookedUpAt, t.lookedUpAt, marker.lookedUpAt}, time.Time.Compare)
@@ -32,7 +32,9 @@ func (b *Broker) PermitRead(group, topic string, queueID int32) (ReadPermit, *co
 
 // IsPermitValid reports whether PermitRead would return the same, and start no lookup.
 func (b *Broker) IsPermitValid(p ReadPermit, now time.Time) bool {
-	return now.Before(p.until) && p.changes == b.tableChanges()
+	return now.Before(p.validUntil) && p.tableChanges == b.tableChanges()
 }
 
-func (b *Broker) tableChanges() uint64 { return b.groups.changes.Load() + b.topics.changes.Load() }
+func (b *Broker) tableChanges() uint64 {
+	return b.groups.changeCount.Load() + b.topics.changeCount.Load()
+}

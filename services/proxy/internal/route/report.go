@@ -41,22 +41,22 @@ func (b *Broker) describeMaster(ctx context.Context, addr string) {
 	}
 }
 
-// Uses is false for a listed node that belongs, or may belong, to another broker group.
-func (b *Broker) Uses(addr string) bool { return b.roster.Refusal(addr) == nil }
+// UsesNode is false for a listed node that belongs, or may belong, to another broker group.
+func (b *Broker) UsesNode(addr string) bool { return b.roster.Refusal(addr) == nil }
 
 // Report describes the broker group as this proxy sees it. The caller may change the result.
 func (b *Broker) Report() *clusterv1.Route {
 	return &clusterv1.Route{
-		Name: b.Name, Unnamed: b.Addresses.Unnamed, HasMaster: b.Up(), HasLeader: b.health.hasLeader.Load(),
+		Name: b.Name, Unnamed: b.Addresses.HasDefaultName, HasMaster: b.Up(), HasLeader: b.health.hasLeader.Load(),
 		Storages: slices.Clone(b.Addresses.Storages), ConfigSyncs: slices.Clone(b.Addresses.ConfigSyncs),
-		Refused: slices.DeleteFunc(slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs), b.Uses),
+		Refused: slices.DeleteFunc(slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs), b.UsesNode),
 	}
 }
 
 // FetchProxies returns the proxies' reports from a config sync node of b, whose answer also counts as its heartbeat.
 // It returns nil after a failure, since the polls log a node that is away.
 func (c *Cluster) FetchProxies(ctx context.Context, b *Broker, addr string) []*clusterv1.Proxy {
-	conn, err := c.conns.Get(addr)
+	conn, err := c.configSyncConns.Get(addr)
 	if err != nil {
 		return nil
 	}
@@ -67,7 +67,7 @@ func (c *Cluster) FetchProxies(ctx context.Context, b *Broker, addr string) []*c
 		return nil
 	}
 	node := resp.GetNode()
-	b.health.configSyncs.record(addr, heartbeat{node.GetMaster(), node.GetLogId(), node.GetStartedAt().AsTime()})
+	b.health.configSyncHeartbeats.record(addr, heartbeat{node.GetMaster(), node.GetLogId(), node.GetStartedAt().AsTime()})
 	return resp.GetProxies()
 }
 

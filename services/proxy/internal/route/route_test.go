@@ -77,9 +77,9 @@ func TestFailedBrokerGroupIsAvoidedForAWhile(t *testing.T) {
 			t.Helper()
 			got := ""
 			for _, s := range healthiest([]QueueData{
-				{Broker: a, Readable: 1, Writable: 1, sendQueues: 1},
-				{Broker: b, Readable: 1, Writable: 1, sendQueues: 1},
-				{Broker: readOnly, Readable: 1, Writable: 0, sendQueues: 0},
+				{Broker: a, ReadQueues: 1, WriteQueues: 1, sendQueues: 1},
+				{Broker: b, ReadQueues: 1, WriteQueues: 1, sendQueues: 1},
+				{Broker: readOnly, ReadQueues: 1, WriteQueues: 0, sendQueues: 0},
 			}) {
 				got += s.Name
 			}
@@ -113,10 +113,10 @@ func TestAGroupThatIsNotPolledYetIsAskedForItsTopics(t *testing.T) {
 		c.brokers[0].health.up.Store(true)
 		c.brokers[2].health.down.Store(true)
 		topic, err := c.CurrentTopic(t.Context(), "t")
-		if _, there := topic.At(c.brokers[1]); err != nil || !there || len(topic.QueueDatas) != 2 {
+		if _, there := topic.QueuesAt(c.brokers[1]); err != nil || !there || len(topic.QueueDatas) != 2 {
 			t.Errorf("%d shares, %v; that of the group which is not polled: %v", len(topic.QueueDatas), err, there)
 		}
-		if err := topic.Incomplete(); errdefs.ReasonOf(err) != "TABLES_UNKNOWN" {
+		if err := topic.IncompleteErr(); errdefs.ReasonOf(err) != "TABLES_UNKNOWN" {
 			t.Errorf("the topic counts as complete without the group that is down: %v", err)
 		}
 		<-time.After(time.Second) // its lookup ends
@@ -136,11 +136,11 @@ func TestOnlyRepeatedClaimsOfAllNodesSpareAPoll(t *testing.T) {
 			{"a silent slave", nil, false},
 			{"another log", &heartbeat{logID: 1}, false},
 			{"that log again", &heartbeat{logID: 1}, true},
-			{"a second master", &heartbeat{leads: true}, false},
-			{"the second master again", &heartbeat{leads: true}, false},
+			{"a second master", &heartbeat{isLeader: true}, false},
+			{"the second master again", &heartbeat{isLeader: true}, false},
 		} {
 			<-time.After(PollInterval)
-			if cs.record("master", heartbeat{leads: true}); step.slave != nil {
+			if cs.record("master", heartbeat{isLeader: true}); step.slave != nil {
 				cs.record("slave", *step.slave)
 			}
 			if got := cs.confirmMaster(t.Context(), "master"); got != step.want {

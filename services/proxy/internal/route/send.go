@@ -27,15 +27,15 @@ var errNotWritable = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION", "the
 type Batch struct {
 	Messages    []node.Message
 	SentAsBatch bool // The client has sent a batch, which may have a single message.
-	// Turn is the ordering ticket that keeps the batch behind earlier ones of its sender. It may be nil.
-	Turn *turn.Turn
+	// OrderTicket is the ordering ticket that keeps the batch behind earlier ones of its sender. It may be nil.
+	OrderTicket *turn.Turn
 	// ShardKey spreads senders over the cores. Started is the first try, if PreparePut has made one.
 	ShardKey uint32
-	Started  *node.Try
-	// Key orders the messages with all others of that key. It is empty if any order will do.
-	Key string
-	// Lite says that Key is the name of a lite topic.
-	Lite bool
+	FirstTry *node.Try
+	// OrderingKey orders the messages with all others of that key. It is empty if any order will do.
+	OrderingKey string
+	// KeyIsLiteTopic says that Key is the name of a lite topic.
+	KeyIsLiteTopic bool
 	// Priority chooses the queue within a broker group, if the batch has one.
 	Priority    int32
 	HasPriority bool
@@ -46,15 +46,15 @@ type Batch struct {
 	node.Tries
 }
 
-func (batch *Batch) toPut(retries node.Retries, queue int32) node.Put {
+func (batch *Batch) toPut(retries node.RetryPolicy, queue int32) node.Put {
 	return node.Put{
-		Messages: batch.Messages, SentAsBatch: batch.SentAsBatch, Queue: queue, Retries: retries, Turn: batch.Turn,
-		ShardKey: batch.ShardKey, Started: batch.Started, Tries: batch.Tries,
+		Messages: batch.Messages, SentAsBatch: batch.SentAsBatch, Queue: queue, Retries: retries, OrderTicket: batch.OrderTicket,
+		ShardKey: batch.ShardKey, FirstTry: batch.FirstTry, Tries: batch.Tries,
 	}
 }
 
-// retries returns how a put that waits for a master is repeated.
-func (batch *Batch) retries() node.Retries {
+// retryPolicy returns how a put that waits for a master is repeated.
+func (batch *Batch) retryPolicy() node.RetryPolicy {
 	if batch.Timed {
 		return node.RetryWhileNotStored
 	}
@@ -63,21 +63,21 @@ func (batch *Batch) retries() node.Retries {
 
 // Send stores a batch and returns the broker group that answered last, with a result for each message.
 func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*client.Result, error) {
-	t, err := c.resolveForSend(ctx, t, batch.Key != "")
+	t, err := c.resolveForSend(ctx, t, batch.OrderingKey != "")
 	if err != nil {
 		return nil, nil, err
 	}
 	batch.ShardKey = rand.Uint32()
-	if batch.Key != "" {
-		batch.ShardKey = uint32(xxhash.Sum64String(batch.Key))
-		target, queue := nthSendQueue(t.QueueDatas, rocketmq.KeyQueue(batch.Key, countSendQueues(t.QueueDatas)))
-		if batch.Lite && c.NeedsLiteLookup(t) {
-			home, err := c.LiteHome(ctx, t, batch.Key)
+	if batch.OrderingKey != "" {
+		batch.ShardKey = uint32(xxhash.Sum64String(batch.OrderingKey))
+		target, queue := nthSendQueue(t.QueueDatas, rocketmq.KeyQueue(batch.OrderingKey, countSendQueues(t.QueueDatas)))
+		if batch.KeyIsLiteTopic && c.NeedsLiteLookup(t) {
+			home, err := c.LiteHome(ctx, t, batch.OrderingKey)
 			if err != nil {
 				return nil, nil, err
 			}
 			if home.Broker != target.Broker {
-				target, queue = home, rocketmq.KeyQueue(batch.Key, home.QueuesInUse())
+				target, queue = home, rocketmq.KeyQueue(batch.OrderingKey, home.QueuesInUse())
 			}
 		}
 		results, err := target.Put(ctx, queue, batch, false)
@@ -96,13 +96,13 @@ func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*c
 // sends.
 func (c *Cluster) resolveForSend(ctx context.Context, t Topic, hasKey bool) (Topic, error) {
 	// The queue of a key depends on all queues, and so does a refusal.
-	if t.incomplete != nil && (hasKey || countSendQueues(t.QueueDatas) == 0) || len(t.stale) > 0 && hasKey {
+	if t.incompleteErr != nil && (hasKey || countSendQueues(t.QueueDatas) == 0) || len(t.staleBrokers) > 0 && hasKey {
 		var err error
-		if t, err = c.find(ctx, t.Name, alwaysFresh); err != nil || t.incomplete != nil {
-			return t, cmp.Or(err, t.incomplete)
+		if t, err = c.findTopic(ctx, t.Name, alwaysFresh); err != nil || t.incompleteErr != nil {
+			return t, cmp.Or(err, t.incompleteErr)
 		}
-		if len(t.stale) > 0 && hasKey {
-			return t, errStale.With("topic", t.Name).With("broker", t.stale[0].Name)
+		if len(t.staleBrokers) > 0 && hasKey {
+			return t, errStale.With("topic", t.Name).With("broker", t.staleBrokers[0].Name)
 		}
 	}
 	if countSendQueues(t.QueueDatas) == 0 { // After wipeWritePerm, the broker groups still take sends.
@@ -139,7 +139,7 @@ func (c *Cluster) sendToAnyGroup(
 		batch.End(results, err)
 		left = slices.DeleteFunc(slices.Clone(left), func(s QueueData) bool { return s.Broker == b || !s.Up() })
 		if countSendQueues(left) > 0 {
-			c.rerouted.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", b.Name)))
+			c.reroutedSends.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", b.Name)))
 			continue
 		}
 		left, round = t.QueueDatas, rand.Uint32()
@@ -225,10 +225,10 @@ const (
 )
 
 func (b *Broker) put(
-	ctx context.Context, retries node.Retries, queue int32, batch Batch,
+	ctx context.Context, retries node.RetryPolicy, queue int32, batch Batch,
 ) (results []*client.Result, err error) {
 	for range newTopicTries {
-		results, err = b.Node.Append(ctx, batch.toPut(retries, queue))
+		results, err = b.DataPath.Append(ctx, batch.toPut(retries, queue))
 		if err == nil || errdefs.ReasonOf(err) != ErrNoTopic.Reason || !backoff.Sleep(ctx, newTopicPause) {
 			break
 		}

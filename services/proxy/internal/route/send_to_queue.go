@@ -28,20 +28,20 @@ func (b *Broker) Storage() *client.Client { return b.storage }
 // Leaderless reports whether no config sync node led when the group was last polled.
 func (b *Broker) Leaderless() bool { return b.health.leaderless.Load() }
 
-// At returns the topic's queues in a broker group, and whether that group has the topic.
-func (t Topic) At(b *Broker) (QueueData, bool) {
+// QueuesAt returns the topic's queues in a broker group, and whether that group has the topic.
+func (t Topic) QueuesAt(b *Broker) (QueueData, bool) {
 	if i := slices.IndexFunc(t.QueueDatas, func(s QueueData) bool { return s.Broker == b }); i >= 0 {
 		return t.QueueDatas[i], true
 	}
 	return QueueData{Broker: b}, false
 }
 
-// Incomplete returns why it is not known whether a further broker group has the topic, or nil.
-func (t Topic) Incomplete() error { return t.incomplete }
+// IncompleteErr returns why it is not known whether a further broker group has the topic, or nil.
+func (t Topic) IncompleteErr() error { return t.incompleteErr }
 
 // CurrentTopic returns a topic as it is now, and never creates it.
 func (c *Cluster) CurrentTopic(ctx context.Context, name string) (Topic, error) {
-	return c.find(ctx, name, freshIfQuick)
+	return c.findTopic(ctx, name, freshIfQuick)
 }
 
 // EnsureTopic creates a topic for all types of messages in a broker group, unless it is there.
@@ -67,16 +67,16 @@ const lastTryTimeout = 250 * time.Millisecond
 // starts the try by Node.Start, and calls Put when it has ended.
 func (b *Broker) PreparePut(ctx context.Context, queue int32, batch *Batch, first *node.Try) bool {
 	batch.Begin()
-	if put := batch.toPut(batch.retries(), queue); b.Node.Prepare(ctx, &put, first) {
-		batch.Started = first
+	if put := batch.toPut(batch.retryPolicy(), queue); b.DataPath.PrepareFirstTry(ctx, &put, first) {
+		batch.FirstTry = first
 	}
-	return batch.Started != nil
+	return batch.FirstTry != nil
 }
 
 // Put stores a batch in a queue of the broker group. It waits for a master, unless there has been none for longer than
 // an election takes, or the sender can go to another broker group.
 func (b *Broker) Put(ctx context.Context, queue int32, batch Batch, elsewhere bool) ([]*client.Result, error) {
-	retries := batch.retries()
+	retries := batch.retryPolicy()
 	if b.Down() && (elsewhere || b.InLongOutage()) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, lastTryTimeout)
@@ -118,7 +118,7 @@ func (c *Cluster) Divert(
 	t.QueueDatas = slices.DeleteFunc(slices.Clone(t.QueueDatas), func(s QueueData) bool { return s.Broker == from })
 	_, results, err := c.sendToAnyGroup(ctx, t, uint32(max(queue, 0)), batch)
 	if err == nil && client.Stored(results[0].GetStatus()) {
-		c.diverted.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", from.Name)))
+		c.divertedSends.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", from.Name)))
 	}
 	return results, err
 }

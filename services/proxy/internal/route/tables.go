@@ -34,11 +34,11 @@ const (
 // QueueData is the queues that a topic has in one broker group, as in RocketMQ's routes.
 type QueueData struct {
 	*Broker
-	// Readable and Writable count the queues, from 0 on, that may be read and written. After wipeWritePerm, Writable is
+	// ReadQueues and Writable count the queues, from 0 on, that may be read and written. After wipeWritePerm, Writable is
 	// 0.
-	Readable, Writable int32
-	// Searchable is Readable for the queries of tools, which brokerPermission does not forbid.
-	Searchable int32
+	ReadQueues, WriteQueues int32
+	// SearchQueues is Readable for the queries of tools, which brokerPermission does not forbid.
+	SearchQueues int32
 	// Config is the topic's entry in the table. It must not be changed.
 	Config *config.Topic
 
@@ -50,13 +50,13 @@ type QueueData struct {
 func queueDataOf(b *Broker, e *config.Topic, closed restriction) QueueData {
 	s := QueueData{Broker: b, Config: e, deniedPerm: closed.deniedPerm}
 	if e.GetPerm()&permRead != 0 {
-		s.Searchable = e.GetReadQueues()
+		s.SearchQueues = e.GetReadQueues()
 	}
 	if closed.deniedPerm&permRead == 0 {
-		s.Readable = s.Searchable
+		s.ReadQueues = s.SearchQueues
 	}
 	if e.GetPerm()&permWrite != 0 && !closed.writeWiped {
-		s.Writable, s.sendQueues = e.GetWriteQueues(), s.QueuesInUse()
+		s.WriteQueues, s.sendQueues = e.GetWriteQueues(), s.QueuesInUse()
 	}
 	return s
 }
@@ -68,10 +68,10 @@ type Topic struct {
 	Type       string
 	QueueDatas []QueueData
 
-	incomplete error     // It says why it is unknown whether another broker group has the topic.
-	unanswered []*Broker // The config sync leaders of these groups have not just answered.
-	stale      []*Broker // The queues of these groups are known only from a slave that has been away.
-	unwritable bool      // Routes show no permission to write.
+	incompleteErr     error     // It says why it is unknown whether another broker group has the topic.
+	unansweredBrokers []*Broker // The config sync leaders of these groups have not just answered.
+	staleBrokers      []*Broker // The queues of these groups are known only from a slave that has been away.
+	unwritable        bool      // Routes show no permission to write.
 }
 
 // AcceptingQueues counts a broker group's queues, from 0 on, that take sends: also those which only an old route still
@@ -92,41 +92,41 @@ func (t Topic) AcceptingQueues(s QueueData) int32 {
 
 // Topic returns a topic as it was a moment ago. Only an unknown one waits for the tables.
 func (c *Cluster) Topic(ctx context.Context, name string) (Topic, error) {
-	return c.find(ctx, name, recentlyCached)
+	return c.findTopic(ctx, name, recentlyCached)
 }
 
 // TopicAt is Topic for a request to one broker group. What the other groups have of the topic may be older.
 func (c *Cluster) TopicAt(ctx context.Context, b *Broker, name string) (Topic, error) {
-	return c.findFor(ctx, name, recentlyCached, b)
+	return c.findTopicFor(ctx, name, recentlyCached, b)
 }
 
-// Route returns a topic as ForRoute does, and creates it where the options say so and the caller in ctx may.
+// Route returns a topic as PrepareForRoute does, and creates it where the options say so and the caller in ctx may.
 func (c *Cluster) Route(ctx context.Context, name string) (Topic, error) {
-	t, err := c.findOrCreate(ctx, name, freshIfQuick)
+	t, err := c.findOrCreateTopic(ctx, name, freshIfQuick)
 	if err != nil {
 		return t, err
 	}
-	t, err = c.ForRoute(ctx, t)
+	t, err = c.PrepareForRoute(ctx, t)
 	t.unwritable = false // Here the proxy chooses the queue of a key, so Send refuses instead.
 	return t, err
 }
 
 // TopicForSend returns the topic of a send, and creates it if the options say so.
 func (c *Cluster) TopicForSend(ctx context.Context, name string) (Topic, error) {
-	return c.findOrCreate(ctx, name, recentlyCached)
+	return c.findOrCreateTopic(ctx, name, recentlyCached)
 }
 
-func (c *Cluster) findOrCreate(ctx context.Context, name string, f freshness) (Topic, error) {
-	t, err := c.find(ctx, name, f)
-	if !errors.Is(err, ErrNoTopic) || !c.o.CreateTopics || isRetryOrDLQ(name) {
+func (c *Cluster) findOrCreateTopic(ctx context.Context, name string, f freshness) (Topic, error) {
+	t, err := c.findTopic(ctx, name, f)
+	if !errors.Is(err, ErrNoTopic) || !c.options.CreateTopics || isRetryOrDLQ(name) {
 		return t, err
 	}
 	topic := &config.Topic{
-		Name: name, ReadQueues: c.o.Queues, WriteQueues: c.o.Queues, Attributes: map[string]string{typeAttribute: Mixed},
+		Name: name, ReadQueues: c.options.NewTopicQueues, WriteQueues: c.options.NewTopicQueues, Attributes: map[string]string{typeAttribute: Mixed},
 	}
 	err = access.From(ctx).AutoCreateTopic(name, func() error {
 		return cmp.Or(DoAll(c.brokers, func(b *Broker) error {
-			if c.Retiring(ctx, b) {
+			if c.IsRetiring(ctx, b) {
 				return nil
 			}
 			// It goes on if the client gives up, as no later call would complete it.
@@ -139,7 +139,7 @@ func (c *Cluster) findOrCreate(ctx context.Context, name string, f freshness) (T
 	if err != nil {
 		return t, err
 	}
-	return c.find(ctx, name, alwaysFresh)
+	return c.findTopic(ctx, name, alwaysFresh)
 }
 
 func createdOrExists(err error) bool {
@@ -151,19 +151,19 @@ func isRetryOrDLQ(topic string) bool {
 	return strings.HasPrefix(topic, rocketmq.RetryPrefix) || strings.HasPrefix(topic, rocketmq.DeadLetterPrefix)
 }
 
-func (c *Cluster) find(ctx context.Context, name string, f freshness) (Topic, error) {
-	return c.findFor(ctx, name, f, nil)
+func (c *Cluster) findTopic(ctx context.Context, name string, f freshness) (Topic, error) {
+	return c.findTopicFor(ctx, name, f, nil)
 }
 
-// findFor looks a topic up in all broker groups. only is the group that will serve the request, or nil if any may.
-func (c *Cluster) findFor(ctx context.Context, name string, f freshness, only *Broker) (Topic, error) {
+// findTopicFor looks a topic up in all broker groups. only is the group that will serve the request, or nil if any may.
+func (c *Cluster) findTopicFor(ctx context.Context, name string, f freshness, only *Broker) (Topic, error) {
 	t := Topic{Name: name, QueueDatas: make([]QueueData, 0, len(c.brokers))}
 	var unknown []error       // It has an entry for each of t.unanswered.
 	var awaited []brokerTopic // It stays nil as long as the cache has all that is needed.
 	for i, b := range c.brokers {
-		e, ok := b.findCached(name, c.freshnessFor(b, f, only))
+		e, ok := b.findCachedTopic(name, c.freshnessFor(b, f, only))
 		if !ok && awaited == nil {
-			awaited = c.findAll(ctx, name, f, only)
+			awaited = c.findTopicEntries(ctx, name, f, only)
 		}
 		if awaited != nil {
 			e = awaited[i]
@@ -175,15 +175,15 @@ func (c *Cluster) findFor(ctx context.Context, name string, f freshness, only *B
 	case len(t.QueueDatas) > 0:
 		return t, nil
 	case f != alwaysFresh:
-		return c.find(ctx, name, alwaysFresh)
-	case t.incomplete != nil:
-		return t, t.incomplete
+		return c.findTopic(ctx, name, alwaysFresh)
+	case t.incompleteErr != nil:
+		return t, t.incompleteErr
 	case strings.HasPrefix(name, "%LMQ%"):
 		return t, ErrNoTopic.WithMsg("the proxy serves no light queues, and so not RocketMQ's MQTT").With("topic", name)
 	case strings.HasPrefix(name, rocketmq.DeadLetterPrefix):
 		return t, ErrNoTopic.With("topic", name).
 			WithRemedy("it is created with the first dead letter, or by `tandemctl topic create %s --queues 1`", name)
-	case c.o.CreateTopics: // A classic client may give up before the send that would create the topic.
+	case c.options.CreateTopics: // A classic client may give up before the send that would create the topic.
 		return t, ErrNoTopic.With("topic", name).
 			WithRemedy("create it: `tandemctl topic create %s`; a send does that only if its client takes the route of %s",
 				name, rocketmq.TopicAutoCreate)
@@ -197,7 +197,7 @@ func (c *Cluster) CachedTopicAt(only *Broker, name string) (Topic, bool) {
 	t := Topic{Name: name, QueueDatas: make([]QueueData, 0, len(c.brokers))}
 	var unknown []error
 	for _, b := range c.brokers {
-		e, ok := b.findCached(name, c.freshnessFor(b, recentlyCached, only))
+		e, ok := b.findCachedTopic(name, c.freshnessFor(b, recentlyCached, only))
 		if !ok {
 			return Topic{}, false
 		}
@@ -210,17 +210,17 @@ func (c *Cluster) CachedTopicAt(only *Broker, name string) (Topic, bool) {
 // addBrokerGroup adds what a broker group has of the topic. If the group has not just answered, it appends to unknown.
 func (t *Topic) addBrokerGroup(b *Broker, e brokerTopic, unknown []error) []error {
 	if !e.fresh() || b.Leaderless() {
-		t.unanswered, unknown = append(t.unanswered, b), append(unknown, e.unknownError())
+		t.unansweredBrokers, unknown = append(t.unansweredBrokers, b), append(unknown, e.errIfNeverFetched())
 	}
 	if e.stale {
-		t.stale = append(t.stale, b)
+		t.staleBrokers = append(t.staleBrokers, b)
 	}
 	if t.Name == rocketmq.TopicTransactionCheckMax { // the storage writes to it without an entry in the table
 		e.value = &config.Topic{Name: t.Name, ReadQueues: 1, WriteQueues: 1, Perm: new(int32(permRead))}
 	}
 	if e.value != nil {
 		t.QueueDatas = append(t.QueueDatas, queueDataOf(b, e.value, e.restriction.forTopic(t.Name)))
-		t.Type = cmp.Or(t.Type, typeOf(e.value))
+		t.Type = cmp.Or(t.Type, messageTypeOf(e.value))
 	}
 	return unknown
 }
@@ -234,7 +234,7 @@ func (c *Cluster) freshnessAt(b *Broker, f freshness) freshness {
 	return f
 }
 
-func typeOf(t *config.Topic) string {
+func messageTypeOf(t *config.Topic) string {
 	if isRetryOrDLQ(t.GetName()) {
 		return Mixed
 	}
@@ -260,7 +260,7 @@ func (c *Cluster) Group(ctx context.Context, name string) (*config.Group, error)
 			}
 		}
 	}
-	if unknown != nil || c.o.CreateGroups || strings.HasPrefix(name, rocketmq.SystemGroupPrefix) { // as RocketMQ does
+	if unknown != nil || c.options.CreateGroups || strings.HasPrefix(name, rocketmq.SystemGroupPrefix) { // as RocketMQ does
 		return nil, unknown
 	}
 	return nil, ErrNoGroup.With("group", name).

@@ -18,34 +18,34 @@ func (t Topic) Ordered() bool {
 // ShowsWritable reports whether a route shows a broker group's queues as writable. A group in a long outage loses that
 // permission, unless keys would move to other queues, or producers would see only "no route" in place of the reason.
 func (t Topic) ShowsWritable(s QueueData) bool {
-	spare := func(other QueueData) bool { return other.Writable > 0 && !other.InLongOutage() }
-	return s.Writable > 0 && !t.unwritable &&
+	spare := func(other QueueData) bool { return other.WriteQueues > 0 && !other.InLongOutage() }
+	return s.WriteQueues > 0 && !t.unwritable &&
 		(!s.InLongOutage() || t.Ordered() || !slices.ContainsFunc(t.QueueDatas, spare))
 }
 
 // CanSendElsewhere reports whether a send for b may go to another broker group, and one that takes it may be up. Just
 // after the proxy's start a broker group has not been polled yet, and a one-way send must not be lost for that.
 func (t Topic) CanSendElsewhere(b *Broker) bool {
-	spare := func(other QueueData) bool { return other.Broker != b && other.Writable > 0 && !other.Down() }
+	spare := func(other QueueData) bool { return other.Broker != b && other.WriteQueues > 0 && !other.Down() }
 	return slices.ContainsFunc(t.QueueDatas, spare) && !t.Ordered()
 }
 
-// AutoCreateTopic returns the topic whose route classic producers take for one that does not exist yet.
-func (c *Cluster) AutoCreateTopic(ctx context.Context, e *config.Topic) Topic {
+// AutoCreateTemplate returns the topic whose route classic producers take for one that does not exist yet.
+func (c *Cluster) AutoCreateTemplate(ctx context.Context, e *config.Topic) Topic {
 	datas, _ := AskAll(c.brokers, func(b *Broker) (QueueData, error) {
 		closed := b.restriction(ctx, c.freshnessAt(b, freshIfQuick))
-		closed.writeWiped = closed.writeWiped || c.retiring(ctx, b, c.freshnessAt(b, freshIfQuick))
+		closed.writeWiped = closed.writeWiped || c.isRetiring(ctx, b, c.freshnessAt(b, freshIfQuick))
 		return queueDataOf(b, e, closed), nil
 	})
 	return Topic{Name: rocketmq.TopicAutoCreate, QueueDatas: datas}
 }
 
-// Retiring reports whether a broker group is being retired, and so gets no new topic.
-func (c *Cluster) Retiring(ctx context.Context, b *Broker) bool {
-	return c.retiring(ctx, b, alwaysFresh)
+// IsRetiring reports whether a broker group is being retired, and so gets no new topic.
+func (c *Cluster) IsRetiring(ctx context.Context, b *Broker) bool {
+	return c.isRetiring(ctx, b, alwaysFresh)
 }
 
-func (c *Cluster) retiring(ctx context.Context, b *Broker, f freshness) bool {
+func (c *Cluster) isRetiring(ctx context.Context, b *Broker, f freshness) bool {
 	if len(c.brokers) == 1 {
 		return false
 	}

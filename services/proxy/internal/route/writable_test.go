@@ -4,7 +4,7 @@ import "testing"
 
 func TestABrokerGroupIsASpareUntilAPollFindsItDown(t *testing.T) {
 	chosen, other := &Broker{}, &Broker{}
-	topic := Topic{QueueDatas: []QueueData{{Broker: chosen, Writable: 1}, {Broker: other, Writable: 1}}}
+	topic := Topic{QueueDatas: []QueueData{{Broker: chosen, WriteQueues: 1}, {Broker: other, WriteQueues: 1}}}
 	if !topic.CanSendElsewhere(chosen) {
 		t.Error("a broker group that has not been polled yet is no spare")
 	}

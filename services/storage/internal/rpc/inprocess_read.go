@@ -49,7 +49,7 @@ func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, ro
 	return grpcx.Enter(ctx, s.get, func(ctx context.Context) (got node.Records, err error) {
 		list := takeList()
 		defer releaseList(list)
-		into := store.Layout{Added: room.Added, Records: list, Buffer: func(size int) []byte {
+		into := store.Layout{Added: room.PerRecord, Records: list, Buffer: func(size int) []byte {
 			return got.Allocate(room, size)
 		}}
 		got.GetResponse, err = s.reader.getOne(ctx, nil, rights.Sub, req, math.MaxInt, into)
@@ -64,7 +64,7 @@ func (s *inProcessReads) ReadAtOnce(ctx context.Context, req *storagev1.GetReque
 	defer releaseList(list)
 	var got node.Records
 	var call grpcx.Measurement
-	into := store.Layout{Added: room.Added, Records: list, Buffer: func(size int) []byte {
+	into := store.Layout{Added: room.PerRecord, Records: list, Buffer: func(size int) []byte {
 		call = s.get.Measure(ctx)
 		return got.Allocate(room, size)
 	}}

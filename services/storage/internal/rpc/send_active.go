@@ -28,11 +28,11 @@ type activeSend struct {
 func (s *Sends) activate(
 	ctx context.Context, a *activeSend, send *sendgroup.Send, list []store.Message,
 ) []store.Message {
-	a.number, a.after, a.count = send.Number, send.After, len(send.Messages)
-	a.Context, a.IsBatch = ctx, send.Batch
+	a.number, a.after, a.count = send.Number, send.Predecessor, len(send.Messages)
+	a.Context, a.IsBatch = ctx, send.IsBatch
 	a.Wait = store.Wait{Acks: -1, Deadline: send.Deadline, NonBlocking: true}
 	method := s.put
-	if send.Batch {
+	if send.IsBatch {
 		method = s.putBatch
 	}
 	a.call = method.Measure(ctx)
@@ -53,7 +53,7 @@ func (s *Sends) activate(
 		list = append(list, store.Message{
 			Topic: m.Topic, QueueID: send.Queue, Routed: true, Flag: m.Flag, SysFlag: m.SysFlag,
 			BornTimestamp: m.BornTimestamp, BornHost: m.BornHost, ReconsumeTimes: m.ReconsumeTimes, Body: m.Body,
-			Properties: m.Properties, PutID: id, FirstTry: send.FirstTry, Age: send.Age,
+			Properties: m.Properties, PutID: id, FirstTry: send.FirstTryMillis, Age: send.AgeMillis,
 		})
 	}
 	a.Messages = list[len(list)-a.count:]

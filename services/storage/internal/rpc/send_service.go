@@ -113,11 +113,11 @@ func (s *Sends) SendGroups(stream storagev1.SendService_SendGroupsServer) error 
 func (s *sendSession) appendFrame(frame *sendgroup.Frame, decoder *sendgroup.Decoder) error {
 	defer frame.Release()
 	defer decoder.Release()
-	encoded, err := frame.Group()
+	encoded, err := frame.EncodedGroup()
 	if err != nil {
 		return err
 	}
-	if count, number := sendgroup.Peek(encoded); count > sendgroup.MaxMessages {
+	if count, number := sendgroup.PeekHeader(encoded); count > sendgroup.MaxMessages {
 		if count > s.service.MaxBatch { // It is not decoded, as that would take the memory that the limit saves.
 			err = errdefs.Invalid("messages", "%d messages, a batch has 1 to %d", count, s.service.MaxBatch)
 			s.answer([]sendgroup.Outcome{{Number: number, Err: err}})

@@ -132,7 +132,7 @@ func (c *groupCall) wantStored(numbers ...uint64) {
 
 func sendTo(topic string, number, after uint64) *sendgroup.Send {
 	return &sendgroup.Send{
-		Number: number, After: after, Deadline: time.Now().Add(time.Minute),
+		Number: number, Predecessor: after, Deadline: time.Now().Add(time.Minute),
 		Messages: []sendgroup.Message{{Topic: topic, Body: []byte{byte(number)}}},
 	}
 }

@@ -86,7 +86,7 @@ func (c *liteCursors) hasRoom(added, limit int) bool {
 func (c *liteCursors) follow(v *record.View, units []record.LightUnit) {
 	end := v.PhysicalOffset + int64(v.Size)
 	if string(v.Topic) == liteexpiry.Topic {
-		for name := range liteexpiry.Names(v.Body) {
+		for name := range liteexpiry.QueueNames(v.Body) {
 			c.set(string(name), 0, end)
 		}
 	}
@@ -146,7 +146,7 @@ func (s *Store) expireSome(r *epoch, queues []LiteEnd, expiries int64) (left []L
 		q := queues[0]
 		_, info := r.lite.table.Lookup(q.Topic)
 		if r.lite.ahead[q.Topic].end <= dispatched && info.Max == q.Max && info.Last == q.Last {
-			body, names = liteexpiry.Append(body, q.Topic), append(names, strings.Clone(q.Topic))
+			body, names = liteexpiry.AppendQueueName(body, q.Topic), append(names, strings.Clone(q.Topic))
 		}
 	}
 	if len(names) == 0 {

@@ -39,7 +39,7 @@ func archiveFolder(t *testing.T) (dir, tail string) {
 	}
 	log := record.Append(nil, &record.Draft{Topic: "T"}, false)
 	record.Stamp(log, 0, 0, 2000)
-	write(archive.KindEpoch, 0, 0, object.EncodeHistory(epochs.History{epoch.At(0)}))
+	write(archive.KindEpoch, 0, 0, object.EncodeHistory(epochs.History{epoch.EntryAt(0)}))
 	write(archive.KindPoint, 0, 1000, point.Encode())
 	return dir, write(archive.KindTail, len(log), 3000, log)
 }

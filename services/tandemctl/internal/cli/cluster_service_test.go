@@ -106,7 +106,7 @@ func aWatchOutlastsItsProxy(s *stage) {
 
 func TestAStatusNamesOnlyWhatItsCallerMaySee(t *testing.T) {
 	t.Parallel()
-	s := securedStage(t, programtest.Folder(t, "broker"))
+	s := securedStage(t, programtest.BinDir(t, "broker"))
 	g := s.groups[0]
 	root := " --key-file " + g.KeyFile()
 	for group, topic := range map[string]string{"billing": "orders", "payroll": "salaries"} {

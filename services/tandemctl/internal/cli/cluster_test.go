@@ -22,7 +22,7 @@ import (
 // groups. The stage has one address: the clients' port of a broker.
 func twoGroups(t *testing.T) *stage {
 	t.Helper()
-	bin, s := programtest.Folder(t, "broker", "storage", "configsync", "proxy"), &stage{t: t}
+	bin, s := programtest.BinDir(t, "broker", "storage", "configsync", "proxy"), &stage{t: t}
 	var storages, tables []string
 	for i, form := range []cluster.Form{cluster.Broker, cluster.Services} {
 		l, name := cluster.NewLauncher(bin, t.TempDir()), fmt.Sprintf("broker-%c", 'a'+i)

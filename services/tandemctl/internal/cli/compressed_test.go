@@ -9,7 +9,7 @@ import (
 )
 
 func TestABodyIsShownAsSentOrMarkedAsCompressed(t *testing.T) {
-	s := newStage(t, programtest.Folder(t, "broker"), []int{1})
+	s := newStage(t, programtest.BinDir(t, "broker"), []int{1})
 	s.topic("packed")
 	var packed bytes.Buffer
 	w := zlib.NewWriter(&packed)

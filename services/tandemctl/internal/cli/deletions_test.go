@@ -10,7 +10,7 @@ import (
 )
 
 func TestDeletions(t *testing.T) {
-	s := newStage(t, programtest.Folder(t, "broker"), []int{1, 1})
+	s := newStage(t, programtest.BinDir(t, "broker"), []int{1, 1})
 	s.topic("orders")
 	s.run("put --broker broker-b -t orders --count 5 old", exitOK)
 	s.soon("queues -t orders", "broker-b orders 0 0 5")

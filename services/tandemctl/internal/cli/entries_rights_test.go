@@ -11,7 +11,7 @@ import (
 // TestATeamChangesItsTopicAtAProxy has an account without rights on the other team's topic and consumer group.
 func TestATeamChangesItsTopicAtAProxy(t *testing.T) {
 	t.Parallel()
-	s := securedStage(t, programtest.Folder(t, "broker"))
+	s := securedStage(t, programtest.BinDir(t, "broker"))
 	g := s.groups[0]
 	s.must(g.AddProxy(t.Context(), g.Nodes[0]))
 	shop := &config.Account{Name: "shop", Rules: cluster.Grants("Update Topic:orders*", "All Group:billing")}

@@ -195,7 +195,7 @@ func TestEveryCommandIsTriedWithOnlyTheProxyInReach(t *testing.T) {
 
 func TestOnlyTheProxyIsInReach(t *testing.T) {
 	t.Parallel()
-	s, dir := securedStage(t, programtest.Folder(t, "broker")), t.TempDir()
+	s, dir := securedStage(t, programtest.BinDir(t, "broker")), t.TempDir()
 	g := s.groups[0]
 	s.must(g.AddProxy(t.Context(), g.Nodes[0]))
 	s.must(g.AddAccount(t.Context(), &config.Account{Name: "team", Rules: cluster.Grants("Sub Topic:orders")}, teamSecret))
@@ -272,7 +272,7 @@ func aTeamAtAWorkstation(s *stage, id string) {
 
 func TestNodesThatAreDownAreNotOutOfReach(t *testing.T) {
 	t.Parallel()
-	l := cluster.NewLauncher(programtest.Folder(t, "storage", "configsync", "proxy"), t.TempDir())
+	l := cluster.NewLauncher(programtest.BinDir(t, "storage", "configsync", "proxy"), t.TempDir())
 	t.Cleanup(func() { l.Close() })
 	g := l.Group(1, "mappedFileSizeCommitLog=16MiB", "mappedFileSizeConsumeQueue=200000")
 	g.AddSyncs()

@@ -16,7 +16,7 @@ import (
 // TestTwoGroupsWithRights has two groups of one broker each, and no proxy that lists both.
 func TestTwoGroupsWithRights(t *testing.T) {
 	t.Parallel()
-	bin, key, s := programtest.Folder(t, "broker"), rights.NewKey(), &stage{t: t}
+	bin, key, s := programtest.BinDir(t, "broker"), rights.NewKey(), &stage{t: t}
 	var addrs []string
 	for _, name := range []string{"broker-a", "broker-b"} {
 		l := cluster.NewLauncher(bin, t.TempDir())

@@ -21,7 +21,7 @@ import (
 
 // TestStuckGroups runs on real brokers. With -v it shows each command with its output.
 func TestStuckGroups(t *testing.T) {
-	bin := programtest.Folder(t, "broker")
+	bin := programtest.BinDir(t, "broker")
 	t.Run("diagnosis", func(t *testing.T) {
 		t.Parallel()
 		s := newStage(t, bin, []int{1, 1})

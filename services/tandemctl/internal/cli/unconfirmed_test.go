@@ -11,7 +11,7 @@ import (
 func TestARepeatOfAnUnconfirmedChangeWaitsAgain(t *testing.T) {
 	t.Parallel()
 	s := &stage{t: t}
-	l := cluster.NewLauncher(programtest.Folder(t, "storage", "configsync"), t.TempDir())
+	l := cluster.NewLauncher(programtest.BinDir(t, "storage", "configsync"), t.TempDir())
 	t.Cleanup(func() { l.Close() })
 	l.Form = cluster.Services
 	g, err := l.Start(t.Context(), 3, "mappedFileSizeCommitLog=16MiB", "mappedFileSizeConsumeQueue=200000")

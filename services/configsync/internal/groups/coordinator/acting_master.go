@@ -176,7 +176,7 @@ func (am *actingMaster) takeOver(ctx context.Context) error {
 
 // capOffsets makes the session use cappedTables. Ends that are not final are too low, which only repeats messages.
 func (am *actingMaster) capOffsets(ctx context.Context, saved *table.Table) error {
-	ends, _, err := am.o.Storage.Below(ctx, am.epochs.Shared(saved.Version().State, am.o.EpochHistories()))
+	ends, _, err := am.o.Storage.Below(ctx, am.epochs.SharedPrefixEnd(saved.Version().State, am.o.EpochHistories()))
 	if err != nil {
 		return err
 	}
@@ -301,6 +301,6 @@ func (am *actingMaster) describeQueue(ctx context.Context, q groupQueue) (*posit
 	am.mu.RUnlock()
 	role := am.o.StorageRole()
 	return &position.ActingMaster{
-		End: end, Readable: role.Readable, AfterCrash: am.takeover.crashed, AtOtherSite: followsOtherSite(role),
+		QueueEnd: end, ReadableLogEnd: role.Readable, AfterCrash: am.takeover.crashed, AtOtherSite: followsOtherSite(role),
 	}, nil
 }

@@ -94,13 +94,13 @@ func (s *session) recordDelivered(
 	}
 	s.updateDelivered(q, report.Broadcaster, func(r position.DeliveredRange) position.DeliveredRange {
 		now.Saved.Delivered = r // Progress may have come during the check.
-		return now.DeliveredAfter(report, verdict)
+		return now.DeliveredRangeAfter(report, verdict)
 	})
-	s.updateDelivered(q, report.SharedName(), func(r position.DeliveredRange) position.DeliveredRange {
+	s.updateDelivered(q, report.SharedStateKey(), func(r position.DeliveredRange) position.DeliveredRange {
 		now.Saved.SharedDelivered = r
 		return now.SharedDeliveredAfter(report, verdict)
 	})
-	if report.Broadcaster == "" || verdict != position.Stay || !report.Conn.Reading {
+	if report.Broadcaster == "" || verdict != position.Stay || !report.Conn.IsReading {
 		return
 	}
 	// What the classic consumer has read before its heartbeat now counts under its name.

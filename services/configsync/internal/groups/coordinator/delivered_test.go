@@ -25,7 +25,7 @@ func (r *rig) readTo(c *report, next int64, readsOn bool) {
 		Conn: position.ReportFromProto(c).Conn, Broadcaster: c.GetBroadcaster(), Next: next,
 		TruncationID: r.verdict(stay, c).GetHistory(),
 	}
-	p.Conn.Reading = readsOn
+	p.Conn.IsReading = readsOn
 	if c.GetKind() == plainKind {
 		p.Broadcaster = position.AllPlain
 	}

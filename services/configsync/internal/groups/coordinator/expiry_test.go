@@ -97,7 +97,7 @@ func TestASnapshotLosesTheEarlierLivesOfLiteTopics(t *testing.T) {
 
 // Get has one expiry, of the lite topic a.
 func (liteLives) Get(context.Context, *storagev1.GetRequest) (*storagev1.GetResponse, error) {
-	m := &storagev1.Message{Body: liteexpiry.Append(nil, inT("a"))}
+	m := &storagev1.Message{Body: liteexpiry.AppendQueueName(nil, inT("a"))}
 	return &storagev1.GetResponse{NextQueueOffset: 1, Messages: []*storagev1.StoredMessage{{Message: m}}}, nil
 }
 

@@ -41,7 +41,7 @@ func (s *session) recordFirstRead(ctx context.Context, q groupQueue, at entry.Qu
 	if err != nil { // The consumer reads all the same, and its first commit shows where it began.
 		return
 	}
-	if s.meta.Losses.StartCounting(q.key(), at.ResetEpoch, max(report.Unfinished, firsts[q.id])) {
+	if s.meta.Losses.StartCounting(q.key(), at.ResetEpoch, max(report.FirstUnfinished, firsts[q.id])) {
 		s.saver.markDirty()
 	}
 }

@@ -103,7 +103,7 @@ func (m *mortal) LiteQueues(context.Context) (map[string]*storagev1.Queue, error
 func (m *mortal) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
 	resp, err := m.rig.Get(ctx, req)
 	for _, stored := range resp.GetMessages() {
-		stored.Message.Body = liteexpiry.Append(nil, inT("a"))
+		stored.Message.Body = liteexpiry.AppendQueueName(nil, inT("a"))
 	}
 	return resp, err
 }

@@ -201,11 +201,11 @@ func (s *session) checkPosition(
 	}
 	s.loadFollowedReset(q, report, &now)
 	if now.RestartsAsNewGroup(report) {
-		if now.NewStart, err = s.newStart(ctx, q); err != nil {
+		if now.NewGroupOffset, err = s.newStart(ctx, q); err != nil {
 			return err
 		}
 	}
-	if offset, needed := now.FirstOffset(report); needed {
+	if offset, needed := now.InitialGroupOffset(report); needed {
 		first := table.Commit{Topic: q.topic, Group: q.group, Queue: q.id, Offset: offset, Guard: true, ResetEpoch: group.Resets}
 		if err := s.owner.commit(ctx, []table.Commit{first}, true); err != nil {
 			return err
@@ -224,9 +224,9 @@ func (s *session) recordVerdict(
 	q groupQueue, now position.Situation, report position.Report, verdict position.Verdict,
 ) {
 	broadcasters, reset := &s.meta.Broadcasters, now.Group.ResetID()
-	changed := broadcasters.Set(q.key(), report.Broadcaster, now.BroadcasterAfter(report, verdict))
+	changed := broadcasters.Set(q.key(), report.Broadcaster, now.BroadcasterStateAfter(report, verdict))
 	if verdict == position.Rewind && report.Broadcaster != "" {
-		changed = broadcasters.AddRewind(q.key(), report.SharedName(), report.Next, now.RewindTo(report)) || changed
+		changed = broadcasters.AddRewind(q.key(), report.SharedStateKey(), report.Next, now.RewindTo(report)) || changed
 	}
 	if now.FollowsReset(report, verdict) {
 		changed = broadcasters.SetFollowedReset(q.key(), report.Broadcaster, reset) || changed
@@ -263,10 +263,10 @@ func (s *session) loadSavedState(
 ) error {
 	now.Saved = position.SavedState{
 		Chain: s.truncations.chain, QueueEnds: map[int64]int64{},
-		Broadcaster: s.meta.Broadcasters.Get(q.key(), report.Broadcaster), Unnamed: s.meta.Broadcasters.Get(q.key(), ""),
+		Broadcaster: s.meta.Broadcasters.Get(q.key(), report.Broadcaster), UnnamedBroadcaster: s.meta.Broadcasters.Get(q.key(), ""),
 		Delivered: s.meta.Delivered.Get(q.key(), report.Broadcaster), UnnamedDelivered: s.meta.Delivered.Get(q.key(), ""),
-		Shared:          s.meta.Broadcasters.Get(q.key(), report.SharedName()),
-		SharedDelivered: s.meta.Delivered.Get(q.key(), report.SharedName()),
+		SharedRewinds:   s.meta.Broadcasters.Get(q.key(), report.SharedStateKey()),
+		SharedDelivered: s.meta.Delivered.Get(q.key(), report.SharedStateKey()),
 	}
 	for _, logOffset := range now.LostLogOffsets(report) {
 		end, err := s.queueEndAt(ctx, q, logOffset, report.Next)
@@ -319,8 +319,8 @@ func (s *session) describeTruncation(
 	// their group's offset. So only a classic consumer that may be rewound to that end waits.
 	bounds := ends[q.topic][q.id]
 	var unknownEnd error
-	if t.End, unknownEnd = ends.KnownMax(q.topic, q.id); unknownEnd != nil {
-		t.End = bounds.Max + bounds.ArchivedAfterMax
+	if t.QueueEnd, unknownEnd = ends.KnownMax(q.topic, q.id); unknownEnd != nil {
+		t.QueueEnd = bounds.Max + bounds.ArchivedAfterMax
 	}
 	since := time.Now().Add(-position.MaxAbsence).UnixMilli()
 	if s.truncations.last.Time < since {
@@ -346,10 +346,10 @@ func (s *session) nextTruncation(
 	last := s.epochs.Last()
 	t := position.Takeover{
 		EpochID: last.ID, EpochStart: last.Start,
-		Complete: role.Succession.GetComplete(), EpochIsOld: role.Succession == nil, HasOffsets: hasOffsets,
+		LogIsComplete: role.Succession.GetComplete(), EpochIsOld: role.Succession == nil, HasOffsets: hasOffsets,
 	}
 	if from.Data != nil {
-		t.Saved = &from.Truncation
+		t.SavedTruncation = &from.Truncation
 		t.ContinuesSnapshot = from.Epochs.Last() == last ||
 			role.Continues(from.Epoch()) && from.Precedes(s.epochs) && !s.hasMissedGeneration(from)
 	}

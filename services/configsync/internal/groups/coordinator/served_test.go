@@ -35,7 +35,7 @@ func (r *rig) followsRewind(c *report, to, next int64) {
 // withOwnOffsets runs a test for both kinds of pull consumers. jobAt returns the first position report on a new
 // connection.
 func withOwnOffsets(t *testing.T, f func(r *rig, jobAt func(int64) *report)) {
-	for name, kind := range map[string]position.Kind{"plain": position.Plain, "lite": position.MaySeek} {
+	for name, kind := range map[string]position.ConsumerKind{"plain": position.Plain, "lite": position.MaySeek} {
 		t.Run(name, func(t *testing.T) {
 			var connection uint64
 			simulate(t, func(r *rig) {

@@ -64,7 +64,7 @@ func (s *session) restore(ctx context.Context, role storageclient.Role, found fo
 	shared := s.sharedLogEnd(from)
 	for _, e := range s.epochs {
 		s.receipts.issuers[e.Epoch] = snapshot.ReceiptIssuer{
-			Key: s.receiptKey(e), SharedLogEnd: s.epochs.Shared(e.Epoch, nil),
+			Key: s.receiptKey(e), SharedLogEnd: s.epochs.SharedPrefixEnd(e.Epoch, nil),
 		}
 	}
 	if from.Data == nil {
@@ -155,7 +155,7 @@ func (s *session) mergeClassicState(acting *snapshot.State) {
 
 // sharedLogEnd returns the offset below which the log of a snapshot is the present one.
 func (s *session) sharedLogEnd(other *snapshot.Snapshot) int64 {
-	return s.epochs.Shared(other.Epoch(), []epochs.History{other.Epochs})
+	return s.epochs.SharedPrefixEnd(other.Epoch(), []epochs.History{other.Epochs})
 }
 
 // inheritTruncations takes over what a snapshot knows of truncations, and adds the one with which the session begins.

@@ -14,21 +14,21 @@ import (
 
 func TestWhatKeepsANodeFromLeading(t *testing.T) {
 	for name, tc := range map[string]struct {
-		lacks  tableversion.Lacks
+		lacks  tableversion.MissingChanges
 		silent []string
 		waits  bool
 	}{
-		"topics":                         {tableversion.Lacks{Topics: true}, []string{"a"}, true},
-		"groups":                         {tableversion.Lacks{Groups: true}, []string{"b"}, true},
-		"accounts":                       {tableversion.Lacks{Accounts: true}, []string{"a", "b"}, true},
-		"accounts, and a peer responds":  {tableversion.Lacks{Accounts: true}, []string{"a"}, false},
-		"accounts, no standby":           {tableversion.Lacks{Accounts: true}, []string{"a", "b", "dr"}, true},
-		"accounts, a peer, no standby":   {tableversion.Lacks{Accounts: true}, []string{"a", "dr"}, false},
-		"offsets":                        {tableversion.Lacks{Offsets: true}, []string{"a", "b"}, false},
-		"topics that no peer has either": {tableversion.Lacks{Topics: true}, nil, false},
+		"topics":                         {tableversion.MissingChanges{Topics: true}, []string{"a"}, true},
+		"groups":                         {tableversion.MissingChanges{Groups: true}, []string{"b"}, true},
+		"accounts":                       {tableversion.MissingChanges{Accounts: true}, []string{"a", "b"}, true},
+		"accounts, and a peer responds":  {tableversion.MissingChanges{Accounts: true}, []string{"a"}, false},
+		"accounts, no standby":           {tableversion.MissingChanges{Accounts: true}, []string{"a", "b", "dr"}, true},
+		"accounts, a peer, no standby":   {tableversion.MissingChanges{Accounts: true}, []string{"a", "dr"}, false},
+		"offsets":                        {tableversion.MissingChanges{Offsets: true}, []string{"a", "b"}, false},
+		"topics that no peer has either": {tableversion.MissingChanges{Topics: true}, nil, false},
 	} {
 		m := &Manager{poll: replica.NewPoll(tc.silent)}
-		m.o.Peers, m.o.MissingChanges = []string{"a", "b"}, func() tableversion.Lacks { return tc.lacks }
+		m.o.Peers, m.o.MissingChanges = []string{"a", "b"}, func() tableversion.MissingChanges { return tc.lacks }
 		m.o.OtherSite = []string{"dr"}
 		if err := m.checkNotBehind(nil); errors.Is(err, ErrBehind) != tc.waits {
 			t.Errorf("%s: %v", name, err)
@@ -38,7 +38,7 @@ func TestWhatKeepsANodeFromLeading(t *testing.T) {
 
 func TestAConfirmedResetMustComeFromAPeer(t *testing.T) {
 	m := &Manager{poll: replica.NewPoll([]string{"a"})}
-	m.o.MissingChanges = func() tableversion.Lacks { return tableversion.Lacks{ConfirmedOffsets: true} }
+	m.o.MissingChanges = func() tableversion.MissingChanges { return tableversion.MissingChanges{ConfirmedOffsets: true} }
 	r := storageclient.Role{
 		CommittedVersions: &storagev1.TableVersions{ConfirmedOffsets: &storagev1.NotedVersion{Epoch: 2, Counter: 7}},
 	}

@@ -98,7 +98,7 @@ func (m *Manager) adoptOffsets(
 // divergenceOffset returns the offset up to which the log that the offsets of t refer to equals the present log.
 func divergenceOffset(r storageclient.Role, t *table.Table, known []epochs.History) int64 {
 	epoch := t.Version().State
-	below := r.History.Shared(epoch, known)
+	below := r.History.SharedPrefixEnd(epoch, known)
 	if epoch == 0 && below == 0 { // RocketMQ wrote nothing of this log, so an operator brought the table
 		return r.History.Last().Start
 	}

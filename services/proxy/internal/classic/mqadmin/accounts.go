@@ -194,7 +194,7 @@ func (h *Handlers) changeAccounts(ctx context.Context, r *request, changes ...*c
 	default:
 	}
 	if v := resp.GetVersion(); err == nil {
-		h.core.Gate.AwaitVersion(ctx, rights.Version{Epoch: v.GetEpoch(), Counter: v.GetCounter()})
+		h.core.Gate.AwaitAccountsVersion(ctx, rights.Version{Epoch: v.GetEpoch(), Counter: v.GetCounter()})
 	}
 	return answer{}, err
 }

@@ -91,7 +91,7 @@ func (h *Handlers) queueLags(
 		if err != nil && !errors.Is(err, route.ErrNoTopic) {
 			return nil, err
 		}
-		if data, there := t.At(b.Broker); there {
+		if data, there := t.QueuesAt(b.Broker); there {
 			lags, err := withAllQueues(ctx, b, group, data.Config, byTopic[topic])
 			if err != nil {
 				return nil, err

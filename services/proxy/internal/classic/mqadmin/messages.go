@@ -107,7 +107,7 @@ func (q *query) find(ctx context.Context, r *request, b *broker) ([]*client.Stor
 		err = best.searchIndex(ctx, b)
 		return best.messages, err
 	}
-	for id := int32(0); id < data.Searchable && err == nil; id++ {
+	for id := int32(0); id < data.SearchQueues && err == nil; id++ {
 		err = best.searchTag(ctx, b, id)
 	}
 	if err != nil && ctx.Err() != nil {
@@ -290,7 +290,7 @@ func (h *Handlers) resumeHalfMessageCheck(ctx context.Context, r *request) (answ
 		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(),
 	})
 	batch := route.Batch{Messages: []node.Message{half}}
-	results, err := b.StoreBatch(ctx, int32(queueID)%max(data.Writable, 1), batch, false)
+	results, err := b.StoreBatch(ctx, int32(queueID)%max(data.WriteQueues, 1), batch, false)
 	if err == nil && results[0].GetStatus() != client.StatusOK {
 		err = classic.PutError(results[0])
 	}

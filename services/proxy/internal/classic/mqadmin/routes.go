@@ -62,7 +62,7 @@ func (h *Handlers) addWritePerm(ctx context.Context, r *request) (answer, error)
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
-	if h.core.Retiring(ctx, b) {
+	if h.core.IsRetiring(ctx, b) {
 		return answer{}, classic.Refuse(classic.SystemError,
 			"%s is being retired; first use `tandemctl retire %[1]s --undo`", b.Name)
 	}
@@ -101,10 +101,10 @@ func (h *Handlers) orderedTopic(ctx context.Context, r *request) (route.Topic, e
 	}
 	t, err := h.core.CurrentTopic(ctx, name)
 	if err == nil {
-		t, err = h.core.ForRoute(ctx, t)
+		t, err = h.core.PrepareForRoute(ctx, t)
 	}
 	if err == nil {
-		err = t.Incomplete()
+		err = t.IncompleteErr()
 	}
 	return t, err
 }

@@ -84,7 +84,7 @@ func (h *Handlers) exportTable(
 	if err != nil || len(files) == 0 {
 		return answer{}, cmp.Or(err, classic.Refuse(classic.SystemError, "config sync has sent no table"))
 	}
-	if r.Caller.May(rights.Get, h.core.Gate.Cluster) {
+	if r.Caller.May(rights.Get, h.core.Gate.ClusterResource) {
 		return answer{Body: files[0].Data}, nil
 	}
 	body, err := filterTable(files[0].Data, func(name string) bool { return maySee(r, resource(name)) })
@@ -131,7 +131,7 @@ func (h *Handlers) queueData(ctx context.Context, r *request, topic string) (map
 	t, err := h.core.CurrentTopic(ctx, topic)
 	byBroker := map[*broker]route.QueueData{}
 	for _, b := range brokers {
-		if data, there := t.At(b.Broker); there {
+		if data, there := t.QueuesAt(b.Broker); there {
 			byBroker[b] = data
 		}
 	}

@@ -58,7 +58,7 @@ type FollowPlan struct {
 // LineageForCopying returns the lineage that a starting master sends when it copies a better-ranked log. It omits empty
 // epochs and the node's promises, which do not matter for a copy that only extends the log.
 func LineageForCopying(l Lineage, end int64) Lineage {
-	l.Epochs = l.Epochs.Below(end)
+	l.Epochs = l.Epochs.StartedBelow(end)
 	l.Promised, l.Candidate = epochs.Key{}, epochs.Key{}
 	return l
 }
@@ -104,7 +104,7 @@ func (w disabledRules) decideAnswer(o SlaveState, a FollowAnswer) FollowPlan {
 		p.FileSize = a.FileSize
 	}
 	p.Next = o.Lineage
-	if a.Epochs.Excludes(a.End, o.Lineage.Epochs.First()) {
+	if a.Epochs.IsForeignTo(a.End, o.Lineage.Epochs.First()) {
 		p.Next = AfterLogReset(p.Next) // The node's log belonged to another group.
 	}
 	p.DropLinks = p.Truncate || p.Reset || !slices.Equal(o.Lineage.Epochs, a.Epochs) || !slices.Equal(o.Path, a.Path)
@@ -152,7 +152,7 @@ func (w disabledRules) checkAnswer(l Lineage, o SlaveState, a FollowAnswer) (Fol
 	if CheckHistory(a.Epochs) != nil || a.First < 0 || a.End < a.First {
 		return refused(ReasonBadAnswer, "the upstream's offsets or epochs contradict themselves: check its tandem/lineage file"), true
 	}
-	if l.Epochs.Excludes(o.End, a.Epochs.First()) && o.ComparedTo != NothingEqual {
+	if l.Epochs.IsForeignTo(o.End, a.Epochs.First()) && o.ComparedTo != NothingEqual {
 		return refused(ReasonUnrelated, refuseUnrelated(a.Epochs, l.Epochs).Remedy), true
 	}
 	if a.FileSize <= 0 || o.FileSize != 0 && o.FileSize != a.FileSize {

@@ -361,4 +361,4 @@ func TestDecideDrain(t *testing.T) {
 // keyOf and entryOf keep the rows of tables short.
 func keyOf(number int64, id uint64) epochs.Key { return epochs.Key{Number: number, ID: id} }
 
-func entryOf(number, start int64, id uint64) epochs.Entry { return keyOf(number, id).At(start) }
+func entryOf(number, start int64, id uint64) epochs.Entry { return keyOf(number, id).EntryAt(start) }

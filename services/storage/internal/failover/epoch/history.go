@@ -69,5 +69,5 @@ func (w disabledRules) appendEpoch(l epochs.History, end int64, p epochs.Key) ep
 			break
 		}
 	}
-	return append(slices.Clone(l[:n]), p.At(end))
+	return append(slices.Clone(l[:n]), p.EntryAt(end))
 }

@@ -123,7 +123,7 @@ func (s LeadState) missingBytes(h PeerState, logs []PeerState) string {
 	starts := !s.Failover && !s.Promote && h.NodeID == s.NodeID
 	// After a crash DurableEnd lags behind what an async master has confirmed, so no log is sure to replace its own.
 	unsure := starts && !s.Sync && !s.Clean && s.End <= s.First
-	had := disabledRules(0).rank(h.Epochs.Below(h.DurableEnd), h.DurableEnd)
+	had := disabledRules(0).rank(h.Epochs.StartedBelow(h.DurableEnd), h.DurableEnd)
 	replaced := slices.ContainsFunc(logs, func(o PeerState) bool { return !RanksBelow(o.rank(), had) })
 	if replaced && !unsure || s.hasAllConfirmed() && !starts {
 		return ""

@@ -298,7 +298,7 @@ func (s *simState) round(m int, st LeadState, p epochs.Key, mask, half int) (Lea
 			return LeadDecision{}, true
 		}
 		half--
-		if s.n[j].lin.Epochs.Excludes(s.n[j].end, s.n[m].lin.Epochs.First()) {
+		if s.n[j].lin.Epochs.IsForeignTo(s.n[j].end, s.n[m].lin.Epochs.First()) {
 			continue
 		}
 		d := s.w.decidePromise(s.n[j].lin, PromiseRequest{Epoch: p, Required: s.n[m].required}, nil)

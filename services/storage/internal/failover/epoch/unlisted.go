@@ -30,7 +30,7 @@ type MasterClaim struct {
 // group that has followed this epoch has only taken the master off its list, so the master gives way, whatever epochs
 // its restarts have begun since.
 func NewMasterClaim(l Lineage, end, promotion int64, address string, confirms bool) MasterClaim {
-	l.Epochs = l.Epochs.Below(end)
+	l.Epochs = l.Epochs.StartedBelow(end)
 	i := slices.IndexFunc(l.Epochs, func(e epochs.Entry) bool { return e.Epoch >= promotion })
 	if i >= 0 && promotion > 0 {
 		l.Epochs = l.Epochs[:i+1]

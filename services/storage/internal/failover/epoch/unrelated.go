@@ -13,9 +13,9 @@ const RemedyUnrelated = "if it is a node of another cluster, correct DNS, ha.pee
 // that would give way is not empty.
 func Unrelated(a epochs.History, aEnd int64, b epochs.History, bEnd int64) bool {
 	if RanksBelow(Rank{a.Last().Epoch, aEnd}, Rank{b.Last().Epoch, bEnd}) {
-		return a.Excludes(aEnd, b.First())
+		return a.IsForeignTo(aEnd, b.First())
 	}
-	return b.Excludes(bEnd, a.First())
+	return b.IsForeignTo(bEnd, a.First())
 }
 
 // unrelated reports whether the slave has the log of another group, and has not given it up by allowDataLoss.

@@ -151,7 +151,7 @@ func (m *Manager) heartbeatPeer(ctx context.Context, peer int) {
 		case err == nil && failure.Worked():
 			m.slog.Info("peer responds", "peer", addr, "node", h.NodeID)
 		case err != nil && ctx.Err() == nil:
-			level := failure.FailedWithin(m.warnAfter(peer), "")
+			level := failure.FailedWithWarnDelay(m.warnAfter(peer), "")
 			m.slog.Log(ctx, level, "peer does not respond", "peer", addr, "error", summarizeError(err))
 		}
 	}

@@ -125,7 +125,7 @@ func (m *Manager) logSoloChanges() {
 	switch is := m.lastPairStatus; {
 	case !m.writable:
 	case is.Alone:
-		m.slog.Log(context.Background(), m.soloWarning.FailedWithin(m.warnAfter(0), ""), "confirms alone",
+		m.slog.Log(context.Background(), m.soloWarning.FailedWithWarnDelay(m.warnAfter(0), ""), "confirms alone",
 			"remedy", "bring the slave back: until then messages have one copy")
 	case was.Alone:
 		m.slog.Info("waits for its slave again")

@@ -288,7 +288,7 @@ func (c *SiteController) remoteMaster() (found knownMaster) {
 	for _, r := range c.remotes {
 		h := r.state
 		// A master with another log refuses the link, and says why.
-		outdated := c.st.site.Outdates(h.Epochs) && !c.st.Lineage.Epochs.Excludes(c.log.End(), h.Epochs.First())
+		outdated := c.st.site.Outdates(h.Epochs) && !c.st.Lineage.Epochs.IsForeignTo(c.log.End(), h.Epochs.First())
 		if r.responds() && h.WritableMaster && !outdated && h.Epochs.Last().Epoch > found.key.Number {
 			found = knownMaster{r.address, h.Epochs.Last().Key()}
 		}

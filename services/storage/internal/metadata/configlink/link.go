@@ -220,7 +220,7 @@ func (l *Link) publish(r Report) {
 	if r.Reason == ReasonDown {
 		patience = loglevel.WarnAfter
 	}
-	l.o.Log.Log(context.Background(), l.failure.FailedWithin(patience, r.Reason),
+	l.o.Log.Log(context.Background(), l.failure.FailedWithWarnDelay(patience, r.Reason),
 		"something is wrong with the config sync node", "address", r.Address, "reason", r.Reason, "remedy", r.Remedy)
 }
 

@@ -51,7 +51,7 @@ func (o Options) interpretProbe(role Role, table topics.State, st *configsyncv1.
 	tables, follows, broken := tablesOf(st)
 	own := !f.fixedRole && ours && st.GetNodeId() == o.NodeID // Storages may share a node, which leads with only one.
 	if own {
-		f.versions, f.unfollowed = tableversion.Versions(st), st.GetUnfollowed()
+		f.versions, f.unfollowed = tableversion.FromStatus(st), st.GetUnfollowed()
 	}
 	unfit := ""
 	switch reason := st.GetReason(); {

@@ -173,7 +173,7 @@ func (v *View) reportBroken(err error) {
 	if reason == grpcx.ReasonUnreachable || reason == grpcx.ErrDraining.Reason {
 		timeout = loglevel.WarnAfter
 	}
-	v.o.Log.Log(context.Background(), v.failure.FailedWithin(timeout, reason), "the topic table is not followed",
+	v.o.Log.Log(context.Background(), v.failure.FailedWithWarnDelay(timeout, reason), "the topic table is not followed",
 		slog.String("configsync", v.o.Address), slog.Bool("known", v.table.Load() != nil), slog.Any("error", err))
 }
 

@@ -64,7 +64,7 @@ func (c ConfigSync) Versions(ctx context.Context, epoch int64) (TableVersions, e
 	case !st.GetOpen() || st.GetStorageAddress() != "" && st.GetEpoch() != epoch: // It may have a fixed role.
 		return TableVersions{}, fmt.Errorf("it does not lead in epoch %d", epoch)
 	}
-	noted := tableversion.Versions(st)
+	noted := tableversion.FromStatus(st)
 	v := TableVersions{
 		TopicsAndGroups: [2]uint64{noted.GetTopics().GetSum(), noted.GetGroups().GetSum()},
 		Offsets:         noted.GetOffsets().GetSum(), ProcessStart: st.GetStartedAt().AsTime().UnixNano(),

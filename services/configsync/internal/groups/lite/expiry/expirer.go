@@ -115,7 +115,7 @@ func (e *Expirer) read(ctx context.Context, from, count int64) (queues []string,
 		return nil, 0, false, fmt.Errorf("read expiry %d: %v", from, resp.GetStatus())
 	}
 	for _, m := range resp.GetMessages() {
-		for name := range liteexpiry.Names(m.GetMessage().GetBody()) {
+		for name := range liteexpiry.QueueNames(m.GetMessage().GetBody()) {
 			queues = append(queues, string(name))
 		}
 	}

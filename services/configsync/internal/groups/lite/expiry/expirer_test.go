@@ -28,7 +28,7 @@ func (n *node) Get(_ context.Context, req *storagev1.GetRequest) (*storagev1.Get
 		const removed = storagev1.GetStatus_GET_STATUS_OFFSET_TOO_SMALL
 		return &storagev1.GetResponse{Status: removed, NextQueueOffset: n.first}, nil
 	}
-	m := &storagev1.Message{Body: liteexpiry.Append(nil, queueOf(n.expired[at]))}
+	m := &storagev1.Message{Body: liteexpiry.AppendQueueName(nil, queueOf(n.expired[at]))}
 	return &storagev1.GetResponse{NextQueueOffset: at + 1, Messages: []*storagev1.StoredMessage{{Message: m}}}, nil
 }
 

@@ -21,7 +21,7 @@ type Assembly struct {
 
 // NewAssembly waits for the chunks of a delta of a kind.
 func NewAssembly(kind entry.Kind) *Assembly {
-	return &Assembly{sequence: tablechunk.Sequence{SharesTexts: true}, content: deltaBuilder{kind: kind}}
+	return &Assembly{sequence: tablechunk.Sequence{ShareStringMemory: true}, content: deltaBuilder{kind: kind}}
 }
 
 // Add takes the next chunk. After an error the Assembly must be thrown away.
@@ -59,8 +59,8 @@ func (c *deltaBuilder) Begin(h tablechunk.Head) error {
 	}
 	if c.delta == nil {
 		c.delta = &table.Delta{
-			Kind: c.kind, Full: h.Full, SameUnknown: h.SameUnknown,
-			From: entry.Version(h.From), To: entry.Version(h.To), Sum: h.Sum,
+			Kind: c.kind, Full: h.Full, SameUnknown: h.SameUnknownFields,
+			From: entry.Version(h.From), To: entry.Version(h.To), Sum: h.TableHash,
 		}
 	}
 	return nil

@@ -74,12 +74,12 @@ func IsLast(chunk []byte) bool { return tablechunk.IsLast(chunk) }
 func (s *Splitter) appendHead(b []byte) []byte {
 	d := s.delta
 	h := tablechunk.Head{
-		Kind: tablechunk.Kind(d.Kind), Full: d.Full, SameUnknown: d.SameUnknown,
-		From: tablechunk.Version(d.From), To: tablechunk.Version(d.To), Sum: d.Sum,
+		Kind: tablechunk.Kind(d.Kind), Full: d.Full, SameUnknownFields: d.SameUnknown,
+		From: tablechunk.Version(d.From), To: tablechunk.Version(d.To), TableHash: d.Sum,
 		Entries: s.total, Deletions: len(d.Deleted),
 	}
 	b = tablechunk.AppendHead(b, h, s.seq)
-	if h.HasUnknown(s.seq) {
+	if h.HasUnknownFields(s.seq) {
 		b = entry.AppendFields(b, d.Unknown)
 	}
 	return b

@@ -37,7 +37,7 @@ func (t *Table) Gather(name []byte, at int64, u queuefile.Unit, storeTime int64)
 
 // GatherExpiry takes the body of a record of package liteexpiry, which is at a log offset.
 func (t *Table) GatherExpiry(offset int64, body []byte) {
-	for name := range liteexpiry.Names(body) {
+	for name := range liteexpiry.QueueNames(body) {
 		t.Gather(name, expires, queuefile.Unit{Offset: offset}, 0)
 	}
 }
@@ -163,7 +163,7 @@ func (t *Table) Repair(
 func (t *Table) RepairExpiry(offset int64, body []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for name := range liteexpiry.Names(body) {
+	for name := range liteexpiry.QueueNames(body) {
 		t.apply(name, event{at: expires, unit: queuefile.Unit{Offset: offset}})
 	}
 }

@@ -88,7 +88,7 @@ func (c *content) Begin(h tablechunk.Head) error {
 	if h.Kind != tablechunk.Topics {
 		return tablechunk.ErrBroken.WithMsg("a chunk of kind %d, want %d", h.Kind, tablechunk.Topics)
 	}
-	c.Full, c.From, c.To, c.Sum = h.Full, Version(h.From), Version(h.To), h.Sum
+	c.Full, c.From, c.To, c.Sum = h.Full, Version(h.From), Version(h.To), h.TableHash
 	return nil
 }
 
