@@ -108,13 +108,13 @@ func (n *Node) recordIfLast(cluster *route.Cluster) {
 func redirectClients(l peers.Redirect, server *grpcx.Server, front *classicFront) {
 	server.TurnAway(l.CutOff || l.Reconnect)
 	if l.Reconnect {
-		front.Reconnect()
+		front.ReconnectClients()
 	}
 	if l.Isolated {
 		front.ReconnectProducers()
 	}
-	front.HandOver(l.SuccessorAddrs)
-	front.TurnAway(l.CutOff && l.SuccessorAddrs == nil)
+	front.RedirectRoutes(l.SuccessorAddrs)
+	front.SetRefusingConns(l.CutOff && l.SuccessorAddrs == nil)
 }
 
 func newCore(ctx context.Context, c *Config, env *service.Env, gate *access.Gate) (*core.Core, error) {

@@ -142,9 +142,10 @@ func newClassicFront(
 	c *Config, env *service.Env, shared *core.Core, main []net.Listener, announcer *peers.Announcer,
 ) (*classicFront, error) {
 	o := classic.Options{
-		ClusterName: c.Classic.ClusterName, AllowAdmin: c.Classic.AllowAdmin, View: announcer.View, Alone: announcer.IsIsolatedFromPeers,
-		Advertise: map[string]string{}, Ports: map[string]uint16{}, MaxPullMessages: c.Classic.MaxPullMessages,
-		CreateTopics: c.AutoCreateTopicEnable, DefaultQueues: c.DefaultTopicQueueNums, MaxBody: int(c.MaxMessageSize),
+		ClusterName: c.Classic.ClusterName, AllowAdmin: c.Classic.AllowAdmin, MaxBody: int(c.MaxMessageSize),
+		ProxyView: announcer.View, ReachesNoProxy: announcer.IsIsolatedFromPeers,
+		Advertise: map[string]string{}, PortByBroker: map[string]uint16{}, MaxPullMessages: c.Classic.MaxPullMessages,
+		AutoCreateTopics: c.AutoCreateTopicEnable, DefaultQueues: c.DefaultTopicQueueNums,
 		MaxMemory: max(min(512<<20, env.MemoryLimit()/4), 4*int64(c.MaxMessageSize)),
 		Log:       env.Logger, Meter: env.MeterProvider.Meter(scope + "classic"), Tracer: tracer(c, env, "classic"),
 		SendTimeout: c.Classic.SendMsgTimeout, MaxPullBytes: int32(c.Classic.MaxPullBytes),
@@ -164,7 +165,7 @@ func newClassicFront(
 			return nil, err
 		}
 		if a, ok := ln.Addr().(*net.TCPAddr); ok && broker != "" {
-			o.Ports[broker] = cmp.Or(o.Ports[broker], a.AddrPort().Port())
+			o.PortByBroker[broker] = cmp.Or(o.PortByBroker[broker], a.AddrPort().Port())
 		}
 		front.ports = append(front.ports, classicPort{ln, classic.Port{Broker: broker}})
 	}
@@ -174,7 +175,7 @@ func newClassicFront(
 	if front.Server, err = classic.New(o, shared); err != nil {
 		return nil, err
 	}
-	return front, front.Register(mqadmin.New(o, shared, front.Server).Requests())
+	return front, front.AddRequestTypes(mqadmin.New(o, shared, front.Server).RequestTypes())
 }
 
 // actors stop in reverse: the ports close first.

@@ -46,11 +46,11 @@ func (f *classicFront) reportTo(
 		"autoCreateSubscriptionGroup=%t maxMessageSize=%d", c.Classic.ClusterName, c.Classic.AllowAdmin,
 		c.Classic.VIPChannel, strings.EqualFold(c.Rights.Mode, authz.Enforce), c.AutoCreateTopicEnable,
 		c.AutoCreateSubscriptionGroup, int64(c.MaxMessageSize))
-	a.ClassicAddresses, a.HasAdvertisedAddress, a.Ready = f.Addresses(main[0].Addr()), f.Advertises, ready
+	a.ClassicAddresses, a.HasAdvertisedAddress, a.Ready = f.BrokerAddresses(main[0].Addr()), f.HasAdvertisedAddress, ready
 	a.DescribeClassic = func() *clusterv1.ClassicAccess {
 		access := &clusterv1.ClassicAccess{
 			Settings: settings, RequiresTls: !c.AllowPlainText, HasCertificate: c.TLS.CertFile != "",
-			RequiresClientCertificate: c.TLS.RequireClientCert, NamedProxies: f.NamedProxies(),
+			RequiresClientCertificate: c.TLS.RequireClientCert, NamedProxies: f.ProxiesInClientRoutes(),
 			Networks: networksOf(env.Machine),
 		}
 		for _, port := range slices.Concat(allPorts(main, f.ports), f.vip.listening()) {

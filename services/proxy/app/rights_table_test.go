@@ -63,7 +63,7 @@ func TestEveryRequestNeedsItsRight(t *testing.T) {
 				tb.try(name, calls[name], true)
 			}
 			requests := classicRows(tb.may("Super").classic())
-			server, tools := new(classic.Server), new(mqadmin.Handlers).Requests()
+			server, tools := new(classic.Server), new(mqadmin.Handlers).RequestTypes()
 			unknown := []classic.RequestType{{Code: 9999, Name: "(unknown)", Right: classic.AnyAccount}}
 			for _, k := range slices.Concat(server.ProducerRequests(), server.ConsumerRequests(), tools, unknown) {
 				if k.Handler == nil {

@@ -97,14 +97,14 @@ func drainer(c *Config, env *service.Env, node *Node, announcer *peers.Announcer
 		defer cancel()
 		announcer.BeginStop(ctx)
 		if max(d.limit, c.DrainDelay) > 2*shortenAfter {
-			defer time.AfterFunc(shortenAfter, front.ShortenPulls).Stop()
+			defer time.AfterFunc(shortenAfter, front.ShortenLongPolls).Stop()
 		}
 		// A master that cannot hand over would only prolong the time in which its group takes no sends.
 		if node == nil || node.FailsOver || !announcer.LocalNodeIsMaster(ctx) {
 			d.await(ctx)
 		}
 		if !announcer.SharesRoutes() {
-			announcer.Drain(delay, front.HandOver)
+			announcer.Drain(delay, front.RedirectRoutes)
 		}
 		<-delay.Done()
 		return nil

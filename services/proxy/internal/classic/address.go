@@ -12,42 +12,44 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
-// address returns the host:port at which the client of a connection reaches a broker group.
-func (c *conn) address(b *Broker) string {
-	if b.advertised == "" || c.isOnInternalPort() {
+// brokerAddress returns the host:port at which the client of a connection reaches a broker group.
+func (c *conn) brokerAddress(b *Broker) string {
+	if b.advertisedAddr == "" || c.isOnInternalPort() {
 		return c.storeHost(b).String()
 	}
-	return b.advertised
+	return b.advertisedAddr
 }
 
 // isOnInternalPort reports whether the client has connected to one of Options.InternalPorts.
 func (c *conn) isOnInternalPort() bool {
-	return slices.Contains(c.s.o.InternalPorts, int(c.localAddr.Port()))
+	return slices.Contains(c.server.opts.InternalPorts, int(c.localAddr.Port()))
 }
 
-// Addresses returns the host:port at which clients reach each broker group, as far as that follows from the options and
-// from the address that the proxy listens on.
-func (s *Server) Addresses(listen net.Addr) map[string]string {
+// BrokerAddresses returns the host:port at which clients reach each broker group, as far as that follows from the
+// options and from the address that the proxy listens on.
+func (s *Server) BrokerAddresses(listen net.Addr) map[string]string {
 	all, local := map[string]string{}, addrOf(listen)
 	for _, b := range s.brokers {
-		all[b.Name] = b.advertised
-		if b.advertised == "" && local.IsValid() && !local.Addr().IsUnspecified() {
+		all[b.Name] = b.advertisedAddr
+		if b.advertisedAddr == "" && local.IsValid() && !local.Addr().IsUnspecified() {
 			all[b.Name] = netip.AddrPortFrom(local.Addr(), cmp.Or(b.port, local.Port())).String()
 		}
 	}
 	return all
 }
 
-// Advertises reports whether Options.Advertise has an address for a broker group.
-func (s *Server) Advertises(broker string) bool { return s.broker(broker).advertised != "" }
+// HasAdvertisedAddress reports whether Options.Advertise has an address for a broker group.
+func (s *Server) HasAdvertisedAddress(broker string) bool {
+	return s.broker(broker).advertisedAddr != ""
+}
 
 // storeHost returns a broker group's address for records and message ids. Tools connect there to read by an id.
 func (c *conn) storeHost(b *Broker) netip.AddrPort {
 	ip := c.localAddr.Addr()
 	if c.isOnInternalPort() {
-		return netip.AddrPortFrom(ip, cmp.Or(c.s.o.Ports[b.Name], c.localAddr.Port()))
+		return netip.AddrPortFrom(ip, cmp.Or(c.server.opts.PortByBroker[b.Name], c.localAddr.Port()))
 	}
-	if found, ok := c.s.resolvedHosts.Load(b.host); ok {
+	if found, ok := c.server.resolvedHosts.Load(b.host); ok {
 		ip, _ = found.(netip.Addr)
 	}
 	return netip.AddrPortFrom(ip, cmp.Or(b.port, c.localAddr.Port()))
@@ -60,20 +62,20 @@ func (b *Broker) setAddress(o Options) {
 	number, _ := strconv.ParseUint(port, 10, 16)
 	b.host, b.port = host, uint16(number)
 	if !own {
-		b.port = cmp.Or(o.Ports[b.Name], b.port)
+		b.port = cmp.Or(o.PortByBroker[b.Name], b.port)
 	}
 	if host != "" {
-		b.advertised = net.JoinHostPort(host, itoa(int(b.port)))
+		b.advertisedAddr = net.JoinHostPort(host, itoa(int(b.port)))
 	}
 	if ip, err := netip.ParseAddr(host); err == nil {
-		b.s.resolvedHosts.Store(host, ip)
+		b.server.resolvedHosts.Store(host, ip)
 	}
 }
 
 // resolveHosts keeps the IP addresses of the advertised hosts up to date until ctx ends. A host that is unknown here
 // may still be known to clients; only their message ids then have the proxy's local address.
 func (s *Server) resolveHosts(ctx context.Context) {
-	for ctx.Err() == nil && len(s.o.Advertise) > 0 {
+	for ctx.Err() == nil && len(s.opts.Advertise) > 0 {
 		for _, b := range s.brokers {
 			if ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", b.host); err == nil && len(ips) > 0 {
 				s.resolvedHosts.Store(b.host, ips[0].Unmap())
@@ -93,9 +95,9 @@ func (s *Server) broker(name string) *Broker {
 	return nil
 }
 
-// Brokers returns the broker groups that a request can mean: the group that it names, its port's group, or all.
-func (r *Request) Brokers() []*Broker {
-	s := r.conn.s
+// TargetBrokers returns the broker groups that a request can mean: the group that it names, its port's group, or all.
+func (r *Request) TargetBrokers() []*Broker {
+	s := r.conn.server
 	if len(s.brokers) == 1 {
 		return s.brokers
 	}
@@ -111,7 +113,7 @@ func (r *Request) Brokers() []*Broker {
 
 // Broker returns the broker group that a request means.
 func (r *Request) Broker() *Broker {
-	brokers := r.Brokers()
+	brokers := r.TargetBrokers()
 	if len(brokers) > 1 {
 		r.Fail(Refuse(NoPermission, "the request does not name its broker group, and this port serves several; "+
 			"give each a port of its own in classic.listen of the proxy, as NAME/host:port"))
@@ -130,8 +132,8 @@ func (s *Server) ReachableBrokers() []*Broker {
 // Brokers returns all broker groups.
 func (s *Server) Brokers() []*Broker { return s.brokers }
 
-// Address returns the host:port at which the request's client reaches a broker group.
-func (r *Request) Address(b *Broker) string { return r.conn.address(b) }
+// BrokerAddress returns the host:port at which the request's client reaches a broker group.
+func (r *Request) BrokerAddress(b *Broker) string { return r.conn.brokerAddress(b) }
 
 // LocalPort returns the port to which the request's client has connected.
 func (r *Request) LocalPort() uint16 { return r.conn.localAddr.Port() }

@@ -23,37 +23,37 @@ import (
 // Broker is a broker group, with this proxy's streams to it and the commits and sends that are under way.
 type Broker struct {
 	*route.Broker
-	s               *Server
-	advertised      string // host:port; empty: the address that the client has connected to
+	server          *Server
+	advertisedAddr  string // host:port; empty: the address that the client has connected to
 	host            string
 	port            uint16 // 0: the port that the client has connected to
 	addedProperties []byte // the properties that records get on their way to a client
 
-	serving atomic.Pointer[coordinator.Serving] // the coordinator that has last served the broker group
+	lastCoordinator atomic.Pointer[coordinator.Serving] // the coordinator that has last served the broker group
 	// needsShortIDs says that the coordinator ended the last stream because of a long client id, as release 4 does.
 	needsShortIDs atomic.Bool
-	// handoverSince is when the last coordinator said that it stops; nil: it has not.
-	handoverSince atomic.Pointer[time.Time]
-	commits       *committer
-	ends          queueEnds
-	finalReports  finalReports
+	// coordinatorStopAt is when the last coordinator said that it stops; nil: it has not.
+	coordinatorStopAt atomic.Pointer[time.Time]
+	committer         *committer
+	queueEnds         queueEnds
+	closedConnReports closedConnReports
 
 	firstUse       *syncx.Event
-	reportsDue     syncx.Wakeup // wakes runReporter when there is something to report
+	reportsDue     syncx.Wakeup // wakes reportToCoordinator when there is something to report
 	toOtherProxies chan *configsyncv1.ClientNote
 
-	sends inFlightSends
+	inFlight inFlightSends
 }
 
 func newBroker(s *Server, routed *route.Broker) *Broker {
 	b := &Broker{
-		Broker: routed, s: s, firstUse: syncx.NewEvent(),
+		Broker: routed, server: s, firstUse: syncx.NewEvent(),
 		reportsDue: syncx.NewWakeup(), toOtherProxies: make(chan *configsyncv1.ClientNote),
 	}
-	b.commits, b.ends.firstUse, b.ends.queues = newCommitter(b), syncx.NewEvent(), map[queue]*queueEnd{}
-	b.addedProperties = addedProperties(s.o.ClusterName)
-	b.serving.Store(&coordinator.Serving{})
-	b.setAddress(s.o)
+	b.committer, b.queueEnds.firstUse, b.queueEnds.queues = newCommitter(b), syncx.NewEvent(), map[queue]*queueEnd{}
+	b.addedProperties = addedProperties(s.opts.ClusterName)
+	b.lastCoordinator.Store(&coordinator.Serving{})
+	b.setAddress(s.opts)
 	return b
 }
 
@@ -63,8 +63,8 @@ func (s *Server) connectCoordinators() {
 	}
 }
 
-// keepStream calls follow to run a stream, and again after each failure, from the first use until ctx ends.
-func (b *Broker) keepStream(ctx context.Context, used *syncx.Event, what string, follow func() error) {
+// keepStreamOpen calls follow to run a stream, and again after each failure, from the first use until ctx ends.
+func (b *Broker) keepStreamOpen(ctx context.Context, used *syncx.Event, what string, follow func() error) {
 	select {
 	case <-used.Done():
 	case <-ctx.Done():
@@ -89,36 +89,36 @@ func (b *Broker) relayMembers(ctx context.Context) {
 	var work sync.WaitGroup
 	defer work.Wait()
 	b.awaitFirstUse(ctx)
-	b.keepStream(ctx, b.firstUse, "RelayPullers", func() error {
+	b.keepStreamOpen(ctx, b.firstUse, "RelayPullers", func() error {
 		return b.Coordinator.ServePullers(ctx, func(stream coordinator.PullerStream, by *coordinator.Serving) error {
-			if !proto.Equal(b.serving.Swap(by), by) {
-				b.ends.restart()
+			if !proto.Equal(b.lastCoordinator.Swap(by), by) {
+				b.queueEnds.restartStream()
 			}
-			for _, c := range b.s.connections() { // this coordinator may have another log, or a reset was missed
+			for _, c := range b.server.connections() { // this coordinator may have another log, or a reset was missed
 				c.invalidatePositions(b, "")
 			}
-			b.handoverSince.Store(nil)
-			rosters := b.s.groups.earlierRosters(b)
-			b.s.groups.streamOpened(b)
-			defer b.s.groups.streamClosed(b)
+			b.coordinatorStopAt.Store(nil)
+			rosters := b.server.groups.earlierRosters(b)
+			b.server.groups.streamOpened(b)
+			defer b.server.groups.streamClosed(b)
 			var sender sync.WaitGroup
 			defer sender.Wait()
 			ended := make(chan struct{})
 			defer close(ended)
-			sender.Go(func() { b.runReporter(stream, rosters, ended) })
+			sender.Go(func() { b.reportToCoordinator(stream, rosters, ended) })
 			for {
 				news, err := stream.Recv()
 				switch {
 				case err != nil:
 					b.needsShortIDs.Store(isClientIDRefusal(err))
 					if errdefs.ReasonOf(grpcx.FromStatus(err)) == "COORDINATOR_CHANGING" {
-						b.handoverSince.Store(new(time.Now()))
+						b.coordinatorStopAt.Store(new(time.Now()))
 					}
 					return err
 				case news.GetRoster() != nil:
-					b.s.groups.applyRoster(b, news.GetRoster())
+					b.server.groups.applyRoster(b, news.GetRoster())
 				case news.GetView() != nil:
-					for _, c := range b.s.groups.applyView(b, news.GetView()) {
+					for _, c := range b.server.groups.applyView(b, news.GetView()) {
 						c.invalidatePositions(b, news.GetView().GetGroup())
 					}
 				case news.GetNote() != nil:
@@ -174,8 +174,8 @@ func (b *Broker) mayReportClient(id string) bool {
 
 type relayRequest = configsyncv1.RelayPullersRequest
 
-// runReporter sends all that the proxy knows, and then each change. The stream's receiver handles failures.
-func (b *Broker) runReporter(
+// reportToCoordinator sends all that the proxy knows, and then each change. The stream's receiver handles failures.
+func (b *Broker) reportToCoordinator(
 	stream coordinator.PullerStream, rosters []*configsyncv1.PullerRoster, ended <-chan struct{},
 ) {
 	err := b.sendReports(stream)
@@ -192,7 +192,7 @@ func (b *Broker) runReporter(
 	for err == nil {
 		select {
 		case <-tick.C:
-			err = sendProgress(stream, b.takeProgress())
+			err = sendProgress(stream, b.takeProgressReports())
 		case <-b.reportsDue:
 			err = b.sendReports(stream)
 		case relayed := <-b.toOtherProxies:
@@ -204,16 +204,16 @@ func (b *Broker) runReporter(
 }
 
 func (b *Broker) sendProxyID(stream coordinator.PullerStream) error {
-	return stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Proxy{Proxy: b.s.groups.proxyID}})
+	return stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Proxy{Proxy: b.server.groups.proxyID}})
 }
 
 func (b *Broker) sendReports(stream coordinator.PullerStream) error {
-	reports := b.s.groups.takeReports(b)
+	reports := b.server.groups.takeReports(b)
 	// The last progress of a member comes before the report that lets another member take its queues.
-	final := b.finalReports.take()
+	final := b.closedConnReports.take()
 	if err := sendProgress(stream, final); err != nil {
 		for _, report := range final { // The next stream gets them.
-			b.finalReports.add(report)
+			b.closedConnReports.add(report)
 		}
 		return err
 	}
@@ -225,10 +225,10 @@ func (b *Broker) sendReports(stream coordinator.PullerStream) error {
 	return nil
 }
 
-// AtStorage makes a call at the master storage, or at the acting master.
-func AtStorage[R any](ctx context.Context, b *Broker, call func(storagev1.MessageServiceClient) (R, error)) (R, error) {
+// AskMaster makes a call at the master storage, or at the acting master.
+func AskMaster[R any](ctx context.Context, b *Broker, call func(storagev1.MessageServiceClient) (R, error)) (R, error) {
 	var resp R
-	err := b.Coordinator.AtStorageOf(ctx, b.serving.Load(), func(m storagev1.MessageServiceClient) (err error) {
+	err := b.Coordinator.AtStorageOf(ctx, b.lastCoordinator.Load(), func(m storagev1.MessageServiceClient) (err error) {
 		resp, err = call(m)
 		return err
 	})
@@ -237,7 +237,7 @@ func AtStorage[R any](ctx context.Context, b *Broker, call func(storagev1.Messag
 
 // GetMessages reads a queue.
 func (b *Broker) GetMessages(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
-	return AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetResponse, error) {
+	return AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetResponse, error) {
 		return m.Get(ctx, req)
 	})
 }

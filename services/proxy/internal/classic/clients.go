@@ -33,8 +33,8 @@ type relayedFrame struct {
 	body []byte
 }
 
-// clients finds a client by its id, also at another proxy.
-type clients struct {
+// clientRegistry finds a client by its id, also at another proxy.
+type clientRegistry struct {
 	mu             sync.Mutex
 	byID           connsByName
 	byReplyID      connsByName // by the id under which a client gets replies (Caller.ScopedClientID)
@@ -53,8 +53,8 @@ func (n connsByName) remove(name string, c *conn) {
 	}
 }
 
-func newClients() *clients {
-	return &clients{
+func newClients() *clientRegistry {
+	return &clientRegistry{
 		byID: connsByName{}, byReplyID: connsByName{}, ids: map[*conn]clientIDs{},
 		pendingAnswers: map[string]chan relayedFrame{},
 	}
@@ -76,7 +76,7 @@ func (s *Server) registerClient(r *Request, id string) (own string) {
 	return cs.ids[c].replyID
 }
 
-func (cs *clients) remove(c *conn) {
+func (cs *clientRegistry) remove(c *conn) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	cs.byID.remove(cs.ids[c].clientID, c)
@@ -84,9 +84,9 @@ func (cs *clients) remove(c *conn) {
 	delete(cs.ids, c)
 }
 
-// recipient returns the newest connection of the client that a request is for, or nil. Any account can claim any id,
-// so a reply goes only to the account that has asked, and a tool's request only to one that may be in the group.
-func (s *Server) recipient(id string, question *frame.Command) *conn {
+// recipientConn returns the newest connection of the client that a request is for, or nil. Any account can claim any
+// id, so a reply goes only to the account that has asked, and a tool's request only to one that may be in the group.
+func (s *Server) recipientConn(id string, question *frame.Command) *conn {
 	cs, reply := s.clients, question.Code == pushReply
 	cs.mu.Lock()
 	found := cs.byID[id]
@@ -106,17 +106,17 @@ func (s *Server) recipient(id string, question *frame.Command) *conn {
 
 // HasClient reports whether the client that a request is for is connected to this proxy.
 func (s *Server) HasClient(id string, header *frame.Command) bool {
-	return s.recipient(id, header) != nil
+	return s.recipientConn(id, header) != nil
 }
 
 // connsByReplyID returns the connections of a client, by the id for its replies.
-func (cs *clients) connsByReplyID(id string) []*conn {
+func (cs *clientRegistry) connsByReplyID(id string) []*conn {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	return slices.Clone(cs.byReplyID[id])
 }
 
-func (cs *clients) all() map[*conn]clientIDs {
+func (cs *clientRegistry) all() map[*conn]clientIDs {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	return maps.Clone(cs.ids)
@@ -131,7 +131,7 @@ func errUnreachable(id string) error {
 func (b *Broker) askOtherProxies(
 	ctx context.Context, id string, question relayedFrame,
 ) (_ <-chan relayedFrame, done func(), _ error) {
-	cs, answers := b.s.clients, make(chan relayedFrame, 16)
+	cs, answers := b.server.clients, make(chan relayedFrame, 16)
 	question.Remark = rand.Text()
 	cs.mu.Lock()
 	cs.pendingAnswers[question.Remark] = answers
@@ -153,7 +153,7 @@ func (s *Server) AskClient(ctx context.Context, id string, header *frame.Command
 }
 
 func (s *Server) forwardToClient(ctx context.Context, id string, question relayedFrame) (relayedFrame, error) {
-	if c := s.recipient(id, question.Command); c != nil {
+	if c := s.recipientConn(id, question.Command); c != nil {
 		return c.askClient(ctx, id, question)
 	}
 	answers, done, err := s.ReachableBrokers()[0].askOtherProxies(ctx, id, question)
@@ -199,7 +199,7 @@ func (b *Broker) sendToOtherProxies(ctx context.Context, to string, p relayedFra
 	if len(content) > maxRelayedFrame {
 		return errdefs.Invalid("body", "has %d bytes; %d can go to a client of another proxy", len(content), maxRelayedFrame)
 	}
-	b.s.connectCoordinators()
+	b.server.connectCoordinators()
 	select {
 	case b.toOtherProxies <- &configsyncv1.ClientNote{ClientId: to, Content: content}:
 		return nil
@@ -210,9 +210,9 @@ func (b *Broker) sendToOtherProxies(ctx context.Context, to string, p relayedFra
 
 // handleRelayedFrame handles a frame from another proxy. Most frames concern neither this proxy nor its clients.
 func (b *Broker) handleRelayedFrame(relayed *configsyncv1.ClientNote, work *sync.WaitGroup) {
-	cs, id, content := b.s.clients, relayed.GetClientId(), relayed.GetContent()
+	cs, id, content := b.server.clients, relayed.GetClientId(), relayed.GetContent()
 	if len(content) == 0 {
-		b.s.applyDeparture(relayed)
+		b.server.applyDeparture(relayed)
 		return
 	}
 	header, size, err := remoting.ReadHeader(bytes.NewReader(content), maxRelayedFrame)
@@ -231,7 +231,7 @@ func (b *Broker) handleRelayedFrame(relayed *configsyncv1.ClientNote, work *sync
 		work.Go(func() { b.answerCursorQuery(p) })
 	} else if id == "" {
 		work.Go(func() { b.answerProducerQuery(header) })
-	} else if c := b.s.recipient(id, header); c != nil {
+	} else if c := b.server.recipientConn(id, header); c != nil {
 		work.Go(func() {
 			ctx, cancel := requestContext()
 			defer cancel()
@@ -239,7 +239,7 @@ func (b *Broker) handleRelayedFrame(relayed *configsyncv1.ClientNote, work *sync
 			if err == nil {
 				err = b.sendToOtherProxies(ctx, header.Remark, a)
 			}
-			b.s.logFailure("Relay", c, err)
+			b.server.logFailure("Relay", c, err)
 		})
 	}
 }
@@ -252,11 +252,11 @@ func (s *Server) forwardReply(ctx context.Context, r *Request) (Answer, error) {
 	if CheckClientID(replyTo) != nil {
 		r.Fail(errdefs.Invalid("properties", "lack %s", propReplyTo).WithRemedy("make the reply from its request"))
 	}
-	host := r.conn.storeHost(r.Brokers()[0])
+	host := r.conn.storeHost(r.TargetBrokers()[0])
 	fields := map[string]string{
-		"producerGroup": r.Text(n.group), "topic": r.Text(n.topic), "defaultTopic": "TBW102",
+		"producerGroup": r.RequiredField(n.group), "topic": r.RequiredField(n.topic), "defaultTopic": "TBW102",
 		"defaultTopicQueueNums": "1", "queueId": "0", "sysFlag": itoa(r.Int32(n.sysFlag)), "flag": itoa(r.Int32(n.flag)),
-		"bornTimestamp": itoa(r.NumberOr(n.born, 0)), "bornHost": r.conn.remote, "reconsumeTimes": "0",
+		"bornTimestamp": itoa(r.NumberOr(n.bornTime, 0)), "bornHost": r.conn.remoteText, "reconsumeTimes": "0",
 		"storeTimestamp": now, "storeHost": host.String(), "unitMode": "false", "properties": r.Fields[n.properties],
 	}
 	if r.Err != nil {
@@ -293,7 +293,8 @@ func (s *Server) localProducers(group string) (found []ProducerInfo) {
 		p := c.producer
 		for _, name := range p.groups {
 			if group == "" || name == group {
-				found = append(found, ProducerInfo{name, id.clientID, c.remote, cmp.Or(p.language, "OTHER"), p.version})
+				found = append(found,
+					ProducerInfo{name, id.clientID, c.remoteText, cmp.Or(p.language, "OTHER"), p.version})
 			}
 		}
 		c.mu.Unlock()
@@ -303,7 +304,7 @@ func (s *Server) localProducers(group string) (found []ProducerInfo) {
 
 // answerProducerQuery sends this proxy's producers to another proxy that has asked for them.
 func (b *Broker) answerProducerQuery(question *frame.Command) {
-	if found := b.s.localProducers(question.Fields["producerGroup"]); len(found) > 0 {
+	if found := b.server.localProducers(question.Fields["producerGroup"]); len(found) > 0 {
 		b.answerProxy(question, found)
 	}
 }
@@ -332,14 +333,14 @@ func (s *Server) Producers(ctx context.Context, r *Request, group string) ([]Pro
 			err = json.Unmarshal(a.body, &more)
 			found = append(found, more...)
 		case <-over:
-			return oncePerClient(found), nil
+			return dedupeByClient(found), nil
 		}
 	}
 	return nil, err
 }
 
-// oncePerClient removes duplicates, which arise because a client has a connection for each port.
-func oncePerClient(found []ProducerInfo) []ProducerInfo {
+// dedupeByClient removes duplicates, which arise because a client has a connection for each port.
+func dedupeByClient(found []ProducerInfo) []ProducerInfo {
 	order := func(a, b ProducerInfo) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.ClientID, b.ClientID))
 	}

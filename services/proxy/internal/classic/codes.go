@@ -136,7 +136,7 @@ func sendErrorCode(_ *Request, err error) Code {
 // noAnswerForGoClient gives the Go client no answer in place of an error. It ignores the code, and would drop all its
 // queues or count a failed message as sent back; after a timeout it does neither.
 func noAnswerForGoClient(r *Request, err error) Code {
-	if r.fromGo() {
+	if r.fromGoClient() {
 		return noAnswer
 	}
 	return codeOf(err)
@@ -154,7 +154,7 @@ func sendBackErrorCode(r *Request, err error) Code {
 // successWithoutOffset makes clients ask again later. After an error code the Java client 4 would begin at the start or
 // the end of the queue, as if the group were new. A denial keeps its code, as that lookup would be denied too.
 func successWithoutOffset(r *Request, err error) Code {
-	if r.Err != nil || r.denied {
+	if r.Err != nil || r.accessDenied {
 		return codeOf(err)
 	}
 	return success

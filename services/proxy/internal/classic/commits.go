@@ -34,16 +34,16 @@ var errUnchecked = errors.New("the positions have changed")
 
 // committer sends consumer offsets to the coordinator of a broker group, in batches.
 type committer struct {
-	broker   *Broker
-	due      syncx.Wakeup
-	flushing syncx.Lock // held during a flush
+	broker    *Broker
+	flushDue  syncx.Wakeup
+	flushLock syncx.Lock // held during a flush
 
 	mu      sync.Mutex
 	pending map[*cursor]bool
 }
 
 func newCommitter(b *Broker) *committer {
-	return &committer{broker: b, due: syncx.NewWakeup(), flushing: syncx.NewLock(), pending: map[*cursor]bool{}}
+	return &committer{broker: b, flushDue: syncx.NewWakeup(), flushLock: syncx.NewLock(), pending: map[*cursor]bool{}}
 }
 
 // add schedules the check and the commit of cursors. An unchanged offset is sent too, as a crash may have lost it.
@@ -53,13 +53,13 @@ func (cs *committer) add(cursors ...*cursor) {
 	for _, c := range cursors[:min(len(cursors), maxPendingCommits-len(cs.pending))] {
 		cs.pending[c] = true
 	}
-	cs.due.Send()
+	cs.flushDue.Send()
 }
 
 func (cs *committer) run(ctx context.Context) {
 	for {
 		select {
-		case <-cs.due:
+		case <-cs.flushDue:
 		case <-ctx.Done():
 			return
 		}
@@ -74,10 +74,10 @@ func (cs *committer) run(ctx context.Context) {
 
 // flush sends the pending commits. It returns nil only if all that were added before the call are done.
 func (cs *committer) flush(ctx context.Context) error {
-	if err := cs.flushing.Acquire(ctx); err != nil {
+	if err := cs.flushLock.Acquire(ctx); err != nil {
 		return err
 	}
-	defer cs.flushing.Release()
+	defer cs.flushLock.Release()
 	cs.mu.Lock()
 	all := slices.Collect(maps.Keys(cs.pending))
 	clear(cs.pending)
@@ -120,7 +120,7 @@ func (cs *committer) checkPositions(ctx context.Context, cursors []*cursor) erro
 		checks.Go(func() error {
 			err := c.checkPosition(ctx)
 			if err != nil && !isTransient(ctx, err) { // One cursor must not hold up the others.
-				cs.broker.s.logFailure("Commit", c.conn, err)
+				cs.broker.server.logFailure("Commit", c.conn, err)
 				c.withPosition((*position.Position).DropCommit)
 				return nil
 			}
@@ -144,7 +144,7 @@ func isOutage(err error) bool {
 type pendingCommit struct {
 	*cursor
 	offset       *config.Offset
-	serving      *coordinator.Serving
+	checkedBy    *coordinator.Serving
 	lowersOffset bool
 }
 
@@ -175,7 +175,7 @@ func (cs *committer) commitChecked(ctx context.Context, cursors []*cursor, durab
 			err := c.checkLock.Do(ctx, func() error { return cs.send(ctx, []*pendingCommit{p}, true) })
 			failure = worseError(failure, err)
 		default:
-			bySession[p.serving.GetSession()] = append(bySession[p.serving.GetSession()], p)
+			bySession[p.checkedBy.GetSession()] = append(bySession[p.checkedBy.GetSession()], p)
 		}
 	}
 	for _, all := range bySession {
@@ -196,7 +196,7 @@ func worseError(a, b error) error {
 func (cs *committer) send(ctx context.Context, all []*pendingCommit, durable bool) error {
 	first := all[0]
 	req := &configsyncv1.CommitBatchRequest{
-		Durable: durable, Session: first.serving.GetSession(), Lower: first.lowersOffset,
+		Durable: durable, Session: first.checkedBy.GetSession(), Lower: first.lowersOffset,
 	}
 	for _, p := range all {
 		req.Offsets = append(req.Offsets, p.offset)
@@ -217,7 +217,7 @@ func (cs *committer) send(ctx context.Context, all []*pendingCommit, durable boo
 	case n > 1:
 		return worseError(cs.send(ctx, all[:n/2], durable), cs.send(ctx, all[n/2:], durable))
 	default:
-		cs.broker.s.logFailure("Commit", first.conn, err)
+		cs.broker.server.logFailure("Commit", first.conn, err)
 	}
 	return nil
 }
@@ -233,7 +233,7 @@ func (s *Server) saveOffsets(ctx context.Context, c *conn, group string) {
 			return idle
 		})
 		if len(cursors) > 0 {
-			all.Go(func() { s.logFailure("Commit", c, b.commits.commit(ctx, cursors, true)) })
+			all.Go(func() { s.logFailure("Commit", c, b.committer.commit(ctx, cursors, true)) })
 		}
 	}
 }

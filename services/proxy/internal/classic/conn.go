@@ -47,25 +47,25 @@ const parallelReads = 8
 
 // conn is the connection of a client. Its reader is the goroutine that calls run.
 type conn struct {
-	s          *Server
-	nc         net.Conn
-	socket     *socket // nil unless nc is plain TCP
-	portBroker *Broker // the broker group of its port; nil: any
-	vip        bool    // says that the client has connected to a VIP port
-	localAddr  netip.AddrPort
-	remoteAddr netip.AddrPort
-	remote     string           // the client's address as text, or empty
-	parser     frame.Parser     // used only by the reader
-	source     socketReader     // used only by the reader
-	sendGroup  sendGroup        // used only by the reader
-	id         uint32           // numbers the connection, and chooses the link for its sends
-	unlocks    []*pendingUnlock // appended to by the reader; requests share the list, so no entry is changed
-	backlog    backlog
-	peer       *access.Authenticator
-	readSlots  chan struct{}
-	closed     chan struct{}
-	close      func()
-	writeTimer *time.Timer // closes the connection if a write stalls
+	server         *Server
+	netConn        net.Conn
+	socket         *socket // nil unless nc is plain TCP
+	portBroker     *Broker // the broker group of its port; nil: any
+	onVIPPort      bool    // says that the client has connected to a VIP port
+	localAddr      netip.AddrPort
+	remoteAddr     netip.AddrPort
+	remoteText     string           // the client's address as text, or empty
+	parser         frame.Parser     // used only by the reader
+	socketReader   socketReader     // used only by the reader
+	stagedSends    stagedSends      // used only by the reader
+	id             uint32           // numbers the connection, and chooses the link for its sends
+	pendingUnlocks []*pendingUnlock // appended to by the reader; requests share the list, so no entry is changed
+	backlog        sendBacklog
+	authPeer       *access.Authenticator
+	readSlots      chan struct{}
+	closed         chan struct{}
+	close          func()
+	writeTimer     *time.Timer // closes the connection if a write stalls
 
 	routeDeniedAt, routeUnknownAt atomic.Int64 // when a route request last failed in that way, in Unix ns
 	goRoutes                      goRouteHistory
@@ -78,22 +78,22 @@ type conn struct {
 	memberships map[string]*membership // by consumer group; groups.mu guards it and heartbeatAt
 	heartbeatAt time.Time              // when the last heartbeat came
 
-	mu             sync.Mutex // guards the following
-	heldBytes      int64      // taken from the memory budget of requests
-	parkedBytes    int64      // taken from the memory budget of parked pulls
-	running        int        // counts the requests in progress
-	draining       drainState
-	routing        routeState
-	currentChunk   chunk   // frames that the writer has taken and not written yet
-	queuedChunks   []chunk // frames that are written before the frames in out
-	out            *[]byte // frames that the writer has not taken yet
-	unsent         int     // counts the bytes of all unwritten frames
-	writing        bool
-	progress       syncx.Broadcast    // fires when a request ends, or bytes are written
-	pulls          map[*pull]struct{} // the pulls that may be parked
-	encoding       frame.Encoding
-	opaque         int32                       // the number of the last request to the client
-	pendingAnswers map[int32]chan relayedFrame // for the client's answers, by the request's number
+	mu              sync.Mutex // guards the following
+	requestBytes    int64      // taken from the memory budget of requests
+	parkedBytes     int64      // taken from the memory budget of parked pulls
+	runningRequests int        // counts the requests in progress
+	draining        drainState
+	routing         routeState
+	currentChunk    chunk   // frames that the writer has taken and not written yet
+	queuedChunks    []chunk // frames that are written before the frames in openChunk
+	openChunk       *[]byte // frames that the writer has not taken yet
+	unsentBytes     int     // counts the bytes of all unwritten frames
+	writing         bool
+	stateChanged    syncx.Broadcast    // fires when a request ends, or bytes are written
+	waitingPulls    map[*pull]struct{} // the pulls that may be parked
+	encoding        frame.Encoding
+	lastOpaque      int32                       // the number of the last request to the client
+	pendingAnswers  map[int32]chan relayedFrame // for the client's answers, by the request's number
 	consumeState
 	producer   producer
 	lastCaller access.Caller // the account of the client, as rememberCaller has recorded it
@@ -101,8 +101,8 @@ type conn struct {
 
 func newConn(s *Server, nc net.Conn, port Port) *conn {
 	c := &conn{
-		s: s, nc: nc, socket: socketOf(nc), portBroker: s.broker(port.Broker), vip: port.VIP, id: s.accepted.Add(1),
-		localAddr: addrOf(nc.LocalAddr()), remoteAddr: addrOf(nc.RemoteAddr()),
+		server: s, netConn: nc, socket: socketOf(nc), portBroker: s.broker(port.Broker), onVIPPort: port.VIP,
+		id: s.acceptedConns.Add(1), localAddr: addrOf(nc.LocalAddr()), remoteAddr: addrOf(nc.RemoteAddr()),
 		readSlots: make(chan struct{}, parallelReads), closed: make(chan struct{}), backlog: newBacklog(),
 	}
 	untraced := tracing.Untraced(context.Background())
@@ -110,13 +110,13 @@ func newConn(s *Server, nc net.Conn, port Port) *conn {
 	c.awaitedSends, c.oneWaySends = sharedContexts{parent: awaited}, sharedContexts{parent: untraced}
 	c.abandonSends = abandon
 	if c.remoteAddr.IsValid() {
-		c.remote = c.remoteAddr.String()
+		c.remoteText = c.remoteAddr.String()
 	}
 	var state *tls.ConnectionState
 	if secured, ok := nc.(*tls.Conn); ok {
 		state = new(secured.ConnectionState())
 	}
-	c.peer = s.core.Gate.NewAuthenticator(nc.RemoteAddr(), state)
+	c.authPeer = s.core.Gate.NewAuthenticator(nc.RemoteAddr(), state)
 	resetAtClose(nc, true)
 	c.close = sync.OnceFunc(func() {
 		resetAtClose(nc, false) // a reset would drop the answers that the kernel has not delivered yet
@@ -152,12 +152,12 @@ func addrOf(a net.Addr) netip.AddrPort {
 func (c *conn) chargeMemory(n int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	most := c.s.o.MaxMemory
-	if n > 0 && c.heldBytes+int64(n) > max(most/4, 2*int64(c.s.o.MaxBody)) {
+	most := c.server.opts.MaxMemory
+	if n > 0 && c.requestBytes+int64(n) > max(most/4, 2*int64(c.server.opts.MaxBody)) {
 		return false
 	}
-	if n > 0 && c.s.memory.Load()+int64(n) > most {
-		c.s.core.Limits.Reach(core.LimitRequests)
+	if n > 0 && c.server.usedMemory.Load()+int64(n) > most {
+		c.server.core.Limits.Reach(core.LimitRequests)
 		return false
 	}
 	c.countMemory(n)
@@ -166,44 +166,44 @@ func (c *conn) chargeMemory(n int) bool {
 
 // countMemory adds n bytes to the connection's memory without checking a limit. It needs the lock.
 func (c *conn) countMemory(n int) {
-	c.heldBytes += int64(n)
-	c.s.memory.Add(int64(n))
+	c.requestBytes += int64(n)
+	c.server.usedMemory.Add(int64(n))
 }
 
 // run reads requests until the connection ends, and then forgets the client.
 func (c *conn) run() {
-	c.s.memory.Add(connCost)
-	c.source = socketReader{conn: c, watchdog: time.AfterFunc(IdleTimeout, c.close)}
-	in := bufio.NewReaderSize(&c.source, readBuffer)
+	c.server.usedMemory.Add(connCost)
+	c.socketReader = socketReader{conn: c, watchdog: time.AfterFunc(IdleTimeout, c.close)}
+	in := bufio.NewReaderSize(&c.socketReader, readBuffer)
 	var err error
 	for err == nil {
-		c.source.inFrame, c.source.frameTimerSet = false, false
+		c.socketReader.inFrame, c.socketReader.frameTimerSet = false, false
 		if err = c.awaitFrame(in); err == nil {
-			c.source.inFrame = true
+			c.socketReader.inFrame = true
 			err = c.serveFrame(in)
 		}
 	}
 	c.startSends()
-	c.source.watchdog.Stop()
+	c.socketReader.watchdog.Stop()
 	if errdefs.As(err) != nil {
-		c.s.logFailure("Frame", c, err)
+		c.server.logFailure("Frame", c, err)
 	}
 	c.close()
 	c.wakePulls()
 	c.reportFinalProgress()
-	c.s.forgetClient(c)
+	c.server.forgetClient(c)
 	// The Java client closes its connection when its time for a send is over. That send must not wait for a master.
-	if slices.ContainsFunc(c.s.brokers, func(b *Broker) bool { return !b.Up() }) {
+	if slices.ContainsFunc(c.server.brokers, func(b *Broker) bool { return !b.Up() }) {
 		c.abandonSends()
 	}
 	defer c.abandonSends()
-	c.await(nil, func() bool { return c.running == 0 && !c.writing })
-	c.s.forgetProducer(c) // A send may have registered the producer again meanwhile.
-	c.s.clients.remove(c)
+	c.awaitCondition(nil, func() bool { return c.runningRequests == 0 && !c.writing })
+	c.server.forgetProducer(c) // A send may have registered the producer again meanwhile.
+	c.server.clients.remove(c)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.s.memory.Add(-connCost - c.heldBytes)
-	c.s.core.Waiting.Give(c.parkedBytes)
+	c.server.usedMemory.Add(-connCost - c.requestBytes)
+	c.server.core.Waiting.Give(c.parkedBytes)
 }
 
 // serveFrame reads a frame and starts the work on it.
@@ -211,7 +211,7 @@ func (c *conn) serveFrame(in *bufio.Reader) error {
 	r := &Request{conn: c}
 	cost, err := c.readFrame(in, r)
 	if err != nil {
-		r.reservation.release()
+		r.bodyReservation.release()
 		return err
 	}
 	header := r.Command
@@ -220,24 +220,24 @@ func (c *conn) serveFrame(in *bufio.Reader) error {
 		c.chargeMemory(-cost)
 		return nil
 	}
-	k := c.s.requestType(header.Code)
+	k := c.server.requestType(header.Code)
 	c.mu.Lock()
-	if c.unsent >= maxUnsent {
+	if c.unsentBytes >= maxUnsent {
 		c.mu.Unlock()
-		c.source.beforeWait()
-		if !c.await(c.closed, func() bool { return c.unsent < maxUnsent }) {
-			r.reservation.release()
+		c.socketReader.beforeWait()
+		if !c.awaitCondition(c.closed, func() bool { return c.unsentBytes < maxUnsent }) {
+			r.bodyReservation.release()
 			return net.ErrClosed
 		}
 		c.mu.Lock()
 	}
 	c.encoding = header.Encoding
-	c.running++
+	c.runningRequests++
 	c.routing.observeRequest(r)
-	admitted := c.admit(k, r)
+	admitted := c.admitRequest(k, r)
 	c.mu.Unlock()
 	if !admitted {
-		r.reservation.release()
+		r.bodyReservation.release()
 		c.finishRequest(cost, nil)
 		return nil
 	}
@@ -245,21 +245,21 @@ func (c *conn) serveFrame(in *bufio.Reader) error {
 		c.beginSend(k, r, cost)
 		return nil
 	}
-	if isPull(r.Code) && r.refused == nil {
+	if isPull(r.Code) && r.refusal == nil {
 		c.startPull(k, r, cost)
 		return nil
 	}
 	if r.Code == lockQueues || r.Code == unlockQueues {
 		c.orderLocks(r)
 	}
-	r.toolCommit = r.isToolCommit()
-	if k.runsOnReader && !r.toolCommit || k.Handler == nil || r.refused != nil {
+	r.commitsForTool = r.isToolCommit()
+	if k.runsOnReader && !r.commitsForTool || k.Handler == nil || r.refusal != nil {
 		if c.serveRequest(k, r, cost) {
-			go c.writeSoon(r.refused != nil)
+			go c.writeSoon(r.refusal != nil)
 		}
 		return nil
 	}
-	c.s.workers.run(func() {
+	c.server.workers.run(func() {
 		if c.serveRequest(k, r, cost) {
 			c.yieldForAnswers()
 			c.write()
@@ -270,35 +270,35 @@ func (c *conn) serveFrame(in *bufio.Reader) error {
 
 // serveRequest carries a request out, and reports whether the caller must start write.
 func (c *conn) serveRequest(k *RequestType, r *Request, cost int) (mustWrite bool) {
-	a := c.s.handle(k, r)
+	a := c.server.handle(k, r)
 	if a.parked {
 		c.park(r.pull, cost)
 		return false
 	}
 	defer c.finishRequest(cost, r)
 	defer r.release()
-	r.ticket.End()
-	return c.answer(r, a)
+	r.orderTicket.End()
+	return c.queueAnswer(r, a)
 }
 
 // release gives back what a request has held beside its frame.
 func (r *Request) release() {
-	r.locks.end()
-	releaseBuffer(r.buffer)
+	r.lockOrder.finishUnlock()
+	releaseBuffer(r.answerBuffer)
 	if r.reservedBytes > 0 {
 		r.conn.chargeMemory(-r.reservedBytes)
 	}
 	if r.pull != nil {
-		r.pull.release()
+		r.pull.stopWaiting()
 	}
-	r.reservation.release()
+	r.bodyReservation.release()
 }
 
-// spawn runs background work for a request, and then frees cost bytes. The work counts as a running request.
-func (c *conn) spawn(cost int, work func()) {
+// runInBackground runs background work for a request, and then frees cost bytes. The work counts as a running request.
+func (c *conn) runInBackground(cost int, work func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.running++
+	c.runningRequests++
 	go func() {
 		work()
 		c.finishRequest(cost, nil)
@@ -310,23 +310,23 @@ func (c *conn) finishRequest(cost int, r *Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if r != nil && !r.OneWay() {
-		c.draining.unanswered--
+		c.draining.unansweredRequests--
 		c.endIfBetweenSends(r)
 	}
 	c.countMemory(-cost)
-	c.running--
-	c.progress.Fire()
+	c.runningRequests--
+	c.stateChanged.Fire()
 }
 
-// await waits until done returns true, and calls it under the lock. It returns false if end is closed first.
-func (c *conn) await(end <-chan struct{}, done func() bool) bool {
+// awaitCondition waits until done returns true, and calls it under the lock. It returns false if end is closed first.
+func (c *conn) awaitCondition(end <-chan struct{}, done func() bool) bool {
 	for {
 		c.mu.Lock()
 		if done() {
 			c.mu.Unlock()
 			return true
 		}
-		progress := c.progress.Next()
+		progress := c.stateChanged.Next()
 		c.mu.Unlock()
 		select {
 		case <-progress:

@@ -37,30 +37,30 @@ type groupQueue struct {
 // cursor is the position of a connection in a queue.
 type cursor struct {
 	groupQueue
-	conn         *conn
-	end          *queueEnd // is nil until findQueueEnd is called
-	endFound     sync.Once
-	rebalanceDue atomic.Bool
-	hadGzip      atomic.Bool  // its last read had bodies to unpack
-	pulls        atomic.Int32 // counts the unanswered pulls
-	checkLock    syncx.Lock   // held during a check, and while a commit lowers the offset
+	conn            *conn
+	queueEnd        *queueEnd // is nil until findQueueEnd is called
+	queueEndOnce    sync.Once
+	rebalanceDue    atomic.Bool
+	lastReadHadGzip atomic.Bool  // its last read had bodies to unpack
+	pendingPulls    atomic.Int32 // counts the unanswered pulls
+	checkLock       syncx.Lock   // held during a check, and while a commit lowers the offset
 
-	mu        sync.Mutex // guards the following fields; no other lock is taken under it
-	position  position.Position
-	checkedBy *coordinator.Serving // the coordinator of the last check; nil: there was none
-	permit    route.ReadPermit
-	cached    cachedMemberState
-	pulledAt  time.Time // when the last pull came
-	fromCPP   bool      // the client is the C++ library, which reads notices in a format of its own
+	mu          sync.Mutex // guards the following fields; no other lock is taken under it
+	position    position.Position
+	checkedBy   *coordinator.Serving // the coordinator of the last check; nil: there was none
+	readPermit  route.ReadPermit
+	memberCache cachedMemberState
+	pulledAt    time.Time // when the last pull came
+	fromCPP     bool      // the client is the C++ library, which reads notices in a format of its own
 }
 
 // consumeState is what a connection knows of its client's queues. The connection's lock guards it.
 type consumeState struct {
-	cursors map[groupQueue]*cursor
-	lookups map[groupQueue]position.Lookup // the keys have no group
+	cursors       map[groupQueue]*cursor
+	offsetLookups map[groupQueue]position.Lookup // the keys have no group
 	// retryLogEnds has the log offset after each group's last retry message that no slave had. Its keys have no queue.
-	retryLogEnds map[groupQueue]int64
-	noticeDue    bool
+	retryLogEnds   map[groupQueue]int64
+	resetNoticeDue bool
 }
 
 func (c *conn) cursor(q groupQueue) (*cursor, error) {
@@ -69,8 +69,8 @@ func (c *conn) cursor(q groupQueue) (*cursor, error) {
 	}
 	// If parked pulls have used up their budget, the cursor uses the budget of requests while half of that is free.
 	waiting := c.chargeParkedMemory(cursorCost)
-	if !waiting && (c.s.memory.Load() > c.s.o.MaxMemory/2 || !c.chargeMemory(cursorCost)) {
-		c.s.core.Limits.Reach(core.LimitWaiting)
+	if !waiting && (c.server.usedMemory.Load() > c.server.opts.MaxMemory/2 || !c.chargeMemory(cursorCost)) {
+		c.server.core.Limits.Reach(core.LimitWaiting)
 		return nil, errBusy
 	}
 	c.mu.Lock()
@@ -83,7 +83,7 @@ func (c *conn) cursor(q groupQueue) (*cursor, error) {
 		c.cursors[q] = &cursor{groupQueue: q, conn: c, checkLock: syncx.NewLock(), position: position.New()}
 	case waiting:
 		c.parkedBytes -= cursorCost
-		c.s.core.Waiting.Give(cursorCost)
+		c.server.core.Waiting.Give(cursorCost)
 	default:
 		c.countMemory(-cursorCost)
 	}
@@ -112,7 +112,7 @@ func (c *conn) cursorsOf(b *Broker, group string) (all []*cursor) {
 // findQueueEnd links the cursor to its queueEnd. Only a permitted pull calls it, because a commit may name any queue,
 // and a queueEnd is kept for as long as the proxy runs.
 func (c *cursor) findQueueEnd() {
-	c.endFound.Do(func() { c.end = c.broker.ends.find(c.queue) })
+	c.queueEndOnce.Do(func() { c.queueEnd = c.broker.queueEnds.find(c.queue) })
 }
 
 // withPosition calls f under the cursor's lock.
@@ -131,15 +131,15 @@ func (c *conn) recordLookup(b *Broker, q queue, change func(*position.Lookup)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	key := groupQueue{broker: b, queue: q}
-	lookup, known := c.lookups[key]
+	lookup, known := c.offsetLookups[key]
 	if known {
 		c.countMemory(-lookupCost)
 	}
-	if c.lookups == nil {
-		c.lookups = map[groupQueue]position.Lookup{}
+	if c.offsetLookups == nil {
+		c.offsetLookups = map[groupQueue]position.Lookup{}
 	}
 	change(&lookup)
-	c.lookups[key] = lookup
+	c.offsetLookups[key] = lookup
 }
 
 // takeLookup returns what a connection has looked up in a queue. Each lookup counts for one pull at its offset.
@@ -147,11 +147,11 @@ func (c *conn) takeLookup(b *Broker, q queue, offset int64) position.Lookup {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	key := groupQueue{broker: b, queue: q}
-	lookup, known := c.lookups[key]
+	lookup, known := c.offsetLookups[key]
 	if rest := lookup.AfterJump(offset); rest != (position.Lookup{}) {
-		c.lookups[key] = rest
+		c.offsetLookups[key] = rest
 	} else if known {
-		delete(c.lookups, key)
+		delete(c.offsetLookups, key)
 		c.countMemory(-lookupCost)
 	}
 	return lookup
@@ -160,12 +160,12 @@ func (c *conn) takeLookup(b *Broker, q queue, offset int64) position.Lookup {
 // consumerInfo is what a request and the heartbeat show of a client.
 type consumerInfo struct {
 	position.Client
-	cpp bool
+	isCPP bool
 }
 
 // consumerInfo describes the client of a request. guess is its kind as far as the request alone shows it.
 func (r *Request) consumerInfo(st memberState, guess position.ConsumerKind) consumerInfo {
-	from := consumerInfo{Client: position.Client{Kind: guess, Newcomer: st.newcomer}, cpp: r.Language == frame.CPP}
+	from := consumerInfo{Client: position.Client{Kind: guess, Newcomer: st.isNewcomer}, isCPP: r.Language == frame.CPP}
 	switch m := st.member; {
 	case m == nil:
 		return from
@@ -177,7 +177,7 @@ func (r *Request) consumerInfo(st memberState, guess position.ConsumerKind) cons
 	if st.member.GetBroadcasting() {
 		from.Broadcaster = st.member.GetClientId()
 	}
-	from.IsOnlyMember = st.onlyMember
+	from.IsOnlyMember = st.isSoleMember
 	return from
 }
 
@@ -194,12 +194,12 @@ func (c *cursor) observePull(from consumerInfo, offset, commit int64) {
 		}
 		c.mu.Lock()
 	}
-	c.fromCPP, c.pulledAt = from.cpp, now
+	c.fromCPP, c.pulledAt = from.isCPP, now
 	c.position.ObservePull(from.Client, offset, lookup, now)
 	counts := commit >= 0 && c.position.ObserveCommitInPull(commit)
 	c.mu.Unlock()
 	if counts {
-		c.broker.commits.add(c)
+		c.broker.committer.add(c)
 	}
 }
 
@@ -207,12 +207,12 @@ func (c *cursor) observePull(from consumerInfo, offset, commit int64) {
 func (c *cursor) observeCommit(from consumerInfo, offset int64) {
 	now := time.Now()
 	c.mu.Lock()
-	c.fromCPP = from.cpp
+	c.fromCPP = from.isCPP
 	counts := c.position.ObserveCommit(from.Client, offset, now)
 	needsNotice := c.position.NeedsResetNotice(now)
 	c.mu.Unlock()
 	if counts {
-		c.broker.commits.add(c)
+		c.broker.committer.add(c)
 	}
 	if needsNotice {
 		c.conn.scheduleResetNotices()
@@ -230,16 +230,16 @@ func (c *cursor) checkPosition(ctx context.Context) error {
 			if !due {
 				return nil
 			}
-			if err := c.askCoordinator(ctx, report, checkID); err != nil {
+			if err := c.submitPositionReport(ctx, report, checkID); err != nil {
 				return err
 			}
 		}
 	})
 }
 
-// askCoordinator has the coordinator judge a position report, and gives its answer to the position.
-func (c *cursor) askCoordinator(ctx context.Context, report position.Report, checkID position.CheckID) error {
-	if s := c.conn.s; len(s.brokers) > 1 && !isRetry(c.topic) && report.Broadcaster == "" {
+// submitPositionReport has the coordinator judge a position report, and gives its answer to the position.
+func (c *cursor) submitPositionReport(ctx context.Context, report position.Report, checkID position.CheckID) error {
+	if s := c.conn.server; len(s.brokers) > 1 && !isRetryTopic(c.topic) && report.Broadcaster == "" {
 		s.logFailure("MarkHistory", c.conn, s.core.RecordOldMessages(ctx, c.broker.Broker, c.topic, c.group))
 	}
 	report.RetryLogEnd, report.Conn = c.conn.retryLogEnd(c.broker, c.group), c.describeConn(report)
@@ -248,12 +248,12 @@ func (c *cursor) askCoordinator(ctx context.Context, report position.Report, che
 		return err
 	}
 	answer := position.AnswerFromProto(at)
-	if c.adoptHandoff(ctx, answer, checkID) {
+	if c.adoptFromOldConn(ctx, answer, checkID) {
 		return nil
 	}
 	c.withPosition(func(p *position.Position) {
 		if p.ApplyAnswer(answer, checkID) {
-			c.checkedBy = c.broker.coordinatorOf(at)
+			c.checkedBy = c.broker.answeringCoordinator(at)
 		}
 	})
 	if answer.Verdict == position.Move || answer.FromRelease3 { // A coordinator of release 3 gives no verdict.
@@ -263,9 +263,9 @@ func (c *cursor) askCoordinator(ctx context.Context, report position.Report, che
 	return nil
 }
 
-// coordinatorOf returns the coordinator that has answered. A coordinator of release 3 names itself only in its stream.
-func (b *Broker) coordinatorOf(at *configsyncv1.QueryPositionResponse) *coordinator.Serving {
-	return cmp.Or(at.GetServing(), &coordinator.Serving{Epoch: b.serving.Load().GetEpoch()})
+// answeringCoordinator returns the coordinator that has answered. In release 3 it names itself only in its stream.
+func (b *Broker) answeringCoordinator(at *configsyncv1.QueryPositionResponse) *coordinator.Serving {
+	return cmp.Or(at.GetServing(), &coordinator.Serving{Epoch: b.lastCoordinator.Load().GetEpoch()})
 }
 
 // invalidatePositions has the positions of a connection checked again: at once where the client is working on the
@@ -279,7 +279,7 @@ func (c *conn) invalidatePositions(b *Broker, group string) {
 			urgent = p.MayHoldQueue(now)
 		})
 		if urgent {
-			b.commits.add(cursor)
+			b.committer.add(cursor)
 		}
 	}
 	c.wakePulls()
@@ -309,33 +309,33 @@ func (c *conn) recordRetryLogEnd(b *Broker, group string, end int64) {
 func (c *conn) scheduleResetNotices() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.noticeDue {
-		c.noticeDue = true
+	if !c.resetNoticeDue {
+		c.resetNoticeDue = true
 		time.AfterFunc(resetNoticeDelay, c.sendResetNotices)
 	}
 }
 
-// resetQueue is a queue with its new offset, as the C++ client reads it.
-type resetQueue struct {
+// queueResetOffset is a queue with its new offset, as the C++ client reads it.
+type queueResetOffset struct {
 	MessageQueue
 	Offset int64 `json:"offset"`
 }
 
 func (c *conn) sendResetNotices() {
 	c.mu.Lock()
-	c.noticeDue = false
+	c.resetNoticeDue = false
 	c.mu.Unlock()
 	type subject struct {
 		group, topic string
 		cpp          bool
 	}
 	due := c.cursorsNeedingNotice()
-	now, all := time.Now(), map[subject][]resetQueue{}
+	now, all := time.Now(), map[subject][]queueResetOffset{}
 	for _, cursor := range due {
 		cursor.withPosition(func(p *position.Position) {
 			if p.NeedsResetNotice(now) {
 				of := subject{cursor.group, cursor.topic, cursor.fromCPP}
-				all[of] = append(all[of], resetQueue{cursor.messageQueue(), p.DeliverCorrection(now)})
+				all[of] = append(all[of], queueResetOffset{cursor.messageQueue(), p.DeliverCorrection(now)})
 			}
 		})
 	}

@@ -44,8 +44,8 @@ type cursorQuery struct {
 // snapshot describes the cursor. m is its client as the last heartbeat showed it, or nil.
 func (c *cursor) snapshot(m *member, now time.Time) cursorSnapshot {
 	t := cursorSnapshot{
-		Queue: c.messageQueue(), Address: c.conn.remote, Host: c.conn.remoteAddr.Addr().String(), IdleMs: -1,
-		Pulling: c.pulls.Load() > 0, RetryLogEnd: c.conn.retryLogEnd(c.broker, c.group),
+		Queue: c.messageQueue(), Address: c.conn.remoteText, Host: c.conn.remoteAddr.Addr().String(), IdleMs: -1,
+		Pulling: c.pendingPulls.Load() > 0, RetryLogEnd: c.conn.retryLogEnd(c.broker, c.group),
 	}
 	if m != nil {
 		t.ClientID, t.Broadcasting = m.GetClientId(), m.GetBroadcasting()
@@ -93,7 +93,7 @@ func (s *Server) localCursors(question cursorQuery) (found []cursorSnapshot, pre
 // queryCursors collects the cursors of all proxies. It leaves out the proxies that do not answer in time.
 func (s *Server) queryCursors(ctx context.Context, question cursorQuery) []cursorSnapshot {
 	found, _ := s.localCursors(question)
-	others, through := s.groups.otherProxies(question.Group)
+	others, through := s.groups.countOtherProxies(question.Group)
 	if others == 0 {
 		return found
 	}
@@ -124,14 +124,14 @@ func (b *Broker) answerCursorQuery(p relayedFrame) {
 	if json.Unmarshal(p.body, &question) != nil {
 		return
 	}
-	if found, present := b.s.localCursors(question); present {
+	if found, present := b.server.localCursors(question); present {
 		b.answerProxy(p.Command, found)
 	}
 }
 
-// ofSameClient returns the cursors that this cursor's client may have left in its queue on other connections.
-func (c *cursor) ofSameClient(all []cursorSnapshot) (found []cursorSnapshot) {
-	own := c.snapshot(c.conn.s.groups.membersAt(c.conn)[c.group], time.Now())
+// sameClientCursors returns the cursors that this cursor's client may have left in its queue on other connections.
+func (c *cursor) sameClientCursors(all []cursorSnapshot) (found []cursorSnapshot) {
+	own := c.snapshot(c.conn.server.groups.membersOnConn(c.conn)[c.group], time.Now())
 	for _, t := range all {
 		if own.mayBeSameClient(t) {
 			found = append(found, t)
@@ -140,15 +140,16 @@ func (c *cursor) ofSameClient(all []cursorSnapshot) (found []cursorSnapshot) {
 	return found
 }
 
-// adoptHandoff reports whether the client has come from another connection, at which it has already done what a
+// adoptFromOldConn reports whether the client has come from another connection, at which it has already done what a
 // coordinator's answer demands. The position then has to be checked again.
-func (c *cursor) adoptHandoff(ctx context.Context, a position.Answer, checkID position.CheckID) (followed bool) {
+func (c *cursor) adoptFromOldConn(ctx context.Context, a position.Answer, checkID position.CheckID) (followed bool) {
 	worthAsking := false
 	c.withPosition(func(p *position.Position) { worthAsking = p.MayAdoptHandoff(a) })
-	if !worthAsking || c.pulls.Load() == 0 {
+	if !worthAsking || c.pendingPulls.Load() == 0 {
 		return false
 	}
-	for _, t := range c.ofSameClient(c.conn.s.queryCursors(ctx, cursorQuery{c.group, new(c.messageQueue())})) {
+	inQueue := c.conn.server.queryCursors(ctx, cursorQuery{c.group, new(c.messageQueue())})
+	for _, t := range c.sameClientCursors(inQueue) {
 		c.withPosition(func(p *position.Position) { followed = !t.Pulling && p.AdoptHandoff(t.Handoff, a, checkID) })
 		if followed {
 			if t.RetryLogEnd > 0 {
@@ -171,9 +172,9 @@ func (c *conn) cursorsNeedingNotice() (due []*cursor) {
 			continue
 		}
 		if byGroup[cursor.group] == nil {
-			byGroup[cursor.group] = c.s.cursorsByQueue(ctx, cursor.group)
+			byGroup[cursor.group] = c.server.cursorsByQueue(ctx, cursor.group)
 		}
-		for _, t := range cursor.ofSameClient(byGroup[cursor.group][cursor.messageQueue()]) {
+		for _, t := range cursor.sameClientCursors(byGroup[cursor.group][cursor.messageQueue()]) {
 			cursor.withPosition(func(p *position.Position) { needed = needed && !p.WasCorrectedElsewhere(t.Handoff) })
 		}
 		if needed {

@@ -15,15 +15,15 @@ import (
 type sendDeadlines struct {
 	timeout time.Duration // the clients' sendMsgTimeout
 
-	mu         sync.Mutex
-	firstTries map[string]time.Time // by message id; kept until the client's timeout has passed
-	count      atomic.Int64         // is len(firstTries), and can be read without the lock
+	mu            sync.Mutex
+	firstTries    map[string]time.Time // by message id; kept until the client's timeout has passed
+	firstTryCount atomic.Int64         // is len(firstTries), and can be read without the lock
 }
 
 // deadline returns when a try that has come now must be answered, and when the first try of its message came.
 func (s *sendDeadlines) deadline(r *Request, now time.Time) (deadline, first time.Time) {
 	first = now
-	if s.count.Load() > 0 {
+	if s.firstTryCount.Load() > 0 {
 		s.mu.Lock()
 		if at, ok := s.firstTries[r.javaMessageID()]; ok && now.Sub(at) < s.timeout {
 			first = at
@@ -54,13 +54,13 @@ func (s *sendDeadlines) recordFailure(r *Request, first time.Time) {
 		s.firstTries = map[string]time.Time{}
 	}
 	s.firstTries[id] = first
-	s.count.Store(int64(len(s.firstTries)))
+	s.firstTryCount.Store(int64(len(s.firstTries)))
 	time.AfterFunc(s.timeout-took, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.firstTries[id].Equal(first) {
 			delete(s.firstTries, id)
-			s.count.Store(int64(len(s.firstTries)))
+			s.firstTryCount.Store(int64(len(s.firstTries)))
 		}
 	})
 }
@@ -83,7 +83,7 @@ func (s *Server) contextFor(r *Request) (context.Context, context.CancelFunc) {
 
 // sendContext returns the context of a send. If the client awaits the answer, it ends within the client's timeout.
 func (s *Server) sendContext(r *Request) context.Context {
-	now := r.began
+	now := r.startedAt
 	if r.OneWay() {
 		return r.conn.oneWaySends.withTimeout(now, max(requestTimeout, s.sendDeadlines.timeout-s.sendDeadlines.margin()))
 	}
@@ -92,7 +92,7 @@ func (s *Server) sendContext(r *Request) context.Context {
 		contexts = &r.conn.oneWaySends
 	}
 	var deadline time.Time
-	deadline, r.firstTry = s.sendDeadlines.deadline(r, now)
+	deadline, r.firstTryAt = s.sendDeadlines.deadline(r, now)
 	return contexts.withTimeout(now, deadline.Sub(now))
 }
 

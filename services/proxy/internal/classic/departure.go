@@ -42,7 +42,7 @@ func (s *Server) announceDeparture(relayed *configsyncv1.ClientNote) {
 // announceDepartureAsync calls announceDeparture without delaying the answer to a request.
 func (c *conn) announceDepartureAsync(relayed *configsyncv1.ClientNote) {
 	if id := relayed.GetClientId(); CheckClientID(id) == nil && utf8.ValidString(id) && c.chargeMemory(requestCost) {
-		c.spawn(requestCost, func() { c.s.announceDeparture(relayed) })
+		c.runInBackground(requestCost, func() { c.server.announceDeparture(relayed) })
 	}
 }
 
@@ -76,7 +76,7 @@ func (s *Server) leaveProducerGroup(c *conn, group string) {
 func (gs *groups) suspendMember(name, id string) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	if g := gs.all[name]; g != nil {
+	if g := gs.byName[name]; g != nil {
 		for _, p := range g.memberships {
 			if p.member != nil && p.member.GetClientId() == id {
 				p.suspended = true
@@ -106,7 +106,7 @@ func (gs *groups) watchSilentMembers(ctx context.Context) {
 func (gs *groups) suspendSilent(now time.Time) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	for name, g := range gs.all {
+	for name, g := range gs.byName {
 		for _, p := range g.memberships {
 			if p.member != nil && !p.suspended && now.Sub(p.activeAt) >= memberTimeout {
 				p.suspended = true

@@ -40,36 +40,36 @@ var errGoAway = errors.New("the proxy is stopping; connect again")
 
 // drainState is what drain must know of a connection. The connection's lock guards it.
 type drainState struct {
-	javaVersion   int32 // is 0 for other clients
-	hasSent       bool  // the client has sent messages
-	awaitsAnswers bool  // some of its sends were not one-way
-	unanswered    int   // requests that are running and will be answered
-	gotGoAway     bool  // the client has been answered with GO_AWAY
-	endAfterSend  bool  // ending is set after the next send that leaves no request unanswered
-	ending        bool  // requests that want an answer are dropped: the client repeats them on its next connection
-	writesClosed  bool  // nothing more is written
+	javaVersion        int32 // is 0 for other clients
+	hasSentMessages    bool  // the client has sent messages
+	awaitsAnswers      bool  // some of its sends were not one-way
+	unansweredRequests int   // requests that are running and will be answered
+	gotGoAway          bool  // the client has been answered with GO_AWAY
+	endAfterSend       bool  // dropsRequests is set after a send that leaves no request unanswered
+	dropsRequests      bool  // requests that want an answer are dropped: the client repeats them on its next connection
+	writesClosed       bool  // nothing more is written
 }
 
-// admit reports whether a request is served at all. A stopping proxy may mark it as refused. It needs the lock.
-func (c *conn) admit(k *RequestType, r *Request) bool {
+// admitRequest reports whether a request is served at all. A stopping proxy may mark it as refused. It needs the lock.
+func (c *conn) admitRequest(k *RequestType, r *Request) bool {
 	l := &c.draining
-	l.hasSent = l.hasSent || r.isSend()
+	l.hasSentMessages = l.hasSentMessages || r.isSend()
 	if r.Language == frame.Java {
 		l.javaVersion = r.Version
 	}
 	switch {
-	case !syncx.IsClosed(c.s.stopping) || k.runsOnReader:
-	case l.ending && !r.mayBeOneWay():
+	case !syncx.IsClosed(c.server.stopping) || k.runsOnReader:
+	case l.dropsRequests && !r.mayBeOneWay():
 		return false
 	case l.javaVersion >= firstGoAwayVersion && !r.OneWay():
-		r.refused, l.gotGoAway = errGoAway, true
-	case !slices.ContainsFunc(c.s.ProducerRequests(), func(p RequestType) bool { return p.Code == k.Code }):
-		r.refused = errStopping
+		r.refusal, l.gotGoAway = errGoAway, true
+	case !slices.ContainsFunc(c.server.ProducerRequests(), func(p RequestType) bool { return p.Code == k.Code }):
+		r.refusal = errStopping
 	}
 	if r.OneWay() {
 		c.endIfBetweenSends(r)
 	} else {
-		l.unanswered++
+		l.unansweredRequests++
 		l.awaitsAnswers = l.awaitsAnswers || r.isSend()
 	}
 	return true
@@ -77,9 +77,9 @@ func (c *conn) admit(k *RequestType, r *Request) bool {
 
 // endIfBetweenSends lets drain end the connection if r is a send and no answer is outstanding. It needs the lock.
 func (c *conn) endIfBetweenSends(r *Request) {
-	if l := &c.draining; l.endAfterSend && l.unanswered == 0 && r.isSend() {
-		l.ending = true
-		c.progress.Fire()
+	if l := &c.draining; l.endAfterSend && l.unansweredRequests == 0 && r.isSend() {
+		l.dropsRequests = true
+		c.stateChanged.Fire()
 	}
 }
 
@@ -91,44 +91,44 @@ func (c *conn) drain() {
 	c.mu.Lock()
 	was := c.draining
 	c.mu.Unlock()
-	if was.hasSent && was.javaVersion >= firstGoAwayVersion {
+	if was.hasSentMessages && was.javaVersion >= firstGoAwayVersion {
 		c.awaitFor(goAwayGrace, func() bool { return false })
 	}
 	c.awaitFor(goAwayGrace, func() bool {
 		c.draining.endAfterSend, was = true, c.draining
-		return c.draining.ending || c.draining.gotGoAway || !c.draining.hasSent
+		return c.draining.dropsRequests || c.draining.gotGoAway || !c.draining.hasSentMessages
 	})
-	if was.hasSent && was.gotGoAway { // the client fails its request if it sees the end before it has acted on GO_AWAY
+	if was.hasSentMessages && was.gotGoAway { // a client fails its request if it sees the end before acting on GO_AWAY
 		c.awaitFor(goAwayGrace, func() bool { return false })
 	}
 	c.awaitFor(requestTimeout, func() bool {
-		c.draining.ending = true
-		return c.draining.unanswered == 0
+		c.draining.dropsRequests = true
+		return c.draining.unansweredRequests == 0
 	})
 	defer time.AfterFunc(lastWriteTimeout, c.close).Stop()
-	written := c.await(c.closed, func() bool {
+	written := c.awaitCondition(c.closed, func() bool {
 		c.draining.writesClosed, was = !c.writing, c.draining
 		return c.draining.writesClosed
 	})
-	if !written || !was.hasSent {
+	if !written || !was.hasSentMessages {
 		return
 	}
 	if was.awaitsAnswers && firstJava4Version <= was.javaVersion && was.javaVersion < firstGoAwayVersion {
-		_, _ = c.nc.Write([]byte(brokenFrame)) // a failure ends the reader too
+		_, _ = c.netConn.Write([]byte(brokenFrame)) // a failure ends the reader too
 	}
-	if grpcx.CloseWrite(c.nc) == nil {
+	if grpcx.CloseWrite(c.netConn) == nil {
 		<-c.closed
 	}
 }
 
-// awaitFor is like await, but gives up after limit, or when the connection is closed.
+// awaitFor is like awaitCondition, but gives up after limit, or when the connection is closed.
 func (c *conn) awaitFor(limit time.Duration, done func() bool) {
 	over := false
 	defer time.AfterFunc(limit, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		over = true
-		c.progress.Fire()
+		c.stateChanged.Fire()
 	}).Stop()
-	c.await(c.closed, func() bool { return done() || over })
+	c.awaitCondition(c.closed, func() bool { return done() || over })
 }

@@ -9,15 +9,15 @@ import (
 
 func TestAConnectionOutlastsALateGoAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &conn{s: new(Server), closed: make(chan struct{}), abandonSends: func() {}}
+		c := &conn{server: new(Server), closed: make(chan struct{}), abandonSends: func() {}}
 		c.close = sync.OnceFunc(func() { close(c.closed) })
-		c.draining = drainState{javaVersion: firstGoAwayVersion, hasSent: true}
+		c.draining = drainState{javaVersion: firstGoAwayVersion, hasSentMessages: true}
 		const late = goAwayGrace * 3 / 2
 		time.AfterFunc(late, func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			c.draining.gotGoAway = true
-			c.progress.Fire()
+			c.stateChanged.Fire()
 		})
 		began := time.Now()
 		c.drain()

@@ -26,50 +26,50 @@ type groups struct {
 	brokers []*Broker
 	proxyID uint64 // the number by which the coordinators know this proxy
 
-	mu      sync.Mutex // guards the following, with all groups and memberships
-	all     map[string]*group
-	dirty   map[*Broker]map[string]bool    // the groups to report; nil while the broker group has no stream
-	rosters map[*Broker]map[string]*roster // by group, also for the groups without a client here
+	mu         sync.Mutex // guards the following, with all groups and memberships
+	byName     map[string]*group
+	unreported map[*Broker]map[string]bool    // the groups to report; nil while the broker group has no stream
+	rosters    map[*Broker]map[string]*roster // by group, also for the groups without a client here
 }
 
 type group struct {
-	name        string
-	memberships map[*conn]*membership
-	views       map[*Broker]*groupView
-	locks       map[lockedQueue]heldLock
-	changed     syncx.Broadcast // fires when a coordinator has sent a view
+	name             string
+	memberships      map[*conn]*membership
+	coordinatorViews map[*Broker]*groupView
+	locks            map[lockedQueue]heldLock
+	viewChanged      syncx.Broadcast // fires when a coordinator has sent a view
 }
 
 // groupView is a coordinator's latest list of the members of a consumer group.
 type groupView struct {
 	*configsyncv1.PullerView
-	current       bool // the stream that brought the view is still open
+	isStreamOpen  bool // the stream that brought the view is still open
 	servesClassic bool // in the last certain view, no gRPC consumers blocked the group
 }
 
 // membership is the state of one connection in one consumer group.
 type membership struct {
 	*group
-	member       *member                        // nil: no heartbeat has named the group
-	heartbeats   *configsyncv1.PullerHeartbeats // sums up the member's heartbeats; never changed in place
-	activeAt     time.Time                      // when the client last acted as a member on this connection
-	suspended    bool                           // the member is not reported until it is active again
-	unidentified unidentifiedClient
-	awaitsFilter bool      // a pull waits for a roster
-	cachedIn     []*cursor // the cursors that cache the memberState
+	member         *member                        // nil: no heartbeat has named the group
+	heartbeats     *configsyncv1.PullerHeartbeats // sums up the member's heartbeats; never changed in place
+	activeAt       time.Time                      // when the client last acted as a member on this connection
+	suspended      bool                           // the member is not reported until it is active again
+	unidentified   unidentifiedClient
+	awaitsFilter   bool      // a pull waits for a roster
+	cachingCursors []*cursor // the cursors that cache the memberState
 }
 
 // unidentifiedClient describes a client that pulls or commits before a heartbeat on its connection has named the group.
 type unidentifiedClient struct {
-	until        time.Time // by when the heartbeat is due
-	firstRequest int32     // the number of the first such request
-	hasMoved     bool      // the client may be a member that has come from another connection
+	heartbeatDeadline time.Time // by when the heartbeat is due
+	firstOpaque       int32     // the number of the first such request
+	mayBeMovedMember  bool      // the client may be a member that has come from another connection
 }
 
 func newGroups(brokers []*Broker) *groups {
 	gs := &groups{
-		brokers: brokers, proxyID: rand.Uint64() | 1, all: map[string]*group{},
-		dirty: map[*Broker]map[string]bool{}, rosters: map[*Broker]map[string]*roster{},
+		brokers: brokers, proxyID: rand.Uint64() | 1, byName: map[string]*group{},
+		unreported: map[*Broker]map[string]bool{}, rosters: map[*Broker]map[string]*roster{},
 	}
 	for _, b := range brokers {
 		gs.rosters[b] = map[string]*roster{}
@@ -88,12 +88,12 @@ func (gs *groups) ensureMembership(c *conn, name string) (*membership, error) {
 	if !c.chargeMemory(membershipCost) {
 		return nil, errBusy
 	}
-	g := gs.all[name]
+	g := gs.byName[name]
 	if g == nil {
-		g = &group{name: name, memberships: map[*conn]*membership{}, views: map[*Broker]*groupView{}}
-		gs.all[name] = g
+		g = &group{name: name, memberships: map[*conn]*membership{}, coordinatorViews: map[*Broker]*groupView{}}
+		gs.byName[name] = g
 		gs.markDirty(name)
-		c.s.connectCoordinators()
+		c.server.connectCoordinators()
 	}
 	if c.memberships == nil {
 		c.memberships = map[string]*membership{}
@@ -105,15 +105,15 @@ func (gs *groups) ensureMembership(c *conn, name string) (*membership, error) {
 
 // markDirty schedules a report of a consumer group to all coordinators. It needs the lock.
 func (gs *groups) markDirty(name string) {
-	for b, names := range gs.dirty {
+	for b, names := range gs.unreported {
 		names[name] = true
 		b.reportsDue.Send()
 	}
 }
 
-// heartbeat replaces the members of a connection. It returns the groups that the client has joined and that commit
+// applyHeartbeat replaces the members of a connection. It returns the groups that the client has joined and that commit
 // offsets, and the groups that it has left. request is the number of the heartbeat.
-func (gs *groups) heartbeat(c *conn, request int32, members map[string]*member) (joined, left []string, _ error) {
+func (gs *groups) applyHeartbeat(c *conn, request int32, members map[string]*member) (joined, left []string, _ error) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	growth := 0
@@ -121,10 +121,10 @@ func (gs *groups) heartbeat(c *conn, request int32, members map[string]*member) 
 		if _, err := gs.ensureMembership(c, name); err != nil {
 			return nil, nil, err
 		}
-		growth += m.size()
+		growth += m.memorySize()
 	}
 	for _, p := range c.memberships {
-		growth -= p.member.size()
+		growth -= p.member.memorySize()
 	}
 	if !c.chargeMemory(growth) {
 		return nil, nil, errBusy
@@ -132,7 +132,7 @@ func (gs *groups) heartbeat(c *conn, request int32, members map[string]*member) 
 	now := time.Now()
 	for name, p := range c.memberships {
 		before, m := p.member, members[name]
-		if m == nil && (before != nil || now.Before(p.unidentified.until)) {
+		if m == nil && (before != nil || now.Before(p.unidentified.heartbeatDeadline)) {
 			left = append(left, name)
 		}
 		if gs.setMember(p, m, request, now) || !c.hasRecentHeartbeat(now) {
@@ -162,8 +162,9 @@ func (gs *groups) setMember(p *membership, m *member, request int32, now time.Ti
 		return before != nil
 	}
 	gs.recordActivity(p, now)
-	p.heartbeats = gs.nextHeartbeats(p, m, request)
-	return before == nil || !proto.Equal(before.Puller, m.Puller) || len(before.topics) != len(m.topics) ||
+	p.heartbeats = gs.summarizeHeartbeats(p, m, request)
+	return before == nil || !proto.Equal(before.Puller, m.Puller) ||
+		len(before.subscriptions) != len(m.subscriptions) ||
 		earlier.GetVersion() != p.heartbeats.GetVersion() || earlier.GetOutdated() != p.heartbeats.GetOutdated()
 }
 
@@ -177,8 +178,8 @@ func (c *conn) notifyRebalance(group string) {
 	c.pushRequest(membersChanged, map[string]string{"consumerGroup": group}, nil, nil)
 }
 
-// membersAt returns the members that use a connection, by group.
-func (gs *groups) membersAt(c *conn) map[string]*member {
+// membersOnConn returns the members that use a connection, by group.
+func (gs *groups) membersOnConn(c *conn) map[string]*member {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	found := map[string]*member{}
@@ -195,7 +196,7 @@ func (gs *groups) connectionsOf(name string) map[*conn]*member {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	found := map[*conn]*member{}
-	if g := gs.all[name]; g != nil {
+	if g := gs.byName[name]; g != nil {
 		for c, p := range g.memberships {
 			found[c] = p.member
 		}
@@ -207,7 +208,7 @@ func (gs *groups) leave(c *conn, name string) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	if p := c.memberships[name]; p != nil {
-		c.chargeMemory(-membershipCost - p.member.size())
+		c.chargeMemory(-membershipCost - p.member.memorySize())
 		gs.remove(c, p)
 	}
 }
@@ -225,7 +226,7 @@ func (gs *groups) remove(c *conn, p *membership) {
 	delete(c.memberships, p.name)
 	delete(p.memberships, c)
 	if len(p.memberships) == 0 {
-		delete(gs.all, p.name)
+		delete(gs.byName, p.name)
 	}
 	gs.markDirty(p.name)
 }
@@ -237,8 +238,8 @@ type memberState struct {
 	heartbeats    *configsyncv1.PullerHeartbeats
 	hasHeartbeat  bool
 	blockedByGRPC bool // gRPC consumers are using the group
-	newcomer      bool // the client has sent no heartbeat yet, and matches no known member
-	onlyMember    bool
+	isNewcomer    bool // the client has sent no heartbeat yet, and matches no known member
+	isSoleMember  bool
 	subscription  *subscription // is set only in a cursor's cache, for the cursor's topic
 }
 
@@ -250,33 +251,33 @@ func (gs *groups) memberState(r *Request, name string, consumes bool) (memberSta
 	if err != nil {
 		return memberState{}, err
 	}
-	hasHeartbeat := r.conn.hasRecentHeartbeat(r.began)
+	hasHeartbeat := r.conn.hasRecentHeartbeat(r.startedAt)
 	if consumes {
-		gs.recordActivity(p, r.began)
+		gs.recordActivity(p, r.startedAt)
 	}
-	if consumes && p.member == nil && !hasHeartbeat && p.unidentified.until.IsZero() {
-		gs.awaitHeartbeat(p, r.Opaque)
+	if consumes && p.member == nil && !hasHeartbeat && p.unidentified.heartbeatDeadline.IsZero() {
+		gs.expectHeartbeat(p, r.Opaque)
 	}
 	excluded := p.isBlockedByGRPC() && (p.member == nil || !p.member.GetBroadcasting())
 	alone := p.member != nil && p.isOnlyMember(p.member.GetClientId())
-	newcomer := r.began.Before(p.unidentified.until) && !p.unidentified.hasMoved
+	newcomer := r.startedAt.Before(p.unidentified.heartbeatDeadline) && !p.unidentified.mayBeMovedMember
 	st := memberState{p.group, p.member, p.heartbeats, hasHeartbeat, excluded, newcomer, alone, nil}
 	if consumes && hasHeartbeat && p.member != nil && r.pull != nil && r.pull.cursor != nil {
-		p.cacheState(r.pull.cursor, st, r.began)
+		p.cacheState(r.pull.cursor, st, r.startedAt)
 	}
 	return st, nil
 }
 
-// awaitHeartbeat has a client reported as unidentified until its heartbeat is overdue. It needs the lock.
-func (gs *groups) awaitHeartbeat(p *membership, request int32) {
+// expectHeartbeat has a client reported as unidentified until its heartbeat is overdue. It needs the lock.
+func (gs *groups) expectHeartbeat(p *membership, request int32) {
 	name := p.name
-	p.unidentified = unidentifiedClient{until: time.Now().Add(heartbeatTimeout), firstRequest: request}
+	p.unidentified = unidentifiedClient{heartbeatDeadline: time.Now().Add(heartbeatTimeout), firstOpaque: request}
 	gs.matchMovedMember(p)
 	gs.markDirty(name)
 	time.AfterFunc(heartbeatTimeout, func() {
 		gs.mu.Lock()
 		defer gs.mu.Unlock()
-		if gs.all[name] != nil {
+		if gs.byName[name] != nil {
 			gs.markDirty(name)
 		}
 	})
@@ -284,12 +285,12 @@ func (gs *groups) awaitHeartbeat(p *membership, request int32) {
 
 // isOnlyMember reports whether the coordinators know of no other member than this one.
 func (g *group) isOnlyMember(id string) bool {
-	for _, v := range g.views {
+	for _, v := range g.coordinatorViews {
 		if ids := v.GetClientIds(); len(ids) > 1 || len(ids) == 1 && ids[0] != id {
 			return false
 		}
 	}
-	return len(g.views) > 0
+	return len(g.coordinatorViews) > 0
 }
 
 // servesBroker reports whether routes name the connection's port for a broker group. Clients connect to each port.
@@ -297,12 +298,12 @@ func (c *conn) servesBroker(b *Broker) bool {
 	if c.portBroker != nil {
 		return c.portBroker == b
 	}
-	_, hasPort := c.s.o.Ports[b.Name]
+	_, hasPort := c.server.opts.PortByBroker[b.Name]
 	return !hasPort
 }
 
 func (g *group) isBlockedByGRPC() bool {
-	for _, v := range g.views {
+	for _, v := range g.coordinatorViews {
 		if v.GetExcluded() {
 			return true
 		}
@@ -326,37 +327,37 @@ func (gs *groups) members(c *conn, name string) (ids []string, changed <-chan st
 			"the group %s is consumed by gRPC clients; classic ones get messages when the last of these has left", name)
 	}
 	for _, b := range gs.brokers {
-		if v := p.views[b]; v != nil && v.current && v.GetCertain() {
+		if v := p.coordinatorViews[b]; v != nil && v.isStreamOpen && v.GetCertain() {
 			if p.member == nil || slices.Contains(v.GetClientIds(), p.member.GetClientId()) {
 				ids = v.GetClientIds()
 			}
 			break
 		}
 	}
-	return ids, p.changed.Next(), nil
+	return ids, p.viewChanged.Next(), nil
 }
 
 // applyView takes a coordinator's view of a group, and returns the connections that an offset reset may affect.
 func (gs *groups) applyView(b *Broker, news *configsyncv1.PullerView) (moved []*conn) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	g := gs.all[news.GetGroup()]
+	g := gs.byName[news.GetGroup()]
 	if g == nil {
 		return nil
 	}
-	before := cmp.Or(g.views[b], &groupView{})
-	v := &groupView{PullerView: news, current: true, servesClassic: before.servesClassic}
+	before := cmp.Or(g.coordinatorViews[b], &groupView{})
+	v := &groupView{PullerView: news, isStreamOpen: true, servesClassic: before.servesClassic}
 	if news.GetCertain() {
 		v.servesClassic = !news.GetExcluded()
 	}
-	g.views[b] = v
-	g.changed.Fire()
+	g.coordinatorViews[b] = v
+	g.viewChanged.Fire()
 	for c, p := range g.memberships {
 		p.dropCachedState()
 		if before.GetExcluded() != news.GetExcluded() {
 			c.wakePulls()
 		}
-		if (p.member != nil || !p.unidentified.until.IsZero()) && news.GetCertain() {
+		if (p.member != nil || !p.unidentified.heartbeatDeadline.IsZero()) && news.GetCertain() {
 			c.notifyRebalance(g.name)
 		}
 		if before.GetResetEpoch() != news.GetResetEpoch() {

@@ -14,15 +14,16 @@ import (
 func TestALongIDIsLeftOutAfterACoordinatorHasRefusedIt(t *testing.T) {
 	b, now := new(Broker), time.Now()
 	g := &group{
-		memberships: map[*conn]*membership{}, views: map[*Broker]*groupView{b: {}}, locks: map[lockedQueue]heldLock{},
+		memberships: map[*conn]*membership{}, coordinatorViews: map[*Broker]*groupView{b: {}},
+		locks: map[lockedQueue]heldLock{},
 	}
 	for i, id := range []string{"short", strings.Repeat("i", 256)} {
 		g.memberships[&conn{portBroker: b}] = &membership{member: &member{Puller: &configsyncv1.Puller{ClientId: id}}}
-		g.locks[lockedQueue{b, queue{"T", int32(i)}}] = heldLock{owner: id, at: now}
+		g.locks[lockedQueue{b, queue{"T", int32(i)}}] = heldLock{owner: id, renewedAt: now}
 	}
 	for field, want := range map[string]int{"client_id": 1, "group": 2} {
 		b.needsShortIDs.Store(isClientIDRefusal(grpcx.ToStatus(errdefs.Invalid(field, "is too long"))))
-		if r := g.report(b, now); len(r.GetPullers()) != want || len(r.GetLocks()) != want {
+		if r := g.buildReport(b, now); len(r.GetPullers()) != want || len(r.GetLocks()) != want {
 			t.Errorf("after a refusal of %s the report is %v", field, r)
 		}
 	}
@@ -32,10 +33,10 @@ func TestAConnectionThatAMemberHasLeftDoesNotKeepItForEver(t *testing.T) {
 	b, now := new(Broker), time.Now()
 	gs, g := newGroups(nil), &group{name: "G"}
 	p := &membership{group: g, member: &member{Puller: &configsyncv1.Puller{ClientId: "a"}}, activeAt: now}
-	gs.all["G"], g.memberships = g, map[*conn]*membership{{portBroker: b}: p}
+	gs.byName["G"], g.memberships = g, map[*conn]*membership{{portBroker: b}: p}
 	isReportedAfter := func(silence time.Duration) bool {
 		gs.suspendSilent(now.Add(silence))
-		return len(g.report(b, now).GetPullers()) == 1
+		return len(g.buildReport(b, now).GetPullers()) == 1
 	}
 	if !isReportedAfter(memberTimeout-1) || isReportedAfter(memberTimeout) {
 		t.Error("the member does not end after silenceTime")
@@ -60,8 +61,8 @@ func TestOnlyAFreshLockIsRenewedDuringAHandover(t *testing.T) {
 		"another connection": {heldLock{"a", "there", now}, &now, false},
 	} {
 		b, gs := new(Broker), newGroups(nil)
-		b.handoverSince.Store(c.changing)
-		gs.all["G"] = &group{locks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: c.held}}
+		b.coordinatorStopAt.Store(c.changing)
+		gs.byName["G"] = &group{locks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: c.held}}
 		req := &configsyncv1.LockQueuesRequest{
 			Group: "G", ClientId: "a", Address: "here", Renewal: true, Queues: []*configsyncv1.TopicQueue{{Topic: "T"}},
 		}
@@ -75,8 +76,8 @@ func TestALockThatHasPassedOnElsewhereIsNotReported(t *testing.T) {
 	for owner, want := range map[string]int{"a": 1, "b": 0} {
 		b := new(Broker)
 		gs := newGroups([]*Broker{b})
-		gs.all["G"] = &group{
-			name: "G", views: map[*Broker]*groupView{b: {}},
+		gs.byName["G"] = &group{
+			name: "G", coordinatorViews: map[*Broker]*groupView{b: {}},
 			locks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: {"a", "here", time.Now()}},
 		}
 		lock := &configsyncv1.QueueLock{ClientId: owner, Queue: &configsyncv1.TopicQueue{Topic: "T"}}

@@ -57,8 +57,8 @@ func (e *javaEnum) UnmarshalJSON(text []byte) error {
 // member is a consumer as its last heartbeat describes it. It is never changed.
 type member struct {
 	*configsyncv1.Puller
-	topics map[string]*subscription
-	caller access.Caller
+	subscriptions map[string]*subscription
+	caller        access.Caller
 }
 
 // parseHeartbeat returns a heartbeat, and its consumers by group.
@@ -78,8 +78,8 @@ func (r *Request) parseHeartbeat() (data heartbeatData, members map[string]*memb
 }
 
 func (r *Request) newMember(id string, c consumerData) *member {
-	m := &member{caller: r.Caller, topics: map[string]*subscription{}, Puller: &configsyncv1.Puller{
-		ClientId: id, Address: r.conn.remote, Language: r.Language.String(), Version: r.Version,
+	m := &member{caller: r.Caller, subscriptions: map[string]*subscription{}, Puller: &configsyncv1.Puller{
+		ClientId: id, Address: r.conn.remoteText, Language: r.Language.String(), Version: r.Version,
 		Broadcasting: c.MessageModel == "BROADCASTING" || c.MessageModel == "0",
 		ConsumeType:  "CONSUME_PASSIVELY", ConsumeFrom: fromLast,
 	}}
@@ -99,23 +99,23 @@ func (r *Request) newMember(id string, c consumerData) *member {
 		}
 		sub := newSubscription(data.SubString, data.ExpressionType)
 		sub.version, _ = data.SubVersion.Int64() // 0 where there is none
-		m.topics[data.Topic] = sub
+		m.subscriptions[data.Topic] = sub
 		if len(m.GetSubscriptions()) < maxReportedSubscriptions {
 			m.Subscriptions = append(m.Subscriptions, &configsyncv1.PullerSubscription{
-				Topic: data.Topic, Expression: fmt.Sprintf("%.256s", data.SubString), Sql: sub.sql,
+				Topic: data.Topic, Expression: fmt.Sprintf("%.256s", data.SubString), Sql: sub.isSQL,
 			})
 		}
 	}
 	return m
 }
 
-// size estimates what a member holds, with its parsed filters, in bytes.
-func (m *member) size() (n int) {
+// memorySize estimates what a member holds, with its parsed filters, in bytes.
+func (m *member) memorySize() (n int) {
 	if m == nil {
 		return 0
 	}
-	for topic, sub := range m.topics {
-		n += 256 + len(topic) + sub.size()
+	for topic, sub := range m.subscriptions {
+		n += 256 + len(topic) + sub.memorySize()
 	}
 	return n + 512 + len(m.GetClientId())
 }
@@ -127,7 +127,7 @@ func (s *Server) heartbeat(_ context.Context, r *Request) (Answer, error) {
 		return Answer{}, r.Err
 	}
 	c := r.conn
-	joined, left, err := s.groups.heartbeat(c, r.Opaque, members)
+	joined, left, err := s.groups.applyHeartbeat(c, r.Opaque, members)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -149,7 +149,7 @@ func (s *Server) heartbeat(_ context.Context, r *Request) (Answer, error) {
 		r.leaveAtOtherProxies(data.ClientID, group)
 	}
 	if len(joined) > 0 && c.chargeMemory(requestCost) {
-		c.spawn(requestCost, func() { s.createGroups(c, joined) })
+		c.runInBackground(requestCost, func() { s.createGroups(c, joined) })
 	}
 	return Answer{}, nil
 }
@@ -169,9 +169,9 @@ func (s *Server) createGroups(c *conn, groups []string) {
 	})
 }
 
-// unregister takes a client out of a group.
-func (s *Server) unregister(ctx context.Context, r *Request) (Answer, error) {
-	id := r.Text("clientID")
+// unregisterClient takes a client out of a group.
+func (s *Server) unregisterClient(ctx context.Context, r *Request) (Answer, error) {
+	id := r.RequiredField("clientID")
 	if r.Err != nil {
 		return Answer{}, r.Err
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
 
-// TurnAway ends all connections and refuses new ones, until it is called with false. Clients turn to their next name
-// server only when they have no connection to this one.
-func (s *Server) TurnAway(on bool) {
+// SetRefusingConns ends all connections and refuses new ones, until it is called with false. Clients turn to their next
+// name server only when they have no connection to this one.
+func (s *Server) SetRefusingConns(on bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.refusesConns = on; !on {
@@ -22,12 +22,12 @@ func (s *Server) TurnAway(on bool) {
 	}
 }
 
-// Reconnect ends the connections, so that clients try their other addresses. It refuses no new connection, as that
-// could fail the start of a consumer which has no other proxy left.
-func (s *Server) Reconnect() {
+// ReconnectClients ends the connections, so that clients try their other addresses. It refuses no new connection, as
+// that could fail the start of a consumer which has no other proxy left.
+func (s *Server) ReconnectClients() {
 	now := s.isolationNow()
 	for _, c := range s.connections() {
-		if !c.goRoutes.isWorthKeeping(now) && !c.isNeededForJavaRoute(now) {
+		if !c.goRoutes.shouldKeepConn(now) && !c.isNeededForJavaRoute(now) {
 			go c.close() // Closing a TLS connection may block.
 		}
 	}
@@ -36,12 +36,12 @@ func (s *Server) Reconnect() {
 // ReconnectProducers ends the idle connections that have sent and never pulled, if they may have come through a load
 // balancer. An isolated proxy stays in its balancer, but their next connection may arrive at another proxy.
 func (s *Server) ReconnectProducers() {
-	if !slices.ContainsFunc(s.brokers, func(b *Broker) bool { return b.advertised != "" }) {
+	if !slices.ContainsFunc(s.brokers, func(b *Broker) bool { return b.advertisedAddr != "" }) {
 		return
 	}
 	for _, c := range s.connections() {
 		c.mu.Lock()
-		if c.routing.hasSent && !c.routing.hasPulled && c.running == 0 && !c.writing && !c.isOnInternalPort() {
+		if c.routing.hasSent && !c.routing.hasPulled && c.runningRequests == 0 && !c.writing && !c.isOnInternalPort() {
 			go c.close() // Closing a TLS connection may block.
 		}
 		c.mu.Unlock()
@@ -68,75 +68,77 @@ func (c *conn) awaitGoClientTimeout() error {
 	select {
 	case <-time.After(goRouteTimeout):
 	case <-c.closed:
-	case <-c.s.stopping:
+	case <-c.server.stopping:
 	}
 	return errRouteWithheld
 }
 
-// isolation records whether the proxy was recently cut off from the nodes, and whether it is alone (Options.Alone).
-type isolation struct {
-	at            time.Time
-	recent, alone bool
+// isolationState records whether the proxy was recently cut off from the nodes, and whether it is alone, which means
+// that it reaches no other proxy.
+type isolationState struct {
+	checkedAt                        time.Time
+	recentlyIsolated, reachesNoProxy bool
 }
 
-func (s *Server) isolationNow() isolation {
-	return isolation{at: time.Now(), recent: s.core.RecentlyIsolated(), alone: s.o.Alone()}
+func (s *Server) isolationNow() isolationState {
+	return isolationState{time.Now(), s.core.RecentlyIsolated(), s.opts.ReachesNoProxy()}
 }
 
 // goRouteHistory is what a Go client's requests for routes show about it. That client asks all its name servers in
 // turn, so it does not stay away from an isolated proxy.
 type goRouteHistory struct {
-	mu                          sync.Mutex
-	predatesIsolation, consumes bool
-	// wasAlreadyRunning says that the first request came early in this isolation, and not from a starting client.
-	wasAlreadyRunning bool
+	mu                            sync.Mutex
+	predatesIsolation, isConsumer bool
+	// clientWasRunning says that the first request came early in this isolation, and not from a starting client.
+	clientWasRunning bool
 	// These are the times of the first and the last request since the proxy is alone, and of the last skipped round.
-	first, last, skippedRoundAt time.Time
+	firstAskedAt, lastAskedAt, skippedRoundAt time.Time
 }
 
 // withholdsRoute records a request, and reports whether the client is better off without this proxy's route.
-func (g *goRouteHistory) withholdsRoute(topic string, number int32, now isolation) bool {
+func (g *goRouteHistory) withholdsRoute(topic string, number int32, now isolationState) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.consumes = g.consumes || isRetry(topic)
-	g.predatesIsolation = g.predatesIsolation || !now.recent
+	g.isConsumer = g.isConsumer || isRetryTopic(topic)
+	g.predatesIsolation = g.predatesIsolation || !now.recentlyIsolated
 	isStarting := 0 <= number && number < maxStartupRequests
-	g.wasAlreadyRunning = now.recent && (g.wasAlreadyRunning || g.last.IsZero() && !isStarting)
+	g.clientWasRunning = now.recentlyIsolated && (g.clientWasRunning || g.lastAskedAt.IsZero() && !isStarting)
 	switch {
-	case !now.alone:
-		g.first, g.skippedRoundAt = time.Time{}, time.Time{}
-	case g.first.IsZero():
-		g.first = now.at
-	case now.at.Sub(g.last) >= skippedRoundGap:
-		g.skippedRoundAt = now.at
+	case !now.reachesNoProxy:
+		g.firstAskedAt, g.skippedRoundAt = time.Time{}, time.Time{}
+	case g.firstAskedAt.IsZero():
+		g.firstAskedAt = now.checkedAt
+	case now.checkedAt.Sub(g.lastAskedAt) >= skippedRoundGap:
+		g.skippedRoundAt = now.checkedAt
 	}
-	g.last = now.at
+	g.lastAskedAt = now.checkedAt
 	return g.hasBetterRoute(now)
 }
 
 // hasBetterRoute is true for a producer with a route from before the isolation, and for any client that reaches a name
 // server which this proxy does not. It needs the lock.
-func (g *goRouteHistory) hasBetterRoute(now isolation) bool {
-	return now.recent && g.predatesIsolation && !g.consumes || now.at.Sub(g.skippedRoundAt) < nameServerCycle
+func (g *goRouteHistory) hasBetterRoute(now isolationState) bool {
+	return now.recentlyIsolated && g.predatesIsolation && !g.isConsumer ||
+		now.checkedAt.Sub(g.skippedRoundAt) < nameServerCycle
 }
 
-// prefersMaster reports whether the route is to name a silent master, as RocketMQ's name server would. The client is
-// probably a producer that asks here in its turn. It is not refused, because its process may be starting a consumer.
-func (g *goRouteHistory) prefersMaster() bool {
+// wantsSilentMaster reports whether the route is to name a silent master, as RocketMQ's name server would. The client
+// is probably a producer that asks here in its turn. It is not refused, because its process may be starting a consumer.
+func (g *goRouteHistory) wantsSilentMaster() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.wasAlreadyRunning && !g.consumes
+	return g.clientWasRunning && !g.isConsumer
 }
 
-// isWorthKeeping reports whether the connection shows, or may soon show, that its client has a better route.
-func (g *goRouteHistory) isWorthKeeping(now isolation) bool {
+// shouldKeepConn reports whether the connection shows, or may soon show, that its client has a better route.
+func (g *goRouteHistory) shouldKeepConn(now isolationState) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.hasBetterRoute(now) || now.at.Sub(g.first) < nameServerCycle
+	return g.hasBetterRoute(now) || now.checkedAt.Sub(g.firstAskedAt) < nameServerCycle
 }
 
 // The Java client 5 connects to its name server again within 3 s, and turns to the next one only if it has no
-// connection when it needs a route. So Reconnect does not take it away from an isolated proxy.
+// connection when it needs a route. So ReconnectClients does not take it away from an isolated proxy.
 
 // firstJava5Version is the version 5.0.0 of the Java client.
 const firstJava5Version = 413
@@ -150,31 +152,31 @@ func (r *Request) staysWithNameServer() bool {
 
 // javaRouteHistory is what the route requests of a Java client 5 show about that client.
 type javaRouteHistory struct {
-	predatesIsolation, consumes bool
+	predatesIsolation, isConsumer bool
 	// proxyWasAlone says that the proxy was alone at the last request.
 	proxyWasAlone bool
 	// A client that knows its name server by a host name works on a second connection. On this one, only its repeated
 	// request for firstTopic shows that it has a route.
-	firstTopic string
-	firstAsked time.Time
-	// hasNextTopic says that the client has a second topic, for which it could ask another name server.
-	hasNextTopic bool
+	firstTopic   string
+	firstAskedAt time.Time
+	// hasSecondTopic says that the client has a second topic, for which it could ask another name server.
+	hasSecondTopic bool
 }
 
 // withholdJavaRoute records a request for a route, and reports whether it is refused. The client then keeps the route
 // that it has. If it works at this proxy, its connection ends, so that it asks its next name server for its next topic.
-func (c *conn) withholdJavaRoute(topic string, now isolation) bool {
+func (c *conn) withholdJavaRoute(topic string, now isolationState) bool {
 	c.mu.Lock()
 	r := &c.routing
-	r.java.predatesIsolation = r.java.predatesIsolation || !now.recent
-	r.java.consumes = r.java.consumes || isRetry(topic)
-	r.java.proxyWasAlone = now.alone
-	if r.java.firstTopic == "" {
-		r.java.firstTopic, r.java.firstAsked = topic, now.at
+	r.javaHistory.predatesIsolation = r.javaHistory.predatesIsolation || !now.recentlyIsolated
+	r.javaHistory.isConsumer = r.javaHistory.isConsumer || isRetryTopic(topic)
+	r.javaHistory.proxyWasAlone = now.reachesNoProxy
+	if r.javaHistory.firstTopic == "" {
+		r.javaHistory.firstTopic, r.javaHistory.firstAskedAt = topic, now.checkedAt
 	}
-	r.java.hasNextTopic = r.java.hasNextTopic || topic != r.java.firstTopic
-	repeats := topic == r.java.firstTopic && now.at.Sub(r.java.firstAsked) >= routeRoundGap
-	hasBetter, mustMove := r.javaHasBetterRoute(now), r.javaMustMove() || repeats && r.javaOnlyFetchedRoutes(now)
+	r.javaHistory.hasSecondTopic = r.javaHistory.hasSecondTopic || topic != r.javaHistory.firstTopic
+	repeats := topic == r.javaHistory.firstTopic && now.checkedAt.Sub(r.javaHistory.firstAskedAt) >= routeRoundGap
+	hasBetter, mustMove := r.javaHasBetterRoute(now), r.javaNeedsOtherProxy() || repeats && r.javaOnlyFetchedRoutes(now)
 	c.mu.Unlock()
 	if mustMove && !hasBetter {
 		c.close()
@@ -183,22 +185,25 @@ func (c *conn) withholdJavaRoute(topic string, now isolation) bool {
 }
 
 // isNeededForJavaRoute reports whether withholdJavaRoute needs the connection for the client's next request.
-func (c *conn) isNeededForJavaRoute(now isolation) bool {
+func (c *conn) isNeededForJavaRoute(now isolationState) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.routing.javaHasBetterRoute(now) || c.routing.javaMustMove() || c.routing.javaOnlyFetchedRoutes(now)
+	return c.routing.javaHasBetterRoute(now) || c.routing.javaNeedsOtherProxy() || c.routing.javaOnlyFetchedRoutes(now)
 }
 
 // javaHasBetterRoute is true for a producer whose route from before the isolation names another proxy.
-func (r *routeState) javaHasBetterRoute(now isolation) bool {
-	routedHere := r.routeUsed || now.at.Sub(r.routedAt[""]) < routeLifetime
-	return now.recent && r.java.predatesIsolation && !r.java.consumes && !routedHere
+func (r *routeState) javaHasBetterRoute(now isolationState) bool {
+	routedHere := r.routeUsed || now.checkedAt.Sub(r.routedAt[""]) < routeLifetime
+	return now.recentlyIsolated && r.javaHistory.predatesIsolation && !r.javaHistory.isConsumer && !routedHere
 }
 
-// javaMustMove reports whether the client works at a proxy that is alone, and so should try another name server.
-func (r *routeState) javaMustMove() bool { return r.java.proxyWasAlone && (r.hasSent || r.hasPulled) }
+// javaNeedsOtherProxy reports whether the client works at a proxy that is alone, and so should try another name server.
+func (r *routeState) javaNeedsOtherProxy() bool {
+	return r.javaHistory.proxyWasAlone && (r.hasSent || r.hasPulled)
+}
 
 // javaOnlyFetchedRoutes is true at a proxy that is alone, for a connection that has only fetched routes to this proxy.
-func (r *routeState) javaOnlyFetchedRoutes(now isolation) bool {
-	return now.alone && r.java.hasNextTopic && !r.hasSent && !r.hasPulled && now.at.Sub(r.routedAt[""]) < routeLifetime
+func (r *routeState) javaOnlyFetchedRoutes(now isolationState) bool {
+	return now.reachesNoProxy && r.javaHistory.hasSecondTopic && !r.hasSent && !r.hasPulled &&
+		now.checkedAt.Sub(r.routedAt[""]) < routeLifetime
 }

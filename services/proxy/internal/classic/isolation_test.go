@@ -26,8 +26,9 @@ func TestWhichGoClientsGetTheRouteOfAnIsolatedProxy(t *testing.T) {
 		g, began := &goRouteHistory{}, time.Now()
 		var served []int
 		for second := -60; second < 400; second++ {
-			now := isolation{began.Add(time.Duration(second) * time.Second), 0 <= second && second < 120, second >= 15}
-			if second > 0 && second%30 == 15 && !g.isWorthKeeping(now) {
+			checkedAt := began.Add(time.Duration(second) * time.Second)
+			now := isolationState{checkedAt, 0 <= second && second < 120, second >= 15}
+			if second > 0 && second%30 == 15 && !g.shouldKeepConn(now) {
 				g = &goRouteHistory{}
 			}
 			if slices.Contains(tc.asks, second) && !g.withholdsRoute(tc.topic, 1, now) {
@@ -41,11 +42,11 @@ func TestWhichGoClientsGetTheRouteOfAnIsolatedProxy(t *testing.T) {
 }
 
 func TestWhichGoClientsAreSentToASilentMaster(t *testing.T) {
-	early, late := isolation{time.Now(), true, true}, isolation{time.Now(), false, true}
+	early, late := isolationState{time.Now(), true, true}, isolationState{time.Now(), false, true}
 	for name, tc := range map[string]struct {
 		firstNumber int32
 		secondTopic string
-		then        isolation
+		then        isolationState
 		want        bool
 	}{
 		"a producer in its turn":       {500, "refunds", early, true},
@@ -55,8 +56,8 @@ func TestWhichGoClientsAreSentToASilentMaster(t *testing.T) {
 	} {
 		var g goRouteHistory
 		withheld := g.withholdsRoute("orders", tc.firstNumber, early) || g.withholdsRoute(tc.secondTopic, 600, tc.then)
-		if withheld || g.prefersMaster() != tc.want {
-			t.Errorf("%s: withheld %t, sent to the master %t", name, withheld, g.prefersMaster())
+		if withheld || g.wantsSilentMaster() != tc.want {
+			t.Errorf("%s: withheld %t, sent to the master %t", name, withheld, g.wantsSilentMaster())
 		}
 	}
 }
@@ -76,8 +77,8 @@ func TestOnlyProducersBehindABalancerAreMadeToReconnect(t *testing.T) {
 		{"", []int32{send}, 0, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s, closed := &Server{brokers: []*Broker{{advertised: tc.advertised}}}, false
-			c := &conn{s: s, running: tc.running, close: func() { closed = true }}
+			s, closed := &Server{brokers: []*Broker{{advertisedAddr: tc.advertised}}}, false
+			c := &conn{server: s, runningRequests: tc.running, close: func() { closed = true }}
 			s.conns = map[*conn]bool{c: true}
 			for _, code := range tc.codes {
 				c.routing.observeRequest(&Request{Command: &frame.Command{Code: code}})
@@ -92,11 +93,12 @@ func TestOnlyProducersBehindABalancerAreMadeToReconnect(t *testing.T) {
 
 func TestWhichJavaClientsGetTheRouteOfAnIsolatedProxy(t *testing.T) {
 	at := time.Now()
-	healthy, early, late := isolation{at: at}, isolation{at, true, true}, isolation{at, false, true}
+	healthy := isolationState{checkedAt: at}
+	early, late := isolationState{at, true, true}, isolationState{at, false, true}
 	for name, tc := range map[string]struct {
 		askedBefore      string
 		routing          routeState
-		now              isolation
+		now              isolationState
 		withheld, closed bool
 	}{
 		"a producer at the master":        {"orders", routeState{}, early, true, false},
@@ -123,7 +125,7 @@ func TestWhichJavaClientsGetTheRouteOfAnIsolatedProxy(t *testing.T) {
 func TestAJavaClientThatKnowsItsNameServerByNameMovesOn(t *testing.T) {
 	closed := false
 	c := &conn{close: func() { closed = true }}
-	now := isolation{time.Now(), true, true}
+	now := isolationState{time.Now(), true, true}
 	for _, topic := range []string{"orders", "%RETRY%billing", "orders"} {
 		if c.withholdJavaRoute(topic, now) {
 			t.Fatalf("a client that starts gets no route of %s", topic)
@@ -133,7 +135,7 @@ func TestAJavaClientThatKnowsItsNameServerByNameMovesOn(t *testing.T) {
 	if !c.isNeededForJavaRoute(now) {
 		t.Error("Reconnect would forget that the client has its routes")
 	}
-	now.at = now.at.Add(30 * time.Second)
+	now.checkedAt = now.checkedAt.Add(30 * time.Second)
 	if c.withholdJavaRoute("invoices", now) {
 		t.Error("the route of a new topic is withheld")
 	}

@@ -33,10 +33,10 @@ type lockedQueue struct {
 // heldLock is a queue lock that the proxy remembers, to report it to the next coordinator.
 type heldLock struct {
 	owner, address string
-	at             time.Time
+	renewedAt      time.Time
 }
 
-func (s *Server) lock(ctx context.Context, r *Request) (Answer, error) {
+func (s *Server) lockQueues(ctx context.Context, r *Request) (Answer, error) {
 	held, err := s.changeLocks(ctx, r, false)
 	if err != nil { // after an empty list, clients would stop the queues that they hold
 		return Answer{}, err
@@ -44,7 +44,7 @@ func (s *Server) lock(ctx context.Context, r *Request) (Answer, error) {
 	return JSONAnswer(object{"lockOKMQSet": held})
 }
 
-func (s *Server) unlock(ctx context.Context, r *Request) (Answer, error) {
+func (s *Server) unlockQueues(ctx context.Context, r *Request) (Answer, error) {
 	_, err := s.changeLocks(ctx, r, true)
 	return Answer{}, err
 }
@@ -64,7 +64,7 @@ func (s *Server) changeLocks(ctx context.Context, r *Request, unlock bool) ([]Me
 	}
 	name := body.MQSet[0].BrokerName
 	req := &configsyncv1.LockQueuesRequest{
-		Group: body.ConsumerGroup, ClientId: body.ClientID, Unlock: unlock, Address: r.conn.remote,
+		Group: body.ConsumerGroup, ClientId: body.ClientID, Unlock: unlock, Address: r.conn.remoteText,
 	}
 	for _, q := range body.MQSet {
 		if q.BrokerName != name || s.broker(name) == nil {
@@ -77,7 +77,7 @@ func (s *Server) changeLocks(ctx context.Context, r *Request, unlock bool) ([]Me
 		ctx, cancel = context.WithTimeout(ctx, lockRequestTimeout)
 		defer cancel()
 	}
-	if err := r.locks.await(ctx, body.ConsumerGroup, name); err != nil {
+	if err := r.lockOrder.awaitEarlierUnlocks(ctx, body.ConsumerGroup, name); err != nil {
 		return nil, err
 	}
 	b := s.broker(name)
@@ -86,12 +86,12 @@ func (s *Server) changeLocks(ctx context.Context, r *Request, unlock bool) ([]Me
 		req.Heartbeats, req.Moved = st.heartbeats, st.member == nil
 	}
 	if unlock { // the next owner begins at the offsets of this one
-		if err := b.commits.flush(ctx); err != nil {
+		if err := b.committer.flush(ctx); err != nil {
 			return nil, err
 		}
 	}
 	queues, err := b.Coordinator.LockQueues(ctx, req)
-	if err != nil && isTransient(ctx, err) && r.fromGo() && s.groups.mayRenewLocally(b, req, time.Now()) {
+	if err != nil && isTransient(ctx, err) && r.fromGoClient() && s.groups.mayRenewLocally(b, req, time.Now()) {
 		return body.MQSet, nil
 	}
 	if errdefs.ReasonOf(err) == "LOCKS_UNKNOWN" {
@@ -129,7 +129,7 @@ func (c *conn) isLockRenewal(b *Broker, req *configsyncv1.LockQueuesRequest) boo
 func (gs *groups) recordLocks(b *Broker, req *configsyncv1.LockQueuesRequest, held []*configsyncv1.TopicQueue) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	g, now := gs.all[req.GetGroup()], time.Now()
+	g, now := gs.byName[req.GetGroup()], time.Now()
 	if g == nil {
 		return
 	}
@@ -151,9 +151,9 @@ func (gs *groups) recordLocks(b *Broker, req *configsyncv1.LockQueuesRequest, he
 func (gs *groups) isOrderly(name string) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	if g := gs.all[name]; g != nil {
+	if g := gs.byName[name]; g != nil {
 		for _, held := range g.locks {
-			if time.Since(held.at) < lockLifetime {
+			if time.Since(held.renewedAt) < lockLifetime {
 				return true
 			}
 		}
@@ -166,13 +166,14 @@ func (gs *groups) isOrderly(name string) bool {
 func (gs *groups) mayRenewLocally(b *Broker, req *configsyncv1.LockQueuesRequest, now time.Time) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	g, since := gs.all[req.GetGroup()], b.handoverSince.Load()
+	g, since := gs.byName[req.GetGroup()], b.coordinatorStopAt.Load()
 	if g == nil || since == nil || now.Sub(*since) >= localRenewalWindow || !req.GetRenewal() || req.GetUnlock() {
 		return false
 	}
 	for _, q := range req.GetQueues() {
 		held := g.locks[lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}]
-		if held.owner != req.GetClientId() || held.address != req.GetAddress() || now.Sub(held.at) >= maxLocalRenewalAge {
+		if held.owner != req.GetClientId() || held.address != req.GetAddress() ||
+			now.Sub(held.renewedAt) >= maxLocalRenewalAge {
 			return false
 		}
 	}
@@ -192,26 +193,27 @@ type pendingUnlock struct {
 // lockOrder ties a lock or an unlock to the earlier unlocks of its connection.
 type lockOrder struct {
 	earlierUnlocks []*pendingUnlock
-	unlock         *pendingUnlock // is nil for a lock.
+	ownUnlock      *pendingUnlock // is nil for a lock.
 }
 
 // orderLocks gives a lock or unlock request its lockOrder. The connection's reader calls it.
 func (c *conn) orderLocks(r *Request) {
-	for len(c.unlocks) > 0 && syncx.IsClosed(c.unlocks[0].ended) {
-		c.unlocks = c.unlocks[1:]
+	for len(c.pendingUnlocks) > 0 && syncx.IsClosed(c.pendingUnlocks[0].ended) {
+		c.pendingUnlocks = c.pendingUnlocks[1:]
 	}
-	r.locks = &lockOrder{earlierUnlocks: c.unlocks}
+	r.lockOrder = &lockOrder{earlierUnlocks: c.pendingUnlocks}
 	if r.Code == unlockQueues {
 		u := &pendingUnlock{decoded: syncx.NewEvent(), ended: make(chan struct{})}
-		r.locks.unlock, c.unlocks = u, append(c.unlocks, u)
+		r.lockOrder.ownUnlock, c.pendingUnlocks = u, append(c.pendingUnlocks, u)
 	}
 }
 
-// await lets a lock wait for the earlier unlocks of its consumer group in its broker group. An unlock does not wait.
-func (o *lockOrder) await(ctx context.Context, group, broker string) error {
-	if o.unlock != nil {
-		o.unlock.group, o.unlock.broker = group, broker
-		o.unlock.decoded.Fire()
+// awaitEarlierUnlocks lets a lock wait for the earlier unlocks of its consumer group in its broker group. An unlock
+// does not wait.
+func (o *lockOrder) awaitEarlierUnlocks(ctx context.Context, group, broker string) error {
+	if o.ownUnlock != nil {
+		o.ownUnlock.group, o.ownUnlock.broker = group, broker
+		o.ownUnlock.decoded.Fire()
 		return nil
 	}
 	for _, u := range o.earlierUnlocks {
@@ -228,10 +230,10 @@ func (o *lockOrder) await(ctx context.Context, group, broker string) error {
 	return nil
 }
 
-// end lets the locks behind an answered unlock go on. It does nothing for other requests.
-func (o *lockOrder) end() {
-	if o != nil && o.unlock != nil {
-		o.unlock.decoded.Fire()
-		close(o.unlock.ended)
+// finishUnlock lets the locks behind an answered unlock go on. It does nothing for other requests.
+func (o *lockOrder) finishUnlock() {
+	if o != nil && o.ownUnlock != nil {
+		o.ownUnlock.decoded.Fire()
+		close(o.ownUnlock.ended)
 	}
 }

@@ -60,7 +60,7 @@ func (s *Server) queryAssignment(ctx context.Context, r *Request) (Answer, error
 		return Answer{}, r.Err
 	}
 	t, fallback, err := s.topicForRoute(ctx, body.Topic)
-	if isRetry(body.Topic) && body.Topic != rocketmq.RetryPrefix+body.ConsumerGroup { // no pull would create it
+	if isRetryTopic(body.Topic) && body.Topic != rocketmq.RetryPrefix+body.ConsumerGroup { // no pull would create it
 		fallback = nil
 	}
 	if errors.Is(err, route.ErrNoTopic) || err == nil && fallback == nil && len(t.QueueDatas) == 0 {

@@ -51,7 +51,7 @@ func (s *Server) queryOffset(ctx context.Context, r *Request) (Answer, error) {
 	}
 	dropping := false
 	cursor.withPosition(func(p *position.Position) { dropping = p.IsDroppingQueue(time.Now()) })
-	if dropping && r.fromGo() {
+	if dropping && r.fromGoClient() {
 		return Answer{}, errors.Join(errDroppingQueue, errNotLogged)
 	}
 	at, err := s.groupOffset(ctx, q, st.member != nil)
@@ -59,7 +59,7 @@ func (s *Server) queryOffset(ctx context.Context, r *Request) (Answer, error) {
 		return Answer{}, err
 	}
 	from := fromLast
-	if st.member != nil && !isRetry(q.topic) {
+	if st.member != nil && !isRetryTopic(q.topic) {
 		from = st.member.GetConsumeFrom()
 	}
 	offset, atFirst := at.GetOffset(), at.GetStarted() || from == fromFirst || from == fromLast && at.GetBeginsAtFirst()
@@ -91,11 +91,11 @@ func (s *Server) groupOffset(
 	ctx context.Context, q groupQueue, forMember bool,
 ) (*configsyncv1.QueryPositionResponse, error) {
 	b := q.broker
-	if err := b.commits.flush(ctx); err != nil { // the queue's last owner may be at this proxy
+	if err := b.committer.flush(ctx); err != nil { // the queue's last owner may be at this proxy
 		return nil, err
 	}
 	at, err := b.Coordinator.Position(ctx, q.group, q.topic, q.id)
-	if err != nil || at.Offset != nil || at.GetStarted() || !forMember || len(s.brokers) == 1 || isRetry(q.topic) {
+	if err != nil || at.Offset != nil || at.GetStarted() || !forMember || len(s.brokers) == 1 || isRetryTopic(q.topic) {
 		return at, err
 	}
 	t, err := s.core.Topic(ctx, q.topic)
@@ -118,23 +118,23 @@ func (r *Request) isToolCommit() bool {
 	if !r.awaitsCommit() {
 		return false
 	}
-	m := r.conn.s.groups.membersAt(r.conn)[r.Fields["consumerGroup"]]
+	m := r.conn.server.groups.membersOnConn(r.conn)[r.Fields["consumerGroup"]]
 	return m == nil || m.GetConsumeType() == activeConsumer
 }
 
-// commit handles the commit of an offset. A consumer's commit is handled before the client's next request.
-func (s *Server) commit(ctx context.Context, r *Request) (Answer, error) {
+// commitOffset handles the commit of an offset. A consumer's commit is handled before the client's next request.
+func (s *Server) commitOffset(ctx context.Context, r *Request) (Answer, error) {
 	q, offset := r.groupQueue(), r.Number("commitOffset", cppUnknownOffset, math.MaxInt64)
 	if r.Err != nil || offset < 0 { // clients commit -1 for a queue that they have not read
 		return Answer{}, r.Err
 	}
 	// For 30 s after the loss of a connection, commits are all that the Java client 4 and the Go client send. At a VIP
 	// port no heartbeat will ever say whose commits they are.
-	st, err := s.groups.memberState(r, q.group, !r.awaitsCommit() && !r.conn.vip)
+	st, err := s.groups.memberState(r, q.group, !r.awaitsCommit() && !r.conn.onVIPPort)
 	if err != nil {
 		return Answer{}, err
 	}
-	if r.toolCommit {
+	if r.commitsForTool {
 		return Answer{}, s.commitForTool(ctx, r.conn, q, offset)
 	}
 	cursor, err := r.conn.cursor(q)
@@ -146,7 +146,7 @@ func (s *Server) commit(ctx context.Context, r *Request) (Answer, error) {
 
 // commitForTool sets an offset, even to a lower value, and returns when the offset is saved.
 func (s *Server) commitForTool(ctx context.Context, c *conn, q groupQueue, offset int64) error {
-	if err := q.broker.commits.flush(ctx); err != nil { // an older commit must not come after it
+	if err := q.broker.committer.flush(ctx); err != nil { // an older commit must not come after it
 		return err
 	}
 	send := func() (resp *configsyncv1.CommitBatchResponse, err error) {
@@ -155,7 +155,8 @@ func (s *Server) commitForTool(ctx context.Context, c *conn, q groupQueue, offse
 			Durable: true, Lower: true,
 		})
 		// A coordinator of release 3 names no session, and never lowers an offset.
-		if held := resp.GetOffsets(); len(held) == 1 && held[0] > offset && q.broker.serving.Load().GetSession() == 0 {
+		if held := resp.GetOffsets(); len(held) == 1 && held[0] > offset &&
+			q.broker.lastCoordinator.Load().GetSession() == 0 {
 			err = Refuse(SystemError, "the group stays at offset %d: upgrade %s, or use `tandemctl offset reset`",
 				held[0], q.broker.Name)
 		}
@@ -217,7 +218,7 @@ func (s *Server) minOffset(ctx context.Context, r *Request) (Answer, error) {
 	return offsetAnswer(resp.GetMinQueueOffset()), err
 }
 
-func (s *Server) earliestTime(ctx context.Context, r *Request) (Answer, error) {
+func (s *Server) earliestStoreTime(ctx context.Context, r *Request) (Answer, error) {
 	resp, err := r.searchOffset(ctx, math.MaxInt64)
 	if err != nil {
 		return Answer{}, err
@@ -252,7 +253,7 @@ func (b *Broker) SearchOffset(
 	ctx context.Context, topic string, id int32, from int64,
 ) (*storagev1.SearchOffsetResponse, error) {
 	req := &storagev1.SearchOffsetRequest{Topic: topic, QueueId: id, StoreTimestamp: max(from, 0)}
-	resp, err := AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.SearchOffsetResponse, error) {
+	resp, err := AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.SearchOffsetResponse, error) {
 		return m.SearchOffset(ctx, req)
 	})
 	if errdefs.ReasonOf(err) == "NO_QUEUE" {

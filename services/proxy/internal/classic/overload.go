@@ -37,49 +37,49 @@ const (
 	idleThreshold = 50 * time.Millisecond
 )
 
-// backlog estimates how long the sends of a connection have waited to be read. Its reader alone uses it.
-type backlog struct {
-	// heldBack is how long the proxy has kept the reader waiting since the client last had no backlog, less the time
+// sendBacklog estimates how long the sends of a connection have waited to be read. Its reader alone uses it.
+type sendBacklog struct {
+	// readDelay is how long the proxy has kept the reader waiting since the client last had no backlog, less the time
 	// for which the reader has waited for the client.
-	heldBack time.Duration
-	// minTransit is the lowest difference between a send's born time and its arrival, in ms. It includes the offset
+	readDelay time.Duration
+	// minTransitMs is the lowest difference between a send's born time and its arrival, in ms. It includes the offset
 	// between the client's and the proxy's clock.
-	minTransit int64
-	frames     int // counts the frames since the reader last passed the pacer
-	admission  admission
-	waitQueue  *readerWaitQueue // is where the reader has last waited, or nil.
+	minTransitMs      int64
+	framesSincePacing int // counts the frames since the reader last passed the pacer
+	lastAdmission     admission
+	waitQueue         *readerWaitQueue // is where the reader has last waited, or nil.
 }
 
-func newBacklog() backlog { return backlog{minTransit: math.MaxInt64} }
+func newBacklog() sendBacklog { return sendBacklog{minTransitMs: math.MaxInt64} }
 
-// age returns how long a send with this born time (in ms) has waited because of the proxy. Neither measure is enough
-// alone: heldBack also grows while a client keeps up, and a client's clock may jump.
-func (b *backlog) age(born int64, now time.Time) time.Duration {
+// sendDelay returns how long a send with this born time (in ms) has waited because of the proxy. Neither measure is
+// enough alone: readDelay also grows while a client keeps up, and a client's clock may jump.
+func (b *sendBacklog) sendDelay(born int64, now time.Time) time.Duration {
 	if born > 0 {
 		transit := now.UnixMilli() - born
-		if transit < b.minTransit || b.heldBack == 0 { // clocks drift apart while a connection lasts
-			b.minTransit = transit
+		if transit < b.minTransitMs || b.readDelay == 0 { // clocks drift apart while a connection lasts
+			b.minTransitMs = transit
 		}
-		if late := transit - b.minTransit; 0 <= late && late < b.heldBack.Milliseconds() {
-			b.heldBack = time.Duration(late) * time.Millisecond
+		if late := transit - b.minTransitMs; 0 <= late && late < b.readDelay.Milliseconds() {
+			b.readDelay = time.Duration(late) * time.Millisecond
 		}
 	}
-	return b.heldBack
+	return b.readDelay
 }
 
 // recordIdle subtracts a time for which the reader has waited for the client. Short ones count too: a client that
 // repeats its refused sends at once would otherwise be refused for ever.
-func (b *backlog) recordIdle(d time.Duration) {
-	if b.heldBack -= d; b.heldBack < 0 || d > idleThreshold {
-		b.heldBack, b.admission = 0, admission{}
+func (b *sendBacklog) recordIdle(d time.Duration) {
+	if b.readDelay -= d; b.readDelay < 0 || d > idleThreshold {
+		b.readDelay, b.lastAdmission = 0, admission{}
 	}
 }
 
 // awaitFrame waits for the first byte of a frame, and then until the CPU pacer lets the connection go on.
 func (c *conn) awaitFrame(in *bufio.Reader) error {
-	b, waits := &c.backlog, in.Buffered()+len(c.source.ahead) == 0
+	b, waits := &c.backlog, in.Buffered()+len(c.socketReader.readAhead) == 0
 	var began time.Time
-	if waits && (b.heldBack > 0 || b.admission.frames > 0) {
+	if waits && (b.readDelay > 0 || b.lastAdmission.framesLeft > 0) {
 		began = time.Now()
 	}
 	if _, err := in.Peek(1); err != nil {
@@ -89,50 +89,50 @@ func (c *conn) awaitFrame(in *bufio.Reader) error {
 		b.recordIdle(time.Since(began))
 	}
 	// The wait queue replaces the pacer. Both waits together would leave a send too little time.
-	b.admission.frames = max(b.admission.frames-1, 0)
-	if b.admission.frames > 0 || b.waitQueue != nil && b.waitQueue.length.Load() > 0 {
+	b.lastAdmission.framesLeft = max(b.lastAdmission.framesLeft-1, 0)
+	if b.lastAdmission.framesLeft > 0 || b.waitQueue != nil && b.waitQueue.length.Load() > 0 {
 		return nil
 	}
 	b.waitQueue = nil
-	b.frames++
-	due := waits || b.frames >= framesPerPass
-	if b.heldBack >= c.s.maxSendDelay() { // Refusals are cheap, so more frames fit into a pass.
-		due = b.frames >= 4*framesPerPass
+	b.framesSincePacing++
+	due := waits || b.framesSincePacing >= framesPerPass
+	if b.readDelay >= c.server.maxSendDelay() { // Refusals are cheap, so more frames fit into a pass.
+		due = b.framesSincePacing >= 4*framesPerPass
 	}
 	if due {
-		b.frames = 0
-		if b.heldBack > 0 || c.sendGroup.mustWrite { // The pacer is likely to hold the reader again.
+		b.framesSincePacing = 0
+		if b.readDelay > 0 || c.stagedSends.hasQueuedRefusals { // The pacer is likely to hold the reader again.
 			c.startSends()
 		}
-		b.heldBack += c.s.pacer.Pass()
+		b.readDelay += c.server.cpuPacer.Pass()
 	}
 	return nil
 }
 
 // maxSendDelay is how long a send may be held back. The rest of its time is for storing it.
-func (s *Server) maxSendDelay() time.Duration { return s.o.SendTimeout * 3 / 5 }
+func (s *Server) maxSendDelay() time.Duration { return s.opts.SendTimeout * 3 / 5 }
 
 // admitSend admits or refuses a send whose body, of that size, is still unread. It may wait for the byte budget of
 // large bodies. A send whose client would not learn of a refusal is only slowed.
 func (c *conn) admitSend(r *Request, size int) error {
-	s := c.s
-	born, _ := strconv.ParseInt(r.Field(r.sendFields().born), 10, 64) // readSend reports a malformed field.
+	s := c.server
+	born, _ := strconv.ParseInt(r.Field(r.sendFields().bornTime), 10, 64) // readSend reports a malformed field.
 	now := time.Now()
-	left := s.maxSendDelay() - c.backlog.age(born, now)
+	left := s.maxSendDelay() - c.backlog.sendDelay(born, now)
 	if r.mayBeOneWay() {
 		left, c.backlog.waitQueue = stallTimeout/2, nil
 	} else if b := s.overloadedBroker(r); left > 0 && b != nil {
 		admitted := c.awaitAdmission(b, left)
-		now, left = time.Now(), s.maxSendDelay()-c.backlog.heldBack
+		now, left = time.Now(), s.maxSendDelay()-c.backlog.readDelay
 		if !admitted {
 			left = 0
 		}
 	}
 	if left > 0 && size > ioChunkSize {
 		c.startSends()
-		r.reservation = r.sendBroker().reserveBody(min(int64(size), s.bodyBudgetSize()), left)
-		c.backlog.heldBack += time.Since(now)
-		if r.reservation == nil && !r.mayBeOneWay() {
+		r.bodyReservation = r.sendBroker().reserveBody(min(int64(size), s.bodyBudgetSize()), left)
+		c.backlog.readDelay += time.Since(now)
+		if r.bodyReservation == nil && !r.mayBeOneWay() {
 			left = 0
 		}
 	}
@@ -157,22 +157,22 @@ func (c *conn) answerOverloaded(r *Request) (mustWrite bool) {
 	if syncx.IsClosed(c.closed) || c.draining.writesClosed {
 		return false
 	}
-	c.out = growBuffer(c.out, headerRoom)
-	before := len(*c.out)
-	*c.out = overloadedHeader.Append(*c.out, r.Encoding, r.Opaque, 0)
-	return c.countQueued(len(*c.out) - before)
+	c.openChunk = growBuffer(c.openChunk, headerRoom)
+	before := len(*c.openChunk)
+	*c.openChunk = overloadedHeader.Append(*c.openChunk, r.Encoding, r.Opaque, 0)
+	return c.countQueued(len(*c.openChunk) - before)
 }
 
 // refuseOverloaded answers a send that admitSend has refused, and reports whether the caller must start write. It has
 // to cost far less than a stored send, or the refusals of an overload would starve the admitted sends of CPU.
 func (x *pendingSend) refuseOverloaded() (mustWrite bool) {
-	c, outcome := x.conn, core.Outcome{Method: x.kind.Name, Code: overloadedAnswer.Code.String()}
+	c, outcome := x.conn, core.Outcome{Method: x.requestType.Name, Code: overloadedAnswer.Code.String()}
 	x.startSpan(context.Background())
-	x.endSpan(overloadedAnswer, x.refused)
-	c.s.core.Measure(context.Background(), outcome, 0)
-	c.s.log(outcome, c, x.refused, levelOf(x.refused))
+	x.endSpan(overloadedAnswer, x.refusal)
+	c.server.core.Measure(context.Background(), outcome, 0)
+	c.server.logThrottled(outcome, c, x.refusal, logLevelOf(x.refusal))
 	mustWrite = c.answerOverloaded(x.Request)
-	c.finishRequest(x.cost, x.Request)
+	c.finishRequest(x.chargedBytes, x.Request)
 	x.recycle()
 	return mustWrite
 }
@@ -181,10 +181,10 @@ func (x *pendingSend) refuseOverloaded() (mustWrite bool) {
 type inFlightSends struct {
 	count       atomic.Int64
 	lastLatency atomic.Int64 // how long the last stored send took, in ns
-	// storedAt is when a send was last stored, and stallEndedAt ends the last long time without one, in Unix ns.
-	storedAt, stallEndedAt atomic.Int64
-	bodyBudget             *semaphore.Weighted // bytes of large bodies
-	waitQueue              readerWaitQueue
+	// lastStoredAt is when a send was last stored, and stallEndedAt ends the last long time without one, in Unix ns.
+	lastStoredAt, stallEndedAt atomic.Int64
+	bodyBudget                 *semaphore.Weighted // bytes of large bodies
+	waitQueue                  readerWaitQueue
 }
 
 // slowSendLatency is only a third of maxSendDelay, as in a growing backlog each send waits longer than the last one.
@@ -193,31 +193,31 @@ func (s *Server) slowSendLatency() int64 { return int64(s.maxSendDelay() / 3) }
 // finishSend records the end of a send that was in flight. The latency of a failure says nothing about the load, and
 // neither does a time in which nothing was stored, as during a failover.
 func (b *Broker) finishSend(began time.Time, stored bool) {
-	q := &b.sends
+	q := &b.inFlight
 	q.count.Add(-1)
-	defer b.wakeFirstReader()
+	defer b.wakeFirstSendWaiter()
 	if !stored {
 		return
 	}
 	now := time.Now().UnixNano()
-	if now-q.storedAt.Load() > b.s.slowSendLatency() {
+	if now-q.lastStoredAt.Load() > b.server.slowSendLatency() {
 		q.stallEndedAt.Store(now)
 	}
 	q.lastLatency.Store(now - max(began.UnixNano(), q.stallEndedAt.Load()))
-	q.storedAt.Store(now)
-	q.waitQueue.stored.add(now, b.s.slowSendLatency()/2)
+	q.lastStoredAt.Store(now)
+	q.waitQueue.recentStores.add(now, b.server.slowSendLatency()/2)
 }
 
 // hasTooManySends reports whether many sends wait although some were stored a moment ago, and either one of those has
 // waited long, or they hold the memory that pulls and heartbeats need.
 func (b *Broker) hasTooManySends() bool {
-	q, long := &b.sends, b.s.slowSendLatency()
-	return q.count.Load() > minInFlightLimit && time.Now().UnixNano()-q.storedAt.Load() <= long &&
-		(q.lastLatency.Load() > long || q.count.Load() > b.s.maxInFlight())
+	q, long := &b.inFlight, b.server.slowSendLatency()
+	return q.count.Load() > minInFlightLimit && time.Now().UnixNano()-q.lastStoredAt.Load() <= long &&
+		(q.lastLatency.Load() > long || q.count.Load() > b.server.maxInFlight())
 }
 
 // maxInFlight is how many sends take half of the memory of requests.
-func (s *Server) maxInFlight() int64 { return s.o.MaxMemory / 2 / requestCost }
+func (s *Server) maxInFlight() int64 { return s.opts.MaxMemory / 2 / requestCost }
 
 // overloadedBroker returns the broker group of a send if that group is overloaded, else nil.
 func (s *Server) overloadedBroker(r *Request) *Broker {
@@ -243,14 +243,14 @@ func (r *Request) sendBroker() *Broker {
 // initSendLimits gives each broker group its own byte budget and wait queue, so that a slow group delays no other.
 func (s *Server) initSendLimits() {
 	for _, b := range s.brokers {
-		b.sends.bodyBudget = semaphore.NewWeighted(s.bodyBudgetSize())
-		b.sends.waitQueue.headLock, b.sends.waitQueue.roomFreed = make(chan struct{}, 1), syncx.NewWakeup()
+		b.inFlight.bodyBudget = semaphore.NewWeighted(s.bodyBudgetSize())
+		b.inFlight.waitQueue.headLock, b.inFlight.waitQueue.roomFreed = make(chan struct{}, 1), syncx.NewWakeup()
 	}
 }
 
 // bodyBudgetSize divides half of the memory of requests among the broker groups. A larger body takes a whole budget.
 func (s *Server) bodyBudgetSize() int64 {
-	return min(maxBodyBudget, s.o.MaxMemory/int64(max(4, 2*len(s.brokers))))
+	return min(maxBodyBudget, s.opts.MaxMemory/int64(max(4, 2*len(s.brokers))))
 }
 
 // bodyReservation is a large body's part of the byte budget. Its methods may be called on nil.
@@ -263,7 +263,7 @@ type bodyReservation struct {
 func (b *Broker) reserveBody(size int64, timeout time.Duration) *bodyReservation {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	budget := b.sends.bodyBudget
+	budget := b.inFlight.bodyBudget
 	if budget.Acquire(ctx, size) != nil {
 		return nil
 	}

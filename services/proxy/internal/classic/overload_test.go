@@ -15,9 +15,9 @@ import (
 
 func overloadServer() *Server {
 	o := Options{MaxMemory: 192 << 20, SendTimeout: 3 * time.Second}
-	s := &Server{o: o, core: &core.Core{}}
+	s := &Server{opts: o, core: &core.Core{}}
 	for _, name := range []string{"a", "b"} {
-		s.brokers = append(s.brokers, &Broker{s: s, Broker: &route.Broker{Name: name}})
+		s.brokers = append(s.brokers, &Broker{server: s, Broker: &route.Broker{Name: name}})
 	}
 	s.initSendLimits()
 	return s
@@ -26,7 +26,7 @@ func overloadServer() *Server {
 // largeSend returns a send for a broker group on a new connection, after its wait for the byte budget.
 func largeSend(s *Server, group string, size int) (*Request, error) {
 	r := sendBornAt(time.Now(), 0)
-	r.conn, r.Fields["n"] = &conn{s: s, backlog: newBacklog()}, group
+	r.conn, r.Fields["n"] = &conn{server: s, backlog: newBacklog()}, group
 	return r, r.conn.admitSend(r, size)
 }
 
@@ -50,11 +50,11 @@ func TestOnlyASendThatTheProxyHasHeldBackForLongIsRefused(t *testing.T) {
 		"its client would not know that": {long, long, frame.FlagOneWay, nil},
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
-			conn, clientTime := &conn{s: overloadServer(), backlog: newBacklog()}, time.Now().Add(-time.Minute)
+			conn, clientTime := &conn{server: overloadServer(), backlog: newBacklog()}, time.Now().Add(-time.Minute)
 			first := conn.admitSend(sendBornAt(clientTime, 0), 1)
-			conn.backlog.heldBack = c.heldBack
+			conn.backlog.readDelay = c.heldBack
 			err := conn.admitSend(sendBornAt(clientTime.Add(-c.age), c.flag), 1)
-			if reported := conn.s.core.Limits.Report() != nil; first != nil || !errors.Is(err, c.want) ||
+			if reported := conn.server.core.Limits.Report() != nil; first != nil || !errors.Is(err, c.want) ||
 				reported != (c.want != nil) {
 				t.Errorf("%s: %v, then %v; reported: %v", name, first, err, reported)
 			}
@@ -74,9 +74,9 @@ func TestLargeBodiesWaitForTheByteBudget(t *testing.T) {
 				go func() {
 					if r, err := largeSend(s, "a", size); err == nil {
 						admitted <- time.Now()
-						r.reservation.bodyArrived()
+						r.bodyReservation.bodyArrived()
 						<-time.After(storing)
-						r.reservation.release()
+						r.bodyReservation.release()
 					}
 				}()
 			}
@@ -103,7 +103,7 @@ func TestLargeBodiesForASlowBrokerGroupDelayNoOther(t *testing.T) {
 			if err != nil || time.Since(began) > 0 {
 				t.Errorf("the send for %s: %v after %v", group, err, time.Since(began))
 			}
-			defer r.reservation.release()
+			defer r.bodyReservation.release()
 		}
 	})
 }
@@ -127,7 +127,7 @@ func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {
 		testkit.Bubble(t, func(t *testing.T) {
 			s, r := overloadServer(), sendBornAt(time.Now(), 0)
 			b := s.brokers[0]
-			r.conn, r.Fields["n"] = &conn{s: s, backlog: newBacklog()}, "a" // This connection joins no wait queue.
+			r.conn, r.Fields["n"] = &conn{server: s, backlog: newBacklog()}, "a" // This connection joins no wait queue.
 			began := time.Now()
 			for range 10 {
 				if c.othersPass {
@@ -135,7 +135,7 @@ func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {
 				}
 				<-time.After(c.took / 10)
 			}
-			b.sends.count.Store(c.length)
+			b.inFlight.count.Store(c.length)
 			b.finishSend(began, c.stored)
 			b.finishSend(began, c.stored)
 			<-time.After(c.since)
@@ -148,10 +148,10 @@ func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {
 
 func TestSendsThatPileUpLeaveMemoryToPulls(t *testing.T) {
 	const fitting = 4 * minInFlightLimit
-	b := &Broker{s: &Server{o: Options{SendTimeout: time.Hour, MaxMemory: fitting * requestCost}}}
-	b.sends.storedAt.Store(time.Now().UnixNano())
+	b := &Broker{server: &Server{opts: Options{SendTimeout: time.Hour, MaxMemory: fitting * requestCost}}}
+	b.inFlight.lastStoredAt.Store(time.Now().UnixNano())
 	for length, want := range map[int64]bool{fitting / 2: false, fitting/2 + 1: true} {
-		if b.sends.count.Store(length); b.hasTooManySends() != want {
+		if b.inFlight.count.Store(length); b.hasTooManySends() != want {
 			t.Errorf("with %d sends the queue is full: %v", length, !want)
 		}
 	}
@@ -167,8 +167,8 @@ func (c steadyClient) Read([]byte) (int, error) {
 
 func TestRefusalsEndWhenTheProxyWaitsForItsClient(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
-		c := &conn{s: overloadServer(), backlog: newBacklog()}
-		c.backlog.heldBack = c.s.maxSendDelay() + 2*idleThreshold
+		c := &conn{server: overloadServer(), backlog: newBacklog()}
+		c.backlog.readDelay = c.server.maxSendDelay() + 2*idleThreshold
 		in := bufio.NewReader(steadyClient{idleThreshold / 2})
 		var err error
 		for range 10 {
@@ -186,11 +186,11 @@ func TestRefusalsEndWhenTheProxyWaitsForItsClient(t *testing.T) {
 
 func TestAClockThatHasFallenBehindIsNoBacklog(t *testing.T) {
 	b, now := newBacklog(), time.Unix(1e9, 0)
-	b.age(now.UnixMilli(), now)
+	b.sendDelay(now.UnixMilli(), now)
 	behind := now.Add(-time.Minute).UnixMilli()
-	b.age(behind, now)
-	b.heldBack = time.Hour
-	if age := b.age(behind, now); age != 0 {
+	b.sendDelay(behind, now)
+	b.readDelay = time.Hour
+	if age := b.sendDelay(behind, now); age != 0 {
 		t.Errorf("a send that has come at once has waited for %v", age)
 	}
 }

@@ -17,10 +17,10 @@ const framesPerAdmission = 32
 
 // readerWaitQueue holds the connections' readers that wait until fewer sends to a broker group are in flight.
 type readerWaitQueue struct {
-	length    atomic.Int64
-	headLock  chan struct{} // is held by the first reader.
-	roomFreed syncx.Wakeup  // wakes the first reader.
-	stored    recentCount
+	length       atomic.Int64
+	headLock     chan struct{} // is held by the first reader.
+	roomFreed    syncx.Wakeup  // wakes the first reader.
+	recentStores recentCount
 }
 
 // recentCount counts the events of the last two periods that had any.
@@ -38,23 +38,23 @@ func (c *recentCount) sum() int64 { return c.previous.Load() + c.current.Load() 
 
 // admission is the outcome of a reader's last wait in a readerWaitQueue.
 type admission struct {
-	frames  int // is the number of requests for which the outcome holds.
-	refused bool
+	framesLeft int // is the number of requests for which the outcome holds.
+	refused    bool
 }
 
 // awaitAdmission waits if need be, and reports whether a send may go to an overloaded broker group.
 func (c *conn) awaitAdmission(b *Broker, left time.Duration) bool {
-	if c.portBroker == nil && len(c.s.brokers) > 1 { // A wait would hold up the sends to other broker groups.
-		return !b.hasTooManySends() && (b.sends.waitQueue.length.Load() == 0 || b.hasRoom())
+	if c.portBroker == nil && len(c.server.brokers) > 1 { // A wait would hold up the sends to other broker groups.
+		return !b.hasTooManySends() && (b.inFlight.waitQueue.length.Load() == 0 || b.hasRoomForSends())
 	}
-	outcome := &c.backlog.admission
-	if outcome.frames == 0 {
+	outcome := &c.backlog.lastAdmission
+	if outcome.framesLeft == 0 {
 		c.startSends()
 		began := time.Now()
-		admitted := b.awaitRoom(min(left, c.s.admissionTimeout())) || b.isStalled()
-		*outcome = admission{frames: framesPerAdmission, refused: !admitted}
-		c.backlog.heldBack += time.Since(began)
-		c.backlog.waitQueue = &b.sends.waitQueue
+		admitted := b.awaitRoomForSends(min(left, c.server.admissionTimeout())) || b.isStalled()
+		*outcome = admission{framesLeft: framesPerAdmission, refused: !admitted}
+		c.backlog.readDelay += time.Since(began)
+		c.backlog.waitQueue = &b.inFlight.waitQueue
 	}
 	return !outcome.refused
 }
@@ -64,24 +64,24 @@ func (s *Server) admissionTimeout() time.Duration { return s.maxSendDelay() * 2 
 
 // isOverloaded reports whether new sends must go through the wait queue.
 func (b *Broker) isOverloaded() bool {
-	return b.hasTooManySends() || (b.sends.waitQueue.length.Load() > 0 || !b.hasRoom()) && !b.isStalled()
+	return b.hasTooManySends() || (b.inFlight.waitQueue.length.Load() > 0 || !b.hasRoomForSends()) && !b.isStalled()
 }
 
 // isStalled reports whether sends wait for a master or for a disk that hangs, which is no overload.
 func (b *Broker) isStalled() bool {
-	return b.Down() || time.Now().UnixNano()-b.sends.storedAt.Load() >= int64(b.s.admissionTimeout())
+	return b.Down() || time.Now().UnixNano()-b.inFlight.lastStoredAt.Load() >= int64(b.server.admissionTimeout())
 }
 
-// hasRoom reports whether no more sends are in flight than were lately stored within slowSendLatency. The time that a
-// send has taken would tell too late, when thousands have joined behind it.
-func (b *Broker) hasRoom() bool {
-	length := b.sends.count.Load()
-	return length <= minInFlightLimit || length <= min(b.sends.waitQueue.stored.sum(), b.s.maxInFlight())
+// hasRoomForSends reports whether no more sends are in flight than were lately stored within slowSendLatency. The time
+// that a send has taken would tell too late, when thousands have joined behind it.
+func (b *Broker) hasRoomForSends() bool {
+	length := b.inFlight.count.Load()
+	return length <= minInFlightLimit || length <= min(b.inFlight.waitQueue.recentStores.sum(), b.server.maxInFlight())
 }
 
-// awaitRoom joins the wait queue, and reports whether there was room for more sends in time.
-func (b *Broker) awaitRoom(timeout time.Duration) bool {
-	waiters, timer := &b.sends.waitQueue, time.NewTimer(timeout)
+// awaitRoomForSends joins the wait queue, and reports whether there was room for more sends in time.
+func (b *Broker) awaitRoomForSends(timeout time.Duration) bool {
+	waiters, timer := &b.inFlight.waitQueue, time.NewTimer(timeout)
 	defer timer.Stop()
 	waiters.length.Add(1)
 	defer waiters.length.Add(-1)
@@ -93,10 +93,10 @@ func (b *Broker) awaitRoom(timeout time.Duration) bool {
 	}
 	// Readers that wake each other would keep a processor from the goroutines that finish the sends under way.
 	runtime.Gosched()
-	for !b.hasRoom() {
+	for !b.hasRoomForSends() {
 		select {
 		case <-waiters.roomFreed:
-		case <-b.s.stopping: // The drain must see the send, to answer it.
+		case <-b.server.stopping: // The drain must see the send, to answer it.
 			return true
 		case <-timer.C:
 			return false
@@ -105,9 +105,9 @@ func (b *Broker) awaitRoom(timeout time.Duration) bool {
 	return true
 }
 
-// wakeFirstReader wakes the first reader of the wait queue, if there is room for more sends.
-func (b *Broker) wakeFirstReader() {
-	if waiters := &b.sends.waitQueue; waiters.length.Load() > 0 && b.hasRoom() {
+// wakeFirstSendWaiter wakes the first reader of the wait queue, if there is room for more sends.
+func (b *Broker) wakeFirstSendWaiter() {
+	if waiters := &b.inFlight.waitQueue; waiters.length.Load() > 0 && b.hasRoomForSends() {
 		waiters.roomFreed.Send()
 	}
 }

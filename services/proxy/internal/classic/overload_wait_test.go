@@ -17,9 +17,9 @@ import (
 // fullBroker returns a broker group whose queue has one send too many.
 func fullBroker() *Broker {
 	b := overloadServer().brokers[0]
-	b.sends.count.Store(minInFlightLimit + 1)
-	b.sends.lastLatency.Store(int64(time.Second))
-	b.sends.storedAt.Store(time.Now().UnixNano())
+	b.inFlight.count.Store(minInFlightLimit + 1)
+	b.inFlight.lastLatency.Store(int64(time.Second))
+	b.inFlight.lastStoredAt.Store(time.Now().UnixNano())
 	return b
 }
 
@@ -35,23 +35,23 @@ func TestOneWaitForAFullQueueAdmitsTheSendsBehindIt(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		const wait = 100 * time.Millisecond
 		b := fullBroker()
-		c := &conn{s: b.s, portBroker: b, backlog: newBacklog()}
+		c := &conn{server: b.server, portBroker: b, backlog: newBacklog()}
 		time.AfterFunc(wait, func() { b.finishSend(time.Now().Add(-time.Second), true) })
 		for _, want := range []time.Duration{wait, 0, 0} {
 			if took, err := offer(c); took != want || err != nil {
 				t.Fatalf("%v after %v, want room after %v", err, took, want)
 			}
 			synctest.Wait()
-			b.sends.count.Add(1)
+			b.inFlight.count.Add(1)
 		}
 		c.backlog.recordIdle(2 * idleThreshold)
 		time.AfterFunc(wait, func() { b.finishSend(time.Now(), true) })
-		for _, want := range []time.Duration{b.s.o.SendTimeout * 2 / 5, 0, 0} {
+		for _, want := range []time.Duration{b.server.opts.SendTimeout * 2 / 5, 0, 0} {
 			if took, err := offer(c); took != want || !errors.Is(err, grpcx.ErrOverloaded) {
 				t.Fatalf("%v after %v, want a refusal after %v", err, took, want)
 			}
 		}
-		b.sends.count.Store(0)
+		b.inFlight.count.Store(0)
 		if took, err := offer(c); took != 0 || err != nil {
 			t.Errorf("after the overload: %v after %v", err, took)
 		}
@@ -60,7 +60,7 @@ func TestOneWaitForAFullQueueAdmitsTheSendsBehindIt(t *testing.T) {
 
 func TestAConnectionForSeveralBrokerGroupsJoinsNoWaitQueue(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
-		took, err := offer(&conn{s: fullBroker().s, backlog: newBacklog()})
+		took, err := offer(&conn{server: fullBroker().server, backlog: newBacklog()})
 		if took != 0 || !errors.Is(err, grpcx.ErrOverloaded) {
 			t.Errorf("%v after %v", err, took)
 		}
@@ -85,9 +85,9 @@ func TestARefusedBodyIsPassedOverExactly(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	c := &conn{nc: nc, socket: socketOf(nc)}
-	c.source = socketReader{conn: c, watchdog: time.NewTimer(time.Hour)}
-	in := bufio.NewReaderSize(&c.source, readBuffer)
+	c := &conn{netConn: nc, socket: socketOf(nc)}
+	c.socketReader = socketReader{conn: c, watchdog: time.NewTimer(time.Hour)}
+	in := bufio.NewReaderSize(&c.socketReader, readBuffer)
 	_, err = in.Peek(1)
 	err = errors.Join(err, c.skipBody(in, size))
 	if rest, _ := io.ReadAll(in); err != nil || c.socket == nil || string(rest) != "next" {
@@ -106,11 +106,11 @@ func TestTheQueueHasRoomForWhatWasStoredLately(t *testing.T) {
 				b.finishSend(time.Now(), true)
 			}
 			for _, length := range []int64{step.room, step.room + 1} {
-				if b.sends.count.Store(length); b.hasRoom() != (length == step.room) {
-					t.Errorf("%+v: room beside %d sends: %v", step, length, b.hasRoom())
+				if b.inFlight.count.Store(length); b.hasRoomForSends() != (length == step.room) {
+					t.Errorf("%+v: room beside %d sends: %v", step, length, b.hasRoomForSends())
 				}
 			}
-			<-time.After(time.Duration(b.s.slowSendLatency()))
+			<-time.After(time.Duration(b.server.slowSendLatency()))
 		}
 	})
 }
@@ -118,8 +118,8 @@ func TestTheQueueHasRoomForWhatWasStoredLately(t *testing.T) {
 func TestNoSendIsRefusedWhileTheStorageStandsStill(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		b := fullBroker()
-		for _, want := range []time.Duration{b.s.admissionTimeout(), 0} {
-			if took, err := offer(&conn{s: b.s, portBroker: b, backlog: newBacklog()}); took != want || err != nil {
+		for _, want := range []time.Duration{b.server.admissionTimeout(), 0} {
+			if took, err := offer(&conn{server: b.server, portBroker: b, backlog: newBacklog()}); took != want || err != nil {
 				t.Errorf("%v after %v, want an admission after %v", err, took, want)
 			}
 		}

@@ -59,43 +59,43 @@ type parkState struct {
 	chargedBytes int // taken from the memory budget of parked pulls
 }
 
-// wake makes the pull try to read again. The caller may hold any lock but the lock of wakeups.
+// wake makes the pull try to read again. The caller may hold any lock but the lock of wokenPulls.
 func (p *pull) wake() {
 	if p.markWoken() {
-		p.conn.s.wakeups.Add([]*pull{p})
+		p.conn.server.wokenPulls.Add([]*pull{p})
 	}
 }
 
 // markWoken marks the pull as woken, and reports whether it was parked. If so, the caller must resume it.
 func (p *pull) markWoken() bool { return p.state.Swap(stateWoken) == stateParked }
 
-// watchChanges has the pull woken by all changes that it depends on, until release.
+// watchChanges has the pull woken by all changes that it depends on, until stopWaiting.
 func (p *pull) watchChanges() {
 	c := p.conn
-	p.broker.ends.watch(p)
+	p.broker.queueEnds.watch(p)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.pulls == nil {
-		c.pulls = map[*pull]struct{}{}
+	if c.waitingPulls == nil {
+		c.waitingPulls = map[*pull]struct{}{}
 	}
-	c.pulls[p] = struct{}{}
+	c.waitingPulls[p] = struct{}{}
 }
 
-// release undoes watchChanges and parkFor.
-func (p *pull) release() {
+// stopWaiting undoes watchChanges and parkFor.
+func (p *pull) stopWaiting() {
 	if !p.admitted || p.holdTime == 0 && p.timer == nil {
 		return
 	}
 	if p.timer != nil {
 		p.timer.Stop()
 	}
-	p.broker.ends.unwatch(p)
+	p.broker.queueEnds.unwatch(p)
 	c := p.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.pulls, p)
+	delete(c.waitingPulls, p)
 	c.parkedBytes -= int64(p.chargedBytes)
-	c.s.core.Waiting.Give(int64(p.chargedBytes))
+	c.server.core.Waiting.Give(int64(p.chargedBytes))
 }
 
 // parkFor prepares the pull to be parked for at most d, and returns errParked unless there is no memory for that.
@@ -104,15 +104,15 @@ func (p *pull) parkFor(d time.Duration) error {
 		p.timer.Reset(d)
 		return errParked
 	}
-	r, cost := p.r, parkedCost+len(p.group)+len(p.topic)
+	r, cost := p.request, parkedCost+len(p.group)+len(p.topic)
 	if p.subscription != nil {
-		cost += p.subscription.size()
+		cost += p.subscription.memorySize()
 	}
 	if r.Caller.Caller != nil {
 		cost += callerCost
 	}
 	if !p.conn.chargeParkedMemory(cost) {
-		p.conn.s.core.Limits.Reach(core.LimitWaiting)
+		p.conn.server.core.Limits.Reach(core.LimitWaiting)
 		return errTooManyParked
 	}
 	p.chargedBytes, p.timer = cost, time.AfterFunc(d, p.wake)
@@ -123,7 +123,7 @@ func (p *pull) parkFor(d time.Duration) error {
 func (c *conn) chargeParkedMemory(n int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	budget := &c.s.core.Waiting
+	budget := &c.server.core.Waiting
 	if c.parkedBytes+int64(n) > budget.Most()/2 || !budget.Take(int64(n)) {
 		return false
 	}
@@ -135,54 +135,54 @@ func (c *conn) chargeParkedMemory(n int) bool {
 // running request. Nothing of the pull may be used afterwards.
 func (c *conn) park(p *pull, cost int) {
 	if p.continuation == errMustWait || p.continuation == errMustUnpack {
-		p.mustNotBlock, p.round = false, nil
-		c.s.runResumed(func() {
-			if c.serveRequest(p.r.kind, p.r, cost) {
-				c.flush()
+		p.mustNotBlock, p.wakeRound = false, nil
+		c.server.runPullOnWorker(func() {
+			if c.serveRequest(p.request.requestType, p.request, cost) {
+				c.flushNonBlocking()
 			}
 		})
 		return
 	}
-	if held := cost + p.r.reservedBytes; held > 0 {
+	if held := cost + p.request.reservedBytes; held > 0 {
 		c.chargeMemory(-held)
-		p.r.reservedBytes = 0
+		p.request.reservedBytes = 0
 	}
 	if p.continuation != errSharesRead && !p.state.CompareAndSwap(stateRunning, stateParked) {
-		c.s.wakeups.Add([]*pull{p})
+		c.server.wokenPulls.Add([]*pull{p})
 	}
 }
 
-// runResumed gives the work on a pull to a worker, and counts the worker's stack.
-func (s *Server) runResumed(work func()) {
-	s.resumedBytes.Add(requestCost)
+// runPullOnWorker gives the work on a pull to a worker, and counts the worker's stack.
+func (s *Server) runPullOnWorker(work func()) {
+	s.resumedPullBytes.Add(requestCost)
 	s.workers.run(func() {
 		work()
-		s.resumedBytes.Add(-requestCost)
+		s.resumedPullBytes.Add(-requestCost)
 	})
 }
 
 // isResumeThrottled reports whether resumed pulls hold so much memory that further pulls must be resumed slowly.
-func (s *Server) isResumeThrottled() bool { return s.resumedBytes.Load() > s.o.MaxMemory/4 }
+func (s *Server) isResumeThrottled() bool { return s.resumedPullBytes.Load() > s.opts.MaxMemory/4 }
 
 // wakePulls makes the parked pulls of the connection try to read again.
 func (c *conn) wakePulls() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for p := range c.pulls {
+	for p := range c.waitingPulls {
 		p.wake()
 	}
 }
 
-// wakeups holds the pulls that were woken while parked. One message may wake thousands, and they must take neither all
-// CPU nor the memory of sends at once.
-type wakeups struct {
+// wokenPullQueue holds the pulls that were woken while parked. One message may wake thousands, and they must take
+// neither all CPU nor the memory of sends at once.
+type wokenPullQueue struct {
 	suspend.Queue[[]*pull]
 
 	busyWorkers atomic.Int32 // the workers that carry out a round
 }
 
 // setUp tells the queue how to resume the pulls of a server.
-func (w *wakeups) setUp(s *Server) {
+func (w *wokenPullQueue) setUp(s *Server) {
 	w.Round = resumedAtOnce
 	w.Resume = func(pulls []*pull, last bool) int {
 		if last || !w.resumeOnWorker(s, pulls) {
@@ -200,7 +200,7 @@ func (w *wakeups) setUp(s *Server) {
 }
 
 // resumeOnWorker gives a large round to a worker, as long as rounds take less than half of the processors.
-func (w *wakeups) resumeOnWorker(s *Server, pulls []*pull) bool {
+func (w *wokenPullQueue) resumeOnWorker(s *Server, pulls []*pull) bool {
 	if len(pulls) < resumedAtOnce || int(w.busyWorkers.Load())+1 >= runtime.GOMAXPROCS(0)/2 {
 		return false
 	}
@@ -219,7 +219,7 @@ func (s *Server) resumeWoken(pulls []*pull) {
 		own = 0
 	}
 	for later := range slices.Chunk(pulls[own:], roundSize) {
-		s.wakeups.Add(later)
+		s.wokenPulls.Add(later)
 	}
 	resumeAll(pulls[:own])
 }

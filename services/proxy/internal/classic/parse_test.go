@@ -103,7 +103,7 @@ func TestGzipBecomesZlib(t *testing.T) {
 }
 
 func heartbeatOf(body string) (*Request, map[string]*member) {
-	r := &Request{Command: &frame.Command{}, Body: []byte(body), conn: &conn{s: &Server{o: Options{MaxMemory: 1 << 30}}}}
+	r := &Request{Command: &frame.Command{}, Body: []byte(body), conn: &conn{server: &Server{opts: Options{MaxMemory: 1 << 30}}}}
 	_, members := r.parseHeartbeat()
 	return r, members
 }
@@ -114,8 +114,8 @@ const cppHeartbeat = `{"clientID":"c","consumerDataSet":[{"groupName":"g","consu
 func TestAHeartbeatMayHaveNumbersForNames(t *testing.T) {
 	r, members := heartbeatOf(cppHeartbeat)
 	m := members["g"]
-	if r.Err != nil || !m.GetBroadcasting() || m.GetConsumeFrom() != fromFirst || len(m.topics) != 1 ||
-		m.topics["T"].version != 17 || m.topics["T"].tags != "a || b" {
+	if r.Err != nil || !m.GetBroadcasting() || m.GetConsumeFrom() != fromFirst || len(m.subscriptions) != 1 ||
+		m.subscriptions["T"].version != 17 || m.subscriptions["T"].tags != "a || b" {
 		t.Errorf("%v, %v", m, r.Err)
 	}
 }
@@ -132,7 +132,7 @@ func FuzzHeartbeat(f *testing.F) {
 				CheckClientID(m.GetClientId()) != nil || len(m.GetSubscriptions()) > maxReportedSubscriptions {
 				t.Fatalf("%q: %v, %v", name, m, err)
 			}
-			for _, sub := range m.topics {
+			for _, sub := range m.subscriptions {
 				_, _ = sub.selector()
 			}
 		}

@@ -22,13 +22,13 @@ const (
 	maxFinalReports = 1 << 16
 )
 
-// finalReports has the progress of closed connections until it is sent. The zero value is empty.
-type finalReports struct {
+// closedConnReports has the progress of closed connections until it is sent. The zero value is empty.
+type closedConnReports struct {
 	mu  sync.Mutex
 	all []*configsyncv1.QueueProgress
 }
 
-func (f *finalReports) add(report *configsyncv1.QueueProgress) {
+func (f *closedConnReports) add(report *configsyncv1.QueueProgress) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.all) < maxFinalReports {
@@ -36,7 +36,7 @@ func (f *finalReports) add(report *configsyncv1.QueueProgress) {
 	}
 }
 
-func (f *finalReports) take() (all []*configsyncv1.QueueProgress) {
+func (f *closedConnReports) take() (all []*configsyncv1.QueueProgress) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	all, f.all = f.all, nil
@@ -44,20 +44,20 @@ func (f *finalReports) take() (all []*configsyncv1.QueueProgress) {
 }
 
 func (c *conn) connectionID() position.ConnectionID {
-	return position.ConnectionID{Proxy: c.s.groups.proxyID, Connection: uint64(c.id)}
+	return position.ConnectionID{Proxy: c.server.groups.proxyID, Connection: uint64(c.id)}
 }
 
 // describeConn returns the Conn of a position report. It is zero for a commit after a lookup, as an application may
 // commit an offset that it has looked up without ever pulling there. A plain pull consumer may do that with any offset.
 func (c *cursor) describeConn(report position.Report) (v position.Connection) {
-	if c.pulls.Load() == 0 && c.conn.s.groups.membersAt(c.conn)[c.group].isPlainPullConsumer(c.topic) {
+	if c.pendingPulls.Load() == 0 && c.conn.server.groups.membersOnConn(c.conn)[c.group].isPlainPullConsumer(c.topic) {
 		return v
 	}
 	c.conn.mu.Lock()
-	lookedUp := c.conn.lookups[groupQueue{broker: c.broker, queue: c.queue}].ExplainsJump(report.Next)
+	lookedUp := c.conn.offsetLookups[groupQueue{broker: c.broker, queue: c.queue}].ExplainsJump(report.Next)
 	c.conn.mu.Unlock()
 	isKnownPlace := report.Validated.Known && report.Absence == position.NotAbsent
-	if !lookedUp || isKnownPlace || c.pulls.Load() > 0 {
+	if !lookedUp || isKnownPlace || c.pendingPulls.Load() > 0 {
 		c.withPosition(func(p *position.Position) {
 			v = p.Connection(c.conn.connectionID(), !syncx.IsClosed(c.conn.closed), time.Now())
 		})
@@ -67,11 +67,12 @@ func (c *cursor) describeConn(report position.Report) (v position.Connection) {
 
 // isPlainPullConsumer reports whether the member is Java's plain pull consumer, whose subscriptions have no version.
 func (m *member) isPlainPullConsumer(topic string) bool {
-	return m != nil && m.GetConsumeType() == activeConsumer && m.topics[topic] != nil && m.topics[topic].version == 0
+	return m != nil && m.GetConsumeType() == activeConsumer &&
+		m.subscriptions[topic] != nil && m.subscriptions[topic].version == 0
 }
 
-// takeProgress returns the cursor's report, or nil if nothing has changed.
-func (c *cursor) takeProgress(now time.Time) *configsyncv1.QueueProgress {
+// takeProgressReports returns the cursor's report, or nil if nothing has changed.
+func (c *cursor) takeProgressReport(now time.Time) *configsyncv1.QueueProgress {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	progress, changed := c.position.TakeProgress(c.conn.connectionID(), !syncx.IsClosed(c.conn.closed), now)
@@ -85,19 +86,19 @@ func (c *cursor) takeProgress(now time.Time) *configsyncv1.QueueProgress {
 func (c *conn) reportFinalProgress() {
 	now := time.Now()
 	for _, cursor := range c.cursorsOf(nil, "") {
-		if report := cursor.takeProgress(now); report != nil {
-			cursor.broker.finalReports.add(report)
+		if report := cursor.takeProgressReport(now); report != nil {
+			cursor.broker.closedConnReports.add(report)
 			cursor.broker.reportsDue.Send()
 		}
 	}
 }
 
-// takeProgress returns the reports of all connections that have changed at this broker group.
-func (b *Broker) takeProgress() (all []*configsyncv1.QueueProgress) {
+// takeProgressReports returns the reports of all connections that have changed at this broker group.
+func (b *Broker) takeProgressReports() (all []*configsyncv1.QueueProgress) {
 	now := time.Now()
-	for _, c := range b.s.connections() {
+	for _, c := range b.server.connections() {
 		for _, cursor := range c.cursorsOf(b, "") {
-			if report := cursor.takeProgress(now); report != nil {
+			if report := cursor.takeProgressReport(now); report != nil {
 				all = append(all, report)
 			}
 		}
@@ -124,8 +125,8 @@ func (c *conn) takeVIPLookup(b *Broker, q queue, offset int64) (lookup position.
 	if !usesVIP {
 		return lookup
 	}
-	for _, other := range c.s.connections() {
-		if other.vip && other.remoteAddr.Addr() == c.remoteAddr.Addr() && !lookup.ExplainsStart(offset) {
+	for _, other := range c.server.connections() {
+		if other.onVIPPort && other.remoteAddr.Addr() == c.remoteAddr.Addr() && !lookup.ExplainsStart(offset) {
 			lookup = other.takeLookup(b, q, offset)
 		}
 	}

@@ -29,7 +29,7 @@ const (
 const (
 	// maxHold bounds a long poll. It is below the 30 s for which clients wait.
 	maxHold = 25 * time.Second
-	// briefHold replaces maxHold after ShortenPulls.
+	// briefHold replaces maxHold after ShortenLongPolls.
 	briefHold = time.Second
 	// minPullBytes is the size to which a pull's answer is reduced while memory is short.
 	minPullBytes = 256 << 10
@@ -53,22 +53,22 @@ var errPullNotReady = fmt.Errorf(
 // returns errMustWait, and a worker then repeats the step.
 type pull struct {
 	groupQueue
-	r                     *Request
-	conn                  *conn
-	askedOffset, next     int64 // the client's offset, and the first that has not been looked at
-	maxMessages, maxBytes int32
-	holdTime              time.Duration
-	subscription          *subscription // nil: the heartbeat's subscription counts
-	subVersion            int64
-	bounds                bounds
-	kind                  position.ConsumerKind // the kind of consumer, as far as the request shows it
-	commit                int64                 // the offset that it commits, or -1
-	wantsSQL              bool                  // its type of expression is not TAG
-	admitted              bool                  // admitPull has accepted it, and its cursor counts it
-	unidentified          bool                  // its cursor has not seen a heartbeat of the client yet
-	mustNotBlock          bool                  // it runs on a goroutine that must not wait
-	now                   time.Time             // when it last began to run
-	archivePause          time.Duration         // the wait before the next read, if the last one needed the archive
+	request                 *Request
+	conn                    *conn
+	askedOffset, nextOffset int64 // the client's offset, and the first that has not been looked at
+	maxMessages, maxBytes   int32
+	holdTime                time.Duration
+	subscription            *subscription // nil: the heartbeat's subscription counts
+	subVersion              int64
+	bounds                  bounds
+	consumerKind            position.ConsumerKind // the kind of consumer, as far as the request shows it
+	commitOffset            int64                 // the offset that it commits, or -1
+	wantsSQL                bool                  // its type of expression is not TAG
+	admitted                bool                  // admitPull has accepted it, and its cursor counts it
+	lacksHeartbeat          bool                  // its cursor has not seen a heartbeat of the client yet
+	mustNotBlock            bool                  // it runs on a goroutine that must not wait
+	stepStartedAt           time.Time             // when it last began to run
+	archivePause            time.Duration         // the wait before the next read, if the last one needed the archive
 	parkState
 	readState
 }
@@ -84,17 +84,17 @@ func (c *conn) startPull(k *RequestType, r *Request, cost int) {
 		}
 	}
 	if c.serveRequest(k, r, cost) {
-		c.flush()
+		c.flushNonBlocking()
 	}
 }
 
 func (r *Request) parsePull() *pull {
-	p := &pull{r: r, conn: r.conn, groupQueue: r.groupQueue()}
+	p := &pull{request: r, conn: r.conn, groupQueue: r.groupQueue()}
 	flags := r.Int32("sysFlag")
 	p.askedOffset, p.subVersion = r.Number("queueOffset", -1, math.MaxInt64), r.NumberOr("subVersion", 0)
-	p.next = max(p.askedOffset, 0)
-	p.maxMessages = min(int32(r.Number("maxMsgNums", 1, math.MaxInt32)), r.conn.s.o.MaxPullMessages)
-	p.maxBytes = r.conn.s.o.MaxPullBytes
+	p.nextOffset = max(p.askedOffset, 0)
+	p.maxMessages = min(int32(r.Number("maxMsgNums", 1, math.MaxInt32)), r.conn.server.opts.MaxPullMessages)
+	p.maxBytes = r.conn.server.opts.MaxPullBytes
 	if asked := r.NumberOr("maxMsgBytes", 0); asked > 0 {
 		p.maxBytes = int32(min(asked, int64(p.maxBytes)))
 	}
@@ -106,21 +106,21 @@ func (r *Request) parsePull() *pull {
 	p.wantsSQL = expressionType != "" && expressionType != "TAG"
 	if flags&pullHasSubscription != 0 {
 		p.subscription = subscriptionOfPull(r.Field("subscription"), expressionType)
-		if p.subscription.sql {
-			r.Fail(r.ReserveMemory(p.subscription.size()))
+		if p.subscription.isSQL {
+			r.Fail(r.ReserveMemory(p.subscription.memorySize()))
 		}
 	}
-	p.commit = -1
+	p.commitOffset = -1
 	if flags&pullCommits != 0 {
-		p.commit = r.NumberOr("commitOffset", -1)
+		p.commitOffset = r.NumberOr("commitOffset", -1)
 	}
 	switch {
 	case r.Code == litePull || flags&pullIsLite != 0:
-		p.kind = position.MaySeek
+		p.consumerKind = position.MaySeek
 	case flags&(pullHasSubscription|pullCommits) == pullHasSubscription:
-		p.kind = position.Plain
+		p.consumerKind = position.Plain
 	default:
-		p.kind = position.Push
+		p.consumerKind = position.Push
 	}
 	return p
 }
@@ -139,7 +139,7 @@ func (s *Server) pull(_ context.Context, r *Request) (Answer, error) {
 		p.group, p.topic = strings.Clone(p.group), strings.Clone(p.topic)
 	}
 	r.pull, r.Fields, r.List, r.Remark, r.Body = p, nil, nil, "", nil
-	p.mustNotBlock, p.now = true, r.began
+	p.mustNotBlock, p.stepStartedAt = true, r.startedAt
 	return p.endStep(s.admitPull(p))
 }
 
@@ -152,7 +152,7 @@ func (s *Server) admitPull(p *pull) (Answer, error) {
 		if err := s.checkPull(s.pullContext(), p); err != nil {
 			return Answer{}, err
 		}
-		p.now = time.Now()
+		p.stepStartedAt = time.Now()
 	}
 	st, err := p.memberState(p.holdTime > 0)
 	if err == nil && p.cursor == nil {
@@ -162,9 +162,9 @@ func (s *Server) admitPull(p *pull) (Answer, error) {
 		return Answer{}, err
 	}
 	p.cursor.findQueueEnd()
-	p.cursor.pulls.Add(1)
-	p.cursor.observePull(p.r.consumerInfo(st, p.kind), p.next, p.commit)
-	p.admitted, p.unidentified, p.deadline = true, st.member == nil, p.now.Add(p.holdTime)
+	p.cursor.pendingPulls.Add(1)
+	p.cursor.observePull(p.request.consumerInfo(st, p.consumerKind), p.nextOffset, p.commitOffset)
+	p.admitted, p.lacksHeartbeat, p.deadline = true, st.member == nil, p.stepStartedAt.Add(p.holdTime)
 	if p.holdTime > 0 {
 		p.watchChanges()
 	}
@@ -178,15 +178,15 @@ func (p *pull) endStep(a Answer, err error) (Answer, error) {
 		p.endRead()
 	}
 	if p.admitted && !errors.Is(err, errParked) {
-		p.cursor.pulls.Add(-1)
+		p.cursor.pendingPulls.Add(-1)
 	}
 	return a, err
 }
 
-// ShortenPulls makes a proxy that has left the routes hold pulls only briefly. A client sends its next pull by its
+// ShortenLongPolls makes a proxy that has left the routes hold pulls only briefly. A client sends its next pull by its
 // newest route, so no pull waits here any more when the client has moved.
-func (s *Server) ShortenPulls() {
-	s.holdsBriefly.Store(true)
+func (s *Server) ShortenLongPolls() {
+	s.shortensPulls.Store(true)
 	for _, c := range s.connections() {
 		c.wakePulls()
 	}
@@ -194,37 +194,37 @@ func (s *Server) ShortenPulls() {
 
 // readOrPark looks for messages. It returns errParked if there are none and the client has time left.
 func (s *Server) readOrPark(p *pull) (Answer, error) {
-	if s.holdsBriefly.Load() && p.holdTime > briefHold {
-		p.deadline = p.r.began.Add(briefHold)
+	if s.shortensPulls.Load() && p.holdTime > briefHold {
+		p.deadline = p.request.startedAt.Add(briefHold)
 	}
-	known, live := p.broker.ends.bounds(p.cursor.end)
+	known, live := p.broker.queueEnds.bounds(p.cursor.queueEnd)
 	if live {
 		p.bounds = known
 	}
-	if err := p.r.stillAuthorized(); err != nil { // A change of rights wakes the pull.
+	if err := p.request.stillAuthorized(); err != nil { // A change of rights wakes the pull.
 		return Answer{}, err
 	}
-	idle := live && p.holdTime > 0 && known.max == p.next
-	if !idle && !p.withinQuota(p.deadline) {
+	idle := live && p.holdTime > 0 && known.max == p.nextOffset
+	if !idle && !p.awaitQuota(p.deadline) {
 		if p.mustNotBlock {
 			return Answer{}, errMustWait
 		}
 		if time.Now().Before(p.deadline) && !syncx.IsClosed(s.stopping) && !syncx.IsClosed(p.conn.closed) {
 			return Answer{}, p.parkFor(0)
 		}
-		return p.answer(p.cursor, pullNotFound, nil), nil
+		return p.buildAnswer(p.cursor, pullNotFound, nil), nil
 	}
 	c, body, err := s.readOnce(p, p.cursor, idle)
 	if c == success || errors.Is(err, errParked) {
-		return p.answer(p.cursor, c, body), err
+		return p.buildAnswer(p.cursor, c, body), err
 	}
 	wait := time.Until(p.deadline)
 	// After an error clients pause for up to 3 s, although a slave may serve in a moment.
 	if p.holdTime > requestTimeout && isOutage(err) {
-		s.logFailure(p.r.kind.Name, p.conn, err)
+		s.logFailure(p.request.requestType.Name, p.conn, err)
 		wait = min(wait, outagePause)
 	} else if waits := p.holdTime > 0 && (c == pullNotFound || errors.Is(err, errPullNotReady)); !waits {
-		return p.answer(p.cursor, c, body), err
+		return p.buildAnswer(p.cursor, c, body), err
 	}
 	if err := p.interruptionError(); err != nil {
 		return Answer{}, err
@@ -237,7 +237,7 @@ func (s *Server) readOrPark(p *pull) (Answer, error) {
 
 // resumePull goes on with a pull that was parked, or has changed its goroutine.
 func (s *Server) resumePull(p *pull) (Answer, error) {
-	p.now = time.Now()
+	p.stepStartedAt = time.Now()
 	if !p.admitted {
 		return s.admitPull(p)
 	}
@@ -247,8 +247,8 @@ func (s *Server) resumePull(p *pull) (Answer, error) {
 	if err := p.interruptionError(); err != nil {
 		return Answer{}, err
 	}
-	if !p.now.Before(p.deadline) && p.fetched == nil {
-		return p.answer(p.cursor, pullNotFound, nil), nil
+	if !p.stepStartedAt.Before(p.deadline) && p.prefetched == nil {
+		return p.buildAnswer(p.cursor, pullNotFound, nil), nil
 	}
 	if err := s.recheckForbidden(p); err != nil {
 		return Answer{}, err
@@ -261,7 +261,7 @@ func (p *pull) interruptionError() error {
 	switch {
 	case syncx.IsClosed(p.conn.closed):
 		return errConnClosed
-	case syncx.IsClosed(p.conn.s.stopping):
+	case syncx.IsClosed(p.conn.server.stopping):
 		return errStopping // an error makes the client pause, so that its next pull is not lost with the connection
 	}
 	return nil
@@ -270,13 +270,13 @@ func (p *pull) interruptionError() error {
 // quotaPollInterval is how long a pull waits for its quota before it looks at its right and its connection again.
 const quotaPollInterval = 250 * time.Millisecond
 
-// withinQuota waits a moment for the account's quota, and bounds the next read by what is left of it.
-func (p *pull) withinQuota(until time.Time) bool {
+// awaitQuota waits a moment for the account's quota, and bounds the next read by what is left of it.
+func (p *pull) awaitQuota(until time.Time) bool {
 	var timeout time.Duration
 	if !p.mustNotBlock {
 		timeout = min(time.Until(until), quotaPollInterval)
 	}
-	room, _ := p.r.Caller.AwaitReceive(context.Background(), timeout) // Only the end of a context fails it.
+	room, _ := p.request.Caller.AwaitReceive(context.Background(), timeout) // Only the end of a context fails it.
 	if room > 0 {
 		p.maxBytes = int32(min(int(p.maxBytes), room))
 	}
@@ -326,12 +326,14 @@ func (s *Server) readOnce(p *pull, cursor *cursor, idle bool) (Code, []byte, err
 	if err != nil {
 		return SystemError, nil, err
 	}
-	if p.unidentified { // A heartbeat or a roster may have woken the pull.
-		p.unidentified = st.member == nil
-		cursor.withPosition(func(at *position.Position) { at.ObserveClient(p.r.consumerInfo(st, p.kind).Client) })
+	if p.lacksHeartbeat { // A heartbeat or a roster may have woken the pull.
+		p.lacksHeartbeat = st.member == nil
+		cursor.withPosition(func(at *position.Position) {
+			at.ObserveClient(p.request.consumerInfo(st, p.consumerKind).Client)
+		})
 	}
 	by, state, err := p.checkPosition(cursor)
-	sub := p.filter(st)
+	sub := p.effectiveFilter(st)
 	switch {
 	case err != nil:
 		return SystemError, nil, err
@@ -350,8 +352,8 @@ func (s *Server) readOnce(p *pull, cursor *cursor, idle bool) (Code, []byte, err
 	}
 	cursor.withPosition(func(at *position.Position) {
 		// A lite pull consumer abandons its held pull at a seek, so the answer to that pull does not move it.
-		if p.kind != position.MaySeek || !at.IsOffsetJump(max(p.askedOffset, 0)) {
-			at.ObserveRead(p.next)
+		if p.consumerKind != position.MaySeek || !at.IsOffsetJump(max(p.askedOffset, 0)) {
+			at.ObserveRead(p.nextOffset)
 		}
 		if errors.Is(err, coordinator.ErrOtherLog) {
 			at.Invalidate()
@@ -361,22 +363,22 @@ func (s *Server) readOnce(p *pull, cursor *cursor, idle bool) (Code, []byte, err
 		return c, nil, err
 	}
 	s.core.Delivered.Add(int64(count))
-	p.r.Caller.Received(len(body))
+	p.request.Caller.Received(len(body))
 	return c, body, err
 }
 
 // checkPosition has the coordinator check the pull's position if that is due. It returns that coordinator, and the
-// position's state. If the client is to get an offset correction, it sets p.next to the corrected offset.
+// position's state. If the client is to get an offset correction, it sets p.nextOffset to the corrected offset.
 func (p *pull) checkPosition(cursor *cursor) (by *coordinator.Serving, state position.State, _ error) {
 	if p.group == toolsGroup {
-		return p.broker.serving.Load(), position.Accepted, nil
+		return p.broker.lastCoordinator.Load(), position.Accepted, nil
 	}
 	for {
 		cursor.mu.Lock()
 		by, state = cursor.checkedBy, cursor.position.State()
 		due := cursor.position.NeedsCheck()
 		if state == position.Moving || state == position.Rewinding {
-			p.next = cursor.position.DeliverCorrection(time.Now())
+			p.nextOffset = cursor.position.DeliverCorrection(time.Now())
 		}
 		cursor.mu.Unlock()
 		if !due {
@@ -394,36 +396,36 @@ func (p *pull) checkPosition(cursor *cursor) (by *coordinator.Serving, state pos
 	}
 }
 
-// filter returns the subscription of a pull, or nil while it must wait for the client's heartbeat.
-func (p *pull) filter(st memberState) *subscription {
+// effectiveFilter returns the subscription of a pull, or nil while it must wait for the client's heartbeat.
+func (p *pull) effectiveFilter(st memberState) *subscription {
 	if p.subscription != nil {
 		return p.subscription
 	}
 	// The pulls of the Go client always say TAG, and have no version.
-	isSQL, mayHaveChanged := p.wantsSQL, p.r.fromGo() && !st.hasHeartbeat
+	isSQL, mayHaveChanged := p.wantsSQL, p.request.fromGoClient() && !st.hasHeartbeat
 	own := st.subscription
 	if own == nil && st.member != nil {
-		own = st.member.topics[p.topic]
+		own = st.member.subscriptions[p.topic]
 	}
-	if own != nil && own.sql && mayHaveChanged && p.conn.s.groups.isOutdated(st) {
+	if own != nil && own.isSQL && mayHaveChanged && p.conn.server.groups.mayHaveStaleFilters(st) {
 		own = nil
 	}
 	switch {
-	case own != nil && own.version >= p.subVersion && (own.sql || !mayHaveChanged):
+	case own != nil && own.version >= p.subVersion && (own.isSQL || !mayHaveChanged):
 		return own
-	case !isSQL && (own != nil || !p.r.fromGo()):
+	case !isSQL && (own != nil || !p.request.fromGoClient()):
 		return matchAll
 	case own != nil && st.hasHeartbeat: // the heartbeat with a new expression is on its way
 		return nil
 	}
-	shared := p.conn.s.groups.sharedFilter(p, isSQL)
+	shared := p.conn.server.groups.commonFilter(p, isSQL)
 	if shared == nil && !isSQL && st.hasHeartbeat {
 		return matchAll
 	}
 	return shared
 }
 
-func (p *pull) answer(cursor *cursor, c Code, body []byte) Answer {
+func (p *pull) buildAnswer(cursor *cursor, c Code, body []byte) Answer {
 	if c == pullOffsetMoved && cursor.rebalanceDue.CompareAndSwap(false, true) {
 		time.AfterFunc(queueDropDelay, func() {
 			cursor.rebalanceDue.Store(false)
@@ -435,11 +437,11 @@ func (p *pull) answer(cursor *cursor, c Code, body []byte) Answer {
 
 // pullAnswers has the header for each result code of a pull that has not failed.
 var pullAnswers = map[Code]*frame.Template{
-	success: pullAnswer(success), pullNotFound: pullAnswer(pullNotFound),
-	pullRetry: pullAnswer(pullRetry), pullOffsetMoved: pullAnswer(pullOffsetMoved),
+	success: pullAnswerTemplate(success), pullNotFound: pullAnswerTemplate(pullNotFound),
+	pullRetry: pullAnswerTemplate(pullRetry), pullOffsetMoved: pullAnswerTemplate(pullOffsetMoved),
 }
 
-func pullAnswer(c Code) *frame.Template {
+func pullAnswerTemplate(c Code) *frame.Template {
 	return frame.NewTemplate(frame.Command{
 		Code: int32(c), Flag: frame.FlagResponse, Language: frame.Java, Version: remoting.Version,
 		List: []frame.Field{{Name: "suggestWhichBrokerId", Value: "0"}},
@@ -448,6 +450,6 @@ func pullAnswer(c Code) *frame.Template {
 
 // appendHeader appends all of the pull's answer but the body.
 func (p *pull) appendHeader(to []byte, a Answer) []byte {
-	return pullAnswers[a.Code].Append(to, p.r.Encoding, p.r.Opaque, len(a.Body),
-		frame.Number(max(p.bounds.max, p.next)), frame.Number(p.bounds.min), frame.Number(p.next))
+	return pullAnswers[a.Code].Append(to, p.request.Encoding, p.request.Opaque, len(a.Body),
+		frame.Number(max(p.bounds.max, p.nextOffset)), frame.Number(p.bounds.min), frame.Number(p.nextOffset))
 }

@@ -18,9 +18,9 @@ func (p *pull) isPermitted() bool {
 		return false
 	}
 	c.mu.Lock()
-	permit := c.permit
+	permit := c.readPermit
 	c.mu.Unlock()
-	if p.broker.IsPermitValid(permit, p.now) {
+	if p.broker.IsPermitValid(permit, p.stepStartedAt) {
 		return true
 	}
 	permit, group := p.broker.PermitRead(p.group, p.topic, p.id)
@@ -30,7 +30,7 @@ func (p *pull) isPermitted() bool {
 	if !slices.Contains(group.GetForbiddenTopics(), p.topic) { // else it depends on the kind of pull
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.permit = permit
+		c.readPermit = permit
 	}
 	return true
 }
@@ -38,43 +38,43 @@ func (p *pull) isPermitted() bool {
 // cachedMemberState is the memberState of a member whose heartbeats come on the cursor's connection.
 type cachedMemberState struct {
 	memberState
-	until time.Time // it holds for the pulls that have come before this time
+	validUntil time.Time // it holds for the pulls that have come before this time
 }
 
 // memberState returns the state of the pull's client in its group, from the cursor's cache if that is valid.
 func (p *pull) memberState(consumes bool) (memberState, error) {
 	if c := p.cursor; c != nil {
 		c.mu.Lock()
-		kept := c.cached
+		kept := c.memberCache
 		c.mu.Unlock()
-		if p.r.began.Before(kept.until) {
+		if p.request.startedAt.Before(kept.validUntil) {
 			return kept.memberState, nil
 		}
 	}
-	return p.conn.s.groups.memberState(p.r, p.group, consumes)
+	return p.conn.server.groups.memberState(p.request, p.group, consumes)
 }
 
 // cacheState lets a cursor cache a memberState until the member's activity has to be recorded again, or its heartbeat
 // is overdue. It needs the lock of groups.
 func (p *membership) cacheState(c *cursor, st memberState, now time.Time) {
-	st.subscription = st.member.topics[c.topic]
+	st.subscription = st.member.subscriptions[c.topic]
 	left := min(memberCheckInterval, heartbeatTimeout-now.Sub(c.conn.heartbeatAt))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.cached.member == nil {
-		p.cachedIn = append(p.cachedIn, c)
+	if c.memberCache.member == nil {
+		p.cachingCursors = append(p.cachingCursors, c)
 	}
-	c.cached = cachedMemberState{st, now.Add(left)}
+	c.memberCache = cachedMemberState{st, now.Add(left)}
 }
 
 // dropCachedState clears the cursors' caches. It must precede the waking of pulls, and needs the lock of groups.
 func (p *membership) dropCachedState() {
-	for _, c := range p.cachedIn {
+	for _, c := range p.cachingCursors {
 		c.mu.Lock()
-		c.cached = cachedMemberState{}
+		c.memberCache = cachedMemberState{}
 		c.mu.Unlock()
 	}
-	p.cachedIn = p.cachedIn[:0]
+	p.cachingCursors = p.cachingCursors[:0]
 }
 
 // checkForbidden refuses a pull of a topic that the group may not read. As in RocketMQ, that holds only for a pull

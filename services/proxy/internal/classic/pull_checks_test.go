@@ -11,26 +11,26 @@ import (
 func TestEachChangeOfAMemberStateReachesTheCursor(t *testing.T) {
 	for name, change := range map[string]func(*groups, *pull){
 		"nothing":     func(*groups, *pull) {},
-		"a heartbeat": func(gs *groups, p *pull) { _, _, _ = gs.heartbeat(p.conn, 0, nil) },
+		"a heartbeat": func(gs *groups, p *pull) { _, _, _ = gs.applyHeartbeat(p.conn, 0, nil) },
 		"a departure": func(gs *groups, p *pull) { gs.removeConn(p.conn) },
 		"a move":      func(gs *groups, _ *pull) { gs.suspendMember("G", "a") },
 		"a view":      func(gs *groups, _ *pull) { gs.applyView(nil, &configsyncv1.PullerView{Group: "G"}) },
-		"time":        func(_ *groups, p *pull) { p.r.began = p.r.began.Add(memberCheckInterval) },
+		"time":        func(_ *groups, p *pull) { p.request.startedAt = p.request.startedAt.Add(memberCheckInterval) },
 	} {
 		gs, now := newGroups(nil), time.Now()
-		c := &conn{s: &Server{groups: gs, o: Options{MaxMemory: 1 << 20}}, heartbeatAt: now}
+		c := &conn{server: &Server{groups: gs, opts: Options{MaxMemory: 1 << 20}}, heartbeatAt: now}
 		at, err := gs.ensureMembership(c, "G")
 		if err != nil {
 			t.Fatal(err)
 		}
 		at.member = &member{Puller: &configsyncv1.Puller{ClientId: "a"}}
 		p := &pull{conn: c, groupQueue: groupQueue{group: "G"}}
-		p.r, p.cursor = &Request{Command: new(frame.Command), conn: c, pull: p, began: now}, &cursor{conn: c}
+		p.request, p.cursor = &Request{Command: new(frame.Command), conn: c, pull: p, startedAt: now}, &cursor{conn: c}
 		if _, err := p.memberState(true); err != nil {
 			t.Fatal(err)
 		}
 		change(gs, p)
-		if kept := p.r.began.Before(p.cursor.cached.until); kept != (name == "nothing") {
+		if kept := p.request.startedAt.Before(p.cursor.memberCache.validUntil); kept != (name == "nothing") {
 			t.Errorf("after %s, the state is cached: %v", name, kept)
 		}
 	}

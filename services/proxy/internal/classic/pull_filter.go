@@ -22,9 +22,9 @@ type filterScan struct {
 	maxMessages int
 	bytesLeft   int // The first message may exceed it.
 
-	matched        *storagev1.GetResponse
-	count, scanned int
-	full           bool
+	matched             *storagev1.GetResponse
+	matchCount, scanned int
+	full                bool
 }
 
 // readFiltered repeats a read until its answer is full, or maxFilteredScan messages were looked at. It returns copies
@@ -60,7 +60,7 @@ func readFiltered(
 
 // nextReadSize returns how many messages would fill the answer if they passed as often as the earlier ones.
 func (s *filterScan) nextReadSize() int32 {
-	return int32(max(1, min((s.maxMessages-s.count)*s.scanned/max(s.count, 1), maxFilteredScan-s.scanned)))
+	return int32(max(1, min((s.maxMessages-s.matchCount)*s.scanned/max(s.matchCount, 1), maxFilteredScan-s.scanned)))
 }
 
 // add filters the result of a read. The next offset of matched becomes the first one that the answer does not cover.
@@ -78,21 +78,21 @@ func (s *filterScan) add(resp *storagev1.GetResponse) error {
 			return
 		}
 		s.scanned++
-		if !matches(s.selector, v) {
+		if !matchesSelector(s.selector, v) {
 			return
 		}
 		size := max(len(raw), len(v.Body)+len(v.Properties))
-		if s.count == s.maxMessages || s.count > 0 && size > s.bytesLeft {
+		if s.matchCount == s.maxMessages || s.matchCount > 0 && size > s.bytesLeft {
 			k.NextQueueOffset, cut = v.QueueOffset, true
 			return
 		}
-		s.count, s.bytesLeft = s.count+1, s.bytesLeft-size
+		s.matchCount, s.bytesLeft = s.matchCount+1, s.bytesLeft-size
 		if raw != nil {
 			k.Records = append(k.Records, bytes.Clone(raw))
 		} else {
 			k.Messages = append(k.Messages, resp.GetMessages()[i-len(resp.GetRecords())])
 		}
 	})
-	s.full = cut || s.count == s.maxMessages || s.bytesLeft <= 0
+	s.full = cut || s.matchCount == s.maxMessages || s.bytesLeft <= 0
 	return err
 }

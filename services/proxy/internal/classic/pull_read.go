@@ -13,9 +13,9 @@ import (
 // readState is what a pull holds during a read. It outlasts a step only for a shared read, or to unpack bodies.
 type readState struct {
 	reservedBytes int         // bytes of the connection's budget
-	hasSlot       bool        // it counts among the parallelReads of its connection
-	round         *wakeRound  // lets the pull share a read with others; nil: it reads alone
-	fetched       *readResult // the result of a read that was made for it
+	hasReadSlot   bool        // it counts among the parallelReads of its connection
+	wakeRound     *wakeRound  // lets the pull share a read with others; nil: it reads alone
+	prefetched    *readResult // the result of a read that was made for it
 }
 
 // readResult is what the storage has returned for a readKey.
@@ -28,44 +28,44 @@ type readResult struct {
 // read gets messages from the storage, when the connection has room for them.
 func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ Code, body []byte, count int, _ error) {
 	e := p.conn.encoder(p.broker)
-	e.onlyIPv4 = p.r.Language == frame.CPP
-	got, err := p.fetch(sub, by, e.bufferRoom())
+	e.onlyIPv4 = p.request.Language == frame.CPP
+	got, err := p.fetch(sub, by, e.bufferPadding())
 	if err != nil {
 		return SystemError, nil, 0, err
 	}
 	unpacks := mayNeedUnpacking(got.GetResponse)
-	if p.cursor.hadGzip.Store(unpacks); unpacks && p.mustNotBlock {
+	if p.cursor.lastReadHadGzip.Store(unpacks); unpacks && p.mustNotBlock {
 		if !p.tryReadSlot() {
 			return SystemError, nil, 0, errMustWait
 		}
-		p.fetched = &readResult{key: p.readKey(sub, by), records: got}
+		p.prefetched = &readResult{key: p.readKey(sub, by), records: got}
 		return SystemError, nil, 0, errMustUnpack
 	}
-	if by.StandIn != nil && lacksOffset(got.GetResponse, p.next) { // the master may have more messages than its slave
+	if by.StandIn != nil && lacksOffset(got.GetResponse, p.nextOffset) { // the master may be ahead of its slave
 		return pullNotFound, nil, 0, nil
 	}
-	body, buffer, count, err := e.body(got)
+	body, buffer, count, err := e.encodeBody(got)
 	switch {
 	case err != nil:
 		return SystemError, nil, 0, err
 	case count == 0: // a pull that goes on waiting holds no buffer
 		releaseBuffer(buffer)
-		return p.advance(got.GetResponse, 0), nil, 0, nil
+		return p.advanceOffset(got.GetResponse, 0), nil, 0, nil
 	}
-	p.r.buffer = buffer
-	return p.advance(got.GetResponse, count), body, count, nil
+	p.request.answerBuffer = buffer
+	return p.advanceOffset(got.GetResponse, count), body, count, nil
 }
 
 // fetch returns the next records that pass a subscription, if the caller may see them.
 func (p *pull) fetch(sub *subscription, by *coordinator.Serving, room node.Padding) (node.Records, error) {
-	if p.mustNotBlock && sub.sql { // it may have to look at many messages
+	if p.mustNotBlock && sub.isSQL { // it may have to look at many messages
 		return node.Records{}, errMustWait
 	}
 	selector, err := sub.selector()
 	if err != nil {
 		return node.Records{}, err
 	}
-	ctx, from := p.conn.s.pullContext(), p.broker.DataPath.Consumer
+	ctx, from := p.conn.server.pullContext(), p.broker.DataPath.Consumer
 	if err := p.reserveMemory(ctx); err != nil {
 		return node.Records{}, err
 	}
@@ -74,13 +74,13 @@ func (p *pull) fetch(sub *subscription, by *coordinator.Serving, room node.Paddi
 		return readFiltered(ctx, p.storageRequest(key), selector, func(req *storagev1.GetRequest) (node.Records, error) {
 			return p.checkReadRights(from.Scan(ctx, by, req, room))
 		})
-	case p.fetched != nil && p.fetched.key == key:
-		return p.checkReadRights(p.fetched.records, p.fetched.err)
+	case p.prefetched != nil && p.prefetched.key == key:
+		return p.checkReadRights(p.prefetched.records, p.prefetched.err)
 	case !p.mustNotBlock:
 		return p.checkReadRights(from.Read(ctx, by, p.storageRequest(key), room))
-	case p.round != nil && by.StandIn == nil && p.round.join(p, key, by):
+	case p.wakeRound != nil && by.StandIn == nil && p.wakeRound.join(p, key, by):
 		return node.Records{}, errSharesRead
-	case p.cursor.hadGzip.Load(): // without a free slot, the records would be read twice
+	case p.cursor.lastReadHadGzip.Load(): // without a free slot, the records would be read twice
 		return node.Records{}, errMustWait
 	default:
 		if got, ok := from.ReadAtOnce(ctx, by, p.storageRequest(key), room); ok {
@@ -93,29 +93,29 @@ func (p *pull) fetch(sub *subscription, by *coordinator.Serving, room node.Paddi
 // checkReadRights passes the result of a read on, unless the caller must not see one of its messages.
 func (p *pull) checkReadRights(got node.Records, err error) (node.Records, error) {
 	if err == nil {
-		err = p.r.checkPulled(p.topic, got.GetResponse)
+		err = p.request.authorizePulled(p.topic, got.GetResponse)
 	}
 	return got, err
 }
 
 // readKey has everything on which the result of a read depends. Pulls with equal keys can share a read.
 type readKey struct {
-	end           *queueEnd // names the broker group and the queue
-	epochID       uint64
-	epoch, offset int64
-	tags          string
-	count, bytes  int32
+	queueEnd              *queueEnd // names the broker group and the queue
+	epochID               uint64
+	epoch, offset         int64
+	tags                  string
+	maxMessages, maxBytes int32
 }
 
 func (p *pull) readKey(sub *subscription, by *coordinator.Serving) readKey {
 	maxBytes := min(p.maxBytes, int32(p.reservedBytes))
-	return readKey{p.cursor.end, by.GetEpochId(), by.GetEpoch(), p.next, sub.tags, p.maxMessages, maxBytes}
+	return readKey{p.cursor.queueEnd, by.GetEpochId(), by.GetEpoch(), p.nextOffset, sub.tags, p.maxMessages, maxBytes}
 }
 
 func (p *pull) storageRequest(key readKey) *storagev1.GetRequest {
 	return &storagev1.GetRequest{
-		Topic: p.topic, QueueId: p.id, QueueOffset: key.offset, MaxMessages: key.count, MaxBytes: key.bytes,
-		TagFilter: key.tags, Group: trafficGroup(p.group), ArchiveWaitMs: p.archiveWait(),
+		Topic: p.topic, QueueId: p.id, QueueOffset: key.offset, MaxMessages: key.maxMessages, MaxBytes: key.maxBytes,
+		TagFilter: key.tags, Group: groupForStats(p.group), ArchiveWaitMs: p.archiveWait(),
 	}
 }
 
@@ -135,10 +135,10 @@ func (p *pull) archiveWait() *int32 {
 	return &archiveWaitMs
 }
 
-// advance moves the pull past the messages of a read, and returns the code for its answer.
-func (p *pull) advance(resp *storagev1.GetResponse, count int) Code {
-	from := p.next
-	p.next, p.bounds = resp.GetNextQueueOffset(), bounds{resp.GetMinQueueOffset(), resp.GetMaxQueueOffset()}
+// advanceOffset moves the pull past the messages of a read, and returns the code for its answer.
+func (p *pull) advanceOffset(resp *storagev1.GetResponse, count int) Code {
+	from := p.nextOffset
+	p.nextOffset, p.bounds = resp.GetNextQueueOffset(), bounds{resp.GetMinQueueOffset(), resp.GetMaxQueueOffset()}
 	pause := p.archivePause
 	p.archivePause = 0
 	switch status := resp.GetStatus(); {
@@ -147,10 +147,10 @@ func (p *pull) advance(resp *storagev1.GetResponse, count int) Code {
 	case status == storagev1.GetStatus_GET_STATUS_ARCHIVE_PENDING:
 		p.archivePause = min(max(2*pause, shortestArchivePause), longestArchivePause)
 	case status != storagev1.GetStatus_GET_STATUS_FOUND && status != storagev1.GetStatus_GET_STATUS_NO_MATCHED_MESSAGE:
-		if p.next != from {
+		if p.nextOffset != from {
 			return pullOffsetMoved
 		}
-	case p.next < p.bounds.max || p.holdTime == 0:
+	case p.nextOffset < p.bounds.max || p.holdTime == 0:
 		return pullRetry
 	}
 	return pullNotFound
@@ -166,13 +166,13 @@ func (p *pull) reserveMemory(ctx context.Context) error {
 	if !p.mustNotBlock {
 		select {
 		case c.readSlots <- struct{}{}:
-			p.hasSlot, giveUp, failure = true, ctx.Done(), errBusy
+			p.hasReadSlot, giveUp, failure = true, ctx.Done(), errBusy
 		case <-ctx.Done():
 			return errBusy.WithMsg("the pulls of this connection are not answered in time")
 		}
 	}
 	switch {
-	case !c.await(giveUp, func() bool { return c.unsent < maxUnsentForPulls }):
+	case !c.awaitCondition(giveUp, func() bool { return c.unsentBytes < maxUnsentForPulls }):
 		return failure
 	case p.maxBytes > minPullBytes && c.chargeMemory(int(p.maxBytes)):
 		p.reservedBytes = int(p.maxBytes)
@@ -193,14 +193,14 @@ var alreadyClosed = func() <-chan struct{} {
 
 // tryReadSlot takes a read slot of the connection if one is free. With it, the pull may keep memory beyond this step.
 func (p *pull) tryReadSlot() bool {
-	if !p.hasSlot {
+	if !p.hasReadSlot {
 		select {
 		case p.conn.readSlots <- struct{}{}:
-			p.hasSlot = true
+			p.hasReadSlot = true
 		default:
 		}
 	}
-	return p.hasSlot
+	return p.hasReadSlot
 }
 
 // endRead gives back what the pull has held for a read.
@@ -208,14 +208,14 @@ func (p *pull) endRead() {
 	if p.reservedBytes > 0 {
 		p.conn.chargeMemory(-p.reservedBytes)
 	}
-	if p.hasSlot {
+	if p.hasReadSlot {
 		<-p.conn.readSlots
 	}
 	p.readState = readState{}
 }
 
-// trafficGroup returns the consumer group in whose statistics a pull counts. The pulls of tools count in none.
-func trafficGroup(name string) string {
+// groupForStats returns the consumer group in whose statistics a pull counts. The pulls of tools count in none.
+func groupForStats(name string) string {
 	if name == toolsGroup {
 		return ""
 	}

@@ -18,26 +18,26 @@ type wakeRound struct{ reads []*sharedRead }
 // sharedRead is one read for several pulls. The first of them holds the memory for it.
 type sharedRead struct {
 	readResult
-	serving *coordinator.Serving
-	req     *storagev1.GetRequest
-	pulls   []*pull
+	coordinator *coordinator.Serving
+	req         *storagev1.GetRequest
+	pulls       []*pull
 }
 
 // resumeAll continues pulls that were woken, without blocking. The pulls of one queue must be adjacent in the list.
 func resumeAll(pulls []*pull) {
 	var r wakeRound
-	var answers flusher
+	var answers answerFlusher
 	defer answers.flush()
 	var previous *queueEnd
 	for i, p := range pulls {
-		at := p.cursor.end
-		if at == previous || i+1 < len(pulls) && pulls[i+1].cursor.end == at {
-			p.round = &r
+		at := p.cursor.queueEnd
+		if at == previous || i+1 < len(pulls) && pulls[i+1].cursor.queueEnd == at {
+			p.wakeRound = &r
 		}
 		previous = at
 		p.state.Store(stateRunning)
 		answers.resume(p)
-		if i+1 == len(pulls) || pulls[i+1].cursor.end != at {
+		if i+1 == len(pulls) || pulls[i+1].cursor.queueEnd != at {
 			r.startReads(&answers)
 		}
 	}
@@ -49,7 +49,7 @@ func (r *wakeRound) join(p *pull, key readKey, by *coordinator.Serving) bool {
 		if j.key != key {
 			continue
 		}
-		if group := trafficGroup(p.group); group != "" {
+		if group := groupForStats(p.group); group != "" {
 			j.req.FurtherGroups = append(j.req.FurtherGroups, group)
 		}
 		j.pulls = append(j.pulls, p)
@@ -60,25 +60,25 @@ func (r *wakeRound) join(p *pull, key readKey, by *coordinator.Serving) bool {
 		return false
 	}
 	r.reads = append(r.reads, &sharedRead{
-		readResult: readResult{key: key}, serving: by, req: p.storageRequest(key), pulls: []*pull{p},
+		readResult: readResult{key: key}, coordinator: by, req: p.storageRequest(key), pulls: []*pull{p},
 	})
 	return true
 }
 
 // startReads makes the shared reads that need no wait, and gives each of the others to a worker.
-func (r *wakeRound) startReads(answers *flusher) {
+func (r *wakeRound) startReads(answers *answerFlusher) {
 	for _, j := range r.reads {
 		b := j.pulls[0].broker
-		ctx := b.s.pullContext()
-		if got, ok := b.DataPath.ReadAtOnce(ctx, j.serving, j.req, node.Padding{}); ok {
+		ctx := b.server.pullContext()
+		if got, ok := b.DataPath.ReadAtOnce(ctx, j.coordinator, j.req, node.Padding{}); ok {
 			j.records = got
 			j.resumePulls(answers)
 			continue
 		}
-		b.s.runResumed(func() {
-			var answers flusher
+		b.server.runPullOnWorker(func() {
+			var answers answerFlusher
 			defer answers.flush()
-			j.records, j.err = b.DataPath.Scan(ctx, j.serving, j.req, node.Padding{})
+			j.records, j.err = b.DataPath.Scan(ctx, j.coordinator, j.req, node.Padding{})
 			j.resumePulls(&answers)
 		})
 	}
@@ -86,32 +86,32 @@ func (r *wakeRound) startReads(answers *flusher) {
 }
 
 // resumePulls goes on with the pulls of a read that has ended. Each checks again what may have changed meanwhile.
-func (j *sharedRead) resumePulls(answers *flusher) {
+func (j *sharedRead) resumePulls(answers *answerFlusher) {
 	j.records.Buffer = nil // no pull may patch the shared records, or reuse their buffer
 	for _, p := range j.pulls {
-		p.round, p.fetched = nil, &j.readResult
+		p.wakeRound, p.prefetched = nil, &j.readResult
 		answers.resume(p)
 	}
 }
 
-// flusher lets successive answers for the same connection share a write.
-type flusher struct{ unflushed *conn }
+// answerFlusher lets successive answers for the same connection share a write.
+type answerFlusher struct{ unflushed *conn }
 
 // resume goes on with a pull, as far as that needs no wait.
-func (f *flusher) resume(p *pull) {
+func (f *answerFlusher) resume(p *pull) {
 	c := p.conn
 	if f.unflushed != c {
 		f.flush()
 	}
 	p.mustNotBlock = true
-	if c.serveRequest(p.r.kind, p.r, 0) {
+	if c.serveRequest(p.request.requestType, p.request, 0) {
 		f.unflushed = c
 	}
 }
 
-func (f *flusher) flush() {
+func (f *answerFlusher) flush() {
 	if f.unflushed != nil {
-		f.unflushed.flush()
+		f.unflushed.flushNonBlocking()
 		f.unflushed = nil
 	}
 }

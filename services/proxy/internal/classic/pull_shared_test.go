@@ -13,15 +13,16 @@ func TestOnlyEqualPullsShareARead(t *testing.T) {
 		"epoch":    func(_ *pull, _ *subscription, by *coordinator.Serving) { by.Epoch++ },
 		"epoch id": func(_ *pull, _ *subscription, by *coordinator.Serving) { by.EpochId++ },
 		"tags":     func(_ *pull, sub *subscription, _ *coordinator.Serving) { sub.tags = "a" },
-		"queue":    func(p *pull, _ *subscription, _ *coordinator.Serving) { p.cursor.end = new(queueEnd) },
-		"offset":   func(p *pull, _ *subscription, _ *coordinator.Serving) { p.next++ },
+		"queue":    func(p *pull, _ *subscription, _ *coordinator.Serving) { p.cursor.queueEnd = new(queueEnd) },
+		"offset":   func(p *pull, _ *subscription, _ *coordinator.Serving) { p.nextOffset++ },
 		"count":    func(p *pull, _ *subscription, _ *coordinator.Serving) { p.maxMessages++ },
 		"bytes":    func(p *pull, _ *subscription, _ *coordinator.Serving) { p.maxBytes++ },
 	} {
-		r, at, c := new(wakeRound), new(queueEnd), &conn{s: new(Server), readSlots: make(chan struct{}, parallelReads)}
+		r, at := new(wakeRound), new(queueEnd)
+		c := &conn{server: new(Server), readSlots: make(chan struct{}, parallelReads)}
 		for _, group := range []string{"first", "second"} {
 			p, sub, by := &pull{conn: c}, new(subscription), new(coordinator.Serving)
-			p.group, p.cursor, p.reservedBytes = group, &cursor{end: at}, minPullBytes
+			p.group, p.cursor, p.reservedBytes = group, &cursor{queueEnd: at}, minPullBytes
 			if group == "second" {
 				change(p, sub, by)
 			}

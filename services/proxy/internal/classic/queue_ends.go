@@ -19,25 +19,25 @@ const muteAfterChanges = 16
 type queueEnds struct {
 	firstUse *syncx.Event
 
-	mu     sync.Mutex // guards the following, with each queueEnd and queueWatcher
-	queues map[queue]*queueEnd
-	live   bool               // the bounds come from the present master
-	stream *queueWatcher      // is nil while no stream is open
-	cancel context.CancelFunc // ends the stream
+	mu         sync.Mutex // guards the following, with each queueEnd and queueWatcher
+	queues     map[queue]*queueEnd
+	areCurrent bool               // the bounds come from the present master
+	watcher    *queueWatcher      // is nil while no stream is open
+	cancel     context.CancelFunc // ends the stream
 }
 
 // queueEnd has the bounds of one queue and the pulls that wait there. It is never replaced, so cursors keep it.
 type queueEnd struct {
 	bounds
-	pulls            map[*pull]struct{} // are woken at each change
+	waitingPulls     map[*pull]struct{} // are woken at each change
 	unwatchedChanges int                // counts the changes since a pull last waited here
 }
 
-func (x *queueEnd) muted() bool { return x.unwatchedChanges >= muteAfterChanges }
+func (x *queueEnd) updatesMuted() bool { return x.unwatchedChanges >= muteAfterChanges }
 
 // markPullsWoken marks the queue's pulls as woken, and appends those that the caller has to resume.
 func (x *queueEnd) markPullsWoken(woken []*pull) []*pull {
-	for p := range x.pulls {
+	for p := range x.waitingPulls {
 		if p.markWoken() {
 			woken = append(woken, p)
 		}
@@ -53,27 +53,27 @@ func (e *queueEnds) bounds(x *queueEnd) (_ bounds, live bool) {
 	e.firstUse.Fire()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return x.bounds, e.live
+	return x.bounds, e.areCurrent
 }
 
 // watch has a pull woken at each change of its queue, until unwatch.
 func (e *queueEnds) watch(p *pull) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	x := p.cursor.end
-	if x.muted() {
-		e.stream.setMuted(p.queue, false)
+	x := p.cursor.queueEnd
+	if x.updatesMuted() {
+		e.watcher.setMuted(p.queue, false)
 	}
-	if x.pulls == nil {
-		x.pulls = map[*pull]struct{}{}
+	if x.waitingPulls == nil {
+		x.waitingPulls = map[*pull]struct{}{}
 	}
-	x.pulls[p], x.unwatchedChanges = struct{}{}, 0
+	x.waitingPulls[p], x.unwatchedChanges = struct{}{}, 0
 }
 
 func (e *queueEnds) unwatch(p *pull) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	delete(p.cursor.end.pulls, p)
+	delete(p.cursor.queueEnd.waitingPulls, p)
 }
 
 // find returns the queueEnd of a queue, and creates it if need be.
@@ -90,8 +90,8 @@ func (e *queueEnds) findLocked(q queue) *queueEnd {
 	return e.queues[q]
 }
 
-// restart ends the stream: an earlier master may keep it open, and never get another message.
-func (e *queueEnds) restart() {
+// restartStream ends the stream: an earlier master may keep it open, and never get another message.
+func (e *queueEnds) restartStream() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.cancel != nil {
@@ -102,23 +102,23 @@ func (e *queueEnds) restart() {
 // queueWatcher receives the changes of queues from one stream of the storage. It implements node.QueueWatcher.
 type queueWatcher struct {
 	ends         *queueEnds
-	resume       func([]*pull)
+	resumePulls  func([]*pull)
 	pendingMutes map[queue]bool // the mutes and unmutes that the storage has not got yet
-	due          syncx.Wakeup   // wakes the sender of pendingMutes
+	mutesDue     syncx.Wakeup   // wakes the sender of pendingMutes
 }
 
-// follow begins a stream. resume gets the pulls that its reports have woken.
-func (e *queueEnds) follow(resume func([]*pull)) *queueWatcher {
+// newWatcher begins a stream. resume gets the pulls that its reports have woken.
+func (e *queueEnds) newWatcher(resume func([]*pull)) *queueWatcher {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.stream = &queueWatcher{ends: e, resume: resume, pendingMutes: map[queue]bool{}, due: syncx.NewWakeup()}
-	return e.stream
+	e.watcher = &queueWatcher{ends: e, resumePulls: resume, pendingMutes: map[queue]bool{}, mutesDue: syncx.NewWakeup()}
+	return e.watcher
 }
 
 // Changed implements node.QueueWatcher.
 func (f *queueWatcher) Changed(queues []*storagev1.Queue, more bool) {
 	if woken := f.applyBounds(queues, more); len(woken) > 0 {
-		f.resume(woken)
+		f.resumePulls(woken)
 	}
 }
 
@@ -127,21 +127,21 @@ func (f *queueWatcher) applyBounds(queues []*storagev1.Queue, more bool) (woken 
 	e := f.ends
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.stream != f {
+	if e.watcher != f {
 		return nil
 	}
 	for _, q := range queues {
 		name := queue{q.GetTopic(), q.GetQueueId()}
 		x := e.findLocked(name)
 		x.bounds, woken = bounds{client.Oldest(q), q.GetMaxQueueOffset()}, x.markPullsWoken(woken)
-		if len(x.pulls) == 0 && !x.muted() {
-			if x.unwatchedChanges++; x.muted() {
+		if len(x.waitingPulls) == 0 && !x.updatesMuted() {
+			if x.unwatchedChanges++; x.updatesMuted() {
 				f.setMuted(name, true)
 			}
 		}
 	}
-	if !e.live && !more {
-		e.live = true
+	if !e.areCurrent && !more {
+		e.areCurrent = true
 		for _, x := range e.queues {
 			woken = x.markPullsWoken(woken)
 		}
@@ -152,7 +152,7 @@ func (f *queueWatcher) applyBounds(queues []*storagev1.Queue, more bool) (woken 
 // setMuted asks the storage to stop or to resume its reports of a queue. It needs the lock.
 func (f *queueWatcher) setMuted(q queue, muted bool) {
 	f.pendingMutes[q] = muted
-	f.due.Send()
+	f.mutesDue.Send()
 }
 
 // NextMuting implements node.QueueWatcher.
@@ -162,7 +162,7 @@ func (f *queueWatcher) NextMuting(ctx context.Context) (*storagev1.FollowQueuesR
 			return req, nil
 		}
 		select {
-		case <-f.due:
+		case <-f.mutesDue:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -184,20 +184,21 @@ func (f *queueWatcher) End() {
 	e := f.ends
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.live, e.stream = false, nil
+	e.areCurrent, e.watcher = false, nil
 	for _, x := range e.queues {
 		x.bounds, x.unwatchedChanges = bounds{}, 0
 	}
 }
 
 func (b *Broker) watchQueueEnds(ctx context.Context) {
-	b.keepStream(ctx, b.ends.firstUse, "WatchQueues", func() error {
+	b.keepStreamOpen(ctx, b.queueEnds.firstUse, "WatchQueues", func() error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		b.ends.mu.Lock()
-		b.ends.cancel = cancel
-		b.ends.mu.Unlock()
-		err := b.DataPath.Follow(ctx, b.serving.Load(), func() node.QueueWatcher { return b.ends.follow(b.s.resumeWoken) })
+		b.queueEnds.mu.Lock()
+		b.queueEnds.cancel = cancel
+		b.queueEnds.mu.Unlock()
+		err := b.DataPath.Follow(ctx, b.lastCoordinator.Load(),
+			func() node.QueueWatcher { return b.queueEnds.newWatcher(b.server.resumeWoken) })
 		if ctx.Err() != nil {
 			return nil // restart has ended it
 		}

@@ -9,7 +9,7 @@ import (
 
 func TestAQueueIsMutedOnlyWhileNoPullWaitsThere(t *testing.T) {
 	e, q, woken := &queueEnds{queues: map[queue]*queueEnd{}}, queue{"T", 0}, 0
-	f := e.follow(func(pulls []*pull) { woken += len(pulls) })
+	f := e.newWatcher(func(pulls []*pull) { woken += len(pulls) })
 	grow := func() {
 		for n := range int64(2 * muteAfterChanges) {
 			f.Changed([]*storagev1.Queue{{Topic: "T", MaxQueueOffset: n}}, false)
@@ -18,7 +18,7 @@ func TestAQueueIsMutedOnlyWhileNoPullWaitsThere(t *testing.T) {
 	if grow(); !f.takeMuting().GetMuted() {
 		t.Error("a queue without pulls is not muted")
 	}
-	p := &pull{groupQueue: groupQueue{queue: q}, parkState: parkState{cursor: &cursor{end: e.find(q)}}}
+	p := &pull{groupQueue: groupQueue{queue: q}, parkState: parkState{cursor: &cursor{queueEnd: e.find(q)}}}
 	e.watch(p)
 	p.state.Store(stateParked)
 	grow()
@@ -26,16 +26,16 @@ func TestAQueueIsMutedOnlyWhileNoPullWaitsThere(t *testing.T) {
 		t.Errorf("with a pull the request is %v, and %d pulls are woken", req, woken)
 	}
 	f.End()
-	if grow(); e.live || p.cursor.end.max != 0 {
+	if grow(); e.areCurrent || p.cursor.queueEnd.max != 0 {
 		t.Error("a stream that has ended still sets bounds")
 	}
 }
 
 // A query or a commit of an offset makes a cursor for any name, and an end would outlive its connection.
 func TestACursorWithoutAPullLeavesNoEnd(t *testing.T) {
-	b := &Broker{ends: queueEnds{queues: map[queue]*queueEnd{}}}
-	c := &conn{s: &Server{core: new(core.Core), o: Options{MaxMemory: 1 << 20}}}
-	if _, err := c.cursor(groupQueue{b, "G", queue{"unknown", 0}}); err != nil || len(b.ends.queues) > 0 {
-		t.Errorf("the broker group keeps %d ends, and the error is %v", len(b.ends.queues), err)
+	b := &Broker{queueEnds: queueEnds{queues: map[queue]*queueEnd{}}}
+	c := &conn{server: &Server{core: new(core.Core), opts: Options{MaxMemory: 1 << 20}}}
+	if _, err := c.cursor(groupQueue{b, "G", queue{"unknown", 0}}); err != nil || len(b.queueEnds.queues) > 0 {
+		t.Errorf("the broker group keeps %d ends, and the error is %v", len(b.queueEnds.queues), err)
 	}
 }

@@ -19,7 +19,7 @@ const maxSkippedFrame = 256 << 20
 
 // readFrame reads a frame into r, and returns how much memory it has taken.
 func (c *conn) readFrame(in *bufio.Reader, r *Request) (cost int, _ error) {
-	maxFrame := max(frame.DefaultMaxFrame, 2*c.s.o.MaxBody)
+	maxFrame := max(frame.DefaultMaxFrame, 2*c.server.opts.MaxBody)
 	first, err := in.Peek(frame.PrefixSize)
 	if err != nil {
 		return 0, err
@@ -30,10 +30,10 @@ func (c *conn) readFrame(in *bufio.Reader, r *Request) (cost int, _ error) {
 	}
 	switch size := frame.PrefixSize + p.Header; {
 	case p.Header > frame.MaxHeader:
-		r.refused = errdefs.Invalid("header", "has %d bytes, more than the %d allowed", p.Header, frame.MaxHeader).
+		r.refusal = errdefs.Invalid("header", "has %d bytes, more than the %d allowed", p.Header, frame.MaxHeader).
 			WithRemedy("shorten the filter, or the message's properties, which may have %d bytes", record.MaxProperties)
 	case p.Header+p.Body > maxFrame:
-		r.refused = c.s.errBodySize(p.Body)
+		r.refusal = c.server.errBodySize(p.Body)
 	case size <= readBuffer:
 		var start []byte
 		if start, err = in.Peek(size); err == nil {
@@ -44,9 +44,9 @@ func (c *conn) readFrame(in *bufio.Reader, r *Request) (cost int, _ error) {
 		r.Command, _, err = remoting.ReadHeader(in, max(maxFrame, maxSkippedFrame))
 		c.chargeMemory(-2 * p.Header)
 	default:
-		r.refused = errBusy
+		r.refusal = errBusy
 	}
-	if r.refused != nil {
+	if r.refusal != nil {
 		r.Command, err = frame.Skim(in, p)
 		return 0, err
 	}
@@ -54,16 +54,16 @@ func (c *conn) readFrame(in *bufio.Reader, r *Request) (cost int, _ error) {
 		return 0, err
 	}
 	if r.isSend() && !r.Response() {
-		if r.refused = c.admitSend(r, p.Body); r.refused != nil {
+		if r.refusal = c.admitSend(r, p.Body); r.refusal != nil {
 			return 0, c.skipBody(in, p.Body)
 		}
 	}
-	defer r.reservation.bodyArrived()
+	defer r.bodyReservation.bodyArrived()
 	return c.readBody(in, r, p.Body)
 }
 
 func (s *Server) errBodySize(size int) error {
-	return errdefs.Invalid("body", "has %d bytes, more than the %d allowed", size, s.o.MaxBody).
+	return errdefs.Invalid("body", "has %d bytes, more than the %d allowed", size, s.opts.MaxBody).
 		WithRemedy("split or compress it, or raise maxMessageSize")
 }
 
@@ -80,7 +80,7 @@ func (c *conn) parseHeader(r *Request, e frame.Encoding, text []byte) (*frame.Co
 	case isSend(header.Code) && !header.Response():
 		r.send = newPendingSend()
 		r.send.header = header
-		r.send.header.List = c.parser.ListIn(r.send.fields[:0])
+		r.send.header.List = c.parser.ListIn(r.send.headerFields[:0])
 		return &r.send.header, nil
 	case isPull(header.Code) && !header.Response():
 		header.List = c.parser.List()
@@ -101,17 +101,17 @@ func (c *conn) readBody(in *bufio.Reader, r *Request, size int) (cost int, err e
 	}
 	for {
 		n := min(size-len(r.Body), max(ioChunkSize, len(r.Body)))
-		if r.reservation != nil && len(r.Body) > 0 { // growing step by step would copy the body twice
+		if r.bodyReservation != nil && len(r.Body) > 0 { // growing step by step would copy the body twice
 			n = size - len(r.Body)
 		}
 		need += n
 		if !c.chargeMemory(need) {
 			err = c.skipBody(in, size-len(r.Body))
-			r.Body, r.refused = nil, errBusy
+			r.Body, r.refusal = nil, errBusy
 			return cost, err
 		}
 		if r.isSend() && !r.Response() && 0 < size && size <= maxInlineBody {
-			r.pooledBody = takeBody(size)
+			r.pooledBody = takeBodyBuffer(size)
 			r.Body = (*r.pooledBody)[:0:size]
 		}
 		at := len(r.Body)
@@ -132,7 +132,7 @@ func (c *conn) skipBody(in *bufio.Reader, size int) error {
 	defer releaseBuffer(buffer)
 	// The first read of the connection is an ordinary one, as the PROXY protocol's parser has a buffer too.
 	for emptied := false; size > 0; {
-		read, reaches := in.Read, in.Buffered()+len(c.source.ahead) == 0
+		read, reaches := in.Read, in.Buffered()+len(c.socketReader.readAhead) == 0
 		if emptied && reaches && c.socket != nil {
 			read = c.socket.discard
 		}

@@ -21,13 +21,13 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// encoder writes records for clients. They name the proxy as their store host, and have the properties that a broker
-// adds: consumers need the cluster to reply, and the region to write traces.
-type encoder struct {
-	host  netip.AddrPort
-	added []byte
-	props []byte
-	out   []byte
+// recordEncoder writes records for clients. They name the proxy as their store host, and have the properties that a
+// broker adds: consumers need the cluster to reply, and the region to write traces.
+type recordEncoder struct {
+	storeHost       netip.AddrPort
+	addedProperties []byte
+	propsBuf        []byte
+	out             []byte
 	// onlyIPv4 is for the C++ library, whose release 1 reads every host as four bytes and crashes at a longer one.
 	onlyIPv4 bool
 }
@@ -36,30 +36,30 @@ func addedProperties(cluster string) []byte {
 	return record.AppendProperty(record.AppendProperty(nil, propCluster, cluster), propRegion, region)
 }
 
-func (c *conn) encoder(b *Broker) *encoder {
-	return &encoder{host: c.storeHost(b), added: b.addedProperties}
+func (c *conn) encoder(b *Broker) *recordEncoder {
+	return &recordEncoder{storeHost: c.storeHost(b), addedProperties: b.addedProperties}
 }
 
 // EncodeRecords returns stored messages as records for the request's client.
 func (r *Request) EncodeRecords(b *Broker, messages ...*client.StoredMessage) []byte {
 	e := r.conn.encoder(b)
 	for _, m := range messages {
-		e.add(recordViewOf(m))
+		e.appendRecord(recordViewOf(m))
 	}
 	return e.out
 }
 
-// bufferRoom returns the spare bytes that encoder.body needs in the buffer of a read.
-func (e *encoder) bufferRoom() node.Padding {
-	return node.Padding{Front: headerRoom, PerRecord: len(e.added)}
+// bufferPadding returns the spare bytes that encodeBody needs in the buffer of a read.
+func (e *recordEncoder) bufferPadding() node.Padding {
+	return node.Padding{Front: headerRoom, PerRecord: len(e.addedProperties)}
 }
 
-// body returns the records of a read, and their number. Records are patched where they lie, or copied once if they have
-// come over gRPC. buffer has the body behind headerRoom, and is nil if the body has left it.
-func (e *encoder) body(got node.Records) (body []byte, buffer *[]byte, count int, _ error) {
+// encodeBody returns the records of a read, and their number. Records are patched where they lie, or copied once if
+// they have come over gRPC. buffer has the body behind headerRoom, and is nil if the body has left it.
+func (e *recordEncoder) encodeBody(got node.Records) (body []byte, buffer *[]byte, count int, _ error) {
 	size := 0
 	for _, raw := range got.GetRecords() {
-		size += len(raw) + len(e.added) + 1
+		size += len(raw) + len(e.addedProperties) + 1
 	}
 	buffer, inPlace := got.Buffer, got.Buffer != nil
 	if !inPlace {
@@ -70,13 +70,13 @@ func (e *encoder) body(got node.Records) (body []byte, buffer *[]byte, count int
 	err := eachRecord(got.GetResponse, func(raw []byte, v *record.View) {
 		count++
 		if raw != nil && e.canPatch(v) {
-			e.out = record.AppendPatched(e.out, raw, v, e.host, e.added)
+			e.out = record.AppendPatched(e.out, raw, v, e.storeHost, e.addedProperties)
 			return
 		}
 		if inPlace { // an encoded record may be longer, and would overwrite the next one
 			e.out, inPlace = slices.Grow(slices.Clip(e.out), size), false
 		}
-		e.add(v)
+		e.appendRecord(v)
 	})
 	if first != &e.out[0] {
 		releaseBuffer(buffer)
@@ -111,34 +111,34 @@ func mayNeedUnpacking(resp *storagev1.GetResponse) bool {
 	return len(resp.GetMessages()) > 0
 }
 
-// canPatch reports whether record.AppendPatched gives a client the same message as add, which encodes it anew.
-func (e *encoder) canPatch(v *record.View) bool {
-	return record.Patchable(v, e.host, len(e.added)) && !isGzip(v.Body, v.SysFlag) &&
-		(!e.onlyIPv4 || v.BornHost.Addr().Is4()) && !hasKeptProperties(v)
+// canPatch reports whether record.AppendPatched gives a client the same message as appendRecord, which encodes it anew.
+func (e *recordEncoder) canPatch(v *record.View) bool {
+	return record.Patchable(v, e.storeHost, len(e.addedProperties)) && !isGzip(v.Body, v.SysFlag) &&
+		(!e.onlyIPv4 || v.BornHost.Addr().Is4()) && !mayHaveKeptPrefix(v)
 }
 
-// hasKeptProperties reports whether a record is a retry or dead letter whose properties may have record.KeptPrefix.
-func hasKeptProperties(v *record.View) bool {
+// mayHaveKeptPrefix reports whether a record is a retry or dead letter whose properties may have record.KeptPrefix.
+func mayHaveKeptPrefix(v *record.View) bool {
 	return bytes.HasPrefix(v.Topic, []byte("%")) && bytes.Contains(v.Properties, []byte(record.KeptPrefix))
 }
 
-// add encodes a record anew.
-func (e *encoder) add(v *record.View) {
-	e.props = e.props[:0]
-	kept := hasKeptProperties(v)
+// appendRecord encodes a record anew.
+func (e *recordEncoder) appendRecord(v *record.View) {
+	e.propsBuf = e.propsBuf[:0]
+	kept := mayHaveKeptPrefix(v)
 	record.EachProperty(v.Properties, func(name, value []byte) bool {
 		if kept && len(name) > len(record.KeptPrefix) {
 			name = bytes.TrimPrefix(name, []byte(record.KeptPrefix))
 		}
 		if string(name) != record.PropertyCRC32 {
-			e.props = append(append(append(append(e.props, name...), 1), value...), 2)
+			e.propsBuf = append(append(append(append(e.propsBuf, name...), 1), value...), 2)
 		}
 		return true
 	})
-	if len(e.props)+len(e.added) <= record.MaxProperties {
-		e.props = append(e.props, e.added...)
+	if len(e.propsBuf)+len(e.addedProperties) <= record.MaxProperties {
+		e.propsBuf = append(e.propsBuf, e.addedProperties...)
 	} else if !kept {
-		e.props = append(e.props[:0], v.Properties...)
+		e.propsBuf = append(e.propsBuf[:0], v.Properties...)
 	}
 	at, born := len(e.out), v.BornHost
 	if e.onlyIPv4 && !born.Addr().Unmap().Is4() {
@@ -146,8 +146,8 @@ func (e *encoder) add(v *record.View) {
 	}
 	body, sysFlag := gzipToZlib(v.Body, v.SysFlag)
 	e.out = record.Append(e.out, &record.Draft{
-		Topic: string(v.Topic), QueueID: v.QueueID, Flag: v.Flag, SysFlag: sysFlag, Body: body, Properties: e.props,
-		BornTimestamp: v.BornTimestamp, BornHost: born, StoreHost: e.host, ReconsumeTimes: v.ReconsumeTimes,
+		Topic: string(v.Topic), QueueID: v.QueueID, Flag: v.Flag, SysFlag: sysFlag, Body: body, Properties: e.propsBuf,
+		BornTimestamp: v.BornTimestamp, BornHost: born, StoreHost: e.storeHost, ReconsumeTimes: v.ReconsumeTimes,
 		PreparedTransactionOffset: v.PreparedOffset(),
 	}, false)
 	record.Stamp(e.out[at:], v.QueueOffset, v.PhysicalOffset, v.StoreTimestamp)
@@ -194,7 +194,7 @@ func recordViewOf(stored *client.StoredMessage) *record.View {
 
 // MessageAtOffset returns the message at an offset of the log. It checks no right.
 func (b *Broker) MessageAtOffset(ctx context.Context, offset int64) (*client.StoredMessage, error) {
-	resp, err := AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByOffsetResponse, error) {
+	resp, err := AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByOffsetResponse, error) {
 		return m.GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: offset})
 	})
 	return resp.GetMessage(), err
@@ -210,11 +210,11 @@ func (r *Request) MessageAt(
 		return nil, err
 	}
 	topic := RealTopic(stored)
-	if err := cmp.Or(r.requireStoredTopic(anyOf, topic, offset), checkTopic(topic)); err != nil {
+	if err := cmp.Or(r.authorizeStoredTopic(anyOf, topic, offset), checkTopic(topic)); err != nil {
 		return nil, err
 	}
 	if anyOf&rights.Sub != 0 {
-		if err := r.RequireMessage(anyOf, core.Described(topic, stored.GetMessage()), offset); err != nil {
+		if err := r.AuthorizeMessage(anyOf, core.Described(topic, stored.GetMessage()), offset); err != nil {
 			return nil, err
 		}
 	}

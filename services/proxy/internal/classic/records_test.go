@@ -69,7 +69,8 @@ func TestPatchingAndEncodingGiveTheSameBytes(t *testing.T) {
 	stayed := 0
 	for seed := range uint64(rounds) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		settings := encoder{host: randomHost(r), added: addedProperties("c"), onlyIPv4: r.IntN(2) == 0}
+		settings := recordEncoder{storeHost: randomHost(r), addedProperties: addedProperties("c")}
+		settings.onlyIPv4 = r.IntN(2) == 0
 		want := settings
 		records := make([][]byte, 1+r.IntN(4))
 		views := make([]record.View, len(records))
@@ -78,12 +79,12 @@ func TestPatchingAndEncodingGiveTheSameBytes(t *testing.T) {
 			if err := record.Decode(records[i], &views[i]); err != nil {
 				t.Fatal(err)
 			}
-			want.add(&views[i])
+			want.appendRecord(&views[i])
 		}
 		overGRPC := node.Records{GetResponse: &storagev1.GetResponse{Records: records}}
-		for _, got := range []node.Records{overGRPC, inOneBuffer(records, views, settings.bufferRoom())} {
+		for _, got := range []node.Records{overGRPC, inOneBuffer(records, views, settings.bufferPadding())} {
 			e := settings
-			body, buffer, count, err := e.body(got)
+			body, buffer, count, err := e.encodeBody(got)
 			if err != nil || count != len(records) || !bytes.Equal(body, want.out) {
 				t.Fatalf("seed %d: %d records, want %d, %v:\n%.600x\n%.600x",
 					seed, count, len(records), err, body, want.out)

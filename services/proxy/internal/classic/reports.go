@@ -22,9 +22,9 @@ const (
 func (gs *groups) streamOpened(b *Broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	gs.dirty[b] = map[string]bool{}
-	for name := range gs.all {
-		gs.dirty[b][name] = true
+	gs.unreported[b] = map[string]bool{}
+	for name := range gs.byName {
+		gs.unreported[b][name] = true
 	}
 	b.reportsDue.Send()
 }
@@ -32,15 +32,15 @@ func (gs *groups) streamOpened(b *Broker) {
 func (gs *groups) streamClosed(b *Broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	delete(gs.dirty, b)
+	delete(gs.unreported, b)
 	for _, r := range gs.rosters[b] {
 		if r.streamEndedAt.IsZero() {
 			r.streamEndedAt = time.Now()
 		}
 	}
-	for _, g := range gs.all {
-		if v := g.views[b]; v != nil {
-			v.current = false
+	for _, g := range gs.byName {
+		if v := g.coordinatorViews[b]; v != nil {
+			v.isStreamOpen = false
 		}
 	}
 }
@@ -49,10 +49,10 @@ func (gs *groups) streamClosed(b *Broker) {
 func (gs *groups) takeReports(b *Broker) (reports []*configsyncv1.PullerReport) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	defer clear(gs.dirty[b])
-	for name := range gs.dirty[b] {
-		if g := gs.all[name]; g != nil {
-			report := g.report(b, time.Now())
+	defer clear(gs.unreported[b])
+	for name := range gs.unreported[b] {
+		if g := gs.byName[name]; g != nil {
+			report := g.buildReport(b, time.Now())
 			report.Locks = withoutReassignedLocks(report.GetLocks(), gs.rosters[b][name])
 			reports = append(reports, report)
 		} else {
@@ -78,12 +78,12 @@ func withoutReassignedLocks(locks []*configsyncv1.QueueLock, r *roster) []*confi
 	})
 }
 
-func (g *group) report(b *Broker, now time.Time) *configsyncv1.PullerReport {
-	v := g.views[b]
-	report := &configsyncv1.PullerReport{Group: g.name, NeedsView: v == nil, Topics: g.topics(), Moved: true}
+func (g *group) buildReport(b *Broker, now time.Time) *configsyncv1.PullerReport {
+	v := g.coordinatorViews[b]
+	report := &configsyncv1.PullerReport{Group: g.name, NeedsView: v == nil, Topics: g.subscribedTopics(), Moved: true}
 	for c, p := range g.memberships {
-		if now.Before(p.unidentified.until) {
-			report.Incomplete, report.Moved = true, report.GetMoved() && p.unidentified.hasMoved
+		if now.Before(p.unidentified.heartbeatDeadline) {
+			report.Incomplete, report.Moved = true, report.GetMoved() && p.unidentified.mayBeMovedMember
 		}
 		if p.member == nil || p.suspended || !b.mayReportClient(p.member.GetClientId()) {
 			continue
@@ -95,12 +95,12 @@ func (g *group) report(b *Broker, now time.Time) *configsyncv1.PullerReport {
 		}
 		report.Pullers = append(report.Pullers, consumer)
 	}
-	if v == nil || v.current {
+	if v == nil || v.isStreamOpen {
 		return report
 	}
 	report.Served = v.servesClassic
 	for q, held := range g.locks {
-		if age := now.Sub(held.at); q.broker == b && age < lockLifetime && b.mayReportClient(held.owner) {
+		if age := now.Sub(held.renewedAt); q.broker == b && age < lockLifetime && b.mayReportClient(held.owner) {
 			report.Locks = append(report.Locks, &configsyncv1.QueueLock{
 				ClientId: held.owner, Queue: &configsyncv1.TopicQueue{Topic: q.topic, QueueId: q.id}, Age: durationpb.New(age),
 				Address: held.address,
@@ -110,16 +110,16 @@ func (g *group) report(b *Broker, now time.Time) *configsyncv1.PullerReport {
 	return report
 }
 
-// topics returns the different subscriptions of the members that are reported.
-func (g *group) topics() (topics []*configsyncv1.PulledTopic) {
+// subscribedTopics returns the different subscriptions of the members that are reported.
+func (g *group) subscribedTopics() (topics []*configsyncv1.PulledTopic) {
 	seen, size := map[[2]string]bool{}, 0
 	for _, p := range g.memberships {
 		if p.member == nil || p.suspended {
 			continue
 		}
-		for topic, sub := range p.member.topics {
+		for topic, sub := range p.member.subscriptions {
 			expression := ""
-			if sub.sql {
+			if sub.isSQL {
 				expression = sub.expression
 			}
 			if seen[[2]string{topic, expression}] {
@@ -129,7 +129,7 @@ func (g *group) topics() (topics []*configsyncv1.PulledTopic) {
 			if size += len(topic) + len(expression); size > maxTopicBytes {
 				return append(topics, &configsyncv1.PulledTopic{})
 			}
-			topics = append(topics, &configsyncv1.PulledTopic{Topic: topic, Sql: sub.sql, Expression: expression})
+			topics = append(topics, &configsyncv1.PulledTopic{Topic: topic, Sql: sub.isSQL, Expression: expression})
 		}
 	}
 	return topics

@@ -29,28 +29,28 @@ const (
 // Request is a frame from a client. Its methods that read a field record the first error in Err.
 type Request struct {
 	*frame.Command
-	Body          []byte
-	conn          *conn
-	buffer        *[]byte // the pooled memory for the body of its answer
-	reservedBytes int     // what ReserveMemory has taken from the memory budget
-	refused       error   // why it is not carried out
-	Err           error
-	toolCommit    bool // a commit that waits for the coordinator, and so is not carried out in order
+	Body           []byte
+	conn           *conn
+	answerBuffer   *[]byte // the pooled memory for the body of its answer
+	reservedBytes  int     // what ReserveMemory has taken from the memory budget
+	refusal        error   // why it is not carried out
+	Err            error
+	commitsForTool bool // a commit that waits for the coordinator, and so is not carried out in order
 
-	ticket   turn.Turn // orders a send among the sends to its queue
-	firstTry time.Time // when the first try of that send came
+	orderTicket turn.Turn // orders a send among the sends to its queue
+	firstTryAt  time.Time // when the first try of that send came
 
 	send       *pendingSend
 	pooledBody *[]byte // holds the body of a send; nil: it has memory of its own
 
-	reservation *bodyReservation // is set for a send with a large body
-	pull        *pull            // is set for a pull
-	locks       *lockOrder       // is set for a lock or an unlock
-	began       time.Time
+	bodyReservation *bodyReservation // is set for a send with a large body
+	pull            *pull            // is set for a pull
+	lockOrder       *lockOrder       // is set for a lock or an unlock
+	startedAt       time.Time
 
-	kind             *RequestType
+	requestType      *RequestType
 	Caller           access.Caller
-	denied           bool
+	accessDenied     bool
 	AuditedResources []string // the resources that the audit log names for a change
 }
 
@@ -67,8 +67,8 @@ type Answer struct {
 // Fail records an error in Err, unless that has one already.
 func (r *Request) Fail(err error) { r.Err = cmp.Or(r.Err, err) }
 
-// Text reads a field that is required.
-func (r *Request) Text(name string) string {
+// RequiredField reads a field that is required.
+func (r *Request) RequiredField(name string) string {
 	value := r.Field(name)
 	if value == "" || !utf8.ValidString(value) {
 		r.Fail(errdefs.Invalid(name, "is missing, or no UTF-8"))
@@ -148,11 +148,11 @@ func (r *Request) DecodeBody(into any) {
 // Disconnected returns a channel that is closed when the request's connection has ended.
 func (r *Request) Disconnected() <-chan struct{} { return r.conn.closed }
 
-// fromGo reports whether the request comes from the Go client, which mistakes some errors for results.
-func (r *Request) fromGo() bool { return r.Language == frame.Go }
+// fromGoClient reports whether the request comes from the Go client, which mistakes some errors for results.
+func (r *Request) fromGoClient() bool { return r.Language == frame.Go }
 
 // omitsOneWayFlag reports whether the client is one that does not mark its one-way requests: Go's, or the C++ library.
-func (r *Request) omitsOneWayFlag() bool { return r.fromGo() || r.Language == frame.CPP }
+func (r *Request) omitsOneWayFlag() bool { return r.fromGoClient() || r.Language == frame.CPP }
 
 // mayBeOneWay reports whether the client may not learn of a failure.
 func (r *Request) mayBeOneWay() bool { return r.OneWay() || r.omitsOneWayFlag() && r.isSend() }

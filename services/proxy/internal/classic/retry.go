@@ -47,11 +47,11 @@ func (s *Server) ensureRetryTopic(ctx context.Context, b *Broker, name string) (
 		return nil, "", err
 	}
 	topic := rocketmq.RetryPrefix + name
-	return group, topic, b.EnsureTopic(ctx, topic, max(retryQueues(group), 1))
+	return group, topic, b.EnsureTopic(ctx, topic, max(retryQueueCount(group), 1))
 }
 
-// retryQueues returns the retryQueueNums of a group, which may be nil. With 0 the group wants no retries.
-func retryQueues(group *config.Group) int32 {
+// retryQueueCount returns the retryQueueNums of a group, which may be nil. With 0 the group wants no retries.
+func retryQueueCount(group *config.Group) int32 {
 	if group == nil || group.RetryQueues == nil {
 		return 1
 	}
@@ -63,7 +63,7 @@ func (s *Server) retryQueue(ctx context.Context, b *Broker, topic string, asked 
 	if asked <= 1 {
 		return 0
 	}
-	_, data, err := b.QueueData(ctx, topic, AnyQueues)
+	_, data, err := b.QueueData(ctx, topic, AcceptAnyQueues)
 	if err != nil { // the put reports an outage
 		return 0
 	}
@@ -92,7 +92,7 @@ func (s *Server) storeRetry(
 	rocketmq.DropFalseOrigins(m.GetProperties())
 	record.Fit(m.GetProperties())
 	m.Topic = topic
-	if queues := retryQueues(group); queues > 0 && !exhausted(limit) {
+	if queues := retryQueueCount(group); queues > 0 && !exhausted(limit) {
 		return b.putRetry(ctx, c, name, s.retryQueue(ctx, b, topic, queues), m)
 	}
 	m.Topic = rocketmq.DeadLetterPrefix + name
@@ -144,7 +144,7 @@ func (s *Server) brokerOfOriginal(ctx context.Context, m *client.Message, chosen
 		if b == chosen || !b.Up() || req.GetTopic() == "" || req.GetKey() == "" {
 			return nil
 		}
-		found, err := AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
+		found, err := AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
 			return m.GetByKey(ctx, req)
 		})
 		if len(found.GetMessages()) > 0 && home.CompareAndSwap(nil, b) {
@@ -177,7 +177,7 @@ func (b *Broker) putRetry(
 	put, cancel := context.WithTimeout(tracing.Untraced(ctx), retryPutTimeout)
 	defer cancel()
 	results, err := b.StoreBatch(put, queueID, route.Batch{Messages: []node.Message{sendgroup.MessageOf(m)}},
-		b.serving.Load().StandIn != nil)
+		b.lastCoordinator.Load().StandIn != nil)
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,7 @@ import (
 
 // Right is what a type of request needs. It is checked before any lookup, so a denial reveals no existing name.
 type Right struct {
-	Text  string // describes the right in the manual
+	Doc   string // describes the right in the manual
 	Check func(*Request) error
 }
 
@@ -30,7 +30,7 @@ const (
 	subOrUpdate = rights.Sub | rights.Update
 )
 
-func actionWords(anyOf rights.Action) string {
+func describeActions(anyOf rights.Action) string {
 	if anyOf == authz.See {
 		return "any right"
 	}
@@ -42,15 +42,15 @@ var (
 	AnyAccount = Right{"an account", func(r *Request) error { return r.Caller.Authenticate() }}
 	// A reply is not stored, so the topic that it names proves nothing.
 	replyRight = Right{"Pub on the topic CLUSTER_REPLY_TOPIC", func(r *Request) error {
-		return r.Require(rights.Pub, rights.Topic(r.conn.s.o.ClusterName+ReplyTopicSuffix))
+		return r.Require(rights.Pub, rights.Topic(r.conn.server.opts.ClusterName+ReplyTopicSuffix))
 	}}
 )
 
 // Rights on the names of particular requests.
 var (
-	routeRight = Right{"any right on the topic", (*Request).checkRoute}
+	routeRight = Right{"any right on the topic", (*Request).authorizeRoute}
 	sendRight  = Right{"Pub on the topic; also Create if the send creates the topic", func(r *Request) error {
-		return r.RequireTopic(rights.Pub, r.Field(r.sendFields().topic))
+		return r.AuthorizeTopic(rights.Pub, r.Field(r.sendFields().topic))
 	}}
 	pullRight = Right{
 		"Sub on the group and on the topic; for TOOLS_CONSUMER, Sub or Get on the topic",
@@ -60,72 +60,72 @@ var (
 				group, topic = r.pull.group, r.pull.topic
 			}
 			if group == toolsGroup {
-				return r.RequireTopic(SubOrGet, topic)
+				return r.AuthorizeTopic(SubOrGet, topic)
 			}
-			return r.RequireGroupAndTopic(rights.Sub, group, topic)
+			return r.AuthorizeGroupAndTopic(rights.Sub, group, topic)
 		},
 	}
 	lockRight = Right{"Sub on the group and on each topic", func(r *Request) error {
 		var body lockRequest
-		return r.RequireInBody(&body, func() error {
-			err := r.RequireGroup(rights.Sub, body.ConsumerGroup)
+		return r.DecodeAndAuthorize(&body, func() error {
+			err := r.AuthorizeGroup(rights.Sub, body.ConsumerGroup)
 			for i := 0; i < len(body.MQSet) && err == nil; i++ {
-				err = r.RequireTopic(rights.Sub, body.MQSet[i].Topic)
+				err = r.AuthorizeTopic(rights.Sub, body.MQSet[i].Topic)
 			}
 			return err
 		})
 	}}
 	assignmentRight = Right{"Sub on the group and on the topic", func(r *Request) error {
 		var body assignmentRequest
-		return r.RequireInBody(&body, func() error {
-			return r.RequireGroupAndTopic(rights.Sub, body.ConsumerGroup, body.Topic)
+		return r.DecodeAndAuthorize(&body, func() error {
+			return r.AuthorizeGroupAndTopic(rights.Sub, body.ConsumerGroup, body.Topic)
 		})
 	}}
 )
 
 // OnCluster requires one of the actions on the cluster.
 func OnCluster(anyOf rights.Action) Right {
-	return Right{actionWords(anyOf) + " on the cluster", func(r *Request) error {
-		return r.Require(anyOf, r.conn.s.core.Gate.ClusterResource)
+	return Right{describeActions(anyOf) + " on the cluster", func(r *Request) error {
+		return r.Require(anyOf, r.conn.server.core.Gate.ClusterResource)
 	}}
 }
 
 // OnTopic requires one of the actions on the topic in the field "topic".
 func OnTopic(anyOf rights.Action) Right {
-	return Right{actionWords(anyOf) + " on the topic", func(r *Request) error {
-		return r.RequireTopic(anyOf, r.Fields["topic"])
+	return Right{describeActions(anyOf) + " on the topic", func(r *Request) error {
+		return r.AuthorizeTopic(anyOf, r.Fields["topic"])
 	}}
 }
 
 // OnGroup requires one of the actions on the consumer group in a field.
 func OnGroup(anyOf rights.Action, field string) Right {
-	return Right{actionWords(anyOf) + " on the group", func(r *Request) error {
-		return r.RequireGroup(anyOf, r.Fields[field])
+	return Right{describeActions(anyOf) + " on the group", func(r *Request) error {
+		return r.AuthorizeGroup(anyOf, r.Fields[field])
 	}}
 }
 
 // OnGroupAndTopic combines OnGroup and OnTopic. To read, the group of tools needs only Sub or Get on the topic.
 func OnGroupAndTopic(anyOf rights.Action, groupField string) Right {
-	return Right{actionWords(anyOf) + " on the group and on the topic", func(r *Request) error {
+	return Right{describeActions(anyOf) + " on the group and on the topic", func(r *Request) error {
 		group, topic := r.Fields[groupField], r.Fields["topic"]
 		if group == toolsGroup && anyOf&rights.Sub != 0 {
-			return r.RequireTopic(anyOf|rights.Get, topic)
+			return r.AuthorizeTopic(anyOf|rights.Get, topic)
 		}
-		return r.RequireGroupAndTopic(anyOf, group, topic)
+		return r.AuthorizeGroupAndTopic(anyOf, group, topic)
 	}}
 }
 
-// And extends the description by a check that the handler itself makes.
-func (r Right) And(more string) Right { return Right{r.Text + "; " + more, r.Check} }
+// WithNote extends the description by a check that the handler itself makes.
+func (r Right) WithNote(more string) Right { return Right{r.Doc + "; " + more, r.Check} }
 
 // authorize checks the right of a request.
 func (r *Request) authorize() error {
 	if r.Caller.Caller == nil {
 		return nil
 	}
-	err := r.kind.Right.Check(r)
-	r.denied = err != nil && !errors.Is(err, rights.ErrNotLoaded)
-	if r.denied && errdefs.ClassOf(err) == errdefs.Unauthenticated { // codeOf takes this class for the proxy's fault.
+	err := r.requestType.Right.Check(r)
+	r.accessDenied = err != nil && !errors.Is(err, rights.ErrNotLoaded)
+	if r.accessDenied && errdefs.ClassOf(err) == errdefs.Unauthenticated { // codeOf would blame the proxy.
 		return &refusalError{NoPermission, err.Error()}
 	}
 	return err
@@ -133,7 +133,7 @@ func (r *Request) authorize() error {
 
 // stillAuthorized checks the right of a request again after a wait. It skips the mode audit, which would count twice.
 func (r *Request) stillAuthorized() error {
-	if !r.conn.s.core.Gate.Enforces() {
+	if !r.conn.server.core.Gate.Enforces() {
 		return nil
 	}
 	return r.authorize()
@@ -141,38 +141,38 @@ func (r *Request) stillAuthorized() error {
 
 // Require checks that the caller may take one of the actions on a resource.
 func (r *Request) Require(anyOf rights.Action, on rights.Resource) error {
-	if r.kind.Changes {
+	if r.requestType.IsAdminChange {
 		r.AuditedResources = append(r.AuditedResources, fmt.Sprintf("%.200s", on))
 	}
 	return r.Caller.Check(anyOf, on)
 }
 
-// RequireTopic is Require for a topic.
-func (r *Request) RequireTopic(anyOf rights.Action, name string) error {
+// AuthorizeTopic is Require for a topic.
+func (r *Request) AuthorizeTopic(anyOf rights.Action, name string) error {
 	if err := r.Require(access.RightForTopic(anyOf, name)); err != nil {
 		return access.InvalidNameOrDenial(err, checkReadTopic(name))
 	}
 	return nil
 }
 
-// RequireGroup is Require for a consumer group.
-func (r *Request) RequireGroup(anyOf rights.Action, name string) error {
+// AuthorizeGroup is Require for a consumer group.
+func (r *Request) AuthorizeGroup(anyOf rights.Action, name string) error {
 	if err := r.Require(anyOf, rights.Group(name)); err != nil {
 		return access.InvalidNameOrDenial(err, core.CheckGroup(name))
 	}
 	return nil
 }
 
-// RequireGroupAndTopic is Require for a consumer group and a topic.
-func (r *Request) RequireGroupAndTopic(anyOf rights.Action, group, topic string) error {
-	if err := r.RequireGroup(anyOf, group); err != nil {
+// AuthorizeGroupAndTopic is Require for a consumer group and a topic.
+func (r *Request) AuthorizeGroupAndTopic(anyOf rights.Action, group, topic string) error {
+	if err := r.AuthorizeGroup(anyOf, group); err != nil {
 		return err
 	}
-	return r.RequireTopic(anyOf, topic)
+	return r.AuthorizeTopic(anyOf, topic)
 }
 
-// requireLightQueues checks Pub on each light queue that the messages enter. The storage sees only the proxy.
-func (r *Request) requireLightQueues(messages []node.Message) error {
+// authorizeLightQueues checks Pub on each light queue that the messages enter. The storage sees only the proxy.
+func (r *Request) authorizeLightQueues(messages []node.Message) error {
 	if r.Caller.Unrestricted() {
 		return nil
 	}
@@ -189,8 +189,8 @@ func (r *Request) requireLightQueues(messages []node.Message) error {
 	return nil
 }
 
-// RequireInBody decodes a JSON body, and then calls check. The body of an unknown caller is not decoded.
-func (r *Request) RequireInBody(into any, check func() error) error {
+// DecodeAndAuthorize decodes a JSON body, and then calls check. The body of an unknown caller is not decoded.
+func (r *Request) DecodeAndAuthorize(into any, check func() error) error {
 	if r.Caller.IsRevoked() {
 		return r.Caller.Authenticate()
 	}
@@ -201,14 +201,14 @@ func (r *Request) RequireInBody(into any, check func() error) error {
 	return check()
 }
 
-// RequireMessage checks the right to get a stored message, and does not reveal its topic.
-func (r *Request) RequireMessage(anyOf rights.Action, m rights.Message, offset int64) error {
+// AuthorizeMessage checks the right to get a stored message, and does not reveal its topic.
+func (r *Request) AuthorizeMessage(anyOf rights.Action, m rights.Message, offset int64) error {
 	return r.Caller.CheckRead(anyOf, m, "the topic of the message at offset "+itoa(offset))
 }
 
-// checkPulled checks the messages of a read. A rule on Topic:* or Group:* covers the topics of dropped transactions,
-// retries and dead letters, and must not show the messages of a topic that another rule denies.
-func (r *Request) checkPulled(topic string, resp *storagev1.GetResponse) (denial error) {
+// authorizePulled checks the messages of a read. A rule on Topic:* or Group:* covers the topics of dropped
+// transactions, retries and dead letters, and must not show the messages of a topic that another rule denies.
+func (r *Request) authorizePulled(topic string, resp *storagev1.GetResponse) (denial error) {
 	dropped, anyOf := topic == rocketmq.TopicTransactionCheckMax, rights.Sub
 	if r.pull.group == toolsGroup {
 		anyOf = SubOrGet
@@ -225,22 +225,22 @@ func (r *Request) checkPulled(topic string, resp *storagev1.GetResponse) (denial
 			topic = property("REAL_TOPIC")
 		}
 		if denial == nil {
-			denial = r.RequireMessage(anyOf, rights.MessageOf(topic, property), v.PhysicalOffset)
+			denial = r.AuthorizeMessage(anyOf, rights.MessageOf(topic, property), v.PhysicalOffset)
 		}
 	})
 	return cmp.Or(err, denial)
 }
 
-// requireStoredTopic is RequireTopic for the topic of a stored message, which a denial does not reveal.
-func (r *Request) requireStoredTopic(anyOf rights.Action, topic string, offset int64) error {
+// authorizeStoredTopic is AuthorizeTopic for the topic of a stored message, which a denial does not reveal.
+func (r *Request) authorizeStoredTopic(anyOf rights.Action, topic string, offset int64) error {
 	anyOf, on := access.RightForTopic(anyOf, topic)
 	return r.Caller.CheckFound(anyOf, on, "the topic of the message at offset "+itoa(offset))
 }
 
-// checkRoute lets any account ask for the names that clients and tools use by themselves.
-func (r *Request) checkRoute() error {
-	s, name := r.conn.s, r.Fields["topic"]
-	if name == rocketmq.TopicAutoCreate || name == rocketmq.RetryPrefix+toolsGroup || name == s.o.ClusterName ||
+// authorizeRoute lets any account ask for the names that clients and tools use by themselves.
+func (r *Request) authorizeRoute() error {
+	s, name := r.conn.server, r.Fields["topic"]
+	if name == rocketmq.TopicAutoCreate || name == rocketmq.RetryPrefix+toolsGroup || name == s.opts.ClusterName ||
 		s.broker(name) != nil {
 		return r.Caller.Authenticate()
 	}
@@ -254,8 +254,8 @@ func (r *Request) checkRoute() error {
 // audit writes a request that changes something to the audit log.
 func (r *Request) audit(err error) { r.Caller.AuditCall(strings.Join(r.AuditedResources, " "), err) }
 
-// AllowsChanges reports whether tools may change something. Where rights are enforced, they alone decide.
-func (s *Server) AllowsChanges() bool { return s.o.AllowAdmin || s.core.Gate.Enforces() }
+// AllowsAdminChanges reports whether tools may change something. Where rights are enforced, they alone decide.
+func (s *Server) AllowsAdminChanges() bool { return s.opts.AllowAdmin || s.core.Gate.Enforces() }
 
 // permittedSubscriptions drops a consumer's denied topics. ok is false for a denied group, which fails no other group.
 func (r *Request) permittedSubscriptions(c consumerData) (_ consumerData, ok bool) {
@@ -296,7 +296,7 @@ func (s *Server) dropDeniedMembers(c *conn) {
 	if !s.core.Gate.Enforces() {
 		return
 	}
-	for name, m := range s.groups.membersAt(c) {
+	for name, m := range s.groups.membersOnConn(c) {
 		if !m.caller.May(rights.Sub, rights.Group(name)) {
 			s.groups.leave(c, name)
 		}

@@ -20,7 +20,7 @@ const rosterLifetime = 70 * time.Second
 // roster is a coordinator's latest list of a group's members, filters and proxies. The lock of groups guards it.
 type roster struct {
 	*configsyncv1.PullerRoster
-	received      time.Time
+	receivedAt    time.Time
 	streamEndedAt time.Time                // when its stream ended; zero while that is open
 	filters       map[string]*subscription // the results of filter, by topic
 }
@@ -51,16 +51,16 @@ func (r *roster) filter(topic string) *subscription {
 	return sub
 }
 
-// hasFilterOf reports whether the filter of a pull with this subVersion is certainly among the roster's topics.
-func (r *roster) hasFilterOf(version int64) bool {
+// hasFilterVersion reports whether the filter of a pull with this subVersion is certainly among the roster's topics.
+func (r *roster) hasFilterVersion(version int64) bool {
 	isUnlisted := func(t *configsyncv1.PulledTopic) bool { return t.GetTopic() == "" }
 	isAsNew := func(m *configsyncv1.RosterMember) bool { return m.GetPuller().GetHeartbeats().GetVersion() >= version }
 	return r.streamEndedAt.IsZero() && r.GetComplete() && !slices.ContainsFunc(r.GetTopics(), isUnlisted) &&
 		slices.ContainsFunc(r.GetMembers(), isAsNew)
 }
 
-// hasLaterVersion reports whether another connection with a member's client id has shown a higher subVersion.
-func (r *roster) hasLaterVersion(m *member, version int64) bool {
+// hasLaterSubVersion reports whether another connection with a member's client id has shown a higher subVersion.
+func (r *roster) hasLaterSubVersion(m *member, version int64) bool {
 	return slices.ContainsFunc(r.GetMembers(), func(listed *configsyncv1.RosterMember) bool {
 		other := listed.GetPuller()
 		return other.GetClientId() == m.GetClientId() && other.GetAddress() != m.GetAddress() &&
@@ -68,13 +68,13 @@ func (r *roster) hasLaterVersion(m *member, version int64) bool {
 	})
 }
 
-// withAbsences returns a roster whose stream has ended, with the time for which each member has not been reported.
-func (r *roster) withAbsences(now time.Time) *configsyncv1.PullerRoster {
+// withAbsenceTimes returns a roster whose stream has ended, with the time for which each member has not been reported.
+func (r *roster) withAbsenceTimes(now time.Time) *configsyncv1.PullerRoster {
 	aged := proto.CloneOf(r.PullerRoster)
 	for _, m := range aged.GetMembers() {
 		since := r.streamEndedAt
 		if m.GetAbsence() != nil {
-			since = r.received.Add(-m.GetAbsence().AsDuration())
+			since = r.receivedAt.Add(-m.GetAbsence().AsDuration())
 		}
 		m.Absence = durationpb.New(now.Sub(since))
 	}
@@ -90,8 +90,8 @@ func (gs *groups) applyRoster(b *Broker, news *configsyncv1.PullerRoster) {
 		delete(gs.rosters[b], name)
 		return
 	}
-	gs.rosters[b][name] = &roster{PullerRoster: news, received: time.Now(), filters: map[string]*subscription{}}
-	if g := gs.all[name]; g != nil {
+	gs.rosters[b][name] = &roster{PullerRoster: news, receivedAt: time.Now(), filters: map[string]*subscription{}}
+	if g := gs.byName[name]; g != nil {
 		for c, p := range g.memberships {
 			if gs.matchMovedMember(p) || p.awaitsFilter {
 				p.awaitsFilter = false
@@ -108,7 +108,7 @@ func (gs *groups) earlierRosters(b *Broker) (kept []*configsyncv1.PullerRoster) 
 	now := time.Now()
 	maps.DeleteFunc(gs.rosters[b], func(_ string, r *roster) bool { return now.Sub(r.streamEndedAt) >= rosterLifetime })
 	for _, r := range gs.rosters[b] {
-		kept = append(kept, r.withAbsences(now))
+		kept = append(kept, r.withAbsenceTimes(now))
 	}
 	return kept
 }
@@ -131,14 +131,15 @@ func (gs *groups) rosterOf(name string) (found *roster, from *Broker) {
 
 var noRoster = &roster{}
 
-// sharedFilter returns the filter that all members of a pull's group have for its topic. Without one it returns nil,
+// commonFilter returns the filter that all members of a pull's group have for its topic. Without one it returns nil,
 // and the next roster wakes the pulls of the connection. An SQL92 filter must certainly be the client's own, as
 // another one would skip its messages.
-func (gs *groups) sharedFilter(p *pull, mustBeSQL bool) *subscription {
+func (gs *groups) commonFilter(p *pull, mustBeSQL bool) *subscription {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	r, _ := gs.rosterOf(p.group)
-	if sub := r.filter(p.topic); sub != nil && (sub.sql && r.hasFilterOf(p.subVersion) || !sub.sql && !mustBeSQL) {
+	sub := r.filter(p.topic)
+	if sub != nil && (sub.isSQL && r.hasFilterVersion(p.subVersion) || !sub.isSQL && !mustBeSQL) {
 		return sub
 	}
 	if at := p.conn.memberships[p.group]; at != nil {
@@ -150,43 +151,43 @@ func (gs *groups) sharedFilter(p *pull, mustBeSQL bool) *subscription {
 // matchMovedMember looks for a member that an unidentified client can be. A process numbers the requests on all its
 // connections with one counter, so that member's last heartbeat has a lower number. It needs the lock.
 func (gs *groups) matchMovedMember(p *membership) (newlyFound bool) {
-	if p.unidentified.hasMoved || !time.Now().Before(p.unidentified.until) {
+	if p.unidentified.mayBeMovedMember || !time.Now().Before(p.unidentified.heartbeatDeadline) {
 		return false
 	}
 	r, _ := gs.rosterOf(p.name)
 	if slices.ContainsFunc(r.GetMembers(), func(m *configsyncv1.RosterMember) bool {
-		return p.unidentified.firstRequest-m.GetPuller().GetHeartbeats().GetLastRequest() > 0
+		return p.unidentified.firstOpaque-m.GetPuller().GetHeartbeats().GetLastRequest() > 0
 	}) {
-		p.unidentified.hasMoved = true
+		p.unidentified.mayBeMovedMember = true
 		gs.markDirty(p.name)
 	}
-	return p.unidentified.hasMoved
+	return p.unidentified.mayBeMovedMember
 }
 
-// nextHeartbeats returns the summary of a member's heartbeats after a further heartbeat. It needs the lock.
-func (gs *groups) nextHeartbeats(p *membership, m *member, request int32) *configsyncv1.PullerHeartbeats {
+// summarizeHeartbeats returns the summary of a member's heartbeats after a further heartbeat. It needs the lock.
+func (gs *groups) summarizeHeartbeats(p *membership, m *member, request int32) *configsyncv1.PullerHeartbeats {
 	next := &configsyncv1.PullerHeartbeats{Proxy: gs.proxyID, FirstRequest: request, LastRequest: request}
-	for _, sub := range m.topics {
+	for _, sub := range m.subscriptions {
 		next.Version = max(next.GetVersion(), sub.version)
 	}
 	if p.heartbeats != nil && p.heartbeats.GetVersion() == next.GetVersion() {
 		next.FirstRequest = p.heartbeats.GetFirstRequest()
 	}
 	r, _ := gs.rosterOf(p.name)
-	next.Outdated = r.hasLaterVersion(m, next.GetVersion())
+	next.Outdated = r.hasLaterSubVersion(m, next.GetVersion())
 	return next
 }
 
-// isOutdated reports whether a member may have changed its subscriptions since its last heartbeat on this connection.
-func (gs *groups) isOutdated(st memberState) bool {
+// mayHaveStaleFilters reports whether a member may have changed its filters since this connection's last heartbeat.
+func (gs *groups) mayHaveStaleFilters(st memberState) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	r, _ := gs.rosterOf(st.name)
-	return r.hasLaterVersion(st.member, st.heartbeats.GetVersion())
+	return r.hasLaterSubVersion(st.member, st.heartbeats.GetVersion())
 }
 
-// otherProxies returns how many other proxies have a client of a group, and the broker group that relays to them.
-func (gs *groups) otherProxies(name string) (n int, through *Broker) {
+// countOtherProxies returns how many other proxies have a client of a group, and the broker group that relays to them.
+func (gs *groups) countOtherProxies(name string) (n int, through *Broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	r, through := gs.rosterOf(name)

@@ -20,8 +20,8 @@ func movedPull() (*pull, *roster) {
 		Topics: []*configsyncv1.PulledTopic{{Topic: "T", Sql: true, Expression: "n > 1"}},
 	})
 	return &pull{
-		groupQueue: groupQueue{b, "G", queue{"T", 0}}, conn: &conn{s: &Server{groups: gs}},
-		r: &Request{Command: &frame.Command{Language: frame.Go}},
+		groupQueue: groupQueue{b, "G", queue{"T", 0}}, conn: &conn{server: &Server{groups: gs}},
+		request: &Request{Command: &frame.Command{Language: frame.Go}},
 	}, gs.rosters[b]["G"]
 }
 
@@ -33,10 +33,10 @@ func TestAPullWaitsIfTheRosterMayLackItsFilter(t *testing.T) {
 		"the pull is newer":    func(p *pull, _ *roster) { p.subVersion = 11 },
 	} {
 		p, r := movedPull()
-		if p.filter(memberState{}) == nil {
+		if p.effectiveFilter(memberState{}) == nil {
 			t.Fatal("the pull waits although the roster has its filter")
 		}
-		if change(p, r); p.filter(memberState{}) != nil {
+		if change(p, r); p.effectiveFilter(memberState{}) != nil {
 			t.Errorf("%s, and the pull gets the roster's filter", name)
 		}
 	}
@@ -45,12 +45,12 @@ func TestAPullWaitsIfTheRosterMayLackItsFilter(t *testing.T) {
 func TestAClientThatReturnsDoesNotGetTheFilterThatItHasReplaced(t *testing.T) {
 	p, _ := movedPull()
 	m := &member{
-		Puller: &configsyncv1.Puller{ClientId: "a", Address: "here"},
-		topics: map[string]*subscription{"T": newSubscription("n > 5", "SQL92")},
+		Puller:        &configsyncv1.Puller{ClientId: "a", Address: "here"},
+		subscriptions: map[string]*subscription{"T": newSubscription("n > 5", "SQL92")},
 	}
 	for version, want := range map[int64]string{9: "n > 1", 11: "n > 5"} {
 		st := memberState{group: &group{name: "G"}, member: m, heartbeats: &configsyncv1.PullerHeartbeats{Version: version}}
-		if got := p.filter(st); got == nil || got.expression != want {
+		if got := p.effectiveFilter(st); got == nil || got.expression != want {
 			t.Errorf("after a heartbeat with version %d the filter is %+v, want %q", version, got, want)
 		}
 	}
@@ -60,7 +60,7 @@ func TestARosterThatNoCoordinatorReplacesExpires(t *testing.T) {
 	p, r := movedPull()
 	for age, want := range map[time.Duration]int{0: 1, rosterLifetime: 0} {
 		r.streamEndedAt = time.Now().Add(-age)
-		if got, _ := p.conn.s.groups.otherProxies("G"); got != want {
+		if got, _ := p.conn.server.groups.countOtherProxies("G"); got != want {
 			t.Errorf("after %v, %d proxies are asked, want %d", age, got, want)
 		}
 	}

@@ -22,12 +22,12 @@ type routeState struct {
 	// routedAt says when the client last got or used a route to each proxy. The key "" stands for this proxy.
 	routedAt map[string]time.Time
 	// routeUsed says that the client has used its route here since routedAt was updated. It saves reading the clock.
-	routeUsed bool
-	vip       bool
-	// hasSent and hasPulled hold for the connection's lifetime.
+	routeUsed      bool
+	usesVIPChannel bool
+	// hasSentMessages and hasPulled hold for the connection's lifetime.
 	hasSent, hasPulled bool
 
-	java javaRouteHistory
+	javaHistory javaRouteHistory
 }
 
 // observeRequest records the requests that clients make only at the proxy that their route names. Heartbeats count, as
@@ -43,28 +43,29 @@ func (r *routeState) observeRequest(req *Request) {
 	}
 }
 
-// HandOver makes routes name these addresses of another proxy, by broker group, where they would name this one; nil
-// takes that back.
-func (s *Server) HandOver(addresses map[string]string) { s.successor.Store(&addresses) }
+// RedirectRoutes makes routes name these addresses of another proxy, by broker group, where they would name this one;
+// nil takes that back.
+func (s *Server) RedirectRoutes(addresses map[string]string) { s.redirectAddresses.Store(&addresses) }
 
 // chooseProxy returns the proxy at which the client is to reach a broker group.
 func (c *conn) chooseProxy(v *peers.View, b *Broker) peers.ChosenProxy {
-	return v.ChooseProxy(c.placementClient(b), b.Name, c.address(b))
+	return v.ChooseProxy(c.placementClient(b), b.Name, c.brokerAddress(b))
 }
 
 // placementClient returns what the choice of a proxy needs to know of the client.
 func (c *conn) placementClient(b *Broker) peers.Client {
-	_, secured := c.nc.(*tls.Conn)
-	remote := c.nc.RemoteAddr()
+	_, secured := c.netConn.(*tls.Conn)
+	remote := c.netConn.RemoteAddr()
 	client := peers.Client{
-		RemoteIP: c.remoteAddr.Addr(), LocalAddr: c.localAddr, UsesAdvertised: b.advertised != "" && !c.isOnInternalPort(), UsesTLS: secured,
+		RemoteIP: c.remoteAddr.Addr(), LocalAddr: c.localAddr,
+		UsesAdvertised: b.advertisedAddr != "" && !c.isOnInternalPort(), UsesTLS: secured,
 		HasProxyHeader: grpcx.TCPPeer(remote).String() != remote.String(),
 	}
-	if c.vip {
+	if c.onVIPPort {
 		client.LocalAddr = netip.AddrPortFrom(c.localAddr.Addr(), c.localAddr.Port()+peers.VIPDistance)
 	}
 	c.mu.Lock()
-	client.NeedsVIPChannel = c.vip || c.routing.vip
+	client.NeedsVIPChannel = c.onVIPPort || c.routing.usesVIPChannel
 	c.mu.Unlock()
 	return client
 }
@@ -73,14 +74,14 @@ func (c *conn) placementClient(b *Broker) peers.Client {
 func (r *Request) routeAddress(ctx context.Context, b *Broker) string {
 	c := r.conn
 	c.mu.Lock()
-	c.routing.vip = r.usesVIPChannel()
+	c.routing.usesVIPChannel = r.usesVIPChannel()
 	c.mu.Unlock()
-	view := c.s.o.View(ctx)
+	view := c.server.opts.ProxyView(ctx)
 	chosen := c.chooseProxy(view, b)
-	if master, found := view.SilentMaster(c.placementClient(b), b.Name); found && c.goRoutes.prefersMaster() {
+	if master, found := view.SilentMaster(c.placementClient(b), b.Name); found && c.goRoutes.wantsSilentMaster() {
 		chosen = master
 	}
-	if other := c.s.successor.Load(); chosen.ProxyID == "" && other != nil && (*other)[b.Name] != "" {
+	if other := c.server.redirectAddresses.Load(); chosen.ProxyID == "" && other != nil && (*other)[b.Name] != "" {
 		return (*other)[b.Name]
 	}
 	c.mu.Lock()
@@ -113,9 +114,9 @@ func (c *conn) addRoutedProxies(proxies map[string]bool) {
 	}
 }
 
-// NamedProxies returns the other proxies that the routes of connected clients may name. It has to be called about
-// once a second, because it also records when each connection has used its route.
-func (s *Server) NamedProxies() []string {
+// ProxiesInClientRoutes returns the other proxies that the routes of connected clients may name. It has to be called
+// about once a second, because it also records when each connection has used its route.
+func (s *Server) ProxiesInClientRoutes() []string {
 	proxies := map[string]bool{}
 	for _, c := range s.connections() {
 		c.addRoutedProxies(proxies)

@@ -23,17 +23,17 @@ const (
 // ReplyTopicSuffix follows the cluster's name in the topic that replies are sent to.
 const ReplyTopicSuffix = "_REPLY_TOPIC"
 
-// route lists the queues of a topic, also in a broker group that is down: clients divide queues and choose
+// queryRoute lists the queues of a topic, also in a broker group that is down: clients divide queues and choose
 // them for ordered messages by this list.
-func (s *Server) route(ctx context.Context, r *Request) (Answer, error) {
-	name := r.Text("topic")
+func (s *Server) queryRoute(ctx context.Context, r *Request) (Answer, error) {
+	name := r.RequiredField("topic")
 	if r.Err != nil {
 		return Answer{}, r.Err
 	}
-	if r.usesVIPChannel() && s.o.OpenVIPPorts != nil {
-		s.o.OpenVIPPorts()
+	if r.usesVIPChannel() && s.opts.OpenVIPPorts != nil {
+		s.opts.OpenVIPPorts()
 	}
-	if r.fromGo() && r.conn.goRoutes.withholdsRoute(name, r.Opaque, s.isolationNow()) {
+	if r.fromGoClient() && r.conn.goRoutes.withholdsRoute(name, r.Opaque, s.isolationNow()) {
 		return Answer{}, r.conn.awaitGoClientTimeout()
 	}
 	if r.staysWithNameServer() && r.conn.withholdJavaRoute(name, s.isolationNow()) {
@@ -60,7 +60,7 @@ func (s *Server) route(ctx context.Context, r *Request) (Answer, error) {
 		entry, perm := fallback, fallback.GetPerm()
 		if data, there := t.QueuesAt(b.Broker); there {
 			entry, perm = data.Config, permOf(t, data)
-		} else if named := s.broker(name); named != nil && named != b && name != s.o.ClusterName {
+		} else if named := s.broker(name); named != nil && named != b && name != s.opts.ClusterName {
 			continue
 		}
 		if entry != nil {
@@ -81,7 +81,7 @@ func (r *Request) usesVIPChannel() bool {
 
 // permOf returns a broker group's permission in a route. Retry topics stay writable, as consumers send to them.
 func permOf(t route.Topic, data route.QueueData) int32 {
-	if t.ShowsWritable(data) || isRetry(t.Name) {
+	if t.ShowsWritable(data) || isRetryTopic(t.Name) {
 		return data.Perm()
 	}
 	return data.Perm() &^ permWrite
@@ -103,9 +103,9 @@ func failedRecently(at *atomic.Int64) bool {
 // topicForRoute returns a topic, and the settings that a route shows for the broker groups that lack it, if any.
 func (s *Server) topicForRoute(ctx context.Context, name string) (t route.Topic, fallback *config.Topic, err error) {
 	switch {
-	case name == rocketmq.TopicAutoCreate && s.o.CreateTopics:
-		return s.core.AutoCreateTemplate(ctx, topicWithQueues(s.o.DefaultQueues, permReadWrite|permInherit)), nil, nil
-	case name == s.o.ClusterName+ReplyTopicSuffix:
+	case name == rocketmq.TopicAutoCreate && s.opts.AutoCreateTopics:
+		return s.core.AutoCreateTemplate(ctx, topicWithQueues(s.opts.DefaultQueues, permReadWrite|permInherit)), nil, nil
+	case name == s.opts.ClusterName+ReplyTopicSuffix:
 		return t, topicWithQueues(1, permReadWrite), nil
 	}
 	if err = checkReadTopic(name); err != nil {
@@ -116,16 +116,16 @@ func (s *Server) topicForRoute(ctx context.Context, name string) (t route.Topic,
 	missing := errors.Is(err, route.ErrNoTopic)
 	switch {
 	// A consumer asks for its retry topic before its first heartbeat creates that, and again only after 30 s.
-	case isRetry(name) && (err == nil || missing && checkTopic(name) == nil):
+	case isRetryTopic(name) && (err == nil || missing && checkTopic(name) == nil):
 		return t, topicWithQueues(1, permReadWrite), nil
 	// RocketMQ has topics of these names, by which createTopic of the Java client finds the brokers.
-	case missing && (name == s.o.ClusterName || s.broker(name) != nil):
+	case missing && (name == s.opts.ClusterName || s.broker(name) != nil):
 		return t, topicWithQueues(1, permReadWrite), nil
 	}
 	return t, nil, err
 }
 
-func isRetry(topic string) bool { return strings.HasPrefix(topic, rocketmq.RetryPrefix) }
+func isRetryTopic(topic string) bool { return strings.HasPrefix(topic, rocketmq.RetryPrefix) }
 
 func topicWithQueues(n, perm int32) *config.Topic {
 	return &config.Topic{ReadQueues: n, WriteQueues: n, Perm: &perm}
@@ -135,22 +135,22 @@ func topicWithQueues(n, perm int32) *config.Topic {
 // heartbeats at the first address that fails, and the Java client waits there on the thread that also reads its routes.
 func (r *Request) BrokerData(ctx context.Context, b *Broker) map[string]any {
 	return object{
-		"brokerAddrs": object{"0": r.routeAddress(ctx, b)}, "brokerName": b.Name, "cluster": b.s.o.ClusterName,
+		"brokerAddrs": object{"0": r.routeAddress(ctx, b)}, "brokerName": b.Name, "cluster": b.server.opts.ClusterName,
 		"enableActingMaster": false, // the Rust client demands the field
 	}
 }
 
-// AnyQueues lets QueueData accept whatever queues the cache has.
-func AnyQueues(route.Topic, route.QueueData) bool { return true }
+// AcceptAnyQueues lets QueueData accept whatever queues the cache has.
+func AcceptAnyQueues(route.Topic, route.QueueData) bool { return true }
 
 // QueueData returns a topic and its queues in the broker group. If the cached queues do not fit, it fetches them.
 func (b *Broker) QueueData(
 	ctx context.Context, topic string, fits func(route.Topic, route.QueueData) bool,
 ) (route.Topic, route.QueueData, error) {
-	t, err := b.s.core.TopicAt(ctx, b.Broker, topic)
+	t, err := b.server.core.TopicAt(ctx, b.Broker, topic)
 	data, there := t.QueuesAt(b.Broker)
 	if err == nil && (!there || !fits(t, data)) {
-		t, err = b.s.core.CurrentTopic(ctx, topic)
+		t, err = b.server.core.CurrentTopic(ctx, topic)
 		data, there = t.QueuesAt(b.Broker)
 	}
 	if err == nil && !there {

@@ -31,7 +31,7 @@ const propGoShardingKey = "SHARDING_KEY"
 
 // sendFieldNames are the names of a send's header fields, which have a long and a short form.
 type sendFieldNames struct {
-	group, topic, queues, queueID, sysFlag, born, flag, properties, attempts, maxAttempts, batch string
+	group, topic, defaultQueues, queueID, sysFlag, bornTime, flag, properties, attempts, maxAttempts, batch string
 }
 
 var (
@@ -60,7 +60,7 @@ func isSend(code int32) bool {
 func (r *Request) takeOrderingTicket() {
 	n := r.sendFields()
 	q := turn.Queue{Broker: cmp.Or(r.Field("n"), r.Field("bname")), Topic: r.Field(n.topic), ID: r.Field(n.queueID)}
-	r.conn.sendOrder.Take(q, &r.ticket)
+	r.conn.sendOrder.Take(q, &r.orderTicket)
 }
 
 // isBatch reports whether the body of a send is a list of messages.
@@ -72,8 +72,8 @@ func (r *Request) isBatch() bool {
 // parseMessages reads the messages of a send. A single one is appended to the empty list.
 func (r *Request) parseMessages(messages []node.Message) []node.Message {
 	n, err := r.sendFields(), error(nil)
-	if len(r.Body) > r.conn.s.o.MaxBody {
-		r.Fail(r.conn.s.errBodySize(len(r.Body)))
+	if len(r.Body) > r.conn.server.opts.MaxBody {
+		r.Fail(r.conn.server.errBodySize(len(r.Body)))
 		return nil
 	}
 	if r.isBatch() {
@@ -81,13 +81,13 @@ func (r *Request) parseMessages(messages []node.Message) []node.Message {
 	} else {
 		messages = append(messages, node.Message{Body: r.Body, Flag: r.Int32(n.flag)})
 		messages[0].Properties, err = parseProperties(r.sentProperties())
-		if len(r.Body) == 0 && !isRetry(r.Field(n.topic)) { // RocketMQ takes an empty body only in a batch
+		if len(r.Body) == 0 && !isRetryTopic(r.Field(n.topic)) { // RocketMQ takes an empty body only in a batch
 			err = errdefs.Invalid("body", "is empty")
 		}
 	}
 	r.Fail(err)
 	topic := strings.Clone(r.Topic(n.topic)) // tables keep the name, and must not keep the whole header
-	sysFlag, born := r.Int32(n.sysFlag)&BodyFlags, max(0, r.NumberOr(n.born, 0))
+	sysFlag, born := r.Int32(n.sysFlag)&BodyFlags, max(0, r.NumberOr(n.bornTime, 0))
 	attempts := int32(min(max(r.NumberOr(n.attempts, 0), 0), 1<<30))
 	for i := range messages {
 		m := &messages[i]
@@ -100,7 +100,7 @@ func (r *Request) parseMessages(messages []node.Message) []node.Message {
 func (r *Request) sentProperties() string {
 	n := r.sendFields()
 	text := r.Field(n.properties)
-	if len(text) <= record.MaxProperties || len(text) > 2*record.MaxProperties || !isRetry(r.Field(n.topic)) {
+	if len(text) <= record.MaxProperties || len(text) > 2*record.MaxProperties || !isRetryTopic(r.Field(n.topic)) {
 		return text
 	}
 	props := sendgroup.DecodeProperties([]byte(text))
@@ -118,31 +118,31 @@ func (r *Request) uniqueKey() (id string) {
 	return id
 }
 
-// pendingSend is a send on its way through the steps check, findDestination, prepare and store. It is stored in the
-// queue that the client has chosen, unless its lite topic has another home. The type of the topic is not checked, as a
-// broker of RocketMQ does not check it for these clients.
+// pendingSend is a send on its way through the steps authorizeAndParse, findDestination, prepareBatch and store. It is
+// stored in the queue that the client has chosen, unless its lite topic has another home. The type of the topic is not
+// checked, as a broker of RocketMQ does not check it for these clients.
 type pendingSend struct {
 	*Request
-	cost int             // is what its frame has taken of the budget.
-	ctx  context.Context //nolint:containedctx // No goroutine waits for a usual send.
-	span trace.Span      // is nil unless its trace is recorded.
+	chargedBytes int             // is what its frame has taken of the budget.
+	ctx          context.Context //nolint:containedctx // No goroutine waits for a usual send.
+	span         trace.Span      // is nil unless its trace is recorded.
 
 	broker                     *Broker
 	messages                   []node.Message
 	queueID                    int32
 	defaultQueues, maxAttempts int64
 
-	topic   route.Topic
-	refusal error // says that only another broker group can take the send.
-	batch   route.Batch
-	try     node.Try
-	results []*client.Result
+	topic         route.Topic
+	brokerRefusal error // says that only another broker group can take the send.
+	batch         route.Batch
+	firstAttempt  node.Try
+	results       []*client.Result
 	liteRouting
 
 	// This is the memory for the header and the message of a usual send.
-	header frame.Command
-	fields [16]frame.Field
-	single [1]node.Message
+	header        frame.Command
+	headerFields  [16]frame.Field
+	singleMessage [1]node.Message
 }
 
 var sendPool = sync.Pool{New: func() any { return new(pendingSend) }}
@@ -154,7 +154,7 @@ func newPendingSend() *pendingSend {
 // recycle frees an answered send that was confirmed, or never reached a storage. After any other outcome, a storage
 // that hangs may still read its messages.
 func (x *pendingSend) recycle() {
-	releaseBody(x.pooledBody)
+	releaseBodyBuffer(x.pooledBody)
 	*x = pendingSend{}
 	sendPool.Put(x)
 }
@@ -162,50 +162,52 @@ func (x *pendingSend) recycle() {
 // readSend reads the fields and the messages of a send. It does not wait, and the answer comes later.
 func (*Server) readSend(_ context.Context, r *Request) (Answer, error) {
 	x, n := r.send, r.sendFields()
-	x.broker, x.messages, x.queueID = r.Broker(), r.parseMessages(x.single[:0]), r.Int32(n.queueID)
-	x.defaultQueues, x.maxAttempts = r.NumberOr(n.queues, 0), r.NumberOr(n.maxAttempts, -1)
+	x.broker, x.messages, x.queueID = r.Broker(), r.parseMessages(x.singleMessage[:0]), r.Int32(n.queueID)
+	x.defaultQueues, x.maxAttempts = r.NumberOr(n.defaultQueues, 0), r.NumberOr(n.maxAttempts, -1)
 	if r.Err != nil {
 		return Answer{}, r.Err
 	}
 	dropLiteQueues(x.messages)
-	return Answer{}, r.requireLightQueues(x.messages)
+	return Answer{}, r.authorizeLightQueues(x.messages)
 }
 
-// isSentBack reports whether the send is the retry of a consumer whose send back has failed.
-func (x *pendingSend) isSentBack() bool { return len(x.messages) == 1 && isRetry(x.messages[0].Topic) }
+// isConsumerRetry reports whether the send is the retry of a consumer whose send back has failed.
+func (x *pendingSend) isConsumerRetry() bool {
+	return len(x.messages) == 1 && isRetryTopic(x.messages[0].Topic)
+}
 
 // findDestination waits for the sender's quota, and finds the topic and the queue.
 func (x *pendingSend) findDestination() error {
-	s := x.conn.s
+	s := x.conn.server
 	if err := s.core.CheckCopies(x.ctx, x.Caller, x.messages...); err != nil {
 		return err
 	}
 	err := x.Caller.Send(x.ctx, len(x.messages), len(x.Body)+len(x.Field(x.sendFields().properties)))
-	if err != nil || x.isSentBack() {
+	if err != nil || x.isConsumerRetry() {
 		return err
 	}
 	name := x.messages[0].Topic
-	x.topic, x.queueID, x.refusal = s.destination(x.ctx, x.Caller, x.broker, name, x.queueID, x.defaultQueues)
-	if x.refusal == nil || x.OneWay() || x.mayBeOneWay() && isOutage(x.refusal) {
+	x.topic, x.queueID, x.brokerRefusal = s.sendDestination(x.ctx, x.Caller, x.broker, name, x.queueID, x.defaultQueues)
+	if x.brokerRefusal == nil || x.OneWay() || x.mayBeOneWay() && isOutage(x.brokerRefusal) {
 		return x.routeToHome()
 	}
-	return x.refusal
+	return x.brokerRefusal
 }
 
-// prepare gives the messages the form in which they are stored in their topic.
-func (x *pendingSend) prepare() error {
-	if x.isSentBack() {
+// prepareBatch gives the messages the form in which they are stored in their topic.
+func (x *pendingSend) prepareBatch() error {
+	if x.isConsumerRetry() {
 		return nil
 	}
-	s, first, batch := x.conn.s, &x.messages[0], &x.batch
+	s, first, batch := x.conn.server, &x.messages[0], &x.batch
 	x.markForwarded(x.topic, x.broker, x.messages)
-	*batch = route.Batch{Messages: x.messages, SentAsBatch: x.isBatch(), OrderTicket: &x.ticket, ShardKey: x.conn.id}
-	if x.hasHome {
-		batch.OrderTicket = &x.homeTicket
+	*batch = route.Batch{Messages: x.messages, SentAsBatch: x.isBatch(), OrderTicket: &x.orderTicket, ShardKey: x.conn.id}
+	if x.hasHomeBroker {
+		batch.OrderTicket = &x.homeOrderTicket
 	}
 	asked := sendOptionsOf(first)
-	batch.Timed, batch.Half = asked.timed && !batch.SentAsBatch, asked.half && !batch.SentAsBatch
-	if asked.priority {
+	batch.Timed, batch.Half = asked.isTimed && !batch.SentAsBatch, asked.isHalf && !batch.SentAsBatch
+	if asked.hasPriority {
 		applyPriority(x.topic, batch)
 	}
 	if err := s.addLiteQueues(x.ctx, x.topic, x.messages); err != nil {
@@ -229,44 +231,44 @@ func (x *pendingSend) prepare() error {
 // store puts the batch, and keeps the results unless the send is one-way. It does not wait after a confirmed first try.
 func (x *pendingSend) store() error {
 	b := x.broker
-	if x.isSentBack() {
+	if x.isConsumerRetry() {
 		group := strings.TrimPrefix(x.messages[0].Topic, rocketmq.RetryPrefix)
-		result, err := b.s.storeClientRetry(x.ctx, x.conn, b, group, x.messages[0].Proto(), x.maxAttempts)
+		result, err := b.server.storeClientRetry(x.ctx, x.conn, b, group, x.messages[0].Proto(), x.maxAttempts)
 		x.results = []*client.Result{result}
 		return err
 	}
-	if x.homes != nil {
+	if x.homeByMessage != nil {
 		return x.storeAtHomes()
 	}
 	if x.OneWay() {
-		return b.putOneWay(x.ctx, x.topic, x.queueID, x.batch, x.refusal)
+		return b.putOneWay(x.ctx, x.topic, x.queueID, x.batch, x.brokerRefusal)
 	}
-	err := x.refusal
+	err := x.brokerRefusal
 	if err == nil {
 		x.results, err = b.StoreBatch(x.ctx, x.queueID, x.batch, b.Down() && x.topic.CanSendElsewhere(b.Broker))
 	}
-	if !route.IsFinalOutcome(x.results, err) && x.mayBeOneWay() && !needsItsQueue(x.batch) &&
+	if !route.IsFinalOutcome(x.results, err) && x.mayBeOneWay() && !isPinnedToQueue(x.batch) &&
 		x.topic.CanSendElsewhere(b.Broker) {
-		x.results, err = b.divert(x.ctx, x.topic, x.queueID, x.batch)
+		x.results, err = b.storeAtOtherBroker(x.ctx, x.topic, x.queueID, x.batch)
 	}
 	return err
 }
 
-// needsItsQueue reports whether a batch should fail rather than go to another broker group.
-func needsItsQueue(batch route.Batch) bool {
+// isPinnedToQueue reports whether a batch should fail rather than go to another broker group.
+func isPinnedToQueue(batch route.Batch) bool {
 	return batch.Half || batch.Messages[0].Property(propGoShardingKey) != ""
 }
 
-// divert stores a batch in another broker group, even if the time of its request is over.
-func (b *Broker) divert(
+// storeAtOtherBroker stores a batch in another broker group, even if the time of its request is over.
+func (b *Broker) storeAtOtherBroker(
 	ctx context.Context, t route.Topic, queueID int32, batch route.Batch,
 ) ([]*client.Result, error) {
 	batch.OrderTicket.End()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
 	defer cancel()
-	results, err := b.s.core.Divert(ctx, t, b.Broker, queueID, batch)
+	results, err := b.server.core.Divert(ctx, t, b.Broker, queueID, batch)
 	if err == nil {
-		b.s.countSent(results)
+		b.server.countSent(results)
 	}
 	return results, err
 }
@@ -289,10 +291,10 @@ func (b *Broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, ba
 			batch.OrderTicket.Repeat()
 		}
 		if spared {
-			results, err = b.divert(ctx, t, queueID, batch)
+			results, err = b.storeAtOtherBroker(ctx, t, queueID, batch)
 			break
 		}
-		if refusal != nil || try == oneWayTries || b.InLongOutage() || syncx.IsClosed(b.s.stopping) {
+		if refusal != nil || try == oneWayTries || b.InLongOutage() || syncx.IsClosed(b.server.stopping) {
 			break
 		}
 		var cancel context.CancelFunc
@@ -307,19 +309,19 @@ func (b *Broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, ba
 
 // sendOptions is what the properties of a message ask of the proxy.
 type sendOptions struct {
-	timed, half, priority bool
-	replyTo               string
+	isTimed, isHalf, hasPriority bool
+	replyTo                      string
 }
 
 func sendOptionsOf(m *node.Message) (w sendOptions) {
 	record.EachProperty(m.Properties, func(name, value []byte) bool {
 		switch string(name) {
 		case record.PropertyTimerDeliverMs, record.PropertyTimerDelayMs, record.PropertyTimerDelaySec:
-			w.timed = true
+			w.isTimed = true
 		case record.PropertyTransactionMessage:
-			w.half = strings.EqualFold(string(value), "true")
+			w.isHalf = strings.EqualFold(string(value), "true")
 		case rocketmq.PropertyPriority:
-			w.priority = true
+			w.hasPriority = true
 		case propReplyTo:
 			w.replyTo = string(value)
 		}
@@ -328,13 +330,13 @@ func sendOptionsOf(m *node.Message) (w sendOptions) {
 	return w
 }
 
-// destination returns the topic and the queue of a send. The topic is also returned with a refusal.
-func (s *Server) destination(
+// sendDestination returns the topic and the queue of a send. The topic is also returned with a refusal.
+func (s *Server) sendDestination(
 	ctx context.Context, who access.Caller, b *Broker, topic string, queueID int32, queues int64,
 ) (route.Topic, int32, error) {
 	fits := func(t route.Topic, data route.QueueData) bool { return max(queueID, 0) < t.AcceptingQueues(data) }
 	t, data, err := b.QueueData(ctx, topic, fits)
-	if errors.Is(err, route.ErrNoTopic) && (s.o.CreateTopics || topic == b.Name) {
+	if errors.Is(err, route.ErrNoTopic) && (s.opts.AutoCreateTopics || topic == b.Name) {
 		if err = who.AutoCreateTopic(topic, func() error { return s.createTopic(ctx, b, t, topic, queues) }); err == nil {
 			t, data, err = b.QueueData(ctx, topic, fits)
 		}
@@ -362,7 +364,7 @@ func (s *Server) createTopic(ctx context.Context, b *Broker, t route.Topic, topi
 	if s.core.IsRetiring(ctx, b.Broker) {
 		return Refuse(notAvailable, "the broker group %s is being retired, and gets no new topic", b.Name)
 	}
-	queues := s.o.DefaultQueues
+	queues := s.opts.DefaultQueues
 	if asked > 0 {
 		queues = int32(min(asked, int64(queues)))
 	}
@@ -384,7 +386,7 @@ func (b *Broker) StoreBatch(
 	began := batch.Began()
 	if !batch.FirstTry.Unclaimed() { // A send that the reader has started is counted already.
 		began = time.Now()
-		b.sends.count.Add(1)
+		b.inFlight.count.Add(1)
 	}
 	results, err := b.Put(ctx, queueID, batch, elsewhere)
 	b.finishSend(began, err == nil && results[0].GetStatus() == client.StatusOK)
@@ -401,7 +403,7 @@ func (b *Broker) StoreBatch(
 		}
 	}
 	if err == nil {
-		b.s.countSent(results)
+		b.server.countSent(results)
 	}
 	return results, err
 }
@@ -412,10 +414,10 @@ func (s *Server) countSent(results []*client.Result) {
 	}
 }
 
-// recall removes a timed message that still waits.
-func (s *Server) recall(ctx context.Context, r *Request) (Answer, error) {
+// recallMessage removes a timed message that still waits.
+func (s *Server) recallMessage(ctx context.Context, r *Request) (Answer, error) {
 	topic := r.Topic("topic")
-	text, err := base64.URLEncoding.DecodeString(r.Text("recallHandle"))
+	text, err := base64.URLEncoding.DecodeString(r.RequiredField("recallHandle"))
 	words := strings.Split(string(text), " ")
 	if err != nil || len(words) != 5 || s.broker(words[2]) == nil {
 		r.Fail(errdefs.Invalid("recallHandle", "is of no broker group of this proxy").WithRemedy("pass it on unchanged"))

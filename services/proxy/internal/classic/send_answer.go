@@ -17,18 +17,18 @@ import (
 // maxAnsweredIDs keeps the answer to a batch within a frame. No batch of the default maxMessageSize has more messages.
 const maxAnsweredIDs = 1 << 18
 
-var sendOK = storedTemplate(Answer{})
+var sendOK = sendAnswerTemplate(Answer{})
 
-// storedTemplate returns the header template of the answer to a send that is in the log.
-func storedTemplate(a Answer) *frame.Template {
+// sendAnswerTemplate returns the header template of the answer to a send that is in the log.
+func sendAnswerTemplate(a Answer) *frame.Template {
 	return frame.NewTemplate(frame.Command{
 		Code: int32(a.Code), Remark: a.Remark, Flag: frame.FlagResponse, Language: frame.Java, Version: remoting.Version,
 		List: []frame.Field{{Name: propRegion, Value: region}, {Name: "TRACE_ON", Value: "true"}},
 	}, "msgId", "queueId", "queueOffset", "transactionId", "recallHandle")
 }
 
-// statusOf returns the code and the remark for a send that is in the log, and else an error.
-func statusOf(result *client.Result) (Answer, error) {
+// answerForPut returns the code and the remark for a send that is in the log, and else an error.
+func answerForPut(result *client.Result) (Answer, error) {
 	a := Answer{Remark: result.GetReason()}
 	switch result.GetStatus() {
 	case client.StatusOK:
@@ -56,15 +56,15 @@ func PutError(r *client.Result) error {
 func (x *pendingSend) answerStored(a Answer) (mustWrite bool) {
 	c, first, template := x.conn, x.results[0], sendOK
 	if a.Code != success {
-		template = storedTemplate(a)
+		template = sendAnswerTemplate(a)
 	}
 	host, ids := c.storeHost(x.broker), make([]byte, 0, 64) // One id fits on the stack.
 	for i, result := range x.results[:min(len(x.results), maxAnsweredIDs)] {
 		if i == 1 {
 			ids = slices.Grow(ids, len(x.results)*(len(ids)+1))
 		}
-		if x.homes != nil {
-			host = c.storeHost(c.s.broker(x.homes[i].Name))
+		if x.homeByMessage != nil {
+			host = c.storeHost(c.server.broker(x.homeByMessage[i].Name))
 		}
 		ids = append(record.AppendOffsetMessageID(ids, host, result.GetOffset()), ',')
 	}
@@ -78,12 +78,12 @@ func (x *pendingSend) answerStored(a Answer) (mustWrite bool) {
 	if syncx.IsClosed(c.closed) || c.draining.writesClosed {
 		return false
 	}
-	c.out = growBuffer(c.out, headerRoom+len(ids))
-	before := len(*c.out)
-	*c.out = template.Append(*c.out, x.Encoding, x.Opaque, 0, frame.Bytes(ids[:len(ids)-1]),
+	c.openChunk = growBuffer(c.openChunk, headerRoom+len(ids))
+	before := len(*c.openChunk)
+	*c.openChunk = template.Append(*c.openChunk, x.Encoding, x.Opaque, 0, frame.Bytes(ids[:len(ids)-1]),
 		frame.Number(int64(first.GetQueueId())), frame.Number(max(0, first.GetQueueOffset())),
 		textUnlessEmpty(id), textUnlessEmpty(handle))
-	return c.countQueued(len(*c.out) - before)
+	return c.countQueued(len(*c.openChunk) - before)
 }
 
 func textUnlessEmpty(text string) frame.Value {

@@ -18,13 +18,13 @@ import (
 // maxInlineBody bounds the body of a send that the reader itself checks. A larger one would hold up other requests.
 const maxInlineBody = 128 << 10
 
-// sendGroup holds the sends that a reader has checked and not started yet. Only that reader uses it.
-type sendGroup struct {
-	broker *Broker
-	tries  []*node.Try
-	topic  route.Topic // is the topic of the last send, so that a group looks it up once.
-	// mustWrite says that the reader has queued refusals, and must start write.
-	mustWrite bool
+// stagedSends holds the sends that a reader has checked and not started yet. Only that reader uses it.
+type stagedSends struct {
+	broker      *Broker
+	putAttempts []*node.Try
+	lastTopic   route.Topic // is the topic of the last send, so that a group looks it up once.
+	// hasQueuedRefusals says that the reader has queued refusals, and must start write.
+	hasQueuedRefusals bool
 }
 
 // beginSend begins the work on a send, and does not wait.
@@ -33,82 +33,83 @@ func (c *conn) beginSend(k *RequestType, r *Request, cost int) {
 		r.send = newPendingSend()
 	}
 	x := r.send
-	x.Request, x.cost, r.kind, r.began = r, cost, k, time.Now()
-	if errors.Is(r.refused, grpcx.ErrOverloaded) {
-		c.sendGroup.mustWrite = x.refuseOverloaded() || c.sendGroup.mustWrite
+	x.Request, x.chargedBytes, r.requestType, r.startedAt = r, cost, k, time.Now()
+	if errors.Is(r.refusal, grpcx.ErrOverloaded) {
+		c.stagedSends.hasQueuedRefusals = x.refuseOverloaded() || c.stagedSends.hasQueuedRefusals
 		return
 	}
 	r.takeOrderingTicket()
 	if len(r.Body) > maxInlineBody {
-		c.s.workers.run(func() { x.runSteps(x.check, x.findDestination, x.prepare, x.store) })
+		c.server.workers.run(func() { x.runSteps(x.authorizeAndParse, x.findDestination, x.prepareBatch, x.store) })
 		return
 	}
-	err := x.check()
+	err := x.authorizeAndParse()
 	if err == nil && !c.tryFindDestination(x) {
-		c.s.workers.run(func() { x.runSteps(x.findDestination, x.prepare, x.store) })
+		c.server.workers.run(func() { x.runSteps(x.findDestination, x.prepareBatch, x.store) })
 		return
 	}
 	if err == nil {
-		err = x.prepare()
+		err = x.prepareBatch()
 	}
 	switch {
 	case err != nil:
 		if x.finish(err) {
 			go c.writeSoon(true)
 		}
-	case x.broker.PreparePut(x.ctx, x.queueID, &x.batch, &x.try):
-		x.try.CallerData = x
-		x.broker.sends.count.Add(1)
-		c.sendGroup.tries = append(c.sendGroup.tries, &x.try)
+	case x.broker.PreparePut(x.ctx, x.queueID, &x.batch, &x.firstAttempt):
+		x.firstAttempt.CallerData = x
+		x.broker.inFlight.count.Add(1)
+		c.stagedSends.putAttempts = append(c.stagedSends.putAttempts, &x.firstAttempt)
 	default:
-		c.s.workers.run(func() { x.runSteps(x.store) })
+		c.server.workers.run(func() { x.runSteps(x.store) })
 	}
 }
 
-// tryFindDestination is the non-blocking findDestination. It returns false if that or prepare would wait or refuse.
+// tryFindDestination is the non-blocking findDestination. It fails if that or prepareBatch would wait or refuse.
 func (c *conn) tryFindDestination(x *pendingSend) bool {
-	g, name := &c.sendGroup, x.messages[0].Topic
-	if rights.IsCopy(name) || isRetry(name) || x.Caller.HasQuota() || x.broker.Down() {
+	g, name := &c.stagedSends, x.messages[0].Topic
+	if rights.IsCopy(name) || isRetryTopic(name) || x.Caller.HasQuota() || x.broker.Down() {
 		return false
 	}
-	c.switchSendGroup(x.broker)
-	if g.topic.Name != name {
+	c.stageSendsFor(x.broker)
+	if g.lastTopic.Name != name {
 		var cached bool
-		if g.topic, cached = c.s.core.CachedTopicAt(x.broker.Broker, name); !cached {
+		if g.lastTopic, cached = c.server.core.CachedTopicAt(x.broker.Broker, name); !cached {
 			return false
 		}
 	}
-	data, there := g.topic.QueuesAt(x.broker.Broker)
-	if !there || x.queueID < 0 || x.queueID >= g.topic.AcceptingQueues(data) || needsTypeLookup(g.topic, x.messages) {
+	data, there := g.lastTopic.QueuesAt(x.broker.Broker)
+	if !there || x.queueID < 0 || x.queueID >= g.lastTopic.AcceptingQueues(data) ||
+		needsTypeLookup(g.lastTopic, x.messages) {
 		return false
 	}
-	x.topic = g.topic
-	if c.s.core.NeedsLiteLookup(x.topic) && !x.tryRouteToHome() {
+	x.topic = g.lastTopic
+	if c.server.core.NeedsLiteLookup(x.topic) && !x.tryRouteToHome() {
 		return false
 	}
-	c.switchSendGroup(x.broker)
+	c.stageSendsFor(x.broker)
 	return true
 }
 
-// switchSendGroup starts the sends that the reader has checked, unless they are for this broker group too.
-func (c *conn) switchSendGroup(b *Broker) {
-	if c.sendGroup.broker != b {
+// stageSendsFor starts the sends that the reader has checked, unless they are for this broker group too.
+func (c *conn) stageSendsFor(b *Broker) {
+	if c.stagedSends.broker != b {
 		c.startSends()
-		c.sendGroup.broker = b
+		c.stagedSends.broker = b
 	}
 }
 
 // startSends starts the sends that the reader has checked. The reader calls it before it waits for anything.
 func (c *conn) startSends() {
-	g := &c.sendGroup
-	if len(g.tries) > 0 {
-		g.broker.DataPath.Start(c.id, c, g.tries)
-		g.tries = slices.Delete(g.tries, 0, len(g.tries))
+	g := &c.stagedSends
+	if len(g.putAttempts) > 0 {
+		g.broker.DataPath.Start(c.id, c, g.putAttempts)
+		g.putAttempts = slices.Delete(g.putAttempts, 0, len(g.putAttempts))
 	}
-	if g.mustWrite {
-		c.flush()
+	if g.hasQueuedRefusals {
+		c.flushNonBlocking()
 	}
-	g.topic, g.mustWrite = route.Topic{}, false
+	g.lastTopic, g.hasQueuedRefusals = route.Topic{}, false
 }
 
 // Tried implements node.Sender.
@@ -117,14 +118,14 @@ func (c *conn) Tried(tries []*node.Try) {
 	for _, try := range tries {
 		x := try.CallerData.(*pendingSend) //nolint:errcheck // beginSend has set it.
 		if !try.Confirmed() {
-			c.s.workers.run(func() { x.runSteps(x.store) })
+			c.server.workers.run(func() { x.runSteps(x.store) })
 			continue
 		}
 		mustWrite = x.finish(x.store()) || mustWrite
 		x.recycle()
 	}
 	if mustWrite {
-		c.flush()
+		c.flushNonBlocking()
 	}
 }
 
@@ -140,11 +141,11 @@ func (x *pendingSend) runSteps(steps ...func() error) {
 	}
 }
 
-// check is the first step of a send. It checks the right, and reads the request by readSend.
-func (x *pendingSend) check() error {
-	s := x.conn.s
+// authorizeAndParse is the first step of a send. It checks the right, and reads the request by readSend.
+func (x *pendingSend) authorizeAndParse() error {
+	s := x.conn.server
 	x.ctx = x.startSpan(s.sendContext(x.Request))
-	_, err := s.dispatch(x.ctx, x.kind, x.Request)
+	_, err := s.dispatch(x.ctx, x.requestType, x.Request)
 	return err
 }
 
@@ -153,19 +154,19 @@ func (x *pendingSend) finish(err error) (mustWrite bool) {
 	c, r := x.conn, x.Request
 	var a Answer
 	if err == nil && !r.OneWay() {
-		a, err = statusOf(x.worstResult())
+		a, err = answerForPut(x.worstResult())
 	}
 	if (err != nil || a.Code != success) && !r.OneWay() {
-		c.s.sendDeadlines.recordFailure(r, r.firstTry)
+		c.server.sendDeadlines.recordFailure(r, r.firstTryAt)
 	}
 	x.endSpan(a, err)
-	a = c.s.recordOutcome(r.kind, r, a, err)
-	defer c.finishRequest(x.cost, r)
+	a = c.server.recordOutcome(r.requestType, r, a, err)
+	defer c.finishRequest(x.chargedBytes, r)
 	defer r.release()
-	r.ticket.End()
-	x.homeTicket.End()
+	r.orderTicket.End()
+	x.homeOrderTicket.End()
 	if err != nil || r.OneWay() {
-		return c.answer(r, a)
+		return c.queueAnswer(r, a)
 	}
 	return x.answerStored(a)
 }

@@ -28,23 +28,23 @@ const (
 
 // liteRouting is the state of a send to a parent topic in a cluster of several broker groups.
 type liteRouting struct {
-	hasHome, isRedirected bool
-	homeTicket            turn.Turn
-	// homes has the home of each message of a batch whose messages have different homes, and is otherwise nil.
-	homes []route.QueueData
+	hasHomeBroker, isRedirected bool
+	homeOrderTicket             turn.Turn
+	// homeByMessage has the home of each message of a batch whose messages have different homes, and is otherwise nil.
+	homeByMessage []route.QueueData
 }
 
 // tryRouteToHome is the non-blocking routeToHome. It succeeds only if all messages have the same, cached home.
 func (x *pendingSend) tryRouteToHome() bool {
 	var home route.QueueData
 	for i := range x.messages {
-		data, cached := x.conn.s.core.CachedLiteHome(x.topic, liteTopicOf(&x.messages[i]))
+		data, cached := x.conn.server.core.CachedLiteHome(x.topic, liteTopicOf(&x.messages[i]))
 		if !cached || i > 0 && data.Broker != home.Broker {
 			return false
 		}
 		home = data
 	}
-	if home.Down() || x.ticket.Behind() {
+	if home.Down() || x.orderTicket.Behind() {
 		return false
 	}
 	x.redirect(home)
@@ -53,7 +53,7 @@ func (x *pendingSend) tryRouteToHome() bool {
 
 // routeToHome makes the home of the messages the destination of a send to a parent topic.
 func (x *pendingSend) routeToHome() error {
-	s := x.conn.s
+	s := x.conn.server
 	if len(s.brokers) > 1 && needsTypeLookup(x.topic, x.messages) {
 		if t, err := s.core.CurrentTopic(x.ctx, x.messages[0].Topic); err == nil { // prepare reports a failure.
 			x.topic = t
@@ -64,14 +64,14 @@ func (x *pendingSend) routeToHome() error {
 	}
 	homes, err := x.findHomes()
 	if err == nil {
-		err = x.ticket.Await(x.ctx, nil)
+		err = x.orderTicket.Await(x.ctx, nil)
 	}
 	if err != nil {
 		return err
 	}
-	x.refusal = nil
+	x.brokerRefusal = nil
 	if slices.ContainsFunc(homes, func(home route.QueueData) bool { return home.Broker != homes[0].Broker }) {
-		x.homes = homes
+		x.homeByMessage = homes
 	} else {
 		x.redirect(homes[0])
 	}
@@ -91,9 +91,9 @@ func (x *pendingSend) findHomes() ([]route.QueueData, error) {
 	for name, indexes := range indexesByName {
 		searches.Go(func() error {
 			home, there := x.topic.QueuesAt(x.broker.Broker)
-			err := x.refusal
+			err := x.brokerRefusal
 			if rocketmq.CheckLiteTopic(name) == nil {
-				home, err = x.conn.s.core.LiteHome(ctx, x.topic, name)
+				home, err = x.conn.server.core.LiteHome(ctx, x.topic, name)
 			} else if !there && err == nil { // The lookup in routeToHome has found the topic deleted there.
 				err = route.ErrNoTopic.With("topic", x.topic.Name)
 			}
@@ -108,18 +108,18 @@ func (x *pendingSend) findHomes() ([]route.QueueData, error) {
 
 // redirect points a send at its home, and exchanges its ordering ticket. No earlier ticket may be outstanding.
 func (x *pendingSend) redirect(home route.QueueData) {
-	x.hasHome, x.isRedirected = true, home.Broker != x.broker.Broker
-	x.broker, x.queueID = x.conn.s.broker(home.Name), x.queueAt(home)
-	x.takeHomeTicket(home, &x.homeTicket)
-	x.ticket.End()
+	x.hasHomeBroker, x.isRedirected = true, home.Broker != x.broker.Broker
+	x.broker, x.queueID = x.conn.server.broker(home.Name), x.queueAtHome(home)
+	x.takeHomeTicket(home, &x.homeOrderTicket)
+	x.orderTicket.End()
 }
 
 func (x *pendingSend) takeHomeTicket(home route.QueueData, t *turn.Turn) {
 	x.conn.sendOrder.Take(turn.Queue{Broker: home.Name, Topic: x.topic.Name, ID: rocketmq.TypeLite}, t)
 }
 
-// queueAt returns the parent's queue at a home. The sends to one queue of the client stay together there.
-func (x *pendingSend) queueAt(home route.QueueData) int32 {
+// queueAtHome returns the parent's queue at a home. The sends to one queue of the client stay together there.
+func (x *pendingSend) queueAtHome(home route.QueueData) int32 {
 	queueID := max(x.queueID, 0)
 	if home.Broker == x.broker.Broker && queueID < x.topic.AcceptingQueues(home) {
 		return queueID
@@ -129,38 +129,38 @@ func (x *pendingSend) queueAt(home route.QueueData) int32 {
 
 // batchPart holds the messages of a batch that have the same home.
 type batchPart struct {
-	home    route.QueueData
-	batch   route.Batch
-	indexes []int // are the indexes of its messages in the send.
+	homeBroker route.QueueData
+	batch      route.Batch
+	indexes    []int // are the indexes of its messages in the send.
 }
 
 // splitByHome makes a part for each home, and gives each part an ordering ticket there.
 func (x *pendingSend) splitByHome() (parts []*batchPart) {
-	for i, home := range x.homes {
-		at := slices.IndexFunc(parts, func(p *batchPart) bool { return p.home.Broker == home.Broker })
+	for i, home := range x.homeByMessage {
+		at := slices.IndexFunc(parts, func(p *batchPart) bool { return p.homeBroker.Broker == home.Broker })
 		if at < 0 {
 			batch := route.Batch{SentAsBatch: true, ShardKey: x.batch.ShardKey, OrderTicket: new(turn.Turn)}
 			x.takeHomeTicket(home, batch.OrderTicket)
-			at, parts = len(parts), append(parts, &batchPart{home: home, batch: batch})
+			at, parts = len(parts), append(parts, &batchPart{homeBroker: home, batch: batch})
 		}
 		p := parts[at]
 		p.batch.Messages, p.indexes = append(p.batch.Messages, x.messages[i]), append(p.indexes, i)
 	}
-	x.ticket.End()
+	x.orderTicket.End()
 	return parts
 }
 
 // storeAtHomes stores a batch whose messages have different homes. The send succeeds only if all parts do.
 func (x *pendingSend) storeAtHomes() error {
 	// The client repeats the whole batch after a failure, and each repeat would store the other parts again.
-	if i := slices.IndexFunc(x.homes, route.QueueData.InLongOutage); i >= 0 && !x.OneWay() {
-		return client.ErrNoMaster.WithMsg("the broker group %s has no master", x.homes[i].Name).
+	if i := slices.IndexFunc(x.homeByMessage, route.QueueData.InLongOutage); i >= 0 && !x.OneWay() {
+		return client.ErrNoMaster.WithMsg("the broker group %s has no master", x.homeByMessage[i].Name).
 			WithRemedy("see `tandemctl status`")
 	}
 	x.results = make([]*client.Result, len(x.messages))
 	return cmp.Or(route.DoAll(x.splitByHome(), func(p *batchPart) error {
 		defer p.batch.OrderTicket.End()
-		b, queueID := x.conn.s.broker(p.home.Name), x.queueAt(p.home)
+		b, queueID := x.conn.server.broker(p.homeBroker.Name), x.queueAtHome(p.homeBroker)
 		if x.OneWay() {
 			return b.putOneWay(x.ctx, x.topic, queueID, p.batch, nil)
 		}
@@ -171,14 +171,14 @@ func (x *pendingSend) storeAtHomes() error {
 		for i, result := range results {
 			x.results[p.indexes[i]] = result
 		}
-		_, err = statusOf(results[0])
+		_, err = answerForPut(results[0])
 		return err
 	})...)
 }
 
 // worstResult returns the result whose status is the status of the send.
 func (x *pendingSend) worstResult() *client.Result {
-	for i := range x.homes {
+	for i := range x.homeByMessage {
 		if x.results[i].GetStatus() != client.StatusOK {
 			return x.results[i]
 		}
@@ -194,10 +194,10 @@ func (x *pendingSend) transactionID() string {
 	return x.results[0].GetMessageId()
 }
 
-// transactionHome is the inverse of transactionID. It returns the broker group that has the half message, and its id.
-func (r *Request) transactionHome() (*Broker, string) {
+// transactionBroker is the inverse of transactionID. It returns the broker group that has the half message, and its id.
+func (r *Request) transactionBroker() (*Broker, string) {
 	id, name, isRedirected := strings.Cut(r.Field("transactionId"), homeSeparator)
-	if home := r.conn.s.broker(name); isRedirected && home != nil {
+	if home := r.conn.server.broker(name); isRedirected && home != nil {
 		return home, id
 	}
 	return r.Broker(), r.Field("transactionId")

@@ -35,11 +35,11 @@ type Options struct {
 	Advertise map[string]string
 	// InternalPorts are the ports whose clients reach the proxy directly, so that Advertise does not apply to them.
 	InternalPorts []int
-	// Ports has the port that serves only one broker group, by its name.
-	Ports map[string]uint16
-	// CreateTopics lets a send create its topic, with at most DefaultQueues queues in each broker group.
-	CreateTopics  bool
-	DefaultQueues int32
+	// PortByBroker has the port that serves only one broker group, by its name.
+	PortByBroker map[string]uint16
+	// AutoCreateTopics lets a send create its topic, with at most DefaultQueues queues in each broker group.
+	AutoCreateTopics bool
+	DefaultQueues    int32
 	// AllowAdmin serves the requests that change topics, groups and offsets, also where rights are not enforced.
 	AllowAdmin      bool
 	MaxPullMessages int32 // messages in the answer to a pull
@@ -53,10 +53,10 @@ type Options struct {
 	Tracer trace.Tracer
 	// OpenVIPPorts is called before a route goes to a client that uses the VIP channel by default; may be nil.
 	OpenVIPPorts func()
-	// View returns what is known of the proxies that routes may name.
-	View func(context.Context) *peers.View
-	// Alone reports whether the proxy is isolated and hears from no other proxy.
-	Alone func() bool
+	// ProxyView returns what is known of the proxies that routes may name.
+	ProxyView func(context.Context) *peers.View
+	// ReachesNoProxy reports whether the proxy is isolated and hears from no other proxy.
+	ReachesNoProxy func() bool
 
 	Log   *slog.Logger
 	Meter metric.Meter
@@ -73,38 +73,38 @@ type Port struct {
 
 // Server serves connections. Its methods may be called concurrently, Run once.
 type Server struct {
-	o             Options
-	core          *core.Core
-	requests      map[int32]*RequestType
-	brokers       []*Broker
-	groups        *groups
-	clients       *clients
-	memory        atomic.Int64 // the bytes that all connections hold
-	resumedBytes  atomic.Int64 // bytes of the pulls that run after a wait
-	wakeups       wakeups
-	workers       workers
-	pacer         grpcx.Pacer
-	resolvedHosts sync.Map // the host of an advertised address -> netip.Addr
+	opts             Options
+	core             *core.Core
+	requestTypes     map[int32]*RequestType
+	brokers          []*Broker
+	groups           *groups
+	clients          *clientRegistry
+	usedMemory       atomic.Int64 // the bytes that all connections hold
+	resumedPullBytes atomic.Int64 // bytes of the pulls that run after a wait
+	wokenPulls       wokenPullQueue
+	workers          workerPool
+	cpuPacer         grpcx.Pacer
+	resolvedHosts    sync.Map // the host of an advertised address -> netip.Addr
 
-	accepted      atomic.Uint32 // counts connections
-	sendDeadlines sendDeadlines
-	pullContexts  sharedContexts
-	successor     atomic.Pointer[map[string]string] // the addresses that HandOver has set
+	acceptedConns     atomic.Uint32 // counts connections
+	sendDeadlines     sendDeadlines
+	pullContexts      sharedContexts
+	redirectAddresses atomic.Pointer[map[string]string] // the addresses that RedirectRoutes has set
 
-	holdsBriefly atomic.Bool // says that long polls last briefHold at most
+	shortensPulls atomic.Bool // says that long polls last briefHold at most
 
 	stopping     chan struct{} // closed when Run begins to stop
 	mu           sync.Mutex    // guards conns, and the closing of stopping
 	conns        map[*conn]bool
-	refusesConns bool // is set by TurnAway
-	readers      sync.WaitGroup
+	refusesConns bool // is set by SetRefusingConns
+	connReaders  sync.WaitGroup
 }
 
 // New makes a server for the requests of producers and consumers. It fails if a request declares no right.
 func New(o Options, c *core.Core) (*Server, error) {
-	s := &Server{o: o, core: c, stopping: make(chan struct{}), conns: map[*conn]bool{}}
+	s := &Server{opts: o, core: c, stopping: make(chan struct{}), conns: map[*conn]bool{}}
 	s.sendDeadlines.timeout = o.SendTimeout
-	s.wakeups.setUp(s)
+	s.wokenPulls.setUp(s)
 	for _, b := range c.Brokers() {
 		s.brokers = append(s.brokers, newBroker(s, b))
 	}
@@ -117,9 +117,9 @@ func New(o Options, c *core.Core) (*Server, error) {
 		defer s.mu.Unlock()
 		return int64(len(s.conns))
 	})
-	set.Gauge("proxy.classic.memory", "By", "What their requests, answers and subscriptions hold", s.memory.Load)
+	set.Gauge("proxy.classic.memory", "By", "What their requests, answers and subscriptions hold", s.usedMemory.Load)
 	set.LogErr(o.Log)
-	return s, s.Register(slices.Concat(s.ProducerRequests(), s.ConsumerRequests()))
+	return s, s.AddRequestTypes(slices.Concat(s.ProducerRequests(), s.ConsumerRequests()))
 }
 
 func (s *Server) connections() []*conn {
@@ -136,7 +136,8 @@ func (s *Server) serve(nc net.Conn, port Port) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// Half of the memory is left to the requests of those that are connected.
-	if full := int64(len(s.conns)+1)*connCost > s.o.MaxMemory/2; full || s.refusesConns || syncx.IsClosed(s.stopping) {
+	full := int64(len(s.conns)+1)*connCost > s.opts.MaxMemory/2
+	if full || s.refusesConns || syncx.IsClosed(s.stopping) {
 		if full {
 			s.core.Limits.Reach(core.LimitRequests)
 			s.logFailure("Connect", c, errBusy)
@@ -145,7 +146,7 @@ func (s *Server) serve(nc net.Conn, port Port) {
 		return
 	}
 	s.conns[c] = true
-	s.readers.Go(func() {
+	s.connReaders.Go(func() {
 		c.run()
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -191,7 +192,7 @@ func (s *Server) Run(ctx context.Context) error {
 	for _, b := range s.brokers {
 		all.Go(func() { b.relayMembers(ctx) })
 		all.Go(func() { b.watchQueueEnds(ctx) })
-		all.Go(func() { b.commits.run(ctx) })
+		all.Go(func() { b.committer.run(ctx) })
 	}
 	<-ctx.Done()
 	all.Wait() // without the streams, the coordinators keep the members while they move to another proxy
@@ -202,7 +203,7 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	s.mu.Unlock()
 	all.Wait()
-	s.readers.Wait()
+	s.connReaders.Wait()
 	s.workers.stop()
 	return nil
 }
@@ -229,22 +230,22 @@ func (s *Server) recordOutcome(k *RequestType, r *Request, a Answer, err error) 
 	case err == nil:
 	case errors.Is(err, errParked):
 		return Answer{parked: true}
-	case errors.Is(r.refused, errGoAway):
+	case errors.Is(r.refusal, errGoAway):
 		a = Answer{Code: goAway, Remark: remarkOf(err)}
 	default:
 		a = k.errorAnswer(r, err)
 	}
 	outcome := core.Outcome{Method: k.Name, Code: a.Code.String()}
-	s.core.Measure(context.Background(), outcome, time.Since(r.began))
+	s.core.Measure(context.Background(), outcome, time.Since(r.startedAt))
 	if err != nil && !syncx.IsClosed(s.stopping) && !errors.Is(err, errNotLogged) {
-		s.log(outcome, r.conn, err, levelOf(err))
+		s.logThrottled(outcome, r.conn, err, logLevelOf(err))
 	}
 	return a
 }
 
 // beginRequest gives a request its context, and carries it out.
 func (s *Server) beginRequest(k *RequestType, r *Request) (Answer, error) {
-	r.began = time.Now()
+	r.startedAt = time.Now()
 	ctx, cancel := s.contextFor(r)
 	defer cancel()
 	return s.dispatch(ctx, k, r)
@@ -252,18 +253,18 @@ func (s *Server) beginRequest(k *RequestType, r *Request) (Answer, error) {
 
 // dispatch checks the right of a request, and calls its handler.
 func (s *Server) dispatch(ctx context.Context, k *RequestType, r *Request) (a Answer, _ error) {
-	err := r.refused
+	err := r.refusal
 	if err == nil {
-		r.kind, r.Caller = k, r.conn.peer.ClassicCaller(k.Name, r.Command, r.Body)
+		r.requestType, r.Caller = k, r.conn.authPeer.ClassicCaller(k.Name, r.Command, r.Body)
 		err = r.authorize()
 	}
 	switch {
 	case err != nil:
 	case k.Handler == nil:
 		err = k.UnsupportedError(r.Code)
-	case k.Changes && !s.AllowsChanges():
-		err = errAdminDisabled(k.Command)
-	case k.Changes:
+	case k.IsAdminChange && !s.AllowsAdminChanges():
+		err = errAdminDisabled(k.CtlCommand)
+	case k.IsAdminChange:
 		ctx, span := r.StartChangeSpan(ctx)
 		a, err = k.Handler(ctx, r)
 		EndSpan(span, a, err)
@@ -280,21 +281,21 @@ func (s *Server) logFailure(what string, c *conn, err error) {
 	if err == nil || syncx.IsClosed(s.stopping) {
 		return
 	}
-	level := levelOf(err)
+	level := logLevelOf(err)
 	if core.Outage(err) {
 		level = slog.LevelInfo
 	}
-	s.log(core.Outcome{Method: what, Code: codeOf(err).String()}, c, err, level)
+	s.logThrottled(core.Outcome{Method: what, Code: codeOf(err).String()}, c, err, level)
 }
 
 // LogFailure logs an error that the request's answer does not show, unless it is nil.
-func (r *Request) LogFailure(what string, err error) { r.conn.s.logFailure(what, r.conn, err) }
+func (r *Request) LogFailure(what string, err error) { r.conn.server.logFailure(what, r.conn, err) }
 
 // LogFailure logs an error that concerns no particular client, unless it is nil.
-func (b *Broker) LogFailure(what string, err error) { b.s.logFailure(what, nil, err) }
+func (b *Broker) LogFailure(what string, err error) { b.server.logFailure(what, nil, err) }
 
-// levelOf is Warn for the failures that are not the client's fault.
-func levelOf(err error) slog.Level {
+// logLevelOf is Warn for the failures that are not the client's fault.
+func logLevelOf(err error) slog.Level {
 	class := errdefs.ClassOf(err)
 	if core.Outage(err) || class == errdefs.ResourceExhausted || class == errdefs.DataLoss {
 		return slog.LevelWarn
@@ -302,16 +303,16 @@ func levelOf(err error) slog.Level {
 	return slog.LevelInfo
 }
 
-// log reports a failure, unless one like it was just reported.
-func (s *Server) log(o core.Outcome, c *conn, err error, level slog.Level) {
+// logThrottled reports a failure, unless one like it was just reported.
+func (s *Server) logThrottled(o core.Outcome, c *conn, err error, level slog.Level) {
 	if !s.core.MayLog(o) {
 		return
 	}
 	client := ""
 	if c != nil {
-		client = c.remote
+		client = c.remoteText
 	}
-	s.o.Log.LogAttrs(context.Background(), level, "request of a classic client failed",
+	s.opts.Log.LogAttrs(context.Background(), level, "request of a classic client failed",
 		slog.String("method", o.Method), slog.String("code", o.Code), slog.String("client", client),
 		slog.String("error", fmt.Sprintf("%.2048s", err)))
 }

@@ -16,7 +16,7 @@ func TestAnOutageThatNoClientSeesIsNoWarning(t *testing.T) {
 	damage := errdefs.New(errdefs.DataLoss, "BAD_RECORD", "a record is damaged")
 	for err, want := range map[error]string{coordinator.ErrOtherLog: "level=INFO", damage: "level=WARN"} {
 		var logged strings.Builder
-		s := &Server{o: Options{Log: slog.New(slog.NewTextHandler(&logged, nil))}, core: &core.Core{}}
+		s := &Server{opts: Options{Log: slog.New(slog.NewTextHandler(&logged, nil))}, core: &core.Core{}}
 		if s.logFailure("PULL_MESSAGE", nil, err); !strings.Contains(logged.String(), want) {
 			t.Errorf("logged %q, want %s", logged.String(), want)
 		}
@@ -33,12 +33,14 @@ func TestAnAnswerHasNoAdviceForTandemsOwnClient(t *testing.T) {
 
 func TestABodyCountsWithWhatItDecodesTo(t *testing.T) {
 	for groups, want := range map[int]error{1000: nil, 300_000: errBusy} {
-		c := &conn{s: &Server{o: Options{MaxMemory: 64 << 20}}}
+		c := &conn{server: &Server{opts: Options{MaxMemory: 64 << 20}}}
 		r := &Request{conn: c, Body: []byte(`{"consumerDataSet":[` + strings.Repeat("{},", groups) + "{}]}")}
 		var data heartbeatData
 		r.DecodeBody(&data)
-		if !errors.Is(r.Err, want) || c.heldBytes != int64(r.reservedBytes) || r.reservedBytes < 100*len(data.Consumers) {
-			t.Errorf("%d groups: %v; %d are decoded and count with %d bytes", groups, r.Err, len(data.Consumers), c.heldBytes)
+		if !errors.Is(r.Err, want) || c.requestBytes != int64(r.reservedBytes) ||
+			r.reservedBytes < 100*len(data.Consumers) {
+			t.Errorf("%d groups: %v; %d are decoded and count with %d bytes",
+				groups, r.Err, len(data.Consumers), c.requestBytes)
 		}
 	}
 }

@@ -16,10 +16,10 @@ import (
 // socket writes to a plain TCP connection without waiting. Only the connection's writer calls tryWrite.
 type socket struct {
 	raw syscall.RawConn
-	// attempt writes out and sets written. It is made once, because a closure for each write would be allocated.
-	attempt func(fd uintptr) bool
-	out     []byte
-	written int
+	// writeOnce writes toWrite and sets written. It is made once, because a closure for each write would be allocated.
+	writeOnce func(fd uintptr) bool
+	toWrite   []byte
+	written   int
 }
 
 // socketOf returns nil for a connection whose writes may always block, as with TLS.
@@ -29,8 +29,8 @@ func socketOf(nc net.Conn) *socket {
 		return nil
 	}
 	s := &socket{raw: raw}
-	s.attempt = func(fd uintptr) bool {
-		s.written, _ = syscall.Write(int(fd), s.out) // see tryWrite
+	s.writeOnce = func(fd uintptr) bool {
+		s.written, _ = syscall.Write(int(fd), s.toWrite) // see tryWrite
 		return true
 	}
 	return s
@@ -55,9 +55,9 @@ func resetAtClose(nc net.Conn, on bool) {
 
 // tryWrite returns how many bytes the socket has taken at once.
 func (s *socket) tryWrite(out []byte) int {
-	s.out, s.written = out, 0
-	_ = s.raw.Write(s.attempt) // the ordinary write of the remaining bytes meets a lasting error again
-	s.out = nil
+	s.toWrite, s.written = out, 0
+	_ = s.raw.Write(s.writeOnce) // the ordinary write of the remaining bytes meets a lasting error again
+	s.toWrite = nil
 	return max(s.written, 0)
 }
 
@@ -86,35 +86,35 @@ const (
 // socketReader is the socket as the connection's reader sees it. Timers bound its reads, because gRPC lifts the
 // deadlines of a connection after it has handed it over.
 type socketReader struct {
-	conn          *conn
-	watchdog      *time.Timer // closes the connection.
-	inFrame       bool        // A part of the current frame has arrived.
-	frameTimerSet bool        // The watchdog has been set for that frame.
-	lastReadFull  bool        // The last read has got all that it asked for.
-	aheadBuffer   *[]byte     // holds ahead; it is nil if that is empty.
-	ahead         []byte
+	conn            *conn
+	watchdog        *time.Timer // closes the connection.
+	inFrame         bool        // A part of the current frame has arrived.
+	frameTimerSet   bool        // The watchdog has been set for that frame.
+	lastReadFull    bool        // The last read has got all that it asked for.
+	readAheadBuffer *[]byte     // holds readAhead; it is nil if that is empty.
+	readAhead       []byte
 }
 
 // Read implements io.Reader.
 func (s *socketReader) Read(p []byte) (n int, err error) {
-	if len(s.ahead) == 0 {
+	if len(s.readAhead) == 0 {
 		s.beforeWait()
 		// An idle connection must not hold a read-ahead buffer, so only the rest of a frame is awaited with one.
 		if !s.inFrame || !s.lastReadFull || len(p) > readBuffer || !s.conn.chargeSpareMemory(readAheadSize) {
-			n, err = s.conn.nc.Read(p)
+			n, err = s.conn.netConn.Read(p)
 			s.lastReadFull = n == len(p)
 			return n, err
 		}
-		s.aheadBuffer = takeBody(readAheadSize)
-		n, err = s.conn.nc.Read(*s.aheadBuffer)
-		s.ahead, s.lastReadFull = (*s.aheadBuffer)[:n], n == readAheadSize
+		s.readAheadBuffer = takeBodyBuffer(readAheadSize)
+		n, err = s.conn.netConn.Read(*s.readAheadBuffer)
+		s.readAhead, s.lastReadFull = (*s.readAheadBuffer)[:n], n == readAheadSize
 	}
-	n = copy(p, s.ahead)
-	if s.ahead = s.ahead[n:]; len(s.ahead) > 0 {
+	n = copy(p, s.readAhead)
+	if s.readAhead = s.readAhead[n:]; len(s.readAhead) > 0 {
 		return n, nil // The next read of the socket repeats an error.
 	}
-	releaseBody(s.aheadBuffer)
-	s.aheadBuffer, s.ahead = nil, nil
+	releaseBodyBuffer(s.readAheadBuffer)
+	s.readAheadBuffer, s.readAhead = nil, nil
 	s.conn.chargeMemory(-readAheadSize)
 	return n, err
 }
@@ -134,14 +134,14 @@ func (s *socketReader) beforeWait() {
 
 // chargeSpareMemory is chargeMemory for an optional buffer. It leaves most of the budget to requests.
 func (c *conn) chargeSpareMemory(n int) bool {
-	return c.s.memory.Load()+int64(n) <= c.s.o.MaxMemory/4 && c.chargeMemory(n)
+	return c.server.usedMemory.Load()+int64(n) <= c.server.opts.MaxMemory/4 && c.chargeMemory(n)
 }
 
 // bodyPools has the unused buffers of each size. They are not cleared, as a read overwrites all that is used of them.
 var bodyPools [maxInlineBody / bodySizeStep]sync.Pool
 
-// takeBody returns a buffer for a size from 1 to maxInlineBody.
-func takeBody(size int) *[]byte {
+// takeBodyBuffer returns a buffer for a size from 1 to maxInlineBody.
+func takeBodyBuffer(size int) *[]byte {
 	class := (size - 1) / bodySizeStep
 	if b, ok := bodyPools[class].Get().(*[]byte); ok {
 		return b
@@ -149,8 +149,8 @@ func takeBody(size int) *[]byte {
 	return new(make([]byte, (class+1)*bodySizeStep))
 }
 
-// releaseBody takes a buffer of takeBody back, unless it is nil.
-func releaseBody(b *[]byte) {
+// releaseBodyBuffer takes a buffer of takeBodyBuffer back, unless it is nil.
+func releaseBodyBuffer(b *[]byte) {
 	if b != nil {
 		bodyPools[len(*b)/bodySizeStep-1].Put(b)
 	}

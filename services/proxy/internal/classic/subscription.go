@@ -16,7 +16,7 @@ const maxStorageTags = 4096
 // much. They do not check SQL92.
 type subscription struct {
 	expression string
-	sql        bool
+	isSQL      bool
 	version    int64
 	tags       string // the tag filter for the storage; empty passes all messages
 	// selector returns nil for a tag filter.
@@ -26,9 +26,9 @@ type subscription struct {
 var matchAll = newSubscription("", "")
 
 func newSubscription(expression, kind string) *subscription {
-	sub := &subscription{expression: expression, sql: kind != "" && kind != "TAG"}
+	sub := &subscription{expression: expression, isSQL: kind != "" && kind != "TAG"}
 	sub.selector = sync.OnceValues(func() (*filter.Selector, error) {
-		if !sub.sql {
+		if !sub.isSQL {
 			return nil, nil
 		}
 		if kind != "SQL92" {
@@ -40,7 +40,7 @@ func newSubscription(expression, kind string) *subscription {
 		}
 		return selector, nil
 	})
-	if !sub.sql && storageAcceptsTags(expression) {
+	if !sub.isSQL && storageAcceptsTags(expression) {
 		sub.tags = expression
 	}
 	return sub
@@ -58,9 +58,9 @@ func subscriptionOfPull(expression, kind string) *subscription {
 	return newSubscription(strings.Clone(expression), strings.Clone(kind[:min(len(kind), longestKind)]))
 }
 
-// size estimates what a subscription holds with its parsed filter, in bytes.
-func (s *subscription) size() int {
-	if s.sql {
+// memorySize estimates what a subscription holds with its parsed filter, in bytes.
+func (s *subscription) memorySize() int {
+	if s.isSQL {
 		return filter.Size(s.expression)
 	}
 	return 16 * len(s.expression)
@@ -79,7 +79,7 @@ func storageAcceptsTags(expression string) bool {
 	return strings.ToValidUTF8(expression, "") == expression
 }
 
-func matches(selector *filter.Selector, v *record.View) bool {
+func matchesSelector(selector *filter.Selector, v *record.View) bool {
 	if selector == nil {
 		return true
 	}

@@ -19,10 +19,10 @@ type RequestType struct {
 	errorCode func(*Request, error) Code
 	// runsOnReader says that the connection's reader runs the handler, which must not wait, even while the proxy stops.
 	runsOnReader bool
-	// Changes says that the request is audited, and needs Options.AllowAdmin unless rights are enforced.
-	Changes bool
-	About   string // describes the request in the manual
-	Command string // the command of tandemctl that does the same
+	// IsAdminChange says that the request is audited, and needs Options.AllowAdmin unless rights are enforced.
+	IsAdminChange bool
+	About         string // describes the request in the manual
+	CtlCommand    string // the command of tandemctl that does the same
 	// Replacement says what to do in place of a request that is not supported.
 	Replacement string
 }
@@ -50,16 +50,16 @@ const (
 func (s *Server) ProducerRequests() []RequestType {
 	return []RequestType{
 		{
-			Code: 105, Name: "GET_ROUTEINFO_BY_TOPIC", Handler: s.route,
+			Code: 105, Name: "GET_ROUTEINFO_BY_TOPIC", Handler: s.queryRoute,
 			Right: routeRight, About: "get the queues of a topic",
 		},
 		{
 			Code: heartbeatCode, Name: "HEART_BEAT", Handler: s.heartbeat, runsOnReader: true,
-			Right: AnyAccount.And("Sub on each group and topic that is to be registered"),
+			Right: AnyAccount.WithNote("Sub on each group and topic that is to be registered"),
 			About: "register a client's producer and consumer groups",
 		},
 		{
-			Code: 35, Name: "UNREGISTER_CLIENT", Handler: s.unregister,
+			Code: 35, Name: "UNREGISTER_CLIENT", Handler: s.unregisterClient,
 			Right: AnyAccount, About: "remove a client from a group",
 		},
 		{
@@ -76,10 +76,10 @@ func (s *Server) ProducerRequests() []RequestType {
 		},
 		{
 			Code: 37, Name: "END_TRANSACTION", Handler: s.endTransaction,
-			Right: AnyAccount.And("Pub on the half message's topic"), About: "commit or roll back a transaction",
+			Right: AnyAccount.WithNote("Pub on the half message's topic"), About: "commit or roll back a transaction",
 		},
 		{
-			Code: 370, Name: "RECALL_MESSAGE", Handler: s.recall,
+			Code: 370, Name: "RECALL_MESSAGE", Handler: s.recallMessage,
 			Right: OnTopic(rights.Pub), About: "recall a timed message",
 		},
 		{
@@ -107,7 +107,7 @@ func (s *Server) ConsumerRequests() []RequestType {
 			About: "get a consumer group's offset",
 		},
 		{
-			Code: updateOffset, Name: "UPDATE_CONSUMER_OFFSET", Handler: s.commit, runsOnReader: true,
+			Code: updateOffset, Name: "UPDATE_CONSUMER_OFFSET", Handler: s.commitOffset, runsOnReader: true,
 			Right: OnGroupAndTopic(subOrUpdate, "consumerGroup"),
 			About: "commit an offset; only a backward seek or an admin tool can lower the offset",
 		},
@@ -124,12 +124,12 @@ func (s *Server) ConsumerRequests() []RequestType {
 			Right: OnTopic(SubOrGet), About: "get the lowest offset of a queue",
 		},
 		{
-			Code: 32, Name: "GET_EARLIEST_MSG_STORETIME", Handler: s.earliestTime,
+			Code: 32, Name: "GET_EARLIEST_MSG_STORETIME", Handler: s.earliestStoreTime,
 			Right: OnTopic(SubOrGet), About: "get the store time of a queue's oldest message",
 		},
 		{
 			Code: 36, Name: "CONSUMER_SEND_MSG_BACK", Handler: s.sendBack, errorCode: sendBackErrorCode,
-			Right: OnGroup(rights.Sub, "group").And("Sub on the message's topic"),
+			Right: OnGroup(rights.Sub, "group").WithNote("Sub on the message's topic"),
 			About: "retry a message later, or make it a dead letter",
 		},
 		{
@@ -138,10 +138,13 @@ func (s *Server) ConsumerRequests() []RequestType {
 			About: "list a consumer group's members on all proxies",
 		},
 		{
-			Code: lockQueues, Name: "LOCK_BATCH_MQ", Handler: s.lock,
+			Code: lockQueues, Name: "LOCK_BATCH_MQ", Handler: s.lockQueues,
 			Right: lockRight, About: "lock queues, for orderly consumers",
 		},
-		{Code: unlockQueues, Name: "UNLOCK_BATCH_MQ", Handler: s.unlock, About: "unlock queues", Right: lockRight},
+		{
+			Code: unlockQueues, Name: "UNLOCK_BATCH_MQ", Handler: s.unlockQueues,
+			About: "unlock queues", Right: lockRight,
+		},
 		{
 			Code: 46, Name: "CHECK_CLIENT_CONFIG", Handler: s.checkSubscription,
 			Right: AnyAccount, About: "check an SQL92 filter",
@@ -153,16 +156,16 @@ func (s *Server) ConsumerRequests() []RequestType {
 	}
 }
 
-// Register adds types of requests, and must be called before the first connection. It fails if one declares no right.
-func (s *Server) Register(types []RequestType) error {
-	if s.requests == nil {
-		s.requests = map[int32]*RequestType{}
+// AddRequestTypes must be called before the first connection. It fails if a type declares no right.
+func (s *Server) AddRequestTypes(types []RequestType) error {
+	if s.requestTypes == nil {
+		s.requestTypes = map[int32]*RequestType{}
 	}
 	for _, k := range types {
 		if k.Right.Check == nil {
 			return authz.ErrNoRight.With("request", k.Name).WithRemedy("give it one in the table of requests")
 		}
-		s.requests[k.Code] = &k
+		s.requestTypes[k.Code] = &k
 	}
 	return nil
 }
@@ -178,7 +181,7 @@ func (k *RequestType) UnsupportedError(code int32) error {
 }
 
 func (s *Server) requestType(code int32) *RequestType {
-	if k := s.requests[code]; k != nil {
+	if k := s.requestTypes[code]; k != nil {
 		return k
 	}
 	return unknownRequest

@@ -34,16 +34,16 @@ names the ACL permissions that the caller needs when [ACLs](../guides/acl.md) ar
 
 func allRequests() []classic.RequestType {
 	s := new(classic.Server)
-	return slices.Concat(s.ProducerRequests(), s.ConsumerRequests(), new(mqadmin.Handlers).Requests())
+	return slices.Concat(s.ProducerRequests(), s.ConsumerRequests(), new(mqadmin.Handlers).RequestTypes())
 }
 
 func supportPage() string {
 	var reading, changing, accounts, unsupported []classic.RequestType
-	for _, k := range new(mqadmin.Handlers).Requests() {
+	for _, k := range new(mqadmin.Handlers).RequestTypes() {
 		switch {
 		case k.Handler == nil:
 			unsupported = append(unsupported, k)
-		case k.Changes:
+		case k.IsAdminChange:
 			changing = append(changing, k)
 		case strings.HasPrefix(k.Name, "AUTH_"):
 			accounts = append(accounts, k)
@@ -73,7 +73,7 @@ func supportPage() string {
 		},
 	} {
 		fmt.Fprintf(&page, "\n## %s\n\n| Requests | Needs |\n|---|---|\n", part.title)
-		writeGroups(&page, "| %s | %s |\n", part.kinds, func(k classic.RequestType) string { return k.Right.Text })
+		writeGroups(&page, "| %s | %s |\n", part.kinds, func(k classic.RequestType) string { return k.Right.Doc })
 	}
 	page.WriteString("\n## Not supported\n\nFor a caller with an account, the proxy answers these requests with the " +
 		"error code 3 (not supported).\nIt gives the same answer to every request that this page does not list.\n\n")
@@ -125,11 +125,11 @@ func TestTheSupportPage(t *testing.T) {
 }
 
 func TestNoRequestIsServedWithoutARight(t *testing.T) {
-	if err := new(classic.Server).Register(allRequests()); err != nil {
+	if err := new(classic.Server).AddRequestTypes(allRequests()); err != nil {
 		t.Error(err)
 	}
 	withNew := append(allRequests(), classic.RequestType{Code: 1, Name: "NEW"})
-	if err := new(classic.Server).Register(withNew); !errors.Is(err, authz.ErrNoRight) {
+	if err := new(classic.Server).AddRequestTypes(withNew); !errors.Is(err, authz.ErrNoRight) {
 		t.Errorf("a request without a right: %v", err)
 	}
 }

@@ -20,12 +20,12 @@ var serverSpan = []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindServer
 // startSpan begins a trace for a send, or goes on with the application's trace. For a send that is not recorded it
 // returns ctx, which is untraced.
 func (x *pendingSend) startSpan(ctx context.Context) context.Context {
-	tracer := x.conn.s.o.Tracer
+	tracer := x.conn.server.opts.Tracer
 	if tracer == nil {
 		return ctx
 	}
 	parent := context.Background()
-	if properties := x.firstProperties(); strings.Contains(properties, record.PropertyTraceParent) {
+	if properties := x.firstMessageProperties(); strings.Contains(properties, record.PropertyTraceParent) {
 		carrier := propagation.MapCarrier(sendgroup.DecodeProperties([]byte(properties)))
 		parent = propagation.TraceContext{}.Extract(parent, carrier)
 	}
@@ -51,7 +51,7 @@ func (x *pendingSend) endSpan(a Answer, err error) {
 
 // StartChangeSpan begins the trace of an operator's change, such as mqadmin's updateTopic.
 func (r *Request) StartChangeSpan(ctx context.Context) (context.Context, trace.Span) {
-	return tracing.StartEvent(ctx, r.conn.s.o.Tracer, r.kind.Name, serverSpan...)
+	return tracing.StartEvent(ctx, r.conn.server.opts.Tracer, r.requestType.Name, serverSpan...)
 }
 
 // EndSpan ends the span of a request with its outcome.
@@ -67,8 +67,8 @@ func EndSpan(span trace.Span, a Answer, err error) {
 	}
 }
 
-// firstProperties returns the properties of a send's first message, or "" if they are malformed or too long.
-func (r *Request) firstProperties() string {
+// firstMessageProperties returns the properties of a send's first message, or "" if they are malformed or too long.
+func (r *Request) firstMessageProperties() string {
 	if !r.isBatch() {
 		if text := r.Field(r.sendFields().properties); len(text) <= record.MaxProperties {
 			return text

@@ -24,11 +24,11 @@ const innerProducerGroup = "CLIENT_INNER_PRODUCER"
 
 // producer is what a connection has said of its producers. The connection's lock guards it.
 type producer struct {
-	id         string // marks its half messages, as the client's id is not known before its first heartbeat
-	groups     []string
-	registered *core.Producer
-	language   string
-	version    int32
+	id           string // marks its half messages, as the client's id is not known before its first heartbeat
+	groups       []string
+	registration *core.Producer
+	language     string
+	version      int32
 }
 
 // changeProducerGroups sets the producer groups whose transaction checks a connection gets, and returns its id.
@@ -40,11 +40,11 @@ func (s *Server) changeProducerGroups(c *conn, change func(groups []string) []st
 	if groups = groups[:min(len(groups), core.MaxTopics)]; slices.Equal(groups, p.groups) {
 		return p.id
 	}
-	before := p.registered
-	p.id, p.groups, p.registered = cmp.Or(p.id, "classic-"+rand.Text()), groups, nil
+	before := p.registration
+	p.id, p.groups, p.registration = cmp.Or(p.id, "classic-"+rand.Text()), groups, nil
 	if len(groups) > 0 {
-		p.registered = &core.Producer{ID: p.id, Ask: c.checkTransaction}
-		s.core.Producers.Add(p.registered, groups)
+		p.registration = &core.Producer{ID: p.id, Ask: c.checkTransaction}
+		s.core.Producers.Add(p.registration, groups)
 	}
 	if before != nil {
 		s.core.Producers.Remove(before)
@@ -79,7 +79,7 @@ func (s *Server) beginTransaction(c *conn, m *node.Message, own string) {
 
 // checkTransaction asks the client about a transaction.
 func (c *conn) checkTransaction(from *route.Broker, check *client.Check) bool {
-	half, b := check.GetMessage(), c.s.broker(from.Name)
+	half, b := check.GetMessage(), c.server.broker(from.Name)
 	c.mu.Lock()
 	has := slices.Contains(c.producer.groups, half.GetMessage().GetProperties()[propProducerGroup])
 	language := c.producer.language
@@ -92,10 +92,10 @@ func (c *conn) checkTransaction(from *route.Broker, check *client.Check) bool {
 	}
 	e, id := c.encoder(b), half.GetMessage().GetProperties()[record.PropertyUniqueKey]
 	e.onlyIPv4 = language == frame.CPP.String()
-	e.add(recordViewOf(half))
+	e.appendRecord(recordViewOf(half))
 	_, sent := c.pushRequest(checkTransaction, map[string]string{
 		"tranStateTableOffset": itoa(half.GetQueueOffset()), "commitLogOffset": itoa(half.GetOffset()),
-		"msgId": id, "transactionId": id, "offsetMsgId": record.OffsetMessageID(e.host, half.GetOffset()),
+		"msgId": id, "transactionId": id, "offsetMsgId": record.OffsetMessageID(e.storeHost, half.GetOffset()),
 		"topic": half.GetMessage().GetTopic(), "bname": b.Name,
 	}, e.out, nil)
 	return sent
@@ -103,8 +103,8 @@ func (c *conn) checkTransaction(from *route.Broker, check *client.Check) bool {
 
 // endTransaction commits a transaction or rolls it back. Clients do not wait, so a check repairs a failure.
 func (s *Server) endTransaction(ctx context.Context, r *Request) (Answer, error) {
-	b, first := r.transactionHome()
-	group, offset, id := r.Text("producerGroup"), r.Offset("commitLogOffset"), r.Text("msgId")
+	b, first := r.transactionBroker()
+	group, offset, id := r.RequiredField("producerGroup"), r.Offset("commitLogOffset"), r.RequiredField("msgId")
 	decision := client.Undecided
 	switch outcome := r.Int32("commitOrRollback"); outcome {
 	case record.TransactionNone:
@@ -121,7 +121,7 @@ func (s *Server) endTransaction(ctx context.Context, r *Request) (Answer, error)
 	if !r.Caller.Unrestricted() { // older clients name no topic, and newer ones leave out its namespace
 		half, err := b.MessageAtOffset(ctx, offset)
 		if err == nil {
-			err = r.requireStoredTopic(rights.Pub, RealTopic(half), offset)
+			err = r.authorizeStoredTopic(rights.Pub, RealTopic(half), offset)
 		}
 		if err != nil {
 			return Answer{}, err

@@ -14,17 +14,17 @@ const (
 	workerIdleTimeout = time.Second
 )
 
-// workers reuses goroutines, as a new one needs a larger stack before it can carry out a request. The zero value is
+// workerPool reuses goroutines, as a new one needs a larger stack before it can carry out a request. The zero value is
 // ready, and its methods may be called concurrently.
-type workers struct {
-	mu      sync.Mutex
-	idle    []chan func() // the last one is used first, as its stack is most likely in the CPU's cache
-	timer   *time.Timer   // runs stopIdle; nil while that is not scheduled
-	stopped bool
+type workerPool struct {
+	mu        sync.Mutex
+	idle      []chan func() // the last one is used first, as its stack is most likely in the CPU's cache
+	idleTimer *time.Timer   // runs stopIdle; nil while that is not scheduled
+	stopped   bool
 }
 
 // run runs f at once, on an idle or a new goroutine.
-func (w *workers) run(f func()) {
+func (w *workerPool) run(f func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	last := len(w.idle) - 1
@@ -36,7 +36,7 @@ func (w *workers) run(f func()) {
 	w.idle = w.idle[:last]
 }
 
-func (w *workers) work(f func()) {
+func (w *workerPool) work(f func()) {
 	for next := make(chan func(), 1); f != nil; f = <-next {
 		grpcx.GrowStack() // the collector shrinks the stacks of idle goroutines
 		f()
@@ -47,31 +47,31 @@ func (w *workers) work(f func()) {
 }
 
 // becomeIdle reports whether a goroutine may wait for more work on that channel.
-func (w *workers) becomeIdle(next chan func()) bool {
+func (w *workerPool) becomeIdle(next chan func()) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.stopped || len(w.idle) >= maxIdleWorkers {
 		return false
 	}
-	if w.timer == nil {
-		w.timer = time.AfterFunc(workerIdleTimeout, w.stopIdle)
+	if w.idleTimer == nil {
+		w.idleTimer = time.AfterFunc(workerIdleTimeout, w.stopIdle)
 	}
 	w.idle = append(w.idle, next)
 	return true
 }
 
 // stopIdle ends the goroutines that wait for work.
-func (w *workers) stopIdle() {
+func (w *workerPool) stopIdle() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, next := range w.idle {
 		close(next)
 	}
-	w.idle, w.timer = nil, nil
+	w.idle, w.idleTimer = nil, nil
 }
 
 // stop has each goroutine end when it has no work.
-func (w *workers) stop() {
+func (w *workerPool) stop() {
 	w.mu.Lock()
 	w.stopped = true
 	w.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 
 func TestWorkersRunAllAtOnceAndFewStay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var w workers
+		var w workerPool
 		idle := func() int {
 			synctest.Wait()
 			w.mu.Lock()

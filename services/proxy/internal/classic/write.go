@@ -51,12 +51,12 @@ func releaseBuffer(b *[]byte) {
 	}
 }
 
-// answer queues the answer to a request, and reports whether the caller must start write.
-func (c *conn) answer(r *Request, a Answer) (mustWrite bool) {
+// queueAnswer queues the answer to a request, and reports whether the caller must start write.
+func (c *conn) queueAnswer(r *Request, a Answer) (mustWrite bool) {
 	if r.OneWay() || a.Code == noAnswer {
 		return false
 	}
-	if r.buffer != nil && len(a.Body) >= max(largeBody, cap(*r.buffer)/4) { // the budget counts only the body
+	if r.answerBuffer != nil && len(a.Body) >= max(largeBody, cap(*r.answerBuffer)/4) { // only the body is budgeted
 		return c.answerInPlace(r, a)
 	}
 	c.mu.Lock()
@@ -73,7 +73,7 @@ func (c *conn) answer(r *Request, a Answer) (mustWrite bool) {
 // answerInPlace queues an answer whose body lies behind headerRoom in the request's buffer, without copying it. The
 // writer takes the buffer over.
 func (c *conn) answerInPlace(r *Request, a Answer) (mustWrite bool) {
-	all := (*r.buffer)[:headerRoom+len(a.Body)]
+	all := (*r.answerBuffer)[:headerRoom+len(a.Body)]
 	header := r.pull.appendHeader(all[:0:headerRoom], a)
 	frames := all[headerRoom-len(header):]
 	copy(frames, header)
@@ -83,7 +83,7 @@ func (c *conn) answerInPlace(r *Request, a Answer) (mustWrite bool) {
 		return false
 	}
 	c.closeChunk()
-	c.queuedChunks, r.buffer = append(c.queuedChunks, chunk{frames, r.buffer}), nil
+	c.queuedChunks, r.answerBuffer = append(c.queuedChunks, chunk{frames, r.answerBuffer}), nil
 	return c.countQueued(len(frames))
 }
 
@@ -93,22 +93,24 @@ func (c *conn) pushRequest(
 ) (opaque int32, sent bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.unsent >= maxUnsent || syncx.IsClosed(c.closed) {
+	if c.unsentBytes >= maxUnsent || syncx.IsClosed(c.closed) {
 		return 0, false
 	}
-	c.opaque++
-	header := &frame.Command{Encoding: c.encoding, Code: code, Opaque: c.opaque, Fields: fields, Flag: frame.FlagOneWay}
+	c.lastOpaque++
+	header := &frame.Command{
+		Encoding: c.encoding, Code: code, Opaque: c.lastOpaque, Fields: fields, Flag: frame.FlagOneWay,
+	}
 	if to != nil {
 		header.Flag = 0
 		if c.pendingAnswers == nil {
 			c.pendingAnswers = map[int32]chan relayedFrame{}
 		}
-		c.pendingAnswers[c.opaque] = to
+		c.pendingAnswers[c.lastOpaque] = to
 	}
 	if c.queueFrame(header, body) {
 		go c.write()
 	}
-	return c.opaque, true
+	return c.lastOpaque, true
 }
 
 // queueFrame queues a frame for writing. It needs the lock, and reports whether the caller must start write.
@@ -117,10 +119,10 @@ func (c *conn) queueFrame(header *frame.Command, body []byte) (mustWrite bool) {
 		return false
 	}
 	header.Language, header.Version = frame.Java, remoting.Version // clients judge a broker's abilities by it
-	c.out = growBuffer(c.out, headerRoom+len(body))
-	before := len(*c.out)
-	*c.out = append(frame.Append(*c.out, header, len(body)), body...)
-	return c.countQueued(len(*c.out) - before)
+	c.openChunk = growBuffer(c.openChunk, headerRoom+len(body))
+	before := len(*c.openChunk)
+	*c.openChunk = append(frame.Append(*c.openChunk, header, len(body)), body...)
+	return c.countQueued(len(*c.openChunk) - before)
 }
 
 // queuePullAnswer is queueFrame for the answer to a pull.
@@ -128,24 +130,24 @@ func (c *conn) queuePullAnswer(r *Request, a Answer) (mustWrite bool) {
 	if syncx.IsClosed(c.closed) || c.draining.writesClosed {
 		return false
 	}
-	c.out = growBuffer(c.out, headerRoom+len(a.Body))
-	before := len(*c.out)
-	*c.out = append(r.pull.appendHeader(*c.out, a), a.Body...)
-	return c.countQueued(len(*c.out) - before)
+	c.openChunk = growBuffer(c.openChunk, headerRoom+len(a.Body))
+	before := len(*c.openChunk)
+	*c.openChunk = append(r.pull.appendHeader(*c.openChunk, a), a.Body...)
+	return c.countQueued(len(*c.openChunk) - before)
 }
 
 // countQueued counts the bytes of a frame. It needs the lock, and reports whether the caller must start write.
 func (c *conn) countQueued(n int) (mustWrite bool) {
-	c.unsent += n
+	c.unsentBytes += n
 	c.countMemory(n)
 	mustWrite, c.writing = !c.writing, true
 	return mustWrite
 }
 
-// closeChunk lets no further frame join the ones in out. It needs the lock.
+// closeChunk lets no further frame join the ones in openChunk. It needs the lock.
 func (c *conn) closeChunk() {
-	if c.out != nil {
-		c.queuedChunks, c.out = append(c.queuedChunks, chunk{*c.out, c.out}), nil
+	if c.openChunk != nil {
+		c.queuedChunks, c.openChunk = append(c.queuedChunks, chunk{*c.openChunk, c.openChunk}), nil
 	}
 }
 
@@ -165,7 +167,7 @@ func (c *conn) nextChunk() (next chunk) {
 // sends, and a write for each would cost more than the send.
 func (c *conn) yieldForAnswers() {
 	c.mu.Lock()
-	others := c.running > 0 && c.unsent < headerRoom
+	others := c.runningRequests > 0 && c.unsentBytes < headerRoom
 	c.mu.Unlock()
 	if others {
 		runtime.Gosched()
@@ -180,9 +182,9 @@ func (c *conn) writeSoon(refusal bool) {
 	c.write()
 }
 
-// flush is write for a caller that must never block. It writes what the socket takes at once, and leaves the rest to a
-// goroutine. The caller does not hold the lock.
-func (c *conn) flush() {
+// flushNonBlocking is write for a caller that must never block. It writes what the socket takes at once, and leaves the
+// rest to a goroutine. The caller does not hold the lock.
+func (c *conn) flushNonBlocking() {
 	if c.socket == nil {
 		go c.write()
 		return
@@ -202,7 +204,7 @@ func (c *conn) flush() {
 func (c *conn) write() {
 	for out := c.advanceWrite(0); len(out) > 0; out = c.advanceWrite(len(out)) {
 		c.writeTimer.Reset(stallTimeout)
-		if _, err := c.nc.Write(out); err != nil {
+		if _, err := c.netConn.Write(out); err != nil {
 			c.close()
 		}
 		c.writeTimer.Stop()
@@ -215,12 +217,12 @@ func (c *conn) advanceWrite(n int) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.countMemory(-n)
-	c.unsent -= n
+	c.unsentBytes -= n
 	if c.currentChunk.frames = c.currentChunk.frames[n:]; len(c.currentChunk.frames) == 0 {
 		releaseBuffer(c.currentChunk.buffer)
 		c.currentChunk = c.nextChunk()
 	}
 	c.writing = len(c.currentChunk.frames) > 0
-	c.progress.Fire()
+	c.stateChanged.Fire()
 	return c.currentChunk.frames[:min(len(c.currentChunk.frames), ioChunkSize)]
 }

@@ -25,15 +25,16 @@ func TestFlushDoesNotWaitForAClientThatDoesNotRead(t *testing.T) {
 	}
 	defer nc.Close()
 	want := bytes.Repeat([]byte("eleven byte"), 1<<20)
-	c := &conn{s: new(Server), nc: nc, socket: socketOf(nc), writeTimer: time.NewTimer(stallTimeout), close: func() {}}
+	c := &conn{server: new(Server), netConn: nc, socket: socketOf(nc), close: func() {}}
+	c.writeTimer = time.NewTimer(stallTimeout)
 	c.queuedChunks = []chunk{{frames: want[:5]}, {frames: want[5:]}}
 	c.countQueued(len(want))
-	c.flush()
+	c.flushNonBlocking()
 	got := make([]byte, len(want))
 	if _, err := io.ReadFull(client, got); err != nil || !bytes.Equal(got, want) {
 		t.Fatalf("the client has read other bytes: %v", err)
 	}
-	if c.await(nil, func() bool { return !c.writing }); c.heldBytes != 0 {
-		t.Errorf("the connection still holds %d bytes", c.heldBytes)
+	if c.awaitCondition(nil, func() bool { return !c.writing }); c.requestBytes != 0 {
+		t.Errorf("the connection still holds %d bytes", c.requestBytes)
 	}
 }

@@ -33,46 +33,46 @@ type aclData struct {
 }
 
 type policyData struct {
-	PolicyType string      `json:"policyType"`
-	Entries    []entryData `json:"entries"`
+	PolicyType string        `json:"policyType"`
+	Entries    []policyEntry `json:"entries"`
 }
 
-type entryData struct {
+type policyEntry struct {
 	Resource  string   `json:"resource"`
 	Actions   []string `json:"actions"`
 	SourceIPs []string `json:"sourceIps,omitempty"`
 	Decision  string   `json:"decision"`
 }
 
-// flagWords are RocketMQ's words for the values of a flag.
-type flagWords struct{ field, no, yes string }
+// boolNames are RocketMQ's words for the values of a flag.
+type boolNames struct{ field, whenFalse, whenTrue string }
 
 var (
-	userType   = flagWords{"userType", "Normal", "Super"}
-	userStatus = flagWords{"userStatus", "enable", "disable"}
-	policyType = flagWords{"policyType", "Custom", "Default"}
-	decision   = flagWords{"decision", "Allow", "Deny"}
+	userType   = boolNames{"userType", "Normal", "Super"}
+	userStatus = boolNames{"userStatus", "enable", "disable"}
+	policyType = boolNames{"policyType", "Custom", "Default"}
+	decision   = boolNames{"decision", "Allow", "Deny"}
 )
 
-func (w flagWords) word(flag bool) string {
+func (w boolNames) format(flag bool) string {
 	if flag {
-		return w.yes
+		return w.whenTrue
 	}
-	return w.no
+	return w.whenFalse
 }
 
 // parseFlag reads one of the two words of a flag. It returns nil for an empty text.
-func parseFlag(r *request, w flagWords, text string) *bool {
+func parseFlag(r *request, w boolNames, text string) *bool {
 	switch text = strings.TrimSpace(text); {
 	case text == "":
 		return nil
-	case !strings.EqualFold(text, w.no) && !strings.EqualFold(text, w.yes):
-		r.Fail(errdefs.Invalid(w.field, "%.40q is neither %s nor %s", text, w.no, w.yes))
+	case !strings.EqualFold(text, w.whenFalse) && !strings.EqualFold(text, w.whenTrue):
+		r.Fail(errdefs.Invalid(w.field, "%.40q is neither %s nor %s", text, w.whenFalse, w.whenTrue))
 	}
-	return new(strings.EqualFold(text, w.yes))
+	return new(strings.EqualFold(text, w.whenTrue))
 }
 
-func isSet(flag *bool) bool { return flag != nil && *flag }
+func isTrue(flag *bool) bool { return flag != nil && *flag }
 
 const subjectPrefix = "User:"
 
@@ -98,7 +98,7 @@ func (h *Handlers) createUser(ctx context.Context, r *request) (answer, error) {
 			WithRemedy("choose another name, or create it with tandemctl if you want that"))
 	}
 	account := &config.Account{
-		Super: isSet(parseFlag(r, userType, u.UserType)), Disabled: isSet(parseFlag(r, userStatus, u.UserStatus)),
+		Super: isTrue(parseFlag(r, userType, u.UserType)), Disabled: isTrue(parseFlag(r, userStatus, u.UserStatus)),
 	}
 	return h.changeAccounts(ctx, r, &config.RightsChange{
 		Account: name,
@@ -125,7 +125,8 @@ func (h *Handlers) updateUser(ctx context.Context, r *request) (answer, error) {
 
 func (h *Handlers) deleteUser(ctx context.Context, r *request) (answer, error) {
 	return h.changeAccounts(ctx, r, &config.RightsChange{
-		Account: r.Text("username"), Change: &configsyncv1.RightsChange_Delete{Delete: &configsyncv1.DeleteAccount{}},
+		Account: r.RequiredField("username"),
+		Change:  &configsyncv1.RightsChange_Delete{Delete: &configsyncv1.DeleteAccount{}},
 	})
 }
 
@@ -141,8 +142,8 @@ func (h *Handlers) putACL(ctx context.Context, r *request) (answer, error) {
 				r.Fail(errdefs.Invalid("decision", "is missing").WithRemedy("write Allow or Deny"))
 			}
 			all.Rules = append(all.Rules, &config.Rule{
-				Resource: e.Resource, Actions: e.Actions, SourceIps: e.SourceIPs, Deny: isSet(deny),
-				DefaultPolicy: isSet(parseFlag(r, policyType, p.PolicyType)),
+				Resource: e.Resource, Actions: e.Actions, SourceIps: e.SourceIPs, Deny: isTrue(deny),
+				DefaultPolicy: isTrue(parseFlag(r, policyType, p.PolicyType)),
 			})
 		}
 	}
@@ -158,7 +159,7 @@ func (h *Handlers) putACL(ctx context.Context, r *request) (answer, error) {
 func (h *Handlers) deleteACL(ctx context.Context, r *request) (answer, error) {
 	rule := &config.Rule{
 		Resource:      strings.TrimSpace(r.Fields["resource"]),
-		DefaultPolicy: isSet(parseFlag(r, policyType, r.Fields["policyType"])),
+		DefaultPolicy: isTrue(parseFlag(r, policyType, r.Fields["policyType"])),
 	}
 	return h.changeAccounts(ctx, r, &config.RightsChange{
 		Account: parseSubject(r, r.Fields["subject"]),
@@ -230,8 +231,8 @@ func listAnswer[T any](found []T, err error) (answer, error) {
 	return classic.JSONAnswer(found)
 }
 
-// firstAnswer answers with the first item, or without a body if there is none.
-func firstAnswer[T any](found []T, err error) (answer, error) {
+// firstItemAnswer answers with the first item, or without a body if there is none.
+func firstItemAnswer[T any](found []T, err error) (answer, error) {
 	if err != nil || len(found) == 0 {
 		return answer{}, err
 	}
@@ -239,13 +240,13 @@ func firstAnswer[T any](found []T, err error) (answer, error) {
 }
 
 func userDataOf(a *rights.Account) userData {
-	return userData{Username: a.Name, UserType: userType.word(a.Super), UserStatus: userStatus.word(a.Disabled)}
+	return userData{Username: a.Name, UserType: userType.format(a.Super), UserStatus: userStatus.format(a.Disabled)}
 }
 
 func (h *Handlers) getUser(_ context.Context, r *request) (answer, error) {
-	name := r.Text("username")
+	name := r.RequiredField("username")
 	found, err := mapAccounts(h, func(a *rights.Account) (userData, bool) { return userDataOf(a), a.Name == name })
-	return firstAnswer(found, cmp.Or(err, r.Err))
+	return firstItemAnswer(found, cmp.Or(err, r.Err))
 }
 
 func (h *Handlers) listUsers(_ context.Context, r *request) (answer, error) {
@@ -258,12 +259,12 @@ func (h *Handlers) listUsers(_ context.Context, r *request) (answer, error) {
 func aclDataOf(a *rights.Account, text string) (acl aclData, some bool) {
 	acl.Subject = subjectPrefix + a.Name
 	for _, isDefault := range []bool{false, true} {
-		p := policyData{PolicyType: policyType.word(isDefault)}
+		p := policyData{PolicyType: policyType.format(isDefault)}
 		for _, rule := range a.Rules {
 			if rule.Default != isDefault || !strings.Contains(rule.Resource.String(), text) {
 				continue
 			}
-			e := entryData{Resource: rule.Resource.String(), Actions: rule.Actions.Names(), Decision: decision.word(rule.Deny)}
+			e := policyEntry{Resource: rule.Resource.String(), Actions: rule.Actions.Names(), Decision: decision.format(rule.Deny)}
 			for _, source := range rule.Sources {
 				if source.IsSingleIP() {
 					e.SourceIPs = append(e.SourceIPs, source.Addr().String())
@@ -288,7 +289,7 @@ func (h *Handlers) getACL(_ context.Context, r *request) (answer, error) {
 		}
 		return aclDataOf(a, "")
 	})
-	return firstAnswer(found, cmp.Or(err, r.Err))
+	return firstItemAnswer(found, cmp.Or(err, r.Err))
 }
 
 func (h *Handlers) listACLs(_ context.Context, r *request) (answer, error) {

@@ -43,7 +43,7 @@ func masterStatus(ctx context.Context, b *broker) (*client.NodeStatus, error) {
 // runtimeInfo answers with a broker's figures. They are left out at a port of several broker groups, and for a group
 // without a master. That is not an error, because after an error tools show none of the other groups.
 func (h *Handlers) runtimeInfo(ctx context.Context, r *request) (answer, error) {
-	brokers := r.Brokers()
+	brokers := r.TargetBrokers()
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
@@ -58,9 +58,9 @@ func (h *Handlers) runtimeInfo(ctx context.Context, r *request) (answer, error) 
 		table[name+"Tps"] = strings.Join([]string{notMeasured, notMeasured, notMeasured}, " ")
 	}
 	if active && len(brokers) == 1 {
-		err := describeLog(ctx, brokers[0], table)
+		err := addCommitLogStats(ctx, brokers[0], table)
 		if err == nil {
-			err = ignoreUncounted(describeTraffic(ctx, brokers[0], table))
+			err = ignoreNoTrafficStats(addTrafficStats(ctx, brokers[0], table))
 		}
 		active = err == nil
 		r.LogFailure("RuntimeInfo", err)
@@ -69,7 +69,7 @@ func (h *Handlers) runtimeInfo(ctx context.Context, r *request) (answer, error) 
 	return classic.JSONAnswer(object{"table": table})
 }
 
-func describeLog(ctx context.Context, b *broker, table map[string]string) error {
+func addCommitLogStats(ctx context.Context, b *broker, table map[string]string) error {
 	st, err := masterStatus(ctx, b)
 	if err != nil {
 		return err
@@ -93,7 +93,7 @@ func describeLog(ctx context.Context, b *broker, table map[string]string) error 
 	return nil
 }
 
-func describeTraffic(ctx context.Context, b *broker, table map[string]string) error {
+func addTrafficStats(ctx context.Context, b *broker, table map[string]string) error {
 	put, err := getTraffic(ctx, b, storedMessages, "", "")
 	if err != nil {
 		return err

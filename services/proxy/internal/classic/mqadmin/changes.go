@@ -28,7 +28,7 @@ const filterTypePrefix = "TOPIC_FILTER_TYPE_"
 
 // changeEachBroker calls change with the broker groups of a request, until one fails.
 func changeEachBroker(r *request, change func(*broker) error) (answer, error) {
-	for _, b := range r.Brokers() {
+	for _, b := range r.TargetBrokers() {
 		if r.Err == nil {
 			r.Fail(change(b))
 		}
@@ -86,7 +86,7 @@ func checkAttribute(before map[string]string, name, value string, known rocketmq
 }
 
 func (h *Handlers) updateTopic(ctx context.Context, r *request) (answer, error) {
-	filterType := configsyncv1.TopicFilterType_value[filterTypePrefix+r.Text("topicFilterType")]
+	filterType := configsyncv1.TopicFilterType_value[filterTypePrefix+r.RequiredField("topicFilterType")]
 	t := &config.Topic{
 		Name: r.Topic("topic"), ReadQueues: r.Int32("readQueueNums"), WriteQueues: r.Int32("writeQueueNums"),
 		Perm: new(r.Int32("perm")), SysFlag: int32(r.NumberOr("topicSysFlag", 0)), Order: r.Fields["order"] == "true",
@@ -171,8 +171,8 @@ func (d *groupData) toConfig() (g *config.Group, fields []string) {
 	return g, fields
 }
 
-// refuseIneffective refuses the settings that Tandem does not obey, unless they have their default or stay as they are.
-func (d *groupData) refuseIneffective(before *config.Group) error {
+// refuseUnsupported refuses the settings that Tandem does not obey, unless they have their default or stay as they are.
+func (d *groupData) refuseUnsupported(before *config.Group) error {
 	const noEffect = "would have no effect: "
 	switch {
 	case isNewValue(d.NotifyConsumerIdsChangedEnable, true, before.GetNotifyConsumerIdsChangedEnable(), before != nil):
@@ -201,7 +201,7 @@ func (h *Handlers) updateGroup(ctx context.Context, r *request) (answer, error) 
 		if err = checkCreateOrUpdate(r, err, rights.Group(g.GetName())); err == nil {
 			g.Attributes, err = changeAttributes(before.GetAttributes(), data.Attributes, rocketmq.GroupAttributes())
 		}
-		if err = cmp.Or(err, data.refuseIneffective(before)); err == nil {
+		if err = cmp.Or(err, data.refuseUnsupported(before)); err == nil {
 			_, err = b.Tables().Groups().Update(ctx, g, fields, true, config.Condition{Etag: before.GetEtag()})
 		}
 		return err

@@ -103,9 +103,9 @@ func grpcConsumersJSON(members []*configsyncv1.GroupMember, sees func(topic stri
 	}
 }
 
-// askMember forwards a request to the consumer that it names, and returns that consumer's answer.
-func (h *Handlers) askMember(ctx context.Context, r *request, fields map[string]string, body []byte) (answer, error) {
-	id, group := r.Text("clientId"), r.Group("consumerGroup")
+// askConsumer forwards a request to the consumer that it names, and returns that consumer's answer.
+func (h *Handlers) askConsumer(ctx context.Context, r *request, fields map[string]string, body []byte) (answer, error) {
+	id, group := r.RequiredField("clientId"), r.Group("consumerGroup")
 	r.Fail(classic.CheckClientID(id))
 	if r.Err != nil {
 		return answer{}, r.Err
@@ -127,8 +127,8 @@ func (h *Handlers) isGRPCMember(ctx context.Context, group, id string) bool {
 		!slices.ContainsFunc(described.GetPullers(), isClassic)
 }
 
-// checkSeesTopics refuses a caller that may not see all topics of a group's classic members.
-func (h *Handlers) checkSeesTopics(ctx context.Context, r *request) error {
+// authorizeGroupTopics refuses a caller that may not see all topics of a group's classic members.
+func (h *Handlers) authorizeGroupTopics(ctx context.Context, r *request) error {
 	group := r.Group("consumerGroup")
 	if r.Err != nil || r.Caller.MayWatch() {
 		return r.Err
@@ -144,14 +144,14 @@ func (h *Handlers) checkSeesTopics(ctx context.Context, r *request) error {
 	return err
 }
 
-func (h *Handlers) runningInfo(ctx context.Context, r *request) (answer, error) {
-	if err := h.checkSeesTopics(ctx, r); err != nil { // The client's answer names its topics, and is not filtered.
+func (h *Handlers) consumerRunningInfo(ctx context.Context, r *request) (answer, error) {
+	if err := h.authorizeGroupTopics(ctx, r); err != nil { // The client's answer names its topics, and is not filtered.
 		return answer{}, err
 	}
 	// A stack dump stops the application's threads for a moment, so it counts as a change.
-	stacks := r.Fields["jstackEnable"] == "true" && h.server.AllowsChanges() &&
+	stacks := r.Fields["jstackEnable"] == "true" && h.server.AllowsAdminChanges() &&
 		r.Caller.May(rights.Update, rights.Group(r.Fields["consumerGroup"]))
-	return h.askMember(ctx, r, map[string]string{"jstackEnable": strconv.FormatBool(stacks)}, nil)
+	return h.askConsumer(ctx, r, map[string]string{"jstackEnable": strconv.FormatBool(stacks)}, nil)
 }
 
 // consumeDirectly has one member consume a stored message now. No offset changes.
@@ -160,7 +160,7 @@ func (h *Handlers) consumeDirectly(ctx context.Context, r *request) (answer, err
 	if err != nil {
 		return answer{}, err
 	}
-	return h.askMember(ctx, r, map[string]string{"msgId": r.Fields["msgId"], "brokerName": b.Name}, body)
+	return h.askConsumer(ctx, r, map[string]string{"msgId": r.Fields["msgId"], "brokerName": b.Name}, body)
 }
 
 func (h *Handlers) producerConnections(ctx context.Context, r *request) (answer, error) {

@@ -26,7 +26,7 @@ import (
 // consumeStats answers with a consumer group's offsets in the requested topics, or else in all its topics.
 // As in RocketMQ, a topic that the running members have dropped is left out, unless topicList names it.
 func (h *Handlers) consumeStats(ctx context.Context, r *request) (answer, error) {
-	brokers, group, topic := r.Brokers(), r.Group("consumerGroup"), r.Fields["topic"]
+	brokers, group, topic := r.TargetBrokers(), r.Group("consumerGroup"), r.Fields["topic"]
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
@@ -154,10 +154,10 @@ const describeTimeout = time.Second
 type queueProgress struct {
 	queue classic.MessageQueue
 
-	End        int64 `json:"brokerOffset"`
-	Consumed   int64 `json:"consumerOffset"`
-	LastStored int64 `json:"lastTimestamp"` // of the last consumed message, in ms since 1970; 0: there is none
-	Pulled     int64 `json:"pullOffset"`
+	BrokerOffset   int64 `json:"brokerOffset"`
+	ConsumerOffset int64 `json:"consumerOffset"`
+	LastStoreTime  int64 `json:"lastTimestamp"` // of the last consumed message, in ms since 1970; 0: there is none
+	PullOffset     int64 `json:"pullOffset"`
 }
 
 // consumeStatsBody returns RocketMQ's ConsumeStats.
@@ -187,19 +187,19 @@ func (h *Handlers) groupProgress(
 	leased := sync.OnceValue(func() map[queue]int64 { return leasedCounts(ctx, b, group) })
 	for _, lag := range lags {
 		row := queueProgress{queue: b.Queue(lag.GetTopic(), lag.GetQueueId())}
-		row.End = lag.GetMaxOffset() + lag.GetRetries().GetMessages()
-		row.Consumed = row.End - lag.GetLag()
-		row.Pulled = row.Consumed
+		row.BrokerOffset = lag.GetMaxOffset() + lag.GetRetries().GetMessages()
+		row.ConsumerOffset = row.BrokerOffset - lag.GetLag()
+		row.PullOffset = row.ConsumerOffset
 		if lag.GetLag() > 0 {
-			row.Pulled += inFlight(lag, leased(), pulled()[row.queue]-row.Consumed)
+			row.PullOffset += inFlightCount(lag, leased(), pulled()[row.queue]-row.ConsumerOffset)
 		}
 		rows = append(rows, row)
 	}
 	return rows, addStoreTimes(ctx, b, rows)
 }
 
-// inFlight returns the part of a lag that consumers have been given, or -1 if the coordinator has not answered.
-func inFlight(lag *config.Lag, leased map[queue]int64, pulled int64) int64 {
+// inFlightCount returns the part of a lag that consumers have been given, or -1 if the coordinator has not answered.
+func inFlightCount(lag *config.Lag, leased map[queue]int64, pulled int64) int64 {
 	if leased == nil && pulled <= 0 {
 		return -1
 	}
@@ -233,11 +233,11 @@ func leasedCounts(ctx context.Context, b *broker, group string) map[queue]int64 
 	return counts
 }
 
-// addStoreTimes sets LastStored. `brokerConsumeStats` prints only the rows that have it.
+// addStoreTimes sets LastStoreTime. `brokerConsumeStats` prints only the rows that have it.
 func addStoreTimes(ctx context.Context, b *broker, rows []queueProgress) error {
 	var timed []*queueProgress
 	for i := range rows {
-		if row := &rows[i]; row.Consumed > 0 && row.queue.QueueID >= 0 {
+		if row := &rows[i]; row.ConsumerOffset > 0 && row.queue.QueueID >= 0 {
 			timed = append(timed, row)
 		}
 	}
@@ -245,16 +245,16 @@ func addStoreTimes(ctx context.Context, b *broker, rows []queueProgress) error {
 		req := &storagev1.GetHeadsRequest{}
 		for _, row := range part {
 			req.Positions = append(req.Positions,
-				&storagev1.QueuePosition{Topic: row.queue.Topic, QueueId: row.queue.QueueID, QueueOffset: row.Consumed - 1})
+				&storagev1.QueuePosition{Topic: row.queue.Topic, QueueId: row.queue.QueueID, QueueOffset: row.ConsumerOffset - 1})
 		}
-		resp, err := classic.AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetHeadsResponse, error) {
+		resp, err := classic.AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetHeadsResponse, error) {
 			return m.GetHeads(ctx, req)
 		})
 		if err != nil {
-			return ignoreUncounted(err)
+			return ignoreNoTrafficStats(err)
 		}
 		for i, head := range resp.GetHeads()[:min(len(part), len(resp.GetHeads()))] {
-			part[i].LastStored = head.GetStoreTimestamp()
+			part[i].LastStoreTime = head.GetStoreTimestamp()
 		}
 	}
 	return nil
@@ -269,7 +269,7 @@ const (
 
 // groupStats is the part of one consumer group in the answer to brokerConsumeStats.
 type groupStats struct {
-	text          []byte
+	encodedJSON   []byte
 	lag, inFlight int64
 }
 
@@ -307,9 +307,9 @@ func (h *Handlers) brokerConsumeStats(ctx context.Context, r *request) (answer, 
 	var texts [][]byte
 	var total groupStats
 	for _, g := range all {
-		texts, total.lag, total.inFlight = append(texts, g.text), total.lag+g.lag, total.inFlight+g.inFlight
+		texts, total.lag, total.inFlight = append(texts, g.encodedJSON), total.lag+g.lag, total.inFlight+g.inFlight
 	}
-	address, _ := json.Marshal(r.Address(b)) // A string cannot fail.
+	address, _ := json.Marshal(r.BrokerAddress(b)) // A string cannot fail.
 	return answer{Body: fmt.Appendf(nil,
 		`{"brokerAddr":%s,"consumeStatsList":[%s],"totalDiff":%d,"totalInflightDiff":%d}`,
 		address, bytes.Join(texts, []byte(",")), total.lag, total.inFlight)}, nil
@@ -351,7 +351,7 @@ func (h *Handlers) groupStats(
 	byTopic := map[string][]queueProgress{}
 	for _, row := range rows {
 		byTopic[row.queue.Topic] = append(byTopic[row.queue.Topic], row)
-		g.lag, g.inFlight = g.lag+row.End-row.Consumed, g.inFlight+row.Pulled-row.Consumed
+		g.lag, g.inFlight = g.lag+row.BrokerOffset-row.ConsumerOffset, g.inFlight+row.PullOffset-row.ConsumerOffset
 	}
 	var bodies [][]byte
 	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
@@ -362,6 +362,6 @@ func (h *Handlers) groupStats(
 		bodies = append(bodies, consumeStatsBody(byTopic[topic], tps))
 	}
 	name, _ := json.Marshal(group) // A string cannot fail.
-	g.text = fmt.Appendf(nil, "{%s:[%s]}", name, bytes.Join(bodies, []byte(",")))
+	g.encodedJSON = fmt.Appendf(nil, "{%s:[%s]}", name, bytes.Join(bodies, []byte(",")))
 	return g, nil
 }

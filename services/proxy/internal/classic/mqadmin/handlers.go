@@ -13,7 +13,7 @@ import (
 type Server interface {
 	Brokers() []*classic.Broker
 	ReachableBrokers() []*classic.Broker
-	AllowsChanges() bool
+	AllowsAdminChanges() bool
 	HasClient(id string, header *frame.Command) bool
 	AskClient(ctx context.Context, id string, header *frame.Command, body []byte) (classic.Answer, error)
 	Producers(ctx context.Context, r *classic.Request, group string) ([]classic.ProducerInfo, error)

@@ -19,21 +19,21 @@ import (
 
 func (h *Handlers) liteRequests() []classic.RequestType {
 	const parentField = "parentTopic"
-	onGroupAndParent := classic.Right{Text: "any right on the group and on the topic", Check: func(r *request) error {
-		return r.RequireGroupAndTopic(authz.See, r.Fields["group"], r.Fields[parentField])
+	onGroupAndParent := classic.Right{Doc: "any right on the group and on the topic", Check: func(r *request) error {
+		return r.AuthorizeGroupAndTopic(authz.See, r.Fields["group"], r.Fields[parentField])
 	}}
 	return []classic.RequestType{
 		{
 			Code: 200074, Name: "GET_BROKER_LITE_INFO", Handler: h.brokerLiteInfo,
-			Right: getCluster.And(answerIsFiltered), About: "`getBrokerLiteInfo`",
+			Right: getCluster.WithNote(answerIsFiltered), About: "`getBrokerLiteInfo`",
 		},
 		{
 			Code: 200075, Name: "GET_PARENT_TOPIC_INFO", Handler: h.parentTopicInfo,
-			Right: classic.OnTopic(authz.See).And(answerIsFiltered), About: "`getParentTopicInfo`",
+			Right: classic.OnTopic(authz.See).WithNote(answerIsFiltered), About: "`getParentTopicInfo`",
 		},
 		{
 			Code: 200076, Name: "GET_LITE_TOPIC_INFO", Handler: h.liteTopicInfo,
-			Right: onTopicInField(parentField).And(answerIsFiltered), About: "`getLiteTopicInfo`",
+			Right: onTopicInField(parentField).WithNote(answerIsFiltered), About: "`getLiteTopicInfo`",
 		},
 		{
 			Code: 200077, Name: "GET_LITE_CLIENT_INFO", Handler: h.liteClientInfo,
@@ -41,7 +41,8 @@ func (h *Handlers) liteRequests() []classic.RequestType {
 		},
 		{
 			Code: 200078, Name: "GET_LITE_GROUP_INFO", Handler: h.liteGroupInfo,
-			Right: classic.OnGroup(authz.See, "group").And("any right on its parent topic"), About: "`getLiteGroupInfo`",
+			Right: classic.OnGroup(authz.See, "group").WithNote("any right on its parent topic"),
+			About: "`getLiteGroupInfo`",
 		},
 	}
 }
@@ -59,8 +60,8 @@ func parentTopic(ctx context.Context, b *broker, name string) (*config.Topic, er
 	return t, err
 }
 
-// parentOf returns the topic that a lite group is bound to.
-func parentOf(ctx context.Context, b *broker, group string) (string, error) {
+// parentTopicOfGroup returns the topic that a lite group is bound to.
+func parentTopicOfGroup(ctx context.Context, b *broker, group string) (string, error) {
 	g, err := b.Tables().Groups().Get(ctx, group)
 	parent := rocketmq.LiteGroupOf(g.GetAttributes()).Parent
 	switch {
@@ -89,7 +90,7 @@ func liteGroups(ctx context.Context, r *request, b *broker) (map[string][]string
 func listQueues(
 	ctx context.Context, b *broker, req *storagev1.ListQueuesRequest,
 ) (*storagev1.ListQueuesResponse, error) {
-	return classic.AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.ListQueuesResponse, error) {
+	return classic.AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.ListQueuesResponse, error) {
 		return m.ListQueues(ctx, req)
 	})
 }
@@ -200,12 +201,12 @@ func (h *Handlers) liteTopicInfo(ctx context.Context, r *request) (answer, error
 
 func (h *Handlers) liteClientInfo(ctx context.Context, r *request) (answer, error) {
 	const defaultCount = 1000
-	b, parent, group, id := r.Broker(), r.Topic("parentTopic"), r.Group("group"), r.Text("clientId")
+	b, parent, group, id := r.Broker(), r.Topic("parentTopic"), r.Group("group"), r.RequiredField("clientId")
 	most := max(r.NumberOr("maxCount", defaultCount), 0)
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
-	bound, err := parentOf(ctx, b, group)
+	bound, err := parentTopicOfGroup(ctx, b, group)
 	if err != nil {
 		return answer{}, err
 	}
@@ -235,11 +236,11 @@ func (h *Handlers) liteGroupInfo(ctx context.Context, r *request) (answer, error
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
-	parent, err := parentOf(ctx, b, group)
+	parent, err := parentTopicOfGroup(ctx, b, group)
 	if err != nil {
 		return answer{}, err
 	}
-	if err := r.RequireTopic(authz.See, parent); err != nil {
+	if err := r.AuthorizeTopic(authz.See, parent); err != nil {
 		return answer{}, err
 	}
 	var row *config.Lag
@@ -257,7 +258,7 @@ func (h *Handlers) liteGroupInfo(ctx context.Context, r *request) (answer, error
 		"earliestUnconsumedTimestamp": -1,
 	}
 	if delayed := row.GetLite().GetMostDelayed(); len(delayed) > 0 {
-		info["earliestUnconsumedTimestamp"] = oldestStored(delayed[0])
+		info["earliestUnconsumedTimestamp"] = oldestStoreTime(delayed[0])
 	}
 	if name == "" {
 		info["lagCountTopK"] = liteLagsJSON(row.GetLite().GetLargest(), most)
@@ -270,7 +271,7 @@ func (h *Handlers) liteGroupInfo(ctx context.Context, r *request) (answer, error
 	return classic.JSONAnswer(info)
 }
 
-func oldestStored(t *configsyncv1.LiteTopicLag) int64 {
+func oldestStoreTime(t *configsyncv1.LiteTopicLag) int64 {
 	if t.GetOldestStored() == nil {
 		return -1
 	}
@@ -281,7 +282,7 @@ func liteLagsJSON(topics []*configsyncv1.LiteTopicLag, most int64) []object {
 	all := []object{}
 	for _, t := range topics[:min(int64(len(topics)), most)] {
 		all = append(all, object{
-			"liteTopic": t.GetName(), "lagCount": t.GetLag(), "earliestUnconsumedTimestamp": oldestStored(t),
+			"liteTopic": t.GetName(), "lagCount": t.GetLag(), "earliestUnconsumedTimestamp": oldestStoreTime(t),
 		})
 	}
 	return all

@@ -42,23 +42,24 @@ const (
 	maxTagScanStep = 1 << 14
 )
 
-// query is a search for the newest messages of a topic with a key, an id or a tag.
-type query struct {
-	topic, key string
-	index      string
-	from, to   int64 // store times, both included
-	limit      int   // messages in each broker group
-	bytesLeft  int   // bytes that the answer may still take; its first message may have more
+// messageQuery is a search for the newest messages of a topic with a key, an id or a tag.
+type messageQuery struct {
+	topic, key         string
+	indexType          string
+	beginTime, endTime int64 // store times, both included
+	limit              int   // messages in each broker group
+	bytesLeft          int   // bytes that the answer may still take; its first message may have more
 }
 
-func parseQuery(r *request, room int) *query {
-	q := &query{
-		topic: r.Topic("topic"), key: r.Text("key"), index: r.Fields["indexType"],
-		from: max(0, r.NumberOr("beginTimestamp", 0)), to: cmp.Or(max(0, r.NumberOr("endTimestamp", 0)), math.MaxInt64),
-		limit: int(min(r.Number("maxNum", 1, math.MaxInt32), maxMessages)), bytesLeft: min(room, maxAnswerBytes),
+func parseQuery(r *request, room int) *messageQuery {
+	q := &messageQuery{
+		topic: r.Topic("topic"), key: r.RequiredField("key"), indexType: r.Fields["indexType"],
+		beginTime: max(0, r.NumberOr("beginTimestamp", 0)),
+		endTime:   cmp.Or(max(0, r.NumberOr("endTimestamp", 0)), math.MaxInt64),
+		limit:     int(min(r.Number("maxNum", 1, math.MaxInt32), maxMessages)), bytesLeft: min(room, maxAnswerBytes),
 	}
 	if r.Fields["_UNIQUE_KEY_QUERY"] == "true" {
-		q.index, q.limit = indexOfIDs, max(q.limit, minMessagesByID)
+		q.indexType, q.limit = indexOfIDs, max(q.limit, minMessagesByID)
 	}
 	return q
 }
@@ -69,7 +70,7 @@ func (h *Handlers) queryMessages(ctx context.Context, r *request) (answer, error
 	if err != nil {
 		return answer{}, err
 	}
-	q, brokers := parseQuery(r, room), r.Brokers()
+	q, brokers := parseQuery(r, room), r.TargetBrokers()
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
@@ -81,7 +82,7 @@ func (h *Handlers) queryMessages(ctx context.Context, r *request) (answer, error
 		}
 		for _, m := range found {
 			described := core.Described(classic.RealTopic(m), m.GetMessage())
-			if err := r.RequireMessage(classic.SubOrGet, described, m.GetOffset()); err != nil {
+			if err := r.AuthorizeMessage(classic.SubOrGet, described, m.GetOffset()); err != nil {
 				return answer{}, err
 			}
 		}
@@ -97,13 +98,13 @@ func (h *Handlers) queryMessages(ctx context.Context, r *request) (answer, error
 }
 
 // find returns the matching messages of one broker group, the newest first.
-func (q *query) find(ctx context.Context, r *request, b *broker) ([]*client.StoredMessage, error) {
-	_, data, err := b.QueueData(ctx, q.topic, classic.AnyQueues)
-	if errors.Is(err, route.ErrNoTopic) || q.to < q.from || q.bytesLeft <= 0 {
+func (q *messageQuery) find(ctx context.Context, r *request, b *broker) ([]*client.StoredMessage, error) {
+	_, data, err := b.QueueData(ctx, q.topic, classic.AcceptAnyQueues)
+	if errors.Is(err, route.ErrNoTopic) || q.endTime < q.beginTime || q.bytesLeft <= 0 {
 		return nil, nil
 	}
-	best := &newestMessages{query: q, reserve: r.ReserveMemory}
-	if q.index != indexOfTags {
+	best := &newestMessages{messageQuery: q, reserveMemory: r.ReserveMemory}
+	if q.indexType != indexOfTags {
 		err = best.searchIndex(ctx, b)
 		return best.messages, err
 	}
@@ -119,11 +120,11 @@ func (q *query) find(ctx context.Context, r *request, b *broker) ([]*client.Stor
 
 // newestMessages keeps the newest messages that fit into the answer to a query.
 type newestMessages struct {
-	*query
-	reserve  func(size int) error
-	reserved int                     // bytes of the records for which memory is reserved
-	messages []*client.StoredMessage // the newest first
-	dropped  bool                    // a message has not fitted, so no older one is wanted
+	*messageQuery
+	reserveMemory func(size int) error
+	reservedBytes int                     // bytes of the records for which memory is reserved
+	messages      []*client.StoredMessage // the newest first
+	overflowed    bool                    // a message has not fitted, so no older one is wanted
 }
 
 func (n *newestMessages) add(found []*client.StoredMessage) error {
@@ -132,25 +133,26 @@ func (n *newestMessages) add(found []*client.StoredMessage) error {
 	size := 0
 	for i, m := range n.messages {
 		if i == n.limit || i > 0 && size+int(m.GetSize()) > n.bytesLeft {
-			n.messages, n.dropped = slices.Delete(n.messages, i, len(n.messages)), true
+			n.messages, n.overflowed = slices.Delete(n.messages, i, len(n.messages)), true
 			break
 		}
 		size += int(m.GetSize())
 	}
-	more := max(size-n.reserved, 0)
-	n.reserved += more
-	return n.reserve(3 * more) // A message is held three times: decoded, encoded and in the answer.
+	more := max(size-n.reservedBytes, 0)
+	n.reservedBytes += more
+	return n.reserveMemory(3 * more) // A message is held three times: decoded, encoded and in the answer.
 }
 
-func (n *newestMessages) full() bool { return n.dropped || len(n.messages) == n.limit }
+func (n *newestMessages) full() bool { return n.overflowed || len(n.messages) == n.limit }
 
 func (n *newestMessages) searchIndex(ctx context.Context, b *broker) error {
 	req := &storagev1.GetByKeyRequest{
-		Topic: n.topic, Key: n.key, Unique: n.index == indexOfIDs, FromTimestamp: n.from, ToTimestamp: n.to,
+		Topic: n.topic, Key: n.key, Unique: n.indexType == indexOfIDs,
+		FromTimestamp: n.beginTime, ToTimestamp: n.endTime,
 		MaxMessages: int32(n.limit), MaxBytes: int32(min(n.bytesLeft, pageBytes)),
 	}
 	for {
-		resp, err := classic.AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
+		resp, err := classic.AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
 			return m.GetByKey(ctx, req)
 		})
 		if err == nil {
@@ -165,11 +167,11 @@ func (n *newestMessages) searchIndex(ctx context.Context, b *broker) error {
 // searchTag goes back through a queue in growing steps, until older messages would not be kept.
 func (n *newestMessages) searchTag(ctx context.Context, b *broker, id int32) error {
 	q := queue{n.topic, id}
-	first, err := b.SearchOffset(ctx, n.topic, id, n.from)
+	first, err := b.SearchOffset(ctx, n.topic, id, n.beginTime)
 	if err != nil {
 		return err
 	}
-	last, err := b.SearchOffset(ctx, n.topic, id, min(n.to, math.MaxInt64-1)+1)
+	last, err := b.SearchOffset(ctx, n.topic, id, min(n.endTime, math.MaxInt64-1)+1)
 	for end, step := last.GetQueueOffset(), int64(n.limit); err == nil && end > first.GetQueueOffset(); {
 		start := max(end-step, first.GetQueueOffset())
 		var enough bool
@@ -205,7 +207,7 @@ func (n *newestMessages) addTagged(ctx context.Context, b *broker, q queue, star
 
 // offsetOfID reads a field with an offset message id.
 func offsetOfID(r *request, name string) int64 {
-	id := r.Text(name)
+	id := r.RequiredField(name)
 	offset, err := strconv.ParseUint(id[max(0, len(id)-16):], 16, 63)
 	if err != nil || len(id) != 32 && len(id) != 56 { // with an address of IPv4 or IPv6
 		r.Fail(errdefs.Invalid(name, "%.64q is no offset message id", id))
@@ -215,7 +217,7 @@ func offsetOfID(r *request, name string) int64 {
 
 // recordAt returns the record at the offset of a message id. At a shared port, each broker group is asked for it.
 func (h *Handlers) recordAt(ctx context.Context, r *request, offset int64) (at *broker, record []byte, _ error) {
-	brokers, topic := r.Brokers(), r.Fields["topic"]
+	brokers, topic := r.TargetBrokers(), r.Fields["topic"]
 	if r.Err != nil {
 		return nil, nil, r.Err
 	}
@@ -281,7 +283,7 @@ func (h *Handlers) resumeHalfMessageCheck(ctx context.Context, r *request) (answ
 	queueID, _ := strconv.ParseInt(props["REAL_QID"], 10, 32) // Without the property, queue 0 is used.
 	maps.DeleteFunc(props, func(name, _ string) bool { return record.SteersPut(name) || name == rocketmq.PropertySender })
 	props[record.PropertyTransactionMessage] = "true"
-	_, data, err := b.QueueData(ctx, topic, classic.AnyQueues)
+	_, data, err := b.QueueData(ctx, topic, classic.AcceptAnyQueues)
 	if err != nil {
 		return answer{}, err
 	}

@@ -19,26 +19,26 @@ func (h *Handlers) routeRequests() []classic.RequestType {
 	const ifChanged = "Update if it changes the topic"
 	return []classic.RequestType{
 		{
-			Code: 205, Name: "WIPE_WRITE_PERM_OF_BROKER", Handler: h.wipeWritePerm, Changes: true,
+			Code: 205, Name: "WIPE_WRITE_PERM_OF_BROKER", Handler: h.wipeWritePerm, IsAdminChange: true,
 			Right: updateCluster, About: "`wipeWritePerm`: take a broker group out of the producers' routes",
 		},
 		{
-			Code: 327, Name: "ADD_WRITE_PERM_OF_BROKER", Handler: h.addWritePerm, Changes: true,
+			Code: 327, Name: "ADD_WRITE_PERM_OF_BROKER", Handler: h.addWritePerm, IsAdminChange: true,
 			Right: updateCluster, About: "`addWritePerm`: put a broker group back into the producers' routes",
 		},
 		{
-			Code: 25, Name: "UPDATE_BROKER_CONFIG", Handler: h.updateBrokerConfig, Changes: true,
-			Right: updateCluster, Command: "topic update --perm",
+			Code: 25, Name: "UPDATE_BROKER_CONFIG", Handler: h.updateBrokerConfig, IsAdminChange: true,
+			Right: updateCluster, CtlCommand: "topic update --perm",
 			About: "`updateBrokerConfig`: set `brokerPermission`; other keys are refused",
 		},
 		{
-			Code: 100, Name: "PUT_KV_CONFIG", Handler: h.putOrderConfig, Changes: true,
-			Right: onTopicInField("key").And(ifChanged), Command: "topic update --order",
+			Code: 100, Name: "PUT_KV_CONFIG", Handler: h.putOrderConfig, IsAdminChange: true,
+			Right: onTopicInField("key").WithNote(ifChanged), CtlCommand: "topic update --order",
 			About: "`updateTopic -o`, `updateOrderConf`: mark a topic as ordered; the value must list its write queues",
 		},
 		{
-			Code: 102, Name: "DELETE_KV_CONFIG", Handler: h.deleteOrderConfig, Changes: true,
-			Right: onTopicInField("key").And(ifChanged), Command: "topic update --order=false",
+			Code: 102, Name: "DELETE_KV_CONFIG", Handler: h.deleteOrderConfig, IsAdminChange: true,
+			Right: onTopicInField("key").WithNote(ifChanged), CtlCommand: "topic update --order=false",
 			About: "`deleteTopic`, `updateOrderConf -m delete`: mark a topic as not ordered",
 		},
 	}
@@ -75,7 +75,7 @@ func (h *Handlers) addWritePerm(ctx context.Context, r *request) (answer, error)
 
 // namedBroker returns the broker group of the field brokerName, whatever the port.
 func (h *Handlers) namedBroker(r *request) *route.Broker {
-	name := r.Text("brokerName")
+	name := r.RequiredField("brokerName")
 	b := h.core.Broker(name)
 	if b == nil {
 		r.Fail(classic.Refuse(classic.SystemError, "this proxy has no broker group %.64q; `clusterList` shows them", name))
@@ -91,7 +91,7 @@ const orderNamespace = "ORDER_TOPIC_CONFIG"
 
 // orderedTopic returns the topic of a request about orderNamespace, as all broker groups have it.
 func (h *Handlers) orderedTopic(ctx context.Context, r *request) (route.Topic, error) {
-	if namespace := r.Text("namespace"); namespace != orderNamespace {
+	if namespace := r.RequiredField("namespace"); namespace != orderNamespace {
 		r.Fail(classic.Refuse(classic.NotSupported, "the proxy keeps no entries of the namespace %.64q; keep them in your "+
 			"application's configuration, and mark ordered topics with `tandemctl topic update --order`", namespace))
 	}
@@ -109,8 +109,8 @@ func (h *Handlers) orderedTopic(ctx context.Context, r *request) (route.Topic, e
 	return t, err
 }
 
-// writeQueues returns the items of a topic's entry in orderNamespace, sorted.
-func writeQueues(t route.Topic) (items []string) {
+// orderConfigItems returns the items of a topic's entry in orderNamespace, sorted.
+func orderConfigItems(t route.Topic) (items []string) {
 	for _, data := range t.QueueDatas {
 		items = append(items, data.Name+":"+itoa(data.Config.GetWriteQueues()))
 	}
@@ -126,7 +126,7 @@ func (h *Handlers) getOrderConfig(ctx context.Context, r *request) (answer, erro
 	case !t.Ordered():
 		return answer{Code: classic.QueryNotFound, Remark: "there is no ordered topic of this name"}, nil
 	}
-	return answer{Fields: map[string]string{"value": strings.Join(writeQueues(t), ";")}}, nil
+	return answer{Fields: map[string]string{"value": strings.Join(orderConfigItems(t), ";")}}, nil
 }
 
 func (h *Handlers) putOrderConfig(ctx context.Context, r *request) (answer, error) {
@@ -135,14 +135,14 @@ func (h *Handlers) putOrderConfig(ctx context.Context, r *request) (answer, erro
 		return answer{}, err
 	}
 	asked := slices.Sorted(strings.SplitSeq(strings.Trim(r.Fields["value"], "; "), ";"))
-	if have := writeQueues(t); !slices.Equal(asked, have) {
+	if have := orderConfigItems(t); !slices.Equal(asked, have) {
 		return answer{}, classic.Refuse(classic.SystemError, "the route of an ordered topic lists its write queues, %s; "+
 			"change them with `updateTopic`", strings.Join(have, ";"))
 	}
 	if t.Ordered() {
-		return answer{}, confirmOrder(ctx, t)
+		return answer{}, confirmOrderFlag(ctx, t)
 	}
-	return answer{}, setOrder(ctx, r, t, true)
+	return answer{}, setOrderFlag(ctx, r, t, true)
 }
 
 func (h *Handlers) deleteOrderConfig(ctx context.Context, r *request) (answer, error) {
@@ -153,16 +153,16 @@ func (h *Handlers) deleteOrderConfig(ctx context.Context, r *request) (answer, e
 	case err != nil:
 		return answer{}, err
 	case !t.Ordered():
-		return answer{}, confirmOrder(ctx, t)
+		return answer{}, confirmOrderFlag(ctx, t)
 	case t.Type == rocketmq.TypeFIFO || t.Type == rocketmq.TypeLite:
 		return answer{}, classic.Refuse(classic.SystemError, "the topic %s stays ordered, as its type is %s", t.Name, t.Type)
 	}
-	return answer{}, setOrder(ctx, r, t, false)
+	return answer{}, setOrderFlag(ctx, r, t, false)
 }
 
-// confirmOrder handles a request that finds `order` as it wants it, and so may repeat an unconfirmed change. It sends
-// each master an update that changes nothing, and fails only if that is not confirmed either.
-func confirmOrder(ctx context.Context, t route.Topic) error {
+// confirmOrderFlag handles a request that finds `order` as it wants it, and so may repeat an unconfirmed change. It
+// sends each master an update that changes nothing, and fails only if that is not confirmed either.
+func confirmOrderFlag(ctx context.Context, t route.Topic) error {
 	for _, data := range t.QueueDatas {
 		unchanged := config.Condition{Etag: data.Config.GetEtag()}
 		if _, err := data.Tables().FindMaster(ctx); err != nil || unchanged.Etag == 0 {
@@ -176,8 +176,8 @@ func confirmOrder(ctx context.Context, t route.Topic) error {
 	return nil
 }
 
-// setOrder sets `order` of a topic in all broker groups that have it.
-func setOrder(ctx context.Context, r *request, t route.Topic, order bool) error {
+// setOrderFlag sets `order` of a topic in all broker groups that have it.
+func setOrderFlag(ctx context.Context, r *request, t route.Topic, order bool) error {
 	err := r.Caller.Check(rights.Update, rights.Topic(t.Name))
 	for _, data := range t.QueueDatas {
 		if err == nil {

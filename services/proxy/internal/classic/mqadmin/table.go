@@ -8,8 +8,8 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/classic"
 )
 
-// Requests lists the requests of tools. TestTheSupportPage of package classic makes a page of the manual from them.
-func (h *Handlers) Requests() []classic.RequestType {
+// RequestTypes lists the requests of tools. TestTheSupportPage of package classic makes a page of the manual from them.
+func (h *Handlers) RequestTypes() []classic.RequestType {
 	return slices.Concat(h.messageRequests(), h.clusterRequests(), h.queryRequests(), h.changeRequests(),
 		h.routeRequests(), h.accountRequests(), h.liteRequests(), unsupportedRequests())
 }
@@ -21,13 +21,13 @@ const createOrUpdate = rights.Create | rights.Update
 
 var (
 	// superRight is enforced in the mode audit too.
-	superRight = classic.Right{Text: "Super", Check: func(r *request) error { return r.Caller.Strict().CheckSuper() }}
+	superRight = classic.Right{Doc: "Super", Check: func(r *request) error { return r.Caller.Strict().CheckSuper() }}
 
 	updateGroupRight = classic.Right{
-		Text: "Create on a new group, or Update on an existing group",
+		Doc: "Create on a new group, or Update on an existing group",
 		Check: func(r *request) error {
 			var body groupData
-			return r.RequireInBody(&body, func() error { return r.RequireGroup(createOrUpdate, body.GroupName) })
+			return r.DecodeAndAuthorize(&body, func() error { return r.AuthorizeGroup(createOrUpdate, body.GroupName) })
 		},
 	}
 
@@ -35,8 +35,8 @@ var (
 )
 
 func onTopicInField(field string) classic.Right {
-	return classic.Right{Text: "any right on the topic", Check: func(r *request) error {
-		return r.RequireTopic(authz.See, r.Fields[field])
+	return classic.Right{Doc: "any right on the topic", Check: func(r *request) error {
+		return r.AuthorizeTopic(authz.See, r.Fields[field])
 	}}
 }
 
@@ -51,7 +51,7 @@ func (h *Handlers) messageRequests() []classic.RequestType {
 		},
 		{
 			Code: 33, Name: "VIEW_MESSAGE_BY_ID", Handler: h.viewMessage,
-			Right: classic.AnyAccount.And("Sub or Get on the message's topic"), About: "`queryMsgById`",
+			Right: classic.AnyAccount.WithNote("Sub or Get on the message's topic"), About: "`queryMsgById`",
 		},
 	}
 }
@@ -80,7 +80,7 @@ func (h *Handlers) clusterRequests() []classic.RequestType {
 		},
 		{Code: 907, Name: "GET_BROKER_HA_STATUS", Handler: h.haStatus, About: "`haStatus`", Right: getCluster},
 		{
-			Code: 315, Name: "VIEW_BROKER_STATS_DATA", Handler: h.statsData,
+			Code: 315, Name: "VIEW_BROKER_STATS_DATA", Handler: h.brokerStatsData,
 			Right: getCluster, About: "`statsAll`: get message rates",
 		},
 		{
@@ -102,15 +102,15 @@ func (h *Handlers) queryRequests() []classic.RequestType {
 		},
 		{
 			Code: 206, Name: "GET_ALL_TOPIC_LIST_FROM_NAMESERVER", Handler: h.topicList,
-			Right: classic.AnyAccount.And(answerIsFiltered), About: "`topicList`",
+			Right: classic.AnyAccount.WithNote(answerIsFiltered), About: "`topicList`",
 		},
 		{
 			Code: 21, Name: "GET_ALL_TOPIC_CONFIG", Handler: h.topicTable,
-			Right: classic.AnyAccount.And(answerIsFiltered), About: "get the settings of all topics",
+			Right: classic.AnyAccount.WithNote(answerIsFiltered), About: "get the settings of all topics",
 		},
 		{
 			Code: 201, Name: "GET_ALL_SUBSCRIPTIONGROUP_CONFIG", Handler: h.groupTable,
-			Right: classic.AnyAccount.And(answerIsFiltered), About: "get the settings of all consumer groups",
+			Right: classic.AnyAccount.WithNote(answerIsFiltered), About: "get the settings of all consumer groups",
 		},
 		{
 			Code: 351, Name: "GET_TOPIC_CONFIG", Handler: h.topicConfig,
@@ -122,16 +122,17 @@ func (h *Handlers) queryRequests() []classic.RequestType {
 		},
 		{
 			Code: 208, Name: "GET_CONSUME_STATS", Handler: h.consumeStats,
-			Right: classic.OnGroup(authz.See, "consumerGroup").And(answerIsFiltered),
+			Right: classic.OnGroup(authz.See, "consumerGroup").WithNote(answerIsFiltered),
 			About: "`consumerProgress`, connectors: get a group's offsets and lag",
 		},
 		{
 			Code: 300, Name: "QUERY_TOPIC_CONSUME_BY_WHO", Handler: h.groupsOfTopic,
-			Right: classic.OnTopic(authz.See).And(answerIsFiltered), About: "list the groups that have offsets in a topic",
+			Right: classic.OnTopic(authz.See).WithNote(answerIsFiltered),
+			About: "list the groups that have offsets in a topic",
 		},
 		{
 			Code: 203, Name: "GET_CONSUMER_CONNECTION_LIST", Handler: h.consumerConnections,
-			Right: classic.OnGroup(authz.See, "consumerGroup").And(answerIsFiltered),
+			Right: classic.OnGroup(authz.See, "consumerGroup").WithNote(answerIsFiltered),
 			About: "`consumerConnection`: list a consumer group's members on all proxies",
 		},
 		{
@@ -144,8 +145,9 @@ func (h *Handlers) queryRequests() []classic.RequestType {
 			Right: getCluster, About: "`producer`: list all classic producers",
 		},
 		{
-			Code: 307, Name: "GET_CONSUMER_RUNNING_INFO", Handler: h.runningInfo,
-			Right: classic.OnGroup(rights.Get, "consumerGroup").And("any right on its topics"), About: "`consumerStatus`",
+			Code: 307, Name: "GET_CONSUMER_RUNNING_INFO", Handler: h.consumerRunningInfo,
+			Right: classic.OnGroup(rights.Get, "consumerGroup").WithNote("any right on its topics"),
+			About: "`consumerStatus`",
 		},
 	}
 }
@@ -153,48 +155,48 @@ func (h *Handlers) queryRequests() []classic.RequestType {
 func (h *Handlers) changeRequests() []classic.RequestType {
 	return []classic.RequestType{
 		{
-			Code: 17, Name: "UPDATE_AND_CREATE_TOPIC", Handler: h.updateTopic, Changes: true,
-			Right: classic.OnTopic(createOrUpdate).And("Create for a new topic, Update for an existing topic"),
-			About: "`updateTopic`", Command: "topic create",
+			Code: 17, Name: "UPDATE_AND_CREATE_TOPIC", Handler: h.updateTopic, IsAdminChange: true,
+			Right: classic.OnTopic(createOrUpdate).WithNote("Create for a new topic, Update for an existing topic"),
+			About: "`updateTopic`", CtlCommand: "topic create",
 		},
 		{
-			Code: 215, Name: "DELETE_TOPIC_IN_BROKER", Handler: h.deleteTopic, Changes: true,
+			Code: 215, Name: "DELETE_TOPIC_IN_BROKER", Handler: h.deleteTopic, IsAdminChange: true,
 			Right: classic.OnTopic(rights.Delete),
-			About: "`deleteTopic`", Command: "topic delete",
+			About: "`deleteTopic`", CtlCommand: "topic delete",
 		},
 		{
-			Code: 216, Name: "DELETE_TOPIC_IN_NAMESRV", Handler: h.deleteRoute, Changes: true,
+			Code: 216, Name: "DELETE_TOPIC_IN_NAMESRV", Handler: h.deleteRoute, IsAdminChange: true,
 			Right: classic.OnTopic(rights.Delete),
-			About: "`deleteTopic`; refused while a broker group still has the topic", Command: "topic delete",
+			About: "`deleteTopic`; refused while a broker group still has the topic", CtlCommand: "topic delete",
 		},
 		{
-			Code: 200, Name: "UPDATE_AND_CREATE_SUBSCRIPTIONGROUP", Handler: h.updateGroup, Changes: true,
+			Code: 200, Name: "UPDATE_AND_CREATE_SUBSCRIPTIONGROUP", Handler: h.updateGroup, IsAdminChange: true,
 			Right: updateGroupRight,
-			About: "`updateSubGroup`", Command: "group create",
+			About: "`updateSubGroup`", CtlCommand: "group create",
 		},
 		{
-			Code: 207, Name: "DELETE_SUBSCRIPTIONGROUP", Handler: h.deleteGroup, Changes: true,
+			Code: 207, Name: "DELETE_SUBSCRIPTIONGROUP", Handler: h.deleteGroup, IsAdminChange: true,
 			Right: classic.OnGroup(rights.Delete, "groupName"),
-			About: "`deleteSubGroup`; the offsets stay unless you add `-r true`", Command: "group delete",
+			About: "`deleteSubGroup`; the offsets stay unless you add `-r true`", CtlCommand: "group delete",
 		},
 		{
-			Code: 353, Name: "UPDATE_AND_GET_GROUP_FORBIDDEN", Handler: h.updateGroupForbidden, Changes: true,
+			Code: 353, Name: "UPDATE_AND_GET_GROUP_FORBIDDEN", Handler: h.updateGroupForbidden, IsAdminChange: true,
 			Right: classic.OnGroup(rights.Update, "group"),
-			About: "set, lift or show a ban on a group's push consumers reading a topic", Command: "group update",
+			About: "set, lift or show a ban on a group's push consumers reading a topic", CtlCommand: "group update",
 		},
 		{
-			Code: 222, Name: "INVOKE_BROKER_TO_RESET_OFFSET", Handler: h.resetOffsets, Changes: true,
+			Code: 222, Name: "INVOKE_BROKER_TO_RESET_OFFSET", Handler: h.resetOffsets, IsAdminChange: true,
 			Right: classic.OnGroupAndTopic(rights.Update, "group"),
-			About: "`resetOffsetByTime`, even while consumers are running", Command: "offset reset",
+			About: "`resetOffsetByTime`, even while consumers are running", CtlCommand: "offset reset",
 		},
 		{
-			Code: 309, Name: "CONSUME_MESSAGE_DIRECTLY", Handler: h.consumeDirectly, Changes: true,
-			Right: classic.OnGroup(rights.Update, "consumerGroup").And("Sub or Get on the message's topic"),
+			Code: 309, Name: "CONSUME_MESSAGE_DIRECTLY", Handler: h.consumeDirectly, IsAdminChange: true,
+			Right: classic.OnGroup(rights.Update, "consumerGroup").WithNote("Sub or Get on the message's topic"),
 			About: "`queryMsgById -g -d`, or a resend in the Dashboard: hand a message to a classic consumer",
 		},
 		{
-			Code: 323, Name: "RESUME_CHECK_HALF_MESSAGE", Handler: h.resumeHalfMessageCheck, Changes: true,
-			Right: classic.AnyAccount.And("Update on the message's topic"),
+			Code: 323, Name: "RESUME_CHECK_HALF_MESSAGE", Handler: h.resumeHalfMessageCheck, IsAdminChange: true,
+			Right: classic.AnyAccount.WithNote("Update on the message's topic"),
 			About: "restart the checks of a transaction that Tandem has given up on",
 		},
 	}

@@ -124,7 +124,7 @@ func filterTable(file []byte, shown func(name string) bool) ([]byte, error) {
 
 // queueData returns a topic's queue data in the request's broker groups. It fails if none of them has the topic.
 func (h *Handlers) queueData(ctx context.Context, r *request, topic string) (map[*broker]route.QueueData, error) {
-	brokers := r.Brokers()
+	brokers := r.TargetBrokers()
 	if r.Err != nil {
 		return nil, r.Err
 	}
@@ -142,7 +142,7 @@ func (h *Handlers) queueData(ctx context.Context, r *request, topic string) (map
 }
 
 func (h *Handlers) topicConfig(ctx context.Context, r *request) (answer, error) {
-	byBroker, err := h.queueData(ctx, r, r.Text("topic"))
+	byBroker, err := h.queueData(ctx, r, r.RequiredField("topic"))
 	if err != nil {
 		return answer{}, err
 	}
@@ -157,7 +157,7 @@ func (h *Handlers) topicConfig(ctx context.Context, r *request) (answer, error) 
 }
 
 func (h *Handlers) topicStats(ctx context.Context, r *request) (answer, error) {
-	topic := r.Text("topic")
+	topic := r.RequiredField("topic")
 	byBroker, err := h.queueData(ctx, r, topic)
 	if err != nil {
 		return answer{}, err
@@ -200,7 +200,7 @@ func queueBounds(ctx context.Context, b *broker, topic string) (map[int32]bounds
 }
 
 func (h *Handlers) groupsOfTopic(ctx context.Context, r *request) (answer, error) {
-	topic, names := r.Text("topic"), []string{}
+	topic, names := r.RequiredField("topic"), []string{}
 	if r.Err != nil {
 		return answer{}, r.Err
 	}

@@ -25,13 +25,13 @@ type trafficUnit = func(*storagev1.TrafficCount) int64
 func getTraffic(
 	ctx context.Context, b *broker, kind storagev1.TrafficKind, topic, group string,
 ) (*storagev1.GetTrafficResponse, error) {
-	return classic.AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetTrafficResponse, error) {
+	return classic.AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetTrafficResponse, error) {
 		return m.GetTraffic(ctx, &storagev1.GetTrafficRequest{Kind: kind, Topic: topic, Group: group})
 	})
 }
 
-// ignoreUncounted drops the error of a storage whose release counts no traffic, or that counts too many names.
-func ignoreUncounted(err error) error {
+// ignoreNoTrafficStats drops the error of a storage whose release counts no traffic, or that counts too many names.
+func ignoreNoTrafficStats(err error) error {
 	if errdefs.ClassOf(err) == errdefs.Unimplemented || errdefs.ReasonOf(err) == "TRAFFIC_NOT_COUNTED" {
 		return nil
 	}
@@ -44,7 +44,7 @@ func perSecond(w *storagev1.TrafficWindow, of trafficUnit) float64 {
 
 // parseStatistic returns what RocketMQ's name of a statistic and its key ask for.
 func parseStatistic(r *request) (kind storagev1.TrafficKind, topic, group string, of trafficUnit) {
-	name, key := r.Text("statsName"), r.Text("statsKey")
+	name, key := r.RequiredField("statsName"), r.RequiredField("statsKey")
 	what, bySize := strings.CutSuffix(name, "_SIZE")
 	of = (*storagev1.TrafficCount).GetBytes
 	if !bySize {
@@ -71,7 +71,7 @@ func parseStatistic(r *request) (kind storagev1.TrafficKind, topic, group string
 	return kind, topic, group, of
 }
 
-func (h *Handlers) statsData(ctx context.Context, r *request) (answer, error) {
+func (h *Handlers) brokerStatsData(ctx context.Context, r *request) (answer, error) {
 	b := r.Broker()
 	kind, topic, group, of := parseStatistic(r)
 	if r.Err != nil {
@@ -97,7 +97,7 @@ func meanRate(
 ) (float64, error) {
 	rates, errs := route.AskAll(brokers, func(b *broker) (float64, error) {
 		t, err := getTraffic(ctx, b, kind, topic, group)
-		return perSecond(t.GetMinute(), (*storagev1.TrafficCount).GetMessages), ignoreUncounted(err)
+		return perSecond(t.GetMinute(), (*storagev1.TrafficCount).GetMessages), ignoreNoTrafficStats(err)
 	})
 	if err := cmp.Or(errs...); err != nil {
 		return 0, err
