@@ -62,7 +62,7 @@ func (a *app) workingPolicy() retention.Policy {
 func (a *app) bytesBefore(at time.Time, first, end int64) int64 {
 	size := a.log.FileSize()
 	return size * int64(sort.Search(int((end-1-first)/size), func(i int) bool {
-		begun, ok := a.log.Begun(first + int64(i+1)*size) // a file is as old as the first record after it
+		begun, ok := a.log.FileStartTime(first + int64(i+1)*size) // a file is as old as the first record after it
 		return !ok || begun.After(at)
 	}))
 }

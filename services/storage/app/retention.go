@@ -65,15 +65,15 @@ type retained struct{ *app }
 
 func (r retained) Dispatched() int64 { return r.dispatch.Dispatched().Load() }
 
-// Secure does not fail on a full disk: only the removal makes room, and Follow flushes right after it.
-func (r retained) Secure(offset int64) error {
-	if err := r.queues.Secure(min(offset, r.Dispatched())); !errors.Is(err, vfs.ErrNoSpace) {
+// FlushUpTo does not fail on a full disk: only the removal makes room, and DropRemoved flushes right after it.
+func (r retained) FlushUpTo(offset int64) error {
+	if err := r.queues.FlushUpTo(min(offset, r.Dispatched())); !errors.Is(err, vfs.ErrNoSpace) {
 		return err
 	}
 	return nil
 }
 
-func (r retained) Follow() error {
+func (r retained) DropRemoved() error {
 	first := r.log.FirstOffset()
 	r.damage.RemoveRepaired(0, first)
 	r.dispatch.DropBefore(first)

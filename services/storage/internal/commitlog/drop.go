@@ -59,9 +59,9 @@ func (l *Log) closeDropped(grace time.Duration) (err error) {
 	return err
 }
 
-// Begun returns the store time of the first record in the file at start, which has to be written completely; false
-// when that record is damaged or gone.
-func (l *Log) Begun(start int64) (time.Time, bool) {
+// FileStartTime returns the store time of the first record in the file at start, which has to be written completely;
+// false when that record is damaged or gone.
+func (l *Log) FileStartTime(start int64) (time.Time, bool) {
 	f, _, _ := l.acquire(start, 1)
 	if f == nil {
 		return time.Time{}, false

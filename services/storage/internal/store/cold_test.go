@@ -160,7 +160,7 @@ func TestColdReadersAreBoundedAndHoldUpNoOtherRead(t *testing.T) {
 // Replication, backups, scrubs and the indexes read by View.
 func TestViewsTakeNoPageFault(t *testing.T) {
 	r, disk := coldRig(t, 28, 256<<10)
-	if _, ok := r.log.Begun(0); !ok {
+	if _, ok := r.log.FileStartTime(0); !ok {
 		t.Error("the first record has no store time")
 	}
 	found := 0

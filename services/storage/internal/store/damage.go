@@ -17,8 +17,8 @@ type Inspector interface {
 	InspectOffset(offset int64) bool
 	// InspectMessage examines the unit at a queue offset and its record.
 	InspectMessage(q *queue.Queue, queueOffset int64)
-	// InspectStop is InspectMessage for a message at which a consumer stops. It reports whether damage is the cause.
-	InspectStop(q *queue.Queue, queueOffset int64) bool
+	// InspectStuckMessage inspects the message at which a consumer is stuck. It reports whether damage is the cause.
+	InspectStuckMessage(q *queue.Queue, queueOffset int64) bool
 }
 
 // noInspector is the Inspector of a store that was given none.
@@ -28,7 +28,7 @@ func (noInspector) InspectOffset(int64) bool { return false }
 
 func (noInspector) InspectMessage(*queue.Queue, int64) {}
 
-func (noInspector) InspectStop(*queue.Queue, int64) bool { return false }
+func (noInspector) InspectStuckMessage(*queue.Queue, int64) bool { return false }
 
 // errWrongUnit has the reason of a damaged record, so that callers treat both alike.
 var errWrongUnit = errdefs.New(errdefs.DataLoss, record.ErrCorrupt.Reason,
@@ -47,7 +47,7 @@ func outsideOfLog(u queue.Unit) error {
 // explainFailure has the message examined at which a read of a queue has failed. If the queue is damaged, the error
 // says so, because only then does a receive go on with its other messages.
 func (s *Store) explainFailure(q *queue.Queue, queueOffset int64, err error) error {
-	damaged := s.o.Inspector.InspectStop(q, queueOffset)
+	damaged := s.o.Inspector.InspectStuckMessage(q, queueOffset)
 	if !damaged || errdefs.ClassOf(err) == errdefs.DataLoss || errors.Is(err, ErrNoRecord) {
 		return err
 	}

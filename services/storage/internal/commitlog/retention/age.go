@@ -31,7 +31,7 @@ func (c *Cleaner) expiredAt(now time.Time, known *expiry, f Facts) int64 {
 		*known = expiry{}
 	}
 	for at := max(known.offset, f.First) + f.FileSize; at < f.Dispatched; at += f.FileSize {
-		begun, ok := c.log.Begun(at)
+		begun, ok := c.log.FileStartTime(at)
 		if !ok {
 			continue
 		}
@@ -57,7 +57,7 @@ func (c *Cleaner) findExpired(f *Facts, now time.Time) {
 		agreed, f.ClockAhead = c.expiredAt(g.Now.Add(clockTolerance), &c.expiredByPeer, *f), now.Sub(g.Now)
 	case g.Follows: // The store times in the log are readings of the master's clock.
 		agreed = f.First
-		if stored, ok := c.log.Begun(f.fileOf(f.Dispatched - 1)); ok {
+		if stored, ok := c.log.FileStartTime(f.fileOf(f.Dispatched - 1)); ok {
 			agreed = c.expiredAt(stored.Add(clockTolerance), &c.expiredByPeer, *f)
 		}
 	}

@@ -14,20 +14,18 @@ import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 )
 
-const (
-	// releaseTime is how long the space of a removed file may still count as used: a reader may hold the file, and btrfs
-	// frees blocks at its next commit.
-	releaseTime = 30 * time.Second
-)
+// releaseTime is how long the space of a removed file may still count as used: a reader may hold the file, and btrfs
+// frees blocks at its next commit.
+const releaseTime = 30 * time.Second
 
-// Log is the commit log. A truncation closes its marks and makes new ones.
+// Log is the commit log. A truncation closes its watermarks and makes new ones.
 type Log interface {
 	FirstOffset() int64
 	FileSize() int64
 	Written() *watermark.Mark
 	Flushed() *watermark.Mark
-	// Begun returns the store time of the first record in the file at start; false when it cannot be read.
-	Begun(start int64) (time.Time, bool)
+	// FileStartTime returns the store time of the first record in the file at start; false when it cannot be read.
+	FileStartTime(start int64) (time.Time, bool)
 	// Space returns the bytes of the log's files, and the used and the free bytes of their disk.
 	Space() (own, used, free int64, err error)
 	// DropBefore removes files and returns the new first offset. It also frees those whose last reader has left.
@@ -38,10 +36,10 @@ type Log interface {
 type Indexes interface {
 	// Dispatched returns the offset up to which they are built.
 	Dispatched() int64
-	// Secure makes sure that they do not need the log before offset again after a crash.
-	Secure(offset int64) error
-	// Follow removes what points before the first offset of the log.
-	Follow() error
+	// FlushUpTo flushes the indexes, so that no recovery needs the log before offset.
+	FlushUpTo(offset int64) error
+	// DropRemoved removes the entries that point before the first offset of the log.
+	DropRemoved() error
 }
 
 // Holds tell which parts of the log must not be removed yet.
@@ -62,7 +60,7 @@ type Options struct {
 	// Archived returns the first offset that the archive lacks, or None, and waits for a second at most. It is called
 	// while the files before the offset due are to go. It is nil without an archive.
 	Archived func(due int64) int64
-	// ArchiveGrace is how long files may wait for the archive before that is reported. A node has to look first.
+	// ArchiveGrace is how long files may wait for the archive before that is reported. A listing takes time.
 	ArchiveGrace time.Duration
 	Log          *slog.Logger
 	Meter        metric.Meter
@@ -156,7 +154,7 @@ func (c *Cleaner) Round(ctx context.Context) {
 		c.o.Log.WarnContext(ctx, "files that are due stay", "reason", s.Reason, "bytes", s.HeldBytes, "remedy", s.Remedy)
 	}
 	if first := c.log.FirstOffset(); first < c.indexes.Dispatched() {
-		if at, ok := c.log.Begun(first); ok {
+		if at, ok := c.log.FileStartTime(first); ok {
 			s.Oldest = at
 		}
 	}
@@ -188,14 +186,14 @@ func (c *Cleaner) clean(ctx context.Context, s *State) error {
 	}
 	if n := first - f.First; n > 0 {
 		s.HeldBytes -= n
-		c.report(ctx, s, d, f, n)
+		c.reportRemoval(ctx, s, d, f, n)
 		if !c.otherFilesSize.valid() {
 			c.otherFilesSize = cachedValue{others, time.Now().Add(releaseTime)}
 		}
 	}
 	s.Reason, s.Remedy = d.Reason, remedy(d.Reason, f, peer)
 	if first > c.indexesFirst {
-		if err := c.indexes.Follow(); err != nil {
+		if err := c.indexes.DropRemoved(); err != nil {
 			return err
 		}
 		c.indexesFirst = first
@@ -230,7 +228,7 @@ func (c *Cleaner) measureSpace(f *Facts) (others int64, err error) {
 	return others, err
 }
 
-// decide applies the rule. Only when files are to go does it secure the indexes and look for waiting messages.
+// decide applies the rule. Only when files are to go does it flush the indexes and look for waiting messages.
 func (c *Cleaner) decide(ctx context.Context, f *Facts) (d Decision, err error) {
 	if d = Decide(c.o.Policy, *f); d.First == f.First {
 		return d, nil
@@ -242,7 +240,7 @@ func (c *Cleaner) decide(ctx context.Context, f *Facts) (d Decision, err error) 
 		f.ArchiveNeeds = c.o.Archived(due)
 		d = Decide(c.o.Policy, *f)
 	}
-	if err = c.indexes.Secure(d.First + d.HeldBytes); err != nil {
+	if err = c.indexes.FlushUpTo(d.First + d.HeldBytes); err != nil {
 		return d, err
 	}
 	if f.FirstWaiting, err = c.holds.Waiting(ctx, due, f.Expired-f.UnconfirmedBytes); err != nil {
@@ -251,8 +249,8 @@ func (c *Cleaner) decide(ctx context.Context, f *Facts) (d Decision, err error) 
 	return Decide(c.o.Policy, *f), nil
 }
 
-// report counts and logs the removal of n bytes.
-func (c *Cleaner) report(ctx context.Context, s *State, d Decision, f Facts, n int64) {
+// reportRemoval counts and logs the removal of n bytes.
+func (c *Cleaner) reportRemoval(ctx context.Context, s *State, d Decision, f Facts, n int64) {
 	c.removed.Add(ctx, n, byCause(d.Cause))
 	s.Removed += n
 	log := c.o.Log.With("cause", d.Cause, "files", n/f.FileSize, "first", f.First+n, "disk_free", f.Free)

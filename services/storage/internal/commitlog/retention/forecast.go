@@ -90,8 +90,7 @@ func (t *Trend) Forecast(p Policy, d Disk) (in time.Duration, rate int64) {
 	return 0, 0
 }
 
-// removableBytes returns how many bytes the policy can have removed after a time in which the log has taken written
-// bytes.
+// removableBytes returns how many bytes the policy can remove within a time in which the log grows by written bytes.
 func (p Policy) removableBytes(d Disk, after time.Duration, written int64) (n int64) {
 	removable := max(d.Length+written-d.FileSize, 0) // the last file stays
 	switch {

@@ -78,15 +78,15 @@ func (w *world) Space() (_, _, _ int64, _ error) { return 1000 - w.first, w.used
 
 func (w *world) DropBefore(to int64) (int64, error) { w.first = to; return to, nil }
 func (w *world) Dispatched() int64                  { return w.mark.Load() }
-func (w *world) Secure(int64) error                 { return w.secure() }
-func (w *world) Follow() error                      { w.indexed = w.first; return nil }
+func (w *world) FlushUpTo(int64) error              { return w.secure() }
+func (w *world) DropRemoved() error                 { w.indexed = w.first; return nil }
 func (w *world) Peer() (_, _ int64)                 { return w.lacks, 7 }
 func (w *world) Waiting(_ context.Context, due, _ int64) (int64, error) {
 	w.moved = due
 	return w.undelivered, nil
 }
 
-func (w *world) Begun(start int64) (time.Time, bool) {
+func (w *world) FileStartTime(start int64) (time.Time, bool) {
 	return w.began.Add(time.Duration(start/100) * time.Hour), start != w.damaged
 }
 

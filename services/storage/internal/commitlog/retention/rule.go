@@ -9,7 +9,7 @@ import (
 // None is the offset that stands for "nothing is held back".
 const None int64 = math.MaxInt64
 
-// Why files that are due stay.
+// These reasons say why files stay although they are due for removal.
 const (
 	ReasonPeerLacks     = "PEER_LACKS"
 	ReasonMessagesWait  = "MESSAGES_WAIT"
@@ -20,14 +20,14 @@ const (
 	ReasonFailed        = "REMOVAL_FAILED"
 )
 
-// Why files are due.
+// These causes say why files are due for removal.
 const (
 	ByAge  = "age"
 	BySize = "size"
 	ByDisk = "disk"
 )
 
-// spareFiles is the room below which a disk leaves no choice: for the next file, and for the indexes to grow.
+// spareFiles is the free space, in log files, that the next file and the indexes need. Below it, the disk is full.
 const spareFiles = 2
 
 // MinFiles is the least Policy.Size, in files. With less a message could be removed a moment after its put.
@@ -37,11 +37,11 @@ const MinFiles = 2
 type Policy struct {
 	// Age is the time after its last message at which a file expires.
 	Age time.Duration
-	// Hours of the day, in local time, in which expired files go; none: in all.
+	// Hours are the local hours of the day in which expired files are removed. Empty means all hours.
 	Hours []int
-	// AnyHourAbove is the use of the disk, percent, above which expired files go in any hour.
+	// AnyHourAbove is the disk usage in percent above which expired files are removed in any hour.
 	AnyHourAbove int
-	// ForceAbove is the use of the disk, percent, above which files go that have not expired.
+	// ForceAbove is the disk usage in percent above which even unexpired files are removed.
 	ForceAbove int
 	// Size bounds the log, bytes. Below MinFiles it removes nothing.
 	Size int64
@@ -64,7 +64,8 @@ type Facts struct {
 	Used, Free int64
 	// Dispatched is the offset up to which the log is durable and in the indexes.
 	Dispatched int64
-	// PeerNeeds is the first offset that a peer in sync lacks, Waiting the first undelivered message's offset; or None.
+	// PeerNeeds is the first offset that an in-sync peer lacks. FirstWaiting is the offset of the first undelivered
+	// message. Both may be None.
 	PeerNeeds, FirstWaiting int64
 	// ArchiveNeeds is the first offset that the archive lacks, or None.
 	ArchiveNeeds int64
@@ -75,7 +76,7 @@ type Decision struct {
 	// First is the new first offset of the log. Cause is the first of ByAge, BySize and ByDisk that asks for as much.
 	First int64
 	Cause string
-	// HeldBytes bytes are due as well, and stay for Reason.
+	// HeldBytes is the size of the files that are also due, but stay for Reason.
 	HeldBytes int64
 	Reason    string
 	// Overridden is the reason of a hold that gives way to a full disk.
@@ -84,7 +85,7 @@ type Decision struct {
 
 // Decide applies the policy. The file with the last message always stays.
 func Decide(p Policy, f Facts) Decision {
-	room := f.First // up to here files have to go for the log to go on
+	room := f.First // the files below this offset must be removed, or the disk is full
 	if f.Used+f.Free > 0 {
 		room = f.firstAfterFreeing(spareFiles*f.FileSize - f.Free)
 	}

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// Dir is the folder of kept ranges within the store's folder.
+	// Dir is the folder of saved ranges within the store's folder.
 	Dir       = "rollback"
 	copyPiece = 1 << 20
 )
@@ -115,7 +115,7 @@ func sameBytes(in io.ReaderAt, f *mappedfile.File, from, n int64) (bool, error) 
 	return true, nil
 }
 
-// ErrFull says that what a truncation would take away does not fit into the space for it. Nothing was truncated.
+// ErrFull says that the bytes to be saved exceed the limit of the rollback folder. Nothing was truncated.
 var ErrFull = errdefs.New(errdefs.ResourceExhausted, "ROLLBACK_FULL", "the bytes to be truncated do not fit into the rollback folder").
 	WithRemedy("look at the kept ranges and remove old ones, or raise ha.rollbackKeep")
 
@@ -246,7 +246,7 @@ func List(fsys vfs.FS, root string) ([]SavedRange, error) {
 	}
 	var all []SavedRange
 	for _, info := range infos {
-		k, ok := parseKept(info.Name)
+		k, ok := parseRangeName(info.Name)
 		if !ok || !info.Dir {
 			continue
 		}
@@ -258,7 +258,7 @@ func List(fsys vfs.FS, root string) ([]SavedRange, error) {
 	return all, nil
 }
 
-func parseKept(name string) (SavedRange, bool) {
+func parseRangeName(name string) (SavedRange, bool) {
 	parts := strings.Split(name, "-")
 	if len(parts) != 3 && len(parts) != 4 {
 		return SavedRange{}, false

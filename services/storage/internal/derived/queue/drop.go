@@ -60,8 +60,8 @@ func (s *Set) searchMins(first int64) map[*Queue]minSearch {
 	return found
 }
 
-// Secure makes the units of all messages before the log offset durable, unless they are.
-func (s *Set) Secure(offset int64) error {
+// FlushUpTo makes the units of all messages before the log offset durable, unless they are.
+func (s *Set) FlushUpTo(offset int64) error {
 	s.flushing.Lock()
 	defer s.flushing.Unlock()
 	if at := s.Dispatched(); at < offset {

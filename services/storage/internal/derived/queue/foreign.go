@@ -191,7 +191,7 @@ func (q *Queue) truncateForeign(offset int64) error {
 		}
 	}
 	if err != nil || !q.foreign {
-		q.files.Disown()
+		q.files.Deselect()
 		return err
 	}
 	if q.lastEnd > 0 {

@@ -262,7 +262,7 @@ func (q *Queue) fallBack(lo, at int64) error {
 // setEnd records that the queue ends at a queue offset. Without a unit it is as good as unknown.
 func (q *Queue) setEnd(lo, at int64) error {
 	if at == lo {
-		q.files.Disown()
+		q.files.Deselect()
 		return nil
 	}
 	end, err := q.endBefore(at)

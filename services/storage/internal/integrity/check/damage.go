@@ -20,8 +20,7 @@ const (
 	ByScrub    = "scrub"
 	ByDisk     = "disk" // the disk could not read the place
 	ByRead     = "read"
-	// ByConsumer is shown while a consumer is stuck at the place. The status then reports a problem, and not only a
-	// remark.
+	// ByConsumer is shown while a consumer is stuck at the place. The status then reports a problem.
 	ByConsumer = "consumer"
 )
 
@@ -124,8 +123,7 @@ func (b *DamageList) covers(offset int64) bool {
 	return false
 }
 
-// recordConsumerStop records that a consumer is stuck at a unit or its record, and reports whether that is known
-// damage.
+// recordConsumerStop records that a consumer is stuck at a unit or its record. It returns false for unknown damage.
 func (b *DamageList) recordConsumerStop(unit string, offset int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -4,10 +4,10 @@
 //	package offline: a store that is stopped ──┐
 //	Scrubber: a log in use, at a bounded rate ─┴─▶ Records ─▶ Finding, Finding, ... Result
 //
-//	  record ─▶ record ─▶ ? ─▶ record      the next sound record is searched for; what lies between is damage
+//	  record ─▶ record ─▶ ? ─▶ record      the next valid record is searched for; what lies between is damage
 //	    │         │             │
 //	  unit k    unit k+1      unit k+3     each record is compared with the unit with its queue offset, and
-//	                 unit k+2 ─▶ ?         a unit that no record has met with the log
+//	                 unit k+2 ─▶ ?         a unit without a record is looked up in the log
 //
 // A record is valid if its lengths agree, its checksums are right, and its PHYSICALOFFSET is its log offset. Other
 // bytes are damage if a valid record follows them, or if the log is known to be longer. Otherwise they are a torn

@@ -7,15 +7,15 @@ type Kind uint8
 
 // Kinds. The numbers of the first four match the numbers on the wire.
 const (
-	// BadRecord: a range of the log begins with no valid record.
+	// BadRecord is a range of the log that does not begin with a valid record.
 	BadRecord Kind = iota + 1
-	// UnitWrong: a queue's unit does not describe the record that has its queue offset.
+	// UnitWrong says that a queue's unit does not describe the record that has its queue offset.
 	UnitWrong
-	// UnitMissing: a record has no unit in its queue.
+	// UnitMissing says that a record has no unit in its queue.
 	UnitMissing
-	// UnitStray: a unit points to no record of its queue, and the log has none with its queue offset.
+	// UnitStray says that a unit points to no record of its queue, and the log has none with its queue offset.
 	UnitStray
-	// BadFile: a file of the folder is missing, has the wrong length, cannot be read, or contradicts another.
+	// BadFile says that a file is missing, has the wrong length, cannot be read, or contradicts another.
 	BadFile
 	// TornEnd is the rest of a write that a crash has interrupted, after the last complete record.
 	TornEnd

@@ -68,8 +68,7 @@ func (g *FolderWatch) Run(ctx context.Context) error {
 	}
 }
 
-// checkFolder returns ErrFolderGone when the folder is gone. A folder that cannot be read is not gone: its users report
-// the error.
+// checkFolder returns ErrFolderGone when the folder is gone. It leaves other errors to the folder's users.
 func (g *FolderWatch) checkFolder() error {
 	if e := g.gone.Load(); e != nil {
 		return e
@@ -112,7 +111,7 @@ func (g *FolderWatch) explainMissing(err error) error {
 	return err
 }
 
-// Err is ErrFolderGone once that was noticed.
+// Err returns ErrFolderGone once the watch has noticed that the folder is gone.
 func (g *FolderWatch) Err() error {
 	if e := g.gone.Load(); e != nil {
 		return e

@@ -46,8 +46,8 @@ func (i *Inspector) InspectMessage(q *queue.Queue, queueOffset int64) {
 	i.inspect(func(ctx context.Context) (Finding, bool) { return i.scrubber.DamageOf(ctx, q, queueOffset) })
 }
 
-// InspectStop is InspectMessage for a message at which a consumer stops. It reports whether damage is the cause.
-func (i *Inspector) InspectStop(q *queue.Queue, queueOffset int64) bool {
+// InspectStuckMessage inspects the message at which a consumer is stuck. It reports whether damage is the cause.
+func (i *Inspector) InspectStuckMessage(q *queue.Queue, queueOffset int64) bool {
 	unit := Finding{Kind: UnitWrong, Topic: q.Topic(), QueueID: q.ID(), QueueOffset: queueOffset}
 	offset := logOffsetOf(q, queueOffset)
 	if i.damage.recordConsumerStop(unit.Place(), offset) { // A consumer asks for a damaged message again and again.

@@ -28,6 +28,6 @@ func newMetrics(m metric.Meter) (*metrics, error) {
 
 func (m *metrics) read(n int64) { m.bytes.Add(context.Background(), n) }
 
-func (m *metrics) damage(k Kind) {
+func (m *metrics) countDamage(k Kind) {
 	m.damages.Add(context.Background(), 1, metric.WithAttributes(attribute.String("kind", k.String())))
 }

@@ -16,7 +16,7 @@ type Queue interface {
 	Min() int64
 	// Recreated returns the log offset at which the queue is known to have begun again at queue offset 0, else 0.
 	Recreated() int64
-	// Read returns how many units from a queue offset on it has read; queue.ErrOutOfRange outside of the queue.
+	// Read reads units from a queue offset on and returns their number, or queue.ErrOutOfRange outside the queue.
 	Read(from int64, dst []queue.Unit) (int, error)
 }
 
@@ -155,7 +155,7 @@ func (m *unitMatcher) isOfDeletedTopic(ctx context.Context, t *queueCursor, offs
 	if first && t.q.Min() == 0 && !queue.IsLight(t.q.Topic()) {
 		u, err := t.unit(0)
 		if err == nil && u.Offset > offset {
-			t.firstRecordAt, err = m.w.firstOf(ctx, t.q, u.Offset)
+			t.firstRecordAt, err = m.w.verifyQueueStart(ctx, t.q, u.Offset)
 		}
 		if err != nil {
 			return false, err
@@ -334,10 +334,9 @@ func (m *unitMatcher) finish(ctx context.Context) error {
 			if u.Blank() {
 				continue
 			}
-			if more, err := m.checkUnmatchedUnit(ctx, t, u, true); err != nil || !more {
-				if err != nil {
-					return err
-				}
+			if more, err := m.checkUnmatchedUnit(ctx, t, u, true); err != nil {
+				return err
+			} else if !more {
 				break
 			}
 		}

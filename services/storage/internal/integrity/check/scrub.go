@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 )
 
-// DefaultRate is how much of the log a scrub reads in a second by default, bytes.
+// DefaultRate is how many bytes of the log a scrub reads in a second by default.
 const DefaultRate = 64 << 20
 
 // ErrLogTruncated says that the log was truncated while it was read.
@@ -52,7 +52,7 @@ func NewScrubber(
 
 // ScrubOptions configure one scrub.
 type ScrubOptions struct {
-	// From is lowered to the start of its file, 0 is the log's first offset. To 0 is the log's end now.
+	// From is rounded down to the start of its file. Zero values stand for the log's first offset and current end.
 	From, To int64
 	Rate     int64 // bytes of the log in a second; 0: DefaultRate
 	Emit     func(Finding) error
@@ -89,7 +89,7 @@ func (s *Scrubber) Run(ctx context.Context, o ScrubOptions) (ScrubResult, error)
 				return nil
 			}
 			out.Damages++
-			s.metrics.damage(f.Kind)
+			s.metrics.countDamage(f.Kind)
 			return o.Emit(f)
 		},
 	}

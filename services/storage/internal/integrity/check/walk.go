@@ -28,14 +28,14 @@ type Options struct {
 	// OpenEnded says that the log may end before To; the caller judges the bytes after its last valid record. Otherwise
 	// those bytes are damage, unless they are a record that reaches beyond To.
 	OpenEnded bool
-	// Queues to be compared with the records; nil: none. Levels are those that the units were made with.
+	// Queues, unless nil, are compared with the records. Levels are the delay levels of their units.
 	Queues Queues
 	Levels record.DelayLevels
 	// FromLogStart says that From is the log's first offset, so that every unit must have its record.
 	FromLogStart bool
-	// Dispatched: every record that ends at or below it must have its unit.
+	// Dispatched is the log offset up to which every record must have its unit.
 	Dispatched int64
-	// Emit takes what is found; an error ends the walk.
+	// Emit is called with each finding; an error ends the walk.
 	Emit func(Finding) error
 	// Progress, where it is not nil, is called at the start and every 64 KiB with the offset of the walk.
 	Progress func(offset int64)
@@ -56,7 +56,7 @@ type Result struct {
 	Undispatched int64 // records after Dispatched: they need no unit yet
 }
 
-// Records checks every record of [From, To), and the units of those.
+// Records checks every record of [From, To), and its unit.
 func Records(ctx context.Context, log Log, o Options) (Result, error) {
 	w := &walk{
 		log: log, o: o, at: o.From,
@@ -138,10 +138,10 @@ func (w *walk) checkCurrent(ctx context.Context) (size int64, kind record.Kind, 
 	n := room
 	if len(b) >= record.BlankSize {
 		rest := fileEnd(w.log, w.at) - w.at
-		claim := int64(int32(binary.BigEndian.Uint32(b)))
+		declared := int64(int32(binary.BigEndian.Uint32(b)))
 		switch magic := binary.BigEndian.Uint32(b[posMagic:]); {
-		case magic == record.MagicBlank && claim != rest:
-			return 0, 0, &record.CorruptError{Offset: w.at, Field: "blankSize", Want: rest, Got: claim}, nil
+		case magic == record.MagicBlank && declared != rest:
+			return 0, 0, &record.CorruptError{Offset: w.at, Field: "blankSize", Want: rest, Got: declared}, nil
 		case magic == record.MagicBlank:
 			return rest, record.Blank, nil, nil
 		case len(b) < headerSize:
@@ -150,10 +150,10 @@ func (w *walk) checkCurrent(ctx context.Context) (size int64, kind record.Kind, 
 		case !isRecord(b, w.at):
 			at := int64(binary.BigEndian.Uint64(b[posOffset:]))
 			return 0, 0, &record.CorruptError{Offset: w.at, Field: "physicalOffset", Want: w.at, Got: at}, nil
-		case claim > room || claim > maxRecord:
-			return 0, 0, &record.CorruptError{Offset: w.at, Field: "totalSize", Want: room, Got: claim}, nil
+		case declared > room || declared > maxRecord:
+			return 0, 0, &record.CorruptError{Offset: w.at, Field: "totalSize", Want: room, Got: declared}, nil
 		default:
-			n = max(claim, headerSize)
+			n = max(declared, headerSize)
 		}
 	}
 	if b, err = w.buffer.peek(ctx, w.at, n); err != nil {
@@ -253,11 +253,11 @@ func (w *walk) looksLikeRecord(ctx context.Context, offset int64) (bool, error) 
 
 // finishAtTail ends the walk where no valid record follows. last is the end of the non-zero bytes there.
 func (w *walk) finishAtTail(ctx context.Context, f Finding, last int64) error {
-	claim, err := w.declaredSize(ctx)
+	declared, err := w.declaredSize(ctx)
 	if err != nil {
 		return err
 	}
-	if w.at < w.o.To && (claim == 0 || w.o.OpenEnded || w.at+claim <= w.o.To) {
+	if w.at < w.o.To && (declared == 0 || w.o.OpenEnded || w.at+declared <= w.o.To) {
 		f.End = w.o.To
 		w.pending = append(w.pending, f)
 	}
@@ -267,7 +267,7 @@ func (w *walk) finishAtTail(ctx context.Context, f Finding, last int64) error {
 	w.res.Tail = w.pending[0]
 	w.res.Tail.End = max(last, w.res.Tail.Offset)
 	if len(w.pending) == 1 {
-		w.res.TailRecordSize = claim
+		w.res.TailRecordSize = declared
 	}
 	return nil
 }
@@ -334,8 +334,8 @@ func (w *walk) isValidAt(ctx context.Context, offset int64) (bool, error) {
 	return w.viewAt(ctx, offset, &v)
 }
 
-// firstOf returns offset when a valid record of q with queue offset 0 begins there, else 0.
-func (w *walk) firstOf(ctx context.Context, q Queue, offset int64) (int64, error) {
+// verifyQueueStart returns offset when a valid record of q with queue offset 0 begins there, else 0.
+func (w *walk) verifyQueueStart(ctx context.Context, q Queue, offset int64) (int64, error) {
 	if offset >= w.o.To {
 		return 0, nil
 	}

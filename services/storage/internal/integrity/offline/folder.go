@@ -154,7 +154,7 @@ func (f *folder) check(ctx context.Context) (err error) {
 	}
 	f.r.End, f.r.Records, f.r.Units, f.r.Undispatched = res.End, res.Records, res.Units, res.Undispatched
 	for _, judge := range []func() error{
-		f.reportBeyond, func() error { return f.checkLogEnd(res) }, f.checkSavedState,
+		f.reportUnitsBeyondEnd, func() error { return f.checkLogEnd(res) }, f.checkSavedState,
 		func() error { return f.checkSummary(queues) }, f.listSavedRanges,
 		func() error { return f.checkKeyIndex(ctx) },
 	} {

@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 )
 
-// logFiles reads the files of a log. What is missing or cannot be read is zeros, and was reported.
+// logFiles reads the files of a log. Missing and unreadable bytes are reported, and read as zeros.
 type logFiles struct {
 	fsys         vfs.FS
 	dir          string
@@ -134,14 +134,14 @@ func (l *logFiles) ReadAt(ctx context.Context, p []byte, offset int64) error {
 		n := min(int64(len(p)), page-offset%page)
 		if err := readAll(l.open, p[:n], offset-start); err != nil {
 			clear(p[:n])
-			l.cannotRead(offset, offset+n, err)
+			l.addUnreadable(offset, offset+n, err)
 		}
 		p, offset = p[n:], offset+n
 	}
 	return nil
 }
 
-func (l *logFiles) cannotRead(from, to int64, err error) {
+func (l *logFiles) addUnreadable(from, to int64, err error) {
 	if n := len(l.unreadable); n > 0 && from <= l.unreadable[n-1].End && to > l.unreadable[n-1].End {
 		l.unreadable[n-1].End = to
 	} else if n == 0 || from >= l.unreadable[n-1].End || to <= l.unreadable[n-1].Offset {

@@ -13,14 +13,13 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// logFile is a file of the log: the offset that its name says, and its length, bytes.
+// logFile has the offset in a log file's name, and the file's length in bytes.
 type logFile struct{ start, size int64 }
 
 // fileSizeAlignment divides the length of a log file, unless it was truncated or the config names an odd size.
 const fileSizeAlignment = 4 << 10
 
-// CheckSizes refuses a file of the log that was truncated, before a start takes its length for the length of all files:
-// a log of smaller files would begin on it.
+// CheckSizes refuses a truncated log file, whose length a start would otherwise take for the size of all files.
 func CheckSizes(fsys vfs.FS, root string) error {
 	// What cannot be read is ignored here; the start reports it.
 	f := folder{fsys: fsys, root: root}
@@ -100,8 +99,8 @@ func (f *folder) reportTruncated(name string, file logFile, want int64) error {
 	return f.reportDamage(name, "was truncated: it has %d bytes and must have %d", file.size, want)
 }
 
-// reportBeyond reports the units that point into what a truncated file has lost.
-func (f *folder) reportBeyond() error {
+// reportUnitsBeyondEnd reports the units that point into what a truncated file has lost.
+func (f *folder) reportUnitsBeyondEnd() error {
 	if f.unitsBeyondEnd == 0 {
 		return nil
 	}

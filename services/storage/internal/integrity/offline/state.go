@@ -38,7 +38,7 @@ type savedState struct {
 
 func (f *folder) readState() error {
 	for _, read := range []func() error{
-		f.readCheckpoint, f.readLineage, f.readSummary, f.readRecreated, f.readStarts, f.readPending,
+		f.readCheckpoint, f.readLineage, f.readSummary, f.readRecreated, f.readQueueStarts, f.readIntents,
 	} {
 		if err := read(); err != nil {
 			return err
@@ -137,7 +137,7 @@ func (f *folder) readSummary() error {
 	return nil
 }
 
-// readRecreated follows readSummary: like a start, it drops a summary that does not go with the list.
+// readRecreated runs after readSummary. Like a start, it drops a summary that does not cover the recreated queues.
 func (f *folder) readRecreated() error {
 	list, err := summary.LoadRecreated(f.fsys, f.root)
 	switch {
@@ -153,7 +153,7 @@ func (f *folder) readRecreated() error {
 	return f.remark(summary.RecreatedFile, "does not go with the summary: the next start builds the queues anew")
 }
 
-func (f *folder) readStarts() error {
+func (f *folder) readQueueStarts() error {
 	data, err := f.readChecksummed(summary.StartsFile)
 	if err != nil || data == nil {
 		return err
@@ -164,7 +164,7 @@ func (f *folder) readStarts() error {
 	return nil
 }
 
-func (f *folder) readPending() error {
+func (f *folder) readIntents() error {
 	c, err := truncation.Pending(f.fsys, f.root)
 	if err != nil {
 		return f.reportDamage(truncationFile, "%v", err)
@@ -193,7 +193,7 @@ func (f *folder) checkLogEnd(res check.Result) error {
 	if f.state.interrupted {
 		return nil
 	}
-	tail, claim := res.Tail, res.TailRecordSize
+	tail, tailSize := res.Tail, res.TailRecordSize
 	if f.log.files == 0 {
 		if f.state.byTandem && f.state.flushed > 0 {
 			return f.reportDamage("commitlog", "is empty, and was durable up to %d", f.state.flushed)
@@ -202,7 +202,7 @@ func (f *folder) checkLogEnd(res check.Result) error {
 	}
 	lost := f.state.byTandem && f.state.flushed > res.End
 	part := f.state.flushed - res.End
-	if lost && (part < claim || part < 8) { // a slave may stop inside of a record
+	if lost && (part < tailSize || part < 8) { // a slave may stop inside of a record
 		f.r.End, lost = f.state.flushed, false
 		if tail.End <= f.state.flushed {
 			return nil

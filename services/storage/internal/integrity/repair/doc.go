@@ -2,10 +2,10 @@
 //
 //	scrub ─▶ [from, to) of a bad record ──┐      or a range that an operator names, widened to complete records
 //	                                      ▼
-//	  ask the source: its epochs, end, file size      ── parts in front of `to`?          HISTORY_DIFFERS
+//	  ask the source: its epochs, end, file size      ── diverges before `to`?            HISTORY_DIFFERS
 //	  checksums of the bytes before and after         ── differ?                          HISTORY_DIFFERS
-//	  fetch a piece of complete records                  ── not sound, not at their place?   SOURCE_DAMAGED
-//	  its checksum, asked for apart                   ── differs?                         SOURCE_CHANGED
+//	  fetch a piece of complete records                  ── invalid, or at a wrong offset?   SOURCE_DAMAGED
+//	  its checksum, in another call                   ── differs?                         SOURCE_CHANGED
 //	  commitlog.Overwrite: the old bytes kept, the new ones durable ─▶ derived.Repair: units ─▶ flush
 //
 // Each piece is made durable before the next one. A refusal leaves the rest of its range as it is. The epochs show that

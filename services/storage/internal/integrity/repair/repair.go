@@ -32,10 +32,10 @@ type RangeResult struct {
 	Changed    int64    // bytes that were, or with DryRun would be, replaced
 	Units      int      // units that were written again
 	SavedFiles []string // the files below repair/ that have the old bytes
-	Err        error    // why it, or the rest of it, was left as it is
+	Err        error    // why the range, or the rest of it, was not repaired
 }
 
-// Summary adds up ranges.
+// Summary adds up the RangeResults of a repair.
 type Summary struct {
 	Repaired, Unrepaired int64
 	Changed, Units       int64
@@ -57,8 +57,8 @@ type job struct {
 
 type logRange struct{ from, to int64 }
 
-// Repair carries out r. An error means that the repair could not begin or not finish. Ranges that were left as they are, each for its
-// own reason, are passed to OnRange.
+// Repair carries out r. An error means that the repair could not begin or not finish. A range that cannot be repaired
+// is passed to OnRange with its own error.
 func (k *Repairer) Repair(ctx context.Context, r Request) (Summary, error) {
 	if !k.busy.TryLock() {
 		return Summary{}, ErrBusy

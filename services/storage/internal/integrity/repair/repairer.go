@@ -18,24 +18,24 @@ import (
 
 // Errors.
 var (
-	// ErrBusy: another scrub or repair runs.
+	// ErrBusy says that another scrub or repair runs.
 	ErrBusy = errdefs.New(errdefs.Aborted, "ALREADY_CHECKING", "another scrub or repair is under way on this node").
 		WithRemedy("wait until it has ended, or end it")
-	// ErrHistoryDiffers: the source's log is not this one's there.
+	// ErrHistoryDiffers says that the source's log has diverged from the local log in the range.
 	ErrHistoryDiffers = errdefs.New(errdefs.FailedPrecondition, "HISTORY_DIFFERS", "the source has another history there").
 				WithRemedy("name a node that has followed the same master; `tandemctl status` shows the epochs of each")
-	// ErrWrongCluster: the source belongs to another group.
+	// ErrWrongCluster says that the source belongs to another broker group.
 	ErrWrongCluster = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWrongCluster, "the source belongs to another cluster or broker").
 			WithRemedy("name a node of this one's group as the source")
-	// ErrSourceLacks: the source does not have the range.
+	// ErrSourceLacks says that the source does not have the range.
 	ErrSourceLacks = errdefs.New(errdefs.OutOfRange, "SOURCE_LACKS", "the source does not have these bytes").
 			WithRemedy("name a node that has, or wait until it has caught up")
-	// ErrDamaged: the source's bytes are no valid records.
+	// ErrDamaged says that the source's bytes are not valid records.
 	ErrDamaged = errdefs.New(errdefs.DataLoss, "SOURCE_DAMAGED", "the source's bytes are damaged too").
 			WithRemedy("repair the source from a third node, or name that one")
-	// ErrChanged: what arrived is not what the source says it has.
+	// ErrChanged says that the fetched bytes do not match the source's checksum.
 	ErrChanged = errdefs.New(errdefs.Aborted, "SOURCE_CHANGED", "what arrived is not what the source has").WithRemedy("run it again")
-	// ErrNoRecord: a unit points to no record and the log has none for it.
+	// ErrNoRecord says that the log has no record for a queue's unit.
 	ErrNoRecord = errdefs.New(errdefs.DataLoss, "UNIT_WITHOUT_RECORD", "the log has no record for this unit").
 			WithRemedy("stop the node, remove the folder of the queue and start it: the queue is built anew from the log")
 )
@@ -57,7 +57,7 @@ type Log interface {
 
 // Queues are the consume queues.
 type Queues interface {
-	// Repair writes the units of the records in [from, to) anew where they are not right, durably, and returns how many.
+	// Repair durably rewrites the wrong units of the records in [from, to), and returns their number.
 	Repair(from, to int64) (int, error)
 }
 
@@ -103,7 +103,7 @@ func New(o Options, log Log) (*Repairer, error) {
 	return &Repairer{o: o, log: log, metrics: m}, nil
 }
 
-// Scrub is check.Scrubber.Run; ErrBusy when another one runs.
+// Scrub checks the log and updates the list of known damage. It returns ErrBusy during another scrub or repair.
 func (k *Repairer) Scrub(ctx context.Context, s check.ScrubOptions) (check.ScrubResult, error) {
 	if !k.busy.TryLock() {
 		return check.ScrubResult{}, ErrBusy

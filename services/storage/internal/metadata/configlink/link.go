@@ -22,17 +22,17 @@ import (
 const (
 	probeEvery, probeSoon = 500 * time.Millisecond, 20 * time.Millisecond
 	probeTimeout          = 2 * time.Second
-	// grace is how long a config sync node may take to lead or to follow: it waits 3 s for peers that are away.
-	grace = 5 * time.Second
+	// roleGrace is how long a config sync node may take to lead or to follow: it waits 3 s for peers that are away.
+	roleGrace = 5 * time.Second
 )
 
-// Role is what the storage is at one moment.
+// Role is a snapshot of the storage's role in its broker group.
 type Role struct {
 	// Epoch is the epoch in which the storage accepts writes, or 0.
 	Epoch int64
-	// Follows: it is a slave with a link, in a group with ha.peers.
+	// Follows says that the storage is a connected slave, in a broker group with ha.peers.
 	Follows bool
-	// LogID identifies the log; 0: it has no message.
+	// LogID identifies the log. It is 0 while the log has no message.
 	LogID uint64
 	// Generation belongs to the highest epoch which the storage has followed or promised.
 	Generation int64
@@ -48,7 +48,7 @@ type Table interface {
 type Options struct {
 	Cluster, BrokerName string
 	NodeID              int64
-	// Address is configsync.address; empty: there is none, and Run is not called.
+	// Address is configsync.address. If it is empty, Run is not called.
 	Address string
 	// FetchStatus returns the status of the node at Address.
 	FetchStatus func(context.Context) (*configsyncv1.StatusResponse, error)
@@ -103,7 +103,7 @@ func New(o Options) (*Link, error) {
 	return l, set.Err()
 }
 
-// ConfigSync returns what elections need to know.
+// ConfigSync returns the state of the config sync node, for elections.
 func (l *Link) ConfigSync() epoch.ConfigSync {
 	if l.o.Address == "" {
 		return epoch.ConfigSync{State: epoch.SyncNotConfigured}
@@ -132,7 +132,7 @@ func (l *Link) ActingMaster() *configsyncv1.StandIn {
 	return l.actingMaster
 }
 
-// OnWatcherChange records that the config sync node at addr begins or ends to take its role from this storage.
+// OnWatcherChange records that the config sync node at addr starts or stops taking its role from this storage.
 func (l *Link) OnWatcherChange(addr string) {
 	if l.o.Address == "" {
 		l.publish(tableNotUsedReport(addr))
@@ -190,7 +190,7 @@ func (l *Link) observe(st *configsyncv1.StatusResponse, err error) bool {
 		l.failingSince = now
 	}
 	shown := f.report
-	if f.probe.Answers && now.Sub(l.failingSince) < min(grace, l.o.Timeout) {
+	if f.probe.Answers && now.Sub(l.failingSince) < min(roleGrace, l.o.Timeout) {
 		shown = Report{Address: l.o.Address}
 	}
 	isBehind := !l.fixedRole && l.versions.blocksLeading() // A committed version can arrive before its change.
@@ -216,11 +216,11 @@ func (l *Link) publish(r Report) {
 		}
 		return
 	}
-	var patience time.Duration // The other reasons were delayed already, or are permanent.
+	var timeout time.Duration // The other reasons were delayed already, or are permanent.
 	if r.Reason == ReasonDown {
-		patience = loglevel.WarnAfter
+		timeout = loglevel.WarnAfter
 	}
-	l.o.Log.Log(context.Background(), l.failure.FailedWithWarnDelay(patience, r.Reason),
+	l.o.Log.Log(context.Background(), l.failure.FailedWithWarnDelay(timeout, r.Reason),
 		"something is wrong with the config sync node", "address", r.Address, "reason", r.Reason, "remedy", r.Remedy)
 }
 
@@ -266,5 +266,5 @@ func (l *Link) tableIsCurrent() (current, waited bool) {
 		l.setEpoch(role.Epoch)
 	}
 	current = table.Known && (l.fixedRole || role.Epoch > 0 && table.Version.State >= role.Epoch)
-	return current, time.Since(l.epochBegan) >= grace
+	return current, time.Since(l.epochBegan) >= roleGrace
 }

@@ -35,7 +35,7 @@ type probeResult struct {
 	probe     epoch.SyncProbe
 	report    Report
 	fixedRole bool // the node takes its role from no storage
-	// versions are nil unless the node is this storage's own. unfollowed: it leads, and no other node follows it.
+	// versions are nil unless the node is this storage's own. unfollowed says that it leads without a follower.
 	versions   *storagev1.TableVersions
 	unfollowed bool
 }

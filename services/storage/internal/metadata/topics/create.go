@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 )
 
-// maxCreations bounds the topics that are being created at a time for puts, maxAhead those that Prepare has begun beside them.
+// maxCreations bounds the concurrent creations for puts, and maxAhead the additional ones that Prepare begins.
 const (
 	maxCreations = 64
 	maxAhead     = 32
@@ -24,7 +24,7 @@ const (
 // reasonExists is the reason with which the configsync refuses to create a topic that it has.
 const reasonExists = "ENTRY_EXISTS"
 
-// creations are under way; each topic has one at most, for which all puts to it wait.
+// creations has the topics that are being created. All puts to such a topic wait for the same creation.
 type creations struct {
 	mu      sync.Mutex // guards running
 	running map[string]*creation
@@ -170,7 +170,7 @@ func (v *View) tryCreate(ctx context.Context, topic string) error {
 	for {
 		version, err := v.requestCreation(ctx, addr, topic)
 		if err == nil {
-			v.metrics.created(ctx)
+			v.metrics.countCreation(ctx)
 			err = v.awaitTopic(ctx, topic, version)
 		} else if errdefs.ReasonOf(err) == reasonExists {
 			err = v.awaitTopic(ctx, topic, nil)

@@ -54,7 +54,7 @@ func (m *metrics) countBreak(reason string) {
 	m.breaks.Add(context.Background(), 1, metric.WithAttributes(attribute.String("reason", reason)))
 }
 
-func (m *metrics) created(ctx context.Context) { m.creations.Add(ctx, 1) }
+func (m *metrics) countCreation(ctx context.Context) { m.creations.Add(ctx, 1) }
 
 // countRefusal counts err and returns it.
 func (v *View) countRefusal(err error) error {

@@ -41,13 +41,13 @@ func (s *snapshot) get(topic string) (topicConfig, bool) {
 	return c, ok
 }
 
-// apply returns the next snapshot. s is nil before the first one; the error has changed nothing.
+// apply returns the next snapshot. It does not change s, which is nil before the first snapshot.
 func (s *snapshot) apply(d *chunk.Delta) (*snapshot, error) {
 	next := &snapshot{version: d.To, sum: d.Sum}
 	var own [shardCount]bool // the shards that next does not share with s
 	switch {
 	case d.Full:
-		if err := s.mayReplace(d); err != nil {
+		if err := s.checkReplaceable(d); err != nil {
 			return nil, err
 		}
 	case s == nil || s.version != d.From:
@@ -107,8 +107,8 @@ func (s *snapshot) windowsAfter(d *chunk.Delta) *dedup.Windows {
 	return w
 }
 
-// mayReplace refuses an empty table unless it lists each of the snapshot's topics as deleted.
-func (s *snapshot) mayReplace(d *chunk.Delta) error {
+// checkReplaceable refuses an empty table unless it lists each of the snapshot's topics as deleted.
+func (s *snapshot) checkReplaceable(d *chunk.Delta) error {
 	if s == nil || len(d.Topics) > 0 {
 		return nil
 	}

@@ -22,7 +22,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
 )
 
-// Options of a View. Zero times get the defaults that are named.
+// Options of a View. A zero duration gets the default in parentheses.
 type Options struct {
 	Cluster, BrokerName string
 	NodeID              int64

@@ -195,7 +195,7 @@ func TestFollowsEveryChange(t *testing.T) {
 			case 1:
 				r.fake.EndStreams()
 				if rng.IntN(2) == 0 {
-					r.fake.Forget()
+					r.fake.ForgetHistory()
 				}
 				testkit.Elapse(2 * time.Second)
 			default:
@@ -235,7 +235,7 @@ func TestShrinks(t *testing.T) {
 		if err := r.CheckRead("A", 7); err != nil {
 			t.Errorf("what a deleted topic has is read: %v", err)
 		}
-		r.fake.Lose()
+		r.fake.LoseTable()
 		testkit.Elapse(5 * time.Second)
 		if st := r.State(); st.Current || st.Reason != "EMPTY_TABLE" || st.Remedy == "" || st.Topics != 1 {
 			t.Errorf("after an empty table: %+v", st)
@@ -286,7 +286,7 @@ func TestBadAnswers(t *testing.T) {
 				r := newRig(t, true, nil)
 				r.set(topic("T", 4, 8, 6))
 				abandoned := make(chan struct{})
-				r.fake.Next(func(_ *configsyncv1.WatchRequest, send func(*configsyncv1.WatchResponse) error) error {
+				r.fake.OnNextWatch(func(_ *configsyncv1.WatchRequest, send func(*configsyncv1.WatchResponse) error) error {
 					for _, a := range as {
 						if a == nil {
 							<-abandoned
@@ -299,7 +299,7 @@ func TestBadAnswers(t *testing.T) {
 					return nil
 				})
 				hold := make(chan struct{})
-				r.fake.Next(func(*configsyncv1.WatchRequest, func(*configsyncv1.WatchResponse) error) error {
+				r.fake.OnNextWatch(func(*configsyncv1.WatchRequest, func(*configsyncv1.WatchResponse) error) error {
 					<-hold // so that the state can be looked at
 					return topicstest.ErrEnded
 				})

@@ -19,7 +19,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
 
-// Plan is an import that has been checked as far as that goes without reading the entire log.
+// Plan is an import that has been checked as far as possible without reading the entire log.
 type Plan struct {
 	// Need is the most space that the new folder takes after its first start, without the key index. Free is the free
 	// space of its disk.
@@ -102,7 +102,7 @@ func (p *Plan) Run(ctx context.Context, progress func(offset int64)) (r Report, 
 	for _, step := range []func() error{
 		func() error { return p.begin(mark) },
 		func() error { return c.copyLog(ctx) },
-		func() error { return p.queues.keepExpired(fsys, p.from.Root, p.to) },
+		func() error { return p.queues.copyExpired(fsys, p.from.Root, p.to) },
 		func() error { return p.copyTables(configDir) },
 		func() error { return durable.RemoveNote(fsys, mark) },
 	} {

@@ -26,8 +26,7 @@ const logDir, queuesDir, configDir = "commitlog", "consumequeue", "config"
 // Member is the folder of one broker of the group. RocketMQ cannot start on it until Close.
 type Member struct {
 	Root string
-	// Last is the member's last valid entry. Committed is the index that it has saved as committed, which may lag, or
-	// -1.
+	// Last is the member's last valid entry. Committed is its saved commit index, which may lag, or -1.
 	Last      Position
 	Committed int64
 	// First and End are the offsets at which the member's log begins and ends.

@@ -51,7 +51,7 @@ type queues struct {
 	seed    maphash.Seed
 	end     int64 // the log offset after the newest message of all
 
-	// Records before end, by topic: those whose place in a queue a later one has, and those whose queue is gone.
+	// These count, by topic, the records whose queue offset a later record has taken, and those whose queue is gone.
 	replaced, unqueued map[string]int64
 }
 
@@ -189,8 +189,8 @@ func (qs *queues) staleOffsets(consumed map[string]map[int64]int64) (all []strin
 	return all
 }
 
-// keepExpired copies the last file of each queue that has no message in the log. Its units are before the new log.
-func (qs *queues) keepExpired(fsys vfs.FS, from, to string) error {
+// copyExpired copies the last file of each queue that has no message in the log. Its units are before the new log.
+func (qs *queues) copyExpired(fsys vfs.FS, from, to string) error {
 	return queuefile.Each(len(qs.all), func(i int) error {
 		q := qs.all[i]
 		if q.next > 0 || q.max == 0 {

@@ -4,7 +4,7 @@
 // The broker writes a receipt for each batch and an acknowledgement for each message. Both are timed messages, due
 // when the batch is visible again, for a queue of rmq_sys_REVIVE_LOG_{cluster}. For a message without an
 // acknowledgement the master appends a copy to the group's retry topic, and then the acknowledgement. So the log alone
-// tells a later master what is done; a term that ends between the two records repeats one message.
+// tells a later master what is done; an epoch that ends between the two records repeats one message.
 //
 // RocketMQ's names: PopReviveService, PopCheckPoint, AckMsg, BatchAckMsg.
 //

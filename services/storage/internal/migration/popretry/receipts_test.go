@@ -34,7 +34,7 @@ func TestWhatStaysOpen(t *testing.T) {
 			open.add(int64(i), tag, []byte(text))
 		}
 		var got []int64
-		for _, p := range slices.SortedFunc(maps.Values(open), inOrder) {
+		for _, p := range slices.SortedFunc(maps.Values(open), byReceipt) {
 			got = append(got, p.Offset)
 		}
 		if !slices.Equal(got, tc.want) {

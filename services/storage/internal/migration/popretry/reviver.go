@@ -36,8 +36,7 @@ type Reviver struct {
 	Store       *store.Store
 	Queues      *queue.Set
 	FirstOffset func() int64 // returns the first offset of the log
-	// DeliveredUntil waits until the queues have the entire log, and returns a time, ms, before which no timed message is
-	// left.
+	// DeliveredUntil waits for the dispatcher, and returns the Unix ms before which all timed messages are delivered.
 	DeliveredUntil func(context.Context) (int64, error)
 	// Progress returns the offset of the last record that RocketMQ has dealt with, for each queue of a revive topic.
 	Progress func(ctx context.Context, topic string) (map[int64]int64, error)
@@ -82,7 +81,7 @@ func (r *Reviver) Run(ctx context.Context) error {
 	return nil
 }
 
-// redeliverDue delivers what is visible again. A record that cannot be read stays open, and holds up no other.
+// redeliverDue redelivers the messages whose invisible time is over. An unreadable one waits for the next pass.
 func (r *Reviver) redeliverDue(ctx context.Context, q *queue.Queue) error {
 	until, err := r.DeliveredUntil(ctx)
 	if err != nil {
@@ -102,7 +101,7 @@ func (r *Reviver) redeliverDue(ctx context.Context, q *queue.Queue) error {
 			next, problem = min(next, at), err
 		}
 	}
-	for _, p := range slices.SortedFunc(maps.Values(open), inOrder) {
+	for _, p := range slices.SortedFunc(maps.Values(open), byReceipt) {
 		if p.visibleAt+ackMargin >= until || ctx.Err() != nil {
 			next = min(next, p.receipt)
 			continue
@@ -156,7 +155,7 @@ func tagOf(v *record.View) string {
 	return string(tag)
 }
 
-func inOrder(a, b unackedMessage) int {
+func byReceipt(a, b unackedMessage) int {
 	return cmp.Or(cmp.Compare(a.receipt, b.receipt), cmp.Compare(a.Offset, b.Offset))
 }
 

@@ -194,8 +194,8 @@ func (f *Filter) findInWindow(c *Check, records [][]byte) {
 		if earlier != nil && len(equal) < maxEqual {
 			earlier[hash] = append(equal, i)
 		}
-		if repeat := f.duplicateInWindow(c, hash); repeat.First != nil {
-			c.setDuplicate(i, len(records), repeat)
+		if duplicate := f.duplicateInWindow(c, hash); duplicate.First != nil {
+			c.setDuplicate(i, len(records), duplicate)
 		} else {
 			c.hashes = append(c.hashes, hash)
 		}

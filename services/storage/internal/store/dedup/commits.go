@@ -21,9 +21,9 @@ const commitsMemory = 32 << 20
 // isHalf reports whether a record is a half message. No window has those: their duplicates are dropped at the commit.
 func isHalf(v *record.View) bool { return string(v.Topic) == rocketmq.TopicTransactionHalf }
 
-// CommittedHalves finds the half messages that were delivered by their identity. An entry does not expire, because a
-// transaction may stay open for much longer than a window; the oldest entries make room for new ones. Its methods must
-// not be called concurrently.
+// CommittedHalves looks up delivered half messages by their identity. An entry does not expire, because a transaction
+// may stay open for much longer than a window; the oldest entries make room for new ones. Its methods must not be
+// called concurrently.
 type CommittedHalves struct {
 	table    *table
 	seed     uint64
@@ -50,8 +50,7 @@ func (c *CommittedHalves) Add(half *record.View) {
 	c.table.add(newEntry(c.hashOf(half), frozenTime, half.PhysicalOffset), frozenTime)
 }
 
-// Candidates returns the log offsets of the delivered half records that may have the identity of this one,
-// newest first.
+// Candidates returns the log offsets of the delivered half records that may equal this one, newest first.
 func (c *CommittedHalves) Candidates(half *record.View) []int64 {
 	offsets := c.table.find(nil, c.hashOf(half), frozenTime)
 	slices.Sort(offsets)

@@ -151,7 +151,7 @@ func (f *windowFiles) read(number int64, buffer *[]byte) (s fileHeader, entries 
 	return decode(*buffer)
 }
 
-// newest returns the state of the newest valid file.
+// newest returns the header of the newest valid file.
 func (f *windowFiles) newest(buffer *[]byte) (fileHeader, bool) {
 	numbers, _ := f.list()
 	for _, n := range slices.Backward(numbers) {
@@ -162,7 +162,7 @@ func (f *windowFiles) newest(buffer *[]byte) (fileHeader, bool) {
 	return fileHeader{}, false
 }
 
-// load fills an empty table from the files that fit the log, removes the others, and returns the state of the last.
+// load fills an empty table from the files that fit the log, removes the others, and returns the last header.
 func (f *windowFiles) load(t *table, now int64, fits func(fileHeader) bool) (_ fileHeader, ok bool) {
 	f.writing.Lock()
 	defer f.writing.Unlock()

@@ -33,12 +33,12 @@ func (g *PutGroup) AddUnwritten(c *Check) {
 	}
 }
 
-// Collides reports whether a put may repeat an expected one. It then needs another Find after that one is written.
+// Collides reports whether a put may duplicate an unwritten one. It then needs another Find after that one is written.
 func (g *PutGroup) Collides(c *Check) bool {
 	return slices.ContainsFunc(c.hashes, func(hash uint64) bool { return g.unwritten[hash] })
 }
 
-// Written records that each expected put is in the log, or has failed.
+// Written records that each put from AddUnwritten is in the log, or has failed.
 func (g *PutGroup) Written() { clear(g.unwritten) }
 
 // Hold lets no other copy of the group's puts pass until Release.

@@ -117,7 +117,7 @@ func (p *putIDs) beginEpoch(unobserved, now int64) {
 	}
 }
 
-// sweep gives back memory, unless a put is in the way.
+// sweep gives back memory, unless a put holds the lock.
 func (p *putIDs) sweep(now int64) {
 	if p.mu.TryLock() {
 		defer p.mu.Unlock()

@@ -24,8 +24,7 @@ const (
 
 	// maxEqual bounds the entries with one hash, and so the records that a put is compared with.
 	maxEqual = 8
-	// maxTTL is more seconds than any entry lives. An expiry that is further ahead stems from a clock that was set
-	// back.
+	// maxTTL exceeds every entry's lifetime, in seconds. A later expiry stems from a clock that was set back.
 	maxTTL = 3 * 3600
 )
 
@@ -127,10 +126,10 @@ func (t *table) add(e entry, now int64) {
 		t.evictedBelow = max(t.evictedBelow, e.offset)
 		return
 	}
-	t.place(s, e, now)
+	t.insert(s, e, now)
 }
 
-func (t *table) place(s *shard, e entry, now int64) {
+func (t *table) insert(s *shard, e entry, now int64) {
 	i, equal, oldest := s.firstSlot(e.key), 0, 0
 	for ; s.at(i).key != 0; i = s.next(i) {
 		there := s.at(i)
@@ -184,7 +183,7 @@ func (t *table) rebuild(s *shard, now int64) {
 	from := t.evict(live, s.slots()*keptLoad/100)
 	for _, e := range live {
 		if e.offset >= from && !s.full() {
-			t.place(s, e, now)
+			t.insert(s, e, now)
 		}
 	}
 }

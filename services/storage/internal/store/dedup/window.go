@@ -14,7 +14,7 @@ import (
 const (
 	// A put waits for the reading of earlier messages at most so long after a start, and after a window was set.
 	waitAfterStart, waitAfterChange = time.Second, 100 * time.Millisecond
-	// farBehind is the lag, bytes, from which on it pays to search for the first record that is in a window.
+	// farBehind is the lag in bytes beyond which it pays to search for the first record that is in a window.
 	farBehind = 2 * saveBytes
 )
 
@@ -62,7 +62,7 @@ func (w *window) configure(windows *Windows, now time.Time) {
 	if w.windows == windows {
 		return
 	}
-	patience := waitAfterChange
+	timeout := waitAfterChange
 	switch {
 	case len(windows.ByTopic) == 0:
 		w.unload()
@@ -73,7 +73,7 @@ func (w *window) configure(windows *Windows, now time.Time) {
 		return
 	case w.windows == nil || len(w.windows.ByTopic) == 0:
 		if w.windows == nil || w.windows.Provisional {
-			patience = waitAfterStart
+			timeout = waitAfterStart
 		}
 		w.load(now.Unix())
 	}
@@ -86,7 +86,7 @@ func (w *window) configure(windows *Windows, now time.Time) {
 	}
 	w.windows, w.covered, w.backfill = windows, covered, logRange{}
 	if missing > 0 {
-		w.backfill, w.waitUntil = logRange{w.log.offsetAtTime(now.Add(-missing).UnixMilli()), w.head}, now.Add(patience)
+		w.backfill, w.waitUntil = logRange{w.log.offsetAtTime(now.Add(-missing).UnixMilli()), w.head}, now.Add(timeout)
 	}
 	w.finishBackfill()
 }
@@ -117,7 +117,7 @@ func (w *window) load(now int64) {
 	}
 }
 
-// matchesLog reports whether the log still has the last record of a state, or has dropped it with its oldest files.
+// matchesLog reports whether the log still has the record that a header names, or has dropped it with its oldest files.
 func (w *window) matchesLog(s fileHeader) bool {
 	return s.head <= w.log.End() && (w.log.identityAt(s.last.offset) == s.last || s.last.offset < w.log.FirstOffset())
 }

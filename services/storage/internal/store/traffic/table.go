@@ -43,7 +43,7 @@ func NewTable(now time.Time) *Table {
 	return &Table{began: now, named: map[Name]*series{}, topics: topicTotals{listed: map[string]*topicTotal{}}}
 }
 
-// Add counts a call once in all, and once for each name. At most one of the names has a topic.
+// Add counts a call once in the total, and once for each name. At most one of the names has a topic.
 func (t *Table) Add(now time.Time, messages int, bytes int64, names ...Name) {
 	t.AddCalls(now, Count{1, int64(messages), bytes}, names...)
 }

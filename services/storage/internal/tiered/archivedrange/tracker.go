@@ -166,8 +166,7 @@ func (k *Tracker) BeforeLocalLog() (archive.Range, bool) {
 	return r, r.From < r.To && v.belongsTo(k.o.Log)
 }
 
-// belongsTo reports whether the state describes a log. Every read asks that, so the history is copied once in each
-// epoch.
+// belongsTo reports whether the state describes a log. Every read asks, so the answer is cached for each epoch.
 func (v *version) belongsTo(log Log) bool {
 	if id := v.verifiedEpochID.Load(); id != 0 && id == log.EpochID() {
 		return true

@@ -45,7 +45,7 @@ func (a *Archiver) GiveUpMissing(ctx context.Context, missing []archive.Range) e
 		return errNotBegun
 	}
 	if a.o.Parents != nil {
-		if err := a.o.Parents.GiveUp(ctx, s.log(), missing, now()); err != nil {
+		if err := a.o.Parents.GiveUp(ctx, s.remoteLog(), missing, now()); err != nil {
 			return err
 		}
 	}

@@ -55,8 +55,8 @@ type Options struct {
 	Parents *parents.Finder
 	// ArchivedRange may be nil if the node remembers nothing of its archive.
 	ArchivedRange RangeTracker
-	// Interval is the time between two uploads of the log's tail. Keep is the default retention of topics, and 0 keeps
-	// them for ever. Window is how far back a restore can go.
+	// Interval is the time between two uploads of the log's tail. Retention is the default for topics, and 0 keeps them
+	// for ever. RestoreWindow is how far back a restore can go.
 	Interval, Retention, RestoreWindow time.Duration
 	// HourLength lets tests speed up expiry: each hour of a retention, of the restore window, and of the age of a deletion
 	// marker or a listing lasts this long. It must divide an hour, and 0 is a real hour.
@@ -82,12 +82,12 @@ func (o *Options) scaled(d time.Duration) time.Duration {
 	return d / (time.Hour / cmp.Or(o.HourLength, time.Hour))
 }
 
-// Archiver uploads a node's log and expires old objects. Archived and Status may be called at any time.
+// Archiver uploads a node's log and expires old objects. RemovableUpTo and Status may be called at any time.
 type Archiver struct {
 	o       Options
 	session atomic.Pointer[session] // nil while the log has no epoch
 	// firstBeforeRetention is the log's first offset before retention could have removed a file, or -1 until retention
-	// has called Archived.
+	// has called RemovableUpTo.
 	firstBeforeRetention atomic.Int64
 	loggedAt             sync.Map                   // by reason, the time when a failure was last logged
 	retentions           atomic.Pointer[retentions] // the retentions that were read last
@@ -105,7 +105,7 @@ func New(o Options) (*Archiver, error) {
 	return a, a.instrument()
 }
 
-// Run has a session for each role of the node until ctx ends. It returns nil.
+// Run runs one session for each role of the node until ctx ends. It returns nil.
 func (a *Archiver) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		st := a.o.Node.State()

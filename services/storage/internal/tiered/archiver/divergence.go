@@ -68,15 +68,15 @@ func (s *session) warnOfDivergence(c archive.Contents) {
 	if s.withInventory(func(_ *inventory, l archive.Log) { history = l.History }) != nil {
 		return
 	}
-	var note failure
-	if rivals := c.Rivals(history); len(rivals) > 0 && c.Leads(s.epoch) {
-		note.since = cmp.Or(s.published.Load().warnings[divergentHistory].since, time.Now())
-		note.err = archive.ErrAmbiguous.With("other_epoch_id", fmt.Sprintf("%016x", rivals[0].ID)).
+	var warning failure
+	if divergent := c.Rivals(history); len(divergent) > 0 && c.Leads(s.epoch) {
+		warning.since = cmp.Or(s.published.Load().warnings[divergentHistory].since, time.Now())
+		warning.err = archive.ErrAmbiguous.With("other_epoch_id", fmt.Sprintf("%016x", divergent[0].ID)).
 			WithMsg("another master has written a second history, so a restore demands --epoch").
 			WithRemedy("stop the other master if it still serves; then keep this master's history with "+
 				"`tandemctl archive choose --archive URL --epoch %016x`", s.epoch.ID)
 	}
 	s.mu.Lock()
 	defer s.unlock()
-	s.warnings[divergentHistory] = note
+	s.warnings[divergentHistory] = warning
 }

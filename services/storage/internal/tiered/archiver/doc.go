@@ -2,12 +2,12 @@
 // as small tails, and later as segments: an index, and packs of records. The service's docs/ARCHIVE.md describes what
 // an operator sees, and states the memory and the requests.
 //
-// A session lasts while the node has one log and one role. A master's session has six tasks, which share what they
-// know of the archive and wait for each other nowhere else:
+// A session lasts while the node has one log and one role. A master's session has these main tasks, which share an
+// inventory of the archive and are otherwise independent:
 //
 //	upload  lists the archive, and writes the epoch, gaps and tails
 //	pack    writes segments, and uploads again what has been repaired
-//	point   takes points, and writes each once the archive has its range
+//	point   takes restore points, and writes each once the archive has its range
 //	expire  marks and deletes, and keeps the record of what has expired
 //	pin     pins the archives from which the group was restored
 //	count   adds up the size

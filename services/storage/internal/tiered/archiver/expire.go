@@ -16,8 +16,7 @@ import (
 )
 
 const (
-	// A deletion marker permits deletions for one day, in which three passes run. The first pass spares a starting
-	// node.
+	// A deletion marker permits deletions for one day, in which three passes run. A new master delays the first one.
 	firstExpiry, expireEvery = 10 * time.Minute, 8 * time.Hour
 	// segmentsPerBatch is how many segments an expiry pass holds in memory at a time.
 	segmentsPerBatch = 256

@@ -79,15 +79,15 @@ func withoutTopics(packs []archive.Pack) []archive.Pack {
 // filterMarkers returns the deletion markers with only the names that pass a test. Each marker keeps its first name, as
 // an empty marker would count as unread.
 func filterMarkers(all map[archive.Name][]archive.Name, test func(archive.Name) bool) map[archive.Name][]archive.Name {
-	marks := map[archive.Name][]archive.Name{}
+	kept := map[archive.Name][]archive.Name{}
 	for mark, names := range all {
 		for i, n := range names {
 			if i == 0 || test(n) {
-				marks[mark] = append(marks[mark], n)
+				kept[mark] = append(kept[mark], n)
 			}
 		}
 	}
-	return marks
+	return kept
 }
 
 // listKind lists all objects of a kind.
@@ -99,8 +99,7 @@ func (s *session) listKind(ctx context.Context, kind archive.Kind) (names []arch
 	return names, err
 }
 
-// refreshInventory lists the bucket. A damaged deletion marker does not fail it, as a master must still write its
-// epoch.
+// refreshInventory lists the bucket. A damaged deletion marker is no error, as a master must still write its epoch.
 func (s *session) refreshInventory(ctx context.Context) (damagedMarker, err error) {
 	began := time.Now()
 	var log archive.Log

@@ -71,13 +71,13 @@ func (s *session) setWarning(source warningKind, t errorCount) {
 }
 
 // warningsToProto returns one warning for each reason.
-func (f *statusData) warningsToProto() (notes []*storagev1.ArchiveFailure) {
+func (f *statusData) warningsToProto() (all []*storagev1.ArchiveFailure) {
 	for _, n := range f.warnings {
-		if n.err != nil && (len(notes) == 0 || notes[len(notes)-1].GetReason() != n.err.Reason) {
-			notes = append(notes, n.toProto())
+		if n.err != nil && (len(all) == 0 || all[len(all)-1].GetReason() != n.err.Reason) {
+			all = append(all, n.toProto())
 		}
 	}
-	return notes
+	return all
 }
 
 // delete removes an object unless the bucket has locked it. A locked object stays unneeded, so later passes try again.

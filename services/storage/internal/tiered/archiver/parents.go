@@ -23,7 +23,7 @@ type parentPinner struct {
 	warned bool
 }
 
-func (s *session) log() remote.Log {
+func (s *session) remoteLog() remote.Log {
 	return remote.Log{Cluster: s.o.Cluster, Broker: s.o.Broker, ID: s.logID}
 }
 
@@ -32,7 +32,7 @@ func (s *session) publishParents(ctx context.Context) error {
 	if s.o.Parents == nil {
 		return nil
 	}
-	return s.o.Parents.Publish(ctx, s.log(), s.firstEpoch, now())
+	return s.o.Parents.Publish(ctx, s.remoteLog(), s.firstEpoch, now())
 }
 
 func (p *parentPinner) step(ctx context.Context) error {
@@ -49,7 +49,7 @@ func (p *parentPinner) step(ctx context.Context) error {
 	} else if !begun {
 		return errLogChanged
 	}
-	found, err := p.o.Parents.Find(ctx, p.log())
+	found, err := p.o.Parents.Find(ctx, p.remoteLog())
 	if err != nil || len(found) == 0 {
 		return err
 	}

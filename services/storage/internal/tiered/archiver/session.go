@@ -241,8 +241,8 @@ type follower struct {
 	notBefore  time.Time
 }
 
-// step lists until the archive is found, and while retention waits. The pauses grow unless more files become due, so
-// an idle group gets quiet even if its master does not archive.
+// step lists the bucket until the archive is found, and while retention waits. The pauses grow unless more files become
+// due, so an idle group gets quiet even if its master does not archive.
 func (f *follower) step(ctx context.Context) error {
 	f.mu.Lock()
 	wanted := f.retentionWants

@@ -23,7 +23,7 @@ type archiveSize struct {
 	done    bool
 }
 
-// measureSize lists the whole archive once. It takes its time, as a year has millions of objects.
+// measureSize lists the whole archive once. It pauses between requests, as a year has millions of objects.
 func (s *session) measureSize(ctx context.Context) error {
 	s.mu.Lock()
 	at := s.size

@@ -64,10 +64,10 @@ func (c ConfigSync) Versions(ctx context.Context, epoch int64) (TableVersions, e
 	case !st.GetOpen() || st.GetStorageAddress() != "" && st.GetEpoch() != epoch: // It may have a fixed role.
 		return TableVersions{}, fmt.Errorf("it does not lead in epoch %d", epoch)
 	}
-	noted := tableversion.FromStatus(st)
+	tables := tableversion.FromStatus(st)
 	v := TableVersions{
-		TopicsAndGroups: [2]uint64{noted.GetTopics().GetSum(), noted.GetGroups().GetSum()},
-		Offsets:         noted.GetOffsets().GetSum(), ProcessStart: st.GetStartedAt().AsTime().UnixNano(),
+		TopicsAndGroups: [2]uint64{tables.GetTopics().GetSum(), tables.GetGroups().GetSum()},
+		Offsets:         tables.GetOffsets().GetSum(), ProcessStart: st.GetStartedAt().AsTime().UnixNano(),
 		GroupStarts: st.GetStartsSum(), Progress: st.GetProgressVersion(),
 	}
 	if r := st.GetRights(); st.GetKeepsAccounts() && r.GetDocumentId() != "" {

@@ -38,13 +38,13 @@ type buffers struct {
 	since time.Time
 }
 
-func (b *buffers) expire() {
+func (b *buffers) releaseIfOld() {
 	if time.Since(b.since) >= buffersAge {
 		*b = buffers{since: time.Now()}
 	}
 }
 
-// uploader is the task that lists, and writes the epoch, gaps and tails.
+// uploader is the task that lists the bucket, and writes the epoch, gaps and tails.
 type uploader struct {
 	*session
 	lastReadable    int64 // Readable at the last step; what the archive lacks below it is a backlog
@@ -58,7 +58,7 @@ type uploader struct {
 
 // step writes until the archive has what is readable now, or the next bytes are left to their segment.
 func (u *uploader) step(ctx context.Context) error {
-	u.buffers.expire()
+	u.buffers.releaseIfOld()
 	backlog, err := u.prepare(ctx)
 	for err == nil {
 		var due []archive.Name
@@ -84,7 +84,7 @@ func (u *uploader) step(ctx context.Context) error {
 	return err
 }
 
-// prepare lists if there is something to decide and no fresh listing. It returns the offset at which the backlog ends.
+// prepare refreshes a stale inventory if an upload or retention needs it. It returns where the backlog ends.
 func (u *uploader) prepare(ctx context.Context) (backlog int64, err error) {
 	var busy, fresh, wanted bool
 	every := time.Duration(masterCheckIntervals)
@@ -188,8 +188,7 @@ func (u *uploader) recordGap(ctx context.Context, n archive.Name) error {
 	var log archive.Log
 	err := u.withInventory(func(k *inventory, l archive.Log) {
 		log = l
-		// Until the earlier epochs are readable, their restore points are ignored, and expired segments look like a
-		// gap.
+		// Until earlier epochs are readable, their restore points are ignored, and expired segments look like a gap.
 		early = l.Readable < l.History.Last().Start
 		untouched := u.firstBeforeRetention.Load()
 		if untouched < 0 {
@@ -251,7 +250,7 @@ type segmentWriter struct {
 }
 
 func (p *segmentWriter) step(ctx context.Context) error {
-	p.buffers.expire()
+	p.buffers.releaseIfOld()
 	p.repairArchive(ctx)
 	due, err := p.dueUploads()
 	if err != nil || len(due) == 0 || due[len(due)-1].Kind != archive.KindIndex {

@@ -41,13 +41,11 @@ type topicRetention struct {
 // windowRetentions are the present retentions together with the retentions of the restore window.
 type windowRetentions struct {
 	*retentions
-	// longestInWindow has the longest retention within the window, for the topics that have a shorter one now or are
-	// deleted.
+	// longestInWindow has only the topics that are deleted, or whose retention is shorter now.
 	longestInWindow map[string]int64
 }
 
-// ofPack returns the longest retention among the topics of a pack. A deleted topic has at least the one that the index
-// records.
+// ofPack returns the longest retention among a pack's topics. A deleted topic keeps the one that the index records.
 func (r windowRetentions) ofPack(p archive.Pack) (longest int64) {
 	for topic, keep := range p.Topics {
 		if present, ok := r.ofExistingTopic(topic); ok {
@@ -68,8 +66,7 @@ func (r windowRetentions) exceptions() map[string]int64 {
 	return all
 }
 
-// restoreWindowStart returns when the restore window begins. A clock that is ahead of all other nodes' does not shorten
-// it.
+// restoreWindowStart returns when the restore window begins. It uses the peers' clock if the local one is ahead.
 func (s *session) restoreWindowStart() int64 {
 	at := now()
 	if s.o.PeerTime != nil {

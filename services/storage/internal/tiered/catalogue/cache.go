@@ -73,7 +73,7 @@ type cache struct {
 	entries                map[cacheKey]*cacheEntry
 	waiting, leased, idle  list.List
 	running                int
-	usedBytes, pinnedBytes int64 // held is the part of used that is running or leased
+	usedBytes, pinnedBytes int64 // running and leased entries are pinned
 	timer                  *time.Timer
 }
 
@@ -147,7 +147,7 @@ func (c *cache) release(k cacheKey) {
 	}
 }
 
-// schedule ends leases, starts the entries that have room, and evicts what is too much. c.mu is held.
+// schedule ends leases, starts the entries that have room, and evicts idle ones beyond the limit. c.mu is held.
 func (c *cache) schedule() {
 	for e := front(&c.leased); e != nil && !time.Now().Before(e.validUntil); e = front(&c.leased) {
 		c.pinnedBytes -= e.cost
@@ -155,7 +155,7 @@ func (c *cache) schedule() {
 	}
 	for e := front(&c.waiting); e != nil && c.spawn != nil && c.running < c.maxFetches; e = front(&c.waiting) {
 		if c.limit > 0 && c.pinnedBytes > 0 && c.pinnedBytes+e.cost > c.limit {
-			c.advanceAfterLease()
+			c.scheduleAfterLease()
 			break
 		}
 		e.move(nil)
@@ -167,7 +167,7 @@ func (c *cache) schedule() {
 	}
 }
 
-func (c *cache) advanceAfterLease() {
+func (c *cache) scheduleAfterLease() {
 	e := front(&c.leased)
 	switch {
 	case e == nil:

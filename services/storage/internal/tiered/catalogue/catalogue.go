@@ -70,8 +70,8 @@ type Catalogue struct {
 	o        Options
 	pageSize int
 	view     atomic.Pointer[view] // nil until it is loaded
-	// blockCache caches blocks, objects caches pages, indexes and maps, and lists caches what they say about one queue.
-	// calls caches nothing: it runs the reads that wait for the other caches.
+	// objectCache has pages, indexes and record maps, and queueCache has what they say about one queue. pendingReads
+	// caches nothing: it runs the reads that wait for the other caches.
 	blockCache, objectCache, queueCache, pendingReads cache
 
 	// wake has the indexer look for work. wakeUrgently also ends its long pause while the archive is behind.
@@ -117,7 +117,7 @@ func New(o Options) (*Catalogue, error) {
 	return c, set.Err()
 }
 
-// Run keeps the catalogue, and runs the fetches, until ctx ends. It returns nil.
+// Run keeps the catalogue up to date, and runs the fetches, until ctx ends. It returns nil.
 func (c *Catalogue) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -182,12 +182,12 @@ func (c *Catalogue) AwaitIndexed(offset int64) int64 {
 	if before := c.target.Swap(&w); before == nil || *before != w {
 		c.wakeUrgently.Send()
 	}
-	patience := time.NewTimer(indexWaitTimeout)
-	defer patience.Stop()
+	timeout := time.NewTimer(indexWaitTimeout)
+	defer timeout.Stop()
 	for changed := c.Changed(); c.viewUpTo(offset) == nil; changed = c.Changed() {
 		select {
 		case <-changed:
-		case <-patience.C:
+		case <-timeout.C:
 			// A busy log asks for more in each round, so a slow catalogue might never get there in time.
 			if v := c.view.Load(); v != nil && c.matchesHistory(v) {
 				return min(max(first, v.indexedEnd()-v.indexedEnd()%c.o.Node.FileSize()), offset)

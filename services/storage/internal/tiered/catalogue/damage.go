@@ -67,8 +67,7 @@ func (c *Catalogue) forgetDamage(b block) {
 	delete(c.damagedPacks, b.pack)
 }
 
-// damagedBlocks returns the damaged blocks of each pack in which a read has met one that is still damaged and not given
-// up.
+// damagedBlocks returns all damaged blocks of the packs whose damage still stops a reader.
 func (k *indexer) damagedBlocks(ctx context.Context) (found []object.Block, _ error) {
 	k.mu.Lock()
 	blocks := maps.Clone(k.damagedPacks)
@@ -91,8 +90,7 @@ func (k *indexer) damagedBlocks(ctx context.Context) (found []object.Block, _ er
 	return found, nil
 }
 
-// otherDamagedBlocks returns the other damaged blocks of a block's pack, so that one command is enough for all its
-// queues.
+// otherDamagedBlocks checks the rest of a damaged block's pack, so that one `archive give-up` covers all its queues.
 func (k *indexer) otherDamagedBlocks(ctx context.Context, met block) ([]object.Block, error) {
 	segments, err := k.readSegments(k.v.pages[k.v.pageAt(met.Log.From)])
 	i := slices.IndexFunc(segments, func(s segment) bool { return segmentName(s.Object) == segmentName(met.pack) })

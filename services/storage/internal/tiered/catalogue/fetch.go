@@ -51,9 +51,9 @@ func (r reader) runsOf(ctx context.Context, p page, q queueKey, e queueExtent) (
 	load := func(ctx context.Context) (runs []blockRun, size int64, err error) {
 		segments, err := r.segmentsOf(ctx, p)
 		for i := range segments {
-			segments[i].eachRun(func(of queueKey, row blockRun) {
-				if row.segment = int32(i); of == q && row.blocks > 0 {
-					runs = append(runs, row)
+			segments[i].eachRun(func(of queueKey, run blockRun) {
+				if run.segment = int32(i); of == q && run.blocks > 0 {
+					runs = append(runs, run)
 				}
 			})
 		}
@@ -87,7 +87,7 @@ func (r reader) readPlace(ctx context.Context, pack archive.Name, p object.Place
 	return data, err
 }
 
-func (r reader) mapOf(ctx context.Context, p *object.Pack) ([]byte, error) {
+func (r reader) recordMapOf(ctx context.Context, p *object.Pack) ([]byte, error) {
 	n, place := p.Name, p.Map
 	key := cacheKey{kind: kindMap, id: idOf(n)}
 	return fetch[[]byte]{key, place.Size, func(ctx context.Context) ([]byte, int64, error) {
@@ -109,7 +109,7 @@ func (r reader) blocksOf(ctx context.Context, q queueKey, of blockRun) ([]block,
 		if err != nil {
 			return nil, 0, err
 		}
-		mapOf := func(p *object.Pack) ([]byte, error) { return r.mapOf(ctx, p) }
+		mapOf := func(p *object.Pack) ([]byte, error) { return r.recordMapOf(ctx, p) }
 		failed, err := s.eachBlock(index, q.topic, mapOf, func(p *object.Pack, b object.Block) {
 			if b.Topic == q.topic && b.Queue == q.id && b.Log.From >= of.logOffset && len(blocks) < int(of.blocks) {
 				b.Topic = q.topic

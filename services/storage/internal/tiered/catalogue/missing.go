@@ -148,9 +148,8 @@ func (k *indexer) scheduleSearch(stepBegan time.Time) {
 	}
 }
 
-// searchPause grows with the time for which objects have been missing. It grows beyond maxSearchPause until the
-// searches take a tenth of the indexer's time, but not at once, because a slow search may only have had a request that
-// timed out.
+// searchPause grows with the time for which objects have been missing. Slow searches let it grow beyond maxSearchPause,
+// to ten times their duration; only gradually, as one timed-out request also makes a search slow.
 func searchPause(missingFor, searchTook time.Duration) time.Duration {
 	return max(minSearchPause, min(missingFor/8, max(maxSearchPause, 10*searchTook), quietTime))
 }

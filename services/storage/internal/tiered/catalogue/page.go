@@ -18,7 +18,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// pageSize is the bytes from which a page is full.
+// A page is full when it has pageSize bytes.
 const pageVersion, pageSize = 1, 256 << 10
 
 type queueKey struct {
@@ -34,8 +34,7 @@ type page struct {
 	// history and parents are fingerprints of the epoch history and the parent archives for which the page was built.
 	history, parents uint64
 	size             int64
-	// hasUnexpired says that it has records which may still exist, and faulty that a segment has a fault or damaged
-	// records.
+	// faulty says that a segment has a fault or damaged records.
 	hasUnexpired, faulty bool
 }
 
@@ -69,7 +68,7 @@ type blockRun struct {
 // idOf shortens the name of an object.
 func idOf(n archive.Name) uint64 { return binary.BigEndian.Uint64(n.Sum[:]) }
 
-// fingerprint stands for the address of an archive, and the epochs that have written the bytes below an offset.
+// fingerprint hashes the address of an archive, and the epochs that have written the bytes below an offset.
 func fingerprint(url string, h epochs.History, below int64) uint64 {
 	sum := fnv.New64a()
 	b := []byte(url)

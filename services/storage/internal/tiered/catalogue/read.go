@@ -183,7 +183,7 @@ func (c *Catalogue) Record(ctx context.Context, offset int64) ([]byte, error) {
 	})
 }
 
-// blockAt returns the block with the record at a log offset. It returns neither that nor an error if it has expired.
+// blockAt returns the block with the record at a log offset. If the record has expired, ok is false and err nil.
 func (r reader) blockAt(ctx context.Context, s *segment, offset int64) (b block, ok bool, err error) {
 	index, err := r.indexOf(ctx, s)
 	if err != nil {
@@ -203,7 +203,7 @@ func (r reader) blockAt(ctx context.Context, s *segment, offset int64) (b block,
 			absent = nil
 			continue
 		}
-		data, err := r.mapOf(ctx, &p)
+		data, err := r.recordMapOf(ctx, &p)
 		if err == nil {
 			b.Block, ok, err = p.FindBlock(data, offset)
 		}
@@ -293,7 +293,7 @@ func (r reader) trackReadAhead(q queueKey, offset int64, b block) {
 	if len(r.streaks[0]) >= maxStreaks {
 		r.streaks = [2]map[blockEnd]readStreak{{}, r.streaks[0]}
 	}
-	if _, noted := r.streaks[0][to]; entered || !noted {
+	if _, tracked := r.streaks[0][to]; entered || !tracked {
 		r.streaks[0][to] = readStreak{min(t.blocks+1, aheadBlocks), b.key()}
 	}
 	r.mu.Unlock()
@@ -309,13 +309,13 @@ func (r reader) fetchAhead(q queueKey, after block, blocks int) {
 	ctx, e, room := noWaitContext(), r.v.extent(q), int64(aheadBytes)
 	for _, p := range r.v.pages[r.v.pageAt(after.Log.From) : r.v.pageAt(e.lastRunAt)+1] {
 		runs, err := r.runsOf(ctx, p, q, e)
-		for _, row := range runs {
-			if row.end <= after.end() {
+		for _, run := range runs {
+			if run.end <= after.end() {
 				continue
 			}
-			list, err := r.blocksOf(ctx, q, row)
+			list, err := r.blocksOf(ctx, q, run)
 			if err != nil {
-				blocks, room = blocks-int(row.blocks), room-int64(row.blocks)*after.Size
+				blocks, room = blocks-int(run.blocks), room-int64(run.blocks)*after.Size
 			}
 			for _, b := range list {
 				if b.First >= after.end() {

@@ -70,8 +70,8 @@ func faultOf(n archive.Name, cause faultCause) *errdefs.Error {
 }
 
 const (
-	// grace is how long a failure that may pass by itself is not shown.
-	grace = 10 * time.Second
+	// failureGrace is how long a failure that may pass by itself is not shown.
+	failureGrace = 10 * time.Second
 	// quietTime is how long damage that a read has met is shown, and how long a reason is not logged again.
 	quietTime = 10 * time.Minute
 	// fetchFailureTTL is how long a reader's failed request is shown. It outlasts the timeout of the reader's next
@@ -99,7 +99,7 @@ func (f failure) isShown(t task) bool {
 	if f.err == nil {
 		return false
 	}
-	lasts := f.last.Sub(f.since) >= grace
+	lasts := f.last.Sub(f.since) >= failureGrace
 	switch t {
 	case taskIndex:
 		return lasts

@@ -16,8 +16,8 @@ import (
 
 const (
 	sweepEvery = time.Hour
-	// A mark permits deletions from its second day on, and stays for a day after the last one. These two times leave
-	// six hours for late calls and for clocks that differ.
+	// A deletion marker permits deletions from its second day on, and stays for a day after the last one. These two times
+	// leave six hours for late calls and for clocks that differ.
 	markerDueAfter, markerOutlasts = 18 * time.Hour, 12 * time.Hour
 )
 
@@ -34,7 +34,7 @@ type markedObject struct {
 
 // readMarkers lists the deletion markers, and reads the new ones. An unreadable marker explains no missing object.
 func (k *indexer) readMarkers(ctx context.Context) error {
-	marks := map[archive.Name][]markedObject{}
+	markers := map[archive.Name][]markedObject{}
 	for _, source := range k.v.sources {
 		var listed []archive.Name
 		err := source.Archive.List(ctx, archive.KindMark, remote.Everything, func(n archive.Name, _ int64) bool {
@@ -44,24 +44,24 @@ func (k *indexer) readMarkers(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		for _, mark := range listed {
+		for _, marker := range listed {
 			var known bool
-			if marks[mark], known = k.markers[mark]; known {
+			if markers[marker], known = k.markers[marker]; known {
 				continue
 			}
-			body, err := retryIfDamaged(func() ([]byte, error) { return source.Archive.Read(ctx, mark) })
+			body, err := retryIfDamaged(func() ([]byte, error) { return source.Archive.Read(ctx, marker) })
 			if err != nil && !remote.Unreadable(err) {
 				return err
 			}
 			names, _ := object.ParseMark(body)
 			for _, n := range names {
 				if n.Kind == archive.KindPack || n.Kind == archive.KindIndex {
-					marks[mark] = append(marks[mark], markedObject{n.Range, idOf(n)})
+					markers[marker] = append(markers[marker], markedObject{n.Range, idOf(n)})
 				}
 			}
 		}
 	}
-	k.markers = marks
+	k.markers = markers
 	return nil
 }
 
@@ -106,8 +106,8 @@ func (k *indexer) sweepExpired(ctx context.Context, due bool) (err error) {
 		if k.uncheckedFrom == archive.End && time.Since(k.sweptAt).Abs() > k.o.scaled(markerOutlasts) {
 			k.uncheckedFrom = 0
 		}
-		for mark, all := range k.markers {
-			for i := 0; i < len(all) && time.Since(time.UnixMilli(mark.Time)) >= k.o.scaled(markerDueAfter); i++ {
+		for marker, all := range k.markers {
+			for i := 0; i < len(all) && time.Since(time.UnixMilli(marker.Time)) >= k.o.scaled(markerDueAfter); i++ {
 				suspect(all[i])
 			}
 		}

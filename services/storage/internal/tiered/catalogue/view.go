@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 )
 
-// view is the catalogue at one moment. It does not change once it is published, except for epoch.
+// view is the catalogue at one moment. It does not change once it is published, except for verifiedEpoch.
 type view struct {
 	pages []page
 	// queues has the position of each queue's extent, so that loading a run takes only one lookup.
@@ -22,8 +22,7 @@ type view struct {
 	// unreadFrom has the first offsets of these segments, and unreadErr the fault of one.
 	fault, unreadErr *errdefs.Error
 	unreadFrom       []int64
-	// hasMissing says that one of the faults is a missing object, or a damaged one, which may be a file that is being
-	// copied.
+	// hasMissing says that an object is missing or damaged. Either can pass, as when the archive is being copied.
 	hasMissing bool
 	// repairable says that a segment has damaged records, so that a master may upload it again.
 	repairable bool

@@ -9,11 +9,11 @@ import (
 
 // Errors of this package. Errors of the file system come through wrapped.
 var (
-	// ErrSize: a queue file is longer than all are, or its name is no multiple of their length.
+	// ErrSize says that a queue file's length or name does not fit the size of queue files.
 	ErrSize = errdefs.New(errdefs.FailedPrecondition, "QUEUE_FILE_SIZE", "a queue file has another length than the others")
-	// ErrSync: the disk refused to make a queue durable. Do not try again, restart.
+	// ErrSync says that a sync has failed. The process must restart, and not try again.
 	ErrSync = errdefs.New(errdefs.DataLoss, "QUEUE_SYNC_FAILED", "the disk failed to make queues durable")
-	// ErrClosed: the pool was closed.
+	// ErrClosed says that the pool was closed.
 	ErrClosed = errdefs.New(errdefs.Unavailable, "QUEUES_CLOSED", "the queues are closed")
 )
 

@@ -54,8 +54,8 @@ func (r *FileList) name() string {
 // Start returns the start of the file that holds byte pos.
 func (r *FileList) Start(pos int64) int64 { return pos - pos%r.size }
 
-// Add counts a file as found, in the order of the starts. One that is short, as a crash leaves it, reads as if zeros followed;
-// Adopt gives it its length.
+// Add registers a file that was found on disk; the calls come in ascending order. A file that a crash has left short
+// reads as if zeros followed, until Adopt extends it.
 func (r *FileList) Add(start, length int64) {
 	if length < r.size {
 		r.shortFiles = append(r.shortFiles, start)
@@ -67,8 +67,8 @@ func (r *FileList) Add(start, length int64) {
 	}
 }
 
-// lengthen gives the files of the file list their length.
-func (r *FileList) lengthen() error {
+// extendShortFiles extends the short files to their full size.
+func (r *FileList) extendShortFiles() error {
 	for i := len(r.shortFiles) - 1; i >= 0; i-- {
 		start := r.shortFiles[i]
 		if start < r.Files.Lo || start >= r.Files.Hi {
@@ -119,7 +119,7 @@ func (r *FileList) readFile(b []byte, pos int64) error {
 	return errors.Join(err, r.pool.release(h))
 }
 
-// WriteAt writes bytes over files, the next of which it makes.
+// WriteAt writes bytes that may span files, and creates the next file when it is needed.
 func (r *FileList) WriteAt(b []byte, pos int64) error {
 	for len(b) > 0 {
 		start := r.Start(pos)
@@ -149,7 +149,7 @@ func (r *FileList) Ensure(start int64) error {
 		return err
 	}
 	if r.Holds(start) {
-		return r.lengthen()
+		return r.extendShortFiles()
 	}
 	if err := r.pool.fsys.MkdirAll(r.dir, 0o755); err != nil {
 		return fmt.Errorf("make queue folder: %w", err)
@@ -185,7 +185,7 @@ func (r *FileList) Adopt(start int64) error {
 	if r.Files.Empty() {
 		r.packed.Store(nil)
 	}
-	return r.lengthen()
+	return r.extendShortFiles()
 }
 
 // Holds reports whether there is a file for byte pos.
@@ -210,7 +210,7 @@ func (r *FileList) IsAllZeros() (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		at, err := dataFrom(h.f, 0, r.size)
+		at, err := firstNonZeroBlock(h.f, 0, r.size)
 		if err := errors.Join(err, r.pool.release(h)); err != nil || at < r.size {
 			return false, err
 		}
@@ -231,7 +231,7 @@ func (r *FileList) EndsAt(pos int64) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	at, err := dataFrom(h.f, pos-start, r.size)
+	at, err := firstNonZeroBlock(h.f, pos-start, r.size)
 	return at >= r.size, errors.Join(err, r.pool.release(h))
 }
 
@@ -247,13 +247,13 @@ func (r *FileList) Prefetch(from, to int64) error {
 		return err
 	}
 	if fd, ok := h.f.Fd(); ok {
-		willRead(fd, from-start, to-from)
+		adviseWillNeed(fd, from-start, to-from)
 	}
 	return r.pool.release(h)
 }
 
-// Disown moves Files back to Found.
-func (r *FileList) Disown() { r.Found, r.Files = r.all(), FileRange{} }
+// Deselect moves Files back to Found.
+func (r *FileList) Deselect() { r.Found, r.Files = r.all(), FileRange{} }
 
 // Clear removes all files, and the folder and the one above it where they are empty then.
 func (r *FileList) Clear() error {
@@ -297,8 +297,7 @@ func (r *FileList) remove(run FileRange) error {
 		if isMissing(err) {
 			err = nil
 		}
-		// This must follow the removal. Otherwise a reader could leave the old file in the pool under the next file's
-		// name.
+		// This must follow the removal, or a reader could leave the old file in the pool under a new file's name.
 		if err := errors.Join(err, r.pool.forget(k)); err != nil {
 			return fmt.Errorf("remove queue file: %w", err)
 		}
@@ -317,9 +316,8 @@ func (r *FileList) DropBefore(pos int64) error {
 	return nil
 }
 
-// Shorten ends the file list at pos, which is above 0: files after it go, and what lies after it in its own file
-// becomes zeros. A file that begins at pos stays only when it is the first: it is the last trace of where the file list
-// has got to. The result says whether bytes were changed.
+// Shorten removes the files after pos, which is above 0, and zeroes the rest of its file. If the first file begins at
+// pos, it stays, as only its name still shows the queue's offset. changed says that bytes were zeroed.
 func (r *FileList) Shorten(pos int64) (changed bool, err error) {
 	if r.Files.Empty() {
 		return false, nil

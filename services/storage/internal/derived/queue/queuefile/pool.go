@@ -49,7 +49,7 @@ func NewPool(fsys vfs.FS, limit int) *Pool {
 
 func (k fileKey) path() string { return filepath.Join(k.list.dir, mappedfile.Name(k.start)) }
 
-// acquire opens a file that exists; release it.
+// acquire opens an existing file. The caller releases the handle.
 func (p *Pool) acquire(k fileKey) (*handle, error) {
 	for {
 		p.mu.Lock()
@@ -71,7 +71,7 @@ func (p *Pool) acquire(k fileKey) (*handle, error) {
 	}
 }
 
-// create makes a file of size bytes, or gives one that is there that length; release it.
+// create makes a file of size bytes, or resizes an existing one. The caller releases the handle.
 func (p *Pool) create(k fileKey, size int64) (*handle, error) {
 	p.mu.Lock()
 	removed := p.removed // files are made and removed by one goroutine at a time
@@ -86,7 +86,7 @@ func (p *Pool) create(k fileKey, size int64) (*handle, error) {
 	return p.add(k, f, removed)
 }
 
-// openFile opens a file. Where there is no free descriptor, idle files of the pool give theirs.
+// openFile opens a file. If no descriptor is free, it closes idle files of the pool.
 func (p *Pool) openFile(k fileKey, flag int) (vfs.File, error) {
 	for {
 		f, err := p.fsys.OpenFile(k.path(), flag, 0o644)
@@ -178,7 +178,7 @@ func (p *Pool) evict(most int) *handle {
 	return e
 }
 
-// drop takes e out. p.mu is held.
+// drop removes a handle from the pool. p.mu is held.
 func (p *Pool) drop(e *handle) {
 	e.gone = true
 	e.detach()

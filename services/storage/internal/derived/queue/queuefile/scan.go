@@ -27,8 +27,7 @@ func (d *Folder) path(f FileInfo) string {
 	return filepath.Join(d.Topic, strconv.Itoa(int(d.ID)), mappedfile.Name(f.Start))
 }
 
-// Scan lists all queue files below dir, which need not exist. It only counts other names, and topics that are not
-// legal.
+// Scan lists all queue files below dir, which need not exist. foreign counts other names and illegal topics.
 func Scan(fsys vfs.FS, dir string, legal func(topic string) bool) (found []Folder, foreign int, err error) {
 	topics, err := list(fsys, dir)
 	if err != nil {

@@ -10,9 +10,8 @@ import (
 
 const zeroStep = 4096 // bytes
 
-// dataFrom returns the first position in [from, size) that lies in a block with non-zero bytes, or size. It reads no
-// holes.
-func dataFrom(f vfs.File, from, size int64) (int64, error) {
+// firstNonZeroBlock returns the first position in [from, size) in a block with data, or size. It reads no holes.
+func firstNonZeroBlock(f vfs.File, from, size int64) (int64, error) {
 	var b, zeros [zeroStep]byte
 	fd, holes := f.Fd()
 	for from < size {
@@ -42,7 +41,7 @@ func dataFrom(f vfs.File, from, size int64) (int64, error) {
 func zeroFrom(f vfs.File, from, size int64) (changed bool, err error) {
 	var zeros [zeroStep]byte
 	for {
-		if from, err = dataFrom(f, from, size); err != nil || from >= size {
+		if from, err = firstNonZeroBlock(f, from, size); err != nil || from >= size {
 			return changed, err
 		}
 		n := min(zeroStep-from%zeroStep, size-from)

@@ -18,7 +18,7 @@ func nextData(fd uintptr, off int64) (int64, bool) {
 	return at, true
 }
 
-// willRead has the kernel read n bytes of the file at off, and no more.
-func willRead(fd uintptr, off, n int64) {
+// adviseWillNeed has the kernel read n bytes of the file at off, and no more.
+func adviseWillNeed(fd uintptr, off, n int64) {
 	_ = unix.Fadvise(int(fd), off, n, unix.FADV_WILLNEED)
 }

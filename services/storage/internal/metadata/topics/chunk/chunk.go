@@ -13,13 +13,13 @@ import (
 
 // Errors.
 var (
-	// ErrChunk: bytes that are no chunk of the topic table.
+	// ErrChunk says that the bytes are not a chunk of the topic table.
 	ErrChunk = tablechunk.ErrBroken.WithRemedy("storage and configsync should run the same version")
 	// ErrIncomplete says that chunks of a sequence are missing.
 	ErrIncomplete = tablechunk.ErrIncomplete
 )
 
-// Topic is what a storage obeys of a topic's config.
+// Topic has the settings of a topic that a storage obeys.
 type Topic struct {
 	Name                    string
 	ReadQueues, WriteQueues int32
@@ -70,7 +70,7 @@ func (a *Assembly) Add(data []byte) error {
 	return err
 }
 
-// Done reports whether the last chunk was there.
+// Done reports whether the last chunk has arrived.
 func (a *Assembly) Done() bool { return a.sequence.Done() }
 
 // Delta returns the delta, or ErrIncomplete when chunks are missing.

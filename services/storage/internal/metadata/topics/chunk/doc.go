@@ -2,7 +2,7 @@
 // or all of it, as a sequence of chunks. Package services/internal/metadata/tablechunk reads the frame of a chunk, and
 // this package the topics in it.
 //
-// Of a topic's config only what a storage obeys is taken: permission and queue counts.
+// Only the settings that a storage obeys are read: permission, queue counts and the deduplication window.
 //
 // What this package does not do: it writes no chunks, and judges neither versions nor contents.
 package chunk

@@ -17,13 +17,13 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 )
 
-// ErrEnded is what a stream gets that EndStreams ends.
+// ErrEnded is the error of the streams that EndStreams ends.
 var ErrEnded = errdefs.New(errdefs.Unavailable, "ENDED", "the test has ended the stream")
 
-// Watcher answers one Watch by itself.
+// Watcher is a test's own handler for one Watch call.
 type Watcher func(req *configsyncv1.WatchRequest, send func(*configsyncv1.WatchResponse) error) error
 
-// Fake is the service. All methods may be called concurrently.
+// Fake is a config sync service in memory. All methods may be called concurrently.
 type Fake struct {
 	configsyncv1.UnimplementedConfigSyncServiceServer
 	configsyncv1.UnimplementedTopicServiceServer
@@ -105,18 +105,18 @@ func (f *Fake) Delete(names ...string) {
 	f.publish(names)
 }
 
-// Lose forgets the table and all about it, as a node does that has lost its folder.
-func (f *Fake) Lose() {
+// LoseTable forgets the table and its history, as a node does that has lost its folder.
+func (f *Fake) LoseTable() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	clear(f.table)
 	f.version = chunk.Version{State: f.version.State + 1}
 	f.history = nil
-	f.wake()
+	f.changed.Fire()
 }
 
-// Forget has the next transfers be complete tables: what they come from is not known any more.
-func (f *Fake) Forget() {
+// ForgetHistory drops the history of changes, so that the next transfers are complete tables.
+func (f *Fake) ForgetHistory() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.history = nil
@@ -126,14 +126,10 @@ func (f *Fake) publish(names []string) {
 	from := f.version
 	f.version.Counter++
 	f.history = append(f.history, change{from, f.version, names})
-	f.wake()
-}
-
-func (f *Fake) wake() {
 	f.changed.Fire()
 }
 
-// EndStreams ends the streams that there are.
+// EndStreams ends all open Watch streams.
 func (f *Fake) EndStreams() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -141,14 +137,14 @@ func (f *Fake) EndStreams() {
 	f.ended = make(chan struct{})
 }
 
-// Next has the next Watch answered by w.
-func (f *Fake) Next(w Watcher) {
+// OnNextWatch has the next Watch answered by w.
+func (f *Fake) OnNextWatch(w Watcher) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.next = append(f.next, w)
 }
 
-// OnCreate is called before a topic is created, which an error refuses; nil: nothing is.
+// OnCreate sets a hook, or nil, that runs before each creation of a topic. Its error refuses the creation.
 func (f *Fake) OnCreate(do func(ctx context.Context, topic string) error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -170,7 +166,7 @@ func (f *Fake) Topic(name string) (chunk.Topic, bool) {
 	return t, ok
 }
 
-// Watches are the requests so far.
+// Watches returns the Watch requests so far.
 func (f *Fake) Watches() []*configsyncv1.WatchRequest {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -264,7 +260,7 @@ func send(d *chunk.Delta, first bool, send func(*configsyncv1.WatchResponse) err
 	return nil
 }
 
-// transfer is what leads from have to the table, and what is closed when there is more.
+// transfer returns the changes since the version have, and a channel that is closed at the next change.
 func (f *Fake) transfer(have *chunk.Version) (*chunk.Delta, <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
