@@ -128,8 +128,8 @@ test-long: ## What make test shortens or skips: whole sweeps, planted faults, la
 	@args=$$(.ci/long-tests); $(GOTEST) -timeout 15m $$args
 
 # One goroutine runs each test of these packages, so the race detector would only make them ten times as long.
-NO_RACE := archtest inflight failover/epoch consensus(/.*)? table(/.*)? archive archive/object check/folder \
-  filter aclimport position reference rocketmq/record rocketmq/fastjson testkit/release
+NO_RACE := archtest groups/inflight failover/epoch consensus(/.*)? tables/table(/.*)? archive archive/object \
+  integrity/offline filter aclimport position reference rocketmq/record rocketmq/fastjson testkit/release
 
 # By default the detector maps its own memory anew for each allocation above 64 KiB, which costs page faults.
 RACE_OPTIONS := atexit_sleep_ms=0 clear_shadow_mmap_threshold=8388608
