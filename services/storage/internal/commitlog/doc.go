@@ -17,8 +17,8 @@
 // the log goes on by itself when there is space. A page that cannot be read is a damaged record to View and to Open,
 // and an error to Intact.
 //
-// An append waits for no sync: Run makes the next file ahead, and the reach in the checkpoint is only written. Just the
-// first file of a log, and one that Run has not made in time, is made and synced under the append lock.
+// An append waits for no sync: Run makes the next file ahead, and the checkpoint's write limit is only written. Just
+// the first file of a log, and one that Run has not made in time, is made and synced under the append lock.
 //
 // What a crash leaves is a beginning of the log that holds all that Flushed had passed, and, when only the process ended,
 // all that Written had. Open finds its end: see package recovery for what is rot and what is torn, package truncation for truncations

@@ -131,7 +131,7 @@ func (l *Log) open() (*Recovery, error) {
 		return nil, err
 	}
 	if err == nil {
-		l.reach = r.End + reachStep
+		l.writeLimit = r.End + writeLimitStep
 	}
 	if r.Clean || r.SameBoot {
 		if err := l.writeAbort(); err != nil && !vfs.IsScarce(err) {

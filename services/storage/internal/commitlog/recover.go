@@ -12,17 +12,17 @@ import (
 func (l *Log) recover(r *Recovery) error {
 	flushed, ours := l.cp.Flushed()
 	r.Taken = !ours
-	reach, known := l.cp.WriteLimit()
+	limit, known := l.cp.WriteLimit()
 	if !known {
-		reach = 0
+		limit = 0
 	}
 	if files := l.queue.Files(); len(files) > 0 {
 		w, from := recovery.Find(files, recovery.Hints{
-			Clean: r.Clean, SameBoot: r.SameBoot, Flushed: flushed, HasFlushed: ours, WriteLimit: reach,
+			Clean: r.Clean, SameBoot: r.SameBoot, Flushed: flushed, HasFlushed: ours, WriteLimit: limit,
 			OnDisk: min(l.cp.Get(checkpoint.Physic), l.cp.Get(checkpoint.Logics)),
 		})
 		if l.unqueued >= 0 && w.End > flushed { // a RocketMQ before 5.0 finds the abort file there and does not write it anew
-			r.Clean, l.unqueued, reach = false, -1, 0
+			r.Clean, l.unqueued, limit = false, -1, 0
 			w, from = recovery.Find(files, recovery.Hints{Flushed: flushed, HasFlushed: ours})
 		}
 		r.FirstOffset, r.ScannedFrom, r.End, r.Rot = files[0].Start(), files[from].Start(), w.End, w.Damage
@@ -34,7 +34,7 @@ func (l *Log) recover(r *Recovery) error {
 		if !w.Clean {
 			r.Lost = max(r.Lost, recovery.Unreadable(l.queue.Find(w.End), w.End))
 			var err error
-			if r.TruncatedBytes, err = truncateBehind(files, w.End, reach, !r.Clean && !r.SameBoot); err != nil {
+			if r.TruncatedBytes, err = truncateBehind(files, w.End, limit, !r.Clean && !r.SameBoot); err != nil {
 				return err
 			}
 		}
@@ -57,20 +57,20 @@ func (l *Log) recover(r *Recovery) error {
 	// From now on the checkpoint is ours, and 0 in it says that nothing was readable yet.
 	l.cp.Set(checkpoint.Confirm, r.CheckpointReadable)
 	l.cp.SetFlushed(r.End, 0)
-	l.cp.SetWriteLimit(r.End + reachStep)
+	l.cp.SetWriteLimit(r.End + writeLimitStep)
 	return nil
 }
 
 // truncateBehind makes zeros of all after end, and returns how many bytes it found there. Where the machine went down,
-// pages beyond the reach may have come to the disk before a higher reach did: they are cleared without being read.
-func truncateBehind(files []*mappedfile.File, end, reach int64, machineDown bool) (int64, error) {
-	if machineDown && reach > 0 {
-		reach = max(reach, end+reachStep)
-		if err := recovery.ClearFrom(files, reach); err != nil {
+// pages beyond the write limit may have reached the disk before a higher limit did: they are cleared unread.
+func truncateBehind(files []*mappedfile.File, end, limit int64, machineDown bool) (int64, error) {
+	if machineDown && limit > 0 {
+		limit = max(limit, end+writeLimitStep)
+		if err := recovery.ClearFrom(files, limit); err != nil {
 			return 0, err
 		}
 	}
-	return recovery.ZeroAfter(files, end, reach)
+	return recovery.ZeroAfter(files, end, limit)
 }
 
 // CompleteEnd returns the offset after the last complete record. It is below End where a slave's stream has stopped inside a

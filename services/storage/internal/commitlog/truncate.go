@@ -101,7 +101,7 @@ func (l *Log) truncate(c truncation.Op) error {
 	if err := l.carryOut(c); err != nil {
 		return l.fail(err)
 	}
-	l.reach = c.To + reachStep
+	l.writeLimit = c.To + writeLimitStep
 	l.own.Store(min(l.own.Load(), c.To))
 	l.end, l.tail, l.lastStamp, l.made = c.To, nil, 0, -1
 	return nil
@@ -177,5 +177,5 @@ func (l *Log) lowerCheckpoint(c truncation.Op) {
 	}
 	l.cp.Set(checkpoint.Confirm, readable)
 	l.cp.SetFlushed(c.To, 0)
-	l.cp.SetWriteLimit(c.To + reachStep)
+	l.cp.SetWriteLimit(c.To + writeLimitStep)
 }

@@ -62,8 +62,8 @@ func TestAStartReadsWhatWasWritten(t *testing.T) {
 	}
 }
 
-// TestTheReachGrowsAheadOfTheLog: a crash at any time finds everything, also after a truncation.
-func TestTheReachGrowsAheadOfTheLog(t *testing.T) {
+// TestTheWriteLimitGrowsAheadOfTheLog: a crash at any time finds everything, also after a truncation.
+func TestTheWriteLimitGrowsAheadOfTheLog(t *testing.T) {
 	if testing.Short() {
 		t.Skip("-short leaves out large files; make test-long writes them")
 	}
@@ -91,13 +91,13 @@ func TestTheReachGrowsAheadOfTheLog(t *testing.T) {
 	closeLog(t, l, true)
 }
 
-// TestAPowerLossLeavesNothingBeyondTheReach: a page far behind a hole has come to the disk, and the reach that covers it
-// has not. Later records could end where one in that page begins.
-func TestAPowerLossLeavesNothingBeyondTheReach(t *testing.T) {
+// TestAPowerLossLeavesNothingBeyondTheWriteLimit: a page far behind a hole has come to the disk, and the limit that
+// covers it has not. Later records could end where one in that page begins.
+func TestAPowerLossLeavesNothingBeyondTheWriteLimit(t *testing.T) {
 	if testing.Short() {
 		t.Skip("-short leaves out large files; make test-long writes them")
 	}
-	for name, durable := range map[string]int{"the log ends before the reach": 1, "it ends after it": 34} {
+	for name, durable := range map[string]int{"the log ends before the limit": 1, "it ends after it": 34} {
 		t.Run(name, func(t *testing.T) {
 			fsys, o, rec := memfs.New(), largeFiles(), sized(0, 1<<20)
 			l, _ := open(t, fsys, o)
