@@ -202,9 +202,9 @@
 //     last the master.
 //   - `clock`* (needs a standby or an odd seed): The clock of a slave or the standby jumps by 6 or 600 days. Such a
 //     slave later becomes the master.
-//   - `no-archive` (needs an archived past): A node without `archive.url` is the master while consumers ask for
+//   - `no-archive` (needs an archived range): A node without `archive.url` is the master while consumers ask for
 //     archived messages.
-//   - `empty-bucket` (needs an archived past): All objects are missing for a while, at the same `archive.url` or at a
+//   - `empty-bucket` (needs an archived range): All objects are missing for a while, at the same `archive.url` or at a
 //     new one.
 //   - `restore` (needs an archive, one broker group): All disks are lost, and the group starts on a restored folder
 //     under its running applications. The accounts are imported if the status asks for that.
@@ -216,7 +216,7 @@
 //
 // It does not play a master with a wrong clock, TLS or the ledger. Only a single group of three nodes has a standby,
 // and all machines name it. No group starts on a backup, and no operator chooses between two histories for good, or
-// gives the archived past up. A disaster meets no random fault but the bucket's. Its clients are models
+// gives the archived range up. A disaster meets no random fault but the bucket's. Its clients are models
 // (deploy/e2e/sim/apps/doc.go) of RocketMQ's clients. A retired broker group is drained but not removed, as it has
 // the other pair's witness. FIFO producers pause while a broker group is added or retired, and lite producers while
 // one is retired. FIFO and priority topics and their groups are reset, but never changed or deleted. FIFO groups

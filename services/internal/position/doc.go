@@ -237,7 +237,8 @@
 //     group's only member, its first commit there may lower the group's offset, as it may follow a seek.
 //   - Before its heartbeat, a consumer can be taken for another member at its host that has left the same offset.
 //   - A broadcasting consumer that reads on before its heartbeat, and is then rewound by its name, gets later messages
-//     before earlier ones. That needs a pull consumer, an unlisted copy, or a newcomer that is taken for a member.
+//     before earlier ones. That needs a pull consumer, a standby that the broker group does not list, or a newcomer
+//     that is taken for a member.
 //   - A broadcasting consumer that is not checked within [MaxAbsence] may miss a reset.
 //   - A consumer from an unknown log is believed if it is a plain one, has no delivered range, or brings an offset that
 //     its delivered range allows. A consumer at a proxy of release 5 has no delivered range.

@@ -75,7 +75,7 @@
 //   - priorities for 10 s after a silent leader has returned. Reason: it leases messages to requests that the proxies
 //     have given up.
 //   - the priority of a message while a promoted master lacks it. Reason: only a later promotion brings it back.
-//   - priorities across two answers while a slave stands in, or two nodes lead. Reason: the node may lack the
+//   - priorities across two answers while a slave acts as master, or two nodes lead. Reason: the node may lack the
 //     message.
 //   - the count of messages that were removed before a reset. Reason: a reset clears the count.
 //   - the delivery and the count of messages that the loser of such a promotion removed first by retention, unless
@@ -106,7 +106,7 @@
 //   - a pause below 3 s for consumers of delayed or transactional messages. Reason: the judge counts from the send.
 //   - messages and changes that are newer than the restored folder on which a group starts. Reason: the manual allows
 //     that loss.
-//   - service for consumers while the master cannot reach the archived past, and for a minute afterwards; one
+//   - service for consumers while the master cannot reach the archived range, and for a minute afterwards; one
 //     consumer of the newest messages must be served. Reason: their next message may be in the archive.
 //   - service at the main site during a `site-split`, and anywhere after a fault in the middle of a switch, until
 //     that is healed. Reason: a site may be fenced, or may have handed the master over.
