@@ -46,7 +46,8 @@ func (f *classicFront) reportTo(
 		"autoCreateSubscriptionGroup=%t maxMessageSize=%d", c.Classic.ClusterName, c.Classic.AllowAdmin,
 		c.Classic.VIPChannel, strings.EqualFold(c.Rights.Mode, authz.Enforce), c.AutoCreateTopicEnable,
 		c.AutoCreateSubscriptionGroup, int64(c.MaxMessageSize))
-	a.ClassicAddresses, a.HasAdvertisedAddress, a.Ready = f.BrokerAddresses(main[0].Addr()), f.HasAdvertisedAddress, ready
+	a.ClassicAddresses, a.HasAdvertisedAddress = f.BrokerAddresses(main[0].Addr()), f.HasAdvertisedAddress
+	a.Ready = ready
 	a.DescribeClassic = func() *clusterv1.ClassicAccess {
 		access := &clusterv1.ClassicAccess{
 			Settings: settings, RequiresTls: !c.AllowPlainText, HasCertificate: c.TLS.CertFile != "",

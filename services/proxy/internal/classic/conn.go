@@ -49,7 +49,7 @@ const parallelReads = 8
 type conn struct {
 	server         *Server
 	netConn        net.Conn
-	socket         *socket // nil unless nc is plain TCP
+	socket         *socket // nil unless netConn is plain TCP
 	portBroker     *Broker // the broker group of its port; nil: any
 	onVIPPort      bool    // says that the client has connected to a VIP port
 	localAddr      netip.AddrPort

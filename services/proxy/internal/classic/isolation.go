@@ -73,8 +73,7 @@ func (c *conn) awaitGoClientTimeout() error {
 	return errRouteWithheld
 }
 
-// isolationState records whether the proxy was recently cut off from the nodes, and whether it is alone, which means
-// that it reaches no other proxy.
+// isolationState says whether the proxy was recently cut off from the nodes, and is alone (reaches no other proxy).
 type isolationState struct {
 	checkedAt                        time.Time
 	recentlyIsolated, reachesNoProxy bool

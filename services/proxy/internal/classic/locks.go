@@ -36,7 +36,7 @@ type heldLock struct {
 	renewedAt      time.Time
 }
 
-func (s *Server) lockQueues(ctx context.Context, r *Request) (Answer, error) {
+func (s *Server) lockBatch(ctx context.Context, r *Request) (Answer, error) {
 	held, err := s.changeLocks(ctx, r, false)
 	if err != nil { // after an empty list, clients would stop the queues that they hold
 		return Answer{}, err
@@ -44,7 +44,7 @@ func (s *Server) lockQueues(ctx context.Context, r *Request) (Answer, error) {
 	return JSONAnswer(object{"lockOKMQSet": held})
 }
 
-func (s *Server) unlockQueues(ctx context.Context, r *Request) (Answer, error) {
+func (s *Server) unlockBatch(ctx context.Context, r *Request) (Answer, error) {
 	_, err := s.changeLocks(ctx, r, true)
 	return Answer{}, err
 }
@@ -208,8 +208,7 @@ func (c *conn) orderLocks(r *Request) {
 	}
 }
 
-// awaitEarlierUnlocks lets a lock wait for the earlier unlocks of its consumer group in its broker group. An unlock
-// does not wait.
+// awaitEarlierUnlocks lets a lock wait for the unlocks of its consumer group and broker group. An unlock never waits.
 func (o *lockOrder) awaitEarlierUnlocks(ctx context.Context, group, broker string) error {
 	if o.ownUnlock != nil {
 		o.ownUnlock.group, o.ownUnlock.broker = group, broker

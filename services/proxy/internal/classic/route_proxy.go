@@ -43,8 +43,7 @@ func (r *routeState) observeRequest(req *Request) {
 	}
 }
 
-// RedirectRoutes makes routes name these addresses of another proxy, by broker group, where they would name this one;
-// nil takes that back.
+// RedirectRoutes makes routes name another proxy's addresses, by broker group, in place of this one's; nil undoes it.
 func (s *Server) RedirectRoutes(addresses map[string]string) { s.redirectAddresses.Store(&addresses) }
 
 // chooseProxy returns the proxy at which the client is to reach a broker group.

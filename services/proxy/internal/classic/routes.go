@@ -104,7 +104,8 @@ func failedRecently(at *atomic.Int64) bool {
 func (s *Server) topicForRoute(ctx context.Context, name string) (t route.Topic, fallback *config.Topic, err error) {
 	switch {
 	case name == rocketmq.TopicAutoCreate && s.opts.AutoCreateTopics:
-		return s.core.AutoCreateTemplate(ctx, topicWithQueues(s.opts.DefaultQueues, permReadWrite|permInherit)), nil, nil
+		template := topicWithQueues(s.opts.DefaultQueues, permReadWrite|permInherit)
+		return s.core.AutoCreateTemplate(ctx, template), nil, nil
 	case name == s.opts.ClusterName+ReplyTopicSuffix:
 		return t, topicWithQueues(1, permReadWrite), nil
 	}

@@ -201,7 +201,9 @@ func (x *pendingSend) prepareBatch() error {
 	}
 	s, first, batch := x.conn.server, &x.messages[0], &x.batch
 	x.markForwarded(x.topic, x.broker, x.messages)
-	*batch = route.Batch{Messages: x.messages, SentAsBatch: x.isBatch(), OrderTicket: &x.orderTicket, ShardKey: x.conn.id}
+	*batch = route.Batch{
+		Messages: x.messages, SentAsBatch: x.isBatch(), OrderTicket: &x.orderTicket, ShardKey: x.conn.id,
+	}
 	if x.hasHomeBroker {
 		batch.OrderTicket = &x.homeOrderTicket
 	}

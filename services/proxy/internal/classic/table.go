@@ -138,13 +138,10 @@ func (s *Server) ConsumerRequests() []RequestType {
 			About: "list a consumer group's members on all proxies",
 		},
 		{
-			Code: lockQueues, Name: "LOCK_BATCH_MQ", Handler: s.lockQueues,
+			Code: lockQueues, Name: "LOCK_BATCH_MQ", Handler: s.lockBatch,
 			Right: lockRight, About: "lock queues, for orderly consumers",
 		},
-		{
-			Code: unlockQueues, Name: "UNLOCK_BATCH_MQ", Handler: s.unlockQueues,
-			About: "unlock queues", Right: lockRight,
-		},
+		{Code: unlockQueues, Name: "UNLOCK_BATCH_MQ", Handler: s.unlockBatch, About: "unlock queues", Right: lockRight},
 		{
 			Code: 46, Name: "CHECK_CLIENT_CONFIG", Handler: s.checkSubscription,
 			Right: AnyAccount, About: "check an SQL92 filter",

@@ -146,8 +146,7 @@ func (h *Handlers) queryRequests() []classic.RequestType {
 		},
 		{
 			Code: 307, Name: "GET_CONSUMER_RUNNING_INFO", Handler: h.consumerRunningInfo,
-			Right: classic.OnGroup(rights.Get, "consumerGroup").WithNote("any right on its topics"),
-			About: "`consumerStatus`",
+			Right: classic.OnGroup(rights.Get, "consumerGroup").WithNote("any right on its topics"), About: "`consumerStatus`",
 		},
 	}
 }
