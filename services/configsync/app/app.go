@@ -133,7 +133,7 @@ func (a *app) openTables() error {
 	}
 	a.registry, err = registry.Open(a.fs, dir, registry.Options{
 		SaveInterval: a.cfg.FlushConsumerOffsetInterval, MaxQueues: int32(a.cfg.MaxTopicQueueNums),
-		RouteGrace: a.cfg.RouteGraceTime, WriteLMQCopy: a.cfg.EnableLmq, WasSlave: a.cfg.BrokerID != 0,
+		ClosedQueueGrace: a.cfg.RouteGraceTime, WriteLMQCopy: a.cfg.EnableLmq, WasSlave: a.cfg.BrokerID != 0,
 		Logger: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "registry"), Tracer: a.tracer(),
 	})
 	if err != nil {
@@ -143,7 +143,7 @@ func (a *app) openTables() error {
 	if a.cfg.BrokerID == 0 || a.cfg.Master.Legacy { // 0 is the id of RocketMQ's master
 		return nil
 	}
-	if err := a.registry.YieldToMaster(context.Background()); err != nil {
+	if err := a.registry.MarkAsSlaveCopies(context.Background()); err != nil {
 		return fmt.Errorf("take over the tables of a slave in %s: %w", dir, err)
 	}
 	return nil
@@ -175,7 +175,7 @@ func (a *app) openStorage() error {
 	a.logID = epochfile.OpenLogID(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir), a.env.Logger)
 	a.source = storageclient.NewWatcher(storageclient.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise,
-		Interval: c.Storage.Interval, Timeout: c.Storage.Timeout, Drill: c.Drill, LogID: a.logID, Log: a.env.Logger,
+		Interval: c.Storage.Interval, Timeout: c.Storage.Timeout, RunsDrill: c.Drill, LogID: a.logID, Log: a.env.Logger,
 	}, conn)
 	a.queues = storageclient.NewQueues(conn)
 	a.queues.InProcess = groupnode.QueuesFinder(a.env.Machine.Network, c.Storage.Address)
@@ -185,13 +185,13 @@ func (a *app) openStorage() error {
 func (a *app) openRole() error {
 	c := a.cfg
 	dir := filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir) // the registry has it locked
-	histories := epochfile.OpenHistories(a.fs, dir, a.registry.HasOffsetsOf, a.env.Logger)
+	histories := epochfile.OpenHistories(a.fs, dir, a.registry.HasOffsetsOfEpoch, a.env.Logger)
 	o := syncer.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise,
 		Peers:    c.otherPeers(),
-		Interval: c.SyncInterval, Timeout: c.SyncTimeout, Epoch: func() int64 { return a.role.MinEpoch() },
-		SaveHistory: histories.SaveOfMaster, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "syncer"),
-		LogID: a.logID, Tracer: a.tracer(), UpstreamSite: a.upstreamSite,
+		Interval: c.SyncInterval, Timeout: c.SyncTimeout, MinEpoch: func() int64 { return a.role.MinEpoch() },
+		SaveHistory: histories.SaveUnlessConflict, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "syncer"),
+		LogID: a.logID, Tracer: a.tracer(), UpstreamSiteNodes: a.upstreamSite,
 	}
 	if a.queues != nil {
 		o.HasLog = a.queues.HasLog
@@ -207,8 +207,8 @@ func (a *app) openRole() error {
 	}
 	a.role = role.New(role.Options{
 		Address: c.Advertise, Peers: c.otherPeers(), StartWait: c.StartWait, Histories: histories, Log: a.env.Logger,
-		Probe:          a.queues != nil, // without a storage a node becomes master only at its start
-		MissingChanges: a.missingChanges, Tracer: a.tracer(), OtherSite: c.siteKeys().OtherSiteAddrs(),
+		ProbesPeers:    a.queues != nil, // without a storage a node becomes master only at its start
+		MissingChanges: a.missingChanges, Tracer: a.tracer(), OtherSiteNodes: c.siteKeys().OtherSiteAddrs(),
 	}, a.source, a.registry, a.syncer, a.upstream, epochs, a.roleQueues())
 	set := instrument.New(a.env.MeterProvider.Meter(scope + "role"))
 	set.Gauge("configsync.leading", "{node}", "1 on the node that leads its broker group, else 0", func() int64 {
@@ -223,7 +223,7 @@ func (a *app) openCoordinator() (err error) {
 	a.deleter = &deletion.Deleter{Tables: a.registry, Role: a.role}
 	o := coordinator.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, Role: a.role, Tables: a.registry,
-		StorageRole: a.source.Role, Peers: c.otherPeers(), Master: a.syncer.CurrentMaster, Dial: a.conns.Get,
+		StorageRole: a.source.Role, Peers: c.otherPeers(), Master: a.syncer.MasterIfInSync, Dial: a.conns.Get,
 		SilentPeers: a.role.SilentPeers, Deletions: a.deleter, Replica: a.replica,
 		NodeID: c.BrokerID, MasterLastSeen: a.syncer.LastMasterContact, LogID: a.logID, EpochHistories: a.role.Histories,
 		StartWait: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
@@ -231,7 +231,7 @@ func (a *app) openCoordinator() (err error) {
 		StartedEmpty: a.registry.Snapshot(entry.Topics).Version().IsZero() && !c.Master.Legacy,
 	}
 	if a.queues != nil {
-		o.Storage, a.deleter.List, a.deleter.HasWaitingRetries = a.queues, a.queues.List, a.queues.HasWaitingRetries
+		o.Storage, a.deleter.ListQueues, a.deleter.HasWaitingRetries = a.queues, a.queues.List, a.queues.HasWaitingRetries
 		o.Expiry = &expiry.Expirer{
 			Tables: a.registry, Storage: a.queues, Deletions: a.deleter, Minute: c.LiteExpiryMinute, Log: a.env.Logger,
 		}
@@ -291,7 +291,7 @@ func (a *app) openServer() error {
 		Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID, Address: a.cfg.Advertise,
 		LogID: a.logID,
 	}, a.registry, a.role, a.role)
-	a.sync.Awaited = a.replica.Awaited()
+	a.sync.AwaitsBegun = a.replica.AwaitsBegun()
 	if a.queues != nil {
 		a.sync.LogEnd = a.queues.LogEnd
 	}
@@ -299,23 +299,23 @@ func (a *app) openServer() error {
 	discovery := rpc.NewDiscovery(a.describe)
 	a.upgradeGate = a.newGate(discovery)
 	topics := rpc.NewTopicService(a.registry, a.deleter.DeleteTopic, a.role)
-	topics.Source, topics.LiteGate, topics.CheckRetention = a.topicSource, a.upgradeGate.Check, a.queues.CheckRetention
+	topics.TableSource, topics.CheckLiteAllowed, topics.CheckRetention = a.topicSource, a.upgradeGate.Check, a.queues.CheckRetention
 	topics.OnDeleted, topics.FinishDeletion = a.groups.TopicDeleted, a.groups.FinishDeletion
-	topics.DropBacklog, topics.IsGone, a.deleter.ApplyReset = a.deleter.DropBacklog, a.deleter.IsGone, a.groups.ApplyReset
+	topics.DropBacklog, topics.IsTopicDeleted, a.deleter.ApplyReset = a.deleter.DropBacklog, a.deleter.IsTopicDeleted, a.groups.ApplyReset
 	topics.Replica, topics.HasOlderProxy = a.replica, discovery.HasOlderProxy
 	configsyncv1.RegisterTopicServiceServer(a.server, topics)
 	groups := rpc.NewGroupService(a.registry, a.deleter.DeleteGroup, a.role)
-	groups.LiteGate, groups.Replica, groups.HasOlderProxy = a.upgradeGate.Check, a.replica, discovery.HasOlderProxy
+	groups.CheckLiteAllowed, groups.Replica, groups.HasOlderProxy = a.upgradeGate.Check, a.replica, discovery.HasOlderProxy
 	configsyncv1.RegisterSubscriptionGroupServiceServer(a.server, groups)
 	a.offsets = offset.New(a.registry, a.registry, a.deleter, a.role, queues)
 	a.offsets.Coordinator, a.offsets.Replica = a.groups, a.replica
 	configsyncv1.RegisterCoordinatorServiceServer(a.server, a.groups)
 	configsyncv1.RegisterOffsetServiceServer(a.server, a.offsets)
 	admin := rpc.NewAdmin(a.registry, a.role, a.upstream, a.status)
-	admin.LiteGate, admin.Progress, admin.Replica = a.upgradeGate.Check, a.groups, a.replica
-	admin.WithoutExpired, admin.WithExpiriesPaused = a.groups.WithoutExpired, a.groups.WithExpiriesPaused
+	admin.CheckLiteAllowed, admin.GroupProgress, admin.Replica = a.upgradeGate.Check, a.groups, a.replica
+	admin.DropExpiredLiteOffsets, admin.WithExpiriesPaused = a.groups.WithoutExpired, a.groups.WithExpiriesPaused
 	configsyncv1.RegisterConfigAdminServiceServer(a.server, admin)
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery)
 	clusterv1.RegisterProxyRegistryServiceServer(a.server, discovery)
-	return a.offsets.Measure(a.env.MeterProvider.Meter(scope + "offset"))
+	return a.offsets.RegisterMetrics(a.env.MeterProvider.Meter(scope + "offset"))
 }

@@ -82,7 +82,7 @@ func TestBrokenFile(t *testing.T) {
 			t.Parallel()
 			m, before := filled(t)
 			for _, k := range entry.Kinds() {
-				damage(t, m.file(k.File()))
+				damage(t, m.file(k.FileName()))
 			}
 			m.start().awaitOpen()
 			if after := m.content(); !maps.Equal(after, before) {
@@ -109,8 +109,8 @@ func TestBothBroken(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, k := range entry.Kinds() {
-			damage(t, m.file(k.File()))
-			damage(t, m.file(k.File()+".bak"))
+			damage(t, m.file(k.FileName()))
+			damage(t, m.file(k.FileName()+".bak"))
 		}
 		remove(t, m.file("tandem"))
 	}
@@ -159,7 +159,7 @@ func TestBothBroken(t *testing.T) {
 		t.Errorf("a merge into a broken table was taken: %v", refusal)
 	}
 	for _, k := range entry.Kinds() {
-		if _, err := m.importText(configsyncv1.Kind(k), configsyncv1.ImportMode_IMPORT_MODE_REPLACE, before[k.File()]); err != nil {
+		if _, err := m.importText(configsyncv1.Kind(k), configsyncv1.ImportMode_IMPORT_MODE_REPLACE, before[k.FileName()]); err != nil {
 			t.Errorf("import %v: %v", k, err)
 		}
 	}

@@ -33,7 +33,7 @@ func (a *app) openUpstream() error {
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "remoting/follow"), Tracer: a.tracer(),
 	}
 	if c.Storage.Address != "" {
-		o.Permit = func() error { return role.PermitJavaMaster(a.source.Role()) }
+		o.Permit = func() error { return role.CheckMayFollowJava(a.source.Role()) }
 	}
 	a.upstream = role.NewUpstream(follow.New(o, a.registry), a.syncer)
 	return nil

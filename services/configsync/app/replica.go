@@ -17,10 +17,10 @@ func (a *app) openReplica() error {
 		Peers: a.cfg.otherPeers(), LeadingEpoch: a.role.LeadingEpoch, StorageRole: a.source.Role, Tracer: a.tracer(),
 		CommitVersions: a.commitVersions,
 	})
-	a.replica.SetSource(replica.Topics, a.syncer.Source(entry.Topics))
-	a.replica.SetSource(replica.Groups, a.syncer.Source(entry.Groups))
-	a.replica.SetSource(replica.Offsets, a.syncer.Source(entry.ConsumerOffsets))
-	a.replica.SetSource(replica.DelayOffsets, a.syncer.Source(entry.DelayOffsets))
+	a.replica.SetSource(replica.Topics, a.syncer.VersionSource(entry.Topics))
+	a.replica.SetSource(replica.Groups, a.syncer.VersionSource(entry.Groups))
+	a.replica.SetSource(replica.Offsets, a.syncer.VersionSource(entry.ConsumerOffsets))
+	a.replica.SetSource(replica.DelayOffsets, a.syncer.VersionSource(entry.DelayOffsets))
 	return nil
 }
 

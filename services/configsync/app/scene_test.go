@@ -117,7 +117,7 @@ func (n *simNode) start() {
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
-	histories := epochfile.OpenHistories(n.fs, "/config/tandem", tables.HasOffsetsOf, log)
+	histories := epochfile.OpenHistories(n.fs, "/config/tandem", tables.HasOffsetsOfEpoch, log)
 	dial := func(addr string) (configsyncv1.ConfigSyncServiceClient, error) {
 		if i := slices.Index(addrs, addr); i >= 0 {
 			return &simClient{n.w.net, n.id, i}, nil
@@ -128,10 +128,10 @@ func (n *simNode) start() {
 	p := &simParts{registry: tables, cancel: cancel}
 	p.syncer = syncer.New(syncer.Options{
 		Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, Address: self.Address, Peers: peers,
-		Epoch: func() int64 { return p.role.MinEpoch() }, SaveHistory: histories.SaveOfMaster, Log: log,
+		MinEpoch: func() int64 { return p.role.MinEpoch() }, SaveHistory: histories.SaveUnlessConflict, Log: log,
 	}, tables, dial)
 	p.role = role.New(role.Options{
-		Address: self.Address, Peers: peers, StartWait: 3 * time.Second, Histories: histories, Log: log, Probe: true,
+		Address: self.Address, Peers: peers, StartWait: 3 * time.Second, Histories: histories, Log: log, ProbesPeers: true,
 	}, n.role, tables, p.syncer, p.syncer, epochs, simQueues{})
 	p.sync, p.topics = rpc.NewSync(self, tables, p.role, p.role), rpc.NewTopicService(tables, tables.DeleteTopic, p.role)
 	p.done.Go(func() { _ = tables.Run(ctx) }) // both fail when the node is killed
@@ -182,6 +182,6 @@ type simQueues struct{}
 
 func (simQueues) Forget() {}
 
-func (simQueues) Below(_ context.Context, offset int64) (storageclient.Ends, bool, error) {
+func (simQueues) EndsBelow(_ context.Context, offset int64) (storageclient.Ends, bool, error) {
 	return storageclient.Ends{"Topic0": {0: {Max: offset}}}, true, nil
 }

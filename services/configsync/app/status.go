@@ -36,7 +36,7 @@ func (a *app) status() *configsyncv1.StatusResponse {
 		Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeId: a.cfg.BrokerID,
 		Master: st.Master, Open: st.Writable, Reason: st.Reason, Remedy: st.Remedy, Epoch: st.Epoch,
 		MasterAddress: st.MasterAddress, Address: a.cfg.Advertise, UnsavedCommits: int64(a.registry.UnsavedCommits()),
-		Watchers: a.sync.Watchers(), PeersUnheard: st.Unpolled, StorageAddress: a.cfg.Storage.Address,
+		Watchers: a.sync.Watchers(), PeersUnheard: st.SilentPeers, StorageAddress: a.cfg.Storage.Address,
 		StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version, Rights: a.rights.Status(),
 		ExpiringCertificates: a.certs.Expiring(),
 		StandIn:              a.groups.ActingMaster(), LogId: a.logID.Get(),
@@ -76,7 +76,7 @@ func (a *app) topicSource() configsyncv1.TableSource {
 		return configsyncv1.TableSource_TABLE_SOURCE_MASTER
 	}
 	inTouch := a.role.LeadCount().Load() > 0 || !a.upstream.State(entry.Topics).LastSuccess.IsZero() ||
-		a.source.Role().Upstream != ""
+		a.source.Role().UpstreamAddr != ""
 	if !inTouch || a.missingChanges().Topics {
 		return configsyncv1.TableSource_TABLE_SOURCE_STALE_COPY
 	}
@@ -98,13 +98,13 @@ func (a *app) kindStatus(k entry.Kind, leads bool) *configsyncv1.KindStatus {
 	sync, disk := a.upstream.State(k), a.registry.State(k)
 	out := &configsyncv1.KindStatus{
 		Kind: syncer.KindToProto(k), Version: syncer.TableVersionToProto(a.registry.Snapshot(k)),
-		LastSuccess: timestampOf(sync.LastSuccess), LastFailure: timestampOf(sync.LastFailure), Refused: sync.Refused, Rounds: sync.Rounds,
+		LastSuccess: timestampOf(sync.LastSuccess), LastFailure: timestampOf(sync.LastFailure), Refused: sync.RefusedByReason, Rounds: sync.RoundsByResult,
 		SavedAt: timestampOf(disk.LastSave),
 	}
 	err := sync.LastError
 	switch {
-	case disk.Incomplete != nil:
-		out.State, err = configsyncv1.SyncState_SYNC_STATE_BROKEN, disk.Incomplete
+	case disk.BrokenErr != nil:
+		out.State, err = configsyncv1.SyncState_SYNC_STATE_BROKEN, disk.BrokenErr
 	case leads:
 		out.State, err = configsyncv1.SyncState_SYNC_STATE_LEADING, nil
 	case sync.LastError != nil:
@@ -117,7 +117,7 @@ func (a *app) kindStatus(k entry.Kind, leads bool) *configsyncv1.KindStatus {
 	if disk.SaveError != nil && err == nil {
 		err = disk.SaveError
 	}
-	if up := a.source.Role().Upstream; up != "" && errors.Is(err, syncer.ErrNoMaster) {
+	if up := a.source.Role().UpstreamAddr; up != "" && errors.Is(err, syncer.ErrNoMaster) {
 		err = errdefs.As(err).WithRemedy("the storage %s runs, and no config sync node leads beside the master: start "+
 			"that one, or look at its status. With ha.failover the master hands over by itself; else "+
 			"`tandemctl promote` a storage that has its config sync node", up)

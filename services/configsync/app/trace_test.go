@@ -199,7 +199,7 @@ func fillDisk(disk *memfs.FS) {
 // awaitRounds waits until a slave has had some more answers about its topics with a result.
 func (n *node) awaitRounds(result string) {
 	n.t.Helper()
-	count := func() int64 { return n.app.syncer.State(entry.Topics).Rounds[result] }
+	count := func() int64 { return n.app.syncer.State(entry.Topics).RoundsByResult[result] }
 	want := count() + 3
 	until(n.t, "more rounds", func(context.Context) (bool, string) { return count() >= want, result })
 }

@@ -11,8 +11,8 @@ import (
 // newGate returns what keeps lite topics out until the cluster is upgraded.
 func (a *app) newGate(self *rpc.Discovery) *rpc.UpgradeGate {
 	return &rpc.UpgradeGate{
-		Peers: a.cfg.otherPeers(), Self: self.Known, Describe: a.describeOther,
-		InUse: func() bool { return rpc.HasLiteEntries(a.registry.Snapshot) },
+		Peers: a.cfg.otherPeers(), DescribeSelf: self.SelfAndProxies, Describe: a.describeOther,
+		HasLiteEntries: func() bool { return rpc.HasLiteEntries(a.registry.Snapshot) },
 	}
 }
 

@@ -133,7 +133,7 @@ func headerOf(t *table.Table) *configsyncv1.TransferHeader {
 // sendAll sends the right answer.
 func sendAll(_ context.Context, _ entry.Kind, t *table.Table, send sender) error {
 	h := headerOf(t)
-	for b := range chunk.Split(t.Full()) {
+	for b := range chunk.Split(t.FullDelta()) {
 		if err := send(h, b); err != nil {
 			return err
 		}
@@ -199,7 +199,7 @@ func TestWrongAnswersOfAMaster(t *testing.T) {
 		},
 		"TABLE_NOT_WHOLE": func(_ context.Context, k entry.Kind, _ *table.Table, send sender) error {
 			half := decoded(t, k, next, 3000)
-			for b := range chunk.Split(half.Full()) {
+			for b := range chunk.Split(half.FullDelta()) {
 				return send(headerOf(half), b) // the first of three, then the stream ends
 			}
 			return nil
@@ -211,7 +211,7 @@ func TestWrongAnswersOfAMaster(t *testing.T) {
 			return sendAll(ctx, k, decoded(t, k, v, 49), send)
 		},
 		"UNKNOWN_SHAPE": func(_ context.Context, k entry.Kind, have *table.Table, send sender) error {
-			d := have.Full()
+			d := have.FullDelta()
 			d.Kind, d.To = k, next
 			h := headerOf(have)
 			h.Version.DataVersion = syncer.VersionToProto(next)

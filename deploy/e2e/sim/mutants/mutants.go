@@ -40,7 +40,7 @@ func mutantsOfChanges() []mutant {
 	return []mutant{{
 		name: "change: a topic waits for no peer", run: run{1, "3", "broker", "last-change", time.Second},
 		checks: []judge.Check{judge.TableUndone},
-		file:   "services/configsync/internal/replication/replica/await.go", after: "w := r.waitOf(change)",
+		file:   "services/configsync/internal/replication/replica/await.go", after: "w := r.waitRuleOf(change)",
 		code: "if change == TopicChange { return nil }",
 	}}
 }

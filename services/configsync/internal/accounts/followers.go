@@ -156,7 +156,7 @@ func (k *Service) FetchRights(
 	if addr := req.GetCaller().GetAddress(); !k.isOfGroup(addr) {
 		return nil, errdefs.Invalid("caller.address", "%q is not among this node's peers", addr)
 	}
-	if err := k.o.LogID.Admit(req.GetLogId()); err != nil {
+	if err := k.o.LogID.CheckSameLog(req.GetLogId()); err != nil {
 		return nil, err
 	}
 	if err := k.o.Role.Promise(ctx, req.GetCaller().GetAddress(), req.GetLeadingEpoch()); err != nil {

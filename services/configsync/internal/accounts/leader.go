@@ -91,7 +91,7 @@ func (t *leaderTx) takeNewest(ctx context.Context) (s pollResult) {
 	fetch := func(ctx context.Context, peer string) (*configsyncv1.FetchRightsResponse, error) {
 		return t.fetch(ctx, peer, t.epoch)
 	}
-	for _, a := range replica.Gather(ctx, replica.NewPoll(asked), fetch) {
+	for _, a := range replica.AskSilentPeers(ctx, replica.NewPoll(asked), fetch) {
 		offer := a.Value.GetOffer()
 		take := func() bool { return len(offer.GetDocument()) == 0 || t.local.Take(offer.GetDocument()) == nil }
 		switch id := offer.GetVersion().GetId(); {

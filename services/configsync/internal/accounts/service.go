@@ -84,7 +84,7 @@ func Open(o Options) *Service {
 	}
 	f.OnlyListed, f.Role = k.isHome, k
 	k.local = follow.Open(f)
-	o.Replica.SetSource(replica.Accounts, replica.Source{Local: k.ownVersion, SavedAt: k.savedAt})
+	o.Replica.SetSource(replica.Accounts, replica.VersionSource{LocalVersion: k.ownVersion, PeerVersion: k.savedAt})
 	return k
 }
 

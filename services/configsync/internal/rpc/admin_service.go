@@ -33,8 +33,8 @@ type AdminTables interface {
 // Peers has other nodes' tables.
 type Peers interface {
 	Pull(ctx context.Context, addr string, k entry.Kind) (*table.Table, error)
-	// Round runs a round of the sync now.
-	Round(ctx context.Context) error
+	// SyncNow runs a round of the sync now.
+	SyncNow(ctx context.Context) error
 }
 
 // GroupProgress is what consumer groups have done beyond their offsets, see package coordinator.
@@ -51,18 +51,18 @@ const progressFile = "progress"
 type Admin struct {
 	configsyncv1.UnimplementedConfigAdminServiceServer
 
-	// LiteGate refuses to import lite entries while that is not safe. It may be nil.
-	LiteGate func(context.Context) error
-	// Progress and Replica may be nil.
-	Progress GroupProgress
-	Replica  *replica.Replica
+	// CheckLiteAllowed refuses to import lite entries while that is not safe. It may be nil.
+	CheckLiteAllowed func(context.Context) error
+	// GroupProgress and Replica may be nil.
+	GroupProgress GroupProgress
+	Replica       *replica.Replica
 
 	tables AdminTables
 	role   Role
 	peers  Peers
 	status func() *configsyncv1.StatusResponse
-	// WithoutExpired takes the offsets of expired lite topics out of an imported table; may be nil.
-	WithoutExpired func(ctx context.Context, imported *table.Table) (*table.Table, error)
+	// DropExpiredLiteOffsets takes the offsets of expired lite topics out of an imported table; may be nil.
+	DropExpiredLiteOffsets func(ctx context.Context, imported *table.Table) (*table.Table, error)
 	// WithExpiriesPaused calls f while the offsets of no lite topic expire; may be nil.
 	WithExpiriesPaused func(ctx context.Context, f func() error) error
 }
@@ -84,8 +84,8 @@ func (s *Admin) Status(ctx context.Context, req *configsyncv1.StatusRequest) (*c
 	status.MixedGroups = slices.DeleteFunc(slices.Clone(status.GetMixedGroups()), func(group string) bool {
 		return !who.May(authz.See, rights.Group(group))
 	})
-	if req.GetWithProgress() && s.Progress != nil {
-		status.StartsSum, status.ProgressVersion = s.Progress.ProgressVersions()
+	if req.GetWithProgress() && s.GroupProgress != nil {
+		status.StartsSum, status.ProgressVersion = s.GroupProgress.ProgressVersions()
 	}
 	return status, nil
 }
@@ -97,7 +97,7 @@ func (s *Admin) Sync(ctx context.Context, _ *configsyncv1.SyncRequest) (*configs
 	if _, _, err := s.role.LeadingEpoch(); err == nil {
 		return nil, errLeads
 	}
-	if err := s.peers.Round(ctx); err != nil {
+	if err := s.peers.SyncNow(ctx); err != nil {
 		return nil, err
 	}
 	return &configsyncv1.SyncResponse{Kinds: s.status().GetKinds()}, nil
@@ -117,20 +117,20 @@ func (s *Admin) Export(req *configsyncv1.ExportRequest, stream grpc.ServerStream
 			return err
 		}
 		exported := s.tables.Snapshot(k)
-		if k == entry.ConsumerOffsets && req.GetWithProgress() && s.Progress != nil {
-			exported = s.Progress.OffsetsForRestore(stream.Context())
+		if k == entry.ConsumerOffsets && req.GetWithProgress() && s.GroupProgress != nil {
+			exported = s.GroupProgress.OffsetsForRestore(stream.Context())
 		}
 		for data := range slices.Chunk(jsonfile.AppendFile(nil, exported), exportChunkBytes) {
-			if err := stream.Send(&configsyncv1.ExportResponse{Kind: syncer.KindToProto(k), FileName: k.File(), Data: data}); err != nil {
+			if err := stream.Send(&configsyncv1.ExportResponse{Kind: syncer.KindToProto(k), FileName: k.FileName(), Data: data}); err != nil {
 				return err
 			}
 		}
 	}
-	if !req.GetWithProgress() || s.Progress == nil {
+	if !req.GetWithProgress() || s.GroupProgress == nil {
 		return nil
 	}
 	// The progress is read after the offsets, so that it is not from before a reset that they have.
-	for data := range slices.Chunk(s.Progress.ExportProgress(), exportChunkBytes) {
+	for data := range slices.Chunk(s.GroupProgress.ExportProgress(), exportChunkBytes) {
 		if err := stream.Send(&configsyncv1.ExportResponse{FileName: progressFile, Data: data}); err != nil {
 			return err
 		}
@@ -163,7 +163,7 @@ func (s *Admin) Import(stream grpc.ClientStreamingServer[configsyncv1.ImportRequ
 	if o.DryRun || s.needsRepair() { // A node with a broken table does not lead yet, so no peer could copy its repair.
 		err = save()
 	} else {
-		err = s.Replica.Apply(stream.Context(), replica.Import, save)
+		err = s.Replica.SaveAndAwait(stream.Context(), replica.Import, save)
 	}
 	if err != nil {
 		return err
@@ -192,7 +192,7 @@ func (s *Admin) importAll(
 		}
 		resp.Results = append(resp.Results, &configsyncv1.ImportResult{
 			Kind: syncer.KindToProto(t.Kind()), Added: int64(r.Added), Changed: int64(r.Updated), Deleted: int64(r.Removed),
-			Unchanged: int64(r.Same), Kept: int64(r.Kept),
+			Unchanged: int64(r.Unchanged), Kept: int64(r.KeptHigherOffsets),
 		})
 	}
 	return nil
@@ -200,8 +200,8 @@ func (s *Admin) importAll(
 
 // offsetsToImport leaves out the imported offsets that would hide messages here.
 func (s *Admin) offsetsToImport(ctx context.Context, t *table.Table) (_ *table.Table, err error) {
-	if s.WithoutExpired != nil {
-		if t, err = s.WithoutExpired(ctx, t); err != nil {
+	if s.DropExpiredLiteOffsets != nil {
+		if t, err = s.DropExpiredLiteOffsets(ctx, t); err != nil {
 			return nil, err
 		}
 	}
@@ -243,7 +243,7 @@ func readImport(stream grpc.ClientStreamingServer[configsyncv1.ImportRequest, co
 			return nil, o, err
 		}
 		if files[k] = append(files[k], req.GetData()...); len(files[k]) > maxImportBytes {
-			return nil, o, errdefs.Invalid("data", "%s is larger than %d MiB", k.File(), maxImportBytes>>20)
+			return nil, o, errdefs.Invalid("data", "%s is larger than %d MiB", k.FileName(), maxImportBytes>>20)
 		}
 	}
 	if len(files) == 0 {
@@ -276,7 +276,7 @@ func decodeImport(k entry.Kind, data []byte) (*table.Table, error) {
 		}
 	}
 	if e := errdefs.As(err); e != nil {
-		return nil, e.WithMsg("%s: %s", k.File(), e.Msg).WithField("data").With("file", k.File())
+		return nil, e.WithMsg("%s: %s", k.FileName(), e.Msg).WithField("data").With("file", k.FileName())
 	}
 	return t, err
 }

@@ -27,8 +27,8 @@ type listRequest interface {
 	GetPageSize() int32
 }
 
-// page returns the entries of a list after a token in their wire form, and the token of the next page.
-func page[M proto.Message](
+// listPage returns the entries of a list after a token in their wire form, and the token of the next page.
+func listPage[M proto.Message](
 	t *table.Table, visible func(name string) bool, req listRequest, of func(table.Entry) M,
 ) ([]M, string, error) {
 	limit, err := PageSize(req.GetPageSize())
@@ -41,7 +41,7 @@ func page[M proto.Message](
 	}
 	var out []M
 	bytes := 0
-	for e := range t.Prefix(req.GetPrefix(), max(after, req.GetStartAfter())) {
+	for e := range t.ScanPrefix(req.GetPrefix(), max(after, req.GetStartAfter())) {
 		if !visible(e.Key) {
 			continue
 		}
@@ -63,8 +63,8 @@ func withParentField(field string, err error) error {
 	return e.WithField(field + "." + e.Field)
 }
 
-// condition returns the preconditions of a request.
-func condition(etag uint64, v *configsyncv1.DataVersion) registry.Condition {
+// preconditions returns the preconditions of a request.
+func preconditions(etag uint64, v *configsyncv1.DataVersion) registry.Condition {
 	var c registry.Condition
 	if etag != 0 {
 		c.Etag = &etag
@@ -119,7 +119,7 @@ func topicToProto(e table.Entry) *configsyncv1.Topic {
 	for _, n := range c.RemoteQueues() {
 		t.Elsewhere = append(t.Elsewhere, &configsyncv1.Elsewhere{
 			Broker: n.Broker, ReadQueues: n.ReadQueues, WriteQueues: n.WriteQueues, Perm: n.Perm, Ordered: n.Ordered,
-			DisplacedLiteTopics: n.Displaced,
+			DisplacedLiteTopics: n.HasDisplacedLiteTopics,
 		})
 	}
 	if c.FilterType == entry.MultiTag {
@@ -141,7 +141,7 @@ func groupToProto(t *table.Table, e table.Entry) *configsyncv1.SubscriptionGroup
 		RetryQueues: &c.RetryQueues, RetryMaxTimes: &c.RetryMax, BrokerId: c.BrokerID, WhichBrokerWhenConsumeSlowly: &c.SlowBrokerID,
 		ConsumeMessageOrderly: c.ConsumeMessageOrderly, GroupSysFlag: c.SysFlag, ConsumeTimeoutMinutes: &c.ConsumeTimeoutMinutes,
 		Attributes: maps.Clone(c.Attributes), RetryPolicyJson: fastjson.Plain(c.RetryPolicy), UnknownJson: unknownJSON(c.Unknown),
-		ForbiddenTopics: t.Forbidden(c.Name), Etag: t.Etag(e),
+		ForbiddenTopics: t.ForbiddenTopics(c.Name), Etag: t.Etag(e),
 	}
 }
 

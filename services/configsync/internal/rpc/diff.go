@@ -62,10 +62,10 @@ func (s *Admin) Diff(req *configsyncv1.DiffRequest, stream grpc.ServerStreamingS
 
 // differ lists differences in answers of some size and counts the rest.
 type differ struct {
-	stream    grpc.ServerStreamingServer[configsyncv1.DiffResponse]
-	remaining int // how many differences may still be listed
-	pending   []*configsyncv1.Difference
-	bytes     int // the size of the next answer
+	stream       grpc.ServerStreamingServer[configsyncv1.DiffResponse]
+	remaining    int // how many differences may still be listed
+	pending      []*configsyncv1.Difference
+	pendingBytes int // the size of the next answer
 }
 
 func (d *differ) diffTable(here, there *table.Table) (*configsyncv1.DiffSummary, error) {
@@ -93,12 +93,12 @@ func (d *differ) diffTable(here, there *table.Table) (*configsyncv1.DiffSummary,
 		}
 		d.remaining--
 		d.pending = append(d.pending, differenceOf(x))
-		d.bytes += len(x.Key) + len(x.Left) + len(x.Right)
-		if len(d.pending) == maxDiffsPerAnswer || d.bytes >= maxDiffAnswerBytes {
+		d.pendingBytes += len(x.Key) + len(x.Left) + len(x.Right)
+		if len(d.pending) == maxDiffsPerAnswer || d.pendingBytes >= maxDiffAnswerBytes {
 			if err := d.stream.Send(&configsyncv1.DiffResponse{Differences: d.pending}); err != nil {
 				return nil, err
 			}
-			d.pending, d.bytes = nil, 0
+			d.pending, d.pendingBytes = nil, 0
 		}
 	}
 	sum.Same = int64(here.Len()) - sum.GetOnlyHere() - sum.GetDifferent()

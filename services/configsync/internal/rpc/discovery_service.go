@@ -28,40 +28,40 @@ type Discovery struct {
 	clusterv1.UnimplementedDiscoveryServiceServer
 	clusterv1.UnimplementedProxyRegistryServiceServer
 
-	self func() *clusterv1.Node
+	describeSelf func() *clusterv1.Node
 
-	mu      sync.Mutex // guards the following
-	reports map[proxyID]proxyReport
-	bytes   int
+	mu           sync.Mutex // guards the following
+	proxyReports map[proxyID]proxyReport
+	reportBytes  int
 }
 
 type proxyID struct{ host, listen string }
 
 type proxyReport struct {
-	proxy *clusterv1.Proxy
-	at    time.Time
-	bytes int
+	proxy      *clusterv1.Proxy
+	receivedAt time.Time
+	bytes      int
 }
 
 // NewDiscovery makes the services; self describes the node.
 func NewDiscovery(self func() *clusterv1.Node) *Discovery {
-	return &Discovery{self: self, reports: map[proxyID]proxyReport{}}
+	return &Discovery{describeSelf: self, proxyReports: map[proxyID]proxyReport{}}
 }
 
 // Describe implements DiscoveryService.
 func (d *Discovery) Describe(context.Context, *clusterv1.DescribeRequest) (*clusterv1.DescribeResponse, error) {
-	return d.Known(), nil
+	return d.SelfAndProxies(), nil
 }
 
-// Known returns the node, and the proxies that have announced themselves to it.
-func (d *Discovery) Known() *clusterv1.DescribeResponse {
-	resp := &clusterv1.DescribeResponse{Kind: clusterv1.NodeKind_NODE_KIND_CONFIG_SYNC, Node: d.self()}
+// SelfAndProxies returns the node, and the proxies that have announced themselves to it.
+func (d *Discovery) SelfAndProxies() *clusterv1.DescribeResponse {
+	resp := &clusterv1.DescribeResponse{Kind: clusterv1.NodeKind_NODE_KIND_CONFIG_SYNC, Node: d.describeSelf()}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.expire()
-	for _, r := range d.reports {
+	d.dropExpiredReports()
+	for _, r := range d.proxyReports {
 		p := proto.CloneOf(r.proxy)
-		p.Age = durationpb.New(time.Since(r.at))
+		p.Age = durationpb.New(time.Since(r.receivedAt))
 		resp.Proxies = append(resp.Proxies, p)
 	}
 	return resp
@@ -71,8 +71,8 @@ func (d *Discovery) Known() *clusterv1.DescribeResponse {
 func (d *Discovery) HasOlderProxy() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.expire()
-	for _, r := range d.reports {
+	d.dropExpiredReports()
+	for _, r := range d.proxyReports {
 		if r.proxy.GetClassic() == nil && !r.proxy.GetStopped() {
 			return true
 		}
@@ -89,26 +89,26 @@ func (d *Discovery) Announce(_ context.Context, req *clusterv1.AnnounceRequest) 
 	id, r := proxyID{p.GetHost(), p.GetListen()}, proxyReport{p, time.Now(), max(proto.Size(p), minReportBytes)}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if old := d.reports[id].proxy; old.GetStopped() && proto.Equal(old.GetStartedAt(), p.GetStartedAt()) {
+	if old := d.proxyReports[id].proxy; old.GetStopped() && proto.Equal(old.GetStartedAt(), p.GetStartedAt()) {
 		return &clusterv1.AnnounceResponse{}, nil // The proxy's report of its stop has come first.
 	}
-	fits := func() bool { return d.bytes-d.reports[id].bytes+r.bytes <= maxReportBytes }
+	fits := func() bool { return d.reportBytes-d.proxyReports[id].bytes+r.bytes <= maxReportBytes }
 	if !fits() {
-		d.expire()
+		d.dropExpiredReports()
 		if !fits() {
 			return nil, errTooManyProxies
 		}
 	}
-	d.bytes += r.bytes - d.reports[id].bytes
-	d.reports[id] = r
+	d.reportBytes += r.bytes - d.proxyReports[id].bytes
+	d.proxyReports[id] = r
 	return &clusterv1.AnnounceResponse{}, nil
 }
 
-func (d *Discovery) expire() {
-	for id, r := range d.reports {
-		if time.Since(r.at) > reportTTL {
-			d.bytes -= r.bytes
-			delete(d.reports, id)
+func (d *Discovery) dropExpiredReports() {
+	for id, r := range d.proxyReports {
+		if time.Since(r.receivedAt) > reportTTL {
+			d.reportBytes -= r.bytes
+			delete(d.proxyReports, id)
 		}
 	}
 }

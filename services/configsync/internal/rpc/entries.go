@@ -26,20 +26,20 @@ import (
 var errNotCopied = errdefs.New(errdefs.Unavailable, "TABLE_NOT_COPIED", "this node has not copied the table yet").
 	WithRemedy("ask the master, or start it")
 
-// message is a topic or a group on the wire.
-type message interface {
+// entryMessage is a topic or a group on the wire.
+type entryMessage interface {
 	proto.Message
 	GetName() string
 }
 
 // maskField is a field that an update mask can name: its name in the message M, and how it is copied to the config C.
-type maskField[C any, M message] struct {
+type maskField[C any, M entryMessage] struct {
 	name   string
 	copyTo func(c C, m M) error
 }
 
-// plainField is a field that needs no check of its own.
-func plainField[C any, M message](name string, to func(C, M)) maskField[C, M] {
+// uncheckedField is a field that needs no check of its own.
+func uncheckedField[C any, M entryMessage](name string, to func(C, M)) maskField[C, M] {
 	return maskField[C, M]{name, func(c C, m M) error {
 		to(c, m)
 		return nil
@@ -48,7 +48,7 @@ func plainField[C any, M message](name string, to func(C, M)) maskField[C, M] {
 
 // applyMask copies the fields that the paths name into the config, or without paths the fields that the request has
 // set.
-func applyMask[C any, M message](fields []maskField[C, M], c C, m M, paths []string) error {
+func applyMask[C any, M entryMessage](fields []maskField[C, M], c C, m M, paths []string) error {
 	for _, p := range paths {
 		if p != "*" && !slices.ContainsFunc(fields, func(f maskField[C, M]) bool { return f.name == p }) {
 			var names []string
@@ -72,50 +72,50 @@ func applyMask[C any, M message](fields []maskField[C, M], c C, m M, paths []str
 }
 
 // entryService is what the services of topics and of groups have alike: a table of configs C, which are M on the wire.
-type entryService[C interface{ Clone() C }, M message] struct {
-	fieldName string // the entry's field in requests
-	kind      entry.Kind
-	resource  func(name string) rights.Resource
-	fields    []maskField[C, M]
-	newConfig func(name string) C
-	role      Role
-	snapshot  func(entry.Kind) *table.Table
+type entryService[C interface{ Clone() C }, M entryMessage] struct {
+	fieldName   string // the entry's field in requests
+	kind        entry.Kind
+	aclResource func(name string) rights.Resource
+	fields      []maskField[C, M]
+	newConfig   func(name string) C
+	role        Role
+	snapshot    func(entry.Kind) *table.Table
 	// save stores the config that the request m and its update mask have made.
 	save   func(_ context.Context, _ C, m M, paths []string, _ registry.Condition) (table.Entry, error)
-	remove Remove
-	// change is the kind of an operator's creations and updates in this table.
-	change replica.Change
+	remove DeleteFunc
+	// changeKind is the kind of an operator's creations and updates in this table.
+	changeKind replica.Change
 	// Replica confirms the changes, and HasOlderProxy is the method of Discovery. Both may be nil.
 	Replica       *replica.Replica
 	HasOlderProxy func() bool
-	// LiteGate refuses to make an entry a lite one while that is not safe. It may be nil.
-	LiteGate func(context.Context) error
+	// CheckLiteAllowed refuses to make an entry a lite one while that is not safe. It may be nil.
+	CheckLiteAllowed func(context.Context) error
 	// CheckRetention refuses a topic's retention that the broker group cannot keep. It may be nil.
 	CheckRetention func(context.Context, time.Duration) error
 }
 
-func (s *entryService[C, M]) version() *configsyncv1.DataVersion {
+func (s *entryService[C, M]) tableVersion() *configsyncv1.DataVersion {
 	return syncer.VersionToProto(s.snapshot(s.kind).Version())
 }
 
 func (s *entryService[C, M]) create(
 	ctx context.Context, m M, ifVersion *configsyncv1.DataVersion, creator configsyncv1.Creator,
 ) (e table.Entry, err error) {
-	c, change := condition(0, ifVersion), s.change
-	c.Create = true
-	if s.isForClient(creator) {
+	c, change := preconditions(0, ifVersion), s.changeKind
+	c.MustNotExist = true
+	if s.isAutoCreation(creator) {
 		change = replica.Automatic
 	}
-	err = s.Replica.Apply(ctx, change, func() error {
+	err = s.Replica.SaveAndAwait(ctx, change, func() error {
 		e, err = s.put(ctx, m, table.Entry{}, nil, c)
 		return err
 	})
 	return e, err
 }
 
-// isForClient reports whether a creation may be an automatic one. A proxy of release 5 names no creator, and nothing
+// isAutoCreation reports whether a creation may be an automatic one. A proxy of release 5 names no creator, and nothing
 // else distinguishes its calls from an operator's calls.
-func (s *entryService[C, M]) isForClient(creator configsyncv1.Creator) bool {
+func (s *entryService[C, M]) isAutoCreation(creator configsyncv1.Creator) bool {
 	if creator == configsyncv1.Creator_CREATOR_UNSPECIFIED {
 		return s.HasOlderProxy != nil && s.HasOlderProxy()
 	}
@@ -158,7 +158,7 @@ func (s *entryService[C, M]) delete(ctx context.Context, name string, c registry
 }
 
 func (s *entryService[C, M]) get(ctx context.Context, name string) (table.Entry, *configsyncv1.DataVersion, error) {
-	if err := s.role.Serves(ctx); err != nil {
+	if err := s.role.CheckReadable(ctx); err != nil {
 		return table.Entry{}, nil, err
 	}
 	if name == "" {
@@ -177,11 +177,11 @@ func (s *entryService[C, M]) get(ctx context.Context, name string) (table.Entry,
 	return e, syncer.VersionToProto(t.Version()), nil
 }
 
-// visible returns a function that reports whether the caller may see an entry.
-func (s *entryService[C, M]) visible(ctx context.Context) func(name string) bool {
+// visibilityFilter returns a function that reports whether the caller may see an entry.
+func (s *entryService[C, M]) visibilityFilter(ctx context.Context) func(name string) bool {
 	who := authz.From(ctx)
 	who.Checks()
-	return func(name string) bool { return who.May(authz.See, s.resource(name)) }
+	return func(name string) bool { return who.May(authz.See, s.aclResource(name)) }
 }
 
 // maxUpdateAttempts bounds the attempts of an update that conflicts with concurrent ones.
@@ -191,15 +191,15 @@ const maxUpdateAttempts = 16
 func (s *entryService[C, M]) update(
 	ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Condition,
 ) (e table.Entry, err error) {
-	err = s.Replica.Apply(ctx, s.change, func() error {
-		e, err = s.rewrite(ctx, m, paths, allowMissing, asked)
+	err = s.Replica.SaveAndAwait(ctx, s.changeKind, func() error {
+		e, err = s.readModifyWrite(ctx, m, paths, allowMissing, asked)
 		return err
 	})
 	return e, err
 }
 
-// rewrite reads an entry, changes it, and puts it back if it is still the one that was read. Otherwise it begins anew.
-func (s *entryService[C, M]) rewrite(
+// readModifyWrite reads an entry, changes it, and puts it back if it is still the one that was read. Otherwise it begins anew.
+func (s *entryService[C, M]) readModifyWrite(
 	ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Condition,
 ) (table.Entry, error) {
 	for try := 1; ; try++ {
@@ -215,15 +215,15 @@ func (s *entryService[C, M]) rewrite(
 			if asked.Etag != nil && *asked.Etag != etag {
 				return table.Entry{}, registry.EtagMismatch(s.kind, m.GetName()).With("have", etag).With("want", *asked.Etag)
 			}
-			c.Update, c.Etag = true, &etag
+			c.MustExist, c.Etag = true, &etag
 		} else {
 			if asked.Etag != nil {
 				return table.Entry{}, registry.NotFound(s.kind, m.GetName())
 			}
-			if err := authz.From(ctx).Check(rights.Create, s.resource(m.GetName())); err != nil {
+			if err := authz.From(ctx).Check(rights.Create, s.aclResource(m.GetName())); err != nil {
 				return table.Entry{}, err
 			}
-			c.Create = true
+			c.MustNotExist = true
 		}
 		e, err := s.put(ctx, m, old, paths, c)
 		overtaken := errors.Is(err, registry.ErrPrecondition) || errors.Is(err, registry.ErrExists) ||

@@ -30,10 +30,10 @@ type GroupService struct {
 }
 
 // NewGroupService makes the service.
-func NewGroupService(t Groups, remove Remove, r Role) *GroupService {
+func NewGroupService(t Groups, remove DeleteFunc, r Role) *GroupService {
 	return &GroupService{entryService: entryService[*groupConfig, *wireGroup]{
-		fieldName: "group", kind: entry.Groups, resource: rights.Group, fields: groupFields, newConfig: entry.NewGroup,
-		role: r, snapshot: t.Snapshot, remove: remove, change: replica.GroupChange,
+		fieldName: "group", kind: entry.Groups, aclResource: rights.Group, fields: groupFields, newConfig: entry.NewGroup,
+		role: r, snapshot: t.Snapshot, remove: remove, changeKind: replica.GroupChange,
 		save: func(ctx context.Context, c *groupConfig, g *wireGroup, paths []string, asked registry.Condition) (table.Entry, error) {
 			// The mask "*" removes no forbidden topic: a client of an earlier release does not know the field.
 			if topics := g.GetForbiddenTopics(); slices.Contains(paths, forbiddenTopics) ||
@@ -54,24 +54,24 @@ const forbiddenTopics = "forbidden_topics"
 
 // groupFields copy the fields of a request to a group's config, under the names of an update mask.
 var groupFields = []maskField[*groupConfig, *wireGroup]{
-	plainField("consume_enable", func(c *groupConfig, g *wireGroup) { c.ConsumeEnable = g.GetConsumeEnable() }),
-	plainField("consume_from_min_enable",
+	uncheckedField("consume_enable", func(c *groupConfig, g *wireGroup) { c.ConsumeEnable = g.GetConsumeEnable() }),
+	uncheckedField("consume_from_min_enable",
 		func(c *groupConfig, g *wireGroup) { c.ConsumeFromMinEnable = g.GetConsumeFromMinEnable() }),
-	plainField("consume_broadcast_enable",
+	uncheckedField("consume_broadcast_enable",
 		func(c *groupConfig, g *wireGroup) { c.ConsumeBroadcastEnable = g.GetConsumeBroadcastEnable() }),
-	plainField("notify_consumer_ids_changed_enable",
+	uncheckedField("notify_consumer_ids_changed_enable",
 		func(c *groupConfig, g *wireGroup) { c.NotifyConsumerIDsChanged = g.GetNotifyConsumerIdsChangedEnable() }),
-	plainField("retry_queues", func(c *groupConfig, g *wireGroup) { c.RetryQueues = g.GetRetryQueues() }),
-	plainField("retry_max_times", func(c *groupConfig, g *wireGroup) { c.RetryMax = g.GetRetryMaxTimes() }),
-	plainField("broker_id", func(c *groupConfig, g *wireGroup) { c.BrokerID = g.GetBrokerId() }),
-	plainField("which_broker_when_consume_slowly",
+	uncheckedField("retry_queues", func(c *groupConfig, g *wireGroup) { c.RetryQueues = g.GetRetryQueues() }),
+	uncheckedField("retry_max_times", func(c *groupConfig, g *wireGroup) { c.RetryMax = g.GetRetryMaxTimes() }),
+	uncheckedField("broker_id", func(c *groupConfig, g *wireGroup) { c.BrokerID = g.GetBrokerId() }),
+	uncheckedField("which_broker_when_consume_slowly",
 		func(c *groupConfig, g *wireGroup) { c.SlowBrokerID = g.GetWhichBrokerWhenConsumeSlowly() }),
-	plainField("consume_message_orderly",
+	uncheckedField("consume_message_orderly",
 		func(c *groupConfig, g *wireGroup) { c.ConsumeMessageOrderly = g.GetConsumeMessageOrderly() }),
-	plainField("group_sys_flag", func(c *groupConfig, g *wireGroup) { c.SysFlag = g.GetGroupSysFlag() }),
-	plainField("consume_timeout_minutes",
+	uncheckedField("group_sys_flag", func(c *groupConfig, g *wireGroup) { c.SysFlag = g.GetGroupSysFlag() }),
+	uncheckedField("consume_timeout_minutes",
 		func(c *groupConfig, g *wireGroup) { c.ConsumeTimeoutMinutes = g.GetConsumeTimeoutMinutes() }),
-	plainField(forbiddenTopics, func(*groupConfig, *wireGroup) {}), // They are no part of the entry; save sets them.
+	uncheckedField(forbiddenTopics, func(*groupConfig, *wireGroup) {}), // They are no part of the entry; save sets them.
 	{"attributes", func(c *groupConfig, g *wireGroup) error {
 		if isLiteFromLatest(g.GetAttributes()) && !isLiteFromLatest(c.Attributes) { // an imported group stays changeable
 			return errdefs.Invalid("attributes", "consume.from=latest would have no effect, as a lite group "+
@@ -110,32 +110,32 @@ func (s *GroupService) CreateSubscriptionGroup(
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.CreateSubscriptionGroupResponse{Group: s.toProto(e), TableVersion: s.version()}, nil
+	return &configsyncv1.CreateSubscriptionGroupResponse{Group: s.toProto(e), TableVersion: s.tableVersion()}, nil
 }
 
 // UpdateSubscriptionGroup implements SubscriptionGroupService.
 func (s *GroupService) UpdateSubscriptionGroup(
 	ctx context.Context, req *configsyncv1.UpdateSubscriptionGroupRequest,
 ) (*configsyncv1.UpdateSubscriptionGroupResponse, error) {
-	asked := condition(req.GetIfEtag(), req.GetIfTableVersion())
+	asked := preconditions(req.GetIfEtag(), req.GetIfTableVersion())
 	e, err := s.update(ctx, req.GetGroup(), req.GetUpdateMask().GetPaths(), req.GetAllowMissing(), asked)
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.UpdateSubscriptionGroupResponse{Group: s.toProto(e), TableVersion: s.version()}, nil
+	return &configsyncv1.UpdateSubscriptionGroupResponse{Group: s.toProto(e), TableVersion: s.tableVersion()}, nil
 }
 
 // DeleteSubscriptionGroup implements SubscriptionGroupService.
 func (s *GroupService) DeleteSubscriptionGroup(
 	ctx context.Context, req *configsyncv1.DeleteSubscriptionGroupRequest,
 ) (*configsyncv1.DeleteSubscriptionGroupResponse, error) {
-	err := s.Replica.Apply(ctx, replica.GroupDeletion, func() error {
-		return s.delete(ctx, req.GetName(), condition(req.GetIfEtag(), req.GetIfTableVersion()))
+	err := s.Replica.SaveAndAwait(ctx, replica.GroupDeletion, func() error {
+		return s.delete(ctx, req.GetName(), preconditions(req.GetIfEtag(), req.GetIfTableVersion()))
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.DeleteSubscriptionGroupResponse{TableVersion: s.version()}, nil
+	return &configsyncv1.DeleteSubscriptionGroupResponse{TableVersion: s.tableVersion()}, nil
 }
 
 // GetSubscriptionGroup implements SubscriptionGroupService.
@@ -153,11 +153,11 @@ func (s *GroupService) GetSubscriptionGroup(
 func (s *GroupService) ListSubscriptionGroups(
 	ctx context.Context, req *configsyncv1.ListSubscriptionGroupsRequest,
 ) (*configsyncv1.ListSubscriptionGroupsResponse, error) {
-	if err := s.role.Serves(ctx); err != nil {
+	if err := s.role.CheckReadable(ctx); err != nil {
 		return nil, err
 	}
 	t := s.snapshot(entry.Groups)
-	groups, next, err := page(t, s.visible(ctx), req,
+	groups, next, err := listPage(t, s.visibilityFilter(ctx), req,
 		func(e table.Entry) *wireGroup { return groupToProto(t, e) })
 	if err != nil {
 		return nil, err

@@ -23,7 +23,7 @@ func setAttributes(have *map[string]string, next map[string]string, known rocket
 		if before, had := (*have)[name]; had && before == next[name] {
 			continue
 		}
-		if meant := misspelt(name, known.Names()); meant != "" {
+		if meant := suggestSpelling(name, known.Names()); meant != "" {
 			return errdefs.Invalid("attributes", "%.64q is no attribute", name).WithRemedy("did you mean %s?", meant)
 		}
 		if err := known.Check(name, next[name]); err != nil {
@@ -34,8 +34,8 @@ func setAttributes(have *map[string]string, next map[string]string, known rocket
 	return nil
 }
 
-// attributesOf returns the attributes that a topic can have.
-func attributesOf(topic string) rocketmq.Attributes {
+// allowedAttributes returns the attributes that a topic can have.
+func allowedAttributes(topic string) rocketmq.Attributes {
 	known := rocketmq.TopicAttributes()
 	if !rocketmq.TakesDedupWindow(topic) {
 		known[rocketmq.AttributeDedupWindow] = rocketmq.Attribute{Check: func(string) error {
@@ -82,8 +82,8 @@ func (s *entryService[C, M]) checkRetention(ctx context.Context, name string, ol
 	return s.CheckRetention(ctx, retention)
 }
 
-// misspelt returns the known name from which a name differs by a slip, such as the plus sign of mqadmin.
-func misspelt(name string, known []string) string {
+// suggestSpelling returns the known name from which a name differs by a slip, such as the plus sign of mqadmin.
+func suggestSpelling(name string, known []string) string {
 	const slips = 2
 	if slices.Contains(known, name) {
 		return ""

@@ -29,8 +29,8 @@ type Role interface {
 	Leave()
 	// LeadingEpoch returns the epoch that the node leads in and a channel that is closed at its end; else the error of Enter.
 	LeadingEpoch() (int64, <-chan struct{}, error)
-	// Serves returns nil when the node may answer the read that has ctx.
-	Serves(ctx context.Context) error
+	// CheckReadable returns nil when the node may answer the read that has ctx.
+	CheckReadable(ctx context.Context) error
 }
 
 // PeerEpochs takes what peers report about epochs and offsets.
@@ -71,23 +71,23 @@ const watchGap = 100 * time.Millisecond
 type Sync struct {
 	configsyncv1.UnimplementedConfigSyncServiceServer
 
-	// Awaited grows whenever a change begins to wait for the peers. It may be replaced before the service is used.
-	Awaited *watermark.Mark
+	// AwaitsBegun grows whenever a change begins to wait for the peers. It may be replaced before the service is used.
+	AwaitsBegun *watermark.Mark
 	// LogEnd returns the end of the storage's log. It is set before the service is used, unless there is no storage.
 	LogEnd func(context.Context) (int64, error)
 
-	self     NodeIdentity
-	tables   SyncTables
-	role     Role
-	peers    PeerEpochs
-	watchers atomic.Int32
-	// followers counts the watch streams of other config sync nodes. The storage beside this node has one too.
-	followers atomic.Int32
+	self         NodeIdentity
+	tables       SyncTables
+	role         Role
+	peers        PeerEpochs
+	watchStreams atomic.Int32
+	// followerStreams counts the watch streams of other config sync nodes. The storage beside this node has one too.
+	followerStreams atomic.Int32
 }
 
 // NewSync makes the service.
 func NewSync(self NodeIdentity, t SyncTables, r Role, n PeerEpochs) *Sync {
-	return &Sync{Awaited: watermark.New(0), self: self, tables: t, role: r, peers: n}
+	return &Sync{AwaitsBegun: watermark.New(0), self: self, tables: t, role: r, peers: n}
 }
 
 // Errors.
@@ -100,12 +100,12 @@ var (
 			WithRemedy("find the new master")
 )
 
-// admit checks the caller. over is closed when the node stops leading. It is nil for a caller that accepts any role.
-func (s *Sync) admit(c *configsyncv1.Caller) (epoch int64, over <-chan struct{}, err error) {
+// checkCaller checks the caller. over is closed when the node stops leading. It is nil for a caller that accepts any role.
+func (s *Sync) checkCaller(c *configsyncv1.Caller) (epoch int64, over <-chan struct{}, err error) {
 	if c.GetCluster() != s.self.Cluster || c.GetBrokerName() != s.self.BrokerName {
 		return 0, nil, errWrongGroup.With("cluster", s.self.Cluster).With("broker_name", s.self.BrokerName)
 	}
-	if err := s.self.LogID.Admit(c.GetLogId()); err != nil {
+	if err := s.self.LogID.CheckSameLog(c.GetLogId()); err != nil {
 		return 0, nil, errdefs.As(err).With("address", s.self.Address)
 	}
 	epoch, over, err = s.role.LeadingEpoch()
@@ -121,7 +121,7 @@ func (s *Sync) admit(c *configsyncv1.Caller) (epoch int64, over <-chan struct{},
 // Check implements ConfigSyncService.
 func (s *Sync) Check(ctx context.Context, req *configsyncv1.CheckRequest) (*configsyncv1.CheckResponse, error) {
 	c := req.GetCaller()
-	if _, _, err := s.admit(c); err != nil {
+	if _, _, err := s.checkCaller(c); err != nil {
 		return nil, err
 	}
 	if c.GetOpening() {
@@ -129,7 +129,7 @@ func (s *Sync) Check(ctx context.Context, req *configsyncv1.CheckRequest) (*conf
 			return nil, err
 		}
 	}
-	epoch, _, err := s.admit(c)
+	epoch, _, err := s.checkCaller(c)
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +143,7 @@ func (s *Sync) Check(ctx context.Context, req *configsyncv1.CheckRequest) (*conf
 		if err != nil {
 			return nil, errdefs.As(err).With("index", i)
 		}
-		check := s.check(k, v)
+		check := s.compareVersion(k, v)
 		withDelta := req.GetDeltas() && !s.needsLogEnd(c, k) // Only the header of a transfer has that end.
 		if withDelta && check.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_CHANGED {
 			s.addDelta(k, v, check)
@@ -163,7 +163,7 @@ func (s *Sync) Check(ctx context.Context, req *configsyncv1.CheckRequest) (*conf
 	return resp, nil
 }
 
-func (s *Sync) check(k entry.Kind, v *configsyncv1.TableVersion) *configsyncv1.KindCheck {
+func (s *Sync) compareVersion(k entry.Kind, v *configsyncv1.TableVersion) *configsyncv1.KindCheck {
 	out := &configsyncv1.KindCheck{Kind: v.GetKind()}
 	if s.tables.CheckComplete(k) != nil {
 		out.Result = configsyncv1.CheckResult_CHECK_RESULT_BROKEN
@@ -211,15 +211,15 @@ func (s *Sync) Fetch(req *configsyncv1.FetchRequest, stream grpc.ServerStreaming
 	if err != nil {
 		return err
 	}
-	epoch, over, err := s.admit(req.GetCaller())
+	epoch, over, err := s.checkCaller(req.GetCaller())
 	if err != nil {
 		return err
 	}
-	h, chunks, err := s.transfer(k, req.GetHave(), epoch)
+	h, chunks, err := s.prepareTransfer(k, req.GetHave(), epoch)
 	if err != nil {
 		return err
 	}
-	return s.send(over, h, chunks, func(h *configsyncv1.TransferHeader, b []byte) error {
+	return s.sendTransfer(over, h, chunks, func(h *configsyncv1.TransferHeader, b []byte) error {
 		if err := s.addLogEnd(stream.Context(), req.GetCaller(), k, h); err != nil {
 			return err
 		}
@@ -243,8 +243,8 @@ func (s *Sync) addLogEnd(
 	return err
 }
 
-// transfer returns the chunks that turn the caller's table into the node's.
-func (s *Sync) transfer(k entry.Kind, have *configsyncv1.TableVersion, epoch int64) (*configsyncv1.TransferHeader, iter.Seq[[]byte], error) {
+// prepareTransfer returns the chunks that turn the caller's table into the node's.
+func (s *Sync) prepareTransfer(k entry.Kind, have *configsyncv1.TableVersion, epoch int64) (*configsyncv1.TransferHeader, iter.Seq[[]byte], error) {
 	version, sum := syncer.VersionFromProto(have.GetDataVersion()), have.GetSum()
 	if t := s.tables.Snapshot(k); k.HasOffsets() && have != nil && t.Version().Equal(version) {
 		// The caller's offsets may be higher. Check finds that out; sending the complete table again would not help.
@@ -255,7 +255,7 @@ func (s *Sync) transfer(k entry.Kind, have *configsyncv1.TableVersion, epoch int
 		return nil, nil, err
 	}
 	if r.Unchanged && have == nil { // a table that never changed
-		r.Unchanged, r.Full, r.Chunks = false, true, chunk.Split(s.tables.Snapshot(k).Full())
+		r.Unchanged, r.Full, r.Chunks = false, true, chunk.Split(s.tables.Snapshot(k).FullDelta())
 	}
 	h := &configsyncv1.TransferHeader{
 		Version: &configsyncv1.TableVersion{
@@ -267,8 +267,8 @@ func (s *Sync) transfer(k entry.Kind, have *configsyncv1.TableVersion, epoch int
 	return h, r.Chunks, nil
 }
 
-// send sends a header and, with it and after it, chunks. It stops when over is closed.
-func (s *Sync) send(over <-chan struct{}, h *configsyncv1.TransferHeader, chunks iter.Seq[[]byte], send func(*configsyncv1.TransferHeader, []byte) error) error {
+// sendTransfer sends a header and, with it and after it, chunks. It stops when over is closed.
+func (s *Sync) sendTransfer(over <-chan struct{}, h *configsyncv1.TransferHeader, chunks iter.Seq[[]byte], send func(*configsyncv1.TransferHeader, []byte) error) error {
 	if over == nil { // The caller asks any role, so it is no slave and makes no spans of the transfer.
 		h.Trace = nil
 	}
@@ -293,7 +293,7 @@ func (s *Sync) Watch(req *configsyncv1.WatchRequest, stream grpc.ServerStreaming
 	if err != nil {
 		return err
 	}
-	epoch, over, err := s.admit(req.GetCaller())
+	epoch, over, err := s.checkCaller(req.GetCaller())
 	if err != nil {
 		return err
 	}
@@ -306,11 +306,11 @@ func (s *Sync) Watch(req *configsyncv1.WatchRequest, stream grpc.ServerStreaming
 		case <-ctx.Done():
 		}
 	}()
-	s.watchers.Add(1)
-	defer s.watchers.Add(-1)
+	s.watchStreams.Add(1)
+	defer s.watchStreams.Add(-1)
 	if !req.GetCaller().GetAnyRole() {
-		s.followers.Add(1)
-		defer s.followers.Add(-1)
+		s.followerStreams.Add(1)
+		defer s.followerStreams.Add(-1)
 	}
 	err = s.watch(ctx, k, req.GetHave(), epoch, over, func(h *configsyncv1.TransferHeader, b []byte) error {
 		if err := s.addLogEnd(ctx, req.GetCaller(), k, h); err != nil {
@@ -325,19 +325,19 @@ func (s *Sync) Watch(req *configsyncv1.WatchRequest, stream grpc.ServerStreaming
 }
 
 func (s *Sync) watch(ctx context.Context, k entry.Kind, have *configsyncv1.TableVersion, epoch int64, over <-chan struct{}, send func(*configsyncv1.TransferHeader, []byte) error) error {
-	awaited, gapEnd := s.Awaited, time.Now()
+	awaited, gapEnd := s.AwaitsBegun, time.Now()
 	if over == nil { // The caller is no slave, so no change waits for it.
 		awaited = watermark.New(0)
 	}
 	for first := true; ; first = false {
 		changes := s.tables.Changes(k)
 		seen, waits := changes.Load(), awaited.Load()
-		h, chunks, err := s.transfer(k, have, epoch)
+		h, chunks, err := s.prepareTransfer(k, have, epoch)
 		if err != nil {
 			return err
 		}
 		if first || !h.GetUnchanged() {
-			if err := s.send(over, h, chunks, send); err != nil {
+			if err := s.sendTransfer(over, h, chunks, send); err != nil {
 				return err
 			}
 		}
@@ -353,7 +353,7 @@ func (s *Sync) watch(ctx context.Context, k entry.Kind, have *configsyncv1.Table
 }
 
 // Watchers is the number of watch streams.
-func (s *Sync) Watchers() int32 { return s.watchers.Load() }
+func (s *Sync) Watchers() int32 { return s.watchStreams.Load() }
 
 // HasFollowers reports whether another config sync node watches a table of this one.
-func (s *Sync) HasFollowers() bool { return s.followers.Load() > 0 }
+func (s *Sync) HasFollowers() bool { return s.followerStreams.Load() > 0 }

@@ -25,8 +25,8 @@ type Topics interface {
 	SaveRemoteQueueData(ctx context.Context, name string, remote []entry.RemoteQueueData, displaced map[string]bool) error
 }
 
-// Remove deletes a topic or a group.
-type Remove func(ctx context.Context, name string, c registry.Condition) error
+// DeleteFunc deletes a topic or a group.
+type DeleteFunc func(ctx context.Context, name string, c registry.Condition) error
 
 // TopicService implements TopicService.
 type TopicService struct {
@@ -34,23 +34,23 @@ type TopicService struct {
 
 	entryService[*topicConfig, *wireTopic]
 	topics Topics
-	// Source says how far the node's table can be trusted; nil: answers do not say it.
-	Source func() configsyncv1.TableSource
+	// TableSource says how far the node's table can be trusted; nil: answers do not say it.
+	TableSource func() configsyncv1.TableSource
 	// OnDeleted is called after a topic is deleted, before the answer; may be nil.
 	OnDeleted func(ctx context.Context, name string)
 	// DropBacklog moves the consumer groups past the messages of a deleted topic.
 	DropBacklog func(ctx context.Context, name string) error
-	// IsGone reports whether a topic was deleted and not created since. It is set together with DropBacklog.
-	IsGone func(name string) bool
+	// IsTopicDeleted reports whether a topic was deleted and not created since. It is set together with DropBacklog.
+	IsTopicDeleted func(name string) bool
 	// FinishDeletion is called before a topic of the type LITE may be created; may be nil.
 	FinishDeletion func(ctx context.Context, name string) error
 }
 
 // NewTopicService makes the service.
-func NewTopicService(t Topics, remove Remove, r Role) *TopicService {
+func NewTopicService(t Topics, remove DeleteFunc, r Role) *TopicService {
 	return &TopicService{topics: t, entryService: entryService[*topicConfig, *wireTopic]{
-		fieldName: "topic", kind: entry.Topics, resource: rights.Topic, fields: topicFields, newConfig: entry.NewTopic,
-		role: r, snapshot: t.Snapshot, remove: remove, change: replica.TopicChange,
+		fieldName: "topic", kind: entry.Topics, aclResource: rights.Topic, fields: topicFields, newConfig: entry.NewTopic,
+		role: r, snapshot: t.Snapshot, remove: remove, changeKind: replica.TopicChange,
 		save: func(ctx context.Context, c *topicConfig, _ *wireTopic, _ []string, asked registry.Condition) (table.Entry, error) {
 			return t.PutTopic(ctx, c, asked)
 		},
@@ -64,9 +64,9 @@ type (
 
 // topicFields set a field of a config from a request, under the names of an update mask.
 var topicFields = []maskField[*topicConfig, *wireTopic]{
-	plainField("read_queues", func(c *topicConfig, t *wireTopic) { c.ReadQueues = t.GetReadQueues() }),
-	plainField("write_queues", func(c *topicConfig, t *wireTopic) { c.WriteQueues = t.GetWriteQueues() }),
-	plainField("perm", func(c *topicConfig, t *wireTopic) { c.Perm = entry.Perm(t.GetPerm()) }),
+	uncheckedField("read_queues", func(c *topicConfig, t *wireTopic) { c.ReadQueues = t.GetReadQueues() }),
+	uncheckedField("write_queues", func(c *topicConfig, t *wireTopic) { c.WriteQueues = t.GetWriteQueues() }),
+	uncheckedField("perm", func(c *topicConfig, t *wireTopic) { c.Perm = entry.Perm(t.GetPerm()) }),
 	{"filter_type", func(c *topicConfig, t *wireTopic) error {
 		name, ok := filterTypes[t.GetFilterType()]
 		if !ok {
@@ -75,10 +75,10 @@ var topicFields = []maskField[*topicConfig, *wireTopic]{
 		c.FilterType = name
 		return nil
 	}},
-	plainField("sys_flag", func(c *topicConfig, t *wireTopic) { c.SysFlag = t.GetSysFlag() }),
-	plainField("order", func(c *topicConfig, t *wireTopic) { c.Order = t.GetOrder() }),
+	uncheckedField("sys_flag", func(c *topicConfig, t *wireTopic) { c.SysFlag = t.GetSysFlag() }),
+	uncheckedField("order", func(c *topicConfig, t *wireTopic) { c.Order = t.GetOrder() }),
 	{"attributes", func(c *topicConfig, t *wireTopic) error {
-		return setAttributes(&c.Attributes, t.GetAttributes(), attributesOf(t.GetName()))
+		return setAttributes(&c.Attributes, t.GetAttributes(), allowedAttributes(t.GetName()))
 	}},
 }
 
@@ -98,7 +98,7 @@ func (s *TopicService) CreateTopic(ctx context.Context, req *configsyncv1.Create
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.CreateTopicResponse{Topic: topicToProto(e), TableVersion: s.version()}, nil
+	return &configsyncv1.CreateTopicResponse{Topic: topicToProto(e), TableVersion: s.tableVersion()}, nil
 }
 
 // UpdateTopic implements TopicService.
@@ -106,24 +106,24 @@ func (s *TopicService) UpdateTopic(ctx context.Context, req *configsyncv1.Update
 	if err := s.prepareCreation(ctx, req.GetTopic()); err != nil {
 		return nil, err
 	}
-	asked := condition(req.GetIfEtag(), req.GetIfTableVersion())
+	asked := preconditions(req.GetIfEtag(), req.GetIfTableVersion())
 	// This is how the tools of all releases reinstate a broker group, topic by topic, before they delete its retirement
 	// marker.
-	asked.Reinstate = asked.Etag != nil && !req.GetAllowMissing() &&
+	asked.IgnoreRetirement = asked.Etag != nil && !req.GetAllowMissing() &&
 		slices.Equal(req.GetUpdateMask().GetPaths(), []string{"perm"})
 	e, err := s.update(ctx, req.GetTopic(), req.GetUpdateMask().GetPaths(), req.GetAllowMissing(), asked)
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.UpdateTopicResponse{Topic: topicToProto(e), TableVersion: s.version()}, nil
+	return &configsyncv1.UpdateTopicResponse{Topic: topicToProto(e), TableVersion: s.tableVersion()}, nil
 }
 
 // DeleteTopic implements TopicService.
 func (s *TopicService) DeleteTopic(ctx context.Context, req *configsyncv1.DeleteTopicRequest) (*configsyncv1.DeleteTopicResponse, error) {
-	err := s.Replica.Apply(ctx, replica.TopicDeletion, func() error {
-		err := s.delete(ctx, req.GetName(), condition(req.GetIfEtag(), req.GetIfTableVersion()))
+	err := s.Replica.SaveAndAwait(ctx, replica.TopicDeletion, func() error {
+		err := s.delete(ctx, req.GetName(), preconditions(req.GetIfEtag(), req.GetIfTableVersion()))
 		var dropErr error
-		if req.GetDropBacklog() && (err == nil || errors.Is(err, registry.ErrNotFound) && s.IsGone(req.GetName())) {
+		if req.GetDropBacklog() && (err == nil || errors.Is(err, registry.ErrNotFound) && s.IsTopicDeleted(req.GetName())) {
 			dropErr = s.DropBacklog(ctx, req.GetName())
 		}
 		if err == nil && s.OnDeleted != nil {
@@ -134,7 +134,7 @@ func (s *TopicService) DeleteTopic(ctx context.Context, req *configsyncv1.Delete
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.DeleteTopicResponse{TableVersion: s.version(), BacklogDropped: req.GetDropBacklog()}, nil
+	return &configsyncv1.DeleteTopicResponse{TableVersion: s.tableVersion(), BacklogDropped: req.GetDropBacklog()}, nil
 }
 
 // GetTopic implements TopicService.
@@ -142,8 +142,8 @@ func (s *TopicService) GetTopic(
 	ctx context.Context, req *configsyncv1.GetTopicRequest,
 ) (*configsyncv1.GetTopicResponse, error) {
 	var source configsyncv1.TableSource
-	if s.Source != nil {
-		source = s.Source() // before the table is read, which only gets newer
+	if s.TableSource != nil {
+		source = s.TableSource() // before the table is read, which only gets newer
 	}
 	e, version, err := s.get(ctx, req.GetName())
 	if errdefs.ClassOf(err) == errdefs.NotFound && source != configsyncv1.TableSource_TABLE_SOURCE_MASTER {
@@ -157,11 +157,11 @@ func (s *TopicService) GetTopic(
 
 // ListTopics implements TopicService.
 func (s *TopicService) ListTopics(ctx context.Context, req *configsyncv1.ListTopicsRequest) (*configsyncv1.ListTopicsResponse, error) {
-	if err := s.role.Serves(ctx); err != nil {
+	if err := s.role.CheckReadable(ctx); err != nil {
 		return nil, err
 	}
 	t := s.snapshot(entry.Topics)
-	topics, next, err := page(t, s.visible(ctx), req, topicToProto)
+	topics, next, err := listPage(t, s.visibilityFilter(ctx), req, topicToProto)
 	if err != nil {
 		return nil, err
 	}

@@ -26,7 +26,7 @@ const (
 // ErrOldRelease refuses a lite topic or a lite group.
 var ErrOldRelease = errdefs.New(errdefs.FailedPrecondition, "OLD_RELEASE", "a node or a proxy is not upgraded")
 
-type description = clusterv1.DescribeResponse
+type nodeDescription = clusterv1.DescribeResponse
 
 // UpgradeGate keeps lite topics and lite groups out of the tables while a known node or proxy is of release 4 or older,
 // and so could not serve them. It does not keep an old program from joining later.
@@ -40,17 +40,17 @@ type description = clusterv1.DescribeResponse
 //
 // The exported fields must be set before the first use.
 type UpgradeGate struct {
-	// Self describes this node and the proxies that it knows.
-	Self func() *description
+	// DescribeSelf describes this node and the proxies that it knows.
+	DescribeSelf func() *nodeDescription
 	// Describe asks the process at an address.
-	Describe func(ctx context.Context, addr string) (*description, error)
+	Describe func(ctx context.Context, addr string) (*nodeDescription, error)
 	// Peers are the other config sync nodes of the broker group.
 	Peers []string
-	// InUse reports whether the tables have a lite topic or a lite group.
-	InUse func() bool
+	// HasLiteEntries reports whether the tables have a lite topic or a lite group.
+	HasLiteEntries func() bool
 
-	mu       sync.Mutex
-	upgraded map[string]bool // whether each peer was upgraded at its last answer
+	mu            sync.Mutex
+	upgradedPeers map[string]bool // whether each peer was upgraded at its last answer
 }
 
 // Run asks the peers until each has answered as an upgraded one, so that its later outage does not shut the gate.
@@ -60,10 +60,10 @@ func (g *UpgradeGate) Run(ctx context.Context) error {
 		s := g.newSurvey()
 		for _, addr := range g.Peers {
 			if !g.wasUpgraded(addr) {
-				s.asking.Go(func() { s.ask(round, addr) })
+				s.pendingCalls.Go(func() { s.ask(round, addr) })
 			}
 		}
-		s.asking.Wait()
+		s.pendingCalls.Wait()
 		cancel()
 		if !slices.ContainsFunc(g.Peers, func(addr string) bool { return !g.wasUpgraded(addr) }) {
 			<-ctx.Done()
@@ -75,26 +75,26 @@ func (g *UpgradeGate) Run(ctx context.Context) error {
 func (g *UpgradeGate) wasUpgraded(peer string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.upgraded[peer]
+	return g.upgradedPeers[peer]
 }
 
 func (g *UpgradeGate) recordPeer(addr string, upgraded bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.upgraded == nil {
-		g.upgraded = map[string]bool{}
+	if g.upgradedPeers == nil {
+		g.upgradedPeers = map[string]bool{}
 	}
-	g.upgraded[addr] = upgraded
+	g.upgradedPeers[addr] = upgraded
 }
 
 // Check returns ErrOldRelease, which names the processes, unless all known ones are upgraded.
 func (g *UpgradeGate) Check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
-	s, self := g.newSurvey(), g.Self()
-	s.asked[self.GetNode().GetAddress()] = true
+	s, self := g.newSurvey(), g.DescribeSelf()
+	s.askedAddrs[self.GetNode().GetAddress()] = true
 	s.askListedNodes(ctx, self)
-	s.asking.Wait()
+	s.pendingCalls.Wait()
 	for name, p := range s.proxies {
 		if !p.GetKnowsLiteTopics() && !p.GetStopped() {
 			s.notUpgraded["the proxy "+name] = true
@@ -105,7 +105,7 @@ func (g *UpgradeGate) Check(ctx context.Context) error {
 		return ErrOldRelease.WithMsg("%s; not upgraded: %s", prefix, joinNames(slices.Collect(maps.Keys(s.notUpgraded)))).
 			WithRemedy("upgrade them first")
 	}
-	if silent := slices.DeleteFunc(slices.Clone(g.Peers), g.wasUpgraded); len(silent) > 0 && !g.InUse() {
+	if silent := slices.DeleteFunc(slices.Clone(g.Peers), g.wasUpgraded); len(silent) > 0 && !g.HasLiteEntries() {
 		return ErrOldRelease.WithMsg("%s; the config sync at %s does not answer, and may not be upgraded",
 			prefix, joinNames(silent)).WithRemedy("start it with this release, or remove it from the configuration")
 	}
@@ -122,23 +122,23 @@ func joinNames(names []string) string {
 
 // upgradeSurvey is one round of questions.
 type upgradeSurvey struct {
-	g      *UpgradeGate
-	asking sync.WaitGroup
+	gate         *UpgradeGate
+	pendingCalls sync.WaitGroup
 
 	mu          sync.Mutex // guards the following
-	asked       map[string]bool
+	askedAddrs  map[string]bool
 	notUpgraded map[string]bool             // the names of the processes that are not upgraded
 	proxies     map[string]*clusterv1.Proxy // the newest report of each proxy
 }
 
 func (g *UpgradeGate) newSurvey() *upgradeSurvey {
 	return &upgradeSurvey{
-		g: g, asked: map[string]bool{}, notUpgraded: map[string]bool{}, proxies: map[string]*clusterv1.Proxy{},
+		gate: g, askedAddrs: map[string]bool{}, notUpgraded: map[string]bool{}, proxies: map[string]*clusterv1.Proxy{},
 	}
 }
 
 // askListedNodes records the proxies in a description, and asks the nodes that it names.
-func (s *upgradeSurvey) askListedNodes(ctx context.Context, d *description) {
+func (s *upgradeSurvey) askListedNodes(ctx context.Context, d *nodeDescription) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	addrs := append(slices.Clone(d.GetNode().GetPeers()), d.GetNode().GetBeside())
@@ -153,22 +153,22 @@ func (s *upgradeSurvey) askListedNodes(ctx context.Context, d *description) {
 		}
 	}
 	for _, addr := range addrs {
-		if addr != "" && !s.asked[addr] && len(s.asked) < maxAsked {
-			s.asked[addr] = true
-			s.asking.Go(func() { s.askListedNodes(ctx, s.ask(ctx, addr)) })
+		if addr != "" && !s.askedAddrs[addr] && len(s.askedAddrs) < maxAsked {
+			s.askedAddrs[addr] = true
+			s.pendingCalls.Go(func() { s.askListedNodes(ctx, s.ask(ctx, addr)) })
 		}
 	}
 }
 
 // ask records whether the node at an address is upgraded. It returns nil if the node does not describe itself.
-func (s *upgradeSurvey) ask(ctx context.Context, addr string) *description {
-	d, err := s.g.Describe(ctx, addr)
+func (s *upgradeSurvey) ask(ctx context.Context, addr string) *nodeDescription {
+	d, err := s.gate.Describe(ctx, addr)
 	if err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // releases 1 and 2 lack the call
 		return nil
 	}
 	upgraded := d.GetNode().GetKnowsLiteTopics()
-	if slices.Contains(s.g.Peers, addr) {
-		s.g.recordPeer(addr, upgraded)
+	if slices.Contains(s.gate.Peers, addr) {
+		s.gate.recordPeer(addr, upgraded)
 	}
 	if !upgraded && d.GetKind() != clusterv1.NodeKind_NODE_KIND_PROXY {
 		s.mu.Lock()
@@ -212,20 +212,20 @@ func HasLiteEntries(snapshot func(entry.Kind) *table.Table) bool {
 	return false
 }
 
-// checkLiteGate asks LiteGate if a change makes an entry a lite one. An entry that is one already stays changeable.
+// checkLiteGate asks CheckLiteAllowed if a change makes an entry a lite one. An entry that is one already stays changeable.
 func (s *entryService[C, M]) checkLiteGate(ctx context.Context, old table.Entry, next C) error {
-	if s.LiteGate == nil || !isLite(next) || isLite(old.Value) {
+	if s.CheckLiteAllowed == nil || !isLite(next) || isLite(old.Value) {
 		return nil
 	}
 	if _, _, err := s.role.LeadingEpoch(); err != nil { // the caller goes on to the leader
 		return err
 	}
-	return s.LiteGate(ctx)
+	return s.CheckLiteAllowed(ctx)
 }
 
-// checkLiteGate asks LiteGate if an import makes an entry a lite one. An import that repairs a table is not held up.
+// checkLiteGate asks CheckLiteAllowed if an import makes an entry a lite one. An import that repairs a table is not held up.
 func (s *Admin) checkLiteGate(ctx context.Context, imported []*table.Table) error {
-	if s.LiteGate == nil || s.needsRepair() {
+	if s.CheckLiteAllowed == nil || s.needsRepair() {
 		return nil
 	}
 	for _, t := range imported {
@@ -234,7 +234,7 @@ func (s *Admin) checkLiteGate(ctx context.Context, imported []*table.Table) erro
 				continue
 			}
 			if old, _ := s.tables.Snapshot(t.Kind()).Get(e.Key); !isLite(old.Value) {
-				return s.LiteGate(ctx)
+				return s.CheckLiteAllowed(ctx)
 			}
 		}
 	}

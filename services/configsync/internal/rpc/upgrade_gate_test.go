@@ -15,11 +15,11 @@ import (
 )
 
 // cluster has the descriptions by address. Its gate is at c0, whose peer is c1; c2 is of another broker group.
-type cluster map[string]*description
+type cluster map[string]*nodeDescription
 
 func upgradedCluster() cluster {
-	node := func(kind clusterv1.NodeKind, addr, beside string, peers ...string) *description {
-		return &description{
+	node := func(kind clusterv1.NodeKind, addr, beside string, peers ...string) *nodeDescription {
+		return &nodeDescription{
 			Kind: kind, Node: &clusterv1.Node{Address: addr, Beside: beside, Peers: peers, KnowsLiteTopics: true},
 		}
 	}
@@ -36,8 +36,8 @@ func upgradedCluster() cluster {
 
 func (c cluster) gate() *UpgradeGate {
 	return &UpgradeGate{
-		Peers: []string{"c1"}, Self: func() *description { return c["c0"] }, InUse: func() bool { return false },
-		Describe: func(_ context.Context, addr string) (*description, error) {
+		Peers: []string{"c1"}, DescribeSelf: func() *nodeDescription { return c["c0"] }, HasLiteEntries: func() bool { return false },
+		Describe: func(_ context.Context, addr string) (*nodeDescription, error) {
 			switch d, known := c[addr]; {
 			case !known:
 				return nil, errdefs.New(errdefs.Unavailable, "DOWN", "no answer")
@@ -105,7 +105,7 @@ func TestTheOutageOfAnUpgradedPeerLeavesTheGateOpen(t *testing.T) {
 		expect(t, g, "")
 
 		restarted := c.gate()
-		restarted.InUse = func() bool { return true }
+		restarted.HasLiteEntries = func() bool { return true }
 		expect(t, restarted, "")
 	})
 }

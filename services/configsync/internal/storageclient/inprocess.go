@@ -25,7 +25,7 @@ func callInProcess[Q, R any](ctx context.Context, call func(context.Context, Q) 
 	return call(ctx, req)
 }
 
-func (q *Queues) local() node.Queues {
+func (q *Queues) inProcessStorage() node.Queues {
 	if q.InProcess == nil {
 		return nil
 	}
@@ -33,7 +33,7 @@ func (q *Queues) local() node.Queues {
 }
 
 func (q *Queues) get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
-	if local := q.local(); local != nil {
+	if local := q.inProcessStorage(); local != nil {
 		return callInProcess(ctx, local.Get, req)
 	}
 	return q.client.Get(ctx, req, grpc.MaxCallRecvMsgSize(math.MaxInt32))
@@ -42,7 +42,7 @@ func (q *Queues) get(ctx context.Context, req *storagev1.GetRequest) (*storagev1
 func (q *Queues) listQueues(
 	ctx context.Context, req *storagev1.ListQueuesRequest,
 ) (*storagev1.ListQueuesResponse, error) {
-	if local := q.local(); local != nil {
+	if local := q.inProcessStorage(); local != nil {
 		return callInProcess(ctx, local.ListQueues, req)
 	}
 	return q.client.ListQueues(ctx, req)
@@ -51,7 +51,7 @@ func (q *Queues) listQueues(
 // watchQueues passes on the answers of WatchQueues until that fails. No call of arrived outlives it.
 func (q *Queues) watchQueues(ctx context.Context, arrived func(*storagev1.WatchQueuesResponse)) error {
 	req := &storagev1.WatchQueuesRequest{WithLite: true}
-	if local := q.local(); local != nil {
+	if local := q.inProcessStorage(); local != nil {
 		turn := make(chan struct{}, 1) // Each answer holds it, and the end of the watch takes it for good.
 		defer func() { turn <- struct{}{} }()
 		return local.WatchQueues(ctx, req, func(resp *storagev1.WatchQueuesResponse) error {

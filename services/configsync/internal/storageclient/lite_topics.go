@@ -13,8 +13,8 @@ import (
 type LiteTopic struct {
 	Bounds
 
-	// Created and Last are when its first and its last message were stored, ms since 1970; 0: unknown.
-	Created, Last int64
+	// CreatedAt and Last are when its first and its last message were stored, ms since 1970; 0: unknown.
+	CreatedAt, LastStoredAt int64
 }
 
 // LiteTopics asks for the lite topics of a parent topic, by name. A name that is not empty restricts them to that one.
@@ -35,8 +35,8 @@ func (q *Queues) LiteTopics(ctx context.Context, parent, name string) (map[strin
 		for _, x := range resp.GetQueues() {
 			if of, name, isLite := rocketmq.SplitLiteQueue(x.GetTopic()); isLite && of == parent {
 				all[name] = LiteTopic{
-					Bounds:  Bounds{Min: x.GetMinQueueOffset(), Max: x.GetMaxQueueOffset()},
-					Created: x.GetCreatedTimestamp(), Last: x.GetLastStoreTimestamp(),
+					Bounds:    Bounds{Min: x.GetMinQueueOffset(), Max: x.GetMaxQueueOffset()},
+					CreatedAt: x.GetCreatedTimestamp(), LastStoredAt: x.GetLastStoreTimestamp(),
 				}
 			}
 		}
@@ -47,9 +47,9 @@ func (q *Queues) LiteTopics(ctx context.Context, parent, name string) (map[strin
 	}
 }
 
-// IdleLite returns a page of the queues of a topic's lite topics whose last message was stored before a time, in ms
+// IdleLiteQueues returns a page of the queues of a topic's lite topics whose last message was stored before a time, in ms
 // since 1970, or of all for 0. It also returns the token of the next page, which is empty after the last one.
-func (q *Queues) IdleLite(
+func (q *Queues) IdleLiteQueues(
 	ctx context.Context, parent string, before int64, size int32, token string,
 ) (idle []*storagev1.Queue, next string, _ error) {
 	resp, err := q.listQueues(ctx,

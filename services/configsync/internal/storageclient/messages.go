@@ -69,7 +69,7 @@ func (q *Queues) HasWaitingRetries(ctx context.Context, group string) (bool, err
 // Retries returns, by consumer group, the retries of classic consumers that wait for their delay. It asks for one
 // group, or for all with "". A storage of release 3 does not count them, and has none.
 func (q *Queues) Retries(ctx context.Context, group string) (map[string]*storagev1.GroupRetries, error) {
-	resp, err := q.delivery.ListRetries(ctx, &storagev1.ListRetriesRequest{Group: group},
+	resp, err := q.deliveryClient.ListRetries(ctx, &storagev1.ListRetriesRequest{Group: group},
 		grpc.MaxCallRecvMsgSize(math.MaxInt32))
 	if err = grpcx.FromStatus(err); err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented {
 		return nil, err

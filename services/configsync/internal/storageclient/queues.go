@@ -30,8 +30,8 @@ var ErrArchiveUnavailable = errdefs.New(errdefs.Unavailable, "ARCHIVE_UNAVAILABL
 // Bounds are the first and the next offset of a queue. Only what lies below Min is gone.
 type Bounds struct {
 	Min, Max int64
-	// Archived counts the offsets from Min on that are only in the archive.
-	Archived int64
+	// ArchivedCount counts the offsets from Min on that are only in the archive.
+	ArchivedCount int64
 	// MinUnknown says that Min is 0 because the storage does not know yet where the archive begins.
 	MinUnknown bool
 	// ArchivedAfterMax counts the archived offsets after Max. It is set in a list below a log offset that only the
@@ -42,7 +42,7 @@ type Bounds struct {
 func (b Bounds) isMaxUnknown() bool { return b.MinUnknown && b.ArchivedAfterMax > 0 }
 
 // LocalMin returns the first offset in the storage's log.
-func (b Bounds) LocalMin() int64 { return b.Min + b.Archived }
+func (b Bounds) LocalMin() int64 { return b.Min + b.ArchivedCount }
 
 // Ends are the bounds of queues, by topic, then by queue.
 type Ends map[string]map[int32]Bounds
@@ -74,23 +74,23 @@ type Queues struct {
 	// InProcess returns the storage while it runs in this process, else nil. It may be set before the first call.
 	InProcess func() node.Queues
 
-	client   storagev1.MessageServiceClient
-	admin    storagev1.StorageAdminServiceClient
-	delivery storagev1.DeliveryServiceClient
+	client         storagev1.MessageServiceClient
+	admin          storagev1.StorageAdminServiceClient
+	deliveryClient storagev1.DeliveryServiceClient
 
 	mu              sync.Mutex
-	generation      int64 // It grows with Forget, so that earlier answers are not cached.
-	ends            Ends
+	cacheGeneration int64 // It grows with Forget, so that earlier answers are not cached.
+	cachedEnds      Ends
 	fetchedAt       map[string]time.Time // when the ends of each topic came
-	lookups         map[string]*lookup
+	pendingLookups  map[string]*endsLookup
 	cachedEndsBelow map[endsBelowKey]Ends // the last answer of Below, if it is long
 }
 
 // endsBelowKey has the offset of the log that Below was asked for, and the one up to which its answer is complete.
-type endsBelowKey struct{ asked, complete int64 }
+type endsBelowKey struct{ logOffset, completeUpTo int64 }
 
-// lookup is one call for the ends of a topic's queues, which concurrent callers share.
-type lookup struct {
+// endsLookup is one call for the ends of a topic's queues, which concurrent callers share.
+type endsLookup struct {
 	done chan struct{}
 	ends map[int32]Bounds
 	err  error
@@ -100,8 +100,8 @@ type lookup struct {
 func NewQueues(conn grpc.ClientConnInterface) *Queues {
 	return &Queues{
 		client: storagev1.NewMessageServiceClient(conn), admin: storagev1.NewStorageAdminServiceClient(conn),
-		delivery: storagev1.NewDeliveryServiceClient(conn),
-		ends:     Ends{}, fetchedAt: map[string]time.Time{}, lookups: map[string]*lookup{},
+		deliveryClient: storagev1.NewDeliveryServiceClient(conn),
+		cachedEnds:     Ends{}, fetchedAt: map[string]time.Time{}, pendingLookups: map[string]*endsLookup{},
 	}
 }
 
@@ -109,10 +109,10 @@ func NewQueues(conn grpc.ClientConnInterface) *Queues {
 func (q *Queues) Forget() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.generation++
-	clear(q.ends)
+	q.cacheGeneration++
+	clear(q.cachedEnds)
 	clear(q.fetchedAt)
-	clear(q.lookups)
+	clear(q.pendingLookups)
 	q.cachedEndsBelow = nil
 }
 
@@ -153,7 +153,7 @@ const boundsCacheTTL = 100 * time.Millisecond
 // answer.
 func (q *Queues) Bounds(ctx context.Context, topic string, queue int32) Bounds {
 	q.mu.Lock()
-	b, fresh := q.ends[topic][queue], time.Since(q.fetchedAt[topic]) < boundsCacheTTL
+	b, fresh := q.cachedEnds[topic][queue], time.Since(q.fetchedAt[topic]) < boundsCacheTTL
 	q.mu.Unlock()
 	if fresh {
 		return b
@@ -176,32 +176,32 @@ func (q *Queues) Bounds(ctx context.Context, topic string, queue int32) Bounds {
 
 // joinLookup returns the call for topic to wait for, and whether the caller shall make it. It returns nil if the cached
 // end already covers offset.
-func (q *Queues) joinLookup(topic string, queue int32, offset int64) (l *lookup, mine bool, generation int64) {
+func (q *Queues) joinLookup(topic string, queue int32, offset int64) (l *endsLookup, mine bool, generation int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if offset <= q.ends.Max(topic, queue) {
+	if offset <= q.cachedEnds.Max(topic, queue) {
 		return nil, false, 0
 	}
-	if l = q.lookups[topic]; l == nil {
-		l, mine = &lookup{done: make(chan struct{})}, true
-		q.lookups[topic] = l
+	if l = q.pendingLookups[topic]; l == nil {
+		l, mine = &endsLookup{done: make(chan struct{})}, true
+		q.pendingLookups[topic] = l
 	}
-	return l, mine, q.generation
+	return l, mine, q.cacheGeneration
 }
 
-func (q *Queues) runLookup(ctx context.Context, topic string, l *lookup, generation int64) {
+func (q *Queues) runLookup(ctx context.Context, topic string, l *endsLookup, generation int64) {
 	defer close(l.done)
 	ends, err := q.List(ctx, topic, 0)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	l.ends, l.err = ends[topic], err
-	if q.generation != generation {
+	if q.cacheGeneration != generation {
 		return
 	}
-	delete(q.lookups, topic)
+	delete(q.pendingLookups, topic)
 	// The end of a lite topic is not kept, as it falls when the lite topic expires.
 	if err == nil && !strings.HasPrefix(topic, rocketmq.LiteQueuePrefix) {
-		q.ends[topic], q.fetchedAt[topic] = l.ends, time.Now()
+		q.cachedEnds[topic], q.fetchedAt[topic] = l.ends, time.Now()
 	}
 }
 
@@ -227,15 +227,15 @@ func (q *Queues) list(ctx context.Context, req *storagev1.ListQueuesRequest) (En
 	}
 }
 
-// Below returns the ends that all queues have below an offset of the log. They are final when all messages below it are
+// EndsBelow returns the ends that all queues have below an offset of the log. They are final when all messages below it are
 // readable and in their queues, or in the catalogue of the archive; until then they may be too low. The caller must not
 // change them.
-func (q *Queues) Below(ctx context.Context, offset int64) (ends Ends, final bool, err error) {
+func (q *Queues) EndsBelow(ctx context.Context, offset int64) (ends Ends, final bool, err error) {
 	if offset <= 0 { // to List, 0 means the complete log
 		return Ends{}, true, nil
 	}
 	q.mu.Lock()
-	generation := q.generation
+	generation := q.cacheGeneration
 	q.mu.Unlock()
 	st, err := q.admin.Status(ctx, &storagev1.StatusRequest{})
 	if err != nil {
@@ -266,7 +266,7 @@ const minCachedTopics, endsCacheTTL = 10_000, 3 * time.Second
 func (q *Queues) cacheEndsBelow(r endsBelowKey, ends Ends, generation int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.generation != generation {
+	if q.cacheGeneration != generation {
 		return
 	}
 	q.cachedEndsBelow = map[endsBelowKey]Ends{r: ends}

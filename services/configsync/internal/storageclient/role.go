@@ -44,37 +44,37 @@ type Role struct {
 	// History lists the epochs of a master's log, ending with Epoch; empty where there is no storage to ask.
 	History epochs.History
 	Err     error // why it is no master; nil for an ordinary slave
-	// Upstream is the address of the storage that a slave has a link to.
-	Upstream string
+	// UpstreamAddr is the address of the storage that a slave has a link to.
+	UpstreamAddr string
 	// LogHistory is the epoch history of the storage's log in any role, and Readable how far readers see that log, in
 	// bytes.
-	LogHistory epochs.History
-	Readable   int64
-	First      int64  // where the local log begins, bytes
-	LogID      uint64 // 0: the log has never had a message, or the storage is of release 3
+	LogHistory     epochs.History
+	ReadableOffset int64
+	FirstOffset    int64  // where the local log begins, bytes
+	LogID          uint64 // 0: the log has never had a message, or the storage is of release 3
 	// Succession says how a master's epoch began. It is nil if that is unknown.
-	Succession *storagev1.Succession
-	Failover   bool // The storage has automatic failover (ha.failover).
+	Succession  *storagev1.Succession
+	HasFailover bool // The storage has automatic failover (ha.failover).
 	// FailoverTimeout is ha.failoverTimeout, or 0 without ha.failover.
 	FailoverTimeout time.Duration
-	// ConfirmsTables says that the storage has automatic failover, and commits the tables' versions on request. It
+	// CommitsTableVersions says that the storage has automatic failover, and commits the tables' versions on request. It
 	// keeps its value while the storage is lost, so that a change under way is not taken for one that needs no
 	// confirmation.
-	ConfirmsTables bool
-	// SendAcks is how many slaves a send to a master waits for now. Without a storage it is taken to be one.
-	SendAcks int
-	// OtherSiteAway says that a master has a standby, or is one, and that no node of the other site follows it.
-	OtherSiteAway bool
-	// SlaveAway says that a slave of a master has lost its link.
-	SlaveAway bool
+	CommitsTableVersions bool
+	// RequiredAcks is how many slaves a send to a master waits for now. Without a storage it is taken to be one.
+	RequiredAcks int
+	// OtherSiteOffline says that a master has a standby, or is one, and that no node of the other site follows it.
+	OtherSiteOffline bool
+	// HasOfflineSlave says that a slave of a master has lost its link.
+	HasOfflineSlave bool
 	// CommittedVersions are the versions of the tables that the last leader is known to have had, or nil.
 	CommittedVersions *storagev1.TableVersions
 	// Site is nil unless the storage knows of a standby.
 	Site *storagev1.SiteStatus
 }
 
-// Continues reports whether the log of a master has every message that was readable in an epoch.
-func (r Role) Continues(epoch int64) bool {
+// HasAllOfEpoch reports whether the log of a master has every message that was readable in an epoch.
+func (r Role) HasAllOfEpoch(epoch int64) bool {
 	return epoch == r.Epoch || r.Succession.GetComplete() && r.Succession.GetPreviousEpoch() == epoch
 }
 
@@ -86,21 +86,21 @@ type Options struct {
 	Interval            time.Duration    // the pause between two answers of the storage (250 ms)
 	Timeout             time.Duration    // silence after which the role is gone (3 s)
 	LogID               *epochfile.LogID // It is set to the id that the storage reports.
-	Drill               bool             // This node runs a drill, so its storage must too.
+	RunsDrill           bool             // This node runs a drill, so its storage must too.
 	Log                 *slog.Logger
 }
 
 // Watcher watches the role of one storage.
 type Watcher struct {
-	o       Options
-	client  storagev1.StorageAdminServiceClient
-	failure loglevel.Failure
+	opts            Options
+	client          storagev1.StorageAdminServiceClient
+	failureLogLevel loglevel.Failure
 
-	mu        sync.Mutex // guards refusal, role and streamErr
-	refusal   error      // see Refuse
-	role      Role
-	streamErr error // why the last stream ended; nil while one answers
-	changed   *watermark.Mark
+	mu          sync.Mutex // guards refusal, role and streamErr
+	roleRefusal error      // see Refuse
+	role        Role
+	streamErr   error // why the last stream ended; nil while one answers
+	changed     *watermark.Mark
 }
 
 // NewWatcher makes a Watcher that asks over conn.
@@ -109,7 +109,7 @@ func NewWatcher(o Options, conn grpc.ClientConnInterface) *Watcher {
 	o.Timeout = cmp.Or(o.Timeout, 3*time.Second)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	return &Watcher{
-		o: o, client: storagev1.NewStorageAdminServiceClient(conn), changed: watermark.New(0),
+		opts: o, client: storagev1.NewStorageAdminServiceClient(conn), changed: watermark.New(0),
 		role: Role{Err: errStarting},
 	}
 }
@@ -124,7 +124,7 @@ func (w *Watcher) Role() Role {
 // Refuse keeps this process from taking any role from the storage, until it is called with nil.
 func (w *Watcher) Refuse(reason error) {
 	w.mu.Lock()
-	w.refusal = reason
+	w.roleRefusal = reason
 	w.mu.Unlock()
 	if reason != nil {
 		w.dropRole(reason)
@@ -136,17 +136,17 @@ func (w *Watcher) Changed() *watermark.Mark { return w.changed }
 
 // Run watches until ctx ends; it returns nil.
 func (w *Watcher) Run(ctx context.Context) error {
-	silence := time.AfterFunc(w.o.Timeout, w.onSilence)
+	silence := time.AfterFunc(w.opts.Timeout, w.onSilence)
 	defer silence.Stop()
 	for ctx.Err() == nil {
 		err := w.watch(ctx, silence)
 		if ctx.Err() != nil {
 			break
 		}
-		w.o.Log.Debug("the storage's status ended", slog.Any("error", err))
+		w.opts.Log.Debug("the storage's status ended", slog.Any("error", err))
 		w.recordStreamError(err)
 		w.logRoleError(w.Role().Err)
-		pause := time.NewTimer(w.o.Interval/2 + rand.N(w.o.Interval))
+		pause := time.NewTimer(w.opts.Interval/2 + rand.N(w.opts.Interval))
 		select {
 		case <-pause.C:
 		case <-ctx.Done():
@@ -160,10 +160,10 @@ func (w *Watcher) Run(ctx context.Context) error {
 func (w *Watcher) watch(ctx context.Context, silence *time.Timer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stalled := time.AfterFunc(w.o.Timeout, cancel)
+	stalled := time.AfterFunc(w.opts.Timeout, cancel)
 	defer stalled.Stop()
 	stream, err := w.client.WatchStatus(ctx, &storagev1.WatchStatusRequest{
-		Interval: durationpb.New(w.o.Interval), ConfigSyncAddress: w.o.Address,
+		Interval: durationpb.New(w.opts.Interval), ConfigSyncAddress: w.opts.Address,
 	})
 	if err != nil {
 		return err
@@ -173,11 +173,11 @@ func (w *Watcher) watch(ctx context.Context, silence *time.Timer) error {
 		if err != nil {
 			return err
 		}
-		stalled.Reset(w.o.Timeout)
-		silence.Reset(w.o.Timeout)
+		stalled.Reset(w.opts.Timeout)
+		silence.Reset(w.opts.Timeout)
 		w.recordStreamError(nil)
 		r := w.roleOf(resp.GetStatus())
-		w.o.LogID.Set(r.LogID)
+		w.opts.LogID.Set(r.LogID)
 		w.setRole(r)
 	}
 }
@@ -204,35 +204,35 @@ func (w *Watcher) onSilence() {
 }
 
 func (w *Watcher) roleOf(st *storagev1.StatusResponse) Role {
-	if st.GetCluster() != w.o.Cluster || st.GetBrokerName() != w.o.BrokerName || st.GetNodeId() != w.o.NodeID {
+	if st.GetCluster() != w.opts.Cluster || st.GetBrokerName() != w.opts.BrokerName || st.GetNodeId() != w.opts.NodeID {
 		return Role{Err: ErrWrongStorage.With("cluster", st.GetCluster()).With("broker_name", st.GetBrokerName()).
 			With("node_id", st.GetNodeId())}
 	}
-	if st.GetSite().GetDrill() != w.o.Drill {
+	if st.GetSite().GetDrill() != w.opts.RunsDrill {
 		return Role{Err: ErrWrongStorage.WithMsg("only one of this node and its storage runs a drill").
 			WithRemedy("set both drill here and ha.drill there, or neither")}
 	}
 	r := Role{
-		Epoch: st.GetPromisedEpoch(), Readable: st.GetWatermarks().GetReadableOffset(),
-		Succession: st.GetSuccession(), Failover: st.GetFailover() != nil, LogID: st.GetLogId(),
-		CommittedVersions: st.GetTablesNote().GetVersions(), Site: st.GetSite(), ConfirmsTables: st.GetConfirmsTables(),
+		Epoch: st.GetPromisedEpoch(), ReadableOffset: st.GetWatermarks().GetReadableOffset(),
+		Succession: st.GetSuccession(), HasFailover: st.GetFailover() != nil, LogID: st.GetLogId(),
+		CommittedVersions: st.GetTablesNote().GetVersions(), Site: st.GetSite(), CommitsTableVersions: st.GetConfirmsTables(),
 		FailoverTimeout: st.GetFailover().GetTimeout().AsDuration(),
 	}
 	if up := st.GetUpstream(); up.GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC ||
 		up.GetState() == storagev1.LinkState_LINK_STATE_CATCHING_UP {
-		r.Upstream = up.GetAddress()
+		r.UpstreamAddr = up.GetAddress()
 	}
 	r.LogHistory = epochs.FromProto(st.GetEpochs())
-	r.Epoch, r.First = max(r.Epoch, r.LogHistory.Last().Epoch), st.GetWatermarks().GetFirstOffset()
+	r.Epoch, r.FirstOffset = max(r.Epoch, r.LogHistory.Last().Epoch), st.GetWatermarks().GetFirstOffset()
 	isMaster := st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER || st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER
 	switch {
 	case isMaster && st.GetOpen() && len(r.LogHistory) > 0:
 		r.Master, r.Epoch, r.History = true, r.LogHistory.Last().Epoch, r.LogHistory
 		if st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER && !st.GetFailover().GetWitness().GetAlone() {
-			r.SendAcks = int(st.GetRequiredAcks())
+			r.RequiredAcks = int(st.GetRequiredAcks())
 		}
-		r.OtherSiteAway = isOtherSiteAway(st)
-		r.SlaveAway = slices.ContainsFunc(st.GetSlaves(), func(slave *storagev1.SlaveStatus) bool {
+		r.OtherSiteOffline = isOtherSiteOffline(st)
+		r.HasOfflineSlave = slices.ContainsFunc(st.GetSlaves(), func(slave *storagev1.SlaveStatus) bool {
 			return slave.GetState() == storagev1.LinkState_LINK_STATE_DISCONNECTED
 		})
 	case isMaster:
@@ -244,7 +244,7 @@ func (w *Watcher) roleOf(st *storagev1.StatusResponse) Role {
 	return r
 }
 
-func isOtherSiteAway(master *storagev1.StatusResponse) bool {
+func isOtherSiteOffline(master *storagev1.StatusResponse) bool {
 	others := master.GetSite().GetOtherSite()
 	for _, node := range others {
 		switch node.GetReason() {
@@ -265,11 +265,11 @@ func (w *Watcher) dropRole(err error) {
 
 func (w *Watcher) setRole(r Role) {
 	w.mu.Lock()
-	if w.refusal != nil {
-		r = Role{Err: w.refusal}
+	if w.roleRefusal != nil {
+		r = Role{Err: w.roleRefusal}
 	}
 	old := w.role
-	r.ConfirmsTables = r.ConfirmsTables || r.Err != nil && old.ConfirmsTables
+	r.CommitsTableVersions = r.CommitsTableVersions || r.Err != nil && old.CommitsTableVersions
 	w.role = r
 	same := old.Master == r.Master && old.Epoch == r.Epoch && old.History.Last() == r.History.Last() &&
 		errdefs.ReasonOf(old.Err) == errdefs.ReasonOf(r.Err)
@@ -283,11 +283,11 @@ func (w *Watcher) setRole(r Role) {
 // logRoleError logs why the storage gives this node no role; nil says that it does.
 func (w *Watcher) logRoleError(err error) {
 	if err == nil {
-		w.failure.Worked()
+		w.failureLogLevel.Worked()
 		return
 	}
-	level := w.failure.Failed(errdefs.ReasonOf(err))
-	w.o.Log.Log(context.Background(), level, "the storage is not a master", slog.Any("error", err))
+	level := w.failureLogLevel.Failed(errdefs.ReasonOf(err))
+	w.opts.Log.Log(context.Background(), level, "the storage is not a master", slog.Any("error", err))
 }
 
 // StaticRole is the role of a node that runs without a storage.
@@ -298,7 +298,7 @@ type StaticRole struct {
 
 // NewStaticRole returns the role that the configuration names.
 func NewStaticRole(master bool, epoch int64) *StaticRole {
-	return &StaticRole{role: Role{Master: master, Epoch: epoch, SendAcks: 1}, changed: watermark.New(0)}
+	return &StaticRole{role: Role{Master: master, Epoch: epoch, RequiredAcks: 1}, changed: watermark.New(0)}
 }
 
 // Role returns the role.

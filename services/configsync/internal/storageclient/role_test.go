@@ -12,7 +12,7 @@ func TestAStandbyThatFollowsIsNotAway(t *testing.T) {
 		"STANDBY_MISSING": true, "STANDBY_IN_DRILL": true, "TWO_MASTERS": true,
 	} {
 		site := &storagev1.SiteStatus{OtherSite: []*storagev1.RemoteNode{{Reason: reason}}}
-		if away := isOtherSiteAway(&storagev1.StatusResponse{Site: site}); away != want {
+		if away := isOtherSiteOffline(&storagev1.StatusResponse{Site: site}); away != want {
 			t.Errorf("with the reason %q, the standby is away: %t", reason, away)
 		}
 	}

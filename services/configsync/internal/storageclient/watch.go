@@ -36,23 +36,23 @@ func (e Ends) add(queues []*storagev1.Queue) {
 		beyond := x.GetArchivedBeyond()
 		e[x.GetTopic()][x.GetQueueId()] = Bounds{
 			Min: x.GetMinQueueOffset() - x.GetArchived(), Max: x.GetMaxQueueOffset() - beyond,
-			Archived: x.GetArchived() - beyond, MinUnknown: x.GetArchiveUnknown(), ArchivedAfterMax: beyond,
+			ArchivedCount: x.GetArchived() - beyond, MinUnknown: x.GetArchiveUnknown(), ArchivedAfterMax: beyond,
 		}
 	}
 }
 
 // Log is the state of a master's log.
 type Log struct {
-	First, Readable  int64 // offsets of the log, in bytes
-	Required, InSync int32 // numbers of slaves
-	Async            bool  // Puts do not wait for the required slaves.
-	// Witnessed says that the broker group is a pair with a witness. Alone says that puts do not wait for the slave.
-	Witnessed, Alone bool
-	// Written is the log's end, and Confirmed is the highest offset at a slave that may become master. A witness lets no
+	FirstOffset, ReadableOffset int64 // offsets of the log, in bytes
+	RequiredAcks, InSyncSlaves  int32 // numbers of slaves
+	Async                       bool  // Puts do not wait for the required slaves.
+	// HasWitness says that the broker group is a pair with a witness. Alone says that puts do not wait for the slave.
+	HasWitness, ConfirmsAlone bool
+	// WrittenOffset is the log's end, and Confirmed is the highest offset at a slave that may become master. A witness lets no
 	// node become master that lacks a readable message, so there Confirmed is at least Readable.
-	Written, Confirmed int64
-	// Dispatched is how far the log is in the consume queues. A later backup or restore point reaches that far.
-	Dispatched int64
+	WrittenOffset, ConfirmedOffset int64
+	// DispatchedOffset is how far the log is in the consume queues. A later backup or restore point reaches that far.
+	DispatchedOffset int64
 }
 
 // Log asks for the state of the log.
@@ -60,17 +60,17 @@ func (q *Queues) Log(ctx context.Context) (Log, error) {
 	st, err := q.admin.Status(ctx, &storagev1.StatusRequest{})
 	marks, witness := st.GetWatermarks(), st.GetFailover().GetWitness()
 	log := Log{
-		First: marks.GetFirstOffset(), Readable: marks.GetReadableOffset(), Written: marks.GetWrittenOffset(),
-		Required: st.GetRequiredAcks(), InSync: st.GetInSyncSlaves(), Dispatched: marks.GetDispatchedOffset(),
-		Async:     st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER,
-		Witnessed: witness != nil, Alone: witness.GetAlone(),
+		FirstOffset: marks.GetFirstOffset(), ReadableOffset: marks.GetReadableOffset(), WrittenOffset: marks.GetWrittenOffset(),
+		RequiredAcks: st.GetRequiredAcks(), InSyncSlaves: st.GetInSyncSlaves(), DispatchedOffset: marks.GetDispatchedOffset(),
+		Async:      st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER,
+		HasWitness: witness != nil, ConfirmsAlone: witness.GetAlone(),
 	}
-	if log.Witnessed {
-		log.Confirmed = log.Readable
+	if log.HasWitness {
+		log.ConfirmedOffset = log.ReadableOffset
 	}
 	for _, slave := range st.GetSlaves() {
 		if slave.GetInSync() && !slave.GetLegacy() {
-			log.Confirmed = max(log.Confirmed, slave.GetAckedOffset())
+			log.ConfirmedOffset = max(log.ConfirmedOffset, slave.GetAckedOffset())
 		}
 	}
 	return log, err
@@ -79,7 +79,7 @@ func (q *Queues) Log(ctx context.Context) (Log, error) {
 // LogEnd returns the end of the log, in bytes.
 func (q *Queues) LogEnd(ctx context.Context) (int64, error) {
 	log, err := q.Log(tracing.Untraced(ctx))
-	return log.Written, err
+	return log.WrittenOffset, err
 }
 
 // HasLog reports whether the storage responds, and has the log of a master with this epoch history up to an end.

@@ -67,7 +67,7 @@ func (c *Coordinator) ActingMaster() *configsyncv1.StandIn {
 		return nil
 	}
 	role, wait := c.o.StorageRole(), actAfter
-	if role.Failover {
+	if role.HasFailover {
 		wait = actAfterWithElections
 	}
 	epoch := role.LogHistory.Last().Epoch
@@ -81,7 +81,7 @@ func (c *Coordinator) ActingMaster() *configsyncv1.StandIn {
 		}
 	}
 	status := &configsyncv1.StandIn{
-		NodeId: c.o.NodeID, Epoch: epoch, ReadableOffset: role.Readable, Linked: role.Upstream != "",
+		NodeId: c.o.NodeID, Epoch: epoch, ReadableOffset: role.ReadableOffset, Linked: role.UpstreamAddr != "",
 		CurrentAt: timestamppb.New(time.UnixMilli(c.file.Latest().Version)),
 	}
 	if am, isActing := c.currentOwner().(*actingMaster); isActing {
@@ -96,7 +96,7 @@ func (c *Coordinator) canUseOffsets(role storageclient.Role) bool {
 	switch {
 	case saved == epoch:
 		return !role.LogHistory.Conflicts(epoch, c.o.EpochHistories())
-	case role.Upstream != "" && c.epochMismatchAge(epoch) < offsetsWait:
+	case role.UpstreamAddr != "" && c.epochMismatchAge(epoch) < offsetsWait:
 		return false
 	}
 	return epochs.Find(c.o.EpochHistories(), saved) != nil
@@ -176,7 +176,7 @@ func (am *actingMaster) takeOver(ctx context.Context) error {
 
 // capOffsets makes the session use cappedTables. Ends that are not final are too low, which only repeats messages.
 func (am *actingMaster) capOffsets(ctx context.Context, saved *table.Table) error {
-	ends, _, err := am.o.Storage.Below(ctx, am.epochs.SharedPrefixEnd(saved.Version().State, am.o.EpochHistories()))
+	ends, _, err := am.o.Storage.EndsBelow(ctx, am.epochs.SharedPrefixEnd(saved.Version().State, am.o.EpochHistories()))
 	if err != nil {
 		return err
 	}
@@ -203,7 +203,7 @@ func (*actingMaster) knowsRetention() bool { return false }
 // hasSilentPeers is false, as an acting master polls no peer.
 func (*actingMaster) hasSilentPeers() bool { return false }
 
-func (am *actingMaster) lacksLog(end int64) bool { return end > am.o.StorageRole().Readable }
+func (am *actingMaster) lacksLog(end int64) bool { return end > am.o.StorageRole().ReadableOffset }
 
 // commit always saves the offsets, and leaves the version of their table as it is.
 func (am *actingMaster) commit(ctx context.Context, cs []table.Commit, _ bool) error {
@@ -301,6 +301,6 @@ func (am *actingMaster) describeQueue(ctx context.Context, q groupQueue) (*posit
 	am.mu.RUnlock()
 	role := am.o.StorageRole()
 	return &position.ActingMaster{
-		QueueEnd: end, ReadableLogEnd: role.Readable, AfterCrash: am.takeover.crashed, AtOtherSite: followsOtherSite(role),
+		QueueEnd: end, ReadableLogEnd: role.ReadableOffset, AfterCrash: am.takeover.crashed, AtOtherSite: followsOtherSite(role),
 	}, nil
 }

@@ -20,15 +20,15 @@ import (
 type cappedTables struct {
 	Tables
 	savedEpoch int64
-	sharedEnd  table.Limit
+	sharedEnd  table.OffsetLimit
 
 	committing sync.Mutex
 	offsets    atomic.Pointer[table.Table]
 }
 
-func newCappedTables(all Tables, saved *table.Table, sharedEnd table.Limit) *cappedTables {
+func newCappedTables(all Tables, saved *table.Table, sharedEnd table.OffsetLimit) *cappedTables {
 	t := &cappedTables{Tables: all, savedEpoch: saved.Version().State, sharedEnd: sharedEnd}
-	t.offsets.Store(saved.Capped(sharedEnd))
+	t.offsets.Store(saved.WithOffsetsCapped(sharedEnd))
 	return t
 }
 

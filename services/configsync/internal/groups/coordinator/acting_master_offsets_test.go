@@ -12,7 +12,7 @@ import (
 func (r *rig) takeOnlyOffsets(start int64) {
 	r.stop()
 	r.followed = epochs.History{r.lineage[0], {Epoch: 2, Start: start, ID: 102}}
-	_, err := r.tables.Adopt(r.t.Context(), entry.ConsumerOffsets, 2, table.Source{}, nil)
+	_, err := r.tables.Adopt(r.t.Context(), entry.ConsumerOffsets, 2, table.OffsetSource{}, nil)
 	r.must(err)
 }
 

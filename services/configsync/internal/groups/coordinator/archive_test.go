@@ -93,7 +93,7 @@ func TestArchivedMessagesStayLeased(t *testing.T) {
 		r.settle(later, time.Second, r.expect(&request{MaxMessages: 1}, 0)...)
 		r.archive(0, 6, true)
 		r.archive(0, 6, false)
-		r.restart(r.snapshot(), r.log.Readable)
+		r.restart(r.snapshot(), r.log.ReadableOffset)
 		pass(time.Minute)
 		r.expect(&request{MaxMessages: 4}, 0, 1, 2, 3)
 		r.check(r.removed() == 0, "%d messages count as removed", r.removed())

@@ -230,7 +230,7 @@ func TestWhereANewGroupStarts(t *testing.T) {
 		r.heartbeat("a", &configsyncv1.Subscription{Topic: "missing"}, &configsyncv1.Subscription{Topic: "T"})
 		r.put("missing", 0, 1)
 		r.expect(&request{Topic: "missing"}, 0)
-		r.log.Readable += recentBytes
+		r.log.ReadableOffset += recentBytes
 		r.expect(&request{Group: "old"})
 		r.retain(1)
 		r.expect(&request{Group: "all", Start: earliest}, 1)

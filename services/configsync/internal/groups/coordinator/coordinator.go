@@ -59,14 +59,14 @@ type Deletions interface {
 	Starts(topic string) []entry.QueueOffset
 	// Deleted reports whether a group was deleted, and neither created nor used since.
 	Deleted(group string) bool
-	// Use records that a group is used.
-	Use(ctx context.Context, group string) error
+	// UndeleteGroup records that a group is used.
+	UndeleteGroup(ctx context.Context, group string) error
 }
 
 // Storage is the node's storage, see storageclient.Queues.
 type Storage interface {
 	List(ctx context.Context, topic string, below int64) (storageclient.Ends, error)
-	Below(ctx context.Context, offset int64) (ends storageclient.Ends, final bool, err error)
+	EndsBelow(ctx context.Context, offset int64) (ends storageclient.Ends, final bool, err error)
 	Watch(ctx context.Context, epoch int64, changed func(ends storageclient.Ends, more bool)) error
 	Log(ctx context.Context) (storageclient.Log, error)
 	Search(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
@@ -140,7 +140,7 @@ func Open(fsys vfs.FS, dir string, o Options) (*Coordinator, error) {
 		o: o, file: snapshot.OpenFile(fsys, dir, o.Log), actingWanted: syncx.NewWakeup(),
 		expiryLock: semaphore.NewWeighted(exclusiveWeight),
 	}
-	o.Replica.SetSource(replica.Snapshots, replica.Source{Local: c.localVersion, SavedAt: c.peerSavedVersion})
+	o.Replica.SetSource(replica.Snapshots, replica.VersionSource{LocalVersion: c.localVersion, PeerVersion: c.peerSavedVersion})
 	return c, c.registerMetrics()
 }
 

@@ -31,7 +31,7 @@ func (s *session) markInheritedRangesLost(ctx context.Context, from *snapshot.Sn
 		if err != nil {
 			return err
 		}
-		logEnd = max(log.Written, log.Readable)
+		logEnd = max(log.WrittenOffset, log.ReadableOffset)
 	}
 	s.meta.Delivered.MarkInheritedLost(logEnd)
 	return nil
@@ -46,7 +46,7 @@ func (s *session) queueEndAt(ctx context.Context, q groupQueue, logEnd, wanted i
 	ends, err := s.o.Storage.List(ctx, q.topic, logEnd)
 	final, deadline := !s.owner.keepsOrder(), time.Now().Add(readableWait)
 	for err == nil && !final && ends.Max(q.topic, q.id) < wanted && time.Now().Before(deadline) {
-		if ends, final, err = s.o.Storage.Below(ctx, logEnd); !final && !backoff.Sleep(ctx, pollInterval) {
+		if ends, final, err = s.o.Storage.EndsBelow(ctx, logEnd); !final && !backoff.Sleep(ctx, pollInterval) {
 			return 0, ctx.Err()
 		}
 	}
@@ -56,7 +56,7 @@ func (s *session) queueEndAt(ctx context.Context, q groupQueue, logEnd, wanted i
 // sweepDelivered marks the delivered ranges at disconnected proxies as lost.
 func (s *session) sweepDelivered() {
 	role := s.o.StorageRole()
-	if s.owner.keepsOrder() && s.meta.Delivered.MarkDisconnectedLost(s.classic.ConnectedProxies(), role.Readable) {
+	if s.owner.keepsOrder() && s.meta.Delivered.MarkDisconnectedLost(s.classic.ConnectedProxies(), role.ReadableOffset) {
 		s.saver.markDirty()
 	}
 }
@@ -71,7 +71,7 @@ func (s *session) updateDelivered(
 
 // applyProgress advances the delivered ranges by the progress that a proxy has sent.
 func (s *session) applyProgress(report *configsyncv1.PullerProgress) {
-	logEnd := s.o.StorageRole().Readable
+	logEnd := s.o.StorageRole().ReadableOffset
 	for _, m := range report.GetQueues() {
 		if p := position.ProgressFromProto(m); p.TruncationID == s.truncations.last.ID {
 			q := groupQueue{m.GetGroup(), m.GetQueue().GetTopic(), m.GetQueue().GetQueueId()}

@@ -64,7 +64,7 @@ func (s *session) mergeRewinds(all []*snapshot.Snapshot, log epochs.History) {
 // masters are elected, a peer is silent after every election, and cannot serve.
 func (s *session) otherLog(group string) position.OtherLog {
 	isRecent := func(ms int64) bool { return time.Since(time.UnixMilli(ms)) < position.MaxAbsence }
-	byHand, silent := !s.o.StorageRole().Failover, s.owner.hasSilentPeers()
+	byHand, silent := !s.o.StorageRole().HasFailover, s.owner.hasSilentPeers()
 	switch t := &s.truncations; {
 	case isRecent(t.last.Time), byHand && t.hasTruncated && (silent || isRecent(t.peerReturned.Load())):
 		return position.DeposedLog
@@ -79,7 +79,7 @@ func (ld *leader) hasSilentPeers() bool { return !ld.poll.IsComplete() }
 // findDivergentMaster fetches the snapshots of the silent peers until ctx ends. If a peer is a divergent master, it
 // calls end, and that peer stays silent for the rest of this session.
 func (ld *leader) findDivergentMaster(ctx context.Context, end context.CancelFunc) {
-	ld.poll.RetrySilent(ctx, ld.poll.Silent(), newBackoff(), func(ctx context.Context, peer string) bool {
+	ld.poll.RetrySilent(ctx, ld.poll.SilentPeers(), newBackoff(), func(ctx context.Context, peer string) bool {
 		other, err := ld.c.fetchAny(ctx, peer)
 		switch {
 		case err != nil:

@@ -28,7 +28,7 @@ func (r *rig) split(rival epochs.Entry) (own, rivals []byte) {
 // startAgain restarts the master in its next epoch with all that it had, and returns its last snapshot there.
 func (r *rig) startAgain(own []byte) []byte {
 	r.succeedWithAll()
-	r.restart(own, r.log.Readable)
+	r.restart(own, r.log.ReadableOffset)
 	r.put("T", 0, 10)
 	return r.snapshot()
 }

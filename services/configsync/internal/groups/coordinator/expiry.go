@@ -63,7 +63,7 @@ func (c *Coordinator) TopicDeleted(ctx context.Context, topic string) {
 // FinishDeletion removes the lite topics that a crash has left of a deleted topic. It comes before the topic is created
 // again, as no round would remove them afterwards. The caller has not called Role.Enter.
 func (c *Coordinator) FinishDeletion(ctx context.Context, topic string) error {
-	if c.o.Expiry == nil || !c.o.Expiry.Deletions.IsGone(topic) {
+	if c.o.Expiry == nil || !c.o.Expiry.Deletions.IsTopicDeleted(topic) {
 		return nil
 	}
 	ld, err := c.leading()
@@ -241,7 +241,7 @@ func (s *session) dropExpired(ctx context.Context, st *snapshot.State, taken int
 }
 
 func (s *session) appliedExpiries() int64 {
-	return s.o.Tables.Snapshot(entry.ConsumerOffsets).LiteExpiries()
+	return s.o.Tables.Snapshot(entry.ConsumerOffsets).LiteExpiryCount()
 }
 
 // withoutLite returns a copy of ends that keeps no memory for lite topics.

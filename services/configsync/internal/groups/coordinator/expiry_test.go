@@ -28,7 +28,7 @@ func (l liteLives) LiteQueues(context.Context) (map[string]*storagev1.Queue, err
 	return l.queues, nil
 }
 
-func (l liteLives) IdleLite(context.Context, string, int64, int32, string) (all []*storagev1.Queue, _ string, _ error) {
+func (l liteLives) IdleLiteQueues(context.Context, string, int64, int32, string) (all []*storagev1.Queue, _ string, _ error) {
 	for topic := range l.queues {
 		all = append(all, &storagev1.Queue{Topic: topic})
 	}
@@ -42,7 +42,7 @@ func (l liteLives) ExpireLite(_ context.Context, queues []*storagev1.Queue, expi
 	return expiries, nil
 }
 
-func (liteLives) IsGone(topic string) bool { return topic == "T" }
+func (liteLives) IsTopicDeleted(topic string) bool { return topic == "T" }
 
 func (r *rig) leaderWithLives(queues map[string]*storagev1.Queue) *leader {
 	ld, err := r.c.leading()
@@ -117,9 +117,9 @@ func TestAnExpiryDuringAnImportRemovesTheImportedOffset(t *testing.T) {
 // idleLives is liteLives whose parent is not deleted.
 type idleLives struct{ liteLives }
 
-func (idleLives) IsGone(string) bool { return false }
+func (idleLives) IsTopicDeleted(string) bool { return false }
 
-func (l idleLives) IdleLite(context.Context, string, int64, int32, string) ([]*storagev1.Queue, string, error) {
+func (l idleLives) IdleLiteQueues(context.Context, string, int64, int32, string) ([]*storagev1.Queue, string, error) {
 	return slices.Collect(maps.Values(l.queues)), "", nil
 }
 

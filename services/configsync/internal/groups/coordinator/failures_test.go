@@ -330,7 +330,7 @@ func (r *rig) crashed() (req *request, lost []*configsyncv1.Settlement, held []m
 	for _, m := range held {
 		lost = append(lost, &configsyncv1.Settlement{Handle: m.handle, Outcome: sent, Terms: req})
 	}
-	r.restart(snapshot, r.log.Readable)
+	r.restart(snapshot, r.log.ReadableOffset)
 	return req, lost, held
 }
 
@@ -354,7 +354,7 @@ func TestACrashBeforeTheFirstSnapshot(t *testing.T) {
 		req := push("a")
 		req.Ordered, req.Caller, req.MaxMessages = true, 7, 1
 		held := r.expect(req, 0)
-		r.restart(nil, r.log.Readable)
+		r.restart(nil, r.log.ReadableOffset)
 		_, err := r.tryLease(r.t.Context(), req)
 		r.check(errors.Is(err, errReplay), "%v", err)
 		r.send(7, configsyncv1.Replay_REPLAY_INCOMPLETE,
@@ -384,7 +384,7 @@ func TestASecondCrashKeepsTheDoubtsOfTheFirst(t *testing.T) {
 	simulate(t, func(r *rig) {
 		req, _, _ := r.crashed()
 		r.alive("a", 35*time.Second)
-		r.restart(r.snapshot(), r.log.Readable)
+		r.restart(r.snapshot(), r.log.ReadableOffset)
 		r.alive("a", 40*time.Second)
 		req.Caller = 0
 		r.expectAfter(5*time.Second, req, 0, 1, 2)
@@ -483,7 +483,7 @@ func TestANewGroupGetsAllOfATopicThatWasCreatedAgain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(r *rig) {
 				r.put("T", 0, 3)
-				marks := deletion.Deleter{Tables: r.tables, Role: r, List: r.List}
+				marks := deletion.Deleter{Tables: r.tables, Role: r, ListQueues: r.List}
 				r.must(marks.DeleteTopic(r.t.Context(), "T", registry.Condition{}))
 				r.setTopic(func(*entry.TopicConfig) {})
 				r.put("T", 0, 2)

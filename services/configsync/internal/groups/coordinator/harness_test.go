@@ -139,9 +139,9 @@ func (r *rig) check(ok bool, format string, args ...any) {
 func (r *rig) start() {
 	var err error
 	copies := replica.New(replica.Options{Peers: r.silent, LeadingEpoch: r.LeadingEpoch, StorageRole: r.role})
-	copies.SetSource(replica.Offsets, replica.Source{
-		Local:   func() replica.Version { return replica.Version{} },
-		SavedAt: func(context.Context, string, int64) (replica.Version, error) { return replica.Version{}, nil },
+	copies.SetSource(replica.Offsets, replica.VersionSource{
+		LocalVersion: func() replica.Version { return replica.Version{} },
+		PeerVersion:  func(context.Context, string, int64) (replica.Version, error) { return replica.Version{}, nil },
 	})
 	r.c, err = Open(r.fs, "/", Options{
 		Replica: copies, StartedEmpty: r.wasEmpty,
@@ -182,20 +182,20 @@ func (r *rig) restart(snapshot []byte, starts ...int64) {
 func (r *rig) handOver(pause time.Duration) {
 	r.stop()
 	pass(pause)
-	r.restart(r.c.file.Latest().Data, r.log.Readable)
+	r.restart(r.c.file.Latest().Data, r.log.ReadableOffset)
 }
 
 func (r *rig) newEpoch(start int64) {
 	epoch := max(r.lineage.Last().Epoch, epochs.GenerationFloor(r.site.GetGeneration())) + 1
 	older := slices.DeleteFunc(slices.Clone(r.lineage), func(e epochs.Entry) bool { return e.Start >= start })
 	r.lineage = slices.Concat(older, epochs.History{{Epoch: epoch, Start: start, ID: uint64(100 + epoch)}})
-	r.log.Readable = start
+	r.log.ReadableOffset = start
 	ends := r.ends(start)
 	for at, all := range r.positions {
 		r.positions[at] = all[:ends.Max(at.topic, at.id)]
 	}
 	r.must(r.tables.Flush(r.t.Context()))
-	_, err := r.tables.Adopt(r.t.Context(), entry.ConsumerOffsets, epoch, table.Source{Limit: ends.Max}, nil)
+	_, err := r.tables.Adopt(r.t.Context(), entry.ConsumerOffsets, epoch, table.OffsetSource{Limit: ends.Max}, nil)
 	r.must(cmp.Or(err, r.tables.Lead(r.t.Context(), epoch)))
 }
 
@@ -221,11 +221,11 @@ func (r *rig) ctx() context.Context {
 func (r *rig) role() storageclient.Role {
 	log, _ := r.Log(r.t.Context())
 	role := storageclient.Role{
-		Master: !r.slave, Epoch: r.lineage.Last().Epoch, History: r.lineage, LogHistory: r.lineage, Readable: log.Readable,
-		Succession: r.succession, OtherSiteAway: r.standbyAway, First: log.First, Upstream: r.upstream, Site: r.site,
+		Master: !r.slave, Epoch: r.lineage.Last().Epoch, History: r.lineage, LogHistory: r.lineage, ReadableOffset: log.ReadableOffset,
+		Succession: r.succession, OtherSiteOffline: r.standbyAway, FirstOffset: log.FirstOffset, UpstreamAddr: r.upstream, Site: r.site,
 	}
 	if r.failover {
-		role.Failover, role.ConfirmsTables, role.SendAcks = true, true, 1
+		role.HasFailover, role.CommitsTableVersions, role.RequiredAcks = true, true, 1
 		role.FailoverTimeout = 8 * time.Second
 	}
 	return role
@@ -277,17 +277,17 @@ func (r *rig) bounds(at place, end int64) storageclient.Bounds {
 		return storageclient.Bounds{ArchivedAfterMax: local, MinUnknown: true}
 	}
 	if r.unknown {
-		return storageclient.Bounds{Max: end, Archived: r.begins[at] + r.archived, MinUnknown: true}
+		return storageclient.Bounds{Max: end, ArchivedCount: r.begins[at] + r.archived, MinUnknown: true}
 	}
 	beyond := min(max(r.begins[at]+r.archived-end, 0), r.archived)
-	return storageclient.Bounds{Min: r.begins[at], Max: end, Archived: r.archived - beyond, ArchivedAfterMax: beyond}
+	return storageclient.Bounds{Min: r.begins[at], Max: end, ArchivedCount: r.archived - beyond, ArchivedAfterMax: beyond}
 }
 
 func (r *rig) List(_ context.Context, _ string, below int64) (storageclient.Ends, error) {
 	return r.ends(cmp.Or(below, math.MaxInt64)), nil
 }
 
-func (r *rig) Below(_ context.Context, offset int64) (storageclient.Ends, bool, error) {
+func (r *rig) EndsBelow(_ context.Context, offset int64) (storageclient.Ends, bool, error) {
 	if r.slow > 0 {
 		<-time.After(r.slow)
 	}
@@ -365,8 +365,8 @@ func (r *rig) put(topic string, id int32, n int) {
 	at := place{topic, id}
 	r.mu.Lock()
 	for range n {
-		r.positions[at] = append(r.positions[at], r.log.Readable)
-		r.log.Readable++
+		r.positions[at] = append(r.positions[at], r.log.ReadableOffset)
+		r.log.ReadableOffset++
 	}
 	r.mu.Unlock()
 	r.watching.Lock()

@@ -43,7 +43,7 @@ func (c *Coordinator) ConfirmCopy(
 // nextMasterHonorsHolds reports whether the next master would go back to the held offsets. An elected master does not,
 // as it has every message that was readable. A master of release 3 does not know holds.
 func (ld *leader) nextMasterHonorsHolds() bool {
-	return !ld.o.StorageRole().Failover && time.Since(time.UnixMilli(ld.c.oldPeerFetchedAt.Load())) > 2*fetchTimeout
+	return !ld.o.StorageRole().HasFailover && time.Since(time.UnixMilli(ld.c.oldPeerFetchedAt.Load())) > 2*fetchTimeout
 }
 
 // holdUnlessConfirmed saves holds for a group's offsets in a topic and its retry topics, unless a slave has the log up
@@ -56,13 +56,13 @@ func (ld *leader) holdUnlessConfirmed(
 	}
 	for deadline := time.Now().Add(wait); ; {
 		log, err := ld.o.Storage.Log(ctx)
-		end = min(end, log.Written) // A higher end belongs to a lost log.
+		end = min(end, log.WrittenOffset) // A higher end belongs to a lost log.
 		switch {
 		case err != nil:
 			return false, storageError(err)
-		case log.Confirmed >= end:
+		case log.ConfirmedOffset >= end:
 			return false, nil
-		case log.InSync == 0 && !log.Alone || !time.Now().Before(deadline):
+		case log.InSyncSlaves == 0 && !log.ConfirmsAlone || !time.Now().Before(deadline):
 			return true, ld.holds.lock.Do(ctx, func() error {
 				ld.holds.heldUntil = max(ld.holds.heldUntil, end)
 				return ld.writeResets(ctx, ld.missingHolds(group, topic))
@@ -93,8 +93,8 @@ func (ld *leader) missingHolds(group, topic string) (all []table.Reset) {
 			offsets[at.Queue] = max(at.Offset, 0)
 		}
 		for id, offset := range offsets {
-			hold := table.Held(topic, group).Reset(id, offset)
-			existing, ok := saved.Internal(table.Held(topic, group)).Get(id)
+			hold := table.HeldOffset(topic, group).Reset(id, offset)
+			existing, ok := saved.InternalOffsets(table.HeldOffset(topic, group)).Get(id)
 			if (!ok || existing.Offset == entry.NoOffset) && hold.Validate() == nil {
 				all = append(all, hold)
 			}
@@ -115,12 +115,12 @@ func (ld *leader) releaseHolds(ctx context.Context, found bool) error {
 			return err
 		}
 		if found {
-			ld.holds.heldUntil = max(ld.holds.heldUntil, log.Written)
+			ld.holds.heldUntil = max(ld.holds.heldUntil, log.WrittenOffset)
 		}
-		if log.Confirmed < ld.holds.heldUntil && len(ld.o.Peers) > 0 {
+		if log.ConfirmedOffset < ld.holds.heldUntil && len(ld.o.Peers) > 0 {
 			return nil
 		}
-		if err = ld.writeResets(ctx, ld.o.Tables.Snapshot(entry.ConsumerOffsets).HoldRemovals()); err == nil {
+		if err = ld.writeResets(ctx, ld.o.Tables.Snapshot(entry.ConsumerOffsets).HeldOffsetRemovals()); err == nil {
 			ld.holds.heldUntil = 0
 		}
 		return err
@@ -140,8 +140,8 @@ func (c *Coordinator) OffsetsForRestore(ctx context.Context) *table.Table {
 	if until == 0 {
 		return offsets
 	}
-	if log, err := ld.o.Storage.Log(ctx); err != nil || log.Dispatched < until {
+	if log, err := ld.o.Storage.Log(ctx); err != nil || log.DispatchedOffset < until {
 		return offsets
 	}
-	return offsets.WithoutHolds()
+	return offsets.WithoutHeldOffsets()
 }

@@ -184,7 +184,7 @@ func (ld *leader) beginSnapshot(next, previous *snapshot.Snapshot) {
 	next.Version = max(previous.Version+1, ld.takeover.snapshotStamp+1, next.TakenAt)
 	next.IsFinal = ld.saver.closed.Load()
 	// The version tells an acting master which messages are older than every group that it does not know.
-	if readable := ld.o.StorageRole().Readable; readable != ld.readable && len(ld.o.Peers) > 0 {
+	if readable := ld.o.StorageRole().ReadableOffset; readable != ld.readable && len(ld.o.Peers) > 0 {
 		ld.readable = readable
 		ld.saver.markDirty()
 	}
@@ -272,17 +272,17 @@ func (ld *leader) copyAcks(ctx context.Context, mayDefault bool) (int32, error) 
 	if err != nil {
 		return 0, storageError(err)
 	}
-	if mayDefault && log.Witnessed && (log.Alone || log.InSync > 0) {
+	if mayDefault && log.HasWitness && (log.ConfirmsAlone || log.InSyncSlaves > 0) {
 		return storageclient.DefaultAcks, nil
 	}
-	acks := log.Required
-	if len(ld.o.Peers) > 0 || log.InSync > 0 {
+	acks := log.RequiredAcks
+	if len(ld.o.Peers) > 0 || log.InSyncSlaves > 0 {
 		acks = max(acks, 1)
 	} else if log.Async { // a master by itself, which reports ha.required all the same
 		acks = 0
 	}
-	if log.InSync < acks {
-		return 0, errNoSlaves.With("in_sync", log.InSync).With("required", acks)
+	if log.InSyncSlaves < acks {
+		return 0, errNoSlaves.With("in_sync", log.InSyncSlaves).With("required", acks)
 	}
 	return acks, nil
 }
@@ -294,7 +294,7 @@ func (ld *leader) ensureTopic(ctx context.Context, name string) error {
 	t := entry.NewTopic(name)
 	t.ReadQueues, t.WriteQueues = 1, 1
 	return ld.whileLeading(func() error {
-		_, err := ld.o.Tables.PutTopic(ctx, t, registry.Condition{Create: true})
+		_, err := ld.o.Tables.PutTopic(ctx, t, registry.Condition{MustNotExist: true})
 		if !errors.Is(err, registry.ErrExists) {
 			return err
 		}

@@ -57,7 +57,7 @@ func (c *Coordinator) lease(
 	}
 	s, err := c.serving(ctx)
 	if err == nil {
-		err = cmp.Or(s.requireReplay(req.GetCaller()), s.o.Deletions.Use(ctx, req.GetGroup()))
+		err = cmp.Or(s.requireReplay(req.GetCaller()), s.o.Deletions.UndeleteGroup(ctx, req.GetGroup()))
 	}
 	if err == nil {
 		err = s.awaitEnds(ctx)

@@ -121,7 +121,7 @@ func (w *listeners) step(troubled bool) {
 	case n < 5:
 		w.handOver(time.Duration(w.IntN(3)) * time.Second)
 	case n < 9 && (w.ordered || !w.gentle) && older != nil:
-		w.restart([][]byte{older, w.c.file.Latest().Data}[w.IntN(2)], w.log.Readable)
+		w.restart([][]byte{older, w.c.file.Latest().Data}[w.IntN(2)], w.log.ReadableOffset)
 	case n < 10 && !w.gentle:
 		w.replace(&w.members[w.IntN(len(w.members))], time.Second)
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // crashNow starts the next master from what the present one has saved at this moment.
-func (r *rig) crashNow() { r.restart(r.c.file.Latest().Data, r.log.Readable) }
+func (r *rig) crashNow() { r.restart(r.c.file.Latest().Data, r.log.ReadableOffset) }
 
 func TestALiteConsumerIsServedSoonAfterACrash(t *testing.T) {
 	const first, second = 7, 8
@@ -115,7 +115,7 @@ func TestAnAcknowledgementThatIsLostWithItsProxyHoldsALiteTopicUpOnlyBriefly(t *
 		held := r.expectLite("one", "quick0")
 		saved := r.snapshot()
 		r.ack(held...)
-		r.restart(saved, r.log.Readable)
+		r.restart(saved, r.log.ReadableOffset)
 		r.putLite("quick", 1)
 		r.ack(r.expectLiteAfter(17*time.Second, "one", "quick0")...)
 		r.ack(r.expectLite("one", "quick1")...)

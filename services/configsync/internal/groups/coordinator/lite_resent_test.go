@@ -64,7 +64,7 @@ func TestAResentLiteMessageReachesOnlyItsSubscriberInOrder(t *testing.T) {
 func TestResentLiteMessagesOutlastTheirCoordinator(t *testing.T) {
 	for name, change := range map[string]func(*rig){
 		"a planned change": func(r *rig) { r.handOver(time.Second) },
-		"a crash":          func(r *rig) { r.restart(r.snapshot(), r.log.Readable) },
+		"a crash":          func(r *rig) { r.restart(r.snapshot(), r.log.ReadableOffset) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(r *rig) {

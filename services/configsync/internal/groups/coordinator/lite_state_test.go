@@ -35,8 +35,8 @@ func (r *rig) changeSite(to int64, fromLast bool) {
 	if r.stop(); fromLast {
 		from = r.c.file.Latest().Data
 	}
-	r.lineage = append(r.lineage, epochs.Entry{Epoch: epochs.GenerationFloor(to), Start: r.log.Readable})
-	r.restart(from, r.log.Readable)
+	r.lineage = append(r.lineage, epochs.Entry{Epoch: epochs.GenerationFloor(to), Start: r.log.ReadableOffset})
+	r.restart(from, r.log.ReadableOffset)
 }
 
 func TestOnlyTheClientRepeatsLiteTopicsAfterALostHistory(t *testing.T) {
@@ -101,9 +101,9 @@ func TestAnInterruptedSwitchWaitsForAStandbyThatIsStillStarting(t *testing.T) {
 		r.putLite("a", 1)
 		own := r.lastSnapshot()
 		r.standby, r.peerUp = []string{"standby"}, time.Now().Add(time.Second)
-		r.lineage = append(r.lineage, epochs.Entry{Epoch: epochs.GenerationFloor(2), Start: r.log.Readable})
+		r.lineage = append(r.lineage, epochs.Entry{Epoch: epochs.GenerationFloor(2), Start: r.log.ReadableOffset})
 		r.withPeer(theirs, func() {
-			r.restart(own, r.log.Readable)
+			r.restart(own, r.log.ReadableOffset)
 			pass(fetchWait)
 		})
 		r.expectLite("one", "a0")

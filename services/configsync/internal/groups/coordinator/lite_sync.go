@@ -41,7 +41,7 @@ func (c *Coordinator) SyncLite(
 ) (*configsyncv1.SyncLiteResponse, error) {
 	s, err := c.serving(ctx)
 	if err = cmp.Or(checkSyncLite(req), err); err == nil {
-		err = s.o.Deletions.Use(ctx, req.GetGroup())
+		err = s.o.Deletions.UndeleteGroup(ctx, req.GetGroup())
 	}
 	if err != nil {
 		return nil, err
@@ -87,7 +87,7 @@ func (s *session) finishLiteChange(
 		return nil, err
 	}
 	resp.Safe = new(s.awaitReplicated(ctx, changedAt))
-	if !resp.GetSafe() && isUnsubscription(req) && s.o.StorageRole().Failover {
+	if !resp.GetSafe() && isUnsubscription(req) && s.o.StorageRole().HasFailover {
 		return nil, cmp.Or[error](s.saver.checkOpen(), errUnsafeUnsubscription)
 	}
 	return resp, nil

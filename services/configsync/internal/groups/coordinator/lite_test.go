@@ -178,7 +178,7 @@ func TestAMemberThatHasLostALiteTopicNeitherRegainsNorRewindsIt(t *testing.T) {
 		r.snapshot()
 		r.subscribe("two", "a", "b")
 		r.sync("two", &liteRequest{Remove: []string{"b"}, Asked: true})
-		r.restart(r.snapshot(), r.log.Readable)
+		r.restart(r.snapshot(), r.log.ReadableOffset)
 		lost := r.sync("one", &liteRequest{Add: []string{"a"}, Replace: true}).GetLost()
 		r.check(slices.Equal(lost, []string{"a"}), "after a crash it has lost %q", lost)
 		token := r.sync("two", &liteRequest{Add: []string{"a"}, Replace: true}).GetToken()
@@ -312,7 +312,7 @@ func TestLiteSubscriptionsAndAttemptsSurviveAFailover(t *testing.T) {
 		r.settle(later, time.Minute, r.expectLite("one", "a0")...)
 		r.putLite("b", 1)
 		held := r.expectLite("one", "b0")
-		r.restart(r.snapshot(), r.log.Readable)
+		r.restart(r.snapshot(), r.log.ReadableOffset)
 
 		_, err = r.tryLite("one", &request{LiteToken: token})
 		r.check(errors.Is(err, errRepeatLite), "with the old token: %v", err)
@@ -335,7 +335,7 @@ func TestACrashGivesNoLiteTopicBackToAMemberThatHasGivenItUp(t *testing.T) {
 		r.sync("one", &liteRequest{Remove: []string{"a"}, Asked: true})
 		r.sync("one", &liteRequest{Remove: []string{"b"}, Asked: true})
 		snapshot := r.c.file.Latest().Data
-		r.restart(snapshot, r.log.Readable)
+		r.restart(snapshot, r.log.ReadableOffset)
 		r.putLite("a", 1)
 		r.putLite("b", 1)
 		r.putLite("c", 1)
@@ -357,7 +357,7 @@ func TestACopyThatHasMissedARemovalBringsNoLiteTopicBack(t *testing.T) {
 			r.sync("one", &liteRequest{Remove: []string{"a"}, Asked: true, CopyId: second})
 			r.sync("one", &liteRequest{Remove: []string{"b"}, Asked: true, CopyId: first})
 			if crashes {
-				r.restart(r.c.file.Latest().Data, r.log.Readable)
+				r.restart(r.c.file.Latest().Data, r.log.ReadableOffset)
 				pass(replayWait * time.Millisecond)
 			}
 			for _, name := range []string{"a", "b", "missed", "listed"} {
@@ -385,7 +385,7 @@ func TestLiteTopicsAreRepeatedAfterAnEpochThatTheLogLacks(t *testing.T) {
 		_, err := r.tryLite("one", &request{LiteToken: token})
 		r.check(err == nil, "after a planned change: %v", err)
 
-		start := r.log.Readable
+		start := r.log.ReadableOffset
 		r.putLite("b", 1)
 		r.stop()
 		r.restart(r.c.file.Latest().Data, start)
@@ -403,7 +403,7 @@ func TestABatchOfALiteTopicThatTheSnapshotLacksIsNotHandedOutTwice(t *testing.T)
 		snapshot := r.snapshot()
 		r.putLite("a", 2)
 		held := r.expectLite("one", "a0 a1")
-		r.restart(snapshot, r.log.Readable)
+		r.restart(snapshot, r.log.ReadableOffset)
 		r.putLite("a", 1)
 		r.expectLite("two", "")
 		r.ack(held...)

@@ -93,7 +93,7 @@ func (m *mortal) CheckOffset(_ context.Context, topic string, _ int32, offset in
 
 func (m *mortal) LiteTopics(context.Context, string, string) (map[string]storageclient.LiteTopic, error) {
 	created := m.created
-	return map[string]storageclient.LiteTopic{"a": {Bounds: m.look(), Created: created}}, nil
+	return map[string]storageclient.LiteTopic{"a": {Bounds: m.look(), CreatedAt: created}}, nil
 }
 
 func (m *mortal) LiteQueues(context.Context) (map[string]*storagev1.Queue, error) {
@@ -170,7 +170,7 @@ func TestAnOffsetThatIsCheckedBeforeAnExpiryHidesNothingOfTheNextLife(t *testing
 
 type servingRole struct{ *rig }
 
-func (servingRole) Serves(context.Context) error { return nil }
+func (servingRole) CheckReadable(context.Context) error { return nil }
 
 func TestAReportThatIsRepeatedAfterACrashFinishesNothingOfTheNextLife(t *testing.T) {
 	simulate(t, func(r *rig) {
@@ -180,7 +180,7 @@ func TestAReportThatIsRepeatedAfterACrashFinishesNothingOfTheNextLife(t *testing
 		r.putLite("b", 2)
 		held := r.expectLite("one", "a0 a1 a2 b0 b1")
 		m.reuse()
-		r.restart(snapshot, r.log.Readable)
+		r.restart(snapshot, r.log.ReadableOffset)
 		r.ack(held...)
 		m.expectNextLife()
 	})
@@ -192,7 +192,7 @@ func TestAReportAboutTheNextLifeCountsAfterACrash(t *testing.T) {
 		snapshot := r.snapshot()
 		m.reuse()
 		held := r.expectLite("one", "a0 a1 a2 a3")
-		r.restart(snapshot, r.log.Readable)
+		r.restart(snapshot, r.log.ReadableOffset)
 		r.ack(held...)
 		pass(time.Minute)
 		r.expectLite("one", "")

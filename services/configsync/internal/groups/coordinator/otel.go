@@ -79,6 +79,6 @@ func (c *Coordinator) traceStart(ctx context.Context) trace.Span {
 	if c.o.TakeoverSpan != nil {
 		ctx = tracing.WithParent(ctx, c.o.TakeoverSpan())
 	}
-	_, span := c.o.Tracer.Step(ctx, "start coordinator")
+	_, span := c.o.Tracer.StartStep(ctx, "start coordinator")
 	return span
 }

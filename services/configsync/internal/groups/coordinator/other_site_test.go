@@ -151,7 +151,7 @@ func TestAStandbyThatCrashesInASwitchStillGetsTheLastSnapshot(t *testing.T) {
 		theirs := r.lastSnapshot()
 		r.standby, r.site = []string{"node"}, &storagev1.SiteStatus{Generation: 1}
 		r.succession = &storagev1.Succession{SameNode: true}
-		r.withPeer(theirs, func() { r.restart(own, r.log.Readable) })
+		r.withPeer(theirs, func() { r.restart(own, r.log.ReadableOffset) })
 		r.expectLite("one", "a0")
 	})
 }

@@ -38,7 +38,7 @@ func (c *Coordinator) FetchSnapshot(
 	if req.GetCluster() != c.o.Cluster || req.GetBrokerName() != c.o.BrokerName {
 		return errdefs.Invalid("broker_name", "this node is of broker %s in cluster %s", c.o.BrokerName, c.o.Cluster)
 	}
-	if err := c.o.LogID.Admit(req.GetLogId()); err != nil {
+	if err := c.o.LogID.CheckSameLog(req.GetLogId()); err != nil {
 		return err
 	}
 	// A follower saves the file before it asks again, as this node may be lost before its first snapshot.
@@ -62,12 +62,12 @@ func (c *Coordinator) FetchSnapshot(
 			ld.mergeActingMasters(stream.Context())
 		}
 	}
-	c.o.Replica.RecordFetch(0)
+	c.o.Replica.RecordSnapshotFetch(0)
 	if req.GetFormat() < snapshot.InternalOffsetsFormat {
 		c.oldPeerFetchedAt.Store(time.Now().UnixMilli())
 	}
 	if own := c.file.Latest(); !own.After(req.GetEpoch(), req.GetVersion()) {
-		c.o.Replica.RecordFetch(own.Version)
+		c.o.Replica.RecordSnapshotFetch(own.Version)
 	}
 	seen := c.file.Changes().Load()
 	if req.GetWait() && !c.file.Latest().After(req.GetEpoch(), req.GetVersion()) {
@@ -78,7 +78,7 @@ func (c *Coordinator) FetchSnapshot(
 			return err
 		}
 		if !req.GetWait() { // the caller is the next coordinator
-			c.o.Replica.RecordFetch(s.Version)
+			c.o.Replica.RecordSnapshotFetch(s.Version)
 		}
 	}
 	return context.Cause(stream.Context())
@@ -216,7 +216,7 @@ func (c *Coordinator) gatherSnapshots(ctx context.Context) foundSnapshots {
 	}
 	poll := replica.NewPoll(peers)
 	var all []*snapshot.Snapshot
-	for _, answer := range replica.Gather(ctx, poll, c.fetchAny) {
+	for _, answer := range replica.AskSilentPeers(ctx, poll, c.fetchAny) {
 		if answer.Value != nil {
 			all = append(all, answer.Value)
 		}
@@ -226,7 +226,7 @@ func (c *Coordinator) gatherSnapshots(ctx context.Context) foundSnapshots {
 	others := slices.DeleteFunc(slices.Clone(all), func(s *snapshot.Snapshot) bool {
 		return s.Epochs.Last() != newest.Epochs.Last() || bytes.HasPrefix(newest.Data, s.Data)
 	})
-	return foundSnapshots{newest: newest, others: others, all: all, silent: poll.Silent()}
+	return foundSnapshots{newest: newest, others: others, all: all, silent: poll.SilentPeers()}
 }
 
 // fetchAny returns a peer's snapshot of whichever epoch, or nil if the peer has none.

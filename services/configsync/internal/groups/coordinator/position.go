@@ -98,7 +98,7 @@ func (s *session) recordOldMessages(ctx context.Context, group, topic string) {
 	firsts, starts, err := s.firstsAndStarts(ctx, group, topic)
 	var commits []table.Commit
 	for id, start := range starts {
-		skipped := table.SkippedEnd(topic, group).Commit(id, start)
+		skipped := table.SkippedBacklogEnd(topic, group).Commit(id, start)
 		if start > firsts[id] && !s.hasOldMessages(groupQueue{group, topic, id}, firsts[id]) && skipped.Validate() == nil {
 			commits = append(commits, skipped)
 		}
@@ -113,7 +113,7 @@ func (s *session) recordOldMessages(ctx context.Context, group, topic string) {
 
 // hasOldMessages reports whether a queue that begins at first still has messages from before the group has started.
 func (s *session) hasOldMessages(q groupQueue, first int64) bool {
-	q.topic, q.group = table.SkippedEnd(q.topic, q.group).Names()
+	q.topic, q.group = table.SkippedBacklogEnd(q.topic, q.group).TopicAndGroup()
 	skipped, _ := s.offsetIn(q)
 	return skipped.Offset > first
 }
@@ -188,7 +188,7 @@ func (s *session) checkPosition(
 ) (err error) {
 	now := position.Situation{Group: group, AllBroadcast: s.classic.AllBroadcast(q.group), OtherLog: s.otherLog(q.group)}
 	role := s.o.StorageRole()
-	now.AllReplicasFollow = !role.SlaveAway && !role.OtherSiteAway
+	now.AllReplicasFollow = !role.HasOfflineSlave && !role.OtherSiteOffline
 	_, now.StartMayBeLost = s.lostStartSince(q.group, q.topic)
 	if now.ActingMaster, err = s.owner.describeQueue(ctx, q); err != nil {
 		return err
@@ -206,7 +206,7 @@ func (s *session) checkPosition(
 		}
 	}
 	if offset, needed := now.InitialGroupOffset(report); needed {
-		first := table.Commit{Topic: q.topic, Group: q.group, Queue: q.id, Offset: offset, Guard: true, ResetEpoch: group.Resets}
+		first := table.Commit{Topic: q.topic, Group: q.group, Queue: q.id, Offset: offset, RefuseIfReset: true, ResetEpoch: group.Resets}
 		if err := s.owner.commit(ctx, []table.Commit{first}, true); err != nil {
 			return err
 		}
@@ -351,7 +351,7 @@ func (s *session) nextTruncation(
 	if from.Data != nil {
 		t.SavedTruncation = &from.Truncation
 		t.ContinuesSnapshot = from.Epochs.Last() == last ||
-			role.Continues(from.Epoch()) && from.Precedes(s.epochs) && !s.hasMissedGeneration(from)
+			role.HasAllOfEpoch(from.Epoch()) && from.Precedes(s.epochs) && !s.hasMissedGeneration(from)
 	}
 	return t.LastTruncation(time.Now())
 }
@@ -361,7 +361,7 @@ func (s *session) truncatedEnds(ctx context.Context) (storageclient.Ends, error)
 	if ends := s.truncations.ends.Load(); ends != nil {
 		return *ends, nil
 	}
-	ends, final, err := s.o.Storage.Below(ctx, s.truncations.last.LogOffset)
+	ends, final, err := s.o.Storage.EndsBelow(ctx, s.truncations.last.LogOffset)
 	if err != nil {
 		return nil, storageError(err)
 	}

@@ -190,12 +190,12 @@ func TestAnOffsetIsHeldUntilASlaveHasTheCopy(t *testing.T) {
 		r.put("T", 0, 10)
 		r.commit(3)
 		confirm := func(confirmed int64) bool {
-			r.setLog(func(l *storageclient.Log) { l.Written, l.Confirmed = 20, confirmed })
+			r.setLog(func(l *storageclient.Log) { l.WrittenOffset, l.ConfirmedOffset = 20, confirmed })
 			resp, err := r.c.ConfirmCopy(r.ctx(), &configsyncv1.ConfirmCopyRequest{Group: "G", Topic: "T", CopyEnd: 15})
 			r.must(err)
 			return resp.GetHeld()
 		}
-		_, held := table.Held("T", "G").Names()
+		_, held := table.HeldOffset("T", "G").TopicAndGroup()
 		r.check(!confirm(15) && r.offset(held) == entry.NoOffset, "held although a slave has the copy")
 		r.check(confirm(10), "not held")
 		mark, marked := r.tables.Offset("T", held, 1)
@@ -208,15 +208,15 @@ func TestAnOffsetIsHeldUntilASlaveHasTheCopy(t *testing.T) {
 		r.check(r.offset(held) == 3, "the next coordinator holds %d", r.offset(held))
 		offsets := r.tables.Snapshot(entry.ConsumerOffsets)
 		for lacks, want := range map[bool]int64{true: 3, false: 8} {
-			next, _, err := table.Adopt(table.Source{Table: offsets, MayLackRetries: lacks}, nil, 2, 0)
+			next, _, err := table.AdoptOffsets(table.OffsetSource{Table: offsets, MayLackRetries: lacks}, nil, 2, 0)
 			at, _ := next.Offset("T", "G", 0)
 			r.check(err == nil && at.Offset == want, "it lacks the copy: %v; goes on at %v, %v", lacks, at, err)
 		}
-		r.setLog(func(l *storageclient.Log) { l.Confirmed = 20 })
+		r.setLog(func(l *storageclient.Log) { l.ConfirmedOffset = 20 })
 		pass(2 * saveInterval)
 		r.check(r.offset(held) == entry.NoOffset && r.offset("G") == 8, "after the slave's return: %d", r.offset(held))
 
-		r.setLog(func(l *storageclient.Log) { l.Confirmed = 10 })
+		r.setLog(func(l *storageclient.Log) { l.ConfirmedOffset = 10 })
 		older := &configsyncv1.FetchSnapshotRequest{BrokerName: "b", Format: 2, Epoch: math.MaxInt64}
 		r.must(r.c.FetchSnapshot(older, idleStream{ctx: r.ctx()}))
 		_, err := r.c.ConfirmCopy(r.ctx(), &configsyncv1.ConfirmCopyRequest{Group: "G", Topic: "T", CopyEnd: 15})

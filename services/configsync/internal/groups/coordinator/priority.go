@@ -61,7 +61,7 @@ func (s *session) prepareRetry(
 // ensureQueues creates a topic with the given number of queues, or adds the missing queues.
 func (ld *leader) ensureQueues(ctx context.Context, name string, queues int32) error {
 	topics := ld.o.Tables.Snapshot(entry.Topics)
-	next, unchanged := entry.NewTopic(name), registry.Condition{Create: true}
+	next, unchanged := entry.NewTopic(name), registry.Condition{MustNotExist: true}
 	next.ReadQueues, next.WriteQueues = queues, queues
 	if have, exists := topics.Get(name); exists {
 		next, unchanged = topics.Topic(name).Clone(), registry.Condition{Etag: new(topics.Etag(have))}

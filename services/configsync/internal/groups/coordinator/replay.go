@@ -217,7 +217,7 @@ func (s *session) settlementsBeforeExpiry(ctx context.Context, all []*configsync
 	if applied == 0 {
 		return nil
 	}
-	lastExpiry := min(s.logOffsetFrom(ctx, liteexpiry.Topic, applied-1), s.o.StorageRole().Readable)
+	lastExpiry := min(s.logOffsetFrom(ctx, liteexpiry.Topic, applied-1), s.o.StorageRole().ReadableOffset)
 	stale, firsts := map[int]bool{}, map[string]int64{}
 	for i, x := range all {
 		r, _ := receipt.Parse(x.GetHandle())

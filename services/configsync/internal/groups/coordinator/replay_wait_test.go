@@ -30,7 +30,7 @@ func TestTheWaitForABatchWhoseReportsMayBeLost(t *testing.T) {
 					r.send(7, 0, &configsyncv1.Settlement{Handle: m.handle, Outcome: sent})
 				}
 				pass(tc.held)
-				r.restart(r.snapshot(), r.log.Readable)
+				r.restart(r.snapshot(), r.log.ReadableOffset)
 				r.alive("a", tc.want-time.Second)
 				req.Caller = 0
 				r.expectAfter(time.Second, req, tc.offsets...)
@@ -50,7 +50,7 @@ func TestAQuickElectionShortensNoWaitForOrder(t *testing.T) {
 			before := r.snapshot()
 			r.stop()
 			r.failover, r.silent, r.masterLost = true, []string{"old master"}, time.Now().Add(-silence)
-			r.restart(before, r.log.Readable)
+			r.restart(before, r.log.ReadableOffset)
 			req.Caller = 0
 			r.expectAfter(want, req, 0)
 		})
@@ -69,7 +69,7 @@ func TestAForcedStandInAsksForTheReportsThatItsMasterTook(t *testing.T) {
 		r.check(r.c.file.Latest().IsFromActingMaster(), "the stand-in has taken no snapshot")
 		r.stop()
 		r.slave, r.succession = false, nil
-		r.restart(ofStandIn, r.log.Readable)
+		r.restart(ofStandIn, r.log.ReadableOffset)
 		_, err := r.tryLease(r.ctx(), &request{Caller: 7, Ordered: true})
 		refusal := errdefs.As(err)
 		r.check(refusal != nil && refusal.Meta["version"] == fmt.Sprint(version), "%v, want version %d", err, version)

@@ -41,11 +41,11 @@ func (ld *leader) writeResets(ctx context.Context, all []table.Reset) error {
 // written as a reset, so its number is higher than the number of the reset that it describes.
 func (s *session) resetRecord(q groupQueue, resets uint32) *position.ResetRecord {
 	offsets := s.o.Tables.Snapshot(entry.ConsumerOffsets)
-	to, _ := offsets.Internal(table.ResetTo(q.topic, q.group)).Get(q.id)
+	to, _ := offsets.InternalOffsets(table.LastResetTarget(q.topic, q.group)).Get(q.id)
 	if to.ResetEpoch <= resets || to.Offset == entry.NoOffset {
 		return nil
 	}
-	end, _ := offsets.Internal(table.ResetEnd(q.topic, q.group)).Get(q.id)
+	end, _ := offsets.InternalOffsets(table.EndAtLastReset(q.topic, q.group)).Get(q.id)
 	return &position.ResetRecord{To: to.Offset, End: end.Offset}
 }
 
@@ -68,8 +68,8 @@ func (ld *leader) recordResets(ctx context.Context, group, topic string) {
 		for _, at := range unrecorded {
 			end := ends.Max(topic, at.Queue)
 			all = append(all,
-				table.ResetTo(topic, group).Reset(at.Queue, at.Offset),
-				table.ResetEnd(topic, group).Reset(at.Queue, end))
+				table.LastResetTarget(topic, group).Reset(at.Queue, at.Offset),
+				table.EndAtLastReset(topic, group).Reset(at.Queue, end))
 		}
 		return ld.writeResets(ctx, all)
 	})
@@ -104,7 +104,7 @@ func (sc *offsetScanner) next(offsets *table.Table, now time.Time) (_ iter.Seq[t
 	before := *sc
 	sc.version, sc.epoch = offsets.Version(), offsets.ResetEpoch()
 	if now.Sub(sc.lastFullScan) < rescanInterval {
-		if changes, known := offsets.Since(before.version); known {
+		if changes, known := offsets.DeltaSince(before.version); known {
 			return slices.Values(changes.Entries), before.epoch
 		}
 	}

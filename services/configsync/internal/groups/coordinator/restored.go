@@ -157,7 +157,7 @@ func (s *session) lostStartSince(group, topic string) (_ int64, mayBeLost bool) 
 		return 0, false
 	}
 	isChosen := !s.meta.WasRestoredAsLatest(group) && s.startPosition(group, 0) == latest
-	return restore.OffsetsReadAt, !isChosen && s.o.StorageRole().First <= restore.LogEnd
+	return restore.OffsetsReadAt, !isChosen && s.o.StorageRole().FirstOffset <= restore.LogEnd
 }
 
 // notAfter returns a start that also includes the local messages since a time.

@@ -18,7 +18,7 @@ func (r *rig) restorePeer() []byte {
 	r.stop()
 	r.must(r.tables.Flush(r.t.Context()))
 	r.must(r.fs.Remove("/inflight"))
-	r.lineage = epochs.History{{Epoch: 1, ID: 77, Start: r.log.Readable}}
+	r.lineage = epochs.History{{Epoch: 1, ID: 77, Start: r.log.ReadableOffset}}
 	r.firstRecent, r.silent = 3, []string{"peer"}
 	return left.Encode()
 }
@@ -92,7 +92,7 @@ func TestARestoredNodeThatLeadsSecondDoesNotUndoAReset(t *testing.T) {
 		r.stop()
 		r.must(r.fs.Remove("/inflight"))
 		r.must(durable.WriteFile(r.fs, "/"+newfolder.ConsumersName, left))
-		r.newEpoch(r.log.Readable)
+		r.newEpoch(r.log.ReadableOffset)
 		r.withPeer(r.c.file.Latest().Data, r.start)
 		pass(time.Minute)
 		restore, _ := r.c.session.Load().meta.Restore()

@@ -22,7 +22,7 @@ func (r *rig) restoreFolder(progress []byte) {
 	r.must(r.fs.Remove("/inflight"))
 	left := newfolder.Consumers{Time: time.Now().UnixMilli(), Progress: progress}
 	r.must(durable.WriteFile(r.fs, "/"+newfolder.ConsumersName, left.Encode()))
-	r.lineage = epochs.History{{Epoch: 1, ID: 77, Start: r.log.Readable}}
+	r.lineage = epochs.History{{Epoch: 1, ID: 77, Start: r.log.ReadableOffset}}
 	r.start()
 }
 
@@ -89,7 +89,7 @@ func TestProgressThatARestoreMustNotBelieve(t *testing.T) {
 		},
 		"the log lacks a dead letter": func(r *rig) []byte {
 			r.c.session.Load().withSubscription("G", "T", false, func(sub *subscription) {
-				sub.retryLogEnd = r.log.Readable + 1
+				sub.retryLogEnd = r.log.ReadableOffset + 1
 			})
 			return r.c.ExportProgress()
 		},
@@ -124,7 +124,7 @@ func TestAGroupWhoseStartARestoreHasLostSkipsNothing(t *testing.T) {
 		r.check(r.position(0, nil).GetInsteadOfEnd() == 3, "a puller begins at %v", r.position(0, nil))
 		r.verdict(move, &report{Committed: 5, Next: 5, Chosen: true, Start: &configsyncv1.GroupStart{}})
 		r.expect(&request{Group: "sharing", Start: latest}, 3, 4)
-		r.setLog(func(l *storageclient.Log) { l.First = l.Readable + 1 })
+		r.setLog(func(l *storageclient.Log) { l.FirstOffset = l.ReadableOffset + 1 })
 		r.expect(&request{Group: "new", Start: latest})
 	})
 }
@@ -184,17 +184,17 @@ func TestARestoreGoesBackOnlyForARetryThatItMayLack(t *testing.T) {
 		r.restart(r.snapshot())
 		r.put("T", 0, 10)
 		r.commit(3)
-		r.setLog(func(l *storageclient.Log) { l.Written, l.Confirmed = 20, 10 })
+		r.setLog(func(l *storageclient.Log) { l.WrittenOffset, l.ConfirmedOffset = 20, 10 })
 		_, err := r.c.ConfirmCopy(r.ctx(), &configsyncv1.ConfirmCopyRequest{Group: "G", Topic: "T", CopyEnd: 15})
 		r.must(err)
 		r.commit(8)
 		r.must(r.tables.Flush(r.ctx()))
 		for dispatched, want := range map[int64]int64{14: 3, 20: 8} {
-			r.setLog(func(l *storageclient.Log) { l.Dispatched = dispatched })
-			restored, _, err := table.Adopt(table.Source{Table: r.c.OffsetsForRestore(r.ctx()), MayLackRetries: true}, nil, 2, 0)
+			r.setLog(func(l *storageclient.Log) { l.DispatchedOffset = dispatched })
+			restored, _, err := table.AdoptOffsets(table.OffsetSource{Table: r.c.OffsetsForRestore(r.ctx()), MayLackRetries: true}, nil, 2, 0)
 			at, _ := restored.Offset("T", "G", 0)
 			r.check(err == nil && at.Offset == want, "with %d bytes the group goes on at %v, %v", dispatched, at, err)
 		}
-		r.check(r.offset(storedName(table.Held("T", "G"))) == 3, "the export has released the mark for the slave")
+		r.check(r.offset(storedName(table.HeldOffset("T", "G"))) == 3, "the export has released the mark for the slave")
 	})
 }

@@ -53,7 +53,7 @@ func withOwnOffsets(t *testing.T, f func(r *rig, jobAt func(int64) *report)) {
 // pastEvents leave all messages in the log, and are no reason to doubt what the log serves afterwards.
 var pastEvents = map[string]func(*rig){
 	"a lifted fence":     (*rig).liftFence,
-	"a forced promotion": func(r *rig) { r.loseLogFrom(r.log.Readable, 1) },
+	"a forced promotion": func(r *rig) { r.loseLogFrom(r.log.ReadableOffset, 1) },
 	"the slave is off": func(r *rig) {
 		own := r.lastSnapshot()
 		r.silent = []string{"slave"}
@@ -178,7 +178,7 @@ func TestOwnOffsetsFollowEachResetOnce(t *testing.T) {
 			r.readTo(jobAt(500), 500, false)
 			r.handOverAfter(time.Hour)
 			r.readTo(jobAt(500), 500, false)
-			r.loseLogFrom(r.log.Readable, 1)
+			r.loseLogFrom(r.log.ReadableOffset, 1)
 			r.readTo(jobAt(500), 500, false)
 		}
 	})

@@ -143,7 +143,7 @@ func (g *group) initOffsets(ctx context.Context, topic string, from groupStart) 
 	for id, offset := range starts {
 		if !from.leavesOldQueues || !s.hasOldMessages(groupQueue{g.name, topic, id}, offset) {
 			all = append(all,
-				table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: offset, Guard: true, ResetEpoch: epochs[id]})
+				table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: offset, RefuseIfReset: true, ResetEpoch: epochs[id]})
 		}
 	}
 	if len(all) == 0 {
@@ -182,8 +182,8 @@ func (s *session) startOffsets(
 	}
 	var old storageclient.Ends
 	log, err := s.o.Storage.Log(ctx)
-	if err == nil && log.Readable > recentBytes {
-		old, err = s.o.Storage.List(ctx, topic, log.Readable-recentBytes)
+	if err == nil && log.ReadableOffset > recentBytes {
+		old, err = s.o.Storage.List(ctx, topic, log.ReadableOffset-recentBytes)
 	}
 	if err != nil {
 		return nil, storageError(err)

@@ -95,7 +95,7 @@ func (g *group) failedMessages(topic string, id int32) []strandedRetries {
 		return nil
 	}
 	return []strandedRetries{{
-		commit: table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: next, Guard: true, ResetEpoch: q.ResetEpoch()},
+		commit: table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: next, RefuseIfReset: true, ResetEpoch: q.ResetEpoch()},
 		spans:  spans, origin: topic, inOriginTopic: true,
 		target: func(string) string { return rocketmq.RetryPrefix + g.name },
 	}}
@@ -165,7 +165,7 @@ func (ld *leader) unreadRetries(name, stored, origin string, target func(string)
 		ld.c.LagAndLoss(name, stored, at, b) // the commit would hide what retention has taken
 		if spans := ld.unfinished(name, stored, at, b); len(spans) > 0 {
 			all = append(all, strandedRetries{
-				commit: table.Commit{Topic: stored, Group: name, Queue: id, Offset: b.Max, Guard: true, ResetEpoch: at.ResetEpoch},
+				commit: table.Commit{Topic: stored, Group: name, Queue: id, Offset: b.Max, RefuseIfReset: true, ResetEpoch: at.ResetEpoch},
 				spans:  spans, origin: origin, target: target,
 			})
 		}

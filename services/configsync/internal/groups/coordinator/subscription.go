@@ -266,7 +266,7 @@ func (sub *subscription) sweep(now int64, out *sweepResult) {
 		if q.Floor() > q.committed {
 			out.floors = append(out.floors, table.Commit{
 				Topic: sub.topicNames[q.source], Group: sub.g.name, Queue: q.id, Offset: q.Floor(),
-				Guard: true, ResetEpoch: q.ResetEpoch(),
+				RefuseIfReset: true, ResetEpoch: q.ResetEpoch(),
 			})
 		}
 	}

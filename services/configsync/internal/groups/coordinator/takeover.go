@@ -49,7 +49,7 @@ type takeover struct {
 // master's snapshot lacks the settlements that this master has applied meanwhile, however new its stamp is.
 func (t *takeover) beginWith(from *snapshot.Snapshot, role storageclient.Role) {
 	t.snapshotStamp, t.replayFrom = from.Stamp(), from.Stamp()
-	if !role.Continues(from.Epoch()) {
+	if !role.HasAllOfEpoch(from.Epoch()) {
 		t.replayFrom = from.Version
 	}
 }
@@ -193,7 +193,7 @@ func (s *session) undoLostRetries(st *snapshot.State, shared int64, role storage
 	for i := range st.Subscriptions {
 		x := &st.Subscriptions[i]
 		// With elections a quorum has each retry, so the next master has it even if this acting master does not.
-		if x.RetryLogEnd <= shared && (role.Failover && !followsOtherSite(role) || !s.owner.lacksLog(x.RetryLogEnd)) {
+		if x.RetryLogEnd <= shared && (role.HasFailover && !followsOtherSite(role) || !s.owner.lacksLog(x.RetryLogEnd)) {
 			continue
 		}
 		x.RetryLogEnd = 0
@@ -281,7 +281,7 @@ func (s *session) truncate(ctx context.Context, all []snapshot.Subscription, off
 		return slices.ContainsFunc(x.Queues, func(q snapshot.Queue) bool { return q.Next() > end(x, q) })
 	}
 	for deadline := time.Now().Add(s.o.StartWait); ; {
-		below, final, err := s.o.Storage.Below(ctx, offset)
+		below, final, err := s.o.Storage.EndsBelow(ctx, offset)
 		if err != nil {
 			return err
 		}

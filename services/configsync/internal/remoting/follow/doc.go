@@ -6,7 +6,7 @@
 //	   └──── backoff ◀────┘ and the next kind is asked for all the same
 //
 // A Java master sends complete tables only, and two of its versions are equal or different, never greater. Consumer and delay offsets
-// that are lower than the local ones are counted, shown by Diff (Pull) and taken only with TakeLower.
+// that are lower than the local ones are counted, shown by Diff (Pull) and taken only with TakeLowerOffsets.
 //
 // Permit says whether a Java master may be followed now. Its error ErrHasEpochs ends Follow: the log has had a Tandem master, and a Java
 // master lacks the changes that were made under it.

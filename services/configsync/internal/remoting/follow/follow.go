@@ -135,8 +135,8 @@ func (f *Follower) awaitNextRound(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// Round runs a round now and returns when it is over.
-func (f *Follower) Round(ctx context.Context) error {
+// SyncNow runs a round now and returns when it is over.
+func (f *Follower) SyncNow(ctx context.Context) error {
 	f.mu.Lock()
 	over := f.following
 	f.mu.Unlock()
@@ -182,12 +182,12 @@ func (f *Follower) round(ctx context.Context) error {
 	var errs []error
 	var events []tabletrace.Copy
 	for _, k := range entry.Kinds() {
-		c := tabletrace.Copy{Kind: k, Master: f.o.Address, Reason: tabletrace.RocketMQMaster, Began: time.Now()}
+		c := tabletrace.Copy{Kind: k, Master: f.o.Address, FullCopyReason: tabletrace.RocketMQMaster, Began: time.Now()}
 		before, changed := f.State(k), false
 		t, size, err := f.fetchTable(ctx, &conn, k)
 		answered = answered || err == nil
 		if err == nil {
-			c.Fetched, c.To = time.Now(), t.Version()
+			c.FetchedAt, c.To = time.Now(), t.Version()
 			changed, err = f.mergeTable(ctx, k, t)
 		}
 		if ctx.Err() != nil {
@@ -214,7 +214,7 @@ func (f *Follower) recordRound(ctx context.Context, answered bool, failed map[en
 	f.mu.Unlock()
 	for k, state := range f.kinds {
 		err := cmp.Or(all, failed[k])
-		if err != nil && state.Failed(err) {
+		if err != nil && state.RecordFailure(err) {
 			f.o.Log.WarnContext(ctx, "the RocketMQ master's table was not taken", slog.String("kind", k.String()), slog.Any("error", err))
 		}
 	}
@@ -259,11 +259,11 @@ func (f *Follower) fetchTable(ctx context.Context, conn **remoting.Conn, k entry
 
 // mergeTable takes the master's table by the rules of its kind.
 func (f *Follower) mergeTable(ctx context.Context, k entry.Kind, t *table.Table) (changed bool, _ error) {
-	report, err := f.tables.FollowJava(ctx, t, table.JavaOptions{TakeLower: f.o.TakeLower})
+	report, err := f.tables.FollowJava(ctx, t, table.JavaOptions{TakeLowerOffsets: f.o.TakeLower})
 	if err != nil {
 		return false, err
 	}
-	lower := report.LowerCount
+	lower := report.LowerOffsetCount
 	if f.o.TakeLower {
 		lower = 0
 	}
@@ -272,11 +272,11 @@ func (f *Follower) mergeTable(ctx context.Context, k entry.Kind, t *table.Table)
 		result = syncer.ResultFull
 	}
 	state := f.kinds[k]
-	if state.Succeeded(result) {
+	if state.RecordSuccess(result) {
 		f.o.Log.InfoContext(ctx, "the table is the RocketMQ master's again", slog.String("kind", k.String()))
 	}
 	if lower > 0 {
-		state.Refused(ErrLower.Reason)
+		state.RecordRefusal(ErrLower.Reason)
 	}
 	if int(state.lowerOffsets.Swap(int64(lower))) < lower {
 		f.o.Log.WarnContext(ctx, "offsets of the RocketMQ master are lower and were not taken", slog.String("kind", k.String()),

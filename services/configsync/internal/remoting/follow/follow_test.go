@@ -184,7 +184,7 @@ func TestRounds(t *testing.T) {
 		}
 		for _, k := range entry.Kinds() {
 			st := f.State(k)
-			if tables.get(k).Len() != 1 || !st.InSync || st.LastError != nil || st.Rounds["full"] != 1 || st.Rounds["unchanged"] != 2 || len(st.Refused) > 0 {
+			if tables.get(k).Len() != 1 || !st.InSync || st.LastError != nil || st.RoundsByResult["full"] != 1 || st.RoundsByResult["unchanged"] != 2 || len(st.RefusedByReason) > 0 {
 				t.Errorf("%v: %+v", k, st)
 			}
 			if there, err := f.Pull(t.Context(), k); err != nil || there.Len() != 1 {
@@ -192,13 +192,13 @@ func TestRounds(t *testing.T) {
 			}
 		}
 		m.take()
-		if err := f.Round(t.Context()); err != nil || len(m.take()) != 4 || f.Master() != "java:10911" {
+		if err := f.SyncNow(t.Context()); err != nil || len(m.take()) != 4 || f.Master() != "java:10911" {
 			t.Errorf("a round now: %v", err)
 		}
 		if err := stop(); err != nil {
 			t.Error(err)
 		}
-		if err := f.Round(t.Context()); !errors.Is(err, errNotFollowing) || f.Master() != "" {
+		if err := f.SyncNow(t.Context()); !errors.Is(err, errNotFollowing) || f.Master() != "" {
 			t.Errorf("a round of who does not follow: %v", err)
 		}
 	})
@@ -224,7 +224,7 @@ func TestEachKindIsByItself(t *testing.T) {
 		}
 		m.set(func() { m.answer = nil })
 		<-time.After(time.Minute)
-		if st := f.State(entry.ConsumerOffsets); tables.get(entry.ConsumerOffsets).Len() != 1 || st.LastError != nil || st.Refused["REMOTING_TIMEOUT"] == 0 {
+		if st := f.State(entry.ConsumerOffsets); tables.get(entry.ConsumerOffsets).Len() != 1 || st.LastError != nil || st.RefusedByReason["REMOTING_TIMEOUT"] == 0 {
 			t.Errorf("%+v", st)
 		}
 	}, func(m *master) {
@@ -246,7 +246,7 @@ func TestReconnectsWithBackoff(t *testing.T) {
 		go func() { done <- f.Follow(ctx) }()
 		<-time.After(time.Hour)
 		st := f.State(entry.Topics)
-		if n := st.Refused["REMOTING_UNREACHABLE"]; n < 60 || n > 150 || st.InSync || f.Master() != "" {
+		if n := st.RefusedByReason["REMOTING_UNREACHABLE"]; n < 60 || n > 150 || st.InSync || f.Master() != "" {
 			t.Errorf("%+v", st)
 		}
 		m.set(func() { m.down = false })
@@ -327,9 +327,9 @@ func TestLowerOffsets(t *testing.T) {
 			})
 			<-time.After(2*time.Minute + time.Second)
 			offset, _ := tables.get(entry.ConsumerOffsets).Offset("T", "G", 0)
-			delay, _ := tables.get(entry.DelayOffsets).Delay(1)
+			delay, _ := tables.get(entry.DelayOffsets).DelayOffset(1)
 			other, _ := tables.get(entry.ConsumerOffsets).Offset("T", "G", 1)
-			lower, refused := f.LowerOffsets(entry.ConsumerOffsets), f.State(entry.ConsumerOffsets).Refused[ErrLower.Reason]
+			lower, refused := f.LowerOffsets(entry.ConsumerOffsets), f.State(entry.ConsumerOffsets).RefusedByReason[ErrLower.Reason]
 			switch {
 			case other.Offset != 1:
 				t.Errorf("the new queue's offset: %v", other)

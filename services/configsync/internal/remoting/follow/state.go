@@ -26,10 +26,10 @@ func (f *Follower) LowerOffsets(k entry.Kind) int { return int(f.kinds[k].lowerO
 // registerMetrics registers the metrics of the tables' progress and of the lower offsets.
 func (f *Follower) registerMetrics(meter metric.Meter) {
 	syncer.RegisterCounter(meter, f.o.Log, "tandem.configsync.legacy.rounds", "Answers of the RocketMQ master by result.", "result",
-		func(k entry.Kind) map[string]int64 { return f.State(k).Rounds })
+		func(k entry.Kind) map[string]int64 { return f.State(k).RoundsByResult })
 	syncer.RegisterCounter(meter, f.o.Log, "tandem.configsync.legacy.refused",
 		"What was not taken of the RocketMQ master, by reason.", "reason",
-		func(k entry.Kind) map[string]int64 { return f.State(k).Refused })
+		func(k entry.Kind) map[string]int64 { return f.State(k).RefusedByReason })
 	set := instrument.New(meter)
 	set.Gauges("tandem.configsync.legacy.lower", "{offset}",
 		"Offsets of the RocketMQ master that are lower and were not taken.", func(observe instrument.Observe) {

@@ -19,11 +19,11 @@ import (
 
 // Histories keeps the histories of the epochs that a node's offsets belong to. It is safe for concurrent use.
 type Histories struct {
-	fsys   vfs.FS
-	path   string
-	isUsed func(epoch int64) bool
+	fsys              vfs.FS
+	path              string
+	hasOffsetsOfEpoch func(epoch int64) bool
 
-	saving    sync.Mutex
+	saveMu    sync.Mutex
 	histories atomic.Pointer[[]epochs.History]
 }
 
@@ -31,7 +31,7 @@ type Histories struct {
 // offsets has a version of an epoch. A file that cannot be read is logged and counts as empty, see
 // epochs.History.Shared.
 func OpenHistories(fsys vfs.FS, dir string, used func(epoch int64) bool, log *slog.Logger) *Histories {
-	f := &Histories{fsys: fsys, path: filepath.Join(dir, "lineage"), isUsed: used}
+	f := &Histories{fsys: fsys, path: filepath.Join(dir, "lineage"), hasOffsetsOfEpoch: used}
 	var lists []epochs.History
 	data, _, err := durable.ReadChecked(fsys, f.path)
 	if err == nil {
@@ -54,10 +54,10 @@ var ErrConflict = errdefs.New(errdefs.FailedPrecondition, "EPOCH_CONFLICT",
 	WithRemedy("promote the node whose log is to be kept, after demoting it if it accepts writes, " +
 		"or start this one on an empty folder")
 
-// SaveOfMaster is Save for the history of another node. It fails with ErrConflict, and saves nothing, where that would
+// SaveUnlessConflict is Save for the history of another node. It fails with ErrConflict, and saves nothing, where that would
 // make the local offsets pass for offsets of that node's log.
-func (f *Histories) SaveOfMaster(l epochs.History) error {
-	if epoch := l.Last().Epoch; l.Conflicts(epoch, f.All()) && f.isUsed(epoch) {
+func (f *Histories) SaveUnlessConflict(l epochs.History) error {
+	if epoch := l.Last().Epoch; l.Conflicts(epoch, f.All()) && f.hasOffsetsOfEpoch(epoch) {
 		return ErrConflict.With("epoch", epoch)
 	}
 	return f.Save(l)
@@ -65,14 +65,14 @@ func (f *Histories) SaveOfMaster(l epochs.History) error {
 
 // Save returns nil once the tail of l is saved. It drops the other histories that are not used.
 func (f *Histories) Save(l epochs.History) error {
-	f.saving.Lock()
-	defer f.saving.Unlock()
+	f.saveMu.Lock()
+	defer f.saveMu.Unlock()
 	epoch := l.Last().Epoch
 	if slices.Equal(epochs.Find(f.All(), epoch), l.Tail()) {
 		return nil
 	}
 	lists := slices.DeleteFunc(slices.Clone(f.All()), func(old epochs.History) bool {
-		return old.Last().Epoch == epoch || !f.isUsed(old.Last().Epoch)
+		return old.Last().Epoch == epoch || !f.hasOffsetsOfEpoch(old.Last().Epoch)
 	})
 	lists = append(lists, l.Tail())
 	data, err := encodeHistories(lists)
@@ -86,25 +86,25 @@ func (f *Histories) Save(l epochs.History) error {
 	return nil
 }
 
-// entryJSON is an epoch as the file has it.
-type entryJSON struct {
+// epochJSON is an epoch as the file has it.
+type epochJSON struct {
 	Epoch int64  `json:"epoch"`
 	Start int64  `json:"start"`
 	ID    uint64 `json:"id"`
 }
 
 func encodeHistories(lists []epochs.History) ([]byte, error) {
-	stored := make([][]entryJSON, len(lists))
+	stored := make([][]epochJSON, len(lists))
 	for i, l := range lists {
 		for _, e := range l {
-			stored[i] = append(stored[i], entryJSON(e))
+			stored[i] = append(stored[i], epochJSON(e))
 		}
 	}
 	return json.Marshal(stored)
 }
 
 func decodeHistories(data []byte) ([]epochs.History, error) {
-	var stored [][]entryJSON
+	var stored [][]epochJSON
 	if err := json.Unmarshal(data, &stored); err != nil {
 		return nil, err
 	}

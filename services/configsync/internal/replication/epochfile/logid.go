@@ -61,8 +61,8 @@ func (l *LogID) Set(id uint64) {
 	}
 }
 
-// Admit refuses a caller that belongs to another log.
-func (l *LogID) Admit(caller uint64) error {
+// CheckSameLog refuses a caller that belongs to another log.
+func (l *LogID) CheckSameLog(caller uint64) error {
 	if own := l.Get(); own != 0 && caller != 0 && own != caller {
 		return errOtherLog.With("logs", fmt.Sprintf("%016x,%016x", caller, own))
 	}

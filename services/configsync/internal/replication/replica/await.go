@@ -29,26 +29,26 @@ type awaitTarget struct {
 // subjects. Otherwise it returns ErrNotConfirmed. The caller has saved the change. It must not hold the lock that
 // role.Manager.Enter takes, because the wait would then delay the end of the epoch.
 func (r *Replica) Await(ctx context.Context, change Change) error {
-	w := r.waitOf(change)
+	w := r.waitRuleOf(change)
 	if w.quorum == noPeer {
 		return nil
 	}
-	epoch, epochEnded, err := r.o.LeadingEpoch()
+	epoch, epochEnded, err := r.opts.LeadingEpoch()
 	if err != nil && change != Handover || change == LiteSubscription && r.lacksFollowers() {
-		return notConfirmedBy(r.o.Peers)
+		return notConfirmedBy(r.opts.Peers)
 	}
 	t := awaitTarget{quorum: w.quorum, versions: map[Subject]Version{}, epoch: epoch, epochEnded: epochEnded}
 	for _, subject := range rules[change].subjects {
-		t.versions[subject] = r.sources[subject].Local()
+		t.versions[subject] = r.sources[subject].LocalVersion()
 	}
-	r.awaited.Advance(r.awaitCalls.Add(1))
-	_, span := r.o.Tracer.Step(ctx, "wait for peers")
+	r.awaitsBegun.Advance(r.awaitCalls.Add(1))
+	_, span := r.opts.Tracer.StartStep(ctx, "wait for peers")
 	defer span.End()
-	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), w.limitWithin(ctx))
+	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), w.timeoutWithin(ctx))
 	defer cancel()
 	switch w.quorum {
 	case committedQuorum:
-		err = r.awaitSafe(ctx, t)
+		err = r.awaitCommitted(ctx, t)
 	case anyFollower:
 		err = r.awaitFollower(ctx, t)
 	default:
@@ -60,15 +60,15 @@ func (r *Replica) Await(ctx context.Context, change Change) error {
 	return err
 }
 
-// limitWithin shortens the wait, so that the caller learns before its deadline that the change is in effect.
-func (w wait) limitWithin(ctx context.Context) time.Duration {
+// timeoutWithin shortens the wait, so that the caller learns before its deadline that the change is in effect.
+func (w waitRule) timeoutWithin(ctx context.Context) time.Duration {
 	switch deadline, ok := ctx.Deadline(); {
 	case !ok:
-		return w.limit
+		return w.timeout
 	case w.quorum == allPeers || w.quorum == reachablePeers: // One dead peer uses up such a wait, and the call goes on.
-		return min(w.limit, time.Until(deadline)/2)
+		return min(w.timeout, time.Until(deadline)/2)
 	default:
-		return min(w.limit, time.Until(deadline)*2/3)
+		return min(w.timeout, time.Until(deadline)*2/3)
 	}
 }
 
@@ -78,17 +78,17 @@ func (r *Replica) awaitQuorum(ctx context.Context, t awaitTarget) (int, error) {
 	defer asking.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	confirmations := make(chan string, len(r.o.Peers))
+	confirmations := make(chan string, len(r.opts.Peers))
 	asking.Go(func() {
 		defer close(confirmations)
-		forEachPeer(r.o.Peers, func(_ int, peer string) {
+		forEachPeer(r.opts.Peers, func(_ int, peer string) {
 			if r.askUntilSaved(ctx, peer, t) {
 				confirmations <- peer
 			}
 		})
 	})
-	for lacking := slices.Clone(r.o.Peers); ; {
-		saved, required := len(r.o.Peers)-len(lacking), len(r.o.Peers)
+	for lacking := slices.Clone(r.opts.Peers); ; {
+		saved, required := len(r.opts.Peers)-len(lacking), len(r.opts.Peers)
 		if t.quorum != allPeers && t.quorum != reachablePeers {
 			required, _ = r.RequiredPeers()
 		}
@@ -114,7 +114,7 @@ func (r *Replica) askUntilSaved(ctx context.Context, peer string, t awaitTarget)
 	pause := backoff.Backoff{Min: firstPause, Max: longestPause}
 	for subject, version := range t.versions {
 		for {
-			saved, err := r.hasSaved(ctx, peerCopy{peer, subject}, version, t.epoch)
+			saved, err := r.peerHasSaved(ctx, peerSubject{peer, subject}, version, t.epoch)
 			if saved {
 				break
 			}
@@ -129,10 +129,10 @@ func (r *Replica) askUntilSaved(ctx context.Context, peer string, t awaitTarget)
 // awaitFollower waits until a node that follows this one has fetched the snapshot. A node without peers gives its
 // standby the time for that, but does not depend on it.
 func (r *Replica) awaitFollower(ctx context.Context, t awaitTarget) error {
-	if r.hasFollower() && r.fetchedSnapshot.Wait(ctx, t.versions[Snapshots].Counter) == nil || len(r.o.Peers) == 0 {
+	if r.hasFollower() && r.fetchedSnapshot.Wait(ctx, t.versions[Snapshots].Counter) == nil || len(r.opts.Peers) == 0 {
 		return nil
 	}
-	return notConfirmedBy(r.o.Peers)
+	return notConfirmedBy(r.opts.Peers)
 }
 
 // lacksFollowers reports whether a send needs a slave while no node fetches snapshots. A consumer would wait in vain.
@@ -159,27 +159,27 @@ func UnconfirmedPeers(err error) []string {
 	return nil
 }
 
-// Apply calls save, which makes an operator's change, and then Await. It also waits if save finds the change done
+// SaveAndAwait calls save, which makes an operator's change, and then Await. It also waits if save finds the change done
 // already, and returns that error of save only once the table is confirmed. A nil Replica only calls save.
 //
 // ErrNotConfirmed gets two further metadata, by which a client completes the change at the next leader. "made" says
 // whether this call has made the change, and "leads" says whether this node still leads.
-func (r *Replica) Apply(ctx context.Context, change Change, save func() error) error {
+func (r *Replica) SaveAndAwait(ctx context.Context, change Change, save func() error) error {
 	if r == nil {
 		return save()
 	}
-	_, epochEnded, _ := r.o.LeadingEpoch() // If the node does not lead, save says so.
+	_, epochEnded, _ := r.opts.LeadingEpoch() // If the node does not lead, save says so.
 	err := save()
-	if err != nil && !change.isAlreadyDone(err) || r.waitOf(change).quorum == noPeer {
+	if err != nil && !change.isAlreadyDone(err) || r.waitRuleOf(change).quorum == noPeer {
 		return err
 	}
 	unconfirmed := errdefs.As(r.Await(ctx, change))
 	if unconfirmed == nil && syncx.IsClosed(epochEnded) { // Await may have confirmed the tables of a later epoch.
-		unconfirmed = notConfirmedBy(r.o.Peers)
+		unconfirmed = notConfirmedBy(r.opts.Peers)
 	}
 	if unconfirmed == nil {
 		return err
 	}
-	_, _, follows := r.o.LeadingEpoch()
+	_, _, follows := r.opts.LeadingEpoch()
 	return unconfirmed.With("made", err == nil).With("leads", follows == nil && !syncx.IsClosed(epochEnded))
 }

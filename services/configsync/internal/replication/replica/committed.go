@@ -8,22 +8,22 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// awaitSafe waits for the peers' copies, and then for the storages to commit the versions. The storage has the last
+// awaitCommitted waits for the peers' copies, and then for the storages to commit the versions. The storage has the last
 // word on whether it is alone, and what this node knows of that may be a moment old. So both steps are repeated after a
 // refusal.
-func (r *Replica) awaitSafe(ctx context.Context, t awaitTarget) error {
+func (r *Replica) awaitCommitted(ctx context.Context, t awaitTarget) error {
 	for {
 		copies, err := r.awaitQuorum(ctx, t)
 		if err != nil {
 			return err
 		}
-		err = r.o.CommitVersions(ctx,
+		err = r.opts.CommitVersions(ctx,
 			&storagev1.NoteTablesRequest{Epoch: t.epoch, Versions: t.versionsToCommit(), Alone: copies == 0})
 		if err == nil {
 			return nil
 		}
 		if syncx.IsClosed(t.epochEnded) || !backoff.Sleep(ctx, longestPause) {
-			return notConfirmedBy(r.o.Peers).With("storage", err.Error())
+			return notConfirmedBy(r.opts.Peers).With("storage", err.Error())
 		}
 	}
 }

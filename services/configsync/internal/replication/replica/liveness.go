@@ -21,8 +21,8 @@ const (
 	deadPeerWait = 350 * time.Millisecond
 )
 
-// Probe is what one probe has shown of a peer.
-type Probe struct {
+// ProbeResult is what one probe has shown of a peer.
+type ProbeResult struct {
 	Responded, Leading bool
 	// Unreachable says that there is no connection to the peer.
 	Unreachable bool
@@ -33,9 +33,9 @@ type Probe struct {
 // Liveness decides how long a new leader waits for a peer. It probes the peers all the time, so that a failover does
 // not wait for a peer that is known to be dead. All methods may be called concurrently.
 type Liveness struct {
-	timeout time.Duration
-	probe   func(ctx context.Context, peer string) Probe
-	started time.Time
+	timeout   time.Duration
+	probe     func(ctx context.Context, peer string) ProbeResult
+	startedAt time.Time
 
 	mu        sync.Mutex // guards the following
 	peers     map[string]peerState
@@ -44,14 +44,14 @@ type Liveness struct {
 
 // peerState is what the probes have shown of one peer.
 type peerState struct {
-	response    Probe // the last probe to which the peer responded
-	respondedAt time.Time
-	unreachable bool // The latest probe found no connection.
+	lastResponse ProbeResult // the last probe to which the peer responded
+	respondedAt  time.Time
+	unreachable  bool // The latest probe found no connection.
 }
 
 // NewLiveness returns a Liveness that waits for a peer until the timeout. If probe is nil, no peer counts as dead.
-func NewLiveness(timeout time.Duration, probe func(ctx context.Context, peer string) Probe) *Liveness {
-	return &Liveness{timeout: timeout, probe: probe, started: time.Now(), peers: map[string]peerState{}}
+func NewLiveness(timeout time.Duration, probe func(ctx context.Context, peer string) ProbeResult) *Liveness {
+	return &Liveness{timeout: timeout, probe: probe, startedAt: time.Now(), peers: map[string]peerState{}}
 }
 
 // Run probes these peers until ctx ends. It returns at once if there is nothing to probe.
@@ -97,7 +97,7 @@ func (l *Liveness) RetryWhileAlive(
 func (l *Liveness) minWait(peer string) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if st := l.peers[peer]; st.response.Leading && time.Since(st.respondedAt) < 2*probeInterval {
+	if st := l.peers[peer]; st.lastResponse.Leading && time.Since(st.respondedAt) < 2*probeInterval {
 		return takeOverProbeInterval
 	}
 	return deadPeerWait
@@ -113,7 +113,7 @@ func (l *Liveness) keepProbing(ctx context.Context, peer string, interval time.D
 		st := l.peers[peer]
 		st.unreachable = p.Unreachable
 		if p.Responded {
-			st.response, st.respondedAt = p, time.Now()
+			st.lastResponse, st.respondedAt = p, time.Now()
 		}
 		l.peers[peer], l.sawLeader = st, l.sawLeader || p.Leading
 		l.mu.Unlock()
@@ -128,9 +128,9 @@ func (l *Liveness) isDead(peer string) bool {
 	switch {
 	case !sawLeader:
 		return false // The group is starting, and this node's tables may have any age.
-	case time.Since(cmp.Or(st.respondedAt, l.started)) >= max(l.timeout, 2*probeInterval):
+	case time.Since(cmp.Or(st.respondedAt, l.startedAt)) >= max(l.timeout, 2*probeInterval):
 		return true
 	}
 	// A peer that is ahead may be restarting, and its changes would be lost.
-	return st.unreachable && st.response.Responded && !st.response.IsAhead()
+	return st.unreachable && st.lastResponse.Responded && !st.lastResponse.IsAhead()
 }

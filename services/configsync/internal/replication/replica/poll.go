@@ -15,19 +15,19 @@ import (
 // called concurrently.
 type Poll struct {
 	peers []string
-	// requests counts the calls of AskAgain for each peer, and answers counts the answers of all peers.
-	requests map[string]*watermark.Mark
-	answers  *watermark.Mark
+	// askAgainCounts counts the calls of AskAgain for each peer, and answers counts the answers of all peers.
+	askAgainCounts map[string]*watermark.Mark
+	answerCount    *watermark.Mark
 
-	mu     sync.Mutex
-	silent map[string]bool
+	mu          sync.Mutex
+	silentPeers map[string]bool
 }
 
 // NewPoll returns a poll in which all these peers are still silent.
 func NewPoll(peers []string) *Poll {
-	p := &Poll{peers: peers, requests: map[string]*watermark.Mark{}, answers: watermark.New(0)}
+	p := &Poll{peers: peers, askAgainCounts: map[string]*watermark.Mark{}, answerCount: watermark.New(0)}
 	for _, peer := range peers {
-		p.requests[peer] = watermark.New(0)
+		p.askAgainCounts[peer] = watermark.New(0)
 	}
 	p.Restart(peers)
 	return p
@@ -37,9 +37,9 @@ func NewPoll(peers []string) *Poll {
 func (p *Poll) Restart(peers []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.silent = map[string]bool{}
+	p.silentPeers = map[string]bool{}
 	for _, peer := range peers {
-		p.silent[peer] = true
+		p.silentPeers[peer] = true
 	}
 }
 
@@ -47,12 +47,12 @@ func (p *Poll) Restart(peers []string) {
 func (p *Poll) AskAgain(peer string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.silent[peer] = true
-	p.requests[peer].Advance(p.requests[peer].Load() + 1)
+	p.silentPeers[peer] = true
+	p.askAgainCounts[peer].Advance(p.askAgainCounts[peer].Load() + 1)
 }
 
-// Silent returns the peers that have not answered, in the order in which NewPoll got them.
-func (p *Poll) Silent() []string {
+// SilentPeers returns the peers that have not answered, in the order in which NewPoll got them.
+func (p *Poll) SilentPeers() []string {
 	return slices.DeleteFunc(slices.Clone(p.peers), func(peer string) bool { return !p.isSilent(peer) })
 }
 
@@ -60,14 +60,14 @@ func (p *Poll) Silent() []string {
 func (p *Poll) IsComplete() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.silent) == 0
+	return len(p.silentPeers) == 0
 }
 
 // Wait returns when all peers have answered, when limit has passed, when stop is closed, or when ctx ends.
 func (p *Poll) Wait(ctx context.Context, limit time.Duration, stop <-chan struct{}) {
 	for deadline := time.Now().Add(limit); ; {
-		seen := p.answers.Load()
-		if p.IsComplete() || p.answers.WaitUntilOr(ctx, seen+1, deadline, stop) != nil {
+		seen := p.answerCount.Load()
+		if p.IsComplete() || p.answerCount.WaitUntilOr(ctx, seen+1, deadline, stop) != nil {
 			return
 		}
 	}
@@ -76,14 +76,14 @@ func (p *Poll) Wait(ctx context.Context, limit time.Duration, stop <-chan struct
 func (p *Poll) isSilent(peer string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.silent[peer]
+	return p.silentPeers[peer]
 }
 
 func (p *Poll) recordAnswer(peer string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.silent, peer)
-	p.answers.Advance(p.answers.Load() + 1)
+	delete(p.silentPeers, peer)
+	p.answerCount.Advance(p.answerCount.Load() + 1)
 }
 
 // Answer is the result of asking one peer. The peer stays silent if Err is not nil.
@@ -93,9 +93,9 @@ type Answer[T any] struct {
 	Err   error
 }
 
-// Gather asks all silent peers at the same time, and returns the results in the order of the peers.
-func Gather[T any](ctx context.Context, p *Poll, ask func(ctx context.Context, peer string) (T, error)) []Answer[T] {
-	peers := p.Silent()
+// AskSilentPeers asks all silent peers at the same time, and returns the results in the order of the peers.
+func AskSilentPeers[T any](ctx context.Context, p *Poll, ask func(ctx context.Context, peer string) (T, error)) []Answer[T] {
+	peers := p.SilentPeers()
 	answers := make([]Answer[T], len(peers))
 	forEachPeer(peers, func(i int, peer string) {
 		value, err := ask(ctx, peer)
@@ -112,7 +112,7 @@ func (p *Poll) RetrySilent(
 	ctx context.Context, peers []string, pauses backoff.Backoff, ask func(ctx context.Context, peer string) bool,
 ) {
 	forEachPeer(peers, func(_ int, peer string) {
-		for pause, requests := pauses, p.requests[peer]; ctx.Err() == nil; {
+		for pause, requests := pauses, p.askAgainCounts[peer]; ctx.Err() == nil; {
 			seen := requests.Load()
 			var retryAt time.Time // The zero time waits only for AskAgain.
 			switch {

@@ -41,12 +41,12 @@ func (v Version) includes(other Version) bool {
 	return v.DocumentID == other.DocumentID && v.Epoch == other.Epoch && v.Counter >= other.Counter
 }
 
-// Source reads the versions of one subject, at this node and at its peers.
-type Source struct {
-	// Local returns the version that this node has saved.
-	Local func() Version
-	// SavedAt asks the process at a peer's listed address which version it has saved. epoch is the leader's epoch.
-	SavedAt func(ctx context.Context, peer string, epoch int64) (Version, error)
+// VersionSource reads the versions of one subject, at this node and at its peers.
+type VersionSource struct {
+	// LocalVersion returns the version that this node has saved.
+	LocalVersion func() Version
+	// PeerVersion asks the process at a peer's listed address which version it has saved. epoch is the leader's epoch.
+	PeerVersion func(ctx context.Context, peer string, epoch int64) (Version, error)
 }
 
 // Options of a Replica.
@@ -65,71 +65,71 @@ type Options struct {
 
 // Replica knows what the peers of this node have saved. All methods except SetSource may be called concurrently.
 type Replica struct {
-	o       Options
-	sources [subjectCount]Source
+	opts    Options
+	sources [subjectCount]VersionSource
 
-	awaitCalls atomic.Int64
-	awaited    *watermark.Mark // It follows awaitCalls.
+	awaitCalls  atomic.Int64
+	awaitsBegun *watermark.Mark // It follows awaitCalls.
 
 	// A fetch of snapshots does not name its caller. fetchedSnapshot is the highest version that any caller has, and
-	// fetchedAt is the time of the last fetch in milliseconds since 1970.
-	fetchedSnapshot *watermark.Mark
-	fetchedAt       atomic.Int64
+	// lastSnapshotFetchMS is the time of the last fetch in milliseconds since 1970.
+	fetchedSnapshot     *watermark.Mark
+	lastSnapshotFetchMS atomic.Int64
 
-	mu    sync.Mutex
-	saved map[peerCopy]Version // the last answers of the peers
+	mu           sync.Mutex
+	peerVersions map[peerSubject]Version // the last answers of the peers
 }
 
-// peerCopy names one peer's copy of one subject.
-type peerCopy struct {
+// peerSubject names one peer's copy of one subject.
+type peerSubject struct {
 	peer    string
 	subject Subject
 }
 
 // New returns a Replica that has no sources yet.
 func New(o Options) *Replica {
-	return &Replica{o: o, awaited: watermark.New(0), fetchedSnapshot: watermark.New(0), saved: map[peerCopy]Version{}}
+	return &Replica{opts: o, awaitsBegun: watermark.New(0), fetchedSnapshot: watermark.New(0), peerVersions: map[peerSubject]Version{}}
 }
 
 // SetSource sets the source of a subject. It must be called before the node serves.
-func (r *Replica) SetSource(subject Subject, source Source) { r.sources[subject] = source }
+func (r *Replica) SetSource(subject Subject, source VersionSource) { r.sources[subject] = source }
 
-// Awaited grows whenever a change begins to wait. The leader then sends its tables at once.
-func (r *Replica) Awaited() *watermark.Mark { return r.awaited }
+// AwaitsBegun grows whenever a change begins to wait. The leader then sends its tables at once.
+func (r *Replica) AwaitsBegun() *watermark.Mark { return r.awaitsBegun }
 
 // RequiredPeers returns how many peers must save a change now, so that it has as many copies as a confirmed send.
 // Only a master's storage knows that number, so all peers are required when the storage has just lost its role.
 func (r *Replica) RequiredPeers() (count int, isKnown bool) {
-	if role := r.o.StorageRole(); role.Master {
-		return min(role.SendAcks, len(r.o.Peers)), true
+	if role := r.opts.StorageRole(); role.Master {
+		return min(role.RequiredAcks, len(r.opts.Peers)), true
 	}
-	return len(r.o.Peers), false
+	return len(r.opts.Peers), false
 }
 
-// hasSaved reports whether a peer has saved a version. It asks the peer unless an earlier answer has shown that.
-func (r *Replica) hasSaved(ctx context.Context, at peerCopy, want Version, epoch int64) (bool, error) {
+// peerHasSaved reports whether a peer has saved a version. It asks the peer unless an earlier answer has shown that.
+func (r *Replica) peerHasSaved(ctx context.Context, at peerSubject, want Version, epoch int64) (bool, error) {
 	r.mu.Lock()
-	has, known := r.saved[at]
+	has, known := r.peerVersions[at]
 	r.mu.Unlock()
 	if known && has.includes(want) {
 		return true, nil
 	}
-	has, err := r.sources[at.subject].SavedAt(ctx, at.peer, epoch)
+	has, err := r.sources[at.subject].PeerVersion(ctx, at.peer, epoch)
 	if err != nil {
 		return false, err
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.saved[at] = has
+	r.peerVersions[at] = has
 	return has.includes(want), nil
 }
 
 // FollowerSilence is the time without a fetch of snapshots after which no node counts as a follower.
 const FollowerSilence = 3 * time.Second
 
-// RecordFetch records that a node fetches snapshots. version is the snapshot of this node that it has, or 0.
-func (r *Replica) RecordFetch(version int64) {
-	r.fetchedAt.Store(time.Now().UnixMilli())
+// RecordSnapshotFetch records that a node fetches snapshots. version is the snapshot of this node that it has, or 0.
+func (r *Replica) RecordSnapshotFetch(version int64) {
+	r.lastSnapshotFetchMS.Store(time.Now().UnixMilli())
 	r.fetchedSnapshot.Advance(version)
 }
 
@@ -137,5 +137,5 @@ func (r *Replica) RecordFetch(version int64) {
 func (r *Replica) FetchedSnapshot() int64 { return r.fetchedSnapshot.Load() }
 
 func (r *Replica) hasFollower() bool {
-	return time.Since(time.UnixMilli(r.fetchedAt.Load())) < FollowerSilence
+	return time.Since(time.UnixMilli(r.lastSnapshotFetchMS.Load())) < FollowerSilence
 }

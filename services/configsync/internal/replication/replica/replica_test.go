@@ -33,7 +33,7 @@ type group struct {
 
 func newGroup(failover bool, acks int, peers map[string]Version) *group {
 	g := &group{epochEnded: make(chan struct{}), peers: peers}
-	g.role = storageclient.Role{Master: true, ConfirmsTables: failover, SendAcks: acks}
+	g.role = storageclient.Role{Master: true, CommitsTableVersions: failover, RequiredAcks: acks}
 	g.Replica = New(Options{
 		Peers:        []string{"a", "b"},
 		LeadingEpoch: func() (int64, <-chan struct{}, error) { return 2, g.epochEnded, nil },
@@ -48,7 +48,7 @@ func newGroup(failover bool, acks int, peers map[string]Version) *group {
 		},
 	})
 	for subject := range subjectCount {
-		g.SetSource(subject, Source{Local: func() Version { return current }, SavedAt: g.savedAt})
+		g.SetSource(subject, VersionSource{LocalVersion: func() Version { return current }, PeerVersion: g.savedAt})
 	}
 	return g
 }
@@ -114,7 +114,7 @@ func TestWhatEndsAWait(t *testing.T) {
 		alone bool
 	}{
 		"a peer saves":          {func(g *group) { g.peers["b"] = current }, nil, false},
-		"the master goes alone": {func(g *group) { g.role.SendAcks = 0 }, nil, true},
+		"the master goes alone": {func(g *group) { g.role.RequiredAcks = 0 }, nil, true},
 		"the epoch ends":        {func(g *group) { close(g.epochEnded) }, ErrNotConfirmed, false},
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
@@ -147,7 +147,7 @@ func TestCopiesWithoutTheNoteConfirmNothing(t *testing.T) {
 func TestAFetchAloneConfirmsNoSubscription(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		g := newGroup(true, 1, map[string]Version{"a": older})
-		g.RecordFetch(current.Counter) // The caller is a standby, or a clone.
+		g.RecordSnapshotFetch(current.Counter) // The caller is a standby, or a clone.
 		if err := g.Await(t.Context(), LiteSubscription); !errors.Is(err, ErrNotConfirmed) {
 			t.Errorf("a subscription: %v", err)
 		}
@@ -164,7 +164,7 @@ func TestAHangingPeerDelaysNoOther(t *testing.T) {
 		p := NewPoll([]string{"hangs", "late"})
 		var asked atomic.Int32
 		pauses := backoff.Backoff{Min: time.Second, Max: time.Second}
-		go p.RetrySilent(ctx, p.Silent(), pauses, func(ctx context.Context, peer string) bool {
+		go p.RetrySilent(ctx, p.SilentPeers(), pauses, func(ctx context.Context, peer string) bool {
 			if peer == "hangs" {
 				<-ctx.Done()
 				return false
@@ -174,8 +174,8 @@ func TestAHangingPeerDelaysNoOther(t *testing.T) {
 		p.Wait(ctx, time.Minute, nil)
 		p.AskAgain("late")
 		synctest.Wait()
-		if !slices.Equal(p.Silent(), []string{"hangs"}) || asked.Load() != 4 {
-			t.Errorf("%v are silent after %d questions", p.Silent(), asked.Load())
+		if !slices.Equal(p.SilentPeers(), []string{"hangs"}) || asked.Load() != 4 {
+			t.Errorf("%v are silent after %d questions", p.SilentPeers(), asked.Load())
 		}
 	})
 }

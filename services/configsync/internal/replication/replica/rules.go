@@ -57,16 +57,16 @@ const (
 	anyFollower
 )
 
-// wait is whom a change waits for, and for how long at most.
-type wait struct {
-	quorum quorum
-	limit  time.Duration
+// waitRule is whom a change waits for, and for how long at most.
+type waitRule struct {
+	quorum  quorum
+	timeout time.Duration
 }
 
-// rule is what a kind of change touches, and what it waits for with and without automatic failover.
-type rule struct {
+// changeRule is what a kind of change touches, and what it waits for with and without automatic failover.
+type changeRule struct {
 	subjects                      []Subject
-	withFailover, withoutFailover wait
+	withFailover, withoutFailover waitRule
 }
 
 const (
@@ -79,31 +79,31 @@ const (
 	subscribeTimeout = 700 * time.Millisecond
 )
 
-var noWait = wait{quorum: noPeer}
+var noWait = waitRule{quorum: noPeer}
 
 // rules says what each change waits for. The manual has the same table in concepts/replication.md.
-var rules = [...]rule{
-	TopicChange:   {[]Subject{Topics}, wait{committedQuorum, confirmTimeout}, noWait},
-	GroupChange:   {[]Subject{Groups}, wait{committedQuorum, confirmTimeout}, noWait},
-	TopicDeletion: {[]Subject{Topics, Offsets}, wait{committedQuorum, confirmTimeout}, noWait},
-	GroupDeletion: {[]Subject{Groups, Offsets}, wait{committedQuorum, confirmTimeout}, noWait},
-	OffsetRemoval: {[]Subject{Offsets}, wait{committedQuorum, confirmTimeout}, noWait},
-	Import:        {[]Subject{Topics, Groups, Offsets, DelayOffsets}, wait{committedQuorum, confirmTimeout}, noWait},
-	AccountChange: {[]Subject{Accounts}, wait{committedQuorum, confirmTimeout}, wait{sendQuorum, shortTimeout}},
-	Reset:         {[]Subject{Offsets}, wait{committedQuorum, shortTimeout}, wait{allPeers, shortTimeout}},
-	DelayReset:    {[]Subject{DelayOffsets}, wait{sendQuorum, shortTimeout}, noWait},
+var rules = [...]changeRule{
+	TopicChange:   {[]Subject{Topics}, waitRule{committedQuorum, confirmTimeout}, noWait},
+	GroupChange:   {[]Subject{Groups}, waitRule{committedQuorum, confirmTimeout}, noWait},
+	TopicDeletion: {[]Subject{Topics, Offsets}, waitRule{committedQuorum, confirmTimeout}, noWait},
+	GroupDeletion: {[]Subject{Groups, Offsets}, waitRule{committedQuorum, confirmTimeout}, noWait},
+	OffsetRemoval: {[]Subject{Offsets}, waitRule{committedQuorum, confirmTimeout}, noWait},
+	Import:        {[]Subject{Topics, Groups, Offsets, DelayOffsets}, waitRule{committedQuorum, confirmTimeout}, noWait},
+	AccountChange: {[]Subject{Accounts}, waitRule{committedQuorum, confirmTimeout}, waitRule{sendQuorum, shortTimeout}},
+	Reset:         {[]Subject{Offsets}, waitRule{committedQuorum, shortTimeout}, waitRule{allPeers, shortTimeout}},
+	DelayReset:    {[]Subject{DelayOffsets}, waitRule{sendQuorum, shortTimeout}, noWait},
 
-	ExistingAccount: {[]Subject{Accounts}, wait{committedQuorum, confirmTimeout}, noWait},
+	ExistingAccount: {[]Subject{Accounts}, waitRule{committedQuorum, confirmTimeout}, noWait},
 
 	Automatic:        {nil, noWait, noWait},
-	GroupStart:       {[]Subject{Offsets}, wait{reachablePeers, startTimeout}, wait{reachablePeers, startTimeout}},
-	LiteSubscription: {[]Subject{Snapshots}, wait{sendQuorum, subscribeTimeout}, wait{anyFollower, startTimeout}},
-	Handover:         {[]Subject{Snapshots}, wait{anyFollower, time.Second}, wait{anyFollower, time.Second}},
+	GroupStart:       {[]Subject{Offsets}, waitRule{reachablePeers, startTimeout}, waitRule{reachablePeers, startTimeout}},
+	LiteSubscription: {[]Subject{Snapshots}, waitRule{sendQuorum, subscribeTimeout}, waitRule{anyFollower, startTimeout}},
+	Handover:         {[]Subject{Snapshots}, waitRule{anyFollower, time.Second}, waitRule{anyFollower, time.Second}},
 }
 
-// waitOf returns what a change waits for in this broker group.
-func (r *Replica) waitOf(change Change) wait {
-	if r.o.StorageRole().ConfirmsTables && len(r.o.Peers) > 0 {
+// waitRuleOf returns what a change waits for in this broker group.
+func (r *Replica) waitRuleOf(change Change) waitRule {
+	if r.opts.StorageRole().CommitsTableVersions && len(r.opts.Peers) > 0 {
 		return rules[change].withFailover
 	}
 	return rules[change].withoutFailover

@@ -16,11 +16,11 @@ var ErrBehind = errdefs.New(errdefs.Unavailable, "TABLES_BEHIND", "this node lac
 // a peer that responds later still brings them. pulled are the peers' offsets, which the node is about to adopt.
 func (m *Manager) checkNotBehind(pulled []peerOffsets) error {
 	silent := m.SilentPeers()
-	if m.o.MissingChanges == nil || len(silent) == 0 {
+	if m.opts.MissingChanges == nil || len(silent) == 0 {
 		return nil
 	}
 	var tables []string
-	lacks := m.o.MissingChanges()
+	lacks := m.opts.MissingChanges()
 	if lacks.Topics {
 		tables = append(tables, "topics")
 	}
@@ -28,16 +28,16 @@ func (m *Manager) checkNotBehind(pulled []peerOffsets) error {
 		tables = append(tables, "groups")
 	}
 	bringsOffsets := func(p peerOffsets) bool {
-		v, committed := p.table.Version(), m.source.Role().CommittedVersions
+		v, committed := p.table.Version(), m.roleSource.Role().CommittedVersions
 		return p.table.Kind() == entry.ConsumerOffsets && tableversion.HasConfirmedOffsets(v.State, v.Counter, committed)
 	}
 	if lacks.ConfirmedOffsets && !slices.ContainsFunc(pulled, bringsOffsets) {
 		tables = append(tables, "offsets")
 	}
 	responded := func(peer string) bool { return !slices.Contains(silent, peer) }
-	sources := m.o.Peers
+	sources := m.opts.Peers
 	if len(sources) == 0 {
-		sources = m.o.OtherSite
+		sources = m.opts.OtherSiteNodes
 	}
 	if lacks.Accounts && !slices.ContainsFunc(sources, responded) { // The leader takes them from a peer that responds.
 		tables = append(tables, "accounts")

@@ -27,9 +27,9 @@ func TestWhatKeepsANodeFromLeading(t *testing.T) {
 		"offsets":                        {tableversion.MissingChanges{Offsets: true}, []string{"a", "b"}, false},
 		"topics that no peer has either": {tableversion.MissingChanges{Topics: true}, nil, false},
 	} {
-		m := &Manager{poll: replica.NewPoll(tc.silent)}
-		m.o.Peers, m.o.MissingChanges = []string{"a", "b"}, func() tableversion.MissingChanges { return tc.lacks }
-		m.o.OtherSite = []string{"dr"}
+		m := &Manager{peerPoll: replica.NewPoll(tc.silent)}
+		m.opts.Peers, m.opts.MissingChanges = []string{"a", "b"}, func() tableversion.MissingChanges { return tc.lacks }
+		m.opts.OtherSiteNodes = []string{"dr"}
 		if err := m.checkNotBehind(nil); errors.Is(err, ErrBehind) != tc.waits {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -37,12 +37,12 @@ func TestWhatKeepsANodeFromLeading(t *testing.T) {
 }
 
 func TestAConfirmedResetMustComeFromAPeer(t *testing.T) {
-	m := &Manager{poll: replica.NewPoll([]string{"a"})}
-	m.o.MissingChanges = func() tableversion.MissingChanges { return tableversion.MissingChanges{ConfirmedOffsets: true} }
+	m := &Manager{peerPoll: replica.NewPoll([]string{"a"})}
+	m.opts.MissingChanges = func() tableversion.MissingChanges { return tableversion.MissingChanges{ConfirmedOffsets: true} }
 	r := storageclient.Role{
 		CommittedVersions: &storagev1.TableVersions{ConfirmedOffsets: &storagev1.NotedVersion{Epoch: 2, Counter: 7}},
 	}
-	m.source = &node{role: r}
+	m.roleSource = &node{role: r}
 	for counter, waits := range map[int64]bool{6: true, 7: false} {
 		offsets := table.NewBuilder(entry.ConsumerOffsets).Table(entry.Version{State: 2, Counter: counter}, table.FormFull, nil)
 		if err := m.checkNotBehind([]peerOffsets{{table: offsets}}); errors.Is(err, ErrBehind) != waits {

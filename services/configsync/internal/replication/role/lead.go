@@ -19,11 +19,11 @@ func (m *Manager) lead(ctx context.Context, r storageclient.Role) error {
 	m.mu.Lock()
 	m.takingOver = true
 	m.mu.Unlock()
-	asked := m.o.Peers
+	asked := m.opts.Peers
 	if r.Site.GetSwitched() {
-		asked = slices.Concat(asked, m.o.OtherSite)
+		asked = slices.Concat(asked, m.opts.OtherSiteNodes)
 	}
-	m.poll.Restart(asked)
+	m.peerPoll.Restart(asked)
 	m.refuseChanges(reasonPolling, "wait until the peers have responded, for startWait at most")
 	defer m.endTakeOver()
 	var pulled []peerOffsets
@@ -31,8 +31,8 @@ func (m *Manager) lead(ctx context.Context, r storageclient.Role) error {
 	var err error
 	spans := m.traceTakeover(ctx, r)
 	defer func() { spans.end(cmp.Or(err, ctx.Err(), error(ErrSuperseded))) }() // A success has ended the spans.
-	for pause := m.backoff(); ; {
-		attempt := spans.attempt(ctx)
+	for pause := m.newBackoff(); ; {
+		attempt := spans.beginAttempt(ctx)
 		err = m.checkSuperseded(r, false)
 		if err == nil {
 			var more []peerOffsets
@@ -50,18 +50,18 @@ func (m *Manager) lead(ctx context.Context, r storageclient.Role) error {
 				return nil
 			}
 			spans.end(nil)
-			m.poll.RetrySilent(ctx, m.o.Peers, m.backoff(), func(ctx context.Context, peer string) bool {
-				return m.takeLateOffsets(ctx, peer, r)
+			m.peerPoll.RetrySilent(ctx, m.opts.Peers, m.newBackoff(), func(ctx context.Context, peer string) bool {
+				return m.adoptLatePeerOffsets(ctx, peer, r)
 			})
 			m.stopWrites()
 			return nil
 		case m.tables.Fault() != nil:
 			return m.tables.Fault()
 		case errors.Is(err, ErrSuperseded):
-			m.o.Log.Warn("does not lead", slog.Any("error", err))
+			m.opts.Log.Warn("does not lead", slog.Any("error", err))
 			return nil // The node then follows that master.
 		}
-		spans.retry(ctx, err)
+		spans.recordRetry(ctx, err)
 		m.refuseChanges(reasonOf(err), remedyOf(err))
 		if errors.Is(err, ErrBehind) || errors.Is(err, ErrNoTables) { // Poll again soon, as consumers wait.
 			pause.Reset()
@@ -82,8 +82,8 @@ func (m *Manager) endTakeOver() {
 // too. The epoch of an inherited table counts only if inherited is set, as RocketMQ's controller may have chosen it.
 func (m *Manager) checkSuperseded(r storageclient.Role, inherited bool) error {
 	for _, k := range entry.Kinds() {
-		if later := m.tableEpoch(k); later > r.Epoch && (inherited || !m.tables.Inherited(k)) {
-			m.supersede(later)
+		if later := m.tableEpoch(k); later > r.Epoch && (inherited || !m.tables.HasForeignEpoch(k)) {
+			m.yieldToEpoch(later)
 			return ErrSuperseded.With("kind", k).With("epoch", r.Epoch).With("table_epoch", later)
 		}
 	}
@@ -101,11 +101,11 @@ func (m *Manager) checkHasTables(r storageclient.Role) error {
 }
 
 // SilentPeers returns the peers, and after a switch the nodes of the other site, that have not responded to the poll.
-func (m *Manager) SilentPeers() []string { return m.poll.Silent() }
+func (m *Manager) SilentPeers() []string { return m.peerPoll.SilentPeers() }
 
-// lowerInheritedStates sets the state version of each table whose file came with one above this node's epoch.
+// lowerForeignEpochs sets the state version of each table whose file came with one above this node's epoch.
 // The peers must have been polled: if such a table is Tandem's own, it has then won against their older ones.
-func (m *Manager) lowerInheritedStates(
+func (m *Manager) lowerForeignEpochs(
 	ctx context.Context, r storageclient.Role, state int64, kinds ...entry.Kind,
 ) error {
 	for _, k := range kinds {
@@ -113,20 +113,20 @@ func (m *Manager) lowerInheritedStates(
 		if was <= r.Epoch {
 			continue
 		}
-		if err := m.tables.LowerState(ctx, k, state); err != nil {
+		if err := m.tables.LowerEpoch(ctx, k, state); err != nil {
 			return err
 		}
-		m.o.Log.Info("a table's file has an epoch that is not of this group, as after RocketMQ's controller mode",
+		m.opts.Log.Info("a table's file has an epoch that is not of this group, as after RocketMQ's controller mode",
 			slog.String("kind", k.String()), slog.Int64("table_epoch", was), slog.Int64("epoch", r.Epoch))
 	}
 	return nil
 }
 
-// supersede ends the current period: the node leads in no epoch below this one, and follows.
-func (m *Manager) supersede(epoch int64) {
+// yieldToEpoch ends the current period: the node leads in no epoch below this one, and follows.
+func (m *Manager) yieldToEpoch(epoch int64) {
 	m.mu.Lock()
 	m.promisedEpoch = max(m.promisedEpoch, epoch)
-	end := m.period.end
+	end := m.period.cancel
 	m.mu.Unlock()
 	end()
 }
@@ -146,7 +146,7 @@ func (m *Manager) takeOver(ctx context.Context, r storageclient.Role, pulled []p
 	if err != nil {
 		return err
 	}
-	if err := m.lowerInheritedStates(ctx, r, r.Epoch, entry.Topics, entry.Groups); err != nil {
+	if err := m.lowerForeignEpochs(ctx, r, r.Epoch, entry.Topics, entry.Groups); err != nil {
 		return err
 	}
 	return m.traceStep(ctx, "begin epoch", func(ctx context.Context) error { return m.tables.Lead(ctx, r.Epoch) })
@@ -160,14 +160,14 @@ func (m *Manager) adoptAllOffsets(
 ) error {
 	conflicts := r.History.Conflicts(r.Epoch, m.Histories())
 	if !conflicts {
-		if err := m.o.Histories.Save(r.History); err != nil {
+		if err := m.opts.Histories.Save(r.History); err != nil {
 			if !m.hasEpochBegun(r.Epoch) {
 				return err
 			}
-			m.o.Log.Warn("the epoch goes on without a saved lineage", slog.Any("error", err))
+			m.opts.Log.Warn("the epoch goes on without a saved lineage", slog.Any("error", err))
 		}
 	}
-	if err := m.lowerInheritedStates(ctx, r, 0, offsetKinds()...); err != nil { // State 0 means RocketMQ.
+	if err := m.lowerForeignEpochs(ctx, r, 0, offsetKinds()...); err != nil { // State 0 means RocketMQ.
 		return err
 	}
 	for _, k := range offsetKinds() {
@@ -177,7 +177,7 @@ func (m *Manager) adoptAllOffsets(
 		}
 	}
 	if conflicts {
-		return m.o.Histories.Save(r.History)
+		return m.opts.Histories.Save(r.History)
 	}
 	return nil
 }
@@ -195,6 +195,6 @@ func remedyOf(err error) string {
 	return e.Msg
 }
 
-func (m *Manager) backoff() backoff.Backoff {
-	return backoff.Backoff{Min: m.o.MinBackoff, Max: m.o.MaxBackoff}
+func (m *Manager) newBackoff() backoff.Backoff {
+	return backoff.Backoff{Min: m.opts.MinBackoff, Max: m.opts.MaxBackoff}
 }

@@ -33,13 +33,13 @@ type Source interface {
 type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
 	CheckComplete(k entry.Kind) error
-	// Inherited reports whether the state of a table's version came with its file, and may be no epoch of this group.
-	Inherited(k entry.Kind) bool
-	// LowerState gives an inherited table a lower state version.
-	LowerState(ctx context.Context, k entry.Kind, state int64) error
+	// HasForeignEpoch reports whether the state of a table's version came with its file, and may be no epoch of this group.
+	HasForeignEpoch(k entry.Kind) bool
+	// LowerEpoch gives an inherited table a lower state version.
+	LowerEpoch(ctx context.Context, k entry.Kind, state int64) error
 	Join(ctx context.Context, peer *table.Table) (table.Report, error)
 	// Adopt joins and limits offsets, and stamps their table with the epoch. It returns how many it has lowered.
-	Adopt(ctx context.Context, k entry.Kind, epoch int64, own table.Source, peers []table.Source) (int, error)
+	Adopt(ctx context.Context, k entry.Kind, epoch int64, own table.OffsetSource, peers []table.OffsetSource) (int, error)
 	// Lead stamps all tables, topics first, and later changes; it fails where a table is not complete. Resign ends it.
 	Lead(ctx context.Context, epoch int64) error
 	Resign()
@@ -51,8 +51,8 @@ type Tables interface {
 
 // Peers calls the other nodes, whatever their role.
 type Peers interface {
-	Ask(ctx context.Context, addr string, takingOver bool) (syncer.Answer, error)
-	Probe(ctx context.Context, addr string) syncer.Probe
+	AskStatus(ctx context.Context, addr string, takingOver bool) (syncer.PeerStatus, error)
+	Probe(ctx context.Context, addr string) syncer.ProbeResult
 	Pull(ctx context.Context, addr string, k entry.Kind) (*table.Table, error)
 	// FollowedEpoch returns the epoch of the peer that this node follows, or 0.
 	FollowedEpoch() int64
@@ -68,8 +68,8 @@ type Follower interface {
 
 // Queues gives access to the queues of the node's storage.
 type Queues interface {
-	// Below returns the queues' ends below an offset of the log. Ends that are not final may still grow.
-	Below(ctx context.Context, offset int64) (ends storageclient.Ends, final bool, err error)
+	// EndsBelow returns the queues' ends below an offset of the log. Ends that are not final may still grow.
+	EndsBelow(ctx context.Context, offset int64) (ends storageclient.Ends, final bool, err error)
 	Forget()
 }
 
@@ -90,12 +90,12 @@ type HistoryStore interface {
 type Options struct {
 	Address string   // this node's address
 	Peers   []string // the other nodes
-	// OtherSite has the nodes of the other site. A new master polls them only after a planned switch.
-	OtherSite []string
-	StartWait time.Duration
-	Histories HistoryStore
-	// Probe has the peers probed all the time, so that a new master does not wait StartWait for a dead one.
-	Probe bool
+	// OtherSiteNodes has the nodes of the other site. A new master polls them only after a planned switch.
+	OtherSiteNodes []string
+	StartWait      time.Duration
+	Histories      HistoryStore
+	// ProbesPeers has the peers probed all the time, so that a new master does not wait StartWait for a dead one.
+	ProbesPeers bool
 	// MissingChanges returns which committed changes of the tables this node lacks. It may be nil.
 	MissingChanges func() tableversion.MissingChanges
 	// MinBackoff and MaxBackoff bound the pause before a peer is asked again (200 ms, 30 s).
@@ -140,22 +140,22 @@ type State struct {
 	Epoch            int64 // the epoch in which it leads, or else the highest known one
 	Reason, Remedy   string
 	MasterAddress    string // the master that it follows, or its own address
-	Unpolled         []string
+	SilentPeers      []string
 	StorageErr       error
 }
 
 // Manager holds the role. Run is called once.
 type Manager struct {
-	o        Options
-	source   Source
-	tables   Tables
-	peers    Peers
-	follower Follower
-	epochs   EpochStore
-	queues   Queues // nil without a storage
+	opts         Options
+	roleSource   Source
+	tables       Tables
+	peers        Peers
+	follower     Follower
+	promiseStore EpochStore
+	queues       Queues // nil without a storage
 
-	refusal   atomic.Pointer[errdefs.Error] // nil while writable
-	writeGate sync.RWMutex                  // Each change under way holds it for reading.
+	writeRefusal atomic.Pointer[errdefs.Error] // nil while writable
+	writeGate    sync.RWMutex                  // Each change under way holds it for reading.
 
 	mu            sync.Mutex // guards the following
 	status        State
@@ -165,7 +165,7 @@ type Manager struct {
 	period        *rolePeriod
 
 	leadCount *watermark.Mark
-	poll      *replica.Poll // It has no silent peers unless the node leads or is about to.
+	peerPoll  *replica.Poll // It has no silent peers unless the node leads or is about to.
 	liveness  *replica.Liveness
 
 	takeoverSpan atomic.Pointer[string] // See ClaimTakeoverSpan.
@@ -175,7 +175,7 @@ type Manager struct {
 type rolePeriod struct {
 	role     storageclient.Role
 	minEpoch int64 // a slave follows no epoch below this one
-	end      context.CancelFunc
+	cancel   context.CancelFunc
 	ended    chan struct{} // closed when the period can change nothing any more
 }
 
@@ -185,13 +185,13 @@ func New(o Options, s Source, t Tables, p Peers, f Follower, epochs EpochStore, 
 	o.MaxBackoff = cmp.Or(o.MaxBackoff, 30*time.Second)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	m := &Manager{
-		o: o, source: s, tables: t, peers: p, follower: f, epochs: epochs, queues: q, promisedEpoch: epochs.Epoch(),
-		status: State{Reason: reasonStarting}, poll: replica.NewPoll(slices.Concat(o.Peers, o.OtherSite)),
+		opts: o, roleSource: s, tables: t, peers: p, follower: f, promiseStore: epochs, queues: q, promisedEpoch: epochs.Epoch(),
+		status: State{Reason: reasonStarting}, peerPoll: replica.NewPoll(slices.Concat(o.Peers, o.OtherSiteNodes)),
 		leadCount: watermark.New(0), period: &rolePeriod{ended: make(chan struct{})},
 	}
-	m.poll.Restart(nil)
+	m.peerPoll.Restart(nil)
 	probe := m.probe
-	if !o.Probe {
+	if !o.ProbesPeers {
 		probe = nil
 	}
 	m.liveness = replica.NewLiveness(o.StartWait, probe)
@@ -206,18 +206,18 @@ func (m *Manager) Run(ctx context.Context) error {
 	defer probes.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	probes.Go(func() { m.liveness.Run(ctx, slices.Concat(m.o.Peers, m.o.OtherSite)) })
+	probes.Go(func() { m.liveness.Run(ctx, slices.Concat(m.opts.Peers, m.opts.OtherSiteNodes)) })
 	for ctx.Err() == nil {
-		seen := m.source.Changed().Load()
+		seen := m.roleSource.Changed().Load()
 		rctx, cancel := context.WithCancel(ctx)
 		period := m.beginPeriod(cancel)
 		if !period.role.Master {
-			m.refuseAsSlave(period.role) // This comes first, as awaitChange has newer reasons.
+			m.refuseAsSlave(period.role) // This comes first, as awaitRoleChange has newer reasons.
 		}
 		var watching sync.WaitGroup
 		watching.Go(func() {
 			defer cancel()
-			m.awaitChange(rctx, seen, period.role)
+			m.awaitRoleChange(rctx, seen, period.role)
 		})
 		err := m.runRole(rctx, period.role)
 		cancel()
@@ -233,7 +233,7 @@ func (m *Manager) Run(ctx context.Context) error {
 func (m *Manager) beginPeriod(end context.CancelFunc) *rolePeriod {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.period = &rolePeriod{role: m.roleLocked(), minEpoch: m.promisedEpoch, end: end, ended: make(chan struct{})}
+	m.period = &rolePeriod{role: m.roleLocked(), minEpoch: m.promisedEpoch, cancel: end, ended: make(chan struct{})}
 	return m.period
 }
 
@@ -246,7 +246,7 @@ func (m *Manager) role() storageclient.Role {
 
 // roleLocked returns the node's role. m.mu is held.
 func (m *Manager) roleLocked() storageclient.Role {
-	r := m.source.Role()
+	r := m.roleSource.Role()
 	if r.Master && r.Epoch < m.promisedEpoch {
 		return storageclient.Role{
 			Epoch: m.promisedEpoch, Err: ErrSuperseded.With("epoch", r.Epoch).With("next", m.promisedEpoch),
@@ -255,10 +255,10 @@ func (m *Manager) roleLocked() storageclient.Role {
 	return r
 }
 
-// awaitChange returns when the node's role is not r any more, or the epoch that it follows is over.
-func (m *Manager) awaitChange(ctx context.Context, seen int64, r storageclient.Role) {
-	for m.source.Changed().Wait(ctx, seen+1) == nil {
-		seen = m.source.Changed().Load()
+// awaitRoleChange returns when the node's role is not r any more, or the epoch that it follows is over.
+func (m *Manager) awaitRoleChange(ctx context.Context, seen int64, r storageclient.Role) {
+	for m.roleSource.Changed().Wait(ctx, seen+1) == nil {
+		seen = m.roleSource.Changed().Load()
 		now := m.role()
 		if now.Master != r.Master || r.Master && now.Epoch != r.Epoch {
 			return
@@ -303,7 +303,7 @@ const maxEpochJump = 1 << 53
 // over restarts, unless the disk was full. Callers that are not among the configured peers are ignored. An epoch out of
 // range is ErrEpochTooFar.
 func (m *Manager) Promise(ctx context.Context, peer string, epoch int64) error {
-	if !m.IsPeer(peer) && !slices.Contains(m.o.OtherSite, peer) {
+	if !m.IsPeer(peer) && !slices.Contains(m.opts.OtherSiteNodes, peer) {
 		return nil
 	}
 	m.mu.Lock()
@@ -314,14 +314,14 @@ func (m *Manager) Promise(ctx context.Context, peer string, epoch int64) error {
 	}
 	m.promisedEpoch = max(m.promisedEpoch, epoch)
 	m.mu.Unlock()
-	if err := m.epochs.Save(epoch); err != nil { // the peer needs this node's tables more than a promise that survives a restart
-		m.o.Log.Warn("a peer's higher epoch cannot be saved, a restart forgets it", slog.Int64("epoch", epoch), slog.Any("error", err))
+	if err := m.promiseStore.Save(epoch); err != nil { // the peer needs this node's tables more than a promise that survives a restart
+		m.opts.Log.Warn("a peer's higher epoch cannot be saved, a restart forgets it", slog.Int64("epoch", epoch), slog.Any("error", err))
 	}
 	if period.minEpoch >= epoch || period.role.Master && period.role.Epoch >= epoch {
 		return nil
 	}
 	if !syncx.IsClosed(period.ended) {
-		period.end() // The node then follows.
+		period.cancel() // The node then follows.
 	}
 	select {
 	case <-period.ended:
@@ -338,12 +338,12 @@ func (m *Manager) State() State {
 	defer m.mu.Unlock()
 	st, r := m.status, m.roleLocked()
 	// The node stops a moment after its storage, and refuses changes before those under way have ended.
-	st.Writable = m.refusal.Load() == nil
+	st.Writable = m.writeRefusal.Load() == nil
 	st.Master, st.StorageErr = r.Master || st.Writable, r.Err
 	if !st.Writable {
 		st.Epoch, st.MasterAddress = epoch, master
 	}
-	st.Unpolled = slices.DeleteFunc(m.SilentPeers(), func(node string) bool { return !m.IsPeer(node) })
+	st.SilentPeers = slices.DeleteFunc(m.SilentPeers(), func(node string) bool { return !m.IsPeer(node) })
 	return st
 }
 
@@ -364,19 +364,19 @@ func (m *Manager) Epoch() int64 { return max(m.MinEpoch(), m.follower.Epoch()) }
 func (m *Manager) MinEpoch() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return max(m.source.Role().Epoch, m.promisedEpoch)
+	return max(m.roleSource.Role().Epoch, m.promisedEpoch)
 }
 
-// Serves returns nil when the node's tables may be shown: it leads, or is a slave. A node that is about to lead waits
+// CheckReadable returns nil when the node's tables may be shown: it leads, or is a slave. A node that is about to lead waits
 // for its peers. A slave refuses a read that is meant for the master.
-func (m *Manager) Serves(ctx context.Context) error {
+func (m *Manager) CheckReadable(ctx context.Context) error {
 	forMaster := grpcx.IsForMaster(ctx)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.status.Writable && (m.status.Reason == reasonStarting || m.takingOver) {
 		return ErrTakingOver.With("reason", m.status.Reason)
 	}
-	if e := m.refusal.Load(); e != nil && forMaster {
+	if e := m.writeRefusal.Load(); e != nil && forMaster {
 		return e
 	}
 	return nil
@@ -386,7 +386,7 @@ func (m *Manager) Serves(ctx context.Context) error {
 // ErrNotMaster with the reason, the remedy and, if known, the master's address.
 func (m *Manager) Enter() error {
 	m.writeGate.RLock()
-	if e := m.refusal.Load(); e != nil {
+	if e := m.writeRefusal.Load(); e != nil {
 		m.writeGate.RUnlock()
 		return m.withMasterAddress(e)
 	}
@@ -408,7 +408,7 @@ func (m *Manager) withMasterAddress(e *errdefs.Error) error {
 func (m *Manager) LeadingEpoch() (int64, <-chan struct{}, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if e := m.refusal.Load(); e != nil {
+	if e := m.writeRefusal.Load(); e != nil {
 		return 0, nil, m.withMasterAddress(e)
 	}
 	return m.status.Epoch, m.epochEnded, nil
@@ -419,10 +419,10 @@ func (m *Manager) refuseChanges(reason, remedy string) {
 	m.mu.Lock()
 	changed := m.status.Reason != reason
 	m.status.Reason, m.status.Remedy = reason, remedy
-	m.refusal.Store(ErrNotMaster.With("reason", reason).WithRemedy("%s", remedy))
+	m.writeRefusal.Store(ErrNotMaster.With("reason", reason).WithRemedy("%s", remedy))
 	m.mu.Unlock()
 	if changed && reason != reasonPolling && reason != storageclient.ErrNotWritable.Reason { // These two are routine.
-		m.o.Log.Info("changes are refused", slog.String("reason", reason), slog.String("remedy", remedy))
+		m.opts.Log.Info("changes are refused", slog.String("reason", reason), slog.String("remedy", remedy))
 	}
 }
 
@@ -434,13 +434,13 @@ func (m *Manager) acceptWrites(epoch int64) bool {
 		return false
 	}
 	m.takingOver = false
-	m.status.Writable, m.status.Epoch, m.status.MasterAddress = true, epoch, m.o.Address
+	m.status.Writable, m.status.Epoch, m.status.MasterAddress = true, epoch, m.opts.Address
 	m.status.Reason, m.status.Remedy = "", ""
 	m.epochEnded = make(chan struct{})
-	m.refusal.Store(nil)
+	m.writeRefusal.Store(nil)
 	m.liveness.RecordLeading()
 	m.leadCount.Advance(m.leadCount.Load() + 1)
-	m.o.Log.Info("leads", slog.Int64("epoch", epoch))
+	m.opts.Log.Info("leads", slog.Int64("epoch", epoch))
 	return true
 }
 
@@ -463,7 +463,7 @@ func (m *Manager) stopWrites() {
 	m.status.Writable = false
 	close(m.epochEnded)
 	m.epochEnded = nil
-	m.poll.Restart(nil)
+	m.peerPoll.Restart(nil)
 	m.mu.Unlock()
 }
 
@@ -475,7 +475,7 @@ func (m *Manager) resign(ctx context.Context) error {
 	m.tables.Resign()
 	if err != nil && m.tables.Fault() == nil {
 		// The registry goes on trying, and the next master asks for offsets that are ahead of its own.
-		m.o.Log.Warn("gathered offset commits are not saved yet", slog.Any("error", err))
+		m.opts.Log.Warn("gathered offset commits are not saved yet", slog.Any("error", err))
 		_ = m.tables.Flush(ctx) // waits for a save that is under way and still carries this epoch
 	}
 	return m.tables.Fault()

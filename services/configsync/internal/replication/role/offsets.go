@@ -40,7 +40,7 @@ func (p peerOffsets) wasActingMaster(r storageclient.Role) bool {
 func lacksRetries(r storageclient.Role, t *table.Table, known []epochs.History) bool {
 	epoch := t.Version().State
 	return r.History.Conflicts(epoch, known) ||
-		!r.Continues(epoch) && (!r.Succession.GetSameNode() || r.Succession.GetPreviousEpoch() != epoch)
+		!r.HasAllOfEpoch(epoch) && (!r.Succession.GetSameNode() || r.Succession.GetPreviousEpoch() != epoch)
 }
 
 // adoptOffsets joins the peers' tables of kind k into the local one, and gives it a version of this epoch. Each table
@@ -51,7 +51,7 @@ func (m *Manager) adoptOffsets(
 ) error {
 	own, start := m.tables.Snapshot(k), r.History.Last().Start
 	current := own.Version().State == r.Epoch && !r.History.Conflicts(r.Epoch, m.Histories())
-	var peers []table.Source
+	var peers []table.OffsetSource
 	for _, p := range pulled {
 		if p.table.Kind() != k {
 			continue
@@ -66,7 +66,7 @@ func (m *Manager) adoptOffsets(
 			return err
 		}
 		peers = append(peers,
-			table.Source{Table: p.table, Limit: limit, MayLackRetries: lacksRetries(r, p.table, p.histories)})
+			table.OffsetSource{Table: p.table, Limit: limit, MayLackRetries: lacksRetries(r, p.table, p.histories)})
 	}
 	below := divergenceOffset(r, own, m.Histories())
 	// A RocketMQ broker that had the folder writes the table without an epoch, and its offsets refer to this node's
@@ -84,12 +84,12 @@ func (m *Manager) adoptOffsets(
 	if err != nil {
 		return err
 	}
-	source := table.Source{
-		Limit: limit, MayLackRetries: lacksRetries(r, own, m.Histories()), Inherited: m.tables.Inherited(k),
+	source := table.OffsetSource{
+		Limit: limit, MayLackRetries: lacksRetries(r, own, m.Histories()), HasForeignEpoch: m.tables.HasForeignEpoch(k),
 	}
 	n, err := m.tables.Adopt(ctx, k, r.Epoch, source, peers)
 	if n > 0 {
-		m.o.Log.Warn("offsets beyond the end of the log have been reset",
+		m.opts.Log.Warn("offsets beyond the end of the log have been reset",
 			slog.String("kind", k.String()), slog.Int("offsets", n), slog.Int64("epoch", r.Epoch))
 	}
 	return err
@@ -109,19 +109,19 @@ func divergenceOffset(r storageclient.Role, t *table.Table, known []epochs.Histo
 //
 // A new master's queues show the last messages of its log only when slaves have confirmed them. Where that would lower
 // an offset of t, it waits for them, for StartWait at most.
-func (m *Manager) offsetLimit(ctx context.Context, t *table.Table, below int64) (table.Limit, error) {
-	var none table.Limit
+func (m *Manager) offsetLimit(ctx context.Context, t *table.Table, below int64) (table.OffsetLimit, error) {
+	var none table.OffsetLimit
 	if m.queues == nil || below == unlimited {
 		return none, nil
 	}
-	for deadline := time.Now().Add(m.o.StartWait); ; {
-		ends, final, err := m.queues.Below(tracing.Untraced(ctx), below)
+	for deadline := time.Now().Add(m.opts.StartWait); ; {
+		ends, final, err := m.queues.EndsBelow(tracing.Untraced(ctx), below)
 		switch {
 		case err != nil:
 			return nil, err
 		case final && len(ends) == 0 && t.Version().State == 0:
 			return none, nil // RocketMQ's tables beside an empty log: the storage says nothing about them
-		case final || !time.Now().Before(deadline) || !(table.Source{Table: t, Limit: ends.Max}).ExceedsLimit():
+		case final || !time.Now().Before(deadline) || !(table.OffsetSource{Table: t, Limit: ends.Max}).ExceedsLimit():
 			return ends.Max, nil
 		case !backoff.Sleep(ctx, readableInterval):
 			return nil, ctx.Err()
@@ -130,4 +130,4 @@ func (m *Manager) offsetLimit(ctx context.Context, t *table.Table, below int64) 
 }
 
 // Histories returns the histories of the epochs that this node's offsets belong to.
-func (m *Manager) Histories() []epochs.History { return m.o.Histories.All() }
+func (m *Manager) Histories() []epochs.History { return m.opts.Histories.All() }

@@ -22,7 +22,7 @@ type adopting struct {
 	inherited bool
 }
 
-func (a *adopting) Inherited(entry.Kind) bool { return a.inherited }
+func (a *adopting) HasForeignEpoch(entry.Kind) bool { return a.inherited }
 
 func (a *adopting) Snapshot(k entry.Kind) *table.Table {
 	if k == entry.ConsumerOffsets {
@@ -32,10 +32,10 @@ func (a *adopting) Snapshot(k entry.Kind) *table.Table {
 }
 
 func (a *adopting) Adopt(
-	_ context.Context, _ entry.Kind, epoch int64, own table.Source, peers []table.Source,
+	_ context.Context, _ entry.Kind, epoch int64, own table.OffsetSource, peers []table.OffsetSource,
 ) (lowered int, err error) {
 	own.Table = a.offsets
-	a.offsets, lowered, err = table.Adopt(own, peers, epoch, 0)
+	a.offsets, lowered, err = table.AdoptOffsets(own, peers, epoch, 0)
 	return lowered, err
 }
 
@@ -44,7 +44,7 @@ type fixedQueues struct {
 	ends storageclient.Ends
 }
 
-func (q fixedQueues) Below(context.Context, int64) (storageclient.Ends, bool, error) {
+func (q fixedQueues) EndsBelow(context.Context, int64) (storageclient.Ends, bool, error) {
 	return q.ends, true, nil
 }
 
@@ -56,7 +56,7 @@ func TestALiteOffsetOfControllerModeBeyondTheEndIsOfAnEarlierLife(t *testing.T) 
 		tables := &adopting{inherited: inherited}
 		tables.offsets, _ = e.Done()
 		m := &Manager{
-			o:      Options{Histories: noHistories{}, Log: slog.New(slog.DiscardHandler)},
+			opts:   Options{Histories: noHistories{}, Log: slog.New(slog.DiscardHandler)},
 			tables: tables, queues: fixedQueues{ends: storageclient.Ends{topic: {0: {Max: 5}}}},
 		}
 		role := storageclient.Role{Epoch: 4, History: epochs.History{{Epoch: 4, Start: 100, ID: 1}}}
@@ -70,18 +70,18 @@ func TestALiteOffsetOfControllerModeBeyondTheEndIsOfAnEarlierLife(t *testing.T) 
 // oneQueue has a message of the topic t at each offset of the log.
 type oneQueue struct{ Queues }
 
-func (oneQueue) Below(_ context.Context, offset int64) (storageclient.Ends, bool, error) {
+func (oneQueue) EndsBelow(_ context.Context, offset int64) (storageclient.Ends, bool, error) {
 	return storageclient.Ends{"t": {0: {Max: offset}}}, true, nil
 }
 
 func TestTheFirstMasterOfARestoredFolderGoesBackToHeldMarks(t *testing.T) {
 	e := table.New(entry.ConsumerOffsets).Edit(0, 0)
 	e.Commit(table.Commit{Topic: "t", Group: "g", Offset: 8})
-	e.Commit(table.Held("t", "g").Commit(0, 7))
+	e.Commit(table.HeldOffset("t", "g").Commit(0, 7))
 	tables := new(adopting)
 	tables.offsets, _ = e.Done()
 	o := Options{Histories: noHistories{}, Log: slog.New(slog.DiscardHandler)}
-	m := &Manager{o: o, tables: tables, queues: oneQueue{}}
+	m := &Manager{opts: o, tables: tables, queues: oneQueue{}}
 	role := storageclient.Role{Epoch: 1, History: epochs.History{{Epoch: 1, Start: 100, ID: 1}}}
 	err := m.adoptOffsets(t.Context(), role, entry.ConsumerOffsets, nil, false)
 	if at, _ := tables.offsets.Offset("t", "g", 0); at.Offset != 7 || err != nil {
@@ -99,7 +99,7 @@ func TestOffsetsOfAnotherEpochWithTheSameNumberAreLowered(t *testing.T) {
 	if err := lineages.Save(epochs.History{first, {Epoch: 3, Start: 20, ID: 2}}); err != nil {
 		t.Fatal(err)
 	}
-	m := &Manager{o: Options{Histories: lineages, Log: log}, tables: tables, queues: oneQueue{}, poll: replica.NewPoll(nil)}
+	m := &Manager{opts: Options{Histories: lineages, Log: log}, tables: tables, queues: oneQueue{}, peerPoll: replica.NewPoll(nil)}
 	role := storageclient.Role{Epoch: 3, History: epochs.History{first, {Epoch: 3, Start: 70, ID: 3}}}
 	err := m.takeOver(t.Context(), role, nil, nil)
 	if at, _ := tables.offsets.Offset("t", "g", 0); at.Offset != 20 || err != nil {

@@ -23,7 +23,7 @@ var errOldAnswer = errdefs.New(errdefs.DataLoss, "OLD_ANSWER", "the table is not
 // error. After an error this node must not lead.
 func (m *Manager) takePeersTables(ctx context.Context, r storageclient.Role) (pulled []peerOffsets, err error) {
 	take := func(ctx context.Context, peer string) ([]peerOffsets, error) { return m.takeTablesOf(ctx, peer, r) }
-	for _, answer := range replica.Gather(ctx, m.poll, take) {
+	for _, answer := range replica.AskSilentPeers(ctx, m.peerPoll, take) {
 		pulled = append(pulled, answer.Value...)
 		if m.forbidsLeading(answer.Err) {
 			err = cmp.Or(err, answer.Err)
@@ -41,14 +41,14 @@ func (m *Manager) forbidsLeading(err error) bool {
 func (m *Manager) takeTablesOf(
 	ctx context.Context, peer string, r storageclient.Role,
 ) (pulled []peerOffsets, err error) {
-	ctx, span := m.o.Tracer.Step(ctx, "poll peer", tracing.Server(peer)...)
+	ctx, span := m.opts.Tracer.StartStep(ctx, "poll peer", tracing.Server(peer)...)
 	attempts, hasAnswered := 0, false
-	m.liveness.RetryWhileAlive(ctx, peer, m.backoff(), func(ctx context.Context) bool {
+	m.liveness.RetryWhileAlive(ctx, peer, m.newBackoff(), func(ctx context.Context) bool {
 		attempts++
 		if hasAnswered { // Only the first answer gets spans.
 			ctx = tracing.Untraced(ctx)
 		}
-		var a syncer.Answer
+		var a syncer.PeerStatus
 		if a, err = m.askForPromise(ctx, peer); err == nil {
 			hasAnswered = true
 			pulled, err = m.mergePeerTables(ctx, peer, a, r, false)
@@ -56,7 +56,7 @@ func (m *Manager) takeTablesOf(
 		if err == nil || m.forbidsLeading(err) {
 			return true
 		}
-		m.o.Log.Debug("a peer did not respond", slog.String("peer", peer), slog.Any("error", err))
+		m.opts.Log.Debug("a peer did not respond", slog.String("peer", peer), slog.Any("error", err))
 		return false
 	})
 	span.SetAttributes(tabletrace.AttemptsKey.Int(attempts))
@@ -65,7 +65,7 @@ func (m *Manager) takeTablesOf(
 }
 
 // probe asks a peer whether it is alive, and whether it has newer topics or groups.
-func (m *Manager) probe(ctx context.Context, peer string) replica.Probe {
+func (m *Manager) probe(ctx context.Context, peer string) replica.ProbeResult {
 	p := m.peers.Probe(ctx, peer)
 	isAhead := func() bool {
 		for k, v := range p.Versions {
@@ -75,23 +75,23 @@ func (m *Manager) probe(ctx context.Context, peer string) replica.Probe {
 		}
 		return false
 	}
-	return replica.Probe{Responded: p.Responded, Leading: p.Leading, Unreachable: p.Unreachable, IsAhead: isAhead}
+	return replica.ProbeResult{Responded: p.Responded, Leading: p.Leading, Unreachable: p.Unreachable, IsAhead: isAhead}
 }
 
 // mergePeerTables joins a peer's topics and groups into the local ones, and returns its offsets where they differ. If
 // this node is writable already, only the offsets count.
 func (m *Manager) mergePeerTables(
-	ctx context.Context, peer string, a syncer.Answer, r storageclient.Role, writable bool,
+	ctx context.Context, peer string, a syncer.PeerStatus, r storageclient.Role, writable bool,
 ) ([]peerOffsets, error) {
-	if m.IsPeer(peer) && isOfOldSite(a, r) {
+	if m.IsPeer(peer) && isPeerOfReplacedSite(a, r) {
 		return nil, nil
 	}
-	if err := m.checkAnswer(peer, a, r); err != nil {
+	if err := m.checkPeerNotAhead(peer, a, r); err != nil {
 		return nil, err
 	}
 	var pulled []peerOffsets
 	for _, k := range entry.Kinds() {
-		said, differs := a.Differing[k]
+		said, differs := a.DifferingVersions[k]
 		if !differs || writable && !k.HasOffsets() {
 			continue
 		}
@@ -109,41 +109,41 @@ func (m *Manager) mergePeerTables(
 			return nil, err
 		}
 	}
-	if len(a.Broken) > 0 {
-		m.o.Log.Warn("a peer's own tables are broken", slog.String("peer", peer), slog.Any("kinds", a.Broken))
+	if len(a.BrokenTables) > 0 {
+		m.opts.Log.Warn("a peer's own tables are broken", slog.String("peer", peer), slog.Any("kinds", a.BrokenTables))
 	}
 	return pulled, nil
 }
 
-// isOfOldSite reports whether a peer is one of the nodes that this node has replaced as a standby which they do not
+// isPeerOfReplacedSite reports whether a peer is one of the nodes that this node has replaced as a standby which they do not
 // list. The storage ignores the epochs of such nodes, so their tables must not count either. A standby that release 5
 // has promoted has no generation of its own, and the old nodes may have overtaken its epoch.
-func isOfOldSite(a syncer.Answer, r storageclient.Role) bool {
-	omitsThisNode := !a.PollsCaller && len(a.Histories) > 0 && len(r.History) > 0
-	return omitsThisNode && !r.Failover && (epochs.GenerationOf(a.Epoch) < epochs.GenerationOf(r.Epoch) || a.Epoch > r.Epoch)
+func isPeerOfReplacedSite(a syncer.PeerStatus, r storageclient.Role) bool {
+	omitsThisNode := !a.ListsUsAsPeer && len(a.Histories) > 0 && len(r.History) > 0
+	return omitsThisNode && !r.HasFailover && (epochs.GenerationOf(a.Epoch) < epochs.GenerationOf(r.Epoch) || a.Epoch > r.Epoch)
 }
 
-// checkAnswer returns an error where a peer leads, or has tables of a higher epoch.
-func (m *Manager) checkAnswer(peer string, a syncer.Answer, r storageclient.Role) error {
+// checkPeerNotAhead returns an error where a peer leads, or has tables of a higher epoch.
+func (m *Manager) checkPeerNotAhead(peer string, a syncer.PeerStatus, r storageclient.Role) error {
 	if a.Leading && a.Epoch > r.Epoch {
-		m.supersede(a.Epoch)
+		m.yieldToEpoch(a.Epoch)
 	}
 	if a.Leading && a.Epoch >= r.Epoch {
 		return ErrAnotherMaster.With("peer", peer).With("epoch", a.Epoch).With("own", r.Epoch)
 	}
-	for k, v := range a.Differing {
+	for k, v := range a.DifferingVersions {
 		if v.State > r.Epoch { // a join would make changes here under that higher epoch
-			m.supersede(v.State)
+			m.yieldToEpoch(v.State)
 			return ErrSuperseded.With("peer", peer).With("kind", k).With("epoch", r.Epoch).With("table_epoch", v.State)
 		}
 	}
 	return nil
 }
 
-// takeLateOffsets adopts a peer's offsets while this node accepts writes, and reports whether that has worked.
-func (m *Manager) takeLateOffsets(ctx context.Context, peer string, r storageclient.Role) bool {
+// adoptLatePeerOffsets adopts a peer's offsets while this node accepts writes, and reports whether that has worked.
+func (m *Manager) adoptLatePeerOffsets(ctx context.Context, peer string, r storageclient.Role) bool {
 	var pulled []peerOffsets
-	a, err := m.peers.Ask(ctx, peer, false)
+	a, err := m.peers.AskStatus(ctx, peer, false)
 	if err == nil {
 		pulled, err = m.mergePeerTables(ctx, peer, a, r, true)
 	}
@@ -153,19 +153,19 @@ func (m *Manager) takeLateOffsets(ctx context.Context, peer string, r storagecli
 	switch {
 	case err == nil, ctx.Err() != nil:
 	case errors.Is(err, ErrAnotherMaster):
-		m.o.Log.Warn("a peer leads too", slog.String("peer", peer), slog.Any("error", err))
+		m.opts.Log.Warn("a peer leads too", slog.String("peer", peer), slog.Any("error", err))
 	default:
-		m.o.Log.Debug("a peer did not respond", slog.String("peer", peer), slog.Any("error", err))
+		m.opts.Log.Debug("a peer did not respond", slog.String("peer", peer), slog.Any("error", err))
 	}
 	return err == nil
 }
 
 // IsPeer reports whether an address belongs to a configured peer.
-func (m *Manager) IsPeer(addr string) bool { return slices.Contains(m.o.Peers, addr) }
+func (m *Manager) IsPeer(addr string) bool { return slices.Contains(m.opts.Peers, addr) }
 
 // PollSoon schedules a poll of a configured peer whose offsets differ from the local ones. Other callers are ignored.
 func (m *Manager) PollSoon(peer string) {
 	if m.IsPeer(peer) {
-		m.poll.AskAgain(peer)
+		m.peerPoll.AskAgain(peer)
 	}
 }

@@ -19,8 +19,8 @@ func TestAStandbyIgnoresTheTablesOfTheNodesThatItHasReplaced(t *testing.T) {
 		"a peer that has yet to restart":  {5, 4, false, false},
 	} {
 		log := make(epochs.History, 1)
-		a := syncer.Answer{Epoch: tc.peers, PollsCaller: tc.listed, Histories: []epochs.History{log}}
-		if got := isOfOldSite(a, storageclient.Role{Master: true, Epoch: tc.own, History: log}); got != tc.ignore {
+		a := syncer.PeerStatus{Epoch: tc.peers, ListsUsAsPeer: tc.listed, Histories: []epochs.History{log}}
+		if got := isPeerOfReplacedSite(a, storageclient.Role{Master: true, Epoch: tc.own, History: log}); got != tc.ignore {
 			t.Errorf("%s: ignored: %t", name, got)
 		}
 	}

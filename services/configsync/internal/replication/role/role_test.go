@@ -30,8 +30,8 @@ type node struct {
 	mu       sync.Mutex
 	role     storageclient.Role
 	changed  *watermark.Mark
-	flush    func() error                                 // of the tables
-	ask      func(takingOver bool) (syncer.Answer, error) // the peer
+	flush    func() error                                     // of the tables
+	ask      func(takingOver bool) (syncer.PeerStatus, error) // the peer
 	epochs   fakeEpochStore
 	queues   Queues
 	followed chan struct{} // what a slave still does at its end
@@ -63,14 +63,14 @@ func (fakeTables) Fault() error                       { return nil }
 func (t fakeTables) Resign()                          { t.n.resigned = true }
 func (fakeTables) Lead(context.Context, int64) error  { return nil }
 
-func (fakeTables) Inherited(entry.Kind) bool                           { return false }
-func (fakeTables) LowerState(context.Context, entry.Kind, int64) error { return nil }
+func (fakeTables) HasForeignEpoch(entry.Kind) bool                     { return false }
+func (fakeTables) LowerEpoch(context.Context, entry.Kind, int64) error { return nil }
 
 func (fakeTables) Join(context.Context, *table.Table) (table.Report, error) {
 	return table.Report{}, nil
 }
 
-func (fakeTables) Adopt(context.Context, entry.Kind, int64, table.Source, []table.Source) (int, error) {
+func (fakeTables) Adopt(context.Context, entry.Kind, int64, table.OffsetSource, []table.OffsetSource) (int, error) {
 	return 0, nil
 }
 
@@ -83,15 +83,15 @@ func (t fakeTables) Flush(context.Context) error {
 
 type fakePeers struct{ n *node }
 
-func (p fakePeers) Ask(_ context.Context, _ string, takingOver bool) (syncer.Answer, error) {
+func (p fakePeers) AskStatus(_ context.Context, _ string, takingOver bool) (syncer.PeerStatus, error) {
 	if p.n.ask == nil {
-		return syncer.Answer{}, nil
+		return syncer.PeerStatus{}, nil
 	}
 	return p.n.ask(takingOver)
 }
 
-func (fakePeers) Probe(context.Context, string) syncer.Probe { return syncer.Probe{} }
-func (fakePeers) FollowedEpoch() int64                       { return 0 }
+func (fakePeers) Probe(context.Context, string) syncer.ProbeResult { return syncer.ProbeResult{} }
+func (fakePeers) FollowedEpoch() int64                             { return 0 }
 
 func (fakePeers) Pull(_ context.Context, _ string, k entry.Kind) (*table.Table, error) {
 	return table.New(k), nil
@@ -162,13 +162,13 @@ func TestPromiseAwaitsTheMastersChanges(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var n node
 			var late atomic.Bool
-			n.ask = func(takingOver bool) (syncer.Answer, error) {
+			n.ask = func(takingOver bool) (syncer.PeerStatus, error) {
 				if !takingOver && late.Load() {
-					return syncer.Answer{
-						Epoch: 5, Differing: map[entry.Kind]entry.Version{entry.ConsumerOffsets: {State: 5}},
+					return syncer.PeerStatus{
+						Epoch: 5, DifferingVersions: map[entry.Kind]entry.Version{entry.ConsumerOffsets: {State: 5}},
 					}, nil
 				}
-				return syncer.Answer{}, errdefs.New(errdefs.Unavailable, "UNREACHABLE", "by the test")
+				return syncer.PeerStatus{}, errdefs.New(errdefs.Unavailable, "UNREACHABLE", "by the test")
 			}
 			n.run(t, storageclient.Role{Master: true, Epoch: 4})
 			if err := n.LeadCount().Wait(t.Context(), 1); err != nil {
@@ -178,7 +178,7 @@ func TestPromiseAwaitsTheMastersChanges(t *testing.T) {
 				t.Fatal(err)
 			}
 			late.Store(known)
-			for known && n.refusal.Load() == nil {
+			for known && n.writeRefusal.Load() == nil {
 				<-time.After(time.Millisecond)
 			}
 			for range 2 {
@@ -253,8 +253,8 @@ func TestPromiseHoldsAfterRestart(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-n.promise(t, 5)
-		again := node{epochs: n.epochs, ask: func(bool) (syncer.Answer, error) {
-			return syncer.Answer{}, errdefs.New(errdefs.Unavailable, "UNREACHABLE", "by the test")
+		again := node{epochs: n.epochs, ask: func(bool) (syncer.PeerStatus, error) {
+			return syncer.PeerStatus{}, errdefs.New(errdefs.Unavailable, "UNREACHABLE", "by the test")
 		}}
 		again.run(t, before)
 		<-time.After(time.Minute)
@@ -314,10 +314,10 @@ func TestPromiseKeepsAHigherEpoch(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		var n node
 		asked := 0
-		n.ask = func(bool) (syncer.Answer, error) {
+		n.ask = func(bool) (syncer.PeerStatus, error) {
 			asked++
 			<-time.After(500 * time.Millisecond)
-			return syncer.Answer{}, nil
+			return syncer.PeerStatus{}, nil
 		}
 		n.run(t, storageclient.Role{Master: true, Epoch: 5})
 		synctest.Wait()
@@ -333,8 +333,8 @@ func TestPromiseKeepsAHigherEpoch(t *testing.T) {
 func TestAPeersFaultIsNotTheOwn(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		var n node
-		n.ask = func(bool) (syncer.Answer, error) {
-			return syncer.Answer{}, errdefs.New(errdefs.Unavailable, "REGISTRY_FAULTED", "the disk failed, nothing is saved any more")
+		n.ask = func(bool) (syncer.PeerStatus, error) {
+			return syncer.PeerStatus{}, errdefs.New(errdefs.Unavailable, "REGISTRY_FAULTED", "the disk failed, nothing is saved any more")
 		}
 		n.run(t, storageclient.Role{Master: true, Epoch: 5})
 		<-time.After(2 * time.Second)

@@ -45,7 +45,7 @@ func TestANodeThatRefusesChangesIsNotShownAsWritable(t *testing.T) {
 	}
 	defer n.Leave()
 	n.become(storageclient.Role{Epoch: 5})
-	for n.refusal.Load() == nil {
+	for n.writeRefusal.Load() == nil {
 		<-time.After(time.Millisecond)
 	}
 	if st := n.State(); st.Writable || st.Reason != reasonSlave || st.MasterAddress != "" {
@@ -71,7 +71,7 @@ func TestTheStoragesFirstAnswerIsNotOverwritten(t *testing.T) {
 		synctest.Wait()
 		close(goOn)
 		synctest.Wait()
-		if st, err := n.State(), n.Serves(t.Context()); st.Reason != reasonSlave || err != nil {
+		if st, err := n.State(), n.CheckReadable(t.Context()); st.Reason != reasonSlave || err != nil {
 			t.Errorf("the reason is %s, and reads get %v", st.Reason, err)
 		}
 	})

@@ -18,17 +18,17 @@ const maxTracedTakeover = 30 * time.Second
 
 // takeoverTrace has the spans of one takeover. The first attempt shows its steps, and all others share one span.
 type takeoverTrace struct {
-	tracer   tabletrace.Tracer
-	began    time.Time
-	attempts int
-	span     trace.Span
-	retries  trace.Span // It is nil until an attempt has failed.
+	tracer    tabletrace.Tracer
+	began     time.Time
+	attempts  int
+	span      trace.Span
+	retrySpan trace.Span // It is nil until an attempt has failed.
 }
 
 // traceTakeover starts the span of a takeover, within the storage's trace of the change of the master if it has one.
 func (m *Manager) traceTakeover(ctx context.Context, r storageclient.Role) *takeoverTrace {
-	t := &takeoverTrace{tracer: m.o.Tracer, began: time.Now()}
-	ctx, t.span = t.tracer.EventSince(tracing.WithParent(ctx, r.Succession.GetTraceParent()), t.began,
+	t := &takeoverTrace{tracer: m.opts.Tracer, began: time.Now()}
+	ctx, t.span = t.tracer.StartEventAt(tracing.WithParent(ctx, r.Succession.GetTraceParent()), t.began,
 		"config sync takeover", attribute.Int64("tandem.epoch", r.Epoch))
 	m.takeoverSpan.Store(new(tracing.Parent(ctx)))
 	return t
@@ -42,20 +42,20 @@ func (m *Manager) ClaimTakeoverSpan() string {
 	return ""
 }
 
-// attempt returns the context for the next attempt.
-func (t *takeoverTrace) attempt(ctx context.Context) context.Context {
+// beginAttempt returns the context for the next attempt.
+func (t *takeoverTrace) beginAttempt(ctx context.Context) context.Context {
 	if t.attempts++; t.attempts > 1 {
 		return ctx
 	}
 	return trace.ContextWithSpan(ctx, t.span)
 }
 
-// retry records that an attempt has failed, and that another one follows.
-func (t *takeoverTrace) retry(ctx context.Context, err error) {
-	if t.retries == nil {
-		_, t.retries = t.tracer.Step(trace.ContextWithSpan(ctx, t.span), "retry takeover")
+// recordRetry records that an attempt has failed, and that another one follows.
+func (t *takeoverTrace) recordRetry(ctx context.Context, err error) {
+	if t.retrySpan == nil {
+		_, t.retrySpan = t.tracer.StartStep(trace.ContextWithSpan(ctx, t.span), "retry takeover")
 	}
-	t.retries.SetAttributes(attribute.String("tandem.config.reason", reasonOf(err)))
+	t.retrySpan.SetAttributes(attribute.String("tandem.config.reason", reasonOf(err)))
 	if time.Since(t.began) > maxTracedTakeover {
 		t.end(err)
 	}
@@ -63,19 +63,19 @@ func (t *takeoverTrace) retry(ctx context.Context, err error) {
 
 // end ends the spans. Only its first call has an effect.
 func (t *takeoverTrace) end(err error) {
-	if t.retries != nil {
-		tracing.End(t.retries, err)
+	if t.retrySpan != nil {
+		tracing.End(t.retrySpan, err)
 	}
 	t.span.SetAttributes(tabletrace.AttemptsKey.Int(t.attempts))
 	tracing.End(t.span, err)
 }
 
 // askForPromise tells a peer that this node is about to lead. Only a call that the peer answers gets a span.
-func (m *Manager) askForPromise(ctx context.Context, peer string) (syncer.Answer, error) {
+func (m *Manager) askForPromise(ctx context.Context, peer string) (syncer.PeerStatus, error) {
 	began := time.Now()
-	a, err := m.peers.Ask(tracing.Untraced(ctx), peer, true)
+	a, err := m.peers.AskStatus(tracing.Untraced(ctx), peer, true)
 	if err == nil {
-		_, span := m.o.Tracer.StepSince(ctx, began, "ask for promise")
+		_, span := m.opts.Tracer.StartStepAt(ctx, began, "ask for promise")
 		span.End()
 	}
 	return a, err
@@ -83,7 +83,7 @@ func (m *Manager) askForPromise(ctx context.Context, peer string) (syncer.Answer
 
 // traceStep runs a step of the takeover within a span.
 func (m *Manager) traceStep(ctx context.Context, name string, run func(context.Context) error) error {
-	ctx, span := m.o.Tracer.Step(ctx, name)
+	ctx, span := m.opts.Tracer.StartStep(ctx, name)
 	err := run(ctx)
 	tracing.End(span, err)
 	return err

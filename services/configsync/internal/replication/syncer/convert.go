@@ -93,7 +93,7 @@ func ChangesToProto(changes []tabletrace.Change, sent time.Time) *configsyncv1.T
 	out := &configsyncv1.TransferTrace{SendTime: timestamppb.New(sent)}
 	for _, c := range changes {
 		out.Changes = append(out.Changes,
-			&configsyncv1.TransferTrace_Change{TraceParent: c.Parent, Version: VersionToProto(c.Version), Entry: c.Entry})
+			&configsyncv1.TransferTrace_Change{TraceParent: c.TraceParent, Version: VersionToProto(c.Version), Entry: c.EntryKey})
 	}
 	return out
 }
@@ -103,7 +103,7 @@ func changesFromProto(t *configsyncv1.TransferTrace) []tabletrace.Change {
 	out := make([]tabletrace.Change, min(len(t.GetChanges()), tabletrace.MaxChanges))
 	for i, c := range t.GetChanges()[:len(out)] {
 		out[i] = tabletrace.Change{
-			Parent: c.GetTraceParent(), Version: VersionFromProto(c.GetVersion()), Entry: c.GetEntry(),
+			TraceParent: c.GetTraceParent(), Version: VersionFromProto(c.GetVersion()), EntryKey: c.GetEntry(),
 		}
 	}
 	return out

@@ -26,31 +26,31 @@ const (
 	longSilence = 2 * time.Second
 )
 
-// reply is the result of asking one peer.
-type reply struct {
+// peerReply is the result of asking one peer.
+type peerReply struct {
 	addr   string
-	answer Answer
+	answer PeerStatus
 	err    error
 }
 
 // findMaster asks the peers who leads until one does, and returns the one of the highest epoch. It fails when ctx ends
 // or the tables fail for good. A silent peer delays nothing: its call stays open while the others are asked again.
-func (s *Syncer) findMaster(ctx context.Context) (string, Answer, error) {
+func (s *Syncer) findMaster(ctx context.Context) (string, PeerStatus, error) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	found := make(chan struct{})
 	defer close(found)
-	replies, asking := make(chan reply), map[string]bool{}
+	replies, asking := make(chan peerReply), map[string]bool{}
 	for pause := (backoff.Backoff{Min: firstPause, Max: findPause}); ; {
-		for _, addr := range slices.Concat(s.o.Peers, s.o.UpstreamSite()) {
+		for _, addr := range slices.Concat(s.opts.Peers, s.opts.UpstreamSiteNodes()) {
 			if !asking[addr] {
 				asking[addr] = true
 				calls.Go(func() {
-					a, err := s.Ask(ctx, addr, false)
+					a, err := s.AskStatus(ctx, addr, false)
 					select {
-					case replies <- reply{addr, a, err}:
+					case replies <- peerReply{addr, a, err}:
 					case <-found:
 					}
 				})
@@ -60,19 +60,19 @@ func (s *Syncer) findMaster(ctx context.Context) (string, Answer, error) {
 		if err == nil || ctx.Err() != nil || s.tables.Fault() != nil {
 			return best.addr, best.answer, err
 		}
-		for _, k := range s.kinds {
-			k.Failed(err)
+		for _, k := range s.tableStates {
+			k.RecordFailure(err)
 		}
 		if !pause.Wait(ctx) {
-			return "", Answer{}, ctx.Err()
+			return "", PeerStatus{}, ctx.Err()
 		}
 	}
 }
 
 // collectReplies returns the replies that come up to stragglerWait after the first, and removes their peers from
 // asking. It returns earlier when a switch has added the other site to the nodes that may lead.
-func (s *Syncer) collectReplies(replies <-chan reply, asking map[string]bool) []reply {
-	var out []reply
+func (s *Syncer) collectReplies(replies <-chan peerReply, asking map[string]bool) []peerReply {
+	var out []peerReply
 	var enough <-chan time.Time
 	for len(asking) > 0 {
 		select {
@@ -83,7 +83,7 @@ func (s *Syncer) collectReplies(replies <-chan reply, asking map[string]bool) []
 				enough = time.After(stragglerWait)
 			}
 		case <-time.After(findPause):
-			if slices.ContainsFunc(s.o.UpstreamSite(), func(addr string) bool { return !asking[addr] }) {
+			if slices.ContainsFunc(s.opts.UpstreamSiteNodes(), func(addr string) bool { return !asking[addr] }) {
 				return out
 			}
 		case <-enough:
@@ -94,8 +94,8 @@ func (s *Syncer) collectReplies(replies <-chan reply, asking map[string]bool) []
 }
 
 // chooseMaster returns the reply of the master of the highest epoch, or ErrNoMaster.
-func (s *Syncer) chooseMaster(replies []reply) (reply, error) {
-	var best reply
+func (s *Syncer) chooseMaster(replies []peerReply) (peerReply, error) {
+	var best peerReply
 	var errs []error
 	for _, r := range replies {
 		switch {
@@ -113,8 +113,8 @@ func (s *Syncer) chooseMaster(replies []reply) (reply, error) {
 	return best, nil
 }
 
-// Probe says whether a peer is alive. If neither Responded nor Unreachable is set, the call timed out or failed.
-type Probe struct {
+// ProbeResult says whether a peer is alive. If neither Responded nor Unreachable is set, the call timed out or failed.
+type ProbeResult struct {
 	Responded   bool
 	Unreachable bool // there is no connection to it
 	Leading     bool
@@ -122,24 +122,24 @@ type Probe struct {
 }
 
 // Probe asks a peer for the versions of its topics and groups, whatever its role. It changes nothing there.
-func (s *Syncer) Probe(ctx context.Context, addr string) Probe {
+func (s *Syncer) Probe(ctx context.Context, addr string) ProbeResult {
 	s.recordProbe(addr)
 	client, err := s.dial(addr)
 	if err != nil {
-		return Probe{Unreachable: true}
+		return ProbeResult{Unreachable: true}
 	}
-	if s.o.IsReachable != nil && !s.o.IsReachable(ctx, addr) {
-		return Probe{Unreachable: true}
+	if s.opts.IsReachable != nil && !s.opts.IsReachable(ctx, addr) {
+		return ProbeResult{Unreachable: true}
 	}
-	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), s.o.Timeout)
+	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), s.opts.Timeout)
 	defer cancel()
-	versions := s.versions([]entry.Kind{entry.Topics, entry.Groups})
-	resp, err := client.Check(ctx, &configsyncv1.CheckRequest{Caller: s.caller(true), Versions: versions})
+	versions := s.localVersions([]entry.Kind{entry.Topics, entry.Groups})
+	resp, err := client.Check(ctx, &configsyncv1.CheckRequest{Caller: s.identity(true), Versions: versions})
 	if err != nil {
-		return Probe{Unreachable: errdefs.ReasonOf(err) == grpcx.ReasonUnreachable}
+		return ProbeResult{Unreachable: errdefs.ReasonOf(err) == grpcx.ReasonUnreachable}
 	}
 	s.recordResponse(addr)
-	p := Probe{Responded: true, Leading: resp.GetLeading(), Versions: map[entry.Kind]entry.Version{}}
+	p := ProbeResult{Responded: true, Leading: resp.GetLeading(), Versions: map[entry.Kind]entry.Version{}}
 	for _, c := range resp.GetKinds() {
 		if k, err := KindFromProto("kind", c.GetKind()); err == nil {
 			p.Versions[k] = VersionFromProto(c.GetVersion().GetDataVersion())

@@ -15,27 +15,27 @@ import (
 // These bound the pause between two questions whether the storage has caught up with a transfer.
 const firstLogPause, longestLogPause = 2 * time.Millisecond, 100 * time.Millisecond
 
-// awaitLog waits until the storage has the log that a transfer of offsets relies on. Otherwise a forced promotion could
+// awaitStorageCatchUp waits until the storage has the log that a transfer of offsets relies on. Otherwise a forced promotion could
 // leave a group past a failed message whose retry or dead letter is lost. Later transfers wait in the stream, each with
 // its own end, so the offsets keep pace with a log that is steadily late.
 //
 // ownEpoch is the epoch of the local offsets. If that is of an earlier generation, they are replaced at once, because
 // the storage may be giving up the log in which they count. A node without any offsets does not wait either: after a
 // forced promotion all groups would count as new, and could skip their entire backlog.
-func (se *session) awaitLog(ctx context.Context, ownEpoch int64, h *configsyncv1.TransferHeader) error {
+func (se *session) awaitStorageCatchUp(ctx context.Context, ownEpoch int64, h *configsyncv1.TransferHeader) error {
 	isOutdated := ownEpoch <= 0 || epochs.GenerationOf(ownEpoch) < epochs.GenerationOf(h.GetEpoch())
-	if h.GetLogEnd() == 0 || se.s.o.HasLog == nil || se.history == nil || isOutdated {
+	if h.GetLogEnd() == 0 || se.syncer.opts.HasLog == nil || se.epochHistory == nil || isOutdated {
 		return nil
 	}
-	if h.GetEpoch() != se.history.Last().Epoch { // The same node leads in another epoch.
+	if h.GetEpoch() != se.epochHistory.Last().Epoch { // The same node leads in another epoch.
 		return errMasterGone
 	}
-	se.isPacedByLog.Store(true)
-	defer se.awaitsLog.Store(false)
+	se.offsetsWaitForLog.Store(true)
+	defer se.waitsForStorage.Store(false)
 	pause := backoff.Backoff{Min: firstLogPause, Max: longestLogPause}
-	for !se.s.o.HasLog(ctx, se.history, h.GetLogEnd()) {
-		se.awaitsLog.Store(true)
-		se.s.kinds[entry.ConsumerOffsets].Waiting()
+	for !se.syncer.opts.HasLog(ctx, se.epochHistory, h.GetLogEnd()) {
+		se.waitsForStorage.Store(true)
+		se.syncer.tableStates[entry.ConsumerOffsets].RecordWaiting()
 		if !pause.Wait(ctx) {
 			return ctx.Err()
 		}
@@ -46,27 +46,27 @@ func (se *session) awaitLog(ctx context.Context, ownEpoch int64, h *configsyncv1
 // mustSkipOffsets reports whether a round must not fetch the consumer offsets. The newest offsets would wait the
 // longest for the log, and would hold up both the earlier transfers and the rounds.
 func (se *session) mustSkipOffsets(c *configsyncv1.KindCheck) bool {
-	return se.awaitsLog.Load() || se.isPacedByLog.Load() && c.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_CHANGED
+	return se.waitsForStorage.Load() || se.offsetsWaitForLog.Load() && c.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_CHANGED
 }
 
 // merge applies a transfer. A table of offsets enters the master's epoch only when none of its offsets is ahead of the
 // master's: those may count truncated messages, and the table's version is what says in which log they count.
 func (se *session) merge(ctx context.Context, d *table.Delta) (table.Report, error) {
-	tables := se.s.tables
+	tables := se.syncer.tables
 	own := tables.Snapshot(d.Kind).Version().State
 	if !d.Kind.HasOffsets() {
 		// The table of a new generation replaces the local one even if it is empty. Only a storage's epochs have
 		// generations: a master without a storage may take its epoch from the clock.
-		isNewGeneration := se.history != nil && epochs.GenerationOf(d.To.State) > epochs.GenerationOf(own)
+		isNewGeneration := se.epochHistory != nil && epochs.GenerationOf(d.To.State) > epochs.GenerationOf(own)
 		return tables.Follow(ctx, d, table.FollowOptions{Force: d.Full && isNewGeneration})
 	}
-	if se.history == nil || d.To.State <= own {
+	if se.epochHistory == nil || d.To.State <= own {
 		return tables.Follow(ctx, d, table.FollowOptions{})
 	}
-	if d.To.State != se.history.Last().Epoch { // the same node leads in another epoch
+	if d.To.State != se.epochHistory.Last().Epoch { // the same node leads in another epoch
 		return table.Report{}, errMasterGone
 	}
-	if err := se.s.o.SaveHistory(se.history); err != nil {
+	if err := se.syncer.opts.SaveHistory(se.epochHistory); err != nil {
 		return table.Report{}, err
 	}
 	if !se.isMastersPeer {
@@ -75,9 +75,9 @@ func (se *session) merge(ctx context.Context, d *table.Delta) (table.Report, err
 	broken := tables.CheckComplete(d.Kind) != nil // The master cannot pull a broken table.
 	report, err := tables.Follow(ctx, d, table.FollowOptions{RefuseIfAhead: true, Force: broken})
 	if errors.Is(err, table.ErrAhead) {
-		ctx, cancel := context.WithTimeout(ctx, se.s.o.Timeout)
+		ctx, cancel := context.WithTimeout(ctx, se.syncer.opts.Timeout)
 		defer cancel()
-		req := &configsyncv1.CheckRequest{Caller: se.s.caller(false), OffsetsAhead: true}
+		req := &configsyncv1.CheckRequest{Caller: se.syncer.identity(false), OffsetsAhead: true}
 		if _, err := se.client.Check(ctx, req); err != nil {
 			return report, err
 		}
@@ -88,7 +88,7 @@ func (se *session) merge(ctx context.Context, d *table.Delta) (table.Report, err
 // replaceOffsets lets a node of another site enter the master's epoch. No master takes or lowers the offsets that are
 // ahead here, so they are given up: after a promotion of this node they would skip messages.
 func (se *session) replaceOffsets(ctx context.Context, d *table.Delta) (table.Report, error) {
-	report, err := se.s.tables.Follow(ctx, d, table.FollowOptions{RefuseIfAhead: !d.Full, Force: d.Full})
+	report, err := se.syncer.tables.Follow(ctx, d, table.FollowOptions{RefuseIfAhead: !d.Full, Force: d.Full})
 	if errors.Is(err, table.ErrAhead) {
 		err = table.ErrOtherContent.With("kind", d.Kind) // The caller then asks for the full table.
 	}

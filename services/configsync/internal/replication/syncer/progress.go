@@ -29,8 +29,8 @@ type Progress struct {
 	InSync                   bool
 	LastSuccess, LastFailure time.Time
 	LastError                error // nil if nothing has failed since the last success
-	// Refused counts the refused answers by reason, and Rounds counts all answers by result.
-	Refused, Rounds map[string]int64
+	// RefusedByReason counts the refused answers by reason, and Rounds counts all answers by result.
+	RefusedByReason, RoundsByResult map[string]int64
 }
 
 // ProgressTracker is the progress of one table. The zero value is ready; it is safe for concurrent use.
@@ -39,46 +39,46 @@ type ProgressTracker struct {
 	progress Progress
 }
 
-// Succeeded records an answer that was applied, and reports whether it ends a failure.
-func (t *ProgressTracker) Succeeded(result string) bool {
+// RecordSuccess records an answer that was applied, and reports whether it ends a failure.
+func (t *ProgressTracker) RecordSuccess(result string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	failed := t.progress.LastError != nil
 	t.progress.InSync, t.progress.LastError, t.progress.LastSuccess = true, nil, time.Now()
-	increment(&t.progress.Rounds, result)
+	increment(&t.progress.RoundsByResult, result)
 	return failed
 }
 
-// Failed records an answer that was refused or did not come, and reports whether the failure or its reason is new.
-func (t *ProgressTracker) Failed(err error) bool {
+// RecordFailure records an answer that was refused or did not come, and reports whether the failure or its reason is new.
+func (t *ProgressTracker) RecordFailure(err error) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	news := t.progress.LastError == nil || reasonLabel(t.progress.LastError) != reasonLabel(err)
 	t.progress.InSync, t.progress.LastError, t.progress.LastFailure = false, err, time.Now()
-	increment(&t.progress.Rounds, "failed")
-	increment(&t.progress.Refused, reasonLabel(err))
+	increment(&t.progress.RoundsByResult, "failed")
+	increment(&t.progress.RefusedByReason, reasonLabel(err))
 	return news
 }
 
-// Detached records that the master is not followed any more: its answers say nothing of the next one's table.
-func (t *ProgressTracker) Detached() {
+// RecordMasterLost records that the master is not followed any more: its answers say nothing of the next one's table.
+func (t *ProgressTracker) RecordMasterLost() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.progress.InSync = false
 }
 
-// Waiting records an answer that has come, and cannot be taken yet. An earlier failure is over.
-func (t *ProgressTracker) Waiting() {
+// RecordWaiting records an answer that has come, and cannot be taken yet. An earlier failure is over.
+func (t *ProgressTracker) RecordWaiting() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.progress.InSync, t.progress.LastError = false, nil
 }
 
-// Refused records a part of an answer that was not taken.
-func (t *ProgressTracker) Refused(reason string) {
+// RecordRefusal records a part of an answer that was not taken.
+func (t *ProgressTracker) RecordRefusal(reason string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	increment(&t.progress.Refused, reason)
+	increment(&t.progress.RefusedByReason, reason)
 }
 
 // State returns a copy of the progress.
@@ -86,7 +86,7 @@ func (t *ProgressTracker) State() Progress {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	st := t.progress
-	st.Refused, st.Rounds = maps.Clone(st.Refused), maps.Clone(st.Rounds)
+	st.RefusedByReason, st.RoundsByResult = maps.Clone(st.RefusedByReason), maps.Clone(st.RoundsByResult)
 	return st
 }
 
@@ -137,17 +137,17 @@ func (k *tableState) recordMismatch(v entry.Version, sum uint64) bool {
 }
 
 // State returns the replication status of one table.
-func (s *Syncer) State(k entry.Kind) Progress { return s.kinds[k].State() }
+func (s *Syncer) State(k entry.Kind) Progress { return s.tableStates[k].State() }
 
 // registerMetrics registers the metrics of the tables' progress.
 func (s *Syncer) registerMetrics(meter metric.Meter) {
 	if meter == nil {
 		return
 	}
-	RegisterCounter(meter, s.o.Log, "tandem.configsync.sync.rounds", "Answers of the master by result.", "result",
-		func(k entry.Kind) map[string]int64 { return s.State(k).Rounds })
-	RegisterCounter(meter, s.o.Log, "tandem.configsync.sync.refused", "Answers that were not taken, by reason.", "reason",
-		func(k entry.Kind) map[string]int64 { return s.State(k).Refused })
+	RegisterCounter(meter, s.opts.Log, "tandem.configsync.sync.rounds", "Answers of the master by result.", "result",
+		func(k entry.Kind) map[string]int64 { return s.State(k).RoundsByResult })
+	RegisterCounter(meter, s.opts.Log, "tandem.configsync.sync.refused", "Answers that were not taken, by reason.", "reason",
+		func(k entry.Kind) map[string]int64 { return s.State(k).RefusedByReason })
 	_, err := meter.Float64ObservableGauge("tandem.configsync.sync.age", metric.WithUnit("s"),
 		metric.WithDescription("Time since the last answer that was taken."),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
@@ -159,6 +159,6 @@ func (s *Syncer) registerMetrics(meter metric.Meter) {
 			return nil
 		}))
 	if err != nil {
-		s.o.Log.Error("metric not registered", slog.Any("error", err))
+		s.opts.Log.Error("metric not registered", slog.Any("error", err))
 	}
 }

@@ -20,28 +20,28 @@ import (
 
 // session is the period in which a slave follows one master.
 type session struct {
-	s           *Syncer
+	syncer      *Syncer
 	master      string // the master's address
 	client      configsyncv1.ConfigSyncServiceClient
 	roundWanted syncx.Wakeup // a round is wanted soon
-	end         context.CancelCauseFunc
-	// history is the epoch history of the master's log. It is nil if the master has no storage.
-	history epochs.History
+	cancel      context.CancelCauseFunc
+	// epochHistory is the epoch history of the master's log. It is nil if the master has no storage.
+	epochHistory epochs.History
 	// isMastersPeer says that the master has this node among its peers, and takes the offsets that are ahead here.
 	isMastersPeer bool
-	// awaitsLog says that a transfer of consumer offsets is waiting for the storage.
-	awaitsLog atomic.Bool
-	// isPacedByLog says that such transfers may have to wait. Only the watch brings their changes then, in their order.
-	isPacedByLog atomic.Bool
+	// waitsForStorage says that a transfer of consumer offsets is waiting for the storage.
+	waitsForStorage atomic.Bool
+	// offsetsWaitForLog says that such transfers may have to wait. Only the watch brings their changes then, in their order.
+	offsetsWaitForLog atomic.Bool
 }
 
 func newSession(s *Syncer, master string, c configsyncv1.ConfigSyncServiceClient) *session {
-	return &session{s: s, master: master, client: c, roundWanted: syncx.NewWakeup()}
+	return &session{syncer: s, master: master, client: c, roundWanted: syncx.NewWakeup()}
 }
 
 // run follows the master until that stops leading or answering, or ctx ends. It always returns an error.
 func (se *session) run(ctx context.Context) error {
-	ctx, se.end = context.WithCancelCause(ctx)
+	ctx, se.cancel = context.WithCancelCause(ctx)
 	var all sync.WaitGroup
 	for _, k := range entry.Kinds() {
 		all.Go(func() { se.keepWatching(ctx, k) })
@@ -62,7 +62,7 @@ func endsSession(err error) bool {
 
 // keepWatching watches one table, and starts again with backoff after each failure.
 func (se *session) keepWatching(ctx context.Context, k entry.Kind) {
-	st, pause := se.s.kinds[k], backoff.Backoff{Min: firstPause, Max: se.s.o.Interval}
+	st, pause := se.syncer.tableStates[k], backoff.Backoff{Min: firstPause, Max: se.syncer.opts.Interval}
 	full := false
 	for ctx.Err() == nil {
 		took, err := se.watch(ctx, k, full)
@@ -70,7 +70,7 @@ func (se *session) keepWatching(ctx context.Context, k entry.Kind) {
 			return
 		}
 		if endsSession(err) {
-			se.end(err)
+			se.cancel(err)
 			return
 		}
 		if took {
@@ -82,7 +82,7 @@ func (se *session) keepWatching(ctx context.Context, k entry.Kind) {
 			full = false
 			continue // a round was faster; the next stream begins at what is here now
 		}
-		st.Failed(err)
+		st.RecordFailure(err)
 		if !pause.Wait(ctx) {
 			return
 		}
@@ -91,14 +91,14 @@ func (se *session) keepWatching(ctx context.Context, k entry.Kind) {
 
 // watch applies one transfer after the other until the stream ends, and reports whether it has applied any.
 func (se *session) watch(ctx context.Context, k entry.Kind, full bool) (took bool, err error) {
-	ctx, dog := newWatchdog(ctx, se.s.o.Timeout)
+	ctx, dog := newWatchdog(ctx, se.syncer.opts.Timeout)
 	defer dog.end()
-	req := &configsyncv1.WatchRequest{Caller: se.s.caller(false), Kind: KindToProto(k)}
+	req := &configsyncv1.WatchRequest{Caller: se.syncer.identity(false), Kind: KindToProto(k)}
 	if !full {
-		req.Have = se.s.localVersion(k)
+		req.Have = se.syncer.localVersion(k)
 	}
 	dog.start()
-	m := se.measure(k, full)
+	m := se.newTransferStats(k, full)
 	stream, err := se.client.Watch(ctx, req)
 	if err != nil {
 		return false, dog.cause(err)
@@ -110,15 +110,15 @@ func (se *session) watch(ctx context.Context, k entry.Kind, full bool) (took boo
 		}
 		took = true
 		dog.pause() // until the next change there is nothing to receive
-		m = se.measure(k, false)
-		m.pushed = true
+		m = se.newTransferStats(k, false)
+		m.pushedByMaster = true
 	}
 }
 
 // runRounds runs a round at every interval, and when one is wanted.
 func (se *session) runRounds(ctx context.Context) {
 	for {
-		d := se.s.o.Interval
+		d := se.syncer.opts.Interval
 		t := time.NewTimer(d - d/10 + rand.N(d/5+1))
 		select {
 		case <-t.C:
@@ -128,29 +128,29 @@ func (se *session) runRounds(ctx context.Context) {
 			return
 		}
 		t.Stop()
-		if err := se.round(ctx); endsSession(err) {
-			se.end(err)
+		if err := se.runRound(ctx); endsSession(err) {
+			se.cancel(err)
 			return
 		}
 	}
 }
 
-// round fetches the tables that differ. It returns an error about the master, and records a table's error in its
+// runRound fetches the tables that differ. It returns an error about the master, and records a table's error in its
 // progress.
-func (se *session) round(ctx context.Context) error {
-	cctx, cancel := context.WithTimeout(ctx, se.s.o.Timeout)
+func (se *session) runRound(ctx context.Context) error {
+	cctx, cancel := context.WithTimeout(ctx, se.syncer.opts.Timeout)
 	defer cancel()
 	asked := time.Now()
 	resp, err := se.client.Check(cctx, &configsyncv1.CheckRequest{
-		Caller: se.s.caller(false), Versions: se.s.versions(entry.Kinds()), Deltas: true,
+		Caller: se.syncer.identity(false), Versions: se.syncer.localVersions(entry.Kinds()), Deltas: true,
 	})
 	if err == nil {
-		err = se.s.checkEpoch(resp.GetEpoch())
+		err = se.syncer.checkEpoch(resp.GetEpoch())
 	}
 	if err != nil {
 		if ctx.Err() == nil {
-			for _, st := range se.s.kinds {
-				st.Failed(err)
+			for _, st := range se.syncer.tableStates {
+				st.RecordFailure(err)
 			}
 		}
 		return err
@@ -161,15 +161,15 @@ func (se *session) round(ctx context.Context) error {
 			func(c *configsyncv1.KindCheck) bool { return c.GetKind() == KindToProto(k) })
 		switch {
 		case i < 0:
-			se.s.kinds[k].Failed(errBadAnswer.With("kind", k).WithMsg("the master did not answer for this kind"))
+			se.syncer.tableStates[k].RecordFailure(errBadAnswer.With("kind", k).WithMsg("the master did not answer for this kind"))
 		case resp.GetKinds()[i].GetResult() == configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED:
-			se.s.kinds[k].Succeeded(ResultUnchanged)
+			se.syncer.tableStates[k].RecordSuccess(ResultUnchanged)
 		case k == entry.ConsumerOffsets && se.mustSkipOffsets(resp.GetKinds()[i]):
 		default:
 			all.Go(func() {
-				err := se.fetch(ctx, k, resp.GetKinds()[i], resp.GetEpoch(), asked)
+				err := se.syncTable(ctx, k, resp.GetKinds()[i], resp.GetEpoch(), asked)
 				if endsSession(err) && ctx.Err() == nil {
-					se.end(err)
+					se.cancel(err)
 				}
 			})
 		}
@@ -178,28 +178,28 @@ func (se *session) round(ctx context.Context) error {
 	return nil
 }
 
-// fetch brings one table up to date, after a Check that was sent at the time asked.
-func (se *session) fetch(
+// syncTable brings one table up to date, after a Check that was sent at the time asked.
+func (se *session) syncTable(
 	ctx context.Context, k entry.Kind, c *configsyncv1.KindCheck, epoch int64, asked time.Time,
 ) error {
-	st := se.s.kinds[k]
+	st := se.syncer.tableStates[k]
 	var err error
 	switch r := c.GetResult(); r {
 	case configsyncv1.CheckResult_CHECK_RESULT_CHANGED:
 		if err = se.applyInlineDelta(ctx, k, c, epoch, asked); errors.Is(err, table.ErrGap) {
-			err = se.transfer(ctx, k, se.s.localVersion(k))
+			err = se.fetchAndMerge(ctx, k, se.syncer.localVersion(k))
 		}
 		if errors.Is(err, table.ErrGap) || errors.Is(err, table.ErrOtherContent) {
-			err = se.transfer(ctx, k, nil)
+			err = se.fetchAndMerge(ctx, k, nil)
 		}
 	case configsyncv1.CheckResult_CHECK_RESULT_DIFFERENT:
-		switch own := se.s.tables.Snapshot(k); {
+		switch own := se.syncer.tables.Snapshot(k); {
 		case !k.HasOffsets():
 			err = table.ErrOtherContent.With("kind", k)
 		case st.recordMismatch(own.Version(), own.Sum()):
-			st.Succeeded(ResultUnchanged) // Local offsets are ahead, and the master fetches them.
+			st.RecordSuccess(ResultUnchanged) // Local offsets are ahead, and the master fetches them.
 		default:
-			err = se.transfer(ctx, k, nil)
+			err = se.fetchAndMerge(ctx, k, nil)
 		}
 	case configsyncv1.CheckResult_CHECK_RESULT_BROKEN:
 		err = errPeerTableBroken.With("kind", k)
@@ -207,7 +207,7 @@ func (se *session) fetch(
 		err = errBadAnswer.With("kind", k).With("result", r)
 	}
 	if err != nil && ctx.Err() == nil {
-		st.Failed(err)
+		st.RecordFailure(err)
 	}
 	return err
 }

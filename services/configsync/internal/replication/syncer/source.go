@@ -8,18 +8,18 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Source supplies the versions of a table to package replica. Every node shows only the tables that it has saved.
-func (s *Syncer) Source(k entry.Kind) replica.Source {
-	return replica.Source{
-		Local: func() replica.Version { return replicaVersion(TableVersionToProto(s.tables.Snapshot(k))) },
-		SavedAt: func(ctx context.Context, peer string, epoch int64) (replica.Version, error) {
+// VersionSource supplies the versions of a table to package replica. Every node shows only the tables that it has saved.
+func (s *Syncer) VersionSource(k entry.Kind) replica.VersionSource {
+	return replica.VersionSource{
+		LocalVersion: func() replica.Version { return replicaVersion(TableVersionToProto(s.tables.Snapshot(k))) },
+		PeerVersion: func(ctx context.Context, peer string, epoch int64) (replica.Version, error) {
 			client, err := s.dial(peer)
 			if err != nil {
 				return replica.Version{}, err
 			}
 			// The request has the zero version, because a peer names its own version only where the two differ.
 			resp, err := client.Check(ctx, &configsyncv1.CheckRequest{
-				Caller: s.caller(true), Versions: []*configsyncv1.TableVersion{{Kind: KindToProto(k)}},
+				Caller: s.identity(true), Versions: []*configsyncv1.TableVersion{{Kind: KindToProto(k)}},
 			})
 			switch {
 			case err != nil:

@@ -48,12 +48,12 @@ type Options struct {
 	Interval            time.Duration // the pause between two rounds (60 s)
 	Timeout             time.Duration // longest silence of a node that is asked (10 s)
 	LogID               *epochfile.LogID
-	// UpstreamSite returns the nodes of the other site while one of them may be followed. It may be nil.
-	UpstreamSite func() []string
+	// UpstreamSiteNodes returns the nodes of the other site while one of them may be followed. It may be nil.
+	UpstreamSiteNodes func() []string
 	// HasLog reports whether the node's storage has a master's log up to an end. It is nil without a storage.
 	HasLog func(ctx context.Context, master epochs.History, end int64) bool
-	// Epoch is the lowest epoch that may be followed.
-	Epoch func() int64
+	// MinEpoch is the lowest epoch that may be followed.
+	MinEpoch func() int64
 	// SaveHistory saves the history of a master's epoch. After epochfile.ErrConflict that master is not followed.
 	SaveHistory func(epochs.History) error
 	Log         *slog.Logger
@@ -63,16 +63,16 @@ type Options struct {
 
 // Syncer keeps the tables of a slave. Follow is for one goroutine at a time; the rest may be called concurrently.
 type Syncer struct {
-	o      Options
-	tables Tables
-	dial   Dial
-	kinds  map[entry.Kind]*tableState
-	spans  transferSpans
+	opts        Options
+	tables      Tables
+	dial        Dial
+	tableStates map[entry.Kind]*tableState
+	spans       transferSpans
 
 	followedEpoch atomic.Int64 // highest epoch of a master that was followed
 
 	mu           sync.Mutex // guards the following
-	master       string
+	masterAddr   string
 	session      *session  // nil without a master
 	masterLostAt time.Time // when the master of the last session was lost
 	// silentSince has, by peer, the start of the first probe since the peer's last response.
@@ -84,18 +84,18 @@ func New(o Options, t Tables, dial Dial) *Syncer {
 	o.Interval = cmp.Or(o.Interval, time.Minute)
 	o.Timeout = cmp.Or(o.Timeout, 10*time.Second)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	if o.Epoch == nil {
-		o.Epoch = func() int64 { return 0 }
+	if o.MinEpoch == nil {
+		o.MinEpoch = func() int64 { return 0 }
 	}
-	if o.UpstreamSite == nil {
-		o.UpstreamSite = func() []string { return nil }
+	if o.UpstreamSiteNodes == nil {
+		o.UpstreamSiteNodes = func() []string { return nil }
 	}
 	s := &Syncer{
-		o: o, tables: t, dial: dial, kinds: map[entry.Kind]*tableState{}, silentSince: map[string]time.Time{},
+		opts: o, tables: t, dial: dial, tableStates: map[entry.Kind]*tableState{}, silentSince: map[string]time.Time{},
 		spans: transferSpans{tracer: o.Tracer},
 	}
 	for _, k := range entry.Kinds() {
-		s.kinds[k] = &tableState{}
+		s.tableStates[k] = &tableState{}
 	}
 	s.registerMetrics(o.Meter)
 	return s
@@ -115,14 +115,14 @@ func (s *Syncer) Follow(ctx context.Context) error {
 	for {
 		addr, a, err := s.findMaster(ctx)
 		if err == nil {
-			err = s.follow(ctx, addr, a)
+			err = s.followMaster(ctx, addr, a)
 		}
 		if fault := s.tables.Fault(); fault != nil && ctx.Err() == nil {
 			return fault
 		}
 		if ctx.Err() == nil && err != nil {
-			for _, k := range s.kinds {
-				k.Failed(err)
+			for _, k := range s.tableStates {
+				k.RecordFailure(err)
 			}
 		}
 		if !pause.Wait(ctx) {
@@ -131,29 +131,29 @@ func (s *Syncer) Follow(ctx context.Context) error {
 	}
 }
 
-// follow holds a session with one master.
-func (s *Syncer) follow(ctx context.Context, addr string, a Answer) error {
+// followMaster holds a session with one master.
+func (s *Syncer) followMaster(ctx context.Context, addr string, a PeerStatus) error {
 	client, err := s.dial(addr)
 	if err != nil {
 		return err
 	}
 	se := newSession(s, addr, client)
-	se.history, se.isMastersPeer = epochs.Find(a.Histories, a.Epoch), a.PollsCaller
+	se.epochHistory, se.isMastersPeer = epochs.Find(a.Histories, a.Epoch), a.ListsUsAsPeer
 	if se.isMastersPeer {
-		if err := s.o.SaveHistory(se.history); errors.Is(err, epochfile.ErrConflict) {
+		if err := s.opts.SaveHistory(se.epochHistory); errors.Is(err, epochfile.ErrConflict) {
 			return err
 		} else if err != nil { // merge tries again before it needs the history.
-			s.o.Log.Debug("the master's lineage is not saved yet", slog.Any("error", err))
+			s.opts.Log.Debug("the master's lineage is not saved yet", slog.Any("error", err))
 		}
 	}
-	s.o.Log.Info("follows", slog.String("master", addr), slog.Int64("epoch", a.Epoch))
+	s.opts.Log.Info("follows", slog.String("master", addr), slog.Int64("epoch", a.Epoch))
 	s.followedEpoch.Store(max(s.followedEpoch.Load(), a.Epoch))
 	s.setSession(addr, se)
 	defer s.setSession("", nil)
 	err = se.run(ctx)
 	s.spans.endSession(ctx)
-	for _, k := range s.kinds {
-		k.Detached()
+	for _, k := range s.tableStates {
+		k.RecordMasterLost()
 	}
 	return err
 }
@@ -162,7 +162,7 @@ func (s *Syncer) setSession(master string, se *session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.masterLostAt = s.lastContact()
-	s.master, s.session = master, se
+	s.masterAddr, s.session = master, se
 	delete(s.silentSince, master)
 }
 
@@ -180,7 +180,7 @@ func (s *Syncer) lastContact() time.Time {
 	if s.session == nil {
 		return s.masterLostAt
 	}
-	if since, silent := s.silentSince[s.master]; silent {
+	if since, silent := s.silentSince[s.masterAddr]; silent {
 		return since
 	}
 	return time.Now()
@@ -200,7 +200,7 @@ func (s *Syncer) recordProbe(addr string) {
 func (s *Syncer) recordResponse(addr string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if addr == s.master && time.Since(s.lastContact()) >= longSilence {
+	if addr == s.masterAddr && time.Since(s.lastContact()) >= longSilence {
 		s.session.roundWanted.Send()
 	}
 	delete(s.silentSince, addr)
@@ -210,14 +210,14 @@ func (s *Syncer) recordResponse(addr string) {
 func (s *Syncer) Master() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.master
+	return s.masterAddr
 }
 
-// CurrentMaster is Master, but "" until this node has that master's consumer offsets. At a standby they may also be
+// MasterIfInSync is Master, but "" until this node has that master's consumer offsets. At a standby they may also be
 // waiting for the log, as its coordinator allows for snapshots that are ahead of the offsets.
-func (s *Syncer) CurrentMaster() string {
+func (s *Syncer) MasterIfInSync() string {
 	s.mu.Lock()
-	awaitsLog := s.session != nil && s.session.awaitsLog.Load()
+	awaitsLog := s.session != nil && s.session.waitsForStorage.Load()
 	s.mu.Unlock()
 	if !awaitsLog && !s.State(entry.ConsumerOffsets).InSync {
 		return ""
@@ -233,61 +233,61 @@ func (s *Syncer) FollowedEpoch() int64 {
 	return s.followedEpoch.Load()
 }
 
-// Round runs a round now and returns when it is over; ErrNoMaster without a master.
-func (s *Syncer) Round(ctx context.Context) error {
+// SyncNow runs a round now and returns when it is over; ErrNoMaster without a master.
+func (s *Syncer) SyncNow(ctx context.Context) error {
 	s.mu.Lock()
 	se := s.session
 	s.mu.Unlock()
 	if se == nil {
 		return ErrNoMaster
 	}
-	return se.round(ctx)
+	return se.runRound(ctx)
 }
 
-// Answer is a peer's role, and how its tables differ from the local ones.
-type Answer struct {
+// PeerStatus is a peer's role, and how its tables differ from the local ones.
+type PeerStatus struct {
 	Leading bool
 	Epoch   int64
-	// Differing has the peer's versions of the tables that differ from the local ones. Broken lists the peer's broken
+	// DifferingVersions has the peer's versions of the tables that differ from the local ones. Broken lists the peer's broken
 	// tables.
-	Differing map[entry.Kind]entry.Version
-	Broken    []entry.Kind
+	DifferingVersions map[entry.Kind]entry.Version
+	BrokenTables      []entry.Kind
 	// Histories has the histories of the epochs that the peer's offsets belong to, as far as it knows them.
-	Histories   []epochs.History
-	PollsCaller bool // The peer has this node among its peers.
+	Histories     []epochs.History
+	ListsUsAsPeer bool // The peer has this node among its peers.
 }
 
-// Ask compares tables with a peer, whatever its role. takingOver says that this node is about to lead, so a peer in a
+// AskStatus compares tables with a peer, whatever its role. takingOver says that this node is about to lead, so a peer in a
 // lower epoch stops taking changes.
-func (s *Syncer) Ask(ctx context.Context, addr string, takingOver bool) (Answer, error) {
+func (s *Syncer) AskStatus(ctx context.Context, addr string, takingOver bool) (PeerStatus, error) {
 	client, err := s.dial(addr)
 	if err != nil {
-		return Answer{}, err
+		return PeerStatus{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, s.opts.Timeout)
 	defer cancel()
-	caller := s.caller(true)
+	caller := s.identity(true)
 	caller.Opening = takingOver
-	resp, err := client.Check(ctx, &configsyncv1.CheckRequest{Caller: caller, Versions: s.versions(entry.Kinds())})
+	resp, err := client.Check(ctx, &configsyncv1.CheckRequest{Caller: caller, Versions: s.localVersions(entry.Kinds())})
 	if err != nil {
-		return Answer{}, err
+		return PeerStatus{}, err
 	}
-	a := Answer{Leading: resp.GetLeading(), Epoch: resp.GetEpoch(), Differing: map[entry.Kind]entry.Version{}}
-	a.Histories, a.PollsCaller = historiesFromProto(resp.GetLineages()), resp.GetPollsCaller()
+	a := PeerStatus{Leading: resp.GetLeading(), Epoch: resp.GetEpoch(), DifferingVersions: map[entry.Kind]entry.Version{}}
+	a.Histories, a.ListsUsAsPeer = historiesFromProto(resp.GetLineages()), resp.GetPollsCaller()
 	for _, c := range resp.GetKinds() {
 		switch k := entry.Kind(c.GetKind()); c.GetResult() {
 		case configsyncv1.CheckResult_CHECK_RESULT_BROKEN:
-			a.Broken = append(a.Broken, k)
+			a.BrokenTables = append(a.BrokenTables, k)
 		case configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED, configsyncv1.CheckResult_CHECK_RESULT_UNSPECIFIED:
 		default:
-			a.Differing[k] = VersionFromProto(c.GetVersion().GetDataVersion())
+			a.DifferingVersions[k] = VersionFromProto(c.GetVersion().GetDataVersion())
 		}
 	}
 	return a, nil
 }
 
 // Epoch is the highest epoch that this node knows of.
-func (s *Syncer) Epoch() int64 { return max(s.o.Epoch(), s.followedEpoch.Load()) }
+func (s *Syncer) Epoch() int64 { return max(s.opts.MinEpoch(), s.followedEpoch.Load()) }
 
 // checkEpoch refuses the answers of an epoch that is over.
 func (s *Syncer) checkEpoch(epoch int64) error {
@@ -297,10 +297,10 @@ func (s *Syncer) checkEpoch(epoch int64) error {
 	return nil
 }
 
-// caller returns how this node identifies itself in a request.
-func (s *Syncer) caller(anyRole bool) *configsyncv1.Caller {
+// identity returns how this node identifies itself in a request.
+func (s *Syncer) identity(anyRole bool) *configsyncv1.Caller {
 	return &configsyncv1.Caller{
-		Cluster: s.o.Cluster, BrokerName: s.o.BrokerName, NodeId: s.o.NodeID, Epoch: s.Epoch(), AnyRole: anyRole, Address: s.o.Address,
-		LogId: s.o.LogID.Get(),
+		Cluster: s.opts.Cluster, BrokerName: s.opts.BrokerName, NodeId: s.opts.NodeID, Epoch: s.Epoch(), AnyRole: anyRole, Address: s.opts.Address,
+		LogId: s.opts.LogID.Get(),
 	}
 }

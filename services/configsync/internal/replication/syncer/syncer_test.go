@@ -111,7 +111,7 @@ func TestInSyncEndsWithTheSession(t *testing.T) {
 		ended := make(chan error, 1)
 		go func() { ended <- s.Follow(ctx) }()
 		synctest.Wait()
-		if err := s.Round(ctx); err != nil || !s.State(entry.Topics).InSync {
+		if err := s.SyncNow(ctx); err != nil || !s.State(entry.Topics).InSync {
 			t.Fatalf("with a master: %+v, %v", s.State(entry.Topics), err)
 		}
 		end()
@@ -151,7 +151,7 @@ func TestAnotherEpochWithTheNumberOfTheOffsetsIsNotFollowed(t *testing.T) {
 			if err := lineages.Save(epochs.History{first, own}); err != nil {
 				t.Fatal(err)
 			}
-			o := Options{Peers: []string{"peer:1"}, SaveHistory: lineages.SaveOfMaster}
+			o := Options{Peers: []string{"peer:1"}, SaveHistory: lineages.SaveUnlessConflict}
 			s := New(o, new(ownTables), func(string) (configsyncv1.ConfigSyncServiceClient, error) {
 				return leaderOf{log: epochs.History{first, masters}}, nil
 			})
@@ -180,7 +180,7 @@ func TestOnlyTheGenerationOfAStorageForcesATable(t *testing.T) {
 	const epoch = 1<<20 + 1
 	for want, log := range map[bool]epochs.History{true: {{Epoch: epoch, ID: 1}}, false: nil} {
 		var own forcedTables
-		se := &session{s: &Syncer{tables: &own}, history: log}
+		se := &session{syncer: &Syncer{tables: &own}, epochHistory: log}
 		_, err := se.merge(t.Context(), &table.Delta{Kind: entry.Topics, Full: true, To: entry.Version{State: epoch}})
 		if err != nil || own.forced != want {
 			t.Errorf("with the lineage %v, forced is %t: %v", log, own.forced, err)
@@ -191,7 +191,7 @@ func TestOnlyTheGenerationOfAStorageForcesATable(t *testing.T) {
 func TestASilentPeerDoesNotHideTheOtherSiteAfterASwitch(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		switched := time.Now().Add(time.Second)
-		o := Options{Peers: []string{"silent:1"}, UpstreamSite: func() []string {
+		o := Options{Peers: []string{"silent:1"}, UpstreamSiteNodes: func() []string {
 			if time.Now().Before(switched) {
 				return nil
 			}

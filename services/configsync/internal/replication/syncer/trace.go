@@ -15,23 +15,23 @@ import (
 // transferStats is what this node has seen of one transfer.
 type transferStats struct {
 	tabletrace.Copy
-	pushed    bool // The master sends it unasked, so Began is at first only the start of the wait for it.
-	askedFull bool
-	broken    bool // The local table was not complete.
-	header    *configsyncv1.TransferHeader
+	pushedByMaster bool // The master sends it unasked, so Began is at first only the start of the wait for it.
+	askedFull      bool
+	localWasBroken bool // The local table was not complete.
+	header         *configsyncv1.TransferHeader
 }
 
-// measure begins the measurement of a transfer.
-func (se *session) measure(k entry.Kind, askedFull bool) *transferStats {
-	tables := se.s.tables
+// newTransferStats begins the measurement of a transfer.
+func (se *session) newTransferStats(k entry.Kind, askedFull bool) *transferStats {
+	tables := se.syncer.tables
 	return &transferStats{
 		Copy:      tabletrace.Copy{Kind: k, Master: se.master, From: tables.Snapshot(k).Version(), Began: time.Now()},
-		askedFull: askedFull, broken: tables.CheckComplete(k) != nil,
+		askedFull: askedFull, localWasBroken: tables.CheckComplete(k) != nil,
 	}
 }
 
-// observe returns a function that receives like recv, and measures what arrives.
-func (m *transferStats) observe(recv func() (transferPart, error)) func() (transferPart, error) {
+// wrapRecv returns a function that receives like recv, and measures what arrives.
+func (m *transferStats) wrapRecv(recv func() (transferPart, error)) func() (transferPart, error) {
 	return func() (transferPart, error) {
 		p, err := recv()
 		if err != nil {
@@ -40,7 +40,7 @@ func (m *transferStats) observe(recv func() (transferPart, error)) func() (trans
 		m.Bytes += len(p.GetChunk())
 		if m.header == nil {
 			m.header, m.To = p.GetHeader(), VersionFromProto(p.GetHeader().GetVersion().GetDataVersion())
-			if m.pushed {
+			if m.pushedByMaster {
 				m.Began = startOfPush(m.header.GetTrace(), m.Began, time.Now())
 			}
 		}
@@ -63,11 +63,11 @@ func startOfPush(t *configsyncv1.TransferTrace, waitedSince, arrived time.Time) 
 }
 
 // fullCopyReason returns why the transfer was a complete table, or "" if it was none.
-func (m *transferStats) fullCopyReason() tabletrace.Reason {
+func (m *transferStats) fullCopyReason() tabletrace.FullCopyReason {
 	switch {
 	case !m.header.GetFull():
 		return ""
-	case m.broken:
+	case m.localWasBroken:
 		return tabletrace.BrokenTable
 	case m.From.IsZero():
 		return tabletrace.NoTable
@@ -84,15 +84,15 @@ type transferSpans struct {
 	tracer tabletrace.Tracer
 
 	mu         sync.Mutex
-	kinds      [entry.Groups + 1]kindSpans
+	byTable    [entry.Groups + 1]tableTraceState
 	fullCopies []tabletrace.Copy // the copies of complete tables that are not recorded yet
 }
 
-// kindSpans keeps the retries of a failed transfer from getting spans until one succeeds.
-type kindSpans struct {
-	failedUpTo entry.Version // The changes up to this version show a failure already.
-	fullFailed bool
-	answered   bool // A transfer of this session has ended.
+// tableTraceState keeps the retries of a failed transfer from getting spans until one succeeds.
+type tableTraceState struct {
+	lastFailedVersion entry.Version // The changes up to this version show a failure already.
+	fullCopyFailed    bool
+	hadTransfer       bool // A transfer of this session has ended.
 }
 
 // record makes the spans of a transfer that has just ended.
@@ -100,42 +100,42 @@ func (t *transferSpans) record(ctx context.Context, m *transferStats, err error)
 	if errors.Is(err, table.ErrGap) {
 		return // Another transfer was faster, or the complete table comes next.
 	}
-	m.Ended, m.Err, m.Reason = time.Now(), err, m.fullCopyReason()
+	m.Ended, m.Err, m.FullCopyReason = time.Now(), err, m.fullCopyReason()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	kind := &t.kinds[m.Kind]
+	kind := &t.byTable[m.Kind]
 	for _, c := range changesFromProto(m.header.GetTrace()) {
-		if c.Version.Compare(m.From) > 0 && (err == nil || c.Version.Compare(kind.failedUpTo) > 0) {
+		if c.Version.Compare(m.From) > 0 && (err == nil || c.Version.Compare(kind.lastFailedVersion) > 0) {
 			t.tracer.RecordChange(ctx, m.Copy, c)
 		}
 	}
-	if m.Reason != "" && (err == nil || !kind.fullFailed) {
+	if m.FullCopyReason != "" && (err == nil || !kind.fullCopyFailed) {
 		t.fullCopies = append(t.fullCopies, m.Copy)
 	}
 	if err == nil {
-		*kind = kindSpans{}
+		*kind = tableTraceState{}
 	} else if m.header != nil {
-		kind.failedUpTo, kind.fullFailed = m.To, kind.fullFailed || m.Reason != ""
+		kind.lastFailedVersion, kind.fullCopyFailed = m.To, kind.fullCopyFailed || m.FullCopyReason != ""
 	}
-	kind.answered = true
-	if !t.awaitsTables() {
-		t.recordFull(ctx)
+	kind.hadTransfer = true
+	if !t.expectsMoreFullCopies() {
+		t.recordFullSync(ctx)
 	}
 }
 
-// awaitsTables reports whether more tables may join a full synchronization: the complete tables with which a session
+// expectsMoreFullCopies reports whether more tables may join a full synchronization: the complete tables with which a session
 // begins share one trace. t.mu is held.
-func (t *transferSpans) awaitsTables() bool {
+func (t *transferSpans) expectsMoreFullCopies() bool {
 	for _, k := range entry.Kinds() {
-		if !t.kinds[k].answered {
+		if !t.byTable[k].hadTransfer {
 			return len(t.fullCopies) < len(entry.Kinds())
 		}
 	}
 	return false
 }
 
-// recordFull records the copies of complete tables. t.mu is held.
-func (t *transferSpans) recordFull(ctx context.Context) {
+// recordFullSync records the copies of complete tables. t.mu is held.
+func (t *transferSpans) recordFullSync(ctx context.Context) {
 	t.tracer.RecordFullSync(ctx, t.fullCopies)
 	t.fullCopies = nil
 }
@@ -144,8 +144,8 @@ func (t *transferSpans) recordFull(ctx context.Context) {
 func (t *transferSpans) endSession(ctx context.Context) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.recordFull(ctx)
-	for k := range t.kinds {
-		t.kinds[k].answered = false
+	t.recordFullSync(ctx)
+	for k := range t.byTable {
+		t.byTable[k].hadTransfer = false
 	}
 }

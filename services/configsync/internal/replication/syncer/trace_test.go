@@ -35,12 +35,12 @@ func TestFetchThatKeepsFailingIsTracedOnce(t *testing.T) {
 	s := New(Options{Tracer: tabletrace.NewTracer(spans.Provider("slave").Tracer("test"), 1)}, nil, nil)
 	header := &configsyncv1.TransferHeader{
 		Full: true, Version: &configsyncv1.TableVersion{Kind: KindToProto(entry.Topics)},
-		Trace: ChangesToProto([]tabletrace.Change{{Parent: "malformed", Version: entry.Version{Counter: 1}}}, time.Now()),
+		Trace: ChangesToProto([]tabletrace.Change{{TraceParent: "malformed", Version: entry.Version{Counter: 1}}}, time.Now()),
 	}
 	ctx, dog := newWatchdog(t.Context(), time.Hour)
 	defer dog.end()
 	for range 3 {
-		m := &transferStats{Copy: tabletrace.Copy{Kind: entry.Topics, Began: time.Now()}, broken: true}
+		m := &transferStats{Copy: tabletrace.Copy{Kind: entry.Topics, Began: time.Now()}, localWasBroken: true}
 		onlyHeader := func() (transferPart, error) {
 			if m.header != nil {
 				return nil, io.EOF

@@ -34,26 +34,26 @@ type transferPart interface {
 func (se *session) applyTransfer(
 	ctx context.Context, m *transferStats, recv func() (transferPart, error), dog *watchdog,
 ) (err error) {
-	s, k, st := se.s, m.Kind, se.s.kinds[m.Kind]
+	s, k, st := se.syncer, m.Kind, se.syncer.tableStates[m.Kind]
 	defer func() { s.spans.record(ctx, m, dog.cause(err)) }()
-	h, d, err := receive(k, m.observe(recv), dog)
+	h, d, err := receiveTransfer(k, m.wrapRecv(recv), dog)
 	if err == nil {
 		err = s.checkEpoch(h.GetEpoch())
 	}
 	if err != nil {
 		return err
 	}
-	m.Fetched = time.Now()
+	m.FetchedAt = time.Now()
 	dog.pause()       // The master has sent all, and the storage may take any time.
 	st.mergeMu.Lock() // A round and the watch stream may bring the same transfer.
 	defer st.mergeMu.Unlock()
 	own := s.tables.Snapshot(k)
 	m.From = own.Version()
 	if d == nil || s.tables.CheckComplete(k) == nil && own.Version().Equal(d.To) && own.Sum() == d.Sum {
-		st.Succeeded(ResultUnchanged)
+		st.RecordSuccess(ResultUnchanged)
 		return nil
 	}
-	if err := se.awaitLog(ctx, own.Version().State, h); err != nil {
+	if err := se.awaitStorageCatchUp(ctx, own.Version().State, h); err != nil {
 		return err
 	}
 	report, err := se.merge(tracing.Untraced(ctx), d) // The measurement has the time of the save.
@@ -61,18 +61,18 @@ func (se *session) applyTransfer(
 		return err
 	}
 	if d.Full {
-		st.Succeeded(ResultFull)
+		st.RecordSuccess(ResultFull)
 	} else {
-		st.Succeeded(ResultDelta)
+		st.RecordSuccess(ResultDelta)
 	}
-	if report.Ahead > 0 || report.OtherContent {
+	if report.OffsetsAhead > 0 || report.ContentDiffers {
 		se.roundWanted.Send() // The round lets the master notice the offsets that are ahead here.
 	}
 	return nil
 }
 
-// receive reads one transfer; the delta is nil where the sender says that nothing has changed.
-func receive(k entry.Kind, recv func() (transferPart, error), dog *watchdog) (*configsyncv1.TransferHeader, *table.Delta, error) {
+// receiveTransfer reads one transfer; the delta is nil where the sender says that nothing has changed.
+func receiveTransfer(k entry.Kind, recv func() (transferPart, error), dog *watchdog) (*configsyncv1.TransferHeader, *table.Delta, error) {
 	p, err := recv()
 	if err != nil {
 		return nil, nil, unexpectedEnd(err)
@@ -122,13 +122,13 @@ func unexpectedEnd(err error) error {
 	return err
 }
 
-// transfer asks for one table and merges it.
-func (se *session) transfer(ctx context.Context, k entry.Kind, have *configsyncv1.TableVersion) error {
-	ctx, dog := newWatchdog(ctx, se.s.o.Timeout)
+// fetchAndMerge asks for one table and merges it.
+func (se *session) fetchAndMerge(ctx context.Context, k entry.Kind, have *configsyncv1.TableVersion) error {
+	ctx, dog := newWatchdog(ctx, se.syncer.opts.Timeout)
 	defer dog.end()
 	dog.start()
-	req := &configsyncv1.FetchRequest{Caller: se.s.caller(false), Kind: KindToProto(k), Have: have}
-	m := se.measure(k, have == nil)
+	req := &configsyncv1.FetchRequest{Caller: se.syncer.identity(false), Kind: KindToProto(k), Have: have}
+	m := se.newTransferStats(k, have == nil)
 	stream, err := se.client.Fetch(tracing.Untraced(ctx), req)
 	if err != nil {
 		return dog.cause(err)
@@ -144,9 +144,9 @@ func (se *session) applyInlineDelta(
 	if len(c.GetDelta()) == 0 {
 		return table.ErrGap
 	}
-	ctx, dog := newWatchdog(ctx, se.s.o.Timeout)
+	ctx, dog := newWatchdog(ctx, se.syncer.opts.Timeout)
 	defer dog.end()
-	m := se.measure(k, false)
+	m := se.newTransferStats(k, false)
 	m.Began = asked
 	h := &configsyncv1.TransferHeader{Version: c.GetVersion(), Epoch: epoch, Trace: c.GetTrace()}
 	p := &configsyncv1.FetchResponse{Header: h, Chunk: c.GetDelta()}
@@ -155,10 +155,10 @@ func (se *session) applyInlineDelta(
 
 // Pull returns a peer's table, whatever the peer's role.
 func (s *Syncer) Pull(ctx context.Context, addr string, k entry.Kind) (*table.Table, error) {
-	_, span := s.o.Tracer.Step(ctx, tabletrace.FetchSpan, append(tracing.Server(addr), tabletrace.Table(k))...)
+	_, span := s.opts.Tracer.StartStep(ctx, tabletrace.FetchSpan, append(tracing.Server(addr), tabletrace.TableAttr(k))...)
 	var m transferStats
 	t, err := s.pull(tracing.Untraced(ctx), addr, k, &m)
-	span.SetAttributes(tabletrace.Version(m.To), tabletrace.BytesKey.Int(m.Bytes))
+	span.SetAttributes(tabletrace.VersionAttr(m.To), tabletrace.BytesKey.Int(m.Bytes))
 	tracing.End(span, err)
 	return t, err
 }
@@ -168,14 +168,14 @@ func (s *Syncer) pull(ctx context.Context, addr string, k entry.Kind, m *transfe
 	if err != nil {
 		return nil, err
 	}
-	ctx, dog := newWatchdog(ctx, s.o.Timeout)
+	ctx, dog := newWatchdog(ctx, s.opts.Timeout)
 	defer dog.end()
 	dog.start()
-	stream, err := client.Fetch(ctx, &configsyncv1.FetchRequest{Caller: s.caller(true), Kind: KindToProto(k)})
+	stream, err := client.Fetch(ctx, &configsyncv1.FetchRequest{Caller: s.identity(true), Kind: KindToProto(k)})
 	if err != nil {
 		return nil, dog.cause(err)
 	}
-	_, d, err := receive(k, m.observe(func() (transferPart, error) { return stream.Recv() }), dog)
+	_, d, err := receiveTransfer(k, m.wrapRecv(func() (transferPart, error) { return stream.Recv() }), dog)
 	switch {
 	case err != nil:
 		return nil, dog.cause(err)
@@ -194,8 +194,8 @@ func (s *Syncer) localVersion(k entry.Kind) *configsyncv1.TableVersion {
 	return TableVersionToProto(s.tables.Snapshot(k))
 }
 
-// versions returns the version of each kind; a broken table's version is zero.
-func (s *Syncer) versions(ks []entry.Kind) []*configsyncv1.TableVersion {
+// localVersions returns the version of each kind; a broken table's version is zero.
+func (s *Syncer) localVersions(ks []entry.Kind) []*configsyncv1.TableVersion {
 	var out []*configsyncv1.TableVersion
 	for _, k := range ks {
 		v := s.localVersion(k)

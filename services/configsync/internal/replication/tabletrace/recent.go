@@ -17,9 +17,9 @@ const (
 
 // Change is a saved change whose trace is recorded.
 type Change struct {
-	Parent  string        // the span of the master's save, as a W3C traceparent
-	Version entry.Version // the version with which it was saved
-	Entry   string        // the first entry that it has changed, if there is one
+	TraceParent string        // the span of the master's save, as a W3C traceparent
+	Version     entry.Version // the version with which it was saved
+	EntryKey    string        // the first entry that it has changed, if there is one
 }
 
 // RecentChanges remembers the newest sampled changes of one table. Its zero value is ready, and all methods may be
@@ -31,7 +31,7 @@ type RecentChanges struct {
 
 type datedChange struct {
 	Change
-	added time.Time
+	addedAt time.Time
 }
 
 // Add remembers a change, and forgets the oldest one if there are too many.
@@ -57,7 +57,7 @@ func (r *RecentChanges) Between(from, to entry.Version) []Change {
 	defer r.mu.Unlock()
 	var found []Change
 	for _, c := range r.changes {
-		if c.Version.Compare(from) > 0 && c.Version.Compare(to) <= 0 && time.Since(c.added) < maxAge {
+		if c.Version.Compare(from) > 0 && c.Version.Compare(to) <= 0 && time.Since(c.addedAt) < maxAge {
 			found = append(found, c.Change)
 		}
 	}

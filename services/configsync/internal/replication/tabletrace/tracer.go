@@ -27,44 +27,44 @@ const (
 
 // Tracer starts spans that name their node. Its zero value records nothing.
 type Tracer struct {
-	tracer trace.Tracer
-	node   attribute.KeyValue
+	tracer   trace.Tracer
+	nodeAttr attribute.KeyValue
 }
 
 // NewTracer returns the Tracer of a node.
 func NewTracer(tracer trace.Tracer, nodeID int64) Tracer {
-	return Tracer{tracer: tracer, node: attribute.String("tandem.node.id", strconv.FormatInt(nodeID, 10))}
+	return Tracer{tracer: tracer, nodeAttr: attribute.String("tandem.node.id", strconv.FormatInt(nodeID, 10))}
 }
 
-// Step is tracing.StartStep for work that begins now.
-func (t Tracer) Step(ctx context.Context, name string, about ...attribute.KeyValue) (context.Context, trace.Span) {
-	return t.StepSince(ctx, time.Now(), name, about...)
+// StartStep is tracing.StartStep for work that begins now.
+func (t Tracer) StartStep(ctx context.Context, name string, about ...attribute.KeyValue) (context.Context, trace.Span) {
+	return t.StartStepAt(ctx, time.Now(), name, about...)
 }
 
-// StepSince is tracing.StartStep for work that began at a given time.
-func (t Tracer) StepSince(
+// StartStepAt is tracing.StartStep for work that began at a given time.
+func (t Tracer) StartStepAt(
 	ctx context.Context, began time.Time, name string, about ...attribute.KeyValue,
 ) (context.Context, trace.Span) {
-	return tracing.StartStep(ctx, t.tracer, name, t.options(began, about)...)
+	return tracing.StartStep(ctx, t.tracer, name, t.spanOptions(began, about)...)
 }
 
-// EventSince is tracing.StartEvent for an event that began at a given time.
-func (t Tracer) EventSince(
+// StartEventAt is tracing.StartEvent for an event that began at a given time.
+func (t Tracer) StartEventAt(
 	ctx context.Context, began time.Time, name string, about ...attribute.KeyValue,
 ) (context.Context, trace.Span) {
-	return tracing.StartEvent(ctx, t.tracer, name, t.options(began, about)...)
+	return tracing.StartEvent(ctx, t.tracer, name, t.spanOptions(began, about)...)
 }
 
-func (t Tracer) options(began time.Time, about []attribute.KeyValue) []trace.SpanStartOption {
+func (t Tracer) spanOptions(began time.Time, about []attribute.KeyValue) []trace.SpanStartOption {
 	return []trace.SpanStartOption{
-		trace.WithTimestamp(began), trace.WithAttributes(t.node), trace.WithAttributes(about...),
+		trace.WithTimestamp(began), trace.WithAttributes(t.nodeAttr), trace.WithAttributes(about...),
 	}
 }
 
-// Table returns the attribute that names a table.
-func Table(k entry.Kind) attribute.KeyValue { return attribute.Stringer("tandem.config.table", k) }
+// TableAttr returns the attribute that names a table.
+func TableAttr(k entry.Kind) attribute.KeyValue { return attribute.Stringer("tandem.config.table", k) }
 
-// Version returns the attribute for the version that a span saves or fetches.
-func Version(v entry.Version) attribute.KeyValue {
+// VersionAttr returns the attribute for the version that a span saves or fetches.
+func VersionAttr(v entry.Version) attribute.KeyValue {
 	return attribute.Stringer("tandem.config.version", v)
 }

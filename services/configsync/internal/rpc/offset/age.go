@@ -8,28 +8,28 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 )
 
-// storeTimes remembers when the oldest unfinished messages of the last scrape were stored. So a group that stands
+// storeTimeCache remembers when the oldest unfinished messages of the last scrape were stored. So a group that stands
 // still, whose message may only be on the disk, costs one read, and groups at the same offset share one.
-type storeTimes struct {
-	mu    sync.Mutex
-	epoch int64 // the epoch whose log the positions refer to
-	known map[storageclient.Position]int64
+type storeTimeCache struct {
+	mu         sync.Mutex
+	epoch      int64 // the epoch whose log the positions refer to
+	byPosition map[storageclient.Position]int64
 }
 
-// find sets the store time of the oldest message of each lag. It leaves out what the storage has not answered in time,
+// fillOldestTimes sets the store time of the oldest message of each lag. It leaves out what the storage has not answered in time,
 // and the next call goes on there.
-func (t *storeTimes) find(ctx context.Context, queues Queues, epoch int64, lags []topicLag) {
+func (t *storeTimeCache) fillOldestTimes(ctx context.Context, queues Queues, epoch int64, lags []topicLag) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.epoch != epoch {
-		t.epoch, t.known = epoch, nil
+		t.epoch, t.byPosition = epoch, nil
 	}
 	times := map[storageclient.Position]int64{}
 	var missing []storageclient.Position
 	for _, l := range lags {
 		for _, at := range l.oldestPositions {
 			if _, seen := times[at]; !seen {
-				if times[at] = t.known[at]; times[at] == 0 {
+				if times[at] = t.byPosition[at]; times[at] == 0 {
 					missing = append(missing, at)
 				}
 			}
@@ -44,11 +44,11 @@ func (t *storeTimes) find(ctx context.Context, queues Queues, epoch int64, lags 
 			times[at] = found[i]
 		}
 	}
-	t.known = times
+	t.byPosition = times
 	for i := range lags {
 		for _, at := range lags[i].oldestPositions {
-			if stored := times[at]; stored > 0 && (lags[i].oldest == 0 || stored < lags[i].oldest) {
-				lags[i].oldest = stored
+			if stored := times[at]; stored > 0 && (lags[i].oldestStoredAt == 0 || stored < lags[i].oldestStoredAt) {
+				lags[i].oldestStoredAt = stored
 			}
 		}
 	}

@@ -47,7 +47,7 @@ func (s *Service) commitBatch(
 	if len(lower) == 0 {
 		return resp, nil
 	}
-	if resp.ResetEpoch, err = s.tables.ResetOffsets(ctx, lower); err != nil {
+	if resp.ResetEpoch, err = s.offsets.ResetOffsets(ctx, lower); err != nil {
 		return nil, err
 	}
 	for _, r := range lower {
@@ -73,7 +73,7 @@ func (s *Service) commitAsActingMaster(
 	}
 	resp := &configsyncv1.CommitBatchResponse{}
 	for _, c := range cs {
-		q, _ := s.tables.Offset(c.Topic, c.Group, c.Queue)
+		q, _ := s.offsets.Offset(c.Topic, c.Group, c.Queue)
 		resp.Offsets = append(resp.Offsets, q.Offset)
 	}
 	return resp, nil
@@ -82,7 +82,7 @@ func (s *Service) commitAsActingMaster(
 func commitOf(o *configsyncv1.ConsumerOffset) table.Commit {
 	return table.Commit{
 		Topic: o.GetTopic(), Group: o.GetGroup(), Queue: o.GetQueueId(), Offset: o.GetOffset(),
-		Guard: o != nil && o.ResetEpoch != nil, ResetEpoch: o.GetResetEpoch(),
+		RefuseIfReset: o != nil && o.ResetEpoch != nil, ResetEpoch: o.GetResetEpoch(),
 	}
 }
 

@@ -83,7 +83,7 @@ func (s *Service) readCommits(
 		}
 		d := finishedRequest{sequence: next}
 		isLite := slices.ContainsFunc(req.GetOffsets(), inLiteTopic)
-		if d.failures, err = betweenExpiries(ctx, s, isLite, (*Service).commitValid, req); err != nil {
+		if d.failures, err = withExpiryPaused(ctx, s, isLite, (*Service).commitValidOffsets, req); err != nil {
 			return err
 		}
 		select {
@@ -98,8 +98,8 @@ func (s *Service) readCommits(
 // shorter.
 const maxEchoedName = 512
 
-// withShortNames is a refused offset as the answer repeats it.
-func withShortNames(o *configsyncv1.ConsumerOffset) *configsyncv1.ConsumerOffset {
+// withTruncatedNames is a refused offset as the answer repeats it.
+func withTruncatedNames(o *configsyncv1.ConsumerOffset) *configsyncv1.ConsumerOffset {
 	if len(o.GetTopic()) <= maxEchoedName && len(o.GetGroup()) <= maxEchoedName {
 		return o
 	}
@@ -122,9 +122,9 @@ func (s *Service) checkAllowed(ctx context.Context, o *configsyncv1.ConsumerOffs
 	return table.Commit{}, err
 }
 
-// commitValid commits the valid offsets of a request, and returns the failures of the others. An error concerns the
+// commitValidOffsets commits the valid offsets of a request, and returns the failures of the others. An error concerns the
 // whole node.
-func (s *Service) commitValid(ctx context.Context, req *configsyncv1.CommitStreamRequest) ([]*configsyncv1.CommitFailure, error) {
+func (s *Service) commitValidOffsets(ctx context.Context, req *configsyncv1.CommitStreamRequest) ([]*configsyncv1.CommitFailure, error) {
 	var failures []*configsyncv1.CommitFailure
 	failed := func(o *configsyncv1.ConsumerOffset, err error) bool {
 		e := errdefs.As(err)
@@ -132,7 +132,7 @@ func (s *Service) commitValid(ctx context.Context, req *configsyncv1.CommitStrea
 			return false
 		}
 		failures = append(failures, &configsyncv1.CommitFailure{
-			Sequence: req.GetSequence(), Offset: withShortNames(o), Reason: e.Reason, Message: e.Error(),
+			Sequence: req.GetSequence(), Offset: withTruncatedNames(o), Reason: e.Reason, Message: e.Error(),
 		})
 		return true
 	}
@@ -159,14 +159,14 @@ func (s *Service) commitValid(ctx context.Context, req *configsyncv1.CommitStrea
 		return nil, err
 	}
 	defer s.role.Leave()
-	result, err := s.tables.CommitOffsets(ctx, cs, false)
+	result, err := s.offsets.CommitOffsets(ctx, cs, false)
 	for err == nil && result.Stale > 0 { // A reset came in between, so the stale commits are dropped.
 		cs = slices.DeleteFunc(cs, func(c table.Commit) bool {
 			err := s.checkNotStale(c)
 			o := &configsyncv1.ConsumerOffset{Topic: c.Topic, Group: c.Group, QueueId: c.Queue, Offset: c.Offset, ResetEpoch: &c.ResetEpoch}
 			return err != nil && failed(o, err)
 		})
-		result, err = s.tables.CommitOffsets(ctx, cs, false)
+		result, err = s.offsets.CommitOffsets(ctx, cs, false)
 	}
 	return failures, err
 }

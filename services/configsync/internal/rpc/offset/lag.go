@@ -22,7 +22,7 @@ import (
 
 // ListLag implements OffsetService.
 func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest) (*configsyncv1.ListLagResponse, error) {
-	if err := s.role.Serves(ctx); err != nil {
+	if err := s.role.CheckReadable(ctx); err != nil {
 		return nil, err
 	}
 	limit, err := rpc.PageSize(req.GetPageSize())
@@ -41,12 +41,12 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 	resp := &configsyncv1.ListLagResponse{}
 	bytes := 0
 	rows := &lagRows{
-		s: s, ends: storageclient.NewTopicEnds(s.queues), retries: &retryCounts{queues: s.queues, group: req.GetGroup()},
+		service: s, queueEnds: storageclient.NewTopicEnds(s.queues), retries: &retryCounts{queues: s.queues, group: req.GetGroup()},
 		lite: s.newLiteRows(req.GetLiteTopic(), req.GetFresh()), unreadOnly: req.GetIncludeUncommitted(),
-		classicKeys: s.classicSubscriptions(req),
+		subscribedKeys: s.classicSubscriptions(req),
 	}
-	added := slices.AppendSeq(rows.lite.keys(req.GetGroup()), maps.Keys(rows.classicKeys))
-	for at, queues := range s.withRetryTopics(max(key, firstLagKey(req)), req.GetGroup(), added) {
+	added := slices.AppendSeq(rows.lite.offsetKeys(req.GetGroup()), maps.Keys(rows.subscribedKeys))
+	for at, queues := range s.offsetsWithRetryTopics(max(key, firstLagKey(req)), req.GetGroup(), added) {
 		topic, group, _ := entry.SplitOffsetKey(at)
 		if !strings.HasPrefix(topic, req.GetTopicPrefix()) {
 			break
@@ -56,7 +56,7 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 			!who.May(authz.See, rights.Group(group)) || !who.SeesIn(group, topic) {
 			continue
 		}
-		lags, err := rows.of(ctx, topic, group, queues)
+		lags, err := rows.rowsFor(ctx, topic, group, queues)
 		if err != nil {
 			return nil, err
 		}
@@ -86,7 +86,7 @@ func (s *Service) classicSubscriptions(req *configsyncv1.ListLagRequest) map[str
 	keys := map[string]bool{}
 	for group, topics := range s.Coordinator.ClassicTopics() {
 		for _, topic := range topics {
-			if s.delays.Snapshot(entry.Topics).Topic(topic) != nil {
+			if s.tables.Snapshot(entry.Topics).Topic(topic) != nil {
 				keys[entry.OffsetKey(topic, group)] = true
 			}
 		}
@@ -120,28 +120,28 @@ func checkLagRequest(who *authz.Caller, req *configsyncv1.ListLagRequest) error 
 
 // lagRows makes the rows of the lag. It serves one call or one scrape.
 type lagRows struct {
-	s           *Service
-	ends        *storageclient.TopicEnds
-	retries     *retryCounts
-	lite        *liteRows
-	unreadOnly  bool            // Only what consumers still have to read is listed.
-	classicKeys map[string]bool // see classicSubscriptions
+	service        *Service
+	queueEnds      *storageclient.TopicEnds
+	retries        *retryCounts
+	lite           *liteLagRows
+	unreadOnly     bool            // Only what consumers still have to read is listed.
+	subscribedKeys map[string]bool // see classicSubscriptions
 }
 
-// of returns the rows of a group that has these offsets in a topic.
-func (r *lagRows) of(ctx context.Context, topic, group string, offsets *entry.Offsets) ([]*configsyncv1.Lag, error) {
-	switch row, err := r.lite.of(ctx, topic, group); {
+// rowsFor returns the rows of a group that has these offsets in a topic.
+func (r *lagRows) rowsFor(ctx context.Context, topic, group string, offsets *entry.Offsets) ([]*configsyncv1.Lag, error) {
+	switch row, err := r.lite.rowFor(ctx, topic, group); {
 	case row != nil:
 		return []*configsyncv1.Lag{proto.CloneOf(row)}, nil // later calls may get the same row
-	case err != nil || r.lite.name != "":
+	case err != nil || r.lite.onlyLiteTopic != "":
 		return nil, err
 	}
-	waiting := r.retries.of(ctx, topic, group)
-	bounds, err := r.ends.Of(ctx, topic)
+	waiting := r.retries.waitingFor(ctx, topic, group)
+	bounds, err := r.queueEnds.Of(ctx, topic)
 	if err != nil {
 		return nil, err
 	}
-	return r.lags(group, topic, offsets, bounds, waiting), nil
+	return r.queueLags(group, topic, offsets, bounds, waiting), nil
 }
 
 // lagSize is what a Lag takes beside its names, at most.
@@ -165,18 +165,18 @@ func (s *Service) isDeleted(group, topic string, offsets *entry.Offsets) bool {
 	return s.deletions.Deleted(group) || s.deletions.IsInDeletedTopic(topic, offsets)
 }
 
-// lags compares the offsets of a group in a topic with the bounds of the topic's queues, nil where no storage knows
+// queueLags compares the offsets of a group in a topic with the bounds of the topic's queues, nil where no storage knows
 // them. A queue that the storage does not have yet is an empty one. With unreadOnly the list is what consumers have
 // before them: it also has the queues without an offset, and lacks what is deleted and hidden queues that are of no
 // concern. The retries that wait for the topic, which may be nil, count for its queue 0.
-func (r *lagRows) lags(
+func (r *lagRows) queueLags(
 	group, topic string, offsets *entry.Offsets, bounds map[int32]storageclient.Bounds,
 	waiting *configsyncv1.WaitingRetries,
 ) (all []*configsyncv1.Lag) {
-	s, unreadOnly := r.s, r.unreadOnly
-	deleted, config := s.isDeleted(group, topic, offsets), s.delays.Snapshot(entry.Topics).Topic(topic)
+	s, unreadOnly := r.service, r.unreadOnly
+	deleted, config := s.isDeleted(group, topic, offsets), s.tables.Snapshot(entry.Topics).Topic(topic)
 	hasRetries := isRetryTopic(topic, group) && (waiting != nil || len(bounds) > 0)
-	needsNoOffset := hasRetries || !offsets.Any() && len(bounds) > 0 && r.classicKeys[entry.OffsetKey(topic, group)]
+	needsNoOffset := hasRetries || !offsets.Any() && len(bounds) > 0 && r.subscribedKeys[entry.OffsetKey(topic, group)]
 	if unreadOnly && (deleted || !offsets.Any() && !needsNoOffset) {
 		return nil
 	}

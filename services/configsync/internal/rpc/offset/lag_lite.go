@@ -31,26 +31,26 @@ const (
 	liteTimeout = 6 * time.Second
 )
 
-// liteCounts keeps the expensive counts. Its lock is held during a count, so that callers who come together share one.
-type liteCounts struct {
-	lock     syncx.Lock
-	byParent map[string]*liteCount
-	resets   atomic.Int64 // the calls that have reset lite topics
+// liteLagCache keeps the expensive counts. Its lock is held during a count, so that callers who come together share one.
+type liteLagCache struct {
+	lock       syncx.Lock
+	byParent   map[string]*parentTopicLag
+	resetCount atomic.Int64 // the calls that have reset lite topics
 }
 
-// liteCount is where the lite groups of a parent stand. It does not change once it is made.
-type liteCount struct {
-	rows       map[string]*configsyncv1.Lag // by group
-	visited    int
-	validUntil time.Time
+// parentTopicLag is where the lite groups of a parent stand. It does not change once it is made.
+type parentTopicLag struct {
+	byGroup      map[string]*configsyncv1.Lag // by group
+	itemsScanned int
+	validUntil   time.Time
 	// A reset or a change of the groups outdates a count.
-	resets int64
-	groups entry.Version
+	resetCount    int64
+	groupsVersion entry.Version
 }
 
 // liteGroupOf returns what a group's settings say about lite topics.
 func (s *Service) liteGroupOf(group string) rocketmq.LiteGroup {
-	if config := s.delays.Snapshot(entry.Groups).Group(group); config != nil {
+	if config := s.tables.Snapshot(entry.Groups).Group(group); config != nil {
 		return rocketmq.LiteGroupOf(config.Attributes)
 	}
 	return rocketmq.LiteGroup{}
@@ -58,8 +58,8 @@ func (s *Service) liteGroupOf(group string) rocketmq.LiteGroup {
 
 // liteGroups returns the lite groups whose parent topic exists, by parent.
 func (s *Service) liteGroups() map[string][]string {
-	all, topics := map[string][]string{}, s.delays.Snapshot(entry.Topics)
-	for e := range s.delays.Snapshot(entry.Groups).Ascend("") {
+	all, topics := map[string][]string{}, s.tables.Snapshot(entry.Topics)
+	for e := range s.tables.Snapshot(entry.Groups).Ascend("") {
 		if config, ok := e.Value.(*entry.GroupConfig); ok {
 			if parent := config.Attributes[rocketmq.AttributeLiteParent]; parent != "" && topics.Topic(parent) != nil {
 				all[parent] = append(all[parent], e.Key)
@@ -69,12 +69,12 @@ func (s *Service) liteGroups() map[string][]string {
 	return all
 }
 
-// withoutLiteTopics is AllOffsets that steps over the offsets in lite topics without visiting them.
-func (s *Service) withoutLiteTopics(from string) iter.Seq2[string, *entry.Offsets] {
+// nonLiteOffsets is AllOffsets that steps over the offsets in lite topics without visiting them.
+func (s *Service) nonLiteOffsets(from string) iter.Seq2[string, *entry.Offsets] {
 	const after = rocketmq.LiteQueuePrefix + "\xff"
 	return func(yield func(string, *entry.Offsets) bool) {
 		reached := false
-		for key, offsets := range s.tables.AllOffsets(from) {
+		for key, offsets := range s.offsets.AllOffsets(from) {
 			if reached = strings.HasPrefix(key, rocketmq.LiteQueuePrefix) && key < after; reached {
 				break
 			}
@@ -83,27 +83,27 @@ func (s *Service) withoutLiteTopics(from string) iter.Seq2[string, *entry.Offset
 			}
 		}
 		if reached {
-			s.tables.AllOffsets(after)(yield)
+			s.offsets.AllOffsets(after)(yield)
 		}
 	}
 }
 
-// liteRows gives the rows of lite groups. It serves one call or one scrape, and counts each parent once at most.
-type liteRows struct {
-	s       *Service
-	groups  map[string][]string // by parent
-	counted map[string]*liteCount
-	name    string // the only lite topic to count, or "" for all
-	fresh   bool
+// liteLagRows gives the rows of lite groups. It serves one call or one scrape, and counts each parent once at most.
+type liteLagRows struct {
+	service        *Service
+	groupsByParent map[string][]string // by parent
+	lagByParent    map[string]*parentTopicLag
+	onlyLiteTopic  string // the only lite topic to count, or "" for all
+	skipCache      bool
 }
 
-func (s *Service) newLiteRows(name string, fresh bool) *liteRows {
-	return &liteRows{s: s, groups: s.liteGroups(), counted: map[string]*liteCount{}, name: name, fresh: fresh}
+func (s *Service) newLiteRows(name string, fresh bool) *liteLagRows {
+	return &liteLagRows{service: s, groupsByParent: s.liteGroups(), lagByParent: map[string]*parentTopicLag{}, onlyLiteTopic: name, skipCache: fresh}
 }
 
-// keys returns the keys under which the rows of a group, or of all groups for "", stand among the offsets.
-func (r *liteRows) keys(only string) (keys []string) {
-	for parent, groups := range r.groups {
+// offsetKeys returns the keys under which the rows of a group, or of all groups for "", stand among the offsets.
+func (r *liteLagRows) offsetKeys(only string) (keys []string) {
+	for parent, groups := range r.groupsByParent {
 		for _, group := range groups {
 			if only == "" || group == only {
 				keys = append(keys, entry.OffsetKey(parent, group))
@@ -113,78 +113,78 @@ func (r *liteRows) keys(only string) (keys []string) {
 	return keys
 }
 
-// has reports whether a group is bound to a topic.
-func (r *liteRows) has(topic, group string) bool {
-	return r.groups[topic] != nil && r.s.liteGroupOf(group).Parent == topic
+// isGroupBound reports whether a group is bound to a topic.
+func (r *liteLagRows) isGroupBound(topic, group string) bool {
+	return r.groupsByParent[topic] != nil && r.service.liteGroupOf(group).Parent == topic
 }
 
-// of returns the row of a group in a topic, or nil unless the group is bound to that topic.
-func (r *liteRows) of(ctx context.Context, topic, group string) (*configsyncv1.Lag, error) {
-	if !r.has(topic, group) {
+// rowFor returns the row of a group in a topic, or nil unless the group is bound to that topic.
+func (r *liteLagRows) rowFor(ctx context.Context, topic, group string) (*configsyncv1.Lag, error) {
+	if !r.isGroupBound(topic, group) {
 		return nil, nil
 	}
-	count, err := r.count(ctx, topic)
+	count, err := r.lagOfParent(ctx, topic)
 	if err != nil {
 		return nil, err
 	}
-	return count.rows[group], nil
+	return count.byGroup[group], nil
 }
 
-// countAll counts all parents now, so that their time is not taken from the other topics of a scrape. A parent
+// computeAllLags counts all parents now, so that their time is not taken from the other topics of a scrape. A parent
 // whose count fails has no rows afterwards, so that the other topics are still measured.
-func (r *liteRows) countAll(ctx context.Context) (failed error) {
+func (r *liteLagRows) computeAllLags(ctx context.Context) (failed error) {
 	ctx, cancel := context.WithTimeout(ctx, liteTimeout)
 	defer cancel()
-	for parent := range r.groups {
-		if _, err := r.count(ctx, parent); err != nil {
-			r.counted[parent], failed = &liteCount{}, fmt.Errorf("count the lite topics of %s: %w", parent, err)
+	for parent := range r.groupsByParent {
+		if _, err := r.lagOfParent(ctx, parent); err != nil {
+			r.lagByParent[parent], failed = &parentTopicLag{}, fmt.Errorf("count the lite topics of %s: %w", parent, err)
 		}
 	}
 	return failed
 }
 
-func (r *liteRows) count(ctx context.Context, parent string) (_ *liteCount, err error) {
+func (r *liteLagRows) lagOfParent(ctx context.Context, parent string) (_ *parentTopicLag, err error) {
 	switch {
-	case r.counted[parent] != nil:
-	case r.name != "":
-		r.counted[parent], err = r.s.countLite(ctx, parent, r.name)
+	case r.lagByParent[parent] != nil:
+	case r.onlyLiteTopic != "":
+		r.lagByParent[parent], err = r.service.computeLiteLag(ctx, parent, r.onlyLiteTopic)
 	default:
-		r.counted[parent], err = r.s.cachedCount(ctx, parent, r.fresh)
+		r.lagByParent[parent], err = r.service.cachedLiteLag(ctx, parent, r.skipCache)
 	}
-	return r.counted[parent], err
+	return r.lagByParent[parent], err
 }
 
-// cachedCount returns the last count of a parent while that may be used, and otherwise a new one.
-func (s *Service) cachedCount(ctx context.Context, parent string, fresh bool) (*liteCount, error) {
-	if err := s.lite.lock.Acquire(ctx); err != nil {
+// cachedLiteLag returns the last count of a parent while that may be used, and otherwise a new one.
+func (s *Service) cachedLiteLag(ctx context.Context, parent string, fresh bool) (*parentTopicLag, error) {
+	if err := s.liteLags.lock.Acquire(ctx); err != nil {
 		return nil, err
 	}
-	defer s.lite.lock.Release()
-	resets, groups := s.lite.resets.Load(), s.delays.Snapshot(entry.Groups).Version()
-	maps.DeleteFunc(s.lite.byParent, func(_ string, c *liteCount) bool {
-		return time.Now().After(c.validUntil) || c.resets != resets || c.groups != groups
+	defer s.liteLags.lock.Release()
+	resets, groups := s.liteLags.resetCount.Load(), s.tables.Snapshot(entry.Groups).Version()
+	maps.DeleteFunc(s.liteLags.byParent, func(_ string, c *parentTopicLag) bool {
+		return time.Now().After(c.validUntil) || c.resetCount != resets || c.groupsVersion != groups
 	})
-	if kept := s.lite.byParent[parent]; kept != nil && !fresh {
+	if kept := s.liteLags.byParent[parent]; kept != nil && !fresh {
 		return kept, nil
 	}
-	delete(s.lite.byParent, parent)
-	count, err := s.countLite(ctx, parent, "")
-	if err == nil && count.visited >= minVisitsToCache {
-		count.resets, count.groups = resets, groups
-		count.validUntil = time.Now().Add(min(time.Duration(count.visited)*cacheTimePerVisit, maxCacheTime))
-		s.lite.byParent[parent] = count
+	delete(s.liteLags.byParent, parent)
+	count, err := s.computeLiteLag(ctx, parent, "")
+	if err == nil && count.itemsScanned >= minVisitsToCache {
+		count.resetCount, count.groupsVersion = resets, groups
+		count.validUntil = time.Now().Add(min(time.Duration(count.itemsScanned)*cacheTimePerVisit, maxCacheTime))
+		s.liteLags.byParent[parent] = count
 	}
 	return count, err
 }
 
-// countLite compares the offsets of a parent's lite groups with its lite topics, or with one of them. It reads the
+// computeLiteLag compares the offsets of a parent's lite groups with its lite topics, or with one of them. It reads the
 // offsets first, so that a message which arrives meanwhile is counted.
-func (s *Service) countLite(ctx context.Context, parent, only string) (*liteCount, error) {
+func (s *Service) computeLiteLag(ctx context.Context, parent, only string) (*parentTopicLag, error) {
 	groups := s.liteGroups()[parent]
-	count := &liteCount{rows: map[string]*configsyncv1.Lag{}}
+	count := &parentTopicLag{byGroup: map[string]*configsyncv1.Lag{}}
 	if s.queues == nil {
 		for _, group := range groups {
-			count.rows[group] = &configsyncv1.Lag{
+			count.byGroup[group] = &configsyncv1.Lag{
 				Group: group, Topic: parent, QueueId: allLiteTopics, Offset: -1, MinOffset: -1, MaxOffset: -1, Lag: -1,
 				Lite: &configsyncv1.LiteLag{},
 			}
@@ -200,18 +200,18 @@ func (s *Service) countLite(ctx context.Context, parent, only string) (*liteCoun
 	for _, t := range topics {
 		messages += t.Max - t.Min
 	}
-	config := s.delays.Snapshot(entry.Topics).Topic(parent)
-	count.visited = len(topics)
+	config := s.tables.Snapshot(entry.Topics).Topic(parent)
+	count.itemsScanned = len(topics)
 	for _, group := range groups {
-		row := s.liteRow(ctx, group, parent, topics, offsets[group])
+		row := s.liteGroupLag(ctx, group, parent, topics, offsets[group])
 		row.Hidden = config != nil && config.Perm&entry.PermRead == 0
 		row.Lite.Unsubscribed = int64(len(topics)) - row.GetLite().GetTopics()
 		row.Lite.UnsubscribedMessages = messages - (row.GetMaxOffset() - row.GetMinOffset())
-		count.rows[group] = row
-		count.visited += int(row.GetLite().GetTopics())
+		count.byGroup[group] = row
+		count.itemsScanned += int(row.GetLite().GetTopics())
 	}
 	unclaimed := unclaimedMessages(topics, offsets)
-	for _, row := range count.rows {
+	for _, row := range count.byGroup {
 		row.Lite.UnclaimedMessages = unclaimed
 	}
 	return count, nil
@@ -248,7 +248,7 @@ func (s *Service) liteOffsets(parent, only string, groups []string) map[string]m
 	if only != "" {
 		prefix = entry.OffsetKey(queues+only, "")
 	}
-	for key, offsets := range s.tables.AllOffsets(prefix) {
+	for key, offsets := range s.offsets.AllOffsets(prefix) {
 		if !strings.HasPrefix(key, prefix) {
 			break
 		}
@@ -260,8 +260,8 @@ func (s *Service) liteOffsets(parent, only string, groups []string) map[string]m
 	return all
 }
 
-// liteRow sums up the lite topics that a group reads. It adds the subscribed ones to offsets.
-func (s *Service) liteRow(
+// liteGroupLag sums up the lite topics that a group reads. It adds the subscribed ones to offsets.
+func (s *Service) liteGroupLag(
 	ctx context.Context, group, parent string, topics map[string]storageclient.LiteTopic,
 	offsets map[string]entry.QueueOffset,
 ) *configsyncv1.Lag {
@@ -279,7 +279,7 @@ func (s *Service) liteRow(
 	for _, name := range s.Coordinator.LiteSubscriptions(group, parent) {
 		subscribe(name)
 	}
-	sum := newLiteSum(group, parent)
+	sum := newLiteLagSum(group, parent)
 	for name, at := range offsets {
 		t, exists := topics[name]
 		if !exists {
@@ -292,20 +292,20 @@ func (s *Service) liteRow(
 		sum.add(name, t, at.Offset, lag, removed)
 	}
 	sum.trimCandidates()
-	s.findLiteTimes(ctx, parent, sum.lagging)
+	s.fillLiteStoreTimes(ctx, parent, sum.lagging)
 	row := sum.row()
 	s.Coordinator.DescribeLite(group, parent, row.GetLite().GetMostDelayed())
 	s.Coordinator.DescribeLite(group, parent, row.GetLite().GetLargest())
 	return row
 }
 
-// findLiteTimes reads the store times that the list of the lite topics has not given. They stay unknown if the storage
+// fillLiteStoreTimes reads the store times that the list of the lite topics has not given. They stay unknown if the storage
 // does not answer, as the lag is right without them.
-func (s *Service) findLiteTimes(ctx context.Context, parent string, all []laggingTopic) {
+func (s *Service) fillLiteStoreTimes(ctx context.Context, parent string, all []laggingTopic) {
 	var positions []storageclient.Position
 	var asked []*laggingTopic
 	for i := range all {
-		if d := &all[i]; d.oldest == 0 {
+		if d := &all[i]; d.oldestStoredAt == 0 {
 			positions = append(positions, storageclient.Position{Topic: rocketmq.LiteQueue(parent, d.name), Offset: d.offset})
 			asked = append(asked, d)
 		}
@@ -315,7 +315,7 @@ func (s *Service) findLiteTimes(ctx context.Context, parent string, all []laggin
 	}
 	if times, err := s.queues.StoreTimes(ctx, positions); err == nil {
 		for i, d := range asked {
-			d.oldest = times[i]
+			d.oldestStoredAt = times[i]
 		}
 	}
 }

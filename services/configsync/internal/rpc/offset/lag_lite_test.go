@@ -22,8 +22,8 @@ import (
 
 // liteWorld is a node with the parent topic chat, and the group g that is bound to it.
 type liteWorld struct {
-	Consumers
-	Delays
+	ConsumerOffsets
+	Tables
 	Queues
 	Coordinator
 
@@ -53,7 +53,7 @@ func newLiteWorld(t *testing.T, wildcard bool) (*liteWorld, *Service) {
 		if err := b.Add(e); err != nil {
 			t.Fatal(err)
 		}
-		w.tables[kind] = b.Table(entry.Version{}, table.New(kind).Form(), nil)
+		w.tables[kind] = b.Table(entry.Version{}, table.New(kind).VersionForm(), nil)
 	}
 	s := New(w, w, liteDeletions{}, open{}, w)
 	s.Coordinator = w
@@ -133,7 +133,7 @@ func listLag(t *testing.T, s *Service, req *configsyncv1.ListLagRequest) (all []
 func TestLiteTopicsAreOneRowOfTheirParent(t *testing.T) {
 	w, s := newLiteWorld(t, false)
 	for i, name := range []string{"left", "subscribed", "waiting", "finished"} {
-		w.topics[name] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 3}, Created: int64(10 + i), Last: 20}
+		w.topics[name] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 3}, CreatedAt: int64(10 + i), LastStoredAt: 20}
 	}
 	w.offsets = map[string]int64{liteKey("left"): 1, liteKey("finished"): 3, liteKey("expired"): 1, "a@g": 0, "z@g": 0}
 	w.subscribed = []string{"subscribed", "unused"}
@@ -159,7 +159,7 @@ func TestOnlyTheLiteTopicsThatNoGroupReadsAreUnclaimed(t *testing.T) {
 		}
 		w.offsets[entry.OffsetKey(rocketmq.LiteQueue("chat", "of-"+name), name)] = 1
 	}
-	w.tables[entry.Groups] = groups.Table(entry.Version{}, table.New(entry.Groups).Form(), nil)
+	w.tables[entry.Groups] = groups.Table(entry.Version{}, table.New(entry.Groups).VersionForm(), nil)
 	for _, name := range []string{"of-g", "of-h", "subscribed", "waiting"} {
 		w.topics[name] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Min: 1, Max: 4}}
 	}
@@ -176,11 +176,11 @@ func TestManyLiteTopicsHaveABoundedCost(t *testing.T) {
 		w, s := newLiteWorld(t, true)
 		for i := range int64(n) {
 			name := fmt.Sprint("s", i)
-			w.topics[name] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 3}, Last: 100 + i}
+			w.topics[name] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 3}, LastStoredAt: 100 + i}
 			w.offsets[liteKey(name)] = 1
 		}
-		w.topics["s77"] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 9}, Last: 2 * n}
-		w.topics["s88"] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 2}, Last: 1}
+		w.topics["s77"] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 9}, LastStoredAt: 2 * n}
+		w.topics["s88"] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 2}, LastStoredAt: 1}
 		row := listLag(t, s, &configsyncv1.ListLagRequest{})[0]
 		if lite := row.GetLite(); row.GetLag() != 2*n+5 || len(lite.GetMostDelayed()) != maxListedLite ||
 			lite.GetMostDelayed()[0].GetName() != "s88" || lite.GetLargest()[0].GetName() != "s77" ||
@@ -204,7 +204,7 @@ func TestManyLiteTopicsHaveABoundedCost(t *testing.T) {
 func TestAResetToATimeLeavesAbandonedLiteTopicsAlone(t *testing.T) {
 	w, s := newLiteWorld(t, false)
 	for _, name := range []string{"subscribed", "abandoned"} {
-		w.topics[name] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 2}, Created: 1, Last: 2}
+		w.topics[name] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 2}, CreatedAt: 1, LastStoredAt: 2}
 	}
 	w.subscribed = []string{"subscribed"}
 	to := &configsyncv1.ResetRequest_Time{Time: timestamppb.New(time.UnixMilli(3))}
@@ -233,7 +233,7 @@ func TestOtherTopicsAreMeasuredWhenLiteTopicsCannotBeCounted(t *testing.T) {
 	w, s := newLiteWorld(t, true)
 	w.offsets["orders@g"], w.failure = 0, context.DeadlineExceeded
 	lite := s.newLiteRows("", false)
-	if err := lite.countAll(t.Context()); !errors.Is(err, w.failure) {
+	if err := lite.computeAllLags(t.Context()); !errors.Is(err, w.failure) {
 		t.Errorf("the count ends with %v", err)
 	}
 	lags, err := s.topicLags(t.Context(), storageclient.NewTopicEnds(w), lite)

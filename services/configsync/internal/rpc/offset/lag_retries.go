@@ -28,12 +28,12 @@ func isRetryTopic(topic, group string) bool {
 	return ok && name == group
 }
 
-// withRetryTopics is AllOffsets, with empty offsets for the retry topic of a group, or of each for "", that has none.
+// offsetsWithRetryTopics is AllOffsets, with empty offsets for the retry topic of a group, or of each for "", that has none.
 // It leaves out the offsets in lite topics, and adds the given keys in the same way. It may change that slice.
-func (s *Service) withRetryTopics(from, group string, keys []string) iter.Seq2[string, *entry.Offsets] {
+func (s *Service) offsetsWithRetryTopics(from, group string, keys []string) iter.Seq2[string, *entry.Offsets] {
 	keys = slices.DeleteFunc(keys, func(key string) bool { return key < from })
-	groups := s.delays.Snapshot(entry.Groups)
-	for e := range s.delays.Snapshot(entry.Topics).Prefix(rocketmq.RetryPrefix+group, "") {
+	groups := s.tables.Snapshot(entry.Groups)
+	for e := range s.tables.Snapshot(entry.Topics).ScanPrefix(rocketmq.RetryPrefix+group, "") {
 		name := strings.TrimPrefix(e.Key, rocketmq.RetryPrefix)
 		if group != "" && name != group {
 			break
@@ -47,7 +47,7 @@ func (s *Service) withRetryTopics(from, group string, keys []string) iter.Seq2[s
 	keys = slices.Compact(keys)
 	return func(yield func(string, *entry.Offsets) bool) {
 		keys, none := keys, entry.NewOffsets()
-		for key, offsets := range s.withoutLiteTopics(from) {
+		for key, offsets := range s.nonLiteOffsets(from) {
 			for ; len(keys) > 0 && keys[0] <= key; keys = keys[1:] {
 				if keys[0] < key && !yield(keys[0], none) {
 					return
@@ -85,24 +85,24 @@ func (s *Service) boundsToRead(
 
 // retryCounts asks the storage for the waiting retries, once at most. It serves one call or one scrape.
 type retryCounts struct {
-	queues  Queues // nil without a storage
-	group   string // "" for all groups
-	asked   bool
-	byGroup map[string]*storagev1.GroupRetries
-	err     error
+	queues   Queues // nil without a storage
+	group    string // "" for all groups
+	isLoaded bool
+	byGroup  map[string]*storagev1.GroupRetries
+	err      error
 }
 
-// of returns the retries that wait for a topic of a group; nil if there are none. It is called before the ends of the
+// waitingFor returns the retries that wait for a topic of a group; nil if there are none. It is called before the ends of the
 // topic are read: a retry that becomes due meanwhile is then counted twice, and not left out.
-func (c *retryCounts) of(ctx context.Context, topic, group string) *configsyncv1.WaitingRetries {
+func (c *retryCounts) waitingFor(ctx context.Context, topic, group string) *configsyncv1.WaitingRetries {
 	if c.queues == nil || !isRetryTopic(topic, group) {
 		return nil
 	}
-	if !c.asked {
+	if !c.isLoaded {
 		ctx, cancel := context.WithTimeout(ctx, countTimeout)
 		defer cancel()
 		c.byGroup, c.err = c.queues.Retries(ctx, c.group)
-		c.asked = true
+		c.isLoaded = true
 	}
 	if c.err != nil {
 		return &configsyncv1.WaitingRetries{Unknown: true}

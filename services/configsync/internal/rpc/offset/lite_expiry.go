@@ -9,10 +9,10 @@ import (
 
 func inLiteTopic(o *configsyncv1.ConsumerOffset) bool { return table.IsLiteTopic(o.GetTopic()) }
 
-// betweenExpiries calls write, which checks offsets at the storage and then writes them. With isLite, no expiry comes
+// withExpiryPaused calls write, which checks offsets at the storage and then writes them. With isLite, no expiry comes
 // between the two, as the offsets would then hide the first messages that the lite topic gets after its expiry. write
 // is no closure, so that other topics pay no allocation.
-func betweenExpiries[Request, Result any](
+func withExpiryPaused[Request, Result any](
 	ctx context.Context, s *Service, isLite bool, write func(*Service, context.Context, Request) (Result, error),
 	req Request,
 ) (Result, error) {

@@ -17,29 +17,29 @@ const (
 	maxLiteCandidates = 128
 )
 
-// liteSum adds up where a group stands in lite topics, and keeps the most delayed ones. It only computes.
-type liteSum struct {
-	lag     *configsyncv1.Lag
-	newest  int64
-	lagging []laggingTopic
+// liteLagSum adds up where a group stands in lite topics, and keeps the most delayed ones. It only computes.
+type liteLagSum struct {
+	lag             *configsyncv1.Lag
+	newestStoreTime int64
+	lagging         []laggingTopic
 }
 
 // laggingTopic is a lite topic with lag.
 type laggingTopic struct {
-	name             string
-	offset, end, lag int64
-	// oldest and last are when its first unfinished message and its last one were stored, ms since 1970; 0: unknown.
-	oldest, last int64
+	name                   string
+	offset, maxOffset, lag int64
+	// oldestStoredAt and last are when its first unfinished message and its last one were stored, ms since 1970; 0: unknown.
+	oldestStoredAt, lastStoredAt int64
 }
 
-func newLiteSum(group, parent string) *liteSum {
-	return &liteSum{lag: &configsyncv1.Lag{
+func newLiteLagSum(group, parent string) *liteLagSum {
+	return &liteLagSum{lag: &configsyncv1.Lag{
 		Group: group, Topic: parent, QueueId: allLiteTopics, Lite: &configsyncv1.LiteLag{},
 	}}
 }
 
 // add counts a lite topic. Without an offset, the group begins at its first message.
-func (s *liteSum) add(name string, t storageclient.LiteTopic, offset, lag, removed int64) {
+func (s *liteLagSum) add(name string, t storageclient.LiteTopic, offset, lag, removed int64) {
 	offset = min(max(offset, t.Min), t.Max)
 	l := s.lag
 	l.Offset, l.MinOffset, l.MaxOffset = l.GetOffset()+offset, l.GetMinOffset()+t.Min, l.GetMaxOffset()+t.Max
@@ -49,14 +49,14 @@ func (s *liteSum) add(name string, t storageclient.LiteTopic, offset, lag, remov
 		return
 	}
 	l.Lite.Behind++
-	d := laggingTopic{name: name, offset: offset, end: t.Max, lag: lag, last: t.Last}
+	d := laggingTopic{name: name, offset: offset, maxOffset: t.Max, lag: lag, lastStoredAt: t.LastStoredAt}
 	switch offset {
 	case t.Max - 1:
-		d.oldest = t.Last
+		d.oldestStoredAt = t.LastStoredAt
 	case 0:
-		d.oldest = t.Created
+		d.oldestStoredAt = t.CreatedAt
 	}
-	s.newest, s.lagging = max(s.newest, t.Last), append(s.lagging, d)
+	s.newestStoreTime, s.lagging = max(s.newestStoreTime, t.LastStoredAt), append(s.lagging, d)
 	if len(s.lagging) == 16*maxLiteCandidates {
 		s.trimCandidates()
 	}
@@ -71,14 +71,14 @@ func byLag(a, b laggingTopic) int {
 
 // byAge goes by the last message where the store time of the first unfinished one is unknown.
 func byAge(a, b laggingTopic) int {
-	if x, y := cmp.Or(a.oldest, a.last, math.MaxInt64), cmp.Or(b.oldest, b.last, math.MaxInt64); x != y {
+	if x, y := cmp.Or(a.oldestStoredAt, a.lastStoredAt, math.MaxInt64), cmp.Or(b.oldestStoredAt, b.lastStoredAt, math.MaxInt64); x != y {
 		return cmp.Compare(x, y)
 	}
 	return cmp.Compare(a.name, b.name)
 }
 
 // trimCandidates keeps only the candidates for the lists.
-func (s *liteSum) trimCandidates() {
+func (s *liteLagSum) trimCandidates() {
 	if len(s.lagging) > 2*maxLiteCandidates {
 		slices.SortFunc(s.lagging, byLag)
 		slices.SortFunc(s.lagging[maxLiteCandidates:], byAge)
@@ -87,17 +87,17 @@ func (s *liteSum) trimCandidates() {
 }
 
 // row returns the sum with its lists.
-func (s *liteSum) row() *configsyncv1.Lag {
+func (s *liteLagSum) row() *configsyncv1.Lag {
 	s.lag.Lite.MostDelayed, s.lag.Lite.Largest = s.topBy(byAge), s.topBy(byLag)
-	s.lag.Lite.NewestStored = timestampOf(s.newest)
+	s.lag.Lite.NewestStored = timestampOf(s.newestStoreTime)
 	return s.lag
 }
 
-func (s *liteSum) topBy(order func(a, b laggingTopic) int) (all []*configsyncv1.LiteTopicLag) {
+func (s *liteLagSum) topBy(order func(a, b laggingTopic) int) (all []*configsyncv1.LiteTopicLag) {
 	slices.SortFunc(s.lagging, order)
 	for _, d := range s.lagging[:min(len(s.lagging), maxListedLite)] {
 		all = append(all, &configsyncv1.LiteTopicLag{
-			Name: d.name, Offset: d.offset, MaxOffset: d.end, Lag: d.lag, OldestStored: timestampOf(d.oldest),
+			Name: d.name, Offset: d.offset, MaxOffset: d.maxOffset, Lag: d.lag, OldestStored: timestampOf(d.oldestStoredAt),
 		})
 	}
 	return all

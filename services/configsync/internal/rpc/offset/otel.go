@@ -24,9 +24,9 @@ const (
 	lossCheckInterval = 2 * time.Second
 )
 
-// Measure makes the gauges of what ListLag says, by consumer group and topic. Only the node that leads has them, so that
+// RegisterMetrics makes the gauges of what ListLag says, by consumer group and topic. Only the node that leads has them, so that
 // a sum over all nodes counts each message once.
-func (s *Service) Measure(m metric.Meter) error {
+func (s *Service) RegisterMetrics(m metric.Meter) error {
 	if s.queues == nil {
 		return nil // the ends of the queues are unknown
 	}
@@ -40,7 +40,7 @@ func (s *Service) Measure(m metric.Meter) error {
 			return nil // another node measures
 		}
 		lite := s.newLiteRows("", false)
-		uncounted := lite.countAll(ctx)
+		uncounted := lite.computeAllLags(ctx)
 		ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 		defer cancel()
 		ends := storageclient.NewTopicEnds(s.queues)
@@ -49,9 +49,9 @@ func (s *Service) Measure(m metric.Meter) error {
 			return fmt.Errorf("measure consumer lag: %w", err)
 		}
 		s.observeGroups(ctx, o, groups, lags, ends)
-		s.storeTimes.find(ctx, s.queues, epoch, lags)
+		s.storeTimes.fillOldestTimes(ctx, s.queues, epoch, lags)
 		groups.observeAges(o, lags)
-		for i, g := range groups.messages {
+		for i, g := range groups.lagGauges {
 			slices.SortFunc(lags, func(a, b topicLag) int { return cmp.Compare(b.messages[i], a.messages[i]) })
 			for _, l := range lags[:min(len(lags), maxMetricSeries)] {
 				if i == lagCount || l.messages[i] > 0 {
@@ -76,9 +76,9 @@ const (
 type topicLag struct {
 	group, topic    string
 	messages        [countKinds]int64
-	ends            int64                    // the sum of the queues' end offsets
+	maxOffsetSum    int64                    // the sum of the queues' end offsets
 	oldestPositions []storageclient.Position // the oldest unfinished message of each queue with lag
-	oldest          int64                    // the store time of the oldest message or waiting retry in ms, or 0
+	oldestStoredAt  int64                    // the store time of the oldest message or waiting retry in ms, or 0
 }
 
 func (l topicLag) attributes() metric.MeasurementOption {
@@ -86,18 +86,18 @@ func (l topicLag) attributes() metric.MeasurementOption {
 }
 
 // topicLags returns the lags of all groups.
-func (s *Service) topicLags(ctx context.Context, ends *storageclient.TopicEnds, lite *liteRows) ([]topicLag, error) {
+func (s *Service) topicLags(ctx context.Context, ends *storageclient.TopicEnds, lite *liteLagRows) ([]topicLag, error) {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	var all []topicLag
-	rows := &lagRows{s: s, ends: ends, retries: &retryCounts{queues: s.queues}, lite: lite, unreadOnly: true}
-	for at, offsets := range s.withRetryTopics("", "", lite.keys("")) {
+	rows := &lagRows{service: s, queueEnds: ends, retries: &retryCounts{queues: s.queues}, lite: lite, unreadOnly: true}
+	for at, offsets := range s.offsetsWithRetryTopics("", "", lite.offsetKeys("")) {
 		topic, group, _ := entry.SplitOffsetKey(at)
-		if !lite.has(topic, group) && (!offsets.Any() && !isRetryTopic(topic, group) ||
+		if !lite.isGroupBound(topic, group) && (!offsets.Any() && !isRetryTopic(topic, group) ||
 			s.isDeleted(group, topic, offsets)) {
 			continue
 		}
-		lags, err := rows.of(ctx, topic, group, offsets)
+		lags, err := rows.rowsFor(ctx, topic, group, offsets)
 		if err != nil {
 			return nil, err
 		}
@@ -111,21 +111,21 @@ func (s *Service) topicLags(ctx context.Context, ends *storageclient.TopicEnds, 
 func sumLags(group, topic string, lags []*configsyncv1.Lag) topicLag {
 	sum := topicLag{group: group, topic: topic}
 	for _, l := range lags {
-		sum.ends += l.GetMaxOffset()
+		sum.maxOffsetSum += l.GetMaxOffset()
 		if l.GetUnsubscribed() { // no alert is to fire for a topic that the group has dropped
 			continue
 		}
 		sum.messages[lagCount] += l.GetLag()
 		if delayed := l.GetLite().GetMostDelayed(); len(delayed) > 0 {
 			if stored := delayed[0].GetOldestStored(); stored != nil {
-				sum.oldest = stored.AsTime().UnixMilli()
+				sum.oldestStoredAt = stored.AsTime().UnixMilli()
 			}
 		} else if l.GetLag() > l.GetRetries().GetMessages() {
 			sum.oldestPositions = append(sum.oldestPositions,
 				storageclient.Position{Topic: topic, Queue: l.GetQueueId(), Offset: max(l.GetOffset(), l.GetMinOffset())})
 		}
 		if stored := l.GetRetries().GetOldestStored(); stored != nil {
-			sum.oldest = stored.AsTime().UnixMilli()
+			sum.oldestStoredAt = stored.AsTime().UnixMilli()
 		}
 		sum.messages[removedCount] += l.GetRemoved()
 		if l.GetHidden() {
@@ -142,18 +142,18 @@ func (s *Service) Run(ctx context.Context) error {
 		if _, _, err := s.role.LeadingEpoch(); err != nil || s.queues == nil {
 			continue
 		}
-		if log, err := s.queues.Log(ctx); err == nil && log.First != seen {
-			if s.checkForLosses(ctx) == nil { // else the next look tries again
-				seen = log.First
+		if log, err := s.queues.Log(ctx); err == nil && log.FirstOffset != seen {
+			if s.logRetentionLosses(ctx) == nil { // else the next look tries again
+				seen = log.FirstOffset
 			}
 		}
 	}
 	return nil
 }
 
-func (s *Service) checkForLosses(ctx context.Context) error {
+func (s *Service) logRetentionLosses(ctx context.Context) error {
 	lite := s.newLiteRows("", true)
-	uncounted := lite.countAll(ctx)
+	uncounted := lite.computeAllLags(ctx)
 	_, err := s.topicLags(ctx, storageclient.NewTopicEnds(s.queues), lite)
 	return cmp.Or(err, uncounted)
 }

@@ -17,9 +17,9 @@ import (
 
 // groupMeters are the instruments by consumer group, and by group and topic.
 type groupMeters struct {
-	messages                       [countKinds]metric.Int64Observable
-	age, members, dead             metric.Int64Observable
-	retries, deadLetters, filtered metric.Int64Observable
+	lagGauges                           [countKinds]metric.Int64Observable
+	lagAge, members, waitingDeadLetters metric.Int64Observable
+	retries, deadLetters, filtered      metric.Int64Observable
 }
 
 func newGroupMeters(m metric.Meter) (_ *groupMeters, all []metric.Observable, err error) {
@@ -38,39 +38,39 @@ func newGroupMeters(m metric.Meter) (_ *groupMeters, all []metric.Observable, er
 		return gauge(name, "{message}", about+"; the 1,000 groups and topics with the most.")
 	}
 	g := &groupMeters{
-		messages: [countKinds]metric.Int64Observable{
+		lagGauges: [countKinds]metric.Int64Observable{
 			topicGauge("tandem.consumer.lag.messages", "Messages that a consumer group has left in a topic"),
 			topicGauge("tandem.consumer.hidden.messages", "Those of the lag that lie in queues which consumers may not read"),
 			topicGauge("tandem.consumer.removed.messages", "Messages that retention took from a group since its last reset"),
 		},
-		age: gauge("tandem.consumer.lag.age", "s",
+		lagAge: gauge("tandem.consumer.lag.age", "s",
 			"Age of the oldest message that a consumer group has left in a topic; the 1,000 oldest."),
-		members:     gauge("tandem.consumer.members", "{member}", "Members of a consumer group, of all protocols"+bound),
-		dead:        gauge("tandem.consumer.dead.messages", "{message}", "Dead letters that were not resent"+bound),
-		retries:     counter("tandem.consumer.retries", "Deliveries after a failure, by the kind of consumer"),
-		deadLetters: counter("tandem.consumer.dead_letters", "Messages that have become dead letters"),
-		filtered:    counter("tandem.consumer.filtered.messages", "Messages that the filter of sharing members has dropped"),
+		members:            gauge("tandem.consumer.members", "{member}", "Members of a consumer group, of all protocols"+bound),
+		waitingDeadLetters: gauge("tandem.consumer.dead.messages", "{message}", "Dead letters that were not resent"+bound),
+		retries:            counter("tandem.consumer.retries", "Deliveries after a failure, by the kind of consumer"),
+		deadLetters:        counter("tandem.consumer.dead_letters", "Messages that have become dead letters"),
+		filtered:           counter("tandem.consumer.filtered.messages", "Messages that the filter of sharing members has dropped"),
 	}
 	return g, all, err
 }
 
 func (g *groupMeters) observeAges(o metric.Observer, lags []topicLag) {
 	now := time.Now().UnixMilli()
-	age := func(l topicLag) int64 { return max(0, now-cmp.Or(l.oldest, now)) }
+	age := func(l topicLag) int64 { return max(0, now-cmp.Or(l.oldestStoredAt, now)) }
 	lags = slices.DeleteFunc(slices.Clone(lags),
-		func(l topicLag) bool { return len(l.oldestPositions) > 0 && l.oldest == 0 })
+		func(l topicLag) bool { return len(l.oldestPositions) > 0 && l.oldestStoredAt == 0 })
 	slices.SortStableFunc(lags, func(a, b topicLag) int { return cmp.Compare(age(b), age(a)) })
 	for _, l := range lags[:min(len(lags), maxMetricSeries)] {
-		o.ObserveInt64(g.age, age(l)/1000, l.attributes())
+		o.ObserveInt64(g.lagAge, age(l)/1000, l.attributes())
 	}
 }
 
 // groupStats is where a consumer group stands in all its topics.
 type groupStats struct {
-	name                   string
-	lag, dead, deadLetters int64
-	classic                bool  // it has an offset in %RETRY%group
-	classicRetries         int64 // the end of that topic
+	name                                 string
+	lag, waitingDeadLetters, deadLetters int64
+	hasRetryTopic                        bool  // it has an offset in %RETRY%group
+	classicRetries                       int64 // the end of that topic
 }
 
 // observeGroups reports zeros too: a counter's first step shows only where its series was there before.
@@ -88,20 +88,20 @@ func (s *Service) observeGroups(
 		f := of(l.group)
 		f.lag += l.messages[lagCount]
 		if l.topic == rocketmq.RetryPrefix+l.group {
-			f.classic, f.classicRetries = true, l.ends
+			f.hasRetryTopic, f.classicRetries = true, l.maxOffsetSum
 		}
 	}
 	queues, err := s.Coordinator.DeadLetterQueues(ctx, ends) // fails while the coordinator starts
 	for _, q := range queues {
 		// A group that was deleted with its offsets has no deletion marker.
-		exists := groups[q.GetGroup()] != nil || s.delays.Snapshot(entry.Groups).Group(q.GetGroup()) != nil
+		exists := groups[q.GetGroup()] != nil || s.tables.Snapshot(entry.Groups).Group(q.GetGroup()) != nil
 		if exists && !s.deletions.Deleted(q.GetGroup()) {
 			f := of(q.GetGroup())
-			f.dead, f.deadLetters = f.dead+q.GetWaiting(), f.deadLetters+q.GetEnd()
+			f.waitingDeadLetters, f.deadLetters = f.waitingDeadLetters+q.GetWaiting(), f.deadLetters+q.GetEnd()
 		}
 	}
 	all := slices.SortedFunc(maps.Values(groups), func(a, b *groupStats) int {
-		return cmp.Or(cmp.Compare(b.dead, a.dead), cmp.Compare(b.lag, a.lag), cmp.Compare(a.name, b.name))
+		return cmp.Or(cmp.Compare(b.waitingDeadLetters, a.waitingDeadLetters), cmp.Compare(b.lag, a.lag), cmp.Compare(a.name, b.name))
 	})
 	for _, f := range all[:min(len(all), maxMetricSeries)] {
 		name := attribute.String("consumer_group", f.name)
@@ -109,14 +109,14 @@ func (s *Service) observeGroups(
 		members, retries, filtered := s.Coordinator.Activity(f.name)
 		o.ObserveInt64(g.members, members, group)
 		o.ObserveInt64(g.filtered, filtered, group)
-		if f.classic {
+		if f.hasRetryTopic {
 			o.ObserveInt64(g.retries, f.classicRetries, metric.WithAttributes(name, attribute.String("kind", "classic")))
 		}
-		if !f.classic || retries > 0 {
+		if !f.hasRetryTopic || retries > 0 {
 			o.ObserveInt64(g.retries, retries, metric.WithAttributes(name, attribute.String("kind", "sharing")))
 		}
 		if err == nil {
-			o.ObserveInt64(g.dead, f.dead, group)
+			o.ObserveInt64(g.waitingDeadLetters, f.waitingDeadLetters, group)
 			o.ObserveInt64(g.deadLetters, f.deadLetters, group)
 		}
 	}

@@ -32,29 +32,29 @@ func (s *Service) Reset(ctx context.Context, req *configsyncv1.ResetRequest) (*c
 	}
 	parent := s.liteGroupOf(req.GetGroup()).Parent
 	if parent != "" && !req.GetDryRun() {
-		defer s.lite.resets.Add(1)
+		defer s.liteLags.resetCount.Add(1)
 	}
 	write := (*Service).resetTopic
 	if parent == req.GetTopic() {
 		write = (*Service).resetLite
 	}
 	isLite := parent == req.GetTopic() || table.IsLiteTopic(req.GetTopic())
-	saved, err := betweenExpiries(ctx, s, isLite && !req.GetDryRun(), write, req)
+	saved, err := withExpiryPaused(ctx, s, isLite && !req.GetDryRun(), write, req)
 	if err != nil {
 		return nil, err
 	}
 	resp := &configsyncv1.ResetResponse{Offsets: saved.offsets}
 	if len(saved.resets) > 0 && s.queues != nil { // all were saved in one change
-		resp.UnconfirmedPeers = s.Coordinator.ReplicateReset(ctx, saved.resets[0], saved.epoch)
+		resp.UnconfirmedPeers = s.Coordinator.ReplicateReset(ctx, saved.resets[0], saved.resetEpoch)
 	}
 	return resp, nil
 }
 
 // savedReset is what a reset has done.
 type savedReset struct {
-	offsets []*configsyncv1.ResetOffset
-	resets  []table.Reset // none after a dry run
-	epoch   uint32
+	offsets    []*configsyncv1.ResetOffset
+	resets     []table.Reset // none after a dry run
+	resetEpoch uint32
 }
 
 // resetTopic resets a group in the queues of a topic, or in one lite topic.
@@ -69,13 +69,13 @@ func (s *Service) resetTopic(ctx context.Context, req *configsyncv1.ResetRequest
 	}
 	out := &savedReset{}
 	var rs []table.Reset
-	for _, q := range s.resetQueues(req, bounds) {
+	for _, q := range s.queuesToReset(req, bounds) {
 		to, err := s.resetTarget(ctx, req, q, bounds)
 		if err != nil {
 			return nil, err
 		}
 		old := int64(entry.NoOffset)
-		if have, ok := s.tables.Offset(req.GetTopic(), req.GetGroup(), q); ok {
+		if have, ok := s.offsets.Offset(req.GetTopic(), req.GetGroup(), q); ok {
 			old = have.Offset
 		}
 		out.offsets = append(out.offsets, &configsyncv1.ResetOffset{QueueId: q, OldOffset: old, NewOffset: to})
@@ -87,11 +87,11 @@ func (s *Service) resetTopic(ctx context.Context, req *configsyncv1.ResetRequest
 	case req.GetDryRun():
 		return out, nil
 	}
-	if err := s.deletions.Use(ctx, req.GetGroup()); err != nil {
+	if err := s.deletions.UndeleteGroup(ctx, req.GetGroup()); err != nil {
 		return nil, err
 	}
 	out.resets = rs
-	out.epoch, err = s.reset(ctx, rs)
+	out.resetEpoch, err = s.reset(ctx, rs)
 	return out, err
 }
 
@@ -100,11 +100,11 @@ func (s *Service) reset(ctx context.Context, rs []table.Reset) (uint32, error) {
 		return 0, err
 	}
 	defer s.role.Leave()
-	return s.tables.ResetOffsets(ctx, rs)
+	return s.offsets.ResetOffsets(ctx, rs)
 }
 
-// resetQueues are the queues that a request means.
-func (s *Service) resetQueues(req *configsyncv1.ResetRequest, bounds map[int32]storageclient.Bounds) []int32 {
+// queuesToReset are the queues that a request means.
+func (s *Service) queuesToReset(req *configsyncv1.ResetRequest, bounds map[int32]storageclient.Bounds) []int32 {
 	if req.QueueId != nil {
 		return []int32{req.GetQueueId()}
 	}
@@ -112,7 +112,7 @@ func (s *Service) resetQueues(req *configsyncv1.ResetRequest, bounds map[int32]s
 	for q := range bounds {
 		queues[q] = true
 	}
-	for _, q := range s.tables.Offsets(req.GetTopic(), req.GetGroup()) {
+	for _, q := range s.offsets.Offsets(req.GetTopic(), req.GetGroup()) {
 		queues[q.Queue] = true
 	}
 	return slices.Sorted(maps.Keys(queues))
@@ -186,7 +186,7 @@ func (s *Service) RemoveOffsets(
 		return nil, err
 	}
 	remove := func() error { return s.removeOffsets(ctx, req.GetGroup()) }
-	if err := s.Replica.Apply(ctx, replica.OffsetRemoval, remove); err != nil {
+	if err := s.Replica.SaveAndAwait(ctx, replica.OffsetRemoval, remove); err != nil {
 		return nil, err
 	}
 	return &configsyncv1.RemoveOffsetsResponse{}, nil

@@ -69,7 +69,7 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 		subscribed := s.Coordinator.LiteSubscriptions(group, parent)
 		topics = consumedLiteTopics(topics, offsets, slices.AppendSeq(subscribed, maps.Keys(inUse)))
 	}
-	targets, err := s.liteTargets(ctx, req, topics)
+	targets, err := s.liteResetTargets(ctx, req, topics)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +88,7 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 		return out, nil
 	}
 	out.resets = rs
-	out.epoch, err = s.reset(ctx, rs)
+	out.resetEpoch, err = s.reset(ctx, rs)
 	return out, err
 }
 
@@ -105,17 +105,17 @@ func consumedLiteTopics(
 	return read
 }
 
-// liteTargets returns the offset that each lite topic is to get.
-func (s *Service) liteTargets(
+// liteResetTargets returns the offset that each lite topic is to get.
+func (s *Service) liteResetTargets(
 	ctx context.Context, req *configsyncv1.ResetRequest, topics map[string]storageclient.LiteTopic,
 ) (map[string]int64, error) {
 	targets, at := make(map[string]int64, len(topics)), max(req.GetTime().AsTime().UnixMilli(), 0)
 	var around []string // the lite topics that may have messages from before and after the time
 	for name, t := range topics {
 		switch {
-		case req.GetEarliest(), req.GetTime() != nil && t.Created >= at:
+		case req.GetEarliest(), req.GetTime() != nil && t.CreatedAt >= at:
 			targets[name] = t.Min
-		case req.GetLatest(), 0 < t.Last && t.Last < at:
+		case req.GetLatest(), 0 < t.LastStoredAt && t.LastStoredAt < at:
 			targets[name] = t.Max
 		default:
 			around = append(around, name)

@@ -27,12 +27,12 @@ type Role interface {
 	Leave()
 	// LeadingEpoch returns the same error as Enter unless the node leads.
 	LeadingEpoch() (int64, <-chan struct{}, error)
-	// Serves returns nil when what the node has may be shown.
-	Serves(ctx context.Context) error
+	// CheckReadable returns nil when what the node has may be shown.
+	CheckReadable(ctx context.Context) error
 }
 
-// Consumers are the offsets of consumer groups.
-type Consumers interface {
+// ConsumerOffsets are the offsets of consumer groups.
+type ConsumerOffsets interface {
 	// CommitOffsets takes commits, or none if one is older than a reset; with wait they are saved when it returns, and
 	// otherwise within seconds.
 	CommitOffsets(ctx context.Context, cs []table.Commit, wait bool) (registry.CommitResult, error)
@@ -44,8 +44,8 @@ type Consumers interface {
 	ResetOffsets(ctx context.Context, rs []table.Reset) (uint32, error)
 }
 
-// Delays are the offsets of delay levels.
-type Delays interface {
+// Tables are the offsets of delay levels.
+type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
 	// CommitDelays and ResetDelays save all offsets or none.
 	CommitDelays(ctx context.Context, offsets map[int32]int64) (lower int, err error)
@@ -107,7 +107,7 @@ type Deletions interface {
 	IsInDeletedTopic(topic string, offsets *entry.Offsets) bool
 	DropRetries(ctx context.Context, group string) error
 	OffsetRemovals(ctx context.Context, group string) ([]table.Reset, error)
-	Use(ctx context.Context, group string) error
+	UndeleteGroup(ctx context.Context, group string) error
 }
 
 // Service implements OffsetService.
@@ -119,20 +119,20 @@ type Service struct {
 	// Replica confirms an operator's changes. It may be nil.
 	Replica *replica.Replica
 
-	tables     Consumers
-	delays     Delays
+	offsets    ConsumerOffsets
+	tables     Tables
 	deletions  Deletions
 	role       Role
 	queues     Queues // nil without a storage
-	storeTimes storeTimes
-	lite       liteCounts
+	storeTimes storeTimeCache
+	liteLags   liteLagCache
 }
 
 // New makes the service; queues may be nil: then no offset is beyond an end, and Reset takes only offsets.
-func New(t Consumers, d Delays, deletions Deletions, r Role, q Queues) *Service {
+func New(t ConsumerOffsets, d Tables, deletions Deletions, r Role, q Queues) *Service {
 	return &Service{
-		tables: t, delays: d, deletions: deletions, role: r, queues: q,
-		lite: liteCounts{lock: syncx.NewLock(), byParent: map[string]*liteCount{}},
+		offsets: t, tables: d, deletions: deletions, role: r, queues: q,
+		liteLags: liteLagCache{lock: syncx.NewLock(), byParent: map[string]*parentTopicLag{}},
 	}
 }
 
@@ -145,7 +145,7 @@ var errWasReset = errdefs.New(errdefs.FailedPrecondition, "OFFSET_WAS_RESET", "t
 
 // Commit implements OffsetService.
 func (s *Service) Commit(ctx context.Context, req *configsyncv1.CommitRequest) (*configsyncv1.CommitResponse, error) {
-	return betweenExpiries(ctx, s, inLiteTopic(req.GetOffset()), (*Service).commitOne, req)
+	return withExpiryPaused(ctx, s, inLiteTopic(req.GetOffset()), (*Service).commitOne, req)
 }
 
 func (s *Service) commitOne(
@@ -178,7 +178,7 @@ func (s *Service) CommitBatch(ctx context.Context, req *configsyncv1.CommitBatch
 	case isActingMaster && !req.GetLower():
 		return s.commitAsActingMaster(ctx, req)
 	}
-	return betweenExpiries(ctx, s, slices.ContainsFunc(req.GetOffsets(), inLiteTopic), (*Service).commitBatch, req)
+	return withExpiryPaused(ctx, s, slices.ContainsFunc(req.GetOffsets(), inLiteTopic), (*Service).commitBatch, req)
 }
 
 // checkCommits checks the offsets of a request, and returns them as commits. field names them in an error.
@@ -220,7 +220,7 @@ func (s *Service) checkCommit(ctx context.Context, o *configsyncv1.ConsumerOffse
 			return c, err
 		}
 		// This commit may pass over messages that retention has removed, and then nothing else would show them.
-		at, ok := s.tables.Offset(c.Topic, c.Group, c.Queue)
+		at, ok := s.offsets.Offset(c.Topic, c.Group, c.Queue)
 		if !ok {
 			at = entry.QueueOffset{Queue: c.Queue, Offset: entry.NoOffset}
 		}
@@ -230,7 +230,7 @@ func (s *Service) checkCommit(ctx context.Context, o *configsyncv1.ConsumerOffse
 			}
 		}
 	}
-	return c, s.deletions.Use(ctx, c.Group)
+	return c, s.deletions.UndeleteGroup(ctx, c.Group)
 }
 
 // applyCommits takes checked commits and returns the offsets that hold then. The caller has entered the role.
@@ -238,7 +238,7 @@ func (s *Service) applyCommits(ctx context.Context, cs []table.Commit, wait bool
 	if err := s.checkNoneStale(cs, field); err != nil {
 		return nil, err
 	}
-	result, err := s.tables.CommitOffsets(ctx, cs, wait)
+	result, err := s.offsets.CommitOffsets(ctx, cs, wait)
 	if err == nil && result.Stale > 0 { // a reset came in between
 		err = s.checkNoneStale(cs, field)
 	}
@@ -247,7 +247,7 @@ func (s *Service) applyCommits(ctx context.Context, cs []table.Commit, wait bool
 	}
 	held := make([]int64, len(cs))
 	for i, c := range cs {
-		q, _ := s.tables.Offset(c.Topic, c.Group, c.Queue)
+		q, _ := s.offsets.Offset(c.Topic, c.Group, c.Queue)
 		held[i] = q.Offset
 	}
 	return held, nil
@@ -265,10 +265,10 @@ func (s *Service) checkNoneStale(cs []table.Commit, field string) error {
 
 // checkNotStale refuses a commit that is older than a reset.
 func (s *Service) checkNotStale(c table.Commit) error {
-	if !c.Guard {
+	if !c.RefuseIfReset {
 		return nil
 	}
-	if q, _ := s.tables.Offset(c.Topic, c.Group, c.Queue); q.ResetEpoch > c.ResetEpoch {
+	if q, _ := s.offsets.Offset(c.Topic, c.Group, c.Queue); q.ResetEpoch > c.ResetEpoch {
 		return errWasReset.WithField("reset_epoch").With("reset_epoch", q.ResetEpoch).With("offset", q.Offset)
 	}
 	return nil
@@ -279,11 +279,11 @@ func (s *Service) Query(ctx context.Context, req *configsyncv1.QueryRequest) (*c
 	if err := checkNames(req.GetGroup(), req.GetTopic(), req.QueueId); err != nil {
 		return nil, err
 	}
-	if err := s.role.Serves(ctx); err != nil {
+	if err := s.role.CheckReadable(ctx); err != nil {
 		return nil, err
 	}
 	resp := &configsyncv1.QueryResponse{}
-	offsets := s.tables.Offsets(req.GetTopic(), req.GetGroup())
+	offsets := s.offsets.Offsets(req.GetTopic(), req.GetGroup())
 	for _, q := range offsets {
 		if q.Offset != entry.NoOffset && (req.QueueId == nil || q.Queue == req.GetQueueId()) {
 			resp.Offsets = append(resp.Offsets, &configsyncv1.QueryOffset{QueueId: q.Queue, Offset: q.Offset, ResetEpoch: q.ResetEpoch})
@@ -317,7 +317,7 @@ func (s *Service) CommitDelay(ctx context.Context, req *configsyncv1.CommitDelay
 	}
 	offsets := map[int32]int64{}
 	for i, o := range req.GetOffsets() {
-		if err := s.checkDelay(ctx, o.GetLevel(), o.GetOffset()); err != nil {
+		if err := s.checkDelayOffset(ctx, o.GetLevel(), o.GetOffset()); err != nil {
 			return nil, withFieldPath("offsets", i, err)
 		}
 		if _, twice := offsets[o.GetLevel()]; twice {
@@ -329,19 +329,19 @@ func (s *Service) CommitDelay(ctx context.Context, req *configsyncv1.CommitDelay
 		return nil, err
 	}
 	defer s.role.Leave()
-	if _, err := s.delays.CommitDelays(ctx, offsets); err != nil {
+	if _, err := s.tables.CommitDelays(ctx, offsets); err != nil {
 		return nil, err
 	}
 	resp := &configsyncv1.CommitDelayResponse{}
-	t := s.delays.Snapshot(entry.DelayOffsets)
+	t := s.tables.Snapshot(entry.DelayOffsets)
 	for _, o := range req.GetOffsets() {
-		d, _ := t.Delay(o.GetLevel())
+		d, _ := t.DelayOffset(o.GetLevel())
 		resp.Offsets = append(resp.Offsets, d.Offset)
 	}
 	return resp, nil
 }
 
-func (s *Service) checkDelay(ctx context.Context, level int32, offset int64) error {
+func (s *Service) checkDelayOffset(ctx context.Context, level int32, offset int64) error {
 	switch {
 	case level < 1 || level > entry.MaxDelayLevel:
 		return errdefs.Invalid("level", "%d is not within 1 and %d", level, entry.MaxDelayLevel)
@@ -357,13 +357,13 @@ func (s *Service) checkDelay(ctx context.Context, level int32, offset int64) err
 func (s *Service) QueryDelay(
 	ctx context.Context, _ *configsyncv1.QueryDelayRequest,
 ) (*configsyncv1.QueryDelayResponse, error) {
-	if err := s.role.Serves(ctx); err != nil {
+	if err := s.role.CheckReadable(ctx); err != nil {
 		return nil, err
 	}
 	resp := &configsyncv1.QueryDelayResponse{}
-	for e := range s.delays.Snapshot(entry.DelayOffsets).Ascend("") {
+	for e := range s.tables.Snapshot(entry.DelayOffsets).Ascend("") {
 		level, _ := entry.ParseDelayKey(e.Key)
-		if d, ok := e.Value.(*entry.Delay); ok && d.Offset != entry.NoOffset {
+		if d, ok := e.Value.(*entry.DelayOffset); ok && d.Offset != entry.NoOffset {
 			resp.Offsets = append(resp.Offsets, &configsyncv1.DelayOffset{Level: level, Offset: d.Offset, ResetEpoch: d.ResetEpoch})
 		}
 	}
@@ -376,19 +376,19 @@ func (s *Service) ResetDelay(ctx context.Context, req *configsyncv1.ResetDelayRe
 	if _, _, err := s.role.LeadingEpoch(); err != nil {
 		return nil, err
 	}
-	if err := s.checkDelay(ctx, req.GetLevel(), req.GetOffset()); err != nil {
+	if err := s.checkDelayOffset(ctx, req.GetLevel(), req.GetOffset()); err != nil {
 		return nil, err
 	}
 	resp := &configsyncv1.ResetDelayResponse{OldOffset: entry.NoOffset}
-	err := s.Replica.Apply(ctx, replica.DelayReset, func() error {
+	err := s.Replica.SaveAndAwait(ctx, replica.DelayReset, func() error {
 		if err := s.role.Enter(); err != nil {
 			return err
 		}
 		defer s.role.Leave()
-		if d, ok := s.delays.Snapshot(entry.DelayOffsets).Delay(req.GetLevel()); ok {
+		if d, ok := s.tables.Snapshot(entry.DelayOffsets).DelayOffset(req.GetLevel()); ok {
 			resp.OldOffset = d.Offset
 		}
-		_, err := s.delays.ResetDelays(ctx, map[int32]int64{req.GetLevel(): req.GetOffset()})
+		_, err := s.tables.ResetDelays(ctx, map[int32]int64{req.GetLevel(): req.GetOffset()})
 		return err
 	})
 	if errors.Is(err, replica.ErrNotConfirmed) {

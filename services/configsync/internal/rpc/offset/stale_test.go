@@ -29,7 +29,7 @@ func (r *resetBetween) CommitOffsets(_ context.Context, cs []table.Commit, _ boo
 			return registry.CommitResult{Stale: 1}, nil // and none is taken
 		}
 	}
-	return registry.CommitResult{Taken: len(cs)}, nil
+	return registry.CommitResult{Accepted: len(cs)}, nil
 }
 
 func (*resetBetween) Offsets(string, string) []entry.QueueOffset                  { return nil }
@@ -41,11 +41,11 @@ type open struct{}
 func (open) Enter() error                                  { return nil }
 func (open) Leave()                                        {}
 func (open) LeadingEpoch() (int64, <-chan struct{}, error) { return 1, nil, nil }
-func (open) Serves(context.Context) error                  { return nil }
+func (open) CheckReadable(context.Context) error           { return nil }
 
 type noDeletions struct{ Deletions }
 
-func (noDeletions) Use(context.Context, string) error { return nil }
+func (noDeletions) UndeleteGroup(context.Context, string) error { return nil }
 
 // TestAResetBetweenLookAndCommit: the consumer learns of it, and no other offset of a batch is taken; a stream goes on without it.
 func TestAResetBetweenLookAndCommit(t *testing.T) {
@@ -56,7 +56,7 @@ func TestAResetBetweenLookAndCommit(t *testing.T) {
 	if e := errdefs.As(err); e == nil || e.Reason != "OFFSET_WAS_RESET" || e.Field != "offsets[1].reset_epoch" {
 		t.Errorf("%v", err)
 	}
-	failures, err := New(&resetBetween{}, nil, noDeletions{}, open{}, nil).commitValid(t.Context(),
+	failures, err := New(&resetBetween{}, nil, noDeletions{}, open{}, nil).commitValidOffsets(t.Context(),
 		&configsyncv1.CommitStreamRequest{Sequence: 1, Offsets: offsets})
 	if err != nil || len(failures) != 1 || failures[0].GetReason() != "OFFSET_WAS_RESET" || failures[0].GetOffset().GetQueueId() != 0 || failures[0].GetOffset().GetOffset() != 150 {
 		t.Errorf("%v, %v", failures, err)

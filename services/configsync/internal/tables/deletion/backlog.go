@@ -13,7 +13,7 @@ import (
 // DropBacklog moves all groups past the messages that a topic had at its last deletion, and past their retries. It is
 // a reset, so that running consumers follow it. The caller must not hold Role.Enter.
 func (m *Deleter) DropBacklog(ctx context.Context, topic string) error {
-	if m.List == nil {
+	if m.ListQueues == nil {
 		return nil
 	}
 	resets, err := m.backlogResets(ctx, topic)
@@ -53,13 +53,13 @@ func (m *Deleter) backlogResets(ctx context.Context, topic string) (all []table.
 			}
 		}
 	}
-	for e := range m.Tables.Snapshot(entry.Topics).Prefix(rocketmq.RetryPrefix, "") {
+	for e := range m.Tables.Snapshot(entry.Topics).ScanPrefix(rocketmq.RetryPrefix, "") {
 		front, fits := strings.CutSuffix(strings.TrimPrefix(e.Key, rocketmq.RetryPrefix), topic)
 		group := front[:max(len(front)-1, 0)]
 		if !fits || !readsPopRetryTopic(offsets, group, e.Key) {
 			continue
 		}
-		ends, err := m.List(ctx, e.Key, 0)
+		ends, err := m.ListQueues(ctx, e.Key, 0)
 		if err != nil {
 			return nil, storageclient.ErrUnreachable.Wrap(err)
 		}

@@ -37,9 +37,9 @@ type Cleaner struct {
 	Consumers Consumers
 	Log       *slog.Logger
 
-	offsets, topics changeTracker
-	// deleted has the deleted topics that may have offsets, and for each group there since when it has not used them.
-	deleted map[string]map[string]time.Time
+	offsetChanges, topicChanges changeTracker
+	// unusedSinceByTopic has the deleted topics that may have offsets, and for each group there since when it has not used them.
+	unusedSinceByTopic map[string]map[string]time.Time
 }
 
 // Run cleans until ctx ends, and then returns nil.
@@ -52,8 +52,8 @@ func (c *Cleaner) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if c.Deleter.List == nil || c.Deleter.Role.Enter() != nil {
-			c.offsets, c.topics, c.deleted, lookedAtGroups = changeTracker{}, changeTracker{}, nil, time.Now()
+		if c.Deleter.ListQueues == nil || c.Deleter.Role.Enter() != nil {
+			c.offsetChanges, c.topicChanges, c.unusedSinceByTopic, lookedAtGroups = changeTracker{}, changeTracker{}, nil, time.Now()
 			continue
 		}
 		c.Deleter.Role.Leave()
@@ -64,7 +64,7 @@ func (c *Cleaner) Run(ctx context.Context) error {
 			continue
 		}
 		lookedAtGroups = time.Now()
-		if err := c.cleanGroups(ctx); err != nil {
+		if err := c.deleteDrainedRetryTopics(ctx); err != nil {
 			c.Log.Debug("the retry topics of deleted groups are not deleted", slog.Any("error", err))
 		}
 	}
@@ -74,20 +74,20 @@ func (c *Cleaner) Run(ctx context.Context) error {
 func (c *Cleaner) findDeletedTopics() {
 	offsets := c.Deleter.Tables.Snapshot(entry.ConsumerOffsets)
 	record := func(topic, group string) {
-		if !offsets.Internal(table.TopicGone(topic)).Any() {
+		if !offsets.InternalOffsets(table.TopicDeleted(topic)).Any() {
 			return
 		}
-		if c.deleted == nil {
-			c.deleted = map[string]map[string]time.Time{}
+		if c.unusedSinceByTopic == nil {
+			c.unusedSinceByTopic = map[string]map[string]time.Time{}
 		}
-		if c.deleted[topic] == nil {
-			c.deleted[topic] = map[string]time.Time{}
+		if c.unusedSinceByTopic[topic] == nil {
+			c.unusedSinceByTopic[topic] = map[string]time.Time{}
 		}
-		delete(c.deleted[topic], group)
+		delete(c.unusedSinceByTopic[topic], group)
 	}
-	topics, deleted, anew := c.topics.changes(c.Deleter.Tables.Snapshot(entry.Topics))
+	topics, deleted, anew := c.topicChanges.changes(c.Deleter.Tables.Snapshot(entry.Topics))
 	if anew {
-		c.offsets = changeTracker{}
+		c.offsetChanges = changeTracker{}
 	}
 	for _, topic := range deleted { // a second deletion may leave the marker as it is
 		record(topic.Key, "")
@@ -95,7 +95,7 @@ func (c *Cleaner) findDeletedTopics() {
 	for topic := range topics {
 		record(topic.Key, "")
 	}
-	changed, _, _ := c.offsets.changes(offsets)
+	changed, _, _ := c.offsetChanges.changes(offsets)
 	for e := range changed {
 		topic, group, _ := entry.SplitOffsetKey(e.Key)
 		record(topic, group)
@@ -106,8 +106,8 @@ func (c *Cleaner) findDeletedTopics() {
 func (c *Cleaner) clean(ctx context.Context, now time.Time) (err error) {
 	c.findDeletedTopics()
 	var all []table.Reset
-	for _, topic := range slices.Sorted(maps.Keys(c.deleted)) {
-		resets, failure := c.dueRemovals(ctx, now, topic)
+	for _, topic := range slices.Sorted(maps.Keys(c.unusedSinceByTopic)) {
+		resets, failure := c.unusedOffsetRemovals(ctx, now, topic)
 		if all, err = append(all, resets...), failure; err != nil {
 			break
 		}
@@ -124,22 +124,22 @@ func (c *Cleaner) clean(ctx context.Context, now time.Time) (err error) {
 	return errors.Join(err, failure)
 }
 
-// dueRemovals returns the resets that remove the unused offsets of a deleted topic.
-func (c *Cleaner) dueRemovals(ctx context.Context, now time.Time, topic string) (all []table.Reset, _ error) {
+// unusedOffsetRemovals returns the resets that remove the unused offsets of a deleted topic.
+func (c *Cleaner) unusedOffsetRemovals(ctx context.Context, now time.Time, topic string) (all []table.Reset, _ error) {
 	offsets, byGroup := c.Deleter.Tables.Snapshot(entry.ConsumerOffsets), map[string][]table.Reset{}
-	for e := range offsets.Prefix(entry.OffsetKey(topic, ""), "") {
+	for e := range offsets.ScanPrefix(entry.OffsetKey(topic, ""), "") {
 		group, hasOwner := e.ConsumerGroup()
-		if resets := e.Removals(); hasOwner && len(resets) > 0 {
+		if resets := e.OffsetRemovals(); hasOwner && len(resets) > 0 {
 			byGroup[group] = append(byGroup[group], resets...)
 		}
 	}
-	ends, gone := offsets.InternalRemovals(table.EndsAtDeletion(topic)), offsets.InternalRemovals(table.TopicGone(topic))
-	unusedSince := c.deleted[topic]
+	ends, gone := offsets.InternalRemovals(table.EndsAtDeletion(topic)), offsets.InternalRemovals(table.TopicDeleted(topic))
+	unusedSince := c.unusedSinceByTopic[topic]
 	switch hadMessages := len(c.Deleter.Starts(topic)) > 0; {
-	case len(gone) == 0, len(byGroup) == 0 && hadMessages && c.Deleter.IsGone(topic):
-		delete(c.deleted, topic)
+	case len(gone) == 0, len(byGroup) == 0 && hadMessages && c.Deleter.IsTopicDeleted(topic):
+		delete(c.unusedSinceByTopic, topic)
 		return nil, nil
-	case !c.Deleter.IsGone(topic): // The topic has been created again.
+	case !c.Deleter.IsTopicDeleted(topic): // The topic has been created again.
 		return nil, c.Deleter.clearTopicMarker(ctx, topic, gone)
 	case len(byGroup) == 0:
 		return slices.Concat(gone, ends), nil

@@ -34,32 +34,32 @@ type Role interface {
 type Deleter struct {
 	Tables Tables
 	Role   Role
-	// List returns the queues of a topic; nil where the node has no storage.
-	List func(ctx context.Context, topic string, below int64) (storageclient.Ends, error)
+	// ListQueues returns the queues of a topic; nil where the node has no storage.
+	ListQueues func(ctx context.Context, topic string, below int64) (storageclient.Ends, error)
 	// HasWaitingRetries reports whether retries of a group still wait for their delay. It is set together with List.
 	HasWaitingRetries func(ctx context.Context, group string) (bool, error)
 	// ApplyReset lets the consumers of a group follow a reset. Only DropBacklog needs it.
 	ApplyReset func(group string, resetEpoch uint32)
 
-	byGroup groupIndex
+	offsetsByGroup groupIndex
 }
 
 // DeleteTopic deletes a topic and records where its queues end. The caller holds Role.Enter.
 func (m *Deleter) DeleteTopic(ctx context.Context, name string, c registry.Condition) (err error) {
 	var ends storageclient.Ends
 	// The ends are read first: afterwards they might count messages of a new topic.
-	if m.List != nil && m.Tables.Snapshot(entry.Topics).Topic(name) != nil {
-		if ends, err = m.List(ctx, name, 0); err != nil {
+	if m.ListQueues != nil && m.Tables.Snapshot(entry.Topics).Topic(name) != nil {
+		if ends, err = m.ListQueues(ctx, name, 0); err != nil {
 			return storageclient.ErrUnreachable.Wrap(err)
 		}
 	}
-	return m.deleteTopicAt(ctx, name, c, ends)
+	return m.deleteTopicWithEnds(ctx, name, c, ends)
 }
 
-func (m *Deleter) deleteTopicAt(ctx context.Context, name string, c registry.Condition, ends storageclient.Ends) error {
+func (m *Deleter) deleteTopicWithEnds(ctx context.Context, name string, c registry.Condition, ends storageclient.Ends) error {
 	var markers []table.Commit
-	if m.List != nil && entry.ValidateTopicName(name) == nil {
-		markers = append(markers, table.TopicGone(name).Commit(0, 0))
+	if m.ListQueues != nil && entry.ValidateTopicName(name) == nil {
+		markers = append(markers, table.TopicDeleted(name).Commit(0, 0))
 	}
 	for id, b := range ends[name] {
 		if marker := table.EndsAtDeletion(name).Commit(id, b.Max); marker.Validate() == nil {
@@ -82,7 +82,7 @@ func (m *Deleter) DeleteGroup(ctx context.Context, name string, c registry.Condi
 	if err := m.Tables.Flush(context.WithoutCancel(ctx)); err != nil {
 		return err
 	}
-	own := maps.Collect(table.GroupOffsetsIn(slices.Values(m.byGroup.entries(m.Tables, name))))
+	own := maps.Collect(table.GroupOffsetsIn(slices.Values(m.offsetsByGroup.entries(m.Tables, name))))
 	marker := table.GroupDeleted(name).Commit(0, 0)
 	switch hadEntry := err == nil; {
 	case marker.Validate() != nil, len(own) == 0 && (!hadEntry || len(m.retryTopics(name)) == 0):
@@ -100,8 +100,8 @@ func (m *Deleter) OffsetRemovals(ctx context.Context, group string) (all []table
 	if err := m.Tables.Flush(ctx); err != nil {
 		return nil, err
 	}
-	for _, e := range m.byGroup.entries(m.Tables, group) {
-		all = append(all, e.Removals()...)
+	for _, e := range m.offsetsByGroup.entries(m.Tables, group) {
+		all = append(all, e.OffsetRemovals()...)
 	}
 	return all, nil
 }
@@ -117,16 +117,16 @@ func (m *Deleter) saveMarkers(ctx context.Context, markers ...table.Commit) erro
 
 // Starts returns the ends that the queues of a topic had when it was last deleted, by queue.
 func (m *Deleter) Starts(topic string) []entry.QueueOffset {
-	markers := m.Tables.Snapshot(entry.ConsumerOffsets).Internal(table.EndsAtDeletion(topic))
+	markers := m.Tables.Snapshot(entry.ConsumerOffsets).InternalOffsets(table.EndsAtDeletion(topic))
 	if markers == nil {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Collect(markers.All()), func(q entry.QueueOffset) bool { return q.Offset <= 0 })
 }
 
-// IsGone reports whether a topic was deleted and not created since. A topic that the table merely lacks is not gone.
-func (m *Deleter) IsGone(topic string) bool {
-	return m.Tables.Snapshot(entry.ConsumerOffsets).Internal(table.TopicGone(topic)).Any() &&
+// IsTopicDeleted reports whether a topic was deleted and not created since. A topic that the table merely lacks is not gone.
+func (m *Deleter) IsTopicDeleted(topic string) bool {
+	return m.Tables.Snapshot(entry.ConsumerOffsets).InternalOffsets(table.TopicDeleted(topic)).Any() &&
 		m.Tables.Snapshot(entry.Topics).Topic(topic) == nil
 }
 
@@ -139,7 +139,7 @@ func (m *Deleter) clearTopicMarker(ctx context.Context, topic string, resets []t
 	if _, err := m.Tables.ResetOffsets(ctx, resets); err != nil || m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
 		return err
 	}
-	return m.saveMarkers(ctx, table.TopicGone(topic).Commit(0, 0)) // The topic was deleted again meanwhile.
+	return m.saveMarkers(ctx, table.TopicDeleted(topic).Commit(0, 0)) // The topic was deleted again meanwhile.
 }
 
 // IsInDeletedTopic reports whether a group's offsets are in a deleted topic. They are not if the group has read
@@ -148,8 +148,8 @@ func (m *Deleter) IsInDeletedTopic(topic string, offsets *entry.Offsets) bool {
 	if m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
 		return false
 	}
-	marker := m.Tables.Snapshot(entry.ConsumerOffsets).Internal(table.EndsAtDeletion(topic))
-	if !marker.Any() && !m.IsGone(topic) { // release 4 sets only the first of these markers
+	marker := m.Tables.Snapshot(entry.ConsumerOffsets).InternalOffsets(table.EndsAtDeletion(topic))
+	if !marker.Any() && !m.IsTopicDeleted(topic) { // release 4 sets only the first of these markers
 		return false
 	}
 	if offsets == nil {
@@ -164,7 +164,7 @@ func (m *Deleter) IsInDeletedTopic(topic string, offsets *entry.Offsets) bool {
 }
 
 func (m *Deleter) hasGroupMarker(group string) bool {
-	marker, ok := m.Tables.Snapshot(entry.ConsumerOffsets).Internal(table.GroupDeleted(group)).Get(0)
+	marker, ok := m.Tables.Snapshot(entry.ConsumerOffsets).InternalOffsets(table.GroupDeleted(group)).Get(0)
 	return ok && marker.Offset != entry.NoOffset
 }
 
@@ -173,8 +173,8 @@ func (m *Deleter) Deleted(group string) bool {
 	return m.hasGroupMarker(group) && m.Tables.Snapshot(entry.Groups).Group(group) == nil
 }
 
-// Use removes the deletion marker of a group that is used again.
-func (m *Deleter) Use(ctx context.Context, group string) error {
+// UndeleteGroup removes the deletion marker of a group that is used again.
+func (m *Deleter) UndeleteGroup(ctx context.Context, group string) error {
 	if !m.hasGroupMarker(group) {
 		return nil
 	}

@@ -11,18 +11,18 @@ import (
 )
 
 // changeTracker finds what has changed in a leader's table. The zero value has seen nothing.
-type changeTracker struct{ seen entry.Version }
+type changeTracker struct{ seenVersion entry.Version }
 
 // changes returns the entries that have changed since its last call, and the keys that were deleted. If it cannot tell,
 // it returns all entries, and anew is set.
 func (f *changeTracker) changes(t *table.Table) (changed iter.Seq[table.Entry], deleted []table.Tombstone, anew bool) {
-	seen := f.seen
-	f.seen = t.Version()
+	seen := f.seenVersion
+	f.seenVersion = t.Version()
 	// Between two epochs the node may have been acting master, which changes offsets and keeps their version.
 	if seen.IsZero() || seen.State != t.Version().State {
 		return t.Ascend(""), nil, true
 	}
-	d, known := t.Since(seen)
+	d, known := t.DeltaSince(seen)
 	if !known {
 		return t.Ascend(""), nil, true
 	}

@@ -38,7 +38,7 @@ func TestFindingAGroupReadsOnlyWhatHasChanged(t *testing.T) {
 	}
 	first := table.Reset{Topic: "T", Group: "g7", Offset: entry.NoOffset}
 	expect(commits, first)
-	before := m.byGroup.tracker
+	before := m.offsetsByGroup.tracker
 	expect([]table.Commit{{Topic: "U", Group: "g7"}}, first, table.Reset{Topic: "U", Group: "g7", Offset: entry.NoOffset})
 	changed, _, _ := before.changes(tables.Snapshot(entry.ConsumerOffsets))
 	if n := len(slices.Collect(changed)); n != 1 {

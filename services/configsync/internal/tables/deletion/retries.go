@@ -20,7 +20,7 @@ func (m *Deleter) retryTopics(group string) (all []string) {
 		return nil
 	}
 	offsets, classic := m.Tables.Snapshot(entry.ConsumerOffsets), rocketmq.RetryPrefix+group
-	for e := range m.Tables.Snapshot(entry.Topics).Prefix(classic, "") {
+	for e := range m.Tables.Snapshot(entry.Topics).ScanPrefix(classic, "") {
 		if (e.Key == classic || readsPopRetryTopic(offsets, group, e.Key)) && !m.mayBelongToOtherGroup(e.Key, group) {
 			all = append(all, e.Key)
 		}
@@ -65,10 +65,10 @@ func (m *Deleter) DropRetries(ctx context.Context, group string) error {
 	return nil
 }
 
-// cleanGroups deletes the retry topics that deleted groups have drained.
-func (c *Cleaner) cleanGroups(ctx context.Context) error {
-	markers, _ := table.GroupDeleted("").Names()
-	for e := range c.Deleter.Tables.Snapshot(entry.ConsumerOffsets).Prefix(entry.OffsetKey(markers, ""), "") {
+// deleteDrainedRetryTopics deletes the retry topics that deleted groups have drained.
+func (c *Cleaner) deleteDrainedRetryTopics(ctx context.Context) error {
+	markers, _ := table.GroupDeleted("").TopicAndGroup()
+	for e := range c.Deleter.Tables.Snapshot(entry.ConsumerOffsets).ScanPrefix(entry.OffsetKey(markers, ""), "") {
 		_, group, _ := entry.SplitOffsetKey(e.Key)
 		if !c.Deleter.Deleted(group) {
 			continue
@@ -90,14 +90,14 @@ func (m *Deleter) deleteIfDrained(ctx context.Context, group, topic string) erro
 	if waits, err := m.HasWaitingRetries(ctx, group); err != nil || waits {
 		return err
 	}
-	ends, err := m.List(ctx, topic, 0)
+	ends, err := m.ListQueues(ctx, topic, 0)
 	if err != nil {
 		return err
 	}
 	offsets := m.Tables.Snapshot(entry.ConsumerOffsets)
 	for id, b := range ends[topic] {
 		at, _ := offsets.Offset(topic, group, id)
-		start, _ := offsets.Internal(table.EndsAtDeletion(topic)).Get(id)
+		start, _ := offsets.InternalOffsets(table.EndsAtDeletion(topic)).Get(id)
 		if max(at.Offset, start.Offset, b.Min) < b.Max {
 			return nil
 		}
@@ -106,5 +106,5 @@ func (m *Deleter) deleteIfDrained(ctx context.Context, group, topic string) erro
 		return err
 	}
 	defer m.Role.Leave()
-	return m.deleteTopicAt(ctx, topic, registry.Condition{}, ends) // A retry that comes just now lies after these ends.
+	return m.deleteTopicWithEnds(ctx, topic, registry.Condition{}, ends) // A retry that comes just now lies after these ends.
 }

@@ -66,7 +66,7 @@ func BenchmarkMemory(b *testing.B) {
 func BenchmarkFullTable(b *testing.B) {
 	for _, n := range sizes() {
 		own := consumers(b, n)
-		chunks := slices.Collect(chunk.Split(own.Full()))
+		chunks := slices.Collect(chunk.Split(own.FullDelta()))
 		text := jsonfile.AppendFile(nil, own)
 		run := func(name string, bytes int, f func()) {
 			b.Run(fmt.Sprintf("%s/offsets=%d", name, n), func(b *testing.B) {
@@ -81,7 +81,7 @@ func BenchmarkFullTable(b *testing.B) {
 			total += len(c)
 		}
 		run("chunks-out", total, func() {
-			for c := range chunk.Split(own.Full()) {
+			for c := range chunk.Split(own.FullDelta()) {
 				runtime.KeepAlive(c)
 			}
 		})

@@ -11,12 +11,12 @@ import (
 
 // Condition is what a change of an entry expects; the zero value expects nothing.
 type Condition struct {
-	Create  bool           // The entry must not exist (ErrExists).
-	Update  bool           // The entry must exist (ErrNotFound).
-	Etag    *uint64        // The entry must have this Etag (ErrPrecondition).
-	Version *entry.Version // The table must have this version (ErrPrecondition).
-	// Reinstate lets a topic get the write permission although the broker group is being retired.
-	Reinstate bool
+	MustNotExist bool           // The entry must not exist (ErrExists).
+	MustExist    bool           // The entry must exist (ErrNotFound).
+	Etag         *uint64        // The entry must have this Etag (ErrPrecondition).
+	Version      *entry.Version // The table must have this version (ErrPrecondition).
+	// IgnoreRetirement lets a topic get the write permission although the broker group is being retired.
+	IgnoreRetirement bool
 }
 
 func (c Condition) check(t *table.Table, key string) error {
@@ -25,9 +25,9 @@ func (c Condition) check(t *table.Table, key string) error {
 	}
 	e, exists := t.Get(key)
 	switch {
-	case c.Create && exists:
+	case c.MustNotExist && exists:
 		return ErrExists.WithMsg("the %s %q exists already", nounOf(t.Kind()), key).With("key", key)
-	case (c.Update || c.Etag != nil) && !exists:
+	case (c.MustExist || c.Etag != nil) && !exists:
 		return NotFound(t.Kind(), key).With("key", key)
 	case c.Etag != nil && *c.Etag != t.Etag(e):
 		return EtagMismatch(t.Kind(), key).WithField("etag").With("key", key)
@@ -37,7 +37,7 @@ func (c Condition) check(t *table.Table, key string) error {
 
 // PutTopic creates or replaces a topic. The config must not be changed any more.
 func (r *Registry) PutTopic(ctx context.Context, t *entry.TopicConfig, c Condition) (table.Entry, error) {
-	if err := t.Validate(r.o.MaxQueues); err != nil {
+	if err := t.Validate(r.opts.MaxQueues); err != nil {
 		return table.Entry{}, err
 	}
 	return r.put(ctx, t.Name, t, nil, c)
@@ -51,7 +51,7 @@ func (r *Registry) withInternalFields(t *table.Table, key string, v entry.Value)
 	}
 	have, _ := t.Get(key)
 	old, _ := have.Value.(*entry.TopicConfig)
-	return topic.Replacing(old, r.nowMS(), r.o.RouteGrace.Milliseconds())
+	return topic.InheritInternalFields(old, r.nowMS(), r.opts.ClosedQueueGrace.Milliseconds())
 }
 
 // SaveRemoteQueueData saves, with a topic, the queues that other broker groups have of it.
@@ -115,10 +115,10 @@ func (r *Registry) put(ctx context.Context, key string, v entry.Value, forbid ma
 		}
 		e := t.Edit(r.epoch.Load(), r.nowMS())
 		value := v
-		if !c.Reinstate {
+		if !c.IgnoreRetirement {
 			value = readOnlyIfRetiring(t, v)
 		}
-		if err := cmp.Or(e.Put(r.withInternalFields(t, key, value)), e.Forbid(forbid)); err != nil {
+		if err := cmp.Or(e.Put(r.withInternalFields(t, key, value)), e.SetForbiddenTopics(forbid)); err != nil {
 			return nil, err
 		}
 		next, _ := e.Done()
@@ -129,14 +129,14 @@ func (r *Registry) put(ctx context.Context, key string, v entry.Value, forbid ma
 }
 
 func (r *Registry) remove(ctx context.Context, kind entry.Kind, key string, c Condition) error {
-	c.Update = true
+	c.MustExist = true
 	return r.stores[kind].applyAndSave(ctx, change{key: key, apply: func(t *table.Table) (*table.Table, error) {
 		if err := c.check(t, key); err != nil {
 			return nil, err
 		}
 		e := t.Edit(r.epoch.Load(), r.nowMS())
 		e.Delete(key)
-		if err := e.Forbid(map[string][]string{key: nil}); err != nil {
+		if err := e.SetForbiddenTopics(map[string][]string{key: nil}); err != nil {
 			return nil, err
 		}
 		next, _ := e.Done()

@@ -12,16 +12,16 @@ import (
 // empty.
 type chunkCache struct {
 	mu      sync.Mutex
-	current *chunks
+	current *lazyChunks
 }
 
-// chunks holds the chunks of one version. They are made on demand: the first is on its way while the next is made.
-type chunks struct {
+// lazyChunks holds the chunks of one version. They are made on demand: the first is on its way while the next is made.
+type lazyChunks struct {
 	table *table.Table
 
-	mu     sync.Mutex
-	split  *chunk.Splitter
-	chunks [][]byte // the chunks that are made so far
+	mu       sync.Mutex
+	splitter *chunk.Splitter
+	chunks   [][]byte // the chunks that are made so far
 }
 
 // Chunks returns the chunks of t, which must not be changed.
@@ -36,21 +36,21 @@ func (c *chunkCache) Chunks(t *table.Table) iter.Seq[[]byte] {
 	}
 }
 
-func (c *chunkCache) get(t *table.Table) *chunks {
+func (c *chunkCache) get(t *table.Table) *lazyChunks {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.current == nil || c.current.table != t {
-		c.current = &chunks{table: t, split: chunk.SplitTable(t)}
+		c.current = &lazyChunks{table: t, splitter: chunk.SplitTable(t)}
 	}
 	return c.current
 }
 
 // at returns chunk i, made by the first caller that needs it; nil after the last one.
-func (r *chunks) at(i int) []byte {
+func (r *lazyChunks) at(i int) []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if i == len(r.chunks) {
-		b := r.split.Next()
+		b := r.splitter.Next()
 		if b == nil {
 			return nil
 		}

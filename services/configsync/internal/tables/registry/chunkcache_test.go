@@ -28,7 +28,7 @@ func groups(t *testing.T, n int) *table.Table {
 func TestManyAskAtOnce(t *testing.T) {
 	var c chunkCache
 	own := groups(t, 4*chunk.MaxEntries)
-	want := slices.Collect(chunk.Split(own.Full()))
+	want := slices.Collect(chunk.Split(own.FullDelta()))
 	got := make([][][]byte, 8)
 	var all sync.WaitGroup
 	for i := range got {

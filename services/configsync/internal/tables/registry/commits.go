@@ -18,12 +18,12 @@ type queueKey struct {
 
 // commitBuffer holds the committed offsets that are not saved yet.
 type commitBuffer struct {
-	mu         sync.Mutex
-	pending    map[queueKey]entry.QueueOffset
-	saving     map[queueKey]entry.QueueOffset // the offsets that are being saved; read only
-	round      int64                          // grows when pending becomes saving
-	savedRound atomic.Int64                   // the last round that is saved
-	sampled    []sampledCaller                // the callers of pending commits whose traces are recorded
+	mu            sync.Mutex
+	pending       map[queueKey]entry.QueueOffset
+	saving        map[queueKey]entry.QueueOffset // the offsets that are being saved; read only
+	saveRound     int64                          // grows when pending becomes saving
+	savedRound    atomic.Int64                   // the last round that is saved
+	tracedCallers []tracedCaller                 // the callers of pending commits whose traces are recorded
 
 	saveLock syncx.Lock // serializes saves
 }
@@ -35,9 +35,9 @@ func (c *commitBuffer) init() {
 
 // CommitResult counts what became of commits.
 type CommitResult struct {
-	Taken int
-	Lower int // commits below the stored offset, which stays
-	Stale int // commits from before a reset; if there is one, none is taken
+	Accepted    int
+	BelowStored int // commits below the stored offset, which stays
+	Stale       int // commits from before a reset; if there is one, none is taken
 }
 
 // CommitOffsets takes the progress of consumers. With wait they are saved on return, and otherwise buffered: Offset
@@ -54,13 +54,13 @@ func (r *Registry) CommitOffsets(ctx context.Context, batch []table.Commit, wait
 	if err := r.CheckComplete(entry.ConsumerOffsets); err != nil {
 		return CommitResult{}, err
 	}
-	if r.pendingCommits() >= r.o.MaxPending {
+	if r.pendingCommits() >= r.opts.MaxPendingCommits {
 		if err := r.Flush(ctx); err != nil {
 			return CommitResult{}, err
 		}
 	}
 	result, round := r.bufferCommits(ctx, batch)
-	r.metrics.committed(result)
+	r.metrics.countCommits(result)
 	if wait {
 		return result, r.saveRound(ctx, round)
 	}
@@ -82,7 +82,7 @@ func (r *Registry) bufferCommits(ctx context.Context, batch []table.Commit) (res
 	saved := r.Snapshot(entry.ConsumerOffsets)
 	if len(batch) > 1 { // A batch is refused as a whole if one commit is stale.
 		for _, commit := range batch {
-			if !commit.Guard {
+			if !commit.RefuseIfReset {
 				continue
 			}
 			if _, outcome := commit.Evaluate(c.offset(saved, keyOf(commit))); outcome == table.Stale {
@@ -99,7 +99,7 @@ func (r *Registry) bufferCommits(ctx context.Context, batch []table.Commit) (res
 		q, outcome := commit.Evaluate(have, exists)
 		switch outcome {
 		case table.Taken:
-			result.Taken++
+			result.Accepted++
 			if !exists || q != have {
 				c.pending[keyOf(commit)] = q
 				if firstNew < 0 {
@@ -107,7 +107,7 @@ func (r *Registry) bufferCommits(ctx context.Context, batch []table.Commit) (res
 				}
 			}
 		case table.Lower:
-			result.Lower++
+			result.BelowStored++
 		case table.Stale:
 			result.Stale++
 		}
@@ -115,7 +115,7 @@ func (r *Registry) bufferCommits(ctx context.Context, batch []table.Commit) (res
 	if firstNew >= 0 {
 		c.recordCaller(ctx, batch[firstNew])
 	}
-	return result, c.round + 1
+	return result, c.saveRound + 1
 }
 
 func keyOf(c table.Commit) queueKey { return queueKey{c.Topic, c.Group, c.Queue} }
@@ -145,7 +145,7 @@ func (r *Registry) Offset(topic, group string, queue int32) (entry.QueueOffset, 
 // Flush saves all buffered commits.
 func (r *Registry) Flush(ctx context.Context) error {
 	r.commits.mu.Lock()
-	round := r.commits.round
+	round := r.commits.saveRound
 	if len(r.commits.pending) > 0 {
 		round++
 	}
@@ -168,13 +168,13 @@ func (r *Registry) saveRound(ctx context.Context, round int64) error {
 	}
 	c.mu.Lock()
 	c.saving, c.pending = c.pending, make(map[queueKey]entry.QueueOffset, len(c.pending))
-	c.round++
-	begun, sampled := c.round, c.sampled
-	c.sampled = nil
+	c.saveRound++
+	begun, sampled := c.saveRound, c.tracedCallers
+	c.tracedCallers = nil
 	c.mu.Unlock()
 	var err error
 	if len(c.saving) > 0 {
-		err = r.stores[entry.ConsumerOffsets].submit(ctx, change{apply: r.applyBufferedCommits, sampled: sampled})
+		err = r.stores[entry.ConsumerOffsets].submit(ctx, change{apply: r.applyBufferedCommits, tracedCallers: sampled})
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -202,7 +202,7 @@ func (r *Registry) applyBufferedCommits(own *table.Table) (*table.Table, error) 
 		cs := make([]table.Commit, 0, len(queues))
 		for _, q := range queues { // guarded, as a reset may have come since it was buffered
 			cs = append(cs, table.Commit{
-				Topic: key.topic, Group: key.group, Queue: q.Queue, Offset: q.Offset, Guard: true, ResetEpoch: q.ResetEpoch,
+				Topic: key.topic, Group: key.group, Queue: q.Queue, Offset: q.Offset, RefuseIfReset: true, ResetEpoch: q.ResetEpoch,
 			})
 		}
 		e.CommitAll(key.topic, key.group, cs)
@@ -220,7 +220,7 @@ func joinKeepingVersion(own *table.Table, byGroup map[queueKey][]entry.QueueOffs
 			return nil, err
 		}
 	}
-	next, _, err := table.Follow(own, b.Table(own.Version(), own.Form(), own.UnknownFields()).Full(),
+	next, _, err := table.Follow(own, b.Table(own.Version(), own.VersionForm(), own.UnknownFields()).FullDelta(),
 		table.FollowOptions{})
 	return next, err
 }
@@ -235,7 +235,7 @@ func (r *Registry) CommitAhead(ctx context.Context, epoch, expiries int64, batch
 		}
 		byGroup := map[queueKey][]entry.QueueOffset{}
 		for _, c := range batch {
-			if table.IsLiteTopic(c.Topic) && own.LiteExpiries() != expiries {
+			if table.IsLiteTopic(c.Topic) && own.LiteExpiryCount() != expiries {
 				continue
 			}
 			have, exists := own.Offset(c.Topic, c.Group, c.Queue)

@@ -24,7 +24,7 @@ func TestCommitsAreGathered(t *testing.T) {
 	r := open(t, newDisk(t))
 	ctx := t.Context()
 	result, err := r.CommitOffsets(ctx, []table.Commit{at(10), at(5), at(12)}, false)
-	if err != nil || result != (CommitResult{Taken: 2, Lower: 1}) || offsetOf(r) != 12 {
+	if err != nil || result != (CommitResult{Accepted: 2, BelowStored: 1}) || offsetOf(r) != 12 {
 		t.Fatalf("%+v, %v", result, err)
 	}
 	if r.Snapshot(entry.ConsumerOffsets).Len() != 0 || reopen(t, r, memfs.All).Snapshot(entry.ConsumerOffsets).Len() != 0 {
@@ -58,7 +58,7 @@ func TestAGroupOfManyQueues(t *testing.T) {
 		if q, ok := have.Offset("T", "G", queues-1); !ok || q.Offset != queues || have.Offsets("T", "G").Len() != queues || have.Version().Counter != 1 {
 			t.Errorf("%+v, %v of %d at %v", q, ok, have.Offsets("T", "G").Len(), have.Version())
 		}
-		if _, err := have.Full().Table(); err != nil {
+		if _, err := have.FullDelta().Table(); err != nil {
 			t.Errorf("a slave: %v", err)
 		}
 	}
@@ -104,7 +104,7 @@ func TestCommitsSavedAfterTheirEpoch(t *testing.T) {
 		t.Errorf("after a crash: %d", offsetOf(saved))
 	}
 	report, err := pull(t, r, next, entry.ConsumerOffsets)
-	if got := r.Snapshot(entry.ConsumerOffsets); err != nil || report.Ahead == 0 && !report.OtherContent || got.Version() != next.Snapshot(entry.ConsumerOffsets).Version() || offsetOf(r) != 150 {
+	if got := r.Snapshot(entry.ConsumerOffsets); err != nil || report.OffsetsAhead == 0 && !report.ContentDiffers || got.Version() != next.Snapshot(entry.ConsumerOffsets).Version() || offsetOf(r) != 150 {
 		t.Errorf("%+v, %v: at %v, offset %d", report, err, got.Version(), offsetOf(r))
 	}
 	r.SetEpoch(6)
@@ -122,7 +122,7 @@ func TestABatchWithACommitOfBeforeAReset(t *testing.T) {
 	_, err := r.ResetOffsets(t.Context(), []table.Reset{{Topic: "T", Group: "G", Offset: 20}})
 	must(t, err)
 	late := at(150)
-	late.Guard = true
+	late.RefuseIfReset = true
 	for _, batch := range [][]table.Commit{{other, late}, {late, other}, {late}} {
 		result, err := r.CommitOffsets(t.Context(), batch, true)
 		if got := r.Offsets("T", "G"); err != nil || result != (CommitResult{Stale: 1}) || len(got) != 1 || got[0].Offset != 20 {
@@ -130,7 +130,7 @@ func TestABatchWithACommitOfBeforeAReset(t *testing.T) {
 		}
 	}
 	late.ResetEpoch = 1
-	if result, err := r.CommitOffsets(t.Context(), []table.Commit{other, late}, true); err != nil || result != (CommitResult{Taken: 2}) || offsetOf(r) != 150 {
+	if result, err := r.CommitOffsets(t.Context(), []table.Commit{other, late}, true); err != nil || result != (CommitResult{Accepted: 2}) || offsetOf(r) != 150 {
 		t.Errorf("%+v, %v", result, err)
 	}
 }
@@ -187,7 +187,7 @@ func TestAResetBeatsWhatWasGatheredBefore(t *testing.T) {
 		t.Errorf("at %d", offsetOf(r))
 	}
 	guarded := at(160)
-	guarded.Guard = true
+	guarded.RefuseIfReset = true
 	if result, err := r.CommitOffsets(t.Context(), []table.Commit{guarded}, true); err != nil || result.Stale != 1 || offsetOf(r) != 20 {
 		t.Errorf("%+v, %v", result, err)
 	}
@@ -215,11 +215,11 @@ func TestClampAfterTruncation(t *testing.T) {
 		}
 		return 1000
 	}
-	n, err := r.Adopt(t.Context(), entry.ConsumerOffsets, 4, table.Source{Limit: limit}, nil)
+	n, err := r.Adopt(t.Context(), entry.ConsumerOffsets, 4, table.OffsetSource{Limit: limit}, nil)
 	must(t, err)
-	delays, err := r.Adopt(t.Context(), entry.DelayOffsets, 4, table.Source{Limit: limit}, nil)
+	delays, err := r.Adopt(t.Context(), entry.DelayOffsets, 4, table.OffsetSource{Limit: limit}, nil)
 	n += delays
-	d, _ := r.Snapshot(entry.DelayOffsets).Delay(1)
+	d, _ := r.Snapshot(entry.DelayOffsets).DelayOffset(1)
 	must(t, r.Flush(t.Context()))
 	if q, _ := r.Offset("T", "New", 0); n != 3 || err != nil || offsetOf(r) != 70 || d.Offset != 70 || q.Offset != 70 {
 		t.Errorf("%d lowered, %v: %d, %+v", n, err, offsetOf(r), d)
@@ -237,7 +237,7 @@ func TestAdoptUnderTheOwnVersion(t *testing.T) {
 	own := r.Snapshot(entry.ConsumerOffsets)
 	peer, err := joinKeepingVersion(own, map[queueKey][]entry.QueueOffset{{topic: "T", group: "G"}: {{Offset: 120}}})
 	must(t, err)
-	_, err = r.Adopt(t.Context(), own.Kind(), own.Version().State, table.Source{}, []table.Source{{Table: peer}})
+	_, err = r.Adopt(t.Context(), own.Kind(), own.Version().State, table.OffsetSource{}, []table.OffsetSource{{Table: peer}})
 	must(t, err)
 	again := reopen(t, r, memfs.OnlySynced)
 	if v := again.Snapshot(own.Kind()).Version(); offsetOf(again) != 120 || v == own.Version() {
@@ -246,7 +246,7 @@ func TestAdoptUnderTheOwnVersion(t *testing.T) {
 }
 
 func TestCommitsHaveABound(t *testing.T) {
-	r, err := Open(newDisk(t), "/c", Options{MaxPending: 10})
+	r, err := Open(newDisk(t), "/c", Options{MaxPendingCommits: 10})
 	must(t, err)
 	defer r.Close()
 	for i := range int32(100) {

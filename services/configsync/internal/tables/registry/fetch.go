@@ -38,7 +38,7 @@ func (r *Registry) Fetch(kind entry.Kind, have entry.Version, sum uint64) (Fetch
 		reply.Chunks = func(func([]byte) bool) {}
 		return reply, nil
 	}
-	if d, ok := t.Since(have); ok && have != t.Version() && len(d.Entries)+len(d.Deleted) <= t.Len() {
+	if d, ok := t.DeltaSince(have); ok && have != t.Version() && len(d.Entries)+len(d.Deleted) <= t.Len() {
 		reply.Chunks = chunk.Split(d)
 		return reply, nil
 	}

@@ -15,12 +15,12 @@ import (
 
 // TableState describes a table and its files, for the status and the metrics.
 type TableState struct {
-	Source   disk.Source // where Open has read the table from
-	Replayed int         // the journal records that Open has replayed
+	LoadedFrom      disk.Source // where Open has read the table from
+	ReplayedRecords int         // the journal records that Open has replayed
 
 	Version      entry.Version
 	Entries      int
-	Incomplete   error         // why the table is broken, or nil
+	BrokenErr    error         // why the table is broken, or nil
 	SavedVersion entry.Version // the version in the JSON file
 	LastSave     time.Time     // when this process last wrote the JSON file
 	SaveError    error         // the result of the last attempt to write it
@@ -46,7 +46,7 @@ func (r *Registry) State(kind entry.Kind) TableState {
 	state := s.state
 	s.stateMu.Unlock()
 	t := s.table.Load()
-	state.Version, state.Entries, state.Incomplete = t.Version(), t.Len(), s.checkComplete()
+	state.Version, state.Entries, state.BrokenErr = t.Version(), t.Len(), s.checkComplete()
 	return state
 }
 
@@ -59,7 +59,7 @@ func (s *tableStore) updateState(f func(*TableState)) {
 // lockWriter takes the writer's lock, unless ctx ends first.
 func (s *tableStore) lockWriter(ctx context.Context) error {
 	select {
-	case s.writer <- struct{}{}:
+	case s.writeLock <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -75,7 +75,7 @@ func (s *tableStore) flush(ctx context.Context) error {
 	s.updateState(func(k *TableState) { k.FlushingSince = time.Now() })
 	defer s.updateState(func(k *TableState) { k.FlushingSince = time.Time{} })
 	t, due, err := s.beginFlush()
-	<-s.writer
+	<-s.writeLock
 	if err == nil && !due {
 		return nil
 	}
@@ -83,10 +83,10 @@ func (s *tableStore) flush(ctx context.Context) error {
 		err = s.replaceFile(t)
 	}
 	if err != nil {
-		err = fmt.Errorf("save %s: %w", s.kind.File(), err)
+		err = fmt.Errorf("save %s: %w", s.kind.FileName(), err)
 	}
 	if errors.Is(err, journal.ErrFault) {
-		err = s.r.fail(err)
+		err = s.registry.fail(err)
 	}
 	s.updateState(func(k *TableState) {
 		k.SaveError = err
@@ -100,10 +100,10 @@ func (s *tableStore) flush(ctx context.Context) error {
 func (s *tableStore) beginFlush() (t *table.Table, due bool, err error) {
 	t = s.table.Load()
 	// The journal must not get an inherited state version, or the next start would take it for an epoch.
-	if s.broken.Load() != nil || !s.disk.NeedsSave(t) || s.isInherited(t) {
+	if s.brokenErr.Load() != nil || !s.disk.NeedsSave(t) || s.hasForeignEpoch(t) {
 		return t, false, nil
 	}
-	if err := s.r.checkUsable(); err != nil {
+	if err := s.registry.checkUsable(); err != nil {
 		return t, true, err
 	}
 	return t, true, s.disk.BeginSave(t)
@@ -118,7 +118,7 @@ func (s *tableStore) replaceFile(t *table.Table) error {
 	if err := s.disk.WriteTemp(data); err != nil {
 		return err
 	}
-	s.writer <- struct{}{}
-	defer func() { <-s.writer }()
+	s.writeLock <- struct{}{}
+	defer func() { <-s.writeLock }()
 	return s.disk.FinishSave(t)
 }

@@ -95,9 +95,9 @@ func TestRoundRemovesNoEntries(t *testing.T) {
 	must(t, master.Lead(t.Context(), 1))
 	fill(t, master, 50)
 	pullAll(t, slave, master)
-	old := master.Snapshot(entry.Topics).Full()
+	old := master.Snapshot(entry.Topics).FullDelta()
 	putTopics(t, master, "one-more")
-	full := master.Snapshot(entry.Topics).Full()
+	full := master.Snapshot(entry.Topics).FullDelta()
 	empty := &table.Delta{Kind: entry.Topics, Full: true, To: entry.Version{State: 9}}
 	half := *full
 	half.Entries = half.Entries[:20]
@@ -185,13 +185,13 @@ func TestFollowJavaAndImport(t *testing.T) {
 		must(t, b.Add(table.Entry{Key: "T@G", Value: entry.NewOffsets(entry.QueueOffset{Offset: offset})}))
 		return b.Table(entry.Version{}, table.FormNoVersion, nil)
 	}
-	if report, err := r.FollowJava(t.Context(), java(40), table.JavaOptions{}); err != nil || report.LowerCount != 1 || offsetOf(r) != 100 {
+	if report, err := r.FollowJava(t.Context(), java(40), table.JavaOptions{}); err != nil || report.LowerOffsetCount != 1 || offsetOf(r) != 100 {
 		t.Errorf("%+v, %v", report, err)
 	}
 	if report, err := r.FollowJava(t.Context(), java(120), table.JavaOptions{}); err != nil || !report.Changed || offsetOf(r) != 120 {
 		t.Errorf("%+v, %v", report, err)
 	}
-	if report, err := r.FollowJava(t.Context(), java(40), table.JavaOptions{TakeLower: true}); err != nil || !report.Changed || offsetOf(r) != 40 {
+	if report, err := r.FollowJava(t.Context(), java(40), table.JavaOptions{TakeLowerOffsets: true}); err != nil || !report.Changed || offsetOf(r) != 40 {
 		t.Errorf("%+v, %v", report, err)
 	}
 	if again := reopen(t, r, memfs.OnlySynced); !same(t, r, again) {
@@ -226,8 +226,8 @@ func TestImport(t *testing.T) {
 	}{
 		{in, ImportOptions{DryRun: true, Replace: true}, ImportResult{Added: 1, Updated: 1, Removed: 1}, 2, 100},
 		{in, ImportOptions{}, ImportResult{Added: 1, Updated: 1}, 3, 100},
-		{in, ImportOptions{Replace: true}, ImportResult{Removed: 1, Same: 2}, 2, 100},
-		{off, ImportOptions{}, ImportResult{Updated: 1, Kept: 1}, 2, 100},
+		{in, ImportOptions{Replace: true}, ImportResult{Removed: 1, Unchanged: 2}, 2, 100},
+		{off, ImportOptions{}, ImportResult{Updated: 1, KeptHigherOffsets: 1}, 2, 100},
 		{off, ImportOptions{Replace: true}, ImportResult{Updated: 1}, 2, 40},
 	} {
 		got, err := r.Import(t.Context(), step.in, step.o)
@@ -281,7 +281,7 @@ func TestASlaveThatIsAhead(t *testing.T) {
 	other := open(t, newDisk(t))
 	commit(t, other, at(160))
 	must(t, other.Lead(t.Context(), 2))
-	d := other.Snapshot(entry.ConsumerOffsets).Full()
+	d := other.Snapshot(entry.ConsumerOffsets).FullDelta()
 	d.To = own.Version()
 	if _, err := slave.Follow(t.Context(), d, table.FollowOptions{}); err != nil || offsetOf(slave) != 160 || offsetOf(reopen(t, slave, memfs.OnlySynced)) != 160 {
 		t.Errorf("%v, at %d", err, offsetOf(slave))

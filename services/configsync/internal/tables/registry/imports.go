@@ -18,8 +18,8 @@ type ImportOptions struct {
 
 // ImportResult counts entries: topics, groups, topic@group pairs, delay levels.
 type ImportResult struct {
-	Added, Updated, Removed, Same int
-	Kept                          int // offsets that are lower in the imported table and were kept
+	Added, Updated, Removed, Unchanged int
+	KeptHigherOffsets                  int // offsets that are lower in the imported table and were kept
 }
 
 // Import takes a table that an operator brings, such as RocketMQ's file. With Replace it completes a table that was
@@ -40,10 +40,10 @@ func (r *Registry) Import(ctx context.Context, in *table.Table, o ImportOptions)
 				return nil, report, err
 			}
 			next, report, err = table.FollowJava(own, b.Table(entry.Version{}, table.FormFull, in.UnknownFields()),
-				table.JavaOptions{TakeLower: o.Replace}, r.nowMS())
+				table.JavaOptions{TakeLowerOffsets: o.Replace}, r.nowMS())
 			return next, report, err
 		}
-		next, report, err = r.addAll(own, in)
+		next, report, err = r.importEntries(own, in)
 		return next, report, err
 	}
 	var err error
@@ -61,26 +61,26 @@ func (r *Registry) Import(ctx context.Context, in *table.Table, o ImportOptions)
 	if err != nil {
 		return ImportResult{}, err
 	}
-	out := ImportResult{Added: report.Added, Updated: report.Updated, Removed: report.Removed, Same: in.Len() - report.Added - report.Updated}
+	out := ImportResult{Added: report.Added, Updated: report.Updated, Removed: report.Removed, Unchanged: in.Len() - report.Added - report.Updated}
 	if !o.Replace {
-		out.Kept = report.LowerCount
+		out.KeptHigherOffsets = report.LowerOffsetCount
 	}
 	return out, nil
 }
 
-// addAll adds or overwrites each entry of an imported table of topics or groups. It adds forbidden topics, and removes
+// importEntries adds or overwrites each entry of an imported table of topics or groups. It adds forbidden topics, and removes
 // none.
-func (r *Registry) addAll(own, in *table.Table) (*table.Table, table.Report, error) {
+func (r *Registry) importEntries(own, in *table.Table) (*table.Table, table.Report, error) {
 	var report table.Report
 	e := own.Edit(r.epoch.Load(), r.nowMS())
 	forbid := map[string][]string{}
 	for _, group := range in.RestrictedGroups() {
-		topics := slices.DeleteFunc(in.Forbidden(group), func(topic string) bool { return own.Forbids(group, topic) })
+		topics := slices.DeleteFunc(in.ForbiddenTopics(group), func(topic string) bool { return own.Forbids(group, topic) })
 		if len(topics) > 0 {
-			forbid[group] = append(topics, own.Forbidden(group)...)
+			forbid[group] = append(topics, own.ForbiddenTopics(group)...)
 		}
 	}
-	if err := e.Forbid(forbid); err != nil {
+	if err := e.SetForbiddenTopics(forbid); err != nil {
 		return nil, report, err
 	}
 	for x := range in.Ascend("") {

@@ -17,7 +17,7 @@ func (r *Registry) merge(
 		return table.Report{}, table.ErrKind.With("kind", kind)
 	}
 	var report table.Report
-	err := r.stores[kind].applyAndSave(ctx, change{repairs: repairs, apply: func(own *table.Table) (*table.Table, error) {
+	err := r.stores[kind].applyAndSave(ctx, change{repairsTable: repairs, apply: func(own *table.Table) (*table.Table, error) {
 		next, rep, err := f(own)
 		report = rep
 		return next, err
@@ -58,29 +58,29 @@ func canRepair(peer, own *table.Table) bool {
 // version of the epoch, all in one saved change; see table.Adopt. own has the limits of the local offsets, buffered
 // commits included. It repairs a broken table as Join does, and returns the number of offsets that were lowered.
 func (r *Registry) Adopt(
-	ctx context.Context, kind entry.Kind, epoch int64, own table.Source, peers []table.Source,
+	ctx context.Context, kind entry.Kind, epoch int64, own table.OffsetSource, peers []table.OffsetSource,
 ) (int, error) {
 	if err := r.Flush(ctx); err != nil {
 		return 0, err
 	}
 	repairs := func(own *table.Table) bool {
-		return slices.ContainsFunc(peers, func(p table.Source) bool { return canRepair(p.Table, own) })
+		return slices.ContainsFunc(peers, func(p table.OffsetSource) bool { return canRepair(p.Table, own) })
 	}
 	report, err := r.merge(ctx, kind, repairs, func(t *table.Table) (*table.Table, table.Report, error) {
 		own.Table = t
-		next, lowered, err := table.Adopt(own, peers, epoch, r.nowMS())
+		next, lowered, err := table.AdoptOffsets(own, peers, epoch, r.nowMS())
 		return next, table.Report{Updated: lowered}, err
 	})
 	return report.Updated, err
 }
 
-// HasOffsetsOf reports whether a table of offsets has a version of an epoch.
-func (r *Registry) HasOffsetsOf(epoch int64) bool {
+// HasOffsetsOfEpoch reports whether a table of offsets has a version of an epoch.
+func (r *Registry) HasOffsetsOfEpoch(epoch int64) bool {
 	return r.Snapshot(entry.ConsumerOffsets).Version().State == epoch ||
 		r.Snapshot(entry.DelayOffsets).Version().State == epoch
 }
 
-// FollowJava takes a Java master's table, see table.FollowJava. With TakeLower it acts as an operator's import does:
+// FollowJava takes a Java master's table, see table.FollowJava. With TakeLowerOffsets it acts as an operator's import does:
 // lower offsets become resets.
 func (r *Registry) FollowJava(ctx context.Context, java *table.Table, o table.JavaOptions) (table.Report, error) {
 	return r.merge(ctx, java.Kind(), func(*table.Table) bool { return java.Len() > 0 }, func(own *table.Table) (*table.Table, table.Report, error) {
@@ -88,17 +88,17 @@ func (r *Registry) FollowJava(ctx context.Context, java *table.Table, o table.Ja
 	})
 }
 
-// YieldToMaster makes the tables that a RocketMQ slave has left lose against its master's tables, see
+// MarkAsSlaveCopies makes the tables that a RocketMQ slave has left lose against its master's tables, see
 // table.AsSlaveCopy. The state versions that a slave in controller mode has written are no epochs.
-func (r *Registry) YieldToMaster(ctx context.Context) error {
+func (r *Registry) MarkAsSlaveCopies(ctx context.Context) error {
 	controlled := r.stores[entry.Topics].disk.LeftInControllerMode()
 	for _, kind := range entry.Kinds() {
 		if r.CheckComplete(kind) != nil {
 			continue
 		}
 		err := r.stores[kind].applyAndSave(ctx, change{apply: func(t *table.Table) (*table.Table, error) {
-			if controlled && r.stores[kind].isInherited(t) {
-				t = t.WithState(0)
+			if controlled && r.stores[kind].hasForeignEpoch(t) {
+				t = t.WithStateVersion(0)
 			}
 			return t.AsSlaveCopy(), nil
 		}})
@@ -109,24 +109,24 @@ func (r *Registry) YieldToMaster(ctx context.Context) error {
 	return nil
 }
 
-func (s *tableStore) isInherited(t *table.Table) bool {
-	return s.inheritedVersion.State > 0 && t.Version() == s.inheritedVersion
+func (s *tableStore) hasForeignEpoch(t *table.Table) bool {
+	return s.foreignEpochVersion.State > 0 && t.Version() == s.foreignEpochVersion
 }
 
-// Inherited reports whether a table is unchanged since it was read from a file whose state version the journal has
+// HasForeignEpoch reports whether a table is unchanged since it was read from a file whose state version the journal has
 // never had. The state is then an epoch of RocketMQ's controller, or the file is Tandem's and was copied without its
 // journal.
-func (r *Registry) Inherited(kind entry.Kind) bool {
-	return r.stores[kind].isInherited(r.Snapshot(kind))
+func (r *Registry) HasForeignEpoch(kind entry.Kind) bool {
+	return r.stores[kind].hasForeignEpoch(r.Snapshot(kind))
 }
 
-// LowerState gives an inherited table this state, if it has a higher one. Any other table stays as it is.
-func (r *Registry) LowerState(ctx context.Context, kind entry.Kind, state int64) error {
+// LowerEpoch gives an inherited table this state, if it has a higher one. Any other table stays as it is.
+func (r *Registry) LowerEpoch(ctx context.Context, kind entry.Kind, state int64) error {
 	s := r.stores[kind]
 	return s.applyAndSave(ctx, change{apply: func(t *table.Table) (*table.Table, error) {
-		if !s.isInherited(t) || t.Version().State <= state {
+		if !s.hasForeignEpoch(t) || t.Version().State <= state {
 			return t, nil
 		}
-		return t.WithState(state), nil
+		return t.WithStateVersion(state), nil
 	}})
 }

@@ -13,22 +13,22 @@ import (
 
 // metrics are the instruments of this package.
 type metrics struct {
-	failures metric.Int64Counter
-	commits  metric.Int64Counter
-	outcomes [table.Stale + 1][]metric.AddOption // They are made once, as commits are frequent.
+	saveFailures metric.Int64Counter
+	commits      metric.Int64Counter
+	outcomeAttrs [table.Stale + 1][]metric.AddOption // They are made once, as commits are frequent.
 	*instrument.Set
 }
 
 func newMetrics(m metric.Meter, r *Registry) (*metrics, error) {
 	set := instrument.New(m)
 	out := &metrics{
-		Set:      set,
-		failures: set.Counter("configsync.save.failures", "{write}", "Writes of a JSON file that failed, by kind of table"),
-		commits:  set.Counter("configsync.commits", "{commit}", "Commits of consumer offsets, by outcome"),
+		Set:          set,
+		saveFailures: set.Counter("configsync.save.failures", "{write}", "Writes of a JSON file that failed, by kind of table"),
+		commits:      set.Counter("configsync.commits", "{commit}", "Commits of consumer offsets, by outcome"),
 	}
 	for outcome, name := range [...]string{table.Taken: "taken", table.Lower: "lower", table.Stale: "stale"} {
 		set := attribute.NewSet(attribute.String("outcome", name))
-		out.outcomes[outcome] = []metric.AddOption{metric.WithAttributeSet(set)}
+		out.outcomeAttrs[outcome] = []metric.AddOption{metric.WithAttributeSet(set)}
 	}
 	values := []struct {
 		name, unit, about string
@@ -37,7 +37,7 @@ func newMetrics(m metric.Meter, r *Registry) (*metrics, error) {
 		{"configsync.table.entries", "{entry}", "Entries of a table", func(s TableState) int64 { return int64(s.Entries) }},
 		{"configsync.table.counter", "{change}", "Counter of a table's version", func(s TableState) int64 { return s.Version.Counter }},
 		{"configsync.table.whole", "{table}", "1, or 0 for a table that is incomplete and not served", func(s TableState) int64 {
-			return instrument.OneIf(s.Incomplete == nil)
+			return instrument.OneIf(s.BrokenErr == nil)
 		}},
 		{"configsync.journal.size", "By", "Size of the journal segment that is written", func(s TableState) int64 { return s.JournalBytes }},
 	}
@@ -52,13 +52,13 @@ func newMetrics(m metric.Meter, r *Registry) (*metrics, error) {
 }
 
 func (m *metrics) saveFailed(kind entry.Kind) {
-	m.failures.Add(context.Background(), 1, metric.WithAttributes(attribute.String("kind", kind.String())))
+	m.saveFailures.Add(context.Background(), 1, metric.WithAttributes(attribute.String("kind", kind.String())))
 }
 
-func (m *metrics) committed(r CommitResult) {
-	for outcome, n := range [...]int{table.Taken: r.Taken, table.Lower: r.Lower, table.Stale: r.Stale} {
+func (m *metrics) countCommits(r CommitResult) {
+	for outcome, n := range [...]int{table.Taken: r.Accepted, table.Lower: r.BelowStored, table.Stale: r.Stale} {
 		if n > 0 {
-			m.commits.Add(context.Background(), int64(n), m.outcomes[outcome]...)
+			m.commits.Add(context.Background(), int64(n), m.outcomeAttrs[outcome]...)
 		}
 	}
 }

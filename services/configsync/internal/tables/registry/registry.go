@@ -32,15 +32,15 @@ type Options struct {
 	Meter  metric.Meter
 	Tracer tabletrace.Tracer
 
-	SaveInterval time.Duration // the pause between two writes of a JSON file (5 s)
-	MaxQueues    int32         // the most queues of a topic (65,535)
-	RouteGrace   time.Duration // how long a topic's closed write queues still take sends
-	MaxPending   int           // queues with unsaved commits before a commit waits for the disk, 100,000
+	SaveInterval      time.Duration // the pause between two writes of a JSON file (5 s)
+	MaxQueues         int32         // the most queues of a topic (65,535)
+	ClosedQueueGrace  time.Duration // how long a topic's closed write queues still take sends
+	MaxPendingCommits int           // queues with unsaved commits before a commit waits for the disk, 100,000
 
 	// WriteLMQCopy has the consumer offsets also written for a broker with enableLmq, even if no such broker had the
 	// folder.
 	WriteLMQCopy bool
-	// WasSlave says that a RocketMQ broker that had the folder was a slave, see disk.OpenOfSlave.
+	// WasSlave says that a RocketMQ broker that had the folder was a slave, see disk.OpenSlaveFolder.
 	WasSlave bool
 }
 
@@ -48,16 +48,16 @@ func (o Options) withDefaults() Options {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.SaveInterval = cmp.Or(max(o.SaveInterval, 0), 5*time.Second)
 	o.MaxQueues = cmp.Or(max(o.MaxQueues, 0), entry.MaxQueues)
-	o.MaxPending = cmp.Or(max(o.MaxPending, 0), 100_000)
+	o.MaxPendingCommits = cmp.Or(max(o.MaxPendingCommits, 0), 100_000)
 	return o
 }
 
 // Registry has the four tables. All methods may be called concurrently.
 type Registry struct {
-	fsys vfs.FS
-	dir  string
-	o    Options
-	lock io.Closer
+	fsys    vfs.FS
+	dir     string
+	opts    Options
+	dirLock io.Closer
 
 	stores  [entry.Groups + 1]*tableStore // by kind
 	commits commitBuffer
@@ -76,7 +76,7 @@ type Registry struct {
 // the folder is in use, or where the disk cannot be read. A table that is broken is no error of Open: see
 // CheckComplete.
 func Open(fsys vfs.FS, dir string, o Options) (*Registry, error) {
-	r := &Registry{fsys: fsys, dir: dir, o: o.withDefaults(), faulted: syncx.NewEvent(), saveNow: syncx.NewWakeup()}
+	r := &Registry{fsys: fsys, dir: dir, opts: o.withDefaults(), faulted: syncx.NewEvent(), saveNow: syncx.NewWakeup()}
 	own := filepath.Join(dir, disk.OwnDir)
 	if err := durable.MkdirAll(fsys, own); err != nil {
 		return nil, fmt.Errorf("open registry: %w", err)
@@ -85,7 +85,7 @@ func Open(fsys vfs.FS, dir string, o Options) (*Registry, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open registry: %w", err)
 	}
-	r.lock = lock
+	r.dirLock = lock
 	r.commits.init()
 	for _, kind := range entry.Kinds() {
 		s, err := r.load(kind)
@@ -94,7 +94,7 @@ func Open(fsys vfs.FS, dir string, o Options) (*Registry, error) {
 		}
 		r.stores[kind] = s
 	}
-	if r.metrics, err = newMetrics(r.o.Meter, r); err != nil {
+	if r.metrics, err = newMetrics(r.opts.Meter, r); err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
 	return r, nil
@@ -103,34 +103,34 @@ func Open(fsys vfs.FS, dir string, o Options) (*Registry, error) {
 // load reads one table from the disk.
 func (r *Registry) load(kind entry.Kind) (*tableStore, error) {
 	open := disk.Open
-	if r.o.WasSlave {
-		open = disk.OpenOfSlave
+	if r.opts.WasSlave {
+		open = disk.OpenSlaveFolder
 	}
 	d, l, err := open(r.fsys, r.dir, kind)
 	if err != nil {
 		return nil, err
 	}
-	if r.o.WriteLMQCopy {
+	if r.opts.WriteLMQCopy {
 		d.EnableLMQCopy()
 	}
-	s := &tableStore{r: r, kind: kind, revision: watermark.New(1), writer: make(chan struct{}, 1), disk: d}
+	s := &tableStore{registry: r, kind: kind, publishCount: watermark.New(1), writeLock: make(chan struct{}, 1), disk: d}
 	s.table.Store(l.Table)
-	if l.Inherited {
-		s.inheritedVersion = l.Table.Version()
+	if l.HasForeignEpoch {
+		s.foreignEpochVersion = l.Table.Version()
 	}
-	if l.Broken != nil {
-		s.broken.Store(&l.Broken)
+	if l.BrokenErr != nil {
+		s.brokenErr.Store(&l.BrokenErr)
 	}
-	s.state = TableState{Source: l.Source, Replayed: l.Replayed}
-	log := r.o.Logger.With("kind", kind.String(), "file", kind.File(), "entries", l.Table.Len())
+	s.state = TableState{LoadedFrom: l.Source, ReplayedRecords: l.ReplayedRecords}
+	log := r.opts.Logger.With("kind", kind.String(), "file", kind.FileName(), "entries", l.Table.Len())
 	switch {
-	case l.Broken != nil:
-		log.Error("table is not complete, this node must not lead", "error", l.Broken)
+	case l.BrokenErr != nil:
+		log.Error("table is not complete, this node must not lead", "error", l.BrokenErr)
 	case l.LMQ != disk.NoLMQFile:
 		log.Warn("the folder has offsets of a broker with enableLmq", "outcome", l.LMQ.String())
 	case l.Source == disk.FromBackup:
-		log.Warn("table file could not be read, its backup is used", "error", l.FileErr, "replayed", l.Replayed)
-	case l.Foreign:
+		log.Warn("table file could not be read, its backup is used", "error", l.FileErr, "replayed", l.ReplayedRecords)
+	case l.WrittenExternally:
 		log.Warn("table file was written by another program, its content counts")
 	}
 	if groups := l.Table.RestrictedGroups(); len(groups) > 0 {
@@ -146,14 +146,14 @@ func (r *Registry) Close() error {
 	var errs []error
 	for _, s := range r.stores {
 		if s != nil {
-			s.revision.Close(nil)
+			s.publishCount.Close(nil)
 			errs = append(errs, s.close())
 		}
 	}
 	if r.metrics != nil {
 		errs = append(errs, r.metrics.Close())
 	}
-	return errors.Join(append(errs, r.lock.Close())...)
+	return errors.Join(append(errs, r.dirLock.Close())...)
 }
 
 // Snapshot returns the table as it is saved. It never changes; it is never nil.
@@ -161,7 +161,7 @@ func (r *Registry) Snapshot(kind entry.Kind) *table.Table { return r.stores[kind
 
 // Changes counts the publications of the table in this process. Read it, then Snapshot, then wait
 // for one more: nothing is missed. It says nothing about versions, whose counter falls when a new master is followed.
-func (r *Registry) Changes(kind entry.Kind) *watermark.Mark { return r.stores[kind].revision }
+func (r *Registry) Changes(kind entry.Kind) *watermark.Mark { return r.stores[kind].publishCount }
 
 // SetEpoch makes the storage's epoch the state version of later changes.
 func (r *Registry) SetEpoch(epoch int64) {

@@ -21,7 +21,7 @@ import (
 func TestChangesAreSavedThenPublished(t *testing.T) {
 	r := open(t, newDisk(t))
 	r.SetEpoch(3)
-	made, err := r.PutTopic(t.Context(), entry.NewTopic("T"), Condition{Create: true})
+	made, err := r.PutTopic(t.Context(), entry.NewTopic("T"), Condition{MustNotExist: true})
 	if err != nil || made.Revision != 1 || r.Snapshot(entry.Topics).Version().State != 3 {
 		t.Fatalf("%+v, %v, %v", made, r.Snapshot(entry.Topics).Version(), err)
 	}
@@ -33,13 +33,13 @@ func TestChangesAreSavedThenPublished(t *testing.T) {
 		t.Fatal(lower, err)
 	}
 	again := reopen(t, r, memfs.OnlySynced)
-	if !same(t, r, again) || again.State(entry.Topics).Source != disk.FromJournal || again.State(entry.Topics).Replayed != 1 {
+	if !same(t, r, again) || again.State(entry.Topics).LoadedFrom != disk.FromJournal || again.State(entry.Topics).ReplayedRecords != 1 {
 		t.Errorf("after a power loss: %+v", again.State(entry.Topics))
 	}
 	stop(t, again)
 	f, _ := again.fsys.(*memfs.FS)
 	last := open(t, f)
-	if s := last.State(entry.ConsumerOffsets); !same(t, r, last) || s.Source != disk.FromFile || s.Replayed != 0 || s.Entries != 1 {
+	if s := last.State(entry.ConsumerOffsets); !same(t, r, last) || s.LoadedFrom != disk.FromFile || s.ReplayedRecords != 0 || s.Entries != 1 {
 		t.Errorf("after a stop: %+v", s)
 	}
 	must(t, last.DeleteTopic(t.Context(), "T", Condition{}))
@@ -65,8 +65,8 @@ func TestConditions(t *testing.T) {
 		c     Condition
 		want  error
 	}{
-		"create what is there":     {changed, Condition{Create: true}, ErrExists},
-		"update what is not there": {entry.NewTopic("U"), Condition{Update: true}, ErrNotFound},
+		"create what is there":     {changed, Condition{MustNotExist: true}, ErrExists},
+		"update what is not there": {entry.NewTopic("U"), Condition{MustExist: true}, ErrNotFound},
 		"etag of what is not":      {entry.NewTopic("U"), Condition{Etag: &etag}, ErrNotFound},
 		"another etag":             {changed, Condition{Etag: &wrong}, ErrPrecondition},
 		"another version":          {changed, Condition{Version: &old}, ErrPrecondition},
@@ -86,7 +86,7 @@ func TestConditions(t *testing.T) {
 	if r.Snapshot(entry.Topics).Version() != now {
 		t.Error("a refused change has changed something")
 	}
-	if made, err = r.PutTopic(t.Context(), changed, Condition{Update: true, Etag: &etag, Version: &now}); err != nil || !changed.Equal(made.Value) {
+	if made, err = r.PutTopic(t.Context(), changed, Condition{MustExist: true, Etag: &etag, Version: &now}); err != nil || !changed.Equal(made.Value) {
 		t.Errorf("%v", err)
 	}
 	if err := r.DeleteTopic(t.Context(), "T", Condition{Etag: &etag}); !errors.Is(err, ErrPrecondition) {
@@ -142,7 +142,7 @@ func TestManyCallersShareASync(t *testing.T) {
 	<-entered
 	for i := range 200 {
 		wg.Go(func() {
-			if _, err := r.PutTopic(t.Context(), entry.NewTopic(fmt.Sprint("t", i)), Condition{Create: true}); err != nil {
+			if _, err := r.PutTopic(t.Context(), entry.NewTopic(fmt.Sprint("t", i)), Condition{MustNotExist: true}); err != nil {
 				t.Error(err)
 			}
 		})
@@ -171,17 +171,17 @@ func TestManyCallersShareASync(t *testing.T) {
 func (s *tableStore) lenWaiting() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.waiting)
+	return len(s.queuedChanges)
 }
 
 func TestAQueueThatIsFull(t *testing.T) {
 	r := open(t, newDisk(t))
 	s := r.stores[entry.Topics]
-	s.waiting = make([]*change, maxWaiting)
+	s.queuedChanges = make([]*change, maxWaiting)
 	if _, err := r.PutTopic(t.Context(), entry.NewTopic("T"), Condition{}); !errors.Is(err, ErrBusy) || errdefs.As(err).RetryAfter == 0 {
 		t.Errorf("%v", err)
 	}
-	s.waiting = nil
+	s.queuedChanges = nil
 	putTopics(t, r, "T")
 }
 
@@ -304,7 +304,7 @@ func TestFullDiskChangesNothing(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	result, err := r.CommitOffsets(t.Context(), []table.Commit{at(7)}, false)
-	if err != nil || result.Taken != 1 {
+	if err != nil || result.Accepted != 1 {
 		t.Errorf("a commit is gathered all the same: %+v, %v", result, err)
 	}
 	if err := r.Flush(t.Context()); !errors.Is(err, vfs.ErrNoSpace) {
@@ -393,7 +393,7 @@ func TestAPeerMustHaveAsMuchToHeal(t *testing.T) {
 	putTopics(t, r, "a", "b")
 	putTopics(t, peer, "a")
 	hole := error(disk.ErrBroken)
-	r.stores[entry.Topics].broken.Store(&hole)
+	r.stores[entry.Topics].brokenErr.Store(&hole)
 	if _, err := r.Join(t.Context(), peer.Snapshot(entry.Topics)); !errors.Is(err, disk.ErrBroken) ||
 		errdefs.ReasonOf(r.CheckComplete(entry.Topics)) != "TABLE_BROKEN" {
 		t.Errorf("an older peer: %v", err)

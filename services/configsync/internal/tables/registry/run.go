@@ -12,7 +12,7 @@ import (
 // Run saves the buffered commits every commitInterval and writes the JSON files every SaveInterval, until ctx ends:
 // then it saves and writes everything once more. It ends with ErrFaulted when a sync fails.
 func (r *Registry) Run(ctx context.Context) error {
-	commits := time.NewTicker(min(commitInterval, r.o.SaveInterval))
+	commits := time.NewTicker(min(commitInterval, r.opts.SaveInterval))
 	defer commits.Stop()
 	saves := time.NewTimer(r.nextSaveDelay())
 	defer saves.Stop()
@@ -34,7 +34,7 @@ func (r *Registry) Run(ctx context.Context) error {
 		}
 		// What failed is tried again at the next tick, and is in State meanwhile.
 		if err != nil && ctx.Err() == nil {
-			r.o.Logger.Warn("tables could not be saved", "error", err)
+			r.opts.Logger.Warn("tables could not be saved", "error", err)
 		}
 	}
 }
@@ -42,7 +42,7 @@ func (r *Registry) Run(ctx context.Context) error {
 // nextSaveDelay returns a random pause of at most SaveInterval. Nodes that got the same change at the same time should
 // not write large files together.
 func (r *Registry) nextSaveDelay() time.Duration {
-	d := r.o.SaveInterval
+	d := r.opts.SaveInterval
 	return d - rand.N(d/4+1)
 }
 

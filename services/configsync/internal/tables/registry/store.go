@@ -23,20 +23,20 @@ const (
 
 // tableStore holds one table, its files, and the changes that wait to be saved.
 type tableStore struct {
-	r    *Registry
-	kind entry.Kind
+	registry *Registry
+	kind     entry.Kind
 
-	table    atomic.Pointer[table.Table]
-	revision *watermark.Mark
-	broken   atomic.Pointer[error] // why the table is not complete
+	table        atomic.Pointer[table.Table]
+	publishCount *watermark.Mark
+	brokenErr    atomic.Pointer[error] // why the table is not complete
 
-	inheritedVersion entry.Version // the version at Open, if its state is no known epoch
+	foreignEpochVersion entry.Version // the version at Open, if its state is no known epoch
 
-	mu      sync.Mutex
-	waiting []*change
+	mu            sync.Mutex
+	queuedChanges []*change
 
-	writer chan struct{} // capacity 1: a lock on the following fields
-	disk   *disk.Disk
+	writeLock chan struct{} // capacity 1: a lock on the following fields
+	disk      *disk.Disk
 
 	fileSize   int        // the last size of the JSON file; only flush uses it
 	fullChunks chunkCache // the complete table as slaves fetch it
@@ -51,17 +51,17 @@ type tableStore struct {
 type change struct {
 	// apply returns the next table, or t itself.
 	apply func(t *table.Table) (*table.Table, error)
-	// repairs reports whether the change repairs a broken table. It may be nil.
-	repairs func(own *table.Table) bool
-	done    chan struct{}
-	err     error
+	// repairsTable reports whether the change repairs a broken table. It may be nil.
+	repairsTable func(own *table.Table) bool
+	done         chan struct{}
+	err          error
 
-	key     string // the name of the entry, if the change is about a single one
-	sampled []sampledCaller
+	key           string // the name of the entry, if the change is about a single one
+	tracedCallers []tracedCaller
 }
 
 func (s *tableStore) checkComplete() error {
-	if err := s.broken.Load(); err != nil {
+	if err := s.brokenErr.Load(); err != nil {
 		return *err
 	}
 	return nil
@@ -82,7 +82,7 @@ func (s *tableStore) submit(ctx context.Context, c change) error {
 	select {
 	case <-c.done:
 		return c.err
-	case s.writer <- struct{}{}:
+	case s.writeLock <- struct{}{}:
 	case <-ctx.Done():
 		if s.withdraw(&c) {
 			return ctx.Err()
@@ -93,25 +93,25 @@ func (s *tableStore) submit(ctx context.Context, c change) error {
 	// The previous writer may have saved this change already. Otherwise it is in one of the next batches.
 	for s.writeBatch(ctx) {
 		if syncx.IsClosed(c.done) {
-			<-s.writer
+			<-s.writeLock
 			return c.err
 		}
 	}
-	<-s.writer
+	<-s.writeLock
 	<-c.done
 	return c.err
 }
 
 func (s *tableStore) enqueue(c *change) error {
-	if err := s.r.checkUsable(); err != nil {
+	if err := s.registry.checkUsable(); err != nil {
 		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.waiting) >= maxWaiting {
-		return ErrBusy.With("kind", s.kind).With("waiting", len(s.waiting)).WithRetry(100 * time.Millisecond)
+	if len(s.queuedChanges) >= maxWaiting {
+		return ErrBusy.With("kind", s.kind).With("waiting", len(s.queuedChanges)).WithRetry(100 * time.Millisecond)
 	}
-	s.waiting = append(s.waiting, c)
+	s.queuedChanges = append(s.queuedChanges, c)
 	return nil
 }
 
@@ -119,9 +119,9 @@ func (s *tableStore) enqueue(c *change) error {
 func (s *tableStore) withdraw(c *change) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for i, w := range s.waiting {
+	for i, w := range s.queuedChanges {
 		if w == c {
-			s.waiting = append(s.waiting[:i], s.waiting[i+1:]...)
+			s.queuedChanges = append(s.queuedChanges[:i], s.queuedChanges[i+1:]...)
 			return true
 		}
 	}
@@ -132,9 +132,9 @@ func (s *tableStore) withdraw(c *change) bool {
 // holds the writer's lock.
 func (s *tableStore) writeBatch(ctx context.Context) bool {
 	s.mu.Lock()
-	n := min(len(s.waiting), maxBatch)
-	batch := s.waiting[:n:n]
-	s.waiting = append([]*change(nil), s.waiting[n:]...)
+	n := min(len(s.queuedChanges), maxBatch)
+	batch := s.queuedChanges[:n:n]
+	s.queuedChanges = append([]*change(nil), s.queuedChanges[n:]...)
 	s.mu.Unlock()
 	if n == 0 {
 		return false
@@ -161,7 +161,7 @@ func (s *tableStore) apply(t *table.Table, batch []*change) (next *table.Table, 
 	for _, c := range batch {
 		repairs := false
 		if err := s.checkComplete(); err != nil && !repaired {
-			if c.repairs == nil || !c.repairs(t) {
+			if c.repairsTable == nil || !c.repairsTable(t) {
 				c.err = err
 				continue
 			}
@@ -172,7 +172,7 @@ func (s *tableStore) apply(t *table.Table, batch []*change) (next *table.Table, 
 			c.err = err
 			continue
 		}
-		c.recordEffect(t, after)
+		c.traceEffect(t, after)
 		t = after
 		repaired = repaired || repairs
 	}
@@ -184,7 +184,7 @@ func (s *tableStore) save(start, next *table.Table, repaired bool) error {
 	if next == start && !repaired {
 		return nil
 	}
-	if err := s.r.checkUsable(); err != nil {
+	if err := s.registry.checkUsable(); err != nil {
 		return err
 	}
 	if next.Version() != start.Version() || next.Sum() != start.Sum() || repaired {
@@ -193,7 +193,7 @@ func (s *tableStore) save(start, next *table.Table, repaired bool) error {
 		s.updateState(func(k *TableState) { k.JournalingSince = time.Time{} })
 		if err != nil {
 			if errors.Is(err, journal.ErrFault) {
-				return s.r.fail(err)
+				return s.registry.fail(err)
 			}
 			return err
 		}
@@ -202,20 +202,20 @@ func (s *tableStore) save(start, next *table.Table, repaired bool) error {
 	s.updateState(func(k *TableState) { k.JournalBytes = size })
 	s.table.Store(next)
 	if repaired {
-		s.broken.Store(nil)
-		s.r.saveNow.Send()
+		s.brokenErr.Store(nil)
+		s.registry.saveNow.Send()
 	}
-	s.revision.Advance(s.revision.Load() + 1)
+	s.publishCount.Advance(s.publishCount.Load() + 1)
 	return nil
 }
 
 // appendToJournal writes the delta from start to next into the journal.
 func (s *tableStore) appendToJournal(start, next *table.Table, repaired bool) error {
-	if err := s.disk.Record(start, next, repaired); err != nil {
+	if err := s.disk.AppendToJournal(start, next, repaired); err != nil {
 		return err
 	}
 	if s.disk.JournalSize() > maxSegment {
-		s.r.saveNow.Send()
+		s.registry.saveNow.Send()
 	}
 	return nil
 }
@@ -224,7 +224,7 @@ func (s *tableStore) appendToJournal(start, next *table.Table, repaired bool) er
 const maxSegment = 64 << 20
 
 func (s *tableStore) close() error {
-	s.writer <- struct{}{}
-	defer func() { <-s.writer }()
+	s.writeLock <- struct{}{}
+	defer func() { <-s.writeLock }()
 	return s.disk.Close()
 }

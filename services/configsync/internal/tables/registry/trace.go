@@ -16,46 +16,46 @@ import (
 // maxEntryName bounds the name of an entry in spans and transfers, in bytes.
 const maxEntryName = 512
 
-// sampledCaller is a caller whose trace gets a span for the save of its change.
-type sampledCaller struct {
-	parent trace.SpanContext
-	entry  string     // the first entry that it changes
-	save   trace.Span // It is nil until the save begins.
+// tracedCaller is a caller whose trace gets a span for the save of its change.
+type tracedCaller struct {
+	parentSpan trace.SpanContext
+	entryKey   string     // the first entry that it changes
+	saveSpan   trace.Span // It is nil until the save begins.
 }
 
 // recordCaller records the caller of a change if its trace is recorded.
 func (c *change) recordCaller(ctx context.Context) {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
-		c.sampled = []sampledCaller{{parent: span.SpanContext(), entry: c.key}}
+		c.tracedCallers = []tracedCaller{{parentSpan: span.SpanContext(), entryKey: c.key}}
 	}
 }
 
 // recordCaller records the caller of pending commits if its trace is recorded. Callers beyond the bound get no span for
 // the save. c.mu is held.
 func (c *commitBuffer) recordCaller(ctx context.Context, first table.Commit) {
-	if span := trace.SpanFromContext(ctx); span.IsRecording() && len(c.sampled) < tabletrace.MaxChanges {
+	if span := trace.SpanFromContext(ctx); span.IsRecording() && len(c.tracedCallers) < tabletrace.MaxChanges {
 		key := entry.OffsetKey(first.Topic, first.Group)
-		c.sampled = append(c.sampled, sampledCaller{parent: span.SpanContext(), entry: key})
+		c.tracedCallers = append(c.tracedCallers, tracedCaller{parentSpan: span.SpanContext(), entryKey: key})
 	}
 }
 
-// recordEffect records what a change has made of a table. A change without an effect has no save to show.
-func (c *change) recordEffect(before, after *table.Table) {
+// traceEffect records what a change has made of a table. A change without an effect has no save to show.
+func (c *change) traceEffect(before, after *table.Table) {
 	if after == before {
-		c.sampled = nil
-	} else if len(c.sampled) > 0 && c.sampled[0].entry == "" {
-		c.sampled[0].entry = firstChanged(before, after)
+		c.tracedCallers = nil
+	} else if len(c.tracedCallers) > 0 && c.tracedCallers[0].entryKey == "" {
+		c.tracedCallers[0].entryKey = firstChangedKey(before, after)
 	}
 }
 
-// firstChanged returns the name of the first entry that a change has touched, or "" if none is known.
-func firstChanged(before, after *table.Table) string {
+// firstChangedKey returns the name of the first entry that a change has touched, or "" if none is known.
+func firstChangedKey(before, after *table.Table) string {
 	if before.Len() == 0 { // A table that has never changed has no delta.
 		for e := range after.Ascend("") {
 			return e.Key
 		}
 	}
-	switch d, known := after.Since(before.Version()); {
+	switch d, known := after.DeltaSince(before.Version()); {
 	case known && len(d.Entries) > 0:
 		return d.Entries[0].Key
 	case known && len(d.Deleted) > 0:
@@ -69,18 +69,18 @@ func firstChanged(before, after *table.Table) string {
 func (s *tableStore) startSpans(ctx context.Context, batch []*change, began time.Time, version entry.Version) {
 	for _, c := range batch {
 		if c.err != nil { // A refused change has no save to show.
-			c.sampled = nil
+			c.tracedCallers = nil
 		}
-		for i, caller := range c.sampled {
-			ctx, span := s.r.o.Tracer.StepSince(trace.ContextWithSpanContext(ctx, caller.parent), began,
-				tabletrace.SaveSpan, tabletrace.Table(s.kind), tabletrace.Version(version))
-			c.sampled[i].save = span
+		for i, caller := range c.tracedCallers {
+			ctx, span := s.registry.opts.Tracer.StartStepAt(trace.ContextWithSpanContext(ctx, caller.parentSpan), began,
+				tabletrace.SaveSpan, tabletrace.TableAttr(s.kind), tabletrace.VersionAttr(version))
+			c.tracedCallers[i].saveSpan = span
 			// A transfer with a name that is not UTF-8 could not be sent.
-			name := strings.ToValidUTF8(caller.entry[:min(len(caller.entry), maxEntryName)], "")
+			name := strings.ToValidUTF8(caller.entryKey[:min(len(caller.entryKey), maxEntryName)], "")
 			if name != "" {
 				span.SetAttributes(tabletrace.EntryKey.String(name))
 			}
-			s.sampledChanges.Add(tabletrace.Change{Parent: tracing.Parent(ctx), Version: version, Entry: name})
+			s.sampledChanges.Add(tabletrace.Change{TraceParent: tracing.Parent(ctx), Version: version, EntryKey: name})
 		}
 	}
 }
@@ -91,8 +91,8 @@ func (s *tableStore) endSpans(batch []*change, err error) {
 		s.sampledChanges.ForgetAfter(s.table.Load().Version())
 	}
 	for _, c := range batch {
-		for _, caller := range c.sampled {
-			tracing.End(caller.save, err)
+		for _, caller := range c.tracedCallers {
+			tracing.End(caller.saveSpan, err)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 func openTraced(t *testing.T, spans *spantest.Recorder) *Registry {
 	t.Helper()
 	r := open(t, newDisk(t))
-	r.o.Tracer = tabletrace.NewTracer(spans.Provider("master").Tracer("test"), 0)
+	r.opts.Tracer = tabletrace.NewTracer(spans.Provider("master").Tracer("test"), 0)
 	return r
 }
 

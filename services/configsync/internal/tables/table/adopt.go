@@ -8,12 +8,12 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Limit returns the highest offset of a queue that counts only messages of the present log. Delay level n is queue n-1
+// OffsetLimit returns the highest offset of a queue that counts only messages of the present log. Delay level n is queue n-1
 // of rocketmq.TopicSchedule. A nil Limit allows every offset.
-type Limit func(topic string, queue int32) int64
+type OffsetLimit func(topic string, queue int32) int64
 
 // forQueue returns the limit of a queue of the entry with this key.
-func (l Limit) forQueue(kind entry.Kind, key string, queue int32) int64 {
+func (l OffsetLimit) forQueue(kind entry.Kind, key string, queue int32) int64 {
 	if l == nil {
 		return math.MaxInt64
 	}
@@ -25,18 +25,18 @@ func (l Limit) forQueue(kind entry.Kind, key string, queue int32) int64 {
 	return l(topic, queue)
 }
 
-// Source is a node's table of offsets, with the limit of the epoch that it belongs to.
-type Source struct {
+// OffsetSource is a node's table of offsets, with the limit of the epoch that it belongs to.
+type OffsetSource struct {
 	Table *Table
-	Limit Limit
+	Limit OffsetLimit
 	// MayLackRetries says that the present log may lack retries that the master of that epoch has stored, so the table's
 	// held offsets are limits too.
 	MayLackRetries bool
-	// Inherited says that the table's state version may be an epoch of RocketMQ's controller.
-	Inherited bool
+	// HasForeignEpoch says that the table's state version may be an epoch of RocketMQ's controller.
+	HasForeignEpoch bool
 }
 
-func (s Source) heldOffset(key string, queue int32) (int64, bool) {
+func (s OffsetSource) heldOffset(key string, queue int32) (int64, bool) {
 	if !s.MayLackRetries || s.Table.kind != entry.ConsumerOffsets {
 		return 0, false
 	}
@@ -44,7 +44,7 @@ func (s Source) heldOffset(key string, queue int32) (int64, bool) {
 }
 
 // ExceedsLimit reports whether an offset lies beyond the limit.
-func (s Source) ExceedsLimit() bool {
+func (s OffsetSource) ExceedsLimit() bool {
 	for e := range s.Table.Ascend("") {
 		for q := range asOffsets(e.Value).All() {
 			if q.Offset > s.Limit.forQueue(s.Table.kind, e.Key, q.Queue) {
@@ -55,9 +55,9 @@ func (s Source) ExceedsLimit() bool {
 	return false
 }
 
-// Capped returns a table of consumer offsets in which no offset exceeds the limit. Unlike Adopt it counts no reset, so
+// WithOffsetsCapped returns a table of consumer offsets in which no offset exceeds the limit. Unlike Adopt it counts no reset, so
 // the result must not be saved or joined with another node's table.
-func (t *Table) Capped(limit Limit) *Table {
+func (t *Table) WithOffsetsCapped(limit OffsetLimit) *Table {
 	e := t.Edit(t.version.State, 0)
 	for in := range t.Ascend("") {
 		if offsets, ok := in.Value.(*entry.Offsets); ok {
@@ -68,22 +68,22 @@ func (t *Table) Capped(limit Limit) *Table {
 			e.set(in.Key, entry.NewOffsets(queues...))
 		}
 	}
-	return e.table()
+	return e.buildTable()
 }
 
 // asOffsets returns the offsets of a value, or nil. A delay level is one queue.
 func asOffsets(v entry.Value) *entry.Offsets {
-	if d, ok := v.(*entry.Delay); ok {
+	if d, ok := v.(*entry.DelayOffset); ok {
 		return entry.NewOffsets(entry.QueueOffset{ResetEpoch: d.ResetEpoch, Offset: d.Offset})
 	}
 	o, _ := v.(*entry.Offsets)
 	return o
 }
 
-// Adopt makes a master's table of offsets from its own and its peers' tables, versioned with its epoch. The offsets
+// AdoptOffsets makes a master's table of offsets from its own and its peers' tables, versioned with its epoch. The offsets
 // are joined. One that no source has reached within its limit counts truncated messages: it is reset to the highest
 // offset that a source has reached within its limit. lowered counts these.
-func Adopt(own Source, peers []Source, epoch, nowMS int64) (next *Table, lowered int, err error) {
+func AdoptOffsets(own OffsetSource, peers []OffsetSource, epoch, nowMS int64) (next *Table, lowered int, err error) {
 	joined := own.Table
 	for _, p := range peers {
 		if joined, _, err = Join(joined, p.Table, epoch, nowMS); err != nil {
@@ -91,13 +91,13 @@ func Adopt(own Source, peers []Source, epoch, nowMS int64) (next *Table, lowered
 		}
 	}
 	e := joined.Edit(epoch, nowMS)
-	if lowered, err = e.clampOffsets(append([]Source{own}, peers...)); err != nil {
+	if lowered, err = e.clampOffsets(append([]OffsetSource{own}, peers...)); err != nil {
 		return own.Table, 0, err
 	}
 	if joined != own.Table || joined.version.State < epoch {
 		e.Touch()
 	}
-	next = e.table()
+	next = e.buildTable()
 	if joined != own.Table && joined.version.Counter <= own.Table.version.Counter {
 		next.oldestDeltaBase = next.version.Counter // a delta since the local version would lack what was joined
 	}
@@ -105,7 +105,7 @@ func Adopt(own Source, peers []Source, epoch, nowMS int64) (next *Table, lowered
 }
 
 // clampOffsets resets the offsets that no source has reached within its limit, and returns their number.
-func (e *Edit) clampOffsets(sources []Source) (int, error) {
+func (e *Edit) clampOffsets(sources []OffsetSource) (int, error) {
 	lowered := 0
 	epoch, err := e.NewResetEpoch()
 	for i := range e.base.tree.Ascend("") {
@@ -122,9 +122,9 @@ func (e *Edit) clampOffsets(sources []Source) (int, error) {
 		case err != nil:
 			return 0, err
 		case e.base.kind == entry.DelayOffsets:
-			e.set(i.Key, &entry.Delay{Offset: low[0].Offset, ResetEpoch: epoch})
+			e.set(i.Key, &entry.DelayOffset{Offset: low[0].Offset, ResetEpoch: epoch})
 		default:
-			e.join(i.Key, low...)
+			e.mergeOffsets(i.Key, low...)
 		}
 	}
 	return lowered, nil
@@ -132,7 +132,7 @@ func (e *Edit) clampOffsets(sources []Source) (int, error) {
 
 // highestValidOffset returns the highest offset of a queue that a source has reached within its limit. It looks no
 // further once one has reached the joined offset.
-func highestValidOffset(sources []Source, key string, joined entry.QueueOffset) int64 {
+func highestValidOffset(sources []OffsetSource, key string, joined entry.QueueOffset) int64 {
 	end, queue := int64(entry.NoOffset), joined.Queue
 	for _, s := range sources {
 		if end >= joined.Offset {
@@ -145,7 +145,7 @@ func highestValidOffset(sources []Source, key string, joined entry.QueueOffset) 
 		}
 		if ok && q.Offset > end {
 			limit := s.Limit.forQueue(s.Table.kind, key, queue)
-			if q.Offset > limit && (s.Inherited || s.Table.version.State == 0) && isLiteTopicKey(key) {
+			if q.Offset > limit && (s.HasForeignEpoch || s.Table.version.State == 0) && isLiteTopicKey(key) {
 				limit = 0 // RocketMQ expires a lite topic without a record, so the offset may be from before an expiry.
 			}
 			end = max(end, min(q.Offset, limit))

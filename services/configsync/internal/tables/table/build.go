@@ -8,7 +8,7 @@ import (
 // MaxEntryBytes bounds the bytes of an entry, and of a table's unknown fields, so that it fits into a message.
 const MaxEntryBytes = 1 << 20
 
-func tooLarge(key string, size int) error {
+func entryTooLargeError(key string, size int) error {
 	return entry.ErrField.WithField("value").With("key", key).WithMsg("an entry of %d bytes", size).
 		WithRemedy("use at most %d", MaxEntryBytes)
 }
@@ -17,7 +17,7 @@ func tooLarge(key string, size int) error {
 type Builder struct {
 	table   Table
 	bulk    ptree.BulkLoader[entry.Value]
-	edit    *ptree.Editor[entry.Value] // It is used once a key has come out of order.
+	editor  *ptree.Editor[entry.Value] // It is used once a key has come out of order.
 	scratch []byte
 }
 
@@ -34,7 +34,7 @@ func (b *Builder) Add(e Entry) error {
 	}
 	if e.hash == 0 {
 		if e.hash, b.scratch = entry.Hash(e.Key, e.Value, b.scratch); len(b.scratch) > MaxEntryBytes {
-			return tooLarge(e.Key, len(b.scratch))
+			return entryTooLargeError(e.Key, len(b.scratch))
 		}
 	}
 	before := b.len()
@@ -46,8 +46,8 @@ func (b *Builder) Add(e Entry) error {
 }
 
 func (b *Builder) len() int {
-	if b.edit != nil {
-		return b.edit.Len()
+	if b.editor != nil {
+		return b.editor.Len()
 	}
 	return b.bulk.Len()
 }
@@ -56,31 +56,31 @@ func (b *Builder) put(e Entry) {
 	if e.hash == 0 {
 		e.hash, b.scratch = entry.Hash(e.Key, e.Value, b.scratch)
 	}
-	b.table.sum += e.hash
+	b.table.entryHashSum += e.hash
 	b.table.resetEpoch = max(b.table.resetEpoch, resetEpochOf(e.Value))
 	item := ptree.Item[entry.Value]{Key: e.Key, Revision: e.Revision, Value: e.Value}
-	if b.edit == nil {
+	if b.editor == nil {
 		if b.bulk.Put(item) {
 			return
 		}
-		b.edit = b.bulk.Tree().Edit()
+		b.editor = b.bulk.Tree().Edit()
 	}
-	b.edit.Put(item)
+	b.editor.Put(item)
 }
 
 func resetEpochOf(v entry.Value) uint32 {
 	switch v := v.(type) {
 	case *entry.Offsets:
 		return v.MaxResetEpoch()
-	case *entry.Delay:
+	case *entry.DelayOffset:
 		return v.ResetEpoch
 	}
 	return 0
 }
 
 func (b *Builder) tree() ptree.Tree[entry.Value] {
-	if b.edit != nil {
-		return b.edit.Tree()
+	if b.editor != nil {
+		return b.editor.Tree()
 	}
 	return b.bulk.Tree()
 }
@@ -89,15 +89,15 @@ func (b *Builder) tree() ptree.Tree[entry.Value] {
 func (b *Builder) Table(v entry.Version, form VersionForm, unknown []entry.Field) *Table {
 	t := b.table
 	t.tree = b.tree()
-	t.version, t.form = v, form
+	t.version, t.versionForm = v, form
 	for _, f := range unknown {
 		if f.Name == GroupTopicMapField {
 			t.groupTopicMap = f.Raw
 		} else {
-			t.unknown = append(t.unknown, f)
+			t.unknownFields = append(t.unknownFields, f)
 		}
 	}
-	t.forbidden = readForbidden(t.unknown)
-	t.oldestDeltaBase, t.unknownRevision = v.Counter, v.Counter
+	t.forbidden = readForbidden(t.unknownFields)
+	t.oldestDeltaBase, t.unknownFieldsRevision = v.Counter, v.Counter
 	return &t
 }

@@ -11,11 +11,11 @@ type Delta struct {
 	Sum      uint64 // the hash of the complete table at To
 	Entries  []Entry
 	Deleted  []Tombstone
-	// Unknown are the table's unknown top-level JSON fields. SameUnknown says that they have not changed.
-	Unknown     []entry.Field
-	SameUnknown bool
+	// UnknownFields are the table's unknown top-level JSON fields. SameUnknownFields says that they have not changed.
+	UnknownFields     []entry.Field
+	SameUnknownFields bool
 
-	full *Builder // the entries that were added to a full delta
+	fullBuilder *Builder // the entries that were added to a full delta
 }
 
 // Add adds an entry. A full delta builds its table directly and leaves Entries empty, so that a large table is not in
@@ -25,31 +25,31 @@ func (d *Delta) Add(e Entry) error {
 		d.Entries = append(d.Entries, e)
 		return nil
 	}
-	if d.full == nil {
-		d.full = NewBuilder(d.Kind)
+	if d.fullBuilder == nil {
+		d.fullBuilder = NewBuilder(d.Kind)
 	}
 	e.Revision = min(e.Revision, d.To.Counter)
-	return d.full.Add(e)
+	return d.fullBuilder.Add(e)
 }
 
 // All returns Entries, or what was added to a full delta.
 func (d *Delta) All() []Entry {
-	if d.full == nil {
+	if d.fullBuilder == nil {
 		return d.Entries
 	}
 	var out []Entry
-	for i := range d.full.tree().Ascend("") {
+	for i := range d.fullBuilder.tree().Ascend("") {
 		out = append(out, asEntry(i))
 	}
 	return out
 }
 
-// Since returns what has changed since version v; false when that is not known and the complete table is needed.
-func (t *Table) Since(v entry.Version) (*Delta, bool) {
+// DeltaSince returns what has changed since version v; false when that is not known and the complete table is needed.
+func (t *Table) DeltaSince(v entry.Version) (*Delta, bool) {
 	if v != t.version && !t.hasDeltaSince(v) {
 		return nil, false
 	}
-	return t.since(v), true
+	return t.deltaSince(v), true
 }
 
 // hasDeltaSince reports whether v is a version that this table had, or that its master had, and whose deltas are still
@@ -60,7 +60,7 @@ func (t *Table) hasDeltaSince(v entry.Version) bool {
 	}
 	ended := int64(-1)
 	for _, s := range t.pastEpochs {
-		if s.state == v.State && v.Counter > ended && v.Counter <= s.lastCounter {
+		if s.epoch == v.State && v.Counter > ended && v.Counter <= s.lastCounter {
 			return true
 		}
 		ended = s.lastCounter
@@ -68,7 +68,7 @@ func (t *Table) hasDeltaSince(v entry.Version) bool {
 	return v.State == t.version.State && v.Counter > ended
 }
 
-func (t *Table) since(v entry.Version) *Delta {
+func (t *Table) deltaSince(v entry.Version) *Delta {
 	d := &Delta{Kind: t.kind, From: v, To: t.version, Sum: t.Sum()}
 	for i := range t.tree.ChangedAfter(v.Counter) {
 		d.Entries = append(d.Entries, asEntry(i))
@@ -76,16 +76,16 @@ func (t *Table) since(v entry.Version) *Delta {
 	for g := t.tombstones; g != nil && g.Revision > v.Counter; g = g.older {
 		d.Deleted = append(d.Deleted, g.Tombstone)
 	}
-	if t.unknownRevision > v.Counter {
-		d.Unknown = t.unknown
+	if t.unknownFieldsRevision > v.Counter {
+		d.UnknownFields = t.unknownFields
 	} else {
-		d.SameUnknown = true
+		d.SameUnknownFields = true
 	}
 	return d
 }
 
-// Full returns the complete table with the deletions that are known.
-func (t *Table) Full() *Delta {
+// FullDelta returns the complete table with the deletions that are known.
+func (t *Table) FullDelta() *Delta {
 	d := t.FullWithoutEntries()
 	d.Entries = make([]Entry, 0, t.tree.Len())
 	for i := range t.tree.Ascend("") {
@@ -96,7 +96,7 @@ func (t *Table) Full() *Delta {
 
 // FullWithoutEntries is Full without the entries, for a caller that reads them from the table.
 func (t *Table) FullWithoutEntries() *Delta {
-	d := &Delta{Kind: t.kind, Full: true, To: t.version, Sum: t.Sum(), Unknown: t.unknown}
+	d := &Delta{Kind: t.kind, Full: true, To: t.version, Sum: t.Sum(), UnknownFields: t.unknownFields}
 	for g := t.tombstones; g != nil; g = g.older {
 		d.Deleted = append(d.Deleted, g.Tombstone)
 	}
@@ -105,16 +105,16 @@ func (t *Table) FullWithoutEntries() *Delta {
 
 // build makes a table of a full delta.
 func (d *Delta) build() (*Table, error) {
-	full := Delta{Kind: d.Kind, Full: true, To: d.To, full: d.full}
-	if full.full == nil {
-		full.full = NewBuilder(d.Kind)
+	full := Delta{Kind: d.Kind, Full: true, To: d.To, fullBuilder: d.fullBuilder}
+	if full.fullBuilder == nil {
+		full.fullBuilder = NewBuilder(d.Kind)
 	}
 	for _, e := range d.Entries {
 		if err := full.Add(e); err != nil {
 			return nil, err
 		}
 	}
-	t := full.full.Table(d.To, FormFull, d.Unknown)
+	t := full.fullBuilder.Table(d.To, FormFull, d.UnknownFields)
 	if t.Sum() != d.Sum {
 		return nil, ErrIncomplete.With("kind", d.Kind).With("entries", t.Len()).WithMsg("the content is not the one announced")
 	}

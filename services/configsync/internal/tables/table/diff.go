@@ -55,8 +55,8 @@ func diffValues(kind entry.Kind, l, r Entry, yield func(Difference) bool) bool {
 			return diffOffsets(kind, l.Key, lo, ro, yield)
 		}
 	}
-	if ld, ok := l.Value.(*entry.Delay); ok {
-		if rd, ok := r.Value.(*entry.Delay); ok {
+	if ld, ok := l.Value.(*entry.DelayOffset); ok {
+		if rd, ok := r.Value.(*entry.DelayOffset); ok {
 			return yield(Difference{
 				Kind: kind, Key: l.Key, Left: offsetText(ld.Offset, ld.ResetEpoch), Right: offsetText(rd.Offset, rd.ResetEpoch),
 			})

@@ -13,37 +13,37 @@ const GroupTopicMapField = "groupTopicMap"
 
 // Edit makes the next version of a table: all its changes get one counter. It is for one goroutine.
 type Edit struct {
-	next    Table
-	base    *Table
-	edit    *ptree.Editor[entry.Value]
-	counter int64
-	version entry.Version
-	changed bool
-	scratch []byte
+	next     Table
+	base     *Table
+	editor   *ptree.Editor[entry.Value]
+	revision int64
+	version  entry.Version
+	changed  bool
+	scratch  []byte
 }
 
 // Edit begins the next version. state is the master's epoch, and nowMS is the time.
 func (t *Table) Edit(state, nowMS int64) *Edit {
 	v := t.version.Next(state, nowMS)
-	return &Edit{next: *t, base: t, edit: t.tree.Edit(), version: v, counter: v.Counter}
+	return &Edit{next: *t, base: t, editor: t.tree.Edit(), version: v, revision: v.Counter}
 }
 
 // Done returns the next version and what it changes; the old table and nil when nothing changed. It ends the Edit.
 func (e *Edit) Done() (*Table, *Delta) {
-	t := e.table()
+	t := e.buildTable()
 	if t == e.base {
 		return t, nil
 	}
-	return t, t.since(e.base.version)
+	return t, t.deltaSince(e.base.version)
 }
 
-// table is Done without the delta.
-func (e *Edit) table() *Table {
+// buildTable is Done without the delta.
+func (e *Edit) buildTable() *Table {
 	if !e.changed {
 		return e.base
 	}
 	t := e.next
-	t.tree = e.edit.Tree()
+	t.tree = e.editor.Tree()
 	t.advanceVersion(e.version)
 	return &t
 }
@@ -53,7 +53,7 @@ func (e *Edit) Touch() { e.changed = true }
 
 // Get returns an entry, changes included.
 func (e *Edit) Get(key string) (Entry, bool) {
-	i, ok := e.edit.Get(key)
+	i, ok := e.editor.Get(key)
 	return asEntry(i), ok
 }
 
@@ -77,14 +77,14 @@ func (e *Edit) Put(v entry.Value) error {
 // checkSize refuses the entry that was just set if it is too large.
 func (e *Edit) checkSize(key string) error {
 	if len(e.scratch) > MaxEntryBytes {
-		return tooLarge(key, len(e.scratch))
+		return entryTooLargeError(key, len(e.scratch))
 	}
 	return nil
 }
 
 // set puts a value under a key, unless it is there already.
 func (e *Edit) set(key string, v entry.Value) {
-	old, had := e.edit.Get(key)
+	old, had := e.editor.Get(key)
 	if !had || !old.Value.Equal(v) {
 		e.replace(key, old.Value, v)
 	}
@@ -93,13 +93,13 @@ func (e *Edit) set(key string, v entry.Value) {
 // replace puts v in place of old, which may be nil.
 func (e *Edit) replace(key string, old, v entry.Value) {
 	if old != nil {
-		e.next.sum -= e.hash(key, old)
+		e.next.entryHashSum -= e.hash(key, old)
 	} else {
 		e.next.groupTopicMap = ""
 	}
-	e.next.sum += e.hash(key, v)
+	e.next.entryHashSum += e.hash(key, v)
 	e.next.resetEpoch = max(e.next.resetEpoch, resetEpochOf(v))
-	e.edit.Put(ptree.Item[entry.Value]{Key: key, Revision: e.counter, Value: v})
+	e.editor.Put(ptree.Item[entry.Value]{Key: key, Revision: e.revision, Value: v})
 	e.changed = true
 }
 
@@ -108,24 +108,24 @@ func (e *Edit) hash(key string, v entry.Value) (h uint64) {
 	return h
 }
 
-func (e *Edit) setUnknown(fields []entry.Field) {
-	if !slices.Equal(fields, e.next.unknown) {
-		e.next.unknown, e.next.forbidden = fields, readForbidden(fields)
-		e.next.unknownRevision = e.counter
+func (e *Edit) setUnknownFields(fields []entry.Field) {
+	if !slices.Equal(fields, e.next.unknownFields) {
+		e.next.unknownFields, e.next.forbidden = fields, readForbidden(fields)
+		e.next.unknownFieldsRevision = e.revision
 		e.changed = true
 	}
 }
 
 // Delete removes a topic, a group or the offsets in a lite topic, and reports whether it has done so.
 func (e *Edit) Delete(key string) bool {
-	old, ok := e.edit.Get(key)
+	old, ok := e.editor.Get(key)
 	if !ok || e.base.kind.HasOffsets() && !isLiteKey(key) {
 		return false
 	}
 	e.next.groupTopicMap = ""
-	e.next.sum -= e.hash(key, old.Value)
-	e.edit.Delete(key)
-	e.next.addTombstone(key, e.counter)
+	e.next.entryHashSum -= e.hash(key, old.Value)
+	e.editor.Delete(key)
+	e.next.addTombstone(key, e.revision)
 	e.changed = true
 	return true
 }

@@ -23,9 +23,9 @@ func readForbidden(unknown []entry.Field) forbiddenTopics {
 		return nil
 	}
 	all := forbiddenTopics{}
-	eachMember(raw, func(group, topics string) {
+	eachJSONMember(raw, func(group, topics string) {
 		all[group] = map[string]int64{}
-		eachMember(topics, func(topic, value string) {
+		eachJSONMember(topics, func(topic, value string) {
 			if bits, err := fastjson.NewReader([]byte(value)).Int(1, math.MaxInt32); err == nil {
 				all[group][topic] = bits
 			}
@@ -34,8 +34,8 @@ func readForbidden(unknown []entry.Field) forbiddenTopics {
 	return all
 }
 
-// eachMember calls visit for the members of a JSON value that is an object.
-func eachMember(raw string, visit func(name, value string)) {
+// eachJSONMember calls visit for the members of a JSON value that is an object.
+func eachJSONMember(raw string, visit func(name, value string)) {
 	r := fastjson.NewReader([]byte(raw))
 	_ = r.Object(func(key []byte) error { // another value has no members
 		name := string(key)
@@ -45,7 +45,7 @@ func eachMember(raw string, visit func(name, value string)) {
 	})
 }
 
-func (b forbiddenTopics) field() entry.Field {
+func (b forbiddenTopics) toJSONField() entry.Field {
 	w := fastjson.NewWriter(nil, false)
 	w.Begin()
 	for _, group := range slices.Sorted(maps.Keys(b)) {
@@ -66,8 +66,8 @@ func (t *Table) Forbids(group, topic string) bool {
 	return t.forbidden[group][topic]&int64(entry.PermRead) != 0
 }
 
-// Forbidden returns the topics that a group may not read, in the order of their names.
-func (t *Table) Forbidden(group string) (topics []string) {
+// ForbiddenTopics returns the topics that a group may not read, in the order of their names.
+func (t *Table) ForbiddenTopics(group string) (topics []string) {
 	for topic := range t.forbidden[group] {
 		if t.Forbids(group, topic) {
 			topics = append(topics, topic)
@@ -81,13 +81,13 @@ func (t *Table) Forbidden(group string) (topics []string) {
 // entry.
 func (t *Table) RestrictedGroups() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.forbidden)), func(group string) bool {
-		return len(t.Forbidden(group)) == 0
+		return len(t.ForbiddenTopics(group)) == 0
 	})
 }
 
 // Etag is the Etag of an entry of t. A group's Etag also changes with its forbidden topics.
 func (t *Table) Etag(e Entry) uint64 {
-	topics := t.Forbidden(e.Key)
+	topics := t.ForbiddenTopics(e.Key)
 	if len(topics) == 0 {
 		return e.Etag()
 	}
@@ -98,11 +98,11 @@ func (t *Table) Etag(e Entry) uint64 {
 	return e.Etag() + entry.HashFields(fields)
 }
 
-// Forbid sets all topics that each of the groups may not read.
-func (e *Edit) Forbid(groups map[string][]string) error {
+// SetForbiddenTopics sets all topics that each of the groups may not read.
+func (e *Edit) SetForbiddenTopics(groups map[string][]string) error {
 	all := forbiddenTopics{}
 	for group, topics := range groups {
-		if slices.Equal(slices.Compact(slices.Sorted(slices.Values(topics))), e.next.Forbidden(group)) {
+		if slices.Equal(slices.Compact(slices.Sorted(slices.Values(topics))), e.next.ForbiddenTopics(group)) {
 			continue
 		}
 		if len(all) == 0 {
@@ -117,13 +117,13 @@ func (e *Edit) Forbid(groups map[string][]string) error {
 		return nil
 	}
 	maps.DeleteFunc(all, func(_ string, topics map[string]int64) bool { return len(topics) == 0 })
-	fields, size := entry.SetField(slices.Clone(e.next.unknown), all.field()), 0
+	fields, size := entry.SetField(slices.Clone(e.next.unknownFields), all.toJSONField()), 0
 	for _, f := range fields {
 		size += len(f.Name) + len(f.Raw)
 	}
 	if size > MaxEntryBytes {
-		return tooLarge(forbiddenField, size)
+		return entryTooLargeError(forbiddenField, size)
 	}
-	e.setUnknown(fields)
+	e.setUnknownFields(fields)
 	return nil
 }

@@ -33,7 +33,7 @@ func verify(t testing.TB, own *Table) {
 			t.Fatalf("%s was changed at %d, the table is %v", e.Key, e.Revision, own.version)
 		}
 	}
-	again := b.Table(own.version, own.form, own.unknown)
+	again := b.Table(own.version, own.versionForm, own.unknownFields)
 	if again.Sum() != own.Sum() || again.resetEpoch > own.resetEpoch || again.Len() != own.Len() {
 		t.Fatalf("sum %x, epoch %d, %d entries; want %x, %d, %d",
 			own.Sum(), own.resetEpoch, own.Len(), again.Sum(), again.resetEpoch, again.Len())
@@ -72,9 +72,9 @@ func at(offset int64) Commit { return Commit{Topic: "T", Group: "G", Offset: off
 // follow lets a slave take what a master has, by delta where that goes.
 func follow(t testing.TB, own, master *Table) (*Table, Report) {
 	t.Helper()
-	d, ok := master.Since(own.Version())
+	d, ok := master.DeltaSince(own.Version())
 	if !ok {
-		d = master.Full()
+		d = master.FullDelta()
 	}
 	next, r, err := Follow(own, d, FollowOptions{})
 	testkit.Must(t, err)
@@ -149,7 +149,7 @@ func queuesOf(v entry.Value) []entry.QueueOffset {
 	switch v := v.(type) {
 	case *entry.Offsets:
 		return slices.Collect(v.All())
-	case *entry.Delay:
+	case *entry.DelayOffset:
 		return []entry.QueueOffset{{ResetEpoch: v.ResetEpoch, Offset: v.Offset}}
 	}
 	return nil

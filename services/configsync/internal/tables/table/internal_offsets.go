@@ -14,24 +14,24 @@ import (
 // offsets that it is about. FORMAT.md lists the internal offsets.
 type InternalOffset struct{ topic, group string }
 
-// Held is where a group goes on if another node becomes master, because a retry of a later message is on no slave yet.
-func Held(topic, group string) InternalOffset {
+// HeldOffset is where a group goes on if another node becomes master, because a retry of a later message is on no slave yet.
+func HeldOffset(topic, group string) InternalOffset {
 	return InternalOffset{topic, internaloffset.Held + group}
 }
 
-// ResetTo is where the last reset has put a group. It is about that reset if its reset epoch is above the offset's.
-func ResetTo(topic, group string) InternalOffset {
+// LastResetTarget is where the last reset has put a group. It is about that reset if its reset epoch is above the offset's.
+func LastResetTarget(topic, group string) InternalOffset {
 	return InternalOffset{topic, internaloffset.ResetTo + group}
 }
 
-// ResetEnd is the end that a queue had at the reset of [ResetTo].
-func ResetEnd(topic, group string) InternalOffset {
+// EndAtLastReset is the end that a queue had at the reset of [LastResetTarget].
+func EndAtLastReset(topic, group string) InternalOffset {
 	return InternalOffset{topic, internaloffset.ResetEnd + group}
 }
 
-// SkippedEnd is the end of the messages that a queue had before the group's first commit in the topic, if a new group
+// SkippedBacklogEnd is the end of the messages that a queue had before the group's first commit in the topic, if a new group
 // would have passed over them.
-func SkippedEnd(topic, group string) InternalOffset {
+func SkippedBacklogEnd(topic, group string) InternalOffset {
 	return InternalOffset{topic, internaloffset.SkippedEnd + group}
 }
 
@@ -40,8 +40,10 @@ func EndsAtDeletion(topic string) InternalOffset {
 	return InternalOffset{topic, internaloffset.EndsAtDeletion}
 }
 
-// TopicGone has the offset 0 in queue 0 from the deletion of a topic until the topic is created again.
-func TopicGone(topic string) InternalOffset { return InternalOffset{topic, internaloffset.TopicGone} }
+// TopicDeleted has the offset 0 in queue 0 from the deletion of a topic until the topic is created again.
+func TopicDeleted(topic string) InternalOffset {
+	return InternalOffset{topic, internaloffset.TopicGone}
+}
 
 // GroupDeleted has the offset 0 in queue 0 from the deletion of a group until the group is used again.
 func GroupDeleted(group string) InternalOffset {
@@ -58,17 +60,17 @@ func (m InternalOffset) Reset(queue int32, offset int64) Reset {
 	return Reset{Topic: m.topic, Group: m.group, Queue: queue, Offset: offset}
 }
 
-// Names returns the names under which the internal offset is committed, for a reader of commits that are not in a table
+// TopicAndGroup returns the names under which the internal offset is committed, for a reader of commits that are not in a table
 // yet.
-func (m InternalOffset) Names() (topic, group string) { return m.topic, m.group }
+func (m InternalOffset) TopicAndGroup() (topic, group string) { return m.topic, m.group }
 
-// Internal returns the values of an internal offset by queue, or nil.
-func (t *Table) Internal(m InternalOffset) *entry.Offsets { return t.Offsets(m.topic, m.group) }
+// InternalOffsets returns the values of an internal offset by queue, or nil.
+func (t *Table) InternalOffsets(m InternalOffset) *entry.Offsets { return t.Offsets(m.topic, m.group) }
 
 // InternalRemovals returns the resets that remove an internal offset from all queues.
 func (t *Table) InternalRemovals(m InternalOffset) []Reset {
 	e, _ := t.Get(entry.OffsetKey(m.topic, m.group))
-	return e.Removals()
+	return e.OffsetRemovals()
 }
 
 func isInternalKey(key string) bool {
@@ -78,7 +80,7 @@ func isInternalKey(key string) bool {
 
 // GroupOffsets returns the offsets of consumer groups whose keys begin with a prefix, in the order of the keys.
 func (t *Table) GroupOffsets(prefix string) iter.Seq2[string, *entry.Offsets] {
-	return GroupOffsetsIn(t.Prefix(prefix, ""))
+	return GroupOffsetsIn(t.ScanPrefix(prefix, ""))
 }
 
 // GroupOffsetsIn returns the offsets of consumer groups among some entries, by their keys. It leaves out the internal
@@ -124,7 +126,7 @@ func (t *Table) WithInternalOffsetsOf(local *Table) (*Table, error) {
 			return nil, err
 		}
 	}
-	return b.Table(t.Version(), t.Form(), t.UnknownFields()), nil
+	return b.Table(t.Version(), t.VersionForm(), t.UnknownFields()), nil
 }
 
 // IsHeldOffset reports whether an entry is a [Held] offset that has not been released.
@@ -133,11 +135,11 @@ func (e Entry) IsHeldOffset() bool {
 	return strings.HasPrefix(name, internaloffset.Held) && asOffsets(e.Value).Any()
 }
 
-// HoldRemovals returns the resets that release all [Held] offsets.
-func (t *Table) HoldRemovals() (all []Reset) {
+// HeldOffsetRemovals returns the resets that release all [Held] offsets.
+func (t *Table) HeldOffsetRemovals() (all []Reset) {
 	for e := range t.Ascend("") {
 		if e.IsHeldOffset() {
-			all = append(all, e.Removals()...)
+			all = append(all, e.OffsetRemovals()...)
 		}
 	}
 	return all
@@ -146,13 +148,13 @@ func (t *Table) HoldRemovals() (all []Reset) {
 // heldOffset returns the Held offset of a queue of the entry with this key.
 func (t *Table) heldOffset(key string, queue int32) (int64, bool) {
 	topic, group, _ := entry.SplitOffsetKey(key)
-	hold, ok := t.Internal(Held(topic, group)).Get(queue)
+	hold, ok := t.InternalOffsets(HeldOffset(topic, group)).Get(queue)
 	return hold.Offset, ok && hold.Offset != entry.NoOffset
 }
 
-// WithoutHolds returns a table of consumer offsets whose Held offsets are released. It counts no reset, so the result
+// WithoutHeldOffsets returns a table of consumer offsets whose Held offsets are released. It counts no reset, so the result
 // is only for an export.
-func (t *Table) WithoutHolds() *Table {
+func (t *Table) WithoutHeldOffsets() *Table {
 	e := t.Edit(t.version.State, t.version.Timestamp)
 	for in := range t.Ascend("") {
 		if in.IsHeldOffset() {
@@ -163,5 +165,5 @@ func (t *Table) WithoutHolds() *Table {
 			e.set(in.Key, entry.NewOffsets(queues...))
 		}
 	}
-	return e.table()
+	return e.buildTable()
 }

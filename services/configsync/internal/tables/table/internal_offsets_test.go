@@ -13,20 +13,20 @@ func TestMarksKeepTheirStoredKeysAndAreNoOffsetsOfGroups(t *testing.T) {
 		hold       InternalOffset
 		key, owner string
 	}{
-		{Held("T", "G"), "T@CID_RMQ_SYS_TANDEM_HELD_G", "G"},
-		{ResetTo("T", "G"), "T@CID_RMQ_SYS_TANDEM_RESET_TO_G", "G"},
-		{ResetEnd("T", "G"), "T@CID_RMQ_SYS_TANDEM_RESET_END_G", "G"},
-		{SkippedEnd("T", "G"), "T@CID_RMQ_SYS_TANDEM_HISTORY_G", "G"},
+		{HeldOffset("T", "G"), "T@CID_RMQ_SYS_TANDEM_HELD_G", "G"},
+		{LastResetTarget("T", "G"), "T@CID_RMQ_SYS_TANDEM_RESET_TO_G", "G"},
+		{EndAtLastReset("T", "G"), "T@CID_RMQ_SYS_TANDEM_RESET_END_G", "G"},
+		{SkippedBacklogEnd("T", "G"), "T@CID_RMQ_SYS_TANDEM_HISTORY_G", "G"},
 		{EndsAtDeletion("T"), "T@CID_RMQ_SYS_TANDEM_DELETED", ""},
-		{TopicGone("T"), "T@CID_RMQ_SYS_TANDEM_GONE", ""},
+		{TopicDeleted("T"), "T@CID_RMQ_SYS_TANDEM_GONE", ""},
 		{GroupDeleted("G"), "rmq_sys_TANDEM_DELETED@G", "G"},
 	} {
 		edit := New(entry.ConsumerOffsets).Edit(1, 0)
 		edit.Commit(Commit{Topic: "T", Group: "G", Offset: 9})
 		edit.Commit(c.hold.Commit(1, 5))
-		offsets := edit.table()
+		offsets := edit.buildTable()
 		stored, found := offsets.Get(c.key)
-		if at, _ := offsets.Internal(c.hold).Get(1); !found || at.Offset != 5 {
+		if at, _ := offsets.InternalOffsets(c.hold).Get(1); !found || at.Offset != 5 {
 			t.Errorf("%s: found %t, at %d", c.key, found, at.Offset)
 		}
 		if owner, ok := stored.ConsumerGroup(); owner != c.owner || ok != (c.owner != "") {
@@ -39,7 +39,7 @@ func TestMarksKeepTheirStoredKeysAndAreNoOffsetsOfGroups(t *testing.T) {
 		if got := offsets.InternalRemovals(c.hold); !slices.Equal(got, removals) {
 			t.Errorf("%s: the removals are %v", c.key, got)
 		}
-		if got := offsets.HoldRemovals(); slices.Equal(got, removals) != (c.hold == Held("T", "G")) {
+		if got := offsets.HeldOffsetRemovals(); slices.Equal(got, removals) != (c.hold == HeldOffset("T", "G")) {
 			t.Errorf("%s: the removals of holds are %v", c.key, got)
 		}
 	}

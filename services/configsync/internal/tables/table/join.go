@@ -24,17 +24,17 @@ func Join(own, peer *Table, state, nowMS int64) (*Table, Report, error) {
 	if order > 0 || order == 0 && peer.Sum() > own.Sum() {
 		next := *peer
 		r := countChanges(own, peer)
-		r.OtherContent = order == 0
+		r.ContentDiffers = order == 0
 		return &next, r, nil
 	}
-	return own, Report{OtherContent: order == 0}, nil
+	return own, Report{ContentDiffers: order == 0}, nil
 }
 
 func joinPeerOffsets(own, peer *Table, state, nowMS int64) (*Table, Report, error) {
 	switch {
-	case peer.yieldsTo(own):
+	case peer.losesAsSlaveCopyTo(own):
 		return own, Report{}, nil
-	case own.yieldsTo(peer):
+	case own.losesAsSlaveCopyTo(peer):
 		next := *peer
 		return &next, countChanges(own, peer), nil
 	}
@@ -58,20 +58,20 @@ func joinPeerOffsets(own, peer *Table, state, nowMS int64) (*Table, Report, erro
 	r.Changed = true
 	e := next.Edit(state, nowMS)
 	e.Touch()
-	next = e.table()
+	next = e.buildTable()
 	next.oldestDeltaBase = next.version.Counter // the content before had no version of its own
 	return next, r, nil
 }
 
 // JavaOptions say how to follow a Java master.
 type JavaOptions struct {
-	// TakeLower resets local offsets that are above the master's, with a new reset epoch.
-	TakeLower bool
+	// TakeLowerOffsets resets local offsets that are above the master's, with a new reset epoch.
+	TakeLowerOffsets bool
 }
 
 // FollowJava merges a Java master's table into a slave's. Versions of a Java master are only equal or different, so the
 // slave goes on counting its own. Topics and groups become the master's. A master's offset that is lower than the local
-// one is reported, and taken only with TakeLower. An offset that the master lacks is kept.
+// one is reported, and taken only with TakeLowerOffsets. An offset that the master lacks is kept.
 func FollowJava(own, java *Table, o JavaOptions, nowMS int64) (*Table, Report, error) {
 	if own.kind != java.kind {
 		return own, Report{}, ErrKind.With("kind", own.kind).With("got", java.kind)
@@ -87,8 +87,8 @@ func FollowJava(own, java *Table, o JavaOptions, nowMS int64) (*Table, Report, e
 	if err != nil {
 		return own, Report{}, err
 	}
-	e.setUnknown(java.unknown)
-	next := e.table()
+	e.setUnknownFields(java.unknownFields)
+	next := e.buildTable()
 	r.Changed = next != own
 	if next.javaVersion != java.version {
 		t := *next
@@ -122,7 +122,7 @@ func (e *Edit) mergeJavaConfigs(java *Table, r *Report) error {
 
 func (e *Edit) mergeJavaOffsets(java *Table, o JavaOptions, r *Report) error {
 	epoch, err := e.NewResetEpoch()
-	if o.TakeLower && err != nil {
+	if o.TakeLowerOffsets && err != nil {
 		return err
 	}
 	for in := range java.Ascend("") {
@@ -138,25 +138,25 @@ func (e *Edit) mergeJavaOffsets(java *Table, o JavaOptions, r *Report) error {
 				}
 			}
 			if len(queues) > 0 || !had {
-				e.join(in.Key, queues...)
-				r.count(had)
+				e.mergeOffsets(in.Key, queues...)
+				r.countAddOrUpdate(had)
 			}
-		case *entry.Delay:
+		case *entry.DelayOffset:
 			var have entry.QueueOffset
-			if d, ok := old.Value.(*entry.Delay); ok {
+			if d, ok := old.Value.(*entry.DelayOffset); ok {
 				have = entry.QueueOffset{ResetEpoch: d.ResetEpoch, Offset: d.Offset}
 			}
 			q := entry.QueueOffset{Offset: v.Offset}
 			if next, ok := r.mergeJavaOffset(e.base.kind, in.Key, have, q, had, o, epoch); ok {
-				e.set(in.Key, &entry.Delay{Offset: next.Offset, ResetEpoch: next.ResetEpoch})
-				r.count(had)
+				e.set(in.Key, &entry.DelayOffset{Offset: next.Offset, ResetEpoch: next.ResetEpoch})
+				r.countAddOrUpdate(had)
 			}
 		}
 	}
 	return nil
 }
 
-func (r *Report) count(had bool) {
+func (r *Report) countAddOrUpdate(had bool) {
 	if had {
 		r.Updated++
 	} else {
@@ -177,13 +177,13 @@ func (r *Report) mergeJavaOffset(
 		in.ResetEpoch = have.ResetEpoch
 		return in, true
 	}
-	r.LowerCount++
-	if len(r.Lower) < maxListedLower {
-		r.Lower = append(r.Lower, offsetDifference(kind, key, have, in))
+	r.LowerOffsetCount++
+	if len(r.LowerOffsets) < maxListedLower {
+		r.LowerOffsets = append(r.LowerOffsets, offsetDifference(kind, key, have, in))
 	}
-	if !o.TakeLower {
-		r.Ahead++
+	if !o.TakeLowerOffsets {
+		r.OffsetsAhead++
 	}
 	in.ResetEpoch = epoch
-	return in, o.TakeLower
+	return in, o.TakeLowerOffsets
 }

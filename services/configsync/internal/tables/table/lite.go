@@ -27,30 +27,30 @@ func IsLiteTopic(topic string) bool {
 	return isLite
 }
 
-// LiteExpiries returns how many expiries of lite topics the table of consumer offsets has applied.
-func (t *Table) LiteExpiries() int64 {
+// LiteExpiryCount returns how many expiries of lite topics the table of consumer offsets has applied.
+func (t *Table) LiteExpiryCount() int64 {
 	e, _ := t.Get(expiriesKey)
 	at, _ := asOffsets(e.Value).Get(0)
 	return max(at.Offset, 0)
 }
 
 // ExpireLite removes all offsets, also the internal ones, in the queues of lite topics. These are named by the expiries
-// from LiteExpiries up to count.
+// from LiteExpiryCount up to count.
 func (e *Edit) ExpireLite(queues []string, count int64) {
 	for _, queue := range queues {
-		for old := range e.base.Prefix(entry.OffsetKey(queue, ""), "") {
+		for old := range e.base.ScanPrefix(entry.OffsetKey(queue, ""), "") {
 			e.Delete(old.Key)
 		}
 	}
 	// This entry keeps the highest reset epoch, which may have been in a removed entry.
-	e.join(expiriesKey, entry.QueueOffset{ResetEpoch: e.base.resetEpoch, Offset: count})
+	e.mergeOffsets(expiriesKey, entry.QueueOffset{ResetEpoch: e.base.resetEpoch, Offset: count})
 }
 
-// outdatedKeys returns which entries of a table of offsets do not count in its join with another one. An offset from
+// outdatedKeyFilter returns which entries of a table of offsets do not count in its join with another one. An offset from
 // before an expiry would hide the messages that the lite topic gets afterwards. So the newer table's count of expiries
 // holds, and if that is the higher one, so do its offsets in lite topics.
-func (t *Table) outdatedKeys(other *Table) func(key string) bool {
+func (t *Table) outdatedKeyFilter(other *Table) func(key string) bool {
 	older := t.kind == entry.ConsumerOffsets && t.version.Compare(other.version) < 0
-	missed := older && t.LiteExpiries() < other.LiteExpiries()
+	missed := older && t.LiteExpiryCount() < other.LiteExpiryCount()
 	return func(key string) bool { return older && key == expiriesKey || missed && isLiteKey(key) }
 }

@@ -9,14 +9,14 @@ const maxListedLower = 1000
 type Report struct {
 	Changed                 bool
 	Added, Updated, Removed int
-	// Ahead counts the local offsets that are above the other node's. They are kept.
-	Ahead int
-	// OtherContent says that the other node has another content under this version. After a delta of offsets the full
+	// OffsetsAhead counts the local offsets that are above the other node's. They are kept.
+	OffsetsAhead int
+	// ContentDiffers says that the other node has another content under this version. After a delta of offsets the full
 	// table is needed. After a full table it means that local offsets are ahead.
-	OtherContent bool
-	// Lower are offsets of a Java master below the local ones, at most 1,000 of LowerCount.
-	Lower      []Difference
-	LowerCount int
+	ContentDiffers bool
+	// LowerOffsets are offsets of a Java master below the local ones, at most 1,000 of LowerOffsetCount.
+	LowerOffsets     []Difference
+	LowerOffsetCount int
 }
 
 // FollowOptions change what Follow accepts.
@@ -33,9 +33,9 @@ type FollowOptions struct {
 func Follow(own *Table, d *Delta, o FollowOptions) (*Table, Report, error) {
 	next, r, err := applyTransfer(own, d, o.Force)
 	switch {
-	case o.RefuseIfAhead && r.Ahead > 0:
-		return own, Report{}, ErrAhead.With("kind", own.kind).With("offsets", r.Ahead)
-	case o.RefuseIfAhead && r.OtherContent && !d.Full:
+	case o.RefuseIfAhead && r.OffsetsAhead > 0:
+		return own, Report{}, ErrAhead.With("kind", own.kind).With("offsets", r.OffsetsAhead)
+	case o.RefuseIfAhead && r.ContentDiffers && !d.Full:
 		return own, Report{}, ErrOtherContent.With("kind", own.kind).With("version", d.To)
 	}
 	return next, r, err
@@ -55,7 +55,7 @@ func applyTransfer(own *Table, d *Delta, force bool) (*Table, Report, error) {
 	if err != nil {
 		return own, Report{}, err
 	}
-	if force || own.kind.HasOffsets() && own.yieldsTo(master) {
+	if force || own.kind.HasOffsets() && own.losesAsSlaveCopyTo(master) {
 		return master, countChanges(own, master), nil
 	}
 	order := d.To.Compare(own.version)
@@ -98,16 +98,16 @@ func followDelta(own *Table, d *Delta) (*Table, Report, error) {
 		return own, Report{}, ErrGap.With("kind", own.kind).With("have", own.version).With("from", d.From)
 	}
 	if d.To == own.version {
-		return own, Report{OtherContent: d.Sum != own.Sum()}, nil
+		return own, Report{ContentDiffers: d.Sum != own.Sum()}, nil
 	}
 	if d.To.Compare(own.version) < 0 || d.To.Counter < own.version.Counter {
 		return own, Report{}, ErrOlder.With("kind", own.kind).With("have", own.version).With("got", d.To)
 	}
 	e := own.Edit(d.To.State, d.To.Timestamp)
-	e.version, e.counter = d.To, d.To.Counter
+	e.version, e.revision = d.To, d.To.Counter
 	e.Touch()
-	if !d.SameUnknown {
-		e.setUnknown(d.Unknown)
+	if !d.SameUnknownFields {
+		e.setUnknownFields(d.UnknownFields)
 	}
 	var r Report
 	for i := len(d.Deleted) - 1; i >= 0; i-- { // the oldest first, as they were made
@@ -120,11 +120,11 @@ func followDelta(own *Table, d *Delta) (*Table, Report, error) {
 			return own, Report{}, err
 		}
 	}
-	next := e.table()
+	next := e.buildTable()
 	r.Changed = true
-	r.OtherContent = next.Sum() != d.Sum
+	r.ContentDiffers = next.Sum() != d.Sum
 	// A delta of an expiry cannot name the offsets that only this node has. A join with the full table drops them.
-	if r.OtherContent && (!own.kind.HasOffsets() || next.LiteExpiries() > own.LiteExpiries()) {
+	if r.ContentDiffers && (!own.kind.HasOffsets() || next.LiteExpiryCount() > own.LiteExpiryCount()) {
 		return own, Report{}, ErrOtherContent.With("kind", own.kind).With("version", d.To)
 	}
 	return next, r, nil
@@ -138,12 +138,12 @@ func (e *Edit) mergeEntry(in Entry, r *Report) error {
 	if err := entry.ValidateKey(e.base.kind, in.Key); err != nil {
 		return err
 	}
-	old, had := e.edit.Get(in.Key)
+	old, had := e.editor.Get(in.Key)
 	value := in.Value
 	if had {
 		var ahead int
 		value, ahead = joinValues(old.Value, in.Value)
-		r.Ahead += ahead
+		r.OffsetsAhead += ahead
 	}
 	switch {
 	case !had:
@@ -164,8 +164,8 @@ func joinValues(own, other entry.Value) (entry.Value, int) {
 		if o, ok := other.(*entry.Offsets); ok {
 			return own.Join(o), countAhead(own, o)
 		}
-	case *entry.Delay:
-		if o, ok := other.(*entry.Delay); ok {
+	case *entry.DelayOffset:
+		if o, ok := other.(*entry.DelayOffset); ok {
 			joined := own.Join(o)
 			if joined == own && *own != *o {
 				return joined, 1
@@ -195,7 +195,7 @@ func followOffsets(own, master *Table) (*Table, Report, error) {
 	if err != nil {
 		return own, Report{}, err
 	}
-	r.OtherContent = next.Sum() != master.Sum()
+	r.ContentDiffers = next.Sum() != master.Sum()
 	if own.version == next.version && own.Sum() == next.Sum() {
 		return own, r, nil
 	}
@@ -207,7 +207,7 @@ func followOffsets(own, master *Table) (*Table, Report, error) {
 func joinOffsets(own, other *Table, v entry.Version) (*Table, Report, error) {
 	var r Report
 	b := NewBuilder(own.kind)
-	ownOutdated, otherOutdated := own.outdatedKeys(other), other.outdatedKeys(own)
+	ownOutdated, otherOutdated := own.outdatedKeyFilter(other), other.outdatedKeyFilter(own)
 	onlyTheirs := other.Len()
 	for e := range own.Ascend("") {
 		theirs, both := other.Get(e.Key)
@@ -224,10 +224,10 @@ func joinOffsets(own, other *Table, v entry.Version) (*Table, Report, error) {
 				e.Value = theirs.Value
 			}
 		case !both || otherOutdated(e.Key):
-			r.Ahead += queueCount(e.Value)
+			r.OffsetsAhead += queueCount(e.Value)
 		default:
 			joined, ahead := joinValues(e.Value, theirs.Value)
-			r.Ahead += ahead
+			r.OffsetsAhead += ahead
 			if !joined.Equal(e.Value) {
 				r.Updated++
 				e.Value = joined
@@ -246,9 +246,9 @@ func joinOffsets(own, other *Table, v entry.Version) (*Table, Report, error) {
 			b.put(e)
 		}
 	}
-	unknown := own.unknown
+	unknown := own.unknownFields
 	if other.version.Compare(own.version) > 0 {
-		unknown = other.unknown
+		unknown = other.unknownFields
 	}
 	r.Changed = r.Added+r.Updated+r.Removed > 0
 	return b.Table(v, FormFull, unknown), r, nil

@@ -17,29 +17,29 @@ func TestMergeRejectsBadMasterTables(t *testing.T) {
 	master := topics(t, 50)
 	slave, _ := follow(t, New(entry.Topics), master)
 	next := edit(t, master, 1, 2, func(e *Edit) { e.Delete("topic-007") })
-	half := next.Full()
+	half := next.FullDelta()
 	half.Entries = half.Entries[:25]
 	empty := edit(t, New(entry.Topics), 9, 9, (*Edit).Touch)
 	other := edit(t, New(entry.Topics), 1, 1, func(e *Edit) { testkit.Must(t, e.Put(entry.NewTopic("foreign"))) })
-	wrong, _ := next.Since(master.Version())
+	wrong, _ := next.DeltaSince(master.Version())
 	wrong.Deleted = nil
-	gap, _ := next.Since(master.Version())
+	gap, _ := next.DeltaSince(master.Version())
 	gap.From.Counter++
-	back := &Delta{Kind: entry.Topics, From: slave.Version(), To: entry.Version{State: 1}, Sum: 1, SameUnknown: true}
-	stray, _ := next.Since(master.Version())
+	back := &Delta{Kind: entry.Topics, From: slave.Version(), To: entry.Version{State: 1}, Sum: 1, SameUnknownFields: true}
+	stray, _ := next.DeltaSince(master.Version())
 	stray.Entries = []Entry{{Key: "g", Value: entry.NewGroup("g")}}
 	for name, c := range map[string]struct {
 		d    *Delta
 		want error
 	}{
 		"half table":         {half, ErrIncomplete},
-		"empty table":        {empty.Full(), ErrEmpty},
-		"older version":      {New(entry.Topics).Full(), ErrOlder},
-		"other content":      {other.Full(), ErrOtherContent},
+		"empty table":        {empty.FullDelta(), ErrEmpty},
+		"older version":      {New(entry.Topics).FullDelta(), ErrOlder},
+		"other content":      {other.FullDelta(), ErrOtherContent},
 		"delta with a hole":  {wrong, ErrOtherContent},
 		"delta from nowhere": {gap, ErrGap},
 		"delta back":         {back, ErrOlder},
-		"another kind":       {New(entry.Groups).Full(), ErrKind},
+		"another kind":       {New(entry.Groups).FullDelta(), ErrKind},
 		"another entry":      {stray, ErrKind},
 	} {
 		got, r, err := Follow(slave, c.d, FollowOptions{})
@@ -51,7 +51,7 @@ func TestMergeRejectsBadMasterTables(t *testing.T) {
 	if !same(got, next) || got.Version() != next.Version() || r.Removed != 1 || r.Added+r.Updated != 0 {
 		t.Errorf("a deletion: %+v", r)
 	}
-	if again, r := follow(t, got, next); again != got || r.Changed || r.OtherContent {
+	if again, r := follow(t, got, next); again != got || r.Changed || r.ContentDiffers {
 		t.Errorf("nothing to do: %+v", r)
 	}
 }
@@ -64,14 +64,14 @@ func TestAnEmptyTableMayFollowFromDeletions(t *testing.T) {
 			e.Delete(fmt.Sprintf("topic-%03d", i))
 		}
 	})
-	for _, d := range []*Delta{gone.Full(), gone.since(master.Version())} {
+	for _, d := range []*Delta{gone.FullDelta(), gone.deltaSince(master.Version())} {
 		if next, r, err := Follow(slave, d, FollowOptions{}); err != nil || next.Len() != 0 || r.Removed != 3 {
 			t.Errorf("full %v: %v, %+v", d.Full, err, r)
 		}
 	}
 	richer := edit(t, slave, 0, 0, func(e *Edit) { testkit.Must(t, e.Put(entry.NewTopic("own"))) })
 	gone = edit(t, gone, 2, 3, (*Edit).Touch)
-	if _, _, err := Follow(richer, gone.Full(), FollowOptions{}); !errors.Is(err, ErrEmpty) {
+	if _, _, err := Follow(richer, gone.FullDelta(), FollowOptions{}); !errors.Is(err, ErrEmpty) {
 		t.Errorf("one entry is not among the deletions: %v", err)
 	}
 }
@@ -80,14 +80,14 @@ func TestForceTakesWhatIsThere(t *testing.T) {
 	slave := offsets(t, at(100))
 	slave = edit(t, slave, 5, 5, (*Edit).Touch)
 	master := offsets(t, at(40))
-	next, r, err := Follow(slave, master.Full(), FollowOptions{Force: true})
+	next, r, err := Follow(slave, master.FullDelta(), FollowOptions{Force: true})
 	if err != nil || !same(next, master) || next.Version() != master.Version() || r.Updated != 1 {
 		t.Errorf("%v, %+v", err, r)
 	}
-	if _, _, err := Follow(slave, master.Full(), FollowOptions{}); !errors.Is(err, ErrOlder) {
+	if _, _, err := Follow(slave, master.FullDelta(), FollowOptions{}); !errors.Is(err, ErrOlder) {
 		t.Errorf("unforced: %v", err)
 	}
-	half := topics(t, 9).Full()
+	half := topics(t, 9).FullDelta()
 	half.Entries = half.Entries[1:]
 	if _, _, err := Follow(topics(t, 9), half, FollowOptions{Force: true}); !errors.Is(err, ErrIncomplete) {
 		t.Errorf("half a table, forced: %v", err)
@@ -159,7 +159,7 @@ func TestAJoinedTableHasNoPast(t *testing.T) {
 		t.Fatalf("%+v, %v, %v", r, joined.Version(), err)
 	}
 	for _, node := range []*Table{own, peer} {
-		if next, r := follow(t, node, joined); !same(next, joined) || r.OtherContent {
+		if next, r := follow(t, node, joined); !same(next, joined) || r.ContentDiffers {
 			t.Errorf("%+v", r)
 		}
 	}
@@ -179,15 +179,15 @@ func TestOffsetsStayAhead(t *testing.T) {
 	ahead := b.Table(slave.Version(), FormFull, nil)
 	next := edit(t, master, 1, 2, func(e *Edit) { e.Commit(at(120)) })
 	got, r := follow(t, ahead, next)
-	if q, _ := got.Offset("T", "G", 0); q.Offset != 150 || r.Ahead != 2 || !r.OtherContent || got.Version() != next.Version() {
+	if q, _ := got.Offset("T", "G", 0); q.Offset != 150 || r.OffsetsAhead != 2 || !r.ContentDiffers || got.Version() != next.Version() {
 		t.Errorf("by delta: %+v, %+v", q, r)
 	}
-	got, r, err := Follow(ahead, next.Full(), FollowOptions{})
-	if q, _ := got.Offset("T", "G", 1); err != nil || q.Offset != 7 || r.Ahead != 2 || !r.OtherContent || got.Version() != next.Version() {
+	got, r, err := Follow(ahead, next.FullDelta(), FollowOptions{})
+	if q, _ := got.Offset("T", "G", 1); err != nil || q.Offset != 7 || r.OffsetsAhead != 2 || !r.ContentDiffers || got.Version() != next.Version() {
 		t.Errorf("by full table: %+v, %+v, %v", q, r, err)
 	}
-	same, r, err := Follow(got, next.Full(), FollowOptions{})
-	if same != got || r.Ahead != 2 || r.Changed || err != nil {
+	same, r, err := Follow(got, next.FullDelta(), FollowOptions{})
+	if same != got || r.OffsetsAhead != 2 || r.Changed || err != nil {
 		t.Errorf("again: %+v, %v", r, err)
 	}
 }
@@ -211,7 +211,7 @@ func TestMergesNeverLose(t *testing.T) {
 						t.Fatal(lost)
 					}
 				}
-				followed, _, err := Follow(nodes[j], nodes[i].Full(), FollowOptions{})
+				followed, _, err := Follow(nodes[j], nodes[i].FullDelta(), FollowOptions{})
 				if err == nil && kind.HasOffsets() {
 					if lost := lost(nodes[j], followed); lost != "" {
 						t.Fatal(lost)
@@ -291,34 +291,34 @@ func TestFollowJavaOffsets(t *testing.T) {
 	q0, _ := got.Offset("T", "G", 0)
 	q1, _ := got.Offset("T", "G", 1)
 	if err != nil || q0.Offset != 100 || q1 != (entry.QueueOffset{Queue: 1, ResetEpoch: 1, Offset: 30}) ||
-		r.LowerCount != 1 || r.Ahead != 1 || got.Len() != 3 {
+		r.LowerOffsetCount != 1 || r.OffsetsAhead != 1 || got.Len() != 3 {
 		t.Errorf("%+v %+v, %+v, %v", q0, q1, r, err)
 	}
-	if d := r.Lower[0]; d.Key != "T@G" || d.Field != "queue 0" || d.Left != "100" || d.Right != "80" {
+	if d := r.LowerOffsets[0]; d.Key != "T@G" || d.Field != "queue 0" || d.Left != "100" || d.Right != "80" {
 		t.Errorf("%+v", d)
 	}
-	if again, r, err := FollowJava(got, in, JavaOptions{}, 3); again != got || r.Changed || r.LowerCount != 1 || err != nil {
+	if again, r, err := FollowJava(got, in, JavaOptions{}, 3); again != got || r.Changed || r.LowerOffsetCount != 1 || err != nil {
 		t.Errorf("again: %+v, %v", r, err)
 	}
-	got, r, err = FollowJava(got, in, JavaOptions{TakeLower: true}, 4)
+	got, r, err = FollowJava(got, in, JavaOptions{TakeLowerOffsets: true}, 4)
 	if q0, _ = got.Offset("T", "G", 0); err != nil || q0 != (entry.QueueOffset{ResetEpoch: 2, Offset: 80}) ||
-		r.LowerCount != 1 || r.Ahead != 0 {
+		r.LowerOffsetCount != 1 || r.OffsetsAhead != 0 {
 		t.Errorf("asked to: %+v, %+v, %v", q0, r, err)
 	}
-	if again, r, err := FollowJava(got, in, JavaOptions{TakeLower: true}, 5); again != got || r.Changed || err != nil {
+	if again, r, err := FollowJava(got, in, JavaOptions{TakeLowerOffsets: true}, 5); again != got || r.Changed || err != nil {
 		t.Errorf("asked again: %+v, %v", r, err)
 	}
 	delays := edit(t, New(entry.DelayOffsets), 1, 1, func(e *Edit) {
 		_, err := e.CommitDelay(1, 50)
 		testkit.Must(t, err)
 	})
-	in = java(t, entry.DelayOffsets, 1, Entry{Key: "1", Value: &entry.Delay{Offset: 40}}, Entry{Key: "2", Value: &entry.Delay{Offset: 9}})
+	in = java(t, entry.DelayOffsets, 1, Entry{Key: "1", Value: &entry.DelayOffset{Offset: 40}}, Entry{Key: "2", Value: &entry.DelayOffset{Offset: 9}})
 	got, r, err = FollowJava(delays, in, JavaOptions{}, 2)
-	if d, _ := got.Delay(1); err != nil || d.Offset != 50 || r.Added != 1 || r.LowerCount != 1 || r.Lower[0].Left != "50" {
+	if d, _ := got.DelayOffset(1); err != nil || d.Offset != 50 || r.Added != 1 || r.LowerOffsetCount != 1 || r.LowerOffsets[0].Left != "50" {
 		t.Errorf("%+v, %+v, %v", d, r, err)
 	}
-	got, _, err = FollowJava(got, in, JavaOptions{TakeLower: true}, 2)
-	if d, _ := got.Delay(1); err != nil || d != (entry.Delay{Offset: 40, ResetEpoch: 1}) {
+	got, _, err = FollowJava(got, in, JavaOptions{TakeLowerOffsets: true}, 2)
+	if d, _ := got.DelayOffset(1); err != nil || d != (entry.DelayOffset{Offset: 40, ResetEpoch: 1}) {
 		t.Errorf("%+v, %v", d, err)
 	}
 }

@@ -13,9 +13,9 @@ type Commit struct {
 	Topic, Group string
 	Queue        int32
 	Offset       int64 // next offset to consume
-	// Guard refuses the commit when the queue was reset since ResetEpoch: the consumer does not know of it yet.
-	Guard      bool
-	ResetEpoch uint32
+	// RefuseIfReset refuses the commit when the queue was reset since ResetEpoch: the consumer does not know of it yet.
+	RefuseIfReset bool
+	ResetEpoch    uint32
 }
 
 // Reset sets a group's offset in a queue whatever it was; NoOffset removes it.
@@ -25,9 +25,9 @@ type Reset struct {
 	Offset       int64
 }
 
-// Removals returns the resets that remove the offsets of an entry. A removal is a reset to no offset, so that no older
+// OffsetRemovals returns the resets that remove the offsets of an entry. A removal is a reset to no offset, so that no older
 // copy of the table brings the offsets back.
-func (e Entry) Removals() (all []Reset) {
+func (e Entry) OffsetRemovals() (all []Reset) {
 	offsets := asOffsets(e.Value)
 	if !offsets.Any() {
 		return nil
@@ -41,14 +41,14 @@ func (e Entry) Removals() (all []Reset) {
 	return all
 }
 
-// Outcome says what became of a commit.
-type Outcome uint8
+// CommitOutcome says what became of a commit.
+type CommitOutcome uint8
 
 // Outcomes of a commit.
 const (
-	Taken Outcome = iota // The commit is at or above the stored offset.
-	Lower                // The commit is below the stored offset, which stays.
-	Stale                // The commit is older than a reset.
+	Taken CommitOutcome = iota // The commit is at or above the stored offset.
+	Lower                      // The commit is below the stored offset, which stays.
+	Stale                      // The commit is older than a reset.
 )
 
 // ValidateOffsetTopic checks the name of a topic in which a group has offsets. The group's retry topics may be longer
@@ -92,11 +92,11 @@ func (r Reset) Validate() error {
 }
 
 // Evaluate returns the offset that a queue has after the commit, and the commit's outcome.
-func (c Commit) Evaluate(have entry.QueueOffset, exists bool) (entry.QueueOffset, Outcome) {
+func (c Commit) Evaluate(have entry.QueueOffset, exists bool) (entry.QueueOffset, CommitOutcome) {
 	switch {
 	case !exists:
 		return entry.QueueOffset{Queue: c.Queue, Offset: c.Offset}, Taken
-	case c.Guard && have.ResetEpoch > c.ResetEpoch:
+	case c.RefuseIfReset && have.ResetEpoch > c.ResetEpoch:
 		return have, Stale
 	case c.Offset < have.Offset:
 		return have, Lower
@@ -105,11 +105,11 @@ func (c Commit) Evaluate(have entry.QueueOffset, exists bool) (entry.QueueOffset
 }
 
 // Commit takes a commit, which must be valid.
-func (e *Edit) Commit(c Commit) Outcome {
-	have, exists := e.offsets(entry.OffsetKey(c.Topic, c.Group)).Get(c.Queue)
+func (e *Edit) Commit(c Commit) CommitOutcome {
+	have, exists := e.lookupOffsets(entry.OffsetKey(c.Topic, c.Group)).Get(c.Queue)
 	q, outcome := c.Evaluate(have, exists)
 	if outcome == Taken {
-		e.join(entry.OffsetKey(c.Topic, c.Group), q)
+		e.mergeOffsets(entry.OffsetKey(c.Topic, c.Group), q)
 	}
 	return outcome
 }
@@ -117,7 +117,7 @@ func (e *Edit) Commit(c Commit) Outcome {
 // CommitAll takes valid commits of one group in one topic, each of another queue, and makes its entry once.
 func (e *Edit) CommitAll(topic, group string, cs []Commit) {
 	key := entry.OffsetKey(topic, group)
-	have := e.offsets(key)
+	have := e.lookupOffsets(key)
 	taken := make([]entry.QueueOffset, 0, len(cs))
 	for _, c := range cs {
 		own, exists := have.Get(c.Queue)
@@ -126,20 +126,20 @@ func (e *Edit) CommitAll(topic, group string, cs []Commit) {
 		}
 	}
 	if len(taken) > 0 {
-		e.join(key, taken...)
+		e.mergeOffsets(key, taken...)
 	}
 }
 
 // CommitDelay takes the progress of a delay level; a lower offset than the one that is there is not taken.
-func (e *Edit) CommitDelay(level int32, offset int64) (Outcome, error) {
+func (e *Edit) CommitDelay(level int32, offset int64) (CommitOutcome, error) {
 	if err := validateLevel(level, offset, 0); err != nil {
 		return Lower, err
 	}
-	have, exists := e.delay(level)
+	have, exists := e.lookupDelayOffset(level)
 	if exists && offset < have.Offset {
 		return Lower, nil
 	}
-	e.set(entry.DelayKey(level), &entry.Delay{Offset: offset, ResetEpoch: have.ResetEpoch})
+	e.set(entry.DelayKey(level), &entry.DelayOffset{Offset: offset, ResetEpoch: have.ResetEpoch})
 	return Taken, nil
 }
 
@@ -150,23 +150,23 @@ func validateLevel(level int32, offset, lowest int64) error {
 	return validateQueue(0, offset, lowest)
 }
 
-func (e *Edit) offsets(key string) *entry.Offsets {
-	i, _ := e.edit.Get(key)
+func (e *Edit) lookupOffsets(key string) *entry.Offsets {
+	i, _ := e.editor.Get(key)
 	o, _ := i.Value.(*entry.Offsets)
 	return o
 }
 
-func (e *Edit) delay(level int32) (entry.Delay, bool) {
-	i, _ := e.edit.Get(entry.DelayKey(level))
-	if d, ok := i.Value.(*entry.Delay); ok {
+func (e *Edit) lookupDelayOffset(level int32) (entry.DelayOffset, bool) {
+	i, _ := e.editor.Get(entry.DelayKey(level))
+	if d, ok := i.Value.(*entry.DelayOffset); ok {
 		return *d, true
 	}
-	return entry.Delay{}, false
+	return entry.DelayOffset{}, false
 }
 
-// join joins queues into the offsets under key.
-func (e *Edit) join(key string, queues ...entry.QueueOffset) {
-	if have := e.offsets(key); have != nil {
+// mergeOffsets joins queues into the offsets under key.
+func (e *Edit) mergeOffsets(key string, queues ...entry.QueueOffset) {
+	if have := e.lookupOffsets(key); have != nil {
 		e.set(key, have.JoinAll(queues))
 		return
 	}
@@ -196,7 +196,7 @@ func (e *Edit) ResetAll(resets []Reset, epoch uint32) {
 	for at, offsets := range last {
 		key := entry.OffsetKey(at.topic, at.group)
 		var queues []entry.QueueOffset
-		if have := e.offsets(key); have != nil {
+		if have := e.lookupOffsets(key); have != nil {
 			for q := range have.All() {
 				if _, again := offsets[q.Queue]; !again {
 					queues = append(queues, q)
@@ -215,6 +215,6 @@ func (e *Edit) ResetDelay(level int32, offset int64, epoch uint32) error {
 	if err := validateLevel(level, offset, entry.NoOffset); err != nil {
 		return err
 	}
-	e.set(entry.DelayKey(level), &entry.Delay{Offset: offset, ResetEpoch: epoch})
+	e.set(entry.DelayKey(level), &entry.DelayOffset{Offset: offset, ResetEpoch: epoch})
 	return nil
 }

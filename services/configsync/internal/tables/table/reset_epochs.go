@@ -10,9 +10,9 @@ import (
 // queue keeps its offset, and one that a reset has removed comes back as removed. The version stays.
 func (t *Table) WithResetEpochs(entries []Entry) *Table {
 	e := t.Edit(0, 0)
-	e.counter = t.version.Counter
+	e.revision = t.version.Counter
 	for _, in := range entries {
-		old, _ := e.edit.Get(in.Key)
+		old, _ := e.editor.Get(in.Key)
 		switch v := in.Value.(type) {
 		case *entry.Offsets:
 			have, _ := old.Value.(*entry.Offsets)
@@ -26,11 +26,11 @@ func (t *Table) WithResetEpochs(entries []Entry) *Table {
 				queues = append(queues, q)
 			}
 			if len(queues) > 0 {
-				e.join(in.Key, queues...)
+				e.mergeOffsets(in.Key, queues...)
 			}
-		case *entry.Delay:
+		case *entry.DelayOffset:
 			d := *v
-			if have, ok := old.Value.(*entry.Delay); ok {
+			if have, ok := old.Value.(*entry.DelayOffset); ok {
 				d.Offset = have.Offset
 			} else if d.Offset != entry.NoOffset {
 				continue
@@ -42,7 +42,7 @@ func (t *Table) WithResetEpochs(entries []Entry) *Table {
 		return t
 	}
 	next := e.next
-	next.tree = e.edit.Tree()
+	next.tree = e.editor.Tree()
 	next.groupTopicMap = t.groupTopicMap
 	return &next
 }
@@ -50,16 +50,16 @@ func (t *Table) WithResetEpochs(entries []Entry) *Table {
 // WithOffsetsOf returns a table of offsets with the offsets of other joined in. The version stays.
 func (t *Table) WithOffsetsOf(other *Table) *Table {
 	e := t.Edit(0, 0)
-	e.counter = t.version.Counter
+	e.revision = t.version.Counter
 	for in := range other.Ascend("") {
 		if offsets, ok := in.Value.(*entry.Offsets); ok {
-			e.join(in.Key, slices.Collect(offsets.All())...)
+			e.mergeOffsets(in.Key, slices.Collect(offsets.All())...)
 		}
 	}
 	if !e.changed {
 		return t
 	}
 	next := e.next
-	next.tree = e.edit.Tree()
+	next.tree = e.editor.Tree()
 	return &next
 }

@@ -24,7 +24,7 @@ func (t *Table) AsSlaveCopy() *Table {
 		e.Revision = 0
 		b.put(e)
 	}
-	return b.Table(slaveCopyVersion(t.version), FormFull, t.unknown)
+	return b.Table(slaveCopyVersion(t.version), FormFull, t.unknownFields)
 }
 
 func (t *Table) isSlaveCopy() bool {
@@ -32,9 +32,9 @@ func (t *Table) isSlaveCopy() bool {
 	return v.State == 0 && v.Counter == 0 && v.Timestamp > 0 && v.Timestamp <= maxSlaveCopyTimestamp
 }
 
-// yieldsTo reports whether t is a slave's copy that loses against other, which is neither such a copy nor the empty
+// losesAsSlaveCopyTo reports whether t is a slave's copy that loses against other, which is neither such a copy nor the empty
 // table of a new folder.
-func (t *Table) yieldsTo(other *Table) bool {
-	isNew := other.Len() == 0 && other.version.IsZero() && other.form == FormFull
+func (t *Table) losesAsSlaveCopyTo(other *Table) bool {
+	isNew := other.Len() == 0 && other.version.IsZero() && other.versionForm == FormFull
 	return t.isSlaveCopy() && !other.isSlaveCopy() && !isNew
 }

@@ -17,18 +17,18 @@ const (
 
 // Table is one version of one table. It never changes.
 type Table struct {
-	kind        entry.Kind
-	form        VersionForm
-	version     entry.Version
-	javaVersion entry.Version
-	tree        ptree.Tree[entry.Value]
-	sum         uint64 // the sum of the entries' hashes
-	resetEpoch  uint32 // the highest reset epoch of all offsets
+	kind         entry.Kind
+	versionForm  VersionForm
+	version      entry.Version
+	javaVersion  entry.Version
+	tree         ptree.Tree[entry.Value]
+	entryHashSum uint64 // the sum of the entries' hashes
+	resetEpoch   uint32 // the highest reset epoch of all offsets
 
-	unknown         []entry.Field
-	unknownRevision int64
-	groupTopicMap   string
-	forbidden       forbiddenTopics // the parsed forbiddenField
+	unknownFields         []entry.Field
+	unknownFieldsRevision int64
+	groupTopicMap         string
+	forbidden             forbiddenTopics // the parsed forbiddenField
 
 	tombstones      *tombstones
 	oldestDeltaBase int64       // deltas reach back to this counter
@@ -46,7 +46,7 @@ const (
 )
 
 // pastEpoch is an earlier epoch, and the last version counter in it.
-type pastEpoch struct{ state, lastCounter int64 }
+type pastEpoch struct{ epoch, lastCounter int64 }
 
 // tombstones are deletions, the newest first.
 type tombstones struct {
@@ -97,11 +97,11 @@ func (t *Table) Kind() entry.Kind { return t.kind }
 // Version returns the version.
 func (t *Table) Version() entry.Version { return t.version }
 
-// Form returns which fields of the version a file needs: all, unless the version is still the one read from a file.
-func (t *Table) Form() VersionForm { return t.form }
+// VersionForm returns which fields of the version a file needs: all, unless the version is still the one read from a file.
+func (t *Table) VersionForm() VersionForm { return t.versionForm }
 
 // Sum returns the hash of the content.
-func (t *Table) Sum() uint64 { return t.sum + entry.HashFields(t.unknown) }
+func (t *Table) Sum() uint64 { return t.entryHashSum + entry.HashFields(t.unknownFields) }
 
 // Len returns the number of entries.
 func (t *Table) Len() int { return t.tree.Len() }
@@ -110,7 +110,7 @@ func (t *Table) Len() int { return t.tree.Len() }
 func (t *Table) ResetEpoch() uint32 { return t.resetEpoch }
 
 // UnknownFields returns the table's unknown top-level JSON fields. The caller must not change them.
-func (t *Table) UnknownFields() []entry.Field { return t.unknown }
+func (t *Table) UnknownFields() []entry.Field { return t.unknownFields }
 
 // GroupTopicMap returns the value of GroupTopicMapField as it came from a file; empty once the keys have changed. It is
 // no content: it is in no delta and no sum.
@@ -152,13 +152,13 @@ func (t *Table) Offset(topic, group string, queue int32) (entry.QueueOffset, boo
 	return t.Offsets(topic, group).Get(queue)
 }
 
-// Delay returns the offset of a delay level.
-func (t *Table) Delay(level int32) (entry.Delay, bool) {
+// DelayOffset returns the offset of a delay level.
+func (t *Table) DelayOffset(level int32) (entry.DelayOffset, bool) {
 	i, _ := t.tree.Get(entry.DelayKey(level))
-	if d, ok := i.Value.(*entry.Delay); ok {
+	if d, ok := i.Value.(*entry.DelayOffset); ok {
 		return *d, true
 	}
-	return entry.Delay{}, false
+	return entry.DelayOffset{}, false
 }
 
 // Ascend returns the entries from a key on, in the order of the keys.
@@ -172,8 +172,8 @@ func (t *Table) Ascend(from string) iter.Seq[Entry] {
 	}
 }
 
-// Prefix returns the entries whose keys begin with prefix, after the key after if that is not empty.
-func (t *Table) Prefix(prefix, after string) iter.Seq[Entry] {
+// ScanPrefix returns the entries whose keys begin with prefix, after the key after if that is not empty.
+func (t *Table) ScanPrefix(prefix, after string) iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
 		for e := range t.Ascend(max(prefix, after)) {
 			if e.Key == after && after != "" {
@@ -208,8 +208,8 @@ func (t *Table) addTombstone(key string, revision int64) {
 	}
 }
 
-// WithState returns a table that was read from a file, and has not changed since, with another state in its version.
-func (t *Table) WithState(state int64) *Table {
+// WithStateVersion returns a table that was read from a file, and has not changed since, with another state in its version.
+func (t *Table) WithStateVersion(state int64) *Table {
 	next := *t
 	next.version.State = state
 	return &next
@@ -219,9 +219,9 @@ func (t *Table) WithState(state int64) *Table {
 func (t *Table) advanceVersion(v entry.Version) {
 	if v.State != t.version.State {
 		past := append([]pastEpoch{}, t.pastEpochs...)
-		past = append(past, pastEpoch{state: t.version.State, lastCounter: t.version.Counter})
+		past = append(past, pastEpoch{epoch: t.version.State, lastCounter: t.version.Counter})
 		t.pastEpochs = past[max(0, len(past)-maxPastEpochs):]
 	}
 	t.version = v
-	t.form = FormFull
+	t.versionForm = FormFull
 }

@@ -57,17 +57,17 @@ func TestEditMakesOneVersion(t *testing.T) {
 func TestListing(t *testing.T) {
 	own := topics(t, 30)
 	var names []string
-	for e := range own.Prefix("topic-01", "topic-013") {
+	for e := range own.ScanPrefix("topic-01", "topic-013") {
 		names = append(names, e.Key)
 	}
 	if want := []string{"topic-014", "topic-015", "topic-016", "topic-017", "topic-018", "topic-019"}; !slices.Equal(names, want) {
 		t.Errorf("%v", names)
 	}
-	for range own.Prefix("topic-01", "topic-02") {
+	for range own.ScanPrefix("topic-01", "topic-02") {
 		t.Error("something behind the prefix")
 	}
 	n := 0
-	for range own.Prefix("", "") {
+	for range own.ScanPrefix("", "") {
 		n++
 	}
 	if n != 30 {
@@ -91,15 +91,15 @@ func TestDeltas(t *testing.T) {
 		last := history[len(history)-1]
 		deltas, seen := 0, map[entry.Version]bool{}
 		for _, old := range history {
-			d, ok := last.Since(old.Version())
+			d, ok := last.DeltaSince(old.Version())
 			if !ok {
-				d = last.Full()
+				d = last.FullDelta()
 			} else if !seen[old.Version()] {
 				deltas++
 			}
 			seen[old.Version()] = true
 			next, r, err := Follow(old, d, FollowOptions{})
-			if err != nil || !same(next, last) || next.Version() != last.Version() || r.OtherContent {
+			if err != nil || !same(next, last) || next.Version() != last.Version() || r.ContentDiffers {
 				t.Fatalf("%v from %v to %v: %v, %+v", kind, old.Version(), last.Version(), err, r)
 			}
 			verify(t, next)
@@ -114,7 +114,7 @@ func TestDeltas(t *testing.T) {
 			{State: state, Counter: last.Version().Counter + 1},
 			{State: state, Counter: last.Version().Counter, Timestamp: -1},
 		} {
-			if _, ok := last.Since(v); ok {
+			if _, ok := last.DeltaSince(v); ok {
 				t.Errorf("%v: a delta since %v, which was never", kind, v)
 			}
 		}
@@ -137,10 +137,10 @@ func TestTombstonesAreBounded(t *testing.T) {
 	if own.tombstones.count >= 2*maxTombstones || own.tombstones.count < maxTombstones {
 		t.Errorf("%d tombstones", own.tombstones.count)
 	}
-	if _, ok := own.Since(history[10].Version()); ok {
+	if _, ok := own.DeltaSince(history[10].Version()); ok {
 		t.Error("a delta from before the oldest tombstone")
 	}
-	d, ok := own.Since(history[len(history)-maxTombstones/each].Version())
+	d, ok := own.DeltaSince(history[len(history)-maxTombstones/each].Version())
 	if !ok || len(d.Deleted) != maxTombstones-each || len(d.Entries) != 0 {
 		t.Errorf("%v, %d deletions", ok, len(d.Deleted))
 	}
@@ -148,7 +148,7 @@ func TestTombstonesAreBounded(t *testing.T) {
 
 func TestCommits(t *testing.T) {
 	own := offsets(t, at(100))
-	check := func(c Commit, want Outcome, offset int64) {
+	check := func(c Commit, want CommitOutcome, offset int64) {
 		t.Helper()
 		testkit.Must(t, c.Validate())
 		e := own.Edit(1, 1)
@@ -172,7 +172,7 @@ func TestCommits(t *testing.T) {
 		t.Errorf("after the reset: %+v", q)
 	}
 	stale := at(170)
-	stale.Guard = true
+	stale.RefuseIfReset = true
 	check(stale, Stale, 20)
 	stale.ResetEpoch = 1
 	check(stale, Taken, 170)
@@ -238,10 +238,10 @@ func TestDelays(t *testing.T) {
 			t.Errorf("reset to -2: %v", err)
 		}
 	})
-	if d, ok := own.Delay(1); !ok || d.Offset != 20 {
+	if d, ok := own.DelayOffset(1); !ok || d.Offset != 20 {
 		t.Errorf("%+v", d)
 	}
-	if _, ok := own.Delay(3); ok {
+	if _, ok := own.DelayOffset(3); ok {
 		t.Error("a level from an illegal commit")
 	}
 }
@@ -255,7 +255,7 @@ func TestClampAfterTruncation(t *testing.T) {
 		}
 		return 1000
 	}
-	clamped, n, err := Adopt(Source{Table: slave, Limit: limit}, nil, 2, 5)
+	clamped, n, err := AdoptOffsets(OffsetSource{Table: slave, Limit: limit}, nil, 2, 5)
 	q, _ := clamped.Offset("T", "G", 0)
 	u, _ := clamped.Offset("U", "G", 0)
 	if n != 1 || err != nil || q != (entry.QueueOffset{ResetEpoch: 1, Offset: 70}) || u.Offset != 100 {
@@ -278,13 +278,13 @@ func TestClampAfterTruncation(t *testing.T) {
 		_, err = e.CommitDelay(2, 90)
 		testkit.Must(t, err)
 	})
-	delays, n, err = Adopt(Source{Table: delays, Limit: limit}, nil, 1, 1)
-	one, _ := delays.Delay(1)
-	two, _ := delays.Delay(2)
-	if n != 1 || err != nil || one != (entry.Delay{Offset: 70, ResetEpoch: 1}) || two.Offset != 90 {
+	delays, n, err = AdoptOffsets(OffsetSource{Table: delays, Limit: limit}, nil, 1, 1)
+	one, _ := delays.DelayOffset(1)
+	two, _ := delays.DelayOffset(2)
+	if n != 1 || err != nil || one != (entry.DelayOffset{Offset: 70, ResetEpoch: 1}) || two.Offset != 90 {
 		t.Errorf("%d %v: %+v %+v", n, err, one, two)
 	}
-	if _, n, err := Adopt(Source{Table: clamped, Limit: limit}, nil, 2, 1); n != 0 || err != nil {
+	if _, n, err := AdoptOffsets(OffsetSource{Table: clamped, Limit: limit}, nil, 2, 1); n != 0 || err != nil {
 		t.Errorf("again: %d %v", n, err)
 	}
 }
@@ -297,11 +297,11 @@ func TestEpochsEnd(t *testing.T) {
 	if _, err := own.Edit(1, 1).NewResetEpoch(); !errors.Is(err, ErrResetsExhausted) {
 		t.Errorf("%v", err)
 	}
-	low := Source{Table: own, Limit: func(string, int32) int64 { return 10 }}
-	if _, _, err := Adopt(low, nil, 1, 1); !errors.Is(err, ErrResetsExhausted) {
+	low := OffsetSource{Table: own, Limit: func(string, int32) int64 { return 10 }}
+	if _, _, err := AdoptOffsets(low, nil, 1, 1); !errors.Is(err, ErrResetsExhausted) {
 		t.Errorf("%v", err)
 	}
-	if _, _, err := Adopt(Source{Table: own, Limit: func(string, int32) int64 { return 60 }}, nil, 1, 1); err != nil {
+	if _, _, err := AdoptOffsets(OffsetSource{Table: own, Limit: func(string, int32) int64 { return 60 }}, nil, 1, 1); err != nil {
 		t.Errorf("nothing to lower: %v", err)
 	}
 }

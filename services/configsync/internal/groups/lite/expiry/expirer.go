@@ -32,7 +32,7 @@ type Tables interface {
 
 // Storage is the node's storage, see storageclient.Queues.
 type Storage interface {
-	IdleLite(
+	IdleLiteQueues(
 		ctx context.Context, parent string, before int64, size int32, token string,
 	) ([]*storagev1.Queue, string, error)
 	ExpireLite(ctx context.Context, queues []*storagev1.Queue, expiries int64) (int64, error)
@@ -42,9 +42,9 @@ type Storage interface {
 
 // Deletions knows the deleted topics and groups, see package deletion.
 type Deletions interface {
-	// Deleted reports whether a group was deleted, and IsGone whether a topic was.
+	// Deleted reports whether a group was deleted, and IsTopicDeleted whether a topic was.
 	Deleted(group string) bool
-	IsGone(topic string) bool
+	IsTopicDeleted(topic string) bool
 }
 
 // Coordinator is the leading coordinator.
@@ -74,7 +74,7 @@ func (e *Expirer) Interval() time.Duration { return roundMinutes * e.Minute }
 func (e *Expirer) offsets() *table.Table { return e.Tables.Snapshot(entry.ConsumerOffsets) }
 
 // AppliedCount returns the number of expiries whose offsets are removed.
-func (e *Expirer) AppliedCount() int64 { return e.offsets().LiteExpiries() }
+func (e *Expirer) AppliedCount() int64 { return e.offsets().LiteExpiryCount() }
 
 // ApplyUpTo applies the expiries up to count. The function apply has to drop what the coordinator knows of the queues,
 // and to call remove when no commit for them is under way.
@@ -124,7 +124,7 @@ func (e *Expirer) read(ctx context.Context, from, count int64) (queues []string,
 
 // liteQueuesOf returns the queues of the lite topics in which a table has offsets.
 func liteQueuesOf(t *table.Table) (queues []string) {
-	for row := range t.Prefix(rocketmq.LiteQueuePrefix, "") {
+	for row := range t.ScanPrefix(rocketmq.LiteQueuePrefix, "") {
 		queue, _, _ := entry.SplitOffsetKey(row.Key)
 		if _, _, isLite := rocketmq.SplitLiteQueue(queue); isLite {
 			queues = append(queues, queue)
@@ -147,7 +147,7 @@ func (e *Expirer) RunRound(ctx context.Context, c Coordinator, thorough bool) (e
 		}
 	}
 	for _, parent := range c.LiteParents() {
-		if e.Deletions.IsGone(parent) {
+		if e.Deletions.IsTopicDeleted(parent) {
 			err = errors.Join(err, e.RemoveAll(ctx, c, parent, 0))
 		}
 	}
@@ -158,7 +158,7 @@ func (e *Expirer) RunRound(ctx context.Context, c Coordinator, thorough bool) (e
 // stays if it has had a message since the time deleted, in ms since 1970.
 func (e *Expirer) RemoveAll(ctx context.Context, c Coordinator, parent string, deleted int64) error {
 	return e.expire(ctx, c, parent, 0, true, func(q *storagev1.Queue) bool {
-		return q.GetLastStoreTimestamp() < deleted || e.Deletions.IsGone(parent)
+		return q.GetLastStoreTimestamp() < deleted || e.Deletions.IsTopicDeleted(parent)
 	})
 }
 
@@ -167,7 +167,7 @@ func (e *Expirer) expire(
 	ctx context.Context, c Coordinator, parent string, before int64, thorough bool, isExpired func(*storagev1.Queue) bool,
 ) error {
 	for token := ""; ; {
-		idle, next, err := e.Storage.IdleLite(ctx, parent, before, batchSize, token)
+		idle, next, err := e.Storage.IdleLiteQueues(ctx, parent, before, batchSize, token)
 		if err == nil {
 			err = e.expireBatch(ctx, c, idle, isExpired)
 		}
@@ -217,7 +217,7 @@ func (e *Expirer) expireBatch(
 // orphans returns the lite topics of a parent that have offsets and no queue.
 func (e *Expirer) orphans(ctx context.Context, c Coordinator, parent string) (all []*storagev1.Queue, _ error) {
 	last := ""
-	for row := range e.offsets().Prefix(rocketmq.LiteQueue(parent, ""), "") {
+	for row := range e.offsets().ScanPrefix(rocketmq.LiteQueue(parent, ""), "") {
 		if last == "" {
 			if err := c.AwaitExpiries(ctx, 0); err != nil {
 				return nil, err

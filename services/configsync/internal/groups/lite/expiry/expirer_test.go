@@ -105,8 +105,8 @@ func TestATableThatHasMissedRemovedExpiriesLosesItsLiteOffsets(t *testing.T) {
 		offsets := map[string]int64{queueOf("a"): 3, queueOf("b"): 3, "%LMQ%x": 3, "orders": 9}
 		n := &node{offsets: tableOf(1, int64(applied), offsets), expired: []string{"a", "a", "b"}, first: 2}
 		err := n.expirer().ApplyUpTo(t.Context(), 3, func(_ []string, remove func() error) error { return remove() })
-		if err != nil || n.offsets.LiteExpiries() != 3 {
-			t.Fatalf("%d expiries are obeyed, %v", n.offsets.LiteExpiries(), err)
+		if err != nil || n.offsets.LiteExpiryCount() != 3 {
+			t.Fatalf("%d expiries are obeyed, %v", n.offsets.LiteExpiryCount(), err)
 		}
 		wantOffsetsIn(t, n.offsets, want...)
 	}
@@ -114,11 +114,11 @@ func TestATableThatHasMissedRemovedExpiriesLosesItsLiteOffsets(t *testing.T) {
 
 func TestRocketMQsOffsetBeyondTheEndIsOfAnEarlierLife(t *testing.T) {
 	for epoch, want := range []int64{0, 5} { // in an epoch of Tandem, only a truncation can be the cause
-		own := table.Source{
+		own := table.OffsetSource{
 			Table: tableOf(int64(epoch), 0, map[string]int64{queueOf("a"): 6}),
 			Limit: func(string, int32) int64 { return 5 },
 		}
-		next, _, err := table.Adopt(own, nil, 2, 0)
+		next, _, err := table.AdoptOffsets(own, nil, 2, 0)
 		if at, _ := next.Offset(queueOf("a"), "g", 0); at.Offset != want || err != nil {
 			t.Errorf("epoch %d: the offset is %d, %v", epoch, at.Offset, err)
 		}

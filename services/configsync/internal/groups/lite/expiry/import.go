@@ -23,7 +23,7 @@ func (e *Expirer) FilterImport(ctx context.Context, imported *table.Table) (*tab
 	for _, queue := range queues {
 		ends[queue] = lives[queue].GetMaxQueueOffset()
 	}
-	for from := imported.LiteExpiries(); from < e.AppliedCount(); {
+	for from := imported.LiteExpiryCount(); from < e.AppliedCount(); {
 		expired, next, removed, err := e.read(ctx, from, e.AppliedCount())
 		if err != nil {
 			return nil, err
@@ -52,5 +52,5 @@ func (e *Expirer) FilterImport(ctx context.Context, imported *table.Table) (*tab
 		e.Log.Warn("an import leaves out offsets of lite topics that may have expired since the export",
 			slog.Int("offsets", dropped))
 	}
-	return b.Table(imported.Version(), imported.Form(), imported.UnknownFields()), nil
+	return b.Table(imported.Version(), imported.VersionForm(), imported.UnknownFields()), nil
 }

@@ -67,7 +67,7 @@ func (w *walk) edit(change func(*table.Edit)) {
 
 // follow is what comes before the coordinator sees the queue.
 func (w *walk) follow() {
-	if w.offsets.LiteExpiries() < w.expiries {
+	if w.offsets.LiteExpiryCount() < w.expiries {
 		w.edit(func(e *table.Edit) { e.ExpireLite([]string{walkQueue}, w.expiries) })
 	}
 }
@@ -112,7 +112,7 @@ func (w *walk) expire(subscribers []string) {
 func (w *walk) failOver(own, peer *table.Table) {
 	w.epoch++
 	var err error
-	w.offsets, _, err = table.Adopt(table.Source{Table: own}, []table.Source{{Table: peer}}, w.epoch, 0)
+	w.offsets, _, err = table.AdoptOffsets(table.OffsetSource{Table: own}, []table.OffsetSource{{Table: peer}}, w.epoch, 0)
 	if err != nil {
 		w.Fatal(err)
 	}
@@ -150,12 +150,12 @@ func TestASlaveDropsTheOffsetsOfAnExpiredLiteTopic(t *testing.T) {
 		for _, topic := range []string{walkQueue, walkQueue + "b", "orders"} {
 			e.Commit(table.Commit{Topic: topic, Group: "g", Offset: 5})
 		}
-		e.Commit(table.ResetTo(walkQueue, "g").Commit(0, 5))
+		e.Commit(table.LastResetTarget(walkQueue, "g").Commit(0, 5))
 	})
 	slave := w.offsets
 	w.follow()
-	change, _ := w.offsets.Since(slave.Version())
-	for _, d := range []*table.Delta{change, w.offsets.Full()} {
+	change, _ := w.offsets.DeltaSince(slave.Version())
+	for _, d := range []*table.Delta{change, w.offsets.FullDelta()} {
 		got, _, err := table.Follow(slave, d, table.FollowOptions{RefuseIfAhead: true})
 		if err != nil || got.Sum() != w.offsets.Sum() || got.Len() != 3 {
 			t.Errorf("full: %v: the slave has %d entries, %v", d.Full, got.Len(), err)
@@ -169,19 +169,19 @@ func TestASlaveKeepsNoOffsetThatItHadAheadOverAnExpiry(t *testing.T) {
 	e := w.offsets.Edit(w.epoch, 0)
 	e.Commit(table.Commit{Topic: walkQueue, Group: "g", Offset: 5})
 	ahead, _ := e.Done()
-	full := ahead.Full()
+	full := ahead.FullDelta()
 	full.To = w.offsets.Version() // as an acting master saves it
 	slave, _, err := table.Follow(w.offsets, full, table.FollowOptions{})
 	if err != nil || slave.Len() != 2 {
 		t.Fatalf("the slave has %d entries, %v", slave.Len(), err)
 	}
 	w.follow()
-	change, _ := w.offsets.Since(slave.Version())
+	change, _ := w.offsets.DeltaSince(slave.Version())
 	got, _, err := table.Follow(slave, change, table.FollowOptions{})
 	if errors.Is(err, table.ErrOtherContent) {
-		got, _, err = table.Follow(got, w.offsets.Full(), table.FollowOptions{})
+		got, _, err = table.Follow(got, w.offsets.FullDelta(), table.FollowOptions{})
 	}
-	if _, kept := got.Offset(walkQueue, "g", 0); err != nil || kept || got.LiteExpiries() != 1 {
-		t.Errorf("after %d expiries, the offset of the earlier life is kept: %v (%v)", got.LiteExpiries(), kept, err)
+	if _, kept := got.Offset(walkQueue, "g", 0); err != nil || kept || got.LiteExpiryCount() != 1 {
+		t.Errorf("after %d expiries, the offset of the earlier life is kept: %v (%v)", got.LiteExpiryCount(), kept, err)
 	}
 }

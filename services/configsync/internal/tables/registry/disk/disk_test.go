@@ -38,7 +38,7 @@ func TestEveryCrashPoint(t *testing.T) {
 				}
 				for _, keep := range keeps {
 					_, l, err := Open(f.CrashClone(keep), "/c", kind)
-					if err != nil || l.Broken != nil || l.Foreign {
+					if err != nil || l.BrokenErr != nil || l.WrittenExternally {
 						t.Errorf("keep %d before %v of %s: %v %+v", keep, op.Kind, op.Name, err, l)
 					} else if !is(l.Table, n.table) && !is(l.Table, under) {
 						t.Errorf("keep %d before %v of %s: %v, want %v", keep, op.Kind, op.Name, l.Table.Version(), n.table.Version())
@@ -50,14 +50,14 @@ func TestEveryCrashPoint(t *testing.T) {
 				f.SetHook(hook)
 				for range 3 {
 					under = n.next(t)
-					testkit.Must(t, n.Record(n.table, under, false))
+					testkit.Must(t, n.AppendToJournal(n.table, under, false))
 					n.table = under
 				}
 				testkit.Must(t, n.BeginSave(n.table))
 				testkit.Must(t, n.WriteTemp(jsonfile.AppendFile(nil, n.table)))
 				saved := n.table
 				under = n.next(t) // a change while the file is written
-				testkit.Must(t, n.Record(n.table, under, false))
+				testkit.Must(t, n.AppendToJournal(n.table, under, false))
 				n.table = under
 				testkit.Must(t, n.FinishSave(saved))
 				if round%2 == 1 {
@@ -97,7 +97,7 @@ func TestEveryFault(t *testing.T) {
 				return memfs.Proceed
 			})
 			next := n.next(t)
-			err := n.Record(n.table, next, false)
+			err := n.AppendToJournal(n.table, next, false)
 			if err == nil {
 				n.table = next
 				err = errors.Join(n.BeginSave(n.table), n.WriteTemp(jsonfile.AppendFile(nil, n.table)))
@@ -113,7 +113,7 @@ func TestEveryFault(t *testing.T) {
 				break
 			}
 			_, l, openErr := Open(f.CrashClone(memfs.OnlySynced), "/c", entry.Topics)
-			if !errors.Is(err, boom) || openErr != nil || l.Broken != nil || !is(l.Table, n.table) && !is(l.Table, next) {
+			if !errors.Is(err, boom) || openErr != nil || l.BrokenErr != nil || !is(l.Table, n.table) && !is(l.Table, next) {
 				t.Errorf("step %d: %v, then %v %+v", step, err, openErr, l)
 			}
 			if errors.Is(err, journal.ErrFault) {
@@ -122,7 +122,7 @@ func TestEveryFault(t *testing.T) {
 			n.change(t)
 			n.save(t)
 			n.change(t)
-			if _, l, err := Open(f.CrashClone(memfs.OnlySynced), "/c", entry.Topics); err != nil || l.Broken != nil || !is(l.Table, n.table) {
+			if _, l, err := Open(f.CrashClone(memfs.OnlySynced), "/c", entry.Topics); err != nil || l.BrokenErr != nil || !is(l.Table, n.table) {
 				t.Errorf("step %d, went on: %v %+v", step, err, l)
 			}
 		}
@@ -163,7 +163,7 @@ func TestBrokenFiles(t *testing.T) {
 			testkit.Must(t, n.Close())
 			spoil(t, f, "/c/topics.json")
 			d, l, err := Open(f, "/c", entry.Topics)
-			if err != nil || l.Broken != nil || l.Source != FromBackup || l.FileErr == nil || !is(l.Table, n.table) {
+			if err != nil || l.BrokenErr != nil || l.Source != FromBackup || l.FileErr == nil || !is(l.Table, n.table) {
 				t.Fatalf("%v, %+v", err, l)
 			}
 			f.SetHook(nil)
@@ -180,12 +180,12 @@ func TestBrokenFiles(t *testing.T) {
 			}
 			testkit.Must(t, again.Close())
 			spoil(t, f, "/c/topics.json")
-			if _, l, err := Open(f, "/c", entry.Topics); err != nil || l.Broken != nil || l.Source != FromBackup || !is(l.Table, n.table) {
+			if _, l, err := Open(f, "/c", entry.Topics); err != nil || l.BrokenErr != nil || l.Source != FromBackup || !is(l.Table, n.table) {
 				t.Errorf("broken again: %v, %+v", err, l)
 			}
 			testkit.WriteFile(t, f, "/c/topics.json.bak", []byte("{"))
 			_, l, err = Open(f, "/c", entry.Topics)
-			if err != nil || !errors.Is(l.Broken, ErrBroken) || l.Source != NoUsableCopy {
+			if err != nil || !errors.Is(l.BrokenErr, ErrBroken) || l.Source != NoUsableCopy {
 				t.Errorf("both broken: %v, %+v", err, l)
 			}
 		})
@@ -199,11 +199,11 @@ func TestAJournalAloneIsEnough(t *testing.T) {
 		n.change(t)
 	}
 	testkit.Must(t, n.Close())
-	if _, l, err := Open(f, "/c", entry.Groups); err != nil || l.Broken != nil || l.Source != FromJournal || !is(l.Table, n.table) || l.Replayed != 3 {
+	if _, l, err := Open(f, "/c", entry.Groups); err != nil || l.BrokenErr != nil || l.Source != FromJournal || !is(l.Table, n.table) || l.ReplayedRecords != 3 {
 		t.Errorf("%v, %+v", err, l)
 	}
 	testkit.WriteFile(t, f, "/c/subscriptionGroup.json", []byte("half"))
-	if _, l, err := Open(f, "/c", entry.Groups); err != nil || l.Broken != nil || !is(l.Table, n.table) {
+	if _, l, err := Open(f, "/c", entry.Groups); err != nil || l.BrokenErr != nil || !is(l.Table, n.table) {
 		t.Errorf("%v, %+v", err, l)
 	}
 }
@@ -221,7 +221,7 @@ func TestAnOldBackupIsNoTruth(t *testing.T) {
 	infos, err := f.ReadDir("/c/tandem")
 	testkit.Must(t, err)
 	testkit.Must(t, f.Remove("/c/tandem/"+infos[0].Name))
-	if _, l, err := Open(f, "/c", entry.Topics); err != nil || !errors.Is(l.Broken, ErrBroken) {
+	if _, l, err := Open(f, "/c", entry.Topics); err != nil || !errors.Is(l.BrokenErr, ErrBroken) {
 		t.Errorf("%v, %+v", err, l)
 	}
 }
@@ -250,10 +250,10 @@ func TestRotInTheJournal(t *testing.T) {
 		testkit.Must(t, err)
 		_, l, err := Open(f.CrashClone(memfs.All), "/c", entry.Topics)
 		if at == 7 && errors.Is(err, journal.ErrFormat) {
-			l.Broken = err // it could be the journal of another version
+			l.BrokenErr = err // it could be the journal of another version
 			err = nil
 		}
-		if err != nil || l.Broken == nil && l.Table.Version().Counter < n.table.Version().Counter-1 {
+		if err != nil || l.BrokenErr == nil && l.Table.Version().Counter < n.table.Version().Counter-1 {
 			t.Errorf("byte %d of %d: %v, %v and complete", at, size, err, l.Table.Version())
 		}
 		_, err = file.WriteAt(b, at)
@@ -266,7 +266,7 @@ func TestUnknownShape(t *testing.T) {
 	for _, kind := range entry.Kinds() {
 		for text, main := range map[string]bool{`{"newTable":{}}`: true, `{"offsetTable":[],"topicConfigTable":[],"subscriptionGroupTable":[]}`: false} {
 			f := newDir(t)
-			name := "/c/" + kind.File()
+			name := "/c/" + kind.FileName()
 			if !main {
 				name += ".bak"
 			}
@@ -291,7 +291,7 @@ func TestUnknownFieldsAreNoOtherProgram(t *testing.T) {
 	n.change(t)
 	testkit.Must(t, n.Close())
 	_, l, err := Open(f, "/c", entry.ConsumerOffsets)
-	if err != nil || l.Foreign || l.Broken != nil || !is(l.Table, n.table) {
+	if err != nil || l.WrittenExternally || l.BrokenErr != nil || !is(l.Table, n.table) {
 		t.Errorf("%v, %+v", err, l)
 	}
 }
@@ -315,7 +315,7 @@ func TestAnotherProgramsFile(t *testing.T) {
 		java := `{"offsetTable":{"T@G":{0:1000},"T@H":{0:500},"N@G":{0:7}}}`
 		testkit.WriteFile(t, f, "/c/consumerOffset.json", []byte(java))
 		d, l, err := Open(f, "/c", entry.ConsumerOffsets)
-		if err != nil || l.Broken != nil || !l.Foreign {
+		if err != nil || l.BrokenErr != nil || !l.WrittenExternally {
 			t.Fatalf("%v, %+v", err, l)
 		}
 		if q, _ := l.Table.Offset("T", "H", 0); q != (entry.QueueOffset{ResetEpoch: 1, Offset: 500}) {
@@ -344,9 +344,9 @@ func TestGoldenFolders(t *testing.T) {
 	for _, folder := range folders {
 		for _, kind := range entry.Kinds() {
 			f := newDir(t)
-			data, err := os.ReadFile(filepath.Join(folder, kind.File()))
+			data, err := os.ReadFile(filepath.Join(folder, kind.FileName()))
 			testkit.Must(t, err)
-			testkit.WriteFile(t, f, "/c/"+kind.File(), data)
+			testkit.WriteFile(t, f, "/c/"+kind.FileName(), data)
 			n := start(t, f, kind)
 			if n.NeedsSave(n.table) {
 				t.Errorf("%s %v: a file that nothing changed is due", folder, kind)
@@ -424,7 +424,7 @@ func TestFullDisk(t *testing.T) {
 	e := n.table.Edit(1, 1)
 	testkit.Must(t, e.Put(big))
 	next, _ := e.Done()
-	if err := n.Record(n.table, next, false); !errors.Is(err, vfs.ErrNoSpace) || errors.Is(err, journal.ErrFault) {
+	if err := n.AppendToJournal(n.table, next, false); !errors.Is(err, vfs.ErrNoSpace) || errors.Is(err, journal.ErrFault) {
 		t.Errorf("record: %v", err)
 	}
 	err := n.BeginSave(n.table)
@@ -437,13 +437,13 @@ func TestFullDisk(t *testing.T) {
 	if _, err := f.Stat("/c/topics.json.tmp"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the temporary file still takes space: %v", err)
 	}
-	if _, l, err := Open(f, "/c", entry.Topics); err != nil || l.Broken != nil || !is(l.Table, n.table) {
+	if _, l, err := Open(f, "/c", entry.Topics); err != nil || l.BrokenErr != nil || !is(l.Table, n.table) {
 		t.Errorf("restart while full: %v, %+v", err, l)
 	}
 	f.SetQuota(0)
 	n.change(t)
 	n.save(t)
-	if _, l, err := Open(f.CrashClone(memfs.OnlySynced), "/c", entry.Topics); err != nil || l.Broken != nil || !is(l.Table, n.table) {
+	if _, l, err := Open(f.CrashClone(memfs.OnlySynced), "/c", entry.Topics); err != nil || l.BrokenErr != nil || !is(l.Table, n.table) {
 		t.Errorf("with space again: %v, %+v", err, l)
 	}
 }
@@ -454,7 +454,7 @@ func TestWhatAFailedSyncLeft(t *testing.T) {
 	f := newDir(t)
 	n := start(t, f, entry.Topics)
 	first := n.next(t)
-	testkit.Must(t, n.Record(n.table, first, false))
+	testkit.Must(t, n.AppendToJournal(n.table, first, false))
 	n.table = first
 	f.SetHook(func(op memfs.Op) memfs.Action {
 		if op.Kind == memfs.KindSync {
@@ -462,7 +462,7 @@ func TestWhatAFailedSyncLeft(t *testing.T) {
 		}
 		return memfs.Proceed
 	})
-	if err := n.Record(n.table, n.next(t), false); !errors.Is(err, journal.ErrFault) {
+	if err := n.AppendToJournal(n.table, n.next(t), false); !errors.Is(err, journal.ErrFault) {
 		t.Fatal(err)
 	}
 	f.SetHook(nil)
@@ -473,12 +473,12 @@ func TestWhatAFailedSyncLeft(t *testing.T) {
 		t.Fatal("the record that was not synced is not seen")
 	}
 	last := n.next(t)
-	testkit.Must(t, n.Record(n.table, last, false))
+	testkit.Must(t, n.AppendToJournal(n.table, last, false))
 	testkit.Must(t, n.Close())
 	d, l, err := Open(f.CrashClone(memfs.OnlySynced), "/c", entry.Topics)
 	testkit.Must(t, err)
-	if l.Broken != nil || !is(l.Table, last) {
-		t.Errorf("what was durable is gone after a loss of power: version %v, want %v: %v", l.Table.Version(), last.Version(), l.Broken)
+	if l.BrokenErr != nil || !is(l.Table, last) {
+		t.Errorf("what was durable is gone after a loss of power: version %v, want %v: %v", l.Table.Version(), last.Version(), l.BrokenErr)
 	}
 	testkit.Must(t, d.Close())
 }

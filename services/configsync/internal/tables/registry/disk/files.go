@@ -39,13 +39,13 @@ type Disk struct {
 	lmqCopySize   atomic.Int64 // the size of the last such file
 	wasSlave      bool         // a RocketMQ broker that had the folder was a slave
 
-	journal        *journal.Journal
-	saved          *table.Table // the table in the JSON file, or nil if that is unknown
-	fileReadable   bool         // the JSON file is there and can be read: it may become the backup
-	fileSegment    int64        // the first segment after the JSON file; 0: none yet
-	backupSegment  int64        // the first segment after the backup, or 0 without a backup
-	baseTable      *table.Table // the table with which the current segment begins
-	currentSegment int64        // the number of the current segment
+	journal            *journal.Journal
+	tableInFile        *table.Table // the table in the JSON file, or nil if that is unknown
+	fileReadable       bool         // the JSON file is there and can be read: it may become the backup
+	segmentAfterFile   int64        // the first segment after the JSON file; 0: none yet
+	segmentAfterBackup int64        // the first segment after the backup, or 0 without a backup
+	segmentBaseTable   *table.Table // the table with which the current segment begins
+	currentSegment     int64        // the number of the current segment
 }
 
 // JournalSize returns the bytes of the journal that lie after the file.
@@ -54,11 +54,11 @@ func (d *Disk) JournalSize() int64 { return d.journal.Size() }
 // Close closes the journal.
 func (d *Disk) Close() error { return d.journal.Close() }
 
-// Record writes the delta from start to next into the journal. If all is set, it writes the whole table.
-func (d *Disk) Record(start, next *table.Table, all bool) error {
-	delta, ok := next.Since(start.Version())
+// AppendToJournal writes the delta from start to next into the journal. If all is set, it writes the whole table.
+func (d *Disk) AppendToJournal(start, next *table.Table, all bool) error {
+	delta, ok := next.DeltaSince(start.Version())
 	if !ok || all || next.Version() == start.Version() {
-		delta = next.Full()
+		delta = next.FullDelta()
 	}
 	if !d.journal.HasOpenSegment() {
 		if err := d.BeginSave(start); err != nil {
@@ -70,21 +70,21 @@ func (d *Disk) Record(start, next *table.Table, all bool) error {
 
 // NeedsSave reports whether t differs from the table in the JSON file.
 func (d *Disk) NeedsSave(t *table.Table) bool {
-	return d.saved == nil || d.saved.Version() != t.Version() || d.saved.Sum() != t.Sum()
+	return d.tableInFile == nil || d.tableInFile.Version() != t.Version() || d.tableInFile.Sum() != t.Sum()
 }
 
 // BeginSave starts the journal segment that follows a JSON file with t. Changes may be recorded until and after
 // FinishSave.
 func (d *Disk) BeginSave(t *table.Table) error {
-	if d.baseTable == t {
+	if d.segmentBaseTable == t {
 		return nil
 	}
-	number, err := d.journal.Rotate(appendBase(nil, t))
+	number, err := d.journal.Rotate(appendSegmentBase(nil, t))
 	if err != nil {
 		return err
 	}
-	d.baseTable, d.currentSegment = t, number
-	d.fileSegment = cmp.Or(d.fileSegment, number)
+	d.segmentBaseTable, d.currentSegment = t, number
+	d.segmentAfterFile = cmp.Or(d.segmentAfterFile, number)
 	return nil
 }
 
@@ -99,7 +99,7 @@ func (d *Disk) WriteTemp(data []byte) error {
 		return fmt.Errorf("write table: %w", errors.Join(err, f.Close(), d.fsys.Remove(tmp)))
 	}
 	if err := f.Sync(); err != nil {
-		return journal.ErrFault.With("file", d.kind.File()).Wrap(errors.Join(err, f.Close()))
+		return journal.ErrFault.With("file", d.kind.FileName()).Wrap(errors.Join(err, f.Close()))
 	}
 	if err := f.Close(); err != nil {
 		return fmt.Errorf("write table: %w", err)
@@ -107,7 +107,7 @@ func (d *Disk) WriteTemp(data []byte) error {
 	return nil
 }
 
-func (d *Disk) path(suffix string) string { return filepath.Join(d.dir, d.kind.File()+suffix) }
+func (d *Disk) path(suffix string) string { return filepath.Join(d.dir, d.kind.FileName()+suffix) }
 
 // FinishSave renames the JSON file to its backup, and the temporary file, which has t, to the JSON file. Between the
 // two renames only the backup exists, and the journal continues from it.
@@ -119,21 +119,21 @@ func (d *Disk) FinishSave(t *table.Table) error {
 			return fmt.Errorf("replace table: %w", err)
 		}
 		d.fileReadable = false
-		d.backupSegment = d.fileSegment
+		d.segmentAfterBackup = d.segmentAfterFile
 	} else if err := d.fsys.Rename(file, file+".broken"); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("replace table: %w", err)
 	}
-	d.saved = nil
+	d.tableInFile = nil
 	if err := d.fsys.Rename(file+".tmp", file); err != nil {
 		return fmt.Errorf("replace table: %w", err)
 	}
 	if err := d.fsys.SyncDir(d.dir); err != nil {
-		return journal.ErrFault.With("file", d.kind.File()).Wrap(err)
+		return journal.ErrFault.With("file", d.kind.FileName()).Wrap(err)
 	}
-	d.fileReadable, d.saved, d.fileSegment = true, t, d.currentSegment
-	keep := d.fileSegment
-	if d.backupSegment > 0 {
-		keep = d.backupSegment
+	d.fileReadable, d.tableInFile, d.segmentAfterFile = true, t, d.currentSegment
+	keep := d.segmentAfterFile
+	if d.segmentAfterBackup > 0 {
+		keep = d.segmentAfterBackup
 	}
 	return d.journal.DropBelow(keep)
 }

@@ -36,7 +36,7 @@ func start(t testing.TB, f *memfs.FS, kind entry.Kind) *node {
 	t.Helper()
 	d, l, err := Open(f, "/c", kind)
 	testkit.Must(t, err)
-	testkit.Must(t, l.Broken)
+	testkit.Must(t, l.BrokenErr)
 	return &node{Disk: d, fs: f, table: l.Table, n: l.Table.Version().Counter}
 }
 
@@ -73,7 +73,7 @@ func (n *node) next(t testing.TB) *table.Table {
 func (n *node) change(t testing.TB) {
 	t.Helper()
 	next := n.next(t)
-	testkit.Must(t, n.Record(n.table, next, false))
+	testkit.Must(t, n.AppendToJournal(n.table, next, false))
 	n.table = next
 }
 
@@ -98,10 +98,10 @@ func TestFormatExample(t *testing.T) {
 		entry.QueueOffset{Offset: 45}, entry.QueueOffset{Queue: 1, ResetEpoch: 2, Offset: entry.NoOffset})}))
 	testkit.Must(t, b.Add(table.Entry{Key: "U@G", Revision: 3, Value: entry.NewOffsets(entry.QueueOffset{Offset: 5})}))
 	own := b.Table(entry.Version{State: 1, Counter: 3, Timestamp: 1000}, table.FormFull, nil)
-	if got := appendBase(nil, own); !slices.Equal(got, want) {
+	if got := appendSegmentBase(nil, own); !slices.Equal(got, want) {
 		t.Errorf("the base is\n%s", hex.Dump(got))
 	}
-	parsed, err := parseBase(entry.ConsumerOffsets, want)
+	parsed, err := parseSegmentBase(entry.ConsumerOffsets, want)
 	if err != nil || parsed.version != own.Version() || parsed.sum != own.Sum() || len(parsed.resetEpochs.Entries) != 1 {
 		t.Errorf("%+v, %v", parsed, err)
 	}

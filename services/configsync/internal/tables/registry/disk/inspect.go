@@ -13,8 +13,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Finding is the result of reading one file.
-type Finding struct {
+// FileReport is the result of reading one file.
+type FileReport struct {
 	File string // the path below the folder
 	// Role is "file", "backup" or "journal".
 	Role    string
@@ -27,7 +27,7 @@ type Finding struct {
 // Inspection describes the files of one table.
 type Inspection struct {
 	Kind    entry.Kind
-	Files   []Finding
+	Files   []FileReport
 	Entries int           // the size of the table that Open would return
 	Version entry.Version // the version of that table
 	Source  Source
@@ -40,9 +40,9 @@ type Inspection struct {
 func Inspect(fsys vfs.FS, dir string, kind entry.Kind) (Inspection, error) {
 	out := Inspection{Kind: kind}
 	d := &Disk{fsys: fsys, dir: dir, kind: kind}
-	files := []Finding{{File: kind.File(), Role: "file"}, {File: kind.File() + backupSuffix, Role: "backup"}}
+	files := []FileReport{{File: kind.FileName(), Role: "file"}, {File: kind.FileName() + backupSuffix, Role: "backup"}}
 	if lmq := shape.LightOffsetsFile; kind == entry.ConsumerOffsets {
-		files = append(files, Finding{File: lmq, Role: "file"}, Finding{File: lmq + backupSuffix, Role: "backup"})
+		files = append(files, FileReport{File: lmq, Role: "file"}, FileReport{File: lmq + backupSuffix, Role: "backup"})
 	}
 	for _, f := range files {
 		t, err := d.readFile(f.File)
@@ -64,20 +64,20 @@ func Inspect(fsys vfs.FS, dir string, kind entry.Kind) (Inspection, error) {
 	}
 	l, err := d.readWithLMQ(segments)
 	if err != nil {
-		l = Loaded{Table: table.New(kind), Source: NoUsableCopy, Broken: err}
+		l = Loaded{Table: table.New(kind), Source: NoUsableCopy, BrokenErr: err}
 	}
-	out.Entries, out.Version, out.Source, out.Foreign, out.Broken = l.Table.Len(), l.Table.Version(), l.Source, l.Foreign, l.Broken
+	out.Entries, out.Version, out.Source, out.Foreign, out.Broken = l.Table.Len(), l.Table.Version(), l.Source, l.WrittenExternally, l.BrokenErr
 	out.LMQ = l.LMQ
 	return out, nil
 }
 
-func inspectSegment(kind entry.Kind, s journal.Segment) Finding {
-	f := Finding{File: filepath.Join(OwnDir, journal.FileName(kind.String(), s.Number)), Role: "journal", Entries: len(s.Records), Torn: s.Torn}
+func inspectSegment(kind entry.Kind, s journal.Segment) FileReport {
+	f := FileReport{File: filepath.Join(OwnDir, journal.FileName(kind.String(), s.Number)), Role: "journal", Entries: len(s.Records), Torn: s.HasTornTail}
 	if s.Damaged {
 		f.Err = ErrBroken.WithMsg("a broken record is followed by complete ones")
 		return f
 	}
-	payload := s.Base
+	payload := s.BaseRecord
 	if len(s.Records) > 0 {
 		payload = s.Records[len(s.Records)-1]
 	}

@@ -54,7 +54,7 @@ func (d *Disk) readWithLMQ(segments []journal.Segment) (Loaded, error) {
 // mergeLMQOffsets decides between the loaded table and the offsets that a broker with enableLmq has left.
 func (d *Disk) mergeLMQOffsets(l Loaded, found shape.LightOffsets, segments []journal.Segment) Loaded {
 	lmq, err := d.readLMQFile()
-	own := len(segments) > 0 && !l.Foreign // Tandem was the last to write consumerOffset.json
+	own := len(segments) > 0 && !l.WrittenExternally // Tandem was the last to write consumerOffset.json
 	current := found.Current
 	// Tandem's version has the time of its last change, and the broker's version has the time of the broker's start.
 	if own && found.Order == 0 {
@@ -62,10 +62,10 @@ func (d *Disk) mergeLMQOffsets(l Loaded, found shape.LightOffsets, segments []jo
 	}
 	switch {
 	case current && err != nil:
-		l = incomplete(d.kind, err)
+		l = brokenTable(d.kind, err)
 	case current:
 		l = Loaded{Table: withKnownResetEpochs(lmq, segments), Source: FromFile, LMQ: LMQTaken}
-	case l.Broken != nil:
+	case l.BrokenErr != nil:
 	case own && err == nil && !found.Abandoned && !d.wasSlave:
 		l.Table, l.LMQ = l.Table.WithOffsetsOf(lmq), LMQJoined
 	default:
@@ -95,9 +95,9 @@ func (d *Disk) load(segments []journal.Segment) (Loaded, error) {
 	}
 	lmq, loser := l.LMQ, shape.LightOffsetsFile
 	if lmq == LMQTaken {
-		loser = d.kind.File()
+		loser = d.kind.FileName()
 	}
-	if err := d.keepAside(loser); err != nil {
+	if err := d.saveCopyAside(loser); err != nil {
 		return l, err
 	}
 	if lmq != LMQIgnored {
@@ -112,8 +112,8 @@ func (d *Disk) load(segments []journal.Segment) (Loaded, error) {
 	return l, d.WriteLMQCopy(l.Table)
 }
 
-// keepAside keeps a file that is about to be overwritten, in case the operator knows better.
-func (d *Disk) keepAside(name string) error {
+// saveCopyAside keeps a file that is about to be overwritten, in case the operator knows better.
+func (d *Disk) saveCopyAside(name string) error {
 	data, err := durable.ReadFile(d.fsys, filepath.Join(d.dir, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -132,7 +132,7 @@ func (d *Disk) keepAside(name string) error {
 func (d *Disk) EnableLMQCopy() {
 	if d.kind == entry.ConsumerOffsets {
 		d.writesLMQCopy.Store(true)
-		d.saved = nil
+		d.tableInFile = nil
 	}
 }
 

@@ -22,17 +22,17 @@ const backupSuffix = ".bak"
 
 // Loaded is a table as it was read from the disk, with how that went.
 type Loaded struct {
-	Table    *table.Table
-	Source   Source
-	Replayed int        // the journal records that were applied to the file
-	Foreign  bool       // another program wrote the file since
-	Broken   error      // why the table is not complete
-	FileErr  error      // why the file could not be read
-	LMQ      LMQOutcome // what has become of the offsets of a broker with enableLmq
+	Table             *table.Table
+	Source            Source
+	ReplayedRecords   int        // the journal records that were applied to the file
+	WrittenExternally bool       // another program wrote the file since
+	BrokenErr         error      // why the table is not complete
+	FileErr           error      // why the file could not be read
+	LMQ               LMQOutcome // what has become of the offsets of a broker with enableLmq
 
-	// Inherited says that the journal has never had the table's state version. That state may be no epoch of this
+	// HasForeignEpoch says that the journal has never had the table's state version. That state may be no epoch of this
 	// group: RocketMQ in controller mode writes its controller's epoch there.
-	Inherited bool
+	HasForeignEpoch bool
 
 	fileReadable bool // the file itself can be read
 	fileUpToDate bool // the file has all of the table
@@ -64,9 +64,9 @@ func Open(fsys vfs.FS, dir string, kind entry.Kind) (*Disk, Loaded, error) {
 	return (&Disk{fsys: fsys, dir: dir, kind: kind}).open()
 }
 
-// OpenOfSlave is Open for a folder in which a RocketMQ broker was a slave. It never gives LMQJoined, as such a
+// OpenSlaveFolder is Open for a folder in which a RocketMQ broker was a slave. It never gives LMQJoined, as such a
 // broker keeps offsets that its master has deleted.
-func OpenOfSlave(fsys vfs.FS, dir string, kind entry.Kind) (*Disk, Loaded, error) {
+func OpenSlaveFolder(fsys vfs.FS, dir string, kind entry.Kind) (*Disk, Loaded, error) {
 	return (&Disk{fsys: fsys, dir: dir, kind: kind, wasSlave: true}).open()
 }
 
@@ -79,7 +79,7 @@ func (d *Disk) open() (*Disk, Loaded, error) {
 	l, err := d.load(segments)
 	switch {
 	case err != nil:
-	case l.Foreign && hasUnsavedRecords(segments):
+	case l.WrittenExternally && hasUnsavedRecords(segments):
 		err = j.SetAside()
 	default:
 		err = j.RewriteAndSync() // Nothing is published that is not durable.
@@ -89,10 +89,10 @@ func (d *Disk) open() (*Disk, Loaded, error) {
 	}
 	d.fileReadable = l.fileReadable
 	if numbers := j.SegmentNumbers(); len(numbers) > 0 {
-		d.fileSegment, d.backupSegment = numbers[0], numbers[0]
+		d.segmentAfterFile, d.segmentAfterBackup = numbers[0], numbers[0]
 	}
 	if l.fileUpToDate && !d.writesLMQCopy.Load() { // after a crash the copy may be behind
-		d.saved = l.Table
+		d.tableInFile = l.Table
 	}
 	return d, l, nil
 }
@@ -130,29 +130,29 @@ func (d *Disk) readFile(name string) (*table.Table, error) {
 
 func (d *Disk) read(segments []journal.Segment) (Loaded, error) {
 	segments = slices.DeleteFunc(slices.Clone(segments), func(s journal.Segment) bool {
-		return s.Base == nil && !s.Damaged // A crash has interrupted its creation.
+		return s.BaseRecord == nil && !s.Damaged // A crash has interrupted its creation.
 	})
 	for _, s := range segments {
-		if _, err := parseBase(d.kind, s.Base); s.Base != nil && err != nil {
+		if _, err := parseSegmentBase(d.kind, s.BaseRecord); s.BaseRecord != nil && err != nil {
 			// Its checksum is good: another version wrote it.
 			return Loaded{}, journal.ErrFormat.With("journal", d.kind).With("segment", s.Number).Wrap(err)
 		}
 	}
-	main, mainErr := d.readFile(d.kind.File())
+	main, mainErr := d.readFile(d.kind.FileName())
 	if errors.Is(mainErr, ErrShape) {
 		return Loaded{}, mainErr
 	}
 	if mainErr == nil {
 		l := Loaded{Table: main, Source: FromFile, fileReadable: true}
 		l.replayJournal(segments)
-		if l.Foreign {
+		if l.WrittenExternally {
 			l.Table = withKnownResetEpochs(main, segments)
-			l.Foreign = len(segments) > 0
+			l.WrittenExternally = len(segments) > 0
 		}
-		l.fileUpToDate = l.Replayed == 0 && !l.Foreign && l.Broken == nil
+		l.fileUpToDate = l.ReplayedRecords == 0 && !l.WrittenExternally && l.BrokenErr == nil
 		return l, nil
 	}
-	backup, backupErr := d.readFile(d.kind.File() + backupSuffix)
+	backup, backupErr := d.readFile(d.kind.FileName() + backupSuffix)
 	if errors.Is(backupErr, ErrShape) {
 		return Loaded{}, backupErr
 	}
@@ -165,23 +165,23 @@ func (d *Disk) read(segments []journal.Segment) (Loaded, error) {
 	switch {
 	case none && len(segments) == 0:
 		return Loaded{Table: l.Table, Source: Fresh, fileUpToDate: true}, nil
-	case l.Foreign && backupErr == nil && l.isNewerThanJournal(segments):
-		l.Foreign = false // RocketMQ's backup of RocketMQ's file
-	case l.Foreign || backupErr != nil && l.Replayed == 0 && !none:
-		return incomplete(d.kind, errors.Join(mainErr, backupErr)), nil
+	case l.WrittenExternally && backupErr == nil && l.isNewerThanJournal(segments):
+		l.WrittenExternally = false // RocketMQ's backup of RocketMQ's file
+	case l.WrittenExternally || backupErr != nil && l.ReplayedRecords == 0 && !none:
+		return brokenTable(d.kind, errors.Join(mainErr, backupErr)), nil
 	}
 	return l, nil
 }
 
-func incomplete(kind entry.Kind, cause error) Loaded {
-	return Loaded{Table: table.New(kind), Source: NoUsableCopy, Broken: ErrBroken.With("file", kind.File()).Wrap(cause)}
+func brokenTable(kind entry.Kind, cause error) Loaded {
+	return Loaded{Table: table.New(kind), Source: NoUsableCopy, BrokenErr: ErrBroken.With("file", kind.FileName()).Wrap(cause)}
 }
 
 // replayJournal finds the segment that continues the table, and replays it and the later ones. If there is none, it
 // sets Foreign.
 func (l *Loaded) replayJournal(segments []journal.Segment) {
 	for i := len(segments) - 1; i >= 0; i-- {
-		b, err := l.baseOf(segments[i])
+		b, err := l.parseSegmentBase(segments[i])
 		if err != nil {
 			continue
 		}
@@ -192,28 +192,28 @@ func (l *Loaded) replayJournal(segments []journal.Segment) {
 			return
 		}
 	}
-	l.Foreign = true
+	l.WrittenExternally = true
 	var known int64
 	for _, s := range segments {
 		known = max(known, inspectSegment(l.Table.Kind(), s).Version.State)
 		if s.Damaged {
-			l.Broken = ErrBroken.With("journal", s.Number).With("kind", l.Table.Kind()).WithMsg("the journal after the file cannot be read")
+			l.BrokenErr = ErrBroken.With("journal", s.Number).With("kind", l.Table.Kind()).WithMsg("the journal after the file cannot be read")
 		}
 	}
-	l.Inherited = l.Table.Version().State > known
+	l.HasForeignEpoch = l.Table.Version().State > known
 }
 
-func (l *Loaded) baseOf(s journal.Segment) (segmentBase, error) {
-	if s.Base == nil {
+func (l *Loaded) parseSegmentBase(s journal.Segment) (segmentBase, error) {
+	if s.BaseRecord == nil {
 		return segmentBase{}, errors.New("no base")
 	}
-	return parseBase(l.Table.Kind(), s.Base)
+	return parseSegmentBase(l.Table.Kind(), s.BaseRecord)
 }
 
 // replay applies the records of segments, of which the first continues the table. A gap in them makes the table broken.
 func (l *Loaded) replay(segments []journal.Segment) {
 	for _, s := range segments {
-		b, err := l.baseOf(s)
+		b, err := l.parseSegmentBase(s)
 		if err == nil && (l.Table.Version() != b.version || l.Table.Sum() != b.sum) {
 			err = fmt.Errorf("it follows version %v, not %v", b.version, l.Table.Version())
 		}
@@ -226,7 +226,7 @@ func (l *Loaded) replay(segments []journal.Segment) {
 			err = errors.New("a broken record is followed by complete ones")
 		}
 		if err != nil {
-			l.Broken = ErrBroken.With("journal", s.Number).With("kind", l.Table.Kind()).Wrap(err)
+			l.BrokenErr = ErrBroken.With("journal", s.Number).With("kind", l.Table.Kind()).Wrap(err)
 			return
 		}
 	}
@@ -241,18 +241,18 @@ func (l *Loaded) applyRecord(payload []byte) error {
 	if err != nil {
 		return err
 	}
-	if report.OtherContent {
+	if report.ContentDiffers {
 		return table.ErrOtherContent.With("version", d.To)
 	}
 	l.Table = t
-	l.Replayed++
+	l.ReplayedRecords++
 	return nil
 }
 
 // isNewerThanJournal reports whether a table that no segment fits is newer than the newest of them, or there is none.
 func (l *Loaded) isNewerThanJournal(segments []journal.Segment) bool {
 	for i := len(segments) - 1; i >= 0; i-- {
-		if b, err := l.baseOf(segments[i]); err == nil {
+		if b, err := l.parseSegmentBase(segments[i]); err == nil {
 			return l.Table.Version().Compare(b.version) > 0
 		}
 	}
@@ -265,7 +265,7 @@ func withKnownResetEpochs(t *table.Table, segments []journal.Segment) *table.Tab
 		return t
 	}
 	for _, s := range segments {
-		if b, err := parseBase(t.Kind(), s.Base); err == nil {
+		if b, err := parseSegmentBase(t.Kind(), s.BaseRecord); err == nil {
 			t = t.WithResetEpochs(b.resetEpochs.Entries)
 		}
 		for _, payload := range s.Records {

@@ -39,8 +39,8 @@ type segmentBase struct {
 	resetEpochs *table.Delta // the entries that have a reset epoch
 }
 
-func appendBase(b []byte, t *table.Table) []byte {
-	d := &table.Delta{Kind: t.Kind(), To: t.Version(), Sum: t.Sum(), SameUnknown: true}
+func appendSegmentBase(b []byte, t *table.Table) []byte {
+	d := &table.Delta{Kind: t.Kind(), To: t.Version(), Sum: t.Sum(), SameUnknownFields: true}
 	if t.ResetEpoch() > 0 {
 		for e := range t.Ascend("") {
 			if hasResetEpoch(e.Value) {
@@ -51,7 +51,7 @@ func appendBase(b []byte, t *table.Table) []byte {
 	return appendDelta(b, d)
 }
 
-func parseBase(kind entry.Kind, payload []byte) (segmentBase, error) {
+func parseSegmentBase(kind entry.Kind, payload []byte) (segmentBase, error) {
 	d, err := parseDelta(kind, payload)
 	if err != nil {
 		return segmentBase{}, err
@@ -63,7 +63,7 @@ func hasResetEpoch(v entry.Value) bool {
 	switch v := v.(type) {
 	case *entry.Offsets:
 		return v.MaxResetEpoch() > 0
-	case *entry.Delay:
+	case *entry.DelayOffset:
 		return v.ResetEpoch > 0
 	}
 	return false

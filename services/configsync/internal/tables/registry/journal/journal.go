@@ -36,11 +36,11 @@ var ErrFormat = errdefs.New(errdefs.FailedPrecondition, "JOURNAL_FORMAT", "the j
 
 // Segment is what Open found in one file.
 type Segment struct {
-	Number  int64
-	Base    []byte   // nil if a crash came before it was durable; there are no records then
-	Records [][]byte // in the order of the Appends
-	Torn    bool     // an unfinished record was left out
-	Damaged bool     // records after a broken one were left out
+	Number      int64
+	BaseRecord  []byte   // nil if a crash came before it was durable; there are no records then
+	Records     [][]byte // in the order of the Appends
+	HasTornTail bool     // an unfinished record was left out
+	Damaged     bool     // records after a broken one were left out
 }
 
 // Journal is open for writing.
@@ -50,15 +50,15 @@ type Journal struct {
 	name string
 
 	segmentNumbers []int64 // the numbers of the segments on the disk, ascending
-	next           int64
+	nextSegment    int64
 	file           vfs.File // the current segment, or nil
-	end            int64
+	segmentSize    int64
 	fault          error
 }
 
 // Open reads the segments of the journal called name in dir, which exists. The next Rotate begins a new one.
 func Open(fsys vfs.FS, dir, name string) (*Journal, []Segment, error) {
-	j := &Journal{fsys: fsys, dir: dir, name: name, next: 1}
+	j := &Journal{fsys: fsys, dir: dir, name: name, nextSegment: 1}
 	infos, err := fsys.ReadDir(dir)
 	if err != nil {
 		return nil, nil, fmt.Errorf("open journal: %w", err)
@@ -79,7 +79,7 @@ func Open(fsys vfs.FS, dir, name string) (*Journal, []Segment, error) {
 			return nil, nil, ErrFormat.With("file", j.path(n))
 		}
 		segments = append(segments, parseSegment(n, data))
-		j.next = n + 1
+		j.nextSegment = n + 1
 	}
 	return j, segments, nil
 }
@@ -143,19 +143,19 @@ func parseSegment(number int64, data []byte) Segment {
 	s := Segment{Number: number}
 	at := len(magic)
 	if len(data) < at || string(data[:at]) != magic {
-		s.Torn = true
+		s.HasTornTail = true
 		s.Damaged = containsRecord(data)
 		return s
 	}
 	for at < len(data) {
 		payload, size := parseRecord(data[at:])
 		if size == 0 {
-			s.Torn = true
+			s.HasTornTail = true
 			s.Damaged = containsRecord(data[at+1:])
 			return s
 		}
-		if s.Base == nil {
-			s.Base = payload
+		if s.BaseRecord == nil {
+			s.BaseRecord = payload
 		} else {
 			s.Records = append(s.Records, payload)
 		}
@@ -204,7 +204,7 @@ func containsRecord(data []byte) bool {
 func (j *Journal) SegmentNumbers() []int64 { return slices.Clone(j.segmentNumbers) }
 
 // Size returns the bytes of the segment that is written.
-func (j *Journal) Size() int64 { return j.end }
+func (j *Journal) Size() int64 { return j.segmentSize }
 
 // Rotate begins the next segment and returns its number; it is durable with its base on return. At most one record is
 // ever unsynced, so a crash cannot leave a broken record before a complete one.
@@ -213,8 +213,8 @@ func (j *Journal) Rotate(base []byte) (int64, error) {
 		return 0, j.fault
 	}
 	data := appendRecord([]byte(magic), base)
-	number := j.next
-	j.next++ // A failed attempt may leave a file with this number.
+	number := j.nextSegment
+	j.nextSegment++ // A failed attempt may leave a file with this number.
 	f, err := j.fsys.OpenFile(j.path(number), os.O_RDWR|os.O_CREATE|os.O_EXCL|vfs.Brief, 0o644)
 	if err != nil {
 		return 0, fmt.Errorf("begin segment: %w", err)
@@ -233,7 +233,7 @@ func (j *Journal) Rotate(base []byte) (int64, error) {
 			return 0, j.fail(errors.Join(err, f.Close()))
 		}
 	}
-	j.file, j.end = f, int64(len(data))
+	j.file, j.segmentSize = f, int64(len(data))
 	j.segmentNumbers = append(j.segmentNumbers, number)
 	return number, nil
 }
@@ -247,13 +247,13 @@ func (j *Journal) Append(payload []byte) error {
 		return j.fault
 	}
 	data := appendRecord(make([]byte, 0, len(payload)+headSize), payload)
-	if _, err := j.file.WriteAt(data, j.end); err != nil {
-		return j.failUnlessUndone(fmt.Errorf("append to journal: %w", err), j.file.Truncate(j.end))
+	if _, err := j.file.WriteAt(data, j.segmentSize); err != nil {
+		return j.failUnlessUndone(fmt.Errorf("append to journal: %w", err), j.file.Truncate(j.segmentSize))
 	}
 	if err := j.file.Sync(); err != nil {
 		return j.fail(err)
 	}
-	j.end += int64(len(data))
+	j.segmentSize += int64(len(data))
 	return nil
 }
 

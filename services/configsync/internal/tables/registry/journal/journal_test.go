@@ -34,11 +34,11 @@ func openIn(t testing.TB, f vfs.FS) (*Journal, []Segment) {
 func text(segments []Segment) string {
 	var b strings.Builder
 	for _, s := range segments {
-		fmt.Fprintf(&b, "%d:%s", s.Number, s.Base)
+		fmt.Fprintf(&b, "%d:%s", s.Number, s.BaseRecord)
 		for _, r := range s.Records {
 			fmt.Fprintf(&b, ",%s", r)
 		}
-		if s.Torn {
+		if s.HasTornTail {
 			b.WriteString(" torn")
 		}
 		if s.Damaged {
@@ -136,8 +136,8 @@ func TestEveryCrashPoint(t *testing.T) {
 				if s.Damaged {
 					t.Errorf("before %v of %s: a crash is taken for rot: %s", op.Kind, op.Name, text(segments))
 				}
-				s.Torn = false
-				if s.Base != nil {
+				s.HasTornTail = false
+				if s.BaseRecord != nil {
 					last = text([]Segment{s})
 				}
 			}
@@ -280,12 +280,12 @@ func TestDamageDiffersFromATornTail(t *testing.T) {
 		rotten[n] ^= 1
 		testkit.WriteFile(t, f, "/j/topics.1.journal", rotten)
 		_, segments := openIn(t, f)
-		if s := segments[0]; !s.Torn || s.Damaged != (n < last) {
+		if s := segments[0]; !s.HasTornTail || s.Damaged != (n < last) {
 			t.Errorf("byte %d of %d: %s", n, len(good), text(segments))
 		}
 		testkit.WriteFile(t, f, "/j/topics.1.journal", good[:n])
 		_, segments = openIn(t, f)
-		if s := segments[0]; s.Damaged || !strings.HasPrefix("1:base,one,two,three", strings.TrimSuffix(text([]Segment{s}), " torn\n")) && s.Base != nil && s.Torn {
+		if s := segments[0]; s.Damaged || !strings.HasPrefix("1:base,one,two,three", strings.TrimSuffix(text([]Segment{s}), " torn\n")) && s.BaseRecord != nil && s.HasTornTail {
 			t.Errorf("truncated at %d: %s", n, text(segments))
 		}
 	}

@@ -41,8 +41,8 @@ func together(kind entry.Kind, chunks ...[]byte) (*table.Delta, error) {
 }
 
 func equal(a, b *table.Delta) bool {
-	return a.Kind == b.Kind && a.Full == b.Full && a.From == b.From && a.To == b.To && a.Sum == b.Sum && a.SameUnknown == b.SameUnknown &&
-		slices.Equal(a.Unknown, b.Unknown) && slices.Equal(a.Deleted, b.Deleted) &&
+	return a.Kind == b.Kind && a.Full == b.Full && a.From == b.From && a.To == b.To && a.Sum == b.Sum && a.SameUnknownFields == b.SameUnknownFields &&
+		slices.Equal(a.UnknownFields, b.UnknownFields) && slices.Equal(a.Deleted, b.Deleted) &&
 		slices.EqualFunc(sorted(a.All()), sorted(b.All()), func(x, y table.Entry) bool {
 			return x.Key == y.Key && x.Revision == y.Revision && x.Value.Equal(y.Value)
 		})
@@ -61,12 +61,12 @@ func examples(t testing.TB) []*table.Delta {
 	delta := &table.Delta{
 		Kind: entry.Topics, From: entry.Version{State: 1, Counter: 2, Timestamp: 900}, To: entry.Version{State: 1, Counter: 3, Timestamp: 1000},
 		Sum: 0x0123456789abcdef, Deleted: []table.Tombstone{{Key: "gone", Revision: 3}},
-		Entries:     []table.Entry{{Key: "T", Revision: 3, Value: topic}},
-		SameUnknown: true,
+		Entries:           []table.Entry{{Key: "T", Revision: 3, Value: topic}},
+		SameUnknownFields: true,
 	}
-	out := []*table.Delta{offsets.Full(), delta}
-	out = append(out, &table.Delta{Kind: entry.Groups, Full: true, Unknown: []entry.Field{{Name: "forbiddenTable", Raw: `{"G":{"T":1}}`}}})
-	out = append(out, build(t, entry.DelayOffsets, table.Entry{Key: "3", Value: &entry.Delay{Offset: 140, ResetEpoch: 7}}).Full())
+	out := []*table.Delta{offsets.FullDelta(), delta}
+	out = append(out, &table.Delta{Kind: entry.Groups, Full: true, UnknownFields: []entry.Field{{Name: "forbiddenTable", Raw: `{"G":{"T":1}}`}}})
+	out = append(out, build(t, entry.DelayOffsets, table.Entry{Key: "3", Value: &entry.DelayOffset{Offset: 140, ResetEpoch: 7}}).FullDelta())
 	many := &table.Delta{Kind: entry.Groups, Full: true, To: entry.Version{Counter: 9000}}
 	for i := range 5000 {
 		many.Entries = append(many.Entries, table.Entry{Key: fmt.Sprint(i), Revision: int64(i), Value: entry.NewGroup(fmt.Sprint(i))})
@@ -134,7 +134,7 @@ func TestSplitTable(t *testing.T) {
 			own, _ = e.Done()
 		}
 		s := SplitTable(own)
-		for want := range Split(own.Full()) {
+		for want := range Split(own.FullDelta()) {
 			if got := s.Next(); !slices.Equal(got, want) {
 				t.Fatalf("%d entries: % x, want % x", n, got[:20], want[:20])
 			}
@@ -155,7 +155,7 @@ func TestNoChunkIsTooLarge(t *testing.T) {
 		topic.Attributes = map[string]string{"a": strings.Repeat("x", table.MaxEntryBytes-1000)}
 		d.Entries = append(d.Entries, table.Entry{Key: topic.Name, Value: topic})
 	}
-	d.Unknown = []entry.Field{{Name: "x", Raw: `"` + strings.Repeat("y", table.MaxEntryBytes-10) + `"`}}
+	d.UnknownFields = []entry.Field{{Name: "x", Raw: `"` + strings.Repeat("y", table.MaxEntryBytes-10) + `"`}}
 	const message = 4 << 20
 	chunks := slices.Collect(Split(d))
 	for _, c := range chunks {
@@ -189,7 +189,7 @@ func TestIncompleteChunksAreRefused(t *testing.T) {
 	if _, err := together(entry.Topics, c...); !errors.Is(err, table.ErrKind) {
 		t.Errorf("another kind: %v", err)
 	}
-	three := slices.Collect(Split(&table.Delta{Kind: entry.Groups, SameUnknown: true, Entries: d.Entries[:3]}))[0]
+	three := slices.Collect(Split(&table.Delta{Kind: entry.Groups, SameUnknownFields: true, Entries: d.Entries[:3]}))[0]
 	entries := 3 + 1 + 6 + 8 // format, kind, flags; number; versions; sum
 	for _, n := range []byte{2, 4} {
 		lie := reseal(three, func(b []byte) { b[entries] = n })
@@ -250,7 +250,7 @@ func FuzzAdd(f *testing.F) {
 			if err != nil {
 				continue
 			}
-			sum := entry.HashFields(d.Unknown)
+			sum := entry.HashFields(d.UnknownFields)
 			for _, e := range d.All() {
 				h, _ := entry.Hash(e.Key, e.Value, nil)
 				sum += h

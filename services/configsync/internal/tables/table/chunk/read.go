@@ -16,16 +16,16 @@ var ErrChunk = tablechunk.ErrBroken
 // Assembly puts the chunks of one delta together.
 type Assembly struct {
 	sequence tablechunk.Sequence
-	content  deltaBuilder
+	builder  deltaBuilder
 }
 
 // NewAssembly waits for the chunks of a delta of a kind.
 func NewAssembly(kind entry.Kind) *Assembly {
-	return &Assembly{sequence: tablechunk.Sequence{ShareStringMemory: true}, content: deltaBuilder{kind: kind}}
+	return &Assembly{sequence: tablechunk.Sequence{ShareStringMemory: true}, builder: deltaBuilder{kind: kind}}
 }
 
 // Add takes the next chunk. After an error the Assembly must be thrown away.
-func (a *Assembly) Add(data []byte) error { return a.withKind(a.sequence.Add(data, &a.content)) }
+func (a *Assembly) Add(data []byte) error { return a.addKindToError(a.sequence.Add(data, &a.builder)) }
 
 // Done reports whether the last chunk has come.
 func (a *Assembly) Done() bool { return a.sequence.Done() }
@@ -33,15 +33,15 @@ func (a *Assembly) Done() bool { return a.sequence.Done() }
 // Delta returns the delta, or table.ErrIncomplete when chunks are missing.
 func (a *Assembly) Delta() (*table.Delta, error) {
 	if err := a.sequence.CheckDone(); err != nil {
-		return nil, a.withKind(err)
+		return nil, a.addKindToError(err)
 	}
-	return a.content.delta, nil
+	return a.builder.delta, nil
 }
 
-// withKind says in an error which table is incomplete.
-func (a *Assembly) withKind(err error) error {
+// addKindToError says in an error which table is incomplete.
+func (a *Assembly) addKindToError(err error) error {
 	if errors.Is(err, tablechunk.ErrIncomplete) {
-		return errdefs.As(err).With("kind", a.content.kind)
+		return errdefs.As(err).With("kind", a.builder.kind)
 	}
 	return err
 }
@@ -59,14 +59,14 @@ func (c *deltaBuilder) Begin(h tablechunk.Head) error {
 	}
 	if c.delta == nil {
 		c.delta = &table.Delta{
-			Kind: c.kind, Full: h.Full, SameUnknown: h.SameUnknownFields,
+			Kind: c.kind, Full: h.Full, SameUnknownFields: h.SameUnknownFields,
 			From: entry.Version(h.From), To: entry.Version(h.To), Sum: h.TableHash,
 		}
 	}
 	return nil
 }
 
-func (c *deltaBuilder) ReadUnknown(r *packed.Reader) { c.delta.Unknown = entry.ReadFields(r) }
+func (c *deltaBuilder) ReadUnknown(r *packed.Reader) { c.delta.UnknownFields = entry.ReadFields(r) }
 
 func (c *deltaBuilder) Delete(key string, change int64) {
 	c.delta.Deleted = append(c.delta.Deleted, table.Tombstone{Key: key, Revision: change})

@@ -28,16 +28,16 @@ func Split(d *table.Delta) iter.Seq[[]byte] {
 // Splitter makes the chunks of a delta one after the other. It reads the entries of a complete table from that table,
 // so they need not be copied.
 type Splitter struct {
-	delta     *table.Delta // It supplies the head of each chunk.
-	total     int          // the number of all entries
-	remaining int          // the number of entries that are not in a chunk yet
-	entries   []table.Entry
-	table     *table.Table
-	lastKey   string            // the last key of the table that is in a chunk
-	deleted   []table.Tombstone // the deletions that are not in a chunk yet
-	seq       int
-	size      int // the size of the previous chunk
-	done      bool
+	delta         *table.Delta // It supplies the head of each chunk.
+	total         int          // the number of all entries
+	remaining     int          // the number of entries that are not in a chunk yet
+	entries       []table.Entry
+	table         *table.Table
+	lastKey       string            // the last key of the table that is in a chunk
+	deleted       []table.Tombstone // the deletions that are not in a chunk yet
+	seq           int
+	lastChunkSize int // the size of the previous chunk
+	done          bool
 }
 
 // SplitTable begins the chunks of a complete table.
@@ -51,10 +51,10 @@ func (s *Splitter) Next() []byte {
 	if s.done {
 		return nil
 	}
-	if s.size == 0 {
-		s.size = 128 + typicalEntryBytes*min(s.remaining, MaxEntries)
+	if s.lastChunkSize == 0 {
+		s.lastChunkSize = 128 + typicalEntryBytes*min(s.remaining, MaxEntries)
 	}
-	b := s.appendHead(make([]byte, 0, s.size+s.size/32))
+	b := s.appendHead(make([]byte, 0, s.lastChunkSize+s.lastChunkSize/32))
 	n := min(len(s.deleted), MaxEntries)
 	b = tablechunk.AppendDeletionCount(b, n)
 	for _, t := range s.deleted[:n] {
@@ -64,7 +64,7 @@ func (s *Splitter) Next() []byte {
 	b = s.appendEntries(b, MaxEntries-n)
 	s.done = s.remaining+len(s.deleted) == 0
 	b = tablechunk.AppendEnd(b, s.done)
-	s.seq, s.size = s.seq+1, len(b)
+	s.seq, s.lastChunkSize = s.seq+1, len(b)
 	return b
 }
 
@@ -74,13 +74,13 @@ func IsLast(chunk []byte) bool { return tablechunk.IsLast(chunk) }
 func (s *Splitter) appendHead(b []byte) []byte {
 	d := s.delta
 	h := tablechunk.Head{
-		Kind: tablechunk.Kind(d.Kind), Full: d.Full, SameUnknownFields: d.SameUnknown,
+		Kind: tablechunk.Kind(d.Kind), Full: d.Full, SameUnknownFields: d.SameUnknownFields,
 		From: tablechunk.Version(d.From), To: tablechunk.Version(d.To), TableHash: d.Sum,
 		Entries: s.total, Deletions: len(d.Deleted),
 	}
 	b = tablechunk.AppendHead(b, h, s.seq)
 	if h.HasUnknownFields(s.seq) {
-		b = entry.AppendFields(b, d.Unknown)
+		b = entry.AppendFields(b, d.UnknownFields)
 	}
 	return b
 }

@@ -226,7 +226,7 @@ func TestJoinIsALattice(t *testing.T) {
 		if string(a.appendPacked(nil)) != string(before) {
 			t.Fatal("a value has changed")
 		}
-		d, e := &Delay{rnd.Int64N(3), rnd.Uint32N(3)}, &Delay{rnd.Int64N(3), rnd.Uint32N(3)}
+		d, e := &DelayOffset{rnd.Int64N(3), rnd.Uint32N(3)}, &DelayOffset{rnd.Int64N(3), rnd.Uint32N(3)}
 		if *d.Join(e) != *e.Join(d) || d.Join(d) != d {
 			t.Fatalf("%v %v", d, e)
 		}
@@ -238,7 +238,7 @@ func TestHashOfWhatDiffers(t *testing.T) {
 	for name, v := range map[string]Value{
 		"topic": NewTopic("T"), "group": NewGroup("T"), "none": NewOffsets(), "zero": NewOffsets(QueueOffset{}),
 		"one": NewOffsets(QueueOffset{Offset: 1}), "epoch": NewOffsets(QueueOffset{ResetEpoch: 1}),
-		"queue": NewOffsets(QueueOffset{Queue: 1}), "delay": &Delay{},
+		"queue": NewOffsets(QueueOffset{Queue: 1}), "delay": &DelayOffset{},
 	} {
 		h, _ := Hash("T", v, nil)
 		if seen[h] != "" {

@@ -56,8 +56,8 @@ func validateAttributes(m map[string]string) error {
 	return nil
 }
 
-// validateUnknown checks that unknown fields are well-formed, and that none has the name of a known property.
-func validateUnknown[T any](fields []Field, props []property[T]) error {
+// validateUnknownFields checks that unknown fields are well-formed, and that none has the name of a known property.
+func validateUnknownFields[T any](fields []Field, props []property[T]) error {
 	total := 0
 	for i, f := range fields {
 		bad := ErrField.WithField("unknown").With("name", f.Name)

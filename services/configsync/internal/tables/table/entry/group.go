@@ -140,7 +140,7 @@ func (g *GroupConfig) validateFields() error {
 			return ErrField.WithField(n.field).WithMsg("%d", n.n).WithRemedy("use %d or more", n.low)
 		}
 	}
-	if err := cmp.Or(validateAttributes(g.Attributes), validateUnknown(g.Unknown, groupProperties)); err != nil {
+	if err := cmp.Or(validateAttributes(g.Attributes), validateUnknownFields(g.Unknown, groupProperties)); err != nil {
 		return err
 	}
 	if !fastjson.Compact(g.RetryPolicy) || len(g.RetryPolicy) > maxAttributeBytes {

@@ -51,9 +51,9 @@ func (t *TopicConfig) writableQueues() int32 {
 	return t.WriteQueues
 }
 
-// Replacing returns t as it takes the place of old, which may be nil, at the time now: with the internal fields of old,
+// InheritInternalFields returns t as it takes the place of old, which may be nil, at the time now: with the internal fields of old,
 // and with a grace period of that length if it has fewer writable queues. Times are in milliseconds.
-func (t *TopicConfig) Replacing(old *TopicConfig, now, grace int64) *TopicConfig {
+func (t *TopicConfig) InheritInternalFields(old *TopicConfig, now, grace int64) *TopicConfig {
 	t = t.WithoutInternalFields()
 	if old == nil {
 		return t.withDedupSince(strconv.FormatInt(now, 10))
@@ -100,12 +100,12 @@ func (t *TopicConfig) withDedupSince(since string) *TopicConfig {
 
 // RemoteQueueData describes the queues that another broker group has of a topic, as RocketMQ's QueueData does.
 type RemoteQueueData struct {
-	Broker      string `json:"brokerName"`
-	Displaced   bool   `json:"displacedLiteTopics,omitempty"`
-	Ordered     bool   `json:"ordered"`
-	Perm        int32  `json:"perm"`
-	ReadQueues  int32  `json:"readQueueNums"`
-	WriteQueues int32  `json:"writeQueueNums"`
+	Broker                 string `json:"brokerName"`
+	HasDisplacedLiteTopics bool   `json:"displacedLiteTopics,omitempty"`
+	Ordered                bool   `json:"ordered"`
+	Perm                   int32  `json:"perm"`
+	ReadQueues             int32  `json:"readQueueNums"`
+	WriteQueues            int32  `json:"writeQueueNums"`
 }
 
 // RemoteQueues returns the topic's queues in other broker groups, sorted by the groups' names.
@@ -121,12 +121,12 @@ func (t *TopicConfig) RemoteQueues() (all []RemoteQueueData) {
 func (t *TopicConfig) WithRemoteQueues(updates []RemoteQueueData, displaced map[string]bool) (*TopicConfig, error) {
 	old, flags := t.RemoteQueues(), map[string]bool{}
 	for _, remote := range old {
-		flags[remote.Broker] = remote.Displaced
+		flags[remote.Broker] = remote.HasDisplacedLiteTopics
 	}
 	maps.Copy(flags, displaced)
 	all := slices.Concat(updates, old)
 	for i := range all {
-		all[i].Displaced = flags[all[i].Broker]
+		all[i].HasDisplacedLiteTopics = flags[all[i].Broker]
 	}
 	slices.SortStableFunc(all, func(a, b RemoteQueueData) int { return strings.Compare(a.Broker, b.Broker) })
 	raw, err := json.Marshal(slices.CompactFunc(all, func(a, b RemoteQueueData) bool { return a.Broker == b.Broker }))
@@ -135,5 +135,5 @@ func (t *TopicConfig) WithRemoteQueues(updates []RemoteQueueData, displaced map[
 	}
 	next := t.Clone()
 	next.Unknown = SetField(next.Unknown, Field{rocketmq.FieldElsewhere, string(raw)})
-	return next, validateUnknown(next.Unknown, topicProperties)
+	return next, validateUnknownFields(next.Unknown, topicProperties)
 }

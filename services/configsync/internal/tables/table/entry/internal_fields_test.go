@@ -25,7 +25,7 @@ func TestGraceCoversEveryRouteThatAClientMayHave(t *testing.T) {
 	} {
 		next := topic.Clone() // a change that brings the old internal fields along cannot set them
 		next.WriteQueues, next.Perm = step.write, step.perm
-		topic = next.Replacing(topic, step.now, grace)
+		topic = next.InheritInternalFields(topic, step.now, grace)
 		if queues, end := topic.GracePeriod(); queues != step.queues || end != step.end {
 			t.Errorf("%s: %d queues until %d", step.change, queues, end)
 		}
@@ -43,11 +43,11 @@ func TestNotesOnOtherGroupsOutlastChanges(t *testing.T) {
 	}
 	changed := NewTopic("T")
 	changed.Order = true
-	got := changed.Replacing(topic, 1, 1).RemoteQueues()
+	got := changed.InheritInternalFields(topic, 1, 1).RemoteQueues()
 	if len(got) != 2 || got[0].WriteQueues != 2 || got[1].WriteQueues != 3 {
 		t.Errorf("notes %v", got)
 	}
-	if imported := topic.Replacing(nil, 1, 1); imported.RemoteQueues() != nil {
+	if imported := topic.InheritInternalFields(nil, 1, 1); imported.RemoteQueues() != nil {
 		t.Errorf("an import has set %v", imported.RemoteQueues())
 	}
 }
@@ -56,7 +56,7 @@ func TestATopicNotesSinceWhenItHasAWindow(t *testing.T) {
 	var topic *TopicConfig
 	for i, step := range []struct{ window, since string }{{"2m", "0"}, {"2m", "0"}, {"1h", "0"}, {"0", ""}, {"1m", "4"}} {
 		next := &TopicConfig{Attributes: map[string]string{rocketmq.AttributeDedupWindow: step.window}}
-		topic = next.Replacing(topic, int64(i), 0)
+		topic = next.InheritInternalFields(topic, int64(i), 0)
 		since := GetField(topic.Unknown, rocketmq.FieldDedupSince)
 		if since != step.since || !topic.WithoutInternalFields().Equal(next) {
 			t.Errorf("step %d: %+v", i, topic)
@@ -74,7 +74,7 @@ func TestANewNoteKeepsThatLiteTopicsAreDisplaced(t *testing.T) {
 		if topic, err = topic.WithRemoteQueues([]RemoteQueueData{{Broker: "b"}}, step.displaced); err != nil {
 			t.Fatal(err)
 		}
-		if got := topic.RemoteQueues()[0].Displaced; got != step.want {
+		if got := topic.RemoteQueues()[0].HasDisplacedLiteTopics; got != step.want {
 			t.Errorf("after step %d, Displaced is %v", i, got)
 		}
 	}

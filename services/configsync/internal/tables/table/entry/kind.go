@@ -38,8 +38,8 @@ func (k Kind) names() kindNames {
 // String returns the kind in one word.
 func (k Kind) String() string { return k.names().name }
 
-// File returns the name of RocketMQ's file.
-func (k Kind) File() string { return k.names().file }
+// FileName returns the name of RocketMQ's file.
+func (k Kind) FileName() string { return k.names().file }
 
 // Valid reports whether k is one of the four kinds.
 func (k Kind) Valid() bool { return k >= Topics && k <= Groups }

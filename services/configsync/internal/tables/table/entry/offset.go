@@ -172,30 +172,32 @@ func (o *Offsets) AppendJSON(b []byte) []byte {
 	return w.Bytes()
 }
 
-// Delay is the delivery offset of one delay level.
-type Delay struct {
+// DelayOffset is the delivery offset of one delay level.
+type DelayOffset struct {
 	Offset     int64  // next offset in the level's queue
 	ResetEpoch uint32 // the number of the last reset of this offset, counted over the table
 }
 
-func (d *Delay) queue() QueueOffset { return QueueOffset{ResetEpoch: d.ResetEpoch, Offset: d.Offset} }
+func (d *DelayOffset) asQueueOffset() QueueOffset {
+	return QueueOffset{ResetEpoch: d.ResetEpoch, Offset: d.Offset}
+}
 
 // Join returns the higher of two offsets of a delay level.
-func (d *Delay) Join(o *Delay) *Delay {
-	if d.queue().Join(o.queue()) == d.queue() {
+func (d *DelayOffset) Join(o *DelayOffset) *DelayOffset {
+	if d.asQueueOffset().Join(o.asQueueOffset()) == d.asQueueOffset() {
 		return d
 	}
 	return o
 }
 
 // Kind is DelayOffsets.
-func (d *Delay) Kind() Kind { return DelayOffsets }
+func (d *DelayOffset) Kind() Kind { return DelayOffsets }
 
 // Equal reports whether offset and reset epoch are equal.
-func (d *Delay) Equal(v Value) bool {
-	o, ok := v.(*Delay)
+func (d *DelayOffset) Equal(v Value) bool {
+	o, ok := v.(*DelayOffset)
 	return ok && *d == *o
 }
 
 // AppendJSON appends the offset.
-func (d *Delay) AppendJSON(b []byte) []byte { return strconv.AppendInt(b, d.Offset, 10) }
+func (d *DelayOffset) AppendJSON(b []byte) []byte { return strconv.AppendInt(b, d.Offset, 10) }

@@ -40,7 +40,7 @@ func absentBits[T any](props []property[T], v *T, missing uint32) uint32 {
 
 // Unpacker reads what AppendPacked wrote. The zero value is ready.
 type Unpacker struct {
-	topics []TopicConfig // preallocated room for the next topics
+	preallocatedTopics []TopicConfig // preallocated room for the next topics
 }
 
 // topicBlock is how many topics are allocated together where all or none of them are kept.
@@ -59,7 +59,7 @@ func (u *Unpacker) Read(r *packed.Reader, kind Kind, absent uint32, shared bool)
 	case ConsumerOffsets:
 		v = readOffsets(r)
 	default:
-		v = &Delay{ResetEpoch: uint32(r.Uvarint(math.MaxUint32)), Offset: readOffset(r)}
+		v = &DelayOffset{ResetEpoch: uint32(r.Uvarint(math.MaxUint32)), Offset: readOffset(r)}
 	}
 	if absent != 0 && AbsentFields(v) != absent {
 		r.Failf("%.80q lacks fields that it needs: bits %#x", key, absent)
@@ -80,7 +80,7 @@ const (
 	groupPolicy    = 32 // a retry policy follows; else it is the default
 )
 
-func flag(set bool, bit byte) byte {
+func bitIf(set bool, bit byte) byte {
 	if set {
 		return bit
 	}
@@ -88,7 +88,7 @@ func flag(set bool, bit byte) byte {
 }
 
 func (t *TopicConfig) appendPacked(b []byte) []byte {
-	b = append(b, flag(t.Order, topicOrder)|flag(t.FilterType == MultiTag, topicMultiTag))
+	b = append(b, bitIf(t.Order, topicOrder)|bitIf(t.FilterType == MultiTag, topicMultiTag))
 	b = binary.AppendVarint(b, int64(t.ReadQueues))
 	b = binary.AppendVarint(b, int64(t.WriteQueues))
 	b = binary.AppendVarint(b, int64(t.Perm))
@@ -100,10 +100,10 @@ func (t *TopicConfig) appendPacked(b []byte) []byte {
 func (u *Unpacker) readTopic(r *packed.Reader, key string, absent uint32, shared bool) *TopicConfig {
 	var t *TopicConfig
 	if shared {
-		if len(u.topics) == 0 {
-			u.topics = make([]TopicConfig, topicBlock)
+		if len(u.preallocatedTopics) == 0 {
+			u.preallocatedTopics = make([]TopicConfig, topicBlock)
 		}
-		t, u.topics = &u.topics[0], u.topics[1:]
+		t, u.preallocatedTopics = &u.preallocatedTopics[0], u.preallocatedTopics[1:]
 	} else {
 		t = new(TopicConfig)
 	}
@@ -124,8 +124,8 @@ func (u *Unpacker) readTopic(r *packed.Reader, key string, absent uint32, shared
 }
 
 func (g *GroupConfig) appendPacked(b []byte) []byte {
-	b = append(b, flag(g.ConsumeEnable, groupConsume)|flag(g.ConsumeFromMinEnable, groupFromMin)|flag(g.ConsumeBroadcastEnable, groupBroadcast)|
-		flag(g.ConsumeMessageOrderly, groupOrderly)|flag(g.NotifyConsumerIDsChanged, groupNotify)|flag(g.RetryPolicy != DefaultRetryPolicy, groupPolicy))
+	b = append(b, bitIf(g.ConsumeEnable, groupConsume)|bitIf(g.ConsumeFromMinEnable, groupFromMin)|bitIf(g.ConsumeBroadcastEnable, groupBroadcast)|
+		bitIf(g.ConsumeMessageOrderly, groupOrderly)|bitIf(g.NotifyConsumerIDsChanged, groupNotify)|bitIf(g.RetryPolicy != DefaultRetryPolicy, groupPolicy))
 	b = binary.AppendVarint(b, int64(g.RetryQueues))
 	b = binary.AppendVarint(b, int64(g.RetryMax))
 	b = binary.AppendVarint(b, g.BrokerID)
@@ -262,4 +262,4 @@ func readOffset(r *packed.Reader) int64 {
 	return n
 }
 
-func (d *Delay) appendPacked(b []byte) []byte { return d.queue().appendPacked(b) }
+func (d *DelayOffset) appendPacked(b []byte) []byte { return d.asQueueOffset().appendPacked(b) }

@@ -52,7 +52,7 @@ func packedExamples(t testing.TB) (keys []string, values []Value) {
 	add("T@G", NewOffsets())
 	add("T@G", NewOffsets(QueueOffset{Queue: 3, Offset: math.MaxInt64},
 		QueueOffset{Queue: math.MaxInt32, ResetEpoch: MaxResetEpoch, Offset: NoOffset}))
-	add("3", &Delay{Offset: 7, ResetEpoch: 1})
+	add("3", &DelayOffset{Offset: 7, ResetEpoch: 1})
 	return keys, values
 }
 

@@ -140,7 +140,7 @@ func (t *TopicConfig) validateFields(minQueues, maxQueues int32, noPerm Perm) er
 		return ErrField.WithField("filter_type").WithMsg("filter type %.40q", t.FilterType).
 			WithRemedy("use %s or %s", SingleTag, MultiTag)
 	}
-	if err := cmp.Or(validateAttributes(t.Attributes), validateUnknown(t.Unknown, topicProperties)); err != nil {
+	if err := cmp.Or(validateAttributes(t.Attributes), validateUnknownFields(t.Unknown, topicProperties)); err != nil {
 		return err
 	}
 	if t.SysFlag < 0 || t.SysFlag > 3 {

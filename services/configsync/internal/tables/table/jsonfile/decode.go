@@ -38,8 +38,8 @@ func Decode(kind entry.Kind, data []byte) (*table.Table, error) { return decode(
 
 // decode is Decode, and adds the offsets of LMQ groups to lmq unless that is nil.
 func decode(kind entry.Kind, data []byte, lmq *table.Builder) (*table.Table, error) {
-	d := decoder{kind: kind, reader: fastjson.NewReader(data), build: table.NewBuilder(kind), form: table.FormNoVersion}
-	d.lmq = lmq
+	d := decoder{kind: kind, reader: fastjson.NewReader(data), builder: table.NewBuilder(kind), versionForm: table.FormNoVersion}
+	d.lmqOffsets = lmq
 	// The version may stand after the entries, and each entry has its counter.
 	if err := d.findVersion(data); err != nil {
 		return nil, err
@@ -55,13 +55,13 @@ func decode(kind entry.Kind, data []byte, lmq *table.Builder) (*table.Table, err
 				return d.reader.Syntax("two tables")
 			}
 			seen = true
-			return d.entries()
+			return d.readEntries()
 		case name == lmqOffsetsField && lmq != nil:
 			return d.readLMQOffsets()
 		case name == rocketmq.FieldOffsetsCopy && lmq != nil:
 			return d.reader.Skip()
 		default:
-			return d.unknownField(name)
+			return d.readUnknownField(name)
 		}
 	})
 	if err == nil {
@@ -73,21 +73,21 @@ func decode(kind entry.Kind, data []byte, lmq *table.Builder) (*table.Table, err
 	if err != nil {
 		return nil, err
 	}
-	return d.build.Table(d.version, d.form, d.unknown), nil
+	return d.builder.Table(d.version, d.versionForm, d.unknownFields), nil
 }
 
 type decoder struct {
-	kind         entry.Kind
-	reader       *fastjson.Reader
-	build        *table.Builder
-	lmq          *table.Builder
-	version      entry.Version
-	form         table.VersionForm
-	unknown      []entry.Field
-	unknownBytes int // the size of the unknown fields, in bytes
+	kind          entry.Kind
+	reader        *fastjson.Reader
+	builder       *table.Builder
+	lmqOffsets    *table.Builder
+	version       entry.Version
+	versionForm   table.VersionForm
+	unknownFields []entry.Field
+	unknownBytes  int // the size of the unknown fields, in bytes
 }
 
-func (d *decoder) unknownField(name string) error {
+func (d *decoder) readUnknownField(name string) error {
 	raw, err := d.reader.Raw()
 	if err != nil || d.kind == entry.Topics && isWireOnlyField(name) ||
 		name == pullOffsetsField && len(raw) > table.MaxEntryBytes/2 {
@@ -99,7 +99,7 @@ func (d *decoder) unknownField(name string) error {
 	if d.unknownBytes > table.MaxEntryBytes {
 		return d.reader.Shape("more than %d bytes of fields that are not known", table.MaxEntryBytes)
 	}
-	d.unknown = entry.SetField(d.unknown, entry.Field{Name: name, Raw: raw})
+	d.unknownFields = entry.SetField(d.unknownFields, entry.Field{Name: name, Raw: raw})
 	return nil
 }
 
@@ -116,7 +116,7 @@ func (d *decoder) findVersion(data []byte) error {
 		if r.Null() {
 			return nil
 		}
-		d.form = table.FormNoState
+		d.versionForm = table.FormNoState
 		err := r.Object(func(key []byte) error {
 			into := map[string]*int64{
 				"counter": &d.version.Counter, "timestamp": &d.version.Timestamp, "timestatmp": &d.version.Timestamp,
@@ -126,7 +126,7 @@ func (d *decoder) findVersion(data []byte) error {
 				return r.Skip()
 			}
 			if string(key) == "stateVersion" {
-				d.form = table.FormFull
+				d.versionForm = table.FormFull
 			}
 			n, err := r.Int(0, math.MaxInt64)
 			*into = n
@@ -143,20 +143,20 @@ func (d *decoder) findVersion(data []byte) error {
 	return err
 }
 
-func (d *decoder) entries() error {
+func (d *decoder) readEntries() error {
 	r := d.reader
 	return r.Object(func(key []byte) error {
 		e := table.Entry{Key: string(key), Revision: d.version.Counter}
 		var err error
-		e.Value, err = d.value(e.Key)
+		e.Value, err = d.readValue(e.Key)
 		if err != nil {
-			return withKey(e.Key, err)
+			return addKeyToError(e.Key, err)
 		}
-		return withKey(e.Key, d.build.Add(e))
+		return addKeyToError(e.Key, d.builder.Add(e))
 	})
 }
 
-func (d *decoder) value(key string) (entry.Value, error) {
+func (d *decoder) readValue(key string) (entry.Value, error) {
 	switch d.kind {
 	case entry.Topics:
 		return entry.ReadTopic(d.reader, key)
@@ -166,6 +166,6 @@ func (d *decoder) value(key string) (entry.Value, error) {
 		return entry.ReadOffsets(d.reader)
 	default:
 		offset, err := d.reader.Int(entry.NoOffset, math.MaxInt64)
-		return &entry.Delay{Offset: offset}, err
+		return &entry.DelayOffset{Offset: offset}, err
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// withKey says under which key an error was found.
-func withKey(key string, err error) error {
+// addKeyToError says under which key an error was found.
+func addKeyToError(key string, err error) error {
 	if e := errdefs.As(err); e != nil {
 		return e.With("key", key[:min(len(key), 200)])
 	}
@@ -18,12 +18,12 @@ func withKey(key string, err error) error {
 }
 
 // AppendFile appends the table as RocketMQ's file has it.
-func AppendFile(b []byte, t *table.Table) []byte { return appendTable(b, t, true, t.Form()) }
+func AppendFile(b []byte, t *table.Table) []byte { return appendTable(b, t, true, t.VersionForm()) }
 
 // AppendWire appends the table as RocketMQ's remoting answers have it. The version is always there: a slave of version
 // 5 wants one.
 func AppendWire(b []byte, t *table.Table) []byte {
-	return appendTable(b, t, false, min(t.Form(), table.FormNoState))
+	return appendTable(b, t, false, min(t.VersionForm(), table.FormNoState))
 }
 
 func appendTable(b []byte, t *table.Table, pretty bool, form table.VersionForm) []byte {
@@ -99,7 +99,7 @@ func writeDelays(w *fastjson.Writer, t *table.Table) {
 	}
 	slices.Sort(levels)
 	for _, level := range levels {
-		d, _ := t.Delay(level)
+		d, _ := t.DelayOffset(level)
 		if (entry.QueueOffset{ResetEpoch: d.ResetEpoch, Offset: d.Offset}).AppearsInJSON() {
 			w.IntKey(int64(level))
 			w.Int(d.Offset)

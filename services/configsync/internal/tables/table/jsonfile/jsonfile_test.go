@@ -23,7 +23,7 @@ func golden(t testing.TB, f func(name string, kind entry.Kind, text []byte)) {
 	t.Helper()
 	n := 0
 	for _, kind := range entry.Kinds() {
-		names, err := filepath.Glob(filepath.Join("testdata", "*", kind.File()))
+		names, err := filepath.Glob(filepath.Join("testdata", "*", kind.FileName()))
 		testkit.Must(t, err)
 		for _, name := range names {
 			text, err := os.ReadFile(name)
@@ -63,13 +63,13 @@ func TestGoldenFilesComeBack(t *testing.T) {
 		}
 		saved := AppendFile(nil, loaded)
 		if !strings.Contains(string(text), "\n") { // what a slave got from its master and wrote as it came
-			saved = appendTable(nil, loaded, false, loaded.Form())
+			saved = appendTable(nil, loaded, false, loaded.VersionForm())
 		}
 		if a, b := lines(text), lines(saved); !slices.Equal(a, b) {
 			t.Errorf("%s: %q became %q", name, a, b)
 		}
 		again, err := Decode(kind, saved)
-		if err != nil || again.Sum() != loaded.Sum() || again.Version() != loaded.Version() || again.Form() != loaded.Form() {
+		if err != nil || again.Sum() != loaded.Sum() || again.Version() != loaded.Version() || again.VersionForm() != loaded.VersionForm() {
 			t.Errorf("%s: read again: %v", name, err)
 		}
 		wire, err := Decode(kind, AppendWire(nil, loaded))
@@ -107,7 +107,7 @@ func TestFormatExample(t *testing.T) {
 
 func TestWhatIsThere(t *testing.T) {
 	read := func(store string, kind entry.Kind) *table.Table {
-		text, err := os.ReadFile(filepath.Join("testdata", store, kind.File()))
+		text, err := os.ReadFile(filepath.Join("testdata", store, kind.FileName()))
 		testkit.Must(t, err)
 		loaded, err := Decode(kind, text)
 		testkit.Must(t, err)
@@ -120,7 +120,7 @@ func TestWhatIsThere(t *testing.T) {
 		if q, ok := read(store, entry.ConsumerOffsets).Offset("TopicA", "group-one", 3); !ok || q.Offset != 45 {
 			t.Errorf("%s: %+v", store, q)
 		}
-		if d, ok := read(store, entry.DelayOffsets).Delay(3); !ok || d.Offset != 140 {
+		if d, ok := read(store, entry.DelayOffsets).DelayOffset(3); !ok || d.Offset != 140 {
 			t.Errorf("%s: %+v", store, d)
 		}
 		if g := read(store, entry.Groups).Group("CID_ONSAPI_PULL"); g == nil || g.RetryMax != 16 || !g.ConsumeEnable {
@@ -130,7 +130,7 @@ func TestWhatIsThere(t *testing.T) {
 	if v := read("rocketmq-5.3.3-master", entry.Topics).Version(); v != (entry.Version{Timestamp: 1795959907373, Counter: 9}) {
 		t.Errorf("%v", v)
 	}
-	if got := read("rocketmq-4.9.7-master", entry.ConsumerOffsets); got.Form() != table.FormNoVersion || !got.Version().IsZero() {
+	if got := read("rocketmq-4.9.7-master", entry.ConsumerOffsets); got.VersionForm() != table.FormNoVersion || !got.Version().IsZero() {
 		t.Errorf("%v", got.Version())
 	}
 }
@@ -285,7 +285,7 @@ func TestGoldenFilesGoThroughChunks(t *testing.T) {
 		loaded, err := Decode(kind, text)
 		testkit.Must(t, err)
 		a := chunk.NewAssembly(kind)
-		for c := range chunk.Split(loaded.Full()) {
+		for c := range chunk.Split(loaded.FullDelta()) {
 			testkit.Must(t, a.Add(c))
 		}
 		d, err := a.Delta()

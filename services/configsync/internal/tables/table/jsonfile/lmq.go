@@ -37,9 +37,9 @@ func (d *decoder) readLMQOffsets() error {
 		offset, err := d.reader.Int(math.MinInt64, math.MaxInt64)
 		if err == nil && offset >= 0 {
 			e.Value = entry.NewOffsets(entry.QueueOffset{Offset: offset})
-			err = d.lmq.Add(e)
+			err = d.lmqOffsets.Add(e)
 		}
-		return withKey(e.Key, err)
+		return addKeyToError(e.Key, err)
 	})
 }
 

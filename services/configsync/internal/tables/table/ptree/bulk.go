@@ -4,39 +4,39 @@ package ptree
 // behind. The zero value is empty.
 type BulkLoader[V any] struct {
 	leaves      []child[V]
-	leaf        []Item[V] // the leaf that is being filled
+	currentLeaf []Item[V] // the leaf that is being filled
 	maxRevision int64     // the highest revision in that leaf
 	lastKey     string
 }
 
 // Len returns the number of items.
-func (f *BulkLoader[V]) Len() int { return len(f.leaves)*maxWidth + len(f.leaf) }
+func (f *BulkLoader[V]) Len() int { return len(f.leaves)*maxWidth + len(f.currentLeaf) }
 
 // Put appends an item. It returns false, and does nothing, unless the key is above all earlier keys.
 func (f *BulkLoader[V]) Put(item Item[V]) bool {
 	if item.Key <= f.lastKey && f.Len() > 0 {
 		return false
 	}
-	if f.leaf == nil {
-		f.leaf, f.maxRevision = make([]Item[V], 0, maxWidth), item.Revision
+	if f.currentLeaf == nil {
+		f.currentLeaf, f.maxRevision = make([]Item[V], 0, maxWidth), item.Revision
 	}
-	f.leaf = append(f.leaf, item)
+	f.currentLeaf = append(f.currentLeaf, item)
 	f.maxRevision, f.lastKey = max(f.maxRevision, item.Revision), item.Key
-	if len(f.leaf) == maxWidth {
-		f.leaves, f.leaf = append(f.leaves, f.finishLeaf()), nil
+	if len(f.currentLeaf) == maxWidth {
+		f.leaves, f.currentLeaf = append(f.leaves, f.finishLeaf()), nil
 	}
 	return true
 }
 
 func (f *BulkLoader[V]) finishLeaf() child[V] {
-	return child[V]{node: &node[V]{items: f.leaf}, firstKey: f.leaf[0].Key, maxRevision: f.maxRevision}
+	return child[V]{node: &node[V]{items: f.currentLeaf}, firstKey: f.currentLeaf[0].Key, maxRevision: f.maxRevision}
 }
 
 // Tree returns the tree of the items. Put must not be called afterwards.
 func (f *BulkLoader[V]) Tree() Tree[V] {
 	t := Tree[V]{len: f.Len()}
 	level := f.leaves
-	if f.leaf != nil {
+	if f.currentLeaf != nil {
 		level = append(level, f.finishLeaf())
 	}
 	for len(level) > 1 {

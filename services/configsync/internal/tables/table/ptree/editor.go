@@ -5,15 +5,15 @@ import "slices"
 // Editor makes a tree out of another one. It is for one goroutine.
 type Editor[V any] struct {
 	tree  Tree[V]
-	owner *owner
+	owner *editorToken
 }
 
 // Edit returns an Editor that starts from t.
-func (t Tree[V]) Edit() *Editor[V] { return &Editor[V]{tree: t, owner: &owner{}} }
+func (t Tree[V]) Edit() *Editor[V] { return &Editor[V]{tree: t, owner: &editorToken{}} }
 
 // Tree returns what the edit has made so far. Later changes do not touch it.
 func (e *Editor[V]) Tree() Tree[V] {
-	e.owner = &owner{}
+	e.owner = &editorToken{}
 	return e.tree
 }
 
@@ -36,8 +36,8 @@ func (e *Editor[V]) Put(item Item[V]) {
 	e.tree.root = root
 }
 
-// mutable returns n, or a copy of it that the edit may change.
-func (e *Editor[V]) mutable(n *node[V]) *node[V] {
+// copyOnWrite returns n, or a copy of it that the edit may change.
+func (e *Editor[V]) copyOnWrite(n *node[V]) *node[V] {
 	if n.owner == e.owner {
 		return n
 	}
@@ -50,7 +50,7 @@ func (e *Editor[V]) mutable(n *node[V]) *node[V] {
 
 // put returns the node with the item, and a second one where it had to be split.
 func (e *Editor[V]) put(n *node[V], item Item[V]) (*node[V], *node[V]) {
-	n = e.mutable(n)
+	n = e.copyOnWrite(n)
 	if n.children == nil {
 		i, found := n.find(item.Key)
 		if found {
@@ -62,7 +62,7 @@ func (e *Editor[V]) put(n *node[V], item Item[V]) (*node[V], *node[V]) {
 		if len(n.items) <= maxWidth {
 			return n, nil
 		}
-		at := splitAt(len(n.items), i)
+		at := splitIndex(len(n.items), i)
 		right := &node[V]{owner: e.owner, items: slices.Clone(n.items[at:])}
 		n.items = slices.Clone(n.items[:at])
 		return n, right
@@ -77,14 +77,14 @@ func (e *Editor[V]) put(n *node[V], item Item[V]) (*node[V], *node[V]) {
 	if len(n.children) <= maxWidth {
 		return n, nil
 	}
-	at := splitAt(len(n.children), i+1)
+	at := splitIndex(len(n.children), i+1)
 	right := &node[V]{owner: e.owner, children: slices.Clone(n.children[at:])}
 	n.children = slices.Clone(n.children[:at])
 	return n, right
 }
 
-// splitAt halves a node, except where the new one came last: keys that come in their order leave full nodes behind.
-func splitAt(n, inserted int) int {
+// splitIndex halves a node, except where the new one came last: keys that come in their order leave full nodes behind.
+func splitIndex(n, inserted int) int {
 	if inserted == n-1 {
 		return n - 1
 	}
@@ -108,7 +108,7 @@ func (e *Editor[V]) Delete(key string) bool {
 // remove returns the node without key, which is in it; nil when nothing is left. Neighbours that fit together are
 // joined.
 func (e *Editor[V]) remove(n *node[V], key string) *node[V] {
-	n = e.mutable(n)
+	n = e.copyOnWrite(n)
 	if n.children == nil {
 		i, _ := n.find(key)
 		n.items = slices.Delete(n.items, i, i+1)
@@ -132,7 +132,7 @@ func (e *Editor[V]) remove(n *node[V], key string) *node[V] {
 	} else if i+1 == len(n.children) || !canMerge(below, n.children[i+1].node) {
 		return n
 	}
-	left := e.mutable(n.children[i].node)
+	left := e.copyOnWrite(n.children[i].node)
 	left.items = append(left.items, n.children[i+1].items...)
 	left.children = append(left.children, n.children[i+1].children...)
 	n.children[i] = left.asChild()

@@ -25,7 +25,7 @@ type Tree[V any] struct {
 
 // node is a leaf with items or an inner node with children.
 type node[V any] struct {
-	owner    *owner // the Editor that may change it; nil once that is done
+	owner    *editorToken // the Editor that may change it; nil once that is done
 	items    []Item[V]
 	children []child[V]
 }
@@ -37,7 +37,7 @@ type child[V any] struct {
 	maxRevision int64 // the highest revision in the subtree
 }
 
-type owner struct{ _ byte }
+type editorToken struct{ _ byte }
 
 // Len returns the number of items.
 func (t Tree[V]) Len() int { return t.len }
