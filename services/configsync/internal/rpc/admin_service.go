@@ -44,7 +44,7 @@ type GroupProgress interface {
 	OffsetsForRestore(ctx context.Context) *table.Table
 }
 
-// progressFile is the name under which an export has the Progress.
+// progressFile is the name under which an export has the GroupProgress.
 const progressFile = "progress"
 
 // Admin implements ConfigAdminService.

@@ -198,7 +198,7 @@ func (s *entryService[C, M]) update(
 	return e, err
 }
 
-// readModifyWrite reads an entry, changes it, and puts it back if it is still the one that was read. Otherwise it begins anew.
+// readModifyWrite reads an entry, changes it, and puts it back if it has not changed meanwhile. Otherwise it retries.
 func (s *entryService[C, M]) readModifyWrite(
 	ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Condition,
 ) (table.Entry, error) {

@@ -100,7 +100,7 @@ var (
 			WithRemedy("find the new master")
 )
 
-// checkCaller checks the caller. over is closed when the node stops leading. It is nil for a caller that accepts any role.
+// checkCaller admits a caller. over is closed when the node stops leading. It is nil for a caller that takes any role.
 func (s *Sync) checkCaller(c *configsyncv1.Caller) (epoch int64, over <-chan struct{}, err error) {
 	if c.GetCluster() != s.self.Cluster || c.GetBrokerName() != s.self.BrokerName {
 		return 0, nil, errWrongGroup.With("cluster", s.self.Cluster).With("broker_name", s.self.BrokerName)

@@ -212,7 +212,7 @@ func HasLiteEntries(snapshot func(entry.Kind) *table.Table) bool {
 	return false
 }
 
-// checkLiteGate asks CheckLiteAllowed if a change makes an entry a lite one. An entry that is one already stays changeable.
+// checkLiteGate asks the gate if a change makes an entry a lite one. An entry that is one already stays changeable.
 func (s *entryService[C, M]) checkLiteGate(ctx context.Context, old table.Entry, next C) error {
 	if s.CheckLiteAllowed == nil || !isLite(next) || isLite(old.Value) {
 		return nil
@@ -223,7 +223,7 @@ func (s *entryService[C, M]) checkLiteGate(ctx context.Context, old table.Entry,
 	return s.CheckLiteAllowed(ctx)
 }
 
-// checkLiteGate asks CheckLiteAllowed if an import makes an entry a lite one. An import that repairs a table is not held up.
+// checkLiteGate asks the gate if an import makes an entry a lite one. An import that repairs a table is not held up.
 func (s *Admin) checkLiteGate(ctx context.Context, imported []*table.Table) error {
 	if s.CheckLiteAllowed == nil || s.needsRepair() {
 		return nil

@@ -13,7 +13,7 @@ import (
 type LiteTopic struct {
 	Bounds
 
-	// CreatedAt and Last are when its first and its last message were stored, ms since 1970; 0: unknown.
+	// CreatedAt and LastStoredAt are when its first and its last message were stored, ms since 1970; 0: unknown.
 	CreatedAt, LastStoredAt int64
 }
 
@@ -47,8 +47,8 @@ func (q *Queues) LiteTopics(ctx context.Context, parent, name string) (map[strin
 	}
 }
 
-// IdleLiteQueues returns a page of the queues of a topic's lite topics whose last message was stored before a time, in ms
-// since 1970, or of all for 0. It also returns the token of the next page, which is empty after the last one.
+// IdleLiteQueues returns a page of the queues of a topic's lite topics whose last message was stored before a time, in
+// ms since 1970, or of all for 0. It also returns the token of the next page, which is empty after the last one.
 func (q *Queues) IdleLiteQueues(
 	ctx context.Context, parent string, before int64, size int32, token string,
 ) (idle []*storagev1.Queue, next string, _ error) {

@@ -83,10 +83,10 @@ type Queues struct {
 	cachedEnds      Ends
 	fetchedAt       map[string]time.Time // when the ends of each topic came
 	pendingLookups  map[string]*endsLookup
-	cachedEndsBelow map[endsBelowKey]Ends // the last answer of Below, if it is long
+	cachedEndsBelow map[endsBelowKey]Ends // the last answer of EndsBelow, if it is long
 }
 
-// endsBelowKey has the offset of the log that Below was asked for, and the one up to which its answer is complete.
+// endsBelowKey has the offset of the log that EndsBelow was asked for, and the one up to which its answer is complete.
 type endsBelowKey struct{ logOffset, completeUpTo int64 }
 
 // endsLookup is one call for the ends of a topic's queues, which concurrent callers share.
@@ -227,9 +227,9 @@ func (q *Queues) list(ctx context.Context, req *storagev1.ListQueuesRequest) (En
 	}
 }
 
-// EndsBelow returns the ends that all queues have below an offset of the log. They are final when all messages below it are
-// readable and in their queues, or in the catalogue of the archive; until then they may be too low. The caller must not
-// change them.
+// EndsBelow returns the ends that all queues have below an offset of the log. They are final when all messages below it
+// are readable and in their queues, or in the catalogue of the archive; until then they may be too low. The caller must
+// not change them.
 func (q *Queues) EndsBelow(ctx context.Context, offset int64) (ends Ends, final bool, err error) {
 	if offset <= 0 { // to List, 0 means the complete log
 		return Ends{}, true, nil

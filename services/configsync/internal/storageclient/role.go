@@ -46,8 +46,8 @@ type Role struct {
 	Err     error // why it is no master; nil for an ordinary slave
 	// UpstreamAddr is the address of the storage that a slave has a link to.
 	UpstreamAddr string
-	// LogHistory is the epoch history of the storage's log in any role, and Readable how far readers see that log, in
-	// bytes.
+	// LogHistory is the epoch history of the storage's log in any role, and ReadableOffset how far readers see that
+	// log, in bytes.
 	LogHistory     epochs.History
 	ReadableOffset int64
 	FirstOffset    int64  // where the local log begins, bytes
@@ -57,8 +57,8 @@ type Role struct {
 	HasFailover bool // The storage has automatic failover (ha.failover).
 	// FailoverTimeout is ha.failoverTimeout, or 0 without ha.failover.
 	FailoverTimeout time.Duration
-	// CommitsTableVersions says that the storage has automatic failover, and commits the tables' versions on request. It
-	// keeps its value while the storage is lost, so that a change under way is not taken for one that needs no
+	// CommitsTableVersions says that the storage has automatic failover, and commits the tables' versions on request.
+	// It keeps its value while the storage is lost, so that a change under way is not taken for one that needs no
 	// confirmation.
 	CommitsTableVersions bool
 	// RequiredAcks is how many slaves a send to a master waits for now. Without a storage it is taken to be one.

@@ -46,10 +46,10 @@ type Log struct {
 	FirstOffset, ReadableOffset int64 // offsets of the log, in bytes
 	RequiredAcks, InSyncSlaves  int32 // numbers of slaves
 	Async                       bool  // Puts do not wait for the required slaves.
-	// HasWitness says that the broker group is a pair with a witness. Alone says that puts do not wait for the slave.
+	// HasWitness says that the broker group is a pair with a witness. With ConfirmsAlone, puts wait for no slave.
 	HasWitness, ConfirmsAlone bool
-	// WrittenOffset is the log's end, and Confirmed is the highest offset at a slave that may become master. A witness lets no
-	// node become master that lacks a readable message, so there Confirmed is at least Readable.
+	// WrittenOffset is the log's end, and ConfirmedOffset is the highest offset at a slave that may become master. A witness lets no
+	// node become master that lacks a readable message, so there it is at least ReadableOffset.
 	WrittenOffset, ConfirmedOffset int64
 	// DispatchedOffset is how far the log is in the consume queues. A later backup or restore point reaches that far.
 	DispatchedOffset int64

@@ -54,8 +54,8 @@ var ErrConflict = errdefs.New(errdefs.FailedPrecondition, "EPOCH_CONFLICT",
 	WithRemedy("promote the node whose log is to be kept, after demoting it if it accepts writes, " +
 		"or start this one on an empty folder")
 
-// SaveUnlessConflict is Save for the history of another node. It fails with ErrConflict, and saves nothing, where that would
-// make the local offsets pass for offsets of that node's log.
+// SaveUnlessConflict is Save for the history of another node. It fails with ErrConflict, and saves nothing, where that
+// would make the local offsets pass for offsets of that node's log.
 func (f *Histories) SaveUnlessConflict(l epochs.History) error {
 	if epoch := l.Last().Epoch; l.Conflicts(epoch, f.All()) && f.hasOffsetsOfEpoch(epoch) {
 		return ErrConflict.With("epoch", epoch)

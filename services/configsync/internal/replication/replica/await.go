@@ -159,8 +159,8 @@ func UnconfirmedPeers(err error) []string {
 	return nil
 }
 
-// SaveAndAwait calls save, which makes an operator's change, and then Await. It also waits if save finds the change done
-// already, and returns that error of save only once the table is confirmed. A nil Replica only calls save.
+// SaveAndAwait calls save, which makes an operator's change, and then Await. It also waits if save finds the change
+// done already, and returns that error of save only once the table is confirmed. A nil Replica only calls save.
 //
 // ErrNotConfirmed gets two further metadata, by which a client completes the change at the next leader. "made" says
 // whether this call has made the change, and "leads" says whether this node still leads.

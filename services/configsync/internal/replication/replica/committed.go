@@ -8,9 +8,9 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// awaitCommitted waits for the peers' copies, and then for the storages to commit the versions. The storage has the last
-// word on whether it is alone, and what this node knows of that may be a moment old. So both steps are repeated after a
-// refusal.
+// awaitCommitted waits for the peers' copies, and then for the storages to commit the versions. The storage has the
+// last word on whether it is alone, and what this node knows of that may be a moment old. So both steps are repeated
+// after a refusal.
 func (r *Replica) awaitCommitted(ctx context.Context, t awaitTarget) error {
 	for {
 		copies, err := r.awaitQuorum(ctx, t)

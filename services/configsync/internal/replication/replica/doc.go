@@ -39,9 +39,9 @@
 //
 // # A new leader
 //
-// A Poll tracks which peers have answered a new leader. Gather asks them once, Liveness says how long to insist on an
-// answer, and Poll.RetrySilent goes on asking the silent peers afterwards.
+// A Poll tracks which peers have answered a new leader. AskSilentPeers asks them once, Liveness says how long to insist
+// on an answer, and Poll.RetrySilent goes on asking the silent peers afterwards.
 //
 // What this package does not do: it moves and merges no data. Followers fetch from their leader. The packages syncer,
-// accounts and coordinator supply a Source of versions, and role, accounts and coordinator merge what a poll brings.
+// accounts and coordinator supply a VersionSource, and role, accounts and coordinator merge what a poll brings.
 package replica

@@ -33,7 +33,7 @@ type Source interface {
 type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
 	CheckComplete(k entry.Kind) error
-	// HasForeignEpoch reports whether the state of a table's version came with its file, and may be no epoch of this group.
+	// HasForeignEpoch reports whether a table's state version came with its file, and may be no epoch of this group.
 	HasForeignEpoch(k entry.Kind) bool
 	// LowerEpoch gives an inherited table a lower state version.
 	LowerEpoch(ctx context.Context, k entry.Kind, state int64) error
@@ -367,8 +367,8 @@ func (m *Manager) MinEpoch() int64 {
 	return max(m.roleSource.Role().Epoch, m.promisedEpoch)
 }
 
-// CheckReadable returns nil when the node's tables may be shown: it leads, or is a slave. A node that is about to lead waits
-// for its peers. A slave refuses a read that is meant for the master.
+// CheckReadable returns nil when the node's tables may be shown: it leads, or is a slave. A node that is about to lead
+// waits for its peers. A slave refuses a read that is meant for the master.
 func (m *Manager) CheckReadable(ctx context.Context) error {
 	forMaster := grpcx.IsForMaster(ctx)
 	m.mu.Lock()

@@ -115,9 +115,9 @@ func (m *Manager) mergePeerTables(
 	return pulled, nil
 }
 
-// isPeerOfReplacedSite reports whether a peer is one of the nodes that this node has replaced as a standby which they do not
-// list. The storage ignores the epochs of such nodes, so their tables must not count either. A standby that release 5
-// has promoted has no generation of its own, and the old nodes may have overtaken its epoch.
+// isPeerOfReplacedSite reports whether a peer is one of the nodes that this node has replaced as a standby which they
+// do not list. The storage ignores the epochs of such nodes, so their tables must not count either. A standby that
+// release 5 has promoted has no generation of its own, and the old nodes may have overtaken its epoch.
 func isPeerOfReplacedSite(a syncer.PeerStatus, r storageclient.Role) bool {
 	omitsThisNode := !a.ListsUsAsPeer && len(a.Histories) > 0 && len(r.History) > 0
 	return omitsThisNode && !r.HasFailover && (epochs.GenerationOf(a.Epoch) < epochs.GenerationOf(r.Epoch) || a.Epoch > r.Epoch)

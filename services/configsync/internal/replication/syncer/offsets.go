@@ -15,9 +15,9 @@ import (
 // These bound the pause between two questions whether the storage has caught up with a transfer.
 const firstLogPause, longestLogPause = 2 * time.Millisecond, 100 * time.Millisecond
 
-// awaitStorageCatchUp waits until the storage has the log that a transfer of offsets relies on. Otherwise a forced promotion could
-// leave a group past a failed message whose retry or dead letter is lost. Later transfers wait in the stream, each with
-// its own end, so the offsets keep pace with a log that is steadily late.
+// awaitStorageCatchUp waits until the storage has the log that a transfer of offsets relies on. Otherwise a forced
+// promotion could leave a group past a failed message whose retry or dead letter is lost. Later transfers wait in the
+// stream, each with its own end, so the offsets keep pace with a log that is steadily late.
 //
 // ownEpoch is the epoch of the local offsets. If that is of an earlier generation, they are replaced at once, because
 // the storage may be giving up the log in which they count. A node without any offsets does not wait either: after a

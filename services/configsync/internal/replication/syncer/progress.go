@@ -29,7 +29,7 @@ type Progress struct {
 	InSync                   bool
 	LastSuccess, LastFailure time.Time
 	LastError                error // nil if nothing has failed since the last success
-	// RefusedByReason counts the refused answers by reason, and Rounds counts all answers by result.
+	// RefusedByReason counts the refused answers by reason, and RoundsByResult counts all answers by result.
 	RefusedByReason, RoundsByResult map[string]int64
 }
 
@@ -49,7 +49,7 @@ func (t *ProgressTracker) RecordSuccess(result string) bool {
 	return failed
 }
 
-// RecordFailure records an answer that was refused or did not come, and reports whether the failure or its reason is new.
+// RecordFailure records a refused or missing answer, and reports whether the failure or its reason is new.
 func (t *ProgressTracker) RecordFailure(err error) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

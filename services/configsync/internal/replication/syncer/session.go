@@ -31,7 +31,7 @@ type session struct {
 	isMastersPeer bool
 	// waitsForStorage says that a transfer of consumer offsets is waiting for the storage.
 	waitsForStorage atomic.Bool
-	// offsetsWaitForLog says that such transfers may have to wait. Only the watch brings their changes then, in their order.
+	// offsetsWaitForLog says that such transfers may have to wait. Only the watch brings their changes then, in order.
 	offsetsWaitForLog atomic.Bool
 }
 

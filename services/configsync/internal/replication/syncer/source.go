@@ -8,7 +8,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// VersionSource supplies the versions of a table to package replica. Every node shows only the tables that it has saved.
+// VersionSource supplies a table's versions to package replica. Every node shows only the tables that it has saved.
 func (s *Syncer) VersionSource(k entry.Kind) replica.VersionSource {
 	return replica.VersionSource{
 		LocalVersion: func() replica.Version { return replicaVersion(TableVersionToProto(s.tables.Snapshot(k))) },

@@ -248,8 +248,8 @@ func (s *Syncer) SyncNow(ctx context.Context) error {
 type PeerStatus struct {
 	Leading bool
 	Epoch   int64
-	// DifferingVersions has the peer's versions of the tables that differ from the local ones. Broken lists the peer's broken
-	// tables.
+	// DifferingVersions has the peer's versions of the tables that differ from the local ones. BrokenTables lists the
+	// peer's broken tables.
 	DifferingVersions map[entry.Kind]entry.Version
 	BrokenTables      []entry.Kind
 	// Histories has the histories of the epochs that the peer's offsets belong to, as far as it knows them.
@@ -257,8 +257,8 @@ type PeerStatus struct {
 	ListsUsAsPeer bool // The peer has this node among its peers.
 }
 
-// AskStatus compares tables with a peer, whatever its role. takingOver says that this node is about to lead, so a peer in a
-// lower epoch stops taking changes.
+// AskStatus compares tables with a peer, whatever its role. takingOver says that this node is about to lead, so a peer
+// in a lower epoch stops taking changes.
 func (s *Syncer) AskStatus(ctx context.Context, addr string, takingOver bool) (PeerStatus, error) {
 	client, err := s.dial(addr)
 	if err != nil {

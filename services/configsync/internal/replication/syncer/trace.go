@@ -123,8 +123,8 @@ func (t *transferSpans) record(ctx context.Context, m *transferStats, err error)
 	}
 }
 
-// expectsMoreFullCopies reports whether more tables may join a full synchronization: the complete tables with which a session
-// begins share one trace. t.mu is held.
+// expectsMoreFullCopies reports whether more tables may join a full synchronization: the complete tables with which a
+// session begins share one trace. t.mu is held.
 func (t *transferSpans) expectsMoreFullCopies() bool {
 	for _, k := range entry.Kinds() {
 		if !t.byTable[k].hadTransfer {

@@ -122,8 +122,8 @@ func (s *Service) checkAllowed(ctx context.Context, o *configsyncv1.ConsumerOffs
 	return table.Commit{}, err
 }
 
-// commitValidOffsets commits the valid offsets of a request, and returns the failures of the others. An error concerns the
-// whole node.
+// commitValidOffsets commits the valid offsets of a request, and returns the failures of the others. An error concerns
+// the whole node.
 func (s *Service) commitValidOffsets(ctx context.Context, req *configsyncv1.CommitStreamRequest) ([]*configsyncv1.CommitFailure, error) {
 	var failures []*configsyncv1.CommitFailure
 	failed := func(o *configsyncv1.ConsumerOffset, err error) bool {

@@ -165,10 +165,10 @@ func (s *Service) isDeleted(group, topic string, offsets *entry.Offsets) bool {
 	return s.deletions.Deleted(group) || s.deletions.IsInDeletedTopic(topic, offsets)
 }
 
-// queueLags compares the offsets of a group in a topic with the bounds of the topic's queues, nil where no storage knows
-// them. A queue that the storage does not have yet is an empty one. With unreadOnly the list is what consumers have
-// before them: it also has the queues without an offset, and lacks what is deleted and hidden queues that are of no
-// concern. The retries that wait for the topic, which may be nil, count for its queue 0.
+// queueLags compares the offsets of a group in a topic with the bounds of the topic's queues, nil where no storage
+// knows them. A queue that the storage does not have yet is an empty one. With unreadOnly the list is what consumers
+// have before them: it also has the queues without an offset, and lacks what is deleted and hidden queues that are of
+// no concern. The retries that wait for the topic, which may be nil, count for its queue 0.
 func (r *lagRows) queueLags(
 	group, topic string, offsets *entry.Offsets, bounds map[int32]storageclient.Bounds,
 	waiting *configsyncv1.WaitingRetries,

@@ -31,7 +31,7 @@ const (
 	liteTimeout = 6 * time.Second
 )
 
-// liteLagCache keeps the expensive counts. Its lock is held during a count, so that callers who come together share one.
+// liteLagCache keeps the expensive counts. Its lock is held during a count, so that concurrent callers share one.
 type liteLagCache struct {
 	lock       syncx.Lock
 	byParent   map[string]*parentTopicLag
@@ -299,8 +299,8 @@ func (s *Service) liteGroupLag(
 	return row
 }
 
-// fillLiteStoreTimes reads the store times that the list of the lite topics has not given. They stay unknown if the storage
-// does not answer, as the lag is right without them.
+// fillLiteStoreTimes reads the store times that the list of the lite topics has not given. They stay unknown if the
+// storage does not answer, as the lag is right without them.
 func (s *Service) fillLiteStoreTimes(ctx context.Context, parent string, all []laggingTopic) {
 	var positions []storageclient.Position
 	var asked []*laggingTopic

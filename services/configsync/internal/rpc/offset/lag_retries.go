@@ -28,8 +28,8 @@ func isRetryTopic(topic, group string) bool {
 	return ok && name == group
 }
 
-// offsetsWithRetryTopics is AllOffsets, with empty offsets for the retry topic of a group, or of each for "", that has none.
-// It leaves out the offsets in lite topics, and adds the given keys in the same way. It may change that slice.
+// offsetsWithRetryTopics is AllOffsets, with empty offsets for the retry topic of a group, or of each for "", that has
+// none. It leaves out the offsets in lite topics, and adds the given keys in the same way. It may change that slice.
 func (s *Service) offsetsWithRetryTopics(from, group string, keys []string) iter.Seq2[string, *entry.Offsets] {
 	keys = slices.DeleteFunc(keys, func(key string) bool { return key < from })
 	groups := s.tables.Snapshot(entry.Groups)
@@ -92,8 +92,8 @@ type retryCounts struct {
 	err      error
 }
 
-// waitingFor returns the retries that wait for a topic of a group; nil if there are none. It is called before the ends of the
-// topic are read: a retry that becomes due meanwhile is then counted twice, and not left out.
+// waitingFor returns the retries that wait for a topic of a group; nil if there are none. It is called before the ends
+// of the topic are read: a retry that becomes due meanwhile is then counted twice, and not left out.
 func (c *retryCounts) waitingFor(ctx context.Context, topic, group string) *configsyncv1.WaitingRetries {
 	if c.queues == nil || !isRetryTopic(topic, group) {
 		return nil

@@ -28,7 +28,7 @@ type liteLagSum struct {
 type laggingTopic struct {
 	name                   string
 	offset, maxOffset, lag int64
-	// oldestStoredAt and last are when its first unfinished message and its last one were stored, ms since 1970; 0: unknown.
+	// These say when its first unfinished message and its last one were stored, ms since 1970; 0: unknown.
 	oldestStoredAt, lastStoredAt int64
 }
 

@@ -38,7 +38,7 @@ type Cleaner struct {
 	Log       *slog.Logger
 
 	offsetChanges, topicChanges changeTracker
-	// unusedSinceByTopic has the deleted topics that may have offsets, and for each group there since when it has not used them.
+	// unusedSinceByTopic has the deleted topics that may have offsets, and for each group there since when it is idle.
 	unusedSinceByTopic map[string]map[string]time.Time
 }
 

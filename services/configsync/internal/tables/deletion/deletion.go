@@ -36,7 +36,7 @@ type Deleter struct {
 	Role   Role
 	// ListQueues returns the queues of a topic; nil where the node has no storage.
 	ListQueues func(ctx context.Context, topic string, below int64) (storageclient.Ends, error)
-	// HasWaitingRetries reports whether retries of a group still wait for their delay. It is set together with List.
+	// HasWaitingRetries reports whether retries of a group still wait for their delay. It is set with ListQueues.
 	HasWaitingRetries func(ctx context.Context, group string) (bool, error)
 	// ApplyReset lets the consumers of a group follow a reset. Only DropBacklog needs it.
 	ApplyReset func(group string, resetEpoch uint32)
@@ -124,7 +124,7 @@ func (m *Deleter) Starts(topic string) []entry.QueueOffset {
 	return slices.DeleteFunc(slices.Collect(markers.All()), func(q entry.QueueOffset) bool { return q.Offset <= 0 })
 }
 
-// IsTopicDeleted reports whether a topic was deleted and not created since. A topic that the table merely lacks is not gone.
+// IsTopicDeleted reports whether a topic was deleted and not created since. A missing entry alone does not count.
 func (m *Deleter) IsTopicDeleted(topic string) bool {
 	return m.Tables.Snapshot(entry.ConsumerOffsets).InternalOffsets(table.TopicDeleted(topic)).Any() &&
 		m.Tables.Snapshot(entry.Topics).Topic(topic) == nil

@@ -68,8 +68,8 @@ func (r *Registry) Import(ctx context.Context, in *table.Table, o ImportOptions)
 	return out, nil
 }
 
-// importEntries adds or overwrites each entry of an imported table of topics or groups. It adds forbidden topics, and removes
-// none.
+// importEntries adds or overwrites each entry of an imported table of topics or groups. It adds forbidden topics, and
+// removes none.
 func (r *Registry) importEntries(own, in *table.Table) (*table.Table, table.Report, error) {
 	var report table.Report
 	e := own.Edit(r.epoch.Load(), r.nowMS())

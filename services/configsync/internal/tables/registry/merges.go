@@ -55,8 +55,9 @@ func canRepair(peer, own *table.Table) bool {
 }
 
 // Adopt joins peers' offsets into the local ones, resets the offsets of truncated messages and gives the table a
-// version of the epoch, all in one saved change; see table.Adopt. own has the limits of the local offsets, buffered
-// commits included. It repairs a broken table as Join does, and returns the number of offsets that were lowered.
+// version of the epoch, all in one saved change; see table.AdoptOffsets. own has the limits of the local offsets,
+// buffered commits included. It repairs a broken table as Join does, and returns the number of offsets that were
+// lowered.
 func (r *Registry) Adopt(
 	ctx context.Context, kind entry.Kind, epoch int64, own table.OffsetSource, peers []table.OffsetSource,
 ) (int, error) {
@@ -80,8 +81,8 @@ func (r *Registry) HasOffsetsOfEpoch(epoch int64) bool {
 		r.Snapshot(entry.DelayOffsets).Version().State == epoch
 }
 
-// FollowJava takes a Java master's table, see table.FollowJava. With TakeLowerOffsets it acts as an operator's import does:
-// lower offsets become resets.
+// FollowJava takes a Java master's table, see table.FollowJava. With TakeLowerOffsets it acts as an operator's import
+// does: lower offsets become resets.
 func (r *Registry) FollowJava(ctx context.Context, java *table.Table, o table.JavaOptions) (table.Report, error) {
 	return r.merge(ctx, java.Kind(), func(*table.Table) bool { return java.Len() > 0 }, func(own *table.Table) (*table.Table, table.Report, error) {
 		return table.FollowJava(own, java, o, r.nowMS())
@@ -113,9 +114,9 @@ func (s *tableStore) hasForeignEpoch(t *table.Table) bool {
 	return s.foreignEpochVersion.State > 0 && t.Version() == s.foreignEpochVersion
 }
 
-// HasForeignEpoch reports whether a table is unchanged since it was read from a file whose state version the journal has
-// never had. The state is then an epoch of RocketMQ's controller, or the file is Tandem's and was copied without its
-// journal.
+// HasForeignEpoch reports whether a table is unchanged since it was read from a file whose state version the journal
+// has never had. The state is then an epoch of RocketMQ's controller, or the file is Tandem's and was copied without
+// its journal.
 func (r *Registry) HasForeignEpoch(kind entry.Kind) bool {
 	return r.stores[kind].hasForeignEpoch(r.Snapshot(kind))
 }

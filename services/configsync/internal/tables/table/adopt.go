@@ -8,8 +8,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// OffsetLimit returns the highest offset of a queue that counts only messages of the present log. Delay level n is queue n-1
-// of rocketmq.TopicSchedule. A nil Limit allows every offset.
+// OffsetLimit returns the highest offset of a queue that counts only messages of the present log. Delay level n is
+// queue n-1 of rocketmq.TopicSchedule. A nil limit allows every offset.
 type OffsetLimit func(topic string, queue int32) int64
 
 // forQueue returns the limit of a queue of the entry with this key.
@@ -55,8 +55,8 @@ func (s OffsetSource) ExceedsLimit() bool {
 	return false
 }
 
-// WithOffsetsCapped returns a table of consumer offsets in which no offset exceeds the limit. Unlike Adopt it counts no reset, so
-// the result must not be saved or joined with another node's table.
+// WithOffsetsCapped returns a table of consumer offsets in which no offset exceeds the limit. Unlike AdoptOffsets it
+// counts no reset, so the result must not be saved or joined with another node's table.
 func (t *Table) WithOffsetsCapped(limit OffsetLimit) *Table {
 	e := t.Edit(t.version.State, 0)
 	for in := range t.Ascend("") {
@@ -80,9 +80,9 @@ func asOffsets(v entry.Value) *entry.Offsets {
 	return o
 }
 
-// AdoptOffsets makes a master's table of offsets from its own and its peers' tables, versioned with its epoch. The offsets
-// are joined. One that no source has reached within its limit counts truncated messages: it is reset to the highest
-// offset that a source has reached within its limit. lowered counts these.
+// AdoptOffsets makes a master's table of offsets from its own and its peers' tables, versioned with its epoch. The
+// offsets are joined. One that no source has reached within its limit counts truncated messages: it is reset to the
+// highest offset that a source has reached within its limit. lowered counts these.
 func AdoptOffsets(own OffsetSource, peers []OffsetSource, epoch, nowMS int64) (next *Table, lowered int, err error) {
 	joined := own.Table
 	for _, p := range peers {

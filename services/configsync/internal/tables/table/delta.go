@@ -94,7 +94,7 @@ func (t *Table) FullDelta() *Delta {
 	return d
 }
 
-// FullWithoutEntries is Full without the entries, for a caller that reads them from the table.
+// FullWithoutEntries is FullDelta without the entries, for a caller that reads them from the table.
 func (t *Table) FullWithoutEntries() *Delta {
 	d := &Delta{Kind: t.kind, Full: true, To: t.version, Sum: t.Sum(), UnknownFields: t.unknownFields}
 	for g := t.tombstones; g != nil; g = g.older {

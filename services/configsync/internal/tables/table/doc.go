@@ -1,8 +1,8 @@
 // Package table holds the four tables of a broker as values: their versions, edits, deltas between versions, and the
 // merge of a slave's table with the master's. FORMAT.md has the rules of merging.
 //
-//	            Edit ──▶ Done ──▶ next Table ─┬─▶ Since(version): Delta, deletions explicit
-//	Table ──────┤                             └─▶ Full: everything, with what is known of deletions
+//	            Edit ──▶ Done ──▶ next Table ─┬─▶ DeltaSince(version): Delta, deletions explicit
+//	Table ──────┤                             └─▶ FullDelta: everything, with what is known of deletions
 //	            └─ Follow (Tandem master), FollowJava (Java master), Join (a peer, before leading)
 //
 // A Table is immutable: it is read without a lock, and the next version shares all equal parts with it. Each entry has

@@ -14,12 +14,12 @@ import (
 // offsets that it is about. FORMAT.md lists the internal offsets.
 type InternalOffset struct{ topic, group string }
 
-// HeldOffset is where a group goes on if another node becomes master, because a retry of a later message is on no slave yet.
+// HeldOffset is where a group goes on at another master, because a retry of a later message is on no slave yet.
 func HeldOffset(topic, group string) InternalOffset {
 	return InternalOffset{topic, internaloffset.Held + group}
 }
 
-// LastResetTarget is where the last reset has put a group. It is about that reset if its reset epoch is above the offset's.
+// LastResetTarget is where the last reset has put a group. It is current if its reset epoch is above the offset's.
 func LastResetTarget(topic, group string) InternalOffset {
 	return InternalOffset{topic, internaloffset.ResetTo + group}
 }
@@ -29,8 +29,8 @@ func EndAtLastReset(topic, group string) InternalOffset {
 	return InternalOffset{topic, internaloffset.ResetEnd + group}
 }
 
-// SkippedBacklogEnd is the end of the messages that a queue had before the group's first commit in the topic, if a new group
-// would have passed over them.
+// SkippedBacklogEnd is the end of the messages that a queue had before the group's first commit in the topic, if a new
+// group would have passed over them.
 func SkippedBacklogEnd(topic, group string) InternalOffset {
 	return InternalOffset{topic, internaloffset.SkippedEnd + group}
 }
@@ -60,8 +60,8 @@ func (m InternalOffset) Reset(queue int32, offset int64) Reset {
 	return Reset{Topic: m.topic, Group: m.group, Queue: queue, Offset: offset}
 }
 
-// TopicAndGroup returns the names under which the internal offset is committed, for a reader of commits that are not in a table
-// yet.
+// TopicAndGroup returns the names under which the internal offset is committed, for a reader of commits that are not in
+// a table yet.
 func (m InternalOffset) TopicAndGroup() (topic, group string) { return m.topic, m.group }
 
 // InternalOffsets returns the values of an internal offset by queue, or nil.
@@ -129,13 +129,13 @@ func (t *Table) WithInternalOffsetsOf(local *Table) (*Table, error) {
 	return b.Table(t.Version(), t.VersionForm(), t.UnknownFields()), nil
 }
 
-// IsHeldOffset reports whether an entry is a [Held] offset that has not been released.
+// IsHeldOffset reports whether an entry is a held offset that has not been released.
 func (e Entry) IsHeldOffset() bool {
 	_, name, _ := entry.SplitOffsetKey(e.Key)
 	return strings.HasPrefix(name, internaloffset.Held) && asOffsets(e.Value).Any()
 }
 
-// HeldOffsetRemovals returns the resets that release all [Held] offsets.
+// HeldOffsetRemovals returns the resets that release all held offsets.
 func (t *Table) HeldOffsetRemovals() (all []Reset) {
 	for e := range t.Ascend("") {
 		if e.IsHeldOffset() {
@@ -145,15 +145,15 @@ func (t *Table) HeldOffsetRemovals() (all []Reset) {
 	return all
 }
 
-// heldOffset returns the Held offset of a queue of the entry with this key.
+// heldOffset returns the held offset of a queue of the entry with this key.
 func (t *Table) heldOffset(key string, queue int32) (int64, bool) {
 	topic, group, _ := entry.SplitOffsetKey(key)
 	hold, ok := t.InternalOffsets(HeldOffset(topic, group)).Get(queue)
 	return hold.Offset, ok && hold.Offset != entry.NoOffset
 }
 
-// WithoutHeldOffsets returns a table of consumer offsets whose Held offsets are released. It counts no reset, so the result
-// is only for an export.
+// WithoutHeldOffsets returns a table of consumer offsets whose held offsets are released. It counts no reset, so the
+// result is only for an export.
 func (t *Table) WithoutHeldOffsets() *Table {
 	e := t.Edit(t.version.State, t.version.Timestamp)
 	for in := range t.Ascend("") {

@@ -46,9 +46,9 @@ func (e *Edit) ExpireLite(queues []string, count int64) {
 	e.mergeOffsets(expiriesKey, entry.QueueOffset{ResetEpoch: e.base.resetEpoch, Offset: count})
 }
 
-// outdatedKeyFilter returns which entries of a table of offsets do not count in its join with another one. An offset from
-// before an expiry would hide the messages that the lite topic gets afterwards. So the newer table's count of expiries
-// holds, and if that is the higher one, so do its offsets in lite topics.
+// outdatedKeyFilter returns which entries of a table of offsets do not count in its join with another one. An offset
+// from before an expiry would hide the messages that the lite topic gets afterwards. So the newer table's count of
+// expiries holds, and if that is the higher one, so do its offsets in lite topics.
 func (t *Table) outdatedKeyFilter(other *Table) func(key string) bool {
 	older := t.kind == entry.ConsumerOffsets && t.version.Compare(other.version) < 0
 	missed := older && t.LiteExpiryCount() < other.LiteExpiryCount()

@@ -25,8 +25,8 @@ type Reset struct {
 	Offset       int64
 }
 
-// OffsetRemovals returns the resets that remove the offsets of an entry. A removal is a reset to no offset, so that no older
-// copy of the table brings the offsets back.
+// OffsetRemovals returns the resets that remove the offsets of an entry. A removal is a reset to no offset, so that no
+// older copy of the table brings the offsets back.
 func (e Entry) OffsetRemovals() (all []Reset) {
 	offsets := asOffsets(e.Value)
 	if !offsets.Any() {

@@ -32,8 +32,8 @@ func (t *Table) isSlaveCopy() bool {
 	return v.State == 0 && v.Counter == 0 && v.Timestamp > 0 && v.Timestamp <= maxSlaveCopyTimestamp
 }
 
-// losesAsSlaveCopyTo reports whether t is a slave's copy that loses against other, which is neither such a copy nor the empty
-// table of a new folder.
+// losesAsSlaveCopyTo reports whether t is a slave's copy that loses against other, which is neither such a copy nor the
+// empty table of a new folder.
 func (t *Table) losesAsSlaveCopyTo(other *Table) bool {
 	isNew := other.Len() == 0 && other.version.IsZero() && other.versionForm == FormFull
 	return t.isSlaveCopy() && !other.isSlaveCopy() && !isNew

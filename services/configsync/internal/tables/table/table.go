@@ -97,7 +97,7 @@ func (t *Table) Kind() entry.Kind { return t.kind }
 // Version returns the version.
 func (t *Table) Version() entry.Version { return t.version }
 
-// VersionForm returns which fields of the version a file needs: all, unless the version is still the one read from a file.
+// VersionForm returns which fields of the version a file needs: all, unless the version was read from a file.
 func (t *Table) VersionForm() VersionForm { return t.versionForm }
 
 // Sum returns the hash of the content.
@@ -208,7 +208,7 @@ func (t *Table) addTombstone(key string, revision int64) {
 	}
 }
 
-// WithStateVersion returns a table that was read from a file, and has not changed since, with another state in its version.
+// WithStateVersion returns a table that was read from a file, and has not changed since, with another state version.
 func (t *Table) WithStateVersion(state int64) *Table {
 	next := *t
 	next.version.State = state

@@ -178,7 +178,7 @@ func brokenTable(kind entry.Kind, cause error) Loaded {
 }
 
 // replayJournal finds the segment that continues the table, and replays it and the later ones. If there is none, it
-// sets Foreign.
+// sets WrittenExternally.
 func (l *Loaded) replayJournal(segments []journal.Segment) {
 	for i := len(segments) - 1; i >= 0; i-- {
 		b, err := l.parseSegmentBase(segments[i])

@@ -5,7 +5,7 @@
 //	kind              key             value
 //	Topics            name            *TopicConfig
 //	ConsumerOffsets   topic@group     *Offsets: per queue the next offset to consume, and the reset that it follows
-//	DelayOffsets      level           *Delay
+//	DelayOffsets      level           *DelayOffset
 //	Groups            name            *GroupConfig
 //
 // Values are immutable once they are in a table; Clone gives one to change. An unknown field is kept in

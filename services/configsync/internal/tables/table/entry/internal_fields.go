@@ -51,8 +51,8 @@ func (t *TopicConfig) writableQueues() int32 {
 	return t.WriteQueues
 }
 
-// InheritInternalFields returns t as it takes the place of old, which may be nil, at the time now: with the internal fields of old,
-// and with a grace period of that length if it has fewer writable queues. Times are in milliseconds.
+// InheritInternalFields returns t as it takes the place of old, which may be nil, at the time now: with the internal
+// fields of old, and with a grace period of that length if it has fewer writable queues. Times are in milliseconds.
 func (t *TopicConfig) InheritInternalFields(old *TopicConfig, now, grace int64) *TopicConfig {
 	t = t.WithoutInternalFields()
 	if old == nil {
@@ -116,7 +116,7 @@ func (t *TopicConfig) RemoteQueues() (all []RemoteQueueData) {
 	return all
 }
 
-// WithRemoteQueues returns the topic with this queue data in place of its data about the same broker groups. Displaced
+// WithRemoteQueues returns the topic with this queue data in place of its data about the same broker groups. The flag
 // changes only for the broker groups in displaced, as most callers know nothing of it.
 func (t *TopicConfig) WithRemoteQueues(updates []RemoteQueueData, displaced map[string]bool) (*TopicConfig, error) {
 	old, flags := t.RemoteQueues(), map[string]bool{}

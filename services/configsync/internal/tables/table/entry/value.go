@@ -6,7 +6,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
 )
 
-// Value is the value of an entry: *TopicConfig, *GroupConfig, *Offsets or *Delay.
+// Value is the value of an entry: *TopicConfig, *GroupConfig, *Offsets or *DelayOffset.
 type Value interface {
 	// Kind says in which table the value belongs.
 	Kind() Kind
