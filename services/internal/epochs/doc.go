@@ -8,8 +8,8 @@
 //	        0                   700              900
 //
 // Two rules say where logs diverge. [Divergence] is for storages, which know the complete histories and the ends of
-// both logs. [History.Shared] is for config sync, which knows only the newest epochs of another log, or only the number
-// of one.
+// both logs. [History.SharedPrefixEnd] is for config sync, which knows only the newest epochs of another log, or only
+// the number of one.
 //
 // The numbers of epochs are divided into generations. A broker group begins a new generation whenever its master moves
 // between its nodes and its standby. Whatever is ordered by epochs, such as logs, tables and accounts, then prefers the
