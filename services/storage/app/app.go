@@ -372,19 +372,19 @@ func (a *app) openRole() error {
 		FS: a.fs, Root: c.StorePathRootDir, Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID,
 		Address: c.Advertise, HAAddress: c.HAAdvertise, Role: roles[c.BrokerRole], MasterRole: roles[c.HA.MasterRole], Peers: others,
 		Required: c.HA.Required, RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, SyncFlush: c.FlushDiskType == syncFlush,
-		AllowDataLoss: c.AllowDataLoss, StartWait: c.HA.StartWait, RollbackKeep: int64(c.HA.RollbackKeep),
-		MaxFrame: int32(c.HA.FrameSize), FileSize: int64(c.MappedFileSizeCommitLog), MasterAddress: c.Master.Address, Legacy: c.Master.Legacy, LegacyFirst: c.Master.FirstOffset,
+		AllowDataLoss: c.AllowDataLoss, StartWait: c.HA.StartWait, MaxRollbackBytes: int64(c.HA.RollbackKeep),
+		MaxFrame: int32(c.HA.FrameSize), FileSize: int64(c.MappedFileSizeCommitLog), MasterAddress: c.Master.Address, MasterIsRocketMQ: c.Master.Legacy, RocketMQStart: c.Master.FirstOffset,
 		Failover: c.HA.Failover, FailoverTimeout: c.HA.FailoverTimeout, Priority: c.HA.Priority, FlushTimeout: c.SyncFlushTimeout,
 		ConfigSync: a.configLink.ConfigSync, AwaitCoordinator: a.configLink.AwaitCoordinator,
-		TLS: c.HA.TLS != tlsOff, Pair: a.pair(), Sites: a.sites(), DeathDetector: a.peers,
-		Recovery: mastership.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost, Unfinished: a.recovery.Unfinished},
+		EncryptLinksIfPossible: c.HA.TLS != tlsOff, Pair: a.pair(), Sites: a.sites(), DeathDetector: a.peers,
+		Recovery: mastership.Recovery{CleanStop: a.recovery.Clean, LostBytes: a.recovery.Lost, PartialRecordEnd: a.recovery.Unfinished},
 		Stopping: func() bool { return a.env.Stopping() || a.log.Err() != nil }, // a failed log ends the process
 		BootID:   a.bootID(), NewID: a.newEpochID,
 		// Else a copy of this folder could archive other bytes in the same epoch.
-		NeverResume: c.Archive.URL != "",
-		Log:         a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},
+		AlwaysNewEpoch: c.Archive.URL != "",
+		Log:            a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},
 		Tracer: a.tracer("role"), Retention: retained{a},
-		NearlyFull: a.logIsNearlyFull,
+		DiskNearlyFull: a.logIsNearlyFull,
 	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage, a.dedup, a.queues},
 		links{a.master, a}, a.slave, a.peers)
 	if err != nil {

@@ -181,7 +181,7 @@ func (p *process) open() (err error) {
 	o := mastership.Options{
 		FS: c.fs, Root: bubbleRoot, Cluster: "c", BrokerName: "b", NodeID: int64(c.id), Address: strconv.Itoa(c.id), HAAddress: strconv.Itoa(c.id),
 		Role: epoch.RoleSlave, MasterRole: epoch.RoleSyncMaster, Required: 1, RefuseWithoutReplicas: true, SyncFlush: c.b.sync,
-		RollbackKeep: 1 << 30, Recovery: mastership.Recovery{Clean: p.recovery.Clean, Lost: p.recovery.Lost}, BootID: boot,
+		MaxRollbackBytes: 1 << 30, Recovery: mastership.Recovery{CleanStop: p.recovery.Clean, LostBytes: p.recovery.Lost}, BootID: boot,
 		NewID: func() uint64 { return c.b.ids.Add(1) },
 	}
 	if c.id == 0 {

@@ -30,7 +30,7 @@ func (n *node) losePower() {
 		err = l.UnmarshalText(data)
 	}
 	if err == nil {
-		l.Boot = "before the power loss"
+		l.BootID = "before the power loss"
 		data, err = l.MarshalText()
 	}
 	if err == nil {

@@ -55,7 +55,7 @@ func (c *Config) retentionGroupOf(st mastership.State, now time.Time) retention.
 		hasOthers := len(c.HA.Peers) > 1 || len(c.HA.Standby) > 0
 		return retention.PeerClocks{Now: now, Undecided: now.IsZero() && !st.Writable && hasOthers}
 	}
-	follows := st.Upstream.Connects > 0
+	follows := st.Upstream.ConnectCount > 0
 	return retention.PeerClocks{Now: now, Undecided: !follows, Follows: follows, UpstreamFirst: st.Upstream.First}
 }
 

@@ -46,8 +46,8 @@ func (c *Config) ownSite() []string {
 func (a *app) sites() mastership.SiteOptions {
 	keys := a.cfg.siteKeys()
 	return mastership.SiteOptions{
-		Other: keys.OtherSiteAddrs(), Standby: keys.IsStandby(), Drill: keys.Drill, Archives: a.cfg.Archive.URL != "",
-		TablesObstacle: func() string { return a.configLink.Report().Reason },
+		Remotes: keys.OtherSiteAddrs(), IsStandby: keys.IsStandby(), Drill: keys.Drill,
+		HasArchive: a.cfg.Archive.URL != "", ConfigSyncProblem: func() string { return a.configLink.Report().Reason },
 	}
 }
 
@@ -87,7 +87,7 @@ func (a *app) siteStatus(st mastership.State) *storagev1.SiteStatus {
 		Passive:    site.Elsewhere, Fenced: site.Fences(history), Copies: site.FollowsOtherSite(history, site.Standby),
 	}
 	if s := st.Succession; st.Writable && s != nil {
-		out.Switched = site.Joined && s.Complete && !s.SameNode && epochs.GenerationOf(s.Previous) == site.Generation-1
+		out.Switched = site.Joined && s.Lossless && !s.SameNode && epochs.GenerationOf(s.Previous) == site.Generation-1
 	}
 	if (site.Elsewhere || out.GetStandby()) && !st.Role.Master() && !site.CurrentAt.IsZero() {
 		out.CopyAge = durationpb.New(max(0, time.Since(site.CurrentAt)))

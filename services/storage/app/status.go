@@ -44,7 +44,7 @@ func (a *app) ready(context.Context) error {
 		return nil
 	}
 	if up := st.Upstream; replicates(up) && !st.Role.Master() { // a master has a link while it copies a better log
-		if a.cfg.ReadyOnlyInSync && up.NotReached {
+		if a.cfg.ReadyOnlyInSync && up.CannotReachSlave {
 			return errNotReady.WithMsg("the master has not reached this slave at %s", a.cfg.Advertise).
 				With("reason", epoch.ReasonNotAtAddress).WithRemedy("wait for DNS, or let the master call that address")
 		}
@@ -93,8 +93,8 @@ func (a *app) status() *storagev1.StatusResponse {
 	}
 	if st.Role.Master() {
 		out.RequiredAcks = int32(a.cfg.HA.Required)
-		out.OtherRequired = make(map[int64]int32, len(st.OtherRequired))
-		for id, n := range st.OtherRequired {
+		out.OtherRequired = make(map[int64]int32, len(st.DifferingRequiredByPeer))
+		for id, n := range st.DifferingRequiredByPeer {
 			out.OtherRequired[id] = int32(n)
 		}
 	}
@@ -105,7 +105,7 @@ func (a *app) status() *storagev1.StatusResponse {
 	}
 	out.Rollbacks = rpc.RollbacksOf(kept)
 	out.Damage = knownDamage(a.damage.Known())
-	out.Retention, out.StartedAnew = a.retentionStatus(), startedAnew(st.Upstream.Gap)
+	out.Retention, out.StartedAnew = a.retentionStatus(), startedAnew(st.Upstream.MissedRange)
 	out.Indexes, out.Delivery, out.Dedup = a.indexes(), a.deliveryStatus(), a.dedupStatus()
 	out.TopicTable, out.ConfigSync = topicTable(a.topics.State()), a.configSyncStatus(st.Role.Master())
 	out.TablesNote, out.Archive = a.configLink.Committed(), a.archiveStatus()
@@ -114,7 +114,7 @@ func (a *app) status() *storagev1.StatusResponse {
 	out.UnreachedPeers = st.UnreachedPeers
 	if s := st.Succession; st.Writable && s != nil {
 		out.Succession = &storagev1.Succession{
-			PreviousEpoch: s.Previous, Complete: s.Complete, SameNode: s.SameNode, TraceParent: st.ChangeTrace(),
+			PreviousEpoch: s.Previous, Complete: s.Lossless, SameNode: s.SameNode, TraceParent: st.ChangeTrace(),
 		}
 	}
 	out.WitnessedPairs = a.witnessedPairs()
@@ -141,9 +141,9 @@ func (a *app) progress(out *storagev1.StatusResponse, st *mastership.State) {
 		w.AckedOffset = a.master.Acked(a.cfg.HA.Required).Load()
 		out.InSyncSlaves = int32(a.master.InSync())
 	}
-	for _, d := range a.role.Duplicates() {
+	for _, d := range a.role.DuplicateNodes() {
 		out.DuplicateNodes = append(out.DuplicateNodes,
-			&storagev1.DuplicateNode{NodeId: d.NodeID, Address: d.Address, Source: d.Source, Remedy: d.Remedy})
+			&storagev1.DuplicateNode{NodeId: d.NodeID, Address: d.Address, Source: d.SourceIP, Remedy: d.Remedy})
 	}
 	for _, s := range a.master.Slaves() {
 		if !st.Role.Master() && s.State == replication.LinkDisconnected {
@@ -152,7 +152,7 @@ func (a *app) progress(out *storagev1.StatusResponse, st *mastership.State) {
 		if s.State == replication.LinkDisconnected && slices.Contains(a.cfg.siteKeys().OtherSiteAddrs(), s.Address) {
 			continue // The status of the sites reports it.
 		}
-		if remedy := st.AbsentSlaves[s.NodeID]; remedy != "" {
+		if remedy := st.UnreachableSlaves[s.NodeID]; remedy != "" {
 			s.Reason, s.Remedy = epoch.ReasonNotAtAddress, remedy
 		}
 		for _, d := range out.GetDuplicateNodes() {
@@ -180,11 +180,11 @@ func (a *app) failover() *storagev1.FailoverStatus {
 		return nil
 	}
 	return &storagev1.FailoverStatus{
-		GroupReady: r.GroupReason == "", GroupReason: r.GroupReason, GroupRemedy: r.GroupRemedy,
+		GroupReady: r.NotReadyReason == "", GroupReason: r.NotReadyReason, GroupRemedy: r.NotReadyRemedy,
 		Obstacle: r.Obstacle, ObstacleRemedy: r.ObstacleRemedy, CandidateEpoch: r.Candidate,
-		Silence: durationpb.New(r.Silence), Timeout: durationpb.New(a.cfg.HA.FailoverTimeout),
-		Priority: int32(a.cfg.HA.Priority), PeersWithoutConfigSync: r.WithoutConfigSync, Witness: a.witnessStatus(),
-		MasterServes: r.MasterServes,
+		Silence: durationpb.New(r.MasterSilence), Timeout: durationpb.New(a.cfg.HA.FailoverTimeout),
+		Priority: int32(a.cfg.HA.Priority), PeersWithoutConfigSync: r.PeersWithoutConfigSync,
+		Witness: a.witnessStatus(), MasterServes: r.MasterServes,
 	}
 }
 
@@ -192,7 +192,7 @@ func (a *app) upstream(u mastership.Upstream) *storagev1.UpstreamStatus {
 	raw := a.slave.Status()
 	out := &storagev1.UpstreamStatus{
 		Address: u.Address, State: storagev1.LinkState(u.State), EndOffset: u.End, ReadableOffset: u.Readable,
-		LagBytes: max(u.End-a.log.End(), 0), Reason: u.Reason, Remedy: u.Remedy, Connects: u.Connects, DroppedBytes: u.Dropped,
+		LagBytes: max(u.End-a.log.End(), 0), Reason: u.Reason, Remedy: u.Remedy, Connects: u.ConnectCount, DroppedBytes: u.DroppedBytes,
 		LastReceive: stamp(raw.LastReceive), ConnectedAt: stamp(raw.ConnectedAt),
 	}
 	if out.Reason == "" && raw.Reason != "" && !raw.Connected {

@@ -71,7 +71,7 @@ func (a *app) openWitness() (err error) {
 	nodes := rpc.NewPeers(a.env.Machine.Network, a.dialer.Dial)
 	o := witness.Options{
 		FS: a.fs, Root: a.cfg.StorePathRootDir, Cluster: a.cfg.BrokerClusterName, Machine: a.machine(),
-		Log: a.env.Logger.With("component", "witness"), Ask: nodes.AskOnce, IsGone: nodes.IsGone,
+		Log: a.env.Logger.With("component", "witness"), QueryNode: nodes.AskOnce, IsNodeGone: nodes.IsGone,
 	}
 	if !a.cfg.WitnessOnly() {
 		o.BrokerName = a.cfg.BrokerName
@@ -170,7 +170,7 @@ func (a *app) witnessOnlyStatus() *storagev1.StatusResponse {
 func (a *app) witnessedPairs() (all []*storagev1.WitnessedPair) {
 	for _, p := range a.witness.Pairs() {
 		all = append(all, &storagev1.WitnessedPair{
-			BrokerName: p.BrokerName, Epoch: p.Record.Epoch.Number, Nodes: p.Record.Nodes, LastCall: stamp(p.LastCall),
+			BrokerName: p.BrokerName, Epoch: p.Record.Epoch.Number, Nodes: p.Record.InSync, LastCall: stamp(p.LastCall),
 		})
 	}
 	return all
@@ -181,7 +181,7 @@ func (a *app) pair() *mastership.PairOptions {
 	if a.cfg.HA.Witness == "" {
 		return nil
 	}
-	return &mastership.PairOptions{Address: a.cfg.HA.Witness, Consult: a.peers.Consult, Acks: a.master.Pair()}
+	return &mastership.PairOptions{WitnessAddress: a.cfg.HA.Witness, Consult: a.peers.Consult, Acks: a.master.Pair()}
 }
 
 // confirming returns what confirms a put that names no acks.
@@ -199,7 +199,7 @@ func (a *app) witnessStatus() *storagev1.WitnessStatus {
 		return nil
 	}
 	return &storagev1.WitnessStatus{
-		Address: a.cfg.HA.Witness, Reason: p.Reason, Remedy: p.Remedy, Nodes: p.Nodes, Alone: p.Alone,
+		Address: a.cfg.HA.Witness, Reason: p.Reason, Remedy: p.Remedy, Nodes: p.InSync, Alone: p.ConfirmsAlone,
 		SameMachine: p.Machine != "" && p.Machine == a.machine(), ExpiringCertificates: a.peers.WitnessCertificates(),
 	}
 }

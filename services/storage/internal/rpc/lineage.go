@@ -30,9 +30,9 @@ func stateToWire(h epoch.PeerState) *storagev1.PromiseResponse {
 		EndOffset: h.End, FirstOffset: h.First, Whole: h.Complete, Promised: h.Accepted, OpenMaster: h.WritableMaster,
 		HaAddress: h.HAAddress, FileSize: h.FileSize, Empty: h.Empty, Required: int32(h.Required),
 		RequiredInForce: RequiredInForce(h.GroupAcks), Ballot: ballotToWire(h.Ballot),
-		ProcessId: h.Process, WitnessProcessId: h.WitnessProcess, Clock: h.Clock,
-		SiteNote: siteNoteToWire(h.Site), WithoutPeers: h.WithoutPeers,
-		CallerUnlisted: h.Unlisted, RivalAddress: h.DivergentMaster, HeldOffset: h.DurableEnd, Survivors: h.Survivors,
+		ProcessId: h.ProcessID, WitnessProcessId: h.WitnessProcessID, Clock: h.ClockMillis,
+		SiteNote: siteNoteToWire(h.Site), WithoutPeers: h.WithoutPeers, CallerUnlisted: h.CallerUnlisted,
+		RivalAddress: h.DivergentMaster, HeldOffset: h.DurableEnd, Survivors: h.PromotionSurvivors,
 	}
 }
 
@@ -41,11 +41,11 @@ func RequiredInForce(r epoch.RequiredAcks) *storagev1.RequiredInForce {
 	if r == (epoch.RequiredAcks{}) {
 		return nil
 	}
-	return &storagev1.RequiredInForce{Least: int32(r.Min), Most: int32(r.Max), Witness: r.Witness}
+	return &storagev1.RequiredInForce{Least: int32(r.Min), Most: int32(r.Max), Witness: r.WitnessID}
 }
 
 func requiredFromWire(r *storagev1.RequiredInForce) epoch.RequiredAcks {
-	return epoch.RequiredAcks{Min: int(r.GetLeast()), Max: int(r.GetMost()), Witness: r.GetWitness()}
+	return epoch.RequiredAcks{Min: int(r.GetLeast()), Max: int(r.GetMost()), WitnessID: r.GetWitness()}
 }
 
 func stateFromWire(r *storagev1.PromiseResponse) (epoch.PeerState, error) {
@@ -55,11 +55,11 @@ func stateFromWire(r *storagev1.PromiseResponse) (epoch.PeerState, error) {
 		End: r.GetEndOffset(), First: r.GetFirstOffset(), Complete: r.GetWhole(), Accepted: r.GetPromised(),
 		WritableMaster: r.GetOpenMaster(), HAAddress: r.GetHaAddress(), FileSize: r.GetFileSize(), Empty: r.GetEmpty(),
 		Required: int(r.GetRequired()), GroupAcks: requiredFromWire(r.GetRequiredInForce()),
-		Process: r.GetProcessId(), WitnessProcess: r.GetWitnessProcessId(), Clock: r.GetClock(),
+		ProcessID: r.GetProcessId(), WitnessProcessID: r.GetWitnessProcessId(), ClockMillis: r.GetClock(),
 		Ballot: ballotFromWire(r.GetBallot()),
 		Site:   siteNoteFromWire(r.GetSiteNote()), WithoutPeers: r.GetWithoutPeers(),
-		Unlisted: r.GetCallerUnlisted(), DivergentMaster: r.GetRivalAddress(), DurableEnd: r.GetHeldOffset(),
-		Survivors: r.GetSurvivors(),
+		CallerUnlisted: r.GetCallerUnlisted(), DivergentMaster: r.GetRivalAddress(), DurableEnd: r.GetHeldOffset(),
+		PromotionSurvivors: r.GetSurvivors(),
 	}, err
 }
 
@@ -68,20 +68,20 @@ func ballotToWire(b epoch.Ballot) *storagev1.Ballot {
 		return nil
 	}
 	return &storagev1.Ballot{
-		Members: b.Members, Agreed: b.Agreed, Votes: b.Votes, CannotServe: b.CannotServe, FollowsCaller: b.Follows,
-		Priority: int32(b.Priority), CandidateEpoch: b.Candidate, Obstacle: b.Obstacle,
+		Members: b.Members, Agreed: b.Agreed, Votes: b.Votes, CannotServe: b.CannotServe,
+		FollowsCaller: b.FollowsCaller, Priority: int32(b.Priority), CandidateEpoch: b.Candidate, Obstacle: b.Obstacle,
 		ConfigSync: storagev1.ConfigSyncState(b.ConfigSync), TablesSum: b.Tables.Sum, TablesChanges: b.Tables.Changes,
-		TablesBehind: b.TablesBehind, Alone: b.Alone, SaveTime: durationpb.New(b.SaveTime),
+		TablesBehind: b.TablesBehind, Alone: b.ConfirmsAlone, SaveTime: durationpb.New(b.SlowestSave),
 	}
 }
 
 func ballotFromWire(b *storagev1.Ballot) epoch.Ballot {
 	return epoch.Ballot{
 		Enabled: b != nil, Members: b.GetMembers(), Agreed: b.GetAgreed(), Votes: b.GetVotes(),
-		CannotServe: b.GetCannotServe(), Follows: b.GetFollowsCaller(), Priority: int(b.GetPriority()),
-		Candidate: b.GetCandidateEpoch(), Obstacle: b.GetObstacle(), ConfigSync: epoch.SyncState(b.GetConfigSync()),
-		Tables: epoch.Tables{Sum: b.GetTablesSum(), Changes: b.GetTablesChanges()}, Alone: b.GetAlone(),
-		SaveTime:     b.GetSaveTime().AsDuration(),
+		CannotServe: b.GetCannotServe(), FollowsCaller: b.GetFollowsCaller(), Priority: int(b.GetPriority()),
+		Candidate: b.GetCandidateEpoch(), Obstacle: b.GetObstacle(), ConfirmsAlone: b.GetAlone(),
+		ConfigSync: epoch.ConfigSyncState(b.GetConfigSync()), SlowestSave: b.GetSaveTime().AsDuration(),
+		Tables:       epoch.TablesDigest{Sum: b.GetTablesSum(), Changes: b.GetTablesChanges()},
 		TablesBehind: b.GetTablesBehind(),
 	}
 }
@@ -89,10 +89,10 @@ func ballotFromWire(b *storagev1.Ballot) epoch.Ballot {
 func promiseToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
 	return &storagev1.PromiseRequest{
 		Cluster: p.Cluster, BrokerName: p.BrokerName, NodeId: p.NodeID, Epoch: p.Epoch.Number, Id: p.Epoch.ID,
-		Required: int32(p.Required), ProcessId: p.Process, Address: p.Address, Identify: p.Identify,
-		Automatic: p.Automatic, KnownEpoch: p.KnownEpoch, WasMaster: p.WasMaster, WritableMaster: p.WritableMaster,
+		Required: int32(p.Required), ProcessId: p.ProcessID, Address: p.Address, Identify: p.IdentifyOnly,
+		Automatic: p.IsElection, KnownEpoch: p.KnownEpoch, WasMaster: p.WasMaster, WritableMaster: p.WritableMaster,
 		SiteNote: siteNoteToWire(p.Site),
-		Members:  p.Members, FirstEpoch: Epochs(epochs.History{p.First})[0], Stopping: p.Stopping,
+		Members:  p.Members, FirstEpoch: Epochs(epochs.History{p.FirstEpoch})[0], Stopping: p.Stopping,
 		Claim: claimToWire(p.Claim),
 	}
 }
@@ -101,11 +101,12 @@ func promiseFromWire(r *storagev1.PromiseRequest) epoch.PromiseRequest {
 	return epoch.PromiseRequest{
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(),
 		Epoch: epochs.Key{Number: r.GetEpoch(), ID: r.GetId()}, Required: int(r.GetRequired()),
-		Process: r.GetProcessId(), Address: r.GetAddress(), Identify: r.GetIdentify(),
-		Site:      siteNoteFromWire(r.GetSiteNote()),
-		Automatic: r.GetAutomatic(), KnownEpoch: r.GetKnownEpoch(), WasMaster: r.GetWasMaster(),
-		WritableMaster: r.GetWritableMaster(), Members: r.GetMembers(), First: epochs.EntryFromProto(r.GetFirstEpoch()),
-		Stopping: r.GetStopping(), Claim: claimFromWire(r.GetClaim()),
+		ProcessID: r.GetProcessId(), Address: r.GetAddress(), IdentifyOnly: r.GetIdentify(),
+		Site:       siteNoteFromWire(r.GetSiteNote()),
+		IsElection: r.GetAutomatic(), KnownEpoch: r.GetKnownEpoch(), WasMaster: r.GetWasMaster(),
+		WritableMaster: r.GetWritableMaster(), Members: r.GetMembers(),
+		FirstEpoch: epochs.EntryFromProto(r.GetFirstEpoch()),
+		Stopping:   r.GetStopping(), Claim: claimFromWire(r.GetClaim()),
 	}
 }
 
@@ -113,12 +114,12 @@ func claimToWire(c epoch.MasterClaim) *storagev1.Claim {
 	if c.Address == "" {
 		return nil
 	}
-	return &storagev1.Claim{Address: c.Address, Epoch: c.Epoch.Number, Id: c.Epoch.ID, Confirms: c.Confirms}
+	return &storagev1.Claim{Address: c.Address, Epoch: c.Epoch.Number, Id: c.Epoch.ID, Confirms: c.ConfirmsPuts}
 }
 
 func claimFromWire(c *storagev1.Claim) epoch.MasterClaim {
 	key := epochs.Key{Number: c.GetEpoch(), ID: c.GetId()}
-	return epoch.MasterClaim{Address: c.GetAddress(), Epoch: key, Confirms: c.GetConfirms()}
+	return epoch.MasterClaim{Address: c.GetAddress(), Epoch: key, ConfirmsPuts: c.GetConfirms()}
 }
 
 func followToWire(r epoch.FollowRequest) *storagev1.FollowRequest {
@@ -126,8 +127,8 @@ func followToWire(r epoch.FollowRequest) *storagev1.FollowRequest {
 		Cluster: r.Cluster, BrokerName: r.BrokerName, NodeId: r.NodeID, Address: r.Address, Epochs: Epochs(r.Epochs),
 		PromisedEpoch: r.Promised.Number, PromisedId: r.Promised.ID, EndOffset: r.End, FirstOffset: r.First,
 		FileSize: r.FileSize, TailChecksum: r.TailChecksum, TailSize: r.TailSize, MaxFrameSize: r.MaxFrame,
-		Identifies: r.Identifies,
-		Flushes:    r.Flushes, Downstream: r.Downstream, ComparedTo: r.ComparedTo, ProcessId: r.Process, Tls: r.TLS,
+		Identifies: r.AnswersWithProcessID, Flushes: r.AcksAfterFlush,
+		Downstream: r.DownstreamIDs, ComparedTo: r.EqualUpTo, ProcessId: r.ProcessID, Tls: r.SupportsTLS,
 	}
 }
 
@@ -137,8 +138,9 @@ func followFromWire(r *storagev1.FollowRequest) (epoch.FollowRequest, error) {
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(), Address: r.GetAddress(), Epochs: l,
 		Promised: epochs.Key{Number: r.GetPromisedEpoch(), ID: r.GetPromisedId()},
 		End:      r.GetEndOffset(), First: r.GetFirstOffset(), FileSize: r.GetFileSize(), TailChecksum: r.GetTailChecksum(),
-		TailSize: r.GetTailSize(), MaxFrame: r.GetMaxFrameSize(), Flushes: r.GetFlushes(), Identifies: r.GetIdentifies(),
-		Downstream: r.GetDownstream(), ComparedTo: r.GetComparedTo(), Process: r.GetProcessId(), TLS: r.GetTls(),
+		TailSize: r.GetTailSize(), MaxFrame: r.GetMaxFrameSize(), AcksAfterFlush: r.GetFlushes(), AnswersWithProcessID: r.GetIdentifies(),
+		DownstreamIDs: r.GetDownstream(), EqualUpTo: r.GetComparedTo(), ProcessID: r.GetProcessId(),
+		SupportsTLS: r.GetTls(),
 	}, err
 }
 
@@ -146,8 +148,8 @@ func answerToWire(a epoch.FollowAnswer) *storagev1.FollowResponse {
 	return &storagev1.FollowResponse{
 		Action: storagev1.FollowAction(a.Action), Offset: a.Offset, Reason: a.Reason, Remedy: a.Remedy,
 		Epochs: Epochs(a.Epochs), FileSize: a.FileSize, FrameSize: a.FrameSize, Token: a.Token[:], HaAddress: a.HAAddress,
-		ReadableOffset: a.Readable, EndOffset: a.End, OpenMaster: a.WritableMaster, Upstream: a.Path, FirstOffset: a.First,
-		Elected: a.Elected, RequiredInForce: RequiredInForce(a.Required), Tls: a.TLS,
+		ReadableOffset: a.ReadableEnd, EndOffset: a.End, OpenMaster: a.WritableMaster, Upstream: a.PathToMaster, FirstOffset: a.FirstOffset,
+		Elected: a.Elected, RequiredInForce: RequiredInForce(a.Required), Tls: a.RequiresTLS,
 	}
 }
 
@@ -159,8 +161,8 @@ func answerFromWire(r *storagev1.FollowResponse) (epoch.FollowAnswer, error) {
 	a := epoch.FollowAnswer{
 		Action: epoch.Action(r.GetAction()), Offset: r.GetOffset(), Reason: r.GetReason(), Remedy: r.GetRemedy(),
 		Epochs: l, FileSize: r.GetFileSize(), FrameSize: r.GetFrameSize(), HAAddress: r.GetHaAddress(),
-		Readable: r.GetReadableOffset(), End: r.GetEndOffset(), WritableMaster: r.GetOpenMaster(), Path: r.GetUpstream(), First: r.GetFirstOffset(),
-		Elected: r.GetElected(), Required: requiredFromWire(r.GetRequiredInForce()), TLS: r.GetTls(),
+		ReadableEnd: r.GetReadableOffset(), End: r.GetEndOffset(), WritableMaster: r.GetOpenMaster(), PathToMaster: r.GetUpstream(), FirstOffset: r.GetFirstOffset(),
+		Elected: r.GetElected(), Required: requiredFromWire(r.GetRequiredInForce()), RequiresTLS: r.GetTls(),
 	}
 	if t := r.GetToken(); len(t) != 0 && len(t) != len(a.Token) {
 		return a, errdefs.Invalid("token", "has %d bytes, want %d", len(t), len(a.Token))

@@ -41,7 +41,7 @@ func (p *Peers) client(addr string) (storagev1.ReplicationServiceClient, error) 
 
 // Promise asks the peer at addr.
 func (p *Peers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest) (epoch.PeerState, error) {
-	if r.Identify {
+	if r.IdentifyOnly {
 		return p.identify(ctx, addr, r)
 	}
 	conn, err := p.Get(addr)

@@ -22,40 +22,42 @@ func TestPeersLoseNothing(t *testing.T) {
 	list := epochs.History{{Epoch: 1, Start: 0, ID: 11}, {Epoch: 3, Start: 500, ID: 1 << 63}}
 	site := epoch.SiteReport{
 		Site: epoch.Site{Generation: 1, Elsewhere: true, Joined: true}, Address: "s:1", LogID: 2, CrossSite: true,
-		Obstacle: "O", Archives: true, SwitchEpoch: 3, SwitchEnd: 4,
+		CopyObstacle: "O", HasArchive: true, SwitchEpoch: 3, SwitchEnd: 4,
 	}
 	l := &fakeLineage{
 		state: epoch.PeerState{
 			NodeID: 2, Epochs: list, Promised: epochs.Key{Number: 4, ID: 9}, End: 1000, First: 100, Complete: true,
 			Accepted: true, WritableMaster: true, HAAddress: "h:1", FileSize: 4096, Empty: true, DurableEnd: 1100,
-			Required: 2, GroupAcks: epoch.RequiredAcks{Min: 1, Max: 2, Witness: 8},
-			Unlisted: true, DivergentMaster: "r:1", Survivors: []int64{1, 2},
-			Process: 5, WitnessProcess: 6, Clock: 7, Site: site, WithoutPeers: true,
+			Required: 2, GroupAcks: epoch.RequiredAcks{Min: 1, Max: 2, WitnessID: 8},
+			CallerUnlisted: true, DivergentMaster: "r:1", PromotionSurvivors: []int64{1, 2},
+			ProcessID: 5, WitnessProcessID: 6, ClockMillis: 7, Site: site, WithoutPeers: true,
 			Ballot: epoch.Ballot{
-				Enabled: true, Members: []int64{1, 2}, Agreed: true, Votes: true, Follows: true, CannotServe: "C", Priority: 3,
-				Candidate: 5, Obstacle: "O", ConfigSync: epoch.SyncSteady, Tables: epoch.Tables{Sum: 6, Changes: 7},
-				TablesBehind: true, Alone: true, SaveTime: 8,
+				Enabled: true, Members: []int64{1, 2}, Agreed: true, Votes: true, FollowsCaller: true, CannotServe: "C", Priority: 3,
+				Candidate: 5, Obstacle: "O", ConfigSync: epoch.SyncSteady,
+				Tables:       epoch.TablesDigest{Sum: 6, Changes: 7},
+				TablesBehind: true, ConfirmsAlone: true, SlowestSave: 8,
 			},
 		},
 		answer: epoch.FollowAnswer{
 			Action: epoch.ActionTruncate, Offset: 7, Reason: "R", Remedy: "do", Epochs: list, FileSize: 4096, FrameSize: 32768,
-			Token: [16]byte{1, 2}, HAAddress: "h:1", Readable: 5, End: 9, First: 1, WritableMaster: true, Path: []int64{0, 3},
-			Required: epoch.RequiredAcks{Min: 1, Max: 2, Witness: 8}, Elected: true, TLS: true,
+			Token: [16]byte{1, 2}, HAAddress: "h:1", ReadableEnd: 5, End: 9, FirstOffset: 1, WritableMaster: true, PathToMaster: []int64{0, 3},
+			Required: epoch.RequiredAcks{Min: 1, Max: 2, WitnessID: 8}, Elected: true, RequiresTLS: true,
 		},
 	}
 	promise := epoch.PromiseRequest{
 		Cluster: "c", BrokerName: "b", NodeID: 1, Epoch: epochs.Key{Number: 4, ID: 9}, Required: 2,
-		Automatic: true, KnownEpoch: 3, WasMaster: true, WritableMaster: true, Members: []int64{1, 2}, First: list[0],
-		Stopping: true, Claim: epoch.MasterClaim{Address: "a:1", Epoch: epochs.Key{Number: 3, ID: 8}, Confirms: true},
-		Process: 5, Address: "a:1", From: "127.0.0.1", Site: site,
+		IsElection: true, KnownEpoch: 3, WasMaster: true, WritableMaster: true, Members: []int64{1, 2},
+		FirstEpoch: list[0], Stopping: true,
+		Claim:     epoch.MasterClaim{Address: "a:1", Epoch: epochs.Key{Number: 3, ID: 8}, ConfirmsPuts: true},
+		ProcessID: 5, Address: "a:1", SourceIP: "127.0.0.1", Site: site,
 	}
 	follow := epoch.FollowRequest{
 		Cluster: "c", BrokerName: "b", NodeID: 1, Address: "a:1", Epochs: list, Promised: epochs.Key{Number: 4, ID: 9}, End: 10,
-		First: 2, FileSize: 4096, TailChecksum: 77, TailSize: 8, MaxFrame: 9, Flushes: true, Downstream: []int64{1, 5}, ComparedTo: -1,
-		Process: 5, From: "127.0.0.1", TLS: true, Identifies: true,
+		First: 2, FileSize: 4096, TailChecksum: 77, TailSize: 8, MaxFrame: 9, AcksAfterFlush: true, DownstreamIDs: []int64{1, 5}, EqualUpTo: -1,
+		ProcessID: 5, SourceIP: "127.0.0.1", SupportsTLS: true, AnswersWithProcessID: true,
 	}
 	full := promise
-	full.ToOtherSite, full.Identify, full.SaveTableVersion = true, true, true // These choose how the call is made.
+	full.ToOtherSite, full.IdentifyOnly, full.SaveTableVersion = true, true, true // These choose how the call is made.
 	for _, v := range []any{l.state, l.state.Ballot, l.answer, full, follow, site} {
 		for rv, i := reflect.ValueOf(v), 0; i < rv.NumField(); i++ {
 			if rv.Field(i).IsZero() {

@@ -67,7 +67,7 @@ func (s *Replication) Promise(ctx context.Context, req *storagev1.PromiseRequest
 		return nil, errdefs.Invalid("id", "epoch and id are both 0 (ask only) or both set")
 	}
 	r := promiseFromWire(req)
-	r.From = sourceOf(ctx)
+	r.SourceIP = sourceOf(ctx)
 	h, err := s.Handler.OnPromise(ctx, r)
 	if err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func (s *Replication) Follow(req *storagev1.FollowRequest, stream grpc.ServerStr
 	if err != nil {
 		return err
 	}
-	r.From = sourceOf(stream.Context())
+	r.SourceIP = sourceOf(stream.Context())
 	stream, stop := s.ArchivedRange.wrapServer(req, stream)
 	defer stop()
 	return s.Handler.OnFollow(stream.Context(), r, func(a epoch.FollowAnswer) error {

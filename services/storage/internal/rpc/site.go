@@ -38,7 +38,7 @@ func siteNoteToWire(n epoch.SiteReport) *storagev1.SiteNote {
 		return nil
 	}
 	return &storagev1.SiteNote{
-		Address: n.Address, LogId: n.LogID, Crosses: n.CrossSite, Obstacle: n.Obstacle, Archives: n.Archives,
+		Address: n.Address, LogId: n.LogID, Crosses: n.CrossSite, Obstacle: n.CopyObstacle, Archives: n.HasArchive,
 		Generation: n.Generation, Elsewhere: n.Elsewhere, Joined: n.Joined,
 		SwitchEpochId: n.SwitchEpoch, SwitchOffset: n.SwitchEnd,
 	}
@@ -48,7 +48,7 @@ func siteNoteFromWire(n *storagev1.SiteNote) epoch.SiteReport {
 	return epoch.SiteReport{
 		Site:    epoch.Site{Generation: n.GetGeneration(), Elsewhere: n.GetElsewhere(), Joined: n.GetJoined()},
 		Address: n.GetAddress(), LogID: n.GetLogId(), CrossSite: n.GetCrosses(),
-		Obstacle: n.GetObstacle(), Archives: n.GetArchives(),
+		CopyObstacle: n.GetObstacle(), HasArchive: n.GetArchives(),
 		SwitchEpoch: n.GetSwitchEpochId(), SwitchEnd: n.GetSwitchOffset(),
 	}
 }

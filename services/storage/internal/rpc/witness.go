@@ -25,18 +25,18 @@ type Witness struct {
 // Consult implements WitnessService.
 func (s *Witness) Consult(ctx context.Context, r *storagev1.ConsultRequest) (*storagev1.ConsultResponse, error) {
 	a, err := s.Keeper.Consult(ctx, epoch.WitnessRequest{
-		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(), Serves: r.GetServes(),
+		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(), IsServingMaster: r.GetServes(),
 		Timeout: r.GetTimeout().AsDuration(), Action: epoch.WitnessAction(r.GetAction()),
-		Record:  recordFromWire(r.GetRecord()),
-		Process: r.GetProcessId(), Address: r.GetAddress(), From: sourceOf(ctx), Reached: r.GetReached(),
+		Record:    recordFromWire(r.GetRecord()),
+		ProcessID: r.GetProcessId(), Address: r.GetAddress(), SourceIP: sourceOf(ctx), ReachedByPeer: r.GetReached(),
 		MasterDead: r.GetMasterDead(),
 	})
 	if err != nil {
 		return nil, err
 	}
 	return &storagev1.ConsultResponse{
-		Record: recordToWire(a.Record), Votes: a.Votes, Machine: a.Machine, ExpiringCertificates: s.Certificates(),
-		ProcessId: a.Process,
+		Record: recordToWire(a.Record), Votes: a.GrantsVote, Machine: a.Machine, ExpiringCertificates: s.Certificates(),
+		ProcessId: a.ProcessID,
 	}, nil
 }
 
@@ -47,15 +47,16 @@ func (p *Peers) Consult(ctx context.Context, addr string, r epoch.WitnessRequest
 		return epoch.WitnessAnswer{}, err
 	}
 	a, err := storagev1.NewWitnessServiceClient(conn).Consult(ctx, &storagev1.ConsultRequest{
-		Cluster: r.Cluster, BrokerName: r.BrokerName, NodeId: r.NodeID, Serves: r.Serves,
+		Cluster: r.Cluster, BrokerName: r.BrokerName, NodeId: r.NodeID, Serves: r.IsServingMaster,
 		Timeout: durationpb.New(r.Timeout), Action: storagev1.WitnessAction(r.Action), Record: recordToWire(r.Record),
-		ProcessId: r.Process, Address: r.Address, Reached: r.Reached, MasterDead: r.MasterDead,
+		ProcessId: r.ProcessID, Address: r.Address, Reached: r.ReachedByPeer, MasterDead: r.MasterDead,
 	})
 	if err == nil {
 		p.lastConsult.Store(a)
 	}
 	return epoch.WitnessAnswer{
-		Record: recordFromWire(a.GetRecord()), Votes: a.GetVotes(), Machine: a.GetMachine(), Process: a.GetProcessId(),
+		Record: recordFromWire(a.GetRecord()), GrantsVote: a.GetVotes(), Machine: a.GetMachine(),
+		ProcessID: a.GetProcessId(),
 	}, err
 }
 
@@ -66,15 +67,15 @@ func (p *Peers) WitnessCertificates() []*clusterv1.ExpiringCertificate {
 
 func recordToWire(r epoch.WitnessRecord) *storagev1.WitnessRecord {
 	return &storagev1.WitnessRecord{
-		Id: r.ID, FirstEpoch: Epochs(epochs.History{r.First})[0], Epoch: r.Epoch.Number, EpochId: r.Epoch.ID,
-		Number: r.Number, Nodes: r.Nodes, SharedOffset: r.SharedEnd,
+		Id: r.ID, FirstEpoch: Epochs(epochs.History{r.FirstEpoch})[0], Epoch: r.Epoch.Number, EpochId: r.Epoch.ID,
+		Number: r.Seq, Nodes: r.InSync, SharedOffset: r.SharedEnd,
 	}
 }
 
 func recordFromWire(r *storagev1.WitnessRecord) epoch.WitnessRecord {
 	return epoch.WitnessRecord{
-		ID: r.GetId(), First: epochs.EntryFromProto(r.GetFirstEpoch()),
-		Epoch: epochs.Key{Number: r.GetEpoch(), ID: r.GetEpochId()}, Number: r.GetNumber(), Nodes: r.GetNodes(),
+		ID: r.GetId(), FirstEpoch: epochs.EntryFromProto(r.GetFirstEpoch()),
+		Epoch: epochs.Key{Number: r.GetEpoch(), ID: r.GetEpochId()}, Seq: r.GetNumber(), InSync: r.GetNodes(),
 		SharedEnd: r.GetSharedOffset(),
 	}
 }

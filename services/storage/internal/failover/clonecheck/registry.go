@@ -26,8 +26,8 @@ const (
 type Options struct {
 	// Identify asks the process at an address for its state.
 	Identify func(ctx context.Context, address string) (epoch.PeerState, error)
-	// MustAnswer says that no caller counts before it has answered at its address.
-	MustAnswer bool
+	// RequireProbeAnswer says that no caller counts before it has answered at its address.
+	RequireProbeAnswer bool
 	// CallerTTL is for how long after its last call a process is taken to be running.
 	CallerTTL time.Duration
 	Log       *slog.Logger
@@ -35,32 +35,32 @@ type Options struct {
 
 // Registry remembers who has called, and who has answered at which address. It is safe for concurrent use.
 type Registry struct {
-	o Options
+	opts Options
 
-	mu       sync.Mutex // guards the following fields and each history; never held during a call
-	sequence Sequence
-	answers  map[string]answer
-	calls    map[Caller]*callHistory
+	mu               sync.Mutex // guards the following fields and each history; never held during a call
+	sequence         Sequence
+	answersByAddress map[string]probeAnswer
+	calls            map[Caller]*callHistory
 }
 
 // callHistory is what is known of the calls of one process.
 type callHistory struct {
-	first    Sequence
-	last     time.Time
-	asked    bool // The address was probed because of this caller.
-	refusals int  // how often the caller was refused since it was last admitted
-	remedy   string
+	firstCallSeq  Sequence
+	lastCall      time.Time
+	addressProbed bool // The address was probed because of this caller.
+	refusals      int  // how often the caller was refused since it was last admitted
+	remedy        string
 }
 
-// Report describes a duplicate that is running.
-type Report struct {
+// DuplicateReport describes a duplicate that is running.
+type DuplicateReport struct {
 	Caller
 	Remedy string
 }
 
 // New makes an empty Registry.
 func New(o Options) *Registry {
-	return &Registry{o: o, answers: map[string]answer{}, calls: map[Caller]*callHistory{}}
+	return &Registry{opts: o, answersByAddress: map[string]probeAnswer{}, calls: map[Caller]*callHistory{}}
 }
 
 // NextSequence numbers a probe of an address before it is sent. Observe needs that number.
@@ -75,16 +75,16 @@ func (r *Registry) NextSequence() Sequence {
 func (r *Registry) Observe(address string, asked Sequence, h epoch.PeerState, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	last, known := r.answers[address]
+	last, known := r.answersByAddress[address]
 	switch class := errdefs.ClassOf(err); {
-	case asked < last.asked:
+	case asked < last.probeSeq:
 	case err == nil:
 		if !known {
-			evictOldest(r.answers, func(a, b answer) int { return cmp.Compare(a.asked, b.asked) })
+			evictOldest(r.answersByAddress, func(a, b probeAnswer) int { return cmp.Compare(a.probeSeq, b.probeSeq) })
 		}
-		r.answers[address] = answer{asked, h.NodeID, h.Process}
-	case !r.o.MustAnswer && (class == errdefs.Unauthenticated || class == errdefs.PermissionDenied):
-		delete(r.answers, address) // While ACLs are being turned on, calls may pass in one direction only.
+		r.answersByAddress[address] = probeAnswer{asked, h.NodeID, h.ProcessID}
+	case !r.opts.RequireProbeAnswer && (class == errdefs.Unauthenticated || class == errdefs.PermissionDenied):
+		delete(r.answersByAddress, address) // While ACLs are being turned on, calls may pass in one direction only.
 	}
 }
 
@@ -100,7 +100,7 @@ func (r *Registry) AddressOf(nodeID int64, among []string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, address := range among {
-		if last, known := r.answers[address]; known && last.nodeID == nodeID {
+		if last, known := r.answersByAddress[address]; known && last.nodeID == nodeID {
 			return address
 		}
 	}
@@ -111,12 +111,12 @@ func (r *Registry) AddressOf(nodeID int64, among []string) string {
 func (r *Registry) recordCall(c Caller) *callHistory {
 	h := r.calls[c]
 	if h == nil {
-		evictOldest(r.calls, func(a, b *callHistory) int { return a.last.Compare(b.last) })
+		evictOldest(r.calls, func(a, b *callHistory) int { return a.lastCall.Compare(b.lastCall) })
 		r.sequence++
-		h = &callHistory{first: r.sequence}
+		h = &callHistory{firstCallSeq: r.sequence}
 		r.calls[c] = h
 	}
-	h.last = time.Now()
+	h.lastCall = time.Now()
 	return h
 }
 
@@ -124,32 +124,32 @@ func (r *Registry) recordCall(c Caller) *callHistory {
 func (r *Registry) CachedVerdict(c Caller) Verdict {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return judge(c, r.recordCall(c).first, r.answers[c.Address], r.o.MustAnswer)
+	return judge(c, r.recordCall(c).firstCallSeq, r.answersByAddress[c.Address], r.opts.RequireProbeAnswer)
 }
 
 // Check returns the verdict on a caller. It first probes the address if the caller is new, absent or a duplicate.
 func (r *Registry) Check(ctx context.Context, c Caller, timeout time.Duration) Verdict {
-	return r.checkIf(ctx, c, timeout, Absent, Duplicate)
+	return r.checkAndProbeIf(ctx, c, timeout, Absent, Duplicate)
 }
 
 // CheckDuplicate is Check for a call that is served even if the caller is Absent. A silent address delays only its
 // first call.
 func (r *Registry) CheckDuplicate(ctx context.Context, c Caller, timeout time.Duration) Verdict {
-	return r.checkIf(ctx, c, timeout, Duplicate)
+	return r.checkAndProbeIf(ctx, c, timeout, Duplicate)
 }
 
-func (r *Registry) checkIf(ctx context.Context, c Caller, timeout time.Duration, doubtful ...Verdict) Verdict {
+func (r *Registry) checkAndProbeIf(ctx context.Context, c Caller, timeout time.Duration, doubtful ...Verdict) Verdict {
 	verdict := r.CachedVerdict(c)
-	if verdict == Listed || c.Process == 0 || !slices.Contains(doubtful, verdict) && !r.needsFirstProbe(c) {
+	if verdict == Listed || c.ProcessID == 0 || !slices.Contains(doubtful, verdict) && !r.needsFirstProbe(c) {
 		return verdict
 	}
 	call, cancel := context.WithTimeout(tracing.Untraced(ctx), timeout)
 	defer cancel()
 	asked := r.NextSequence()
-	h, err := r.o.Identify(call, c.Address)
+	h, err := r.opts.Identify(call, c.Address)
 	r.Observe(c.Address, asked, h, err)
 	r.mu.Lock()
-	r.recordCall(c).asked = ctx.Err() == nil
+	r.recordCall(c).addressProbed = ctx.Err() == nil
 	r.mu.Unlock()
 	return r.CachedVerdict(c)
 }
@@ -159,18 +159,18 @@ func (r *Registry) checkIf(ctx context.Context, c Caller, timeout time.Duration,
 func (r *Registry) needsFirstProbe(c Caller) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.recordCall(c).asked {
+	if r.recordCall(c).addressProbed {
 		return false
 	}
 	for other, h := range r.calls {
-		if other.NodeID == c.NodeID && other.Address == c.Address && other.Process != c.Process && r.isRunning(h) {
+		if other.NodeID == c.NodeID && other.Address == c.Address && other.ProcessID != c.ProcessID && r.isRunning(h) {
 			return true
 		}
 	}
 	return !c.Unlisted
 }
 
-func (r *Registry) isRunning(h *callHistory) bool { return time.Since(h.last) <= r.o.CallerTTL }
+func (r *Registry) isRunning(h *callHistory) bool { return time.Since(h.lastCall) <= r.opts.CallerTTL }
 
 // RecordRefusal records that a caller was refused as a duplicate.
 func (r *Registry) RecordRefusal(c Caller, remedy string) {
@@ -179,7 +179,7 @@ func (r *Registry) RecordRefusal(c Caller, remedy string) {
 	h := r.recordCall(c)
 	h.remedy = remedy
 	if h.refusals++; h.refusals == reportAfter {
-		r.o.Log.Warn("two processes call as one node", "reason", epoch.ReasonSameNode, "node", c.NodeID, "remedy", remedy)
+		r.opts.Log.Warn("two processes call as one node", "reason", epoch.ReasonSameNode, "node", c.NodeID, "remedy", remedy)
 	}
 }
 
@@ -206,15 +206,15 @@ func (r *Registry) Admit(c Caller, verdict Verdict, decisive bool) error {
 }
 
 // Duplicates returns the refused processes that still call, by node id.
-func (r *Registry) Duplicates() (all []Report) {
+func (r *Registry) Duplicates() (all []DuplicateReport) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for c, h := range r.calls {
 		if h.refusals >= reportAfter && r.isRunning(h) {
-			all = append(all, Report{c, h.remedy})
+			all = append(all, DuplicateReport{c, h.remedy})
 		}
 	}
-	slices.SortFunc(all, func(a, b Report) int {
+	slices.SortFunc(all, func(a, b DuplicateReport) int {
 		return cmp.Or(cmp.Compare(a.NodeID, b.NodeID), cmp.Compare(a.Remedy, b.Remedy))
 	})
 	return all

@@ -14,23 +14,23 @@ import (
 
 func TestJudge(t *testing.T) {
 	const firstCall, before, after = 5, 4, 6
-	member, outsider := Caller{NodeID: 1, Process: 7}, Caller{NodeID: 1, Process: 7, Unlisted: true}
+	member, outsider := Caller{NodeID: 1, ProcessID: 7}, Caller{NodeID: 1, ProcessID: 7, Unlisted: true}
 	for name, c := range map[string]struct {
 		caller     Caller
-		last       answer
+		last       probeAnswer
 		mustAnswer bool
 		want       Verdict
 	}{
-		"it has answered":                  {member, answer{before, 1, 7}, true, Listed},
-		"another process has since":        {member, answer{after, 1, 8}, false, Duplicate},
-		"a process of release 5 has since": {member, answer{after, 1, 0}, false, Duplicate},
-		"a node with another id has since": {member, answer{after, 2, 8}, false, Absent},
-		"only its predecessor has":         {member, answer{before, 1, 8}, false, Absent},
-		"none has, with failover":          {member, answer{}, true, Absent},
-		"none has, without failover":       {member, answer{}, false, Unchecked},
-		"it is of release 5":               {Caller{NodeID: 1}, answer{after, 1, 8}, true, Unchecked},
-		"a copy of an outsider":            {outsider, answer{after, 1, 8}, true, Duplicate},
-		"an outsider with a wrong address": {outsider, answer{after, 0, 8}, true, Unchecked},
+		"it has answered":                  {member, probeAnswer{before, 1, 7}, true, Listed},
+		"another process has since":        {member, probeAnswer{after, 1, 8}, false, Duplicate},
+		"a process of release 5 has since": {member, probeAnswer{after, 1, 0}, false, Duplicate},
+		"a node with another id has since": {member, probeAnswer{after, 2, 8}, false, Absent},
+		"only its predecessor has":         {member, probeAnswer{before, 1, 8}, false, Absent},
+		"none has, with failover":          {member, probeAnswer{}, true, Absent},
+		"none has, without failover":       {member, probeAnswer{}, false, Unchecked},
+		"it is of release 5":               {Caller{NodeID: 1}, probeAnswer{after, 1, 8}, true, Unchecked},
+		"a copy of an outsider":            {outsider, probeAnswer{after, 1, 8}, true, Duplicate},
+		"an outsider with a wrong address": {outsider, probeAnswer{after, 0, 8}, true, Unchecked},
 	} {
 		if got := judge(c.caller, firstCall, c.last, c.mustAnswer); got != c.want {
 			t.Errorf("%s: verdict %d, want %d", name, got, c.want)
@@ -40,19 +40,19 @@ func TestJudge(t *testing.T) {
 
 func TestOnlyAnAnswerChangesAVerdict(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
-		original, copied := Caller{Address: "a", Process: 1}, Caller{Address: "a", Process: 2}
+		original, copied := Caller{Address: "a", ProcessID: 1}, Caller{Address: "a", ProcessID: 2}
 		there, failure := original, error(nil)
 		r := New(Options{
 			CallerTTL: time.Second, Log: slog.New(slog.DiscardHandler),
 			Identify: func(context.Context, string) (epoch.PeerState, error) {
-				return epoch.PeerState{Process: there.Process}, failure
+				return epoch.PeerState{ProcessID: there.ProcessID}, failure
 			},
 		})
 		expect := func(c Caller, reason string, duplicates int) {
 			t.Helper()
 			err := r.Admit(c, r.Check(t.Context(), c, time.Second), true)
 			if errdefs.ReasonOf(err) != reason || len(r.Duplicates()) != duplicates {
-				t.Fatalf("process %d: %v, with the duplicates %v", c.Process, err, r.Duplicates())
+				t.Fatalf("process %d: %v, with the duplicates %v", c.ProcessID, err, r.Duplicates())
 			}
 		}
 		expect(original, "", 0)
@@ -61,7 +61,7 @@ func TestOnlyAnAnswerChangesAVerdict(t *testing.T) {
 		expect(copied, epoch.ReasonSameNode, 1)
 		expect(original, "", 1)
 		<-time.After(2 * time.Second)
-		expect(Caller{Address: "a", Process: 3}, epoch.ReasonNotAtAddress, 0)
+		expect(Caller{Address: "a", ProcessID: 3}, epoch.ReasonNotAtAddress, 0)
 
 		there, failure = copied, nil // The operator has given the address to the copy.
 		expect(copied, "", 0)
@@ -75,7 +75,7 @@ func TestARegisterIsBounded(t *testing.T) {
 		r.CachedVerdict(Caller{NodeID: int64(i)})
 		r.Observe(strconv.Itoa(i), r.NextSequence(), epoch.PeerState{}, nil)
 	}
-	if len(r.calls) != maxEntries || len(r.answers) != maxEntries {
-		t.Errorf("%d callers and %d addresses", len(r.calls), len(r.answers))
+	if len(r.calls) != maxEntries || len(r.answersByAddress) != maxEntries {
+		t.Errorf("%d callers and %d addresses", len(r.calls), len(r.answersByAddress))
 	}
 }

@@ -10,10 +10,10 @@ import (
 
 // Caller is a process that calls as a node.
 type Caller struct {
-	NodeID  int64
-	Address string // where the node is to answer
-	Process uint64 // It is 0 if the caller's release sends no process id in its answers.
-	Source  string // the IP address that the call came from
+	NodeID    int64
+	Address   string // where the node is to answer
+	ProcessID uint64 // It is 0 if the caller's release sends no process id in its answers.
+	SourceIP  string // the IP address that the call came from
 	// Unlisted says that only the caller itself names the address, which may therefore lead anywhere.
 	Unlisted bool
 }
@@ -37,25 +37,25 @@ const (
 // Sequence orders the first calls of processes, and the probes of addresses. Zero stands for never.
 type Sequence uint64
 
-// answer is the last answer from an address.
-type answer struct {
-	asked   Sequence
-	nodeID  int64
-	process uint64
+// probeAnswer is the last answer from an address.
+type probeAnswer struct {
+	probeSeq  Sequence
+	nodeID    int64
+	processID uint64
 }
 
 // judge compares a caller with the last answer from its address. An address that has never answered may lie behind a
 // firewall that lets calls pass in one direction only. That excuses its caller, unless mustAnswer says that the group
 // could not work behind such a firewall anyway.
-func judge(c Caller, firstCall Sequence, last answer, mustAnswer bool) Verdict {
+func judge(c Caller, firstCall Sequence, last probeAnswer, mustAnswer bool) Verdict {
 	switch {
-	case c.Process == 0:
+	case c.ProcessID == 0:
 		return Unchecked
-	case last.process == c.Process:
+	case last.processID == c.ProcessID:
 		return Listed
-	case last.asked > firstCall && last.nodeID == c.NodeID:
+	case last.probeSeq > firstCall && last.nodeID == c.NodeID:
 		return Duplicate
-	case !c.Unlisted && (mustAnswer || last.asked != 0):
+	case !c.Unlisted && (mustAnswer || last.probeSeq != 0):
 		return Absent
 	}
 	return Unchecked
@@ -79,5 +79,5 @@ func (v Verdict) Refusal(c Caller) *errdefs.Error {
 }
 
 func (c Caller) describe() string {
-	return fmt.Sprintf("the process that calls as brokerId %d from %s", c.NodeID, cmp.Or(c.Source, "an unknown address"))
+	return fmt.Sprintf("the process that calls as brokerId %d from %s", c.NodeID, cmp.Or(c.SourceIP, "an unknown address"))
 }

@@ -12,59 +12,59 @@ import (
 //	  ▲                                                                                  │
 //	  └──────────── the slave has all that was confirmed alone: ask for {both} ──────────┘
 type soloState struct {
-	// request is the last request. Each heartbeat repeats it until the witness has saved it.
-	request WitnessRecord
-	alone   bool
+	// lastWitnessRequest is the last request. Each heartbeat repeats it until the witness has saved it.
+	lastWitnessRequest WitnessRecord
+	alone              bool
 	// confirmedAlone is the highest log offset that the master may have confirmed without its slave.
 	confirmedAlone int64
-	// tablesAloneAt is when the master last confirmed a change of the tables without this slave.
-	tablesAloneAt time.Time
-	// sharedEnd is the last end of this log that the slave has confirmed, in bytes. It is the end of a record.
-	sharedEnd int64
-	// The log ended at probeEnd at the time probedAt. caughtUpAt is the last such time whose end the slave has confirmed.
-	probeEnd             int64
-	probedAt, caughtUpAt time.Time
+	// tablesConfirmedAloneAt is when the master last confirmed a change of the tables without this slave.
+	tablesConfirmedAloneAt time.Time
+	// replicatedEnd is the last end of this log that the slave has confirmed, in bytes. It is the end of a record.
+	replicatedEnd int64
+	// The log ended at sampledEnd at the time sampledAt. slaveCaughtUpAt is the last such time whose end the slave has confirmed.
+	sampledEnd                 int64
+	sampledAt, slaveCaughtUpAt time.Time
 }
 
 // initSoloState begins the epoch of a master. One that the witness has elected is alone from the start, and one whose
 // slave is far behind asks for that at once.
 func (e *Elector) initSoloState(s LocalState) {
-	e.solo = soloState{confirmedAlone: s.End, sharedEnd: e.initialSharedEnd(s), probeEnd: s.End, probedAt: s.Now}
+	e.solo = soloState{confirmedAlone: s.End, replicatedEnd: e.initialSharedEnd(s), sampledEnd: s.End, sampledAt: s.Now}
 	if r := e.witnessRecord(s); r.Epoch == s.Lineage.Epochs.Last().Key() {
-		e.solo.request = WitnessRecord{ID: r.ID, Epoch: r.Epoch, Nodes: []int64{e.NodeID}}
+		e.solo.lastWitnessRequest = WitnessRecord{ID: r.ID, Epoch: r.Epoch, InSync: []int64{e.NodeID}}
 	} else if slave := &e.peers[0]; e.Responds(s, 0) && slave.End >= slave.localEnd-maxLagForPriority {
-		e.solo.caughtUpAt = s.Now
+		e.solo.slaveCaughtUpAt = s.Now
 	}
 }
 
-// probeSlave records whether the slave keeps up. Progress is not enough, as a slave that lags confirms no put.
-func (e *Elector) probeSlave(s LocalState) {
+// sampleSlaveLag records whether the slave keeps up. Progress is not enough, as a slave that lags confirms no put.
+func (e *Elector) sampleSlaveLag(s LocalState) {
 	c := &e.solo
-	if !s.Writable || s.FewInSync || s.Acked < c.probeEnd {
+	if !s.Writable || s.TooFewInSync || s.AckedEnd < c.sampledEnd {
 		return
 	}
-	c.recordSharedEnd(s, c.probeEnd)
-	if c.caughtUpAt = c.probedAt; s.Acked >= s.End {
-		c.caughtUpAt = s.Now
+	c.recordSharedEnd(s, c.sampledEnd)
+	if c.slaveCaughtUpAt = c.sampledAt; s.AckedEnd >= s.End {
+		c.slaveCaughtUpAt = s.Now
 	}
-	c.probeEnd, c.probedAt = s.End, s.Now
+	c.sampledEnd, c.sampledAt = s.End, s.Now
 }
 
-// slaveAway is true one Interval before the master would count as silent, which leaves the witness time to answer.
+// slaveAway is true one heartbeat before the master would count as silent, which leaves the witness time to answer.
 func (e *Elector) slaveAway(s LocalState) bool {
-	timeout := e.Timeout - e.Interval()
-	return !e.peers[0].stopAnnounced.IsZero() && e.rules.enabled(ruleSlaveStops) || e.isDead(s, 0) && s.FewInSync ||
-		!s.within(timeout, e.solo.caughtUpAt) || !s.within(timeout, e.peers[0].at)
+	timeout := e.Timeout - e.HeartbeatInterval()
+	return !e.peers[0].stopAnnounced.IsZero() && e.rules.enabled(ruleSlaveStops) || e.isDead(s, 0) && s.TooFewInSync ||
+		!s.within(timeout, e.solo.slaveCaughtUpAt) || !s.within(timeout, e.peers[0].askedAt)
 }
 
 func (e *Elector) slaveKeepsUp(s LocalState) bool {
-	return !s.FewInSync && !e.slaveAway(s) && s.within(2*e.Interval(), e.solo.caughtUpAt)
+	return !s.TooFewInSync && !e.slaveAway(s) && s.within(2*e.HeartbeatInterval(), e.solo.slaveCaughtUpAt)
 }
 
 // couldServeAlone reports whether the node may ask to be the only one in the record, which the pair would then wait
 // for. It is stricter than diskFault, because a failing disk can make the slave look absent before it counts as failed.
 func (e *Elector) couldServeAlone(s LocalState) bool {
-	return !s.Stopping && !e.disk.Full && e.lastTick.Sub(e.diskMovedAt) <= min(e.Round(), e.StallTimeout)
+	return !s.Stopping && !e.disk.Full && e.lastTick.Sub(e.diskProgressedAt) <= min(e.RoundTimeout(), e.StallTimeout)
 }
 
 // UpdateSoloMode moves the master of a pair between confirming with its slave and alone. The caller calls it whenever
@@ -73,62 +73,62 @@ func (e *Elector) UpdateSoloMode(s LocalState) (asks bool) {
 	c := &e.solo
 	c.recordSharedEnd(s, s.End)
 	switch {
-	case e.Witness == "" || !s.Writable:
+	case e.WitnessAddress == "" || !s.Writable:
 	case e.slaveAway(s):
 		// A master that cannot append, or would not hear the answer, leaves its slave in the record to replace it. Agreed
 		// members are not required here, because a new slave must first copy the whole log for that.
 		if !e.NeverAlone && e.witnessRecord(s).ID != 0 && e.witnessResponds(s) && e.couldServeAlone(s) {
-			asks = e.requestRecord(s, []int64{e.NodeID})
+			asks = e.requestInSyncNodes(s, []int64{e.NodeID})
 		}
-		sole := len(c.request.Nodes) == 1 && !e.NeverAlone
+		sole := len(c.lastWitnessRequest.InSync) == 1 && !e.NeverAlone
 		c.alone = c.alone || sole && (e.witnessHasSaved(s) || !e.rules.enabled(ruleSaved))
 	case e.slaveKeepsUp(s):
 		c.alone = c.alone && !e.rules.enabled(ruleWaitFirst)
 		// Once the witness's record lists nodes, both nodes must use that record and no other.
-		knows := e.peers[0].GroupAcks.Witness == e.witnessRecord(s).ID || !e.rules.enabled(ruleBothKnow)
-		caughtUp := s.Acked >= c.confirmedAlone && !e.awaitsTables(s) || !e.rules.enabled(ruleCaughtUp)
+		knows := e.peers[0].GroupAcks.WitnessID == e.witnessRecord(s).ID || !e.rules.enabled(ruleBothKnow)
+		caughtUp := s.AckedEnd >= c.confirmedAlone && !e.awaitsSlaveTables(s) || !e.rules.enabled(ruleCaughtUp)
 		if e.usesWitness(s) && knows && caughtUp {
-			asks = e.requestRecord(s, e.members(s))
+			asks = e.requestInSyncNodes(s, e.members(s))
 		}
 	}
 	return asks
 }
 
-// awaitsTables reports whether the slave stays out of the witness's record because its config sync node may lack
+// awaitsSlaveTables reports whether the slave stays out of the witness's record because its config sync node may lack
 // topics, groups, offsets or accounts that changed while the master was alone. A ballot does not count if it is older
 // than the slave's restart or the last change.
-func (e *Elector) awaitsTables(s LocalState) bool {
+func (e *Elector) awaitsSlaveTables(s LocalState) bool {
 	b := e.peers[0].Ballot
-	return len(e.witnessRecord(s).Nodes) < 2 && b.ConfigSync > SyncNotConfigured &&
-		(e.absent(s, 0) || e.peers[0].at.Before(e.solo.tablesAloneAt) || b.ConfigSync < SyncUp ||
+	return len(e.witnessRecord(s).InSync) < 2 && b.ConfigSync > SyncNotConfigured &&
+		(e.absent(s, 0) || e.peers[0].askedAt.Before(e.solo.tablesConfirmedAloneAt) || b.ConfigSync < SyncUp ||
 			lacksTables(b, s.ConfigSync))
 }
 
-// requestRecord makes a new request, unless the last one was for the same nodes.
-func (e *Elector) requestRecord(s LocalState, nodes []int64) bool {
-	last, id := e.solo.request, e.witnessRecord(s).ID
-	if last.ID == id && slices.Equal(last.Nodes, nodes) {
+// requestInSyncNodes makes a new request, unless the last one was for the same nodes.
+func (e *Elector) requestInSyncNodes(s LocalState, nodes []int64) bool {
+	last, id := e.solo.lastWitnessRequest, e.witnessRecord(s).ID
+	if last.ID == id && slices.Equal(last.InSync, nodes) {
 		return false
 	}
-	e.solo.request = WitnessRecord{
-		ID: id, Epoch: s.Lineage.Epochs.Last().Key(), Number: last.Number + 1, Nodes: nodes, SharedEnd: e.solo.sharedEnd,
+	e.solo.lastWitnessRequest = WitnessRecord{
+		ID: id, Epoch: s.Lineage.Epochs.Last().Key(), Seq: last.Seq + 1, InSync: nodes, SharedEnd: e.solo.replicatedEnd,
 	}
 	return true
 }
 
 // witnessHasSaved reports whether the witness has saved the last request.
 func (e *Elector) witnessHasSaved(s LocalState) bool {
-	r, asked := e.witnessRecord(s), e.solo.request
-	return r.ID == asked.ID && r.Epoch == asked.Epoch && r.Number == asked.Number
+	r, asked := e.witnessRecord(s), e.solo.lastWitnessRequest
+	return r.ID == asked.ID && r.Epoch == asked.Epoch && r.Seq == asked.Seq
 }
 
-// Alone reports whether this node is a master that confirms puts without its slave.
-func (e *Elector) Alone(s LocalState) bool { return s.Writable && e.solo.alone }
+// IsSolo reports whether this node is a master that confirms puts without its slave.
+func (e *Elector) IsSolo(s LocalState) bool { return s.Writable && e.solo.alone }
 
 // ConfirmAlone reports whether the master may confirm its log up to flushed without its slave. If so, the slave has
 // to have that much before it is in the record again.
 func (e *Elector) ConfirmAlone(s LocalState, flushed int64) bool {
-	if !e.Alone(s) {
+	if !e.IsSolo(s) {
 		return false
 	}
 	e.solo.confirmedAlone = max(e.solo.confirmedAlone, flushed)
@@ -138,37 +138,37 @@ func (e *Elector) ConfirmAlone(s LocalState, flushed int64) bool {
 // ConfirmTablesAlone reports whether the master may confirm the committed table version without its slave. If so, the
 // slave has to compare its tables with that version before it is in the record again.
 func (e *Elector) ConfirmTablesAlone(s LocalState) bool {
-	if !e.Alone(s) {
+	if !e.IsSolo(s) {
 		return false
 	}
-	e.solo.tablesAloneAt = s.Now
+	e.solo.tablesConfirmedAloneAt = s.Now
 	return true
 }
 
 // WitnessRequest returns the next heartbeat to the witness.
 func (e *Elector) WitnessRequest(s LocalState) WitnessRequest {
-	r, asked := e.readRequest(s), e.solo.request
-	switch _, renewed := e.DecideRecordID(s); {
+	r, asked := e.witnessReadRequest(s), e.solo.lastWitnessRequest
+	switch _, renewed := e.DecideWitnessRecordID(s); {
 	case !s.Writable || renewed:
 	case r.Record.ID == 0:
 		// The witness is new to the pair. The slave has to learn of its record, and the old witness serves until then.
 		if e.MembersAgreed(s) && e.slaveKeepsUp(s) && e.witnessResponds(s) {
 			r.Action, r.Record.ID = WitnessRenew, e.witness.Record.ID
 		}
-	case len(asked.Nodes) == 1 && !e.solo.alone && !e.couldServeAlone(s): // The master has failed since it asked.
+	case len(asked.InSync) == 1 && !e.solo.alone && !e.couldServeAlone(s): // The master has failed since it asked.
 	case asked.ID == r.Record.ID && !e.witnessHasSaved(s):
-		r.Action, r.Record.Number = WitnessSave, asked.Number
-		r.Record.Nodes, r.Record.SharedEnd = asked.Nodes, asked.SharedEnd
+		r.Action, r.Record.Seq = WitnessSave, asked.Seq
+		r.Record.InSync, r.Record.SharedEnd = asked.InSync, asked.SharedEnd
 	}
 	return r
 }
 
-// DecideRecordID returns the id of the record that a master has to save as Required.Witness. It is one that the witness
-// has made for this epoch: an older record says nothing about what was confirmed since.
-func (e *Elector) DecideRecordID(s LocalState) (id uint64, changed bool) {
+// DecideWitnessRecordID returns the id of the record that a master must save as Required.WitnessID. It is one that the
+// witness has made for this epoch: an older record says nothing about what was confirmed since.
+func (e *Elector) DecideWitnessRecordID(s LocalState) (id uint64, changed bool) {
 	r := e.witness.Record
-	fresh := r.Epoch == s.Lineage.Epochs.Last().Key() && len(r.Nodes) == 0 || !e.rules.enabled(ruleFreshRecord)
-	return r.ID, s.Writable && fresh && r.ID != 0 && r.ID != s.Lineage.Required.Witness
+	fresh := r.Epoch == s.Lineage.Epochs.Last().Key() && len(r.InSync) == 0 || !e.rules.enabled(ruleFreshRecord)
+	return r.ID, s.Writable && fresh && r.ID != 0 && r.ID != s.Lineage.Required.WitnessID
 }
 
 // AfterWitnessRemoval returns the lineage of a master without ha.witness that has polled its peers in a group of n
@@ -177,7 +177,7 @@ func (e *Elector) DecideRecordID(s LocalState) (id uint64, changed bool) {
 func AfterWitnessRemoval(l Lineage, n int, peers []PeerState, everywhere bool) Lineage {
 	paired := func(h PeerState) bool { return h.Ballot.Agreed && len(h.Ballot.Members) == 2 }
 	if everywhere && len(peers) == n-1 && !slices.ContainsFunc(peers, paired) {
-		l.Required.Witness = 0
+		l.Required.WitnessID = 0
 	}
 	return l
 }

@@ -8,10 +8,10 @@ import (
 // pairView is node 1 of a pair whose record has both nodes. Node 0 does not respond.
 func pairView(writable bool) *view {
 	v := newView()
-	v.master, v.slave, v.Writable, v.Upstream = nil, nil, writable, None
-	v.Lineage.Group.Members, v.Lineage.Required.Witness = []int64{0, 1}, 7
+	v.master, v.slave, v.Writable, v.UpstreamID = nil, nil, writable, None
+	v.Lineage.Membership.Members, v.Lineage.Required.WitnessID = []int64{0, 1}, 7
 	f := v.e.ElectorConfig
-	f.Peers, f.Witness, f.StallTimeout = f.Peers[:1], "witness", 2*f.Timeout
+	f.Peers, f.WitnessAddress, f.StallTimeout = f.Peers[:1], "witness", 2*f.Timeout
 	v.e = NewElector(f, v.LocalState)
 	return v
 }
@@ -19,8 +19,8 @@ func pairView(writable bool) *view {
 // passWithWitness lets a timeout pass in which only the witness responds.
 func (v *view) passWithWitness() {
 	v.pass(int(v.e.Timeout / time.Second))
-	record := WitnessRecord{ID: 7, Epoch: v.Lineage.Epochs.Last().Key(), Nodes: []int64{0, 1}}
-	v.e.ObserveWitness(v.LocalState, v.Now, WitnessAnswer{Record: record, Votes: true})
+	record := WitnessRecord{ID: 7, Epoch: v.Lineage.Epochs.Last().Key(), InSync: []int64{0, 1}}
+	v.e.ObserveWitness(v.LocalState, v.Now, WitnessAnswer{Record: record, GrantsVote: true})
 }
 
 func TestANodeThatCannotGoOnDoesNotAskToBeTheOnlyCopy(t *testing.T) {
@@ -48,7 +48,7 @@ func TestANodeThatCannotGoOnDoesNotAskToBeTheOnlyCopy(t *testing.T) {
 		if r := early.e.WitnessRequest(early.LocalState); (r.Action == WitnessSave) != tc.asks {
 			t.Errorf("%s: the master that has asked before sends %+v", name, r)
 		}
-		if _, asks := candidate.e.ElectRequest(candidate.LocalState, keyOf(2, 2)); asks != tc.asks {
+		if _, asks := candidate.e.WitnessElectRequest(candidate.LocalState, keyOf(2, 2)); asks != tc.asks {
 			t.Errorf("%s: the candidate asks: %t", name, asks)
 		}
 	}
@@ -61,7 +61,7 @@ func TestABallotFromBeforeALoneChangeDoesNotBringTheSlaveBack(t *testing.T) {
 	}
 	v.passWithWitness()
 	v.e.UpdateSoloMode(v.LocalState)
-	v.e.ObserveWitness(v.LocalState, v.Now, WitnessAnswer{Record: v.e.solo.request})
+	v.e.ObserveWitness(v.LocalState, v.Now, WitnessAnswer{Record: v.e.solo.lastWitnessRequest})
 	v.e.UpdateSoloMode(v.LocalState)
 	if !v.e.ConfirmTablesAlone(v.LocalState) {
 		t.Fatal("a master that is alone does not confirm tables")
@@ -71,8 +71,8 @@ func TestABallotFromBeforeALoneChangeDoesNotBringTheSlaveBack(t *testing.T) {
 	changed := v.Now
 	v.Now = changed.Add(time.Millisecond)
 	for _, asked := range []time.Time{changed.Add(-time.Millisecond), v.Now} {
-		v.e.Observe(v.LocalState, 0, asked, *slave)
-		if waits := v.e.awaitsTables(v.LocalState); waits != asked.Before(changed) {
+		v.e.ObservePeerAnswer(v.LocalState, 0, asked, *slave)
+		if waits := v.e.awaitsSlaveTables(v.LocalState); waits != asked.Before(changed) {
 			t.Errorf("with a ballot from %v after the change, the master waits: %t", asked.Sub(changed), waits)
 		}
 	}

@@ -8,14 +8,14 @@ import (
 
 // SlaveState is the state of a slave at the time of its FollowRequest.
 type SlaveState struct {
-	Lineage    Lineage
-	End, First int64
-	FileSize   int64 // It is 0 if the log has no files.
-	ComparedTo int64
+	Lineage          Lineage
+	End, FirstOffset int64
+	FileSize         int64 // It is 0 if the log has no files.
+	EqualUpTo        int64
 	// Copying says that the node is a starting master that fetches the rest of a better-ranked log.
 	Copying bool
-	// Source is the state that the upstream has reported with its promise. Only an elected candidate sets it.
-	Source *PeerState
+	// CopySource is the state that the upstream has reported with its promise. Only an elected candidate sets it.
+	CopySource *PeerState
 	// Path has the node ids from the previous upstream to the master. A change disconnects this node's own slaves.
 	Path []int64
 	// FullResync says that the slave gives up its log, because it needs older bytes that only the upstream has.
@@ -28,25 +28,25 @@ func (o SlaveState) OfferedFirst() int64 {
 	if o.FullResync {
 		return o.End
 	}
-	return o.First
+	return o.FirstOffset
 }
 
 // FollowPlan is what a slave does about a first answer, in the order of the fields.
 type FollowPlan struct {
-	// Refused means that the slave does nothing, and Reason and Remedy say why. Compare means that it finds out how far
-	// the logs are equal in [CompareFrom, CompareTo), and then asks again.
-	Refused, Compare bool
-	Reason, Remedy   string
-	CompareFrom      int64
-	CompareTo        int64
+	// Refused means that the slave does nothing, and Reason and Remedy say why. CompareLogs means that it finds out how
+	// far the logs are equal in [CompareFrom, CompareTo), and then asks again.
+	Refused, CompareLogs bool
+	Reason, Remedy       string
+	CompareFrom          int64
+	CompareTo            int64
 	// DropLinks disconnects this node's own slaves before anything is changed.
 	DropLinks bool
-	// Keep asks for a durable copy of [KeepFrom, end) before the truncation, as no other node may have those bytes.
-	Keep     bool
-	KeepFrom int64
-	// Truncate truncates the log to At. Reset empties the log, which then begins at At.
+	// SaveRollback asks for a durable copy of [RollbackFrom, end) first, as no other node may have those bytes.
+	SaveRollback bool
+	RollbackFrom int64
+	// Truncate truncates the log to NewEnd. Reset empties the log, which then begins at NewEnd.
 	Truncate, Reset bool
-	At              int64
+	NewEnd          int64
 	// FileSize is the new size of the log's files, or 0 if the size stays.
 	FileSize int64
 	// Next is saved before the first byte is appended.
@@ -63,39 +63,39 @@ func LineageForCopying(l Lineage, end int64) Lineage {
 	return l
 }
 
-// DecideAnswer checks a first answer against what the slave knows itself, so that a faulty upstream cannot make it
+// DecideFollowPlan checks a first answer against what the slave knows itself, so that a faulty upstream cannot make it
 // truncate more than the epochs ask for, and plans what to do.
-func DecideAnswer(o SlaveState, a FollowAnswer) FollowPlan {
-	return disabledRules(0).decideAnswer(o, a)
+func DecideFollowPlan(o SlaveState, a FollowAnswer) FollowPlan {
+	return disabledRules(0).decideFollowPlan(o, a)
 }
 
-func (w disabledRules) decideAnswer(o SlaveState, a FollowAnswer) FollowPlan {
+func (w disabledRules) decideFollowPlan(o SlaveState, a FollowAnswer) FollowPlan {
 	l := o.Lineage
 	if o.Copying {
 		l = LineageForCopying(l, o.End)
 	}
-	if p, bad := w.checkAnswer(l, o, a); bad {
+	if p, bad := w.checkFollowAnswer(l, o, a); bad {
 		return p
 	}
 	at, p := w.checkDivergence(l, o, a)
-	if p.Refused || p.Compare {
+	if p.Refused || p.CompareLogs {
 		return p
 	}
 	p.CatchUpEnd = -1
 	if a.Action == ActionTruncate {
-		p.Truncate, p.At = true, a.Offset
-		p.Keep, p.KeepFrom = true, a.Offset
+		p.Truncate, p.NewEnd = true, a.Offset
+		p.SaveRollback, p.RollbackFrom = true, a.Offset
 	}
 	if a.Action == ActionReset {
-		p.Reset, p.At = true, a.Offset
-		p.KeepFrom = max(at, o.First)
-		p.Keep = p.KeepFrom < o.End
+		p.Reset, p.NewEnd = true, a.Offset
+		p.RollbackFrom = max(at, o.FirstOffset)
+		p.SaveRollback = p.RollbackFrom < o.End
 	}
-	if o.Copying && p.Keep && (o.Source == nil || !w.enabled(ruleAdopt)) {
+	if o.Copying && p.SaveRollback && (o.CopySource == nil || !w.enabled(ruleAdopt)) {
 		return FollowPlan{Refused: true, Reason: ReasonLogDiverges, Remedy: "promote the node whose log is to be kept"}
 	}
-	if p.Keep && o.isRestoredBeyond(a) {
-		return refused(ReasonUnrelated, remedyRestoredSlave)
+	if p.SaveRollback && o.isRestoredPastUpstream(a) {
+		return refusedPlan(ReasonUnrelated, remedyRestoredSlave)
 	}
 	if a.WritableMaster {
 		p.CatchUpEnd = a.End
@@ -107,7 +107,8 @@ func (w disabledRules) decideAnswer(o SlaveState, a FollowAnswer) FollowPlan {
 	if a.Epochs.IsForeignTo(a.End, o.Lineage.Epochs.First()) {
 		p.Next = AfterLogReset(p.Next) // The node's log belonged to another group.
 	}
-	p.DropLinks = p.Truncate || p.Reset || !slices.Equal(o.Lineage.Epochs, a.Epochs) || !slices.Equal(o.Path, a.Path)
+	p.DropLinks = p.Truncate || p.Reset || !slices.Equal(o.Lineage.Epochs, a.Epochs) ||
+		!slices.Equal(o.Path, a.PathToMaster)
 	p.Next.Epochs, p.Next.Writable = slices.Clone(a.Epochs), false // another node is master of the last epoch
 	p.Next.DurableEnd = o.durableEndAfter(a, p)
 	p.Next.Promised = higherEpoch(a.Epochs.Last().Key(), p.Next.Promised)
@@ -120,7 +121,7 @@ func (w disabledRules) decideAnswer(o SlaveState, a FollowAnswer) FollowPlan {
 func (o SlaveState) durableEndAfter(a FollowAnswer, p FollowPlan) int64 {
 	held := o.Lineage.DurableEnd
 	if p.Truncate || p.Reset {
-		held = min(held, p.At)
+		held = min(held, p.NewEnd)
 	}
 	if o.Copying {
 		return held
@@ -136,56 +137,56 @@ func (o SlaveState) durableEndAfter(a FollowAnswer, p FollowPlan) int64 {
 	return held
 }
 
-func refused(reason, remedy string) FollowPlan {
+func refusedPlan(reason, remedy string) FollowPlan {
 	return FollowPlan{Refused: true, Reason: reason, Remedy: remedy}
 }
 
-// checkAnswer handles refusals, and answers that no correct upstream gives.
-func (w disabledRules) checkAnswer(l Lineage, o SlaveState, a FollowAnswer) (FollowPlan, bool) {
+// checkFollowAnswer handles refusals, and answers that no correct upstream gives.
+func (w disabledRules) checkFollowAnswer(l Lineage, o SlaveState, a FollowAnswer) (FollowPlan, bool) {
 	switch a.Action {
 	case ActionRefuse, ActionRevoke:
-		return refused(a.Reason, a.Remedy), true
+		return refusedPlan(a.Reason, a.Remedy), true
 	case ActionStream, ActionTruncate, ActionReset, ActionCompare:
 	default:
-		return refused(ReasonBadAnswer, "the upstream's first answer decides nothing: run the same version on both nodes"), true
+		return refusedPlan(ReasonBadAnswer, "the upstream's first answer decides nothing: run the same version on both nodes"), true
 	}
-	if CheckHistory(a.Epochs) != nil || a.First < 0 || a.End < a.First {
-		return refused(ReasonBadAnswer, "the upstream's offsets or epochs contradict themselves: check its tandem/lineage file"), true
+	if CheckHistory(a.Epochs) != nil || a.FirstOffset < 0 || a.End < a.FirstOffset {
+		return refusedPlan(ReasonBadAnswer, "the upstream's offsets or epochs contradict themselves: check its tandem/lineage file"), true
 	}
-	if l.Epochs.IsForeignTo(o.End, a.Epochs.First()) && o.ComparedTo != NothingEqual {
-		return refused(ReasonUnrelated, refuseUnrelated(a.Epochs, l.Epochs).Remedy), true
+	if l.Epochs.IsForeignTo(o.End, a.Epochs.First()) && o.EqualUpTo != NothingEqual {
+		return refusedPlan(ReasonUnrelated, refuseUnrelated(a.Epochs, l.Epochs).Remedy), true
 	}
 	if a.FileSize <= 0 || o.FileSize != 0 && o.FileSize != a.FileSize {
-		return refused(ReasonFileSize, "the upstream's log files have another size: rebuild this slave in an empty folder"), true
+		return refusedPlan(ReasonFileSize, "the upstream's log files have another size: rebuild this slave in an empty folder"), true
 	}
 	if known, last := l.HighestEpoch(), a.Epochs.Last().Key(); w.enabled(rulePromise) && w.enabled(ruleStaleEpoch) &&
-		(known.Number > last.Number || known.Number == last.Number && known.ID != last.ID && !w.outvoted(a.Elected, a.Epochs, l.Epochs)) {
-		return refused(ReasonStaleEpoch, "this node has promised a newer epoch than the upstream serves: follow the newer master, or promote again"), true
+		(known.Number > last.Number || known.Number == last.Number && known.ID != last.ID && !w.isConflictOutvoted(a.Elected, a.Epochs, l.Epochs)) {
+		return refusedPlan(ReasonStaleEpoch, "this node has promised a newer epoch than the upstream serves: follow the newer master, or promote again"), true
 	}
-	if h := o.Source; h != nil && (!slices.Equal(h.Epochs, a.Epochs) || a.End < h.End) && w.enabled(ruleSource) {
-		return refused(ReasonSourceChanged, "none is needed: the group elects again"), true
+	if h := o.CopySource; h != nil && (!slices.Equal(h.Epochs, a.Epochs) || a.End < h.End) && w.enabled(ruleSource) {
+		return refusedPlan(ReasonSourceChanged, "none is needed: the group elects again"), true
 	}
 	return FollowPlan{}, false
 }
 
 // checkDivergence recomputes where the logs diverge. Only the upstream can find that their last bytes differ, which
-// then shows in COMPARE and in ComparedTo.
+// then shows in COMPARE and in EqualUpTo.
 func (w disabledRules) checkDivergence(l Lineage, o SlaveState, a FollowAnswer) (int64, FollowPlan) {
-	m := findDivergence(a.Epochs, a.First, a.End, l.Epochs, o.First, o.End, TailUnknown, o.ComparedTo)
+	m := findDivergence(a.Epochs, a.FirstOffset, a.End, l.Epochs, o.FirstOffset, o.End, TailUnknown, o.EqualUpTo)
 	if a.Action == ActionCompare {
-		from := max(a.First, o.First)
-		if o.ComparedTo != 0 || a.Offset <= from || a.Offset > m.at {
-			return 0, refused(ReasonBadAnswer, "the logs were compared already: run tandemctl verify on both nodes, one of them has bad bytes")
+		from := max(a.FirstOffset, o.FirstOffset)
+		if o.EqualUpTo != 0 || a.Offset <= from || a.Offset > m.at {
+			return 0, refusedPlan(ReasonBadAnswer, "the logs were compared already: run tandemctl verify on both nodes, one of them has bad bytes")
 		}
-		return 0, FollowPlan{Compare: true, CompareFrom: from, CompareTo: a.Offset}
+		return 0, FollowPlan{CompareLogs: true, CompareFrom: from, CompareTo: a.Offset}
 	}
-	act, off := m.slaveAction(a.First, o.OfferedFirst(), o.End)
+	act, off := m.slaveAction(a.FirstOffset, o.OfferedFirst(), o.End)
 	if m.needsChecksums || act != a.Action || off != a.Offset {
-		return 0, refused(ReasonBadAnswer, "the upstream asks for a truncation that the epochs do not: run the same version on both nodes")
+		return 0, refusedPlan(ReasonBadAnswer, "the upstream asks for a truncation that the epochs do not: run the same version on both nodes")
 	}
 	ahead := w.merelyAhead(m, a.Epochs, a.End, l.Epochs, o.End)
 	if ahead && !a.WritableMaster && w.enabled(ruleChainAhead) && w.enabled(ruleNotWritable) {
-		return 0, refused(ReasonAhead, "this node is ahead of the slave that it is to follow: wait, or follow the master")
+		return 0, refusedPlan(ReasonAhead, "this node is ahead of the slave that it is to follow: wait, or follow the master")
 	}
 	return m.at, FollowPlan{}
 }

@@ -30,7 +30,7 @@ func TestAnEpochTooFar(t *testing.T) {
 		{"the last one, which a peer makes likely", slave, []PeerState{{NodeID: 1, Promised: keyOf(math.MaxInt64-1, 9)}}, math.MaxInt64, true},
 	} {
 		d := DecidePromise(tc.l, PromiseRequest{Epoch: keyOf(tc.epoch, 7)}, tc.peers)
-		if d.TooFar != tc.far || d.Accepted == tc.far || d.Changed == tc.far || d.StepDown && tc.far || d.DropLinks && tc.far {
+		if d.EpochTooFar != tc.far || d.Accepted == tc.far || d.NeedsSave == tc.far || d.StepDown && tc.far || d.DropLinks && tc.far {
 			t.Errorf("%s: %+v", tc.name, d)
 		}
 	}
@@ -62,7 +62,7 @@ func TestNoNumberIsTheLast(t *testing.T) {
 	if err := h.Check(); err != nil {
 		t.Fatal(err)
 	}
-	d := DecideLead(LeadState{Lineage: Lineage{Role: RoleSlave}, Promote: true, Force: true, Sync: true, N: 2, Peers: []PeerState{h}})
+	d := DecideLead(LeadState{Lineage: Lineage{Role: RoleSlave}, Promote: true, Force: true, SyncMaster: true, NumNodes: 2, Peers: []PeerState{h}})
 	if d.Action != LeadAsk || d.Epoch.Number <= maxEpoch {
 		t.Errorf("%+v", d)
 	}
@@ -94,7 +94,7 @@ func TestThePromotionAfterAJump(t *testing.T) {
 			nodes[i] = d.Next
 		}
 		c := rng.IntN(len(nodes))
-		d := DecideLead(LeadState{Lineage: nodes[c], Promote: true, Sync: true, N: len(nodes), Required: 1, Peers: peers(c)})
+		d := DecideLead(LeadState{Lineage: nodes[c], Promote: true, SyncMaster: true, NumNodes: len(nodes), Required: 1, Peers: peers(c)})
 		if d.Action != LeadAsk {
 			t.Fatalf("seed %d: %+v", seed, d)
 		}

@@ -24,23 +24,23 @@ var keyCountByVersion = map[string]int{
 // MarshalText returns l in the format of FORMAT.md.
 func (l Lineage) MarshalText() ([]byte, error) {
 	b := []byte(lineageVersion + "\n")
-	if l.Required.Witness != 0 {
+	if l.Required.WitnessID != 0 {
 		b = []byte(witnessVersion + "\n")
 	}
 	b = fmt.Appendf(b, "role %s\n", l.Role)
 	b = fmt.Appendf(b, "promise %d %016x\n", l.Promised.Number, l.Promised.ID)
 	b = fmt.Appendf(b, "candidate %d %016x\n", l.Candidate.Number, l.Candidate.ID)
 	b = fmt.Appendf(b, "empty %t\nunclean %t\nopen %t\nsync-flush %t\n", l.Empty, l.Unclean, l.Writable, l.SyncFlush)
-	b = fmt.Appendf(b, "boot %q\nheld %d\n", l.Boot, l.DurableEnd)
+	b = fmt.Appendf(b, "boot %q\nheld %d\n", l.BootID, l.DurableEnd)
 	b = fmt.Appendf(b, "cluster %q\nbroker %q\nfile-size %d\n", l.Cluster, l.BrokerName, l.FileSize)
 	b = fmt.Appendf(b, "required %d %d\nelected %t\n", l.Required.Min, l.Required.Max, l.Elected)
-	b = fmt.Appendf(b, "group %016x", l.Group.Peers)
-	for _, id := range l.Group.Members {
+	b = fmt.Appendf(b, "group %016x", l.Membership.PeersHash)
+	for _, id := range l.Membership.Members {
 		b = fmt.Appendf(b, " %d", id)
 	}
 	b = append(b, '\n')
-	if l.Required.Witness != 0 {
-		b = fmt.Appendf(b, "witness %016x\n", l.Required.Witness)
+	if l.Required.WitnessID != 0 {
+		b = fmt.Appendf(b, "witness %016x\n", l.Required.WitnessID)
 	}
 	for _, e := range l.Epochs {
 		b = fmt.Appendf(b, "epoch %d %d %016x\n", e.Epoch, e.Start, e.ID)
@@ -51,19 +51,19 @@ func (l Lineage) MarshalText() ([]byte, error) {
 // UnmarshalText reads what MarshalText wrote; ErrBadLineage names the line.
 func (l *Lineage) UnmarshalText(text []byte) error {
 	lines := strings.Split(string(bytes.TrimSuffix(text, []byte("\n"))), "\n")
-	p := parser{keys: lineageKeys[:keyCountByVersion[lines[0]]]}
+	p := lineageParser{keys: lineageKeys[:keyCountByVersion[lines[0]]]}
 	if len(p.keys) == 0 {
 		return ErrBadLineage.With("line", 1).WithRemedy("the file is of another version: run the version that wrote it")
 	}
 	for i, line := range lines[1:] {
-		if err := p.line(line); err != nil {
+		if err := p.parseLine(line); err != nil {
 			return ErrBadLineage.With("line", i+2).Wrap(err)
 		}
 	}
 	if err := p.finish(); err != nil {
 		return ErrBadLineage.Wrap(err)
 	}
-	*l = p.l
+	*l = p.lineage
 	return nil
 }
 
@@ -73,40 +73,40 @@ var lineageKeys = [...]string{
 	"required", "elected", "group", "witness",
 }
 
-type parser struct {
-	l    Lineage
-	keys []string // the keys that the file's version has
-	n    int      // lines read
-	done bool
+type lineageParser struct {
+	lineage   Lineage
+	keys      []string // the keys that the file's version has
+	linesRead int      // lines read
+	done      bool
 }
 
-func (p *parser) line(s string) error {
+func (p *lineageParser) parseLine(s string) error {
 	key, rest, _ := strings.Cut(s, " ")
 	switch {
 	case p.done:
 		return fmt.Errorf("%q behind the end", s)
-	case p.n < len(p.keys):
-		if key != p.keys[p.n] {
-			return fmt.Errorf("%q where %q belongs", key, p.keys[p.n])
+	case p.linesRead < len(p.keys):
+		if key != p.keys[p.linesRead] {
+			return fmt.Errorf("%q where %q belongs", key, p.keys[p.linesRead])
 		}
-		p.n++
-		return p.field(key, rest)
+		p.linesRead++
+		return p.parseField(key, rest)
 	case s == "end":
 		p.done = true
 		return nil
 	case key == "epoch":
 		var e epochs.Entry
-		if err := scan(rest, &e.Epoch, &e.Start, &e.ID); err != nil {
+		if err := scanWords(rest, &e.Epoch, &e.Start, &e.ID); err != nil {
 			return err
 		}
-		p.l.Epochs = append(p.l.Epochs, e)
+		p.lineage.Epochs = append(p.lineage.Epochs, e)
 		return nil
 	}
 	return fmt.Errorf("unknown key %q", key)
 }
 
-func (p *parser) field(key, rest string) (err error) {
-	l := &p.l
+func (p *lineageParser) parseField(key, rest string) (err error) {
+	l := &p.lineage
 	switch key {
 	case "role":
 		for r, name := range roleNames {
@@ -117,58 +117,58 @@ func (p *parser) field(key, rest string) (err error) {
 		}
 		return fmt.Errorf("unknown role %q", rest)
 	case "promise":
-		return scan(rest, &l.Promised.Number, &l.Promised.ID)
+		return scanWords(rest, &l.Promised.Number, &l.Promised.ID)
 	case "candidate":
-		return scan(rest, &l.Candidate.Number, &l.Candidate.ID)
+		return scanWords(rest, &l.Candidate.Number, &l.Candidate.ID)
 	case "empty":
-		return scan(rest, &l.Empty)
+		return scanWords(rest, &l.Empty)
 	case "unclean":
-		return scan(rest, &l.Unclean)
+		return scanWords(rest, &l.Unclean)
 	case "open":
-		return scan(rest, &l.Writable)
+		return scanWords(rest, &l.Writable)
 	case "sync-flush":
-		return scan(rest, &l.SyncFlush)
+		return scanWords(rest, &l.SyncFlush)
 	case "boot":
-		l.Boot, err = strconv.Unquote(rest)
+		l.BootID, err = strconv.Unquote(rest)
 	case "cluster":
 		l.Cluster, err = strconv.Unquote(rest)
 	case "broker":
 		l.BrokerName, err = strconv.Unquote(rest)
 	case "file-size":
-		return scan(rest, &l.FileSize)
+		return scanWords(rest, &l.FileSize)
 	case "required":
-		return scan(rest, &l.Required.Min, &l.Required.Max)
+		return scanWords(rest, &l.Required.Min, &l.Required.Max)
 	case "elected":
-		return scan(rest, &l.Elected)
+		return scanWords(rest, &l.Elected)
 	case "witness":
-		return scan(rest, &l.Required.Witness)
+		return scanWords(rest, &l.Required.WitnessID)
 	case "group":
-		words := []any{&l.Group.Peers}
-		l.Group.Members = append(l.Group.Members, make([]int64, strings.Count(rest, " "))...)
-		for i := range l.Group.Members {
-			words = append(words, &l.Group.Members[i])
+		words := []any{&l.Membership.PeersHash}
+		l.Membership.Members = append(l.Membership.Members, make([]int64, strings.Count(rest, " "))...)
+		for i := range l.Membership.Members {
+			words = append(words, &l.Membership.Members[i])
 		}
-		return scan(rest, words...)
+		return scanWords(rest, words...)
 	default:
-		return scan(rest, &l.DurableEnd)
+		return scanWords(rest, &l.DurableEnd)
 	}
 	return err
 }
 
 // finish checks that the file as a whole is complete and consistent.
-func (p *parser) finish() error {
+func (p *lineageParser) finish() error {
 	switch {
 	case !p.done:
 		return fmt.Errorf("it has no last line")
-	case p.l.Promised.Number < 0 || p.l.Candidate.Number < 0 || p.l.DurableEnd < 0 || p.l.FileSize < 0 ||
-		p.l.Required.Min < 0:
+	case p.lineage.Promised.Number < 0 || p.lineage.Candidate.Number < 0 || p.lineage.DurableEnd < 0 ||
+		p.lineage.FileSize < 0 || p.lineage.Required.Min < 0:
 		return fmt.Errorf("a number is negative")
 	}
-	return CheckHistory(p.l.Epochs)
+	return CheckHistory(p.lineage.Epochs)
 }
 
-// scan reads words separated by one blank.
-func scan(s string, dst ...any) error {
+// scanWords reads words separated by one blank.
+func scanWords(s string, dst ...any) error {
 	words := strings.Split(s, " ")
 	if len(words) != len(dst) {
 		return fmt.Errorf("%d words where %d belong", len(words), len(dst))

@@ -15,9 +15,9 @@ import (
 func golden() Lineage {
 	return Lineage{
 		Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 0xa1), entryOf(4, 900, 0xc4)}, Promised: keyOf(4, 0xc4), Candidate: keyOf(5, 0xd5),
-		Unclean: true, Writable: true, SyncFlush: true, Boot: `9f2c-"1"`, DurableEnd: 4096,
+		Unclean: true, Writable: true, SyncFlush: true, BootID: `9f2c-"1"`, DurableEnd: 4096,
 		Cluster: "c", BrokerName: "broker-a", FileSize: 1024, Required: RequiredAcks{1, 2, 0}, Elected: true,
-		Group: Membership{0xe6, []int64{0, 1, 2}},
+		Membership: Membership{0xe6, []int64{0, 1, 2}},
 	}
 }
 
@@ -64,7 +64,7 @@ func TestFormatExample(t *testing.T) {
 // TestAWitnessNeedsVersion5: release 3 must refuse the folder of a node that may have confirmed messages alone.
 func TestAWitnessNeedsVersion5(t *testing.T) {
 	want := golden()
-	want.Required.Witness = 0xf7
+	want.Required.WitnessID = 0xf7
 	text, err := want.MarshalText()
 	if err != nil || !strings.HasPrefix(string(text), "lineage 5\n") ||
 		!strings.Contains(string(text), " 0 1 2\nwitness 00000000000000f7\nepoch 1 ") {
@@ -134,7 +134,7 @@ func TestOlderVersionsAreRead(t *testing.T) {
 	second := strings.NewReplacer("lineage 3", "lineage 2", "required 1 2\n", "", "elected true\n", "").Replace(third)
 	first := strings.NewReplacer("lineage 2", "lineage 1", "cluster \"c\"\n", "", "broker \"broker-a\"\n", "", "file-size 1024\n", "").Replace(second)
 	want := golden()
-	want.Group = Membership{}
+	want.Membership = Membership{}
 	for _, text := range []string{third, second, first} {
 		var l Lineage
 		if err := l.UnmarshalText([]byte(text)); err != nil || !reflect.DeepEqual(l, want) {

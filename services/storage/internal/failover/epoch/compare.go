@@ -22,25 +22,25 @@ const (
 //	                       [. 16 .)                         of 4 KiB
 //	                         [ 4 )                          halves, down to the byte
 type LogComparison struct {
-	at, to    int64 // The logs are equal below at. A difference, if found, lies below to.
-	blockSize int64
-	found     bool
+	equalUpTo, to   int64 // The logs are equal below equalUpTo. A difference, if found, lies below to.
+	blockSize       int64
+	foundDifference bool
 }
 
 // NewLogComparison compares [from, to).
 func NewLogComparison(from, to int64) *LogComparison {
-	return &LogComparison{at: from, to: max(from, to), blockSize: compareBlock}
+	return &LogComparison{equalUpTo: from, to: max(from, to), blockSize: compareBlock}
 }
 
 // Next returns the range to sum and the length of a block; more is false when EqualUpTo is final.
 func (c *LogComparison) Next() (from, to, blockSize int64, more bool) {
-	if c.at >= c.to || c.found && c.to-c.at == 1 {
+	if c.equalUpTo >= c.to || c.foundDifference && c.to-c.equalUpTo == 1 {
 		return 0, 0, 0, false
 	}
-	if c.found && c.blockSize < minCompareBlock {
-		return c.at, c.at + (c.to-c.at)/2, minCompareBlock, true
+	if c.foundDifference && c.blockSize < minCompareBlock {
+		return c.equalUpTo, c.equalUpTo + (c.to-c.equalUpTo)/2, minCompareBlock, true
 	}
-	return c.at, min(c.to, c.at+compareRound), c.blockSize, true
+	return c.equalUpTo, min(c.to, c.equalUpTo+compareRound), c.blockSize, true
 }
 
 // Step takes both sides' checksums of the range that Next has named. The peer's checksums end at theirsTo.
@@ -57,18 +57,18 @@ func (c *LogComparison) Step(mine, theirs []uint32, theirsTo int64) error {
 		if mine[i] == theirs[i] {
 			continue
 		}
-		c.at = from + int64(i)*blockSize
-		c.to = min(to, c.at+blockSize)
-		c.found = true
+		c.equalUpTo = from + int64(i)*blockSize
+		c.to = min(to, c.equalUpTo+blockSize)
+		c.foundDifference = true
 		c.blockSize = blockSize / compareParts
 		if blockSize > minCompareBlock {
 			c.blockSize = max(c.blockSize, minCompareBlock)
 		}
 		return nil
 	}
-	c.at = to
+	c.equalUpTo = to
 	return nil
 }
 
 // EqualUpTo returns the offset below which both logs have the same bytes.
-func (c *LogComparison) EqualUpTo() int64 { return c.at }
+func (c *LogComparison) EqualUpTo() int64 { return c.equalUpTo }

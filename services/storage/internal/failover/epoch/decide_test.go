@@ -43,11 +43,11 @@ func TestPart(t *testing.T) {
 func TestRank(t *testing.T) {
 	l := epochs.History{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(4, 900, 4)}
 	for end, want := range map[int64]Rank{0: {1, 0}, 699: {1, 699}, 700: {2, 700}, 899: {2, 899}, 900: {4, 900}, 5000: {4, 5000}} {
-		if got := disabledRules(0).rank(l, end); got != want {
+		if got := disabledRules(0).rankLog(l, end); got != want {
 			t.Errorf("end %d: %v, want %v", end, got, want)
 		}
 	}
-	if disabledRules(0).rank(nil, 50) != (Rank{0, 50}) || !RanksBelow(Rank{1, 900}, Rank{2, 0}) || !RanksBelow(Rank{2, 1}, Rank{2, 2}) || RanksBelow(Rank{2, 2}, Rank{2, 2}) {
+	if disabledRules(0).rankLog(nil, 50) != (Rank{0, 50}) || !RanksBelow(Rank{1, 900}, Rank{2, 0}) || !RanksBelow(Rank{2, 1}, Rank{2, 2}) || RanksBelow(Rank{2, 2}, Rank{2, 2}) {
 		t.Error("ranks are not ordered by epoch, then end")
 	}
 }
@@ -93,13 +93,13 @@ func TestDecidePromise(t *testing.T) {
 		{"another candidate, higher", starting, keyOf(6, 6), true, true, true, true},
 	} {
 		d := DecidePromise(tc.l, PromiseRequest{Epoch: tc.p}, nil)
-		if d.Accepted != tc.promised || d.StepDown != tc.down || d.DropLinks != tc.links || d.Changed != tc.changed {
+		if d.Accepted != tc.promised || d.StepDown != tc.down || d.DropLinks != tc.links || d.NeedsSave != tc.changed {
 			t.Errorf("%s: %+v", tc.name, d)
 		}
 		switch {
-		case d.Changed && (d.Next.Promised != tc.p || d.Next.Role != RoleSlave || d.Next.Writable || d.Next.Candidate != epochs.Key{}):
+		case d.NeedsSave && (d.Next.Promised != tc.p || d.Next.Role != RoleSlave || d.Next.Writable || d.Next.Candidate != epochs.Key{}):
 			t.Errorf("%s: saves %+v", tc.name, d.Next)
-		case !d.Changed && !reflect.DeepEqual(d.Next, tc.l):
+		case !d.NeedsSave && !reflect.DeepEqual(d.Next, tc.l):
 			t.Errorf("%s: changed to %+v", tc.name, d.Next)
 		}
 	}
@@ -116,7 +116,7 @@ func TestDecideLead(t *testing.T) {
 	}
 	promised := func(h *PeerState) { h.Accepted, h.Promised = true, keyOf(2, 20) }
 	base := LeadState{
-		Lineage: Lineage{Role: RoleSyncMaster, Epochs: list, Promised: list.Last().Key()}, End: 100, Sync: true, N: 3, Required: 1,
+		Lineage: Lineage{Role: RoleSyncMaster, Epochs: list, Promised: list.Last().Key()}, End: 100, SyncMaster: true, NumNodes: 3, Required: 1,
 	}
 	for _, tc := range []struct {
 		name   string
@@ -136,24 +136,25 @@ func TestDecideLead(t *testing.T) {
 			s.Peers = []PeerState{peer(1, 100, f), peer(2, 100, f)}
 		}, LeadAsk, "", keyOf(2, 0)},
 		{"async, and a peer is silent", func(s *LeadState) {
-			s.Sync, s.StartWaitOver, s.Asked = false, true, keyOf(2, 20)
-			s.Lineage.Candidate = s.Asked
+			s.SyncMaster, s.StartWaitOver, s.AskedEpoch = false, true, keyOf(2, 20)
+			s.Lineage.Candidate = s.AskedEpoch
 			s.Peers = []PeerState{peer(1, 100, promised)}
 		}, LeadNow, "", keyOf(2, 20)},
 		{"async, and a peer is a candidate too", func(s *LeadState) {
-			s.Sync, s.StartWaitOver, s.Asked = false, true, keyOf(2, 20)
-			s.Lineage.Candidate = s.Asked
+			s.SyncMaster, s.StartWaitOver, s.AskedEpoch = false, true, keyOf(2, 20)
+			s.Lineage.Candidate = s.AskedEpoch
 			s.Peers = []PeerState{peer(1, 100, promised), peer(2, 100, nil)}
 		}, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
 		{"incomplete itself", func(s *LeadState) { s.Lineage.Unclean = true; s.Peers = []PeerState{peer(1, 100, nil)} }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
-		{"alone", func(s *LeadState) { s.N = 1 }, LeadAsk, "", keyOf(2, 0)},
-		{"alone, bytes are gone", func(s *LeadState) { s.N, s.Lineage.DurableEnd = 1, 101 }, LeadWait, ReasonLogLost, epochs.Key{}},
-		{"alone, bytes are gone, forced", func(s *LeadState) { s.N, s.Lineage.DurableEnd, s.Force = 1, 101, true }, LeadAsk, "", keyOf(2, 0)},
+		{"alone", func(s *LeadState) { s.NumNodes = 1 }, LeadAsk, "", keyOf(2, 0)},
+		{"alone, bytes are gone", func(s *LeadState) { s.NumNodes, s.Lineage.DurableEnd = 1, 101 }, LeadWait, ReasonLogLost, epochs.Key{}},
+		{"alone, bytes are gone, forced", func(s *LeadState) { s.NumNodes, s.Lineage.DurableEnd, s.Force = 1, 101, true }, LeadAsk, "", keyOf(2, 0)},
 		{"async, bytes are gone, one response", func(s *LeadState) {
-			s.Sync, s.StartWaitOver, s.Lineage.DurableEnd, s.Peers = false, true, 101, []PeerState{peer(1, 100, nil)}
+			s.SyncMaster, s.StartWaitOver, s.Lineage.DurableEnd = false, true, 101
+			s.Peers = []PeerState{peer(1, 100, nil)}
 		}, LeadWait, ReasonLogLost, epochs.Key{}},
 		{"async, bytes are gone, all responses", func(s *LeadState) {
-			s.Sync, s.StartWaitOver, s.Lineage.DurableEnd, s.Peers = false, true, 101, []PeerState{peer(1, 100, nil), peer(2, 100, nil)}
+			s.SyncMaster, s.StartWaitOver, s.Lineage.DurableEnd, s.Peers = false, true, 101, []PeerState{peer(1, 100, nil), peer(2, 100, nil)}
 		}, LeadAsk, "", keyOf(2, 0)},
 		{"required 2: itself", func(s *LeadState) { s.Required = 2 }, LeadAsk, "", keyOf(2, 0)},
 		{"required above n", func(s *LeadState) { s.Required = 9; s.Lineage.Empty = true }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
@@ -190,7 +191,7 @@ func TestDecideLead(t *testing.T) {
 		}, LeadWait, ReasonNotBest, epochs.Key{}},
 		{"promotion that has begun, a longer log", func(s *LeadState) { s.Promote, s.Peers = true, []PeerState{peer(1, 101, nil)} }, LeadCopy, "", epochs.Key{}},
 		{"promotion that has asked, a longer log", func(s *LeadState) {
-			s.Promote, s.Asked, s.Peers = true, keyOf(2, 20), []PeerState{peer(1, 101, promised)}
+			s.Promote, s.AskedEpoch, s.Peers = true, keyOf(2, 20), []PeerState{peer(1, 101, promised)}
 		}, LeadCopy, "", epochs.Key{}},
 		{"promotion that has begun, a better log that parts", func(s *LeadState) {
 			s.Promote, s.Peers = true, []PeerState{peer(1, 50, func(h *PeerState) { h.Epochs = epochs.History{entryOf(1, 0, 1), entryOf(2, 40, 2)} })}
@@ -201,23 +202,25 @@ func TestDecideLead(t *testing.T) {
 		{"promotion with too few", func(s *LeadState) { s.Promote, s.Lineage.Role = true, RoleSlave }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
 		{"forced promotion with too few", func(s *LeadState) { s.Promote, s.Force, s.Lineage.Role = true, true, RoleSlave }, LeadAsk, "", keyOf(2, 0)},
 		{"forced promotion that no node promises", func(s *LeadState) {
-			s.Promote, s.Force, s.Asked, s.Peers = true, true, keyOf(2, 20), []PeerState{peer(1, 100, nil)}
+			s.Promote, s.Force, s.AskedEpoch, s.Peers = true, true, keyOf(2, 20), []PeerState{peer(1, 100, nil)}
 		}, LeadNow, "", keyOf(2, 20)},
 		{"promotion above a newer promise", func(s *LeadState) {
 			s.Promote, s.Peers = true, []PeerState{peer(1, 100, func(h *PeerState) { h.Promised = keyOf(5, 5) })}
 		}, LeadAsk, "", keyOf(6, 0)},
 		{"forced promotion", func(s *LeadState) { s.Promote, s.Force, s.Peers = true, true, []PeerState{peer(1, 101, nil)} }, LeadAsk, "", keyOf(2, 0)},
 		{"promised", func(s *LeadState) {
-			s.Asked, s.Peers = keyOf(2, 20), []PeerState{peer(1, 100, promised)}
-			s.Lineage.Candidate = s.Asked
+			s.AskedEpoch, s.Peers = keyOf(2, 20), []PeerState{peer(1, 100, promised)}
+			s.Lineage.Candidate = s.AskedEpoch
 		}, LeadNow, "", keyOf(2, 20)},
 		{"not promised", func(s *LeadState) {
-			s.Asked, s.Peers = keyOf(2, 20), []PeerState{peer(1, 100, nil)}
-			s.Lineage.Candidate = s.Asked
+			s.AskedEpoch, s.Peers = keyOf(2, 20), []PeerState{peer(1, 100, nil)}
+			s.Lineage.Candidate = s.AskedEpoch
 		}, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
-		{"async, early", func(s *LeadState) { s.Sync = false; s.Peers = []PeerState{peer(1, 100, nil)} }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
-		{"async, waited", func(s *LeadState) { s.Sync, s.StartWaitOver = false, true }, LeadAsk, "", keyOf(2, 0)},
-		{"async, a longer log", func(s *LeadState) { s.Sync, s.StartWaitOver, s.Peers = false, true, []PeerState{peer(1, 101, nil)} }, LeadCopy, "", epochs.Key{}},
+		{"async, early", func(s *LeadState) { s.SyncMaster = false; s.Peers = []PeerState{peer(1, 100, nil)} }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
+		{"async, waited", func(s *LeadState) { s.SyncMaster, s.StartWaitOver = false, true }, LeadAsk, "", keyOf(2, 0)},
+		{"async, a longer log", func(s *LeadState) {
+			s.SyncMaster, s.StartWaitOver, s.Peers = false, true, []PeerState{peer(1, 101, nil)}
+		}, LeadCopy, "", epochs.Key{}},
 	} {
 		s := base
 		s.Lineage = base.Lineage.Clone()
@@ -246,7 +249,7 @@ func TestDecideEmptyFollow(t *testing.T) {
 		{epochs.Key{}, peers[:1], 5, 0, true, keyOf(3, 3)},
 	} {
 		d := DecideFollowWithoutPromise(Lineage{Role: RoleSlave, Promised: tc.promise}, tc.peers, tc.n, tc.required)
-		if d.Follow != tc.follow || d.Next.Promised != tc.want || d.Follow != (d.Missing == 0) || d.Changed != (tc.want != tc.promise) {
+		if d.Granted != tc.follow || d.Next.Promised != tc.want || d.Granted != (d.MissingPeers == 0) || d.NeedsSave != (tc.want != tc.promise) {
 			t.Errorf("%+v: %+v", tc, d)
 		}
 	}
@@ -271,14 +274,14 @@ func TestReadable(t *testing.T) {
 	} {
 		p := base
 		tc.change(&p)
-		if n, by := Readable(p); n != tc.want || by != tc.by {
+		if n, by := ReadableEnd(p); n != tc.want || by != tc.by {
 			t.Errorf("%s: %d by %d", tc.name, n, by)
 		}
 	}
 }
 
 func TestBooted(t *testing.T) {
-	l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Writable: true, Boot: "x", DurableEnd: 50}
+	l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Writable: true, BootID: "x", DurableEnd: 50}
 	for _, tc := range []struct {
 		name              string
 		b                 Boot
@@ -292,19 +295,19 @@ func TestBooted(t *testing.T) {
 		{"machine down", Boot{Role: RoleSyncMaster, ID: "y", End: 50}, false, true, false, RoleSyncMaster, false},
 		{"machine down, sync flush", Boot{Role: RoleSyncMaster, ID: "y", End: 50}, true, false, false, RoleSyncMaster, false},
 		{"the log is shorter", Boot{Role: RoleSyncMaster, Clean: true, ID: "x", End: 49}, true, true, false, RoleSyncMaster, false},
-		{"the log has lost", Boot{Role: RoleSyncMaster, Clean: true, ID: "x", End: 60, Lost: true}, true, true, false, RoleSyncMaster, false},
+		{"the log has lost", Boot{Role: RoleSyncMaster, Clean: true, ID: "x", End: 60, LostData: true}, true, true, false, RoleSyncMaster, false},
 		{"config says slave", Boot{Role: RoleSlave, Clean: true, ID: "x", End: 50}, false, false, true, RoleSyncMaster, false},
 		{"config says async", Boot{Role: RoleAsyncMaster, Clean: true, ID: "x", End: 50}, false, false, true, RoleAsyncMaster, false},
-		{"from the backup", Boot{Role: RoleSyncMaster, Clean: true, ID: "x", End: 50, Restored: true}, false, false, false, RoleSyncMaster, true},
+		{"from the backup", Boot{Role: RoleSyncMaster, Clean: true, ID: "x", End: 50, FromBackup: true}, false, false, false, RoleSyncMaster, true},
 	} {
 		l.SyncFlush = tc.sync
 		got := AfterBoot(l, tc.b)
-		if got.Unclean != tc.unclean || got.Writable != tc.writable || got.Role != tc.wantRole || got.Boot != tc.b.ID || got.Empty != tc.wantForgetting ||
+		if got.Unclean != tc.unclean || got.Writable != tc.writable || got.Role != tc.wantRole || got.BootID != tc.b.ID || got.Empty != tc.wantForgetting ||
 			(got.Promised == epochs.Key{}) != tc.wantForgetting {
 			t.Errorf("%s: %+v", tc.name, got)
 		}
 	}
-	l.SyncFlush, l.Boot = false, ""
+	l.SyncFlush, l.BootID = false, ""
 	if got := AfterBoot(l, Boot{Role: RoleSyncMaster, End: 50}); !got.Unclean {
 		t.Error("without boot ids a crash counts as one of the process alone")
 	}

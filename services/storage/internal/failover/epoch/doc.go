@@ -24,9 +24,9 @@
 //	   └─ promoted ◀──────────────── slave ◀──────────────────┘ demoted
 //
 // The deciding functions: DecideLead (may this node be master), DecideDrain (does it hand over), DecidePromise (may the
-// caller be), DecideFollow (the upstream's side of a Follow), DecideAnswer (the slave's), DecideFollowWithoutPromise (a
-// node that has forgotten what it promised), AfterPeerPoll (what a master learns from its peers), Outranked, and
-// Readable. What they return is data: the durable Lineage that has to be saved first, and what to do after that.
+// caller be), DecideFollow (the upstream's side of a Follow), DecideFollowPlan (the slave's),
+// DecideFollowWithoutPromise (a node that has forgotten what it promised), AfterPeerPoll (what a master learns from its
+// peers), Outranked, and ReadableEnd. They return data: the Lineage to save first, and what to do after that.
 //
 // While ha.required is being changed, quorums use the lowest value with which messages were confirmed, and no master
 // confirms with a lower value than other nodes assume (RequiredAcks).
@@ -55,8 +55,8 @@
 // (CannotServe). One that stops asks its Successors, which need no votes (DecideTakeOver). Readiness tells an operator
 // whether the group would survive the loss of its master.
 //
-// Consumers need the config sync node beside the master. A SyncWatch judges it from probes. Slaves that have one come
-// first among candidates and successors, and a master without one asks them to take over (DecideHandover).
+// Consumers need the config sync node beside the master. A ConfigSyncWatch judges it from probes. Slaves that have one
+// come first among candidates and successors, and a master without one asks them to take over (DecideHandover).
 //
 // A quorum is N - required complete nodes that have the same agreed members (Membership). After a change of ha.peers or
 // ha.failover an election takes all nodes, until a master has agreed the members again. A node that leaves ha.peers
@@ -71,7 +71,7 @@
 //
 // A Witness keeps a WitnessRecord of the nodes that have every confirmed message. It lets a master confirm alone once
 // it has saved that (alone.go), and replaces the peer's promise to a candidate that is in the record (pair.go). Both
-// nodes save the id of the record (RequiredAcks.Witness), so that a lost or replaced witness elects no node.
+// nodes save the id of the record (RequiredAcks.WitnessID), so that a lost or replaced witness elects no node.
 //
 // # A standby
 //

@@ -31,7 +31,7 @@ const (
 // PromiseRefusal returns why the node refuses to promise the epoch of r, or "" if DecidePromise is to decide.
 func (e *Elector) PromiseRefusal(s LocalState, r PromiseRequest) string {
 	switch {
-	case !r.Automatic || !e.rules.enabled(ruleSticky):
+	case !r.IsElection || !e.rules.enabled(ruleSticky):
 		return ""
 	case r.Epoch.Number < e.candidateEpoch(s): // promises to this node would depose the caller
 		return voteOtherCandidate
@@ -42,12 +42,12 @@ func (e *Elector) PromiseRefusal(s LocalState, r PromiseRequest) string {
 // voteRefusal returns why the node does not vote for the caller, "" when it does.
 func (e *Elector) voteRefusal(s LocalState, r PromiseRequest) string {
 	returns := r.WasMaster && r.KnownEpoch >= s.Lineage.HighestEpoch().Number
-	unsure := e.paused(s) || !returns && (e.isolated(s) || s.within(e.Timeout, e.awakeSince))
+	unsure := e.wasProcessPaused(s) || !returns && (e.isolated(s) || s.within(e.Timeout, e.connectedSince))
 	favourite := int64(None)
 	switch {
 	case s.Site.Elsewhere:
 		return voteOtherSite
-	case s.within(e.Timeout, e.lastServed(s, r.NodeID)):
+	case s.within(e.Timeout, e.lastServedAt(s, r.NodeID)):
 		return voteMasterServes
 	case e.diskFault() == ReasonDiskStalled: // a candidate would wait for its promise in vain
 		return voteDiskStalled
@@ -91,17 +91,17 @@ func (e *Elector) priority(s LocalState) int {
 // candidateRank is a node that would be a candidate.
 type candidateRank struct {
 	Rank
-	id       int64
-	priority int
-	sync     SyncState
+	id         int64
+	priority   int
+	configSync ConfigSyncState
 }
 
 // candidates returns the nodes that would be candidates, this one included.
 func (e *Elector) candidates(s LocalState) []candidateRank {
-	all := []candidateRank{{e.rules.rank(s.Lineage.Epochs, s.End), e.NodeID, e.priority(s), s.ConfigSync.State}}
+	all := []candidateRank{{e.rules.rankLog(s.Lineage.Epochs, s.End), e.NodeID, e.priority(s), s.ConfigSync.State}}
 	for i := range e.peers {
 		if c := &e.peers[i]; e.Responds(s, i) {
-			all = append(all, candidateRank{e.rules.rank(c.Epochs, c.End), c.NodeID, c.Ballot.Priority, c.Ballot.ConfigSync})
+			all = append(all, candidateRank{e.rules.rankLog(c.Epochs, c.End), c.NodeID, c.Ballot.Priority, c.Ballot.ConfigSync})
 		}
 	}
 	return slices.DeleteFunc(all, func(r candidateRank) bool { return r.priority <= 0 })
@@ -111,7 +111,7 @@ func (e *Elector) candidates(s LocalState) []candidateRank {
 // the same order, so the state of config sync counts only if no candidate runs a release that ignores it.
 func (e *Elector) candidateOrder(s LocalState) []int64 {
 	all := e.candidates(s)
-	ignoresSync := func(r candidateRank) bool { return r.sync == SyncUnknown }
+	ignoresSync := func(r candidateRank) bool { return r.configSync == SyncUnknown }
 	return e.rules.sortCandidates(all, !slices.ContainsFunc(all, ignoresSync))
 }
 
@@ -130,9 +130,9 @@ func (w disabledRules) sortCandidates(all []candidateRank, bySync bool) []int64 
 	}
 	merit := func(r candidateRank) int {
 		switch {
-		case !bySync || !w.enabled(ruleSyncFirst) || r.sync == SyncDown || r.End < best.End-maxLagForConfigSync:
+		case !bySync || !w.enabled(ruleSyncFirst) || r.configSync == SyncDown || r.End < best.End-maxLagForConfigSync:
 			return 0
-		case r.sync == SyncUnknown || r.sync == SyncNotConfigured: // The node may have a config sync node.
+		case r.configSync == SyncUnknown || r.configSync == SyncNotConfigured: // The node may have a config sync node.
 			return 1
 		}
 		return 2
@@ -158,7 +158,7 @@ func (e *Elector) candidatePosition(s LocalState) int {
 
 // Successors returns the peers that a master asks to take over, the preferred one first.
 func (e *Elector) Successors(s LocalState) (peers []int) {
-	if e.leavesStaleTables(s) {
+	if e.slaveHasStaleTables(s) {
 		return nil
 	}
 	for _, id := range e.rules.sortCandidates(e.candidates(s), true) {
@@ -172,10 +172,10 @@ func (e *Elector) Successors(s LocalState) (peers []int) {
 	return peers
 }
 
-// LeadState returns what DecideElected needs, except for Asked and Peers.
+// LeadState returns what DecideElected needs, except for AskedEpoch and Peers.
 func (e *Elector) LeadState(s LocalState) LeadState {
 	return LeadState{
-		Lineage: s.Lineage, End: s.End, Sync: true, N: len(e.peers) + 1, Required: e.Required,
+		Lineage: s.Lineage, End: s.End, SyncMaster: true, NumNodes: len(e.peers) + 1, Required: e.Required,
 		Failover: true, Agreed: e.MembersAgreed(s),
 	}
 }
@@ -197,17 +197,17 @@ type Candidacy struct {
 
 // DecideCandidacy decides whether a slave becomes a candidate now.
 func (e *Elector) DecideCandidacy(s LocalState) (Candidacy, bool) {
-	since := e.lastServed(s, None)
-	if e.isCandidate || s.within(e.Timeout, since) || s.Now.Before(e.notBefore) || e.priority(s) == 0 {
+	since := e.lastServedAt(s, None)
+	if e.isCandidate || s.within(e.Timeout, since) || s.Now.Before(e.backoffEnd) || e.priority(s) == 0 {
 		return Candidacy{}, false
 	}
-	since = latest(since, e.started, e.electionUselessAt)
+	since = latest(since, e.startedAt, e.groupLackedSlavesAt)
 	if e.rules.enabled(ruleOneVote) {
 		since = latest(since, e.candidateWaitStart(s))
 	}
 	if e.rules.enabled(ruleAwake) {
-		since = latest(since, e.awakeSince)
-		if e.paused(s) {
+		since = latest(since, e.connectedSince)
+		if e.wasProcessPaused(s) {
 			return Candidacy{}, false
 		}
 	}
@@ -216,13 +216,13 @@ func (e *Elector) DecideCandidacy(s LocalState) (Candidacy, bool) {
 		return Candidacy{}, false
 	}
 	if !e.campaignsAtOnce(s, place) {
-		since = latest(since, e.lastServedBy(s, func(int) bool { return true }))
+		since = latest(since, e.lastServedAtAmong(s, func(int) bool { return true }))
 	}
 	first := e.wasMaster && e.rules.enabled(ruleFirst)
-	if !first && s.within(e.Timeout+time.Duration(3*place)*e.Interval()+e.jitter, since) {
+	if !first && s.within(e.Timeout+time.Duration(3*place)*e.HeartbeatInterval()+e.jitter, since) {
 		return Candidacy{}, false
 	}
-	voters := slices.DeleteFunc(e.CurrentPeers(s), func(h PeerState) bool { return !h.Ballot.Votes })
+	voters := slices.DeleteFunc(e.RespondingPeers(s), func(h PeerState) bool { return !h.Ballot.Votes })
 	stand := Candidacy{Epoch: e.nextCandidacyEpoch(s), Votes: len(voters) + 1, Position: place}
 	return stand, e.hasQuorum(s, voters) || e.witnessElects(s, epochs.Key{}) || !e.rules.enabled(rulePrevote)
 }
@@ -231,59 +231,59 @@ func (e *Elector) DecideCandidacy(s LocalState) (Candidacy, bool) {
 // should be the first master, because only its folder has the files that a restore leaves beside the log.
 func (e *Elector) awaitsRestoredPeer(s LocalState) bool {
 	isRestored := func(h PeerState) bool { return h.End > 0 && len(h.Epochs) == 0 }
-	return s.End == 0 && len(s.Lineage.Epochs) == 0 && slices.ContainsFunc(e.CurrentPeers(s), isRestored)
+	return s.End == 0 && len(s.Lineage.Epochs) == 0 && slices.ContainsFunc(e.RespondingPeers(s), isRestored)
 }
 
 // highestEpoch returns the highest epoch number that this node, a peer, the witness or a refused slave knows of.
 func (e *Elector) highestEpoch(s LocalState) int64 {
-	known := HighestKnownEpoch(s.Lineage, e.CurrentPeers(s))
-	return max(known, e.witnessRecord(s).Epoch.Number, s.Site.Floor(), s.OutsideEpoch)
+	known := HighestKnownEpoch(s.Lineage, e.RespondingPeers(s))
+	return max(known, e.witnessRecord(s).Epoch.Number, s.Site.Floor(), s.UnlistedSlaveEpoch)
 }
 
 // DecideTakeOver decides whether a slave becomes a candidate at the request of the master of epoch. It needs no votes.
 func (e *Elector) DecideTakeOver(s LocalState, epoch epochs.Key) (Candidacy, bool) {
-	peers := e.CurrentPeers(s)
+	peers := e.RespondingPeers(s)
 	follows := s.Lineage.Epochs.Last().Key() == epoch && s.Lineage.Promised == epoch
 	return Candidacy{Epoch: epochs.Key{Number: e.highestEpoch(s) + 1}},
 		follows && !e.isCandidate && e.priority(s) > 0 && e.hasQuorum(s, peers)
 }
 
 // DecideElected decides what a candidate does with the answers to its request for promises: after LeadCopy, which uses
-// SlaveState.Source, it decides again on the same answers. LeadWait ends the candidacy once the Round is over.
+// SlaveState.CopySource, it decides again on the same answers. LeadWait ends the candidacy after RoundTimeout.
 func DecideElected(s LeadState) LeadDecision { return disabledRules(0).decideElected(s) }
 
 func (w disabledRules) decideElected(s LeadState) LeadDecision {
 	if d, done := w.waitForQuorum(s); done {
 		return d
 	}
-	best, from := w.rank(s.Lineage.Epochs, s.End), None
+	best, from := w.rankLog(s.Lineage.Epochs, s.End), None
 	for i, h := range s.Peers {
-		if r := w.rank(h.Epochs, h.End); h.Accepted && RanksBelow(best, r) {
+		if r := w.rankLog(h.Epochs, h.End); h.Accepted && RanksBelow(best, r) {
 			best, from = r, i
 		}
 	}
 	if from != None && w.enabled(ruleCopy) {
-		return LeadDecision{Action: LeadCopy, From: from}
+		return LeadDecision{Action: LeadCopy, CopyFromPeer: from}
 	}
 	return s.leadNow(true)
 }
 
-// PromiseTimeout is how long a candidate waits for promises: a Round, and more after it has lost, as disks may be slow.
+// PromiseTimeout is how long a candidate waits for promises: RoundTimeout, and more after a loss, as disks may be slow.
 func (e *Elector) PromiseTimeout(s LocalState) time.Duration {
-	return e.Round()<<min(e.lostElections, 2) + e.slowDiskDelay(s, None)
+	return e.RoundTimeout()<<min(e.lostElections, 2) + e.slowDiskDelay(s, None)
 }
 
 // OnCandidacy records that the node has saved its candidacy.
-func (e *Elector) OnCandidacy(s LocalState) { e.isCandidate, e.lastTried = true, s.Lineage.Candidate }
+func (e *Elector) OnCandidacy(s LocalState) { e.isCandidate, e.triedEpoch = true, s.Lineage.Candidate }
 
 // OnElectionLost records the end of a candidacy without an epoch, and returns the pause before the next one.
 func (e *Elector) OnElectionLost(s LocalState) time.Duration {
 	most := e.Timeout << min(e.lostElections, 2)
 	if e.candidatePosition(s) == 0 && e.rules.enabled(ruleYield) && e.lostElections < 3 {
-		most = 3 * e.Interval() // The preferred candidate retries soon, unless it keeps failing.
+		most = 3 * e.HeartbeatInterval() // The preferred candidate retries soon, unless it keeps failing.
 	}
-	pause := e.Interval() + e.Jitter(most)
-	e.isCandidate, e.notBefore, e.jitter = false, s.Now.Add(pause), e.Jitter(e.Interval())
+	pause := e.HeartbeatInterval() + e.Jitter(most)
+	e.isCandidate, e.backoffEnd, e.jitter = false, s.Now.Add(pause), e.Jitter(e.HeartbeatInterval())
 	e.lostElections++
 	return pause
 }
@@ -296,7 +296,7 @@ func (e *Elector) OnPromised(s LocalState, id int64) {
 // OnWritable records that the node is about to accept writes.
 func (e *Elector) OnWritable(s LocalState) {
 	e.writableAt, e.servedAt, e.wasMaster, e.isCandidate, e.lostElections = s.Now, s.Now, false, false, 0
-	if e.Witness != "" {
+	if e.WitnessAddress != "" {
 		e.initSoloState(s)
 	}
 }
@@ -304,8 +304,8 @@ func (e *Elector) OnWritable(s LocalState) {
 // OnOutranked records that a writable master is about to step down, as a peer knows of a newer epoch. That epoch's
 // candidate may be gone, so a master that could serve is the first to try again.
 func (e *Elector) OnOutranked(s LocalState) {
-	e.promisedTo, e.promisedAt, e.wasMaster, e.notBefore = None, s.Now, e.serves(s), s.Now.Add(e.Round())
+	e.promisedTo, e.promisedAt, e.wasMaster, e.backoffEnd = None, s.Now, e.serves(s), s.Now.Add(e.RoundTimeout())
 }
 
 // OnDemoted records that an operator has made the node a slave: the others get the time to be elected first.
-func (e *Elector) OnDemoted(s LocalState) { e.wasMaster, e.notBefore = false, s.Now.Add(3*e.Timeout) }
+func (e *Elector) OnDemoted(s LocalState) { e.wasMaster, e.backoffEnd = false, s.Now.Add(3*e.Timeout) }

@@ -31,7 +31,7 @@ func newView() *view {
 	v.master.WritableMaster, v.master.Ballot.Priority, v.master.Ballot.Votes = true, 0, false
 	v.Lineage = AfterStepDown(startingMaster().Lineage)
 	v.restart()
-	v.Lineage.Group = Membership{Peers: PeersHash(v.e.Peers), Members: []int64{0, 1, 2}}
+	v.Lineage.Membership = Membership{PeersHash: PeersHash(v.e.Peers), Members: []int64{0, 1, 2}}
 	v.pass(20)
 	return v
 }
@@ -49,7 +49,7 @@ func (v *view) pass(ticks int) {
 		v.e.Tick(v.LocalState, v.disk)
 		for i, h := range []*PeerState{v.master, v.slave} {
 			if h != nil {
-				v.e.Observe(v.LocalState, i, v.Now, *h)
+				v.e.ObservePeerAnswer(v.LocalState, i, v.Now, *h)
 			}
 		}
 	}
@@ -58,7 +58,7 @@ func (v *view) pass(ticks int) {
 // leads makes the node the master of both others.
 func (v *view) leads() {
 	v.Writable, v.Lineage.Role, v.master = true, RoleSyncMaster, agreedPeer(0)
-	v.master.Ballot.Follows, v.slave.Ballot.Follows = true, true
+	v.master.Ballot.FollowsCaller, v.slave.Ballot.FollowsCaller = true, true
 	v.e.OnWritable(v.LocalState)
 }
 
@@ -82,7 +82,7 @@ func TestTheQuorumOfAnElection(t *testing.T) {
 	} {
 		v := newView()
 		s := v.e.LeadState(v.LocalState)
-		s.N, s.Required, s.Asked = tc.n, tc.required, keyOf(2, 2)
+		s.NumNodes, s.Required, s.AskedEpoch = tc.n, tc.required, keyOf(2, 2)
 		s.Lineage.Required = RequiredAcks{tc.required, tc.required, 0}
 		for _, kind := range tc.peers {
 			v.slave.Accepted, v.slave.Complete = kind != 'r', kind != 'i'
@@ -136,7 +136,7 @@ func TestVotes(t *testing.T) {
 		"a master a timeout ago":    {func() { serves(); v.pass(8) }, voteMasterServes},
 		"the caller was that":       {func() { serves(); r.NodeID = 0 }, ""},
 		"an outdated master":        {func() { serves(); v.Lineage.Promised = keyOf(2, 9) }, ""},
-		"an operator's order":       {func() { serves(); r.Automatic = false }, ""},
+		"an operator's order":       {func() { serves(); r.IsElection = false }, ""},
 		"it serves":                 {func() { v.leads(); v.pass(9) }, voteMasterServes},
 		"it cannot serve":           {func() { v.leads(); v.disk.Full = true; v.pass(9) }, ""},
 		"its disk is stalled":       {func() { v.disk.Busy = true; v.pass(6) }, voteDiskStalled},
@@ -155,7 +155,7 @@ func TestVotes(t *testing.T) {
 		"but a higher number":       {func() { v.e.OnCandidacy(v.LocalState); v.End--; v.Lineage.Candidate.Number = 4 }, voteOtherCandidate},
 	} {
 		v, r = newView(), PromiseRequest{
-			NodeID: 2, Epoch: keyOf(3, 3), Automatic: true, KnownEpoch: 1, Members: []int64{0, 1, 2},
+			NodeID: 2, Epoch: keyOf(3, 3), IsElection: true, KnownEpoch: 1, Members: []int64{0, 1, 2},
 		}
 		v.master = nil
 		v.pass(9)
@@ -184,7 +184,7 @@ func TestWhenASlaveIsACandidate(t *testing.T) {
 		"not complete":             {func(v *view) { v.Lineage.Unclean = true }, not},
 		"stopping":                 {func(v *view) { v.Stopping = true }, not},
 		"no vote":                  {func(v *view) { v.slave.Ballot.Votes = false }, not},
-		"not agreed":               {func(v *view) { v.Lineage.Group = Membership{} }, not},
+		"not agreed":               {func(v *view) { v.Lineage.Membership = Membership{} }, not},
 		"demoted":                  {func(v *view) { v.e.OnDemoted(v.LocalState) }, 24},
 		"the last master": {
 			func(v *view) { v.Lineage.Role = RoleSyncMaster; v.restart(); v.Lineage.Role = RoleSlave }, 1,
@@ -218,11 +218,11 @@ func TestACandidateTakesTheBestLog(t *testing.T) {
 		v := newView()
 		s := v.e.LeadState(v.LocalState)
 		v.slave.Accepted = true
-		s.Asked, s.Peers = keyOf(3, 3), []PeerState{*v.slave, *v.slave}
+		s.AskedEpoch, s.Peers = keyOf(3, 3), []PeerState{*v.slave, *v.slave}
 		tc.change(&s.Peers[0], &s.Peers[1])
-		want := LeadDecision{Action: LeadCopy, From: tc.from}
+		want := LeadDecision{Action: LeadCopy, CopyFromPeer: tc.from}
 		if tc.from == None {
-			want = LeadDecision{Action: LeadNow, Epoch: s.Asked, Required: RequiredAcks{1, 1, 0}, Elected: true, Complete: true}
+			want = LeadDecision{Action: LeadNow, Epoch: s.AskedEpoch, Required: RequiredAcks{1, 1, 0}, Elected: true, HasAllConfirmed: true}
 		}
 		if d := DecideElected(s); d != want {
 			t.Errorf("%s: %+v", name, d)
@@ -242,8 +242,8 @@ func TestACandidateTruncatesOnlyForThePromisedLog(t *testing.T) {
 		"other epochs": {&PeerState{Epochs: list[:1], End: 50}, ReasonSourceChanged},
 		"no election":  {nil, ReasonLogDiverges},
 	} {
-		p := DecideAnswer(SlaveState{Lineage: newView().Lineage, End: 100, Copying: true, Source: tc.source}, a)
-		if p.Reason != tc.reason || (p.Truncate && p.Keep && p.KeepFrom == 40) != (tc.reason == "") {
+		p := DecideFollowPlan(SlaveState{Lineage: newView().Lineage, End: 100, Copying: true, CopySource: tc.source}, a)
+		if p.Reason != tc.reason || (p.Truncate && p.SaveRollback && p.RollbackFrom == 40) != (tc.reason == "") {
 			t.Errorf("%s: %+v", name, p)
 		}
 	}

@@ -23,20 +23,20 @@ type ElectorConfig struct {
 	// Peers are the addresses of the other nodes. The methods of Elector name a peer by its index here.
 	Peers              []string
 	Required, Priority int
-	// Witness is the address of a pair's witness, or "". NeverAlone is ha.refuseWithoutReplicas.
-	Witness    string
-	NeverAlone bool
+	// WitnessAddress is the address of a pair's witness, or "". NeverAlone is ha.refuseWithoutReplicas.
+	WitnessAddress string
+	NeverAlone     bool
 	// Timeout is ha.failoverTimeout. StallTimeout is how long a put may wait for the disk.
 	Timeout, StallTimeout time.Duration
 	// Jitter returns a random duration below its argument.
 	Jitter func(time.Duration) time.Duration
 }
 
-// Interval is the time between two heartbeats.
-func (f ElectorConfig) Interval() time.Duration { return f.Timeout / 8 }
+// HeartbeatInterval is the time between two heartbeats.
+func (f ElectorConfig) HeartbeatInterval() time.Duration { return f.Timeout / 8 }
 
-// Round is how long a candidate waits for promises, and how long an answer counts as current.
-func (f ElectorConfig) Round() time.Duration { return f.Timeout / 2 }
+// RoundTimeout is how long a candidate waits for promises, and how long an answer counts as current.
+func (f ElectorConfig) RoundTimeout() time.Duration { return f.Timeout / 2 }
 
 // LocalState is a snapshot of the node on which an Elector runs.
 type LocalState struct {
@@ -45,22 +45,22 @@ type LocalState struct {
 	End     int64
 	// Writable says that the node is master of the last epoch, also while it holds puts back or cannot serve.
 	Writable bool
-	// Upstream is the id of the node that this node replicates from, or None.
-	Upstream int64
-	// FewInSync says that fewer than ha.required slaves report on their raw connections.
-	FewInSync bool
-	// Acked is the offset that a slave has confirmed in this master's epoch, in bytes.
-	Acked int64
-	// Readable is how far readers may see this node's log, in bytes. It grows as the master confirms puts.
-	Readable int64
-	// Flushed is the durable end of the log of a pair's master, in bytes.
-	Flushed int64
-	// UpstreamReadable is the Readable that the last upstream has reported, or 0 on a master.
+	// UpstreamID is the id of the node that this node replicates from, or None.
+	UpstreamID int64
+	// TooFewInSync says that fewer than ha.required slaves report on their raw connections.
+	TooFewInSync bool
+	// AckedEnd is the offset that a slave has confirmed in this master's epoch, in bytes.
+	AckedEnd int64
+	// ReadableEnd is how far readers may see this node's log, in bytes. It grows as the master confirms puts.
+	ReadableEnd int64
+	// FlushedEnd is the durable end of the log of a pair's master, in bytes.
+	FlushedEnd int64
+	// UpstreamReadable is the ReadableEnd that the last upstream has reported, or 0 on a master.
 	UpstreamReadable int64
 	// Site says which site may have a master.
 	Site Site
-	// OutsideEpoch is the highest epoch number for which the node has refused a slave that is no peer.
-	OutsideEpoch int64
+	// UnlistedSlaveEpoch is the highest epoch number for which the node has refused a slave that is no peer.
+	UnlistedSlaveEpoch int64
 	// Stopping says that the process is about to end.
 	Stopping bool
 	// ConfigSync is the state of the config sync node beside this storage.
@@ -73,8 +73,8 @@ type DiskHealth struct {
 	Full, Busy bool
 	// NearlyFull says that a slave has no space for the file that its log needs next.
 	NearlyFull bool
-	// Done is the offset up to which appends, or flushes, have ended.
-	Done int64
+	// CompletedOffset is the offset up to which appends, or flushes, have ended.
+	CompletedOffset int64
 }
 
 // Ballot is what a node with ha.failover adds to its answers.
@@ -84,8 +84,8 @@ type Ballot struct {
 	// Members are the node ids of the sender's ha.peers, or nil if it does not know all. Agreed is MembersAgreed.
 	Members []int64
 	Agreed  bool
-	// Votes says that the sender would promise an epoch to the caller now. Follows says that the caller is its upstream.
-	Votes, Follows bool
+	// Votes says that the sender would promise an epoch to the caller now. FollowsCaller says that the caller is its upstream.
+	Votes, FollowsCaller bool
 	// CannotServe says why a writable master cannot confirm puts. Its peers then treat it as silent.
 	CannotServe string
 	// Priority is 0 if the sender would not be a candidate now.
@@ -95,27 +95,27 @@ type Ballot struct {
 	// Obstacle is why the sender could not take over if the master were lost now.
 	Obstacle string
 	// ConfigSync and Tables describe the sender's config sync node.
-	ConfigSync SyncState
-	Tables     Tables
-	// TablesBehind is ConfigSync.Behind.
+	ConfigSync ConfigSyncState
+	Tables     TablesDigest
+	// TablesBehind is ConfigSync.TablesBehind.
 	TablesBehind bool
-	// Alone says that the sender is the master of a pair, and confirms puts without its slave.
-	Alone bool
-	// SaveTime is how long the slowest recent save of its lineage has taken.
-	SaveTime time.Duration
+	// ConfirmsAlone says that the sender is the master of a pair, and confirms puts without its slave.
+	ConfirmsAlone bool
+	// SlowestSave is how long the slowest recent save of its lineage has taken.
+	SlowestSave time.Duration
 }
 
 // peerContact is the last answer of a peer. Its times are those at which a heartbeat was sent; zero is never.
 type peerContact struct {
 	PeerState
-	at            time.Time
+	askedAt       time.Time
 	localEnd      int64     // the end of this node's log when the answer came
 	upstream      int64     // this node's upstream when the answer came
 	missed        bool      // a later heartbeat got no answer
 	unrelatedLog  bool      // A later answer came from a node with another group's log.
 	followedAt    time.Time // when the peer last followed this node and kept up
 	servedAt      time.Time // when the peer last served as master
-	epoch         int64     // the peer's epoch at servedAt
+	servedEpoch   int64     // the peer's epoch at servedAt
 	stopAnnounced time.Time // when the peer announced its stop
 	diedAt        time.Time // when the peer's address took no connection
 }
@@ -128,26 +128,26 @@ type Elector struct {
 	rules disabledRules
 	peers []peerContact
 
-	started, lastTick time.Time
-	lastResponse      time.Time // the last answer of any peer
-	awakeSince        time.Time // since when the node has run and reached peers without a break
-	writableAt        time.Time // when this node last became a writable master
-	servedAt          time.Time // the last tick at which this node served as master
-	electionUselessAt time.Time // the last tick at which a new master could not have served either
+	startedAt, lastTick time.Time
+	lastResponse        time.Time // the last answer of any peer
+	connectedSince      time.Time // since when the node has run and reached peers without a break
+	writableAt          time.Time // when this node last became a writable master
+	servedAt            time.Time // the last tick at which this node served as master
+	groupLackedSlavesAt time.Time // the last tick at which a new master could not have served either
 
-	stream                  streamProgress
-	disk                    DiskHealth
-	saveFailure             string    // why the node could not save a vote now, or ""
-	hadSpaceAt, diskMovedAt time.Time // the last ticks at which the disk was not full, and not stalled
+	streamProgress               streamProgress
+	disk                         DiskHealth
+	saveFailure                  string    // why the node could not save a vote now, or ""
+	hadSpaceAt, diskProgressedAt time.Time // the last ticks at which the disk was not full, and not stalled
 
 	promisedTo    int64
 	promisedAt    time.Time // when the node last promised or stepped down; the election timeout counts from then
 	wasMaster     bool
 	isCandidate   bool       // The node is a candidate in an election.
 	lostElections int        // how many elections the node has lost in a row
-	lastTried     epochs.Key // the epoch of its last candidacy
+	triedEpoch    epochs.Key // the epoch of its last candidacy
 	slowestSave   slowSave
-	notBefore     time.Time
+	backoffEnd    time.Time
 	jitter        time.Duration
 	nextHandover  time.Time
 
@@ -162,8 +162,8 @@ func NewElector(f ElectorConfig, s LocalState) *Elector { return disabledRules(0
 func (w disabledRules) newElector(f ElectorConfig, s LocalState) *Elector {
 	return &Elector{
 		ElectorConfig: f, rules: w, peers: make([]peerContact, len(f.Peers)), promisedTo: None,
-		jitter:  f.Jitter(f.Interval()),
-		started: s.Now, lastTick: s.Now, awakeSince: s.Now, hadSpaceAt: s.Now, diskMovedAt: s.Now,
+		jitter:    f.Jitter(f.HeartbeatInterval()),
+		startedAt: s.Now, lastTick: s.Now, connectedSince: s.Now, hadSpaceAt: s.Now, diskProgressedAt: s.Now,
 		// A master that has lost its log does not try first: puts would wait while it copies.
 		wasMaster: s.Lineage.Role.Master() && !s.Lineage.asPeerState(s.End).lacksLog(),
 	}
@@ -176,32 +176,32 @@ func (s LocalState) within(d time.Duration, t time.Time) bool {
 
 func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
 
-// Tick is called at every Interval. A longer gap means that the process was paused.
+// Tick is called at every HeartbeatInterval. A longer gap means that the process was paused.
 func (e *Elector) Tick(s LocalState, d DiskHealth) {
-	paused := e.paused(s)
+	paused := e.wasProcessPaused(s)
 	if paused {
-		e.awakeSince = s.Now
+		e.connectedSince = s.Now
 	}
 	if !d.Full {
 		e.hadSpaceAt = s.Now
 	}
-	if !d.Busy || !e.disk.Busy || d.Done != e.disk.Done || paused {
-		e.diskMovedAt = s.Now
+	if !d.Busy || !e.disk.Busy || d.CompletedOffset != e.disk.CompletedOffset || paused {
+		e.diskProgressedAt = s.Now
 	}
 	e.observeStream(s)
 	e.lastTick, e.disk = s.Now, d
-	e.probeSlave(s)
+	e.sampleSlaveLag(s)
 	if e.serves(s) {
 		e.servedAt = s.Now
 	}
-	if (e.lacksSlaves(s) || e.isAsFullAsMaster(s)) && e.rules.enabled(ruleFutile) {
-		e.electionUselessAt = s.Now
+	if (e.lacksSlaves(s) || e.isDiskAsFullAsMaster(s)) && e.rules.enabled(ruleFutile) {
+		e.groupLackedSlavesAt = s.Now
 	}
 }
 
-// isAsFullAsMaster reports whether this node would refuse the puts that the master refuses. Its own appends do not show
-// that, as it gets only what the master has stored.
-func (e *Elector) isAsFullAsMaster(s LocalState) bool {
+// isDiskAsFullAsMaster reports whether this node would refuse the puts that the master refuses. Its own appends do not
+// show that, as it gets only what the master has stored.
+func (e *Elector) isDiskAsFullAsMaster(s LocalState) bool {
 	_, master := e.Master(s)
 	return e.disk.NearlyFull && master.Ballot.CannotServe == ReasonDiskFull
 }
@@ -224,7 +224,7 @@ func (e *Elector) lacksSlaves(s LocalState) bool {
 	return master && slaves < e.Required
 }
 
-func (e *Elector) paused(s LocalState) bool { return !s.within(e.Round(), e.lastTick) }
+func (e *Elector) wasProcessPaused(s LocalState) bool { return !s.within(e.RoundTimeout(), e.lastTick) }
 
 // isolated reports whether no peer has responded for so long that the silence of the master says nothing about it. That
 // is less than Timeout, as links that were down together do not come back at the same moment.
@@ -233,44 +233,45 @@ func (e *Elector) isolated(s LocalState) bool { return !s.within(e.Timeout*3/4, 
 // recordResponse records an answer of a peer or of the witness.
 func (e *Elector) recordResponse(s LocalState) {
 	if e.isolated(s) {
-		e.awakeSince = s.Now
+		e.connectedSince = s.Now
 	}
 	e.lastResponse = s.Now
 }
 
-// Observe takes the answer of a peer to a heartbeat that was sent at sent.
-func (e *Elector) Observe(s LocalState, peer int, sent time.Time, h PeerState) {
+// ObservePeerAnswer takes the answer of a peer to a heartbeat that was sent at sent.
+func (e *Elector) ObservePeerAnswer(s LocalState, peer int, sent time.Time, h PeerState) {
 	c := &e.peers[peer]
 	e.recordResponse(s)
 	if h.WritableMaster && h.Ballot.CannotServe == "" {
-		c.servedAt, c.epoch = sent, h.HighestEpoch().Number
-		if c.epoch >= s.Lineage.HighestEpoch().Number {
+		c.servedAt, c.servedEpoch = sent, h.HighestEpoch().Number
+		if c.servedEpoch >= s.Lineage.HighestEpoch().Number {
 			e.wasMaster, e.lostElections = false, 0
 		}
 	}
 	// A node that was promoted by force during a partition has no slaves yet, so they get time to connect.
-	if h.Ballot.CannotServe == ReasonTooFewSlaves && !c.at.IsZero() && h.HighestEpoch().Number > c.HighestEpoch().Number {
-		e.notBefore = latest(e.notBefore, s.Now.Add(e.Timeout))
+	if h.Ballot.CannotServe == ReasonTooFewSlaves && !c.askedAt.IsZero() && h.HighestEpoch().Number > c.HighestEpoch().Number {
+		e.backoffEnd = latest(e.backoffEnd, s.Now.Add(e.Timeout))
 	}
 	// A connected slave may still make no progress: bytes may be lost on the way, or its disk may be full.
-	linked := h.Ballot.Follows || !h.Ballot.Enabled && h.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key()
-	if linked && (h.End > c.End || h.End >= c.localEnd && !s.FewInSync) {
+	linked := h.Ballot.FollowsCaller || !h.Ballot.Enabled && h.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key()
+	if linked && (h.End > c.End || h.End >= c.localEnd && !s.TooFewInSync) {
 		c.followedAt = sent
 	}
 	copying := h.Ballot.Candidate == s.Lineage.Promised.Number && h.End != c.End
 	if h.NodeID == e.promisedTo && copying && e.rules.enabled(ruleCopying) {
 		e.promisedAt = latest(e.promisedAt, sent)
 	}
-	c.PeerState, c.at, c.localEnd, c.upstream, c.missed, c.unrelatedLog = h, sent, s.End, s.Upstream, false, false
+	c.PeerState, c.askedAt, c.localEnd, c.upstream = h, sent, s.End, s.UpstreamID
+	c.missed, c.unrelatedLog = false, false
 }
 
 // Responds reports whether the last answer of the peer is current.
 func (e *Elector) Responds(s LocalState, peer int) bool {
-	return s.within(e.Round(), e.peers[peer].at) && !e.isDead(s, peer)
+	return s.within(e.RoundTimeout(), e.peers[peer].askedAt) && !e.isDead(s, peer)
 }
 
-// CurrentPeers returns the last answers of the peers that have responded recently.
-func (e *Elector) CurrentPeers(s LocalState) []PeerState {
+// RespondingPeers returns the last answers of the peers that have responded recently.
+func (e *Elector) RespondingPeers(s LocalState) []PeerState {
 	states := make([]PeerState, 0, len(e.peers))
 	for i := range e.peers {
 		if e.Responds(s, i) {
@@ -286,7 +287,7 @@ func (e *Elector) Master(s LocalState) (peer int, h PeerState) {
 	peer = None
 	for i := range e.peers {
 		c := &e.peers[i]
-		lives := s.within(e.Timeout, latest(c.at, c.servedAt)) && !e.isDead(s, i)
+		lives := s.within(e.Timeout, latest(c.askedAt, c.servedAt)) && !e.isDead(s, i)
 		if c.WritableMaster && lives && c.HighestEpoch().Number > h.HighestEpoch().Number {
 			peer, h = i, c.PeerState
 		}
@@ -297,7 +298,7 @@ func (e *Elector) Master(s LocalState) (peer int, h PeerState) {
 // diskFault returns why the log takes no appends, "" when it does or has not failed for long.
 func (e *Elector) diskFault() string {
 	switch {
-	case e.lastTick.Sub(e.diskMovedAt) > e.StallTimeout:
+	case e.lastTick.Sub(e.diskProgressedAt) > e.StallTimeout:
 		return ReasonDiskStalled
 	case e.lastTick.Sub(e.hadSpaceAt) > e.Timeout:
 		return ReasonDiskFull
@@ -317,7 +318,7 @@ func (e *Elector) CannotServe(s LocalState) string {
 			slaves++
 		}
 	}
-	if slaves < e.Required && !e.solo.alone && !s.within(e.Timeout, e.stream.confirmed) {
+	if slaves < e.Required && !e.solo.alone && !s.within(e.Timeout, e.streamProgress.confirmedAt) {
 		return ReasonTooFewSlaves
 	}
 	return e.diskFault()
@@ -325,26 +326,26 @@ func (e *Elector) CannotServe(s LocalState) string {
 
 func (e *Elector) serves(s LocalState) bool { return s.Writable && e.CannotServe(s) == "" }
 
-// lastServed returns when a master other than node except was last known to serve an epoch that this node may follow.
+// lastServedAt returns when a master other than node except was last known to serve an epoch that this node may follow.
 // A dead master does not count.
-func (e *Elector) lastServed(s LocalState, except int64) time.Time {
-	return e.lastServedBy(s, func(peer int) bool { return e.peers[peer].NodeID != except && !e.isDead(s, peer) })
+func (e *Elector) lastServedAt(s LocalState, except int64) time.Time {
+	return e.lastServedAtAmong(s, func(peer int) bool { return e.peers[peer].NodeID != except && !e.isDead(s, peer) })
 }
 
-func (e *Elector) lastServedBy(s LocalState, counts func(peer int) bool) (at time.Time) {
+func (e *Elector) lastServedAtAmong(s LocalState, counts func(peer int) bool) (at time.Time) {
 	if e.serves(s) {
 		return s.Now
 	}
 	for i := range e.peers {
-		if c := &e.peers[i]; counts(i) && c.epoch >= s.Lineage.HighestEpoch().Number {
+		if c := &e.peers[i]; counts(i) && c.servedEpoch >= s.Lineage.HighestEpoch().Number {
 			at = latest(at, c.servedAt)
 		}
 	}
 	return at
 }
 
-// Request adds to r what peers need for their votes.
-func (e *Elector) Request(s LocalState, r PromiseRequest) PromiseRequest {
+// WithElectionFields adds to r what peers need for their votes.
+func (e *Elector) WithElectionFields(s LocalState, r PromiseRequest) PromiseRequest {
 	r.KnownEpoch, r.Members = s.Lineage.HighestEpoch().Number, e.members(s)
 	r.WasMaster, r.WritableMaster, r.Stopping = e.wasMaster, s.Writable, s.Stopping
 	return r
@@ -352,18 +353,18 @@ func (e *Elector) Request(s LocalState, r PromiseRequest) PromiseRequest {
 
 // Ballot returns what the node adds to its answer to r.
 func (e *Elector) Ballot(s LocalState, r PromiseRequest) Ballot {
-	b := e.ballot(s, r)
+	b := e.baseBallot(s, r)
 	b.Obstacle = e.takeoverObstacle(s)
 	return b
 }
 
-// ballot returns the part of a Ballot that elections depend on.
-func (e *Elector) ballot(s LocalState, r PromiseRequest) Ballot {
+// baseBallot returns the part of a Ballot that elections depend on.
+func (e *Elector) baseBallot(s LocalState, r PromiseRequest) Ballot {
 	return Ballot{
 		Enabled: true, Members: e.members(s), Agreed: e.MembersAgreed(s), Votes: e.voteRefusal(s, r) == "",
-		Follows: s.Upstream == r.NodeID, CannotServe: e.CannotServe(s), Priority: e.priority(s),
+		FollowsCaller: s.UpstreamID == r.NodeID, CannotServe: e.CannotServe(s), Priority: e.priority(s),
 		Candidate: e.candidateEpoch(s), Obstacle: e.diskFault(), ConfigSync: s.ConfigSync.State, Tables: s.ConfigSync.Tables,
-		TablesBehind: s.ConfigSync.Behind, Alone: e.Alone(s), SaveTime: e.saveTime(s),
+		TablesBehind: s.ConfigSync.TablesBehind, ConfirmsAlone: e.IsSolo(s), SlowestSave: e.slowestSaveDuration(s),
 	}
 }
 

@@ -47,28 +47,28 @@ const (
 	ReasonRollbackFull = "ROLLBACK_FULL"
 )
 
-// NothingEqual is the ComparedTo of a slave that gives up its log, which has nothing in common with the upstream's.
+// NothingEqual is the EqualUpTo of a slave that gives up its log, which has nothing in common with the upstream's.
 const NothingEqual = -1
 
 // FollowRequest is a slave's handshake with its upstream. Offsets and sizes are in bytes.
 type FollowRequest struct {
-	Cluster, BrokerName string
-	NodeID              int64
-	Address             string // gRPC, host:port
-	Epochs              epochs.History
-	Promised            epochs.Key
-	End, First          int64
-	FileSize            int64 // It is 0 if the log has no files.
-	TailChecksum        uint32
-	TailSize            int64
-	MaxFrame            int32
-	Flushes             bool    // the slave reports what it has flushed, not what it has written
-	TLS                 bool    // the slave can encrypt the raw link
-	Downstream          []int64 // node ids below the slave, itself included
-	ComparedTo          int64   // the offset up to which checksums were equal, NothingEqual, or 0 before a comparison
-	Process             uint64  // random number of the running process, or 0
-	Identifies          bool    // the slave names Process in its answers too
-	From                string  // IP address that the request came from
+	Cluster, BrokerName  string
+	NodeID               int64
+	Address              string // gRPC, host:port
+	Epochs               epochs.History
+	Promised             epochs.Key
+	End, First           int64
+	FileSize             int64 // It is 0 if the log has no files.
+	TailChecksum         uint32
+	TailSize             int64
+	MaxFrame             int32
+	AcksAfterFlush       bool    // the slave reports what it has flushed, not what it has written
+	SupportsTLS          bool    // the slave can encrypt the raw link
+	DownstreamIDs        []int64 // node ids below the slave, itself included
+	EqualUpTo            int64   // the offset up to which checksums were equal, NothingEqual, or 0 before a comparison
+	ProcessID            uint64  // random number of the running process, or 0
+	AnswersWithProcessID bool    // the slave names ProcessID in its answers too
+	SourceIP             string  // IP address that the request came from
 }
 
 // HighestEpoch returns the newest epoch that the slave has in its log or has promised.
@@ -79,19 +79,19 @@ func (r FollowRequest) HighestEpoch() epochs.Key {
 // FollowAnswer is sent by the upstream. The first one decides what the slave does; later ones report progress or the
 // end of the link.
 type FollowAnswer struct {
-	Action         Action
-	Offset         int64
-	Reason, Remedy string
-	Epochs         epochs.History
-	FileSize       int64
-	FrameSize      int32
-	Token          [16]byte
-	HAAddress      string // raw listener, host:port
-	TLS            bool   // The token is valid only on a TLS connection.
-	Readable, End  int64
-	First          int64
-	WritableMaster bool
-	Path           []int64 // node ids from the upstream to the master, itself included
+	Action           Action
+	Offset           int64
+	Reason, Remedy   string
+	Epochs           epochs.History
+	FileSize         int64
+	FrameSize        int32
+	Token            [16]byte
+	HAAddress        string // raw listener, host:port
+	RequiresTLS      bool   // The token is valid only on a TLS connection.
+	ReadableEnd, End int64
+	FirstOffset      int64
+	WritableMaster   bool
+	PathToMaster     []int64 // node ids from the upstream to the master, itself included
 	// Required and Elected come from the upstream's lineage.
 	Required RequiredAcks
 	Elected  bool
@@ -116,7 +116,7 @@ type Upstream struct {
 	End, First          int64
 	FileSize            int64
 	MaxFrame            int32
-	Path                []int64
+	PathToMaster        []int64
 	Tail                TailComparison
 }
 
@@ -150,11 +150,11 @@ func checkRequest(u Upstream, r FollowRequest) (FollowAnswer, bool) {
 	case r.NodeID == u.NodeID:
 		return refuse(ReasonSameNode, "give each node a brokerId of its own; %d is this node's too. "+
 			"If they have, correct DNS or the master's address, which leads the slave to itself", r.NodeID), true
-	case slices.Contains(r.Downstream, u.NodeID), slices.Contains(u.Path, r.NodeID):
+	case slices.Contains(r.DownstreamIDs, u.NodeID), slices.Contains(u.PathToMaster, r.NodeID):
 		return refuse(ReasonCycle, "node %d already follows node %d: let one of them follow the master", u.NodeID, r.NodeID), true
 	case r.First < 0 || r.End < r.First || CheckHistory(r.Epochs) != nil:
 		return refuse(ReasonBadRequest, "offsets or epochs of the request contradict themselves: check the slave's tandem/lineage file"), true
-	case r.unrelated(u):
+	case r.hasUnrelatedLog(u):
 		return refuseUnrelated(u.Lineage.Epochs, r.Epochs), true
 	case epochOutOfRange(r.HighestEpoch().Number, HighestKnownEpoch(u.Lineage, nil)):
 		return refuse(ReasonEpochTooFar, "the slave knows of epoch %d, the upstream of none above %d: look at the epochs of all nodes with `tandemctl status`, then promote one of those with the highest",
@@ -180,7 +180,7 @@ func (w disabledRules) checkEpochs(u Upstream, r FollowRequest) (a FollowAnswer,
 				theirs.Number, mine.Number), down, true
 		}
 	}
-	if theirs.Number == mine.Number && theirs.ID != mine.ID && w.enabled(ruleStaleEpoch) && !w.outvoted(u.Lineage.Elected, u.Lineage.Epochs, r.Epochs) {
+	if theirs.Number == mine.Number && theirs.ID != mine.ID && w.enabled(ruleStaleEpoch) && !w.isConflictOutvoted(u.Lineage.Elected, u.Lineage.Epochs, r.Epochs) {
 		return refuse(ReasonEpochConflict, "the slave knows another epoch %d: %s", mine.Number, RemedyEpochConflict), down, true
 	}
 	if master && !down && !u.Writable && w.enabled(ruleNotWritable) {
@@ -189,20 +189,20 @@ func (w disabledRules) checkEpochs(u Upstream, r FollowRequest) (a FollowAnswer,
 	return FollowAnswer{}, down, false
 }
 
-// outvoted reports whether a conflict between two epochs of one number is harmless. It is if a majority has promised
-// the last epoch of list, while the node with the history theirs has only promised the other epoch.
-func (w disabledRules) outvoted(elected bool, list, theirs epochs.History) bool {
+// isConflictOutvoted reports whether a conflict between two epochs of one number is harmless. It is if a majority has
+// promised the last epoch of list, while the node with the history theirs has only promised the other epoch.
+func (w disabledRules) isConflictOutvoted(elected bool, list, theirs epochs.History) bool {
 	return elected && theirs.Last().Epoch < list.Last().Epoch && w.enabled(ruleElected)
 }
 
 // resumeOffset finds the offset from which the slave can go on.
 func (w disabledRules) resumeOffset(u Upstream, r FollowRequest) FollowAnswer {
 	a := FollowAnswer{
-		Epochs: u.Lineage.Epochs, FileSize: u.FileSize, FrameSize: min(u.MaxFrame, r.MaxFrame), End: u.End, First: u.First,
-		WritableMaster: u.Lineage.Role.Master() && u.Writable, Path: u.Path,
+		Epochs: u.Lineage.Epochs, FileSize: u.FileSize, FrameSize: min(u.MaxFrame, r.MaxFrame), End: u.End, FirstOffset: u.First,
+		WritableMaster: u.Lineage.Role.Master() && u.Writable, PathToMaster: u.PathToMaster,
 		Required: u.Lineage.Required, Elected: u.Lineage.Elected,
 	}
-	m := findDivergence(u.Lineage.Epochs, u.First, u.End, r.Epochs, r.First, r.End, u.Tail, r.ComparedTo)
+	m := findDivergence(u.Lineage.Epochs, u.First, u.End, r.Epochs, r.First, r.End, u.Tail, r.EqualUpTo)
 	if m.needsChecksums {
 		a.Action, a.Offset = ActionCompare, m.at
 		return a
@@ -216,7 +216,7 @@ func (w disabledRules) resumeOffset(u Upstream, r FollowRequest) FollowAnswer {
 
 // merelyAhead reports whether a slave's log extends the log of its upstream, which has not reached a newer epoch.
 func (w disabledRules) merelyAhead(m divergence, up epochs.History, upEnd int64, own epochs.History, end int64) bool {
-	return m.at < end && m.at == upEnd && !RanksBelow(w.rank(own, end), w.rank(up, upEnd))
+	return m.at < end && m.at == upEnd && !RanksBelow(w.rankLog(own, end), w.rankLog(up, upEnd))
 }
 
 // divergence is the offset from which two logs differ. With needsChecksums, at is only an upper bound.

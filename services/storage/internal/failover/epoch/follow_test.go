@@ -15,13 +15,13 @@ func testUpstream() Upstream {
 	l := epochs.History{entryOf(1, 0, 1), entryOf(2, 500, 2)}
 	return Upstream{
 		NodeID: 1, Lineage: Lineage{Role: RoleSyncMaster, Epochs: l, Promised: l.Last().Key(), Writable: true}, Writable: true,
-		First: 200, End: 1000, FileSize: testSize, MaxFrame: 64, Path: []int64{1},
+		First: 200, End: 1000, FileSize: testSize, MaxFrame: 64, PathToMaster: []int64{1},
 	}
 }
 
 func testRequest() FollowRequest {
 	l := epochs.History{entryOf(1, 0, 1), entryOf(2, 500, 2)}
-	return FollowRequest{NodeID: 2, Epochs: l, Promised: l.Last().Key(), First: 200, End: 800, FileSize: testSize, MaxFrame: 32, Downstream: []int64{2}}
+	return FollowRequest{NodeID: 2, Epochs: l, Promised: l.Last().Key(), First: 200, End: 800, FileSize: testSize, MaxFrame: 32, DownstreamIDs: []int64{2}}
 }
 
 func slaveOf(u *Upstream) { u.Lineage.Role, u.Lineage.Writable, u.Writable = RoleSlave, false, false }
@@ -63,8 +63,8 @@ func TestDecideFollow(t *testing.T) {
 			r.Epochs, r.Promised = epochs.History{entryOf(1, 0, 9)}, keyOf(1, 9)
 		}, ActionRefuse, 0, ReasonUnrelated, false},
 		{"tail differs", func(u *Upstream, _ *FollowRequest) { u.Tail = TailDiffers }, ActionCompare, 800, "", false},
-		{"tail differs, compared", func(u *Upstream, r *FollowRequest) { u.Tail, r.ComparedTo = TailDiffers, 650 }, ActionTruncate, 650, "", false},
-		{"tail differs, nothing equal", func(u *Upstream, r *FollowRequest) { u.Tail, r.ComparedTo = TailDiffers, NothingEqual }, ActionReset, 200, "", false},
+		{"tail differs, compared", func(u *Upstream, r *FollowRequest) { u.Tail, r.EqualUpTo = TailDiffers, 650 }, ActionTruncate, 650, "", false},
+		{"tail differs, nothing equal", func(u *Upstream, r *FollowRequest) { u.Tail, r.EqualUpTo = TailDiffers, NothingEqual }, ActionReset, 200, "", false},
 		{"tail equal", func(u *Upstream, _ *FollowRequest) { u.Tail = TailEqual }, ActionStream, 800, "", false},
 		{"RocketMQ's history", func(u *Upstream, r *FollowRequest) {
 			u.Lineage.Epochs = epochs.History{entryOf(1, 700, 1)}
@@ -72,11 +72,11 @@ func TestDecideFollow(t *testing.T) {
 		}, ActionCompare, 700, "", false},
 		{"RocketMQ's, compared", func(u *Upstream, r *FollowRequest) {
 			u.Lineage.Epochs = epochs.History{entryOf(1, 900, 1)}
-			r.Epochs, r.Promised, r.ComparedTo = nil, epochs.Key{}, 800
+			r.Epochs, r.Promised, r.EqualUpTo = nil, epochs.Key{}, 800
 		}, ActionStream, 800, "", false},
 		{"RocketMQ's, parted", func(u *Upstream, r *FollowRequest) {
 			u.Lineage.Epochs = epochs.History{entryOf(1, 700, 1)}
-			r.Epochs, r.Promised, r.ComparedTo = nil, epochs.Key{}, 700
+			r.Epochs, r.Promised, r.EqualUpTo = nil, epochs.Key{}, 700
 		}, ActionTruncate, 700, "", false},
 		{"RocketMQ's, no bytes in both", func(u *Upstream, r *FollowRequest) {
 			u.Lineage.Epochs = epochs.History{entryOf(1, 700, 1)}
@@ -85,8 +85,8 @@ func TestDecideFollow(t *testing.T) {
 		{"other file size", func(_ *Upstream, r *FollowRequest) { r.FileSize = 1 }, ActionRefuse, 0, ReasonFileSize, false},
 		{"other cluster", func(_ *Upstream, r *FollowRequest) { r.Cluster = "x" }, ActionRefuse, 0, ReasonWrongCluster, false},
 		{"own id", func(_ *Upstream, r *FollowRequest) { r.NodeID = 1 }, ActionRefuse, 0, ReasonSameNode, false},
-		{"cycle below", func(_ *Upstream, r *FollowRequest) { r.Downstream = []int64{1, 2} }, ActionRefuse, 0, ReasonCycle, false},
-		{"cycle above", func(u *Upstream, _ *FollowRequest) { u.Path = []int64{1, 2, 5} }, ActionRefuse, 0, ReasonCycle, false},
+		{"cycle below", func(_ *Upstream, r *FollowRequest) { r.DownstreamIDs = []int64{1, 2} }, ActionRefuse, 0, ReasonCycle, false},
+		{"cycle above", func(u *Upstream, _ *FollowRequest) { u.PathToMaster = []int64{1, 2, 5} }, ActionRefuse, 0, ReasonCycle, false},
 		{"bad list", func(_ *Upstream, r *FollowRequest) { r.Epochs = epochs.History{entryOf(2, 0, 1), entryOf(1, 0, 1)} }, ActionRefuse, 0, ReasonBadRequest, false},
 		{"not writable", func(u *Upstream, _ *FollowRequest) { u.Writable = false }, ActionRefuse, 0, ReasonNotWritable, false},
 		{"the slave knows of a newer one", func(_ *Upstream, r *FollowRequest) { r.Promised = keyOf(3, 3) }, ActionRefuse, 0, ReasonStaleEpoch, true},
@@ -114,10 +114,10 @@ func TestDecideFollow(t *testing.T) {
 func agreeing(t *testing.T, name string, u Upstream, r FollowRequest, a FollowAnswer) {
 	t.Helper()
 	own := SlaveState{
-		Lineage: Lineage{Role: RoleSlave, Epochs: r.Epochs, Promised: r.Promised}, First: r.First, End: r.End, FileSize: r.FileSize,
-		ComparedTo: r.ComparedTo,
+		Lineage: Lineage{Role: RoleSlave, Epochs: r.Epochs, Promised: r.Promised}, FirstOffset: r.First, End: r.End, FileSize: r.FileSize,
+		EqualUpTo: r.EqualUpTo,
 	}
-	p := DecideAnswer(own, a)
+	p := DecideFollowPlan(own, a)
 	if a.Action == ActionRefuse {
 		if !p.Refused || p.Reason != a.Reason {
 			t.Errorf("%s: plan %+v", name, p)
@@ -125,19 +125,19 @@ func agreeing(t *testing.T, name string, u Upstream, r FollowRequest, a FollowAn
 		return
 	}
 	if a.Action == ActionCompare {
-		if !p.Compare || p.CompareTo != a.Offset || p.CompareFrom != max(u.First, r.First) {
+		if !p.CompareLogs || p.CompareTo != a.Offset || p.CompareFrom != max(u.First, r.First) {
 			t.Errorf("%s: plan %+v", name, p)
 		}
 		return
 	}
-	if p.Refused || p.Compare || p.Truncate != (a.Action == ActionTruncate) || p.Reset != (a.Action == ActionReset) || (p.Truncate || p.Reset) && p.At != a.Offset {
+	if p.Refused || p.CompareLogs || p.Truncate != (a.Action == ActionTruncate) || p.Reset != (a.Action == ActionReset) || (p.Truncate || p.Reset) && p.NewEnd != a.Offset {
 		t.Errorf("%s: plan %+v", name, p)
 	}
 	if !slices.Equal(p.Next.Epochs, u.Lineage.Epochs) || p.Next.Promised.Number < u.Lineage.Epochs.Last().Epoch {
 		t.Errorf("%s: saves %+v", name, p.Next)
 	}
-	if p.Keep && (p.KeepFrom < r.First || p.KeepFrom >= r.End) || !p.Keep && p.Truncate {
-		t.Errorf("%s: keeps %t from %d of [%d, %d)", name, p.Keep, p.KeepFrom, r.First, r.End)
+	if p.SaveRollback && (p.RollbackFrom < r.First || p.RollbackFrom >= r.End) || !p.SaveRollback && p.Truncate {
+		t.Errorf("%s: keeps %t from %d of [%d, %d)", name, p.SaveRollback, p.RollbackFrom, r.First, r.End)
 	}
 	if want := int64(-1); u.Writable && p.CatchUpEnd != u.End || !u.Writable && p.CatchUpEnd != want {
 		t.Errorf("%s: wants %d", name, p.CatchUpEnd)
@@ -161,7 +161,7 @@ func TestDecideAnswer(t *testing.T) {
 		{"equal to the promise, other id", func(o *SlaveState, _ *FollowAnswer) {
 			o.Lineage.Promised, o.Lineage.Epochs = keyOf(2, 9), o.Lineage.Epochs[:1]
 		}, ReasonStaleEpoch},
-		{"compare again", func(o *SlaveState, a *FollowAnswer) { o.ComparedTo, a.Action, a.Offset = 700, ActionCompare, 800 }, ReasonBadAnswer},
+		{"compare again", func(o *SlaveState, a *FollowAnswer) { o.EqualUpTo, a.Action, a.Offset = 700, ActionCompare, 800 }, ReasonBadAnswer},
 		{"compare beyond", func(_ *SlaveState, a *FollowAnswer) { a.Action, a.Offset = ActionCompare, 900 }, ReasonBadAnswer},
 		{"a slave truncates one ahead", func(o *SlaveState, a *FollowAnswer) {
 			o.End, a.WritableMaster, a.Action, a.Offset = 1100, false, ActionTruncate, 1000
@@ -173,9 +173,9 @@ func TestDecideAnswer(t *testing.T) {
 	} {
 		u, r := testUpstream(), testRequest()
 		a, _ := DecideFollow(u, r)
-		o := SlaveState{Lineage: Lineage{Role: RoleSlave, Epochs: r.Epochs, Promised: r.Promised}, First: r.First, End: r.End, FileSize: r.FileSize}
+		o := SlaveState{Lineage: Lineage{Role: RoleSlave, Epochs: r.Epochs, Promised: r.Promised}, FirstOffset: r.First, End: r.End, FileSize: r.FileSize}
 		tc.change(&o, &a)
-		if p := DecideAnswer(o, a); !p.Refused || p.Reason != tc.reason || p.Truncate || p.Reset {
+		if p := DecideFollowPlan(o, a); !p.Refused || p.Reason != tc.reason || p.Truncate || p.Reset {
 			t.Errorf("%s: %+v", tc.name, p)
 		}
 	}
@@ -184,16 +184,16 @@ func TestDecideAnswer(t *testing.T) {
 func TestPlanOfANewHistory(t *testing.T) {
 	u, r := testUpstream(), testRequest()
 	a, _ := DecideFollow(u, r)
-	o := SlaveState{Lineage: Lineage{Role: RoleSlave, Epochs: r.Epochs, Promised: r.Promised}, First: r.First, End: r.End, FileSize: r.FileSize, Path: []int64{1}}
-	if p := DecideAnswer(o, a); p.DropLinks {
+	o := SlaveState{Lineage: Lineage{Role: RoleSlave, Epochs: r.Epochs, Promised: r.Promised}, FirstOffset: r.First, End: r.End, FileSize: r.FileSize, Path: []int64{1}}
+	if p := DecideFollowPlan(o, a); p.DropLinks {
 		t.Error("links below are dropped though nothing changes")
 	}
 	o.Path = []int64{1, 7}
-	if p := DecideAnswer(o, a); !p.DropLinks {
+	if p := DecideFollowPlan(o, a); !p.DropLinks {
 		t.Error("another path keeps the links below")
 	}
 	o.Path, o.FileSize = []int64{1}, 0
-	if p := DecideAnswer(o, a); p.FileSize != testSize {
+	if p := DecideFollowPlan(o, a); p.FileSize != testSize {
 		t.Errorf("adopts the file size %d", p.FileSize)
 	}
 }
@@ -208,7 +208,7 @@ func TestCopyIgnoresEmptyEpochs(t *testing.T) {
 	if a.Action != ActionStream || down {
 		t.Fatalf("%+v", a)
 	}
-	p := DecideAnswer(SlaveState{Lineage: own, First: 200, End: 800, FileSize: testSize, Copying: true}, a)
+	p := DecideFollowPlan(SlaveState{Lineage: own, FirstOffset: 200, End: 800, FileSize: testSize, Copying: true}, a)
 	if p.Refused || p.Next.Promised != keyOf(3, 3) || p.Next.Candidate != keyOf(4, 4) || p.Next.Role != RoleSyncMaster ||
 		!slices.Equal(p.Next.Epochs, u.Lineage.Epochs) {
 		t.Errorf("%+v", p)

@@ -20,15 +20,15 @@ func NewForcedPromotion(s LeadState) ForcedPromotion {
 	if !s.Promote || !s.Force {
 		return ForcedPromotion{}
 	}
-	f := ForcedPromotion{Epoch: s.Asked}.With(s.NodeID, s.N)
+	f := ForcedPromotion{Epoch: s.AskedEpoch}.WithSurvivor(s.NodeID, s.NumNodes)
 	for _, h := range s.Peers {
-		f = f.With(h.NodeID, s.N)
+		f = f.WithSurvivor(h.NodeID, s.NumNodes)
 	}
 	return f
 }
 
-// With returns the record once a node has joined, in a group of n nodes.
-func (f ForcedPromotion) With(id int64, n int) ForcedPromotion {
+// WithSurvivor returns the record once a node has joined, in a group of n nodes.
+func (f ForcedPromotion) WithSurvivor(id int64, n int) ForcedPromotion {
 	if f.Epoch.Number == 0 || slices.Contains(f.Survivors, id) {
 		return f
 	}
@@ -38,18 +38,18 @@ func (f ForcedPromotion) With(id int64, n int) ForcedPromotion {
 	return ForcedPromotion{f.Epoch, append(slices.Clone(f.Survivors), id)}
 }
 
-// DecideReplacement lets an empty node follow in the place of one that a forced promotion has given up, although too
-// few peers respond for DecideFollowWithoutPromise. All survivors must respond, as any of them may know of a later
+// DecideReplacementFollow lets an empty node follow in the place of one that a forced promotion has given up, although
+// too few peers respond for DecideFollowWithoutPromise. All survivors must respond, as any of them may know of a later
 // epoch. A survivor that has lost its folder gets no such exception, because it may have promised a later epoch itself.
-func DecideReplacement(l Lineage, id int64, peers []PeerState) FollowPermission {
+func DecideReplacementFollow(l Lineage, id int64, peers []PeerState) FollowPermission {
 	cannotVouch := func(survivor int64) bool {
 		return !slices.ContainsFunc(peers, func(h PeerState) bool {
 			return h.NodeID == survivor && h.Promised.Number > 0 && h.Ballot.Candidate == 0
 		})
 	}
 	hasGivenUp := func(h PeerState) bool {
-		return h.WritableMaster && len(h.Survivors) > 0 && !slices.Contains(h.Survivors, id) &&
-			!slices.ContainsFunc(h.Survivors, cannotVouch)
+		return h.WritableMaster && len(h.PromotionSurvivors) > 0 && !slices.Contains(h.PromotionSurvivors, id) &&
+			!slices.ContainsFunc(h.PromotionSurvivors, cannotVouch)
 	}
 	if !slices.ContainsFunc(peers, hasGivenUp) {
 		return FollowPermission{Next: l}

@@ -9,7 +9,7 @@ import (
 func TestWhoMayReplaceANodeThatWasGivenUp(t *testing.T) {
 	forced, later := keyOf(2, 2), keyOf(3, 3)
 	master := func(survivors ...int64) PeerState {
-		return PeerState{Promised: forced, WritableMaster: true, Survivors: survivors}
+		return PeerState{Promised: forced, WritableMaster: true, PromotionSurvivors: survivors}
 	}
 	candidate := PeerState{NodeID: 1, Promised: forced, Ballot: Ballot{Candidate: 3}}
 	for name, tc := range map[string]struct {
@@ -26,8 +26,8 @@ func TestWhoMayReplaceANodeThatWasGivenUp(t *testing.T) {
 		"a survivor is empty":            {[]PeerState{master(0, 1), {NodeID: 1, Empty: true}}, epochs.Key{}},
 		"a survivor is a candidate":      {[]PeerState{master(0, 1), candidate}, epochs.Key{}},
 	} {
-		d := DecideReplacement(Lineage{Role: RoleSlave, Empty: true}, 4, tc.peers)
-		if d.Follow != (tc.want != epochs.Key{}) || d.Next.Promised != tc.want {
+		d := DecideReplacementFollow(Lineage{Role: RoleSlave, Empty: true}, 4, tc.peers)
+		if d.Granted != (tc.want != epochs.Key{}) || d.Next.Promised != tc.want {
 			t.Errorf("%s: %+v", name, d)
 		}
 	}

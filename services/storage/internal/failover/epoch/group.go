@@ -14,8 +14,8 @@ const ReasonNotAgreed = "NOT_AGREED"
 // of a changed ha.peers may not, so without an agreement it takes all nodes. Nodes compare ids, as each may reach its
 // peers by other addresses. For changes of ha.required see RequiredAcks.
 type Membership struct {
-	// Peers is the PeersHash that the node ran with.
-	Peers uint64
+	// PeersHash is the PeersHash that the node ran with.
+	PeersHash uint64
 	// Members are the ids of all nodes, ascending.
 	Members []int64
 }
@@ -34,7 +34,7 @@ func sameMembers(a, b []int64) bool { return len(a) > 0 && slices.Equal(a, b) }
 // matchesMembers reports whether members can be the ids of ha.peers, by the peers that have responded since the start.
 func (e *Elector) matchesMembers(members []int64) bool {
 	for i := range e.peers {
-		if c := &e.peers[i]; !c.at.IsZero() && !slices.Contains(members, c.NodeID) {
+		if c := &e.peers[i]; !c.askedAt.IsZero() && !slices.Contains(members, c.NodeID) {
 			return false
 		}
 	}
@@ -42,17 +42,19 @@ func (e *Elector) matchesMembers(members []int64) bool {
 }
 
 // MembersAgreed reports whether a master has found that all nodes of this ha.peers have the same members and its log.
-func (e *Elector) MembersAgreed(s LocalState) bool { return e.matchesMembers(s.Lineage.Group.Members) }
+func (e *Elector) MembersAgreed(s LocalState) bool {
+	return e.matchesMembers(s.Lineage.Membership.Members)
+}
 
 // members returns the ids of ha.peers, nil while they are not all known.
 func (e *Elector) members(s LocalState) []int64 {
 	if e.MembersAgreed(s) {
-		return s.Lineage.Group.Members
+		return s.Lineage.Membership.Members
 	}
 	ids := []int64{e.NodeID}
 	for i := range e.peers {
 		c := &e.peers[i]
-		if c.at.IsZero() || slices.Contains(ids, c.NodeID) {
+		if c.askedAt.IsZero() || slices.Contains(ids, c.NodeID) {
 			return nil
 		}
 		ids = append(ids, c.NodeID)
@@ -64,11 +66,11 @@ func (e *Elector) members(s LocalState) []int64 {
 // DecideMembership returns the Membership to save, and whether that is a change. A master decides it, and its slaves
 // copy it. everywhere says that all slaves have confirmed the start of this master's epoch.
 func (e *Elector) DecideMembership(s LocalState, everywhere bool) (g Membership, changed bool) {
-	members := s.Lineage.Group.Members
+	members := s.Lineage.Membership.Members
 	peer, master := e.Master(s)
 	switch {
 	case s.Writable:
-		if !e.MembersAgreed(s) && everywhere && e.allFollow(s) {
+		if !e.MembersAgreed(s) && everywhere && e.allPeersFollow(s) {
 			members = e.members(s)
 		}
 	case peer == None || master.Epochs.Last().Key() != s.Lineage.HighestEpoch():
@@ -78,31 +80,31 @@ func (e *Elector) DecideMembership(s LocalState, everywhere bool) (g Membership,
 		members = nil
 	}
 	switch {
-	case slices.Equal(members, s.Lineage.Group.Members):
-		return s.Lineage.Group, false
+	case slices.Equal(members, s.Lineage.Membership.Members):
+		return s.Lineage.Membership, false
 	case len(members) == 0:
 		return Membership{}, true
 	}
-	return Membership{Peers: PeersHash(e.Peers), Members: members}, true
+	return Membership{PeersHash: PeersHash(e.Peers), Members: members}, true
 }
 
-// allFollow reports whether all peers are complete slaves of this node and have its members.
-func (e *Elector) allFollow(s LocalState) bool {
+// allPeersFollow reports whether all peers are complete slaves of this node and have its members.
+func (e *Elector) allPeersFollow(s LocalState) bool {
 	for i := range e.peers {
 		c := &e.peers[i]
-		if !e.Responds(s, i) || !c.Complete || !c.Ballot.Follows || !sameMembers(c.Ballot.Members, e.members(s)) {
+		if !e.Responds(s, i) || !c.Complete || !c.Ballot.FollowsCaller || !sameMembers(c.Ballot.Members, e.members(s)) {
 			return false
 		}
 	}
 	return true
 }
 
-// agreedQuorum reports whether the nodes that have this node's agreed members are a quorum by themselves. A peer that
-// has ended the agreement may have promised a master with other members, whose slaves this node does not count.
-func (w disabledRules) agreedQuorum(s LeadState) bool {
+// hasAgreedQuorum reports whether the nodes that have this node's agreed members are a quorum by themselves. A peer
+// that has ended the agreement may have promised a master with other members, whose slaves this node does not count.
+func (w disabledRules) hasAgreedQuorum(s LeadState) bool {
 	s.Lineage.Required = s.groupAcks()
 	s.Peers = slices.DeleteFunc(slices.Clone(s.Peers), func(h PeerState) bool {
-		return !h.Ballot.Agreed || !sameMembers(h.Ballot.Members, s.Lineage.Group.Members)
+		return !h.Ballot.Agreed || !sameMembers(h.Ballot.Members, s.Lineage.Membership.Members)
 	})
 	_, waits := w.waitForNodes(s)
 	return s.Agreed && (!waits || !w.enabled(ruleAgreedPeers))
@@ -111,12 +113,12 @@ func (w disabledRules) agreedQuorum(s LeadState) bool {
 // waitForMembers lets a node without an agreed quorum wait for all others, unless an operator promotes it.
 func (w disabledRules) waitForMembers(s LeadState) (LeadDecision, bool) {
 	nodes := s.countNodes()
-	if !s.Failover || s.Promote || nodes >= s.N || w.agreedQuorum(s) || !w.enabled(ruleAgree) {
+	if !s.Failover || s.Promote || nodes >= s.NumNodes || w.hasAgreedQuorum(s) || !w.enabled(ruleAgree) {
 		return LeadDecision{}, false
 	}
 	return LeadDecision{
 		Action: LeadWait, Reason: ReasonNotAgreed,
 		Remedy: fmt.Sprintf("ha.failover or ha.peers is new, so it takes all nodes, and %d of %d respond: "+
-			"start the others, or `tandemctl promote NODE`", nodes, s.N),
+			"start the others, or `tandemctl promote NODE`", nodes, s.NumNodes),
 	}, true
 }

@@ -28,11 +28,11 @@ func TestDecideGroup(t *testing.T) {
 		v := newView()
 		tc.change(v)
 		if !tc.before {
-			v.Lineage.Group = Membership{}
+			v.Lineage.Membership = Membership{}
 		}
 		v.pass(9)
 		g, changed := v.e.DecideMembership(v.LocalState, v.End == viewEnd)
-		v.Lineage.Group = g
+		v.Lineage.Membership = g
 		if v.e.MembersAgreed(v.LocalState) != tc.after || changed != (tc.before != tc.after) {
 			t.Errorf("%s: %+v, changed %t", name, g, changed)
 		}
@@ -48,16 +48,16 @@ func TestWhatEndsAnAgreement(t *testing.T) {
 		next Lineage
 		ends bool
 	}{
-		"peers in another order":     {AfterBoot(l, Boot{Peers: PeersHash([]string{"node2", "node0"})}), false},
-		"other peers":                {AfterBoot(l, Boot{Peers: PeersHash([]string{"node0", "node3"})}), true},
+		"peers in another order":     {AfterBoot(l, Boot{PeersHash: PeersHash([]string{"node2", "node0"})}), false},
+		"other peers":                {AfterBoot(l, Boot{PeersHash: PeersHash([]string{"node0", "node3"})}), true},
 		"failover is off":            {AfterBoot(l, Boot{}), true},
-		"a restored lineage":         {AfterBoot(l, Boot{Peers: l.Group.Peers, Restored: true}), true},
+		"a restored lineage":         {AfterBoot(l, Boot{PeersHash: l.Membership.PeersHash, FromBackup: true}), true},
 		"a promise":                  {promised(0, 1, 2), false},
 		"to a node with others":      {promised(0, 1, 3), true},
 		"to a node without failover": {promised(), true},
 	} {
-		if tc.next.Group.agreed() == tc.ends {
-			t.Errorf("%s: %+v", name, tc.next.Group)
+		if tc.next.Membership.agreed() == tc.ends {
+			t.Errorf("%s: %+v", name, tc.next.Membership)
 		}
 	}
 }
@@ -77,7 +77,7 @@ func TestReadiness(t *testing.T) {
 		"peer off":        {func(v *view) { v.slave.Ballot = Ballot{} }, ReasonConfigDiffers, "node2 has no", true},
 		"peer differs":    {func(v *view) { v.slave.Ballot.Members[0] = 3 }, ReasonConfigDiffers, "[3 1 2]", true},
 		"peer not agreed": {func(v *view) { v.slave.Ballot.Agreed = false }, ReasonNotAgreed, "is new", true},
-		"not agreed":      {func(v *view) { v.Lineage.Group = Membership{} }, ReasonNotAgreed, "is new", true},
+		"not agreed":      {func(v *view) { v.Lineage.Membership = Membership{} }, ReasonNotAgreed, "is new", true},
 		"incomplete":      {func(v *view) { v.Lineage.Unclean = true }, ReasonNotComplete, "caught up", true},
 		"priority 0":      {func(v *view) { v.e.Priority = 0 }, ReasonPriorityZero, "ha.priority", true},
 		"stopping":        {func(v *view) { v.Stopping = true }, ReasonStopping, "start", true},
@@ -114,8 +114,8 @@ func TestReadiness(t *testing.T) {
 		if tc.own {
 			obstacle = tc.reason
 		}
-		if r.GroupReason != tc.reason || r.Obstacle != obstacle || !strings.Contains(r.GroupRemedy, tc.remedy) ||
-			(r.Silence > 0) != (tc.reason == ReasonNoMaster) {
+		if r.NotReadyReason != tc.reason || r.Obstacle != obstacle || !strings.Contains(r.NotReadyRemedy, tc.remedy) ||
+			(r.MasterSilence > 0) != (tc.reason == ReasonNoMaster) {
 			t.Errorf("%s: %+v", name, r)
 		}
 		if b := v.e.Ballot(v.LocalState, PromiseRequest{}); b.Obstacle != obstacle {

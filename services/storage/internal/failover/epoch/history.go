@@ -39,8 +39,8 @@ func CheckHistory(l epochs.History) error {
 // Rank orders logs by the highest epoch whose start they have reached, and then by their end offset.
 type Rank struct{ Epoch, End int64 }
 
-// rank returns the rank of a log.
-func (w disabledRules) rank(l epochs.History, end int64) Rank {
+// rankLog returns the rank of a log.
+func (w disabledRules) rankLog(l epochs.History, end int64) Rank {
 	r := Rank{End: end}
 	for _, e := range l {
 		if e.Start <= end || !w.enabled(ruleReached) {

@@ -23,32 +23,32 @@ type LeadState struct {
 	Lineage Lineage
 	// End and First are the bounds of the log, and FileSize is the length of its files, in bytes.
 	End, First, FileSize int64
-	// Sync is true for a sync master. N counts all nodes of the group, and Required the slaves that confirm a put.
-	Sync        bool
-	N, Required int
+	// SyncMaster is true for a sync master. NumNodes counts all nodes, and Required the slaves that confirm a put.
+	SyncMaster         bool
+	NumNodes, Required int
 	// Clean says that the last stop was clean and nothing has happened since.
 	Clean bool
-	// NeverResume says that the node begins a new epoch also after a clean stop.
-	NeverResume bool
+	// AlwaysNewEpoch says that the node begins a new epoch also after a clean stop.
+	AlwaysNewEpoch bool
 	// Promote is true for an operator's promotion, and false for a master's start. Force allows a loss of data.
 	Promote, Force bool
 	// EpochFloor is the number that a new epoch must exceed to be of the right generation, and for a standby to follow it.
 	EpochFloor int64
-	// Asked is the epoch that Peers have been asked to promise; the zero value before that.
-	Asked epochs.Key
-	Peers []PeerState
+	// AskedEpoch is the epoch that Peers have been asked to promise; the zero value before that.
+	AskedEpoch epochs.Key
+	Peers      []PeerState
 	// Diverged says that a copy was tried, and the best-ranked log does not extend this one.
 	Diverged bool
 	// StartWaitOver says that ha.startWait is over. Only an async master begins an epoch with fewer nodes after it.
 	StartWaitOver bool
 	// Failover is ha.failover. Agreed is the result of Elector.MembersAgreed.
 	Failover, Agreed bool
-	// WitnessElects says that the witness of a pair has elected the node for Asked, or would before that. WitnessEpoch is
+	// WitnessElects says that the witness of a pair has elected the node for AskedEpoch, or would before that. WitnessEpoch is
 	// the number of the epoch in its record.
 	WitnessElects bool
 	WitnessEpoch  int64
-	// Record is the witness's last known record, which may be outdated if WitnessSilent. NodeID is this node's id.
-	Record        WitnessRecord
+	// WitnessRecord is the last known record, which may be outdated if WitnessSilent. NodeID is this node's id.
+	WitnessRecord WitnessRecord
 	NodeID        int64
 	WitnessSilent bool
 }
@@ -75,13 +75,13 @@ const (
 // LeadDecision is the answer of DecideLead.
 type LeadDecision struct {
 	Action         LeadAction
-	From           int
+	CopyFromPeer   int
 	Epoch          epochs.Key   // the epoch to ask for, begin or resume; with LeadStepDown, a peer's newer epoch
 	Required       RequiredAcks // With LeadNow, the lineage gets this value.
 	Elected        bool         // With LeadNow, it says that a majority has promised Epoch.
 	Reason, Remedy string
-	// With LeadNow, Complete says that the log has every confirmed message, and Alone that the witness has voted.
-	Complete, Alone bool
+	// With LeadNow, these say that the log has every confirmed message, and that the witness has voted.
+	HasAllConfirmed, ElectedByWitness bool
 }
 
 // DecideLead decides whether a node may accept writes as master, by one rule for a start and for a promotion. A
@@ -95,7 +95,7 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 	if d, done := w.promotionOvertaken(s); done {
 		return d
 	}
-	if w.canResumeEpoch(s) && !s.NeverResume {
+	if w.canResumeEpoch(s) && !s.AlwaysNewEpoch {
 		return LeadDecision{Action: LeadContinue, Epoch: s.Lineage.Promised}
 	}
 	if !s.Promote {
@@ -115,8 +115,8 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 	if d, done := w.waitForQuorum(s); done {
 		return d
 	}
-	if s.Asked.Number > 0 {
-		return s.leadNow(2*s.countNodes() > s.N)
+	if s.AskedEpoch.Number > 0 {
+		return s.leadNow(2*s.countNodes() > s.NumNodes)
 	}
 	return LeadDecision{Action: LeadAsk, Epoch: w.nextEpoch(s)}
 }
@@ -124,8 +124,8 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 // leadNow is the decision to begin the epoch that the peers were asked for.
 func (s LeadState) leadNow(elected bool) LeadDecision {
 	return LeadDecision{
-		Action: LeadNow, Epoch: s.Asked, Required: s.newRequiredAcks(), Elected: elected,
-		Complete: s.hasAllConfirmed(), Alone: s.WitnessElects,
+		Action: LeadNow, Epoch: s.AskedEpoch, Required: s.newRequiredAcks(), Elected: elected,
+		HasAllConfirmed: s.hasAllConfirmed(), ElectedByWitness: s.WitnessElects,
 	}
 }
 
@@ -134,7 +134,7 @@ func (s LeadState) leadNow(elected bool) LeadDecision {
 func (w disabledRules) promotionOvertaken(s LeadState) (LeadDecision, bool) {
 	begun := s.Failover && s.Promote && !s.Force && s.Lineage.Role.Master()
 	for _, h := range s.Peers {
-		behind := RanksBelow(w.rank(s.Lineage.Epochs, s.End), w.rank(h.Epochs, h.End))
+		behind := RanksBelow(w.rankLog(s.Lineage.Epochs, s.End), w.rankLog(h.Epochs, h.End))
 		if k := h.HighestEpoch(); begun && h.WritableMaster && (behind || k.Number >= s.Lineage.Candidate.Number) {
 			return LeadDecision{Action: LeadStepDown, Epoch: k}, true
 		}
@@ -146,7 +146,7 @@ func (w disabledRules) promotionOvertaken(s LeadState) (LeadDecision, bool) {
 func (s LeadState) countNodes() int {
 	nodes := 1
 	for _, h := range s.Peers {
-		if s.Asked.Number == 0 || h.Accepted {
+		if s.AskedEpoch.Number == 0 || h.Accepted {
 			nodes++
 		}
 	}
@@ -184,8 +184,8 @@ func (w disabledRules) waitForQuorum(s LeadState) (LeadDecision, bool) {
 
 // waitForPair lets a node wait for all others where a master confirms alone, or may have done so.
 func (w disabledRules) waitForPair(s LeadState) (LeadDecision, bool) {
-	witnessed := s.Failover && s.N == 2 || s.groupAcks().Witness != 0 && w.enabled(ruleBothNodes)
-	if !witnessed || s.Force || s.countNodes() >= s.N {
+	witnessed := s.Failover && s.NumNodes == 2 || s.groupAcks().WitnessID != 0 && w.enabled(ruleBothNodes)
+	if !witnessed || s.Force || s.countNodes() >= s.NumNodes {
 		return LeadDecision{}, false
 	}
 	return LeadDecision{
@@ -207,7 +207,7 @@ func (w disabledRules) compareEpochs(s LeadState) (LeadDecision, bool) {
 	}
 	elected := s.Lineage.Elected && own == s.Lineage.Epochs.Last().Key()
 	for _, h := range s.Peers {
-		if k := h.HighestEpoch(); k.Number > 0 && k.Number == own.Number && k.ID != own.ID && !w.outvoted(elected, s.Lineage.Epochs, h.Epochs) {
+		if k := h.HighestEpoch(); k.Number > 0 && k.Number == own.Number && k.ID != own.ID && !w.isConflictOutvoted(elected, s.Lineage.Epochs, h.Epochs) {
 			return LeadDecision{
 				Action: LeadWait, Reason: ReasonEpochConflict,
 				Remedy: fmt.Sprintf("node %d knows another epoch %d: %s", h.NodeID, k.Number, RemedyEpochConflict),
@@ -220,10 +220,10 @@ func (w disabledRules) compareEpochs(s LeadState) (LeadDecision, bool) {
 // compareLogs looks for a log that ranks above the local one. If there is one, a slave is not promoted, and a master
 // that does not accept writes yet copies that log.
 func (w disabledRules) compareLogs(s LeadState) (LeadDecision, bool) {
-	own := w.rank(s.Lineage.Epochs, s.End)
+	own := w.rankLog(s.Lineage.Epochs, s.End)
 	best, from := own, -1
 	for i, h := range s.Peers {
-		r := w.rank(h.Epochs, h.End)
+		r := w.rankLog(h.Epochs, h.End)
 		if RanksBelow(best, r) && (s.Promote || w.enabled(ruleStartOrder) || w.sameLastEpoch(s, h)) {
 			best, from = r, i
 		}
@@ -240,7 +240,7 @@ func (w disabledRules) compareLogs(s LeadState) (LeadDecision, bool) {
 	}
 	at, _ := epochs.Divergence(h.Epochs, h.End, s.Lineage.Epochs, s.End)
 	if !s.Diverged && (at == s.End || s.End <= s.First) {
-		return LeadDecision{Action: LeadCopy, From: from}, true
+		return LeadDecision{Action: LeadCopy, CopyFromPeer: from}, true
 	}
 	if s.Force {
 		return LeadDecision{}, false
@@ -272,7 +272,7 @@ func waitForLostLog(s LeadState) (LeadDecision, bool) {
 	if gone <= 0 || s.End > s.First && gone < s.FileSize {
 		return LeadDecision{}, false
 	}
-	if s.Force || s.N > 1 && (s.Sync || len(s.Peers) >= s.N-1) {
+	if s.Force || s.NumNodes > 1 && (s.SyncMaster || len(s.Peers) >= s.NumNodes-1) {
 		return LeadDecision{}, false
 	}
 	return LeadDecision{
@@ -286,7 +286,7 @@ func waitForLostLog(s LeadState) (LeadDecision, bool) {
 func (w disabledRules) waitForNodes(s LeadState) (LeadDecision, bool) {
 	peers, complete, remember := 0, 0, 0
 	for _, h := range s.Peers {
-		if s.Asked.Number > 0 && !h.Accepted {
+		if s.AskedEpoch.Number > 0 && !h.Accepted {
 			continue
 		}
 		peers++
@@ -304,33 +304,33 @@ func (w disabledRules) waitForNodes(s LeadState) (LeadDecision, bool) {
 	if w.enabled(ruleMinAcks) {
 		required = s.groupAcks().Min
 	}
-	need := max(1, s.N-required)
+	need := max(1, s.NumNodes-required)
 	switch {
-	case peers >= s.N-1, s.Force:
+	case peers >= s.NumNodes-1, s.Force:
 		return LeadDecision{}, false
-	case !s.Sync:
+	case !s.SyncMaster:
 		// A peer that responds and does not promise is a candidate too, and would begin an epoch with the same number.
 		if s.StartWaitOver && peers == len(s.Peers) {
 			return LeadDecision{}, false
 		}
-		need = s.N
+		need = s.NumNodes
 	case complete >= need:
 		return LeadDecision{}, false
-	case s.NeverResume && w.canResumeEpoch(s) && remember >= s.Required:
+	case s.AlwaysNewEpoch && w.canResumeEpoch(s) && remember >= s.Required:
 		// Any promotion would have asked one of these peers, so this log still has every confirmed record.
 		return LeadDecision{}, false
 	case s.Promote && !w.enabled(ruleQuorum), !s.Promote && !w.enabled(ruleStartQuorum) && w.complete(s.Lineage):
 		return LeadDecision{}, false
 	}
 	reason, why := ReasonNotEnoughNodes, ""
-	if s.Sync && complete >= max(1, s.N-s.Required) {
+	if s.SyncMaster && complete >= max(1, s.NumNodes-s.Required) {
 		reason, why = ReasonRequiredChanged, fmt.Sprintf("ha.required was %d, and not all nodes have what was confirmed by it: ", required)
 	}
 	return LeadDecision{
 		Action: LeadWait, Reason: reason,
 		Remedy: why + fmt.Sprintf("start the other nodes of ha.peers, or make them reachable: %d of %d answer, %d of these are complete; it takes all, or %d "+
 			"complete ones, which have all that they ever confirmed. Only where the others are lost for good: `tandemctl promote NODE --force`, or allowDataLoss, at the cost of what only they have",
-			peers+1, s.N, complete, need),
+			peers+1, s.NumNodes, complete, need),
 	}, true
 }
 

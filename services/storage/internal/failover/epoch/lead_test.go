@@ -9,13 +9,13 @@ import (
 // startingMaster is node 0 of three, which was master of epoch 1.
 func startingMaster(peers ...PeerState) LeadState {
 	l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Required: RequiredAcks{1, 1, 0}}
-	return LeadState{Lineage: l, End: 100, Sync: true, N: 3, Required: 1, Peers: peers}
+	return LeadState{Lineage: l, End: 100, SyncMaster: true, NumNodes: 3, Required: 1, Peers: peers}
 }
 
 func TestAPromotionByMostNodesIsElected(t *testing.T) {
 	for n, want := range map[int]bool{2: true, 3: true, 4: false, 5: false} {
 		s := startingMaster(PeerState{Accepted: true}, PeerState{})
-		s.N, s.Promote, s.Force, s.Asked = n, true, true, keyOf(2, 2)
+		s.NumNodes, s.Promote, s.Force, s.AskedEpoch = n, true, true, keyOf(2, 2)
 		if d := DecideLead(s); d.Action != LeadNow || d.Elected != want {
 			t.Errorf("two of %d nodes: %+v", n, d)
 		}
@@ -44,7 +44,7 @@ func TestOnlyAgreedPeersMakeAQuorum(t *testing.T) {
 		"no failover":      {Ballot{}, ReasonNotAgreed},
 	} {
 		s := startingMaster(PeerState{Accepted: true, Complete: true, Ballot: tc.ballot})
-		s.Failover, s.Agreed, s.Lineage.Group.Members, s.Asked = true, true, members, keyOf(2, 2)
+		s.Failover, s.Agreed, s.Lineage.Membership.Members, s.AskedEpoch = true, true, members, keyOf(2, 2)
 		if d := DecideElected(s); d.Reason != tc.reason {
 			t.Errorf("%s: %+v", name, d)
 		}
@@ -101,18 +101,18 @@ func TestAMasterThatNeverResumesNeedsOnlyTheSlavesThatConfirm(t *testing.T) {
 		leads  bool
 	}{
 		"one is down, one has lost power": {func(*LeadState) {}, true},
-		"three of five are down":          {func(s *LeadState) { s.N, s.Peers[0].Complete = 5, true }, true},
+		"three of five are down":          {func(s *LeadState) { s.NumNodes, s.Peers[0].Complete = 5, true }, true},
 		"both slaves are down":            {func(s *LeadState) { s.Peers = nil }, false},
 		"the slave has lost its folder":   {func(s *LeadState) { s.Peers[0] = PeerState{Accepted: true} }, false},
 		"the slave does not promise":      {func(s *LeadState) { s.Peers[0].Accepted = false }, false},
 		"a crash":                         {func(s *LeadState) { s.Clean = false }, false},
 	} {
 		s := startingMaster(unclean)
-		s.Clean, s.Lineage.Writable, s.NeverResume = true, true, true
+		s.Clean, s.Lineage.Writable, s.AlwaysNewEpoch = true, true, true
 		tc.change(&s)
 		d := DecideLead(s)
 		if d.Action == LeadAsk {
-			s.Asked = keyOf(d.Epoch.Number, 2)
+			s.AskedEpoch = keyOf(d.Epoch.Number, 2)
 			d = DecideLead(s)
 		}
 		if tc.leads && (d.Action != LeadNow || d.Epoch.Number != 2) || !tc.leads && d.Action != LeadWait {

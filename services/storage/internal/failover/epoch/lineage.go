@@ -51,8 +51,8 @@ type Lineage struct {
 	Writable bool
 	// SyncFlush says that the node confirms only what it has flushed: by its flush mode, or as a master that is alone.
 	SyncFlush bool
-	// Boot is the machine's boot id when this was saved.
-	Boot string
+	// BootID is the machine's boot id when this was saved.
+	BootID string
 	// DurableEnd is an offset up to which the log was flushed. A shorter log at a start has lost data. The value stays
 	// until the log is truncated on purpose, follows a master, or begins a new epoch as it is.
 	DurableEnd int64
@@ -60,8 +60,8 @@ type Lineage struct {
 	Required RequiredAcks
 	// Elected says that a majority has promised the last epoch, so no other epoch of its number can confirm a put.
 	Elected bool
-	// Group is zero unless the members of a group with ha.failover are agreed.
-	Group Membership
+	// Membership is zero unless the members of a group with ha.failover are agreed.
+	Membership Membership
 	// Cluster, BrokerName and FileSize describe the store when this was saved, and are zero if unknown. Package statefile
 	// uses the names to refuse the start of another broker.
 	Cluster, BrokerName string
@@ -80,7 +80,7 @@ func (w disabledRules) complete(l Lineage) bool {
 
 // Clone returns a copy that shares nothing.
 func (l Lineage) Clone() Lineage {
-	l.Epochs, l.Group.Members = slices.Clone(l.Epochs), slices.Clone(l.Group.Members)
+	l.Epochs, l.Membership.Members = slices.Clone(l.Epochs), slices.Clone(l.Membership.Members)
 	return l
 }
 
@@ -90,32 +90,32 @@ type Boot struct {
 	Role Role
 	// Clean says that the last stop left no abort file.
 	Clean bool
-	// Required is ha.required.
-	Required int
-	// Peers is PeersHash of ha.peers; 0 without ha.failover.
-	Peers uint64
-	// Witness says that ha.witness is set.
-	Witness bool
+	// RequiredSlaves is ha.required.
+	RequiredSlaves int
+	// PeersHash is PeersHash of ha.peers; 0 without ha.failover.
+	PeersHash uint64
+	// HasWitness says that ha.witness is set.
+	HasWitness bool
 	// ID is the machine's boot id, or "". SyncFlush is the flush mode from now on.
 	ID        string
 	SyncFlush bool
-	// First and End are the bounds of the recovered log.
-	First, End int64
-	// Lost says that the log lacks bytes that were durable once.
-	Lost bool
-	// Unfinished bounds the end of a partial record at End, which recovery has truncated. A slave may stop mid-record.
-	Unfinished int64
-	// Restored says that the lineage is an older copy, as the newest could not be read; what was promised since is
+	// FirstOffset and End are the bounds of the recovered log.
+	FirstOffset, End int64
+	// LostData says that the log lacks bytes that were durable once.
+	LostData bool
+	// PartialRecordEnd bounds the end of the record that recovery has truncated at End. A slave may stop mid-record.
+	PartialRecordEnd int64
+	// FromBackup says that the lineage is an older copy, as the newest could not be read; what was promised since is
 	// forgotten.
-	Restored bool
+	FromBackup bool
 }
 
 // NewLineage returns the lineage of a node that has none on disk: new, or a folder that RocketMQ wrote.
 func NewLineage(b Boot) Lineage {
-	l := Lineage{Role: b.Role, Boot: b.ID, SyncFlush: b.SyncFlush, DurableEnd: b.End}
-	l.Empty = b.End <= b.First
-	l.Unclean = !l.Empty && !b.Clean || b.Lost
-	return l.withDefaultAcks(b.Required)
+	l := Lineage{Role: b.Role, BootID: b.ID, SyncFlush: b.SyncFlush, DurableEnd: b.End}
+	l.Empty = b.End <= b.FirstOffset
+	l.Unclean = !l.Empty && !b.Clean || b.LostData
+	return l.withDefaultAcks(b.RequiredSlaves)
 }
 
 // withDefaultAcks assumes that the group uses this node's ha.required if nothing else is known. That happens if the
@@ -133,25 +133,25 @@ func (l Lineage) withDefaultAcks(required int) Lineage {
 func AfterBoot(l Lineage, b Boot) Lineage {
 	if !b.Clean {
 		l.Writable = false
-		if !identity.SameRun(l.Boot, b.ID) && !l.SyncFlush {
+		if !identity.SameRun(l.BootID, b.ID) && !l.SyncFlush {
 			l.Unclean = true
 		}
 	}
-	if b.End < l.DurableEnd || b.Lost {
+	if b.End < l.DurableEnd || b.LostData {
 		l.Unclean, l.Writable = true, false
 	}
-	if l.DurableEnd < b.Unfinished && !b.Lost { // a part of a record is no message that the group has to wait for
+	if l.DurableEnd < b.PartialRecordEnd && !b.LostData { // The group need not wait for a partial record.
 		l.DurableEnd = min(l.DurableEnd, b.End)
 	}
-	if b.Restored {
+	if b.FromBackup {
 		l.Empty, l.Writable = true, false
 		l.Promised, l.Candidate, l.Required = epochs.Key{}, epochs.Key{}, RequiredAcks{}
 	}
-	if b.Witness && l.Required.Witness != 0 && len(l.Group.Members) == 2 {
-		l.Group.Peers = b.Peers // The witness's record names nodes by id, so a changed address keeps the membership.
+	if b.HasWitness && l.Required.WitnessID != 0 && len(l.Membership.Members) == 2 {
+		l.Membership.PeersHash = b.PeersHash // The witness names nodes by id, so a new address keeps the membership.
 	}
-	if b.Restored || l.Group.Peers != b.Peers {
-		l.Group = Membership{}
+	if b.FromBackup || l.Membership.PeersHash != b.PeersHash {
+		l.Membership = Membership{}
 	}
 	if l.Role.Master() && b.Role.Master() {
 		l.Role = b.Role
@@ -160,8 +160,8 @@ func AfterBoot(l Lineage, b Boot) Lineage {
 		l.DurableEnd = max(l.DurableEnd, b.End)
 	}
 	// A master that was alone stays safe from a loss of power until it follows or leads again.
-	l.Boot, l.SyncFlush = b.ID, b.SyncFlush || l.SyncFlush && b.Witness
-	return l.withDefaultAcks(b.Required)
+	l.BootID, l.SyncFlush = b.ID, b.SyncFlush || l.SyncFlush && b.HasWitness
+	return l.withDefaultAcks(b.RequiredSlaves)
 }
 
 // CanSkipSave reports whether a start from saved is at least as careful as one from next, so that next need not be
@@ -170,12 +170,12 @@ func CanSkipSave(saved, next Lineage) bool {
 	if next.DurableEnd < saved.DurableEnd || saved.SyncFlush && !next.SyncFlush {
 		return false
 	}
-	saved.DurableEnd, saved.Boot, saved.SyncFlush = next.DurableEnd, next.Boot, next.SyncFlush
-	if !saved.Required.known() && next.Required.Min == next.Required.Max && next.Required.Witness == 0 {
+	saved.DurableEnd, saved.BootID, saved.SyncFlush = next.DurableEnd, next.BootID, next.SyncFlush
+	if !saved.Required.known() && next.Required.Min == next.Required.Max && next.Required.WitnessID == 0 {
 		saved.Required = next.Required // the next start takes it from the config again
 	}
-	if !next.Group.agreed() && saved.Required.Witness == 0 {
-		saved.Group = next.Group // the next start ends the agreement again
+	if !next.Membership.agreed() && saved.Required.WitnessID == 0 {
+		saved.Membership = next.Membership // the next start ends the agreement again
 	}
 	saved.Cluster, saved.BrokerName, saved.FileSize = next.Cluster, next.BrokerName, next.FileSize
 	return reflect.DeepEqual(saved, next)

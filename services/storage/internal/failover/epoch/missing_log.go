@@ -11,12 +11,12 @@ import (
 // hasNoEpochs reports whether the node has no history: it is new, or has lost its lineage.
 func (h PeerState) hasNoEpochs() bool { return len(h.Epochs) == 0 }
 
-// lostBytes reports whether the log lacks bytes that were on the node's disk. A loss of power takes none of those.
-func (h PeerState) lostBytes() bool { return !h.Complete && h.DurableEnd > h.End }
+// hasLostBytes reports whether the log lacks bytes that were on the node's disk. A loss of power takes none of those.
+func (h PeerState) hasLostBytes() bool { return !h.Complete && h.DurableEnd > h.End }
 
-func (h PeerState) lacksLog() bool { return h.hasNoEpochs() || h.lostBytes() }
+func (h PeerState) lacksLog() bool { return h.hasNoEpochs() || h.hasLostBytes() }
 
-func (h PeerState) rank() Rank { return disabledRules(0).rank(h.Epochs, h.End) }
+func (h PeerState) rank() Rank { return disabledRules(0).rankLog(h.Epochs, h.End) }
 
 // asPeerState describes this node, whose log ends at end, with the fields that show a missing log.
 func (l Lineage) asPeerState(end int64) PeerState {
@@ -32,34 +32,35 @@ func (s LeadState) nodeStates() []PeerState {
 
 // isUpToDate reports whether, by this record, the node h has received every confirmed message.
 func (r WitnessRecord) isUpToDate(h PeerState) bool {
-	return r.ID != 0 && (len(r.Nodes) == 0 || slices.Contains(r.Nodes, h.NodeID) || h.rank().Epoch > r.Epoch.Number)
+	return r.ID != 0 && (len(r.InSync) == 0 || slices.Contains(r.InSync, h.NodeID) || h.rank().Epoch > r.Epoch.Number)
 }
 
 // hasAllConfirmed reports whether the best log of the nodes that take part surely has every confirmed message. All
 // nodes together also elect a master where that is not sure, as after a loss of power everywhere.
 func (s LeadState) hasAllConfirmed() bool {
-	logs := slices.DeleteFunc(s.nodeStates(), func(h PeerState) bool { return s.Asked.Number > 0 && !h.Accepted })
+	logs := slices.DeleteFunc(s.nodeStates(), func(h PeerState) bool { return s.AskedEpoch.Number > 0 && !h.Accepted })
 	complete := slices.DeleteFunc(slices.Clone(logs), func(h PeerState) bool { return !h.Complete })
 	switch r := s.groupAcks(); {
 	// The logs were restored from a backup.
-	case !slices.ContainsFunc(logs, func(h PeerState) bool { return h.End >= s.Record.SharedEnd }):
+	case !slices.ContainsFunc(logs, func(h PeerState) bool { return h.End >= s.WitnessRecord.SharedEnd }):
 		return false
 	case s.WitnessElects:
 		return true
-	case !s.Sync || len(complete) < max(1, s.N-r.Min):
+	case !s.SyncMaster || len(complete) < max(1, s.NumNodes-r.Min):
 		return false
-	case r.Witness == 0:
+	case r.WitnessID == 0:
 		return true
 	}
 	// What a master has confirmed alone was on its disk. An empty candidate has copied its peer's epochs by now.
-	intact := len(logs) == s.N && !slices.ContainsFunc(logs, func(h PeerState) bool { return h.lacksLog() || h.Empty })
-	return intact || !s.WitnessSilent && slices.ContainsFunc(complete, s.Record.isUpToDate)
+	intact := len(logs) == s.NumNodes &&
+		!slices.ContainsFunc(logs, func(h PeerState) bool { return h.lacksLog() || h.Empty })
+	return intact || !s.WitnessSilent && slices.ContainsFunc(complete, s.WitnessRecord.isUpToDate)
 }
 
 // waitForMissingLog lets a node wait where a log is missing that may be the only one with some messages.
 func waitForMissingLog(s LeadState) (LeadDecision, bool) {
 	writable := slices.ContainsFunc(s.Peers, func(h PeerState) bool { return h.WritableMaster })
-	if s.Force || s.WitnessElects || s.N == 1 || writable {
+	if s.Force || s.WitnessElects || s.NumNodes == 1 || writable {
 		return LeadDecision{}, false
 	}
 	logs := s.nodeStates()
@@ -68,15 +69,15 @@ func waitForMissingLog(s LeadState) (LeadDecision, bool) {
 			continue
 		}
 		others := slices.Delete(slices.Clone(logs), i, i+1)
-		why := s.missingInPair(h, others)
+		why := s.pairMissingLogReason(h, others)
 		if why == "" {
-			why = s.missingBytes(h, logs)
+			why = s.missingBytesReason(h, logs)
 		}
 		if why == "" {
 			continue
 		}
 		d := LeadDecision{Action: LeadWait, Reason: ReasonNotEnoughNodes, Remedy: why + remedyMissingLog}
-		if h.lostBytes() {
+		if h.hasLostBytes() {
 			d.Reason = ReasonLogLost
 		}
 		return d, true
@@ -87,43 +88,43 @@ func waitForMissingLog(s LeadState) (LeadDecision, bool) {
 const remedyMissingLog = ". If its log is lost for good, `tandemctl promote NODE --force` with the node that has " +
 	"most gives up what only that log had"
 
-// missingInPair says why a pair with a witness waits for the log of h, or returns "".
-func (s LeadState) missingInPair(h PeerState, others []PeerState) string {
-	if s.N != 2 || s.groupAcks().Witness == 0 {
+// pairMissingLogReason says why a pair with a witness waits for the log of h, or returns "".
+func (s LeadState) pairMissingLogReason(h PeerState, others []PeerState) string {
+	if s.NumNodes != 2 || s.groupAcks().WitnessID == 0 {
 		return ""
 	}
 	state := "is now empty"
-	if h.lostBytes() {
+	if h.hasLostBytes() {
 		state = fmt.Sprintf("now lacks its log from offset %d on", h.End)
 	}
-	alone := len(s.Record.Nodes) == 1 && !slices.ContainsFunc(others, s.Record.isUpToDate)
+	alone := len(s.WitnessRecord.InSync) == 1 && !slices.ContainsFunc(others, s.WitnessRecord.isUpToDate)
 	switch {
-	case len(others) > 0 && s.Record.isPairRestored(others[0], h):
-	case alone && s.Record.Nodes[0] == h.NodeID:
+	case len(others) > 0 && s.WitnessRecord.isPairRestored(others[0], h):
+	case alone && s.WitnessRecord.InSync[0] == h.NodeID:
 		return fmt.Sprintf("node %d has confirmed messages alone, and %s: start it on its folder", h.NodeID, state)
 	case len(others) == 0:
 	case alone:
 		return fmt.Sprintf("node %d has confirmed messages alone, and node %d in its place %s: "+
-			"start node %[1]d on its folder", s.Record.Nodes[0], h.NodeID, state)
+			"start node %[1]d on its folder", s.WitnessRecord.InSync[0], h.NodeID, state)
 	case s.WitnessSilent:
 		return fmt.Sprintf("node %d %s, and only the witness knows whether it has confirmed messages alone: "+
 			"start the witness, or that node on its folder", h.NodeID, state)
-	case s.Record.ID == 0 && h.lostBytes(): // an empty node without a record is how a pair is restored
+	case s.WitnessRecord.ID == 0 && h.hasLostBytes(): // an empty node without a record is how a pair is restored
 		return fmt.Sprintf("node %d %s, and may have confirmed messages alone: start it on its folder", h.NodeID, state)
 	}
 	return ""
 }
 
-// missingBytes says why a group waits for bytes that h has lost and that no log has, or returns "".
-func (s LeadState) missingBytes(h PeerState, logs []PeerState) string {
-	if !h.lostBytes() {
+// missingBytesReason says why a group waits for bytes that h has lost and that no log has, or returns "".
+func (s LeadState) missingBytesReason(h PeerState, logs []PeerState) string {
+	if !h.hasLostBytes() {
 		return ""
 	}
 	// Without ha.failover a master takes puts also while it has no slave, and its readers see them.
 	starts := !s.Failover && !s.Promote && h.NodeID == s.NodeID
 	// After a crash DurableEnd lags behind what an async master has confirmed, so no log is sure to replace its own.
-	unsure := starts && !s.Sync && !s.Clean && s.End <= s.First
-	had := disabledRules(0).rank(h.Epochs.StartedBelow(h.DurableEnd), h.DurableEnd)
+	unsure := starts && !s.SyncMaster && !s.Clean && s.End <= s.First
+	had := disabledRules(0).rankLog(h.Epochs.StartedBelow(h.DurableEnd), h.DurableEnd)
 	replaced := slices.ContainsFunc(logs, func(o PeerState) bool { return !RanksBelow(o.rank(), had) })
 	if replaced && !unsure || s.hasAllConfirmed() && !starts {
 		return ""
@@ -142,8 +143,8 @@ func (e *Elector) missingLogRemedy(s LocalState) string {
 		return ""
 	}
 	state := e.LeadState(s)
-	state.Peers = e.CurrentPeers(s)
-	d, _ := waitForMissingLog(e.WithWitnessVote(s, state))
+	state.Peers = e.RespondingPeers(s)
+	d, _ := waitForMissingLog(e.LeadStateWithWitness(s, state))
 	return d.Remedy
 }
 

@@ -22,12 +22,12 @@ func TestAMasterWaitsForTheLogThatOnlyItHad(t *testing.T) {
 		"its slave has another tail": {
 			func(s *LeadState) { s.Lineage.Epochs = epochs.History{entryOf(1, 0, 1), entryOf(2, 50, 2)} }, LeadWait,
 		},
-		"async, its slave has all":   {func(s *LeadState) { s.Sync, s.Clean = false, true }, LeadCopy},
-		"async, its slave is behind": {func(s *LeadState) { s.Sync, s.Clean, s.Peers[0].End = false, true, 99 }, LeadWait},
-		"async, killed":              {func(s *LeadState) { s.Sync = false }, LeadWait},
+		"async, its slave has all":   {func(s *LeadState) { s.SyncMaster, s.Clean = false, true }, LeadCopy},
+		"async, its slave is behind": {func(s *LeadState) { s.SyncMaster, s.Clean, s.Peers[0].End = false, true, 99 }, LeadWait},
+		"async, killed":              {func(s *LeadState) { s.SyncMaster = false }, LeadWait},
 	} {
 		s := startingMaster(PeerState{NodeID: 1, Epochs: epochs.History{entryOf(1, 0, 1)}, End: 100, Complete: true})
-		s.N, s.End, s.StartWaitOver, s.Lineage.DurableEnd, s.Lineage.Unclean = 2, 0, true, 100, true
+		s.NumNodes, s.End, s.StartWaitOver, s.Lineage.DurableEnd, s.Lineage.Unclean = 2, 0, true, 100, true
 		tc.change(&s)
 		if d := DecideLead(s); d.Action != tc.want || (d.Action == LeadWait) != (d.Reason == ReasonLogLost) {
 			t.Errorf("%s: %+v", name, d)
@@ -37,8 +37,8 @@ func TestAMasterWaitsForTheLogThatOnlyItHad(t *testing.T) {
 
 func TestOnlyAnUnfinishedRecordIsNotMissed(t *testing.T) {
 	for held, missed := range map[int64]bool{100: false, 149: false, 150: true} {
-		l := AfterBoot(Lineage{Epochs: epochs.History{entryOf(1, 0, 1)}, DurableEnd: held}, Boot{Clean: true, End: 100, Unfinished: 150})
-		if l.asPeerState(100).lostBytes() != missed || l.Complete() != (held == 100) {
+		l := AfterBoot(Lineage{Epochs: epochs.History{entryOf(1, 0, 1)}, DurableEnd: held}, Boot{Clean: true, End: 100, PartialRecordEnd: 150})
+		if l.asPeerState(100).hasLostBytes() != missed || l.Complete() != (held == 100) {
 			t.Errorf("a log that was durable up to %d: %+v", held, l)
 		}
 	}

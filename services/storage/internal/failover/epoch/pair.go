@@ -20,7 +20,7 @@ const (
 // witnessContact is the last answer of the witness to a node of a pair.
 type witnessContact struct {
 	WitnessAnswer
-	at, arrived    time.Time // when the request was sent, and when the answer came
+	at, answeredAt time.Time // when the request was sent, and when the answer came
 	reason, remedy string    // why a later request has failed
 }
 
@@ -33,11 +33,11 @@ func (e *Elector) ObserveWitness(s LocalState, sent time.Time, a WitnessAnswer) 
 	e.recordResponse(s)
 	// An older record is a late answer, or the witness's disk was rolled back. A master then has it save the request
 	// again.
-	rolledBack := s.Writable && sent.After(e.witness.arrived)
+	rolledBack := s.Writable && sent.After(e.witness.answeredAt)
 	if known := e.witness.Record; known.ID == a.Record.ID && known.isNewerThan(a.Record) && !rolledBack {
 		a.Record = known
 	}
-	e.witness = witnessContact{WitnessAnswer: a, at: latest(sent, e.witness.at), arrived: s.Now}
+	e.witness = witnessContact{WitnessAnswer: a, at: latest(sent, e.witness.at), answeredAt: s.Now}
 }
 
 // OnWitnessFailure records why a request to the witness has failed.
@@ -45,11 +45,11 @@ func (e *Elector) OnWitnessFailure(reason, remedy string) {
 	e.witness.reason, e.witness.remedy = reason, remedy
 }
 
-func (e *Elector) witnessResponds(s LocalState) bool { return s.within(e.Round(), e.witness.at) }
+func (e *Elector) witnessResponds(s LocalState) bool { return s.within(e.RoundTimeout(), e.witness.at) }
 
 // witnessRecord returns the witness's last known record if this node has saved its id, or else the zero value.
 func (e *Elector) witnessRecord(s LocalState) WitnessRecord {
-	if r := e.witness.Record; r.ID == s.Lineage.Required.Witness || !e.rules.enabled(ruleOwnRecord) {
+	if r := e.witness.Record; r.ID == s.Lineage.Required.WitnessID || !e.rules.enabled(ruleOwnRecord) {
 		return r
 	}
 	return WitnessRecord{}
@@ -58,13 +58,13 @@ func (e *Elector) witnessRecord(s LocalState) WitnessRecord {
 // witnessFault returns why the witness could neither elect this node nor let it go on alone, or "".
 func (e *Elector) witnessFault(s LocalState) string {
 	switch {
-	case e.Witness == "":
+	case e.WitnessAddress == "":
 		return ""
 	case e.witness.reason != "":
 		return e.witness.reason
 	case !e.witnessResponds(s):
 		return ReasonNoWitness
-	case len(e.witnessRecord(s).Nodes) == 0:
+	case len(e.witnessRecord(s).InSync) == 0:
 		return ReasonWitnessNew
 	}
 	return ""
@@ -86,36 +86,36 @@ func (e *Elector) witnessElects(s LocalState, asked epochs.Key) bool {
 		return r.Epoch == asked
 	}
 	// A node whose log ends below SharedEnd runs on an older folder, or has replaced another node with its id.
-	member := slices.Contains(r.Nodes, e.NodeID) && s.End >= r.SharedEnd || !e.rules.enabled(ruleMember)
-	return member && e.witness.Votes && e.witnessFault(s) == ""
+	member := slices.Contains(r.InSync, e.NodeID) && s.End >= r.SharedEnd || !e.rules.enabled(ruleMember)
+	return member && e.witness.GrantsVote && e.witnessFault(s) == ""
 }
 
-// WithWitnessVote adds the witness's vote and record to state.
-func (e *Elector) WithWitnessVote(s LocalState, state LeadState) LeadState {
-	state.WitnessElects, state.WitnessEpoch = e.witnessElects(s, state.Asked), e.witnessRecord(s).Epoch.Number
-	state.NodeID, state.WitnessSilent = e.NodeID, e.Witness != "" && !e.witnessResponds(s)
-	if r := e.witness.Record; r.ID == state.groupAcks().Witness { // An empty node learns the record's id from its peer.
-		state.Record = r
+// LeadStateWithWitness adds the witness's vote and record to state.
+func (e *Elector) LeadStateWithWitness(s LocalState, state LeadState) LeadState {
+	state.WitnessElects, state.WitnessEpoch = e.witnessElects(s, state.AskedEpoch), e.witnessRecord(s).Epoch.Number
+	state.NodeID, state.WitnessSilent = e.NodeID, e.WitnessAddress != "" && !e.witnessResponds(s)
+	if r := e.witness.Record; r.ID == state.groupAcks().WitnessID { // An empty node learns this id from its peer.
+		state.WitnessRecord = r
 	}
 	return state
 }
 
-// ElectRequest returns what a candidate for an epoch asks the witness when its peer has not promised. It returns false
-// if the witness would not elect it, or it could not serve alone.
-func (e *Elector) ElectRequest(s LocalState, candidate epochs.Key) (WitnessRequest, bool) {
-	r := e.readRequest(s)
+// WitnessElectRequest returns what a candidate for an epoch asks the witness when its peer has not promised. It returns
+// false if the witness would not elect it, or it could not serve alone.
+func (e *Elector) WitnessElectRequest(s LocalState, candidate epochs.Key) (WitnessRequest, bool) {
+	r := e.witnessReadRequest(s)
 	r.Action, r.Record.Epoch, r.Record.SharedEnd = WitnessElect, candidate, e.initialSharedEnd(s)
 	return r, e.witnessElects(s, epochs.Key{}) && e.couldServeAlone(s)
 }
 
-// readRequest returns a request that changes nothing. A master that gets no answers could not go on alone, and does not
-// hold up its successor.
-func (e *Elector) readRequest(s LocalState) WitnessRequest {
-	l := s.Lineage
+// witnessReadRequest returns a request that changes nothing. A master that gets no answers could not go on alone, and
+// does not hold up its successor.
+func (e *Elector) witnessReadRequest(s LocalState) WitnessRequest {
+	history := s.Lineage.Epochs
 	return WitnessRequest{
-		NodeID: e.NodeID, Serves: e.serves(s) && e.witnessResponds(s), Timeout: e.Timeout,
-		MasterDead: !s.Writable && !e.masterDied(s).IsZero(),
-		Record:     WitnessRecord{ID: e.witnessRecord(s).ID, First: l.Epochs.First(), Epoch: l.Epochs.Last().Key()},
+		NodeID: e.NodeID, IsServingMaster: e.serves(s) && e.witnessResponds(s), Timeout: e.Timeout,
+		MasterDead: !s.Writable && !e.masterDiedAt(s).IsZero(),
+		Record:     WitnessRecord{ID: e.witnessRecord(s).ID, FirstEpoch: history.First(), Epoch: history.Last().Key()},
 	}
 }
 
@@ -130,9 +130,9 @@ func (e *Elector) WitnessOutranks(s LocalState) bool {
 type PairStatus struct {
 	// Reason is "" while the witness responds and has the pair's record.
 	Reason, Remedy string
-	// Nodes have every confirmed message. Alone says that this master confirms puts without its slave.
-	Nodes []int64
-	Alone bool
+	// The nodes in InSync have every confirmed message. With ConfirmsAlone, this master does not wait for its slave.
+	InSync        []int64
+	ConfirmsAlone bool
 	// Machine identifies the machine of the witness.
 	Machine string
 }
@@ -140,13 +140,13 @@ type PairStatus struct {
 // PairStatus returns the zero value without a witness.
 func (e *Elector) PairStatus(s LocalState) PairStatus {
 	reason := e.witnessFault(s)
-	return PairStatus{reason, e.witnessRemedy(reason), e.witnessRecord(s).Nodes, e.Alone(s), e.witness.Machine}
+	return PairStatus{reason, e.witnessRemedy(reason), e.witnessRecord(s).InSync, e.IsSolo(s), e.witness.Machine}
 }
 
 // witnessRemedy returns what to do about a reason of witnessFault, which may be a peer's.
 func (e *Elector) witnessRemedy(reason string) string {
 	if reason != "" && reason == e.witness.reason {
-		return "the witness " + e.Witness + ": " + e.witness.remedy
+		return "the witness " + e.WitnessAddress + ": " + e.witness.remedy
 	}
 	return obstacleRemedies[reason]
 }
@@ -158,7 +158,7 @@ const remedyOtherNode = "start the other node. If that is lost for good, `tandem
 func (e *Elector) pairRemedy(s LocalState, reason string) string {
 	fault := e.witnessFault(s)
 	switch {
-	case !e.absent(s, 0) || e.Alone(s):
+	case !e.absent(s, 0) || e.IsSolo(s):
 	case s.Writable && fault != "":
 		return "start the other node, also on an empty folder; or " + e.witnessRemedy(fault)
 	case reason == ReasonNotComplete:

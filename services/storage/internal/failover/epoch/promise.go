@@ -14,16 +14,16 @@ type PromiseRequest struct {
 	Epoch               epochs.Key
 	// Required is the caller's ha.required. It is 0 if the caller is no sync master, or is of release 1.
 	Required int
-	// Process is the random number of the caller's process, or 0 in release 5. Address is the gRPC address that it
-	// advertises, and From the IP address that the call came from.
-	Process       uint64
-	Address, From string
-	// Identify says that the caller only asks which process answers.
-	Identify bool
+	// ProcessID is the random number of the caller's process, or 0 in release 5. Address is the gRPC address that it
+	// advertises, and SourceIP the IP address that the call came from.
+	ProcessID         uint64
+	Address, SourceIP string
+	// IdentifyOnly says that the caller only asks which process answers.
+	IdentifyOnly bool
 	// SaveTableVersion has the peer save the committed table version, which the call carries, before it answers.
 	SaveTableVersion bool
-	// First is the first epoch of the caller's log. It is zero if there is none, and in release 3.
-	First epochs.Entry
+	// FirstEpoch is the first epoch of the caller's log. It is zero if there is none, and in release 3.
+	FirstEpoch epochs.Entry
 	// Claim is zero unless the caller is a master, or about to be promoted.
 	Claim MasterClaim
 	// Site is zero unless the caller knows of a standby.
@@ -31,10 +31,10 @@ type PromiseRequest struct {
 	// ToOtherSite is not sent. It says that the peer is of another site, and must not get this site's table version.
 	ToOtherSite bool
 
-	// The other fields are set with ha.failover only, by Elector.Request.
+	// The other fields are set with ha.failover only, by Elector.WithElectionFields.
 
-	// Automatic says that the caller is a candidate in an automatic election, and needs the peer's vote.
-	Automatic bool
+	// IsElection says that the caller is a candidate in an automatic election, and needs the peer's vote.
+	IsElection bool
 	// KnownEpoch is the newest epoch that the caller has in its log or has promised.
 	KnownEpoch int64
 	// WasMaster says that the caller was the last master and knows of no newer one, WritableMaster that it still is.
@@ -64,21 +64,21 @@ type PeerState struct {
 	// Required is the peer's ha.required, and GroupAcks what it knows of the group's values. Release 1 sends zeros.
 	Required  int
 	GroupAcks RequiredAcks
-	// Process is the random number of the peer's process, and WitnessProcess the number of its witness's process. Clock
-	// is its time in ms since 1970. Each is 0 where it is not known.
-	Process, WitnessProcess uint64
-	Clock                   int64
+	// ProcessID is the random number of the peer's process, and WitnessProcessID the number of its witness's process.
+	// ClockMillis is its time in ms since 1970. Each is 0 where it is not known.
+	ProcessID, WitnessProcessID uint64
+	ClockMillis                 int64
 	// Ballot is zero unless the peer has ha.failover.
 	Ballot Ballot
-	// Unlisted says that the caller's Claim concerns the peer, whose ha.peers lack the caller.
-	Unlisted bool
+	// CallerUnlisted says that the caller's Claim concerns the peer, whose ha.peers lack the caller.
+	CallerUnlisted bool
 	// DivergentMaster is the address of an unlisted master that confirms puts and has called the peer lately, or "".
 	DivergentMaster string
 	// Site is zero unless the peer knows of a standby. WithoutPeers says that its ha.peers name no other node.
 	Site         SiteReport
 	WithoutPeers bool
-	// Survivors is ForcedPromotion.Survivors of a master whose epoch was forced, and otherwise empty.
-	Survivors []int64
+	// PromotionSurvivors is ForcedPromotion.Survivors of a master whose epoch was forced, and otherwise empty.
+	PromotionSurvivors []int64
 }
 
 // HighestEpoch returns the newest epoch that the peer has in its log or has promised.
@@ -99,14 +99,14 @@ func (h PeerState) Check() error {
 type PromiseDecision struct {
 	Accepted bool
 	Next     Lineage
-	// Changed says that Next has to be saved.
-	Changed bool
+	// NeedsSave says that Next has to be saved.
+	NeedsSave bool
 	// StepDown says that the node was a master, writable or not; its waiting puts end.
 	StepDown bool
 	// DropLinks says that the node disconnects from its upstream and from its slaves.
 	DropLinks bool
-	// TooFar says that nothing was promised, as no peer knows of an epoch near this one.
-	TooFar bool
+	// EpochTooFar says that nothing was promised, as no peer knows of an epoch near this one.
+	EpochTooFar bool
 }
 
 // DecidePromise promises the epoch of r if it is newer than all that the node has promised, had in its log or been a
@@ -121,7 +121,7 @@ func (w disabledRules) decidePromise(l Lineage, r PromiseRequest, peers []PeerSt
 	if p.Number <= 0 || p.ID == 0 {
 		return d
 	}
-	if d.TooFar = epochOutOfRange(p.Number, HighestKnownEpoch(l, peers)); d.TooFar {
+	if d.EpochTooFar = epochOutOfRange(p.Number, HighestKnownEpoch(l, peers)); d.EpochTooFar {
 		return d
 	}
 	if w.enabled(rulePromise) && w.enabled(ruleNewNumber) {
@@ -134,7 +134,7 @@ func (w disabledRules) decidePromise(l Lineage, r PromiseRequest, peers []PeerSt
 			return d
 		}
 	}
-	d.Accepted, d.Changed, d.StepDown = true, true, l.Role.Master()
+	d.Accepted, d.NeedsSave, d.StepDown = true, true, l.Role.Master()
 	if d.StepDown {
 		d.Next = AfterStepDown(d.Next)
 	}
@@ -143,20 +143,20 @@ func (w disabledRules) decidePromise(l Lineage, r PromiseRequest, peers []PeerSt
 		d.Next.Required = l.Required.lowered(r.Required)
 		d.DropLinks = true
 	}
-	if !slices.Equal(r.Members, l.Group.Members) {
-		d.Next.Group = Membership{} // nodes that this one does not count may confirm the new master's puts
+	if !slices.Equal(r.Members, l.Membership.Members) {
+		d.Next.Membership = Membership{} // nodes that this one does not count may confirm the new master's puts
 	}
 	return d
 }
 
 // FollowPermission says whether a node that has promised nothing may follow, and what it promises before it does.
 type FollowPermission struct {
-	Follow bool
-	Next   Lineage
-	// Changed says that Next has to be saved first.
-	Changed bool
-	// Missing is how many more peers have to respond.
-	Missing int
+	Granted bool
+	Next    Lineage
+	// NeedsSave says that Next has to be saved first.
+	NeedsSave bool
+	// MissingPeers is how many more peers have to respond.
+	MissingPeers int
 }
 
 // DecideFollowWithoutPromise decides whether a node without a promise may follow. It may have lost its disk and with it
@@ -167,7 +167,7 @@ func DecideFollowWithoutPromise(l Lineage, peers []PeerState, n, required int) F
 }
 
 func (w disabledRules) decideFollowWithoutPromise(l Lineage, peers []PeerState, n, required int) FollowPermission {
-	d := FollowPermission{Follow: true, Next: l}
+	d := FollowPermission{Granted: true, Next: l}
 	if l.Promised.Number > 0 || !w.enabled(ruleEmpty) {
 		return d
 	}
@@ -185,12 +185,12 @@ func (w disabledRules) decideFollowWithoutPromise(l Lineage, peers []PeerState, 
 		counted -= forgetful
 	}
 	if need := min(required+1, n-1); counted < need {
-		d.Follow, d.Missing = false, min(need-counted, n-1-counted-forgetful)
+		d.Granted, d.MissingPeers = false, min(need-counted, n-1-counted-forgetful)
 		return d
 	}
 	for _, h := range peers {
 		d.Next.Promised = higherEpoch(d.Next.Promised, h.HighestEpoch())
 	}
-	d.Changed = d.Next.Promised != l.Promised
+	d.NeedsSave = d.Next.Promised != l.Promised
 	return d
 }

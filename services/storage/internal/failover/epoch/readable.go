@@ -24,11 +24,11 @@ const (
 	LimitInSync
 )
 
-// Readable returns how far readers may see on a writable master, and which watermark limits that. The caller only
+// ReadableEnd returns how far readers may see on a writable master, and which watermark limits that. The caller only
 // raises its own watermark: when the result is lower, as after slaves have returned, it does not move.
-func Readable(p Progress) (int64, ReadableLimit) { return disabledRules(0).readable(p) }
+func ReadableEnd(p Progress) (int64, ReadableLimit) { return disabledRules(0).readableEnd(p) }
 
-func (w disabledRules) readable(p Progress) (int64, ReadableLimit) {
+func (w disabledRules) readableEnd(p Progress) (int64, ReadableLimit) {
 	n, by := p.Written, LimitWritten
 	switch {
 	case !p.Sync:

@@ -49,18 +49,18 @@ var obstacleRemedies = map[string]string{
 
 // Readiness is a node's view of failover, for an operator.
 type Readiness struct {
-	// GroupReason is "" when a master serves and another node would take over if it were lost now.
-	GroupReason, GroupRemedy string
+	// NotReadyReason is "" when a master serves and another node would take over if it were lost now.
+	NotReadyReason, NotReadyRemedy string
 	// Obstacle is why this slave could not take over. On a master it is ReasonCannotSave or "".
 	Obstacle, ObstacleRemedy string
-	// Silence is the time since a master was last known to serve, or since the start.
-	Silence time.Duration
+	// MasterSilence is the time since a master was last known to serve, or since the start.
+	MasterSilence time.Duration
 	// MasterServes says that a master has served within the timeout and is not dead, as this node or its witness has seen.
 	MasterServes bool
 	// Candidate is the epoch that the node is a candidate for.
 	Candidate int64
-	// WithoutConfigSync are the addresses of the peers that respond, and whose config sync node is down.
-	WithoutConfigSync []string
+	// PeersWithoutConfigSync are the addresses of the peers that respond, and whose config sync node is down.
+	PeersWithoutConfigSync []string
 }
 
 // configDiffers reports whether the peer has no ha.failover, or other members.
@@ -77,7 +77,7 @@ func diskFails(h PeerState) bool {
 // full rollback folder, would keep it from following the next one too.
 func (e *Elector) lacksMasterLink(s LocalState) bool {
 	peer, _ := e.Master(s)
-	return peer != None && e.Responds(s, peer) && e.peers[peer].upstream == None && s.Upstream == None
+	return peer != None && e.Responds(s, peer) && e.peers[peer].upstream == None && s.UpstreamID == None
 }
 
 // takeoverObstacle returns why this slave could not take over if the master were lost now.
@@ -98,7 +98,7 @@ func (e *Elector) takeoverObstacle(s LocalState) string {
 	case e.Priority == 0:
 		return ReasonPriorityZero
 	}
-	peers, members := e.CurrentPeers(s), e.members(s)
+	peers, members := e.RespondingPeers(s), e.members(s)
 	differs := slices.ContainsFunc(peers, e.configDiffers)
 	voters := slices.DeleteFunc(peers, func(h PeerState) bool {
 		return h.WritableMaster || !sameMembers(h.Ballot.Members, members) || diskFails(h) ||
@@ -114,9 +114,9 @@ func (e *Elector) takeoverObstacle(s LocalState) string {
 		return ReasonNotAgreed
 	case !s.Lineage.Complete():
 		return ReasonNotComplete
-	case e.Witness == "":
+	case e.WitnessAddress == "":
 		return ReasonNoQuorum
-	case e.witnessFault(s) != "" || slices.Contains(e.witnessRecord(s).Nodes, e.NodeID):
+	case e.witnessFault(s) != "" || slices.Contains(e.witnessRecord(s).InSync, e.NodeID):
 		return e.witnessFault(s)
 	}
 	return ReasonOneCopy
@@ -153,15 +153,15 @@ func (e *Elector) absent(s LocalState, peer int) bool {
 // Readiness says whether the group would survive the loss of its master, and if not, why.
 func (e *Elector) Readiness(s LocalState) Readiness {
 	r := Readiness{Obstacle: e.takeoverObstacle(s), Candidate: e.candidateEpoch(s)}
-	served := latest(e.started, e.servedAt, e.lastServed(s, None))
+	served := latest(e.startedAt, e.servedAt, e.lastServedAt(s, None))
 	for i := range e.peers {
 		served = latest(served, e.peers[i].servedAt)
 		if !e.absent(s, i) && e.peers[i].Ballot.ConfigSync == SyncDown {
-			r.WithoutConfigSync = append(r.WithoutConfigSync, e.Peers[i])
+			r.PeersWithoutConfigSync = append(r.PeersWithoutConfigSync, e.Peers[i])
 		}
 	}
-	r.Silence = s.Now.Sub(served)
-	r.MasterServes = s.within(e.Timeout, e.lastServed(s, None)) || e.witnessResponds(s) && !e.witness.Votes
+	r.MasterSilence = s.Now.Sub(served)
+	r.MasterServes = s.within(e.Timeout, e.lastServedAt(s, None)) || e.witnessResponds(s) && !e.witness.GrantsVote
 	master, _ := e.Master(s)
 	var obstacles []string // why each slave that responds could not take over
 	if !s.Writable {
@@ -179,34 +179,34 @@ func (e *Elector) Readiness(s LocalState) Readiness {
 			obstacles = append(obstacles, c.Ballot.Obstacle)
 		}
 	}
-	r.GroupReason = cmp.Or(e.voteSaveFault(s), rootCause(obstacles))
-	if s.Writable && e.Witness != "" {
-		r.GroupReason = e.pairReason(s, r.GroupReason)
+	r.NotReadyReason = cmp.Or(e.voteSaveFault(s), rootCause(obstacles))
+	if s.Writable && e.WitnessAddress != "" {
+		r.NotReadyReason = e.pairNotReadyReason(s, r.NotReadyReason)
 	}
 	switch {
-	case e.Alone(s), e.onlyCopyLost(s):
-		r.GroupReason = ReasonOneCopy
+	case e.IsSolo(s), e.onlyCopyLost(s):
+		r.NotReadyReason = ReasonOneCopy
 	case e.missingLogRemedy(s) != "":
-		r.GroupReason = ReasonLogLost
+		r.NotReadyReason = ReasonLogLost
 	case len(obstacles) < len(e.peers)+1-e.Required: // the others may not have noticed yet
-		r.GroupReason = ReasonNoQuorum
-	case r.GroupReason != "":
-	case !s.within(e.Round(), e.lastServed(s, None)), !s.Writable && (master == None || e.absent(s, master)):
-		r.GroupReason = ReasonNoMaster
+		r.NotReadyReason = ReasonNoQuorum
+	case r.NotReadyReason != "":
+	case !s.within(e.RoundTimeout(), e.lastServedAt(s, None)), !s.Writable && (master == None || e.absent(s, master)):
+		r.NotReadyReason = ReasonNoMaster
 	case e.slavesLackTables(s):
-		r.GroupReason = ReasonNoTables
+		r.NotReadyReason = ReasonNoTables
 	}
-	r.GroupRemedy, r.ObstacleRemedy = e.remedy(s, r.GroupReason), e.remedy(s, r.Obstacle)
+	r.NotReadyRemedy, r.ObstacleRemedy = e.remedy(s, r.NotReadyReason), e.remedy(s, r.Obstacle)
 	return r
 }
 
-// pairReason adds what the master of a pair knows to the obstacle of its slave, whose last answer may be older.
-func (e *Elector) pairReason(s LocalState, obstacle string) string {
-	if e.slaveKeepsUp(s) && e.usesWitness(s) && e.awaitsTables(s) {
+// pairNotReadyReason adds what the master of a pair knows to the obstacle of its slave, whose last answer may be older.
+func (e *Elector) pairNotReadyReason(s LocalState, obstacle string) string {
+	if e.slaveKeepsUp(s) && e.usesWitness(s) && e.awaitsSlaveTables(s) {
 		return ReasonNoTables
 	}
 	reason := cmp.Or(obstacle, e.witnessFault(s))
-	if reason != "" || len(e.solo.request.Nodes) == 2 && e.witnessHasSaved(s) {
+	if reason != "" || len(e.solo.lastWitnessRequest.InSync) == 2 && e.witnessHasSaved(s) {
 		return reason
 	}
 	return ReasonOneCopy
@@ -220,7 +220,7 @@ func (e *Elector) slavesLackTables(s LocalState) bool {
 	for i := range e.peers {
 		if c := &e.peers[i]; !e.absent(s, i) && !c.WritableMaster && c.Ballot.ConfigSync >= SyncUp {
 			// Missing consumer offsets do not count: a busy slave may lag, and a later leader merges them.
-			lacks := c.Ballot.TablesBehind && !c.Ballot.Tables.covers(s.ConfigSync.Settled)
+			lacks := c.Ballot.TablesBehind && !c.Ballot.Tables.covers(s.ConfigSync.SettledTables)
 			up, copied = true, copied || c.Ballot.Tables.Changes > 0 && !lacks
 		}
 	}
@@ -250,7 +250,7 @@ func (e *Elector) remedy(s LocalState, reason string) string {
 	switch {
 	case e.missingLogRemedy(s) != "":
 		parts[0] = e.missingLogRemedy(s)
-	case e.Witness != "":
+	case e.WitnessAddress != "":
 		parts[0] = e.pairRemedy(s, reason)
 	}
 	if fault := e.diskFault(); fault != "" {

@@ -19,9 +19,9 @@ type RequiredAcks struct {
 	Min int
 	// Max says that no node of the group has a higher Min.
 	Max int
-	// Witness is the id of the pair's record at its witness, or 0. With one, a master may have confirmed messages alone,
+	// WitnessID is the id of the pair's record at its witness, or 0. With one, a master may have confirmed messages alone,
 	// whatever Min says.
-	Witness uint64
+	WitnessID uint64
 }
 
 func (r RequiredAcks) known() bool { return r.Min > 0 }
@@ -34,7 +34,7 @@ func (r RequiredAcks) merge(o RequiredAcks) RequiredAcks {
 	case !r.known():
 		return o
 	}
-	return RequiredAcks{Min: min(r.Min, o.Min), Max: max(r.Max, o.Max), Witness: cmp.Or(r.Witness, o.Witness)}
+	return RequiredAcks{Min: min(r.Min, o.Min), Max: max(r.Max, o.Max), WitnessID: cmp.Or(r.WitnessID, o.WitnessID)}
 }
 
 // lowered returns the range after a promise to a master whose ha.required is n. n is 0 if it is unknown.
@@ -66,16 +66,16 @@ func (s LeadState) groupAcks() RequiredAcks {
 // acksAllowResume reports whether a master may confirm puts in its old epoch by its ha.required. Where another node
 // assumes a higher value, that node could become master without what this one confirms.
 func (w disabledRules) acksAllowResume(s LeadState) bool {
-	return !s.Sync || s.N == 1 || s.Required >= s.Lineage.Required.Max || !w.enabled(ruleLowered)
+	return !s.SyncMaster || s.NumNodes == 1 || s.Required >= s.Lineage.Required.Max || !w.enabled(ruleLowered)
 }
 
 // newRequiredAcks returns the RequiredAcks of a new master. After a forced promotion no other node counts.
 func (s LeadState) newRequiredAcks() RequiredAcks {
 	r := s.groupAcks()
-	if s.Force || s.N == 1 {
+	if s.Force || s.NumNodes == 1 {
 		r.Max = max(r.Min, s.Required)
 		if !s.Failover {
-			r.Witness = 0
+			r.WitnessID = 0
 		}
 	}
 	return r
@@ -85,14 +85,14 @@ func (s LeadState) newRequiredAcks() RequiredAcks {
 // lower value that the others are too few to become master by the higher one. A node that is not complete has to follow
 // a master first, and learns the value then.
 func (w disabledRules) waitForLoweredAcks(s LeadState) (LeadDecision, bool) {
-	most := min(s.groupAcks().Max, s.N-1)
-	if !s.Sync || s.Force || s.N == 1 || s.Required >= most || !w.enabled(ruleInformed) {
+	most := min(s.groupAcks().Max, s.NumNodes-1)
+	if !s.SyncMaster || s.Force || s.NumNodes == 1 || s.Required >= most || !w.enabled(ruleInformed) {
 		return LeadDecision{}, false
 	}
 	informed, old := 1, ""
 	for _, h := range s.Peers {
 		switch {
-		case s.Asked.Number > 0 && !h.Accepted:
+		case s.AskedEpoch.Number > 0 && !h.Accepted:
 		case h.GroupAcks.known() || !h.Complete:
 			informed++
 		default:

@@ -36,17 +36,17 @@ func TestLeadingWithAnotherRequired(t *testing.T) {
 			s.Lineage.Required, s.Peers[0].GroupAcks, s.Peers[0].Complete = RequiredAcks{4, 4, 0}, RequiredAcks{}, false
 		}, LeadAsk, "", ""},
 		{"lowered by force", 1, 0, func(s *LeadState) { s.Force = true }, LeadAsk, "", ""},
-		{"an async master", 1, 0, func(s *LeadState) { s.Sync, s.StartWaitOver = false, true }, LeadAsk, "", ""},
+		{"an async master", 1, 0, func(s *LeadState) { s.SyncMaster, s.StartWaitOver = false, true }, LeadAsk, "", ""},
 		{"others of release 1", 2, 2, func(s *LeadState) { s.Peers[0].GroupAcks, s.Peers[1].GroupAcks = RequiredAcks{}, RequiredAcks{} }, LeadAsk, "", ""},
 		{"clean stop, the same", 2, 0, func(s *LeadState) { s.Clean = true }, LeadContinue, "", ""},
 		{"clean stop, raised", 3, 0, func(s *LeadState) { s.Clean = true }, LeadContinue, "", ""},
 		{"clean stop, lowered", 1, 3, func(s *LeadState) { s.Clean = true }, LeadAsk, "", ""},
-		{"clean stop, lowered, async", 1, 0, func(s *LeadState) { s.Clean, s.Sync = true, false }, LeadContinue, "", ""},
-		{"clean stop, lowered, alone", 1, 0, func(s *LeadState) { s.Clean, s.N = true, 1 }, LeadContinue, "", ""},
+		{"clean stop, lowered, async", 1, 0, func(s *LeadState) { s.Clean, s.SyncMaster = true, false }, LeadContinue, "", ""},
+		{"clean stop, lowered, solo", 1, 0, func(s *LeadState) { s.Clean, s.NumNodes = true, 1 }, LeadContinue, "", ""},
 	} {
 		s := LeadState{
 			Lineage: Lineage{Role: RoleSyncMaster, Epochs: list, Promised: list.Last().Key(), Writable: true, Required: RequiredAcks{2, 2, 0}},
-			End:     100, Sync: true, N: 5, Required: tc.required,
+			End:     100, SyncMaster: true, NumNodes: 5, Required: tc.required,
 		}
 		for i := range tc.peers {
 			s.Peers = append(s.Peers, PeerState{
@@ -69,11 +69,11 @@ func TestWhatANewMasterGoesBy(t *testing.T) {
 		s    LeadState
 		want RequiredAcks
 	}{
-		{LeadState{N: 3, Required: 3, Lineage: Lineage{Required: RequiredAcks{3, 3, 0}}}, RequiredAcks{2, 4, 0}},
-		{LeadState{N: 3, Required: 1, Lineage: Lineage{Required: RequiredAcks{3, 3, 0}}, Force: true}, RequiredAcks{1, 1, 0}},
-		{LeadState{N: 3, Required: 3, Force: true}, RequiredAcks{2, 3, 0}},
+		{LeadState{NumNodes: 3, Required: 3, Lineage: Lineage{Required: RequiredAcks{3, 3, 0}}}, RequiredAcks{2, 4, 0}},
+		{LeadState{NumNodes: 3, Required: 1, Lineage: Lineage{Required: RequiredAcks{3, 3, 0}}, Force: true}, RequiredAcks{1, 1, 0}},
+		{LeadState{NumNodes: 3, Required: 3, Force: true}, RequiredAcks{2, 3, 0}},
 	} {
-		tc.s.Asked, tc.s.Sync = keyOf(2, 2), true
+		tc.s.AskedEpoch, tc.s.SyncMaster = keyOf(2, 2), true
 		tc.s.Peers = []PeerState{peer, {NodeID: 2, Complete: true, Accepted: true}}
 		tc.s.Peers[1].GroupAcks = RequiredAcks{4, 4, 0}
 		d := DecideLead(tc.s)
@@ -149,14 +149,14 @@ func TestWhatASlaveLearns(t *testing.T) {
 // TestRequiredOfAnOlderLineage is what the config says, from the first start on.
 func TestRequiredOfAnOlderLineage(t *testing.T) {
 	old := Lineage{Role: RoleSlave, Epochs: epochs.History{entryOf(1, 0, 1)}}
-	l := AfterBoot(old, Boot{Clean: true, Required: 1})
-	if l = AfterBoot(l, Boot{Clean: true, Required: 2}); l.Required != (RequiredAcks{1, 1, 0}) {
+	l := AfterBoot(old, Boot{Clean: true, RequiredSlaves: 1})
+	if l = AfterBoot(l, Boot{Clean: true, RequiredSlaves: 2}); l.Required != (RequiredAcks{1, 1, 0}) {
 		t.Errorf("after a change: %v", l.Required)
 	}
-	if !CanSkipSave(old, AfterBoot(old, Boot{Clean: true, Required: 1})) {
+	if !CanSkipSave(old, AfterBoot(old, Boot{Clean: true, RequiredSlaves: 1})) {
 		t.Error("a full disk keeps an older lineage from starting")
 	}
-	if l = AfterBoot(l, Boot{Clean: true, Restored: true, Required: 2}); l.Required != (RequiredAcks{}) {
+	if l = AfterBoot(l, Boot{Clean: true, FromBackup: true, RequiredSlaves: 2}); l.Required != (RequiredAcks{}) {
 		t.Errorf("an older copy of the lineage: %v", l.Required)
 	}
 	if l = AfterCatchUp(l, 0, 2); l.Required != (RequiredAcks{2, 2, 0}) {

@@ -3,8 +3,8 @@ package epoch
 // recordSharedEnd records an end of the master's log if both nodes keep it for as long as they are complete. A master
 // that confirms only what it has flushed stays complete after a loss of power.
 func (c *soloState) recordSharedEnd(s LocalState, end int64) {
-	if s.Acked >= end && (s.Flushed >= end || !s.Lineage.SyncFlush) {
-		c.sharedEnd = max(c.sharedEnd, end)
+	if s.AckedEnd >= end && (s.FlushedEnd >= end || !s.Lineage.SyncFlush) {
+		c.replicatedEnd = max(c.replicatedEnd, end)
 	}
 }
 

@@ -102,7 +102,7 @@ func (s *simState) small(a simAct) bool {
 		if !n.up || !n.writable || p.InSync >= p.Required {
 			return false
 		}
-		r, _ := s.w.readable(p)
+		r, _ := s.w.readableEnd(p)
 		if r <= n.r {
 			return false
 		}
@@ -273,7 +273,7 @@ func (s *simState) configure(a simAct) bool {
 
 func (s *simState) restart(i int) {
 	n := &s.n[i]
-	b := Boot{Role: RoleSlave, Clean: n.clean, ID: strconv.Itoa(n.boot), SyncFlush: n.sync, Required: n.required, First: n.first, End: n.end}
+	b := Boot{Role: RoleSlave, Clean: n.clean, ID: strconv.Itoa(n.boot), SyncFlush: n.sync, RequiredSlaves: n.required, FirstOffset: n.first, End: n.end}
 	if n.lin.Role.Master() {
 		b.Role = RoleSyncMaster
 	}
@@ -361,7 +361,7 @@ func (s *simState) oneMaster() (m int, again bool) {
 }
 
 func (s *simState) best() (best int) {
-	rank := func(i int) Rank { return s.w.rank(s.n[i].lin.Epochs, s.n[i].end) }
+	rank := func(i int) Rank { return s.w.rankLog(s.n[i].lin.Epochs, s.n[i].end) }
 	for i := range s.n {
 		if RanksBelow(rank(best), rank(i)) {
 			best = i

@@ -8,8 +8,8 @@ import (
 
 // truncateTo is the log's Truncate or Reset after Rollback, in favour of what node u serves; false: what goes does not fit.
 func (s *simState) truncateTo(i, u int, p FollowPlan) bool {
-	n, t := &s.n[i], p.At
-	if p.Keep && n.end-p.KeepFrom > s.c.keep && s.w.enabled(ruleKeep) {
+	n, t := &s.n[i], p.NewEnd
+	if p.SaveRollback && n.end-p.RollbackFrom > s.c.keep && s.w.enabled(ruleKeep) {
 		return false
 	}
 	from := t
@@ -17,7 +17,7 @@ func (s *simState) truncateTo(i, u int, p FollowPlan) bool {
 		from = n.first
 	}
 	for k := from; k < n.end; k++ {
-		kept := p.Keep && k >= p.KeepFrom && n.end-p.KeepFrom <= s.c.keep
+		kept := p.SaveRollback && k >= p.RollbackFrom && n.end-p.RollbackFrom <= s.c.keep
 		gone := p.Reset && k < t && epochAt(s.n[u].lin.Epochs, k) == s.rec[n.log[k]].key // there, by retention
 		if !kept && !gone {
 			s.viol = "P4: truncated without being kept"

@@ -133,7 +133,7 @@ func newSim(w disabledRules, c simConfig) *simState {
 		n.sync, n.required = c.syncMask&(1<<i) != 0, c.required
 		n.up, n.link, n.acked, n.want = true, -1, -1, -1
 		n.acks = n.newTracker()
-		n.lin = Lineage{Role: RoleSlave, Epochs: list, Promised: list.Last().Key(), SyncFlush: n.sync, Boot: "0", Elected: true}
+		n.lin = Lineage{Role: RoleSlave, Epochs: list, Promised: list.Last().Key(), SyncFlush: n.sync, BootID: "0", Elected: true}
 		n.lin.Required = RequiredAcks{c.required, c.required, 0}
 		if i > 0 {
 			n.link = 0
@@ -227,8 +227,8 @@ func (s *simState) poll(m int) []PeerState {
 func (s *simState) leadState(m int) LeadState {
 	n := &s.n[m]
 	return LeadState{
-		Lineage: n.lin, First: n.first, End: n.end, Sync: true, N: s.c.nodes, Required: n.required, Clean: n.clean,
-		NeverResume: s.c.archive,
+		Lineage: n.lin, First: n.first, End: n.end, SyncMaster: true, NumNodes: s.c.nodes, Required: n.required,
+		Clean: n.clean, AlwaysNewEpoch: s.c.archive,
 	}
 }
 
@@ -264,7 +264,7 @@ func (s *simState) tryLead(m, half int) bool {
 			s.stepDown(m)
 			return true
 		case LeadCopy:
-			if !s.copyLog(m, int(s.polled[d.From].NodeID)) {
+			if !s.copyLog(m, int(s.polled[d.CopyFromPeer].NodeID)) {
 				return moved || !n.up
 			}
 			moved = true
@@ -318,7 +318,7 @@ func (s *simState) round(m int, st LeadState, p epochs.Key, mask, half int) (Lea
 			s.polled = append(s.polled, h)
 		}
 	}
-	st.Peers, st.Asked = s.polled, p
+	st.Peers, st.AskedEpoch = s.polled, p
 	return s.w.decideLead(st), false
 }
 
@@ -345,7 +345,7 @@ func (s *simState) copyLog(m, b int) bool {
 	l := LineageForCopying(n.lin, n.end)
 	r := s.request(m, l)
 	a, _ := s.w.decideFollow(s.upstream(b), r)
-	plan := s.w.decideAnswer(SlaveState{Lineage: n.lin, First: n.first, End: n.end, FileSize: 1 << 20, Copying: true}, a)
+	plan := s.w.decideFollowPlan(SlaveState{Lineage: n.lin, FirstOffset: n.first, End: n.end, FileSize: 1 << 20, Copying: true}, a)
 	if plan.Refused || plan.Truncate || plan.Reset && !s.truncateTo(m, b, plan) {
 		return false
 	}
@@ -383,7 +383,7 @@ func (s *simState) promote(t, mask, half int, force bool) bool {
 	}
 	d := s.w.decideLead(st)
 	if d.Action == LeadCopy && !s.n[t].writable {
-		return s.copyLog(t, int(st.Peers[d.From].NodeID))
+		return s.copyLog(t, int(st.Peers[d.CopyFromPeer].NodeID))
 	}
 	if d.Action != LeadAsk {
 		return false
@@ -407,7 +407,7 @@ func (s *simState) path(u int) (ids []int64) {
 
 func (s *simState) upstream(u int) Upstream {
 	p := &s.n[u]
-	return Upstream{NodeID: int64(u), Lineage: p.lin, Writable: p.writable, First: p.first, End: p.end, FileSize: 1 << 20, MaxFrame: 1, Path: s.path(u)}
+	return Upstream{NodeID: int64(u), Lineage: p.lin, Writable: p.writable, First: p.first, End: p.end, FileSize: 1 << 20, MaxFrame: 1, PathToMaster: s.path(u)}
 }
 
 func (s *simState) request(i int, l Lineage) FollowRequest {
@@ -431,7 +431,7 @@ func (s *simState) follow(i, u, stop int) bool {
 		return false
 	}
 	e := s.w.decideFollowWithoutPromise(n.lin, s.poll(i), s.c.nodes, n.required)
-	if !e.Follow {
+	if !e.Granted {
 		return false
 	}
 	n.lin = e.Next
@@ -439,9 +439,9 @@ func (s *simState) follow(i, u, stop int) bool {
 	if down {
 		s.stepDown(u)
 	}
-	plan := s.w.decideAnswer(SlaveState{Lineage: n.lin, First: n.first, End: n.end, FileSize: 1 << 20}, a)
-	if plan.Refused || plan.Compare {
-		return down || e.Changed
+	plan := s.w.decideFollowPlan(SlaveState{Lineage: n.lin, FirstOffset: n.first, End: n.end, FileSize: 1 << 20}, a)
+	if plan.Refused || plan.CompareLogs {
+		return down || e.NeedsSave
 	}
 	at, truncates := stop&^stopPower, plan.Truncate || plan.Reset
 	if truncates && at == stopAhead {
@@ -450,7 +450,7 @@ func (s *simState) follow(i, u, stop int) bool {
 		return true
 	}
 	if truncates && !s.truncateTo(i, u, plan) {
-		return down || e.Changed
+		return down || e.NeedsSave
 	}
 	if at == stopTruncated || truncates && at == stopKept {
 		s.stopped(i, stop)
@@ -548,7 +548,7 @@ func (s *simState) eager() {
 	for m := range s.n {
 		if n := &s.n[m]; n.up && n.writable {
 			if p := s.progress(m); p.InSync >= p.Required {
-				r, _ := s.w.readable(p)
+				r, _ := s.w.readableEnd(p)
 				for k := max(n.r, n.first); k < r; k++ {
 					x := &s.rec[n.log[k]]
 					x.required = min(x.required, n.required)

@@ -29,9 +29,9 @@ type SiteReport struct {
 	LogID   uint64
 	// CrossSite says that the sender takes the receiver for a node of the other site.
 	CrossSite bool
-	// Obstacle is why the sender does not copy the other site, and Archives says that it has an archive.
-	Obstacle string
-	Archives bool
+	// CopyObstacle is why the sender does not copy the other site, and HasArchive says that it has an archive.
+	CopyObstacle string
+	HasArchive   bool
 	// SwitchEpoch and SwitchEnd ask the master of that epoch for the next generation, if its log ends there.
 	SwitchEpoch uint64
 	SwitchEnd   int64
@@ -59,8 +59,8 @@ func (s Site) IsSwitchPending(l Lineage) bool {
 	return !s.Elsewhere && s.Joined && !l.Role.Master() && s.Outdates(l.Epochs)
 }
 
-// Next returns the next generation, which belongs to the site that lacks this one.
-func (s Site) Next(l Lineage, joined bool) Site {
+// NextGeneration returns the next generation, which belongs to the site that lacks this one.
+func (s Site) NextGeneration(l Lineage, joined bool) Site {
 	last := max(s.Generation, epochs.GenerationOf(l.HighestEpoch().Number))
 	return Site{Generation: last + 1, Elsewhere: !s.Elsewhere, Joined: joined}
 }
@@ -83,8 +83,8 @@ func (s Site) AfterReport(l Lineage, end int64, n SiteReport, listed bool) Site 
 	return s
 }
 
-// FencesNeeded returns how many of a site's n nodes must be fenced so that the others cannot elect a master.
-func FencesNeeded(master PeerState, n int) int {
+// FencedNodesNeeded returns how many of a site's n nodes must be fenced so that the others cannot elect a master.
+func FencedNodesNeeded(master PeerState, n int) int {
 	if !master.Ballot.Enabled {
 		return 1
 	}
@@ -100,8 +100,8 @@ func CopiesNeeded(n, confirmedBy int) int {
 	return min(n-1, max(confirmedBy, n-confirmedBy-1))
 }
 
-// GenerationChanged makes the node count a master's silence anew, so that the node which an operator has chosen can
+// OnGenerationChanged makes the node count a master's silence anew, so that the node which an operator has chosen can
 // become the master before an election begins.
-func (e *Elector) GenerationChanged(s LocalState) {
-	e.awakeSince, e.wasMaster, e.lastTried = s.Now, false, epochs.Key{}
+func (e *Elector) OnGenerationChanged(s LocalState) {
+	e.connectedSince, e.wasMaster, e.triedEpoch = s.Now, false, epochs.Key{}
 }

@@ -25,12 +25,12 @@ type slowSave struct {
 
 // ObserveSaveTime records how long a save of the lineage has taken.
 func (e *Elector) ObserveSaveTime(s LocalState, took time.Duration) {
-	if took >= e.saveTime(s) {
+	if took >= e.slowestSaveDuration(s) {
 		e.slowestSave = slowSave{took, s.Now}
 	}
 }
 
-func (e *Elector) saveTime(s LocalState) time.Duration {
+func (e *Elector) slowestSaveDuration(s LocalState) time.Duration {
 	if !s.within(slowSaveTimeouts*e.Timeout, e.slowestSave.at) {
 		return 0
 	}
@@ -42,7 +42,7 @@ func (e *Elector) saveTime(s LocalState) time.Duration {
 func (e *Elector) slowDiskDelay(s LocalState, id int64) (most time.Duration) {
 	for i := range e.peers {
 		if c := &e.peers[i]; e.Responds(s, i) && (id == None || c.NodeID == id) {
-			most = max(most, c.Ballot.SaveTime)
+			most = max(most, c.Ballot.SlowestSave)
 		}
 	}
 	return savesPerStep * min(most, savesPerStep*e.StallTimeout)
@@ -60,13 +60,13 @@ func (e *Elector) candidateWaitStart(s LocalState) time.Time {
 // asks for the same epoch again unless another one stands in its way. A peer or the witness may have saved it too late
 // for the last attempt, and then answers at once. To them this is no more than a candidate that has paused.
 func (e *Elector) nextCandidacyEpoch(s LocalState) epochs.Key {
-	other := func(k epochs.Key) bool { return k.Number >= e.lastTried.Number && k != e.lastTried }
-	contested := slices.ContainsFunc(e.CurrentPeers(s), func(h PeerState) bool {
-		return other(h.HighestEpoch()) || h.Ballot.Candidate >= e.lastTried.Number
+	other := func(k epochs.Key) bool { return k.Number >= e.triedEpoch.Number && k != e.triedEpoch }
+	contested := slices.ContainsFunc(e.RespondingPeers(s), func(h PeerState) bool {
+		return other(h.HighestEpoch()) || h.Ballot.Candidate >= e.triedEpoch.Number
 	})
-	if e.lastTried.Number > max(s.Lineage.HighestEpoch().Number, s.OutsideEpoch) && !contested &&
+	if e.triedEpoch.Number > max(s.Lineage.HighestEpoch().Number, s.UnlistedSlaveEpoch) && !contested &&
 		!other(e.witnessRecord(s).Epoch) {
-		return e.lastTried
+		return e.triedEpoch
 	}
 	return epochs.Key{Number: e.highestEpoch(s) + 1}
 }

@@ -12,25 +12,25 @@ const streamTimeouts = 2
 
 // streamProgress is the progress of replication as of the last tick.
 type streamProgress struct {
-	readable int64
-	// confirmed is the last tick after which enough slaves have confirmed more of this master's log.
-	confirmed time.Time
+	readableEnd int64
+	// confirmedAt is the last tick after which enough slaves have confirmed more of this master's log.
+	confirmedAt time.Time
 }
 
 // observeStream records the progress since the last tick. It dates the progress at that tick, so that a silence is not
 // noticed later than by heartbeats.
 func (e *Elector) observeStream(s LocalState) {
-	hasGrown := s.Readable > e.stream.readable
-	if e.stream.readable = s.Readable; !hasGrown {
+	hasGrown := s.ReadableEnd > e.streamProgress.readableEnd
+	if e.streamProgress.readableEnd = s.ReadableEnd; !hasGrown {
 		return
 	}
-	if s.Writable && !s.FewInSync {
-		e.stream.confirmed = e.lastTick
+	if s.Writable && !s.TooFewInSync {
+		e.streamProgress.confirmedAt = e.lastTick
 	}
 	for i := range e.peers {
 		c := &e.peers[i]
-		hasServed := c.WritableMaster && c.Ballot.CannotServe == "" && s.within(streamTimeouts*e.Timeout, c.at)
-		if hasServed && s.Upstream == c.NodeID {
+		hasServed := c.WritableMaster && c.Ballot.CannotServe == "" && s.within(streamTimeouts*e.Timeout, c.askedAt)
+		if hasServed && s.UpstreamID == c.NodeID {
 			c.servedAt = latest(c.servedAt, e.lastTick)
 		}
 	}

@@ -15,7 +15,7 @@ func TestASlaveWaitsLongerForASilentMasterThatConfirms(t *testing.T) {
 				t.Fatalf("%s: the slave gives its link up after %d ticks", name, ticks)
 			}
 			if v.End++; ticks < tc.growsFor {
-				v.Readable++
+				v.ReadableEnd++
 			}
 			v.pass(1)
 			_, stands = v.e.DecideCandidacy(v.LocalState)
@@ -31,7 +31,7 @@ func TestAMasterServesWhileItsSilentSlavesConfirm(t *testing.T) {
 	v.leads()
 	v.master, v.slave = nil, nil
 	for range 20 {
-		v.Readable++
+		v.ReadableEnd++
 		v.pass(1)
 	}
 	if reason := v.e.CannotServe(v.LocalState); reason != "" {

@@ -6,9 +6,9 @@ import "github.com/tandemlog/tandem/services/internal/epochs"
 // new log lacks must be moved back, but only if the new log may really lack some.
 type Succession struct {
 	Previous int64 // the number of the previous epoch, or 0
-	// Complete says that the log has every message that was readable in Previous. SameNode says that this node was its
+	// Lossless says that the log has every message that was readable in Previous. SameNode says that this node was its
 	// master.
-	Complete, SameNode bool
+	Lossless, SameNode bool
 }
 
 // Takeover describes the circumstances in which a node begins an epoch.
@@ -18,13 +18,13 @@ type Takeover struct {
 	// Forced says that no rule has checked the node's log, and HandedOver that it has all of the old master's log. With
 	// Failover, only confirmed messages are readable. AllComplete is the result of the function of that name.
 	Forced, HandedOver, Failover, AllComplete bool
-	// AllConfirmed is LeadDecision.Complete.
+	// AllConfirmed is LeadDecision.HasAllConfirmed.
 	AllConfirmed bool
 }
 
 // AllComplete reports whether all nodes have responded, and each has all that it ever confirmed.
 func AllComplete(s LeadState) bool {
-	all := len(s.Peers) == s.N-1 && s.Lineage.Complete()
+	all := len(s.Peers) == s.NumNodes-1 && s.Lineage.Complete()
 	for _, h := range s.Peers {
 		all = all && h.Complete
 	}

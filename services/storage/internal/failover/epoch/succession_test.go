@@ -41,7 +41,7 @@ func TestAllComplete(t *testing.T) {
 		false: {{{Complete: true}}, {{Complete: true}, {}}},
 	} {
 		for _, p := range peers {
-			if got := AllComplete(LeadState{N: 3, Peers: p}); got != want {
+			if got := AllComplete(LeadState{NumNodes: 3, Peers: p}); got != want {
 				t.Errorf("%+v: %v", p, got)
 			}
 		}

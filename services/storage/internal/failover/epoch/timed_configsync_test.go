@@ -38,8 +38,8 @@ func (c timedConfig) withConfigSync(oldNodes nodeSet) timedConfig {
 	return c
 }
 
-func (s *timedSync) tables() Tables {
-	t := Tables{Changes: 1 + int64(len(s.changes))} // all nodes begin with the tables of a first leader
+func (s *timedSync) tables() TablesDigest {
+	t := TablesDigest{Changes: 1 + int64(len(s.changes))} // all nodes begin with the tables of a first leader
 	for _, step := range s.changes {
 		t.Sum += uint64(step) * 0x9E3779B97F4A7C15
 	}
@@ -60,15 +60,15 @@ func (n *timedNode) runConfigSync() {
 	if !n.takesPuts() || s.down {
 		s.opening = w.step
 	}
-	p := SyncProbe{Answers: true, Process: s.process, CanLead: true, Serves: n.syncLeads()}
-	if m := w.nodes[w.master]; p.Serves {
+	p := ConfigSyncProbe{Answers: true, ProcessID: s.process, CanLead: true, ServesConsumers: n.syncLeads()}
+	if m := w.nodes[w.master]; p.ServesConsumers {
 		s.led = w.step
-	} else if p.Follows = !s.down && m.syncLeads() && n.reaches(m); p.Follows {
+	} else if p.FollowsLeader = !s.down && m.syncLeads() && n.reaches(m); p.FollowsLeader {
 		s.changes = slices.Clone(m.sync.changes)
 	}
 	p.Tables = s.tables()
 	if s.down {
-		p = SyncProbe{}
+		p = ConfigSyncProbe{}
 	}
 	if n.watch == nil {
 		return
@@ -218,8 +218,9 @@ func (w *world) keepConfigSync() {
 	m, changes := w.nodes[w.master], w.count["change"]
 	can := func(n *timedNode) bool {
 		s := n.sync
-		return n.watch != nil && n.watch.failures < 2 && !n.watch.failedToLead && !s.down && !s.stuck &&
-			w.priority[n.id] > 0 && len(s.changes) >= len(m.sync.changes) && s.tables().covers(m.watch.State().Settled)
+		return n.watch != nil && n.watch.overdueEpochs < 2 && !n.watch.failedToLead && !s.down && !s.stuck &&
+			w.priority[n.id] > 0 && len(s.changes) >= len(m.sync.changes) &&
+			s.tables().covers(m.watch.State().SettledTables)
 	}
 	switch {
 	case m.syncLeads():
@@ -228,7 +229,7 @@ func (w *world) keepConfigSync() {
 		if w.count["change"] != changes {
 			w.fail("P12: the master changes while its config sync node leads")
 		}
-	case m.watch != nil && m.watch.State().Overdue > 0 && slices.ContainsFunc(m.peers, can):
+	case m.watch != nil && m.watch.State().OverdueEpoch > 0 && slices.ContainsFunc(m.peers, can):
 		w.run(4)
 		if w.count["change"] == changes {
 			w.fail("P12: no config sync node leads, and that of a slave could")
@@ -260,8 +261,8 @@ func TestConfigSyncWalks(t *testing.T) {
 // Config sync nodes that crash whenever they begin to lead look well as slaves.
 func TestSyncWatchWaitsLongerAfterEachFailure(t *testing.T) {
 	t.Parallel()
-	w, now := NewSyncWatch(10*time.Second), time.Now()
-	until := func(epoch int64, p SyncProbe, done func(ConfigSync) bool) time.Duration {
+	w, now := NewConfigSyncWatch(10*time.Second), time.Now()
+	until := func(epoch int64, p ConfigSyncProbe, done func(ConfigSync) bool) time.Duration {
 		began := now
 		for w.Observe(now, epoch, p); !done(w.State()); w.Observe(now, epoch, p) {
 			now = now.Add(time.Second)
@@ -271,12 +272,14 @@ func TestSyncWatchWaitsLongerAfterEachFailure(t *testing.T) {
 	steady := func(s ConfigSync) bool { return s.State == SyncSteady }
 	for i, want := range []time.Duration{10, 20, 40, 80} {
 		epoch := int64(i + 1)
-		until(epoch, SyncProbe{}, func(s ConfigSync) bool { return s.Overdue == epoch })
-		if got := until(0, SyncProbe{Answers: true, CanLead: true, Process: epoch}, steady); got != want*time.Second {
+		until(epoch, ConfigSyncProbe{}, func(s ConfigSync) bool { return s.OverdueEpoch == epoch })
+		restarted := ConfigSyncProbe{Answers: true, CanLead: true, ProcessID: epoch}
+		if got := until(0, restarted, steady); got != want*time.Second {
 			t.Errorf("steady %v after failure %d, want %v", got, epoch, want*time.Second)
 		}
 	}
-	if got := until(0, SyncProbe{Answers: true, CanLead: true, Follows: true}, steady); got != 10*time.Second {
+	following := ConfigSyncProbe{Answers: true, CanLead: true, FollowsLeader: true}
+	if got := until(0, following, steady); got != 10*time.Second {
 		t.Errorf("steady after %v with a leader to follow", got)
 	}
 }

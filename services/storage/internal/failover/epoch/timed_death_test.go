@@ -28,7 +28,7 @@ func (n *timedNode) showEnd(clean bool) {
 }
 
 func (n *timedNode) seeDeath(of *timedNode) {
-	if i := slices.Index(n.peers, of); i >= 0 && n.runs() && n.e.CouldHaveDied(n.self(), i, n.now()) {
+	if i := slices.Index(n.peers, of); i >= 0 && n.runs() && n.e.ShouldProbeForDeath(n.self(), i, n.now()) {
 		n.e.ObserveDeath(i, n.now().Add(1)) // It comes after the heartbeats of this step.
 		n.hurriesUntil = n.clock + 5*stepTime
 		n.note("sees death")

@@ -201,7 +201,7 @@ func (w *world) canElect(quorum nodeSet, s settings) (can bool) {
 			return false
 		}
 		if quorum.has(n.id) {
-			if !n.lin.Complete() || !n.lin.Group.agreed() {
+			if !n.lin.Complete() || !n.lin.Membership.agreed() {
 				return false
 			}
 			can = can || w.priority[n.id] > 0
@@ -242,7 +242,7 @@ func (w *world) settled() bool {
 	m := w.nodes[w.master]
 	want := RequiredAcks{Min: m.required, Max: m.required}
 	if m.witness != 0 {
-		want.Witness = w.witnesses[m.witness].Record.ID
+		want.WitnessID = w.witnesses[m.witness].Record.ID
 	}
 	for _, n := range m.peers {
 		if n.link != m.id || len(n.log) < m.readable || n.lin.Required != want {
@@ -252,6 +252,6 @@ func (w *world) settled() bool {
 			return false
 		}
 	}
-	reason := m.e.Readiness(m.self()).GroupReason
+	reason := m.e.Readiness(m.self()).NotReadyReason
 	return m.writable && (!m.failover || reason == "" || reason == ReasonPriorityZero)
 }

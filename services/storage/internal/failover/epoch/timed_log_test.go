@@ -27,9 +27,9 @@ func (n *timedNode) follow(s LocalState) {
 	if peer == None || !n.reaches(n.peers[peer]) {
 		return
 	}
-	d := n.w.rules.decideFollowWithoutPromise(n.lin, n.e.CurrentPeers(s), len(n.peers)+1, n.required)
+	d := n.w.rules.decideFollowWithoutPromise(n.lin, n.e.RespondingPeers(s), len(n.peers)+1, n.required)
 	n.lin = d.Next
-	if d.Follow && n.connect(n.peers[peer], SlaveState{}) {
+	if d.Granted && n.connect(n.peers[peer], SlaveState{}) {
 		n.note("follows")
 	}
 }
@@ -37,7 +37,7 @@ func (n *timedNode) follow(s LocalState) {
 func (n *timedNode) copyFrom(id int64, source *PeerState) {
 	u := n.w.nodes[id]
 	n.unlink()
-	if !n.reaches(u) || !n.connect(u, SlaveState{Copying: true, Source: source}) {
+	if !n.reaches(u) || !n.connect(u, SlaveState{Copying: true, CopySource: source}) {
 		n.lose()
 		return
 	}
@@ -53,7 +53,7 @@ func (n *timedNode) connect(u *timedNode, o SlaveState) bool {
 	}
 	up := Upstream{NodeID: int64(u.id), Lineage: u.lin, Writable: u.writable, End: u.end(), FileSize: timedFile}
 	for p := u; p.link != None; p = w.nodes[p.link] {
-		up.Path = append(up.Path, int64(p.link))
+		up.PathToMaster = append(up.PathToMaster, int64(p.link))
 	}
 	r := FollowRequest{NodeID: int64(n.id), Epochs: l.Epochs, Promised: l.Promised, End: n.end()}
 	a, down := w.rules.decideFollow(up, r)
@@ -61,8 +61,8 @@ func (n *timedNode) connect(u *timedNode, o SlaveState) bool {
 		u.outranked()
 	}
 	o.Lineage, o.End, o.FileSize = n.lin, n.end(), timedFile
-	p := w.rules.decideAnswer(o, a)
-	if p.Refused || p.Compare || p.Keep && !n.appends() {
+	p := w.rules.decideFollowPlan(o, a)
+	if p.Refused || p.CompareLogs || p.SaveRollback && !n.appends() {
 		return false
 	}
 	if p.Truncate || p.Reset {
@@ -82,8 +82,8 @@ func (n *timedNode) connect(u *timedNode, o SlaveState) bool {
 }
 
 func (n *timedNode) truncate(p FollowPlan) {
-	to := int(p.At / recordBytes)
-	if !p.Keep || p.KeepFrom > p.At {
+	to := int(p.NewEnd / recordBytes)
+	if !p.SaveRollback || p.RollbackFrom > p.NewEnd {
 		n.w.fail("P4: node %d truncates what it has not kept", n.id)
 	}
 	for at := to; at < n.readable; at++ {
@@ -185,7 +185,7 @@ func (n *timedNode) serve() {
 	if acked != None {
 		p.InSync = n.required
 	}
-	for to, _ := w.rules.readable(p); n.readable < int(to/recordBytes); n.readable++ {
+	for to, _ := w.rules.readableEnd(p); n.readable < int(to/recordBytes); n.readable++ {
 		n.show(n.log[n.readable], n.readable >= n.begun && n.readable < acked)
 	}
 	takes := w.step%tickSteps == 0 && n.appends() && n.clock >= n.drainEnd && (acked != None || !p.NeedsReplicas)

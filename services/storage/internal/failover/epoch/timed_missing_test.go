@@ -55,8 +55,8 @@ func (n *timedNode) limited(acked int) int {
 
 // checkSuccession checks P10 for the epoch that the node is about to begin.
 func (n *timedNode) checkSuccession(d LeadDecision) {
-	s := SuccessionOf(Takeover{Lineage: n.lin, Failover: n.failover, AllConfirmed: d.Complete})
-	if !s.Complete {
+	s := SuccessionOf(Takeover{Lineage: n.lin, Failover: n.failover, AllConfirmed: d.HasAllConfirmed})
+	if !s.Lossless {
 		n.note("in doubt")
 		return
 	}
@@ -133,8 +133,8 @@ func TestAGroupWaitsForAMissingLog(t *testing.T) {
 		}
 		n := w.nodes[len(w.nodes)-1]
 		r := n.e.Readiness(n.self())
-		if w.count["epoch"] > 0 || r.GroupReason != tc.reason || !strings.Contains(r.GroupRemedy, tc.why) {
-			t.Errorf("%s: %d epochs begin; the status says %s: %s", name, w.count["epoch"], r.GroupReason, r.GroupRemedy)
+		if w.count["epoch"] > 0 || r.NotReadyReason != tc.reason || !strings.Contains(r.NotReadyRemedy, tc.why) {
+			t.Errorf("%s: %d epochs begin; the status says %s: %s", name, w.count["epoch"], r.NotReadyReason, r.NotReadyRemedy)
 		}
 		if w.before == w.after { // else the node with the log does not return
 			w.settle()

@@ -49,8 +49,8 @@ type process struct {
 	// hurriesUntil ends the quick heartbeats after the sign of a death.
 	hurriesUntil time.Duration
 
-	watch       *SyncWatch // nil on an old node, and without config sync
-	probedSince int        // step
+	watch       *ConfigSyncWatch // nil on an old node, and without config sync
+	probedSince int              // step
 
 	writable          bool
 	begun, readable   int
@@ -84,11 +84,11 @@ func (n *timedNode) reaches(p *timedNode) bool {
 
 func (n *timedNode) self() LocalState {
 	s := LocalState{
-		Now: n.now(), Lineage: n.lin, End: n.end(), Writable: n.writable, Upstream: int64(n.link), Stopping: n.stopsAt > 0,
+		Now: n.now(), Lineage: n.lin, End: n.end(), Writable: n.writable, UpstreamID: int64(n.link), Stopping: n.stopsAt > 0,
 	}
 	if n.witness != 0 && n.writable {
-		s.Acked, s.FewInSync = int64(n.ackedUpTo)*recordBytes, n.confirmed(1) == None
-		s.Flushed = int64(n.synced) * recordBytes
+		s.AckedEnd, s.TooFewInSync = int64(n.ackedUpTo)*recordBytes, n.confirmed(1) == None
+		s.FlushedEnd = int64(n.synced) * recordBytes
 	}
 	if n.watch != nil {
 		s.ConfigSync = n.watch.State()
@@ -107,7 +107,7 @@ func (n *timedNode) start() {
 		StallTimeout: timedTimeout, Jitter: func(d time.Duration) time.Duration { return d * time.Duration(w.intN(64)) / 64 },
 	}
 	if n.witness != 0 {
-		f.Witness = strconv.Itoa(n.witness)
+		f.WitnessAddress = strconv.Itoa(n.witness)
 	}
 	for _, p := range w.nodes {
 		if p != n && n.members.has(p.id) {
@@ -115,14 +115,14 @@ func (n *timedNode) start() {
 		}
 	}
 	b := Boot{
-		Role: RoleSlave, Clean: n.clean, Required: n.required, ID: strconv.Itoa(n.boots), SyncFlush: w.syncFlush.has(n.id),
+		Role: RoleSlave, Clean: n.clean, RequiredSlaves: n.required, ID: strconv.Itoa(n.boots), SyncFlush: w.syncFlush.has(n.id),
 		End: n.end(),
 	}
 	if n.id == 0 {
 		b.Role = RoleSyncMaster
 	}
 	if n.failover {
-		b.Peers, b.Witness = PeersHash(f.Peers), n.witness != 0
+		b.PeersHash, b.HasWitness = PeersHash(f.Peers), n.witness != 0
 	}
 	if n.lin.Role == RoleUnset {
 		n.lin = NewLineage(b)
@@ -130,9 +130,9 @@ func (n *timedNode) start() {
 		n.lin = AfterBoot(n.lin, b)
 	}
 	n.up, n.beats, n.e = true, make([]call, len(n.peers)), w.rules.newElector(f, n.self())
-	n.nextTick = n.clock + f.Jitter(f.Interval())
+	n.nextTick = n.clock + f.Jitter(f.HeartbeatInterval())
 	if w.configSync && !w.oldNodes.has(n.id) {
-		n.watch, n.probedSince = NewSyncWatch(syncTimeout), w.step
+		n.watch, n.probedSince = NewConfigSyncWatch(syncTimeout), w.step
 		n.watch.rules = w.rules
 	}
 }
@@ -155,8 +155,8 @@ func (n *timedNode) stop(clean bool) {
 func (n *timedNode) act() {
 	tick := n.clock >= n.nextTick
 	if tick {
-		n.nextTick += (1 + (n.clock-n.nextTick)/n.e.Interval()) * n.e.Interval()
-		n.e.Tick(n.self(), DiskHealth{Full: n.full, Busy: n.stalled, Done: n.end()})
+		n.nextTick += (1 + (n.clock-n.nextTick)/n.e.HeartbeatInterval()) * n.e.HeartbeatInterval()
+		n.e.Tick(n.self(), DiskHealth{Full: n.full, Busy: n.stalled, CompletedOffset: n.end()})
 	}
 	tick = tick || n.clock < n.hurriesUntil
 	observed := n.heartbeats(tick)
@@ -196,7 +196,7 @@ func (n *timedNode) heartbeats(tick bool) (observed bool) {
 			if n.watch == nil {
 				c.answer.Ballot.ConfigSync = SyncUnknown
 			}
-			n.e.Observe(n.self(), i, n.w.origin.Add(c.sent), c.answer)
+			n.e.ObservePeerAnswer(n.self(), i, n.w.origin.Add(c.sent), c.answer)
 			c.active, observed = false, true
 		}
 	}
@@ -206,7 +206,7 @@ func (n *timedNode) heartbeats(tick bool) (observed bool) {
 func (n *timedNode) request() PromiseRequest {
 	r := PromiseRequest{NodeID: int64(n.id), Required: n.required}
 	if n.failover {
-		return n.e.Request(n.self(), r)
+		return n.e.WithElectionFields(n.self(), r)
 	}
 	return r
 }
@@ -219,14 +219,14 @@ func (n *timedNode) answer(r PromiseRequest) PeerState {
 		GroupAcks: n.lin.Required, DurableEnd: n.lin.DurableEnd,
 	}
 	if n.failover {
-		n.e.ObserveCall(n.self(), r)
-		h.Ballot = n.e.ballot(n.self(), r)
+		n.e.ObservePeerHeartbeat(n.self(), r)
+		h.Ballot = n.e.baseBallot(n.self(), r)
 	}
 	return h
 }
 
 func (n *timedNode) promise(r PromiseRequest) bool {
-	if r.Automatic && (!n.failover || n.e.PromiseRefusal(n.self(), r) != "") {
+	if r.IsElection && (!n.failover || n.e.PromiseRefusal(n.self(), r) != "") {
 		n.note("refuses")
 		return false
 	}
@@ -265,14 +265,14 @@ func (n *timedNode) decide(tick bool) {
 	s := n.self()
 	everywhere := n.writable && n.confirmed(len(n.peers)) >= n.begun
 	if g, changed := n.e.DecideMembership(s, everywhere); changed && n.failover {
-		n.lin.Group, s.Lineage.Group = g, g
+		n.lin.Membership, s.Lineage.Membership = g, g
 		n.note("members")
 	}
-	if id, changed := n.e.DecideRecordID(s); changed && !n.full {
-		n.lin.Required.Witness, s.Lineage.Required.Witness = id, id
+	if id, changed := n.e.DecideWitnessRecordID(s); changed && !n.full {
+		n.lin.Required.WitnessID, s.Lineage.Required.WitnessID = id, id
 		n.note("new record")
 	}
-	switch peers := n.e.CurrentPeers(s); {
+	switch peers := n.e.RespondingPeers(s); {
 	case n.writable && (Outranked(n.lin, peers) || n.e.WitnessOutranks(s)):
 		n.outranked()
 	case n.writable:
@@ -305,9 +305,9 @@ func (n *timedNode) poll() (peers []PeerState) {
 
 func (n *timedNode) leadState(asked epochs.Key, peers []PeerState) LeadState {
 	s := n.e.LeadState(n.self())
-	s.Asked, s.Peers, s.FileSize = asked, peers, timedFile
+	s.AskedEpoch, s.Peers, s.FileSize = asked, peers, timedFile
 	s.Failover, s.Clean, s.Promote = n.failover, n.clean, n.promoted
-	return n.e.WithWitnessVote(n.self(), s)
+	return n.e.LeadStateWithWitness(n.self(), s)
 }
 
 // lead is one attempt of a master that starts, or that an operator promotes.
@@ -321,7 +321,7 @@ func (n *timedNode) lead(asked epochs.Key, peers []PeerState) {
 	case LeadNow:
 		n.beginEpoch(d)
 	case LeadCopy:
-		n.copyFrom(peers[d.From].NodeID, nil)
+		n.copyFrom(peers[d.CopyFromPeer].NodeID, nil)
 	case LeadStepDown:
 		n.stepDown()
 	case LeadWait:
@@ -341,10 +341,10 @@ func (n *timedNode) ask(epoch epochs.Key) {
 		w.ids++
 		epoch.ID = w.ids
 	}
-	n.lin.Candidate, n.phase, n.deadline, n.promises = epoch, asking, n.clock+n.e.Round(), nil
+	n.lin.Candidate, n.phase, n.deadline, n.promises = epoch, asking, n.clock+n.e.RoundTimeout(), nil
 	n.attempt = w.step
 	r := n.request()
-	r.Epoch, r.Automatic, n.pending = epoch, n.automatic, 0
+	r.Epoch, r.IsElection, n.pending = epoch, n.automatic, 0
 	for _, p := range n.peers {
 		if p.up || w.chance(50) { // else the connection is refused at once
 			w.asks = append(w.asks, &call{from: n, to: p, request: r, attempt: w.step, due: w.arrival(n, p)})
@@ -352,7 +352,7 @@ func (n *timedNode) ask(epoch epochs.Key) {
 		}
 	}
 	if n.witness != 0 && !n.e.Responds(n.self(), 0) {
-		n.deadline = n.clock + n.e.Interval()/2
+		n.deadline = n.clock + n.e.HeartbeatInterval()/2
 	}
 	n.note("candidate")
 }
@@ -386,12 +386,12 @@ func (n *timedNode) elect(final bool) {
 		if final {
 			n.lose()
 		}
-	case !final && len(n.promises) < len(n.e.CurrentPeers(n.self())):
-		n.deadline = min(n.deadline, n.clock+n.e.Interval())
+	case !final && len(n.promises) < len(n.e.RespondingPeers(n.self())):
+		n.deadline = min(n.deadline, n.clock+n.e.HeartbeatInterval())
 	case d.Action == LeadNow:
 		n.beginEpoch(d)
 	default:
-		n.copyFrom(n.promises[d.From].NodeID, &n.promises[d.From])
+		n.copyFrom(n.promises[d.CopyFromPeer].NodeID, &n.promises[d.CopyFromPeer])
 	}
 }
 
@@ -411,7 +411,7 @@ func (n *timedNode) lose() {
 func (n *timedNode) beginEpoch(d LeadDecision) {
 	n.checkSuccession(d)
 	n.lin, n.synced = n.w.rules.afterEpochStart(n.lin, n.end(), d, RoleSyncMaster), len(n.log)
-	n.flushFirst(d.Alone)
+	n.flushFirst(d.ElectedByWitness)
 	n.acceptWrites()
 	n.note("epoch")
 	n.w.epochBegins(n)

@@ -82,12 +82,12 @@ func TestTheWitnessElectsNoNodeOnAnEarlierFolder(t *testing.T) {
 func TestWhatAMasterMayLoseIsNotShared(t *testing.T) {
 	for syncFlush, want := range map[bool]int64{false: 200, true: 100} {
 		var c soloState
-		s := LocalState{Lineage: Lineage{SyncFlush: syncFlush}, Acked: 200, Flushed: 150}
+		s := LocalState{Lineage: Lineage{SyncFlush: syncFlush}, AckedEnd: 200, FlushedEnd: 150}
 		for _, end := range []int64{100, 200, 300} {
 			c.recordSharedEnd(s, end)
 		}
-		if c.sharedEnd != want {
-			t.Errorf("sync flush %t: %d, want %d", syncFlush, c.sharedEnd, want)
+		if c.replicatedEnd != want {
+			t.Errorf("sync flush %t: %d, want %d", syncFlush, c.replicatedEnd, want)
 		}
 	}
 }

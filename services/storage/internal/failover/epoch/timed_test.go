@@ -140,23 +140,23 @@ func (n *timedNode) establish() {
 	n.lin.Epochs, n.lin.Promised, n.lin.Elected, n.lin.Empty = list, list.Last().Key(), true, false
 	n.lin.Required = RequiredAcks{n.required, n.required, 0}
 	if n.failover {
-		n.lin.Group.Peers = PeersHash(n.e.Peers)
+		n.lin.Membership.PeersHash = PeersHash(n.e.Peers)
 		for i := range simMost {
 			if n.members.has(i) {
-				n.lin.Group.Members = append(n.lin.Group.Members, int64(i))
+				n.lin.Membership.Members = append(n.lin.Membership.Members, int64(i))
 			}
 		}
 	}
 	if n.witness != 0 {
 		n.establishPair()
 	}
-	n.e.awakeSince, n.e.lastResponse = n.now().Add(-2*timedTimeout), n.now()
+	n.e.connectedSince, n.e.lastResponse = n.now().Add(-2*timedTimeout), n.now()
 	if n.id == 0 {
 		n.lin.Writable, n.w.newest = true, 1
 		n.acceptWrites()
 		return
 	}
-	n.e.Observe(n.self(), 0, n.now(), n.w.nodes[0].answer(n.request()))
+	n.e.ObservePeerAnswer(n.self(), 0, n.now(), n.w.nodes[0].answer(n.request()))
 }
 
 func (w *world) intN(n int) int { return int(w.rnd.Uint64() >> 32 * uint64(n) >> 32) }
@@ -176,7 +176,7 @@ func (n *timedNode) note(what string) {
 		l := n.lin
 		fmt.Fprintf(n.w.trace, "%6.2f %d %-12s %s end=%d last=%v promised=%v candidate=%v complete=%t %v %v link=%d\n",
 			float64(n.w.step)/tickSteps, n.id, what, l.Role, len(n.log), l.Epochs.Last().Key(), l.Promised, l.Candidate,
-			l.Complete(), l.Required, l.Group.Members, n.link)
+			l.Complete(), l.Required, l.Membership.Members, n.link)
 	}
 }
 

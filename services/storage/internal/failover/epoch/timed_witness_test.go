@@ -50,7 +50,7 @@ var witnessEvents = map[string]func(n *timedNode, arg int){
 	"witness-wipe":  func(n *timedNode, _ int) { n.ownWitness().restart(WitnessRecord{}) },
 	"witness-roll-back": func(n *timedNode, _ int) { // to the first record
 		r := n.ownWitness().Record
-		r.Number, r.Nodes = 0, []int64{0, 1}
+		r.Seq, r.InSync = 0, []int64{0, 1}
 		n.ownWitness().restart(r)
 	},
 	"witness-back": func(n *timedNode, _ int) {
@@ -67,7 +67,7 @@ var witnessEvents = map[string]func(n *timedNode, arg int){
 	"deaf":  func(n *timedNode, _ int) { n.block(0, -1); n.deaf = true },
 	"burst-at-return": func(n *timedNode, puts int) { // just before the master finds that its slave keeps up
 		due := func() bool {
-			return n.e.Alone(n.self()) && n.self().Acked >= n.end()-recordBytes && !n.self().FewInSync
+			return n.e.IsSolo(n.self()) && n.self().AckedEnd >= n.end()-recordBytes && !n.self().TooFewInSync
 		}
 		for k := 0; k < 4*timeoutSteps && !due(); k++ {
 			n.w.runSteps(1)
@@ -80,21 +80,22 @@ func (n *timedNode) ownWitness() *timedWitness { return n.w.witnesses[max(n.witn
 
 func (n *timedNode) establishPair() {
 	t := n.ownWitness()
-	t.Record = WitnessRecord{ID: 1, First: n.lin.Epochs.First(), Epoch: n.lin.Epochs.Last().Key(), Nodes: []int64{0, 1}}
-	n.lin.Required.Witness = 1
+	history := n.lin.Epochs
+	t.Record = WitnessRecord{ID: 1, FirstEpoch: history.First(), Epoch: history.Last().Key(), InSync: []int64{0, 1}}
+	n.lin.Required.WitnessID = 1
 	if n.id == 0 {
-		n.e.peers[0].NodeID, n.e.peers[0].at = 1, n.now()
+		n.e.peers[0].NodeID, n.e.peers[0].askedAt = 1, n.now()
 	}
 }
 
 // beatWitness sends a heartbeat at a tick, or for a new request, unless one is under way.
 func (n *timedNode) beatWitness(tick bool) {
-	was := n.e.Alone(n.self())
+	was := n.e.IsSolo(n.self())
 	asks := n.e.UpdateSoloMode(n.self())
-	if is := n.e.Alone(n.self()); is != was {
+	if is := n.e.IsSolo(n.self()); is != was {
 		n.note(map[bool]string{true: "alone", false: "waits again"}[is])
 	}
-	if c := n.consult; (tick || asks) && (c == nil || n.clock-c.sent >= n.e.Round()) {
+	if c := n.consult; (tick || asks) && (c == nil || n.clock-c.sent >= n.e.RoundTimeout()) {
 		n.consult = n.send(n.e.WitnessRequest(n.self()))
 	}
 }
@@ -141,7 +142,7 @@ func (w *world) carryConsult(c *consult) bool {
 	if !c.answered || c.due > w.step || n.paused {
 		return c.due == never
 	}
-	if n.e == c.e && c.e != nil && !n.deaf && n.clock-c.sent <= n.e.Round() {
+	if n.e == c.e && c.e != nil && !n.deaf && n.clock-c.sent <= n.e.RoundTimeout() {
 		n.e.ObserveWitness(n.self(), w.origin.Add(c.sent), c.answer)
 		if n.consult == c {
 			n.consult = nil
@@ -155,12 +156,12 @@ func (w *world) carryConsult(c *consult) bool {
 
 // askWitness has a candidate ask the witness where the peer has not promised.
 func (n *timedNode) askWitness() bool {
-	r, would := n.e.ElectRequest(n.self(), n.lin.Candidate)
+	r, would := n.e.WitnessElectRequest(n.self(), n.lin.Candidate)
 	if !would || slices.ContainsFunc(n.promises, func(h PeerState) bool { return h.Accepted }) {
 		return false
 	}
 	n.send(r)
-	n.phase, n.deadline = consulting, n.clock+n.e.Round()
+	n.phase, n.deadline = consulting, n.clock+n.e.RoundTimeout()
 	n.note("consults")
 	return true
 }
@@ -179,9 +180,9 @@ func (n *timedNode) confirmedInPair() int {
 		n.ackedUpTo = max(n.ackedUpTo, acked)
 	}
 	if !n.stalled {
-		n.flushFirst(n.e.Alone(n.self()))
+		n.flushFirst(n.e.IsSolo(n.self()))
 	}
-	if !n.e.Alone(n.self()) {
+	if !n.e.IsSolo(n.self()) {
 		if acked == None {
 			return None
 		}
@@ -227,8 +228,8 @@ func (w *world) keepPair() {
 	w.loss = 0
 	serves := func() bool {
 		r := n.ownWitness().Record
-		return r.ID == n.lin.Required.Witness && slices.Contains(r.Nodes, int64(n.id)) && n.lin.Complete() &&
-			n.lin.Group.agreed() && w.priority[n.id] > 0
+		return r.ID == n.lin.Required.WitnessID && slices.Contains(r.InSync, int64(n.id)) && n.lin.Complete() &&
+			n.lin.Membership.agreed() && w.priority[n.id] > 0
 	}
 	for from := w.step; w.violation == "" && serves(); w.run(1) {
 		if w.lastPut > from {

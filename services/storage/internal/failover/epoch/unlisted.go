@@ -21,8 +21,8 @@ type MasterClaim struct {
 	Address string
 	// Epoch is the epoch that the caller would lose by stepping down. It is zero before a promotion.
 	Epoch epochs.Key
-	// Confirms says that the caller confirms puts in Epoch.
-	Confirms bool
+	// ConfirmsPuts says that the caller confirms puts in Epoch.
+	ConfirmsPuts bool
 }
 
 // NewMasterClaim returns the claim of a master whose log ends at end, and that was promoted with the epoch of the
@@ -38,18 +38,18 @@ func NewMasterClaim(l Lineage, end, promotion int64, address string, confirms bo
 	if len(l.Epochs) == 0 {
 		return MasterClaim{}
 	}
-	return MasterClaim{Address: address, Epoch: l.Epochs.Last().Key(), Confirms: confirms}
+	return MasterClaim{Address: address, Epoch: l.Epochs.Last().Key(), ConfirmsPuts: confirms}
 }
 
 // ClaimApplies reports whether a node has to say if it lists the caller of r: the caller is about to be promoted, or is
 // a master of this group's log whose epoch the node has not followed.
 func ClaimApplies(l Lineage, r PromiseRequest) bool {
 	c := r.Claim
-	return c.Address != "" && (c.Epoch.Number == 0 || l.Epochs.First() == r.First && !l.Epochs.Has(c.Epoch))
+	return c.Address != "" && (c.Epoch.Number == 0 || l.Epochs.First() == r.FirstEpoch && !l.Epochs.Has(c.Epoch))
 }
 
 // DoesNotList reports whether the peer's ha.peers lack the caller, which has this id. A peer of release 4 says so only
 // by the members in its ballot.
 func (h PeerState) DoesNotList(id int64) bool {
-	return h.Unlisted || len(h.Ballot.Members) > 0 && !slices.Contains(h.Ballot.Members, id)
+	return h.CallerUnlisted || len(h.Ballot.Members) > 0 && !slices.Contains(h.Ballot.Members, id)
 }

@@ -18,9 +18,9 @@ func Unrelated(a epochs.History, aEnd int64, b epochs.History, bEnd int64) bool 
 	return b.IsForeignTo(bEnd, a.First())
 }
 
-// unrelated reports whether the slave has the log of another group, and has not given it up by allowDataLoss.
-func (r FollowRequest) unrelated(u Upstream) bool {
-	if r.ComparedTo == NothingEqual {
+// hasUnrelatedLog reports whether the slave has the log of another group, and has not given it up by allowDataLoss.
+func (r FollowRequest) hasUnrelatedLog(u Upstream) bool {
+	if r.EqualUpTo == NothingEqual {
 		r.End = 0
 	}
 	return Unrelated(u.Lineage.Epochs, u.End, r.Epochs, r.End)
@@ -35,8 +35,8 @@ const remedyRestoredSlave = "this folder has messages that the upstream has neve
 	"them, stop all nodes, move this folder to the first node, and empty the other folders, which gives up what " +
 	"they have stored since. To give up this folder instead, empty it, or set allowDataLoss"
 
-// isRestoredBeyond reports whether a slave's log has no epochs, and begins where the upstream's log ends or later.
-// Neither epochs nor checksums can compare the two, but the slave cannot have copied its bytes from that log.
-func (o SlaveState) isRestoredBeyond(a FollowAnswer) bool {
-	return !o.Copying && o.ComparedTo != NothingEqual && len(o.Lineage.Epochs) == 0 && a.End <= o.First
+// isRestoredPastUpstream reports whether a slave's log has no epochs, and begins where the upstream's log ends or
+// later. Neither epochs nor checksums can compare the two, but the slave cannot have copied its bytes from that log.
+func (o SlaveState) isRestoredPastUpstream(a FollowAnswer) bool {
+	return !o.Copying && o.EqualUpTo != NothingEqual && len(o.Lineage.Epochs) == 0 && a.End <= o.FirstOffset
 }

@@ -32,11 +32,11 @@ func TestUnrelated(t *testing.T) {
 func TestASlaveDoesNotTruncateForAnotherGroup(t *testing.T) {
 	own := SlaveState{Lineage: Lineage{Epochs: epochs.History{entryOf(1, 0, 1)}}, End: 9, FileSize: 100}
 	a := FollowAnswer{Action: ActionTruncate, Epochs: epochs.History{entryOf(2, 0, 7)}, End: 60, FileSize: 100, WritableMaster: true}
-	if p := DecideAnswer(own, a); p.Reason != ReasonUnrelated {
+	if p := DecideFollowPlan(own, a); p.Reason != ReasonUnrelated {
 		t.Errorf("%+v", p)
 	}
 	own.End, a.Action = 0, ActionStream
-	if p := DecideAnswer(own, a); p.Refused || p.Next.Complete() {
+	if p := DecideFollowPlan(own, a); p.Refused || p.Next.Complete() {
 		t.Errorf("without a message it follows, and is not complete: %+v", p)
 	}
 }

@@ -13,15 +13,15 @@ import (
 
 // envelope is an input on its way to the actor.
 type envelope struct {
-	in   input
-	done chan error
+	input input
+	done  chan error
 }
 
 // task is a goroutine that does the slow work of the current role for the actor. One task runs at a time.
 type task struct {
-	cancel context.CancelCauseFunc
-	done   chan struct{}
-	begun  time.Time
+	cancel    context.CancelCauseFunc
+	done      chan struct{}
+	startedAt time.Time
 }
 
 // Run is the actor. It works until ctx ends, and is called once.
@@ -31,12 +31,12 @@ func (m *Manager) Run(ctx context.Context) error {
 	defer heartbeats.Wait()
 	heartbeats.Go(func() { m.sites.runMasterClaims(ctx) })
 	heartbeats.Go(func() { m.sites.watchOtherSite(ctx) })
-	if m.o.Failover {
+	if m.opts.Failover {
 		heartbeats.Go(func() { m.runHeartbeats(ctx) })
 		heartbeats.Go(func() { m.watchConfigSync(ctx) })
 	}
-	if m.o.Failover || m.o.Sites.hasStandby() {
-		heartbeats.Go(func() { m.probeSaves(ctx) })
+	if m.opts.Failover || m.opts.Sites.hasStandby() {
+		heartbeats.Go(func() { m.runSaveProbes(ctx) })
 	}
 	for ctx.Err() == nil {
 		if m.task == nil {
@@ -44,8 +44,8 @@ func (m *Manager) Run(ctx context.Context) error {
 		}
 		select {
 		case e := <-m.inbox:
-			e.done <- m.handle(e.in)
-		case <-m.ticks:
+			e.done <- m.handle(e.input)
+		case <-m.tickDue:
 			m.tick()
 		case <-m.sites.reconcileDue:
 			_ = m.sites.reconcile() // A record that could not be saved stays in memory, and is saved later.
@@ -60,7 +60,7 @@ func (m *Manager) Run(ctx context.Context) error {
 
 // send passes an input to the actor, and waits for the result. After an error of ctx, the input was not handled.
 func (m *Manager) send(ctx context.Context, in input) error {
-	e := envelope{in: in, done: make(chan error, 1)}
+	e := envelope{input: in, done: make(chan error, 1)}
 	select {
 	case m.inbox <- e:
 		return <-e.done
@@ -71,8 +71,8 @@ func (m *Manager) send(ctx context.Context, in input) error {
 	}
 }
 
-// notify sends an input that cannot fail, also after ctx has ended. Tasks do not use it: the actor may wait for them.
-func (m *Manager) notify(ctx context.Context, in input) {
+// notifyActor sends an input that cannot fail, even after ctx ends. Tasks do not use it: the actor may wait for them.
+func (m *Manager) notifyActor(ctx context.Context, in input) {
 	_ = m.send(context.WithoutCancel(ctx), in) // an actor that has ended has undone everything
 }
 
@@ -85,77 +85,77 @@ func (m *Manager) handle(in input) (err error) {
 		in.answer, err = m.admitFollower(in.request, in.tail, in.follower)
 	case followerLeft:
 		m.removeFollower(in.follower)
-	case *holdCall:
+	case *holdPutsCall:
 		in.hold, err = m.holdPuts(in.request)
 	case holdEnded:
 		m.endHold(in.hold)
 	case promoteCall:
 		err = m.beginPromotion(in)
-	case operatorLeft:
+	case promoteCallerLeft:
 		if m.promotion != nil {
 			m.promotion.force = false
 			m.failChangeSpan(ErrHalfWay)
 		}
 	case *takeOverCall:
-		in.election, err = m.takeOver(in.from, in.caller)
+		in.election, err = m.takeOver(in.masterEpoch, in.caller)
 	case siteCall:
-		err = m.sites.handleCall(in, m.hold != nil)
+		err = m.sites.handleCall(in, m.putHold != nil)
 	case *demoteCall:
 		in.result, err = m.demote()
 	default:
-		err = m.handleReport(in)
+		err = m.handleTaskReport(in)
 	}
 	return err
 }
 
-// handleReport carries out what the task reports. It never stops the task, which waits for the answer.
-func (m *Manager) handleReport(in input) error {
+// handleTaskReport carries out what the task reports. It never stops the task, which waits for the answer.
+func (m *Manager) handleTaskReport(in input) error {
 	next := m.lineage
 	switch in := in.(type) {
-	case *leadQuery:
+	case *leadStateQuery:
 		in.state = m.leadState()
 	case candidacy:
-		if m.lineage.Promised != in.seen || !m.lineage.Role.Master() {
+		if m.lineage.Promised != in.expectedPromise || !m.lineage.Role.Master() {
 			return errCandidacy
 		}
-		next.Candidate = in.key // a restart recognises the promises made to it
-		return m.save(next)
+		next.Candidate = in.epochKey // a restart recognises the promises made to it
+		return m.saveLineage(next)
 	case leadershipWon:
 		return m.becomeWritable(in)
 	case writesBlocked:
-		m.showBlocked(in.reason, in.remedy)
+		m.reportWritesBlocked(in.reason, in.remedy)
 	case stepDownDecided:
 		return m.stepDownToSlave()
 	case peersPolled:
-		m.markReached(in.result.From...)
+		m.markPeersReached(in.result.Addresses...)
 		m.update(func(s *State) { s.unlistedByPeers = in.result.unlistedBy })
 		return m.applyPeerStates(in.result.Peers)
 	case syncFlushChange:
-		next.SyncFlush = m.o.SyncFlush || in.on
-		return m.save(next)
-	case *linkQuery:
-		*in = linkQuery{lineage: m.lineage, downstream: m.downstream(), path: m.lastPath}
+		next.SyncFlush = m.opts.SyncFlush || in.on
+		return m.saveLineage(next)
+	case *handshakeStateQuery:
+		*in = handshakeStateQuery{lineage: m.lineage, downstreamIDs: m.downstreamIDs(), pathToMaster: m.lastPath}
 	case promiseLearned:
-		next.Promised = in.key
-		return m.save(next)
-	case historyChanges:
+		next.Promised = in.epochKey
+		return m.saveLineage(next)
+	case historyWillChange:
 		m.dropFollowers(ErrHistoryChanged)
-		if in.reset {
-			return m.save(epoch.AfterLogReset(next))
+		if in.resetsLog {
+			return m.saveLineage(epoch.AfterLogReset(next))
 		}
 	case linkStarted:
-		m.cleanStop, m.lastPath = false, in.path
-		m.setUpstreamPath(in.path)
-		in.next.Group = m.lineage.Group // a tick may have changed it since the task asked
-		in.next.SyncFlush = m.o.SyncFlush
-		return m.save(in.next)
+		m.cleanStop, m.lastPath = false, in.pathToMaster
+		m.setUpstreamPath(in.pathToMaster)
+		in.nextLineage.Membership = m.lineage.Membership // a tick may have changed it since the task asked
+		in.nextLineage.SyncFlush = m.opts.SyncFlush
+		return m.saveLineage(in.nextLineage)
 	case linkEnded:
 		m.setUpstreamPath(nil)
 	case caughtUp:
-		return m.save(epoch.AfterCatchUp(m.lineage, in.flushed, m.o.Required))
-	case requiredLearned:
+		return m.saveLineage(epoch.AfterCatchUp(m.lineage, in.flushed, m.opts.Required))
+	case requiredAcksLearned:
 		next.Required = next.Required.WithUpstream(in.answer.Required, in.answer.WritableMaster)
-		return m.save(next)
+		return m.saveLineage(next)
 	default:
 		return fmt.Errorf("unknown input %T", in)
 	}
@@ -165,7 +165,7 @@ func (m *Manager) handleReport(in input) error {
 // startTask starts the task of the current role.
 func (m *Manager) startTask(ctx context.Context) {
 	m.setUpstreamPath(nil)
-	el, master, begun := m.election, m.master.addr, m.writeStart
+	el, master, begun := m.election, m.master.addr, m.writableFromOffset
 	run := func(ctx context.Context) { m.runSlave(ctx, master) }
 	switch {
 	case m.writable:
@@ -177,7 +177,7 @@ func (m *Manager) startTask(ctx context.Context) {
 		run = func(ctx context.Context) { el.failure = m.runElection(ctx, el) }
 	}
 	ctx, cancel := context.WithCancelCause(m.withChangeSpan(ctx))
-	t := &task{cancel: cancel, done: make(chan struct{}), begun: time.Now()}
+	t := &task{cancel: cancel, done: make(chan struct{}), startedAt: time.Now()}
 	m.task = t
 	go func() {
 		defer close(t.done)
@@ -200,7 +200,7 @@ func (m *Manager) stopTask(reason error) {
 
 // setUpstreamPath records the node ids from the upstream to the master. above is nil without an upstream.
 func (m *Manager) setUpstreamPath(above []int64) {
-	m.upstreamPath = append([]int64{m.o.NodeID}, above...)
+	m.upstreamPath = append([]int64{m.opts.NodeID}, above...)
 	m.update(func(s *State) {
 		s.upstreamID = epoch.None
 		if len(above) > 0 {
@@ -217,13 +217,13 @@ func (m *Manager) shutDown() error {
 	m.dropFollowers(ErrStopping)
 	m.log.SetAhead(false)
 	_ = m.sites.saveRecord(m.State().site, 0) // On a full disk, the next start learns the generation from the other nodes.
-	return m.save(m.lineage)
+	return m.saveLineage(m.lineage)
 }
 
 // stepDown saves the role of a slave, and then ends puts and links. Unless the task has asked for that, the caller must
 // also stop the task before it answers.
 func (m *Manager) stepDown(next epoch.Lineage, reason error) error {
-	if err := m.save(next); err != nil {
+	if err := m.saveLineage(next); err != nil {
 		return err
 	}
 	m.cleanStop = false
@@ -232,7 +232,7 @@ func (m *Manager) stepDown(next epoch.Lineage, reason error) error {
 	m.setWritable(false, errdefs.ReasonOf(reason), "send to the master")
 	m.log.SetAhead(false)
 	m.dropFollowers(reason)
-	m.metrics.roles.add(next.Role.String())
+	m.metrics.roleChanges.add(next.Role.String())
 	m.slog.Info("stepped down", "promise_epoch", next.Promised.Number, "reason", errdefs.ReasonOf(reason))
 	return nil
 }

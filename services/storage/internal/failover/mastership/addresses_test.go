@@ -11,7 +11,7 @@ func TestSlavesThatSwapTheirAddressesAreNoCopies(t *testing.T) {
 		c.nodes[2].start()
 		wait(3 * timeout)
 		for _, n := range c.nodes {
-			if copies := n.m.Duplicates(); len(copies) > 0 {
+			if copies := n.m.DuplicateNodes(); len(copies) > 0 {
 				t.Errorf("node %d reports %v", n.o.NodeID, copies)
 			}
 		}

@@ -208,7 +208,7 @@ func TestALogThatGrowsBehindTheDrain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := opened(t, 3)
 		old, young := c.nodes[0], c.nodes[1]
-		old.o.MaxHoldTime = time.Millisecond
+		old.o.MaxPutHoldTime = time.Millisecond
 		old.cleanStop()
 		old.start()
 		c.until("open", func() bool { return old.isWritable() && old.links.InSync() == 2 })

@@ -13,7 +13,7 @@ type peerClocks struct {
 }
 
 // clockReading is what a peer's clock has shown. It goes on by this node's monotonic clock.
-type clockReading struct{ shown, received time.Time }
+type clockReading struct{ peerTime, receivedAt time.Time }
 
 // observe takes the clock in a peer's answer, in ms since 1970, or 0.
 func (c *peerClocks) observe(peer string, clock int64) {
@@ -34,7 +34,7 @@ func (c *peerClocks) latest(peers ...string) (latest time.Time) {
 	defer c.mu.Unlock()
 	for _, peer := range peers {
 		r, known := c.byPeer[peer]
-		if now := r.shown.Add(time.Since(r.received)); known && now.After(latest) {
+		if now := r.peerTime.Add(time.Since(r.receivedAt)); known && now.After(latest) {
 			latest = now
 		}
 	}
@@ -47,5 +47,5 @@ func (m *Manager) PeerTime() time.Time {
 	if st := m.State(); !st.Role.Master() {
 		return m.clocks.latest(st.Upstream.Address)
 	}
-	return m.clocks.latest(slices.Concat(m.o.Peers, m.o.Sites.Other)...)
+	return m.clocks.latest(slices.Concat(m.opts.Peers, m.opts.Sites.Remotes)...)
 }

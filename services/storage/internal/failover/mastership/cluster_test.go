@@ -72,7 +72,7 @@ func newCluster(t *testing.T, n int) *cluster {
 		x := &node{c: c, fs: memfs.New(), log: newLog(0, ""), clean: true, stop: func() error { return nil }}
 		x.o = mastership.Options{
 			Root: "root", Cluster: "c", BrokerName: "b", NodeID: int64(i), Address: strconv.Itoa(i), HAAddress: strconv.Itoa(i),
-			Role: epoch.RoleSlave, Required: min(1, n-1), RollbackKeep: 1 << 20,
+			Role: epoch.RoleSlave, Required: min(1, n-1), MaxRollbackBytes: 1 << 20,
 		}
 		if i == 0 {
 			x.o.Role = epoch.RoleSyncMaster
@@ -137,7 +137,7 @@ func (n *node) launch() error {
 	n.stop = func() error { return nil }
 	n.links = newLinks(n.log)
 	n.o.FS, n.o.BootID = n.fs, strconv.Itoa(n.boot)
-	n.o.Recovery.Clean = n.clean
+	n.o.Recovery.CleanStop = n.clean
 	n.o.NewID = func() uint64 { return n.c.ids.Add(1) }
 	n.o.Log = slog.New(slog.NewTextHandler(logWriter{n.c.t}, nil)).With("node", n.o.NodeID)
 	m, err := mastership.Open(n.o, n.log, n.links, n, n)

@@ -18,11 +18,11 @@ func TestAMasterWithoutConfigSyncHandsOver(t *testing.T) {
 				n.o.ConfigSync = func() epoch.ConfigSync { return *syncs[i].Load() }
 			}
 		})
-		syncs[0].Store(&epoch.ConfigSync{State: epoch.SyncDown, Overdue: c.nodes[0].m.State().Lineage.Epochs.Last().Epoch})
+		syncs[0].Store(&epoch.ConfigSync{State: epoch.SyncDown, OverdueEpoch: c.nodes[0].m.State().Lineage.Epochs.Last().Epoch})
 		if gap := c.load(time.Minute); gap > 0 || len(c.masters) > 1 {
 			t.Errorf("all are down: the masters were %v, puts paused for %v", c.masters, gap)
 		}
-		if r, _ := c.nodes[0].m.Readiness(); !slices.Equal(r.WithoutConfigSync, []string{"1", "2"}) {
+		if r, _ := c.nodes[0].m.Readiness(); !slices.Equal(r.PeersWithoutConfigSync, []string{"1", "2"}) {
 			t.Errorf("%+v", r)
 		}
 		syncs[2].Store(&epoch.ConfigSync{State: epoch.SyncSteady})

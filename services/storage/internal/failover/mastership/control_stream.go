@@ -29,7 +29,7 @@ func streamProgress(ctx context.Context, log Log, required func() epoch.Required
 		case <-ctx.Done():
 			return sendRevocation(ctx, log, send)
 		}
-		err := log.Readable().WaitUntil(ctx, last.Readable+1, time.Now().Add(maxProgressGap))
+		err := log.Readable().WaitUntil(ctx, last.ReadableEnd+1, time.Now().Add(maxProgressGap))
 		if ctx.Err() != nil {
 			return sendRevocation(ctx, log, send)
 		}
@@ -39,10 +39,10 @@ func streamProgress(ctx context.Context, log Log, required func() epoch.Required
 			continue
 		}
 		now := epoch.FollowAnswer{
-			Action: epoch.ActionProgress, Readable: log.Readable().Load(), End: log.End(), First: log.FirstOffset(),
-			WritableMaster: last.WritableMaster, Required: required(),
+			Action: epoch.ActionProgress, ReadableEnd: log.Readable().Load(), End: log.End(),
+			FirstOffset: log.FirstOffset(), WritableMaster: last.WritableMaster, Required: required(),
 		}
-		if now.Readable == last.Readable && now.End == last.End && now.First == last.First && now.Required == last.Required {
+		if now.ReadableEnd == last.ReadableEnd && now.End == last.End && now.FirstOffset == last.FirstOffset && now.Required == last.Required {
 			continue
 		}
 		if err := send(now); err != nil {
@@ -60,7 +60,7 @@ func sendRevocation(ctx context.Context, log Log, send func(epoch.FollowAnswer) 
 	}
 	return send(epoch.FollowAnswer{
 		Action: epoch.ActionRevoke, Reason: errdefs.ReasonOf(cause), Remedy: "none is needed: the slave asks again",
-		Readable: log.Readable().Load(), End: log.End(),
+		ReadableEnd: log.Readable().Load(), End: log.End(),
 	})
 }
 

@@ -19,8 +19,8 @@ type DeathDetector interface {
 
 // watchForDeath probes the address of a peer whenever the connection to it ends, until ctx ends.
 func (m *Manager) watchForDeath(ctx context.Context, peer int) {
-	addr := m.o.Peers[peer]
-	for m.o.DeathDetector.AwaitClose(ctx, addr) {
+	addr := m.opts.Peers[peer]
+	for m.opts.DeathDetector.AwaitClose(ctx, addr) {
 		looked, isGone := m.probeAfterClose(ctx, peer)
 		if !isGone {
 			continue
@@ -39,9 +39,9 @@ func (m *Manager) probeAfterClose(ctx context.Context, peer int) (looked time.Ti
 	for probes := 0; probes < maxProbes && suspect && !isGone; probes++ {
 		looked = time.Now()
 		m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
-			suspect = !s.Stopping && e.CouldHaveDied(s, peer, closed)
+			suspect = !s.Stopping && e.ShouldProbeForDeath(s, peer, closed)
 		})
-		isGone = suspect && m.o.DeathDetector.IsGone(ctx, m.o.Peers[peer], m.elector.Interval())
+		isGone = suspect && m.opts.DeathDetector.IsGone(ctx, m.opts.Peers[peer], m.elector.HeartbeatInterval())
 	}
 	return looked, isGone
 }

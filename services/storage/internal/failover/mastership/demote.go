@@ -20,12 +20,12 @@ func (m *Manager) Demote(ctx context.Context) (DemoteResult, error) {
 		return DemoteResult{End: m.log.End(), Successor: successor}, nil
 	}
 	m.awaitCoordinator(ctx)
-	held := &holdCall{}
+	held := &holdPutsCall{}
 	if err := m.send(ctx, held); err != nil {
 		return DemoteResult{}, err
 	}
 	if held.hold != nil {
-		defer m.notify(ctx, holdEnded{held.hold})
+		defer m.notifyActor(ctx, holdEnded{held.hold})
 		m.awaitPendingPuts(ctx)
 	}
 	call := &demoteCall{}

@@ -33,26 +33,26 @@ func (m *Manager) holdPuts(r *epoch.DrainRequest) (*putHold, error) {
 		if reason, remedy := epoch.DecideDrain(m.lineage, m.writable, *r); reason != "" {
 			return nil, ErrNotDrained.With("reason", reason).WithRemedy("%s", remedy)
 		}
-		if absent := m.State().AbsentSlaves[r.NodeID]; absent != "" {
+		if absent := m.State().UnreachableSlaves[r.NodeID]; absent != "" {
 			return nil, ErrNotDrained.With("reason", epoch.ReasonNotAtAddress).WithRemedy("%s", absent)
 		}
 		remedy = fmt.Sprintf("send again in a moment: node %d takes over", r.NodeID)
 	case !m.writable:
 		return nil, nil
 	}
-	if m.hold != nil {
+	if m.putHold != nil {
 		return nil, ErrNotDrained.With("reason", reasonHeld).WithRemedy("another change of the master is under way: look at Status, then try again")
 	}
 	m.appendGate.Lock()
 	defer m.appendGate.Unlock()
-	m.hold = &putHold{released: make(chan struct{})}
+	m.putHold = &putHold{released: make(chan struct{})}
 	m.update(func(s *State) { s.Writable, s.Reason, s.Remedy = false, reasonHeld, remedy })
-	return m.hold, nil
+	return m.putHold, nil
 }
 
 // endHold takes puts again, unless the epoch has ended.
 func (m *Manager) endHold(h *putHold) {
-	if m.hold == h {
+	if m.putHold == h {
 		m.setWritable(true, "", "")
 		m.slog.Info("takes puts again")
 	}
@@ -61,7 +61,7 @@ func (m *Manager) endHold(h *putHold) {
 // awaitPendingPuts waits briefly until the slaves have confirmed all puts, and returns the end of the log.
 func (m *Manager) awaitPendingPuts(ctx context.Context) int64 {
 	end := m.log.End()
-	if k := m.o.Required; m.o.MasterRole == epoch.RoleSyncMaster && k > 0 && m.acks.InSync() >= k {
+	if k := m.opts.Required; m.opts.MasterRole == epoch.RoleSyncMaster && k > 0 && m.acks.InSync() >= k {
 		// Puts that still wait then end with the epoch.
 		_ = m.acks.Acked(k).WaitUntil(ctx, end, time.Now().Add(drainWait))
 	}
@@ -71,17 +71,17 @@ func (m *Manager) awaitPendingPuts(ctx context.Context) int64 {
 // OnDrain holds puts back for a node that is about to be promoted: send gets the end of the log when the waiting puts
 // have ended. It returns when ctx ends, which lets puts in again, or when the epoch has ended.
 func (m *Manager) OnDrain(ctx context.Context, r epoch.DrainRequest, send func(end int64) error) error {
-	if err := m.checkCaller(r.Cluster, r.BrokerName); err != nil {
+	if err := m.checkSameGroup(r.Cluster, r.BrokerName); err != nil {
 		return err
 	}
 	if !m.State().stopping { // PrepareStop has waited for as long as its deadline allows.
 		m.awaitCoordinator(ctx)
 	}
-	call := &holdCall{request: &r}
+	call := &holdPutsCall{request: &r}
 	if err := m.send(ctx, call); err != nil {
 		return err
 	}
-	defer m.notify(ctx, holdEnded{call.hold})
+	defer m.notifyActor(ctx, holdEnded{call.hold})
 	m.slog.Info("holds puts back", "for_node", r.NodeID)
 	if err := send(m.awaitPendingPuts(ctx)); err != nil {
 		return err

@@ -28,25 +28,25 @@ var (
 
 // election is the candidacy of a slave. Unlike a promotion it ends when it fails.
 type election struct {
-	key epochs.Key
-	// planned says that the master has asked for the election, which therefore needs no votes.
-	planned bool
-	begun   time.Time
-	silence time.Duration // how long the master had been silent when the election began
-	failure error         // set by the task before it returns
-	done    chan error    // gets the outcome
+	epochKey epochs.Key
+	// isHandover says that the master has asked for the election, which therefore needs no votes.
+	isHandover    bool
+	begun         time.Time
+	masterSilence time.Duration // how long the master had been silent when the election began
+	failure       error         // set by the task before it returns
+	done          chan error    // gets the outcome
 }
 
 // knownMaster is the writable master that the heartbeats have found; the zero value is none.
 type knownMaster struct {
-	addr string
-	key  epochs.Key
+	addr     string
+	epochKey epochs.Key
 }
 
 // tick acts on what the heartbeats have found. What cannot be saved is tried again at a later tick.
 func (m *Manager) tick() {
 	m.saveAgreedMembers()
-	if m.o.Pair != nil {
+	if m.opts.Pair != nil {
 		m.saveWitnessRecordID()
 		m.logSoloChanges()
 	}
@@ -57,26 +57,26 @@ func (m *Manager) tick() {
 		found  knownMaster
 	)
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
-		peers = e.CurrentPeers(s)
+		peers = e.RespondingPeers(s)
 		stand, stands = e.DecideCandidacy(s)
 		if peer, h := e.Master(s); peer != epoch.None {
-			found = knownMaster{m.o.Peers[peer], h.Epochs.Last().Key()}
-		} else if s.Upstream != epoch.None && s.Now.Sub(m.st.Upstream.LastReceive) < e.Round() {
+			found = knownMaster{m.opts.Peers[peer], h.Epochs.Last().Key()}
+		} else if s.UpstreamID != epoch.None && s.Now.Sub(m.state.Upstream.LastReceive) < e.RoundTimeout() {
 			found = m.master // The master still replicates, and only its heartbeats are late.
 		}
 	})
 	was := m.master
 	m.master = found
-	if found.addr == "" && was.addr != "" && m.lineage.Promised == was.key && !m.State().site.Elsewhere {
+	if found.addr == "" && was.addr != "" && m.lineage.Promised == was.epochKey && !m.State().site.Elsewhere {
 		r, _ := m.Readiness()
-		m.slog.Warn("master lost", "master", was.addr, "silence", r.Silence, "last_epoch", was.key.Number)
+		m.slog.Warn("master lost", "master", was.addr, "silence", r.MasterSilence, "last_epoch", was.epochKey.Number)
 	}
 	switch {
 	case m.writable:
 		if m.applyPeerStates(peers) == nil && !m.writable {
 			m.stopTask(ErrSteppedDown)
 		}
-	case m.election != nil && found.key.Number >= m.election.key.Number:
+	case m.election != nil && found.epochKey.Number >= m.election.epochKey.Number:
 		m.stopTask(errMasterChanged)
 	case m.lineage.Role.Master(), m.election != nil, m.State().site.Elsewhere:
 	case stands && m.sites.hasAskedOtherSite():
@@ -89,9 +89,11 @@ func (m *Manager) tick() {
 // saveAgreedMembers saves a change of the agreed members.
 func (m *Manager) saveAgreedMembers() {
 	next, changed, everywhere := m.lineage, false, m.writable && m.allPeersCaughtUp()
-	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { next.Group, changed = e.DecideMembership(s, everywhere) })
-	if changed && m.save(next) == nil {
-		m.slog.Info("agreed members changed", "members", next.Group.Members)
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
+		next.Membership, changed = e.DecideMembership(s, everywhere)
+	})
+	if changed && m.saveLineage(next) == nil {
+		m.slog.Info("agreed members changed", "members", next.Membership.Members)
 	}
 }
 
@@ -101,20 +103,20 @@ func (m *Manager) becomeCandidate(d epoch.Candidacy, planned bool, caller trace.
 	m.dropFollowers(errCandidate)
 	r, _ := m.Readiness()
 	el := &election{
-		key: m.withEpochID(d.Epoch), planned: planned,
-		begun: time.Now(), silence: r.Silence, done: make(chan error, 1),
+		epochKey: m.withEpochID(d.Epoch), isHandover: planned,
+		begun: time.Now(), masterSilence: r.MasterSilence, done: make(chan error, 1),
 	}
 	m.election = el
 	m.traceElection(caller, el)
 	next := m.lineage
-	next.Candidate = el.key
-	if err := m.save(next); err != nil {
+	next.Candidate = el.epochKey
+	if err := m.saveLineage(next); err != nil {
 		m.endElection(err)
 		return el
 	}
 	m.withElector((*epoch.Elector).OnCandidacy)
 	m.update(func(s *State) { s.Reason, s.Remedy, s.Master = errCandidate.Reason, errCandidate.Remedy, "" })
-	m.slog.Info("candidate for master", "epoch", el.key.Number, "planned", planned, "votes", d.Votes, "place", d.Position)
+	m.slog.Info("candidate for master", "epoch", el.epochKey.Number, "planned", planned, "votes", d.Votes, "place", d.Position)
 	return el
 }
 
@@ -129,31 +131,31 @@ func (m *Manager) endElection(err error) {
 	switch {
 	case err == nil:
 		m.metrics.elections.add("elected")
-		m.slog.Info("elected", "epoch", el.key.Number, "silence", el.silence, "took", time.Since(el.begun))
+		m.slog.Info("elected", "epoch", el.epochKey.Number, "silence", el.masterSilence, "took", time.Since(el.begun))
 	case errors.Is(err, ErrPromised):
 		m.metrics.elections.add("yielded")
-		m.slog.Info("yielded to another candidate", "epoch", el.key.Number)
+		m.slog.Info("yielded to another candidate", "epoch", el.epochKey.Number)
 	default:
 		var pause time.Duration
 		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { pause = e.OnElectionLost(s) })
 		m.metrics.elections.add("lost")
-		m.slog.Warn("election lost", "epoch", el.key.Number, "error", err, "next_try", pause)
+		m.slog.Warn("election lost", "epoch", el.epochKey.Number, "error", err, "next_try", pause)
 	}
-	if m.lineage.Candidate == el.key {
-		_ = m.save(epoch.AfterStepDown(m.lineage)) // a candidacy that stays on the disk of a slave binds no node
+	if m.lineage.Candidate == el.epochKey {
+		_ = m.saveLineage(epoch.AfterStepDown(m.lineage)) // a candidacy that stays on the disk of a slave binds no node
 	}
 }
 
 // runElection is the task of a candidate: it collects promises, takes the best log among them, and begins the epoch.
 func (m *Manager) runElection(ctx context.Context, el *election) error {
 	// A node that rebuilds its queues gives up before it asks for promises, so that the next candidate can try.
-	ready, cancel := context.WithTimeout(ctx, m.elector.Round())
+	ready, cancel := context.WithTimeout(ctx, m.elector.RoundTimeout())
 	defer cancel()
 	if err := m.links.Prepare(ready); err != nil {
 		return fmt.Errorf("build queues: %w", err)
 	}
-	req := m.promiseRequest(el.key)
-	req.Automatic = !el.planned
+	req := m.promiseRequest(el.epochKey)
+	req.IsElection = !el.isHandover
 	var deadline time.Duration
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { deadline = e.PromiseTimeout(s) })
 	r := m.collectPromises(ctx, req, deadline, func(r pollResult) epoch.LeadDecision { return m.decideElected(el, r) })
@@ -163,11 +165,11 @@ func (m *Manager) runElection(ctx context.Context, el *election) error {
 		case epoch.LeadNow:
 			return m.beginEpoch(ctx, leadershipWon{decision: d, end: m.log.End()})
 		case epoch.LeadCopy:
-			if err := m.copyBestLog(ctx, r.From[d.From], r.Peers[d.From]); err != nil {
+			if err := m.copyBestLog(ctx, r.Addresses[d.CopyFromPeer], r.Peers[d.CopyFromPeer]); err != nil {
 				return err
 			}
 		default:
-			return errTooFewPromises.WithMsg("%s%s", errTooFewPromises.Msg, r.SilentSuffix())
+			return errTooFewPromises.WithMsg("%s%s", errTooFewPromises.Msg, r.SilentPeersText())
 		}
 	}
 }
@@ -175,8 +177,8 @@ func (m *Manager) runElection(ctx context.Context, el *election) error {
 func (m *Manager) decideElected(el *election, r pollResult) epoch.LeadDecision {
 	var state epoch.LeadState
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { state = e.LeadState(s) })
-	state.Asked, state.Peers = el.key, r.Peers
-	return epoch.DecideElected(m.withWitnessVote(state))
+	state.AskedEpoch, state.Peers = el.epochKey, r.Peers
+	return epoch.DecideElected(m.leadStateWithWitness(state))
 }
 
 // collectPromises asks all peers. With ha.failover, voters soon give up on a candidate, so it does not wait for peers
@@ -185,39 +187,39 @@ func (m *Manager) decideElected(el *election, r pollResult) epoch.LeadDecision {
 func (m *Manager) collectPromises(
 	ctx context.Context, req epoch.PromiseRequest, deadline time.Duration, decide func(pollResult) epoch.LeadDecision,
 ) pollResult {
-	ctx, span := m.o.startStep(ctx, "collect promises", trace.WithAttributes(epochKey.Int64(req.Epoch.Number)))
+	ctx, span := m.opts.startStepSpan(ctx, "collect promises", trace.WithAttributes(epochKey.Int64(req.Epoch.Number)))
 	defer span.End()
 	var alive []string
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
-		for peer, addr := range m.o.Peers {
+		for peer, addr := range m.opts.Peers {
 			if e.Responds(s, peer) {
 				alive = append(alive, addr)
 			}
 		}
 	})
 	forPeers := deadline
-	if m.o.Pair != nil && len(alive) == 0 {
-		forPeers = m.elector.Interval() / 2
+	if m.opts.Pair != nil && len(alive) == 0 {
+		forPeers = m.elector.HeartbeatInterval() / 2
 	}
 	asking, cancel := context.WithTimeout(ctx, forPeers)
 	defer cancel()
 	r := m.peers.askAll(asking, req, func(r pollResult) {
-		if !m.o.Failover {
+		if !m.opts.Failover {
 			return
 		}
 		enough := decide(r).Action != epoch.LeadWait
 		switch {
-		case len(without(alive, r.From...)) == 0 && (enough || req.Automatic):
+		case len(without(alive, r.Addresses...)) == 0 && (enough || req.IsElection):
 			cancel()
 		case enough:
-			time.AfterFunc(m.elector.Interval(), cancel)
+			time.AfterFunc(m.elector.HeartbeatInterval(), cancel)
 		}
 	})
-	if m.o.Pair != nil && decide(r).Action == epoch.LeadWait {
-		m.askToBeElected(ctx, req.Epoch, deadline)
+	if m.opts.Pair != nil && decide(r).Action == epoch.LeadWait {
+		m.askWitnessToElect(ctx, req.Epoch, deadline)
 	}
-	span.SetAttributes(attribute.StringSlice("tandem.peers.responded", r.From),
-		attribute.StringSlice("tandem.peers.silent", without(m.o.Peers, r.From...)))
+	span.SetAttributes(attribute.StringSlice("tandem.peers.responded", r.Addresses),
+		attribute.StringSlice("tandem.peers.silent", without(m.opts.Peers, r.Addresses...)))
 	return r
 }
 
@@ -229,13 +231,13 @@ func (m *Manager) copyBestLog(ctx context.Context, addr string, source epoch.Pee
 	defer wg.Wait()
 	defer cancel(nil)
 	wg.Go(func() {
-		for end := m.log.End(); backoff.Sleep(ctx, m.o.FailoverTimeout); end = m.log.End() {
+		for end := m.log.End(); backoff.Sleep(ctx, m.opts.FailoverTimeout); end = m.log.End() {
 			if m.log.End() == end {
-				cancel(ErrSilent.With("upstream", addr).With("after", m.o.FailoverTimeout))
+				cancel(ErrSilent.With("upstream", addr).With("after", m.opts.FailoverTimeout))
 			}
 		}
 	})
-	err := m.runFollowSession(ctx, addr, followPurpose{copying: true, source: &source})
+	err := m.runFollowSession(ctx, addr, followPurpose{copiesBestLog: true, copySource: &source})
 	m.linkDown(err)
 	if errors.Is(err, errCopied) {
 		return nil

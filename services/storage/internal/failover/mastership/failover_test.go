@@ -44,7 +44,7 @@ func (c *cluster) ready(reason string) {
 	c.until("the group's reason is "+reason, func() bool {
 		return !slices.ContainsFunc(c.nodes, func(n *node) bool {
 			r, on := n.m.Readiness()
-			return on && !n.dead.Load() && r.GroupReason != reason
+			return on && !n.dead.Load() && r.NotReadyReason != reason
 		})
 	})
 }
@@ -308,7 +308,7 @@ func TestReadinessNamesTheMissingNode(t *testing.T) {
 		c := electing(t, 3)
 		c.nodes[2].kill()
 		c.ready(epoch.ReasonNoQuorum)
-		if r, _ := c.nodes[0].m.Readiness(); !strings.HasSuffix(r.GroupRemedy, "no answer from 2") {
+		if r, _ := c.nodes[0].m.Readiness(); !strings.HasSuffix(r.NotReadyRemedy, "no answer from 2") {
 			t.Errorf("%+v", r)
 		}
 		c.nodes[1].kill()
@@ -333,7 +333,7 @@ func TestACandidateThatCannotSaveLetsTheOthersTry(t *testing.T) {
 
 func TestASlaveThatCannotFollowIsNotCountedOn(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := electing(t, 3, func(c *cluster) { c.nodes[0].o.RollbackKeep = 1 })
+		c := electing(t, 3, func(c *cluster) { c.nodes[0].o.MaxRollbackBytes = 1 })
 		apart("0", "12")(c)
 		c.load(2 * timeout)
 		c.heal()
@@ -409,7 +409,7 @@ func TestAGroupWithoutANodeIsNeverReady(t *testing.T) {
 			wait(timeout / 8)
 			for range 500 {
 				for _, n := range c.nodes {
-					if r, _ := n.m.Readiness(); !n.dead.Load() && r.GroupReason == "" {
+					if r, _ := n.m.Readiness(); !n.dead.Load() && r.NotReadyReason == "" {
 						t.Fatalf("node %d calls the group ready without node %d", n.o.NodeID, lost)
 					}
 				}

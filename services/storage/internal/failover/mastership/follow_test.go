@@ -178,7 +178,7 @@ func TestRollbackFull(t *testing.T) {
 		c := ahead(t, 2)
 		s := c.nodes[1]
 		s.cleanStop()
-		s.o.RollbackKeep = 3
+		s.o.MaxRollbackBytes = 3
 		s.isolated.Store(false)
 		s.start()
 		wait(10 * time.Second)
@@ -289,7 +289,7 @@ func TestAChainAndItsCycle(t *testing.T) {
 		if up := last.m.State().Upstream; up.Address != "1" || up.State != replication.LinkInSync {
 			t.Errorf("link %+v", up)
 		}
-		a := c.ask(c.nodes[2], epoch.FollowRequest{NodeID: 1, Downstream: []int64{1, 2}})
+		a := c.ask(c.nodes[2], epoch.FollowRequest{NodeID: 1, DownstreamIDs: []int64{1, 2}})
 		if a.Action != epoch.ActionRefuse || a.Reason != epoch.ReasonCycle {
 			t.Errorf("a cycle got %+v", a)
 		}
@@ -463,7 +463,7 @@ func TestLegacyMaster(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		n := c.nodes[0]
-		n.o.Role, n.o.Legacy, n.o.MasterAddress, n.o.Required = epoch.RoleSlave, true, "java:10912", 0
+		n.o.Role, n.o.MasterIsRocketMQ, n.o.MasterAddress, n.o.Required = epoch.RoleSlave, true, "java:10912", 0
 		n.start()
 		wait(0)
 		if len(n.args) != 1 || n.args[0].Token != nil || n.args[0].EmptyReport != 1 || n.args[0].Addr != "java:10912" {
@@ -474,11 +474,11 @@ func TestLegacyMaster(t *testing.T) {
 		if r := n.log.Readable().Load(); r != 5 {
 			t.Errorf("Readable %d, want the local end", r)
 		}
-		if up := n.m.State().Upstream; up.State != replication.LinkInSync || up.Connects != 1 {
+		if up := n.m.State().Upstream; up.State != replication.LinkInSync || up.ConnectCount != 1 {
 			t.Errorf("link %+v", up)
 		}
 		n.cleanStop()
-		n.log, n.o.LegacyFirst = newLog(0, ""), 4<<20
+		n.log, n.o.RocketMQStart = newLog(0, ""), 4<<20
 		n.start()
 		wait(0)
 		if n.log.End() != 4<<20 || n.args[1].EmptyReport != 0 {
@@ -555,7 +555,7 @@ func TestBadOptions(t *testing.T) {
 		func(o *mastership.Options) { o.Role = epoch.RoleUnset },
 		func(o *mastership.Options) { o.Required = 9 },
 		func(o *mastership.Options) { o.Peers = append(o.Peers, o.Address) },
-		func(o *mastership.Options) { o.Legacy = true },
+		func(o *mastership.Options) { o.MasterIsRocketMQ = true },
 	} {
 		n := newCluster(t, 3).nodes[0]
 		n.o.FS = n.fs

@@ -18,50 +18,50 @@ import (
 type follower struct {
 	id                int64
 	address           string
-	downstream        []int64
+	downstreamIDs     []int64
 	unlisted          bool               // The slave is not in ha.peers.
 	disconnected      <-chan struct{}    // closed with the raw connection
 	revoke            func(reason error) // ends the control stream
-	caller            clonecheck.Caller
-	verdict           clonecheck.Verdict // the result of the clone check when the link began
-	process           uint64
+	identity          clonecheck.Caller
+	cloneVerdict      clonecheck.Verdict // the result of the clone check when the link began
+	processID         uint64
 	replacedProcesses []uint64 // the earlier processes of this slave whose links were taken over
 }
 
 // confirmsPuts reports whether the slave confirms puts.
-func (f *follower) confirmsPuts() bool { return !f.unlisted && f.verdict != clonecheck.Absent }
+func (f *follower) confirmsPuts() bool { return !f.unlisted && f.cloneVerdict != clonecheck.Absent }
 
 // duplicateRemedy returns a remedy if next is a second node with the brokerId of old, and "" if it may take the link
 // over. The listed address decides. Where it cannot, a process that comes back after another one has taken its link
 // shows that both are running.
 func (m *Manager) duplicateRemedy(old, next *follower) string {
 	switch {
-	case next.verdict == clonecheck.Listed && next.caller.Address == old.caller.Address:
-	case next.verdict == clonecheck.Listed && !next.caller.Unlisted:
+	case next.cloneVerdict == clonecheck.Listed && next.identity.Address == old.identity.Address:
+	case next.cloneVerdict == clonecheck.Listed && !next.identity.Unlisted:
 	case old.address != next.address:
 		return "another node with this brokerId follows already from " + old.address +
 			": give each node its own, or wait until that link has ended"
-	case next.verdict == clonecheck.Absent && m.callers.CachedVerdict(old.caller) == clonecheck.Listed:
-		return next.verdict.Refusal(next.caller).Remedy
-	case next.process != 0 && slices.Contains(old.replacedProcesses, next.process):
+	case next.cloneVerdict == clonecheck.Absent && m.cloneChecker.CachedVerdict(old.identity) == clonecheck.Listed:
+		return next.cloneVerdict.Refusal(next.identity).Remedy
+	case next.processID != 0 && slices.Contains(old.replacedProcesses, next.processID):
 		return fmt.Sprintf("two processes follow as brokerId %d at %s, from %s and from %s: one is a copy of the other. "+
 			"Stop it, or give it an empty folder, a brokerId and addresses of its own",
-			next.id, next.address, old.caller.Source, next.caller.Source)
+			next.id, next.address, old.identity.SourceIP, next.identity.SourceIP)
 	}
 	return ""
 }
 
 // refuseDuplicate refuses a link, and shows that in Status for as long as the process asks again.
 func (m *Manager) refuseDuplicate(f *follower, remedy string) epoch.FollowAnswer {
-	m.callers.RecordRefusal(f.caller, remedy)
+	m.cloneChecker.RecordRefusal(f.identity, remedy)
 	return epoch.FollowAnswer{Action: epoch.ActionRefuse, Reason: epoch.ReasonSameNode, Remedy: remedy}
 }
 
-// downstream returns the node ids below this node, itself included.
-func (m *Manager) downstream() []int64 {
-	ids := []int64{m.o.NodeID}
+// downstreamIDs returns the node ids below this node, itself included.
+func (m *Manager) downstreamIDs() []int64 {
+	ids := []int64{m.opts.NodeID}
 	for _, f := range m.followers {
-		ids = append(ids, f.downstream...)
+		ids = append(ids, f.downstreamIDs...)
 	}
 	slices.Sort(ids)
 	return slices.Compact(ids)
@@ -81,20 +81,20 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	f := &follower{
-		id: r.NodeID, address: r.Address, downstream: r.Downstream, revoke: cancel, process: r.Process,
+		id: r.NodeID, address: r.Address, downstreamIDs: r.DownstreamIDs, revoke: cancel, processID: r.ProcessID,
 		unlisted: m.sites.isRemote(r.Address) || !m.peers.Has(ctx, r.Address, r.NodeID),
 	}
-	f.caller, f.verdict = m.identifyFollower(ctx, r)
+	f.identity, f.cloneVerdict = m.identifyFollower(ctx, r)
 	call := &followCall{request: r, tail: tail, follower: f}
 	if err := m.send(ctx, call); err != nil {
 		return err
 	}
 	a := call.answer
-	m.metrics.answers.add(a.Action.String(), a.Reason)
+	m.metrics.followAnswers.add(a.Action.String(), a.Reason)
 	if f.disconnected == nil {
 		return send(a)
 	}
-	defer m.notify(ctx, followerLeft{f})
+	defer m.notifyActor(ctx, followerLeft{f})
 	if err := send(a); err != nil {
 		return err
 	}
@@ -120,32 +120,34 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 func (m *Manager) ackRequirement() epoch.RequiredAcks {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.st.Lineage.Required
+	return m.state.Lineage.Required
 }
 
 // admitFollower answers a slave's handshake, and grants the link if the slave may replicate.
 func (m *Manager) admitFollower(
 	r epoch.FollowRequest, tail epoch.TailComparison, f *follower,
 ) (epoch.FollowAnswer, error) {
-	if f.verdict == clonecheck.Duplicate {
-		return m.refuseDuplicate(f, f.verdict.Refusal(f.caller).Remedy), nil
+	if f.cloneVerdict == clonecheck.Duplicate {
+		return m.refuseDuplicate(f, f.cloneVerdict.Refusal(f.identity).Remedy), nil
 	}
 	a, down := epoch.DecideFollow(epoch.Upstream{
-		Cluster: m.o.Cluster, BrokerName: m.o.BrokerName, NodeID: m.o.NodeID, Lineage: m.lineage, Writable: m.writable,
-		End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(), MaxFrame: m.o.MaxFrame, Path: m.upstreamPath, Tail: tail,
+		Cluster: m.opts.Cluster, BrokerName: m.opts.BrokerName, NodeID: m.opts.NodeID, Lineage: m.lineage,
+		Writable: m.writable,
+		End:      m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(), MaxFrame: m.opts.MaxFrame, PathToMaster: m.upstreamPath, Tail: tail,
 	}, r)
 	if m.needsHigherEpoch(f, r, a) {
-		m.update(func(s *State) { s.outsideEpoch = max(s.outsideEpoch, r.HighestEpoch().Number) })
+		m.update(func(s *State) { s.unlistedSlaveEpoch = max(s.unlistedSlaveEpoch, r.HighestEpoch().Number) })
 		// Most nodes have promised this epoch, so the standby's epoch of the same number can confirm nothing.
-		down = down || m.writable && m.o.Failover && m.lineage.Elected && m.o.Pair == nil && m.sites.isRemote(r.Address)
+		down = down ||
+			m.writable && m.opts.Failover && m.lineage.Elected && m.opts.Pair == nil && m.sites.isRemote(r.Address)
 	}
-	if down && f.verdict != clonecheck.Absent && !m.hasLeftGroup(f, r) {
+	if down && f.cloneVerdict != clonecheck.Absent && !m.hasLeftGroup(f, r) {
 		if err := m.stepDownToSlave(); err != nil {
 			return a, err
 		}
 		m.stopTask(ErrSteppedDown)
 	}
-	a.HAAddress, a.Readable = m.o.HAAddress, m.log.Readable().Load()
+	a.HAAddress, a.ReadableEnd = m.opts.HAAddress, m.log.Readable().Load()
 	switch a.Action {
 	case epoch.ActionStream, epoch.ActionTruncate, epoch.ActionReset:
 	default:
@@ -162,7 +164,7 @@ func (m *Manager) admitFollower(
 func (m *Manager) needsHigherEpoch(f *follower, r epoch.FollowRequest, a epoch.FollowAnswer) bool {
 	refusedForEpoch := a.Reason == epoch.ReasonStaleEpoch || a.Reason == epoch.ReasonEpochConflict
 	sameLog := r.Epochs.First() == m.lineage.Epochs.First() // An emptied or restored group must not overrule its standby.
-	return refusedForEpoch && sameLog && f.unlisted && f.verdict != clonecheck.Absent && !m.hasLeftGroup(f, r)
+	return refusedForEpoch && sameLog && f.unlisted && f.cloneVerdict != clonecheck.Absent && !m.hasLeftGroup(f, r)
 }
 
 // grantLink gives a slave its link in place of the node's earlier one, and completes the answer a.
@@ -172,17 +174,17 @@ func (m *Manager) grantLink(r epoch.FollowRequest, a epoch.FollowAnswer, f *foll
 			return m.refuseDuplicate(f, remedy)
 		}
 		f.replacedProcesses = old.replacedProcesses
-		if old.process != r.Process {
-			f.replacedProcesses = append(f.replacedProcesses, old.process)
+		if old.processID != r.ProcessID {
+			f.replacedProcesses = append(f.replacedProcesses, old.processID)
 		}
 		old.revoke(ErrReplaced)
 		delete(m.followers, r.NodeID)
 		m.links.Revoke(r.NodeID, ErrReplaced)
 	}
-	a.TLS = r.TLS && m.o.TLS
+	a.RequiresTLS = r.SupportsTLS && m.opts.EncryptLinksIfPossible
 	token, gone, err := m.links.Grant(replication.Grant{
-		NodeID: r.NodeID, Address: r.Address, Start: a.Offset, Frame: int(a.FrameSize), Flushes: r.Flushes,
-		Outside: !f.confirmsPuts(), TLS: a.TLS,
+		NodeID: r.NodeID, Address: r.Address, Start: a.Offset, Frame: int(a.FrameSize), Flushes: r.AcksAfterFlush,
+		Outside: !f.confirmsPuts(), TLS: a.RequiresTLS,
 	})
 	if err != nil {
 		return epoch.FollowAnswer{Action: epoch.ActionRefuse, Reason: reasonOf(err), Remedy: remedyOf(err)}
@@ -190,14 +192,14 @@ func (m *Manager) grantLink(r epoch.FollowRequest, a epoch.FollowAnswer, f *foll
 	if f.unlisted && !m.sites.isRemote(r.Address) {
 		m.slog.Warn("a slave that is not among ha.peers follows: no put is confirmed by it", "node", r.NodeID, "address", r.Address)
 	}
-	if f.verdict == clonecheck.Absent {
+	if f.cloneVerdict == clonecheck.Absent {
 		a.Reason = epoch.ReasonNotAtAddress
 	}
 	a.Token, f.disconnected = token, gone
 	m.followers[r.NodeID] = f
-	m.markReached(r.Address)
-	m.callers.RecordAdmission(f.caller)
-	m.showUnreachableSlave(f.id, f.verdict.Refusal(f.caller))
+	m.markPeersReached(r.Address)
+	m.cloneChecker.RecordAdmission(f.identity)
+	m.reportUnreachableSlave(f.id, f.cloneVerdict.Refusal(f.identity))
 	return a
 }
 
@@ -206,7 +208,7 @@ func (m *Manager) removeFollower(f *follower) {
 	if m.followers[f.id] == f {
 		delete(m.followers, f.id)
 		m.links.Revoke(f.id, ErrLinkEnded)
-		m.showUnreachableSlave(f.id, nil)
+		m.reportUnreachableSlave(f.id, nil)
 	}
 }
 
@@ -220,7 +222,7 @@ func (m *Manager) dropFollowers(reason error) {
 	for id, f := range m.followers {
 		f.revoke(reason)
 		delete(m.followers, id)
-		m.showUnreachableSlave(id, nil)
+		m.reportUnreachableSlave(id, nil)
 	}
 	m.links.Shut(reason)
 }

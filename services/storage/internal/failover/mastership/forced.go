@@ -8,22 +8,22 @@ import (
 
 // loadForcedPromotion reads the saved record. Without one, empty nodes wait for the usual number of peers.
 func (m *Manager) loadForcedPromotion() {
-	forced, err := m.files.ReadForced()
+	forced, err := m.stateFiles.ReadForcedPromotion()
 	if err != nil {
 		m.slog.Warn("the survivors of the forced promotion are not known", "error", err)
 	}
-	m.update(func(s *State) { s.forced = forced })
+	m.update(func(s *State) { s.forcedPromotion = forced })
 }
 
 // saveForcedPromotion makes the record of a forced promotion durable, and then current.
 func (m *Manager) saveForcedPromotion(next epoch.ForcedPromotion) error {
-	if old := m.State().forced; old.Epoch == next.Epoch && slices.Equal(old.Survivors, next.Survivors) {
+	if old := m.State().forcedPromotion; old.Epoch == next.Epoch && slices.Equal(old.Survivors, next.Survivors) {
 		return nil
 	}
-	if err := m.files.WriteForced(next); err != nil {
+	if err := m.stateFiles.WriteForcedPromotion(next); err != nil {
 		return err
 	}
-	m.update(func(s *State) { s.forced = next })
+	m.update(func(s *State) { s.forcedPromotion = next })
 	return nil
 }
 
@@ -32,5 +32,5 @@ func (m *Manager) recordSurvivor(f *follower) error {
 	if !f.confirmsPuts() {
 		return nil
 	}
-	return m.saveForcedPromotion(m.State().forced.With(f.id, m.peers.Size()))
+	return m.saveForcedPromotion(m.State().forcedPromotion.WithSurvivor(f.id, m.peers.Size()))
 }

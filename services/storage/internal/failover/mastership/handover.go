@@ -31,17 +31,17 @@ var ErrNotTakenOver = errdefs.New(errdefs.FailedPrecondition, "NOT_TAKEN_OVER", 
 func (m *Manager) PrepareStop(ctx context.Context) {
 	m.update(func(s *State) { s.stopping = true })
 	m.handOver(ctx)
-	if m.o.Pair != nil {
+	if m.opts.Pair != nil {
 		m.awaitSoloMaster(ctx)
 	}
-	if m.o.Failover {
+	if m.opts.Failover {
 		m.announceStop(ctx)
 	}
 }
 
 // watchConfigSync hands over whenever this node is a master whose config sync node stays away, until ctx ends.
 func (m *Manager) watchConfigSync(ctx context.Context) {
-	for backoff.Sleep(ctx, min(m.elector.Interval(), time.Second)) {
+	for backoff.Sleep(ctx, min(m.elector.HeartbeatInterval(), time.Second)) {
 		var successors []int
 		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { successors = e.DecideHandover(s) })
 		if len(successors) == 0 {
@@ -67,7 +67,7 @@ func (m *Manager) handOver(ctx context.Context) string {
 func (m *Manager) findSuccessors(ctx context.Context) (successors []int) {
 	m.heartbeatUntil(ctx, func(e *epoch.Elector, s epoch.LocalState) bool {
 		successors = e.Successors(s)
-		young := s.Writable && s.Now.Sub(m.st.writableSince) < 2*e.Interval()
+		young := s.Writable && s.Now.Sub(m.state.writableSince) < 2*e.HeartbeatInterval()
 		return len(successors) > 0 || !young
 	})
 	return successors
@@ -98,12 +98,12 @@ func (m *Manager) awaitCoordinator(ctx context.Context) {
 	if deadline, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(deadline)/2)
 	}
-	if m.o.AwaitCoordinator == nil || !st.Writable || wait <= 0 {
+	if m.opts.AwaitCoordinator == nil || !st.Writable || wait <= 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	m.o.AwaitCoordinator(ctx, st.Lineage.Epochs.Last().Epoch)
+	m.opts.AwaitCoordinator(ctx, st.Lineage.Epochs.Last().Epoch)
 }
 
 // askSuccessors asks one slave after the other to take over, and returns the address of the one that did, or "".
@@ -111,7 +111,7 @@ func (m *Manager) askSuccessors(ctx context.Context, successors []int) string {
 	if len(successors) == 0 || !m.State().isLeader {
 		return ""
 	}
-	ctx, span := tracing.StartEvent(ctx, m.o.Tracer, "hand over", trace.WithAttributes(m.o.nodeAttribute()))
+	ctx, span := tracing.StartEvent(ctx, m.opts.Tracer, "hand over", trace.WithAttributes(m.opts.nodeAttribute()))
 	defer span.End()
 	ctx, cancel := context.WithTimeout(ctx, handOverWait)
 	defer cancel()
@@ -120,7 +120,7 @@ func (m *Manager) askSuccessors(ctx context.Context, successors []int) string {
 		if !m.State().isLeader || ctx.Err() != nil {
 			break
 		}
-		addr := m.o.Peers[peer]
+		addr := m.opts.Peers[peer]
 		number, err := m.peers.TakeOver(ctx, addr, m.drainRequest())
 		if err == nil {
 			m.slog.Info("handed over", "to", addr, "epoch", number, "took", time.Since(begun))
@@ -134,7 +134,7 @@ func (m *Manager) askSuccessors(ctx context.Context, successors []int) string {
 
 // OnTakeOver makes this slave master in place of the caller, and returns the number of the new epoch.
 func (m *Manager) OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, error) {
-	if err := m.checkCaller(r.Cluster, r.BrokerName); err != nil {
+	if err := m.checkSameGroup(r.Cluster, r.BrokerName); err != nil {
 		return 0, err
 	}
 	// In a rolling restart, a peer that the quorum needs may have returned since the last heartbeat.
@@ -151,13 +151,13 @@ func (m *Manager) OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, 
 		return 0, err
 	}
 	defer release()
-	call := &takeOverCall{from: r.Epoch, caller: trace.SpanContextFromContext(ctx)}
+	call := &takeOverCall{masterEpoch: r.Epoch, caller: trace.SpanContextFromContext(ctx)}
 	if err := m.send(ctx, call); err != nil {
 		return 0, err
 	}
 	select {
 	case err := <-call.election.done:
-		return call.election.key.Number, err
+		return call.election.epochKey.Number, err
 	case <-ctx.Done():
 		return 0, context.Cause(ctx)
 	}

@@ -18,17 +18,17 @@ import (
 
 // electorInput returns the snapshot of this node that the Elector decides on. m.mu is held.
 func (m *Manager) electorInput() epoch.LocalState {
-	s := &m.st
+	s := &m.state
 	self := epoch.LocalState{
-		Now: time.Now(), Lineage: s.Lineage, End: m.log.End(), Upstream: s.upstreamID,
-		Stopping:   s.stopping || m.o.Stopping(),
-		Writable:   s.isLeader && s.Lineage.Writable, // a step-down is saved before puts end
-		FewInSync:  s.isLeader && m.links.InSync() < m.o.Required,
-		ConfigSync: m.o.ConfigSync(), UpstreamReadable: s.Upstream.Readable, Site: s.site.Site,
-		OutsideEpoch: s.outsideEpoch, Readable: m.log.Readable().Load(),
+		Now: time.Now(), Lineage: s.Lineage, End: m.log.End(), UpstreamID: s.upstreamID,
+		Stopping:     s.stopping || m.opts.Stopping(),
+		Writable:     s.isLeader && s.Lineage.Writable, // a step-down is saved before puts end
+		TooFewInSync: s.isLeader && m.links.InSync() < m.opts.Required,
+		ConfigSync:   m.opts.ConfigSync(), UpstreamReadable: s.Upstream.Readable, Site: s.site.Site,
+		UnlistedSlaveEpoch: s.unlistedSlaveEpoch, ReadableEnd: m.log.Readable().Load(),
 	}
-	if s.isLeader && m.o.Pair != nil {
-		self.Acked, self.Flushed = m.o.Pair.Acks.Reported(), m.log.Flushed().Load()
+	if s.isLeader && m.opts.Pair != nil {
+		self.AckedEnd, self.FlushedEnd = m.opts.Pair.Acks.Reported(), m.log.Flushed().Load()
 	}
 	return self
 }
@@ -45,7 +45,7 @@ func (m *Manager) withElector(f func(e *epoch.Elector, s epoch.LocalState)) {
 // restartElectionTimer tells the Elector that a new generation has begun. m.mu is held.
 func (m *Manager) restartElectionTimer() {
 	if m.elector != nil {
-		m.elector.GenerationChanged(m.electorInput())
+		m.elector.OnGenerationChanged(m.electorInput())
 	}
 }
 
@@ -56,7 +56,7 @@ func (m *Manager) Readiness() (r epoch.Readiness, on bool) {
 		if on = !s.Site.Elsewhere; on {
 			r = e.Readiness(s)
 			// If the master counted as serving beside a divergent one, all proxies would send their clients away.
-			r.MasterServes = r.MasterServes && m.st.divergent.address == ""
+			r.MasterServes = r.MasterServes && m.state.divergentMaster.address == ""
 		}
 	})
 	return r, on
@@ -64,9 +64,9 @@ func (m *Manager) Readiness() (r epoch.Readiness, on bool) {
 
 // promiseRequest asks a peer to promise key, or with the zero key for its state.
 func (m *Manager) promiseRequest(key epochs.Key) epoch.PromiseRequest {
-	r := m.sites.peersWithClaim().Request
-	r.Epoch, r.First = key, m.State().Lineage.Epochs.First()
-	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { r = e.Request(s, r) })
+	r := m.sites.peersWithClaim().BaseRequest
+	r.Epoch, r.FirstEpoch = key, m.State().Lineage.Epochs.First()
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { r = e.WithElectionFields(s, r) })
 	return r
 }
 
@@ -78,14 +78,14 @@ func (m *Manager) runHeartbeats(ctx context.Context) {
 	defer wg.Wait()
 	for peer := range m.heartbeatDue {
 		wg.Go(func() { m.heartbeatPeer(ctx, peer) })
-		if m.o.DeathDetector != nil {
+		if m.opts.DeathDetector != nil {
 			wg.Go(func() { m.watchForDeath(ctx, peer) })
 		}
 	}
-	if m.o.Pair != nil {
+	if m.opts.Pair != nil {
 		wg.Go(func() { m.heartbeatWitness(ctx) })
 	}
-	t := time.NewTicker(m.elector.Interval())
+	t := time.NewTicker(m.elector.HeartbeatInterval())
 	defer t.Stop()
 	for ctx.Err() == nil {
 		d := m.diskHealth()
@@ -105,15 +105,15 @@ const minFreeSpace = 64 << 10
 // diskHealth returns the state of the disk. On a full disk, a master still serves from its preallocated file, but a
 // slave could save no promise.
 func (m *Manager) diskHealth() (d epoch.DiskHealth) {
-	if d.Full, d.Busy, d.Done = m.log.Health(); !d.Full && !m.State().isLeader {
-		free, err := m.o.FS.FreeSpace(m.o.Root)
+	if d.Full, d.Busy, d.CompletedOffset = m.log.Health(); !d.Full && !m.State().isLeader {
+		free, err := m.opts.FS.FreeSpace(m.opts.Root)
 		d.Full = err == nil && free < minFreeSpace
-		d.NearlyFull = m.o.NearlyFull != nil && m.o.NearlyFull()
+		d.NearlyFull = m.opts.DiskNearlyFull != nil && m.opts.DiskNearlyFull()
 	}
 	p, _ := m.PairStatus()
-	if st := m.State(); p.Alone || st.isLeader && st.Lineage.SyncFlush { // Puts wait for the flush.
-		d.Done = m.log.Flushed().Load()
-		d.Busy = d.Busy || d.Done < m.log.End()
+	if st := m.State(); p.ConfirmsAlone || st.isLeader && st.Lineage.SyncFlush { // Puts wait for the flush.
+		d.CompletedOffset = m.log.Flushed().Load()
+		d.Busy = d.Busy || d.CompletedOffset < m.log.End()
 	}
 	return d
 }
@@ -128,7 +128,7 @@ func (m *Manager) heartbeatNow() {
 
 // heartbeatPeer sends the heartbeats to one peer.
 func (m *Manager) heartbeatPeer(ctx context.Context, peer int) {
-	addr := m.o.Peers[peer]
+	addr := m.opts.Peers[peer]
 	var failure loglevel.Failure
 	for {
 		select {
@@ -137,12 +137,12 @@ func (m *Manager) heartbeatPeer(ctx context.Context, peer int) {
 			return
 		}
 		sent := time.Now()
-		call, cancel := context.WithTimeout(ctx, 2*m.elector.Interval())
+		call, cancel := context.WithTimeout(ctx, 2*m.elector.HeartbeatInterval())
 		h, err := m.peers.Promise(call, addr, m.promiseRequest(epochs.Key{}))
 		cancel()
-		if err = cmp.Or(err, m.peers.check(h)); err == nil {
+		if err = cmp.Or(err, m.peers.validateAnswer(h)); err == nil {
 			m.peers.SeenIDs.Store(h.NodeID, true)
-			m.withElector(func(e *epoch.Elector, s epoch.LocalState) { e.Observe(s, peer, sent, h) })
+			m.withElector(func(e *epoch.Elector, s epoch.LocalState) { e.ObservePeerAnswer(s, peer, sent, h) })
 			m.refreshServing()
 		} else {
 			m.withElector(func(e *epoch.Elector, _ epoch.LocalState) { e.OnMissedHeartbeat(peer, errors.Is(err, ErrUnrelated)) })
@@ -151,7 +151,7 @@ func (m *Manager) heartbeatPeer(ctx context.Context, peer int) {
 		case err == nil && failure.Worked():
 			m.slog.Info("peer responds", "peer", addr, "node", h.NodeID)
 		case err != nil && ctx.Err() == nil:
-			level := failure.FailedWithWarnDelay(m.warnAfter(peer), "")
+			level := failure.FailedWithWarnDelay(m.peerAbsenceGrace(peer), "")
 			m.slog.Log(ctx, level, "peer does not respond", "peer", addr, "error", summarizeError(err))
 		}
 	}
@@ -160,8 +160,8 @@ func (m *Manager) heartbeatPeer(ctx context.Context, peer int) {
 // restartTime is how long a planned restart may take. A broker serves its classic clients for most of that time.
 const restartTime = time.Minute
 
-// warnAfter returns for how long a peer may be away without a warning.
-func (m *Manager) warnAfter(peer int) time.Duration {
+// peerAbsenceGrace returns for how long a peer may be away without a warning.
+func (m *Manager) peerAbsenceGrace(peer int) time.Duration {
 	planned := false
 	if m.withElector(func(e *epoch.Elector, _ epoch.LocalState) { planned = e.HasAnnouncedStop(peer) }); planned {
 		return restartTime
@@ -176,12 +176,12 @@ func (m *Manager) onHeartbeat(r epoch.PromiseRequest) epoch.PeerState {
 		if _, h := e.Master(s); r.WritableMaster && !s.Writable && r.KnownEpoch > h.HighestEpoch().Number {
 			m.heartbeatNow()
 		}
-		e.ObserveCall(s, r)
+		e.ObservePeerHeartbeat(s, r)
 	})
 	if r.Stopping {
 		m.refreshServing()
 	}
-	return m.localState(r)
+	return m.ownPeerState(r)
 }
 
 // refreshServing publishes whether a master can serve, and has the actor look at the Elector.
@@ -189,12 +189,12 @@ func (m *Manager) refreshServing() {
 	var was, is string
 	leads := false
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
-		if m.o.Pair != nil {
+		if m.opts.Pair != nil {
 			m.updateSoloMode(e, s)
 		}
-		was, is, leads = m.st.cannotServe, e.CannotServe(s), s.Writable
+		was, is, leads = m.state.cannotServe, e.CannotServe(s), s.Writable
 		if was != is {
-			m.st.cannotServe = is
+			m.state.cannotServe = is
 			m.publish()
 		}
 	})
@@ -205,5 +205,5 @@ func (m *Manager) refreshServing() {
 	default:
 		m.slog.Info("serves again", "reason", was)
 	}
-	m.ticks.Send()
+	m.tickDue.Send()
 }

@@ -55,52 +55,52 @@ func (id *cloneStatus) forgetRefusals() {
 	clear(id.refusals)
 }
 
-// identifiedPeers names this process in each call of Promise, and learns from each answer.
-type identifiedPeers struct {
+// cloneCheckingPeers names this process in each call of Promise, and learns from each answer.
+type cloneCheckingPeers struct {
 	Peers
-	m *Manager
+	manager *Manager
 }
 
-func (p identifiedPeers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest) (epoch.PeerState, error) {
-	m := p.m
-	r.Process, r.Address = m.processID, m.o.Address
-	asked := m.callers.NextSequence()
+func (p cloneCheckingPeers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest) (epoch.PeerState, error) {
+	m := p.manager
+	r.ProcessID, r.Address = m.processID, m.opts.Address
+	asked := m.cloneChecker.NextSequence()
 	h, err := p.Peers.Promise(ctx, addr, r)
-	m.callers.Observe(addr, asked, h, err)
-	if slices.Contains(m.o.Peers, addr) {
+	m.cloneChecker.Observe(addr, asked, h, err)
+	if slices.Contains(m.opts.Peers, addr) {
 		m.cloneStatus.observe(addr, err)
-		m.witnessCheck.observePeer(h.WitnessProcess, m.o.FailoverTimeout)
+		m.witnessCheck.observePeer(h.WitnessProcessID, m.opts.FailoverTimeout)
 	} else if m.peers.Size() == 1 && m.sites.isRemote(addr) {
 		// Only the other site can tell a node without peers that it is a copy.
 		m.cloneStatus.observe(addr, err)
 	}
 	if m.sites.isConfigured(addr) {
-		m.clocks.observe(addr, h.Clock)
+		m.clocks.observe(addr, h.ClockMillis)
 	}
 	return h, err
 }
 
 // setUpCloneCheck makes the Registry of callers, and reports the answers of all peers to it.
 func (m *Manager) setUpCloneCheck(calls Peers) {
-	question := epoch.PromiseRequest{Cluster: m.o.Cluster, BrokerName: m.o.BrokerName, NodeID: m.o.NodeID, Identify: true}
-	m.callers = clonecheck.New(clonecheck.Options{
+	question := epoch.PromiseRequest{Cluster: m.opts.Cluster, BrokerName: m.opts.BrokerName, NodeID: m.opts.NodeID, IdentifyOnly: true}
+	m.cloneChecker = clonecheck.New(clonecheck.Options{
 		Identify: func(ctx context.Context, address string) (epoch.PeerState, error) {
 			return calls.Promise(ctx, address, question)
 		},
-		MustAnswer: m.o.Failover, CallerTTL: m.o.backoff().Max + 2*m.peers.Timeout, Log: m.slog,
+		RequireProbeAnswer: m.opts.Failover, CallerTTL: m.opts.backoff().Max + 2*m.peers.Timeout, Log: m.slog,
 	})
-	m.peers.Peers = identifiedPeers{calls, m}
+	m.peers.Peers = cloneCheckingPeers{calls, m}
 }
 
-// Duplicates returns the processes that call this node under the id of another running node.
-func (m *Manager) Duplicates() []clonecheck.Report { return m.callers.Duplicates() }
+// DuplicateNodes returns the processes that call this node under the id of another running node.
+func (m *Manager) DuplicateNodes() []clonecheck.DuplicateReport { return m.cloneChecker.Duplicates() }
 
 // withListedAddress gives a caller its address from ha.peers. A peer that advertises another one is found by its id.
 func (m *Manager) withListedAddress(c clonecheck.Caller) clonecheck.Caller {
-	if slices.Contains(m.o.Peers, c.Address) {
+	if slices.Contains(m.opts.Peers, c.Address) {
 		return c
 	}
-	if listed := m.callers.AddressOf(c.NodeID, m.o.Peers); listed != "" {
+	if listed := m.cloneChecker.AddressOf(c.NodeID, m.opts.Peers); listed != "" {
 		c.Address = listed
 	} else {
 		c.Unlisted = true
@@ -108,56 +108,57 @@ func (m *Manager) withListedAddress(c clonecheck.Caller) clonecheck.Caller {
 	return c
 }
 
-// checkProcess refuses each call of a duplicate, and the candidacy of a process that is not at its address.
-func (m *Manager) checkProcess(ctx context.Context, r epoch.PromiseRequest) error {
-	c := m.withListedAddress(clonecheck.Caller{NodeID: r.NodeID, Address: r.Address, Process: r.Process, Source: r.From})
-	if c.Unlisted || c.Process == 0 {
+// checkNotClone refuses each call of a duplicate, and the candidacy of a process that is not at its address.
+func (m *Manager) checkNotClone(ctx context.Context, r epoch.PromiseRequest) error {
+	c := clonecheck.Caller{NodeID: r.NodeID, Address: r.Address, ProcessID: r.ProcessID, SourceIP: r.SourceIP}
+	c = m.withListedAddress(c)
+	if c.Unlisted || c.ProcessID == 0 {
 		return nil
 	}
 	var verdict clonecheck.Verdict
 	switch {
 	case r.Epoch.Number > 0:
-		verdict = m.callers.Check(ctx, c, m.peers.identifyWait())
-	case m.o.Failover: // This node's own heartbeats ask the address.
-		verdict = m.callers.CachedVerdict(c)
+		verdict = m.cloneChecker.Check(ctx, c, m.peers.identifyTimeout())
+	case m.opts.Failover: // This node's own heartbeats ask the address.
+		verdict = m.cloneChecker.CachedVerdict(c)
 	default:
-		verdict = m.callers.CheckDuplicate(ctx, c, m.peers.identifyWait())
+		verdict = m.cloneChecker.CheckDuplicate(ctx, c, m.peers.identifyTimeout())
 	}
 	if verdict == clonecheck.Listed {
 		m.cloneStatus.calledByPeer.Store(true)
 		m.cloneStatus.observe(c.Address, nil)
 	}
-	return m.callers.Admit(c, verdict, r.Epoch.Number > 0)
+	return m.cloneChecker.Admit(c, verdict, r.Epoch.Number > 0)
 }
 
 // identifyFollower returns the process that asks for a link, and the verdict on it.
 func (m *Manager) identifyFollower(ctx context.Context, r epoch.FollowRequest) (clonecheck.Caller, clonecheck.Verdict) {
-	c := m.withListedAddress(clonecheck.Caller{NodeID: r.NodeID, Address: r.Address, Source: r.From})
-	if r.Identifies && r.NodeID != m.o.NodeID && m.checkCaller(r.Cluster, r.BrokerName) == nil {
-		c.Process = r.Process
+	c := m.withListedAddress(clonecheck.Caller{NodeID: r.NodeID, Address: r.Address, SourceIP: r.SourceIP})
+	if r.AnswersWithProcessID && r.NodeID != m.opts.NodeID && m.checkSameGroup(r.Cluster, r.BrokerName) == nil {
+		c.ProcessID = r.ProcessID
 	}
-	return c, m.callers.Check(ctx, c, m.peers.identifyWait())
+	return c, m.cloneChecker.Check(ctx, c, m.peers.identifyTimeout())
 }
 
 // watchFollowerIdentity ends a slave's link when the result of its clone check changes. The slave then reconnects.
 func (m *Manager) watchFollowerIdentity(ctx context.Context, f *follower) {
 	for pause := (backoff.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); pause.Wait(ctx); {
-		verdict := m.callers.Check(ctx, f.caller, m.peers.identifyWait())
-		if verdict == clonecheck.Duplicate || (verdict == clonecheck.Absent) != (f.verdict == clonecheck.Absent) {
+		verdict := m.cloneChecker.Check(ctx, f.identity, m.peers.identifyTimeout())
+		if verdict == clonecheck.Duplicate || (verdict == clonecheck.Absent) != (f.cloneVerdict == clonecheck.Absent) {
 			f.revoke(ErrReplaced)
 			return
 		}
 	}
 }
 
-// showUnreachableSlave lists in Status a slave that does not answer at its address, or removes it if refusal is nil.
-func (m *Manager) showUnreachableSlave(nodeID int64, refusal *errdefs.Error) {
+// reportUnreachableSlave lists in Status a slave that does not answer at its address, or removes it if refusal is nil.
+func (m *Manager) reportUnreachableSlave(nodeID int64, refusal *errdefs.Error) {
 	m.update(func(s *State) {
 		absent := map[int64]string{} // Callers of State have the old map.
-		maps.Copy(absent, s.AbsentSlaves)
+		maps.Copy(absent, s.UnreachableSlaves)
 		if delete(absent, nodeID); refusal != nil {
 			absent[nodeID] = refusal.Remedy
 		}
-		s.AbsentSlaves = absent
+		s.UnreachableSlaves = absent
 	})
 }

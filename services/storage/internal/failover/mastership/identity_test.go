@@ -31,7 +31,7 @@ func TestACloneIsNamedAndDisplacesNoNode(t *testing.T) {
 					t.Errorf("puts paused for %v, under the masters %v", gap, c.masters)
 				}
 				c.same(c.nodes[0].log.text())
-				named, reason := c.nodes[2].m.Duplicates(), copied.m.State().Reason
+				named, reason := c.nodes[2].m.DuplicateNodes(), copied.m.State().Reason
 				if len(named) != 1 || named[0].NodeID != int64(id) || reason != epoch.ReasonSameNode {
 					t.Errorf("a peer names %v, and the copy says %s", named, reason)
 				}
@@ -40,7 +40,7 @@ func TestACloneIsNamedAndDisplacesNoNode(t *testing.T) {
 					t.Errorf("the promotion of the copy: %v", err)
 				}
 				copied.kill()
-				c.until("the copy is forgotten", func() bool { return len(c.nodes[2].m.Duplicates()) == 0 })
+				c.until("the copy is forgotten", func() bool { return len(c.nodes[2].m.DuplicateNodes()) == 0 })
 			})
 		})
 	}
@@ -57,7 +57,7 @@ func TestACloneOfAStoppedSlaveConfirmsNothing(t *testing.T) {
 		copied := slave.clone()
 		copied.start()
 		c.until("the copy follows", func() bool {
-			return master.m.State().AbsentSlaves[1] != "" && copied.m.State().Upstream.NotReached
+			return master.m.State().UnreachableSlaves[1] != "" && copied.m.State().Upstream.CannotReachSlave
 		})
 		if c.confirms() != nil {
 			t.Fatal("the copy has confirmed a put")

@@ -28,34 +28,34 @@ type (
 		answer epoch.FollowAnswer
 	}
 	followerLeft struct{ follower *follower }
-	// holdCall has a master hold its puts back, for a Drain or, without a request, for a demotion. holdEnded undoes it.
-	holdCall struct {
+	// holdPutsCall has a master hold puts back until holdEnded, for a Drain or, without a request, for a demotion.
+	holdPutsCall struct {
 		request *epoch.DrainRequest
 
 		hold *putHold
 	}
 	holdEnded struct{ hold *putHold }
-	// promoteCall makes the node a master that does not accept writes yet, unless its lineage has changed since seen.
+	// promoteCall makes the node a master that does not accept writes yet, if it still has seenLineage.
 	promoteCall struct {
-		seen      epoch.Lineage
-		decision  epoch.LeadDecision
-		promotion *promotion
-		caller    trace.SpanContext
+		seenLineage epoch.Lineage
+		decision    epoch.LeadDecision
+		promotion   *promotion
+		caller      trace.SpanContext
 	}
-	// operatorLeft says that the operator no longer waits for a promotion, which then goes on without force.
-	operatorLeft struct{}
-	// takeOverCall makes a slave a candidate, at the request of the master of the epoch from.
+	// promoteCallerLeft says that the operator no longer waits for a promotion, which then goes on without force.
+	promoteCallerLeft struct{}
+	// takeOverCall makes a slave a candidate, at the request of the master of masterEpoch.
 	takeOverCall struct {
-		from   epochs.Key
-		caller trace.SpanContext
+		masterEpoch epochs.Key
+		caller      trace.SpanContext
 
 		election *election
 	}
-	// siteCall has the actor act on the generation. With force this site takes the next generation, with join it copies
+	// siteCall has the actor act on the generation. This site may take the next generation by force, or copy
 	// the other site, and the report of a node there may ask for the next generation.
 	siteCall struct {
-		force, join bool
-		report      epoch.SiteReport
+		forceGeneration, joinOtherSite bool
+		report                         epoch.SiteReport
 	}
 	// demoteCall makes the node a slave.
 	demoteCall struct{ result DemoteResult }
@@ -63,10 +63,10 @@ type (
 
 // Reports of the task of a master.
 type (
-	// leadQuery asks what a start or a promotion is decided on.
-	leadQuery struct{ state epoch.LeadState }
-	// candidacy says that the task is about to ask the peers to promise key. The node itself had promised seen.
-	candidacy struct{ seen, key epochs.Key }
+	// leadStateQuery asks what a start or a promotion is decided on.
+	leadStateQuery struct{ state epoch.LeadState }
+	// candidacy says that the task will ask the peers to promise epochKey. The node had promised expectedPromise.
+	candidacy struct{ expectedPromise, epochKey epochs.Key }
 	// leadershipWon asks the actor to begin or resume the epoch of decision. The log is durable up to end.
 	leadershipWon struct {
 		decision  epoch.LeadDecision
@@ -74,7 +74,7 @@ type (
 		unreached []string // peers that a master has not asked before it resumes
 		// See epoch.Takeover.
 		forced, allComplete bool
-		survivors           epoch.ForcedPromotion
+		forcedPromotion     epoch.ForcedPromotion
 	}
 	// writesBlocked says why the master cannot accept writes yet.
 	writesBlocked struct{ reason, remedy string }
@@ -88,24 +88,24 @@ type (
 
 // Reports of a task that follows or copies.
 type (
-	// linkQuery asks for the state that a slave needs for its handshake.
-	linkQuery struct {
-		lineage    epoch.Lineage
-		downstream []int64 // node ids below this node, itself included
-		path       []int64 // node ids from the last upstream to the master
+	// handshakeStateQuery asks for the state that a slave needs for its handshake.
+	handshakeStateQuery struct {
+		lineage       epoch.Lineage
+		downstreamIDs []int64 // node ids below this node, itself included
+		pathToMaster  []int64 // node ids from the last upstream to the master
 	}
 	// promiseLearned has the epoch that the node may have promised before it lost its lineage.
-	promiseLearned struct{ key epochs.Key }
-	// historyChanges announces a truncation or a new epoch history. With reset, the log is about to be emptied.
-	historyChanges struct{ reset bool }
+	promiseLearned struct{ epochKey epochs.Key }
+	// historyWillChange announces a truncation or a new epoch history. With resetsLog, the log will be emptied.
+	historyWillChange struct{ resetsLog bool }
 	// linkStarted says that the slave is about to append what its upstream sends. linkEnded says that it has stopped.
 	linkStarted struct {
-		next epoch.Lineage
-		path []int64
+		nextLineage  epoch.Lineage
+		pathToMaster []int64
 	}
 	linkEnded struct{}
 	// caughtUp says that the slave has flushed all that the master had when the link began.
 	caughtUp struct{ flushed int64 }
-	// requiredLearned has a new answer of the upstream on ha.required.
-	requiredLearned struct{ answer epoch.FollowAnswer }
+	// requiredAcksLearned has a new answer of the upstream on ha.required.
+	requiredAcksLearned struct{ answer epoch.FollowAnswer }
 )

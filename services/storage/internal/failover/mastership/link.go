@@ -11,20 +11,20 @@ import (
 type Upstream struct {
 	Address string
 	State   replication.LinkState
-	// First, End and Readable are the offsets that the upstream has last reported.
+	// FirstOffset, End and Readable are the offsets that the upstream has last reported.
 	First, End, Readable int64
 	// LastReceive is the time of the last answer on the control stream.
 	LastReceive time.Time
 	// Reason says why the link does not replicate, and Remedy says what to do.
 	Reason, Remedy string
-	// NotReached says that the upstream has granted the link without reaching this node, whose acks do not count.
-	NotReached bool
-	// Connects counts the links since the start.
-	Connects int64
-	// Dropped counts the bytes removed from the log since the start and not kept.
-	Dropped int64
-	// Gap is the last range that this node has missed since its start, or the zero value.
-	Gap Gap
+	// CannotReachSlave says that the upstream has granted the link without reaching this node, whose acks do not count.
+	CannotReachSlave bool
+	// ConnectCount counts the links since the start.
+	ConnectCount int64
+	// DroppedBytes counts the bytes removed from the log since the start and not kept.
+	DroppedBytes int64
+	// MissedRange is the last range that this node has missed since its start, or the zero value.
+	MissedRange Gap
 }
 
 // Gap is a range of the log that the upstream had removed before this node got it, so that it started anew at To.

@@ -21,13 +21,13 @@ import (
 
 // Manager makes a storage master or slave.
 type Manager struct {
-	o          Options
+	opts       Options
 	log        Log
 	links      Links
 	acks       Acks // what confirms a put: links, or in a pair also a master that is alone
 	peers      peerSet
 	replicator Replicator
-	files      *statefile.File
+	stateFiles *statefile.File
 	checksums  Checksums
 	slog       *slog.Logger
 	metrics    instruments
@@ -35,14 +35,14 @@ type Manager struct {
 
 	// processID is a random number. It distinguishes this node from one started on a copy of its folder and settings.
 	processID    uint64
-	callers      *clonecheck.Registry
+	cloneChecker *clonecheck.Registry
 	cloneStatus  cloneStatus
 	witnessCheck witnessCloneCheck
 	clocks       peerClocks
 	promoting    atomic.Bool
 
 	inbox        chan envelope
-	ticks        syncx.Wakeup   // It wakes the actor when the Elector has learned something.
+	tickDue      syncx.Wakeup   // It wakes the actor when the Elector has learned something.
 	heartbeatDue []syncx.Wakeup // Each one wakes the sender of one peer's heartbeats.
 	ended        chan struct{}  // closed when Run has returned
 
@@ -55,33 +55,33 @@ type Manager struct {
 	// handedOverAt is when this node last became the master in a planned change. It is nil if it never has.
 	handedOverAt atomic.Pointer[time.Time]
 
-	mu       sync.Mutex // guards the following three; never held while waiting
-	st       State
-	nextRole syncx.Broadcast // It fires when the role or the promise changes.
-	elector  *epoch.Elector  // nil without ha.failover
+	mu          sync.Mutex // guards the following three; never held while waiting
+	state       State
+	roleChanged syncx.Broadcast // It fires when the role or the promise changes.
+	elector     *epoch.Elector  // nil without ha.failover
 
-	startFailure  loglevel.Failure // how long a starting master has failed to accept writes
-	tracedPromise atomic.Pointer[promiseTrace]
-	linkFailures  map[string]bool // owned by the task; see isNewLinkOutcome
+	startFailure     loglevel.Failure // how long a starting master has failed to accept writes
+	lastPromiseTrace atomic.Pointer[promiseTrace]
+	linkFailures     map[string]bool // owned by the task; see isNewLinkOutcome
 
 	// Owned by the actor.
-	lineage        epoch.Lineage
-	lastLedEpoch   epochs.Key // the last epoch of which this node is known to have been master
-	writable       bool
-	writeStart     int64 // end of the log when this process last began to accept writes
-	cleanStop      bool  // the last stop was clean, and nothing has happened since
-	task           *task
-	upstreamPath   []int64 // node ids from this node to the master, while there is a link
-	lastPath       []int64 // node ids from the last upstream to the master
-	followers      map[int64]*follower
-	hold           *putHold   // puts are held back though the node is a writable master
-	promotion      *promotion // a promotion that is under way
-	election       *election
-	changeSpan     trace.Span // the span of the running election or promotion, or nil
-	master         knownMaster
-	refusedVote    logOnce
-	soloWarning    loglevel.Failure
-	lastPairStatus epoch.PairStatus // the pair's status at the last tick
+	lineage            epoch.Lineage
+	lastLedEpoch       epochs.Key // the last epoch of which this node is known to have been master
+	writable           bool
+	writableFromOffset int64 // end of the log when this process last began to accept writes
+	cleanStop          bool  // the last stop was clean, and nothing has happened since
+	task               *task
+	upstreamPath       []int64 // node ids from this node to the master, while there is a link
+	lastPath           []int64 // node ids from the last upstream to the master
+	followers          map[int64]*follower
+	putHold            *putHold   // puts are held back though the node is a writable master
+	promotion          *promotion // a promotion that is under way
+	election           *election
+	changeSpan         trace.Span // the span of the running election or promotion, or nil
+	master             knownMaster
+	voteRefusalLog     logOnce
+	soloWarning        loglevel.Failure
+	lastPairStatus     epoch.PairStatus // the pair's status at the last tick
 }
 
 // Open reads the lineage, and saves in it how the last run ended, so that a second crash cannot hide the first. The log
@@ -92,10 +92,10 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 		return nil, err
 	}
 	m := &Manager{
-		o: o, log: log, links: links, peers: o.newPeerSet(calls), checksums: NewChecksums(log),
-		files: statefile.New(o.FS, o.Root), slog: o.Log.With("component", "role"),
-		inbox: make(chan envelope), ended: make(chan struct{}), followers: map[int64]*follower{}, cleanStop: o.Recovery.Clean,
-		replicator: replicator, processID: randomID(), ticks: syncx.NewWakeup(), st: State{upstreamID: epoch.None},
+		opts: o, log: log, links: links, peers: o.newPeerSet(calls), checksums: NewChecksums(log),
+		stateFiles: statefile.New(o.FS, o.Root), slog: o.Log.With("component", "role"),
+		inbox: make(chan envelope), ended: make(chan struct{}), followers: map[int64]*follower{}, cleanStop: o.Recovery.CleanStop,
+		replicator: replicator, processID: randomID(), tickDue: syncx.NewWakeup(), state: State{upstreamID: epoch.None},
 		acks: links, witnessDue: syncx.NewWakeup(), soloStarted: syncx.NewWakeup(), linkFailures: map[string]bool{},
 	}
 	if o.Pair != nil {
@@ -104,17 +104,17 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 	m.peers.CheckSameLog = m.checkSameLog
 	m.setUpCloneCheck(calls)
 	m.sites = &SiteController{
-		node: m, o: o, log: log, links: links, files: m.files, slog: m.slog,
-		callers: m.callers, cloneStatus: &m.cloneStatus, promoting: &m.promoting, mu: &m.mu, st: &m.st,
+		node: m, opts: o, log: log, links: links, stateFiles: m.stateFiles, slog: m.slog,
+		cloneChecker: m.cloneChecker, cloneStatus: &m.cloneStatus, promoting: &m.promoting, mu: &m.mu, state: &m.state,
 		reconcileDue: syncx.NewWakeup(), firstCallsDone: make(chan struct{}),
 	}
-	m.peers.Peers = sitePeers{m.peers.Peers, m.sites}
+	m.peers.Peers = siteReportingPeers{m.peers.Peers, m.sites}
 	m.sites.peers = m.peers
-	next, err := m.load()
+	next, err := m.loadLineage()
 	if err != nil {
 		return nil, err
 	}
-	if err := m.saveStart(next); err != nil {
+	if err := m.saveBootLineage(next); err != nil {
 		return nil, err
 	}
 	if err := m.sites.loadRecord(); err != nil {
@@ -141,53 +141,53 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 // Sites returns the part of the node that deals with the standby.
 func (m *Manager) Sites() *SiteController { return m.sites }
 
-// load reads the lineage as it is after this start.
-func (m *Manager) load() (epoch.Lineage, error) {
+// loadLineage reads the lineage as it is after this start.
+func (m *Manager) loadLineage() (epoch.Lineage, error) {
 	boot := epoch.Boot{
-		Role: m.o.Role, Clean: m.o.Recovery.Clean, ID: m.o.BootID, SyncFlush: m.o.SyncFlush,
-		First: m.log.FirstOffset(), End: m.log.End(), Lost: m.o.Recovery.Lost > 0, Required: m.o.Required,
-		Unfinished: m.o.Recovery.Unfinished,
+		Role: m.opts.Role, Clean: m.opts.Recovery.CleanStop, ID: m.opts.BootID, SyncFlush: m.opts.SyncFlush,
+		FirstOffset: m.log.FirstOffset(), End: m.log.End(), LostData: m.opts.Recovery.LostBytes > 0,
+		RequiredSlaves: m.opts.Required, PartialRecordEnd: m.opts.Recovery.PartialRecordEnd,
 	}
-	if m.o.Failover {
-		boot.Peers, boot.Witness = epoch.PeersHash(m.o.Peers), m.o.Pair != nil
+	if m.opts.Failover {
+		boot.PeersHash, boot.HasWitness = epoch.PeersHash(m.opts.Peers), m.opts.Pair != nil
 	}
-	l, found, backup, err := m.files.Read()
+	l, found, backup, err := m.stateFiles.Read()
 	if err != nil {
 		return l, err
 	}
 	if !found {
 		return epoch.NewLineage(boot), nil
 	}
-	boot.Restored = backup
+	boot.FromBackup = backup
 	if backup {
 		m.slog.Warn("lineage restored from its backup", "promise_epoch", l.Promised.Number)
 	}
-	if m.o.SyncFlush && !l.SyncFlush {
+	if m.opts.SyncFlush && !l.SyncFlush {
 		// What was reported under the async flush has to be as durable as what follows.
 		if _, err := m.log.FlushNow(context.Background()); err != nil {
 			return l, fmt.Errorf("flush log: %w", err)
 		}
 	}
-	if lost := m.o.Recovery.Lost; lost > 0 {
+	if lost := m.opts.Recovery.LostBytes; lost > 0 {
 		l.DurableEnd = max(l.DurableEnd, boot.End+lost)
 	}
 	l = epoch.AfterBoot(l, boot)
-	if l.Role.Master() != m.o.Role.Master() && !m.o.Failover {
+	if l.Role.Master() != m.opts.Role.Master() && !m.opts.Failover {
 		m.slog.Info("the saved role holds, not the configured one; promote or demote to change it",
-			"role", l.Role.String(), "configured", m.o.Role.String())
+			"role", l.Role.String(), "configured", m.opts.Role.String())
 	}
 	if l.Role.Master() {
-		l.Role = m.o.MasterRole
+		l.Role = m.opts.MasterRole
 	}
 	return l, nil
 }
 
-// saveStart saves the lineage that a start has computed. After a crash the node also starts on a full disk: the abort
-// file stays until the lineage is saved, so that the next start computes the same, and before that the node promises
-// nothing, accepts no writes and follows no node.
-func (m *Manager) saveStart(next epoch.Lineage) error {
-	err := m.save(next)
-	if err == nil || m.o.Recovery.Clean || m.o.Recovery.Lost > 0 || !m.files.CanStartUnsaved(err) {
+// saveBootLineage saves the lineage that a start has computed. After a crash the node also starts on a full disk: the
+// abort file stays until the lineage is saved, so that the next start computes the same, and before that the node
+// promises nothing, accepts no writes and follows no node.
+func (m *Manager) saveBootLineage(next epoch.Lineage) error {
+	err := m.saveLineage(next)
+	if err == nil || m.opts.Recovery.CleanStop || m.opts.Recovery.LostBytes > 0 || !m.stateFiles.CanStartUnsaved(err) {
 		return err
 	}
 	m.slog.Warn("the disk is full: until there is space this node neither accepts writes nor follows", "error", err)
@@ -195,13 +195,13 @@ func (m *Manager) saveStart(next epoch.Lineage) error {
 	return nil
 }
 
-// save makes next durable, then current. After an error the file may hold either, and the old one stays current:
+// saveLineage makes next durable, then current. After an error the file may hold either, and the old one stays current:
 // everything that next was to allow is left undone and tried again.
-func (m *Manager) save(next epoch.Lineage) error {
+func (m *Manager) saveLineage(next epoch.Lineage) error {
 	next.DurableEnd = max(next.DurableEnd, m.log.Flushed().Load())
-	next.Cluster, next.BrokerName, next.FileSize = m.o.Cluster, m.o.BrokerName, m.log.FileSize()
+	next.Cluster, next.BrokerName, next.FileSize = m.opts.Cluster, m.opts.BrokerName, m.log.FileSize()
 	begun := time.Now()
-	if err := m.files.Write(next); err != nil {
+	if err := m.stateFiles.Write(next); err != nil {
 		return err
 	}
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { e.ObserveSaveTime(s, s.Now.Sub(begun)) })

@@ -19,14 +19,14 @@ func (m *Manager) runMaster(ctx context.Context, begun int64) {
 	wg.Go(func() { m.finishChangeSpan(traced, begun) })
 	wg.Go(func() {
 		advanceReadable(ctx, m.log, m.acks, epoch.Progress{
-			Required: m.o.Required, EpochStart: l.Epochs[len(l.Epochs)-1].Start, SyncFlush: m.o.SyncFlush,
-			Sync: l.Role == epoch.RoleSyncMaster && m.o.Required > 0, NeedsReplicas: m.o.RefuseWithoutReplicas,
+			Required: m.opts.Required, EpochStart: l.Epochs[len(l.Epochs)-1].Start, SyncFlush: m.opts.SyncFlush,
+			Sync: l.Role == epoch.RoleSyncMaster && m.opts.Required > 0, NeedsReplicas: m.opts.RefuseWithoutReplicas,
 		})
 	})
-	if m.o.Pair != nil {
+	if m.opts.Pair != nil {
 		m.confirmAlone(ctx, m.acks.Acked(1))
 	}
-	if len(m.o.Peers) > 0 && !m.o.Failover {
+	if len(m.opts.Peers) > 0 && !m.opts.Failover {
 		m.watchPeers(ctx)
 		cancel()
 	}
@@ -59,45 +59,45 @@ func (m *Manager) applyPeerStates(states []epoch.PeerState) error {
 	case replaced, epoch.Outranked(m.lineage, states):
 		return m.stepDownToSlave()
 	// This process is a clone that started during a partition.
-	case !m.o.Failover && len(states) == 0 && m.cloneStatus.refusal() != nil:
+	case !m.opts.Failover && len(states) == 0 && m.cloneStatus.refusal() != nil:
 		return m.stepDownToSlave()
 	case epoch.HasEpochConflict(m.lineage, states):
 		return m.stopWrites(epoch.ReasonEpochConflict, epoch.RemedyEpochConflict)
 	}
-	next := epoch.AfterPeerPoll(m.lineage, m.o.Required, m.peers.Size(), states, m.allPeersCaughtUp())
-	if m.o.Pair == nil {
+	next := epoch.AfterPeerPoll(m.lineage, m.opts.Required, m.peers.Size(), states, m.allPeersCaughtUp())
+	if m.opts.Pair == nil {
 		next = epoch.AfterWitnessRemoval(next, m.peers.Size(), states, m.allPeersCaughtUp())
 	}
 	other := map[int64]int{}
 	for _, h := range states {
-		if h.Required > 0 && h.Required != m.o.Required {
+		if h.Required > 0 && h.Required != m.opts.Required {
 			other[h.NodeID] = h.Required
 		}
 	}
-	m.update(func(s *State) { s.OtherRequired = other })
+	m.update(func(s *State) { s.DifferingRequiredByPeer = other })
 	if next.Required == m.lineage.Required && next.Elected == m.lineage.Elected {
 		return nil
 	}
 	was := m.lineage.Required
-	if err := m.save(next); err != nil {
+	if err := m.saveLineage(next); err != nil {
 		return err
 	}
 	if next.Required.Min != was.Min || next.Required.Max != was.Max {
-		m.slog.Info("ha.required in force", "least", next.Required.Min, "most", next.Required.Max, "configured", m.o.Required)
+		m.slog.Info("ha.required in force", "least", next.Required.Min, "most", next.Required.Max, "configured", m.opts.Required)
 	}
 	return nil
 }
 
 // allPeersCaughtUp reports whether all peers have the log up to the offset at which this master became writable.
 func (m *Manager) allPeersCaughtUp() bool {
-	return m.links.Acked(len(m.o.Peers)).Load() >= m.writeStart
+	return m.links.Acked(len(m.opts.Peers)).Load() >= m.writableFromOffset
 }
 
 // stopWrites ends the epoch of a node that keeps the role of a master.
 func (m *Manager) stopWrites(reason, remedy string) error {
 	next := m.lineage
 	next.Writable = false
-	if err := m.save(next); err != nil {
+	if err := m.saveLineage(next); err != nil {
 		return err
 	}
 	m.failChangeSpan(ErrSteppedDown)

@@ -31,10 +31,10 @@ const (
 
 // Recovery is what the recovery of the log found.
 type Recovery struct {
-	Clean bool  // there was no abort file
-	Lost  int64 // durable bytes that are gone
-	// Unfinished bounds the end of a partial last record, which recovery has truncated.
-	Unfinished int64
+	CleanStop bool  // there was no abort file
+	LostBytes int64 // durable bytes that are gone
+	// PartialRecordEnd bounds the end of a partial last record, which recovery has truncated.
+	PartialRecordEnd int64
 }
 
 // Options configures a Manager. Zero values get the defaults that the comments name.
@@ -55,22 +55,22 @@ type Options struct {
 	// Peers are the gRPC addresses of the other nodes of the set.
 	Peers []string
 	// Required slaves confirm a put on a sync master. RefuseWithoutReplicas stops puts and Readable with fewer.
-	Required              int
-	RefuseWithoutReplicas bool
-	SyncFlush             bool
-	TLS                   bool // raw links are encrypted where the other end can do that too
-	AllowDataLoss         bool
-	NeverResume           bool          // a master begins a new epoch also after a clean stop
-	StartWait             time.Duration // how long a starting async master waits for its peers (3 s)
-	RollbackKeep          int64         // how many truncated bytes rollback/ may hold
-	MaxFrame              int32         // largest frame granted and taken, bytes
-	FileSize              int64         // the size of the log's files; with 0, an empty log takes its upstream's size
+	Required               int
+	RefuseWithoutReplicas  bool
+	SyncFlush              bool
+	EncryptLinksIfPossible bool // raw links are encrypted where the other end can do that too
+	AllowDataLoss          bool
+	AlwaysNewEpoch         bool          // a master begins a new epoch also after a clean stop
+	StartWait              time.Duration // how long a starting async master waits for its peers (3 s)
+	MaxRollbackBytes       int64         // how many truncated bytes rollback/ may hold
+	MaxFrame               int32         // largest frame granted and taken, bytes
+	FileSize               int64         // the size of the log's files; with 0, an empty log takes its upstream's size
 
-	// MasterAddress is followed first; without it, the node looks for the master among its peers. Legacy says that it is
-	// the raw address of a RocketMQ broker, whose log begins at LegacyFirst where that is known.
-	MasterAddress string
-	Legacy        bool
-	LegacyFirst   int64
+	// MasterAddress is followed first; without it, the node looks for the master among its peers. MasterIsRocketMQ says that it is
+	// the raw address of a RocketMQ broker, whose log begins at RocketMQStart where that is known.
+	MasterAddress    string
+	MasterIsRocketMQ bool
+	RocketMQStart    int64
 
 	// Failover says that the nodes elect a master after FailoverTimeout (3 s) without one. It implies
 	// RefuseWithoutReplicas. Priority 0 is never elected. A disk that ends no write for FlushTimeout (5 s) counts as
@@ -90,15 +90,15 @@ type Options struct {
 	AwaitCoordinator func(ctx context.Context, epoch int64)
 	// Stopping reports, without waiting, whether the process is about to end. It may be nil.
 	Stopping func() bool
-	// NearlyFull reports whether the log is about to need a file for which there is no space. It may be nil.
-	NearlyFull func() bool
+	// DiskNearlyFull reports whether the log is about to need a file for which there is no space. It may be nil.
+	DiskNearlyFull func() bool
 
 	Recovery  Recovery
 	BootID    string
 	Seeder    Seeder    // may be nil
 	Retention Retention // may be nil
 
-	MaxHoldTime time.Duration // how long a master holds puts back for a handover (30 s)
+	MaxPutHoldTime time.Duration // how long a master holds puts back for a handover (30 s)
 
 	NewID  func() uint64
 	Log    *slog.Logger
@@ -110,7 +110,7 @@ type Options struct {
 
 func (o Options) withDefaults() Options {
 	o.StartWait = cmp.Or(o.StartWait, 3*time.Second)
-	o.MaxHoldTime = cmp.Or(o.MaxHoldTime, 30*time.Second)
+	o.MaxPutHoldTime = cmp.Or(o.MaxPutHoldTime, 30*time.Second)
 	o.MaxFrame = cmp.Or(o.MaxFrame, 256<<10)
 	o.FailoverTimeout = cmp.Or(o.FailoverTimeout, 3*time.Second)
 	o.FlushTimeout = cmp.Or(o.FlushTimeout, 5*time.Second)
@@ -151,7 +151,7 @@ func (o Options) validate() error {
 		return errdefs.Invalid("ha.required", "%d slaves are required, ha.peers has %d", o.Required, len(o.Peers))
 	case slices.Contains(o.Peers, o.Address):
 		return errdefs.Invalid("ha.peers", "%q is this node itself", o.Address)
-	case o.Legacy && (o.MasterAddress == "" || o.Role.Master()):
+	case o.MasterIsRocketMQ && (o.MasterAddress == "" || o.Role.Master()):
 		return errdefs.Invalid("master.legacy", "needs brokerRole SLAVE and master.address")
 	}
 	return nil
@@ -160,11 +160,11 @@ func (o Options) validate() error {
 func (o Options) newPeerSet(p Peers) peerSet {
 	timeout := callTimeout
 	if o.Failover { // a silent peer must not hold up a slave for as long as its master waits for it
-		timeout = min(timeout, o.electorConfig().Round())
+		timeout = min(timeout, o.electorConfig().RoundTimeout())
 	}
 	return peerSet{
 		Peers: p, Addresses: o.Peers, Timeout: timeout, SeenIDs: new(sync.Map),
-		Request: epoch.PromiseRequest{
+		BaseRequest: epoch.PromiseRequest{
 			Cluster: o.Cluster, BrokerName: o.BrokerName, NodeID: o.NodeID, Required: o.requiredAcks(),
 		},
 	}
@@ -181,7 +181,7 @@ func (o Options) requiredAcks() int {
 func (o Options) backoff() backoff.Backoff {
 	b := backoff.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
 	if o.Failover { // a master waits for its slaves for FailoverTimeout only
-		b.Max = min(b.Max, 2*o.electorConfig().Interval())
+		b.Max = min(b.Max, 2*o.electorConfig().HeartbeatInterval())
 	}
 	return b
 }
@@ -192,7 +192,7 @@ func (o Options) electorConfig() epoch.ElectorConfig {
 		Timeout: o.FailoverTimeout, StallTimeout: o.FlushTimeout, Jitter: rand.N[time.Duration],
 	}
 	if o.Pair != nil {
-		f.Witness, f.NeverAlone = o.Pair.Address, o.neverAlone
+		f.WitnessAddress, f.NeverAlone = o.Pair.WitnessAddress, o.neverAlone
 	}
 	return f
 }

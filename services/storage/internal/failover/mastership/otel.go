@@ -13,7 +13,7 @@ import (
 
 // instruments are the counters of this package.
 type instruments struct {
-	roles, answers, elections, masters, refused counter
+	roleChanges, followAnswers, elections, masterChanges, refusedPuts counter
 }
 
 // counter counts by the values of its labels.
@@ -40,20 +40,22 @@ func newInstruments(meter metric.Meter, m *Manager) (instruments, error) {
 	set.Gauge("storage.role.epoch", "{epoch}", "The last epoch of this node's log.",
 		func() int64 { return m.State().Lineage.Epochs.Last().Epoch })
 	set.Gauge("storage.role.open", "{master}", "1 on a writable master, else 0.",
-		func() int64 { return instrument.OneIf(m.State().Writable && !m.o.Sites.Drill) })
+		func() int64 { return instrument.OneIf(m.State().Writable && !m.opts.Sites.Drill) })
 	m.sites.registerGauges(set)
 	count := func(name, unit, about string, labels ...string) counter {
 		return counter{set.Counter(name, unit, about), labels}
 	}
 	i := instruments{
-		roles: count("storage.role.changes", "{change}", "Changes of the role, by the role that came of it.", "role"),
-		answers: count("storage.follow.answers", "{answer}",
+		roleChanges: count("storage.role.changes", "{change}",
+			"Changes of the role, by the role that came of it.", "role"),
+		followAnswers: count("storage.follow.answers", "{answer}",
 			"First answers to slaves that want to follow, by action and reason.", "action", "reason"),
-		elections: count("storage.elections", "{election}", "Candidacies of this node, by result.", "result"),
-		masters:   count("storage.master.changes", "{change}", "Times that this node became master, by cause.", "cause"),
-		refused:   count("storage.puts.refused", "{put}", "Puts that were answered NOT_MASTER, by reason.", "reason"),
+		elections:     count("storage.elections", "{election}", "Candidacies of this node, by result.", "result"),
+		masterChanges: count("storage.master.changes", "{change}", "Times that this node became master, by cause.", "cause"),
+		refusedPuts: count("storage.puts.refused", "{put}",
+			"Puts that were answered NOT_MASTER, by reason.", "reason"),
 	}
-	if err := set.Err(); err != nil || !m.o.Failover {
+	if err := set.Err(); err != nil || !m.opts.Failover {
 		return i, err
 	}
 	// A series that begins at 1 shows no increase.
@@ -61,21 +63,21 @@ func newInstruments(meter metric.Meter, m *Manager) (instruments, error) {
 		i.elections.addN(0, result)
 	}
 	for _, cause := range []string{"failover", "planned", "operator"} {
-		i.masters.addN(0, cause)
+		i.masterChanges.addN(0, cause)
 	}
 	set.Gauge("storage.failover.ready", "{group}", "1 while the group would survive the loss of its master, else 0.",
-		func() int64 { r, _ := m.Readiness(); return instrument.OneIf(r.GroupReason == "") })
-	if m.o.Pair != nil {
+		func() int64 { r, _ := m.Readiness(); return instrument.OneIf(r.NotReadyReason == "") })
+	if m.opts.Pair != nil {
 		set.Gauge("storage.witness.usable", "{witness}", "1 while the witness responds and has the pair's record, else 0.",
 			func() int64 { p, _ := m.PairStatus(); return instrument.OneIf(p.Reason == "") })
 		set.Gauge("storage.one_copy", "{master}", "1 while this master confirms puts without its slave, else 0.",
-			func() int64 { p, _ := m.PairStatus(); return instrument.OneIf(p.Alone) })
+			func() int64 { p, _ := m.PairStatus(); return instrument.OneIf(p.ConfirmsAlone) })
 	}
 	_, err := meter.Float64ObservableGauge("storage.master.silence", metric.WithUnit("s"),
 		metric.WithDescription("Time since a master was last known to serve."),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
 			r, _ := m.Readiness()
-			o.Observe(r.Silence.Seconds())
+			o.Observe(r.MasterSilence.Seconds())
 			return nil
 		}))
 	return i, errors.Join(set.Err(), err)

@@ -21,10 +21,10 @@ const (
 
 // PairOptions configures a node of a pair that has a witness.
 type PairOptions struct {
-	// Address is the witness's gRPC address, and Consult calls it.
-	Address string
-	Consult func(ctx context.Context, addr string, r epoch.WitnessRequest) (epoch.WitnessAnswer, error)
-	Acks    PairAcks
+	// WitnessAddress is the witness's gRPC address, and Consult calls it.
+	WitnessAddress string
+	Consult        func(ctx context.Context, addr string, r epoch.WitnessRequest) (epoch.WitnessAnswer, error)
+	Acks           PairAcks
 }
 
 // PairAcks tracks the offset that the slave, or a master that is alone, has confirmed. That master counts as a slave in
@@ -41,7 +41,7 @@ type PairAcks interface {
 // PairStatus says what the node knows of its witness; false without one.
 func (m *Manager) PairStatus() (p epoch.PairStatus, on bool) {
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { p = e.PairStatus(s) })
-	return p, m.o.Pair != nil
+	return p, m.opts.Pair != nil
 }
 
 // heartbeatWitness sends the heartbeats to the witness, which carry a master's requests.
@@ -55,14 +55,14 @@ func (m *Manager) heartbeatWitness(ctx context.Context) {
 		}
 		var r epoch.WitnessRequest
 		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { r = e.WitnessRequest(s) })
-		reason, remedy := m.askWitness(ctx, r, m.elector.Round())
+		reason, remedy := m.askWitness(ctx, r, m.elector.RoundTimeout())
 		switch {
 		case ctx.Err() != nil:
 		case reason == "" && failure.Worked():
-			m.slog.Info("witness responds", "witness", m.o.Pair.Address)
+			m.slog.Info("witness responds", "witness", m.opts.Pair.WitnessAddress)
 		case reason != "":
 			m.slog.Log(ctx, failure.Failed(reason), "witness does not respond",
-				"witness", m.o.Pair.Address, "reason", reason, "remedy", remedy)
+				"witness", m.opts.Pair.WitnessAddress, "reason", reason, "remedy", remedy)
 		}
 		m.refreshServing()
 	}
@@ -73,7 +73,7 @@ func (m *Manager) askWitness(ctx context.Context, r epoch.WitnessRequest, most t
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
 	sent := time.Now()
-	r.Cluster, r.BrokerName = m.o.Cluster, m.o.BrokerName
+	r.Cluster, r.BrokerName = m.opts.Cluster, m.opts.BrokerName
 	a, err := m.callWitness(ctx, r)
 	if err == nil {
 		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { e.ObserveWitness(s, sent, a) })
@@ -108,8 +108,8 @@ func (m *Manager) updateSoloMode(e *epoch.Elector, s epoch.LocalState) {
 	if e.UpdateSoloMode(s) {
 		m.witnessDue.Send()
 	}
-	alone := e.Alone(s)
-	m.o.Pair.Acks.SetAlone(alone)
+	alone := e.IsSolo(s)
+	m.opts.Pair.Acks.SetAlone(alone)
 	if alone {
 		m.soloStarted.Send()
 	}
@@ -119,18 +119,18 @@ func (m *Manager) updateSoloMode(e *epoch.Elector, s epoch.LocalState) {
 func (m *Manager) logSoloChanges() {
 	was := m.lastPairStatus
 	m.lastPairStatus, _ = m.PairStatus()
-	if !m.writable || !m.lastPairStatus.Alone {
+	if !m.writable || !m.lastPairStatus.ConfirmsAlone {
 		m.soloWarning.Worked()
 	}
 	switch is := m.lastPairStatus; {
 	case !m.writable:
-	case is.Alone:
-		m.slog.Log(context.Background(), m.soloWarning.FailedWithWarnDelay(m.warnAfter(0), ""), "confirms alone",
+	case is.ConfirmsAlone:
+		m.slog.Log(context.Background(), m.soloWarning.FailedWithWarnDelay(m.peerAbsenceGrace(0), ""), "confirms alone",
 			"remedy", "bring the slave back: until then messages have one copy")
-	case was.Alone:
+	case was.ConfirmsAlone:
 		m.slog.Info("waits for its slave again")
 	}
-	if m.writable && len(m.lastPairStatus.Nodes) == 2 && len(was.Nodes) == 1 {
+	if m.writable && len(m.lastPairStatus.InSync) == 2 && len(was.InSync) == 1 {
 		m.slog.Info("has two copies again")
 	}
 }
@@ -138,19 +138,21 @@ func (m *Manager) logSoloChanges() {
 // saveWitnessRecordID saves the id of the witness's new record. The slave learns the id from the control stream.
 func (m *Manager) saveWitnessRecordID() {
 	next, changed := m.lineage, false
-	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { next.Required.Witness, changed = e.DecideRecordID(s) })
-	if changed && m.save(next) == nil {
-		m.slog.Info("the witness has a new record of this pair", "witness", m.o.Pair.Address)
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
+		next.Required.WitnessID, changed = e.DecideWitnessRecordID(s)
+	})
+	if changed && m.saveLineage(next) == nil {
+		m.slog.Info("the witness has a new record of this pair", "witness", m.opts.Pair.WitnessAddress)
 	}
 }
 
 // limitAcks prepares the acks of a new epoch. A master that begins alone confirms only up to the flushed end.
 func (m *Manager) limitAcks(alone bool, end int64) {
 	if !alone {
-		m.o.Pair.Acks.Limit(watermark.Max)
+		m.opts.Pair.Acks.Limit(watermark.Max)
 		return
 	}
-	m.o.Pair.Acks.Limit(end)
+	m.opts.Pair.Acks.Limit(end)
 	m.soloStarted.Send()
 }
 
@@ -170,7 +172,7 @@ func (m *Manager) confirmAlone(ctx context.Context, confirmed *watermark.Mark) {
 // slave again. The lineage says so meanwhile, so that the node is complete after a loss of power. One flush serves all
 // puts that wait.
 func (m *Manager) confirmFlushed(ctx context.Context, confirmed *watermark.Mark) {
-	acks, l := m.o.Pair.Acks, m.State().Lineage
+	acks, l := m.opts.Pair.Acks, m.State().Lineage
 	acks.Limit(m.log.Flushed().Load())
 	// The lineage of an empty log is saved again after the first flush, or a lost commitlog/ would go unnoticed.
 	for saved := l.SyncFlush && l.DurableEnd > 0; ; {
@@ -196,19 +198,19 @@ func (m *Manager) confirmFlushed(ctx context.Context, confirmed *watermark.Mark)
 	}
 }
 
-// askToBeElected asks the witness for the epoch that the peer has not promised. The Elector gets the answer.
-func (m *Manager) askToBeElected(ctx context.Context, key epochs.Key, most time.Duration) {
+// askWitnessToElect asks the witness for the epoch that the peer has not promised. The Elector gets the answer.
+func (m *Manager) askWitnessToElect(ctx context.Context, key epochs.Key, most time.Duration) {
 	var r epoch.WitnessRequest
 	would := false
-	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { r, would = e.ElectRequest(s, key) })
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { r, would = e.WitnessElectRequest(s, key) })
 	if would {
 		m.askWitness(ctx, r, most)
 	}
 }
 
-// withWitnessVote adds the witness's vote and record to what a node decides on.
-func (m *Manager) withWitnessVote(state epoch.LeadState) epoch.LeadState {
-	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { state = e.WithWitnessVote(s, state) })
+// leadStateWithWitness adds the witness's vote and record to what a node decides on.
+func (m *Manager) leadStateWithWitness(state epoch.LeadState) epoch.LeadState {
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { state = e.LeadStateWithWitness(s, state) })
 	return state
 }
 
@@ -217,8 +219,9 @@ func (m *Manager) awaitSoloMaster(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, soloWait)
 	defer cancel()
 	for !m.State().isLeader {
-		h, err := m.peers.Promise(ctx, m.o.Peers[0], m.promiseRequest(epochs.Key{}))
-		if err != nil || !h.WritableMaster || h.Ballot.Alone || m.o.neverAlone || !backoff.Sleep(ctx, soloPollPause) {
+		h, err := m.peers.Promise(ctx, m.opts.Peers[0], m.promiseRequest(epochs.Key{}))
+		if err != nil || !h.WritableMaster || h.Ballot.ConfirmsAlone || m.opts.neverAlone ||
+			!backoff.Sleep(ctx, soloPollPause) {
 			return
 		}
 	}

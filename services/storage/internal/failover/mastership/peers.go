@@ -18,8 +18,8 @@ type peerSet struct {
 	Peers
 	// Addresses are the gRPC addresses of the other nodes.
 	Addresses []string
-	// Request has the fields that identify this node in each call.
-	Request epoch.PromiseRequest
+	// BaseRequest has the fields that identify this node in each call.
+	BaseRequest epoch.PromiseRequest
 	// Timeout bounds each call.
 	Timeout time.Duration
 	// SeenIDs has the node ids of the peers that have responded.
@@ -39,9 +39,9 @@ func (s peerSet) withTimeout(d time.Duration) peerSet {
 
 // pollResult is what the peers said to one PromiseRequest.
 type pollResult struct {
-	Peers  []epoch.PeerState
-	From   []string // the address of each entry of Peers
-	silent []string // the addresses of the peers without a valid answer, each with its error
+	Peers     []epoch.PeerState
+	Addresses []string // the address of each entry of Peers
+	silent    []string // the addresses of the peers without a valid answer, each with its error
 	// unlistedBy are the silent peers whose ha.peers lack this master. Their epochs do not depose the master.
 	unlistedBy []string
 }
@@ -50,7 +50,7 @@ type pollResult struct {
 func (s peerSet) Poll(ctx context.Context) pollResult {
 	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), s.Timeout)
 	defer cancel()
-	return s.askAll(ctx, s.Request, func(pollResult) {})
+	return s.askAll(ctx, s.BaseRequest, func(pollResult) {})
 }
 
 // askAll sends req to all peers at once. After each answer it calls progress, which may end ctx, with those so far.
@@ -75,14 +75,14 @@ func (s peerSet) askAll(ctx context.Context, req epoch.PromiseRequest, progress 
 
 // classifyAnswers separates the valid answers from the failed calls.
 func (s peerSet) classifyAnswers(req epoch.PromiseRequest, states []epoch.PeerState, errs []error) pollResult {
-	ids := []int64{s.Request.NodeID}
+	ids := []int64{s.BaseRequest.NodeID}
 	var r pollResult
 	for i, h := range states {
 		err := errs[i]
 		if err == nil {
-			err = s.check(h)
+			err = s.validateAnswer(h)
 		}
-		if err == nil && h.Unlisted && req.Claim.Epoch.Number > 0 {
+		if err == nil && h.CallerUnlisted && req.Claim.Epoch.Number > 0 {
 			r.unlistedBy, err = append(r.unlistedBy, s.Addresses[i]), errNotListed
 		}
 		if err == nil && slices.Contains(ids, h.NodeID) {
@@ -96,13 +96,13 @@ func (s peerSet) classifyAnswers(req epoch.PromiseRequest, states []epoch.PeerSt
 		if s.SeenIDs != nil {
 			s.SeenIDs.Store(h.NodeID, true)
 		}
-		r.Peers, r.From = append(r.Peers, h), append(r.From, s.Addresses[i])
+		r.Peers, r.Addresses = append(r.Peers, h), append(r.Addresses, s.Addresses[i])
 	}
 	return r
 }
 
-// check returns why an answer is invalid, or nil.
-func (s peerSet) check(h epoch.PeerState) error {
+// validateAnswer returns why an answer is invalid, or nil.
+func (s peerSet) validateAnswer(h epoch.PeerState) error {
 	if err := h.Check(); err != nil || s.CheckSameLog == nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func (s peerSet) WaitJoined(ctx context.Context, has bool, addr string, id int64
 // Master returns the address of the writable master with the newest epoch, "" when there is none.
 func (r pollResult) Master() string {
 	if i := r.masterIndex(); i >= 0 {
-		return r.From[i]
+		return r.Addresses[i]
 	}
 	return ""
 }
@@ -177,8 +177,8 @@ func (r pollResult) AllEmpty() bool {
 	return !slices.ContainsFunc(r.Peers, func(h epoch.PeerState) bool { return !h.Empty })
 }
 
-// SilentSuffix names the peers that did not respond, for the end of a remedy.
-func (r pollResult) SilentSuffix() string {
+// SilentPeersText names the peers that did not respond, for the end of a remedy.
+func (r pollResult) SilentPeersText() string {
 	if len(r.silent) == 0 {
 		return ""
 	}
@@ -212,5 +212,5 @@ func unreachableCause(err error) string {
 	return strings.TrimSpace(text[strings.LastIndex(text, ": ")+1:])
 }
 
-// identifyWait returns how long the probe of a caller's address may take, while that caller waits.
-func (s peerSet) identifyWait() time.Duration { return s.Timeout / 3 }
+// identifyTimeout returns how long the probe of a caller's address may take, while that caller waits.
+func (s peerSet) identifyTimeout() time.Duration { return s.Timeout / 3 }

@@ -34,7 +34,7 @@ func TestAbsent(t *testing.T) {
 		"d:1": errors.New("something else"),
 	}}}
 	want := "; no answer from a:1 (connection refused), b:1 (EOF: is it the raw port?), c:1 (another cluster (cluster=x); check it), d:1 (something else)"
-	if got := s.Poll(t.Context()).SilentSuffix(); got != want {
+	if got := s.Poll(t.Context()).SilentPeersText(); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }

@@ -29,7 +29,7 @@ func unrelatedLogsError(a, b epochs.Entry) error {
 // checkSameLog refuses the answer of a peer with the log of another group. A slave with allowDataLoss may follow it.
 func (m *Manager) checkSameLog(h epoch.PeerState) error {
 	own := m.State().Lineage
-	yields := m.o.AllowDataLoss && !own.Role.Master() && h.WritableMaster
+	yields := m.opts.AllowDataLoss && !own.Role.Master() && h.WritableMaster
 	if !yields && epoch.Unrelated(own.Epochs, m.log.End(), h.Epochs, h.End) {
 		return unrelatedLogsError(own.Epochs.First(), h.Epochs.First())
 	}
@@ -41,12 +41,12 @@ var ErrEpochTooFar = errdefs.New(errdefs.OutOfRange, epoch.ReasonEpochTooFar,
 	"the epoch lies too far above every one that this node and its peers know of").
 	WithRemedy("find out who asks: a node of this group asks for one more than its peers know of. Then promote the node that is to be master")
 
-// checkCaller refuses a node of another group, and during a drill every node.
-func (m *Manager) checkCaller(cluster, broker string) error {
-	if cluster != m.o.Cluster || broker != m.o.BrokerName {
-		return ErrWrongCluster.With("cluster", m.o.Cluster).With("broker_name", m.o.BrokerName)
+// checkSameGroup refuses a node of another group, and during a drill every node.
+func (m *Manager) checkSameGroup(cluster, broker string) error {
+	if cluster != m.opts.Cluster || broker != m.opts.BrokerName {
+		return ErrWrongCluster.With("cluster", m.opts.Cluster).With("broker_name", m.opts.BrokerName)
 	}
-	if m.o.Sites.Drill {
+	if m.opts.Sites.Drill {
 		return errDrill
 	}
 	return nil
@@ -56,10 +56,10 @@ func (m *Manager) checkCaller(cluster, broker string) error {
 // becomes a slave and its waiting puts end. An error means that nothing was promised, or that the disk may hold the
 // promise.
 func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoch.PeerState, err error) {
-	if err := m.checkCaller(r.Cluster, r.BrokerName); err != nil {
+	if err := m.checkSameGroup(r.Cluster, r.BrokerName); err != nil {
 		return h, err
 	}
-	if r.Site.CrossSite && r.Process == m.processID {
+	if r.Site.CrossSite && r.ProcessID == m.processID {
 		return h, errdefs.Invalid("address", "leads to the caller itself").WithRemedy("correct DNS, or the address")
 	}
 	if err := m.sites.receiveReport(ctx, r); err != nil {
@@ -67,25 +67,25 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 	}
 	if r.Site.CrossSite {
 		m.sites.observeRemoteClaim(ctx, r)
-		return m.localState(r), nil // The other site gets no promise.
+		return m.ownPeerState(r), nil // The other site gets no promise.
 	}
-	if r.Identify {
-		return epoch.PeerState{NodeID: m.o.NodeID, Process: m.processID}, nil
+	if r.IdentifyOnly {
+		return epoch.PeerState{NodeID: m.opts.NodeID, ProcessID: m.processID}, nil
 	}
-	if r.NodeID == m.o.NodeID {
+	if r.NodeID == m.opts.NodeID {
 		return h, errdefs.Invalid("node_id", "%d is this node's too", r.NodeID)
 	}
-	if err := m.checkProcess(ctx, r); err != nil {
+	if err := m.checkNotClone(ctx, r); err != nil {
 		return h, err
 	}
 	unlisted := m.sites.observeClaim(ctx, r)
-	if m.o.Failover && r.Epoch.Number == 0 {
+	if m.opts.Failover && r.Epoch.Number == 0 {
 		h = m.onHeartbeat(r)
-		h.Unlisted = unlisted
+		h.CallerUnlisted = unlisted
 		return h, nil
 	}
 	if span := trace.SpanContextFromContext(ctx); span.IsSampled() {
-		m.tracedPromise.Store(&promiseTrace{epoch: r.Epoch.Number, span: span})
+		m.lastPromiseTrace.Store(&promiseTrace{epoch: r.Epoch.Number, span: span})
 	}
 	call := &promiseCall{request: r}
 	if err = m.send(ctx, call); errors.Is(err, ErrEpochTooFar) && m.peers.Size() > 1 {
@@ -94,17 +94,17 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 		call.peers = set.Poll(ctx).Peers
 		err = m.send(ctx, call)
 	}
-	call.state.Unlisted = unlisted
+	call.state.CallerUnlisted = unlisted
 	return call.state, err
 }
 
 // promise promises the epoch of r if the lineage and the peers' states allow it.
 func (m *Manager) promise(r epoch.PromiseRequest, peers []epoch.PeerState) (h epoch.PeerState, err error) {
-	if r.Epoch.Number > 0 && m.lineage.Epochs.IsForeignTo(m.log.End(), r.First) {
-		return h, unrelatedLogsError(r.First, m.lineage.Epochs.First())
+	if r.Epoch.Number > 0 && m.lineage.Epochs.IsForeignTo(m.log.End(), r.FirstEpoch) {
+		return h, unrelatedLogsError(r.FirstEpoch, m.lineage.Epochs.First())
 	}
 	refused := ""
-	if r.Automatic {
+	if r.IsElection {
 		refused = "ha.failover is off"
 		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { refused = e.PromiseRefusal(s, r) })
 	}
@@ -112,13 +112,13 @@ func (m *Manager) promise(r epoch.PromiseRequest, peers []epoch.PeerState) (h ep
 		refused = "the candidate's site does not have the newest generation"
 	}
 	if refused != "" {
-		if m.refusedVote.ShouldLog(fmt.Sprint(r.NodeID, r.Epoch.Number), time.Now()) {
+		if m.voteRefusalLog.ShouldLog(fmt.Sprint(r.NodeID, r.Epoch.Number), time.Now()) {
 			m.slog.Info("vote refused", "candidate", r.NodeID, "epoch", r.Epoch.Number, "reason", refused)
 		}
-		return m.localState(r), nil
+		return m.ownPeerState(r), nil
 	}
 	d := epoch.DecidePromise(m.lineage, r, peers)
-	if d.TooFar {
+	if d.EpochTooFar {
 		return h, ErrEpochTooFar.With("epoch", r.Epoch.Number).With("known", epoch.HighestKnownEpoch(m.lineage, peers))
 	}
 	if err := m.applyPromise(d); err != nil {
@@ -127,7 +127,7 @@ func (m *Manager) promise(r epoch.PromiseRequest, peers []epoch.PeerState) (h ep
 	if d.DropLinks {
 		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { e.OnPromised(s, r.NodeID) })
 	}
-	h = m.localState(r)
+	h = m.ownPeerState(r)
 	h.Accepted = d.Accepted
 	return h, nil
 }
@@ -139,8 +139,8 @@ func (m *Manager) applyPromise(d epoch.PromiseDecision) error {
 		if err := m.stepDown(d.Next, ErrSteppedDown); err != nil {
 			return err
 		}
-	case d.Changed:
-		if err := m.save(d.Next); err != nil {
+	case d.NeedsSave:
+		if err := m.saveLineage(d.Next); err != nil {
 			return err
 		}
 	}
@@ -153,26 +153,26 @@ func (m *Manager) applyPromise(d epoch.PromiseDecision) error {
 	return nil
 }
 
-// localState returns what this node says of itself to the caller of r. It does not wait for the actor.
-func (m *Manager) localState(r epoch.PromiseRequest) epoch.PeerState {
+// ownPeerState returns what this node says of itself to the caller of r. It does not wait for the actor.
+func (m *Manager) ownPeerState(r epoch.PromiseRequest) epoch.PeerState {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.electorInput()
 	l := s.Lineage
 	h := epoch.PeerState{
-		NodeID: m.o.NodeID, Epochs: l.Epochs, Promised: l.Promised, End: s.End, First: m.log.FirstOffset(),
-		Complete: l.Complete(), WritableMaster: s.Writable, HAAddress: m.o.HAAddress, FileSize: m.log.FileSize(),
-		Empty: l.Empty, Required: m.o.Required, GroupAcks: l.Required, DurableEnd: l.DurableEnd,
-		Process: m.processID, WitnessProcess: m.witnessCheck.localWitness(), Clock: s.Now.UnixMilli(),
+		NodeID: m.opts.NodeID, Epochs: l.Epochs, Promised: l.Promised, End: s.End, First: m.log.FirstOffset(),
+		Complete: l.Complete(), WritableMaster: s.Writable, HAAddress: m.opts.HAAddress, FileSize: m.log.FileSize(),
+		Empty: l.Empty, Required: m.opts.Required, GroupAcks: l.Required, DurableEnd: l.DurableEnd,
+		ProcessID: m.processID, WitnessProcessID: m.witnessCheck.localWitness(), ClockMillis: s.Now.UnixMilli(),
 	}
 	if h.WithoutPeers = m.peers.Size() == 1; m.sites.agreesOnSites(r.Site) {
 		h.Site = m.sites.reportFor(r.Site.Address)
 	}
-	if r := m.st.divergent; s.Now.Sub(r.calledAt) <= divergentMasterTTL {
+	if r := m.state.divergentMaster; s.Now.Sub(r.calledAt) <= divergentMasterTTL {
 		h.DivergentMaster = r.address
 	}
-	if m.st.forced.Epoch == l.HighestEpoch() {
-		h.Survivors = m.st.forced.Survivors
+	if m.state.forcedPromotion.Epoch == l.HighestEpoch() {
+		h.PromotionSurvivors = m.state.forcedPromotion.Survivors
 	}
 	if m.elector != nil {
 		h.Ballot = m.elector.Ballot(s, r)

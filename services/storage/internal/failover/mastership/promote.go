@@ -37,9 +37,9 @@ var (
 type promotion struct {
 	// force begins the epoch with the local log and with the peers that respond.
 	force bool
-	// planned says that the old master has handed over.
-	planned bool
-	done    chan error
+	// isHandover says that the old master has handed over.
+	isHandover bool
+	done       chan error
 }
 
 // PromoteResult is the result of Promote.
@@ -62,8 +62,8 @@ func (m *Manager) Depose(ctx context.Context) (PromoteResult, error) {
 }
 
 func (m *Manager) promote(ctx context.Context, force, depose bool) (_ PromoteResult, err error) {
-	ctx, span := tracing.StartEvent(ctx, m.o.Tracer, "promotion",
-		trace.WithAttributes(m.o.nodeAttribute(), attribute.Bool("tandem.change.forced", force)))
+	ctx, span := tracing.StartEvent(ctx, m.opts.Tracer, "promotion",
+		trace.WithAttributes(m.opts.nodeAttribute(), attribute.Bool("tandem.change.forced", force)))
 	defer func() { tracing.End(span, err) }()
 	if !m.promoting.CompareAndSwap(false, true) {
 		return PromoteResult{}, ErrNotPromoted.With("reason", "PROMOTION_RUNNING").WithRemedy("wait until the promotion that runs has ended")
@@ -74,9 +74,9 @@ func (m *Manager) promote(ctx context.Context, force, depose bool) (_ PromoteRes
 		at.AlreadyMaster = true
 		return at, nil
 	}
-	if m.peers.Size() == 1 && m.o.MasterAddress != "" && !force {
+	if m.peers.Size() == 1 && m.opts.MasterAddress != "" && !force {
 		return PromoteResult{}, ErrNotPromoted.With("reason", "NO_PEERS").
-			WithRemedy("set ha.peers, so that the master at %s can hand over; or stop that one for good and force this", m.o.MasterAddress)
+			WithRemedy("set ha.peers, so that the master at %s can hand over; or stop that one for good and force this", m.opts.MasterAddress)
 	}
 	if err := m.sites.admitPromotion(ctx, force, depose); err != nil {
 		return PromoteResult{}, err
@@ -90,7 +90,7 @@ func (m *Manager) promote(ctx context.Context, force, depose bool) (_ PromoteRes
 			return PromoteResult{}, err
 		}
 	} else if m.sites.isUnlisted(r) {
-		return m.sites.forceUnlisted(ctx, s, r, depose)
+		return m.sites.promoteUnlistedStandby(ctx, s, r, depose)
 	}
 	planned := false
 	if addr := r.Master(); addr != "" && !s.Lineage.Role.Master() {
@@ -119,7 +119,7 @@ func (m *Manager) promote(ctx context.Context, force, depose bool) (_ PromoteRes
 // pollForPromotion polls the peers and returns what a promotion is decided on.
 func (m *Manager) pollForPromotion(ctx context.Context, force bool) (epoch.LeadState, pollResult, error) {
 	set := m.peers
-	set.Request.Claim.Address = m.o.Address
+	set.BaseRequest.Claim.Address = m.opts.Address
 	if force {
 		m.cloneStatus.forgetRefusals()
 	}
@@ -127,7 +127,7 @@ func (m *Manager) pollForPromotion(ctx context.Context, force bool) (epoch.LeadS
 	if refusal := m.cloneStatus.refusal(); refusal != nil {
 		return epoch.LeadState{}, r, ErrNotPromoted.With("reason", refusal.Reason).WithRemedy("%s", refusal.Remedy)
 	}
-	q := &leadQuery{}
+	q := &leadStateQuery{}
 	err := m.send(ctx, q)
 	s := q.state
 	s.Promote, s.Force, s.StartWaitOver, s.Peers = true, force, true, r.Peers
@@ -136,7 +136,7 @@ func (m *Manager) pollForPromotion(ctx context.Context, force bool) (epoch.LeadS
 
 // drainAndCatchUp has the writable master at addr hold its puts back and waits until this node has all of its log.
 func (m *Manager) drainAndCatchUp(ctx context.Context, addr string, end int64) (release func(), err error) {
-	_, span := m.o.startStep(ctx, "drain old master", trace.WithAttributes(tracing.Server(addr)...))
+	_, span := m.opts.startStepSpan(ctx, "drain old master", trace.WithAttributes(tracing.Server(addr)...))
 	defer func() { tracing.End(span, err) }()
 	ctx = tracing.Untraced(ctx) // The call Drain ends by its cancellation, which would look like a failure.
 	if err := m.waitCaughtUp(ctx, end, catchUpWait); err != nil {
@@ -147,7 +147,7 @@ func (m *Manager) drainAndCatchUp(ctx context.Context, addr string, end int64) (
 	}
 	end, release, err = m.drain(ctx, addr)
 	if err != nil {
-		return nil, drainRefused(addr, err)
+		return nil, drainRefusedError(addr, err)
 	}
 	if err := m.waitCaughtUp(ctx, end, drainWait); err != nil {
 		release()
@@ -159,7 +159,7 @@ func (m *Manager) drainAndCatchUp(ctx context.Context, addr string, end int64) (
 // drain asks the writable master to hold its puts back. A node that does not follow its epoch yet, as after a change
 // just now, gets a while to do so.
 func (m *Manager) drain(ctx context.Context, addr string) (end int64, release func(), err error) {
-	pause := m.o.backoff()
+	pause := m.opts.backoff()
 	until := time.Now().Add(catchUpWait)
 	for {
 		end, release, err = m.peers.Drain(ctx, addr, m.drainRequest())
@@ -172,13 +172,13 @@ func (m *Manager) drain(ctx context.Context, addr string) (end int64, release fu
 // drainRequest names this node and the last epoch of its history.
 func (m *Manager) drainRequest() epoch.DrainRequest {
 	return epoch.DrainRequest{
-		Cluster: m.o.Cluster, BrokerName: m.o.BrokerName, NodeID: m.o.NodeID,
+		Cluster: m.opts.Cluster, BrokerName: m.opts.BrokerName, NodeID: m.opts.NodeID,
 		Epoch: m.State().Lineage.Epochs.Last().Key(),
 	}
 }
 
-// drainRefused says why the writable master did not drain.
-func drainRefused(addr string, err error) error {
+// drainRefusedError says why the writable master did not drain.
+func drainRefusedError(addr string, err error) error {
 	out := ErrNotPromoted.With("master", addr)
 	e := errdefs.As(err)
 	switch {
@@ -203,10 +203,10 @@ func (m *Manager) waitCaughtUp(ctx context.Context, end int64, most time.Duratio
 func (m *Manager) runPromotion(ctx context.Context, s epoch.LeadState, r pollResult, planned bool) error {
 	d := epoch.DecideLead(s)
 	if d.Action == epoch.LeadWait {
-		return ErrNotPromoted.With("reason", d.Reason).WithRemedy("%s%s", d.Remedy, r.SilentSuffix())
+		return ErrNotPromoted.With("reason", d.Reason).WithRemedy("%s%s", d.Remedy, r.SilentPeersText())
 	}
-	o := &promotion{force: s.Force, planned: planned, done: make(chan error, 1)}
-	call := promoteCall{seen: s.Lineage, decision: d, promotion: o, caller: trace.SpanContextFromContext(ctx)}
+	o := &promotion{force: s.Force, isHandover: planned, done: make(chan error, 1)}
+	call := promoteCall{seenLineage: s.Lineage, decision: d, promotion: o, caller: trace.SpanContextFromContext(ctx)}
 	if err := m.send(ctx, call); err != nil {
 		return err
 	}
@@ -225,7 +225,7 @@ func (m *Manager) runPromotion(ctx context.Context, s epoch.LeadState, r pollRes
 	case <-late.C:
 	case <-ctx.Done():
 	}
-	m.notify(ctx, operatorLeft{})
+	m.notifyActor(ctx, promoteCallerLeft{})
 	if st := m.State(); !st.isLeader {
 		return ErrHalfWay.With("reason", st.Reason).WithRemedy("%s", st.Remedy)
 	}
@@ -234,15 +234,15 @@ func (m *Manager) runPromotion(ctx context.Context, s epoch.LeadState, r pollRes
 
 // beginPromotion saves the role of a master. From then on the node goes on as a master that starts.
 func (m *Manager) beginPromotion(c promoteCall) error {
-	if m.writable || m.lineage.Promised != c.seen.Promised || m.lineage.Epochs.Last().Key() != c.seen.Epochs.Last().Key() {
+	if m.writable || m.lineage.Promised != c.seenLineage.Promised || m.lineage.Epochs.Last().Key() != c.seenLineage.Epochs.Last().Key() {
 		return ErrNotPromoted.With("reason", errCandidacy.Reason).WithRemedy("look at Status, then promote again")
 	}
 	next := m.lineage
-	next.Role, next.Writable = m.o.MasterRole, false
+	next.Role, next.Writable = m.opts.MasterRole, false
 	if c.decision.Action == epoch.LeadAsk {
 		next.Candidate = m.withEpochID(c.decision.Epoch)
 	}
-	if err := m.save(next); err != nil {
+	if err := m.saveLineage(next); err != nil {
 		return err
 	}
 	m.slog.Info("promotion begins", "force", c.promotion.force, "candidate_epoch", next.Candidate.Number)

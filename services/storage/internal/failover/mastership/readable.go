@@ -46,7 +46,7 @@ func advanceByWatermarks(ctx context.Context, log Log, acks Acks, p epoch.Progre
 	}
 	for {
 		p.Written, p.Flushed, p.Acked = written.Load(), flushed.Load(), acked.Load()
-		n, by := epoch.Readable(p)
+		n, by := epoch.ReadableEnd(p)
 		log.SetReadable(n)
 		var mark *watermark.Mark
 		var at int64

@@ -38,7 +38,7 @@ func TestANodeThatStartsAnewDoesNotCountUntilItHasCaughtUp(t *testing.T) {
 		c := electing(t, 3, func(c *cluster) { c.nodes[1].o.Seeder = seeds })
 		s, first := c.nodes[1], c.leaveBehind()
 		s.start()
-		c.until("the reset", func() bool { return s.m.State().Upstream.Gap.To == first })
+		c.until("the reset", func() bool { return s.m.State().Upstream.MissedRange.To == first })
 		c.nodes[0].kill()
 		s.kill()
 		s.start()

@@ -28,11 +28,11 @@ func refusalOf(reason, remedy string) error {
 
 // followPurpose is why a node is followed. The zero value is for the configured upstream, master or not.
 type followPurpose struct {
-	// master requires the upstream to still be the writable master, as only its direct slaves confirm puts.
-	master bool
-	// copying says that this node fetches a better log before it becomes master. source is SlaveState.Source.
-	copying bool
-	source  *epoch.PeerState
+	// requiresMaster requires the upstream to still be the writable master, as only its direct slaves confirm puts.
+	requiresMaster bool
+	// copiesBestLog says that this node fetches a better log before it becomes master. See also SlaveState.
+	copiesBestLog bool
+	copySource    *epoch.PeerState
 }
 
 // runFollowSession runs one replication link to its end: the handshake, a comparison by checksums if the histories have
@@ -47,42 +47,42 @@ func (m *Manager) runFollowSession(ctx context.Context, addr string, why followP
 	}
 	compared, fullResync := int64(0), false
 	for {
-		st := &linkQuery{}
+		st := &handshakeStateQuery{}
 		if err := m.send(ctx, st); err != nil {
 			return err
 		}
 		own := epoch.SlaveState{
-			Lineage: st.lineage, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.fileSize(), ComparedTo: compared,
-			Copying: why.copying, Source: why.source, Path: st.path, FullResync: fullResync,
+			Lineage: st.lineage, End: m.log.End(), FirstOffset: m.log.FirstOffset(), FileSize: m.fileSize(), EqualUpTo: compared,
+			Copying: why.copiesBestLog, CopySource: why.copySource, Path: st.pathToMaster, FullResync: fullResync,
 		}
-		steps.begin("handshake")
-		fs, a, err := m.sendFollow(ctx, addr, own, st.downstream)
+		steps.beginStep("handshake")
+		fs, a, err := m.sendFollow(ctx, addr, own, st.downstreamIDs)
 		if err != nil {
 			return err
 		}
-		steps.answered(own, a)
-		p := epoch.DecideAnswer(own, a)
-		if want := m.o.FileSize; !p.Refused && own.FileSize == 0 && want != 0 && a.FileSize != want {
+		steps.recordAnswer(own, a)
+		p := epoch.DecideFollowPlan(own, a)
+		if want := m.opts.FileSize; !p.Refused && own.FileSize == 0 && want != 0 && a.FileSize != want {
 			p = epoch.FollowPlan{Refused: true, Reason: epoch.ReasonFileSize, Remedy: fmt.Sprintf(
 				"mappedFileSizeCommitLog is %d here, and the upstream's files have %d bytes: set it to that, or leave it out to take that", want, a.FileSize)}
 		}
-		gone := why.master && !a.WritableMaster
-		if p.Refused || p.Compare || gone {
+		gone := why.requiresMaster && !a.WritableMaster
+		if p.Refused || p.CompareLogs || gone {
 			fs.Close()
 		}
 		switch {
-		case p.Reason == epoch.ReasonUnrelated && m.o.AllowDataLoss && !why.copying && compared == 0:
+		case p.Reason == epoch.ReasonUnrelated && m.opts.AllowDataLoss && !why.copiesBestLog && compared == 0:
 			compared = epoch.NothingEqual
 			continue
 		case p.Refused:
-			if why.master && p.Reason == epoch.ReasonStaleEpoch {
+			if why.requiresMaster && p.Reason == epoch.ReasonStaleEpoch {
 				steps.discard() // In an ordinary change, a slave that has just promised asks the old master once more.
 			}
 			return refusalOf(p.Reason, p.Remedy)
 		case gone:
 			return ErrNoUpstream
-		case p.Compare:
-			steps.begin("compare", logRange(p.CompareFrom, p.CompareTo)...)
+		case p.CompareLogs:
+			steps.beginStep("compare", logRange(p.CompareFrom, p.CompareTo)...)
 			if compared, err = m.compareLogs(ctx, addr, p); err != nil {
 				return err
 			}
@@ -105,16 +105,16 @@ func (m *Manager) replicate(
 	}
 	steps.beginPlan(own, p)
 	err := m.applyPlan(ctx, own, a, p)
-	if first := m.log.FirstOffset(); err == nil && first > 0 && first == m.log.End() && m.o.Seeder != nil {
-		err = m.o.Seeder.Seed(ctx, addr, first)
+	if first := m.log.FirstOffset(); err == nil && first > 0 && first == m.log.End() && m.opts.Seeder != nil {
+		err = m.opts.Seeder.Seed(ctx, addr, first)
 	}
 	if err != nil {
 		fs.Close()
 		return err
 	}
-	err = m.stream(ctx, addr, fs, a, p, own.Copying, steps)
+	err = m.receiveStream(ctx, addr, fs, a, p, own.Copying, steps)
 	if errors.Is(err, errCopied) && own.Lineage.Complete() { // The node has exchanged its log for a better-ranked one.
-		m.becomeComplete(ctx, p.Next, a.End)
+		m.awaitCatchUpAndSave(ctx, p.Next, a.End)
 	}
 	return err
 }
@@ -133,12 +133,12 @@ func (m *Manager) sendFollow(ctx context.Context, addr string, own epoch.SlaveSt
 	if own.Copying {
 		l = epoch.LineageForCopying(l, own.End)
 	}
-	self := m.peers.Request
+	self := m.peers.BaseRequest
 	req := epoch.FollowRequest{
-		Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, Address: m.o.Address, Downstream: below,
+		Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, Address: m.opts.Address, DownstreamIDs: below,
 		Epochs: l.Epochs, Promised: l.Promised, End: own.End, First: own.OfferedFirst(), FileSize: own.FileSize,
-		Identifies: true,
-		MaxFrame:   m.o.MaxFrame, Flushes: m.o.SyncFlush, ComparedTo: own.ComparedTo, Process: m.processID, TLS: m.o.TLS,
+		AnswersWithProcessID: true,
+		MaxFrame:             m.opts.MaxFrame, AcksAfterFlush: m.opts.SyncFlush, EqualUpTo: own.EqualUpTo, ProcessID: m.processID, SupportsTLS: m.opts.EncryptLinksIfPossible,
 	}
 	var err error
 	if req.TailChecksum, req.TailSize, err = m.checksums.ofTail(ctx, req.First, own.End); err != nil {
@@ -164,26 +164,26 @@ func (m *Manager) sendFollow(ctx context.Context, addr string, own epoch.SlaveSt
 // applyPlan disconnects this node's slaves, copies the diverging bytes to rollback/, truncates the log, and saves the
 // epoch history. Each step is durable, and after a crash the next Follow reaches the same result.
 func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.FollowAnswer, p epoch.FollowPlan) error {
-	if p.Truncate && m.o.Retention != nil {
-		resume := m.o.Retention.Pause()
+	if p.Truncate && m.opts.Retention != nil {
+		resume := m.opts.Retention.Pause()
 		defer resume()
-		if err := m.checkRemovedDelayed(p.At, a.First); err != nil {
+		if err := m.checkTruncationKeepsDelayed(p.NewEnd, a.FirstOffset); err != nil {
 			return err
 		}
 	}
 	if p.DropLinks {
-		if err := m.send(ctx, historyChanges{}); err != nil {
+		if err := m.send(ctx, historyWillChange{}); err != nil {
 			return err
 		}
 	}
-	kept := p.Keep
-	if p.Keep {
-		err := m.log.Rollback(p.KeepFrom, a.Epochs.Last().Epoch, m.o.RollbackKeep)
+	kept := p.SaveRollback
+	if p.SaveRollback {
+		err := m.log.Rollback(p.RollbackFrom, a.Epochs.Last().Epoch, m.opts.MaxRollbackBytes)
 		switch full := errdefs.ReasonOf(err) == epoch.ReasonRollbackFull; {
-		case full && !m.o.AllowDataLoss:
+		case full && !m.opts.AllowDataLoss:
 			return refusalOf(epoch.ReasonRollbackFull, fmt.Sprintf("[%d, %d) has to be truncated and does not fit: "+
 				"raise ha.rollbackKeep, or make room in rollback/. Only where these bytes may be lost: allowDataLoss",
-				p.KeepFrom, own.End))
+				p.RollbackFrom, own.End))
 		case full:
 			kept = false
 		case err != nil:
@@ -191,33 +191,33 @@ func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.F
 		}
 	}
 	if p.Reset {
-		if err := m.send(ctx, historyChanges{reset: true}); err != nil {
+		if err := m.send(ctx, historyWillChange{resetsLog: true}); err != nil {
 			return err
 		}
 	}
 	if err := m.truncate(p); err != nil {
 		return fmt.Errorf("truncate log: %w", err)
 	}
-	if p.Reset && 0 < own.End && own.End < p.At {
-		m.slog.Warn("the upstream has removed what this log lacks: it starts anew", "end", own.End, "first", p.At)
-		m.updateUpstream(func(up *Upstream) { up.Gap = Gap{own.End, p.At, time.Now()} }, "")
+	if p.Reset && 0 < own.End && own.End < p.NewEnd {
+		m.slog.Warn("the upstream has removed what this log lacks: it starts anew", "end", own.End, "first", p.NewEnd)
+		m.updateUpstream(func(up *Upstream) { up.MissedRange = Gap{own.End, p.NewEnd, time.Now()} }, "")
 	}
-	if (p.Truncate || p.Reset) && own.End > own.First {
+	if (p.Truncate || p.Reset) && own.End > own.FirstOffset {
 		dropped := droppedBytes(own, p, kept)
-		m.slog.Warn("log truncated", "from", own.End, "to", p.At, "reset", p.Reset, "dropped_bytes", dropped, "upstream_epoch", a.Epochs.Last().Epoch)
-		m.updateUpstream(func(up *Upstream) { up.Dropped += dropped }, "")
+		m.slog.Warn("log truncated", "from", own.End, "to", p.NewEnd, "reset", p.Reset, "dropped_bytes", dropped, "upstream_epoch", a.Epochs.Last().Epoch)
+		m.updateUpstream(func(up *Upstream) { up.DroppedBytes += dropped }, "")
 	}
-	return m.send(ctx, linkStarted{p.Next, a.Path})
+	return m.send(ctx, linkStarted{p.Next, a.PathToMaster})
 }
 
-// checkRemovedDelayed returns errFullResync if a truncation would make a message wait again that this node has removed,
-// and that the upstream may still have. As the next master, this node would never deliver that message.
-func (m *Manager) checkRemovedDelayed(to, upstreamFirst int64) error {
+// checkTruncationKeepsDelayed returns errFullResync if a truncation would make a message wait again that this node has
+// removed, and that the upstream may still have. As the next master, this node would never deliver that message.
+func (m *Manager) checkTruncationKeepsDelayed(to, upstreamFirst int64) error {
 	first := m.log.FirstOffset()
 	if first <= upstreamFirst {
 		return nil
 	}
-	if reopens, err := m.o.Retention.ReopensRemoved(to); err != nil || !reopens {
+	if reopens, err := m.opts.Retention.ReopensRemoved(to); err != nil || !reopens {
 		return err
 	}
 	m.slog.Warn("this node has removed messages that wait again after the truncation: it copies the upstream's log anew",
@@ -227,12 +227,12 @@ func (m *Manager) checkRemovedDelayed(to, upstreamFirst int64) error {
 
 // droppedBytes returns how much of the log a truncation or a reset removes for good: all but what was kept.
 func droppedBytes(own epoch.SlaveState, p epoch.FollowPlan, kept bool) int64 {
-	from := own.First
+	from := own.FirstOffset
 	if p.Truncate {
-		from = p.At
+		from = p.NewEnd
 	}
 	if kept {
-		return p.KeepFrom - from
+		return p.RollbackFrom - from
 	}
 	return own.End - from
 }
@@ -259,7 +259,7 @@ func (m *Manager) compareLogs(ctx context.Context, addr string, p epoch.FollowPl
 	if equal > p.CompareFrom {
 		return equal, nil
 	}
-	if !m.o.AllowDataLoss {
+	if !m.opts.AllowDataLoss {
 		return 0, refusalOf(epoch.ReasonUnrelated, "not one record is the same: this folder belongs to another log. "+
 			"Start in an empty folder; only where what is here may go, set allowDataLoss")
 	}
@@ -274,15 +274,15 @@ func (m *Manager) truncate(p epoch.FollowPlan) error {
 	}
 	switch {
 	case p.Truncate:
-		return m.log.Truncate(p.At)
+		return m.log.Truncate(p.NewEnd)
 	case p.Reset:
-		return m.log.Reset(p.At)
+		return m.log.Reset(p.NewEnd)
 	}
 	return nil
 }
 
-// stream receives until the link ends, by whichever side, and returns why.
-func (m *Manager) stream(
+// receiveStream receives until the link ends, by whichever side, and returns why.
+func (m *Manager) receiveStream(
 	ctx context.Context, addr string, fs FollowStream, a epoch.FollowAnswer, p epoch.FollowPlan, copying bool,
 	steps *linkTrace,
 ) error {
@@ -293,14 +293,14 @@ func (m *Manager) stream(
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer fs.Close()
-	learned := watermark.New(a.Readable)
+	learned := watermark.New(a.ReadableEnd)
 	progress := func(epoch.FollowAnswer) {}
 	if !copying {
 		progress = m.requiredAcksSaver(ctx, a.Required)
 	}
 	wg.Go(func() { cancel(m.readControlStream(fs, learned, progress)) })
-	args := replication.StreamArgs{Addr: a.HAAddress, Token: &a.Token, Frame: int(a.FrameSize), TLS: a.TLS}
-	traceCatchUp := steps.catchUp(&args, a.End)
+	args := replication.StreamArgs{Addr: a.HAAddress, Token: &a.Token, Frame: int(a.FrameSize), TLS: a.RequiresTLS}
+	traceCatchUp := steps.catchUpWatcher(&args, a.End)
 	if copying {
 		return m.pull(ctx, args, traceCatchUp, func(ctx context.Context) {
 			if m.log.Written().Wait(ctx, a.End) == nil {
@@ -310,7 +310,7 @@ func (m *Manager) stream(
 	}
 	return m.pull(ctx, args,
 		func(ctx context.Context) { followReadable(ctx, m.log, learned) },
-		func(ctx context.Context) { m.becomeComplete(ctx, p.Next, p.CatchUpEnd) },
+		func(ctx context.Context) { m.awaitCatchUpAndSave(ctx, p.Next, p.CatchUpEnd) },
 		m.watchStall, traceCatchUp)
 }
 
@@ -339,10 +339,10 @@ func (m *Manager) readControlStream(fs FollowStream, learned *watermark.Mark, pr
 		}
 		switch a.Action {
 		case epoch.ActionProgress:
-			learned.Advance(a.Readable)
+			learned.Advance(a.ReadableEnd)
 			m.updateUpstream(func(up *Upstream) {
-				up.End, up.Readable, up.LastReceive = max(up.End, a.End), max(up.Readable, a.Readable), time.Now()
-				up.First = a.First
+				up.End, up.Readable, up.LastReceive = max(up.End, a.End), max(up.Readable, a.ReadableEnd), time.Now()
+				up.First = a.FirstOffset
 			}, "")
 			progress(a)
 		case epoch.ActionRevoke, epoch.ActionRefuse:
@@ -361,7 +361,7 @@ func (m *Manager) requiredAcksSaver(ctx context.Context, known epoch.RequiredAck
 		if a.Required == known || time.Since(failed) < time.Second {
 			return
 		}
-		if m.send(ctx, requiredLearned{a}) != nil {
+		if m.send(ctx, requiredAcksLearned{a}) != nil {
 			failed = time.Now()
 			return
 		}

@@ -22,20 +22,20 @@ import (
 // them. Any goroutine may learn of a new generation, and State then refuses puts and votes at once. This file has the
 // part that runs on the actor: it saves the generation, and ends the role that the generation rules out.
 type SiteController struct {
-	node        localNode
-	o           Options
-	log         Log
-	links       Links
-	peers       peerSet
-	files       *statefile.File
-	slog        *slog.Logger
-	callers     *clonecheck.Registry
-	cloneStatus *cloneStatus
-	promoting   *atomic.Bool // It is true while a promotion or a change of the site runs.
+	node         localNode
+	opts         Options
+	log          Log
+	links        Links
+	peers        peerSet
+	stateFiles   *statefile.File
+	slog         *slog.Logger
+	cloneChecker *clonecheck.Registry
+	cloneStatus  *cloneStatus
+	promoting    *atomic.Bool // It is true while a promotion or a change of the site runs.
 
 	// The node's lock and State are shared, so that a generation is compared with the epochs and published in one step.
-	mu *sync.Mutex
-	st *State
+	mu    *sync.Mutex
+	state *State
 
 	remotes        []*remoteNode // The list does not change after Open.
 	reconcileDue   syncx.Wakeup  // It makes the actor call reconcile.
@@ -69,10 +69,10 @@ type localNode interface {
 
 // siteState is the part of State that only the SiteController changes.
 type siteState struct {
-	site           statefile.SiteRecord
-	siteChangedAt  time.Time // when the node last learned of a new generation
-	promotionEpoch int64     // the number of the epoch with which a standby has become master, or 0
-	divergent      divergentMaster
+	site            statefile.SiteRecord
+	siteChangedAt   time.Time // when the node last learned of a new generation
+	promotionEpoch  int64     // the number of the epoch with which a standby has become master, or 0
+	divergentMaster divergentMaster
 }
 
 // saveAgeEvery is how often a node that copies the other site saves when it was last caught up.
@@ -80,17 +80,17 @@ const saveAgeEvery = time.Minute
 
 // SiteOptions is the configuration of a group that knows its standby. The zero value is a group without one.
 type SiteOptions struct {
-	// Other has the gRPC addresses of the other site: the standby's address, or on the standby each node's.
-	Other []string
-	// Standby says that this node is the standby. With Drill it has no contact with the group, and Other is empty.
-	Standby, Drill bool
-	// Archives says that the node has an archive.
-	Archives bool
-	// TablesObstacle returns, without waiting, what is wrong with the node's config sync node. It may be nil.
-	TablesObstacle func() string
+	// Remotes has the gRPC addresses of the other site: the standby's address, or on the standby each node's.
+	Remotes []string
+	// IsStandby says that this node is the standby. With Drill it has no contact with the group, and Remotes is empty.
+	IsStandby, Drill bool
+	// HasArchive says that the node has an archive.
+	HasArchive bool
+	// ConfigSyncProblem returns, without waiting, what is wrong with the node's config sync node. It may be nil.
+	ConfigSyncProblem func() string
 }
 
-func (s SiteOptions) hasStandby() bool { return s.Standby || len(s.Other) > 0 }
+func (s SiteOptions) hasStandby() bool { return s.IsStandby || len(s.Remotes) > 0 }
 
 const remedyEndDrill = "to end the drill, stop the standby, empty its data directory, and start it without the drill"
 
@@ -114,12 +114,12 @@ type siteRole struct {
 
 // loadRecord reads the saved record, and adapts it to a node that has become the standby or has ceased to be it.
 func (c *SiteController) loadRecord() error {
-	saved, err := c.files.ReadSite()
+	saved, err := c.stateFiles.ReadSite()
 	if err != nil {
 		return err
 	}
-	r, o, st := saved, c.o.Sites, c.node.State()
-	switch becomesStandby := o.Standby && !r.Standby && !r.Elsewhere; {
+	r, o, st := saved, c.opts.Sites, c.node.State()
+	switch becomesStandby := o.IsStandby && !r.Standby && !r.Elsewhere; {
 	case r.Drill && !o.Drill:
 		return errDrill.WithMsg("a drill has used this folder, so it is no copy of the broker group any more")
 	case o.Drill && !r.Drill && (st.Lineage.Role.Master() || r.Standby && !r.Elsewhere):
@@ -128,13 +128,13 @@ func (c *SiteController) loadRecord() error {
 		return errFolderOfMaster
 	case becomesStandby:
 		r.Site, r.Replaced = epoch.Site{Elsewhere: true}, nil
-	case !o.Standby && r.Standby && r.FollowsOtherSite(st.Lineage.Epochs, true):
+	case !o.IsStandby && r.Standby && r.FollowsOtherSite(st.Lineage.Epochs, true):
 		r.Site = epoch.Site{}
 	}
 	if r.CurrentAt.After(time.Now()) { // The clock was wrong then, or is now.
 		r.CurrentAt = time.Time{}
 	}
-	r.Standby, r.Drill, r.Unlisted = o.Standby, o.Drill, r.Unlisted && c.o.mayBeUnlisted()
+	r.Standby, r.Drill, r.Unlisted = o.IsStandby, o.Drill, r.Unlisted && c.opts.mayBeUnlisted()
 	c.savedRecord, c.role = &saved, siteRole{r.Generation, r.FollowsOtherSite(st.Lineage.Epochs, r.Standby)}
 	c.node.update(func(s *State) { s.site = r })
 	c.initRemotes(r.Replaced)
@@ -153,37 +153,37 @@ func (c *SiteController) saveRecord(r statefile.SiteRecord, slack time.Duration)
 		}
 	}
 	c.savedRecord = nil // After a failure the file may hold either record.
-	switch err := c.files.WriteSite(r); {
+	switch err := c.stateFiles.WriteSite(r); {
 	case errors.Is(err, vfs.ErrNoSpace):
-		return errSiteNotSaved.Wrap(err).WithRemedy("the disk of %s is full: free some space on it", c.o.Address)
+		return errSiteNotSaved.Wrap(err).WithRemedy("the disk of %s is full: free some space on it", c.opts.Address)
 	case err != nil:
-		return errSiteNotSaved.Wrap(err).WithRemedy("make the data directory of %s writable", c.o.Address)
+		return errSiteNotSaved.Wrap(err).WithRemedy("make the data directory of %s writable", c.opts.Address)
 	}
 	c.savedRecord = &r
 	return nil
 }
 
-// withSite returns the record of a node that knows of a generation.
-func (c *SiteController) withSite(r statefile.SiteRecord, site epoch.Site) statefile.SiteRecord {
+// recordWithSite returns the record of a node that knows of a generation.
+func (c *SiteController) recordWithSite(r statefile.SiteRecord, site epoch.Site) statefile.SiteRecord {
 	if r.Site = site; r.Standby && site.Elsewhere {
 		r.Replaced = nil
 	} else if r.Standby {
-		r.Replaced = c.o.Sites.Other
+		r.Replaced = c.opts.Sites.Remotes
 	}
 	return r
 }
 
 // adoptGeneration makes a generation current, unless a later one is known. c.mu is held.
 func (c *SiteController) adoptGeneration(site epoch.Site) {
-	was := c.st.site.Site
+	was := c.state.site.Site
 	if site == was || site.Generation < was.Generation {
 		return
 	}
-	c.st.site = c.withSite(c.st.site, site)
+	c.state.site = c.recordWithSite(c.state.site, site)
 	c.node.publish()
 	c.reconcileDue.Send()
 	if site.Generation > was.Generation {
-		c.st.siteChangedAt = time.Now()
+		c.state.siteChangedAt = time.Now()
 		c.slog.Info("a new generation begins", "generation", site.Generation, "at_this_site", !site.Elsewhere)
 		c.node.restartElectionTimer()
 	}
@@ -199,7 +199,7 @@ func (c *SiteController) callRemotesNow() {
 
 // commitGeneration saves a decision of this node before any other node can learn of it.
 func (c *SiteController) commitGeneration(site epoch.Site) error {
-	if err := c.saveRecord(c.withSite(c.node.State().site, site), 0); err != nil {
+	if err := c.saveRecord(c.recordWithSite(c.node.State().site, site), 0); err != nil {
 		return err
 	}
 	c.node.update(func(*State) { c.adoptGeneration(site) })
@@ -211,16 +211,16 @@ func (c *SiteController) handleCall(call siteCall, isDrained bool) error {
 	st := c.node.State()
 	site := st.site.Site
 	switch asked := call.report; {
-	case call.force && site.Elsewhere:
-		return c.commitGeneration(site.Next(st.Lineage, false))
-	case call.force: // The other site may truncate its log for the unused generation, but must not for a forced one.
-		return c.commitGeneration(site.Next(st.Lineage, true).Next(st.Lineage, false))
-	case call.join && site.Elsewhere:
+	case call.forceGeneration && site.Elsewhere:
+		return c.commitGeneration(site.NextGeneration(st.Lineage, false))
+	case call.forceGeneration: // The other site may truncate its log for the unused generation, never for a forced one.
+		return c.commitGeneration(site.NextGeneration(st.Lineage, true).NextGeneration(st.Lineage, false))
+	case call.joinOtherSite && site.Elsewhere:
 		site.Joined = true
 		return c.commitGeneration(site)
 	case isDrained && !site.Elsewhere &&
 		asked.SwitchEpoch == st.Lineage.Epochs.Last().ID && asked.SwitchEnd == c.log.End():
-		return c.commitGeneration(site.Next(st.Lineage, true))
+		return c.commitGeneration(site.NextGeneration(st.Lineage, true))
 	}
 	return c.reconcile()
 }
@@ -233,7 +233,7 @@ func (c *SiteController) reconcile() error {
 	// A standby on an older copy of its folder has no Asked, and cannot know whether the generation was used.
 	if site.Standby && site.Asked == site.Generation && site.IsSwitchPending(st.Lineage) && !c.promoting.Load() {
 		c.slog.Warn("a switch to this standby was interrupted, so the nodes serve again")
-		return c.commitGeneration(site.Next(st.Lineage, true))
+		return c.commitGeneration(site.NextGeneration(st.Lineage, true))
 	}
 	source, role := c.remoteMaster(), siteRole{site.Generation, site.FollowsOtherSite(st.Lineage.Epochs, site.Standby)}
 	err := cmp.Or(c.saveRecord(site, saveAgeEvery), c.endOutdatedRole(site.Site, source))
@@ -255,13 +255,13 @@ func (c *SiteController) reconcile() error {
 func (c *SiteController) endOutdatedRole(site epoch.Site, source knownMaster) (err error) {
 	st := c.node.State()
 	outdated := site.Elsewhere || st.isLeader && site.Outdates(st.Lineage.Epochs)
-	replaced := site.Elsewhere && (c.o.Sites.Standby || !site.Joined || source.addr != "")
+	replaced := site.Elsewhere && (c.opts.Sites.IsStandby || !site.Joined || source.addr != "")
 	switch {
 	case st.isLeader && !outdated && c.isRefusedByOtherSite():
 		err = c.node.stopWrites(epoch.ReasonSameNode, "stop this process if it runs on a copy of a machine")
 	case !st.Lineage.Role.Master() || !outdated:
 		return nil
-	case c.o.Failover || replaced:
+	case c.opts.Failover || replaced:
 		err = c.node.stepDown(epoch.AfterStepDown(st.Lineage), errSiteChanged)
 	case st.isLeader:
 		err = c.node.stopWrites(errSiteChanged.Reason, errSiteChanged.Remedy)
@@ -276,18 +276,18 @@ func (c *SiteController) endOutdatedRole(site epoch.Site, source knownMaster) (e
 
 // findUpstream returns the master that a node of the site that does not serve has to follow, or why there is none.
 func (c *SiteController) findUpstream(ctx context.Context) (address string, err error) {
-	if !c.o.Sites.hasStandby() { // It may be that no node calls this one when the generation comes back.
+	if !c.opts.Sites.hasStandby() { // It may be that no node calls this one when the generation comes back.
 		c.peers.Poll(ctx)
 		c.askUpstream(ctx, c.peers)
 	}
 	st, source := c.node.State(), c.remoteMaster()
 	switch {
 	case st.site.Drill:
-		return "", errDrill.WithRemedy("rehearse the promotion with `tandemctl promote %s --force`", c.o.Address)
-	case !c.o.Sites.hasStandby():
+		return "", errDrill.WithRemedy("rehearse the promotion with `tandemctl promote %s --force`", c.opts.Address)
+	case !c.opts.Sites.hasStandby():
 		return "", refusalOf(epoch.ReasonFenced, remedyUnknownStandby)
 	case !st.site.FollowsOtherSite(st.Lineage.Epochs, st.site.Standby):
-		return "", refusalOf(epoch.ReasonFenced, fencedRemedy(c.o.Address, st.site.Standby))
+		return "", refusalOf(epoch.ReasonFenced, fencedRemedy(c.opts.Address, st.site.Standby))
 	case source.addr == "" || st.Role.Master():
 		return "", ErrNoUpstream.WithRemedy("%s", c.silentSiteRemedy())
 	}

@@ -41,8 +41,8 @@ func (r *remoteNode) responds() bool { return time.Since(r.answeredAt) < remoteA
 
 // copyProgress measures replication lag as a time, from the local clock and samples of the ends of both logs.
 type copyProgress struct {
-	sampleEnd            int64
-	sampledAt, currentAt time.Time
+	sampleEnd             int64
+	sampledAt, caughtUpAt time.Time
 }
 
 // observe returns the last time at which the source had no more than the copy has now.
@@ -55,25 +55,25 @@ func (p *copyProgress) observe(at time.Time, source, copied int64) time.Time {
 	case source < p.sampleEnd: // The source was truncated.
 		p.sampleEnd, p.sampledAt = source, at
 	}
-	return p.currentAt
+	return p.caughtUpAt
 }
 
 // initRemotes lists the other site, and the replaced nodes that no other part of this package calls.
 func (c *SiteController) initRemotes(replaced []string) {
-	known := slices.Concat(c.o.Sites.Other, c.o.Peers, []string{c.o.Address, c.o.MasterAddress})
-	for _, address := range slices.Concat(c.o.Sites.Other, without(replaced, known...)) {
-		if !c.o.Sites.Drill {
+	known := slices.Concat(c.opts.Sites.Remotes, c.opts.Peers, []string{c.opts.Address, c.opts.MasterAddress})
+	for _, address := range slices.Concat(c.opts.Sites.Remotes, without(replaced, known...)) {
+		if !c.opts.Sites.Drill {
 			c.remotes = append(c.remotes, &remoteNode{address: address, callDue: syncx.NewWakeup()})
 		}
 	}
-	if len(c.o.Sites.Other) == 0 {
+	if len(c.opts.Sites.Remotes) == 0 {
 		close(c.firstCallsDone)
 	}
 }
 
 // isRemote reports whether a slave is of the other site, and therefore confirms nothing.
 func (c *SiteController) isRemote(address string) bool {
-	return slices.Contains(c.o.Sites.Other, address)
+	return slices.Contains(c.opts.Sites.Remotes, address)
 }
 
 func (c *SiteController) isCrossSite(address string) bool {
@@ -83,22 +83,22 @@ func (c *SiteController) isCrossSite(address string) bool {
 // hasAskedOtherSite reports whether the first calls to the other site have ended.
 func (c *SiteController) hasAskedOtherSite() bool { return syncx.IsClosed(c.firstCallsDone) }
 
-// sitePeers exchanges a SiteReport in each Promise, so that no node asks for a vote without passing on a fence.
-type sitePeers struct {
+// siteReportingPeers exchanges a SiteReport in each Promise, so that a request for a vote also passes on a fence.
+type siteReportingPeers struct {
 	Peers
 	sites *SiteController
 }
 
 // Promise implements Peers.
-func (p sitePeers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest) (epoch.PeerState, error) {
+func (p siteReportingPeers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest) (epoch.PeerState, error) {
 	c, asked := p.sites, r.Site
 	c.mu.Lock()
 	r.Site = c.reportFor(addr)
-	hasLeft := c.st.site.Unlisted && slices.Contains(c.st.site.Replaced, addr)
+	hasLeft := c.state.site.Unlisted && slices.Contains(c.state.site.Replaced, addr)
 	c.mu.Unlock()
 	r.Site.SwitchEpoch, r.Site.SwitchEnd, r.ToOtherSite = asked.SwitchEpoch, asked.SwitchEnd, hasLeft || r.Site.CrossSite
 	if hasLeft && r.Epoch.Number > 0 { // Nodes that promised this epoch would hold their elections in its generation.
-		if h, err := p.Promise(ctx, addr, c.listingRequest()); err != nil || h.DoesNotList(c.o.NodeID) {
+		if h, err := p.Promise(ctx, addr, c.listingRequest()); err != nil || h.DoesNotList(c.opts.NodeID) {
 			return epoch.PeerState{}, cmp.Or(err, errNotListed)
 		}
 	}
@@ -110,27 +110,27 @@ func (p sitePeers) Promise(ctx context.Context, addr string, r epoch.PromiseRequ
 }
 
 func (c *SiteController) isConfigured(address string) bool {
-	return c.isRemote(address) || slices.Contains(c.o.Peers, address)
+	return c.isRemote(address) || slices.Contains(c.opts.Peers, address)
 }
 
 // reportFor returns what this node tells the one at an address, which may be nothing. c.mu is held.
 func (c *SiteController) reportFor(to string) epoch.SiteReport {
-	s, o, crosses := c.st, c.o.Sites, c.isCrossSite(to)
+	s, o, crosses := c.state, c.opts.Sites, c.isCrossSite(to)
 	if !crosses && s.site.Generation == 0 {
 		return epoch.SiteReport{}
 	}
 	n := epoch.SiteReport{
-		Site: s.site.Site, Address: c.o.Address, LogID: s.Lineage.Epochs.First().ID, CrossSite: crosses,
-		Obstacle: s.Upstream.Reason, Archives: o.Archives,
+		Site: s.site.Site, Address: c.opts.Address, LogID: s.Lineage.Epochs.First().ID, CrossSite: crosses,
+		CopyObstacle: s.Upstream.Reason, HasArchive: o.HasArchive,
 	}
 	if crosses && !c.isRemote(to) { // The generation of a later standby does not belong to the replaced nodes.
 		n.Elsewhere, n.Joined = false, false
 	}
-	if s.cannotSave && n.Obstacle != epoch.ReasonFenced {
-		n.Obstacle = epoch.ReasonCannotSave
+	if s.cannotSave && n.CopyObstacle != epoch.ReasonFenced {
+		n.CopyObstacle = epoch.ReasonCannotSave
 	}
-	if n.Obstacle == "" && o.TablesObstacle != nil {
-		n.Obstacle = o.TablesObstacle()
+	if n.CopyObstacle == "" && o.ConfigSyncProblem != nil {
+		n.CopyObstacle = o.ConfigSyncProblem()
 	}
 	return n
 }
@@ -141,13 +141,13 @@ func (c *SiteController) agreesOnSites(n epoch.SiteReport) bool {
 	if n.CrossSite {
 		return c.isCrossSite(n.Address)
 	}
-	return !c.o.Sites.Standby && !c.isCrossSite(n.Address)
+	return !c.opts.Sites.IsStandby && !c.isCrossSite(n.Address)
 }
 
 func (c *SiteController) applyReport(n epoch.SiteReport, listed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.adoptGeneration(c.st.site.AfterReport(c.st.Lineage, c.log.End(), n, listed))
+	c.adoptGeneration(c.state.site.AfterReport(c.state.Lineage, c.log.End(), n, listed))
 }
 
 // receiveReport takes the SiteReport of a caller. A standby that takes over relies on the fence in the answer, and a
@@ -157,11 +157,11 @@ func (c *SiteController) receiveReport(ctx context.Context, r epoch.PromiseReque
 	if n.Address == "" || !c.agreesOnSites(n) {
 		return nil
 	}
-	if err := c.checkRemoteProcess(ctx, r); err != nil {
+	if err := c.checkRemoteNotClone(ctx, r); err != nil {
 		return err
 	}
 	c.applyReport(n, c.isConfigured(n.Address))
-	if n.SwitchEpoch == 0 && r.Epoch.Number == 0 && (!n.CrossSite || n.Elsewhere || c.o.Sites.Standby) {
+	if n.SwitchEpoch == 0 && r.Epoch.Number == 0 && (!n.CrossSite || n.Elsewhere || c.opts.Sites.IsStandby) {
 		return nil
 	}
 	if err := c.node.send(ctx, siteCall{report: n}); n.CrossSite {
@@ -190,13 +190,13 @@ func (c *SiteController) watchOtherSite(ctx context.Context) {
 			c.watchRemote(ctx, r)
 		})
 	}
-	if len(c.o.Sites.Other) > 0 {
+	if len(c.opts.Sites.Remotes) > 0 {
 		first.Wait()
 		close(c.firstCallsDone)
 	}
-	var listing listingWatch
+	var listing listedCheckState
 	for backoff.Sleep(ctx, remoteInterval) {
-		c.watchListing(ctx, &listing)
+		c.checkListedByUpstream(ctx, &listing)
 		c.reconcileDue.Send() // The actor tries again what it could not save.
 	}
 }
@@ -219,11 +219,11 @@ func (c *SiteController) watchRemote(ctx context.Context, r *remoteNode) {
 
 // askRemote calls a node of the other site, records the outcome, and reports whether the node has answered.
 func (c *SiteController) askRemote(ctx context.Context, r *remoteNode) (epoch.PeerState, bool) {
-	st, req, sent := c.node.State(), c.peers.Request, time.Now()
+	st, req, sent := c.node.State(), c.peers.BaseRequest, time.Now()
 	last := st.Lineage.Epochs.Last().Key()
-	if req.First = st.Lineage.Epochs.First(); st.isLeader && slices.Contains(st.site.Replaced, r.address) {
+	if req.FirstEpoch = st.Lineage.Epochs.First(); st.isLeader && slices.Contains(st.site.Replaced, r.address) {
 		promotion := epochs.GenerationFloor(epochs.GenerationOf(last.Number))
-		req.Claim = epoch.NewMasterClaim(st.Lineage, c.claimedEnd(st), promotion, c.o.Address, true)
+		req.Claim = epoch.NewMasterClaim(st.Lineage, c.claimedEnd(st), promotion, c.opts.Address, true)
 	}
 	call, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
@@ -243,7 +243,7 @@ func (c *SiteController) askRemote(ctx context.Context, r *remoteNode) (epoch.Pe
 	case st.isLeader:
 		r.progress.observe(sent, c.log.End(), h.End)
 	case h.WritableMaster:
-		c.st.recordCaughtUp(r.progress.observe(sent, h.End, c.log.End()))
+		c.state.recordCaughtUp(r.progress.observe(sent, h.End, c.log.End()))
 	}
 	c.reconcileDue.Send()
 	return h, true
@@ -271,7 +271,7 @@ func (c *SiteController) askOtherSite(
 				if slices.ContainsFunc(found.Peers, func(p epoch.PeerState) bool { return p.NodeID == h.NodeID }) {
 					return // An outdated name has led to the same node.
 				}
-				if found.Peers, found.From = append(found.Peers, h), append(found.From, r.address); len(found.From) >= wanted {
+				if found.Peers, found.Addresses = append(found.Peers, h), append(found.Addresses, r.address); len(found.Addresses) >= wanted {
 					cancel()
 				}
 			}
@@ -288,27 +288,28 @@ func (c *SiteController) remoteMaster() (found knownMaster) {
 	for _, r := range c.remotes {
 		h := r.state
 		// A master with another log refuses the link, and says why.
-		outdated := c.st.site.Outdates(h.Epochs) && !c.st.Lineage.Epochs.IsForeignTo(c.log.End(), h.Epochs.First())
-		if r.responds() && h.WritableMaster && !outdated && h.Epochs.Last().Epoch > found.key.Number {
+		outdated := c.state.site.Outdates(h.Epochs) &&
+			!c.state.Lineage.Epochs.IsForeignTo(c.log.End(), h.Epochs.First())
+		if r.responds() && h.WritableMaster && !outdated && h.Epochs.Last().Epoch > found.epochKey.Number {
 			found = knownMaster{r.address, h.Epochs.Last().Key()}
 		}
 	}
 	return found
 }
 
-// checkRemoteProcess refuses a copy of a machine of the other site, which must neither serve nor fence a node.
-func (c *SiteController) checkRemoteProcess(ctx context.Context, r epoch.PromiseRequest) error {
+// checkRemoteNotClone refuses a copy of a machine of the other site, which must neither serve nor fence a node.
+func (c *SiteController) checkRemoteNotClone(ctx context.Context, r epoch.PromiseRequest) error {
 	if !c.isRemote(r.Site.Address) {
 		return nil
 	}
 	caller := clonecheck.Caller{
-		NodeID: r.NodeID, Address: r.Site.Address, Process: r.Process, Source: r.From, Unlisted: true,
+		NodeID: r.NodeID, Address: r.Site.Address, ProcessID: r.ProcessID, SourceIP: r.SourceIP, Unlisted: true,
 	}
-	verdict := c.callers.Check(ctx, caller, c.peers.identifyWait())
+	verdict := c.cloneChecker.Check(ctx, caller, c.peers.identifyTimeout())
 	if verdict == clonecheck.Listed {
-		c.callers.RecordAdmission(caller)
+		c.cloneChecker.RecordAdmission(caller)
 	}
-	return c.callers.Admit(caller, verdict, false)
+	return c.cloneChecker.Admit(caller, verdict, false)
 }
 
 // isRefusedByOtherSite reports whether this process has no peers, and all nodes that answer it take it for a copy.

@@ -72,8 +72,8 @@ func masterServesError(e *errdefs.Error, addr string) error {
 // forceGeneration takes the next generation without the consent of the other site.
 func (c *SiteController) forceGeneration(ctx context.Context, refusal *errdefs.Error, depose bool) error {
 	c.cloneStatus.forgetRefusals()
-	if r := c.askOtherSite(ctx, 1, isServingMaster); len(r.From) > 0 && !depose {
-		return masterServesError(refusal, r.From[0])
+	if r := c.askOtherSite(ctx, 1, isServingMaster); len(r.Addresses) > 0 && !depose {
+		return masterServesError(refusal, r.Addresses[0])
 	}
 	if duplicate := c.cloneStatus.refusal(); duplicate != nil {
 		return withCause(refusal, duplicate)
@@ -81,7 +81,7 @@ func (c *SiteController) forceGeneration(ctx context.Context, refusal *errdefs.E
 	if ctx.Err() != nil { // The other site had no time to answer.
 		return context.Cause(ctx)
 	}
-	return c.node.send(ctx, siteCall{force: true})
+	return c.node.send(ctx, siteCall{forceGeneration: true})
 }
 
 // remedyNoCopy is also for a standby on a restored folder, whose new log could not fence the old nodes.
@@ -98,10 +98,10 @@ func (c *SiteController) admitPromotion(ctx context.Context, force, depose bool)
 		return nil
 	case !site.Standby:
 		return refusal.WithRemedy("the standby has taken over. `tandemctl standby switch %[1]s` moves the master back. "+
-			"Only if the standby is lost for good: `tandemctl standby unfence %[1]s`", c.o.Address)
+			"Only if the standby is lost for good: `tandemctl standby unfence %[1]s`", c.opts.Address)
 	case !force:
 		return refusal.WithRemedy("this node is the standby. `tandemctl standby switch %s` makes it the master without "+
-			"a loss. Only if the other site is lost: add --force", c.o.Address)
+			"a loss. Only if the other site is lost: add --force", c.opts.Address)
 	case len(st.Lineage.Epochs) == 0:
 		return ErrNotPromoted.With("reason", "NO_COPY").WithRemedy(remedyNoCopy)
 	}
@@ -112,14 +112,15 @@ func (c *SiteController) admitPromotion(ctx context.Context, force, depose bool)
 func (c *SiteController) changeSite(
 	ctx context.Context, name string, change func(context.Context) (SiteChangeResult, error),
 ) (done SiteChangeResult, err error) {
-	ctx, span := tracing.StartEvent(ctx, c.o.Tracer, name, trace.WithAttributes(c.o.nodeAttribute()))
+	ctx, span := tracing.StartEvent(ctx, c.opts.Tracer, name, trace.WithAttributes(c.opts.nodeAttribute()))
 	defer func() { tracing.End(span, err) }()
 	switch {
-	case c.o.Sites.Drill:
+	case c.opts.Sites.Drill:
 		return done, errDrill
-	case !c.o.Sites.hasStandby() && c.node.State().site.Generation == 0:
+	case !c.opts.Sites.hasStandby() && c.node.State().site.Generation == 0:
 		return done, ErrNoStandby
-	case !c.o.Sites.hasStandby() && (c.node.State().site.Unlisted || c.peers.Size() == 1 && c.o.MasterAddress != ""):
+	case !c.opts.Sites.hasStandby() &&
+		(c.node.State().site.Unlisted || c.peers.Size() == 1 && c.opts.MasterAddress != ""):
 		return done, notChanged(epoch.ReasonNotListed, "the broker group does not list this slave: name one of its nodes")
 	case !c.promoting.CompareAndSwap(false, true):
 		return done, notChanged("PROMOTION_RUNNING", "wait until the change that runs has ended, and repeat the command")
@@ -136,7 +137,7 @@ func (c *SiteController) changeSite(
 func (c *SiteController) Unfence(ctx context.Context, depose bool) (SiteChangeResult, error) {
 	return c.changeSite(ctx, "lift fence", func(ctx context.Context) (SiteChangeResult, error) {
 		fenced := c.node.State().site.Elsewhere
-		if c.o.Sites.Standby {
+		if c.opts.Sites.IsStandby {
 			return SiteChangeResult{}, notChanged("OTHER_SITE", "this node is the standby: name one of the group's nodes")
 		}
 		if fenced {
@@ -179,8 +180,8 @@ func (c *SiteController) Switch(ctx context.Context) (SiteChangeResult, error) {
 		switch st := c.node.State(); {
 		case err != nil:
 			return SiteChangeResult{}, err
-		case len(source.From) > 0:
-			return SiteChangeResult{Master: c.o.Address}, c.takeOverFrom(ctx, source.From[0], source.Peers[0])
+		case len(source.Addresses) > 0:
+			return SiteChangeResult{Master: c.opts.Address}, c.takeOverFrom(ctx, source.Addresses[0], source.Peers[0])
 		case st.site.Standby && st.site.IsSwitchPending(st.Lineage):
 			return SiteChangeResult{}, notChanged(errSiteChanged.Reason, "an earlier switch is unfinished: repeat the command. "+
 				"If this standby runs on an older copy of its folder, use `tandemctl standby unfence` on a node")
@@ -216,20 +217,20 @@ func (c *SiteController) joinOtherSite(ctx context.Context) (pollResult, error) 
 	r := c.askOtherSite(ctx, 1, func(h epoch.PeerState) bool {
 		return h.WritableMaster && !c.node.State().site.Outdates(h.Epochs)
 	})
-	if len(r.From) == 0 {
+	if len(r.Addresses) == 0 {
 		reason := ErrNoUpstream.Reason
 		if c.standbyHasLostData() {
 			reason = reasonLostData
 		}
 		return r, notChanged(reason, "%s", c.silentSiteRemedy())
 	}
-	if err := c.node.send(ctx, siteCall{join: true}); err != nil {
+	if err := c.node.send(ctx, siteCall{joinOtherSite: true}); err != nil {
 		return r, err
 	}
 	st := c.node.State()
 	if st.upstreamID == epoch.None || st.Lineage.Epochs.Last().Key() != r.Peers[0].Epochs.Last().Key() {
 		return r, notChanged(cmp.Or(st.Upstream.Reason, epoch.ReasonNotFollowing), "this node does not follow %s yet: %s",
-			r.From[0], cmp.Or(st.Upstream.Remedy, "repeat the command"))
+			r.Addresses[0], cmp.Or(st.Upstream.Remedy, "repeat the command"))
 	}
 	return r, nil
 }
@@ -242,29 +243,30 @@ func (c *SiteController) prepareSwitch(ctx context.Context) (pollResult, error) 
 	}
 	tables := c.settledConfigSync(ctx)
 	st, source := c.node.State(), r.Peers[0]
-	needed := epoch.FencesNeeded(source, len(c.o.Sites.Other))
+	needed := epoch.FencedNodesNeeded(source, len(c.opts.Sites.Remotes))
 	knowsStandby := func(h epoch.PeerState) bool { return h.Site.Address != "" }
 	switch {
 	case !knowsStandby(source):
-		return r, notChanged(reasonKeyMissing, "%s: %s", r.From[0], remedyKeyMissing)
-	case source.Site.Archives && !c.o.Sites.Archives:
+		return r, notChanged(reasonKeyMissing, "%s: %s", r.Addresses[0], remedyKeyMissing)
+	case source.Site.HasArchive && !c.opts.Sites.HasArchive:
 		return r, notChanged(reasonArchiveDiffers, remedyArchiveDiffers)
 	case !st.Lineage.Complete() || time.Since(st.site.CurrentAt) > maxSwitchLag:
 		return r, notChanged(ErrBehind.Reason, "this node lacks %d bytes: repeat the command when it has caught up",
 			max(0, source.End-c.log.End()))
-	case tables.State == epoch.SyncDown || tables.Behind:
+	case tables.State == epoch.SyncDown || tables.TablesBehind:
 		return r, notChanged(epoch.ReasonNoTables, "start the config sync nodes of both sites, and let them catch up")
-	case len(c.askOtherSite(ctx, needed, knowsStandby).From) < needed:
+	case len(c.askOtherSite(ctx, needed, knowsStandby).Addresses) < needed:
 		return r, notChanged(epoch.ReasonNotEnoughNodes, "%d nodes of the other site must respond and know the standby",
 			needed)
 	}
-	_, err = c.awaitCopies(ctx, source.End)
+	_, err = c.awaitPeersCaughtUp(ctx, source.End)
 	return r, err
 }
 
-// awaitCopies waits briefly until enough peers have this node's log up to end, and returns their states.
-func (c *SiteController) awaitCopies(ctx context.Context, end int64) (r pollResult, err error) {
-	needed, last := epoch.CopiesNeeded(c.peers.Size(), c.o.requiredAcks()), c.node.State().Lineage.Epochs.Last().Key()
+// awaitPeersCaughtUp waits briefly until enough peers have this node's log up to end, and returns their states.
+func (c *SiteController) awaitPeersCaughtUp(ctx context.Context, end int64) (r pollResult, err error) {
+	needed := epoch.CopiesNeeded(c.peers.Size(), c.opts.requiredAcks())
+	last := c.node.State().Lineage.Epochs.Last().Key()
 	if needed == 0 {
 		return r, nil
 	}
@@ -275,7 +277,7 @@ func (c *SiteController) awaitCopies(ctx context.Context, end int64) (r pollResu
 	err = retryUntil(ctx, time.Now().Add(drainWait), func() error {
 		asking, cancel := context.WithTimeout(tracing.Untraced(ctx), remoteInterval)
 		defer cancel()
-		r = c.peers.askAll(asking, c.peers.Request, func(r pollResult) {
+		r = c.peers.askAll(asking, c.peers.BaseRequest, func(r pollResult) {
 			if enough(r) {
 				cancel()
 			}
@@ -284,7 +286,7 @@ func (c *SiteController) awaitCopies(ctx context.Context, end int64) (r pollResu
 			return nil
 		}
 		return notChanged(epoch.ReasonNotEnoughNodes, "%d nodes of this site must have caught up with the standby%s",
-			needed+1, r.SilentSuffix())
+			needed+1, r.SilentPeersText())
 	})
 	return r, err
 }
@@ -300,7 +302,7 @@ func (c *SiteController) takeOverFrom(ctx context.Context, addr string, source e
 	if _, err := c.log.FlushNow(ctx); err != nil {
 		return err
 	}
-	peers, err := c.awaitCopies(ctx, end)
+	peers, err := c.awaitPeersCaughtUp(ctx, end)
 	if err != nil {
 		return err
 	}
@@ -315,13 +317,13 @@ func (c *SiteController) takeOverFrom(ctx context.Context, addr string, source e
 func (c *SiteController) fenceOtherSite(
 	ctx context.Context, addr string, source epoch.PeerState, last epochs.Key, end int64,
 ) (err error) {
-	ctx, span := c.o.startStep(ctx, "fence other site", trace.WithAttributes(tracing.Server(addr)...))
+	ctx, span := c.opts.startStepSpan(ctx, "fence other site", trace.WithAttributes(tracing.Server(addr)...))
 	defer func() { tracing.End(span, err) }()
-	c.node.update(func(s *State) { s.site.Asked = s.site.Next(s.Lineage, true).Generation })
+	c.node.update(func(s *State) { s.site.Asked = s.site.NextGeneration(s.Lineage, true).Generation })
 	if err := c.node.send(ctx, siteCall{}); err != nil {
 		return err
 	}
-	req := c.peers.Request
+	req := c.peers.BaseRequest
 	req.Site.SwitchEpoch, req.Site.SwitchEnd = last.ID, end
 	call, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
@@ -329,11 +331,11 @@ func (c *SiteController) fenceOtherSite(
 	if c.node.State().site.Elsewhere {
 		c.askOtherSite(ctx, 1, func(h epoch.PeerState) bool { return h.Site.Elsewhere })
 	}
-	site, needed := c.node.State().site, epoch.FencesNeeded(source, len(c.o.Sites.Other))
+	site, needed := c.node.State().site, epoch.FencedNodesNeeded(source, len(c.opts.Sites.Remotes))
 	if e := errdefs.As(refusal); site.Elsewhere && e != nil && e.Reason == epoch.ReasonCannotSave {
 		remedy := "the master cannot save the switch; " + e.Remedy + ", and repeat the command"
 		if !site.Standby {
-			remedy += ". Or stop the standby, and give up what only it has: `tandemctl standby unfence " + c.o.Address + "`"
+			remedy += ". Or stop the standby, and give up what only it has: `tandemctl standby unfence " + c.opts.Address + "`"
 		}
 		return notChanged(e.Reason, "%s", remedy)
 	}
@@ -341,7 +343,7 @@ func (c *SiteController) fenceOtherSite(
 		hasNoMore := h.Promised.Number > 0 && h.HighestEpoch().Number <= last.Number
 		return h.Site.Elsewhere && h.Site.Generation == site.Generation && hasNoMore
 	}
-	if site.Elsewhere || needed > 1 && len(c.askOtherSite(ctx, needed, isFenced).From) < needed {
+	if site.Elsewhere || needed > 1 && len(c.askOtherSite(ctx, needed, isFenced).Addresses) < needed {
 		return notChanged("FENCE_NOT_CONFIRMED", "the other site has not confirmed the switch. One site serves as soon "+
 			"as the sites reach each other: see `tandemctl status`, and repeat the command")
 	}
@@ -353,25 +355,25 @@ func (c *SiteController) ensureMaster(ctx context.Context) (SiteChangeResult, er
 	r := c.peers.Poll(ctx)
 	switch st, i := c.node.State(), r.masterIndex(); {
 	case st.isLeader:
-		return SiteChangeResult{Master: c.o.Address, Unchanged: true}, nil
+		return SiteChangeResult{Master: c.opts.Address, Unchanged: true}, nil
 	case i >= 0 && !st.site.Outdates(r.Peers[i].Epochs):
-		return SiteChangeResult{Master: r.From[i], Unchanged: true}, nil
-	case c.o.requiredAcks() == 0 && c.peers.Size() > 1 && !st.Role.Master() && !st.site.Outdates(st.Lineage.Epochs):
+		return SiteChangeResult{Master: r.Addresses[i], Unchanged: true}, nil
+	case c.opts.requiredAcks() == 0 && c.peers.Size() > 1 && !st.Role.Master() && !st.site.Outdates(st.Lineage.Epochs):
 		// An asynchronous master that is only cut off would go on beside this node.
 		return SiteChangeResult{}, notChanged(ErrNoUpstream.Reason, "this site serves already, but its master does not "+
-			"respond to this node: see `tandemctl status`%s", r.SilentSuffix())
+			"respond to this node: see `tandemctl status`%s", r.SilentPeersText())
 	}
-	return SiteChangeResult{Master: c.o.Address}, c.promoteWithinSite(ctx, r, false)
+	return SiteChangeResult{Master: c.opts.Address}, c.promoteWithinSite(ctx, r, false)
 }
 
 // promoteWithinSite promotes this node among its peers, whose states r has.
 func (c *SiteController) promoteWithinSite(ctx context.Context, r pollResult, planned bool) error {
-	q := &leadQuery{}
+	q := &leadStateQuery{}
 	err := cmp.Or(c.node.send(ctx, siteCall{}), c.node.send(ctx, q))
 	if err == nil {
 		s := q.state
 		s.Promote, s.Force, s.StartWaitOver, s.Peers = true, false, true, r.Peers
-		s.Lineage.Role = c.o.MasterRole // A master copies a better log, where a slave would be refused.
+		s.Lineage.Role = c.opts.MasterRole // A master copies a better log, where a slave would be refused.
 		err = c.node.runPromotion(ctx, s, r, planned)
 	}
 	if err != nil && !c.node.State().isLeader {
@@ -394,16 +396,17 @@ func (c *SiteController) maxHoldTime(id int64) time.Duration {
 	defer c.mu.Unlock()
 	for _, r := range c.remotes {
 		if r.responds() && r.state.NodeID == id && c.isRemote(r.address) {
-			return min(c.o.MaxHoldTime, maxSwitchHold)
+			return min(c.opts.MaxPutHoldTime, maxSwitchHold)
 		}
 	}
-	return c.o.MaxHoldTime
+	return c.opts.MaxPutHoldTime
 }
 
 // settledConfigSync returns the state of the config sync node, after a short wait if it lacks committed changes.
 func (c *SiteController) settledConfigSync(ctx context.Context) epoch.ConfigSync {
 	for deadline := time.Now().Add(tablesWait); ; {
-		if s := c.o.ConfigSync(); !s.Behind || time.Now().After(deadline) || !backoff.Sleep(ctx, versionPollPause) {
+		s := c.opts.ConfigSync()
+		if !s.TablesBehind || time.Now().After(deadline) || !backoff.Sleep(ctx, versionPollPause) {
 			return s
 		}
 	}

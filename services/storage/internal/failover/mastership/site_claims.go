@@ -52,7 +52,7 @@ func (o Options) mayBeStandby() bool { return !o.Failover && !o.Role.Master() }
 
 // loadPromotion reads what savePromotion has saved. Without it the node claims its last epoch.
 func (c *SiteController) loadPromotion() {
-	number, err := c.files.ReadPromotion()
+	number, err := c.stateFiles.ReadPromotionEpoch()
 	if err != nil {
 		c.slog.Warn("the epoch of the last promotion is not known", "error", err)
 	}
@@ -67,10 +67,10 @@ func (c *SiteController) savePromotion(next epochs.Key, restarts bool) error {
 	if restarts {
 		number = cmp.Or(was, st.Lineage.Epochs.Last().Epoch)
 	}
-	if number == was || !c.o.mayBeStandby() {
+	if number == was || !c.opts.mayBeStandby() {
 		return nil
 	}
-	if err := c.files.WritePromotion(number); err != nil {
+	if err := c.stateFiles.WritePromotionEpoch(number); err != nil {
 		return err
 	}
 	c.node.update(func(s *State) { s.promotionEpoch = number })
@@ -80,10 +80,11 @@ func (c *SiteController) savePromotion(next epochs.Key, restarts bool) error {
 // peersWithClaim returns the peer set, with this node's MasterClaim in its requests if it may be a promoted standby.
 func (c *SiteController) peersWithClaim() peerSet {
 	set := c.peers
-	if st := c.node.State(); c.o.mayBeStandby() && st.Role.Master() {
-		confirms := st.isLeader && c.links.InSync() >= c.o.requiredAcks()
-		set.Request.Claim = epoch.NewMasterClaim(st.Lineage, c.claimedEnd(st), st.promotionEpoch, c.o.Address, confirms)
-		set.Request.First = st.Lineage.Epochs.First()
+	if st := c.node.State(); c.opts.mayBeStandby() && st.Role.Master() {
+		confirms := st.isLeader && c.links.InSync() >= c.opts.requiredAcks()
+		set.BaseRequest.Claim = epoch.NewMasterClaim(st.Lineage, c.claimedEnd(st), st.promotionEpoch,
+			c.opts.Address, confirms)
+		set.BaseRequest.FirstEpoch = st.Lineage.Epochs.First()
 	}
 	return set
 }
@@ -104,10 +105,10 @@ func (c *SiteController) observeClaim(ctx context.Context, r epoch.PromiseReques
 	case claim.Address == "" || !epoch.ClaimApplies(own, r):
 	case c.peers.Size() == 1: // a lone slave is in no group; a promotion replaces a master by a promise
 		unlisted = own.Role.Master() && claim.Epoch.Number > 0
-	case own.Role.Master() || claim.Address != c.o.MasterAddress:
+	case own.Role.Master() || claim.Address != c.opts.MasterAddress:
 		unlisted = !c.peers.Has(ctx, claim.Address, r.NodeID)
 	}
-	if unlisted && claim.Confirms {
+	if unlisted && claim.ConfirmsPuts {
 		c.recordDivergentMaster(claim.Address, true)
 	}
 	return unlisted
@@ -115,11 +116,11 @@ func (c *SiteController) observeClaim(ctx context.Context, r epoch.PromiseReques
 
 func (c *SiteController) recordDivergentMaster(address string, called bool) {
 	c.node.update(func(s *State) {
-		if s.divergent.address == "" {
+		if s.divergentMaster.address == "" {
 			c.slog.Warn("a master outside of ha.peers confirms puts", "address", address)
 		}
-		if s.divergent.address, s.divergent.learnedAt = address, time.Now(); called {
-			s.divergent.calledAt = s.divergent.learnedAt
+		if s.divergentMaster.address, s.divergentMaster.learnedAt = address, time.Now(); called {
+			s.divergentMaster.calledAt = s.divergentMaster.learnedAt
 		}
 	})
 }
@@ -127,7 +128,7 @@ func (c *SiteController) recordDivergentMaster(address string, called bool) {
 // learnDivergentMasters records the divergent masters that the peers report, as one may call only a single peer.
 func (c *SiteController) learnDivergentMasters(states []epoch.PeerState) {
 	for _, h := range states {
-		if h.DivergentMaster != "" && h.DivergentMaster != c.o.Address {
+		if h.DivergentMaster != "" && h.DivergentMaster != c.opts.Address {
 			c.recordDivergentMaster(h.DivergentMaster, false)
 		}
 	}
@@ -137,9 +138,9 @@ func (c *SiteController) learnDivergentMasters(states []epoch.PeerState) {
 func (c *SiteController) runMasterClaims(ctx context.Context) {
 	for {
 		c.node.update(func(s *State) {
-			if s.divergent.address != "" && time.Since(s.divergent.learnedAt) > divergentMasterTTL {
-				c.slog.Info("the master outside of ha.peers is gone", "address", s.divergent.address)
-				s.divergent = divergentMaster{}
+			if s.divergentMaster.address != "" && time.Since(s.divergentMaster.learnedAt) > divergentMasterTTL {
+				c.slog.Info("the master outside of ha.peers is gone", "address", s.divergentMaster.address)
+				s.divergentMaster = divergentMaster{}
 			}
 		})
 		c.notifyOldUpstream(ctx)
@@ -152,13 +153,13 @@ func (c *SiteController) runMasterClaims(ctx context.Context) {
 // notifyOldUpstream makes the claim of a promoted slave to the node that it has followed.
 func (c *SiteController) notifyOldUpstream(ctx context.Context) {
 	var omits []string
-	if st := c.node.State(); st.isLeader && !c.o.Role.Master() {
+	if st := c.node.State(); st.isLeader && !c.opts.Role.Master() {
 		switch h, ok := c.askUpstream(ctx, c.peersWithClaim()); {
 		case !ok:
 		case h.WritableMaster && h.Epochs.Has(st.Lineage.Epochs.Last().Key()): // That node has replaced this one by force.
-			c.recordDivergentMaster(c.o.MasterAddress, false)
-		case h.WritableMaster, h.Unlisted:
-			omits = []string{c.o.MasterAddress}
+			c.recordDivergentMaster(c.opts.MasterAddress, false)
+		case h.WritableMaster, h.CallerUnlisted:
+			omits = []string{c.opts.MasterAddress}
 		}
 	}
 	c.node.update(func(s *State) { s.unlistedByUpstream = omits })
@@ -166,13 +167,13 @@ func (c *SiteController) notifyOldUpstream(ctx context.Context) {
 
 // askUpstream returns the state of the node at master.address, if that responds, has this log and is none of ha.peers.
 func (c *SiteController) askUpstream(ctx context.Context, set peerSet) (h epoch.PeerState, ok bool) {
-	addr := c.o.MasterAddress
-	if addr == "" || c.o.Legacy || slices.Contains(c.o.Peers, addr) {
+	addr := c.opts.MasterAddress
+	if addr == "" || c.opts.MasterIsRocketMQ || slices.Contains(c.opts.Peers, addr) {
 		return h, false
 	}
 	ctx, cancel := context.WithTimeout(ctx, set.Timeout)
 	defer cancel()
-	h, err := set.Promise(ctx, addr, set.Request)
+	h, err := set.Promise(ctx, addr, set.BaseRequest)
 	_, peer := set.SeenIDs.Load(h.NodeID)
 	return h, err == nil && !peer && h.Epochs.First() == c.node.State().Lineage.Epochs.First()
 }
@@ -181,11 +182,11 @@ func (c *SiteController) askUpstream(ctx context.Context, set peerSet) (h epoch.
 func (c *SiteController) checkListed(ctx context.Context, r pollResult) error {
 	const orForce = ". Only where the group is lost for good: stop what is left of it, and force this"
 	for i, h := range r.Peers {
-		if h.DoesNotList(c.o.NodeID) {
+		if h.DoesNotList(c.opts.NodeID) {
 			return ErrNotPromoted.With("reason", epoch.ReasonNotListed).WithRemedy("ha.peers of %s lack this node, so "+
 				"the group would not follow it: add %s to ha.peers of all nodes, and restart them. If they list it "+
 				"by another address, it has not responded there in time: make it reachable, and promote again%s",
-				r.From[i], c.o.Address, orForce)
+				r.Addresses[i], c.opts.Address, orForce)
 		}
 	}
 	if r.Master() != "" {
@@ -193,7 +194,7 @@ func (c *SiteController) checkListed(ctx context.Context, r pollResult) error {
 	}
 	if h, ok := c.askUpstream(ctx, c.peers); ok && (h.WritableMaster || c.node.State().upstreamID == h.NodeID) {
 		return ErrNotPromoted.With("reason", epoch.ReasonNotListed).WithRemedy("ha.peers lack %s, which this node "+
-			"follows, so its master cannot hand over: give the nodes of both the same ha.peers%s", c.o.MasterAddress, orForce)
+			"follows, so its master cannot hand over: give the nodes of both the same ha.peers%s", c.opts.MasterAddress, orForce)
 	}
 	return nil
 }

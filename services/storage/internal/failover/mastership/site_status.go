@@ -50,9 +50,9 @@ func (c *SiteController) Remotes() (all []RemoteStatus) {
 	defer c.mu.Unlock()
 	for _, r := range c.remotes {
 		out := RemoteStatus{Address: r.address, Responds: r.responds(), Master: r.responds() && r.state.WritableMaster}
-		if c.st.isLeader {
+		if c.state.isLeader {
 			out.LagBytes = max(0, c.log.End()-r.state.End)
-			out.Lag = min(time.Since(r.progress.currentAt), time.Since(c.st.writableSince))
+			out.Lag = min(time.Since(r.progress.caughtUpAt), time.Since(c.state.writableSince))
 			out.Reason, out.Remedy = c.diagnoseRemote(r, out.Lag)
 		}
 		if c.isRemote(r.address) || out.Reason == reasonTwoMasters {
@@ -64,7 +64,7 @@ func (c *SiteController) Remotes() (all []RemoteStatus) {
 
 // diagnoseRemote returns what a master finds wrong with a node of the other site. c.mu is held.
 func (c *SiteController) diagnoseRemote(r *remoteNode, lag time.Duration) (reason, remedy string) {
-	h, own := r.state, c.st.Lineage.Epochs
+	h, own := r.state, c.state.Lineage.Epochs
 	switch {
 	case errdefs.ReasonOf(r.err) == errDrill.Reason:
 		return errDrill.Reason, remedyEndDrill
@@ -79,18 +79,18 @@ func (c *SiteController) diagnoseRemote(r *remoteNode, lag time.Duration) (reaso
 			"and start it"
 	case h.WritableMaster && h.DivergentMaster == "":
 		return reasonTwoMasters, "both sites take sends: stop the site whose messages you can do without"
-	case h.Site.Obstacle == epoch.ReasonFenced:
-		return epoch.ReasonFenced, fencedRemedy(r.address, !c.o.Sites.Standby)
-	case h.Site.Obstacle == epoch.ReasonCannotSave:
+	case h.Site.CopyObstacle == epoch.ReasonFenced:
+		return epoch.ReasonFenced, fencedRemedy(r.address, !c.opts.Sites.IsStandby)
+	case h.Site.CopyObstacle == epoch.ReasonCannotSave:
 		return reasonCannotSave, remedyCannotSave
-	case h.Site.Obstacle != "" || h.Epochs.Last().Key() != own.Last().Key():
+	case h.Site.CopyObstacle != "" || h.Epochs.Last().Key() != own.Last().Key():
 		return "STANDBY_NOT_FOLLOWING", fmt.Sprintf("`tandemctl status --addr %s` says more (%s)",
-			r.address, cmp.Or(h.Site.Obstacle, "it is in another epoch"))
+			r.address, cmp.Or(h.Site.CopyObstacle, "it is in another epoch"))
 	case lag > maxStandbyLag:
 		return "STANDBY_LATE", "wait if it is new. Otherwise look at its disk, and at the bandwidth between the sites"
 	case h.Site.Address == "":
 		return reasonKeyMissing, remedyKeyMissing
-	case c.o.Sites.Archives && !h.Site.Archives:
+	case c.opts.Sites.HasArchive && !h.Site.HasArchive:
 		return reasonArchiveDiffers, remedyArchiveDiffers
 	}
 	return "", ""
@@ -112,28 +112,29 @@ func fencedRemedy(address string, standby bool) string {
 func (c *SiteController) standbyHasLostData() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	site := c.st.site
+	site := c.state.site
 	return site.Elsewhere && !site.Standby && slices.ContainsFunc(c.remotes, func(r *remoteNode) bool {
-		isOlder := site.Outdates(r.state.Epochs) && !site.Outdates(c.st.Lineage.Epochs)
+		isOlder := site.Outdates(r.state.Epochs) && !site.Outdates(c.state.Lineage.Epochs)
 		return c.isRemote(r.address) && r.err == nil && r.responds() && (len(r.state.Epochs) == 0 || isOlder)
 	})
 }
 
 // silentSiteRemedy is for a node that finds no master at the site that has the generation.
 func (c *SiteController) silentSiteRemedy() string {
-	if !c.o.Sites.hasStandby() {
+	if !c.opts.Sites.hasStandby() {
 		return remedyUnknownStandby
 	}
-	command := "standby unfence " + c.o.Address
+	command := "standby unfence " + c.opts.Address
 	if c.standbyHasLostData() {
 		return fmt.Sprintf("the standby %s responds, but it has lost its data. Unless you can bring its data directory "+
-			"back, let the nodes serve with their copy: `tandemctl %s`", c.o.Sites.Other[0], command)
+			"back, let the nodes serve with their copy: `tandemctl %s`", c.opts.Sites.Remotes[0], command)
 	}
-	if c.o.Sites.Standby {
-		command = "promote " + c.o.Address + " --force"
+	if c.opts.Sites.IsStandby {
+		command = "promote " + c.opts.Address + " --force"
 	}
 	return fmt.Sprintf("the other site (%s) may still take sends: run `tandemctl status` there, and repair the network. "+
-		"Only if you know that it is down and stays down: `tandemctl %s`", strings.Join(c.o.Sites.Other, ", "), command)
+		"Only if you know that it is down and stays down: `tandemctl %s`",
+		strings.Join(c.opts.Sites.Remotes, ", "), command)
 }
 
 // registerGauges makes the gauges about the other site.
@@ -141,9 +142,9 @@ func (c *SiteController) registerGauges(set *instrument.Set) {
 	set.Gauge("storage.role.second_master", "{master}", "1 while this master knows of a second one, else 0.",
 		func() int64 {
 			st, isMaster := c.node.State(), func(r RemoteStatus) bool { return r.Reason == reasonTwoMasters }
-			return instrument.OneIf(st.isLeader && st.divergent.address != "" || slices.ContainsFunc(c.Remotes(), isMaster))
+			return instrument.OneIf(st.isLeader && st.divergentMaster.address != "" || slices.ContainsFunc(c.Remotes(), isMaster))
 		})
-	if !c.o.Sites.hasStandby() {
+	if !c.opts.Sites.hasStandby() {
 		return
 	}
 	set.Gauge("storage.standby.usable", "{site}", "0 while this master finds a fault at the other site, else 1.",

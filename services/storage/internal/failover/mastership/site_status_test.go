@@ -19,8 +19,8 @@ func TestAStandbyIsLateOnlyIfItFallsBehind(t *testing.T) {
 			r.progress.observe(now, (second+1)*written, second*copied)
 		}
 		r.answeredAt = now
-		sites := &SiteController{log: emptyLog{}, st: &State{}}
-		if got, _ := sites.diagnoseRemote(r, now.Sub(r.progress.currentAt)); got != want {
+		sites := &SiteController{log: emptyLog{}, state: &State{}}
+		if got, _ := sites.diagnoseRemote(r, now.Sub(r.progress.caughtUpAt)); got != want {
 			t.Errorf("a standby that copies %d bytes a second: %q, want %q", copied, got, want)
 		}
 	}

@@ -25,10 +25,10 @@ func twoSites(t *testing.T, failover bool) (*cluster, *node) {
 func (c *cluster) startSites(failover bool) *node {
 	c.t.Helper()
 	for i, n := range c.nodes[:3] {
-		n.o.Peers, n.o.Failover, n.o.Priority, n.o.Sites.Other = n.o.Peers[:2], failover, 3-i, []string{"3"}
+		n.o.Peers, n.o.Failover, n.o.Priority, n.o.Sites.Remotes = n.o.Peers[:2], failover, 3-i, []string{"3"}
 	}
 	standby := c.nodes[3]
-	standby.o.Sites = mastership.SiteOptions{Standby: true, Other: standby.o.Peers[:3]}
+	standby.o.Sites = mastership.SiteOptions{IsStandby: true, Remotes: standby.o.Peers[:3]}
 	standby.o.Peers = nil
 	each("0123", (*node).start)(c)
 	c.onlyMaster().put("a|")
@@ -111,7 +111,7 @@ func TestTenSwitchesLoseNothing(t *testing.T) {
 			if c.onlyMaster() != target || done.Generation != i+1 || time.Since(begun) > 5*time.Second {
 				t.Fatalf("switch %d: %+v after %v", i, done, time.Since(begun))
 			}
-			if s := target.m.State().Succession; !s.Complete {
+			if s := target.m.State().Succession; !s.Lossless {
 				t.Errorf("switch %d: consumers would go back: %+v", i, s)
 			}
 			if again := c.changed(target.m.Sites().Switch(t.Context())); !again.Unchanged {
@@ -140,12 +140,12 @@ func TestAFenceOutlastsElectionsRestartsAndTheKey(t *testing.T) {
 		c.areFenced("012", "a|old|")
 		standby.reportsOfOtherSite(epoch.ReasonFenced)
 		each("0123", (*node).kill)(c)
-		c.nodes[2].o.Sites.Other = nil
+		c.nodes[2].o.Sites.Remotes = nil
 		each("012", (*node).start)(c)
 		c.areFenced("012", "a|old|")
 		c.nodes[0].refusedPromote(true, "OTHER_SITE")
 		c.nodes[2].kill()
-		c.nodes[2].o.Sites.Other = []string{"3"}
+		c.nodes[2].o.Sites.Remotes = []string{"3"}
 		c.nodes[2].start()
 		standby.start()
 		c.changed(c.nodes[1].m.Sites().Switch(t.Context()))
@@ -246,7 +246,7 @@ func TestAnOlderFolderOfTheStandbyGivesNoGenerationBack(t *testing.T) {
 		}
 		c.says(c.nodes[0].m.State().Upstream.Remedy, "has lost its data")
 		c.changed(c.nodes[0].m.Sites().Unfence(t.Context(), false))
-		if c.onlyMaster().m.State().Succession.Complete {
+		if c.onlyMaster().m.State().Succession.Lossless {
 			t.Error("the nodes' copy counts as complete")
 		}
 	})
@@ -276,7 +276,7 @@ func TestADrillLeavesTheGroupAlone(t *testing.T) {
 	withTwoSites(t, func(t *testing.T, c *cluster, standby *node) {
 		standby.cleanStop()
 		usual := standby.o.Sites
-		standby.o.Sites = mastership.SiteOptions{Standby: true, Drill: true}
+		standby.o.Sites = mastership.SiteOptions{IsStandby: true, Drill: true}
 		standby.start()
 		standby.promote(true)
 		standby.put("test|")
@@ -348,7 +348,7 @@ func TestAStandbyThatHasTheGenerationRunsNoDrill(t *testing.T) {
 			t.Fatal(err)
 		}
 		standby.cleanStop()
-		standby.o.Sites = mastership.SiteOptions{Standby: true, Drill: true}
+		standby.o.Sites = mastership.SiteOptions{IsStandby: true, Drill: true}
 		if err := standby.launch(); errdefs.ReasonOf(err) != "FOLDER_OF_MASTER" {
 			t.Errorf("the start of the drill: %v", err)
 		}
@@ -404,7 +404,7 @@ func TestACloneOfTheStandbyIsNamedAndTakesNoPuts(t *testing.T) {
 		if copied.m.State().Lineage.Epochs.Last().Key() != standby.m.State().Lineage.Epochs.Last().Key() {
 			t.Error("the copy has begun an epoch")
 		}
-		if copied.takesPuts() || cutOff.takesPuts() || len(c.nodes[0].m.Duplicates()) != 2 {
+		if copied.takesPuts() || cutOff.takesPuts() || len(c.nodes[0].m.DuplicateNodes()) != 2 {
 			t.Errorf("the copies are %+v and %+v", copied.m.State(), cutOff.m.State())
 		}
 		standby.kill()

@@ -13,32 +13,34 @@ import (
 // A standby without ha.standby has the configuration of an ordinary slave. It asks its upstream whether the group lists
 // it, and saves the answer, because there is no node to ask when it is promoted.
 
-func (o Options) mayBeUnlisted() bool { return o.mayBeStandby() && !o.Legacy && !o.Sites.hasStandby() }
+func (o Options) mayBeUnlisted() bool {
+	return o.mayBeStandby() && !o.MasterIsRocketMQ && !o.Sites.hasStandby()
+}
 
 // listingRequest asks a node whether its ha.peers have this one.
 func (c *SiteController) listingRequest() epoch.PromiseRequest {
-	r := c.peers.Request
-	r.Claim.Address = c.o.Address
+	r := c.peers.BaseRequest
+	r.Claim.Address = c.opts.Address
 	return r
 }
 
-// isOmittedBy interprets the answer of the node at addr to a listingRequest.
-func (c *SiteController) isOmittedBy(addr string, h epoch.PeerState) bool {
-	return h.DoesNotList(c.o.NodeID) || h.WithoutPeers && slices.Contains(c.o.Peers, addr)
+// isUnlistedBy interprets the answer of the node at addr to a listingRequest.
+func (c *SiteController) isUnlistedBy(addr string, h epoch.PeerState) bool {
+	return h.DoesNotList(c.opts.NodeID) || h.WithoutPeers && slices.Contains(c.opts.Peers, addr)
 }
 
-// listingWatch is what watchListing keeps between its calls.
-type listingWatch struct {
-	link     int64 // Upstream.Connects when the upstream was last asked for its list
-	progress copyProgress
+// listedCheckState is what checkListedByUpstream keeps between its calls.
+type listedCheckState struct {
+	askedAtConnectCount int64 // Upstream.ConnectCount when the upstream was last asked for its list
+	progress            copyProgress
 }
 
-// watchListing asks once for each link whether the upstream lists this node. If not, it measures the age of the copy.
-func (c *SiteController) watchListing(ctx context.Context, w *listingWatch) {
-	st, req, sent := c.node.State(), c.peers.Request, time.Now()
+// checkListedByUpstream asks once per link whether the upstream lists this node. If not, it measures the copy's age.
+func (c *SiteController) checkListedByUpstream(ctx context.Context, w *listedCheckState) {
+	st, req, sent := c.node.State(), c.peers.BaseRequest, time.Now()
 	up := st.Upstream
-	isNew := up.Connects != w.link
-	if !c.o.mayBeUnlisted() || st.Role.Master() || st.upstreamID == epoch.None || !isNew && !st.site.Unlisted {
+	isNew := up.ConnectCount != w.askedAtConnectCount
+	if !c.opts.mayBeUnlisted() || st.Role.Master() || st.upstreamID == epoch.None || !isNew && !st.site.Unlisted {
 		return
 	}
 	if isNew {
@@ -52,7 +54,7 @@ func (c *SiteController) watchListing(ctx context.Context, w *listingWatch) {
 	}
 	c.node.update(func(s *State) {
 		if isNew {
-			w.link, s.site.Unlisted = up.Connects, c.isOmittedBy(up.Address, h)
+			w.askedAtConnectCount, s.site.Unlisted = up.ConnectCount, c.isUnlistedBy(up.Address, h)
 		}
 		if s.site.Unlisted && h.WritableMaster && h.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key() {
 			s.recordCaughtUp(w.progress.observe(sent, h.End, c.log.End()))
@@ -62,27 +64,27 @@ func (c *SiteController) watchListing(ctx context.Context, w *listingWatch) {
 
 // isUnlisted reports whether this node is a standby without ha.standby, by the poll r or else by the saved record.
 func (c *SiteController) isUnlisted(r pollResult) bool {
-	if !c.o.mayBeUnlisted() {
+	if !c.opts.mayBeUnlisted() {
 		return false
 	}
 	if i := r.masterIndex(); i >= 0 {
-		return c.isOmittedBy(r.From[i], r.Peers[i])
+		return c.isUnlistedBy(r.Addresses[i], r.Peers[i])
 	}
-	omits := func(h epoch.PeerState) bool { return h.DoesNotList(c.o.NodeID) }
+	omits := func(h epoch.PeerState) bool { return h.DoesNotList(c.opts.NodeID) }
 	return c.node.State().site.Unlisted || slices.ContainsFunc(r.Peers, omits)
 }
 
-// forceUnlisted promotes an unlisted standby in a new generation, and saves the addresses of the nodes it replaces.
-func (c *SiteController) forceUnlisted(
+// promoteUnlistedStandby promotes this node in a new generation, and saves the addresses of the nodes it replaces.
+func (c *SiteController) promoteUnlistedStandby(
 	ctx context.Context, s epoch.LeadState, r pollResult, depose bool,
 ) (PromoteResult, error) {
 	if i := slices.IndexFunc(r.Peers, isServingMaster); i >= 0 && !depose {
-		return PromoteResult{}, masterServesError(ErrNotPromoted, r.From[i])
+		return PromoteResult{}, masterServesError(ErrNotPromoted, r.Addresses[i])
 	}
 	if h, ok := c.askUpstream(ctx, c.peers); ok && isServingMaster(h) && !depose {
-		return PromoteResult{}, masterServesError(ErrNotPromoted, c.o.MasterAddress)
+		return PromoteResult{}, masterServesError(ErrNotPromoted, c.opts.MasterAddress)
 	}
-	replaced := without(append(slices.Clone(c.o.Peers), c.o.MasterAddress), "")
+	replaced := without(append(slices.Clone(c.opts.Peers), c.opts.MasterAddress), "")
 	c.node.update(func(st *State) { st.site.Unlisted, st.site.Replaced = true, replaced })
 	if err := c.node.send(ctx, siteCall{}); err != nil {
 		return PromoteResult{}, err
@@ -109,7 +111,7 @@ func (c *SiteController) recordUnlistedSlave() {
 			next = statefile.SeenSlave{}
 		}
 	}
-	if c.o.Sites.hasStandby() || c.isConfigured(next.Address) || time.Since(next.Seen) > unlistedSlaveTTL {
+	if c.opts.Sites.hasStandby() || c.isConfigured(next.Address) || time.Since(next.Seen) > unlistedSlaveTTL {
 		next = statefile.SeenSlave{}
 	}
 	if next != known {

@@ -20,11 +20,11 @@ const stableLinkTime = 10 * time.Second
 // it follows only the address master, and the actor restarts the task when the master changes.
 func (m *Manager) runSlave(ctx context.Context, master string) {
 	m.update(func(s *State) { s.Reason, s.Remedy = ReasonSlave, "send to the master" })
-	pause := m.o.backoff()
+	pause := m.opts.backoff()
 	last := ""
 	var failure loglevel.Failure
 	for {
-		begun, connects := time.Now(), m.State().Upstream.Connects
+		begun, connects := time.Now(), m.State().Upstream.ConnectCount
 		err := m.followOnce(ctx, master)
 		if ctx.Err() != nil {
 			m.linkDown(context.Cause(ctx))
@@ -36,7 +36,7 @@ func (m *Manager) runSlave(ctx context.Context, master string) {
 		}
 		// A link that comes up and ends for the same reason again and again has not worked.
 		reason := cmp.Or(errdefs.ReasonOf(err), err.Error())
-		if m.State().Upstream.Connects > connects && (reason != last || time.Since(begun) > stableLinkTime) {
+		if m.State().Upstream.ConnectCount > connects && (reason != last || time.Since(begun) > stableLinkTime) {
 			failure.Worked()
 		}
 		m.slog.Log(ctx, failure.Failed(reason), "no link to the upstream", "error", err)
@@ -59,16 +59,16 @@ func (m *Manager) followOnce(ctx context.Context, master string) error {
 			return err
 		}
 		return m.followMaster(ctx, addr)
-	case m.o.Legacy:
+	case m.opts.MasterIsRocketMQ:
 		return m.followLegacy(ctx)
 	case master != "":
 		return m.followMaster(ctx, master)
-	case m.o.Failover:
+	case m.opts.Failover:
 		r, _ := m.Readiness()
-		return ErrNoUpstream.WithRemedy("%s", cmp.Or(r.GroupRemedy, errMasterChanged.Remedy))
+		return ErrNoUpstream.WithRemedy("%s", cmp.Or(r.NotReadyRemedy, errMasterChanged.Remedy))
 	}
 	err := error(ErrNoUpstream)
-	if addr := m.o.MasterAddress; addr != "" {
+	if addr := m.opts.MasterAddress; addr != "" {
 		err = m.follow(ctx, addr, followPurpose{})
 		if ctx.Err() != nil || m.peers.Size() == 1 {
 			return err
@@ -77,25 +77,25 @@ func (m *Manager) followOnce(ctx context.Context, master string) error {
 	r := m.peers.withTimeout(m.sites.peerTimeout()).Poll(ctx)
 	addr := r.Master()
 	switch {
-	case addr != "" && addr != m.o.MasterAddress:
+	case addr != "" && addr != m.opts.MasterAddress:
 		return m.followMaster(ctx, addr)
-	case m.o.MasterAddress != "":
+	case m.opts.MasterAddress != "":
 		return err
 	}
 	if m.State().site.Unlisted {
 		return ErrNoUpstream.WithRemedy("this node is a standby, and its group may still take sends: run "+
-			"`tandemctl status` at the group's site, and repair the network%s", r.SilentSuffix())
+			"`tandemctl status` at the group's site, and repair the network%s", r.SilentPeersText())
 	}
 	if r.AllEmpty() && m.log.End() == 0 {
-		return ErrNoUpstream.WithRemedy("%s%s", remedyNoHistory, r.SilentSuffix())
+		return ErrNoUpstream.WithRemedy("%s%s", remedyNoHistory, r.SilentPeersText())
 	}
-	return ErrNoUpstream.WithRemedy("%s%s", ErrNoUpstream.Remedy, r.SilentSuffix())
+	return ErrNoUpstream.WithRemedy("%s%s", ErrNoUpstream.Remedy, r.SilentPeersText())
 }
 
 // followMaster shows addr as the writable master, and follows it.
 func (m *Manager) followMaster(ctx context.Context, addr string) error {
 	m.updateUpstream(func(*Upstream) {}, addr)
-	return m.follow(ctx, addr, followPurpose{master: true})
+	return m.follow(ctx, addr, followPurpose{requiresMaster: true})
 }
 
 // follow replicates from addr until the link ends, and returns the error that has ended it.
@@ -111,15 +111,15 @@ func (m *Manager) follow(ctx context.Context, addr string, why followPurpose) er
 // recoverPromise asks the peers which epoch a node without a saved promise may have promised, and saves that epoch.
 func (m *Manager) recoverPromise(ctx context.Context, l epoch.Lineage) error {
 	r := m.peers.Poll(ctx)
-	d := epoch.DecideFollowWithoutPromise(l, r.Peers, m.peers.Size(), m.o.Required)
-	missing := d.Missing
-	if !d.Follow {
-		d = epoch.DecideReplacement(l, m.o.NodeID, r.Peers)
+	d := epoch.DecideFollowWithoutPromise(l, r.Peers, m.peers.Size(), m.opts.Required)
+	missing := d.MissingPeers
+	if !d.Granted {
+		d = epoch.DecideReplacementFollow(l, m.opts.NodeID, r.Peers)
 	}
-	if !d.Follow {
-		return ErrTooFewPeers.With("missing", missing).WithRemedy("%s%s", ErrTooFewPeers.Remedy, r.SilentSuffix())
+	if !d.Granted {
+		return ErrTooFewPeers.With("missing", missing).WithRemedy("%s%s", ErrTooFewPeers.Remedy, r.SilentPeersText())
 	}
-	if !d.Changed {
+	if !d.NeedsSave {
 		return nil
 	}
 	return m.send(ctx, promiseLearned{d.Next.Promised})
@@ -128,7 +128,7 @@ func (m *Manager) recoverPromise(ctx context.Context, l epoch.Lineage) error {
 // copyLog fetches the rest of the better-ranked log of node nodeID and its epoch history, as a slave would. It fails
 // with LOG_DIVERGES if that log does not extend this one.
 func (m *Manager) copyLog(ctx context.Context, addr string, nodeID int64) error {
-	err := m.runFollowSession(ctx, addr, followPurpose{copying: true})
+	err := m.runFollowSession(ctx, addr, followPurpose{copiesBestLog: true})
 	m.linkDown(err)
 	switch errdefs.ReasonOf(err) {
 	case errCopied.Reason:
@@ -141,13 +141,13 @@ func (m *Manager) copyLog(ctx context.Context, addr string, nodeID int64) error 
 	return err
 }
 
-// becomeComplete waits until the log is flushed up to want, the master's end at the handshake, and saves that.
-func (m *Manager) becomeComplete(ctx context.Context, l epoch.Lineage, want int64) {
+// awaitCatchUpAndSave waits until the log is flushed up to want, the master's end at the handshake, and saves that.
+func (m *Manager) awaitCatchUpAndSave(ctx context.Context, l epoch.Lineage, want int64) {
 	if want < 0 || l.Complete() || m.log.Written().Wait(ctx, want) != nil {
 		return
 	}
 	var once logOnce
-	for pause := m.o.backoff(); ctx.Err() == nil; pause.Wait(ctx) {
+	for pause := m.opts.backoff(); ctx.Err() == nil; pause.Wait(ctx) {
 		flushed, err := m.log.FlushNow(ctx)
 		if err == nil {
 			err = m.log.MarkComplete()
@@ -174,19 +174,20 @@ func (m *Manager) followLegacy(ctx context.Context) error {
 	if err := m.log.Ready(); err != nil {
 		return err
 	}
-	if empty := m.log.End() <= m.log.FirstOffset(); empty && m.o.LegacyFirst > 0 && m.log.End() != m.o.LegacyFirst {
-		if err := m.log.Reset(m.o.LegacyFirst); err != nil {
+	empty := m.log.End() <= m.log.FirstOffset()
+	if empty && m.opts.RocketMQStart > 0 && m.log.End() != m.opts.RocketMQStart {
+		if err := m.log.Reset(m.opts.RocketMQStart); err != nil {
 			return err
 		}
 	}
-	args := replication.StreamArgs{Addr: m.o.MasterAddress, Probe: true}
+	args := replication.StreamArgs{Addr: m.opts.MasterAddress, Probe: true}
 	if m.log.End() == 0 {
 		args.EmptyReport = 1
 	}
-	m.linkUp(m.o.MasterAddress, epoch.FollowAnswer{End: m.log.End()})
+	m.linkUp(m.opts.MasterAddress, epoch.FollowAnswer{End: m.log.End()})
 	learned := watermark.New(watermark.Max)
 	ctx, steps := m.traceLink(ctx, args.Addr)
-	traceConnect := steps.catchUp(&args, 0) // RocketMQ does not say where its log ends.
+	traceConnect := steps.catchUpWatcher(&args, 0) // RocketMQ does not say where its log ends.
 	err := m.pull(ctx, args, traceConnect, func(ctx context.Context) { followReadable(ctx, m.log, learned) })
 	steps.end(ctx, err)
 	if e := errdefs.As(err); e != nil && e.Class == errdefs.FailedPrecondition { // Trying again would not help.
@@ -202,10 +203,10 @@ func (m *Manager) linkUp(addr string, a epoch.FollowAnswer) {
 		master = addr
 	}
 	m.updateUpstream(func(up *Upstream) {
-		up.Address, up.State, up.End, up.Readable = addr, replication.LinkCatchingUp, a.End, a.Readable
-		up.First, up.LastReceive, up.Reason, up.Remedy = a.First, now, "", ""
-		up.NotReached = a.Reason == epoch.ReasonNotAtAddress
-		up.Connects++
+		up.Address, up.State, up.End, up.Readable = addr, replication.LinkCatchingUp, a.End, a.ReadableEnd
+		up.First, up.LastReceive, up.Reason, up.Remedy = a.FirstOffset, now, "", ""
+		up.CannotReachSlave = a.Reason == epoch.ReasonNotAtAddress
+		up.ConnectCount++
 	}, master)
 }
 

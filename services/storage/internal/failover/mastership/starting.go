@@ -26,16 +26,16 @@ func (m *Manager) runStart(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	pause := m.o.backoff()
+	pause := m.opts.backoff()
 	diverged := false
 	timeout := callTimeout
-	if !m.o.Failover { // Otherwise the heartbeats say which peers are worth waiting for.
+	if !m.opts.Failover { // Otherwise the heartbeats say which peers are worth waiting for.
 		timeout = m.sites.peerTimeout()
 	}
 	var once logOnce
 	defer m.startFailure.Worked()
 	for {
-		done, again, err := m.tryToLead(ctx, time.Since(begun) >= m.o.StartWait, diverged, &timeout)
+		done, again, err := m.tryToLead(ctx, time.Since(begun) >= m.opts.StartWait, diverged, &timeout)
 		diverged = errdefs.ReasonOf(err) == epoch.ReasonLogDiverges
 		switch {
 		case ctx.Err() != nil || done:
@@ -60,7 +60,7 @@ func (m *Manager) runStart(ctx context.Context) {
 func (m *Manager) tryToLead(
 	ctx context.Context, waited, diverged bool, timeout *time.Duration,
 ) (done, again bool, err error) {
-	q := &leadQuery{}
+	q := &leadStateQuery{}
 	if err := m.send(ctx, q); err != nil {
 		return false, false, err
 	}
@@ -75,16 +75,16 @@ func (m *Manager) tryToLead(
 	s.Peers, s.StartWaitOver, s.Diverged = r.Peers, waited || s.Promote, diverged
 	d := epoch.DecideLead(s)
 	if d.Action == epoch.LeadAsk {
-		s.Asked = m.withEpochID(d.Epoch)
-		if err := m.send(ctx, candidacy{seen: s.Lineage.Promised, key: s.Asked}); err != nil {
+		s.AskedEpoch = m.withEpochID(d.Epoch)
+		if err := m.send(ctx, candidacy{expectedPromise: s.Lineage.Promised, epochKey: s.AskedEpoch}); err != nil {
 			return false, false, err
 		}
-		s.Lineage.Candidate = s.Asked
+		s.Lineage.Candidate = s.AskedEpoch
 		decide := func(r pollResult) epoch.LeadDecision {
 			s.Peers = r.Peers
-			return epoch.DecideLead(m.withWitnessVote(s))
+			return epoch.DecideLead(m.leadStateWithWitness(s))
 		}
-		r = m.collectPromises(ctx, m.promiseRequest(s.Asked), *timeout, decide)
+		r = m.collectPromises(ctx, m.promiseRequest(s.AskedEpoch), *timeout, decide)
 		*timeout = min(2**timeout, maxPromiseWait)
 		d = decide(r)
 	}
@@ -94,33 +94,33 @@ func (m *Manager) tryToLead(
 	switch d.Action {
 	case epoch.LeadContinue:
 		if err = m.links.Prepare(ctx); err == nil {
-			err = m.send(ctx, leadershipWon{decision: d, end: s.End, unreached: without(m.o.Peers, r.From...)})
+			err = m.send(ctx, leadershipWon{decision: d, end: s.End, unreached: without(m.opts.Peers, r.Addresses...)})
 		}
 		return err == nil, false, err
 	case epoch.LeadNow:
 		err := m.beginEpoch(ctx, leadershipWon{
-			decision: d, end: s.End, forced: s.Force, allComplete: epoch.AllComplete(s), survivors: epoch.NewForcedPromotion(s),
+			decision: d, end: s.End, forced: s.Force, allComplete: epoch.AllComplete(s), forcedPromotion: epoch.NewForcedPromotion(s),
 		})
 		if errors.Is(err, errCandidacy) {
 			return false, true, nil
 		}
 		return err == nil, false, err
 	case epoch.LeadCopy:
-		m.showNotWritable("COPYING", "wait: the best-ranked log is being copied from "+r.From[d.From])
-		err := m.copyLog(ctx, r.From[d.From], r.Peers[d.From].NodeID)
+		m.reportNotWritable("COPYING", "wait: the best-ranked log is being copied from "+r.Addresses[d.CopyFromPeer])
+		err := m.copyLog(ctx, r.Addresses[d.CopyFromPeer], r.Peers[d.CopyFromPeer].NodeID)
 		return false, err == nil, err
 	case epoch.LeadStepDown:
 		err := m.send(ctx, stepDownDecided{})
 		return err == nil, false, err
 	default:
-		return false, false, m.send(ctx, writesBlocked{d.Reason, d.Remedy + r.SilentSuffix()})
+		return false, false, m.send(ctx, writesBlocked{d.Reason, d.Remedy + r.SilentPeersText()})
 	}
 }
 
 // beginEpoch begins the epoch of w at the end of the log. It first truncates a record that a slave's stream left
 // incomplete: no other node has more of it, as this log ranks best.
 func (m *Manager) beginEpoch(ctx context.Context, w leadershipWon) (err error) {
-	_, span := m.o.startStep(ctx, "begin epoch", trace.WithAttributes(epochKey.Int64(w.decision.Epoch.Number)))
+	_, span := m.opts.startStepSpan(ctx, "begin epoch", trace.WithAttributes(epochKey.Int64(w.decision.Epoch.Number)))
 	defer func() { tracing.End(span, err) }()
 	complete, err := m.log.CompleteEnd()
 	if err == nil && complete < w.end {
@@ -146,7 +146,7 @@ func (m *Manager) beginEpoch(ctx context.Context, w leadershipWon) (err error) {
 // withEpochID gives a new candidacy its id.
 func (m *Manager) withEpochID(key epochs.Key) epochs.Key {
 	if key.ID == 0 {
-		key.ID = m.o.NewID()
+		key.ID = m.opts.NewID()
 	}
 	return key
 }
@@ -155,25 +155,25 @@ func (m *Manager) withEpochID(key epochs.Key) epochs.Key {
 func (m *Manager) leadState() epoch.LeadState {
 	s := epoch.LeadState{
 		Lineage: m.lineage, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(),
-		Sync: m.o.MasterRole == epoch.RoleSyncMaster, N: m.peers.Size(), Required: m.o.Required,
-		Clean: m.cleanStop, Force: m.o.AllowDataLoss && !m.o.Failover, NodeID: m.o.NodeID,
-		NeverResume: m.o.NeverResume,
+		SyncMaster: m.opts.MasterRole == epoch.RoleSyncMaster, NumNodes: m.peers.Size(), Required: m.opts.Required,
+		Clean: m.cleanStop, Force: m.opts.AllowDataLoss && !m.opts.Failover, NodeID: m.opts.NodeID,
+		AlwaysNewEpoch: m.opts.AlwaysNewEpoch,
 	}
 	site := m.State().site
-	s.EpochFloor, s.Clean = max(site.Floor(), m.State().outsideEpoch), s.Clean && !site.Outdates(m.lineage.Epochs)
+	s.EpochFloor, s.Clean = max(site.Floor(), m.State().unlistedSlaveEpoch), s.Clean && !site.Outdates(m.lineage.Epochs)
 	m.withElector(func(e *epoch.Elector, self epoch.LocalState) { s.Failover, s.Agreed = true, e.MembersAgreed(self) })
 	if m.promotion != nil {
 		s.Promote, s.Force = true, m.promotion.force
 	}
-	return m.withWitnessVote(s)
+	return m.leadStateWithWitness(s)
 }
 
-// showBlocked says why a master does not accept writes.
-func (m *Manager) showBlocked(reason, remedy string) {
+// reportWritesBlocked says why a master does not accept writes.
+func (m *Manager) reportWritesBlocked(reason, remedy string) {
 	if m.promotion != nil {
 		reason, remedy = ReasonHalfWay, reason+": "+remedy+". It is tried again by itself; demote the node to give it up"
 	}
-	m.showNotWritable(reason, remedy)
+	m.reportNotWritable(reason, remedy)
 }
 
 // becomeWritable begins an epoch, or goes on with the last one after a clean stop.
@@ -190,23 +190,23 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 			return errCandidacy
 		}
 		restarts := m.promotion == nil && m.lastLedEpoch == m.lineage.Epochs.Last().Key()
-		if err := errors.Join(m.sites.savePromotion(d.Epoch, restarts), m.saveForcedPromotion(w.survivors)); err != nil {
+		if err := errors.Join(m.sites.savePromotion(d.Epoch, restarts), m.saveForcedPromotion(w.forcedPromotion)); err != nil {
 			return err
 		}
 		m.dropFollowers(ErrNewEpoch)
-		next = epoch.AfterEpochStart(m.lineage, end, d, m.o.MasterRole)
+		next = epoch.AfterEpochStart(m.lineage, end, d, m.opts.MasterRole)
 		succession = new(epoch.SuccessionOf(epoch.Takeover{
 			Lineage: m.lineage, LastLedEpoch: m.lastLedEpoch, Forced: w.forced,
-			HandedOver: m.promotion != nil && m.promotion.planned,
-			Failover:   m.o.Failover, AllComplete: w.allComplete, AllConfirmed: d.Complete,
+			HandedOver: m.promotion != nil && m.promotion.isHandover,
+			Failover:   m.opts.Failover, AllComplete: w.allComplete, AllConfirmed: d.HasAllConfirmed,
 		}))
 	}
-	next.SyncFlush = m.o.SyncFlush || d.Alone
-	if err := m.save(next); err != nil {
+	next.SyncFlush = m.opts.SyncFlush || d.ElectedByWitness
+	if err := m.saveLineage(next); err != nil {
 		return err
 	}
-	if m.o.Pair != nil {
-		m.limitAcks(d.Alone, end)
+	if m.opts.Pair != nil {
+		m.limitAcks(d.ElectedByWitness, end)
 	}
 	if d.Action == epoch.LeadNow {
 		m.slog.Info("accepts writes as master", "epoch", d.Epoch.Number, "start", end, "role", next.Role.String())
@@ -216,18 +216,18 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 	}
 	m.traceNewEpoch(d.Epoch, end)
 	m.update(func(s *State) { s.UnreachedPeers, s.Succession, s.writableSince = w.unreached, succession, time.Now() })
-	m.cleanStop, m.writeStart, m.lastLedEpoch = false, end, next.Epochs.Last().Key()
+	m.cleanStop, m.writableFromOffset, m.lastLedEpoch = false, end, next.Epochs.Last().Key()
 	m.setUpstreamPath(nil)
 	m.links.Open(next.Epochs[len(next.Epochs)-1].Start)
 	m.log.SetAhead(true)
-	m.metrics.roles.add(next.Role.String())
+	m.metrics.roleChanges.add(next.Role.String())
 	m.withElector((*epoch.Elector).OnWritable)
-	if m.promotion != nil && m.promotion.planned {
+	if m.promotion != nil && m.promotion.isHandover {
 		m.handedOverAt.Store(new(time.Now()))
 	}
 	m.setWritable(true, "", "")
 	m.heartbeatNow()
-	if m.o.Pair != nil {
+	if m.opts.Pair != nil {
 		m.refreshServing() // a master that the witness has elected takes puts at once
 	}
 	m.finishMasterChange()
@@ -239,13 +239,13 @@ func (m *Manager) finishMasterChange() {
 	m.sites.callRemotesNow()
 	switch {
 	case m.promotion != nil:
-		m.metrics.masters.add("operator")
+		m.metrics.masterChanges.add("operator")
 		m.endPromotion(nil)
-	case m.election != nil && m.election.planned:
-		m.metrics.masters.add("planned")
+	case m.election != nil && m.election.isHandover:
+		m.metrics.masterChanges.add("planned")
 		m.endElection(nil)
 	case m.election != nil:
-		m.metrics.masters.add("failover")
+		m.metrics.masterChanges.add("failover")
 		m.endElection(nil)
 	}
 }

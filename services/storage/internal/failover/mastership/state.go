@@ -48,26 +48,26 @@ type State struct {
 	Upstream       Upstream
 	// Master is the gRPC address of the writable master where it is known.
 	Master string
-	// OtherRequired is ha.required of the peers that have another one than this node, by brokerId, at the last poll of
-	// a master.
-	OtherRequired map[int64]int
-	// AbsentSlaves are the remedies for the slaves that follow and do not answer at their addresses, by brokerId.
-	AbsentSlaves map[int64]string
+	// DifferingRequiredByPeer is ha.required of the peers that have another one than this node, by brokerId, at the
+	// last poll of a master.
+	DifferingRequiredByPeer map[int64]int
+	// UnreachableSlaves are the remedies for the slaves that follow and do not answer at their addresses, by brokerId.
+	UnreachableSlaves map[int64]string
 	// UnreachedPeers are the peers that a master has not reached since it resumed its epoch after a clean stop.
 	UnreachedPeers []string
 	// Succession says how the last epoch began, on a writable master whose process has begun it; else nil.
 	Succession *epoch.Succession
 
 	siteState
-	isLeader          bool   // the node is master of the last epoch, whether or not it holds puts back
-	cannotServe       string // why this master cannot confirm puts, or ""
-	upstreamID        int64  // the upstream's node id, or epoch.None
-	outsideEpoch      int64  // see epoch.LocalState.OutsideEpoch
-	forced            epoch.ForcedPromotion
-	stopping          bool
-	cannotSave        bool      // The last probe of the data directory has failed.
-	changeTraceParent string    // see ChangeTrace
-	writableSince     time.Time // when the node last began to accept writes
+	isLeader           bool   // the node is master of the last epoch, whether or not it holds puts back
+	cannotServe        string // why this master cannot confirm puts, or ""
+	upstreamID         int64  // the upstream's node id, or epoch.None
+	unlistedSlaveEpoch int64  // see epoch.LocalState.UnlistedSlaveEpoch
+	forcedPromotion    epoch.ForcedPromotion
+	stopping           bool
+	cannotSave         bool      // The last probe of the data directory has failed.
+	changeTraceParent  string    // see ChangeTrace
+	writableSince      time.Time // when the node last began to accept writes
 	// The peers, and the node at master.address, that do not list this master.
 	unlistedByPeers, unlistedByUpstream []string
 }
@@ -76,7 +76,7 @@ type State struct {
 func (m *Manager) State() State {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	s := m.st
+	s := m.state
 	s.Reason, s.Remedy = s.reasonAndRemedy()
 	s.Writable = s.takesPuts()
 	if refusal := m.cloneStatus.refusal(); refusal != nil && !s.Writable {
@@ -95,11 +95,11 @@ func (m *Manager) EpochID() uint64 { return m.epochID.Load() }
 func (m *Manager) update(f func(s *State)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	led, promised := m.st.isLeader, m.st.Lineage.Promised
-	f(&m.st)
+	led, promised := m.state.isLeader, m.state.Lineage.Promised
+	f(&m.state)
 	m.publish()
-	if led != m.st.isLeader || promised != m.st.Lineage.Promised {
-		m.nextRole.Fire()
+	if led != m.state.isLeader || promised != m.state.Lineage.Promised {
+		m.roleChanged.Fire()
 	}
 }
 
@@ -107,18 +107,18 @@ func (m *Manager) update(f func(s *State)) {
 func (m *Manager) NextRole() <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.nextRole.Next()
+	return m.roleChanged.Next()
 }
 
 // takesPuts is also true on a full disk, where puts are tried and fail with DISK_FULL until there is space again.
 func (s *State) takesPuts() bool {
-	return s.Writable && !s.site.Elsewhere && s.divergent.address == "" &&
+	return s.Writable && !s.site.Elsewhere && s.divergentMaster.address == "" &&
 		(s.cannotServe == "" || s.cannotServe == epoch.ReasonDiskFull)
 }
 
 // publish sets what CheckWritable and EpochID answer. m.mu is held.
 func (m *Manager) publish() {
-	s := &m.st
+	s := &m.state
 	m.epochID.Store(s.Lineage.Epochs.Last().ID)
 	if s.takesPuts() {
 		m.putRefusal.Store(nil)
@@ -138,8 +138,8 @@ func (s *State) reasonAndRemedy() (reason, remedy string) {
 	case !s.Writable:
 	case s.site.Elsewhere:
 		return errSiteChanged.Reason, errSiteChanged.Remedy
-	case s.divergent.address != "":
-		return epoch.ReasonOtherMaster, s.divergent.remedy()
+	case s.divergentMaster.address != "":
+		return epoch.ReasonOtherMaster, s.divergentMaster.remedy()
 	case s.cannotServe != "":
 		return s.cannotServe, Remedy(s.cannotServe)
 	case len(s.unlistedByPeers)+len(s.unlistedByUpstream) > 0:
@@ -161,8 +161,8 @@ func (m *Manager) updateUpstream(change func(up *Upstream), master string) {
 	})
 }
 
-// markReached removes peers from State.UnreachedPeers.
-func (m *Manager) markReached(peers ...string) {
+// markPeersReached removes peers from State.UnreachedPeers.
+func (m *Manager) markPeersReached(peers ...string) {
 	m.update(func(s *State) { s.UnreachedPeers = without(s.UnreachedPeers, peers...) })
 }
 
@@ -170,8 +170,8 @@ func without(all []string, these ...string) []string {
 	return slices.DeleteFunc(slices.Clone(all), func(s string) bool { return slices.Contains(these, s) })
 }
 
-// showNotWritable says why the node does not accept writes.
-func (m *Manager) showNotWritable(reason, remedy string) {
+// reportNotWritable says why the node does not accept writes.
+func (m *Manager) reportNotWritable(reason, remedy string) {
 	m.update(func(s *State) { s.Reason, s.Remedy = reason, remedy })
 	m.slog.Log(context.Background(), m.startFailure.Failed(reason), "puts are refused", "reason", reason, "remedy", remedy)
 }
@@ -188,7 +188,7 @@ func (m *Manager) CheckWritable() error {
 // appended after it. Leave is called only after a nil.
 func (m *Manager) Enter() error {
 	e := m.putRefusal.Load() // This comes before appendGate, which an append on a stalled disk may block.
-	if e == nil && m.o.Failover && m.acks.InSync() < m.o.Required {
+	if e == nil && m.opts.Failover && m.acks.InSync() < m.opts.Required {
 		e = errTooFewSlaves
 	}
 	if e == nil {
@@ -198,7 +198,7 @@ func (m *Manager) Enter() error {
 		}
 		m.appendGate.RUnlock()
 	}
-	m.metrics.refused.add(e.Meta["reason"])
+	m.metrics.refusedPuts.add(e.Meta["reason"])
 	return e
 }
 
@@ -219,19 +219,19 @@ func (m *Manager) setWritable(open bool, reason, remedy string) {
 	m.appendGate.Lock()
 	defer m.appendGate.Unlock()
 	m.writable = open
-	if m.hold != nil {
-		close(m.hold.released)
-		m.hold = nil
+	if m.putHold != nil {
+		close(m.putHold.released)
+		m.putHold = nil
 	}
 	m.update(func(s *State) {
 		s.Writable, s.Reason, s.Remedy = open, reason, remedy
 		s.isLeader = open
 		if open {
-			s.Master, s.Upstream = m.o.Address, Upstream{}
+			s.Master, s.Upstream = m.opts.Address, Upstream{}
 			return
 		}
 		s.UnreachedPeers, s.unlistedByPeers, s.unlistedByUpstream = nil, nil, nil
-		if s.Master == m.o.Address {
+		if s.Master == m.opts.Address {
 			s.Master = ""
 		}
 	})

@@ -37,11 +37,11 @@ func (m *Manager) ReplicateTableVersion(ctx context.Context, number int64, onlyA
 	defer calls.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answers := make(chan int64, len(m.o.Peers))
-	for _, addr := range m.o.Peers {
+	answers := make(chan int64, len(m.opts.Peers))
+	for _, addr := range m.opts.Peers {
 		calls.Go(func() {
 			for again := !onlyAlone; again; again = backoff.Sleep(ctx, versionPollPause) {
-				if id, saved := m.saveVersionAt(ctx, addr, number); saved {
+				if id, saved := m.saveVersionOnPeer(ctx, addr, number); saved {
 					answers <- id
 					return
 				}
@@ -51,7 +51,7 @@ func (m *Manager) ReplicateTableVersion(ctx context.Context, number int64, onlyA
 	for savedBy := map[int64]bool{}; ctx.Err() == nil && m.IsMasterOf(number); {
 		alone := false
 		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { alone = e.ConfirmTablesAlone(s) })
-		if alone || len(savedBy) >= m.o.Required {
+		if alone || len(savedBy) >= m.opts.Required {
 			return nil
 		}
 		if onlyAlone {
@@ -66,8 +66,8 @@ func (m *Manager) ReplicateTableVersion(ctx context.Context, number int64, onlyA
 	return ErrVersionNotReplicated
 }
 
-// saveVersionAt sends the table version to a peer, and reports whether the peer has saved it within this epoch.
-func (m *Manager) saveVersionAt(ctx context.Context, addr string, number int64) (nodeID int64, saved bool) {
+// saveVersionOnPeer sends the table version to a peer, and reports whether the peer has saved it within this epoch.
+func (m *Manager) saveVersionOnPeer(ctx context.Context, addr string, number int64) (nodeID int64, saved bool) {
 	r := m.promiseRequest(epochs.Key{})
 	r.SaveTableVersion = true
 	if _, err := m.peers.Promise(ctx, addr, r); err != nil {
@@ -75,5 +75,5 @@ func (m *Manager) saveVersionAt(ctx context.Context, addr string, number int64) 
 	}
 	// A peer reads its epoch before it saves the version, so only a second answer shows that the save came first.
 	h, err := m.peers.Promise(ctx, addr, m.promiseRequest(epochs.Key{}))
-	return h.NodeID, err == nil && m.peers.check(h) == nil && h.HighestEpoch().Number <= number
+	return h.NodeID, err == nil && m.peers.validateAnswer(h) == nil && h.HighestEpoch().Number <= number
 }

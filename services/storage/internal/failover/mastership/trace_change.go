@@ -40,29 +40,29 @@ type promiseTrace struct {
 // beginChangeSpan starts the span of a change that began at the given time. parent may be the zero value.
 func (m *Manager) beginChangeSpan(parent trace.SpanContext, cause string, began time.Time) context.Context {
 	m.failChangeSpan(ErrOvertaken)
-	ctx, span := tracing.StartEvent(trace.ContextWithSpanContext(context.Background(), parent), m.o.Tracer,
+	ctx, span := tracing.StartEvent(trace.ContextWithSpanContext(context.Background(), parent), m.opts.Tracer,
 		"master change", trace.WithTimestamp(began), trace.WithAttributes(
-			m.o.nodeAttribute(), attribute.String("tandem.change.cause", cause)))
+			m.opts.nodeAttribute(), attribute.String("tandem.change.cause", cause)))
 	m.changeSpan = span
 	return ctx
 }
 
 // traceElection starts the span of an election. A master that hands over is its parent.
 func (m *Manager) traceElection(parent trace.SpanContext, el *election) {
-	if el.planned {
+	if el.isHandover {
 		m.beginChangeSpan(parent, "planned", el.begun)
 	} else {
-		lastServed := el.begun.Add(-el.silence)
-		_, span := m.o.startStep(m.beginChangeSpan(parent, "failover", lastServed), "detect silent master", trace.WithTimestamp(lastServed))
+		lastServed := el.begun.Add(-el.masterSilence)
+		_, span := m.opts.startStepSpan(m.beginChangeSpan(parent, "failover", lastServed), "detect silent master", trace.WithTimestamp(lastServed))
 		span.End()
 	}
-	m.changeSpan.SetAttributes(epochKey.Int64(el.key.Number))
+	m.changeSpan.SetAttributes(epochKey.Int64(el.epochKey.Number))
 }
 
 // traceNewEpoch records in the trace that the node is about to accept writes.
 func (m *Manager) traceNewEpoch(key epochs.Key, end int64) {
 	if m.changeSpan == nil { // A master that starts may wait for hours, so its span begins in retrospect.
-		m.beginChangeSpan(trace.SpanContext{}, "start", m.task.begun)
+		m.beginChangeSpan(trace.SpanContext{}, "start", m.task.startedAt)
 	}
 	m.changeSpan.SetAttributes(epochKey.Int64(key.Number), attribute.Int64("tandem.log.end", end))
 	parent := tracing.Parent(trace.ContextWithSpan(context.Background(), m.changeSpan))
@@ -97,9 +97,9 @@ func (m *Manager) withChangeSpan(ctx context.Context) context.Context {
 	return ctx
 }
 
-// startStep starts a span within the change of ctx. A promotion may go on trying after its span has ended, and then
+// startStepSpan starts a span within the change of ctx. A promotion may go on trying after its span has ended, and then
 // neither its steps nor their calls have spans.
-func (o Options) startStep(
+func (o Options) startStepSpan(
 	ctx context.Context, name string, opts ...trace.SpanStartOption,
 ) (context.Context, trace.Span) {
 	if !trace.SpanFromContext(ctx).IsRecording() {
@@ -124,20 +124,20 @@ func (m *Manager) finishChangeSpan(ctx context.Context, start int64) {
 		change.End(tracing.EndTime(change, ready))
 		return
 	}
-	_, span := m.o.startStep(ctx, "wait for first write", trace.WithTimestamp(ready))
+	_, span := m.opts.startStepSpan(ctx, "wait for first write", trace.WithTimestamp(ready))
 	span.End()
 	change.End()
 }
 
 // awaitSlaves waits, in a span, for the slaves without which the master refuses puts.
 func (m *Manager) awaitSlaves(ctx context.Context) (err error) {
-	if !m.o.RefuseWithoutReplicas || m.o.MasterRole != epoch.RoleSyncMaster {
+	if !m.opts.RefuseWithoutReplicas || m.opts.MasterRole != epoch.RoleSyncMaster {
 		return nil
 	}
-	_, span := m.o.startStep(ctx, "wait for slaves to connect")
+	_, span := m.opts.startStepSpan(ctx, "wait for slaves to connect")
 	defer func() { tracing.End(span, err) }()
 	changes, deadline := m.acks.InSyncChanged(), time.Now().Add(slavesTraceTimeout)
-	for seen := changes.Load(); m.acks.InSync() < m.o.Required; seen = changes.Load() {
+	for seen := changes.Load(); m.acks.InSync() < m.opts.Required; seen = changes.Load() {
 		if changes.WaitUntil(ctx, seen+1, deadline) != nil {
 			return errTooFewSlaves
 		}

@@ -19,7 +19,7 @@ import (
 // at the end: a slave tries again and again while its upstream is down, and only a new outcome is worth a trace.
 // One goroutine uses it at a time.
 type linkTrace struct {
-	m        *Manager
+	manager  *Manager
 	parent   trace.SpanContext // the span of the master change for which the log is copied
 	upstream string
 	epoch    int64 // the upstream's last epoch
@@ -36,11 +36,11 @@ type linkStep struct {
 
 // traceLink returns the context for the calls of a link. They have no spans, because the control stream stays open.
 func (m *Manager) traceLink(ctx context.Context, upstream string) (context.Context, *linkTrace) {
-	t := &linkTrace{m: m, parent: trace.SpanContextFromContext(ctx), upstream: upstream}
+	t := &linkTrace{manager: m, parent: trace.SpanContextFromContext(ctx), upstream: upstream}
 	return tracing.Untraced(ctx), t
 }
 
-func (t *linkTrace) begin(step string, attributes ...attribute.KeyValue) {
+func (t *linkTrace) beginStep(step string, attributes ...attribute.KeyValue) {
 	t.steps = append(t.steps, linkStep{step, time.Now(), attributes})
 }
 
@@ -50,8 +50,8 @@ func (t *linkTrace) describe(attributes ...attribute.KeyValue) {
 	step.attributes = append(step.attributes, attributes...)
 }
 
-// answered describes the upstream's answer to the handshake.
-func (t *linkTrace) answered(own epoch.SlaveState, a epoch.FollowAnswer) {
+// recordAnswer describes the upstream's answer to the handshake.
+func (t *linkTrace) recordAnswer(own epoch.SlaveState, a epoch.FollowAnswer) {
 	t.epoch = a.Epochs.Last().Epoch
 	t.describe(attribute.String("tandem.link.action", a.Action.String()), attribute.Int64("tandem.log.end", own.End),
 		attribute.Int64("tandem.peer.log.end", a.End))
@@ -61,11 +61,11 @@ func (t *linkTrace) answered(own epoch.SlaveState, a epoch.FollowAnswer) {
 func (t *linkTrace) beginPlan(own epoch.SlaveState, p epoch.FollowPlan) {
 	switch {
 	case p.Truncate:
-		t.begin("truncate", logRange(p.At, own.End)...)
-	case p.Reset && own.End > own.First:
-		t.begin("truncate", logRange(own.First, own.End)...)
+		t.beginStep("truncate", logRange(p.NewEnd, own.End)...)
+	case p.Reset && own.End > own.FirstOffset:
+		t.beginStep("truncate", logRange(own.FirstOffset, own.End)...)
 	default:
-		t.begin("save epochs")
+		t.beginStep("save epochs")
 	}
 }
 
@@ -76,10 +76,10 @@ func logRange(from, to int64) []attribute.KeyValue {
 	}
 }
 
-// catchUp returns a function that runs beside the stream of args, and ends the trace when the log has reached target.
-func (t *linkTrace) catchUp(args *replication.StreamArgs, target int64) func(context.Context) {
-	t.begin("connect", tracing.Server(args.Addr)...)
-	from, connected := t.m.log.End(), make(chan time.Time, 1)
+// catchUpWatcher returns a function that runs beside the stream of args, and ends the trace at the offset target.
+func (t *linkTrace) catchUpWatcher(args *replication.StreamArgs, target int64) func(context.Context) {
+	t.beginStep("connect", tracing.Server(args.Addr)...)
+	from, connected := t.manager.log.End(), make(chan time.Time, 1)
 	args.Connected = connected
 	var held atomic.Int64
 	args.HeldBack = func(wait time.Duration) { held.Add(int64(wait)) }
@@ -94,13 +94,13 @@ func (t *linkTrace) catchUp(args *replication.StreamArgs, target int64) func(con
 			began = <-connected
 		}
 		if target > from {
-			_ = t.m.log.Written().Wait(ctx, target) // If the link ends first, its reason ends the trace.
-			t.steps = append(t.steps, linkStep{"catch up", began, logRange(from, min(t.m.log.End(), target))})
+			_ = t.manager.log.Written().Wait(ctx, target) // If the link ends first, its reason ends the trace.
+			t.steps = append(t.steps, linkStep{"catch up", began, logRange(from, min(t.manager.log.End(), target))})
 			if ms := time.Duration(held.Load()).Milliseconds(); ms > 0 {
 				t.describe(attribute.Int64("tandem.quota.held_ms", ms))
 			}
 		}
-		if t.m.log.End() >= target {
+		if t.manager.log.End() >= target {
 			t.end(ctx, nil)
 		}
 	}
@@ -111,7 +111,7 @@ func (t *linkTrace) discard() { t.ended = true }
 
 // end makes the spans, once. err says why the link has ended before the node caught up.
 func (t *linkTrace) end(ctx context.Context, err error) {
-	m := t.m
+	m := t.manager
 	if errors.Is(err, errCopied) {
 		err = nil
 	}
@@ -120,15 +120,15 @@ func (t *linkTrace) end(ctx context.Context, err error) {
 		return
 	}
 	t.ended = true
-	ctx, root := tracing.StartEvent(trace.ContextWithSpanContext(ctx, t.parent), m.o.Tracer, "slave connection",
+	ctx, root := tracing.StartEvent(trace.ContextWithSpanContext(ctx, t.parent), m.opts.Tracer, "slave connection",
 		trace.WithTimestamp(t.steps[0].began), trace.WithAttributes(tracing.Server(t.upstream)...),
-		trace.WithAttributes(m.o.nodeAttribute(), epochKey.Int64(t.epoch)))
-	if promise := m.tracedPromise.Load(); promise != nil && err == nil && promise.epoch == t.epoch {
-		m.tracedPromise.CompareAndSwap(promise, nil)
+		trace.WithAttributes(m.opts.nodeAttribute(), epochKey.Int64(t.epoch)))
+	if promise := m.lastPromiseTrace.Load(); promise != nil && err == nil && promise.epoch == t.epoch {
+		m.lastPromiseTrace.CompareAndSwap(promise, nil)
 		root.AddLink(trace.Link{SpanContext: promise.span})
 	}
 	for i, step := range t.steps {
-		_, span := tracing.StartStep(ctx, m.o.Tracer, step.name,
+		_, span := tracing.StartStep(ctx, m.opts.Tracer, step.name,
 			trace.WithTimestamp(step.began), trace.WithAttributes(step.attributes...))
 		if i+1 < len(t.steps) {
 			span.End(tracing.EndTime(span, t.steps[i+1].began))

@@ -57,8 +57,8 @@ func TestANodeOfAnEarlierGroupComesBack(t *testing.T) {
 		c.nodes[2].takeFolder(old)
 		c.leftAlone(c.nodes[2], func() { c.load(5 * timeout) })
 		r, _ := c.nodes[0].m.Readiness()
-		if want := "2 has the log of another group (UNRELATED_LOG)"; !strings.Contains(r.GroupRemedy, want) {
-			t.Errorf("the master reports %s: %s", r.GroupReason, r.GroupRemedy)
+		if want := "2 has the log of another group (UNRELATED_LOG)"; !strings.Contains(r.NotReadyRemedy, want) {
+			t.Errorf("the master reports %s: %s", r.NotReadyReason, r.NotReadyRemedy)
 		}
 	})
 }

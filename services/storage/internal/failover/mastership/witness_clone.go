@@ -19,19 +19,19 @@ var errTwoWitnesses = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonSameNo
 
 // witnessCloneCheck compares the witness of this node with the witness of its peer. The zero value is ready for use.
 type witnessCloneCheck struct {
-	mu           sync.Mutex
-	process      uint64    // the witness's process that has last answered this node
-	answered     bool      // The witness has answered the last call, with the record that this node uses.
-	differsSince time.Time // since when the peer names another process, or zero
-	isCloned     bool      // The difference has lasted too long for a restart of the witness.
+	mu               sync.Mutex
+	witnessProcessID uint64    // the witness's process that has last answered this node
+	answered         bool      // The witness has answered the last call, with the record that this node uses.
+	differsSince     time.Time // since when the peer names another process, or zero
+	isCloned         bool      // The difference has lasted too long for a restart of the witness.
 }
 
 // observeLocal takes the process that has answered this node, or 0, and reports whether there are two witnesses.
 func (w *witnessCloneCheck) observeLocal(process uint64) (isCloned bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.answered = process != 0; w.answered && process != w.process {
-		w.process, w.differsSince, w.isCloned = process, time.Time{}, false
+	if w.answered = process != 0; w.answered && process != w.witnessProcessID {
+		w.witnessProcessID, w.differsSince, w.isCloned = process, time.Time{}, false
 	}
 	return w.answered && w.isCloned
 }
@@ -43,7 +43,7 @@ func (w *witnessCloneCheck) observePeer(process uint64, timeout time.Duration) {
 	switch {
 	case process == 0 || !w.answered:
 		w.differsSince = time.Time{}
-	case process == w.process:
+	case process == w.witnessProcessID:
 		w.differsSince, w.isCloned = time.Time{}, false
 	case w.differsSince.IsZero():
 		w.differsSince = time.Now()
@@ -59,7 +59,7 @@ func (w *witnessCloneCheck) localWitness() uint64 {
 	if !w.answered {
 		return 0
 	}
-	return w.process
+	return w.witnessProcessID
 }
 
 // callWitness calls the witness in the name of this process. It fails where either of them may be a copy.
@@ -67,10 +67,10 @@ func (m *Manager) callWitness(ctx context.Context, r epoch.WitnessRequest) (epoc
 	if refusal := m.cloneStatus.refusal(); refusal != nil {
 		return epoch.WitnessAnswer{}, refusal
 	}
-	r.Process, r.Address, r.Reached = m.processID, m.o.Address, m.cloneStatus.calledByPeer.Load()
-	a, err := m.o.Pair.Consult(ctx, m.o.Pair.Address, r)
-	process := a.Process
-	if a.Record.ID == 0 || a.Record.ID != m.State().Lineage.Required.Witness {
+	r.ProcessID, r.Address, r.ReachedByPeer = m.processID, m.opts.Address, m.cloneStatus.calledByPeer.Load()
+	a, err := m.opts.Pair.Consult(ctx, m.opts.Pair.WitnessAddress, r)
+	process := a.ProcessID
+	if a.Record.ID == 0 || a.Record.ID != m.State().Lineage.Required.WitnessID {
 		process = 0 // While a witness is being replaced there are two, but only one has the pair's record.
 	}
 	if m.witnessCheck.observeLocal(process) {

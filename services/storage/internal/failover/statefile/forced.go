@@ -14,20 +14,20 @@ import (
 // forcedSuffix names the file beside the lineage that has the record of a forced promotion.
 const forcedSuffix = "-forced"
 
-// savedForced is the record as the FORMAT.md of package epoch has it.
-type savedForced struct {
+// forcedPromotionJSON is the record as the FORMAT.md of package epoch has it.
+type forcedPromotionJSON struct {
 	Epoch     int64   `json:"epoch"`
 	EpochID   uint64  `json:"epochId"`
 	Survivors []int64 `json:"survivors"`
 }
 
-// ReadForced returns what WriteForced has saved, or the zero value.
-func (f *File) ReadForced() (epoch.ForcedPromotion, error) {
+// ReadForcedPromotion returns what WriteForcedPromotion has saved, or the zero value.
+func (f *File) ReadForcedPromotion() (epoch.ForcedPromotion, error) {
 	data, source, err := durable.ReadChecked(f.fsys, f.path+forcedSuffix)
 	if errors.Is(err, fs.ErrNotExist) || source == durable.Backup { // The backup lacks a survivor.
 		return epoch.ForcedPromotion{}, nil
 	}
-	var saved savedForced
+	var saved forcedPromotionJSON
 	if err == nil {
 		err = json.Unmarshal(data, &saved)
 	}
@@ -38,10 +38,10 @@ func (f *File) ReadForced() (epoch.ForcedPromotion, error) {
 	return epoch.ForcedPromotion{Epoch: key, Survivors: saved.Survivors}, nil
 }
 
-// WriteForced replaces the saved record. If the new one cannot be written, as on a full disk, it is enough that the old
-// one is removed: a master without a record makes no exception for any node.
-func (f *File) WriteForced(r epoch.ForcedPromotion) error {
-	data, err := json.Marshal(savedForced{r.Epoch.Number, r.Epoch.ID, r.Survivors})
+// WriteForcedPromotion replaces the saved record. If the new one cannot be written, as on a full disk, it is enough
+// that the old one is removed: a master without a record makes no exception for any node.
+func (f *File) WriteForcedPromotion(r epoch.ForcedPromotion) error {
+	data, err := json.Marshal(forcedPromotionJSON{r.Epoch.Number, r.Epoch.ID, r.Survivors})
 	if err == nil && len(r.Survivors) > 0 && durable.WriteChecked(f.fsys, f.path+forcedSuffix, data) == nil {
 		return nil
 	}

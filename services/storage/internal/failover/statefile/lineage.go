@@ -24,9 +24,9 @@ type File struct {
 	found, fromBackup bool
 	// The last content that is known to be durable, and whether the file still holds it: after a write that failed it may
 	// hold either.
-	last        epoch.Lineage
-	data        []byte
-	matchesDisk bool
+	lastSaved      epoch.Lineage
+	lastSavedBytes []byte
+	matchesDisk    bool
 }
 
 // New makes a File of the storage in the folder root.
@@ -61,7 +61,7 @@ func (f *File) read() (l epoch.Lineage, found, backup bool, err error) {
 			WithRemedy("restore the file, or start this node as a slave in an empty folder")
 	}
 	f.found, f.fromBackup = true, source == durable.Backup
-	f.last, f.data, f.matchesDisk = l, data, !f.fromBackup
+	f.lastSaved, f.lastSavedBytes, f.matchesDisk = l, data, !f.fromBackup
 	return l, true, f.fromBackup, nil
 }
 
@@ -69,7 +69,7 @@ func (f *File) read() (l epoch.Lineage, found, backup bool, err error) {
 // succeeds if the old content makes the next start only more careful.
 func (f *File) Write(next epoch.Lineage) error {
 	err := f.write(next)
-	if vfs.IsScarce(err) && f.found && !f.fromBackup && epoch.CanSkipSave(f.last, next) {
+	if vfs.IsScarce(err) && f.found && !f.fromBackup && epoch.CanSkipSave(f.lastSaved, next) {
 		return nil
 	}
 	return err
@@ -80,18 +80,18 @@ func (f *File) write(next epoch.Lineage) error {
 	if err != nil {
 		return fmt.Errorf("encode lineage: %w", err)
 	}
-	if f.matchesDisk && bytes.Equal(data, f.data) {
+	if f.matchesDisk && bytes.Equal(data, f.lastSavedBytes) {
 		return nil
 	}
 	err = durable.WriteChecked(f.fsys, f.path, data)
 	// A node with a full disk still has to step down and to promise, or its peers could not take its log over. It is no
 	// candidate, as it could not begin an epoch.
-	if f.CanStartUnsaved(err) && next.Candidate.Number == 0 && !epoch.CanSkipSave(f.last, next) {
+	if f.CanStartUnsaved(err) && next.Candidate.Number == 0 && !epoch.CanSkipSave(f.lastSaved, next) {
 		err = durable.OverwriteChecked(f.fsys, f.path, data)
 	}
 	if err == nil {
 		f.found, f.fromBackup = true, false
-		f.last, f.data, f.matchesDisk = next.Clone(), data, true
+		f.lastSaved, f.lastSavedBytes, f.matchesDisk = next.Clone(), data, true
 		return nil
 	}
 	f.matchesDisk = false

@@ -15,7 +15,7 @@ import (
 
 func sampleLineage() epoch.Lineage {
 	return epoch.Lineage{
-		Role: epoch.RoleSyncMaster, Epochs: epochs.History{{Epoch: 1, Start: 0, ID: 1}}, Promised: epochs.Key{Number: 1, ID: 1}, Writable: true, Boot: "a", DurableEnd: 100,
+		Role: epoch.RoleSyncMaster, Epochs: epochs.History{{Epoch: 1, Start: 0, ID: 1}}, Promised: epochs.Key{Number: 1, ID: 1}, Writable: true, BootID: "a", DurableEnd: 100,
 	}
 }
 
@@ -88,7 +88,7 @@ func TestAFullDiskTakesNothingAway(t *testing.T) {
 		ok     bool
 	}{
 		"a higher end":           {func(l *epoch.Lineage) { l.DurableEnd = 200 }, true},
-		"another boot":           {func(l *epoch.Lineage) { l.Boot = "b" }, true},
+		"another boot":           {func(l *epoch.Lineage) { l.BootID = "b" }, true},
 		"sync flush from now on": {func(l *epoch.Lineage) { l.SyncFlush = true }, true},
 		"a lower end":            {func(l *epoch.Lineage) { l.DurableEnd = 50 }, false},
 		"a promise":              {func(l *epoch.Lineage) { l.Promised.Number = 2 }, false},
@@ -115,7 +115,7 @@ func TestAFullDiskTakesNothingAway(t *testing.T) {
 			t.Errorf("%s, with space: %v", name, err)
 		}
 		l, _, _, err := New(disk, "root").Read()
-		if err != nil || l.DurableEnd != next.DurableEnd || l.Boot != next.Boot || l.SyncFlush != next.SyncFlush {
+		if err != nil || l.DurableEnd != next.DurableEnd || l.BootID != next.BootID || l.SyncFlush != next.SyncFlush {
 			t.Errorf("%s: the disk has %+v, %v", name, l, err)
 		}
 	}

@@ -55,7 +55,7 @@ func Adopt(fsys vfs.FS, root string, b Broker) (was Broker, err error) {
 	if was = f.owner(); was == (Broker{}) || was == b {
 		return was, nil
 	}
-	next := f.last.Clone()
+	next := f.lastSaved.Clone()
 	next.Cluster, next.BrokerName = b.Cluster, b.Name
 	return was, f.write(next)
 }

@@ -12,8 +12,8 @@ import (
 // promotionSuffix names the file beside the lineage. Older releases could not read a new line in the lineage itself.
 const promotionSuffix = "-promotion"
 
-// ReadPromotion returns the number of the epoch with which the node last became master, or 0.
-func (f *File) ReadPromotion() (int64, error) {
+// ReadPromotionEpoch returns the number of the epoch with which the node last became master, or 0.
+func (f *File) ReadPromotionEpoch() (int64, error) {
 	data, source, err := durable.ReadChecked(f.fsys, f.path+promotionSuffix)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), err == nil && source == durable.Backup: // the backup has an earlier promotion
@@ -28,8 +28,8 @@ func (f *File) ReadPromotion() (int64, error) {
 	return number, nil
 }
 
-// WritePromotion makes the result of ReadPromotion durable.
-func (f *File) WritePromotion(number int64) error {
+// WritePromotionEpoch makes the result of ReadPromotionEpoch durable.
+func (f *File) WritePromotionEpoch(number int64) error {
 	if err := durable.WriteChecked(f.fsys, f.path+promotionSuffix, strconv.AppendInt(nil, number, 10)); err != nil {
 		return fmt.Errorf("save the epoch of the promotion: %w", err)
 	}

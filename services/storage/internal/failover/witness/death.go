@@ -15,18 +15,19 @@ const locateEvery = 10 * time.Second
 // locateMaster asks again at the address of a master that did not answer there at its first call, as when the name of a
 // new container did not resolve yet. A later probe needs the IP address.
 func (k *Service) locateMaster(ctx context.Context, p *pair, r epoch.WitnessRequest) {
-	if !r.Serves || r.Action != epoch.WitnessRead || r.Process == 0 ||
-		p.callers.CachedVerdict(callerOf(r)) == clonecheck.Listed {
+	if !r.IsServingMaster || r.Action != epoch.WitnessRead || r.ProcessID == 0 ||
+		p.cloneChecker.CachedVerdict(callerOf(r)) == clonecheck.Listed {
 		return
 	}
 	k.mu.Lock()
-	due := time.Since(p.located) >= locateEvery
+	due := time.Since(p.masterLocatedAt) >= locateEvery
 	if due {
-		p.located = time.Now()
+		p.masterLocatedAt = time.Now()
 	}
 	k.mu.Unlock()
 	if due {
-		ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), epoch.ElectorConfig{Timeout: r.Timeout}.Interval())
+		ctx, cancel := context.WithTimeout(tracing.Untraced(ctx),
+			epoch.ElectorConfig{Timeout: r.Timeout}.HeartbeatInterval())
 		defer cancel()
 		_, _ = k.identify(ctx, r.BrokerName, r.Address) // Without an answer, a crash of this master counts as a silence.
 	}
@@ -39,11 +40,11 @@ func (k *Service) confirmMasterDeath(ctx context.Context, p *pair, r epoch.Witne
 		return time.Time{}
 	}
 	looked, address := time.Now(), ""
-	if p.rules != nil {
-		address = p.rules.AddressToProbe(looked, r)
+	if p.decider != nil {
+		address = p.decider.AddressToProbe(looked, r)
 	}
 	p.lock.Release()
-	if address == "" || !k.o.IsGone(ctx, address, epoch.ElectorConfig{Timeout: r.Timeout}.Interval()) {
+	if address == "" || !k.opts.IsNodeGone(ctx, address, epoch.ElectorConfig{Timeout: r.Timeout}.HeartbeatInterval()) {
 		return time.Time{}
 	}
 	return looked

@@ -14,22 +14,22 @@ func TestTheWitnessVotesAtOnceOnlyIfItSeesTheDeath(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, record := withBoth(t)
 		var resolves, located, gone bool
-		r.o.Ask = func(context.Context, string, epoch.PromiseRequest) (epoch.PeerState, error) {
+		r.opts.QueryNode = func(context.Context, string, epoch.PromiseRequest) (epoch.PeerState, error) {
 			if located = resolves; !located {
 				return epoch.PeerState{}, errors.New("no such host")
 			}
-			return epoch.PeerState{Process: 7}, nil
+			return epoch.PeerState{ProcessID: 7}, nil
 		}
-		r.o.IsGone = func(_ context.Context, address string, _ time.Duration) bool {
+		r.opts.IsNodeGone = func(_ context.Context, address string, _ time.Duration) bool {
 			return located && gone && address == "master:1"
 		}
 		master, slave := request(epoch.WitnessRead, record.ID, 0), request(epoch.WitnessRead, record.ID, 0)
-		master.Serves, master.Address, master.Process, master.Timeout = true, "master:1", 7, time.Minute
+		master.IsServingMaster, master.Address, master.ProcessID, master.Timeout = true, "master:1", 7, time.Minute
 		slave.NodeID, slave.MasterDead, slave.Timeout = 1, true, time.Minute
 		expectVote := func(want bool, when string) {
 			<-time.After(locateEvery)
-			if a, err := r.Consult(t.Context(), slave); err != nil || a.Votes != want {
-				t.Errorf("%s, the vote is %t; error: %v", when, a.Votes, err)
+			if a, err := r.Consult(t.Context(), slave); err != nil || a.GrantsVote != want {
+				t.Errorf("%s, the vote is %t; error: %v", when, a.GrantsVote, err)
 			}
 		}
 		r.ask(master)

@@ -29,16 +29,16 @@ type recordJSON struct {
 	FirstID    uint64  `json:"firstId"`
 	Epoch      int64   `json:"epoch"`
 	EpochID    uint64  `json:"epochId"`
-	Number     int64   `json:"number"`
-	Nodes      []int64 `json:"nodes"`
-	Shared     int64   `json:"shared"`
+	Seq        int64   `json:"number"`
+	InSync     []int64 `json:"nodes"`
+	SharedEnd  int64   `json:"shared"`
 }
 
 func (k *Service) path(broker string) string { return filepath.Join(k.dir, broker+suffix) }
 
 // read returns the zero value where the pair has no file that can be trusted.
 func (k *Service) read(broker string) (epoch.WitnessRecord, error) {
-	data, source, err := durable.ReadChecked(k.o.FS, k.path(broker))
+	data, source, err := durable.ReadChecked(k.opts.FS, k.path(broker))
 	var s recordJSON
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -46,28 +46,29 @@ func (k *Service) read(broker string) (epoch.WitnessRecord, error) {
 	case err != nil && !errors.Is(err, durable.ErrCorrupt):
 		return epoch.WitnessRecord{}, err
 	case err != nil, source == durable.Backup, json.Unmarshal(data, &s) != nil:
-		k.o.Log.Warn("the file of a pair is broken or gone: the pair gets a new one", "file", k.path(broker))
+		k.opts.Log.Warn("the file of a pair is broken or gone: the pair gets a new one", "file", k.path(broker))
 		return epoch.WitnessRecord{}, nil //nolint:nilerr // a new record is always safe
 	case s.Version != version:
 		return epoch.WitnessRecord{}, errOtherVersion.With("file", k.path(broker))
 	}
 	return epoch.WitnessRecord{
-		ID: s.ID, First: epochs.Entry{Epoch: s.FirstEpoch, Start: s.FirstStart, ID: s.FirstID},
-		Epoch: epochs.Key{Number: s.Epoch, ID: s.EpochID}, Number: s.Number, Nodes: s.Nodes, SharedEnd: s.Shared,
+		ID: s.ID, FirstEpoch: epochs.Entry{Epoch: s.FirstEpoch, Start: s.FirstStart, ID: s.FirstID},
+		Epoch: epochs.Key{Number: s.Epoch, ID: s.EpochID}, Seq: s.Seq, InSync: s.InSync, SharedEnd: s.SharedEnd,
 	}, nil
 }
 
 // write makes r durable. After an error the file may hold r all the same, as if its request had come later.
 func (k *Service) write(broker string, r epoch.WitnessRecord) error {
 	data, err := json.Marshal(recordJSON{
-		version, r.ID, r.First.Epoch, r.First.Start, r.First.ID, r.Epoch.Number, r.Epoch.ID, r.Number, r.Nodes,
+		version, r.ID, r.FirstEpoch.Epoch, r.FirstEpoch.Start, r.FirstEpoch.ID,
+		r.Epoch.Number, r.Epoch.ID, r.Seq, r.InSync,
 		r.SharedEnd,
 	})
 	if err == nil {
-		err = durable.MkdirAll(k.o.FS, k.dir)
+		err = durable.MkdirAll(k.opts.FS, k.dir)
 	}
 	if err != nil {
 		return err
 	}
-	return durable.WriteChecked(k.o.FS, k.path(broker), data)
+	return durable.WriteChecked(k.opts.FS, k.path(broker), data)
 }

@@ -57,26 +57,26 @@ type Options struct {
 	Cluster, BrokerName string
 	// Machine identifies this machine, if that is known.
 	Machine string
-	// Ask calls Promise at a node of a pair, to learn which process answers there.
-	Ask func(ctx context.Context, address string, r epoch.PromiseRequest) (epoch.PeerState, error)
-	// IsGone reports whether the IP address at which Ask has reached a node takes no connection any more.
-	IsGone func(ctx context.Context, address string, timeout time.Duration) bool
-	Log    *slog.Logger
+	// QueryNode calls Promise at a node of a pair, to learn which process answers there.
+	QueryNode func(ctx context.Context, address string, r epoch.PromiseRequest) (epoch.PeerState, error)
+	// IsNodeGone reports whether the IP address at which QueryNode has reached a node takes no connection any more.
+	IsNodeGone func(ctx context.Context, address string, timeout time.Duration) bool
+	Log        *slog.Logger
 }
 
 // Service keeps the records of all pairs. All methods may be called concurrently.
 type Service struct {
-	o       Options
-	dir     string
-	started time.Time
-	process uint64 // a random number, which a copy of this witness does not have
+	opts      Options
+	dir       string
+	startedAt time.Time
+	processID uint64 // a random number, which a copy of this witness does not have
 
 	mu    sync.Mutex // guards pairs and each Pair in it; never held while waiting for the disk
 	pairs map[string]*pair
 
-	probing  syncx.Lock // guards the time and the result of the last probe
-	probed   time.Time
-	probeErr error
+	diskProbeLock syncx.Lock // guards the time and the result of the last probe
+	diskProbedAt  time.Time
+	diskProbeErr  error
 }
 
 // Pair is what a witness knows of one pair.
@@ -88,17 +88,17 @@ type Pair struct {
 
 type pair struct {
 	Pair
-	callers *clonecheck.Registry
-	lock    syncx.Lock     // held while a call uses rules and the file
-	rules   *epoch.Witness // nil until the file is read
-	located time.Time      // when locateMaster has last asked; Service.mu guards it
+	cloneChecker    *clonecheck.Registry
+	lock            syncx.Lock     // held while a call uses decider and the file
+	decider         *epoch.Witness // nil until the file is read
+	masterLocatedAt time.Time      // when locateMaster has last asked; Service.mu guards it
 }
 
 // Open reads the records in the folder. It writes nothing.
 func Open(o Options) (*Service, error) {
 	k := &Service{
-		o: o, dir: filepath.Join(o.Root, "tandem", "witness"), started: time.Now(),
-		pairs: map[string]*pair{}, probing: syncx.NewLock(), process: rand.Uint64() | 1,
+		opts: o, dir: filepath.Join(o.Root, "tandem", "witness"), startedAt: time.Now(),
+		pairs: map[string]*pair{}, diskProbeLock: syncx.NewLock(), processID: rand.Uint64() | 1,
 	}
 	files, err := o.FS.ReadDir(k.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -118,7 +118,7 @@ func (k *Service) pair(name string, add bool) *pair {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if add && k.pairs[name] == nil && len(k.pairs) < maxPairs {
-		k.pairs[name] = &pair{Pair: Pair{BrokerName: name}, callers: k.newCloneRegistry(name), lock: syncx.NewLock()}
+		k.pairs[name] = &pair{Pair: Pair{BrokerName: name}, cloneChecker: k.newChecker(name), lock: syncx.NewLock()}
 	}
 	return k.pairs[name]
 }
@@ -128,18 +128,18 @@ func (k *Service) load(p *pair) error {
 	if err != nil {
 		return err
 	}
-	if p.rules == nil {
-		p.rules = epoch.NewWitness(r, k.started)
+	if p.decider == nil {
+		p.decider = epoch.NewWitness(r, k.startedAt)
 	}
-	k.publish(p, r)
+	k.setCurrentRecord(p, r)
 	return nil
 }
 
-// publish makes a saved record the pair's current one.
-func (k *Service) publish(p *pair, r epoch.WitnessRecord) {
+// setCurrentRecord makes a saved record the pair's current one.
+func (k *Service) setCurrentRecord(p *pair, r epoch.WitnessRecord) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	p.rules.Record, p.Record = r, r
+	p.decider.Record, p.Record = r, r
 }
 
 // Pairs returns the pairs that have a record, by name.
@@ -156,14 +156,14 @@ func (k *Service) Pairs() (all []Pair) {
 
 // Consult answers a node. A change that it asks for and that the rules allow is on the disk before the answer.
 func (k *Service) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.WitnessAnswer, err error) {
-	if err := k.check(r); err != nil {
+	if err := k.validateRequest(r); err != nil {
 		return a, err
 	}
 	p := k.pair(r.BrokerName, true)
 	if p == nil {
 		return a, errTooMany
 	}
-	if err := p.checkProcess(ctx, r); err != nil {
+	if err := p.checkNotClone(ctx, r); err != nil {
 		return a, err
 	}
 	k.locateMaster(ctx, p, r)
@@ -172,60 +172,60 @@ func (k *Service) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.
 		return a, context.Cause(ctx)
 	}
 	defer p.lock.Release()
-	if p.rules == nil || p.rules.ServesOtherPair(r) { // an operator may have removed the other pair's file
+	if p.decider == nil || p.decider.ServesOtherPair(r) { // an operator may have removed the other pair's file
 		if err := k.load(p); err != nil {
 			return a, err
 		}
 	}
-	if p.rules.ServesOtherPair(r) {
+	if p.decider.ServesOtherPair(r) {
 		return a, errTaken.WithRemedy("it serves another pair named %s: give each pair a brokerName of its own. "+
 			"If the other pair is gone, remove %s there", r.BrokerName, k.path(r.BrokerName))
 	}
 	if !died.IsZero() {
-		p.rules.ObserveDeath(died)
+		p.decider.ObserveDeath(died)
 	}
 	if err := k.apply(ctx, p, r); err != nil {
 		return a, err
 	}
-	a = p.rules.Answer(time.Now(), r)
-	a.Machine, a.Process = k.o.Machine, k.process
+	a = p.decider.Answer(time.Now(), r)
+	a.Machine, a.ProcessID = k.opts.Machine, k.processID
 	return a, nil
 }
 
-func (k *Service) newCloneRegistry(brokerName string) *clonecheck.Registry {
+func (k *Service) newChecker(brokerName string) *clonecheck.Registry {
 	return clonecheck.New(clonecheck.Options{
 		Identify: func(ctx context.Context, address string) (epoch.PeerState, error) {
 			return k.identify(ctx, brokerName, address)
 		},
-		Log: k.o.Log.With("pair", brokerName),
+		Log: k.opts.Log.With("pair", brokerName),
 	})
 }
 
 func (k *Service) identify(ctx context.Context, brokerName, address string) (epoch.PeerState, error) {
-	question := epoch.PromiseRequest{Cluster: k.o.Cluster, BrokerName: brokerName, NodeID: epoch.None, Identify: true}
-	return k.o.Ask(ctx, address, question)
+	req := epoch.PromiseRequest{Cluster: k.opts.Cluster, BrokerName: brokerName, NodeID: epoch.None, IdentifyOnly: true}
+	return k.opts.QueryNode(ctx, address, req)
 }
 
 func callerOf(r epoch.WitnessRequest) clonecheck.Caller {
-	return clonecheck.Caller{NodeID: r.NodeID, Address: r.Address, Process: r.Process, Source: r.From}
+	return clonecheck.Caller{NodeID: r.NodeID, Address: r.Address, ProcessID: r.ProcessID, SourceIP: r.SourceIP}
 }
 
-// checkProcess keeps a copy of a node's machine from being elected, and from passing for the serving master.
-func (p *pair) checkProcess(ctx context.Context, r epoch.WitnessRequest) error {
+// checkNotClone keeps a copy of a node's machine from being elected, and from passing for the serving master.
+func (p *pair) checkNotClone(ctx context.Context, r epoch.WitnessRequest) error {
 	c := callerOf(r)
-	if r.Action == epoch.WitnessElect && !r.Reached {
-		return p.callers.Admit(c, p.callers.Check(ctx, c, r.Timeout/4), true)
+	if r.Action == epoch.WitnessElect && !r.ReachedByPeer {
+		return p.cloneChecker.Admit(c, p.cloneChecker.Check(ctx, c, r.Timeout/4), true)
 	}
-	return p.callers.Admit(c, p.callers.CheckDuplicate(ctx, c, r.Timeout/8), false)
+	return p.cloneChecker.Admit(c, p.cloneChecker.CheckDuplicate(ctx, c, r.Timeout/8), false)
 }
 
-// check validates a request without looking at the pair's record.
-func (k *Service) check(r epoch.WitnessRequest) error {
+// validateRequest validates a request without looking at the pair's record.
+func (k *Service) validateRequest(r epoch.WitnessRequest) error {
 	switch {
-	case r.Cluster != k.o.Cluster:
+	case r.Cluster != k.opts.Cluster:
 		return errWrongCluster.WithRemedy("it has brokerClusterName %s: give it the pair's, or name a witness of "+
-			"the pair's cluster", k.o.Cluster)
-	case r.BrokerName == k.o.BrokerName:
+			"the pair's cluster", k.opts.Cluster)
+	case r.BrokerName == k.opts.BrokerName:
 		return errOwnGroup
 	case !r.Record.Valid():
 		return errdefs.Invalid("record", "no pair can have led to it")
@@ -239,32 +239,32 @@ func (k *Service) apply(ctx context.Context, p *pair, r epoch.WitnessRequest) er
 	k.mu.Lock()
 	p.LastCall = now
 	k.mu.Unlock()
-	next, changed := p.rules.Decide(now, r, cmp.Or(rand.Uint64(), 1))
+	next, changed := p.decider.Decide(now, r, cmp.Or(rand.Uint64(), 1))
 	if !changed {
-		return k.probe(ctx)
+		return k.probeDisk(ctx)
 	}
 	if err := k.write(p.BrokerName, next); err != nil {
 		return saveRefusal(err)
 	}
-	k.publish(p, next)
-	k.o.Log.Info("record saved", "pair", p.BrokerName, "epoch", next.Epoch.Number, "nodes", next.Nodes)
+	k.setCurrentRecord(p, next)
+	k.opts.Log.Info("record saved", "pair", p.BrokerName, "epoch", next.Epoch.Number, "nodes", next.InSync)
 	return nil
 }
 
-// probe returns the refusal that a save would meet.
-func (k *Service) probe(ctx context.Context) error {
-	if free, err := k.o.FS.FreeSpace(k.o.Root); err == nil && free < minFreeSpace {
+// probeDisk returns the refusal that a save would meet.
+func (k *Service) probeDisk(ctx context.Context) error {
+	if free, err := k.opts.FS.FreeSpace(k.opts.Root); err == nil && free < minFreeSpace {
 		return errDiskFull
 	}
-	if k.probing.Acquire(ctx) != nil {
+	if k.diskProbeLock.Acquire(ctx) != nil {
 		return context.Cause(ctx)
 	}
-	defer k.probing.Release()
-	if k.probeErr != nil || time.Since(k.probed) >= statefile.ProbeInterval {
-		k.probeErr = cmp.Or(durable.MkdirAll(k.o.FS, k.dir), statefile.Probe(k.o.FS, k.dir))
-		k.probed = time.Now()
+	defer k.diskProbeLock.Release()
+	if k.diskProbeErr != nil || time.Since(k.diskProbedAt) >= statefile.ProbeInterval {
+		k.diskProbeErr = cmp.Or(durable.MkdirAll(k.opts.FS, k.dir), statefile.ProbeWritable(k.opts.FS, k.dir))
+		k.diskProbedAt = time.Now()
 	}
-	return saveRefusal(k.probeErr)
+	return saveRefusal(k.diskProbeErr)
 }
 
 // saveRefusal turns the error of a save into a refusal for the pair's status.

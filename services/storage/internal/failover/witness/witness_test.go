@@ -45,7 +45,7 @@ func (r rig) must(err error) {
 
 func request(action epoch.WitnessAction, id uint64, number int64, nodes ...int64) epoch.WitnessRequest {
 	return epoch.WitnessRequest{Cluster: "c", BrokerName: "a", Action: action, Record: epoch.WitnessRecord{
-		ID: id, First: first, Epoch: epochs.Key{Number: 1, ID: first.ID}, Number: number, Nodes: nodes,
+		ID: id, FirstEpoch: first, Epoch: epochs.Key{Number: 1, ID: first.ID}, Seq: number, InSync: nodes,
 	}}
 }
 
@@ -71,7 +71,7 @@ func TestFormatExample(t *testing.T) {
 	r := open(t, memfs.New())
 	r.must(err)
 	want := epoch.WitnessRecord{
-		ID: 7, First: first, Epoch: epochs.Key{Number: 4, ID: 0xc4}, Number: 2, Nodes: []int64{0, 1}, SharedEnd: 900,
+		ID: 7, FirstEpoch: first, Epoch: epochs.Key{Number: 4, ID: 0xc4}, Seq: 2, InSync: []int64{0, 1}, SharedEnd: 900,
 	}
 	r.must(r.write("a", want))
 	written, _, err := durable.ReadChecked(r.disk, file)
@@ -87,7 +87,7 @@ func TestFormatExample(t *testing.T) {
 func TestAnAnswerSurvivesALossOfPower(t *testing.T) {
 	r, both := withBoth(t)
 	alone := r.ask(request(epoch.WitnessSave, both.ID, 2, 0))
-	if got := open(t, r.disk.CrashClone(memfs.OnlySynced)).look(); len(alone.Nodes) != 1 || !reflect.DeepEqual(got, alone) {
+	if got := open(t, r.disk.CrashClone(memfs.OnlySynced)).look(); len(alone.InSync) != 1 || !reflect.DeepEqual(got, alone) {
 		t.Errorf("answered %+v, and found %+v", alone, got)
 	}
 }
@@ -121,10 +121,10 @@ func TestRefusalsNameTheirRemedy(t *testing.T) {
 	for says, change := range map[string]func(*epoch.WitnessRequest){
 		"it has brokerClusterName c": func(q *epoch.WitnessRequest) { q.Cluster = "other" },
 		"the pair's own brokerName":  func(q *epoch.WitnessRequest) { q.BrokerName = "own" },
-		"remove " + file:             func(q *epoch.WitnessRequest) { q.Record.First.ID++ },
+		"remove " + file:             func(q *epoch.WitnessRequest) { q.Record.FirstEpoch.ID++ },
 		"the version that wrote":     func(q *epoch.WitnessRequest) { q.BrokerName = "newer" },
 		"broker_name":                func(q *epoch.WitnessRequest) { q.BrokerName = "../a" },
-		"no pair can have led":       func(q *epoch.WitnessRequest) { q.Record.Nodes = []int64{0, 1, 2} },
+		"no pair can have led":       func(q *epoch.WitnessRequest) { q.Record.InSync = []int64{0, 1, 2} },
 	} {
 		q := request(epoch.WitnessSave, both.ID, 2, 0)
 		change(&q)
@@ -142,8 +142,8 @@ func TestANameIsFreeOnceItsFileIsRemoved(t *testing.T) {
 	r, _ := withBoth(t)
 	r.must(r.disk.Remove(file))
 	q := request(epoch.WitnessRenew, 0, 0)
-	q.Record.First.ID++
-	if got := r.ask(q); got.ID == 0 || got.First != q.Record.First {
+	q.Record.FirstEpoch.ID++
+	if got := r.ask(q); got.ID == 0 || got.FirstEpoch != q.Record.FirstEpoch {
 		t.Errorf("the second pair gets %+v", got)
 	}
 }
@@ -158,7 +158,7 @@ func TestAFullDiskSavesNothing(t *testing.T) {
 		}
 	}
 	r.disk.SetQuota(0)
-	if before, after := r.look(), r.ask(save); len(before.Nodes) != 2 || len(after.Nodes) != 1 {
+	if before, after := r.look(), r.ask(save); len(before.InSync) != 2 || len(after.InSync) != 1 {
 		t.Errorf("with space again: %+v, then %+v", before, after)
 	}
 }
@@ -179,7 +179,7 @@ func TestAFailedWriteIsNotAnswered(t *testing.T) {
 		if left >= 0 {
 			return
 		}
-		if got, found := r.look(), open(t, r.disk.CrashClone(memfs.OnlySynced)).look(); got.Number > found.Number {
+		if got, found := r.look(), open(t, r.disk.CrashClone(memfs.OnlySynced)).look(); got.Seq > found.Seq {
 			t.Errorf("operation %d fails (%v): it answers %+v, and its disk has %+v", failAt, err, got, found)
 		}
 	}

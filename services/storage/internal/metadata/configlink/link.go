@@ -77,7 +77,7 @@ type Link struct {
 	saveFailing bool
 
 	mu           sync.Mutex // guards the following
-	watch        *epoch.SyncWatch
+	watch        *epoch.ConfigSyncWatch
 	versions     versionTracker
 	report       Report
 	actingMaster *configsyncv1.StandIn
@@ -90,7 +90,7 @@ type Link struct {
 // New makes a link.
 func New(o Options) (*Link, error) {
 	o.Log = o.Log.With("component", "configsync")
-	l := &Link{o: o, probeNow: syncx.NewWakeup(), saveLock: syncx.NewLock(), watch: epoch.NewSyncWatch(o.Timeout)}
+	l := &Link{o: o, probeNow: syncx.NewWakeup(), saveLock: syncx.NewLock(), watch: epoch.NewConfigSyncWatch(o.Timeout)}
 	l.report.Address = o.Address
 	if o.Address == "" {
 		return l, nil
@@ -230,7 +230,7 @@ func (l *Link) AwaitCoordinator(ctx context.Context, number int64) {
 	for again := l.o.Address != ""; again; again = backoff.Sleep(ctx, probeSoon) {
 		st, err := l.o.FetchStatus(tracing.Untraced(ctx))
 		probe := l.o.interpretProbe(Role{Epoch: number}, l.o.Table.State(), st, err).probe
-		if !probe.CanLead || probe.Serves && !st.GetCoordinatorStarting() {
+		if !probe.CanLead || probe.ServesConsumers && !st.GetCoordinatorStarting() {
 			return
 		}
 	}

@@ -101,7 +101,7 @@ func TestWhatProbesShow(t *testing.T) {
 	for name, tc := range map[string]struct {
 		change  func(*rig)
 		reason  string
-		state   epoch.SyncState
+		state   epoch.ConfigSyncState
 		overdue time.Duration
 	}{
 		"it leads":   {func(*rig) {}, "", epoch.SyncSteady, never},
@@ -142,7 +142,7 @@ func TestWhatProbesShow(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r, overdue := start(t, "c:1", tc.change), never
 			for at := time.Duration(0); at < 30*time.Second; at += 100 * time.Millisecond {
-				if r.ConfigSync().Overdue == 2 {
+				if r.ConfigSync().OverdueEpoch == 2 {
 					overdue = min(overdue, at)
 				}
 				if got := r.Report().Reason; at == 3*time.Second && (got != "") != (tc.reason == configlink.ReasonDown) {

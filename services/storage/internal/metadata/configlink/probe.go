@@ -32,7 +32,7 @@ func tableNotUsedReport(addr string) Report {
 
 // probeResult is what one probe has shown.
 type probeResult struct {
-	probe     epoch.SyncProbe
+	probe     epoch.ConfigSyncProbe
 	report    Report
 	fixedRole bool // the node takes its role from no storage
 	// versions are nil unless the node is this storage's own. unfollowed says that it leads without a follower.
@@ -64,18 +64,18 @@ func (o Options) interpretProbe(role Role, table topics.State, st *configsyncv1.
 	default:
 		unfit = broken
 	}
-	f.probe = epoch.SyncProbe{
-		Answers: true, Process: st.GetStartedAt().AsTime().UnixNano(), CanLead: own && unfit == "",
-		Serves:  f.fixedRole || ours && st.GetOpen() && st.GetEpoch() == role.Epoch,
-		Follows: ours && follows, Tables: tables,
+	f.probe = epoch.ConfigSyncProbe{
+		Answers: true, ProcessID: st.GetStartedAt().AsTime().UnixNano(), CanLead: own && unfit == "",
+		ServesConsumers: f.fixedRole || ours && st.GetOpen() && st.GetEpoch() == role.Epoch,
+		FollowsLeader:   ours && follows, Tables: tables,
 	}
 	switch r := &f.report; {
 	case unfit != "":
 		r.Reason, r.Remedy = ReasonUnfit, unfit+o.impactText(role)
-	case role.Epoch > 0 && !f.probe.Serves && !own:
+	case role.Epoch > 0 && !f.probe.ServesConsumers && !own:
 		r.Reason, r.Remedy = ReasonNotLeading,
 			fmt.Sprintf("it is that of node %d: give each storage its own", st.GetNodeId())+o.impactText(role)
-	case role.Epoch > 0 && !f.probe.Serves:
+	case role.Epoch > 0 && !f.probe.ServesConsumers:
 		r.Reason, r.Remedy = ReasonNotLeading, st.GetReason()+": "+st.GetRemedy()+o.impactText(role)
 	case role.Follows && own && !follows:
 		r.Reason, r.Remedy = ReasonNotFollowing, "`tandemctl config status` says why its tables are not in sync"
@@ -99,7 +99,7 @@ func (o Options) impactText(role Role) string {
 }
 
 // tablesOf sums up topics and groups: what they hold, whether both are in sync with a leader, and why one is broken.
-func tablesOf(st *configsyncv1.StatusResponse) (t epoch.Tables, follows bool, broken string) {
+func tablesOf(st *configsyncv1.StatusResponse) (t epoch.TablesDigest, follows bool, broken string) {
 	inSync := 0
 	for _, k := range st.GetKinds() {
 		if k.GetKind() != configsyncv1.Kind_KIND_TOPICS && k.GetKind() != configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS {

@@ -47,13 +47,13 @@ func (n *versionTracker) observe(now time.Time, role Role, f probeResult) {
 		n.local = f.versions
 	}
 	n.raised = nil
-	if role.Epoch == 0 || f.probe.Serves {
+	if role.Epoch == 0 || f.probe.ServesConsumers {
 		n.leaderlessSince = time.Time{}
 	} else {
 		n.awaitLeader(now, role.Epoch)
 	}
 	switch {
-	case f.versions == nil || !f.probe.Serves:
+	case f.versions == nil || !f.probe.ServesConsumers:
 		n.settling = nil
 		return
 	case f.unfollowed:
@@ -142,12 +142,12 @@ func (n *versionTracker) blocksLeading() bool {
 
 // describe adds the committed versions to what elections know of the config sync node.
 func (n *versionTracker) describe(s epoch.ConfigSync) epoch.ConfigSync {
-	s.Behind = n.behind()
+	s.TablesBehind = n.behind()
 	// The last changes before the storage stopped may not have been recorded, and no other node has them.
-	s.Unknown = n.local == nil && n.committed.GetUnfollowed()
-	if v := n.committed.GetVersions(); s.Settled == (epoch.Tables{}) { // Slaves of release 4 compare only these sums.
-		s.Settled.Sum = v.GetTopics().GetSum() + v.GetGroups().GetSum()
-		s.Settled.Changes = v.GetTopics().GetCounter() + v.GetGroups().GetCounter()
+	s.TablesUnknown = n.local == nil && n.committed.GetUnfollowed()
+	if v := n.committed.GetVersions(); s.SettledTables == (epoch.TablesDigest{}) { // Release 4 compares only sums.
+		s.SettledTables.Sum = v.GetTopics().GetSum() + v.GetGroups().GetSum()
+		s.SettledTables.Changes = v.GetTopics().GetCounter() + v.GetGroups().GetCounter()
 	}
 	return s
 }
@@ -190,7 +190,7 @@ func (l *Link) GiveUpMissing(number int64, wasMaster bool) {
 }
 
 // Behind reports whether the config sync node lacks committed changes.
-func (l *Link) Behind() bool { return l.ConfigSync().Behind }
+func (l *Link) Behind() bool { return l.ConfigSync().TablesBehind }
 
 // WaitsForPeer reports whether the config sync node would wait for a silent peer before it leads.
 func (l *Link) WaitsForPeer() bool {

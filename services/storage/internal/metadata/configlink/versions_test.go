@@ -21,7 +21,8 @@ func topicsAt(counter int64) *storagev1.TableVersions {
 }
 
 func leading(counter int64, unfollowed bool) probeResult {
-	return probeResult{probe: epoch.SyncProbe{Serves: true}, versions: topicsAt(counter), unfollowed: unfollowed}
+	probe := epoch.ConfigSyncProbe{ServesConsumers: true}
+	return probeResult{probe: probe, versions: topicsAt(counter), unfollowed: unfollowed}
 }
 
 func TestAChangeIsNotedWhenSlavesCouldCopyIt(t *testing.T) {
@@ -76,11 +77,11 @@ func TestARestartedMasterKnowsItsLeadersTables(t *testing.T) {
 	}
 
 	after := versionTracker{committed: openVersionsFile(disk, "/", log).Saved}
-	if s := after.describe(epoch.ConfigSync{}); !s.Unknown || s.Settled.Changes != 7 {
+	if s := after.describe(epoch.ConfigSync{}); !s.TablesUnknown || s.SettledTables.Changes != 7 {
 		t.Errorf("before its config sync node has answered: %+v", s)
 	}
 	after.observe(now, Role{}, probeResult{versions: topicsAt(7)})
-	if s := after.describe(epoch.ConfigSync{}); s.Unknown || s.Behind {
+	if s := after.describe(epoch.ConfigSync{}); s.TablesUnknown || s.TablesBehind {
 		t.Errorf("afterwards: %+v", s)
 	}
 }
