@@ -58,7 +58,7 @@ func (a *app) status() *configsyncv1.StatusResponse {
 }
 
 // missingChanges returns which committed changes of the tables this node lacks.
-func (a *app) missingChanges() tableversion.MissingChanges {
+func (a *app) missingChanges() tableversion.Missing {
 	own := &configsyncv1.StatusResponse{Rights: a.rights.Status(), KeepsAccounts: a.accounts.OwnsAccounts()}
 	for _, k := range entry.Kinds() {
 		own.Kinds = append(own.Kinds,

@@ -15,8 +15,8 @@ func Divergence(a History, aEnd int64, b History, bEnd int64) (offset int64, com
 	return min(a.startOffset(common), aEnd, b.startOffset(common), bEnd), common
 }
 
-// SharedPrefixEnd returns the offset below which the log of an epoch has the same bytes as the log of l. For the last epoch of l
-// that is math.MaxInt64.
+// SharedPrefixEnd returns the offset below which the log of an epoch has the same bytes as the log of l. For the last
+// epoch of l that is math.MaxInt64.
 //
 // The known histories may include that epoch's history, or its tail. Otherwise the epoch is taken to have ended where
 // the next higher epoch of l began. That is exact for an epoch of l, and for an epoch that was dropped from l as empty.
@@ -48,8 +48,8 @@ func (l History) Conflicts(epoch int64, known []History) bool {
 	return len(other) > 1 && slices.ContainsFunc(l, func(e Entry) bool { return e.Epoch == epoch && e != other.Last() })
 }
 
-// IsForeignTo reports whether a log with this history and end has messages, and belongs to another broker group than a log
-// with the given first epoch. A node that is promoted before it has all that RocketMQ wrote, or that a backup had,
+// IsForeignTo reports whether a log with this history and end has messages, and belongs to another broker group than a
+// log with the given first epoch. A node that is promoted before it has all that RocketMQ wrote, or that a backup had,
 // drops the first epoch. So different numbers prove nothing if both logs began with such bytes, and checksums compare
 // them.
 func (l History) IsForeignTo(end int64, first Entry) bool {

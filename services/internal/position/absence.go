@@ -26,15 +26,15 @@ const (
 type presence struct {
 	lastRequestAt time.Time // the time of the last pull or commit, or of a query before the first pull
 	paused        bool      // the consumer was silent for pauseTime, and has not pulled since
-	// highestOffset is the highest offset that the consumer has been accepted at or led to. After a seek backwards, a client
-	// still commits offsets up to there.
+	// highestOffset is the highest offset that the consumer has been accepted at or led to. After a seek backwards, a
+	// client still commits offsets up to there.
 	highestOffset int64
 	// commitsByTimer says that the client's library commits every 5 s, however slow its application is.
 	commitsByTimer bool
 	// rewoundInTruncation is the log version in which the consumer has last got a correction after a mere pause.
 	rewoundInTruncation uint64
 
-	// absence and leftAtOffset are for the position reports, until the position is accepted or the consumer begins anew.
+	// absence and leftAtOffset are for position reports, until the position is accepted or the consumer begins anew.
 	absence      Absence
 	leftAtOffset int64
 }
@@ -78,7 +78,7 @@ func (p *Position) absenceBeforeCommit(offset int64) Absence {
 // each log version, because it would otherwise never advance.
 func (p *Position) absenceByPause() Absence {
 	if p.presence.paused &&
-		(p.presence.commitsByTimer || p.presence.rewoundInTruncation != p.origin.validatedEpoch.TruncationID) {
+		(p.presence.commitsByTimer || p.presence.rewoundInTruncation != p.origin.epoch.TruncationID) {
 		return MaybeAbsent
 	}
 	return NotAbsent
@@ -93,7 +93,8 @@ func (p *Position) recordAbsence(absence Absence, offset int64) {
 	if p.presence.absence == NotAbsent {
 		p.presence.leftAtOffset = p.location.lastPullOffset // the answer to that pull may not have arrived
 		if p.commits.hasCommitted || !p.location.hasPulled {
-			p.presence.leftAtOffset = min(p.location.firstUnfinished, p.location.nextOffset) // it may have dropped what it held
+			// The consumer may have dropped the messages that it held.
+			p.presence.leftAtOffset = min(p.location.firstUnfinished, p.location.nextOffset)
 		}
 	}
 	if offset > p.presence.leftAtOffset {

@@ -37,7 +37,7 @@ type Start struct {
 
 // Report is the proxy's question: where a consumer is in a queue, and how it got there.
 type Report struct {
-	FirstUnfinished int64 // the lowest offset that the consumer has not finished: what it commits ("committed" on the wire)
+	FirstUnfinished int64 // the offset that the consumer commits ("committed" on the wire)
 	Next            int64 // the highest offset at which it may read next, or that it has committed
 	Validated       ValidatedEpoch
 	// FromLookup says that the consumer has just looked this offset up in the present log, as it does for a seek.

@@ -4,12 +4,12 @@ import "time"
 
 // commitState is what the proxy knows of a consumer's commits.
 type commitState struct {
-	// pendingOffset is the last commit that counts, or NoOffset. It is kept when it has been saved, as a crash may lose it.
+	// pendingOffset is the last commit that counts, or NoOffset. It is kept after it is saved, as a crash may lose it.
 	pendingOffset int64
-	// mayLowerOffset says that pending follows a seek backwards, and so may lower the group's offset.
+	// mayLowerOffset says that pendingOffset follows a seek backwards, and so may lower the group's offset.
 	mayLowerOffset bool
-	// lastExplicitOffset is the offset below which a commit shows a seek backwards, or NoOffset if none is known. It is the last
-	// commit that came as a request of its own, or before that the group's offset when the consumer began.
+	// lastExplicitOffset is the offset below which a commit shows a seek backwards, or NoOffset if none is known. It is
+	// the last commit that came as a request of its own, or before that the group's offset when the consumer began.
 	lastExplicitOffset int64
 	// mayBeStale says that the consumer has been sent elsewhere on this connection, so commits from its old location may
 	// still come. Nothing shows when the last of them has come, so it stays set.
@@ -94,7 +94,7 @@ func (p *Position) acceptCommit(offset int64) {
 		return
 	}
 	p.location.nextOffset = offset
-	if !p.origin.validatedEpoch.Known { // what the consumer holds beyond this offset is not known, so each commit is checked
+	if !p.origin.epoch.Known { // what the consumer holds beyond this offset is not known, so each commit is checked
 		p.Invalidate()
 	}
 }
@@ -104,17 +104,19 @@ type Commit struct {
 	Offset int64
 	// Resets is Group.Resets at the last check. The coordinator refuses the commit if the group has been reset since.
 	Resets uint32
-	// MayLowerOffset lets the commit lower the group's offset. If it does, that is a reset, which moves the other consumers.
+	// MayLowerOffset lets the commit lower the group's offset. That is then a reset, which moves the other consumers.
 	MayLowerOffset bool
 }
 
-// PendingCommit returns the commit that is to be saved. There is one only in the state Accepted. It must go to the coordinator
-// that has made the last check, and a refusal is a reason for Invalidate.
+// PendingCommit returns the commit that is to be saved. There is one only in the state Accepted. It must go to the
+// coordinator that has made the last check, and a refusal is a reason for Invalidate.
 func (p *Position) PendingCommit() (_ Commit, ok bool) {
 	if !p.HasCommit() || p.State() != Accepted {
 		return Commit{}, false
 	}
-	return Commit{Offset: p.commits.pendingOffset, Resets: p.checks.groupResets, MayLowerOffset: p.commits.mayLowerOffset}, true
+	return Commit{
+		Offset: p.commits.pendingOffset, Resets: p.checks.groupResets, MayLowerOffset: p.commits.mayLowerOffset,
+	}, true
 }
 
 // HasCommit reports whether a commit is pending, in whatever state.
@@ -123,8 +125,8 @@ func (p *Position) HasCommit() bool { return p.commits.pendingOffset != NoOffset
 // DropCommit drops the pending commit, as the proxy does if the coordinator refuses to check the position.
 func (p *Position) DropCommit() { p.commits.pendingOffset = NoOffset }
 
-// ObserveLoweredOffset records that a commit with Lowers has been saved. resets is the new Group.Resets, or 0 if the
-// commit has lowered nothing. The consumer has made this reset itself, so it must not be moved by it.
+// ObserveLoweredOffset records that a commit with MayLowerOffset has been saved. resets is the new Group.Resets, or 0
+// if the commit has lowered nothing. The consumer has made this reset itself, so it must not be moved by it.
 func (p *Position) ObserveLoweredOffset(offset int64, resets uint32) {
 	if p.commits.pendingOffset >= offset { // otherwise the application has meanwhile sought further back
 		p.commits.mayLowerOffset = false
@@ -133,9 +135,9 @@ func (p *Position) ObserveLoweredOffset(offset int64, resets uint32) {
 		return
 	}
 	p.checks.groupResets = resets
-	if p.origin.validatedEpoch.Known {
-		p.origin.validatedEpoch.Resets = resets
-		p.origin.lastUsedEpoch = p.origin.validatedEpoch
+	if p.origin.epoch.Known {
+		p.origin.epoch.Resets = resets
+		p.origin.lastUsedEpoch = p.origin.epoch
 	}
 }
 

@@ -32,7 +32,7 @@ type progress struct {
 	nextOffset    int64
 	pullAccepted  bool // a check has accepted a pull
 	reported      bool // nothing of this has changed since the last call of TakeProgress
-	wasReading    bool // Connection.Reading at that call
+	wasReading    bool // Connection.IsReading at that call
 }
 
 // Connection returns the Connection of a position report. isOpen says that the connection is open.
@@ -44,7 +44,8 @@ func (p *Position) Connection(by ConnectionID, isOpen bool, now time.Time) Conne
 // recordAccepted records that a check has accepted the place of a consumer that has pulled.
 func (p *Position) recordAccepted(id uint64) {
 	p.progress = progress{
-		broadcasterID: p.progress.broadcasterID, truncationID: id, nextOffset: p.location.nextOffset, pullAccepted: true,
+		broadcasterID: p.progress.broadcasterID, truncationID: id, nextOffset: p.location.nextOffset,
+		pullAccepted: true,
 	}
 	if p.client.Broadcaster != "" { // A consumer that stops may pull once more after it has given up its name.
 		p.progress.broadcasterID = p.client.Broadcaster
@@ -65,7 +66,9 @@ func (p *Position) TakeProgress(by ConnectionID, isOpen bool, now time.Time) (_ 
 	if p.client.Kind == Plain {
 		known.broadcasterID = AllPlain
 	}
-	return Progress{Conn: conn, Broadcaster: known.broadcasterID, TruncationID: known.truncationID, Next: known.nextOffset}, true
+	return Progress{
+		Conn: conn, Broadcaster: known.broadcasterID, TruncationID: known.truncationID, Next: known.nextOffset,
+	}, true
 }
 
 // RangeState says how exact a DeliveredRange is. The numbers are saved in snapshots.
@@ -205,7 +208,8 @@ func (s Situation) arrivalOffset(c Report) int64 {
 // exceedsDelivered reports whether a consumer has brought an offset that lies beyond its delivered range.
 func (s Situation) exceedsDelivered(c Report) bool {
 	r := s.deliveredRange(c)
-	isJudgedByNameLater := !c.broadcasts() && !c.HasCommitted && (c.Kind == Push || s.AllBroadcast || !s.usesGroupOffset(c))
+	isJudgedByNameLater := !c.broadcasts() && !c.HasCommitted &&
+		(c.Kind == Push || s.AllBroadcast || !s.usesGroupOffset(c))
 	return r.State != Untracked && s.hasForeignOffset(c) && !isJudgedByNameLater && s.arrivalOffset(c) > r.Next
 }
 

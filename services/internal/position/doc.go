@@ -16,7 +16,7 @@
 // # Words
 //
 //   - A push consumer is driven by RocketMQ's client library. A pull consumer is driven by its application, which may
-//     seek (a lite pull consumer) or name the offset of each pull (a plain one). See [Kind].
+//     seek (a lite pull consumer) or name the offset of each pull (a plain one). See [ConsumerKind].
 //   - A broadcasting consumer reads all queues by itself. It keeps its offsets locally, and commits nothing.
 //   - A pull consumer may keep its own offsets, so its group's offset can be of any age.
 //   - A retry is the copy of a message that a consumer has failed on. The client stores it in the same log, to get it
@@ -34,7 +34,7 @@
 //	client                 proxy                             coordinator
 //	pull, commit  ------>  Position.Report       --------->  Situation.Judge
 //	messages, offsets <--  Position.ApplyAnswer  <---------  Stay, Move, Rewind or Wait
-//	                       Position.Commit       --------->  saves it as the group's offset, or refuses it
+//	                       Position.PendingCommit -------->  saves it as the group's offset, or refuses it
 //
 // An accepted position gets a [ValidatedEpoch]: the number of the last reset and the id of the last truncation. With a
 // validated epoch, the next check knows exactly what the consumer has missed. The validated epoch ends with the
@@ -217,10 +217,10 @@
 //	such a commit of a lite pull consumer                                         possible; after a pause, certain
 //	any other request after a pause, as the last answer may have been lost        possible
 //
-// A request counts only if it lies beyond [Report.LeftAtOffset]: the last commit, or the last pull if there was no commit.
-// Beside a [DeposedLog], an absent consumer is moved to its group's offset, or is rewound to LeftAtOffset if that offset does
-// not follow it. A [SuspectedLog] only moves a consumer whose absence is certain. A handoff spares the consumer both
-// corrections, and at all other times an absence costs only a check.
+// A request counts only if it lies beyond [Report.LeftAtOffset]: the last commit, or the last pull if there was no
+// commit. Beside a [DeposedLog], an absent consumer is moved to its group's offset, or is rewound to LeftAtOffset if
+// that offset does not follow it. A [SuspectedLog] only moves a consumer whose absence is certain. A handoff spares the
+// consumer both corrections, and at all other times an absence costs only a check.
 //
 // # Without a master
 //

@@ -23,14 +23,14 @@ func (p *Position) Handoff(now time.Time) Handoff {
 	case p.offer.isCorrection() && now.Sub(p.offer.deliveredAt) < correctionTimeout:
 		t.CorrectionEpoch = p.offer.deliveredEpoch
 	case p.location.hasPulled && p.checks.verdict == Stay && p.presence.absence == NotAbsent:
-		t.Validated = p.origin.validatedEpoch
+		t.Validated = p.origin.epoch
 	}
 	return t
 }
 
 // MayAdoptHandoff reports whether a handoff could spare the consumer what an answer demands of it.
 func (p *Position) MayAdoptHandoff(a Answer) bool {
-	isUnproven := p.origin.validatedEpoch != a.validatedEpoch() || p.presence.absence != NotAbsent
+	isUnproven := p.origin.epoch != a.validatedEpoch() || p.presence.absence != NotAbsent
 	return a.Verdict != Stay && p.location.hasPulled && a.validatedEpoch().Known && isUnproven
 }
 
@@ -53,7 +53,7 @@ func (p *Position) AdoptHandoff(t Handoff, a Answer, checkID CheckID) bool {
 // WasCorrectedElsewhere reports whether a handoff shows that the consumer has got its present correction on another
 // connection. A notice would stop it a second time.
 func (p *Position) WasCorrectedElsewhere(t Handoff) bool {
-	return p.offer.validatedEpoch.Known && (t.Validated == p.offer.validatedEpoch || t.CorrectionEpoch == p.offer.validatedEpoch)
+	return p.offer.epoch.Known && (t.Validated == p.offer.epoch || t.CorrectionEpoch == p.offer.epoch)
 }
 
 // observeReadElsewhere records that the consumer is beyond the messages that this connection has given it. The checks
@@ -63,11 +63,11 @@ func (p *Position) WasCorrectedElsewhere(t Handoff) bool {
 // master may still serve its own. A push consumer cannot have sought, so it is judged as if it had connected anew.
 func (p *Position) observeReadElsewhere() {
 	switch {
-	case p.client.Kind != Plain && p.origin.validatedEpoch != p.origin.lastUsedEpoch:
-		p.origin.validatedEpoch = p.origin.lastUsedEpoch
+	case p.client.Kind != Plain && p.origin.epoch != p.origin.lastUsedEpoch:
+		p.origin.epoch = p.origin.lastUsedEpoch
 		p.Invalidate()
 	case p.client.Kind == Push:
-		p.origin.validatedEpoch, p.origin.lastUsedEpoch, p.origin.fromOtherConn = ValidatedEpoch{}, ValidatedEpoch{}, true
+		p.origin.epoch, p.origin.lastUsedEpoch, p.origin.fromOtherConn = ValidatedEpoch{}, ValidatedEpoch{}, true
 		p.Invalidate()
 	}
 }

@@ -48,14 +48,14 @@ type QueueTruncation struct {
 	ID uint64 // LastTruncation.ID; 0: there has been no truncation
 	// QueueEnd is the end that the queue had at the truncation. Offsets from there on may name other messages now.
 	QueueEnd int64
-	// Recent says that the truncation, and all messages of the queue from End on, are younger than MaxAbsence. The
+	// Recent says that the truncation, and all messages of the queue from QueueEnd on, are younger than MaxAbsence. The
 	// messages count because a truncation may only be assumed, at the start of an epoch that began long ago (see
 	// Takeover.LastTruncation). To rewind to there would repeat all that has been sent since.
 	Recent bool
 }
 
-// Affects reports whether the verdict on a position report can depend on End and Recent. If it cannot, the coordinator
-// need not ask the storage for them.
+// Affects reports whether the verdict on a position report can depend on QueueEnd and Recent. If it cannot, the
+// coordinator need not ask the storage for them.
 func (t QueueTruncation) Affects(c Report) bool {
 	return t.ID != 0 && !c.FromLookup && !t.precedesValidation(c)
 }
@@ -150,7 +150,7 @@ func (s Situation) startsTooLate(c Report) bool {
 func (s Situation) missedReset(c Report) bool {
 	g := s.Group
 	isAtOffset := c.FirstUnfinished == g.Offset && c.Next == g.Offset // a move would change nothing
-	isOthersOffset := c.broadcasts() && !g.IsAtReset()                // it has advanced, so consumers that commit use it
+	isOthersOffset := c.broadcasts() && !g.IsAtReset()                // it has advanced, so committing consumers use it
 	if !g.WasReset() || isAtOffset || isOthersOffset {
 		return false
 	}

@@ -47,8 +47,10 @@ func (w *world) hasFollowed(client string) bool {
 func (w *world) recall(s *position.Situation, c position.Report) {
 	s.Saved = position.SavedState{
 		Chain: w.chain, QueueEnds: map[int64]int64{},
-		Broadcaster: w.readers[c.Broadcaster], UnnamedBroadcaster: w.readers[""], SharedRewinds: w.readers[c.SharedStateKey()],
-		Delivered: w.reaches[c.Broadcaster], UnnamedDelivered: w.reaches[""], SharedDelivered: w.reaches[c.SharedStateKey()],
+		Broadcaster: w.readers[c.Broadcaster], UnnamedBroadcaster: w.readers[""],
+		SharedRewinds: w.readers[c.SharedStateKey()],
+		Delivered:     w.reaches[c.Broadcaster], UnnamedDelivered: w.reaches[""],
+		SharedDelivered: w.reaches[c.SharedStateKey()],
 	}
 	for _, point := range s.LostLogOffsets(c) {
 		s.Saved.QueueEnds[point] = point

@@ -26,12 +26,13 @@ const (
 type offeredOffset struct {
 	kind           offerKind
 	offset         int64 // NoOffset if a query has found none
-	validatedEpoch ValidatedEpoch
+	epoch          ValidatedEpoch
 	deliveredAt    time.Time      // when the consumer last got the correction; zero: not yet
 	deliveredEpoch ValidatedEpoch // the validated epoch that the correction had then
 
-	// seenByApplication says that the application of a plain consumer has got the correction in the answer to a pull. seenEpoch is the
-	// validated epoch that the correction had then; it may have been renewed since, for a later reset or truncation.
+	// seenByApplication says that the application of a plain consumer has got the correction in the answer to a pull.
+	// seenEpoch is the validated epoch that the correction had then; it may have been renewed since, for a later reset
+	// or truncation.
 	seenByApplication bool
 	seenEpoch         ValidatedEpoch
 }
@@ -53,7 +54,7 @@ func (p *Position) setCorrection(kind offerKind, offset int64, validated Validat
 	if p.offer.kind != kind { // otherwise the correction is only renewed, and keeps what is known of its delivery
 		p.offer = offeredOffset{kind: kind}
 	}
-	p.offer.offset, p.offer.validatedEpoch = offset, validated
+	p.offer.offset, p.offer.epoch = offset, validated
 	p.origin.fromLookup = false // the choice has been refused, and must not hide later events from the next checks
 	p.commits.restart(NoOffset)
 }
@@ -61,9 +62,9 @@ func (p *Position) setCorrection(kind offerKind, offset int64, validated Validat
 // DeliverCorrection returns the offset at which the consumer must go on, and records that the caller passes it on: in
 // the answer to a pull if the state is Moving or Rewinding, or in a notice if NeedsResetNotice says so.
 func (p *Position) DeliverCorrection(now time.Time) int64 {
-	p.offer.deliveredAt, p.offer.deliveredEpoch = now, p.offer.validatedEpoch
+	p.offer.deliveredAt, p.offer.deliveredEpoch = now, p.offer.epoch
 	if p.offer.isCorrection() && p.location.hasPulled && p.client.Kind == Plain { // such a consumer gets no notice
-		p.offer.seenByApplication, p.offer.seenEpoch = true, p.offer.validatedEpoch
+		p.offer.seenByApplication, p.offer.seenEpoch = true, p.offer.epoch
 	}
 	if p.offer.kind == moveCorrection {
 		p.movedAt = now
@@ -79,7 +80,7 @@ func (p *Position) recordMove(to int64) {
 	if p.location.hasPulled { // otherwise it asks for the group's offset before it reads anything
 		p.commits.mayBeStale = true
 		// Without a validated epoch, a pull consumer that is behind its group passes for one that has sought backwards.
-		if p.origin.validatedEpoch.Known || p.client.Kind == Push {
+		if p.origin.epoch.Known || p.client.Kind == Push {
 			p.location.firstUnfinished = min(p.location.firstUnfinished, to)
 		}
 	}

@@ -62,12 +62,12 @@ type location struct {
 	arrivalOffset   int64 // Connection.ArrivalOffset
 	lastPullOffset  int64 // the offset of its last pull
 	nextOffset      int64 // the offset after the messages that it has been given
-	movedTo         int64 // the highest offset that a correction has sent it to, until it shows up at a new place; otherwise 0
+	movedTo         int64 // the highest target of a correction, until the consumer shows up at a new place; or 0
 }
 
 // origin is what the next Report says about how a consumer got to its place.
 type origin struct {
-	validatedEpoch ValidatedEpoch
+	epoch ValidatedEpoch
 	// lastUsedEpoch is the validated epoch that the position had when the consumer last showed that it was there.
 	lastUsedEpoch ValidatedEpoch
 	fromLookup    bool
@@ -79,12 +79,12 @@ type origin struct {
 
 // checkState has the result of the last check, and says whether it still holds.
 type checkState struct {
-	// invalidations counts the reasons for a check, and answered is the count for which the last answer was given. A
-	// count is needed because the position can be invalidated while a check is under way.
+	// invalidations counts the reasons for a check, and lastAnswered is the count for which the last answer was given.
+	// A count is needed because the position can be invalidated while a check is under way.
 	invalidations, lastAnswered CheckID
 	verdict                     Verdict
-	// groupResets is Group.Resets as a coordinator has last reported it. knowsGroupResets is false if none has, or if the consumer
-	// has since gone to a place without a validated epoch.
+	// groupResets is Group.Resets as a coordinator has last reported it. knowsGroupResets is false if none has, or if
+	// the consumer has since gone to a place without a validated epoch.
 	groupResets      uint32
 	knowsGroupResets bool
 }
@@ -94,7 +94,10 @@ type CheckID int
 
 // New returns the position of a consumer of which nothing is known yet. It is Unchecked.
 func New() Position {
-	return Position{checks: checkState{invalidations: 1}, commits: commitState{pendingOffset: NoOffset, lastExplicitOffset: NoOffset}}
+	return Position{
+		checks:  checkState{invalidations: 1},
+		commits: commitState{pendingOffset: NoOffset, lastExplicitOffset: NoOffset},
+	}
 }
 
 // State returns the present state. It follows from the last verdict and any later invalidation.
@@ -134,7 +137,7 @@ func (p *Position) Report() (Report, CheckID) {
 	}
 	return Report{
 		FirstUnfinished: unfinished, Next: next,
-		Validated: p.origin.validatedEpoch, FromLookup: p.origin.fromLookup, Start: p.origin.newGroupStart,
+		Validated: p.origin.epoch, FromLookup: p.origin.fromLookup, Start: p.origin.newGroupStart,
 		Kind: p.client.Kind, Broadcaster: p.client.Broadcaster, HasCommitted: p.commits.hasCommitted,
 		Absence: p.presence.absence, LeftAtOffset: p.presence.leftAtOffset, Newcomer: p.client.Newcomer,
 	}, p.checks.invalidations
@@ -149,7 +152,9 @@ func (p *Position) ApplyAnswer(a Answer, checkID CheckID) bool {
 	if a.FromRelease3 && p.missedResetAtRelease3(a) {
 		verdict = Move
 	}
-	p.checks = checkState{invalidations: checkID, lastAnswered: checkID, verdict: verdict, groupResets: a.Resets, knowsGroupResets: true}
+	p.checks = checkState{
+		invalidations: checkID, lastAnswered: checkID, verdict: verdict, groupResets: a.Resets, knowsGroupResets: true,
+	}
 	p.settleAbsence(verdict, a.TruncationID)
 	switch verdict {
 	case Stay:
@@ -172,7 +177,7 @@ func (p *Position) missedResetAtRelease3(a Answer) bool {
 
 // applyStayVerdict applies the verdict Stay.
 func (p *Position) applyStayVerdict(a Answer) {
-	wasValidated := p.origin.validatedEpoch.Known
+	wasValidated := p.origin.epoch.Known
 	choseItsPlace := p.origin.fromLookup || p.client.Kind == Plain
 	if !wasValidated && p.location.hasPulled && choseItsPlace {
 		// An application that begins below the group's offset, such as a job that is restored, has in effect sought
@@ -182,13 +187,13 @@ func (p *Position) applyStayVerdict(a Answer) {
 	// A consumer that has only committed may hold any messages beyond its commit, and no check has covered those. So it
 	// gets its first validated epoch only when it has pulled.
 	if wasValidated || p.location.hasPulled {
-		p.origin.validatedEpoch = a.validatedEpoch()
+		p.origin.epoch = a.validatedEpoch()
 	}
 	if p.location.hasPulled {
 		p.recordAccepted(a.TruncationID)
 	}
 	if !wasValidated {
-		p.origin.lastUsedEpoch = p.origin.validatedEpoch
+		p.origin.lastUsedEpoch = p.origin.epoch
 	}
 	p.origin.fromLookup, p.origin.newGroupStart, p.location.movedTo = false, nil, 0
 	if p.offer.isCorrection() {

@@ -11,8 +11,8 @@ type Lookup struct {
 	start          *Start // the last lookup of the queue's end or of a time; nil: there was none
 	offset         int64  // the offset that this lookup has returned
 	askedMinOffset bool   // it has asked for the queue's first offset, as clients do to validate a seek
-	// unusedOffsets has earlier answers that no pull has taken up, the newest first, each plus 1. The consumers of one process
-	// share a connection, and may all look their starts up before the first of them pulls.
+	// unusedOffsets has earlier answers that no pull has taken up, the newest first, each plus 1. The consumers of one
+	// process share a connection, and may all look their starts up before the first of them pulls.
 	unusedOffsets [8]int64
 }
 
@@ -62,14 +62,14 @@ func (l Lookup) AfterJump(offset int64) Lookup {
 // NoOffset. A consumer that has pulled before may only be looking, so it counts as being there only when it pulls
 // there.
 func (p *Position) ObserveQuery(a Answer, given int64, now time.Time) {
-	p.offer = offeredOffset{kind: queriedOffset, offset: given, validatedEpoch: a.validatedEpoch()}
+	p.offer = offeredOffset{kind: queriedOffset, offset: given, epoch: a.validatedEpoch()}
 	p.commits.restart(given)
 	if p.location.hasPulled {
 		return
 	}
 	// Java clients up to 4.4 pull on another connection, so on this one no pull may ever follow.
 	p.location = location{firstUnfinished: max(given, 0), nextOffset: max(given, 0)}
-	p.origin.validatedEpoch, p.presence.absence = a.validatedEpoch(), NotAbsent
+	p.origin.epoch, p.presence.absence = a.validatedEpoch(), NotAbsent
 	p.presence.lastRequestAt, p.presence.paused = now, false
 	p.checks.verdict, p.checks.groupResets, p.checks.knowsGroupResets = Stay, a.Resets, true
 	p.Invalidate()
@@ -80,7 +80,7 @@ func (p *Position) IsOffsetJump(offset int64) bool {
 	return !p.location.hasPulled || offset != p.location.nextOffset && offset != p.location.lastPullOffset
 }
 
-// ObservePull records a pull at an offset. The lookup counts only if the pull Jumps.
+// ObservePull records a pull at an offset. The lookup counts only if IsOffsetJump is true.
 //
 // The cases below are the ways in which a consumer begins anew for a known reason, the strongest reason first.
 func (p *Position) ObservePull(from Client, offset int64, lookup Lookup, now time.Time) {
@@ -93,8 +93,8 @@ func (p *Position) ObservePull(from Client, offset int64, lookup Lookup, now tim
 	}
 	switch {
 	case p.offer.isTakenBy(offset): // it goes where a query or a correction has sent it
-		p.restartAt(offset, p.offer.validatedEpoch)
-	case p.offer.seenByApplication && from.Kind == Plain: // its application knows of the correction, and is free to go on elsewhere
+		p.restartAt(offset, p.offer.epoch)
+	case p.offer.seenByApplication && from.Kind == Plain: // its application is free to go on elsewhere
 		p.restartAt(offset, p.offer.seenEpoch)
 	case p.IsOffsetJump(offset) && lookup.ExplainsJump(offset), // The application has sought.
 		!p.location.hasPulled && from.Broadcaster != "" && lookup.ExplainsStart(offset):
@@ -103,7 +103,7 @@ func (p *Position) ObservePull(from Client, offset int64, lookup Lookup, now tim
 		p.continueAt(offset)
 	}
 	p.ObserveClient(from)
-	p.activeAt, p.origin.lastUsedEpoch, p.presence.paused = now, p.origin.validatedEpoch, false
+	p.activeAt, p.origin.lastUsedEpoch, p.presence.paused = now, p.origin.epoch, false
 	p.location.hasPulled, p.location.lastPullOffset, p.location.nextOffset = true, offset, offset
 }
 
@@ -113,11 +113,11 @@ func (p *Position) continueAt(offset int64) {
 	p.recordAbsence(p.absenceBeforePull(offset), offset)
 	switch jumps := p.IsOffsetJump(offset); {
 	case !p.location.hasPulled: // the consumer brings its position from another connection
-		p.location.firstUnfinished, p.origin.validatedEpoch, p.origin.fromOtherConn = offset, ValidatedEpoch{}, true
+		p.location.firstUnfinished, p.origin.epoch, p.origin.fromOtherConn = offset, ValidatedEpoch{}, true
 		p.Invalidate()
 	case p.hasCorrection(): // the correction is to be repeated, and the group's offset may have changed since it was given
 		p.Invalidate()
-	case jumps && offset > p.location.nextOffset: // it has returned from another connection, or its application skips messages
+	case jumps && offset > p.location.nextOffset: // it has read elsewhere, or its application skips messages
 		p.location.firstUnfinished = offset
 		p.observeReadElsewhere()
 	case jumps: // the application has gone elsewhere, after the check that has accepted its position in this log
@@ -146,7 +146,7 @@ func (p *Position) setClient(from Client) {
 // of a position from another connection does not count.
 func (p *Position) observeBroadcasterID() {
 	if p.origin.fromOtherConn && p.client.Broadcaster == "" {
-		p.origin.validatedEpoch, p.origin.lastUsedEpoch = ValidatedEpoch{}, ValidatedEpoch{}
+		p.origin.epoch, p.origin.lastUsedEpoch = ValidatedEpoch{}, ValidatedEpoch{}
 	}
 	p.Invalidate()
 }
@@ -182,7 +182,7 @@ func (p *Position) restartAt(offset int64, validated ValidatedEpoch) {
 	} else { // The consumer has dropped its old offset.
 		p.commits.rewoundFrom = 0
 	}
-	p.location.firstUnfinished, p.location.movedTo, p.origin.validatedEpoch = offset, 0, validated
+	p.location.firstUnfinished, p.location.movedTo, p.origin.epoch = offset, 0, validated
 	if p.presence.absence != NotAbsent && p.commits.pendingOffset > offset { // The commit may be from another log.
 		p.DropCommit()
 	}
@@ -197,7 +197,7 @@ func (p *Position) restartAt(offset int64, validated ValidatedEpoch) {
 
 // ObserveRead records that the answer to a pull lets the consumer go on at an offset.
 func (p *Position) ObserveRead(next int64) {
-	p.location.nextOffset, p.origin.lastUsedEpoch = next, p.origin.validatedEpoch
+	p.location.nextOffset, p.origin.lastUsedEpoch = next, p.origin.epoch
 	p.progress.nextOffset, p.progress.reported = next, p.progress.reported && next == p.progress.nextOffset
 	p.presence.highestOffset = max(p.presence.highestOffset, next)
 }

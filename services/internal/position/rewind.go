@@ -67,13 +67,14 @@ func (r BroadcasterState) AfterRewind(from, to int64) BroadcasterState {
 // SavedState is what a coordinator remembers of truncations and of the consumers that have followed them.
 type SavedState struct {
 	Chain TruncationChain
-	// Broadcaster is the state of the consumer that is checked. Unnamed has the rewinds of the group's consumers that no
-	// heartbeat had named yet; it is the BroadcasterState of the empty client id.
+	// Broadcaster is the state of the consumer that is checked. UnnamedBroadcaster has the rewinds of the group's
+	// consumers that no heartbeat had named yet; it is the BroadcasterState of the empty client id.
 	Broadcaster, UnnamedBroadcaster BroadcasterState
 	// Delivered is the range of that consumer if it broadcasts, or else of its group. UnnamedDelivered is the
 	// DeliveredRange of the empty client id.
 	Delivered, UnnamedDelivered DeliveredRange
-	// SharedRewinds has the rewinds, and SharedDelivered the delivered range, of all consumers with the report's SharedStateKey.
+	// SharedRewinds has the rewinds, and SharedDelivered the delivered range, of all consumers with this
+	// SharedStateKey.
 	SharedRewinds   BroadcasterState
 	SharedDelivered DeliveredRange
 	// QueueEnds has the end that the queue had at each of the offsets that Situation.NeededLogOffsets returns.
@@ -137,7 +138,8 @@ func (s Situation) RestartsAsNewGroup(c Report) bool {
 // beganInLostLog reports whether a consumer commits for a group that has read nothing since the last truncation,
 // however long ago that was. If the group has no offset, it may have lost that along with messages.
 func (s Situation) beganInLostLog(c Report) bool {
-	return c.HasCommitted && s.hasForeignOffset(c) && s.Truncation.ID != 0 && s.Saved.Delivered.TruncationID != s.Truncation.ID
+	return c.HasCommitted && s.hasForeignOffset(c) && s.Truncation.ID != 0 &&
+		s.Saved.Delivered.TruncationID != s.Truncation.ID
 }
 
 // RewindTo returns where a consumer that cannot return to its group's offset reads on. That is c.Next if it has read
@@ -167,9 +169,9 @@ func (s Situation) RewindTo(c Report) int64 {
 	return to
 }
 
-// InitialGroupOffset returns the offset that a group without one has to get before the position report is judged, if there is
-// any. A push consumer is then moved there. After a rewind it would keep its old offset, and its commits would not
-// count until it has passed that, which may be never.
+// InitialGroupOffset returns the offset that a group without one has to get before the position report is judged, if
+// there is any. A push consumer is then moved there. After a rewind it would keep its old offset, and its commits would
+// not count until it has passed that, which may be never.
 func (s Situation) InitialGroupOffset(c Report) (_ int64, needed bool) {
 	if s.Group.Offset != NoOffset || c.Kind != Push || !c.HasCommitted || c.broadcasts() || s.Judge(c) != Rewind {
 		return NoOffset, false

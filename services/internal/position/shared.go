@@ -64,7 +64,7 @@ func (s Situation) wasDelivered(c Report) bool {
 	switch {
 	case c.Validated.Known || c.Conn == Connection{} || r.State == Untracked || r.TruncationID != s.Truncation.ID:
 		return false
-	case !c.broadcasts() && s.Saved.SharedRewinds.mayPredateRewind(c.FirstUnfinished): // Its heartbeat would come too late.
+	case !c.broadcasts() && s.Saved.SharedRewinds.mayPredateRewind(c.FirstUnfinished): // Its heartbeat comes too late.
 		return false
 	case offset > r.Next:
 		return !s.Truncation.Recent && !s.comesFromUnknownLog(c)

@@ -15,7 +15,7 @@ type Takeover struct {
 	EpochID    uint64 // the id of the log's last epoch
 	EpochStart int64  // the offset of the log at which that epoch began, in bytes
 
-	// SavedTruncation is the last truncation in the snapshot that the coordinator starts from. It is nil if there is no snapshot.
+	// SavedTruncation is the last truncation in the snapshot that the coordinator starts from, or nil without one.
 	SavedTruncation *LastTruncation
 	// ContinuesSnapshot says that the log has every message that was readable in the snapshot's epoch.
 	ContinuesSnapshot bool

@@ -23,9 +23,11 @@ func (c Report) Proto() *configsyncv1.PositionClaim {
 // ReportFromProto returns the position report that the coordinator has received.
 func ReportFromProto(m *configsyncv1.PositionClaim) Report {
 	c := Report{
-		FirstUnfinished: m.GetCommitted(), Next: m.GetNext(), FromLookup: m.GetChosen(), Kind: ConsumerKind(m.GetKind()),
-		Broadcaster: m.GetBroadcaster(), RetryLogEnd: m.GetCopyEnd(), HasCommitted: m.GetCommits(), Newcomer: m.GetNewcomer(),
-		Absence: Absence(m.GetAbsence()), LeftAtOffset: m.GetLeftAt(), Conn: connectionFromProto(m.GetVisit()),
+		FirstUnfinished: m.GetCommitted(), Next: m.GetNext(), FromLookup: m.GetChosen(),
+		Kind:        ConsumerKind(m.GetKind()),
+		Broadcaster: m.GetBroadcaster(), RetryLogEnd: m.GetCopyEnd(), HasCommitted: m.GetCommits(),
+		Newcomer: m.GetNewcomer(),
+		Absence:  Absence(m.GetAbsence()), LeftAtOffset: m.GetLeftAt(), Conn: connectionFromProto(m.GetVisit()),
 	}
 	if validated := m.GetBasis(); validated != nil {
 		c.Validated = ValidatedEpoch{Known: true, TruncationID: validated.GetHistory(), Resets: validated.GetResetEpoch()}

@@ -119,9 +119,11 @@ func redirectClients(l peers.Redirect, server *grpcx.Server, front *classicFront
 
 func newCore(ctx context.Context, c *Config, env *service.Env, gate *access.Gate) (*core.Core, error) {
 	cluster, err := route.New(ctx, route.Options{
-		Brokers: c.brokers, TLS: c.BrokerTLS.tls(), Credentials: gate.Credentials(), MaxMessageBytes: c.maxBrokerMessage(),
-		CreateTopics: c.AutoCreateTopicEnable, CreateGroups: c.AutoCreateSubscriptionGroup, NewTopicQueues: c.DefaultTopicQueueNums,
-		Log: env.Logger, Tracer: env.TracerProvider, Meter: env.MeterProvider.Meter(scope + "route"),
+		Brokers: c.brokers, TLS: c.BrokerTLS.tls(), Credentials: gate.Credentials(),
+		MaxMessageBytes: c.maxBrokerMessage(),
+		CreateTopics:    c.AutoCreateTopicEnable, CreateGroups: c.AutoCreateSubscriptionGroup,
+		NewTopicQueues: c.DefaultTopicQueueNums,
+		Log:            env.Logger, Tracer: env.TracerProvider, Meter: env.MeterProvider.Meter(scope + "route"),
 		Network: env.Machine.Network,
 	})
 	if err != nil {

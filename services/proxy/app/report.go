@@ -33,7 +33,9 @@ func newAnnouncer(c *Config, env *service.Env, node *Node, shared *core.Core, ma
 	a.Host, a.Listen, a.Version, a.StartedAt = host, main.Addr().String(), env.Version, time.Now()
 	a.ReachedLimits, a.RouteMode = shared.Limits.Report, routeKinds[c.Classic.Routes]
 	if node != nil {
-		a.LocalStorage = &clusterv1.Node{BrokerName: node.BrokerName, NodeId: node.ID, Address: node.Address, Peers: node.Peers}
+		a.LocalStorage = &clusterv1.Node{
+			BrokerName: node.BrokerName, NodeId: node.ID, Address: node.Address, Peers: node.Peers,
+		}
 	}
 	return a
 }

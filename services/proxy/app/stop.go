@@ -83,8 +83,8 @@ func drainer(c *Config, env *service.Env, node *Node, announcer *peers.Announcer
 	d := departure{log: env.Logger, limit: c.longestWait(node), look: func(ctx context.Context) holders {
 		view := announcer.View(ctx)
 		return holders{
-			connections: front.CountMovingClients(view), elsewhere: view.IsInOthersRoutes(), mayBeChosen: view.MayBeChosenByOthers(),
-			groupIsDown: announcer.OwnGroupIsDown(),
+			connections: front.CountMovingClients(view), elsewhere: view.IsInOthersRoutes(),
+			mayBeChosen: view.MayBeChosenByOthers(), groupIsDown: announcer.OwnGroupIsDown(),
 		}
 	}}
 	if node != nil {

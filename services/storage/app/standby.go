@@ -17,7 +17,8 @@ import (
 
 func (c *Config) siteKeys() standby.Settings {
 	return standby.Settings{
-		KeyPrefix: "ha.", Self: cmp.Or(c.Advertise, c.Listen), Peers: c.HA.Peers, Standby: c.HA.Standby, Drill: c.HA.Drill,
+		KeyPrefix: "ha.", Self: cmp.Or(c.Advertise, c.Listen), Peers: c.HA.Peers, Standby: c.HA.Standby,
+		Drill: c.HA.Drill,
 	}
 }
 

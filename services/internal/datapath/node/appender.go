@@ -123,7 +123,7 @@ func (a *Appender) linkToMaster(shard int) (*link, error) {
 }
 
 // Start begins the first tries of one sender's puts together, and never waits. The Sender learns of the end of each
-// try, perhaps before Start returns. It then passes the try to Append, as Put.Started. Start does not keep the slice.
+// try, perhaps before Start returns. It then passes the try to Append, as Put.FirstTry. Start does not keep the slice.
 func (a *Appender) Start(shard uint32, from Sender, tries []*Try) {
 	for _, t := range tries {
 		t.sender = from
@@ -137,8 +137,8 @@ func (a *Appender) Start(shard uint32, from Sender, tries []*Try) {
 	notifySenders(tries)
 }
 
-// PrepareFirstTry makes t the first try of a put, for Start. It reports false for a large put, which only Append takes. The
-// context must have a deadline.
+// PrepareFirstTry makes t the first try of a put, for Start. It reports false for a large put, which only Append takes.
+// The context must have a deadline.
 func (a *Appender) PrepareFirstTry(ctx context.Context, p *Put, t *Try) bool {
 	if p.isLarge() {
 		return false
@@ -148,7 +148,7 @@ func (a *Appender) PrepareFirstTry(ctx context.Context, p *Put, t *Try) bool {
 	return true
 }
 
-// assignIDsAndSpan gives a put the ids and the span that all its tries share. The span is nil unless the trace is recorded.
+// assignIDsAndSpan gives a put the ids and the span that all its tries share. The span is nil without a recorded trace.
 func (a *Appender) assignIDsAndSpan(ctx context.Context, p *Put) (_ context.Context, span trace.Span) {
 	if p.Retries == RetryEvenIfUnknown {
 		p.Begin()

@@ -76,7 +76,7 @@ func (l *link) enqueue(tries []*Try) (others []*Try) {
 	return others
 }
 
-// forEachSendGroup passes on the queued tries, with an estimate of their bytes, until the link is closed or carry fails.
+// forEachSendGroup passes on the queued tries, with their estimated bytes, until the link is closed or carry fails.
 func (l *link) forEachSendGroup(carry func(group []*sendgroup.Send, size int) error) error {
 	var group []*sendgroup.Send
 	for {

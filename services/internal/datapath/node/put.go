@@ -108,7 +108,7 @@ func (t *Tries) End(results []*client.Result, err error) {
 // RetryPolicy says when a put is tried again.
 type RetryPolicy uint8
 
-// Values of Retries.
+// Values of RetryPolicy.
 const (
 	// RetryWhileNotStored waits for a master, and stores the messages at most once.
 	RetryWhileNotStored RetryPolicy = iota

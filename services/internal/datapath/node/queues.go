@@ -18,8 +18,8 @@ type Queues interface {
 	) error
 }
 
-// QueuesFinder returns the function that finds the storage with an address. It returns nil unless that storage serves in
-// the process just then.
+// QueuesFinder returns the function that finds the storage with an address. It returns nil unless that storage serves
+// in the process just then.
 func QueuesFinder(n *network.Network, addr string) func() Queues {
 	return func() Queues { return storageAt(n, addr) }
 }

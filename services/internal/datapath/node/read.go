@@ -53,7 +53,7 @@ func StorageFinder(n *network.Network) func(addr string) coordinator.InProcessSt
 	return func(addr string) coordinator.InProcessStorage { return storageAt(n, addr) }
 }
 
-// NewConsumer returns the Consumer of a client, whose options should have Coordinators(n) and Storages(n).
+// NewConsumer returns the Consumer of a client, whose options should have CoordinatorFinder and StorageFinder.
 func NewConsumer(n *network.Network, c *coordinator.Client) Consumer {
 	return consumer{c, n, new(readAhead)}
 }
@@ -61,8 +61,8 @@ func NewConsumer(n *network.Network, c *coordinator.Client) Consumer {
 // consumer leaves the search for nodes, the choice among them and the retries to its client.
 type consumer struct {
 	*coordinator.Client
-	network   *network.Network
-	readAhead *readAhead
+	network *network.Network
+	cache   *readAhead
 }
 
 // Padding is the number of bytes that a reader wants left free in the buffer of its records.
@@ -92,7 +92,7 @@ func (c consumer) ReadAtOnce(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (Records, bool) {
 	req.Raw = true
-	got, ok := c.readAhead.readBuffered(by, req, room)
+	got, ok := c.cache.readBuffered(by, req, room)
 	if ok {
 		return got, true
 	}
@@ -110,7 +110,7 @@ func (c consumer) Read(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (Records, error) {
 	req.Raw = true
-	return c.readAhead.read(ctx, by, req, room, func(req *storagev1.GetRequest, opts ...grpc.CallOption) (Records, error) {
+	return c.cache.read(ctx, by, req, room, func(req *storagev1.GetRequest, opts ...grpc.CallOption) (Records, error) {
 		return c.fetch(ctx, by, req, room, opts...)
 	})
 }

@@ -170,7 +170,7 @@ func (r *pullSeries) nextRecords(req *storagev1.GetRequest, room Padding, from f
 		}
 		r.buffered, r.expires = got.GetResponse, time.Now().Add(readAheadTTL)
 	}
-	first, rest, err := splitResponse(r.buffered, req)
+	first, rest, err := splitRecords(r.buffered, req)
 	if r.buffered = rest; rest == nil {
 		defer r.codec.free()
 	}
@@ -180,7 +180,7 @@ func (r *pullSeries) nextRecords(req *storagev1.GetRequest, room Padding, from f
 	return copyToOneBuffer(first, room), nil
 }
 
-// takeSeries removes the series that a pull continues. The result has slots if it has buffered records, or may read ahead.
+// takeSeries removes the series that a pull continues. It has slots if it has buffered records, or may read ahead.
 func (a *readAhead) takeSeries(key nextPullKey) pullSeries {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -267,8 +267,8 @@ func sizeOf(got Records) (size int) {
 	return size
 }
 
-// splitResponse divides an answer into the part that a request has room for, and the rest, which is nil if it has no records.
-func splitResponse(all *storagev1.GetResponse, req *storagev1.GetRequest) (first, rest *storagev1.GetResponse, _ error) {
+// splitRecords divides an answer into the part that a request has room for, and the remaining records or nil.
+func splitRecords(all *storagev1.GetResponse, req *storagev1.GetRequest) (first, rest *storagev1.GetResponse, _ error) {
 	records, count, size := all.GetRecords(), 0, 0
 	for _, raw := range records {
 		size += len(raw)

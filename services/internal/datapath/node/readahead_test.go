@@ -173,7 +173,7 @@ func endsARead(got, want Records) bool {
 	if n == 0 || n >= len(want.GetRecords()) {
 		return false
 	}
-	short, _, err := splitResponse(want.GetResponse, &storagev1.GetRequest{MaxMessages: int32(n), MaxBytes: longReadBytes})
+	short, _, err := splitRecords(want.GetResponse, &storagev1.GetRequest{MaxMessages: int32(n), MaxBytes: longReadBytes})
 	return err == nil && proto.Equal(got.GetResponse, short)
 }
 

@@ -47,7 +47,8 @@ func (r *retrier) run(ctx context.Context, first *Try) ([]*client.Result, error)
 	}
 	if count := len(r.put.Messages); count > packedbatch.MaxUnpacked {
 		// The put waits for the earlier ones first, or it could hold the memory for which one of them waits.
-		if r.put.OrderTicket.Await(ctx, nil) != nil || r.largeBatchSlots.Acquire(ctx, packedbatch.Weight(count)) != nil {
+		if r.put.OrderTicket.Await(ctx, nil) != nil ||
+			r.largeBatchSlots.Acquire(ctx, packedbatch.Weight(count)) != nil {
 			return nil, asCallError(ctx.Err())
 		}
 		defer r.largeBatchSlots.Release(packedbatch.Weight(count))

@@ -30,8 +30,8 @@ func exampleGroup() []*Send {
 	return []*Send{
 		{Number: 2, Predecessor: 1, Queue: 3, PutID: 5, Deadline: someTime.Add(time.Second), Messages: []Message{message}},
 		{
-			Number: 4, IsBatch: true, PutID: 6, FirstTryMillis: 8, AgeMillis: 1, Deadline: someTime, TraceParent: "parent",
-			Messages: []Message{other, other},
+			Number: 4, IsBatch: true, PutID: 6, FirstTryMillis: 8, AgeMillis: 1, Deadline: someTime,
+			TraceParent: "parent", Messages: []Message{other, other},
 		},
 	}
 }

@@ -25,7 +25,8 @@ func AppendGroup(b []byte, group []*Send, now time.Time) []byte {
 	b = appendNumbers(b, int64(count))
 	for _, s := range group {
 		left := min(max(s.Deadline.Sub(now), 0), maxTimeLeft)
-		b = appendNumbers(b, int64(s.Number), int64(s.Predecessor), boolToInt(s.IsBatch), int64(s.Queue), int64(s.PutID),
+		b = appendNumbers(b, int64(s.Number), int64(s.Predecessor), boolToInt(s.IsBatch), int64(s.Queue),
+			int64(s.PutID),
 			s.FirstTryMillis, s.AgeMillis, left.Milliseconds())
 		var room [18]byte
 		host, _ := s.Messages[0].BornHost.AppendBinary(room[:0]) // It never fails.
@@ -41,8 +42,8 @@ func AppendGroup(b []byte, group []*Send, now time.Time) []byte {
 	return b
 }
 
-// PeekHeader returns how many messages an encoded group claims to have, and the number of its first send. Decode takes memory
-// for no more messages.
+// PeekHeader returns how many messages an encoded group claims to have, and the number of its first send. Decode takes
+// memory for no more messages.
 func PeekHeader(encoded []byte) (messages int, first uint64) {
 	r := &fieldReader{data: encoded}
 	return r.messageCount(), uint64(r.number("number", 1, math.MaxInt64))

@@ -20,7 +20,8 @@ func Choose(candidates []Candidate, hashed string) (home string, decided bool) {
 			if c.MayHavePart && (suspect == "" || suspect == hashed) {
 				suspect = c.Broker
 			}
-		case latest == nil, c.Part.LastSentAt > latest.LastSentAt, c.Part.LastSentAt == latest.LastSentAt && c.Broker == hashed:
+		case latest == nil, c.Part.LastSentAt > latest.LastSentAt, c.Part.LastSentAt == latest.LastSentAt &&
+			c.Broker == hashed:
 			home, latest = c.Broker, c.Part
 		}
 	}

@@ -12,10 +12,10 @@ const propertyRealTopic = "REAL_TOPIC"
 
 // Part is the messages that one broker group has of a lite topic.
 type Part struct {
-	// MinOffset and End are the queue offsets of the first message and of the next one.
+	// MinOffset and MaxOffset are the queue offsets of the first message and of the next one.
 	MinOffset, MaxOffset int64
-	// LastStoredAt is when the last message entered the queue, and LastSentAt is when it was sent, in milliseconds since
-	// 1970. They differ only after LoadSendTimes.
+	// LastStoredAt is when the last message entered the queue, and LastSentAt is when it was sent, in milliseconds
+	// since 1970. They differ only after LoadSendTimes.
 	LastStoredAt, LastSentAt int64
 
 	storage storagev1.MessageServiceClient

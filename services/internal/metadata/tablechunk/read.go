@@ -36,8 +36,8 @@ type Receiver interface {
 
 // Sequence reads the chunks of one change in order. The zero value waits for the first chunk.
 type Sequence struct {
-	// ShareStringMemory lets the short texts of a complete table share their memory. It is for a caller that keeps all entries
-	// of such a table or none; see packed.NewReader.
+	// ShareStringMemory lets the short texts of a complete table share their memory. It is for a caller that keeps all
+	// entries of such a table or none; see packed.NewReader.
 	ShareStringMemory bool
 
 	head               Head
@@ -167,7 +167,7 @@ func (s *Sequence) checkCounts() error {
 	return nil
 }
 
-// readerError returns the error of a reader as ErrBroken, unless a Content has found a flag of a newer version in a
+// readerError returns the error of a reader as ErrBroken, unless a Receiver has found a flag of a newer version in a
 // value.
 func readerError(r *packed.Reader) error {
 	err := r.Err()

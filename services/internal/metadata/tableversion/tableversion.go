@@ -7,16 +7,16 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
 
-// MissingChanges names the tables in which a node lacks changes. ConfirmedOffsets says that it lacks a change of offsets that
+// Missing names the tables in which a node lacks changes. ConfirmedOffsets says that it lacks a change of offsets that
 // was confirmed to an operator, and not only commits.
-type MissingChanges struct{ Topics, Groups, Offsets, Accounts, ConfirmedOffsets bool }
+type Missing struct{ Topics, Groups, Offsets, Accounts, ConfirmedOffsets bool }
 
 // Any reports whether the node lacks a change of any table.
-func (l MissingChanges) Any() bool { return l != MissingChanges{} }
+func (l Missing) Any() bool { return l != Missing{} }
 
 // Compare returns which committed changes a node with the versions own lacks. Either argument may be nil.
-func Compare(own, committed *storagev1.TableVersions) MissingChanges {
-	return MissingChanges{
+func Compare(own, committed *storagev1.TableVersions) Missing {
+	return Missing{
 		Topics:   isBehind(own.GetTopics(), committed.GetTopics()),
 		Groups:   isBehind(own.GetGroups(), committed.GetGroups()),
 		Offsets:  isBehind(own.GetOffsets(), committed.GetOffsets()),

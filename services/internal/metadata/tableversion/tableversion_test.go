@@ -12,16 +12,16 @@ func TestCompare(t *testing.T) {
 	}
 	committed := all(&storagev1.NotedVersion{Epoch: 3, Counter: 10, Sum: 1})
 	committed.ConfirmedOffsets = committed.GetOffsets()
-	everything := MissingChanges{true, true, true, true, true}
+	everything := Missing{true, true, true, true, true}
 	for name, tc := range map[string]struct {
 		own  *storagev1.TableVersions
-		want MissingChanges
+		want Missing
 	}{
 		"an earlier change":                {all(&storagev1.NotedVersion{Epoch: 3, Counter: 9, Sum: 2}), everything},
 		"more changes in an earlier epoch": {all(&storagev1.NotedVersion{Epoch: 2, Counter: 20, Sum: 2}), everything},
-		"the same content":                 {all(&storagev1.NotedVersion{Epoch: 2, Counter: 9, Sum: 1}), MissingChanges{}},
-		"a later change":                   {all(&storagev1.NotedVersion{Epoch: 3, Counter: 11, Sum: 2}), MissingChanges{}},
-		"no tables, and rights are off":    {nil, MissingChanges{Topics: true, Groups: true, Offsets: true, ConfirmedOffsets: true}},
+		"the same content":                 {all(&storagev1.NotedVersion{Epoch: 2, Counter: 9, Sum: 1}), Missing{}},
+		"a later change":                   {all(&storagev1.NotedVersion{Epoch: 3, Counter: 11, Sum: 2}), Missing{}},
+		"no tables, and rights are off":    {nil, Missing{Topics: true, Groups: true, Offsets: true, ConfirmedOffsets: true}},
 	} {
 		if got := Compare(tc.own, committed); got != tc.want {
 			t.Errorf("%s: %+v, want %+v", name, got, tc.want)

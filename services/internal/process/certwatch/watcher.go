@@ -110,7 +110,8 @@ func (w *Watcher) warn(log *slog.Logger, warned map[string]warning) {
 	now := time.Now()
 	for _, c := range w.Expiring() {
 		last, end := warned[c.GetFile()], c.GetExpiresAt().AsTime()
-		if last.expiresAt.Equal(end) && now.Sub(last.loggedAt) < logEvery && last.loggedAt.After(end) == now.After(end) {
+		if last.expiresAt.Equal(end) && now.Sub(last.loggedAt) < logEvery &&
+			last.loggedAt.After(end) == now.After(end) {
 			continue
 		}
 		warned[c.GetFile()] = warning{expiresAt: end, loggedAt: now}

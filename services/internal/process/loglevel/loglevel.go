@@ -22,8 +22,8 @@ type Failure struct {
 // worked, Warn once after WarnAfter and at each later change of the reason, and otherwise Debug.
 func (f *Failure) Failed(reason string) slog.Level { return f.FailedWithWarnDelay(WarnAfter, reason) }
 
-// FailedWithWarnDelay is Failed with another delay of the warning. The delay at the first failed attempt counts, but zero
-// warns at once.
+// FailedWithWarnDelay is Failed with another delay of the warning. The delay at the first failed attempt counts, but
+// zero warns at once.
 func (f *Failure) FailedWithWarnDelay(delay time.Duration, reason string) slog.Level {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -17,7 +17,7 @@ func PrebuiltDir() string {
 	return dir
 }
 
-// BinDir returns a folder with these programs. Unless Built has them, it builds them, or with -short skips the test.
+// BinDir returns a folder with these programs. Unless they are prebuilt, it builds them, or with -short skips the test.
 func BinDir(t *testing.T, programs ...string) string {
 	t.Helper()
 	if dir := PrebuiltDir(); dir != "" {

@@ -35,8 +35,8 @@ type Gate struct {
 // Enforces reports whether denied requests fail.
 func (g *Gate) Enforces() bool { return g.Mode() == authz.Enforce }
 
-// Authenticator authenticates the requests of one client connection. It is nil where rights are off. Its methods may be called
-// concurrently.
+// Authenticator authenticates the requests of one client connection. It is nil where rights are off. Its methods may be
+// called concurrently.
 type Authenticator struct {
 	gate            *Gate
 	clientAddr      netip.AddrPort
@@ -52,7 +52,7 @@ func (g *Gate) NewAuthenticator(remote net.Addr, state *tls.ConnectionState) *Au
 	return &Authenticator{gate: g, clientAddr: g.ClientAddr(remote), proofIfUnsigned: authz.ByConnection(state)}
 }
 
-// ClientAddr returns the address of a connection's client. A PROXY header counts only if a trusted balancer has sent it.
+// ClientAddr returns the address of a connection's client. A PROXY header counts only if a trusted balancer sent it.
 func (g *Gate) ClientAddr(remote net.Addr) netip.AddrPort {
 	from := addressOf(grpcx.TCPPeer(remote))
 	if slices.ContainsFunc(g.TrustedBalancers, func(p netip.Prefix) bool { return p.Contains(from.Addr()) }) {
@@ -119,8 +119,8 @@ func (p *Authenticator) ClassicCaller(method string, header *frame.Command, body
 	return p.callerBySignature(method, &signed, err)
 }
 
-// callerBySignature returns who has signed a request, and keeps nothing of that request. After a change of the accounts, the
-// caller stays authenticated as long as its account has the same secret.
+// callerBySignature returns who has signed a request, and keeps nothing of that request. After a change of the
+// accounts, the caller stays authenticated as long as its account has the same secret.
 func (p *Authenticator) callerBySignature(method string, signed *signedRequest, malformed error) Caller {
 	name := signed.AccessKey
 	switch {
@@ -226,7 +226,7 @@ func (c Caller) AutoCreateTopic(topic string, create func() error) error {
 	return err
 }
 
-// InvalidNameOrDenial returns the error about an invalid name, if there is one, in place of a denial: no grant would help.
+// InvalidNameOrDenial returns the error about an invalid name, if any, in place of a denial: no grant would help.
 func InvalidNameOrDenial(denial, invalid error) error {
 	if invalid != nil && errdefs.ClassOf(denial) == errdefs.PermissionDenied {
 		return invalid

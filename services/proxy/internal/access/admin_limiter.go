@@ -65,8 +65,8 @@ func (l *AdminLimiter) Admit(ctx context.Context, caller string, stream bool) (c
 	ctx, cancel := l.callContext(ctx, p.maxDuration)
 	leave := func() { cancel(); p.leave(caller) }
 	if own.runSlots.Acquire(ctx, 1) == nil {
-		if p.totalUsage.runSlots.Acquire(ctx, 1) == nil {
-			return ctx, func() { p.totalUsage.runSlots.Release(1); own.runSlots.Release(1); leave() }, nil
+		if p.total.runSlots.Acquire(ctx, 1) == nil {
+			return ctx, func() { p.total.runSlots.Release(1); own.runSlots.Release(1); leave() }, nil
 		}
 		own.runSlots.Release(1)
 	}
@@ -86,9 +86,9 @@ func (l *AdminLimiter) callContext(ctx context.Context, limit time.Duration) (co
 type callPool struct {
 	callLimits
 
-	mu            sync.Mutex // guards the map and all counts
-	totalUsage    usage
-	usageByCaller map[string]*usage // It has only the callers with open calls.
+	mu       sync.Mutex // guards the map and all counts
+	total    usage
+	byCaller map[string]*usage // It has only the callers with open calls.
 }
 
 type usage struct {
@@ -97,22 +97,24 @@ type usage struct {
 }
 
 func newPool(b callLimits) *callPool {
-	return &callPool{callLimits: b, totalUsage: usage{runSlots: semaphore.NewWeighted(b.maxRunning)}, usageByCaller: map[string]*usage{}}
+	return &callPool{
+		callLimits: b, total: usage{runSlots: semaphore.NewWeighted(b.maxRunning)}, byCaller: map[string]*usage{},
+	}
 }
 
 // enter counts an open call, and returns its caller's usage. It returns nil if there is no room.
 func (p *callPool) enter(caller string) *usage {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	own := p.usageByCaller[caller]
+	own := p.byCaller[caller]
 	if own == nil {
 		own = &usage{runSlots: semaphore.NewWeighted(p.maxRunning / callersPerLimit)}
 	}
-	if p.totalUsage.openCalls == p.maxOpen || own.openCalls == p.maxOpen/callersPerLimit {
+	if p.total.openCalls == p.maxOpen || own.openCalls == p.maxOpen/callersPerLimit {
 		return nil
 	}
-	p.usageByCaller[caller] = own
-	p.totalUsage.openCalls++
+	p.byCaller[caller] = own
+	p.total.openCalls++
 	own.openCalls++
 	return own
 }
@@ -120,8 +122,8 @@ func (p *callPool) enter(caller string) *usage {
 func (p *callPool) leave(caller string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.totalUsage.openCalls--
-	if p.usageByCaller[caller].openCalls--; p.usageByCaller[caller].openCalls == 0 {
-		delete(p.usageByCaller, caller)
+	p.total.openCalls--
+	if p.byCaller[caller].openCalls--; p.byCaller[caller].openCalls == 0 {
+		delete(p.byCaller, caller)
 	}
 }

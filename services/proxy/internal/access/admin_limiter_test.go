@@ -50,8 +50,9 @@ func TestEachCallerGetsItsShareUntilTheStop(t *testing.T) {
 		}
 		l.stop()
 		synctest.Wait()
-		if calls.stopped.Load() != 256 || streams.stopped.Load() != 64 || len(l.unary.usageByCaller)+len(l.streams.usageByCaller) > 0 {
-			t.Fatal(calls.stopped.Load(), streams.stopped.Load(), l.unary.usageByCaller, l.streams.usageByCaller)
+		if calls.stopped.Load() != 256 || streams.stopped.Load() != 64 ||
+			len(l.unary.byCaller)+len(l.streams.byCaller) > 0 {
+			t.Fatal(calls.stopped.Load(), streams.stopped.Load(), l.unary.byCaller, l.streams.byCaller)
 		}
 	})
 }

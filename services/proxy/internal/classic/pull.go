@@ -296,7 +296,7 @@ func (s *Server) checkPull(ctx context.Context, p *pull) error {
 		}
 	}
 	topic, id := p.topic, p.id
-	_, data, err := b.QueueData(ctx, topic, func(_ route.Topic, data route.QueueData) bool { return id < data.ReadQueues })
+	_, data, err := b.QueueData(ctx, topic, func(_ route.Topic, q route.QueueData) bool { return id < q.ReadQueues })
 	switch {
 	case errors.Is(err, route.ErrNoTopic) && topic == rocketmq.RetryPrefix+name && id == 0: // see topicForRoute
 		if b.Leaderless() {

@@ -218,7 +218,7 @@ func (r *Request) MessageAt(
 			return nil, err
 		}
 	}
-	_, data, err := b.QueueData(ctx, topic, func(_ route.Topic, data route.QueueData) bool { return data.SearchQueues > 0 })
+	_, data, err := b.QueueData(ctx, topic, func(_ route.Topic, q route.QueueData) bool { return q.SearchQueues > 0 })
 	if err == nil && data.SearchQueues == 0 {
 		err = Refuse(NoPermission, "the topic %s may not be read", topic)
 	}

@@ -352,7 +352,8 @@ func (s *Server) sendDestination(
 	case !fits(t, data):
 		err = Refuse(notAvailable, "the topic %s has no write queue %d", topic, queueID)
 	case queueID < 0:
-		queueID = rand.Int32N(min(cmp.Or(data.WriteQueues, t.AcceptingQueues(data)), max(data.Config.GetReadQueues(), 1)))
+		queueID = rand.Int32N(min(cmp.Or(data.WriteQueues, t.AcceptingQueues(data)),
+			max(data.Config.GetReadQueues(), 1)))
 	}
 	return t, queueID, err
 }

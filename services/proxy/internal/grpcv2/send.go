@@ -95,7 +95,8 @@ func (s *Server) store(
 ) error {
 	batch := route.Batch{
 		OrderingKey: p.group, Timed: p.kind == v2.MessageType_DELAY, Half: p.kind == v2.MessageType_TRANSACTION,
-		Priority: p.priority, HasPriority: p.kind == v2.MessageType_PRIORITY, KeyIsLiteTopic: p.kind == v2.MessageType_LITE,
+		Priority: p.priority, HasPriority: p.kind == v2.MessageType_PRIORITY,
+		KeyIsLiteTopic: p.kind == v2.MessageType_LITE,
 	}
 	from, sender := bornHost(ctx), ""
 	if batch.Half {

@@ -115,7 +115,8 @@ func (a *Announcer) Report() *clusterv1.Proxy {
 			p.Node.Master = true
 		}
 		r := b.Report()
-		r.BesideMaster, r.Advertised, r.ClassicAddress = isMaster, a.HasAdvertisedAddress(b.Name), a.ClassicAddresses[b.Name]
+		r.BesideMaster, r.Advertised, r.ClassicAddress = isMaster, a.HasAdvertisedAddress(b.Name),
+			a.ClassicAddresses[b.Name]
 		p.Routes = append(p.Routes, r)
 	}
 	return p

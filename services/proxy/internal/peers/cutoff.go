@@ -40,7 +40,7 @@ var ErrCutOff = errdefs.New(errdefs.Unavailable, "MASTER_NOT_REACHED",
 type Redirect struct {
 	// CutOff says that the clients must go to another proxy.
 	CutOff bool
-	// SuccessorAddrs has the addresses of that proxy for classic clients, by broker group. It is nil if they are unknown.
+	// SuccessorAddrs has the addresses of that proxy for classic clients, by broker group, or nil if they are unknown.
 	SuccessorAddrs map[string]string
 	// Reconnect says that the clients must try their other addresses now, although the proxy stays.
 	Reconnect bool
@@ -176,9 +176,9 @@ func sameProxy(a, b *clusterv1.Proxy) bool {
 	return a.GetHost() == b.GetHost() && a.GetListen() == b.GetListen()
 }
 
-// askOtherProxies returns the latest reports of the other proxies. It directly asks those that no config sync node hears
-// from, as this proxy may reach no such node. remembered are the reports from before the outage. The directory cannot
-// replace them: it is empty with local routes, and forgets a proxy after two minutes of a partition.
+// askOtherProxies returns the latest reports of the other proxies. It directly asks those that no config sync node
+// hears from, as this proxy may reach no such node. remembered are the reports from before the outage. The directory
+// cannot replace them: it is empty with local routes, and forgets a proxy after two minutes of a partition.
 func (a *Announcer) askOtherProxies(ctx context.Context, remembered []*clusterv1.Proxy) []*clusterv1.Proxy {
 	reports, _ := a.otherReports(ctx)
 	for _, old := range remembered {

@@ -79,8 +79,8 @@ func (d *directory) anyLiveReport(condition func(*clusterv1.Proxy) bool) bool {
 	return false
 }
 
-// askOverdueProxies asks the proxies directly whose reports are late, as the config sync nodes may be away. It also asks the
-// node of a master that was just lost: a client that is sent to a dead node stays there for 30 s.
+// askOverdueProxies asks the proxies directly whose reports are late, as the config sync nodes may be away. It also
+// asks the node of a master that was just lost: a client that is sent to a dead node stays there for 30 s.
 func (a *Announcer) askOverdueProxies(ctx context.Context) {
 	hadLostMaster := func(r *clusterv1.Route) bool {
 		b := a.Cluster.Broker(r.GetName())

@@ -53,8 +53,9 @@ func (i *isolation) beginReconnectRound(now time.Time) bool {
 	return due
 }
 
-// reconnectRoundDuration returns how long the present round lasts. An application that pauses for some seconds after an error
-// would miss every round of reconnectTime. Only the second round is longer, because the proxy may be the last one.
+// reconnectRoundDuration returns how long the present round lasts. An application that pauses for some seconds after an
+// error would miss every round of reconnectTime. Only the second round is longer, because the proxy may be the last
+// one.
 func (i *isolation) reconnectRoundDuration() time.Duration {
 	if i.reconnectRounds == 2 {
 		return 2 * reconnectTime

@@ -15,7 +15,7 @@ const VIPDistance = 2
 
 // Client describes a classic client's connection.
 type Client struct {
-	// RemoteIP is the client's address, and Local is the address at which its connection has arrived.
+	// RemoteIP is the client's address, and LocalAddr is the address at which its connection has arrived.
 	RemoteIP  netip.Addr
 	LocalAddr netip.AddrPort
 	// UsesAdvertised says that this proxy's classic.advertise applies to the client.
@@ -34,13 +34,13 @@ type ChosenProxy struct {
 	ProxyID string
 }
 
-// ChooseProxy returns the proxy that serves a broker group to a client. The client reaches this proxy at the address own.
+// ChooseProxy returns the proxy that serves a broker group to a client. The client reaches this proxy at address own.
 func (v *View) ChooseProxy(c Client, broker, own string) ChosenProxy {
 	best, bestRank := ChosenProxy{Address: own}, []uint64(nil)
 	if takesClients(v.self.Proxy) && !v.self.standby {
 		bestRank = v.rank(v.self, c, broker, own)
 	}
-	for _, p := range v.otherProxies {
+	for _, p := range v.others {
 		addr := v.addressForClient(p, c, broker)
 		if addr == "" || addr == own {
 			continue
@@ -106,7 +106,8 @@ func (v *View) addressForClient(p *proxy, c Client, broker string) string {
 		return ""
 	}
 	for _, at := range v.portsFor(p, c, broker) {
-		if ip := v.reachableIP(p, at.Addr(), c.LocalAddr.Addr()); ip.IsValid() && (!c.NeedsVIPChannel || p.hasVIPPort(at)) {
+		if ip := v.reachableIP(p, at.Addr(), c.LocalAddr.Addr()); ip.IsValid() &&
+			(!c.NeedsVIPChannel || p.hasVIPPort(at)) {
 			return netip.AddrPortFrom(ip, at.Port()).String()
 		}
 	}

@@ -145,7 +145,8 @@ func agreed(t *testing.T, all []*report, from netip.Addr) string {
 	for i, p := range all {
 		own := fmt.Sprintf("10.0.0.%d:8081", i+1)
 		view := NewView(p, slices.Delete(slices.Clone(all), i, i+1))
-		named = append(named, view.ChooseProxy(Client{RemoteIP: from, LocalAddr: netip.MustParseAddrPort(own)}, "a", own).Address)
+		client := Client{RemoteIP: from, LocalAddr: netip.MustParseAddrPort(own)}
+		named = append(named, view.ChooseProxy(client, "a", own).Address)
 	}
 	if len(slices.Compact(slices.Clone(named))) != 1 {
 		t.Fatalf("the proxies name %q to %v", named, from)

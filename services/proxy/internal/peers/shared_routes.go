@@ -53,8 +53,8 @@ func (a *Announcer) OwnGroupIsDown() bool {
 	return false
 }
 
-// effectiveRouteMode resolves RoutesAuto. One older broker group keeps the routes of the whole cluster local. While a group
-// has had no master since this proxy started, the proxy does what the others do.
+// effectiveRouteMode resolves RoutesAuto. One older broker group keeps the routes of the whole cluster local. While a
+// group has had no master since this proxy started, the proxy does what the others do.
 func (a *Announcer) effectiveRouteMode() clusterv1.ClassicRoutes {
 	var masters []*route.MasterInfo
 	for _, b := range a.Cluster.Brokers() {
@@ -94,7 +94,8 @@ type datedView struct {
 
 // View returns what the proxy knows of all proxies. Right after the start it waits a moment for their reports.
 func (a *Announcer) View(ctx context.Context) *View {
-	for ctx.Err() == nil && time.Since(a.StartedAt) < route.ShortTimeout && a.mayShareRoutes() && !a.askedAllConfigSyncs() {
+	for ctx.Err() == nil && time.Since(a.StartedAt) < route.ShortTimeout && a.mayShareRoutes() &&
+		!a.askedAllConfigSyncs() {
 		backoff.Sleep(ctx, viewCacheTime/10)
 	}
 	v, draining := a.cachedView.Load(), a.draining.Load()

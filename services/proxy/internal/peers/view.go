@@ -19,9 +19,9 @@ const (
 // View is what one proxy knows of all proxies at one moment. It does not change.
 type View struct {
 	self *proxy
-	// otherProxies are the proxies to which this one may send clients, if the clients can reach them.
-	otherProxies []*proxy
-	// silentProxies are the proxies that took clients until they fell silent. It is empty while any other proxy reports.
+	// others are the proxies to which this one may send clients, if the clients can reach them.
+	others []*proxy
+	// silentProxies are the proxies that took clients until they fell silent. It is empty while another proxy reports.
 	silentProxies []*proxy
 	// awaitsStartingProxy says that no other proxy takes clients, but that one may be ready in a moment.
 	awaitsStartingProxy bool
@@ -65,15 +65,16 @@ func NewView(own *clusterv1.Proxy, others []*clusterv1.Proxy) *View {
 		}
 		other := parseReport(p, own, all)
 		if !other.standby && p.GetAge().AsDuration() < limit {
-			v.otherProxies = append(v.otherProxies, other)
+			v.others = append(v.others, other)
 		}
 		if hearsNone {
 			v.silentProxies = append(v.silentProxies, other)
 		}
 	}
-	v.awaitsStartingProxy = sharesRoutes(own) && len(v.otherProxies) == 0 && slices.ContainsFunc(others, func(p *clusterv1.Proxy) bool {
-		return isReporting(p) && !p.GetDraining() && p.GetClassic() != nil && !p.GetClassic().GetReady()
-	})
+	v.awaitsStartingProxy = sharesRoutes(own) && len(v.others) == 0 &&
+		slices.ContainsFunc(others, func(p *clusterv1.Proxy) bool {
+			return isReporting(p) && !p.GetDraining() && p.GetClassic() != nil && !p.GetClassic().GetReady()
+		})
 	return v
 }
 
@@ -94,8 +95,8 @@ func takesClients(p *clusterv1.Proxy) bool {
 	return p.GetClassic().GetReady() && !p.GetDraining() && !p.GetStopped()
 }
 
-// isSameDeploymentKind reports whether both proxies are part of a broker, or both are separate. Separate proxies often stand
-// before brokers so that clients need no access to these.
+// isSameDeploymentKind reports whether both proxies are part of a broker, or both are separate. Separate proxies often
+// stand before brokers so that clients need no access to these.
 func isSameDeploymentKind(a, b *clusterv1.Proxy) bool {
 	return (a.GetNode() == nil) == (b.GetNode() == nil)
 }
@@ -159,21 +160,21 @@ func (p *proxy) isMasterOf(broker string) bool { return p.route(broker).GetBesid
 
 // IsInOthersRoutes reports whether another proxy has given a client a route that names this one and may be in use.
 func (v *View) IsInOthersRoutes() bool {
-	return slices.ContainsFunc(v.otherProxies, func(p *proxy) bool {
+	return slices.ContainsFunc(v.others, func(p *proxy) bool {
 		return slices.Contains(p.GetClassic().GetNamedProxies(), proxyID(v.self.Proxy))
 	})
 }
 
-// MayBeChosenByOthers reports whether other proxies may name this one in their next routes, until they learn that it stops.
-// That includes a proxy that is about to become ready.
+// MayBeChosenByOthers reports whether other proxies may name this one in their next routes, until they learn that it
+// stops. That includes a proxy that is about to become ready.
 func (v *View) MayBeChosenByOthers() bool {
 	if v.awaitsStartingProxy {
 		return true
 	}
-	if len(v.otherProxies) == 0 || v.self.standby || v.self.behindBalancer {
+	if len(v.others) == 0 || v.self.standby || v.self.behindBalancer {
 		return false
 	}
 	return slices.ContainsFunc(v.self.GetRoutes(), func(r *clusterv1.Route) bool {
-		return !slices.ContainsFunc(v.otherProxies, func(p *proxy) bool { return p.isMasterOf(r.GetName()) })
+		return !slices.ContainsFunc(v.others, func(p *proxy) bool { return p.isMasterOf(r.GetName()) })
 	})
 }

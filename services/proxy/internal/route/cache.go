@@ -42,12 +42,12 @@ type cache[E any] struct {
 }
 
 type cached[E any] struct {
-	value         *E        // It is nil if the table lacks the name, or no lookup has succeeded.
-	everFetched   bool      // A lookup has succeeded.
-	stale         bool      // The value came from a slave that may be behind.
-	err           error     // It is the error of the last lookup.
-	lookedUpAt    time.Time // It is when the last lookup began.
-	runningLookup *lookup
+	value       *E        // It is nil if the table lacks the name, or no lookup has succeeded.
+	everFetched bool      // A lookup has succeeded.
+	stale       bool      // The value came from a slave that may be behind.
+	err         error     // It is the error of the last lookup.
+	lookedUpAt  time.Time // It is when the last lookup began.
+	inFlight    *lookup
 }
 
 type lookup struct {
@@ -60,7 +60,7 @@ func (c *cache[E]) peek(name string, now time.Time, maxAge time.Duration) cached
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e, there := c.entries[name]
-	if e.runningLookup != nil || there && maxAge > 0 && now.Sub(e.lookedUpAt) < maxAge {
+	if e.inFlight != nil || there && maxAge > 0 && now.Sub(e.lookedUpAt) < maxAge {
 		return e
 	}
 	if c.entries == nil {
@@ -69,10 +69,10 @@ func (c *cache[E]) peek(name string, now time.Time, maxAge time.Duration) cached
 	if !there {
 		c.addedEntries++
 		if c.addedEntries%sweepEvery == 0 {
-			maps.DeleteFunc(c.entries, func(_ string, e cached[E]) bool { return e.value == nil && e.runningLookup == nil })
+			maps.DeleteFunc(c.entries, func(_ string, e cached[E]) bool { return e.value == nil && e.inFlight == nil })
 		}
 	}
-	e.runningLookup = &lookup{began: now, done: make(chan struct{})}
+	e.inFlight = &lookup{began: now, done: make(chan struct{})}
 	c.entries[name] = e
 	c.spawn(func(ctx context.Context) { c.refresh(ctx, name) })
 	return e
@@ -94,8 +94,8 @@ func (c *cache[E]) refresh(ctx context.Context, name string) {
 	if !sameEntry(before, e.value) {
 		c.changeCount.Add(1)
 	}
-	close(e.runningLookup.done)
-	e.err, e.lookedUpAt, e.runningLookup = err, e.runningLookup.began, nil
+	close(e.inFlight.done)
+	e.err, e.lookedUpAt, e.inFlight = err, e.inFlight.began, nil
 	c.entries[name] = e
 }
 
@@ -152,10 +152,10 @@ func (c *cache[E]) load(ctx context.Context, name string, f freshness) cached[E]
 	case freshIfQuick:
 	}
 	e := c.peek(name, now, maxAge)
-	if l := e.runningLookup; e.mustWait(f, now) {
+	if l := e.inFlight; e.mustWait(f, now) {
 		e = c.await(ctx, name, l, timeout)
 		if maxAge == 0 && e.err == nil && e.lookedUpAt.Equal(l.began) && l.began.Before(now) { // It may have missed a change.
-			e = c.await(ctx, name, c.peek(name, time.Now(), 0).runningLookup, timeout)
+			e = c.await(ctx, name, c.peek(name, time.Now(), 0).inFlight, timeout)
 		}
 	}
 	return e
@@ -177,7 +177,7 @@ func (e cached[E]) mustWait(f freshness, now time.Time) bool {
 		f == cachedOrFirstLookup && !e.everFetched
 	// An old failure says nothing about the present, and a client keeps an incomplete route for 30 s.
 	maySucceed := e.err == nil || f == freshIfQuick && now.Sub(e.lookedUpAt) > lookupTimeout+staleAge
-	return e.runningLookup != nil && (f == alwaysFresh || wanted && maySucceed)
+	return e.inFlight != nil && (f == alwaysFresh || wanted && maySucceed)
 }
 
 // errIfNeverFetched returns why no lookup has succeeded, or nil.

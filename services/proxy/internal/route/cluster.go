@@ -43,7 +43,7 @@ type Options struct {
 	TLS             grpcx.TLS
 	Credentials     grpcx.Credentials // They identify this proxy at the nodes, and may be nil.
 	MaxMessageBytes int               // It is the largest size of a gRPC message in bytes.
-	// CreateTopics and CreateGroups add unknown names to the tables; a topic gets Queues queues in each broker group.
+	// CreateTopics and CreateGroups add unknown names to the tables; a topic gets NewTopicQueues in each broker group.
 	CreateTopics, CreateGroups bool
 	NewTopicQueues             int32
 	// Network makes the connections of this process.
@@ -107,7 +107,7 @@ func (b *Broker) RecoveredAt() time.Time {
 	return *cmp.Or(b.health.recoveredAt.Load(), &time.Time{})
 }
 
-// CanServeReceives reports whether the group is up or has an acting master, and no receive has lately met an outage there.
+// CanServeReceives reports whether the group is up or has an acting master, and no receive has lately met an outage.
 func (b *Broker) CanServeReceives() bool {
 	at := b.receiveFailedAt.Load()
 	return (b.Up() || b.health.hasActingMaster.Load()) && (at == nil || time.Since(*at) >= avoidAfterFailure)
@@ -118,7 +118,7 @@ func (b *Broker) RecordReceiveFailure() { b.receiveFailedAt.Store(new(time.Now()
 
 // Cluster is all broker groups. Its methods may be called concurrently.
 type Cluster struct {
-	options         Options
+	opts            Options
 	brokers         []*Broker
 	ProxyDialer     *grpcx.Dialer // It connects to other proxies.
 	configSyncConns *grpcx.Conns  // These lead to the config sync nodes.
@@ -147,7 +147,7 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 	var lookups sync.WaitGroup
 	background, cancel := context.WithCancel(tracing.Untraced(context.WithoutCancel(ctx)))
 	c := &Cluster{
-		options:         o,
+		opts:            o,
 		ProxyDialer:     dialer,
 		configSyncConns: conns,
 		spawn:           func(f func(context.Context)) { lookups.Go(func() { f(background) }) },
@@ -161,7 +161,8 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 		c.brokers = append(c.brokers, b)
 	}
 	set := instrument.New(o.Meter)
-	c.reroutedSends = set.Counter("proxy.sends.rerouted", "{call}", "Sends that a broker group failed and another one got")
+	c.reroutedSends = set.Counter("proxy.sends.rerouted", "{call}",
+		"Sends that a broker group failed and another one got")
 	c.divertedSends = set.Counter("proxy.sends.diverted", "{call}",
 		"Sends that may be one-way and were stored in another broker group than their client chose")
 	c.registerHealthGauges(set)
@@ -172,7 +173,7 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 	var logged atomic.Int64 // It is the Unix time of the last warning.
 	expected := roster.Options{Name: a.Name, NameIsDefault: a.HasDefaultName}
-	for _, other := range c.options.Brokers {
+	for _, other := range c.opts.Brokers {
 		if other.Name != a.Name {
 			expected.OtherNames = append(expected.OtherNames, other.Name)
 		}
@@ -180,18 +181,19 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 	r := roster.New(expected)
 	o := coordinator.Options{
 		Storage: client.Options{
-			Addresses: a.Storages, TLS: c.options.TLS, MaxMessage: c.options.MaxMessageBytes, TracerProvider: c.options.Tracer, Roster: r,
-			Credentials: c.options.Credentials, Network: c.options.Network,
-			InProcess: node.TransactionStorageFinder(c.options.Network),
+			Addresses: a.Storages, TLS: c.opts.TLS, MaxMessage: c.opts.MaxMessageBytes, TracerProvider: c.opts.Tracer,
+			Roster: r, Credentials: c.opts.Credentials, Network: c.opts.Network,
+			InProcess: node.TransactionStorageFinder(c.opts.Network),
 		},
 		Config: config.Options{
-			Addresses: a.ConfigSyncs, TLS: c.options.TLS, TryTimeout: time.Second, TracerProvider: c.options.Tracer, Roster: r,
-			Credentials: c.options.Credentials, Network: c.options.Network, Conns: c.configSyncConns,
+			Addresses: a.ConfigSyncs, TLS: c.opts.TLS, TryTimeout: time.Second, TracerProvider: c.opts.Tracer,
+			Roster: r, Credentials: c.opts.Credentials, Network: c.opts.Network, Conns: c.configSyncConns,
 		},
-		InProcess: node.CoordinatorFinder(c.options.Network), InProcessStorage: node.StorageFinder(c.options.Network),
+		InProcess: node.CoordinatorFinder(c.opts.Network), InProcessStorage: node.StorageFinder(c.opts.Network),
 		OnError: func(err error) {
 			if now := time.Now().Unix(); logged.Swap(now) != now {
-				c.options.Log.Warn("messages will be handed out again", slog.String("broker", a.Name), slog.Any("error", err))
+				c.opts.Log.Warn("messages will be handed out again", slog.String("broker", a.Name),
+					slog.Any("error", err))
 			}
 		},
 	}
@@ -211,11 +213,11 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 		Name: a.Name, Coordinator: groups, storage: storage, tables: tables, Addresses: a, roster: r,
 		Producer: storage.Producer(client.ProducerOptions{}),
 		DataPath: node.Node{
-			Appender: node.NewAppender(c.options.Network, storage), Consumer: node.NewConsumer(c.options.Network, groups),
+			Appender: node.NewAppender(c.opts.Network, storage), Consumer: node.NewConsumer(c.opts.Network, groups),
 		},
 		groups: cache[config.Group]{fetch: tables.Groups().Get, spawn: c.spawn},
 	}
-	b.health.storageHeartbeats, b.health.configSyncHeartbeats = newHeartbeats(a.Storages), newHeartbeats(a.ConfigSyncs)
+	b.health.storageBeats, b.health.configSyncBeats = newHeartbeats(a.Storages), newHeartbeats(a.ConfigSyncs)
 	b.topics.fetch, b.topics.spawn = b.fetchTopic, c.spawn
 	return b, nil
 }

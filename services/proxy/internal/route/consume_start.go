@@ -41,7 +41,7 @@ type cachedStart struct{ startedAt, askedAt time.Time }
 // the deletion, and is new to a later topic of that name.
 func (k cachedStart) isCurrent() bool { return time.Since(k.askedAt) < staleAge }
 
-// consumeStartTime returns when a consumer group has started in a topic at b. The last answer counts while b gives no other.
+// consumeStartTime returns when a consumer group started in a topic at b. The last answer counts until b gives another.
 func (b *Broker) consumeStartTime(ctx context.Context, key subscription) (_ time.Time, started bool, _ error) {
 	kept, known := b.cachedStart(key)
 	if known && (kept.isCurrent() || b.Leaderless()) {
@@ -97,8 +97,8 @@ func (c *Cluster) RecordOldMessages(ctx context.Context, b *Broker, topic, group
 	})...)
 }
 
-// earliestStartElsewhere returns when the group first started in the topic at another broker group than b. A broker group whose
-// lookup is slow is missing from t, so all are asked then.
+// earliestStartElsewhere returns when the group first started in the topic at another broker group than b. A broker
+// group whose lookup is slow is missing from t, so all are asked then.
 func (c *Cluster) earliestStartElsewhere(
 	ctx context.Context, b *Broker, t Topic, group string,
 ) (first time.Time, found bool, _ error) {

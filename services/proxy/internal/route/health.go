@@ -35,13 +35,13 @@ type health struct {
 	hasLeader       atomic.Bool // A config sync node accepts writes.
 	hasActingMaster atomic.Bool // No config sync node leads, and a slave serves consumers.
 	// These are the opposites of up and hasLeader, but false until the first poll has ended.
-	down, leaderless                        atomic.Bool
-	lastUpAt                                atomic.Pointer[time.Time] // It is when a poll last found a master, or the polls began.
-	recoveredAt                             atomic.Pointer[time.Time] // It is when the last long outage ended.
-	reachedByOthers                         atomic.Bool               // Another proxy reaches the master that this one lacks.
-	masterReport                            atomic.Pointer[masterReport]
-	reachability                            reachability
-	storageHeartbeats, configSyncHeartbeats *heartbeats
+	down, leaderless              atomic.Bool
+	lastUpAt                      atomic.Pointer[time.Time] // It is when a poll last found a master, or the polls began.
+	recoveredAt                   atomic.Pointer[time.Time] // It is when the last long outage ended.
+	reachedByOthers               atomic.Bool               // Another proxy reaches the master that this one lacks.
+	masterReport                  atomic.Pointer[masterReport]
+	reachability                  reachability
+	storageBeats, configSyncBeats *heartbeats
 	// master is nil until a master has answered.
 	master atomic.Pointer[MasterInfo]
 	// storagesWithoutTopics counts the storages that check puts without the topic table.
@@ -60,7 +60,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	ctx = tracing.Untraced(ctx)
 	var all sync.WaitGroup
 	for _, b := range c.brokers {
-		log := c.options.Log.With(slog.String("broker", b.Name))
+		log := c.opts.Log.With(slog.String("broker", b.Name))
 		all.Go(func() { c.pollMaster(ctx, b, log) })
 		all.Go(func() { c.pollLeader(ctx, b, log) })
 		all.Go(func() { b.logForeignNodes(ctx, log) })
@@ -123,7 +123,7 @@ func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 		}
 	}
 	var failure loglevel.Failure
-	b.poll(ctx, b.health.storageHeartbeats, b.storage.FindMaster, each, func(master string, err error) {
+	b.poll(ctx, b.health.storageBeats, b.storage.FindMaster, each, func(master string, err error) {
 		b.health.down.Store(err != nil)
 		b.health.up.Store(err == nil)
 		if err != nil {
@@ -149,7 +149,7 @@ func (c *Cluster) pollLeader(ctx context.Context, b *Broker, log *slog.Logger) {
 		}
 	}
 	var failure loglevel.Failure
-	b.poll(ctx, b.health.configSyncHeartbeats, b.tables.FindMaster, each, func(leader string, err error) {
+	b.poll(ctx, b.health.configSyncBeats, b.tables.FindMaster, each, func(leader string, err error) {
 		b.health.leaderless.Store(err != nil)
 		b.health.hasLeader.Store(err == nil)
 		if err != nil {
@@ -202,7 +202,8 @@ func (b *Broker) watchStorage(ctx context.Context, addr string, log *slog.Logger
 			return
 		}
 		isMaster := st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER || st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER
-		b.health.storageHeartbeats.record(addr, heartbeat{isMaster && st.GetOpen(), st.GetLogId(), st.GetStartedAt().AsTime()})
+		beat := heartbeat{isMaster && st.GetOpen(), st.GetLogId(), st.GetStartedAt().AsTime()}
+		b.health.storageBeats.record(addr, beat)
 		if f := st.GetFailover(); f.GetMasterServes() && b.UsesNode(addr) {
 			b.health.masterReport.Store(&masterReport{time.Now(), f.GetTimeout().AsDuration()})
 		}

@@ -67,9 +67,9 @@ func (t *Topic) useCopiedCountsOf(b *Broker, unknown bool) bool {
 	return true
 }
 
-// PrepareForRoute prepares a result of CurrentTopic for a client's route. For an ordered topic it returns all queues or an
-// error, after which clients keep the route that they have. The queue counts are first copied to all broker groups, so
-// any proxy can repeat that route. If some counts may be out of date, only consumers get the route.
+// PrepareForRoute prepares a result of CurrentTopic for a client's route. For an ordered topic it returns all queues or
+// an error, after which clients keep the route that they have. The queue counts are first copied to all broker groups,
+// so any proxy can repeat that route. If some counts may be out of date, only consumers get the route.
 func (c *Cluster) PrepareForRoute(ctx context.Context, t Topic) (Topic, error) {
 	if !t.Ordered() {
 		return t, nil
@@ -138,8 +138,9 @@ func (c *Cluster) keepQueueCountsCopied(ctx context.Context) {
 				saved = versions
 				failure.Worked()
 			} else if ctx.Err() == nil {
-				c.options.Log.Log(ctx, failure.Failed(""), "ordered topics may have no route while a broker group is down: "+
-					"their queues were not noted in the other groups", slog.Any("error", err))
+				c.opts.Log.Log(ctx, failure.Failed(""),
+					"ordered topics may have no route while a broker group is down: "+
+						"their queues were not noted in the other groups", slog.Any("error", err))
 			}
 		}
 		pause = max(min(2*pause, PollInterval), min(idleFactor*time.Since(began), time.Minute))

@@ -130,7 +130,8 @@ func (c *Cluster) RecentlyIsolated() bool {
 func (c *Cluster) IsLastServingNode(broker string) bool {
 	return slices.ContainsFunc(c.brokers, func(b *Broker) bool {
 		_, hasMaster := b.MasterReported()
-		return (b.Name == broker || b.Addresses.HasDefaultName) && b.health.hasActingMaster.Load() && b.DownForAllProxies() &&
+		return (b.Name == broker || b.Addresses.HasDefaultName) && b.health.hasActingMaster.Load() &&
+			b.DownForAllProxies() &&
 			!hasMaster && 2*b.health.reachability.countAbsent() >= len(b.Addresses.Storages)
 	})
 }

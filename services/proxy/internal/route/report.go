@@ -67,7 +67,7 @@ func (c *Cluster) FetchProxies(ctx context.Context, b *Broker, addr string) []*c
 		return nil
 	}
 	node := resp.GetNode()
-	b.health.configSyncHeartbeats.record(addr, heartbeat{node.GetMaster(), node.GetLogId(), node.GetStartedAt().AsTime()})
+	b.health.configSyncBeats.record(addr, heartbeat{node.GetMaster(), node.GetLogId(), node.GetStartedAt().AsTime()})
 	return resp.GetProxies()
 }
 

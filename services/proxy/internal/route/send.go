@@ -29,12 +29,12 @@ type Batch struct {
 	SentAsBatch bool // The client has sent a batch, which may have a single message.
 	// OrderTicket is the ordering ticket that keeps the batch behind earlier ones of its sender. It may be nil.
 	OrderTicket *turn.Turn
-	// ShardKey spreads senders over the cores. Started is the first try, if PreparePut has made one.
+	// ShardKey spreads senders over the cores. FirstTry is the first try, if PreparePut has made one.
 	ShardKey uint32
 	FirstTry *node.Try
 	// OrderingKey orders the messages with all others of that key. It is empty if any order will do.
 	OrderingKey string
-	// KeyIsLiteTopic says that Key is the name of a lite topic.
+	// KeyIsLiteTopic says that OrderingKey is the name of a lite topic.
 	KeyIsLiteTopic bool
 	// Priority chooses the queue within a broker group, if the batch has one.
 	Priority    int32
@@ -48,8 +48,8 @@ type Batch struct {
 
 func (batch *Batch) toPut(retries node.RetryPolicy, queue int32) node.Put {
 	return node.Put{
-		Messages: batch.Messages, SentAsBatch: batch.SentAsBatch, Queue: queue, Retries: retries, OrderTicket: batch.OrderTicket,
-		ShardKey: batch.ShardKey, FirstTry: batch.FirstTry, Tries: batch.Tries,
+		Messages: batch.Messages, SentAsBatch: batch.SentAsBatch, Queue: queue, Retries: retries,
+		OrderTicket: batch.OrderTicket, ShardKey: batch.ShardKey, FirstTry: batch.FirstTry, Tries: batch.Tries,
 	}
 }
 

@@ -64,7 +64,7 @@ func (b *Broker) EnsureTopic(ctx context.Context, name string, queues int32) err
 const lastTryTimeout = 250 * time.Millisecond
 
 // PreparePut fills in the first try of a put, and returns false if the batch is too large for that. The caller then
-// starts the try by Node.Start, and calls Put when it has ended.
+// starts the try by DataPath.Start, and calls Put when it has ended.
 func (b *Broker) PreparePut(ctx context.Context, queue int32, batch *Batch, first *node.Try) bool {
 	batch.Begin()
 	if put := batch.toPut(batch.retryPolicy(), queue); b.DataPath.PrepareFirstTry(ctx, &put, first) {

@@ -34,10 +34,10 @@ const (
 // QueueData is the queues that a topic has in one broker group, as in RocketMQ's routes.
 type QueueData struct {
 	*Broker
-	// ReadQueues and Writable count the queues, from 0 on, that may be read and written. After wipeWritePerm, Writable is
-	// 0.
+	// ReadQueues and WriteQueues count the queues, from 0 on, that may be read and written. After wipeWritePerm,
+	// WriteQueues is 0.
 	ReadQueues, WriteQueues int32
-	// SearchQueues is Readable for the queries of tools, which brokerPermission does not forbid.
+	// SearchQueues is ReadQueues for the queries of tools, which brokerPermission does not forbid.
 	SearchQueues int32
 	// Config is the topic's entry in the table. It must not be changed.
 	Config *config.Topic
@@ -118,11 +118,12 @@ func (c *Cluster) TopicForSend(ctx context.Context, name string) (Topic, error) 
 
 func (c *Cluster) findOrCreateTopic(ctx context.Context, name string, f freshness) (Topic, error) {
 	t, err := c.findTopic(ctx, name, f)
-	if !errors.Is(err, ErrNoTopic) || !c.options.CreateTopics || isRetryOrDLQ(name) {
+	if !errors.Is(err, ErrNoTopic) || !c.opts.CreateTopics || isRetryOrDLQ(name) {
 		return t, err
 	}
 	topic := &config.Topic{
-		Name: name, ReadQueues: c.options.NewTopicQueues, WriteQueues: c.options.NewTopicQueues, Attributes: map[string]string{typeAttribute: Mixed},
+		Name: name, ReadQueues: c.opts.NewTopicQueues, WriteQueues: c.opts.NewTopicQueues,
+		Attributes: map[string]string{typeAttribute: Mixed},
 	}
 	err = access.From(ctx).AutoCreateTopic(name, func() error {
 		return cmp.Or(DoAll(c.brokers, func(b *Broker) error {
@@ -183,7 +184,7 @@ func (c *Cluster) findTopicFor(ctx context.Context, name string, f freshness, on
 	case strings.HasPrefix(name, rocketmq.DeadLetterPrefix):
 		return t, ErrNoTopic.With("topic", name).
 			WithRemedy("it is created with the first dead letter, or by `tandemctl topic create %s --queues 1`", name)
-	case c.options.CreateTopics: // A classic client may give up before the send that would create the topic.
+	case c.opts.CreateTopics: // A classic client may give up before the send that would create the topic.
 		return t, ErrNoTopic.With("topic", name).
 			WithRemedy("create it: `tandemctl topic create %s`; a send does that only if its client takes the route of %s",
 				name, rocketmq.TopicAutoCreate)
@@ -260,7 +261,7 @@ func (c *Cluster) Group(ctx context.Context, name string) (*config.Group, error)
 			}
 		}
 	}
-	if unknown != nil || c.options.CreateGroups || strings.HasPrefix(name, rocketmq.SystemGroupPrefix) { // as RocketMQ does
+	if unknown != nil || c.opts.CreateGroups || strings.HasPrefix(name, rocketmq.SystemGroupPrefix) { // as in RocketMQ
 		return nil, unknown
 	}
 	return nil, ErrNoGroup.With("group", name).

@@ -263,10 +263,12 @@ func (s *session) loadSavedState(
 ) error {
 	now.Saved = position.SavedState{
 		Chain: s.truncations.chain, QueueEnds: map[int64]int64{},
-		Broadcaster: s.meta.Broadcasters.Get(q.key(), report.Broadcaster), UnnamedBroadcaster: s.meta.Broadcasters.Get(q.key(), ""),
-		Delivered: s.meta.Delivered.Get(q.key(), report.Broadcaster), UnnamedDelivered: s.meta.Delivered.Get(q.key(), ""),
-		SharedRewinds:   s.meta.Broadcasters.Get(q.key(), report.SharedStateKey()),
-		SharedDelivered: s.meta.Delivered.Get(q.key(), report.SharedStateKey()),
+		Broadcaster:        s.meta.Broadcasters.Get(q.key(), report.Broadcaster),
+		UnnamedBroadcaster: s.meta.Broadcasters.Get(q.key(), ""),
+		Delivered:          s.meta.Delivered.Get(q.key(), report.Broadcaster),
+		UnnamedDelivered:   s.meta.Delivered.Get(q.key(), ""),
+		SharedRewinds:      s.meta.Broadcasters.Get(q.key(), report.SharedStateKey()),
+		SharedDelivered:    s.meta.Delivered.Get(q.key(), report.SharedStateKey()),
 	}
 	for _, logOffset := range now.LostLogOffsets(report) {
 		end, err := s.queueEndAt(ctx, q, logOffset, report.Next)

@@ -29,7 +29,7 @@ type Histories struct {
 
 // OpenHistories reads the file in dir, which exists and is locked by this process. used reports whether a table of
 // offsets has a version of an epoch. A file that cannot be read is logged and counts as empty, see
-// epochs.History.Shared.
+// epochs.History.SharedPrefixEnd.
 func OpenHistories(fsys vfs.FS, dir string, used func(epoch int64) bool, log *slog.Logger) *Histories {
 	f := &Histories{fsys: fsys, path: filepath.Join(dir, "lineage"), hasOffsetsOfEpoch: used}
 	var lists []epochs.History

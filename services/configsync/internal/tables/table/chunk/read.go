@@ -46,7 +46,7 @@ func (a *Assembly) addKindToError(err error) error {
 	return err
 }
 
-// deltaBuilder makes a delta of what the chunks hold. It implements tablechunk.Content.
+// deltaBuilder makes a delta of what the chunks hold. It implements tablechunk.Receiver.
 type deltaBuilder struct {
 	kind     entry.Kind
 	delta    *table.Delta // nil before the first chunk

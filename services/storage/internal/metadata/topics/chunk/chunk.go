@@ -81,7 +81,7 @@ func (a *Assembly) Delta() (*Delta, error) {
 	return (*Delta)(&a.content), nil
 }
 
-// content makes a Delta of what the chunks hold. It implements tablechunk.Content.
+// content makes a Delta of what the chunks hold. It implements tablechunk.Receiver.
 type content Delta
 
 func (c *content) Begin(h tablechunk.Head) error {
