@@ -190,7 +190,8 @@ func (a *app) openRole() error {
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise,
 		Peers:    c.otherPeers(),
 		Interval: c.SyncInterval, Timeout: c.SyncTimeout, MinEpoch: func() int64 { return a.role.MinEpoch() },
-		SaveHistory: histories.SaveUnlessConflict, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "syncer"),
+		SaveHistory: histories.SaveUnlessConflict, Log: a.env.Logger,
+		Meter: a.env.MeterProvider.Meter(scope + "syncer"),
 		LogID: a.logID, Tracer: a.tracer(), UpstreamSiteNodes: a.upstreamSite,
 	}
 	if a.queues != nil {
@@ -231,7 +232,8 @@ func (a *app) openCoordinator() (err error) {
 		StartedEmpty: a.registry.Snapshot(entry.Topics).Version().IsZero() && !c.Master.Legacy,
 	}
 	if a.queues != nil {
-		o.Storage, a.deleter.ListQueues, a.deleter.HasWaitingRetries = a.queues, a.queues.List, a.queues.HasWaitingRetries
+		o.Storage, a.deleter.ListQueues, a.deleter.HasWaitingRetries = a.queues, a.queues.List,
+			a.queues.HasWaitingRetries
 		o.Expiry = &expiry.Expirer{
 			Tables: a.registry, Storage: a.queues, Deletions: a.deleter, Minute: c.LiteExpiryMinute, Log: a.env.Logger,
 		}
@@ -299,13 +301,15 @@ func (a *app) openServer() error {
 	discovery := rpc.NewDiscovery(a.describe)
 	a.upgradeGate = a.newGate(discovery)
 	topics := rpc.NewTopicService(a.registry, a.deleter.DeleteTopic, a.role)
-	topics.TableSource, topics.CheckLiteAllowed, topics.CheckRetention = a.topicSource, a.upgradeGate.Check, a.queues.CheckRetention
+	topics.TableSource, topics.CheckLiteAllowed, topics.CheckRetention = a.topicSource, a.upgradeGate.Check,
+		a.queues.CheckRetention
 	topics.OnDeleted, topics.FinishDeletion = a.groups.TopicDeleted, a.groups.FinishDeletion
 	topics.DropBacklog, topics.IsTopicDeleted, a.deleter.ApplyReset = a.deleter.DropBacklog, a.deleter.IsTopicDeleted, a.groups.ApplyReset
 	topics.Replica, topics.HasOlderProxy = a.replica, discovery.HasOlderProxy
 	configsyncv1.RegisterTopicServiceServer(a.server, topics)
 	groups := rpc.NewGroupService(a.registry, a.deleter.DeleteGroup, a.role)
-	groups.CheckLiteAllowed, groups.Replica, groups.HasOlderProxy = a.upgradeGate.Check, a.replica, discovery.HasOlderProxy
+	groups.CheckLiteAllowed, groups.Replica, groups.HasOlderProxy = a.upgradeGate.Check, a.replica,
+		discovery.HasOlderProxy
 	configsyncv1.RegisterSubscriptionGroupServiceServer(a.server, groups)
 	a.offsets = offset.New(a.registry, a.registry, a.deleter, a.role, queues)
 	a.offsets.Coordinator, a.offsets.Replica = a.groups, a.replica

@@ -131,7 +131,8 @@ func (n *simNode) start() {
 		MinEpoch: func() int64 { return p.role.MinEpoch() }, SaveHistory: histories.SaveUnlessConflict, Log: log,
 	}, tables, dial)
 	p.role = role.New(role.Options{
-		Address: self.Address, Peers: peers, StartWait: 3 * time.Second, Histories: histories, Log: log, ProbesPeers: true,
+		Address: self.Address, Peers: peers, StartWait: 3 * time.Second, Histories: histories, Log: log,
+		ProbesPeers: true,
 	}, n.role, tables, p.syncer, p.syncer, epochs, simQueues{})
 	p.sync, p.topics = rpc.NewSync(self, tables, p.role, p.role), rpc.NewTopicService(tables, tables.DeleteTopic, p.role)
 	p.done.Go(func() { _ = tables.Run(ctx) }) // both fail when the node is killed

@@ -32,8 +32,8 @@ type GroupService struct {
 // NewGroupService makes the service.
 func NewGroupService(t Groups, remove DeleteFunc, r Role) *GroupService {
 	return &GroupService{entryService: entryService[*groupConfig, *wireGroup]{
-		fieldName: "group", kind: entry.Groups, aclResource: rights.Group, fields: groupFields, newConfig: entry.NewGroup,
-		role: r, snapshot: t.Snapshot, remove: remove, changeKind: replica.GroupChange,
+		fieldName: "group", kind: entry.Groups, aclResource: rights.Group, fields: groupFields,
+		newConfig: entry.NewGroup, role: r, snapshot: t.Snapshot, remove: remove, changeKind: replica.GroupChange,
 		save: func(ctx context.Context, c *groupConfig, g *wireGroup, paths []string, asked registry.Condition) (table.Entry, error) {
 			// The mask "*" removes no forbidden topic: a client of an earlier release does not know the field.
 			if topics := g.GetForbiddenTopics(); slices.Contains(paths, forbiddenTopics) ||
@@ -71,7 +71,7 @@ var groupFields = []maskField[*groupConfig, *wireGroup]{
 	uncheckedField("group_sys_flag", func(c *groupConfig, g *wireGroup) { c.SysFlag = g.GetGroupSysFlag() }),
 	uncheckedField("consume_timeout_minutes",
 		func(c *groupConfig, g *wireGroup) { c.ConsumeTimeoutMinutes = g.GetConsumeTimeoutMinutes() }),
-	uncheckedField(forbiddenTopics, func(*groupConfig, *wireGroup) {}), // They are no part of the entry; save sets them.
+	uncheckedField(forbiddenTopics, func(*groupConfig, *wireGroup) {}), // They are outside the entry; save sets them.
 	{"attributes", func(c *groupConfig, g *wireGroup) error {
 		if isLiteFromLatest(g.GetAttributes()) && !isLiteFromLatest(c.Attributes) { // an imported group stays changeable
 			return errdefs.Invalid("attributes", "consume.from=latest would have no effect, as a lite group "+

@@ -49,8 +49,8 @@ type TopicService struct {
 // NewTopicService makes the service.
 func NewTopicService(t Topics, remove DeleteFunc, r Role) *TopicService {
 	return &TopicService{topics: t, entryService: entryService[*topicConfig, *wireTopic]{
-		fieldName: "topic", kind: entry.Topics, aclResource: rights.Topic, fields: topicFields, newConfig: entry.NewTopic,
-		role: r, snapshot: t.Snapshot, remove: remove, changeKind: replica.TopicChange,
+		fieldName: "topic", kind: entry.Topics, aclResource: rights.Topic, fields: topicFields,
+		newConfig: entry.NewTopic, role: r, snapshot: t.Snapshot, remove: remove, changeKind: replica.TopicChange,
 		save: func(ctx context.Context, c *topicConfig, _ *wireTopic, _ []string, asked registry.Condition) (table.Entry, error) {
 			return t.PutTopic(ctx, c, asked)
 		},
@@ -123,7 +123,8 @@ func (s *TopicService) DeleteTopic(ctx context.Context, req *configsyncv1.Delete
 	err := s.Replica.SaveAndAwait(ctx, replica.TopicDeletion, func() error {
 		err := s.delete(ctx, req.GetName(), preconditions(req.GetIfEtag(), req.GetIfTableVersion()))
 		var dropErr error
-		if req.GetDropBacklog() && (err == nil || errors.Is(err, registry.ErrNotFound) && s.IsTopicDeleted(req.GetName())) {
+		if req.GetDropBacklog() &&
+			(err == nil || errors.Is(err, registry.ErrNotFound) && s.IsTopicDeleted(req.GetName())) {
 			dropErr = s.DropBacklog(ctx, req.GetName())
 		}
 		if err == nil && s.OnDeleted != nil {

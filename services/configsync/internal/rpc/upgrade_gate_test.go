@@ -36,7 +36,8 @@ func upgradedCluster() cluster {
 
 func (c cluster) gate() *UpgradeGate {
 	return &UpgradeGate{
-		Peers: []string{"c1"}, DescribeSelf: func() *nodeDescription { return c["c0"] }, HasLiteEntries: func() bool { return false },
+		Peers: []string{"c1"}, DescribeSelf: func() *nodeDescription { return c["c0"] },
+		HasLiteEntries: func() bool { return false },
 		Describe: func(_ context.Context, addr string) (*nodeDescription, error) {
 			switch d, known := c[addr]; {
 			case !known:

@@ -215,8 +215,8 @@ func (w *Watcher) roleOf(st *storagev1.StatusResponse) Role {
 	r := Role{
 		Epoch: st.GetPromisedEpoch(), ReadableOffset: st.GetWatermarks().GetReadableOffset(),
 		Succession: st.GetSuccession(), HasFailover: st.GetFailover() != nil, LogID: st.GetLogId(),
-		CommittedVersions: st.GetTablesNote().GetVersions(), Site: st.GetSite(), CommitsTableVersions: st.GetConfirmsTables(),
-		FailoverTimeout: st.GetFailover().GetTimeout().AsDuration(),
+		CommittedVersions: st.GetTablesNote().GetVersions(), Site: st.GetSite(),
+		CommitsTableVersions: st.GetConfirmsTables(), FailoverTimeout: st.GetFailover().GetTimeout().AsDuration(),
 	}
 	if up := st.GetUpstream(); up.GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC ||
 		up.GetState() == storagev1.LinkState_LINK_STATE_CATCHING_UP {

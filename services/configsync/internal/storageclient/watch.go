@@ -60,9 +60,9 @@ func (q *Queues) Log(ctx context.Context) (Log, error) {
 	st, err := q.admin.Status(ctx, &storagev1.StatusRequest{})
 	marks, witness := st.GetWatermarks(), st.GetFailover().GetWitness()
 	log := Log{
-		FirstOffset: marks.GetFirstOffset(), ReadableOffset: marks.GetReadableOffset(), WrittenOffset: marks.GetWrittenOffset(),
-		RequiredAcks: st.GetRequiredAcks(), InSyncSlaves: st.GetInSyncSlaves(), DispatchedOffset: marks.GetDispatchedOffset(),
-		Async:      st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER,
+		FirstOffset: marks.GetFirstOffset(), ReadableOffset: marks.GetReadableOffset(),
+		WrittenOffset: marks.GetWrittenOffset(), RequiredAcks: st.GetRequiredAcks(), InSyncSlaves: st.GetInSyncSlaves(),
+		DispatchedOffset: marks.GetDispatchedOffset(), Async: st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER,
 		HasWitness: witness != nil, ConfirmsAlone: witness.GetAlone(),
 	}
 	if log.HasWitness {

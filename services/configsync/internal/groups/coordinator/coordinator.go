@@ -55,10 +55,10 @@ type Tables interface {
 
 // Deletions knows the deleted topics and groups, see package deletion.
 type Deletions interface {
-	// Starts returns the ends that the queues of a topic had when it was last deleted.
-	Starts(topic string) []entry.QueueOffset
-	// Deleted reports whether a group was deleted, and neither created nor used since.
-	Deleted(group string) bool
+	// EndsAtDeletion returns the ends that the queues of a topic had when it was last deleted.
+	EndsAtDeletion(topic string) []entry.QueueOffset
+	// IsGroupDeleted reports whether a group was deleted, and neither created nor used since.
+	IsGroupDeleted(group string) bool
 	// UndeleteGroup records that a group is used.
 	UndeleteGroup(ctx context.Context, group string) error
 }
@@ -140,7 +140,8 @@ func Open(fsys vfs.FS, dir string, o Options) (*Coordinator, error) {
 		o: o, file: snapshot.OpenFile(fsys, dir, o.Log), actingWanted: syncx.NewWakeup(),
 		expiryLock: semaphore.NewWeighted(exclusiveWeight),
 	}
-	o.Replica.SetSource(replica.Snapshots, replica.VersionSource{LocalVersion: c.localVersion, PeerVersion: c.peerSavedVersion})
+	o.Replica.SetSource(replica.Snapshots,
+		replica.VersionSource{LocalVersion: c.localVersion, PeerVersion: c.peerSavedVersion})
 	return c, c.registerMetrics()
 }
 

@@ -94,7 +94,7 @@ func (s *session) groupsWithDeadLetters(only string) (groups []string) {
 
 // deletedUpTo returns the end that a queue had when its topic was last deleted.
 func (s *session) deletedUpTo(topic string, id int32) int64 {
-	for _, q := range s.o.Deletions.Starts(topic) {
+	for _, q := range s.o.Deletions.EndsAtDeletion(topic) {
 		if q.Queue == id {
 			return q.Offset
 		}

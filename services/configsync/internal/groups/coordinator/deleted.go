@@ -60,5 +60,5 @@ func (in *waitQueue) isExpired(now int64, open int) bool {
 	if idle > idleTimeout && open == 0 || idle > abandonTimeout {
 		return true
 	}
-	return idle > deletedTimeout && in.waiters.Len() == 0 && in.g.s.o.Deletions.Deleted(in.g.name)
+	return idle > deletedTimeout && in.waiters.Len() == 0 && in.g.s.o.Deletions.IsGroupDeleted(in.g.name)
 }

@@ -184,7 +184,7 @@ func TestADroppedBacklogDoesNotComeBack(t *testing.T) {
 		r.must(r.marks().DropBacklog(r.t.Context(), "T"))
 		pass(2 * time.Minute)
 		r.expect(&request{}, 3)
-		r.check(r.marks().Deleted("deleted"), "a deleted group is back")
+		r.check(r.marks().IsGroupDeleted("deleted"), "a deleted group is back")
 	})
 }
 

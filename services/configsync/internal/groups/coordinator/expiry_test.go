@@ -123,7 +123,7 @@ func (l idleLives) IdleLiteQueues(context.Context, string, int64, int32, string)
 	return slices.Collect(maps.Values(l.queues)), "", nil
 }
 
-func (idleLives) Deleted(string) bool { return false }
+func (idleLives) IsGroupDeleted(string) bool { return false }
 
 func TestAWildcardGroupWithoutMembersKeepsItsUnreadLiteTopics(t *testing.T) {
 	for parent, want := range map[string][]string{"T": {inT("unread")}, "other": nil} {

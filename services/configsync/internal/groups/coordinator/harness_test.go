@@ -114,7 +114,7 @@ func simulate(t *testing.T, f func(*rig)) {
 		var err error
 		r.tables, err = registry.Open(memfs.New(), "/", registry.Options{})
 		r.must(err)
-		r.must(r.tables.Lead(t.Context(), 1))
+		r.must(r.tables.BeginEpoch(t.Context(), 1))
 		r.setTopic(func(*entry.TopicConfig) {})
 		r.start()
 		defer func() { r.stop(); r.must(r.tables.Close()) }()
@@ -196,7 +196,7 @@ func (r *rig) newEpoch(start int64) {
 	}
 	r.must(r.tables.Flush(r.t.Context()))
 	_, err := r.tables.Adopt(r.t.Context(), entry.ConsumerOffsets, epoch, table.OffsetSource{Limit: ends.Max}, nil)
-	r.must(cmp.Or(err, r.tables.Lead(r.t.Context(), epoch)))
+	r.must(cmp.Or(err, r.tables.BeginEpoch(r.t.Context(), epoch)))
 }
 
 // pass lets simulated time pass.
@@ -222,7 +222,8 @@ func (r *rig) role() storageclient.Role {
 	log, _ := r.Log(r.t.Context())
 	role := storageclient.Role{
 		Master: !r.slave, Epoch: r.lineage.Last().Epoch, History: r.lineage, LogHistory: r.lineage, ReadableOffset: log.ReadableOffset,
-		Succession: r.succession, OtherSiteOffline: r.standbyAway, FirstOffset: log.FirstOffset, UpstreamAddr: r.upstream, Site: r.site,
+		Succession: r.succession, OtherSiteOffline: r.standbyAway, FirstOffset: log.FirstOffset,
+		UpstreamAddr: r.upstream, Site: r.site,
 	}
 	if r.failover {
 		role.HasFailover, role.CommitsTableVersions, role.RequiredAcks = true, true, 1

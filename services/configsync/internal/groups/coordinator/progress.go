@@ -65,7 +65,7 @@ func (c *Coordinator) GetProgress(
 		if topic != req.GetTopic() || only != "" && name != only {
 			break
 		}
-		if s.o.Deletions.Deleted(name) || !offsets.Any() {
+		if s.o.Deletions.IsGroupDeleted(name) || !offsets.Any() {
 			continue
 		}
 		resp.More = len(resp.GetGroups()) == maxProgresses

@@ -189,7 +189,7 @@ func (s *session) startOffsets(
 		return nil, storageError(err)
 	}
 	starts := map[int32]int64{0: 0}
-	for _, deleted := range s.o.Deletions.Starts(topic) {
+	for _, deleted := range s.o.Deletions.EndsAtDeletion(topic) {
 		starts[deleted.Queue] = deleted.Offset
 	}
 	for id, b := range ends[topic] {

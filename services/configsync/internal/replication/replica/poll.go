@@ -94,7 +94,7 @@ type Answer[T any] struct {
 }
 
 // AskSilentPeers asks all silent peers at the same time, and returns the results in the order of the peers.
-func AskSilentPeers[T any](ctx context.Context, p *Poll, ask func(ctx context.Context, peer string) (T, error)) []Answer[T] {
+func AskSilentPeers[T any](ctx context.Context, p *Poll, ask func(context.Context, string) (T, error)) []Answer[T] {
 	peers := p.SilentPeers()
 	answers := make([]Answer[T], len(peers))
 	forEachPeer(peers, func(i int, peer string) {

@@ -88,7 +88,10 @@ type peerSubject struct {
 
 // New returns a Replica that has no sources yet.
 func New(o Options) *Replica {
-	return &Replica{opts: o, awaitsBegun: watermark.New(0), fetchedSnapshot: watermark.New(0), peerVersions: map[peerSubject]Version{}}
+	return &Replica{
+		opts: o, awaitsBegun: watermark.New(0), fetchedSnapshot: watermark.New(0),
+		peerVersions: map[peerSubject]Version{},
+	}
 }
 
 // SetSource sets the source of a subject. It must be called before the node serves.

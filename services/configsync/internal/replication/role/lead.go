@@ -149,7 +149,7 @@ func (m *Manager) takeOver(ctx context.Context, r storageclient.Role, pulled []p
 	if err := m.lowerForeignEpochs(ctx, r, r.Epoch, entry.Topics, entry.Groups); err != nil {
 		return err
 	}
-	return m.traceStep(ctx, "begin epoch", func(ctx context.Context) error { return m.tables.Lead(ctx, r.Epoch) })
+	return m.traceStep(ctx, "begin epoch", func(ctx context.Context) error { return m.tables.BeginEpoch(ctx, r.Epoch) })
 }
 
 // adoptAllOffsets makes the offsets valid for the log of this epoch, and saves its epoch history. That comes first,

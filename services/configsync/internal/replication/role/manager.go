@@ -39,9 +39,9 @@ type Tables interface {
 	LowerEpoch(ctx context.Context, k entry.Kind, state int64) error
 	Join(ctx context.Context, peer *table.Table) (table.Report, error)
 	// Adopt joins and limits offsets, and stamps their table with the epoch. It returns how many it has lowered.
-	Adopt(ctx context.Context, k entry.Kind, epoch int64, own table.OffsetSource, peers []table.OffsetSource) (int, error)
-	// Lead stamps all tables, topics first, and later changes; it fails where a table is not complete. Resign ends it.
-	Lead(ctx context.Context, epoch int64) error
+	Adopt(_ context.Context, k entry.Kind, epoch int64, own table.OffsetSource, peers []table.OffsetSource) (int, error)
+	// BeginEpoch stamps all tables, topics first, and later changes; it fails if a table is broken. Resign ends it.
+	BeginEpoch(ctx context.Context, epoch int64) error
 	Resign()
 	// Flush saves the buffered commits.
 	Flush(ctx context.Context) error
@@ -185,8 +185,9 @@ func New(o Options, s Source, t Tables, p Peers, f Follower, epochs EpochStore, 
 	o.MaxBackoff = cmp.Or(o.MaxBackoff, 30*time.Second)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	m := &Manager{
-		opts: o, roleSource: s, tables: t, peers: p, follower: f, promiseStore: epochs, queues: q, promisedEpoch: epochs.Epoch(),
-		status: State{Reason: reasonStarting}, peerPoll: replica.NewPoll(slices.Concat(o.Peers, o.OtherSiteNodes)),
+		opts: o, roleSource: s, tables: t, peers: p, follower: f, promiseStore: epochs, queues: q,
+		promisedEpoch: epochs.Epoch(), status: State{Reason: reasonStarting},
+		peerPoll:  replica.NewPoll(slices.Concat(o.Peers, o.OtherSiteNodes)),
 		leadCount: watermark.New(0), period: &rolePeriod{ended: make(chan struct{})},
 	}
 	m.peerPoll.Restart(nil)
@@ -347,7 +348,7 @@ func (m *Manager) State() State {
 	return st
 }
 
-// hasEpochBegun reports whether this epoch began before: Lead stamped topics or groups. Offsets do not count, as they
+// hasEpochBegun reports whether this epoch began before: it has stamped topics or groups. Offsets do not count, as they
 // are joined and reset, and so carry the epoch, before it begins.
 func (m *Manager) hasEpochBegun(epoch int64) bool {
 	return m.tableEpoch(entry.Topics) == epoch || m.tableEpoch(entry.Groups) == epoch

@@ -83,7 +83,7 @@ func (m *Manager) probe(ctx context.Context, peer string) replica.ProbeResult {
 func (m *Manager) mergePeerTables(
 	ctx context.Context, peer string, a syncer.PeerStatus, r storageclient.Role, writable bool,
 ) ([]peerOffsets, error) {
-	if m.IsPeer(peer) && isPeerOfReplacedSite(a, r) {
+	if m.IsPeer(peer) && isReplacedPeer(a, r) {
 		return nil, nil
 	}
 	if err := m.checkPeerNotAhead(peer, a, r); err != nil {
@@ -91,7 +91,7 @@ func (m *Manager) mergePeerTables(
 	}
 	var pulled []peerOffsets
 	for _, k := range entry.Kinds() {
-		said, differs := a.DifferingVersions[k]
+		said, differs := a.DifferingTables[k]
 		if !differs || writable && !k.HasOffsets() {
 			continue
 		}
@@ -115,10 +115,10 @@ func (m *Manager) mergePeerTables(
 	return pulled, nil
 }
 
-// isPeerOfReplacedSite reports whether a peer is one of the nodes that this node has replaced as a standby which they
+// isReplacedPeer reports whether a peer is one of the nodes that this node has replaced as a standby which they
 // do not list. The storage ignores the epochs of such nodes, so their tables must not count either. A standby that
 // release 5 has promoted has no generation of its own, and the old nodes may have overtaken its epoch.
-func isPeerOfReplacedSite(a syncer.PeerStatus, r storageclient.Role) bool {
+func isReplacedPeer(a syncer.PeerStatus, r storageclient.Role) bool {
 	omitsThisNode := !a.ListsUsAsPeer && len(a.Histories) > 0 && len(r.History) > 0
 	return omitsThisNode && !r.HasFailover && (epochs.GenerationOf(a.Epoch) < epochs.GenerationOf(r.Epoch) || a.Epoch > r.Epoch)
 }
@@ -131,7 +131,7 @@ func (m *Manager) checkPeerNotAhead(peer string, a syncer.PeerStatus, r storagec
 	if a.Leading && a.Epoch >= r.Epoch {
 		return ErrAnotherMaster.With("peer", peer).With("epoch", a.Epoch).With("own", r.Epoch)
 	}
-	for k, v := range a.DifferingVersions {
+	for k, v := range a.DifferingTables {
 		if v.State > r.Epoch { // a join would make changes here under that higher epoch
 			m.yieldToEpoch(v.State)
 			return ErrSuperseded.With("peer", peer).With("kind", k).With("epoch", r.Epoch).With("table_epoch", v.State)

@@ -57,11 +57,11 @@ func (n *node) become(r storageclient.Role) {
 
 type fakeTables struct{ n *node }
 
-func (fakeTables) Snapshot(k entry.Kind) *table.Table { return table.New(k) }
-func (fakeTables) CheckComplete(entry.Kind) error     { return nil }
-func (fakeTables) Fault() error                       { return nil }
-func (t fakeTables) Resign()                          { t.n.resigned = true }
-func (fakeTables) Lead(context.Context, int64) error  { return nil }
+func (fakeTables) Snapshot(k entry.Kind) *table.Table      { return table.New(k) }
+func (fakeTables) CheckComplete(entry.Kind) error          { return nil }
+func (fakeTables) Fault() error                            { return nil }
+func (t fakeTables) Resign()                               { t.n.resigned = true }
+func (fakeTables) BeginEpoch(context.Context, int64) error { return nil }
 
 func (fakeTables) HasForeignEpoch(entry.Kind) bool                     { return false }
 func (fakeTables) LowerEpoch(context.Context, entry.Kind, int64) error { return nil }
@@ -165,7 +165,7 @@ func TestPromiseAwaitsTheMastersChanges(t *testing.T) {
 			n.ask = func(takingOver bool) (syncer.PeerStatus, error) {
 				if !takingOver && late.Load() {
 					return syncer.PeerStatus{
-						Epoch: 5, DifferingVersions: map[entry.Kind]entry.Version{entry.ConsumerOffsets: {State: 5}},
+						Epoch: 5, DifferingTables: map[entry.Kind]entry.Version{entry.ConsumerOffsets: {State: 5}},
 					}, nil
 				}
 				return syncer.PeerStatus{}, errdefs.New(errdefs.Unavailable, "UNREACHABLE", "by the test")

@@ -161,7 +161,8 @@ func (se *session) runRound(ctx context.Context) error {
 			func(c *configsyncv1.KindCheck) bool { return c.GetKind() == KindToProto(k) })
 		switch {
 		case i < 0:
-			se.syncer.tableStates[k].RecordFailure(errBadAnswer.With("kind", k).WithMsg("the master did not answer for this kind"))
+			se.syncer.tableStates[k].RecordFailure(errBadAnswer.With("kind", k).
+				WithMsg("the master did not answer for this kind"))
 		case resp.GetKinds()[i].GetResult() == configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED:
 			se.syncer.tableStates[k].RecordSuccess(ResultUnchanged)
 		case k == entry.ConsumerOffsets && se.mustSkipOffsets(resp.GetKinds()[i]):

@@ -248,10 +248,10 @@ func (s *Syncer) SyncNow(ctx context.Context) error {
 type PeerStatus struct {
 	Leading bool
 	Epoch   int64
-	// DifferingVersions has the peer's versions of the tables that differ from the local ones. BrokenTables lists the
+	// DifferingTables has the peer's versions of the tables that differ from the local ones. BrokenTables lists the
 	// peer's broken tables.
-	DifferingVersions map[entry.Kind]entry.Version
-	BrokenTables      []entry.Kind
+	DifferingTables map[entry.Kind]entry.Version
+	BrokenTables    []entry.Kind
 	// Histories has the histories of the epochs that the peer's offsets belong to, as far as it knows them.
 	Histories     []epochs.History
 	ListsUsAsPeer bool // The peer has this node among its peers.
@@ -272,7 +272,7 @@ func (s *Syncer) AskStatus(ctx context.Context, addr string, takingOver bool) (P
 	if err != nil {
 		return PeerStatus{}, err
 	}
-	a := PeerStatus{Leading: resp.GetLeading(), Epoch: resp.GetEpoch(), DifferingVersions: map[entry.Kind]entry.Version{}}
+	a := PeerStatus{Leading: resp.GetLeading(), Epoch: resp.GetEpoch(), DifferingTables: map[entry.Kind]entry.Version{}}
 	a.Histories, a.ListsUsAsPeer = historiesFromProto(resp.GetLineages()), resp.GetPollsCaller()
 	for _, c := range resp.GetKinds() {
 		switch k := entry.Kind(c.GetKind()); c.GetResult() {
@@ -280,7 +280,7 @@ func (s *Syncer) AskStatus(ctx context.Context, addr string, takingOver bool) (P
 			a.BrokenTables = append(a.BrokenTables, k)
 		case configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED, configsyncv1.CheckResult_CHECK_RESULT_UNSPECIFIED:
 		default:
-			a.DifferingVersions[k] = VersionFromProto(c.GetVersion().GetDataVersion())
+			a.DifferingTables[k] = VersionFromProto(c.GetVersion().GetDataVersion())
 		}
 	}
 	return a, nil

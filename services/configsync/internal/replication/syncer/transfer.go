@@ -155,7 +155,8 @@ func (se *session) applyInlineDelta(
 
 // Pull returns a peer's table, whatever the peer's role.
 func (s *Syncer) Pull(ctx context.Context, addr string, k entry.Kind) (*table.Table, error) {
-	_, span := s.opts.Tracer.StartStep(ctx, tabletrace.FetchSpan, append(tracing.Server(addr), tabletrace.TableAttr(k))...)
+	_, span := s.opts.Tracer.StartStep(ctx, tabletrace.FetchSpan,
+		append(tracing.Server(addr), tabletrace.TableAttr(k))...)
 	var m transferStats
 	t, err := s.pull(tracing.Untraced(ctx), addr, k, &m)
 	span.SetAttributes(tabletrace.VersionAttr(m.To), tabletrace.BytesKey.Int(m.Bytes))

@@ -56,7 +56,7 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 			!who.May(authz.See, rights.Group(group)) || !who.SeesIn(group, topic) {
 			continue
 		}
-		lags, err := rows.rowsFor(ctx, topic, group, queues)
+		lags, err := rows.build(ctx, topic, group, queues)
 		if err != nil {
 			return nil, err
 		}
@@ -128,8 +128,8 @@ type lagRows struct {
 	subscribedKeys map[string]bool // see classicSubscriptions
 }
 
-// rowsFor returns the rows of a group that has these offsets in a topic.
-func (r *lagRows) rowsFor(ctx context.Context, topic, group string, offsets *entry.Offsets) ([]*configsyncv1.Lag, error) {
+// build returns the rows of a group that has these offsets in a topic.
+func (r *lagRows) build(ctx context.Context, topic, group string, offsets *entry.Offsets) ([]*configsyncv1.Lag, error) {
 	switch row, err := r.lite.rowFor(ctx, topic, group); {
 	case row != nil:
 		return []*configsyncv1.Lag{proto.CloneOf(row)}, nil // later calls may get the same row
@@ -162,7 +162,7 @@ func parseLagToken(token string) (key string, queue int32, err error) {
 
 // isDeleted reports whether the offsets are of a deleted group, or in a deleted topic.
 func (s *Service) isDeleted(group, topic string, offsets *entry.Offsets) bool {
-	return s.deletions.Deleted(group) || s.deletions.IsInDeletedTopic(topic, offsets)
+	return s.deletions.IsGroupDeleted(group) || s.deletions.IsInDeletedTopic(topic, offsets)
 }
 
 // queueLags compares the offsets of a group in a topic with the bounds of the topic's queues, nil where no storage

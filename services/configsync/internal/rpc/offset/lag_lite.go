@@ -98,7 +98,10 @@ type liteLagRows struct {
 }
 
 func (s *Service) newLiteRows(name string, fresh bool) *liteLagRows {
-	return &liteLagRows{service: s, groupsByParent: s.liteGroups(), lagByParent: map[string]*parentTopicLag{}, onlyLiteTopic: name, skipCache: fresh}
+	return &liteLagRows{
+		service: s, groupsByParent: s.liteGroups(), lagByParent: map[string]*parentTopicLag{},
+		onlyLiteTopic: name, skipCache: fresh,
+	}
 }
 
 // offsetKeys returns the keys under which the rows of a group, or of all groups for "", stand among the offsets.

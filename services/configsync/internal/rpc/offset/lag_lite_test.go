@@ -62,7 +62,7 @@ func newLiteWorld(t *testing.T, wildcard bool) (*liteWorld, *Service) {
 
 type liteDeletions struct{ noDeletions }
 
-func (liteDeletions) Deleted(string) bool                          { return false }
+func (liteDeletions) IsGroupDeleted(string) bool                   { return false }
 func (liteDeletions) IsInDeletedTopic(string, *entry.Offsets) bool { return false }
 
 func liteKey(name string) string { return entry.OffsetKey(rocketmq.LiteQueue("chat", name), "g") }

@@ -75,7 +75,7 @@ func (s *Service) boundsToRead(
 	if offsets.Any() {
 		return bounds
 	}
-	for _, start := range s.deletions.Starts(topic) {
+	for _, start := range s.deletions.EndsAtDeletion(topic) {
 		if b, ok := bounds[start.Queue]; ok {
 			bounds[start.Queue] = storageclient.Bounds{Min: min(max(b.Min, start.Offset), b.Max), Max: b.Max}
 		}
@@ -101,7 +101,7 @@ func (c *retryCounts) waitingFor(ctx context.Context, topic, group string) *conf
 	if !c.isLoaded {
 		ctx, cancel := context.WithTimeout(ctx, countTimeout)
 		defer cancel()
-		c.byGroup, c.err = c.queues.Retries(ctx, c.group)
+		c.byGroup, c.err = c.queues.WaitingRetries(ctx, c.group)
 		c.isLoaded = true
 	}
 	if c.err != nil {

@@ -71,7 +71,8 @@ func byLag(a, b laggingTopic) int {
 
 // byAge goes by the last message where the store time of the first unfinished one is unknown.
 func byAge(a, b laggingTopic) int {
-	if x, y := cmp.Or(a.oldestStoredAt, a.lastStoredAt, math.MaxInt64), cmp.Or(b.oldestStoredAt, b.lastStoredAt, math.MaxInt64); x != y {
+	x := cmp.Or(a.oldestStoredAt, a.lastStoredAt, math.MaxInt64)
+	if y := cmp.Or(b.oldestStoredAt, b.lastStoredAt, math.MaxInt64); x != y {
 		return cmp.Compare(x, y)
 	}
 	return cmp.Compare(a.name, b.name)
@@ -97,7 +98,8 @@ func (s *liteLagSum) topBy(order func(a, b laggingTopic) int) (all []*configsync
 	slices.SortFunc(s.lagging, order)
 	for _, d := range s.lagging[:min(len(s.lagging), maxListedLite)] {
 		all = append(all, &configsyncv1.LiteTopicLag{
-			Name: d.name, Offset: d.offset, MaxOffset: d.maxOffset, Lag: d.lag, OldestStored: timestampOf(d.oldestStoredAt),
+			Name: d.name, Offset: d.offset, MaxOffset: d.maxOffset, Lag: d.lag,
+			OldestStored: timestampOf(d.oldestStoredAt),
 		})
 	}
 	return all

@@ -97,7 +97,7 @@ func (s *Service) topicLags(ctx context.Context, ends *storageclient.TopicEnds, 
 			s.isDeleted(group, topic, offsets)) {
 			continue
 		}
-		lags, err := rows.rowsFor(ctx, topic, group, offsets)
+		lags, err := rows.build(ctx, topic, group, offsets)
 		if err != nil {
 			return nil, err
 		}

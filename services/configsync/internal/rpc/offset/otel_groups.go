@@ -45,11 +45,12 @@ func newGroupMeters(m metric.Meter) (_ *groupMeters, all []metric.Observable, er
 		},
 		lagAge: gauge("tandem.consumer.lag.age", "s",
 			"Age of the oldest message that a consumer group has left in a topic; the 1,000 oldest."),
-		members:            gauge("tandem.consumer.members", "{member}", "Members of a consumer group, of all protocols"+bound),
-		waitingDeadLetters: gauge("tandem.consumer.dead.messages", "{message}", "Dead letters that were not resent"+bound),
-		retries:            counter("tandem.consumer.retries", "Deliveries after a failure, by the kind of consumer"),
-		deadLetters:        counter("tandem.consumer.dead_letters", "Messages that have become dead letters"),
-		filtered:           counter("tandem.consumer.filtered.messages", "Messages that the filter of sharing members has dropped"),
+		members: gauge("tandem.consumer.members", "{member}", "Members of a consumer group, of all protocols"+bound),
+		waitingDeadLetters: gauge("tandem.consumer.dead.messages", "{message}",
+			"Dead letters that were not resent"+bound),
+		retries:     counter("tandem.consumer.retries", "Deliveries after a failure, by the kind of consumer"),
+		deadLetters: counter("tandem.consumer.dead_letters", "Messages that have become dead letters"),
+		filtered:    counter("tandem.consumer.filtered.messages", "Messages that the filter of sharing members has dropped"),
 	}
 	return g, all, err
 }
@@ -95,13 +96,14 @@ func (s *Service) observeGroups(
 	for _, q := range queues {
 		// A group that was deleted with its offsets has no deletion marker.
 		exists := groups[q.GetGroup()] != nil || s.tables.Snapshot(entry.Groups).Group(q.GetGroup()) != nil
-		if exists && !s.deletions.Deleted(q.GetGroup()) {
+		if exists && !s.deletions.IsGroupDeleted(q.GetGroup()) {
 			f := of(q.GetGroup())
 			f.waitingDeadLetters, f.deadLetters = f.waitingDeadLetters+q.GetWaiting(), f.deadLetters+q.GetEnd()
 		}
 	}
 	all := slices.SortedFunc(maps.Values(groups), func(a, b *groupStats) int {
-		return cmp.Or(cmp.Compare(b.waitingDeadLetters, a.waitingDeadLetters), cmp.Compare(b.lag, a.lag), cmp.Compare(a.name, b.name))
+		return cmp.Or(cmp.Compare(b.waitingDeadLetters, a.waitingDeadLetters),
+			cmp.Compare(b.lag, a.lag), cmp.Compare(a.name, b.name))
 	})
 	for _, f := range all[:min(len(all), maxMetricSeries)] {
 		name := attribute.String("consumer_group", f.name)

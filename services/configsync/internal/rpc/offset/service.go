@@ -62,7 +62,7 @@ type Queues interface {
 	LiteTopics(ctx context.Context, parent, name string) (map[string]storageclient.LiteTopic, error)
 	Search(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
 	StoreTimes(ctx context.Context, positions []storageclient.Position) ([]int64, error)
-	Retries(ctx context.Context, group string) (map[string]*storagev1.GroupRetries, error)
+	WaitingRetries(ctx context.Context, group string) (map[string]*storagev1.GroupRetries, error)
 }
 
 // Coordinator is the coordinator of groups that share queues.
@@ -102,8 +102,8 @@ type Coordinator interface {
 
 // Deletions say what calls have deleted, see package deletion.
 type Deletions interface {
-	Starts(topic string) []entry.QueueOffset
-	Deleted(group string) bool
+	EndsAtDeletion(topic string) []entry.QueueOffset
+	IsGroupDeleted(group string) bool
 	IsInDeletedTopic(topic string, offsets *entry.Offsets) bool
 	DropRetries(ctx context.Context, group string) error
 	OffsetRemovals(ctx context.Context, group string) ([]table.Reset, error)
@@ -290,7 +290,7 @@ func (s *Service) Query(ctx context.Context, req *configsyncv1.QueryRequest) (*c
 		}
 	}
 	if !entry.NewOffsets(offsets...).Any() {
-		for _, q := range s.deletions.Starts(req.GetTopic()) {
+		for _, q := range s.deletions.EndsAtDeletion(req.GetTopic()) {
 			resp.Starts = append(resp.Starts, &configsyncv1.QueryOffset{QueueId: q.Queue, Offset: q.Offset})
 		}
 	}

@@ -40,7 +40,7 @@ func (m *Deleter) backlogResets(ctx context.Context, topic string) (all []table.
 	if err := m.Tables.Flush(ctx); err != nil {
 		return nil, err
 	}
-	offsets, starts := m.Tables.Snapshot(entry.ConsumerOffsets), m.Starts(topic)
+	offsets, starts := m.Tables.Snapshot(entry.ConsumerOffsets), m.EndsAtDeletion(topic)
 	forward := func(r table.Reset) {
 		if at, _ := offsets.Offset(r.Topic, r.Group, r.Queue); max(at.Offset, 0) < r.Offset && r.Validate() == nil {
 			all = append(all, r)

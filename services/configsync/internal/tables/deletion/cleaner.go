@@ -53,7 +53,8 @@ func (c *Cleaner) Run(ctx context.Context) error {
 			return nil
 		}
 		if c.Deleter.ListQueues == nil || c.Deleter.Role.Enter() != nil {
-			c.offsetChanges, c.topicChanges, c.unusedSinceByTopic, lookedAtGroups = changeTracker{}, changeTracker{}, nil, time.Now()
+			c.offsetChanges, c.topicChanges, c.unusedSinceByTopic = changeTracker{}, changeTracker{}, nil
+			lookedAtGroups = time.Now()
 			continue
 		}
 		c.Deleter.Role.Leave()
@@ -135,7 +136,7 @@ func (c *Cleaner) unusedOffsetRemovals(ctx context.Context, now time.Time, topic
 	}
 	ends, gone := offsets.InternalRemovals(table.EndsAtDeletion(topic)), offsets.InternalRemovals(table.TopicDeleted(topic))
 	unusedSince := c.unusedSinceByTopic[topic]
-	switch hadMessages := len(c.Deleter.Starts(topic)) > 0; {
+	switch hadMessages := len(c.Deleter.EndsAtDeletion(topic)) > 0; {
 	case len(gone) == 0, len(byGroup) == 0 && hadMessages && c.Deleter.IsTopicDeleted(topic):
 		delete(c.unusedSinceByTopic, topic)
 		return nil, nil

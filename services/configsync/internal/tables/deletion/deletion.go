@@ -53,10 +53,10 @@ func (m *Deleter) DeleteTopic(ctx context.Context, name string, c registry.Condi
 			return storageclient.ErrUnreachable.Wrap(err)
 		}
 	}
-	return m.deleteTopicWithEnds(ctx, name, c, ends)
+	return m.deleteAndMark(ctx, name, c, ends)
 }
 
-func (m *Deleter) deleteTopicWithEnds(ctx context.Context, name string, c registry.Condition, ends storageclient.Ends) error {
+func (m *Deleter) deleteAndMark(ctx context.Context, name string, c registry.Condition, ends storageclient.Ends) error {
 	var markers []table.Commit
 	if m.ListQueues != nil && entry.ValidateTopicName(name) == nil {
 		markers = append(markers, table.TopicDeleted(name).Commit(0, 0))
@@ -115,8 +115,8 @@ func (m *Deleter) saveMarkers(ctx context.Context, markers ...table.Commit) erro
 	return err
 }
 
-// Starts returns the ends that the queues of a topic had when it was last deleted, by queue.
-func (m *Deleter) Starts(topic string) []entry.QueueOffset {
+// EndsAtDeletion returns the ends that the queues of a topic had when it was last deleted, by queue.
+func (m *Deleter) EndsAtDeletion(topic string) []entry.QueueOffset {
 	markers := m.Tables.Snapshot(entry.ConsumerOffsets).InternalOffsets(table.EndsAtDeletion(topic))
 	if markers == nil {
 		return nil
@@ -168,8 +168,8 @@ func (m *Deleter) hasGroupMarker(group string) bool {
 	return ok && marker.Offset != entry.NoOffset
 }
 
-// Deleted reports whether a group was deleted, and neither created nor used since.
-func (m *Deleter) Deleted(group string) bool {
+// IsGroupDeleted reports whether a group was deleted, and neither created nor used since.
+func (m *Deleter) IsGroupDeleted(group string) bool {
 	return m.hasGroupMarker(group) && m.Tables.Snapshot(entry.Groups).Group(group) == nil
 }
 

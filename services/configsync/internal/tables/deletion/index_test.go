@@ -21,7 +21,7 @@ func TestFindingAGroupReadsOnlyWhatHasChanged(t *testing.T) {
 	tables, err := registry.Open(memfs.New(), "/", registry.Options{})
 	must(err)
 	defer func() { must(tables.Close()) }()
-	must(tables.Lead(t.Context(), 1))
+	must(tables.BeginEpoch(t.Context(), 1))
 	m := &Deleter{Tables: tables}
 	expect := func(commits []table.Commit, want ...table.Reset) {
 		t.Helper()

@@ -50,7 +50,7 @@ func (m *Deleter) mayBelongToOtherGroup(retryTopic, group string) bool {
 // DropRetries deletes the retry topics of a deleted group whose offsets are about to be removed. Otherwise a new group
 // of that name would get all old retries. The caller must not hold Role.Enter.
 func (m *Deleter) DropRetries(ctx context.Context, group string) error {
-	if !m.Deleted(group) {
+	if !m.IsGroupDeleted(group) {
 		return nil
 	}
 	if err := m.Role.Enter(); err != nil {
@@ -70,7 +70,7 @@ func (c *Cleaner) deleteDrainedRetryTopics(ctx context.Context) error {
 	markers, _ := table.GroupDeleted("").TopicAndGroup()
 	for e := range c.Deleter.Tables.Snapshot(entry.ConsumerOffsets).ScanPrefix(entry.OffsetKey(markers, ""), "") {
 		_, group, _ := entry.SplitOffsetKey(e.Key)
-		if !c.Deleter.Deleted(group) {
+		if !c.Deleter.IsGroupDeleted(group) {
 			continue
 		}
 		for _, topic := range c.Deleter.retryTopics(group) {
@@ -106,5 +106,5 @@ func (m *Deleter) deleteIfDrained(ctx context.Context, group, topic string) erro
 		return err
 	}
 	defer m.Role.Leave()
-	return m.deleteTopicWithEnds(ctx, topic, registry.Condition{}, ends) // A retry that comes just now lies after these ends.
+	return m.deleteAndMark(ctx, topic, registry.Condition{}, ends) // A new retry lies after these ends.
 }

@@ -93,7 +93,7 @@ func TestCommitsSavedAfterTheirEpoch(t *testing.T) {
 		t.Fatalf("the disk is not full: %v", err)
 	}
 	r.Resign()
-	must(t, next.Lead(t.Context(), 5))
+	must(t, next.BeginEpoch(t.Context(), 5))
 	disk.SetQuota(0)
 	must(t, r.Flush(t.Context()))
 	if got := r.Snapshot(entry.ConsumerOffsets); got.Version() != own.Version() || offsetOf(r) != 150 ||
@@ -237,7 +237,8 @@ func TestAdoptUnderTheOwnVersion(t *testing.T) {
 	own := r.Snapshot(entry.ConsumerOffsets)
 	peer, err := joinKeepingVersion(own, map[queueKey][]entry.QueueOffset{{topic: "T", group: "G"}: {{Offset: 120}}})
 	must(t, err)
-	_, err = r.Adopt(t.Context(), own.Kind(), own.Version().State, table.OffsetSource{}, []table.OffsetSource{{Table: peer}})
+	_, err = r.Adopt(t.Context(), own.Kind(), own.Version().State,
+		table.OffsetSource{}, []table.OffsetSource{{Table: peer}})
 	must(t, err)
 	again := reopen(t, r, memfs.OnlySynced)
 	if v := again.Snapshot(own.Kind()).Version(); offsetOf(again) != 120 || v == own.Version() {

@@ -59,7 +59,7 @@ func (s *tableStore) updateState(f func(*TableState)) {
 // lockWriter takes the writer's lock, unless ctx ends first.
 func (s *tableStore) lockWriter(ctx context.Context) error {
 	select {
-	case s.writeLock <- struct{}{}:
+	case s.diskLock <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -75,7 +75,7 @@ func (s *tableStore) flush(ctx context.Context) error {
 	s.updateState(func(k *TableState) { k.FlushingSince = time.Now() })
 	defer s.updateState(func(k *TableState) { k.FlushingSince = time.Time{} })
 	t, due, err := s.beginFlush()
-	<-s.writeLock
+	<-s.diskLock
 	if err == nil && !due {
 		return nil
 	}
@@ -118,7 +118,7 @@ func (s *tableStore) replaceFile(t *table.Table) error {
 	if err := s.disk.WriteTemp(data); err != nil {
 		return err
 	}
-	s.writeLock <- struct{}{}
-	defer func() { <-s.writeLock }()
+	s.diskLock <- struct{}{}
+	defer func() { <-s.diskLock }()
 	return s.disk.FinishSave(t)
 }

@@ -37,7 +37,7 @@ func pullAll(t testing.TB, slave, master *Registry) {
 // TestRoundsCarryWhatChanged: the first brings everything, a later one only what is new, one without a change nothing.
 func TestRoundsCarryWhatChanged(t *testing.T) {
 	master, slave := open(t, newDisk(t)), open(t, newDisk(t))
-	must(t, master.Lead(t.Context(), 1))
+	must(t, master.BeginEpoch(t.Context(), 1))
 	fill(t, master, 3000)
 	pullAll(t, slave, master)
 	if !same(t, master, slave) {
@@ -92,7 +92,7 @@ func TestRoundsCarryWhatChanged(t *testing.T) {
 // crash. A deleted topic goes.
 func TestRoundRemovesNoEntries(t *testing.T) {
 	master, slave := open(t, newDisk(t)), open(t, newDisk(t))
-	must(t, master.Lead(t.Context(), 1))
+	must(t, master.BeginEpoch(t.Context(), 1))
 	fill(t, master, 50)
 	pullAll(t, slave, master)
 	old := master.Snapshot(entry.Topics).FullDelta()
@@ -139,7 +139,7 @@ func TestSwapsAndCrashes(t *testing.T) {
 			_, err := r.Join(t.Context(), peer.Snapshot(kind))
 			must(t, err)
 		}
-		must(t, r.Lead(t.Context(), epoch))
+		must(t, r.BeginEpoch(t.Context(), epoch))
 	}
 	lead(a, b, 1)
 	commit(t, a, at(100))
@@ -263,7 +263,7 @@ func TestOffsetsOfAGroup(t *testing.T) {
 func TestASlaveThatIsAhead(t *testing.T) {
 	master, slave := open(t, newDisk(t)), open(t, newDisk(t))
 	commit(t, master, at(100))
-	must(t, master.Lead(t.Context(), 2))
+	must(t, master.BeginEpoch(t.Context(), 2))
 	commit(t, slave, at(150))
 	pullAll(t, slave, master)
 	own := slave.Snapshot(entry.ConsumerOffsets)
@@ -280,7 +280,7 @@ func TestASlaveThatIsAhead(t *testing.T) {
 	// The full table under the version that the slave has already: its content changes, and that is durable too.
 	other := open(t, newDisk(t))
 	commit(t, other, at(160))
-	must(t, other.Lead(t.Context(), 2))
+	must(t, other.BeginEpoch(t.Context(), 2))
 	d := other.Snapshot(entry.ConsumerOffsets).FullDelta()
 	d.To = own.Version()
 	if _, err := slave.Follow(t.Context(), d, table.FollowOptions{}); err != nil || offsetOf(slave) != 160 || offsetOf(reopen(t, slave, memfs.OnlySynced)) != 160 {
@@ -288,7 +288,7 @@ func TestASlaveThatIsAhead(t *testing.T) {
 	}
 	own = slave.Snapshot(entry.ConsumerOffsets)
 	version := master.Snapshot(entry.ConsumerOffsets).Version()
-	must(t, master.Lead(t.Context(), 2))
+	must(t, master.BeginEpoch(t.Context(), 2))
 	if master.Snapshot(entry.ConsumerOffsets).Version() != version {
 		t.Error("the same epoch begins twice")
 	}
@@ -307,7 +307,7 @@ func TestRandomHistories(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed, 5))
 		nodes := []*Registry{open(t, newDisk(t)), open(t, newDisk(t)), open(t, newDisk(t))}
 		master, epoch := 0, int64(1)
-		must(t, nodes[0].Lead(t.Context(), epoch))
+		must(t, nodes[0].BeginEpoch(t.Context(), epoch))
 		for range 30 {
 			i := rnd.IntN(3)
 			before := nodes[i].Snapshot(entry.ConsumerOffsets)
@@ -341,7 +341,7 @@ func TestRandomHistories(t *testing.T) {
 				}
 				epoch++
 				master = i
-				must(t, nodes[i].Lead(t.Context(), epoch))
+				must(t, nodes[i].BeginEpoch(t.Context(), epoch))
 			}
 			if lost := lost(before, nodes[i].Snapshot(entry.ConsumerOffsets)); lost != "" {
 				t.Fatalf("seed %d: %s", seed, lost)

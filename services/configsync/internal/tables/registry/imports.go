@@ -75,7 +75,7 @@ func (r *Registry) importEntries(own, in *table.Table) (*table.Table, table.Repo
 	e := own.Edit(r.epoch.Load(), r.nowMS())
 	forbid := map[string][]string{}
 	for _, group := range in.RestrictedGroups() {
-		topics := slices.DeleteFunc(in.ForbiddenTopics(group), func(topic string) bool { return own.Forbids(group, topic) })
+		topics := slices.DeleteFunc(in.ForbiddenTopics(group), func(t string) bool { return own.Forbids(group, t) })
 		if len(topics) > 0 {
 			forbid[group] = append(topics, own.ForbiddenTopics(group)...)
 		}

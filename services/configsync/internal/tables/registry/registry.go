@@ -113,7 +113,7 @@ func (r *Registry) load(kind entry.Kind) (*tableStore, error) {
 	if r.opts.WriteLMQCopy {
 		d.EnableLMQCopy()
 	}
-	s := &tableStore{registry: r, kind: kind, publishCount: watermark.New(1), writeLock: make(chan struct{}, 1), disk: d}
+	s := &tableStore{registry: r, kind: kind, publishCount: watermark.New(1), diskLock: make(chan struct{}, 1), disk: d}
 	s.table.Store(l.Table)
 	if l.HasForeignEpoch {
 		s.foreignEpochVersion = l.Table.Version()
@@ -176,9 +176,9 @@ func (r *Registry) Resign() { r.resigned.Store(true) }
 // CheckComplete returns nil, or disk.ErrBroken for a table that must not be served or changed.
 func (r *Registry) CheckComplete(kind entry.Kind) error { return r.stores[kind].checkComplete() }
 
-// Lead begins the history of a new master: every table gets a version of the epoch, if it has none of it yet. It fails,
+// BeginEpoch begins the history of a new master: every table gets a version of the epoch, unless it has one. It fails,
 // and the node must not lead, while a table is not complete.
-func (r *Registry) Lead(ctx context.Context, epoch int64) error {
+func (r *Registry) BeginEpoch(ctx context.Context, epoch int64) error {
 	for _, kind := range entry.Kinds() {
 		if err := r.CheckComplete(kind); err != nil {
 			return err

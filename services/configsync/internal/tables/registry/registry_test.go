@@ -340,7 +340,7 @@ func TestBrokenTableHealsFromAPeer(t *testing.T) {
 	}
 	_, putErr := r.PutTopic(t.Context(), entry.NewTopic("c"), Condition{})
 	_, fetchErr := r.Fetch(entry.Topics, entry.Version{}, 0)
-	for name, err := range map[string]error{"put": putErr, "fetch": fetchErr, "lead": r.Lead(t.Context(), 5)} {
+	for name, err := range map[string]error{"put": putErr, "fetch": fetchErr, "lead": r.BeginEpoch(t.Context(), 5)} {
 		if !errors.Is(err, disk.ErrBroken) {
 			t.Errorf("%s: %v", name, err)
 		}

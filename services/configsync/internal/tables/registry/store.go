@@ -35,8 +35,8 @@ type tableStore struct {
 	mu            sync.Mutex
 	queuedChanges []*change
 
-	writeLock chan struct{} // capacity 1: a lock on the following fields
-	disk      *disk.Disk
+	diskLock chan struct{} // capacity 1: a lock on the following fields
+	disk     *disk.Disk
 
 	fileSize   int        // the last size of the JSON file; only flush uses it
 	fullChunks chunkCache // the complete table as slaves fetch it
@@ -82,7 +82,7 @@ func (s *tableStore) submit(ctx context.Context, c change) error {
 	select {
 	case <-c.done:
 		return c.err
-	case s.writeLock <- struct{}{}:
+	case s.diskLock <- struct{}{}:
 	case <-ctx.Done():
 		if s.withdraw(&c) {
 			return ctx.Err()
@@ -93,11 +93,11 @@ func (s *tableStore) submit(ctx context.Context, c change) error {
 	// The previous writer may have saved this change already. Otherwise it is in one of the next batches.
 	for s.writeBatch(ctx) {
 		if syncx.IsClosed(c.done) {
-			<-s.writeLock
+			<-s.diskLock
 			return c.err
 		}
 	}
-	<-s.writeLock
+	<-s.diskLock
 	<-c.done
 	return c.err
 }
@@ -224,7 +224,7 @@ func (s *tableStore) appendToJournal(start, next *table.Table, repaired bool) er
 const maxSegment = 64 << 20
 
 func (s *tableStore) close() error {
-	s.writeLock <- struct{}{}
-	defer func() { <-s.writeLock }()
+	s.diskLock <- struct{}{}
+	defer func() { <-s.diskLock }()
 	return s.disk.Close()
 }

@@ -305,7 +305,8 @@ func TestFollowJavaOffsets(t *testing.T) {
 		r.LowerOffsetCount != 1 || r.OffsetsAhead != 0 {
 		t.Errorf("asked to: %+v, %+v, %v", q0, r, err)
 	}
-	if again, r, err := FollowJava(got, in, JavaOptions{TakeLowerOffsets: true}, 5); again != got || r.Changed || err != nil {
+	if again, r, err := FollowJava(got, in, JavaOptions{TakeLowerOffsets: true}, 5); again != got || r.Changed ||
+		err != nil {
 		t.Errorf("asked again: %+v, %v", r, err)
 	}
 	delays := edit(t, New(entry.DelayOffsets), 1, 1, func(e *Edit) {

@@ -42,8 +42,8 @@ type Storage interface {
 
 // Deletions knows the deleted topics and groups, see package deletion.
 type Deletions interface {
-	// Deleted reports whether a group was deleted, and IsTopicDeleted whether a topic was.
-	Deleted(group string) bool
+	// IsGroupDeleted reports whether a group was deleted, and IsTopicDeleted whether a topic was.
+	IsGroupDeleted(group string) bool
 	IsTopicDeleted(topic string) bool
 }
 
@@ -268,7 +268,7 @@ func (e *Expirer) describe(c Coordinator, q *storagev1.Queue, wildcards []string
 	for key, offsets := range e.offsets().GroupOffsets(entry.OffsetKey(q.GetTopic(), "")) {
 		_, group, _ := entry.SplitOffsetKey(key)
 		at, ok := offsets.Get(0)
-		if ok && at.Offset != entry.NoOffset && !e.Deletions.Deleted(group) {
+		if ok && at.Offset != entry.NoOffset && !e.Deletions.IsGroupDeleted(group) {
 			l.Offsets[group] = at.Offset
 		}
 	}

@@ -112,7 +112,8 @@ func (w *walk) expire(subscribers []string) {
 func (w *walk) failOver(own, peer *table.Table) {
 	w.epoch++
 	var err error
-	w.offsets, _, err = table.AdoptOffsets(table.OffsetSource{Table: own}, []table.OffsetSource{{Table: peer}}, w.epoch, 0)
+	w.offsets, _, err = table.AdoptOffsets(table.OffsetSource{Table: own},
+		[]table.OffsetSource{{Table: peer}}, w.epoch, 0)
 	if err != nil {
 		w.Fatal(err)
 	}

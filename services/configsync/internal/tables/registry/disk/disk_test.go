@@ -424,7 +424,8 @@ func TestFullDisk(t *testing.T) {
 	e := n.table.Edit(1, 1)
 	testkit.Must(t, e.Put(big))
 	next, _ := e.Done()
-	if err := n.AppendToJournal(n.table, next, false); !errors.Is(err, vfs.ErrNoSpace) || errors.Is(err, journal.ErrFault) {
+	if err := n.AppendToJournal(n.table, next, false); !errors.Is(err, vfs.ErrNoSpace) ||
+		errors.Is(err, journal.ErrFault) {
 		t.Errorf("record: %v", err)
 	}
 	err := n.BeginSave(n.table)

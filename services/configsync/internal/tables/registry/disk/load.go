@@ -174,7 +174,8 @@ func (d *Disk) read(segments []journal.Segment) (Loaded, error) {
 }
 
 func brokenTable(kind entry.Kind, cause error) Loaded {
-	return Loaded{Table: table.New(kind), Source: NoUsableCopy, BrokenErr: ErrBroken.With("file", kind.FileName()).Wrap(cause)}
+	err := ErrBroken.With("file", kind.FileName()).Wrap(cause)
+	return Loaded{Table: table.New(kind), Source: NoUsableCopy, BrokenErr: err}
 }
 
 // replayJournal finds the segment that continues the table, and replays it and the later ones. If there is none, it

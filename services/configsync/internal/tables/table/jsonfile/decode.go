@@ -38,7 +38,8 @@ func Decode(kind entry.Kind, data []byte) (*table.Table, error) { return decode(
 
 // decode is Decode, and adds the offsets of LMQ groups to lmq unless that is nil.
 func decode(kind entry.Kind, data []byte, lmq *table.Builder) (*table.Table, error) {
-	d := decoder{kind: kind, reader: fastjson.NewReader(data), builder: table.NewBuilder(kind), versionForm: table.FormNoVersion}
+	d := decoder{kind: kind, reader: fastjson.NewReader(data), builder: table.NewBuilder(kind)}
+	d.versionForm = table.FormNoVersion
 	d.lmqOffsets = lmq
 	// The version may stand after the entries, and each entry has its counter.
 	if err := d.findVersion(data); err != nil {
