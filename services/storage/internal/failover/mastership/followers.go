@@ -132,8 +132,8 @@ func (m *Manager) admitFollower(
 	}
 	a, down := epoch.DecideFollow(epoch.Upstream{
 		Cluster: m.opts.Cluster, BrokerName: m.opts.BrokerName, NodeID: m.opts.NodeID, Lineage: m.lineage,
-		Writable: m.writable,
-		End:      m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(), MaxFrame: m.opts.MaxFrame, PathToMaster: m.upstreamPath, Tail: tail,
+		Writable: m.writable, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(),
+		MaxFrame: m.opts.MaxFrame, PathToMaster: m.upstreamPath, Tail: tail,
 	}, r)
 	if m.needsHigherEpoch(f, r, a) {
 		m.update(func(s *State) { s.unlistedSlaveEpoch = max(s.unlistedSlaveEpoch, r.HighestEpoch().Number) })
