@@ -224,18 +224,19 @@ func (a *app) openCoordinator() (err error) {
 	a.deleter = &deletion.Deleter{Tables: a.registry, Role: a.role}
 	o := coordinator.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, Role: a.role, Tables: a.registry,
-		StorageRole: a.source.Role, Peers: c.otherPeers(), Master: a.syncer.MasterIfInSync, Dial: a.conns.Get,
+		StorageRole: a.source.Role, Peers: c.otherPeers(), MasterAddr: a.syncer.MasterIfInSync, Dial: a.conns.Get,
 		SilentPeers: a.role.SilentPeers, Deletions: a.deleter, Replica: a.replica,
 		NodeID: c.BrokerID, MasterLastSeen: a.syncer.LastMasterContact, LogID: a.logID, EpochHistories: a.role.Histories,
-		StartWait: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
-		Tracer: a.tracer(), TakeoverSpan: a.role.ClaimTakeoverSpan, OtherSite: c.siteKeys().OtherSiteAddrs(),
+		ReadableTimeout: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
+		Tracer: a.tracer(), TakeoverSpan: a.role.ClaimTakeoverSpan, OtherSitePeers: c.siteKeys().OtherSiteAddrs(),
 		StartedEmpty: a.registry.Snapshot(entry.Topics).Version().IsZero() && !c.Master.Legacy,
 	}
 	if a.queues != nil {
 		o.Storage, a.deleter.ListQueues, a.deleter.HasWaitingRetries = a.queues, a.queues.List,
 			a.queues.HasWaitingRetries
-		o.Expiry = &expiry.Expirer{
-			Tables: a.registry, Storage: a.queues, Deletions: a.deleter, Minute: c.LiteExpiryMinute, Log: a.env.Logger,
+		o.Expirer = &expiry.Expirer{
+			Tables: a.registry, Storage: a.queues, Deletions: a.deleter, MinuteLength: c.LiteExpiryMinute,
+			Log: a.env.Logger,
 		}
 	}
 	a.groups, err = coordinator.Open(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir), o)

@@ -39,7 +39,7 @@ func (a *app) status() *configsyncv1.StatusResponse {
 		Watchers: a.sync.Watchers(), PeersUnheard: st.SilentPeers, StorageAddress: a.cfg.Storage.Address,
 		StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version, Rights: a.rights.Status(),
 		ExpiringCertificates: a.certs.Expiring(),
-		StandIn:              a.groups.ActingMaster(), LogId: a.logID.Get(),
+		StandIn:              a.groups.ActingMasterStatus(), LogId: a.logID.Get(),
 		Unfollowed: st.Writable && !a.sync.HasFollowers(), KeepsAccounts: a.accounts.OwnsAccounts(),
 		CoordinatorStarting: st.Writable && !a.groups.IsEstablished(), Drill: a.cfg.Drill,
 	}

@@ -21,20 +21,20 @@ const (
 // lingeringMember is a consumer of a lost proxy. It still counts as a member.
 type lingeringMember struct {
 	*configsyncv1.Puller
-	topics    []*pulledTopic // the topics of all consumers at that proxy
-	until     int64
-	inherited bool // the consumer comes from the member list of an earlier coordinator
+	topics     []*pulledTopic // the topics of all consumers at that proxy
+	expiresAt  int64
+	fromRoster bool // the consumer comes from the member list of an earlier coordinator
 }
 
 // departure is the end of a membership. It is remembered for reconnectTimeout.
 type departure struct {
-	until        int64
-	unregistered bool // the client has said that it leaves; otherwise it may only have lost its connection
+	expiresAt       int64
+	hasUnregistered bool // the client has said that it leaves; otherwise it may only have lost its connection
 }
 
 // keepLingering keeps a consumer in its group, unless a later connection of the same process is kept already.
 func (g *group) keepLingering(l lingeringMember) {
-	if other, known := g.lingering[l.GetClientId()]; !known || !hasMoved(l.Puller, other.Puller) {
+	if other, known := g.lingering[l.GetClientId()]; !known || !hasReconnected(l.Puller, other.Puller) {
 		g.lingering[l.GetClientId()] = l
 	}
 }
@@ -42,21 +42,21 @@ func (g *group) keepLingering(l lingeringMember) {
 // recordDeparture records that a client is no longer in the list of members.
 func (g *group) recordDeparture(id string, now int64) {
 	if _, known := g.departed[id]; !known && len(g.departed) < maxCount {
-		g.departed[id] = departure{until: now + reconnectTimeout}
+		g.departed[id] = departure{expiresAt: now + reconnectTimeout}
 	}
 }
 
 // recordDepartures compares the members of a group with its last view.
 func (g *group) recordDepartures(members map[string]*configsyncv1.Puller, now int64) {
 	listed := map[string]bool{}
-	for _, id := range g.view.GetClientIds() {
+	for _, id := range g.memberView.GetClientIds() {
 		if listed[id] = true; members[id] == nil {
 			g.recordDeparture(id, now)
 		}
 	}
 	// An unregistered client stays listed until all its proxies have reported.
 	maps.DeleteFunc(g.departed, func(id string, d departure) bool {
-		return members[id] != nil && (!d.unregistered || !listed[id])
+		return members[id] != nil && (!d.hasUnregistered || !listed[id])
 	})
 }
 
@@ -69,22 +69,22 @@ func (ps *Registry) unregister(name, id string, now int64) {
 		return
 	}
 	if _, isGone := g.departed[id]; isGone || g.consumersByID()[id] != nil {
-		g.departed[id] = departure{until: now + reconnectTimeout, unregistered: true}
+		g.departed[id] = departure{expiresAt: now + reconnectTimeout, hasUnregistered: true}
 		delete(g.lingering, id)
-		ps.update(g, now)
+		ps.publishGroup(g, now)
 	}
 }
 
 // knowsAllMembers reports whether every running consumer of a group must be in its list. A client that consumes before
 // its heartbeat is then a listed member that has moved.
 func (ps *Registry) knowsAllMembers(g *group, now int64) bool {
-	return !g.expectsReturn() && (g.hasRoster || ps.isFirstCoordinator || now >= lingerTime)
+	return !g.expectsReconnect() && (g.hasInheritedRoster || ps.isFirstCoordinator || now >= lingerTime)
 }
 
-// expectsReturn reports whether a member has lost its connection, and may consume on a new one without being listed.
-func (g *group) expectsReturn() bool {
+// expectsReconnect reports whether a member has lost its connection, and may consume on a new one without being listed.
+func (g *group) expectsReconnect() bool {
 	for _, d := range g.departed {
-		if !d.unregistered {
+		if !d.hasUnregistered {
 			return true
 		}
 	}
@@ -94,7 +94,7 @@ func (g *group) expectsReturn() bool {
 // expireAbsent forgets the consumers that have not returned, and reports whether the list of members may have changed.
 func (g *group) expireAbsent(now int64) bool {
 	lingered := len(g.lingering)
-	maps.DeleteFunc(g.lingering, func(_ string, l lingeringMember) bool { return now >= l.until })
-	maps.DeleteFunc(g.departed, func(_ string, d departure) bool { return now >= d.until })
+	maps.DeleteFunc(g.lingering, func(_ string, l lingeringMember) bool { return now >= l.expiresAt })
+	maps.DeleteFunc(g.departed, func(_ string, d departure) bool { return now >= d.expiresAt })
 	return len(g.lingering) < lingered
 }

@@ -20,7 +20,7 @@ const shortIDBytes = 255
 // id counts several times, so that these bounds also hold for memory.
 func quotaWeight(id string) int { return 1 + len(id)/(shortIDBytes+1) }
 
-func reportWeight(report *configsyncv1.PullerReport) (n int) {
+func reportQuotaWeight(report *configsyncv1.PullerReport) (n int) {
 	for _, p := range report.GetPullers() {
 		n += quotaWeight(p.GetClientId())
 	}
@@ -37,7 +37,7 @@ func CheckClientID(id string, required bool) error {
 
 // CheckQueue checks the topic and the id of a queue.
 func CheckQueue(q *configsyncv1.TopicQueue) error {
-	return cmp.Or(entry.ValidateTopicName(q.GetTopic()), limits.Within("queue_id", q.GetQueueId(), 0, entry.MaxQueues-1))
+	return cmp.Or(entry.ValidateTopicName(q.GetTopic()), limits.CheckRange("queue_id", q.GetQueueId(), 0, entry.MaxQueues-1))
 }
 
 // checkReport checks a proxy's list of consumers, and shortens the texts that are only shown to operators.
@@ -45,16 +45,16 @@ func checkReport(report *configsyncv1.PullerReport) error {
 	err := entry.ValidateGroupName(report.GetGroup())
 	for _, p := range report.GetPullers() {
 		err = cmp.Or(err, CheckClientID(p.GetClientId(), true),
-			limits.Within("pullers.subscriptions", len(p.GetSubscriptions()), 0, limits.MaxSubscriptions))
-		p.Address, p.Language = limits.Shorten(p.GetAddress()), limits.Shorten(p.GetLanguage())
-		p.ConsumeType, p.ConsumeFrom = limits.Shorten(p.GetConsumeType()), limits.Shorten(p.GetConsumeFrom())
+			limits.CheckRange("pullers.subscriptions", len(p.GetSubscriptions()), 0, limits.MaxSubscriptions))
+		p.Address, p.Language = limits.ShortenText(p.GetAddress()), limits.ShortenText(p.GetLanguage())
+		p.ConsumeType, p.ConsumeFrom = limits.ShortenText(p.GetConsumeType()), limits.ShortenText(p.GetConsumeFrom())
 		for _, sub := range p.GetSubscriptions() {
-			sub.Topic, sub.Expression = limits.Shorten(sub.GetTopic()), limits.Shorten(sub.GetExpression())
+			sub.Topic, sub.Expression = limits.ShortenText(sub.GetTopic()), limits.ShortenText(sub.GetExpression())
 		}
 	}
 	for _, l := range report.GetLocks() {
 		err = cmp.Or(err, CheckClientID(l.GetClientId(), true), CheckQueue(l.GetQueue()))
-		l.Address = limits.Shorten(l.GetAddress())
+		l.Address = limits.ShortenText(l.GetAddress())
 	}
 	return err
 }

@@ -9,16 +9,16 @@ import (
 // ResetFollowers lists the broadcasting consumers that have followed the last reset of a queue, so that the reset can
 // end, and so that they can return under new client ids. The zero value is empty.
 type ResetFollowers struct {
-	mu     sync.Mutex
-	queues map[groupmeta.Queue]*followedReset
-	weight int // the weight of all client ids
+	mu        sync.Mutex
+	queues    map[groupmeta.Queue]*followedReset
+	quotaUsed int // the weight of all client ids
 }
 
 // followedReset is a reset that broadcasting consumers have followed.
 type followedReset struct {
-	resets  uint32 // the number of the reset
-	since   int64  // when the first consumer followed it
-	clients map[string]bool
+	resetEpoch      uint32 // the number of the reset
+	firstFollowedAt int64  // when the first consumer followed it
+	clients         map[string]bool
 }
 
 // Add records that a client has followed a reset, unless too many clients are recorded already.
@@ -29,13 +29,13 @@ func (fs *ResetFollowers) Add(q groupmeta.Queue, resets uint32, client string, n
 		fs.queues = map[groupmeta.Queue]*followedReset{}
 	}
 	reset := fs.queues[q]
-	if reset == nil || reset.resets != resets {
+	if reset == nil || reset.resetEpoch != resets {
 		fs.drop(q)
-		reset = &followedReset{resets: resets, since: now, clients: map[string]bool{}}
+		reset = &followedReset{resetEpoch: resets, firstFollowedAt: now, clients: map[string]bool{}}
 	}
-	if !reset.clients[client] && fs.weight < maxLocks {
+	if !reset.clients[client] && fs.quotaUsed < maxLocks {
 		fs.queues[q], reset.clients[client] = reset, true
-		fs.weight += quotaWeight(client)
+		fs.quotaUsed += quotaWeight(client)
 	}
 }
 
@@ -43,28 +43,28 @@ func (fs *ResetFollowers) Add(q groupmeta.Queue, resets uint32, client string, n
 func (fs *ResetFollowers) drop(q groupmeta.Queue) {
 	if reset := fs.queues[q]; reset != nil {
 		for client := range reset.clients {
-			fs.weight -= quotaWeight(client)
+			fs.quotaUsed -= quotaWeight(client)
 		}
 		delete(fs.queues, q)
 	}
 }
 
-// ContainsOrReplace reports whether a client has followed a reset. A client with a new id replaces the entry of the
+// HasFollowedOrInherits reports whether a client has followed a reset. A client with a new id replaces the entry of the
 // client that it succeeds, so each entry is inherited by only one new id.
-func (fs *ResetFollowers) ContainsOrReplace(
+func (fs *ResetFollowers) HasFollowedOrInherits(
 	q groupmeta.Queue, resets uint32, client string, succeeds func(string) bool,
 ) bool {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	reset := fs.queues[q]
-	if reset == nil || reset.resets != resets {
+	if reset == nil || reset.resetEpoch != resets {
 		return false
 	}
 	for earlier := range reset.clients {
 		if !reset.clients[client] && succeeds(earlier) {
 			delete(reset.clients, earlier)
 			reset.clients[client] = true
-			fs.weight += quotaWeight(client) - quotaWeight(earlier)
+			fs.quotaUsed += quotaWeight(client) - quotaWeight(earlier)
 		}
 	}
 	return reset.clients[client]
@@ -76,8 +76,8 @@ func (fs *ResetFollowers) Expire(before int64) map[groupmeta.Queue]uint32 {
 	defer fs.mu.Unlock()
 	old := map[groupmeta.Queue]uint32{}
 	for q, reset := range fs.queues {
-		if reset.since <= before {
-			old[q] = reset.resets
+		if reset.firstFollowedAt <= before {
+			old[q] = reset.resetEpoch
 			fs.drop(q)
 		}
 	}

@@ -31,18 +31,18 @@ var ErrLocksUnknown = errdefs.New(errdefs.FailedPrecondition, "LOCKS_UNKNOWN",
 	"the coordinator has just started, and a client of the one before may hold the lock").WithRemedy("try again")
 
 type lockKey struct {
-	topic string
-	id    int32
+	topic   string
+	queueID int32
 }
 
-func keyOf(q *configsyncv1.TopicQueue) lockKey { return lockKey{q.GetTopic(), q.GetQueueId()} }
+func lockKeyOf(q *configsyncv1.TopicQueue) lockKey { return lockKey{q.GetTopic(), q.GetQueueId()} }
 
 type queueLock struct {
-	owner   string // empty: the queue is known to be free
-	address string // the address of the owner's connection
-	until   int64
-	wanted  bool              // another consumer has asked for the queue
-	stall   limits.StallTimer // watches the group's offset
+	owner       string // empty: the queue is known to be free
+	address     string // the address of the owner's connection
+	expiresAt   int64
+	isContended bool              // another consumer has asked for the queue
+	stallTimer  limits.StallTimer // watches the group's offset
 }
 
 // ownedBy reports whether the sender of a request has the lock. Two processes can have one client id, and one process
@@ -51,10 +51,10 @@ func (l *queueLock) ownedBy(req *configsyncv1.LockQueuesRequest, g *group) bool 
 	if l.owner != req.GetClientId() {
 		return false
 	}
-	if l.address == req.GetAddress() || req.GetRenewal() || req.GetMoved() && !g.isSharedID(l.owner) {
+	if l.address == req.GetAddress() || req.GetRenewal() || req.GetMoved() && !g.isDuplicateClientID(l.owner) {
 		return true
 	}
-	for _, report := range g.reports {
+	for _, report := range g.proxyReports {
 		if slices.ContainsFunc(report.GetPullers(), func(p *configsyncv1.Puller) bool {
 			return p.GetClientId() == l.owner && p.GetAddress() == l.address &&
 				!sameProcess(p.GetHeartbeats(), req.GetHeartbeats())
@@ -71,22 +71,22 @@ func (ps *Registry) LockQueues(
 ) (held []*configsyncv1.TopicQueue, _ error) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	g, err := ps.group(req.GetGroup())
+	g, err := ps.ensureGroup(req.GetGroup())
 	if err != nil {
 		return nil, err
 	}
 	// An answer without a queue makes its owner stop. After an error it goes on for as long as it trusts its lock.
 	unknown := false
 	for _, q := range req.GetQueues() {
-		key := keyOf(q)
+		key := lockKeyOf(q)
 		l := g.locks[key]
-		known := l != nil && now < l.until
+		known := l != nil && now < l.expiresAt
 		if l != nil && !known {
-			g.reserve(key, l.owner)
+			g.reserveQueue(key, l.owner)
 		}
 		switch {
 		case known && l.owner != "" && !l.ownedBy(req, g):
-			l.wanted = l.wanted || !req.GetUnlock()
+			l.isContended = l.isContended || !req.GetUnlock()
 		case req.GetUnlock():
 			g.endReservation(key, req.GetClientId())
 			ps.unlock(g, key)
@@ -94,8 +94,8 @@ func (ps *Registry) LockQueues(
 				ps.setLock(g, key, "", "", ps.locksUnknownUntil)
 			}
 		case !known && now < ps.locksUnknownUntil && (now < StartupWait || !req.GetRenewal()):
-			unknown, g.awaitsLock = true, true
-		case !known && g.isReserved(key) && g.reserved[key] != req.GetClientId() && !req.GetRenewal():
+			unknown, g.awaitsLockRecovery = true, true
+		case !known && g.isReserved(key) && g.reservedQueues[key] != req.GetClientId() && !req.GetRenewal():
 		case ps.setLock(g, key, req.GetClientId(), req.GetAddress(), now+lockTimeout):
 			held = append(held, q)
 		}
@@ -108,28 +108,28 @@ func (ps *Registry) LockQueues(
 
 // inheritLock takes over a lock that an earlier coordinator has given.
 func (ps *Registry) inheritLock(g *group, l *configsyncv1.QueueLock, now int64) {
-	key, until := keyOf(l.GetQueue()), now+lockTimeout-max(0, limits.Millis(l.GetAge()))
-	if held := g.locks[key]; until > now && (held == nil || held.until < until) {
+	key, until := lockKeyOf(l.GetQueue()), now+lockTimeout-max(0, limits.Millis(l.GetAge()))
+	if held := g.locks[key]; until > now && (held == nil || held.expiresAt < until) {
 		ps.setLock(g, key, l.GetClientId(), l.GetAddress(), until)
 	}
 }
 
 // setLock gives a queue to an owner, and reports whether there was room for the lock.
 func (ps *Registry) setLock(g *group, key lockKey, owner, address string, until int64) bool {
-	l, count := g.locks[key], ps.lockWeight+quotaWeight(owner)
+	l, count := g.locks[key], ps.lockQuotaUsed+quotaWeight(owner)
 	if l != nil {
 		count -= quotaWeight(l.owner)
 	}
 	if count > maxLocks {
 		return false
 	}
-	if ps.lockWeight = count; l == nil {
+	if ps.lockQuotaUsed = count; l == nil {
 		l = &queueLock{}
 		g.locks[key] = l
 	}
-	delete(g.reserved, key)
-	g.ownersChanged = g.ownersChanged || l.owner != owner
-	l.owner, l.address, l.until = owner, address, until
+	delete(g.reservedQueues, key)
+	g.lockOwnersChanged = g.lockOwnersChanged || l.owner != owner
+	l.owner, l.address, l.expiresAt = owner, address, until
 	return true
 }
 
@@ -138,65 +138,65 @@ func (ps *Registry) setLock(g *group, key lockKey, owner, address string, until 
 func (ps *Registry) unlock(g *group, key lockKey) {
 	l := g.locks[key]
 	if l != nil {
-		ps.lockWeight -= quotaWeight(l.owner)
+		ps.lockQuotaUsed -= quotaWeight(l.owner)
 		delete(g.locks, key)
-		g.ownersChanged = true
+		g.lockOwnersChanged = true
 	}
-	if l != nil && l.wanted || g.awaitsLock {
+	if l != nil && l.isContended || g.awaitsLockRecovery {
 		g.broadcastView()
 	}
 }
 
 func (ps *Registry) expireLocks(g *group, now int64) {
 	for key, l := range g.locks {
-		if now >= l.until {
-			g.reserve(key, l.owner)
+		if now >= l.expiresAt {
+			g.reserveQueue(key, l.owner)
 			ps.unlock(g, key)
 		}
 	}
-	reserved := len(g.reserved)
-	maps.DeleteFunc(g.reserved, func(key lockKey, _ string) bool { return !g.isReserved(key) })
-	if len(g.reserved) < reserved {
-		g.ownersChanged = true
+	reserved := len(g.reservedQueues)
+	maps.DeleteFunc(g.reservedQueues, func(key lockKey, _ string) bool { return !g.isReserved(key) })
+	if len(g.reservedQueues) < reserved {
+		g.lockOwnersChanged = true
 		g.broadcastView()
 	}
-	if g.awaitsLock && now >= ps.locksUnknownUntil {
-		g.awaitsLock = false
+	if g.awaitsLockRecovery && now >= ps.locksUnknownUntil {
+		g.awaitsLockRecovery = false
 		g.broadcastView()
 	}
 }
 
-// reserve keeps a queue from other consumers while its last owner waits for a new route. Unlike a lock, a reservation
-// gives the owner no right, so it does no harm if it comes from an outdated roster.
-func (g *group) reserve(key lockKey, owner string) {
+// reserveQueue keeps a queue from other consumers while its last owner waits for a new route. Unlike a lock, a
+// reservation gives the owner no right, so it does no harm if it comes from an outdated roster.
+func (g *group) reserveQueue(key lockKey, owner string) {
 	if _, lingers := g.lingering[owner]; lingers {
-		g.reserved[key] = owner
+		g.reservedQueues[key] = owner
 	}
 }
 
 // endReservation frees a reserved queue that its owner gives up before its next heartbeat.
 func (g *group) endReservation(key lockKey, owner string) {
-	if g.reserved[key] == owner {
-		delete(g.reserved, key)
-		g.ownersChanged = true
+	if g.reservedQueues[key] == owner {
+		delete(g.reservedQueues, key)
+		g.lockOwnersChanged = true
 		g.broadcastView()
 	}
 }
 
 func (g *group) isReserved(key lockKey) bool {
-	_, lingers := g.lingering[g.reserved[key]]
+	_, lingers := g.lingering[g.reservedQueues[key]]
 	return lingers
 }
 
 // lockOwners returns the locked and the reserved queues, as a roster has them.
 func (g *group) lockOwners() (list []*configsyncv1.QueueLock) {
-	owners := maps.Clone(g.reserved)
+	owners := maps.Clone(g.reservedQueues)
 	for key, l := range g.locks {
 		owners[key] = l.owner
 	}
 	for key, owner := range owners {
 		if owner != "" {
-			queue := &configsyncv1.TopicQueue{Topic: key.topic, QueueId: key.id}
+			queue := &configsyncv1.TopicQueue{Topic: key.topic, QueueId: key.queueID}
 			list = append(list, &configsyncv1.QueueLock{ClientId: owner, Queue: queue})
 		}
 	}
@@ -207,13 +207,13 @@ func (g *group) lockOwners() (list []*configsyncv1.QueueLock) {
 func (ps *Registry) SaveLocks(now int64) *snapshot.Locks {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	saved := &snapshot.Locks{RecoveryLeft: min(max(0, ps.locksUnknownUntil-now), snapshot.MaxLockRecovery)}
+	saved := &snapshot.Locks{RecoveryLeftMs: min(max(0, ps.locksUnknownUntil-now), snapshot.MaxLockRecovery)}
 	for name, g := range ps.groups {
 		for key, l := range g.locks {
-			if now < l.until { // A queue that is known to be free is saved too, or it would wait for the lock recovery.
+			if now < l.expiresAt { // A queue known to be free is saved too, or it would wait for the lock recovery.
 				saved.Held = append(saved.Held, snapshot.Lock{
-					Group: name, Topic: key.topic, QueueID: key.id,
-					ClientID: l.owner, Address: l.address, Age: now + lockTimeout - l.until,
+					Group: name, Topic: key.topic, QueueID: key.queueID,
+					ClientID: l.owner, Address: l.address, Age: now + lockTimeout - l.expiresAt,
 				})
 			}
 		}
@@ -237,9 +237,9 @@ func (ps *Registry) RestoreLocks(saved *snapshot.Locks, exact bool, age int64) {
 	case !exact:
 		ps.locksUnknownUntil = lockRecoveryTime
 	case saved != nil && age < lockTimeout:
-		ps.locksUnknownUntil = saved.RecoveryLeft
+		ps.locksUnknownUntil = saved.RecoveryLeftMs
 		for _, l := range saved.Held {
-			if g, err := ps.group(l.Group); err == nil {
+			if g, err := ps.ensureGroup(l.Group); err == nil {
 				ps.inheritLock(g, &configsyncv1.QueueLock{
 					ClientId: l.ClientID, Address: l.Address, Age: limits.Duration(l.Age + max(0, age)),
 					Queue: &configsyncv1.TopicQueue{Topic: l.Topic, QueueId: l.QueueID},

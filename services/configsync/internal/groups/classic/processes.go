@@ -35,17 +35,17 @@ func sameProcess(a, b *heartbeats) bool {
 	return a.GetProxy() != b.GetProxy() && !a.GetOutdated() && isLaterRequest(b.GetFirstRequest(), a.GetLastRequest())
 }
 
-// hasMoved reports whether a process has left one connection for another.
-func hasMoved(from, to *configsyncv1.Puller) bool {
+// hasReconnected reports whether a process has left one connection for another.
+func hasReconnected(from, to *configsyncv1.Puller) bool {
 	a, b := from.GetHeartbeats(), to.GetHeartbeats()
 	return sameProcess(a, b) && compareHeartbeats(a, b) < 0
 }
 
-// processes returns the newest connection of each process in a group, sorted. Unlike consumersByID, it has each of the
-// processes that share a client id.
-func (g *group) processes() (list []*configsyncv1.Puller) {
+// consumerProcesses returns the newest connection of each process in a group, sorted. Unlike consumersByID, it has each
+// of the processes that share a client id.
+func (g *group) consumerProcesses() (list []*configsyncv1.Puller) {
 	connections := map[string][]*configsyncv1.Puller{}
-	for _, report := range g.reports {
+	for _, report := range g.proxyReports {
 		for _, p := range report.GetPullers() {
 			if !p.GetElsewhere() {
 				connections[p.GetClientId()] = append(connections[p.GetClientId()], p)
@@ -56,7 +56,7 @@ func (g *group) processes() (list []*configsyncv1.Puller) {
 		if len(connections[id]) == 0 {
 			list = append(list, p)
 		}
-		list = append(list, oncePerProcess(connections[id])...)
+		list = append(list, newestPerProcess(connections[id])...)
 	}
 	slices.SortFunc(list, func(a, b *configsyncv1.Puller) int {
 		return cmp.Or(cmp.Compare(a.GetClientId(), b.GetClientId()), cmp.Compare(a.GetAddress(), b.GetAddress()))
@@ -64,22 +64,22 @@ func (g *group) processes() (list []*configsyncv1.Puller) {
 	return list
 }
 
-// isSharedID reports whether several processes are known to have a client id. A connection without a heartbeat may then
-// belong to any of them.
-func (g *group) isSharedID(id string) bool {
+// isDuplicateClientID reports whether several processes are known to have a client id. A connection without a heartbeat
+// may then belong to any of them.
+func (g *group) isDuplicateClientID(id string) bool {
 	var connections []*configsyncv1.Puller
-	for _, report := range g.reports {
+	for _, report := range g.proxyReports {
 		for _, p := range report.GetPullers() {
 			if p.GetClientId() == id && !p.GetElsewhere() {
 				connections = append(connections, p)
 			}
 		}
 	}
-	return len(oncePerProcess(connections)) > 1
+	return len(newestPerProcess(connections)) > 1
 }
 
-// oncePerProcess returns the newest connection of each process among connections with one client id.
-func oncePerProcess(connections []*configsyncv1.Puller) (newest []*configsyncv1.Puller) {
+// newestPerProcess returns the newest connection of each process among connections with one client id.
+func newestPerProcess(connections []*configsyncv1.Puller) (newest []*configsyncv1.Puller) {
 	slices.SortFunc(connections, func(a, b *configsyncv1.Puller) int {
 		return cmp.Or(compareHeartbeats(b.GetHeartbeats(), a.GetHeartbeats()), cmp.Compare(a.GetAddress(), b.GetAddress()))
 	})

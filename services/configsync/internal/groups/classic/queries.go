@@ -27,7 +27,7 @@ func (ps *Registry) Describe(name string, resp *configsyncv1.DescribeGroupRespon
 		return
 	}
 	size := proto.Size(resp)
-	for _, p := range g.processes() {
+	for _, p := range g.consumerProcesses() {
 		resp.MemberCount++
 		if len(resp.GetMembers()) >= limits.MaxListedMembers || size >= limits.MaxListedBytes {
 			continue
@@ -44,18 +44,18 @@ func (ps *Registry) Describe(name string, resp *configsyncv1.DescribeGroupRespon
 	}
 }
 
-// Count returns how many consumers a group has.
-func (ps *Registry) Count(name string) int {
+// ConsumerCount returns how many consumers a group has.
+func (ps *Registry) ConsumerCount(name string) int {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if g := ps.groups[name]; g != nil {
-		return len(g.view.GetClientIds())
+		return len(g.memberView.GetClientIds())
 	}
 	return 0
 }
 
-// Filter returns the expression with which a consumer of a group reads a topic, or "".
-func (ps *Registry) Filter(name, topic string) string {
+// FilterExpression returns the expression with which a consumer of a group reads a topic, or "".
+func (ps *Registry) FilterExpression(name, topic string) string {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if g := ps.groups[name]; g != nil {
@@ -80,9 +80,9 @@ func (ps *Registry) ObserveOffsets(name string, queues []*configsyncv1.TopicQueu
 		return
 	}
 	for _, q := range queues {
-		if l := g.locks[keyOf(q)]; l != nil {
+		if l := g.locks[lockKeyOf(q)]; l != nil {
 			at, _ := offsets.Offset(q.GetTopic(), name, q.GetQueueId())
-			l.stall.Observe(at.Offset, now)
+			l.stallTimer.Observe(at.Offset, now)
 		}
 	}
 }
@@ -96,21 +96,21 @@ func (ps *Registry) LockedQueues(name string, offsets *table.Table, now int64) (
 		return nil
 	}
 	keys := slices.SortedFunc(maps.Keys(g.locks), func(a, b lockKey) int {
-		return cmp.Or(strings.Compare(a.topic, b.topic), cmp.Compare(a.id, b.id))
+		return cmp.Or(strings.Compare(a.topic, b.topic), cmp.Compare(a.queueID, b.queueID))
 	})
 	keys = slices.DeleteFunc(keys, func(key lockKey) bool { return g.locks[key].owner == "" })
 	for _, key := range keys[:min(len(keys), maxLockedQueues)] {
-		at, _ := offsets.Offset(key.topic, name, key.id)
+		at, _ := offsets.Offset(key.topic, name, key.queueID)
 		all = append(all, &configsyncv1.LockedQueue{
-			Queue:    &configsyncv1.TopicQueue{Topic: key.topic, QueueId: key.id},
-			ClientId: g.locks[key].owner, Stalled: g.locks[key].stall.Elapsed(at.Offset, now),
+			Queue:    &configsyncv1.TopicQueue{Topic: key.topic, QueueId: key.queueID},
+			ClientId: g.locks[key].owner, Stalled: g.locks[key].stallTimer.Elapsed(at.Offset, now),
 		})
 	}
 	return all
 }
 
-// MayRead reports whether a consumer of a group has subscribed to a topic, or has not named all its topics.
-func (ps *Registry) MayRead(name, topic string) bool {
+// MayBeReading reports whether a consumer of a group has subscribed to a topic, or has not named all its topics.
+func (ps *Registry) MayBeReading(name, topic string) bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	g := ps.groups[name]
@@ -127,8 +127,8 @@ func (ps *Registry) MayRead(name, topic string) bool {
 	return false
 }
 
-// MaySubscribe reports whether a group has consumers, and whether one of them may subscribe to a topic.
-func (ps *Registry) MaySubscribe(name, topic string) (some, may bool) {
+// MayBeSubscribed reports whether a group has consumers, and whether one of them may subscribe to a topic.
+func (ps *Registry) MayBeSubscribed(name, topic string) (some, may bool) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	g := ps.groups[name]
@@ -136,15 +136,15 @@ func (ps *Registry) MaySubscribe(name, topic string) (some, may bool) {
 		return false, false
 	}
 	fits := func(t *pulledTopic) bool { return t.GetTopic() == topic || t.GetTopic() == "" }
-	for _, topics := range g.topicLists() {
+	for _, topics := range g.pulledTopicsByProxy() {
 		some, may = true, may || slices.ContainsFunc(topics, fits)
 	}
 	return some, may
 }
 
-// Topics returns the topics that consumers are known to subscribe to, by group. A list may name a topic several times.
+// TopicsByGroup returns the topics that consumers are known to subscribe to, by group. A list may name a topic twice.
 // It leaves out the groups whose consumers all broadcast, as they will never commit an offset.
-func (ps *Registry) Topics() map[string][]string {
+func (ps *Registry) TopicsByGroup() map[string][]string {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	all := map[string][]string{}
@@ -152,7 +152,7 @@ func (ps *Registry) Topics() map[string][]string {
 		if !anyCommitsOffsets(g.consumersByID()) {
 			continue
 		}
-		for _, t := range slices.Concat(g.topicLists()...) {
+		for _, t := range slices.Concat(g.pulledTopicsByProxy()...) {
 			if t.GetTopic() != "" {
 				all[name] = append(all[name], t.GetTopic())
 			}
@@ -178,13 +178,13 @@ func (ps *Registry) HasConsumers(name string) (some, retrying bool) {
 	return some, retrying
 }
 
-// RetryReaders returns the subscribed topics of each group for which ReadsRetryTopic is true.
-func (ps *Registry) RetryReaders() map[string][]string {
+// TopicsOfRetryReaders returns the subscribed topics of each group for which ReadsRetryTopic is true.
+func (ps *Registry) TopicsOfRetryReaders() map[string][]string {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	all := map[string][]string{}
 	for name, g := range ps.groups {
-		if topics := g.retriedTopics(); len(topics) > 0 && ps.OwnsGroup(name) {
+		if topics := g.topicsOfRetryReader(); len(topics) > 0 && ps.OwnsGroup(name) {
 			all[name] = topics
 		}
 	}
@@ -196,13 +196,13 @@ func (ps *Registry) ReadsRetryTopic(name string) bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	g := ps.groups[name]
-	return g != nil && ps.OwnsGroup(name) && len(g.retriedTopics()) > 0
+	return g != nil && ps.OwnsGroup(name) && len(g.topicsOfRetryReader()) > 0
 }
 
-// retriedTopics returns the other topics of a consumer that reads the retry topic. Only push consumers read that topic.
-func (g *group) retriedTopics() (topics []string) {
+// topicsOfRetryReader returns the other topics of a consumer that reads the retry topic. Only push consumers read it.
+func (g *group) topicsOfRetryReader() (topics []string) {
 	retry := rocketmq.RetryPrefix + g.name
-	for _, report := range g.reports {
+	for _, report := range g.proxyReports {
 		for _, p := range report.GetPullers() {
 			topics = topics[:0]
 			for _, sub := range p.GetSubscriptions() {
@@ -222,7 +222,7 @@ func (ps *Registry) ConnectedProxies() map[uint64]bool {
 	defer ps.mu.Unlock()
 	all := map[uint64]bool{}
 	for r := range ps.streams {
-		all[r.proxy] = r.proxy != 0
+		all[r.proxyID] = r.proxyID != 0
 	}
 	return all
 }

@@ -23,13 +23,13 @@ type Registry struct {
 	hasSharingMembers func(group string) bool
 	log               *slog.Logger
 	ownedGroups       sync.Map // the names of the groups for which OwnsGroup is true
-	broadcasts        sync.Map // the names of the groups whose consumers all broadcast
+	broadcastGroups   sync.Map // the names of the groups whose consumers all broadcast
 
-	mu           sync.Mutex // guards the following fields, with all groups and streams
-	groups       map[string]*group
-	streams      map[*proxyStream]bool
-	memberWeight int // the quotaWeight of all reported consumers
-	lockWeight   int // the quotaWeight of all locks
+	mu              sync.Mutex // guards the following fields, with all groups and streams
+	groups          map[string]*group
+	streams         map[*proxyStream]bool
+	memberQuotaUsed int // the quotaWeight of all reported consumers
+	lockQuotaUsed   int // the quotaWeight of all locks
 	// locksUnknownUntil ends the time in which a client may hold a lock that this coordinator does not know.
 	locksUnknownUntil  int64
 	isFirstCoordinator bool // no coordinator has served consumers before this one
@@ -39,21 +39,21 @@ type Registry struct {
 
 // group is a consumer group that has consumers or locks.
 type group struct {
-	name         string
-	reports      map[*proxyStream]*configsyncv1.PullerReport
-	lingering    map[string]lingeringMember // by client id
-	departed     map[string]departure       // by client id
-	locks        map[lockKey]*queueLock
-	reserved     map[lockKey]string       // the queues that wait for a lingering owner, with its client id
-	view         *configsyncv1.PullerView // replaced, never changed
-	resetEpoch   uint32                   // the number of the last reset since the group has consumers
-	awaitsLock   bool                     // a consumer was refused a queue during the lock recovery
-	hasBothKinds bool                     // the group has both consumers and sharing members
+	name               string
+	proxyReports       map[*proxyStream]*configsyncv1.PullerReport
+	lingering          map[string]lingeringMember // by client id
+	departed           map[string]departure       // by client id
+	locks              map[lockKey]*queueLock
+	reservedQueues     map[lockKey]string       // the queues that wait for a lingering owner, with its client id
+	memberView         *configsyncv1.PullerView // replaced, never changed
+	resetEpoch         uint32                   // the number of the last reset since the group has consumers
+	awaitsLockRecovery bool                     // a consumer was refused a queue during the lock recovery
+	isMixedWithSharing bool                     // the group has both consumers and sharing members
 
-	roster          *configsyncv1.PullerRoster // replaced, never changed; nil: it has to be made anew
-	hasRoster       bool                       // a complete roster of the coordinator before has been inherited
-	knowsAllMembers bool                       // the result of knowsAllMembers at the last update
-	ownersChanged   bool                       // a lock has changed its owner since the roster was published
+	roster             *configsyncv1.PullerRoster // replaced, never changed; nil: it has to be made anew
+	hasInheritedRoster bool                       // a complete roster of the coordinator before has been inherited
+	knowsAllMembers    bool                       // the result of knowsAllMembers at the last update
+	lockOwnersChanged  bool                       // a lock has changed its owner since the roster was published
 }
 
 // New returns an empty Registry. The function hasSharingMembers reports whether a group has sharing members. The
@@ -72,7 +72,7 @@ func (ps *Registry) OwnsGroup(group string) bool {
 
 // AllBroadcast reports whether a group has only broadcasting consumers, which commit nothing. It takes no lock.
 func (ps *Registry) AllBroadcast(group string) bool {
-	_, all := ps.broadcasts.Load(group)
+	_, all := ps.broadcastGroups.Load(group)
 	return all
 }
 
@@ -82,18 +82,19 @@ func (ps *Registry) AnnounceReset(name string, resetEpoch uint32, now int64) {
 	defer ps.mu.Unlock()
 	if g := ps.groups[name]; g != nil && g.resetEpoch < resetEpoch {
 		g.resetEpoch = resetEpoch
-		ps.update(g, now)
+		ps.publishGroup(g, now)
 	}
 }
 
-func (ps *Registry) group(name string) (*group, error) {
+func (ps *Registry) ensureGroup(name string) (*group, error) {
 	if ps.groups[name] == nil {
 		if len(ps.groups) >= maxCount {
 			return nil, limits.ErrFull.With("groups", maxCount)
 		}
 		ps.groups[name] = &group{
-			name: name, reports: map[*proxyStream]*configsyncv1.PullerReport{}, lingering: map[string]lingeringMember{},
-			departed: map[string]departure{}, locks: map[lockKey]*queueLock{}, reserved: map[lockKey]string{},
+			name: name, proxyReports: map[*proxyStream]*configsyncv1.PullerReport{},
+			lingering: map[string]lingeringMember{},
+			departed:  map[string]departure{}, locks: map[lockKey]*queueLock{}, reservedQueues: map[lockKey]string{},
 		}
 	}
 	return ps.groups[name], nil
@@ -103,28 +104,28 @@ func (ps *Registry) group(name string) (*group, error) {
 func (ps *Registry) applyReport(r *proxyStream, report *configsyncv1.PullerReport, now int64) error {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	g, err := ps.group(report.GetGroup())
+	g, err := ps.ensureGroup(report.GetGroup())
 	if err != nil || !ps.streams[r] {
 		return err
 	}
-	before := g.reports[r]
+	before := g.proxyReports[r]
 	if report.GetClosed() {
-		ps.memberWeight -= reportWeight(before)
-		delete(g.reports, r)
-		ps.update(g, now)
+		ps.memberQuotaUsed -= reportQuotaWeight(before)
+		delete(g.proxyReports, r)
+		ps.publishGroup(g, now)
 		return nil
 	}
-	count := ps.memberWeight - reportWeight(before) + reportWeight(report)
+	count := ps.memberQuotaUsed - reportQuotaWeight(before) + reportQuotaWeight(report)
 	if count > maxCount {
 		return limits.ErrFull.With("members", maxCount)
 	}
-	ps.memberWeight, g.reports[r] = count, report
+	ps.memberQuotaUsed, g.proxyReports[r] = count, report
 	if now < StartupWait {
 		ps.inheritFromReport(g, report, now)
 	}
-	ps.update(g, now)
+	ps.publishGroup(g, now)
 	if before == nil || report.GetNeedsView() {
-		r.sendView(g.view)
+		r.sendView(g.memberView)
 	}
 	return nil
 }
@@ -142,13 +143,13 @@ func (ps *Registry) inheritFromReport(g *group, report *configsyncv1.PullerRepor
 // consumersByID returns the consumers of a group by client id.
 func (g *group) consumersByID() map[string]*configsyncv1.Puller {
 	all := map[string]*configsyncv1.Puller{}
-	for _, report := range g.reports {
+	for _, report := range g.proxyReports {
 		for _, p := range report.GetPullers() {
 			id := p.GetClientId()
-			if !hasMoved(p, all[id]) {
+			if !hasReconnected(p, all[id]) {
 				all[id] = p
 			}
-			if !hasMoved(p, g.lingering[id].Puller) { // An abandoned connection does not show that the client is back.
+			if !hasReconnected(p, g.lingering[id].Puller) { // An abandoned connection does not count as a return.
 				delete(g.lingering, id)
 			}
 		}
@@ -169,8 +170,8 @@ func anyCommitsOffsets(consumers map[string]*configsyncv1.Puller) bool {
 	return false
 }
 
-// update sends a group's view and roster after its consumers have changed.
-func (ps *Registry) update(g *group, now int64) {
+// publishGroup sends a group's view and roster after its consumers have changed.
+func (ps *Registry) publishGroup(g *group, now int64) {
 	ps.refreshView(g, now)
 	ps.publishRoster(g)
 }
@@ -181,15 +182,15 @@ func (ps *Registry) refreshView(g *group, now int64) {
 	commits := anyCommitsOffsets(all)
 	g.recordDepartures(all, now)
 	g.knowsAllMembers = ps.knowsAllMembers(g, now)
-	for _, report := range g.reports {
+	for _, report := range g.proxyReports {
 		certain = certain && (!report.GetIncomplete() || report.GetMoved() && g.knowsAllMembers)
 	}
 	shared := ps.hasSharingMembers(g.name)
 	contested := commits && shared
 	if len(all) > 0 && !commits && !shared {
-		ps.broadcasts.Store(g.name, true)
+		ps.broadcastGroups.Store(g.name, true)
 	} else {
-		ps.broadcasts.Delete(g.name)
+		ps.broadcastGroups.Delete(g.name)
 	}
 	switch {
 	case !commits && certain:
@@ -201,21 +202,21 @@ func (ps *Registry) refreshView(g *group, now int64) {
 		Group: g.name, ClientIds: slices.Sorted(maps.Keys(all)), Certain: certain,
 		Excluded: contested && !ps.OwnsGroup(g.name), ResetEpoch: g.resetEpoch,
 	}
-	if contested && !g.hasBothKinds {
+	if contested && !g.isMixedWithSharing {
 		ps.log.Warn("a group has classic consumers and sharing members; the later kind gets nothing until the other has left",
 			slog.String("group", g.name), slog.Bool("classic_are_served", !view.GetExcluded()))
 	}
-	g.hasBothKinds = contested
-	if !proto.Equal(view, g.view) {
-		g.view = view
+	g.isMixedWithSharing = contested
+	if !proto.Equal(view, g.memberView) {
+		g.memberView = view
 		g.broadcastView()
 		ps.publishRoster(g)
 	}
 }
 
 func (g *group) broadcastView() {
-	for r := range g.reports {
-		r.sendView(g.view)
+	for r := range g.proxyReports {
+		r.sendView(g.memberView)
 	}
 }
 
@@ -226,12 +227,12 @@ func (ps *Registry) Sweep(now int64) {
 	for name, g := range ps.groups {
 		changed := g.expireAbsent(now)
 		ps.expireLocks(g, now)
-		if changed || g.ownersChanged || g.knowsAllMembers != ps.knowsAllMembers(g, now) {
-			ps.update(g, now)
-		} else if !g.view.GetCertain() || g.hasBothKinds != ps.hasSharingMembers(name) {
+		if changed || g.lockOwnersChanged || g.knowsAllMembers != ps.knowsAllMembers(g, now) {
+			ps.publishGroup(g, now)
+		} else if !g.memberView.GetCertain() || g.isMixedWithSharing != ps.hasSharingMembers(name) {
 			ps.refreshView(g, now)
 		}
-		if len(g.reports)+len(g.lingering)+len(g.locks) == 0 && !g.expectsReturn() {
+		if len(g.proxyReports)+len(g.lingering)+len(g.locks) == 0 && !g.expectsReconnect() {
 			delete(ps.groups, name)
 			ps.ownedGroups.Delete(name)
 		}

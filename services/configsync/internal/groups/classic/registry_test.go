@@ -74,7 +74,7 @@ func (r *pullRig) expectLock(id string, unlock bool, now int64, want bool) {
 
 func TestAllProxiesSeeTheSamePullers(t *testing.T) {
 	r := newPullRig(t)
-	one, two := r.connect(), r.connect()
+	one, two := r.addStream(), r.addStream()
 	r.say(one, reportOf("b"), 1)
 	r.expect(one, "[b] uncertain")
 	r.say(two, reportOf("a", "b"), 2)
@@ -94,22 +94,22 @@ func TestAllProxiesSeeTheSamePullers(t *testing.T) {
 
 func TestPullersOutlastTheirProxy(t *testing.T) {
 	r := newPullRig(t)
-	lost, other := r.connect(), r.connect()
+	lost, other := r.addStream(), r.addStream()
 	r.say(lost, reportOf("dead", "moves"), StartupWait)
 	r.say(other, reportOf("stays"), StartupWait)
 	r.expect(other, "[dead moves stays]")
-	r.disconnect(lost, StartupWait)
+	r.removeStream(lost, StartupWait)
 	r.say(other, reportOf("moves", "stays"), StartupWait+30_000)
 	r.Sweep(StartupWait + lingerTime - 1)
 	r.expect(other, "")
 	r.Sweep(StartupWait + lingerTime)
 	r.expect(other, "[moves stays]")
 
-	r.disconnect(other, 60_000)
+	r.removeStream(other, 60_000)
 	r.Sweep(60_000 + lingerTime)
 	r.Sweep(60_000 + lingerTime + reconnectTimeout)
-	if len(r.groups) > 0 || r.memberWeight != 0 || r.OwnsGroup("G") {
-		t.Errorf("left over: %v, %d pullers", r.groups, r.memberWeight)
+	if len(r.groups) > 0 || r.memberQuotaUsed != 0 || r.OwnsGroup("G") {
+		t.Errorf("left over: %v, %d pullers", r.groups, r.memberQuotaUsed)
 	}
 }
 
@@ -118,7 +118,7 @@ func TestTheDoubtOutlastsAMasterThatWasTakenForDead(t *testing.T) {
 	r := newPullRig(t)
 	r.RestoreLocks(nil, false, 0)
 	r.ExtendLockRecovery(timeout)
-	if saved := r.SaveLocks(0).RecoveryLeft; saved != lockRecoveryTime {
+	if saved := r.SaveLocks(0).RecoveryLeftMs; saved != lockRecoveryTime {
 		t.Errorf("the saved doubt is %d, want the most that all releases read", saved)
 	}
 	if _, err := r.LockQueues(lockRequest("b", false), timeout+trusted); !errors.Is(err, ErrLocksUnknown) {
@@ -133,7 +133,7 @@ func TestAQueueHasOneOwnerAcrossCoordinators(t *testing.T) {
 	if _, err := r.LockQueues(lockRequest("b", false), StartupWait-1); !errors.Is(err, ErrLocksUnknown) {
 		t.Fatalf("a lock before the proxies have reported: %v", err)
 	}
-	proxy, report := r.connect(), reportOf("a", "b")
+	proxy, report := r.addStream(), reportOf("a", "b")
 	report.Locks = []*configsyncv1.QueueLock{{ClientId: "a", Queue: firstQueue, Age: durationpb.New(20 * time.Second)}}
 	r.say(proxy, report, 0)
 	r.Sweep(StartupWait)
@@ -148,14 +148,14 @@ func TestAQueueHasOneOwnerAcrossCoordinators(t *testing.T) {
 	r.expect(proxy, "[a b]") // so that a asks again
 	r.expectLock("a", false, 50_000, true)
 	r.Sweep(50_000 + lockTimeout)
-	if r.lockWeight != 0 {
-		t.Errorf("%d locks have not expired", r.lockWeight)
+	if r.lockQuotaUsed != 0 {
+		t.Errorf("%d locks have not expired", r.lockQuotaUsed)
 	}
 }
 
 func TestTheFirstKindOfConsumerKeepsItsGroup(t *testing.T) {
 	r := newPullRig(t)
-	proxy := r.connect()
+	proxy := r.addStream()
 	r.sharing = true
 	r.say(proxy, reportOf("a"), StartupWait)
 	r.expect(proxy, "[a] excluded")
@@ -175,7 +175,7 @@ func TestTheFirstKindOfConsumerKeepsItsGroup(t *testing.T) {
 	}
 
 	next, report := newPullRig(t), reportOf("a")
-	proxy, next.sharing, report.Served = next.connect(), true, true
+	proxy, next.sharing, report.Served = next.addStream(), true, true
 	next.say(proxy, report, 1)
 	next.Sweep(StartupWait)
 	next.expect(proxy, "[a]")
@@ -187,8 +187,8 @@ func TestOnlyAGroupThatCommitsIsOwedItsTopics(t *testing.T) {
 			r, report := newPullRig(t), reportOf("a")
 			r.sharing, report.Pullers[0].Broadcasting = sharing, broadcasts
 			report.Topics = []*pulledTopic{{Topic: "T"}, {}}
-			r.say(r.connect(), report, 1)
-			if got := fmt.Sprint(r.Topics()); got != want {
+			r.say(r.addStream(), report, 1)
+			if got := fmt.Sprint(r.TopicsByGroup()); got != want {
 				t.Errorf("broadcasts %t, sharing %t: the topics are %s, want %s", broadcasts, sharing, got, want)
 			}
 		}
@@ -198,8 +198,8 @@ func TestOnlyAGroupThatCommitsIsOwedItsTopics(t *testing.T) {
 func TestARunningPullerReadsItsTopics(t *testing.T) {
 	r, report := newPullRig(t), reportOf("a")
 	report.Pullers[0].Subscriptions = []*configsyncv1.PullerSubscription{{Topic: "T"}}
-	r.say(r.connect(), report, 1)
-	if !r.MayRead("G", "T") || r.MayRead("G", "U") || r.MayRead("H", "T") {
+	r.say(r.addStream(), report, 1)
+	if !r.MayBeReading("G", "T") || r.MayBeReading("G", "U") || r.MayBeReading("H", "T") {
 		t.Error("the puller reads only topic T, and only for group G")
 	}
 }

@@ -31,24 +31,24 @@ type Session struct {
 
 // proxyStream is the stream of one proxy.
 type proxyStream struct {
-	proxy          uint64                              // 0: the proxy has not introduced itself
+	proxyID        uint64                              // 0: the proxy has not introduced itself
 	pendingRosters map[string]bool                     // by group
 	pendingViews   map[string]*configsyncv1.PullerView // the views that are still to be sent, by group
 	wakeup         syncx.Wakeup
 	clientNotes    chan *configsyncv1.ClientNote
-	// noteBytes is the size of the client notes that wait.
-	noteBytes atomic.Int64
+	// queuedNoteBytes is the size of the client notes that wait.
+	queuedNoteBytes atomic.Int64
 }
 
 // maxNoteBytes bounds the client notes that wait for one proxy.
 const maxNoteBytes = 128 << 20
 
-// Relay serves the stream of a proxy until that stream or the session ends.
-func (ps *Registry) Relay(stream relayStream, s *Session) error {
-	r := ps.connect()
-	defer func() { ps.disconnect(r, s.Now()) }()
+// ServeProxyStream serves the stream of a proxy until that stream or the session ends.
+func (ps *Registry) ServeProxyStream(stream relayStream, s *Session) error {
+	r := ps.addStream()
+	defer func() { ps.removeStream(r, s.Now()) }()
 	ended := make(chan error, 1)
-	go func() { ended <- ps.listen(s, r, stream) }() // It ends with the stream, after the handler has returned.
+	go func() { ended <- ps.receiveRequests(s, r, stream) }() // It ends with the stream, after the handler returns.
 	epoch := &configsyncv1.RelayPullersResponse_Epoch{Epoch: s.Identity.GetEpoch()}
 	err := stream.Send(&relayResponse{News: epoch, Serving: s.Identity})
 	for err == nil {
@@ -62,7 +62,7 @@ func (ps *Registry) Relay(stream relayStream, s *Session) error {
 				err = cmp.Or(err, stream.Send(&relayResponse{News: &configsyncv1.RelayPullersResponse_View{View: view}}))
 			}
 		case note := <-r.clientNotes:
-			r.noteBytes.Add(-int64(len(note.GetContent())))
+			r.queuedNoteBytes.Add(-int64(len(note.GetContent())))
 			err = stream.Send(&relayResponse{News: &configsyncv1.RelayPullersResponse_Note{Note: note}})
 		case err = <-ended:
 		case <-s.Done:
@@ -77,7 +77,7 @@ func (ps *Registry) Relay(stream relayStream, s *Session) error {
 	return err
 }
 
-func (ps *Registry) listen(s *Session, r *proxyStream, stream relayStream) error {
+func (ps *Registry) receiveRequests(s *Session, r *proxyStream, stream relayStream) error {
 	for {
 		req, err := stream.Recv()
 		if err == nil {
@@ -118,7 +118,7 @@ func (ps *Registry) handleRequest(s *Session, r *proxyStream, req *configsyncv1.
 	return nil
 }
 
-func (ps *Registry) connect() *proxyStream {
+func (ps *Registry) addStream() *proxyStream {
 	const maxNotes = 256
 	r := &proxyStream{
 		pendingViews: map[string]*configsyncv1.PullerView{}, wakeup: syncx.NewWakeup(),
@@ -130,18 +130,18 @@ func (ps *Registry) connect() *proxyStream {
 	return r
 }
 
-func (ps *Registry) disconnect(r *proxyStream, now int64) {
+func (ps *Registry) removeStream(r *proxyStream, now int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	delete(ps.streams, r)
 	for _, g := range ps.groups {
-		if report := g.reports[r]; report != nil {
+		if report := g.proxyReports[r]; report != nil {
 			for _, p := range report.GetPullers() {
-				g.keepLingering(lingeringMember{Puller: p, topics: report.GetTopics(), until: now + lingerTime})
+				g.keepLingering(lingeringMember{Puller: p, topics: report.GetTopics(), expiresAt: now + lingerTime})
 			}
-			ps.memberWeight -= reportWeight(report)
-			delete(g.reports, r)
-			ps.update(g, now)
+			ps.memberQuotaUsed -= reportQuotaWeight(report)
+			delete(g.proxyReports, r)
+			ps.publishGroup(g, now)
 		}
 	}
 }
@@ -165,10 +165,10 @@ func (ps *Registry) forwardClientNote(from *proxyStream, note *configsyncv1.Clie
 	defer ps.mu.Unlock()
 	size := int64(len(note.GetContent()))
 	for r := range ps.streams {
-		if r != from && r.noteBytes.Load()+size <= maxNoteBytes {
+		if r != from && r.queuedNoteBytes.Load()+size <= maxNoteBytes {
 			select {
 			case r.clientNotes <- note:
-				r.noteBytes.Add(size)
+				r.queuedNoteBytes.Add(size)
 			default:
 			}
 		}

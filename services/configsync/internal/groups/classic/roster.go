@@ -24,14 +24,14 @@ type pulledTopic = configsyncv1.PulledTopic
 func (ps *Registry) registerProxy(r *proxyStream, proxy uint64, now int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	r.proxy = proxy
+	r.proxyID = proxy
 	for _, g := range ps.groups {
 		lingered := len(g.lingering)
 		maps.DeleteFunc(g.lingering, func(_ string, l lingeringMember) bool {
-			return l.inherited && l.GetHeartbeats().GetProxy() == proxy
+			return l.fromRoster && l.GetHeartbeats().GetProxy() == proxy
 		})
-		if len(g.lingering) < lingered || g.reports[r] != nil {
-			ps.update(g, now)
+		if len(g.lingering) < lingered || g.proxyReports[r] != nil {
+			ps.publishGroup(g, now)
 		}
 		r.sendRoster(g.name)
 	}
@@ -40,7 +40,7 @@ func (ps *Registry) registerProxy(r *proxyStream, proxy uint64, now int64) {
 // isConnected reports whether a proxy has introduced itself, and still has its stream.
 func (ps *Registry) isConnected(proxy uint64) bool {
 	for r := range ps.streams {
-		if r.proxy == proxy {
+		if r.proxyID == proxy {
 			return true
 		}
 	}
@@ -66,42 +66,42 @@ func (ps *Registry) inheritRoster(from *proxyStream, roster *configsyncv1.Puller
 	if now >= StartupWait || ps.ignoresRosters {
 		return nil
 	}
-	g, err := ps.group(roster.GetGroup())
+	g, err := ps.ensureGroup(roster.GetGroup())
 	if err != nil {
 		return err
 	}
 	for _, m := range roster.GetMembers() {
 		p, until := m.GetPuller(), now+lingerTime-max(0, limits.Millis(m.GetAbsence()))
-		if until <= now || g.departed[p.GetClientId()].unregistered {
+		if until <= now || g.departed[p.GetClientId()].hasUnregistered {
 			continue
 		}
 		if ps.isConnected(p.GetHeartbeats().GetProxy()) {
-			g.recordDeparture(p.GetClientId(), now) // update takes that back if the proxy has reported the member
+			g.recordDeparture(p.GetClientId(), now) // publishGroup undoes that if the proxy reports the member
 		} else {
-			g.keepLingering(lingeringMember{Puller: p, topics: roster.GetTopics(), until: until, inherited: true})
+			g.keepLingering(lingeringMember{Puller: p, topics: roster.GetTopics(), expiresAt: until, fromRoster: true})
 		}
 	}
 	for _, l := range roster.GetLocks() {
-		g.reserve(keyOf(l.GetQueue()), l.GetClientId())
+		g.reserveQueue(lockKeyOf(l.GetQueue()), l.GetClientId())
 	}
 	if roster.GetServed() {
 		ps.ownedGroups.Store(g.name, true)
 	}
-	g.hasRoster = g.hasRoster || roster.GetComplete()
-	ps.update(g, now)
+	g.hasInheritedRoster = g.hasInheritedRoster || roster.GetComplete()
+	ps.publishGroup(g, now)
 	return nil
 }
 
 // publishRoster queues the roster of a group for all proxies.
 func (ps *Registry) publishRoster(g *group) {
-	g.roster, g.ownersChanged = nil, false
+	g.roster, g.lockOwnersChanged = nil, false
 	for r := range ps.streams {
 		r.sendRoster(g.name)
 	}
 }
 
 func (r *proxyStream) sendRoster(group string) {
-	if r.proxy != 0 { // a proxy of release 5 has no use for rosters
+	if r.proxyID != 0 { // a proxy of release 5 has no use for rosters
 		r.pendingRosters[group] = true
 		r.wakeup.Send()
 	}
@@ -129,16 +129,16 @@ func (ps *Registry) takeRosters(r *proxyStream, now int64) (due []*configsyncv1.
 func (ps *Registry) rosterOf(g *group, now int64) *configsyncv1.PullerRoster {
 	roster := &configsyncv1.PullerRoster{Group: g.name, Served: ps.OwnsGroup(g.name)}
 	var members []*configsyncv1.RosterMember
-	for r, report := range g.reports {
-		if r.proxy != 0 {
-			roster.Proxies = append(roster.Proxies, r.proxy)
+	for r, report := range g.proxyReports {
+		if r.proxyID != 0 {
+			roster.Proxies = append(roster.Proxies, r.proxyID)
 		}
 		for _, p := range report.GetPullers() {
 			members = append(members, &configsyncv1.RosterMember{Puller: p})
 		}
 	}
 	for _, l := range g.lingering {
-		absence := limits.Duration(now + lingerTime - l.until)
+		absence := limits.Duration(now + lingerTime - l.expiresAt)
 		members = append(members, &configsyncv1.RosterMember{Puller: l.Puller, Absence: absence})
 	}
 	count := len(members)
@@ -173,7 +173,7 @@ func (g *group) topics() []*pulledTopic {
 		sql               bool
 	}
 	all := map[key]*pulledTopic{}
-	for _, topics := range g.topicLists() {
+	for _, topics := range g.pulledTopicsByProxy() {
 		for _, t := range topics {
 			all[key{t.GetTopic(), t.GetExpression(), t.GetSql()}] = t
 		}
@@ -181,14 +181,14 @@ func (g *group) topics() []*pulledTopic {
 	return slices.Collect(maps.Values(all))
 }
 
-// topicLists returns the topics of each proxy that has any. The consumers of a lost proxy share one list.
-func (g *group) topicLists() (lists [][]*pulledTopic) {
+// pulledTopicsByProxy returns the topics of each proxy that has any. The consumers of a lost proxy share one list.
+func (g *group) pulledTopicsByProxy() (lists [][]*pulledTopic) {
 	add := func(topics []*pulledTopic) {
 		if len(topics) > 0 && !slices.ContainsFunc(lists, func(l []*pulledTopic) bool { return &l[0] == &topics[0] }) {
 			lists = append(lists, topics)
 		}
 	}
-	for _, report := range g.reports {
+	for _, report := range g.proxyReports {
 		add(report.GetTopics())
 	}
 	for _, l := range g.lingering {

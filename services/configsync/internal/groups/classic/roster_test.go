@@ -10,7 +10,7 @@ import (
 
 // proxy connects a proxy that has these members.
 func (r *pullRig) proxy(number uint64, now int64, ids ...string) *proxyStream {
-	at := r.connect()
+	at := r.addStream()
 	r.say(at, reportAt(number, ids...), now)
 	r.registerProxy(at, number, now)
 	return at
@@ -30,7 +30,7 @@ func (r *pullRig) crash(survivor *proxyStream, now int64) (*pullRig, *proxyStrea
 	r.Sweep(now)
 	next := newPullRig(r.t)
 	next.RestoreLocks(nil, false, 0)
-	at := next.proxy(survivor.proxy, 1)
+	at := next.proxy(survivor.proxyID, 1)
 	for _, roster := range r.takeRosters(survivor, now) {
 		if err := next.inheritRoster(at, roster, 1); err != nil {
 			r.t.Fatal(err)
@@ -48,7 +48,7 @@ func TestMembersAndLocksOutlastTheWaitForANewRoute(t *testing.T) {
 		if withCoordinator {
 			r, other = r.crash(other, 1)
 		} else {
-			r.disconnect(lost, 1)
+			r.removeStream(lost, 1)
 		}
 		r.say(other, reportAt(2, "early"), 2000)
 		r.Sweep(65_000)
@@ -83,7 +83,7 @@ func TestTheMembersOfALostSiteKeepNoQueues(t *testing.T) {
 func TestARosterKeepsNoMemberThatHasLeft(t *testing.T) {
 	r := newPullRig(t)
 	r.proxy(1, 1, "left", "stays")
-	r.disconnect(r.proxy(3, 1, "absent", "unregisters"), 1)
+	r.removeStream(r.proxy(3, 1, "absent", "unregisters"), 1)
 	next, other := r.crash(r.proxy(2, 1), lingerTime-10_000)
 	next.proxy(1, StartupWait, "stays")
 	next.unregister("G", "unregisters", StartupWait)
@@ -95,7 +95,7 @@ func TestARosterKeepsNoMemberThatHasLeft(t *testing.T) {
 func TestTheEndOfAnOldConnectionRemovesNoMember(t *testing.T) {
 	r := newPullRig(t)
 	old := r.proxy(1, StartupWait, "a")
-	r.disconnect(r.proxy(2, StartupWait, "a"), StartupWait)
+	r.removeStream(r.proxy(2, StartupWait, "a"), StartupWait)
 	r.say(old, reportAt(1), StartupWait)
 	r.expect(old, "[a]")
 }
@@ -130,7 +130,7 @@ func TestTheListWaitsAfterAllMembersHaveLostTheirConnections(t *testing.T) {
 func TestAnUnlockEndsAReservation(t *testing.T) {
 	r := newPullRig(t)
 	r.expectLock("a", false, 1, true)
-	r.disconnect(r.proxy(1, 1, "a"), 1)
+	r.removeStream(r.proxy(1, 1, "a"), 1)
 	r.Sweep(1 + lockTimeout)
 	r.expectLock("b", true, 1+lockTimeout, false)
 	r.expectLock("b", false, 1+lockTimeout, false)
@@ -141,7 +141,7 @@ func TestAnUnlockEndsAReservation(t *testing.T) {
 func TestASecondProcessWithTheOwnersIDGetsNoLockByMoving(t *testing.T) {
 	r, report := newPullRig(t), reportAt(1, "a", "a")
 	report.Pullers[1].Address, report.Pullers[1].Heartbeats.Version = "second", 2
-	r.say(r.connect(), report, 1)
+	r.say(r.addStream(), report, 1)
 	r.expectLock("a", false, 1, true)
 	req := lockRequest("a", false)
 	req.Address, req.Moved = "second, at another proxy", true
@@ -153,14 +153,14 @@ func TestASecondProcessWithTheOwnersIDGetsNoLockByMoving(t *testing.T) {
 func TestThePullersOfALostProxyShareTheirTopics(t *testing.T) {
 	r, report := newPullRig(t), reportAt(1, "a", "b")
 	report.Topics = []*pulledTopic{{Topic: "T"}}
-	at := r.connect()
+	at := r.addStream()
 	r.say(at, report, 1)
-	r.disconnect(at, 1)
-	if lists := r.groups["G"].topicLists(); len(lists) != 1 {
+	r.removeStream(at, 1)
+	if lists := r.groups["G"].pulledTopicsByProxy(); len(lists) != 1 {
 		t.Errorf("the lists are %v", lists)
 	}
 	for topic, want := range map[string]bool{"T": true, "U": false} {
-		if some, may := r.MaySubscribe("G", topic); !some || may != want {
+		if some, may := r.MayBeSubscribed("G", topic); !some || may != want {
 			t.Errorf("maySubscribe(%s) = %v, %v", topic, some, may)
 		}
 	}
@@ -190,7 +190,7 @@ func TestSameProcess(t *testing.T) {
 
 func TestTwoProcessesWithOneClientID(t *testing.T) {
 	r := newPullRig(t)
-	proxy, report := r.connect(), reportOf("a", "a", "a")
+	proxy, report := r.addStream(), reportOf("a", "a", "a")
 	for i, address := range []string{"first", "second", "first at another port"} {
 		report.Pullers[i].Address, report.Pullers[i].Elsewhere = address, i == 2
 	}

@@ -52,54 +52,54 @@ var errNoUnsubscription = errdefs.New(errdefs.Unavailable, "GROUP_WAITS_FOR_MAST
 type actingMaster struct {
 	*session
 	stop func() // ends the session
-	// expiries is how many expiries both the table and the log had at the start. An offset in a lite topic may be of an
-	// earlier incarnation once the table has more.
-	expiries int64
+	// liteExpiriesAtStart is how many expiries both the table and the log had at the start. An offset in a lite topic
+	// may be of an earlier incarnation once the table has more.
+	liteExpiriesAtStart int64
 	// hasLed and slaveSince are the Coordinator's values at the start.
 	hasLed     bool
 	slaveSince time.Time
 }
 
-// ActingMaster describes this node if it acts as master, or would at the call of a consumer. Otherwise it returns nil.
-func (c *Coordinator) ActingMaster() *configsyncv1.StandIn {
+// ActingMasterStatus describes this node if it acts as master, or would at the call of a consumer. Else it returns nil.
+func (c *Coordinator) ActingMasterStatus() *configsyncv1.StandIn {
 	since := c.slaveSince.Load()
-	if since == nil || c.o.Storage == nil {
+	if since == nil || c.opts.Storage == nil {
 		return nil
 	}
-	role, wait := c.o.StorageRole(), actAfter
+	role, wait := c.opts.StorageRole(), actAfter
 	if role.HasFailover {
 		wait = actAfterWithElections
 	}
 	epoch := role.LogHistory.Last().Epoch
 	if role.Master || role.Site.GetFenced() || epoch == 0 || !c.canUseOffsets(role) ||
-		min(time.Since(*since), time.Since(c.o.MasterLastSeen())) < wait {
+		min(time.Since(*since), time.Since(c.opts.MasterLastSeen())) < wait {
 		return nil
 	}
 	for _, k := range [...]entry.Kind{entry.Topics, entry.Groups, entry.ConsumerOffsets} {
-		if c.o.Tables.CheckComplete(k) != nil {
+		if c.opts.Tables.CheckComplete(k) != nil {
 			return nil
 		}
 	}
 	status := &configsyncv1.StandIn{
-		NodeId: c.o.NodeID, Epoch: epoch, ReadableOffset: role.ReadableOffset, Linked: role.UpstreamAddr != "",
-		CurrentAt: timestamppb.New(time.UnixMilli(c.file.Latest().Version)),
+		NodeId: c.opts.NodeID, Epoch: epoch, ReadableOffset: role.ReadableOffset, Linked: role.UpstreamAddr != "",
+		CurrentAt: timestamppb.New(time.UnixMilli(c.snapshots.Latest().Version)),
 	}
 	if am, isActing := c.currentOwner().(*actingMaster); isActing {
-		status.Since = timestamppb.New(am.began)
+		status.Since = timestamppb.New(am.startedAt)
 	}
 	return status
 }
 
 // canUseOffsets reports whether an acting master can tell how far the saved offsets count in the node's log.
 func (c *Coordinator) canUseOffsets(role storageclient.Role) bool {
-	saved, epoch := c.o.Tables.Snapshot(entry.ConsumerOffsets).Version().State, role.LogHistory.Last().Epoch
+	saved, epoch := c.opts.Tables.Snapshot(entry.ConsumerOffsets).Version().State, role.LogHistory.Last().Epoch
 	switch {
 	case saved == epoch:
-		return !role.LogHistory.Conflicts(epoch, c.o.EpochHistories())
+		return !role.LogHistory.Conflicts(epoch, c.opts.EpochHistories())
 	case role.UpstreamAddr != "" && c.epochMismatchAge(epoch) < offsetsWait:
 		return false
 	}
-	return epochs.Find(c.o.EpochHistories(), saved) != nil
+	return epochs.Find(c.opts.EpochHistories(), saved) != nil
 }
 
 // epochMismatch says since when a slave has a log of an epoch, and offsets of another one.
@@ -119,7 +119,7 @@ func (c *Coordinator) epochMismatchAge(epoch int64) time.Duration {
 
 // actAsMaster serves consumers until there is a master or ctx ends. An error is a failure of the disk.
 func (c *Coordinator) actAsMaster(ctx context.Context) error {
-	status := c.ActingMaster()
+	status := c.ActingMasterStatus()
 	if status == nil {
 		return nil
 	}
@@ -129,18 +129,18 @@ func (c *Coordinator) actAsMaster(ctx context.Context) error {
 	defer cancel()
 	am := &actingMaster{stop: cancel, hasLed: c.hasLed.Load(), slaveSince: *c.slaveSince.Load()}
 	am.session = newSession(c, am, status.GetEpoch(), ctx.Done(), ctx.Done())
-	am.identity.StandIn = &c.o.NodeID
+	am.identity.StandIn = &c.opts.NodeID
 	children.Go(func() {
-		for backoff.Sleep(ctx, actingCheckInterval) && c.ActingMaster().GetEpoch() == am.epoch {
+		for backoff.Sleep(ctx, actingCheckInterval) && c.ActingMasterStatus().GetEpoch() == am.epoch {
 		}
 		cancel()
 	})
 	if err := am.takeOver(ctx); err != nil {
-		c.o.Log.Warn("this slave cannot serve consumers yet", slog.Any("error", err))
+		c.opts.Log.Warn("this slave cannot serve consumers yet", slog.Any("error", err))
 		return nil
 	}
-	c.o.Log.Warn("serves consumers in place of a master; ordered queues, retries and delayed messages wait for one")
-	defer c.o.Log.Info("no longer serves consumers in place of a master")
+	c.opts.Log.Warn("serves consumers in place of a master; ordered queues, retries and delayed messages wait for one")
+	defer c.opts.Log.Info("no longer serves consumers in place of a master")
 	children.Go(func() { am.watchQueues(ctx) })
 	if err := am.sweep(ctx); err != nil {
 		return err
@@ -152,21 +152,21 @@ func (c *Coordinator) actAsMaster(ctx context.Context) error {
 
 // takeOver starts from the node's own snapshot.
 func (am *actingMaster) takeOver(ctx context.Context) error {
-	role := am.o.StorageRole()
+	role := am.opts.StorageRole()
 	am.epochs = role.LogHistory
 	if am.epochs.Last().Epoch != am.epoch {
 		return errStartingOrStopping
 	}
 	if applied := am.appliedExpiries(); applied > 0 {
-		records, err := am.o.Storage.List(ctx, liteexpiry.Topic, 0)
+		records, err := am.opts.Storage.List(ctx, liteexpiry.Topic, 0)
 		if err != nil {
 			return err
 		}
-		am.expiries = min(applied, records.Max(liteexpiry.Topic, 0))
+		am.liteExpiriesAtStart = min(applied, records.Max(liteexpiry.Topic, 0))
 	}
 	found := foundSnapshots{newest: am.saver.file.Latest()}
-	if saved := am.o.Tables.Snapshot(entry.ConsumerOffsets); saved.Version().State != am.epoch {
-		found.incomplete = true
+	if saved := am.opts.Tables.Snapshot(entry.ConsumerOffsets); saved.Version().State != am.epoch {
+		found.mayBeOutdated = true
 		if err := am.capOffsets(ctx, saved); err != nil {
 			return err
 		}
@@ -176,13 +176,13 @@ func (am *actingMaster) takeOver(ctx context.Context) error {
 
 // capOffsets makes the session use cappedTables. Ends that are not final are too low, which only repeats messages.
 func (am *actingMaster) capOffsets(ctx context.Context, saved *table.Table) error {
-	ends, _, err := am.o.Storage.EndsBelow(ctx, am.epochs.SharedPrefixEnd(saved.Version().State, am.o.EpochHistories()))
+	ends, _, err := am.opts.Storage.EndsBelow(ctx, am.epochs.SharedPrefixEnd(saved.Version().State, am.opts.EpochHistories()))
 	if err != nil {
 		return err
 	}
-	own := *am.o
-	own.Tables = newCappedTables(am.o.Tables, saved, ends.Max)
-	am.o = &own
+	own := *am.opts
+	own.Tables = newCappedTables(am.opts.Tables, saved, ends.Max)
+	am.opts = &own
 	return nil
 }
 
@@ -194,42 +194,44 @@ func (c *Coordinator) CommitAhead(ctx context.Context, id uint64, cs []table.Com
 	return ErrOtherSession
 }
 
-// keepsOrder is false, as the master or another acting master may be serving too.
-func (*actingMaster) keepsOrder() bool { return false }
+// mayServeOrdered is false, as the master or another acting master may be serving too.
+func (*actingMaster) mayServeOrdered() bool { return false }
 
-// knowsRetention is false, as the master may have what this slave has removed, and the other way round.
-func (*actingMaster) knowsRetention() bool { return false }
+// isRetentionFinal is false, as the master may have what this slave has removed, and the other way round.
+func (*actingMaster) isRetentionFinal() bool { return false }
 
 // hasSilentPeers is false, as an acting master polls no peer.
 func (*actingMaster) hasSilentPeers() bool { return false }
 
-func (am *actingMaster) lacksLog(end int64) bool { return end > am.o.StorageRole().ReadableOffset }
+func (am *actingMaster) lacksLogUpTo(end int64) bool {
+	return end > am.opts.StorageRole().ReadableOffset
+}
 
 // commit always saves the offsets, and leaves the version of their table as it is.
 func (am *actingMaster) commit(ctx context.Context, cs []table.Commit, _ bool) error {
-	return am.o.Tables.CommitAhead(ctx, am.epoch, am.expiries, cs)
+	return am.opts.Tables.CommitAhead(ctx, am.epoch, am.liteExpiriesAtStart, cs)
 }
 
 // beginSnapshot keeps the version, so that a later snapshot of the master counts for more than any of this slave.
 func (am *actingMaster) beginSnapshot(next, previous *snapshot.Snapshot) {
 	next.Version, next.TakenAt = previous.Version, max(previous.Stamp()+1, time.Now().UnixMilli())
 	// After a crash, the master may have answered more than this slave learns.
-	next.IsFinal = am.saver.closed.Load() && !am.takeover.crashed
+	next.IsFinal = am.saver.closed.Load() && !am.takeover.afterCrash
 }
 
 // adjustStart allows for what the slave has missed. The master may have started the group after the last snapshot
 // that this slave has got, so the group gets all that was stored since then.
 func (am *actingMaster) adjustStart(ctx context.Context, group, topic string, from groupStart) (groupStart, error) {
-	if from.position == 0 && from.chosen == nil && !am.knowsGroup(group) {
+	if from.position == 0 && from.offsets == nil && !am.knowsGroup(group) {
 		if err := am.admitUnknownGroup(ctx, group, topic); err != nil {
 			return from, err
 		}
 	}
-	return from.notAfter(am.unknownStartSince(group, topic)), nil
+	return from.notAfter(am.earliestMissedStart(group, topic)), nil
 }
 
-// unknownStartSince returns the time since which a group may have started without this node's knowledge.
-func (am *actingMaster) unknownStartSince(group, topic string) int64 {
+// earliestMissedStart returns the time since which a group may have started without this node's knowledge.
+func (am *actingMaster) earliestMissedStart(group, topic string) int64 {
 	since := am.saver.file.Latest().Version
 	if lost, ok := am.lostStartSince(group, topic); ok {
 		return min(since, lost)
@@ -238,12 +240,12 @@ func (am *actingMaster) unknownStartSince(group, topic string) int64 {
 }
 
 func (am *actingMaster) knowsGroup(name string) bool {
-	return am.o.Tables.Snapshot(entry.Groups).Group(name) != nil
+	return am.opts.Tables.Snapshot(entry.Groups).Group(name) != nil
 }
 
 // admitUnknownGroup decides whether a group starts by the default rule, although the master may have settings for it.
 func (am *actingMaster) admitUnknownGroup(ctx context.Context, group, topic string) error {
-	firsts, starts, err := am.firstsAndStarts(ctx, group, topic)
+	firsts, starts, err := am.firstAndStartOffsets(ctx, group, topic)
 	switch {
 	case err != nil && !errors.Is(err, errNoTopic):
 		return err
@@ -254,7 +256,9 @@ func (am *actingMaster) admitUnknownGroup(ctx context.Context, group, topic stri
 }
 
 // hasSeenNoMaster reports whether the node has neither led nor seen a master since its start, so its tables may be old.
-func (am *actingMaster) hasSeenNoMaster() bool { return !am.hasLed && am.o.MasterLastSeen().IsZero() }
+func (am *actingMaster) hasSeenNoMaster() bool {
+	return !am.hasLed && am.opts.MasterLastSeen().IsZero()
+}
 
 // startNeedsMaster is true for an unknown group if the default rule would pass over messages, which consume.from may
 // ask for. At a node that was away it is also true for a while otherwise, as the group may have had the messages.
@@ -270,7 +274,7 @@ func (am *actingMaster) latestSafeStart(ctx context.Context, q groupQueue) (int6
 		firsts, err := am.startOffsets(ctx, q.topic, localFirst)
 		return firsts[q.id], err
 	}
-	return am.firstSince(ctx, q, am.unknownStartSince(q.group, q.topic))
+	return am.firstOffsetSince(ctx, q, am.earliestMissedStart(q.group, q.topic))
 }
 
 func (am *actingMaster) saveStart(ctx context.Context, cs []table.Commit) error {
@@ -293,14 +297,14 @@ func (am *actingMaster) lastReset(_ context.Context, q groupQueue, resets uint32
 
 // describeQueue says how much this slave has of a queue and of the log.
 func (am *actingMaster) describeQueue(ctx context.Context, q groupQueue) (*position.ActingMaster, error) {
-	if err := am.awaitEnds(ctx); err != nil {
+	if err := am.awaitQueueEnds(ctx); err != nil {
 		return nil, err
 	}
 	am.mu.RLock()
 	end := am.queueEnds.Max(q.topic, q.id)
 	am.mu.RUnlock()
-	role := am.o.StorageRole()
+	role := am.opts.StorageRole()
 	return &position.ActingMaster{
-		QueueEnd: end, ReadableLogEnd: role.ReadableOffset, AfterCrash: am.takeover.crashed, AtOtherSite: followsOtherSite(role),
+		QueueEnd: end, ReadableLogEnd: role.ReadableOffset, AfterCrash: am.takeover.afterCrash, AtOtherSite: followsOtherSite(role),
 	}, nil
 }

@@ -19,15 +19,15 @@ import (
 // messages in the log of the saved offsets. The next coordinator may deliver those messages again.
 type cappedTables struct {
 	Tables
-	savedEpoch int64
-	sharedEnd  table.OffsetLimit
+	savedEpoch     int64
+	commonQueueEnd table.OffsetLimit
 
-	committing sync.Mutex
-	offsets    atomic.Pointer[table.Table]
+	commitMu sync.Mutex
+	offsets  atomic.Pointer[table.Table]
 }
 
 func newCappedTables(all Tables, saved *table.Table, sharedEnd table.OffsetLimit) *cappedTables {
-	t := &cappedTables{Tables: all, savedEpoch: saved.Version().State, sharedEnd: sharedEnd}
+	t := &cappedTables{Tables: all, savedEpoch: saved.Version().State, commonQueueEnd: sharedEnd}
 	t.offsets.Store(saved.WithOffsetsCapped(sharedEnd))
 	return t
 }
@@ -55,13 +55,13 @@ func (t *cappedTables) AllOffsets(from string) iter.Seq2[string, *entry.Offsets]
 
 // CommitAhead implements Tables.
 func (t *cappedTables) CommitAhead(ctx context.Context, _, expiries int64, cs []table.Commit) error {
-	if starts := t.unsavedStarts(cs); len(starts) > 0 {
+	if starts := t.firstCommitsToSave(cs); len(starts) > 0 {
 		if err := t.Tables.CommitAhead(ctx, t.savedEpoch, expiries, starts); err != nil {
 			return err
 		}
 	}
-	t.committing.Lock()
-	defer t.committing.Unlock()
+	t.commitMu.Lock()
+	defer t.commitMu.Unlock()
 	edit := t.offsets.Load().Edit(t.savedEpoch, 0)
 	for _, c := range cs {
 		edit.Commit(c)
@@ -71,14 +71,14 @@ func (t *cappedTables) CommitAhead(ctx context.Context, _, expiries int64, cs []
 	return nil
 }
 
-// unsavedStarts returns the commits in queues without a saved offset, lowered to the shared part of the log. They must
-// be saved, or the next master would take the group for a new one, and might start it at the end.
-func (t *cappedTables) unsavedStarts(cs []table.Commit) (starts []table.Commit) {
+// firstCommitsToSave returns the commits in queues without a saved offset, lowered to the shared part of the log. They
+// must be saved, or the next master would take the group for a new one, and might start it at the end.
+func (t *cappedTables) firstCommitsToSave(cs []table.Commit) (starts []table.Commit) {
 	saved := t.Tables.Snapshot(entry.ConsumerOffsets)
 	for _, c := range cs {
 		at, exists := saved.Offset(c.Topic, c.Group, c.Queue)
 		if (!exists || at.Offset == entry.NoOffset) && !table.IsLiteTopic(c.Topic) {
-			c.Offset = min(c.Offset, t.sharedEnd(c.Topic, c.Queue))
+			c.Offset = min(c.Offset, t.commonQueueEnd(c.Topic, c.Queue))
 			starts = append(starts, c)
 		}
 	}

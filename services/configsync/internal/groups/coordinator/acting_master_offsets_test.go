@@ -69,7 +69,7 @@ func TestNoStandInServesNewerOffsetsOfAnUnknownLog(t *testing.T) {
 		r.slave, r.followed = true, nil
 		r.start()
 		pass(actAfter)
-		r.check(r.c.ActingMaster() == nil, "the slave stands in, although it cannot tell which offsets count in its log")
+		r.check(r.c.ActingMasterStatus() == nil, "the slave stands in, although it cannot tell which offsets count in its log")
 	})
 }
 
@@ -79,8 +79,8 @@ func TestASlaveStandsInForAMasterThatHasRestartedWithoutConfigSync(t *testing.T)
 		r.slave, r.upstream = true, "master"
 		r.start()
 		pass(actAfter)
-		r.check(r.c.ActingMaster() == nil, "the slave does not wait for the offsets of the new epoch")
+		r.check(r.c.ActingMasterStatus() == nil, "the slave does not wait for the offsets of the new epoch")
 		pass(offsetsWait)
-		r.check(r.c.ActingMaster() != nil, "the slave does not stand in")
+		r.check(r.c.ActingMasterStatus() != nil, "the slave does not stand in")
 	})
 }

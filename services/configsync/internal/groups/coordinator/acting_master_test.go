@@ -18,13 +18,13 @@ func (r *rig) loseMaster(snapshot []byte) {
 	r.slave = true
 	r.restart(snapshot)
 	pass(actAfter - time.Millisecond)
-	_, err := r.c.serving(r.ctx())
-	r.check(r.c.ActingMaster() == nil && errors.Is(err, errSlave), "it stands in at once: %v", err)
+	_, err := r.c.servingSession(r.ctx())
+	r.check(r.c.ActingMasterStatus() == nil && errors.Is(err, errSlave), "it stands in at once: %v", err)
 	pass(time.Millisecond)
-	_, err = r.c.serving(r.ctx())
+	_, err = r.c.servingSession(r.ctx())
 	r.check(errors.Is(err, errStartingOrStopping), "the first call: %v", err)
 	synctest.Wait()
-	_, err = r.c.serving(r.t.Context())
+	_, err = r.c.servingSession(r.t.Context())
 	r.check(errors.Is(err, errSlave), "a caller of release 3 is served: %v", err)
 }
 

@@ -288,7 +288,8 @@ func TestAnIdleGroupIsForgotten(t *testing.T) {
 		r.must(r.tables.Flush(r.t.Context()))
 		pass(11 * time.Minute)
 		s := r.c.session.Load()
-		r.check(len(s.groups)+len(s.readers) == 0 && s.load.subscribed.Load() == 0, "%v, %v", s.groups, s.readers)
+		r.check(len(s.groups)+len(s.subsByTopic) == 0 && s.usage.subscriptions.Load() == 0,
+			"%v, %v", s.groups, s.subsByTopic)
 		r.put("T", 0, 1)
 		r.expect(&request{}, 1)
 	})

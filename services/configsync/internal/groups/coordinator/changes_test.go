@@ -22,7 +22,7 @@ import (
 func (r *rig) saveNow() *snapshot.Snapshot {
 	r.c.session.Load().saver.sweepSoon()
 	synctest.Wait()
-	return r.c.file.Latest()
+	return r.c.snapshots.Latest()
 }
 
 // checkRebuilt compares the session with what the base and the changes in its file give.
@@ -37,7 +37,7 @@ func (r *rig) checkRebuilt() {
 		for _, sub := range g.topics {
 			x := snapshot.Subscription{Group: g.name, Topic: sub.topic(), Callers: sub.callers.list()}
 			for _, q := range sub.queues {
-				x.Queues = append(x.Queues, q.saved())
+				x.Queues = append(x.Queues, q.forSnapshot())
 			}
 			live.Subscriptions = append(live.Subscriptions, x)
 		}
@@ -45,11 +45,11 @@ func (r *rig) checkRebuilt() {
 	slices.SortFunc(live.Subscriptions, func(a, b snapshot.Subscription) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic))
 	})
-	rebuilt, err := snapshot.OpenFile(r.fs, "/", slog.New(slog.DiscardHandler)).Latest().Rebuild(inflight.Reader{})
+	rebuilt, err := snapshot.OpenFile(r.fs, "/", slog.New(slog.DiscardHandler)).Latest().ApplyRecords(inflight.Reader{})
 	r.must(err)
-	got, want := rebuilt.InOlderFormat(head, 3), live.InOlderFormat(head, 3)
+	got, want := rebuilt.EncodeOldFormat(head, 3), live.EncodeOldFormat(head, 3)
 	r.check(bytes.Equal(got, want), "the file gives\n%x, but the session has\n%x", got, want)
-	r.check(bytes.Equal(rebuilt.Meta.Save(nil, true), s.meta.Save(nil, true)), "the notes differ")
+	r.check(bytes.Equal(rebuilt.Meta.AppendChanges(nil, true), s.meta.AppendChanges(nil, true)), "the notes differ")
 }
 
 // TestBaseAndChangesGiveTheState adds to the walk of one group: renewing members of other groups in two topics with two
@@ -116,7 +116,7 @@ func (c *slaveCopy) follow(r *rig, master *snapshot.Snapshot) {
 		data, c.fetched = append(data, resp.GetPiece()...), c.fetched+len(resp.GetPiece())
 		return nil
 	}))
-	next, err := previous.Extend(data)
+	next, err := previous.ParseAppended(data)
 	r.must(err)
 	r.must(c.file.Save(next))
 }
@@ -165,7 +165,7 @@ func TestWaitingRetriesAtMostDoubleTheBytesOfAMessage(t *testing.T) {
 			}
 			before := r.saveNow()
 			writtenBeside, fetchedBeside := r.costOfMessages("G", "T", messages)
-			r.check(!r.saveNow().Continues(int64(len(before.Data)), before.Checksum()), "no new base was taken")
+			r.check(!r.saveNow().HasPrefix(int64(len(before.Data)), before.Checksum()), "no new base was taken")
 			r.check(written > 0 && writtenBeside <= 2*10*written && fetchedBeside <= 2*10*fetched,
 				"a message costs %d bytes on the disk and %d to a slave beside the retries, and %d and %d before",
 				writtenBeside/messages, fetchedBeside/messages, 10*written/messages, 10*fetched/messages)

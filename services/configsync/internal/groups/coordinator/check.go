@@ -24,7 +24,7 @@ const (
 	maxInvisible   = 7 * 24 * time.Hour
 )
 
-func checkClient(id string, required bool) error {
+func checkClientID(id string, required bool) error {
 	if len(id) > maxID || required && id == "" {
 		return errdefs.Invalid("client_id", "has %d bytes, not 1 to %d", len(id), maxID)
 	}
@@ -34,13 +34,13 @@ func checkClient(id string, required bool) error {
 func checkLease(req *configsyncv1.LeaseRequest) error {
 	return cmp.Or(
 		entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(req.GetTopic()),
-		checkClient(req.GetClientId(), req.GetRenew() || req.GetLite()),
-		limits.Within("queue_id", req.GetQueueId(), 0, entry.MaxQueues-1),
-		limits.Within("max_messages", req.GetMaxMessages(), 0, maxBatch),
-		limits.Within("invisible", req.GetInvisible().AsDuration(), 0, maxInvisible),
-		limits.Within("min_consume_timeout", req.GetMinConsumeTimeout().AsDuration(), 0, maxInvisible),
-		limits.Within("wait", min(req.GetWait().AsDuration(), maxWait), 0, maxWait),
-		limits.Within("start", req.GetStart(), 0, latest),
+		checkClientID(req.GetClientId(), req.GetRenew() || req.GetLite()),
+		limits.CheckRange("queue_id", req.GetQueueId(), 0, entry.MaxQueues-1),
+		limits.CheckRange("max_messages", req.GetMaxMessages(), 0, maxBatch),
+		limits.CheckRange("invisible", req.GetInvisible().AsDuration(), 0, maxInvisible),
+		limits.CheckRange("min_consume_timeout", req.GetMinConsumeTimeout().AsDuration(), 0, maxInvisible),
+		limits.CheckRange("wait", min(req.GetWait().AsDuration(), maxWait), 0, maxWait),
+		limits.CheckRange("start", req.GetStart(), 0, latest),
 	)
 }
 
@@ -49,24 +49,24 @@ func checkSettle(req *configsyncv1.SettleRequest) error {
 	if req.GetReplay() != 0 || req.GetCaller() != 0 { // An idle caller asks in this way whether a replay is due.
 		least = 0
 	}
-	err := cmp.Or(limits.Within("settlements", len(req.GetSettlements()), least, maxSettlements),
-		limits.Within("replay", req.GetReplay(), 0, configsyncv1.Replay_REPLAY_INCOMPLETE))
+	err := cmp.Or(limits.CheckRange("settlements", len(req.GetSettlements()), least, maxSettlements),
+		limits.CheckRange("replay", req.GetReplay(), 0, configsyncv1.Replay_REPLAY_INCOMPLETE))
 	for _, x := range req.GetSettlements() {
-		err = cmp.Or(err, limits.Within("settlements.invisible", x.GetInvisible().AsDuration(), 0, maxInvisible),
-			limits.Within("settlements.outcome", x.GetOutcome(),
+		err = cmp.Or(err, limits.CheckRange("settlements.invisible", x.GetInvisible().AsDuration(), 0, maxInvisible),
+			limits.CheckRange("settlements.outcome", x.GetOutcome(),
 				configsyncv1.Outcome_OUTCOME_SENT, configsyncv1.Outcome_OUTCOME_POSTPONED))
 		if t := x.GetTerms(); t != nil {
-			err = cmp.Or(err, checkClient(t.GetClientId(), t.GetRenew()),
-				limits.Within("settlements.terms.invisible", t.GetInvisible().AsDuration(), 0, maxInvisible),
-				limits.Within("settlements.terms.min_consume_timeout", t.GetMinConsumeTimeout().AsDuration(), 0, maxInvisible))
+			err = cmp.Or(err, checkClientID(t.GetClientId(), t.GetRenew()),
+				limits.CheckRange("settlements.terms.invisible", t.GetInvisible().AsDuration(), 0, maxInvisible),
+				limits.CheckRange("settlements.terms.min_consume_timeout", t.GetMinConsumeTimeout().AsDuration(), 0, maxInvisible))
 		}
 	}
 	return err
 }
 
-// checkHandle checks Sub on the group and the topic that a handle names. The handle itself proves no right: every
+// authorizeHandle checks Sub on the group and the topic that a handle names. The handle itself proves no right: every
 // consumer gets the key that seals it.
-func checkHandle(who *authz.Caller, handle string) error {
+func authorizeHandle(who *authz.Caller, handle string) error {
 	if who.Unrestricted() {
 		return nil
 	}
@@ -79,16 +79,16 @@ func checkHandle(who *authz.Caller, handle string) error {
 	return cmp.Or(who.Check(rights.Sub, rights.Group(r.Group)), who.Check(rights.Sub, rights.Topic(topic)))
 }
 
-// denySettlements returns an answer that refuses the settlements for which the caller lacks a right. It comes before
-// any group is locked, as a denial may write to the audit log.
-func denySettlements(ctx context.Context, req *configsyncv1.SettleRequest) (*configsyncv1.SettleResponse, error) {
+// authorizeSettlements returns an answer that refuses the settlements for which the caller lacks a right. It comes
+// before any group is locked, as a denial may write to the audit log.
+func authorizeSettlements(ctx context.Context, req *configsyncv1.SettleRequest) (*configsyncv1.SettleResponse, error) {
 	who, resp := authz.From(ctx), &configsyncv1.SettleResponse{Refused: map[int32]string{}}
 	if who.Unrestricted() {
 		return resp, nil
 	}
 	who.Checks()
 	for i, x := range req.GetSettlements() {
-		if err := checkHandle(who, x.GetHandle()); errors.Is(err, rights.ErrDenied) {
+		if err := authorizeHandle(who, x.GetHandle()); errors.Is(err, rights.ErrDenied) {
 			resp.Refused[int32(i)], resp.Denied = err.Error(), append(resp.Denied, int32(i))
 		} else if err != nil {
 			return nil, err

@@ -12,14 +12,14 @@ import (
 
 // RelayPullers implements CoordinatorService.
 func (c *Coordinator) RelayPullers(stream configsyncv1.CoordinatorService_RelayPullersServer) error {
-	s, err := c.serving(stream.Context())
+	s, err := c.servingSession(stream.Context())
 	if err != nil {
 		if isBackgroundCall(stream.Context()) { // No consumer is affected, and the proxy looks for the coordinator again.
 			return nil
 		}
 		return err
 	}
-	return s.classic.Relay(stream, &classic.Session{
+	return s.classic.ServeProxyStream(stream, &classic.Session{
 		Identity: s.identity, Now: s.now, OnProgress: s.applyProgress, Done: s.done, ErrDone: errStartingOrStopping,
 	})
 }
@@ -28,20 +28,20 @@ func (c *Coordinator) RelayPullers(stream configsyncv1.CoordinatorService_RelayP
 func (c *Coordinator) LockQueues(
 	ctx context.Context, req *configsyncv1.LockQueuesRequest,
 ) (*configsyncv1.LockQueuesResponse, error) {
-	s, err := c.serving(ctx)
+	s, err := c.servingSession(ctx)
 	err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), classic.CheckClientID(req.GetClientId(), true),
-		limits.Within("queues", len(req.GetQueues()), 0, 1<<16))
+		limits.CheckRange("queues", len(req.GetQueues()), 0, 1<<16))
 	for _, q := range req.GetQueues() {
 		err = cmp.Or(err, classic.CheckQueue(q))
 	}
 	if err != nil {
 		return nil, err
 	}
-	req.Address = limits.Shorten(req.GetAddress())
-	if !s.owner.keepsOrder() && !req.GetUnlock() {
+	req.Address = limits.ShortenText(req.GetAddress())
+	if !s.owner.mayServeOrdered() && !req.GetUnlock() {
 		return nil, classic.ErrLocksUnknown.WithMsg("the broker group has no master, and ordered queues wait for one")
 	}
 	held, err := s.classic.LockQueues(req, s.now())
-	s.classic.ObserveOffsets(req.GetGroup(), held, s.o.Tables.Snapshot(entry.ConsumerOffsets), s.now())
+	s.classic.ObserveOffsets(req.GetGroup(), held, s.opts.Tables.Snapshot(entry.ConsumerOffsets), s.now())
 	return &configsyncv1.LockQueuesResponse{Held: held}, cmp.Or(err, s.saver.checkOpen())
 }

@@ -85,16 +85,16 @@ type Options struct {
 	Tables              Tables
 	Deletions           Deletions
 	Storage             Storage         // nil: none, and every call is refused
-	Expiry              *expiry.Expirer // nil: no lite topic expires
+	Expirer             *expiry.Expirer // nil: no lite topic expires
 	StorageRole         func() storageclient.Role
 	EpochHistories      func() []epochs.History // the histories of the offsets' epochs
 	Peers               []string                // the addresses of the other nodes
-	OtherSite           []string                // the nodes of the other site
-	Master              func() string           // the master whose offsets this node has, or ""
+	OtherSitePeers      []string                // the nodes of the other site
+	MasterAddr          func() string           // the master whose offsets this node has, or ""
 	MasterLastSeen      func() time.Time        // when a master last responded to it; zero: none has
 	SilentPeers         func() []string         // the peers that did not respond when this node began to lead
 	Dial                func(addr string) (*grpc.ClientConn, error)
-	StartWait           time.Duration // longest wait for the last messages of the log to become readable
+	ReadableTimeout     time.Duration // longest wait for the last messages of the log to become readable
 	Log                 *slog.Logger
 	Meter               metric.Meter
 	Tracer              tabletrace.Tracer
@@ -115,10 +115,10 @@ var (
 type Coordinator struct {
 	configsyncv1.UnimplementedCoordinatorServiceServer
 
-	o       Options
-	file    *snapshot.File
-	session atomic.Pointer[session] // nil while the node neither leads nor acts as master
-	events  [eventKinds]atomic.Int64
+	opts        Options
+	snapshots   *snapshot.File
+	session     atomic.Pointer[session] // nil while the node neither leads nor acts as master
+	eventCounts [eventKinds]atomic.Int64
 	// savedSnapshot is the last snapshot that this node has saved as a follower, or nil.
 	savedSnapshot atomic.Pointer[snapshotVersion]
 	// oldPeerFetchedAt is when a peer that knows no internal offsets last fetched a snapshot, in milliseconds since 1970.
@@ -128,16 +128,16 @@ type Coordinator struct {
 	// taken before the role is entered, and before a group is locked.
 	expiryLock *semaphore.Weighted
 
-	slaveSince    atomic.Pointer[time.Time] // nil while the node leads
-	epochMismatch atomic.Pointer[epochMismatch]
-	hasLed        atomic.Bool  // the node has led since the start of the process
-	actingWanted  syncx.Wakeup // a consumer wants the node to act as master
+	slaveSince        atomic.Pointer[time.Time] // nil while the node leads
+	epochMismatch     atomic.Pointer[epochMismatch]
+	hasLed            atomic.Bool  // the node has led since the start of the process
+	actAsMasterWakeup syncx.Wakeup // a consumer wants the node to act as master
 }
 
 // Open reads the snapshot in dir, which exists and is locked by this process.
 func Open(fsys vfs.FS, dir string, o Options) (*Coordinator, error) {
 	c := &Coordinator{
-		o: o, file: snapshot.OpenFile(fsys, dir, o.Log), actingWanted: syncx.NewWakeup(),
+		opts: o, snapshots: snapshot.OpenFile(fsys, dir, o.Log), actAsMasterWakeup: syncx.NewWakeup(),
 		expiryLock: semaphore.NewWeighted(exclusiveWeight),
 	}
 	o.Replica.SetSource(replica.Snapshots,
@@ -147,7 +147,7 @@ func Open(fsys vfs.FS, dir string, o Options) (*Coordinator, error) {
 
 // Run coordinates or follows, as the role says, until ctx ends. An error is a failure of the disk.
 func (c *Coordinator) Run(ctx context.Context) error {
-	if c.o.Storage == nil {
+	if c.opts.Storage == nil {
 		<-ctx.Done()
 	}
 	for ctx.Err() == nil {
@@ -163,11 +163,11 @@ func (c *Coordinator) runRole(ctx context.Context) error {
 	defer children.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	led := c.o.Role.LeadCount().Load()
-	epoch, over, err := c.o.Role.LeadingEpoch()
+	led := c.opts.Role.LeadCount().Load()
+	epoch, over, err := c.opts.Role.LeadingEpoch()
 	if err != nil {
 		children.Go(func() {
-			_ = c.o.Role.LeadCount().Wait(ctx, led+1) // It fails only when ctx has ended.
+			_ = c.opts.Role.LeadCount().Wait(ctx, led+1) // It fails only when ctx has ended.
 			cancel()
 		})
 		c.slaveSince.Store(new(time.Now()))

@@ -26,14 +26,14 @@ func (c *Coordinator) ListDeadLetterQueues(
 			return nil, err
 		}
 	}
-	s, err := c.serving(ctx)
+	s, err := c.servingSession(ctx)
 	if req.GetGroup() != "" {
 		err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()))
 	}
 	if err != nil {
 		return nil, err
 	}
-	queues, err := s.deadLetterQueues(ctx, req.GetGroup(), storageclient.NewTopicEnds(s.o.Storage))
+	queues, err := s.deadLetterQueues(ctx, req.GetGroup(), storageclient.NewTopicEnds(s.opts.Storage))
 	queues = slices.DeleteFunc(queues, func(q *configsyncv1.DeadLetterQueue) bool {
 		return !who.May(authz.See, rights.Group(q.GetGroup()))
 	})
@@ -44,7 +44,7 @@ func (c *Coordinator) ListDeadLetterQueues(
 func (c *Coordinator) DeadLetterQueues(
 	ctx context.Context, ends *storageclient.TopicEnds,
 ) ([]*configsyncv1.DeadLetterQueue, error) {
-	ld, err := c.leading()
+	ld, err := c.requireLeader()
 	if err != nil {
 		return nil, err
 	}
@@ -73,14 +73,14 @@ func (s *session) deadLetterQueues(
 	if len(all) == 0 {
 		return nil, nil
 	}
-	return all, s.resent.Describe(ctx, only, all)
+	return all, s.resendLog.Describe(ctx, only, all)
 }
 
 func (s *session) groupsWithDeadLetters(only string) (groups []string) {
 	if only != "" {
 		return []string{only}
 	}
-	for e := range s.o.Tables.Snapshot(entry.Topics).Ascend(rocketmq.DeadLetterPrefix) {
+	for e := range s.opts.Tables.Snapshot(entry.Topics).Ascend(rocketmq.DeadLetterPrefix) {
 		group, ok := strings.CutPrefix(e.Key, rocketmq.DeadLetterPrefix)
 		if !ok {
 			break
@@ -94,7 +94,7 @@ func (s *session) groupsWithDeadLetters(only string) (groups []string) {
 
 // deletedUpTo returns the end that a queue had when its topic was last deleted.
 func (s *session) deletedUpTo(topic string, id int32) int64 {
-	for _, q := range s.o.Deletions.EndsAtDeletion(topic) {
+	for _, q := range s.opts.Deletions.EndsAtDeletion(topic) {
 		if q.Queue == id {
 			return q.Offset
 		}

@@ -22,7 +22,7 @@ const (
 // MayBeReading reports whether a group may have a running consumer of a stored topic. Without a session it is true.
 func (c *Coordinator) MayBeReading(name, stored string) (reads bool) {
 	s := c.session.Load()
-	if s == nil || s.classic.MayRead(name, stored) {
+	if s == nil || s.classic.MayBeReading(name, stored) {
 		return true
 	}
 	s.withGroup(name, func(g *group) {
@@ -60,5 +60,5 @@ func (in *waitQueue) isExpired(now int64, open int) bool {
 	if idle > idleTimeout && open == 0 || idle > abandonTimeout {
 		return true
 	}
-	return idle > deletedTimeout && in.waiters.Len() == 0 && in.g.s.o.Deletions.IsGroupDeleted(in.g.name)
+	return idle > deletedTimeout && in.waiters.Len() == 0 && in.group.session.opts.Deletions.IsGroupDeleted(in.group.name)
 }

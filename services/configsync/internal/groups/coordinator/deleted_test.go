@@ -51,7 +51,7 @@ func (r *rig) expectOffsets(want ...string) {
 // expectNoState checks what a slave or a restart would get.
 func (r *rig) expectNoState() {
 	r.t.Helper()
-	st, err := r.c.file.Latest().Rebuild(inflight.Reader{})
+	st, err := r.c.snapshots.Latest().ApplyRecords(inflight.Reader{})
 	r.must(err)
 	r.check(len(st.Subscriptions)+st.Meta.Losses.Len()+st.Meta.Filters.Len()+st.Meta.StartTimes.Len() == 0, "%+v", st)
 }
@@ -154,7 +154,7 @@ func TestADeletedGroupKeepsOnlyItsOffsets(t *testing.T) {
 		marks := r.marks()
 		r.must(marks.DeleteGroup(r.t.Context(), "G", registry.Condition{}))
 		pass(time.Minute)
-		r.check(r.c.session.Load().load.subscribed.Load() == 0, "the subscription stays")
+		r.check(r.c.session.Load().usage.subscriptions.Load() == 0, "the subscription stays")
 		r.expectOffsets("T@G", "rmq_sys_TANDEM_DELETED@G")
 
 		r.commitOffset("T", storedName(table.SkippedBacklogEnd("T", "G")), 1)

@@ -18,7 +18,7 @@ const readableWait = time.Second
 // connected is checked again before it reads in a new epoch, and that renews its delivered range.
 func (s *session) markInheritedRangesLost(ctx context.Context, from *snapshot.Snapshot) error {
 	// An acting master cannot know who still reads at the real master.
-	if s.meta.Delivered.Len() == 0 || !s.owner.keepsOrder() {
+	if s.meta.Delivered.Len() == 0 || !s.owner.mayServeOrdered() {
 		return nil
 	}
 	if s.hasMissedGeneration(from) { // The other site's log may have parted from this one before its end.
@@ -27,7 +27,7 @@ func (s *session) markInheritedRangesLost(ctx context.Context, from *snapshot.Sn
 	}
 	logEnd := s.epochs.Last().Start
 	if from.Epochs.Last() == s.epochs.Last() {
-		log, err := s.o.Storage.Log(ctx)
+		log, err := s.opts.Storage.Log(ctx)
 		if err != nil {
 			return err
 		}
@@ -43,10 +43,10 @@ func (s *session) queueEndAt(ctx context.Context, q groupQueue, logEnd, wanted i
 	if logEnd <= 0 { // To List, 0 means the complete log.
 		return 0, nil
 	}
-	ends, err := s.o.Storage.List(ctx, q.topic, logEnd)
-	final, deadline := !s.owner.keepsOrder(), time.Now().Add(readableWait)
+	ends, err := s.opts.Storage.List(ctx, q.topic, logEnd)
+	final, deadline := !s.owner.mayServeOrdered(), time.Now().Add(readableWait)
 	for err == nil && !final && ends.Max(q.topic, q.id) < wanted && time.Now().Before(deadline) {
-		if ends, final, err = s.o.Storage.EndsBelow(ctx, logEnd); !final && !backoff.Sleep(ctx, pollInterval) {
+		if ends, final, err = s.opts.Storage.EndsBelow(ctx, logEnd); !final && !backoff.Sleep(ctx, pollInterval) {
 			return 0, ctx.Err()
 		}
 	}
@@ -55,8 +55,8 @@ func (s *session) queueEndAt(ctx context.Context, q groupQueue, logEnd, wanted i
 
 // sweepDelivered marks the delivered ranges at disconnected proxies as lost.
 func (s *session) sweepDelivered() {
-	role := s.o.StorageRole()
-	if s.owner.keepsOrder() && s.meta.Delivered.MarkDisconnectedLost(s.classic.ConnectedProxies(), role.ReadableOffset) {
+	role := s.opts.StorageRole()
+	if s.owner.mayServeOrdered() && s.meta.Delivered.MarkDisconnectedLost(s.classic.ConnectedProxies(), role.ReadableOffset) {
 		s.saver.markDirty()
 	}
 }
@@ -71,7 +71,7 @@ func (s *session) updateDelivered(
 
 // applyProgress advances the delivered ranges by the progress that a proxy has sent.
 func (s *session) applyProgress(report *configsyncv1.PullerProgress) {
-	logEnd := s.o.StorageRole().ReadableOffset
+	logEnd := s.opts.StorageRole().ReadableOffset
 	for _, m := range report.GetQueues() {
 		if p := position.ProgressFromProto(m); p.TruncationID == s.truncations.last.ID {
 			q := groupQueue{m.GetGroup(), m.GetQueue().GetTopic(), m.GetQueue().GetQueueId()}
@@ -89,7 +89,8 @@ func (s *session) recordDelivered(
 	q groupQueue, now position.Situation, report position.Report, verdict position.Verdict,
 ) {
 	if now.RevealsOtherLog(report) && s.meta.Delivered.RecordUnknownLog(q.group) {
-		s.o.Log.Info("a consumer brings an offset that this log has not given it, and goes back to its group's offset",
+		s.opts.Log.Info(
+			"a consumer brings an offset that this log has not given it, and goes back to its group's offset",
 			slog.String("group", q.group), slog.String("topic", q.topic), slog.Int64("offset", report.Next))
 	}
 	s.updateDelivered(q, report.Broadcaster, func(r position.DeliveredRange) position.DeliveredRange {

@@ -40,7 +40,7 @@ func (s *session) recordDivergences(all []*snapshot.Snapshot) {
 			continue
 		}
 		at := s.sharedLogEnd(other)
-		s.o.Log.Warn("another master has served consumers from a log that is given up; classic consumers go back",
+		s.opts.Log.Warn("another master has served consumers from a log that is given up; classic consumers go back",
 			slog.Int64("epoch", other.Epoch()), slog.Int64("offset", at))
 		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: s.truncations.last.ID, LogOffset: at})
 		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: other.Truncation.ID, LogOffset: at})
@@ -53,34 +53,34 @@ func (s *session) recordDivergences(all []*snapshot.Snapshot) {
 func (s *session) mergeRewinds(all []*snapshot.Snapshot, log epochs.History) {
 	for _, other := range all {
 		if other.Data != nil && other.Epochs.Last() != log.Last() {
-			s.meta.Broadcasters.MergeRewinds(&s.stateOf(other).Meta.Broadcasters)
+			s.meta.Broadcasters.MergeRewinds(&s.decodeSnapshot(other).Meta.Broadcasters)
 			s.saver.markDirty()
 		}
 	}
 }
 
-// otherLog says whether the classic consumers of a group may lately have read in another log. A master that this
-// session has replaced can serve for as long as it is silent, and its classic consumers come over afterwards. Where
-// masters are elected, a peer is silent after every election, and cannot serve.
-func (s *session) otherLog(group string) position.OtherLog {
+// otherLogSuspicion says whether the classic consumers of a group may lately have read in another log. A master that
+// this session has replaced can serve for as long as it is silent, and its classic consumers come over afterwards.
+// Where masters are elected, a peer is silent after every election, and cannot serve.
+func (s *session) otherLogSuspicion(group string) position.OtherLog {
 	isRecent := func(ms int64) bool { return time.Since(time.UnixMilli(ms)) < position.MaxAbsence }
-	byHand, silent := !s.o.StorageRole().HasFailover, s.owner.hasSilentPeers()
+	byHand, silent := !s.opts.StorageRole().HasFailover, s.owner.hasSilentPeers()
 	switch t := &s.truncations; {
-	case isRecent(t.last.Time), byHand && t.hasTruncated && (silent || isRecent(t.peerReturned.Load())):
+	case isRecent(t.last.Time), byHand && t.hasTruncated && (silent || isRecent(t.peerReturnedAt.Load())):
 		return position.DeposedLog
-	case s.meta.Delivered.HasReadUnknownLog(group), byHand && silent && isRecent(s.began.UnixMilli()):
+	case s.meta.Delivered.HasReadUnknownLog(group), byHand && silent && isRecent(s.startedAt.UnixMilli()):
 		return position.SuspectedLog
 	}
 	return position.NoOtherLog
 }
 
-func (ld *leader) hasSilentPeers() bool { return !ld.poll.IsComplete() }
+func (ld *leader) hasSilentPeers() bool { return !ld.peerPoll.IsComplete() }
 
 // findDivergentMaster fetches the snapshots of the silent peers until ctx ends. If a peer is a divergent master, it
 // calls end, and that peer stays silent for the rest of this session.
 func (ld *leader) findDivergentMaster(ctx context.Context, end context.CancelFunc) {
-	ld.poll.RetrySilent(ctx, ld.poll.SilentPeers(), newBackoff(), func(ctx context.Context, peer string) bool {
-		other, err := ld.c.fetchAny(ctx, peer)
+	ld.peerPoll.RetrySilent(ctx, ld.peerPoll.SilentPeers(), newBackoff(), func(ctx context.Context, peer string) bool {
+		other, err := ld.coordinator.fetchAnySnapshot(ctx, peer)
 		switch {
 		case err != nil:
 			return false
@@ -91,7 +91,7 @@ func (ld *leader) findDivergentMaster(ctx context.Context, end context.CancelFun
 		default:
 			ld.mergeRewinds([]*snapshot.Snapshot{other}, ld.epochs)
 		}
-		ld.truncations.peerReturned.Store(time.Now().UnixMilli())
+		ld.truncations.peerReturnedAt.Store(time.Now().UnixMilli())
 		return true
 	})
 }
@@ -101,7 +101,7 @@ func (ld *leader) findDivergentMaster(ctx context.Context, end context.CancelFun
 func (c *Coordinator) admitFollower(ctx context.Context, req *configsyncv1.FetchSnapshotRequest) error {
 	ld, leads := c.currentOwner().(*leader)
 	if !leads {
-		if _, _, err := c.o.Role.LeadingEpoch(); err == nil {
+		if _, _, err := c.opts.Role.LeadingEpoch(); err == nil {
 			return errStartingOrStopping // the next session has yet to see the snapshots
 		}
 		return nil
@@ -110,7 +110,7 @@ func (c *Coordinator) admitFollower(ctx context.Context, req *configsyncv1.Fetch
 	if req.GetEpoch() >= ld.epoch || isKnown || !ld.hasSilentPeers() {
 		return nil
 	}
-	ld.poll.Wait(ctx, fetchWait, ld.done)
+	ld.peerPoll.Wait(ctx, fetchWait, ld.done)
 	if syncx.IsClosed(ld.done) {
 		return errStartingOrStopping
 	}

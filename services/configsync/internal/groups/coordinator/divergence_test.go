@@ -100,12 +100,12 @@ func TestNoStandInServesTheOffsetsOfARivalWithItsNumber(t *testing.T) {
 		r.put("T", 0, 70)
 		r.handOverAfter(0)
 		r.loseMaster(r.snapshot())
-		r.check(r.c.ActingMaster() != nil, "the slave does not stand in")
+		r.check(r.c.ActingMasterStatus() != nil, "the slave does not stand in")
 		r.stop()
 		r.followed = epochs.History{r.lineage[0], {Epoch: 2, Start: 20, ID: 7}}
 		r.start()
 		pass(actAfter)
-		r.check(r.c.ActingMaster() == nil, "the slave stands in with offsets of another log")
+		r.check(r.c.ActingMasterStatus() == nil, "the slave stands in with offsets of another log")
 	})
 }
 

@@ -9,7 +9,7 @@
 //
 // A session is run by a leader (leader.go), or by an actingMaster (acting_master.go) at a slave that has no master. The
 // interface sessionOwner (owner.go) lists what the two do differently. A call that both serve begins with
-// Coordinator.serving, and one that needs a leader with Coordinator.leading.
+// Coordinator.servingSession, and one that needs a leader with Coordinator.requireLeader.
 //
 // Sharing members lease single messages. Classic consumers divide whole queues among themselves. Package classic keeps
 // their lists and locks. The coordinator checks their positions against resets and truncations (position.go, by the

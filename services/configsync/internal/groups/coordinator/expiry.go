@@ -34,11 +34,11 @@ const (
 
 // expireLite runs the rounds of the expiry while the node leads.
 func (ld *leader) expireLite(ctx context.Context) {
-	e, failing := ld.o.Expiry, false
+	e, failing := ld.opts.Expirer, false
 	for round := 0; e != nil && backoff.Sleep(ctx, e.Interval()); round++ {
-		err := ld.expiring.Do(ctx, func() error { return e.RunRound(ctx, ld, round%orphanScanEvery == 0) })
+		err := ld.roundLock.Do(ctx, func() error { return e.RunRound(ctx, ld, round%orphanScanEvery == 0) })
 		if err != nil && !failing && ctx.Err() == nil {
-			ld.o.Log.Warn("lite topics have not expired, the next round tries again", slog.Any("error", err))
+			ld.opts.Log.Warn("lite topics have not expired, the next round tries again", slog.Any("error", err))
 		}
 		failing = err != nil
 	}
@@ -46,16 +46,17 @@ func (ld *leader) expireLite(ctx context.Context) {
 
 // TopicDeleted removes the lite topics of a topic that has just been deleted. The caller has called Role.Leave.
 func (c *Coordinator) TopicDeleted(ctx context.Context, topic string) {
-	ld, err := c.leading()
-	if err != nil || c.o.Expiry == nil {
+	ld, err := c.requireLeader()
+	if err != nil || c.opts.Expirer == nil {
 		return
 	}
 	// The removal goes on when its caller has gone, as the topic may be created again before the next round.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removalTimeout)
 	defer cancel()
 	deleted := time.Now().UnixMilli()
-	if err := ld.expiring.Do(ctx, func() error { return c.o.Expiry.RemoveAll(ctx, ld, topic, deleted) }); err != nil {
-		c.o.Log.Warn("the next round of the expiry removes the lite topics of a deleted topic",
+	err = ld.roundLock.Do(ctx, func() error { return c.opts.Expirer.RemoveAll(ctx, ld, topic, deleted) })
+	if err != nil {
+		c.opts.Log.Warn("the next round of the expiry removes the lite topics of a deleted topic",
 			slog.String("topic", topic), slog.Any("error", err))
 	}
 }
@@ -63,14 +64,14 @@ func (c *Coordinator) TopicDeleted(ctx context.Context, topic string) {
 // FinishDeletion removes the lite topics that a crash has left of a deleted topic. It comes before the topic is created
 // again, as no round would remove them afterwards. The caller has not called Role.Enter.
 func (c *Coordinator) FinishDeletion(ctx context.Context, topic string) error {
-	if c.o.Expiry == nil || !c.o.Expiry.Deletions.IsTopicDeleted(topic) {
+	if c.opts.Expirer == nil || !c.opts.Expirer.Deletions.IsTopicDeleted(topic) {
 		return nil
 	}
-	ld, err := c.leading()
+	ld, err := c.requireLeader()
 	if err != nil {
 		return err
 	}
-	if err := ld.expiring.Do(ctx, func() error { return c.o.Expiry.RemoveAll(ctx, ld, topic, 0) }); err != nil {
+	if err := ld.roundLock.Do(ctx, func() error { return c.opts.Expirer.RemoveAll(ctx, ld, topic, 0) }); err != nil {
 		return storageError(err)
 	}
 	return nil
@@ -78,10 +79,10 @@ func (c *Coordinator) FinishDeletion(ctx context.Context, topic string) error {
 
 // WithoutExpired returns a table of consumer offsets as it may be imported, see expiry.Expirer.FilterImport.
 func (c *Coordinator) WithoutExpired(ctx context.Context, imported *table.Table) (*table.Table, error) {
-	if c.o.Expiry == nil {
+	if c.opts.Expirer == nil {
 		return imported, nil
 	}
-	t, err := c.o.Expiry.FilterImport(ctx, imported)
+	t, err := c.opts.Expirer.FilterImport(ctx, imported)
 	if err != nil {
 		return nil, storageError(err)
 	}
@@ -112,52 +113,52 @@ func (ld *leader) LiteParents() []string {
 
 // DescribeLite implements expiry.Coordinator.
 func (ld *leader) DescribeLite(parent, name string) (end int64, subscribers []string) {
-	return ld.lite.bounds(parent, name).Max, ld.liteReaders(parent, name)
+	return ld.lite.bounds(parent, name).Max, ld.liteSubscriberGroups(parent, name)
 }
 
 // AwaitExpiries implements expiry.Coordinator.
 func (ld *leader) AwaitExpiries(ctx context.Context, count int64) error {
-	if err := ld.awaitEnds(ctx); err != nil {
+	if err := ld.awaitQueueEnds(ctx); err != nil {
 		return err
 	}
-	return ld.expiries.WaitUntil(ctx, count, time.Now().Add(expiryTimeout))
+	return ld.expiryCount.WaitUntil(ctx, count, time.Now().Add(expiryTimeout))
 }
 
 // deferredUpdates has the new bounds of lite topics, which wait until the expiries before them are applied. Until then,
 // offsets of an earlier incarnation could hide their messages.
 type deferredUpdates struct {
-	added syncx.Wakeup
+	wakeup syncx.Wakeup
 
-	mu      sync.Mutex
-	updates []deferredUpdate // the oldest first
-	busy    bool             // an update was taken, and is not passed on yet
+	mu         sync.Mutex
+	updates    []deferredUpdate // the oldest first
+	isApplying bool             // an update was taken, and is not passed on yet
 }
 
 // deferredUpdate has the bounds that lite topics had after a number of expiries.
 type deferredUpdate struct {
-	expiries int64
-	ends     storageclient.Ends
+	expiryCount int64
+	ends        storageclient.Ends
 }
 
 // deferLiteUpdates takes the lite topics out of a storage's update if an expiry must be applied first.
 func (ld *leader) deferLiteUpdates(ends storageclient.Ends) {
-	h, count := &ld.deferred, ends.Max(liteexpiry.Topic, 0)
+	h, count := &ld.deferredLite, ends.Max(liteexpiry.Topic, 0)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.busy && len(h.updates) == 0 && (count == 0 || ld.o.Expiry == nil || count <= ld.appliedExpiries()) {
-		ld.expiries.Advance(count)
+	if !h.isApplying && len(h.updates) == 0 && (count == 0 || ld.opts.Expirer == nil || count <= ld.appliedExpiries()) {
+		ld.expiryCount.Advance(count)
 		return
 	}
-	if n := len(h.updates); n == 0 || h.updates[n-1].expiries != count {
+	if n := len(h.updates); n == 0 || h.updates[n-1].expiryCount != count {
 		h.updates = append(h.updates, deferredUpdate{count, storageclient.Ends{}})
 	}
 	for topic, queues := range ends {
-		if _, _, isLite := lite.Split(topic); isLite {
+		if _, _, isLite := lite.SplitQueueName(topic); isLite {
 			h.updates[len(h.updates)-1].ends[topic] = queues
 			delete(ends, topic)
 		}
 	}
-	h.added.Send()
+	h.wakeup.Send()
 }
 
 // deferLiteUpdates has nothing to do, as an acting master hands out no message of a lite topic.
@@ -167,26 +168,26 @@ func (*actingMaster) deferLiteUpdates(storageclient.Ends) {}
 func (h *deferredUpdates) next() (update deferredUpdate, ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.busy = len(h.updates) > 0; h.busy {
+	if h.isApplying = len(h.updates) > 0; h.isApplying {
 		update, h.updates = h.updates[0], slices.Clone(h.updates[1:])
 	}
-	return update, h.busy
+	return update, h.isApplying
 }
 
 // followExpiries applies the expiries that the watch reports, and passes on what has waited for them.
 func (ld *leader) followExpiries(ctx context.Context) {
 	for {
 		select {
-		case <-ld.deferred.added:
+		case <-ld.deferredLite.wakeup:
 		case <-ctx.Done():
 			return
 		}
-		for update, ok := ld.deferred.next(); ok; update, ok = ld.deferred.next() {
-			if !ld.applyExpiries(ctx, update.expiries) {
+		for update, ok := ld.deferredLite.next(); ok; update, ok = ld.deferredLite.next() {
+			if !ld.applyExpiries(ctx, update.expiryCount) {
 				return
 			}
 			ld.updateLiteBounds(update.ends)
-			ld.expiries.Advance(update.expiries)
+			ld.expiryCount.Advance(update.expiryCount)
 		}
 	}
 }
@@ -194,43 +195,43 @@ func (ld *leader) followExpiries(ctx context.Context) {
 // applyExpiries tries until count expiries are applied. It reports false if ctx ends before.
 func (ld *leader) applyExpiries(ctx context.Context, count int64) bool {
 	applyExpiry := func(queues []string, remove func() error) error {
-		return ld.saver.committing.Do(ctx, func() error {
+		return ld.saver.commitLock.Do(ctx, func() error {
 			ld.forgetLite(queues...)
 			return ld.whileLeading(remove)
 		})
 	}
 	for pause, logged := newBackoff(), false; ; logged = true {
-		err := ld.c.withExpiryLock(ctx, exclusiveWeight, func() error {
-			return ld.o.Expiry.ApplyUpTo(ctx, count, applyExpiry)
+		err := ld.coordinator.withExpiryLock(ctx, exclusiveWeight, func() error {
+			return ld.opts.Expirer.ApplyUpTo(ctx, count, applyExpiry)
 		})
 		if err == nil || !pause.Wait(ctx) {
 			return err == nil
 		}
 		if !logged {
-			ld.o.Log.Warn("new lite messages wait until the offsets of expired lite topics are removed",
+			ld.opts.Log.Warn("new lite messages wait until the offsets of expired lite topics are removed",
 				slog.Any("error", err))
 		}
 	}
 }
 
 func isOfLiteTopic(x snapshot.Subscription) bool {
-	_, name, _ := lite.Split(x.Topic)
+	_, name, _ := lite.SplitQueueName(x.Topic)
 	return name != ""
 }
 
-// dropExpired takes out what a snapshot has of lite topics that have expired since a leader took it, at a time in ms
-// since 1970. An expiry that the table has not applied yet is left to followExpiries.
-func (s *session) dropExpired(ctx context.Context, st *snapshot.State, taken int64) error {
-	if s.o.Expiry == nil || !slices.ContainsFunc(st.Subscriptions, isOfLiteTopic) {
+// dropExpiredLite takes out what a snapshot has of lite topics that have expired since a leader took it, at a time in
+// ms since 1970. An expiry that the table has not applied yet is left to followExpiries.
+func (s *session) dropExpiredLite(ctx context.Context, st *snapshot.State, taken int64) error {
+	if s.opts.Expirer == nil || !slices.ContainsFunc(st.Subscriptions, isOfLiteTopic) {
 		return nil
 	}
 	if s.appliedExpiries() == 0 { // followExpiries cannot name the lite topics of records that retention has removed
-		records, err := s.o.Storage.List(ctx, liteexpiry.Topic, 0)
+		records, err := s.opts.Storage.List(ctx, liteexpiry.Topic, 0)
 		if err != nil || records[liteexpiry.Topic][0].Min == 0 {
 			return err
 		}
 	}
-	lives, err := s.o.Expiry.Storage.LiteQueues(ctx)
+	lives, err := s.opts.Expirer.Storage.LiteQueues(ctx)
 	st.Subscriptions = slices.DeleteFunc(st.Subscriptions, func(x snapshot.Subscription) bool {
 		life := lives[x.Topic]
 		beyond := func(q snapshot.Queue) bool { return q.Next() > life.GetMaxQueueOffset() }
@@ -241,14 +242,14 @@ func (s *session) dropExpired(ctx context.Context, st *snapshot.State, taken int
 }
 
 func (s *session) appliedExpiries() int64 {
-	return s.o.Tables.Snapshot(entry.ConsumerOffsets).LiteExpiryCount()
+	return s.opts.Tables.Snapshot(entry.ConsumerOffsets).LiteExpiryCount()
 }
 
 // withoutLite returns a copy of ends that keeps no memory for lite topics.
 func withoutLite(ends storageclient.Ends) storageclient.Ends {
 	others := storageclient.Ends{}
 	for topic, queues := range ends {
-		if _, _, isLite := lite.Split(topic); !isLite {
+		if _, _, isLite := lite.SplitQueueName(topic); !isLite {
 			others[topic] = queues
 		}
 	}

@@ -45,11 +45,11 @@ func (l liteLives) ExpireLite(_ context.Context, queues []*storagev1.Queue, expi
 func (liteLives) IsTopicDeleted(topic string) bool { return topic == "T" }
 
 func (r *rig) leaderWithLives(queues map[string]*storagev1.Queue) *leader {
-	ld, err := r.c.leading()
+	ld, err := r.c.requireLeader()
 	r.must(err)
 	lives := liteLives{queues: queues}
 	e := &expiry.Expirer{Tables: r.tables, Storage: lives, Deletions: lives}
-	ld.o.Expiry, r.c.o.Expiry = e, e
+	ld.opts.Expirer, r.c.opts.Expirer = e, e
 	return ld
 }
 
@@ -82,10 +82,10 @@ func TestASnapshotLosesTheEarlierLivesOfLiteTopics(t *testing.T) {
 				q := &queue{}
 				q.SyncCommitted(1, 0, 3)
 				st.Subscriptions = append(st.Subscriptions, snapshot.Subscription{
-					Topic: topic, Queues: []snapshot.Queue{q.saved()},
+					Topic: topic, Queues: []snapshot.Queue{q.forSnapshot()},
 				})
 			}
-			r.must(ld.dropExpired(r.ctx(), st, taken))
+			r.must(ld.dropExpiredLite(r.ctx(), st, taken))
 			var got []string
 			for _, x := range st.Subscriptions {
 				got = append(got, x.Topic)
@@ -138,10 +138,10 @@ func TestAWildcardGroupWithoutMembersKeepsItsUnreadLiteTopics(t *testing.T) {
 				queues[inT(name)] = &storagev1.Queue{Topic: inT(name), MinQueueOffset: first, MaxQueueOffset: 1}
 			}
 			r.commitLite("read", 1)
-			ld, err := r.c.leading()
+			ld, err := r.c.requireLeader()
 			r.must(err)
 			lives := idleLives{liteLives{queues: queues}}
-			e := &expiry.Expirer{Tables: r.tables, Storage: lives, Deletions: lives, Minute: time.Minute}
+			e := &expiry.Expirer{Tables: r.tables, Storage: lives, Deletions: lives, MinuteLength: time.Minute}
 			r.must(e.RunRound(r.ctx(), ld, false))
 			got := slices.Sorted(maps.Keys(queues))
 			r.check(slices.Equal(got, want), "with a group of %s, %v are left", parent, got)

@@ -136,7 +136,7 @@ func TestACrashingMessageAloneBecomesADeadLetter(t *testing.T) {
 		r.setGroup(func(g *entry.GroupConfig) { g.RetryMax = 1 })
 		r.put("T", 0, 8)
 		crashes := 0
-		for r.describe().GetQueues() == nil || r.c.session.Load().load.open.Load() > 0 {
+		for r.describe().GetQueues() == nil || r.c.session.Load().usage.unfinished.Load() > 0 {
 			// The member takes what it gets, and works on all of it side by side. Offset 3 is the quickest.
 			var held []message
 			req := push(strings.Repeat("m", crashes+1))
@@ -290,7 +290,7 @@ func TestAPromotionSkipsAnEpoch(t *testing.T) {
 			r.expect(push("a"), 0)
 			r.stop()
 			r.silent = silent
-			r.restart(r.c.file.Latest().Data, 1, 1)
+			r.restart(r.c.snapshots.Latest().Data, 1, 1)
 			if silent == nil {
 				r.alive("a", time.Minute)
 			} else {
@@ -307,7 +307,8 @@ func TestNoReportIsTakenAfterTheLastSnapshot(t *testing.T) {
 		s := r.c.session.Load()
 		r.stop()
 		w, err := s.leaseOrWait(r.t.Context(), &request{Group: "G", Topic: "T"})
-		r.check(err == nil && w.runs == nil && errors.Is(s.saver.checkOpen(), errStartingOrStopping), "%v, %v", w, err)
+		r.check(err == nil && w.leasedRuns == nil && errors.Is(s.saver.checkOpen(), errStartingOrStopping),
+			"%v, %v", w, err)
 	})
 }
 
@@ -419,7 +420,7 @@ func TestTheLossOfACommittingGroupIsSavedAtOnce(t *testing.T) {
 		r.retain(5)
 		r.c.LagAndLoss("G", "T", entry.QueueOffset{Offset: 2}, r.ends(math.MaxInt64)["T"][0])
 		pass(0)
-		r.restart(r.c.file.Latest().Data, 10)
+		r.restart(r.c.snapshots.Latest().Data, 10)
 		_, removed := r.c.LagAndLoss("G", "T", entry.QueueOffset{Offset: 7}, r.ends(math.MaxInt64)["T"][0])
 		r.check(removed == 3, "removed %d", removed)
 	})

@@ -28,12 +28,12 @@ const (
 // retryCopy is a message for another topic, and the queue offset of its original.
 type retryCopy struct {
 	*storagev1.Message
-	offset int64
+	sourceOffset int64
 }
 
-// forward copies stranded retries to the topic that the group now reads, and commits the offset after them. A message
-// is lag in one of the two topics at any time; after a crash it can be in both.
-func (ld *leader) forward(ctx context.Context, l strandedRetries) (err error) {
+// forwardStranded copies stranded retries to the topic that the group now reads, and commits the offset after them. A
+// message is lag in one of the two topics at any time; after a crash it can be in both.
+func (ld *leader) forwardStranded(ctx context.Context, l strandedRetries) (err error) {
 	// A backlog in a retry topic goes on in the next round, so that other groups need not wait for it.
 	for began := time.Now(); err == nil && len(l.spans) > 0 && (l.inOriginTopic || time.Since(began) < saveInterval); {
 		if ld.saver.closed.Load() {
@@ -57,7 +57,7 @@ func (ld *leader) forwardBatch(ctx context.Context, l *strandedRetries) error {
 	}
 	stored, err := ld.putCopies(ctx, at.Group, copies)
 	if stored < len(copies) {
-		at.Offset = copies[stored].offset
+		at.Offset = copies[stored].sourceOffset
 	}
 	return cmp.Or(err, ld.commit(ctx, []table.Commit{at}, true))
 }
@@ -66,7 +66,7 @@ func (ld *leader) forwardBatch(ctx context.Context, l *strandedRetries) error {
 func (ld *leader) readCopies(ctx context.Context, l *strandedRetries) (copies []retryCopy, _ error) {
 	for count, bytes := 0, 0; len(l.spans) > 0 && count < maxCopies && bytes < maxCopyBytes; {
 		span := &l.spans[0]
-		resp, err := ld.o.Storage.Get(ctx, &storagev1.GetRequest{
+		resp, err := ld.opts.Storage.Get(ctx, &storagev1.GetRequest{
 			Topic: l.commit.Topic, QueueId: l.commit.Queue, QueueOffset: span.From, MaxBytes: maxCopyBytes,
 			MaxMessages: int32(min(span.To-span.From, int64(maxCopies-count))),
 		})
@@ -81,7 +81,7 @@ func (ld *leader) readCopies(ctx context.Context, l *strandedRetries) (copies []
 				return copies, nil
 			}
 			at := entry.QueueOffset{Queue: l.commit.Queue, Offset: span.From, ResetEpoch: l.commit.ResetEpoch}
-			ld.c.LagAndLoss(l.commit.Group, l.commit.Topic, at, storageclient.Bounds{Min: first, Max: resp.GetMaxQueueOffset()})
+			ld.coordinator.LagAndLoss(l.commit.Group, l.commit.Topic, at, storageclient.Bounds{Min: first, Max: resp.GetMaxQueueOffset()})
 		}
 		for _, m := range resp.GetMessages() {
 			count, bytes = count+1, bytes+int(m.GetSize())
@@ -99,13 +99,13 @@ func (ld *leader) readCopies(ctx context.Context, l *strandedRetries) (copies []
 // copyOf returns a retry that is due at once.
 func (l *strandedRetries) copyOf(stored *storagev1.StoredMessage, failures int32) *storagev1.Message {
 	const most = 1 << 20
-	origin := l.origin
+	origin := l.originTopic
 	failures = min(failures, most)
 	if !l.inOriginTopic {
 		origin = cmp.Or(stored.GetMessage().GetProperties()[rocketmq.PropertyRetryTopic], origin)
 		failures += min(max(stored.GetReconsumeTimes(), 0), most)
 	}
-	return resend.RetryOf(stored, origin, l.target(origin), failures)
+	return resend.RetryOf(stored, origin, l.targetTopic(origin), failures)
 }
 
 // putCopies stores retries, and returns how many succeeded before the first failure. The first goes alone: if it fails
@@ -114,10 +114,10 @@ func (ld *leader) putCopies(ctx context.Context, group string, copies []retryCop
 	if len(copies) == 0 {
 		return 0, nil
 	}
-	acks, err := ld.copyAcks(ctx, true)
+	acks, err := ld.acksForCopy(ctx, true)
 	for i, c := range copies {
 		if err == nil && (i == 0 || c.GetTopic() != copies[i-1].GetTopic()) {
-			err = ld.prepareTarget(ctx, group, c.GetTopic())
+			err = ld.prepareTargetTopic(ctx, group, c.GetTopic())
 		}
 	}
 	if err == nil {
@@ -138,13 +138,13 @@ func (ld *leader) putCopies(ctx context.Context, group string, copies []retryCop
 	return len(copies), nil
 }
 
-// prepareTarget creates a topic, and gives the group an offset in a retry topic: only then its messages count as lag.
-func (ld *leader) prepareTarget(ctx context.Context, group, topic string) error {
+// prepareTargetTopic creates a topic, and gives the group an offset in a retry topic: only then is its lag counted.
+func (ld *leader) prepareTargetTopic(ctx context.Context, group, topic string) error {
 	err := ld.ensureTopic(ctx, topic)
 	if err != nil || !strings.HasPrefix(topic, rocketmq.RetryPrefix) || ld.hasOffsets(group, topic) {
 		return err
 	}
-	ends, err := ld.o.Storage.List(ctx, topic, 0)
+	ends, err := ld.opts.Storage.List(ctx, topic, 0)
 	if err != nil {
 		return storageError(err)
 	}
@@ -155,7 +155,7 @@ func (ld *leader) prepareTarget(ctx context.Context, group, topic string) error 
 // put stores a message. It retries until the storage knows a topic or a queue that was just created.
 func (ld *leader) put(ctx context.Context, m *storagev1.Message, acks int32) error {
 	for pause := newBackoff(); ; {
-		err := ld.o.Storage.Put(ctx, m, acks)
+		err := ld.opts.Storage.Put(ctx, m, acks)
 		e := errdefs.As(err)
 		lacksQueue := e != nil && m.GetQueueId() > 0 && strings.HasSuffix(e.Field, "queue_id")
 		if errdefs.ReasonOf(err) != errNoTopic.Reason && !lacksQueue || !pause.Wait(ctx) {

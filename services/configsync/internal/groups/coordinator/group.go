@@ -24,7 +24,7 @@ const (
 
 // group is a consumer group.
 type group struct {
-	s             *session
+	session       *session
 	name          string
 	startLock     syncx.Lock // serializes the choice of start offsets, and the forwarding of retries
 	awaitedTopics []string   // the last topics that it asked for before they existed; startLock guards it
@@ -32,14 +32,14 @@ type group struct {
 	mu               sync.Mutex // guards the following, with all members and subscriptions
 	members          map[string]*member
 	topics           map[string]*subscription
-	peak             int        // the highest len(topics), for lite.ShrinkMap
+	peakTopics       int        // the highest len(topics), for lite.ShrinkMap
 	lite             *liteGroup // nil: no member reads lite topics
 	droppedTopics    []string   // the topics whose subscriptions were dropped since the last snapshot
 	usedAt           int64
 	selfCommitsUntil int64 // until then, the group has a consumer that commits offsets itself
-	dropped          bool
+	isDropped        bool
 	// Deliveries after the first, and messages that filters have dropped, since the session knows the group.
-	retries, filtered int64
+	retryCount, filteredCount int64
 }
 
 type member struct {
@@ -54,7 +54,7 @@ type member struct {
 func (s *session) ensureGroup(name string) *group {
 	if s.groups[name] == nil {
 		s.groups[name] = &group{
-			s: s, name: name, startLock: syncx.NewLock(), topics: map[string]*subscription{}, usedAt: s.now(),
+			session: s, name: name, startLock: syncx.NewLock(), topics: map[string]*subscription{}, usedAt: s.now(),
 		}
 	}
 	return s.groups[name]
@@ -64,7 +64,7 @@ func (s *session) ensureGroup(name string) *group {
 func (g *group) touchMember(id string, now int64) (*member, error) {
 	m := g.members[id]
 	if m == nil {
-		if err := g.s.load.members.take("members"); err != nil {
+		if err := g.session.usage.members.take("members"); err != nil {
 			return nil, err
 		}
 		m = (&member{Member: &inflight.Member{ID: id}})
@@ -73,12 +73,12 @@ func (g *group) touchMember(id string, now int64) (*member, error) {
 		}
 		g.members[id] = m
 	}
-	m.Seen = now
+	m.SeenAt = now
 	return m, nil
 }
 
 func (g *group) removeMember(m *member) {
-	g.s.load.members.Add(-1)
+	g.session.usage.members.Add(-1)
 	delete(g.members, m.ID)
 	if len(g.members) == 0 {
 		g.members = nil // a map does not shrink
@@ -95,26 +95,26 @@ func (s *session) hasMembers(name string) (has bool) {
 
 func (g *group) sweep(now int64, out *sweepResult) {
 	for _, m := range g.members {
-		if m.waitingCalls == 0 && now-m.Seen > memberTimeout {
+		if m.waitingCalls == 0 && now-m.SeenAt > memberTimeout {
 			g.removeMember(m)
 		}
 	}
 	if g.lite != nil {
 		g.lite.sweep(now)
 	}
-	g.topics = lite.ShrinkMap(g.topics, &g.peak)
+	g.topics = lite.ShrinkMap(g.topics, &g.peakTopics)
 	now = g.sweepTopics(now, out)
-	if out.saving {
+	if out.isSaving {
 		g.save(now, out)
 	}
 	if g.isMixed(now) {
-		out.mixed = append(out.mixed, g.name)
+		out.mixedGroups = append(out.mixedGroups, g.name)
 	}
 	unused := len(g.members)+len(g.topics)+len(g.droppedTopics) == 0 && g.lite == nil && !g.startLock.IsHeld()
-	if g.dropped = unused && now-g.usedAt > memberTimeout; g.dropped {
-		g.s.mu.Lock()
-		defer g.s.mu.Unlock()
-		delete(g.s.groups, g.name)
+	if g.isDropped = unused && now-g.usedAt > memberTimeout; g.isDropped {
+		g.session.mu.Lock()
+		defer g.session.mu.Unlock()
+		delete(g.session.groups, g.name)
 	}
 }
 
@@ -131,7 +131,7 @@ func (g *group) sweepTopics(now int64, out *sweepResult) int64 {
 			g.mu.Unlock()
 			runtime.Gosched()
 			g.mu.Lock()
-			now = g.s.now()
+			now = g.session.now()
 		}
 	}
 	return now
@@ -141,7 +141,7 @@ func (g *group) sweepTopics(now int64, out *sweepResult) int64 {
 func (g *group) save(now int64, out *sweepResult) {
 	if !out.isBase {
 		for _, topic := range g.droppedTopics {
-			out.record = snapshot.AppendDropped(out.record, g.name, topic)
+			out.subscriptionBytes = snapshot.AppendDropped(out.subscriptionBytes, g.name, topic)
 		}
 	}
 	g.droppedTopics = nil
@@ -165,7 +165,7 @@ func (c *Coordinator) ObserveCommit(name string) {
 		was := g.isMixed(now)
 		g.selfCommitsUntil = now + memberTimeout
 		if !was && g.isMixed(now) {
-			c.o.Log.Warn("a group has sharing members and consumers that commit offsets; messages repeat, retries are lost",
+			c.opts.Log.Warn("a group has sharing members and consumers that commit offsets; messages repeat, retries are lost",
 				slog.String("group", name))
 		}
 	})

@@ -24,7 +24,7 @@ const confirmWait = 300 * time.Millisecond
 func (c *Coordinator) ConfirmCopy(
 	ctx context.Context, req *configsyncv1.ConfirmCopyRequest,
 ) (*configsyncv1.ConfirmCopyResponse, error) {
-	ld, err := c.leading()
+	ld, err := c.requireLeader()
 	topic := req.GetTopic()
 	err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(topic))
 	if name := req.GetLiteTopic(); name != "" {
@@ -43,7 +43,8 @@ func (c *Coordinator) ConfirmCopy(
 // nextMasterHonorsHolds reports whether the next master would go back to the held offsets. An elected master does not,
 // as it has every message that was readable. A master of release 3 does not know holds.
 func (ld *leader) nextMasterHonorsHolds() bool {
-	return !ld.o.StorageRole().HasFailover && time.Since(time.UnixMilli(ld.c.oldPeerFetchedAt.Load())) > 2*fetchTimeout
+	return !ld.opts.StorageRole().HasFailover &&
+		time.Since(time.UnixMilli(ld.coordinator.oldPeerFetchedAt.Load())) > 2*fetchTimeout
 }
 
 // holdUnlessConfirmed saves holds for a group's offsets in a topic and its retry topics, unless a slave has the log up
@@ -51,11 +52,11 @@ func (ld *leader) nextMasterHonorsHolds() bool {
 func (ld *leader) holdUnlessConfirmed(
 	ctx context.Context, group, topic string, end int64, wait time.Duration,
 ) (held bool, _ error) {
-	if len(ld.o.Peers) == 0 {
+	if len(ld.opts.Peers) == 0 {
 		return false, nil
 	}
 	for deadline := time.Now().Add(wait); ; {
-		log, err := ld.o.Storage.Log(ctx)
+		log, err := ld.opts.Storage.Log(ctx)
 		end = min(end, log.WrittenOffset) // A higher end belongs to a lost log.
 		switch {
 		case err != nil:
@@ -64,7 +65,7 @@ func (ld *leader) holdUnlessConfirmed(
 			return false, nil
 		case log.InSyncSlaves == 0 && !log.ConfirmsAlone || !time.Now().Before(deadline):
 			return true, ld.holds.lock.Do(ctx, func() error {
-				ld.holds.heldUntil = max(ld.holds.heldUntil, end)
+				ld.holds.awaitedLogEnd = max(ld.holds.awaitedLogEnd, end)
 				return ld.writeResets(ctx, ld.missingHolds(group, topic))
 			})
 		case !backoff.Sleep(ctx, pollInterval):
@@ -79,17 +80,17 @@ func (ld *leader) missingHolds(group, topic string) (all []table.Reset) {
 	for source := range receipt.Sources {
 		stored = append(stored, source.Topic(group, topic))
 	}
-	saved := ld.o.Tables.Snapshot(entry.ConsumerOffsets)
+	saved := ld.opts.Tables.Snapshot(entry.ConsumerOffsets)
 	for _, topic := range stored {
 		offsets := map[int32]int64{}
-		if t := ld.o.Tables.Snapshot(entry.Topics).Topic(topic); t != nil {
+		if t := ld.opts.Tables.Snapshot(entry.Topics).Topic(topic); t != nil {
 			for id := range t.ReadQueues {
 				offsets[id] = 0 // the group may not have committed there yet
 			}
 		} else if rocketmq.ParentOrSelf(topic) != topic {
 			offsets[0] = 0 // The same holds in a lite topic.
 		}
-		for _, at := range ld.o.Tables.Offsets(topic, group) {
+		for _, at := range ld.opts.Tables.Offsets(topic, group) {
 			offsets[at.Queue] = max(at.Offset, 0)
 		}
 		for id, offset := range offsets {
@@ -107,21 +108,21 @@ func (ld *leader) missingHolds(group, topic string) (all []table.Reset) {
 // table has holds, which an earlier coordinator may have written.
 func (ld *leader) releaseHolds(ctx context.Context, found bool) error {
 	return ld.holds.lock.Do(ctx, func() error {
-		if ld.holds.heldUntil == 0 && !found {
+		if ld.holds.awaitedLogEnd == 0 && !found {
 			return nil
 		}
-		log, err := ld.o.Storage.Log(ctx)
+		log, err := ld.opts.Storage.Log(ctx)
 		if err != nil {
 			return err
 		}
 		if found {
-			ld.holds.heldUntil = max(ld.holds.heldUntil, log.WrittenOffset)
+			ld.holds.awaitedLogEnd = max(ld.holds.awaitedLogEnd, log.WrittenOffset)
 		}
-		if log.ConfirmedOffset < ld.holds.heldUntil && len(ld.o.Peers) > 0 {
+		if log.ConfirmedOffset < ld.holds.awaitedLogEnd && len(ld.opts.Peers) > 0 {
 			return nil
 		}
-		if err = ld.writeResets(ctx, ld.o.Tables.Snapshot(entry.ConsumerOffsets).HeldOffsetRemovals()); err == nil {
-			ld.holds.heldUntil = 0
+		if err = ld.writeResets(ctx, ld.opts.Tables.Snapshot(entry.ConsumerOffsets).HeldOffsetRemovals()); err == nil {
+			ld.holds.awaitedLogEnd = 0
 		}
 		return err
 	})
@@ -130,17 +131,17 @@ func (ld *leader) releaseHolds(ctx context.Context, found bool) error {
 // OffsetsForRestore returns the consumer offsets for a backup or a restore point. These copy the master's own log, so
 // they need no holds once its queues have the retries. A restore would otherwise go back to when the slaves were lost.
 func (c *Coordinator) OffsetsForRestore(ctx context.Context) *table.Table {
-	offsets := c.o.Tables.Snapshot(entry.ConsumerOffsets)
-	ld, err := c.leading()
+	offsets := c.opts.Tables.Snapshot(entry.ConsumerOffsets)
+	ld, err := c.requireLeader()
 	if err != nil || ld.holds.lock.Acquire(ctx) != nil {
 		return offsets
 	}
-	until := ld.holds.heldUntil
+	until := ld.holds.awaitedLogEnd
 	ld.holds.lock.Release()
 	if until == 0 {
 		return offsets
 	}
-	if log, err := ld.o.Storage.Log(ctx); err != nil || log.DispatchedOffset < until {
+	if log, err := ld.opts.Storage.Log(ctx); err != nil || log.DispatchedOffset < until {
 		return offsets
 	}
 	return offsets.WithoutHeldOffsets()

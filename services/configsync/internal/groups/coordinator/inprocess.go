@@ -9,22 +9,22 @@ import (
 
 // InProcess is the coordinator as the proxy of the same process calls it. The proxy is a node, which has all rights.
 type InProcess struct {
-	coordinator            *Coordinator
-	leases, settles, skips *grpcx.Entry
+	coordinator                        *Coordinator
+	leaseEntry, settleEntry, skipEntry *grpcx.Entry
 }
 
 // InProcess returns direct calls of the coordinator, which the server s accounts for like its own.
 func (c *Coordinator) InProcess(s *grpcx.Server) *InProcess {
 	return &InProcess{
-		coordinator: c, leases: s.Entry(configsyncv1.CoordinatorService_Lease_FullMethodName),
-		settles: s.Entry(configsyncv1.CoordinatorService_Settle_FullMethodName),
-		skips:   s.Entry(configsyncv1.CoordinatorService_Skip_FullMethodName),
+		coordinator: c, leaseEntry: s.Entry(configsyncv1.CoordinatorService_Lease_FullMethodName),
+		settleEntry: s.Entry(configsyncv1.CoordinatorService_Settle_FullMethodName),
+		skipEntry:   s.Entry(configsyncv1.CoordinatorService_Skip_FullMethodName),
 	}
 }
 
 // Lease is Coordinator.Lease without a stream.
 func (p *InProcess) Lease(ctx context.Context, req *configsyncv1.LeaseRequest) (*configsyncv1.LeaseResponse, error) {
-	return grpcx.Enter(ctx, p.leases, func(ctx context.Context) (resp *configsyncv1.LeaseResponse, err error) {
+	return grpcx.Enter(ctx, p.leaseEntry, func(ctx context.Context) (resp *configsyncv1.LeaseResponse, err error) {
 		err = p.coordinator.lease(ctx, req, func(leased *configsyncv1.LeaseResponse) error {
 			resp = leased
 			return nil
@@ -35,14 +35,14 @@ func (p *InProcess) Lease(ctx context.Context, req *configsyncv1.LeaseRequest) (
 
 // Settle is Coordinator.Settle.
 func (p *InProcess) Settle(ctx context.Context, req *configsyncv1.SettleRequest) (*configsyncv1.SettleResponse, error) {
-	return grpcx.Enter(ctx, p.settles, func(ctx context.Context) (*configsyncv1.SettleResponse, error) {
+	return grpcx.Enter(ctx, p.settleEntry, func(ctx context.Context) (*configsyncv1.SettleResponse, error) {
 		return p.coordinator.Settle(ctx, req)
 	})
 }
 
 // Skip is Coordinator.Skip.
 func (p *InProcess) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (*configsyncv1.SkipResponse, error) {
-	return grpcx.Enter(ctx, p.skips, func(ctx context.Context) (*configsyncv1.SkipResponse, error) {
+	return grpcx.Enter(ctx, p.skipEntry, func(ctx context.Context) (*configsyncv1.SkipResponse, error) {
 		return p.coordinator.Skip(ctx, req)
 	})
 }

@@ -26,7 +26,7 @@ func (q groupQueue) key() groupmeta.Queue {
 
 // resetEpochOf returns the reset epoch of a group's offset in a queue.
 func (s *session) resetEpochOf(q groupmeta.Queue) uint32 {
-	at, _ := s.offsetIn(groupQueue{q.Group, q.Topic, q.ID})
+	at, _ := s.groupOffset(groupQueue{q.Group, q.Topic, q.ID})
 	return at.ResetEpoch
 }
 
@@ -34,7 +34,7 @@ func (s *session) resetEpochOf(q groupmeta.Queue) uint32 {
 // lost before its first commit, nothing else shows which of the removed messages the group was meant to get.
 func (s *session) recordFirstRead(ctx context.Context, q groupQueue, at entry.QueueOffset, report position.Report) {
 	if at.Offset != entry.NoOffset || report.Kind != position.Push || report.Broadcaster != "" ||
-		!s.owner.knowsRetention() || s.meta.Losses.IsCounted(q.key(), at.Offset != entry.NoOffset) {
+		!s.owner.isRetentionFinal() || s.meta.Losses.HasBaseline(q.key(), at.Offset != entry.NoOffset) {
 		return
 	}
 	firsts, err := s.startOffsets(ctx, q.topic, earliest)
@@ -46,32 +46,32 @@ func (s *session) recordFirstRead(ctx context.Context, q groupQueue, at entry.Qu
 	}
 }
 
-// clearLosses drops the counts of a group in the queues that a reset has moved.
-func (s *session) clearLosses(group string, resetEpoch uint32) {
+// clearRetentionLosses drops the counts of a group in the queues that a reset has moved.
+func (s *session) clearRetentionLosses(group string, resetEpoch uint32) {
 	if s.meta.Losses.Clear(group, resetEpoch, s.resetEpochOf) {
 		s.saver.sweepSoon()
 	}
 }
 
-func (s *session) countRemoved(
+func (s *session) countRetentionLoss(
 	at groupQueue, resetEpoch uint32, begin int64, unfinished func(from, to int64) int64,
 ) int64 {
-	total, changed := s.meta.Losses.Count(at.key(), resetEpoch, begin, unfinished)
+	total, changed := s.meta.Losses.AddRemoved(at.key(), resetEpoch, begin, unfinished)
 	if changed { // a slave should have the count before the group's next commit, which hides the loss
 		s.saver.sweepSoon()
 	}
 	return total
 }
 
-// countRemoved counts the unfinished messages that retention has removed below begin, and returns the queue's total.
-func (sub *subscription) countRemoved(q *queue, begin int64) int64 {
+// countRetentionLoss counts the unfinished messages that retention has removed below begin, and returns the total.
+func (sub *subscription) countRetentionLoss(q *queue, begin int64) int64 {
 	sub.refresh()
 	if q.committed == entry.NoOffset && (q.source != receipt.Original || sub.isLite()) && q.Next() == 0 &&
-		!sub.g.s.countsAllRemovedAsLost(sub.g.name, sub.topic()) {
+		!sub.group.session.countsAllRemovedAsLost(sub.group.name, sub.topic()) {
 		begin = 0 // a retry topic or a lite topic from before the group's time
 	}
-	return sub.g.s.countRemoved(groupQueue{sub.g.name, sub.topicNames[q.source], q.id}, q.ResetEpoch(), begin,
-		q.Unfinished)
+	return sub.group.session.countRetentionLoss(groupQueue{sub.group.name, sub.topicNames[q.source], q.id},
+		q.ResetEpoch(), begin, q.CountUnfinished)
 }
 
 // countsAllRemovedAsLost reports whether the removed messages of a lite topic were waiting for a group that subscribes
@@ -79,7 +79,7 @@ func (sub *subscription) countRemoved(q *queue, begin int64) int64 {
 // not.
 func (s *session) countsAllRemovedAsLost(name, topic string) bool {
 	parent, liteTopic, isLite := rocketmq.SplitLiteQueue(topic)
-	config := s.o.Tables.Snapshot(entry.Groups).Group(name)
+	config := s.opts.Tables.Snapshot(entry.Groups).Group(name)
 	if !isLite || config == nil {
 		return false
 	}
@@ -87,10 +87,10 @@ func (s *session) countsAllRemovedAsLost(name, topic string) bool {
 	if terms := rocketmq.LiteGroupOf(config.Attributes); first == 0 || terms.Parent != parent || terms.Wildcard {
 		return false
 	}
-	for key, offsets := range s.o.Tables.Snapshot(entry.ConsumerOffsets).GroupOffsets(entry.OffsetKey(topic, "")) {
+	for key, offsets := range s.opts.Tables.Snapshot(entry.ConsumerOffsets).GroupOffsets(entry.OffsetKey(topic, "")) {
 		_, other, _ := entry.SplitOffsetKey(key)
 		at, _ := offsets.Get(0)
-		if at.Offset >= first && !s.meta.Losses.IsCounted(groupmeta.Queue{Group: other, Topic: topic}, false) {
+		if at.Offset >= first && !s.meta.Losses.HasBaseline(groupmeta.Queue{Group: other, Topic: topic}, false) {
 			return false
 		}
 	}
@@ -109,7 +109,7 @@ func (c *Coordinator) LagAndLoss(
 		begin = 0 // the group would have begun at the first message
 	}
 	s := c.session.Load()
-	if s == nil || !s.owner.knowsRetention() {
+	if s == nil || !s.owner.isRetentionFinal() {
 		return lag, unfinished(0, begin)
 	}
 	if s.classic.AllBroadcast(name) { // its members keep their own offsets; this one only tells them of a reset
@@ -118,18 +118,18 @@ func (c *Coordinator) LagAndLoss(
 	isShared := false
 	s.withGroup(name, func(g *group) {
 		if sub, q := g.findQueue(topic, at.Queue); q != nil {
-			isShared, removed = true, sub.countRemoved(q, b.Min)
-			lag = q.Unfinished(max(b.Min, at.Offset), b.Max)
+			isShared, removed = true, sub.countRetentionLoss(q, b.Min)
+			lag = q.CountUnfinished(max(b.Min, at.Offset), b.Max)
 		}
 	})
 	if isShared {
 		return lag, removed
 	}
 	q := groupQueue{name, topic, at.Queue}
-	if s.meta.Losses.IsCounted(q.key(), at.Offset != entry.NoOffset) || s.countsAllRemovedAsLost(name, topic) {
+	if s.meta.Losses.HasBaseline(q.key(), at.Offset != entry.NoOffset) || s.countsAllRemovedAsLost(name, topic) {
 		begin = b.Min
 	}
-	return lag, s.countRemoved(q, at.ResetEpoch, begin, unfinished)
+	return lag, s.countRetentionLoss(q, at.ResetEpoch, begin, unfinished)
 }
 
 // skipArchiveGap counts as removed the offsets in a gap of the archive that a group has not committed.
@@ -138,12 +138,12 @@ func (s *session) skipArchiveGap(q groupQueue, gap *configsyncv1.PassedGap) erro
 	if first < 0 || begin < first || end < begin || end > groupmeta.MaxCounted {
 		return errdefs.Invalid("gap", "%d to %d is no range of a queue that begins at %d", begin, end, first)
 	}
-	at, _ := s.offsetIn(q)
-	if at.Offset == entry.NoOffset || !s.owner.knowsRetention() || s.classic.AllBroadcast(q.group) {
+	at, _ := s.groupOffset(q)
+	if at.Offset == entry.NoOffset || !s.owner.isRetentionFinal() || s.classic.AllBroadcast(q.group) {
 		return nil
 	}
 	// What lies before the queue's first offset is counted too, as nothing below the gap's end is looked at again.
-	s.countRemoved(q, at.ResetEpoch, end, func(counted, _ int64) int64 {
+	s.countRetentionLoss(q, at.ResetEpoch, end, func(counted, _ int64) int64 {
 		from := max(counted, at.Offset)
 		return max(first-from, 0) + max(end-max(from, begin), 0)
 	})
@@ -155,7 +155,7 @@ func (g *group) findQueue(stored string, id int32) (*subscription, *queue) {
 	for source := range receipt.Sources {
 		topic, fits := strings.CutPrefix(stored, source.Topic(g.name, ""))
 		if sub := g.topics[topic]; fits && sub != nil {
-			if i, known := sub.search(source, id); known {
+			if i, known := sub.queueIndex(source, id); known {
 				return sub, sub.queues[i]
 			}
 		}

@@ -29,16 +29,16 @@ import (
 // offsets: see forward.go, stranded_retries.go, resend.go, resets.go and holds.go.
 type leader struct {
 	*session
-	c        *Coordinator
-	holds    holdState
-	readable int64 // how far the log was readable at the last sweep
+	coordinator  *Coordinator
+	holds        holdState
+	lastReadable int64 // how far the log was readable at the last sweep
 
-	poll              *replica.Poll // knows which peers have not shown their snapshots yet.
+	peerPoll          *replica.Poll // knows which peers have not shown their snapshots yet.
 	inheritedVersions []int64       // the versions of the snapshots with which the session began
 
-	expiring syncx.Lock      // held while lite topics are chosen for an expiry
-	expiries *watermark.Mark // how many expiries the storage has reported
-	deferred deferredUpdates
+	roundLock    syncx.Lock      // held while lite topics are chosen for an expiry
+	expiryCount  *watermark.Mark // how many expiries the storage has reported
+	deferredLite deferredUpdates
 }
 
 // lead serves until ctx ends, which it does after the end of the epoch, or until it finds a divergent master: the next
@@ -49,8 +49,8 @@ func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{
 	starting := c.traceStart(ctx)
 	var failure loglevel.Failure
 	for pause := newBackoff(); ; {
-		ld := &leader{c: c, holds: holdState{lock: syncx.NewLock()}, expiring: syncx.NewLock(), expiries: watermark.New(0)}
-		ld.deferred.added = syncx.NewWakeup()
+		ld := &leader{coordinator: c, holds: holdState{lock: syncx.NewLock()}, roundLock: syncx.NewLock(), expiryCount: watermark.New(0)}
+		ld.deferredLite.wakeup = syncx.NewWakeup()
 		ld.session = newSession(c, ld, epoch, over, ctx.Done())
 		err := ld.takeOver(ctx)
 		if err == nil {
@@ -60,7 +60,7 @@ func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{
 			tracing.End(starting, err)
 			return nil
 		}
-		c.o.Log.Log(ctx, failure.Failed(""), "the coordinator cannot start yet", slog.Any("error", err))
+		c.opts.Log.Log(ctx, failure.Failed(""), "the coordinator cannot start yet", slog.Any("error", err))
 	}
 }
 
@@ -70,20 +70,20 @@ func (ld *leader) oldLeaderOverlap(failoverTimeout time.Duration, silent []strin
 	if len(silent) == 0 {
 		return 0
 	}
-	return max(0, time.Until(ld.o.MasterLastSeen().Add(failoverTimeout*9/8)))
+	return max(0, time.Until(ld.opts.MasterLastSeen().Add(failoverTimeout*9/8)))
 }
 
 // takeOver starts from the snapshots of all nodes.
 func (ld *leader) takeOver(ctx context.Context) error {
-	role := ld.o.StorageRole()
+	role := ld.opts.StorageRole()
 	ld.epochs = role.History
 	if ld.epochs.Last().Epoch != ld.epoch {
 		return errStartingOrStopping
 	}
-	found := ld.c.gatherSnapshots(ctx)
+	found := ld.coordinator.gatherSnapshots(ctx)
 	ld.takeover.standbyNeverLed = ld.standbyNeverLed(ctx, found.newest)
-	ld.takeover.overlap = ld.oldLeaderOverlap(role.FailoverTimeout, found.silent).Milliseconds()
-	ld.poll = replica.NewPoll(found.silent)
+	ld.takeover.leaderOverlapMs = ld.oldLeaderOverlap(role.FailoverTimeout, found.silentPeers).Milliseconds()
+	ld.peerPoll = replica.NewPoll(found.silentPeers)
 	for _, s := range found.all {
 		ld.inheritedVersions = append(ld.inheritedVersions, s.Version)
 	}
@@ -95,8 +95,8 @@ func (ld *leader) takeOver(ctx context.Context) error {
 
 // mergeActingMasters adds what slaves have done in this leader's place while it hung, or while they could not reach it.
 func (ld *leader) mergeActingMasters(ctx context.Context) {
-	found := ld.c.gatherSnapshots(ctx)
-	for _, other := range append(found.others, found.newest) {
+	found := ld.coordinator.gatherSnapshots(ctx)
+	for _, other := range append(found.sameEpoch, found.newest) {
 		if !other.IsFromActingMaster() || other.Epochs.Last() != ld.epochs.Last() {
 			continue
 		}
@@ -119,8 +119,8 @@ func (ld *leader) mergeSubscription(x snapshot.Subscription) {
 		for _, other := range x.Queues {
 			sub.queue(other.Source, other.ID).Merge(ld.now(), other.Queue)
 		}
-		clear(sub.tables[:]) // so that the queues follow the group's offsets again
-		sub.serve(ld.now())
+		clear(sub.appliedTables[:]) // so that the queues follow the group's offsets again
+		sub.serveWaiters(ld.now())
 	})
 }
 
@@ -142,26 +142,26 @@ func (ld *leader) serve(ctx context.Context, end context.CancelFunc, starting tr
 	if err != nil {
 		return err
 	}
-	ld.c.session.Store(ld.session)
-	defer ld.c.session.Store(nil)
+	ld.coordinator.session.Store(ld.session)
+	defer ld.coordinator.session.Store(nil)
 	if err := ld.run(ctx); err != nil {
 		return err
 	}
 	// The process may be ending. If no peer gets the last snapshot, the change of the master is like a crash.
-	_ = ld.o.Replica.Await(context.WithoutCancel(ctx), replica.Handover)
+	_ = ld.opts.Replica.Await(context.WithoutCancel(ctx), replica.Handover)
 	return nil
 }
 
-func (*leader) keepsOrder() bool     { return true }
-func (*leader) knowsRetention() bool { return true }
-func (*leader) lacksLog(int64) bool  { return false }
+func (*leader) mayServeOrdered() bool   { return true }
+func (*leader) isRetentionFinal() bool  { return true }
+func (*leader) lacksLogUpTo(int64) bool { return false }
 
 // whileLeading runs f while the node leads in this epoch.
 func (ld *leader) whileLeading(f func() error) error {
-	if err := ld.o.Role.Enter(); err != nil {
+	if err := ld.opts.Role.Enter(); err != nil {
 		return err
 	}
-	defer ld.o.Role.Leave()
+	defer ld.opts.Role.Leave()
 	if syncx.IsClosed(ld.epochEnded) {
 		return errStartingOrStopping
 	}
@@ -170,7 +170,7 @@ func (ld *leader) whileLeading(f func() error) error {
 
 func (ld *leader) commit(ctx context.Context, cs []table.Commit, wait bool) error {
 	return ld.whileLeading(func() error {
-		result, err := ld.o.Tables.CommitOffsets(ctx, cs, wait)
+		result, err := ld.opts.Tables.CommitOffsets(ctx, cs, wait)
 		if err == nil && result.Stale > 0 {
 			return errStartingOrStopping.WithMsg("an offset has just been reset")
 		}
@@ -184,8 +184,8 @@ func (ld *leader) beginSnapshot(next, previous *snapshot.Snapshot) {
 	next.Version = max(previous.Version+1, ld.takeover.snapshotStamp+1, next.TakenAt)
 	next.IsFinal = ld.saver.closed.Load()
 	// The version tells an acting master which messages are older than every group that it does not know.
-	if readable := ld.o.StorageRole().ReadableOffset; readable != ld.readable && len(ld.o.Peers) > 0 {
-		ld.readable = readable
+	if readable := ld.opts.StorageRole().ReadableOffset; readable != ld.lastReadable && len(ld.opts.Peers) > 0 {
+		ld.lastReadable = readable
 		ld.saver.markDirty()
 	}
 }
@@ -202,7 +202,7 @@ func (*leader) startNeedsMaster(string, map[int32]int64, map[int32]int64) bool {
 
 func (ld *leader) latestSafeStart(ctx context.Context, q groupQueue) (int64, error) {
 	if since, ok := ld.lostStartSince(q.group, q.topic); ok {
-		return ld.firstSince(ctx, q, since)
+		return ld.firstOffsetSince(ctx, q, since)
 	}
 	return math.MaxInt64, nil
 }
@@ -213,7 +213,7 @@ func (ld *leader) saveStart(ctx context.Context, cs []table.Commit) error {
 	if err := ld.commit(ctx, cs, true); err != nil {
 		return err
 	}
-	_ = ld.o.Replica.Await(ctx, replica.GroupStart) // A slow peer must not stop the group.
+	_ = ld.opts.Replica.Await(ctx, replica.GroupStart) // A slow peer must not stop the group.
 	return nil
 }
 
@@ -248,7 +248,7 @@ func (*leader) describeQueue(context.Context, groupQueue) (*position.ActingMaste
 func (ld *leader) prepareCopy(
 	ctx context.Context, topic string, mayConfirm bool,
 ) (*configsyncv1.PrepareCopyResponse, error) {
-	acks, err := ld.copyAcks(ctx, mayConfirm)
+	acks, err := ld.acksForCopy(ctx, mayConfirm)
 	confirm := errors.Is(err, errNoSlaves) && mayConfirm && ld.nextMasterHonorsHolds()
 	if err == nil || confirm {
 		err = ld.ensureTopic(ctx, topic)
@@ -261,14 +261,14 @@ func (ld *leader) prepareCopy(
 	}, nil
 }
 
-// copyAcks returns how many slaves must confirm a retry or dead letter. That is at least one wherever another node may
-// become master: its log could lack the copy while its snapshot has the message as finished.
+// acksForCopy returns how many slaves must confirm a retry or dead letter. That is at least one wherever another node
+// may become master: its log could lack the copy while its snapshot has the message as finished.
 //
 // A pair with a witness can change between one and two replicas until the put, so only its storage knows what to wait
 // for. A caller that can leave this to the storage (mayDefault) gets storageclient.DefaultAcks. Clients up to release 3
 // always name a number, and need the slave.
-func (ld *leader) copyAcks(ctx context.Context, mayDefault bool) (int32, error) {
-	log, err := ld.o.Storage.Log(ctx)
+func (ld *leader) acksForCopy(ctx context.Context, mayDefault bool) (int32, error) {
+	log, err := ld.opts.Storage.Log(ctx)
 	if err != nil {
 		return 0, storageError(err)
 	}
@@ -276,7 +276,7 @@ func (ld *leader) copyAcks(ctx context.Context, mayDefault bool) (int32, error) 
 		return storageclient.DefaultAcks, nil
 	}
 	acks := log.RequiredAcks
-	if len(ld.o.Peers) > 0 || log.InSyncSlaves > 0 {
+	if len(ld.opts.Peers) > 0 || log.InSyncSlaves > 0 {
 		acks = max(acks, 1)
 	} else if log.Async { // a master by itself, which reports ha.required all the same
 		acks = 0
@@ -288,13 +288,13 @@ func (ld *leader) copyAcks(ctx context.Context, mayDefault bool) (int32, error) 
 }
 
 func (ld *leader) ensureTopic(ctx context.Context, name string) error {
-	if ld.o.Tables.Snapshot(entry.Topics).Topic(name) != nil {
+	if ld.opts.Tables.Snapshot(entry.Topics).Topic(name) != nil {
 		return nil
 	}
 	t := entry.NewTopic(name)
 	t.ReadQueues, t.WriteQueues = 1, 1
 	return ld.whileLeading(func() error {
-		_, err := ld.o.Tables.PutTopic(ctx, t, registry.Condition{MustNotExist: true})
+		_, err := ld.opts.Tables.PutTopic(ctx, t, registry.Condition{MustNotExist: true})
 		if !errors.Is(err, registry.ErrExists) {
 			return err
 		}

@@ -27,17 +27,17 @@ const (
 
 // waiter is a call of Lease. The lock of its group guards it.
 type waiter struct {
-	waitQueue *waitQueue
-	sub       *subscription // nil in a request for lite topics
-	req       *configsyncv1.LeaseRequest
-	member    *member // nil if the request has no client id
-	lease     *inflight.Lease
-	lite      liteCall // set in a request for lite topics, for which lease is only a template
-	runs      []*configsyncv1.LeasedRun
-	isRepeat  bool          // the runs repeat the answer to an earlier request
-	leasedAt  time.Time     // when the call got its messages
-	element   *list.Element // its place in the wait queue; nil: the call does not wait
-	woken     chan struct{}
+	waitQueue  *waitQueue
+	sub        *subscription // nil in a request for lite topics
+	req        *configsyncv1.LeaseRequest
+	member     *member // nil if the request has no client id
+	lease      *inflight.Lease
+	lite       liteCall // set in a request for lite topics, for which lease is only a template
+	leasedRuns []*configsyncv1.LeasedRun
+	isRepeat   bool          // the runs repeat the answer to an earlier request
+	leasedAt   time.Time     // when the call got its messages
+	element    *list.Element // its place in the wait queue; nil: the call does not wait
+	woken      chan struct{}
 }
 
 // Lease implements CoordinatorService.
@@ -55,12 +55,12 @@ func (c *Coordinator) lease(
 	if err := checkLease(req); err != nil {
 		return err
 	}
-	s, err := c.serving(ctx)
+	s, err := c.servingSession(ctx)
 	if err == nil {
-		err = cmp.Or(s.requireReplay(req.GetCaller()), s.o.Deletions.UndeleteGroup(ctx, req.GetGroup()))
+		err = cmp.Or(s.requireReplay(req.GetCaller()), s.opts.Deletions.UndeleteGroup(ctx, req.GetGroup()))
 	}
 	if err == nil {
-		err = s.awaitEnds(ctx)
+		err = s.awaitQueueEnds(ctx)
 	}
 	if err != nil {
 		return err
@@ -74,10 +74,10 @@ func (c *Coordinator) lease(
 	}
 	if err = cmp.Or(err, context.Cause(ctx)); err == nil {
 		err = send(&configsyncv1.LeaseResponse{
-			Runs: w.runs, BrokerName: c.o.BrokerName, Epoch: s.epoch, Key: s.receipts.issuers[s.epoch].Key,
+			Runs: w.leasedRuns, BrokerName: c.opts.BrokerName, Epoch: s.epoch, Key: s.receipts.issuers[s.epoch].Key,
 			MaxAttempts: w.lease.MaxAttempts, Ordered: w.lease.Ordered, Waited: durationpb.New(max(0, w.leasedAt.Sub(began))),
 			Repeated: w.isRepeat, KnowsTransit: true, StandIn: s.identity.StandIn, EpochId: s.identity.GetEpochId(),
-			Lite: req.GetLite(), LostLiteTopics: w.lite.lost,
+			Lite: req.GetLite(), LostLiteTopics: w.lite.lostTopics,
 		})
 	}
 	if err != nil {
@@ -91,7 +91,7 @@ func (s *session) leaseOrWait(ctx context.Context, req *configsyncv1.LeaseReques
 	if req.GetLite() {
 		return s.leaseLiteOrWait(req)
 	}
-	start := startOf(req.GetStart(), req.GetStartLocal())
+	start := startPositionOf(req.GetStart(), req.GetStartLocal())
 	err = s.useSubscription(ctx, req.GetGroup(), req.GetTopic(), start, func(sub *subscription) (err error) {
 		w, err = sub.leaseOrWait(s.now(), req)
 		return err
@@ -105,23 +105,23 @@ func (sub *subscription) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) 
 		return nil, err
 	}
 	w.sub = sub
-	defer sub.serve(now)
+	defer sub.serveWaiters(now)
 	sub.observeFilter(now, req.GetFilter())
 	if w.lease.Ordered {
 		sub.recordCaller(now, req.GetCaller())
 	}
 	// An earlier try of the request must not get what this one waits for.
-	if other := sub.attempts[w.lease.AttemptID]; other != nil {
+	if other := sub.byAttemptID[w.lease.AttemptID]; other != nil {
 		other.wake()
 	}
-	if w.lease.MayRepeat() {
+	if w.lease.MayRepeatAttempt() {
 		for _, q := range sub.queues {
-			if w.reads(q) {
-				w.add(q, q.RepeatAttempt(now, w.lease))
+			if w.readsQueue(q) {
+				w.addRuns(q, q.RepeatAttempt(now, w.lease))
 			}
 		}
 	}
-	if w.isRepeat = len(w.runs) > 0; w.isRepeat || w.take(now) || req.GetWait().AsDuration() == 0 {
+	if w.isRepeat = len(w.leasedRuns) > 0; w.isRepeat || w.tryLease(now) || req.GetWait().AsDuration() == 0 {
 		return w, nil
 	}
 	return w, w.enqueue()
@@ -130,7 +130,7 @@ func (sub *subscription) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) 
 // enqueue puts a call into the wait queue. wake takes it out again.
 func (w *waiter) enqueue() error {
 	in := w.waitQueue
-	if err := in.g.s.load.waiting.take("waiting_calls"); err != nil {
+	if err := in.group.session.usage.waiters.take("waiting_calls"); err != nil {
 		return err
 	}
 	w.woken, w.element = make(chan struct{}), in.waiters.PushBack(w)
@@ -138,13 +138,13 @@ func (w *waiter) enqueue() error {
 		w.member.waitingCalls++
 	}
 	if w.lease.AttemptID != 0 {
-		if in.attempts == nil {
-			in.attempts = map[uint64]*waiter{}
+		if in.byAttemptID == nil {
+			in.byAttemptID = map[uint64]*waiter{}
 		}
-		in.attempts[w.lease.AttemptID] = w
+		in.byAttemptID[w.lease.AttemptID] = w
 	}
 	if lg := w.lite.group; lg != nil {
-		lg.calls[w.lite.member] = append(lg.calls[w.lite.member], w)
+		lg.waitersOf[w.lite.member] = append(lg.waitersOf[w.lite.member], w)
 	}
 	return nil
 }
@@ -165,11 +165,11 @@ func (in *waitQueue) newLease(
 	now int64, topic string, req *configsyncv1.LeaseRequest,
 ) (*inflight.Lease, *member, error) {
 	l := &inflight.Lease{
-		Invisible:   cmp.Or(limits.Millis(req.GetInvisible()), minute),
+		InvisibleMs: cmp.Or(limits.Millis(req.GetInvisible()), minute),
 		MaxAttempts: max(0, cmp.Or(req.GetMaxAttempts(), in.config.RetryMax+1)),
 		Ordered:     req.GetOrdered() || in.config.ConsumeMessageOrderly,
 	}
-	dead, fits := deadLetterTopic(in.g.name)
+	dead, fits := deadLetterTopic(in.group.name)
 	if !fits || dead == topic { // Failed messages have no dead-letter topic to go to.
 		l.MaxAttempts = 0
 	}
@@ -179,13 +179,13 @@ func (in *waitQueue) newLease(
 	if req.GetClientId() == "" {
 		return l, nil, nil
 	}
-	m, err := in.g.touchMember(req.GetClientId(), now)
+	m, err := in.group.touchMember(req.GetClientId(), now)
 	if err != nil {
 		return nil, nil, err
 	}
 	l.Member = m.Member
 	if req.GetRenew() {
-		l.Timeout = max(int64(max(in.config.ConsumeTimeoutMinutes, 1))*minute, limits.Millis(req.GetMinConsumeTimeout()))
+		l.RenewTimeout = max(int64(max(in.config.ConsumeTimeoutMinutes, 1))*minute, limits.Millis(req.GetMinConsumeTimeout()))
 	}
 	return l, m, nil
 }
@@ -196,34 +196,35 @@ func deadLetterTopic(group string) (topic string, fits bool) {
 }
 
 func (sub *subscription) observeFilter(now int64, filter string) {
-	filter = limits.Shorten(cmp.Or(filter, "*"))
-	if sub.hasFilter && filter != sub.filter && now >= sub.nextFilterWarning {
-		sub.nextFilterWarning = now + 10*minute
-		sub.g.s.o.Log.Warn("a group uses another filter than before; what one filter skips is finished for all members",
-			slog.String("group", sub.g.name), slog.String("topic", sub.topic()),
+	filter = limits.ShortenText(cmp.Or(filter, "*"))
+	if sub.hasFilter && filter != sub.filter && now >= sub.nextFilterWarningAt {
+		sub.nextFilterWarningAt = now + 10*minute
+		sub.group.session.opts.Log.Warn(
+			"a group uses another filter than before; what one filter skips is finished for all members",
+			slog.String("group", sub.group.name), slog.String("topic", sub.topic()),
 			slog.String("before", sub.filter), slog.String("filter", filter))
 	}
 	sub.filter, sub.hasFilter, sub.filterMatched = filter, true, sub.filterMatched && filter == sub.filter
 }
 
-func (w *waiter) reads(q *queue) bool {
-	return q.readable && (w.req.QueueId == nil || q.id == w.req.GetQueueId() || q.source != receipt.Original)
+func (w *waiter) readsQueue(q *queue) bool {
+	return q.isReadable && (w.req.QueueId == nil || q.id == w.req.GetQueueId() || q.source != receipt.Original)
 }
 
-// take leases a suspect message or a batch of others, and reports whether it got anything.
-func (w *waiter) take(now int64) bool {
-	sub, s := w.sub, w.sub.g.s
-	if s.saver.closed.Load() || w.lease.Blocked(now) || s.classic.OwnsGroup(sub.g.name) {
+// tryLease leases a suspect message or a batch of others, and reports whether it got anything.
+func (w *waiter) tryLease(now int64) bool {
+	sub, s := w.sub, w.sub.group.session
+	if s.saver.closed.Load() || w.lease.IsBlockedBySuspect(now) || s.classic.OwnsGroup(sub.group.name) {
 		return false
 	}
-	if w.lease.Ordered && !s.owner.keepsOrder() {
+	if w.lease.Ordered && !s.owner.mayServeOrdered() {
 		return false
 	}
-	w.lease.Delivery, w.lease.MaxOpen = s.receipts.nextDelivery(), s.load.openLimit()
-	for _, alone := range [...]bool{sub.aloneFirst, !sub.aloneFirst} {
+	w.lease.Delivery, w.lease.MaxOpen = s.receipts.nextDelivery(), s.usage.maxUnfinished()
+	for _, alone := range [...]bool{sub.suspectsFirst, !sub.suspectsFirst} {
 		w.takeRoundRobin(now, alone)
-		if len(w.runs) > 0 {
-			sub.aloneFirst = !alone
+		if len(w.leasedRuns) > 0 {
+			sub.suspectsFirst = !alone
 			return true
 		}
 	}
@@ -236,31 +237,31 @@ func (w *waiter) takeRoundRobin(now int64, alone bool) {
 		room = 1
 	}
 	queues, turn := sub.queues, &sub.nextQueue
-	if urgentFirst := w.byPriority(); urgentFirst != nil {
+	if urgentFirst := w.queuesByPriority(); urgentFirst != nil {
 		queues, turn = urgentFirst, new(int)
 	}
 	for i, first := 0, *turn; i < len(queues) && room > 0; i++ {
 		at := (first + i) % len(queues)
 		var runs []inflight.Run
 		switch q := queues[at]; {
-		case !w.reads(q):
+		case !w.readsQueue(q):
 		case alone:
-			runs = q.TakeAlone(now, w.lease)
+			runs = q.TakeSuspect(now, w.lease)
 		default:
-			runs = q.Take(now, w.lease, room, sub.maySpill && q.source == receipt.Original)
+			runs = q.Take(now, w.lease, room, sub.maySpillToRetry && q.source == receipt.Original)
 		}
-		if n := w.add(queues[at], runs); n > 0 {
+		if n := w.addRuns(queues[at], runs); n > 0 {
 			room, *turn = room-n, at+1
 		}
 	}
 }
 
-func (w *waiter) add(q *queue, runs []inflight.Run) (count int) {
+func (w *waiter) addRuns(q *queue, runs []inflight.Run) (count int) {
 	for _, r := range runs {
 		count, w.leasedAt = count+int(r.Count), time.Now()
-		w.waitQueue.g.s.saver.markDirty()
-		w.waitQueue.g.countLeased(r)
-		w.runs = append(w.runs, &configsyncv1.LeasedRun{
+		w.waitQueue.group.session.saver.markDirty()
+		w.waitQueue.group.countLeased(r)
+		w.leasedRuns = append(w.leasedRuns, &configsyncv1.LeasedRun{
 			Source: uint32(q.source), QueueId: q.id, QueueOffset: r.Offset, Count: r.Count, Attempts: r.Attempts,
 			Action: configsyncv1.LeaseAction(r.Action), ResetEpoch: q.ResetEpoch(),
 			Delivery: r.Delivery, ScanEnd: r.ScanEnd, Excused: r.Excused,
@@ -276,13 +277,13 @@ func (w *waiter) wait(ctx context.Context, d time.Duration) (err error) {
 	case <-w.woken:
 	case <-timer.C:
 	case <-ctx.Done():
-	case <-w.waitQueue.g.s.done:
+	case <-w.waitQueue.group.session.done:
 		err = errStartingOrStopping
 	}
-	w.waitQueue.g.mu.Lock()
-	defer w.waitQueue.g.mu.Unlock()
+	w.waitQueue.group.mu.Lock()
+	defer w.waitQueue.group.mu.Unlock()
 	w.wake()
-	if len(w.runs) > 0 {
+	if len(w.leasedRuns) > 0 {
 		err = nil // The final snapshot has these leases, so they are valid.
 	}
 	return cmp.Or(err, w.waitQueue.refusal)
@@ -300,37 +301,37 @@ func (w *waiter) wake() {
 	w.element = nil
 	if w.member != nil {
 		w.member.waitingCalls--
-		w.member.Seen = max(w.member.Seen, in.g.s.now()-memberTimeout/2) // Keep it until its next call.
+		w.member.SeenAt = max(w.member.SeenAt, in.group.session.now()-memberTimeout/2) // Keep it until its next call.
 	}
 	if lg := w.lite.group; lg != nil {
-		lg.endCall(w)
+		lg.removeWaiter(w)
 	}
-	delete(in.attempts, w.lease.AttemptID)
-	in.g.s.load.waiting.Add(-1)
+	delete(in.byAttemptID, w.lease.AttemptID)
+	in.group.session.usage.waiters.Add(-1)
 	close(w.woken)
 }
 
 // releaseLeases ends the leases of a response that was not sent.
 func (w *waiter) releaseLeases() {
 	sub := w.sub
-	w.waitQueue.g.mu.Lock()
-	defer w.waitQueue.g.mu.Unlock()
+	w.waitQueue.group.mu.Lock()
+	defer w.waitQueue.group.mu.Unlock()
 	if sub == nil {
 		w.releaseLiteLeases()
 		return
 	}
-	for _, r := range w.runs {
-		at, _ := sub.search(receipt.Source(r.GetSource()), r.GetQueueId())
+	for _, r := range w.leasedRuns {
+		at, _ := sub.queueIndex(receipt.Source(r.GetSource()), r.GetQueueId())
 		for i := range int64(r.GetCount()) {
 			sub.queues[at].Return(r.GetQueueOffset()+i, r.GetDelivery(), false)
 		}
 	}
-	sub.serve(sub.g.s.now())
+	sub.serveWaiters(sub.group.session.now())
 }
 
-// serve leases for waiting calls while there is anything to lease, and sets the timer for what is due later. It follows
-// each change of the queues. Only calls that get messages are woken.
-func (sub *subscription) serve(now int64) {
+// serveWaiters leases for waiting calls while there is anything to lease, and sets the timer for what is due later. It
+// follows each change of the queues. Only calls that get messages are woken.
+func (sub *subscription) serveWaiters(now int64) {
 	if sub.isLite() {
 		sub.serveLite(now)
 		return
@@ -346,10 +347,10 @@ func (sub *subscription) serve(now int64) {
 	for e := sub.waiters.Front(); e != nil && len(ready) > 0; {
 		w, _ := e.Value.(*waiter)
 		e = e.Next()
-		if !slices.ContainsFunc(ready, w.reads) {
+		if !slices.ContainsFunc(ready, w.readsQueue) {
 			continue
 		}
-		if w.take(now) {
+		if w.tryLease(now) {
 			w.wake()
 		}
 		ready, later = sub.dueQueues(now, ready[:0])
@@ -365,20 +366,20 @@ func (sub *subscription) serveAfter(d time.Duration) {
 		return
 	}
 	sub.timer = time.AfterFunc(d, func() {
-		sub.g.mu.Lock()
-		defer sub.g.mu.Unlock()
-		sub.serve(sub.g.s.now())
+		sub.group.mu.Lock()
+		defer sub.group.mu.Unlock()
+		sub.serveWaiters(sub.group.session.now())
 	})
 }
 
 // dueQueues appends the queues that may have a message to lease now, and returns when the next one becomes due.
 func (sub *subscription) dueQueues(now int64, ready []*queue) (_ []*queue, later int64) {
 	later = inflight.Never
-	limit := sub.g.s.load.openLimit()
+	limit := sub.group.session.usage.maxUnfinished()
 	for _, q := range sub.queues {
 		if at := q.NextDue(limit); at > now {
 			later = min(later, at)
-		} else if q.readable {
+		} else if q.isReadable {
 			ready = append(ready, q)
 		}
 	}

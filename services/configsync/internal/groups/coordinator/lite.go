@@ -27,15 +27,15 @@ var (
 type liteGroup struct {
 	waitQueue
 
-	parent      string
-	state       *lite.Group
-	resent      *resend.LiteIndex          // nil: the group has no resent dead letters
-	calls       map[*lite.Member][]*waiter // the waiters by member, the oldest first
-	watches     map[*lite.Member]lossWatch
-	tables      [2]*table.Table // the tables from which the settings were taken
-	nextWarning int64           // the earliest time of the next warning about a limit
+	parent        string
+	state         *lite.Group
+	resentIndex   *resend.LiteIndex          // nil: the group has no resent dead letters
+	waitersOf     map[*lite.Member][]*waiter // the waiters by member, the oldest first
+	lossWatches   map[*lite.Member]lossWatch
+	appliedTables [2]*table.Table // the tables from which the settings were taken
+	nextWarningAt int64           // the earliest time of the next warning about a limit
 
-	changes uint64 // the last value of state.Changes
+	seenChangeCount uint64 // the last value of state.ChangeCount
 	// changedAt is the stamp of the last snapshot that may lack a change for which calls wait; 0: there was none.
 	changedAt int64
 }
@@ -48,7 +48,7 @@ func isValidLiteReceipt(r *receipt.Receipt) bool {
 
 // liteParentOf returns the topic that a group is bound to, or "" for an ordinary group.
 func (s *session) liteParentOf(name string) string {
-	if config := s.o.Tables.Snapshot(entry.Groups).Group(name); config != nil {
+	if config := s.opts.Tables.Snapshot(entry.Groups).Group(name); config != nil {
 		return config.Attributes[rocketmq.AttributeLiteParent]
 	}
 	return ""
@@ -62,15 +62,15 @@ func (s *session) checkBinding(name, parent string) error {
 			WithRemedy("bind it: `tandemctl group update %s --create --lite-parent %s`", name, parent)
 	case bound != parent:
 		return errOtherParent.With("group", name).With("bound_topic", bound)
-	case s.o.Tables.Snapshot(entry.Topics).Topic(parent) == nil:
+	case s.opts.Tables.Snapshot(entry.Topics).Topic(parent) == nil:
 		return errNoTopic.With("topic", parent).
 			WithRemedy("create it: `tandemctl topic create %s --type LITE`", parent)
 	}
 	return nil
 }
 
-// liteOf returns the group's lite state if that is for this parent topic, and otherwise nil.
-func (g *group) liteOf(parent string) *liteGroup {
+// liteGroupOf returns the group's lite state if that is for this parent topic, and otherwise nil.
+func (g *group) liteGroupOf(parent string) *liteGroup {
 	if g.lite == nil || g.lite.parent != parent {
 		return nil
 	}
@@ -83,8 +83,8 @@ func (s *session) withLiteGroup(name, parent string, f func(*liteGroup) error) e
 		return err
 	}
 	return s.useGroup(name, func(g *group) error {
-		if g.liteOf(parent) == nil {
-			if err := s.load.subscribed.take("subscriptions"); err != nil {
+		if g.liteGroupOf(parent) == nil {
+			if err := s.usage.subscriptions.take("subscriptions"); err != nil {
 				return err
 			}
 			g.bindLite(parent, nil)
@@ -98,53 +98,53 @@ func (s *session) withLiteGroup(name, parent string, f func(*liteGroup) error) e
 // bindLite gives the group an empty lite state, with the callers that a snapshot names. The quota of subscriptions
 // counts it already. The state for an earlier parent topic ends.
 func (g *group) bindLite(parent string, callers []uint64) {
-	s := g.s
+	s := g.session
 	if g.lite != nil {
 		g.lite.close()
 	}
 	g.lite = &liteGroup{
-		waitQueue: waitQueue{g: g, usedAt: s.now()}, parent: parent,
-		calls: map[*lite.Member][]*waiter{}, watches: map[*lite.Member]lossWatch{},
+		waitQueue: waitQueue{group: g, usedAt: s.now()}, parent: parent,
+		waitersOf: map[*lite.Member][]*waiter{}, lossWatches: map[*lite.Member]lossWatch{},
 	}
 	g.lite.state = lite.NewGroup(lite.Options{
-		Name: g.name, Origin: s.lite.origin, Total: &s.lite.subscriptions, Random: rand.Uint32,
-		HasMessages: func(name string) bool { return s.lite.bounds(parent, name).Max > 0 },
+		GroupName: g.name, Origin: s.lite.snapshotOrigin, TotalSubscriptions: &s.lite.subscriptionCount,
+		Random: rand.Uint32, HasMessages: func(name string) bool { return s.lite.bounds(parent, name).Max > 0 },
 	})
 	for _, id := range callers {
 		g.lite.addCaller(s.now(), id)
 	}
-	if s.takeover.crashed {
+	if s.takeover.afterCrash {
 		g.lite.callers.awaited = callers
 	}
 	s.saver.markDirty()
-	s.lite.changeParent(parent, func(p *liteParent) { p.groups = append(slices.Clip(p.groups), g) })
+	s.lite.updateParent(parent, func(p *liteParent) { p.groups = append(slices.Clip(p.groups), g) })
 }
 
 // close ends the lite state. Members that still run subscribe again, as their tokens no longer count.
 func (lg *liteGroup) close() {
-	g := lg.g
+	g := lg.group
 	lg.refresh()
 	lg.wakeAll(func(*waiter) bool { return true })
 	lg.endWatches(func(*lite.Member, lossWatch) bool { return true })
 	lg.state.Close()
-	lg.recordDropped(lg.savedTopic())
+	lg.recordDropped(lg.snapshotTopicName())
 	g.lite = nil
-	g.s.lite.changeParent(lg.parent, func(p *liteParent) {
+	g.session.lite.updateParent(lg.parent, func(p *liteParent) {
 		p.groups = slices.DeleteFunc(slices.Clone(p.groups), func(other *group) bool { return other == g })
 	})
 }
 
 // refresh applies the settings of the group and of the parent topic.
 func (lg *liteGroup) refresh() {
-	s := lg.g.s
-	topics, groups := s.o.Tables.Snapshot(entry.Topics), s.o.Tables.Snapshot(entry.Groups)
-	if lg.tables == [...]*table.Table{topics, groups} {
+	s := lg.group.session
+	topics, groups := s.opts.Tables.Snapshot(entry.Topics), s.opts.Tables.Snapshot(entry.Groups)
+	if lg.appliedTables == [...]*table.Table{topics, groups} {
 		return
 	}
-	lg.tables = [...]*table.Table{topics, groups}
+	lg.appliedTables = [...]*table.Table{topics, groups}
 	lg.setConfig(groups)
-	lg.setRefusal(lg.parent, readQueues(topics.Topic(lg.parent)))
-	if err := s.checkBinding(lg.g.name, lg.parent); err != nil {
+	lg.setRefusal(lg.parent, readableQueueCount(topics.Topic(lg.parent)))
+	if err := s.checkBinding(lg.group.name, lg.parent); err != nil {
 		lg.refusal = err
 	}
 	if lg.state.Configure(rocketmq.LiteGroupOf(lg.config.Attributes)) {
@@ -154,19 +154,19 @@ func (lg *liteGroup) refresh() {
 
 // sweep forgets silent members, and serves the calls that a limit has kept waiting.
 func (lg *liteGroup) sweep(now int64) {
-	if lg.g.s.checkBinding(lg.g.name, lg.parent) != nil || lg.isExpired(now, 0) {
+	if lg.group.session.checkBinding(lg.group.name, lg.parent) != nil || lg.isExpired(now, 0) {
 		lg.close()
 		return
 	}
 	lg.refresh()
-	for m := range lg.calls {
+	for m := range lg.waitersOf {
 		m.Touch(now)
 	}
 	lg.state.Expire(now)
-	lg.endWatches(func(m *lite.Member, w lossWatch) bool { return lg.state.Find(w.clientID) != m })
+	lg.endWatches(func(m *lite.Member, w lossWatch) bool { return lg.state.FindMember(w.clientID) != m })
 	lg.saveIfChanged()
 	lg.serve(now)
-	for m := range lg.calls {
+	for m := range lg.waitersOf {
 		lg.serveMember(now, m)
 	}
 	lg.sweepCallers(now)
@@ -174,9 +174,9 @@ func (lg *liteGroup) sweep(now int64) {
 
 // leave forgets a member that has left its group, and ends its calls.
 func (lg *liteGroup) leave(id string, now int64) {
-	if m := lg.state.Find(id); m != nil {
-		for len(lg.calls[m]) > 0 {
-			lg.calls[m][0].wake()
+	if m := lg.state.FindMember(id); m != nil {
+		for len(lg.waitersOf[m]) > 0 {
+			lg.waitersOf[m][0].wake()
 		}
 		lg.state.Leave(m)
 		lg.saveIfChanged()
@@ -186,10 +186,10 @@ func (lg *liteGroup) leave(id string, now int64) {
 
 // offerAll offers every lite topic that has messages. The leases then find out which of them have unread ones.
 func (lg *liteGroup) offerAll() {
-	x := &lg.g.s.lite
+	x := &lg.group.session.lite
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	for name := range x.parents[lg.parent].ends.All {
+	for name := range x.parents[lg.parent].bounds.All {
 		lg.state.Offer(name)
 	}
 }

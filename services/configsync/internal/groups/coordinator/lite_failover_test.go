@@ -12,7 +12,7 @@ import (
 )
 
 // crashNow starts the next master from what the present one has saved at this moment.
-func (r *rig) crashNow() { r.restart(r.c.file.Latest().Data, r.log.ReadableOffset) }
+func (r *rig) crashNow() { r.restart(r.c.snapshots.Latest().Data, r.log.ReadableOffset) }
 
 func TestALiteConsumerIsServedSoonAfterACrash(t *testing.T) {
 	const first, second = 7, 8
@@ -69,7 +69,7 @@ func TestAWaitingWatchEndsWithItsCoordinator(t *testing.T) {
 		r.bind(rocketmq.AttributeLiteModel, rocketmq.LiteExclusive)
 		cursor, began := r.expectLoss(0, 0), time.Now()
 		time.AfterFunc(time.Second, r.stop)
-		_, err := r.c.liteLosses(r.ctx(),
+		_, err := r.c.pollLostLiteTopics(r.ctx(),
 			&configsyncv1.WatchLiteRequest{Group: "G", Topic: "T", ClientId: "one", Cursor: cursor, Wait: true})
 		r.check(errors.Is(err, errStartingOrStopping) && time.Since(began) == time.Second,
 			"after %v the watch ends with %v", time.Since(began), err)
@@ -79,7 +79,7 @@ func TestAWaitingWatchEndsWithItsCoordinator(t *testing.T) {
 func (r *rig) expectLoss(after time.Duration, cursor uint64, want ...string) uint64 {
 	r.t.Helper()
 	began := time.Now()
-	got, err := r.c.liteLosses(r.ctx(),
+	got, err := r.c.pollLostLiteTopics(r.ctx(),
 		&configsyncv1.WatchLiteRequest{Group: "G", Topic: "T", ClientId: "one", Cursor: cursor, Wait: true})
 	late := time.Since(began) - after // A notice waits for its snapshot, and the saver rests for 1 ms between two.
 	r.check(err == nil && slices.Equal(got.GetLost(), want) && 0 <= late && late <= time.Millisecond,

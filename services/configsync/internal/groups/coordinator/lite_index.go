@@ -12,11 +12,11 @@ import (
 
 // liteIndex is what the lite groups of a session have in common.
 type liteIndex struct {
-	origin          lite.SnapshotOrigin // set before the session serves
-	open            quota               // counts the lite topics that have messages in flight
-	subscriptions   atomic.Int64        // counts the pairs of member and lite topic
-	peaks           [2]int64            // the highest values of these two counts, for hasShrunk
-	replicatedAfter atomic.Int64        // enough nodes have saved a snapshot after this stamp
+	snapshotOrigin    lite.SnapshotOrigin // set before the session serves
+	openTopics        quota               // counts the lite topics that have messages in flight
+	subscriptionCount atomic.Int64        // counts the pairs of member and lite topic
+	peakCounts        [2]int64            // the highest values of these two counts, for hasShrunk
+	replicatedStamp   atomic.Int64        // enough nodes have saved a snapshot after this stamp
 
 	mu      sync.RWMutex // guards parents, and is taken after a group's lock
 	parents map[string]*liteParent
@@ -28,9 +28,9 @@ const minShrinkPeak = 256
 // hasShrunk reports whether the number of lite topics in flight, or of subscriptions, has fallen sharply. Without a new
 // base, an idle coordinator would keep their records for ever. Only the session's own goroutine calls it.
 func (x *liteIndex) hasShrunk() (ended bool) {
-	for i, count := range [...]int64{x.open.Load(), x.subscriptions.Load()} {
-		if x.peaks[i] = max(x.peaks[i], count); x.peaks[i] >= max(minShrinkPeak, 4*count) {
-			x.peaks[i], ended = count, true
+	for i, count := range [...]int64{x.openTopics.Load(), x.subscriptionCount.Load()} {
+		if x.peakCounts[i] = max(x.peakCounts[i], count); x.peakCounts[i] >= max(minShrinkPeak, 4*count) {
+			x.peakCounts[i], ended = count, true
 		}
 	}
 	return ended
@@ -38,12 +38,12 @@ func (x *liteIndex) hasShrunk() (ended bool) {
 
 // liteParent is what the session knows of the lite topics in a parent topic.
 type liteParent struct {
-	ends   lite.ShrinkingMap[storageclient.Bounds] // by lite topic
+	bounds lite.ShrinkingMap[storageclient.Bounds] // by lite topic
 	groups []*group                                // the bound groups; the slice is never changed in place
 }
 
-// changeParent calls change with the index locked. A parent topic is known while it has a lite topic or a group.
-func (x *liteIndex) changeParent(parent string, change func(*liteParent)) {
+// updateParent calls change with the index locked. A parent topic is known while it has a lite topic or a group.
+func (x *liteIndex) updateParent(parent string, change func(*liteParent)) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.parents == nil {
@@ -54,7 +54,7 @@ func (x *liteIndex) changeParent(parent string, change func(*liteParent)) {
 		p = &liteParent{}
 		x.parents[parent] = p
 	}
-	if change(p); len(p.ends.All)+len(p.groups) == 0 {
+	if change(p); len(p.bounds.All)+len(p.groups) == 0 {
 		delete(x.parents, parent)
 	}
 }
@@ -64,7 +64,7 @@ func (x *liteIndex) bounds(parent, name string) storageclient.Bounds {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	if p := x.parents[parent]; p != nil {
-		return p.ends.All[name]
+		return p.bounds.All[name]
 	}
 	return storageclient.Bounds{}
 }
@@ -79,18 +79,18 @@ func (x *liteIndex) eachGroup(parent string, f func(*liteGroup)) {
 	x.mu.RUnlock()
 	for _, g := range groups {
 		g.mu.Lock()
-		if lg := g.liteOf(parent); lg != nil {
+		if lg := g.liteGroupOf(parent); lg != nil {
 			f(lg)
 		}
 		g.mu.Unlock()
 	}
 }
 
-// liteReaders returns the groups in which a member has subscribed to a lite topic.
-func (s *session) liteReaders(parent, name string) (groups []string) {
+// liteSubscriberGroups returns the groups in which a member has subscribed to a lite topic.
+func (s *session) liteSubscriberGroups(parent, name string) (groups []string) {
 	s.lite.eachGroup(parent, func(lg *liteGroup) {
 		if lg.state.IsSubscribed(name) {
-			groups = append(groups, lg.g.name)
+			groups = append(groups, lg.group.name)
 		}
 	})
 	return groups
@@ -100,8 +100,8 @@ func (s *session) liteReaders(parent, name string) (groups []string) {
 type liteUpdate struct {
 	topic, name string // the names of the light queue and of the lite topic
 	storageclient.Bounds
-	// firstBefore is the first offset that the session knew before, or else Min.
-	firstBefore int64
+	// previousMin is the first offset that the session knew before, or else Min.
+	previousMin int64
 }
 
 // updateLiteBounds takes the lite topics out of what a watch has reported, and serves their members.
@@ -109,7 +109,7 @@ func (s *session) updateLiteBounds(ends storageclient.Ends) {
 	var byParent map[string][]liteUpdate
 	var gone []string
 	for topic, queues := range ends {
-		parent, name, isLite := lite.Split(topic)
+		parent, name, isLite := lite.SplitQueueName(topic)
 		if !isLite {
 			continue
 		}
@@ -126,12 +126,12 @@ func (s *session) updateLiteBounds(ends storageclient.Ends) {
 	}
 	s.forgetLite(gone...)
 	for parent, all := range byParent {
-		s.lite.changeParent(parent, func(p *liteParent) {
+		s.lite.updateParent(parent, func(p *liteParent) {
 			for i, update := range all {
-				if before, known := p.ends.All[update.name]; known {
-					all[i].firstBefore = before.Min
+				if before, known := p.bounds.All[update.name]; known {
+					all[i].previousMin = before.Min
 				}
-				p.ends.Put(update.name, update.Bounds)
+				p.bounds.Put(update.name, update.Bounds)
 			}
 		})
 		s.lite.eachGroup(parent, func(lg *liteGroup) { lg.updateBounds(s.now(), all) })
@@ -140,11 +140,11 @@ func (s *session) updateLiteBounds(ends storageclient.Ends) {
 
 func (lg *liteGroup) updateBounds(now int64, all []liteUpdate) {
 	for _, update := range all {
-		if update.Min > update.firstBefore {
+		if update.Min > update.previousMin {
 			lg.countRemovedUnread(update)
 		}
-		if sub := lg.g.topics[update.topic]; sub != nil {
-			if sub.setLiteBounds(update.Bounds); !sub.schedule(now) {
+		if sub := lg.group.topics[update.topic]; sub != nil {
+			if sub.setLiteBounds(update.Bounds); !sub.isDueOrSetTimer(now) {
 				continue
 			}
 		}
@@ -156,19 +156,19 @@ func (lg *liteGroup) updateBounds(now int64, all []liteUpdate) {
 // countRemovedUnread counts what retention has just taken from a lite topic to which the group subscribes, but of which
 // it has got nothing yet. Later, these messages would look as if they were from before the group's time.
 func (lg *liteGroup) countRemovedUnread(update liteUpdate) {
-	s, q := lg.g.s, groupQueue{lg.g.name, update.topic, 0}
-	at, _ := s.offsetIn(q)
-	sub := lg.g.topics[update.topic]
+	s, q := lg.group.session, groupQueue{lg.group.name, update.topic, 0}
+	at, _ := s.groupOffset(q)
+	sub := lg.group.topics[update.topic]
 	hasBegun := at.Offset != entry.NoOffset || sub != nil && sub.queues[0].Next() > 0
 	if hasBegun || !lg.state.IsSubscribedOrWildcard(update.name) {
 		return
 	}
 	if s.countsAllRemovedAsLost(q.group, q.topic) {
-		update.firstBefore = 0
+		update.previousMin = 0
 	}
-	if s.owner.knowsRetention() {
-		s.countRemoved(q, at.ResetEpoch, update.Min,
-			func(from, to int64) int64 { return max(0, to-max(from, update.firstBefore)) })
+	if s.owner.isRetentionFinal() {
+		s.countRetentionLoss(q, at.ResetEpoch, update.Min,
+			func(from, to int64) int64 { return max(0, to-max(from, update.previousMin)) })
 	}
 }
 
@@ -178,7 +178,7 @@ func (s *session) forgetLite(topics ...string) {
 	gone := make(map[string]bool, len(topics))
 	for _, topic := range topics {
 		if parent, name, isLite := rocketmq.SplitLiteQueue(topic); isLite && s.lite.bounds(parent, name).Max > 0 {
-			s.lite.changeParent(parent, func(p *liteParent) { p.ends.Remove(name) })
+			s.lite.updateParent(parent, func(p *liteParent) { p.bounds.Remove(name) })
 		}
 		gone[topic] = true
 	}
@@ -204,7 +204,7 @@ func (s *session) offerResetLiteTopic(name, topic string) {
 		return
 	}
 	s.withGroup(name, func(g *group) {
-		if lg := g.liteOf(parent); lg != nil {
+		if lg := g.liteGroupOf(parent); lg != nil {
 			lg.state.Offer(liteTopic)
 			lg.serve(s.now())
 		}

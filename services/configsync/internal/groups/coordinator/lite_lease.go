@@ -23,9 +23,9 @@ var errRepeatLite = errdefs.New(errdefs.FailedPrecondition, "REPEAT_LITE_TOPICS"
 
 // liteCall is the part of a waiter that asks for lite topics.
 type liteCall struct {
-	group  *liteGroup
-	member *lite.Member
-	lost   []string // the lite topics that other members have taken
+	group      *liteGroup
+	member     *lite.Member
+	lostTopics []string // the lite topics that other members have taken
 }
 
 // leaseLiteOrWait is leaseOrWait for a request for lite topics.
@@ -47,11 +47,11 @@ func (lg *liteGroup) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*wa
 		return nil, errRepeatLite
 	}
 	lg.addCaller(now, req.GetCaller())
-	if other := lg.attempts[w.lease.AttemptID]; other != nil { // An earlier try of the request must get nothing.
+	if other := lg.byAttemptID[w.lease.AttemptID]; other != nil { // An earlier try of the request must get nothing.
 		other.wake()
 	}
 	lg.repeatAttempt(now, w)
-	if w.isRepeat = len(w.runs) > 0; w.isRepeat || lg.take(now, w) || req.GetWait().AsDuration() == 0 {
+	if w.isRepeat = len(w.leasedRuns) > 0; w.isRepeat || lg.tryLease(now, w) || req.GetWait().AsDuration() == 0 {
 		return w, nil
 	}
 	return w, w.enqueue()
@@ -61,39 +61,40 @@ func (lg *liteGroup) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*wa
 // calls are spared. The attempt ids of the members are not in a snapshot, so a new session searches once for each.
 func (lg *liteGroup) repeatAttempt(now int64, w *waiter) {
 	m := w.lite.member
-	if !w.lease.MayRepeat() || !w.req.GetRenew() && !m.MayHaveAttempt(w.lease.AttemptID, now) {
+	if !w.lease.MayRepeatAttempt() || !w.req.GetRenew() && !m.MayHaveAttempt(w.lease.AttemptID, now) {
 		return
 	}
 	m.MarkLeasesSearched()
 	lg.repeatResent(now, w)
-	for _, sub := range lg.g.topics {
-		if of, name := sub.liteTopic(); of == lg && lg.state.Receives(m, name) {
+	for _, sub := range lg.group.topics {
+		if of, name := sub.liteTopic(); of == lg && lg.state.DeliversTo(m, name) {
 			sub.refresh()
-			w.addLite(sub, sub.queues[0].RepeatAttempt(now, w.lease))
+			w.addLiteRuns(sub, sub.queues[0].RepeatAttempt(now, w.lease))
 		}
 	}
 }
 
-// endCall removes a call that has stopped waiting from its member's calls.
-func (lg *liteGroup) endCall(w *waiter) {
+// removeWaiter removes a call that has stopped waiting from its member's calls.
+func (lg *liteGroup) removeWaiter(w *waiter) {
 	m := w.lite.member
-	m.Touch(lg.g.s.now())
-	lg.calls[m] = slices.DeleteFunc(lg.calls[m], func(other *waiter) bool { return other == w })
-	if len(lg.calls[m]) == 0 {
-		delete(lg.calls, m)
+	m.Touch(lg.group.session.now())
+	lg.waitersOf[m] = slices.DeleteFunc(lg.waitersOf[m], func(other *waiter) bool { return other == w })
+	if len(lg.waitersOf[m]) == 0 {
+		delete(lg.waitersOf, m)
 	}
 }
 
-// take leases from the ready lite topics of a member, and reports whether the call has got anything to answer with.
-func (lg *liteGroup) take(now int64, w *waiter) bool {
-	s, m := lg.g.s, w.lite.member
-	w.lite.lost = m.TakeLosses()
-	if s.saver.closed.Load() || !s.owner.keepsOrder() || w.lease.Blocked(now) || s.classic.OwnsGroup(lg.g.name) {
-		return len(w.lite.lost) > 0
+// tryLease leases from the ready lite topics of a member, and reports whether the call has got anything to answer with.
+func (lg *liteGroup) tryLease(now int64, w *waiter) bool {
+	s, m := lg.group.session, w.lite.member
+	w.lite.lostTopics = m.TakeLostTopics()
+	if s.saver.closed.Load() || !s.owner.mayServeOrdered() || w.lease.IsBlockedBySuspect(now) ||
+		s.classic.OwnsGroup(lg.group.name) {
+		return len(w.lite.lostTopics) > 0
 	}
 	var refused []string // These lite topics go to the end of the ready list, as too many are in flight.
 	room := int(cmp.Or(w.req.GetMaxMessages(), defaultBatch))
-	for ; room > 0 && len(refused) < maxBatch; lg.state.DropFirst(m) {
+	for ; room > 0 && len(refused) < maxBatch; lg.state.DropFirstReady(m) {
 		name, found := lg.state.FirstReady(m)
 		if !found {
 			break
@@ -101,7 +102,7 @@ func (lg *liteGroup) take(now int64, w *waiter) bool {
 		if room = lg.takeResent(now, w, name, room); room == 0 {
 			break
 		}
-		sub, err := lg.open(name)
+		sub, err := lg.openSubscription(name)
 		if err != nil {
 			refused = append(refused, name)
 		}
@@ -114,10 +115,10 @@ func (lg *liteGroup) take(now int64, w *waiter) bool {
 		}
 	}
 	lg.requeue(now, m, refused)
-	if len(w.runs) > 0 && w.lease.AttemptID != 0 {
+	if len(w.leasedRuns) > 0 && w.lease.AttemptID != 0 {
 		m.RecordAttempt(w.lease.AttemptID)
 	}
-	return len(w.runs)+len(w.lite.lost) > 0
+	return len(w.leasedRuns)+len(w.lite.lostTopics) > 0
 }
 
 // requeue returns lite topics to a ready list, as too many are in flight. The sweeps try them again.
@@ -125,49 +126,49 @@ func (lg *liteGroup) requeue(now int64, m *lite.Member, names []string) {
 	for _, name := range names {
 		lg.state.Requeue(m, name)
 	}
-	if len(names) > 0 && now >= lg.nextWarning {
-		lg.nextWarning = now + 10*minute
-		lg.g.s.o.Log.Warn("too many lite topics are in flight, and further ones wait",
-			slog.String("group", lg.g.name), slog.Int("lite_topics", len(lg.g.topics)))
+	if len(names) > 0 && now >= lg.nextWarningAt {
+		lg.nextWarningAt = now + 10*minute
+		lg.group.session.opts.Log.Warn("too many lite topics are in flight, and further ones wait",
+			slog.String("group", lg.group.name), slog.Int("lite_topics", len(lg.group.topics)))
 	}
 }
 
 // takeLite leases from a lite topic, and returns how many more messages fit into the response. isLeft says that the
 // lite topic has a message which needs a response of its own.
 func (w *waiter) takeLite(now int64, sub *subscription, room int) (_ int, isLeft bool) {
-	s, q := sub.g.s, sub.queues[0]
+	s, q := sub.group.session, sub.queues[0]
 	l := *w.lease // a lease is saved with its subscription, so each lite topic gets its own
-	l.Delivery, l.MaxOpen = s.receipts.nextDelivery(), s.load.openLimit()
-	isFirst := len(w.runs) == 0
-	taken := w.addLite(sub, q.Take(now, &l, room, false))
-	if taken == 0 && isFirst && w.addLite(sub, q.TakeAlone(now, &l)) > 0 {
+	l.Delivery, l.MaxOpen = s.receipts.nextDelivery(), s.usage.maxUnfinished()
+	isFirst := len(w.leasedRuns) == 0
+	taken := w.addLiteRuns(sub, q.Take(now, &l, room, false))
+	if taken == 0 && isFirst && w.addLiteRuns(sub, q.TakeSuspect(now, &l)) > 0 {
 		taken = room
 	}
 	if taken > 0 {
 		sub.usedAt = now
 	}
-	isDue := sub.schedule(now)
+	isDue := sub.isDueOrSetTimer(now)
 	return room - taken, taken == 0 && isDue && !isFirst
 }
 
-func (w *waiter) addLite(sub *subscription, runs []inflight.Run) (count int) {
-	first := len(w.runs)
-	count = w.add(sub.queues[0], runs)
-	for _, r := range w.runs[first:] {
+func (w *waiter) addLiteRuns(sub *subscription, runs []inflight.Run) (count int) {
+	first := len(w.leasedRuns)
+	count = w.addRuns(sub.queues[0], runs)
+	for _, r := range w.leasedRuns[first:] {
 		_, r.LiteTopic = sub.liteTopic()
 	}
 	return count
 }
 
-// open returns the subscription of a lite topic, refreshed. It is nil if nothing is unread or in flight there.
-func (lg *liteGroup) open(name string) (_ *subscription, err error) {
-	g, topic := lg.g, rocketmq.LiteQueue(lg.parent, name)
-	sub, b := g.topics[topic], g.s.lite.bounds(lg.parent, name)
+// openSubscription returns the subscription of a lite topic, refreshed. It is nil if nothing is unread or in flight.
+func (lg *liteGroup) openSubscription(name string) (_ *subscription, err error) {
+	g, topic := lg.group, rocketmq.LiteQueue(lg.parent, name)
+	sub, b := g.topics[topic], g.session.lite.bounds(lg.parent, name)
 	if sub != nil {
 		sub.setLiteBounds(b)
-	} else if max(g.s.savedLiteOffset(g.name, topic), b.Min) >= b.Max {
+	} else if max(g.session.savedLiteOffset(g.name, topic), b.Min) >= b.Max {
 		return nil, nil
-	} else if len(g.topics) >= liteShare && g.s.lite.open.Load() >= maxCount-liteReserve {
+	} else if len(g.topics) >= liteShare && g.session.lite.openTopics.Load() >= maxCount-liteReserve {
 		return nil, limits.ErrFull
 	} else if sub, err = g.subscribe(snapshot.Subscription{Topic: topic}); err != nil {
 		return nil, err
@@ -178,7 +179,7 @@ func (lg *liteGroup) open(name string) (_ *subscription, err error) {
 
 // savedLiteOffset returns a group's offset in a light queue. Without one, the group begins at the first message.
 func (s *session) savedLiteOffset(group, topic string) int64 {
-	at, _ := s.o.Tables.Snapshot(entry.ConsumerOffsets).Offset(topic, group, 0)
+	at, _ := s.opts.Tables.Snapshot(entry.ConsumerOffsets).Offset(topic, group, 0)
 	return max(at.Offset, 0)
 }
 
@@ -188,36 +189,36 @@ func (lg *liteGroup) serve(now int64) {
 	if lg.refusal != nil {
 		lg.wakeAll(func(*waiter) bool { return true })
 	}
-	for m := lg.state.NextOffered(); m != nil; m = lg.state.NextOffered() {
+	for m := lg.state.NextMemberToServe(); m != nil; m = lg.state.NextMemberToServe() {
 		lg.serveWatch(m)
 		lg.serveMember(now, m)
 	}
 	for e := lg.waiters.Front(); e != nil && lg.state.HasWildcardReady(); {
 		w, _ := e.Value.(*waiter)
-		if e = e.Next(); lg.take(now, w) {
+		if e = e.Next(); lg.tryLease(now, w) {
 			w.wake()
 		}
 	}
 }
 
 func (lg *liteGroup) serveMember(now int64, m *lite.Member) {
-	for len(lg.calls[m]) > 0 && m.HasPending() && lg.take(now, lg.calls[m][0]) {
-		lg.calls[m][0].wake()
+	for len(lg.waitersOf[m]) > 0 && m.HasPending() && lg.tryLease(now, lg.waitersOf[m][0]) {
+		lg.waitersOf[m][0].wake()
 	}
 }
 
 // releaseLiteLeases ends the leases of a response that was not sent. A loss is reported again when the member repeats
 // its lite topics.
 func (w *waiter) releaseLiteLeases() {
-	g := w.waitQueue.g
-	for _, r := range w.runs {
+	g := w.waitQueue.group
+	for _, r := range w.leasedRuns {
 		if r.GetLiteTopic() == "" {
 			w.lite.group.releaseResent(r)
 		} else if sub := g.topics[rocketmq.LiteQueue(w.lite.group.parent, r.GetLiteTopic())]; sub != nil {
 			for i := range int64(r.GetCount()) {
 				sub.queues[0].Return(r.GetQueueOffset()+i, r.GetDelivery(), false)
 			}
-			sub.serve(g.s.now())
+			sub.serveWaiters(g.session.now())
 		}
 	}
 }

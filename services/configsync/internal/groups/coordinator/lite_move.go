@@ -15,31 +15,31 @@ import (
 func (c *Coordinator) moveLiteOffsets(
 	ctx context.Context, group, parent string, moves map[string]*configsyncv1.LiteStart,
 ) error {
-	ld, err := c.leading()
+	ld, err := c.requireLeader()
 	if err != nil {
 		return err
 	}
 	var last table.Commit
 	err = c.WithExpiriesPaused(ctx, func() (err error) {
-		last, err = ld.saveMoves(ctx, group, parent, moves)
+		last, err = ld.saveOffsetMoves(ctx, group, parent, moves)
 		return err
 	})
 	if err == nil && last.Topic != "" {
-		_ = c.o.Replica.Await(ctx, replica.GroupStart) // A slow peer must not stop the member.
+		_ = c.opts.Replica.Await(ctx, replica.GroupStart) // A slow peer must not stop the member.
 	}
 	return err
 }
 
-// saveMoves returns an offset of the last change that it has saved, if any. A move forward is a commit. Any other move
-// is a reset, which also ends the deliveries that are under way.
-func (ld *leader) saveMoves(
+// saveOffsetMoves returns an offset of the last change that it has saved, if any. A move forward is a commit. Any other
+// move is a reset, which also ends the deliveries that are under way.
+func (ld *leader) saveOffsetMoves(
 	ctx context.Context, group, parent string, moves map[string]*configsyncv1.LiteStart,
 ) (last table.Commit, err error) {
 	var commits []table.Commit
 	var resets []table.Reset
 	for name, start := range moves {
 		topic := rocketmq.LiteQueue(parent, name)
-		offset, err := ld.liteOffset(ctx, topic, start)
+		offset, err := ld.resolveLiteStart(ctx, topic, start)
 		if err != nil {
 			return last, storageError(err)
 		}
@@ -57,14 +57,14 @@ func (ld *leader) saveMoves(
 		return last, err
 	}
 	err = ld.writeResets(ctx, resets)
-	at, _ := ld.o.Tables.Snapshot(entry.ConsumerOffsets).Offset(resets[0].Topic, group, 0)
+	at, _ := ld.opts.Tables.Snapshot(entry.ConsumerOffsets).Offset(resets[0].Topic, group, 0)
 	return table.Commit{Topic: resets[0].Topic, Group: group, ResetEpoch: at.ResetEpoch}, err
 }
 
-// liteOffset returns the offset of a place in a lite topic. It asks the storage, as the watch may not show the message
-// that an application has sent just before it subscribed.
-func (ld *leader) liteOffset(ctx context.Context, topic string, start *configsyncv1.LiteStart) (int64, error) {
-	ends, err := ld.o.Storage.List(ctx, topic, 0)
+// resolveLiteStart returns the offset of a place in a lite topic. It asks the storage, as the watch may not show the
+// message that an application has sent just before it subscribed.
+func (ld *leader) resolveLiteStart(ctx context.Context, topic string, start *configsyncv1.LiteStart) (int64, error) {
+	ends, err := ld.opts.Storage.List(ctx, topic, 0)
 	b := ends[topic][0]
 	if err != nil || b.Max == 0 {
 		return 0, err
@@ -74,7 +74,7 @@ func (ld *leader) liteOffset(ctx context.Context, topic string, start *configsyn
 	case *configsyncv1.LiteStart_Tail:
 		offset = b.Max - start.GetTail()
 	case *configsyncv1.LiteStart_Timestamp:
-		offset, err = ld.o.Storage.Search(ctx, topic, 0, start.GetTimestamp())
+		offset, err = ld.opts.Storage.Search(ctx, topic, 0, start.GetTimestamp())
 	}
 	return min(max(offset, b.Min), b.Max), err
 }

@@ -16,25 +16,25 @@ const liteLinger = 5000
 
 // isLite reports whether the subscription is to the light queue of a lite topic. That has no retry topics.
 func (sub *subscription) isLite() bool {
-	_, _, isLite := lite.Split(sub.topic())
+	_, _, isLite := lite.SplitQueueName(sub.topic())
 	return isLite
 }
 
 // liteTopic returns the name of the subscription's lite topic, and the lite group that reads it, which may be nil.
 func (sub *subscription) liteTopic() (_ *liteGroup, name string) {
-	parent, name, _ := lite.Split(sub.topic())
-	return sub.g.liteOf(parent), name
+	parent, name, _ := lite.SplitQueueName(sub.topic())
+	return sub.group.liteGroupOf(parent), name
 }
 
 // startLite completes a new subscription to a lite topic. After a crash, a member may hold a batch of any lite topic,
 // so each of them waits for the callers of the whole group.
 func (sub *subscription) startLite(callers []uint64) {
-	s := sub.g.s
-	parent, name, _ := lite.Split(sub.topic())
-	sub.queue(receipt.Original, 0).KeepOrder()
+	s := sub.group.session
+	parent, name, _ := lite.SplitQueueName(sub.topic())
+	sub.queue(receipt.Original, 0).SetOrdered()
 	sub.queues = sub.queues[:1]
-	sub.queues[0].ShortenRecoveryWait(s.lite.origin.TakenAt - briefWork)
-	if lg := sub.g.liteOf(parent); lg != nil && s.recovering() {
+	sub.queues[0].ShortenRecoveryWait(s.lite.snapshotOrigin.TakenAt - briefWork)
+	if lg := sub.group.liteGroupOf(parent); lg != nil && s.isRecovering() {
 		callers = slices.Compact(slices.Sorted(slices.Values(slices.Concat(callers, lg.callers.awaited))))
 	}
 	sub.awaitCallers(callers)
@@ -43,7 +43,7 @@ func (sub *subscription) startLite(callers []uint64) {
 
 // endLite stops the timer of a dropped subscription, and offers its lite topic again if messages are unread.
 func (sub *subscription) endLite() {
-	if lg, name := sub.liteTopic(); lg != nil && sub.queues[0].Floor() < sub.queues[0].End() {
+	if lg, name := sub.liteTopic(); lg != nil && sub.queues[0].FirstUnfinished() < sub.queues[0].End() {
 		lg.state.Offer(name)
 	}
 	if sub.timer != nil {
@@ -55,21 +55,21 @@ func (sub *subscription) setLiteBounds(b storageclient.Bounds) {
 	sub.setBounds(sub.topic(), map[int32]storageclient.Bounds{0: b})
 }
 
-// serveLite is serve for a lite topic.
+// serveLite is serveWaiters for a lite topic.
 func (sub *subscription) serveLite(now int64) {
 	lg, name := sub.liteTopic()
-	if lg == nil || sub.g.topics[sub.topic()] != sub {
+	if lg == nil || sub.group.topics[sub.topic()] != sub {
 		return
 	}
-	if sub.refresh(); sub.schedule(now) {
+	if sub.refresh(); sub.isDueOrSetTimer(now) {
 		lg.state.Offer(name)
 		lg.serve(now)
 	}
 }
 
-// schedule reports whether a lite topic may have a message to lease now. If not, it sets the timer.
-func (sub *subscription) schedule(now int64) (isDue bool) {
-	at := sub.queues[0].NextDue(sub.g.s.load.openLimit())
+// isDueOrSetTimer reports whether a lite topic may have a message to lease now. If not, it sets the timer.
+func (sub *subscription) isDueOrSetTimer(now int64) (isDue bool) {
+	at := sub.queues[0].NextDue(sub.group.session.usage.maxUnfinished())
 	if at > now && at != inflight.Never {
 		sub.serveAfter(time.Duration(at-now) * time.Millisecond)
 	} else if sub.timer != nil {
@@ -84,7 +84,7 @@ func (sub *subscription) isIdleLite() bool {
 		return false
 	}
 	q := sub.queues[0]
-	return q.OpenCount() == 0 && q.Floor() <= q.committed
+	return q.OpenCount() == 0 && q.FirstUnfinished() <= q.committed
 }
 
 // isLiteExpired reports whether the subscription of a lite topic is to be dropped. That loses only the attempts of
@@ -95,10 +95,10 @@ func (sub *subscription) isLiteExpired(now int64) bool {
 	}
 	idle, q := now-sub.usedAt, sub.queues[0]
 	if sub.isIdleLite() {
-		due := q.NextDue(sub.g.s.load.openLimit())
+		due := q.NextDue(sub.group.session.usage.maxUnfinished())
 		return idle > liteLinger && (due <= now || due == inflight.Never)
 	}
 	lg, name := sub.liteTopic()
-	return idle > idleTimeout && (lg == nil || lg.state.ReaderCount(name) == 0) && q.Floor() <= q.committed &&
+	return idle > idleTimeout && (lg == nil || lg.state.ReaderCount(name) == 0) && q.FirstUnfinished() <= q.committed &&
 		q.Summarize(now, map[string]int32{}).Invisible == 0
 }

@@ -27,7 +27,7 @@ func (ld *leader) indexResent(ctx context.Context) {
 		for _, g := range ld.allGroups() {
 			if err := ld.indexResentOf(ctx, g); err != nil && ctx.Err() == nil && time.Since(warned) > time.Minute {
 				warned = time.Now()
-				ld.o.Log.Warn("the resent dead letters of a lite group cannot be read yet",
+				ld.opts.Log.Warn("the resent dead letters of a lite group cannot be read yet",
 					slog.String("group", g.name), slog.Any("error", err))
 			}
 		}
@@ -38,19 +38,19 @@ func (ld *leader) indexResent(ctx context.Context) {
 func (ld *leader) indexResentOf(ctx context.Context, g *group) error {
 	var index *resend.LiteIndex
 	var next *storagev1.GetRequest
-	g.unlessDropped(func(g *group) {
+	g.withLockIfLive(func(g *group) {
 		if g.lite != nil && g.lite.openResent() {
-			index, next = g.lite.resent, g.lite.resent.NextRead()
+			index, next = g.lite.resentIndex, g.lite.resentIndex.NextRead()
 		}
 	})
 	if index == nil {
 		return nil
 	}
-	defer g.unlessDropped((*group).offerResent)
+	defer g.withLockIfLive((*group).offerResent)
 	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
 	defer cancel()
 	for began := time.Now(); next != nil && time.Since(began) < saveInterval; {
-		resp, err := ld.o.Storage.Get(ctx, next)
+		resp, err := ld.opts.Storage.Get(ctx, next)
 		if err != nil || resp.GetNextQueueOffset() <= next.GetQueueOffset() {
 			return err
 		}
@@ -64,14 +64,14 @@ func (ld *leader) indexResentOf(ctx context.Context, g *group) error {
 
 // openResent reports whether the group has unfinished resent messages. If so, it subscribes to and indexes them.
 func (lg *liteGroup) openResent() bool {
-	g, topic := lg.g, receipt.Retry.Topic(lg.g.name, lg.parent)
-	g.s.mu.RLock()
-	end := g.s.queueEnds.Max(topic, 0)
-	g.s.mu.RUnlock()
+	g, topic := lg.group, receipt.Retry.Topic(lg.group.name, lg.parent)
+	g.session.mu.RLock()
+	end := g.session.queueEnds.Max(topic, 0)
+	g.session.mu.RUnlock()
 	// A resend gives the group an offset before it stores the first copy.
-	at, found := g.s.o.Tables.Snapshot(entry.ConsumerOffsets).Offset(topic, g.name, 0)
+	at, found := g.session.opts.Tables.Snapshot(entry.ConsumerOffsets).Offset(topic, g.name, 0)
 	if !found || at.Offset == entry.NoOffset || at.Offset >= end {
-		lg.resent = nil
+		lg.resentIndex = nil
 		return false
 	}
 	if g.topics[lg.parent] == nil {
@@ -82,20 +82,20 @@ func (lg *liteGroup) openResent() bool {
 	sub := g.topics[lg.parent]
 	sub.usedAt = max(sub.usedAt, lg.usedAt)
 	q := sub.queue(receipt.Retry, 0)
-	if sub.refresh(); !lg.resent.Covers(&q.Queue) {
-		lg.resent = resend.NewLiteIndex(g.name, lg.parent, &q.Queue)
+	if sub.refresh(); !lg.resentIndex.IsValidFor(&q.Queue) {
+		lg.resentIndex = resend.NewLiteIndex(g.name, lg.parent, &q.Queue)
 	}
 	return true
 }
 
 // resentQueue returns the queue of the resent messages. It is nil unless the queue can be read and has a valid index.
 func (lg *liteGroup) resentQueue() *queue {
-	if lg == nil || lg.resent == nil || lg.g.topics[lg.parent] == nil {
+	if lg == nil || lg.resentIndex == nil || lg.group.topics[lg.parent] == nil {
 		return nil
 	}
-	sub := lg.g.topics[lg.parent]
+	sub := lg.group.topics[lg.parent]
 	q := sub.queue(receipt.Retry, 0)
-	if sub.refresh(); !q.readable || !lg.resent.Covers(&q.Queue) {
+	if sub.refresh(); !q.isReadable || !lg.resentIndex.IsValidFor(&q.Queue) {
 		return nil
 	}
 	return q
@@ -104,15 +104,15 @@ func (lg *liteGroup) resentQueue() *queue {
 // offerResent serves the resent messages that are new, are due again, or have got a subscriber.
 func (g *group) offerResent() {
 	if lg := g.lite; lg.resentQueue() != nil {
-		lg.resent.OfferDue(g.s.now(), lg.state.Offer)
-		lg.serve(g.s.now())
+		lg.resentIndex.OfferDue(g.session.now(), lg.state.Offer)
+		lg.serve(g.session.now())
 	}
 }
 
 // offerNextResent offers the lite topic of a resent message that was settled, as the next one may be due.
 func (lg *liteGroup) offerNextResent(offset int64) {
-	if lg.resent != nil && lg.resent.NameAt(offset) != "" {
-		lg.state.Offer(lg.resent.NameAt(offset))
+	if lg.resentIndex != nil && lg.resentIndex.LiteTopicAt(offset) != "" {
+		lg.state.Offer(lg.resentIndex.LiteTopicAt(offset))
 	}
 }
 
@@ -123,20 +123,20 @@ func (lg *liteGroup) takeResent(now int64, w *waiter, name string, room int) int
 	if q == nil {
 		return room
 	}
-	offset, found := lg.resent.First(name)
-	isDue, goesAlone := q.Peek(now, offset)
+	offset, found := lg.resentIndex.FirstUnfinished(name)
+	isDue, goesAlone := q.IsDueAt(now, offset)
 	if !found || !isDue {
 		return room
 	}
-	if goesAlone && len(w.runs) > 0 {
+	if goesAlone && len(w.leasedRuns) > 0 {
 		return 0 // The next answer begins with this lite topic.
 	}
 	l := *w.lease
-	l.Delivery, l.Ordered = lg.g.s.receipts.nextDelivery(), false
-	taken := w.add(q, q.TakeOffset(now, &l, offset))
+	l.Delivery, l.Ordered = lg.group.session.receipts.nextDelivery(), false
+	taken := w.addRuns(q, q.TakeOffset(now, &l, offset))
 	if taken > 0 && (goesAlone || taken == room) {
 		// The lite topic may have more to give, but a backlog of copies must not keep the other lite topics waiting.
-		lg.state.DropFirst(w.lite.member)
+		lg.state.DropFirstReady(w.lite.member)
 		lg.state.Requeue(w.lite.member, name)
 		return 0
 	}
@@ -146,8 +146,8 @@ func (lg *liteGroup) takeResent(now int64, w *waiter, name string, room int) int
 // repeatResent gives a call the resent messages that an earlier request with its attempt id still holds.
 func (lg *liteGroup) repeatResent(now int64, w *waiter) {
 	if q := lg.resentQueue(); q != nil {
-		w.add(q, slices.DeleteFunc(q.RepeatAttempt(now, w.lease), func(r inflight.Run) bool {
-			return !lg.state.Receives(w.lite.member, lg.resent.NameAt(r.Offset))
+		w.addRuns(q, slices.DeleteFunc(q.RepeatAttempt(now, w.lease), func(r inflight.Run) bool {
+			return !lg.state.DeliversTo(w.lite.member, lg.resentIndex.LiteTopicAt(r.Offset))
 		}))
 	}
 }
@@ -163,13 +163,13 @@ func (lg *liteGroup) releaseResent(r *configsyncv1.LeasedRun) {
 // its binding since a snapshot has saved such a subscription.
 func (g *group) needsOnlyRetries(x snapshot.Subscription) bool {
 	hadOnlyRetries := len(x.Queues) > 0 && x.Queues[0].Source != receipt.Original
-	return (hadOnlyRetries || g.s.liteParentOf(g.name) == x.Topic) &&
-		!g.s.o.Tables.Snapshot(entry.ConsumerOffsets).Offsets(x.Topic, g.name).Any()
+	return (hadOnlyRetries || g.session.liteParentOf(g.name) == x.Topic) &&
+		!g.session.opts.Tables.Snapshot(entry.ConsumerOffsets).Offsets(x.Topic, g.name).Any()
 }
 
-// includeTopic adds the queues of the topic itself to a subscription that had only retries.
-func (sub *subscription) includeTopic() {
-	s := sub.g.s
+// addOriginalQueues adds the queues of the topic itself to a subscription that had only retries.
+func (sub *subscription) addOriginalQueues() {
+	s := sub.group.session
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	sub.onlyRetries = false

@@ -12,19 +12,19 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// savedTopic is the topic name under which a snapshot keeps the lite group's parent topic and callers.
-func (lg *liteGroup) savedTopic() string { return rocketmq.LiteQueue(lg.parent, "") }
+// snapshotTopicName is the topic name under which a snapshot keeps the lite group's parent topic and callers.
+func (lg *liteGroup) snapshotTopicName() string { return rocketmq.LiteQueue(lg.parent, "") }
 
 // save adds to a snapshot what has changed in the lite group, or all of it.
 func (lg *liteGroup) save(now int64, out *sweepResult) {
-	lg.saveQueues(now, lg.savedTopic(), nil, 0, out)
-	out.lite = lg.state.AppendRows(out.lite, out.isBase)
+	lg.saveQueues(now, lg.snapshotTopicName(), nil, 0, out)
+	out.liteRows = lg.state.AppendRows(out.liteRows, out.isBase)
 }
 
 // saveIfChanged asks for a snapshot if subscriptions have changed. It returns the stamp for awaitReplicated.
 func (lg *liteGroup) saveIfChanged() (changedAt int64) {
-	if s := lg.g.s; lg.changes != lg.state.Changes() {
-		lg.changes, lg.changedAt = lg.state.Changes(), s.saver.version.Load()
+	if s := lg.group.session; lg.seenChangeCount != lg.state.ChangeCount() {
+		lg.seenChangeCount, lg.changedAt = lg.state.ChangeCount(), s.saver.latestStamp.Load()
 		s.saver.saveSoon()
 	}
 	return lg.changedAt
@@ -36,28 +36,28 @@ const writeWait = time.Second
 // awaitReplicated waits until this node, and as many peers as a send needs, have a snapshot after a stamp. It returns
 // false if that does not happen soon.
 func (s *session) awaitReplicated(ctx context.Context, after int64) bool {
-	if !s.owner.keepsOrder() {
+	if !s.owner.mayServeOrdered() {
 		return false
 	}
-	if after <= s.lite.replicatedAfter.Load() {
+	if after <= s.lite.replicatedStamp.Load() {
 		return true
 	}
 	wait := writeWait
 	if deadline, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(deadline)/2)
 	}
-	if s.saver.written.WaitUntil(ctx, after+1, time.Now().Add(wait)) != nil || s.saver.file.IsUnsaved() ||
-		s.o.Replica.Await(ctx, replica.LiteSubscription) != nil {
+	if s.saver.writtenStamp.WaitUntil(ctx, after+1, time.Now().Add(wait)) != nil || s.saver.file.IsUnsaved() ||
+		s.opts.Replica.Await(ctx, replica.LiteSubscription) != nil {
 		return false
 	}
-	s.lite.replicatedAfter.Store(after) // If concurrent calls lower it, the next one only asks the peers again.
+	s.lite.replicatedStamp.Store(after) // If concurrent calls lower it, the next one only asks the peers again.
 	return true
 }
 
 // hasMissedOtherSite reports whether the other site may have served members since a snapshot. Their changes
 // do not reach a site that is cut off, so only a planned switch to the next generation hands all of them over.
 func (s *session) hasMissedOtherSite(from *snapshot.Snapshot) bool {
-	return s.generationsSince(from) > 0 && s.takeover.crashed
+	return s.generationsSince(from) > 0 && s.takeover.afterCrash
 }
 
 // generationsSince returns how often the serving site may have changed since a snapshot.
@@ -69,7 +69,7 @@ func (s *session) generationsSince(from *snapshot.Snapshot) int64 {
 }
 
 // resumeLite gives the members of the resumed lite groups their subscriptions back.
-func (s *session) resumeLite(from *lite.Saved) {
+func (s *session) resumeLite(from *lite.SavedGroups) {
 	for _, g := range s.allGroups() {
 		g.mu.Lock()
 		if lg := g.lite; lg != nil {
@@ -85,8 +85,9 @@ func (s *session) liteOriginOf(found foundSnapshots) lite.SnapshotOrigin {
 	// The coordinator of an epoch that the log lacks may have led beside another one, which has taken changes too.
 	wasAlone := slices.ContainsFunc(s.epochs, func(e epochs.Entry) bool { return e.Epoch == from.Epoch() })
 	return lite.SnapshotOrigin{
-		HasCrashed: s.takeover.crashed, WasSoleCoordinator: wasAlone, LacksHistory: s.hasMissedOtherSite(from),
-		LacksPeers: len(found.silent) > max(1, len(s.o.Peers)/2), IsActingMaster: !s.owner.keepsOrder(),
-		TakenAt: min(0, min(from.TakenAt, from.Version)-s.began.UnixMilli()),
+		HasCrashed: s.takeover.afterCrash, WasSoleCoordinator: wasAlone, MayLackChanges: s.hasMissedOtherSite(from),
+		MostPeersSilent: len(found.silentPeers) > max(1, len(s.opts.Peers)/2),
+		IsActingMaster:  !s.owner.mayServeOrdered(),
+		TakenAt:         min(0, min(from.TakenAt, from.Version)-s.startedAt.UnixMilli()),
 	}
 }

@@ -20,12 +20,12 @@ var errUnsafeUnsubscription = errdefs.New(errdefs.Unavailable, "CHANGE_NOT_CONFI
 func checkSyncLite(req *configsyncv1.SyncLiteRequest) error {
 	start := req.GetStart()
 	err := cmp.Or(entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(req.GetTopic()),
-		checkClient(req.GetClientId(), true),
-		limits.Within("start.offset", start.GetOffset(), 0, math.MaxInt64),
-		limits.Within("start.tail", start.GetTail(), 0, math.MaxInt64),
-		limits.Within("start.timestamp", start.GetTimestamp(), 0, math.MaxInt64))
+		checkClientID(req.GetClientId(), true),
+		limits.CheckRange("start.offset", start.GetOffset(), 0, math.MaxInt64),
+		limits.CheckRange("start.tail", start.GetTail(), 0, math.MaxInt64),
+		limits.CheckRange("start.timestamp", start.GetTimestamp(), 0, math.MaxInt64))
 	for _, age := range req.GetAges() {
-		err = cmp.Or(err, limits.Within("ages", age, 0, math.MaxInt64/4))
+		err = cmp.Or(err, limits.CheckRange("ages", age, 0, math.MaxInt64/4))
 	}
 	for _, names := range [...][]string{req.GetAdd(), req.GetRemove()} {
 		for _, name := range names {
@@ -39,16 +39,16 @@ func checkSyncLite(req *configsyncv1.SyncLiteRequest) error {
 func (c *Coordinator) SyncLite(
 	ctx context.Context, req *configsyncv1.SyncLiteRequest,
 ) (*configsyncv1.SyncLiteResponse, error) {
-	s, err := c.serving(ctx)
+	s, err := c.servingSession(ctx)
 	if err = cmp.Or(checkSyncLite(req), err); err == nil {
-		err = s.o.Deletions.UndeleteGroup(ctx, req.GetGroup())
+		err = s.opts.Deletions.UndeleteGroup(ctx, req.GetGroup())
 	}
 	if err != nil {
 		return nil, err
 	}
 	var moves map[string]*configsyncv1.LiteStart
 	err = s.withLiteMember(req, func(lg *liteGroup, m *lite.Member) error {
-		if isUnsubscription(req) && !s.owner.keepsOrder() {
+		if isUnsubscription(req) && !s.owner.mayServeOrdered() {
 			return errNoUnsubscription
 		}
 		rewound, err := lg.state.BeginChange(m, liteChangeOf(req), s.now())
@@ -74,20 +74,20 @@ func (s *session) finishLiteChange(
 		for name := range moves {
 			lg.state.Offer(name)
 		}
-		if s.owner.keepsOrder() { // The master does not learn of a change at an acting master.
-			resp.Token, resp.Intact = m.Token(), m.IsIntact()
+		if s.owner.mayServeOrdered() { // The master does not learn of a change at an acting master.
+			resp.Token, resp.Intact = m.SyncToken(), m.InheritedSafeChanges()
 		}
 		if req.GetListHeld() {
 			resp.Held, resp.Ages = lg.state.HeldTopics(m, s.now())
 		}
-		resp.Lost, changedAt = m.TakeLosses(), lg.saveIfChanged()
+		resp.Lost, changedAt = m.TakeLostTopics(), lg.saveIfChanged()
 		return nil
 	})
 	if err = cmp.Or(err, s.saver.checkOpen()); err != nil {
 		return nil, err
 	}
 	resp.Safe = new(s.awaitReplicated(ctx, changedAt))
-	if !resp.GetSafe() && isUnsubscription(req) && s.o.StorageRole().HasFailover {
+	if !resp.GetSafe() && isUnsubscription(req) && s.opts.StorageRole().HasFailover {
 		return nil, cmp.Or[error](s.saver.checkOpen(), errUnsafeUnsubscription)
 	}
 	return resp, nil
@@ -97,7 +97,7 @@ func (s *session) finishLiteChange(
 func (s *session) withLiteMember(req *configsyncv1.SyncLiteRequest, f func(*liteGroup, *lite.Member) error) error {
 	return s.withLiteGroup(req.GetGroup(), req.GetTopic(), func(lg *liteGroup) error {
 		now := s.now()
-		if _, err := lg.g.touchMember(req.GetClientId(), now); err != nil {
+		if _, err := lg.group.touchMember(req.GetClientId(), now); err != nil {
 			return err
 		}
 		defer lg.serve(now)
@@ -112,13 +112,13 @@ func isUnsubscription(req *configsyncv1.SyncLiteRequest) bool {
 
 func liteChangeOf(req *configsyncv1.SyncLiteRequest) lite.Change {
 	c := lite.Change{
-		Source: lite.ClientList, Add: req.GetAdd(), Remove: req.GetRemove(), Replace: req.GetReplace(),
-		CopyID: req.GetCopyId(),
+		Source: lite.ClientList, Add: req.GetAdd(), Remove: req.GetRemove(), ReplacesAll: req.GetReplace(),
+		ProxyCopyID: req.GetCopyId(),
 	}
 	if req.GetAsked() {
 		c.Source = lite.Application
 	} else if req.GetFromCopy() {
-		c.Source, c.Ages = lite.ProxyCopy, req.GetAges()
+		c.Source, c.BacklogAges = lite.ProxyCopy, req.GetAges()
 	}
 	return c
 }

@@ -14,11 +14,11 @@ import (
 // maxListedLite bounds the names of lite topics in the description of a member.
 const maxListedLite = 10_000
 
-// withLite calls f with a group locked, if that group reads the lite topics of a parent.
-func (c *Coordinator) withLite(name, parent string, f func(*liteGroup)) {
+// viewLiteGroup calls f with a group locked, if that group reads the lite topics of a parent.
+func (c *Coordinator) viewLiteGroup(name, parent string, f func(*liteGroup)) {
 	if s := c.session.Load(); s != nil {
 		s.withGroup(name, func(g *group) {
-			if lg := g.liteOf(parent); lg != nil {
+			if lg := g.liteGroupOf(parent); lg != nil {
 				f(lg)
 			}
 		})
@@ -27,8 +27,8 @@ func (c *Coordinator) withLite(name, parent string, f func(*liteGroup)) {
 
 // LiteSubscriptions returns the lite topics of a parent that the members of a group have subscribed to, in any order.
 func (c *Coordinator) LiteSubscriptions(group, parent string) (names []string) {
-	c.withLite(group, parent, func(lg *liteGroup) {
-		names = slices.Collect(lg.state.Subscribed())
+	c.viewLiteGroup(group, parent, func(lg *liteGroup) {
+		names = slices.Collect(lg.state.SubscribedTopics())
 	})
 	return names
 }
@@ -36,8 +36,8 @@ func (c *Coordinator) LiteSubscriptions(group, parent string) (names []string) {
 // LiteTopicsInUse returns the lite topics of a parent in which a group may have progress that no offset shows yet.
 func (c *Coordinator) LiteTopicsInUse(group, parent string) map[string]bool {
 	names := map[string]bool{}
-	c.withLite(group, parent, func(lg *liteGroup) {
-		for topic := range lg.g.topics {
+	c.viewLiteGroup(group, parent, func(lg *liteGroup) {
+		for topic := range lg.group.topics {
 			if of, name, isLite := rocketmq.SplitLiteQueue(topic); isLite && of == parent {
 				names[name] = true
 			}
@@ -48,29 +48,29 @@ func (c *Coordinator) LiteTopicsInUse(group, parent string) map[string]bool {
 
 // DescribeLite adds to each of these lite topics its subscribers in a group, and what is in flight there.
 func (c *Coordinator) DescribeLite(group, parent string, topics []*configsyncv1.LiteTopicLag) {
-	c.withLite(group, parent, func(lg *liteGroup) {
-		now := lg.g.s.now()
+	c.viewLiteGroup(group, parent, func(lg *liteGroup) {
+		now := lg.group.session.now()
 		for _, t := range topics {
 			t.Subscribers = int32(lg.state.ReaderCount(t.GetName()))
-			sub, q := lg.g.findQueue(rocketmq.LiteQueue(parent, t.GetName()), 0)
+			sub, q := lg.group.findQueue(rocketmq.LiteQueue(parent, t.GetName()), 0)
 			if q == nil {
 				continue
 			}
 			sub.refresh()
 			d, sum := q.withProgress(now, &configsyncv1.GroupQueue{}), q.Summarize(now, map[string]int32{})
-			t.Offset = max(t.GetOffset(), q.Floor())
+			t.Offset = max(t.GetOffset(), q.FirstUnfinished())
 			t.Oldest, t.Stalled, t.InFlight = d.GetOldest(), d.GetStalled(), sum.Invisible+sum.Due
 		}
 	})
 }
 
-// showsLite reports whether a group has lite topics that the caller may see.
-func (g *group) showsLite(who *authz.Caller) bool {
+// mayShowLiteTo reports whether a group has lite topics that the caller may see.
+func (g *group) mayShowLiteTo(who *authz.Caller) bool {
 	return g.lite != nil && (who.MayWatch() || who.SeesIn(g.name, g.lite.parent))
 }
 
-// membersFor returns the ids of the members that the request for a description asks for, sorted.
-func (g *group) membersFor(req *configsyncv1.DescribeGroupRequest, withLite bool) []string {
+// requestedMemberIDs returns the ids of the members that the request for a description asks for, sorted.
+func (g *group) requestedMemberIDs(req *configsyncv1.DescribeGroupRequest, withLite bool) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(g.members)), func(id string) bool {
 		switch {
 		case req.GetClientId() != "" && id != req.GetClientId():
@@ -78,18 +78,18 @@ func (g *group) membersFor(req *configsyncv1.DescribeGroupRequest, withLite bool
 		case req.GetLiteTopic() == "":
 			return false
 		}
-		return !withLite || !g.lite.state.Receives(g.lite.state.Find(id), req.GetLiteTopic())
+		return !withLite || !g.lite.state.DeliversTo(g.lite.state.FindMember(id), req.GetLiteTopic())
 	})
 }
 
 // describeMember adds the number of a member's lite topics to its description, and their names if they are asked for.
 func (lg *liteGroup) describeMember(d *configsyncv1.GroupMember, withNames bool) {
-	m := lg.state.Find(d.GetClientId())
+	m := lg.state.FindMember(d.GetClientId())
 	if m == nil {
 		return
 	}
-	d.LiteTopicCount = int32(m.Count())
+	d.LiteTopicCount = int32(m.TopicCount())
 	if withNames {
-		d.LiteTopics = slices.Sorted(m.Names())[:min(m.Count(), maxListedLite)]
+		d.LiteTopics = slices.Sorted(m.TopicNames())[:min(m.TopicCount(), maxListedLite)]
 	}
 }

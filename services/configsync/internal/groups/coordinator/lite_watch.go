@@ -27,19 +27,19 @@ type lossWatch struct {
 func (c *Coordinator) WatchLite(
 	req *configsyncv1.WatchLiteRequest, stream grpc.ServerStreamingServer[configsyncv1.WatchLiteResponse],
 ) error {
-	resp, err := c.liteLosses(stream.Context(), req)
+	resp, err := c.pollLostLiteTopics(stream.Context(), req)
 	if err != nil {
 		return err
 	}
 	return stream.Send(resp)
 }
 
-func (c *Coordinator) liteLosses(
+func (c *Coordinator) pollLostLiteTopics(
 	ctx context.Context, req *configsyncv1.WatchLiteRequest,
 ) (*configsyncv1.WatchLiteResponse, error) {
-	s, err := c.serving(ctx)
+	s, err := c.servingSession(ctx)
 	err = cmp.Or(entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(req.GetTopic()),
-		checkClient(req.GetClientId(), true), err)
+		checkClientID(req.GetClientId(), true), err)
 	if err == nil && req.GetWait() {
 		err = s.awaitLoss(ctx, req)
 	}
@@ -48,7 +48,7 @@ func (c *Coordinator) liteLosses(
 	}
 	resp, changedAt := &configsyncv1.WatchLiteResponse{}, int64(0)
 	err = s.withWatchedMember(req, func(lg *liteGroup, m *lite.Member) {
-		resp.Lost, resp.Cursor, changedAt = m.LostSince(req.GetCursor()), m.Cursor(), lg.changedAt
+		resp.Lost, resp.Cursor, changedAt = m.LostSince(req.GetCursor()), m.LossCursor(), lg.changedAt
 	})
 	if req.GetWait() && len(resp.GetLost()) > 0 {
 		s.awaitReplicated(ctx, changedAt) // A crash should not give back a lite topic that the client has dropped.
@@ -59,9 +59,9 @@ func (c *Coordinator) liteLosses(
 // withWatchedMember calls f with the group locked. A watch is the proxy's call, so it keeps no silent member alive.
 func (s *session) withWatchedMember(req *configsyncv1.WatchLiteRequest, f func(*liteGroup, *lite.Member)) error {
 	return s.withLiteGroup(req.GetGroup(), req.GetTopic(), func(lg *liteGroup) error {
-		m := lg.state.Find(req.GetClientId())
+		m := lg.state.FindMember(req.GetClientId())
 		if m == nil {
-			if lg.state.Members() >= maxCount {
+			if lg.state.MemberCount() >= maxCount {
 				return limits.ErrFull.With("members", maxCount)
 			}
 			m = lg.state.Join(req.GetClientId(), s.now())
@@ -75,21 +75,21 @@ func (s *session) withWatchedMember(req *configsyncv1.WatchLiteRequest, f func(*
 func (s *session) awaitLoss(ctx context.Context, req *configsyncv1.WatchLiteRequest) error {
 	var ended chan struct{}
 	err := s.withWatchedMember(req, func(lg *liteGroup, m *lite.Member) {
-		if m.Cursor() != req.GetCursor() {
+		if m.LossCursor() != req.GetCursor() {
 			return
 		}
-		if ended = lg.watches[m].ended; ended == nil {
+		if ended = lg.lossWatches[m].ended; ended == nil {
 			ended = make(chan struct{})
-			lg.watches[m] = lossWatch{req.GetClientId(), m.Cursor(), ended}
+			lg.lossWatches[m] = lossWatch{req.GetClientId(), m.LossCursor(), ended}
 		}
 	})
 	if ended == nil {
 		return err
 	}
-	if err := s.load.waiting.take("waiting_calls"); err != nil {
+	if err := s.usage.waiters.take("waiting_calls"); err != nil {
 		return err
 	}
-	defer s.load.waiting.Add(-1)
+	defer s.usage.waiters.Add(-1)
 	select {
 	case <-ended:
 	case <-time.After(liteWatchWait):
@@ -102,17 +102,17 @@ func (s *session) awaitLoss(ctx context.Context, req *configsyncv1.WatchLiteRequ
 
 // serveWatch ends the wait of a member's watch if there is a new notice.
 func (lg *liteGroup) serveWatch(m *lite.Member) {
-	if w, isWatched := lg.watches[m]; isWatched && w.cursor != m.Cursor() {
+	if w, isWatched := lg.lossWatches[m]; isWatched && w.cursor != m.LossCursor() {
 		close(w.ended)
-		delete(lg.watches, m)
+		delete(lg.lossWatches, m)
 	}
 }
 
 func (lg *liteGroup) endWatches(which func(*lite.Member, lossWatch) bool) {
-	for m, w := range lg.watches {
+	for m, w := range lg.lossWatches {
 		if which(m, w) {
 			close(w.ended)
-			delete(lg.watches, m)
+			delete(lg.lossWatches, m)
 		}
 	}
 }

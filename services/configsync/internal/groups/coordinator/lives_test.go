@@ -39,7 +39,7 @@ type otherQueues struct{ offset.Queues }
 func (r *rig) withMortal() *mortal {
 	m := &mortal{rig: r}
 	r.storage = m
-	r.expiry = &expiry.Expirer{Tables: r.tables, Storage: m, Deletions: idleLives{}, Minute: time.Hour}
+	r.expiry = &expiry.Expirer{Tables: r.tables, Storage: m, Deletions: idleLives{}, MinuteLength: time.Hour}
 	r.handOver(0)
 	r.bind()
 	r.subscribe("one", "a", "b")

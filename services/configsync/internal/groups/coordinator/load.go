@@ -14,17 +14,17 @@ const (
 	maxOpen, maxOpenInAll, fairOpen, scarceOpen = 500_000, 2_000_000, 10_000, 64
 )
 
-// load counts what all groups of a session use, so that the limits hold.
-type load struct {
-	members    quota
-	subscribed quota
-	waiting    quota
-	open       atomic.Int64 // the unfinished messages at the last sweep
+// resourceUsage counts what all groups of a session use, so that the limits hold.
+type resourceUsage struct {
+	members       quota
+	subscriptions quota
+	waiters       quota
+	unfinished    atomic.Int64 // the unfinished messages at the last sweep
 }
 
-// openLimit returns how many unfinished messages a group may now have in a queue.
-func (l *load) openLimit() int32 {
-	switch open := l.open.Load(); {
+// maxUnfinished returns how many unfinished messages a group may now have in a queue.
+func (l *resourceUsage) maxUnfinished() int32 {
+	switch open := l.unfinished.Load(); {
 	case open > maxOpenInAll:
 		return scarceOpen
 	case open > maxOpenInAll/2:

@@ -16,17 +16,17 @@ func (s *session) withGroup(name string, f func(*group)) (found bool) {
 		s.mu.RLock()
 		g := s.groups[name]
 		s.mu.RUnlock()
-		if g == nil || g.unlessDropped(f) {
+		if g == nil || g.withLockIfLive(f) {
 			return g != nil
 		}
 	}
 }
 
-// unlessDropped calls f with the group locked, unless a sweep has dropped the group since it was looked up.
-func (g *group) unlessDropped(f func(*group)) (called bool) {
+// withLockIfLive calls f with the group locked, unless a sweep has dropped the group since it was looked up.
+func (g *group) withLockIfLive(f func(*group)) (called bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.dropped {
+	if g.isDropped {
 		return false
 	}
 	f(g)

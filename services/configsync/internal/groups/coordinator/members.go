@@ -19,15 +19,15 @@ import (
 func (c *Coordinator) Heartbeat(
 	ctx context.Context, req *configsyncv1.HeartbeatRequest,
 ) (*configsyncv1.HeartbeatResponse, error) {
-	s, err := c.serving(ctx)
-	err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkClient(req.GetClientId(), true),
-		limits.Within("subscriptions", len(req.GetSubscriptions()), 0, maxBatch))
+	s, err := c.servingSession(ctx)
+	err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkClientID(req.GetClientId(), true),
+		limits.CheckRange("subscriptions", len(req.GetSubscriptions()), 0, maxBatch))
 	var kept []*configsyncv1.Subscription
 	for _, x := range req.GetSubscriptions() {
 		if err == nil {
-			err = cmp.Or(entry.ValidateTopicName(x.GetTopic()), limits.Within("subscriptions.start", x.GetStart(), 0, latest))
+			err = cmp.Or(entry.ValidateTopicName(x.GetTopic()), limits.CheckRange("subscriptions.start", x.GetStart(), 0, latest))
 			kept = append(kept, &configsyncv1.Subscription{
-				Topic: x.GetTopic(), Filter: limits.Shorten(x.GetFilter()), Start: x.GetStart(), StartLocal: x.GetStartLocal(),
+				Topic: x.GetTopic(), Filter: limits.ShortenText(x.GetFilter()), Start: x.GetStart(), StartLocal: x.GetStartLocal(),
 			})
 		}
 	}
@@ -44,7 +44,7 @@ func (c *Coordinator) Heartbeat(
 		if x.GetTopic() == s.liteParentOf(req.GetGroup()) { // a lite group has no offsets in its parent topic
 			continue
 		}
-		start := startOf(x.GetStart(), x.GetStartLocal())
+		start := startPositionOf(x.GetStart(), x.GetStartLocal())
 		err := s.useSubscription(ctx, req.GetGroup(), x.GetTopic(), start, func(*subscription) error { return nil })
 		if err != nil && !errors.Is(err, errNoTopic) { // another broker may have the topic
 			return nil, err
@@ -54,12 +54,12 @@ func (c *Coordinator) Heartbeat(
 }
 
 func (g *group) join(req *configsyncv1.HeartbeatRequest, subscriptions []*configsyncv1.Subscription) error {
-	m, err := g.touchMember(req.GetClientId(), g.s.now())
+	m, err := g.touchMember(req.GetClientId(), g.session.now())
 	if err != nil {
 		return err
 	}
 	m.protocol = cmp.Or(req.GetProtocol(), m.protocol)
-	m.address = cmp.Or(limits.Shorten(req.GetAddress()), m.address)
+	m.address = cmp.Or(limits.ShortenText(req.GetAddress()), m.address)
 	if len(subscriptions) > 0 {
 		m.subscriptions = slices.Clone(subscriptions[:min(len(subscriptions), limits.MaxSubscriptions)])
 	}
@@ -68,8 +68,8 @@ func (g *group) join(req *configsyncv1.HeartbeatRequest, subscriptions []*config
 
 // Leave implements CoordinatorService.
 func (c *Coordinator) Leave(ctx context.Context, req *configsyncv1.LeaveRequest) (*configsyncv1.LeaveResponse, error) {
-	s, err := c.serving(ctx)
-	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkClient(req.GetClientId(), true)); err != nil {
+	s, err := c.servingSession(ctx)
+	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkClientID(req.GetClientId(), true)); err != nil {
 		return nil, err
 	}
 	s.withGroup(req.GetGroup(), func(g *group) {
@@ -84,15 +84,15 @@ func (c *Coordinator) Leave(ctx context.Context, req *configsyncv1.LeaveRequest)
 }
 
 func (g *group) leave(m *member, now int64) {
-	m.Seen, m.Left = now, true
+	m.SeenAt, m.Left = now, true
 	g.removeMember(m)
-	g.s.saver.markDirty()
+	g.session.saver.markDirty()
 	for _, sub := range g.topics {
 		sub.wakeAll(func(w *waiter) bool { return w.member == m })
 		for _, q := range sub.queues {
 			q.RecheckDeadlines()
 		}
-		sub.serve(now)
+		sub.serveWaiters(now)
 	}
 }
 
@@ -100,24 +100,24 @@ func (g *group) leave(m *member, now int64) {
 func (c *Coordinator) DescribeGroup(
 	ctx context.Context, req *configsyncv1.DescribeGroupRequest,
 ) (*configsyncv1.DescribeGroupResponse, error) {
-	s, err := c.serving(ctx)
-	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup())); err == nil && s.load.subscribed.Load() > 0 {
-		err = s.awaitEnds(ctx)
+	s, err := c.servingSession(ctx)
+	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup())); err == nil && s.usage.subscriptions.Load() > 0 {
+		err = s.awaitQueueEnds(ctx)
 	}
 	if err != nil {
 		return nil, err
 	}
 	resp := &configsyncv1.DescribeGroupResponse{}
 	s.withGroup(req.GetGroup(), func(g *group) {
-		resp = g.describe(s.now(), req, g.showsLite(authz.From(ctx)))
+		resp = g.describe(s.now(), req, g.mayShowLiteTo(authz.From(ctx)))
 	})
 	s.classic.Describe(req.GetGroup(), resp)
-	resp.LockedQueues = s.classic.LockedQueues(req.GetGroup(), s.o.Tables.Snapshot(entry.ConsumerOffsets), s.now())
+	resp.LockedQueues = s.classic.LockedQueues(req.GetGroup(), s.opts.Tables.Snapshot(entry.ConsumerOffsets), s.now())
 	if _, isActing := s.owner.(*actingMaster); isActing {
-		resp.StandIn = c.ActingMaster()
+		resp.StandIn = c.ActingMasterStatus()
 	}
 	resp.Tallies, resp.PullersServed = s.meta.Filters.Describe(req.GetGroup()), s.classic.OwnsGroup(req.GetGroup())
-	if at := s.committers.last(req.GetGroup()); at > 0 {
+	if at := s.committers.lastCommitOf(req.GetGroup()); at > 0 {
 		resp.SinceCommit = limits.Duration(s.now() - at)
 	}
 	if who := authz.From(ctx); !who.MayWatch() {
@@ -162,19 +162,20 @@ func (g *group) describe(
 				continue
 			}
 			resp.Queues = append(resp.Queues, q.withProgress(now, &configsyncv1.GroupQueue{
-				Topic: sub.topicNames[q.source], QueueId: q.id, Floor: q.Floor(), Next: q.Next(), End: q.End(),
+				Topic: sub.topicNames[q.source], QueueId: q.id, Floor: q.FirstUnfinished(), Next: q.Next(),
+				End:      q.End(),
 				InFlight: sum.Invisible, Due: sum.Due, MaxAttempts: sum.MaxAttempts, LockedBy: sum.LockedBy,
 			}))
 		}
 	}
 	size := 0
-	for i, id := range g.membersFor(req, withLite) {
+	for i, id := range g.requestedMemberIDs(req, withLite) {
 		resp.MemberCount++
 		if i < limits.MaxListedMembers && size < limits.MaxListedBytes {
 			m := g.members[id]
 			resp.Members = append(resp.Members, &configsyncv1.GroupMember{
 				ClientId: id, Address: m.address, Subscriptions: m.subscriptions, InFlight: held[id],
-				Silence: limits.Duration(now - m.Seen), Protocol: m.protocol,
+				Silence: limits.Duration(now - m.SeenAt), Protocol: m.protocol,
 			})
 			if withLite {
 				g.lite.describeMember(resp.GetMembers()[i], req.GetClientId() != "")
@@ -189,16 +190,16 @@ func (g *group) describe(
 // is left in such a topic does not count as the group's lag. In doubt the result is false, and retries always count.
 func (c *Coordinator) Unsubscribed(name, topic string) bool {
 	s := c.session.Load()
-	if s == nil || isRetry(topic) {
+	if s == nil || isRetryTopic(topic) {
 		return false
 	}
-	hasClassic, isPulled := s.classic.MaySubscribe(name, topic)
-	hasMembers, isShared := s.membersMaySubscribe(name, topic)
+	hasClassic, isPulled := s.classic.MayBeSubscribed(name, topic)
+	hasMembers, isShared := s.membersMayBeSubscribed(name, topic)
 	return (hasClassic || hasMembers) && !isPulled && !isShared
 }
 
-// membersMaySubscribe is classic.Registry.MaySubscribe for sharing members.
-func (s *session) membersMaySubscribe(name, topic string) (some, may bool) {
+// membersMayBeSubscribed is classic.Registry.MayBeSubscribed for sharing members.
+func (s *session) membersMayBeSubscribed(name, topic string) (some, may bool) {
 	s.withGroup(name, func(g *group) {
 		sub := g.topics[topic] // a member may ask for messages before its heartbeat names the topic
 		may = sub != nil && (sub.waiters.Len() > 0 || s.now()-sub.usedAt < readerTimeout)
@@ -215,7 +216,7 @@ func (s *session) membersMaySubscribe(name, topic string) (some, may bool) {
 // ClassicTopics returns the topics that classic members subscribe to, for each group that does not broadcast.
 func (c *Coordinator) ClassicTopics() map[string][]string {
 	if s := c.session.Load(); s != nil {
-		return s.classic.Topics()
+		return s.classic.TopicsByGroup()
 	}
 	return nil
 }

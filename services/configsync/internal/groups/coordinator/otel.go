@@ -11,11 +11,11 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
 )
 
-// event is something that happens to a message.
-type event int
+// messageEvent is something that happens to a message.
+type messageEvent int
 
 const (
-	eventSent event = iota
+	eventSent messageEvent = iota
 	eventReturned
 	eventAcknowledged
 	eventPostponed
@@ -28,25 +28,25 @@ const (
 )
 
 func (g *group) countLeased(r inflight.Run) {
-	switch c := g.s; {
+	switch c := g.session; {
 	case r.Action == inflight.DeadLetter:
-		c.events[eventExhausted].Add(int64(r.Count))
+		c.eventCounts[eventExhausted].Add(int64(r.Count))
 	case r.Action == inflight.Retry:
-		c.events[eventSpilled].Add(int64(r.Count))
+		c.eventCounts[eventSpilled].Add(int64(r.Count))
 	case r.Attempts > 0:
-		c.events[eventRedelivered].Add(int64(r.Count))
-		g.retries += int64(r.Count)
+		c.eventCounts[eventRedelivered].Add(int64(r.Count))
+		g.retryCount += int64(r.Count)
 	}
 }
 
 func (c *Coordinator) registerMetrics() error {
-	set := instrument.New(c.o.Meter)
+	set := instrument.New(c.opts.Meter)
 	set.Totals("configsync.coordinator.messages", "{message}", "Messages, by event", func(o instrument.Observe) {
 		for e, name := range [eventKinds]string{
 			"sent", "returned", "acknowledged", "postponed", "refused", "filtered",
 			"redelivered", "exhausted", "spilled",
 		} {
-			o(c.events[e].Load(), attribute.String("event", name))
+			o(c.eventCounts[e].Load(), attribute.String("event", name))
 		}
 	})
 	gauge := func(name, unit, about string, read func(*session) int64) {
@@ -58,27 +58,27 @@ func (c *Coordinator) registerMetrics() error {
 		})
 	}
 	gauge("configsync.coordinator.members", "{member}", "Members of groups",
-		func(s *session) int64 { return s.load.members.Load() })
+		func(s *session) int64 { return s.usage.members.Load() })
 	gauge("configsync.coordinator.subscriptions", "{subscription}", "Pairs of group and topic",
-		func(s *session) int64 { return s.load.subscribed.Load() })
+		func(s *session) int64 { return s.usage.subscriptions.Load() })
 	gauge("configsync.coordinator.waiting", "{call}", "Calls that wait for messages",
-		func(s *session) int64 { return s.load.waiting.Load() })
+		func(s *session) int64 { return s.usage.waiters.Load() })
 	gauge("configsync.coordinator.unfinished", "{message}", "Messages that were handed out and are not acknowledged",
-		func(s *session) int64 { return s.load.open.Load() })
+		func(s *session) int64 { return s.usage.unfinished.Load() })
 	set.Gauge("configsync.coordinator.mixed", "{group}", "Groups with sharing members and committing consumers",
 		func() int64 { return int64(len(c.MixedGroups())) })
 	set.Gauge("configsync.coordinator.snapshot.size", "By", "Size of this node's newest snapshot",
-		func() int64 { return int64(len(c.file.Latest().Data)) })
+		func() int64 { return int64(len(c.snapshots.Latest().Data)) })
 	set.Gauge("configsync.coordinator.snapshot.unsaved", "{snapshot}", "1 while the disk has no room for it",
-		func() int64 { return instrument.OneIf(c.file.IsUnsaved()) })
+		func() int64 { return instrument.OneIf(c.snapshots.IsUnsaved()) })
 	return set.Err()
 }
 
 // traceStart starts the span for the time after a takeover in which consumers still wait for the coordinator.
 func (c *Coordinator) traceStart(ctx context.Context) trace.Span {
-	if c.o.TakeoverSpan != nil {
-		ctx = tracing.WithParent(ctx, c.o.TakeoverSpan())
+	if c.opts.TakeoverSpan != nil {
+		ctx = tracing.WithParent(ctx, c.opts.TakeoverSpan())
 	}
-	_, span := c.o.Tracer.StartStep(ctx, "start coordinator")
+	_, span := c.opts.Tracer.StartStep(ctx, "start coordinator")
 	return span
 }

@@ -44,12 +44,12 @@ func (s *session) isOfLostSite(from *snapshot.Snapshot, role storageclient.Role)
 func (ld *leader) standbyNeverLed(ctx context.Context, from *snapshot.Snapshot) bool {
 	const thereAndBack = 2
 	before := epochs.GenerationOf(from.Epoch())
-	if epochs.GenerationOf(ld.epoch) != before+thereAndBack || len(ld.o.OtherSite) != 1 {
+	if epochs.GenerationOf(ld.epoch) != before+thereAndBack || len(ld.opts.OtherSitePeers) != 1 {
 		return false
 	}
 	// The standby's storage may have given the generation back before its config sync node has started.
 	for giveUp := time.Now().Add(fetchWait); ; {
-		theirs, err := ld.c.fetch(ctx, ld.o.OtherSite[0], 0, 0, pollTimeout)
+		theirs, err := ld.coordinator.fetchSnapshot(ctx, ld.opts.OtherSitePeers[0], 0, 0, pollTimeout)
 		if err == nil {
 			return theirs != nil && epochs.GenerationOf(theirs.Epoch()) <= before
 		}
@@ -68,13 +68,13 @@ func (s *session) rewindToSavedOffsets(st *snapshot.State, taken int64) {
 		st.Meta.StartTimes.CapAt(now.Add(-startMargin).UnixMilli())
 	}
 	st.Subscriptions = slices.DeleteFunc(st.Subscriptions, func(x snapshot.Subscription) bool {
-		_, _, isLite := lite.Split(x.Topic)
+		_, _, isLite := lite.SplitQueueName(x.Topic)
 		return !isLite && !s.hasOffsets(x.Group, x.Topic) && st.Meta.StartTimes.Get(x.Group, x.Topic) > 0
 	})
 	for _, x := range st.Subscriptions {
 		for _, q := range x.Queues {
-			if saved := s.savedOffset(x, q); q.Floor() > saved {
-				q.Reopen(saved)
+			if saved := s.savedOffset(x, q); q.FirstUnfinished() > saved {
+				q.RewindTo(saved)
 			}
 		}
 	}
@@ -83,7 +83,7 @@ func (s *session) rewindToSavedOffsets(st *snapshot.State, taken int64) {
 // recordUntimedStart lets a standby know that a group is not new in a topic, before the offsets get there. Lite topics
 // are too many to be recorded.
 func (s *session) recordUntimedStart(group, topic string) {
-	if _, _, isLite := lite.Split(topic); !isLite {
+	if _, _, isLite := lite.SplitQueueName(topic); !isLite {
 		s.meta.SetUntimedStart(group, topic, time.Now().UnixMilli())
 		s.saver.sweepSoon()
 	}

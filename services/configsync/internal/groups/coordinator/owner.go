@@ -19,12 +19,12 @@ import (
 // sessionOwner is the *leader or the *actingMaster that runs a session. Its methods are all that the two do differently
 // in the calls that both serve. What an acting master never does is a method of leader alone.
 type sessionOwner interface {
-	// keepsOrder reports whether the node is the only one that serves, so that it may give ordered messages and locks.
-	keepsOrder() bool
-	// knowsRetention reports whether a message that the node's storage has removed is gone for the broker group.
-	knowsRetention() bool
-	// lacksLog reports whether the node lacks a part of its epoch's log before this offset.
-	lacksLog(end int64) bool
+	// mayServeOrdered reports whether the node is the only one that serves, and so may give ordered messages and locks.
+	mayServeOrdered() bool
+	// isRetentionFinal reports whether a message that the node's storage has removed is gone for the broker group.
+	isRetentionFinal() bool
+	// lacksLogUpTo reports whether the node lacks a part of its epoch's log before this offset.
+	lacksLogUpTo(end int64) bool
 
 	// deferLiteUpdates removes from a storage's update the lite topics that must wait for an expiry.
 	deferLiteUpdates(ends storageclient.Ends)
@@ -62,11 +62,11 @@ type sessionOwner interface {
 var ErrOtherSession = errdefs.New(errdefs.Aborted, "COORDINATOR_CHANGED",
 	"another coordinator has checked the positions").WithRemedy("have them checked again by QueryPosition")
 
-// leading returns the leader, or why there is none. The calls that an acting master does not serve begin with it.
-func (c *Coordinator) leading() (*leader, error) {
-	_, over, err := c.o.Role.LeadingEpoch()
+// requireLeader returns the leader, or why there is none. The calls that an acting master does not serve begin with it.
+func (c *Coordinator) requireLeader() (*leader, error) {
+	_, over, err := c.opts.Role.LeadingEpoch()
 	switch ld, leads := c.currentOwner().(*leader); {
-	case c.o.Storage == nil:
+	case c.opts.Storage == nil:
 		return nil, errNoStorage
 	case err != nil:
 		return nil, err
@@ -77,10 +77,10 @@ func (c *Coordinator) leading() (*leader, error) {
 	}
 }
 
-// serving returns the session of the leader, or an acting master's session if the caller has chosen this node as one.
-// The calls that both serve begin with it. The first such call makes a slave without a master act as one.
-func (c *Coordinator) serving(ctx context.Context) (*session, error) {
-	ld, err := c.leading()
+// servingSession returns the session of the leader, or an acting master's session if the caller has chosen this node as
+// one. The calls that both serve begin with it. The first such call makes a slave without a master act as one.
+func (c *Coordinator) servingSession(ctx context.Context) (*session, error) {
+	ld, err := c.requireLeader()
 	if err == nil {
 		return ld.session, nil
 	}
@@ -90,10 +90,10 @@ func (c *Coordinator) serving(ctx context.Context) (*session, error) {
 	if am, isActing := c.currentOwner().(*actingMaster); isActing && !am.saver.closed.Load() {
 		return am.session, nil
 	}
-	if c.ActingMaster() == nil || isBackgroundCall(ctx) {
+	if c.ActingMasterStatus() == nil || isBackgroundCall(ctx) {
 		return nil, err
 	}
-	c.actingWanted.Send()
+	c.actAsMasterWakeup.Send()
 	return nil, errStartingOrStopping
 }
 

@@ -35,14 +35,15 @@ const (
 func (c *Coordinator) FetchSnapshot(
 	req *configsyncv1.FetchSnapshotRequest, stream grpc.ServerStreamingServer[configsyncv1.FetchSnapshotResponse],
 ) error {
-	if req.GetCluster() != c.o.Cluster || req.GetBrokerName() != c.o.BrokerName {
-		return errdefs.Invalid("broker_name", "this node is of broker %s in cluster %s", c.o.BrokerName, c.o.Cluster)
+	if req.GetCluster() != c.opts.Cluster || req.GetBrokerName() != c.opts.BrokerName {
+		return errdefs.Invalid("broker_name", "this node is of broker %s in cluster %s",
+			c.opts.BrokerName, c.opts.Cluster)
 	}
-	if err := c.o.LogID.CheckSameLog(req.GetLogId()); err != nil {
+	if err := c.opts.LogID.CheckSameLog(req.GetLogId()); err != nil {
 		return err
 	}
 	// A follower saves the file before it asks again, as this node may be lost before its first snapshot.
-	if hasSent, err := c.file.SendRestored(req, stream.Send); err != nil || hasSent && req.GetWait() {
+	if hasSent, err := c.snapshots.SendRestoreFile(req, stream.Send); err != nil || hasSent && req.GetWait() {
 		return err
 	}
 	if req.GetWait() {
@@ -55,42 +56,42 @@ func (c *Coordinator) FetchSnapshot(
 			c.slaveSince.Store(new(time.Now()))
 			am.stop()
 		}
-		s.awaitEnd(stream.Context())
+		s.awaitFinalSnapshot(stream.Context())
 	}
 	if req.GetStoodIn() {
-		if ld, err := c.leading(); err == nil && ld.epoch == req.GetEpoch() {
+		if ld, err := c.requireLeader(); err == nil && ld.epoch == req.GetEpoch() {
 			ld.mergeActingMasters(stream.Context())
 		}
 	}
-	c.o.Replica.RecordSnapshotFetch(0)
+	c.opts.Replica.RecordSnapshotFetch(0)
 	if req.GetFormat() < snapshot.InternalOffsetsFormat {
 		c.oldPeerFetchedAt.Store(time.Now().UnixMilli())
 	}
-	if own := c.file.Latest(); !own.After(req.GetEpoch(), req.GetVersion()) {
-		c.o.Replica.RecordSnapshotFetch(own.Version)
+	if own := c.snapshots.Latest(); !own.IsNewerThan(req.GetEpoch(), req.GetVersion()) {
+		c.opts.Replica.RecordSnapshotFetch(own.Version)
 	}
-	seen := c.file.Changes().Load()
-	if req.GetWait() && !c.file.Latest().After(req.GetEpoch(), req.GetVersion()) {
-		_ = c.file.Changes().WaitUntil(stream.Context(), seen+1, time.Now().Add(fetchWait)) // or times out
+	seen := c.snapshots.ChangeCount().Load()
+	if req.GetWait() && !c.snapshots.Latest().IsNewerThan(req.GetEpoch(), req.GetVersion()) {
+		_ = c.snapshots.ChangeCount().WaitUntil(stream.Context(), seen+1, time.Now().Add(fetchWait)) // or times out
 	}
-	if s := c.file.Latest(); s.After(req.GetEpoch(), req.GetVersion()) {
+	if s := c.snapshots.Latest(); s.IsNewerThan(req.GetEpoch(), req.GetVersion()) {
 		if err := s.Send(req, stream.Send); err != nil {
 			return err
 		}
 		if !req.GetWait() { // the caller is the next coordinator
-			c.o.Replica.RecordSnapshotFetch(s.Version)
+			c.opts.Replica.RecordSnapshotFetch(s.Version)
 		}
 	}
 	return context.Cause(stream.Context())
 }
 
-// awaitEnd waits for the last snapshot of a session whose node no longer leads.
-func (s *session) awaitEnd(ctx context.Context) {
+// awaitFinalSnapshot waits for the last snapshot of a session whose node no longer leads.
+func (s *session) awaitFinalSnapshot(ctx context.Context) {
 	if !syncx.IsClosed(s.epochEnded) {
 		return
 	}
 	select {
-	case <-s.saver.ended.Done():
+	case <-s.saver.finalSaved.Done():
 	case <-ctx.Done():
 	}
 }
@@ -98,16 +99,16 @@ func (s *session) awaitEnd(ctx context.Context) {
 // IsEstablished reports whether this node coordinates as the leader, and a peer, if there is one, has a snapshot of
 // that session. Until then the next coordinator could not tell a planned change of the master from a crash.
 func (c *Coordinator) IsEstablished() bool {
-	ld, err := c.leading()
-	return err == nil && (len(c.o.Peers) == 0 || c.o.Replica.FetchedSnapshot() > ld.takeover.snapshotStamp)
+	ld, err := c.requireLeader()
+	return err == nil && (len(c.opts.Peers) == 0 || c.opts.Replica.FetchedSnapshot() > ld.takeover.snapshotStamp)
 }
 
-// fetch returns a peer's snapshot if that is later than an epoch and a version, else nil. It gives up if the peer is
-// silent for too long. It also takes the file of a restore from the peer.
-func (c *Coordinator) fetch(
+// fetchSnapshot returns a peer's snapshot if that is later than an epoch and a version, else nil. It gives up if the
+// peer is silent for too long. It also takes the file of a restore from the peer.
+func (c *Coordinator) fetchSnapshot(
 	ctx context.Context, addr string, epoch, version int64, silence time.Duration,
 ) (*snapshot.Snapshot, error) {
-	conn, err := c.o.Dial(addr)
+	conn, err := c.opts.Dial(addr)
 	if err != nil {
 		return nil, err
 	}
@@ -117,12 +118,12 @@ func (c *Coordinator) fetch(
 	defer silent.Stop()
 	follows, own := silence > fetchWait, new(snapshot.Snapshot)
 	if follows { // else several peers are asked at once, and only one may extend a snapshot
-		own = c.file.Latest()
+		own = c.snapshots.Latest()
 	}
 	stream, err := configsyncv1.NewCoordinatorServiceClient(conn).FetchSnapshot(ctx, &configsyncv1.FetchSnapshotRequest{
-		Cluster: c.o.Cluster, BrokerName: c.o.BrokerName, Epoch: epoch, Version: version,
-		Wait: follows, StoodIn: own.IsFromActingMaster(), Format: snapshot.Format, LogId: c.o.LogID.Get(),
-		Size: int64(len(own.Data)), Checksum: own.Checksum(), WantsRestored: c.file.WantsRestored(),
+		Cluster: c.opts.Cluster, BrokerName: c.opts.BrokerName, Epoch: epoch, Version: version,
+		Wait: follows, StoodIn: own.IsFromActingMaster(), Format: snapshot.Format, LogId: c.opts.LogID.Get(),
+		Size: int64(len(own.Data)), Checksum: own.Checksum(), WantsRestored: c.snapshots.WantsRestoreFile(),
 	})
 	var data, restored []byte
 	previous := new(snapshot.Snapshot)
@@ -139,12 +140,12 @@ func (c *Coordinator) fetch(
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
-	c.file.OfferRestored(restored)
+	c.snapshots.OfferRestoreFile(restored)
 	if len(data) == 0 {
 		return nil, nil
 	}
-	s, err := previous.Extend(data)
-	if err != nil || !s.After(epoch, version) {
+	s, err := previous.ParseAppended(data)
+	if err != nil || !s.IsNewerThan(epoch, version) {
 		return nil, err
 	}
 	return s, nil
@@ -153,7 +154,7 @@ func (c *Coordinator) fetch(
 // follow replicates the master's snapshots until ctx ends, and acts in place of a master that is lost.
 func (c *Coordinator) follow(ctx context.Context) error {
 	for {
-		if err := c.replicateUntilNeeded(ctx); err != nil || ctx.Err() != nil {
+		if err := c.replicateUntilAskedToAct(ctx); err != nil || ctx.Err() != nil {
 			return err
 		}
 		if err := c.actAsMaster(ctx); err != nil {
@@ -162,16 +163,16 @@ func (c *Coordinator) follow(ctx context.Context) error {
 	}
 }
 
-// replicateUntilNeeded fetches snapshots until a consumer wants the node to act as master. That ends a fetch too, which
-// a master that hangs would hold up.
-func (c *Coordinator) replicateUntilNeeded(ctx context.Context) error {
+// replicateUntilAskedToAct fetches snapshots until a consumer wants the node to act as master. That ends a fetch too,
+// which a master that hangs would hold up.
+func (c *Coordinator) replicateUntilAskedToAct(ctx context.Context) error {
 	var children sync.WaitGroup
 	defer children.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	children.Go(func() {
 		select {
-		case <-c.actingWanted:
+		case <-c.actAsMasterWakeup:
 			cancel()
 		case <-ctx.Done():
 		}
@@ -184,20 +185,20 @@ func (c *Coordinator) replicateSnapshots(ctx context.Context) error {
 	// After a new snapshot the next fetch follows at once, because a lite subscription may wait for this node.
 	for pause, gotNew := newBackoff(), false; gotNew || pause.Wait(ctx); {
 		gotNew = false
-		addr := c.o.Master()
+		addr := c.opts.MasterAddr()
 		if addr == "" {
 			continue
 		}
-		own := c.file.Latest()
-		s, err := c.fetch(ctx, addr, own.Epoch(), own.Version, fetchTimeout)
+		own := c.snapshots.Latest()
+		s, err := c.fetchSnapshot(ctx, addr, own.Epoch(), own.Version, fetchTimeout)
 		if err != nil {
-			c.o.Log.Debug("no snapshot from the master", slog.String("master", addr), slog.Any("error", err))
+			c.opts.Log.Debug("no snapshot from the master", slog.String("master", addr), slog.Any("error", err))
 			continue
 		}
 		pause.Reset()
-		c.file.SaveRestored()
-		if s != nil || c.file.IsUnsaved() {
-			if err := c.file.Save(cmp.Or(s, own)); err != nil {
+		c.snapshots.SaveRestoreFile()
+		if s != nil || c.snapshots.IsUnsaved() {
+			if err := c.snapshots.Save(cmp.Or(s, own)); err != nil {
 				return err
 			}
 		}
@@ -209,14 +210,14 @@ func (c *Coordinator) replicateSnapshots(ctx context.Context) error {
 
 // gatherSnapshots returns the snapshots of this node and of the peers that respond.
 func (c *Coordinator) gatherSnapshots(ctx context.Context) foundSnapshots {
-	own := c.file.Latest()
-	peers := c.o.Peers
-	if mayAwaitHandover(c.o.StorageRole(), own) {
-		peers = slices.Concat(peers, c.o.OtherSite)
+	own := c.snapshots.Latest()
+	peers := c.opts.Peers
+	if mayAwaitHandover(c.opts.StorageRole(), own) {
+		peers = slices.Concat(peers, c.opts.OtherSitePeers)
 	}
 	poll := replica.NewPoll(peers)
 	var all []*snapshot.Snapshot
-	for _, answer := range replica.AskSilentPeers(ctx, poll, c.fetchAny) {
+	for _, answer := range replica.AskSilentPeers(ctx, poll, c.fetchAnySnapshot) {
 		if answer.Value != nil {
 			all = append(all, answer.Value)
 		}
@@ -226,16 +227,16 @@ func (c *Coordinator) gatherSnapshots(ctx context.Context) foundSnapshots {
 	others := slices.DeleteFunc(slices.Clone(all), func(s *snapshot.Snapshot) bool {
 		return s.Epochs.Last() != newest.Epochs.Last() || bytes.HasPrefix(newest.Data, s.Data)
 	})
-	return foundSnapshots{newest: newest, others: others, all: all, silent: poll.SilentPeers()}
+	return foundSnapshots{newest: newest, sameEpoch: others, all: all, silentPeers: poll.SilentPeers()}
 }
 
-// fetchAny returns a peer's snapshot of whichever epoch, or nil if the peer has none.
-func (c *Coordinator) fetchAny(ctx context.Context, peer string) (*snapshot.Snapshot, error) {
+// fetchAnySnapshot returns a peer's snapshot of whichever epoch, or nil if the peer has none.
+func (c *Coordinator) fetchAnySnapshot(ctx context.Context, peer string) (*snapshot.Snapshot, error) {
 	silence := fetchWait // The peer has just responded, and may be taking its last snapshot.
-	if slices.Contains(c.o.SilentPeers(), peer) {
+	if slices.Contains(c.opts.SilentPeers(), peer) {
 		silence = pollTimeout
 	}
-	return c.fetch(ctx, peer, 0, 0, silence)
+	return c.fetchSnapshot(ctx, peer, 0, 0, silence)
 }
 
 // ApplyReset lets the members and the classic consumers of a group follow a reset.
@@ -244,11 +245,11 @@ func (c *Coordinator) ApplyReset(name string, resetEpoch uint32) {
 	if s == nil {
 		return
 	}
-	s.clearLosses(name, resetEpoch)
+	s.clearRetentionLosses(name, resetEpoch)
 	s.classic.AnnounceReset(name, resetEpoch, s.now())
 	s.withGroup(name, func(g *group) {
 		for _, sub := range g.topics {
-			sub.serve(s.now())
+			sub.serveWaiters(s.now())
 		}
 		if g.lite != nil {
 			g.lite.offerAll()
@@ -259,16 +260,16 @@ func (c *Coordinator) ApplyReset(name string, resetEpoch uint32) {
 
 // ReplicateReset is ApplyReset that also waits for the peers to save the reset. It returns the peers that have not.
 func (c *Coordinator) ReplicateReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string {
-	if c.o.Storage == nil {
+	if c.opts.Storage == nil {
 		return nil
 	}
 	c.ApplyReset(r.Group, resetEpoch)
 	if s := c.session.Load(); s != nil {
 		s.recordUntimedStart(r.Group, r.Topic)
 	}
-	missing := replica.UnconfirmedPeers(c.o.Replica.Await(ctx, replica.Reset))
+	missing := replica.UnconfirmedPeers(c.opts.Replica.Await(ctx, replica.Reset))
 	if len(missing) > 0 {
-		c.o.Log.Warn("peers have not saved a reset yet; if one of them becomes master first, reset again",
+		c.opts.Log.Warn("peers have not saved a reset yet; if one of them becomes master first, reset again",
 			slog.String("group", r.Group), slog.String("topic", r.Topic), slog.Any("peers", missing))
 	}
 	return missing

@@ -32,16 +32,16 @@ type truncations struct {
 	chain        position.TruncationChain // the truncations that have led to it
 	hasTruncated bool                     // the session has begun with a truncation
 
-	ends atomic.Pointer[storageclient.Ends] // the queues at the last truncation; nil: they are not known yet
+	queueEnds atomic.Pointer[storageclient.Ends] // the queues at the last truncation; nil: they are not known yet
 
-	peerReturned atomic.Int64 // when the last silent peer responded, in ms since 1970; 0: none has
+	peerReturnedAt atomic.Int64 // when the last silent peer responded, in ms since 1970; 0: none has
 }
 
 // QueryPosition implements CoordinatorService.
 func (c *Coordinator) QueryPosition(
 	ctx context.Context, req *configsyncv1.QueryPositionRequest,
 ) (*positionResponse, error) {
-	s, err := c.serving(ctx)
+	s, err := c.servingSession(ctx)
 	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), classic.CheckQueue(req.GetQueue()),
 		classic.CheckClientID(req.GetClaim().GetBroadcaster(), false)); err != nil {
 		return nil, err
@@ -58,12 +58,12 @@ func (c *Coordinator) QueryPosition(
 			return nil, err
 		}
 	}
-	at, started := s.offsetIn(q)
+	at, started := s.groupOffset(q)
 	resp := &positionResponse{ResetEpoch: at.ResetEpoch, Serving: s.identity, History: s.truncations.last.ID}
 	if at.Offset != entry.NoOffset {
 		resp.Offset = &at.Offset
 	}
-	group := s.groupAt(ctx, q, at) // also for a query, so that a reset is recorded before a commit follows it
+	group := s.groupPosition(ctx, q, at) // also for a query, so that a reset is recorded before a commit follows it
 	switch {
 	case report != nil:
 		err = s.checkPosition(ctx, q, group, position.ReportFromProto(report), resp)
@@ -78,28 +78,29 @@ func (c *Coordinator) QueryPosition(
 
 // startClassicGroup fixes the start of a group that is new to a topic, as its first classic consumer has chosen it.
 func (s *session) startClassicGroup(ctx context.Context, q groupQueue, report *configsyncv1.PositionClaim) error {
-	if _, started := s.offsetIn(q); started || isRetry(q.topic) || report.GetBroadcaster() != "" {
+	if _, started := s.groupOffset(q); started || isRetryTopic(q.topic) || report.GetBroadcaster() != "" {
 		return nil
 	}
 	if report.GetStart() == nil {
-		s.recordOldMessages(ctx, q.group, q.topic)
+		s.recordSkippedBacklog(ctx, q.group, q.topic)
 		return nil
 	}
-	from := groupStart{since: report.GetStart().Timestamp, chosen: map[int32]int64{q.id: max(report.GetCommitted(), 0)}}
+	first := max(report.GetCommitted(), 0)
+	from := groupStart{since: report.GetStart().Timestamp, offsets: map[int32]int64{q.id: first}}
 	if from.since != nil {
 		from.position = latest
 	}
 	return s.withStartLock(ctx, q.group, func(g *group) error { return g.initOffsets(ctx, q.topic, from) })
 }
 
-// recordOldMessages records the queues that a new group would not read from their start. Its first consumer has chosen
-// an offset in one queue only, and the other consumers may come after its first commit. If this fails, they read all.
-func (s *session) recordOldMessages(ctx context.Context, group, topic string) {
-	firsts, starts, err := s.firstsAndStarts(ctx, group, topic)
+// recordSkippedBacklog records the queues that a new group would not read from their start. Its first consumer has
+// chosen an offset in one queue only, and the others may come after its first commit. If this fails, they read all.
+func (s *session) recordSkippedBacklog(ctx context.Context, group, topic string) {
+	firsts, starts, err := s.firstAndStartOffsets(ctx, group, topic)
 	var commits []table.Commit
 	for id, start := range starts {
 		skipped := table.SkippedBacklogEnd(topic, group).Commit(id, start)
-		if start > firsts[id] && !s.hasOldMessages(groupQueue{group, topic, id}, firsts[id]) && skipped.Validate() == nil {
+		if start > firsts[id] && !s.hasSkippedBacklog(groupQueue{group, topic, id}, firsts[id]) && skipped.Validate() == nil {
 			commits = append(commits, skipped)
 		}
 	}
@@ -107,34 +108,35 @@ func (s *session) recordOldMessages(ctx context.Context, group, topic string) {
 		err = s.owner.commit(ctx, commits, false) // the group's first commit is saved with them, or later
 	}
 	if err != nil {
-		s.o.Log.Debug("the history of a new group is not marked", slog.String("group", group), slog.Any("error", err))
+		s.opts.Log.Debug("the history of a new group is not marked",
+			slog.String("group", group), slog.Any("error", err))
 	}
 }
 
-// hasOldMessages reports whether a queue that begins at first still has messages from before the group has started.
-func (s *session) hasOldMessages(q groupQueue, first int64) bool {
+// hasSkippedBacklog reports whether a queue that begins at first still has messages from before the group has started.
+func (s *session) hasSkippedBacklog(q groupQueue, first int64) bool {
 	q.topic, q.group = table.SkippedBacklogEnd(q.topic, q.group).TopicAndGroup()
-	skipped, _ := s.offsetIn(q)
+	skipped, _ := s.groupOffset(q)
 	return skipped.Offset > first
 }
 
-// firstsAndStarts returns the first offsets of a topic's queues, and the offsets at which a new group would start.
-func (s *session) firstsAndStarts(
+// firstAndStartOffsets returns the first offsets of a topic's queues, and the offsets at which a new group would start.
+func (s *session) firstAndStartOffsets(
 	ctx context.Context, group, topic string,
 ) (firsts, starts map[int32]int64, err error) {
-	if firsts, err = s.startOffsets(ctx, topic, earliest); err != nil || isRetry(topic) { // no retry may be passed over
+	if firsts, err = s.startOffsets(ctx, topic, earliest); err != nil || isRetryTopic(topic) { // no retry is skipped
 		return firsts, firsts, err
 	}
 	starts, err = s.startOffsets(ctx, topic, s.startPosition(group, 0))
 	return firsts, starts, err
 }
 
-func isRetry(topic string) bool { return strings.HasPrefix(topic, rocketmq.RetryPrefix) }
+func isRetryTopic(topic string) bool { return strings.HasPrefix(topic, rocketmq.RetryPrefix) }
 
-// offsetIn returns a group's offset in a queue, and whether it has one in any queue of the topic.
-func (s *session) offsetIn(q groupQueue) (at entry.QueueOffset, started bool) {
+// groupOffset returns a group's offset in a queue, and whether it has one in any queue of the topic.
+func (s *session) groupOffset(q groupQueue) (at entry.QueueOffset, started bool) {
 	at = entry.QueueOffset{Queue: q.id, Offset: entry.NoOffset}
-	for _, other := range s.o.Tables.Offsets(q.topic, q.group) {
+	for _, other := range s.opts.Tables.Offsets(q.topic, q.group) {
 		started = started || other.Offset != entry.NoOffset
 		if other.Queue == q.id {
 			at = other
@@ -146,7 +148,7 @@ func (s *session) offsetIn(q groupQueue) (at entry.QueueOffset, started bool) {
 // findStart completes the position of a group that has no offset in the queue. With started, it has an offset in
 // another queue.
 func (s *session) findStart(ctx context.Context, q groupQueue, started bool, resp *positionResponse) error {
-	firsts, starts, err := s.firstsAndStarts(ctx, q.group, q.topic)
+	firsts, starts, err := s.firstAndStartOffsets(ctx, q.group, q.topic)
 	if err != nil && !errors.Is(err, errNoTopic) {
 		return err
 	}
@@ -155,9 +157,9 @@ func (s *session) findStart(ctx context.Context, q groupQueue, started bool, res
 	if err != nil {
 		return err
 	}
-	resp.Started = started && !s.hasOldMessages(q, firsts[q.id])
+	resp.Started = started && !s.hasSkippedBacklog(q, firsts[q.id])
 	resp.BeginsAtFirst = resp.GetStarted() || starts[q.id] <= firsts[q.id]
-	resp.StartNeedsMaster = !started && !isRetry(q.topic) && s.owner.startNeedsMaster(q.group, firsts, starts)
+	resp.StartNeedsMaster = !started && !isRetryTopic(q.topic) && s.owner.startNeedsMaster(q.group, firsts, starts)
 	if resp.GetBeginsAtFirst() {
 		return nil
 	}
@@ -168,9 +170,9 @@ func (s *session) findStart(ctx context.Context, q groupQueue, started bool, res
 	return err
 }
 
-// newStart returns the offset at which a group without one would begin in a queue; math.MaxInt64 stands for the end.
-func (s *session) newStart(ctx context.Context, q groupQueue) (int64, error) {
-	_, started := s.offsetIn(q)
+// newGroupStartOffset returns where a group without offset would begin in a queue; math.MaxInt64 stands for the end.
+func (s *session) newGroupStartOffset(ctx context.Context, q groupQueue) (int64, error) {
+	_, started := s.groupOffset(q)
 	var at positionResponse
 	switch err := s.findStart(ctx, q, started, &at); {
 	case at.GetBeginsAtFirst():
@@ -186,8 +188,8 @@ func (s *session) newStart(ctx context.Context, q groupQueue) (int64, error) {
 func (s *session) checkPosition(
 	ctx context.Context, q groupQueue, group position.Group, report position.Report, resp *positionResponse,
 ) (err error) {
-	now := position.Situation{Group: group, AllBroadcast: s.classic.AllBroadcast(q.group), OtherLog: s.otherLog(q.group)}
-	role := s.o.StorageRole()
+	now := position.Situation{Group: group, AllBroadcast: s.classic.AllBroadcast(q.group), OtherLog: s.otherLogSuspicion(q.group)}
+	role := s.opts.StorageRole()
 	now.AllReplicasFollow = !role.HasOfflineSlave && !role.OtherSiteOffline
 	_, now.StartMayBeLost = s.lostStartSince(q.group, q.topic)
 	if now.ActingMaster, err = s.owner.describeQueue(ctx, q); err != nil {
@@ -201,7 +203,7 @@ func (s *session) checkPosition(
 	}
 	s.loadFollowedReset(q, report, &now)
 	if now.RestartsAsNewGroup(report) {
-		if now.NewGroupOffset, err = s.newStart(ctx, q); err != nil {
+		if now.NewGroupOffset, err = s.newGroupStartOffset(ctx, q); err != nil {
 			return err
 		}
 	}
@@ -252,7 +254,7 @@ func (s *session) loadFollowedReset(q groupQueue, report position.Report, now *p
 		return now.ReplacesBroadcaster(report, s.meta.Delivered.Get(q.key(), client))
 	}
 	now.HasFollowedReset = followed(report.Broadcaster) || !report.Validated.Known &&
-		s.classic.ResetFollowers.ContainsOrReplace(q.key(), now.Group.Resets, report.Broadcaster, succeeds)
+		s.classic.ResetFollowers.HasFollowedOrInherits(q.key(), now.Group.Resets, report.Broadcaster, succeeds)
 	// After a restart of the servers, no heartbeat has shown yet that the group broadcasts.
 	now.AllBroadcast = now.AllBroadcast || report.Newcomer && followed(position.AllBroadcasters)
 }
@@ -278,7 +280,7 @@ func (s *session) loadSavedState(
 		now.Saved.QueueEnds[logOffset] = end
 	}
 	for _, logOffset := range now.NeededLogOffsets(report) {
-		ends, err := s.endsAt(ctx, q.topic, logOffset)
+		ends, err := s.queueEndsAt(ctx, q.topic, logOffset)
 		if err != nil {
 			return err
 		}
@@ -289,15 +291,15 @@ func (s *session) loadSavedState(
 	return nil
 }
 
-// endsAt returns the queues of a topic as they were at an offset of the log.
-func (s *session) endsAt(ctx context.Context, topic string, logOffset int64) (storageclient.Ends, error) {
+// queueEndsAt returns the queues of a topic as they were at an offset of the log.
+func (s *session) queueEndsAt(ctx context.Context, topic string, logOffset int64) (storageclient.Ends, error) {
 	switch logOffset {
 	case 0: // To List, 0 means the complete log.
 		return storageclient.Ends{}, nil
 	case s.truncations.last.LogOffset:
-		return s.truncatedEnds(ctx)
+		return s.queueEndsAtTruncation(ctx)
 	}
-	ends, err := s.o.Storage.List(ctx, topic, logOffset)
+	ends, err := s.opts.Storage.List(ctx, topic, logOffset)
 	if err != nil {
 		return nil, storageError(err)
 	}
@@ -313,7 +315,7 @@ func (s *session) describeTruncation(
 	if !t.Affects(report) {
 		return t, nil
 	}
-	ends, err := s.truncatedEnds(ctx)
+	ends, err := s.queueEndsAtTruncation(ctx)
 	if err != nil {
 		return t, err
 	}
@@ -328,7 +330,7 @@ func (s *session) describeTruncation(
 	if s.truncations.last.Time < since {
 		return t, nil
 	}
-	firstRecent, err := s.o.Storage.SearchLocal(ctx, q.topic, q.id, since)
+	firstRecent, err := s.opts.Storage.SearchLocal(ctx, q.topic, q.id, since)
 	if err != nil && !errors.Is(err, storageclient.ErrNoQueue) {
 		return t, storageError(err)
 	}
@@ -353,29 +355,29 @@ func (s *session) nextTruncation(
 	if from.Data != nil {
 		t.SavedTruncation = &from.Truncation
 		t.ContinuesSnapshot = from.Epochs.Last() == last ||
-			role.HasAllOfEpoch(from.Epoch()) && from.Precedes(s.epochs) && !s.hasMissedGeneration(from)
+			role.HasAllOfEpoch(from.Epoch()) && from.IsOfEarlierEpochIn(s.epochs) && !s.hasMissedGeneration(from)
 	}
 	return t.LastTruncation(time.Now())
 }
 
-// truncatedEnds returns the queues as they were at the last truncation. Ends that are too low only repeat messages.
-func (s *session) truncatedEnds(ctx context.Context) (storageclient.Ends, error) {
-	if ends := s.truncations.ends.Load(); ends != nil {
+// queueEndsAtTruncation returns the queues as of the last truncation. Ends that are too low only repeat messages.
+func (s *session) queueEndsAtTruncation(ctx context.Context) (storageclient.Ends, error) {
+	if ends := s.truncations.queueEnds.Load(); ends != nil {
 		return *ends, nil
 	}
-	ends, final, err := s.o.Storage.EndsBelow(ctx, s.truncations.last.LogOffset)
+	ends, final, err := s.opts.Storage.EndsBelow(ctx, s.truncations.last.LogOffset)
 	if err != nil {
 		return nil, storageError(err)
 	}
 	if final {
 		ends = withoutLite(ends)
-		s.truncations.ends.Store(&ends)
+		s.truncations.queueEnds.Store(&ends)
 	}
 	return ends, nil
 }
 
-// groupAt returns a group's offset in a queue with the record of its last reset.
-func (s *session) groupAt(ctx context.Context, q groupQueue, at entry.QueueOffset) position.Group {
+// groupPosition returns a group's offset in a queue with the record of its last reset.
+func (s *session) groupPosition(ctx context.Context, q groupQueue, at entry.QueueOffset) position.Group {
 	group := position.Group{Offset: at.Offset, Resets: at.ResetEpoch}
 	if !group.WasReset() {
 		return group

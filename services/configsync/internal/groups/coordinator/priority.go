@@ -21,10 +21,10 @@ func hasPriorities(t *entry.TopicConfig) bool {
 	return t != nil && rocketmq.TopicType(t.Attributes) == rocketmq.TypePriority
 }
 
-// byPriority returns the queues with the most urgent first, or nil if this lease takes them in turn.
-func (w *waiter) byPriority() []*queue {
+// queuesByPriority returns the queues with the most urgent first, or nil if this lease takes them in turn.
+func (w *waiter) queuesByPriority() []*queue {
 	sub := w.sub
-	if w.lease.Ordered || !hasPriorities(sub.g.s.o.Tables.Snapshot(entry.Topics).Topic(sub.topic())) {
+	if w.lease.Ordered || !hasPriorities(sub.group.session.opts.Tables.Snapshot(entry.Topics).Topic(sub.topic())) {
 		return nil
 	}
 	if rand.IntN(rocketmq.MaxPriorityFactor) >= rocketmq.PriorityFactor(sub.config.Attributes) {
@@ -43,7 +43,7 @@ func (w *waiter) byPriority() []*queue {
 func (s *session) prepareRetry(
 	ctx context.Context, r receipt.Receipt, mayConfirm bool,
 ) (*configsyncv1.PrepareCopyResponse, error) {
-	name, origin := receipt.Retry.Topic(r.Group, r.Topic), s.o.Tables.Snapshot(entry.Topics).Topic(r.Topic)
+	name, origin := receipt.Retry.Topic(r.Group, r.Topic), s.opts.Tables.Snapshot(entry.Topics).Topic(r.Topic)
 	ld, leads := s.owner.(*leader)
 	if !leads || !hasPriorities(origin) {
 		return s.owner.prepareCopy(ctx, name, mayConfirm)
@@ -60,7 +60,7 @@ func (s *session) prepareRetry(
 
 // ensureQueues creates a topic with the given number of queues, or adds the missing queues.
 func (ld *leader) ensureQueues(ctx context.Context, name string, queues int32) error {
-	topics := ld.o.Tables.Snapshot(entry.Topics)
+	topics := ld.opts.Tables.Snapshot(entry.Topics)
 	next, unchanged := entry.NewTopic(name), registry.Condition{MustNotExist: true}
 	next.ReadQueues, next.WriteQueues = queues, queues
 	if have, exists := topics.Get(name); exists {
@@ -71,7 +71,7 @@ func (ld *leader) ensureQueues(ctx context.Context, name string, queues int32) e
 		next.ReadQueues, next.WriteQueues = max(next.ReadQueues, queues), max(next.WriteQueues, queues)
 	}
 	return ld.whileLeading(func() error {
-		_, err := ld.o.Tables.PutTopic(ctx, next, unchanged)
+		_, err := ld.opts.Tables.PutTopic(ctx, next, unchanged)
 		if errors.Is(err, registry.ErrExists) || errors.Is(err, registry.ErrPrecondition) { // another call was faster
 			return nil
 		}

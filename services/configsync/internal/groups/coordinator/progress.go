@@ -22,17 +22,17 @@ const maxProgresses = 4096
 
 func (q *queue) observeStall(now int64) {
 	if q.OpenCount() == 0 {
-		q.stall = limits.StallTimer{}
+		q.stallTimer = limits.StallTimer{}
 		return
 	}
-	q.stall.Observe(q.Floor(), now)
+	q.stallTimer.Observe(q.FirstUnfinished(), now)
 }
 
 func (q *queue) progress(now, offset int64) *configsyncv1.MessageProgress {
 	p := q.Progress(now, offset)
 	return &configsyncv1.MessageProgress{
 		QueueOffset: offset, State: configsyncv1.MessageState(p.State), Attempts: p.Attempts, Failures: p.Failures,
-		MaxAttempts: p.MaxAttempts, Holder: p.Holder, DueIn: limits.Duration(p.DueIn), Renewed: p.Renewed,
+		MaxAttempts: p.MaxAttempts, Holder: p.Holder, DueIn: limits.Duration(p.DueIn), Renewed: p.IsAutoRenewed,
 	}
 }
 
@@ -40,9 +40,9 @@ func (q *queue) progress(now, offset int64) *configsyncv1.MessageProgress {
 func (q *queue) withProgress(now int64, d *configsyncv1.GroupQueue) *configsyncv1.GroupQueue {
 	d.Ordered = q.Ordered()
 	if q.OpenCount() > 0 {
-		d.Oldest, d.Stalled = q.progress(now, q.Floor()), q.stall.Elapsed(q.Floor(), now)
+		d.Oldest, d.Stalled = q.progress(now, q.FirstUnfinished()), q.stallTimer.Elapsed(q.FirstUnfinished(), now)
 	}
-	if offset, ok := q.MostFailed(now); ok && offset != q.Floor() {
+	if offset, ok := q.MostFailedOffset(now); ok && offset != q.FirstUnfinished() {
 		d.MostFailed = q.progress(now, offset)
 	}
 	return d
@@ -52,20 +52,20 @@ func (q *queue) withProgress(now int64, d *configsyncv1.GroupQueue) *configsyncv
 func (c *Coordinator) GetProgress(
 	ctx context.Context, req *configsyncv1.GetProgressRequest,
 ) (*configsyncv1.GetProgressResponse, error) {
-	s, err := c.serving(ctx)
+	s, err := c.servingSession(ctx)
 	err = cmp.Or(err, table.ValidateOffsetTopic(req.GetTopic(), req.GetGroup()),
-		limits.Within("queue_id", req.GetQueueId(), 0, entry.MaxQueues-1),
-		limits.Within("queue_offset", req.GetQueueOffset(), 0, math.MaxInt64))
+		limits.CheckRange("queue_id", req.GetQueueId(), 0, entry.MaxQueues-1),
+		limits.CheckRange("queue_offset", req.GetQueueOffset(), 0, math.MaxInt64))
 	if err != nil {
 		return nil, err
 	}
 	resp, only := &configsyncv1.GetProgressResponse{}, req.GetGroup()
-	for key, offsets := range s.o.Tables.AllOffsets(entry.OffsetKey(req.GetTopic(), only)) {
+	for key, offsets := range s.opts.Tables.AllOffsets(entry.OffsetKey(req.GetTopic(), only)) {
 		topic, name, _ := entry.SplitOffsetKey(key)
 		if topic != req.GetTopic() || only != "" && name != only {
 			break
 		}
-		if s.o.Deletions.IsGroupDeleted(name) || !offsets.Any() {
+		if s.opts.Deletions.IsGroupDeleted(name) || !offsets.Any() {
 			continue
 		}
 		resp.More = len(resp.GetGroups()) == maxProgresses
@@ -87,7 +87,7 @@ func (s *session) progress(
 	}
 	p := &configsyncv1.GroupProgress{
 		Group: name, Progress: &configsyncv1.MessageProgress{QueueOffset: offset, State: configsyncv1.MessageState(state)},
-		Filter: cmp.Or(s.classic.Filter(name, req.GetTopic()), s.meta.Filters.Filter(name, req.GetTopic())),
+		Filter: cmp.Or(s.classic.FilterExpression(name, req.GetTopic()), s.meta.Filters.Filter(name, req.GetTopic())),
 	}
 	s.withGroup(name, func(g *group) {
 		if sub, q := g.findQueue(req.GetTopic(), req.GetQueueId()); q != nil && state == inflight.Waiting {
@@ -98,42 +98,42 @@ func (s *session) progress(
 	return p
 }
 
-// committers records, by group, when a consumer that is not a member last committed an offset. Its lock is taken last.
-type committers struct {
-	mu    sync.Mutex
-	all   map[string]int64
-	mixed []string // the groups that also had sharing members at the last sweep, sorted
+// selfCommitters records, by group, when a non-member last committed an offset. Its lock is taken last.
+type selfCommitters struct {
+	mu              sync.Mutex
+	lastCommitAt    map[string]int64
+	mixedGroupNames []string // the groups that also had sharing members at the last sweep, sorted
 }
 
-func (c *committers) record(name string, now int64) {
+func (c *selfCommitters) record(name string, now int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.all == nil {
-		c.all = map[string]int64{}
+	if c.lastCommitAt == nil {
+		c.lastCommitAt = map[string]int64{}
 	}
-	if len(c.all) < maxCount || c.all[name] > 0 {
-		c.all[name] = now
+	if len(c.lastCommitAt) < maxCount || c.lastCommitAt[name] > 0 {
+		c.lastCommitAt[name] = now
 	}
 }
 
-// last returns the time of a group's last recorded commit, or 0.
-func (c *committers) last(name string) int64 {
+// lastCommitOf returns the time of a group's last recorded commit, or 0.
+func (c *selfCommitters) lastCommitOf(name string) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.all[name]
+	return c.lastCommitAt[name]
 }
 
-func (c *committers) mixedGroups() []string {
+func (c *selfCommitters) mixedGroups() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.mixed
+	return c.mixedGroupNames
 }
 
-func (c *committers) sweep(now int64, mixed []string) {
+func (c *selfCommitters) sweep(now int64, mixed []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mixed = slices.Sorted(slices.Values(mixed))
-	maps.DeleteFunc(c.all, func(_ string, at int64) bool { return now-at > idleTimeout })
+	c.mixedGroupNames = slices.Sorted(slices.Values(mixed))
+	maps.DeleteFunc(c.lastCommitAt, func(_ string, at int64) bool { return now-at > idleTimeout })
 }
 
 // Activity returns how many members of all protocols a group has. It also returns the deliveries after the first and
@@ -144,7 +144,7 @@ func (c *Coordinator) Activity(name string) (members, retries, filtered int64) {
 		return 0, 0, 0
 	}
 	s.withGroup(name, func(g *group) {
-		members, retries, filtered = int64(len(g.members)), g.retries, g.filtered
+		members, retries, filtered = int64(len(g.members)), g.retryCount, g.filteredCount
 	})
-	return members + int64(s.classic.Count(name)), retries, filtered
+	return members + int64(s.classic.ConsumerCount(name)), retries, filtered
 }

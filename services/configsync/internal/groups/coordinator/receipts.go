@@ -13,10 +13,10 @@ type receipts struct {
 	issuers  map[int64]snapshot.ReceiptIssuer
 	unlisted map[int64]snapshot.ReceiptIssuer // the issuers that the epoch history lacks
 
-	deliveries atomic.Uint64 // the number of the last delivery
+	lastDelivery atomic.Uint64 // the number of the last delivery
 }
 
-func (rs *receipts) nextDelivery() uint64 { return rs.deliveries.Add(1) }
+func (rs *receipts) nextDelivery() uint64 { return rs.lastDelivery.Add(1) }
 
 // verify parses a handle, and checks that it was made in an epoch of this broker.
 func (rs *receipts) verify(handle string) (receipt.Receipt, error) {
@@ -32,8 +32,8 @@ func (rs *receipts) verify(handle string) (receipt.Receipt, error) {
 	return r, nil
 }
 
-// locate is verify that also checks that the log still has the message.
-func (rs *receipts) locate(handle string) (receipt.Receipt, error) {
+// verifyInLog is verify that also checks that the log still has the message.
+func (rs *receipts) verifyInLog(handle string) (receipt.Receipt, error) {
 	r, err := rs.verify(handle)
 	if err == nil && r.Position >= rs.issuers[r.Epoch].SharedLogEnd {
 		return r, errTruncated

@@ -46,17 +46,17 @@ const maxCallers = 1024
 var errReplay = errdefs.New(errdefs.Unavailable, "REPLAY_REPORTS", "the coordinator has started after a crash").
 	WithRemedy("send the latest reports about ordered queues again, then repeat the call")
 
-// callers are the proxies and Go clients that serve the ordered queues of a subscription.
-type callers struct {
-	seen         map[uint64]int64 // the time of each caller's last call
+// replayCallers are the proxies and Go clients that serve the ordered queues of a subscription.
+type replayCallers struct {
+	lastCallAt   map[uint64]int64 // the time of each caller's last call
 	awaited      []uint64         // the callers that have yet to repeat their settlements
 	blockedUntil int64            // before this time its ordered queues lease nothing
 }
 
-func (c *callers) list() []uint64 { return slices.Sorted(maps.Keys(c.seen)) }
+func (c *replayCallers) list() []uint64 { return slices.Sorted(maps.Keys(c.lastCallAt)) }
 
 // replayTimeout is how long the members of the awaited callers get for their next settlement.
-func (c *callers) replayTimeout() int64 {
+func (c *replayCallers) replayTimeout() int64 {
 	if slices.ContainsFunc(c.awaited, func(id uint64) bool { return id != unknownCaller }) {
 		return replayWait
 	}
@@ -64,7 +64,7 @@ func (c *callers) replayTimeout() int64 {
 }
 
 // stopAwaiting records that a caller has repeated its settlements, and returns true if it was the last awaited one.
-func (c *callers) stopAwaiting(caller uint64) (wasLast bool) {
+func (c *replayCallers) stopAwaiting(caller uint64) (wasLast bool) {
 	i := slices.Index(c.awaited, caller)
 	if i >= 0 {
 		c.awaited = slices.Delete(c.awaited, i, i+1)
@@ -72,14 +72,14 @@ func (c *callers) stopAwaiting(caller uint64) (wasLast bool) {
 	return i >= 0 && len(c.awaited) == 0
 }
 
-func (s *session) recovering() bool { return s.takeover.crashed && s.now() < recoveryTime }
+func (s *session) isRecovering() bool { return s.takeover.afterCrash && s.now() < recoveryTime }
 
 // requireReplay refuses a caller that has yet to repeat its settlements.
 func (s *session) requireReplay(caller uint64) error {
-	if caller == unknownCaller || !s.recovering() {
+	if caller == unknownCaller || !s.isRecovering() {
 		return nil
 	}
-	if _, done := s.takeover.replayed.Load(caller); !done {
+	if _, done := s.takeover.replayedCallers.Load(caller); !done {
 		return errReplay.With("version", s.takeover.replayFrom)
 	}
 	return nil
@@ -96,25 +96,25 @@ func (sub *subscription) recordCaller(now int64, id uint64) {
 
 func (in *waitQueue) addCaller(now int64, id uint64) {
 	c := &in.callers
-	if _, known := c.seen[id]; !known {
-		in.g.s.saver.markDirty()
-		if c.seen == nil {
-			c.seen = map[uint64]int64{}
-		} else if len(c.seen) >= maxCallers {
+	if _, known := c.lastCallAt[id]; !known {
+		in.group.session.saver.markDirty()
+		if c.lastCallAt == nil {
+			c.lastCallAt = map[uint64]int64{}
+		} else if len(c.lastCallAt) >= maxCallers {
 			id = unknownCaller
 		}
 	}
-	c.seen[id] = now
+	c.lastCallAt[id] = now
 }
 
 // sweepCallers forgets the silent callers. An acting master lets no ordered lease run out, so it keeps those that are
 // awaited: the next master must not trust leases whose settlements were lost with those callers.
 func (in *waitQueue) sweepCallers(now int64) {
-	maps.DeleteFunc(in.callers.seen, func(id uint64, at int64) bool {
-		kept := !in.g.s.owner.keepsOrder() && slices.Contains(in.callers.awaited, id)
+	maps.DeleteFunc(in.callers.lastCallAt, func(id uint64, at int64) bool {
+		kept := !in.group.session.owner.mayServeOrdered() && slices.Contains(in.callers.awaited, id)
 		gone := now-at > callerTimeout && !kept
 		if gone {
-			in.g.s.saver.markDirty()
+			in.group.session.saver.markDirty()
 		}
 		return gone
 	})
@@ -122,31 +122,31 @@ func (in *waitQueue) sweepCallers(now int64) {
 
 // awaitCallers begins a subscription with the callers that its snapshot names.
 func (sub *subscription) awaitCallers(ids []uint64) {
-	s, c := sub.g.s, &sub.callers
+	s, c := sub.group.session, &sub.callers
 	for _, id := range ids {
 		sub.recordCaller(s.now(), id)
 	}
-	if !s.takeover.crashed {
+	if !s.takeover.afterCrash {
 		return
 	}
 	c.awaited = ids
-	c.blockedUntil = 1 + c.replayTimeout() + s.takeover.overlap
+	c.blockedUntil = 1 + c.replayTimeout() + s.takeover.leaderOverlapMs
 	for _, q := range sub.queues {
 		q.BlockUntil(c.blockedUntil)
 		// While nothing changes no snapshot is taken, so an old one can show a slow listener as just begun.
-		q.ShortenWaitIfSingle(max(s.lite.origin.TakenAt, -briefWork) - saveInterval.Milliseconds())
+		q.ShortenWaitIfSingle(max(s.lite.snapshotOrigin.TakenAt, -briefWork) - saveInterval.Milliseconds())
 		if len(ids) == 0 && q.Ordered() {
-			q.TrustLeases(c.blockedUntil)
+			q.EndRecoveryWait(c.blockedUntil)
 		}
 	}
 }
 
 // endReplay records that a caller has repeated the settlements that it has.
 func (s *session) endReplay(caller uint64, complete bool) {
-	if caller == unknownCaller || !s.recovering() {
+	if caller == unknownCaller || !s.isRecovering() {
 		return
 	}
-	if _, again := s.takeover.replayed.Swap(caller, true); again || !complete {
+	if _, again := s.takeover.replayedCallers.Swap(caller, true); again || !complete {
 		return
 	}
 	for _, g := range s.allGroups() {
@@ -166,21 +166,21 @@ func (sub *subscription) endReplay(caller uint64) {
 	if !c.stopAwaiting(caller) {
 		return
 	}
-	c.blockedUntil = 1 + inflight.GracePeriod + sub.g.s.takeover.overlap // for a caller that came after the snapshot
+	c.blockedUntil = 1 + inflight.GracePeriod + sub.group.session.takeover.leaderOverlapMs // for an unlisted caller
 	for _, q := range sub.queues {
 		if q.Ordered() {
-			q.TrustLeases(c.blockedUntil)
+			q.EndRecoveryWait(c.blockedUntil)
 		}
 	}
-	sub.g.s.saver.markDirty()
-	sub.serve(sub.g.s.now())
+	sub.group.session.saver.markDirty()
+	sub.serveWaiters(sub.group.session.now())
 }
 
 // recoverDelivery applies what a settlement says about a delivery that the snapshot lacks.
 func (sub *subscription) recoverDelivery(
 	q *inflight.Queue, r receipt.Receipt, x *configsyncv1.Settlement, replay bool,
 ) {
-	now, c := sub.g.s.now(), &sub.callers
+	now, c := sub.group.session.now(), &sub.callers
 	switch x.GetOutcome() {
 	case configsyncv1.Outcome_OUTCOME_SENT:
 		if x.GetTerms() == nil {
@@ -217,7 +217,7 @@ func (s *session) settlementsBeforeExpiry(ctx context.Context, all []*configsync
 	if applied == 0 {
 		return nil
 	}
-	lastExpiry := min(s.logOffsetFrom(ctx, liteexpiry.Topic, applied-1), s.o.StorageRole().ReadableOffset)
+	lastExpiry := min(s.logOffsetFrom(ctx, liteexpiry.Topic, applied-1), s.opts.StorageRole().ReadableOffset)
 	stale, firsts := map[int]bool{}, map[string]int64{}
 	for i, x := range all {
 		r, _ := receipt.Parse(x.GetHandle())
@@ -236,7 +236,7 @@ func (s *session) settlementsBeforeExpiry(ctx context.Context, all []*configsync
 // math.MaxInt64 if the storage shows none: a settlement that is ignored needlessly only causes a duplicate.
 func (s *session) logOffsetFrom(ctx context.Context, topic string, offset int64) int64 {
 	for {
-		resp, err := s.o.Storage.Get(ctx, &storagev1.GetRequest{Topic: topic, QueueOffset: offset, MaxMessages: 1})
+		resp, err := s.opts.Storage.Get(ctx, &storagev1.GetRequest{Topic: topic, QueueOffset: offset, MaxMessages: 1})
 		switch {
 		case len(resp.GetMessages()) > 0:
 			return resp.GetMessages()[0].GetOffset()

@@ -16,11 +16,11 @@ import (
 func (c *Coordinator) ResendDeadLetters(
 	ctx context.Context, req *configsyncv1.ResendDeadLettersRequest,
 ) (*configsyncv1.ResendDeadLettersResponse, error) {
-	ld, err := c.leading()
+	ld, err := c.requireLeader()
 	if err != nil {
 		return nil, err
 	}
-	return ld.resent.Resend(ctx, resender{ld}, req)
+	return ld.resendLog.Resend(ctx, resender{ld}, req)
 }
 
 // resender implements resend.Master.
@@ -32,7 +32,7 @@ func (ld resender) EnsureTopic(ctx context.Context, topic string) error {
 	return ld.ensureTopic(ctx, topic)
 }
 
-func (ld resender) Acks(ctx context.Context) (int32, error) { return ld.copyAcks(ctx, true) }
+func (ld resender) Acks(ctx context.Context) (int32, error) { return ld.acksForCopy(ctx, true) }
 
 func (ld resender) Put(ctx context.Context, m *storagev1.Message, acks int32) error {
 	return ld.put(ctx, m, acks)
@@ -46,7 +46,7 @@ func (ld resender) CheckLeading() error {
 }
 
 func (ld resender) PrepareQueue(ctx context.Context, group string, m *storagev1.Message, queues int32) (int64, error) {
-	ends, err := ld.o.Storage.List(ctx, m.GetTopic(), 0)
+	ends, err := ld.opts.Storage.List(ctx, m.GetTopic(), 0)
 	if err != nil {
 		return 0, storageError(err)
 	}
@@ -55,19 +55,19 @@ func (ld resender) PrepareQueue(ctx context.Context, group string, m *storagev1.
 			return 0, err
 		}
 	}
-	return ends.Max(m.GetTopic(), m.GetQueueId()), ld.prepareTarget(ctx, group, m.GetTopic())
+	return ends.Max(m.GetTopic(), m.GetQueueId()), ld.prepareTargetTopic(ctx, group, m.GetTopic())
 }
 
 // Consumers finds a group's retry topic by its members, or by its last members if it has none. If the group returns
 // with the other kind of members, the copies follow it like any retries (stranded_retries.go).
 func (ld resender) Consumers(name string) *resend.Consumers {
 	r := &resend.Consumers{
-		Group: name, Offsets: map[string]bool{}, LiteParent: ld.liteParentOf(name),
-		TopicTable: ld.o.Tables.Snapshot(entry.Topics), OffsetTable: ld.o.Tables.Snapshot(entry.ConsumerOffsets),
+		Group: name, HasOffsetsIn: map[string]bool{}, LiteParent: ld.liteParentOf(name),
+		TopicTable: ld.opts.Tables.Snapshot(entry.Topics), OffsetTable: ld.opts.Tables.Snapshot(entry.ConsumerOffsets),
 	}
-	for key, offsets := range ld.o.Tables.AllOffsets("") {
+	for key, offsets := range ld.opts.Tables.AllOffsets("") {
 		if topic, group, _ := entry.SplitOffsetKey(key); group == name && offsets.Any() {
-			r.Offsets[topic] = true
+			r.HasOffsetsIn[topic] = true
 			if !strings.HasPrefix(topic, "%") && !rocketmq.IsInternalTopic(topic) {
 				r.Topics = append(r.Topics, topic)
 			}
@@ -83,14 +83,14 @@ func (ld resender) Consumers(name string) *resend.Consumers {
 	})
 	switch hasClassic, readsRetries := ld.classic.HasConsumers(name); {
 	case hasClassic && (!members || ld.classic.OwnsGroup(name)):
-		r.Classic = readsRetries
+		r.AreClassic = readsRetries
 		if !readsRetries {
-			r.Refusal = "its classic consumers are pull or broadcasting consumers"
+			r.NoRetryReason = "its classic consumers are pull or broadcasting consumers"
 		}
-	case members || r.LiteParent != "" || shared > ld.committers.last(name):
-		r.Sharing = true
-	case r.Offsets[rocketmq.RetryPrefix+name]:
-		r.Classic = true
+	case members || r.LiteParent != "" || shared > ld.committers.lastCommitOf(name):
+		r.AreSharing = true
+	case r.HasOffsetsIn[rocketmq.RetryPrefix+name]:
+		r.AreClassic = true
 	}
 	return r
 }

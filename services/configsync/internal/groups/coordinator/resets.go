@@ -21,9 +21,9 @@ const rescanInterval = 30 * time.Second
 
 // holdState is what a leader knows about the offsets that it holds back (holds.go).
 type holdState struct {
-	lock syncx.Lock // held while internal offsets are written; it guards heldUntil
-	// heldUntil is how far a slave must have the log before the holds are removed, in bytes; 0: there are none.
-	heldUntil int64
+	lock syncx.Lock // held while internal offsets are written; it guards awaitedLogEnd
+	// awaitedLogEnd is how far a slave must have the log before the holds are removed, in bytes; 0: there are none.
+	awaitedLogEnd int64
 }
 
 // writeResets saves internal offsets, or removes offsets.
@@ -32,7 +32,7 @@ func (ld *leader) writeResets(ctx context.Context, all []table.Reset) error {
 		return nil
 	}
 	return ld.whileLeading(func() error {
-		_, err := ld.o.Tables.ResetOffsets(ctx, all)
+		_, err := ld.opts.Tables.ResetOffsets(ctx, all)
 		return err
 	})
 }
@@ -40,7 +40,7 @@ func (ld *leader) writeResets(ctx context.Context, all []table.Reset) error {
 // resetRecord returns the record of a group's last reset in a queue, or nil if it is missing. A record is itself
 // written as a reset, so its number is higher than the number of the reset that it describes.
 func (s *session) resetRecord(q groupQueue, resets uint32) *position.ResetRecord {
-	offsets := s.o.Tables.Snapshot(entry.ConsumerOffsets)
+	offsets := s.opts.Tables.Snapshot(entry.ConsumerOffsets)
 	to, _ := offsets.InternalOffsets(table.LastResetTarget(q.topic, q.group)).Get(q.id)
 	if to.ResetEpoch <= resets || to.Offset == entry.NoOffset {
 		return nil
@@ -53,14 +53,14 @@ func (s *session) resetRecord(q groupQueue, resets uint32) *position.ResetRecord
 // classic consumer can follow them. A failure only means that consumers which connect anew may be moved needlessly.
 func (ld *leader) recordResets(ctx context.Context, group, topic string) {
 	err := ld.holds.lock.Do(ctx, func() error {
-		unrecorded := slices.DeleteFunc(ld.o.Tables.Offsets(topic, group), func(at entry.QueueOffset) bool {
+		unrecorded := slices.DeleteFunc(ld.opts.Tables.Offsets(topic, group), func(at entry.QueueOffset) bool {
 			wasReset := at.ResetEpoch != 0 && at.Offset != entry.NoOffset
 			return !wasReset || ld.resetRecord(groupQueue{group, topic, at.Queue}, at.ResetEpoch) != nil
 		})
 		if len(unrecorded) == 0 {
 			return nil
 		}
-		ends, err := ld.o.Storage.List(ctx, topic, 0)
+		ends, err := ld.opts.Storage.List(ctx, topic, 0)
 		if err != nil {
 			return err
 		}
@@ -74,7 +74,7 @@ func (ld *leader) recordResets(ctx context.Context, group, topic string) {
 		return ld.writeResets(ctx, all)
 	})
 	if err != nil {
-		ld.o.Log.Debug("a reset is not marked", slog.String("group", group), slog.Any("error", err))
+		ld.opts.Log.Debug("a reset is not marked", slog.String("group", group), slog.Any("error", err))
 	}
 }
 
@@ -82,12 +82,12 @@ func (ld *leader) recordResets(ctx context.Context, group, topic string) {
 func (ld *leader) maintainOffsets(ctx context.Context) {
 	var sc offsetScanner
 	for backoff.Sleep(ctx, saveInterval) {
-		held := ld.scanResets(sc.next(ld.o.Tables.Snapshot(entry.ConsumerOffsets), time.Now()))
+		held := ld.scanResets(sc.next(ld.opts.Tables.Snapshot(entry.ConsumerOffsets), time.Now()))
 		if err := ld.releaseHolds(ctx, held); err != nil {
-			ld.o.Log.Debug("held offsets are not released", slog.Any("error", err))
+			ld.opts.Log.Debug("held offsets are not released", slog.Any("error", err))
 		}
 		if err := ld.endBroadcastResets(ctx); err != nil {
-			ld.o.Log.Debug("the offsets of a broadcasting group are not removed", slog.Any("error", err))
+			ld.opts.Log.Debug("the offsets of a broadcasting group are not removed", slog.Any("error", err))
 		}
 	}
 }
@@ -95,21 +95,21 @@ func (ld *leader) maintainOffsets(ctx context.Context) {
 // offsetScanner chooses the entries of the table of offsets that a scan has to look at.
 type offsetScanner struct {
 	version      entry.Version // the table's version at the last scan
-	epoch        uint32        // the table's reset epoch at the last scan
+	resetEpoch   uint32        // the table's reset epoch at the last scan
 	lastFullScan time.Time     // when all entries were last chosen
 }
 
 // next returns the entries that have changed since its last call, or all of them, and the reset epoch of that call.
 func (sc *offsetScanner) next(offsets *table.Table, now time.Time) (_ iter.Seq[table.Entry], seen uint32) {
 	before := *sc
-	sc.version, sc.epoch = offsets.Version(), offsets.ResetEpoch()
+	sc.version, sc.resetEpoch = offsets.Version(), offsets.ResetEpoch()
 	if now.Sub(sc.lastFullScan) < rescanInterval {
 		if changes, known := offsets.DeltaSince(before.version); known {
-			return slices.Values(changes.Entries), before.epoch
+			return slices.Values(changes.Entries), before.resetEpoch
 		}
 	}
 	sc.lastFullScan = now
-	return offsets.Ascend(""), before.epoch
+	return offsets.Ascend(""), before.resetEpoch
 }
 
 // scanResets tells classic consumers of the resets that came by an import or from a peer, and offers the lite topics
@@ -135,8 +135,8 @@ func (ld *leader) endBroadcastResets(ctx context.Context) error {
 	var all []table.Reset
 	for key, resets := range ld.classic.ResetFollowers.Expire(ld.now() - position.MaxAbsence.Milliseconds()) {
 		q := groupQueue{key.Group, key.Topic, key.ID}
-		at, _ := ld.offsetIn(q)
-		group := ld.groupAt(ctx, q, at)
+		at, _ := ld.groupOffset(q)
+		group := ld.groupPosition(ctx, q, at)
 		if group.Resets == resets && group.IsAtReset() && !ld.classic.OwnsGroup(q.group) && !ld.hasMembers(q.group) {
 			all = append(all, table.Reset{Topic: q.topic, Group: q.group, Queue: q.id, Offset: entry.NoOffset})
 		}

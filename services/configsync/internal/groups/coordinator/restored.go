@@ -29,13 +29,13 @@ const (
 // ProgressVersions returns two numbers. The first changes when a group gets its first offset in a topic or is reset,
 // and the second with the result of ExportProgress. Lite topics come and go too often to count.
 func (c *Coordinator) ProgressVersions() (starts uint64, progress int64) {
-	for key, offsets := range c.o.Tables.Snapshot(entry.ConsumerOffsets).GroupOffsets("") {
+	for key, offsets := range c.opts.Tables.Snapshot(entry.ConsumerOffsets).GroupOffsets("") {
 		if topic, _, _ := entry.SplitOffsetKey(key); !table.IsLiteTopic(topic) && offsets.Any() {
 			starts += (xxhash.Sum64String(key) | 1) * (uint64(offsets.MaxResetEpoch()) + 1)
 		}
 	}
-	if s := c.session.Load(); s != nil && s.load.open.Load() > 0 {
-		progress = s.saver.version.Load()
+	if s := c.session.Load(); s != nil && s.usage.unfinished.Load() > 0 {
+		progress = s.saver.latestStamp.Load()
 	}
 	return starts, progress
 }
@@ -63,10 +63,10 @@ func (c *Coordinator) ExportProgress() []byte {
 
 func (sub *subscription) appendProgress(b []byte, now int64) []byte {
 	sub.refresh() // A reset may have ended the progress.
-	x := snapshot.Subscription{Group: sub.g.name, Topic: sub.topic(), RetryLogEnd: sub.retryLogEnd}
+	x := snapshot.Subscription{Group: sub.group.name, Topic: sub.topic(), RetryLogEnd: sub.retryLogEnd}
 	for _, q := range sub.queues {
 		if q.Next() > max(q.committed, 0) {
-			x.Queues = append(x.Queues, q.saved())
+			x.Queues = append(x.Queues, q.forSnapshot())
 		}
 	}
 	return x.AppendProgress(b, now)
@@ -78,11 +78,11 @@ func (ld *leader) adoptRestore(ctx context.Context, from *snapshot.Snapshot) err
 	if restore, found := ld.meta.Restore(); found && restore.OffsetsReadAt != unknownTime {
 		return nil
 	}
-	data, found, err := ld.saver.file.ReadRestored()
+	data, found, err := ld.saver.file.ReadRestoreFile()
 	end := ld.epochs[0].Start // The restored log ends where the first epoch begins.
 	if !found {
 		if ld.mayMissRestore(from) {
-			ld.o.Log.Warn("a silent peer may have the notes of a restore; " +
+			ld.opts.Log.Warn("a silent peer may have the notes of a restore; " +
 				"consumer groups without offsets start at the first message on the disk")
 			ld.recordRestore(unknownTime, end)
 		}
@@ -94,17 +94,17 @@ func (ld *leader) adoptRestore(ctx context.Context, from *snapshot.Snapshot) err
 		before, err = snapshot.ParseProgress(left.Progress, ld.now(), ld.resetEpochOf)
 	}
 	if err != nil {
-		ld.o.Log.Warn("the restored progress of the groups cannot be read; they may get messages again",
+		ld.opts.Log.Warn("the restored progress of the groups cannot be read; they may get messages again",
 			slog.Any("error", err))
 	}
 	ld.recordRestore(max(left.Time-startMargin.Milliseconds(), unknownTime), end)
 	ld.adoptTruncations(before, end)
-	ld.lite.origin.LacksHistory = true
+	ld.lite.snapshotOrigin.MayLackChanges = true
 	if from.DerivesFromLeader() { // That leader lacked the file, and may have reset groups since.
 		return nil
 	}
-	ld.meta.Losses.Adopt(&before.Losses, ld.resetEpochOf)
-	if err := ld.truncate(ctx, before.Subscriptions, end); err != nil {
+	ld.meta.Losses.AdoptRestored(&before.Losses, ld.resetEpochOf)
+	if err := ld.truncateQueues(ctx, before.Subscriptions, end); err != nil {
 		return err
 	}
 	for _, x := range before.Subscriptions {
@@ -118,15 +118,15 @@ func (ld *leader) adoptRestore(ctx context.Context, from *snapshot.Snapshot) err
 // mayMissRestore reports whether this node may have copied the tables of a restored peer, and has lost that peer before
 // it got the restore's file or a snapshot. Only a restored or adopted log has messages before its first epoch.
 func (ld *leader) mayMissRestore(from *snapshot.Snapshot) bool {
-	return ld.o.StartedEmpty && ld.epochs[0].Start > 0 && !from.DerivesFromLeader() && ld.hasSilentPeers()
+	return ld.opts.StartedEmpty && ld.epochs[0].Start > 0 && !from.DerivesFromLeader() && ld.hasSilentPeers()
 }
 
 // adoptTruncations puts the truncations of the restored log, which ends at logEnd, before the session's own.
 func (ld *leader) adoptTruncations(before *snapshot.Progress, logEnd int64) {
-	if len(before.Chain) == 0 {
+	if len(before.TruncationChain) == 0 {
 		return
 	}
-	chain := before.Chain.Extend(position.ChainLink{PreviousID: before.TruncationID, LogOffset: logEnd})
+	chain := before.TruncationChain.Extend(position.ChainLink{PreviousID: before.TruncationID, LogOffset: logEnd})
 	for _, link := range ld.truncations.chain {
 		chain = chain.Extend(link)
 	}
@@ -137,7 +137,7 @@ func (ld *leader) adoptTruncations(before *snapshot.Progress, logEnd int64) {
 // recordRestore saves the time and the log end of a restore, and which groups had consume.from=latest then.
 func (ld *leader) recordRestore(readAt, logEnd int64) {
 	ld.meta.SetRestore(groupmeta.Restore{OffsetsReadAt: readAt, LogEnd: logEnd})
-	for group := range ld.o.Tables.Snapshot(entry.Groups).Ascend("") {
+	for group := range ld.opts.Tables.Snapshot(entry.Groups).Ascend("") {
 		if ld.startPosition(group.Key, 0) == latest {
 			ld.meta.SetRestoredAsLatest(group.Key)
 		}
@@ -157,20 +157,20 @@ func (s *session) lostStartSince(group, topic string) (_ int64, mayBeLost bool) 
 		return 0, false
 	}
 	isChosen := !s.meta.WasRestoredAsLatest(group) && s.startPosition(group, 0) == latest
-	return restore.OffsetsReadAt, !isChosen && s.o.StorageRole().FirstOffset <= restore.LogEnd
+	return restore.OffsetsReadAt, !isChosen && s.opts.StorageRole().FirstOffset <= restore.LogEnd
 }
 
 // notAfter returns a start that also includes the local messages since a time.
 func (b groupStart) notAfter(since int64) groupStart {
 	if b.since == nil || since < *b.since {
-		b.since, b.local = &since, true
+		b.since, b.skipsArchive = &since, true
 	}
 	return b
 }
 
-// firstSince returns the offset of the first local message that a queue has stored since a time.
-func (s *session) firstSince(ctx context.Context, q groupQueue, since int64) (int64, error) {
-	offset, err := s.o.Storage.SearchLocal(ctx, q.topic, q.id, since)
+// firstOffsetSince returns the offset of the first local message that a queue has stored since a time.
+func (s *session) firstOffsetSince(ctx context.Context, q groupQueue, since int64) (int64, error) {
+	offset, err := s.opts.Storage.SearchLocal(ctx, q.topic, q.id, since)
 	if err != nil {
 		return 0, storageError(err)
 	}

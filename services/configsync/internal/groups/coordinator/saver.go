@@ -8,48 +8,48 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// saver knows whether a session has changed since its last snapshot, and writes the next one.
-type saver struct {
+// snapshotSaver knows whether a session has changed since its last snapshot, and writes the next one.
+type snapshotSaver struct {
 	file *snapshot.File
-	// committing is held by a sweep, so that its commits cannot follow the removal of an expired lite topic.
-	committing syncx.Lock
-	previous   *snapshot.Snapshot // the session's latest snapshot; only the session's own goroutine uses it
+	// commitLock is held by a sweep, so that its commits cannot follow the removal of an expired lite topic.
+	commitLock   syncx.Lock
+	lastSnapshot *snapshot.Snapshot // the session's latest snapshot; only the session's own goroutine uses it
 
 	dirty       atomic.Bool  // something has changed since the latest snapshot was begun
-	version     atomic.Int64 // Snapshot.Stamp of the latest snapshot
+	latestStamp atomic.Int64 // Snapshot.Stamp of the latest snapshot
 	sweepWanted syncx.Wakeup // asks for a snapshot before the next tick
 	closed      atomic.Bool  // the session's last snapshot was begun, so a change may be lost
-	ended       *syncx.Event // the session's last snapshot is complete
+	finalSaved  *syncx.Event // the session's last snapshot is complete
 
-	saveWanted syncx.Wakeup    // asks for a snapshot without a sweep, as calls wait for it
-	written    *watermark.Mark // the stamp of the latest snapshot whose writing has ended
+	saveWanted   syncx.Wakeup    // asks for a snapshot without a sweep, as calls wait for it
+	writtenStamp *watermark.Mark // the stamp of the latest snapshot whose writing has ended
 }
 
-func newSaver(file *snapshot.File) *saver {
-	return &saver{
-		file: file, committing: syncx.NewLock(), previous: new(snapshot.Snapshot),
-		sweepWanted: syncx.NewWakeup(), ended: syncx.NewEvent(), saveWanted: syncx.NewWakeup(), written: watermark.New(0),
+func newSaver(file *snapshot.File) *snapshotSaver {
+	return &snapshotSaver{
+		file: file, commitLock: syncx.NewLock(), lastSnapshot: new(snapshot.Snapshot),
+		sweepWanted: syncx.NewWakeup(), finalSaved: syncx.NewEvent(), saveWanted: syncx.NewWakeup(), writtenStamp: watermark.New(0),
 	}
 }
 
 // markDirty makes the next sweep take a snapshot.
-func (s *saver) markDirty() { s.dirty.Store(true) }
+func (s *snapshotSaver) markDirty() { s.dirty.Store(true) }
 
 // sweepSoon asks for a snapshot without waiting for the next tick.
-func (s *saver) sweepSoon() {
+func (s *snapshotSaver) sweepSoon() {
 	s.dirty.Store(true)
 	s.sweepWanted.Send()
 }
 
 // saveSoon is sweepSoon for frequent changes. It spares the session all other work of a sweep.
-func (s *saver) saveSoon() {
+func (s *snapshotSaver) saveSoon() {
 	s.dirty.Store(true)
 	s.saveWanted.Send()
 }
 
 // checkOpen returns an error once the final snapshot has begun, as that may lack a call's changes. The caller then
 // repeats them at the next coordinator.
-func (s *saver) checkOpen() error {
+func (s *snapshotSaver) checkOpen() error {
 	if s.closed.Load() {
 		return errStartingOrStopping
 	}
@@ -57,12 +57,12 @@ func (s *saver) checkOpen() error {
 }
 
 // save completes a snapshot with the record that a sweep has collected, and writes it to the file.
-func (s *saver) save(next *snapshot.Snapshot, record snapshot.Record) error {
-	next.Write(s.previous, record)
-	s.previous = next
+func (s *snapshotSaver) save(next *snapshot.Snapshot, record snapshot.Record) error {
+	next.EncodeAfter(s.lastSnapshot, record)
+	s.lastSnapshot = next
 	if err := s.file.Save(next); err != nil {
 		return err
 	}
-	s.written.Advance(next.Stamp())
+	s.writtenStamp.Advance(next.Stamp())
 	return nil
 }

@@ -37,7 +37,7 @@ func TestAnHourOfFailures(t *testing.T) {
 			r.settle(sent, 0, r.lease(req)...)
 		}
 		size, s := len(r.snapshot()), r.c.session.Load()
-		r.check(s.load.open.Load() == 100_000, "%d in flight", s.load.open.Load())
+		r.check(s.usage.unfinished.Load() == 100_000, "%d in flight", s.usage.unfinished.Load())
 		t.Logf("100,000 in flight: %.1f MiB, snapshot %d KiB", heap()-before, size>>10)
 		for step := 1; step <= 180; step++ {
 			r.put("T", 0, 400)
@@ -45,11 +45,11 @@ func TestAnHourOfFailures(t *testing.T) {
 			r.check(len(healthy) == 400 && r.ack(healthy...), "the healthy group got %d of 400", len(healthy))
 			r.check(r.failAll() == 400, "the failing group has stopped at step %d", step)
 			pass(20 * time.Second)
-			r.check(s.load.open.Load() <= 100_000+2*maxOpen, "%d in flight", s.load.open.Load())
+			r.check(s.usage.unfinished.Load() <= 100_000+2*maxOpen, "%d in flight", s.usage.unfinished.Load())
 			if step%60 == 0 {
 				used := heap() - before
 				t.Logf("minute %d: %.1f MiB, %d in flight, %d in the retry topic",
-					step/3, used, s.load.open.Load(), r.c.events[eventSpilled].Load())
+					step/3, used, s.usage.unfinished.Load(), r.c.eventCounts[eventSpilled].Load())
 				r.check(used < 24, "%.1f MiB", used)
 			}
 		}
@@ -106,6 +106,6 @@ func TestMembersThatVanish(t *testing.T) {
 		r.expectAfter(59*time.Second, &request{}, 0)
 		pass(time.Minute)
 		s := r.c.session.Load()
-		r.check(s.load.members.Load()+s.load.waiting.Load() == 0 && s.groups["G"].members == nil, "%v", r.describe())
+		r.check(s.usage.members.Load()+s.usage.waiters.Load() == 0 && s.groups["G"].members == nil, "%v", r.describe())
 	})
 }

@@ -29,15 +29,15 @@ const saveInterval = time.Second
 // session is the state of all groups while the node leads in one epoch, or acts as master. It has what a leader and an
 // acting master do alike.
 type session struct {
-	o      *Options
-	events *[eventKinds]atomic.Int64
-	owner  sessionOwner // the leader or the acting master that runs this session
+	opts        *Options
+	eventCounts *[eventKinds]atomic.Int64
+	owner       sessionOwner // the leader or the acting master that runs this session
 
 	// These fields do not change once the session serves.
 	epoch      int64
 	epochEnded <-chan struct{} // closed when the node no longer leads
 	done       <-chan struct{} // closed after that, and at a stop
-	began      time.Time
+	startedAt  time.Time
 	identity   *configsyncv1.Serving
 	epochs     epochs.History
 
@@ -45,39 +45,39 @@ type session struct {
 	takeover    takeover
 	truncations truncations
 	receipts    receipts
-	saver       *saver
-	watcher     watcher
-	load        load
+	saver       *snapshotSaver
+	endsWatch   queueEndsWatch
+	usage       resourceUsage
 	meta        groupmeta.Metadata
 	classic     *classic.Registry
-	committers  committers
-	resent      *resend.Log
+	committers  selfCommitters
+	resendLog   *resend.Log
 	lite        liteIndex
 
-	mu        sync.RWMutex // guards the following
-	groups    map[string]*group
-	queueEnds storageclient.Ends
-	readers   map[string][]*subscription // by stored topic; the slices are not changed in place
+	mu          sync.RWMutex // guards the following
+	groups      map[string]*group
+	queueEnds   storageclient.Ends
+	subsByTopic map[string][]*subscription // by stored topic; the slices are not changed in place
 }
 
 func newSession(c *Coordinator, by sessionOwner, epoch int64, over, done <-chan struct{}) *session {
 	s := &session{
-		o: &c.o, events: &c.events, owner: by, epoch: epoch, epochEnded: over, done: done, began: time.Now(),
-		receipts: receipts{issuers: map[int64]snapshot.ReceiptIssuer{}},
-		saver:    newSaver(c.file),
-		watcher:  watcher{wanted: syncx.NewEvent(), tried: syncx.NewEvent()},
-		resent:   resend.NewLog(c.o.Storage),
+		opts: &c.opts, eventCounts: &c.eventCounts, owner: by, epoch: epoch, epochEnded: over, done: done,
+		startedAt: time.Now(), receipts: receipts{issuers: map[int64]snapshot.ReceiptIssuer{}},
+		saver:     newSaver(c.snapshots),
+		endsWatch: queueEndsWatch{startRequested: syncx.NewEvent(), firstResult: syncx.NewEvent()},
+		resendLog: resend.NewLog(c.opts.Storage),
 
-		groups: map[string]*group{}, queueEnds: storageclient.Ends{}, readers: map[string][]*subscription{},
+		groups: map[string]*group{}, queueEnds: storageclient.Ends{}, subsByTopic: map[string][]*subscription{},
 	}
-	s.receipts.deliveries.Store(rand.Uint64()>>2 + 1)
+	s.receipts.lastDelivery.Store(rand.Uint64()>>2 + 1)
 	s.identity = &configsyncv1.Serving{Session: rand.Uint64() | 1, Epoch: epoch}
-	s.classic = classic.New(s.hasMembers, c.o.Log)
+	s.classic = classic.New(s.hasMembers, c.opts.Log)
 	return s
 }
 
 // now returns the milliseconds since the start of the session by the monotonic clock, beginning at 1.
-func (s *session) now() int64 { return time.Since(s.began).Milliseconds() + 1 }
+func (s *session) now() int64 { return time.Since(s.startedAt).Milliseconds() + 1 }
 
 // run serves until ctx ends, and leaves a last snapshot for the next coordinator. The caller sweeps once before it
 // serves consumers, so that after a crash the inherited snapshot does not pass for the final state.
@@ -105,24 +105,24 @@ func (s *session) run(ctx context.Context) error {
 func (s *session) close(ctx context.Context) error {
 	s.saver.closed.Store(true)
 	s.saver.markDirty()
-	defer s.saver.ended.Fire()
+	defer s.saver.finalSaved.Fire()
 	return s.sweep(ctx)
 }
 
 // sweep forgets what has expired, saves what has changed, and commits each queue's lowest unfinished offset.
 func (s *session) sweep(ctx context.Context) error {
-	if err := s.saver.committing.Acquire(context.WithoutCancel(ctx)); err != nil {
+	if err := s.saver.commitLock.Acquire(context.WithoutCancel(ctx)); err != nil {
 		return err
 	}
-	defer s.saver.committing.Release()
+	defer s.saver.commitLock.Release()
 	s.sweepDelivered()
 	out, err := s.takeSnapshot((*group).sweep)
-	s.load.open.Store(out.open)
-	s.meta.Losses.LogNew(s.o.Log)
-	s.committers.sweep(s.now(), out.mixed)
-	if err == nil && len(out.floors) > 0 {
-		if err := s.owner.commit(ctx, out.floors, false); err != nil { // The next sweep tries again.
-			s.o.Log.Debug("the floors of groups are not committed", slog.Any("error", err))
+	s.usage.unfinished.Store(out.unfinished)
+	s.meta.Losses.LogNew(s.opts.Log)
+	s.committers.sweep(s.now(), out.mixedGroups)
+	if err == nil && len(out.commits) > 0 {
+		if err := s.owner.commit(ctx, out.commits, false); err != nil { // The next sweep tries again.
+			s.opts.Log.Debug("the floors of groups are not committed", slog.Any("error", err))
 		}
 	}
 	s.classic.Sweep(s.now()) // It comes after the commits, as classic consumers go on from those offsets.
@@ -133,28 +133,29 @@ func (s *session) sweep(ctx context.Context) error {
 func (s *session) takeSnapshot(visit func(g *group, now int64, out *sweepResult)) (*sweepResult, error) {
 	out := &sweepResult{}
 	next := &snapshot.Snapshot{
-		Epochs: s.epochs.Tail(), UnlistedEpochs: s.receipts.unlisted, LastDelivery: s.receipts.deliveries.Load(),
-		Truncation: s.truncations.last, Chain: s.truncations.chain,
+		Epochs: s.epochs.Tail(), UnlistedEpochs: s.receipts.unlisted,
+		LastDelivery: s.receipts.lastDelivery.Load(),
+		Truncation:   s.truncations.last, TruncationChain: s.truncations.chain,
 	}
 	s.owner.beginSnapshot(next, s.saver.file.Latest())
 	if next.IsFinal {
 		next.Locks = s.classic.SaveLocks(s.now())
 	}
 	if s.saver.dirty.Swap(false) {
-		s.saver.version.Store(next.Stamp())
-		out.saving, out.isBase = true, s.lite.hasShrunk() || s.saver.previous.NeedsBase()
+		s.saver.latestStamp.Store(next.Stamp())
+		out.isSaving, out.isBase = true, s.lite.hasShrunk() || s.saver.lastSnapshot.NeedsBase()
 	}
 	for _, g := range s.allGroups() {
 		g.mu.Lock()
 		visit(g, s.now(), out)
 		g.mu.Unlock()
 	}
-	if !out.saving {
+	if !out.isSaving {
 		return out, s.saver.file.RetrySave()
 	}
-	next.Clock = s.now()
+	next.UptimeMs = s.now()
 	return out, s.saver.save(next, snapshot.Record{
-		IsBase: out.isBase, Subscriptions: out.record, Lite: out.lite, Meta: &s.meta,
+		IsBase: out.isBase, Subscriptions: out.subscriptionBytes, LiteRows: out.liteRows, Meta: &s.meta,
 	})
 }
 
@@ -165,7 +166,7 @@ func (s *session) saveForWaiters(ctx context.Context) error {
 	const shortestRest, longestRest = time.Millisecond, 100 * time.Millisecond
 	began := time.Now()
 	_, err := s.takeSnapshot(func(g *group, now int64, out *sweepResult) {
-		if out.saving {
+		if out.isSaving {
 			g.save(now, out)
 		}
 	})
@@ -181,41 +182,41 @@ func (s *session) allGroups() []*group {
 
 // sweepResult is what a sweep collects.
 type sweepResult struct {
-	saving bool   // a snapshot is taken
-	isBase bool   // the snapshot is a new base, with the complete state
-	record []byte // the encoded subscriptions
-	lite   []byte // the encoded lite topics of the members
-	floors []table.Commit
-	mixed  []string
-	open   int64
+	isSaving          bool   // a snapshot is taken
+	isBase            bool   // the snapshot is a new base, with the complete state
+	subscriptionBytes []byte // the encoded subscriptions
+	liteRows          []byte // the encoded lite topics of the members
+	commits           []table.Commit
+	mixedGroups       []string
+	unfinished        int64
 }
 
-// watcher is the state of the stream by which a session follows the ends of the storage's queues.
-type watcher struct {
-	wanted  *syncx.Event // a caller needs the ends
-	tried   *syncx.Event // the ends have come, or failure says why they have not
-	failure atomic.Pointer[errdefs.Error]
+// queueEndsWatch is the state of the stream by which a session follows the ends of the storage's queues.
+type queueEndsWatch struct {
+	startRequested *syncx.Event // a caller needs the ends
+	firstResult    *syncx.Event // the ends have come, or failure says why they have not
+	failure        atomic.Pointer[errdefs.Error]
 }
 
 // watchQueues follows the ends of the storage's queues, from the first call that needs them.
 func (s *session) watchQueues(ctx context.Context) {
 	select {
-	case <-s.watcher.wanted.Done():
+	case <-s.endsWatch.startRequested.Done():
 	case <-ctx.Done():
 		return
 	}
 	for pause := newBackoff(); ; {
-		err := s.o.Storage.Watch(ctx, s.epoch, func(ends storageclient.Ends, more bool) {
+		err := s.opts.Storage.Watch(ctx, s.epoch, func(ends storageclient.Ends, more bool) {
 			s.owner.deferLiteUpdates(ends)
 			s.updateBounds(ends)
 			if !more {
 				pause.Reset()
-				s.watcher.failure.Store(nil)
-				s.watcher.tried.Fire()
+				s.endsWatch.failure.Store(nil)
+				s.endsWatch.firstResult.Fire()
 			}
 		})
-		s.watcher.failure.Store(storageError(err))
-		s.watcher.tried.Fire()
+		s.endsWatch.failure.Store(storageError(err))
+		s.endsWatch.firstResult.Fire()
 		if !pause.Wait(ctx) {
 			return
 		}
@@ -234,17 +235,17 @@ func storageError(err error) *errdefs.Error {
 	return e
 }
 
-// awaitEnds returns nil when the ends of the queues are being followed.
-func (s *session) awaitEnds(ctx context.Context) error {
-	s.watcher.wanted.Fire()
+// awaitQueueEnds returns nil when the ends of the queues are being followed.
+func (s *session) awaitQueueEnds(ctx context.Context) error {
+	s.endsWatch.startRequested.Fire()
 	select {
-	case <-s.watcher.tried.Done():
+	case <-s.endsWatch.firstResult.Done():
 	case <-s.done:
 		return errStartingOrStopping
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if e := s.watcher.failure.Load(); e != nil {
+	if e := s.endsWatch.failure.Load(); e != nil {
 		return e
 	}
 	return nil
@@ -258,13 +259,13 @@ func (s *session) updateBounds(ends storageclient.Ends) {
 			s.queueEnds[topic] = map[int32]storageclient.Bounds{}
 		}
 		maps.Copy(s.queueEnds[topic], queues)
-		readers := s.readers[topic]
+		readers := s.subsByTopic[topic]
 		s.mu.Unlock()
 		for _, sub := range readers {
-			sub.g.mu.Lock()
+			sub.group.mu.Lock()
 			sub.setBounds(topic, queues)
-			sub.serve(s.now())
-			sub.g.mu.Unlock()
+			sub.serveWaiters(s.now())
+			sub.group.mu.Unlock()
 		}
 	}
 }

@@ -30,47 +30,47 @@ var (
 		WithRemedy("start the slaves; until then failed messages stay in their queue")
 )
 
-// isCancelled reports whether a handle was refused because a reset, or the loss of a part of the log, has ended its
-// delivery. These errors share their reason with the others, so errors.Is cannot tell them apart.
-func isCancelled(err error) bool {
+// isDeliveryCancelled reports whether a handle was refused because a reset, or the loss of a part of the log, has ended
+// its delivery. These errors share their reason with the others, so errors.Is cannot tell them apart.
+func isDeliveryCancelled(err error) bool {
 	e := errdefs.As(err)
 	return e == errReset || e == errTruncated || e == errLostEpoch
 }
 
-// queueFinder finds the queues of receipts in one subscription. It is valid only within withFinder.
+// queueFinder finds the queues of receipts in one subscription. It is valid only within withQueueFinder.
 type queueFinder struct {
-	s   *session
-	sub *subscription // nil: the session does not have the subscription
+	session *session
+	sub     *subscription // nil: the session does not have the subscription
 }
 
-// withFinder calls f while the group of a receipt is locked, and then serves the calls that wait.
-func (s *session) withFinder(r receipt.Receipt, create bool, f func(queueFinder)) {
+// withQueueFinder calls f while the group of a receipt is locked, and then serves the calls that wait.
+func (s *session) withQueueFinder(r receipt.Receipt, create bool, f func(queueFinder)) {
 	found := s.withSubscription(r.Group, r.Topic, create, func(sub *subscription) {
 		f(queueFinder{s, sub})
 		s.saver.markDirty()
 		if sub.isLite() {
 			sub.usedAt = s.now()
 		}
-		sub.serve(s.now())
-		if lg := sub.g.liteOf(r.Topic); lg != nil {
+		sub.serveWaiters(s.now())
+		if lg := sub.group.liteGroupOf(r.Topic); lg != nil {
 			lg.serve(s.now())
 		}
 	})
 	if !found {
-		f(queueFinder{s: s})
+		f(queueFinder{session: s})
 	}
 }
 
-func (c *queueFinder) covers(r receipt.Receipt) bool {
-	return c.sub != nil && c.sub.g.name == r.Group && c.sub.topic() == r.Topic
+func (c *queueFinder) coversReceipt(r receipt.Receipt) bool {
+	return c.sub != nil && c.sub.group.name == r.Group && c.sub.topic() == r.Topic
 }
 
-// resentTo returns the lite group if a receipt is for one of its resent dead letters, and otherwise nil.
-func (c *queueFinder) resentTo(r receipt.Receipt) *liteGroup {
+// liteGroupOfResent returns the lite group if a receipt is for one of its resent dead letters, and otherwise nil.
+func (c *queueFinder) liteGroupOfResent(r receipt.Receipt) *liteGroup {
 	if c.sub == nil || r.Source != receipt.Retry {
 		return nil
 	}
-	return c.sub.g.liteOf(r.Topic)
+	return c.sub.group.liteGroupOf(r.Topic)
 }
 
 // find returns the queue of a receipt. An unknown queue has nothing in flight, and is added only with create.
@@ -78,7 +78,7 @@ func (c *queueFinder) find(r receipt.Receipt, create bool) (*inflight.Queue, err
 	if c.sub == nil {
 		return &inflight.Queue{}, nil
 	}
-	if _, known := c.sub.search(r.Source, r.QueueID); !known && !create {
+	if _, known := c.sub.queueIndex(r.Source, r.QueueID); !known && !create {
 		return &inflight.Queue{}, nil
 	}
 	q := c.sub.queue(r.Source, r.QueueID)
@@ -91,8 +91,8 @@ func (c *queueFinder) find(r receipt.Receipt, create bool) (*inflight.Queue, err
 
 // withQueue calls f with the queue of a handle, unless a reset or a truncation has ended the delivery.
 func (s *session) withQueue(handle string, f func(queueFinder, *inflight.Queue)) {
-	if r, err := s.receipts.locate(handle); err == nil {
-		s.withFinder(r, false, func(at queueFinder) {
+	if r, err := s.receipts.verifyInLog(handle); err == nil {
+		s.withQueueFinder(r, false, func(at queueFinder) {
 			if q, err := at.find(r, false); err == nil {
 				f(at, q)
 			}
@@ -104,18 +104,18 @@ func (s *session) withQueue(handle string, f func(queueFinder, *inflight.Queue))
 func (c *Coordinator) Settle(
 	ctx context.Context, req *configsyncv1.SettleRequest,
 ) (*configsyncv1.SettleResponse, error) {
-	s, err := c.serving(ctx)
+	s, err := c.servingSession(ctx)
 	if err = cmp.Or(err, checkSettle(req)); err == nil && req.GetReplay() == 0 {
 		err = s.requireReplay(req.GetCaller())
 	}
 	if err != nil {
 		return nil, err
 	}
-	resp, err := denySettlements(ctx, req)
+	resp, err := authorizeSettlements(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	if s.recovering() && slices.ContainsFunc(req.GetSettlements(), isAboutLiteTopic) {
+	if s.isRecovering() && slices.ContainsFunc(req.GetSettlements(), isAboutLiteTopic) {
 		err = c.WithExpiriesPaused(ctx, func() error {
 			s.settleAll(req, resp, s.settlementsBeforeExpiry(ctx, req.GetSettlements()))
 			return nil
@@ -129,25 +129,25 @@ func (c *Coordinator) Settle(
 	if req.GetReplay() > configsyncv1.Replay_REPLAY_MORE {
 		s.endReplay(req.GetCaller(), req.GetReplay() == configsyncv1.Replay_REPLAY_COMPLETE)
 	}
-	resp.Version = s.saver.version.Load()
+	resp.Version = s.saver.latestStamp.Load()
 	return resp, s.saver.checkOpen()
 }
 
 // settleAll applies the settlements that resp does not refuse yet. Those from before an expiry restore no lost
 // delivery.
 func (s *session) settleAll(req *configsyncv1.SettleRequest, resp *configsyncv1.SettleResponse, stale map[int]bool) {
-	all := settleIterator{s: s, req: req, resp: resp, beforeExpiry: stale, index: -1}
+	all := settleIterator{session: s, req: req, resp: resp, predatesExpiry: stale, index: -1}
 	for more := all.next(); more; {
-		if all.invalid != nil {
+		if all.handleErr != nil {
 			s.observeLostMessage(all.receipt)
-			all.refuse(all.invalid)
+			all.refuse(all.handleErr)
 			more = all.next()
 			continue
 		}
 		// Neighbouring settlements of one subscription are applied together, before any waiting call is served.
-		s.withFinder(all.receipt, all.recovering && provesDelivery(all.settlement), func(at queueFinder) {
+		s.withQueueFinder(all.receipt, all.isRecovering && provesDelivery(all.settlement), func(at queueFinder) {
 			all.settle(at)
-			for more = all.next(); more && all.invalid == nil && at.covers(all.receipt); more = all.next() {
+			for more = all.next(); more && all.handleErr == nil && at.coversReceipt(all.receipt); more = all.next() {
 				all.settle(at)
 			}
 		})
@@ -156,17 +156,17 @@ func (s *session) settleAll(req *configsyncv1.SettleRequest, resp *configsyncv1.
 
 // settleIterator walks through the settlements of a call of Settle.
 type settleIterator struct {
-	s            *session
-	req          *configsyncv1.SettleRequest
-	resp         *configsyncv1.SettleResponse
-	beforeExpiry map[int]bool
+	session        *session
+	req            *configsyncv1.SettleRequest
+	resp           *configsyncv1.SettleResponse
+	predatesExpiry map[int]bool
 
 	// The following fields describe the current settlement.
-	index      int32
-	settlement *configsyncv1.Settlement
-	receipt    receipt.Receipt
-	invalid    error // why its handle does not count
-	recovering bool  // it may be about a delivery that a crash has lost
+	index        int32
+	settlement   *configsyncv1.Settlement
+	receipt      receipt.Receipt
+	handleErr    error // why its handle does not count
+	isRecovering bool  // it may be about a delivery that a crash has lost
 }
 
 // next moves to the next settlement that is not refused yet, if there is one.
@@ -174,8 +174,8 @@ func (rs *settleIterator) next() bool {
 	for rs.index++; int(rs.index) < len(rs.req.GetSettlements()); rs.index++ {
 		if _, denied := rs.resp.GetRefused()[rs.index]; !denied {
 			rs.settlement = rs.req.GetSettlements()[rs.index]
-			rs.receipt, rs.invalid = rs.s.receipts.locate(rs.settlement.GetHandle())
-			rs.recovering = rs.s.recovering() && !rs.beforeExpiry[int(rs.index)]
+			rs.receipt, rs.handleErr = rs.session.receipts.verifyInLog(rs.settlement.GetHandle())
+			rs.isRecovering = rs.session.isRecovering() && !rs.predatesExpiry[int(rs.index)]
 			return true
 		}
 	}
@@ -183,19 +183,19 @@ func (rs *settleIterator) next() bool {
 }
 
 func (rs *settleIterator) settle(at queueFinder) {
-	switch ordered, err := at.settle(rs.receipt, rs.settlement, rs.req.GetReplay() != 0, rs.recovering); {
+	switch ordered, err := at.settle(rs.receipt, rs.settlement, rs.req.GetReplay() != 0, rs.isRecovering); {
 	case err != nil:
 		rs.refuse(err)
 	case ordered:
-		at.sub.recordCaller(rs.s.now(), rs.req.GetCaller())
+		at.sub.recordCaller(rs.session.now(), rs.req.GetCaller())
 		rs.resp.Ordered = append(rs.resp.Ordered, rs.index)
 	}
 }
 
 func (rs *settleIterator) refuse(err error) {
-	rs.s.events[eventRefused].Add(1)
+	rs.session.eventCounts[eventRefused].Add(1)
 	rs.resp.Refused[rs.index] = errdefs.As(err).Msg
-	if isCancelled(err) {
+	if isDeliveryCancelled(err) {
 		rs.resp.Cancelled = append(rs.resp.Cancelled, rs.index)
 	}
 }
@@ -217,24 +217,24 @@ func (c *queueFinder) settle(
 	if err != nil {
 		return false, err
 	}
-	if c.s.lacksRetry(x) {
+	if c.session.logLacksRetry(x) {
 		x = &configsyncv1.Settlement{Outcome: configsyncv1.Outcome_OUTCOME_POSTPONED}
 	}
 	if c.sub != nil {
 		c.sub.retryLogEnd = max(c.sub.retryLogEnd, x.GetCopyEnd())
 	}
-	resentTo := c.resentTo(r)
+	resentTo := c.liteGroupOfResent(r)
 	if resentTo != nil {
 		resentTo.offerNextResent(r.QueueOffset)
 	} else if recovering && c.sub != nil {
 		c.sub.recoverDelivery(q, r, x, replay)
 	}
-	result, counted := applyOutcome(q, c.s.now(), r, x, resentTo != nil || table.IsLiteTopic(r.Topic))
+	result, counted := applyOutcome(q, c.session.now(), r, x, resentTo != nil || table.IsLiteTopic(r.Topic))
 	if result == inflight.Superseded {
 		return false, errSuperseded
 	}
 	if result == inflight.Applied {
-		c.s.events[counted].Add(1)
+		c.session.eventCounts[counted].Add(1)
 		if !c.sub.filterMatched && counted != eventReturned {
 			c.sub.recordFilterMatch()
 		}
@@ -247,19 +247,19 @@ func (c *queueFinder) settleBeforeReset(
 	q *inflight.Queue, r receipt.Receipt, x *configsyncv1.Settlement, recovering bool,
 ) {
 	if x.GetOutcome() >= configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED {
-		q.AcknowledgeBeforeReset(c.s.now(), r.QueueOffset, r.Delivery)
+		q.AcknowledgeBeforeReset(c.session.now(), r.QueueOffset, r.Delivery)
 	}
 	if recovering {
-		q.ObserveLostBeforeReset(c.s.now(), r.Delivery)
+		q.ObserveLostBeforeReset(c.session.now(), r.Delivery)
 		q.BlockUntil(c.sub.callers.blockedUntil) // The crash may have lost a later batch too.
 	}
 }
 
-// lacksRetry reports whether a settlement finishes a message whose retry or dead letter this node's log lacks. Holds do
-// not cover that: a caller repeats its settlements at a slave that has never got the holds.
-func (s *session) lacksRetry(x *configsyncv1.Settlement) bool {
+// logLacksRetry reports whether a settlement finishes a message whose retry or dead letter this node's log lacks. Holds
+// do not cover that: a caller repeats its settlements at a slave that has never got the holds.
+func (s *session) logLacksRetry(x *configsyncv1.Settlement) bool {
 	end := x.GetCopyEnd()
-	return end > 0 && (end > s.receipts.issuers[x.GetCopyEpoch()].SharedLogEnd || s.owner.lacksLog(end))
+	return end > 0 && (end > s.receipts.issuers[x.GetCopyEpoch()].SharedLogEnd || s.owner.lacksLogUpTo(end))
 }
 
 // observeLostMessage applies a settlement for a message that a truncation or a restore has removed. A restored node
@@ -268,14 +268,14 @@ func (s *session) observeLostMessage(r receipt.Receipt) {
 	if r.Group == "" || s.now() >= recoveryTime { // A malformed handle has no group.
 		return
 	}
-	t := s.o.Tables.Snapshot(entry.Topics).Topic(rocketmq.ParentOrSelf(r.Topic))
+	t := s.opts.Tables.Snapshot(entry.Topics).Topic(rocketmq.ParentOrSelf(r.Topic))
 	if t == nil || r.QueueID >= t.ReadQueues || !isValidLiteReceipt(&r) {
 		return
 	}
-	if _, started := s.offsetIn(groupQueue{r.Group, r.Topic, r.QueueID}); !started {
+	if _, started := s.groupOffset(groupQueue{r.Group, r.Topic, r.QueueID}); !started {
 		return
 	}
-	s.withFinder(r, true, func(at queueFinder) {
+	s.withQueueFinder(r, true, func(at queueFinder) {
 		if at.sub != nil {
 			at.sub.queue(r.Source, r.QueueID).BlockForLostBatch(s.now())
 		}
@@ -284,7 +284,7 @@ func (s *session) observeLostMessage(r receipt.Receipt) {
 
 func applyOutcome(
 	q *inflight.Queue, now int64, r receipt.Receipt, x *configsyncv1.Settlement, maySuspend bool,
-) (inflight.Result, event) {
+) (inflight.SettleResult, messageEvent) {
 	switch outcome, transit := x.GetOutcome(), x.GetTransit(); {
 	case outcome == configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED:
 		return q.Acknowledge(now, r.QueueOffset, r.Delivery), eventAcknowledged
@@ -298,7 +298,7 @@ func applyOutcome(
 		}
 		return q.Return(r.QueueOffset, r.Delivery, transit == configsyncv1.Transit_TRANSIT_LEFT_OUT), eventReturned
 	case transit == configsyncv1.Transit_TRANSIT_UNDER_WAY:
-		q.Prolong(now, r.QueueOffset, r.Delivery)
+		q.ProlongLease(now, r.QueueOffset, r.Delivery)
 	case transit == configsyncv1.Transit_TRANSIT_ARRIVED:
 		q.MarkArrived(r.QueueOffset, r.Delivery)
 	default:
@@ -309,17 +309,17 @@ func applyOutcome(
 
 // Skip implements CoordinatorService.
 func (c *Coordinator) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (*configsyncv1.SkipResponse, error) {
-	s, err := c.serving(ctx)
-	if err = cmp.Or(checkHandle(authz.From(ctx), req.GetHandle()), err); err != nil {
+	s, err := c.servingSession(ctx)
+	if err = cmp.Or(authorizeHandle(authz.From(ctx), req.GetHandle()), err); err != nil {
 		return nil, err
 	}
 	r, err := receipt.Parse(req.GetHandle())
 	from := r.QueueOffset
-	err = cmp.Or(err, limits.Within("matches", len(req.GetMatches()), 0, maxBatch),
-		limits.Within("end", req.GetEnd(), from, math.MaxInt64))
+	err = cmp.Or(err, limits.CheckRange("matches", len(req.GetMatches()), 0, maxBatch),
+		limits.CheckRange("end", req.GetEnd(), from, math.MaxInt64))
 	for _, offset := range req.GetMatches() {
 		if err == nil {
-			err, from = limits.Within("matches", offset, from, req.GetEnd()-1), offset+1
+			err, from = limits.CheckRange("matches", offset, from, req.GetEnd()-1), offset+1
 		}
 	}
 	if err != nil {
@@ -333,40 +333,40 @@ func (c *Coordinator) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (
 func (c *queueFinder) skip(
 	q *inflight.Queue, r receipt.Receipt, req *configsyncv1.SkipRequest, resp *configsyncv1.SkipResponse,
 ) {
-	switch s := c.s; {
+	switch s := c.session; {
 	case r.Epoch != s.epoch, // The caller may have read other messages at these offsets.
-		!s.owner.knowsRetention() && req.GetMinQueueOffset() > 0: // this slave may have what the master had removed
+		!s.owner.isRetentionFinal() && req.GetMinQueueOffset() > 0: // this slave may have what the master had removed
 		for offset := r.QueueOffset; offset < min(req.GetEnd(), r.QueueOffset+maxBatch); offset++ {
 			q.Return(offset, r.Delivery, false)
 		}
 	default:
-		if first := min(req.GetMinQueueOffset(), q.End()); first > q.Floor() { // The known bounds are outdated.
+		if first := min(req.GetMinQueueOffset(), q.End()); first > q.FirstUnfinished() { // The known bounds are stale.
 			c.sub.setBounds(c.sub.topicNames[r.Source], map[int32]storageclient.Bounds{r.QueueID: {Min: first, Max: q.End()}})
 		}
 		finished := q.Next() - int64(q.OpenCount())
 		begin, end := max(req.GetGapBegin(), r.QueueOffset), min(req.GetGapEnd(), req.GetEnd(), q.End())
-		inGap := q.Unfinished(begin, end)
-		resp.Held = q.Skip(s.now(), r.Delivery, r.QueueOffset, req.GetEnd(), req.GetMatches())
-		finished += c.countGap(r, inGap-q.Unfinished(begin, end), end)
+		inGap := q.CountUnfinished(begin, end)
+		resp.Held = q.SkipFiltered(s.now(), r.Delivery, r.QueueOffset, req.GetEnd(), req.GetMatches())
+		finished += c.countArchiveGap(r, inGap-q.CountUnfinished(begin, end), end)
 		if n := q.Next() - int64(q.OpenCount()) - finished; n > 0 {
 			c.sub.countFiltered(n, r.Source)
 		}
 	}
 }
 
-// countGap counts as removed the n offsets that a Skip has finished in a gap of the archive, and returns n. The count
-// stays open from the queue's floor on, as earlier messages may be unfinished, and may be removed later.
-func (c *queueFinder) countGap(r receipt.Receipt, n, end int64) int64 {
+// countArchiveGap counts as removed the n offsets that a Skip has finished in a gap of the archive, and returns n. The
+// count stays open from the queue's floor on, as earlier messages may be unfinished, and may be removed later.
+func (c *queueFinder) countArchiveGap(r receipt.Receipt, n, end int64) int64 {
 	if c.sub == nil || n == 0 {
 		return 0
 	}
-	i, known := c.sub.search(r.Source, r.QueueID)
+	i, known := c.sub.queueIndex(r.Source, r.QueueID)
 	if !known {
 		return 0
 	}
 	q := c.sub.queues[i]
-	c.s.countRemoved(groupQueue{r.Group, c.sub.topicNames[r.Source], q.id}, q.ResetEpoch(), min(end, q.Floor()),
-		func(counted, _ int64) int64 { return min(n, max(end-counted, 0)) })
+	c.session.countRetentionLoss(groupQueue{r.Group, c.sub.topicNames[r.Source], q.id}, q.ResetEpoch(),
+		min(end, q.FirstUnfinished()), func(counted, _ int64) int64 { return min(n, max(end-counted, 0)) })
 	return n
 }
 
@@ -374,8 +374,8 @@ func (c *queueFinder) countGap(r receipt.Receipt, n, end int64) int64 {
 func (c *Coordinator) PrepareCopy(
 	ctx context.Context, req *configsyncv1.PrepareCopyRequest,
 ) (*configsyncv1.PrepareCopyResponse, error) {
-	s, err := c.serving(ctx)
-	if err = cmp.Or(checkHandle(authz.From(ctx), req.GetHandle()), err); err != nil {
+	s, err := c.servingSession(ctx)
+	if err = cmp.Or(authorizeHandle(authz.From(ctx), req.GetHandle()), err); err != nil {
 		return nil, err
 	}
 	r, err := s.receipts.verify(req.GetHandle())
@@ -384,7 +384,7 @@ func (c *Coordinator) PrepareCopy(
 	}
 	held := false
 	s.withQueue(req.GetHandle(), func(_ queueFinder, q *inflight.Queue) {
-		held = q.MayFinish(r.QueueOffset, r.Delivery) == inflight.Applied
+		held = q.PredictAcknowledge(r.QueueOffset, r.Delivery) == inflight.Applied
 		if held && q.IsRemoved(r.QueueOffset) { // It cannot be copied, and is counted as removed.
 			q.Acknowledge(s.now(), r.QueueOffset, r.Delivery)
 			held = false

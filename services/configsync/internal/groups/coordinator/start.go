@@ -28,8 +28,8 @@ const (
 
 var errNoTopic = errdefs.New(errdefs.NotFound, "TOPIC_NOT_FOUND", "there is no such topic")
 
-// startOf combines the two fields by which a request says where a group starts.
-func startOf(start configsyncv1.StartPosition, local bool) configsyncv1.StartPosition {
+// startPositionOf combines the two fields by which a request says where a group starts.
+func startPositionOf(start configsyncv1.StartPosition, local bool) configsyncv1.StartPosition {
 	if local && start == earliest {
 		return localFirst
 	}
@@ -51,7 +51,7 @@ func (s *session) useSubscription(
 			return err
 		}
 		if sub.onlyRetries {
-			sub.includeTopic()
+			sub.addOriginalQueues()
 		}
 		sub.usedAt = g.usedAt
 		sub.refresh()
@@ -75,15 +75,15 @@ func (c *Coordinator) AlignStart(
 	ctx context.Context, req *configsyncv1.AlignStartRequest,
 ) (*configsyncv1.AlignStartResponse, error) {
 	topic, resp := req.GetTopic(), &configsyncv1.AlignStartResponse{}
-	s, err := c.serving(ctx)
+	s, err := c.servingSession(ctx)
 	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(topic)); err != nil {
 		return nil, err
 	}
 	return resp, s.withStartLock(ctx, req.GetGroup(), func(g *group) (err error) {
 		if req.StartTimestamp != nil {
-			err = g.initOffsets(ctx, topic, groupStart{since: req.StartTimestamp, leavesOldQueues: req.GetStartTimestamp() == 0})
+			err = g.initOffsets(ctx, topic, groupStart{since: req.StartTimestamp, omitsBacklogQueues: req.GetStartTimestamp() == 0})
 		}
-		for _, q := range s.o.Tables.Offsets(topic, g.name) {
+		for _, q := range s.opts.Tables.Offsets(topic, g.name) {
 			if q.Offset != entry.NoOffset {
 				resp.StartTimestamp = new(s.meta.StartTimes.Get(g.name, topic))
 				break
@@ -98,19 +98,19 @@ type groupStart struct {
 	position configsyncv1.StartPosition
 	// since is a time from which it gets all messages, as when it has started in another broker group; may be nil.
 	since *int64
-	// local says that since is a precaution and no wish of the group, so it does not reach into the archive.
-	local bool
-	// chosen has the offsets at which a classic consumer has begun already, by queue.
-	chosen map[int32]int64
-	// leavesOldQueues leaves the group new to the queues that recordOldMessages has recorded, as their classic consumers
+	// skipsArchive says that since is a precaution and no wish of the group, so it does not reach into the archive.
+	skipsArchive bool
+	// offsets has the offsets at which a classic consumer has begun already, by queue.
+	offsets map[int32]int64
+	// omitsBacklogQueues leaves the group new to the queues that recordSkippedBacklog has recorded, as their classic consumers
 	// choose a place.
-	leavesOldQueues bool
+	omitsBacklogQueues bool
 }
 
 // initOffsets saves where the group begins in the queues of a topic, in one write, unless it has an offset there.
 func (g *group) initOffsets(ctx context.Context, topic string, from groupStart) error {
-	s, epochs := g.s, map[int32]uint32{}
-	for _, q := range s.o.Tables.Offsets(topic, g.name) {
+	s, epochs := g.session, map[int32]uint32{}
+	for _, q := range s.opts.Tables.Offsets(topic, g.name) {
 		epochs[q.Queue] = q.ResetEpoch
 		if q.Offset != entry.NoOffset {
 			return s.owner.commit(ctx, nil, true) // subscriptions see only saved offsets
@@ -128,7 +128,7 @@ func (g *group) initOffsets(ctx context.Context, topic string, from groupStart) 
 	starts, err := s.exactStartOffsets(ctx, topic, start)
 	if err == nil && from.since != nil {
 		since = min(since, max(*from.since, 0))
-		err = s.rewindStarts(ctx, topic, starts, since, from.local || since == 0) // 0 stands for a time that is not known
+		err = s.rewindStarts(ctx, topic, starts, since, from.skipsArchive || since == 0) // 0 stands for a time that is not known
 	}
 	if errors.Is(err, errNoTopic) && !awaited {
 		g.awaitedTopics = append(g.awaitedTopics[max(0, len(g.awaitedTopics)-limits.MaxSubscriptions+1):], topic)
@@ -136,12 +136,12 @@ func (g *group) initOffsets(ctx context.Context, topic string, from groupStart) 
 	if err != nil {
 		return err
 	}
-	for id, offset := range from.chosen {
+	for id, offset := range from.offsets {
 		starts[id] = min(starts[id], offset)
 	}
 	var all []table.Commit
 	for id, offset := range starts {
-		if !from.leavesOldQueues || !s.hasOldMessages(groupQueue{g.name, topic, id}, offset) {
+		if !from.omitsBacklogQueues || !s.hasSkippedBacklog(groupQueue{g.name, topic, id}, offset) {
 			all = append(all,
 				table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: offset, RefuseIfReset: true, ResetEpoch: epochs[id]})
 		}
@@ -158,7 +158,7 @@ func (g *group) initOffsets(ctx context.Context, topic string, from groupStart) 
 }
 
 func (s *session) startPosition(group string, asked configsyncv1.StartPosition) configsyncv1.StartPosition {
-	if config := s.o.Tables.Snapshot(entry.Groups).Group(group); config != nil && asked == 0 {
+	if config := s.opts.Tables.Snapshot(entry.Groups).Group(group); config != nil && asked == 0 {
 		switch config.Attributes["consume.from"] {
 		case "earliest":
 			return earliest
@@ -173,23 +173,23 @@ func (s *session) startPosition(group string, asked configsyncv1.StartPosition) 
 func (s *session) startOffsets(
 	ctx context.Context, topic string, start configsyncv1.StartPosition,
 ) (map[int32]int64, error) {
-	ends, err := s.o.Storage.List(ctx, topic, 0)
+	ends, err := s.opts.Storage.List(ctx, topic, 0)
 	if err != nil {
 		return nil, storageError(err)
 	}
-	if len(ends[topic]) == 0 && s.o.Tables.Snapshot(entry.Topics).Topic(topic) == nil {
+	if len(ends[topic]) == 0 && s.opts.Tables.Snapshot(entry.Topics).Topic(topic) == nil {
 		return nil, errNoTopic.With("topic", topic).WithRemedy("create it: `tandemctl topic create %s`", topic)
 	}
 	var old storageclient.Ends
-	log, err := s.o.Storage.Log(ctx)
+	log, err := s.opts.Storage.Log(ctx)
 	if err == nil && log.ReadableOffset > recentBytes {
-		old, err = s.o.Storage.List(ctx, topic, log.ReadableOffset-recentBytes)
+		old, err = s.opts.Storage.List(ctx, topic, log.ReadableOffset-recentBytes)
 	}
 	if err != nil {
 		return nil, storageError(err)
 	}
 	starts := map[int32]int64{0: 0}
-	for _, deleted := range s.o.Deletions.EndsAtDeletion(topic) {
+	for _, deleted := range s.opts.Deletions.EndsAtDeletion(topic) {
 		starts[deleted.Queue] = deleted.Offset
 	}
 	for id, b := range ends[topic] {
@@ -226,7 +226,7 @@ func (s *session) exactStartOffsets(
 
 // isFirstOffsetUnknown reports whether one of these first offsets may lie before the first message of the archive.
 func (s *session) isFirstOffsetUnknown(ctx context.Context, topic string, firsts map[int32]int64) (bool, error) {
-	ends, err := s.o.Storage.List(ctx, topic, 0)
+	ends, err := s.opts.Storage.List(ctx, topic, 0)
 	if err != nil {
 		return false, storageError(err)
 	}
@@ -242,9 +242,9 @@ func (s *session) isFirstOffsetUnknown(ctx context.Context, topic string, firsts
 func (s *session) rewindStarts(
 	ctx context.Context, topic string, starts map[int32]int64, since int64, local bool,
 ) error {
-	limit, search := earliest, s.o.Storage.Search
+	limit, search := earliest, s.opts.Storage.Search
 	if local {
-		limit, search = localFirst, s.o.Storage.SearchLocal
+		limit, search = localFirst, s.opts.Storage.SearchLocal
 	}
 	firsts, err := s.startOffsets(ctx, topic, limit)
 	if err != nil {

@@ -28,9 +28,9 @@ import (
 type strandedRetries struct {
 	commit table.Commit // commits the offset after the retries
 	spans  []inflight.Span
-	// target returns the topic for the copy of a message that is a retry of origin; "": it belongs to another group.
-	target        func(origin string) string
-	origin        string // the original topic, for a message that names none
+	// targetTopic returns the topic for the copy of a retry of origin; "": it belongs to another group.
+	targetTopic   func(origin string) string
+	originTopic   string // the original topic, for a message that names none
 	inOriginTopic bool   // the queue belongs to the topic origin itself
 }
 
@@ -47,7 +47,7 @@ func (ld *leader) forwardRetries(ctx context.Context) {
 				failed[name] = time.Now()
 			}
 		}
-		for name, topics := range ld.classic.RetryReaders() {
+		for name, topics := range ld.classic.TopicsOfRetryReaders() {
 			try(name, func() []strandedRetries { return ld.retriesOfSharingMembers(name, topics) })
 		}
 		for _, g := range ld.allGroups() {
@@ -61,9 +61,10 @@ func (ld *leader) forwardAll(ctx context.Context, name string, find func() []str
 	return ld.withStartLock(ctx, name, func(*group) (failure error) {
 		for _, l := range find() {
 			// A retry is duplicated if its offset is not committed, so the work goes on when the caller gives up.
-			if err := ld.forward(context.WithoutCancel(ctx), l); err != nil {
+			if err := ld.forwardStranded(context.WithoutCancel(ctx), l); err != nil {
 				failure = err
-				ld.o.Log.Warn("retries cannot follow their group to the other protocol yet", slog.String("group", name),
+				ld.opts.Log.Warn("retries cannot follow their group to the other protocol yet",
+					slog.String("group", name),
 					slog.String("topic", l.commit.Topic), slog.Int("queue_id", int(l.commit.Queue)), slog.Any("error", err))
 			}
 		}
@@ -96,8 +97,8 @@ func (g *group) failedMessages(topic string, id int32) []strandedRetries {
 	}
 	return []strandedRetries{{
 		commit: table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: next, RefuseIfReset: true, ResetEpoch: q.ResetEpoch()},
-		spans:  spans, origin: topic, inOriginTopic: true,
-		target: func(string) string { return rocketmq.RetryPrefix + g.name },
+		spans:  spans, originTopic: topic, inOriginTopic: true,
+		targetTopic: func(string) string { return rocketmq.RetryPrefix + g.name },
 	}}
 }
 
@@ -106,15 +107,15 @@ func (ld *leader) retriesOfSharingMembers(name string, topics []string) (all []s
 	for _, topic := range topics {
 		for _, source := range [...]receipt.Source{receipt.Retry, receipt.RetryV2} {
 			stored := source.Topic(name, topic)
-			if ld.o.Tables.Snapshot(entry.Topics).Topic(stored) == nil {
+			if ld.opts.Tables.Snapshot(entry.Topics).Topic(stored) == nil {
 				continue
 			}
 			// The classic consumers of group a_b have the same retry topic as the sharing members of group a in topic b.
-			namesake := ld.o.Tables.Snapshot(entry.Groups).Group(name + "_" + topic)
-			if namesake != nil && len(ld.o.Tables.Offsets(stored, name)) == 0 {
+			namesake := ld.opts.Tables.Snapshot(entry.Groups).Group(name + "_" + topic)
+			if namesake != nil && len(ld.opts.Tables.Offsets(stored, name)) == 0 {
 				continue
 			}
-			ld.watcher.wanted.Fire()
+			ld.endsWatch.startRequested.Fire()
 			all = append(all, ld.unreadRetries(name, stored, topic, func(origin string) string {
 				if origin != topic {
 					return ""
@@ -133,13 +134,13 @@ func (ld *leader) retriesOfClassic(name string) []strandedRetries {
 		return nil
 	}
 	return ld.unreadRetries(name, stored, "", func(origin string) string {
-		to, reads := receipt.Retry.Topic(name, origin), len(ld.o.Tables.Offsets(origin, name)) > 0
+		to, reads := receipt.Retry.Topic(name, origin), len(ld.opts.Tables.Offsets(origin, name)) > 0
 		switch {
 		case !reads && strings.HasSuffix(name, "_"+origin): // see retriesOfSharingMembers
 			return ""
 		case entry.ValidateTopicName(origin) != nil || len(to) > rocketmq.MaxRetryTopic, // no member could get it
 			// A client chooses the origin, and must not reach the classic consumers of another group by it.
-			!reads && ld.o.Tables.Snapshot(entry.Groups).Group(name+"_"+origin) != nil:
+			!reads && ld.opts.Tables.Snapshot(entry.Groups).Group(name+"_"+origin) != nil:
 			to, _ = deadLetterTopic(name)
 		}
 		return to
@@ -152,7 +153,7 @@ func (ld *leader) unreadRetries(name, stored, origin string, target func(string)
 	queues := maps.Clone(ld.queueEnds[stored])
 	ld.mu.RUnlock()
 	for id, b := range queues {
-		at, offsets := entry.QueueOffset{Queue: id, Offset: entry.NoOffset}, ld.o.Tables.Offsets(stored, name)
+		at, offsets := entry.QueueOffset{Queue: id, Offset: entry.NoOffset}, ld.opts.Tables.Offsets(stored, name)
 		if i := slices.IndexFunc(offsets, func(q entry.QueueOffset) bool { return q.Queue == id }); i >= 0 {
 			at = offsets[i]
 		}
@@ -162,18 +163,18 @@ func (ld *leader) unreadRetries(name, stored, origin string, target func(string)
 		if id < 0 || id >= entry.MaxQueues || max(at.Offset, b.Min) >= b.Max {
 			continue
 		}
-		ld.c.LagAndLoss(name, stored, at, b) // the commit would hide what retention has taken
-		if spans := ld.unfinished(name, stored, at, b); len(spans) > 0 {
+		ld.coordinator.LagAndLoss(name, stored, at, b) // the commit would hide what retention has taken
+		if spans := ld.unfinishedSpans(name, stored, at, b); len(spans) > 0 {
 			all = append(all, strandedRetries{
 				commit: table.Commit{Topic: stored, Group: name, Queue: id, Offset: b.Max, RefuseIfReset: true, ResetEpoch: at.ResetEpoch},
-				spans:  spans, origin: origin, target: target,
+				spans:  spans, originTopic: origin, targetTopic: target,
 			})
 		}
 	}
 	return all
 }
 
-func (ld *leader) unfinished(name, stored string, at entry.QueueOffset, b storageclient.Bounds) []inflight.Span {
+func (ld *leader) unfinishedSpans(name, stored string, at entry.QueueOffset, b storageclient.Bounds) []inflight.Span {
 	spans := []inflight.Span{{From: max(at.Offset, b.Min), To: b.Max}}
 	ld.withGroup(name, func(g *group) {
 		switch sub, q := g.findQueue(stored, at.Queue); {

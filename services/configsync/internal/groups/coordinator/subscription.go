@@ -29,37 +29,37 @@ type subscription struct {
 	topicNames [receipt.Sources]string // names of the topics
 	queues     []*queue                // by source and id
 	nextQueue  int                     // index of the queue that the next lease begins with
-	// aloneFirst alternates, so that suspect messages and all others do not keep each other out.
-	aloneFirst bool
+	// suspectsFirst alternates, so that suspect messages and all others do not keep each other out.
+	suspectsFirst bool
 	// onlyRetries leaves out the queues of the topic itself, in which the group has not started.
 	onlyRetries bool
 
-	filter            string
-	hasFilter         bool  // filter is set
-	filterMatched     bool  // the filter has passed a message
-	nextFilterWarning int64 // the earliest time of the next warning about a changed filter
+	filter              string
+	hasFilter           bool  // filter is set
+	filterMatched       bool  // the filter has passed a message
+	nextFilterWarningAt int64 // the earliest time of the next warning about a changed filter
 
-	nextWarning int64 // the earliest time of the next warning about the queues
+	nextWarningAt int64 // the earliest time of the next warning about the queues
 
 	// retryLogEnd is where the last retry or dead letter that has finished a message ends in the log, in bytes.
 	retryLogEnd int64
 
-	tables   [3]*table.Table // the tables from which the settings were taken
-	maySpill bool
+	appliedTables   [3]*table.Table // the tables from which the settings were taken
+	maySpillToRetry bool
 }
 
 type queue struct {
 	inflight.Queue
-	source    receipt.Source
-	id        int32
-	readable  bool
-	committed int64             // the group's offset in the saved table
-	first     int64             // at an acting master: the first offset that its storage has
-	stall     limits.StallTimer // for how long the lowest unfinished offset has not moved
+	source         receipt.Source
+	id             int32
+	isReadable     bool
+	committed      int64             // the group's offset in the saved table
+	localMinOffset int64             // at an acting master: the first offset that its storage has
+	stallTimer     limits.StallTimer // for how long the lowest unfinished offset has not moved
 }
 
-// saved returns the queue as a snapshot lists it.
-func (q *queue) saved() snapshot.Queue {
+// forSnapshot returns the queue as a snapshot lists it.
+func (q *queue) forSnapshot() snapshot.Queue {
 	return snapshot.Queue{Queue: &q.Queue, Source: q.source, ID: q.id}
 }
 
@@ -75,7 +75,7 @@ func (sub *subscription) topic() string { return sub.topicNames[receipt.Original
 
 // subscribe adds a topic to the group, with the queues that a snapshot has of it.
 func (g *group) subscribe(x snapshot.Subscription) (*subscription, error) {
-	if err := g.s.quotaOf(x.Topic).take("subscriptions"); err != nil {
+	if err := g.session.quotaOf(x.Topic).take("subscriptions"); err != nil {
 		return nil, err
 	}
 	return g.addSubscription(x), nil
@@ -83,8 +83,10 @@ func (g *group) subscribe(x snapshot.Subscription) (*subscription, error) {
 
 // addSubscription is subscribe for a subscription that its quota counts already.
 func (g *group) addSubscription(x snapshot.Subscription) *subscription {
-	s, topic := g.s, x.Topic
-	sub := &subscription{waitQueue: waitQueue{g: g, usedAt: s.now()}, queues: queuesOf(x), retryLogEnd: x.RetryLogEnd}
+	s, topic := g.session, x.Topic
+	sub := &subscription{
+		waitQueue: waitQueue{group: g, usedAt: s.now()}, queues: queuesOf(x), retryLogEnd: x.RetryLogEnd,
+	}
 	g.topics[topic], sub.topicNames[receipt.Original] = sub, topic
 	if sub.isLite() {
 		sub.startLite(x.Callers)
@@ -96,7 +98,7 @@ func (g *group) addSubscription(x snapshot.Subscription) *subscription {
 	defer s.mu.Unlock()
 	for source := range receipt.Sources {
 		name := source.Topic(g.name, topic)
-		sub.topicNames[source], s.readers[name] = name, append(s.readers[name], sub)
+		sub.topicNames[source], s.subsByTopic[name] = name, append(s.subsByTopic[name], sub)
 		sub.setBounds(name, s.queueEnds[name])
 	}
 	return sub
@@ -104,15 +106,15 @@ func (g *group) addSubscription(x snapshot.Subscription) *subscription {
 
 // quotaOf returns the quota that a topic counts against. Lite topics have their own, so they cannot crowd others out.
 func (s *session) quotaOf(topic string) *quota {
-	if _, liteTopic, _ := lite.Split(topic); liteTopic != "" {
-		return &s.lite.open
+	if _, liteTopic, _ := lite.SplitQueueName(topic); liteTopic != "" {
+		return &s.lite.openTopics
 	}
-	return &s.load.subscribed
+	return &s.usage.subscriptions
 }
 
 func (sub *subscription) drop() {
-	s := sub.g.s
-	delete(sub.g.topics, sub.topic())
+	s := sub.group.session
+	delete(sub.group.topics, sub.topic())
 	sub.recordDropped(sub.topic())
 	if sub.isLite() {
 		sub.endLite()
@@ -121,10 +123,10 @@ func (sub *subscription) drop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, name := range sub.topicNames {
-		rest := slices.DeleteFunc(slices.Clone(s.readers[name]), func(other *subscription) bool { return other == sub })
-		s.readers[name] = rest
+		rest := slices.DeleteFunc(slices.Clone(s.subsByTopic[name]), func(x *subscription) bool { return x == sub })
+		s.subsByTopic[name] = rest
 		if len(rest) == 0 {
-			delete(s.readers, name)
+			delete(s.subsByTopic, name)
 		}
 	}
 }
@@ -133,18 +135,18 @@ func (q *queue) compare(source receipt.Source, id int32) int {
 	return cmp.Or(cmp.Compare(q.source, source), cmp.Compare(q.id, id))
 }
 
-func (sub *subscription) search(source receipt.Source, id int32) (int, bool) {
+func (sub *subscription) queueIndex(source receipt.Source, id int32) (int, bool) {
 	return slices.BinarySearchFunc(sub.queues, id, func(q *queue, id int32) int { return q.compare(source, id) })
 }
 
 // queue returns a queue. One that is new to the group starts at its committed offset, or at 0.
 func (sub *subscription) queue(source receipt.Source, id int32) *queue {
-	i, known := sub.search(source, id)
+	i, known := sub.queueIndex(source, id)
 	if !known {
 		q := &queue{source: source, id: id}
 		q.BlockUntil(sub.callers.blockedUntil)
 		sub.queues = slices.Insert(sub.queues, i, q)
-		clear(sub.tables[:])
+		clear(sub.appliedTables[:])
 	}
 	return sub.queues[i]
 }
@@ -160,14 +162,14 @@ func (sub *subscription) setBounds(topic string, bounds map[int32]storageclient.
 			continue // no offset can be committed for it
 		}
 		q := sub.queue(source, id)
-		if !sub.g.s.owner.knowsRetention() { // the master may have what this slave has removed: see refresh
-			if q.first != b.Min {
-				clear(sub.tables[:])
+		if !sub.group.session.owner.isRetentionFinal() { // the master may have what this slave has removed: see refresh
+			if q.localMinOffset != b.Min {
+				clear(sub.appliedTables[:])
 			}
-			q.first, b.Min = b.Min, 0
+			q.localMinOffset, b.Min = b.Min, 0
 		}
-		if b.Min > q.Floor() {
-			sub.countRemoved(q, b.Min)
+		if b.Min > q.FirstUnfinished() {
+			sub.countRetentionLoss(q, b.Min)
 		}
 		q.SetBounds(b.Min, b.Max)
 	}
@@ -175,23 +177,23 @@ func (sub *subscription) setBounds(topic string, bounds map[int32]storageclient.
 
 // refresh applies changes of the tables: settings, permissions and resets. It comes before each use of the queues.
 func (sub *subscription) refresh() {
-	s, name := sub.g.s, sub.g.name
-	topics, groups := s.o.Tables.Snapshot(entry.Topics), s.o.Tables.Snapshot(entry.Groups)
-	offsets := s.o.Tables.Snapshot(entry.ConsumerOffsets)
-	if sub.tables == [...]*table.Table{topics, groups, offsets} {
+	s, name := sub.group.session, sub.group.name
+	topics, groups := s.opts.Tables.Snapshot(entry.Topics), s.opts.Tables.Snapshot(entry.Groups)
+	offsets := s.opts.Tables.Snapshot(entry.ConsumerOffsets)
+	if sub.appliedTables == [...]*table.Table{topics, groups, offsets} {
 		return
 	}
-	sub.tables = [...]*table.Table{topics, groups, offsets}
+	sub.appliedTables = [...]*table.Table{topics, groups, offsets}
 	sub.setConfig(groups)
 	var readable [receipt.Sources]int32
 	var committed [receipt.Sources]*entry.Offsets
 	for source, topic := range sub.topicNames {
 		if topic != "" {
-			readable[source], committed[source] = readQueues(topics.Topic(topic)), offsets.Offsets(topic, name)
+			readable[source], committed[source] = readableQueueCount(topics.Topic(topic)), offsets.Offsets(topic, name)
 		}
 	}
 	for _, q := range sub.queues {
-		q.readable, q.committed = q.id < readable[q.source], entry.NoOffset
+		q.isReadable, q.committed = q.id < readable[q.source], entry.NoOffset
 		at, ok := committed[q.source].Get(q.id)
 		if ok {
 			q.committed = at.Offset
@@ -203,14 +205,14 @@ func (sub *subscription) refresh() {
 			at.Offset = s.deletedUpTo(sub.topicNames[q.source], q.id)
 		}
 		q.SyncCommitted(s.now(), at.ResetEpoch, at.Offset)
-		q.readable = q.readable && q.Floor() >= q.first
+		q.isReadable = q.isReadable && q.FirstUnfinished() >= q.localMinOffset
 	}
-	sub.maySpill = readable[receipt.Retry] > 0 && len(sub.topicNames[receipt.Retry]) <= rocketmq.MaxRetryTopic
+	sub.maySpillToRetry = readable[receipt.Retry] > 0 && len(sub.topicNames[receipt.Retry]) <= rocketmq.MaxRetryTopic
 	sub.setRefusal(sub.topic(), readable[receipt.Original])
 }
 
-// readQueues is the number of queues that the storage lets consumers read.
-func readQueues(t *entry.TopicConfig) int32 {
+// readableQueueCount is the number of queues that the storage lets consumers read.
+func readableQueueCount(t *entry.TopicConfig) int32 {
 	switch {
 	case t == nil:
 		return entry.MaxQueues
@@ -222,27 +224,27 @@ func readQueues(t *entry.TopicConfig) int32 {
 
 // warnIfStuck logs why messages stay away from members that are asking for them.
 func (sub *subscription) warnIfStuck(now int64) {
-	if now < sub.nextWarning || now-sub.usedAt > minute || sub.refusal != nil {
+	if now < sub.nextWarningAt || now-sub.usedAt > minute || sub.refusal != nil {
 		return
 	}
 	for _, q := range sub.queues {
 		attrs := func() []any {
 			return []any{
-				slog.String("group", sub.g.name), slog.String("topic", sub.topicNames[q.source]),
-				slog.Int("queue_id", int(q.id)), slog.Int64("lag", q.Unfinished(0, q.End())),
+				slog.String("group", sub.group.name), slog.String("topic", sub.topicNames[q.source]),
+				slog.Int("queue_id", int(q.id)), slog.Int64("lag", q.CountUnfinished(0, q.End())),
 			}
 		}
-		switch log := sub.g.s.o.Log; {
-		case q.Floor() < q.first:
+		switch log := sub.group.session.opts.Log; {
+		case q.FirstUnfinished() < q.localMinOffset:
 			log.Warn("unread messages are older than the log of this slave, and wait for a master", attrs()...)
-		case !q.readable && q.Floor() < q.End():
+		case !q.isReadable && q.FirstUnfinished() < q.End():
 			log.Warn("unread messages lie in a queue that the topic hides; raise its read queues", attrs()...)
-		case q.OpenCount() >= int(sub.g.s.load.openLimit()) && q.Next() < q.End():
+		case q.OpenCount() >= int(sub.group.session.usage.maxUnfinished()) && q.Next() < q.End():
 			log.Warn("a queue has too many unfinished messages, and hands out no new ones", attrs()...)
 		default:
 			continue
 		}
-		sub.nextWarning = now + 10*minute
+		sub.nextWarningAt = now + 10*minute
 		return
 	}
 }
@@ -256,30 +258,30 @@ func (sub *subscription) sweep(now int64, out *sweepResult) {
 		return
 	}
 	sub.refresh()
-	sub.serve(now)
+	sub.serveWaiters(now)
 	sub.warnIfStuck(now)
 	sub.sweepCallers(now)
-	open, floors := 0, len(out.floors)
+	open, floors := 0, len(out.commits)
 	for _, q := range sub.queues {
 		q.observeStall(now)
 		open += q.OpenCount()
-		if q.Floor() > q.committed {
-			out.floors = append(out.floors, table.Commit{
-				Topic: sub.topicNames[q.source], Group: sub.g.name, Queue: q.id, Offset: q.Floor(),
+		if q.FirstUnfinished() > q.committed {
+			out.commits = append(out.commits, table.Commit{
+				Topic: sub.topicNames[q.source], Group: sub.group.name, Queue: q.id, Offset: q.FirstUnfinished(),
 				RefuseIfReset: true, ResetEpoch: q.ResetEpoch(),
 			})
 		}
 	}
-	if len(out.floors) == floors && sub.isExpired(now, open) {
+	if len(out.commits) == floors && sub.isExpired(now, open) {
 		sub.drop()
 		return
 	}
-	out.open += int64(open)
+	out.unfinished += int64(open)
 }
 
 // save adds to a snapshot what has changed in the subscription, or all of it.
 func (sub *subscription) save(now int64, out *sweepResult) {
-	if sub.isIdleLite() && sub.writer != nil && !out.isBase && !sub.queues[0].Changed() {
+	if sub.isIdleLite() && sub.snapshotWriter != nil && !out.isBase && !sub.queues[0].HasChanges() {
 		return
 	}
 	sub.saveQueues(now, sub.topic(), sub.queues, sub.retryLogEnd, out)
@@ -287,17 +289,17 @@ func (sub *subscription) save(now int64, out *sweepResult) {
 
 // countFiltered counts messages that the group's filter has finished.
 func (sub *subscription) countFiltered(n int64, source receipt.Source) {
-	g := sub.g
-	g.s.events[eventFiltered].Add(n)
+	g := sub.group
+	g.session.eventCounts[eventFiltered].Add(n)
 	if source == receipt.Original { // a retry topic can hold another group's messages
-		g.filtered += n
-		g.s.meta.Filters.Add(g.name, sub.topic(), sub.filter, n, sub.filterMatched)
+		g.filteredCount += n
+		g.session.meta.Filters.Add(g.name, sub.topic(), sub.filter, n, sub.filterMatched)
 	}
 }
 
 // recordFilterMatch is called for the first message that passes a filter.
 func (sub *subscription) recordFilterMatch() {
 	if sub.filterMatched = sub.hasFilter; sub.filterMatched {
-		sub.g.s.meta.Filters.Add(sub.g.name, sub.topic(), sub.filter, 0, true)
+		sub.group.session.meta.Filters.Add(sub.group.name, sub.topic(), sub.filter, 0, true)
 	}
 }

@@ -27,22 +27,22 @@ const pollInterval = 10 * time.Millisecond
 
 // foundSnapshots holds the snapshots that a session starts from.
 type foundSnapshots struct {
-	newest *snapshot.Snapshot   // the snapshot that knows most of what leaders have done
-	others []*snapshot.Snapshot // its epoch's other snapshots, which may come from acting masters
-	all    []*snapshot.Snapshot // the snapshots of all epochs
-	silent []string             // the peers that can hide a newer snapshot, or a divergent master's
-	// incomplete says that a master may have served consumers after the newest snapshot.
-	incomplete bool
+	newest      *snapshot.Snapshot   // the snapshot that knows most of what leaders have done
+	sameEpoch   []*snapshot.Snapshot // its epoch's other snapshots, which may come from acting masters
+	all         []*snapshot.Snapshot // the snapshots of all epochs
+	silentPeers []string             // the peers that can hide a newer snapshot, or a divergent master's
+	// mayBeOutdated says that a master may have served consumers after the newest snapshot.
+	mayBeOutdated bool
 }
 
 // takeover says how a session has begun.
 type takeover struct {
 	snapshotStamp   int64    // the stamp of the snapshot that the session began with
 	replayFrom      int64    // the version from which on that snapshot may lack settlements
-	crashed         bool     // that snapshot was not the last state of its coordinator
-	overlap         int64    // milliseconds by which the waits after a crash begin later; see oldLeaderOverlap
+	afterCrash      bool     // that snapshot was not the last state of its coordinator
+	leaderOverlapMs int64    // milliseconds by which the waits after a crash begin later; see oldLeaderOverlap
 	standbyNeverLed bool     // the other site has had a generation since, and has given it back unused
-	replayed        sync.Map // the callers that have repeated their settlements since then
+	replayedCallers sync.Map // the callers that have repeated their settlements since then
 }
 
 // beginWith records the snapshot of a session. If the last master may have gone on without this node, an acting
@@ -57,7 +57,7 @@ func (t *takeover) beginWith(from *snapshot.Snapshot, role storageclient.Role) {
 // restore starts the session from snapshots, as far as they count in the present log. s.epochs must be set.
 func (s *session) restore(ctx context.Context, role storageclient.Role, found foundSnapshots) error {
 	from := found.newest
-	hasOffsets := s.o.Tables.Snapshot(entry.ConsumerOffsets).Len() > 0
+	hasOffsets := s.opts.Tables.Snapshot(entry.ConsumerOffsets).Len() > 0
 	s.identity.EpochId = s.epochs.Last().ID
 	s.truncations.last = s.nextTruncation(from, role, hasOffsets)
 	s.saver.markDirty()
@@ -69,47 +69,47 @@ func (s *session) restore(ctx context.Context, role storageclient.Role, found fo
 	}
 	if from.Data == nil {
 		// A group's start is saved before it gets a message, so without offsets no member can hold one.
-		s.takeover.crashed = hasOffsets
+		s.takeover.afterCrash = hasOffsets
 		if s.truncations.last.ID != 0 {
 			s.truncations.chain = position.TruncationChain{{LogOffset: s.truncations.last.LogOffset}}
 		}
-		s.restoreLocks(nil, !s.takeover.crashed, 0)
+		s.restoreLocks(nil, !s.takeover.afterCrash, 0)
 		return nil
 	}
-	s.inheritIssuers(from, shared)
+	s.inheritReceiptIssuers(from, shared)
 	s.inheritTruncations(from, shared)
 	s.recordDivergences(found.all)
 	// A promotion skips an epoch. A coordinator that led in between has saved a newer snapshot before its first call, so
 	// only a silent peer can hide one.
 	missedGeneration := s.hasMissedGeneration(from)
-	s.takeover.crashed = !from.IsFinal || found.incomplete || missedGeneration ||
-		s.epoch > from.Epoch()+1 && len(found.silent) > 0
-	state := s.stateInLog(from, shared, role)
+	s.takeover.afterCrash = !from.IsFinal || found.mayBeOutdated || missedGeneration ||
+		s.epoch > from.Epoch()+1 && len(found.silentPeers) > 0
+	state := s.decodeForLocalLog(from, shared, role)
 	s.meta.Inherit(&state.Meta)
 	s.mergeRewinds(found.all, from.Epochs)
-	s.mergeSnapshots(state, found.others, shared, role)
+	s.mergeSnapshots(state, found.sameEpoch, shared, role)
 	if err := s.markInheritedRangesLost(ctx, from); err != nil {
 		return err
 	}
-	if err := s.truncate(ctx, state.Subscriptions, shared); err != nil {
+	if err := s.truncateQueues(ctx, state.Subscriptions, shared); err != nil {
 		return err
 	}
 	// An acting master applies no expiry, so its snapshot knows only as much of them as the version that it began with.
-	if err := s.dropExpired(ctx, state, min(from.TakenAt, from.Version)); err != nil {
+	if err := s.dropExpiredLite(ctx, state, min(from.TakenAt, from.Version)); err != nil {
 		return err
 	}
-	s.began = time.Now() // the grace of restored leases counts from when acknowledgements are taken
+	s.startedAt = time.Now() // the grace of restored leases counts from when acknowledgements are taken
 	s.takeover.beginWith(from, role)
-	s.saver.version.Store(from.Stamp())
-	s.restoreLocks(from.Locks, !s.takeover.crashed && from.Locks != nil, time.Now().UnixMilli()-from.TakenAt)
+	s.saver.latestStamp.Store(from.Stamp())
+	s.restoreLocks(from.Locks, !s.takeover.afterCrash && from.Locks != nil, time.Now().UnixMilli()-from.TakenAt)
 	if s.hasMissedOtherSite(from) {
 		s.classic.IgnoreRosters()
 	}
-	s.lite.origin = s.liteOriginOf(found)
+	s.lite.snapshotOrigin = s.liteOriginOf(found)
 	s.resumeAll(state, missedGeneration)
 	s.resumeLite(&state.Lite)
 	if from.LastDelivery > 0 { // Skip the numbers that a crash has lost, or that other sessions may use.
-		s.receipts.deliveries.Store(from.LastDelivery + 1<<32 + rand.Uint64N(1<<40))
+		s.receipts.lastDelivery.Store(from.LastDelivery + 1<<32 + rand.Uint64N(1<<40))
 	}
 	return nil
 }
@@ -117,7 +117,7 @@ func (s *session) restore(ctx context.Context, role storageclient.Role, found fo
 func (s *session) restoreLocks(saved *snapshot.Locks, exact bool, age int64) {
 	s.classic.RestoreLocks(saved, exact, age)
 	if !exact {
-		s.classic.ExtendLockRecovery(s.takeover.overlap)
+		s.classic.ExtendLockRecovery(s.takeover.leaderOverlapMs)
 	}
 }
 
@@ -126,7 +126,7 @@ func (s *session) resumeAll(from *snapshot.State, missedGeneration bool) {
 		if missedGeneration { // The members of the other site may still work in ordered queues.
 			x.Callers = append(x.Callers, otherSiteCaller)
 		}
-		s.resume(x, from.Members[x.Group])
+		s.resumeSubscription(x, from.Members[x.Group])
 	}
 }
 
@@ -135,7 +135,7 @@ func (s *session) mergeSnapshots(
 	newest *snapshot.State, others []*snapshot.Snapshot, shared int64, role storageclient.Role,
 ) {
 	for _, from := range others {
-		other := s.stateInLog(from, shared, role)
+		other := s.decodeForLocalLog(from, shared, role)
 		s.meta.StartTimes.Merge(&other.Meta.StartTimes)
 		if from.IsFromActingMaster() {
 			s.mergeClassicState(other)
@@ -161,25 +161,25 @@ func (s *session) sharedLogEnd(other *snapshot.Snapshot) int64 {
 // inheritTruncations takes over what a snapshot knows of truncations, and adds the one with which the session begins.
 // That one may lie before the last epoch, if no snapshot has come from the epochs in between.
 func (s *session) inheritTruncations(from *snapshot.Snapshot, shared int64) {
-	s.truncations.chain = from.Chain
+	s.truncations.chain = from.TruncationChain
 	if s.truncations.hasTruncated = s.truncations.last != from.Truncation; s.truncations.hasTruncated {
 		at := min(s.truncations.last.LogOffset, shared)
 		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: from.Truncation.ID, LogOffset: at})
 	}
 }
 
-// stateOf decodes a snapshot. One that cannot be read counts as empty.
-func (s *session) stateOf(from *snapshot.Snapshot) *snapshot.State {
-	st, err := from.Decode(1, time.Now().UnixMilli(), s.takeover.crashed)
+// decodeSnapshot decodes a snapshot. One that cannot be read counts as empty.
+func (s *session) decodeSnapshot(from *snapshot.Snapshot) *snapshot.State {
+	st, err := from.Decode(1, time.Now().UnixMilli(), s.takeover.afterCrash)
 	if err != nil {
 		s.saver.file.WarnUnreadable(err)
 	}
 	return st
 }
 
-// stateInLog decodes a snapshot without the progress that may rely on retries which this node's log lacks.
-func (s *session) stateInLog(from *snapshot.Snapshot, shared int64, role storageclient.Role) *snapshot.State {
-	st := s.stateOf(from)
+// decodeForLocalLog decodes a snapshot without the progress that may rely on retries which this node's log lacks.
+func (s *session) decodeForLocalLog(from *snapshot.Snapshot, shared int64, role storageclient.Role) *snapshot.State {
+	st := s.decodeSnapshot(from)
 	if s.isOfLostSite(from, role) {
 		s.rewindToSavedOffsets(st, from.TakenAt)
 	}
@@ -193,33 +193,34 @@ func (s *session) undoLostRetries(st *snapshot.State, shared int64, role storage
 	for i := range st.Subscriptions {
 		x := &st.Subscriptions[i]
 		// With elections a quorum has each retry, so the next master has it even if this acting master does not.
-		if x.RetryLogEnd <= shared && (role.HasFailover && !followsOtherSite(role) || !s.owner.lacksLog(x.RetryLogEnd)) {
+		if x.RetryLogEnd <= shared &&
+			(role.HasFailover && !followsOtherSite(role) || !s.owner.lacksLogUpTo(x.RetryLogEnd)) {
 			continue
 		}
 		x.RetryLogEnd = 0
 		for _, q := range x.Queues {
-			q.Reopen(s.savedOffset(*x, q))
+			q.RewindTo(s.savedOffset(*x, q))
 		}
 	}
 }
 
 // savedOffset returns the group's offset in a queue of a snapshot, or 0 if it has none.
 func (s *session) savedOffset(x snapshot.Subscription, q snapshot.Queue) int64 {
-	at, _ := s.offsetIn(groupQueue{x.Group, q.Source.Topic(x.Group, x.Topic), q.ID})
+	at, _ := s.groupOffset(groupQueue{x.Group, q.Source.Topic(x.Group, x.Topic), q.ID})
 	return max(at.Offset, 0)
 }
 
 // hasOffsets reports whether a group has an offset in any queue of a topic.
 func (s *session) hasOffsets(group, topic string) bool {
-	return entry.NewOffsets(s.o.Tables.Offsets(topic, group)...).Any()
+	return entry.NewOffsets(s.opts.Tables.Offsets(topic, group)...).Any()
 }
 
 // maxUnlisted bounds the epochs without a message whose receipts still count.
 const maxUnlisted = 64
 
-// inheritIssuers keeps the receipts valid whose epochs the epoch history lacks. That history drops each epoch without
-// messages, and a member may hold a batch over several such epochs.
-func (s *session) inheritIssuers(from *snapshot.Snapshot, shared int64) {
+// inheritReceiptIssuers keeps the receipts valid whose epochs the epoch history lacks. That history drops each epoch
+// without messages, and a member may hold a batch over several such epochs.
+func (s *session) inheritReceiptIssuers(from *snapshot.Snapshot, shared int64) {
 	s.receipts.unlisted = map[int64]snapshot.ReceiptIssuer{}
 	if _, listed := s.receipts.issuers[from.Epoch()]; !listed {
 		s.receipts.unlisted[from.Epoch()] = snapshot.ReceiptIssuer{
@@ -238,9 +239,9 @@ func (s *session) inheritIssuers(from *snapshot.Snapshot, shared int64) {
 	maps.Copy(s.receipts.issuers, s.receipts.unlisted)
 }
 
-// resume goes on with a subscription of a snapshot, and with the members of its group. The limits only refuse new
-// ones: the snapshots of several nodes can exceed them together.
-func (s *session) resume(x snapshot.Subscription, members map[string]*inflight.Member) {
+// resumeSubscription goes on with a subscription of a snapshot, and with the members of its group. The limits only
+// refuse new ones: the snapshots of several nodes can exceed them together.
+func (s *session) resumeSubscription(x snapshot.Subscription, members map[string]*inflight.Member) {
 	s.mu.Lock()
 	g := s.ensureGroup(x.Group)
 	s.mu.Unlock()
@@ -251,10 +252,10 @@ func (s *session) resume(x snapshot.Subscription, members map[string]*inflight.M
 		for id, m := range members {
 			g.members[id] = &member{Member: m}
 		}
-		s.load.members.Add(int64(len(members)))
+		s.usage.members.Add(int64(len(members)))
 	}
 	s.quotaOf(x.Topic).Add(1)
-	if parent, name, isLite := lite.Split(x.Topic); isLite && name == "" {
+	if parent, name, isLite := lite.SplitQueueName(x.Topic); isLite && name == "" {
 		g.bindLite(parent, x.Callers)
 	} else {
 		g.addSubscription(x)
@@ -264,12 +265,12 @@ func (s *session) resume(x snapshot.Subscription, members map[string]*inflight.M
 // receiptKey derives the key of receipts from an epoch's random id, which later masters know and a proxy's clients do
 // not.
 func (s *session) receiptKey(e epochs.Entry) uint64 {
-	return xxhash.Sum64(fmt.Appendln(nil, s.o.Cluster, s.o.BrokerName, e.Epoch, e.ID))
+	return xxhash.Sum64(fmt.Appendln(nil, s.opts.Cluster, s.opts.BrokerName, e.Epoch, e.ID))
 }
 
-// truncate forgets the messages from an offset of the log on. It waits up to StartWait for those before it to become
-// readable; what it forgets needlessly is delivered again.
-func (s *session) truncate(ctx context.Context, all []snapshot.Subscription, offset int64) error {
+// truncateQueues forgets the messages from an offset of the log on. It waits up to ReadableTimeout for those before it
+// to become readable; what it forgets needlessly is delivered again.
+func (s *session) truncateQueues(ctx context.Context, all []snapshot.Subscription, offset int64) error {
 	if offset == math.MaxInt64 || len(all) == 0 {
 		return nil
 	}
@@ -280,8 +281,8 @@ func (s *session) truncate(ctx context.Context, all []snapshot.Subscription, off
 	exceeds := func(x snapshot.Subscription) bool {
 		return slices.ContainsFunc(x.Queues, func(q snapshot.Queue) bool { return q.Next() > end(x, q) })
 	}
-	for deadline := time.Now().Add(s.o.StartWait); ; {
-		below, final, err := s.o.Storage.EndsBelow(ctx, offset)
+	for deadline := time.Now().Add(s.opts.ReadableTimeout); ; {
+		below, final, err := s.opts.Storage.EndsBelow(ctx, offset)
 		if err != nil {
 			return err
 		}

@@ -9,18 +9,18 @@ import (
 
 func TestARestoreKeepsSubscriptionsBeyondTheLimits(t *testing.T) {
 	simulate(t, func(r *rig) {
-		ld, err := r.c.leading()
+		ld, err := r.c.requireLeader()
 		r.must(err)
 		s := newSession(r.c, ld, 1, nil, nil)
-		s.load.subscribed.Add(maxCount)
-		s.lite.open.Add(maxCount)
+		s.usage.subscriptions.Add(maxCount)
+		s.lite.openTopics.Add(maxCount)
 		for i := range maxCount {
 			s.groups[fmt.Sprint(i)] = nil
 		}
 		for _, topic := range []string{"T", inT("a")} {
-			s.resume(snapshot.Subscription{Group: "G", Topic: topic}, nil)
+			s.resumeSubscription(snapshot.Subscription{Group: "G", Topic: topic}, nil)
 			r.check(s.groups["G"] != nil && s.groups["G"].topics[topic] != nil, "%s is dropped", topic)
 		}
-		r.check(s.load.subscribed.Load() == maxCount+1 && s.lite.open.Load() == maxCount+1, "they are not counted")
+		r.check(s.usage.subscriptions.Load() == maxCount+1 && s.lite.openTopics.Load() == maxCount+1, "not counted")
 	})
 }

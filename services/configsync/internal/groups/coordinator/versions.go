@@ -22,7 +22,7 @@ func (v snapshotVersion) forReplica() replica.Version {
 }
 
 func (c *Coordinator) latestVersion() snapshotVersion {
-	s := c.file.Latest()
+	s := c.snapshots.Latest()
 	return snapshotVersion{s.Epochs.Last().ID, s.Version}
 }
 
@@ -31,7 +31,7 @@ func (c *Coordinator) localVersion() replica.Version { return c.latestVersion().
 // recordSavedSnapshot publishes which snapshot is on this follower's disk. It runs between two fetches, as the file may
 // show an unwritten snapshot at other times.
 func (c *Coordinator) recordSavedSnapshot() {
-	if c.file.IsUnsaved() {
+	if c.snapshots.IsUnsaved() {
 		c.savedSnapshot.Store(nil)
 	} else {
 		c.savedSnapshot.Store(new(c.latestVersion()))
@@ -52,14 +52,14 @@ func (c *Coordinator) GetSavedSnapshot(
 // peerSavedVersion asks a peer which snapshot it has saved. A peer of release 5 cannot say, so the fetches count in its
 // place.
 func (c *Coordinator) peerSavedVersion(ctx context.Context, peer string, _ int64) (replica.Version, error) {
-	conn, err := c.o.Dial(peer)
+	conn, err := c.opts.Dial(peer)
 	if err != nil {
 		return replica.Version{}, err
 	}
 	resp, err := configsyncv1.NewCoordinatorServiceClient(conn).
 		GetSavedSnapshot(ctx, &configsyncv1.GetSavedSnapshotRequest{})
 	if errdefs.ClassOf(err) == errdefs.Unimplemented {
-		return snapshotVersion{c.latestVersion().epochID, c.o.Replica.FetchedSnapshot()}.forReplica(), nil
+		return snapshotVersion{c.latestVersion().epochID, c.opts.Replica.FetchedSnapshot()}.forReplica(), nil
 	}
 	return snapshotVersion{resp.GetEpochId(), resp.GetVersion()}.forReplica(), err
 }

@@ -14,32 +14,32 @@ import (
 // waitQueue is where calls of Lease arrive and wait. A subscription has one for its topic, and a lite group has one for
 // all its lite topics. The group's lock guards it.
 type waitQueue struct {
-	g       *group
+	group   *group
 	usedAt  int64 // the time of the last call
-	callers callers
+	callers replayCallers
 
-	waiters  list.List          // the waiting calls, the oldest first
-	attempts map[uint64]*waiter // the waiters with an attempt id
-	timer    *time.Timer        // serves the waiters when a message becomes due
+	waiters     list.List          // the waiting calls, the oldest first
+	byAttemptID map[uint64]*waiter // the waiters with an attempt id
+	timer       *time.Timer        // serves the waiters when a message becomes due
 
 	config     *entry.GroupConfig
 	readQueues int32
 	refusal    error // why the group may not read
 
-	writer       *inflight.Writer // nil: no snapshot has this subscription yet
-	savedCallers []uint64
+	snapshotWriter *inflight.Writer // nil: no snapshot has this subscription yet
+	savedCallers   []uint64
 }
 
 // setConfig takes the group's settings from the table of groups.
 func (in *waitQueue) setConfig(groups *table.Table) {
-	if in.config = groups.Group(in.g.name); in.config == nil {
-		in.config = entry.NewGroup(in.g.name)
+	if in.config = groups.Group(in.group.name); in.config == nil {
+		in.config = entry.NewGroup(in.group.name)
 	}
 }
 
 // setRefusal stores the number of read queues, and the reason why the group may not read the topic, if there is one.
 func (in *waitQueue) setRefusal(topic string, queues int32) {
-	name := in.g.name
+	name := in.group.name
 	in.readQueues, in.refusal = queues, nil
 	if !in.config.ConsumeEnable {
 		in.refusal = errDisabled.With("group", name).
@@ -62,30 +62,30 @@ func (in *waitQueue) wakeAll(which func(*waiter) bool) {
 
 // saveQueues adds to a snapshot what has changed in the callers and in the queues of a topic, or all of that.
 func (in *waitQueue) saveQueues(now int64, topic string, queues []*queue, retryLogEnd int64, out *sweepResult) {
-	x := snapshot.Subscription{Group: in.g.name, Topic: topic, Callers: in.callers.list(), RetryLogEnd: retryLogEnd}
-	isBase := out.isBase || in.writer == nil
+	x := snapshot.Subscription{Group: in.group.name, Topic: topic, Callers: in.callers.list(), RetryLogEnd: retryLogEnd}
+	isBase := out.isBase || in.snapshotWriter == nil
 	if isBase {
-		in.writer = new(inflight.Writer)
+		in.snapshotWriter = new(inflight.Writer)
 	}
 	for _, q := range queues {
 		if isBase {
 			q.MarkUnsaved()
 		}
-		if q.Changed() {
-			x.Queues = append(x.Queues, q.saved())
+		if q.HasChanges() {
+			x.Queues = append(x.Queues, q.forSnapshot())
 		}
 	}
-	if isBase || len(x.Queues) > 0 || in.writer.Changed() || !slices.Equal(x.Callers, in.savedCallers) {
-		in.writer.Now, in.savedCallers = now, x.Callers
-		out.record = x.Append(out.record, in.writer)
+	if isBase || len(x.Queues) > 0 || in.snapshotWriter.HasChanges() || !slices.Equal(x.Callers, in.savedCallers) {
+		in.snapshotWriter.Now, in.savedCallers = now, x.Callers
+		out.subscriptionBytes = x.Append(out.subscriptionBytes, in.snapshotWriter)
 	}
 }
 
 // recordDropped makes the next snapshot drop a subscription, and frees its quota.
 func (in *waitQueue) recordDropped(topic string) {
-	if in.writer != nil {
-		in.g.droppedTopics = append(in.g.droppedTopics, topic)
+	if in.snapshotWriter != nil {
+		in.group.droppedTopics = append(in.group.droppedTopics, topic)
 	}
-	in.g.s.quotaOf(topic).Add(-1)
-	in.g.s.saver.markDirty()
+	in.group.session.quotaOf(topic).Add(-1)
+	in.group.session.saver.markDirty()
 }

@@ -55,13 +55,13 @@ func (rs *Broadcasters) AddRewind(q Queue, name string, from, to int64) (changed
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	key := consumerKey(q, name)
-	return rs.set(key, rs.all[key].AfterRewind(from, to))
+	return rs.set(key, rs.entries[key].AfterRewind(from, to))
 }
 
 // set replaces an entry. The caller holds the lock.
 func (rs *Broadcasters) set(key hash, r position.BroadcasterState) (changed bool) {
 	next := broadcasterEntry{r, today()}
-	if r == (position.BroadcasterState{}) || rs.all[key] == next {
+	if r == (position.BroadcasterState{}) || rs.entries[key] == next {
 		return false
 	}
 	rs.evictOldest(maxConsumers, func(x broadcasterEntry) int64 { return x.checkedDay })
@@ -73,8 +73,8 @@ func (rs *Broadcasters) set(key hash, r position.BroadcasterState) (changed bool
 func (rs *Broadcasters) MergeUnknown(others *Broadcasters) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	for key, other := range others.all {
-		if _, known := rs.all[key]; !known {
+	for key, other := range others.entries {
+		if _, known := rs.entries[key]; !known {
 			rs.evictOldest(maxConsumers, func(x broadcasterEntry) int64 { return x.checkedDay })
 			rs.put(key, other)
 		}
@@ -86,8 +86,8 @@ func (rs *Broadcasters) MergeUnknown(others *Broadcasters) {
 func (rs *Broadcasters) MergeRewinds(others *Broadcasters) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	for key, other := range others.all {
-		x := rs.all[key]
+	for key, other := range others.entries {
+		x := rs.entries[key]
 		if other.RewoundFrom <= x.RewoundFrom {
 			continue
 		}

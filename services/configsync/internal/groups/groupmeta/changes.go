@@ -20,15 +20,15 @@ type encodable[T any] interface {
 // trackedMap is a map that knows which keys have changed since the last snapshot. The callers of put, remove and
 // evictOldest hold its lock. The zero value is empty.
 type trackedMap[K encodable[K], V encodable[V]] struct {
-	mu      sync.Mutex
-	all     map[K]V
-	changed map[K]bool
+	mu          sync.Mutex
+	entries     map[K]V
+	changedKeys map[K]bool
 }
 
 func (n *trackedMap[K, V]) load(key K) V {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.all[key]
+	return n.entries[key]
 }
 
 // forget is remove for a caller without the lock.
@@ -39,40 +39,40 @@ func (n *trackedMap[K, V]) forget(key K) {
 }
 
 func (n *trackedMap[K, V]) put(key K, value V) {
-	if n.all == nil {
-		n.all = map[K]V{}
+	if n.entries == nil {
+		n.entries = map[K]V{}
 	}
-	n.all[key] = value
+	n.entries[key] = value
 	n.markChanged(key)
 }
 
 func (n *trackedMap[K, V]) remove(key K) {
-	if _, known := n.all[key]; known {
-		delete(n.all, key)
+	if _, known := n.entries[key]; known {
+		delete(n.entries, key)
 		n.markChanged(key)
 	}
 }
 
 func (n *trackedMap[K, V]) markChanged(key K) {
-	if n.changed == nil {
-		n.changed = map[K]bool{}
+	if n.changedKeys == nil {
+		n.changedKeys = map[K]bool{}
 	}
-	n.changed[key] = true
+	n.changedKeys[key] = true
 }
 
 // evictOldest forgets the oldest tenth of the entries if their number has reached the limit.
 func (n *trackedMap[K, V]) evictOldest(limit int, time func(V) int64) {
-	if len(n.all) < limit {
+	if len(n.entries) < limit {
 		return
 	}
-	times := make([]int64, 0, len(n.all))
-	for _, value := range n.all {
+	times := make([]int64, 0, len(n.entries))
+	for _, value := range n.entries {
 		times = append(times, time(value))
 	}
 	slices.Sort(times)
 	oldestKept := times[limit/10]
 	ties := limit/10 - slices.Index(times, oldestKept) // So many entries of that time go too.
-	for key, value := range n.all {
+	for key, value := range n.entries {
 		if at := time(value); at < oldestKept {
 			n.remove(key)
 		} else if at == oldestKept && ties > 0 {
@@ -82,32 +82,32 @@ func (n *trackedMap[K, V]) evictOldest(limit int, time func(V) int64) {
 	}
 }
 
-// save appends the entries that have changed, or all of them, and then the keys that were removed.
-func (n *trackedMap[K, V]) save(b []byte, isBase bool) []byte {
+// appendChanges appends the entries that have changed, or all of them, and then the keys that were removed.
+func (n *trackedMap[K, V]) appendChanges(b []byte, isBase bool) []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	keys := maps.Keys(n.changed)
+	keys := maps.Keys(n.changedKeys)
 	if isBase {
-		keys = maps.Keys(n.all)
+		keys = maps.Keys(n.entries)
 	}
 	var set, removed [][]byte
 	for key := range keys {
-		if value, known := n.all[key]; known {
+		if value, known := n.entries[key]; known {
 			set = append(set, value.append(key.append(nil)))
 		} else {
 			removed = append(removed, key.append(nil))
 		}
 	}
-	n.changed = nil
+	n.changedKeys = nil
 	for _, rows := range [...][][]byte{set, removed} {
 		b = appendRows(binary.AppendUvarint(b, uint64(len(rows))), rows)
 	}
 	return b
 }
 
-// rows returns the encoded key and value of each entry.
-func (n *trackedMap[K, V]) rows() (rows [][]byte) {
-	for key, value := range n.all {
+// encodedEntries returns the encoded key and value of each entry.
+func (n *trackedMap[K, V]) encodedEntries() (rows [][]byte) {
+	for key, value := range n.entries {
 		rows = append(rows, value.append(key.append(nil)))
 	}
 	return rows
@@ -122,30 +122,30 @@ func appendRows(b []byte, rows [][]byte) []byte {
 	return b
 }
 
-// read applies what save wrote.
+// read applies what appendChanges wrote.
 func (n *trackedMap[K, V]) read(r *packed.Reader) {
 	n.ReadAll(r)
 	var key K
 	for count := r.Count(); count > 0 && r.Err() == nil; count-- {
-		delete(n.all, key.read(r))
+		delete(n.entries, key.read(r))
 	}
 }
 
 func (n *trackedMap[K, V]) readRow(r *packed.Reader) {
-	if n.all == nil {
-		n.all = map[K]V{}
+	if n.entries == nil {
+		n.entries = map[K]V{}
 	}
 	var key K
 	var value V
 	key = key.read(r)
-	n.all[key] = value.read(r)
+	n.entries[key] = value.read(r)
 }
 
 // AppendAll appends the number of entries and each entry, for the older formats and for snapshot.Progress.
 func (n *trackedMap[K, V]) AppendAll(b []byte) []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return appendRows(binary.AppendUvarint(b, uint64(len(n.all))), n.rows())
+	return appendRows(binary.AppendUvarint(b, uint64(len(n.entries))), n.encodedEntries())
 }
 
 // ReadAll adds the entries that AppendAll has written.
@@ -159,5 +159,5 @@ func (n *trackedMap[K, V]) ReadAll(r *packed.Reader) {
 func (n *trackedMap[K, V]) Len() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return len(n.all)
+	return len(n.entries)
 }

@@ -18,9 +18,9 @@ const LostProxyTime = 10 * time.Second
 type DeliveredRanges struct {
 	trackedMap[hash, rangeEntry]
 
-	// proxies has the last sign of life of each proxy at which a delivered range may be position.Reading. The lock of the
+	// proxySeenAt has the last sign of life of each proxy at which a delivered range may be position.Reading. The lock of the
 	// map guards it.
-	proxies map[uint64]time.Time
+	proxySeenAt map[uint64]time.Time
 	// unknownLogAt has the groups of which a member has come from an unknown log within position.MaxAbsence, and when it
 	// did. The same lock guards it. Each of these groups has a delivered range, which bounds their number.
 	unknownLogAt map[string]time.Time
@@ -56,10 +56,10 @@ func (rs *DeliveredRanges) Update(
 }
 
 // update replaces a delivered range by what next returns, and reports whether that has changed it.
-func (rs *DeliveredRanges) update(key hash, next func(position.DeliveredRange) position.DeliveredRange) (changed bool) {
+func (rs *DeliveredRanges) update(key hash, next func(position.DeliveredRange) position.DeliveredRange) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	old, known := rs.all[key]
+	old, known := rs.entries[key]
 	r := next(old.DeliveredRange)
 	switch {
 	case r == old.DeliveredRange:
@@ -71,10 +71,10 @@ func (rs *DeliveredRanges) update(key hash, next func(position.DeliveredRange) p
 		rs.evictOldest(maxConsumers, func(x rangeEntry) int64 { return x.changedDay })
 	}
 	rs.put(key, rangeEntry{r, today()})
-	if rs.proxies == nil {
-		rs.proxies = map[uint64]time.Time{}
+	if rs.proxySeenAt == nil {
+		rs.proxySeenAt = map[uint64]time.Time{}
 	}
-	rs.proxies[r.Reader.Proxy] = time.Now()
+	rs.proxySeenAt[r.Reader.Proxy] = time.Now()
 	return true
 }
 
@@ -100,7 +100,7 @@ func (rs *DeliveredRanges) HasReadUnknownLog(group string) bool {
 
 // Merge adds the delivered ranges that an acting master has recorded.
 func (rs *DeliveredRanges) Merge(others *DeliveredRanges) {
-	for key, other := range others.all {
+	for key, other := range others.entries {
 		rs.update(key, func(r position.DeliveredRange) position.DeliveredRange { return r.Merge(other.DeliveredRange) })
 	}
 }
@@ -109,9 +109,9 @@ func (rs *DeliveredRanges) Merge(others *DeliveredRanges) {
 func (rs *DeliveredRanges) MarkDisconnectedLost(connected map[uint64]bool, logEnd int64) (changed bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	for proxy, seen := range rs.proxies {
+	for proxy, seen := range rs.proxySeenAt {
 		if connected[proxy] {
-			rs.proxies[proxy] = time.Now()
+			rs.proxySeenAt[proxy] = time.Now()
 		} else if time.Since(seen) > LostProxyTime {
 			changed = rs.markLost(proxy, logEnd) || changed
 		}
@@ -121,8 +121,8 @@ func (rs *DeliveredRanges) MarkDisconnectedLost(connected map[uint64]bool, logEn
 
 // markLost ends the delivered ranges at a proxy. The caller holds the lock.
 func (rs *DeliveredRanges) markLost(proxy uint64, logEnd int64) (changed bool) {
-	delete(rs.proxies, proxy)
-	for key, x := range rs.all {
+	delete(rs.proxySeenAt, proxy)
+	for key, x := range rs.entries {
 		if x.State == position.Reading && x.Reader.Proxy == proxy {
 			rs.put(key, rangeEntry{x.MarkLost(logEnd), x.changedDay})
 			changed = true
@@ -142,7 +142,7 @@ func (rs *DeliveredRanges) MarkInheritedLost(logEnd int64) {
 func (rs *DeliveredRanges) FinalizeAll() {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	for key, x := range rs.all {
+	for key, x := range rs.entries {
 		x.State, x.Reader, x.LostAt = position.Left, position.ConnectionID{}, 0
 		rs.put(key, x)
 	}

@@ -21,10 +21,10 @@ const (
 	rangesPrefix = "#"
 )
 
-// setNumber stores a number that is not negative as its complement, so it is forgotten only after all start times.
-func (n *Metadata) setNumber(group, key string, number int64) { n.StartTimes.Set(group, key, ^number) }
+// setFact stores a number that is not negative as its complement, so it is forgotten only after all start times.
+func (n *Metadata) setFact(group, key string, number int64) { n.StartTimes.Set(group, key, ^number) }
 
-func (n *Metadata) number(group, key string) (_ int64, found bool) {
+func (n *Metadata) getFact(group, key string) (_ int64, found bool) {
 	stored := n.StartTimes.Get(group, key)
 	return ^stored, stored < 0
 }
@@ -37,31 +37,31 @@ type Restore struct {
 
 // SetRestore records a restore.
 func (n *Metadata) SetRestore(r Restore) {
-	n.setNumber("", offsetsReadAtKey, r.OffsetsReadAt)
-	n.setNumber("", restoredEndKey, r.LogEnd)
+	n.setFact("", offsetsReadAtKey, r.OffsetsReadAt)
+	n.setFact("", restoredEndKey, r.LogEnd)
 }
 
 // Restore returns what SetRestore has recorded.
 func (n *Metadata) Restore() (r Restore, found bool) {
-	r.OffsetsReadAt, found = n.number("", offsetsReadAtKey)
-	r.LogEnd, _ = n.number("", restoredEndKey)
+	r.OffsetsReadAt, found = n.getFact("", offsetsReadAtKey)
+	r.LogEnd, _ = n.getFact("", restoredEndKey)
 	return r, found
 }
 
 // SetRestoredAsLatest records that a group was restored with the attribute consume.from=latest.
-func (n *Metadata) SetRestoredAsLatest(group string) { n.setNumber(group, restoredAsLatestKey, 0) }
+func (n *Metadata) SetRestoredAsLatest(group string) { n.setFact(group, restoredAsLatestKey, 0) }
 
 // WasRestoredAsLatest reports whether SetRestoredAsLatest has recorded a group.
 func (n *Metadata) WasRestoredAsLatest(group string) bool {
-	_, found := n.number(group, restoredAsLatestKey)
+	_, found := n.getFact(group, restoredAsLatestKey)
 	return found
 }
 
 // SetOtherSiteLostAt records the time of the last snapshot from a site that was lost, in ms since 1970.
-func (n *Metadata) SetOtherSiteLostAt(at int64) { n.setNumber("", otherSiteLostAtKey, at) }
+func (n *Metadata) SetOtherSiteLostAt(at int64) { n.setFact("", otherSiteLostAtKey, at) }
 
 // OtherSiteLostAt returns what SetOtherSiteLostAt has recorded.
-func (n *Metadata) OtherSiteLostAt() (_ int64, found bool) { return n.number("", otherSiteLostAtKey) }
+func (n *Metadata) OtherSiteLostAt() (_ int64, found bool) { return n.getFact("", otherSiteLostAtKey) }
 
 // SetUntimedStart records that a group has got offsets in a topic which no start time describes, as by a reset. The
 // time now only decides when the entry is forgotten.
@@ -84,20 +84,20 @@ func (rs *Broadcasters) HasFollowedReset(q Queue, client string, reset uint64) b
 	return rs.Get(q, resetPrefix+client) == position.BroadcasterState{Accepted: true, TruncationID: reset}
 }
 
-// IsRangesText reports whether the name of a lite group in a snapshot is a result of SaveText.
-func IsRangesText(name string) bool { return strings.HasPrefix(name, rangesPrefix) }
+// IsEncodedRanges reports whether the name of a lite group in a snapshot is a result of EncodeAsText.
+func IsEncodedRanges(name string) bool { return strings.HasPrefix(name, rangesPrefix) }
 
-// SaveText encodes the changed delivered ranges as text, or all ranges for a base. It returns "" if there are none.
-func (rs *DeliveredRanges) SaveText(isBase bool) string {
+// EncodeAsText encodes the changed delivered ranges as text, or all ranges for a base. It returns "" if there are none.
+func (rs *DeliveredRanges) EncodeAsText(isBase bool) string {
 	const noChanges = "\x00\x00"
-	changes := rs.save(nil, isBase)
+	changes := rs.appendChanges(nil, isBase)
 	if string(changes) == noChanges {
 		return ""
 	}
 	return rangesPrefix + base64.RawStdEncoding.EncodeToString(changes)
 }
 
-// ReadText applies the changes that SaveText has encoded.
+// ReadText applies the changes that EncodeAsText has encoded.
 func (rs *DeliveredRanges) ReadText(text string) error {
 	changes, err := base64.RawStdEncoding.DecodeString(strings.TrimPrefix(text, rangesPrefix))
 	if err != nil {

@@ -15,15 +15,15 @@ const maxFilterCounts = 100_000
 
 // filterCount is what the filters of a group have dropped in a topic.
 type filterCount struct {
-	filtered int64
-	filter   string // the filter that was last applied
-	missed   int64  // the messages that this filter has dropped
-	matched  bool   // this filter has passed a message
+	totalDropped    int64
+	filter          string // the filter that was last applied
+	droppedByFilter int64  // the messages that this filter has dropped
+	hasMatched      bool   // this filter has passed a message
 }
 
 func (t filterCount) append(b []byte) []byte {
 	b = packed.AppendText(b, t.filter)
-	for _, n := range [...]int64{t.filtered, t.missed, instrument.OneIf(t.matched)} {
+	for _, n := range [...]int64{t.totalDropped, t.droppedByFilter, instrument.OneIf(t.hasMatched)} {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
 	return b
@@ -31,8 +31,8 @@ func (t filterCount) append(b []byte) []byte {
 
 func (filterCount) read(r *packed.Reader) filterCount {
 	return filterCount{
-		filter: r.Text(), filtered: int64(r.Uvarint(MaxCounted)), missed: int64(r.Uvarint(MaxCounted)),
-		matched: r.Uvarint(1) == 1,
+		filter: r.Text(), totalDropped: int64(r.Uvarint(MaxCounted)), droppedByFilter: int64(r.Uvarint(MaxCounted)),
+		hasMatched: r.Uvarint(1) == 1,
 	}
 }
 
@@ -47,14 +47,14 @@ func (ts *FilterCounts) Add(group, topic, filter string, missed int64, matched b
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	at := groupTopic{group, topic}
-	t, known := ts.all[at]
-	if !known && (missed == 0 || len(ts.all) >= maxFilterCounts) {
+	t, known := ts.entries[at]
+	if !known && (missed == 0 || len(ts.entries) >= maxFilterCounts) {
 		return
 	}
 	if t.filter != filter {
-		t = filterCount{filtered: t.filtered, filter: filter}
+		t = filterCount{totalDropped: t.totalDropped, filter: filter}
 	}
-	ts.put(at, filterCount{t.filtered + missed, filter, t.missed + missed, t.matched || matched})
+	ts.put(at, filterCount{t.totalDropped + missed, filter, t.droppedByFilter + missed, t.hasMatched || matched})
 }
 
 // Filter returns the filter that was last applied in a topic, or "".
@@ -66,10 +66,11 @@ func (ts *FilterCounts) Filter(group, topic string) string {
 func (ts *FilterCounts) Describe(group string) (all []*configsyncv1.GroupTally) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	for at, t := range ts.all {
+	for at, t := range ts.entries {
 		if at.group == group {
 			all = append(all, &configsyncv1.GroupTally{
-				Topic: at.topic, Filtered: t.filtered, Filter: t.filter, Missed: t.missed, Matched: t.matched,
+				Topic: at.topic, Filtered: t.totalDropped, Filter: t.filter, Missed: t.droppedByFilter,
+				Matched: t.hasMatched,
 			})
 		}
 	}

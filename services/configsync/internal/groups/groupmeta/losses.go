@@ -8,64 +8,64 @@ import (
 	"github.com/tandemlog/tandem/pkg/packed"
 )
 
-// loss is what retention has taken from a group in a queue since the last reset.
-type loss struct {
-	resetEpoch uint32 // the reset epoch of the group's offset when the count began
-	upTo       int64  // the offsets below it have been looked at
-	count      int64
+// retentionLoss is what retention has taken from a group in a queue since the last reset.
+type retentionLoss struct {
+	resetEpoch  uint32 // the reset epoch of the group's offset when the count began
+	countedUpTo int64  // the offsets below it have been looked at
+	count       int64
 }
 
 // MaxCounted bounds saved counts and offsets, so that nothing overflows.
 const MaxCounted = 1 << 61
 
-func (x loss) append(b []byte) []byte {
-	for _, n := range [...]int64{int64(x.resetEpoch), x.upTo, x.count} {
+func (x retentionLoss) append(b []byte) []byte {
+	for _, n := range [...]int64{int64(x.resetEpoch), x.countedUpTo, x.count} {
 		b = binary.AppendUvarint(b, uint64(max(n, 0)))
 	}
 	return b
 }
 
-func (loss) read(r *packed.Reader) loss {
-	return loss{uint32(r.Uvarint(math.MaxUint32)), int64(r.Uvarint(MaxCounted)), int64(r.Uvarint(MaxCounted))}
+func (retentionLoss) read(r *packed.Reader) retentionLoss {
+	return retentionLoss{uint32(r.Uvarint(math.MaxUint32)), int64(r.Uvarint(MaxCounted)), int64(r.Uvarint(MaxCounted))}
 }
 
 // RetentionLosses counts the messages that retention has removed before a group finished them. It also covers the
 // groups that commit offsets by themselves.
 type RetentionLosses struct {
-	trackedMap[Queue, loss]
+	trackedMap[Queue, retentionLoss]
 
-	unlogged map[[2]string]int64 // the messages that LogNew has not logged yet, by group and topic
+	unloggedCounts map[[2]string]int64 // the messages that LogNew has not logged yet, by group and topic
 }
 
-// Count adds the unfinished messages below the offset begin that were not counted yet. It returns the queue's total,
-// and whether that total has changed.
-func (l *RetentionLosses) Count(
+// AddRemoved adds the unfinished messages below the offset begin that were not counted yet. It returns the queue's
+// total, and whether that total has changed.
+func (l *RetentionLosses) AddRemoved(
 	at Queue, resetEpoch uint32, begin int64, unfinished func(from, to int64) int64,
 ) (total int64, changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	x, known := l.all[at]
+	x, known := l.entries[at]
 	if !known {
 		x.resetEpoch = resetEpoch
 	}
-	n := unfinished(x.upTo, begin)
+	n := unfinished(x.countedUpTo, begin)
 	if n == 0 {
 		return x.count, false
 	}
-	if l.unlogged == nil {
-		l.unlogged = map[[2]string]int64{}
+	if l.unloggedCounts == nil {
+		l.unloggedCounts = map[[2]string]int64{}
 	}
-	l.put(at, loss{x.resetEpoch, max(begin, x.upTo), x.count + n})
-	l.unlogged[[2]string{at.Group, at.Topic}] += n
+	l.put(at, retentionLoss{x.resetEpoch, max(begin, x.countedUpTo), x.count + n})
+	l.unloggedCounts[[2]string{at.Group, at.Topic}] += n
 	return x.count + n, true
 }
 
-// IsCounted reports whether it is known from which offset on a group is meant to get the messages of a queue. It drops
-// the entry of StartCounting once the group has an offset.
-func (l *RetentionLosses) IsCounted(q Queue, hasOffset bool) bool {
+// HasBaseline reports whether it is known from which offset on a group is meant to get the messages of a queue. It
+// drops the entry of StartCounting once the group has an offset.
+func (l *RetentionLosses) HasBaseline(q Queue, hasOffset bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	x, known := l.all[q]
+	x, known := l.entries[q]
 	if known && x.count == 0 && hasOffset {
 		l.remove(q)
 	}
@@ -75,8 +75,8 @@ func (l *RetentionLosses) IsCounted(q Queue, hasOffset bool) bool {
 // LogNew logs the messages that were counted since its last call.
 func (l *RetentionLosses) LogNew(log *slog.Logger) {
 	l.mu.Lock()
-	unlogged := l.unlogged
-	l.unlogged = nil
+	unlogged := l.unloggedCounts
+	l.unloggedCounts = nil
 	l.mu.Unlock()
 	for at, n := range unlogged {
 		log.Warn("retention has removed messages before a group finished them",
@@ -88,9 +88,9 @@ func (l *RetentionLosses) LogNew(log *slog.Logger) {
 func (l *RetentionLosses) StartCounting(q Queue, resetEpoch uint32, offset int64) (changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_, known := l.all[q]
+	_, known := l.entries[q]
 	if !known {
-		l.put(q, loss{resetEpoch: resetEpoch, upTo: min(offset, MaxCounted)})
+		l.put(q, retentionLoss{resetEpoch: resetEpoch, countedUpTo: min(offset, MaxCounted)})
 	}
 	return !known
 }
@@ -100,7 +100,7 @@ func (l *RetentionLosses) StartCounting(q Queue, resetEpoch uint32, offset int64
 func (l *RetentionLosses) Clear(group string, resetEpoch uint32, resetEpochOf func(Queue) uint32) (changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for q, x := range l.all {
+	for q, x := range l.entries {
 		if q.Group == group && x.resetEpoch < resetEpoch && resetEpochOf(q) == resetEpoch {
 			l.remove(q)
 			changed = true
@@ -113,19 +113,19 @@ func (l *RetentionLosses) Clear(group string, resetEpoch uint32, resetEpochOf fu
 func (l *RetentionLosses) ForgetTopics(topics map[string]bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for q := range l.all {
+	for q := range l.entries {
 		if topics[q.Topic] {
 			l.remove(q)
 		}
 	}
 }
 
-// Adopt takes over the counts from before a restore. Each count gets the reset epoch of its restored offset, so that
-// the next reset clears it.
-func (l *RetentionLosses) Adopt(before *RetentionLosses, resetEpochOf func(Queue) uint32) {
+// AdoptRestored takes over the counts from before a restore. Each count gets the reset epoch of its restored offset, so
+// that the next reset clears it.
+func (l *RetentionLosses) AdoptRestored(before *RetentionLosses, resetEpochOf func(Queue) uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for q, x := range before.all {
+	for q, x := range before.entries {
 		x.resetEpoch = resetEpochOf(q)
 		l.put(q, x)
 	}

@@ -11,14 +11,14 @@ type Metadata struct {
 	StartTimes   StartTimes
 }
 
-// Save appends the entries that have changed since its last call, or all entries for a base snapshot. It leaves out the
-// delivered ranges, which have another place in a record.
-func (n *Metadata) Save(b []byte, isBase bool) []byte {
-	b = n.Filters.save(n.Losses.save(b, isBase), isBase)
-	return n.StartTimes.save(n.Broadcasters.save(b, isBase), isBase)
+// AppendChanges appends the entries that have changed since its last call, or all entries for a base snapshot. It
+// leaves out the delivered ranges, which have another place in a record.
+func (n *Metadata) AppendChanges(b []byte, isBase bool) []byte {
+	b = n.Filters.appendChanges(n.Losses.appendChanges(b, isBase), isBase)
+	return n.StartTimes.appendChanges(n.Broadcasters.appendChanges(b, isBase), isBase)
 }
 
-// Read applies the changes that Save has written.
+// Read applies the changes that AppendChanges has written.
 func (n *Metadata) Read(r *packed.Reader) {
 	n.Losses.read(r)
 	n.Filters.read(r)
@@ -28,7 +28,7 @@ func (n *Metadata) Read(r *packed.Reader) {
 
 // AppendOldFormat appends the entries that the formats 2 and 3 of a snapshot have.
 func (n *Metadata) AppendOldFormat(b []byte) []byte {
-	return appendRows(n.Losses.AppendAll(b), n.Filters.rows())
+	return appendRows(n.Losses.AppendAll(b), n.Filters.encodedEntries())
 }
 
 // ReadOldFormat reads what AppendOldFormat has written, up to the end of the input.
@@ -41,8 +41,8 @@ func (n *Metadata) ReadOldFormat(r *packed.Reader) {
 
 // Inherit fills empty metadata from the metadata of a snapshot, which must not be used afterwards.
 func (n *Metadata) Inherit(from *Metadata) {
-	n.Losses.all, n.Filters.all = from.Losses.all, from.Filters.all
-	n.Broadcasters.all, n.Delivered.all = from.Broadcasters.all, from.Delivered.all
+	n.Losses.entries, n.Filters.entries = from.Losses.entries, from.Filters.entries
+	n.Broadcasters.entries, n.Delivered.entries = from.Broadcasters.entries, from.Delivered.entries
 	n.StartTimes.Merge(&from.StartTimes)
 }
 

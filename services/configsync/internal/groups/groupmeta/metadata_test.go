@@ -18,8 +18,8 @@ func TestReadersAreBounded(t *testing.T) {
 	}
 	rs.Set(q, "a", accepted)
 	rs.Set(q, "b", accepted)
-	if len(rs.all) > maxConsumers || rs.Get(q, "a") != accepted || rs.Get(q, "b") != accepted {
-		t.Fatalf("%d readers, of which the newest are %v and %v", len(rs.all), rs.Get(q, "a"), rs.Get(q, "b"))
+	if len(rs.entries) > maxConsumers || rs.Get(q, "a") != accepted || rs.Get(q, "b") != accepted {
+		t.Fatalf("%d readers, of which the newest are %v and %v", len(rs.entries), rs.Get(q, "a"), rs.Get(q, "b"))
 	}
 }
 
@@ -28,8 +28,8 @@ func TestStartTimesAreBounded(t *testing.T) {
 	for i := range int64(MaxStartTimes + 1) {
 		ts.Set(strconv.FormatInt(i, 10), "T", i+1)
 	}
-	if newest := ts.Get(strconv.Itoa(MaxStartTimes), "T"); len(ts.all) > MaxStartTimes || newest == 0 {
-		t.Fatalf("%d times, of which the newest is %d", len(ts.all), newest)
+	if newest := ts.Get(strconv.Itoa(MaxStartTimes), "T"); len(ts.entries) > MaxStartTimes || newest == 0 {
+		t.Fatalf("%d times, of which the newest is %d", len(ts.entries), newest)
 	}
 }
 
@@ -41,11 +41,11 @@ func FuzzReaches(f *testing.F) {
 			return
 		}
 		var again DeliveredRanges
-		if saved := read.SaveText(true); saved != "" && again.ReadText(saved) != nil {
+		if saved := read.EncodeAsText(true); saved != "" && again.ReadText(saved) != nil {
 			t.Fatalf("%q cannot be read", saved)
 		}
-		if !maps.Equal(read.all, again.all) {
-			t.Errorf("%v was saved as %v", read.all, again.all)
+		if !maps.Equal(read.entries, again.entries) {
+			t.Errorf("%v was saved as %v", read.entries, again.entries)
 		}
 	})
 }
@@ -55,14 +55,14 @@ func TestARecordHasOnlyTheChangedNotes(t *testing.T) {
 	var written, read Metadata
 	written.StartTimes.put(3, 50)
 	written.Filters.Add("G", "T", "tag", 2, false)
-	read.Read(packed.NewReader(written.Save(nil, true), false))
+	read.Read(packed.NewReader(written.AppendChanges(nil, true), false))
 	written.StartTimes.forget(3)
-	change := written.Save(nil, false)
+	change := written.AppendChanges(nil, false)
 	if want := []byte{0, 0, 0, 0, 0, 0, 0, 1, 3}; !bytes.Equal(change, want) {
 		t.Fatalf("the change is %x, want %x", change, want)
 	}
 	read.Read(packed.NewReader(change, false))
 	if read.StartTimes.Len() != 0 || read.Filters.Filter("G", "T") != "tag" {
-		t.Errorf("the reader has the times %v and the tallies %v", read.StartTimes.all, read.Filters.all)
+		t.Errorf("the reader has the times %v and the tallies %v", read.StartTimes.entries, read.Filters.entries)
 	}
 }

@@ -46,7 +46,7 @@ func (ts *StartTimes) add(key hash, at startedAt) {
 func (ts *StartTimes) CapAt(latest int64) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	for key, at := range ts.all {
+	for key, at := range ts.entries {
 		if at > startedAt(latest) {
 			ts.put(key, startedAt(latest))
 		}
@@ -57,8 +57,8 @@ func (ts *StartTimes) CapAt(latest int64) {
 func (ts *StartTimes) Merge(other *StartTimes) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	for key, at := range other.all {
-		if own, known := ts.all[key]; !known || at < own {
+	for key, at := range other.entries {
+		if own, known := ts.entries[key]; !known || at < own {
 			ts.add(key, at)
 		}
 	}

@@ -22,11 +22,11 @@ type changeWalk struct {
 func (w *changeWalk) newLease() *Lease {
 	w.delivery++
 	l := &Lease{
-		Delivery: w.delivery, AttemptID: w.Uint64N(3), Member: &w.members[w.IntN(2)], Invisible: invisible,
+		Delivery: w.delivery, AttemptID: w.Uint64N(3), Member: &w.members[w.IntN(2)], InvisibleMs: invisible,
 		MaxAttempts: 4, MaxOpen: 20, Ordered: w.ordered,
 	}
 	if l.Member == &w.members[0] {
-		l.Timeout = 3 * invisible
+		l.RenewTimeout = 3 * invisible
 	}
 	return l
 }
@@ -47,7 +47,7 @@ func (w *changeWalk) step() {
 			w.queues[i].Take(w.now, l, 3, true)
 		}
 	case n < 20:
-		q.TakeAlone(w.now, w.newLease())
+		q.TakeSuspect(w.now, w.newLease())
 	case n < 40:
 		q.MarkSent(w.now, offset, delivery, w.IntN(2) == 0)
 	case n < 55:
@@ -66,13 +66,13 @@ func (w *changeWalk) step() {
 func (w *changeWalk) rareStep(q *Queue, offset int64, delivery uint64) {
 	switch m := &w.members[w.IntN(2)]; w.IntN(14) {
 	case 0:
-		q.Prolong(w.now, offset, delivery)
+		q.ProlongLease(w.now, offset, delivery)
 	case 1:
 		q.MarkArrived(offset, delivery)
 	case 2:
 		q.RepeatAttempt(w.now, w.newLease())
 	case 3:
-		q.Skip(w.now, delivery, offset, offset+8, []int64{offset + 1, offset + 6})
+		q.SkipFiltered(w.now, delivery, offset, offset+8, []int64{offset + 1, offset + 6})
 	case 4:
 		q.SyncCommitted(w.now, q.resetEpoch+w.Uint32N(2), offset)
 	case 5:
@@ -87,13 +87,13 @@ func (w *changeWalk) rareStep(q *Queue, offset int64, delivery uint64) {
 		l.Ordered = true
 		q.AdoptLostDelivery(w.now, l, q.next+1, false)
 	case 9:
-		q.TrustLeases(w.now)
+		q.EndRecoveryWait(w.now)
 	case 10:
 		q.BlockUntil(w.now + 100)
 	case 11:
 		q.AcknowledgeLost(offset, w.delivery+1)
 	case 12:
-		m.Seen = w.now
+		m.SeenAt = w.now
 	default:
 		m.Left = !m.Left
 	}
@@ -109,7 +109,7 @@ func describe(queues *[2]Queue, now int64) []byte {
 func TestChangesGiveTheState(t *testing.T) {
 	for seed := range uint64(300) {
 		w := &changeWalk{Rand: rand.New(rand.NewPCG(seed, 3)), now: start, ordered: seed%3 == 0}
-		w.members = [2]Member{{ID: "push", Seen: start}, {ID: "simple", Seen: start}}
+		w.members = [2]Member{{ID: "push", SeenAt: start}, {ID: "simple", SeenAt: start}}
 		w.queues[0].SetBounds(0, 1<<20)
 		w.queues[1].SetBounds(0, 1<<20)
 		var writer Writer
@@ -121,13 +121,13 @@ func TestChangesGiveTheState(t *testing.T) {
 			}
 			writer.Now, reader.WrittenAt = w.now, w.now
 			for i := range w.queues {
-				if w.queues[i].Changed() {
+				if w.queues[i].HasChanges() {
 					reader.Reader = packed.NewReader(writer.Append(nil, &w.queues[i]), false)
 					reader.Read(&read[i])
 					want(t, reader.Err(), nil)
 				}
 			}
-			if writer.Changed() {
+			if writer.HasChanges() {
 				reader.Reader = packed.NewReader(writer.AppendLeasesAndMembers(nil), false)
 				reader.ReadLeasesAndMembers()
 				want(t, reader.Err(), nil)

@@ -27,8 +27,8 @@ func appendNumbers(b []byte, numbers ...int64) []byte {
 	return b
 }
 
-// bits returns a number that has the first argument as its lowest bit.
-func bits(all ...bool) (n int64) {
+// packBits returns a number that has the first argument as its lowest bit.
+func packBits(all ...bool) (n int64) {
 	for i, set := range all {
 		if set {
 			n |= 1 << i
@@ -44,19 +44,19 @@ type Writer struct {
 	// OldFormat selects the formats 2 and 3. They are not incremental, so such a writer is used only once.
 	OldFormat bool
 
-	numbers map[*Member]int64
-	members []savedMember // by number, from 1 on
-	leases  []*Lease      // the leases that have changed since they were written
+	memberNumbers map[*Member]int64
+	members       []savedMember // by number, from 1 on
+	changedLeases []*Lease      // the leases that have changed since they were written
 }
 
 // Append appends what has changed in q.
 func (w *Writer) Append(b []byte, q *Queue) []byte {
-	b = binary.AppendUvarint(appendNumbers(b, int64(q.resetEpoch), q.next, bits(q.ordered)), q.lastDelivery)
+	b = binary.AppendUvarint(appendNumbers(b, int64(q.resetEpoch), q.next, packBits(q.ordered)), q.lastDelivery)
 	b = appendNumbers(b, q.blockedUntil-w.Now, int64(q.heldAtReset))
 	var changed []int64
 	added := q.open
 	if !w.OldFormat {
-		b = appendNumbers(b, q.saved.below)
+		b = appendNumbers(b, q.lastSaved.writtenBelow)
 		changed, added = q.takeChanges()
 	}
 	b = appendNumbers(b, int64(len(changed)+len(added)))
@@ -76,23 +76,23 @@ func (w *Writer) Append(b []byte, q *Queue) []byte {
 
 // entryCursor has the previous offset and lease, relative to which the next entry is encoded.
 type entryCursor struct {
-	from  int64
-	lease *Lease
+	offset int64
+	lease  *Lease
 }
 
 func (w *Writer) appendEntry(b []byte, e *entry, at *entryCursor) []byte {
-	left := e.until - w.Now
+	left := e.dueAt - w.Now
 	switch {
 	case e.phase >= due, w.OldFormat && e.deadline() <= w.Now:
 		left = 0
 	case w.OldFormat && e.phase == sent:
 		left = max(left, 1)
 	}
-	other, history := e.lease != nil && e.lease != at.lease, e.excused > 0 || e.suspicion > 0
-	flags := bits(e.lease != nil, other, history, e.counted) | int64(e.phase)<<phaseShift
-	b, at.from = appendNumbers(b, e.offset-at.from, int64(e.attempts), left, flags), e.offset+1
+	other, history := e.lease != nil && e.lease != at.lease, e.excusedTries > 0 || e.suspicion > 0
+	flags := packBits(e.lease != nil, other, history, e.attemptCounted) | int64(e.phase)<<phaseShift
+	b, at.offset = appendNumbers(b, e.offset-at.offset, int64(e.attempts), left, flags), e.offset+1
 	if history {
-		b = appendNumbers(b, int64(e.excused), int64(e.suspicion))
+		b = appendNumbers(b, int64(e.excusedTries), int64(e.suspicion))
 	}
 	if other {
 		b, at.lease = w.appendLease(b, e.lease), e.lease
@@ -101,35 +101,35 @@ func (w *Writer) appendEntry(b []byte, e *entry, at *entryCursor) []byte {
 }
 
 func (w *Writer) appendLease(b []byte, l *Lease) []byte {
-	holds := l.held > 0
-	flags := bits(holds, l.Ordered, l.reported, l.begun, l.couldNotReport,
+	holds := l.heldCount > 0
+	flags := packBits(holds, l.Ordered, l.hasReport, l.isStarted, l.couldNotReport,
 		holds && l.uncertainSince > 0, holds && l.arriveBy > 0)
 	b = appendNumbers(binary.AppendUvarint(b, l.Delivery), flags)
 	if !w.OldFormat {
-		l.writer, l.changed = w, false
+		l.writer, l.isDirty = w, false
 	}
 	if !holds {
 		return b
 	}
-	b = appendNumbers(binary.AppendUvarint(b, l.AttemptID), l.Invisible, l.Timeout, int64(l.MaxAttempts),
-		int64(l.suspicion), int64(l.sent), int64(l.acknowledged), w.Now-l.idleSince(), l.arriveBy-w.Now)
+	b = appendNumbers(binary.AppendUvarint(b, l.AttemptID), l.InvisibleMs, l.RenewTimeout, int64(l.MaxAttempts),
+		int64(l.suspicion), int64(l.sentCount), int64(l.ackCount), w.Now-l.idleSince(), l.arriveBy-w.Now)
 	if !w.OldFormat && l.uncertainSince > 0 {
 		b = appendNumbers(b, w.Now-l.uncertainSince)
 	}
 	m := l.Member
-	if number, known := w.numbers[m]; known || m == nil {
+	if number, known := w.memberNumbers[m]; known || m == nil {
 		return appendNumbers(b, number)
 	}
-	if w.numbers == nil {
-		w.numbers = map[*Member]int64{}
+	if w.memberNumbers == nil {
+		w.memberNumbers = map[*Member]int64{}
 	}
 	w.members = append(w.members, savedMemberOf(m))
-	w.numbers[m] = int64(len(w.members))
-	return w.appendMember(packed.AppendText(appendNumbers(b, w.numbers[m]), m.ID), m)
+	w.memberNumbers[m] = int64(len(w.members))
+	return w.appendMember(packed.AppendText(appendNumbers(b, w.memberNumbers[m]), m.ID), m)
 }
 
 func (w *Writer) appendMember(b []byte, m *Member) []byte {
-	b = appendNumbers(b, w.Now-m.Seen, bits(m.Left))
+	b = appendNumbers(b, w.Now-m.SeenAt, packBits(m.Left))
 	if w.OldFormat {
 		return b
 	}
@@ -144,9 +144,9 @@ type Reader struct {
 	OldFormat bool  // selects the formats 2 and 3
 	WrittenAt int64 // the writer's Now
 
-	Now, Age int64 // Age is the time since the snapshot
-	// Crashed says that the snapshot may not be the last state of its coordinator.
-	Crashed bool
+	Now, SnapshotAge int64 // SnapshotAge is the time since the snapshot
+	// AfterCrash says that the snapshot may not be the last state of its coordinator.
+	AfterCrash bool
 	// Members holds the group's members by id; Resume adds to them.
 	Members map[string]*Member
 
@@ -155,18 +155,18 @@ type Reader struct {
 	leases          map[uint64]*Lease
 }
 
-func (r *Reader) number(limit uint64) int64 { return int64(r.Uvarint(limit)) }
+func (r *Reader) readInt(limit uint64) int64 { return int64(r.Uvarint(limit)) }
 
-func (r *Reader) count() int32 { return int32(r.Uvarint(math.MaxInt32 - 1)) }
+func (r *Reader) readInt32() int32 { return int32(r.Uvarint(math.MaxInt32 - 1)) }
 
-func (r *Reader) suspicion() uint8 { return uint8(r.Uvarint(isolated)) }
+func (r *Reader) readSuspicion() uint8 { return uint8(r.Uvarint(isolated)) }
 
 func (r *Reader) readHead(q *Queue) {
-	q.resetEpoch, q.next, q.ordered = uint32(r.number(math.MaxUint32)), r.number(maxSaved), r.number(1) == 1
+	q.resetEpoch, q.next, q.ordered = uint32(r.readInt(math.MaxUint32)), r.readInt(maxSaved), r.readInt(1) == 1
 }
 
-// addOpen adds an open offset that was read.
-func (r *Reader) addOpen(q *Queue, e entry) {
+// addOpenEntry adds an open offset that was read.
+func (r *Reader) addOpenEntry(q *Queue, e entry) {
 	if e.offset >= q.next {
 		r.Failf("open offset %d is not below next, %d", e.offset, q.next)
 	}
@@ -181,17 +181,17 @@ func (r *Reader) Read(q *Queue) {
 	r.queues[q] = true
 	r.readHead(q)
 	q.lastDelivery = r.Uvarint(math.MaxUint64)
-	q.blockedUntil, q.heldAtReset = r.WrittenAt+r.number(maxLeft), int(r.count())
+	q.blockedUntil, q.heldAtReset = r.WrittenAt+r.readInt(maxLeft), int(r.readInt32())
 	var below int64
 	if !r.OldFormat {
-		below = r.number(uint64(q.next))
+		below = r.readInt(uint64(q.next))
 	}
 	kept, _ := q.search(below)
 	q.open = q.open[:kept]
 	var at entryCursor
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
-		if e := r.entry(&at); e.offset >= below {
-			r.addOpen(q, e)
+		if e := r.readEntry(&at); e.offset >= below {
+			r.addOpenEntry(q, e)
 		} else if i, open := q.search(e.offset); open {
 			q.open[i] = e
 		} else {
@@ -200,15 +200,16 @@ func (r *Reader) Read(q *Queue) {
 	}
 }
 
-func (r *Reader) entry(at *entryCursor) entry {
-	e := entry{offset: at.from + r.number(maxSaved), attempts: r.count(), until: r.WrittenAt + r.number(maxLeft)}
-	flags := r.number(uint64(finished+1)<<phaseShift - 1)
-	at.from, e.phase, e.counted = e.offset+1, phase(flags>>phaseShift), flags&isCounted != 0
+func (r *Reader) readEntry(at *entryCursor) entry {
+	e := entry{offset: at.offset + r.readInt(maxSaved), attempts: r.readInt32()}
+	e.dueAt = r.WrittenAt + r.readInt(maxLeft)
+	flags := r.readInt(uint64(finished+1)<<phaseShift - 1)
+	at.offset, e.phase, e.attemptCounted = e.offset+1, phase(flags>>phaseShift), flags&isCounted != 0
 	if flags&hasHistory != 0 {
-		e.excused, e.suspicion = min(r.count(), e.attempts), r.suspicion()
+		e.excusedTries, e.suspicion = min(r.readInt32(), e.attempts), r.readSuspicion()
 	}
 	if flags&newDelivery != 0 {
-		at.lease = r.lease()
+		at.lease = r.readLease()
 	}
 	if flags&hasLease != 0 {
 		e.lease = at.lease
@@ -219,8 +220,8 @@ func (r *Reader) entry(at *entryCursor) entry {
 	return e
 }
 
-// lease reads a lease. It updates the known lease with the same delivery number, if there is one.
-func (r *Reader) lease() *Lease {
+// readLease reads a lease. It updates the known lease with the same delivery number, if there is one.
+func (r *Reader) readLease() *Lease {
 	delivery := r.Uvarint(math.MaxUint64)
 	l := r.leases[delivery]
 	if l == nil {
@@ -230,31 +231,31 @@ func (r *Reader) lease() *Lease {
 		l = &Lease{Delivery: delivery}
 		r.leases[delivery] = l
 	}
-	flags := r.number(1<<7 - 1)
+	flags := r.readInt(1<<7 - 1)
 	set := func(bit int) bool { return flags>>bit&1 == 1 }
-	l.Ordered, l.reported, l.begun, l.couldNotReport = set(1), set(2), set(3), set(4)
+	l.Ordered, l.hasReport, l.isStarted, l.couldNotReport = set(1), set(2), set(3), set(4)
 	if !set(0) {
 		return l
 	}
-	l.AttemptID, l.Invisible, l.Timeout = r.Uvarint(math.MaxUint64), r.number(maxLeft), r.number(maxSaved)
-	l.MaxAttempts, l.suspicion, l.sent, l.acknowledged = r.count(), r.suspicion(), r.count(), r.count()
-	l.activeAt, l.arriveBy, l.uncertainSince = r.WrittenAt-r.number(maxLeft), 0, 0
-	if left := r.number(maxLeft); set(6) {
+	l.AttemptID, l.InvisibleMs, l.RenewTimeout = r.Uvarint(math.MaxUint64), r.readInt(maxLeft), r.readInt(maxSaved)
+	l.MaxAttempts, l.suspicion, l.sentCount, l.ackCount = r.readInt32(), r.readSuspicion(), r.readInt32(), r.readInt32()
+	l.activeAt, l.arriveBy, l.uncertainSince = r.WrittenAt-r.readInt(maxLeft), 0, 0
+	if left := r.readInt(maxLeft); set(6) {
 		l.arriveBy = r.WrittenAt + left
 	}
 	if set(5) {
 		l.uncertainSince = r.WrittenAt
 	}
 	if set(5) && !r.OldFormat {
-		l.uncertainSince = max(1, r.WrittenAt-r.number(maxLeft))
+		l.uncertainSince = max(1, r.WrittenAt-r.readInt(maxLeft))
 	}
-	if l.Member = r.member(); l.Member == nil {
-		l.Timeout = 0
+	if l.Member = r.readMemberRef(); l.Member == nil {
+		l.RenewTimeout = 0
 	}
 	return l
 }
 
-func (r *Reader) member() *Member {
+func (r *Reader) readMemberRef() *Member {
 	switch n := r.Uvarint(uint64(len(r.membersByNumber) + 1)); {
 	case n == 0:
 		return nil
@@ -268,9 +269,9 @@ func (r *Reader) member() *Member {
 }
 
 func (r *Reader) readMember(m *Member) {
-	m.Seen, m.Left, m.reportedAt = r.WrittenAt-r.number(maxLeft), r.number(1) == 1, -maxLeft
+	m.SeenAt, m.Left, m.reportedAt = r.WrittenAt-r.readInt(maxLeft), r.readInt(1) == 1, -maxLeft
 	if !r.OldFormat {
-		m.reportedAt = r.WrittenAt - r.number(maxLeft)
+		m.reportedAt = r.WrittenAt - r.readInt(maxLeft)
 	}
 }
 
@@ -279,17 +280,17 @@ func (r *Reader) Finish() {
 	for q := range r.queues {
 		q.open = slices.DeleteFunc(q.open, func(e entry) bool { return e.phase == finished })
 		for i := range q.open {
-			if e := &q.open[i]; e.held() {
-				e.lease.held++
+			if e := &q.open[i]; e.isHeld() {
+				e.lease.heldCount++
 			} else {
-				q.track(e)
+				q.countEntry(e)
 			}
 		}
 	}
 	for delivery, l := range r.leases {
-		if l.held == 0 { // The settings of an empty lease may be outdated.
+		if l.heldCount == 0 { // The settings of an empty lease may be outdated.
 			*l = Lease{
-				Delivery: delivery, Ordered: l.Ordered, reported: l.reported, begun: l.begun, couldNotReport: l.couldNotReport,
+				Delivery: delivery, Ordered: l.Ordered, hasReport: l.hasReport, isStarted: l.isStarted, couldNotReport: l.couldNotReport,
 			}
 			delete(r.leases, delivery)
 		}

@@ -10,13 +10,13 @@ const maxGap = 10_000
 // BlockUntil keeps an ordered queue from leasing any message before a time.
 func (q *Queue) BlockUntil(until int64) { q.blockedUntil = max(q.blockedUntil, until) }
 
-// TrustLeases ends the wait after a crash. It is called when all reports that the crash has lost were made again.
-func (q *Queue) TrustLeases(hold int64) {
+// EndRecoveryWait ends the wait after a crash. It is called when all reports that the crash has lost were made again.
+func (q *Queue) EndRecoveryWait(hold int64) {
 	if q.heldAtReset == 0 { // Otherwise the queue also waits for a batch from before a reset.
 		q.blockedUntil = min(q.blockedUntil, hold)
 	}
 	for i := range q.open {
-		if l := q.open[i].lease; l != nil && !l.staysUncertain && l.uncertainSince > 0 {
+		if l := q.open[i].lease; l != nil && !l.spansEarlierCrash && l.uncertainSince > 0 {
 			l.markChanged()
 			l.uncertainSince = 0
 		}
@@ -36,11 +36,11 @@ func (q *Queue) ShortenRecoveryWait(since int64) {
 // ShortenWaitIfSingle is ShortenRecoveryWait for an ordered queue whose lease holds a single message. A larger batch
 // keeps its wait: its member may hang in an acknowledgement to a silent proxy, and go on with the rest afterwards.
 func (q *Queue) ShortenWaitIfSingle(since int64) {
-	if !q.ordered || len(q.open) != 1 || !q.open[0].held() {
+	if !q.ordered || len(q.open) != 1 || !q.open[0].isHeld() {
 		return
 	}
-	if l := q.open[0].lease; l.held == 1 && l.uncertainSince > 0 && l.activeAt >= since {
-		l.isShortSingle, q.nextDeadline = true, 0
+	if l := q.open[0].lease; l.heldCount == 1 && l.uncertainSince > 0 && l.activeAt >= since {
+		l.hasShortSingleWait, q.nextDeadline = true, 0
 	}
 }
 
@@ -58,7 +58,7 @@ func (q *Queue) openLostOffset(offset int64) *entry {
 }
 
 // AdoptLostDelivery leases an offset on the terms of an ordered delivery that the snapshot may lack. MarkSent follows.
-// trusted says that TrustLeases was called.
+// trusted says that EndRecoveryWait was called.
 func (q *Queue) AdoptLostDelivery(now int64, l *Lease, offset int64, trusted bool) {
 	if l.Delivery < q.lastDelivery {
 		return
@@ -70,7 +70,7 @@ func (q *Queue) AdoptLostDelivery(now int64, l *Lease, offset int64, trusted boo
 	for i := range q.open {
 		switch other := &q.open[i]; {
 		case other.hasDelivery(l.Delivery):
-			if other.held() {
+			if other.isHeld() {
 				l = other.lease
 			}
 		case other.lease != nil: // the queue was free when this delivery began
@@ -93,7 +93,7 @@ func (q *Queue) AcknowledgeLost(offset int64, delivery uint64) bool {
 		return false
 	}
 	e := q.openLostOffset(offset)
-	if e == nil || e.held() && e.lease.Delivery >= delivery {
+	if e == nil || e.isHeld() && e.lease.Delivery >= delivery {
 		return false
 	}
 	i, _ := q.search(offset)

@@ -36,14 +36,14 @@ const (
 
 // deadline is when an entry that is not due yet will be.
 func (e *entry) deadline() int64 {
-	l, end := e.lease, e.until
+	l, end := e.lease, e.dueAt
 	switch {
 	case e.phase != sent:
 		return end
 	case l.autoRenews() && l.Member.Left:
-		return l.Member.Seen + GracePeriod
+		return l.Member.SeenAt + GracePeriod
 	case l.autoRenews():
-		end = max(end, min(l.Member.Seen+l.Invisible, l.idleSince()+l.Timeout))
+		end = max(end, min(l.Member.SeenAt+l.InvisibleMs, l.idleSince()+l.RenewTimeout))
 	}
 	if l.arriveBy > 0 {
 		end = min(end, l.arriveBy)
@@ -52,7 +52,7 @@ func (e *entry) deadline() int64 {
 	case l.uncertainSince == 0:
 	case l.hasShortWait:
 		end = min(end, l.uncertainSince+uncertainIdleBrief)
-	case l.isShortSingle: // It may still wait behind older batches of its member, whose reports renew it.
+	case l.hasShortSingleWait: // It may still wait behind older batches of its member, whose reports renew it.
 		end = min(end, idle+uncertainIdleBrief)
 	case l.Ordered:
 		end = min(end, idle+uncertainIdleInOrder)
@@ -81,7 +81,7 @@ func (q *Queue) expire(now int64) {
 		if e.phase == sent {
 			e.handleTimeout(now, q.ordered && i == 0)
 		} else if e.phase == postponed && e.postponedWithBatch() {
-			e.excused, e.suspicion = e.excused+1, alone
+			e.excusedTries, e.suspicion = e.excusedTries+1, alone
 		}
 		e.copyFailed = e.phase == moving
 		q.setPhase(e, due)
@@ -97,16 +97,16 @@ const scannedPerMilli = 2000
 func (e *entry) handleTimeout(now int64, firstInOrder bool) {
 	l := e.lease
 	if l.couldNotReport || l.uncertainSince > 0 || l.autoRenews() && l.Member.Left {
-		e.excused++
+		e.excusedTries++
 		return
 	}
-	if !l.failedByItself(now) {
-		e.excused++
+	if !l.isMessageAtFault(now) {
+		e.excusedTries++
 	}
 	switch suspect := e.addUnexplainedFailure() || e.suspicion > 0; {
 	case l.exhaustsAttempts(e):
 		e.suspicion = 0
-	case suspect && (!l.autoRenews() || l.position < l.Member.startedCount+workWindow):
+	case suspect && (!l.autoRenews() || l.memberSeq < l.Member.startedCount+workWindow):
 		e.suspicion = isolated
 	case firstInOrder:
 		e.suspicion = max(e.suspicion, alone)
@@ -117,28 +117,28 @@ func (e *entry) handleTimeout(now int64, firstInOrder bool) {
 // suspect. Until then the likelier cause is an outage of its member, after which batches should go on.
 func (e *entry) addUnexplainedFailure() bool {
 	const fewest, most = 2, 4
-	e.unexplained = min(e.unexplained+1, most)
+	e.unexplainedFails = min(e.unexplainedFails+1, most)
 	if e.lease.autoRenews() { // Each such failure may be a crash of the member's process.
-		return e.unexplained >= fewest
+		return e.unexplainedFails >= fewest
 	}
 	// These deliveries come on top of the limit of attempts, so they stay a small share of it.
-	return int32(e.unexplained) >= min(max(e.lease.MaxAttempts/4, fewest), most)
+	return int32(e.unexplainedFails) >= min(max(e.lease.MaxAttempts/4, fewest), most)
 }
 
 // endIsolation is called when an isolated message succeeds, as after an outage. The due messages that have failed no
 // more often than it may share a response again. Each may do so only once, as one of them can be bad.
 func (q *Queue) endIsolation(failures int32) {
-	i, _ := q.search(q.waiting[alone].from)
-	for left := q.waiting[alone].count; left > 0; i++ {
+	i, _ := q.search(q.dueIndex[alone].minOffset)
+	for left := q.dueIndex[alone].count; left > 0; i++ {
 		e := &q.open[i]
 		if e.phase != due || e.suspicion == 0 {
 			continue
 		}
 		left--
-		if e.suspicion == isolated && !e.leftIsolation && e.attempts-e.excused <= failures {
-			q.untrack(e)
+		if e.suspicion == isolated && !e.leftIsolation && e.attempts-e.excusedTries <= failures {
+			q.uncountEntry(e)
 			e.suspicion, e.leftIsolation = 0, true
-			q.track(e)
+			q.countEntry(e)
 		}
 	}
 }
@@ -148,19 +148,19 @@ func (q *Queue) endIsolation(failures int32) {
 // made alone.
 func (e *entry) postponedWithBatch() bool {
 	l := e.lease
-	return l != nil && !l.autoRenews() && l.exhaustsAttempts(e) && l.sent-l.acknowledged > 1
+	return l != nil && !l.autoRenews() && l.exhaustsAttempts(e) && l.sentCount-l.ackCount > 1
 }
 
-// failedByItself reports whether a message that is still held at the end of the lease is the cause of that.
-func (l *Lease) failedByItself(now int64) bool {
-	m, last := l.Member, l.sent-l.acknowledged == 1
+// isMessageAtFault reports whether a message that is still held at the end of the lease is the cause of that.
+func (l *Lease) isMessageAtFault(now int64) bool {
+	m, last := l.Member, l.sentCount-l.ackCount == 1
 	switch {
 	case l.suspicion >= isolated:
 		return true
-	case l.arriveBy > 0 && l.arriveBy <= now && m != nil && m.Seen > l.arriveBy-trialTime:
+	case l.arriveBy > 0 && l.arriveBy <= now && m != nil && m.SeenAt > l.arriveBy-trialTime:
 		return false // the member has outlived its connection, so the answer was lost
 	case !l.autoRenews():
 		return last
 	}
-	return m.holdsOnlyOne || last && l.begun && m.Seen+l.Invisible > now // The last message may hang.
+	return m.holdsOnlyOne || last && l.isStarted && m.SeenAt+l.InvisibleMs > now // The last message may hang.
 }

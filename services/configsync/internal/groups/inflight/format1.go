@@ -11,19 +11,19 @@ const graceOnly = 4
 
 // AppendFormat1 appends the state of q for a node of release 2.
 func (w *Writer) AppendFormat1(b []byte, q *Queue) []byte {
-	b = appendNumbers(b, int64(q.resetEpoch), q.next, bits(q.ordered), int64(len(q.open)))
+	b = appendNumbers(b, int64(q.resetEpoch), q.next, packBits(q.ordered), int64(len(q.open)))
 	var from int64
 	var last *Lease
 	for i := range q.open {
 		e := &q.open[i]
 		changed := e.lease != nil && e.lease != last
-		flags, left := bits(e.lease != nil, changed), e.deadline()-w.Now
+		flags, left := packBits(e.lease != nil, changed), e.deadline()-w.Now
 		if e.phase == due {
 			left = 0
 		} else if left > 0 && e.phase != postponed && (q.ordered || e.phase != sent || e.lease.autoRenews()) {
 			flags, left = flags|graceOnly, 0
 		}
-		b, from = appendNumbers(b, e.offset-from, int64(e.attempts-e.excused), left, flags), e.offset+1
+		b, from = appendNumbers(b, e.offset-from, int64(e.attempts-e.excusedTries), left, flags), e.offset+1
 		if changed {
 			b, last = binary.AppendUvarint(b, e.lease.Delivery), e.lease
 		}
@@ -37,11 +37,11 @@ func (r *Reader) ReadFormat1() Queue {
 	r.readHead(&q)
 	var lease *Lease
 	for n, from := r.Count(), int64(0); n > 0 && r.Err() == nil; n-- {
-		e := entry{offset: from + r.number(maxSaved), attempts: r.count(), phase: postponed, counted: true}
-		from, e.until = e.offset+1, r.remaining(r.number(maxLeft))
-		flags := r.number(2*graceOnly - 1)
+		e := entry{offset: from + r.readInt(maxSaved), attempts: r.readInt32(), phase: postponed, attemptCounted: true}
+		from, e.dueAt = e.offset+1, r.deadlineAfter(r.readInt(maxLeft))
+		flags := r.readInt(2*graceOnly - 1)
 		if flags&graceOnly != 0 {
-			e.until, e.excused = r.Now+GracePeriod, min(e.attempts, 1)
+			e.dueAt, e.excusedTries = r.Now+GracePeriod, min(e.attempts, 1)
 		}
 		if flags&newDelivery != 0 {
 			lease = &Lease{Delivery: r.Uvarint(math.MaxUint64)}
@@ -49,7 +49,7 @@ func (r *Reader) ReadFormat1() Queue {
 		if flags&hasLease != 0 {
 			e.lease = lease
 		}
-		r.addOpen(&q, e)
+		r.addOpenEntry(&q, e)
 	}
 	return q
 }

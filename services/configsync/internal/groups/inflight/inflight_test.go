@@ -25,7 +25,7 @@ func newRig(t *testing.T, end int64, terms Lease) *rig {
 	if terms.MaxOpen == 0 {
 		terms.MaxOpen = 100
 	}
-	terms.Invisible = invisible
+	terms.InvisibleMs = invisible
 	r := &rig{t: t, now: start, termsOfLeases: terms}
 	r.SetBounds(0, end)
 	return r
@@ -41,10 +41,10 @@ func (r *rig) newLease() *Lease {
 // take leases as a coordinator does: a suspect message alone, or else a batch.
 func (r *rig) take(room int) []Run {
 	l := r.newLease()
-	if l.Blocked(r.now) {
+	if l.IsBlockedBySuspect(r.now) {
 		return nil
 	}
-	if runs := r.TakeAlone(r.now, l); runs != nil {
+	if runs := r.TakeSuspect(r.now, l); runs != nil {
 		return runs
 	}
 	return r.Take(r.now, l, room, false)
@@ -105,7 +105,7 @@ func TestTakeIsBoundedByRoomEndAndOpenOffsets(t *testing.T) {
 			r := newRig(t, tc.end, Lease{MaxOpen: tc.maxOpen})
 			want(t, r.take(tc.room), []Run{{Count: tc.want, Action: Deliver, Delivery: 1, ScanEnd: tc.end}})
 			want(t, r.Next(), int64(tc.want))
-			want(t, r.Unfinished(0, tc.end), tc.end)
+			want(t, r.CountUnfinished(0, tc.end), tc.end)
 		})
 	}
 }
@@ -115,10 +115,10 @@ func TestTheFloorWaitsForTheLowestOffset(t *testing.T) {
 	d := r.deliver(3, 0, 1, 2)
 	for _, step := range []struct {
 		offset, floor int64
-		result        Result
+		result        SettleResult
 	}{{2, 0, Applied}, {2, 0, Unchanged}, {0, 1, Applied}, {1, 3, Applied}} {
 		want(t, r.Acknowledge(r.now, step.offset, d), step.result)
-		want(t, r.Floor(), step.floor)
+		want(t, r.FirstUnfinished(), step.floor)
 	}
 	want(t, r.NextDue(100), Never)
 }
@@ -131,7 +131,7 @@ func TestWhenAMessageIsDueAgain(t *testing.T) {
 		attempts, failures int32
 	}{
 		"never sent": {func(*rig) {}, UnsentTimeout, Held, 0, 0},
-		"prolonged":  {func(r *rig) { r.Prolong(r.now+5, 0, 1) }, UnsentTimeout + 5, Held, 0, 0},
+		"prolonged":  {func(r *rig) { r.ProlongLease(r.now+5, 0, 1) }, UnsentTimeout + 5, Held, 0, 0},
 		"sent":       {func(r *rig) { r.MarkSent(r.now, 0, 1, true) }, invisible, Held, 1, 1},
 		"sent twice": {func(r *rig) {
 			r.MarkSent(r.now, 0, 1, true)
@@ -173,7 +173,7 @@ func TestAReturnedMessageIsDueAtOnceWithoutAnAttempt(t *testing.T) {
 }
 
 func TestAnOldDeliveryFinishesAMessageOnlyWithoutOrder(t *testing.T) {
-	for ordered, result := range map[bool]Result{false: Applied, true: Superseded} {
+	for ordered, result := range map[bool]SettleResult{false: Applied, true: Superseded} {
 		r := newRig(t, 1, Lease{Ordered: ordered})
 		old := r.deliver(1, 0)
 		r.now += invisible
@@ -196,7 +196,7 @@ func TestOnlyItsOwnFailuresMakeADeadLetter(t *testing.T) {
 	want(t, r.take(2), []Run{{Count: 1, Attempts: 3, Excused: 2, Action: DeadLetter, Delivery: r.lastDelivery}})
 	want(t, r.Progress(r.now, 0).State, Moving)
 	want(t, r.Acknowledge(r.now, 0, r.lastDelivery), Applied)
-	want(t, r.Floor(), 2)
+	want(t, r.FirstUnfinished(), 2)
 }
 
 func TestFailingMessagesLeaveHalfOfABatchToNewOnes(t *testing.T) {
@@ -256,12 +256,12 @@ func TestARenewedLeaseFollowsItsMember(t *testing.T) {
 		"left":              {5, true, 5 + GracePeriod},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := &Member{ID: "m", Seen: start}
-			r := newRig(t, 1, Lease{Member: m, Timeout: timeout})
+			m := &Member{ID: "m", SeenAt: start}
+			r := newRig(t, 1, Lease{Member: m, RenewTimeout: timeout})
 			r.deliver(1, 0)
-			m.Seen, m.Left = start+tc.seen, tc.left
+			m.SeenAt, m.Left = start+tc.seen, tc.left
 			r.RecheckDeadlines()
-			want(t, r.Progress(r.now, 0), Progress{State: Held, Attempts: 1, Holder: "m", DueIn: tc.dueIn, Renewed: !tc.left})
+			want(t, r.Progress(r.now, 0), Progress{State: Held, Attempts: 1, Holder: "m", DueIn: tc.dueIn, IsAutoRenewed: !tc.left})
 			r.now += tc.dueIn
 			r.deliver(1, 0)
 		})
@@ -271,8 +271,8 @@ func TestARenewedLeaseFollowsItsMember(t *testing.T) {
 func TestSkipFinishesWhatAFilterRefuses(t *testing.T) {
 	r := newRig(t, 10, Lease{MaxOpen: 3})
 	r.take(2)
-	want(t, r.Skip(r.now, 9, 0, 10, nil), nil) // another delivery
-	want(t, r.Skip(r.now, 1, 0, 10, []int64{1, 4, 6, 8}), []int64{1, 4, 6})
+	want(t, r.SkipFiltered(r.now, 9, 0, 10, nil), nil) // another delivery
+	want(t, r.SkipFiltered(r.now, 1, 0, 10, []int64{1, 4, 6, 8}), []int64{1, 4, 6})
 	want(t, r.UnfinishedSpans(10), []Span{{From: 1, To: 2}, {From: 4, To: 5}, {From: 6, To: 7}, {From: 8, To: 10}})
 }
 
@@ -293,7 +293,7 @@ func TestChangesFromOutside(t *testing.T) {
 			r.SyncCommitted(r.now, 0, 2)
 			r.deliver(3, 2, 3, 4)
 			tc.change(&r.Queue)
-			want(t, [2]int64{r.Floor(), r.Next()}, [2]int64{tc.floor, tc.next})
+			want(t, [2]int64{r.FirstUnfinished(), r.Next()}, [2]int64{tc.floor, tc.next})
 		})
 	}
 }
@@ -315,12 +315,12 @@ func TestAnOrderedQueueWaitsForABatchThatRetentionHasRemoved(t *testing.T) {
 }
 
 func TestAReplayWaitsForTheOrderedBatchFromBeforeTheReset(t *testing.T) {
-	push, simple := Lease{Ordered: true, Member: &Member{Seen: start}, Timeout: invisible}, Lease{Ordered: true}
+	push, simple := Lease{Ordered: true, Member: &Member{SeenAt: start}, RenewTimeout: invisible}, Lease{Ordered: true}
 	for _, lease := range []Lease{push, simple} {
 		r := newRig(t, 2, lease)
 		d := r.deliver(2, 0, 1)
 		r.SyncCommitted(r.now, 1, 0)
-		r.TrustLeases(0)
+		r.EndRecoveryWait(0)
 		for _, offset := range []int64{0, 0, 1} { // A client repeats a report that got no response.
 			r.givesNothing()
 			r.AcknowledgeBeforeReset(r.now, offset, d)

@@ -14,12 +14,12 @@ func (q *Queue) Merge(now int64, other *Queue) {
 		i, open := other.search(e.offset)
 		switch {
 		case open && other.open[i].postponedAfter(&e, now):
-			q.untrack(&e)
+			q.uncountEntry(&e)
 			kept = append(kept, other.open[i].withoutLease())
 		case open || e.offset >= other.next:
 			kept = append(kept, e)
 		default:
-			q.untrack(&e)
+			q.uncountEntry(&e)
 		}
 	}
 	unknown, _ := other.search(q.next)
@@ -34,17 +34,19 @@ func (q *Queue) Merge(now int64, other *Queue) {
 
 // postponedAfter reports whether e is still postponed by a report that an earlier state of its message lacks.
 func (e *entry) postponedAfter(earlier *entry, now int64) bool {
-	if e.phase != postponed || e.until <= now {
+	if e.phase != postponed || e.dueAt <= now {
 		return false
 	}
-	return e.attempts > earlier.attempts || earlier.held() && e.hasDelivery(earlier.lease.Delivery)
+	return e.attempts > earlier.attempts || earlier.isHeld() && e.hasDelivery(earlier.lease.Delivery)
 }
 
 // withoutLease returns an entry that no member holds, and that is due when e is.
 func (e *entry) withoutLease() entry {
-	free := entry{offset: e.offset, attempts: e.attempts, excused: e.excused, suspicion: e.suspicion, phase: postponed}
+	free := entry{
+		offset: e.offset, attempts: e.attempts, excusedTries: e.excusedTries, suspicion: e.suspicion, phase: postponed,
+	}
 	if e.phase != due {
-		free.until = e.deadline()
+		free.dueAt = e.deadline()
 	}
 	return free
 }

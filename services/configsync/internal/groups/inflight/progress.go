@@ -15,13 +15,13 @@ const (
 
 // Progress is how far the group has got with a message.
 type Progress struct {
-	State       State
-	Attempts    int32 // the number of deliveries
-	Failures    int32 // the deliveries that have ended, and count toward the limit
-	MaxAttempts int32 // the limit of its latest delivery; 0: no limit, or unknown
-	Holder      string
-	DueIn       int64
-	Renewed     bool // the holder's calls prolong DueIn
+	State         State
+	Attempts      int32 // the number of deliveries
+	Failures      int32 // the deliveries that have ended, and count toward the limit
+	MaxAttempts   int32 // the limit of its latest delivery; 0: no limit, or unknown
+	Holder        string
+	DueIn         int64
+	IsAutoRenewed bool // the holder's calls prolong DueIn
 }
 
 // Progress describes the message at an offset. It changes nothing.
@@ -50,21 +50,21 @@ func (q *Queue) Progress(now, offset int64) Progress {
 	case postponed:
 		p.State = Postponed
 	default:
-		p.State, p.Renewed = Held, e.lease.autoRenews() && !e.lease.Member.Left
+		p.State, p.IsAutoRenewed = Held, e.lease.autoRenews() && !e.lease.Member.Left
 	}
 	return p
 }
 
 func (e *entry) failures(now int64) int32 {
-	n := e.attempts - e.excused
+	n := e.attempts - e.excusedTries
 	if e.phase == sent && e.deadline() > now { // the latest attempt is still running
 		n--
 	}
 	return max(n, 0)
 }
 
-// MostFailed returns the lowest of the open offsets that have failed most often, and false if none has failed.
-func (q *Queue) MostFailed(now int64) (offset int64, _ bool) {
+// MostFailedOffset returns the lowest of the open offsets that have failed most often, and false if none has failed.
+func (q *Queue) MostFailedOffset(now int64) (offset int64, _ bool) {
 	var most int32
 	for i := range q.open {
 		if n := q.open[i].failures(now); n > most {

@@ -19,25 +19,25 @@ const (
 
 // entry is an open offset: a message that was handed out and is not finished.
 type entry struct {
-	offset        int64
-	until         int64
-	lease         *Lease // the latest delivery; nil: none whose handle is current
-	attempts      int32  // deliveries that were sent
-	excused       int32  // of these, the ones that were no failure of this message
-	phase         phase
-	suspicion     uint8
-	unexplained   uint8 // its latest deliveries that have failed for an unknown cause; a snapshot does not keep them
-	counted       bool  // the latest delivery is among the attempts
-	leftIsolation bool  // it has had its one return from isolation to a batch; a snapshot does not keep that
-	copyFailed    bool  // it could not be copied to another topic
+	offset           int64
+	dueAt            int64
+	lease            *Lease // the latest delivery; nil: none whose handle is current
+	attempts         int32  // deliveries that were sent
+	excusedTries     int32  // of these, the ones that were no failure of this message
+	phase            phase
+	suspicion        uint8
+	unexplainedFails uint8 // its latest deliveries that have failed for an unknown cause; a snapshot does not keep them
+	attemptCounted   bool  // the latest delivery is among the attempts
+	leftIsolation    bool  // it has had its one return from isolation to a batch; a snapshot does not keep that
+	copyFailed       bool  // it could not be copied to another topic
 }
 
 func (e *entry) hasDelivery(delivery uint64) bool {
 	return e.lease != nil && e.lease.Delivery == delivery
 }
 
-// held reports whether the entry counts among the messages of its lease.
-func (e *entry) held() bool { return e.phase <= sent && e.lease != nil }
+// isHeld reports whether the entry counts among the messages of its lease.
+func (e *entry) isHeld() bool { return e.phase <= sent && e.lease != nil }
 
 // Queue is the state of one group in one queue. The zero value starts at offset 0.
 type Queue struct {
@@ -47,64 +47,64 @@ type Queue struct {
 	ordered      bool
 	lastDelivery uint64 // the number of the last delivery
 
-	begin, end     int64         // the range of readable offsets
-	nextDeadline   int64         // before this time no further entry becomes due
-	waiting        [2]dueEntries // the due entries: those for a batch, and those that go alone
-	blockedUntil   int64         // before this time an ordered queue leases nothing
-	lostBatchUntil int64         // an ordered queue waits until then for a batch from a lost log
-	pausedUntil    int64         // before this time the queue leases nothing, as its messages wait for the archive
-	pauseLength    int64         // the length of the last such pause
-	heldAtReset    int           // messages that a member held at a reset and has not reported about
-	unreported     []int64       // their offsets, which a snapshot does not keep
-	hasLeased      bool          // this coordinator has handed out messages
-	hasRemoved     bool          // a member still works on a message that retention has removed
-	newFirst       bool          // new messages get the larger half of the next batch
+	begin, end         int64         // the range of readable offsets
+	nextDeadline       int64         // before this time no further entry becomes due
+	dueIndex           [2]dueEntries // the due entries: those for a batch, and those that go alone
+	blockedUntil       int64         // before this time an ordered queue leases nothing
+	lostBatchUntil     int64         // an ordered queue waits until then for a batch from a lost log
+	pausedUntil        int64         // before this time the queue leases nothing, as its messages wait for the archive
+	pauseLength        int64         // the length of the last such pause
+	heldAtReset        int           // messages that a member held at a reset and has not reported about
+	heldOffsetsAtReset []int64       // their offsets, which a snapshot does not keep
+	hasLeased          bool          // this coordinator has handed out messages
+	holdsRemoved       bool          // a member still works on a message that retention has removed
+	favorsNewMessages  bool          // new messages get the larger half of the next batch
 
-	saved savedQueue
+	lastSaved savedQueue
 }
 
 // dueEntries finds due entries of one kind without a scan from the start.
 type dueEntries struct {
-	count int
-	from  int64 // no such entry has a lower offset
+	count     int
+	minOffset int64 // no such entry has a lower offset
 }
 
-func (q *Queue) dueEntriesOf(e *entry) *dueEntries { return &q.waiting[min(e.suspicion, alone)] }
+func (q *Queue) dueEntriesOf(e *entry) *dueEntries { return &q.dueIndex[min(e.suspicion, alone)] }
 
-// track counts an entry among the messages of its lease, or among the due entries. untrack undoes that.
-func (q *Queue) track(e *entry) {
+// countEntry counts an entry among the messages of its lease, or among the due entries. uncountEntry undoes that.
+func (q *Queue) countEntry(e *entry) {
 	switch b := q.dueEntriesOf(e); {
 	case e.phase == due && b.count == 0:
 		*b = dueEntries{1, e.offset}
 	case e.phase == due:
-		*b = dueEntries{b.count + 1, min(b.from, e.offset)}
-	case e.held():
+		*b = dueEntries{b.count + 1, min(b.minOffset, e.offset)}
+	case e.isHeld():
 		e.lease.addMessage()
 	}
 }
 
-func (q *Queue) untrack(e *entry) {
+func (q *Queue) uncountEntry(e *entry) {
 	q.markChanged(e)
 	if e.phase == due {
 		q.dueEntriesOf(e).count--
-	} else if e.held() {
+	} else if e.isHeld() {
 		e.lease.releaseMessage()
 	}
 }
 
 func (q *Queue) setPhase(e *entry, to phase) {
-	if e.held() && to <= sent {
+	if e.isHeld() && to <= sent {
 		q.markChanged(e)
 		e.phase = to
 		return
 	}
-	q.untrack(e)
+	q.uncountEntry(e)
 	e.phase = to
-	q.track(e)
+	q.countEntry(e)
 }
 
-// Floor is the lowest unfinished offset.
-func (q *Queue) Floor() int64 {
+// FirstUnfinished is the lowest unfinished offset.
+func (q *Queue) FirstUnfinished() int64 {
 	if len(q.open) > 0 {
 		return q.open[0].offset
 	}
@@ -123,8 +123,8 @@ func (q *Queue) OpenCount() int { return len(q.open) }
 // Ordered reports whether the queue hands out one batch at a time.
 func (q *Queue) Ordered() bool { return q.ordered }
 
-// Unfinished counts the offsets in [from, to) that are open or were never handed out.
-func (q *Queue) Unfinished(from, to int64) int64 {
+// CountUnfinished counts the offsets in [from, to) that are open or were never handed out.
+func (q *Queue) CountUnfinished(from, to int64) int64 {
 	first, _ := q.search(from)
 	last, _ := q.search(to)
 	return int64(max(0, last-first)) + max(0, to-max(from, q.next))
@@ -141,8 +141,8 @@ const waitAfterReset = 10_000
 func (q *Queue) SyncCommitted(now int64, resetEpoch uint32, offset int64) {
 	if resetEpoch != q.resetEpoch {
 		for i := range q.open {
-			if e := &q.open[i]; q.ordered && e.held() && e.deadline() > now {
-				q.heldAtReset, q.unreported = q.heldAtReset+1, append(q.unreported, e.offset)
+			if e := &q.open[i]; q.ordered && e.isHeld() && e.deadline() > now {
+				q.heldAtReset, q.heldOffsetsAtReset = q.heldAtReset+1, append(q.heldOffsetsAtReset, e.offset)
 				q.BlockUntil(now + waitAfterReset)
 			}
 		}
@@ -161,8 +161,8 @@ func (q *Queue) AcknowledgeBeforeReset(now, offset int64, delivery uint64) {
 		return
 	}
 	q.BlockUntil(now + waitAfterReset)
-	if i := slices.Index(q.unreported, offset); i >= 0 {
-		q.heldAtReset, q.unreported = q.heldAtReset-1, slices.Delete(q.unreported, i, i+1)
+	if i := slices.Index(q.heldOffsetsAtReset, offset); i >= 0 {
+		q.heldAtReset, q.heldOffsetsAtReset = q.heldAtReset-1, slices.Delete(q.heldOffsetsAtReset, i, i+1)
 	}
 	if q.heldAtReset == 0 {
 		q.blockedUntil = 0
@@ -179,8 +179,8 @@ func (q *Queue) SetBounds(begin, end int64) {
 // message, because the next batch must not run beside it.
 func (q *Queue) dropRemoved() {
 	removed, _ := q.search(q.begin)
-	q.hasRemoved = q.ordered && slices.ContainsFunc(q.open[:removed], func(e entry) bool { return e.phase == sent })
-	if !q.hasRemoved {
+	q.holdsRemoved = q.ordered && slices.ContainsFunc(q.open[:removed], func(e entry) bool { return e.phase == sent })
+	if !q.holdsRemoved {
 		q.finishBelow(q.begin)
 	}
 }
@@ -189,7 +189,7 @@ func (q *Queue) dropRemoved() {
 func (q *Queue) IsRemoved(offset int64) bool { return offset < q.begin }
 
 func (q *Queue) finishBelow(offset int64) {
-	if offset > q.Floor() {
+	if offset > q.FirstUnfinished() {
 		i, _ := q.search(offset)
 		q.remove(0, i)
 		q.next = max(q.next, offset)
@@ -221,7 +221,7 @@ func (q *Queue) Pause(now int64) {
 func (q *Queue) Truncate(end int64) {
 	i, _ := q.search(end)
 	for _, e := range q.open[i:] {
-		if e.held() && e.lease.autoRenews() {
+		if e.isHeld() && e.lease.autoRenews() {
 			q.BlockForLostBatch(0)
 		}
 	}
@@ -230,8 +230,8 @@ func (q *Queue) Truncate(end int64) {
 	q.next = min(q.next, end)
 }
 
-// Reopen undoes all progress from the first finished offset at or above from. It is called before the queue serves.
-func (q *Queue) Reopen(from int64) {
+// RewindTo undoes all progress from the first finished offset at or above from. It is called before the queue serves.
+func (q *Queue) RewindTo(from int64) {
 	i, _ := q.search(from)
 	for ; i < len(q.open) && q.open[i].offset == from; i++ {
 		from++
@@ -245,12 +245,12 @@ func (q *Queue) search(offset int64) (int, bool) {
 
 func (q *Queue) remove(from, to int) {
 	for i := from; i < to; i++ {
-		q.untrack(&q.open[i])
+		q.uncountEntry(&q.open[i])
 	}
-	q.closeGap(from, to)
+	q.deleteEntries(from, to)
 }
 
-func (q *Queue) closeGap(from, to int) {
+func (q *Queue) deleteEntries(from, to int) {
 	if from < len(q.open)-to { // acknowledgements come near the front
 		copy(q.open[to-from:], q.open[:from])
 		clear(q.open[:to-from])

@@ -5,13 +5,13 @@ import "github.com/tandemlog/tandem/pkg/packed"
 // AppendProgress appends what a restored broker group needs of the queue, as ../snapshot/FORMAT.md says. It leaves
 // out the leases, because their receipts do not count in a new log.
 func (q *Queue) AppendProgress(b []byte, now int64) []byte {
-	b = appendNumbers(b, q.next, bits(q.ordered), int64(len(q.open)))
+	b = appendNumbers(b, q.next, packBits(q.ordered), int64(len(q.open)))
 	var from int64
 	for i := range q.open {
 		e := &q.open[i]
-		left, excused := int64(0), e.excused
+		left, excused := int64(0), e.excusedTries
 		if e.phase == postponed {
-			left = e.until - now
+			left = e.dueAt - now
 		} else if e.phase == sent && e.deadline() > now { // The restore ends this attempt, so it is no failure.
 			excused++
 		}
@@ -24,12 +24,12 @@ func (q *Queue) AppendProgress(b []byte, now int64) []byte {
 // continues a reset epoch, and is meant for [Queue.Merge]. Errors are in the reader.
 func ReadProgress(from *packed.Reader, written int64, resetEpoch uint32) Queue {
 	r := Reader{Reader: from}
-	q := Queue{resetEpoch: resetEpoch, next: r.number(maxSaved), ordered: r.number(1) == 1}
+	q := Queue{resetEpoch: resetEpoch, next: r.readInt(maxSaved), ordered: r.readInt(1) == 1}
 	var next int64
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
-		e := entry{offset: next + r.number(maxSaved), attempts: r.count(), phase: postponed}
-		e.excused, e.until = min(r.count(), e.attempts), max(written+r.number(maxLeft), 0)
-		r.addOpen(&q, e)
+		e := entry{offset: next + r.readInt(maxSaved), attempts: r.readInt32(), phase: postponed}
+		e.excusedTries, e.dueAt = min(r.readInt32(), e.attempts), max(written+r.readInt(maxLeft), 0)
+		r.addOpenEntry(&q, e)
 		next = e.offset + 1
 	}
 	return q

@@ -2,18 +2,18 @@ package inflight
 
 import "math"
 
-// Result says what effect a report about a delivery, such as an acknowledgement, has had.
-type Result uint8
+// SettleResult says what effect a report about a delivery, such as an acknowledgement, has had.
+type SettleResult uint8
 
 // The results of a report.
 const (
-	Applied    Result = iota
-	Unchanged         // the message is finished, or the report was made before
-	Superseded        // the message was handed out again since
+	Applied    SettleResult = iota
+	Unchanged               // the message is finished, or the report was made before
+	Superseded              // the message was handed out again since
 )
 
 // currentEntry returns the entry of an offset if this delivery has it. The caller may change the entry and its lease.
-func (q *Queue) currentEntry(offset int64, delivery uint64) (*entry, Result) {
+func (q *Queue) currentEntry(offset int64, delivery uint64) (*entry, SettleResult) {
 	switch i, open := q.search(offset); {
 	case !open:
 		return nil, Unchanged
@@ -28,20 +28,20 @@ func (q *Queue) currentEntry(offset int64, delivery uint64) (*entry, Result) {
 // countAttempt counts the attempt of the current delivery, unless that was done. A report may come after its lease has
 // ended.
 func (e *entry) countAttempt() bool {
-	if e.counted || e.phase == moving {
+	if e.attemptCounted || e.phase == moving {
 		return false
 	}
-	e.counted, e.attempts = true, min(e.attempts+1, math.MaxInt32-1)
-	e.lease.sent++
+	e.attemptCounted, e.attempts = true, min(e.attempts+1, math.MaxInt32-1)
+	e.lease.sentCount++
 	return true
 }
 
-// Prolong keeps a message leased that is still being sent.
-func (q *Queue) Prolong(now, offset int64, delivery uint64) {
+// ProlongLease keeps a message leased that is still being sent.
+func (q *Queue) ProlongLease(now, offset int64, delivery uint64) {
 	switch e, _ := q.currentEntry(offset, delivery); {
 	case e == nil:
 	case e.phase < sent:
-		e.until = now + UnsentTimeout
+		e.dueAt = now + UnsentTimeout
 	case e.phase == sent && e.lease.arriveBy > 0:
 		e.lease.arriveBy = now + ArrivalTimeout
 	}
@@ -49,18 +49,18 @@ func (q *Queue) Prolong(now, offset int64, delivery uint64) {
 
 // MarkSent counts the attempt and begins the invisible time. Unless arrived, the lease ends after ArrivalTimeout, if
 // neither MarkArrived nor a report by its member comes first.
-func (q *Queue) MarkSent(now, offset int64, delivery uint64, arrived bool) Result {
+func (q *Queue) MarkSent(now, offset int64, delivery uint64, arrived bool) SettleResult {
 	e, result := q.currentEntry(offset, delivery)
 	if e == nil {
 		return result
 	}
 	l := e.lease
-	if !arrived && !l.reported {
+	if !arrived && !l.hasReport {
 		l.arriveBy = now + ArrivalTimeout
 	}
 	result = Unchanged
 	if e.countAttempt() {
-		result, e.until, l.activeAt = Applied, now+l.Invisible, now
+		result, e.dueAt, l.activeAt = Applied, now+l.InvisibleMs, now
 		q.setPhase(e, sent)
 	}
 	q.nextDeadline = min(q.nextDeadline, e.deadline())
@@ -76,13 +76,13 @@ func (q *Queue) MarkArrived(offset int64, delivery uint64) {
 
 // Return ends the lease of a message that was not sent. With leftOut its member is known to lack it, even if an
 // earlier answer to the same request had it.
-func (q *Queue) Return(offset int64, delivery uint64, leftOut bool) Result {
+func (q *Queue) Return(offset int64, delivery uint64, leftOut bool) SettleResult {
 	switch e, _ := q.currentEntry(offset, delivery); {
 	case e == nil:
-	case e.phase == leased, e.phase == moving, leftOut && e.held():
+	case e.phase == leased, e.phase == moving, leftOut && e.isHeld():
 		if e.phase == sent {
 			e.attempts--
-			e.lease.sent--
+			e.lease.sentCount--
 		}
 		e.copyFailed = e.phase == moving
 		q.setPhase(e, due)
@@ -93,7 +93,7 @@ func (q *Queue) Return(offset int64, delivery uint64, leftOut bool) Result {
 }
 
 // Postpone sets the time at which a message is due again. It may overtake MarkSent.
-func (q *Queue) Postpone(now, offset int64, delivery uint64, until int64) Result {
+func (q *Queue) Postpone(now, offset int64, delivery uint64, until int64) SettleResult {
 	e, result := q.currentEntry(offset, delivery)
 	if e == nil {
 		return result
@@ -101,7 +101,7 @@ func (q *Queue) Postpone(now, offset int64, delivery uint64, until int64) Result
 	l := e.lease
 	first := e.countAttempt() || e.phase == sent
 	q.setPhase(e, postponed)
-	e.until, q.nextDeadline = until, min(q.nextDeadline, until)
+	e.dueAt, q.nextDeadline = until, min(q.nextDeadline, until)
 	l.recordReport(now)
 	if !first {
 		return Applied
@@ -110,11 +110,11 @@ func (q *Queue) Postpone(now, offset int64, delivery uint64, until int64) Result
 	// first counts, and the last attempt is made alone.
 	suspect := q.ordered
 	if q.ordered && e != &q.open[0] {
-		e.excused, suspect = e.excused+1, e.addUnexplainedFailure()
+		e.excusedTries, suspect = e.excusedTries+1, e.addUnexplainedFailure()
 	} else {
-		e.unexplained = 0
+		e.unexplainedFails = 0
 	}
-	last := !l.autoRenews() && e.attempts-e.excused == l.MaxAttempts-1
+	last := !l.autoRenews() && e.attempts-e.excusedTries == l.MaxAttempts-1
 	e.suspicion = 0
 	if suspect || last {
 		e.suspicion = alone
@@ -122,8 +122,8 @@ func (q *Queue) Postpone(now, offset int64, delivery uint64, until int64) Result
 	return Applied
 }
 
-// MayFinish predicts the result of Acknowledge. In an ordered queue only the current delivery may finish a message.
-func (q *Queue) MayFinish(offset int64, delivery uint64) Result {
+// PredictAcknowledge predicts Acknowledge's result. In an ordered queue only the current delivery may finish a message.
+func (q *Queue) PredictAcknowledge(offset int64, delivery uint64) SettleResult {
 	if _, result := q.currentEntry(offset, delivery); result != Superseded || q.ordered {
 		return result
 	}
@@ -131,8 +131,8 @@ func (q *Queue) MayFinish(offset int64, delivery uint64) Result {
 }
 
 // Acknowledge finishes a message.
-func (q *Queue) Acknowledge(now, offset int64, delivery uint64) Result {
-	result := q.MayFinish(offset, delivery)
+func (q *Queue) Acknowledge(now, offset int64, delivery uint64) SettleResult {
+	result := q.PredictAcknowledge(offset, delivery)
 	if result != Applied {
 		return result
 	}
@@ -141,21 +141,21 @@ func (q *Queue) Acknowledge(now, offset int64, delivery uint64) Result {
 	q.remove(i, i+1)
 	if e.hasDelivery(delivery) && e.phase != moving {
 		e.countAttempt()
-		e.lease.acknowledged++
+		e.lease.ackCount++
 		e.lease.recordReport(now)
 		if e.suspicion == isolated && !e.lease.autoRenews() {
-			q.endIsolation(e.attempts - e.excused - 1)
+			q.endIsolation(e.attempts - e.excusedTries - 1)
 		}
 	}
 	return Applied
 }
 
-// KeepOrder makes a queue ordered before its first lease.
-func (q *Queue) KeepOrder() { q.ordered = true }
+// SetOrdered makes a queue ordered before its first lease.
+func (q *Queue) SetOrdered() { q.ordered = true }
 
 // Suspend postpones all messages that a delivery holds, given one of its offsets. That is no failure of these messages,
 // so no attempt counts, and they come again together. It may overtake MarkSent.
-func (q *Queue) Suspend(now, offset int64, delivery uint64, until int64) Result {
+func (q *Queue) Suspend(now, offset int64, delivery uint64, until int64) SettleResult {
 	named, result := q.currentEntry(offset, delivery)
 	if named == nil {
 		return result
@@ -167,10 +167,10 @@ func (q *Queue) Suspend(now, offset int64, delivery uint64, until int64) Result 
 			continue
 		}
 		if e.countAttempt() || e.phase == sent {
-			e.excused, e.suspicion, e.unexplained = e.excused+1, 0, 0
+			e.excusedTries, e.suspicion, e.unexplainedFails = e.excusedTries+1, 0, 0
 		}
 		q.setPhase(e, postponed)
-		e.until = until
+		e.dueAt = until
 	}
 	q.nextDeadline = min(q.nextDeadline, until)
 	l.recordReport(now)

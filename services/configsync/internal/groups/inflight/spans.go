@@ -32,7 +32,7 @@ func (q *Queue) UnfinishedSpans(end int64) (spans []Span) {
 }
 
 func (e *entry) span() Span {
-	failures := e.attempts - e.excused
+	failures := e.attempts - e.excusedTries
 	if e.phase == sent && e.lease != nil && e.lease.autoRenews() { // it may have only waited in the member's cache
 		failures--
 	}

@@ -20,7 +20,7 @@ type Run struct {
 	Excused  int32 // the earlier deliveries that do not count toward the limit
 	Action   Action
 	Delivery uint64
-	ScanEnd  int64 // up to where Skip may extend it; 0: not at all
+	ScanEnd  int64 // up to where SkipFiltered may extend it; 0: not at all
 }
 
 // spillThreshold is the number of open offsets from which failed messages go to the retry topic.
@@ -28,7 +28,8 @@ const spillThreshold = 5000
 
 // appendRun adds an offset to the last run where it fits.
 func appendRun(runs []Run, e *entry, action Action) []Run {
-	r := Run{Offset: e.offset, Attempts: e.attempts, Excused: e.excused, Action: action, Delivery: e.lease.Delivery}
+	r := Run{Offset: e.offset, Attempts: e.attempts, Excused: e.excusedTries, Action: action}
+	r.Delivery = e.lease.Delivery
 	if e.phase == sent {
 		r.Attempts--
 	}
@@ -47,20 +48,20 @@ func appendRun(runs []Run, e *entry, action Action) []Run {
 // RepeatAttempt returns what an earlier request with the same attempt id still holds, with the same delivery and count.
 // In an ordered queue that ends at the first message which it does not hold.
 func (q *Queue) RepeatAttempt(now int64, l *Lease) (runs []Run) {
-	isOfAttempt := func(e entry) bool { return l.AttemptID != 0 && e.held() && e.lease.AttemptID == l.AttemptID }
-	if q.hasRemoved && slices.ContainsFunc(q.open, isOfAttempt) {
+	isOfAttempt := func(e entry) bool { return l.AttemptID != 0 && e.isHeld() && e.lease.AttemptID == l.AttemptID }
+	if q.holdsRemoved && slices.ContainsFunc(q.open, isOfAttempt) {
 		q.finishBelow(q.begin) // The member has never got the removed messages, and they cannot be read again.
 	}
 	for i := 0; l.AttemptID != 0 && i < len(q.open); i++ {
 		e := &q.open[i]
-		switch held := e.held() && e.lease.AttemptID == l.AttemptID && e.deadline() > now; {
+		switch held := e.isHeld() && e.lease.AttemptID == l.AttemptID && e.deadline() > now; {
 		case held && e.phase == sent:
-			e.until = now + e.lease.Invisible
+			e.dueAt = now + e.lease.InvisibleMs
 			if e.lease.arriveBy > 0 {
 				e.lease.arriveBy = now + ArrivalTimeout
 			}
 		case held:
-			e.phase, e.until = repeated, now+UnsentTimeout
+			e.phase, e.dueAt = repeated, now+UnsentTimeout
 		case q.ordered:
 			return runs
 		default:
@@ -72,15 +73,15 @@ func (q *Queue) RepeatAttempt(now int64, l *Lease) (runs []Run) {
 	return runs
 }
 
-// NextDue returns a time before which Take and TakeAlone lease nothing, unless the queue is changed.
+// NextDue returns a time before which Take and TakeSuspect lease nothing, unless the queue is changed.
 func (q *Queue) NextDue(maxOpen int32) int64 { return max(q.nextDue(maxOpen), q.pausedUntil) }
 
 func (q *Queue) nextDue(maxOpen int32) int64 {
-	waiting := q.waiting[0].count + q.waiting[alone].count
+	waiting := q.dueIndex[0].count + q.dueIndex[alone].count
 	switch {
-	case len(q.open) == 0 && q.newAvailable(maxOpen) == 0:
+	case len(q.open) == 0 && q.leasableNewCount(maxOpen) == 0:
 		return Never
-	case !q.ordered && (waiting > 0 || q.newAvailable(maxOpen) > 0):
+	case !q.ordered && (waiting > 0 || q.leasableNewCount(maxOpen) > 0):
 		return 0
 	case !q.ordered:
 		return q.nextDeadline
@@ -92,16 +93,16 @@ func (q *Queue) nextDue(maxOpen int32) int64 {
 	return max(q.blockedUntil, q.lostBatchUntil)
 }
 
-// newAvailable is the number of new offsets that may be handed out.
-func (q *Queue) newAvailable(maxOpen int32) int {
+// leasableNewCount is the number of new offsets that may be handed out.
+func (q *Queue) leasableNewCount(maxOpen int32) int {
 	return int(max(0, min(q.end-q.next, int64(maxOpen)-int64(len(q.open)))))
 }
 
-// ready reports whether the queue may have a message for a lease now.
-func (q *Queue) ready(now int64, l *Lease) bool {
+// prepareToLease reports whether the queue may have a message for a lease now.
+func (q *Queue) prepareToLease(now int64, l *Lease) bool {
 	q.ordered = l.Ordered || q.ordered && len(q.open) > 0
 	q.expire(now)
-	if q.hasRemoved {
+	if q.holdsRemoved {
 		q.dropRemoved()
 	}
 	return q.NextDue(l.MaxOpen) <= now
@@ -110,14 +111,14 @@ func (q *Queue) ready(now int64, l *Lease) bool {
 // Take leases up to room offsets that may share a response: those that are due again, and new ones. With spill, failed
 // messages of a crowded queue go to the retry topic.
 func (q *Queue) Take(now int64, l *Lease, room int, spill bool) (runs []Run) {
-	if !q.ready(now, l) {
+	if !q.prepareToLease(now, l) {
 		return nil
 	}
 	if q.ordered && len(q.open) > 0 {
 		return q.redeliverInOrder(now, l, room)
 	}
 	runs, room = q.redeliver(now, l, room, spill && len(q.open) > min(spillThreshold, int(l.MaxOpen/2)))
-	if n := min(room, q.newAvailable(l.MaxOpen)); n > 0 {
+	if n := min(room, q.leasableNewCount(l.MaxOpen)); n > 0 {
 		runs = append(runs, Run{
 			Offset: q.next, Count: int32(n), Action: Deliver, Delivery: l.Delivery, ScanEnd: q.end,
 		})
@@ -129,20 +130,20 @@ func (q *Queue) Take(now int64, l *Lease, room int, spill bool) (runs []Run) {
 	return runs
 }
 
-// TakeAlone leases a suspect message, if one is due. The lease is empty, and must get nothing else after it.
-func (q *Queue) TakeAlone(now int64, l *Lease) []Run {
-	b := &q.waiting[alone]
-	if !q.ready(now, l) || b.count == 0 {
+// TakeSuspect leases a suspect message, if one is due. The lease is empty, and must get nothing else after it.
+func (q *Queue) TakeSuspect(now int64, l *Lease) []Run {
+	b := &q.dueIndex[alone]
+	if !q.prepareToLease(now, l) || b.count == 0 {
 		return nil
 	}
-	i, _ := q.search(b.from)
+	i, _ := q.search(b.minOffset)
 	for left := b.count; left > 0 && q.open[i].offset < q.end && (i == 0 || !q.ordered); i++ {
 		e := &q.open[i]
 		if e.phase != due || e.suspicion == 0 {
 			continue
 		}
 		if left == b.count {
-			b.from = e.offset
+			b.minOffset = e.offset
 		}
 		left--
 		if runs := q.leaseAlone(now, l, e); runs != nil {
@@ -168,8 +169,8 @@ func (q *Queue) leaseAlone(now int64, l *Lease, e *entry) []Run {
 	return q.leaseEntry(now, l, nil, e, Deliver)
 }
 
-// Peek reports whether TakeOffset can lease an offset, and whether its message needs a response of its own.
-func (q *Queue) Peek(now, offset int64) (isDue, goesAlone bool) {
+// IsDueAt reports whether TakeOffset can lease an offset, and whether its message needs a response of its own.
+func (q *Queue) IsDueAt(now, offset int64) (isDue, goesAlone bool) {
 	if offset >= q.end || now < q.pausedUntil {
 		return false, false
 	}
@@ -183,7 +184,7 @@ func (q *Queue) Peek(now, offset int64) (isDue, goesAlone bool) {
 // TakeOffset gives one offset to an empty lease, in a queue whose messages are meant for different members. The offsets
 // that it passes over become open, so the caller must bound their number. The caller also keeps the order.
 func (q *Queue) TakeOffset(now int64, l *Lease, offset int64) []Run {
-	if isDue, _ := q.Peek(now, offset); !isDue {
+	if isDue, _ := q.IsDueAt(now, offset); !isDue {
 		return nil
 	}
 	q.ordered = false
@@ -196,12 +197,12 @@ func (q *Queue) TakeOffset(now int64, l *Lease, offset int64) []Run {
 func (q *Queue) openThrough(offset int64) {
 	for ; q.next <= offset; q.next++ {
 		q.open = append(q.open, entry{offset: q.next, phase: due})
-		q.track(&q.open[len(q.open)-1])
+		q.countEntry(&q.open[len(q.open)-1])
 	}
 }
 
 func (q *Queue) leaseNew(now int64, l *Lease, offset int64) {
-	q.open, q.next = append(q.open, entry{offset: offset, until: now + UnsentTimeout, lease: l}), offset+1
+	q.open, q.next = append(q.open, entry{offset: offset, dueAt: now + UnsentTimeout, lease: l}), offset+1
 	l.addMessage()
 	q.recordDelivery(now, l)
 }
@@ -209,11 +210,11 @@ func (q *Queue) leaseNew(now int64, l *Lease, offset int64) {
 func (q *Queue) recordDelivery(now int64, l *Lease) {
 	l.leasedAt = now
 	q.nextDeadline, q.lastDelivery, q.hasLeased = min(q.nextDeadline, now+UnsentTimeout), l.Delivery, true
-	q.heldAtReset, q.unreported = 0, nil
+	q.heldAtReset, q.heldOffsetsAtReset = 0, nil
 }
 
 func (l *Lease) exhaustsAttempts(e *entry) bool {
-	return l.MaxAttempts > 0 && e.attempts-e.excused >= l.MaxAttempts
+	return l.MaxAttempts > 0 && e.attempts-e.excusedTries >= l.MaxAttempts
 }
 
 // leaseEntry leases an entry that is due.
@@ -228,13 +229,13 @@ func (q *Queue) leaseEntry(now int64, l *Lease, runs []Run, e *entry, action Act
 	}
 	// RocketMQ's push consumers compare the number of the attempt with the limit themselves, and so does Tandem's.
 	if l.autoRenews() {
-		e.attempts, e.excused = e.attempts-e.excused, 0
+		e.attempts, e.excusedTries = e.attempts-e.excusedTries, 0
 	}
 	to := leased
 	if action != Deliver {
 		to = moving
 	}
-	e.lease, e.until, e.counted = l, now+UnsentTimeout, false
+	e.lease, e.dueAt, e.attemptCounted = l, now+UnsentTimeout, false
 	q.setPhase(e, to)
 	q.recordDelivery(now, l)
 	return appendRun(runs, e, action)
@@ -242,25 +243,25 @@ func (q *Queue) leaseEntry(now int64, l *Lease, runs []Run, e *entry, action Act
 
 // redeliver leases what is due. It leaves half of the room to new messages, which failing ones must not keep out.
 func (q *Queue) redeliver(now int64, l *Lease, room int, spill bool) (runs []Run, left int) {
-	b := &q.waiting[0]
+	b := &q.dueIndex[0]
 	if b.count == 0 {
 		return nil, room
 	}
 	reserved := room / 2
-	if q.newFirst = !q.newFirst; q.newFirst {
+	if q.favorsNewMessages = !q.favorsNewMessages; q.favorsNewMessages {
 		reserved = room - reserved
 	}
-	reserved = min(reserved, q.newAvailable(l.MaxOpen))
-	for i, _ := q.search(b.from); b.count > 0 && room > reserved && q.open[i].offset < q.end; i++ {
+	reserved = min(reserved, q.leasableNewCount(l.MaxOpen))
+	for i, _ := q.search(b.minOffset); b.count > 0 && room > reserved && q.open[i].offset < q.end; i++ {
 		e := &q.open[i]
-		b.from = e.offset
+		b.minOffset = e.offset
 		if e.phase != due || e.suspicion > 0 {
 			continue
 		}
 		action := Deliver
 		if l.exhaustsAttempts(e) {
 			action = DeadLetter
-		} else if spill && e.attempts > e.excused && !e.copyFailed {
+		} else if spill && e.attempts > e.excusedTries && !e.copyFailed {
 			action = Retry
 		}
 		runs, room = q.leaseEntry(now, l, runs, e, action), room-1
@@ -284,10 +285,10 @@ func (q *Queue) redeliverInOrder(now int64, l *Lease, room int) (runs []Run) {
 	return runs
 }
 
-// Skip applies the result of a filter over [from, to): matches, ascending and within that range, pass it. The other
-// offsets of the delivery are finished. Where the range reaches beyond Next, the delivery gets the matches there, and
-// the rest is finished too. Skip returns the matches that the delivery holds.
-func (q *Queue) Skip(now int64, delivery uint64, from, to int64, matches []int64) (held []int64) {
+// SkipFiltered applies the result of a filter over [from, to): matches, ascending and within that range, pass it. The
+// other offsets of the delivery are finished. Where the range reaches beyond Next, the delivery gets the matches there,
+// and the rest is finished too. It returns the matches that the delivery holds.
+func (q *Queue) SkipFiltered(now int64, delivery uint64, from, to int64, matches []int64) (held []int64) {
 	var l *Lease
 	first, _ := q.search(from)
 	last, _ := q.search(to)
@@ -296,7 +297,7 @@ func (q *Queue) Skip(now int64, delivery uint64, from, to int64, matches []int64
 		if e.hasDelivery(delivery) {
 			l = e.lease
 			if _, match := slices.BinarySearch(matches, e.offset); !match {
-				q.untrack(&e)
+				q.uncountEntry(&e)
 				continue
 			}
 			held = append(held, e.offset)
@@ -304,7 +305,7 @@ func (q *Queue) Skip(now int64, delivery uint64, from, to int64, matches []int64
 		q.open[kept] = e
 		kept++
 	}
-	q.closeGap(kept, last)
+	q.deleteEntries(kept, last)
 	if l == nil {
 		return nil
 	}

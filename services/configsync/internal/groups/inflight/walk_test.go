@@ -35,7 +35,7 @@ func TestWalk(t *testing.T) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			terms := Lease{Ordered: seed%2 == 0, MaxAttempts: 3, MaxOpen: 12}
 			if seed%4 < 2 {
-				terms.Member, terms.Timeout = &Member{ID: "m", Seen: start}, 2*invisible
+				terms.Member, terms.RenewTimeout = &Member{ID: "m", SeenAt: start}, 2*invisible
 			}
 			w := &walk{rig: newRig(t, messages, terms), Rand: rand.New(rand.NewPCG(seed, 1)), finished: map[int64]bool{}}
 			for range 200 {
@@ -51,7 +51,7 @@ func TestWalk(t *testing.T) {
 				}
 				w.check()
 			}
-			want(t, w.Floor(), messages)
+			want(t, w.FirstUnfinished(), messages)
 		})
 	}
 }
@@ -84,7 +84,7 @@ func (w *walk) lease() {
 	for _, e := range w.open {
 		before[e.offset] = w.Progress(w.now, e.offset).State
 	}
-	floor := w.Floor()
+	floor := w.FirstUnfinished()
 	for i, offset := range offsetsOf(w.take(1 + w.IntN(5))) {
 		if state, open := before[offset]; w.finished[offset] || open && state != Due {
 			w.t.Fatalf("offset %d is handed out in state %d; finished: %v", offset, state, w.finished[offset])
@@ -123,7 +123,7 @@ func (w *walk) reload() {
 	}
 	w.Queue = q
 	if w.termsOfLeases.Member != nil {
-		w.termsOfLeases.Member = cmp.Or(r.Members["m"], &Member{ID: "m", Seen: w.now})
+		w.termsOfLeases.Member = cmp.Or(r.Members["m"], &Member{ID: "m", SeenAt: w.now})
 	}
 }
 
@@ -139,13 +139,13 @@ func (w *walk) check() {
 	for _, e := range w.open {
 		if e.phase == due {
 			waiting[min(e.suspicion, alone)]++
-		} else if e.held() {
+		} else if e.isHeld() {
 			held[e.lease]++
 		}
 	}
-	want(w.t, [2]int{w.waiting[0].count, w.waiting[alone].count}, waiting)
+	want(w.t, [2]int{w.dueIndex[0].count, w.dueIndex[alone].count}, waiting)
 	for l, n := range held {
-		want(w.t, l.held, n)
+		want(w.t, l.heldCount, n)
 	}
 	if w.OpenCount() > int(w.termsOfLeases.MaxOpen) {
 		w.t.Fatalf("%d offsets are open", w.OpenCount())
@@ -153,7 +153,7 @@ func (w *walk) check() {
 }
 
 func TestASnapshotThatEndsEarlyIsRefused(t *testing.T) {
-	r := newRig(t, 3, Lease{Member: &Member{ID: "m", Seen: start}, Timeout: invisible})
+	r := newRig(t, 3, Lease{Member: &Member{ID: "m", SeenAt: start}, RenewTimeout: invisible})
 	r.Postpone(r.now, 1, r.deliver(3, 0, 1, 2), r.now+5)
 	saved := (&Writer{Now: r.now}).Append(nil, &r.Queue)
 	for n := range saved {

@@ -25,16 +25,16 @@ const (
 var ErrFull = errdefs.New(errdefs.ResourceExhausted, "COORDINATOR_FULL", "the coordinator is at a limit").
 	WithRemedy("try again later, or spread the groups over more brokers").WithRetry(time.Second)
 
-// Within returns an error that names a field if its value is outside a range.
-func Within[N cmp.Ordered](field string, n, least, most N) error {
+// CheckRange returns an error that names a field if its value is outside a range.
+func CheckRange[N cmp.Ordered](field string, n, least, most N) error {
 	if n < least || n > most {
 		return errdefs.Invalid(field, "%v is not within %v and %v", n, least, most)
 	}
 	return nil
 }
 
-// Shorten shortens a text that is only kept for operators.
-func Shorten(s string) string {
+// ShortenText shortens a text that is only kept for operators.
+func ShortenText(s string) string {
 	if len(s) <= MaxTextBytes {
 		return s
 	}

@@ -22,13 +22,13 @@ var (
 	ErrQuota = errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_LITE_SUBSCRIPTIONS", "too many lite subscriptions")
 )
 
-// Source says who has made a change, and so how much it counts.
-type Source int
+// ChangeSource says who has made a change, and so how much it counts.
+type ChangeSource int
 
 // The sources.
 const (
 	// Application has just called subscribeLite or unsubscribeLite.
-	Application Source = iota
+	Application ChangeSource = iota
 	// ClientList is the client's periodic repetition of its set of lite topics.
 	ClientList
 	// ProxyCopy is a proxy's repetition of what it has seen of the client.
@@ -38,14 +38,14 @@ const (
 // Change is a call that changes or repeats the subscriptions of a member. It takes two steps, BeginChange and
 // FinishChange, so that the coordinator can move offsets while neither the old nor the new holder gets the lite topic.
 type Change struct {
-	Source      Source
+	Source      ChangeSource
 	Add, Remove []string
-	// Replace also removes every lite topic that Add lacks.
-	Replace bool
-	// CopyID names the proxy's copy through which the change comes; 0: there is none.
-	CopyID uint64
-	// Ages has the names of a ProxyCopy that are from the proxy's backlog, with the time since their change.
-	Ages map[string]int64
+	// ReplacesAll also removes every lite topic that Add lacks.
+	ReplacesAll bool
+	// ProxyCopyID names the proxy's copy through which the change comes; 0: there is none.
+	ProxyCopyID uint64
+	// BacklogAges has the names of a ProxyCopy that are from the proxy's backlog, with the time since their change.
+	BacklogAges map[string]int64
 }
 
 // BeginChange ends the subscriptions that a change ends, also for other members. It returns the lite topics that the
@@ -64,14 +64,14 @@ func (g *Group) BeginChange(m *Member, c Change, now int64) (rewound []string, _
 		if c.Source == Application && g.settings.ResetOnUnsubscribe && mayRewind {
 			rewound = append(rewound, name)
 		}
-		if age, isLate := c.Ages[name]; !isLate || m.topics.All[name].since <= now-age {
-			g.remove(m, name, now)
+		if age, isLate := c.BacklogAges[name]; !isLate || m.topics.All[name].since <= now-age {
+			g.removeSubscription(m, name, now)
 		}
 	}
-	if c.Replace {
+	if c.ReplacesAll {
 		for name, sub := range m.topics.All {
 			if !added[name] && (c.Source != ProxyCopy || now-sub.since > maxCopyDelay) {
-				g.remove(m, name, now)
+				g.removeSubscription(m, name, now)
 			}
 		}
 	}
@@ -80,7 +80,7 @@ func (g *Group) BeginChange(m *Member, c Change, now int64) (rewound []string, _
 			rewound = append(rewound, name)
 		}
 	}
-	g.updateTrust(m, c, now)
+	g.updateTrustedCopy(m, c, now)
 	return rewound, nil
 }
 
@@ -93,16 +93,16 @@ func (g *Group) FinishChange(m *Member, c Change, now int64) {
 		return
 	}
 	for _, name := range c.Add {
-		switch age, isLate := c.Ages[name]; {
+		switch age, isLate := c.BacklogAges[name]; {
 		case c.Source == Application:
 			g.subscribe(m, name, now, now)
 		case c.Source == ClientList:
-			g.reassert(m, name, now)
-			g.resolveWaiting(m, name, now)
-		case isLate && (m.trustsCopy(c.CopyID) || now-age > m.unsubscribedAt):
+			g.repeatSubscription(m, name, now)
+			g.resolveRivalClaims(m, name, now)
+		case isLate && (m.trustsProxyCopy(c.ProxyCopyID) || now-age > m.unsubscribedAt):
 			g.subscribeFromBacklog(m, name, now-age, now)
-		case m.trustsCopy(c.CopyID):
-			g.reassert(m, name, now)
+		case m.trustsProxyCopy(c.ProxyCopyID):
+			g.repeatSubscription(m, name, now)
 		}
 	}
 }
@@ -111,7 +111,7 @@ func (g *Group) FinishChange(m *Member, c Change, now int64) {
 func (g *Group) subscribe(m *Member, name string, since, now int64) {
 	g.evictOthers(m, name, since, now)
 	m.forgetLoss(name)
-	g.add(m, name)
+	g.addSubscription(m, name)
 	sub := m.topics.All[name]
 	sub.since = max(sub.since, since)
 	m.topics.Put(name, sub)
@@ -124,7 +124,7 @@ func (g *Group) subscribeFromBacklog(m *Member, name string, since, now int64) {
 		takenAt = holders[0].topics.All[name].since
 	}
 	if m.hasLost(name) {
-		takenAt = max(takenAt, m.lost.All[name].takenAt)
+		takenAt = max(takenAt, m.lostTopics.All[name].takenAt)
 	}
 	if takenAt > since {
 		g.evict(m, name, takenAt, now)
@@ -133,21 +133,21 @@ func (g *Group) subscribeFromBacklog(m *Member, name string, since, now int64) {
 	}
 }
 
-// reassert applies a subscription that a client or proxy repeats. It may be from before a takeover, so it takes nothing
-// from the holder.
-func (g *Group) reassert(m *Member, name string, now int64) {
+// repeatSubscription applies a subscription that a client or proxy repeats. It may be from before a takeover, so it
+// takes nothing from the holder.
+func (g *Group) repeatSubscription(m *Member, name string, now int64) {
 	if m.hasLost(name) {
-		g.announceLoss(m, name, m.lost.All[name], now)
+		g.announceLoss(m, name, m.lostTopics.All[name], now)
 	} else {
-		g.add(m, name)
+		g.addSubscription(m, name)
 	}
 }
 
-// resolveWaiting ends the state Waiting after a member has listed a lite topic. That member keeps the lite topic if it
-// is the holder, and gets it if the holder's client has stopped.
-func (g *Group) resolveWaiting(m *Member, name string, now int64) {
+// resolveRivalClaims ends the state Waiting after a member has listed a lite topic. That member keeps the lite topic if
+// it is the holder, and gets it if the holder's client has stopped.
+func (g *Group) resolveRivalClaims(m *Member, name string, now int64) {
 	all := g.subscribers.All[name]
-	if len(all) > 1 && m.subscribes(name) && !g.o.Origin.IsActingMaster &&
+	if len(all) > 1 && m.subscribes(name) && !g.opts.Origin.IsActingMaster &&
 		(all[0] == m || now-all[0].lastSeen > listInterval) {
 		g.evictOthers(m, name, m.topics.All[name].since, now)
 	}
@@ -156,10 +156,10 @@ func (g *Group) resolveWaiting(m *Member, name string, now int64) {
 // checkChange returns why a member may not make a change, or nil.
 func (g *Group) checkChange(m *Member, c Change, added map[string]bool) error {
 	if g.settings.Wildcard && c.Source == Application {
-		return ErrWildcard.With("group", g.o.Name)
+		return ErrWildcard.With("group", g.opts.GroupName)
 	}
-	before, after := m.Count(), len(added)
-	if !c.Replace {
+	before, after := m.TopicCount(), len(added)
+	if !c.ReplacesAll {
 		after = before
 		for name := range added {
 			if !m.subscribes(name) {
@@ -176,8 +176,8 @@ func (g *Group) checkChange(m *Member, c Change, added map[string]bool) error {
 	case int64(after) > quota:
 		return ErrQuota.WithMsg("the member would have %d lite topics, and its group allows %d", after, g.settings.Quota).
 			WithRemedy("unsubscribe from others, or raise the quota: `tandemctl group update %s --lite-quota %d`",
-				g.o.Name, after)
-	case g.o.Total.Load()+int64(after-before) > MaxSubscriptions:
+				g.opts.GroupName, after)
+	case g.opts.TotalSubscriptions.Load()+int64(after-before) > MaxSubscriptions:
 		return ErrQuota.WithMsg("the broker group has reached its limit of %d lite subscriptions", MaxSubscriptions).
 			WithRemedy("unsubscribe from lite topics that are finished, or use a wildcard group")
 	}

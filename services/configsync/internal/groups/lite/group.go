@@ -32,11 +32,11 @@ func (s State) String() string { return [...]string{"Absent", "Holding", "Waitin
 
 // Options are what a Group needs from its coordinator.
 type Options struct {
-	// Name is the name of the consumer group.
-	Name   string
-	Origin SnapshotOrigin
-	// Total counts the subscriptions of all groups.
-	Total *atomic.Int64
+	// GroupName is the name of the consumer group.
+	GroupName string
+	Origin    SnapshotOrigin
+	// TotalSubscriptions counts the subscriptions of all groups.
+	TotalSubscriptions *atomic.Int64
 	// HasMessages reports whether a lite topic has ever had a message.
 	HasMessages func(name string) bool
 	// Random provides the numbers that tell the records of members apart.
@@ -45,26 +45,26 @@ type Options struct {
 
 // Group is the members of a lite group with their subscriptions. Its methods must not be called concurrently.
 type Group struct {
-	o        Options
+	opts     Options
 	settings rocketmq.LiteGroup
 
 	members ShrinkingMap[*Member]
 	// subscribers are listed by lite topic. In an exclusive group the first one is Holding, and the others are Waiting.
 	subscribers ShrinkingMap[[]*Member]
 
-	offers offers
-	log    changeLog
+	offers    offers
+	changeLog changeLog
 }
 
 // NewGroup returns a group without members.
-func NewGroup(o Options) *Group { return &Group{o: o} }
+func NewGroup(o Options) *Group { return &Group{opts: o} }
 
 // Configure applies the group's settings. It reports whether other members may get a lite topic now, in which case the
 // caller offers all lite topics again.
 func (g *Group) Configure(settings rocketmq.LiteGroup) (isRearranged bool) {
 	isRearranged = settings.Wildcard != g.settings.Wildcard || settings.Exclusive != g.settings.Exclusive
 	if g.settings = settings; isRearranged {
-		g.offers.wildcard = Member{}
+		g.offers.wildcardMember = Member{}
 	}
 	return isRearranged
 }
@@ -72,24 +72,24 @@ func (g *Group) Configure(settings rocketmq.LiteGroup) (isRearranged bool) {
 // Close takes the group's subscriptions out of the total.
 func (g *Group) Close() {
 	for _, m := range g.members.All {
-		g.o.Total.Add(-int64(m.Count()))
+		g.opts.TotalSubscriptions.Add(-int64(m.TopicCount()))
 	}
 }
 
-// Members returns the number of members.
-func (g *Group) Members() int { return len(g.members.All) }
+// MemberCount returns the number of members.
+func (g *Group) MemberCount() int { return len(g.members.All) }
 
-// Find returns a member, or nil.
-func (g *Group) Find(id string) *Member { return g.members.All[id] }
+// FindMember returns a member, or nil.
+func (g *Group) FindMember(id string) *Member { return g.members.All[id] }
 
 // Join returns a member, a new one if need be, and records that it has called.
 func (g *Group) Join(id string, now int64) *Member {
-	m := g.Find(id)
+	m := g.FindMember(id)
 	if m == nil {
-		m = &Member{id: id, recordID: g.o.Random() | 1, unsubscribedAt: unknownTime}
+		m = &Member{id: id, recordID: g.opts.Random() | 1, unsubscribedAt: unknownTime}
 		g.members.Put(id, m)
-		if g.o.Origin.LacksHistory && now < QuietTime { // The copy of any proxy may lack removals too.
-			g.markChanging(m, noCopy, now)
+		if g.opts.Origin.MayLackChanges && now < QuietTime { // The copy of any proxy may lack removals too.
+			g.markRecentRemoval(m, noCopy, now)
 			m.unsubscribedAt = 0
 		}
 	}
@@ -102,9 +102,9 @@ func (g *Group) Leave(m *Member) {
 	for name := range m.topics.All {
 		g.removeSubscriber(m, name)
 	}
-	g.o.Total.Add(-int64(m.Count()))
+	g.opts.TotalSubscriptions.Add(-int64(m.TopicCount()))
 	g.members.Remove(m.id)
-	g.log.record(m, rowLeft, "")
+	g.changeLog.record(m, rowLeft, "")
 }
 
 // Expire forgets silent members and old losses, and repeats the notices that may have come too early.
@@ -114,18 +114,18 @@ func (g *Group) Expire(now int64) {
 			g.Leave(m)
 			continue
 		}
-		for name, l := range m.lost.All {
-			if now-l.at > MemberTimeout {
+		for name, l := range m.lostTopics.All {
+			if now-l.announcedAt > MemberTimeout {
 				m.forgetLoss(name)
-				g.log.record(m, rowRemoved, name)
-			} else if l.needsReminder && now-l.at >= reminderDelay {
+				g.changeLog.record(m, rowRemoved, name)
+			} else if l.needsReminder && now-l.announcedAt >= reminderDelay {
 				l.needsReminder = false
 				g.notifyWatches(m, name, l)
 			}
 		}
 		if m.lastRemovalAt > 0 && now-m.lastRemovalAt > QuietTime {
-			m.lastRemovalAt, m.trustedCopy = 0, anyCopy
-			g.log.record(m, rowQuiet, "")
+			m.lastRemovalAt, m.trustedCopyID = 0, anyCopy
+			g.changeLog.record(m, rowQuiet, "")
 		}
 	}
 }
@@ -145,8 +145,8 @@ func (g *Group) State(m *Member, name string) State {
 	return Absent
 }
 
-// Receives reports whether a member, which may be nil, gets the messages of a lite topic.
-func (g *Group) Receives(m *Member, name string) bool {
+// DeliversTo reports whether a member, which may be nil, gets the messages of a lite topic.
+func (g *Group) DeliversTo(m *Member, name string) bool {
 	return m != nil && (g.settings.Wildcard || g.State(m, name) == Holding)
 }
 
@@ -161,8 +161,8 @@ func (g *Group) ReaderCount(name string) int {
 // IsSubscribed reports whether a member has subscribed to a lite topic by its name.
 func (g *Group) IsSubscribed(name string) bool { return len(g.subscribers.All[name]) > 0 }
 
-// Subscribed returns the lite topics that members have subscribed to, in any order.
-func (g *Group) Subscribed() iter.Seq[string] { return maps.Keys(g.subscribers.All) }
+// SubscribedTopics returns the lite topics that members have subscribed to, in any order.
+func (g *Group) SubscribedTopics() iter.Seq[string] { return maps.Keys(g.subscribers.All) }
 
 // HeldTopics returns the lite topics in which a member is Holding, and the known ages of these subscriptions.
 func (g *Group) HeldTopics(m *Member, now int64) (names []string, ages map[string]int64) {
@@ -186,30 +186,30 @@ func (g *Group) holders(name string) []*Member {
 	return all
 }
 
-// add makes a member the last subscriber of a lite topic, unless it is a subscriber already.
-func (g *Group) add(m *Member, name string) {
+// addSubscription makes a member the last subscriber of a lite topic, unless it is a subscriber already.
+func (g *Group) addSubscription(m *Member, name string) {
 	if m.subscribes(name) {
 		return
 	}
 	m.topics.Put(name, subscription{since: unknownTime})
 	g.subscribers.Put(name, append(g.subscribers.All[name], m))
-	g.o.Total.Add(1)
-	g.log.record(m, rowAdded, name)
-	if g.o.HasMessages(name) {
+	g.opts.TotalSubscriptions.Add(1)
+	g.changeLog.record(m, rowAdded, name)
+	if g.opts.HasMessages(name) {
 		g.offerTo(m, name)
 	}
 }
 
-// remove ends a subscription. The member keeps the messages that it works on, so that their order is kept too.
-func (g *Group) remove(m *Member, name string, now int64) {
+// removeSubscription ends a subscription. The member keeps the messages that it works on, to preserve their order.
+func (g *Group) removeSubscription(m *Member, name string, now int64) {
 	if !m.subscribes(name) {
 		return
 	}
 	m.topics.Remove(name)
 	g.removeSubscriber(m, name)
-	g.o.Total.Add(-1)
-	g.markChanging(m, m.trustedCopy, now)
-	g.log.record(m, rowRemoved, name)
+	g.opts.TotalSubscriptions.Add(-1)
+	g.markRecentRemoval(m, m.trustedCopyID, now)
+	g.changeLog.record(m, rowRemoved, name)
 	m.trimReady()
 }
 
@@ -231,9 +231,9 @@ func (g *Group) IsSubscribedOrWildcard(name string) bool {
 	return g.settings.Wildcard || g.IsSubscribed(name)
 }
 
-// Split returns the parent and the name of the lite topic that has this light queue. It also takes the topic under
-// which a snapshot keeps a lite group itself, whose name is empty.
-func Split(topic string) (parent, name string, isLite bool) {
+// SplitQueueName returns the parent and the name of the lite topic that has this light queue. It also takes the topic
+// under which a snapshot keeps a lite group itself, whose name is empty.
+func SplitQueueName(topic string) (parent, name string, isLite bool) {
 	rest, isLite := strings.CutPrefix(topic, rocketmq.LiteQueuePrefix)
 	if !isLite {
 		return "", "", false

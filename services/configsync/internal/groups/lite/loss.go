@@ -11,8 +11,8 @@ const answerTime, reminderDelay = 3000, 1000
 // eviction is the record of a lite topic that another member has taken.
 type eviction struct {
 	takenAt       int64  // when the other member subscribed, or unknownTime
-	at            int64  // when it was last announced
-	notice        uint32 // the number of its last notice; 0: there is none
+	announcedAt   int64  // when it was last announced
+	noticeSeq     uint32 // the number of its last notice; 0: there is none
 	needsReminder bool
 }
 
@@ -33,9 +33,9 @@ func (g *Group) evictOthers(m *Member, name string, takenAt, now int64) (evicted
 // evict brings a member into the state Lost.
 func (g *Group) evict(m *Member, name string, takenAt, now int64) {
 	isYoung := m.subscribes(name) && now-m.topics.All[name].since < answerTime
-	g.remove(m, name, now)
+	g.removeSubscription(m, name, now)
 	g.announceLoss(m, name, eviction{takenAt: takenAt, needsReminder: isYoung}, now)
-	g.log.record(m, rowLost, name)
+	g.changeLog.record(m, rowLost, name)
 }
 
 // announceLoss gives a loss to the member's watches, and to the answer to its next call.
@@ -43,20 +43,20 @@ func (g *Group) announceLoss(m *Member, name string, l eviction, now int64) {
 	if !m.hasLost(name) || !slices.Contains(m.unreportedLosses, name) {
 		m.unreportedLosses = append(m.unreportedLosses, name)
 	}
-	l.at = now
+	l.announcedAt = now
 	g.notifyWatches(m, name, l)
 }
 
 // notifyWatches gives a loss to the member's watches.
 func (g *Group) notifyWatches(m *Member, name string, l eviction) {
-	m.lastNotice++
-	l.notice = m.lastNotice
-	m.lost.Put(name, l)
+	m.lastNoticeSeq++
+	l.noticeSeq = m.lastNoticeSeq
+	m.lostTopics.Put(name, l)
 	g.wake(m)
 }
 
-// Cursor stands for all notices so far. It differs from every cursor of another coordinator.
-func (m *Member) Cursor() uint64 { return uint64(m.recordID)<<32 | uint64(m.lastNotice) }
+// LossCursor stands for all notices so far. It differs from every cursor of another coordinator.
+func (m *Member) LossCursor() uint64 { return uint64(m.recordID)<<32 | uint64(m.lastNoticeSeq) }
 
 // LostSince returns the lite topics in which the member is Lost, and about which there is a notice after a cursor. A
 // cursor that is not from this record is before all notices.
@@ -64,8 +64,8 @@ func (m *Member) LostSince(cursor uint64) (names []string) {
 	if uint32(cursor>>32) != m.recordID {
 		cursor = 0
 	}
-	for name, l := range m.lost.All {
-		if l.notice > uint32(cursor) {
+	for name, l := range m.lostTopics.All {
+		if l.noticeSeq > uint32(cursor) {
 			names = append(names, name)
 		}
 	}
@@ -73,20 +73,20 @@ func (m *Member) LostSince(cursor uint64) (names []string) {
 }
 
 func (m *Member) hasLost(name string) bool {
-	_, isLost := m.lost.All[name]
+	_, isLost := m.lostTopics.All[name]
 	return isLost
 }
 
 func (m *Member) forgetLoss(name string) {
 	if m.hasLost(name) {
-		m.lost.Remove(name)
+		m.lostTopics.Remove(name)
 		m.unreportedLosses = slices.DeleteFunc(m.unreportedLosses, func(other string) bool { return other == name })
 	}
 }
 
-// TakeLosses returns the losses for the answer to one of the member's own calls. Each is returned once. A proxy of
+// TakeLostTopics returns the losses for the answer to one of the member's own calls. Each is returned once. A proxy of
 // release 5 has no watch, and learns of losses only in this way.
-func (m *Member) TakeLosses() (names []string) {
+func (m *Member) TakeLostTopics() (names []string) {
 	names, m.unreportedLosses = m.unreportedLosses, nil
 	return names
 }

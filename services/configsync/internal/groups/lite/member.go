@@ -9,27 +9,27 @@ import (
 
 // Member is a coordinator's record of one consumer in a lite group.
 type Member struct {
-	id          string
-	recordID    uint32 // a random number for this record
-	changeCount uint32 // counts the changes that the application has asked for
-	isExact     bool   // the record has inherited all changes
-	isIntact    bool   // the record has inherited all safe changes (see doc.go)
-	lastSeen    int64  // the time of its last call
+	id                   string
+	recordID             uint32 // a random number for this record
+	changeCount          uint32 // counts the changes that the application has asked for
+	inheritedAllChanges  bool   // the record has inherited all changes
+	inheritedSafeChanges bool   // the record has inherited all safe changes (see doc.go)
+	lastSeen             int64  // the time of its last call
 
-	topics    ShrinkingMap[subscription] // the lite topics in which it is Holding or Waiting
-	ready     []string                   // the oldest first; it may have names that the member has given up
-	isOffered bool                       // it is among offers.members
+	topics          ShrinkingMap[subscription] // the lite topics in which it is Holding or Waiting
+	readyTopics     []string                   // the oldest first; it may have names that the member has given up
+	isQueuedToServe bool                       // it is among offers.members
 
-	lost             ShrinkingMap[eviction] // the lite topics in which it is Lost
+	lostTopics       ShrinkingMap[eviction] // the lite topics in which it is Lost
 	unreportedLosses []string               // the losses that no answer to its own calls has named yet
-	lastNotice       uint32                 // the number of its last notice
+	lastNoticeSeq    uint32                 // the number of its last notice
 
 	lastRemovalAt  int64  // when it last gave a lite topic up; 0: not within QuietTime
-	trustedCopy    uint64 // the id of the only proxy's copy that knows all removals, or anyCopy or noCopy
+	trustedCopyID  uint64 // the id of the only proxy's copy that knows all removals, or anyCopy or noCopy
 	unsubscribedAt int64  // the latest time at which its client may have given a lite topic up
 
-	attempts       [8]uint64 // the attempt ids of its last answers
-	leasesSearched bool      // the leases from before this coordinator were searched for an attempt id
+	recentAttemptIDs [8]uint64 // the attempt ids of its last answers
+	leasesSearched   bool      // the leases from before this coordinator were searched for an attempt id
 }
 
 // subscription is kept for each pair of member and lite topic, so it has to stay small.
@@ -41,44 +41,44 @@ type subscription struct {
 // unknownTime stands for a time that the coordinator does not know. Each known time counts as later.
 const unknownTime = math.MinInt64 / 2
 
-// IsIntact reports whether the record has inherited all safe changes, so that no proxy needs to repeat them.
-func (m *Member) IsIntact() bool { return m.isIntact }
+// InheritedSafeChanges reports whether the record has inherited all safe changes, so no proxy needs to repeat them.
+func (m *Member) InheritedSafeChanges() bool { return m.inheritedSafeChanges }
 
 // Touch records that the member is making a call.
 func (m *Member) Touch(now int64) { m.lastSeen = now }
 
-// Count returns the number of the member's subscriptions.
-func (m *Member) Count() int { return len(m.topics.All) }
+// TopicCount returns the number of the member's subscriptions.
+func (m *Member) TopicCount() int { return len(m.topics.All) }
 
-// Names returns the lite topics that the member subscribes to, in any order.
-func (m *Member) Names() iter.Seq[string] { return maps.Keys(m.topics.All) }
+// TopicNames returns the lite topics that the member subscribes to, in any order.
+func (m *Member) TopicNames() iter.Seq[string] { return maps.Keys(m.topics.All) }
 
 func (m *Member) subscribes(name string) bool {
 	_, has := m.topics.All[name]
 	return has
 }
 
-// Token names this record in its upper half, and counts the application's changes in its lower half. By it a proxy sees
-// that the coordinator is new, or that a change has come through another proxy.
-func (m *Member) Token() uint64 { return uint64(m.recordID)<<32 | uint64(m.changeCount) }
+// SyncToken names this record in its upper half, and counts the application's changes in its lower half. By it a proxy
+// sees that the coordinator is new, or that a change has come through another proxy.
+func (m *Member) SyncToken() uint64 { return uint64(m.recordID)<<32 | uint64(m.changeCount) }
 
 // AcceptsToken reports whether a proxy with this token may receive without first repeating the member's topics.
 func (m *Member) AcceptsToken(token uint64, now int64) bool {
 	const exactTime = 120_000
-	return token == 0 || token == m.Token() || m.isExact && now < exactTime
+	return token == 0 || token == m.SyncToken() || m.inheritedAllChanges && now < exactTime
 }
 
 // RecordAttempt remembers the attempt id of a receive that has got messages.
 func (m *Member) RecordAttempt(id uint64) {
-	copy(m.attempts[1:], m.attempts[:])
-	m.attempts[0] = id
+	copy(m.recentAttemptIDs[1:], m.recentAttemptIDs[:])
+	m.recentAttemptIDs[0] = id
 }
 
 // MayHaveAttempt reports whether an earlier receive with this attempt id may hold messages. Snapshots lack these ids,
 // so in a coordinator's first minute the answer is yes until MarkLeasesSearched is called.
 func (m *Member) MayHaveAttempt(id uint64, now int64) bool {
 	const firstMinute = 60_000
-	return !m.leasesSearched && now <= firstMinute || slices.Contains(m.attempts[:], id)
+	return !m.leasesSearched && now <= firstMinute || slices.Contains(m.recentAttemptIDs[:], id)
 }
 
 // MarkLeasesSearched records that the leases were searched for an attempt id of the member.

@@ -87,9 +87,9 @@ func (m *model) advance(c *javaClient) {
 
 // watch fetches notices, unless the proxy is busy with a call of the client.
 func (m *model) watch(c *javaClient) {
-	if member := m.Find(c.id); member != nil && (c.call == nil || c.stage != applied) {
+	if member := m.FindMember(c.id); member != nil && (c.call == nil || c.stage != applied) {
 		m.makeSafe()
-		c.notices, c.cursor = append(c.notices, member.LostSince(c.cursor)...), member.Cursor()
+		c.notices, c.cursor = append(c.notices, member.LostSince(c.cursor)...), member.LossCursor()
 	}
 }
 
@@ -99,7 +99,7 @@ func (m *model) advanceList(c *javaClient) {
 		m.apply(c.id, *c.list)
 		c.list = nil
 	} else if c.call == nil {
-		c.list = &Change{Source: ClientList, Add: slices.Sorted(maps.Keys(c.set)), Replace: true}
+		c.list = &Change{Source: ClientList, Add: slices.Sorted(maps.Keys(c.set)), ReplacesAll: true}
 	}
 }
 
@@ -128,7 +128,7 @@ func (m *model) checkAgreement() error {
 		m.watch(c)
 		c.takeNotices()
 		for _, name := range liteTopics {
-			state, owns := m.State(m.Find(c.id), name), m.owner[name] == c.id
+			state, owns := m.State(m.FindMember(c.id), name), m.owner[name] == c.id
 			if c.set[name] != owns || (state == Holding) != owns || state == Waiting {
 				return fmt.Errorf("%s belongs to %q, but %s is %v and has the set %v", name, m.owner[name], c.id, state, c.set)
 			}

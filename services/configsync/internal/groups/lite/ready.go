@@ -5,17 +5,17 @@ package lite
 
 // offers is what a group keeps beside the ready lists of its members.
 type offers struct {
-	// wildcard has the ready list of a wildcard group. It is not a real member.
-	wildcard   Member
-	members    []*Member // the members that have got a ready lite topic or a loss
-	taken      int       // how many of them NextOffered has returned
-	nextHolder int       // rotates the holder that an offer begins with
+	// wildcardMember has the ready list of a wildcard group. It is not a real member.
+	wildcardMember Member
+	members        []*Member // the members that have got a ready lite topic or a loss
+	nextMember     int       // how many of them NextMemberToServe has returned
+	nextHolder     int       // rotates the holder that an offer begins with
 }
 
 // Offer puts a lite topic on the ready lists of the members that get it.
 func (g *Group) Offer(name string) {
 	if g.settings.Wildcard {
-		g.offers.wildcard.pushReady(name)
+		g.offers.wildcardMember.pushReady(name)
 		return
 	}
 	holders := g.holders(name)
@@ -32,47 +32,47 @@ func (g *Group) offerTo(m *Member, name string) {
 }
 
 func (g *Group) wake(m *Member) {
-	if !m.isOffered {
-		m.isOffered, g.offers.members = true, append(g.offers.members, m)
+	if !m.isQueuedToServe {
+		m.isQueuedToServe, g.offers.members = true, append(g.offers.members, m)
 	}
 }
 
-// NextOffered returns a member whose waiting calls may have an answer now, or nil.
-func (g *Group) NextOffered() *Member {
+// NextMemberToServe returns a member whose waiting calls may have an answer now, or nil.
+func (g *Group) NextMemberToServe() *Member {
 	o := &g.offers
-	if o.taken == len(o.members) {
+	if o.nextMember == len(o.members) {
 		clear(o.members)
-		o.members, o.taken = o.members[:0], 0
+		o.members, o.nextMember = o.members[:0], 0
 		return nil
 	}
-	m := o.members[o.taken]
-	m.isOffered = false
-	o.taken++
+	m := o.members[o.nextMember]
+	m.isQueuedToServe = false
+	o.nextMember++
 	return m
 }
 
-// HasPending reports whether the member's own ready list has a lite topic, or TakeLosses has one.
-func (m *Member) HasPending() bool { return len(m.ready)+len(m.unreportedLosses) > 0 }
+// HasPending reports whether the member's own ready list has a lite topic, or TakeLostTopics has one.
+func (m *Member) HasPending() bool { return len(m.readyTopics)+len(m.unreportedLosses) > 0 }
 
 // HasWildcardReady reports whether the common ready list of a wildcard group has a lite topic.
-func (g *Group) HasWildcardReady() bool { return g.offers.wildcard.HasPending() }
+func (g *Group) HasWildcardReady() bool { return g.offers.wildcardMember.HasPending() }
 
-// FirstReady returns the first ready lite topic that a member gets. It stays the first one until DropFirst.
+// FirstReady returns the first ready lite topic that a member gets. It stays the first one until DropFirstReady.
 func (g *Group) FirstReady(m *Member) (name string, found bool) {
-	for from := g.readyListOwner(m); len(from.ready) > 0; g.DropFirst(m) {
-		if g.Receives(m, from.ready[0]) {
-			return from.ready[0], true
+	for from := g.readyListOwner(m); len(from.readyTopics) > 0; g.DropFirstReady(m) {
+		if g.DeliversTo(m, from.readyTopics[0]) {
+			return from.readyTopics[0], true
 		}
 	}
 	return "", false
 }
 
-// DropFirst removes the lite topic that FirstReady has returned.
-func (g *Group) DropFirst(m *Member) {
+// DropFirstReady removes the lite topic that FirstReady has returned.
+func (g *Group) DropFirstReady(m *Member) {
 	from := g.readyListOwner(m)
-	name := from.ready[0]
-	if from.ready[0], from.ready = "", from.ready[1:]; len(from.ready) == 0 {
-		from.ready = nil
+	name := from.readyTopics[0]
+	if from.readyTopics[0], from.readyTopics = "", from.readyTopics[1:]; len(from.readyTopics) == 0 {
+		from.readyTopics = nil
 	}
 	if from != m {
 		from.topics.Remove(name)
@@ -88,7 +88,7 @@ func (g *Group) Requeue(m *Member, name string) { g.readyListOwner(m).pushReady(
 // readyListOwner returns whose ready list a member takes from.
 func (g *Group) readyListOwner(m *Member) *Member {
 	if g.settings.Wildcard {
-		return &g.offers.wildcard
+		return &g.offers.wildcardMember
 	}
 	return m
 }
@@ -100,19 +100,19 @@ func (m *Member) pushReady(name string) (isNew bool) {
 	}
 	sub.isReady = true
 	m.topics.Put(name, sub)
-	m.ready = append(m.ready, name)
+	m.readyTopics = append(m.readyTopics, name)
 	return true
 }
 
 // trimReady keeps a member that never receives from piling up names that it has given up.
 func (m *Member) trimReady() {
-	if len(m.ready) <= 2*m.Count() {
+	if len(m.readyTopics) <= 2*m.TopicCount() {
 		return
 	}
-	m.ready = nil
+	m.readyTopics = nil
 	for name, sub := range m.topics.All {
 		if sub.isReady {
-			m.ready = append(m.ready, name)
+			m.readyTopics = append(m.readyTopics, name)
 		}
 	}
 }

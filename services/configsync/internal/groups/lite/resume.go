@@ -12,28 +12,28 @@ type SnapshotOrigin struct {
 	// WasSoleCoordinator says that no other coordinator can have taken changes beside that one. It is unrelated to the
 	// master of a pair that confirms sends alone.
 	WasSoleCoordinator bool
-	// LacksHistory says that any number of confirmed changes may be missing, as after a restore or a forced change of
+	// MayLackChanges says that any number of confirmed changes may be missing, as after a restore or a forced change of
 	// the site.
-	LacksHistory bool
-	// LacksPeers says that so many nodes were silent that they may have a newer snapshot with safe changes.
-	LacksPeers bool
+	MayLackChanges bool
+	// MostPeersSilent says that so many nodes were silent that they may have a newer snapshot with safe changes.
+	MostPeersSilent bool
 	// IsActingMaster says that the coordinator runs at a slave, whose snapshot may be behind the master's.
 	IsActingMaster bool
 	// TakenAt is when a master took the snapshot. It is before the start of the coordinator, and so negative.
 	TakenAt int64
 }
 
-// IsExact reports whether the snapshot has every change, as after a planned change of the master.
-func (o SnapshotOrigin) IsExact() bool {
-	return o.WasSoleCoordinator && !o.HasCrashed && !o.LacksHistory
+// HasAllChanges reports whether the snapshot has every change, as after a planned change of the master.
+func (o SnapshotOrigin) HasAllChanges() bool {
+	return o.WasSoleCoordinator && !o.HasCrashed && !o.MayLackChanges
 }
 
 // Resume gives a new, configured group the members that a snapshot has of it.
-func (g *Group) Resume(from *Saved, now int64) {
-	if g.o.Origin.LacksHistory {
+func (g *Group) Resume(from *SavedGroups, now int64) {
+	if g.opts.Origin.MayLackChanges {
 		return
 	}
-	members := from.groups[g.o.Name]
+	members := from.groups[g.opts.GroupName]
 	for id, saved := range members {
 		g.resumeMember(g.Join(id, now), saved, now)
 	}
@@ -42,27 +42,28 @@ func (g *Group) Resume(from *Saved, now int64) {
 	}
 	for name, all := range g.subscribers.All {
 		slices.SortFunc(all, func(a, b *Member) int {
-			return cmp.Compare(members[a.id].names[name], members[b.id].names[name])
+			return cmp.Compare(members[a.id].rowByTopic[name], members[b.id].rowByTopic[name])
 		})
 	}
 }
 
 func (g *Group) resumeMember(m *Member, saved *savedMember, now int64) {
-	origin := g.o.Origin
-	mayLackRemovals := origin.HasCrashed && saved.isChanging && (origin.LacksPeers || !saved.hasRemovals)
-	m.isExact, m.isIntact = origin.IsExact(), origin.WasSoleCoordinator && !origin.LacksPeers && !mayLackRemovals
-	m.trustedCopy, m.unsubscribedAt = saved.trusted, origin.TakenAt
-	if m.trustedCopy != anyCopy {
+	origin := g.opts.Origin
+	mayLackRemovals := origin.HasCrashed && saved.hasRecentRemoval && (origin.MostPeersSilent || !saved.hasAllRemovals)
+	m.inheritedAllChanges = origin.HasAllChanges()
+	m.inheritedSafeChanges = origin.WasSoleCoordinator && !origin.MostPeersSilent && !mayLackRemovals
+	m.trustedCopyID, m.unsubscribedAt = saved.trustedCopyID, origin.TakenAt
+	if m.trustedCopyID != anyCopy {
 		m.lastRemovalAt = now
 	}
-	for name, row := range saved.names {
-		switch inherited := (eviction{takenAt: unknownTime, at: now}); {
-		case row == 0 && (origin.IsActingMaster || origin.LacksPeers): // The member may have subscribed again since.
-			m.lost.Put(name, inherited)
+	for name, row := range saved.rowByTopic {
+		switch inherited := (eviction{takenAt: unknownTime, announcedAt: now}); {
+		case row == 0 && (origin.IsActingMaster || origin.MostPeersSilent): // The member may have resubscribed.
+			m.lostTopics.Put(name, inherited)
 		case row == 0:
 			g.notifyWatches(m, name, inherited)
 		case !mayLackRemovals:
-			g.add(m, name)
+			g.addSubscription(m, name)
 		}
 	}
 }

@@ -29,58 +29,58 @@ func appendRow(b []byte, kind rowKind, text string) []byte {
 	return packed.AppendText(append(b, byte(kind)), text)
 }
 
-// AppendForeignRow appends a text that is not about lite topics. It must not be a valid name of a group.
-func AppendForeignRow(b []byte, text string) []byte { return appendRow(b, rowGroup, text) }
+// AppendOpaqueRow appends a text that is not about lite topics. It must not be a valid name of a group.
+func AppendOpaqueRow(b []byte, text string) []byte { return appendRow(b, rowGroup, text) }
 
-// changingText begins with a zero, which says that the member's unsubscriptions wait for a snapshot. Release 5 reads
-// the same number, but never writes that zero.
-func changingText(trusted uint64) string { return "0" + strconv.FormatUint(trusted, 16) }
+// encodeTrustedCopy begins with a zero, which says that the member's unsubscriptions wait for a snapshot. Release 5
+// reads the same number, but never writes that zero.
+func encodeTrustedCopy(trusted uint64) string { return "0" + strconv.FormatUint(trusted, 16) }
 
 // changeLog is what has changed in a group since the last snapshot.
 type changeLog struct {
-	rows         []byte
-	member       *Member // the member that the last row is about
-	isInSnapshot bool    // a snapshot has the group
-	count        uint64  // the number of all changes
+	rows          []byte
+	lastRowMember *Member // the member that the last row is about
+	isInSnapshot  bool    // a snapshot has the group
+	count         uint64  // the number of all changes
 }
 
 func (l *changeLog) record(m *Member, kind rowKind, text string) {
 	if l.count++; !l.isInSnapshot {
 		return
 	}
-	if l.member != m {
-		l.rows, l.member = appendRow(l.rows, rowMember, m.id), m
+	if l.lastRowMember != m {
+		l.rows, l.lastRowMember = appendRow(l.rows, rowMember, m.id), m
 	}
 	l.rows = appendRow(l.rows, kind, text)
 }
 
-// Changes returns a number that grows with each change that a snapshot has to keep.
-func (g *Group) Changes() uint64 { return g.log.count }
+// ChangeCount returns a number that grows with each change that a snapshot has to keep.
+func (g *Group) ChangeCount() uint64 { return g.changeLog.count }
 
 // AppendRows appends the changes since its last call, or the whole group for the base of a snapshot.
 func (g *Group) AppendRows(b []byte, isBase bool) []byte {
-	rows, needsAll := g.log.rows, isBase || !g.log.isInSnapshot
-	g.log.rows, g.log.member, g.log.isInSnapshot = nil, nil, true
+	rows, needsAll := g.changeLog.rows, isBase || !g.changeLog.isInSnapshot
+	g.changeLog.rows, g.changeLog.lastRowMember, g.changeLog.isInSnapshot = nil, nil, true
 	switch {
 	case needsAll:
 		return g.appendAll(b)
 	case len(rows) > 0:
-		return append(appendRow(b, rowGroup, g.o.Name), rows...)
+		return append(appendRow(b, rowGroup, g.opts.GroupName), rows...)
 	}
 	return b
 }
 
 func (g *Group) appendAll(b []byte) []byte {
-	b = appendRow(appendRow(b, rowGroup, g.o.Name), rowCleared, "")
+	b = appendRow(appendRow(b, rowGroup, g.opts.GroupName), rowCleared, "")
 	for id, m := range g.members.All {
 		b = appendRow(b, rowMember, id)
 		if m.lastRemovalAt > 0 {
-			b = appendRow(b, rowChanging, changingText(m.trustedCopy))
+			b = appendRow(b, rowChanging, encodeTrustedCopy(m.trustedCopyID))
 		}
 		for name := range m.topics.All {
 			b = appendRow(b, rowAdded, name)
 		}
-		for name := range m.lost.All {
+		for name := range m.lostTopics.All {
 			b = appendRow(b, rowLost, name)
 		}
 	}
@@ -95,21 +95,21 @@ func (g *Group) appendAll(b []byte) []byte {
 	return b
 }
 
-// Saved is the subscriptions of all groups in a snapshot. The zero value is empty.
-type Saved struct {
-	groups map[string]map[string]*savedMember // by group and client id
-	added  int                                // counts the rows of the kind rowAdded
+// SavedGroups is the subscriptions of all groups in a snapshot. The zero value is empty.
+type SavedGroups struct {
+	groups        map[string]map[string]*savedMember // by group and client id
+	addedRowCount int                                // counts the rows of the kind rowAdded
 }
 
 type savedMember struct {
-	names       map[string]int // the number of each lite topic's last rowAdded; 0 for one that the member has lost
-	isChanging  bool
-	hasRemovals bool // its confirmed unsubscriptions have waited for a snapshot
-	trusted     uint64
+	rowByTopic       map[string]int // the number of each lite topic's last rowAdded; 0 for one that the member has lost
+	hasRecentRemoval bool
+	hasAllRemovals   bool // its confirmed unsubscriptions have waited for a snapshot
+	trustedCopyID    uint64
 }
 
-// Read applies all rows that r has left. takeForeign reports whether a text is from AppendForeignRow.
-func (s *Saved) Read(r *packed.Reader, takeForeign func(text string) bool) {
+// Read applies all rows that r has left. takeForeign reports whether a text is from AppendOpaqueRow.
+func (s *SavedGroups) Read(r *packed.Reader, takeForeign func(text string) bool) {
 	if s.groups == nil {
 		s.groups = map[string]map[string]*savedMember{}
 	}
@@ -127,25 +127,25 @@ func (s *Saved) Read(r *packed.Reader, takeForeign func(text string) bool) {
 			r.Failf("the lite topics of the group %.255q change before they begin", group)
 		case kind == rowMember:
 			if id = text; members[id] == nil {
-				members[id] = &savedMember{names: map[string]int{}}
+				members[id] = &savedMember{rowByTopic: map[string]int{}}
 			}
 		case members[id] == nil:
 			r.Failf("the lite topics of the group %.255q change without a member", group)
 		case kind == rowChanging, kind == rowQuiet:
-			members[id].isChanging = kind == rowChanging
-			members[id].hasRemovals = len(text) > 1 && text[0] == '0'
-			members[id].trusted, _ = strconv.ParseUint(text, 16, 64) // An empty text gives anyCopy.
+			members[id].hasRecentRemoval = kind == rowChanging
+			members[id].hasAllRemovals = len(text) > 1 && text[0] == '0'
+			members[id].trustedCopyID, _ = strconv.ParseUint(text, 16, 64) // An empty text gives anyCopy.
 		case kind == rowLeft:
 			delete(members, id)
 		case kind == rowRemoved:
-			delete(members[id].names, text)
+			delete(members[id].rowByTopic, text)
 		case rocketmq.CheckLiteTopic(text) != nil:
 			r.Failf("%.255q is not the name of a lite topic", text)
 		case kind == rowLost:
-			members[id].names[text] = 0
+			members[id].rowByTopic[text] = 0
 		default:
-			s.added++
-			members[id].names[text] = s.added
+			s.addedRowCount++
+			members[id].rowByTopic[text] = s.addedRowCount
 		}
 	}
 }

@@ -35,14 +35,14 @@ var afterCrash = SnapshotOrigin{HasCrashed: true, WasSoleCoordinator: true}
 func (s *server) save() { s.snapshot = s.AppendRows(s.snapshot, false) }
 
 func (s *server) restart(origin SnapshotOrigin) {
-	var saved Saved
+	var saved SavedGroups
 	r := packed.NewReader(s.snapshot, false)
 	if saved.Read(r, func(string) bool { return false }); r.Err() != nil {
 		s.t.Fatal(r.Err())
 	}
 	s.now, s.snapshot = 1, nil
 	s.Group = NewGroup(Options{
-		Name: "g", Origin: origin, Total: new(atomic.Int64), Random: s.random.Uint32,
+		GroupName: "g", Origin: origin, TotalSubscriptions: new(atomic.Int64), Random: s.random.Uint32,
 		HasMessages: func(string) bool { return true },
 	})
 	s.Configure(rocketmq.LiteGroup{Exclusive: true, Quota: 100})
@@ -67,7 +67,7 @@ func (s *server) pass(ms int64) {
 // states returns the states of all clients in the lite topic x.
 func (s *server) states() (all []State) {
 	for _, id := range clientIDs {
-		all = append(all, s.State(s.Find(id), "x"))
+		all = append(all, s.State(s.FindMember(id), "x"))
 	}
 	return all
 }
@@ -86,16 +86,16 @@ func (s *server) play(event, id string) (isCall bool) {
 	x, ages := liteTopics[:1], map[string]int64{"x": s.random.Int64N(10)}
 	switch event {
 	case "subscribe":
-		s.apply(id, Change{Add: x, CopyID: 1})
+		s.apply(id, Change{Add: x, ProxyCopyID: 1})
 	case "unsubscribe":
-		s.apply(id, Change{Remove: x, CopyID: 1})
+		s.apply(id, Change{Remove: x, ProxyCopyID: 1})
 	case "list":
-		s.apply(id, Change{Source: ClientList, Add: pick(s.random, x, x, nil), Replace: true, CopyID: 1})
+		s.apply(id, Change{Source: ClientList, Add: pick(s.random, x, x, nil), ReplacesAll: true, ProxyCopyID: 1})
 	case "copy":
-		s.apply(id, Change{Source: ProxyCopy, Add: pick(s.random, x, x, nil), Replace: true, CopyID: 1})
+		s.apply(id, Change{Source: ProxyCopy, Add: pick(s.random, x, x, nil), ReplacesAll: true, ProxyCopyID: 1})
 	case "backlog":
-		s.apply(id, pick(s.random, Change{Source: ProxyCopy, Add: x, Ages: ages},
-			Change{Source: ProxyCopy, Remove: x, Ages: ages}))
+		s.apply(id, pick(s.random, Change{Source: ProxyCopy, Add: x, BacklogAges: ages},
+			Change{Source: ProxyCopy, Remove: x, BacklogAges: ages}))
 	case "leave":
 		s.Leave(s.Join(id, s.now))
 	case "time":
@@ -103,7 +103,7 @@ func (s *server) play(event, id string) (isCall bool) {
 		return false
 	default:
 		s.save()
-		s.restart(SnapshotOrigin{HasCrashed: true, WasSoleCoordinator: true, LacksHistory: event == "restore"})
+		s.restart(SnapshotOrigin{HasCrashed: true, WasSoleCoordinator: true, MayLackChanges: event == "restore"})
 		return false
 	}
 	return true
@@ -163,7 +163,7 @@ func TestMissedTakeoversCountInTheOrderInWhichTheyWereMade(t *testing.T) {
 		s.play("subscribe", "a")
 		s.play("failover", "")
 		for _, id := range order {
-			s.apply(id, Change{Source: ProxyCopy, Add: []string{"x"}, Ages: map[string]int64{"x": ages[id]}})
+			s.apply(id, Change{Source: ProxyCopy, Add: []string{"x"}, BacklogAges: map[string]int64{"x": ages[id]}})
 		}
 		s.expect(Holding, Lost)
 	}
@@ -172,10 +172,10 @@ func TestMissedTakeoversCountInTheOrderInWhichTheyWereMade(t *testing.T) {
 func TestABacklogUndoesNoLaterChangeAtAnotherProxy(t *testing.T) {
 	s, x, ages := newServer(t, 1), []string{"x"}, map[string]int64{"x": 1000}
 	s.play("subscribe", "a")
-	s.apply("a", Change{Source: ProxyCopy, Remove: x, Ages: ages, CopyID: 2})
+	s.apply("a", Change{Source: ProxyCopy, Remove: x, BacklogAges: ages, ProxyCopyID: 2})
 	s.expect(Holding)
 	s.play("unsubscribe", "a")
-	s.apply("a", Change{Source: ProxyCopy, Add: x, Ages: ages, CopyID: 2})
+	s.apply("a", Change{Source: ProxyCopy, Add: x, BacklogAges: ages, ProxyCopyID: 2})
 	s.expect(Absent)
 }
 
@@ -192,7 +192,7 @@ func FuzzRows(f *testing.F) {
 	f.Add([]byte("\x00\x01g\x01\x00\x02\x01a\x03\x01x\x05\x0200\x02\x01b\x08\x01x"))
 	f.Fuzz(func(t *testing.T, rows []byte) {
 		r := packed.NewReader(rows, false)
-		if new(Saved).Read(r, func(string) bool { return false }); r.Err() != nil {
+		if new(SavedGroups).Read(r, func(string) bool { return false }); r.Err() != nil {
 			return
 		}
 		s := newServer(t, 1)

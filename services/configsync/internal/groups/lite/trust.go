@@ -13,38 +13,38 @@ import (
 // that no list of the client has renewed.
 const QuietTime = 90_000
 
-// Values of Member.trustedCopy that are not the id of a proxy's copy.
+// Values of Member.trustedCopyID that are not the id of a proxy's copy.
 const (
 	anyCopy uint64 = 0
 	noCopy  uint64 = math.MaxUint64
 )
 
-func (m *Member) trustsCopy(copyID uint64) bool {
-	return m.trustedCopy == anyCopy || m.trustedCopy == copyID
+func (m *Member) trustsProxyCopy(copyID uint64) bool {
+	return m.trustedCopyID == anyCopy || m.trustedCopyID == copyID
 }
 
-// updateTrust records, after a change, which proxy's copy of a member's lite topics has seen all removals.
-func (g *Group) updateTrust(m *Member, c Change, now int64) {
-	through := cmp.Or(c.CopyID, noCopy)
+// updateTrustedCopy records, after a change, which proxy's copy of a member's lite topics has seen all removals.
+func (g *Group) updateTrustedCopy(m *Member, c Change, now int64) {
+	through := cmp.Or(c.ProxyCopyID, noCopy)
 	switch {
 	case c.Source == ProxyCopy:
-	case c.Replace && m.lastRemovalAt > 0:
-		g.markChanging(m, through, m.lastRemovalAt)
-	case c.Replace:
-		m.trustedCopy = through
+	case c.ReplacesAll && m.lastRemovalAt > 0:
+		g.markRecentRemoval(m, through, m.lastRemovalAt)
+	case c.ReplacesAll:
+		m.trustedCopyID = through
 	case c.Source == Application && len(c.Remove) > 0:
-		if !m.trustsCopy(through) {
+		if !m.trustsProxyCopy(through) {
 			through = noCopy
 		}
-		g.markChanging(m, through, now)
+		g.markRecentRemoval(m, through, now)
 		m.unsubscribedAt = now
 	}
 }
 
-// markChanging records that a member has lately unsubscribed, and which proxy's copy of its topics is trusted.
-func (g *Group) markChanging(m *Member, trusted uint64, since int64) {
-	if m.lastRemovalAt == 0 || m.trustedCopy != trusted {
-		g.log.record(m, rowChanging, changingText(trusted))
+// markRecentRemoval records that a member has lately unsubscribed, and which proxy's copy of its topics is trusted.
+func (g *Group) markRecentRemoval(m *Member, trusted uint64, since int64) {
+	if m.lastRemovalAt == 0 || m.trustedCopyID != trusted {
+		g.changeLog.record(m, rowChanging, encodeTrustedCopy(trusted))
 	}
-	m.lastRemovalAt, m.trustedCopy = since, trusted
+	m.lastRemovalAt, m.trustedCopyID = since, trusted
 }

@@ -22,33 +22,33 @@ type LiteIndex struct {
 	queue         *inflight.Queue
 	resetEpoch    uint32
 
-	next    int64              // the first offset that was not read
-	offsets map[string][]int64 // by lite topic, ascending
-	names   map[int64]string   // by offset
+	nextOffset     int64              // the first offset that was not read
+	offsetsByTopic map[string][]int64 // by lite topic, ascending
+	topicByOffset  map[int64]string   // by offset
 }
 
 // NewLiteIndex returns an empty index for a group's state in the retry queue of a parent topic.
 func NewLiteIndex(group, parent string, queue *inflight.Queue) *LiteIndex {
 	return &LiteIndex{
 		group: group, parent: parent, queue: queue, resetEpoch: queue.ResetEpoch(),
-		offsets: map[string][]int64{}, names: map[int64]string{},
+		offsetsByTopic: map[string][]int64{}, topicByOffset: map[int64]string{},
 	}
 }
 
-// Covers reports whether the index is valid for a queue. A reset can bring back copies that the index has forgotten.
-func (x *LiteIndex) Covers(queue *inflight.Queue) bool {
+// IsValidFor reports whether the index is valid for a queue. A reset can bring back copies that the index has dropped.
+func (x *LiteIndex) IsValidFor(queue *inflight.Queue) bool {
 	return x != nil && x.queue == queue && x.resetEpoch == queue.ResetEpoch()
 }
 
 // NextRead returns the read whose response Add needs next, or nil if the index is complete or full.
 func (x *LiteIndex) NextRead() *storagev1.GetRequest {
-	x.next = max(x.next, x.queue.Floor())
-	count := min(x.queue.End()-x.next, maxIndexed-x.queue.Unfinished(0, x.next), readMessages)
+	x.nextOffset = max(x.nextOffset, x.queue.FirstUnfinished())
+	count := min(x.queue.End()-x.nextOffset, maxIndexed-x.queue.CountUnfinished(0, x.nextOffset), readMessages)
 	if count <= 0 {
 		return nil
 	}
 	return &storagev1.GetRequest{
-		Topic: receipt.Retry.Topic(x.group, x.parent), QueueOffset: x.next, MaxMessages: int32(count), MaxBytes: readBytes,
+		Topic: receipt.Retry.Topic(x.group, x.parent), QueueOffset: x.nextOffset, MaxMessages: int32(count), MaxBytes: readBytes,
 	}
 }
 
@@ -59,35 +59,37 @@ func (x *LiteIndex) Add(resp *storagev1.GetResponse) {
 		name := props[rocketmq.PropertyLiteTopic]
 		if name != "" && props[rocketmq.PropertyRetryTopic] == x.parent && x.isUnfinished(offset) {
 			name = strings.Clone(name) // The text may share its memory with the whole message.
-			x.offsets[name], x.names[offset] = append(x.offsets[name], offset), name
+			x.offsetsByTopic[name], x.topicByOffset[offset] = append(x.offsetsByTopic[name], offset), name
 		}
 	}
-	x.next = max(x.next, resp.GetNextQueueOffset())
+	x.nextOffset = max(x.nextOffset, resp.GetNextQueueOffset())
 }
 
-func (x *LiteIndex) isUnfinished(offset int64) bool { return x.queue.Unfinished(offset, offset+1) > 0 }
+func (x *LiteIndex) isUnfinished(offset int64) bool {
+	return x.queue.CountUnfinished(offset, offset+1) > 0
+}
 
-// First returns the offset of the first unfinished copy for a lite topic. It forgets the copies before that one.
-func (x *LiteIndex) First(name string) (offset int64, found bool) {
-	for i, offset := range x.offsets[name] {
+// FirstUnfinished returns the offset of the first unfinished copy for a lite topic. It forgets the earlier copies.
+func (x *LiteIndex) FirstUnfinished(name string) (offset int64, found bool) {
+	for i, offset := range x.offsetsByTopic[name] {
 		if x.isUnfinished(offset) {
-			x.offsets[name] = x.offsets[name][i:]
+			x.offsetsByTopic[name] = x.offsetsByTopic[name][i:]
 			return offset, true
 		}
-		delete(x.names, offset)
+		delete(x.topicByOffset, offset)
 	}
-	delete(x.offsets, name)
+	delete(x.offsetsByTopic, name)
 	return 0, false
 }
 
-// NameAt returns the lite topic of the copy at an offset, or "" if the index lacks it.
-func (x *LiteIndex) NameAt(offset int64) string { return x.names[offset] }
+// LiteTopicAt returns the lite topic of the copy at an offset, or "" if the index lacks it.
+func (x *LiteIndex) LiteTopicAt(offset int64) string { return x.topicByOffset[offset] }
 
 // OfferDue calls offer with each lite topic whose first copy can be handed out.
 func (x *LiteIndex) OfferDue(now int64, offer func(name string)) {
-	for name := range x.offsets {
-		if offset, found := x.First(name); found {
-			if isDue, _ := x.queue.Peek(now, offset); isDue {
+	for name := range x.offsetsByTopic {
+		if offset, found := x.FirstUnfinished(name); found {
+			if isDue, _ := x.queue.IsDueAt(now, offset); isDue {
 				offer(name)
 			}
 		}

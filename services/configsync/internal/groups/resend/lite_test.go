@@ -21,17 +21,18 @@ func TestTheIndexOfLiteCopies(t *testing.T) {
 		t.Error("a full index reads on")
 	}
 	for _, want := range []int64{1, 2} {
-		if offset, _ := x.First("a"); offset != want {
+		if offset, _ := x.FirstUnfinished("a"); offset != want {
 			t.Fatalf("the first copy is at %d, want %d", offset, want)
 		}
 		q.TakeOffset(1, &inflight.Lease{Delivery: 1}, want)
 		x.OfferDue(1, func(string) { t.Errorf("a copy is offered while offset %d is in flight", want) })
 		q.Acknowledge(1, want, 1)
 	}
-	if _, found := x.First("a"); found || len(x.names)+len(x.offsets) > 0 || x.NextRead().GetMaxMessages() != 2 {
-		t.Errorf("the finished copies have left %v and %v, and the next read is %v", x.names, x.offsets, x.NextRead())
+	if _, found := x.FirstUnfinished("a"); found || len(x.topicByOffset)+len(x.offsetsByTopic) > 0 ||
+		x.NextRead().GetMaxMessages() != 2 {
+		t.Errorf("finished copies left %v and %v; the next read is %v", x.topicByOffset, x.offsetsByTopic, x.NextRead())
 	}
-	if q.SyncCommitted(1, 1, 0); x.Covers(&q) {
+	if q.SyncCommitted(1, 1, 0); x.IsValidFor(&q) {
 		t.Error("the index outlasts a reset")
 	}
 }

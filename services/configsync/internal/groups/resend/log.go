@@ -34,29 +34,29 @@ const (
 type journalEntry struct {
 	ID    string `json:"id"` // the same in a begin and its end
 	Group string `json:"group"`
-	// Begin has, by beginKey, a queue offset before which a queue has none of the copies. An end lacks it.
-	Begin map[string]int64 `json:"begin,omitempty"`
-	Queue int32            `json:"queue"`
-	Sent  offsetSet        `json:"sent,omitempty"`
+	// SearchFrom has, by retryQueueKey, a queue offset before which a queue has none of the copies. An end lacks it.
+	SearchFrom map[string]int64 `json:"begin,omitempty"`
+	Queue      int32            `json:"queue"`
+	Resent     offsetSet        `json:"sent,omitempty"`
 
 	storedAt int64 // ms since 1970
 }
 
-// beginKey names a queue of a retry topic. Only copies with a priority go to another queue than 0.
-func beginKey(topic string, queue int32) string {
+// retryQueueKey names a queue of a retry topic. Only copies with a priority go to another queue than 0.
+func retryQueueKey(topic string, queue int32) string {
 	if queue == 0 {
 		return topic
 	}
 	return fmt.Sprint(topic, "/", queue)
 }
 
-func splitBeginKey(key string) (topic string, queue int32) {
+func splitRetryQueueKey(key string) (topic string, queue int32) {
 	topic, number, _ := strings.Cut(key, "/")
 	id, _ := strconv.ParseInt(number, 10, 32) // without a number it is queue 0
 	return topic, int32(id)
 }
 
-type deadQueue struct {
+type dlqKey struct {
 	group string
 	id    int32
 }
@@ -66,10 +66,10 @@ type deadQueue struct {
 type Log struct {
 	storage Storage
 
-	lock       syncx.Lock // guards the following fields, also during I/O
-	next       int64      // the queue offset of the first unread journal entry
-	sent       map[deadQueue]offsetSet
-	unfinished map[string]*journalEntry // the begins without an end, by id; the search goes on at their Begin
+	lock            syncx.Lock // guards the following fields, also during I/O
+	nextOffset      int64      // the queue offset of the first unread journal entry
+	resent          map[dlqKey]offsetSet
+	unfinishedCalls map[string]*journalEntry // the begins without an end, by id; the search goes on at SearchFrom
 }
 
 // Storage reads messages from the node's log.
@@ -80,7 +80,7 @@ type Storage interface {
 // NewLog returns a Log that has read nothing yet.
 func NewLog(storage Storage) *Log {
 	return &Log{
-		storage: storage, lock: syncx.NewLock(), sent: map[deadQueue]offsetSet{}, unfinished: map[string]*journalEntry{},
+		storage: storage, lock: syncx.NewLock(), resent: map[dlqKey]offsetSet{}, unfinishedCalls: map[string]*journalEntry{},
 	}
 }
 
@@ -88,10 +88,10 @@ func NewLog(storage Storage) *Log {
 // that group is named, it also lists the resent dead letters.
 func (l *Log) Describe(ctx context.Context, group string, queues []*configsyncv1.DeadLetterQueue) error {
 	return l.lock.Do(ctx, func() error {
-		err := l.update(ctx, group)
+		err := l.catchUp(ctx, group)
 		for _, q := range queues {
 			q.Waiting = q.GetEnd() - q.GetBegin()
-			for _, r := range l.sent[deadQueue{q.GetGroup(), q.GetQueueId()}].within(q.GetBegin(), q.GetEnd()) {
+			for _, r := range l.resent[dlqKey{q.GetGroup(), q.GetQueueId()}].within(q.GetBegin(), q.GetEnd()) {
 				q.Waiting -= r[1] - r[0]
 				if group != "" {
 					q.Resent = append(q.Resent, &configsyncv1.OffsetRange{Begin: r[0], End: r[1]})
@@ -102,8 +102,8 @@ func (l *Log) Describe(ctx context.Context, group string, queues []*configsyncv1
 	})
 }
 
-// read applies a message of Topic. It ignores a message that is not a journal entry.
-func (l *Log) read(body []byte, stored int64) {
+// applyMessage applies a message of Topic. It ignores a message that is not a journal entry.
+func (l *Log) applyMessage(body []byte, stored int64) {
 	n := &journalEntry{storedAt: stored}
 	if json.Unmarshal(body, n) == nil {
 		l.apply(n)
@@ -111,33 +111,33 @@ func (l *Log) read(body []byte, stored int64) {
 }
 
 func (l *Log) apply(n *journalEntry) {
-	if len(n.Begin) > 0 {
-		l.unfinished[n.ID] = n
+	if len(n.SearchFrom) > 0 {
+		l.unfinishedCalls[n.ID] = n
 		return
 	}
-	delete(l.unfinished, n.ID)
-	for _, r := range n.Sent {
-		l.markResent(deadQueue{n.Group, n.Queue}, r[0], r[1])
+	delete(l.unfinishedCalls, n.ID)
+	for _, r := range n.Resent {
+		l.markResent(dlqKey{n.Group, n.Queue}, r[0], r[1])
 	}
 }
 
-func (l *Log) markResent(at deadQueue, begin, end int64) { l.sent[at] = l.sent[at].add(begin, end) }
+func (l *Log) markResent(at dlqKey, begin, end int64) { l.resent[at] = l.resent[at].add(begin, end) }
 
 // resentFormat is the value of rocketmq.PropertyResent.
 const resentFormat = "%d:%d"
 
-// update reads the new journal entries, and looks for the copies of a group's unfinished calls. An empty name stands
+// catchUp reads the new journal entries, and looks for the copies of a group's unfinished calls. An empty name stands
 // for all groups. The caller holds the lock.
-func (l *Log) update(ctx context.Context, group string) error {
-	err := l.scanQueue(ctx, Topic, 0, &l.next, func(m *storagev1.StoredMessage) bool {
-		l.read(m.GetMessage().GetBody(), m.GetStoreTimestamp())
+func (l *Log) catchUp(ctx context.Context, group string) error {
+	err := l.scanQueue(ctx, Topic, 0, &l.nextOffset, func(m *storagev1.StoredMessage) bool {
+		l.applyMessage(m.GetMessage().GetBody(), m.GetStoreTimestamp())
 		return true
 	})
-	for id, n := range l.unfinished {
+	for id, n := range l.unfinishedCalls {
 		if err == nil && (group == "" || n.Group == group) {
 			err = l.findCopies(ctx, n)
-			if len(n.Begin) == 0 {
-				delete(l.unfinished, id)
+			if len(n.SearchFrom) == 0 {
+				delete(l.unfinishedCalls, id)
 			}
 		}
 	}
@@ -147,8 +147,8 @@ func (l *Log) update(ctx context.Context, group string) error {
 // findCopies searches the retry queues of a begin entry. It removes from the entry each queue that can get no further
 // copy.
 func (l *Log) findCopies(ctx context.Context, n *journalEntry) error {
-	for key, next := range n.Begin {
-		topic, queue := splitBeginKey(key)
+	for key, next := range n.SearchFrom {
+		topic, queue := splitRetryQueueKey(key)
 		over := false
 		err := l.scanQueue(ctx, topic, queue, &next, func(m *storagev1.StoredMessage) bool {
 			var id int32
@@ -156,14 +156,14 @@ func (l *Log) findCopies(ctx context.Context, n *journalEntry) error {
 			mark := m.GetMessage().GetProperties()[rocketmq.PropertyResent]
 			// A later retry of a copy has this property too, and may come from another broker group.
 			if _, err := fmt.Sscanf(mark, resentFormat, &id, &offset); err == nil && m.GetReconsumeTimes() == 0 {
-				l.markResent(deadQueue{n.Group, id}, offset, offset+1)
+				l.markResent(dlqKey{n.Group, id}, offset, offset+1)
 			}
 			over = m.GetStoreTimestamp() > n.storedAt+copyWindow.Milliseconds()
 			return !over
 		})
-		n.Begin[key] = next
+		n.SearchFrom[key] = next
 		if over {
-			delete(n.Begin, key)
+			delete(n.SearchFrom, key)
 		}
 		if err != nil {
 			return err

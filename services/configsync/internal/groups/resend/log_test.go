@@ -32,8 +32,8 @@ func FuzzResendNote(f *testing.F) {
 	f.Add([]byte(`{"id":"a","group":"G","queue":0,"sent":[[5,9],[0,2],[2,5],[12,11]]}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		l := NewLog(nil)
-		l.read(body, 1)
-		for _, s := range l.sent {
+		l.applyMessage(body, 1)
+		for _, s := range l.resent {
 			for i, r := range s {
 				if r[0] >= r[1] || i > 0 && s[i-1][1] >= r[0] {
 					t.Fatal(s)

@@ -23,12 +23,12 @@ var errNoRetryTopic = errdefs.New(errdefs.FailedPrecondition, "NO_RETRY_TOPIC", 
 
 // Consumers is what the coordinator knows of the consumers of a group.
 type Consumers struct {
-	Group   string
-	Offsets map[string]bool // the topics in which the group has an offset
-	Topics  []string        // the same topics without the retry topics
-	Classic bool            // the group reads %RETRY%group
-	Sharing bool            // the group reads %RETRY%group_topic
-	Refusal string          // why the group reads neither topic
+	Group         string
+	HasOffsetsIn  map[string]bool // the topics in which the group has an offset
+	Topics        []string        // the same topics without the retry topics
+	AreClassic    bool            // the group reads %RETRY%group
+	AreSharing    bool            // the group reads %RETRY%group_topic
+	NoRetryReason string          // why the group reads neither topic
 	// LiteParent is the topic whose lite topics the group reads, or "".
 	LiteParent string
 
@@ -36,8 +36,8 @@ type Consumers struct {
 	TopicTable, OffsetTable *table.Table
 }
 
-// plan makes the copy of a dead letter, or refuses that dead letter. An error concerns all dead letters of the group.
-func (c Consumers) plan(who *authz.Caller, r *deadLetter, m *storagev1.StoredMessage, queue int32) error {
+// planCopy makes the copy of a dead letter, or refuses it. An error concerns all dead letters of the group.
+func (c Consumers) planCopy(who *authz.Caller, r *deadLetter, m *storagev1.StoredMessage, queue int32) error {
 	props := m.GetMessage().GetProperties()
 	origin := cmp.Or(props[rocketmq.PropertyDeadTopic], props[rocketmq.PropertyRetryTopic])
 	if origin == "" && len(c.Topics) == 1 {
@@ -46,25 +46,25 @@ func (c Consumers) plan(who *authz.Caller, r *deadLetter, m *storagev1.StoredMes
 	if origin == "" && len(c.Topics) == 0 {
 		origin = c.LiteParent
 	}
-	if c.Refusal != "" {
-		return errNoRetryTopic.WithMsg("the group %s reads no retry topic: %s", c.Group, c.Refusal)
+	if c.NoRetryReason != "" {
+		return errNoRetryTopic.WithMsg("the group %s reads no retry topic: %s", c.Group, c.NoRetryReason)
 	}
-	if !c.Classic && !c.Sharing { // No member is known. Only the dead letters of sharing members have this property.
-		c.Classic = props[rocketmq.PropertyDeadTopic] == ""
+	if !c.AreClassic && !c.AreSharing { // No member is known. Only sharing members' dead letters have this property.
+		c.AreClassic = props[rocketmq.PropertyDeadTopic] == ""
 	}
 	r.Topic = receipt.Retry.Topic(c.Group, origin)
-	if c.Classic {
+	if c.AreClassic {
 		r.Topic = rocketmq.RetryPrefix + c.Group
 	}
 	isLite := origin == c.LiteParent && props[rocketmq.PropertyLiteTopic] != ""
-	switch other := c.otherReader(origin); {
+	switch other := c.collidingGroup(origin); {
 	case entry.ValidateTopicName(origin) != nil:
 		r.refuse("it does not name the topic that it is from")
 	case !who.May(authz.See, rights.Topic(origin)):
 		r.refuse("it is from a topic on which the account has no right")
-	case !c.Classic && !c.Offsets[origin] && !isLite && origin == c.LiteParent:
+	case !c.AreClassic && !c.HasOffsetsIn[origin] && !isLite && origin == c.LiteParent:
 		r.refuse("it names no lite topic, and the group reads only lite topics of %s", origin)
-	case !c.Classic && !c.Offsets[origin] && !isLite:
+	case !c.AreClassic && !c.HasOffsetsIn[origin] && !isLite:
 		r.refuse("it is from the topic %s, which the group does not read", origin)
 	case len(r.GetTopic()) > rocketmq.MaxRetryTopic:
 		r.refuse("the name of its retry topic would have more than %d characters", rocketmq.MaxRetryTopic)
@@ -75,13 +75,13 @@ func (c Consumers) plan(who *authz.Caller, r *deadLetter, m *storagev1.StoredMes
 	case other != "":
 		r.refuse("the group %s reads %s too, and would get it", other, r.GetTopic())
 	default:
-		r.copy = RetryOf(m, origin, r.GetTopic(), 0)
+		r.retryCopy = RetryOf(m, origin, r.GetTopic(), 0)
 		for _, name := range [...]string{
 			rocketmq.PropertyDeadTopic, rocketmq.PropertyDeadID, "RECONSUME_TIME", "MAX_RECONSUME_TIMES",
 		} {
-			delete(r.copy.GetProperties(), name)
+			delete(r.retryCopy.GetProperties(), name)
 		}
-		r.copy.Properties[rocketmq.PropertyResent] = fmt.Sprintf(resentFormat, queue, r.offset)
+		r.retryCopy.Properties[rocketmq.PropertyResent] = fmt.Sprintf(resentFormat, queue, r.offset)
 		c.keepPriority(r, origin)
 	}
 	return nil
@@ -90,18 +90,18 @@ func (c Consumers) plan(who *authz.Caller, r *deadLetter, m *storagev1.StoredMes
 // keepPriority gives a copy the queue of its priority, as a retry has. Classic consumers know no priorities.
 func (c Consumers) keepPriority(r *deadLetter, origin string) {
 	t := c.TopicTable.Topic(origin)
-	priority, ok := rocketmq.ParsePriority(r.copy.GetProperties()[rocketmq.PropertyPriority])
-	if ok && !c.Classic && t != nil && rocketmq.TopicType(t.Attributes) == rocketmq.TypePriority {
+	priority, ok := rocketmq.ParsePriority(r.retryCopy.GetProperties()[rocketmq.PropertyPriority])
+	if ok && !c.AreClassic && t != nil && rocketmq.TopicType(t.Attributes) == rocketmq.TypePriority {
 		r.priorityLevels = t.ReadQueues
-		r.copy.QueueId = new(rocketmq.PriorityQueue(priority, min(t.ReadQueues, t.WriteQueues)))
+		r.retryCopy.QueueId = new(rocketmq.PriorityQueue(priority, min(t.ReadQueues, t.WriteQueues)))
 	}
 }
 
-// otherReader returns another group that would get a retry of a topic, or "". The classic consumers of the group a_b
+// collidingGroup returns another group that would get a retry of a topic, or "". The classic consumers of the group a_b
 // have the same retry topic as the sharing members of the group a in the topic b.
-func (c Consumers) otherReader(origin string) string {
+func (c Consumers) collidingGroup(origin string) string {
 	other, topic := c.Group+"_"+origin, receipt.Retry.Topic(c.Group, origin)
-	if c.Classic {
+	if c.AreClassic {
 		var fits bool
 		if other, fits = strings.CutSuffix(c.Group, "_"+origin); !fits {
 			return ""

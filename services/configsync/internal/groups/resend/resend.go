@@ -36,12 +36,12 @@ const (
 type deadLetter struct {
 	*configsyncv1.ResendResult
 	offset         int64
-	copy           *storagev1.Message // nil: there is nothing to send
+	retryCopy      *storagev1.Message // nil: there is nothing to send
 	priorityLevels int32              // how many queues the retry topic needs; 0: the copy has no priority
 }
 
 func (r *deadLetter) refuse(format string, args ...any) {
-	r.Outcome, r.Topic, r.Reason, r.copy = notResent, "", fmt.Sprintf(format, args...), nil
+	r.Outcome, r.Topic, r.Reason, r.retryCopy = notResent, "", fmt.Sprintf(format, args...), nil
 }
 
 // Master is the coordinator that leads.
@@ -76,18 +76,18 @@ func (l *Log) Resend(
 ) (*configsyncv1.ResendDeadLettersResponse, error) {
 	s := &sender{l, master}
 	err := cmp.Or(entry.ValidateGroupName(req.GetGroup()),
-		limits.Within("queue_id", req.GetQueueId(), 0, entry.MaxQueues-1),
-		limits.Within("queue_offsets", len(req.GetQueueOffsets()), 1, maxResends))
+		limits.CheckRange("queue_id", req.GetQueueId(), 0, entry.MaxQueues-1),
+		limits.CheckRange("queue_offsets", len(req.GetQueueOffsets()), 1, maxResends))
 	least := int64(0)
 	for _, offset := range req.GetQueueOffsets() {
-		err, least = cmp.Or(err, limits.Within("queue_offsets", offset, least, math.MaxInt64-1)), offset+1
+		err, least = cmp.Or(err, limits.CheckRange("queue_offsets", offset, least, math.MaxInt64-1)), offset+1
 	}
 	if err != nil {
 		return nil, err
 	}
 	var all []*deadLetter
 	err = l.lock.Do(ctx, func() (err error) {
-		if all, err = s.plan(ctx, req); err != nil || req.GetDryRun() {
+		if all, err = s.planCopies(ctx, req); err != nil || req.GetDryRun() {
 			return err
 		}
 		// A caller that gives up does not end the work, so that only a crash leaves a begin entry without its end.
@@ -102,11 +102,11 @@ func (l *Log) Resend(
 	return resp, err
 }
 
-// plan reads the first dead letters of a request, and makes their copies.
-func (s *sender) plan(
+// planCopies reads the first dead letters of a request, and makes their copies.
+func (s *sender) planCopies(
 	ctx context.Context, req *configsyncv1.ResendDeadLettersRequest,
 ) (all []*deadLetter, _ error) {
-	if err := s.log.update(ctx, req.GetGroup()); err != nil {
+	if err := s.log.catchUp(ctx, req.GetGroup()); err != nil {
 		return nil, err
 	}
 	topic := rocketmq.DeadLetterPrefix + req.GetGroup()
@@ -132,7 +132,7 @@ func (s *sender) plan(
 			r.refuse("the topic %s no longer has it", topic)
 		default:
 			bytes += int(found[0].GetSize())
-			if err := readers.plan(authz.From(ctx), r, found[0], req.GetQueueId()); err != nil {
+			if err := readers.planCopy(authz.From(ctx), r, found[0], req.GetQueueId()); err != nil {
 				return nil, err
 			}
 		}
@@ -142,17 +142,17 @@ func (s *sender) plan(
 
 // skipIfResent reports whether a dead letter is left out because it was resent before.
 func (s *sender) skipIfResent(req *configsyncv1.ResendDeadLettersRequest, r *deadLetter) bool {
-	if req.GetAgain() || !s.log.sent[deadQueue{req.GetGroup(), req.GetQueueId()}].has(r.offset) {
+	if req.GetAgain() || !s.log.resent[dlqKey{req.GetGroup(), req.GetQueueId()}].has(r.offset) {
 		return false
 	}
-	r.Outcome, r.Topic, r.copy = resentBefore, "", nil
+	r.Outcome, r.Topic, r.retryCopy = resentBefore, "", nil
 	return true
 }
 
 // putCopies stores the copies in order. Slaves confirm only the journal entries, which covers all earlier messages.
 func (s *sender) putCopies(ctx context.Context, req *configsyncv1.ResendDeadLettersRequest, all []*deadLetter) error {
-	n := &journalEntry{ID: rand.Text(), Group: req.GetGroup(), Queue: req.GetQueueId(), Begin: map[string]int64{}}
-	if !slices.ContainsFunc(all, func(r *deadLetter) bool { return r.copy != nil }) {
+	n := &journalEntry{ID: rand.Text(), Group: req.GetGroup(), Queue: req.GetQueueId(), SearchFrom: map[string]int64{}}
+	if !slices.ContainsFunc(all, func(r *deadLetter) bool { return r.retryCopy != nil }) {
 		return nil
 	}
 	acks, err := s.master.Acks(ctx)
@@ -164,21 +164,21 @@ func (s *sender) putCopies(ctx context.Context, req *configsyncv1.ResendDeadLett
 			return err
 		}
 	}
-	if err := s.begin(ctx, n, acks); err != nil {
+	if err := s.putBeginEntry(ctx, n, acks); err != nil {
 		return err
 	}
-	n.Begin = nil
+	n.SearchFrom = nil
 	for _, r := range all {
-		if r.copy == nil || s.skipIfResent(req, r) {
+		if r.retryCopy == nil || s.skipIfResent(req, r) {
 			continue
 		}
-		switch err := s.master.Put(ctx, r.copy, 0); {
+		switch err := s.master.Put(ctx, r.retryCopy, 0); {
 		case errdefs.ClassOf(err) == errdefs.InvalidArgument:
 			r.refuse("the storage does not take its copy: %v", err)
 		case err != nil:
 			return err
 		default:
-			n.Sent = n.Sent.add(r.offset, r.offset+1)
+			n.Resent = n.Resent.add(r.offset, r.offset+1)
 		}
 	}
 	if err := s.putEntry(ctx, n, acks); err != nil {
@@ -190,9 +190,9 @@ func (s *sender) putCopies(ctx context.Context, req *configsyncv1.ResendDeadLett
 
 // prepareQueue makes the queue of a copy ready, and enters the end of that queue in the begin entry.
 func (s *sender) prepareQueue(ctx context.Context, n *journalEntry, r *deadLetter) (err error) {
-	key := beginKey(r.GetTopic(), r.copy.GetQueueId())
-	if _, prepared := n.Begin[key]; !prepared && r.copy != nil {
-		n.Begin[key], err = s.master.PrepareQueue(ctx, n.Group, r.copy, r.priorityLevels)
+	key := retryQueueKey(r.GetTopic(), r.retryCopy.GetQueueId())
+	if _, prepared := n.SearchFrom[key]; !prepared && r.retryCopy != nil {
+		n.SearchFrom[key], err = s.master.PrepareQueue(ctx, n.Group, r.retryCopy, r.priorityLevels)
 	}
 	return err
 }
@@ -208,16 +208,16 @@ func (s *sender) putEntry(ctx context.Context, n *journalEntry, acks int32) erro
 	return s.master.Put(ctx, &storagev1.Message{Topic: Topic, QueueId: new(int32(0)), Body: body}, acks)
 }
 
-// begin stores the begin entry of a call, and reads the journal up to it. After that, all earlier copies are known,
-// including the copies that slaves had not confirmed or that were not in their queue yet.
-func (s *sender) begin(ctx context.Context, n *journalEntry, acks int32) error {
+// putBeginEntry stores the begin entry of a call, and reads the journal up to it. After that, all earlier copies are
+// known, including the copies that slaves had not confirmed or that were not in their queue yet.
+func (s *sender) putBeginEntry(ctx context.Context, n *journalEntry, acks int32) error {
 	err := s.master.EnsureTopic(ctx, Topic)
 	if err == nil {
 		err = s.putEntry(ctx, n, acks)
 	}
 	for pause := (backoff.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond}); err == nil; {
-		err = s.log.update(ctx, n.Group)
-		if s.log.unfinished[n.ID] != nil {
+		err = s.log.catchUp(ctx, n.Group)
+		if s.log.unfinishedCalls[n.ID] != nil {
 			break
 		}
 		if !pause.Wait(ctx) {

@@ -15,21 +15,21 @@ import (
 )
 
 // File keeps the node's newest snapshot in memory and on disk. Only one goroutine at a time may call Save, RetrySave
-// and SaveRestored.
+// and SaveRestoreFile.
 type File struct {
 	fsys vfs.FS
 	path string
 	log  *slog.Logger
 
-	newest  atomic.Pointer[Snapshot]
-	changes *watermark.Mark
-	unsaved atomic.Bool
+	newest      atomic.Pointer[Snapshot]
+	changeCount *watermark.Mark
+	isUnsaved   atomic.Bool
 	// size and checksum describe what the file is known to have. After a start or a failure the size is 0, and
 	// the file is written anew, because its end may be torn or may never reach the disk.
 	size     int64
 	checksum uint32
-	// hasRestore says that a restore has left its file beside this one.
-	hasRestore atomic.Bool
+	// hasRestoreFile says that a restore has left its file beside this one.
+	hasRestoreFile atomic.Bool
 	// peerRestoreFile is a peer's copy of that file, until it is saved.
 	peerRestoreFile atomic.Pointer[[]byte]
 }
@@ -37,7 +37,7 @@ type File struct {
 // OpenFile reads the snapshot in a folder. A file that cannot be read counts as missing, because a peer's snapshot or
 // the committed offsets replace it.
 func OpenFile(fsys vfs.FS, dir string, log *slog.Logger) *File {
-	f := &File{fsys: fsys, path: filepath.Join(dir, "inflight"), log: log, changes: watermark.New(0)}
+	f := &File{fsys: fsys, path: filepath.Join(dir, "inflight"), log: log, changeCount: watermark.New(0)}
 	var s *Snapshot
 	data, err := durable.ReadFile(fsys, f.path)
 	if err == nil {
@@ -54,8 +54,8 @@ func OpenFile(fsys vfs.FS, dir string, log *slog.Logger) *File {
 		}
 	}
 	f.newest.Store(s)
-	_, err = fsys.Stat(f.restoredPath())
-	f.hasRestore.Store(err == nil)
+	_, err = fsys.Stat(f.restoreFilePath())
+	f.hasRestoreFile.Store(err == nil)
 	return f
 }
 
@@ -68,16 +68,16 @@ func (f *File) WarnUnreadable(err error) {
 // Latest returns the newest snapshot, which may not be saved yet. It is never nil.
 func (f *File) Latest() *Snapshot { return f.newest.Load() }
 
-// Changes counts how often the result of Latest has changed.
-func (f *File) Changes() *watermark.Mark { return f.changes }
+// ChangeCount counts how often the result of Latest has changed.
+func (f *File) ChangeCount() *watermark.Mark { return f.changeCount }
 
 // IsUnsaved reports whether the disk had no room for the newest snapshot.
-func (f *File) IsUnsaved() bool { return f.unsaved.Load() }
+func (f *File) IsUnsaved() bool { return f.isUnsaved.Load() }
 
 // publish makes a snapshot visible to peers. It need not be saved first, because any snapshot is safe to start from.
 func (f *File) publish(s *Snapshot) {
 	if f.newest.Swap(s) != s {
-		f.changes.Advance(f.changes.Load() + 1)
+		f.changeCount.Advance(f.changeCount.Load() + 1)
 	}
 }
 
@@ -88,7 +88,7 @@ func (f *File) Save(s *Snapshot) error {
 	if err != nil && !vfs.IsScarce(err) {
 		return fmt.Errorf("save %s: %w", f.path, err)
 	}
-	if was := f.unsaved.Swap(err != nil); err != nil && !was {
+	if was := f.isUnsaved.Swap(err != nil); err != nil && !was {
 		f.log.Warn("messages in flight are not saved; a restart delivers more of them again", slog.Any("error", err))
 	}
 	return nil
@@ -98,7 +98,7 @@ func (f *File) Save(s *Snapshot) error {
 func (f *File) write(s *Snapshot) (err error) {
 	size := f.size
 	f.size = 0
-	continues := s.Continues(size, f.checksum)
+	continues := s.HasPrefix(size, f.checksum)
 	if continues {
 		err = f.writeAt(s.Data[size:], size)
 	}
@@ -107,7 +107,7 @@ func (f *File) write(s *Snapshot) (err error) {
 	}
 	if err == nil {
 		f.size, f.checksum = int64(len(s.Data)), s.Checksum()
-		f.forgetRestore(s)
+		f.removeRestoreFile(s)
 	}
 	return err
 }
@@ -126,7 +126,7 @@ func (f *File) writeAt(b []byte, at int64) (err error) {
 
 // RetrySave saves the newest snapshot if the disk had no room for it before.
 func (f *File) RetrySave() error {
-	if !f.unsaved.Load() {
+	if !f.isUnsaved.Load() {
 		return nil
 	}
 	return f.Save(f.Latest())

@@ -38,7 +38,7 @@ func (s *Snapshot) appendHead(b []byte, format byte) []byte {
 	if format == 3 {
 		return b
 	}
-	return binary.AppendUvarint(appendChain(b, s.Chain), uint64(s.Clock))
+	return binary.AppendUvarint(appendChain(b, s.TruncationChain), uint64(s.UptimeMs))
 }
 
 func appendChain(b []byte, chain position.TruncationChain) []byte {
@@ -61,7 +61,7 @@ const maxClock = 1 << 50
 
 // readHead reads what appendHead wrote.
 func readHead(r *packed.Reader, format byte) *Snapshot {
-	s := &Snapshot{Version: r.Varint(), TakenAt: r.Varint(), Clock: 1}
+	s := &Snapshot{Version: r.Varint(), TakenAt: r.Varint(), UptimeMs: 1}
 	for range r.Count() {
 		s.Epochs = append(s.Epochs,
 			epochs.Entry{Epoch: r.Varint(), Start: r.Varint(), ID: r.Uvarint(math.MaxUint64)})
@@ -81,14 +81,14 @@ func readHead(r *packed.Reader, format byte) *Snapshot {
 		}
 	}
 	if format > 3 {
-		s.Chain = readChain(r)
-		s.Clock = int64(r.Uvarint(maxClock))
+		s.TruncationChain = readChain(r)
+		s.UptimeMs = int64(r.Uvarint(maxClock))
 	}
 	return s
 }
 
 func (s *Locks) append(b []byte) []byte {
-	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(s.RecoveryLeft)), uint64(len(s.Held)))
+	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(s.RecoveryLeftMs)), uint64(len(s.Held)))
 	for _, l := range s.Held {
 		b = binary.AppendUvarint(appendNames(b, l.Group, l.Topic), uint64(l.QueueID))
 		b = packed.AppendText(packed.AppendText(b, l.ClientID), l.Address)
@@ -98,7 +98,7 @@ func (s *Locks) append(b []byte) []byte {
 }
 
 func readLocks(r *packed.Reader) *Locks {
-	s := &Locks{RecoveryLeft: int64(r.Uvarint(MaxLockRecovery))}
+	s := &Locks{RecoveryLeftMs: int64(r.Uvarint(MaxLockRecovery))}
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
 		s.Held = append(s.Held, Lock{
 			Group: r.Text(), Topic: r.Text(), QueueID: int32(r.Uvarint(math.MaxInt32)),

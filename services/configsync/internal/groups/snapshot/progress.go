@@ -17,10 +17,10 @@ const progressFormat = 1
 
 // Progress is what an archive or a backup keeps of the consumer groups besides their offsets.
 type Progress struct {
-	Chain        position.TruncationChain
-	TruncationID uint64
-	Broadcasters groupmeta.Broadcasters
-	Losses       groupmeta.RetentionLosses
+	TruncationChain position.TruncationChain
+	TruncationID    uint64
+	Broadcasters    groupmeta.Broadcasters
+	Losses          groupmeta.RetentionLosses
 	// Subscriptions have one queue each.
 	Subscriptions []Subscription
 }
@@ -58,7 +58,7 @@ func ParseProgress(data []byte, now int64, resets func(groupmeta.Queue) uint32) 
 		r.Failf("the progress of the groups has format %d", format)
 	}
 	written := now - max(time.Now().UnixMilli()-int64(r.Uvarint(maxClock)), 0)
-	if e.Chain = readChain(r); len(e.Chain) > 0 {
+	if e.TruncationChain = readChain(r); len(e.TruncationChain) > 0 {
 		e.TruncationID = r.Uvarint(math.MaxUint64)
 		e.Broadcasters.ReadAll(r)
 	}

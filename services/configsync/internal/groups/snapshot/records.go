@@ -57,8 +57,8 @@ func checksum(data []byte, size int) uint32 {
 // Checksum returns the checksum of the last record, which covers all records.
 func (s *Snapshot) Checksum() uint32 { return checksum(s.Data, len(s.Data)) }
 
-// Continues reports whether s begins with the snapshot that has this size and this checksum.
-func (s *Snapshot) Continues(size int64, sum uint32) bool {
+// HasPrefix reports whether s begins with the snapshot that has this size and this checksum.
+func (s *Snapshot) HasPrefix(size int64, sum uint32) bool {
 	return s.format() == Format && size >= int64(s.baseSize) && size <= int64(len(s.Data)) &&
 		checksum(s.Data, int(size)) == sum
 }
@@ -67,24 +67,24 @@ func (s *Snapshot) Continues(size int64, sum uint32) bool {
 type Record struct {
 	IsBase        bool
 	Subscriptions []byte // from Subscription.Append and AppendDropped
-	Lite          []byte // from lite.Group.AppendRows
+	LiteRows      []byte // from lite.Group.AppendRows
 	Meta          *groupmeta.Metadata
 }
 
-// Write completes a snapshot whose head is set. Its data is the previous snapshot with one more record, or a new base.
-func (s *Snapshot) Write(previous *Snapshot, r Record) {
+// EncodeAfter completes a snapshot whose head is set. Its data is the previous snapshot plus a record, or a new base.
+func (s *Snapshot) EncodeAfter(previous *Snapshot, r Record) {
 	if r.IsBase {
 		previous = new(Snapshot)
 	}
-	body := append(r.Meta.Save(packed.AppendText(r.Subscriptions, ""), r.IsBase), r.Lite...)
-	if text := r.Meta.Delivered.SaveText(r.IsBase); text != "" {
-		body = lite.AppendForeignRow(body, text)
+	body := append(r.Meta.AppendChanges(packed.AppendText(r.Subscriptions, ""), r.IsBase), r.LiteRows...)
+	if text := r.Meta.Delivered.EncodeAsText(r.IsBase); text != "" {
+		body = lite.AppendOpaqueRow(body, text)
 	}
-	s.write(previous, body)
+	s.appendRecord(previous, body)
 }
 
-// write frames the head and a body as the record that follows the previous snapshot.
-func (s *Snapshot) write(previous *Snapshot, body []byte) {
+// appendRecord frames the head and a body as the record that follows the previous snapshot.
+func (s *Snapshot) appendRecord(previous *Snapshot, body []byte) {
 	b, head := previous.Data, s.appendHead(nil, Format)
 	if b == nil {
 		b = append([]byte(magic), Format)
@@ -114,10 +114,10 @@ var errDamaged = durable.ErrCorrupt.WithMsg("the snapshot has a wrong magic, for
 
 // Parse checks the records in data, and reads the last head. It stops at the first damaged record, which may be the
 // rest of an interrupted write.
-func Parse(data []byte) (*Snapshot, error) { return new(Snapshot).Extend(data) }
+func Parse(data []byte) (*Snapshot, error) { return new(Snapshot).ParseAppended(data) }
 
-// Extend is Parse for data that begins with the data of s. At least one further record must follow.
-func (s *Snapshot) Extend(data []byte) (*Snapshot, error) {
+// ParseAppended is Parse for data that begins with the data of s. At least one further record must follow.
+func (s *Snapshot) ParseAppended(data []byte) (*Snapshot, error) {
 	if len(data) < firstRecord || !bytes.HasPrefix(data, []byte(magic)) || data[len(magic)]-1 >= Format {
 		return nil, errDamaged
 	}
@@ -142,8 +142,8 @@ const pieceBytes = 1 << 20
 func (s *Snapshot) Send(
 	req *configsyncv1.FetchSnapshotRequest, send func(*configsyncv1.FetchSnapshotResponse) error,
 ) error {
-	data := s.InFormat(req.GetFormat())
-	continues := req.GetFormat() >= Format && s.Continues(req.GetSize(), req.GetChecksum())
+	data := s.BytesInFormat(req.GetFormat())
+	continues := req.GetFormat() >= Format && s.HasPrefix(req.GetSize(), req.GetChecksum())
 	if continues {
 		data = data[req.GetSize():]
 	}

@@ -25,13 +25,13 @@ type Snapshot struct {
 	// UnlistedEpochs has the epochs whose receipts count although the epoch history lacks them, because they wrote no
 	// message.
 	UnlistedEpochs map[int64]ReceiptIssuer
-	// Truncation and Chain describe the last truncation of the log, and the earlier truncations.
-	Truncation position.LastTruncation
-	Chain      position.TruncationChain
+	// Truncation and TruncationChain describe the last truncation of the log, and the earlier truncations.
+	Truncation      position.LastTruncation
+	TruncationChain position.TruncationChain
 	// Locks has the locks of classic consumers. Only a final snapshot has them.
 	Locks *Locks
-	// Clock is the time since the coordinator's start, in ms.
-	Clock int64
+	// UptimeMs is the time since the coordinator's start, in ms.
+	UptimeMs int64
 	// Data is a base and the records after it. The next snapshot appends to this slice, so only the newest snapshot may
 	// be extended.
 	Data []byte
@@ -47,9 +47,9 @@ type ReceiptIssuer struct {
 
 // Locks are the queues that classic consumers have locked.
 type Locks struct {
-	// RecoveryLeft is for how many ms a client may still hold a lock that is not listed, because of an earlier crash.
-	RecoveryLeft int64
-	Held         []Lock
+	// RecoveryLeftMs is for how many ms a client may still hold a lock that is not listed, because of an earlier crash.
+	RecoveryLeftMs int64
+	Held           []Lock
 }
 
 // Lock is a client's lock on a queue. Without a client id, it says that the queue is known to be free.
@@ -60,7 +60,7 @@ type Lock struct {
 	Age               int64 // ms since the last renewal
 }
 
-// The highest values of Locks.RecoveryLeft and Lock.Age that the nodes of all releases read.
+// The highest values of Locks.RecoveryLeftMs and Lock.Age that the nodes of all releases read.
 const (
 	MaxLockRecovery = 35_000
 	MaxLockAge      = 60_000
@@ -69,8 +69,8 @@ const (
 // Epoch returns the epoch in which the snapshot was taken.
 func (s *Snapshot) Epoch() int64 { return s.Epochs.Last().Epoch }
 
-// After reports whether the snapshot exists, and is later than an epoch and a version.
-func (s *Snapshot) After(epoch, version int64) bool {
+// IsNewerThan reports whether the snapshot exists, and is later than an epoch and a version.
+func (s *Snapshot) IsNewerThan(epoch, version int64) bool {
 	return s.Data != nil && cmp.Or(cmp.Compare(s.Epoch(), epoch), cmp.Compare(s.Version, version)) > 0
 }
 
@@ -88,10 +88,10 @@ func (s *Snapshot) IsFromActingMaster() bool { return s.TakenAt > s.Version }
 // snapshot of a leader or an acting master.
 func (s *Snapshot) Stamp() int64 { return max(s.Version, s.TakenAt) }
 
-// Precedes reports whether the snapshot is from an earlier epoch of a log, and not from a divergent master's epoch with
-// the same number. An epoch history drops an epoch without messages. Such an epoch looks like a divergent master's if
-// it has begun with a truncation.
-func (s *Snapshot) Precedes(log epochs.History) bool {
+// IsOfEarlierEpochIn reports whether the snapshot is from an earlier epoch of a log, and not from a divergent master's
+// epoch with the same number. An epoch history drops an epoch without messages. Such an epoch looks like a divergent
+// master's if it has begun with a truncation.
+func (s *Snapshot) IsOfEarlierEpochIn(log epochs.History) bool {
 	own, last := s.Epochs.Last(), log.Last()
 	return own.Epoch < last.Epoch && (slices.Contains(log, own) || own.Start == last.Start && own.ID != s.Truncation.ID)
 }

@@ -23,28 +23,28 @@ import (
 
 // example returns the snapshots of FORMAT.md: a base with a version, and the same with a change.
 func example(version int64) (base, changed *Snapshot) {
-	q, m := Queue{Queue: new(inflight.Queue), ID: 3}, &inflight.Member{ID: "m", Seen: 1}
+	q, m := Queue{Queue: new(inflight.Queue), ID: 3}, &inflight.Member{ID: "m", SeenAt: 1}
 	q.SetBounds(10, 13)
-	q.Take(1, &inflight.Lease{Delivery: 9, Member: m, Invisible: 5000, MaxAttempts: 17, MaxOpen: 1000}, 3, false)
+	q.Take(1, &inflight.Lease{Delivery: 9, Member: m, InvisibleMs: 5000, MaxAttempts: 17, MaxOpen: 1000}, 3, false)
 	q.MarkSent(1, 10, 9, true)
 	q.Acknowledge(1, 11, 9)
 	base = &Snapshot{
-		Version: version, TakenAt: 1000, LastDelivery: 9, Epochs: epochs.History{{Epoch: 2, Start: 0, ID: 7}}, Clock: 1,
-		Truncation: position.LastTruncation{ID: 7, LogOffset: 0, Time: 900},
-		Chain:      position.TruncationChain{{PreviousID: 0, LogOffset: 0}},
+		Version: version, TakenAt: 1000, LastDelivery: 9, Epochs: epochs.History{{Epoch: 2, Start: 0, ID: 7}},
+		UptimeMs: 1, Truncation: position.LastTruncation{ID: 7, LogOffset: 0, Time: 900},
+		TruncationChain: position.TruncationChain{{PreviousID: 0, LogOffset: 0}},
 	}
 	// No names are known that have the short hashes of the example, so the notes are read from their bytes.
 	var n groupmeta.Metadata
 	n.Broadcasters.ReadAll(packed.NewReader([]byte{1, 6, 2, 1, 0, 16, 0}, false))
 	n.StartTimes.ReadAll(packed.NewReader([]byte{1, 3, 100}, false))
-	n.Losses.Count(groupmeta.Queue{Group: "G", Topic: "T", ID: 3}, 0, 10, func(_, _ int64) int64 { return 4 })
+	n.Losses.AddRemoved(groupmeta.Queue{Group: "G", Topic: "T", ID: 3}, 0, 10, func(_, _ int64) int64 { return 4 })
 	x, w := Subscription{Group: "G", Topic: "T", Queues: []Queue{q}}, &inflight.Writer{Now: 1}
-	base.Write(new(Snapshot), Record{IsBase: true, Subscriptions: x.Append(nil, w), Meta: &n})
+	base.EncodeAfter(new(Snapshot), Record{IsBase: true, Subscriptions: x.Append(nil, w), Meta: &n})
 
 	changed = new(*base)
-	changed.Version, changed.TakenAt, changed.Clock, w.Now = version+1, 1100, 101, 101
+	changed.Version, changed.TakenAt, changed.UptimeMs, w.Now = version+1, 1100, 101, 101
 	q.Acknowledge(101, 10, 9)
-	changed.write(base, append(x.Append(nil, w), "\x00"+"\x00\x00\x00\x00\x00\x00"+"\x00\x01\x03"...)) // removes start 3
+	changed.appendRecord(base, append(x.Append(nil, w), "\x00"+"\x00\x00\x00\x00\x00\x00"+"\x00\x01\x03"...)) // removes start 3
 	return base, changed
 }
 
@@ -53,7 +53,7 @@ func TestFormatPage(t *testing.T) {
 	rest := string(page)
 	base, changed := example(5)
 	for _, data := range [][]byte{
-		base.Data, changed.Data[len(base.Data):], base.InFormat(3), base.InFormat(2), base.InFormat(1),
+		base.Data, changed.Data[len(base.Data):], base.BytesInFormat(3), base.BytesInFormat(2), base.BytesInFormat(1),
 	} {
 		var text string
 		_, rest, _ = strings.Cut(rest, "```hex")
@@ -103,10 +103,10 @@ func FuzzSnapshot(f *testing.F) {
 	second, _ := nextRecord(changed.Data, len(base.Data))
 	f.Add(byte(Format), first, second)
 	for older := range byte(Format - 1) {
-		record, _ := nextRecord(changed.InFormat(int32(older+1)), 0)
+		record, _ := nextRecord(changed.BytesInFormat(int32(older+1)), 0)
 		f.Add(older+1, record, changed.Data)
 	}
-	base.IsFinal, base.Locks = true, &Locks{RecoveryLeft: 5, Held: []Lock{{Group: "G", Topic: "T", ClientID: "a", Age: 7}}}
+	base.IsFinal, base.Locks = true, &Locks{RecoveryLeftMs: 5, Held: []Lock{{Group: "G", Topic: "T", ClientID: "a", Age: 7}}}
 	f.Add(byte(Format), first, base.appendHead(nil, Format))
 	f.Fuzz(func(t *testing.T, format byte, first, second []byte) {
 		if s, err := Parse(second); err == nil && !bytes.HasPrefix(second, s.Data) {
@@ -117,7 +117,7 @@ func FuzzSnapshot(f *testing.F) {
 			return
 		}
 		for older := range int32(3) {
-			if _, err := Parse(head.InFormat(older + 1)); err != nil {
+			if _, err := Parse(head.BytesInFormat(older + 1)); err != nil {
 				t.Fatalf("in format %d: %v", older+1, err)
 			}
 		}
@@ -125,12 +125,12 @@ func FuzzSnapshot(f *testing.F) {
 		for _, s := range st.Subscriptions {
 			s.append(nil, &inflight.Writer{Now: 1}, 4)
 			for _, q := range s.Queues {
-				if q.Floor() < 0 || q.Floor()+int64(q.OpenCount()) > q.Next() {
+				if q.FirstUnfinished() < 0 || q.FirstUnfinished()+int64(q.OpenCount()) > q.Next() {
 					t.Fatalf("%+v", q)
 				}
 				q.SetBounds(0, q.Next())
 				for _, now := range []int64{1, 1 << 50} {
-					q.TakeAlone(now, &inflight.Lease{MaxOpen: 1000})
+					q.TakeSuspect(now, &inflight.Lease{MaxOpen: 1000})
 					q.Take(now, &inflight.Lease{MaxOpen: 1000}, 3, true)
 				}
 				q.Truncate(0)
@@ -211,8 +211,9 @@ func FuzzProgress(f *testing.F) {
 		all := parsed.Subscriptions
 		for _, x := range all {
 			var q inflight.Queue
-			if q.Merge(1, x.Queues[0].Queue); q.Floor() < 0 || q.Floor()+int64(q.OpenCount()) > q.Next() {
-				t.Errorf("%d messages are open between %d and %d", q.OpenCount(), q.Floor(), q.Next())
+			if q.Merge(1, x.Queues[0].Queue); q.FirstUnfinished() < 0 ||
+				q.FirstUnfinished()+int64(q.OpenCount()) > q.Next() {
+				t.Errorf("%d messages are open between %d and %d", q.OpenCount(), q.FirstUnfinished(), q.Next())
 			}
 		}
 	})

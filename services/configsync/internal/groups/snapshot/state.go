@@ -20,15 +20,15 @@ import (
 type State struct {
 	Subscriptions []Subscription                         // sorted by group and topic
 	Members       map[string]map[string]*inflight.Member // by group and client id
-	Lite          lite.Saved
+	Lite          lite.SavedGroups
 	Meta          groupmeta.Metadata
 }
 
 type groupTopic struct{ group, topic string }
 
-// Rebuild applies the changes of a snapshot to its base. It returns the state with the times of the old coordinator's
-// clock, or an empty state and an error. Each subscription gets a copy of the reader.
-func (s *Snapshot) Rebuild(reader inflight.Reader) (*State, error) {
+// ApplyRecords applies the changes of a snapshot to its base. It returns the state with the times of the old
+// coordinator's clock, or an empty state and an error. Each subscription gets a copy of the reader.
+func (s *Snapshot) ApplyRecords(reader inflight.Reader) (*State, error) {
 	st, all := &State{}, map[groupTopic]*Subscription{}
 	reader.OldFormat = s.format() < Format
 	for record, end := nextRecord(s.Data, 0); end > 0; record, end = nextRecord(s.Data, end) {
@@ -43,7 +43,7 @@ func (s *Snapshot) Rebuild(reader inflight.Reader) (*State, error) {
 		if err := cmp.Or(entry.ValidateGroupName(x.Group), checkTopic(x.Topic)); err != nil {
 			return &State{}, err
 		}
-		x.reader.WrittenAt = s.Clock
+		x.reader.WrittenAt = s.UptimeMs
 		x.reader.Finish()
 		st.Subscriptions = append(st.Subscriptions, *x)
 	}
@@ -64,9 +64,9 @@ func (st *State) apply(all map[groupTopic]*Subscription, r inflight.Reader, form
 			st.readLite(r.Reader)
 			return
 		}
-		written := head.Clock
+		written := head.UptimeMs
 		if at.topic = r.Text(); format > 3 {
-			written = int64(r.Uvarint(uint64(head.Clock)))
+			written = int64(r.Uvarint(uint64(head.UptimeMs)))
 		}
 		if written == 0 {
 			delete(all, at)
@@ -85,7 +85,7 @@ func (st *State) apply(all map[groupTopic]*Subscription, r inflight.Reader, form
 // Decode returns the state for a new coordinator, or an empty state and an error. The new coordinator's clock shows
 // now, and wall is the same moment in ms since 1970. With crashed, settlements after the snapshot may be lost.
 func (s *Snapshot) Decode(now, wall int64, crashed bool) (*State, error) {
-	st, err := s.Rebuild(inflight.Reader{Now: now, Age: wall - s.TakenAt, Crashed: crashed})
+	st, err := s.ApplyRecords(inflight.Reader{Now: now, SnapshotAge: wall - s.TakenAt, AfterCrash: crashed})
 	st.Members = map[string]map[string]*inflight.Member{}
 	for _, x := range st.Subscriptions {
 		if st.Members[x.Group] == nil {
@@ -117,21 +117,21 @@ func (st *State) Merge(other *State, known func(group, topic string) bool) {
 	}
 }
 
-// InFormat returns the bytes of the snapshot for a node that reads the formats up to highest.
-func (s *Snapshot) InFormat(highest int32) []byte {
+// BytesInFormat returns the bytes of the snapshot for a node that reads the formats up to highest.
+func (s *Snapshot) BytesInFormat(highest int32) []byte {
 	if highest = max(highest, 1); int32(s.format()) <= highest {
 		return s.Data
 	}
-	st, _ := s.Rebuild(inflight.Reader{}) // After an error, the groups go on from their committed offsets.
-	return st.InOlderFormat(s, byte(highest))
+	st, _ := s.ApplyRecords(inflight.Reader{}) // After an error, the groups go on from their committed offsets.
+	return st.EncodeOldFormat(s, byte(highest))
 }
 
-// InOlderFormat encodes the state in one of the formats 1 to 3. Its times must be by the clock of head.
-func (st *State) InOlderFormat(head *Snapshot, format byte) []byte {
+// EncodeOldFormat encodes the state in one of the formats 1 to 3. Its times must be by the clock of head.
+func (st *State) EncodeOldFormat(head *Snapshot, format byte) []byte {
 	b := head.appendHead(append([]byte(magic), format), format)
 	for _, x := range st.Subscriptions {
 		if !strings.HasPrefix(x.Topic, rocketmq.LiteQueuePrefix) { // Older releases refuse a snapshot with such a name.
-			b = x.append(b, &inflight.Writer{Now: head.Clock, OldFormat: true}, format)
+			b = x.append(b, &inflight.Writer{Now: head.UptimeMs, OldFormat: true}, format)
 		}
 	}
 	if format > 1 {
@@ -143,7 +143,7 @@ func (st *State) InOlderFormat(head *Snapshot, format byte) []byte {
 // readLite applies the rows that end a record.
 func (st *State) readLite(r *packed.Reader) {
 	st.Lite.Read(r, func(text string) bool {
-		isForeign := groupmeta.IsRangesText(text)
+		isForeign := groupmeta.IsEncodedRanges(text)
 		if isForeign {
 			if err := st.Meta.Delivered.ReadText(text); err != nil {
 				r.Fail(err)
@@ -156,7 +156,7 @@ func (st *State) readLite(r *packed.Reader) {
 // checkTopic checks the topic of a subscription. A lite group saves its callers under the name of a light queue whose
 // lite topic is empty.
 func checkTopic(topic string) error {
-	if parent, name, isLite := lite.Split(topic); isLite && name == "" {
+	if parent, name, isLite := lite.SplitQueueName(topic); isLite && name == "" {
 		return entry.ValidateTopicName(parent)
 	}
 	return entry.ValidateConsumedTopic(topic)

@@ -63,13 +63,13 @@ type Expirer struct {
 	Tables    Tables
 	Storage   Storage
 	Deletions Deletions
-	// Minute is how long a minute of the attribute, and of the pause between two rounds, lasts.
-	Minute time.Duration
-	Log    *slog.Logger
+	// MinuteLength is how long a minute of the attribute, and of the pause between two rounds, lasts.
+	MinuteLength time.Duration
+	Log          *slog.Logger
 }
 
 // Interval returns the pause between two rounds.
-func (e *Expirer) Interval() time.Duration { return roundMinutes * e.Minute }
+func (e *Expirer) Interval() time.Duration { return roundMinutes * e.MinuteLength }
 
 func (e *Expirer) offsets() *table.Table { return e.Tables.Snapshot(entry.ConsumerOffsets) }
 
@@ -82,7 +82,7 @@ func (e *Expirer) ApplyUpTo(
 	ctx context.Context, count int64, apply func(queues []string, remove func() error) error,
 ) error {
 	for from := e.AppliedCount(); from < count; from = e.AppliedCount() {
-		queues, next, removed, err := e.read(ctx, from, count)
+		queues, next, removed, err := e.readBatch(ctx, from, count)
 		if err != nil {
 			return err
 		}
@@ -102,9 +102,11 @@ func (e *Expirer) ApplyUpTo(
 	return nil
 }
 
-// read returns the queues that some of the expiries [from, count) name, and the number of the next expiry. removed says
-// that retention has removed the records before that one.
-func (e *Expirer) read(ctx context.Context, from, count int64) (queues []string, next int64, removed bool, _ error) {
+// readBatch returns the queues that some of the expiries [from, count) name, and the number of the next expiry.
+// removed says that retention has removed the records before that one.
+func (e *Expirer) readBatch(
+	ctx context.Context, from, count int64,
+) (queues []string, next int64, removed bool, _ error) {
 	resp, err := e.Storage.Get(ctx, &storagev1.GetRequest{
 		Topic: liteexpiry.Topic, QueueOffset: from, MaxMessages: int32(min(count-from, batchRecords)),
 	})
@@ -138,10 +140,10 @@ func (e *Expirer) RunRound(ctx context.Context, c Coordinator, thorough bool) (e
 	var wildcards wildcardGroups
 	for row := range e.Tables.Snapshot(entry.Topics).Ascend("") {
 		topic, _ := row.Value.(*entry.TopicConfig)
-		if life := TimeToLive(rocketmq.LiteExpiration(topic.Attributes), e.Minute); life > 0 {
+		if life := TimeToLive(rocketmq.LiteExpiration(topic.Attributes), e.MinuteLength); life > 0 {
 			before := max(time.Now().Add(-life).UnixMilli(), 1)
 			isExpired := func(q *storagev1.Queue) bool {
-				return e.describe(c, q, wildcards.of(e.Tables.Snapshot(entry.Groups), row.Key)).Expires(life)
+				return e.topicState(c, q, wildcards.of(e.Tables.Snapshot(entry.Groups), row.Key)).ShouldExpire(life)
 			}
 			err = errors.Join(err, e.expire(ctx, c, row.Key, before, thorough, isExpired))
 		}
@@ -181,7 +183,7 @@ func (e *Expirer) expire(
 	if !thorough {
 		return nil
 	}
-	orphans, err := e.orphans(ctx, c, parent)
+	orphans, err := e.orphanedTopics(ctx, c, parent)
 	for some := range slices.Chunk(orphans, batchSize) {
 		if err == nil {
 			err = e.expireBatch(ctx, c, some, isExpired)
@@ -214,8 +216,8 @@ func (e *Expirer) expireBatch(
 	return c.AwaitExpiries(ctx, count)
 }
 
-// orphans returns the lite topics of a parent that have offsets and no queue.
-func (e *Expirer) orphans(ctx context.Context, c Coordinator, parent string) (all []*storagev1.Queue, _ error) {
+// orphanedTopics returns the lite topics of a parent that have offsets and no queue.
+func (e *Expirer) orphanedTopics(ctx context.Context, c Coordinator, parent string) (all []*storagev1.Queue, _ error) {
 	last := ""
 	for row := range e.offsets().ScanPrefix(rocketmq.LiteQueue(parent, ""), "") {
 		if last == "" {
@@ -253,9 +255,9 @@ func (w *wildcardGroups) of(groups *table.Table, parent string) []string {
 	return w.byParent[parent]
 }
 
-// describe collects the state of a lite topic. The offsets that a deleted group has left behind do not count. A
+// topicState collects the state of a lite topic. The offsets that a deleted group has left behind do not count. A
 // wildcard group subscribes to every lite topic that has a queue, also while it has no member.
-func (e *Expirer) describe(c Coordinator, q *storagev1.Queue, wildcards []string) TopicState {
+func (e *Expirer) topicState(c Coordinator, q *storagev1.Queue, wildcards []string) TopicState {
 	l := TopicState{
 		Min: q.GetMinQueueOffset(), Max: q.GetMaxQueueOffset(), Offsets: map[string]int64{},
 		Idle: time.Since(time.UnixMilli(q.GetLastStoreTimestamp())),

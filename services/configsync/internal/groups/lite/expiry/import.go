@@ -24,7 +24,7 @@ func (e *Expirer) FilterImport(ctx context.Context, imported *table.Table) (*tab
 		ends[queue] = lives[queue].GetMaxQueueOffset()
 	}
 	for from := imported.LiteExpiryCount(); from < e.AppliedCount(); {
-		expired, next, removed, err := e.read(ctx, from, e.AppliedCount())
+		expired, next, removed, err := e.readBatch(ctx, from, e.AppliedCount())
 		if err != nil {
 			return nil, err
 		}

@@ -30,10 +30,10 @@ type TopicState struct {
 	Subscribers []string
 }
 
-// Expires reports whether the lite topic has been idle for its time to live, and no group that has an offset or a
+// ShouldExpire reports whether the lite topic has been idle for its time to live, and no group that has an offset or a
 // subscriber in it has unread messages. Offsets without a queue go as well, unless a subscriber waits for the first
 // message and they would hide none.
-func (l TopicState) Expires(life time.Duration) bool {
+func (l TopicState) ShouldExpire(life time.Duration) bool {
 	if life <= 0 || l.Idle < life {
 		return false
 	}

@@ -39,7 +39,7 @@ func TestExpires(t *testing.T) {
 		"read by another":      {TopicState{Max: 3, Idle: time.Hour, Offsets: read, Subscribers: []string{"h"}}, false},
 		"awaited":              {TopicState{Idle: time.Hour, Subscribers: subscribed}, false},
 	} {
-		if c.Expires(time.Hour) != c.want || c.Expires(0) {
+		if c.ShouldExpire(time.Hour) != c.want || c.ShouldExpire(0) {
 			t.Errorf("%s: want %v", name, c.want)
 		}
 	}
@@ -95,7 +95,7 @@ func (w *walk) expire(subscribers []string) {
 			l.Offsets[group] = at.Offset
 		}
 	}
-	if !l.Expires(time.Hour) {
+	if !l.ShouldExpire(time.Hour) {
 		return
 	}
 	for group, got := range w.got {
