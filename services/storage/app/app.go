@@ -271,7 +271,7 @@ func (a *app) openQueues() error {
 	}
 	a.dispatch, err = derived.New(derived.Options{
 		DelayLevels: c.levels, ForeignFiles: c.Master.Legacy, Observe: a.observe,
-		OnDamage: a.recordSkippedDamage, OnSuspect: a.inspector.Suspect,
+		OnDamage: a.recordSkippedDamage, OnSuspect: a.inspector.InspectLater,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "dispatch"),
 	}, a.log, a.queues)
 	return err
@@ -329,7 +329,7 @@ func (a *app) openTopics() (err error) {
 	}
 	a.topics, err = topics.New(topics.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.ConfigSync.Address,
-		Queues: c.DefaultTopicQueueNums, AutoCreate: c.AutoCreateTopicEnable, Saved: saved, Dial: a.dialer.Dial,
+		DefaultQueues: c.DefaultTopicQueueNums, AutoCreate: c.AutoCreateTopicEnable, SavedTopics: saved, Dial: a.dialer.Dial,
 		MayCreate: func() error { return a.role.CheckWritable() },
 		Log:       a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "topics"),
 	})
@@ -350,7 +350,7 @@ func (a *app) savedTopics() map[string]topics.SavedTopic {
 	saved := make(map[string]topics.SavedTopic, len(all))
 	for name, t := range all {
 		saved[name] = topics.SavedTopic{
-			ReadQueues: t.ReadQueues, WriteQueues: t.WriteQueues, Perm: t.Perm, Batch: t.Batch,
+			ReadQueues: t.ReadQueues, WriteQueues: t.WriteQueues, Perm: t.Perm, IsBatchCQ: t.Batch,
 			GraceQueues: t.GraceQueues, GraceEnd: t.GraceEnd, DedupWindow: t.DedupWindow, DedupSince: t.DedupSince,
 		}
 	}

@@ -74,7 +74,7 @@ func (a *app) openArchive() error {
 	a.env.Defer("archive", func(error) error { a.parents.Close(); b.Close(); return nil })
 	o := archiver.Options{
 		Cluster: c.BrokerClusterName, Broker: c.BrokerName, URL: c.Archive.URL, Bucket: b, Node: archivedNode{a},
-		Tables: archiver.FileTables{FS: a.fs, Root: c.StorePathRootDir}, Parents: a.parents, OnDamage: a.inspector.Suspect,
+		Tables: archiver.FileTables{FS: a.fs, Root: c.StorePathRootDir}, ParentFinder: a.parents, OnDamage: a.inspector.InspectLater,
 		Interval: c.Archive.Interval, Retention: time.Duration(cmp.Or(c.Archive.Keep, c.FileReservedTime)),
 		RestoreWindow: time.Duration(c.Archive.RestoreWindow), HourLength: c.Archive.Hour,
 		BacklogRate: int64(c.Archive.BacklogRate),
@@ -83,11 +83,11 @@ func (a *app) openArchive() error {
 				noted.Store(durable.WriteFile(a.fs, note, []byte(c.Archive.URL)) == nil)
 			}
 		},
-		PeerCopies: a.copiesAtPeers, PeerTime: func() time.Time { return a.role.PeerTime() },
+		ReadFromPeers: a.copiesAtPeers, PeerTime: func() time.Time { return a.role.PeerTime() },
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "archive"),
 	}
 	if a.syncConn != nil {
-		o.Tables = archiver.ConfigSync{Conn: a.syncConn, Cluster: c.BrokerClusterName, Broker: c.BrokerName}
+		o.Tables = archiver.ConfigSyncTables{Conn: a.syncConn, Cluster: c.BrokerClusterName, Broker: c.BrokerName}
 	}
 	if err := a.openCatalogue(b, string(saved)); err != nil {
 		return err
@@ -107,7 +107,7 @@ func (a *app) runArchive(ctx context.Context) error {
 	if a.role.State().Writable && !a.cfg.HA.Drill && a.log.Err() == nil {
 		// The queues do not get there if no slave has confirmed the last puts.
 		_ = a.dispatch.Dispatched().WaitUntil(ctx, a.log.End(), time.Now().Add(timeout/3))
-		a.archiver.Finish(ctx)
+		a.archiver.UploadAtShutdown(ctx)
 	}
 	return err
 }
@@ -142,7 +142,7 @@ func (n archivedNode) State() archiver.NodeState {
 	out.Log.Readable = max(n.dispatch.Dispatched().Load(), out.Log.First)
 	st := n.role.State()
 	if !n.cfg.HA.Drill { // A drill only reads the archive, as a slave does.
-		out.Master, out.Writable = st.Role.Master(), st.Writable
+		out.IsMaster, out.Writable = st.Role.Master(), st.Writable
 	}
 	out.Log.History = st.Lineage.Epochs
 	return out
@@ -168,7 +168,7 @@ func (n archivedNode) ReadAt(ctx context.Context, b []byte, offset int64) error 
 	return n.log.Unreadable(offset, len(b)) // The disk may have failed during the copy.
 }
 
-func (n archivedNode) Starts(first int64) ([]object.Start, error) {
+func (n archivedNode) QueueStarts(first int64) ([]object.Start, error) {
 	local := n.log.FirstOffset()
 	queues, err := n.queueStarts(min(first, local))
 	if err == nil && first > local {

@@ -60,7 +60,7 @@ func (a *app) inferArchivedRange() {
 	}
 	reach := catalogue.SavedIndexedEnd(a.fs, filepath.Join(root, catalogueFolder))
 	if a.cfg.Archive.URL == "" && !a.lastMasterHasArchived(reach) {
-		a.archivedRange.GiveUp()
+		a.archivedRange.ForgetArchive()
 		a.env.Logger.Warn("an earlier release has archived this log, and the archive counts as turned off",
 			"url", string(url), "remedy", "if that is a mistake, set archive.url and restart the node")
 	} else if reach >= a.log.FirstOffset() {
@@ -106,7 +106,7 @@ func (a *app) giveUpArchive(ctx context.Context, validateOnly bool) (*storagev1.
 	if validateOnly || out.GetAbandonedUrl() == "" {
 		return out, nil
 	}
-	a.archivedRange.GiveUp()
+	a.archivedRange.ForgetArchive()
 	a.env.Logger.WarnContext(ctx, "an operator has given the archive up", "url", out.GetAbandonedUrl())
 	return out, a.archivedRange.Save(ctx)
 }

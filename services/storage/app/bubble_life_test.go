@@ -381,7 +381,7 @@ func (l *life) compare() {
 	for _, c := range l.cells {
 		c.fs.SetHook(nil)
 		for _, f := range findings(l.t, c.fs) {
-			l.errorf("node %d: %s: %s", c.id, f.Place(), f.Detail)
+			l.errorf("node %d: %s: %s", c.id, f.Location(), f.Detail)
 		}
 	}
 	for _, c := range l.cells[1:] {
@@ -394,7 +394,7 @@ func (l *life) compare() {
 // findings is what the operator's check calls damage.
 func findings(t testingT, fs *memfs.FS) (bad []check.Finding) {
 	t.Helper()
-	_, err := offline.Check(context.Background(), fs, bubbleRoot, offline.Options{Now: time.Now(), Emit: func(f check.Finding) error {
+	_, err := offline.Check(context.Background(), fs, bubbleRoot, offline.Options{Now: time.Now(), OnFinding: func(f check.Finding) error {
 		if !f.Harmless {
 			bad = append(bad, f)
 		}

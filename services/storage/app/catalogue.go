@@ -25,8 +25,8 @@ func (a *app) openCatalogue(b bucket.Bucket, formerURL string) (err error) {
 		Sources: func(ctx context.Context, logID uint64) ([]catalogue.Source, error) {
 			return a.archiveSources(ctx, b, remote.Log{Cluster: c.BrokerClusterName, Broker: c.BrokerName, ID: logID})
 		},
-		Archived: a.archivedRange.Archived,
-		Log:      a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "archive"),
+		ArchivedRange: a.archivedRange.Archived,
+		Log:           a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "archive"),
 	})
 	if err == nil {
 		a.store.SetArchive(a.catalogue)
@@ -45,9 +45,9 @@ func (a *app) archiveSources(ctx context.Context, b bucket.Bucket, log remote.Lo
 	var sources []catalogue.Source
 	own := catalogue.Source{Range: archive.Range{To: archive.End}, Log: log, Archive: remote.New(b, log)}
 	for _, p := range found {
-		source := catalogue.Source{Range: p.Range, Log: p.Log, Archive: p.Archive, History: p.History, GivenUp: p.GivenUp}
+		source := catalogue.Source{Range: p.Range, Log: p.Log, Archive: p.Archive, History: p.History, AssumedGaps: p.GivenUp}
 		if a.archiver.HasExpired(p.Time) { // A log without a master expires only by an operator's deletion.
-			source.GivenUp = append([]archive.Range{p.Range}, p.GivenUp...)
+			source.AssumedGaps = append([]archive.Range{p.Range}, p.GivenUp...)
 		}
 		sources = append(sources, source)
 		own.From = p.To

@@ -62,7 +62,7 @@ func runCheck(ctx context.Context, fsys vfs.FS, c *Config, args []string, out, t
 	p := &printer{out: out, term: term, json: asJSON, form: form}
 	began := time.Now()
 	r, err := offline.Check(ctx, fsys, dir,
-		offline.Options{Levels: c.levels, Run: vfs.Run(dir), Now: began, Emit: p.finding, Progress: p.progress})
+		offline.Options{DelayLevels: c.levels, BootID: vfs.Run(dir), Now: began, OnFinding: p.finding, Progress: p.progress})
 	p.clear()
 	if err != nil {
 		return err
@@ -156,7 +156,7 @@ func (p *printer) finding(f check.Finding) error {
 	if p.printed[key] > maxPerGroup {
 		return nil
 	}
-	_, err := fmt.Fprintf(p.out, "%-6s  %-6s  %s: %s\n", key.word, f.Kind, f.Place(), f.Detail)
+	_, err := fmt.Fprintf(p.out, "%-6s  %-6s  %s: %s\n", key.word, f.Kind, f.Location(), f.Detail)
 	return err
 }
 
@@ -196,7 +196,7 @@ func (p *printer) report(dir string, r offline.Report, took time.Duration) error
 		word, verdict = "DAMAGED", ""
 	}
 	_, err := fmt.Fprintf(p.out, "%s: %s: log %d to %d in %d files, %d records; %d queues, %d units compared, %d records not dispatched yet; %d kept ranges; %d damages, %d notes (%v)%s\n",
-		word, dir, r.First, r.End, r.Files, r.Records, r.Queues, r.Units, r.Undispatched, r.Kept, r.Damages, r.Notes, took.Round(time.Millisecond), verdict)
+		word, dir, r.First, r.End, r.Files, r.Records, r.Queues, r.Units, r.Undispatched, r.SavedRanges, r.Damages, r.HarmlessFindings, took.Round(time.Millisecond), verdict)
 	return err
 }
 

@@ -28,8 +28,8 @@ type Hours = service.Hours
 
 func (r *Retention) policy() (retention.Policy, error) {
 	p := retention.Policy{
-		Age: time.Duration(r.FileReservedTime), Size: int64(r.MaxLogSize),
-		AnyHourAbove: r.DiskMaxUsedSpaceRatio, ForceAbove: r.DiskSpaceCleanForciblyRatio,
+		MaxAge: time.Duration(r.FileReservedTime), MaxSize: int64(r.MaxLogSize),
+		AnyHourPercent: r.DiskMaxUsedSpaceRatio, ForcePercent: r.DiskSpaceCleanForciblyRatio,
 	}
 	if r.DeleteWhen == "" {
 		return p, nil
@@ -40,7 +40,7 @@ func (r *Retention) policy() (retention.Policy, error) {
 			return p, errdefs.Invalid("deleteWhen", "%q is no hour of the day", text).
 				WithRemedy("write hours from 00 to 23, with ; between them")
 		}
-		p.Hours = append(p.Hours, hour)
+		p.DeleteHours = append(p.DeleteHours, hour)
 	}
 	return p, nil
 }
@@ -70,28 +70,28 @@ func (c *Config) checkRetention() error {
 	switch {
 	case err != nil:
 		return err
-	case p.Age < 0:
+	case p.MaxAge < 0:
 		return errdefs.Invalid("fileReservedTime", "%v is negative", c.FileReservedTime).WithRemedy("0 keeps all files")
-	case p.Size < 0:
+	case p.MaxSize < 0:
 		return errdefs.Invalid("maxLogSize", "%v is negative", c.MaxLogSize).WithRemedy("0 keeps all files")
-	case p.Size > 0 && p.Size < retention.MinFiles*minLogFile:
-		return errdefs.Invalid("maxLogSize", "%d bytes are less than two files of any log", p.Size).
+	case p.MaxSize > 0 && p.MaxSize < retention.MinFiles*minLogFile:
+		return errdefs.Invalid("maxLogSize", "%d bytes are less than two files of any log", p.MaxSize).
 			WithRemedy("write a unit, such as 500GiB")
 	case c.CleanResourceInterval < time.Millisecond || c.CleanResourceInterval > 30*time.Minute:
 		return errdefs.Invalid("cleanResourceInterval", "%v is not within 1ms and 30m", c.CleanResourceInterval)
-	case p.AnyHourAbove != 0 && (p.AnyHourAbove < 10 || p.AnyHourAbove > 95):
-		return errdefs.Invalid("diskMaxUsedSpaceRatio", "%d is not within 10 and 95 percent", p.AnyHourAbove)
-	case p.ForceAbove != 0 && (p.ForceAbove < 30 || p.ForceAbove > 95):
-		return errdefs.Invalid("diskSpaceCleanForciblyRatio", "%d is not within 30 and 95 percent", p.ForceAbove)
-	case p.Age == 0 && len(p.Hours) > 0:
+	case p.AnyHourPercent != 0 && (p.AnyHourPercent < 10 || p.AnyHourPercent > 95):
+		return errdefs.Invalid("diskMaxUsedSpaceRatio", "%d is not within 10 and 95 percent", p.AnyHourPercent)
+	case p.ForcePercent != 0 && (p.ForcePercent < 30 || p.ForcePercent > 95):
+		return errdefs.Invalid("diskSpaceCleanForciblyRatio", "%d is not within 30 and 95 percent", p.ForcePercent)
+	case p.MaxAge == 0 && len(p.DeleteHours) > 0:
 		return errdefs.Invalid("deleteWhen", "removes expired files, and none expires without fileReservedTime").
 			WithRemedy("set fileReservedTime; RocketMQ's default is 72h")
-	case p.Age == 0 && p.AnyHourAbove > 0:
+	case p.MaxAge == 0 && p.AnyHourPercent > 0:
 		return errdefs.Invalid("diskMaxUsedSpaceRatio", "removes expired files, and none expires without fileReservedTime").
 			WithRemedy("set fileReservedTime, such as 72h; diskSpaceCleanForciblyRatio removes files of any age")
-	case p.ForceAbove > 0 && p.AnyHourAbove > p.ForceAbove:
+	case p.ForcePercent > 0 && p.AnyHourPercent > p.ForcePercent:
 		return errdefs.Invalid("diskMaxUsedSpaceRatio", "%d is above diskSpaceCleanForciblyRatio %d",
-			p.AnyHourAbove, p.ForceAbove).WithRemedy("lower it: expired files go before others")
+			p.AnyHourPercent, p.ForcePercent).WithRemedy("lower it: expired files go before others")
 	}
 	return c.checkLogSize(c.MappedFileSizeCommitLog)
 }

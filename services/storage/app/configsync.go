@@ -21,7 +21,7 @@ func (a *app) openConfigLink() (err error) {
 	}
 	a.configLink, err = configlink.New(configlink.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.ConfigSync.Address,
-		FetchStatus: a.askConfigSync, Role: a.linkRole, Table: a.topics, FS: a.fs, Root: c.StorePathRootDir,
+		FetchStatus: a.askConfigSync, Role: a.linkRole, TopicTable: a.topics, FS: a.fs, Root: c.StorePathRootDir,
 		Failover: c.HA.Failover, Timeout: c.HA.ConfigSyncTimeout,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "configlink"),
 	})
@@ -39,7 +39,7 @@ func (a *app) linkRole() configlink.Role {
 	if st.Writable {
 		r.Epoch = st.Lineage.Epochs.Last().Epoch
 	} else {
-		r.Follows = st.Upstream.State == replication.LinkInSync && len(a.cfg.HA.Peers) > 0
+		r.IsConnectedSlave = st.Upstream.State == replication.LinkInSync && len(a.cfg.HA.Peers) > 0
 	}
 	return r
 }

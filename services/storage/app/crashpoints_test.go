@@ -152,7 +152,7 @@ func (l *life) inspect(p *process, r remains) {
 		}
 	}
 	for _, f := range findings(l.t, left.CrashClone(memfs.All)) {
-		l.errorf("node %d (%v): %s: %s", c.id, r.why, f.Place(), f.Detail)
+		l.errorf("node %d (%v): %s: %s", c.id, r.why, f.Location(), f.Detail)
 	}
 	l.promises(c, left)
 	before := rawLog(l.t, left)

@@ -26,7 +26,7 @@ func (a *app) runInspector(ctx context.Context) error { return a.inspector.Run(c
 // recordSkippedDamage lists a damaged range that the dispatcher has met, such as one that a slave has just copied.
 func (a *app) recordSkippedDamage(from, to int64) {
 	a.damage.AddRange(check.ByDispatch, from, to)
-	a.inspector.Suspect(from)
+	a.inspector.InspectLater(from)
 }
 
 // readAtPeers has the other nodes read a record that is damaged here, so that each reports its own copy if that is

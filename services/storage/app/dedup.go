@@ -39,9 +39,9 @@ var machineMemory = sync.OnceValue(service.Memory)
 
 func (a *app) openRepeats() (err error) {
 	a.dedup, err = dedup.Open(a.fs, a.cfg.StorePathRootDir, a.log, dedup.Options{
-		Windows: a.topics.Windows, Memory: a.cfg.dedupMemory(), Waiting: a.cfg.waitingRules(),
+		Windows: a.topics.Windows, MaxMemory: a.cfg.dedupMemory(), TicketRules: a.cfg.waitingRules(),
 		Dispatched: func() int64 { return a.dispatch.Dispatched().Load() },
-		Queued: func(v *record.View) bool {
+		IsQueued: func(v *record.View) bool {
 			return a.store.CheckQueued(&store.Record{Offset: v.PhysicalOffset, View: *v}) == nil
 		},
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "dedup"),
@@ -72,8 +72,8 @@ func (a *app) dedupStatus() *storagev1.DedupStatus {
 		return &storagev1.DedupStatus{}
 	}
 	out := &storagev1.DedupStatus{
-		Topics: int32(s.Topics), LongestWindow: durationpb.New(s.Longest), Messages: s.Messages, MemoryBytes: s.Memory,
-		MemoryLimit: a.cfg.dedupMemory(), Building: s.Building,
+		Topics: int32(s.Topics), LongestWindow: durationpb.New(s.LongestWindow), Messages: s.Messages, MemoryBytes: s.Memory,
+		MemoryLimit: a.cfg.dedupMemory(), Building: s.Backfilling,
 	}
 	if s.ShortenedTo > 0 {
 		out.ShortenedTo = durationpb.New(s.ShortenedTo)

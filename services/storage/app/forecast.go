@@ -28,7 +28,7 @@ func (a *app) forecastDisk(ctx context.Context) {
 			trend.RecordHold(a.cleaner.State().Reason)
 		}
 		in, rate := trend.Forecast(a.workingPolicy(), retention.Disk{
-			Free: free, Unused: max(own-(end-first), 0), Length: end - first, FileSize: a.log.FileSize(),
+			Free: free, Preallocated: max(own-(end-first), 0), LogLength: end - first, FileSize: a.log.FileSize(),
 			BytesOlderThan: func(age time.Duration) int64 { return a.bytesBefore(time.Now().Add(-age), first, end) },
 		})
 		var forecast *storagev1.DiskForecast
@@ -52,7 +52,7 @@ func (a *app) workingPolicy() retention.Policy {
 	}
 	p, _ := a.cfg.policy() // the start has checked it
 	reason := a.cleaner.State().Reason
-	if reason == retention.ReasonFailed || reason == retention.ReasonMessagesWait && p.ForceAbove == 0 {
+	if reason == retention.ReasonFailed || reason == retention.ReasonMessagesWait && p.ForcePercent == 0 {
 		return retention.Policy{}
 	}
 	return p

@@ -110,9 +110,9 @@ func runImport(ctx context.Context, fsys vfs.FS, args []string, out, term io.Wri
 	if err != nil {
 		return err
 	}
-	from := choice.Log
+	from := choice.LogSource
 	_, err = fmt.Fprintf(out, "\nlog:    %s; %s\ntables: %s\n%s needs %s, and %s are free\n", from.Root, choice.Why,
-		choice.Tables.Root, target, human.Size(plan.Need), human.Size(plan.Free))
+		choice.TableSource.Root, target, human.Size(plan.NeededBytes), human.Size(plan.FreeBytes))
 	if err != nil || dryRun {
 		return err
 	}

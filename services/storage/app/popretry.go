@@ -15,7 +15,7 @@ import (
 func (a *app) runReviver(ctx context.Context) error {
 	r := popretry.Reviver{
 		Store: a.store, Queues: a.queues, FirstOffset: a.log.FirstOffset, Log: a.env.Logger,
-		DeliveredUntil: a.settled, Progress: a.popProgress, CreateTopic: a.createRetryTopic,
+		DeliveredUntil: a.settled, RevivedOffsets: a.popProgress, CreateTopic: a.createRetryTopic,
 	}
 	return r.Run(ctx)
 }

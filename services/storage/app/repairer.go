@@ -14,12 +14,12 @@ import (
 // newRepairer wires scrub and repair.
 func (a *app) newRepairer() (*repair.Repairer, error) {
 	return repair.New(repair.Options{
-		Self: epoch.PromiseRequest{
+		Identity: epoch.PromiseRequest{
 			Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID,
 		},
 		Epochs:        func() epochs.History { return a.role.State().Lineage.Epochs },
 		MaxSavedBytes: int64(a.cfg.HA.RollbackKeep),
-		Scrubs:        a.scrubs, Queues: unitRepairer{a}, Sources: a.peers, Damage: a.damage, OnReplaced: a.archiveRepair,
+		Scrubber:      a.scrubs, Queues: unitRepairer{a}, PeerClient: a.peers, Damage: a.damage, OnReplaced: a.archiveRepair,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "repair"),
 	}, a.log)
 }

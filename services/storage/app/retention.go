@@ -38,7 +38,7 @@ func (a *app) openRetention() error {
 	a.env.Logger.Info("retention is on: old files of the log are removed", "policy", a.cfg.describe())
 	a.cleaner, err = retention.New(retention.Options{
 		Policy: p, Interval: a.cfg.CleanResourceInterval, PeerClocks: a.retentionGroup,
-		Archived: a.archived, ArchiveGrace: 3 * a.cfg.Archive.Interval,
+		ArchivedUpTo: a.archived, ArchiveGrace: 3 * a.cfg.Archive.Interval,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "retention"),
 	}, a.log, retained{a}, retained{a})
 	return err
@@ -53,10 +53,10 @@ func (a *app) retentionGroup() retention.PeerClocks {
 func (c *Config) retentionGroupOf(st mastership.State, now time.Time) retention.PeerClocks {
 	if st.Role.Master() {
 		hasOthers := len(c.HA.Peers) > 1 || len(c.HA.Standby) > 0
-		return retention.PeerClocks{Now: now, Undecided: now.IsZero() && !st.Writable && hasOthers}
+		return retention.PeerClocks{PeerTime: now, RoleUnknown: now.IsZero() && !st.Writable && hasOthers}
 	}
 	follows := st.Upstream.ConnectCount > 0
-	return retention.PeerClocks{Now: now, Undecided: !follows, Follows: follows, UpstreamFirst: st.Upstream.First}
+	return retention.PeerClocks{PeerTime: now, RoleUnknown: !follows, HasUpstream: follows, UpstreamFirst: st.Upstream.First}
 }
 
 // retained is a node whose log may begin above 0: retention.Indexes, retention.Holds, mastership.Seeder and
@@ -83,7 +83,7 @@ func (r retained) DropRemoved() error {
 	return r.queues.Flush()
 }
 
-func (r retained) Peer() (offset, nodeID int64) {
+func (r retained) PeerNeeds() (offset, nodeID int64) {
 	offset = retention.None
 	for _, s := range r.master.Slaves() {
 		if s.InSync && s.Acked < offset {
@@ -93,9 +93,9 @@ func (r retained) Peer() (offset, nodeID int64) {
 	return offset, nodeID
 }
 
-// Waiting has a master move what waits before the offset due. A slave holds nothing that its upstream has removed, and
+// FirstUndelivered has a master move what waits before the offset due. A slave holds nothing that its upstream has removed, and
 // nothing at all for a RocketMQ master, which removes files whatever waits in them.
-func (r retained) Waiting(ctx context.Context, due, expired int64) (int64, error) {
+func (r retained) FirstUndelivered(ctx context.Context, due, expired int64) (int64, error) {
 	c, st := r.cfg, r.role.State()
 	if c.Master.Legacy && !st.Role.Master() {
 		return retention.None, nil
@@ -225,8 +225,8 @@ func (a *app) retentionStatus() *storagev1.RetentionStatus {
 	}
 	s := a.cleaner.State()
 	return &storagev1.RetentionStatus{
-		Policy: a.cfg.describe(), OldestStoredAt: stamp(s.Oldest), RemovedBytes: s.Removed, ForcedBytes: s.ForcedBytes,
-		HeldBytes: s.HeldBytes, Reason: s.Reason, Remedy: s.Remedy, Overridden: s.Overridden,
+		Policy: a.cfg.describe(), OldestStoredAt: stamp(s.OldestStoreTime), RemovedBytes: s.RemovedBytes, ForcedBytes: s.ForcedBytes,
+		HeldBytes: s.HeldBytes, Reason: s.Reason, Remedy: s.Remedy, Overridden: s.OverriddenHold,
 		MaxAge: durationpb.New(time.Duration(a.cfg.FileReservedTime)),
 	}
 }

@@ -26,8 +26,10 @@ type stillStore struct {
 
 const stillFile = 4 << 10
 
-func (stillStore) Peer() (_, _ int64)                                   { return retention.None, 0 }
-func (stillStore) Waiting(context.Context, int64, int64) (int64, error) { return retention.None, nil }
+func (stillStore) PeerNeeds() (_, _ int64) { return retention.None, 0 }
+func (stillStore) FirstUndelivered(context.Context, int64, int64) (int64, error) {
+	return retention.None, nil
+}
 
 func (s stillStore) must(err error) {
 	s.t.Helper()
@@ -50,7 +52,7 @@ func openStill(t *testing.T, fsys *memfs.FS) stillStore {
 	s.must(err)
 	s.dedup, err = dedup.Open(fsys, "/s", s.log, dedup.Options{})
 	s.must(err)
-	o := retention.Options{Policy: retention.Policy{Size: 2 * stillFile}, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}}
+	o := retention.Options{Policy: retention.Policy{MaxSize: 2 * stillFile}, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}}
 	s.cleaner, err = retention.New(o, s.log, s, s)
 	s.must(err)
 	s.put("", 0)
@@ -123,7 +125,7 @@ func everyCrash(t *testing.T, sample bool, work, finish, want func(stillStore)) 
 
 func TestCrashPointsOfARemoval(t *testing.T) {
 	t.Parallel()
-	round := func(s stillStore) { s.cleaner.Round(t.Context()) }
+	round := func(s stillStore) { s.cleaner.RunRound(t.Context()) }
 	everyCrash(t, testing.Short(), round, round, func(s stillStore) {
 		if s.log.FirstOffset() != 3*stillFile || s.recovery.Lost > 0 {
 			t.Fatalf("the log begins at %d: %+v, %+v", s.log.FirstOffset(), s.recovery, s.cleaner.State())
@@ -146,7 +148,7 @@ func TestCrashPointsOfANewStart(t *testing.T) {
 		return s.queues.Seed(first, []queue.Start{{Topic: "Quiet", Offset: 5}, {Topic: "Busy", Offset: 290}, {Topic: "New", Offset: 5}})
 	}
 	everyCrash(t, testing.Short(), func(s stillStore) {
-		s.cleaner.Round(t.Context())
+		s.cleaner.RunRound(t.Context())
 		_ = link(s) // one of its steps fails
 	}, func(s stillStore) { s.must(link(s)) }, func(s stillStore) {
 		s.has("Quiet", 5, 5)

@@ -290,7 +290,7 @@ func TestAScrubAndAGetThatRetentionOvertakes(t *testing.T) {
 	}
 	first := 3 * n.app.log.FileSize()
 	out, err := repairer.Scrub(t.Context(), check.ScrubOptions{
-		Emit: func(f check.Finding) error { return errors.New(f.Detail) },
+		OnFinding: func(f check.Finding) error { return errors.New(f.Detail) },
 		Progress: func(int64, int64) {
 			if _, err := n.app.log.DropBefore(first); err != nil {
 				t.Error(err)
@@ -329,14 +329,14 @@ func TestAStartingMasterAwaitsTheClockOfItsStandby(t *testing.T) {
 	t.Parallel()
 	var c Config
 	st := mastership.State{Role: roles[asyncMaster]}
-	if c.retentionGroupOf(st, time.Time{}).Undecided {
+	if c.retentionGroupOf(st, time.Time{}).RoleUnknown {
 		t.Error("a single node waits for a second clock")
 	}
 	c.HA.Peers, c.HA.Standby = []string{"mq-0:10911"}, []string{"dr-0:10911"}
-	if !c.retentionGroupOf(st, time.Time{}).Undecided {
+	if !c.retentionGroupOf(st, time.Time{}).RoleUnknown {
 		t.Error("the master goes by its own clock before it has asked its standby")
 	}
-	if st.Writable = true; c.retentionGroupOf(st, time.Time{}).Undecided {
+	if st.Writable = true; c.retentionGroupOf(st, time.Time{}).RoleUnknown {
 		t.Error("a silent standby stops retention")
 	}
 }

@@ -215,7 +215,7 @@ func topicTable(st topics.State) *storagev1.TopicTableStatus {
 		return nil
 	}
 	return &storagev1.TopicTableStatus{
-		Address: st.Address, Current: st.Current, Known: st.Known, Topics: int64(st.Topics), UpdatedAt: stamp(st.Updated),
+		Address: st.Address, Current: st.UpToDate, Known: st.HasTable, Topics: int64(st.Topics), UpdatedAt: stamp(st.Updated),
 		Reason: st.Reason, Remedy: st.Remedy,
 	}
 }
@@ -228,7 +228,7 @@ func knownDamage(k check.KnownDamage) *storagev1.KnownDamage {
 	out := &storagev1.KnownDamage{Records: k.Records, Units: k.Units}
 	for _, p := range k.Places {
 		out.Places = append(out.Places,
-			&storagev1.DamagedPlace{FromOffset: p.From, ToOffset: p.To, Unit: p.Unit, FoundBy: p.FoundBy})
+			&storagev1.DamagedPlace{FromOffset: p.From, ToOffset: p.To, Unit: p.UnitName, FoundBy: p.FoundBy})
 	}
 	return out
 }

@@ -48,9 +48,9 @@ func (p Parent) failure(err error) error {
 
 // Memory keeps the list that a node has last seen. It travels with the node's log.
 type Memory interface {
-	// Parents returns the encoded list, or nothing.
-	Parents() []byte
-	SetParents(logID uint64, list []byte)
+	// ParentArchives returns the encoded list, or nothing.
+	ParentArchives() []byte
+	SetParentArchives(logID uint64, list []byte)
 }
 
 // Finder finds the parents of a node's log. All methods may be called concurrently.
@@ -127,18 +127,18 @@ func (f *Finder) Find(ctx context.Context, own remote.Log) ([]Found, error) {
 }
 
 // remembers reports whether the node remembers a list, which may be an empty one.
-func (f *Finder) remembers() bool { return f.Memory != nil && len(f.Memory.Parents()) > 0 }
+func (f *Finder) remembers() bool { return f.Memory != nil && len(f.Memory.ParentArchives()) > 0 }
 
 func (f *Finder) remember(own remote.Log, list []Parent) {
 	if f.Memory != nil {
-		f.Memory.SetParents(own.ID, Encode(list))
+		f.Memory.SetParentArchives(own.ID, Encode(list))
 	}
 }
 
 // local returns the list that the node remembers, or else the one that a restore has left in its folder, or nil.
 func (f *Finder) local(own remote.Log) ([]Parent, error) {
 	if f.Memory != nil {
-		if remembered := f.Memory.Parents(); len(remembered) > 0 {
+		if remembered := f.Memory.ParentArchives(); len(remembered) > 0 {
 			if list, err := Parse(remembered); !names(list, own) {
 				return list, err
 			}

@@ -34,7 +34,7 @@ func (l *Log) Truncate(to int64) error {
 		l.kept = nil
 		return nil
 	}
-	return l.truncate(truncation.Op{To: to, Reset: to == first, End: l.end})
+	return l.truncate(truncation.Op{To: to, Reset: to == first, OldEnd: l.end})
 }
 
 // Reset empties the log; the next append begins at start, a multiple of the file size. Otherwise as Truncate.
@@ -49,7 +49,7 @@ func (l *Log) Reset(start int64) error {
 	if size := l.FileSize(); start < 0 || start%size != 0 {
 		return ErrOutOfRange.With("offset", start).With("file_size", size).WithMsg("a log must begin at a multiple of the file size")
 	}
-	return l.truncate(truncation.Op{To: start, Reset: true, End: l.end})
+	return l.truncate(truncation.Op{To: start, Reset: true, OldEnd: l.end})
 }
 
 // Adopt gives an empty log the file size, in bytes, of the master that it will follow.
@@ -77,7 +77,7 @@ func (l *Log) truncate(c truncation.Op) error {
 		if k.To != l.end || !c.Reset && k.From != c.To {
 			return ErrNotKept.With("kept_from", k.From).With("kept_to", k.To).With("to", c.To).With("end", l.end)
 		}
-		c.Keep, c.KeepFrom, l.kept = k.Name, k.From, nil // should this truncation not come about, the next one keeps anew
+		c.RollbackDir, c.SaveFrom, l.kept = k.Name, k.From, nil // should this truncation not come about, the next one keeps anew
 	}
 	l.makeMu.Lock()
 	defer l.makeMu.Unlock()
@@ -139,14 +139,14 @@ func (l *Log) announce(c truncation.Op) error {
 
 // finishTruncation carries out a truncation that a crash interrupted.
 func (l *Log) finishTruncation() error {
-	c, err := truncation.Pending(l.fsys, l.root)
+	c, err := truncation.ReadIntent(l.fsys, l.root)
 	if err != nil || c == nil {
 		return err
 	}
 	if err := l.carryOut(*c); err != nil {
 		return err
 	}
-	l.o.Log.Warn("interrupted truncation finished", "reset", c.Reset, "to", c.To, "kept_in", c.Keep)
+	l.o.Log.Warn("interrupted truncation finished", "reset", c.Reset, "to", c.To, "kept_in", c.RollbackDir)
 	return nil
 }
 

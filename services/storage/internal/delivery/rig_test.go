@@ -124,9 +124,9 @@ func (r *rig) openServices(queues *queue.Set) {
 	windows := &dedup.Windows{ByTopic: map[string]time.Duration{windowTopic: rigWindow}}
 	var err error
 	r.repeats, err = dedup.Open(r.fs, rigRoot, r.log, dedup.Options{
-		Windows: func() *dedup.Windows { return windows }, Memory: dedup.MinMemory, Waiting: rules,
+		Windows: func() *dedup.Windows { return windows }, MaxMemory: dedup.MinMemory, TicketRules: rules,
 		Dispatched: func() int64 { return r.dispatch.Dispatched().Load() },
-		Queued:     func(*record.View) bool { return true },
+		IsQueued:   func(*record.View) bool { return true },
 	})
 	r.must(err)
 	r.store, err = store.New(store.Options{

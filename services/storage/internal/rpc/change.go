@@ -24,8 +24,8 @@ type Operator interface {
 // Rollbacks reads what was truncated from the log and kept.
 type Rollbacks interface {
 	List() ([]commitlog.Kept, error)
-	Records(ctx context.Context, name string, to truncation.Visitor) error
-	Bytes(ctx context.Context, name string, piece int, to func(offset int64, b []byte) error) error
+	WalkRecords(ctx context.Context, name string, to truncation.Visitor) error
+	WalkBytes(ctx context.Context, name string, piece int, to func(offset int64, b []byte) error) error
 }
 
 var wireRoles = map[epoch.Role]storagev1.Role{
@@ -86,13 +86,13 @@ func RollbacksOf(all []commitlog.Kept) []*storagev1.Rollback {
 // ReadRollback implements StorageAdminService.
 func (s *Admin) ReadRollback(req *storagev1.ReadRollbackRequest, stream grpc.ServerStreamingServer[storagev1.ReadRollbackResponse]) error {
 	if req.GetRaw() {
-		return s.Rollbacks.Bytes(stream.Context(), req.GetName(), rangeChunk, func(offset int64, b []byte) error {
+		return s.Rollbacks.WalkBytes(stream.Context(), req.GetName(), rangeChunk, func(offset int64, b []byte) error {
 			// The bytes are copied: gRPC may still send them when they are gone.
 			return stream.Send(&storagev1.ReadRollbackResponse{Offset: offset, Data: append([]byte(nil), b...)})
 		})
 	}
 	g := &rollbackBatcher{stream: stream}
-	if err := s.Rollbacks.Records(stream.Context(), req.GetName(), g); err != nil {
+	if err := s.Rollbacks.WalkRecords(stream.Context(), req.GetName(), g); err != nil {
 		return err
 	}
 	return g.send()

@@ -46,7 +46,7 @@ func (s *Admin) Scrub(req *storagev1.ScrubRequest, stream grpc.ServerStreamingSe
 	}
 	out, err := s.Repairer.Scrub(stream.Context(), check.ScrubOptions{
 		From: req.GetFromOffset(), To: req.GetToOffset(), Rate: req.GetBytesPerSecond(),
-		Emit: func(f check.Finding) error {
+		OnFinding: func(f check.Finding) error {
 			return stream.Send(&storagev1.ScrubResponse{News: &storagev1.ScrubResponse_Damage{Damage: damageToWire(f)}})
 		},
 		Progress: throttleProgress(func(p *storagev1.ScrubProgress) error {
@@ -86,7 +86,7 @@ func (s *Admin) Repair(req *storagev1.RepairRequest, stream grpc.ServerStreaming
 		return err
 	}
 	return stream.Send(&storagev1.RepairResponse{News: &storagev1.RepairResponse_Summary{Summary: &storagev1.RepairSummary{
-		Repaired: sum.Repaired, Left: sum.Unrepaired, ChangedBytes: sum.Changed, Units: sum.Units,
+		Repaired: sum.Repaired, Left: sum.Unrepaired, ChangedBytes: sum.ChangedBytes, Units: sum.RewrittenUnits,
 	}}})
 }
 
@@ -110,7 +110,7 @@ func damageToWire(f check.Finding) *storagev1.Damage {
 
 func rangeToWire(r repair.RangeResult) *storagev1.RepairedRange {
 	out := &storagev1.RepairedRange{
-		FromOffset: r.From, ToOffset: r.To, ChangedBytes: r.Changed, Units: int64(r.Units), Kept: r.SavedFiles,
+		FromOffset: r.From, ToOffset: r.To, ChangedBytes: r.ChangedBytes, Units: int64(r.RewrittenUnits), Kept: r.SavedFiles,
 	}
 	if r.Err == nil {
 		return out

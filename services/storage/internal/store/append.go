@@ -52,14 +52,14 @@ func (g *putGroup) appendInEpoch(entries []entry) error {
 	}
 	entries, light := g.readyPrefix(entries)
 	if s.o.Dedup != nil {
-		s.o.Dedup.Hold(&g.held)
-		defer s.o.Dedup.Release(&g.held)
+		s.o.Dedup.LockGroup(&g.held)
+		defer s.o.Dedup.UnlockGroup(&g.held)
 	}
 	if light {
 		g.epoch.light.Lock()
 		defer g.epoch.light.Unlock()
 	}
-	if g.held.Exclusive() { // It may have waited, and a store time that runs backwards misleads searches.
+	if g.held.NeedsExclusiveLock() { // It may have waited, and a store time that runs backwards misleads searches.
 		g.now = s.o.Now()
 	}
 	for i := range entries {
@@ -93,7 +93,7 @@ func (g *putGroup) readyPrefix(entries []entry) (_ []entry, light bool) {
 // light topic moves only with the write, and a put that may be too large for a file must not fail others.
 func (g *putGroup) needsOwnWrite(e *entry) bool {
 	most := int64(e.size + len(e.light)*record.MaxProperties + record.BlankSize)
-	return e.check.FirstTry != 0 || record.IsLight(e.topic) || most > g.s.log.FileSize()
+	return e.check.FirstTryTime != 0 || record.IsLight(e.topic) || most > g.s.log.FileSize()
 }
 
 // admit adds a put to the next write, or gives it its outcome. It reports false if the put needs a search first.
@@ -166,7 +166,7 @@ func (g *putGroup) write() {
 			e.fail(ErrNotNext)
 		}
 	}
-	g.held.Written()
+	g.held.ClearUnwritten()
 	clear(g.lightEnds)
 	g.admitted, g.batches, g.newLiteTopics = g.admitted[:0], g.batches[:0], 0
 }

@@ -34,7 +34,7 @@ func (p *Pending) fillBatchResults(c *dedup.Check, stored [][]byte) (repeats int
 		case c.Duplicates[i].First != nil:
 			*r = resultOf(c.Duplicates[i].First)
 		default:
-			*r = p.Batch[c.Duplicates[i].InBatch-1]
+			*r = p.Batch[c.Duplicates[i].EarlierInBatch-1]
 			r.Duplicate = true
 		}
 		repeats++

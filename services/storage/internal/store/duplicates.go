@@ -21,8 +21,8 @@ func (g *putGroup) prepareDedup(m *Message, c *dedup.Check) error {
 	g.draft.SetPutID(m.PutID, m.FirstTry != 0)
 	c.HasPutIDs = c.HasPutIDs || m.PutID != 0
 	if m.FirstTry != 0 {
-		since := dedup.FirstTry(c.Now.UnixMilli(), m.FirstTry, m.Age)
-		c.FirstTry = min(cmp.Or(c.FirstTry, since), since)
+		since := dedup.FirstTryTime(c.Now.UnixMilli(), m.FirstTry, m.Age)
+		c.FirstTryTime = min(cmp.Or(c.FirstTryTime, since), since)
 	}
 	if c.Window == 0 {
 		return nil
@@ -64,12 +64,12 @@ func (s *Store) searchDuplicates(e *entry) error {
 // findDuplicates fills e.check.Duplicates. It reports false if the put needs a search first.
 func (g *putGroup) findDuplicates(e *entry) bool {
 	filter, c := g.s.o.Dedup, &e.check
-	decided := filter.Find(c, e.batch.Records)
+	decided := filter.FindDuplicates(c, e.batch.Records)
 	// The first copy may be among the admitted puts. And a duplicate succeeds without a write, so the outcome of the put
 	// that it follows has to be known.
 	if len(g.admitted) > 0 && (len(c.Duplicates) > 0 || g.held.Collides(c)) {
 		g.write()
-		decided = filter.Find(c, e.batch.Records)
+		decided = filter.FindDuplicates(c, e.batch.Records)
 	}
 	return decided && !slices.ContainsFunc(c.Duplicates, func(r dedup.Duplicate) bool { return mayBeWithdrawn(c, r) })
 }
@@ -81,9 +81,9 @@ func mayBeWithdrawn(c *dedup.Check, r dedup.Duplicate) bool {
 	if r.First == nil || r.First.Ticket == nil {
 		return false
 	}
-	_, asked := c.Withdrawn[r.First.Offset]
+	_, asked := c.WithdrawnOffsets[r.First.Offset]
 	queue := r.First.Ticket.Queue
-	return !asked && (queue == waiting.Timers && !r.SamePut || queue == waiting.Halves && c.FirstTry != 0)
+	return !asked && (queue == waiting.Timers && !r.SamePut || queue == waiting.Halves && c.FirstTryTime != 0)
 }
 
 // findWithdrawn records in c which first copies were withdrawn.
@@ -96,10 +96,10 @@ func (s *Store) findWithdrawn(ctx context.Context, c *dedup.Check) error {
 		if err != nil {
 			return err
 		}
-		if c.Withdrawn == nil {
-			c.Withdrawn = map[int64]bool{}
+		if c.WithdrawnOffsets == nil {
+			c.WithdrawnOffsets = map[int64]bool{}
 		}
-		c.Withdrawn[r.First.Offset] = withdrawn
+		c.WithdrawnOffsets[r.First.Offset] = withdrawn
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ func (t Traffic) measure(set *instrument.Set, now func() time.Time, deleted func
 	each := func(table *traffic.Table, value func(traffic.Count) int64) func(instrument.Observe) {
 		return func(observe instrument.Observe) {
 			if deleted != nil {
-				table.Drop(deleted)
+				table.DropDeletedTopics(deleted)
 			}
 			for topic, c := range table.ByTopic(now()) {
 				observe(value(c), attribute.String("topic", topic))

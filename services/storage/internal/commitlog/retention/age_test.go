@@ -7,26 +7,26 @@ import (
 )
 
 func TestAClockThatIsAheadRemovesNothing(t *testing.T) {
-	inWorld(t, Policy{Age: 72 * time.Hour}, func(t *testing.T, w *world) {
-		group := PeerClocks{Undecided: true}
-		w.o.PeerClocks = func() PeerClocks { return group }
+	inWorld(t, Policy{MaxAge: 72 * time.Hour}, func(t *testing.T, w *world) {
+		group := PeerClocks{RoleUnknown: true}
+		w.opts.PeerClocks = func() PeerClocks { return group }
 		w.after(t, 100*time.Hour, 0, "")
-		group = PeerClocks{Now: time.Now().Add(-90 * time.Hour)}
+		group = PeerClocks{PeerTime: time.Now().Add(-90 * time.Hour)}
 		w.after(t, 0, 0, ReasonClocksDiffer)
 		if s := w.State(); s.HeldBytes != 900 || !strings.Contains(s.Remedy, "90h") {
 			t.Errorf("%+v", s)
 		}
 		w.used = 9900 // Only a full disk overrules the second clock.
 		w.after(t, 0, 100, ReasonClocksDiffer)
-		w.used, group.Now = 1000, time.Now().Add(-clockTolerance)
+		w.used, group.PeerTime = 1000, time.Now().Add(-clockTolerance)
 		w.after(t, releaseTime, 900, "")
 	})
 }
 
 func TestASlaveWithoutItsMastersClockGoesByTheLog(t *testing.T) {
-	inWorld(t, Policy{Age: 7 * time.Hour}, func(t *testing.T, w *world) {
-		group := PeerClocks{Follows: true}
-		w.o.PeerClocks = func() PeerClocks { return group }
+	inWorld(t, Policy{MaxAge: 7 * time.Hour}, func(t *testing.T, w *world) {
+		group := PeerClocks{HasUpstream: true}
+		w.opts.PeerClocks = func() PeerClocks { return group }
 		w.after(t, 100*time.Hour, 200, "") // The last file was begun in the hour 9.
 		group.UpstreamFirst = 500
 		w.after(t, 0, 500, "")
@@ -34,9 +34,9 @@ func TestASlaveWithoutItsMastersClockGoesByTheLog(t *testing.T) {
 }
 
 func TestAnUpstreamWhoseClockIsAheadRemovesNothingHere(t *testing.T) {
-	inWorld(t, Policy{Age: 72 * time.Hour}, func(t *testing.T, w *world) {
-		w.o.PeerClocks = func() PeerClocks {
-			return PeerClocks{Now: time.Now().Add(100 * time.Hour), Follows: true, UpstreamFirst: 900}
+	inWorld(t, Policy{MaxAge: 72 * time.Hour}, func(t *testing.T, w *world) {
+		w.opts.PeerClocks = func() PeerClocks {
+			return PeerClocks{PeerTime: time.Now().Add(100 * time.Hour), HasUpstream: true, UpstreamFirst: 900}
 		}
 		w.after(t, 73*time.Hour, 100, "")
 	})

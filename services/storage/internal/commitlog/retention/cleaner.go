@@ -44,11 +44,11 @@ type Indexes interface {
 
 // Holds tell which parts of the log must not be removed yet.
 type Holds interface {
-	// Peer returns the first offset that a peer in sync lacks, or None, and the id of that peer.
-	Peer() (offset, nodeID int64)
-	// Waiting copies the undelivered messages before the offset due to the log's end if it can, and returns the offset
+	// PeerNeeds returns the first offset that a peer in sync lacks, or None, and the id of that peer.
+	PeerNeeds() (offset, nodeID int64)
+	// FirstUndelivered copies the undelivered messages before the offset due to the log's end if it can, and returns the offset
 	// before which there is none. The messages before expired have not been copied for Policy.Age.
-	Waiting(ctx context.Context, due, expired int64) (int64, error)
+	FirstUndelivered(ctx context.Context, due, expired int64) (int64, error)
 }
 
 // Options of a Cleaner.
@@ -57,9 +57,9 @@ type Options struct {
 	Interval time.Duration // is the time between two rounds
 	// PeerClocks returns what the other nodes say about the age of files. It may be nil.
 	PeerClocks func() PeerClocks
-	// Archived returns the first offset that the archive lacks, or None, and waits for a second at most. It is called
+	// ArchivedUpTo returns the first offset that the archive lacks, or None, and waits for a second at most. It is called
 	// while the files before the offset due are to go. It is nil without an archive.
-	Archived func(due int64) int64
+	ArchivedUpTo func(due int64) int64
 	// ArchiveGrace is how long files may wait for the archive before that is reported. A listing takes time.
 	ArchiveGrace time.Duration
 	Log          *slog.Logger
@@ -68,10 +68,10 @@ type Options struct {
 
 // State is what a Cleaner has done since its start, and what it cannot do now. Sizes are in bytes.
 type State struct {
-	Oldest time.Time // store time of the first message; zero: not known
+	OldestStoreTime time.Time // store time of the first message; zero: not known
 	// ForcedBytes is the part of Removed that a full disk has caused. Overridden is the last Decision.Overridden.
-	Removed, ForcedBytes int64
-	Overridden           string
+	RemovedBytes, ForcedBytes int64
+	OverriddenHold            string
 	// HeldBytes is the size of the files that are due for removal, but stay for Reason.
 	HeldBytes      int64
 	Reason, Remedy string
@@ -79,20 +79,20 @@ type State struct {
 
 // Cleaner carries out a Policy. Only State and Pause may be called concurrently.
 type Cleaner struct {
-	o       Options
-	log     Log
-	indexes Indexes
-	holds   Holds
-	removed metric.Int64Counter
+	opts           Options
+	log            Log
+	indexes        Indexes
+	holds          Holds
+	removedCounter metric.Int64Counter
 
 	written        *watermark.Mark // the Written watermark for which the next three fields are valid
-	expired        expiry          // by this node's clock
-	expiredByPeer  expiry          // by the second clock
+	expired        expiredFiles    // by this node's clock
+	expiredByPeer  expiredFiles    // by the second clock
 	indexesFirst   int64           // first offset of the indexes
 	otherFilesSize cachedValue     // bytes of other files on the disk, before a removal
 	heldSince      time.Time       // since when files wait for the archive; zero: they do not
 
-	removing sync.Mutex // held during a removal, and during a pause
+	removalMu sync.Mutex // held during a removal, and during a pause
 
 	mu    sync.Mutex
 	state State
@@ -109,7 +109,7 @@ func (s cachedValue) valid() bool { return time.Now().Before(s.until) }
 // New makes a Cleaner.
 func New(o Options, log Log, indexes Indexes, holds Holds) (*Cleaner, error) {
 	o.Log = o.Log.With("component", "retention")
-	c := &Cleaner{o: o, log: log, indexes: indexes, holds: holds}
+	c := &Cleaner{opts: o, log: log, indexes: indexes, holds: holds}
 	return c, c.instrument(o.Meter)
 }
 
@@ -122,40 +122,40 @@ func (c *Cleaner) State() State {
 
 // Pause waits for a removal that is under way, and keeps all files until resume is called.
 func (c *Cleaner) Pause() (resume func()) {
-	c.removing.Lock()
-	return c.removing.Unlock
+	c.removalMu.Lock()
+	return c.removalMu.Unlock
 }
 
 // Run does a Round at every interval until ctx ends.
 func (c *Cleaner) Run(ctx context.Context) error {
-	for backoff.Sleep(ctx, c.o.Interval) {
-		c.Round(ctx)
+	for backoff.Sleep(ctx, c.opts.Interval) {
+		c.RunRound(ctx)
 	}
 	return nil
 }
 
-// Round removes what is due now.
-func (c *Cleaner) Round(ctx context.Context) {
+// RunRound removes what is due now.
+func (c *Cleaner) RunRound(ctx context.Context) {
 	if written := c.log.Written(); written != c.written {
-		c.written, c.expired, c.expiredByPeer, c.indexesFirst = written, expiry{}, expiry{}, 0
+		c.written, c.expired, c.expiredByPeer, c.indexesFirst = written, expiredFiles{}, expiredFiles{}, 0
 	}
 	s := c.State()
 	was := s.Reason
-	s.HeldBytes, s.Reason, s.Remedy, s.Oldest = 0, "", "", time.Time{}
+	s.HeldBytes, s.Reason, s.Remedy, s.OldestStoreTime = 0, "", "", time.Time{}
 	if err := c.clean(ctx, &s); err != nil {
 		s.Reason, s.Remedy = ReasonFailed, fmt.Sprintf("it is tried again; remove the cause: %v", err)
 	}
 	if s.Reason != ReasonArchiveLacks {
 		c.heldSince = time.Time{}
-	} else if c.heldSince = cmp.Or(c.heldSince, time.Now()); time.Since(c.heldSince) < c.o.ArchiveGrace {
+	} else if c.heldSince = cmp.Or(c.heldSince, time.Now()); time.Since(c.heldSince) < c.opts.ArchiveGrace {
 		s.HeldBytes, s.Reason, s.Remedy = 0, "", ""
 	}
 	if s.Reason != "" && s.Reason != was {
-		c.o.Log.WarnContext(ctx, "files that are due stay", "reason", s.Reason, "bytes", s.HeldBytes, "remedy", s.Remedy)
+		c.opts.Log.WarnContext(ctx, "files that are due stay", "reason", s.Reason, "bytes", s.HeldBytes, "remedy", s.Remedy)
 	}
 	if first := c.log.FirstOffset(); first < c.indexes.Dispatched() {
 		if at, ok := c.log.FileStartTime(first); ok {
-			s.Oldest = at
+			s.OldestStoreTime = at
 		}
 	}
 	c.mu.Lock()
@@ -173,14 +173,14 @@ func (c *Cleaner) clean(ctx context.Context, s *State) error {
 		return err
 	}
 	d, err := c.decide(ctx, &f)
-	s.HeldBytes = d.First + d.HeldBytes - f.First
-	c.removing.Lock()
-	defer c.removing.Unlock()
+	s.HeldBytes = d.NewFirst + d.HeldBytes - f.First
+	c.removalMu.Lock()
+	defer c.removalMu.Unlock()
 	if err != nil || c.written.Err() != nil {
 		return err
 	}
-	first, err := c.log.DropBefore(d.First)
-	if first > d.First { // the log has started anew
+	first, err := c.log.DropBefore(d.NewFirst)
+	if first > d.NewFirst { // the log has started anew
 		s.HeldBytes = 0
 		return err
 	}
@@ -208,8 +208,8 @@ func (c *Cleaner) collectFacts() (f Facts, peer int64) {
 		First: c.log.FirstOffset(), End: c.written.Load(), FileSize: c.log.FileSize(), Hour: now.Hour(),
 		Dispatched: min(c.indexes.Dispatched(), c.log.Flushed().Load()), FirstWaiting: None, ArchiveNeeds: None,
 	}
-	f.PeerNeeds, peer = c.holds.Peer()
-	if c.o.Policy.Age > 0 {
+	f.PeerNeeds, peer = c.holds.PeerNeeds()
+	if c.opts.Policy.MaxAge > 0 {
 		c.findExpired(&f, now)
 	}
 	return f, peer
@@ -230,34 +230,34 @@ func (c *Cleaner) measureSpace(f *Facts) (others int64, err error) {
 
 // decide applies the rule. Only when files are to go does it flush the indexes and look for waiting messages.
 func (c *Cleaner) decide(ctx context.Context, f *Facts) (d Decision, err error) {
-	if d = Decide(c.o.Policy, *f); d.First == f.First {
+	if d = Decide(c.opts.Policy, *f); d.NewFirst == f.First {
 		return d, nil
 	}
 	// Messages are also moved out of files that wait for the archive. A slave with a full disk has to remove those, and
 	// only the master can move what waits in them.
-	due := d.First
-	if c.o.Archived != nil {
-		f.ArchiveNeeds = c.o.Archived(due)
-		d = Decide(c.o.Policy, *f)
+	due := d.NewFirst
+	if c.opts.ArchivedUpTo != nil {
+		f.ArchiveNeeds = c.opts.ArchivedUpTo(due)
+		d = Decide(c.opts.Policy, *f)
 	}
-	if err = c.indexes.FlushUpTo(d.First + d.HeldBytes); err != nil {
+	if err = c.indexes.FlushUpTo(d.NewFirst + d.HeldBytes); err != nil {
 		return d, err
 	}
-	if f.FirstWaiting, err = c.holds.Waiting(ctx, due, f.Expired-f.UnconfirmedBytes); err != nil {
+	if f.FirstWaiting, err = c.holds.FirstUndelivered(ctx, due, f.ExpiredEnd-f.UnconfirmedAgeBytes); err != nil {
 		return d, fmt.Errorf("look for waiting messages: %w", err)
 	}
-	return Decide(c.o.Policy, *f), nil
+	return Decide(c.opts.Policy, *f), nil
 }
 
 // reportRemoval counts and logs the removal of n bytes.
 func (c *Cleaner) reportRemoval(ctx context.Context, s *State, d Decision, f Facts, n int64) {
-	c.removed.Add(ctx, n, byCause(d.Cause))
-	s.Removed += n
-	log := c.o.Log.With("cause", d.Cause, "files", n/f.FileSize, "first", f.First+n, "disk_free", f.Free)
+	c.removedCounter.Add(ctx, n, byCause(d.Cause))
+	s.RemovedBytes += n
+	log := c.opts.Log.With("cause", d.Cause, "files", n/f.FileSize, "first", f.First+n, "disk_free", f.Free)
 	switch {
-	case d.Overridden != "":
-		s.ForcedBytes, s.Overridden = s.ForcedBytes+n, d.Overridden
-		log.ErrorContext(ctx, "the disk is full: files were removed that were still needed", "overridden", d.Overridden)
+	case d.OverriddenHold != "":
+		s.ForcedBytes, s.OverriddenHold = s.ForcedBytes+n, d.OverriddenHold
+		log.ErrorContext(ctx, "the disk is full: files were removed that were still needed", "overridden", d.OverriddenHold)
 	case d.Cause == ByDisk:
 		s.ForcedBytes += n
 		log.WarnContext(ctx, "the disk is short of space: files were removed early")

@@ -24,28 +24,28 @@ const (
 
 // Trend is how the use of a disk has grown. Its zero value has no samples.
 type Trend struct {
-	samples []usage
-	// unarchived counts the newest samples in a row at which files have waited for the archive.
-	unarchived int
+	samples []usageSample
+	// archiveWaitSamples counts the newest samples in a row at which files have waited for the archive.
+	archiveWaitSamples int
 }
 
-// usage is the end of the log, which removals do not lower, and the bytes of all other files on the disk.
-type usage struct{ end, others int64 }
+// usageSample is the end of the log, which removals do not lower, and the bytes of all other files on the disk.
+type usageSample struct{ logEnd, otherBytes int64 }
 
 // Add takes a sample; the caller adds one each SampleInterval.
 func (t *Trend) Add(end, others int64) {
-	t.samples = append(t.samples[max(0, len(t.samples)+1-maxSamples):], usage{end, others})
+	t.samples = append(t.samples[max(0, len(t.samples)+1-maxSamples):], usageSample{end, others})
 }
 
 // RecordHold records why due files have stayed at the newest sample, or "" if none has.
 func (t *Trend) RecordHold(reason string) {
-	if t.unarchived++; reason != ReasonArchiveLacks {
-		t.unarchived = 0
+	if t.archiveWaitSamples++; reason != ReasonArchiveLacks {
+		t.archiveWaitSamples = 0
 	}
 }
 
-// rates returns the least growth of the log and of the other files in the last periods, in bytes a second.
-func (t *Trend) rates(period int) (log, others float64) {
+// growthRates returns the least growth of the log and of the other files in the last periods, in bytes a second.
+func (t *Trend) growthRates(period int) (log, others float64) {
 	last := len(t.samples) - 1
 	if last < periods*period {
 		return 0, 0
@@ -53,7 +53,7 @@ func (t *Trend) rates(period int) (log, others float64) {
 	leastLog, leastOthers := int64(math.MaxInt64), int64(math.MaxInt64)
 	for i := range periods {
 		to, from := t.samples[last-i*period], t.samples[last-(i+1)*period]
-		leastLog, leastOthers = min(leastLog, to.end-from.end), min(leastOthers, to.others-from.others)
+		leastLog, leastOthers = min(leastLog, to.logEnd-from.logEnd), min(leastOthers, to.otherBytes-from.otherBytes)
 	}
 	seconds := float64(period) * SampleInterval.Seconds()
 	return float64(max(leastLog, 0)) / seconds, float64(max(leastOthers, 0)) / seconds
@@ -62,9 +62,9 @@ func (t *Trend) rates(period int) (log, others float64) {
 // Disk is what a forecast starts from. Sizes are in bytes.
 type Disk struct {
 	// Free is the free space of the disk, and Unused the rest of the log's files that has no messages yet.
-	Free, Unused int64
-	// Length is the log from its first offset to its end.
-	Length, FileSize int64
+	Free, Preallocated int64
+	// LogLength is the log from its first offset to its end.
+	LogLength, FileSize int64
 	// BytesOlderThan returns the bytes of the log's files that hold only messages older than an age.
 	BytesOlderThan func(age time.Duration) int64
 }
@@ -73,12 +73,12 @@ type Disk struct {
 // rate is 0 if that is not within the hour. The policy does not count while files wait for the archive: only a nearly
 // full disk removes them, and their messages are then lost to a restore.
 func (t *Trend) Forecast(p Policy, d Disk) (in time.Duration, rate int64) {
-	if t.unarchived > 1 { // a single sample may have met a node that was just looking into the archive
+	if t.archiveWaitSamples > 1 { // a single sample may have met a node that was just looking into the archive
 		p = Policy{}
 	}
-	room := d.Unused + d.Free - d.Free%d.FileSize // the log grows only by whole files
+	room := d.Preallocated + d.Free - d.Free%d.FileSize // the log grows only by whole files
 	for _, o := range forecastWindows {
-		log, others := t.rates(o.period)
+		log, others := t.growthRates(o.period)
 		for step := time.Duration(1); log+others > 0 && step <= steps; step++ {
 			in = o.horizon * step / steps
 			written, rest := int64(log*in.Seconds()), int64(others*in.Seconds())
@@ -92,17 +92,17 @@ func (t *Trend) Forecast(p Policy, d Disk) (in time.Duration, rate int64) {
 
 // removableBytes returns how many bytes the policy can remove within a time in which the log grows by written bytes.
 func (p Policy) removableBytes(d Disk, after time.Duration, written int64) (n int64) {
-	removable := max(d.Length+written-d.FileSize, 0) // the last file stays
+	removable := max(d.LogLength+written-d.FileSize, 0) // the last file stays
 	switch {
-	case p.ForceAbove > 0:
+	case p.ForcePercent > 0:
 		return removable
-	case p.Age > after:
-		n = d.BytesOlderThan(p.Age - after)
-	case p.Age > 0:
-		n = d.Length + int64(float64(written)*(1-p.Age.Seconds()/after.Seconds()))
+	case p.MaxAge > after:
+		n = d.BytesOlderThan(p.MaxAge - after)
+	case p.MaxAge > 0:
+		n = d.LogLength + int64(float64(written)*(1-p.MaxAge.Seconds()/after.Seconds()))
 	}
-	if p.Size > 0 {
-		n = max(n, d.Length+written-p.Size)
+	if p.MaxSize > 0 {
+		n = max(n, d.LogLength+written-p.MaxSize)
 	}
 	return min(n, removable)
 }

@@ -17,24 +17,24 @@ func TestForecast(t *testing.T) {
 		minutes     int // 0: it will not be full
 	}{
 		"steady":                 {0, 3 * time.Minute, mib, 0, gib, Policy{}, 18},
-		"other files":            {0, 3 * time.Minute, 0, mib, gib, Policy{Age: 72 * time.Hour}, 18},
+		"other files":            {0, 3 * time.Minute, 0, mib, gib, Policy{MaxAge: 72 * time.Hour}, 18},
 		"room for two hours":     {0, time.Hour, mib, 0, 7 * gib, Policy{}, 0},
 		"a burst":                {time.Hour, time.Minute, 100 * mib, 0, 100 * gib, Policy{}, 0},
 		"a burst that fills it":  {time.Hour, 30 * time.Second, 100 * mib, 0, 7 * gib, Policy{}, 1},
-		"files expire too late":  {0, time.Hour, mib, 0, gib, Policy{Age: 72 * time.Hour}, 18},
-		"files expire in time":   {0, time.Hour, mib, 0, gib, Policy{Age: 10 * time.Hour}, 0},
-		"more comes than goes":   {0, time.Hour, 2 * mib, 0, gib, Policy{Age: 10 * time.Hour}, 18},
-		"files expire soon":      {0, time.Hour, mib, 0, gib, Policy{Age: time.Minute}, 0},
-		"the size is bounded":    {0, time.Hour, mib, 0, gib, Policy{Size: 36_500 * mib}, 0},
-		"the bound is too large": {0, time.Hour, mib, 0, gib, Policy{Size: 100 * gib}, 18},
-		"removal is forced":      {0, time.Hour, mib, 0, gib, Policy{ForceAbove: 85}, 0},
+		"files expire too late":  {0, time.Hour, mib, 0, gib, Policy{MaxAge: 72 * time.Hour}, 18},
+		"files expire in time":   {0, time.Hour, mib, 0, gib, Policy{MaxAge: 10 * time.Hour}, 0},
+		"more comes than goes":   {0, time.Hour, 2 * mib, 0, gib, Policy{MaxAge: 10 * time.Hour}, 18},
+		"files expire soon":      {0, time.Hour, mib, 0, gib, Policy{MaxAge: time.Minute}, 0},
+		"the size is bounded":    {0, time.Hour, mib, 0, gib, Policy{MaxSize: 36_500 * mib}, 0},
+		"the bound is too large": {0, time.Hour, mib, 0, gib, Policy{MaxSize: 100 * gib}, 18},
+		"removal is forced":      {0, time.Hour, mib, 0, gib, Policy{ForcePercent: 85}, 0},
 	} {
 		var trend Trend
 		for at := -tc.idle; at <= tc.busy; at += SampleInterval {
 			seconds := int64(max(at, 0).Seconds())
 			trend.Add(tc.log*seconds, tc.others*seconds)
 		}
-		in, rate := trend.Forecast(tc.policy, Disk{Free: tc.room, Length: 36_000 * mib, FileSize: 64 * mib, BytesOlderThan: older})
+		in, rate := trend.Forecast(tc.policy, Disk{Free: tc.room, LogLength: 36_000 * mib, FileSize: 64 * mib, BytesOlderThan: older})
 		if int(in.Minutes()) != tc.minutes || (rate > 0) != (tc.minutes > 0) || len(trend.samples) > maxSamples {
 			t.Errorf("%s: full in %v at %d bytes a second, want %d minutes", name, in, rate, tc.minutes)
 		}
@@ -47,7 +47,7 @@ func TestSpaceForLessThanAFileIsNoRoom(t *testing.T) {
 	for at := time.Duration(0); at <= 3*time.Minute; at += SampleInterval {
 		trend.Add(100*kib*int64(at.Seconds()), 0)
 	}
-	in, _ := trend.Forecast(Policy{}, Disk{Free: 900 * mib, Unused: 100 * mib, Length: 924 * mib, FileSize: 1024 * mib})
+	in, _ := trend.Forecast(Policy{}, Disk{Free: 900 * mib, Preallocated: 100 * mib, LogLength: 924 * mib, FileSize: 1024 * mib})
 	if in != 18*time.Minute {
 		t.Errorf("the disk is full in %v, want 18 minutes", in)
 	}
@@ -64,7 +64,7 @@ func TestForecastDoesNotCountOnFilesThatWaitForTheArchive(t *testing.T) {
 		fills  bool
 	}{{"", false}, {ReasonArchiveLacks, false}, {ReasonArchiveLacks, true}, {ReasonArchiveLacks, true}, {"", false}} {
 		trend.RecordHold(step.reason)
-		_, rate := trend.Forecast(Policy{Size: 512 * mib}, Disk{Free: 512 * mib, Length: 512 * mib, FileSize: 64 * mib})
+		_, rate := trend.Forecast(Policy{MaxSize: 512 * mib}, Disk{Free: 512 * mib, LogLength: 512 * mib, FileSize: 64 * mib})
 		if rate > 0 != step.fills {
 			t.Errorf("step %d: the disk fills at %d", i, rate)
 		}

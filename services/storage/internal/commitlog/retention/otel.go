@@ -18,17 +18,17 @@ func byCause(cause string) metric.AddOption {
 // instrument makes the instruments of this package.
 func (c *Cleaner) instrument(m metric.Meter) error {
 	set := instrument.New(m)
-	c.removed = set.Counter("storage.retention.removed", "By",
+	c.removedCounter = set.Counter("storage.retention.removed", "By",
 		"Bytes of the log that retention has removed, by cause: age, size, disk.")
 	for _, cause := range []string{ByAge, BySize, ByDisk} { // an alert on the increase sees the first removal too
-		c.removed.Add(context.Background(), 0, byCause(cause))
+		c.removedCounter.Add(context.Background(), 0, byCause(cause))
 	}
 	set.Gauge("storage.retention.held", "By", "Bytes of the log that are due for removal and stay; Status says why.",
 		func() int64 { return c.State().HeldBytes })
 	_, oldest := m.Float64ObservableGauge("storage.retention.oldest", metric.WithUnit("s"),
 		metric.WithDescription("Age of the first message in the log."),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
-			if at := c.State().Oldest; !at.IsZero() {
+			if at := c.State().OldestStoreTime; !at.IsZero() {
 				o.Observe(time.Since(at).Seconds())
 			}
 			return nil

@@ -16,8 +16,8 @@ import (
 )
 
 func TestDecide(t *testing.T) {
-	age, size, force := Policy{Age: time.Hour}, Policy{Size: 450}, Policy{ForceAbove: 85}
-	night := Policy{Age: time.Hour, Hours: []int{4}, AnyHourAbove: 75}
+	age, size, force := Policy{MaxAge: time.Hour}, Policy{MaxSize: 450}, Policy{ForcePercent: 85}
+	night := Policy{MaxAge: time.Hour, DeleteHours: []int{4}, AnyHourPercent: 75}
 	type f = *Facts
 	same := func(f) {}
 	for name, tc := range map[string]struct {
@@ -25,18 +25,18 @@ func TestDecide(t *testing.T) {
 		change func(f)
 		want   Decision
 	}{
-		"off, disk full":  {Policy{}, func(f f) { f.Free = 0 }, Decision{First: 100}},
-		"age":             {age, same, Decision{First: 400, Cause: ByAge}},
-		"age, disk full":  {age, func(f f) { f.Free, f.Expired = 0, 0 }, Decision{First: 100}},
-		"last file":       {age, func(f f) { f.Expired, f.End = 1000, 1000 }, Decision{First: 900, Cause: ByAge}},
-		"other hour":      {night, same, Decision{First: 100}},
-		"the hour":        {night, func(f f) { f.Hour = 4 }, Decision{First: 400, Cause: ByAge}},
-		"any hour":        {night, func(f f) { f.Used, f.Free = 7600, 2400 }, Decision{First: 400, Cause: ByAge}},
-		"size":            {size, same, Decision{First: 600, Cause: BySize}},
-		"a byte more":     {size, func(f f) { f.End++ }, Decision{First: 700, Cause: BySize}},
-		"at the ratio":    {force, func(f f) { f.Used, f.Free = 8500, 1500 }, Decision{First: 100}},
-		"above it":        {force, func(f f) { f.Used, f.Free = 8800, 1200 }, Decision{First: 400, Cause: ByDisk}},
-		"unknown disk":    {force, func(f f) { f.Used, f.Free = 0, 0 }, Decision{First: 100}},
+		"off, disk full":  {Policy{}, func(f f) { f.Free = 0 }, Decision{NewFirst: 100}},
+		"age":             {age, same, Decision{NewFirst: 400, Cause: ByAge}},
+		"age, disk full":  {age, func(f f) { f.Free, f.ExpiredEnd = 0, 0 }, Decision{NewFirst: 100}},
+		"last file":       {age, func(f f) { f.ExpiredEnd, f.End = 1000, 1000 }, Decision{NewFirst: 900, Cause: ByAge}},
+		"other hour":      {night, same, Decision{NewFirst: 100}},
+		"the hour":        {night, func(f f) { f.Hour = 4 }, Decision{NewFirst: 400, Cause: ByAge}},
+		"any hour":        {night, func(f f) { f.Used, f.Free = 7600, 2400 }, Decision{NewFirst: 400, Cause: ByAge}},
+		"size":            {size, same, Decision{NewFirst: 600, Cause: BySize}},
+		"a byte more":     {size, func(f f) { f.End++ }, Decision{NewFirst: 700, Cause: BySize}},
+		"at the ratio":    {force, func(f f) { f.Used, f.Free = 8500, 1500 }, Decision{NewFirst: 100}},
+		"above it":        {force, func(f f) { f.Used, f.Free = 8800, 1200 }, Decision{NewFirst: 400, Cause: ByDisk}},
+		"unknown disk":    {force, func(f f) { f.Used, f.Free = 0, 0 }, Decision{NewFirst: 100}},
 		"not dispatched":  {size, func(f f) { f.Dispatched, f.Free = 200, 0 }, Decision{100, "", 500, ReasonNotDispatched, ""}},
 		"peer":            {size, func(f f) { f.PeerNeeds = 250 }, Decision{200, BySize, 400, ReasonPeerLacks, ""}},
 		"peer, ratio":     {force, func(f f) { f.PeerNeeds, f.Used, f.Free = 150, 8800, 1200 }, Decision{100, "", 300, ReasonPeerLacks, ""}},
@@ -48,7 +48,7 @@ func TestDecide(t *testing.T) {
 		"waiting, forced": {force, func(f f) { f.FirstWaiting, f.Free = 150, 0 }, Decision{300, ByDisk, 0, "", ReasonMessagesWait}},
 	} {
 		facts := Facts{
-			First: 100, End: 1050, FileSize: 100, Expired: 400, Hour: 12, Used: 1000, Free: 9000,
+			First: 100, End: 1050, FileSize: 100, ExpiredEnd: 400, Hour: 12, Used: 1000, Free: 9000,
 			Dispatched: 1050, PeerNeeds: None, FirstWaiting: None, ArchiveNeeds: None,
 		}
 		tc.change(&facts)
@@ -80,8 +80,8 @@ func (w *world) DropBefore(to int64) (int64, error) { w.first = to; return to, n
 func (w *world) Dispatched() int64                  { return w.mark.Load() }
 func (w *world) FlushUpTo(int64) error              { return w.secure() }
 func (w *world) DropRemoved() error                 { w.indexed = w.first; return nil }
-func (w *world) Peer() (_, _ int64)                 { return w.lacks, 7 }
-func (w *world) Waiting(_ context.Context, due, _ int64) (int64, error) {
+func (w *world) PeerNeeds() (_, _ int64)            { return w.lacks, 7 }
+func (w *world) FirstUndelivered(_ context.Context, due, _ int64) (int64, error) {
 	w.moved = due
 	return w.undelivered, nil
 }
@@ -94,8 +94,8 @@ func (w *world) FileStartTime(start int64) (time.Time, bool) {
 func (w *world) after(t *testing.T, d time.Duration, first int64, reason string) {
 	t.Helper()
 	<-time.After(d)
-	w.Round(t.Context())
-	if s := w.State(); w.first != first || w.indexed != first || s.Removed != first || s.Reason != reason {
+	w.RunRound(t.Context())
+	if s := w.State(); w.first != first || w.indexed != first || s.RemovedBytes != first || s.Reason != reason {
 		t.Fatalf("log at %d, indexes at %d, %+v; want %d, %q", w.first, w.indexed, s, first, reason)
 	}
 }
@@ -115,7 +115,7 @@ func inWorld(t *testing.T, p Policy, f func(*testing.T, *world)) {
 }
 
 func TestAFileIsAsOldAsItsLastMessage(t *testing.T) {
-	inWorld(t, Policy{Age: 72 * time.Hour}, func(t *testing.T, w *world) {
+	inWorld(t, Policy{MaxAge: 72 * time.Hour}, func(t *testing.T, w *world) {
 		w.damaged = 200
 		w.after(t, 73*time.Hour-1, 0, "")
 		w.after(t, 1, 100, "")
@@ -129,7 +129,7 @@ func TestAFileIsAsOldAsItsLastMessage(t *testing.T) {
 }
 
 func TestSpaceThatIsReleasedLateCostsNoMoreFiles(t *testing.T) {
-	inWorld(t, Policy{ForceAbove: 85}, func(t *testing.T, w *world) {
+	inWorld(t, Policy{ForcePercent: 85}, func(t *testing.T, w *world) {
 		w.used = 8600
 		w.after(t, 0, 100, "")
 		w.after(t, releaseTime-1, 100, "")
@@ -138,13 +138,13 @@ func TestSpaceThatIsReleasedLateCostsNoMoreFiles(t *testing.T) {
 }
 
 func TestAFullDiskOverridesAPeerLoudly(t *testing.T) {
-	inWorld(t, Policy{Size: 300}, func(t *testing.T, w *world) {
+	inWorld(t, Policy{MaxSize: 300}, func(t *testing.T, w *world) {
 		w.lacks = 50
 		w.after(t, 0, 0, ReasonPeerLacks)
 		w.used = 9900
 		w.after(t, 0, 100, ReasonPeerLacks)
 		s, log := w.State(), w.logged.String()
-		if s.Overridden != ReasonPeerLacks || s.ForcedBytes != 100 || s.HeldBytes != 600 ||
+		if s.OverriddenHold != ReasonPeerLacks || s.ForcedBytes != 100 || s.HeldBytes != 600 ||
 			strings.Count(log, "level=ERROR") != 1 || strings.Count(log, "node 7") != 1 {
 			t.Errorf("%+v\n%s", s, log)
 		}
@@ -152,9 +152,9 @@ func TestAFullDiskOverridesAPeerLoudly(t *testing.T) {
 }
 
 func TestFilesWaitForTheArchive(t *testing.T) {
-	inWorld(t, Policy{Size: 300}, func(t *testing.T, w *world) {
+	inWorld(t, Policy{MaxSize: 300}, func(t *testing.T, w *world) {
 		archived := int64(0)
-		w.o.Archived, w.o.ArchiveGrace = func(int64) int64 { return archived }, time.Minute
+		w.opts.ArchivedUpTo, w.opts.ArchiveGrace = func(int64) int64 { return archived }, time.Minute
 		w.after(t, 0, 0, "")
 		archived = 200
 		w.after(t, time.Minute, 200, ReasonArchiveLacks)
@@ -162,14 +162,14 @@ func TestFilesWaitForTheArchive(t *testing.T) {
 		w.after(t, releaseTime, 300, ReasonArchiveLacks)
 		archived = 900
 		w.after(t, 0, 700, "")
-		if s := w.State(); s.Overridden != ReasonArchiveLacks || s.ForcedBytes != 100 || strings.Count(w.logged.String(), "level=WARN") != 1 {
+		if s := w.State(); s.OverriddenHold != ReasonArchiveLacks || s.ForcedBytes != 100 || strings.Count(w.logged.String(), "level=WARN") != 1 {
 			t.Errorf("%+v\n%s", s, w.logged.String())
 		}
 	})
 }
 
 func TestNothingGoesAfterAnErrorOrATruncation(t *testing.T) {
-	inWorld(t, Policy{Size: 300}, func(t *testing.T, w *world) {
+	inWorld(t, Policy{MaxSize: 300}, func(t *testing.T, w *world) {
 		w.secure = func() error { return errors.New("no descriptor") }
 		w.after(t, 0, 0, ReasonFailed)
 		w.secure = func() error {
@@ -183,20 +183,20 @@ func TestNothingGoesAfterAnErrorOrATruncation(t *testing.T) {
 }
 
 func TestASizeBelowTwoFilesRemovesNothing(t *testing.T) {
-	inWorld(t, Policy{Size: 199, Age: time.Hour}, func(t *testing.T, w *world) {
+	inWorld(t, Policy{MaxSize: 199, MaxAge: time.Hour}, func(t *testing.T, w *world) {
 		w.after(t, 0, 0, "SIZE_TOO_SMALL")
 		w.after(t, 2*time.Hour, 100, "SIZE_TOO_SMALL") // the other rules go on
 		if s := w.State(); s.HeldBytes != 700 || !strings.Contains(s.Remedy, "200 bytes") {
 			t.Errorf("%+v", s)
 		}
 	})
-	inWorld(t, Policy{Size: 200}, func(t *testing.T, w *world) { w.after(t, 0, 800, "") })
+	inWorld(t, Policy{MaxSize: 200}, func(t *testing.T, w *world) { w.after(t, 0, 800, "") })
 }
 
 // A slave's full disk overrides its wait for the archive, but not for messages that the master has yet to move.
 func TestWaitingMessagesAreMovedWhileFilesWaitForTheArchive(t *testing.T) {
-	inWorld(t, Policy{Size: 300}, func(t *testing.T, w *world) {
-		w.o.Archived = func(int64) int64 { return 0 }
+	inWorld(t, Policy{MaxSize: 300}, func(t *testing.T, w *world) {
+		w.opts.ArchivedUpTo = func(int64) int64 { return 0 }
 		w.after(t, 0, 0, ReasonArchiveLacks)
 		if w.moved != 700 {
 			t.Errorf("the messages before %d were moved, want those of all files that are due", w.moved)

@@ -35,31 +35,31 @@ const MinFiles = 2
 
 // Policy says when files are due. Each zero value turns its rule off.
 type Policy struct {
-	// Age is the time after its last message at which a file expires.
-	Age time.Duration
-	// Hours are the local hours of the day in which expired files are removed. Empty means all hours.
-	Hours []int
-	// AnyHourAbove is the disk usage in percent above which expired files are removed in any hour.
-	AnyHourAbove int
-	// ForceAbove is the disk usage in percent above which even unexpired files are removed.
-	ForceAbove int
-	// Size bounds the log, bytes. Below MinFiles it removes nothing.
-	Size int64
+	// MaxAge is the time after its last message at which a file expires.
+	MaxAge time.Duration
+	// DeleteHours are the local hours of the day in which expired files are removed. Empty means all hours.
+	DeleteHours []int
+	// AnyHourPercent is the disk usage in percent above which expired files are removed in any hour.
+	AnyHourPercent int
+	// ForcePercent is the disk usage in percent above which even unexpired files are removed.
+	ForcePercent int
+	// MaxSize bounds the log, bytes. Below MinFiles it removes nothing.
+	MaxSize int64
 }
 
 // Enabled reports whether a file can ever be due.
-func (p Policy) Enabled() bool { return p.Age > 0 || p.Size > 0 || p.ForceAbove > 0 }
+func (p Policy) Enabled() bool { return p.MaxAge > 0 || p.MaxSize > 0 || p.ForcePercent > 0 }
 
 // Facts are the inputs of Decide. Offsets and sizes are in bytes.
 type Facts struct {
 	First, End, FileSize int64
-	// Expired is the end of the files that are older than Policy.Age.
-	Expired int64
-	// UnconfirmedBytes is the size of the last of these files, whose age no second clock confirms. ClockAhead is by how
+	// ExpiredEnd is the end of the files that are older than Policy.Age.
+	ExpiredEnd int64
+	// UnconfirmedAgeBytes is the size of the last of these files, whose age no second clock confirms. ClockAhead is by how
 	// much this node's clock is ahead of that clock; 0: not known.
-	UnconfirmedBytes int64
-	ClockAhead       time.Duration
-	Hour             int
+	UnconfirmedAgeBytes int64
+	ClockAhead          time.Duration
+	Hour                int
 	// Used and Free space of the disk; both 0: not known.
 	Used, Free int64
 	// Dispatched is the offset up to which the log is durable and in the indexes.
@@ -73,14 +73,14 @@ type Facts struct {
 
 // Decision says what to remove.
 type Decision struct {
-	// First is the new first offset of the log. Cause is the first of ByAge, BySize and ByDisk that asks for as much.
-	First int64
-	Cause string
+	// NewFirst is the new first offset of the log. Cause is the first of ByAge, BySize and ByDisk that asks for as much.
+	NewFirst int64
+	Cause    string
 	// HeldBytes is the size of the files that are also due, but stay for Reason.
 	HeldBytes int64
 	Reason    string
-	// Overridden is the reason of a hold that gives way to a full disk.
-	Overridden string
+	// OverriddenHold is the reason of a hold that gives way to a full disk.
+	OverriddenHold string
 }
 
 // Decide applies the policy. The file with the last message always stays.
@@ -89,40 +89,40 @@ func Decide(p Policy, f Facts) Decision {
 	if f.Used+f.Free > 0 {
 		room = f.firstAfterFreeing(spareFiles*f.FileSize - f.Free)
 	}
-	age, size, disk := p.due(f, room)
-	due := min(max(age, size, disk), f.fileOf(f.End-1))
-	d := Decision{First: due}
-	if agreed := max(f.fileOf(f.Expired-f.UnconfirmedBytes), size, disk, room); f.ClockAhead > 0 {
+	age, size, disk := p.dueOffsets(f, room)
+	due := min(max(age, size, disk), f.fileStart(f.End-1))
+	d := Decision{NewFirst: due}
+	if agreed := max(f.fileStart(f.ExpiredEnd-f.UnconfirmedAgeBytes), size, disk, room); f.ClockAhead > 0 {
 		d.hold(agreed, ReasonClocksDiffer)
 	} else { // Nothing is wrong: the files are due when the upstream has removed them.
 		due = min(due, agreed)
-		d.First = due
+		d.NewFirst = due
 	}
-	peer, waiting, archive := f.fileOf(f.PeerNeeds), f.fileOf(f.FirstWaiting), f.fileOf(f.ArchiveNeeds)
-	if p.ForceAbove > 0 {
+	peer, waiting, archive := f.fileStart(f.PeerNeeds), f.fileStart(f.FirstWaiting), f.fileStart(f.ArchiveNeeds)
+	if p.ForcePercent > 0 {
 		d.hold(max(waiting, room), ReasonMessagesWait)
 	} else {
 		d.hold(waiting, ReasonMessagesWait)
 	}
 	d.hold(max(archive, room), ReasonArchiveLacks)
 	d.hold(max(peer, room), ReasonPeerLacks)
-	d.hold(f.fileOf(f.Dispatched-1), ReasonNotDispatched)
-	if d.Reason == "" && p.Size > 0 && p.Size < MinFiles*f.FileSize {
+	d.hold(f.fileStart(f.Dispatched-1), ReasonNotDispatched)
+	if d.Reason == "" && p.MaxSize > 0 && p.MaxSize < MinFiles*f.FileSize {
 		d.Reason = ReasonSizeTooSmall
-		due = max(due, min(f.firstAfterFreeing(f.End-f.First-p.Size), f.fileOf(f.End-1)))
+		due = max(due, min(f.firstAfterFreeing(f.End-f.First-p.MaxSize), f.fileStart(f.End-1)))
 	}
-	d.HeldBytes = due - d.First
+	d.HeldBytes = due - d.NewFirst
 	switch {
-	case d.First == f.First:
-	case d.First > waiting:
-		d.Cause, d.Overridden = ByDisk, ReasonMessagesWait
-	case d.First > archive:
-		d.Cause, d.Overridden = ByDisk, ReasonArchiveLacks
-	case d.First > peer:
-		d.Cause, d.Overridden = ByDisk, ReasonPeerLacks
-	case d.First <= age:
+	case d.NewFirst == f.First:
+	case d.NewFirst > waiting:
+		d.Cause, d.OverriddenHold = ByDisk, ReasonMessagesWait
+	case d.NewFirst > archive:
+		d.Cause, d.OverriddenHold = ByDisk, ReasonArchiveLacks
+	case d.NewFirst > peer:
+		d.Cause, d.OverriddenHold = ByDisk, ReasonPeerLacks
+	case d.NewFirst <= age:
 		d.Cause = ByAge
-	case d.First <= size:
+	case d.NewFirst <= size:
 		d.Cause = BySize
 	default:
 		d.Cause = ByDisk
@@ -130,33 +130,33 @@ func Decide(p Policy, f Facts) Decision {
 	return d
 }
 
-// due returns the first offset that each rule asks for.
-func (p Policy) due(f Facts, room int64) (age, size, disk int64) {
+// dueOffsets returns the first offset that each rule asks for.
+func (p Policy) dueOffsets(f Facts, room int64) (age, size, disk int64) {
 	age, size, disk = f.First, f.First, f.First
-	if p.Size >= MinFiles*f.FileSize {
-		size = f.firstAfterFreeing(f.End - f.First - p.Size)
+	if p.MaxSize >= MinFiles*f.FileSize {
+		size = f.firstAfterFreeing(f.End - f.First - p.MaxSize)
 	}
-	if p.ForceAbove > 0 {
-		disk = max(f.firstAfterFreeing(f.bytesAbove(p.ForceAbove)), room)
+	if p.ForcePercent > 0 {
+		disk = max(f.firstAfterFreeing(f.bytesAbove(p.ForcePercent)), room)
 	}
-	short := max(room, disk) > f.First || p.AnyHourAbove > 0 && f.bytesAbove(p.AnyHourAbove) > 0
-	if p.Age > 0 && (short || len(p.Hours) == 0 || slices.Contains(p.Hours, f.Hour)) {
-		age = f.fileOf(f.Expired)
+	short := max(room, disk) > f.First || p.AnyHourPercent > 0 && f.bytesAbove(p.AnyHourPercent) > 0
+	if p.MaxAge > 0 && (short || len(p.DeleteHours) == 0 || slices.Contains(p.DeleteHours, f.Hour)) {
+		age = f.fileStart(f.ExpiredEnd)
 	}
 	return age, size, disk
 }
 
 func (d *Decision) hold(from int64, reason string) {
-	if from < d.First {
-		d.First, d.Reason = from, reason
+	if from < d.NewFirst {
+		d.NewFirst, d.Reason = from, reason
 	}
 }
 
-// fileOf returns the start of the file that holds offset, at least First.
-func (f Facts) fileOf(offset int64) int64 { return max(offset-offset%f.FileSize, f.First) }
+// fileStart returns the start of the file that holds offset, at least First.
+func (f Facts) fileStart(offset int64) int64 { return max(offset-offset%f.FileSize, f.First) }
 
 // firstAfterFreeing returns the first offset after the removal of at least n bytes.
-func (f Facts) firstAfterFreeing(n int64) int64 { return f.fileOf(f.First + n + f.FileSize - 1) }
+func (f Facts) firstAfterFreeing(n int64) int64 { return f.fileStart(f.First + n + f.FileSize - 1) }
 
 // bytesAbove returns by how many bytes the use of the disk exceeds percent.
 func (f Facts) bytesAbove(percent int) int64 { return f.Used - (f.Used/100+f.Free/100)*int64(percent) }

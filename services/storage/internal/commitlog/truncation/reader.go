@@ -41,13 +41,13 @@ type Visitor interface {
 	Gap(from, to int64, reason string) error
 }
 
-// Records walks the records of a range.
-func (r *Reader) Records(ctx context.Context, name string, to Visitor) error {
+// WalkRecords walks the records of a range.
+func (r *Reader) WalkRecords(ctx context.Context, name string, to Visitor) error {
 	return r.readRange(name, func(start int64, b []byte) error { return visitRecords(ctx, start, b, to) })
 }
 
-// Bytes walks the bytes of a range in pieces of at most that size.
-func (r *Reader) Bytes(ctx context.Context, name string, piece int, to func(offset int64, b []byte) error) error {
+// WalkBytes walks the bytes of a range in pieces of at most that size.
+func (r *Reader) WalkBytes(ctx context.Context, name string, piece int, to func(offset int64, b []byte) error) error {
 	return r.readRange(name, func(start int64, b []byte) error {
 		for part := range slices.Chunk(b, piece) {
 			if ctx.Err() != nil {

@@ -100,7 +100,7 @@ func TestRecords(t *testing.T) {
 			keep(t, fs, id, tc.parts)
 			r := truncation.NewReader(fs, "root")
 			v := &visits{}
-			if err := r.Records(t.Context(), id, v); err != nil {
+			if err := r.WalkRecords(t.Context(), id, v); err != nil {
 				t.Fatal(err)
 			}
 			if !slices.Equal(v.said, tc.want) {
@@ -124,12 +124,12 @@ func TestTwoFiles(t *testing.T) {
 	keep(t, fs, id, map[int64][]byte{size - 2000: first, size: second})
 	r := truncation.NewReader(fs, "root")
 	v := &visits{}
-	if err := r.Records(t.Context(), id, v); err != nil || len(v.said) != 5 || v.said[3] != fmt.Sprintf("message 0@%d", size) {
+	if err := r.WalkRecords(t.Context(), id, v); err != nil || len(v.said) != 5 || v.said[3] != fmt.Sprintf("message 0@%d", size) {
 		t.Errorf("%q, %v", v.said, err)
 	}
 	var got []byte
 	next := int64(size - 2000)
-	err := r.Bytes(t.Context(), id, 100, func(offset int64, b []byte) error {
+	err := r.WalkBytes(t.Context(), id, 100, func(offset int64, b []byte) error {
 		if offset != next || len(b) > 100 {
 			return fmt.Errorf("%d bytes at %d, %d is next", len(b), offset, next)
 		}
@@ -140,12 +140,12 @@ func TestTwoFiles(t *testing.T) {
 	if err != nil || !bytes.Equal(got, slices.Concat(first, second)) {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
-	if v = (&visits{stop: 2}); !errors.Is(r.Records(t.Context(), id, v), errEnough) || len(v.said) != 2 {
+	if v = (&visits{stop: 2}); !errors.Is(r.WalkRecords(t.Context(), id, v), errEnough) || len(v.said) != 2 {
 		t.Errorf("goes on behind an error: %q", v.said)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := r.Records(ctx, id, &visits{}); !errors.Is(err, context.Canceled) {
+	if err := r.WalkRecords(ctx, id, &visits{}); !errors.Is(err, context.Canceled) {
 		t.Errorf("after a cancel: %v", err)
 	}
 }
@@ -167,7 +167,7 @@ func TestTheSameRangeAgain(t *testing.T) {
 		t.Errorf("%+v, %v", all, err)
 	}
 	for name, want := range map[string]int{id: 2, id + "-2": 1} {
-		if v := (&visits{}); r.Records(t.Context(), name, v) != nil || len(v.said) != want {
+		if v := (&visits{}); r.WalkRecords(t.Context(), name, v) != nil || len(v.said) != want {
 			t.Errorf("%s: %q", name, v.said)
 		}
 	}
@@ -180,7 +180,7 @@ func TestNoRange(t *testing.T) {
 		t.Errorf("%v, %v", all, err)
 	}
 	for _, name := range []string{"", "1-2-3", "../../etc", "..", "1-2-3/.."} {
-		if err := r.Records(t.Context(), name, &visits{}); errdefs.ClassOf(err) != errdefs.NotFound {
+		if err := r.WalkRecords(t.Context(), name, &visits{}); errdefs.ClassOf(err) != errdefs.NotFound {
 			t.Errorf("%q: %v", name, err)
 		}
 	}

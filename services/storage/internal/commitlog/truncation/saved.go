@@ -34,8 +34,8 @@ type SavedRange struct {
 	// Complete says that all bytes are saved. A crash before the truncation leaves only a part, and the log intact.
 	Complete bool
 
-	resumed bool  // its folder exists, with the beginning of the copy
-	copied  int64 // the bytes of that beginning
+	hasPartialCopy bool  // its folder exists, with the beginning of the copy
+	copiedBytes    int64 // the bytes of that beginning
 }
 
 // NewSavedRange chooses an unused name for the range [from, to), because an old copy of a disk can bring back a range
@@ -53,12 +53,12 @@ func NewSavedRange(fsys vfs.FS, root string, q *mappedfile.Queue, from, to, epoc
 			return k, nil
 		}
 		if err == nil && info.Dir {
-			k.resumed, err = k.canResume(fsys, root, q)
+			k.hasPartialCopy, err = k.canResume(fsys, root, q)
 		}
 		if err != nil {
 			return SavedRange{}, fmt.Errorf("name kept range: %w", err)
 		}
-		if k.resumed {
+		if k.hasPartialCopy {
 			return k, nil
 		}
 	}
@@ -91,7 +91,7 @@ func (k *SavedRange) canResume(fsys vfs.FS, root string, q *mappedfile.Queue) (b
 	}
 	same, err := sameBytes(in, f, from, infos[0].Size)
 	if same {
-		k.copied = infos[0].Size
+		k.copiedBytes = infos[0].Size
 	}
 	return same, errors.Join(err, in.Close())
 }
@@ -144,7 +144,7 @@ func Save(fsys vfs.FS, root string, q *mappedfile.Queue, k SavedRange) error {
 	if err == nil {
 		return nil
 	}
-	if !k.resumed {
+	if !k.hasPartialCopy {
 		err = errors.Join(err, fsys.RemoveAll(k.dir(root)))
 	}
 	return fmt.Errorf("keep [%d, %d): %w", k.From, k.To, err)
@@ -163,7 +163,7 @@ func (k *SavedRange) copyPart(fsys vfs.FS, root string, q *mappedfile.Queue) err
 	if err != nil {
 		return err
 	}
-	err = copyRange(out, k.copied, f, from+k.copied, to)
+	err = copyRange(out, k.copiedBytes, f, from+k.copiedBytes, to)
 	if err == nil {
 		err = out.Sync()
 	}
@@ -193,10 +193,10 @@ func copyRange(out vfs.File, at int64, f *mappedfile.File, from, to int64) error
 // moveToRollback moves the wholly truncated files into the rollback folder, the last one first. Once no crash can bring
 // the last file back into the log, it is shortened to its used bytes.
 func moveToRollback(fsys vfs.FS, dir string, q *mappedfile.Queue, c Op) error {
-	if err := q.RemoveFrom(c.End, nil); err != nil { // These files were preallocated, and are empty.
+	if err := q.RemoveFrom(c.OldEnd, nil); err != nil { // These files were preallocated, and are empty.
 		return err
 	}
-	err := q.RemoveFrom(c.KeepFrom, func(_ *mappedfile.File, path string) error {
+	err := q.RemoveFrom(c.SaveFrom, func(_ *mappedfile.File, path string) error {
 		if err := fsys.Rename(path, filepath.Join(dir, filepath.Base(path))); err != nil {
 			return err
 		}
@@ -212,18 +212,18 @@ func moveToRollback(fsys vfs.FS, dir string, q *mappedfile.Queue, c Op) error {
 	if err != nil {
 		return err
 	}
-	last := c.End - 1
+	last := c.OldEnd - 1
 	last -= last % q.FileSize()
-	if last < c.KeepFrom {
+	if last < c.SaveFrom {
 		return nil // The file is a copied part, which has its exact length.
 	}
-	if err := shorten(fsys, filepath.Join(dir, mappedfile.Name(last)), c.End-last); err != nil {
+	if err := shortenFile(fsys, filepath.Join(dir, mappedfile.Name(last)), c.OldEnd-last); err != nil {
 		return fmt.Errorf("truncate kept file: %w", err)
 	}
 	return nil
 }
 
-func shorten(fsys vfs.FS, name string, size int64) error {
+func shortenFile(fsys vfs.FS, name string, size int64) error {
 	f, err := fsys.OpenFile(name, os.O_RDWR, 0)
 	if err != nil {
 		return err

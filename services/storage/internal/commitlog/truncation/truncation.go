@@ -14,12 +14,12 @@ import (
 
 // Op is one truncation or reset of a log; offsets in bytes. FORMAT.md has its file.
 type Op struct {
-	To    int64 `json:"to"`    // the new end
-	Reset bool  `json:"reset"` // nothing before To stays either: To is a multiple of the file size
-	End   int64 `json:"end"`   // the old end
-	// Keep is the rollback folder that takes the files from KeepFrom on; empty: they are removed.
-	Keep     string `json:"keep,omitempty"`
-	KeepFrom int64  `json:"keep_from,omitempty"`
+	To     int64 `json:"to"`    // the new end
+	Reset  bool  `json:"reset"` // nothing before To stays either: To is a multiple of the file size
+	OldEnd int64 `json:"end"`   // the old end
+	// RollbackDir is the rollback folder that takes the files from SaveFrom on; empty: they are removed.
+	RollbackDir string `json:"keep,omitempty"`
+	SaveFrom    int64  `json:"keep_from,omitempty"`
 }
 
 func intentFile(root string) string { return filepath.Join(root, "tandem", "cut") }
@@ -40,8 +40,8 @@ func WriteIntent(fsys vfs.FS, root string, c Op) error {
 // RemoveIntent removes the intent file durably.
 func RemoveIntent(fsys vfs.FS, root string) error { return durable.RemoveNote(fsys, intentFile(root)) }
 
-// Pending returns the truncation that a crash interrupted, nil when there is none.
-func Pending(fsys vfs.FS, root string) (*Op, error) {
+// ReadIntent returns the truncation that a crash interrupted, nil when there is none.
+func ReadIntent(fsys vfs.FS, root string) (*Op, error) {
 	data, _, err := durable.ReadChecked(fsys, intentFile(root))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -58,8 +58,8 @@ func Pending(fsys vfs.FS, root string) (*Op, error) {
 
 // Apply carries c out. It may be repeated after a crash at any point of it, and is durable when it returns.
 func Apply(fsys vfs.FS, root string, q *mappedfile.Queue, c Op) error {
-	if c.Keep != "" {
-		if err := moveToRollback(fsys, filepath.Join(root, Dir, c.Keep), q, c); err != nil {
+	if c.RollbackDir != "" {
+		if err := moveToRollback(fsys, filepath.Join(root, Dir, c.RollbackDir), q, c); err != nil {
 			return err
 		}
 	}

@@ -159,8 +159,8 @@ func (s *Set) takeDirty() pendingSyncs {
 	s.dirty = s.dirty[:0]
 	seen := map[string]bool{}
 	for _, q := range s.all() {
-		if files := q.files.Files; q.files.Unpacked {
-			w.files, q.files.Unpacked = append(w.files, fileSync{q, files, files.Lo, files.Hi}), false
+		if files := q.files.Files; q.files.WasUnpacked {
+			w.files, q.files.WasUnpacked = append(w.files, fileSync{q, files, files.Lo, files.Hi}), false
 		}
 		if !q.files.DirChanged {
 			continue
@@ -179,7 +179,7 @@ func (s *Set) takeDirty() pendingSyncs {
 // syncAll makes files and names durable. What was removed in the meantime needs it no more.
 func (s *Set) syncAll(w pendingSyncs) error {
 	later := make([]bool, len(w.files)) // there were no descriptors for several files at once
-	err := queuefile.Each(len(w.files), func(i int) error {
+	err := queuefile.ForEachParallel(len(w.files), func(i int) error {
 		err := w.files[i].sync()
 		if later[i] = errors.Is(err, vfs.ErrNoDescriptor); later[i] {
 			return nil
@@ -194,7 +194,7 @@ func (s *Set) syncAll(w pendingSyncs) error {
 	if err != nil {
 		return err
 	}
-	return queuefile.Each(len(w.dirs), func(i int) error {
+	return queuefile.ForEachParallel(len(w.dirs), func(i int) error {
 		if err := s.fsys.SyncDir(w.dirs[i]); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return ErrSync.With("folder", filepath.Base(w.dirs[i])).Wrap(err)
 		}

@@ -19,7 +19,7 @@ func (q *Queue) mayBeForeign() bool { return q.foreign || !q.known && q.files.Ha
 // rangeOnDisk returns the queue offsets [lo, hi) that the last files of a queue hold units for, whichever program wrote
 // them.
 func (q *Queue) rangeOnDisk() (lo, hi int64, err error) {
-	q.files.SelectLast()
+	q.files.SelectLastRange()
 	lo = q.files.Files.Lo / UnitSize
 	for at := q.files.Files.Hi / UnitSize; at > lo; {
 		from := at - q.set.fileSize/UnitSize
@@ -87,7 +87,7 @@ func (q *Queue) classify() error {
 		}
 		return err
 	}
-	if err := q.files.Adopt(lo * UnitSize); err != nil {
+	if err := q.files.KeepRangeAt(lo * UnitSize); err != nil {
 		return err
 	}
 	return q.shorten(hi)
@@ -113,8 +113,8 @@ func (q *Queue) mergeWithDisk(at int64, b []byte) ([]byte, error) {
 	out := b
 	for i := 0; i < len(b); {
 		pos := at*UnitSize + int64(i)
-		there := c[:min(int64(len(b)-i), chunkSize, q.files.Start(pos)+q.set.fileSize-pos)]
-		if !q.files.Holds(pos) {
+		there := c[:min(int64(len(b)-i), chunkSize, q.files.FileStart(pos)+q.set.fileSize-pos)]
+		if !q.files.HasFileAt(pos) {
 			break
 		}
 		if err := q.files.ReadAt(there, pos); err != nil {
@@ -186,12 +186,12 @@ func (q *Queue) truncateForeign(offset int64) error {
 	case at == 0:
 		err = q.files.Clear()
 	default:
-		if _, err = q.files.Shorten(at * UnitSize); err == nil {
+		if _, err = q.files.Truncate(at * UnitSize); err == nil {
 			err = q.files.Sync(q.files.Files, at*UnitSize, at*UnitSize)
 		}
 	}
 	if err != nil || !q.foreign {
-		q.files.Deselect()
+		q.files.DeselectRange()
 		return err
 	}
 	if q.lastEnd > 0 {

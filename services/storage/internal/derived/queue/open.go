@@ -84,7 +84,7 @@ func (s *Set) load(u *summary.Summary) error {
 	if u != nil {
 		remembered = u.FileSize
 	}
-	if s.fileSize, err = queuefile.Length(found, s.o.FileSize, remembered, UnitSize); err != nil {
+	if s.fileSize, err = queuefile.ChooseFileSize(found, s.o.FileSize, remembered, UnitSize); err != nil {
 		return err
 	}
 	s.fileSize = cmp.Or(s.fileSize, DefaultFileSize)
@@ -96,7 +96,7 @@ func (s *Set) load(u *summary.Summary) error {
 				s.o.Log.Warn("queue file was short", slog.String("topic", q.topic), slog.Int("queue", int(q.id)),
 					slog.Int64("start", f.Start), slog.Int64("size", f.Size))
 			}
-			q.files.Add(f.Start, f.Size)
+			q.files.AddFound(f.Start, f.Size)
 		}
 	}
 	if err := s.openPackedFile(u); err != nil {
@@ -110,7 +110,7 @@ func (s *Set) load(u *summary.Summary) error {
 	if err := errors.Join(s.findBatched(), s.loadStarts(), s.openLite(u, liteFolders)); err != nil {
 		return err
 	}
-	s.metrics, err = newMetrics(s.o.Meter, s.pool.Count, s.foreignCount.Load, s.lite.Len)
+	s.metrics, err = newMetrics(s.o.Meter, s.pool.OpenCount, s.foreignCount.Load, s.lite.Len)
 	return err
 }
 
@@ -146,7 +146,7 @@ func (s *Set) restore(u *summary.Summary) error {
 // check compares the queues with their extents, and lets the log be read from where the first unit is missing.
 func (s *Set) check(listed []summary.Extent) error {
 	complete := make([]bool, len(listed))
-	err := queuefile.Each(len(listed), func(i int) (err error) {
+	err := queuefile.ForEachParallel(len(listed), func(i int) (err error) {
 		e := listed[i]
 		q := s.topics[e.Topic][e.ID]
 		complete[i], err = q.restore(e)
@@ -204,7 +204,7 @@ func (s *Set) usesLight() bool {
 // lastEnd is where the log has to be read from.
 func (q *Queue) restore(e summary.Extent) (bool, error) {
 	if e.Min == e.Max {
-		if err := q.files.Adopt(q.files.Start(e.Max * UnitSize)); err != nil {
+		if err := q.files.KeepRangeAt(q.files.FileStart(e.Max * UnitSize)); err != nil {
 			return false, err
 		}
 		q.initBounds(e.Min, e.Max)
@@ -216,19 +216,19 @@ func (q *Queue) restore(e summary.Extent) (bool, error) {
 		return true, err
 	}
 	held := false
-	for _, r := range q.files.Found {
+	for _, r := range q.files.FoundRanges {
 		held = held || (e.Min*UnitSize >= r.Lo && e.Min*UnitSize < r.Hi)
 	}
 	if !held { // Its first files are gone, so it counts as empty.
 		return false, nil
 	}
-	if err := q.files.Adopt(q.files.Start(e.Min * UnitSize)); err != nil {
+	if err := q.files.KeepRangeAt(q.files.FileStart(e.Min * UnitSize)); err != nil {
 		return false, err
 	}
 	at := min(e.Max, q.files.Files.Hi/UnitSize)
 	from := at - 1
 	if !q.set.o.Clean || at < e.Max {
-		from = max(e.Min, q.files.Start((at-1)*UnitSize)/UnitSize)
+		from = max(e.Min, q.files.FileStart((at-1)*UnitSize)/UnitSize)
 	}
 	if err := q.files.Prefetch(from*UnitSize, at*UnitSize); err != nil {
 		return false, err
@@ -246,7 +246,7 @@ func (q *Queue) restore(e summary.Extent) (bool, error) {
 // fallBack looks for the end in the files before at.
 func (q *Queue) fallBack(lo, at int64) error {
 	for at > lo {
-		from := max(lo, q.files.Start((at-1)*UnitSize)/UnitSize)
+		from := max(lo, q.files.FileStart((at-1)*UnitSize)/UnitSize)
 		good, err := q.firstInvalid(from, at)
 		if err != nil {
 			return err
@@ -262,7 +262,7 @@ func (q *Queue) fallBack(lo, at int64) error {
 // setEnd records that the queue ends at a queue offset. Without a unit it is as good as unknown.
 func (q *Queue) setEnd(lo, at int64) error {
 	if at == lo {
-		q.files.Deselect()
+		q.files.DeselectRange()
 		return nil
 	}
 	end, err := q.endBefore(at)

@@ -131,9 +131,9 @@ func (s *Set) planTidy(verdicts map[string]topicStatus) (gone []*Queue, items []
 // isPackable reports whether the queue is the dispatcher's, is not too long for the packed file, and is on disk as the
 // summary has it. s.flushing and s.writing are held.
 func (q *Queue) isPackable() bool {
-	own := q.known && !q.foreign && !q.existedAtOpen && !IsLight(q.topic) && len(q.files.Found) == 0
+	own := q.known && !q.foreign && !q.existedAtOpen && !IsLight(q.topic) && len(q.files.FoundRanges) == 0
 	saved := !q.dirty && len(q.chunk) == 0 && q.next == q.max && q.visibleEnd <= q.set.saved
-	return own && saved && q.rebuildable() && q.files.Holds((q.max-1)*UnitSize) && q.max-q.min <= maxPackedUnits
+	return own && saved && q.rebuildable() && q.files.HasFileAt((q.max-1)*UnitSize) && q.max-q.min <= maxPackedUnits
 }
 
 // rebuildable reports whether the queue's offsets are known without its files and the summary, which an entry of the
@@ -151,7 +151,7 @@ func (q *Queue) extent(lo int64) queuefile.Extent {
 // readBytes reads units of any files of the queue.
 func (q *Queue) readBytes(b []byte, pos int64) error {
 	for len(b) > 0 {
-		n := min(int64(len(b)), q.files.Start(pos)+q.set.fileSize-pos)
+		n := min(int64(len(b)), q.files.FileStart(pos)+q.set.fileSize-pos)
 		if err := q.files.ReadAt(b[:n], pos); err != nil {
 			return err
 		}
@@ -181,7 +181,7 @@ func (s *Set) packedQueues() (
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	for _, q := range s.all() {
-		if s.err != nil || s.dropPending || q.files.Unpacked {
+		if s.err != nil || s.dropPending || q.files.WasUnpacked {
 			return nil, nil, nil, -1
 		}
 		if e := q.files.Packed(); e != nil {

@@ -151,7 +151,7 @@ func (q *Queue) loadUnits(at int64, dst []Unit, mayWait bool) error {
 	defer q.set.scratch.Put(b)
 	for len(dst) > 0 {
 		pos := at * UnitSize
-		n := int(min(int64(len(dst)), loadUnits, (q.files.Start(pos)+q.set.fileSize-pos)/UnitSize))
+		n := int(min(int64(len(dst)), loadUnits, (q.files.FileStart(pos)+q.set.fileSize-pos)/UnitSize))
 		if !mayWait {
 			if !q.files.ReadCached(b[:n*UnitSize], pos) {
 				return errNotCached

@@ -102,7 +102,7 @@ func (q *Queue) forgetIfAhead(dispatched int64) bool {
 	if q.visibleEnd <= dispatched || IsLight(q.topic) {
 		return false
 	}
-	q.files.Deselect()
+	q.files.DeselectRange()
 	q.forget()
 	return true
 }

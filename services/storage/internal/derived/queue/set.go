@@ -221,7 +221,7 @@ func (s *Set) take(q *Queue, at int64, u Unit) (int64, error) {
 		}
 	}
 	switch {
-	case !q.known, q.lastEnd <= s.first && (at != q.next || !q.files.Holds(at*UnitSize)): // its first message in the log
+	case !q.known, q.lastEnd <= s.first && (at != q.next || !q.files.HasFileAt(at*UnitSize)): // its first message in the log
 		if err := q.begin(at); err != nil {
 			return None, err
 		}

@@ -258,7 +258,7 @@ func TestManyQueuesCostNeitherDiskNorDescriptors(t *testing.T) {
 		}
 		testkit.Must(t, s.Commit(1000*(round+1), 0))
 		testkit.Must(t, s.spill())
-		if n := s.pool.Count(); n > limit {
+		if n := s.pool.OpenCount(); n > limit {
 			t.Fatalf("%d files open", n)
 		}
 	}
@@ -276,7 +276,7 @@ func TestManyQueuesCostNeitherDiskNorDescriptors(t *testing.T) {
 		t.Errorf("%d queues take %d bytes of the disk", queues, used)
 	}
 	testkit.Must(t, s.Close())
-	if n := s.pool.Count(); n != 0 {
+	if n := s.pool.OpenCount(); n != 0 {
 		t.Errorf("%d files open after close", n)
 	}
 }

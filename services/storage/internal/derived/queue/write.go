@@ -103,8 +103,8 @@ func (q *Queue) begin(at int64) error {
 	if err := q.spill(); err != nil {
 		return err
 	}
-	start := q.files.Start(at * UnitSize)
-	if err := q.files.Adopt(start); err != nil {
+	start := q.files.FileStart(at * UnitSize)
+	if err := q.files.KeepRangeAt(start); err != nil {
 		return err
 	}
 	if err := q.fillFront(start, at); err != nil {
@@ -136,7 +136,7 @@ func (q *Queue) fillFront(start, at int64) error {
 	if from == at {
 		return nil
 	}
-	if err := q.files.Ensure(start); err != nil {
+	if err := q.files.EnsureFile(start); err != nil {
 		return err
 	}
 	var units [loadUnits]Unit
@@ -166,7 +166,7 @@ func (q *Queue) fillFront(start, at int64) error {
 
 // shorten removes all units from at on, which is above 0. Open files of readers stay readable.
 func (q *Queue) shorten(at int64) error {
-	changed, err := q.files.Shorten(at * UnitSize)
+	changed, err := q.files.Truncate(at * UnitSize)
 	if changed {
 		q.markDirty(at)
 	}

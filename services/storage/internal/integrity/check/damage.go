@@ -35,7 +35,7 @@ const (
 // DamagedPlace is one damaged place.
 type DamagedPlace struct {
 	From, To          int64  // offsets in the log; for a unit, the range of its record
-	Unit              string // "topic/queue unit N", or empty if the record is damaged
+	UnitName          string // "topic/queue unit N", or empty if the record is damaged
 	FoundBy           string
 	foundAt           time.Time
 	consumerStoppedAt time.Time // when a read of a queue has last failed here
@@ -43,7 +43,7 @@ type DamagedPlace struct {
 
 // covers reports whether the place is a range of the log that contains an offset.
 func (p DamagedPlace) covers(offset int64) bool {
-	return p.Unit == "" && p.From <= offset && offset < p.To
+	return p.UnitName == "" && p.From <= offset && offset < p.To
 }
 
 // KnownDamage sums up a DamageList.
@@ -60,8 +60,8 @@ type placeKey struct {
 
 // key identifies a unit by its name alone, since a read does not know where its record is.
 func (p DamagedPlace) key() placeKey {
-	if p.Unit != "" {
-		return placeKey{unit: p.Unit}
+	if p.UnitName != "" {
+		return placeKey{unit: p.UnitName}
 	}
 	return placeKey{from: p.From}
 }
@@ -77,8 +77,8 @@ type DamageList struct {
 	places   map[placeKey]DamagedPlace
 	overflow KnownDamage // counts the places beyond maxPlaces
 	// removals counts the repairs, scrubs and truncations, each of which may outdate an inspection that is under way.
-	removals   int64
-	truncating int // truncations that the queues have not followed yet
+	removals          int64
+	activeTruncations int // truncations that the queues have not followed yet
 }
 
 // NewDamageList makes an empty DamageList, and the gauge storage.damage.known.
@@ -106,7 +106,7 @@ func (b *DamageList) AddFinding(f Finding) { b.add(placeOf(f, ByScrub)) }
 func placeOf(f Finding, by string) DamagedPlace {
 	p := DamagedPlace{From: f.Offset, To: f.End, FoundBy: by}
 	if f.Kind != BadRecord {
-		p.Unit = f.Place()
+		p.UnitName = f.Location()
 	}
 	return p
 }
@@ -128,7 +128,7 @@ func (b *DamageList) recordConsumerStop(unit string, offset int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for k, p := range b.places {
-		if p.Unit == unit || p.covers(offset) {
+		if p.UnitName == unit || p.covers(offset) {
 			p.consumerStoppedAt = b.now()
 			b.places[k] = p
 			return true
@@ -149,7 +149,7 @@ func (b *DamageList) version() int64 {
 func (b *DamageList) addInspected(p DamagedPlace, version int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if _, known := b.places[p.key()]; known || len(b.places) >= maxPlaces || b.truncating > 0 || b.removals != version {
+	if _, known := b.places[p.key()]; known || len(b.places) >= maxPlaces || b.activeTruncations > 0 || b.removals != version {
 		return false
 	}
 	p.foundAt = b.now()
@@ -162,7 +162,7 @@ func (b *DamageList) BeginTruncation() (end func()) {
 	count := func(n int) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.truncating += n
+		b.activeTruncations += n
 		b.removals++
 	}
 	count(1)
@@ -185,15 +185,15 @@ func (b *DamageList) add(p DamagedPlace) {
 }
 
 func (k *KnownDamage) count(p DamagedPlace) {
-	if p.Unit == "" {
+	if p.UnitName == "" {
 		k.Records++
 	} else {
 		k.Units++
 	}
 }
 
-// Clear removes the places in [from, to) that a complete scrub, which began at since, has not found again.
-func (b *DamageList) Clear(from, to int64, since time.Time) {
+// RemoveNotFoundSince removes the places in [from, to) that a complete scrub, which began at since, has not found again.
+func (b *DamageList) RemoveNotFoundSince(from, to int64, since time.Time) {
 	b.remove(func(p DamagedPlace) bool { return p.From >= from && p.From < to && p.foundAt.Before(since) })
 }
 
@@ -230,7 +230,7 @@ func (b *DamageList) Known() KnownDamage {
 		k.Places = append(k.Places, p)
 	}
 	slices.SortFunc(k.Places, func(a, b DamagedPlace) int {
-		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Unit, b.Unit))
+		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.UnitName, b.UnitName))
 	})
 	if n := len(k.Places); n > 2*listedAtEachEnd {
 		i := slices.IndexFunc(k.Places[:n-listedAtEachEnd], func(p DamagedPlace) bool { return p.FoundBy == ByConsumer })

@@ -26,7 +26,7 @@ func (b *DamageList) text() string {
 	k := b.Known()
 	s := fmt.Sprintf("%d %d", k.Records, k.Units)
 	for _, p := range k.Places {
-		s += fmt.Sprintf(" %d-%d%s(%s)", p.From, p.To, p.Unit, p.FoundBy)
+		s += fmt.Sprintf(" %d-%d%s(%s)", p.From, p.To, p.UnitName, p.FoundBy)
 	}
 	return s
 }
@@ -49,7 +49,7 @@ func TestRegistryMergesRanges(t *testing.T) {
 	since := b.now()
 	b.AddFinding(unit) // again, by a scrub that has found nothing else
 	b.AddRange(ByScrub, 500, 600)
-	b.Clear(100, 550, since)
+	b.RemoveNotFoundSince(100, 550, since)
 	want("1 1 300-400t/1 unit 7(scrub) 500-600(recovery)")
 	b.RemoveRepaired(300, 400)
 	want("1 0 500-600(recovery)")

@@ -52,8 +52,8 @@ type Finding struct {
 	File string // path below the folder
 }
 
-// Place names the unit, the file or the log range of the finding.
-func (f Finding) Place() string {
+// Location names the unit, the file or the log range of the finding.
+func (f Finding) Location() string {
 	switch f.Kind {
 	case UnitWrong, UnitMissing, UnitStray:
 		return fmt.Sprintf("%s/%d unit %d", f.Topic, f.QueueID, f.QueueOffset)

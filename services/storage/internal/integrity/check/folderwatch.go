@@ -29,11 +29,11 @@ var ErrFolderGone = errdefs.New(errdefs.DataLoss, "FOLDER_GONE", "the folder of 
 // all calls that take a path fail with ErrFolderGone. Writes to open files go on until the service stops.
 type FolderWatch struct {
 	vfs.FS
-	root      string
-	lockID    atomic.Uint64 // id of the lock file
-	started   atomic.Bool
-	sawLogDir atomic.Bool // commitlog/ has existed; it is made with the log's first file
-	gone      atomic.Pointer[errdefs.Error]
+	root       string
+	lockFileID atomic.Uint64 // id of the lock file
+	started    atomic.Bool
+	sawLogDir  atomic.Bool // commitlog/ has existed; it is made with the log's first file
+	goneErr    atomic.Pointer[errdefs.Error]
 }
 
 // NewFolderWatch makes a watch of the folder root, which need not exist yet.
@@ -47,7 +47,7 @@ func (g *FolderWatch) Start() error {
 	if err != nil {
 		return err
 	}
-	g.lockID.Store(info.ID)
+	g.lockFileID.Store(info.ID)
 	g.started.Store(true)
 	return nil
 }
@@ -70,7 +70,7 @@ func (g *FolderWatch) Run(ctx context.Context) error {
 
 // checkFolder returns ErrFolderGone when the folder is gone. It leaves other errors to the folder's users.
 func (g *FolderWatch) checkFolder() error {
-	if e := g.gone.Load(); e != nil {
+	if e := g.goneErr.Load(); e != nil {
 		return e
 	}
 	if !g.started.Load() {
@@ -81,20 +81,20 @@ func (g *FolderWatch) checkFolder() error {
 		info, err := g.Stat(name)
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && (name != logDir || g.sawLogDir.Load()):
-		case err == nil && name == g.lockFile() && info.ID != g.lockID.Load():
+		case err == nil && name == g.lockFile() && info.ID != g.lockFileID.Load():
 		case err == nil && name == logDir:
 			g.sawLogDir.Store(true)
 			continue
 		default:
 			continue
 		}
-		g.gone.CompareAndSwap(nil, ErrFolderGone.With("folder", absolute(g.root)).With("missing", filepath.Base(name)))
-		return g.gone.Load()
+		g.goneErr.CompareAndSwap(nil, ErrFolderGone.With("folder", absolutePath(g.root)).With("missing", filepath.Base(name)))
+		return g.goneErr.Load()
 	}
 	return nil
 }
 
-func absolute(name string) string {
+func absolutePath(name string) string {
 	if abs, err := filepath.Abs(name); err == nil {
 		return abs
 	}
@@ -113,7 +113,7 @@ func (g *FolderWatch) explainMissing(err error) error {
 
 // Err returns ErrFolderGone once the watch has noticed that the folder is gone.
 func (g *FolderWatch) Err() error {
-	if e := g.gone.Load(); e != nil {
+	if e := g.goneErr.Load(); e != nil {
 		return e
 	}
 	return nil

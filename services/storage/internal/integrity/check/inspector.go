@@ -17,18 +17,18 @@ const (
 // Inspector examines the places at which reads have failed, and lists those that are damaged. So a wrong offset or a
 // race with retention is not taken for damage. All methods may be called concurrently.
 type Inspector struct {
-	damage   *DamageList
-	scrubber *Scrubber
-	log      *slog.Logger
-	running  chan struct{}
-	suspects chan int64
+	damage          *DamageList
+	scrubber        *Scrubber
+	log             *slog.Logger
+	inspectionSlots chan struct{}
+	suspectOffsets  chan int64
 }
 
 // NewInspector makes an Inspector.
 func NewInspector(registry *DamageList, checks *Scrubber, log *slog.Logger) *Inspector {
 	return &Inspector{
 		damage: registry, scrubber: checks, log: log,
-		running: make(chan struct{}, maxInspections), suspects: make(chan int64, maxWaiting),
+		inspectionSlots: make(chan struct{}, maxInspections), suspectOffsets: make(chan int64, maxWaiting),
 	}
 }
 
@@ -43,18 +43,18 @@ func (i *Inspector) InspectMessage(q *queue.Queue, queueOffset int64) {
 	if i.damage.covers(logOffsetOf(q, queueOffset)) {
 		return
 	}
-	i.inspect(func(ctx context.Context) (Finding, bool) { return i.scrubber.DamageOf(ctx, q, queueOffset) })
+	i.inspect(func(ctx context.Context) (Finding, bool) { return i.scrubber.DamageOfMessage(ctx, q, queueOffset) })
 }
 
 // InspectStuckMessage inspects the message at which a consumer is stuck. It reports whether damage is the cause.
 func (i *Inspector) InspectStuckMessage(q *queue.Queue, queueOffset int64) bool {
 	unit := Finding{Kind: UnitWrong, Topic: q.Topic(), QueueID: q.ID(), QueueOffset: queueOffset}
 	offset := logOffsetOf(q, queueOffset)
-	if i.damage.recordConsumerStop(unit.Place(), offset) { // A consumer asks for a damaged message again and again.
+	if i.damage.recordConsumerStop(unit.Location(), offset) { // A consumer asks for a damaged message again and again.
 		return true
 	}
 	i.InspectMessage(q, queueOffset)
-	return i.damage.recordConsumerStop(unit.Place(), offset)
+	return i.damage.recordConsumerStop(unit.Location(), offset)
 }
 
 // logOffsetOf returns the log offset to which a unit points, or -1 if there is no valid unit.
@@ -67,24 +67,24 @@ func logOffsetOf(q *queue.Queue, queueOffset int64) int64 {
 }
 
 func (i *Inspector) inspect(examine func(context.Context) (Finding, bool)) bool {
-	i.running <- struct{}{}
-	defer func() { <-i.running }()
+	i.inspectionSlots <- struct{}{}
+	defer func() { <-i.inspectionSlots }()
 	version := i.damage.version()
 	f, damaged := examine(context.Background()) // The result counts even if the reader has given up.
 	if damaged && i.damage.addInspected(placeOf(f, ByRead), version) {
 		i.log.Error("a read has met damage; `tandemctl status` names the command that repairs it",
-			slog.String("kind", f.Kind.String()), slog.String("place", f.Place()), slog.String("detail", f.Detail))
+			slog.String("kind", f.Kind.String()), slog.String("place", f.Location()), slog.String("detail", f.Detail))
 		if f.Kind == BadRecord {
-			i.Suspect(f.Offset)
+			i.InspectLater(f.Offset)
 		}
 	}
 	return damaged
 }
 
-// Suspect has Run inspect an offset of the log. It does not block.
-func (i *Inspector) Suspect(offset int64) {
+// InspectLater has Run inspect an offset of the log. It does not block.
+func (i *Inspector) InspectLater(offset int64) {
 	select {
-	case i.suspects <- offset:
+	case i.suspectOffsets <- offset:
 	default:
 	}
 }
@@ -94,7 +94,7 @@ func (i *Inspector) Suspect(offset int64) {
 func (i *Inspector) Run(ctx context.Context, found func(ctx context.Context, offset int64)) error {
 	for {
 		select {
-		case offset := <-i.suspects:
+		case offset := <-i.suspectOffsets:
 			if i.InspectOffset(offset) {
 				found(ctx, offset)
 			}

@@ -46,12 +46,12 @@ func unitAt(q Queue, queueOffset int64) (_ queue.Unit, ok bool, _ error) {
 
 // walkFrom prepares a walk to the end of the log that is neither paced nor counted as a scrub.
 func (s *Scrubber) walkFrom(offset, readAhead int64) *walk {
-	l := s.paced(math.MaxInt64)
+	l := s.newPacedLog(math.MaxInt64)
 	l.countRead = func(int64) {}
 	end := l.written.Load()
 	return &walk{
-		log: l, at: offset, o: Options{To: end, Emit: func(Finding) error { return nil }},
-		buffer: readBuffer{log: l, to: end, ahead: readAhead}, probe: readBuffer{log: l, to: end, ahead: probeSize},
+		log: l, offset: offset, opts: Options{To: end, OnFinding: func(Finding) error { return nil }},
+		buffer: readBuffer{log: l, limit: end, readAhead: readAhead}, probeBuffer: readBuffer{log: l, limit: end, readAhead: probeSize},
 	}
 }
 
@@ -71,7 +71,7 @@ func (s *Scrubber) DamageAt(ctx context.Context, offset int64) (_ Finding, damag
 		w := s.walkFrom(from, chunkSize)
 		w.onStep = func(_, end int64) bool { return end > offset }
 		err := w.run(ctx)
-		found := slices.Concat(w.damaged, w.pending)
+		found := slices.Concat(w.damaged, w.unreported)
 		i := slices.IndexFunc(found, func(f Finding) bool { return f.Offset <= offset && offset < f.End })
 		if err != nil || i < 0 {
 			return Finding{}, false
@@ -82,9 +82,9 @@ func (s *Scrubber) DamageAt(ctx context.Context, offset int64) (_ Finding, damag
 	}
 }
 
-// DamageOf returns what keeps a reader from the message at a queue offset: its record, or its unit. Only a scrub finds
+// DamageOfMessage returns what keeps a reader from the message at a queue offset: its record, or its unit. Only a scrub finds
 // the record of a wrong unit, so that finding has the first offset of the log.
-func (s *Scrubber) DamageOf(ctx context.Context, q *queue.Queue, queueOffset int64) (_ Finding, damaged bool) {
+func (s *Scrubber) DamageOfMessage(ctx context.Context, q *queue.Queue, queueOffset int64) (_ Finding, damaged bool) {
 	u, ok, err := unitAt(q, queueOffset)
 	if !ok && !errors.Is(err, errQueueLost) {
 		return Finding{}, false

@@ -33,27 +33,27 @@ const unitsPerRead = 100
 
 // unitMatcher compares the queues' units with the log's records. Within each queue, both have the same order.
 type unitMatcher struct {
-	w                *walk
-	cursors          map[string]map[int32]*queueCursor
-	extendedReported bool // a unit that points into ConsumeQueueExt was reported
+	walk               *walk
+	cursors            map[string]map[int32]*queueCursor
+	extAddressReported bool // a unit that points into ConsumeQueueExt was reported
 }
 
 // queueCursor is the state of the comparison for one queue.
 type queueCursor struct {
-	q             Queue // is nil if the queue does not exist
-	next          int64 // the units below this queue offset have been checked
-	bufStart      int64 // the queue offset of buf[0]
-	firstRecordAt int64 // the log offset of unit 0's record, if the walk has begun before it
-	buffered      int
-	sawRecord     bool
-	reported      bool // it was reported that the units point to records of other queues
-	skip          bool // its topic is of type BatchCQ
-	obsolete      bool // the queue restarts at offset 0, so the next start empties it
-	buf           [unitsPerRead]queue.Unit
+	queue           Queue // is nil if the queue does not exist
+	next            int64 // the units below this queue offset have been checked
+	bufStart        int64 // the queue offset of buf[0]
+	firstRecordAt   int64 // the log offset of unit 0's record, if the walk has begun before it
+	buffered        int
+	sawRecord       bool
+	foreignReported bool // it was reported that the units point to records of other queues
+	isBatchQueue    bool // its topic is of type BatchCQ
+	restartsAtZero  bool // the queue restarts at offset 0, so the next start empties it
+	buf             [unitsPerRead]queue.Unit
 }
 
 func newMatcher(w *walk) *unitMatcher {
-	return &unitMatcher{w: w, cursors: map[string]map[int32]*queueCursor{}}
+	return &unitMatcher{walk: w, cursors: map[string]map[int32]*queueCursor{}}
 }
 
 // checkRecord compares the record at a log offset with its unit.
@@ -62,16 +62,16 @@ func (m *unitMatcher) checkRecord(ctx context.Context, offset int64, v *record.V
 		return nil
 	}
 	end := offset + int64(v.Size)
-	due := end <= m.w.o.Dispatched
-	if !due && !m.w.o.OpenEnded {
-		m.w.res.Undispatched++
+	due := end <= m.walk.opts.Dispatched
+	if !due && !m.walk.opts.MayEndEarly {
+		m.walk.result.Undispatched++
 		return nil
 	}
 	if err := m.checkLightUnits(ctx, offset, v); err != nil {
 		return err
 	}
 	t := m.cursorOf(v)
-	if t.skip {
+	if t.isBatchQueue {
 		return nil
 	}
 	if replaced, err := m.isOfDeletedTopic(ctx, t, offset); replaced || err != nil {
@@ -81,19 +81,19 @@ func (m *unitMatcher) checkRecord(ctx context.Context, offset int64, v *record.V
 		Kind: UnitMissing, Offset: offset, End: end, Topic: string(v.Topic), QueueID: v.QueueID, QueueOffset: v.QueueOffset,
 		Detail: "the record has no unit",
 	}
-	if t.q == nil {
+	if t.queue == nil {
 		return m.reportMissing(f, due)
 	}
 	k := v.QueueOffset
-	if t.obsolete = t.obsolete || !due && k == 0 && t.next > 0 && !queue.IsLight(f.Topic); t.obsolete {
+	if t.restartsAtZero = t.restartsAtZero || !due && k == 0 && t.next > 0 && !queue.IsLight(f.Topic); t.restartsAtZero {
 		return m.reportMissing(f, false)
 	}
 	if k < t.next {
-		if k < t.q.Min() {
+		if k < t.queue.Min() {
 			return nil // Retention has removed the unit meanwhile.
 		}
 		f.Harmless, f.Detail = true, "another record in front has the same queue offset: this one cannot be consumed"
-		return m.w.o.Emit(f)
+		return m.walk.opts.OnFinding(f)
 	}
 	if err := m.checkUnmatched(ctx, t, k); err != nil {
 		return err
@@ -103,9 +103,9 @@ func (m *unitMatcher) checkRecord(ctx context.Context, offset int64, v *record.V
 		return err
 	}
 	t.next = k + 1
-	m.w.res.Units++
-	want := queue.Unit{Offset: offset, Size: v.Size, TagsCode: v.TagsCode(m.w.o.Levels)}
-	if u == want || k < t.q.Min() || offset < t.q.Recreated() { // It may have been removed meanwhile.
+	m.walk.result.Units++
+	want := queue.Unit{Offset: offset, Size: v.Size, TagsCode: v.TagsCode(m.walk.opts.DelayLevels)}
+	if u == want || k < t.queue.Min() || offset < t.queue.Recreated() { // It may have been removed meanwhile.
 		return nil
 	}
 	return m.reportMismatch(f, u, want, due)
@@ -114,12 +114,12 @@ func (m *unitMatcher) checkRecord(ctx context.Context, offset int64, v *record.V
 // checkLightUnits compares the units that a record has in the light queues of a running node. Such a queue may have
 // expired and begun again, so a unit is also right if it leads to another record that claims its place.
 func (m *unitMatcher) checkLightUnits(ctx context.Context, offset int64, v *record.View) error {
-	if m.w.o.leadsToRecord == nil {
+	if m.walk.opts.leadsToRecord == nil {
 		return nil
 	}
 	light, _ := v.LightUnits()
 	for _, l := range light {
-		q := m.w.o.Queues.Lookup(string(l.Queue), 0)
+		q := m.walk.opts.Queues.Lookup(string(l.Queue), 0)
 		if q == nil {
 			continue
 		}
@@ -130,9 +130,9 @@ func (m *unitMatcher) checkLightUnits(ctx context.Context, offset int64, v *reco
 		if !ok || u.Offset == offset && u.Size == v.Size {
 			continue
 		}
-		right, err := m.w.o.leadsToRecord(ctx, q, l.Offset, u)
+		right, err := m.walk.opts.leadsToRecord(ctx, q, l.Offset, u)
 		if err == nil && !right {
-			err = m.w.o.Emit(Finding{
+			err = m.walk.opts.OnFinding(Finding{
 				Kind: UnitWrong, Offset: offset, End: offset + int64(v.Size), Topic: q.Topic(), QueueOffset: l.Offset,
 				Field: "offset", Detail: notItsRecord,
 			})
@@ -149,22 +149,22 @@ func (m *unitMatcher) checkLightUnits(ctx context.Context, offset int64, v *reco
 func (m *unitMatcher) isOfDeletedTopic(ctx context.Context, t *queueCursor, offset int64) (bool, error) {
 	first := !t.sawRecord
 	t.sawRecord = true
-	if t.q == nil {
+	if t.queue == nil {
 		return false, nil
 	}
-	if first && t.q.Min() == 0 && !queue.IsLight(t.q.Topic()) {
+	if first && t.queue.Min() == 0 && !queue.IsLight(t.queue.Topic()) {
 		u, err := t.unit(0)
 		if err == nil && u.Offset > offset {
-			t.firstRecordAt, err = m.w.verifyQueueStart(ctx, t.q, u.Offset)
+			t.firstRecordAt, err = m.walk.verifyQueueStart(ctx, t.queue, u.Offset)
 		}
 		if err != nil {
 			return false, err
 		}
 	}
-	if offset >= max(t.firstRecordAt, t.q.Recreated()) {
+	if offset >= max(t.firstRecordAt, t.queue.Recreated()) {
 		return false, nil
 	}
-	t.next = t.q.Min()
+	t.next = t.queue.Min()
 	return true, nil
 }
 
@@ -172,7 +172,7 @@ func (m *unitMatcher) isOfDeletedTopic(ctx context.Context, t *queueCursor, offs
 func (m *unitMatcher) reportMismatch(f Finding, u, want queue.Unit, due bool) error {
 	switch {
 	case u.Matches(want):
-		return m.reportExtended(f)
+		return m.reportExtAddress(f)
 	case u.Size <= 0 || u.Offset < 0:
 		return m.reportMissing(f, due)
 	case u.Blank():
@@ -186,27 +186,27 @@ func (m *unitMatcher) reportMismatch(f Finding, u, want queue.Unit, due bool) er
 		f.Kind, f.Field, f.Detail = UnitWrong, "tagsCode", fmt.Sprintf("tags code is %d, want %d", u.TagsCode, want.TagsCode)
 	}
 	f.Harmless = !due // The next start writes the unit again.
-	return m.w.o.Emit(f)
+	return m.walk.opts.OnFinding(f)
 }
 
-// reportExtended reports once that tags codes are addresses in ConsumeQueueExt.
-func (m *unitMatcher) reportExtended(f Finding) error {
-	if m.extendedReported {
+// reportExtAddress reports once that tags codes are addresses in ConsumeQueueExt.
+func (m *unitMatcher) reportExtAddress(f Finding) error {
+	if m.extAddressReported {
 		return nil
 	}
-	m.extendedReported = true
+	m.extAddressReported = true
 	f.Kind, f.Harmless, f.Field = UnitWrong, true, "tagsCode"
 	f.Detail = "the tags code is an address in consumequeue_ext/ (enableConsumeQueueExt), which stays; others are not listed"
-	return m.w.o.Emit(f)
+	return m.walk.opts.OnFinding(f)
 }
 
 // reportMissing reports f unless the queues were not built that far.
 func (m *unitMatcher) reportMissing(f Finding, due bool) error {
 	if !due {
-		m.w.res.Undispatched++
+		m.walk.result.Undispatched++
 		return nil
 	}
-	return m.w.o.Emit(f)
+	return m.walk.opts.OnFinding(f)
 }
 
 // cursorOf returns the cursor of the record's queue.
@@ -215,15 +215,15 @@ func (m *unitMatcher) cursorOf(v *record.View) *queueCursor {
 	if t != nil {
 		return t
 	}
-	t = m.add(string(v.Topic), v.QueueID, m.w.o.Queues.Lookup(string(v.Topic), v.QueueID))
-	if !m.w.o.FromLogStart {
+	t = m.addCursor(string(v.Topic), v.QueueID, m.walk.opts.Queues.Lookup(string(v.Topic), v.QueueID))
+	if !m.walk.opts.FromLogStart {
 		t.next = v.QueueOffset
 	}
 	return t
 }
 
-func (m *unitMatcher) add(topic string, id int32, q Queue) *queueCursor {
-	t := &queueCursor{q: q, skip: m.w.o.Queues.Batched(topic)}
+func (m *unitMatcher) addCursor(topic string, id int32, q Queue) *queueCursor {
+	t := &queueCursor{queue: q, isBatchQueue: m.walk.opts.Queues.Batched(topic)}
 	if q != nil {
 		t.next = q.Min()
 	}
@@ -239,9 +239,9 @@ func (m *unitMatcher) add(topic string, id int32, q Queue) *queueCursor {
 // unit returns the unit with a queue offset, zeros where there is none.
 func (t *queueCursor) unit(k int64) (queue.Unit, error) {
 	if k < t.bufStart || k >= t.bufStart+int64(t.buffered) {
-		n, err := t.q.Read(k, t.buf[:])
+		n, err := t.queue.Read(k, t.buf[:])
 		if err != nil && !errors.Is(err, queue.ErrOutOfRange) {
-			return queue.Unit{}, queueUnreadable(t.q, err)
+			return queue.Unit{}, queueUnreadable(t.queue, err)
 		}
 		t.bufStart, t.buffered = k, n
 		if n == 0 {
@@ -273,54 +273,54 @@ func (m *unitMatcher) checkUnmatched(ctx context.Context, t *queueCursor, to int
 func (m *unitMatcher) checkUnmatchedUnit(
 	ctx context.Context, t *queueCursor, u queue.Unit, last bool,
 ) (more bool, err error) {
-	w := m.w
+	w := m.walk
 	switch {
-	case u.Offset < w.o.From:
+	case u.Offset < w.opts.From:
 		return true, nil // Its record was removed, or is outside of this walk.
-	case !w.o.OpenEnded && u.Offset >= w.o.Dispatched:
+	case !w.opts.MayEndEarly && u.Offset >= w.opts.Dispatched:
 		return false, nil // The unit was written after the walk began.
 	}
 	if w.isDamaged(u.Offset) {
 		return true, nil // The damage is in the record, and was reported.
 	}
-	if !t.sawRecord || queue.IsLight(t.q.Topic()) {
+	if !t.sawRecord || queue.IsLight(t.queue.Topic()) {
 		if ok, err := w.isValidAt(ctx, u.Offset); ok || err != nil {
 			return true, errors.Join(err, m.reportForeignQueue(t))
 		}
 	}
 	f := Finding{
-		Kind: UnitStray, Offset: u.Offset, End: u.End(), Field: "offset", Topic: t.q.Topic(), QueueID: t.q.ID(), QueueOffset: t.next,
+		Kind: UnitStray, Offset: u.Offset, End: u.End(), Field: "offset", Topic: t.queue.Topic(), QueueID: t.queue.ID(), QueueOffset: t.next,
 		Detail: "it points to no record of the queue",
 	}
-	if last && u.Offset >= w.res.End {
+	if last && u.Offset >= w.result.End {
 		f.BeyondLog, f.Detail = true, "it points behind the end of the log"
 	}
-	return true, w.o.Emit(f)
+	return true, w.opts.OnFinding(f)
 }
 
 // reportForeignQueue reports once that a queue's units point to records of other queues. Such a queue is left alone.
 func (m *unitMatcher) reportForeignQueue(t *queueCursor) error {
-	if t.reported || queue.IsLight(t.q.Topic()) { // Light queues always point to such records.
+	if t.foreignReported || queue.IsLight(t.queue.Topic()) { // Light queues always point to such records.
 		return nil
 	}
-	t.reported = true
-	return m.w.o.Emit(Finding{
-		Kind: UnitStray, Harmless: true, Field: "offset", Topic: t.q.Topic(), QueueID: t.q.ID(), QueueOffset: t.next,
+	t.foreignReported = true
+	return m.walk.opts.OnFinding(Finding{
+		Kind: UnitStray, Harmless: true, Field: "offset", Topic: t.queue.Topic(), QueueID: t.queue.ID(), QueueOffset: t.next,
 		Detail: "the log has no message of this queue, which points to those of others: it is left alone",
 	})
 }
 
 // finish checks the remaining units of every queue.
 func (m *unitMatcher) finish(ctx context.Context) error {
-	for _, q := range m.w.o.Queues.List() {
+	for _, q := range m.walk.opts.Queues.List() {
 		t := m.cursors[q.Topic()][q.ID()]
 		if t == nil {
-			if !m.w.o.FromLogStart {
+			if !m.walk.opts.FromLogStart {
 				continue
 			}
-			t = m.add(q.Topic(), q.ID(), q)
+			t = m.addCursor(q.Topic(), q.ID(), q)
 		}
-		if t.q == nil || t.obsolete {
+		if t.queue == nil || t.restartsAtZero {
 			continue // The queue is newer than the walk, or is about to be emptied.
 		}
 		for ; ; t.next++ {

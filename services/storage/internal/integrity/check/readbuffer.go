@@ -14,11 +14,11 @@ type Log interface {
 
 // readBuffer reads a log in chunks. The bytes that it returns are valid until the next call.
 type readBuffer struct {
-	log   Log
-	to    int64 // nothing after it is read
-	ahead int64 // read at least this much, bytes
-	buf   []byte
-	at    int64
+	log       Log
+	limit     int64 // nothing after it is read
+	readAhead int64 // read at least this much, bytes
+	buf       []byte
+	bufStart  int64
 }
 
 // fileEnd returns where the file that holds offset ends.
@@ -28,7 +28,9 @@ func fileEnd(log Log, offset int64) int64 {
 }
 
 // remaining returns how many bytes there are from offset to the end of its file and of the log.
-func (w *readBuffer) remaining(offset int64) int64 { return min(fileEnd(w.log, offset), w.to) - offset }
+func (w *readBuffer) remaining(offset int64) int64 {
+	return min(fileEnd(w.log, offset), w.limit) - offset
+}
 
 // peek returns the n bytes from offset on, fewer at the end of the file or of the log.
 func (w *readBuffer) peek(ctx context.Context, offset, n int64) ([]byte, error) {
@@ -36,14 +38,14 @@ func (w *readBuffer) peek(ctx context.Context, offset, n int64) ([]byte, error) 
 	if n = min(n, room); n <= 0 {
 		return nil, nil
 	}
-	if offset >= w.at && offset+n <= w.at+int64(len(w.buf)) {
-		return w.buf[offset-w.at:][:n], nil
+	if offset >= w.bufStart && offset+n <= w.bufStart+int64(len(w.buf)) {
+		return w.buf[offset-w.bufStart:][:n], nil
 	}
-	size := min(max(n, w.ahead), room)
+	size := min(max(n, w.readAhead), room)
 	if int64(cap(w.buf)) < size {
 		w.buf = make([]byte, 0, size)
 	}
-	w.at, w.buf = offset, w.buf[:size]
+	w.bufStart, w.buf = offset, w.buf[:size]
 	if err := w.log.ReadAt(ctx, w.buf, offset); err != nil {
 		w.buf = w.buf[:0]
 		return nil, fmt.Errorf("read log at %d: %w", offset, err)

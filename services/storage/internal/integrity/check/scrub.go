@@ -31,11 +31,11 @@ type LiveLog interface {
 
 // Scrubber checks a log in use.
 type Scrubber struct {
-	log        LiveLog
-	queues     *queue.Set
-	dispatched func() int64
-	levels     record.DelayLevels
-	metrics    *metrics
+	log         LiveLog
+	queues      *queue.Set
+	dispatched  func() int64
+	delayLevels record.DelayLevels
+	metrics     *metrics
 }
 
 // NewScrubber makes a Scrubber; dispatched returns the offset below which every record has its unit, levels are those that the
@@ -47,16 +47,16 @@ func NewScrubber(
 	if err != nil {
 		return nil, err
 	}
-	return &Scrubber{log: log, queues: queues, dispatched: dispatched, levels: levels, metrics: ms}, nil
+	return &Scrubber{log: log, queues: queues, dispatched: dispatched, delayLevels: levels, metrics: ms}, nil
 }
 
 // ScrubOptions configure one scrub.
 type ScrubOptions struct {
 	// From is rounded down to the start of its file. Zero values stand for the log's first offset and current end.
-	From, To int64
-	Rate     int64 // bytes of the log in a second; 0: DefaultRate
-	Emit     func(Finding) error
-	Progress func(offset, to int64) // may be nil
+	From, To  int64
+	Rate      int64 // bytes of the log in a second; 0: DefaultRate
+	OnFinding func(Finding) error
+	Progress  func(offset, to int64) // may be nil
 }
 
 // ScrubResult sums up a scrub.
@@ -72,16 +72,16 @@ type ScrubResult struct {
 // When retention overtakes it, it goes on at the first offset of the log, which is then the From of the result.
 func (s *Scrubber) Run(ctx context.Context, o ScrubOptions) (ScrubResult, error) {
 	began := time.Now()
-	l := s.paced(o.Rate)
+	l := s.newPacedLog(o.Rate)
 	out, err := s.rangeOf(o)
 	if err != nil || out.From == out.To {
 		return out, err
 	}
 	opts := Options{
-		From: out.From, To: out.To, Queues: liveQueues{s.queues}, Levels: s.levels,
+		From: out.From, To: out.To, Queues: liveQueues{s.queues}, DelayLevels: s.delayLevels,
 		FromLogStart: out.From == s.log.FirstOffset(),
 		Dispatched:   min(s.dispatched(), out.To), leadsToRecord: s.leadsToRecord,
-		Emit: func(f Finding) error {
+		OnFinding: func(f Finding) error {
 			if err := l.checkNotTruncated(); err != nil {
 				return err // The finding is false, because the log was truncated.
 			}
@@ -90,17 +90,17 @@ func (s *Scrubber) Run(ctx context.Context, o ScrubOptions) (ScrubResult, error)
 			}
 			out.Damages++
 			s.metrics.countDamage(f.Kind)
-			return o.Emit(f)
+			return o.OnFinding(f)
 		},
 	}
 	if o.Progress != nil {
 		opts.Progress = func(offset int64) { o.Progress(offset, out.To) }
 	}
-	out.Result, err = Records(ctx, l, opts)
+	out.Result, err = WalkRecords(ctx, l, opts)
 	for errors.Is(err, ErrLogTruncated) && l.checkNotTruncated() == nil && out.From < min(s.log.FirstOffset(), out.To) {
 		out.From = min(s.log.FirstOffset(), out.To)
 		opts.From, opts.FromLogStart = out.From, out.From < out.To
-		out.Result, err = Records(ctx, l, opts)
+		out.Result, err = WalkRecords(ctx, l, opts)
 	}
 	out.Took = time.Since(began)
 	if errors.Is(err, errOutside) {
@@ -151,16 +151,16 @@ type pacedLog struct {
 	written   *watermark.Mark
 	began     time.Time
 	rate      float64 // bytes a second
-	read      int64
+	bytesRead int64
 	countRead func(n int64)
 }
 
-func (s *Scrubber) paced(rate int64) *pacedLog {
+func (s *Scrubber) newPacedLog(rate int64) *pacedLog {
 	if rate <= 0 {
 		rate = DefaultRate
 	}
 	return &pacedLog{
-		log: s.log, written: s.log.Written(), began: time.Now(), rate: float64(rate), countRead: s.metrics.read,
+		log: s.log, written: s.log.Written(), began: time.Now(), rate: float64(rate), countRead: s.metrics.countRead,
 	}
 }
 
@@ -201,8 +201,8 @@ func (l *pacedLog) ReadAt(ctx context.Context, p []byte, offset int64) error {
 // pace waits until n more bytes are within the rate.
 func (l *pacedLog) pace(ctx context.Context, n int64) error {
 	l.countRead(n)
-	wait := time.Until(l.began.Add(time.Duration(float64(l.read) / l.rate * float64(time.Second))))
-	l.read += n
+	wait := time.Until(l.began.Add(time.Duration(float64(l.bytesRead) / l.rate * float64(time.Second))))
+	l.bytesRead += n
 	if wait > 0 {
 		t := time.NewTimer(wait)
 		defer t.Stop()

@@ -25,18 +25,18 @@ const (
 type Options struct {
 	// From is the start of a file, To where the log ends for this walk.
 	From, To int64
-	// OpenEnded says that the log may end before To; the caller judges the bytes after its last valid record. Otherwise
+	// MayEndEarly says that the log may end before To; the caller judges the bytes after its last valid record. Otherwise
 	// those bytes are damage, unless they are a record that reaches beyond To.
-	OpenEnded bool
+	MayEndEarly bool
 	// Queues, unless nil, are compared with the records. Levels are the delay levels of their units.
-	Queues Queues
-	Levels record.DelayLevels
+	Queues      Queues
+	DelayLevels record.DelayLevels
 	// FromLogStart says that From is the log's first offset, so that every unit must have its record.
 	FromLogStart bool
 	// Dispatched is the log offset up to which every record must have its unit.
 	Dispatched int64
-	// Emit is called with each finding; an error ends the walk.
-	Emit func(Finding) error
+	// OnFinding is called with each finding; an error ends the walk.
+	OnFinding func(Finding) error
 	// Progress, where it is not nil, is called at the start and every 64 KiB with the offset of the walk.
 	Progress func(offset int64)
 
@@ -47,8 +47,8 @@ type Options struct {
 // Result is what Records has seen.
 type Result struct {
 	End int64 // the log offset after the last valid record
-	// Tail describes the non-zero bytes after End, with Options.OpenEnded. Its kind is 0 if there are none.
-	Tail           Finding
+	// TailFinding describes the non-zero bytes after End, with Options.MayEndEarly. Its kind is 0 if there are none.
+	TailFinding    Finding
 	TailRecordSize int64 // the size in the record header at which Tail begins, or 0
 
 	Records      int64
@@ -56,52 +56,52 @@ type Result struct {
 	Undispatched int64 // records after Dispatched: they need no unit yet
 }
 
-// Records checks every record of [From, To), and its unit.
-func Records(ctx context.Context, log Log, o Options) (Result, error) {
+// WalkRecords checks every record of [From, To), and its unit.
+func WalkRecords(ctx context.Context, log Log, o Options) (Result, error) {
 	w := &walk{
-		log: log, o: o, at: o.From,
-		buffer: readBuffer{log: log, to: o.To, ahead: chunkSize},
-		probe:  readBuffer{log: log, to: o.To, ahead: probeSize},
+		log: log, opts: o, offset: o.From,
+		buffer:      readBuffer{log: log, limit: o.To, readAhead: chunkSize},
+		probeBuffer: readBuffer{log: log, limit: o.To, readAhead: probeSize},
 	}
-	w.res.End = o.From
+	w.result.End = o.From
 	if o.Queues != nil {
 		w.matcher = newMatcher(w)
 	}
 	if err := w.run(ctx); err != nil {
-		return w.res, err
+		return w.result, err
 	}
 	if w.matcher != nil {
 		if err := w.matcher.finish(ctx); err != nil {
-			return w.res, err
+			return w.result, err
 		}
 	}
-	return w.res, nil
+	return w.result, nil
 }
 
 // walk is the state of one pass over the log's records.
 type walk struct {
-	log         Log
-	o           Options
-	res         Result
-	at          int64
-	buffer      readBuffer
-	probe       readBuffer
-	view        record.View
-	pending     []Finding // bad records that no valid one has followed yet
-	damaged     []Finding // the reported ranges, sorted by offset
-	matcher     *unitMatcher
-	progressDue int64 // progress is due from this offset on
+	log            Log
+	opts           Options
+	result         Result
+	offset         int64
+	buffer         readBuffer
+	probeBuffer    readBuffer
+	view           record.View
+	unreported     []Finding // bad records that no valid one has followed yet
+	damaged        []Finding // the reported ranges, sorted by offset
+	matcher        *unitMatcher
+	nextProgressAt int64 // progress is due from this offset on
 	// onStep, where it is not nil, is called for every record and damaged range that was passed; true ends the walk.
 	onStep func(start, end int64) bool
 }
 
 func (w *walk) run(ctx context.Context) error {
-	for w.at < w.o.To {
-		if w.o.Progress != nil && w.at >= w.progressDue {
-			w.progressDue = w.at + progressStep
-			w.o.Progress(w.at)
+	for w.offset < w.opts.To {
+		if w.opts.Progress != nil && w.offset >= w.nextProgressAt {
+			w.nextProgressAt = w.offset + progressStep
+			w.opts.Progress(w.offset)
 		}
-		from := w.at
+		from := w.offset
 		size, kind, bad, err := w.checkCurrent(ctx)
 		switch {
 		case err != nil:
@@ -109,19 +109,19 @@ func (w *walk) run(ctx context.Context) error {
 		case bad == nil && kind == record.Record:
 			err = w.acceptRecord(ctx, size)
 		case bad == nil && kind == record.Blank:
-			w.at = fileEnd(w.log, w.at)
+			w.offset = fileEnd(w.log, w.offset)
 			if err = w.reportPending(); err == nil {
-				w.res.End = w.at
+				w.result.End = w.offset
 			}
-		case bad == nil && fileEnd(w.log, w.at)-w.at < record.BlankSize:
-			w.at = fileEnd(w.log, w.at)
+		case bad == nil && fileEnd(w.log, w.offset)-w.offset < record.BlankSize:
+			w.offset = fileEnd(w.log, w.offset)
 		default:
 			var done bool
 			if done, err = w.skipDamage(ctx, bad); done {
 				return err
 			}
 		}
-		if err != nil || w.onStep != nil && w.onStep(from, w.at) {
+		if err != nil || w.onStep != nil && w.onStep(from, w.offset) {
 			return err
 		}
 	}
@@ -130,36 +130,36 @@ func (w *walk) run(ctx context.Context) error {
 
 // checkCurrent checks the bytes at the walk's offset.
 func (w *walk) checkCurrent(ctx context.Context) (size int64, kind record.Kind, bad *record.CorruptError, err error) {
-	room := w.buffer.remaining(w.at)
-	b, err := w.buffer.peek(ctx, w.at, min(room, headerSize))
+	room := w.buffer.remaining(w.offset)
+	b, err := w.buffer.peek(ctx, w.offset, min(room, headerSize))
 	if err != nil {
 		return 0, 0, nil, err
 	}
 	n := room
 	if len(b) >= record.BlankSize {
-		rest := fileEnd(w.log, w.at) - w.at
+		rest := fileEnd(w.log, w.offset) - w.offset
 		declared := int64(int32(binary.BigEndian.Uint32(b)))
 		switch magic := binary.BigEndian.Uint32(b[posMagic:]); {
 		case magic == record.MagicBlank && declared != rest:
-			return 0, 0, &record.CorruptError{Offset: w.at, Field: "blankSize", Want: rest, Got: declared}, nil
+			return 0, 0, &record.CorruptError{Offset: w.offset, Field: "blankSize", Want: rest, Got: declared}, nil
 		case magic == record.MagicBlank:
 			return rest, record.Blank, nil, nil
 		case len(b) < headerSize:
 		case magic != record.MagicV1 && magic != record.MagicV2:
 			n = headerSize // The header is enough to show that no record begins here.
-		case !isRecord(b, w.at):
+		case !isRecord(b, w.offset):
 			at := int64(binary.BigEndian.Uint64(b[posOffset:]))
-			return 0, 0, &record.CorruptError{Offset: w.at, Field: "physicalOffset", Want: w.at, Got: at}, nil
+			return 0, 0, &record.CorruptError{Offset: w.offset, Field: "physicalOffset", Want: w.offset, Got: at}, nil
 		case declared > room || declared > maxRecord:
-			return 0, 0, &record.CorruptError{Offset: w.at, Field: "totalSize", Want: room, Got: declared}, nil
+			return 0, 0, &record.CorruptError{Offset: w.offset, Field: "totalSize", Want: room, Got: declared}, nil
 		default:
 			n = max(declared, headerSize)
 		}
 	}
-	if b, err = w.buffer.peek(ctx, w.at, n); err != nil {
+	if b, err = w.buffer.peek(ctx, w.offset, n); err != nil {
 		return 0, 0, nil, err
 	}
-	got, kind, cerr := record.CheckView(b, w.at, record.CheckOptions{CRC: true, Offset: true}, &w.view)
+	got, kind, cerr := record.CheckView(b, w.offset, record.CheckOptions{CRC: true, Offset: true}, &w.view)
 	if cerr != nil && !errors.As(cerr, &bad) {
 		return 0, 0, nil, cerr
 	}
@@ -178,26 +178,26 @@ func (w *walk) acceptRecord(ctx context.Context, size int64) error {
 	if err := w.reportPending(); err != nil {
 		return err
 	}
-	w.res.Records++
+	w.result.Records++
 	if w.matcher != nil {
-		if err := w.matcher.checkRecord(ctx, w.at, &w.view); err != nil {
+		if err := w.matcher.checkRecord(ctx, w.offset, &w.view); err != nil {
 			return err
 		}
 	}
-	w.at += size
-	w.res.End = w.at
+	w.offset += size
+	w.result.End = w.offset
 	return nil
 }
 
 // reportPending reports the bad records that a valid one has followed.
 func (w *walk) reportPending() error {
-	for _, f := range w.pending {
-		if err := w.o.Emit(f); err != nil {
+	for _, f := range w.unreported {
+		if err := w.opts.OnFinding(f); err != nil {
 			return err
 		}
 	}
-	w.damaged = append(w.damaged, w.pending...)
-	w.pending = w.pending[:0]
+	w.damaged = append(w.damaged, w.unreported...)
+	w.unreported = w.unreported[:0]
 	return nil
 }
 
@@ -209,16 +209,16 @@ func (w *walk) isDamaged(offset int64) bool {
 
 // skipDamage moves to the next valid record. done says that there is none.
 func (w *walk) skipDamage(ctx context.Context, bad *record.CorruptError) (done bool, err error) {
-	f := Finding{Kind: BadRecord, Offset: w.at, Detail: "no record, only zeros"}
-	from := w.at + 1
+	f := Finding{Kind: BadRecord, Offset: w.offset, Detail: "no record, only zeros"}
+	from := w.offset + 1
 	if bad != nil {
 		f.Field, f.Detail = bad.Field, bad.Error()
 		if bad.Size > 0 && bad.Field != "physicalOffset" {
-			from = w.at + int64(bad.Size)
+			from = w.offset + int64(bad.Size)
 			if ok, err := w.looksLikeRecord(ctx, from); ok || err != nil {
 				f.End = from
-				w.pending = append(w.pending, f)
-				w.at = from
+				w.unreported = append(w.unreported, f)
+				w.offset = from
 				return false, err
 			}
 		}
@@ -229,22 +229,22 @@ func (w *walk) skipDamage(ctx context.Context, bad *record.CorruptError) (done b
 	}
 	if !ok {
 		if bad != nil {
-			last = max(last, w.at+1)
+			last = max(last, w.offset+1)
 		}
 		return true, w.finishAtTail(ctx, f, last)
 	}
 	f.End = next
-	w.pending = append(w.pending, f)
-	w.at = next
+	w.unreported = append(w.unreported, f)
+	w.offset = next
 	return false, nil
 }
 
 // looksLikeRecord reports whether a record seems to begin at offset, so that the one before it is as long as it says.
 func (w *walk) looksLikeRecord(ctx context.Context, offset int64) (bool, error) {
-	if offset == fileEnd(w.log, w.at) {
-		return offset < w.o.To, nil
+	if offset == fileEnd(w.log, w.offset) {
+		return offset < w.opts.To, nil
 	}
-	b, err := w.probe.peek(ctx, offset, headerSize)
+	b, err := w.probeBuffer.peek(ctx, offset, headerSize)
 	if err != nil || len(b) < record.BlankSize {
 		return false, err
 	}
@@ -257,27 +257,27 @@ func (w *walk) finishAtTail(ctx context.Context, f Finding, last int64) error {
 	if err != nil {
 		return err
 	}
-	if w.at < w.o.To && (declared == 0 || w.o.OpenEnded || w.at+declared <= w.o.To) {
-		f.End = w.o.To
-		w.pending = append(w.pending, f)
+	if w.offset < w.opts.To && (declared == 0 || w.opts.MayEndEarly || w.offset+declared <= w.opts.To) {
+		f.End = w.opts.To
+		w.unreported = append(w.unreported, f)
 	}
-	if !w.o.OpenEnded || len(w.pending) == 0 {
+	if !w.opts.MayEndEarly || len(w.unreported) == 0 {
 		return w.reportPending()
 	}
-	w.res.Tail = w.pending[0]
-	w.res.Tail.End = max(last, w.res.Tail.Offset)
-	if len(w.pending) == 1 {
-		w.res.TailRecordSize = declared
+	w.result.TailFinding = w.unreported[0]
+	w.result.TailFinding.End = max(last, w.result.TailFinding.Offset)
+	if len(w.unreported) == 1 {
+		w.result.TailRecordSize = declared
 	}
 	return nil
 }
 
 // declaredSize returns the size in the header of a record at the walk's offset, which may be incomplete, or 0.
 func (w *walk) declaredSize(ctx context.Context) (int64, error) {
-	if w.at >= w.o.To {
+	if w.offset >= w.opts.To {
 		return 0, nil
 	}
-	b, err := w.probe.peek(ctx, w.at, record.BlankSize)
+	b, err := w.probeBuffer.peek(ctx, w.offset, record.BlankSize)
 	if err != nil {
 		return 0, err
 	}
@@ -286,7 +286,7 @@ func (w *walk) declaredSize(ctx context.Context) (int64, error) {
 	}
 	magic := binary.BigEndian.Uint32(b[posMagic:])
 	size := int64(int32(binary.BigEndian.Uint32(b)))
-	if magic != record.MagicV1 && magic != record.MagicV2 || size < headerSize || size > fileEnd(w.log, w.at)-w.at {
+	if magic != record.MagicV1 && magic != record.MagicV2 || size < headerSize || size > fileEnd(w.log, w.offset)-w.offset {
 		return 0, nil
 	}
 	return size, nil
@@ -297,7 +297,7 @@ var magicPrefix = []byte{0xDA, 0xA3, 0x20}
 
 // findNextRecord looks for a valid record from an offset on. last is the end of the non-zero bytes before it.
 func (w *walk) findNextRecord(ctx context.Context, from int64) (next int64, ok bool, last int64, err error) {
-	for at := from; at < w.o.To; {
+	for at := from; at < w.opts.To; {
 		end := at + w.buffer.remaining(at)
 		b, err := w.buffer.peek(ctx, at, chunkSize)
 		if err != nil {
@@ -336,7 +336,7 @@ func (w *walk) isValidAt(ctx context.Context, offset int64) (bool, error) {
 
 // verifyQueueStart returns offset when a valid record of q with queue offset 0 begins there, else 0.
 func (w *walk) verifyQueueStart(ctx context.Context, q Queue, offset int64) (int64, error) {
-	if offset >= w.o.To {
+	if offset >= w.opts.To {
 		return 0, nil
 	}
 	var v record.View
@@ -349,15 +349,15 @@ func (w *walk) verifyQueueStart(ctx context.Context, q Queue, offset int64) (int
 
 // viewAt is isValidAt, and decodes a valid record into v, which is valid until the next probe.
 func (w *walk) viewAt(ctx context.Context, offset int64, v *record.View) (bool, error) {
-	b, err := w.probe.peek(ctx, offset, headerSize)
+	b, err := w.probeBuffer.peek(ctx, offset, headerSize)
 	if err != nil || len(b) < headerSize || !isRecord(b, offset) {
 		return false, err
 	}
 	size := int64(int32(binary.BigEndian.Uint32(b)))
-	if size < headerSize || size > w.probe.remaining(offset) || size > maxRecord {
+	if size < headerSize || size > w.probeBuffer.remaining(offset) || size > maxRecord {
 		return false, nil
 	}
-	if b, err = w.probe.peek(ctx, offset, size); err != nil {
+	if b, err = w.probeBuffer.peek(ctx, offset, size); err != nil {
 		return false, err
 	}
 	_, kind, cerr := record.CheckView(b, offset, record.CheckOptions{CRC: true, Offset: true}, v)

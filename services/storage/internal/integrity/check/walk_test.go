@@ -69,7 +69,7 @@ func some(t *testing.T) (*memLog, []int64) {
 func walk(t *testing.T, l check.Log, o check.Options) (check.Result, []string) {
 	t.Helper()
 	var found []string
-	o.Emit = func(f check.Finding) error {
+	o.OnFinding = func(f check.Finding) error {
 		text := fmt.Sprintf("%d..%d %s", f.Offset, f.End, f.Field)
 		if f.Topic != "" {
 			text = fmt.Sprintf("%d %s/%d unit %d: %s", f.Kind, f.Topic, f.QueueID, f.QueueOffset, f.Field)
@@ -77,7 +77,7 @@ func walk(t *testing.T, l check.Log, o check.Options) (check.Result, []string) {
 		found = append(found, strings.TrimSpace(text))
 		return nil
 	}
-	r, err := check.Records(t.Context(), l, o)
+	r, err := check.WalkRecords(t.Context(), l, o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -167,7 +167,7 @@ func TestRecords(t *testing.T) {
 			if end == 0 {
 				end = ends[len(ends)-1]
 			}
-			r, found := walk(t, l, check.Options{To: int64(len(l.data)), OpenEnded: c.open})
+			r, found := walk(t, l, check.Options{To: int64(len(l.data)), MayEndEarly: c.open})
 			if end < 0 { // only the place is known
 				if len(found) != 1 || !strings.HasPrefix(found[0], fmt.Sprintf("%d..%d ", ends[10], ends[11])) {
 					t.Errorf("found %v", found)
@@ -177,8 +177,8 @@ func TestRecords(t *testing.T) {
 			if !slices.Equal(found, want) || r.End != end {
 				t.Errorf("found %v up to %d, want %v up to %d", found, r.End, want, end)
 			}
-			if c.open && (r.Tail.Offset != end || r.Tail.End <= end || r.TailRecordSize == 0) {
-				t.Errorf("the tail is %+v, %d", r.Tail, r.TailRecordSize)
+			if c.open && (r.TailFinding.Offset != end || r.TailFinding.End <= end || r.TailRecordSize == 0) {
+				t.Errorf("the tail is %+v, %d", r.TailFinding, r.TailRecordSize)
 			}
 		})
 	}
@@ -342,13 +342,13 @@ func TestAnErrorOfEmitEndsTheWalk(t *testing.T) {
 	l, ends := some(t)
 	l.data[ends[10]+100] ^= 1
 	enough := errors.New("enough")
-	_, err := check.Records(t.Context(), l, check.Options{To: int64(len(l.data)), Emit: func(check.Finding) error { return enough }})
+	_, err := check.WalkRecords(t.Context(), l, check.Options{To: int64(len(l.data)), OnFinding: func(check.Finding) error { return enough }})
 	if !errors.Is(err, enough) {
 		t.Errorf("%v", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := check.Records(ctx, l, check.Options{To: int64(len(l.data)), Emit: func(check.Finding) error { return nil }}); !errors.Is(err, context.Canceled) {
+	if _, err := check.WalkRecords(ctx, l, check.Options{To: int64(len(l.data)), OnFinding: func(check.Finding) error { return nil }}); !errors.Is(err, context.Canceled) {
 		t.Errorf("%v", err)
 	}
 }
@@ -365,7 +365,7 @@ func FuzzRecords(f *testing.F) {
 		l.data[int(at2)%len(l.data)] ^= mask2
 		l.data = l.data[:len(l.data)-int(cut)%500]
 		last := int64(0)
-		_, err := check.Records(t.Context(), l, check.Options{To: int64(len(l.data)), Emit: func(f check.Finding) error {
+		_, err := check.WalkRecords(t.Context(), l, check.Options{To: int64(len(l.data)), OnFinding: func(f check.Finding) error {
 			if f.Offset < last || f.End <= f.Offset || f.End > int64(len(l.data)) {
 				t.Errorf("%+v behind %d", f, last)
 			}

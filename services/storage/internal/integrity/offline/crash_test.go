@@ -75,7 +75,7 @@ func TestAHoleIsWhatTheNextStartMakesOfIt(t *testing.T) {
 		testkit.Must(t, errors.Join(err, f.Close()))
 		var found []check.Finding
 		r, err := offline.Check(t.Context(), left, "/s", offline.Options{
-			Run: run, Now: time.Now(), Emit: func(f check.Finding) error { found = append(found, f); return nil },
+			BootID: run, Now: time.Now(), OnFinding: func(f check.Finding) error { found = append(found, f); return nil },
 		})
 		testkit.Must(t, err)
 		l, rec, err := commitlog.Open(left, "/s", commitlog.Options{BootID: run})

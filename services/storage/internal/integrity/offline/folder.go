@@ -23,35 +23,35 @@ var ErrNoStore = errdefs.New(errdefs.InvalidArgument, "NO_STORE", "the folder ho
 
 // Options are the settings of Check.
 type Options struct {
-	Levels   record.DelayLevels
-	Run      string // identifies the machine's boot (vfs.Run) for the next start; empty means a new boot
-	Now      time.Time
-	Emit     func(check.Finding) error
-	Progress func(offset, first, end int64) // may be nil
+	DelayLevels record.DelayLevels
+	BootID      string // identifies the machine's boot (vfs.Run) for the next start; empty means a new boot
+	Now         time.Time
+	OnFinding   func(check.Finding) error
+	Progress    func(offset, first, end int64) // may be nil
 }
 
 // Report sums up what Check has seen.
 type Report struct {
-	Files        int   `json:"files"` // files of the log
-	First        int64 `json:"first,string"`
-	End          int64 `json:"end,string"`
-	Records      int64 `json:"records"`
-	Queues       int   `json:"queues"`
-	Units        int64 `json:"units"`             // units that were compared
-	Undispatched int64 `json:"undispatched"`      // records that have no unit yet, and need none
-	Clean        bool  `json:"clean"`             // the last stop was clean
-	Summary      bool  `json:"summary,omitempty"` // Tandem's summary of queues is there
-	Kept         int   `json:"kept"`              // ranges saved by truncations and repairs
-	Damages      int64 `json:"damages"`
-	Notes        int64 `json:"notes"`
-	FileSize     int64 `json:"fileSize"`
-	Dispatched   int64 `json:"dispatched,string"`
+	Files            int   `json:"files"` // files of the log
+	First            int64 `json:"first,string"`
+	End              int64 `json:"end,string"`
+	Records          int64 `json:"records"`
+	Queues           int   `json:"queues"`
+	Units            int64 `json:"units"`             // units that were compared
+	Undispatched     int64 `json:"undispatched"`      // records that have no unit yet, and need none
+	CleanStop        bool  `json:"clean"`             // the last stop was clean
+	HasSummary       bool  `json:"summary,omitempty"` // Tandem's summary of queues is there
+	SavedRanges      int   `json:"kept"`              // ranges saved by truncations and repairs
+	Damages          int64 `json:"damages"`
+	HarmlessFindings int64 `json:"notes"`
+	FileSize         int64 `json:"fileSize"`
+	Dispatched       int64 `json:"dispatched,string"`
 }
 
 // Check checks the store in a folder without changing a byte of it. It holds the folder's lock meanwhile, shared:
 // vfs.ErrLocked when a process uses the folder. Damage is reported through Emit; an error means that the check was not finished.
 func Check(ctx context.Context, fsys vfs.FS, root string, o Options) (r Report, err error) {
-	f := &folder{fsys: fsys, root: root, o: o}
+	f := &folderChecker{fsys: fsys, root: root, opts: o}
 	if _, err := fsys.ReadDir(filepath.Join(root, "commitlog")); errors.Is(err, fs.ErrNotExist) {
 		if _, err := fsys.ReadDir(filepath.Join(root, "consumequeue")); err != nil {
 			if _, err := fsys.ReadDir(root); errors.Is(err, fs.ErrNotExist) {
@@ -68,14 +68,14 @@ func Check(ctx context.Context, fsys vfs.FS, root string, o Options) (r Report, 
 		return r, fmt.Errorf("lock folder: %w", err)
 	}
 	err = f.check(ctx)
-	return f.r, err
+	return f.report, err
 }
 
-type folder struct {
+type folderChecker struct {
 	fsys     vfs.FS
 	root     string
-	o        Options
-	r        Report
+	opts     Options
+	report   Report
 	state    savedState
 	log      *logFiles
 	sameBoot bool // the machine has not rebooted, so the next start takes a hole for damage
@@ -83,15 +83,15 @@ type folder struct {
 	unitsBeyondEnd int64 // units that point after the end of a log whose file is short
 }
 
-func (f *folder) emit(x check.Finding) error {
+func (f *folderChecker) emit(x check.Finding) error {
 	if x.BeyondLog && f.log.hasShortFile {
 		f.unitsBeyondEnd++
 		return nil
 	}
-	if x.BeyondLog && (!f.r.Clean || f.state.summary == nil) {
+	if x.BeyondLog && (!f.report.CleanStop || f.state.summary == nil) {
 		x.Harmless = true // the queues were ahead of a log that has lost its end: the next start truncates them
 	}
-	if x.Kind == check.BadRecord && !f.r.Clean && f.state.byTandem && x.Offset >= f.state.flushed &&
+	if x.Kind == check.BadRecord && !f.report.CleanStop && f.state.writtenByTandem && x.Offset >= f.state.flushed &&
 		!slices.Contains(f.log.unreadable, x) {
 		x.Harmless = !f.sameBoot
 		x.Detail += "; it was not durable yet: "
@@ -102,36 +102,36 @@ func (f *folder) emit(x check.Finding) error {
 		}
 	}
 	if x.Harmless {
-		f.r.Notes++
+		f.report.HarmlessFindings++
 	} else {
-		f.r.Damages++
+		f.report.Damages++
 	}
-	return f.o.Emit(x)
+	return f.opts.OnFinding(x)
 }
 
-func (f *folder) reportDamage(file, format string, args ...any) error {
+func (f *folderChecker) reportDamage(file, format string, args ...any) error {
 	return f.emit(check.Finding{Kind: check.BadFile, File: file, Detail: fmt.Sprintf(format, args...)})
 }
 
-func (f *folder) remark(file, format string, args ...any) error {
+func (f *folderChecker) reportHarmless(file, format string, args ...any) error {
 	return f.emit(check.Finding{Kind: check.BadFile, Harmless: true, File: file, Detail: fmt.Sprintf(format, args...)})
 }
 
-func (f *folder) check(ctx context.Context) (err error) {
+func (f *folderChecker) check(ctx context.Context) (err error) {
 	var left bool
-	if f.r.Clean, left, err = commitlog.Closed(f.fsys, f.root); err != nil {
+	if f.report.CleanStop, left, err = commitlog.Closed(f.fsys, f.root); err != nil {
 		return err
 	}
-	if f.sameBoot, err = commitlog.SameRun(f.fsys, f.root, f.o.Run); err != nil {
+	if f.sameBoot, err = commitlog.SameRun(f.fsys, f.root, f.opts.BootID); err != nil {
 		return err
 	}
 	if left {
-		if err := f.remark("abort", "is there for RocketMQ, which has to build queues that lack messages; the log was closed in order"); err != nil {
+		if err := f.reportHarmless("abort", "is there for RocketMQ, which has to build queues that lack messages; the log was closed in order"); err != nil {
 			return err
 		}
 	}
-	if !f.r.Clean {
-		if err := f.remark("abort", "the last process did not stop cleanly: the next start recovers the log"); err != nil {
+	if !f.report.CleanStop {
+		if err := f.reportHarmless("abort", "the last process did not stop cleanly: the next start recovers the log"); err != nil {
 			return err
 		}
 	}
@@ -147,12 +147,12 @@ func (f *folder) check(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, queues.Close()) }()
-	f.r.Queues = len(queues.all)
+	f.report.Queues = len(queues.all)
 	res, err := f.checkRecords(ctx, queues)
 	if err != nil {
 		return err
 	}
-	f.r.End, f.r.Records, f.r.Units, f.r.Undispatched = res.End, res.Records, res.Units, res.Undispatched
+	f.report.End, f.report.Records, f.report.Units, f.report.Undispatched = res.End, res.Records, res.Units, res.Undispatched
 	for _, judge := range []func() error{
 		f.reportUnitsBeyondEnd, func() error { return f.checkLogEnd(res) }, f.checkSavedState,
 		func() error { return f.checkSummary(queues) }, f.listSavedRanges,
@@ -165,28 +165,28 @@ func (f *folder) check(ctx context.Context) (err error) {
 	return nil
 }
 
-func (f *folder) checkRecords(ctx context.Context, queues *queueFiles) (check.Result, error) {
+func (f *folderChecker) checkRecords(ctx context.Context, queues *queueFiles) (check.Result, error) {
 	if f.state.summary != nil {
-		f.r.Dispatched = f.state.summary.Dispatched
+		f.report.Dispatched = f.state.summary.Dispatched
 	} // Without a summary, the next start reads the entire log.
-	if f.log.files == 0 {
+	if f.log.fileCount == 0 {
 		return check.Result{}, nil
 	}
 	o := check.Options{
-		From: f.log.first, To: f.log.end, OpenEnded: true, FromLogStart: true, Queues: queues, Levels: f.o.Levels,
-		Dispatched: f.r.Dispatched, Emit: f.emit,
+		From: f.log.first, To: f.log.end, MayEndEarly: true, FromLogStart: true, Queues: queues, DelayLevels: f.opts.DelayLevels,
+		Dispatched: f.report.Dispatched, OnFinding: f.emit,
 	}
-	if f.o.Progress != nil {
-		o.Progress = func(offset int64) { f.o.Progress(offset, f.log.first, f.log.end) }
+	if f.opts.Progress != nil {
+		o.Progress = func(offset int64) { f.opts.Progress(offset, f.log.first, f.log.end) }
 	}
-	res, err := check.Records(ctx, f.log, o)
-	f.r.Dispatched = min(f.r.Dispatched, res.End)
+	res, err := check.WalkRecords(ctx, f.log, o)
+	f.report.Dispatched = min(f.report.Dispatched, res.End)
 	switch {
 	case err != nil:
 	case f.state.summary == nil && res.Undispatched == 0:
-		f.r.Dispatched = res.End
-	case f.state.summary == nil && f.r.Clean:
-		err = f.remark("consumequeue", "%d messages are not in their queues: the next start adds them from the log",
+		f.report.Dispatched = res.End
+	case f.state.summary == nil && f.report.CleanStop:
+		err = f.reportHarmless("consumequeue", "%d messages are not in their queues: the next start adds them from the log",
 			res.Undispatched)
 	}
 	if err == nil {

@@ -24,7 +24,7 @@ func inspect(t testing.TB, fsys vfs.FS, root string) (offline.Report, []check.Fi
 	}
 	var found []check.Finding
 	r, err := offline.Check(t.Context(), fsys, root, offline.Options{
-		Levels: levels, Now: time.Now(), Emit: func(f check.Finding) error { found = append(found, f); return nil },
+		DelayLevels: levels, Now: time.Now(), OnFinding: func(f check.Finding) error { found = append(found, f); return nil },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -52,7 +52,7 @@ func TestRocketMQsFoldersAreClean(t *testing.T) {
 						t.Logf("note: %+v", f)
 					}
 				}
-				if r.Records == 0 || r.Queues == 0 || r.Clean && r.Units == 0 {
+				if r.Records == 0 || r.Queues == 0 || r.CleanStop && r.Units == 0 {
 					t.Error("nothing was checked")
 				}
 				if after := testkit.Tree(t, root); len(after) != len(before) {

@@ -11,22 +11,22 @@ import (
 
 // checkKeyIndex compares the key index with the log. It skips a folder with other damage, as it would only report the
 // consequences.
-func (f *folder) checkKeyIndex(ctx context.Context) error {
-	if f.log.files == 0 || f.r.Damages > 0 || !keyindex.Exists(f.fsys, f.root) {
+func (f *folderChecker) checkKeyIndex(ctx context.Context) error {
+	if f.log.fileCount == 0 || f.report.Damages > 0 || !keyindex.Exists(f.fsys, f.root) {
 		return nil
 	}
 	log := &logViewer{logFiles: f.log, read: func(p []byte, at int64) error { return f.log.ReadAt(ctx, p, at) }}
-	x, err := keyindex.Check(ctx, f.fsys, f.root, derived.Records{Viewer: log, End: func() int64 { return f.r.End }})
+	x, err := keyindex.Check(ctx, f.fsys, f.root, derived.Records{Viewer: log, End: func() int64 { return f.report.End }})
 	switch {
 	case err != nil:
 		return fmt.Errorf("check key index: %w", err)
 	case x.File == "":
 		return nil
-	case x.Damaged && f.r.Clean:
+	case x.Damaged && f.report.CleanStop:
 		return f.reportDamage(x.File, "searches by key may miss messages from offset %d on: "+
 			"remove this file, and the next start builds it from the log", x.Offset)
 	}
-	return f.remark(x.File, "the key index does not match the log from offset %d on: the next start builds it from there",
+	return f.reportHarmless(x.File, "the key index does not match the log from offset %d on: the next start builds it from there",
 		x.Offset)
 }
 

@@ -17,15 +17,15 @@ import (
 type logFiles struct {
 	fsys         vfs.FS
 	dir          string
-	size         int64
+	fileSize     int64
 	expectedSize int64 // the file size according to the files' names or the epoch history
 	first, end   int64
-	files        int
+	fileCount    int
 
 	hasShortFile bool // a file is too short, which was reported
 
-	open  vfs.File // the file that was read last
-	start int64
+	openFile  vfs.File // the file that was read last
+	openStart int64
 
 	unreadable []check.Finding // pages that the disk cannot read
 }
@@ -33,8 +33,8 @@ type logFiles struct {
 const page = 4 << 10
 
 // openLog lists the files and reports what is wrong with their names and lengths.
-func (f *folder) openLog() (*logFiles, error) {
-	l := &logFiles{fsys: f.fsys, dir: filepath.Join(f.root, "commitlog"), start: -1}
+func (f *folderChecker) openLog() (*logFiles, error) {
+	l := &logFiles{fsys: f.fsys, dir: filepath.Join(f.root, "commitlog"), openStart: -1}
 	infos, err := f.fsys.ReadDir(l.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("list log files: %w", err)
@@ -44,7 +44,7 @@ func (f *folder) openLog() (*logFiles, error) {
 	for _, info := range infos {
 		start, ok := mappedfile.ParseName(info.Name)
 		if !ok || info.Dir {
-			if err := f.remark(filepath.Join("commitlog", info.Name), "is no file of the log: it is left alone"); err != nil {
+			if err := f.reportHarmless(filepath.Join("commitlog", info.Name), "is no file of the log: it is left alone"); err != nil {
 				return nil, err
 			}
 			continue
@@ -57,38 +57,38 @@ func (f *folder) openLog() (*logFiles, error) {
 		name := filepath.Join("commitlog", mappedfile.Name(file.start))
 		switch {
 		case file.size == 0 && file == all[len(all)-1]:
-			err = f.remark(name, "is empty: the next start removes it")
-		case file.start%max(l.size, 1) != 0:
-			err = f.reportDamage(name, "the name is no multiple of the file size %d", l.size)
+			err = f.reportHarmless(name, "is empty: the next start removes it")
+		case file.start%max(l.fileSize, 1) != 0:
+			err = f.reportDamage(name, "the name is no multiple of the file size %d", l.fileSize)
 		default:
 			if i == shortFile {
 				err = f.reportTruncated(name, file, l.expectedSize)
-			} else if file.size != l.size {
-				err = f.reportDamage(name, "has %d bytes, the others have %d", file.size, l.size)
+			} else if file.size != l.fileSize {
+				err = f.reportDamage(name, "has %d bytes, the others have %d", file.size, l.fileSize)
 			}
-			if l.files > 0 && file.start != l.end {
+			if l.fileCount > 0 && file.start != l.end {
 				err = errors.Join(err, f.reportDamage(filepath.Join("commitlog", mappedfile.Name(l.end)),
 					"is missing; the next file begins at %d", file.start))
 			}
-			if l.files == 0 {
+			if l.fileCount == 0 {
 				l.first = file.start
 			}
-			l.files++
-			l.end = file.start + l.size
+			l.fileCount++
+			l.end = file.start + l.fileSize
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	f.r.Files, f.r.First, f.r.FileSize = l.files, l.first, l.size
+	f.report.Files, f.report.First, f.report.FileSize = l.fileCount, l.first, l.fileSize
 	return l, nil
 }
 
 // findFileSize finds the length that all files should have, and returns the index of the one that was truncated, or -1.
 func (l *logFiles) findFileSize(all []logFile, counts map[int64]int, s *savedState) (shortFile int) {
 	for size, n := range counts {
-		if size > 0 && (n > counts[l.size] || n == counts[l.size] && size > l.size) {
-			l.size = size
+		if size > 0 && (n > counts[l.fileSize] || n == counts[l.fileSize] && size > l.fileSize) {
+			l.fileSize = size
 		}
 	}
 	if n := len(all); n > 0 && all[n-1].size == 0 { // The next start removes an empty last file.
@@ -96,21 +96,21 @@ func (l *logFiles) findFileSize(all []logFile, counts map[int64]int, s *savedSta
 	}
 	shortFile, l.expectedSize = s.findShortFile(all)
 	if l.hasShortFile = shortFile >= 0; l.hasShortFile && l.expectedSize > 0 {
-		l.size = l.expectedSize
+		l.fileSize = l.expectedSize
 	}
 	return shortFile
 }
 
 // FileSize implements Log.
-func (l *logFiles) FileSize() int64 { return l.size }
+func (l *logFiles) FileSize() int64 { return l.fileSize }
 
 // ReadAt implements Log.
 func (l *logFiles) ReadAt(ctx context.Context, p []byte, offset int64) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	start := offset - offset%l.size
-	if start != l.start {
+	start := offset - offset%l.fileSize
+	if start != l.openStart {
 		if err := l.Close(); err != nil {
 			return err
 		}
@@ -119,20 +119,20 @@ func (l *logFiles) ReadAt(ctx context.Context, p []byte, offset int64) error {
 			return fmt.Errorf("open log file: %w", err)
 		}
 		if err == nil {
-			l.open = f
+			l.openFile = f
 		}
-		l.start = start
+		l.openStart = start
 	}
-	if l.open == nil {
+	if l.openFile == nil {
 		clear(p)
 		return nil
 	}
-	if readAll(l.open, p, offset-start) == nil {
+	if readAll(l.openFile, p, offset-start) == nil {
 		return nil
 	}
 	for len(p) > 0 {
 		n := min(int64(len(p)), page-offset%page)
-		if err := readAll(l.open, p[:n], offset-start); err != nil {
+		if err := readAll(l.openFile, p[:n], offset-start); err != nil {
 			clear(p[:n])
 			l.addUnreadable(offset, offset+n, err)
 		}
@@ -162,11 +162,11 @@ func (l *logFiles) reportUnreadable(emit func(check.Finding) error) error {
 
 // Close closes the open file.
 func (l *logFiles) Close() error {
-	if l.open == nil {
+	if l.openFile == nil {
 		return nil
 	}
-	err := l.open.Close()
-	l.open = nil
+	err := l.openFile.Close()
+	l.openFile = nil
 	if err != nil {
 		return fmt.Errorf("close log file: %w", err)
 	}

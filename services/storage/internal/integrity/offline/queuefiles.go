@@ -22,48 +22,48 @@ const maxOpen = 256
 
 // queueFiles are all queues of a folder.
 type queueFiles struct {
-	fsys    vfs.FS
-	dir     string
-	size    int64
-	all     []*queueFile
-	byTopic map[string]map[int32]*queueFile
-	open    []*queueFile // in the order in which they were opened
+	fsys       vfs.FS
+	dir        string
+	fileSize   int64
+	all        []*queueFile
+	byTopic    map[string]map[int32]*queueFile
+	openQueues []*queueFile // in the order in which they were opened
 
-	batched    map[string]bool // topics of type BatchCQ
-	packedFile *queuefile.PackedFile
+	batchTopics map[string]bool // topics of type BatchCQ
+	packedFile  *queuefile.PackedFile
 }
 
 // queueFile reads one queue. Where there is no file the units are zeros.
 type queueFile struct {
-	set    *queueFiles
-	topic  string
-	id     int32
-	starts []int64 // the byte position of each file in the queue
+	owner      *queueFiles
+	topic      string
+	id         int32
+	fileStarts []int64 // the byte position of each file in the queue
 
-	recreated int64                  // the log offset at which the queue has restarted
-	packed    *queuefile.PackedQueue // is nil unless the queue is packed, and has no files
+	recreatedAt int64                  // the log offset at which the queue has restarted
+	packed      *queuefile.PackedQueue // is nil unless the queue is packed, and has no files
 
-	file  vfs.File // the file that was read last
-	start int64
+	file      vfs.File // the file that was read last
+	openStart int64
 }
 
 // openQueues lists the queue files and reports what is wrong with their names and lengths.
-func (f *folder) openQueues() (*queueFiles, error) {
+func (f *folderChecker) openQueues() (*queueFiles, error) {
 	s := &queueFiles{fsys: f.fsys, dir: filepath.Join(f.root, "consumequeue")}
-	s.byTopic, s.batched = map[string]map[int32]*queueFile{}, map[string]bool{}
+	s.byTopic, s.batchTopics = map[string]map[int32]*queueFile{}, map[string]bool{}
 	found, foreign, err := queuefile.Scan(f.fsys, s.dir, func(topic string) bool { return topic != "" })
 	if err != nil {
 		return nil, fmt.Errorf("list queues: %w", err)
 	}
 	if foreign > 0 {
-		if err := f.remark("consumequeue", "%d names are no queue files: they are left alone", foreign); err != nil {
+		if err := f.reportHarmless("consumequeue", "%d names are no queue files: they are left alone", foreign); err != nil {
 			return nil, err
 		}
 	}
 	if f.state.summary != nil {
-		s.size = f.state.summary.FileSize
+		s.fileSize = f.state.summary.FileSize
 		for _, topic := range f.state.summary.Batched {
-			s.batched[topic] = true
+			s.batchTopics[topic] = true
 		}
 	}
 	batches, _, err := queuefile.Scan(f.fsys, filepath.Join(f.root, "batchconsumequeue"), func(topic string) bool { return topic != "" })
@@ -71,33 +71,33 @@ func (f *folder) openQueues() (*queueFiles, error) {
 		return nil, fmt.Errorf("list queues of batches: %w", err)
 	}
 	for _, d := range batches {
-		s.batched[d.Topic] = true
+		s.batchTopics[d.Topic] = true
 	}
 	for _, d := range found {
 		for _, file := range d.Files {
-			s.size = max(s.size, file.Size)
+			s.fileSize = max(s.fileSize, file.Size)
 		}
 	}
-	s.size = max(s.size, queue.UnitSize) // a crash may leave nothing but empty files
+	s.fileSize = max(s.fileSize, queue.UnitSize) // a crash may leave nothing but empty files
 	for _, d := range found {
-		q := &queueFile{set: s, topic: d.Topic, id: d.ID, start: -1}
+		q := &queueFile{owner: s, topic: d.Topic, id: d.ID, openStart: -1}
 		for _, file := range d.Files {
 			name := filepath.Join("consumequeue", d.Topic, strconv.Itoa(int(d.ID)), mappedfile.Name(file.Start))
 			var err error
 			switch {
-			case file.Start%s.size != 0 || s.size%queue.UnitSize != 0:
-				err = f.reportDamage(name, "the name or the length does not fit the queue file size %d", s.size)
-			case file.Size < s.size && f.r.Clean && f.state.summary == nil:
-				err = f.remark(name, "has %d bytes, the others have %d: the next start completes it from the log",
-					file.Size, s.size)
-			case file.Size < s.size && f.r.Clean:
-				err = f.reportDamage(name, "has %d bytes, the others have %d", file.Size, s.size)
+			case file.Start%s.fileSize != 0 || s.fileSize%queue.UnitSize != 0:
+				err = f.reportDamage(name, "the name or the length does not fit the queue file size %d", s.fileSize)
+			case file.Size < s.fileSize && f.report.CleanStop && f.state.summary == nil:
+				err = f.reportHarmless(name, "has %d bytes, the others have %d: the next start completes it from the log",
+					file.Size, s.fileSize)
+			case file.Size < s.fileSize && f.report.CleanStop:
+				err = f.reportDamage(name, "has %d bytes, the others have %d", file.Size, s.fileSize)
 			}
 			if err != nil {
 				return nil, err
 			}
-			if file.Start%s.size == 0 {
-				q.starts = append(q.starts, file.Start)
+			if file.Start%s.fileSize == 0 {
+				q.fileStarts = append(q.fileStarts, file.Start)
 			}
 		}
 		s.add(q)
@@ -105,7 +105,7 @@ func (f *folder) openQueues() (*queueFiles, error) {
 	if err := s.addPacked(f.root, f.state.summary); err != nil {
 		return nil, err
 	}
-	s.setRecreated(f.state.recreated)
+	s.setRecreated(f.state.recreatedQueues)
 	return s, nil
 }
 
@@ -126,7 +126,7 @@ func (s *queueFiles) addPacked(root string, u *summary.Summary) (err error) {
 	for _, x := range u.Queues {
 		if e := entries[queuefile.Key{Topic: x.Topic, ID: x.ID}]; e != nil && e.To == x.Max &&
 			s.byTopic[x.Topic][x.ID] == nil {
-			s.add(&queueFile{set: s, topic: x.Topic, id: x.ID, starts: []int64{e.From * queue.UnitSize}, packed: e})
+			s.add(&queueFile{owner: s, topic: x.Topic, id: x.ID, fileStarts: []int64{e.From * queue.UnitSize}, packed: e})
 		}
 	}
 	return nil
@@ -135,7 +135,7 @@ func (s *queueFiles) addPacked(root string, u *summary.Summary) (err error) {
 func (s *queueFiles) setRecreated(list []summary.Extent) {
 	for _, e := range list {
 		if q := s.byTopic[e.Topic][e.ID]; q != nil {
-			q.recreated = e.Min
+			q.recreatedAt = e.Min
 		}
 	}
 }
@@ -158,7 +158,7 @@ func (s *queueFiles) List() []check.Queue {
 }
 
 // Batched implements Queues.
-func (s *queueFiles) Batched(topic string) bool { return s.batched[topic] }
+func (s *queueFiles) Batched(topic string) bool { return s.batchTopics[topic] }
 
 // Topic implements Queue.
 func (q *queueFile) Topic() string { return q.topic }
@@ -168,14 +168,14 @@ func (q *queueFile) ID() int32 { return q.id }
 
 // Min implements Queue.
 func (q *queueFile) Min() int64 {
-	if len(q.starts) == 0 {
+	if len(q.fileStarts) == 0 {
 		return 0
 	}
-	return q.starts[0] / queue.UnitSize
+	return q.fileStarts[0] / queue.UnitSize
 }
 
 // Recreated implements Queue.
-func (q *queueFile) Recreated() int64 { return q.recreated }
+func (q *queueFile) Recreated() int64 { return q.recreatedAt }
 
 // Read implements Queue.
 func (q *queueFile) Read(from int64, dst []queue.Unit) (int, error) {
@@ -186,14 +186,14 @@ func (q *queueFile) Read(from int64, dst []queue.Unit) (int, error) {
 		}
 		return readUnits(dst[:min(int64(len(dst)), e.To-from)], func(b []byte) error { return e.ReadAt(b, pos) })
 	}
-	start := pos - pos%max(q.set.size, 1)
-	if _, ok := slices.BinarySearch(q.starts, start); !ok {
+	start := pos - pos%max(q.owner.fileSize, 1)
+	if _, ok := slices.BinarySearch(q.fileStarts, start); !ok {
 		return 0, nil
 	}
 	if err := q.openFileAt(start); err != nil || q.file == nil {
 		return 0, err
 	}
-	n := min(int64(len(dst)), (start+q.set.size-pos)/queue.UnitSize)
+	n := min(int64(len(dst)), (start+q.owner.fileSize-pos)/queue.UnitSize)
 	return readUnits(dst[:n], func(b []byte) error { return readAll(q.file, b, pos-start) })
 }
 
@@ -209,23 +209,23 @@ func readUnits(dst []queue.Unit, read func(b []byte) error) (int, error) {
 }
 
 func (q *queueFile) openFileAt(start int64) error {
-	if q.file != nil && q.start == start {
+	if q.file != nil && q.openStart == start {
 		return nil
 	}
 	if err := q.Close(); err != nil {
 		return err
 	}
-	f, err := q.set.fsys.OpenFile(filepath.Join(q.set.dir, q.topic, strconv.Itoa(int(q.id)), mappedfile.Name(start)), os.O_RDONLY, 0)
+	f, err := q.owner.fsys.OpenFile(filepath.Join(q.owner.dir, q.topic, strconv.Itoa(int(q.id)), mappedfile.Name(start)), os.O_RDONLY, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("open queue file: %w", err)
 	}
-	q.file, q.start = f, start
-	q.set.open = append(q.set.open, q)
-	if len(q.set.open) > maxOpen {
-		return q.set.open[0].Close()
+	q.file, q.openStart = f, start
+	q.owner.openQueues = append(q.owner.openQueues, q)
+	if len(q.owner.openQueues) > maxOpen {
+		return q.owner.openQueues[0].Close()
 	}
 	return nil
 }
@@ -237,7 +237,7 @@ func (q *queueFile) Close() error {
 	}
 	err := q.file.Close()
 	q.file = nil
-	q.set.open = slices.DeleteFunc(q.set.open, func(o *queueFile) bool { return o == q })
+	q.owner.openQueues = slices.DeleteFunc(q.owner.openQueues, func(o *queueFile) bool { return o == q })
 	if err != nil {
 		return fmt.Errorf("close queue file: %w", err)
 	}
@@ -247,8 +247,8 @@ func (q *queueFile) Close() error {
 // Close closes all files.
 func (s *queueFiles) Close() error {
 	errs := []error{s.packedFile.Close()}
-	for len(s.open) > 0 {
-		errs = append(errs, s.open[0].Close())
+	for len(s.openQueues) > 0 {
+		errs = append(errs, s.openQueues[0].Close())
 	}
 	return errors.Join(errs...)
 }

@@ -58,7 +58,7 @@ func (s *remade) scrub(from, to int64) (found []check.Finding) {
 	scrubber, err := check.NewScrubber(s.log, s.queues, s.queues.Dispatched, record.DelayLevels{}, nil)
 	testkit.Must(s.t, err)
 	_, err = scrubber.Run(s.t.Context(), check.ScrubOptions{
-		From: from, To: to, Emit: func(f check.Finding) error { found = append(found, f); return nil },
+		From: from, To: to, OnFinding: func(f check.Finding) error { found = append(found, f); return nil },
 	})
 	testkit.Must(s.t, err)
 	return found

@@ -22,7 +22,7 @@ const fileSizeAlignment = 4 << 10
 // CheckSizes refuses a truncated log file, whose length a start would otherwise take for the size of all files.
 func CheckSizes(fsys vfs.FS, root string) error {
 	// What cannot be read is ignored here; the start reports it.
-	f := folder{fsys: fsys, root: root}
+	f := folderChecker{fsys: fsys, root: root}
 	if data, _, err := durable.ReadChecked(fsys, filepath.Join(root, filepath.FromSlash(lineageFile))); err == nil {
 		var l epoch.Lineage
 		if l.UnmarshalText(data) == nil {
@@ -30,7 +30,7 @@ func CheckSizes(fsys vfs.FS, root string) error {
 		}
 	}
 	if c, err := checkpoint.Load(fsys, filepath.Join(root, checkpointFile)); err == nil {
-		f.state.flushed, f.state.byTandem = c.Flushed()
+		f.state.flushed, f.state.writtenByTandem = c.Flushed()
 	}
 	infos, err := fsys.ReadDir(filepath.Join(root, "commitlog"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -55,7 +55,7 @@ func CheckSizes(fsys vfs.FS, root string) error {
 
 // knownEnd returns an offset that the log is known to have reached on the disk.
 func (s *savedState) knownEnd() (end int64) {
-	if s.byTandem {
+	if s.writtenByTandem {
 		end = s.flushed
 	}
 	if s.epochState != nil {
@@ -91,7 +91,7 @@ func (s *savedState) findShortFile(files []logFile) (i int, want int64) {
 }
 
 // reportTruncated reports a log file that is too short.
-func (f *folder) reportTruncated(name string, file logFile, want int64) error {
+func (f *folderChecker) reportTruncated(name string, file logFile, want int64) error {
 	if want == 0 {
 		return f.reportDamage(name, "was truncated: it has %d bytes, and the log was held up to %d",
 			file.size, f.state.knownEnd())
@@ -100,7 +100,7 @@ func (f *folder) reportTruncated(name string, file logFile, want int64) error {
 }
 
 // reportUnitsBeyondEnd reports the units that point into what a truncated file has lost.
-func (f *folder) reportUnitsBeyondEnd() error {
+func (f *folderChecker) reportUnitsBeyondEnd() error {
 	if f.unitsBeyondEnd == 0 {
 		return nil
 	}

@@ -27,18 +27,18 @@ const (
 
 // savedState has the contents of the folder's small files. A field is nil if its file is missing or unreadable.
 type savedState struct {
-	checkpoint  *checkpoint.File
-	flushed     int64
-	byTandem    bool // Tandem has written the checkpoint, so flushed is valid
-	epochState  *epoch.Lineage
-	summary     *summary.Summary
-	recreated   []summary.Extent
-	interrupted bool // a truncation or a repair was interrupted
+	checkpoint       *checkpoint.File
+	flushed          int64
+	writtenByTandem  bool // Tandem has written the checkpoint, so flushed is valid
+	epochState       *epoch.Lineage
+	summary          *summary.Summary
+	recreatedQueues  []summary.Extent
+	hasPendingIntent bool // a truncation or a repair was interrupted
 }
 
-func (f *folder) readState() error {
+func (f *folderChecker) readState() error {
 	for _, read := range []func() error{
-		f.readCheckpoint, f.readLineage, f.readSummary, f.readRecreated, f.readQueueStarts, f.readIntents,
+		f.readCheckpoint, f.readLineage, f.readSummary, f.readRecreatedQueues, f.readQueueStarts, f.readIntents,
 	} {
 		if err := read(); err != nil {
 			return err
@@ -47,7 +47,7 @@ func (f *folder) readState() error {
 	return nil
 }
 
-func (f *folder) readCheckpoint() error {
+func (f *folderChecker) readCheckpoint() error {
 	c, err := checkpoint.Load(f.fsys, filepath.Join(f.root, checkpointFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -56,13 +56,13 @@ func (f *folder) readCheckpoint() error {
 		return f.reportDamage(checkpointFile, "%v", err)
 	}
 	f.state.checkpoint = c
-	f.state.flushed, f.state.byTandem = c.Flushed()
+	f.state.flushed, f.state.writtenByTandem = c.Flushed()
 	if c.Damaged() {
 		if err := f.reportDamage(checkpointFile, "Tandem's fields do not match the checksum behind them"); err != nil {
 			return err
 		}
 	}
-	tomorrow := f.o.Now.AddDate(0, 0, 1).UnixMilli()
+	tomorrow := f.opts.Now.AddDate(0, 0, 1).UnixMilli()
 	for _, field := range []struct {
 		name string
 		pos  checkpoint.Field
@@ -78,7 +78,7 @@ func (f *folder) readCheckpoint() error {
 }
 
 // readChecksummed reads a file with a checksum, and reports damage. It returns nil if no content can be read.
-func (f *folder) readChecksummed(file string) ([]byte, error) {
+func (f *folderChecker) readChecksummed(file string) ([]byte, error) {
 	data, source, err := durable.ReadChecked(f.fsys, filepath.Join(f.root, filepath.FromSlash(file)))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -94,7 +94,7 @@ func (f *folder) readChecksummed(file string) ([]byte, error) {
 	return data, nil
 }
 
-func (f *folder) readLineage() error {
+func (f *folderChecker) readLineage() error {
 	data, err := f.readChecksummed(lineageFile)
 	if err != nil {
 		return err
@@ -111,20 +111,20 @@ func (f *folder) readLineage() error {
 }
 
 // reportMissingLineage reports that a folder which Tandem has used has no epoch history.
-func (f *folder) reportMissingLineage() error {
+func (f *folderChecker) reportMissingLineage() error {
 	for _, name := range []string{lineageFile, lineageFile + ".bak"} {
 		if _, err := f.fsys.Stat(filepath.Join(f.root, filepath.FromSlash(name))); !errors.Is(err, fs.ErrNotExist) {
 			return nil // what is wrong with it was reported
 		}
 	}
-	if !f.state.byTandem {
+	if !f.state.writtenByTandem {
 		return nil
 	}
-	return f.remark(lineageFile, "is gone, and Tandem has used this folder: the next start knows neither this node's role nor what it has promised; "+
+	return f.reportHarmless(lineageFile, "is gone, and Tandem has used this folder: the next start knows neither this node's role nor what it has promised; "+
 		"as a slave it may truncate its log and fetch it again")
 }
 
-func (f *folder) readSummary() error {
+func (f *folderChecker) readSummary() error {
 	data, err := f.readChecksummed(summaryFile)
 	if err != nil || data == nil {
 		return err
@@ -133,27 +133,27 @@ func (f *folder) readSummary() error {
 	if err != nil {
 		return f.reportDamage(summaryFile, "%v; the queues are built anew from the log", err)
 	}
-	f.state.summary, f.r.Summary = s, true
+	f.state.summary, f.report.HasSummary = s, true
 	return nil
 }
 
-// readRecreated runs after readSummary. Like a start, it drops a summary that does not cover the recreated queues.
-func (f *folder) readRecreated() error {
+// readRecreatedQueues runs after readSummary. Like a start, it drops a summary that does not cover the recreated queues.
+func (f *folderChecker) readRecreatedQueues() error {
 	list, err := summary.LoadRecreated(f.fsys, f.root)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err == nil && f.state.summary.Covers(list):
-		f.state.recreated = list.Queues
+		f.state.recreatedQueues = list.Queues
 		return nil
 	case err != nil && !errors.Is(err, durable.ErrCorrupt) && !errors.Is(err, summary.ErrFormat):
 		return err
 	}
 	f.state.summary = nil
-	return f.remark(summary.RecreatedFile, "does not go with the summary: the next start builds the queues anew")
+	return f.reportHarmless(summary.RecreatedFile, "does not go with the summary: the next start builds the queues anew")
 }
 
-func (f *folder) readQueueStarts() error {
+func (f *folderChecker) readQueueStarts() error {
 	data, err := f.readChecksummed(summary.StartsFile)
 	if err != nil || data == nil {
 		return err
@@ -164,14 +164,14 @@ func (f *folder) readQueueStarts() error {
 	return nil
 }
 
-func (f *folder) readIntents() error {
-	c, err := truncation.Pending(f.fsys, f.root)
+func (f *folderChecker) readIntents() error {
+	c, err := truncation.ReadIntent(f.fsys, f.root)
 	if err != nil {
 		return f.reportDamage(truncationFile, "%v", err)
 	}
 	if c != nil {
-		f.state.interrupted = true
-		if err := f.remark(truncationFile, "a truncation to %d was interrupted: the next start finishes it",
+		f.state.hasPendingIntent = true
+		if err := f.reportHarmless(truncationFile, "a truncation to %d was interrupted: the next start finishes it",
 			c.To); err != nil {
 			return err
 		}
@@ -181,29 +181,29 @@ func (f *folder) readIntents() error {
 		return f.reportDamage(overwrite.IntentFile, "%v", err)
 	}
 	if p != nil {
-		f.state.interrupted = true
-		return f.remark(overwrite.IntentFile, "a repair of [%d, %d) was interrupted: the next start finishes it",
+		f.state.hasPendingIntent = true
+		return f.reportHarmless(overwrite.IntentFile, "a repair of [%d, %d) was interrupted: the next start finishes it",
 			p.From, p.To)
 	}
 	return nil
 }
 
 // checkLogEnd compares the log's end with the checkpoint, and reports lost bytes or a torn write.
-func (f *folder) checkLogEnd(res check.Result) error {
-	if f.state.interrupted {
+func (f *folderChecker) checkLogEnd(res check.Result) error {
+	if f.state.hasPendingIntent {
 		return nil
 	}
-	tail, tailSize := res.Tail, res.TailRecordSize
-	if f.log.files == 0 {
-		if f.state.byTandem && f.state.flushed > 0 {
+	tail, tailSize := res.TailFinding, res.TailRecordSize
+	if f.log.fileCount == 0 {
+		if f.state.writtenByTandem && f.state.flushed > 0 {
 			return f.reportDamage("commitlog", "is empty, and was durable up to %d", f.state.flushed)
 		}
 		return nil
 	}
-	lost := f.state.byTandem && f.state.flushed > res.End
+	lost := f.state.writtenByTandem && f.state.flushed > res.End
 	part := f.state.flushed - res.End
 	if lost && (part < tailSize || part < 8) { // a slave may stop inside of a record
-		f.r.End, lost = f.state.flushed, false
+		f.report.End, lost = f.state.flushed, false
 		if tail.End <= f.state.flushed {
 			return nil
 		}
@@ -217,7 +217,7 @@ func (f *folder) checkLogEnd(res check.Result) error {
 		return f.emit(x)
 	case tail.Kind == 0 || tail.End <= tail.Offset:
 		return nil
-	case f.r.Clean && !f.state.byTandem:
+	case f.report.CleanStop && !f.state.writtenByTandem:
 		return f.emit(tail)
 	}
 	tail.Kind, tail.Harmless = check.TornEnd, true
@@ -226,16 +226,16 @@ func (f *folder) checkLogEnd(res check.Result) error {
 }
 
 // checkSavedState compares the checkpoint and the epoch history with the log.
-func (f *folder) checkSavedState() error {
-	end := f.r.End
-	if f.state.interrupted {
+func (f *folderChecker) checkSavedState() error {
+	end := f.report.End
+	if f.state.hasPendingIntent {
 		return nil
 	}
-	if c := f.state.checkpoint; c != nil && f.state.byTandem {
+	if c := f.state.checkpoint; c != nil && f.state.writtenByTandem {
 		if v := c.Get(checkpoint.Confirm); v > max(end, f.state.flushed) {
 			// Slaves may have confirmed what an async flush has not saved when the machine goes down; a start lowers it.
 			x := check.Finding{
-				Kind: check.BadFile, File: checkpointFile, Harmless: !f.r.Clean,
+				Kind: check.BadFile, File: checkpointFile, Harmless: !f.report.CleanStop,
 				Detail: fmt.Sprintf("confirmPhyOffset is %d, behind the end of the log at %d", v, end),
 			}
 			if err := f.emit(x); err != nil {
@@ -263,8 +263,8 @@ func (f *folder) checkSavedState() error {
 
 // checkRecordedEnd compares the end that the epoch history records with the log's end. A crash just after a truncation
 // leaves the recorded end ahead, by the range that the truncation has saved.
-func (f *folder) checkRecordedEnd(held, end int64) error {
-	if held <= end || f.state.byTandem && f.state.flushed >= held {
+func (f *folderChecker) checkRecordedEnd(held, end int64) error {
+	if held <= end || f.state.writtenByTandem && f.state.flushed >= held {
 		return nil
 	}
 	kept, err := commitlog.ListRollbacks(f.fsys, f.root)
@@ -273,7 +273,7 @@ func (f *folder) checkRecordedEnd(held, end int64) error {
 	}
 	for _, k := range kept {
 		if k.Complete && k.From == end && k.To >= held {
-			return f.remark(lineageFile,
+			return f.reportHarmless(lineageFile,
 				"the log was truncated from %d to %d, and the process ended before that was written down", held, end)
 		}
 	}
@@ -281,15 +281,15 @@ func (f *folder) checkRecordedEnd(held, end int64) error {
 }
 
 // checkSummary compares the summary of the queues with the log and the queues.
-func (f *folder) checkSummary(queues *queueFiles) error {
+func (f *folderChecker) checkSummary(queues *queueFiles) error {
 	s := f.state.summary
-	if s == nil || f.state.interrupted {
+	if s == nil || f.state.hasPendingIntent {
 		return nil
 	}
-	if s.Dispatched > max(f.r.End, f.state.flushed) {
+	if s.Dispatched > max(f.report.End, f.state.flushed) {
 		x := check.Finding{
-			Kind: check.BadFile, File: summaryFile, Harmless: !f.r.Clean,
-			Detail: fmt.Sprintf("the queues were built up to %d, behind the end of the log at %d", s.Dispatched, f.r.End),
+			Kind: check.BadFile, File: summaryFile, Harmless: !f.report.CleanStop,
+			Detail: fmt.Sprintf("the queues were built up to %d, behind the end of the log at %d", s.Dispatched, f.report.End),
 		}
 		if err := f.emit(x); err != nil {
 			return err
@@ -327,7 +327,7 @@ func (f *folder) checkSummary(queues *queueFiles) error {
 }
 
 // listSavedRanges reports the ranges that truncations and repairs have saved.
-func (f *folder) listSavedRanges() error {
+func (f *folderChecker) listSavedRanges() error {
 	all, err := commitlog.ListRollbacks(f.fsys, f.root)
 	if err != nil {
 		return err
@@ -357,6 +357,6 @@ func (f *folder) listSavedRanges() error {
 			return err
 		}
 	}
-	f.r.Kept = len(all) + len(repaired)
+	f.report.SavedRanges = len(all) + len(repaired)
 	return nil
 }

@@ -12,5 +12,5 @@ func (k *Repairer) ReadFromPeer(ctx context.Context, source string, from, to int
 	if j.commonEpochs == 0 || to > j.divergesAt {
 		return nil, ErrHistoryDiffers.With("from", from).With("to", to).With("parted_at", j.divergesAt)
 	}
-	return k.o.Sources.Range(ctx, source, from, to)
+	return k.opts.PeerClient.Range(ctx, source, from, to)
 }

@@ -111,7 +111,7 @@ func (j *job) compareChecksum(ctx context.Context, from int64, data []byte) erro
 	for off := int64(0); off < int64(len(data)); {
 		n := min(int64(len(data))-off, 64<<20)
 		cctx, cancel := context.WithTimeout(ctx, callTimeout)
-		sums, to, err := j.o.Sources.RangeChecksum(cctx, j.Source, from+off, from+off+n, max(n, minChecksumRange))
+		sums, to, err := j.opts.PeerClient.RangeChecksum(cctx, j.Source, from+off, from+off+n, max(n, minChecksumRange))
 		cancel()
 		if err != nil {
 			return fmt.Errorf("ask for a checksum: %w", err)
@@ -131,7 +131,7 @@ func (j *job) fetch(ctx context.Context, at, to int64) ([]byte, error) {
 	for want := int64(fetchSize); ; want *= 2 {
 		upTo := min(at+want, to, end)
 		cctx, cancel := context.WithTimeout(ctx, callTimeout)
-		data, err := j.o.Sources.Range(cctx, j.Source, at, upTo)
+		data, err := j.opts.PeerClient.Range(cctx, j.Source, at, upTo)
 		cancel()
 		if err != nil {
 			return nil, fmt.Errorf("fetch [%d, %d): %w", at, upTo, err)
@@ -139,7 +139,7 @@ func (j *job) fetch(ctx context.Context, at, to int64) ([]byte, error) {
 		if int64(len(data)) != upTo-at {
 			return nil, ErrChanged.With("offset", at).With("want", upTo-at).With("got", len(data))
 		}
-		n, err := completeRecords(data, at, end)
+		n, err := completeRecordsSize(data, at, end)
 		if err != nil {
 			return nil, ErrDamaged.Wrap(err)
 		}
@@ -154,8 +154,8 @@ func (j *job) fetch(ctx context.Context, at, to int64) ([]byte, error) {
 	}
 }
 
-// completeRecords returns how many bytes of b, from offset at on, are complete records; the last one may be split.
-func completeRecords(b []byte, at, fileEnd int64) (int, error) {
+// completeRecordsSize returns how many bytes of b, from offset at on, are complete records; the last one may be split.
+func completeRecordsSize(b []byte, at, fileEnd int64) (int, error) {
 	n := 0
 	for n < len(b) {
 		size, kind, err := record.Check(b[n:], at+int64(n), record.CheckOptions{CRC: true, Offset: true})
@@ -183,23 +183,23 @@ func (j *job) replace(at int64, data []byte, r *RangeResult) error {
 		have, err := j.readLocal(at, at+int64(len(data)))
 		for i := range have {
 			if have[i] != data[i] {
-				r.Changed++
+				r.ChangedBytes++
 			}
 		}
 		return err
 	}
-	did, err := j.log.Overwrite(at, data, j.o.MaxSavedBytes)
+	did, err := j.log.Overwrite(at, data, j.opts.MaxSavedBytes)
 	if err != nil {
 		return fmt.Errorf("write [%d, %d): %w", at, at+int64(len(data)), err)
 	}
-	r.Changed += did.Changed
+	r.ChangedBytes += did.Changed
 	if did.Kept != "" {
 		r.SavedFiles = append(r.SavedFiles, did.Kept)
 	}
-	if j.o.OnReplaced != nil {
-		j.o.OnReplaced(at, at+int64(len(data)))
+	if j.opts.OnReplaced != nil {
+		j.opts.OnReplaced(at, at+int64(len(data)))
 	}
-	units, err := j.o.Queues.Repair(at, at+int64(len(data)))
-	r.Units += units
+	units, err := j.opts.Queues.Repair(at, at+int64(len(data)))
+	r.RewrittenUnits += units
 	return err
 }

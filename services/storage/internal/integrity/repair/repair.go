@@ -28,17 +28,17 @@ type Request struct {
 
 // RangeResult says what was done with one range of the log.
 type RangeResult struct {
-	From, To   int64
-	Changed    int64    // bytes that were, or with DryRun would be, replaced
-	Units      int      // units that were written again
-	SavedFiles []string // the files below repair/ that have the old bytes
-	Err        error    // why the range, or the rest of it, was not repaired
+	From, To       int64
+	ChangedBytes   int64    // bytes that were, or with DryRun would be, replaced
+	RewrittenUnits int      // units that were written again
+	SavedFiles     []string // the files below repair/ that have the old bytes
+	Err            error    // why the range, or the rest of it, was not repaired
 }
 
 // Summary adds up the RangeResults of a repair.
 type Summary struct {
-	Repaired, Unrepaired int64
-	Changed, Units       int64
+	Repaired, Unrepaired         int64
+	ChangedBytes, RewrittenUnits int64
 }
 
 // job is a Request under way.
@@ -51,8 +51,8 @@ type job struct {
 	commonEpochs int
 	damaged      []logRange // the ranges to be replaced, sorted
 	nearbyDamage []logRange // damaged ranges nearby, which are not replaced
-	units        []check.Finding
-	sum          Summary
+	damagedUnits []check.Finding
+	summary      Summary
 }
 
 type logRange struct{ from, to int64 }
@@ -60,28 +60,28 @@ type logRange struct{ from, to int64 }
 // Repair carries out r. An error means that the repair could not begin or not finish. A range that cannot be repaired
 // is passed to OnRange with its own error.
 func (k *Repairer) Repair(ctx context.Context, r Request) (Summary, error) {
-	if !k.busy.TryLock() {
+	if !k.jobMu.TryLock() {
 		return Summary{}, ErrBusy
 	}
-	defer k.busy.Unlock()
+	defer k.jobMu.Unlock()
 	j := &job{Repairer: k, Request: r}
 	if err := j.compareEpochs(ctx); err != nil {
-		return j.sum, err
+		return j.summary, err
 	}
 	if err := j.findDamage(ctx); err != nil {
-		return j.sum, err
+		return j.summary, err
 	}
 	for _, s := range j.damaged {
-		if err := j.finish(ctx, j.repairRange(ctx, s)); err != nil {
-			return j.sum, err
+		if err := j.reportRange(ctx, j.repairRange(ctx, s)); err != nil {
+			return j.summary, err
 		}
 	}
-	for _, u := range j.units {
-		if err := j.finish(ctx, j.repairUnit(u)); err != nil {
-			return j.sum, err
+	for _, u := range j.damagedUnits {
+		if err := j.reportRange(ctx, j.repairUnit(u)); err != nil {
+			return j.summary, err
 		}
 	}
-	return j.sum, nil
+	return j.summary, nil
 }
 
 // compareEpochs finds out up to where the source has this node's history.
@@ -89,13 +89,13 @@ func (j *job) compareEpochs(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var err error
-	if j.peer, err = j.o.Sources.Promise(ctx, j.Source, j.o.Self); err != nil {
+	if j.peer, err = j.opts.PeerClient.Promise(ctx, j.Source, j.opts.Identity); err != nil {
 		return j.explainRefusal(err)
 	}
 	if size := j.log.FileSize(); j.peer.FileSize != size {
 		return ErrHistoryDiffers.With("file_size", size).With("source_file_size", j.peer.FileSize)
 	}
-	j.divergesAt, j.commonEpochs = epochs.Divergence(j.o.Epochs(), j.log.Written().Load(), j.peer.Epochs, j.peer.End)
+	j.divergesAt, j.commonEpochs = epochs.Divergence(j.opts.Epochs(), j.log.Written().Load(), j.peer.Epochs, j.peer.End)
 	return nil
 }
 
@@ -105,9 +105,9 @@ func (j *job) explainRefusal(err error) error {
 	case e == nil:
 	case e.Reason == epoch.ReasonWrongCluster:
 		return ErrWrongCluster.With("source", j.Source).With("source_cluster", e.Meta["cluster"]).With("source_broker_name", e.Meta["broker_name"]).
-			With("cluster", j.o.Self.Cluster).With("broker_name", j.o.Self.BrokerName)
+			With("cluster", j.opts.Identity.Cluster).With("broker_name", j.opts.Identity.BrokerName)
 	case e.Field == "node_id":
-		return errdefs.Invalid("source", "the node at %s has the brokerId %d of this one: it is this node, or one of another group", j.Source, j.o.Self.NodeID).
+		return errdefs.Invalid("source", "the node at %s has the brokerId %d of this one: it is this node, or one of another group", j.Source, j.opts.Identity.NodeID).
 			WithRemedy("name another node of this one's group as the source")
 	}
 	return fmt.Errorf("ask the source at %s: %w", j.Source, err)
@@ -115,24 +115,24 @@ func (j *job) explainRefusal(err error) error {
 
 // findDamage fills in the ranges and units that are to be repaired.
 func (j *job) findDamage(ctx context.Context) error {
-	s := check.ScrubOptions{From: j.From, To: j.To, Rate: j.Rate, Progress: j.Progress, Emit: j.addFinding}
+	s := check.ScrubOptions{From: j.From, To: j.To, Rate: j.Rate, Progress: j.Progress, OnFinding: j.addFinding}
 	if j.From == 0 && j.To == 0 {
 		_, err := j.scrub(ctx, s)
 		return err
 	}
-	a, b, err := j.o.Scrubs.AlignToRecords(ctx, j.From, j.To)
+	a, b, err := j.opts.Scrubber.AlignToRecords(ctx, j.From, j.To)
 	if err != nil {
 		return err
 	}
 	// Damage near the range must not be taken for another history.
 	s.From, s.To = max(a-compareMargin, j.log.FirstOffset()), min(b+compareMargin, j.log.Written().Load())
-	s.Emit = func(f check.Finding) error {
+	s.OnFinding = func(f check.Finding) error {
 		if f.Kind == check.BadRecord {
 			j.damaged = append(j.damaged, logRange{f.Offset, f.End})
 		}
 		return nil
 	}
-	if _, err := j.o.Scrubs.Run(ctx, s); err != nil {
+	if _, err := j.opts.Scrubber.Run(ctx, s); err != nil {
 		return err
 	}
 	j.damaged = slices.DeleteFunc(j.damaged, func(s logRange) bool { return s.from < b && s.to > a })
@@ -142,7 +142,7 @@ func (j *job) findDamage(ctx context.Context) error {
 }
 
 func (j *job) addFinding(f check.Finding) error {
-	if len(j.damaged)+len(j.units) >= maxFindings {
+	if len(j.damaged)+len(j.damagedUnits) >= maxFindings {
 		return errdefs.Newf(errdefs.ResourceExhausted, "TOO_DAMAGED", "there are more than %d damages", maxFindings).
 			WithRemedy("empty the folder and let the node follow anew")
 	}
@@ -153,34 +153,34 @@ func (j *job) addFinding(f check.Finding) error {
 			j.damaged = append(j.damaged, logRange{f.Offset, f.End})
 		}
 	} else {
-		j.units = append(j.units, f)
+		j.damagedUnits = append(j.damagedUnits, f)
 	}
 	return j.OnFinding(f)
 }
 
-// finish counts, logs and reports r.
-func (j *job) finish(ctx context.Context, r RangeResult) error {
+// reportRange counts, logs and reports r.
+func (j *job) reportRange(ctx context.Context, r RangeResult) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	if r.Err != nil && !j.canContinueAfter(r.Err) {
 		return r.Err
 	}
-	j.sum.Changed += r.Changed
-	j.sum.Units += int64(r.Units)
+	j.summary.ChangedBytes += r.ChangedBytes
+	j.summary.RewrittenUnits += int64(r.RewrittenUnits)
 	if r.Err == nil {
-		j.sum.Repaired++
+		j.summary.Repaired++
 	} else {
-		j.sum.Unrepaired++
+		j.summary.Unrepaired++
 	}
 	if !j.DryRun {
-		j.metrics.countRange(r.Changed, r.Err != nil)
-		log := j.o.Log.With(slog.String("source", j.Source), slog.Int64("from", r.From), slog.Int64("to", r.To),
-			slog.Int64("changed", r.Changed), slog.Int("units", r.Units))
+		j.metrics.countRange(r.ChangedBytes, r.Err != nil)
+		log := j.opts.Log.With(slog.String("source", j.Source), slog.Int64("from", r.From), slog.Int64("to", r.To),
+			slog.Int64("changed", r.ChangedBytes), slog.Int("units", r.RewrittenUnits))
 		if r.Err != nil {
 			log.WarnContext(ctx, "range left as it is", slog.String("reason", errdefs.ReasonOf(r.Err)), slog.Any("error", r.Err))
 		} else {
-			j.o.Damage.RemoveRepaired(r.From, r.To)
+			j.opts.Damage.RemoveRepaired(r.From, r.To)
 			log.InfoContext(ctx, "range repaired")
 		}
 	}
@@ -206,9 +206,9 @@ func (j *job) repairUnit(f check.Finding) RangeResult {
 	case f.Kind == check.UnitStray:
 		r.Err = ErrNoRecord.With("topic", f.Topic).With("queue", f.QueueID).With("queue_offset", f.QueueOffset).With("offset", f.Offset)
 	case j.DryRun:
-		r.Units = 1
+		r.RewrittenUnits = 1
 	default:
-		r.Units, r.Err = j.o.Queues.Repair(f.Offset, f.End)
+		r.RewrittenUnits, r.Err = j.opts.Queues.Repair(f.Offset, f.End)
 	}
 	return r
 }

@@ -161,9 +161,9 @@ func (s *store) repairs(src *source, r repair.Request) (repair.Summary, []repair
 	registry, err := check.NewDamageList(nil)
 	testkit.Must(s.t, err)
 	k, err := repair.New(repair.Options{
-		Self: epoch.PromiseRequest{Cluster: "here", BrokerName: "b", NodeID: 5}, Log: slog.New(slog.NewTextHandler(&s.said, nil)),
-		Epochs: func() epochs.History { return s.epochs }, MaxSavedBytes: 1 << 20, Scrubs: scrubs,
-		Queues: s, Sources: src, Damage: registry,
+		Identity: epoch.PromiseRequest{Cluster: "here", BrokerName: "b", NodeID: 5}, Log: slog.New(slog.NewTextHandler(&s.said, nil)),
+		Epochs: func() epochs.History { return s.epochs }, MaxSavedBytes: 1 << 20, Scrubber: scrubs,
+		Queues: s, PeerClient: src, Damage: registry,
 		OnReplaced: func(_, _ int64) { s.replaced++ },
 	}, s.log)
 	testkit.Must(s.t, err)
@@ -182,7 +182,7 @@ func TestRepair(t *testing.T) {
 	well, ends := newStore(t)
 	sick := well.rotten(ends[20]+120, ends[21]+120, ends[60]+1, ends[150]+2)
 	sum, all, err := sick.repairs(&source{store: well}, repair.Request{})
-	if err != nil || sum.Repaired != 3 || sum.Unrepaired != 0 || sum.Changed != 4 || sick.replaced < 3 { // two are adjacent
+	if err != nil || sum.Repaired != 3 || sum.Unrepaired != 0 || sum.ChangedBytes != 4 || sick.replaced < 3 { // two are adjacent
 		t.Errorf("%+v, %+v, %v", sum, all, err)
 	}
 	if !bytes.Equal(sick.bytes(0, sick.log.End()), well.bytes(0, well.log.End())) {
@@ -218,7 +218,7 @@ func TestRepairRefuses(t *testing.T) {
 			c.change(src)
 			sum, all, err := sick.repairs(src, repair.Request{})
 			if err != nil || sum.Unrepaired != 1 || len(all) != 1 || errdefs.ReasonOf(all[0].Err) != c.reason ||
-				sum.Changed != 0 {
+				sum.ChangedBytes != 0 {
 				t.Errorf("%+v, %+v, %v", sum, all, err)
 			}
 			if !bytes.Equal(sick.bytes(0, sick.log.End()), before) {
@@ -323,7 +323,7 @@ func TestRepairOfARange(t *testing.T) {
 	sick := well.rotten()
 	_, err := sick.log.Overwrite(ends[19], other(ends[19], int(ends[20]-ends[19])), 1<<20)
 	testkit.Must(t, err)
-	if sum, _, err := sick.repairs(&source{store: well}, repair.Request{DryRun: true, From: ends[19] + 5, To: ends[20] - 5}); err != nil || sum.Changed == 0 {
+	if sum, _, err := sick.repairs(&source{store: well}, repair.Request{DryRun: true, From: ends[19] + 5, To: ends[20] - 5}); err != nil || sum.ChangedBytes == 0 {
 		t.Errorf("dry run: %+v, %v", sum, err)
 	}
 	src := &source{store: well}
@@ -340,7 +340,7 @@ func TestRepairOfARange(t *testing.T) {
 		}
 	}
 	// All of it, over the ends of files.
-	if sum, all, err := sick.repairs(src, repair.Request{From: 0, To: sick.log.End()}); err != nil || sum.Repaired != 1 || sum.Changed != 0 {
+	if sum, all, err := sick.repairs(src, repair.Request{From: 0, To: sick.log.End()}); err != nil || sum.Repaired != 1 || sum.ChangedBytes != 0 {
 		t.Errorf("all: %+v, %+v, %v", sum, all, err)
 	}
 }
@@ -366,7 +366,7 @@ func TestRepairOfUnits(t *testing.T) {
 			t.Fatalf("%+v: %v, %v", w, did, err)
 		}
 		sum, all, err := sick.repairs(&source{store: well}, repair.Request{})
-		if err != nil || sum.Units != 1 || sum.Unrepaired != 0 || sick.replaced != 0 {
+		if err != nil || sum.RewrittenUnits != 1 || sum.Unrepaired != 0 || sick.replaced != 0 {
 			t.Errorf("%+v: %+v, %+v, %v", w, sum, all, err)
 		}
 		if got := one(w.id, w.at); got != want {

@@ -40,8 +40,8 @@ var (
 			WithRemedy("stop the node, remove the folder of the queue and start it: the queue is built anew from the log")
 )
 
-// Source calls the other storages.
-type Source interface {
+// PeerClient calls the other storages.
+type PeerClient interface {
 	// Promise with the zero epoch only asks for the peer's state.
 	Promise(ctx context.Context, addr string, r epoch.PromiseRequest) (epoch.PeerState, error)
 	RangeChecksum(ctx context.Context, addr string, from, to, stretch int64) ([]uint32, int64, error)
@@ -64,21 +64,21 @@ type Queues interface {
 // DamageList has the known damage of this node.
 type DamageList interface {
 	AddFinding(f check.Finding)
-	// Clear removes the places in [from, to) that a complete scrub, which began at since, has not found again.
-	Clear(from, to int64, since time.Time)
+	// RemoveNotFoundSince removes the places in [from, to) that a complete scrub, which began at since, has not found again.
+	RemoveNotFoundSince(from, to int64, since time.Time)
 	RemoveRepaired(from, to int64)
 }
 
 // Options of a Repairer.
 type Options struct {
-	Self          epoch.PromiseRequest  // identifies this node to the source
+	Identity      epoch.PromiseRequest  // identifies this node to the source
 	Epochs        func() epochs.History // returns this node's epoch history
 	MaxSavedBytes int64                 // bounds the saved copies of replaced bytes
 	Log           *slog.Logger
 	Meter         metric.Meter
-	Scrubs        *check.Scrubber
+	Scrubber      *check.Scrubber
 	Queues        Queues
-	Sources       Source
+	PeerClient    PeerClient
 	Damage        DamageList
 	// OnReplaced, which may be nil, gets each range of complete records that now has the source's bytes.
 	OnReplaced func(from, to int64)
@@ -86,10 +86,10 @@ type Options struct {
 
 // Repairer scrubs and repairs, one at a time.
 type Repairer struct {
-	o       Options
+	opts    Options
 	log     Log
 	metrics *metrics
-	busy    sync.Mutex
+	jobMu   sync.Mutex
 }
 
 // New makes a Repairer.
@@ -100,30 +100,30 @@ func New(o Options, log Log) (*Repairer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Repairer{o: o, log: log, metrics: m}, nil
+	return &Repairer{opts: o, log: log, metrics: m}, nil
 }
 
 // Scrub checks the log and updates the list of known damage. It returns ErrBusy during another scrub or repair.
 func (k *Repairer) Scrub(ctx context.Context, s check.ScrubOptions) (check.ScrubResult, error) {
-	if !k.busy.TryLock() {
+	if !k.jobMu.TryLock() {
 		return check.ScrubResult{}, ErrBusy
 	}
-	defer k.busy.Unlock()
+	defer k.jobMu.Unlock()
 	return k.scrub(ctx, s)
 }
 
 func (k *Repairer) scrub(ctx context.Context, s check.ScrubOptions) (check.ScrubResult, error) {
-	emit, began := s.Emit, time.Now()
-	s.Emit = func(f check.Finding) error {
-		k.o.Damage.AddFinding(f)
-		k.o.Log.WarnContext(ctx, "damage found", slog.String("kind", f.Kind.String()), slog.String("place", f.Place()),
+	emit, began := s.OnFinding, time.Now()
+	s.OnFinding = func(f check.Finding) error {
+		k.opts.Damage.AddFinding(f)
+		k.opts.Log.WarnContext(ctx, "damage found", slog.String("kind", f.Kind.String()), slog.String("place", f.Location()),
 			slog.Int64("offset", f.Offset), slog.String("detail", f.Detail))
 		return emit(f)
 	}
-	out, err := k.o.Scrubs.Run(ctx, s)
+	out, err := k.opts.Scrubber.Run(ctx, s)
 	if err == nil {
-		k.o.Damage.Clear(out.From, out.To, began)
-		k.o.Log.InfoContext(ctx, "log scrubbed", slog.Int64("from", out.From), slog.Int64("to", out.To),
+		k.opts.Damage.RemoveNotFoundSince(out.From, out.To, began)
+		k.opts.Log.InfoContext(ctx, "log scrubbed", slog.Int64("from", out.From), slog.Int64("to", out.To),
 			slog.Int64("records", out.Records), slog.Int64("damages", out.Damages))
 	}
 	return out, err

@@ -30,16 +30,16 @@ const (
 type Role struct {
 	// Epoch is the epoch in which the storage accepts writes, or 0.
 	Epoch int64
-	// Follows says that the storage is a connected slave, in a broker group with ha.peers.
-	Follows bool
+	// IsConnectedSlave says that the storage is a connected slave, in a broker group with ha.peers.
+	IsConnectedSlave bool
 	// LogID identifies the log. It is 0 while the log has no message.
 	LogID uint64
 	// Generation belongs to the highest epoch which the storage has followed or promised.
 	Generation int64
 }
 
-// Table is the storage's view of the topic table.
-type Table interface {
+// TopicTable is the storage's view of the topic table.
+type TopicTable interface {
 	State() topics.State
 	ReadableQueue(topic string, queueID int32) int32
 }
@@ -53,7 +53,7 @@ type Options struct {
 	// FetchStatus returns the status of the node at Address.
 	FetchStatus func(context.Context) (*configsyncv1.StatusResponse, error)
 	Role        func() Role
-	Table       Table
+	TopicTable  TopicTable
 	// FS and Root are the storage's folder, which keeps the committed versions.
 	FS   vfs.FS
 	Root string
@@ -66,10 +66,10 @@ type Options struct {
 
 // Link watches one config sync node. Its methods may be called concurrently.
 type Link struct {
-	o        Options
+	opts     Options
 	probeNow syncx.Wakeup
 
-	failure loglevel.Failure
+	failureLog loglevel.Failure
 
 	saveLock    syncx.Lock    // guards the next three fields
 	file        *versionsFile // It is nil without an Address.
@@ -77,7 +77,7 @@ type Link struct {
 	saveFailing bool
 
 	mu           sync.Mutex // guards the following
-	watch        *epoch.ConfigSyncWatch
+	syncWatch    *epoch.ConfigSyncWatch
 	versions     versionTracker
 	report       Report
 	actingMaster *configsyncv1.StandIn
@@ -90,7 +90,7 @@ type Link struct {
 // New makes a link.
 func New(o Options) (*Link, error) {
 	o.Log = o.Log.With("component", "configsync")
-	l := &Link{o: o, probeNow: syncx.NewWakeup(), saveLock: syncx.NewLock(), watch: epoch.NewConfigSyncWatch(o.Timeout)}
+	l := &Link{opts: o, probeNow: syncx.NewWakeup(), saveLock: syncx.NewLock(), syncWatch: epoch.NewConfigSyncWatch(o.Timeout)}
 	l.report.Address = o.Address
 	if o.Address == "" {
 		return l, nil
@@ -105,17 +105,17 @@ func New(o Options) (*Link, error) {
 
 // ConfigSync returns the state of the config sync node, for elections.
 func (l *Link) ConfigSync() epoch.ConfigSync {
-	if l.o.Address == "" {
+	if l.opts.Address == "" {
 		return epoch.ConfigSync{State: epoch.SyncNotConfigured}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s := l.watch.State()
+	s := l.syncWatch.State()
 	if l.fixedRole { // A node with a fixed role has no part in elections.
 		s.State = epoch.SyncNotConfigured
 		return s
 	}
-	return l.versions.describe(s)
+	return l.versions.addVersionsTo(s)
 }
 
 // Report returns what Status shows; the zero value where no config sync node is known.
@@ -134,8 +134,8 @@ func (l *Link) ActingMaster() *configsyncv1.StandIn {
 
 // OnWatcherChange records that the config sync node at addr starts or stops taking its role from this storage.
 func (l *Link) OnWatcherChange(addr string) {
-	if l.o.Address == "" {
-		l.publish(tableNotUsedReport(addr))
+	if l.opts.Address == "" {
+		l.publishReport(tableNotUsedReport(addr))
 		return
 	}
 	l.probeNow.Send()
@@ -150,14 +150,14 @@ func (l *Link) Run(ctx context.Context) error {
 	saving.Go(func() { l.runSaver(ctx) })
 	soon := backoff.Backoff{Min: probeSoon, Max: probeEvery}
 	for {
-		call, cancel := context.WithTimeout(ctx, min(probeTimeout, l.o.Timeout/2))
-		st, err := l.o.FetchStatus(call)
+		call, cancel := context.WithTimeout(ctx, min(probeTimeout, l.opts.Timeout/2))
+		st, err := l.opts.FetchStatus(call)
 		cancel()
 		if ctx.Err() != nil {
 			return nil
 		}
 		pause := probeEvery
-		if l.observe(st, err) {
+		if l.observeProbe(st, err) {
 			soon.Reset()
 		} else {
 			pause = soon.Next()
@@ -172,13 +172,13 @@ func (l *Link) Run(ctx context.Context) error {
 	}
 }
 
-// observe takes the result of a probe, and reports whether all is well.
-func (l *Link) observe(st *configsyncv1.StatusResponse, err error) bool {
-	role, now := l.o.Role(), time.Now()
-	f := l.o.interpretProbe(role, l.o.Table.State(), st, err)
+// observeProbe takes the result of a probe, and reports whether all is well.
+func (l *Link) observeProbe(st *configsyncv1.StatusResponse, err error) bool {
+	role, now := l.opts.Role(), time.Now()
+	f := l.opts.interpretProbe(role, l.opts.TopicTable.State(), st, err)
 	l.mu.Lock()
 	l.setEpoch(role.Epoch)
-	l.watch.Observe(now, role.Epoch, f.probe)
+	l.syncWatch.Observe(now, role.Epoch, f.probe)
 	l.versions.observe(now, role, f)
 	l.actingMaster = st.GetStandIn()
 	if f.probe.Answers {
@@ -190,12 +190,12 @@ func (l *Link) observe(st *configsyncv1.StatusResponse, err error) bool {
 		l.failingSince = now
 	}
 	shown := f.report
-	if f.probe.Answers && now.Sub(l.failingSince) < min(roleGrace, l.o.Timeout) {
-		shown = Report{Address: l.o.Address}
+	if f.probe.Answers && now.Sub(l.failingSince) < min(roleGrace, l.opts.Timeout) {
+		shown = Report{Address: l.opts.Address}
 	}
 	isBehind := !l.fixedRole && l.versions.blocksLeading() // A committed version can arrive before its change.
 	l.mu.Unlock()
-	l.publish(shown)
+	l.publishReport(shown)
 	return f.report.Reason == "" && !isBehind
 }
 
@@ -206,13 +206,13 @@ func (l *Link) setEpoch(number int64) {
 	}
 }
 
-func (l *Link) publish(r Report) {
+func (l *Link) publishReport(r Report) {
 	l.mu.Lock()
 	l.report = r
 	l.mu.Unlock()
 	if r.Reason == "" {
-		if l.failure.Worked() {
-			l.o.Log.Info("the config sync node does its work again", "address", r.Address)
+		if l.failureLog.Worked() {
+			l.opts.Log.Info("the config sync node does its work again", "address", r.Address)
 		}
 		return
 	}
@@ -220,16 +220,16 @@ func (l *Link) publish(r Report) {
 	if r.Reason == ReasonDown {
 		timeout = loglevel.WarnAfter
 	}
-	l.o.Log.Log(context.Background(), l.failure.FailedWithWarnDelay(timeout, r.Reason),
+	l.opts.Log.Log(context.Background(), l.failureLog.FailedWithWarnDelay(timeout, r.Reason),
 		"something is wrong with the config sync node", "address", r.Address, "reason", r.Reason, "remedy", r.Remedy)
 }
 
 // AwaitCoordinator returns when the config sync node has established its coordinator in an epoch of this storage, when
 // it is not going to do so, or when ctx ends.
 func (l *Link) AwaitCoordinator(ctx context.Context, number int64) {
-	for again := l.o.Address != ""; again; again = backoff.Sleep(ctx, probeSoon) {
-		st, err := l.o.FetchStatus(tracing.Untraced(ctx))
-		probe := l.o.interpretProbe(Role{Epoch: number}, l.o.Table.State(), st, err).probe
+	for again := l.opts.Address != ""; again; again = backoff.Sleep(ctx, probeSoon) {
+		st, err := l.opts.FetchStatus(tracing.Untraced(ctx))
+		probe := l.opts.interpretProbe(Role{Epoch: number}, l.opts.TopicTable.State(), st, err).probe
 		if !probe.CanLead || probe.ServesConsumers && !st.GetCoordinatorStarting() {
 			return
 		}
@@ -243,7 +243,7 @@ func (l *Link) DeliveryQueue(ctx context.Context, topic string, queueID int32) (
 		current, waited := l.tableIsCurrent()
 		switch {
 		case current:
-			return l.o.Table.ReadableQueue(topic, queueID), nil
+			return l.opts.TopicTable.ReadableQueue(topic, queueID), nil
 		case waited:
 			return 0, nil
 		case !backoff.Sleep(ctx, probeSoon):
@@ -256,15 +256,15 @@ func (l *Link) DeliveryQueue(ctx context.Context, topic string, queueID int32) (
 // tableIsCurrent reports whether the view has all changes of earlier epochs, and whether the wait for that is over.
 // Later changes are made by this node's config sync, so the view stays right while that is away.
 func (l *Link) tableIsCurrent() (current, waited bool) {
-	if l.o.Address == "" {
+	if l.opts.Address == "" {
 		return true, false
 	}
-	role, table := l.o.Role(), l.o.Table.State()
+	role, table := l.opts.Role(), l.opts.TopicTable.State()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if role.Epoch > 0 { // else puts are held back or refused, and so is the message
 		l.setEpoch(role.Epoch)
 	}
-	current = table.Known && (l.fixedRole || role.Epoch > 0 && table.Version.State >= role.Epoch)
+	current = table.HasTable && (l.fixedRole || role.Epoch > 0 && table.Version.State >= role.Epoch)
 	return current, time.Since(l.epochBegan) >= roleGrace
 }

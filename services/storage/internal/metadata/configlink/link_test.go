@@ -38,7 +38,7 @@ type rig struct {
 func start(t *testing.T, address string, change func(*rig)) *rig {
 	r := &rig{
 		t: t, disk: memfs.New(), role: configlink.Role{Epoch: 2},
-		table: topics.State{Current: true, Known: true, Version: chunk.Version{State: 2}},
+		table: topics.State{UpToDate: true, HasTable: true, Version: chunk.Version{State: 2}},
 		status: &configsyncv1.StatusResponse{
 			Cluster: "c", BrokerName: "a", NodeId: 1, StorageAddress: "s:1", Open: true, Epoch: 2,
 			Kinds: []*configsyncv1.KindStatus{
@@ -49,7 +49,7 @@ func start(t *testing.T, address string, change func(*rig)) *rig {
 	change(r)
 	var err error
 	r.Link, err = configlink.New(configlink.Options{
-		Cluster: "c", BrokerName: "a", NodeID: 1, Address: address, FetchStatus: r.ask, Table: r, Failover: true,
+		Cluster: "c", BrokerName: "a", NodeID: 1, Address: address, FetchStatus: r.ask, TopicTable: r, Failover: true,
 		FS: r.disk, Root: "/", Timeout: 10 * time.Second, Log: slog.New(slog.DiscardHandler),
 		Role: func() (role configlink.Role) { r.with(func() { role = r.role }); return role },
 	})
@@ -90,7 +90,7 @@ func (*rig) ReadableQueue(_ string, queueID int32) int32 { return queueID % 4 }
 func (r *rig) wait(d time.Duration) { backoff.Sleep(r.t.Context(), d) }
 
 func asSlave(r *rig) {
-	r.role, r.status.Open, r.status.Reason = configlink.Role{Follows: true}, false, "SLAVE"
+	r.role, r.status.Open, r.status.Reason = configlink.Role{IsConnectedSlave: true}, false, "SLAVE"
 	for _, k := range r.status.GetKinds() {
 		k.State = configsyncv1.SyncState_SYNC_STATE_IN_SYNC
 	}
@@ -136,7 +136,7 @@ func TestWhatProbesShow(t *testing.T) {
 			func(r *rig) { r.status.StorageAddress, r.status.Epoch = "", 7 }, "", epoch.SyncNotConfigured, never,
 		},
 		"its table is refused": {
-			func(r *rig) { r.table.Current = false }, configlink.ReasonTableStale, epoch.SyncSteady, never,
+			func(r *rig) { r.table.UpToDate = false }, configlink.ReasonTableStale, epoch.SyncSteady, never,
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -181,7 +181,7 @@ func TestANewMasterWaitsForTheTable(t *testing.T) {
 			}
 		}
 		expect("the table is of this epoch", 3, 0)
-		r.with(func() { r.status, r.table.Current = nil, false })
+		r.with(func() { r.status, r.table.UpToDate = nil, false })
 		r.wait(time.Minute)
 		expect("no other node can have changed it", 3, 0)
 		r.with(func() { r.role.Epoch = 3 })

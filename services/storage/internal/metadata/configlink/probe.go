@@ -37,7 +37,7 @@ type probeResult struct {
 	fixedRole bool // the node takes its role from no storage
 	// versions are nil unless the node is this storage's own. unfollowed says that it leads without a follower.
 	versions   *storagev1.TableVersions
-	unfollowed bool
+	leadsAlone bool
 }
 
 // interpretProbe evaluates the answer to a probe, or its error.
@@ -48,10 +48,10 @@ func (o Options) interpretProbe(role Role, table topics.State, st *configsyncv1.
 	}
 	ours := st.GetCluster() == o.Cluster && st.GetBrokerName() == o.BrokerName
 	f := probeResult{fixedRole: st.GetStorageAddress() == "" && (ours || st == nil), report: Report{Address: o.Address}}
-	tables, follows, broken := tablesOf(st)
+	tables, follows, broken := summarizeTables(st)
 	own := !f.fixedRole && ours && st.GetNodeId() == o.NodeID // Storages may share a node, which leads with only one.
 	if own {
-		f.versions, f.unfollowed = tableversion.FromStatus(st), st.GetUnfollowed()
+		f.versions, f.leadsAlone = tableversion.FromStatus(st), st.GetUnfollowed()
 	}
 	unfit := ""
 	switch reason := st.GetReason(); {
@@ -77,9 +77,9 @@ func (o Options) interpretProbe(role Role, table topics.State, st *configsyncv1.
 			fmt.Sprintf("it is that of node %d: give each storage its own", st.GetNodeId())+o.impactText(role)
 	case role.Epoch > 0 && !f.probe.ServesConsumers:
 		r.Reason, r.Remedy = ReasonNotLeading, st.GetReason()+": "+st.GetRemedy()+o.impactText(role)
-	case role.Follows && own && !follows:
+	case role.IsConnectedSlave && own && !follows:
 		r.Reason, r.Remedy = ReasonNotFollowing, "`tandemctl config status` says why its tables are not in sync"
-	case !table.Current:
+	case !table.UpToDate:
 		r.Reason, r.Remedy = ReasonTableStale, table.Reason+": "+table.Remedy
 	}
 	return f
@@ -98,8 +98,8 @@ func (o Options) impactText(role Role) string {
 	return stopped + ". `tandemctl promote` of a slave that has its config sync node helps too"
 }
 
-// tablesOf sums up topics and groups: what they hold, whether both are in sync with a leader, and why one is broken.
-func tablesOf(st *configsyncv1.StatusResponse) (t epoch.TablesDigest, follows bool, broken string) {
+// summarizeTables sums up topics and groups: what they hold, whether both are in sync with a leader, and why one is broken.
+func summarizeTables(st *configsyncv1.StatusResponse) (t epoch.TablesDigest, follows bool, broken string) {
 	inSync := 0
 	for _, k := range st.GetKinds() {
 		if k.GetKind() != configsyncv1.Kind_KIND_TOPICS && k.GetKind() != configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS {

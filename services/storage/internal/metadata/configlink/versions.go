@@ -21,12 +21,12 @@ type versionTracker struct {
 	// generation is Role.Generation. Versions of a later generation are of tables that this site may never get.
 	generation int64
 
-	// settling are the leader's versions at settlingSince. They count as committed once slaves have had the time to
+	// pendingCommit are the leader's versions at pendingSince. They count as committed once slaves have had the time to
 	// copy them: else the loss of a master just after a change would keep every slave from leading.
-	settling      *storagev1.TableVersions
-	settlingSince time.Time
-	// raised has the versions that raise has committed since the last probe. The probe under way may show older ones.
-	raised *storagev1.TableVersions
+	pendingCommit *storagev1.TableVersions
+	pendingSince  time.Time
+	// committedSinceProbe has the versions that raise has committed since the last probe. The probe under way may show older ones.
+	committedSinceProbe *storagev1.TableVersions
 
 	// A master keeps the committed version of the offsets for leaderTimeout, from leaderlessSince on.
 	leaderTimeout   time.Duration
@@ -43,48 +43,48 @@ func (n *versionTracker) observe(now time.Time, role Role, f probeResult) {
 		n.committed = nil
 	}
 	if f.versions != nil {
-		f.versions = tableversion.Later(f.versions, n.raised)
+		f.versions = tableversion.Later(f.versions, n.committedSinceProbe)
 		n.local = f.versions
 	}
-	n.raised = nil
+	n.committedSinceProbe = nil
 	if role.Epoch == 0 || f.probe.ServesConsumers {
 		n.leaderlessSince = time.Time{}
 	} else {
-		n.awaitLeader(now, role.Epoch)
+		n.dropOffsetsIfLeaderless(now, role.Epoch)
 	}
 	switch {
 	case f.versions == nil || !f.probe.ServesConsumers:
-		n.settling = nil
+		n.pendingCommit = nil
 		return
-	case f.unfollowed:
+	case f.leadsAlone:
 		n.commit(role.Epoch, f.versions, true)
-	case n.settling == nil:
-	case now.Sub(n.settlingSince) < epoch.SettleTime:
+	case n.pendingCommit == nil:
+	case now.Sub(n.pendingSince) < epoch.SettleTime:
 		return
 	default:
-		n.commit(role.Epoch, n.settling, false)
+		n.commit(role.Epoch, n.pendingCommit, false)
 	}
-	n.settling, n.settlingSince = f.versions, now
+	n.pendingCommit, n.pendingSince = f.versions, now
 }
 
-// raise commits the versions of an operator's change at once, because enough config sync nodes have saved them. No
+// commitNow commits the versions of an operator's change at once, because enough config sync nodes have saved them. No
 // earlier probe can lower them again. It reports false if a later master has committed versions.
-func (n *versionTracker) raise(number int64, versions *storagev1.TableVersions) bool {
+func (n *versionTracker) commitNow(number int64, versions *storagev1.TableVersions) bool {
 	if n.committed.GetEpoch() > number {
 		return false
 	}
-	n.raised, n.local = tableversion.Later(n.raised, versions), tableversion.Later(n.local, versions)
-	if n.settling != nil {
-		n.settling = tableversion.Later(n.settling, versions)
+	n.committedSinceProbe, n.local = tableversion.Later(n.committedSinceProbe, versions), tableversion.Later(n.local, versions)
+	if n.pendingCommit != nil {
+		n.pendingCommit = tableversion.Later(n.pendingCommit, versions)
 	}
 	n.commit(number, tableversion.Later(n.committed.GetVersions(), versions), n.committed.GetUnfollowed())
 	return true
 }
 
-// awaitLeader drops the committed version of the consumer offsets once no config sync node has led for leaderTimeout.
+// dropOffsetsIfLeaderless drops the committed version of the consumer offsets once no config sync node has led for leaderTimeout.
 // The master may then hand over to a slave that lacks only offsets, or uncommitted changes. Losing those is better than
 // letting consumers wait for ever.
-func (n *versionTracker) awaitLeader(now time.Time, number int64) {
+func (n *versionTracker) dropOffsetsIfLeaderless(now time.Time, number int64) {
 	if n.leaderlessSince.IsZero() {
 		n.leaderlessSince = now
 	}
@@ -129,8 +129,8 @@ func (n *versionTracker) isOfThisLog(committed *storagev1.TablesNote) bool {
 	return n.logID == 0 || committed.GetLogId() == 0 || committed.GetLogId() == n.logID
 }
 
-// behind reports whether the local config sync node lacks changes that a leader has had.
-func (n *versionTracker) behind() bool {
+// isLocalBehind reports whether the local config sync node lacks changes that a leader has had.
+func (n *versionTracker) isLocalBehind() bool {
 	return tableversion.Compare(n.local, n.committed.GetVersions()).Any()
 }
 
@@ -140,9 +140,9 @@ func (n *versionTracker) blocksLeading() bool {
 	return n.local != nil && (lacks.Topics || lacks.Groups || lacks.Accounts || lacks.ConfirmedOffsets)
 }
 
-// describe adds the committed versions to what elections know of the config sync node.
-func (n *versionTracker) describe(s epoch.ConfigSync) epoch.ConfigSync {
-	s.TablesBehind = n.behind()
+// addVersionsTo adds the committed versions to what elections know of the config sync node.
+func (n *versionTracker) addVersionsTo(s epoch.ConfigSync) epoch.ConfigSync {
+	s.TablesBehind = n.isLocalBehind()
 	// The last changes before the storage stopped may not have been recorded, and no other node has them.
 	s.TablesUnknown = n.local == nil && n.committed.GetUnfollowed()
 	if v := n.committed.GetVersions(); s.SettledTables == (epoch.TablesDigest{}) { // Release 4 compares only sums.
@@ -163,7 +163,7 @@ func (l *Link) Committed() *storagev1.TablesNote {
 func (l *Link) Adopt(committed *storagev1.TablesNote) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.versions.adopt(committed) && l.versions.behind() {
+	if l.versions.adopt(committed) && l.versions.isLocalBehind() {
 		l.probeNow.Send() // The last probe may be older than these versions.
 	}
 }
@@ -173,7 +173,7 @@ func (l *Link) Adopt(committed *storagev1.TablesNote) {
 func (l *Link) Raise(number int64, versions *storagev1.TableVersions) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.o.Address == "" || l.versions.raise(number, versions)
+	return l.opts.Address == "" || l.versions.commitNow(number, versions)
 }
 
 // GiveUpMissing lets the config sync node of the master of an epoch lead with the tables that it has. wasMaster says
@@ -181,12 +181,12 @@ func (l *Link) Raise(number int64, versions *storagev1.TableVersions) bool {
 func (l *Link) GiveUpMissing(number int64, wasMaster bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.o.Address == "" || l.fixedRole || !l.versions.behind() || wasMaster && !l.versions.blocksLeading() {
+	if l.opts.Address == "" || l.fixedRole || !l.versions.isLocalBehind() || wasMaster && !l.versions.blocksLeading() {
 		return
 	}
 	l.versions.commit(number, nil, false)
 	l.probeNow.Send()
-	l.o.Log.Warn("changes of the tables that this master's config sync node lacks are given up, by force")
+	l.opts.Log.Warn("changes of the tables that this master's config sync node lacks are given up, by force")
 }
 
 // Behind reports whether the config sync node lacks committed changes.

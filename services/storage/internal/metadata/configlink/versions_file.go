@@ -43,8 +43,8 @@ func (l *Link) isSaveDue(now time.Time, committed *storagev1.TablesNote) bool {
 		!proto.Equal(is.GetConfirmedOffsets(), was.GetConfirmedOffsets())
 }
 
-// write saves versions that are new. After a failure, as on a full disk, they still hold in memory.
-func (l *Link) write(now time.Time, committed *storagev1.TablesNote) error {
+// writeVersions saves versions that are new. After a failure, as on a full disk, they still hold in memory.
+func (l *Link) writeVersions(now time.Time, committed *storagev1.TablesNote) error {
 	if committed == nil || committed == l.file.Saved {
 		return nil
 	}
@@ -52,7 +52,7 @@ func (l *Link) write(now time.Time, committed *storagev1.TablesNote) error {
 	if err == nil {
 		l.savedAt = now
 	} else if !l.saveFailing {
-		l.o.Log.Warn("the note of the leader's tables is not saved", "file", l.file.Path, "error", err)
+		l.opts.Log.Warn("the note of the leader's tables is not saved", "file", l.file.Path, "error", err)
 	}
 	l.saveFailing = err != nil
 	return err
@@ -65,7 +65,7 @@ func (l *Link) runSaver(ctx context.Context) {
 	}
 	if l.saveLock.Acquire(context.WithoutCancel(ctx)) == nil {
 		defer l.saveLock.Release()
-		_ = l.write(time.Now(), l.Committed()) // The failure is logged.
+		_ = l.writeVersions(time.Now(), l.Committed()) // The failure is logged.
 	}
 }
 
@@ -80,7 +80,7 @@ func (l *Link) Save(ctx context.Context) error {
 	}
 	defer l.saveLock.Release()
 	if now, committed := time.Now(), l.Committed(); l.isSaveDue(now, committed) {
-		return l.write(now, committed)
+		return l.writeVersions(now, committed)
 	}
 	return nil
 }

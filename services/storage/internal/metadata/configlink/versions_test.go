@@ -22,7 +22,7 @@ func topicsAt(counter int64) *storagev1.TableVersions {
 
 func leading(counter int64, unfollowed bool) probeResult {
 	probe := epoch.ConfigSyncProbe{ServesConsumers: true}
-	return probeResult{probe: probe, versions: topicsAt(counter), unfollowed: unfollowed}
+	return probeResult{probe: probe, versions: topicsAt(counter), leadsAlone: unfollowed}
 }
 
 func TestAChangeIsNotedWhenSlavesCouldCopyIt(t *testing.T) {
@@ -42,8 +42,8 @@ func TestAChangeIsNotedWhenSlavesCouldCopyIt(t *testing.T) {
 		{11, leading(5, true), 5}, // no slave would copy it
 	} {
 		n.observe(began.Add(step.second*time.Second), Role{Epoch: 2}, step.probe)
-		if got := n.committed.GetVersions().GetTopics().GetCounter(); got != step.noted || n.behind() {
-			t.Errorf("second %d: %d is noted, want %d; behind: %t", step.second, got, step.noted, n.behind())
+		if got := n.committed.GetVersions().GetTopics().GetCounter(); got != step.noted || n.isLocalBehind() {
+			t.Errorf("second %d: %d is noted, want %d; behind: %t", step.second, got, step.noted, n.isLocalBehind())
 		}
 	}
 }
@@ -62,8 +62,8 @@ func TestTheLaterNoteOfTheSameLogCounts(t *testing.T) {
 		{&storagev1.TablesNote{LogId: 7, Epoch: 1, Number: 8, Versions: topicsAt(4)}, true},
 		{&storagev1.TablesNote{LogId: 7, Epoch: 3, Number: 2}, false},
 	} {
-		if n.adopt(step.committed); n.behind() != step.behind || n.committed.GetUnfollowed() {
-			t.Errorf("step %d: behind is %t with the note %v", i, n.behind(), n.committed)
+		if n.adopt(step.committed); n.isLocalBehind() != step.behind || n.committed.GetUnfollowed() {
+			t.Errorf("step %d: behind is %t with the note %v", i, n.isLocalBehind(), n.committed)
 		}
 	}
 }
@@ -77,11 +77,11 @@ func TestARestartedMasterKnowsItsLeadersTables(t *testing.T) {
 	}
 
 	after := versionTracker{committed: openVersionsFile(disk, "/", log).Saved}
-	if s := after.describe(epoch.ConfigSync{}); !s.TablesUnknown || s.SettledTables.Changes != 7 {
+	if s := after.addVersionsTo(epoch.ConfigSync{}); !s.TablesUnknown || s.SettledTables.Changes != 7 {
 		t.Errorf("before its config sync node has answered: %+v", s)
 	}
 	after.observe(now, Role{}, probeResult{versions: topicsAt(7)})
-	if s := after.describe(epoch.ConfigSync{}); s.TablesUnknown || s.TablesBehind {
+	if s := after.addVersionsTo(epoch.ConfigSync{}); s.TablesUnknown || s.TablesBehind {
 		t.Errorf("afterwards: %+v", s)
 	}
 }
@@ -124,7 +124,7 @@ func TestNoOlderProbeLowersAConfirmedChange(t *testing.T) {
 	n.observe(now, Role{Epoch: 2}, leading(1, false))
 	change := topicsAt(5)
 	change.ConfirmedOffsets = &storagev1.NotedVersion{Epoch: 2, Counter: 9}
-	if !n.raise(2, change) || !n.raise(2, topicsAt(4)) || n.raise(1, topicsAt(6)) {
+	if !n.commitNow(2, change) || !n.commitNow(2, topicsAt(4)) || n.commitNow(1, topicsAt(6)) {
 		t.Fatal("only the master of the note's epoch, or a later one, may raise it")
 	}
 	// The first probe was under way during the change. The last two find no leader.

@@ -37,8 +37,8 @@ type creation struct {
 	abandoned bool
 }
 
-// join returns the creation of the topic; mine says that the caller has begun it and is to end it.
-func (cs *creations) join(topic string, limit int) (c *creation, mine bool, err error) {
+// joinOrBegin returns the creation of the topic; mine says that the caller has begun it and is to end it.
+func (cs *creations) joinOrBegin(topic string, limit int) (c *creation, mine bool, err error) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if c = cs.running[topic]; c != nil {
@@ -63,11 +63,11 @@ func (cs *creations) end(topic string, c *creation, err error, abandoned bool) {
 // create has config sync create a topic, and waits until the view has seen that. Without wait, it returns at once if
 // the topic is already being created.
 func (v *View) create(ctx context.Context, topic string, wait bool) error {
-	if err := v.o.MayCreate(); err != nil {
+	if err := v.opts.MayCreate(); err != nil {
 		return err
 	}
-	if !v.o.AutoCreate {
-		if wait && v.justCreated(ctx, topic) {
+	if !v.opts.AutoCreate {
+		if wait && v.awaitIfJustCreated(ctx, topic) {
 			return nil
 		}
 		return ErrNotFound.With("topic", topic).WithRemedy("create it: `tandemctl topic create %s`; or set autoCreateTopicEnable", topic)
@@ -77,13 +77,13 @@ func (v *View) create(ctx context.Context, topic string, wait bool) error {
 		return ErrNoPermission.WithMsg("the broker group is being retired, and gets no new topic").With("topic", topic).
 			WithRemedy("send to another broker group")
 	}
-	bound, cancel := context.WithTimeout(ctx, v.o.CreateTimeout)
+	bound, cancel := context.WithTimeout(ctx, v.opts.CreateTimeout)
 	defer cancel()
-	if exists, err := v.checkCreator(bound, topic); exists || err != nil {
+	if exists, err := v.checkCreateRight(bound, topic); exists || err != nil {
 		return err
 	}
 	for { // repeats when the caller that began the creation goes away
-		c, mine, err := v.creations.join(topic, maxCreations+len(v.earlyCreations))
+		c, mine, err := v.creations.joinOrBegin(topic, maxCreations+len(v.earlyCreations))
 		if err != nil || !mine && !wait {
 			return err
 		}
@@ -106,12 +106,12 @@ func (v *View) create(ctx context.Context, topic string, wait bool) error {
 	}
 }
 
-// checkCreator checks that the caller may create the topic. One that may not needs no such right if the topic was created
+// checkCreateRight checks that the caller may create the topic. One that may not needs no such right if the topic was created
 // a moment ago: then it waits for the view, and reports that the topic exists.
-func (v *View) checkCreator(ctx context.Context, topic string) (exists bool, err error) {
+func (v *View) checkCreateRight(ctx context.Context, topic string) (exists bool, err error) {
 	who := authz.From(ctx)
 	if !who.May(rights.Create, rights.Topic(topic)) {
-		err := v.inTable(ctx, topic)
+		err := v.checkInConfigSync(ctx, topic)
 		if err == nil {
 			return true, v.awaitTopic(ctx, topic, nil)
 		}
@@ -122,22 +122,22 @@ func (v *View) checkCreator(ctx context.Context, topic string) (exists bool, err
 	return false, who.Check(rights.Create, rights.Topic(topic))
 }
 
-// inTable returns nil if the local configsync has the topic, which the view may not have yet.
-func (v *View) inTable(ctx context.Context, topic string) error {
-	conn, err := v.conns.Get(v.o.Address)
+// checkInConfigSync returns nil if the local configsync has the topic, which the view may not have yet.
+func (v *View) checkInConfigSync(ctx context.Context, topic string) error {
+	conn, err := v.conns.Get(v.opts.Address)
 	if err == nil {
 		_, err = configsyncv1.NewTopicServiceClient(conn).GetTopic(ctx, &configsyncv1.GetTopicRequest{Name: topic})
 	}
 	return err
 }
 
-// justCreated reports whether a topic is in the table after all, and has then waited for the view: a program that has
+// awaitIfJustCreated reports whether a topic is in the table after all, and has then waited for the view: a program that has
 // created a topic may put to it at once.
-func (v *View) justCreated(ctx context.Context, topic string) bool {
+func (v *View) awaitIfJustCreated(ctx context.Context, topic string) bool {
 	const timeout = time.Second // A config sync that hangs delays each put to a missing topic that long.
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return v.State().Current && v.inTable(ctx, topic) == nil && v.awaitTopic(ctx, topic, nil) == nil
+	return v.State().UpToDate && v.checkInConfigSync(ctx, topic) == nil && v.awaitTopic(ctx, topic, nil) == nil
 }
 
 // Prepare returns a function that creates a missing topic ahead of its put, or nil if there is nothing to create.
@@ -162,7 +162,7 @@ func (v *View) Prepare(topic string) func(context.Context) {
 // tryCreate asks until the topic is there, is refused for good, or ctx ends. Right after a change of the master its
 // configsync leads some tenths of a second later.
 func (v *View) tryCreate(ctx context.Context, topic string) error {
-	addr, why := v.o.Address, error(nil)
+	addr, why := v.opts.Address, error(nil)
 	pause := backoff.Backoff{Min: minBackoff, Max: maxBackoff}
 	if _, ok := v.table.Load().get(topic); ok {
 		return nil // another put was faster
@@ -196,7 +196,7 @@ func (v *View) leaderAddress(err error) string {
 	if e := errdefs.As(err); e != nil && e.Reason == errdefs.ReasonNotMaster && e.Meta["master"] != "" {
 		return e.Meta["master"]
 	}
-	return v.o.Address
+	return v.opts.Address
 }
 
 // isTransient reports whether a request that has failed is worth a retry.
@@ -219,7 +219,7 @@ func (v *View) requestCreation(ctx context.Context, addr, topic string) (*chunk.
 	if err != nil {
 		return nil, err
 	}
-	queues := int32(v.o.Queues)
+	queues := int32(v.opts.DefaultQueues)
 	resp, err := configsyncv1.NewTopicServiceClient(conn).CreateTopic(ctx, &configsyncv1.CreateTopicRequest{
 		Topic:   &configsyncv1.Topic{Name: topic, ReadQueues: queues, WriteQueues: queues},
 		Creator: configsyncv1.Creator_CREATOR_CLIENT,
@@ -234,12 +234,12 @@ func (v *View) requestCreation(ctx context.Context, addr, topic string) (*chunk.
 // awaitTopic waits until the view has the topic, or has passed the version at which the table did.
 func (v *View) awaitTopic(ctx context.Context, topic string, at *chunk.Version) error {
 	for {
-		seen := v.published.Load()
+		seen := v.snapshotCount.Load()
 		s := v.table.Load()
 		if _, ok := s.get(topic); ok || at != nil && !s.version.Before(*at) {
 			return nil
 		}
-		if v.published.Wait(ctx, seen+1) != nil {
+		if v.snapshotCount.Wait(ctx, seen+1) != nil {
 			return errNotSeen
 		}
 	}

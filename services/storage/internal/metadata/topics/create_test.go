@@ -40,7 +40,7 @@ func TestCreatesOnce(t *testing.T) {
 		if err := errors.Join(r.puts("new", 100)...); err != nil {
 			t.Error(err)
 		}
-		if n := r.fake.Creates("new"); n != 1 {
+		if n := r.fake.CreateCount("new"); n != 1 {
 			t.Errorf("%d creations", n)
 		}
 		if c, _ := r.fake.Topic("new"); c.ReadQueues != 5 || c.WriteQueues != 5 || c.Perm != 6 {
@@ -49,7 +49,7 @@ func TestCreatesOnce(t *testing.T) {
 		r.fake.Delete("new")
 		synctest.Wait()
 		r.wantQueues("new", 5)
-		if n := r.fake.Creates("new"); n != 2 {
+		if n := r.fake.CreateCount("new"); n != 2 {
 			t.Errorf("%d creations", n)
 		}
 	})
@@ -61,8 +61,8 @@ func TestASendCreatesNoTopicInARetiredBrokerGroup(t *testing.T) {
 		r.fake.Set(topic(rocketmq.TopicRetiring, 1, 1, 0))
 		synctest.Wait()
 		_, err := r.WriteQueues(t.Context(), "new")
-		if !errors.Is(err, topics.ErrNoPermission) || r.fake.Creates("new") > 0 {
-			t.Errorf("%v, with %d creations", err, r.fake.Creates("new"))
+		if !errors.Is(err, topics.ErrNoPermission) || r.fake.CreateCount("new") > 0 {
+			t.Errorf("%v, with %d creations", err, r.fake.CreateCount("new"))
 		}
 		r.wantQueues("%RETRY%g", 5)
 		r.wantQueues("%DLQ%g", 5)
@@ -83,7 +83,7 @@ func TestCreateIsForTheMaster(t *testing.T) {
 		if e := errdefs.As(err); e.Class != errdefs.NotFound || !strings.Contains(e.Remedy, "tandemctl topic create new") {
 			t.Errorf("%v", err)
 		}
-		if n := r.fake.Creates("new") + off.fake.Creates("new"); n != 0 {
+		if n := r.fake.CreateCount("new") + off.fake.CreateCount("new"); n != 0 {
 			t.Errorf("%d creations", n)
 		}
 	})
@@ -117,7 +117,7 @@ func TestCreatesAreBounded(t *testing.T) {
 		synctest.Wait()
 		_, err := r.WriteQueues(t.Context(), "more")
 		wantRefused(t, "one too many", err, topics.ErrTooManyCreations)
-		if r.fake.Creates("more") != 0 || errdefs.As(err).RetryAfter == 0 {
+		if r.fake.CreateCount("more") != 0 || errdefs.As(err).RetryAfter == 0 {
 			t.Errorf("%v", err)
 		}
 		close(hold)
@@ -145,7 +145,7 @@ func TestCreateFindsTheMaster(t *testing.T) {
 			return nil
 		})
 		r.wantQueues("new", 5)
-		if n := master.Creates("new"); n != 3 {
+		if n := master.CreateCount("new"); n != 3 {
 			t.Errorf("the master was asked %d times", n)
 		}
 	})
@@ -161,8 +161,8 @@ func TestCreateIsAnsweredTwice(t *testing.T) {
 		})
 		began := time.Now()
 		r.wantQueues("new", 7)
-		if d := time.Since(began); d != time.Second || r.fake.Creates("new") != 1 {
-			t.Errorf("after %v and %d requests", d, r.fake.Creates("new"))
+		if d := time.Since(began); d != time.Second || r.fake.CreateCount("new") != 1 {
+			t.Errorf("after %v and %d requests", d, r.fake.CreateCount("new"))
 		}
 	})
 }
@@ -228,7 +228,7 @@ func TestCreatorGoes(t *testing.T) {
 		if err := errors.Join(<-rest...); err != nil {
 			t.Error(err)
 		}
-		if n := r.fake.Creates("new"); n != 2 {
+		if n := r.fake.CreateCount("new"); n != 2 {
 			t.Errorf("%d creations", n)
 		}
 	})

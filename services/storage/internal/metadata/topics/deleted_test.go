@@ -13,7 +13,7 @@ func TestWhichTopicsAreDeleted(t *testing.T) {
 		t.Error("a topic is judged without a table")
 	}
 	for _, listed := range [][]chunk.Topic{{{Name: "orders"}}, nil} { // the last topic may be deleted too
-		s, err := (*snapshot)(nil).apply(&chunk.Delta{Full: true, Topics: listed})
+		s, err := (*snapshot)(nil).apply(&chunk.Delta{IsFullTable: true, Topics: listed})
 		if err != nil {
 			t.Fatal(err)
 		}

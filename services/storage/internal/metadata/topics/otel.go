@@ -26,7 +26,7 @@ const (
 //	storage.topics.created     {topic}      topics that puts have created
 //	storage.topics.refused     {request}    puts and gets that the table refuses, by reason
 type metrics struct {
-	transfers, breaks, creations, refusals metric.Int64Counter
+	transfers, watchFailures, creations, refusals metric.Int64Counter
 }
 
 func newMetrics(m metric.Meter, v *View) (*metrics, error) {
@@ -34,11 +34,11 @@ func newMetrics(m metric.Meter, v *View) (*metrics, error) {
 	set.Gauge("storage.topics.known", "{topic}", "Topics in the view of the topic table.",
 		func() int64 { return int64(v.State().Topics) })
 	set.Gauge("storage.topics.current", "{view}", "1 while the view follows the topic table, else 0.",
-		func() int64 { return instrument.OneIf(v.State().Current) })
+		func() int64 { return instrument.OneIf(v.State().UpToDate) })
 	return &metrics{
 		transfers: set.Counter("storage.topics.transfers", "{transfer}",
 			"Answers of the configsync that were taken, by result."),
-		breaks: set.Counter("storage.topics.breaks", "{break}",
+		watchFailures: set.Counter("storage.topics.breaks", "{break}",
 			"Ends of the watch stream and answers that were not taken, by reason."),
 		creations: set.Counter("storage.topics.created", "{topic}", "Topics that puts have created."),
 		refusals: set.Counter("storage.topics.refused", "{request}",
@@ -50,8 +50,8 @@ func (m *metrics) countTransfer(ctx context.Context, result string) {
 	m.transfers.Add(ctx, 1, metric.WithAttributes(attribute.String("result", result)))
 }
 
-func (m *metrics) countBreak(reason string) {
-	m.breaks.Add(context.Background(), 1, metric.WithAttributes(attribute.String("reason", reason)))
+func (m *metrics) countWatchFailure(reason string) {
+	m.watchFailures.Add(context.Background(), 1, metric.WithAttributes(attribute.String("reason", reason)))
 }
 
 func (m *metrics) countCreation(ctx context.Context) { m.creations.Add(ctx, 1) }

@@ -15,22 +15,22 @@ const shardCount = 256
 
 // snapshot is the table at one version. It never changes.
 type snapshot struct {
-	version chunk.Version
-	sum     uint64
-	count   int
-	topics  [shardCount]map[string]topicConfig
-	windows *dedup.Windows // shared with the snapshot before, unless they have changed
+	version      chunk.Version
+	tableHash    uint64
+	topicCount   int
+	topics       [shardCount]map[string]topicConfig
+	dedupWindows *dedup.Windows // shared with the snapshot before, unless they have changed
 }
 
 // topicConfig has the settings of a topic that a storage obeys.
 type topicConfig struct {
-	read, write, perm int32
-	graceQueues       int32
-	graceEnd          int64 // in Unix ms
+	readQueues, writeQueues, perm int32
+	graceQueues                   int32
+	graceEnd                      int64 // in Unix ms
 }
 
 // usableQueues returns how many queues are both written and read, at least 1.
-func (c topicConfig) usableQueues() int32 { return max(min(c.read, c.write), 1) }
+func (c topicConfig) usableQueues() int32 { return max(min(c.readQueues, c.writeQueues), 1) }
 
 var seed = maphash.MakeSeed()
 
@@ -43,17 +43,17 @@ func (s *snapshot) get(topic string) (topicConfig, bool) {
 
 // apply returns the next snapshot. It does not change s, which is nil before the first snapshot.
 func (s *snapshot) apply(d *chunk.Delta) (*snapshot, error) {
-	next := &snapshot{version: d.To, sum: d.Sum}
+	next := &snapshot{version: d.To, tableHash: d.TableHash}
 	var own [shardCount]bool // the shards that next does not share with s
 	switch {
-	case d.Full:
+	case d.IsFullTable:
 		if err := s.checkReplaceable(d); err != nil {
 			return nil, err
 		}
 	case s == nil || s.version != d.From:
 		return nil, errGap
 	default:
-		next.count, next.topics = s.count, s.topics
+		next.topicCount, next.topics = s.topicCount, s.topics
 	}
 	write := func(topic string) map[string]topicConfig {
 		i := shardOf(topic)
@@ -68,25 +68,25 @@ func (s *snapshot) apply(d *chunk.Delta) (*snapshot, error) {
 	for _, topic := range d.Deleted {
 		if _, ok := next.get(topic); ok {
 			delete(write(topic), topic)
-			next.count--
+			next.topicCount--
 		}
 	}
 	for _, t := range d.Topics {
 		m := write(t.Name)
 		before := len(m)
 		m[t.Name] = topicConfig{t.ReadQueues, t.WriteQueues, t.Perm, t.GraceQueues, t.GraceEnd}
-		next.count += len(m) - before
+		next.topicCount += len(m) - before
 	}
-	next.windows = s.windowsAfter(d)
+	next.dedupWindows = s.dedupWindowsAfter(d)
 	return next, nil
 }
 
-// windowsAfter returns the windows of the next snapshot. s is nil before the first one.
-func (s *snapshot) windowsAfter(d *chunk.Delta) *dedup.Windows {
+// dedupWindowsAfter returns the windows of the next snapshot. s is nil before the first one.
+func (s *snapshot) dedupWindowsAfter(d *chunk.Delta) *dedup.Windows {
 	w := &dedup.Windows{ByTopic: map[string]time.Duration{}, Since: map[string]int64{}}
-	if !d.Full {
-		maps.Copy(w.ByTopic, s.windows.ByTopic)
-		maps.Copy(w.Since, s.windows.Since)
+	if !d.IsFullTable {
+		maps.Copy(w.ByTopic, s.dedupWindows.ByTopic)
+		maps.Copy(w.Since, s.dedupWindows.Since)
 	}
 	remove := func(topic string) {
 		delete(w.ByTopic, topic)
@@ -101,8 +101,8 @@ func (s *snapshot) windowsAfter(d *chunk.Delta) *dedup.Windows {
 			w.ByTopic[t.Name], w.Since[t.Name] = window, t.DedupSince
 		}
 	}
-	if s != nil && maps.Equal(w.ByTopic, s.windows.ByTopic) && maps.Equal(w.Since, s.windows.Since) {
-		return s.windows
+	if s != nil && maps.Equal(w.ByTopic, s.dedupWindows.ByTopic) && maps.Equal(w.Since, s.dedupWindows.Since) {
+		return s.dedupWindows
 	}
 	return w
 }
@@ -118,8 +118,8 @@ func (s *snapshot) checkReplaceable(d *chunk.Delta) error {
 			deleted[topic] = true
 		}
 	}
-	if len(deleted) < s.count {
-		return errEmpty.With("topics", s.count)
+	if len(deleted) < s.topicCount {
+		return errEmpty.With("topics", s.topicCount)
 	}
 	return nil
 }

@@ -27,9 +27,9 @@ type Options struct {
 	Cluster, BrokerName string
 	NodeID              int64
 	Address             string // is config sync's address; without one, the view is static
-	Queues              int    // is the queue count of a new topic, and of every topic while there is no table
+	DefaultQueues       int    // is the queue count of a new topic, and of every topic while there is no table
 	AutoCreate          bool   // a put to an unknown topic creates it
-	Saved               map[string]SavedTopic
+	SavedTopics         map[string]SavedTopic
 	// MayCreate returns nil on the writable master; else why this node creates nothing.
 	MayCreate func() error
 	// Dial connects to a configsync; the View closes it.
@@ -50,7 +50,7 @@ type SavedTopic struct {
 	DedupWindow                   time.Duration
 	DedupSince                    int64 // ms
 
-	Batch bool // the topic is of type BatchCQ; RocketMQ would not start with a plain queue of it
+	IsBatchCQ bool // the topic is of type BatchCQ; RocketMQ would not start with a plain queue of it
 }
 
 const (
@@ -60,41 +60,41 @@ const (
 
 // View answers what the topic table says. It is safe for concurrent use; Run is called once.
 type View struct {
-	o       Options
-	metrics *metrics
-	table   atomic.Pointer[snapshot] // is nil until the first table has arrived
-	saved   *dedup.Windows           // the windows in Options.Saved
-	// published grows with each snapshot.
-	published   *watermark.Mark
-	warnNoTable sync.Once // logs that there is no table yet
+	opts         Options
+	metrics      *metrics
+	table        atomic.Pointer[snapshot] // is nil until the first table has arrived
+	savedWindows *dedup.Windows           // the windows in Options.Saved
+	// snapshotCount grows with each snapshot.
+	snapshotCount *watermark.Mark
+	warnNoTable   sync.Once // logs that there is no table yet
 
-	failure        loglevel.Failure
+	failureLog     loglevel.Failure
 	creations      creations
 	earlyCreations chan struct{} // has an element for each creation that Prepare began
 
 	conns grpcx.Conns
 	mu    sync.Mutex // guards st
-	st    State
+	state State
 }
 
 // State is what Status shows.
 type State struct {
-	Address string
-	Current bool // the view follows the table; else Reason and Remedy say why not
-	Known   bool // a table has arrived; the last one stays in use
-	Topics  int
-	Version chunk.Version
-	Updated time.Time // when the last valid answer arrived
-	Reason  string
-	Remedy  string
+	Address  string
+	UpToDate bool // the view follows the table; else Reason and Remedy say why not
+	HasTable bool // a table has arrived; the last one stays in use
+	Topics   int
+	Version  chunk.Version
+	Updated  time.Time // when the last valid answer arrived
+	Reason   string
+	Remedy   string
 }
 
 // NewStatic returns the view in which every topic has that many queues, save for those that were saved.
 func NewStatic(queues int, saved map[string]SavedTopic) *View {
-	return &View{o: Options{Queues: queues, Saved: saved}, saved: windowsOf(saved, false)}
+	return &View{opts: Options{DefaultQueues: queues, SavedTopics: saved}, savedWindows: dedupWindowsOf(saved, false)}
 }
 
-func windowsOf(saved map[string]SavedTopic, provisional bool) *dedup.Windows {
+func dedupWindowsOf(saved map[string]SavedTopic, provisional bool) *dedup.Windows {
 	w := &dedup.Windows{ByTopic: map[string]time.Duration{}, Since: map[string]int64{}, Provisional: provisional}
 	for topic, t := range saved {
 		if t.DedupWindow > 0 {
@@ -107,9 +107,9 @@ func windowsOf(saved map[string]SavedTopic, provisional bool) *dedup.Windows {
 // Windows returns the topics that have the attribute dedup.window.
 func (v *View) Windows() *dedup.Windows {
 	if s := v.table.Load(); s != nil {
-		return s.windows
+		return s.dedupWindows
 	}
-	return v.saved
+	return v.savedWindows
 }
 
 // New makes a view of the table at o.Address. Run follows it.
@@ -119,9 +119,9 @@ func New(o Options) (*View, error) {
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Log = o.Log.With("component", "topics")
 	v := &View{
-		o: o, published: watermark.New(0), conns: grpcx.Conns{Dial: o.Dial}, saved: windowsOf(o.Saved, o.Address != ""),
+		opts: o, snapshotCount: watermark.New(0), conns: grpcx.Conns{Dial: o.Dial}, savedWindows: dedupWindowsOf(o.SavedTopics, o.Address != ""),
 		creations: creations{running: map[string]*creation{}}, earlyCreations: make(chan struct{}, maxAhead),
-		st: State{Address: o.Address, Reason: errConnecting.Reason, Remedy: errConnecting.Remedy},
+		state: State{Address: o.Address, Reason: errConnecting.Reason, Remedy: errConnecting.Remedy},
 	}
 	var err error
 	v.metrics, err = newMetrics(o.Meter, v)
@@ -132,7 +132,7 @@ func New(o Options) (*View, error) {
 // table is created where that is allowed, which waits, CreateTimeout at most. Errors: ErrNoPermission, ErrNoQueues, ErrNotFound,
 // ErrNotCreated, ErrTooManyCreations, MayCreate's error, ctx's, or an errdefs.Invalid of field topic.
 func (v *View) WriteQueues(ctx context.Context, topic string) (int, error) {
-	if v.o.Saved[topic].Batch {
+	if v.opts.SavedTopics[topic].IsBatchCQ {
 		return 0, v.countRefusal(ErrBatch.With("topic", topic))
 	}
 	s := v.table.Load()
@@ -157,11 +157,11 @@ func (v *View) writeQueues(topic string, c topicConfig) (int, error) {
 		return 0, v.countRefusal(ErrNoPermission.WithMsg("the topic takes no sends").
 			With("topic", topic).With("perm", c.perm).
 			WithRemedy("permit it: `tandemctl topic update %s --perm rw`%s", topic, v.remedySuffix()))
-	case c.write < 1:
-		return 0, v.countRefusal(ErrNoQueues.With("topic", topic).With("queues", c.write).
+	case c.writeQueues < 1:
+		return 0, v.countRefusal(ErrNoQueues.With("topic", topic).With("queues", c.writeQueues).
 			WithRemedy("give it some: `tandemctl topic update %s --write-queues 8`%s", topic, v.remedySuffix()))
 	}
-	return int(c.write), nil
+	return int(c.writeQueues), nil
 }
 
 // GraceQueue reports whether a write queue was removed so recently that clients may still have it in their routes. It
@@ -171,13 +171,13 @@ func (v *View) GraceQueue(topic string, queueID int32) (int32, bool) {
 	if s := v.table.Load(); s != nil {
 		c, _ = s.get(topic)
 	} else {
-		t := v.o.Saved[topic]
+		t := v.opts.SavedTopics[topic]
 		c = topicConfig{t.ReadQueues, t.WriteQueues, t.Perm, t.GraceQueues, t.GraceEnd}
 	}
-	if queueID < 0 || queueID >= c.graceQueues || time.Now().UnixMilli() >= c.graceEnd || v.o.Saved[topic].Batch {
+	if queueID < 0 || queueID >= c.graceQueues || time.Now().UnixMilli() >= c.graceEnd || v.opts.SavedTopics[topic].IsBatchCQ {
 		return 0, false
 	}
-	if queueID >= c.read {
+	if queueID >= c.readQueues {
 		queueID %= c.usableQueues()
 	}
 	return queueID, true
@@ -187,9 +187,9 @@ func (v *View) GraceQueue(topic string, queueID int32) (int32, bool) {
 func (v *View) ReadQueues(topic string) int32 {
 	if s := v.table.Load(); s != nil {
 		c, _ := s.get(topic)
-		return c.read
+		return c.readQueues
 	}
-	return v.o.Saved[topic].ReadQueues
+	return v.opts.SavedTopics[topic].ReadQueues
 }
 
 // Deleted reports whether a topic that has had messages is deleted: the table lacks it, and it is none of the topics
@@ -211,15 +211,15 @@ func (v *View) ReadableQueue(topic string, queueID int32) int32 {
 		c, _ := s.get(topic)
 		return queueID % c.usableQueues()
 	}
-	if t, ok := v.o.Saved[topic]; ok {
-		return queueID % topicConfig{read: t.ReadQueues, write: t.WriteQueues}.usableQueues()
+	if t, ok := v.opts.SavedTopics[topic]; ok {
+		return queueID % topicConfig{readQueues: t.ReadQueues, writeQueues: t.WriteQueues}.usableQueues()
 	}
 	return queueID
 }
 
 // remedySuffix adds to a remedy that it needs a config sync service, if the storage has none.
 func (v *View) remedySuffix() string {
-	if v.o.Address != "" {
+	if v.opts.Address != "" {
 		return ""
 	}
 	return ", which needs a config sync service on this folder; its table counts after a restart of this storage"
@@ -234,8 +234,8 @@ func (v *View) CheckRead(topic string, queueID int32) error {
 		c, ok = s.get(topic)
 	} else {
 		var t SavedTopic
-		t, ok = v.o.Saved[topic]
-		c = topicConfig{read: math.MaxInt32, perm: t.Perm} // earlier puts went to any queue: all may be read
+		t, ok = v.opts.SavedTopics[topic]
+		c = topicConfig{readQueues: math.MaxInt32, perm: t.Perm} // earlier puts went to any queue: all may be read
 	}
 	switch {
 	case !ok:
@@ -243,9 +243,9 @@ func (v *View) CheckRead(topic string, queueID int32) error {
 	case c.perm&chunk.PermRead == 0:
 		return v.countRefusal(ErrNoPermission.WithMsg("the topic may not be read").With("topic", topic).With("perm", c.perm).
 			WithRemedy("permit it: `tandemctl topic update %s --perm rw`%s", topic, v.remedySuffix()))
-	case queueID >= c.read:
+	case queueID >= c.readQueues:
 		return v.countRefusal(errdefs.Invalid("queue_id", "%d is not a read queue of topic %s, which has %d",
-			queueID, topic, c.read).
+			queueID, topic, c.readQueues).
 			WithRemedy("read another queue, or give it more: `tandemctl topic update %s --read-queues %d`", topic, queueID+1))
 	}
 	return nil
@@ -256,29 +256,29 @@ func (v *View) writeQueuesWithoutTable(topic string) (int, error) {
 	if topic == "" {
 		return 0, errdefs.Invalid("topic", "is empty")
 	}
-	if t, ok := v.o.Saved[topic]; ok {
-		return v.writeQueues(topic, topicConfig{write: t.WriteQueues, perm: t.Perm})
+	if t, ok := v.opts.SavedTopics[topic]; ok {
+		return v.writeQueues(topic, topicConfig{writeQueues: t.WriteQueues, perm: t.Perm})
 	}
-	if v.o.Queues < 1 {
-		return 0, ErrNoQueues.With("topic", topic).With("queues", v.o.Queues).
+	if v.opts.DefaultQueues < 1 {
+		return 0, ErrNoQueues.With("topic", topic).With("queues", v.opts.DefaultQueues).
 			WithRemedy("set defaultTopicQueueNums to 1 or more")
 	}
-	if v.o.Address != "" {
+	if v.opts.Address != "" {
 		v.warnNoTable.Do(func() {
-			v.o.Log.Warn("the topic table is not known yet: every topic has the default number of queues until the configsync answers",
-				slog.String("configsync", v.o.Address), slog.Int("queues", v.o.Queues))
+			v.opts.Log.Warn("the topic table is not known yet: every topic has the default number of queues until the configsync answers",
+				slog.String("configsync", v.opts.Address), slog.Int("queues", v.opts.DefaultQueues))
 		})
 	}
-	return v.o.Queues, nil
+	return v.opts.DefaultQueues, nil
 }
 
 // State returns what Status shows.
 func (v *View) State() State {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	st := v.st
+	st := v.state
 	if s := v.table.Load(); s != nil {
-		st.Known, st.Topics, st.Version = true, s.count, s.version
+		st.HasTable, st.Topics, st.Version = true, s.topicCount, s.version
 	}
 	return st
 }

@@ -34,7 +34,7 @@ func TestStaticViewWithoutQueues(t *testing.T) {
 // Topics that a broker has left in the folder keep their numbers of queues and their permissions, and what was put beyond them can be read.
 func TestStaticViewOfSavedTopics(t *testing.T) {
 	v := topics.NewStatic(8, map[string]topics.SavedTopic{
-		"Four": {WriteQueues: 4, Perm: 6}, "ReadOnly": {WriteQueues: 4, Perm: 4}, "WriteOnly": {WriteQueues: 4, Perm: 2}, "Batch": {WriteQueues: 4, Perm: 6, Batch: true},
+		"Four": {WriteQueues: 4, Perm: 6}, "ReadOnly": {WriteQueues: 4, Perm: 4}, "WriteOnly": {WriteQueues: 4, Perm: 2}, "Batch": {WriteQueues: 4, Perm: 6, IsBatchCQ: true},
 	})
 	for topic, tc := range map[string]struct {
 		queues      int

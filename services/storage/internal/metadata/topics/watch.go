@@ -28,7 +28,7 @@ func (v *View) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // the end was asked for
 		}
-		v.reportBroken(err)
+		v.reportWatchFailure(err)
 		// After a gap or a broken answer, the view asks for the entire table.
 		complete = v.table.Load() == nil || errors.Is(err, errGap) || errdefs.ClassOf(err) == errdefs.DataLoss
 		if time.Since(began) > maxBackoff {
@@ -42,24 +42,24 @@ func (v *View) Run(ctx context.Context) error {
 
 // watch takes one transfer after the other. The error says why there are no more.
 func (v *View) watch(ctx context.Context, complete bool) (err error) {
-	conn, err := v.conns.Get(v.o.Address)
+	conn, err := v.conns.Get(v.opts.Address)
 	if err != nil {
 		return err
 	}
 	conn.ResetConnectBackoff() // Run has its own backoff, which is shorter.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silence := time.AfterFunc(v.o.Timeout, func() { cancel(errStalled.With("after", v.o.Timeout)) })
+	silence := time.AfterFunc(v.opts.Timeout, func() { cancel(errStalled.With("after", v.opts.Timeout)) })
 	defer silence.Stop()
 	defer func() {
 		if errors.Is(context.Cause(ctx), errStalled) {
 			err = context.Cause(ctx)
 		}
 	}()
-	req := &configsyncv1.WatchRequest{Caller: v.caller(), Kind: configsyncv1.Kind_KIND_TOPICS}
+	req := &configsyncv1.WatchRequest{Caller: v.callerIdentity(), Kind: configsyncv1.Kind_KIND_TOPICS}
 	if s := v.table.Load(); s != nil && !complete {
 		req.Have = &configsyncv1.TableVersion{
-			Kind: configsyncv1.Kind_KIND_TOPICS, Sum: s.sum, Entries: int64(s.count),
+			Kind: configsyncv1.Kind_KIND_TOPICS, Sum: s.tableHash, Entries: int64(s.topicCount),
 			DataVersion: &configsyncv1.DataVersion{StateVersion: s.version.State, Counter: s.version.Counter, Timestamp: s.version.Timestamp},
 		}
 	}
@@ -82,9 +82,9 @@ func (v *View) watch(ctx context.Context, complete bool) (err error) {
 	}
 }
 
-// caller identifies this storage to its config sync node, which answers in any role.
-func (v *View) caller() *configsyncv1.Caller {
-	return &configsyncv1.Caller{Cluster: v.o.Cluster, BrokerName: v.o.BrokerName, NodeId: v.o.NodeID, AnyRole: true}
+// callerIdentity identifies this storage to its config sync node, which answers in any role.
+func (v *View) callerIdentity() *configsyncv1.Caller {
+	return &configsyncv1.Caller{Cluster: v.opts.Cluster, BrokerName: v.opts.BrokerName, NodeId: v.opts.NodeID, AnyRole: true}
 }
 
 // receive reads one transfer. It returns nil if the view is up to date. The stream may be silent between transfers.
@@ -102,9 +102,9 @@ func (v *View) receive(stream grpc.ServerStreamingClient[configsyncv1.WatchRespo
 	case h.GetUnchanged():
 		return nil, nil
 	}
-	var a chunk.Assembly
+	var a chunk.Assembler
 	for {
-		silence.Reset(v.o.Timeout)
+		silence.Reset(v.opts.Timeout)
 		if b := resp.GetChunk(); len(b) > 0 {
 			if err := a.Add(b); err != nil {
 				return nil, err
@@ -124,7 +124,7 @@ func (v *View) receive(stream grpc.ServerStreamingClient[configsyncv1.WatchRespo
 	if err != nil {
 		return nil, err
 	}
-	if d.Full != h.GetFull() || d.To != versionOf(h.GetVersion().GetDataVersion()) || d.Sum != h.GetVersion().GetSum() {
+	if d.IsFullTable != h.GetFull() || d.To != versionOf(h.GetVersion().GetDataVersion()) || d.TableHash != h.GetVersion().GetSum() {
 		return nil, errBadAnswer.WithMsg("header and content of the configsync's answer contradict each other")
 	}
 	return d, nil
@@ -143,38 +143,38 @@ func (v *View) applyDelta(ctx context.Context, d *chunk.Delta) error {
 			return err
 		}
 		v.table.Store(next)
-		v.published.Advance(v.published.Load() + 1)
+		v.snapshotCount.Advance(v.snapshotCount.Load() + 1)
 		result = resultDelta
-		if d.Full {
+		if d.IsFullTable {
 			result = resultFull
 		}
 	}
 	v.metrics.countTransfer(ctx, result)
 	v.mu.Lock()
-	v.st.Current, v.st.Updated, v.st.Reason, v.st.Remedy = true, time.Now(), "", ""
+	v.state.UpToDate, v.state.Updated, v.state.Reason, v.state.Remedy = true, time.Now(), "", ""
 	v.mu.Unlock()
-	if v.failure.Worked() {
-		v.o.Log.Info("follows the topic table", slog.String("configsync", v.o.Address), slog.Int("topics", v.table.Load().count))
+	if v.failureLog.Worked() {
+		v.opts.Log.Info("follows the topic table", slog.String("configsync", v.opts.Address), slog.Int("topics", v.table.Load().topicCount))
 	}
 	return nil
 }
 
-// reportBroken records and logs why the view is not kept up to date.
-func (v *View) reportBroken(err error) {
+// reportWatchFailure records and logs why the view is not kept up to date.
+func (v *View) reportWatchFailure(err error) {
 	reason, remedy := cmp.Or(errdefs.ReasonOf(err), errdefs.ClassOf(err).String()), ""
 	if e := errdefs.As(err); e != nil {
 		remedy = e.Remedy
 	}
-	v.metrics.countBreak(reason)
+	v.metrics.countWatchFailure(reason)
 	v.mu.Lock()
-	v.st.Current, v.st.Reason, v.st.Remedy = false, reason, cmp.Or(remedy, errConnecting.Remedy)
+	v.state.UpToDate, v.state.Reason, v.state.Remedy = false, reason, cmp.Or(remedy, errConnecting.Remedy)
 	v.mu.Unlock()
 	var timeout time.Duration // A restart explains only that the node is away.
 	if reason == grpcx.ReasonUnreachable || reason == grpcx.ErrDraining.Reason {
 		timeout = loglevel.WarnAfter
 	}
-	v.o.Log.Log(context.Background(), v.failure.FailedWithWarnDelay(timeout, reason), "the topic table is not followed",
-		slog.String("configsync", v.o.Address), slog.Bool("known", v.table.Load() != nil), slog.Any("error", err))
+	v.opts.Log.Log(context.Background(), v.failureLog.FailedWithWarnDelay(timeout, reason), "the topic table is not followed",
+		slog.String("configsync", v.opts.Address), slog.Bool("known", v.table.Load() != nil), slog.Any("error", err))
 }
 
 func versionOf(v *configsyncv1.DataVersion) chunk.Version {

@@ -22,10 +22,10 @@ var criteria = []struct {
 
 // Choice says whose log is imported and why, and whose tables.
 type Choice struct {
-	Log, Tables *Member
-	Why         string
+	LogSource, TableSource *Member
+	Why                    string
 
-	fromLeader bool // the tables are a leader's
+	tablesFromLeader bool // the tables are a leader's
 }
 
 // Choose chooses among the members. It fails where the best log lacks entries which a member has committed.
@@ -37,22 +37,22 @@ func Choose(members []*Member) (Choice, error) {
 			best, why = slices.DeleteFunc(best, func(m *Member) bool { return c.value(m) < most }), c.why
 		}
 	}
-	c := Choice{Log: best[0], Why: why}
-	c.Tables, c.fromLeader = chooseTables(members, c.Log.Last)
+	c := Choice{LogSource: best[0], Why: why}
+	c.TableSource, c.tablesFromLeader = chooseTables(members, c.LogSource.Last)
 	switch {
 	case len(best) == 1:
-	case !slices.Contains(best, c.Tables):
+	case !slices.Contains(best, c.TableSource):
 		c.Why = "it has all entries, and no member has more messages"
-	case c.fromLeader:
-		c.Log, c.Why = c.Tables, "it has all entries, and was the leader"
+	case c.tablesFromLeader:
+		c.LogSource, c.Why = c.TableSource, "it has all entries, and was the leader"
 	default:
-		c.Log, c.Why = c.Tables, "it has all entries, and the newest consumer offsets"
+		c.LogSource, c.Why = c.TableSource, "it has all entries, and the newest consumer offsets"
 	}
 	for _, m := range members {
-		if err := c.Log.checkRelated(m); err != nil {
+		if err := c.LogSource.checkSameGroup(m); err != nil {
 			return c, err
 		}
-		if m.Committed > c.Log.Last.Index {
+		if m.Committed > c.LogSource.Last.Index {
 			return c, m.endsEarlyError(fmt.Sprintf("it has committed entry %d, which no named folder has", m.Committed))
 		}
 	}
@@ -62,12 +62,12 @@ func Choose(members []*Member) (Choice, error) {
 // endsEarlyError returns the error for a log that ends before something that was committed.
 func (m *Member) endsEarlyError(proof string) *errdefs.Error {
 	return ErrDamaged.WithMsg("the log of %s ends after entry %d (%s), but %s", m.Root, m.Last.Index,
-		cmp.Or(m.defect, "zeros follow"), proof).With("offset", m.End)
+		cmp.Or(m.tailDefect, "zeros follow"), proof).With("offset", m.End)
 }
 
-// checkRelated fails unless both members belong to one DLedger group. It compares the beginning of the newest file that
+// checkSameGroup fails unless both members belong to one DLedger group. It compares the beginning of the newest file that
 // both have, and of which other has committed an entry. Those bytes include a message's timestamps.
-func (m *Member) checkRelated(other *Member) error {
+func (m *Member) checkSameGroup(other *Member) error {
 	const compared = headerSize + 64
 	if ours, theirs := m.files[0], other.files[0]; ours.size != theirs.size {
 		return ErrDamaged.WithMsg("%s has %d bytes, and %s has %d", ours.path, ours.size, theirs.path, theirs.size).

@@ -17,10 +17,10 @@ import (
 // copier writes the new log.
 type copier struct {
 	*Plan
-	in       *scanner
-	out      *bufio.Writer
-	progress func(offset int64)
-	shift    int64 // the distance from the start of an old file to the start of its new one
+	in          *scanner
+	out         *bufio.Writer
+	progress    func(offset int64)
+	offsetShift int64 // the distance from the start of an old file to the start of its new one
 
 	end     int64 // the end of the new log
 	records int64
@@ -29,13 +29,13 @@ type copier struct {
 func (c *copier) copyLog(ctx context.Context) error {
 	var syncing errgroup.Group // the disk takes one file while the next is read
 	syncing.SetLimit(1)
-	for i, f := range c.from.files {
-		out, err := create(c.from.fsys, filepath.Join(c.to, logDir, mappedfile.Name(f.start+c.shift)))
+	for i, f := range c.logSource.files {
+		out, err := createFile(c.logSource.fsys, filepath.Join(c.targetDir, logDir, mappedfile.Name(f.start+c.offsetShift)))
 		if err != nil {
 			return errors.Join(err, syncing.Wait())
 		}
 		c.out.Reset(io.NewOffsetWriter(out, 0))
-		if err := c.copyFile(ctx, f, i == len(c.from.files)-1); err != nil {
+		if err := c.copyFile(ctx, f, i == len(c.logSource.files)-1); err != nil {
 			return errors.Join(err, out.Close(), syncing.Wait())
 		}
 		syncing.Go(func() error { return out.finish(f.size) })
@@ -44,7 +44,7 @@ func (c *copier) copyLog(ctx context.Context) error {
 }
 
 func (c *copier) copyFile(ctx context.Context, f logFile, last bool) error {
-	c.end = f.start + c.shift
+	c.end = f.start + c.offsetShift
 	shown := f.start
 	closed, err := c.in.scan(f, func(rec []byte, v *record.View, at int64) error {
 		if err := c.copyRecord(rec, v, at); err != nil || at-shown < chunkSize {
@@ -57,11 +57,11 @@ func (c *copier) copyFile(ctx context.Context, f logFile, last bool) error {
 	switch {
 	case err != nil:
 		return err
-	case last && c.in.at != c.from.End, !last && !closed:
-		return ErrDamaged.WithMsg("%s is damaged after entry %d: %s", f.path, c.in.last.Index,
-			cmp.Or(c.in.defect, "zeros follow")).With("offset", c.in.at)
+	case last && c.in.offset != c.logSource.End, !last && !closed:
+		return ErrDamaged.WithMsg("%s is damaged after entry %d: %s", f.path, c.in.lastEntry.Index,
+			cmp.Or(c.in.defect, "zeros follow")).With("offset", c.in.offset)
 	case !last:
-		_, _ = c.out.Write(record.AppendBlank(nil, int32(f.end()+c.shift-c.end))) // Flush has the error
+		_, _ = c.out.Write(record.AppendBlank(nil, int32(f.end()+c.offsetShift-c.end))) // Flush has the error
 	}
 	return cmp.Or(c.out.Flush(), ctx.Err())
 }
@@ -85,16 +85,16 @@ func (c *copier) copyRecord(rec []byte, v *record.View, at int64) (err error) {
 // newOffsetOf returns the new offset of the record at an old one. An offset without a record is returned unchanged, and
 // lies before the new log.
 func (c *copier) newOffsetOf(offset int64) (int64, error) {
-	f, has := c.from.fileAt(offset)
+	f, has := c.logSource.fileAt(offset)
 	switch {
 	case has && f.firstIndex < 0:
-		return offset + c.shift, nil
+		return offset + c.offsetShift, nil
 	case !has || offset < f.start+headerSize:
 		return offset, nil
 	}
-	head, err := f.read(c.from.fsys, offset-headerSize, headerSize)
+	head, err := f.read(c.logSource.fsys, offset-headerSize, headerSize)
 	if h, isEntry := parseHeader(head, offset-headerSize); isEntry {
-		return offset + c.shift - headerSize*(h.Index-f.firstIndex+1), nil
+		return offset + c.offsetShift - headerSize*(h.Index-f.firstIndex+1), nil
 	}
 	return offset, err
 }

@@ -153,7 +153,7 @@ func importFrom(t testing.TB, fsys vfs.FS, roots ...string) (r Report, why strin
 		return r, "", err
 	}
 	r, err = plan.Run(t.Context(), func(int64) {})
-	return r, choice.Log.Root + ": " + choice.Why + "; tables of " + choice.Tables.Root, err
+	return r, choice.LogSource.Root + ": " + choice.Why + "; tables of " + choice.TableSource.Root, err
 }
 
 // imported returns the records of /new, each checked at its place.

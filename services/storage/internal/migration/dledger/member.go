@@ -36,7 +36,7 @@ type Member struct {
 	id              string // its dLegerSelfId
 	vote            vote
 	files           []logFile
-	defect          string                     // says what is wrong with the bytes at End
+	tailDefect      string                     // says what is wrong with the bytes at End
 	consumerOffsets map[string]map[int64]int64 // has the consumer offsets by topic@group and queue
 	lock            io.Closer                  // nil: it has no lock file
 }
@@ -71,8 +71,8 @@ func (m *Member) Close() error {
 	return m.lock.Close()
 }
 
-// list returns the names in a folder; none where there is no such folder.
-func list(fsys vfs.FS, dir string) ([]vfs.Info, error) {
+// listDir returns the names in a folder; none where there is no such folder.
+func listDir(fsys vfs.FS, dir string) ([]vfs.Info, error) {
 	if _, err := fsys.Stat(dir); errors.Is(err, vfs.ErrLinkToNowhere) {
 		return nil, shape.ErrNoFolder.WithMsg("%s is a link to a folder that is not there", dir).
 			WithRemedy("mount its disk, or correct the link")
@@ -88,7 +88,7 @@ var committedLine = regexp.MustCompile(`(?m)^committedIndex=(\d+)\s*$`)
 
 // findFiles lists the files of the log. It may begin in commitlog/, with plain records.
 func (m *Member) findFiles() error {
-	nodes, err := list(m.fsys, m.Root)
+	nodes, err := listDir(m.fsys, m.Root)
 	nodes = slices.DeleteFunc(nodes, func(i vfs.Info) bool { return !i.Dir || !strings.HasPrefix(i.Name, "dledger-") })
 	switch {
 	case err != nil:
@@ -119,7 +119,7 @@ func (m *Member) findFiles() error {
 }
 
 func (m *Member) addFiles(dir string) error {
-	infos, err := list(m.fsys, dir)
+	infos, err := listDir(m.fsys, dir)
 	empty := "" // a file that was made ahead, if none with content follows
 	for _, info := range infos {
 		start, isLog := mappedfile.ParseName(info.Name)
@@ -158,11 +158,11 @@ func (m *Member) findEnd() error {
 		if _, err := s.scan(f, ignore); err != nil {
 			return err
 		}
-		if m.Last, m.End, m.defect = s.last, s.at, cmp.Or(s.defect, m.defect); s.at > f.start {
+		if m.Last, m.End, m.tailDefect = s.lastEntry, s.offset, cmp.Or(s.defect, m.tailDefect); s.offset > f.start {
 			return nil
 		}
 	}
-	return ErrDamaged.WithMsg("the log has no sound message: %s", m.defect)
+	return ErrDamaged.WithMsg("the log has no sound message: %s", m.tailDefect)
 }
 
 func (m *Member) readTables() error {

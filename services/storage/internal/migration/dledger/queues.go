@@ -34,25 +34,25 @@ func (t *queueDigest) add(seed maphash.Seed, queueOffset, offset int64, size int
 // queue is a queue of the member, and what the log has of it.
 type queue struct {
 	queuefile.Folder
-	last       queuefile.FileInfo // the file of its last unit
-	max        int64              // the queue offset after that unit
-	min, begin int64              // the queue offset and the log offset of its first message in the log
+	lastFile            queuefile.FileInfo // the file of its last unit
+	max                 int64              // the queue offset after that unit
+	min, firstLogOffset int64              // the queue offset and the log offset of its first message in the log
 
-	units, records queueDigest
-	next           int64 // the queue offset after its last record; 0: the log has none
+	unitDigest, recordDigest queueDigest
+	next                     int64 // the queue offset after its last record; 0: the log has none
 }
 
 func (q *queue) dir() string { return filepath.Join(queuesDir, q.Topic, strconv.Itoa(int(q.ID))) }
 
 // queues compares the queues of a member with its log. Memory grows with their number only.
 type queues struct {
-	all     []*queue
-	byTopic map[string]map[int32]*queue
-	seed    maphash.Seed
-	end     int64 // the log offset after the newest message of all
+	all          []*queue
+	byTopic      map[string]map[int32]*queue
+	seed         maphash.Seed
+	maxLogOffset int64 // the log offset after the newest message of all
 
 	// These count, by topic, the records whose queue offset a later record has taken, and those whose queue is gone.
-	replaced, unqueued map[string]int64
+	replacedByTopic, unqueuedByTopic map[string]int64
 }
 
 // readQueues reads all units. It fails where one is after the end of the log: DLedger queues only what is committed.
@@ -69,7 +69,7 @@ func (m *Member) readQueues(ctx context.Context) (*queues, error) {
 	}
 	qs := &queues{
 		byTopic: map[string]map[int32]*queue{}, seed: maphash.MakeSeed(),
-		replaced: map[string]int64{}, unqueued: map[string]int64{},
+		replacedByTopic: map[string]int64{}, unqueuedByTopic: map[string]int64{},
 	}
 	in := bufio.NewReaderSize(nil, queuefile.UnitSize<<10)
 	for _, folder := range found {
@@ -106,13 +106,13 @@ func (m *Member) readUnits(in *bufio.Reader, qs *queues, q *queue, f queuefile.F
 		case u.End() > m.End:
 			return m.endsEarlyError(fmt.Sprintf("%s has a message at log offset %d", q.dir(), u.Offset))
 		default:
-			if q.units.count == 0 {
-				q.min, q.begin = n, u.Offset
+			if q.unitDigest.count == 0 {
+				q.min, q.firstLogOffset = n, u.Offset
 			}
-			q.units.add(qs.seed, n, u.Offset, u.Size)
-			qs.end = max(qs.end, u.End())
+			q.unitDigest.add(qs.seed, n, u.Offset, u.Size)
+			qs.maxLogOffset = max(qs.maxLogOffset, u.End())
 		}
-		q.last, q.max = f, n+1
+		q.lastFile, q.max = f, n+1
 	}
 	return nil
 }
@@ -124,10 +124,10 @@ func (qs *queues) addRecord(v *record.View, at int64) (replaced bool) {
 	switch {
 	case !record.Queued(v.SysFlag):
 		return false
-	case own == nil && at < qs.end:
-		qs.unqueued[string(v.Topic)]++
-	case own != nil && at < own.begin && v.QueueOffset >= own.min:
-		qs.replaced[own.Topic]++
+	case own == nil && at < qs.maxLogOffset:
+		qs.unqueuedByTopic[string(v.Topic)]++
+	case own != nil && at < own.firstLogOffset && v.QueueOffset >= own.min:
+		qs.replacedByTopic[own.Topic]++
 		return true
 	}
 	count := func(q *queue, queueOffset int64) {
@@ -135,8 +135,8 @@ func (qs *queues) addRecord(v *record.View, at int64) (replaced bool) {
 			return
 		}
 		q.next = queueOffset + 1
-		if q.units.count > 0 && at >= q.begin && queueOffset < q.max { // later ones were not known to be committed
-			q.records.add(qs.seed, queueOffset, at, v.Size)
+		if q.unitDigest.count > 0 && at >= q.firstLogOffset && queueOffset < q.max { // later ones were not known to be committed
+			q.recordDigest.add(qs.seed, queueOffset, at, v.Size)
 		}
 	}
 	count(own, v.QueueOffset)
@@ -153,17 +153,17 @@ func (qs *queues) warnings(consumed map[string]map[int64]int64) (all []string) {
 	if len(qs.all) == 0 {
 		all = append(all, "there are no queues in consumequeue/: those whose messages have all expired begin at 0 again")
 	}
-	for topic, n := range qs.replaced {
+	for topic, n := range qs.replacedByTopic {
 		all = append(all, fmt.Sprintf("topic %s was deleted and made again: %d earlier messages enter no queue", topic, n))
 	}
-	for topic, n := range qs.unqueued {
+	for topic, n := range qs.unqueuedByTopic {
 		all = append(all, fmt.Sprintf("topic %s has %d messages in the log whose queue is gone, as after its deletion: "+
 			"they can be read again", topic, n))
 	}
 	for _, q := range qs.all {
-		if q.units != q.records {
+		if q.unitDigest != q.recordDigest {
 			all = append(all, fmt.Sprintf("%s does not match the log: it has %d messages where the log has %d, or other ones; "+
-				"the new queue follows the log", q.dir(), q.units.count, q.records.count))
+				"the new queue follows the log", q.dir(), q.unitDigest.count, q.recordDigest.count))
 		}
 	}
 	for name, offsets := range consumed {
@@ -181,7 +181,7 @@ func (qs *queues) warnings(consumed map[string]map[int64]int64) (all []string) {
 // staleOffsets names the offsets of a follower that may count the messages of a deleted topic.
 func (qs *queues) staleOffsets(consumed map[string]map[int64]int64) (all []string) {
 	for name := range consumed {
-		if topic, group, _ := strings.Cut(name, "@"); qs.replaced[topic] > 0 {
+		if topic, group, _ := strings.Cut(name, "@"); qs.replacedByTopic[topic] > 0 {
 			all = append(all, fmt.Sprintf("group %s may skip messages of %s: the tables are not known to be the leader's, and "+
 				"a follower keeps the offsets of a deleted topic; name the leader's folder too, or reset the group", group, topic))
 		}
@@ -189,23 +189,23 @@ func (qs *queues) staleOffsets(consumed map[string]map[int64]int64) (all []strin
 	return all
 }
 
-// copyExpired copies the last file of each queue that has no message in the log. Its units are before the new log.
-func (qs *queues) copyExpired(fsys vfs.FS, from, to string) error {
-	return queuefile.Each(len(qs.all), func(i int) error {
+// copyExpiredQueues copies the last file of each queue that has no message in the log. Its units are before the new log.
+func (qs *queues) copyExpiredQueues(fsys vfs.FS, from, to string) error {
+	return queuefile.ForEachParallel(len(qs.all), func(i int) error {
 		q := qs.all[i]
 		if q.next > 0 || q.max == 0 {
 			return nil
 		}
-		name := filepath.Join(q.dir(), mappedfile.Name(q.last.Start))
-		units, err := logFile{path: filepath.Join(from, name)}.read(fsys, 0, q.max*queuefile.UnitSize-q.last.Start)
+		name := filepath.Join(q.dir(), mappedfile.Name(q.lastFile.Start))
+		units, err := logFile{path: filepath.Join(from, name)}.read(fsys, 0, q.max*queuefile.UnitSize-q.lastFile.Start)
 		if err != nil {
 			return err
 		}
-		out, err := create(fsys, filepath.Join(to, name))
+		out, err := createFile(fsys, filepath.Join(to, name))
 		if err != nil {
 			return err
 		}
 		_, err = out.WriteAt(units, 0)
-		return errors.Join(err, out.finish(q.last.Size))
+		return errors.Join(err, out.finish(q.lastFile.Size))
 	})
 }

@@ -22,20 +22,20 @@ const (
 // Position names an entry. Both numbers are -1 before the first one.
 type Position struct{ Term, Index int64 }
 
-// header precedes the body of a DLedger entry.
-type header struct {
+// entryHeader precedes the body of a DLedger entry.
+type entryHeader struct {
 	Position
 	size int64 // includes the body
 }
 
 // parseHeader reads the header that b begins with, at a log offset. It reports false for anything else.
-func parseHeader(b []byte, at int64) (header, bool) {
+func parseHeader(b []byte, at int64) (entryHeader, bool) {
 	if len(b) < headerSize {
-		return header{}, false
+		return entryHeader{}, false
 	}
 	small := func(at int) int64 { return int64(binary.BigEndian.Uint32(b[at:])) }
 	large := func(at int) int64 { return int64(binary.BigEndian.Uint64(b[at:])) }
-	h := header{Position{Term: large(16), Index: large(8)}, small(4)}
+	h := entryHeader{Position{Term: large(16), Index: large(8)}, small(4)}
 	return h, (small(0) == magicEntry || small(0) == magicNoOp) && h.size == headerSize+small(44) && large(24) == at &&
 		h.Index >= 0
 }
@@ -61,17 +61,17 @@ func (f logFile) read(fsys vfs.FS, at, n int64) ([]byte, error) {
 
 // scanner reads the files of a log in their order, by the rules of DLedger's own recovery. It also checks each record.
 type scanner struct {
-	fsys   vfs.FS
-	last   Position
-	at     int64  // the log offset after what was read
-	defect string // why the last file ended before its blank; empty: only zeros follow
+	fsys      vfs.FS
+	lastEntry Position
+	offset    int64  // the log offset after what was read
+	defect    string // why the last file ended before its blank; empty: only zeros follow
 
 	in   *bufio.Reader
 	view record.View
 }
 
 func newScanner(fsys vfs.FS) *scanner {
-	return &scanner{fsys: fsys, last: Position{-1, -1}, in: bufio.NewReaderSize(nil, chunkSize)}
+	return &scanner{fsys: fsys, lastEntry: Position{-1, -1}, in: bufio.NewReaderSize(nil, chunkSize)}
 }
 
 // visitor gets a record and its log offset. It may change the bytes, which are valid until it returns.
@@ -85,8 +85,8 @@ func (s *scanner) scan(f logFile, visit visitor) (closed bool, err error) {
 	}
 	defer file.Close() //nolint:errcheck // nothing was written
 	s.in.Reset(io.NewSectionReader(file, 0, f.size))
-	for s.at, s.defect = f.start, ""; f.end()-s.at >= record.BlankSize; {
-		head, err := s.in.Peek(int(min(headerSize, f.end()-s.at)))
+	for s.offset, s.defect = f.start, ""; f.end()-s.offset >= record.BlankSize; {
+		head, err := s.in.Peek(int(min(headerSize, f.end()-s.offset)))
 		if err != nil {
 			return false, fmt.Errorf("read %s: %w", f.path, err)
 		}
@@ -95,49 +95,49 @@ func (s *scanner) scan(f logFile, visit visitor) (closed bool, err error) {
 			return closed, nil
 		}
 		if int(h.size) > s.in.Size() {
-			s.in = bufio.NewReaderSize(io.NewSectionReader(file, s.at-f.start, f.end()-s.at), int(h.size+h.size/8))
+			s.in = bufio.NewReaderSize(io.NewSectionReader(file, s.offset-f.start, f.end()-s.offset), int(h.size+h.size/8))
 		}
 		whole, err := s.in.Peek(int(h.size))
 		if err != nil {
 			return false, fmt.Errorf("read %s: %w", f.path, err)
 		}
 		if rec := whole[skip:]; len(rec) > 0 {
-			if s.defect = s.check(rec, s.at+skip); s.defect != "" {
+			if s.defect = s.recordDefect(rec, s.offset+skip); s.defect != "" {
 				return false, nil
 			}
-			if err := visit(rec, &s.view, s.at+skip); err != nil {
+			if err := visit(rec, &s.view, s.offset+skip); err != nil {
 				return false, err
 			}
 		}
 		_, _ = s.in.Discard(len(whole)) // cannot fail after Peek
-		s.at, s.last = s.at+h.size, h.Position
+		s.offset, s.lastEntry = s.offset+h.size, h.Position
 	}
 	return true, nil
 }
 
 // next parses the start of the next entry. h.size is 0 if the file has no more. The record begins after skip bytes.
-func (s *scanner) next(f logFile, head []byte) (h header, skip int64, closed bool) {
+func (s *scanner) next(f logFile, head []byte) (h entryHeader, skip int64, closed bool) {
 	first, second := binary.BigEndian.Uint32(head), binary.BigEndian.Uint32(head[4:])
-	h, isEntry := parseHeader(head, s.at)
+	h, isEntry := parseHeader(head, s.offset)
 	switch plain := f.firstIndex < 0; {
 	case plain && second == record.MagicBlank, !plain && first == magicBlank:
-		return header{}, 0, true
+		return entryHeader{}, 0, true
 	case first == 0 && second == 0:
-		return header{}, 0, false
+		return entryHeader{}, 0, false
 	case plain && first > 0:
-		h = header{s.last, int64(first)}
+		h = entryHeader{s.lastEntry, int64(first)}
 	case plain || !isEntry:
 		s.defect = "neither an entry nor a record begins there"
-	case s.last.Index >= 0 && (h.Index != s.last.Index+1 || h.Term < s.last.Term):
-		s.defect = fmt.Sprintf("entry %d of term %d follows entry %d of term %d", h.Index, h.Term, s.last.Index, s.last.Term)
+	case s.lastEntry.Index >= 0 && (h.Index != s.lastEntry.Index+1 || h.Term < s.lastEntry.Term):
+		s.defect = fmt.Sprintf("entry %d of term %d follows entry %d of term %d", h.Index, h.Term, s.lastEntry.Index, s.lastEntry.Term)
 	default:
 		skip = headerSize
 	}
-	if s.defect == "" && h.size > min(f.end()-s.at-record.BlankSize, largestEntry) {
+	if s.defect == "" && h.size > min(f.end()-s.offset-record.BlankSize, largestEntry) {
 		s.defect = fmt.Sprintf("a length of %d bytes does not fit", h.size)
 	}
 	if s.defect != "" {
-		return header{}, 0, false
+		return entryHeader{}, 0, false
 	}
 	return h, skip, false
 }
@@ -145,8 +145,8 @@ func (s *scanner) next(f logFile, head []byte) (h header, skip int64, closed boo
 // largestEntry bounds the memory that a damaged length can take. DLedger's own buffer has 4 MiB.
 const largestEntry = 128 << 20
 
-// check returns what is wrong with a record, or "".
-func (s *scanner) check(rec []byte, at int64) string {
+// recordDefect returns what is wrong with a record, or "".
+func (s *scanner) recordDefect(rec []byte, at int64) string {
 	switch size, kind, err := record.CheckView(rec, at, record.CheckOptions{CRC: true, Offset: true}, &s.view); {
 	case err != nil:
 		return err.Error()

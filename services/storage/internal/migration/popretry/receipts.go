@@ -17,13 +17,13 @@ const maxBatch = 32
 
 // poppedMessage is one message of a batch. As JSON it is the body of its acknowledgement.
 type poppedMessage struct {
-	Offset  int64  `json:"ao"`
-	Broker  string `json:"bn,omitempty"`
-	Group   string `json:"c"`
-	PopTime int64  `json:"pt"`
-	QueueID int32  `json:"q"`
-	Start   int64  `json:"so"` // queue offset of the batch
-	Topic   string `json:"t"`
+	Offset     int64  `json:"ao"`
+	Broker     string `json:"bn,omitempty"`
+	Group      string `json:"c"`
+	PopTime    int64  `json:"pt"`
+	QueueID    int32  `json:"q"`
+	BatchStart int64  `json:"so"` // queue offset of the batch
+	Topic      string `json:"t"`
 }
 
 // key leaves out the broker's name, which not every record of a batch has.
@@ -36,28 +36,28 @@ func (p poppedMessage) key() poppedMessage {
 type reviveBody struct {
 	poppedMessage
 
-	Count     int     `json:"n"`
-	Distances []int64 `json:"d"`  // the offsets relative to Start; empty if they are consecutive
-	Acked     int32   `json:"bm"` // a bit for each message
-	Invisible int64   `json:"it"`
-	Suspended bool    `json:"sp"` // the attempt does not count
-	Offsets   []int64 `json:"aol"`
+	Count           int     `json:"n"`
+	OffsetDiffs     []int64 `json:"d"`  // the offsets relative to Start; empty if they are consecutive
+	AckedBits       int32   `json:"bm"` // a bit for each message
+	InvisibleMillis int64   `json:"it"`
+	Suspended       bool    `json:"sp"` // the attempt does not count
+	Offsets         []int64 `json:"aol"`
 }
 
 // unackedMessage is a message without an acknowledgement.
 type unackedMessage struct {
 	poppedMessage
 
-	receipt   int64 // offset in the revive queue
-	visibleAt int64 // ms since 1970
-	suspended bool
+	reviveOffset int64 // offset in the revive queue
+	visibleAt    int64 // ms since 1970
+	suspended    bool
 }
 
-// unacknowledged has the messages that a range of a revive queue leaves without an acknowledgement.
-type unacknowledged map[poppedMessage]unackedMessage
+// unackedSet has the messages that a range of a revive queue leaves without an acknowledgement.
+type unackedSet map[poppedMessage]unackedMessage
 
 // add takes the record at an offset of the revive queue. One that names no message changes nothing.
-func (u unacknowledged) add(at int64, tag string, text []byte) {
+func (u unackedSet) add(at int64, tag string, text []byte) {
 	var b reviveBody
 	if json.Unmarshal(text, &b) != nil || b.Topic == "" || b.Group == "" {
 		return
@@ -71,19 +71,19 @@ func (u unacknowledged) add(at int64, tag string, text []byte) {
 		}
 	case tagReceipt:
 		for i := range min(b.Count, maxBatch) {
-			b.Offset = b.Start + int64(i)
-			if i < len(b.Distances) {
-				b.Offset = b.Start + b.Distances[i]
+			b.Offset = b.BatchStart + int64(i)
+			if i < len(b.OffsetDiffs) {
+				b.Offset = b.BatchStart + b.OffsetDiffs[i]
 			}
-			if b.Acked>>i&1 == 0 {
-				u[b.key()] = unackedMessage{b.poppedMessage, at, b.PopTime + b.Invisible, b.Suspended}
+			if b.AckedBits>>i&1 == 0 {
+				u[b.key()] = unackedMessage{b.poppedMessage, at, b.PopTime + b.InvisibleMillis, b.Suspended}
 			}
 		}
 	}
 }
 
-// retry returns the copy of the message v for the retry topic, without the properties that have delayed v.
-func (p unackedMessage) retry(v *record.View) (record.Draft, error) {
+// retryRecord returns the copy of the message v for the retry topic, without the properties that have delayed v.
+func (p unackedMessage) retryRecord(v *record.View) (record.Draft, error) {
 	d := record.Draft{
 		Topic: p.Topic, Flag: v.Flag, SysFlag: v.SysFlag &^ record.TransactionMask, BornTimestamp: v.BornTimestamp,
 		BornHost: v.BornHost, ReconsumeTimes: v.ReconsumeTimes, Body: v.Body,
@@ -111,8 +111,8 @@ func (p unackedMessage) retry(v *record.View) (record.Draft, error) {
 	return d, record.CheckTopic(d.Topic)
 }
 
-// ack returns the acknowledgement for a revive queue.
-func (p unackedMessage) ack(topic string, queueID int32) record.Draft {
+// ackRecord returns the acknowledgement for a revive queue.
+func (p unackedMessage) ackRecord(topic string, queueID int32) record.Draft {
 	text, _ := json.Marshal(p.poppedMessage) // numbers and strings
 	return record.Draft{
 		Topic: topic, QueueID: queueID, BornTimestamp: p.visibleAt, Body: text,

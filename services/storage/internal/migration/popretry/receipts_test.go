@@ -28,13 +28,13 @@ func TestWhatStaysOpen(t *testing.T) {
 		"of another pop":  {[]string{three, `ack {"ao":12,` + strings.Replace(batch, "1000", "999", 1)}, []int64{10, 12, 15}},
 		"without a topic": {[]string{`ck {"n":3}`, `ck [`}, nil},
 	} {
-		open := unacknowledged{}
+		open := unackedSet{}
 		for i, line := range tc.records {
 			tag, text, _ := strings.Cut(line, " ")
 			open.add(int64(i), tag, []byte(text))
 		}
 		var got []int64
-		for _, p := range slices.SortedFunc(maps.Values(open), byReceipt) {
+		for _, p := range slices.SortedFunc(maps.Values(open), byReviveOffset) {
 			got = append(got, p.Offset)
 		}
 		if !slices.Equal(got, tc.want) {
@@ -49,13 +49,13 @@ func TestACopyIsAPlainMessage(t *testing.T) {
 		Properties: []byte("TRAN_MSG\x01true\x02REAL_TOPIC\x01T\x02TIMER_OUT_MS\x015\x02TAGS\x01a\x02"),
 	}
 	for from, to := range map[string]string{"T": "%RETRY%g_T", "%RETRY%g+T": "%RETRY%g+T"} {
-		d, err := unackedMessage{poppedMessage: poppedMessage{Group: "g", Topic: from}}.retry(v)
+		d, err := unackedMessage{poppedMessage: poppedMessage{Group: "g", Topic: from}}.retryRecord(v)
 		props := "TAGS\x01a\x02" + map[string]string{"T": "RETRY_TOPIC\x01T\x02"}[from]
 		if err != nil || d.Topic != to || d.SysFlag != 1 || d.ReconsumeTimes != 3 || string(d.Properties) != props {
 			t.Errorf("%+v, %v", d, err)
 		}
 	}
-	_, refusal := (unackedMessage{poppedMessage: poppedMessage{Group: "../g", Topic: "T"}}).retry(v)
+	_, refusal := (unackedMessage{poppedMessage: poppedMessage{Group: "../g", Topic: "T"}}).retryRecord(v)
 	if !strings.Contains(fmt.Sprint(refusal), "is not allowed") {
 		t.Errorf("a path is taken as a group: %v", refusal)
 	}
@@ -65,10 +65,10 @@ func TestACopyIsAPlainMessage(t *testing.T) {
 func FuzzReceipt(f *testing.F) {
 	f.Add([]byte(`{"bn":"b","n":99,"d":[0,2,5],"bm":2,` + batch))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		open := unacknowledged{}
+		open := unackedSet{}
 		open.add(0, tagReceipt, text)
 		for _, p := range maps.Clone(open) {
-			open.add(1, tagAck, p.ack("", 0).Body)
+			open.add(1, tagAck, p.ackRecord("", 0).Body)
 		}
 		if len(open) > 0 {
 			t.Errorf("still open: %v", open)

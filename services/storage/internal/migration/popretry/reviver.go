@@ -38,17 +38,17 @@ type Reviver struct {
 	FirstOffset func() int64 // returns the first offset of the log
 	// DeliveredUntil waits for the dispatcher, and returns the Unix ms before which all timed messages are delivered.
 	DeliveredUntil func(context.Context) (int64, error)
-	// Progress returns the offset of the last record that RocketMQ has dealt with, for each queue of a revive topic.
-	Progress func(ctx context.Context, topic string) (map[int64]int64, error)
+	// RevivedOffsets returns the offset of the last record that RocketMQ has dealt with, for each queue of a revive topic.
+	RevivedOffsets func(ctx context.Context, topic string) (map[int64]int64, error)
 	// CreateTopic adds a retry topic to the topic table, unless it is there.
 	CreateTopic func(ctx context.Context, topic string) error
 	Log         *slog.Logger
 
 	// The following fields belong to the present epoch.
-	writer        store.Writer
-	next          map[*queue.Queue]int64 // all messages before this offset are acknowledged
-	createdTopics map[string]bool
-	confirmed     int64 // the log offset up to which the appends are confirmed
+	writer          store.Writer
+	firstUnacked    map[*queue.Queue]int64 // all messages before this offset are acknowledged
+	createdTopics   map[string]bool
+	confirmedOffset int64 // the log offset up to which the appends are confirmed
 }
 
 // Run makes a pass every second until ctx ends; less often where the queues are so many that listing them takes time.
@@ -59,13 +59,13 @@ func (r *Reviver) Run(ctx context.Context) error {
 			continue
 		}
 		if w != r.writer {
-			r.writer, r.next, r.createdTopics, r.confirmed = w, map[*queue.Queue]int64{}, map[string]bool{}, 0
+			r.writer, r.firstUnacked, r.createdTopics, r.confirmedOffset = w, map[*queue.Queue]int64{}, map[string]bool{}, 0
 		}
 		began := time.Now()
 		all := r.Queues.List()
 		pause = min(max(time.Second, 200*time.Since(began)), 10*time.Second)
 		for _, q := range all {
-			if strings.HasPrefix(q.Topic(), rocketmq.RevivePrefix) && r.next[q] < q.Max() {
+			if strings.HasPrefix(q.Topic(), rocketmq.RevivePrefix) && r.firstUnacked[q] < q.Max() {
 				err = cmp.Or(err, r.redeliverDue(ctx, q))
 			}
 		}
@@ -91,7 +91,7 @@ func (r *Reviver) redeliverDue(ctx context.Context, q *queue.Queue) error {
 	if err != nil {
 		return err
 	}
-	open, end := unacknowledged{}, q.Max()
+	open, end := unackedSet{}, q.Max()
 	next, copied, removed := end, 0, 0
 	var problem error
 	for at := from; at < end && ctx.Err() == nil; at++ {
@@ -101,9 +101,9 @@ func (r *Reviver) redeliverDue(ctx context.Context, q *queue.Queue) error {
 			next, problem = min(next, at), err
 		}
 	}
-	for _, p := range slices.SortedFunc(maps.Values(open), byReceipt) {
+	for _, p := range slices.SortedFunc(maps.Values(open), byReviveOffset) {
 		if p.visibleAt+ackMargin >= until || ctx.Err() != nil {
-			next = min(next, p.receipt)
+			next = min(next, p.reviveOffset)
 			continue
 		}
 		switch v, readErr := r.read(r.Queues.Lookup(p.Topic, p.QueueID), p.Offset); {
@@ -112,7 +112,7 @@ func (r *Reviver) redeliverDue(ctx context.Context, q *queue.Queue) error {
 		case errors.Is(readErr, errGone):
 			removed++
 		default:
-			next, problem = min(next, p.receipt), readErr
+			next, problem = min(next, p.reviveOffset), readErr
 			continue
 		}
 		if err == nil {
@@ -122,7 +122,7 @@ func (r *Reviver) redeliverDue(ctx context.Context, q *queue.Queue) error {
 			return err
 		}
 	}
-	r.next[q] = next
+	r.firstUnacked[q] = next
 	if copied > 0 {
 		r.Log.InfoContext(ctx, "messages that RocketMQ has handed out by pop come again", "messages", copied)
 	}
@@ -135,10 +135,10 @@ func (r *Reviver) redeliverDue(ctx context.Context, q *queue.Queue) error {
 // startOffset returns the offset at which a pass begins.
 func (r *Reviver) startOffset(ctx context.Context, q *queue.Queue) (int64, error) {
 	first, err := q.MinFrom(r.FirstOffset())
-	if from, known := r.next[q]; known || err != nil {
+	if from, known := r.firstUnacked[q]; known || err != nil {
 		return max(from, first), err
 	}
-	done, err := r.Progress(ctx, q.Topic())
+	done, err := r.RevivedOffsets(ctx, q.Topic())
 	last, ok := done[int64(q.ID())]
 	// The progress may come from a longer log, so it only counts up to a receipt that RocketMQ's timer has delivered.
 	// Tandem's deliveries name their waiting record.
@@ -155,8 +155,8 @@ func tagOf(v *record.View) string {
 	return string(tag)
 }
 
-func byReceipt(a, b unackedMessage) int {
-	return cmp.Or(cmp.Compare(a.receipt, b.receipt), cmp.Compare(a.Offset, b.Offset))
+func byReviveOffset(a, b unackedMessage) int {
+	return cmp.Or(cmp.Compare(a.reviveOffset, b.reviveOffset), cmp.Compare(a.Offset, b.Offset))
 }
 
 func (r *Reviver) read(q *queue.Queue, at int64) (*record.View, error) {
@@ -172,7 +172,7 @@ func (r *Reviver) read(q *queue.Queue, at int64) (*record.View, error) {
 }
 
 func (r *Reviver) appendRetry(ctx context.Context, p unackedMessage, v *record.View) error {
-	d, err := p.retry(v)
+	d, err := p.retryRecord(v)
 	if err == nil && !r.createdTopics[d.Topic] {
 		err = r.CreateTopic(ctx, d.Topic)
 		r.createdTopics[d.Topic] = err == nil
@@ -190,10 +190,10 @@ func (r *Reviver) appendRetry(ctx context.Context, p unackedMessage, v *record.V
 }
 
 func (r *Reviver) appendAck(ctx context.Context, p unackedMessage, q *queue.Queue) error {
-	end, err := r.writer.Append(ctx, p.ack(q.Topic(), q.ID()))
-	if err != nil || end < r.confirmed+roundBytes {
+	end, err := r.writer.Append(ctx, p.ackRecord(q.Topic(), q.ID()))
+	if err != nil || end < r.confirmedOffset+roundBytes {
 		return err
 	}
-	r.confirmed = end
+	r.confirmedOffset = end
 	return r.writer.Confirm(ctx, end)
 }

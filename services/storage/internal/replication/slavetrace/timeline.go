@@ -42,8 +42,8 @@ func (t *timeline) add(offset int64, at time.Time) {
 	t.samples = append(t.samples, sample{offset, at})
 }
 
-// reached returns the first sample at or beyond an offset, and the sample before it. An unknown sample is zero.
-func (t *timeline) reached(offset int64) (found, before sample) {
+// samplesAround returns the first sample at or beyond an offset, and the sample before it. An unknown sample is zero.
+func (t *timeline) samplesAround(offset int64) (found, before sample) {
 	if offset <= t.from || offset > t.end() {
 		return sample{}, sample{}
 	}

@@ -19,14 +19,14 @@ const maxAge = time.Minute
 
 // Tracer makes the spans of the messages that a slave receives. All methods may be called concurrently.
 type Tracer struct {
-	tracer    trace.Tracer
-	node      int64
-	syncFlush bool
-	connected func() time.Time
+	tracer         trace.Tracer
+	nodeID         int64
+	syncFlush      bool
+	connectedSince func() time.Time
 
 	mu                         sync.Mutex
 	received, written, flushed timeline
-	last                       tracedRecord
+	lastTraced                 tracedRecord
 }
 
 // tracedRecord is a record that has got spans.
@@ -39,7 +39,7 @@ type tracedRecord struct {
 // New returns the tracer of a node. With syncFlush, the node confirms bytes only after it has flushed them.
 // connected returns when the node's last link began.
 func New(tracer trace.Tracer, node int64, syncFlush bool, connected func() time.Time) *Tracer {
-	return &Tracer{tracer: tracer, node: node, syncFlush: syncFlush, connected: connected}
+	return &Tracer{tracer: tracer, nodeID: node, syncFlush: syncFlush, connectedSince: connected}
 }
 
 // Received records that the bytes between two offsets have come from the upstream, and are about to be written.
@@ -50,7 +50,7 @@ func (t *Tracer) Received(from, to int64) {
 		t.received.restart(from)
 		t.written.restart(from)
 		t.flushed.restart(from)
-		t.last = tracedRecord{}
+		t.lastTraced = tracedRecord{}
 	}
 	t.received.add(to, time.Now())
 }
@@ -89,14 +89,14 @@ func (t *Tracer) Observe(offset int64, v *record.View) {
 	began, topic := earlier(stored, at.received), string(v.Topic)
 	ctx, span := t.tracer.Start(ctx, "slave append", trace.WithTimestamp(began), trace.WithAttributes(
 		attribute.Int64("tandem.offset", offset), attribute.String("messaging.destination.name", topic),
-		attribute.Int64("tandem.node.id", t.node), attribute.Int("tandem.bytes", int(v.Size)),
+		attribute.Int64("tandem.node.id", t.nodeID), attribute.Int("tandem.bytes", int(v.Size)),
 		// Queries may still use these released names.
-		attribute.Int64("offset", offset), attribute.String("topic", topic), attribute.Int64("node_id", t.node)))
+		attribute.Int64("offset", offset), attribute.String("topic", topic), attribute.Int64("node_id", t.nodeID)))
 	receiving := t.addSpan(ctx, "receive", began, at.received)
-	if connected := t.connected(); connected.After(began) && !connected.After(at.received) {
+	if connected := t.connectedSince(); connected.After(began) && !connected.After(at.received) {
 		t.addSpan(receiving, "wait for connection", began, connected)
 	}
-	if from, to := later(began, at.busyFrom), earlier(at.busyTo, at.received); from.Before(to) {
+	if from, to := later(began, at.prevAppendFrom), earlier(at.prevAppendTo, at.received); from.Before(to) {
 		t.addSpan(receiving, "wait for disk", from, to)
 	}
 	t.addSpan(ctx, "write", at.received, at.written)
@@ -116,7 +116,7 @@ func (t *Tracer) addSpan(ctx context.Context, name string, from, to time.Time) c
 type stageTimes struct {
 	received, written, confirmed time.Time
 	// The slave stored the preceding append in this period. A master holds a small frame back until then.
-	busyFrom, busyTo time.Time
+	prevAppendFrom, prevAppendTo time.Time
 }
 
 // takeTimes returns the times of the record that ends at an offset, unless they are unknown or its spans exist already.
@@ -124,21 +124,21 @@ type stageTimes struct {
 func (t *Tracer) takeTimes(end int64, parent trace.SpanID) (stageTimes, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	received, preceding := t.received.reached(end)
-	if received.at.IsZero() || end <= t.last.end || received.offset == t.last.appendEnd && parent == t.last.parent {
+	received, preceding := t.received.samplesAround(end)
+	if received.at.IsZero() || end <= t.lastTraced.end || received.offset == t.lastTraced.appendEnd && parent == t.lastTraced.parent {
 		return stageTimes{}, false
 	}
-	t.last = tracedRecord{end: end, appendEnd: received.offset, parent: parent}
+	t.lastTraced = tracedRecord{end: end, appendEnd: received.offset, parent: parent}
 	confirming := &t.written
 	if t.syncFlush {
 		confirming = &t.flushed
 	}
-	written, _ := t.written.reached(end)
-	confirmed, _ := confirming.reached(end)
-	busy, _ := confirming.reached(preceding.offset)
+	written, _ := t.written.samplesAround(end)
+	confirmed, _ := confirming.samplesAround(end)
+	busy, _ := confirming.samplesAround(preceding.offset)
 	// The flusher and the dispatcher may overtake the goroutine that has written the record.
 	at := stageTimes{
-		received: received.at, confirmed: cmp.Or(confirmed.at, time.Now()), busyFrom: preceding.at, busyTo: busy.at,
+		received: received.at, confirmed: cmp.Or(confirmed.at, time.Now()), prevAppendFrom: preceding.at, prevAppendTo: busy.at,
 	}
 	at.written = earlier(cmp.Or(written.at, at.confirmed), at.confirmed)
 	return at, true

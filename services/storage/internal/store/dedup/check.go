@@ -24,26 +24,28 @@ type Check struct {
 	Put
 	// Duplicates has an element for each record after Find, or none if no record is a duplicate.
 	Duplicates []Duplicate
-	// Withdrawn has the log offsets of first copies that were recalled or rolled back. It may be nil.
-	Withdrawn map[int64]bool
+	// WithdrawnOffsets has the log offsets of first copies that were recalled or rolled back. It may be nil.
+	WithdrawnOffsets map[int64]bool
 
-	from    int64 // log offset from which on a first try is searched
-	hashes  []uint64
-	offsets []int64
-	view    record.View
+	searchFrom int64 // log offset from which on a first try is searched
+	hashes     []uint64
+	candidates []int64
+	view       record.View
 }
 
 // Reset forgets the put.
-func (c *Check) Reset() { c.Put, c.Duplicates, c.Withdrawn, c.view = Put{}, nil, nil, record.View{} }
+func (c *Check) Reset() {
+	c.Put, c.Duplicates, c.WithdrawnOffsets, c.view = Put{}, nil, nil, record.View{}
+}
 
 // Put says how the records of a put are checked.
 type Put struct {
 	Topic  string
 	Window time.Duration // the topic's deduplication window, or 0
-	// HasPutIDs says that the records have put ids. FirstTry is not 0 for a retry: see the function of that name.
-	HasPutIDs bool
-	FirstTry  int64
-	Now       time.Time
+	// HasPutIDs says that the records have put ids. FirstTryTime is not 0 for a retry: see the function of that name.
+	HasPutIDs    bool
+	FirstTryTime int64
+	Now          time.Time
 }
 
 // Duplicate names the earlier copy of a record. The zero value is for a record that has to be stored.
@@ -51,8 +53,8 @@ type Duplicate struct {
 	// First is the copy in the log. SamePut says that another try of this very put has stored it.
 	First   *FirstCopy
 	SamePut bool
-	// InBatch is the number, from 1, of an equal earlier record in the same put.
-	InBatch int
+	// EarlierInBatch is the number, from 1, of an equal earlier record in the same put.
+	EarlierInBatch int
 }
 
 // FirstCopy describes the stored copy of a message, as the result of its put did.
@@ -78,40 +80,40 @@ func (c *Check) setDuplicate(i, of int, r Duplicate) {
 
 // MustPrepare reports whether Prepare may have something to read for the put.
 func (f *Filter) MustPrepare(c *Check) bool {
-	return c.FirstTry != 0 || c.Window > 0 && f.window.complete.Load() != f.windows()
+	return c.FirstTryTime != 0 || c.Window > 0 && f.window.backfilledFor.Load() != f.windows()
 }
 
 // Prepare does the reading for a put that may take long, and lets other puts pass meanwhile.
 func (f *Filter) Prepare(ctx context.Context, c *Check) error {
-	if c.FirstTry != 0 {
-		c.from = f.ids.searchStart(c.FirstTry)
+	if c.FirstTryTime != 0 {
+		c.searchFrom = f.putIDs.searchStart(c.FirstTryTime)
 	}
-	for more := c.FirstTry != 0; more && ctx.Err() == nil; {
-		f.ids.mu.Lock()
-		more = f.ids.scanMore(c.from, f.o.Now().Unix())
-		f.ids.mu.Unlock()
+	for more := c.FirstTryTime != 0; more && ctx.Err() == nil; {
+		f.putIDs.mu.Lock()
+		more = f.putIDs.scanMore(c.searchFrom, f.opts.Now().Unix())
+		f.putIDs.mu.Unlock()
 	}
 	w := &f.window
-	for more := c.Window > 0 && w.complete.Load() != f.windows(); more && ctx.Err() == nil; {
-		now := f.o.Now()
+	for more := c.Window > 0 && w.backfilledFor.Load() != f.windows(); more && ctx.Err() == nil; {
+		now := f.opts.Now()
 		w.mu.Lock()
 		w.configure(f.windows(), now)
-		more = w.covered[c.Topic] < c.Window && now.Before(w.waitUntil) && w.readBackfill(now)
+		more = w.coveredWindows[c.Topic] < c.Window && now.Before(w.backfillDeadline) && w.readBackfill(now)
 		w.mu.Unlock()
 	}
 	return ctx.Err()
 }
 
-// Find fills c.Duplicates for the records of a put, which are not stamped yet. It is called during a Hold that includes
+// FindDuplicates fills c.Duplicates for the records of a put, which are not stamped yet. It is called during a Hold that includes
 // the put, and sees only what is in the log. It reports false if the put needs another Prepare first.
-func (f *Filter) Find(c *Check, records [][]byte) bool {
+func (f *Filter) FindDuplicates(c *Check, records [][]byte) bool {
 	c.Duplicates, c.hashes = nil, c.hashes[:0]
-	for step := 0; c.FirstTry != 0 && f.ids.scanMore(c.from, f.o.Now().Unix()); step++ {
+	for step := 0; c.FirstTryTime != 0 && f.putIDs.scanMore(c.searchFrom, f.opts.Now().Unix()); step++ {
 		if step == maxStepsUnderLock {
 			return false
 		}
 	}
-	if c.FirstTry != 0 || c.HasPutIDs && f.ids.retried.used > 0 {
+	if c.FirstTryTime != 0 || c.HasPutIDs && f.putIDs.retried.usedSlots > 0 {
 		f.findByPutID(c, records)
 	}
 	if c.Window > 0 {
@@ -122,12 +124,12 @@ func (f *Filter) Find(c *Check, records [][]byte) bool {
 
 // findCopy returns the newest record at c.offsets that has at most maxSize bytes and passes a test, or nil.
 func (f *Filter) findCopy(c *Check, maxSize int, same func(*record.View) bool) (first *FirstCopy) {
-	slices.Sort(c.offsets)
-	for _, offset := range slices.Backward(slices.Compact(c.offsets)) {
-		if first != nil || c.Withdrawn[offset] {
+	slices.Sort(c.candidates)
+	for _, offset := range slices.Backward(slices.Compact(c.candidates)) {
+		if first != nil || c.WithdrawnOffsets[offset] {
 			continue
 		}
-		f.ids.log.withRecord(offset, maxSize, func(v *record.View) {
+		f.putIDs.log.withRecord(offset, maxSize, func(v *record.View) {
 			if same(v) {
 				first = f.firstCopyOf(v)
 			}
@@ -139,7 +141,7 @@ func (f *Filter) findCopy(c *Check, maxSize int, same func(*record.View) bool) (
 func (f *Filter) firstCopyOf(v *record.View) *FirstCopy {
 	id, _ := v.Property(record.PropertyUniqueKey)
 	first := &FirstCopy{v.PhysicalOffset, v.QueueOffset, v.StoreTimestamp, v.Size, v.QueueID, v.StoreHost, string(id), nil}
-	if e, waits := f.o.Waiting.TicketOf(v); waits {
+	if e, waits := f.opts.TicketRules.TicketOf(v); waits {
 		first.Ticket, first.QueueID, first.QueueOffset = &e, waiting.RealQueue(v), -1
 	}
 	return first
@@ -153,10 +155,10 @@ func (f *Filter) findByPutID(c *Check, records [][]byte) {
 		}
 		id, _ := v.PutID()
 		// A first try can only be a duplicate if its retry has overtaken it.
-		if c.offsets = f.ids.retried.find(c.offsets[:0], f.ids.hash(id), now); c.FirstTry != 0 {
-			c.offsets = f.ids.scanned.find(c.offsets, f.ids.hash(id), now)
+		if c.candidates = f.putIDs.retried.find(c.candidates[:0], f.putIDs.hash(id), now); c.FirstTryTime != 0 {
+			c.candidates = f.putIDs.scanned.find(c.candidates, f.putIDs.hash(id), now)
 		}
-		if id == 0 || len(c.offsets) == 0 {
+		if id == 0 || len(c.candidates) == 0 {
 			continue
 		}
 		first := f.findCopy(c, len(rec)+maxSizeDifference, func(first *record.View) bool { return samePut(first, v) })
@@ -164,8 +166,8 @@ func (f *Filter) findByPutID(c *Check, records [][]byte) {
 			continue
 		}
 		c.setDuplicate(i, len(records), Duplicate{First: first, SamePut: true})
-		if c.FirstTry != 0 {
-			f.ids.remember(id, first.Offset, now)
+		if c.FirstTryTime != 0 {
+			f.putIDs.remember(id, first.Offset, now)
 		}
 	}
 }
@@ -175,7 +177,7 @@ func (f *Filter) findInWindow(c *Check, records [][]byte) {
 	if w.windows.ByTopic[c.Topic] == 0 { // The topic's window was removed just now.
 		return
 	}
-	for w.readHead(w.log.End(), c.Now) {
+	for w.readNewRecords(w.log.End(), c.Now) {
 	}
 	var earlier map[uint64][]int // the records before this one, by hash
 	if len(records) > 1 {
@@ -185,10 +187,10 @@ func (f *Filter) findInWindow(c *Check, records [][]byte) {
 		if !c.MustStore(i) || record.Decode(rec, v) != nil || isHalf(v) {
 			continue
 		}
-		hash := w.hashOf(sentTo(v), v)
+		hash := w.hashOf(originalTopic(v), v)
 		equal := earlier[hash]
 		if at := slices.IndexFunc(equal, func(j int) bool { return isSameMessage(records[j], v) }); at >= 0 {
-			c.setDuplicate(i, len(records), Duplicate{InBatch: equal[at] + 1})
+			c.setDuplicate(i, len(records), Duplicate{EarlierInBatch: equal[at] + 1})
 			continue
 		}
 		if earlier != nil && len(equal) < maxEqual {
@@ -205,7 +207,7 @@ func (f *Filter) findInWindow(c *Check, records [][]byte) {
 // duplicateInWindow looks for the first copy of c.view, which has that hash.
 func (f *Filter) duplicateInWindow(c *Check, hash uint64) Duplicate {
 	w, v := &f.window, &c.view
-	if c.offsets = w.table.find(c.offsets[:0], hash, c.Now.Unix()); len(c.offsets) == 0 {
+	if c.candidates = w.table.find(c.candidates[:0], hash, c.Now.Unix()); len(c.candidates) == 0 {
 		return Duplicate{}
 	}
 	maxSize := int(v.Size) + maxSizeDifference
@@ -227,16 +229,16 @@ func isSameMessage(rec []byte, v *record.View) bool {
 func (f *Filter) AddStored(c *Check, stored [][]byte) {
 	w, v, now := &f.window, &c.view, c.Now.Unix()
 	for i, rec := range stored {
-		if c.FirstTry == 0 && c.Window == 0 || record.Decode(rec, v) != nil {
+		if c.FirstTryTime == 0 && c.Window == 0 || record.Decode(rec, v) != nil {
 			break
 		}
-		if id, _ := v.PutID(); c.FirstTry != 0 {
-			f.ids.remember(id, v.PhysicalOffset, now)
+		if id, _ := v.PutID(); c.FirstTryTime != 0 {
+			f.putIDs.remember(id, v.PhysicalOffset, now)
 		}
 		// If the record is the next one that the window lacks, adding it here spares the next put a read of the log.
-		if len(c.hashes) == len(stored) && v.PhysicalOffset == w.head {
+		if len(c.hashes) == len(stored) && v.PhysicalOffset == w.scannedTo {
 			w.add(c.hashes[i], v, w.windows.ByTopic[c.Topic], now)
-			w.head, w.last = w.head+int64(v.Size), identityOf(v)
+			w.scannedTo, w.lastRecord = w.scannedTo+int64(v.Size), identityOf(v)
 		}
 	}
 }

@@ -25,21 +25,21 @@ func isHalf(v *record.View) bool { return string(v.Topic) == rocketmq.TopicTrans
 // may stay open for much longer than a window; the oldest entries make room for new ones. Its methods must not be
 // called concurrently.
 type CommittedHalves struct {
-	table    *table
-	seed     uint64
-	identity []byte
+	table       *table
+	seed        uint64
+	identityBuf []byte
 }
 
 // NewCommittedHalves returns an empty set. Clear gives its memory back.
 func NewCommittedHalves() *CommittedHalves {
 	t := newTable(commitsMemory)
-	t.maxEqual = t.maxSlots // an identity is delivered once in each window, and a late commit may need any of them
+	t.maxPerHash = t.maxSlots // an identity is delivered once in each window, and a late commit may need any of them
 	return &CommittedHalves{table: t, seed: rand.Uint64()}
 }
 
 func (c *CommittedHalves) hashOf(half *record.View) uint64 {
-	c.identity, _ = appendIdentity(binary.BigEndian.AppendUint64(c.identity[:0], c.seed), waiting.RealTopic(half), half)
-	return xxhash.Sum64(c.identity)
+	c.identityBuf, _ = appendIdentity(binary.BigEndian.AppendUint64(c.identityBuf[:0], c.seed), waiting.RealTopic(half), half)
+	return xxhash.Sum64(c.identityBuf)
 }
 
 // frozenTime is both the present time and the expiry of every entry in CommittedHalves, so that no entry expires.

@@ -48,26 +48,26 @@ func identityOf(v *record.View) recordIdentity {
 
 // fileHeader describes the window that a file and the files before it hold together.
 type fileHeader struct {
-	seed        uint64
-	head        int64
-	last        recordIdentity
-	evicted     int64
-	covered     map[string]time.Duration
-	expiry      int64 // the latest second in which an entry of this file expires
-	oldest      int64 // the number of the oldest file that is still needed
-	isOldFormat bool  // the file has the oldFormat
+	hashSeed       uint64
+	scannedTo      int64
+	lastRecord     recordIdentity
+	evictedBelow   int64
+	coveredWindows map[string]time.Duration
+	expiry         int64 // the latest second in which an entry of this file expires
+	oldestFile     int64 // the number of the oldest file that is still needed
+	isOldFormat    bool  // the file has the oldFormat
 }
 
 func (s fileHeader) appendTo(b []byte) []byte {
-	b = binary.BigEndian.AppendUint64(append(b, format), s.seed)
+	b = binary.BigEndian.AppendUint64(append(b, format), s.hashSeed)
 	for _, n := range []int64{
-		s.head, s.last.offset, s.last.storeTime, int64(s.last.bodyCRC), s.evicted, s.expiry, s.oldest,
+		s.scannedTo, s.lastRecord.offset, s.lastRecord.storeTime, int64(s.lastRecord.bodyCRC), s.evictedBelow, s.expiry, s.oldestFile,
 	} {
 		b = binary.AppendVarint(b, n)
 	}
-	b = binary.AppendUvarint(b, uint64(len(s.covered)))
-	for _, topic := range slices.Sorted(maps.Keys(s.covered)) {
-		b = binary.AppendUvarint(packed.AppendText(b, topic), uint64(s.covered[topic]))
+	b = binary.AppendUvarint(b, uint64(len(s.coveredWindows)))
+	for _, topic := range slices.Sorted(maps.Keys(s.coveredWindows)) {
+		b = binary.AppendUvarint(packed.AppendText(b, topic), uint64(s.coveredWindows[topic]))
 	}
 	return b
 }
@@ -90,14 +90,14 @@ func decode(b []byte) (s fileHeader, entries []byte, ok bool) {
 	}
 	r := packed.NewReader(b[9:n], false)
 	s = fileHeader{
-		seed: binary.BigEndian.Uint64(b[1:]), head: r.Varint(),
-		last:    recordIdentity{r.Varint(), r.Varint(), uint32(r.Varint())},
-		evicted: r.Varint(), expiry: r.Varint(), oldest: r.Varint(), covered: map[string]time.Duration{},
+		hashSeed: binary.BigEndian.Uint64(b[1:]), scannedTo: r.Varint(),
+		lastRecord:   recordIdentity{r.Varint(), r.Varint(), uint32(r.Varint())},
+		evictedBelow: r.Varint(), expiry: r.Varint(), oldestFile: r.Varint(), coveredWindows: map[string]time.Duration{},
 		isOldFormat: b[0] == oldFormat,
 	}
 	for left := r.Count(); left > 0 && r.Err() == nil; left-- {
 		topic := r.Text()
-		s.covered[topic] = time.Duration(r.Uvarint(uint64(rocketmq.MaxDedupWindow)))
+		s.coveredWindows[topic] = time.Duration(r.Uvarint(uint64(rocketmq.MaxDedupWindow)))
 	}
 	return s, b[n-r.Left() : n], r.Err() == nil && r.Left()%entrySize == 0
 }
@@ -109,14 +109,14 @@ type windowFiles struct {
 	fs  vfs.FS
 	dir string
 
-	writing sync.Mutex // is held while a file is written; the window's lock is free then
-	kept    []keptFile
-	saved   fileHeader // the header of the last file
-	pending []byte
-	expiry  int64 // the latest expiry among the pending entries
+	writeMu        sync.Mutex // is held while a file is written; the window's lock is free then
+	onDisk         []savedFile
+	lastHeader     fileHeader // the header of the last file
+	unsavedEntries []byte
+	unsavedExpiry  int64 // the latest expiry among the pending entries
 }
 
-type keptFile struct{ number, head, expiry int64 }
+type savedFile struct{ number, scannedTo, expiry int64 }
 
 func (f *windowFiles) name(number int64) string {
 	return filepath.Join(f.dir, fmt.Sprintf("%020d", number))
@@ -151,8 +151,8 @@ func (f *windowFiles) read(number int64, buffer *[]byte) (s fileHeader, entries 
 	return decode(*buffer)
 }
 
-// newest returns the header of the newest valid file.
-func (f *windowFiles) newest(buffer *[]byte) (fileHeader, bool) {
+// newestHeader returns the header of the newest valid file.
+func (f *windowFiles) newestHeader(buffer *[]byte) (fileHeader, bool) {
 	numbers, _ := f.list()
 	for _, n := range slices.Backward(numbers) {
 		if s, _, ok := f.read(n, buffer); ok {
@@ -164,43 +164,43 @@ func (f *windowFiles) newest(buffer *[]byte) (fileHeader, bool) {
 
 // load fills an empty table from the files that fit the log, removes the others, and returns the last header.
 func (f *windowFiles) load(t *table, now int64, fits func(fileHeader) bool) (_ fileHeader, ok bool) {
-	f.writing.Lock()
-	defer f.writing.Unlock()
+	f.writeMu.Lock()
+	defer f.writeMu.Unlock()
 	numbers, entries := f.list()
-	f.kept, f.saved, f.expiry = nil, fileHeader{}, 0
+	f.onDisk, f.lastHeader, f.unsavedExpiry = nil, fileHeader{}, 0
 	total, first := int64(0), len(numbers) // The files before first do not fit into the table.
 	for ; first > 0 && total < t.capacity(); first-- {
 		total += entries[first-1]
 	}
 	buffer := new([]byte)
-	newest, _ := f.newest(buffer)
+	newest, _ := f.newestHeader(buffer)
 	t.fill(total, now, func(add func(entry)) {
 		for i, n := range numbers {
 			s, b, ok := f.read(n, buffer)
-			follows := i == 0 && n <= newest.oldest || i > 0 && n == numbers[i-1]+1 && s.seed == f.saved.seed
+			follows := i == 0 && n <= newest.oldestFile || i > 0 && n == numbers[i-1]+1 && s.hashSeed == f.lastHeader.hashSeed
 			if !ok || s.isOldFormat || !follows || !fits(s) {
 				return
 			}
-			f.kept, f.saved = append(f.kept, keptFile{n, s.head, s.expiry}), s
+			f.onDisk, f.lastHeader = append(f.onDisk, savedFile{n, s.scannedTo, s.expiry}), s
 			if i < first && s.expiry >= now {
-				t.evictedBelow = max(t.evictedBelow, s.last.offset)
+				t.evictedBelow = max(t.evictedBelow, s.lastRecord.offset)
 			}
 			for ; i >= first && s.expiry >= now && len(b) > 0; b = b[entrySize:] {
 				add(entryAt(b))
 			}
 		}
 	})
-	for _, n := range slices.Backward(numbers[len(f.kept):]) {
+	for _, n := range slices.Backward(numbers[len(f.onDisk):]) {
 		_ = f.fs.Remove(f.name(n)) // A file that stays is ignored at the next start too.
 	}
-	return f.saved, len(f.kept) > 0
+	return f.lastHeader, len(f.onDisk) > 0
 }
 
 // removeAll removes the folder.
 func (f *windowFiles) removeAll() {
-	f.writing.Lock()
-	defer f.writing.Unlock()
-	f.kept, f.saved = nil, fileHeader{}
+	f.writeMu.Lock()
+	defer f.writeMu.Unlock()
+	f.onDisk, f.lastHeader = nil, fileHeader{}
 	if _, err := f.fs.Stat(f.dir); err == nil {
 		// Files that stay have the right entries, and their windows hold only until the topic table is known.
 		_, _ = f.fs.RemoveAll(f.dir), f.fs.SyncDir(filepath.Dir(f.dir))
@@ -209,32 +209,32 @@ func (f *windowFiles) removeAll() {
 
 // add adds an entry to the next file.
 func (f *windowFiles) add(e entry, expiry int64) {
-	f.pending, f.expiry = e.appendTo(f.pending), max(f.expiry, expiry)
+	f.unsavedEntries, f.unsavedExpiry = e.appendTo(f.unsavedEntries), max(f.unsavedExpiry, expiry)
 }
 
 // isSaveDue reports whether enough has gathered for a file when the log is read up to head.
 func (f *windowFiles) isSaveDue(head int64) bool {
-	return len(f.pending) >= saveEntries*entrySize || head-f.saved.head >= saveBytes
+	return len(f.unsavedEntries) >= saveEntries*entrySize || head-f.lastHeader.scannedTo >= saveBytes
 }
 
 // prepareWrite encodes the next file. The caller must call the result, which writes it and removes expired files.
 func (f *windowFiles) prepareWrite(s fileHeader, now int64) (write func() error) {
 	number := int64(1)
-	if len(f.kept) > 0 {
-		number = f.kept[len(f.kept)-1].number + 1
+	if len(f.onDisk) > 0 {
+		number = f.onDisk[len(f.onDisk)-1].number + 1
 	}
-	f.kept = append(f.kept, keptFile{number, s.head, f.expiry})
-	n := slices.IndexFunc(f.kept, func(k keptFile) bool {
-		return k.number == number || k.expiry >= now && k.head > s.evicted
+	f.onDisk = append(f.onDisk, savedFile{number, s.scannedTo, f.unsavedExpiry})
+	n := slices.IndexFunc(f.onDisk, func(k savedFile) bool {
+		return k.number == number || k.expiry >= now && k.scannedTo > s.evictedBelow
 	})
-	old := f.kept[:n]
-	f.kept = f.kept[n:]
-	s.expiry, s.oldest = f.expiry, f.kept[0].number
-	parts := encode(s, f.pending)
-	f.saved, f.pending, f.expiry = s, make([]byte, 0, len(f.pending)+len(f.pending)/8), 0
-	f.writing.Lock()
+	old := f.onDisk[:n]
+	f.onDisk = f.onDisk[n:]
+	s.expiry, s.oldestFile = f.unsavedExpiry, f.onDisk[0].number
+	parts := encode(s, f.unsavedEntries)
+	f.lastHeader, f.unsavedEntries, f.unsavedExpiry = s, make([]byte, 0, len(f.unsavedEntries)+len(f.unsavedEntries)/8), 0
+	f.writeMu.Lock()
 	return func() error {
-		defer f.writing.Unlock()
+		defer f.writeMu.Unlock()
 		err := f.write(f.name(number), parts)
 		for _, k := range old {
 			_ = f.fs.Remove(f.name(k.number)) // its write may have failed

@@ -26,38 +26,38 @@ const followEvery, idleEvery = 100 * time.Millisecond, time.Second
 type Options struct {
 	// Windows returns the same pointer until they change.
 	Windows func() *Windows
-	// Memory bounds the table of the windows, bytes.
-	Memory int64
+	// MaxMemory bounds the table of the windows, bytes.
+	MaxMemory int64
 	// Dispatched returns a log offset at which a record ends, close to the end of the log.
 	Dispatched func() int64
-	// Queued reports whether a consume queue points to the record.
-	Queued func(*record.View) bool
-	// Waiting makes the handle for a first copy that is a delayed or half message.
-	Waiting waiting.Rules
-	Now     func() time.Time // nil: the system's clock
-	Log     *slog.Logger     // may be nil
-	Meter   metric.Meter     // may be nil
+	// IsQueued reports whether a consume queue points to the record.
+	IsQueued func(*record.View) bool
+	// TicketRules makes the handle for a first copy that is a delayed or half message.
+	TicketRules waiting.Rules
+	Now         func() time.Time // nil: the system's clock
+	Log         *slog.Logger     // may be nil
+	Meter       metric.Meter     // may be nil
 }
 
 // Filter recognises duplicates. Its methods may be called concurrently.
 type Filter struct {
-	o          Options
-	ids        putIDs
-	window     window
-	saved      *Windows // the windows in the files at the start; nil: there were none
-	status     atomic.Pointer[Status]
-	saveFailed bool // the last file could not be written; only Run uses it
+	opts         Options
+	putIDs       putIDIndex
+	window       windowIndex
+	savedWindows *Windows // the windows in the files at the start; nil: there were none
+	status       atomic.Pointer[Status]
+	saveFailed   bool // the last file could not be written; only Run uses it
 }
 
 // Status describes the windows of a node.
 type Status struct {
 	Topics           int
-	Longest          time.Duration
+	LongestWindow    time.Duration
 	Messages, Memory int64
 	// ShortenedTo is the length to which the memory limit has shortened the longest window, or 0.
 	ShortenedTo time.Duration
-	// Building says that earlier messages are still being read.
-	Building bool
+	// Backfilling says that earlier messages are still being read.
+	Backfilling bool
 }
 
 // Open makes the filter of the storage in the folder root. It makes no file before a topic has a window.
@@ -66,20 +66,20 @@ func Open(fsys vfs.FS, root string, log Log, o Options) (*Filter, error) {
 		o.Now = time.Now
 	}
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler)).With("component", "dedup")
-	r, seed := logReader{log, o.Queued}, rand.Uint64()|1
+	r, seed := logReader{log, o.IsQueued}, rand.Uint64()|1
 	f := &Filter{
-		o: o,
-		ids: putIDs{
+		opts: o,
+		putIDs: putIDIndex{
 			log: r, retried: newTable(retryMemory), scanned: newTable(scanMemory),
 			hash: func(id uint64) uint64 { return (id ^ id>>32) * seed },
 		},
-		window: window{
-			log: r, dispatched: o.Dispatched, hash: xxhash.Sum64, table: newTable(o.Memory),
+		window: windowIndex{
+			log: r, dispatched: o.Dispatched, hash: xxhash.Sum64, table: newTable(o.MaxMemory),
 			files: &windowFiles{fs: fsys, dir: filepath.Join(root, filepath.FromSlash(Dir))},
 		},
 	}
-	if saved, ok := f.window.files.newest(new([]byte)); ok {
-		f.saved = &Windows{ByTopic: saved.covered, Since: o.Windows().Since, Provisional: true}
+	if saved, ok := f.window.files.newestHeader(new([]byte)); ok {
+		f.savedWindows = &Windows{ByTopic: saved.coveredWindows, Since: o.Windows().Since, Provisional: true}
 	}
 	f.status.Store(&Status{})
 	set := instrument.New(o.Meter)
@@ -88,28 +88,28 @@ func Open(fsys vfs.FS, root string, log Log, o Options) (*Filter, error) {
 	set.Gauge("storage.dedup.memory", "By", "Memory of the windows of topics.", func() int64 { return f.Status().Memory })
 	set.Gauge("storage.dedup.shortened", "s", "By how much dedupMemory shortens the longest window.", func() int64 {
 		s := f.Status()
-		return int64((s.Longest - cmp.Or(s.ShortenedTo, s.Longest) + time.Second - 1) / time.Second)
+		return int64((s.LongestWindow - cmp.Or(s.ShortenedTo, s.LongestWindow) + time.Second - 1) / time.Second)
 	})
 	return f, set.Err()
 }
 
 // Close gives back the memory. Run has returned, and there are no more puts.
 func (f *Filter) Close() {
-	f.ids.mu.Lock()
-	defer f.ids.mu.Unlock()
+	f.putIDs.mu.Lock()
+	defer f.putIDs.mu.Unlock()
 	f.window.mu.Lock()
 	defer f.window.mu.Unlock()
-	f.ids.retried.clear()
-	f.ids.scanned.clear()
+	f.putIDs.retried.clear()
+	f.putIDs.scanned.clear()
 	f.window.unload()
 }
 
 // windows returns the windows in force. Until the topic table is known, those from before the start hold.
 func (f *Filter) windows() *Windows {
-	if now := f.o.Windows(); !now.Provisional || f.saved == nil {
+	if now := f.opts.Windows(); !now.Provisional || f.savedWindows == nil {
 		return now
 	}
-	return f.saved
+	return f.savedWindows
 }
 
 // Window returns the window of a topic; 0: it has none.
@@ -118,26 +118,26 @@ func (f *Filter) Window(topic string) time.Duration { return f.windows().ByTopic
 // Status returns the state of the windows, which is up to a second old. It waits for no put.
 func (f *Filter) Status() Status {
 	s, windows := *f.status.Load(), f.windows()
-	s.Topics, s.Longest = len(windows.ByTopic), longestWindow(windows.ByTopic)
-	s.Building = s.Topics > 0 && f.window.complete.Load() != windows
-	if s.ShortenedTo >= s.Longest {
+	s.Topics, s.LongestWindow = len(windows.ByTopic), longestWindow(windows.ByTopic)
+	s.Backfilling = s.Topics > 0 && f.window.backfilledFor.Load() != windows
+	if s.ShortenedTo >= s.LongestWindow {
 		s.ShortenedTo = 0
 	}
 	return s
 }
 
 // Observe is called with each record that is dispatched.
-func (f *Filter) Observe(v *record.View) { f.ids.observe(v) }
+func (f *Filter) Observe(v *record.View) { f.putIDs.observe(v) }
 
 // BeginEpoch is called before a master takes puts. Observe has seen the records before the log offset dispatched.
-func (f *Filter) BeginEpoch(dispatched int64) { f.ids.beginEpoch(dispatched, f.o.Now().Unix()) }
+func (f *Filter) BeginEpoch(dispatched int64) { f.putIDs.beginEpoch(dispatched, f.opts.Now().Unix()) }
 
 // Truncated is called after the log was truncated at an offset, and before the next append.
 func (f *Filter) Truncated(to int64) {
 	w := &f.window
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if to < w.head {
+	if to < w.scannedTo {
 		w.unload()
 	}
 }
@@ -162,24 +162,24 @@ func (f *Filter) Run(ctx context.Context) error {
 
 // followLog does one step of Run, and reports whether the next one is due at once.
 func (f *Filter) followLog(last bool) (more bool) {
-	w, now := &f.window, f.o.Now()
-	f.ids.sweep(now.Unix())
+	w, now := &f.window, f.opts.Now()
+	f.putIDs.sweep(now.Unix())
 	w.mu.Lock()
 	w.configure(f.windows(), now)
 	var write func() error
 	if len(w.windows.ByTopic) > 0 {
-		more = w.readHead(f.o.Dispatched(), now)
+		more = w.readNewRecords(f.opts.Dispatched(), now)
 		if more = w.readBackfill(now) || more; !more {
 			w.table.sweep(now.Unix())
 		}
-		write = w.save(now.Unix(), last)
+		write = w.prepareSave(now.Unix(), last)
 	}
 	f.status.Store(new(w.status(now)))
 	w.mu.Unlock()
 	if write != nil {
 		err := write()
 		if err != nil && !f.saveFailed {
-			f.o.Log.Warn("the windows cannot be saved; the next start reads them from the log", slog.Any("error", err))
+			f.opts.Log.Warn("the windows cannot be saved; the next start reads them from the log", slog.Any("error", err))
 		}
 		f.saveFailed = err != nil
 	}

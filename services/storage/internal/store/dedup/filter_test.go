@@ -71,7 +71,7 @@ func TestTheListOfWindowsOutlastsALossOfPower(t *testing.T) {
 		for r.followLog(false) {
 		}
 		restarted, err := Open(disk.CrashClone(memfs.OnlySynced), r.root, r.log, Options{
-			Windows: func() *Windows { return &Windows{Provisional: true} }, Memory: MinMemory,
+			Windows: func() *Windows { return &Windows{Provisional: true} }, MaxMemory: MinMemory,
 		})
 		r.must(err)
 		if got := restarted.Window("T"); got != windows["T"] {
@@ -95,7 +95,7 @@ func TestTheBoundOnMemoryShortensTheWindow(t *testing.T) {
 		r.followLog(false)
 		s := r.Status()
 		kept := int(s.ShortenedTo / time.Millisecond)
-		if s.Memory > MinMemory || kept < MinMemory/40 || kept >= n || s.Building {
+		if s.Memory > MinMemory || kept < MinMemory/40 || kept >= n || s.Backfilling {
 			t.Fatalf("%+v", s)
 		}
 		for i := n - kept + 1; i < n; i += 7 {
@@ -143,16 +143,16 @@ func TestAPutDoesNotWaitLongForEarlierMessages(t *testing.T) {
 	r.windows = &Windows{}
 	r.followLog(false)
 	r.fill(0, 30_000)
-	r.o.Now = func() time.Time { // each look at the clock takes long
+	r.opts.Now = func() time.Time { // each look at the clock takes long
 		r.now = r.now.Add(waitAfterChange)
 		return r.now
 	}
 	r.windows = &Windows{ByTopic: map[string]time.Duration{"T": time.Hour}}
-	if !r.stores(numbered(29_999)) || r.stores(numbered(29_999)) || !r.Status().Building {
+	if !r.stores(numbered(29_999)) || r.stores(numbered(29_999)) || !r.Status().Backfilling {
 		t.Errorf("while the window is built: %+v", r.Status())
 	}
 	r.stop()
-	if r.stores(numbered(29_998)) || r.Status().Building {
+	if r.stores(numbered(29_998)) || r.Status().Backfilling {
 		t.Errorf("when it is built: %+v", r.Status())
 	}
 }
@@ -188,12 +188,12 @@ func TestARepeatReadsOnlyTheEndOfTheLog(t *testing.T) {
 	p.began = r.now
 	r.fill(0, 1000)
 	log := &countingLog{Log: r.log}
-	r.ids.log.Log = log
+	r.putIDs.log.Log = log
 	// The repeat is held up for a minute, and its age says nothing of that.
 	for _, stall := range []time.Duration{0, time.Minute + time.Second} {
 		r.check.Put = Put{HasPutIDs: true, Now: r.now.Add(stall)}
-		r.check.FirstTry = FirstTry(r.check.Now.UnixMilli(), p.began.UnixMilli(), 1000)
-		if from := r.ids.searchStart(r.check.FirstTry); from > first[0] || r.log.End()-from > r.log.End()/8 {
+		r.check.FirstTryTime = FirstTryTime(r.check.Now.UnixMilli(), p.began.UnixMilli(), 1000)
+		if from := r.putIDs.searchStart(r.check.FirstTryTime); from > first[0] || r.log.End()-from > r.log.End()/8 {
 			t.Errorf("after %v the reading begins at %d of %d", stall, from, r.log.End())
 		}
 	}
@@ -209,8 +209,8 @@ func TestRepeatsDoNotWaitForEachOthersReading(t *testing.T) {
 		r.write(large)
 	}
 	steps := 0
-	for now := r.now.Unix(); r.ids.scanMore(0, now) && steps < 100; steps++ {
-		if r.ids.scanMore(r.write(large), now) {
+	for now := r.now.Unix(); r.putIDs.scanMore(0, now) && steps < 100; steps++ {
+		if r.putIDs.scanMore(r.write(large), now) {
 			t.Fatal("a fresh repeat has to read more than the end of the log")
 		}
 	}
@@ -221,7 +221,7 @@ func TestRepeatsDoNotWaitForEachOthersReading(t *testing.T) {
 
 func TestALongReadingForgetsNoRepeat(t *testing.T) {
 	r := windowedRig(t)
-	r.windows, r.ids.scanned = &Windows{}, newTable(MinMemory)
+	r.windows, r.putIDs.scanned = &Windows{}, newTable(MinMemory)
 	overtaken := try{messages: []message{numbered(0)}, id: 1}
 	r.put(try{overtaken.messages, overtaken.id, r.now})
 	for id := range uint64(70_000) {
@@ -230,8 +230,8 @@ func TestALongReadingForgetsNoRepeat(t *testing.T) {
 		r.write(d)
 	}
 	r.put(try{overtaken.messages, 2, r.now})
-	if _, stored := r.put(overtaken); stored[0] || r.ids.scanned.evictedBelow == 0 {
-		t.Errorf("the stalled try is stored, or nothing was evicted: %d", r.ids.scanned.evictedBelow)
+	if _, stored := r.put(overtaken); stored[0] || r.putIDs.scanned.evictedBelow == 0 {
+		t.Errorf("the stalled try is stored, or nothing was evicted: %d", r.putIDs.scanned.evictedBelow)
 	}
 }
 
@@ -248,8 +248,8 @@ func TestWhatTheStoreMakesOfAMessageIsNoFirstCopy(t *testing.T) {
 
 func exampleState() (fileHeader, []byte) {
 	return fileHeader{
-		seed: 0x0102030405060708, head: 300, last: recordIdentity{150, 1_000_000, 9}, expiry: 1120, oldest: 1,
-		covered: map[string]time.Duration{"T": 2 * time.Minute},
+		hashSeed: 0x0102030405060708, scannedTo: 300, lastRecord: recordIdentity{150, 1_000_000, 9}, expiry: 1120, oldestFile: 1,
+		coveredWindows: map[string]time.Duration{"T": 2 * time.Minute},
 	}, newEntry(0xAABBCCDDEE<<expiryBits, 1120, 150).appendTo(nil)
 }
 
@@ -295,7 +295,7 @@ func BenchmarkLoad(b *testing.B) {
 	f := &windowFiles{fs: vfs.OS(), dir: b.TempDir()}
 	for n := int64(1); n <= total; n++ {
 		if f.add(newEntry(uint64(n)*0x9E3779B97F4A7C15, 100, n), 100); f.isSaveDue(0) || n == total {
-			if err := f.prepareWrite(fileHeader{head: n}, 0)(); err != nil {
+			if err := f.prepareWrite(fileHeader{scannedTo: n}, 0)(); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -303,7 +303,7 @@ func BenchmarkLoad(b *testing.B) {
 	for b.Loop() {
 		t := newTable(384 << 20)
 		f.load(t, 0, func(fileHeader) bool { return true })
-		b.ReportMetric(float64(t.slots*entrySize)/float64(t.used), "bytes/message")
+		b.ReportMetric(float64(t.slots*entrySize)/float64(t.usedSlots), "bytes/message")
 		t.clear()
 	}
 }
@@ -323,14 +323,14 @@ func BenchmarkPut(b *testing.B) {
 				var g PutGroup
 				if role == "master" {
 					g.Include(c)
-					r.Hold(&g)
-					r.Find(c, batch.Records)
+					r.LockGroup(&g)
+					r.FindDuplicates(c, batch.Records)
 				}
 				_, err := r.log.Append(batch)
 				r.must(err)
 				if role == "master" {
 					r.AddStored(c, batch.Records)
-					r.Release(&g)
+					r.UnlockGroup(&g)
 				}
 				for role != "plain" && n%5000 == 0 && r.followLog(false) {
 				}

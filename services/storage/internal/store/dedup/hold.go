@@ -15,13 +15,13 @@ type PutGroup struct {
 // Include adds a put before Hold.
 func (g *PutGroup) Include(c *Check) {
 	g.hasPutIDs = g.hasPutIDs || c.HasPutIDs
-	g.hasRetry = g.hasRetry || c.FirstTry != 0
+	g.hasRetry = g.hasRetry || c.FirstTryTime != 0
 	g.hasWindow = g.hasWindow || c.Window > 0
 	g.now = c.Now
 }
 
-// Exclusive reports whether Hold waits for the appends of other groups.
-func (g *PutGroup) Exclusive() bool { return g.hasRetry || g.hasWindow }
+// NeedsExclusiveLock reports whether Hold waits for the appends of other groups.
+func (g *PutGroup) NeedsExclusiveLock() bool { return g.hasRetry || g.hasWindow }
 
 // AddUnwritten records that a put which has passed Find is about to be written.
 func (g *PutGroup) AddUnwritten(c *Check) {
@@ -38,15 +38,15 @@ func (g *PutGroup) Collides(c *Check) bool {
 	return slices.ContainsFunc(c.hashes, func(hash uint64) bool { return g.unwritten[hash] })
 }
 
-// Written records that each put from AddUnwritten is in the log, or has failed.
-func (g *PutGroup) Written() { clear(g.unwritten) }
+// ClearUnwritten records that each put from AddUnwritten is in the log, or has failed.
+func (g *PutGroup) ClearUnwritten() { clear(g.unwritten) }
 
-// Hold lets no other copy of the group's puts pass until Release.
-func (f *Filter) Hold(g *PutGroup) {
+// LockGroup lets no other copy of the group's puts pass until Release.
+func (f *Filter) LockGroup(g *PutGroup) {
 	if g.hasRetry {
-		f.ids.mu.Lock()
+		f.putIDs.mu.Lock()
 	} else if g.hasPutIDs {
-		f.ids.mu.RLock()
+		f.putIDs.mu.RLock()
 	}
 	if w := &f.window; g.hasWindow {
 		w.mu.Lock()
@@ -55,15 +55,15 @@ func (f *Filter) Hold(g *PutGroup) {
 	}
 }
 
-// Release ends a Hold.
-func (f *Filter) Release(g *PutGroup) {
+// UnlockGroup ends a Hold.
+func (f *Filter) UnlockGroup(g *PutGroup) {
 	if g.hasWindow {
 		f.window.mu.Unlock()
 	}
 	if g.hasRetry {
-		f.ids.mu.Unlock()
+		f.putIDs.mu.Unlock()
 	} else if g.hasPutIDs {
-		f.ids.mu.RUnlock()
+		f.putIDs.mu.RUnlock()
 	}
 	*g = PutGroup{unwritten: g.unwritten}
 }

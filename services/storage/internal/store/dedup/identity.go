@@ -24,9 +24,9 @@ const (
 	fewProperties = 32
 )
 
-// sentTo returns the topic to which a producer has sent a record. It is nil for a record that the store has made of
+// originalTopic returns the topic to which a producer has sent a record. It is nil for a record that the store has made of
 // another one: a delivery, a commit, a recall, a record that was moved.
-func sentTo(v *record.View) []byte {
+func originalTopic(v *record.View) []byte {
 	if v.PreparedOffset() != 0 || record.Transaction(v.SysFlag) != record.TransactionNone {
 		return nil
 	}
@@ -134,12 +134,12 @@ func appendFields(dst []byte, fields ...[]byte) []byte {
 
 // sameMessage reports whether the send v repeats first, in a topic with a window.
 func sameMessage(first, v *record.View) bool {
-	topic := sentTo(first)
+	topic := originalTopic(first)
 	if topic == nil {
 		return false
 	}
 	a, keyed := appendIdentity(nil, topic, first)
-	b, _ := appendIdentity(nil, sentTo(v), v)
+	b, _ := appendIdentity(nil, originalTopic(v), v)
 	return bytes.Equal(a, b) && (keyed || bytes.Equal(first.Body, v.Body))
 }
 
@@ -147,5 +147,5 @@ func sameMessage(first, v *record.View) bool {
 func samePut(first, v *record.View) bool {
 	a, _ := first.PutID()
 	b, _ := v.PutID()
-	return a == b && bytes.Equal(sentTo(first), sentTo(v)) && bytes.Equal(first.Body, v.Body)
+	return a == b && bytes.Equal(originalTopic(first), originalTopic(v)) && bytes.Equal(first.Body, v.Body)
 }

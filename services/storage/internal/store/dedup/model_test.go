@@ -78,7 +78,7 @@ func (w *walk) play(p try) {
 			if !w.repeats(offset, m, putID) {
 				continue
 			}
-			if w.missed++; !w.hostile && !w.Status().Building {
+			if w.missed++; !w.hostile && !w.Status().Backfilling {
 				w.t.Fatalf("%+v of put %d was stored, though %+v is at %d", m, putID, w.model[offset], offset)
 			}
 		}
@@ -218,7 +218,7 @@ func TestTheFilterAgreesWithAPlainMap(t *testing.T) {
 				bits := pick(w, uint64(0), 3<<62, 15<<60)
 				w.tune = func(f *Filter) {
 					f.window.hash = func(b []byte) uint64 { return xxhash.Sum64(b)&bits | 1<<40 }
-					f.ids.hash = func(id uint64) uint64 { return id<<60&bits | 1<<40 }
+					f.putIDs.hash = func(id uint64) uint64 { return id<<60&bits | 1<<40 }
 				}
 				w.tune(w.Filter)
 			}

@@ -26,90 +26,90 @@ const (
 	maxStall = 120_000
 )
 
-// FirstTry returns the store time from which on the first try of a put can be in the log. The caller says when that
+// FirstTryTime returns the store time from which on the first try of a put can be in the log. The caller says when that
 // try began and how long ago; the two differ where the retry was held up. All are in ms.
-func FirstTry(now, began, age int64) int64 {
+func FirstTryTime(now, began, age int64) int64 {
 	latest := now - min(max(age, 0), now)
 	return max(min(began, latest), latest-maxStall) - clockSlack
 }
 
-// putIDs finds records by the id of their put.
-type putIDs struct {
+// putIDIndex finds records by the id of their put.
+type putIDIndex struct {
 	log  logReader
 	hash func(uint64) uint64
 
-	mu      sync.RWMutex // shared from the search for a first try to its append; exclusive for a retry
-	retried *table       // the puts that were retried
-	scanned *table       // the puts in those parts of the log that were scanned for retries
-	unread  []logRange   // the other parts, ascending; the last one has no end. Empty means the whole log.
-	readAt  int64        // second in which the reading began
+	mu          sync.RWMutex // shared from the search for a first try to its append; exclusive for a retry
+	retried     *table       // the puts that were retried
+	scanned     *table       // the puts in those parts of the log that were scanned for retries
+	unscanned   []logRange   // the other parts, ascending; the last one has no end. Empty means the whole log.
+	scanBeganAt int64        // second in which the reading began
 
-	observedMu sync.Mutex
-	observed   []entry // retries in the log that the table lacks
+	observedMu      sync.Mutex
+	observedRetries []entry // retries in the log that the table lacks
 }
 
 // searchStart returns the log offset from which to search for a first try that was stored at a time, in ms, or later.
-func (p *putIDs) searchStart(time int64) int64 {
+func (p *putIDIndex) searchStart(time int64) int64 {
 	limit := p.log.End() - maxLookBack
 	return max(p.log.offsetAtTime(time), limit-limit%p.log.FileSize())
 }
 
 // scanMore reads the next unread part of the log from an offset on, and reports whether more is left.
-func (p *putIDs) scanMore(from, now int64) (more bool) {
-	if len(p.unread) == 0 || max(now-p.readAt, p.readAt-now) > scanTTL {
-		p.unread, p.readAt = []logRange{{0, math.MaxInt64}}, now
+func (p *putIDIndex) scanMore(from, now int64) (more bool) {
+	if len(p.unscanned) == 0 || max(now-p.scanBeganAt, p.scanBeganAt-now) > scanTTL {
+		p.unscanned, p.scanBeganAt = []logRange{{0, math.MaxInt64}}, now
 	}
-	i := slices.IndexFunc(p.unread, func(s logRange) bool { return s.end > from })
-	if s := p.unread[i]; s.pos < from {
-		p.unread = slices.Replace(p.unread, i, i+1, logRange{s.pos, from}, logRange{from, s.end})
+	i := slices.IndexFunc(p.unscanned, func(s logRange) bool { return s.end > from })
+	if s := p.unscanned[i]; s.pos < from {
+		p.unscanned = slices.Replace(p.unscanned, i, i+1, logRange{s.pos, from}, logRange{from, s.end})
 		i++
 	}
 	end := p.log.End()
-	next, ok := p.log.scan(logRange{p.unread[i].pos, min(p.unread[i].end, end)}, func(v *record.View) {
+	next, ok := p.log.scan(logRange{p.unscanned[i].pos, min(p.unscanned[i].end, end)}, func(v *record.View) {
 		if id, _ := v.PutID(); id != 0 {
 			p.scanned.add(newEntry(p.hash(id), now+2*scanTTL, v.PhysicalOffset), now)
 		}
 	})
-	if p.unread[i].pos = next; p.unread[i].done() {
-		p.unread = slices.Delete(p.unread, i, i+1)
+	if p.unscanned[i].pos = next; p.unscanned[i].done() {
+		p.unscanned = slices.Delete(p.unscanned, i, i+1)
 	}
 	return ok && next < end
 }
 
 // remember keeps the record of a put that was retried. p.mu is held exclusively.
-func (p *putIDs) remember(id uint64, offset, now int64) {
+func (p *putIDIndex) remember(id uint64, offset, now int64) {
 	if id != 0 {
 		p.retried.add(newEntry(p.hash(id), now+retryTTL, offset), now)
 	}
 }
 
 // observe remembers a record that was stored as a retry. It does not wait for a put.
-func (p *putIDs) observe(v *record.View) {
+func (p *putIDIndex) observe(v *record.View) {
 	id, repeated := v.PutID()
 	if !repeated {
 		return
 	}
 	p.observedMu.Lock()
 	defer p.observedMu.Unlock()
-	if len(p.observed) == maxObserved {
-		p.observed = append(p.observed[:0], p.observed[maxObserved/2:]...)
+	if len(p.observedRetries) == maxObserved {
+		p.observedRetries = append(p.observedRetries[:0], p.observedRetries[maxObserved/2:]...)
 	}
-	p.observed = append(p.observed, newEntry(p.hash(id), v.StoreTimestamp/1000+retryTTL, v.PhysicalOffset))
+	p.observedRetries = append(p.observedRetries, newEntry(p.hash(id), v.StoreTimestamp/1000+retryTTL, v.PhysicalOffset))
 }
 
 // beginEpoch forgets what was read, as the log may have been truncated, and takes over the retries that other masters
 // have stored. Those from the log offset unobserved on are still to be observed.
-func (p *putIDs) beginEpoch(unobserved, now int64) {
+func (p *putIDIndex) beginEpoch(unobserved, now int64) {
 	for s, ok := (logRange{unobserved, p.log.End()}), true; ok && !s.done(); {
 		s.pos, ok = p.log.scan(s, p.observe)
 	}
 	p.observedMu.Lock()
-	observed := p.observed
-	p.observed = nil
+	observed := p.observedRetries
+	p.observedRetries = nil
 	p.observedMu.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.unread = nil
+	p.unscanned = nil
 	for _, e := range observed {
 		if e.secondsLeft(now) <= maxTTL {
 			p.retried.add(e, now)
@@ -118,7 +118,7 @@ func (p *putIDs) beginEpoch(unobserved, now int64) {
 }
 
 // sweep gives back memory, unless a put holds the lock.
-func (p *putIDs) sweep(now int64) {
+func (p *putIDIndex) sweep(now int64) {
 	if p.mu.TryLock() {
 		defer p.mu.Unlock()
 		p.retried.sweep(now)

@@ -54,8 +54,8 @@ func (r *rig) open() {
 	}
 	var err error
 	r.Filter, err = Open(r.fs, r.root, r.log, Options{
-		Windows: func() *Windows { return r.windows }, Memory: r.memory, Dispatched: r.log.End,
-		Queued: func(v *record.View) bool { return string(v.Topic) != "forged" }, Now: func() time.Time { return r.now },
+		Windows: func() *Windows { return r.windows }, MaxMemory: r.memory, Dispatched: r.log.End,
+		IsQueued: func(v *record.View) bool { return string(v.Topic) != "forged" }, Now: func() time.Time { return r.now },
 	})
 	r.must(err)
 	r.tune(r.Filter)
@@ -112,22 +112,22 @@ func (r *rig) put(p try) (offsets []int64, stored []bool) {
 	c, topic := &r.check, p.messages[0].topic
 	c.Put = Put{Topic: topic, Window: r.Window(topic), HasPutIDs: p.id != 0, Now: r.now}
 	if !p.began.IsZero() {
-		c.FirstTry = FirstTry(r.now.UnixMilli(), p.began.UnixMilli(), r.now.Sub(p.began).Milliseconds())
+		c.FirstTryTime = FirstTryTime(r.now.UnixMilli(), p.began.UnixMilli(), r.now.Sub(p.began).Milliseconds())
 	}
 	var records, fresh [][]byte
 	for i, m := range p.messages {
 		d := m.draft()
 		if p.id != 0 {
-			d.SetPutID(p.id+uint64(i), c.FirstTry != 0)
+			d.SetPutID(p.id+uint64(i), c.FirstTryTime != 0)
 		}
 		records = append(records, record.Append(nil, d, true))
 	}
 	r.must(r.Prepare(r.t.Context(), c))
 	var g PutGroup
 	g.Include(c)
-	r.Hold(&g)
-	defer r.Release(&g)
-	if !r.Find(c, records) {
+	r.LockGroup(&g)
+	defer r.UnlockGroup(&g)
+	if !r.FindDuplicates(c, records) {
 		r.t.Fatal("Prepare has left too much to read")
 	}
 	for i, rec := range records {
@@ -149,7 +149,7 @@ func (r *rig) put(p try) (offsets []int64, stored []bool) {
 		case c.Duplicates[i].First != nil:
 			offsets = append(offsets, c.Duplicates[i].First.Offset)
 		default:
-			offsets = append(offsets, offsets[c.Duplicates[i].InBatch-1])
+			offsets = append(offsets, offsets[c.Duplicates[i].EarlierInBatch-1])
 		}
 	}
 	return offsets, stored

@@ -22,7 +22,7 @@ const (
 	// that cannot grow evicts entries down to keptLoad.
 	fullLoad, freshLoad, keptLoad = 80, 55, 60
 
-	// maxEqual bounds the entries with one hash, and so the records that a put is compared with.
+	// maxPerHash bounds the entries with one hash, and so the records that a put is compared with.
 	maxEqual = 8
 	// maxTTL exceeds every entry's lifetime, in seconds. A later expiry stems from a clock that was set back.
 	maxTTL = 3 * 3600
@@ -46,7 +46,7 @@ func (e entry) appendTo(b []byte) []byte {
 	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, e.key), uint64(e.offset))
 }
 
-func (e entry) has(hash uint64) bool { return (e.key^hash)&^expiryMask == 0 }
+func (e entry) matchesHash(hash uint64) bool { return (e.key^hash)&^expiryMask == 0 }
 
 // secondsLeft returns the seconds from now to the expiry; more than maxTTL for an entry that has expired.
 func (e entry) secondsLeft(now int64) uint64 { return (e.key - uint64(now)) & expiryMask }
@@ -54,14 +54,14 @@ func (e entry) secondsLeft(now int64) uint64 { return (e.key - uint64(now)) & ex
 // table is a hash table of entries with a bound on its memory. That memory is mapped and not on the heap, where the
 // collector would let as much garbage gather again. Times are seconds since 1970. Only find may run concurrently.
 type table struct {
-	shards       [shardCount]shard
-	maxSlots     int   // bounds the slots of one shard
-	maxEqual     int   // bounds the entries with one hash
-	used         int64 // slots of all shards, expired entries included
-	slots        int64
-	evictedBelow int64 // entries before this log offset may have been removed for lack of memory
-	swept        uint8 // the shard that sweep looked at last
-	scratch      []entry
+	shards         [shardCount]shard
+	maxSlots       int   // bounds the slots of one shard
+	maxPerHash     int   // bounds the entries with one hash
+	usedSlots      int64 // slots of all shards, expired entries included
+	slots          int64
+	evictedBelow   int64 // entries before this log offset may have been removed for lack of memory
+	lastSweptShard uint8 // the shard that sweep looked at last
+	scratch        []entry
 }
 
 // shard is a part of a table that is rebuilt by itself, so that no put waits long. It probes linearly.
@@ -71,7 +71,7 @@ type shard struct {
 }
 
 func newTable(memory int64) *table {
-	return &table{maxSlots: int(max(memory/MinMemory, 1)) * pageSlots, maxEqual: maxEqual}
+	return &table{maxSlots: int(max(memory/MinMemory, 1)) * pageSlots, maxPerHash: maxEqual}
 }
 
 // capacity returns how many entries the table keeps at least.
@@ -109,7 +109,7 @@ func (t *table) find(dst []int64, hash uint64, now int64) []int64 {
 		return dst
 	}
 	for i := s.firstSlot(hash); s.at(i).key != 0; i = s.next(i) {
-		if e := s.at(i); e.has(hash) && e.secondsLeft(now) <= maxTTL {
+		if e := s.at(i); e.matchesHash(hash) && e.secondsLeft(now) <= maxTTL {
 			dst = append(dst, e.offset)
 		}
 	}
@@ -133,7 +133,7 @@ func (t *table) insert(s *shard, e entry, now int64) {
 	i, equal, oldest := s.firstSlot(e.key), 0, 0
 	for ; s.at(i).key != 0; i = s.next(i) {
 		there := s.at(i)
-		if !there.has(e.key) {
+		if !there.matchesHash(e.key) {
 			continue
 		}
 		if there.offset == e.offset {
@@ -147,17 +147,17 @@ func (t *table) insert(s *shard, e entry, now int64) {
 		}
 		equal++
 	}
-	if equal < t.maxEqual {
+	if equal < t.maxPerHash {
 		s.set(i, e)
 		s.used++
-		t.used++
+		t.usedSlots++
 	} else if e.offset > s.at(oldest).offset {
 		s.set(oldest, e)
 	}
 }
 
-// live returns the entries of a shard that have not expired. They are valid until the next call.
-func (t *table) live(s *shard, now int64) []entry {
+// liveEntries returns the entries of a shard that have not expired. They are valid until the next call.
+func (t *table) liveEntries(s *shard, now int64) []entry {
 	t.scratch = t.scratch[:0]
 	for i := range s.slots() {
 		if e := s.at(i); e.key != 0 && e.secondsLeft(now) <= maxTTL {
@@ -172,13 +172,13 @@ func (t *table) slotsFor(n int) int { return min((n*100/freshLoad/pageSlots+1)*p
 
 // rebuild removes what has expired from a shard, and the oldest entries if it cannot grow, and gives it a fitting size.
 func (t *table) rebuild(s *shard, now int64) {
-	live := t.live(s, now)
+	live := t.liveEntries(s, now)
 	// New memory is not worth a small change.
 	if want := t.slotsFor(len(live)); max(want-s.slots(), s.slots()-want) > s.slots()/32 || want == t.maxSlots {
 		t.resize(s, want)
 	}
 	clear(s.memory)
-	t.used -= int64(s.used)
+	t.usedSlots -= int64(s.used)
 	s.used = 0
 	from := t.evict(live, s.slots()*keptLoad/100)
 	for _, e := range live {
@@ -219,15 +219,15 @@ func (t *table) resize(s *shard, slots int) {
 	if s.memory != nil {
 		_ = unix.Munmap(s.memory) // it fails only for memory that is not mapped
 	}
-	t.used, t.slots = t.used-int64(s.used), t.slots+int64(slots-s.slots())
+	t.usedSlots, t.slots = t.usedSlots-int64(s.used), t.slots+int64(slots-s.slots())
 	*s = shard{memory: memory}
 }
 
 // sweep gives back the memory that the next shard no longer needs.
 func (t *table) sweep(now int64) {
-	t.swept++
-	s := &t.shards[t.swept]
-	if n := len(t.live(s, now)); n == 0 {
+	t.lastSweptShard++
+	s := &t.shards[t.lastSweptShard]
+	if n := len(t.liveEntries(s, now)); n == 0 {
 		t.resize(s, 0)
 	} else if t.slotsFor(n) < s.slots()-s.slots()/8 || n < s.used/2 {
 		t.rebuild(s, now)
@@ -258,7 +258,7 @@ func (t *table) fill(n, now int64, each func(add func(entry))) {
 		}
 		s.set(s.used, e)
 		s.used++
-		t.used++
+		t.usedSlots++
 	})
 	for i := range t.shards {
 		if t.shards[i].used > 0 {

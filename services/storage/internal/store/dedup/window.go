@@ -34,31 +34,31 @@ func longestWindow(windows map[string]time.Duration) (d time.Duration) {
 	return d
 }
 
-// window finds the records of the topics that have a deduplication window by their identity. It is filled from the log
+// windowIndex finds the records of the topics that have a deduplication window by their identity. It is filled from the log
 // up to head. If a topic's window is new or longer, its records in backfill are still missing.
-type window struct {
-	log        logReader
-	dispatched func() int64
-	hash       func([]byte) uint64
-	complete   atomic.Pointer[Windows] // the windows for which no earlier message is missing
-	sawPut     atomic.Bool             // a put has come since Run last checked
+type windowIndex struct {
+	log           logReader
+	dispatched    func() int64
+	hash          func([]byte) uint64
+	backfilledFor atomic.Pointer[Windows] // the windows for which no earlier message is missing
+	sawPut        atomic.Bool             // a put has come since Run last checked
 
-	mu        sync.Mutex // held from the search for a first copy to the append
-	table     *table
-	files     *windowFiles
-	windows   *Windows                 // nil: nothing is loaded
-	covered   map[string]time.Duration // the lengths that are complete without backfill; never changed in place
-	seed      uint64
-	head      int64
-	last      recordIdentity // identifies the record before head
-	backfill  logRange
-	waitUntil time.Time      // until when a put waits for the backfill
-	evicted   recordIdentity // identifies the record at table.evictedBelow
-	identity  []byte
+	mu               sync.Mutex // held from the search for a first copy to the append
+	table            *table
+	files            *windowFiles
+	windows          *Windows                 // nil: nothing is loaded
+	coveredWindows   map[string]time.Duration // the lengths that are complete without backfill; never changed in place
+	seed             uint64
+	scannedTo        int64
+	lastRecord       recordIdentity // identifies the record before head
+	backfill         logRange
+	backfillDeadline time.Time      // until when a put waits for the backfill
+	evictionBoundary recordIdentity // identifies the record at table.evictedBelow
+	identityBuf      []byte
 }
 
 // configure applies the topics' current windows.
-func (w *window) configure(windows *Windows, now time.Time) {
+func (w *windowIndex) configure(windows *Windows, now time.Time) {
 	if w.windows == windows {
 		return
 	}
@@ -80,93 +80,93 @@ func (w *window) configure(windows *Windows, now time.Time) {
 	covered := map[string]time.Duration{}
 	var missing time.Duration
 	for topic, d := range windows.ByTopic {
-		if covered[topic] = min(d, w.covered[topic]); covered[topic] < d {
+		if covered[topic] = min(d, w.coveredWindows[topic]); covered[topic] < d {
 			missing = max(missing, min(d, now.Sub(time.UnixMilli(windows.Since[topic]))), time.Millisecond)
 		}
 	}
-	w.windows, w.covered, w.backfill = windows, covered, logRange{}
+	w.windows, w.coveredWindows, w.backfill = windows, covered, logRange{}
 	if missing > 0 {
-		w.backfill, w.waitUntil = logRange{w.log.offsetAtTime(now.Add(-missing).UnixMilli()), w.head}, now.Add(timeout)
+		w.backfill, w.backfillDeadline = logRange{w.log.offsetAtTime(now.Add(-missing).UnixMilli()), w.scannedTo}, now.Add(timeout)
 	}
 	w.finishBackfill()
 }
 
 // finishBackfill records that all windows are complete, if the backfill is done.
-func (w *window) finishBackfill() {
+func (w *windowIndex) finishBackfill() {
 	if w.backfill.done() {
-		w.covered = w.windows.ByTopic
-		w.complete.Store(w.windows)
+		w.coveredWindows = w.windows.ByTopic
+		w.backfilledFor.Store(w.windows)
 	}
 }
 
 // load takes what the files have. Without them it begins at the end of the log, and covers nothing.
-func (w *window) load(now int64) {
+func (w *windowIndex) load(now int64) {
 	saved, ok := w.files.load(w.table, now, w.matchesLog)
 	if !ok {
-		saved = fileHeader{seed: rand.Uint64(), head: min(w.dispatched(), w.log.End())}
+		saved = fileHeader{hashSeed: rand.Uint64(), scannedTo: min(w.dispatched(), w.log.End())}
 	}
-	w.seed, w.head, w.last, w.covered = saved.seed, saved.head, saved.last, saved.covered
-	w.table.evictedBelow = max(w.table.evictedBelow, saved.evicted)
+	w.seed, w.scannedTo, w.lastRecord, w.coveredWindows = saved.hashSeed, saved.scannedTo, saved.lastRecord, saved.coveredWindows
+	w.table.evictedBelow = max(w.table.evictedBelow, saved.evictedBelow)
 	// After the bound on memory was raised, what it has evicted is read from the log again.
-	if w.table.used < w.table.capacity()*3/4 {
+	if w.table.usedSlots < w.table.capacity()*3/4 {
 		age := time.Duration(now-w.log.identityAt(w.table.evictedBelow).storeTime/1000) * time.Second
-		if w.table.evictedBelow > 0 && age <= longestWindow(w.covered) {
-			w.covered = nil
+		if w.table.evictedBelow > 0 && age <= longestWindow(w.coveredWindows) {
+			w.coveredWindows = nil
 		}
 		w.table.evictedBelow = 0
 	}
 }
 
 // matchesLog reports whether the log still has the record that a header names, or has dropped it with its oldest files.
-func (w *window) matchesLog(s fileHeader) bool {
-	return s.head <= w.log.End() && (w.log.identityAt(s.last.offset) == s.last || s.last.offset < w.log.FirstOffset())
+func (w *windowIndex) matchesLog(s fileHeader) bool {
+	return s.scannedTo <= w.log.End() && (w.log.identityAt(s.lastRecord.offset) == s.lastRecord || s.lastRecord.offset < w.log.FirstOffset())
 }
 
 // unload forgets everything that is in memory.
-func (w *window) unload() {
+func (w *windowIndex) unload() {
 	w.table.clear()
-	w.files.pending = nil
-	w.windows, w.covered, w.head = nil, nil, 0
-	w.last, w.backfill, w.evicted = recordIdentity{}, logRange{}, recordIdentity{}
-	w.complete.Store(nil)
+	w.files.unsavedEntries = nil
+	w.windows, w.coveredWindows, w.scannedTo = nil, nil, 0
+	w.lastRecord, w.backfill, w.evictionBoundary = recordIdentity{}, logRange{}, recordIdentity{}
+	w.backfilledFor.Store(nil)
 }
 
-// readHead reads a part of the log between head and end, and reports whether more is left.
-func (w *window) readHead(end int64, now time.Time) (more bool) {
-	if end-w.head > farBehind {
-		w.head = max(w.head, min(w.log.offsetAtTime(now.Add(-longestWindow(w.windows.ByTopic)).UnixMilli()), end))
+// readNewRecords reads a part of the log between head and end, and reports whether more is left.
+func (w *windowIndex) readNewRecords(end int64, now time.Time) (more bool) {
+	if end-w.scannedTo > farBehind {
+		w.scannedTo = max(w.scannedTo, min(w.log.offsetAtTime(now.Add(-longestWindow(w.windows.ByTopic)).UnixMilli()), end))
 	}
-	if w.head >= end {
+	if w.scannedTo >= end {
 		return false
 	}
-	w.head, more = w.log.scan(logRange{w.head, end}, func(v *record.View) {
-		w.last = identityOf(v)
+	w.scannedTo, more = w.log.scan(logRange{w.scannedTo, end}, func(v *record.View) {
+		w.lastRecord = identityOf(v)
 		w.addIfInWindow(v, now.Unix(), nil)
 	})
-	return more && w.head < end
+	return more && w.scannedTo < end
 }
 
 // readBackfill reads a part of the backfill, and reports whether more is left.
-func (w *window) readBackfill(now time.Time) (more bool) {
+func (w *windowIndex) readBackfill(now time.Time) (more bool) {
 	if w.backfill.done() {
 		return false
 	}
 	w.backfill.pos, more = w.log.scan(w.backfill, func(v *record.View) {
-		if v.PhysicalOffset >= w.last.offset {
-			w.last = identityOf(v)
+		if v.PhysicalOffset >= w.lastRecord.offset {
+			w.lastRecord = identityOf(v)
 		}
-		w.addIfInWindow(v, now.Unix(), w.covered)
+		w.addIfInWindow(v, now.Unix(), w.coveredWindows)
 	})
 	w.finishBackfill()
 	return more && !w.backfill.done()
 }
 
 // addIfInWindow adds a record of the log if it is in a window that is longer than the topic's window in known.
-func (w *window) addIfInWindow(v *record.View, now int64, known map[string]time.Duration) {
+func (w *windowIndex) addIfInWindow(v *record.View, now int64, known map[string]time.Duration) {
 	if isHalf(v) {
 		return
 	}
-	topic := sentTo(v)
+	topic := originalTopic(v)
 	if d := w.windows.ByTopic[string(topic)]; d > known[string(topic)] && expiry(v, d) >= now {
 		w.add(w.hashOf(topic, v), v, d, now)
 	}
@@ -176,43 +176,43 @@ func expiry(v *record.View, window time.Duration) int64 {
 	return (v.StoreTimestamp + window.Milliseconds()) / 1000
 }
 
-func (w *window) add(hash uint64, v *record.View, window time.Duration, now int64) {
+func (w *windowIndex) add(hash uint64, v *record.View, window time.Duration, now int64) {
 	e := newEntry(hash, expiry(v, window), v.PhysicalOffset)
 	w.table.add(e, now)
 	w.files.add(e, expiry(v, window))
 }
 
 // hashOf hashes the identity of a send. The seed keeps producers from choosing messages that collide.
-func (w *window) hashOf(topic []byte, v *record.View) uint64 {
-	w.identity, _ = appendIdentity(binary.BigEndian.AppendUint64(w.identity[:0], w.seed), topic, v)
-	return w.hash(w.identity)
+func (w *windowIndex) hashOf(topic []byte, v *record.View) uint64 {
+	w.identityBuf, _ = appendIdentity(binary.BigEndian.AppendUint64(w.identityBuf[:0], w.seed), topic, v)
+	return w.hash(w.identityBuf)
 }
 
 // contains reports whether a record is within its topic's window. The window reaches as far into the future as into the
 // past, because the clock may have been set back.
-func (w *window) contains(topic string, first *record.View, now time.Time) bool {
+func (w *windowIndex) contains(topic string, first *record.View, now time.Time) bool {
 	return first.StoreTimestamp >= w.windows.Since[topic] &&
 		now.Sub(time.UnixMilli(first.StoreTimestamp)).Abs() <= w.windows.ByTopic[topic]
 }
 
-// save prepares a file if one is due or, with always, if anything has changed. It returns its write function, or nil.
-func (w *window) save(now int64, always bool) (write func() error) {
-	s := fileHeader{seed: w.seed, head: w.head, last: w.last, evicted: w.table.evictedBelow, covered: w.covered}
-	was := w.files.saved
-	if w.last == (recordIdentity{}) || maps.Equal(s.covered, was.covered) && !w.files.isSaveDue(s.head) &&
-		(!always || s.head == was.head && len(w.files.pending) == 0) {
+// prepareSave prepares a file if one is due or, with always, if anything has changed. It returns its write function, or nil.
+func (w *windowIndex) prepareSave(now int64, always bool) (write func() error) {
+	s := fileHeader{hashSeed: w.seed, scannedTo: w.scannedTo, lastRecord: w.lastRecord, evictedBelow: w.table.evictedBelow, coveredWindows: w.coveredWindows}
+	was := w.files.lastHeader
+	if w.lastRecord == (recordIdentity{}) || maps.Equal(s.coveredWindows, was.coveredWindows) && !w.files.isSaveDue(s.scannedTo) &&
+		(!always || s.scannedTo == was.scannedTo && len(w.files.unsavedEntries) == 0) {
 		return nil
 	}
 	return w.files.prepareWrite(s, now)
 }
 
 // status describes the window.
-func (w *window) status(now time.Time) Status {
-	if w.evicted.offset != w.table.evictedBelow {
-		w.evicted = recordIdentity{offset: w.table.evictedBelow, storeTime: w.log.identityAt(w.table.evictedBelow).storeTime}
+func (w *windowIndex) status(now time.Time) Status {
+	if w.evictionBoundary.offset != w.table.evictedBelow {
+		w.evictionBoundary = recordIdentity{offset: w.table.evictedBelow, storeTime: w.log.identityAt(w.table.evictedBelow).storeTime}
 	}
-	s := Status{Messages: w.table.used, Memory: w.table.slots * entrySize}
-	if age := now.Sub(time.UnixMilli(w.evicted.storeTime)); age < longestWindow(w.windows.ByTopic) {
+	s := Status{Messages: w.table.usedSlots, Memory: w.table.slots * entrySize}
+	if age := now.Sub(time.UnixMilli(w.evictionBoundary.storeTime)); age < longestWindow(w.windows.ByTopic) {
 		s.ShortenedTo = max(age, time.Millisecond)
 	}
 	return s

@@ -29,18 +29,18 @@ type Name struct{ Topic, Group string }
 type Table struct {
 	began time.Time
 
-	mu      sync.Mutex // guards the following
-	all     series
-	totals  totals
-	named   map[Name]*series
-	topics  topicTotals
-	swept   time.Time
-	refused time.Time // when a name was last refused because the table was full
+	mu         sync.Mutex // guards the following
+	all        series
+	totals     dailyTotals
+	byName     map[Name]*series
+	topics     topicTotals
+	sweptAt    time.Time
+	lastFullAt time.Time // when a name was last refused because the table was full
 }
 
 // NewTable makes a table that counts from now on.
 func NewTable(now time.Time) *Table {
-	return &Table{began: now, named: map[Name]*series{}, topics: topicTotals{listed: map[string]*topicTotal{}}}
+	return &Table{began: now, byName: map[Name]*series{}, topics: topicTotals{byTopic: map[string]*topicTotal{}}}
 }
 
 // Add counts a call once in the total, and once for each name. At most one of the names has a topic.
@@ -57,7 +57,7 @@ func (t *Table) AddCalls(now time.Time, c Count, names ...Name) {
 	t.totals.rollOver(now)
 	t.totals.Now.add(c)
 	for _, name := range names {
-		s := t.find(name, now)
+		s := t.seriesFor(name, now)
 		if s != nil {
 			s.add(second, c)
 		}
@@ -67,35 +67,35 @@ func (t *Table) AddCalls(now time.Time, c Count, names ...Name) {
 	}
 }
 
-// find returns the series of a name, or nil if there is no room for a new one.
-func (t *Table) find(name Name, now time.Time) *series {
-	if s := t.named[name]; s != nil {
+// seriesFor returns the series of a name, or nil if there is no room for a new one.
+func (t *Table) seriesFor(name Name, now time.Time) *series {
+	if s := t.byName[name]; s != nil {
 		return s
 	}
-	if len(t.named) >= MaxNames && now.Sub(t.swept) >= sweepEvery {
-		t.swept = now
+	if len(t.byName) >= MaxNames && now.Sub(t.sweptAt) >= sweepEvery {
+		t.sweptAt = now
 		idle := now.Add(-idleTime).Unix()
-		maps.DeleteFunc(t.named, func(_ Name, s *series) bool { return s.last < idle })
+		maps.DeleteFunc(t.byName, func(_ Name, s *series) bool { return s.lastSecond < idle })
 	}
-	if len(t.named) >= MaxNames {
-		t.refused = now
+	if len(t.byName) >= MaxNames {
+		t.lastFullAt = now
 		return nil
 	}
 	s := &series{}
-	t.named[Name{strings.Clone(name.Topic), strings.Clone(name.Group)}] = s // they may be parts of a large buffer
+	t.byName[Name{strings.Clone(name.Topic), strings.Clone(name.Group)}] = s // they may be parts of a large buffer
 	return s
 }
 
 // Figures returns the traffic of a name. The only error is ErrNotCounted.
-func (t *Table) Figures(now time.Time, name Name) (Figures, error) {
+func (t *Table) Figures(now time.Time, name Name) (RecentWindows, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	s := t.named[name]
+	s := t.byName[name]
 	switch {
 	case name == Name{}:
 		s = &t.all
-	case s == nil && now.Sub(t.refused) < idleTime:
-		return Figures{}, ErrNotCounted
+	case s == nil && now.Sub(t.lastFullAt) < idleTime:
+		return RecentWindows{}, ErrNotCounted
 	case s == nil:
 		s = &series{}
 	}

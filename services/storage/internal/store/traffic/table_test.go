@@ -77,8 +77,8 @@ func TestAFullTableSaysSoAndDropsIdleNames(t *testing.T) {
 		table.Add(start, 1, 1, Name{Topic: fmt.Sprint(i)})
 	}
 	table.Add(start.Add(idleTime), 1, 1, busy, late)
-	if _, err := table.Figures(start.Add(idleTime), late); !errors.Is(err, ErrNotCounted) || len(table.named) != MaxNames {
-		t.Errorf("%v, with %d names", err, len(table.named))
+	if _, err := table.Figures(start.Add(idleTime), late); !errors.Is(err, ErrNotCounted) || len(table.byName) != MaxNames {
+		t.Errorf("%v, with %d names", err, len(table.byName))
 	}
 	now := start.Add(idleTime + sweepEvery)
 	table.Add(now, 1, 1, late)

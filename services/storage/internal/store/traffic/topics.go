@@ -16,37 +16,37 @@ const (
 // topicTotal is the traffic of a topic since it became one of the MaxTopics.
 type topicTotal struct {
 	Count
-	last    int64 // the latest second with traffic, since 1970
-	dropped bool  // the topic is no longer listed
+	lastSecond int64 // the latest second with traffic, since 1970
+	dropped    bool  // the topic is no longer listed
 }
 
 // topicTotals only grow, as counters must: a topic's traffic is never moved to the others, or back.
 type topicTotals struct {
-	listed map[string]*topicTotal
-	other  Count
+	byTopic     map[string]*topicTotal
+	otherTopics Count
 }
 
 // add counts c for a topic. s, which may be nil, remembers the total, so that most calls need no search.
 func (t *topicTotals) add(s *series, topic string, second int64, c Count) {
 	var total *topicTotal
 	if s != nil {
-		total = s.topic
+		total = s.topicTotal
 	}
 	if total == nil || total.dropped {
-		if total = t.listed[topic]; total == nil && len(t.listed) < MaxTopics {
+		if total = t.byTopic[topic]; total == nil && len(t.byTopic) < MaxTopics {
 			total = &topicTotal{}
-			t.listed[strings.Clone(topic)] = total
+			t.byTopic[strings.Clone(topic)] = total
 		}
 		if s != nil {
-			s.topic = total
+			s.topicTotal = total
 		}
 	}
 	if total == nil {
-		t.other.add(c)
+		t.otherTopics.add(c)
 		return
 	}
 	total.add(c)
-	total.last = second
+	total.lastSecond = second
 }
 
 // ByTopic returns the traffic of at most MaxTopics topics, and of OtherTopics once they have any. When all places
@@ -54,28 +54,28 @@ func (t *topicTotals) add(s *series, topic string, second int64, c Count) {
 func (t *Table) ByTopic(now time.Time) map[string]Count {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.topics.listed) >= MaxTopics {
+	if len(t.topics.byTopic) >= MaxTopics {
 		idle := now.Add(-idleTime).Unix()
-		maps.DeleteFunc(t.topics.listed, func(_ string, total *topicTotal) bool {
-			total.dropped = total.last < idle
+		maps.DeleteFunc(t.topics.byTopic, func(_ string, total *topicTotal) bool {
+			total.dropped = total.lastSecond < idle
 			return total.dropped
 		})
 	}
-	all := make(map[string]Count, len(t.topics.listed)+1)
-	for topic, total := range t.topics.listed {
+	all := make(map[string]Count, len(t.topics.byTopic)+1)
+	for topic, total := range t.topics.byTopic {
 		all[topic] = total.Count
 	}
-	if t.topics.other.Calls > 0 {
-		all[OtherTopics] = t.topics.other
+	if t.topics.otherTopics.Calls > 0 {
+		all[OtherTopics] = t.topics.otherTopics
 	}
 	return all
 }
 
-// Drop removes the totals of deleted topics. A topic that has traffic again begins at 0.
-func (t *Table) Drop(deleted func(topic string) (deleted, known bool)) {
+// DropDeletedTopics removes the totals of deleted topics. A topic that has traffic again begins at 0.
+func (t *Table) DropDeletedTopics(deleted func(topic string) (deleted, known bool)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	maps.DeleteFunc(t.topics.listed, func(topic string, total *topicTotal) bool {
+	maps.DeleteFunc(t.topics.byTopic, func(topic string, total *topicTotal) bool {
 		total.dropped, _ = deleted(topic)
 		return total.dropped
 	})

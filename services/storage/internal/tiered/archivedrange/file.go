@@ -34,9 +34,9 @@ type Options struct {
 
 // Open reads the archived range from a node's folder, if it has one.
 func Open(o Options) (*Tracker, error) {
-	k := &Tracker{o: o, saveLock: syncx.NewLock()}
+	k := &Tracker{opts: o, saveLock: syncx.NewLock()}
 	k.file.FS, k.file.Path = o.FS, filepath.Join(o.Root, File)
-	k.current.Store(newVersion(nil))
+	k.current.Store(newSnapshot(nil))
 	switch err := k.file.Load(&storagev1.ArchivedPast{}); {
 	case errors.Is(err, fs.ErrNotExist):
 		k.adoptRestoredParents()
@@ -55,12 +55,12 @@ func Open(o Options) (*Tracker, error) {
 // adoptRestoredParents records the parent archives of a restored folder before its log has an epoch. An empty node may
 // copy that log and become its first master, and would otherwise begin the archive without them.
 func (k *Tracker) adoptRestoredParents() {
-	list, _, err := durable.ReadChecked(k.o.FS, filepath.Join(k.o.Root, parents.File))
+	list, _, err := durable.ReadChecked(k.opts.FS, filepath.Join(k.opts.Root, parents.File))
 	if err == nil { // The archiver reports a file that cannot be read.
 		_, err = parents.Parse(list)
 	}
-	if err == nil && k.o.URL != "" && len(k.o.Log.History()) == 0 {
-		k.Adopt(&storagev1.ArchivedPast{Url: k.o.URL, Parents: string(list)})
+	if err == nil && k.opts.URL != "" && len(k.opts.Log.History()) == 0 {
+		k.Adopt(&storagev1.ArchivedPast{Url: k.opts.URL, Parents: string(list)})
 	}
 }
 
@@ -81,7 +81,7 @@ func (k *Tracker) Run(ctx context.Context) error {
 		changed, last := k.Changed(), ctx.Err() != nil
 		err := k.Save(context.WithoutCancel(ctx))
 		if err != nil && !failing {
-			k.o.Logger.WarnContext(ctx, "the note of the archived past is not saved", "file", k.file.Path, "error", err)
+			k.opts.Logger.WarnContext(ctx, "the note of the archived past is not saved", "file", k.file.Path, "error", err)
 		}
 		if last {
 			return nil //nolint:nilerr // The failure is logged, and must not fail the node's stop.

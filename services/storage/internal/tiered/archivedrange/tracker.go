@@ -24,17 +24,17 @@ type Log interface {
 
 // Tracker owns a node's archived range. All methods may be called concurrently. Only Run and Save wait for the disk.
 type Tracker struct {
-	o Options
+	opts Options
 
 	saveLock syncx.Lock // guards file
 	file     protofile.File[*storagev1.ArchivedPast]
 
 	updateMu sync.Mutex
-	current  atomic.Pointer[version]
+	current  atomic.Pointer[stateSnapshot]
 }
 
-// version is one state of the archived range. Its channel is closed when the next version replaces it.
-type version struct {
+// stateSnapshot is one state of the archived range. Its channel is closed when the next version replaces it.
+type stateSnapshot struct {
 	state      *storagev1.ArchivedPast // is nil if nothing is known of an archive
 	hasParents bool
 	replaced   chan struct{}
@@ -42,9 +42,9 @@ type version struct {
 	verifiedEpochID atomic.Uint64
 }
 
-func newVersion(state *storagev1.ArchivedPast) *version {
+func newSnapshot(state *storagev1.ArchivedPast) *stateSnapshot {
 	list, _ := parents.Parse([]byte(state.GetParents())) // The empty text is no list.
-	return &version{state: state, hasParents: len(list) > 0, replaced: make(chan struct{})}
+	return &stateSnapshot{state: state, hasParents: len(list) > 0, replaced: make(chan struct{})}
 }
 
 // Changed returns a channel that is closed at the next change of the state.
@@ -52,7 +52,7 @@ func (k *Tracker) Changed() <-chan struct{} { return k.current.Load().replaced }
 
 // Current returns the archived range of the node's log, or nil. The caller must not change it.
 func (k *Tracker) Current() *storagev1.ArchivedPast {
-	if state := k.current.Load().state; state != nil && describesLog(state, k.o.Log.History()) {
+	if state := k.current.Load().state; state != nil && describesLog(state, k.opts.Log.History()) {
 		return state
 	}
 	return nil
@@ -73,7 +73,7 @@ func (k *Tracker) Adopt(state *storagev1.ArchivedPast) {
 
 func (k *Tracker) replace(state *storagev1.ArchivedPast) {
 	if !proto.Equal(state, k.current.Load().state) {
-		close(k.current.Swap(newVersion(state)).replaced)
+		close(k.current.Swap(newSnapshot(state)).replaced)
 	}
 }
 
@@ -81,7 +81,7 @@ func (k *Tracker) replace(state *storagev1.ArchivedPast) {
 func (k *Tracker) update(edit func(state *storagev1.ArchivedPast, h epochs.History)) {
 	k.updateMu.Lock()
 	defer k.updateMu.Unlock()
-	h := k.o.Log.History()
+	h := k.opts.Log.History()
 	if len(h) == 0 {
 		return
 	}
@@ -94,7 +94,7 @@ func (k *Tracker) update(edit func(state *storagev1.ArchivedPast, h epochs.Histo
 }
 
 // Archived returns the range of the node's log that its own archive has had.
-func (k *Tracker) Archived() archive.Range { return rangeWithin(k.Current(), k.o.Log.History()) }
+func (k *Tracker) Archived() archive.Range { return rangeWithin(k.Current(), k.opts.Log.History()) }
 
 // rangeWithin leaves out the bytes that a later master has truncated.
 func rangeWithin(state *storagev1.ArchivedPast, h epochs.History) archive.Range {
@@ -117,7 +117,7 @@ func (k *Tracker) Extend(epoch epochs.Key, seen archive.Range) {
 		if had.From < had.To {
 			seen.From = min(seen.From, had.From)
 		}
-		state.Url, state.Epoch, state.FromOffset, state.ToOffset = k.o.URL, epoch.Number, seen.From, seen.To
+		state.Url, state.Epoch, state.FromOffset, state.ToOffset = k.opts.URL, epoch.Number, seen.From, seen.To
 	})
 }
 
@@ -128,26 +128,26 @@ func (k *Tracker) AssumeArchived(url string, to int64) {
 	})
 }
 
-// GiveUp records that the log has no archive any more. Followers learn that too.
-func (k *Tracker) GiveUp() {
+// ForgetArchive records that the log has no archive any more. Followers learn that too.
+func (k *Tracker) ForgetArchive() {
 	k.update(func(state *storagev1.ArchivedPast, _ epochs.History) {
 		state.Url, state.FromOffset, state.ToOffset = "", 0, 0
 		state.Parents = string(parents.Encode(nil))
 	})
 }
 
-// Parents implements parents.Memory.
-func (k *Tracker) Parents() []byte { return []byte(k.Current().GetParents()) }
+// ParentArchives implements parents.Memory.
+func (k *Tracker) ParentArchives() []byte { return []byte(k.Current().GetParents()) }
 
-// SetParents implements parents.Memory.
-func (k *Tracker) SetParents(logID uint64, list []byte) {
+// SetParentArchives implements parents.Memory.
+func (k *Tracker) SetParentArchives(logID uint64, list []byte) {
 	k.update(func(state *storagev1.ArchivedPast, _ epochs.History) {
 		if state.GetLogId() != logID {
 			return
 		}
 		state.Parents = string(list)
 		if state.GetUrl() == "" {
-			state.Url = k.o.URL
+			state.Url = k.opts.URL
 		}
 	})
 }
@@ -159,15 +159,15 @@ func (k *Tracker) BeforeLocalLog() (archive.Range, bool) {
 	if v.state.GetUrl() == "" {
 		return archive.Range{}, false
 	}
-	r := archive.Range{From: v.state.GetFromOffset(), To: k.o.Log.First()}
+	r := archive.Range{From: v.state.GetFromOffset(), To: k.opts.Log.First()}
 	if v.hasParents {
 		r.From = 0
 	}
-	return r, r.From < r.To && v.belongsTo(k.o.Log)
+	return r, r.From < r.To && v.belongsTo(k.opts.Log)
 }
 
 // belongsTo reports whether the state describes a log. Every read asks, so the answer is cached for each epoch.
-func (v *version) belongsTo(log Log) bool {
+func (v *stateSnapshot) belongsTo(log Log) bool {
 	if id := v.verifiedEpochID.Load(); id != 0 && id == log.EpochID() {
 		return true
 	}

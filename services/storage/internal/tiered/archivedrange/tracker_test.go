@@ -77,7 +77,7 @@ func TestReadersWaitOnlyForAPastOfTheirOwnLog(t *testing.T) {
 	log.history[0].ID++
 	wantWaiting(t, k, false)
 	log.history[0].ID--
-	k.GiveUp()
+	k.ForgetArchive()
 	wantWaiting(t, k, false)
 }
 

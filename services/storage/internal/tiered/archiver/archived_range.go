@@ -26,8 +26,8 @@ type RangeTracker interface {
 func (s *session) updateProgress(k *inventory, l archive.Log) {
 	p := &s.progress
 	p.measure(k, l)
-	if s.o.ArchivedRange != nil && p.measured && k.archiveStartTime() != 0 && p.segmentsEnd >= l.First {
-		s.o.ArchivedRange.Extend(s.epoch, archive.Range{From: min(p.start, p.segmentsEnd), To: p.segmentsEnd})
+	if s.opts.ArchivedRange != nil && p.measured && k.archiveStartTime() != 0 && p.segmentsEnd >= l.First {
+		s.opts.ArchivedRange.Extend(s.epoch, archive.Range{From: min(p.start, p.segmentsEnd), To: p.segmentsEnd})
 	}
 }
 
@@ -44,14 +44,14 @@ func (a *Archiver) GiveUpMissing(ctx context.Context, missing []archive.Range) e
 	if err != nil || began == 0 {
 		return errNotBegun
 	}
-	if a.o.Parents != nil {
-		if err := a.o.Parents.GiveUp(ctx, s.remoteLog(), missing, now()); err != nil {
+	if a.opts.ParentFinder != nil {
+		if err := a.opts.ParentFinder.GiveUp(ctx, s.remoteLog(), missing, nowMillis()); err != nil {
 			return err
 		}
 	}
 	for _, r := range missing {
 		for _, gap := range archive.PartsOf(history, archive.KindGap, r, began) {
-			if err := s.write(ctx, gap, nil); err != nil {
+			if err := s.uploadObject(ctx, gap, nil); err != nil {
 				return err
 			}
 		}
@@ -64,7 +64,7 @@ func (a *Archiver) GiveUpMissing(ctx context.Context, missing []archive.Range) e
 func (a *Archiver) HasExpired(storeTime int64) bool {
 	r := a.retentions.Load()
 	_, longest := r.bounds()
-	return r.topics != nil && now()-storeTime > longest
+	return r.topics != nil && nowMillis()-storeTime > longest
 }
 
 // hasMessages reports whether a master has archived more than tails.

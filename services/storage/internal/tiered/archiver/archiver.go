@@ -30,8 +30,8 @@ type NodeState struct {
 	Log archive.Log
 	// Written is the watermark of the log's end. A truncation closes it.
 	Written *watermark.Mark
-	// Master is the node's role, and Writable says that it takes sends.
-	Master, Writable bool
+	// IsMaster is the node's role, and Writable says that it takes sends.
+	IsMaster, Writable bool
 }
 
 // Node is the storage whose log is archived.
@@ -39,8 +39,8 @@ type Node interface {
 	State() NodeState
 	// ReadAt fills b with bytes of one file of the log.
 	ReadAt(ctx context.Context, b []byte, offset int64) error
-	// Starts returns where the queues would start if the log began at first. It fails if the log begins later.
-	Starts(first int64) ([]object.Start, error)
+	// QueueStarts returns where the queues would start if the log began at first. It fails if the log begins later.
+	QueueStarts(first int64) ([]object.Start, error)
 }
 
 // Options of an Archiver.
@@ -51,8 +51,8 @@ type Options struct {
 	Bucket bucket.Bucket
 	Node   Node
 	Tables Tables
-	// Parents finds the archives from which the log was restored. It may be nil if the log cannot be a restored one.
-	Parents *parents.Finder
+	// ParentFinder finds the archives from which the log was restored. It may be nil if the log cannot be a restored one.
+	ParentFinder *parents.Finder
 	// ArchivedRange may be nil if the node remembers nothing of its archive.
 	ArchivedRange RangeTracker
 	// Interval is the time between two uploads of the log's tail. Retention is the default for topics, and 0 keeps them
@@ -67,8 +67,8 @@ type Options struct {
 	OnArchiveFound func()
 	// OnDamage, which may be nil, is called where the local log is damaged. It must not block.
 	OnDamage func(offset int64)
-	// PeerCopies, which may be nil, returns the bytes that other nodes have in a range of this node's log.
-	PeerCopies func(ctx context.Context, from, to int64) [][]byte
+	// ReadFromPeers, which may be nil, returns the bytes that other nodes have in a range of this node's log.
+	ReadFromPeers func(ctx context.Context, from, to int64) [][]byte
 	// PeerTime, which may be nil, returns the latest clock of the other nodes, or the zero time.
 	PeerTime func() time.Time
 	// ReadFailure, which may be nil, says why old messages cannot be read.
@@ -77,29 +77,29 @@ type Options struct {
 	Meter       metric.Meter
 }
 
-// scaled converts a duration of expiry to real time; see Options.HourLength.
-func (o *Options) scaled(d time.Duration) time.Duration {
+// toRealTime converts a duration of expiry to real time; see Options.HourLength.
+func (o *Options) toRealTime(d time.Duration) time.Duration {
 	return d / (time.Hour / cmp.Or(o.HourLength, time.Hour))
 }
 
 // Archiver uploads a node's log and expires old objects. RemovableUpTo and Status may be called at any time.
 type Archiver struct {
-	o       Options
+	opts    Options
 	session atomic.Pointer[session] // nil while the log has no epoch
 	// firstBeforeRetention is the log's first offset before retention could have removed a file, or -1 until retention
 	// has called RemovableUpTo.
 	firstBeforeRetention atomic.Int64
-	loggedAt             sync.Map                   // by reason, the time when a failure was last logged
+	failureLoggedAt      sync.Map                   // by reason, the time when a failure was last logged
 	retentions           atomic.Pointer[retentions] // the retentions that were read last
-	suspects             suspectRanges
+	suspectRanges        suspectRanges
 	lastSession          *session // the newest session, also after its end; only Run and Finish use it
 }
 
 // New makes an Archiver. It makes no request.
 func New(o Options) (*Archiver, error) {
 	o.Log = o.Log.With("component", "archive")
-	o.Retention, o.RestoreWindow = o.scaled(o.Retention), o.scaled(o.RestoreWindow)
-	a := &Archiver{o: o}
+	o.Retention, o.RestoreWindow = o.toRealTime(o.Retention), o.toRealTime(o.RestoreWindow)
+	a := &Archiver{opts: o}
 	a.firstBeforeRetention.Store(-1)
 	a.retentions.Store(a.retentionsOf(nil))
 	return a, a.instrument()
@@ -108,9 +108,9 @@ func New(o Options) (*Archiver, error) {
 // Run runs one session for each role of the node until ctx ends. It returns nil.
 func (a *Archiver) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
-		st := a.o.Node.State()
+		st := a.opts.Node.State()
 		if len(st.Log.History) == 0 {
-			backoff.Sleep(ctx, a.o.Interval/roleChecksPerInterval)
+			backoff.Sleep(ctx, a.opts.Interval/roleChecksPerInterval)
 			continue
 		}
 		s := a.nextSession(st)
@@ -123,8 +123,8 @@ func (a *Archiver) Run(ctx context.Context) error {
 
 // nextSession makes the session for a state that has an epoch. It keeps the indexes that the last session has read.
 func (a *Archiver) nextSession(st NodeState) *session {
-	log := remote.Log{Cluster: a.o.Cluster, Broker: a.o.Broker, ID: st.Log.History[0].ID}
-	objects := remote.New(a.o.Bucket, log)
+	log := remote.Log{Cluster: a.opts.Cluster, Broker: a.opts.Broker, ID: st.Log.History[0].ID}
+	objects := remote.New(a.opts.Bucket, log)
 	if a.lastSession != nil && a.lastSession.logID == log.ID {
 		objects = a.lastSession.objects
 	}
@@ -132,10 +132,10 @@ func (a *Archiver) nextSession(st NodeState) *session {
 	return a.lastSession
 }
 
-// Finish has a master upload the end of its log, as it may be the last one. It is called after Run has returned, and
+// UploadAtShutdown has a master upload the end of its log, as it may be the last one. It is called after Run has returned, and
 // gives up when ctx ends, or at once if uploads have been failing.
-func (a *Archiver) Finish(ctx context.Context) {
-	st, s := a.o.Node.State(), a.lastSession
+func (a *Archiver) UploadAtShutdown(ctx context.Context) {
+	st, s := a.opts.Node.State(), a.lastSession
 	if !st.Writable || len(st.Log.History) == 0 {
 		return
 	}
@@ -144,7 +144,7 @@ func (a *Archiver) Finish(ctx context.Context) {
 	}
 	if err := s.uploadLogEnd(ctx); err != nil && !errors.Is(err, errLogChanged) &&
 		s.progress.completeOffset < st.Log.Readable {
-		a.o.Log.WarnContext(ctx, "the node stops, and the archive may lack the end of its log", "error", err,
+		a.opts.Log.WarnContext(ctx, "the node stops, and the archive may lack the end of its log", "error", err,
 			"remedy", "keep the nodes' folders until a master has started again and has uploaded it")
 	}
 }
@@ -152,7 +152,7 @@ func (a *Archiver) Finish(ctx context.Context) {
 // RemovableUpTo returns the offset, at most due, below which the node may remove its files. It does not wait: what the
 // node has yet to see in the archive, it looks for in the background.
 func (a *Archiver) RemovableUpTo(due int64) int64 {
-	first := a.o.Node.State().Log.First
+	first := a.opts.Node.State().Log.First
 	a.firstBeforeRetention.CompareAndSwap(-1, first)
 	if s := a.session.Load(); s != nil {
 		return s.removableUpTo(first, due)
@@ -160,4 +160,4 @@ func (a *Archiver) RemovableUpTo(due int64) int64 {
 	return first
 }
 
-func now() int64 { return time.Now().UnixMilli() }
+func nowMillis() int64 { return time.Now().UnixMilli() }

@@ -80,7 +80,7 @@ func TestAStopUploadsTheEnd(t *testing.T) {
 				ctx, cancel := context.WithTimeout(w.Context(), time.Second)
 				defer cancel()
 				began := time.Now()
-				m.Finish(ctx)
+				m.UploadAtShutdown(ctx)
 				if took := time.Since(began); took != tc.took || (m.lines("may lack the end") == 1) != tc.lacks {
 					w.Errorf("it takes %v\n%s", took, m.logged.String())
 				}
@@ -97,7 +97,7 @@ func TestALongTailEndsWithARecord(t *testing.T) {
 		m := w.newMaster()
 		m.data = make([]byte, 100) // The records then do not end where a window does.
 		m.put(tailSize/recordSize + 1)
-		s := newSession(&Archiver{o: Options{Node: m}}, w.objects, m.State())
+		s := newSession(&Archiver{opts: Options{Node: m}}, w.objects, m.State())
 		n := archive.Name{Kind: archive.KindTail, Range: archive.Range{To: m.end()}, Epoch: s.epoch}
 		if err := (&uploader{session: s}).writeTail(w.Context(), n, 0); err != nil {
 			w.Fatal(err)
@@ -184,7 +184,7 @@ func TestAnEpochWithoutBytesKeepsItsPoints(t *testing.T) {
 			m.stop()
 			m.promote().change(func() { m.topics++ }).start()
 			if elapse(time.Minute); restart == 0 {
-				then = now()
+				then = nowMillis()
 			}
 		}
 		if _, p, _ := w.restore(then); string(p.Tables["topics"]) != "1" {
@@ -242,7 +242,7 @@ func TestEachFailureIsLoggedOnce(t *testing.T) {
 				elapse(20 * time.Minute)
 				f := m.Status().GetFailure()
 				if f.GetReason() != e.Reason || f.GetMessage() != e.Msg || f.GetRemedy() != e.Remedy ||
-					m.lines("\n") != 1 || m.lines(e.Remedy) != 1 || m.o.Bucket.(*countingBucket).failed.Load() < 40 {
+					m.lines("\n") != 1 || m.lines(e.Remedy) != 1 || m.opts.Bucket.(*countingBucket).failureCount.Load() < 40 {
 					w.Errorf("%v\n%s", f, m.logged.String())
 				}
 				w.bucket.Set(buckettest.None)
@@ -348,7 +348,7 @@ func TestADamagedMarkStopsUploadsAndRemovals(t *testing.T) {
 		m := w.newMaster().put(2 * perFile).start()
 		m.stop()
 		w.bucket.Set(buckettest.FlippedBit)
-		mark, _, _ := w.objects.Write(w.Context(), archive.Name{Kind: archive.KindMark, Epoch: m.history.Last().Key(), Time: now()},
+		mark, _, _ := w.objects.Write(w.Context(), archive.Name{Kind: archive.KindMark, Epoch: m.history.Last().Key(), Time: nowMillis()},
 			object.EncodeMark(w.all(archive.KindIndex)))
 		w.bucket.Set(buckettest.None)
 		m.promote().put(1).start()

@@ -20,8 +20,8 @@ func (s *session) watchDivergentMasters(ctx context.Context) {
 	}
 	var next time.Time
 	var epochs []archive.Name
-	for backoff.Sleep(ctx, s.o.Interval) {
-		shown := s.published.Load()
+	for backoff.Sleep(ctx, s.opts.Interval) {
+		shown := s.publishedStatus.Load()
 		if shown.warnings[divergentHistory].err == nil && (!shown.progress.isNewestMaster || time.Now().Before(next)) {
 			continue
 		}
@@ -38,7 +38,7 @@ func (s *session) watchDivergentMasters(ctx context.Context) {
 			}
 		}
 		// A long listing is repeated less often, which bounds the rate of requests.
-		epochs, next = present, time.Now().Add(time.Duration(intervals*(1+len(c.Names)/pageSize))*s.o.Interval)
+		epochs, next = present, time.Now().Add(time.Duration(intervals*(1+len(c.Names)/pageSize))*s.opts.Interval)
 	}
 }
 
@@ -70,13 +70,13 @@ func (s *session) warnOfDivergence(c archive.Contents) {
 	}
 	var warning failure
 	if divergent := c.Rivals(history); len(divergent) > 0 && c.Leads(s.epoch) {
-		warning.since = cmp.Or(s.published.Load().warnings[divergentHistory].since, time.Now())
+		warning.since = cmp.Or(s.publishedStatus.Load().warnings[divergentHistory].since, time.Now())
 		warning.err = archive.ErrAmbiguous.With("other_epoch_id", fmt.Sprintf("%016x", divergent[0].ID)).
 			WithMsg("another master has written a second history, so a restore demands --epoch").
 			WithRemedy("stop the other master if it still serves; then keep this master's history with "+
 				"`tandemctl archive choose --archive URL --epoch %016x`", s.epoch.ID)
 	}
 	s.mu.Lock()
-	defer s.unlock()
+	defer s.publishAndUnlock()
 	s.warnings[divergentHistory] = warning
 }

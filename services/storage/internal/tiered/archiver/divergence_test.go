@@ -22,7 +22,7 @@ func TestAPromotedStandbyNotesASecondHistory(t *testing.T) {
 		elapse(2 * time.Minute)
 		old.stop()
 		standby.wellWithNotes("ARCHIVE_AMBIGUOUS")
-		dismissal := archive.Name{Kind: archive.KindEpoch, Range: archive.Range{To: now()}, Epoch: old.history.Last().Key()}
+		dismissal := archive.Name{Kind: archive.KindEpoch, Range: archive.Range{To: nowMillis()}, Epoch: old.history.Last().Key()}
 		_, _, _ = w.objects.Write(w.Context(), dismissal, object.EncodeHistory(old.history))
 		elapse(2 * interval)
 		standby.wellWithNotes()

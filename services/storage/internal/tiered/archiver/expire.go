@@ -30,12 +30,12 @@ type expiryPass struct {
 	*session
 	history           epochs.History
 	fileSize          int64
-	topics            windowRetentions
+	topicRetentions   windowRetentions
 	shortestRetention int64
 	// windowStart is the oldest time that could be restored when the pass began.
 	windowStart int64
-	// deletable has the packs whose deletion markers can become due in this pass. Only they are recorded as expired.
-	deletable map[archive.Name]bool
+	// deletablePacks has the packs whose deletion markers can become due in this pass. Only they are recorded as expired.
+	deletablePacks map[archive.Name]bool
 	// nonSegments lists all objects but the segments. The tails are moved from it to tails, and sorted by their ends.
 	nonSegments remote.Listing
 	tails       []archive.Name
@@ -43,13 +43,13 @@ type expiryPass struct {
 	pinnedUpTo, neededFrom     int64
 	reachedUnexpired           bool // the pass has met a segment within the shortest retention, so all later ones stay too
 	markedCount                int
-	damaged                    error
+	damageErr                  error
 	coldObjects, lockedObjects errorCount
 	refusedDeletions           int // the deletions that were refused or left out since the last one that succeeded
 }
 
 func (s *session) expire(ctx context.Context) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, s.o.scaled(listingMaxAge), errLogChanged)
+	ctx, cancel := context.WithTimeoutCause(ctx, s.opts.toRealTime(listingMaxAge), errLogChanged)
 	defer cancel()
 	p := &expiryPass{session: s, neededFrom: archive.End, windowStart: s.restoreWindowStart()}
 	var listed bool
@@ -59,10 +59,10 @@ func (s *session) expire(ctx context.Context) error {
 	if err != nil || !listed {
 		return errLogChanged
 	}
-	if p.topics.retentions, err = s.currentRetentions(ctx); err != nil { // The pointWriter reports it.
+	if p.topicRetentions.retentions, err = s.currentRetentions(ctx); err != nil { // The pointWriter reports it.
 		return errLogChanged
 	}
-	p.shortestRetention, _ = p.topics.bounds()
+	p.shortestRetention, _ = p.topicRetentions.bounds()
 	if err = p.run(ctx); ctx.Err() != nil {
 		return errLogChanged
 	}
@@ -71,7 +71,7 @@ func (s *session) expire(ctx context.Context) error {
 		s.setWarning(coldInExpiry, p.coldObjects)
 		p.warnOfLocked()
 	}
-	return cmp.Or(err, p.damaged)
+	return cmp.Or(err, p.damageErr)
 }
 
 func (p *expiryPass) run(ctx context.Context) (err error) {
@@ -82,13 +82,13 @@ func (p *expiryPass) run(ctx context.Context) (err error) {
 		// The status is made from the inventory, which an idle master would otherwise not refresh.
 		return p.withInventory(func(k *inventory, _ archive.Log) { k.listedAt = time.Time{} })
 	}
-	p.topics, err = p.addWindowRetentions(ctx, p.topics.retentions, p.nonSegments.Contents, p.history)
+	p.topicRetentions, err = p.addWindowRetentions(ctx, p.topicRetentions.retentions, p.nonSegments.Contents, p.history)
 	if errors.Is(err, bucket.ErrCold) {
 		p.coldObjects.add(err)
 	} else if err != nil {
 		return err
 	}
-	p.retained.prune(p.topics.exceptions(), p.windowStart)
+	p.retained.prune(p.topicRetentions.nonDefault(), p.windowStart)
 	if err := p.loadExpiryRecord(ctx); err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (p *expiryPass) run(ctx context.Context) (err error) {
 		case archive.KindTail:
 			p.tails = append(p.tails, n)
 		case archive.KindPin:
-			if archive.Holds(n, now()) {
+			if archive.Holds(n, nowMillis()) {
 				p.pinnedUpTo = max(p.pinnedUpTo, n.To)
 			}
 		case archive.KindPoint:
@@ -222,16 +222,16 @@ func (p *expiryPass) readIndexes(ctx context.Context, l *remote.Listing, from in
 func (p *expiryPass) readPacks(ctx context.Context, n archive.Name) ([]archive.Pack, error) {
 	index, err := p.objects.ReadIndex(ctx, n)
 	if errors.Is(err, object.ErrDamaged) || errors.Is(err, bucket.ErrNoObject) {
-		p.damaged = errDamagedIndex.With("key", p.objects.Key(n))
+		p.damageErr = errDamagedIndex.With("key", p.objects.Key(n))
 		return nil, nil
 	}
 	packs := index.Packs()
 	for i, pack := range packs {
 		// One entry with the longest retention replaces the entries of all topics, which bounds the memory.
 		if len(pack.Topics) > 0 {
-			keep, age := p.topics.ofPack(pack), p.windowStart-pack.Newest
-			if age > keep && p.deletable[pack.Name] {
-				p.expired.AddPack(pack, p.pinnedUpTo)
+			keep, age := p.topicRetentions.ofPack(pack), p.windowStart-pack.Newest
+			if age > keep && p.deletablePacks[pack.Name] {
+				p.expiryRecord.AddPack(pack, p.pinnedUpTo)
 			}
 			packs[i].Topics = map[string]int64{"": keep}
 			p.reachedUnexpired = p.reachedUnexpired || age <= p.shortestRetention
@@ -247,22 +247,22 @@ func (p *expiryPass) markAndDelete(ctx context.Context, l remote.Listing, test f
 	l.Marked = filterMarkers(l.Marked, test)
 	// The restore window must begin where it did when the indexes were read. Otherwise a pack could be deleted without
 	// an entry in the record of expiry.
-	at := now()
-	policy := archive.Policy{Window: at - p.windowStart, Topics: map[string]int64{}, Hour: p.o.HourLength.Milliseconds()}
+	at := nowMillis()
+	policy := archive.Policy{Window: at - p.windowStart, Topics: map[string]int64{}, Hour: p.opts.HourLength.Milliseconds()}
 	mark, remove := l.Expire(p.history, policy, at)
 	other := func(n archive.Name) bool { return !test(n) }
 	// The oldest objects go first, as their locks end first.
 	slices.SortStableFunc(remove, func(a, b archive.Name) int { return cmp.Compare(a.Time, b.Time) })
 	p.refusedDeletions = 0
 	remove = slices.DeleteFunc(remove, func(n archive.Name) bool {
-		return other(n) || n.Kind == archive.KindPack && !p.deletable[n]
+		return other(n) || n.Kind == archive.KindPack && !p.deletablePacks[n]
 	})
 	if err := p.saveExpiryRecord(ctx, remove); err != nil {
 		return err
 	}
 	for _, n := range remove {
 		if n.Kind == archive.KindPack { // A pass can last for hours, and a longer retention must save what is left.
-			if topics, err := p.currentRetentions(ctx); err != nil || !maps.Equal(topics.overrides, p.topics.overrides) {
+			if topics, err := p.currentRetentions(ctx); err != nil || !maps.Equal(topics.overrides, p.topicRetentions.overrides) {
 				return errLogChanged
 			}
 		}
@@ -275,11 +275,11 @@ func (p *expiryPass) markAndDelete(ctx context.Context, l remote.Listing, test f
 		return nil
 	}
 	p.markedCount += len(mark)
-	_, size, err := p.objects.Write(ctx, archive.Name{Kind: archive.KindMark, Epoch: p.epoch, Time: now()},
+	_, size, err := p.objects.Write(ctx, archive.Name{Kind: archive.KindMark, Epoch: p.epoch, Time: nowMillis()},
 		object.EncodeMark(mark))
 	if err == nil {
 		p.mu.Lock()
-		defer p.unlock()
+		defer p.publishAndUnlock()
 		p.size.bytes += size
 	}
 	return err

@@ -40,10 +40,10 @@ func TestExpiry(t *testing.T) {
 		"by the messages": {7 * day, func(*world, *node) {}, 3, 1, true},
 		"never":           {0, func(*world, *node) {}, 0, 0, true},
 		"pinned": {time.Hour, func(w *world, _ *node) {
-			_, _, _ = w.objects.Write(w.Context(), archive.Pin(epochs.Key{Number: 1, ID: 7}, fileSize, now()-1), nil)
+			_, _, _ = w.objects.Write(w.Context(), archive.Pin(epochs.Key{Number: 1, ID: 7}, fileSize, nowMillis()-1), nil)
 		}, 0, 0, true},
 		"a pin lapses": {time.Hour, func(w *world, _ *node) {
-			pin := archive.Pin(epochs.Key{Number: 1, ID: 7}, fileSize, now()-archive.PinLife+day.Milliseconds())
+			pin := archive.Pin(epochs.Key{Number: 1, ID: 7}, fileSize, nowMillis()-archive.PinLife+day.Milliseconds())
 			_, _, _ = w.objects.Write(w.Context(), pin, nil)
 			w.Cleanup(func() {
 				if left := w.all(archive.KindPin); len(left) > 0 {
@@ -76,7 +76,7 @@ func TestExpiry(t *testing.T) {
 					w.Errorf("the size is %d, want %d; %d tails, %d marks", got, w.size(), tails, marks)
 				}
 				for _, back := range []time.Duration{day, day / 3} {
-					point, _, log := w.restore(now() - back.Milliseconds())
+					point, _, log := w.restore(nowMillis() - back.Milliseconds())
 					if !slices.Equal(log, m.data[point.From:]) {
 						w.Errorf("a restore to %v ago has other bytes", back)
 					}
@@ -93,7 +93,7 @@ func TestExpiryKeepsOnlyThePacksWhoseIndexIsLost(t *testing.T) {
 		m, ctx := w.newMaster(), w.Context()
 		own := m.history.Last().Key()
 		write := func(kind archive.Kind, from, to int64, body []byte) archive.Name {
-			n := archive.Name{Kind: kind, Range: archive.Range{From: from, To: to}, Epoch: own, Time: now() - 1}
+			n := archive.Name{Kind: kind, Range: archive.Range{From: from, To: to}, Epoch: own, Time: nowMillis() - 1}
 			n, _, _ = w.objects.Write(ctx, n, body)
 			return n
 		}
@@ -127,7 +127,7 @@ func TestAYearOfObjectsCostsAStartLittle(t *testing.T) {
 		_, _, _ = w.objects.Write(ctx, archive.Name{Kind: archive.KindEpoch, Epoch: own}, object.EncodeHistory(m.history))
 		m.data = make([]byte, hours*fileSize)
 		for i := range int64(hours) {
-			n := archive.Name{Kind: archive.KindPack, Epoch: own, Time: now() - (hours-i)*time.Hour.Milliseconds()}
+			n := archive.Name{Kind: archive.KindPack, Epoch: own, Time: nowMillis() - (hours-i)*time.Hour.Milliseconds()}
 			n.Range = archive.Range{From: i * fileSize, To: (i + 1) * fileSize}
 			pack, _, _ := w.objects.Write(ctx, n, nil)
 			index := object.Index{{Range: n.Range, Packs: []object.Pack{
@@ -137,9 +137,9 @@ func TestAYearOfObjectsCostsAStartLittle(t *testing.T) {
 			_, _, _ = w.objects.Write(ctx, n, index.Encode())
 		}
 		m.first = (hours - localFiles) * fileSize
-		point := archive.Name{Kind: archive.KindPoint, Range: archive.Range{From: m.first, To: m.end()}, Epoch: own, Time: now() - 1}
+		point := archive.Name{Kind: archive.KindPoint, Range: archive.Range{From: m.first, To: m.end()}, Epoch: own, Time: nowMillis() - 1}
 		_, _, _ = w.objects.Write(ctx, point, object.Point{FileSize: fileSize}.Encode())
-		_, _, _ = w.objects.Write(ctx, archive.Pin(epochs.Key{Number: 1, ID: 7}, 720*fileSize, now()-1), nil)
+		_, _, _ = w.objects.Write(ctx, archive.Pin(epochs.Key{Number: 1, ID: 7}, 720*fileSize, nowMillis()-1), nil)
 
 		before := w.bucket.Requests()
 		m.promote().put(1).start().well()

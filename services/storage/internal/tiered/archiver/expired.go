@@ -18,20 +18,20 @@ const expiryRecordMaxAge = 24 * time.Hour
 // expiryRecord is a master's copy of the archive's record of what has expired.
 type expiryRecord struct {
 	archive.Expired
-	// merged has the records of other masters that it includes, and is nil before the first pass.
-	merged map[archive.Name]bool
-	// saved is the body that the archive has, and time is when this master last tried to write one.
-	saved []byte
-	time  int64
+	// mergedRecords has the records of other masters that it includes, and is nil before the first pass.
+	mergedRecords map[archive.Name]bool
+	// savedBody is the body that the archive has, and time is when this master last tried to write one.
+	savedBody     []byte
+	lastWriteTime int64
 }
 
 // loadExpiryRecord merges the records of other masters, and finds out whether this master's record must be written.
 func (p *expiryPass) loadExpiryRecord(ctx context.Context) error {
-	e, others := &p.expired, map[archive.Name]bool{}
-	complete := e.merged != nil
+	e, others := &p.expiryRecord, map[archive.Name]bool{}
+	complete := e.mergedRecords != nil
 	for _, n := range p.nonSegments.Names {
 		if n.Kind == archive.KindExpired && n.Epoch != p.epoch {
-			others[n], complete = true, complete && e.merged[n]
+			others[n], complete = true, complete && e.mergedRecords[n]
 		}
 	}
 	if !complete {
@@ -43,12 +43,12 @@ func (p *expiryPass) loadExpiryRecord(ctx context.Context) error {
 		}
 		e.Join(found)
 	}
-	e.merged = others
+	e.mergedRecords = others
 	listed := slices.ContainsFunc(p.nonSegments.Names, func(n archive.Name) bool {
-		return n.Kind == archive.KindExpired && n.Epoch == p.epoch && n.Time == e.time
+		return n.Kind == archive.KindExpired && n.Epoch == p.epoch && n.Time == e.lastWriteTime
 	})
-	if !listed || now()-e.time > p.o.scaled(expiryRecordMaxAge).Milliseconds() {
-		e.saved = nil
+	if !listed || nowMillis()-e.lastWriteTime > p.opts.toRealTime(expiryRecordMaxAge).Milliseconds() {
+		e.savedBody = nil
 	}
 	return nil
 }
@@ -57,14 +57,14 @@ func (p *expiryPass) loadExpiryRecord(ctx context.Context) error {
 // still save these.
 func (p *expiryPass) findDeletable() {
 	const markerDueAfter = 24 * time.Hour
-	p.deletable = map[archive.Name]bool{}
+	p.deletablePacks = map[archive.Name]bool{}
 	for mark, names := range p.nonSegments.Marked {
-		if now()-mark.Time < p.o.scaled(markerDueAfter-listingMaxAge).Milliseconds() {
+		if nowMillis()-mark.Time < p.opts.toRealTime(markerDueAfter-listingMaxAge).Milliseconds() {
 			continue
 		}
 		for _, n := range names {
 			if n.Kind == archive.KindPack && n.From >= p.pinnedUpTo {
-				p.deletable[n] = true
+				p.deletablePacks[n] = true
 			}
 		}
 	}
@@ -72,20 +72,20 @@ func (p *expiryPass) findDeletable() {
 
 // saveExpiryRecord adds the objects that are about to be deleted to the record, and uploads it if it has changed.
 func (p *expiryPass) saveExpiryRecord(ctx context.Context, deleted []archive.Name) error {
-	e := &p.expired
+	e := &p.expiryRecord
 	e.AddDeleted(deleted)
 	body := object.EncodeExpired(e.Expired)
-	if e.IsZero() || bytes.Equal(body, e.saved) {
+	if e.IsZero() || bytes.Equal(body, e.savedBody) {
 		return nil
 	}
-	e.time = max(now(), e.time+1)
-	_, size, err := p.objects.Write(ctx, archive.Name{Kind: archive.KindExpired, Epoch: p.epoch, Time: e.time}, body)
+	e.lastWriteTime = max(nowMillis(), e.lastWriteTime+1)
+	_, size, err := p.objects.Write(ctx, archive.Name{Kind: archive.KindExpired, Epoch: p.epoch, Time: e.lastWriteTime}, body)
 	if err != nil {
 		return err
 	}
-	e.saved = body
+	e.savedBody = body
 	p.mu.Lock()
-	defer p.unlock()
+	defer p.publishAndUnlock()
 	p.size.bytes += size
 	return nil
 }

@@ -142,7 +142,7 @@ func (s *session) refreshInventory(ctx context.Context) (damagedMarker, err erro
 	return damagedMarker, s.withInventory(func(k *inventory, _ archive.Log) {
 		missed := k.uploadedDuringListing
 		*k = inventory{
-			Contents: listing.Contents, listedAt: began, maxAge: s.o.scaled(listingMaxAge), archivedHistory: announced,
+			Contents: listing.Contents, listedAt: began, maxAge: s.opts.toRealTime(listingMaxAge), archivedHistory: announced,
 		}
 		for _, c := range missed {
 			k.add(c)
@@ -157,7 +157,7 @@ func (s *session) readArchivedHistory(ctx context.Context, own epochs.Key) (epoc
 	if err != nil || len(epochs) == 0 {
 		return nil, errorCount{}, err
 	}
-	s.o.OnArchiveFound()
+	s.opts.OnArchiveFound()
 	var best archive.Name
 	for _, n := range epochs {
 		if n.Epoch == own || n.Epoch.Number < own.Number && n.Epoch.Number >= best.Epoch.Number {

@@ -58,14 +58,14 @@ func (t *errorCount) addCold(l remote.Listing) {
 // setWarning replaces the warning of a kind in the status, and logs it if it is new.
 func (s *session) setWarning(source warningKind, t errorCount) {
 	s.mu.Lock()
-	defer s.unlock()
+	defer s.publishAndUnlock()
 	was := s.warnings[source]
 	if s.warnings[source] = (failure{}); t.first == nil {
 		return
 	}
 	e := t.first.With("objects", t.count)
 	if s.warnings[source] = (failure{err: e, since: cmp.Or(was.since, time.Now())}); was.err == nil {
-		s.o.Log.Warn("the archive has cold or locked objects; uploads go on",
+		s.opts.Log.Warn("the archive has cold or locked objects; uploads go on",
 			"reason", e.Reason, "error", errorText(e), "remedy", e.Remedy)
 	}
 }
@@ -102,8 +102,8 @@ func (p *expiryPass) delete(ctx context.Context, n archive.Name, size int64) err
 // warnOfLocked keeps the warning of an earlier pass until the locked objects have been tried again.
 func (p *expiryPass) warnOfLocked() {
 	if p.lockedObjects.count > 0 {
-		p.lastLocked = time.Now()
-	} else if time.Since(p.lastLocked) < p.o.scaled(lockedWarningTTL) {
+		p.lockedObjectSeenAt = time.Now()
+	} else if time.Since(p.lockedObjectSeenAt) < p.opts.toRealTime(lockedWarningTTL) {
 		return
 	}
 	p.setWarning(lockedInExpiry, p.lockedObjects)
@@ -132,16 +132,16 @@ func (s *session) readEpoch(
 // the master's start, and both the next master and a restore of the latest state need it.
 type epochRefresher struct {
 	*session
-	// pointTime is the time of the newest restore point when the object was last read.
-	pointTime, readAt, copiedAt time.Time
+	// restorePointTime is the time of the newest restore point when the object was last read.
+	restorePointTime, readAt, copiedAt time.Time
 }
 
 func (e *epochRefresher) step(ctx context.Context) error {
-	if time.Since(e.readAt) < masterCheckIntervals*e.o.Interval {
+	if time.Since(e.readAt) < masterCheckIntervals*e.opts.Interval {
 		return nil
 	}
-	point := e.published.Load().progress.newestPoint
-	if point.Equal(e.pointTime) && time.Since(e.readAt) < epochCopyInterval {
+	point := e.publishedStatus.Load().progress.newestPointTime
+	if point.Equal(e.restorePointTime) && time.Since(e.readAt) < epochCopyInterval {
 		return nil
 	}
 	var own []archive.Name
@@ -166,13 +166,13 @@ func (e *epochRefresher) step(ctx context.Context) error {
 		e.setWarning(coldEpoch, cold)
 		// A later time would move the beginning of the archive, which distinguishes gaps from its start.
 		n := archive.Name{Kind: archive.KindEpoch, Epoch: e.epoch, Time: own[0].Time - 1}
-		if err := e.write(ctx, n, object.EncodeHistory(history)); err != nil {
+		if err := e.uploadObject(ctx, n, object.EncodeHistory(history)); err != nil {
 			return err
 		}
 		e.copiedAt = time.Now()
 	} else if time.Since(e.copiedAt) >= epochCopyInterval { // The warning stays for a day, as other objects turn cold too.
 		e.setWarning(coldEpoch, errorCount{})
 	}
-	e.pointTime, e.readAt = point, time.Now()
+	e.restorePointTime, e.readAt = point, time.Now()
 	return nil
 }

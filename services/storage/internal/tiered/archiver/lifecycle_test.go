@@ -33,7 +33,7 @@ func TestColdObjectsStopNoUpload(t *testing.T) {
 		m := w.newMaster().put(3 * perFile).start()
 		m.retain(fileSize, false) // No point shows yet that this file was archived.
 		m.stop()
-		mark := archive.Name{Kind: archive.KindMark, Epoch: m.history.Last().Key(), Time: now()}
+		mark := archive.Name{Kind: archive.KindMark, Epoch: m.history.Last().Key(), Time: nowMillis()}
 		_, _, _ = w.objects.Write(w.Context(), mark, object.EncodeMark(w.all(archive.KindPoint)))
 		w.bucket.Refuse(buckettest.Get, bucket.ErrCold, w.keys()...)
 		m.promote().put(perFile + 1).start()
@@ -109,7 +109,7 @@ func TestAColdPointStopsNoPointOfAMasterWithOlderFiles(t *testing.T) {
 func TestAnOldColdMarkStopsNoHistoryWithoutAPoint(t *testing.T) {
 	inWorld(t, func(w *world) {
 		m := w.newMaster().put(1)
-		w.objects.Write(w.Context(), archive.Name{Kind: archive.KindMark, Epoch: m.history.Last().Key(), Time: now()}, nil)
+		w.objects.Write(w.Context(), archive.Name{Kind: archive.KindMark, Epoch: m.history.Last().Key(), Time: nowMillis()}, nil)
 		elapse(30 * day)
 		w.bucket.Refuse(buckettest.Get, bucket.ErrCold, w.keys()...)
 		m.start()

@@ -11,24 +11,24 @@ import (
 
 // instrument makes the instruments of this package, and has the bucket count its failures.
 func (a *Archiver) instrument() error {
-	set, b := instrument.New(a.o.Meter), &countingBucket{Bucket: a.o.Bucket}
-	a.o.Bucket = b
-	set.Total("storage.archive.failed_requests", "{request}", "Requests to the archive that have failed.", b.failed.Load)
+	set, b := instrument.New(a.opts.Meter), &countingBucket{Bucket: a.opts.Bucket}
+	a.opts.Bucket = b
+	set.Total("storage.archive.failed_requests", "{request}", "Requests to the archive that have failed.", b.failureCount.Load)
 	set.Gauge("storage.archive.failing", "{node}", "1 while something is wrong with the archive; Status says what.",
 		func() int64 { return instrument.OneIf(a.Status().GetFailure() != nil) })
 	set.Gauges("storage.archive.behind", "By", "Bytes of the log that the archive lacks.",
-		a.onMaster((*storagev1.ArchiveStatus).GetBehindBytes))
+		a.masterOnlyGauge((*storagev1.ArchiveStatus).GetBehindBytes))
 	set.Gauges("storage.archive.delay", "s", "How long the first byte that the archive lacks has waited.",
-		a.onMaster(func(st *storagev1.ArchiveStatus) int64 { return st.GetBehind().GetSeconds() }))
+		a.masterOnlyGauge(func(st *storagev1.ArchiveStatus) int64 { return st.GetBehind().GetSeconds() }))
 	set.Gauges("storage.archive.size", "By", "Bytes of all objects in the archive.",
-		a.onMaster((*storagev1.ArchiveStatus).GetSizeBytes))
+		a.masterOnlyGauge((*storagev1.ArchiveStatus).GetSizeBytes))
 	set.Gauges("storage.archive.gaps", "{gap}", "Parts of the log that the archive has lost, within the restore window.",
-		a.onMaster(func(st *storagev1.ArchiveStatus) int64 { return int64(len(st.GetGaps())) }))
+		a.masterOnlyGauge(func(st *storagev1.ArchiveStatus) int64 { return int64(len(st.GetGaps())) }))
 	return set.Err()
 }
 
-// onMaster reads a gauge that only the node which uploads has.
-func (a *Archiver) onMaster(read func(*storagev1.ArchiveStatus) int64) func(instrument.Observe) {
+// masterOnlyGauge reads a gauge that only the node which uploads has.
+func (a *Archiver) masterOnlyGauge(read func(*storagev1.ArchiveStatus) int64) func(instrument.Observe) {
 	return func(observe instrument.Observe) {
 		if st := a.Status(); st.GetUploads() {
 			observe(read(st))
@@ -39,12 +39,12 @@ func (a *Archiver) onMaster(read func(*storagev1.ArchiveStatus) int64) func(inst
 // countingBucket is a bucket that counts the requests that fail, unless their caller has given up.
 type countingBucket struct {
 	bucket.Bucket
-	failed atomic.Int64
+	failureCount atomic.Int64
 }
 
 func (c *countingBucket) countFailure(ctx context.Context, err error) error {
 	if err != nil && ctx.Err() == nil {
-		c.failed.Add(1)
+		c.failureCount.Add(1)
 	}
 	return err
 }

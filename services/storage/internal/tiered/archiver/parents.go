@@ -24,20 +24,20 @@ type parentPinner struct {
 }
 
 func (s *session) remoteLog() remote.Log {
-	return remote.Log{Cluster: s.o.Cluster, Broker: s.o.Broker, ID: s.logID}
+	return remote.Log{Cluster: s.opts.Cluster, Broker: s.opts.Broker, ID: s.logID}
 }
 
-// publishParents makes no request unless the node's folder was restored.
-func (s *session) publishParents(ctx context.Context) error {
-	if s.o.Parents == nil {
+// uploadParentList makes no request unless the node's folder was restored.
+func (s *session) uploadParentList(ctx context.Context) error {
+	if s.opts.ParentFinder == nil {
 		return nil
 	}
-	return s.o.Parents.Publish(ctx, s.remoteLog(), s.firstEpoch, now())
+	return s.opts.ParentFinder.Publish(ctx, s.remoteLog(), s.firstEpoch, nowMillis())
 }
 
 func (p *parentPinner) step(ctx context.Context) error {
 	if !p.isMaster() { // The restored node may have lost its role before it reached the bucket.
-		return p.publishParents(ctx)
+		return p.uploadParentList(ctx)
 	}
 	// A group that cannot write its own archive pins nothing: it is a restore drill, or reports that failure.
 	var begun, restored bool
@@ -49,7 +49,7 @@ func (p *parentPinner) step(ctx context.Context) error {
 	} else if !begun {
 		return errLogChanged
 	}
-	found, err := p.o.Parents.Find(ctx, p.remoteLog())
+	found, err := p.opts.ParentFinder.Find(ctx, p.remoteLog())
 	if err != nil || len(found) == 0 {
 		return err
 	}
@@ -86,13 +86,13 @@ func (p *parentPinner) longestRetention(ctx context.Context) int64 {
 }
 
 func (p *parentPinner) pin(ctx context.Context, parent parents.Found) error {
-	err := parent.Pin(ctx, p.firstEpoch, now())
+	err := parent.Pin(ctx, p.firstEpoch, nowMillis())
 	if !errors.Is(err, parents.ErrReadOnly) {
 		return err
 	}
 	if e := errdefs.As(err); !p.warned { // Such credentials are a valid choice, so this is no failure.
 		p.warned = true
-		p.o.Log.WarnContext(ctx, "a parent's messages may expire", "error", errorText(e), "remedy", e.Remedy)
+		p.opts.Log.WarnContext(ctx, "a parent's messages may expire", "error", errorText(e), "remedy", e.Remedy)
 	}
 	return nil
 }

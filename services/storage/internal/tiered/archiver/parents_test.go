@@ -19,13 +19,13 @@ import (
 func (w *world) restoredMaster() (*node, *remote.Archive) {
 	p := parents.Parent{
 		Log: remote.Log{Cluster: "c", Broker: "b", ID: 7}, History: epochs.History{{Epoch: 1, ID: 7}},
-		Range: archive.Range{To: fileSize}, Time: now(),
+		Range: archive.Range{To: fileSize}, Time: nowMillis(),
 	}
 	parent, fsys := remote.New(w.bucket, p.Log), memfs.New()
 	_, _, _ = parent.Write(w.Context(), archive.Name{Kind: archive.KindEpoch, Epoch: p.History.Last().Key()}, nil)
 	_ = durable.MkdirAll(fsys, "/tandem")
 	_ = durable.WriteChecked(fsys, "/"+parents.File, parents.Encode([]parents.Parent{p}))
-	w.options.Parents, w.options.Interval = parents.NewFinder(w.bucket, bucket.Config{}, fsys, "/"), 10*time.Minute
+	w.options.ParentFinder, w.options.Interval = parents.NewFinder(w.bucket, bucket.Config{}, fsys, "/"), 10*time.Minute
 	m := w.newMaster().put(perFile + 1)
 	m.first = fileSize
 	return m, parent
@@ -48,7 +48,7 @@ func TestEachMasterRenewsThePinWhileTheParentHasMessages(t *testing.T) {
 		pinAge()
 		m.stop()
 
-		w.options.Parents = parents.NewFinder(w.bucket, bucket.Config{}, memfs.New(), "/")
+		w.options.ParentFinder = parents.NewFinder(w.bucket, bucket.Config{}, memfs.New(), "/")
 		next := m.copy(m.end()).promote().start()
 		elapse(2*day + time.Hour)
 		if age := pinAge(); age > day {

@@ -57,9 +57,9 @@ func (d *suspectRanges) take(due bool) (ranges []archive.Range) {
 // Repaired says that complete records within one file of the log have been repaired. The master then compares the
 // archive with them, and uploads again what differs. The call does not wait.
 func (a *Archiver) Repaired(from, to int64) {
-	a.suspects.add(true, archive.Range{From: from, To: to})
+	a.suspectRanges.add(true, archive.Range{From: from, To: to})
 	if s := a.session.Load(); s != nil {
-		s.wakePack.Send()
+		s.wakeSegmentWriter.Send()
 	}
 }
 
@@ -70,8 +70,8 @@ func (r *logReader) Mend(local object.Stretch) error {
 		return nil
 	}
 	for _, d := range damage {
-		if r.o.OnDamage != nil {
-			r.o.OnDamage(d.From)
+		if r.opts.OnDamage != nil {
+			r.opts.OnDamage(d.From)
 		}
 	}
 	uploaded, err := r.uploadsOf(r.ctx, local.Range())
@@ -81,15 +81,15 @@ func (r *logReader) Mend(local object.Stretch) error {
 	if err != nil || len(damage) == 0 {
 		return err
 	}
-	if from := damage[0].From; r.o.PeerCopies != nil {
-		for _, data := range r.o.PeerCopies(r.ctx, from, damage[len(damage)-1].To) {
+	if from := damage[0].From; r.opts.ReadFromPeers != nil {
+		for _, data := range r.opts.ReadFromPeers(r.ctx, from, damage[len(damage)-1].To) {
 			local.Take(object.Stretch{From: from, Data: data}, damage...)
 		}
 	}
 	if r.written.Err() != nil { // The copies may be of the history that has replaced this one.
 		return errLogChanged
 	}
-	r.suspects.add(false, local.Damage()...)
+	r.suspectRanges.add(false, local.Damage()...)
 	return nil
 }
 
@@ -135,7 +135,7 @@ func (p *segmentWriter) repairArchive(ctx context.Context) {
 		m.indexesSearched = true
 		p.findSuspectsInIndexes(ctx)
 	}
-	due := p.suspects.take(!time.Now().Before(m.notBefore))
+	due := p.suspectRanges.take(!time.Now().Before(m.notBefore))
 	if len(due) == 0 {
 		return
 	}
@@ -146,11 +146,11 @@ func (p *segmentWriter) repairArchive(ctx context.Context) {
 			continue
 		}
 		if err = p.repairRange(ctx, r); err != nil {
-			p.suspects.add(false, due[i:]...)
+			p.suspectRanges.add(false, due[i:]...)
 			break
 		}
 	}
-	if m.pause = min(max(2*m.pause, p.o.Interval), maxRepairPause); err != nil {
+	if m.pause = min(max(2*m.pause, p.opts.Interval), maxRepairPause); err != nil {
 		m.pause = min(m.pause, longestRetry)
 	}
 	m.notBefore = time.Now().Add(m.pause)
@@ -173,9 +173,9 @@ func (p *segmentWriter) findSuspectsInIndexes(ctx context.Context) {
 			}
 		}
 	})
-	p.suspects.add(false, slices.DeleteFunc(ranges, func(r archive.Range) bool {
+	p.suspectRanges.add(false, slices.DeleteFunc(ranges, func(r archive.Range) bool {
 		head := make([]byte, min(r.To-r.From, object.FillerHead))
-		return p.o.Node.ReadAt(ctx, head, r.From) == nil && object.IsFiller(head, r.To-r.From)
+		return p.opts.Node.ReadAt(ctx, head, r.From) == nil && object.IsFiller(head, r.To-r.From)
 	})...)
 }
 
@@ -223,14 +223,14 @@ func (p *segmentWriter) repairRange(ctx context.Context, r archive.Range) error 
 // uploadAgain writes a piece under a later time, so that readers prefer the new object. The old one expires as usual.
 func (p *segmentWriter) uploadAgain(ctx context.Context, piece archive.Piece) error {
 	n := piece.Object
-	n.Range, n.Time = piece.Range, max(now(), n.Time+1)
-	p.o.Log.InfoContext(ctx, "repaired records are archived again", "kind", n.Kind, "from", n.From, "to", n.To)
+	n.Range, n.Time = piece.Range, max(nowMillis(), n.Time+1)
+	p.opts.Log.InfoContext(ctx, "repaired records are archived again", "kind", n.Kind, "from", n.From, "to", n.To)
 	if n.Kind == archive.KindTail {
 		tail, err := p.readRepaired(ctx, n.Range)
 		if err != nil {
 			return err
 		}
-		return p.write(ctx, n, tail.Data)
+		return p.uploadObject(ctx, n, tail.Data)
 	}
 	topics, _ := p.bestEffortRetentions(ctx, retentionsWait)
 	log := &logReader{session: p.session, ctx: ctx, offset: n.From, pacedBelow: math.MaxInt64}

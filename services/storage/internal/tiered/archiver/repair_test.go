@@ -38,7 +38,7 @@ func TestDamageIsTakenFromAnotherNode(t *testing.T) {
 				slave := m.copy(m.end())
 				var answers atomic.Bool
 				answers.Store(uploads == 1)
-				w.options.PeerCopies = func(_ context.Context, from, to int64) [][]byte {
+				w.options.ReadFromPeers = func(_ context.Context, from, to int64) [][]byte {
 					if !answers.Load() {
 						return nil
 					}

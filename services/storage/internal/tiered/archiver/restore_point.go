@@ -26,21 +26,21 @@ const (
 type pointWriter struct {
 	*session
 	// lastPoint is the newest restore point, and versions has the versions of its tables. body is nil once it is uploaded.
-	lastPoint archive.Name
-	versions  TableVersions
-	body      []byte
+	lastPoint   archive.Name
+	versions    TableVersions
+	pendingBody []byte
 
-	startsAt     int64
-	queueStarts  []object.Start
-	accounts     []byte
-	failingSince time.Time // since when no point can be taken
+	queueStartsOffset int64
+	queueStarts       []object.Start
+	accounts          []byte
+	failingSince      time.Time // since when no point can be taken
 }
 
 func (p *pointWriter) step(ctx context.Context) error {
-	if p.body != nil {
-		return p.writeIfCovered(ctx)
+	if p.pendingBody != nil {
+		return p.uploadIfLogArchived(ctx)
 	}
-	err := p.takeIfDue(ctx)
+	err := p.buildPointIfDue(ctx)
 	switch {
 	case err == nil:
 		p.failingSince = time.Time{}
@@ -52,15 +52,15 @@ func (p *pointWriter) step(ctx context.Context) error {
 	default:
 		return err
 	}
-	if p.body == nil {
+	if p.pendingBody == nil {
 		return nil
 	}
 	defer p.wakeUpload.Send()
-	return p.writeIfCovered(ctx)
+	return p.uploadIfLogArchived(ctx)
 }
 
-func (p *pointWriter) takeIfDue(ctx context.Context) error {
-	age := time.Duration(now()-p.lastPoint.Time) * time.Millisecond
+func (p *pointWriter) buildPointIfDue(ctx context.Context) error {
+	age := time.Duration(nowMillis()-p.lastPoint.Time) * time.Millisecond
 	var listed, hasPoint bool
 	var log archive.Range
 	err := p.withInventory(func(k *inventory, l archive.Log) {
@@ -68,7 +68,7 @@ func (p *pointWriter) takeIfDue(ctx context.Context) error {
 		hasPoint = len(k.Points(l.History)) > 0 // The bucket may have been emptied.
 	})
 	// A clock that was set back must not stop the restore points. Half an interval lets each regular step through.
-	if err != nil || !listed || age.Abs() < p.o.Interval/2 {
+	if err != nil || !listed || age.Abs() < p.opts.Interval/2 {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, tablesTimeout)
@@ -77,10 +77,10 @@ func (p *pointWriter) takeIfDue(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	changed := log != p.lastPoint.Range || v.Offsets != p.versions.Offsets || v.Progress != p.versions.Progress
+	changed := log != p.lastPoint.Range || v.Offsets != p.versions.Offsets || v.AckProgress != p.versions.AckProgress
 	urgent := v.TopicsAndGroups != p.versions.TopicsAndGroups || v.Accounts != p.versions.Accounts ||
-		v.GroupStarts != p.versions.GroupStarts
-	if p.lastPoint.Kind != "" && hasPoint && !urgent && (!changed || age.Abs() < min(pointInterval, 6*p.o.Interval)) {
+		v.GroupStartsVersion != p.versions.GroupStartsVersion
+	if p.lastPoint.Kind != "" && hasPoint && !urgent && (!changed || age.Abs() < min(pointInterval, 6*p.opts.Interval)) {
 		return nil
 	}
 	src := &pointBuilder{pointWriter: p, ctx: ctx, currentVersions: v, point: object.Point{Tables: map[string][]byte{}}}
@@ -92,36 +92,36 @@ func (p *pointWriter) takeIfDue(ctx context.Context) error {
 	if after, err := p.tableVersions(ctx); err != nil || after.ProcessStart != v.ProcessStart {
 		return cmp.Or(err, errLogChanged)
 	}
-	p.lastPoint, p.versions, p.body, p.accounts = n, v, src.point.Encode(), src.point.Accounts
+	p.lastPoint, p.versions, p.pendingBody, p.accounts = n, v, src.point.Encode(), src.point.Accounts
 	return nil
 }
 
 // tableVersions fails unless the tables are current.
 func (s *session) tableVersions(ctx context.Context) (TableVersions, error) {
-	v, err := s.o.Tables.Versions(ctx, s.epoch.Number)
+	v, err := s.opts.Tables.Versions(ctx, s.epoch.Number)
 	if err != nil {
 		return v, errNoTables.Wrap(err)
 	}
 	return v, nil
 }
 
-func (p *pointWriter) writeIfCovered(ctx context.Context) error {
+func (p *pointWriter) uploadIfLogArchived(ctx context.Context) error {
 	var covered bool
 	err := p.withInventory(func(k *inventory, l archive.Log) {
 		covered = k.isFresh() && k.MayWrite(l, p.lastPoint)
 		first := l.First
 		if l.First = p.lastPoint.From; !covered && k.isFresh() && !k.MayRemove(l, first) {
-			p.lastPoint, p.body = archive.Name{}, nil // A part of its range is lost.
+			p.lastPoint, p.pendingBody = archive.Name{}, nil // A part of its range is lost.
 		}
-		p.progress.pointWaits = !covered
+		p.progress.restorePointPending = !covered
 	})
 	if err != nil || !covered {
 		return err
 	}
-	if err := p.write(ctx, p.lastPoint, p.body); err != nil {
+	if err := p.uploadObject(ctx, p.lastPoint, p.pendingBody); err != nil {
 		return err
 	}
-	p.body = nil
+	p.pendingBody = nil
 	return nil
 }
 
@@ -146,26 +146,26 @@ func (s *pointBuilder) First() (first int64) {
 			}
 		}
 	})
-	if s.err != nil || first == s.startsAt {
+	if s.err != nil || first == s.queueStartsOffset {
 		s.point.Starts = s.queueStarts
 		return first
 	}
-	s.point.Starts, s.err = s.findStarts(first, local, floor)
+	s.point.Starts, s.err = s.findQueueStarts(first, local, floor)
 	if s.err == nil {
-		s.startsAt, s.queueStarts = first, s.point.Starts
+		s.queueStartsOffset, s.queueStarts = first, s.point.Starts
 	}
 	return first
 }
 
-// findStarts returns where the queues start at the first offset of a restore point. If the node has older files, the
+// findQueueStarts returns where the queues start at the first offset of a restore point. If the node has older files, the
 // earlier point with that offset spares it a search in every queue.
-func (s *pointBuilder) findStarts(first, local int64, earlier archive.Name) ([]object.Start, error) {
+func (s *pointBuilder) findQueueStarts(first, local int64, earlier archive.Name) ([]object.Start, error) {
 	if first > local {
 		if point, err := s.objects.ReadPoint(s.ctx, earlier); !remote.Unreadable(err) {
 			return point.Starts, err
 		}
 	}
-	starts, err := s.o.Node.Starts(first)
+	starts, err := s.opts.Node.QueueStarts(first)
 	if err != nil {
 		return nil, errNoTables.WithMsg("the starts of the queues are not known").Wrap(err).
 			WithRemedy("see what `tandemctl status` says about this node's retention and queues")
@@ -174,8 +174,8 @@ func (s *pointBuilder) findStarts(first, local int64, earlier archive.Name) ([]o
 }
 
 func (s *pointBuilder) SaveOffsets() {
-	s.point.Notes.OffsetsTime, s.point.Notes.Keep = now(), s.retentions.Load().defaultKeep
-	s.export(configsyncv1.Kind_KIND_CONSUMER_OFFSETS, configsyncv1.Kind_KIND_DELAY_OFFSETS)
+	s.point.Notes.OffsetsTime, s.point.Notes.Keep = nowMillis(), s.retentions.Load().defaultMillis
+	s.exportTables(configsyncv1.Kind_KIND_CONSUMER_OFFSETS, configsyncv1.Kind_KIND_DELAY_OFFSETS)
 }
 
 func (s *pointBuilder) Readable() (readable int64) {
@@ -184,25 +184,25 @@ func (s *pointBuilder) Readable() (readable int64) {
 }
 
 func (s *pointBuilder) SaveTables() {
-	s.export(configsyncv1.Kind_KIND_TOPICS, configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS)
+	s.exportTables(configsyncv1.Kind_KIND_TOPICS, configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS)
 	switch {
 	case s.err != nil, s.currentVersions.Accounts == "":
 	case s.currentVersions.Accounts == s.versions.Accounts: // Each export is a line in the audit log.
 		s.point.Accounts = s.accounts
 	default:
-		if s.point.Accounts, s.err = s.o.Tables.Accounts(s.ctx); s.err != nil {
+		if s.point.Accounts, s.err = s.opts.Tables.Accounts(s.ctx); s.err != nil {
 			s.err = errNoTables.Wrap(s.err)
 		}
 	}
 }
 
-func (s *pointBuilder) Now() int64 { return now() }
+func (s *pointBuilder) Now() int64 { return nowMillis() }
 
-func (s *pointBuilder) export(kinds ...configsyncv1.Kind) {
+func (s *pointBuilder) exportTables(kinds ...configsyncv1.Kind) {
 	if s.err != nil {
 		return
 	}
-	files, err := s.o.Tables.Export(s.ctx, kinds...)
+	files, err := s.opts.Tables.Export(s.ctx, kinds...)
 	if err != nil {
 		s.err = errNoTables.Wrap(err)
 	}

@@ -26,33 +26,33 @@ const (
 type retentions struct {
 	// versions identifies the topic table that was read. It is nil if that table may be outdated.
 	versions *TableVersions
-	// topics has all topics that exist, and overrides has those whose retention is not defaultKeep.
-	topics      map[string]time.Duration
-	overrides   map[string]int64
-	defaultKeep int64
+	// topics has all topics that exist, and overrides has those whose retention is not defaultMillis.
+	topics        map[string]time.Duration
+	overrides     map[string]int64
+	defaultMillis int64
 	// allowsUnlisted says that topics need no entry, so that none counts as deleted.
 	allowsUnlisted bool
 }
 
 func (a *Archiver) retentionsOf(topics map[string]time.Duration) *retentions {
-	r := &retentions{topics: topics, overrides: map[string]int64{}, defaultKeep: math.MaxInt64}
-	if a.o.Retention != 0 {
-		r.defaultKeep = a.o.Retention.Milliseconds()
+	r := &retentions{topics: topics, overrides: map[string]int64{}, defaultMillis: math.MaxInt64}
+	if a.opts.Retention != 0 {
+		r.defaultMillis = a.opts.Retention.Milliseconds()
 	}
-	_, isSaved := a.o.Tables.(FileTables)
+	_, isSaved := a.opts.Tables.(FileTables)
 	r.allowsUnlisted = isSaved && topics != nil // Before the first table, any topic may have a longer retention.
 	for name, keep := range topics {
 		if keep == rocketmq.Forever {
 			r.overrides[name] = math.MaxInt64
 		} else if keep != 0 {
-			r.overrides[name] = a.o.scaled(keep).Milliseconds()
+			r.overrides[name] = a.opts.toRealTime(keep).Milliseconds()
 		}
 	}
 	return r
 }
 
 // ofTopic returns the retention that an index records for a topic.
-func (r *retentions) ofTopic(topic string) int64 { return cmp.Or(r.overrides[topic], r.defaultKeep) }
+func (r *retentions) ofTopic(topic string) int64 { return cmp.Or(r.overrides[topic], r.defaultMillis) }
 
 // ofExistingTopic returns the retention of a topic, unless it has been deleted.
 func (r *retentions) ofExistingTopic(topic string) (int64, bool) {
@@ -62,13 +62,13 @@ func (r *retentions) ofExistingTopic(topic string) (int64, bool) {
 
 // bounds returns the shortest and the longest retention.
 func (r *retentions) bounds() (shortest, longest int64) {
-	all := append(slices.Collect(maps.Values(r.overrides)), r.defaultKeep)
+	all := append(slices.Collect(maps.Values(r.overrides)), r.defaultMillis)
 	return slices.Min(all), slices.Max(all)
 }
 
 // readRetentions reads the topics of the config sync node, whether it leads or not.
 func (s *session) readRetentions(ctx context.Context) (*retentions, error) {
-	files, err := s.o.Tables.Export(ctx, configsyncv1.Kind_KIND_TOPICS)
+	files, err := s.opts.Tables.Export(ctx, configsyncv1.Kind_KIND_TOPICS)
 	if err != nil {
 		return nil, errNoTables.Wrap(err)
 	}
@@ -127,7 +127,7 @@ func (s *session) bestEffortRetentions(ctx context.Context, wait time.Duration) 
 
 // followRetentions keeps [Archiver.HasExpired] current until ctx ends. The pointWriter reports a missing table.
 func (s *session) followRetentions(ctx context.Context) {
-	retry := backoff.Backoff{Min: s.o.Interval, Max: max(s.o.Interval, time.Minute)}
+	retry := backoff.Backoff{Min: s.opts.Interval, Max: max(s.opts.Interval, time.Minute)}
 	for ctx.Err() == nil {
 		if _, ok := s.bestEffortRetentions(ctx, tablesTimeout); ok {
 			retry.Reset()

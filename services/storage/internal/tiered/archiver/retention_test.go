@@ -79,7 +79,7 @@ func TestThreeTopicsWithThreeTimesThatChangeMidway(t *testing.T) {
 }
 
 func TestNoRetentionIsKnownBeforeATableIsRead(t *testing.T) {
-	a := &Archiver{o: Options{Tables: FileTables{}, Retention: time.Hour}}
+	a := &Archiver{opts: Options{Tables: FileTables{}, Retention: time.Hour}}
 	if _, known := a.retentionsOf(nil).ofExistingTopic("orders"); known {
 		t.Error("the default counts although the topic may have a longer retention")
 	}

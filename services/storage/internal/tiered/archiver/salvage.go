@@ -28,7 +28,7 @@ func (u *uploader) salvageTails(ctx context.Context, gap archive.Name, l archive
 	} else if covered[0].From > gap.From {
 		return covered[0].From, nil
 	}
-	index := archive.Name{Kind: archive.KindIndex, Range: covered[0], Epoch: gap.Epoch, Time: now()}
+	index := archive.Name{Kind: archive.KindIndex, Range: covered[0], Epoch: gap.Epoch, Time: nowMillis()}
 	index.To = min(index.To, index.From-index.From%l.FileSize+l.FileSize)
 	log := &tailReader{ctx: ctx, objects: u.objects, tails: tails, unfetched: index.Range}
 	topics, _ := u.bestEffortRetentions(ctx, retentionsWait)

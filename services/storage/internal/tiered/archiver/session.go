@@ -33,20 +33,20 @@ type session struct {
 	written    *watermark.Mark
 	startedAt  time.Time
 
-	wakeUpload, wakePack, wakePoint syncx.Wakeup
-	pacer                           pacer
-	retained                        retainedRanges // only expiry uses them
-	expired                         expiryRecord   // only expiry uses it
-	window                          windowTables
-	lastLocked                      time.Time // when expiry has last met a locked object
+	wakeUpload, wakeSegmentWriter, wakePointWriter syncx.Wakeup
+	pacer                                          pacer
+	retained                                       retainedRanges // only expiry uses them
+	expiryRecord                                   expiryRecord   // only expiry uses it
+	pointRetentions                                pointRetentions
+	lockedObjectSeenAt                             time.Time // when expiry has last met a locked object
 
-	mu             sync.Mutex // guards the following, and is never held during a request
-	inventory      inventory
-	retentionWants int64 // retention waits for the archive up to this offset; 0: it does not
-	readable       int64
+	mu              sync.Mutex // guards the following, and is never held during a request
+	inventory       inventory
+	retentionTarget int64 // retention waits for the archive up to this offset; 0: it does not
+	readable        int64
 	statusData
 
-	published atomic.Pointer[statusData] // a copy for the status, as mu can be held for seconds
+	publishedStatus atomic.Pointer[statusData] // a copy for the status, as mu can be held for seconds
 }
 
 // statusData is the part of a session that the status shows.
@@ -57,8 +57,8 @@ type statusData struct {
 	warnings [warningKinds]failure
 }
 
-func (s *session) unlock() {
-	s.published.Store(new(s.statusData))
+func (s *session) publishAndUnlock() {
+	s.publishedStatus.Store(new(s.statusData))
 	s.mu.Unlock()
 }
 
@@ -66,12 +66,12 @@ func newSession(a *Archiver, objects *remote.Archive, st NodeState) *session {
 	s := &session{
 		Archiver: a, objects: objects, logID: st.Log.History[0].ID, written: st.Written, startedAt: time.Now(),
 		firstEpoch: st.Log.History[0].Key(),
-		wakeUpload: syncx.NewWakeup(), wakePack: syncx.NewWakeup(), wakePoint: syncx.NewWakeup(),
-		pacer:  pacer{rate: a.o.BacklogRate, readable: st.Log.Readable},
-		window: windowTables{lock: syncx.NewLock(), lastSeen: map[topicRetention]int64{}},
+		wakeUpload: syncx.NewWakeup(), wakeSegmentWriter: syncx.NewWakeup(), wakePointWriter: syncx.NewWakeup(),
+		pacer:           pacer{rate: a.opts.BacklogRate, readable: st.Log.Readable},
+		pointRetentions: pointRetentions{lock: syncx.NewLock(), lastSeen: map[topicRetention]int64{}},
 	}
-	s.size.since = s.startedAt.UnixMilli()
-	s.published.Store(&statusData{})
+	s.size.countUploadsFrom = s.startedAt.UnixMilli()
+	s.publishedStatus.Store(&statusData{})
 	if st.Writable {
 		s.epoch = st.Log.History.Last().Key()
 	}
@@ -84,7 +84,7 @@ func (s *session) isMaster() bool { return s.epoch != epochs.Key{} }
 func (s *session) matches(st NodeState) bool {
 	h := st.Log.History
 	if s.isMaster() {
-		return st.Master && h.Last().Key() == s.epoch && s.written.Err() == nil
+		return st.IsMaster && h.Last().Key() == s.epoch && s.written.Err() == nil
 	}
 	return !st.Writable && len(h) > 0 && h[0].ID == s.logID
 }
@@ -95,33 +95,33 @@ func (s *session) run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	start := func(t task, wake syncx.Wakeup, step func(context.Context) error) {
-		retry := backoff.Backoff{Min: min(s.o.Interval, time.Second), Max: longestRetry}
-		running.Go(func() { s.runTask(ctx, t, s.o.Interval, retry, wake, step) })
+		retry := backoff.Backoff{Min: min(s.opts.Interval, time.Second), Max: longestRetry}
+		running.Go(func() { s.runTask(ctx, t, s.opts.Interval, retry, wake, step) })
 	}
 	if s.isMaster() {
 		start(taskUpload, s.wakeUpload, (&uploader{session: s, lastReadable: s.pacer.readable}).step)
-		start(taskPack, s.wakePack, (&segmentWriter{session: s}).step)
-		start(taskPoint, s.wakePoint, (&pointWriter{session: s}).step)
+		start(taskPack, s.wakeSegmentWriter, (&segmentWriter{session: s}).step)
+		start(taskPoint, s.wakePointWriter, (&pointWriter{session: s}).step)
 		start(taskSize, nil, s.measureSize)
 		start(taskEpoch, nil, (&epochRefresher{session: s, readAt: time.Now()}).step)
 		running.Go(func() { s.watchDivergentMasters(ctx) })
 		running.Go(func() {
-			retry := backoff.Backoff{Min: s.o.scaled(time.Minute), Max: s.o.scaled(time.Hour)}
-			if backoff.Sleep(ctx, s.o.scaled(firstExpiry)) {
-				s.runTask(ctx, taskExpire, s.o.scaled(expireEvery), retry, nil, s.expire)
+			retry := backoff.Backoff{Min: s.opts.toRealTime(time.Minute), Max: s.opts.toRealTime(time.Hour)}
+			if backoff.Sleep(ctx, s.opts.toRealTime(firstExpiry)) {
+				s.runTask(ctx, taskExpire, s.opts.toRealTime(expireEvery), retry, nil, s.expire)
 			}
 		})
 	} else {
-		pause := backoff.Backoff{Min: s.o.Interval, Max: time.Hour}
-		start(taskUpload, nil, (&follower{session: s, pause: pause}).step)
+		pause := backoff.Backoff{Min: s.opts.Interval, Max: time.Hour}
+		start(taskUpload, nil, (&slavePoller{session: s, pause: pause}).step)
 	}
 	running.Go(func() { s.followRetentions(ctx) })
-	if s.o.Parents != nil {
-		retry := backoff.Backoff{Min: s.o.Interval, Max: 10 * time.Minute}
+	if s.opts.ParentFinder != nil {
+		retry := backoff.Backoff{Min: s.opts.Interval, Max: 10 * time.Minute}
 		running.Go(func() { s.runTask(ctx, taskParents, pinEvery, retry, nil, (&parentPinner{session: s}).step) })
 	}
-	for backoff.Sleep(ctx, s.o.Interval/roleChecksPerInterval) {
-		if !s.matches(s.o.Node.State()) {
+	for backoff.Sleep(ctx, s.opts.Interval/roleChecksPerInterval) {
+		if !s.matches(s.opts.Node.State()) {
 			return
 		}
 	}
@@ -174,8 +174,8 @@ func (s *session) runTask(
 // older Readable would not reach the newest restore point, which would then be ignored.
 func (s *session) withInventory(f func(k *inventory, l archive.Log)) error {
 	s.mu.Lock()
-	defer s.unlock()
-	st := s.o.Node.State()
+	defer s.publishAndUnlock()
+	st := s.opts.Node.State()
 	if !s.matches(st) {
 		return errLogChanged
 	}
@@ -184,8 +184,8 @@ func (s *session) withInventory(f func(k *inventory, l archive.Log)) error {
 		st.Log.Readable = s.readable
 	}
 	st.Log.History = withEmptyEpochs(st.Log.History, s.inventory.archivedHistory)
-	if s.o.ArchivedRange != nil {
-		s.inventory.Had = s.o.ArchivedRange.Archived()
+	if s.opts.ArchivedRange != nil {
+		s.inventory.Had = s.opts.ArchivedRange.Archived()
 	}
 	f(&s.inventory, st.Log)
 	return nil
@@ -195,14 +195,14 @@ func (s *session) withInventory(f func(k *inventory, l archive.Log)) error {
 func (s *session) dueUploads() (due []archive.Name, err error) {
 	err = s.withInventory(func(k *inventory, l archive.Log) {
 		if k.isFresh() {
-			due = k.Uploads(l, now())
+			due = k.Uploads(l, nowMillis())
 		}
 	})
 	return due, err
 }
 
-// write uploads an object, and adds it to the inventory.
-func (s *session) write(ctx context.Context, n archive.Name, body []byte) error {
+// uploadObject uploads an object, and adds it to the inventory.
+func (s *session) uploadObject(ctx context.Context, n archive.Name, body []byte) error {
 	n, size, err := s.objects.Write(ctx, n, body)
 	if err != nil {
 		return err
@@ -227,31 +227,31 @@ func (s *session) removableUpTo(first, due int64) int64 {
 			first += int64(files) * l.FileSize
 		}
 		if first < due {
-			s.retentionWants = due
+			s.retentionTarget = due
 		}
 	})
 	return first
 }
 
-// follower is the task of a node that is not the master.
-type follower struct {
+// slavePoller is the task of a node that is not the master.
+type slavePoller struct {
 	*session
-	lastWanted int64 // what retention wanted at the last listing
-	pause      backoff.Backoff
-	notBefore  time.Time
+	lastRetentionTarget int64 // what retention wanted at the last listing
+	pause               backoff.Backoff
+	notBefore           time.Time
 }
 
 // step lists the bucket until the archive is found, and while retention waits. The pauses grow unless more files become
 // due, so an idle group gets quiet even if its master does not archive.
-func (f *follower) step(ctx context.Context) error {
+func (f *slavePoller) step(ctx context.Context) error {
 	f.mu.Lock()
-	wanted := f.retentionWants
+	wanted := f.retentionTarget
 	found := slices.ContainsFunc(f.inventory.Names, func(n archive.Name) bool { return n.Kind == archive.KindEpoch })
 	failed := f.failures[taskUpload].err != nil
-	f.retentionWants = 0
-	f.unlock()
-	if wanted > f.lastWanted {
-		f.lastWanted = wanted
+	f.retentionTarget = 0
+	f.publishAndUnlock()
+	if wanted > f.lastRetentionTarget {
+		f.lastRetentionTarget = wanted
 		f.pause.Reset()
 	} else if !failed && (found && wanted == 0 || time.Now().Before(f.notBefore)) {
 		return nil

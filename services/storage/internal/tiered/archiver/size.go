@@ -17,53 +17,53 @@ const (
 
 // archiveSize is the bytes of the objects that a session has written, and of the older ones that it has counted.
 type archiveSize struct {
-	bytes   int64
-	since   int64  // objects from this time on are counted when they are written
-	lastKey string // the last name that is counted
-	done    bool
+	bytes            int64
+	countUploadsFrom int64  // objects from this time on are counted when they are written
+	lastKey          string // the last name that is counted
+	measured         bool
 }
 
 // measureSize lists the whole archive once. It pauses between requests, as a year has millions of objects.
 func (s *session) measureSize(ctx context.Context) error {
 	s.mu.Lock()
 	at := s.size
-	s.unlock()
-	if at.done {
+	s.publishAndUnlock()
+	if at.measured {
 		return nil
 	}
-	listed, readable := 0, s.o.Node.State().Log.Readable
+	listed, readable := 0, s.opts.Node.State().Log.Readable
 	err := s.objects.Walk(ctx, at.lastKey, func(key string, bytes int64) bool {
 		s.mu.Lock()
-		if s.size.since != at.since { // The archive was emptied, and the next step begins again.
-			s.unlock()
+		if s.size.countUploadsFrom != at.countUploadsFrom { // The archive was emptied, and the next step begins again.
+			s.publishAndUnlock()
 			return false
 		}
-		if n, err := archive.Parse(key); err == nil && n.Time < at.since {
+		if n, err := archive.Parse(key); err == nil && n.Time < at.countUploadsFrom {
 			s.size.bytes += bytes
 		}
 		s.size.lastKey = key
-		s.unlock()
+		s.publishAndUnlock()
 		if listed++; listed%pageSize != 0 || listed < pagesWithoutPause*pageSize {
 			return true
 		}
 		s.reportTask(taskSize, nil)
 		pause, was := idlePause, readable
-		if readable = s.o.Node.State().Log.Readable; readable > was {
-			pause = s.o.Interval
+		if readable = s.opts.Node.State().Log.Readable; readable > was {
+			pause = s.opts.Interval
 		}
 		return backoff.Sleep(ctx, pause)
 	})
 	s.mu.Lock()
-	defer s.unlock()
-	s.size.done = err == nil && s.size.since == at.since
+	defer s.publishAndUnlock()
+	s.size.measured = err == nil && s.size.countUploadsFrom == at.countUploadsFrom
 	return err
 }
 
 // subtractSize takes a deleted object out of the archive's size, if it has been counted.
 func (s *session) subtractSize(n archive.Name, bytes int64) {
 	s.mu.Lock()
-	defer s.unlock()
-	if s.size.done || n.Time >= s.size.since || n.String() <= s.size.lastKey {
+	defer s.publishAndUnlock()
+	if s.size.measured || n.Time >= s.size.countUploadsFrom || n.String() <= s.size.lastKey {
 		s.size.bytes = max(s.size.bytes-bytes, 0)
 	}
 }

@@ -77,7 +77,7 @@ func (s *session) reportTask(t task, err error) {
 		e = bucket.ErrUnavailable.Wrap(err)
 	}
 	s.mu.Lock()
-	defer s.unlock()
+	defer s.publishAndUnlock()
 	was := s.failures[t]
 	if e == nil {
 		s.failures[t] = failure{}
@@ -85,19 +85,19 @@ func (s *session) reportTask(t task, err error) {
 			*f = failure{} // The bucket is back, and expiry may not try for an hour.
 		}
 		if was.logged && !slices.ContainsFunc(s.failures[:], func(f failure) bool { return f.err != nil }) {
-			s.o.Log.Info("the archive works again")
+			s.opts.Log.Info("the archive works again")
 		}
 		return
 	}
 	f := failure{e, cmp.Or(was.since, time.Now()), was.logged}
 	same := slices.IndexFunc(s.failures[:], func(f failure) bool { return f.err != nil && f.err.Reason == e.Reason })
-	last, _ := s.loggedAt.Load(e.Reason)
+	last, _ := s.failureLoggedAt.Load(e.Reason)
 	if at, _ := last.(time.Time); same >= 0 {
 		f.logged = s.failures[same].logged
 	} else if time.Since(at) >= logRepeatInterval {
 		f.logged = true
-		s.loggedAt.Store(e.Reason, time.Now())
-		s.o.Log.Warn("something is wrong with the archive", "reason", e.Reason, "error", errorText(e), "remedy", e.Remedy)
+		s.failureLoggedAt.Store(e.Reason, time.Now())
+		s.opts.Log.Warn("something is wrong with the archive", "reason", e.Reason, "error", errorText(e), "remedy", e.Remedy)
 	}
 	s.failures[t] = f
 }
@@ -111,7 +111,7 @@ func (s *session) checkForOtherMaster() {
 		return e == s.epoch || e.Number < s.epoch.Number
 	})
 	s.progress.isNewestMaster = s.inventory.Leads(s.epoch)
-	s.unlock()
+	s.publishAndUnlock()
 	if len(others) == 0 {
 		s.reportTask(taskOtherMaster, nil)
 	} else {
@@ -135,10 +135,10 @@ func (k *inventory) archiveStartTime() int64 {
 
 // progress is how far a master has archived its log. The tasks measure it, so a status costs little.
 type progress struct {
-	measured, isNewestMaster, pointWaits bool
-	completeOffset, segmentsEnd, start   int64
-	completeUntil, newestPoint           time.Time
-	gaps                                 archive.Cover
+	measured, isNewestMaster, restorePointPending bool
+	completeOffset, segmentsEnd, start            int64
+	completeUntil, newestPointTime                time.Time
+	gaps                                          archive.Cover
 	// samples are the values of Readable that the archive has yet to reach.
 	samples []sample
 }
@@ -148,7 +148,7 @@ type sample struct {
 	at       time.Time
 }
 
-func (p *progress) sample(readable int64) {
+func (p *progress) addSample(readable int64) {
 	if n := len(p.samples); n == maxSamples || n > 0 && p.samples[n-1].readable == readable {
 		p.samples = p.samples[:n-1]
 	}
@@ -168,8 +168,8 @@ func (p *progress) measure(k *inventory, l archive.Log) {
 	for len(p.samples) > 0 && p.samples[0].readable <= p.completeOffset {
 		p.completeUntil, p.samples = p.samples[0].at, p.samples[1:]
 	}
-	if p.newestPoint = (time.Time{}); len(k.Points(l.History)) > 0 {
-		p.newestPoint = time.UnixMilli(k.Points(l.History)[0].Time)
+	if p.newestPointTime = (time.Time{}); len(k.Points(l.History)) > 0 {
+		p.newestPointTime = time.UnixMilli(k.Points(l.History)[0].Time)
 	}
 	p.start, p.gaps = 0, nil
 	began := k.archiveStartTime()
@@ -189,25 +189,25 @@ func (p *progress) measure(k *inventory, l archive.Log) {
 
 // Status says what the node knows of the archive. It makes no request, and waits for no task.
 func (a *Archiver) Status() *storagev1.ArchiveStatus {
-	out, s := &storagev1.ArchiveStatus{Url: a.o.URL}, a.session.Load()
-	if a.o.ReadFailure != nil {
-		out.ReadFailure = a.o.ReadFailure()
+	out, s := &storagev1.ArchiveStatus{Url: a.opts.URL}, a.session.Load()
+	if a.opts.ReadFailure != nil {
+		out.ReadFailure = a.opts.ReadFailure()
 		out.Failure = out.ReadFailure
 	}
 	if s == nil {
 		return out
 	}
-	shown := s.published.Load()
+	shown := s.publishedStatus.Load()
 	if i := slices.IndexFunc(shown.failures[:], func(f failure) bool { return f.err != nil }); i >= 0 {
 		out.Failure = shown.failures[i].toProto()
 	}
 	out.Notes = shown.warningsToProto()
-	st, p := a.o.Node.State(), &shown.progress
+	st, p := a.opts.Node.State(), &shown.progress
 	if !s.isMaster() || !s.matches(st) {
 		return out
 	}
 	out.Uploads, out.Leads, out.SizeBytes = true, p.isNewestMaster, shown.size.bytes
-	out.CompleteOffset, out.StartOffset, out.NewestPoint = p.completeOffset, p.start, timestampOrNil(p.newestPoint)
+	out.CompleteOffset, out.StartOffset, out.NewestPoint = p.completeOffset, p.start, timestampOrNil(p.newestPointTime)
 	out.BehindBytes = max(st.Log.Readable-max(p.completeOffset, st.Log.First), 0)
 	until := p.completeUntil
 	if p.measured && p.completeOffset >= st.Log.Readable {
@@ -218,7 +218,7 @@ func (a *Archiver) Status() *storagev1.ArchiveStatus {
 		out.Behind = durationpb.New(time.Since(cmp.Or(until, s.startedAt)))
 	}
 	for _, gap := range p.gaps[max(len(p.gaps)-maxGaps, 0):] {
-		if at := time.UnixMilli(gap.Object.Time); time.Since(at) <= a.o.RestoreWindow {
+		if at := time.UnixMilli(gap.Object.Time); time.Since(at) <= a.opts.RestoreWindow {
 			out.Gaps = append(out.Gaps, &storagev1.ArchiveGap{FromOffset: gap.From, ToOffset: gap.To, Time: timestampOrNil(at)})
 		}
 	}

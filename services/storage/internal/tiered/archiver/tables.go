@@ -34,24 +34,24 @@ type TableVersions struct {
 	// TopicsAndGroups has the checksums of those two tables.
 	TopicsAndGroups [2]uint64
 	Offsets         uint64
-	// GroupStarts changes when a group gets its first offset in a topic, or is reset.
-	GroupStarts uint64
-	// Progress stands for what the groups have finished beyond their offsets.
-	Progress int64
+	// GroupStartsVersion changes when a group gets its first offset in a topic, or is reset.
+	GroupStartsVersion uint64
+	// AckProgress stands for what the groups have finished beyond their offsets.
+	AckProgress int64
 	// Accounts is empty unless the broker group keeps the accounts of its cluster, and there are some.
 	Accounts string
 	// ProcessStart changes when the node restarts.
 	ProcessStart int64
 }
 
-// ConfigSync is [Tables] for a storage with a config sync node beside it.
-type ConfigSync struct {
+// ConfigSyncTables is [Tables] for a storage with a config sync node beside it.
+type ConfigSyncTables struct {
 	Conn            grpc.ClientConnInterface
 	Cluster, Broker string
 }
 
 // Versions implements [Tables].
-func (c ConfigSync) Versions(ctx context.Context, epoch int64) (TableVersions, error) {
+func (c ConfigSyncTables) Versions(ctx context.Context, epoch int64) (TableVersions, error) {
 	// A trace in each interval would bury the traces of sends.
 	ctx = tracing.Untraced(ctx)
 	req := &configsyncv1.StatusRequest{WithProgress: true}
@@ -68,7 +68,7 @@ func (c ConfigSync) Versions(ctx context.Context, epoch int64) (TableVersions, e
 	v := TableVersions{
 		TopicsAndGroups: [2]uint64{tables.GetTopics().GetSum(), tables.GetGroups().GetSum()},
 		Offsets:         tables.GetOffsets().GetSum(), ProcessStart: st.GetStartedAt().AsTime().UnixNano(),
-		GroupStarts: st.GetStartsSum(), Progress: st.GetProgressVersion(),
+		GroupStartsVersion: st.GetStartsSum(), AckProgress: st.GetProgressVersion(),
 	}
 	if r := st.GetRights(); st.GetKeepsAccounts() && r.GetDocumentId() != "" {
 		v.Accounts = fmt.Sprintf("%s %d %d", r.GetDocumentId(), r.GetEpoch(), r.GetCounter())
@@ -77,7 +77,7 @@ func (c ConfigSync) Versions(ctx context.Context, epoch int64) (TableVersions, e
 }
 
 // Export implements [Tables].
-func (c ConfigSync) Export(ctx context.Context, kinds ...configsyncv1.Kind) (map[string][]byte, error) {
+func (c ConfigSyncTables) Export(ctx context.Context, kinds ...configsyncv1.Kind) (map[string][]byte, error) {
 	stream, err := configsyncv1.NewConfigAdminServiceClient(c.Conn).Export(ctx, &configsyncv1.ExportRequest{
 		Kinds: kinds, WithProgress: slices.Contains(kinds, configsyncv1.Kind_KIND_CONSUMER_OFFSETS),
 	})
@@ -97,7 +97,7 @@ func (c ConfigSync) Export(ctx context.Context, kinds ...configsyncv1.Kind) (map
 }
 
 // Accounts implements [Tables].
-func (c ConfigSync) Accounts(ctx context.Context) ([]byte, error) {
+func (c ConfigSyncTables) Accounts(ctx context.Context) ([]byte, error) {
 	export, err := configsyncv1.NewRightsServiceClient(c.Conn).ExportRights(ctx, &configsyncv1.ExportRightsRequest{})
 	return export.GetDocument(), err
 }

@@ -35,12 +35,12 @@ const (
 // buffers is the memory that a task keeps from one step to the next.
 type buffers struct {
 	object.Buffers
-	since time.Time
+	allocatedAt time.Time
 }
 
 func (b *buffers) releaseIfOld() {
-	if time.Since(b.since) >= buffersAge {
-		*b = buffers{since: time.Now()}
+	if time.Since(b.allocatedAt) >= buffersAge {
+		*b = buffers{allocatedAt: time.Now()}
 	}
 }
 
@@ -50,7 +50,7 @@ type uploader struct {
 	lastReadable    int64 // Readable at the last step; what the archive lacks below it is a backlog
 	epochsCheckedAt time.Time
 	hasWritten      bool
-	damagedMarker   error
+	markerErr       error
 	buffers         buffers
 	// unreadableTails are the tails that salvageTails could not read.
 	unreadableTails []archive.Name
@@ -59,57 +59,57 @@ type uploader struct {
 // step writes until the archive has what is readable now, or the next bytes are left to their segment.
 func (u *uploader) step(ctx context.Context) error {
 	u.buffers.releaseIfOld()
-	backlog, err := u.prepare(ctx)
+	backlog, err := u.refreshIfNeeded(ctx)
 	for err == nil {
 		var due []archive.Name
 		if due, err = u.dueUploads(); err != nil || len(due) == 0 {
 			break
 		}
 		if due[len(due)-1].Kind == archive.KindIndex {
-			u.wakePack.Send()
+			u.wakeSegmentWriter.Send()
 		}
 		n := due[0]
 		if n.Kind == archive.KindIndex || n.Kind == archive.KindTail && n.From >= u.lastReadable {
 			break
 		}
-		if err = u.upload(ctx, n, backlog); err == nil && u.damagedMarker == nil {
+		if err = u.upload(ctx, n, backlog); err == nil && u.markerErr == nil {
 			u.hasWritten = true
 			u.reportTask(taskUpload, nil) // A backlog can make the step last for hours.
-			u.wakePoint.Send()
+			u.wakePointWriter.Send()
 		}
 	}
 	if err == nil {
-		return u.damagedMarker
+		return u.markerErr
 	}
 	return err
 }
 
-// prepare refreshes a stale inventory if an upload or retention needs it. It returns where the backlog ends.
-func (u *uploader) prepare(ctx context.Context) (backlog int64, err error) {
+// refreshIfNeeded refreshes a stale inventory if an upload or retention needs it. It returns where the backlog ends.
+func (u *uploader) refreshIfNeeded(ctx context.Context) (backlog int64, err error) {
 	var busy, fresh, wanted bool
 	every := time.Duration(masterCheckIntervals)
 	backlog = u.lastReadable
 	err = u.withInventory(func(k *inventory, l archive.Log) {
-		u.lastReadable, wanted, u.retentionWants = l.Readable, u.retentionWants > 0, 0
-		u.progress.sample(l.Readable)
+		u.lastReadable, wanted, u.retentionTarget = l.Readable, u.retentionTarget > 0, 0
+		u.progress.addSample(l.Readable)
 		u.progress.measure(k, l)
-		busy, fresh = len(k.Uploads(l, now())) > 0, k.isFresh()
+		busy, fresh = len(k.Uploads(l, nowMillis())) > 0, k.isFresh()
 		if u.failures[taskOtherMaster].err != nil { // The status must soon show that the other master is gone.
 			busy, every = true, 1
 		}
-		wanted = wanted || u.progress.pointWaits || k.listedAt.IsZero()
+		wanted = wanted || u.progress.restorePointPending || k.listedAt.IsZero()
 	})
-	intervals := time.Since(u.epochsCheckedAt) / u.o.Interval
+	intervals := time.Since(u.epochsCheckedAt) / u.opts.Interval
 	if err == nil && (fresh && busy && intervals >= every || !busy && intervals >= idleMasterCheckIntervals) {
 		var intact bool
 		intact, err = u.checkEpochs(ctx)
 		fresh, wanted = fresh && intact, wanted || !intact
 	}
-	if err == nil && (u.damagedMarker != nil || !fresh && (busy || wanted)) {
+	if err == nil && (u.markerErr != nil || !fresh && (busy || wanted)) {
 		var damaged error
 		if damaged, err = u.refreshInventory(ctx); err == nil {
-			u.epochsCheckedAt, u.damagedMarker = time.Now(), damaged
-			u.wakePoint.Send()
+			u.epochsCheckedAt, u.markerErr = time.Now(), damaged
+			u.wakePointWriter.Send()
 		}
 	}
 	if err == nil {
@@ -153,7 +153,7 @@ func (u *uploader) uploadEpoch(ctx context.Context, n archive.Name) error {
 	seen := n
 	if err := u.withInventory(func(k *inventory, l archive.Log) {
 		if k.archiveStartTime() == 0 && u.hasWritten { // The bucket has lost objects that were counted.
-			u.size = archiveSize{since: n.Time}
+			u.size = archiveSize{countUploadsFrom: n.Time}
 		}
 		emptied = k.archiveStartTime() == 0 && k.Had.To > 0
 		seen.Time, ahead = k.SeenAhead(n.Epoch, n.Time)
@@ -162,20 +162,20 @@ func (u *uploader) uploadEpoch(ctx context.Context, n archive.Name) error {
 		return err
 	}
 	// A damaged list of parents must not stop the archive. The parentPinner reports it.
-	if err := u.publishParents(ctx); err != nil && !errors.Is(err, parents.ErrDamaged) {
+	if err := u.uploadParentList(ctx); err != nil && !errors.Is(err, parents.ErrDamaged) {
 		return err
 	}
 	if ahead { // The copy goes first, because an epoch that has an object is not announced again.
-		if err := u.write(ctx, seen, object.EncodeHistory(history)); err != nil {
+		if err := u.uploadObject(ctx, seen, object.EncodeHistory(history)); err != nil {
 			return err
 		}
 	}
-	if err := u.write(ctx, n, object.EncodeHistory(history)); err != nil {
+	if err := u.uploadObject(ctx, n, object.EncodeHistory(history)); err != nil {
 		return err
 	}
-	u.o.OnArchiveFound()
+	u.opts.OnArchiveFound()
 	if emptied {
-		u.o.ArchivedRange.Recheck()
+		u.opts.ArchivedRange.Recheck()
 	}
 	u.checkForOtherMaster()
 	return nil
@@ -205,8 +205,8 @@ func (u *uploader) recordGap(ctx context.Context, n archive.Name) error {
 	if n.To, err = u.salvageTails(ctx, n, log); err != nil || n.To == n.From {
 		return err
 	}
-	if err = u.write(ctx, n, nil); err == nil && !start {
-		u.o.Log.ErrorContext(ctx, "the archive has a gap: a part of the log was removed before it was archived",
+	if err = u.uploadObject(ctx, n, nil); err == nil && !start {
+		u.opts.Log.ErrorContext(ctx, "the archive has a gap: a part of the log was removed before it was archived",
 			"from", n.From, "to", n.To, "remedy", "restore only to times before or after the gap; give the disk "+
 				"room for the time that the archive may be unavailable")
 	}
@@ -273,7 +273,7 @@ func (p *segmentWriter) step(ctx context.Context) error {
 	}
 	p.failedSegment = archive.Name{}
 	err = p.recordUpload(uploadedObject{segment.Index, segment.Packs}, segment.Size)
-	for _, task := range []syncx.Wakeup{p.wakePack, p.wakeUpload, p.wakePoint} {
+	for _, task := range []syncx.Wakeup{p.wakeSegmentWriter, p.wakeUpload, p.wakePointWriter} {
 		task.Send()
 	}
 	return err
@@ -289,14 +289,14 @@ type logReader struct {
 func (r *logReader) Read(b []byte) (int, error) {
 	b = b[:min(len(b), readSize)]
 	if r.offset < r.pacedBelow {
-		pause := r.pacer.reserve(min(int64(len(b)), r.pacedBelow-r.offset), r.o.Node.State().Log.Readable)
+		pause := r.pacer.reserve(min(int64(len(b)), r.pacedBelow-r.offset), r.opts.Node.State().Log.Readable)
 		if pause > 0 && !backoff.Sleep(r.ctx, pause) {
 			return 0, r.ctx.Err()
 		}
 	}
-	err := r.o.Node.ReadAt(r.ctx, b, r.offset)
+	err := r.opts.Node.ReadAt(r.ctx, b, r.offset)
 	switch {
-	case r.written.Err() != nil, err != nil && r.offset < r.o.Node.State().Log.First:
+	case r.written.Err() != nil, err != nil && r.offset < r.opts.Node.State().Log.First:
 		return 0, errLogChanged
 	case err != nil:
 		return 0, errUnreadable.With("offset", r.offset).Wrap(err)

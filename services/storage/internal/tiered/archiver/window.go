@@ -24,8 +24,8 @@ import (
 // No topic has these names. They stand for the topics without an entry in the table, and for all topics.
 const unlistedTopics, allTopics = "", "*"
 
-// windowTables is what a master has read of the restore points in the restore window.
-type windowTables struct {
+// pointRetentions is what a master has read of the restore points in the restore window.
+type pointRetentions struct {
 	lock syncx.Lock // is held during the requests
 	// readPoints has the restore points whose retentions are in lastSeen.
 	readPoints map[archive.Name]bool
@@ -34,8 +34,8 @@ type windowTables struct {
 }
 
 type topicRetention struct {
-	topic string
-	keep  int64
+	topic  string
+	millis int64
 }
 
 // windowRetentions are the present retentions together with the retentions of the restore window.
@@ -59,8 +59,8 @@ func (r windowRetentions) ofPack(p archive.Pack) (longest int64) {
 	return longest
 }
 
-// exceptions returns the retentions that differ from the present default.
-func (r windowRetentions) exceptions() map[string]int64 {
+// nonDefault returns the retentions that differ from the present default.
+func (r windowRetentions) nonDefault() map[string]int64 {
 	all := maps.Clone(r.overrides)
 	maps.Copy(all, r.longestInWindow)
 	return all
@@ -68,13 +68,13 @@ func (r windowRetentions) exceptions() map[string]int64 {
 
 // restoreWindowStart returns when the restore window begins. It uses the peers' clock if the local one is ahead.
 func (s *session) restoreWindowStart() int64 {
-	at := now()
-	if s.o.PeerTime != nil {
-		if peers := s.o.PeerTime(); !peers.IsZero() {
+	at := nowMillis()
+	if s.opts.PeerTime != nil {
+		if peers := s.opts.PeerTime(); !peers.IsZero() {
 			at = min(at, peers.UnixMilli())
 		}
 	}
-	return at - s.o.RestoreWindow.Milliseconds()
+	return at - s.opts.RestoreWindow.Milliseconds()
 }
 
 // addWindowRetentions adds the retentions of the window's points, which are among the contents, to the present ones.
@@ -82,7 +82,7 @@ func (s *session) restoreWindowStart() int64 {
 func (s *session) addWindowRetentions(
 	ctx context.Context, present *retentions, c archive.Contents, h epochs.History,
 ) (windowRetentions, error) {
-	w, result := &s.window, windowRetentions{present, map[string]int64{}}
+	w, result := &s.pointRetentions, windowRetentions{present, map[string]int64{}}
 	everything := windowRetentions{present, map[string]int64{allTopics: archive.End}}
 	if err := w.lock.Acquire(ctx); err != nil {
 		return everything, err
@@ -99,22 +99,22 @@ func (s *session) addWindowRetentions(
 	w.readPoints = known
 	for _, points := range unread {
 		slices.SortFunc(points, func(a, b archive.Name) int { return cmp.Compare(a.Time, b.Time) })
-		if err := s.bisectPoints(ctx, points, map[archive.Name]uint64{}); err != nil {
+		if err := s.collectPointRetentions(ctx, points, map[archive.Name]uint64{}); err != nil {
 			return everything, err
 		}
 	}
 	for r, time := range w.lastSeen {
 		if keep, exists := present.ofExistingTopic(r.topic); time < oldest {
 			delete(w.lastSeen, r)
-		} else if r.keep > keep || !exists && r.topic != unlistedTopics {
-			result.longestInWindow[r.topic] = max(result.longestInWindow[r.topic], r.keep)
+		} else if r.millis > keep || !exists && r.topic != unlistedTopics {
+			result.longestInWindow[r.topic] = max(result.longestInWindow[r.topic], r.millis)
 		}
 	}
 	return result, nil
 }
 
-// bisectPoints collects the retentions of consecutive restore points of one epoch. sums caches their checksums.
-func (s *session) bisectPoints(ctx context.Context, points []archive.Name, sums map[archive.Name]uint64) (err error) {
+// collectPointRetentions collects the retentions of consecutive restore points of one epoch. sums caches their checksums.
+func (s *session) collectPointRetentions(ctx context.Context, points []archive.Name, sums map[archive.Name]uint64) (err error) {
 	first, last := points[0], points[len(points)-1]
 	for _, n := range []archive.Name{first, last} {
 		if _, read := sums[n]; !read {
@@ -124,13 +124,13 @@ func (s *session) bisectPoints(ctx context.Context, points []archive.Name, sums 
 		}
 	}
 	if middle := len(points) / 2; len(points) > 2 && (sums[first] != sums[last] || sums[first] == 0) {
-		if err := s.bisectPoints(ctx, points[:middle+1], sums); err != nil {
+		if err := s.collectPointRetentions(ctx, points[:middle+1], sums); err != nil {
 			return err
 		}
-		return s.bisectPoints(ctx, points[middle:], sums)
+		return s.collectPointRetentions(ctx, points[middle:], sums)
 	}
 	for _, n := range points {
-		s.window.readPoints[n] = true
+		s.pointRetentions.readPoints[n] = true
 	}
 	return nil
 }
@@ -147,10 +147,10 @@ func (s *session) readPointRetentions(ctx context.Context, n archive.Name) (uint
 	table := point.Tables[object.TopicsTable]
 	topics, _ := object.ParseTopics(table) // No node starts with a table that cannot be read.
 	r := s.retentionsOf(topics)
-	r.defaultKeep = cmp.Or(point.Notes.Keep, r.defaultKeep)
+	r.defaultMillis = cmp.Or(point.Notes.Keep, r.defaultMillis)
 	for _, topic := range append(slices.Collect(maps.Keys(topics)), unlistedTopics) {
 		seen := topicRetention{topic, r.ofTopic(topic)}
-		s.window.lastSeen[seen] = max(s.window.lastSeen[seen], n.Time)
+		s.pointRetentions.lastSeen[seen] = max(s.pointRetentions.lastSeen[seen], n.Time)
 	}
 	return xxhash.Sum64(table) | 1, nil
 }

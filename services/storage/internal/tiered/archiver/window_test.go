@@ -132,7 +132,7 @@ func TestWhatRelease5HasDeletedStaysExplained(t *testing.T) {
 		w.options.Interval, w.options.RestoreWindow = time.Hour, day
 		m := w.newMaster().put(perFile)
 		m.first = fileSize
-		n := archive.Name{Kind: archive.KindEpoch, Epoch: m.history.Last().Key(), Time: now() - 1}
+		n := archive.Name{Kind: archive.KindEpoch, Epoch: m.history.Last().Key(), Time: nowMillis() - 1}
 		w.objects.Write(w.Context(), n, object.EncodeHistory(m.history))
 		n.Kind, n.Range = archive.KindPoint, archive.Range{From: fileSize, To: fileSize}
 		n, _, _ = w.objects.Write(w.Context(), n, object.Point{FileSize: fileSize}.Encode())
@@ -167,7 +167,7 @@ func TestAnIdleMasterLeadsAgainAfterADismissal(t *testing.T) {
 		if elapse(time.Minute); m.Status().GetFailure().GetReason() != errOtherMaster.Reason {
 			w.Fatalf("the status is %v", m.Status())
 		}
-		n := archive.Name{Kind: archive.KindEpoch, Range: archive.Range{To: now()}, Epoch: other.history.Last().Key()}
+		n := archive.Name{Kind: archive.KindEpoch, Range: archive.Range{To: nowMillis()}, Epoch: other.history.Last().Key()}
 		w.objects.Write(w.Context(), n, object.EncodeHistory(other.history))
 		elapse(2 * interval)
 		m.well()
@@ -176,7 +176,7 @@ func TestAnIdleMasterLeadsAgainAfterADismissal(t *testing.T) {
 
 func TestAPinnedPackDoesNotExpireWithTheLaterOnes(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.objects.Write(w.Context(), archive.Pin(epochs.Key{Number: 1, ID: 7}, fileSize, now()), nil)
+		w.objects.Write(w.Context(), archive.Pin(epochs.Key{Number: 1, ID: 7}, fileSize, nowMillis()), nil)
 		m := w.withOldFile(time.Hour, 0)
 		var packs []archive.Pack
 		for _, n := range w.all(archive.KindIndex) {

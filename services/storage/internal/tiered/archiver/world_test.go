@@ -156,7 +156,7 @@ func (n *node) put(count int) *node {
 			at := int64(len(n.data))
 			d.Topic = n.names[int(at/recordSize)%len(n.names)]
 			n.data = record.Append(n.data, d, false)
-			record.Stamp(n.data[at:], at/recordSize, at, now())
+			record.Stamp(n.data[at:], at/recordSize, at, nowMillis())
 		}
 	})
 }
@@ -169,7 +169,7 @@ func (n *node) retain(due int64, diskFull bool) (first int64) {
 	if first = n.RemovableUpTo(due); diskFull {
 		first = due
 	} else if first < due {
-		elapse(n.o.Interval)
+		elapse(n.opts.Interval)
 		first = n.RemovableUpTo(due)
 	}
 	n.change(func() { n.first = first })
@@ -180,7 +180,7 @@ func (n *node) State() NodeState {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	l := archive.Log{History: n.history, First: n.first, Readable: int64(len(n.data)) - n.unreadable, FileSize: fileSize}
-	return NodeState{Log: l, Written: n.written, Master: n.master, Writable: n.master}
+	return NodeState{Log: l, Written: n.written, IsMaster: n.master, Writable: n.master}
 }
 
 func (n *node) ReadAt(_ context.Context, b []byte, offset int64) error {
@@ -193,7 +193,7 @@ func (n *node) ReadAt(_ context.Context, b []byte, offset int64) error {
 	return nil
 }
 
-func (n *node) Starts(first int64) ([]object.Start, error) {
+func (n *node) QueueStarts(first int64) ([]object.Start, error) {
 	if first < n.State().Log.First {
 		return nil, errors.New("the log begins later")
 	}
@@ -207,8 +207,8 @@ func (n *node) Versions(context.Context, int64) (TableVersions, error) {
 		return TableVersions{}, errors.New("it does not lead")
 	}
 	return TableVersions{
-		TopicsAndGroups: [2]uint64{n.topics}, Offsets: n.offsets, GroupStarts: n.starts,
-		Progress: n.progress, Accounts: n.accounts,
+		TopicsAndGroups: [2]uint64{n.topics}, Offsets: n.offsets, GroupStartsVersion: n.starts,
+		AckProgress: n.progress, Accounts: n.accounts,
 	}, nil
 }
 

@@ -24,10 +24,10 @@ var errPending = store.ErrArchiveUnavailable.WithRetry(50 * time.Millisecond)
 
 // cacheKey names an entry. The meaning of its numbers depends on the kind.
 type cacheKey struct {
-	kind  entryKind
-	id    uint64
-	at    int64
-	queue queueKey
+	kind   entryKind
+	id     uint64
+	offset int64
+	queue  queueKey
 }
 
 type entryKind byte
@@ -46,9 +46,9 @@ const (
 
 // fetch says how to get a value. Its cost is the memory that it is expected to take, and load returns the real one.
 type fetch[T any] struct {
-	key  cacheKey
-	cost int64
-	load func(context.Context) (T, int64, error)
+	key            cacheKey
+	estimatedBytes int64
+	load           func(context.Context) (T, int64, error)
 }
 
 type cacheEntry struct {
@@ -64,15 +64,15 @@ type cacheEntry struct {
 // cache runs fetches, and keeps their values within a number of bytes. An entry waits for room, runs, is leased, and is
 // then idle. Only idle entries are evicted, so more readers than fit take turns, and each has time to use its value.
 type cache struct {
-	limit      int64
-	maxFetches int
-	lease      time.Duration
+	maxBytes      int64
+	maxFetches    int
+	leaseDuration time.Duration
 
 	mu                     sync.Mutex
 	spawn                  func(func(context.Context)) // nil unless the catalogue runs
 	entries                map[cacheKey]*cacheEntry
 	waiting, leased, idle  list.List
-	running                int
+	runningFetches         int
 	usedBytes, pinnedBytes int64 // running and leased entries are pinned
 	timer                  *time.Timer
 }
@@ -90,7 +90,7 @@ func (c *cache) setSpawn(spawn func(func(context.Context))) {
 
 // get returns a value, and waits for it until ctx ends. The fetch goes on after that.
 func (f fetch[T]) get(ctx context.Context, c *cache) (value T, err error) {
-	e := c.request(f.boxed(), false)
+	e := c.request(f.untyped(), false)
 	if e == nil {
 		return value, errPending
 	}
@@ -105,8 +105,8 @@ func (f fetch[T]) get(ctx context.Context, c *cache) (value T, err error) {
 	return value, e.err
 }
 
-func (f fetch[T]) boxed() fetch[any] {
-	return fetch[any]{f.key, f.cost + entryCost, func(ctx context.Context) (any, int64, error) { return f.load(ctx) }}
+func (f fetch[T]) untyped() fetch[any] {
+	return fetch[any]{f.key, f.estimatedBytes + entryCost, func(ctx context.Context) (any, int64, error) { return f.load(ctx) }}
 }
 
 func (e *cacheEntry) finished() bool { return syncx.IsClosed(e.done) }
@@ -126,7 +126,7 @@ func (c *cache) request(f fetch[any], ahead bool) *cacheEntry {
 	}
 	c.schedule()
 	if c.spawn == nil || c.waiting.Len() >= maxWaiting ||
-		ahead && (c.waiting.Len() > 0 || c.running >= c.maxFetches/2 || c.pinnedBytes+f.cost > c.limit/2) {
+		ahead && (c.waiting.Len() > 0 || c.runningFetches >= c.maxFetches/2 || c.pinnedBytes+f.estimatedBytes > c.maxBytes/2) {
 		return nil
 	}
 	e := &cacheEntry{fetch: f, done: make(chan struct{})}
@@ -141,7 +141,7 @@ func (c *cache) release(k cacheKey) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if e := c.entries[k]; e != nil && e.list == &c.leased {
-		c.pinnedBytes -= e.cost
+		c.pinnedBytes -= e.estimatedBytes
 		e.move(&c.idle)
 		c.schedule()
 	}
@@ -150,19 +150,19 @@ func (c *cache) release(k cacheKey) {
 // schedule ends leases, starts the entries that have room, and evicts idle ones beyond the limit. c.mu is held.
 func (c *cache) schedule() {
 	for e := front(&c.leased); e != nil && !time.Now().Before(e.validUntil); e = front(&c.leased) {
-		c.pinnedBytes -= e.cost
+		c.pinnedBytes -= e.estimatedBytes
 		e.move(&c.idle)
 	}
-	for e := front(&c.waiting); e != nil && c.spawn != nil && c.running < c.maxFetches; e = front(&c.waiting) {
-		if c.limit > 0 && c.pinnedBytes > 0 && c.pinnedBytes+e.cost > c.limit {
+	for e := front(&c.waiting); e != nil && c.spawn != nil && c.runningFetches < c.maxFetches; e = front(&c.waiting) {
+		if c.maxBytes > 0 && c.pinnedBytes > 0 && c.pinnedBytes+e.estimatedBytes > c.maxBytes {
 			c.scheduleAfterLease()
 			break
 		}
 		e.move(nil)
-		c.running, c.usedBytes, c.pinnedBytes = c.running+1, c.usedBytes+e.cost, c.pinnedBytes+e.cost
-		c.spawn(func(ctx context.Context) { c.run(ctx, e) })
+		c.runningFetches, c.usedBytes, c.pinnedBytes = c.runningFetches+1, c.usedBytes+e.estimatedBytes, c.pinnedBytes+e.estimatedBytes
+		c.spawn(func(ctx context.Context) { c.runFetch(ctx, e) })
 	}
-	for c.usedBytes > c.limit && c.idle.Len() > 0 {
+	for c.usedBytes > c.maxBytes && c.idle.Len() > 0 {
 		c.evict(front(&c.idle))
 	}
 }
@@ -182,27 +182,27 @@ func (c *cache) scheduleAfterLease() {
 	}
 }
 
-func (c *cache) run(ctx context.Context, e *cacheEntry) {
+func (c *cache) runFetch(ctx context.Context, e *cacheEntry) {
 	value, size, err := e.load(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.running, c.usedBytes, c.pinnedBytes = c.running-1, c.usedBytes-e.cost, c.pinnedBytes-e.cost
+	c.runningFetches, c.usedBytes, c.pinnedBytes = c.runningFetches-1, c.usedBytes-e.estimatedBytes, c.pinnedBytes-e.estimatedBytes
 	if e.load, e.value, e.err = nil, value, err; err != nil {
-		e.cost, e.validUntil = entryCost, time.Now().Add(failureTTL)
+		e.estimatedBytes, e.validUntil = entryCost, time.Now().Add(failureTTL)
 		e.move(&c.idle)
 	} else {
-		e.cost, e.validUntil = size+entryCost, time.Now().Add(c.lease)
-		c.pinnedBytes += e.cost
+		e.estimatedBytes, e.validUntil = size+entryCost, time.Now().Add(c.leaseDuration)
+		c.pinnedBytes += e.estimatedBytes
 		e.move(&c.leased)
 	}
-	c.usedBytes += e.cost
+	c.usedBytes += e.estimatedBytes
 	close(e.done)
 	c.schedule()
 }
 
 func (c *cache) evict(e *cacheEntry) {
 	e.move(nil)
-	c.usedBytes -= e.cost
+	c.usedBytes -= e.estimatedBytes
 	delete(c.entries, e.key)
 }
 

@@ -41,8 +41,8 @@ type Source struct {
 	Archive *remote.Archive
 	// History is nil for the group's own archive, whose range has no end.
 	History epochs.History
-	// GivenUp has ranges that count as gaps, although the archive records none.
-	GivenUp []archive.Range
+	// AssumedGaps has ranges that count as gaps, although the archive records none.
+	AssumedGaps []archive.Range
 }
 
 // Options of a Catalogue.
@@ -57,8 +57,8 @@ type Options struct {
 	Node      Node
 	// Sources returns the archives of a log, oldest first. It returns [ErrBehind] while no master has begun its archive.
 	Sources func(ctx context.Context, logID uint64) ([]Source, error)
-	// Archived returns the range that the node remembers its own archive to have had.
-	Archived func() archive.Range
+	// ArchivedRange returns the range that the node remembers its own archive to have had.
+	ArchivedRange func() archive.Range
 	// HourLength is how long an hour of expiry lasts, as for the archiver. 0 is a real one.
 	HourLength time.Duration
 	Log        *slog.Logger
@@ -67,7 +67,7 @@ type Options struct {
 
 // Catalogue reads a node's archived records. All methods may be called concurrently, also before Run.
 type Catalogue struct {
-	o        Options
+	opts     Options
 	pageSize int
 	view     atomic.Pointer[view] // nil until it is loaded
 	// objectCache has pages, indexes and record maps, and queueCache has what they say about one queue. pendingReads
@@ -76,19 +76,19 @@ type Catalogue struct {
 
 	// wake has the indexer look for work. wakeUrgently also ends its long pause while the archive is behind.
 	wake, wakeUrgently syncx.Wakeup
-	target             atomic.Pointer[retentionTarget]
-	reload             atomic.Bool // a page could not be read
+	retentionTarget    atomic.Pointer[retentionTarget]
+	needsReload        atomic.Bool // a page could not be read
 	recheckAll         atomic.Bool // all pages are to be compared with the bucket
 	reportRequests     chan chan missingReport
 	fetchedBytes       atomic.Int64
 
-	mu             sync.Mutex // guards the following, and is never held during a request
-	changed        syncx.Broadcast
-	missedSegments map[archive.Range]bool     // the segments in which a read has missed an object
-	damagedPacks   map[archive.Name]block     // a block of each pack in which a read has met damage
-	streaks        [2]map[blockEnd]readStreak // two generations, the newer one first
-	failures       [tasks]failure
-	loggedAt       map[string]time.Time
+	mu              sync.Mutex // guards the following, and is never held during a request
+	changed         syncx.Broadcast
+	missedSegments  map[archive.Range]bool     // the segments in which a read has missed an object
+	damagedPacks    map[archive.Name]block     // a block of each pack in which a read has met damage
+	readStreaks     [2]map[blockEnd]readStreak // two generations, the newer one first
+	failures        [tasks]failure
+	failureLoggedAt map[string]time.Time
 }
 
 // retentionTarget is the offset up to which retention waits for the catalogue. A later epoch may have a shorter log.
@@ -101,14 +101,14 @@ type retentionTarget struct {
 func New(o Options) (*Catalogue, error) {
 	o.Log = o.Log.With("component", "catalogue")
 	c := &Catalogue{
-		o: o, pageSize: pageSize,
-		blockCache:  cache{limit: 64 << 20, maxFetches: 128, lease: 5 * time.Second},
-		objectCache: cache{limit: 32 << 20, maxFetches: 64}, queueCache: cache{limit: 32 << 20, maxFetches: 1024},
+		opts: o, pageSize: pageSize,
+		blockCache:  cache{maxBytes: 64 << 20, maxFetches: 128, leaseDuration: 5 * time.Second},
+		objectCache: cache{maxBytes: 32 << 20, maxFetches: 64}, queueCache: cache{maxBytes: 32 << 20, maxFetches: 1024},
 		pendingReads: cache{maxFetches: 4096}, reportRequests: make(chan chan missingReport),
 		wake: syncx.NewWakeup(), wakeUrgently: syncx.NewWakeup(),
-		missedSegments: map[archive.Range]bool{}, streaks: [2]map[blockEnd]readStreak{{}, {}},
-		loggedAt:     map[string]time.Time{},
-		damagedPacks: map[archive.Name]block{},
+		missedSegments: map[archive.Range]bool{}, readStreaks: [2]map[blockEnd]readStreak{{}, {}},
+		failureLoggedAt: map[string]time.Time{},
+		damagedPacks:    map[archive.Name]block{},
 	}
 	set := instrument.New(o.Meter)
 	set.Total("storage.archive.read", "By", "Bytes of messages that were fetched from the archive.", c.fetchedBytes.Load)
@@ -160,11 +160,11 @@ func (c *Catalogue) viewUpTo(offset int64) *view {
 
 // matchesHistory reports whether the pages belong to the node's epoch history. Only a new epoch changes the answer.
 func (c *Catalogue) matchesHistory(v *view) bool {
-	if id := c.o.Node.EpochID(); len(v.pages) == 0 || id != 0 && id == v.verifiedEpoch.Load() {
+	if id := c.opts.Node.EpochID(); len(v.pages) == 0 || id != 0 && id == v.verifiedEpoch.Load() {
 		return true
 	}
-	h := c.o.Node.History()
-	if fingerprint(c.o.URL, h, v.indexedEnd()) != v.pages[len(v.pages)-1].history {
+	h := c.opts.Node.History()
+	if fingerprint(c.opts.URL, h, v.indexedEnd()) != v.pages[len(v.pages)-1].historyHash {
 		return false
 	}
 	v.verifiedEpoch.Store(h.Last().ID)
@@ -174,12 +174,12 @@ func (c *Catalogue) matchesHistory(v *view) bool {
 // AwaitIndexed returns how far retention may remove files, given that the archive has them up to an offset. It waits a
 // moment for the catalogue to get there, so that the messages of a file can be read as soon as the file is gone.
 func (c *Catalogue) AwaitIndexed(offset int64) int64 {
-	first := c.o.Node.First()
+	first := c.opts.Node.First()
 	if offset <= first {
 		return offset
 	}
-	w := retentionTarget{offset, c.o.Node.EpochID()}
-	if before := c.target.Swap(&w); before == nil || *before != w {
+	w := retentionTarget{offset, c.opts.Node.EpochID()}
+	if before := c.retentionTarget.Swap(&w); before == nil || *before != w {
 		c.wakeUrgently.Send()
 	}
 	timeout := time.NewTimer(indexWaitTimeout)
@@ -190,7 +190,7 @@ func (c *Catalogue) AwaitIndexed(offset int64) int64 {
 		case <-timeout.C:
 			// A busy log asks for more in each round, so a slow catalogue might never get there in time.
 			if v := c.view.Load(); v != nil && c.matchesHistory(v) {
-				return min(max(first, v.indexedEnd()-v.indexedEnd()%c.o.Node.FileSize()), offset)
+				return min(max(first, v.indexedEnd()-v.indexedEnd()%c.opts.Node.FileSize()), offset)
 			}
 			return first
 		}
@@ -204,13 +204,13 @@ func (c *Catalogue) extentOf(v *view, q queueKey, first int64) (e queueExtent, o
 		return e, false, nil
 	}
 	// The queue may have restarted at offset 0, in the local log or in a gap. Its archived part does not count then.
-	local, err := c.o.Node.QueueFirst(q.topic, q.id, first)
+	local, err := c.opts.Node.QueueFirst(q.topic, q.id, first)
 	return e, e.first < local && (e.end <= local || e.lastRunAt >= first), err
 }
 
 // First implements store.Archive.
 func (c *Catalogue) First(topic string, queueID int32) (int64, bool) {
-	first := c.o.Node.First()
+	first := c.opts.Node.First()
 	v := c.viewUpTo(first)
 	if v == nil {
 		return store.NotArchived, false

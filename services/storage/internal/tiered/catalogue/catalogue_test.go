@@ -434,11 +434,11 @@ func TestTheExampleOfTheFormat(t *testing.T) {
 	var s segment
 	s.setRuns([]queueRun{
 		{queueKey{"T", 2}, blockRun{logOffset: 100, end: 1, newestTime: 99, retention: 10}},
-		{queueKey{"T", 1}, blockRun{first: 7, end: 10, newestTime: 100, retention: 10, blocks: 1}},
+		{queueKey{"T", 1}, blockRun{first: 7, end: 10, newestTime: 100, retention: 10, blockCount: 1}},
 	})
 	_, text, _ := strings.Cut(string(page), "```hex rows\n")
 	text, _, _ = strings.Cut(text, "```")
-	if got := hex.EncodeToString(s.runs); got != strings.Join(strings.Fields(text), "") {
+	if got := hex.EncodeToString(s.encodedRuns); got != strings.Join(strings.Fields(text), "") {
 		t.Errorf("the rows are %s", got)
 	}
 }

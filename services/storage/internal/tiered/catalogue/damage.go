@@ -36,7 +36,7 @@ func (c *Catalogue) readBlock(ctx context.Context, source Source, b block) ([]by
 // isGivenUp reports whether the archive records a gap for a block. After an error it reports false, so readers retry.
 func isGivenUp(ctx context.Context, source Source, b block) bool {
 	start := archive.BlockGap(b.Log.From)
-	found := slices.Contains(source.GivenUp, start)
+	found := slices.Contains(source.AssumedGaps, start)
 	if !found {
 		_ = source.Archive.List(ctx, archive.KindGap, start.From, func(n archive.Name, _ int64) bool {
 			found = n.Epoch == b.pack.Epoch && n.Range == start
@@ -73,11 +73,11 @@ func (k *indexer) damagedBlocks(ctx context.Context) (found []object.Block, _ er
 	blocks := maps.Clone(k.damagedPacks)
 	k.mu.Unlock()
 	for _, b := range blocks {
-		_, err := k.readBlock(ctx, k.v.sourceAt(b.pack.From), b)
+		_, err := k.readBlock(ctx, k.current.sourceAt(b.pack.From), b)
 		if err != nil && !errors.Is(err, errGivenUp) && !remote.Unreadable(err) {
 			return nil, err
 		}
-		if !errors.Is(err, object.ErrDamaged) || b.Log.From >= k.v.indexedEnd() {
+		if !errors.Is(err, object.ErrDamaged) || b.Log.From >= k.current.indexedEnd() {
 			k.forgetDamage(b)
 			continue
 		}
@@ -92,12 +92,12 @@ func (k *indexer) damagedBlocks(ctx context.Context) (found []object.Block, _ er
 
 // otherDamagedBlocks checks the rest of a damaged block's pack, so that one `archive give-up` covers all its queues.
 func (k *indexer) otherDamagedBlocks(ctx context.Context, met block) ([]object.Block, error) {
-	segments, err := k.readSegments(k.v.pages[k.v.pageAt(met.Log.From)])
+	segments, err := k.readSegments(k.current.pages[k.current.pageAt(met.Log.From)])
 	i := slices.IndexFunc(segments, func(s segment) bool { return segmentName(s.Object) == segmentName(met.pack) })
 	if err != nil || i < 0 {
 		return nil, err
 	}
-	s, objects := segments[i], k.v.sourceAt(met.pack.From).Archive
+	s, objects := segments[i], k.current.sourceAt(met.pack.From).Archive
 	index, err := objects.ReadIndex(ctx, s.Object)
 	if err != nil && !remote.Unreadable(err) { // A lost index must not make `archive give-up` fail.
 		return nil, err

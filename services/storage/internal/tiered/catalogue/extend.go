@@ -25,11 +25,11 @@ const (
 	segmentCost = 160
 )
 
-// extend adds the next batch of segments below an offset to the catalogue.
-func (k *indexer) extend(ctx context.Context, target int64) error {
-	from, source := k.v.indexedEnd(), k.v.sourceAt(k.v.indexedEnd())
+// indexNextBatch adds the next batch of segments below an offset to the catalogue.
+func (k *indexer) indexNextBatch(ctx context.Context, target int64) error {
+	from, source := k.current.indexedEnd(), k.current.sourceAt(k.current.indexedEnd())
 	if from == 0 {
-		k.setSwept(time.Now())
+		k.recordSweepTime(time.Now())
 	}
 	added, to, err := k.chooseSegments(ctx, source, archive.Range{From: from, To: min(target, source.To)})
 	if err != nil {
@@ -41,7 +41,7 @@ func (k *indexer) extend(ctx context.Context, target int64) error {
 	if err != nil {
 		return err
 	}
-	w := &viewBuilder{indexer: k, next: k.v.clone(), page: page{Range: archive.Range{From: from, To: from}}}
+	w := &viewBuilder{indexer: k, next: k.current.clone(), page: page{Range: archive.Range{From: from, To: from}}}
 	if n := len(w.next.pages) - 1; n >= 0 && w.next.pages[n].size < int64(k.pageSize) {
 		w.page, w.next.pages = w.next.pages[n], w.next.pages[:n]
 		if w.segments, err = k.readSegments(w.page); err != nil {
@@ -49,7 +49,7 @@ func (k *indexer) extend(ctx context.Context, target int64) error {
 		}
 	}
 	for some := range slices.Chunk(added, parallelReads) {
-		if err = check.describeAll(ctx, some); err != nil {
+		if err = check.buildAllRuns(ctx, some); err != nil {
 			// What has been read is kept, or a bucket that fails now and then would never let a batch end.
 			to = w.page.To
 			break
@@ -63,7 +63,7 @@ func (k *indexer) extend(ctx context.Context, target int64) error {
 	} else if err := w.flush(); err != nil {
 		return err
 	}
-	k.commit(w.next)
+	k.commitView(w.next)
 	return err
 }
 
@@ -84,8 +84,8 @@ func (w *viewBuilder) add(segments []segment) error {
 		}
 		w.next.addSegment(&w.page, &s)
 		w.segments, w.page.To = append(w.segments, s), s.To
-		w.page.size += int64(len(s.runs) + 10*len(s.expiredPacks) + segmentCost)
-		segments[i].runs = nil
+		w.page.size += int64(len(s.encodedRuns) + 10*len(s.expiredPacks) + segmentCost)
+		segments[i].encodedRuns = nil
 	}
 	return nil
 }
@@ -97,15 +97,15 @@ func (w *viewBuilder) flush() error {
 	return err
 }
 
-// finalBelow returns the offset below which a source gets no further segments. That is the first offset of a restore
+// finalizedOffset returns the offset below which a source gets no further segments. That is the first offset of a restore
 // point, or the end of what the archive has had of the removed files. Points are listed before the segments, which are
 // older.
-func (k *indexer) finalBelow(ctx context.Context, source Source) (floor int64, err error) {
+func (k *indexer) finalizedOffset(ctx context.Context, source Source) (floor int64, err error) {
 	if source.History != nil {
 		return source.To, nil
 	}
-	if had := k.o.Archived(); had.From < min(had.To, k.o.Node.First()) {
-		floor = min(had.To, k.o.Node.First())
+	if had := k.opts.ArchivedRange(); had.From < min(had.To, k.opts.Node.First()) {
+		floor = min(had.To, k.opts.Node.First())
 	}
 	err = source.Archive.List(ctx, archive.KindPoint, remote.Everything, func(n archive.Name, _ int64) bool {
 		if n.IsPointOf(k.history) {
@@ -120,7 +120,7 @@ func (k *indexer) finalBelow(ctx context.Context, source Source) (floor int64, e
 func (k *indexer) chooseSegments(
 	ctx context.Context, source Source, r archive.Range,
 ) (chosen []segment, to int64, err error) {
-	floor, err := k.finalBelow(ctx, source)
+	floor, err := k.finalizedOffset(ctx, source)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -129,7 +129,7 @@ func (k *indexer) chooseSegments(
 		return nil, 0, err
 	}
 	var indexes []archive.Name
-	sizes, fileSize := map[archive.Name]int64{}, k.o.Node.FileSize()
+	sizes, fileSize := map[archive.Name]int64{}, k.opts.Node.FileSize()
 	err = source.Archive.List(ctx, archive.KindIndex, r.From, func(n archive.Name, size int64) bool {
 		if len(indexes) == segmentsPerBatch { // No segment crosses the end of a log file.
 			r.To = min(r.To, (n.To+fileSize-1)/fileSize*fileSize)
@@ -153,7 +153,7 @@ func (k *indexer) chooseSegments(
 		}
 		if best.To > to {
 			best.From, to = to, best.To
-			chosen = append(chosen, segment{Piece: best, size: sizes[best.Object]})
+			chosen = append(chosen, segment{Piece: best, indexSize: sizes[best.Object]})
 			continue
 		}
 		hole := archive.Range{From: to, To: r.To}
@@ -211,9 +211,9 @@ type segmentChecker struct {
 	// listedPacks has the ids of the packs, by the name of their index without its sum.
 	listedPacks map[archive.Name][]uint64
 	// These are fetched only if an object is missing. That is after the listing, so they explain each deletion.
-	marked  func() (map[uint64]bool, error)
-	gaps    func() (archive.Cover, error)
-	expired func() (archive.Expired, error)
+	fetchMarkedIDs func() (map[uint64]bool, error)
+	fetchGaps      func() (archive.Cover, error)
+	fetchExpired   func() (archive.Expired, error)
 }
 
 // fetchOnce is like sync.OnceValues for a request. Its callers wait for each other only until the context ends.
@@ -236,9 +236,9 @@ func segmentName(n archive.Name) archive.Name {
 // newChecker lists the packs of segments that are in the order of the log.
 func (k *indexer) newChecker(ctx context.Context, source Source, segments []segment) (*segmentChecker, error) {
 	c := &segmentChecker{indexer: k, source: source, listedPacks: map[archive.Name][]uint64{}}
-	c.marked = fetchOnce(ctx, func() (map[uint64]bool, error) { return k.markedIDs(ctx) })
-	c.gaps = fetchOnce(ctx, func() (archive.Cover, error) { return k.gapsOf(ctx, source, 0) })
-	c.expired = fetchOnce(ctx, func() (archive.Expired, error) {
+	c.fetchMarkedIDs = fetchOnce(ctx, func() (map[uint64]bool, error) { return k.markedIDs(ctx) })
+	c.fetchGaps = fetchOnce(ctx, func() (archive.Cover, error) { return k.gapsOf(ctx, source, 0) })
+	c.fetchExpired = fetchOnce(ctx, func() (archive.Expired, error) {
 		return source.Archive.Expired(ctx, k.historyOf(source))
 	})
 	if len(segments) == 0 {
@@ -254,27 +254,27 @@ func (k *indexer) newChecker(ctx context.Context, source Source, segments []segm
 	})
 }
 
-func (c *segmentChecker) describeAll(ctx context.Context, segments []segment) error {
+func (c *segmentChecker) buildAllRuns(ctx context.Context, segments []segment) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallelReads)
 	for i := range segments {
-		g.Go(func() error { return c.describe(ctx, &segments[i]) })
+		g.Go(func() error { return c.buildRuns(ctx, &segments[i]) })
 	}
 	return g.Wait()
 }
 
-// describe makes the runs of a segment from its index. If an object fails for good, it records the fault instead.
-func (c *segmentChecker) describe(ctx context.Context, s *segment) error {
+// buildRuns makes the runs of a segment from its index. If an object fails for good, it records the fault instead.
+func (c *segmentChecker) buildRuns(ctx context.Context, s *segment) error {
 	if s.lacksIndex() {
-		s.fault = s.Object
+		s.faultyObject = s.Object
 		return nil
 	}
 	objects, next := c.source.Archive, *s
-	next.packs, next.fault, next.cause = int64(len(c.listedPacks[segmentName(s.Object)])), archive.Name{}, causeMissing
+	next.packCount, next.faultyObject, next.cause = int64(len(c.listedPacks[segmentName(s.Object)])), archive.Name{}, causeMissing
 	failed := s.Object
 	index, err := retryIfDamaged(func() (object.Index, error) { return objects.ReadIndex(ctx, s.Object) })
 	if errors.Is(err, bucket.ErrNoObject) {
-		return c.describeWithoutIndex(s, next)
+		return c.handleMissingIndex(s, next)
 	} else if err == nil {
 		err = c.classifyMissingPacks(&next, index)
 	}
@@ -288,7 +288,7 @@ func (c *segmentChecker) describe(ctx context.Context, s *segment) error {
 		})
 	}
 	if remote.Unreadable(err) {
-		s.fault, s.cause = failed, causeOf(err)
+		s.faultyObject, s.cause = failed, causeOf(err)
 		return nil
 	} else if err != nil {
 		return err
@@ -298,7 +298,7 @@ func (c *segmentChecker) describe(ctx context.Context, s *segment) error {
 		all = append(all, some...)
 	}
 	next.setRuns(all)
-	if next.fault.Kind == "" && index.MayHaveDamage() {
+	if next.faultyObject.Kind == "" && index.MayHaveDamage() {
 		next.cause = causeRecords
 	}
 	*s = next
@@ -322,7 +322,7 @@ func (c *segmentChecker) classifyMissingPacks(s *segment, index object.Index) er
 			} else if gone {
 				s.expiredPacks = append(s.expiredPacks, id)
 			} else {
-				s.fault = p.Name
+				s.faultyObject = p.Name
 			}
 		}
 	}
@@ -332,28 +332,28 @@ func (c *segmentChecker) classifyMissingPacks(s *segment, index object.Index) er
 // isAbsenceExplained reports whether a missing object of a segment was marked for deletion or given up, or all its
 // known contents have expired.
 func (c *segmentChecker) isAbsenceExplained(s *segment, id uint64, contents ...archive.Pack) (bool, error) {
-	if marked, err := c.marked(); err != nil || marked[id] {
+	if marked, err := c.fetchMarkedIDs(); err != nil || marked[id] {
 		return err == nil, err
 	}
-	if gaps, err := c.gaps(); err != nil || covers(gaps, s.Range) {
+	if gaps, err := c.fetchGaps(); err != nil || covers(gaps, s.Range) {
 		return err == nil, err
 	}
-	expired, err := c.expired()
+	expired, err := c.fetchExpired()
 	kept := slices.ContainsFunc(contents, func(p archive.Pack) bool { return !expired.Explains(p) })
 	return err == nil && len(contents) > 0 && !kept, err
 }
 
-// describeWithoutIndex handles a segment whose index is missing. Expiry deletes an index only after all its packs.
-func (c *segmentChecker) describeWithoutIndex(s *segment, next segment) (err error) {
+// handleMissingIndex handles a segment whose index is missing. Expiry deletes an index only after all its packs.
+func (c *segmentChecker) handleMissingIndex(s *segment, next segment) (err error) {
 	var runs []queueRun
 	var live []archive.Pack
 	s.eachRun(func(q queueKey, r blockRun) {
-		if r.blocks > 0 {
+		if r.blockCount > 0 {
 			live = append(live, archive.Pack{
 				Name: s.Object, Newest: r.newestTime, Topics: map[string]int64{q.topic: r.retention},
 			})
 		}
-		r.blocks = 0
+		r.blockCount = 0
 		runs = append(runs, queueRun{q, r})
 	})
 	gone := len(runs) > 0 && len(live) == 0
@@ -361,10 +361,10 @@ func (c *segmentChecker) describeWithoutIndex(s *segment, next segment) (err err
 		gone, err = c.isAbsenceExplained(s, idOf(s.Object), live...)
 	}
 	if gone {
-		next.expiredPacks, next.packs = nil, 0
+		next.expiredPacks, next.packCount = nil, 0
 		next.setRuns(runs)
 	} else {
-		next.fault = s.Object
+		next.faultyObject = s.Object
 	}
 	*s = next
 	return err

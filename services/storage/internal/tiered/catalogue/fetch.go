@@ -18,7 +18,7 @@ type block struct {
 }
 
 func (b block) end() int64    { return b.First + b.Count }
-func (b block) key() cacheKey { return cacheKey{kind: kindRecords, id: idOf(b.pack), at: b.At} }
+func (b block) key() cacheKey { return cacheKey{kind: kindRecords, id: idOf(b.pack), offset: b.At} }
 
 func sizeOf[T any](s []T) int64 { return int64(cap(s)) * int64(unsafe.Sizeof(s[0])) }
 
@@ -36,8 +36,8 @@ func (r reader) segmentsOf(ctx context.Context, p page) ([]segment, error) {
 	return fetch[[]segment]{key, p.size, func(context.Context) ([]segment, int64, error) {
 		_, segments, err := r.readPage(p)
 		if err != nil {
-			if r.v == r.view.Load() { // The indexer loads the pages again, and builds what is broken.
-				r.reload.Store(true)
+			if r.snapshot == r.view.Load() { // The indexer loads the pages again, and builds what is broken.
+				r.needsReload.Store(true)
 				r.wake.Send()
 			}
 			return nil, 0, errDisk.Wrap(err)
@@ -52,7 +52,7 @@ func (r reader) runsOf(ctx context.Context, p page, q queueKey, e queueExtent) (
 		segments, err := r.segmentsOf(ctx, p)
 		for i := range segments {
 			segments[i].eachRun(func(of queueKey, run blockRun) {
-				if run.segment = int32(i); of == q && run.blocks > 0 {
+				if run.segmentIndex = int32(i); of == q && run.blockCount > 0 {
 					runs = append(runs, run)
 				}
 			})
@@ -69,8 +69,8 @@ func (r reader) runsOf(ctx context.Context, p page, q queueKey, e queueExtent) (
 
 func (r reader) indexOf(ctx context.Context, s *segment) (object.Index, error) {
 	// The topics of each pack become a map.
-	n, cost := s.Object, 4*s.size
-	source := r.v.sourceAt(s.From)
+	n, cost := s.Object, 4*s.indexSize
+	source := r.snapshot.sourceAt(s.From)
 	load := func(ctx context.Context) (object.Index, int64, error) {
 		index, err := retryIfDamaged(func() (object.Index, error) { return source.Archive.ReadIndex(ctx, n) })
 		if r.observeFetch(ctx, n, err); errors.Is(err, object.ErrDamaged) {
@@ -81,8 +81,8 @@ func (r reader) indexOf(ctx context.Context, s *segment) (object.Index, error) {
 	return fetch[object.Index]{cacheKey{kind: kindIndex, id: idOf(n)}, cost, load}.get(ctx, &r.objectCache)
 }
 
-func (r reader) readPlace(ctx context.Context, pack archive.Name, p object.Place) ([]byte, error) {
-	data, err := retryIfDamaged(func() ([]byte, error) { return r.v.sourceAt(pack.From).Archive.ReadPlace(ctx, pack, p) })
+func (r reader) readPackRange(ctx context.Context, pack archive.Name, p object.Place) ([]byte, error) {
+	data, err := retryIfDamaged(func() ([]byte, error) { return r.snapshot.sourceAt(pack.From).Archive.ReadPlace(ctx, pack, p) })
 	r.observeFetch(ctx, pack, err)
 	return data, err
 }
@@ -91,27 +91,27 @@ func (r reader) recordMapOf(ctx context.Context, p *object.Pack) ([]byte, error)
 	n, place := p.Name, p.Map
 	key := cacheKey{kind: kindMap, id: idOf(n)}
 	return fetch[[]byte]{key, place.Size, func(ctx context.Context) ([]byte, int64, error) {
-		data, err := r.readPlace(ctx, n, place)
+		data, err := r.readPackRange(ctx, n, place)
 		return data, place.Size, err
 	}}.get(ctx, &r.objectCache)
 }
 
 // blocksOf returns the blocks that a run consists of.
 func (r reader) blocksOf(ctx context.Context, q queueKey, of blockRun) ([]block, error) {
-	p := r.v.pages[r.v.pageAt(of.logOffset)]
+	p := r.snapshot.pages[r.snapshot.pageAt(of.logOffset)]
 	load := func(ctx context.Context) (blocks []block, size int64, err error) {
 		segments, err := r.segmentsOf(ctx, p)
 		if err != nil {
 			return nil, 0, err
 		}
-		s := &segments[of.segment]
+		s := &segments[of.segmentIndex]
 		index, err := r.indexOf(ctx, s)
 		if err != nil {
 			return nil, 0, err
 		}
 		mapOf := func(p *object.Pack) ([]byte, error) { return r.recordMapOf(ctx, p) }
 		failed, err := s.eachBlock(index, q.topic, mapOf, func(p *object.Pack, b object.Block) {
-			if b.Topic == q.topic && b.Queue == q.id && b.Log.From >= of.logOffset && len(blocks) < int(of.blocks) {
+			if b.Topic == q.topic && b.Queue == q.id && b.Log.From >= of.logOffset && len(blocks) < int(of.blockCount) {
 				b.Topic = q.topic
 				blocks = append(blocks, block{b, p.Name})
 			}
@@ -135,7 +135,7 @@ func (s *segment) eachBlock(
 			if _, has := p.Topics[topic]; !has && topic != "" || !part.Overlaps(s.Range) {
 				continue
 			}
-			blocks, err := s.clip(part, p, mapOf)
+			blocks, err := s.blocksWithin(part, p, mapOf)
 			if err != nil {
 				return p.Name, err
 			}
@@ -149,8 +149,8 @@ func (s *segment) eachBlock(
 	return archive.Name{}, nil
 }
 
-// clip returns the blocks of a pack, as far as they lie within the segment.
-func (s *segment) clip(part object.Part, p *object.Pack, mapOf func(*object.Pack) ([]byte, error)) (
+// blocksWithin returns the blocks of a pack, as far as they lie within the segment.
+func (s *segment) blocksWithin(part object.Part, p *object.Pack, mapOf func(*object.Pack) ([]byte, error)) (
 	[]object.Block, error,
 ) {
 	if s.From <= part.From && part.To <= s.To {
@@ -181,7 +181,7 @@ func (r reader) blockFetch(b block) fetch[blockRecords] {
 	// An allocation is rounded up by a quarter at most, and each record takes a slice.
 	cost := b.Size + b.Size/4 + b.Count*int64(unsafe.Sizeof([]byte(nil)))
 	return fetch[blockRecords]{b.key(), cost, func(ctx context.Context) (all blockRecords, size int64, err error) {
-		data, err := r.readBlock(ctx, r.v.sourceAt(b.pack.From), b)
+		data, err := r.readBlock(ctx, r.snapshot.sourceAt(b.pack.From), b)
 		r.fetchedBytes.Add(int64(len(data)))
 		var v record.View
 		for rest := data; len(rest) > 0 && record.Decode(rest, &v) == nil; rest = rest[v.Size:] {

@@ -23,11 +23,11 @@ const sweptFile = "swept"
 // indexer is the goroutine that builds the pages and publishes the views.
 type indexer struct {
 	*Catalogue
-	v          *view // the published view
+	current    *view // the published view
 	history    epochs.History
 	lastSerial uint64
-	// markers has the packs and indexes that each deletion marker of the sources names.
-	markers map[archive.Name][]markedObject
+	// deletionMarkers has the packs and indexes that each deletion marker of the sources names.
+	deletionMarkers map[archive.Name][]markedObject
 	// sweptAt is when the last complete sweep began. The pages beyond uncheckedFrom may have missed a deletion marker.
 	sweptAt       time.Time
 	uncheckedFrom int64
@@ -35,8 +35,8 @@ type indexer struct {
 	missingSince, nextSearch time.Time
 	// lastStepFailed makes the next step find the sources again, as an operator may have copied a parent archive.
 	lastStepFailed bool
-	// expected has no ranges unless the archive is being moved.
-	expected expectedRanges
+	// expectedAfterMove has no ranges unless the archive is being moved.
+	expectedAfterMove expectedRanges
 }
 
 func (k *indexer) run(ctx context.Context) {
@@ -81,9 +81,9 @@ func (k *indexer) run(ctx context.Context) {
 
 // step does what is due. It makes no request if nothing is.
 func (k *indexer) step(ctx context.Context) error {
-	target := k.o.Node.First()
-	k.history = k.o.Node.History()
-	if w := k.target.Load(); w != nil && w.epoch == k.history.Last().ID {
+	target := k.opts.Node.First()
+	k.history = k.opts.Node.History()
+	if w := k.retentionTarget.Load(); w != nil && w.epoch == k.history.Last().ID {
 		target = max(target, w.offset)
 	}
 	if target == 0 {
@@ -91,14 +91,14 @@ func (k *indexer) step(ctx context.Context) error {
 	} else if len(k.history) == 0 {
 		return ErrBehind
 	}
-	if k.reload.Swap(false) || k.v == nil || !k.matchesHistory(k.v) {
-		if err := k.load(ctx, archive.End); err != nil {
-			k.reload.Store(true)
+	if k.needsReload.Swap(false) || k.current == nil || !k.matchesHistory(k.current) {
+		if err := k.loadView(ctx, archive.End); err != nil {
+			k.needsReload.Store(true)
 			return err
 		}
 	}
 	due := k.sweepIsDue()
-	known := k.v.sources != nil && k.v.sources[len(k.v.sources)-1].Log.ID == k.history[0].ID
+	known := k.current.sources != nil && k.current.sources[len(k.current.sources)-1].Log.ID == k.history[0].ID
 	var refresh error // The known sources stay in use, so that a parent which fails does not hold retention.
 	if due || !known || k.lastStepFailed {
 		if refresh = k.findSources(ctx); refresh != nil && !known {
@@ -111,8 +111,8 @@ func (k *indexer) step(ctx context.Context) error {
 		}
 	}
 	var behind error
-	for behind == nil && k.v.indexedEnd() < target {
-		behind = k.extend(ctx, target)
+	for behind == nil && k.current.indexedEnd() < target {
+		behind = k.indexNextBatch(ctx, target)
 	}
 	if behind != nil && !errors.Is(behind, ErrBehind) {
 		return behind
@@ -129,18 +129,18 @@ func (k *indexer) sweepIsDue() bool {
 	if k.recheckAll.Swap(false) {
 		k.uncheckedFrom = 0
 	}
-	pause := k.o.scaled(sweepEvery)
-	if k.v.fault != nil || k.v.repairable {
+	pause := k.opts.toRealTime(sweepEvery)
+	if k.current.fault != nil || k.current.hasDamagedRecords {
 		pause = quietTime / 2
 	}
-	return len(k.v.pages) > 0 && (time.Since(k.sweptAt).Abs() >= pause || k.uncheckedFrom != archive.End ||
-		k.v.hasMissing && !time.Now().Before(k.nextSearch))
+	return len(k.current.pages) > 0 && (time.Since(k.sweptAt).Abs() >= pause || k.uncheckedFrom != archive.End ||
+		k.current.hasMissing && !time.Now().Before(k.nextSearch))
 }
 
-// load makes the view from the newest pages that follow each other, as far as they are valid, fit the history and begin
+// loadView makes the view from the newest pages that follow each other, as far as they are valid, fit the history and begin
 // below an offset.
-func (k *indexer) load(ctx context.Context, below int64) error {
-	files, err := k.o.FS.ReadDir(k.o.Folder)
+func (k *indexer) loadView(ctx context.Context, below int64) error {
+	files, err := k.opts.FS.ReadDir(k.opts.Folder)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return errDisk.Wrap(err)
 	}
@@ -153,17 +153,17 @@ func (k *indexer) load(ctx context.Context, below int64) error {
 	if err := k.loadExpectedRanges(newest); err != nil {
 		return err
 	}
-	v := &view{queues: map[queueKey]int{}}
-	if k.v != nil {
-		v.sources = k.v.sources
+	v := &view{extentIndex: map[queueKey]int{}}
+	if k.current != nil {
+		v.sources = k.current.sources
 	}
 	for p, ok := newest[0]; ok && p.From < below && ctx.Err() == nil; p, ok = newest[v.indexedEnd()] {
 		p, segments, err := k.readPage(p)
 		if vfs.IsScarce(err) {
 			return errDisk.Wrap(err)
-		} else if err != nil || p.history != fingerprint(k.o.URL, k.history, p.To) ||
-			len(v.pages) > 0 && p.parents != v.pages[0].parents {
-			k.o.Log.InfoContext(ctx, "the catalogue of the archive is built again", "from", p.From, "error", err)
+		} else if err != nil || p.historyHash != fingerprint(k.opts.URL, k.history, p.To) ||
+			len(v.pages) > 0 && p.parentsHash != v.pages[0].parentsHash {
+			k.opts.Log.InfoContext(ctx, "the catalogue of the archive is built again", "from", p.From, "error", err)
 			break
 		}
 		for i := range segments {
@@ -171,49 +171,49 @@ func (k *indexer) load(ctx context.Context, below int64) error {
 		}
 		v.pages = append(v.pages, p)
 	}
-	if k.v == nil {
-		text, _ := durable.ReadFile(k.o.FS, filepath.Join(k.o.Folder, sweptFile)) // Without it, all pages are checked.
+	if k.current == nil {
+		text, _ := durable.ReadFile(k.opts.FS, filepath.Join(k.opts.Folder, sweptFile)) // Without it, all pages are checked.
 		ms, _ := strconv.ParseInt(string(text), 10, 64)
 		k.sweptAt = time.UnixMilli(ms)
 	}
 	if ctx.Err() == nil {
-		k.commit(v)
+		k.commitView(v)
 	}
 	return ctx.Err()
 }
 
-// commit publishes a view, and removes the files that it does not need.
-func (k *indexer) commit(v *view) {
-	if k.v = v; v.fault == nil {
+// commitView publishes a view, and removes the files that it does not need.
+func (k *indexer) commitView(v *view) {
+	if k.current = v; v.fault == nil {
 		k.reportTask(taskFault, nil)
 	} else {
 		k.reportTask(taskFault, v.fault)
 	}
 	k.publish(v)
-	needed := map[string]bool{sweptFile: true, expectedFile: len(k.expected.Ranges) > 0}
+	needed := map[string]bool{sweptFile: true, expectedFile: len(k.expectedAfterMove.Ranges) > 0}
 	for _, p := range v.pages {
 		needed[p.name()] = true
 	}
-	files, _ := k.o.FS.ReadDir(k.o.Folder) // What stays is removed the next time.
+	files, _ := k.opts.FS.ReadDir(k.opts.Folder) // What stays is removed the next time.
 	for _, f := range files {
 		if !needed[f.Name] {
-			_ = k.o.FS.Remove(filepath.Join(k.o.Folder, f.Name))
+			_ = k.opts.FS.Remove(filepath.Join(k.opts.Folder, f.Name))
 		}
 	}
 }
 
 // findSources drops all pages if they were made for other parents.
 func (k *indexer) findSources(ctx context.Context) error {
-	sources, err := k.o.Sources(ctx, k.history[0].ID)
+	sources, err := k.opts.Sources(ctx, k.history[0].ID)
 	if err != nil {
 		return err
 	}
-	v := k.v.clone()
-	if len(v.pages) > 0 && v.pages[0].parents != parentsFingerprint(sources) {
-		v = &view{queues: map[queueKey]int{}}
+	v := k.current.clone()
+	if len(v.pages) > 0 && v.pages[0].parentsHash != parentsFingerprint(sources) {
+		v = &view{extentIndex: map[queueKey]int{}}
 	}
 	v.sources = sources
-	k.commit(v)
+	k.commitView(v)
 	return nil
 }
 
@@ -227,16 +227,16 @@ func parentsFingerprint(sources []Source) (sum uint64) {
 // writePage makes a new version of a page, which counts from the next load on.
 func (k *indexer) writePage(p *page, segments []segment) error {
 	k.lastSerial++
-	p.serial, p.history, p.parents = k.lastSerial, fingerprint(k.o.URL, k.history, p.To), parentsFingerprint(k.v.sources)
+	p.serial, p.historyHash, p.parentsHash = k.lastSerial, fingerprint(k.opts.URL, k.history, p.To), parentsFingerprint(k.current.sources)
 	data := p.encode(segments)
 	p.size = int64(len(data))
 	return k.writeFile(p.name(), data)
 }
 
 func (k *indexer) writeFile(name string, data []byte) error {
-	err := durable.MkdirAll(k.o.FS, k.o.Folder)
+	err := durable.MkdirAll(k.opts.FS, k.opts.Folder)
 	if err == nil {
-		err = durable.WriteFile(k.o.FS, filepath.Join(k.o.Folder, name), data)
+		err = durable.WriteFile(k.opts.FS, filepath.Join(k.opts.Folder, name), data)
 	}
 	if err != nil {
 		return errDisk.Wrap(err)
@@ -248,13 +248,13 @@ func (k *indexer) writeFile(name string, data []byte) error {
 func (k *indexer) readSegments(p page) ([]segment, error) {
 	_, segments, err := k.readPage(p)
 	if err != nil {
-		k.reload.Store(true)
+		k.needsReload.Store(true)
 		return nil, errDisk.Wrap(err)
 	}
 	return segments, nil
 }
 
-func (k *indexer) setSwept(at time.Time) {
+func (k *indexer) recordSweepTime(at time.Time) {
 	k.sweptAt, k.uncheckedFrom = at, archive.End
 	// An older time only makes the next start check more.
 	_ = k.writeFile(sweptFile, strconv.AppendInt(nil, at.UnixMilli(), 10))

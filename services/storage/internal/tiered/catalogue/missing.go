@@ -20,11 +20,13 @@ const minSearchPause, maxSearchPause = time.Second, time.Minute
 // lacksIndex reports whether the segment stands for bytes for which the bucket has listed no index.
 func (s *segment) lacksIndex() bool { return s.Object.Sum == [16]byte{} }
 
-func (s *segment) missing() bool { return s.fault.Kind != "" && s.cause == causeMissing }
+func (s *segment) hasMissingObject() bool {
+	return s.faultyObject.Kind != "" && s.cause == causeMissing
+}
 
 // replaceable reports whether another upload of the segment's bytes would be better.
 func (s *segment) replaceable() bool {
-	return s.missing() || s.cause == causeDamaged || s.cause == causeRecords
+	return s.hasMissingObject() || s.cause == causeDamaged || s.cause == causeRecords
 }
 
 // coverOf joins segments and other covers.
@@ -57,7 +59,7 @@ func (k *indexer) gapsOf(ctx context.Context, source Source, from int64) (archiv
 		return true
 	})
 	gaps := archive.CoverOf(k.historyOf(source), names, archive.KindGap)
-	for _, r := range source.GivenUp {
+	for _, r := range source.AssumedGaps {
 		gaps = append(gaps, archive.Piece{Range: r})
 	}
 	return coverOf(nil, gaps), err
@@ -84,10 +86,10 @@ func (k *indexer) addHoles(
 	return chosen, nil
 }
 
-// chooseAll calls use with the segments that the sources list for a range. It returns how far they account for it.
-func (k *indexer) chooseAll(ctx context.Context, r archive.Range, use func(segment)) (int64, error) {
+// eachListedSegment calls use with the segments that the sources list for a range. It returns how far they account for it.
+func (k *indexer) eachListedSegment(ctx context.Context, r archive.Range, use func(segment)) (int64, error) {
 	for r.From < r.To {
-		source := k.v.sourceAt(r.From)
+		source := k.current.sourceAt(r.From)
 		chosen, to, err := k.chooseSegments(ctx, source, r.Intersect(source.Range))
 		if err != nil || to == r.From {
 			return r.From, err
@@ -100,8 +102,8 @@ func (k *indexer) chooseAll(ctx context.Context, r archive.Range, use func(segme
 	return r.From, nil
 }
 
-// faultyIn returns the segments of a faulty page that pass a test.
-func (k *indexer) faultyIn(p page, test func(*segment) bool) ([]segment, error) {
+// faultySegments returns the segments of a faulty page that pass a test.
+func (k *indexer) faultySegments(p page, test func(*segment) bool) ([]segment, error) {
 	if !p.faulty {
 		return nil, nil
 	}
@@ -112,8 +114,8 @@ func (k *indexer) faultyIn(p page, test func(*segment) bool) ([]segment, error) 
 // dropOutdatedPages finds the first page for whose missing or damaged bytes the bucket now has other indexes, or an
 // explanation. It drops that page and the later ones, so that they are built again.
 func (k *indexer) dropOutdatedPages(ctx context.Context) error {
-	for _, p := range k.v.pages {
-		faulty, err := k.faultyIn(p, (*segment).replaceable)
+	for _, p := range k.current.pages {
+		faulty, err := k.faultySegments(p, (*segment).replaceable)
 		if err != nil {
 			return err
 		} else if len(faulty) == 0 {
@@ -121,7 +123,7 @@ func (k *indexer) dropOutdatedPages(ctx context.Context) error {
 		}
 		var now []segment
 		span := archive.Range{From: faulty[0].From, To: faulty[len(faulty)-1].To}
-		to, err := k.chooseAll(ctx, span, func(s segment) { now = append(now, s) })
+		to, err := k.eachListedSegment(ctx, span, func(s segment) { now = append(now, s) })
 		if err != nil {
 			return err
 		}
@@ -129,10 +131,10 @@ func (k *indexer) dropOutdatedPages(ctx context.Context) error {
 		if slices.ContainsFunc(faulty, func(old segment) bool {
 			replaces := func(s segment) bool { return s.Overlaps(old.Range) && !s.lacksIndex() && s.Object != old.Object }
 			// The runs of a segment say more than a listing does, so the sweep decides whether they have expired.
-			explained := len(old.runs) == 0 && old.To <= to && !covers(unexplained, old.Range)
+			explained := len(old.encodedRuns) == 0 && old.To <= to && !covers(unexplained, old.Range)
 			return explained || slices.ContainsFunc(now, replaces)
 		}) {
-			return k.load(ctx, p.From)
+			return k.loadView(ctx, p.From)
 		}
 	}
 	return nil
@@ -140,7 +142,7 @@ func (k *indexer) dropOutdatedPages(ctx context.Context) error {
 
 // scheduleSearch sets when the indexer looks for missing objects next.
 func (k *indexer) scheduleSearch(stepBegan time.Time) {
-	if k.v == nil || !k.v.hasMissing {
+	if k.current == nil || !k.current.hasMissing {
 		k.missingSince, k.nextSearch = time.Time{}, time.Time{}
 	} else if !stepBegan.Before(k.nextSearch) {
 		k.missingSince = cmp.Or(k.missingSince, stepBegan)
@@ -186,14 +188,14 @@ func (c *Catalogue) MissingRanges(ctx context.Context) (_ []archive.Range, size 
 }
 
 func (k *indexer) findMissing(ctx context.Context) missingReport {
-	older := archive.Range{To: k.o.Node.First()}
+	older := archive.Range{To: k.opts.Node.First()}
 	if older.To == 0 {
 		return missingReport{}
 	}
 	k.recheckAll.Store(true)
 	if err := k.step(ctx); err != nil && (!errors.Is(err, ErrBehind) || k.uncheckedFrom != archive.End) {
 		return missingReport{err: err}
-	} else if k.v == nil || k.v.sources == nil || k.v.indexedEnd() < older.To {
+	} else if k.current == nil || k.current.sources == nil || k.current.indexedEnd() < older.To {
 		return missingReport{err: ErrBehind}
 	}
 	damaged, err := k.damagedBlocks(ctx)
@@ -201,15 +203,15 @@ func (k *indexer) findMissing(ctx context.Context) missingReport {
 		return missingReport{err: err}
 	}
 	var missing []segment
-	for _, p := range k.v.pages {
-		some, err := k.faultyIn(p, (*segment).missing)
+	for _, p := range k.current.pages {
+		some, err := k.faultySegments(p, (*segment).hasMissingObject)
 		if err != nil {
 			return missingReport{err: err}
 		}
 		missing = append(missing, some...)
 	}
 	// A node without these pages would also miss the ranges whose explanation the bucket has lost.
-	_, err = k.chooseAll(ctx, older, func(s segment) {
+	_, err = k.eachListedSegment(ctx, older, func(s segment) {
 		if s.lacksIndex() {
 			missing = append(missing, s)
 		}

@@ -122,7 +122,7 @@ func TestTheMendOfAFilesLastRecordIsNoticed(t *testing.T) {
 				w.pack(from, w.end())
 				pass(quietTime)
 				w.verify(qa)
-				if w.view.Load().repairable {
+				if w.view.Load().hasDamagedRecords {
 					t.Error("a filler counts as damage")
 				}
 			})

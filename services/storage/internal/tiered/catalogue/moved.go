@@ -33,41 +33,41 @@ func (e expectedRanges) cover() (cover archive.Cover) {
 // loadExpectedRanges reads the saved ranges, and adds what the pages for the former address have. The pages are given
 // by their first offsets.
 func (k *indexer) loadExpectedRanges(pages map[int64]page) error {
-	data, err := durable.ReadFile(k.o.FS, filepath.Join(k.o.Folder, expectedFile))
+	data, err := durable.ReadFile(k.opts.FS, filepath.Join(k.opts.Folder, expectedFile))
 	if vfs.IsScarce(err) {
 		return errDisk.Wrap(err)
-	} else if log := k.history[0].ID; err != nil || json.Unmarshal(data, &k.expected) != nil || k.expected.Log != log {
-		k.expected = expectedRanges{Log: log}
+	} else if log := k.history[0].ID; err != nil || json.Unmarshal(data, &k.expectedAfterMove) != nil || k.expectedAfterMove.Log != log {
+		k.expectedAfterMove = expectedRanges{Log: log}
 	}
-	if k.o.FormerURL == "" || k.o.FormerURL == k.o.URL {
+	if k.opts.FormerURL == "" || k.opts.FormerURL == k.opts.URL {
 		return nil
 	}
-	kept, err := k.keptAtFormerURL(pages)
+	kept, err := k.rangesAtFormerURL(pages)
 	if err != nil || len(kept) == 0 {
 		return err
 	}
-	all := coverOf(nil, kept, k.expected.cover())
-	k.expected.Ranges = nil
+	all := coverOf(nil, kept, k.expectedAfterMove.cover())
+	k.expectedAfterMove.Ranges = nil
 	for _, r := range all.Within(archive.Range{To: archive.End}) {
-		k.expected.Ranges = append(k.expected.Ranges, [2]int64{r.From, r.To})
+		k.expectedAfterMove.Ranges = append(k.expectedAfterMove.Ranges, [2]int64{r.From, r.To})
 	}
-	data, _ = json.Marshal(k.expected) // It has only numbers.
+	data, _ = json.Marshal(k.expectedAfterMove) // It has only numbers.
 	return k.writeFile(expectedFile, data)
 }
 
-// keptAtFormerURL leaves out the segments whose retention has passed, as they may have expired since the last sweep.
-func (k *indexer) keptAtFormerURL(pages map[int64]page) (kept archive.Cover, err error) {
+// rangesAtFormerURL leaves out the segments whose retention has passed, as they may have expired since the last sweep.
+func (k *indexer) rangesAtFormerURL(pages map[int64]page) (kept archive.Cover, err error) {
 	now := time.Now().UnixMilli()
 	for p, ok := pages[0]; ok; p, ok = pages[p.To] {
 		var segments []segment
 		if p, segments, err = k.readPage(p); vfs.IsScarce(err) {
 			return nil, errDisk.Wrap(err)
-		} else if err != nil || p.history != fingerprint(k.o.FormerURL, k.history, p.To) {
+		} else if err != nil || p.historyHash != fingerprint(k.opts.FormerURL, k.history, p.To) {
 			break
 		}
 		for _, s := range segments {
 			var isKept bool
-			s.eachRun(func(_ queueKey, r blockRun) { isKept = isKept || r.blocks > 0 && now-r.newestTime <= r.retention })
+			s.eachRun(func(_ queueKey, r blockRun) { isKept = isKept || r.blockCount > 0 && now-r.newestTime <= r.retention })
 			if isKept {
 				kept = append(kept, s.Piece)
 			}
@@ -79,7 +79,7 @@ func (k *indexer) keptAtFormerURL(pages map[int64]page) (kept archive.Cover, err
 // withoutExpected takes the expected ranges out of the expired ones, below the offset up to which these are a guess.
 func (k *indexer) withoutExpected(expired archive.Cover, guessedBelow int64) (rest archive.Cover) {
 	var expected archive.Cover
-	for _, r := range k.expected.cover().Within(archive.Range{To: guessedBelow}) {
+	for _, r := range k.expectedAfterMove.cover().Within(archive.Range{To: guessedBelow}) {
 		expected = append(expected, archive.Piece{Range: r})
 	}
 	for _, p := range expired {
@@ -92,8 +92,8 @@ func (k *indexer) withoutExpected(expired archive.Cover, guessedBelow int64) (re
 
 // dropExpectedRanges forgets the expected ranges once the new address has them all, so that they can expire.
 func (k *indexer) dropExpectedRanges() {
-	if n := len(k.expected.Ranges); n > 0 && !k.v.hasMissing && k.v.indexedEnd() >= k.expected.Ranges[n-1][1] {
-		k.expected.Ranges = nil
-		k.commit(k.v)
+	if n := len(k.expectedAfterMove.Ranges); n > 0 && !k.current.hasMissing && k.current.indexedEnd() >= k.expectedAfterMove.Ranges[n-1][1] {
+		k.expectedAfterMove.Ranges = nil
+		k.commitView(k.current)
 	}
 }

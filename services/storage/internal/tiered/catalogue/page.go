@@ -31,9 +31,9 @@ type page struct {
 	archive.Range
 	// serial distinguishes the versions of a page, so that a reader of an older view does not read a newer one.
 	serial uint64
-	// history and parents are fingerprints of the epoch history and the parent archives for which the page was built.
-	history, parents uint64
-	size             int64
+	// historyHash and parents are fingerprints of the epoch history and the parent archives for which the page was built.
+	historyHash, parentsHash uint64
+	size                     int64
 	// faulty says that a segment has a fault or damaged records.
 	hasUnexpired, faulty bool
 }
@@ -41,15 +41,15 @@ type page struct {
 // segment is the part of an archived segment that belongs to the node's log.
 type segment struct {
 	archive.Piece
-	// size is the bytes of the index, and packs the number of packs that the bucket has listed.
-	size, packs int64
+	// indexSize is the bytes of the index, and packs the number of packs that the bucket has listed.
+	indexSize, packCount int64
 	// expiredPacks has the ids of the packs that have expired.
 	expiredPacks []uint64
-	// fault names an object that is unreadable without an explanation. Its kind is empty otherwise.
-	fault archive.Name
-	cause faultCause
-	// runs has the encoded blockRuns, sorted by topic, queue and log offset. It is empty if the index was never read.
-	runs []byte
+	// faultyObject names an object that is unreadable without an explanation. Its kind is empty otherwise.
+	faultyObject archive.Name
+	cause        faultCause
+	// encodedRuns has the encoded blockRuns, sorted by topic, queue and log offset. It is empty if the index was never read.
+	encodedRuns []byte
 }
 
 // blockRun is a series of blocks of one queue in one segment, with consecutive queue offsets.
@@ -59,10 +59,10 @@ type blockRun struct {
 	newestTime            int64
 	// retention is the topic's retention as the index records it.
 	retention int64
-	// blocks is the number of blocks, or 0 if they have expired. An expired run only shows where a queue has restarted.
-	blocks int32
-	// segment is the position of the run's segment in its page. It is not stored.
-	segment int32
+	// blockCount is the number of blocks, or 0 if they have expired. An expired run only shows where a queue has restarted.
+	blockCount int32
+	// segmentIndex is the position of the run's segment in its page. It is not stored.
+	segmentIndex int32
 }
 
 // idOf shortens the name of an object.
@@ -102,8 +102,8 @@ func appendBlock(runs []queueRun, b object.Block, keep int64, gone bool) []queue
 		blocks = 0
 	}
 	if len(runs) > 0 {
-		if r := &runs[len(runs)-1]; r.queueKey == q && r.end == b.First && (r.blocks == 0) == gone {
-			r.end, r.blocks = r.end+b.Count, r.blocks+blocks
+		if r := &runs[len(runs)-1]; r.queueKey == q && r.end == b.First && (r.blockCount == 0) == gone {
+			r.end, r.blockCount = r.end+b.Count, r.blockCount+blocks
 			r.newestTime, r.retention = max(r.newestTime, b.Newest), max(r.retention, keep)
 			return runs
 		}
@@ -116,16 +116,16 @@ func (s *segment) setRuns(runs []queueRun) {
 	slices.SortFunc(runs, func(a, b queueRun) int {
 		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.id, b.id), cmp.Compare(a.logOffset, b.logOffset))
 	})
-	s.runs = nil
+	s.encodedRuns = nil
 	var last queueRun
 	for _, r := range runs {
 		topic := r.topic
 		if topic == last.topic {
 			topic = ""
 		}
-		s.runs = appendNumbers(packed.AppendText(s.runs, topic),
-			int64(r.id), r.logOffset-s.From, r.first, r.end-r.first, int64(r.blocks))
-		s.runs = binary.AppendVarint(binary.AppendVarint(s.runs, r.newestTime-last.newestTime), r.retention-last.retention)
+		s.encodedRuns = appendNumbers(packed.AppendText(s.encodedRuns, topic),
+			int64(r.id), r.logOffset-s.From, r.first, r.end-r.first, int64(r.blockCount))
+		s.encodedRuns = binary.AppendVarint(binary.AppendVarint(s.encodedRuns, r.newestTime-last.newestTime), r.retention-last.retention)
 		last = r
 	}
 }
@@ -134,33 +134,33 @@ func (s *segment) setRuns(runs []queueRun) {
 func (s *segment) eachRun(f func(queueKey, blockRun)) {
 	var q queueKey
 	var r blockRun
-	for in := packed.NewReader(s.runs, false); in.Left() > 0 && in.Err() == nil; {
+	for in := packed.NewReader(s.encodedRuns, false); in.Left() > 0 && in.Err() == nil; {
 		if topic := in.Take(in.Count()); len(topic) > 0 {
 			q.topic = string(topic)
 		}
 		q.id, r.logOffset, r.first = int32(readNumber(in)), s.From+readNumber(in), readNumber(in)
-		r.end, r.blocks = r.first+readNumber(in), int32(readNumber(in))
+		r.end, r.blockCount = r.first+readNumber(in), int32(readNumber(in))
 		r.newestTime, r.retention = r.newestTime+in.Varint(), r.retention+in.Varint()
 		f(q, r)
 	}
 }
 
 func (s *segment) hasUnexpired() (live bool) {
-	s.eachRun(func(_ queueKey, r blockRun) { live = live || r.blocks > 0 })
-	return live || s.fault.Kind != ""
+	s.eachRun(func(_ queueKey, r blockRun) { live = live || r.blockCount > 0 })
+	return live || s.faultyObject.Kind != ""
 }
 
-func (s *segment) append(b []byte) []byte {
+func (s *segment) appendTo(b []byte) []byte {
 	var fault string
-	if s.fault.Kind != "" {
-		fault = s.fault.String()
+	if s.faultyObject.Kind != "" {
+		fault = s.faultyObject.String()
 	}
 	b = packed.AppendText(packed.AppendText(b, s.Object.String()), fault)
-	b = appendNumbers(b, int64(s.cause), s.From, s.To, s.size, s.packs, int64(len(s.expiredPacks)))
+	b = appendNumbers(b, int64(s.cause), s.From, s.To, s.indexSize, s.packCount, int64(len(s.expiredPacks)))
 	for _, id := range s.expiredPacks {
 		b = binary.AppendUvarint(b, id)
 	}
-	return append(appendNumbers(b, int64(len(s.runs))), s.runs...)
+	return append(appendNumbers(b, int64(len(s.encodedRuns))), s.encodedRuns...)
 }
 
 func parseSegment(r *packed.Reader) (s segment) {
@@ -168,13 +168,13 @@ func parseSegment(r *packed.Reader) (s segment) {
 	if s.Object, err = archive.Parse(r.Text()); err != nil {
 		r.Fail(err)
 	}
-	s.fault, _ = archive.Parse(r.Text()) // The empty text is no name.
+	s.faultyObject, _ = archive.Parse(r.Text()) // The empty text is no name.
 	s.cause = faultCause(readNumber(r))
-	s.From, s.To, s.size, s.packs = readNumber(r), readNumber(r), readNumber(r), readNumber(r)
+	s.From, s.To, s.indexSize, s.packCount = readNumber(r), readNumber(r), readNumber(r), readNumber(r)
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
 		s.expiredPacks = append(s.expiredPacks, r.Uvarint(math.MaxUint64))
 	}
-	s.runs = r.Take(r.Count())
+	s.encodedRuns = r.Take(r.Count())
 	return s
 }
 
@@ -190,7 +190,7 @@ func parsePageName(name string) (p page, ok bool) {
 // SavedIndexedEnd returns the offset up to which the pages in a folder describe a log, for whichever address.
 func SavedIndexedEnd(fsys vfs.FS, folder string) int64 {
 	files, _ := fsys.ReadDir(folder) // Without the folder, there are no pages.
-	c := &Catalogue{o: Options{FS: fsys, Folder: folder}}
+	c := &Catalogue{opts: Options{FS: fsys, Folder: folder}}
 	for _, f := range slices.Backward(files) {
 		if p, ok := parsePageName(f.Name); ok {
 			if p, _, err := c.readPage(p); err == nil {
@@ -204,17 +204,17 @@ func SavedIndexedEnd(fsys vfs.FS, folder string) int64 {
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func (p page) encode(segments []segment) []byte {
-	b := appendNumbers(nil, pageVersion, p.From, p.To, int64(p.history), int64(p.parents))
+	b := appendNumbers(nil, pageVersion, p.From, p.To, int64(p.historyHash), int64(p.parentsHash))
 	for i := range segments {
-		b = segments[i].append(b)
+		b = segments[i].appendTo(b)
 	}
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
 // readPage returns the segments of the page with a first offset and a serial, and the page as its file describes it.
 func (c *Catalogue) readPage(p page) (page, []segment, error) {
-	file := filepath.Join(c.o.Folder, p.name())
-	data, err := durable.ReadFile(c.o.FS, file)
+	file := filepath.Join(c.opts.Folder, p.name())
+	data, err := durable.ReadFile(c.opts.FS, file)
 	if err != nil {
 		return p, nil, err
 	}
@@ -224,7 +224,7 @@ func (c *Catalogue) readPage(p page) (page, []segment, error) {
 		readNumber(r) != pageVersion || readNumber(r) != p.From {
 		return p, nil, durable.ErrCorrupt.With("file", file)
 	}
-	p.To, p.history, p.parents, p.size = readNumber(r), uint64(readNumber(r)), uint64(readNumber(r)), int64(len(data))
+	p.To, p.historyHash, p.parentsHash, p.size = readNumber(r), uint64(readNumber(r)), uint64(readNumber(r)), int64(len(data))
 	var segments []segment
 	for r.Left() > 0 && r.Err() == nil {
 		segments = append(segments, parseSegment(r))

@@ -25,8 +25,8 @@ var errNotLoaded = store.ErrArchiveUnavailable.WithMsg("the catalogue of the arc
 // reader answers one call from a view, for a log with a first offset.
 type reader struct {
 	*Catalogue
-	v     *view
-	first int64
+	snapshot   *view
+	localFirst int64
 }
 
 // noWaitContext returns a context with which a fetch is started, and not waited for.
@@ -43,7 +43,7 @@ func serveRead[T any](
 ) (T, error) {
 	try := func(ctx context.Context) (value T, size int64, err error) {
 		for {
-			first := c.o.Node.First()
+			first := c.opts.Node.First()
 			v := c.viewUpTo(first)
 			if v == nil || v != emptyView && v.sources == nil {
 				c.wakeUrgently.Send()
@@ -51,12 +51,12 @@ func serveRead[T any](
 			}
 			// A newer view may explain a failure, and may have what has left the log meanwhile.
 			value, err = call(ctx, reader{c, v, first})
-			if now := c.o.Node.First(); now == first && v == c.viewUpTo(now) {
+			if now := c.opts.Node.First(); now == first && v == c.viewUpTo(now) {
 				return value, 0, err
 			}
 		}
 	}
-	k.id = uint64(c.o.Node.First()) // An answer for an earlier first offset lacks messages.
+	k.id = uint64(c.opts.Node.First()) // An answer for an earlier first offset lacks messages.
 	value, _, err := try(noWaitContext())
 	if err == error(errPending) { //nolint:errorlint // Other errors have the same reason.
 		value, err = fetch[T]{key: k, load: try}.get(ctx, &c.pendingReads)
@@ -73,7 +73,7 @@ func serveRead[T any](
 // Read implements store.Archive.
 func (c *Catalogue) Read(ctx context.Context, topic string, queueID int32, offset int64) (store.Archived, error) {
 	q := queueKey{topic, queueID}
-	return serveRead(ctx, c, cacheKey{kind: kindRead, at: offset, queue: q},
+	return serveRead(ctx, c, cacheKey{kind: kindRead, offset: offset, queue: q},
 		func(ctx context.Context, r reader) (store.Archived, error) {
 			for at := offset; ; {
 				b, ok, err := r.findBlock(ctx, q, at, math.MinInt64)
@@ -93,7 +93,7 @@ func (c *Catalogue) Read(ctx context.Context, topic string, queueID int32, offse
 // SearchByTime implements store.Archive.
 func (c *Catalogue) SearchByTime(ctx context.Context, topic string, queueID int32, storeTime int64) (int64, error) {
 	q := queueKey{topic, queueID}
-	return serveRead(ctx, c, cacheKey{kind: kindSearch, at: storeTime, queue: q},
+	return serveRead(ctx, c, cacheKey{kind: kindSearch, offset: storeTime, queue: q},
 		func(ctx context.Context, r reader) (int64, error) {
 			for from := int64(0); ; {
 				b, ok, err := r.findBlock(ctx, q, from, storeTime)
@@ -121,14 +121,14 @@ func (c *Catalogue) SearchByTime(ctx context.Context, topic string, queueID int3
 
 // FirstAfterLogOffset implements store.Archive. It reads only pages, so that a new master does not wait for the bucket.
 func (c *Catalogue) FirstAfterLogOffset(ctx context.Context, topic string, queueID int32, offset int64) (int64, error) {
-	q, r := queueKey{topic, queueID}, reader{Catalogue: c, first: c.o.Node.First()}
-	if r.v = c.viewUpTo(r.first); r.v == nil {
+	q, r := queueKey{topic, queueID}, reader{Catalogue: c, localFirst: c.opts.Node.First()}
+	if r.snapshot = c.viewUpTo(r.localFirst); r.snapshot == nil {
 		c.wakeUrgently.Send()
 		return 0, errNotLoaded
 	}
-	e, ok, err := r.extentOf(r.v, q, r.first)
-	from, found := offset, blockRun{first: store.NotArchived, logOffset: r.first}
-	if err == nil && offset < r.v.indexedEnd() {
+	e, ok, err := r.extentOf(r.snapshot, q, r.localFirst)
+	from, found := offset, blockRun{first: store.NotArchived, logOffset: r.localFirst}
+	if err == nil && offset < r.snapshot.indexedEnd() {
 		from, err = r.segmentStart(ctx, offset)
 	}
 	if err == nil && ok && e.lastRunAt >= from {
@@ -137,12 +137,12 @@ func (c *Catalogue) FirstAfterLogOffset(ctx context.Context, topic string, queue
 			found = first
 		}
 	}
-	return found.first, cmp.Or(err, r.v.checkIndexed(archive.Range{From: from, To: found.logOffset}))
+	return found.first, cmp.Or(err, r.snapshot.checkIndexed(archive.Range{From: from, To: found.logOffset}))
 }
 
 // segmentStart returns where the segment with a log offset begins. In a gap it returns the offset.
 func (r reader) segmentStart(ctx context.Context, offset int64) (int64, error) {
-	segments, err := r.segmentsOf(ctx, r.v.pages[r.v.pageAt(offset)])
+	segments, err := r.segmentsOf(ctx, r.snapshot.pages[r.snapshot.pageAt(offset)])
 	for _, s := range segments {
 		if s.From <= offset && offset < s.To {
 			return s.From, nil
@@ -153,13 +153,13 @@ func (r reader) segmentStart(ctx context.Context, offset int64) (int64, error) {
 
 // Record implements store.Archive.
 func (c *Catalogue) Record(ctx context.Context, offset int64) ([]byte, error) {
-	return serveRead(ctx, c, cacheKey{kind: kindRecord, at: offset}, func(ctx context.Context, r reader) ([]byte, error) {
-		if offset < 0 || offset >= r.v.indexedEnd() {
+	return serveRead(ctx, c, cacheKey{kind: kindRecord, offset: offset}, func(ctx context.Context, r reader) ([]byte, error) {
+		if offset < 0 || offset >= r.snapshot.indexedEnd() {
 			return nil, store.ErrNoRecord.With("offset", offset)
 		}
-		segments, err := r.segmentsOf(ctx, r.v.pages[r.v.pageAt(offset)])
+		segments, err := r.segmentsOf(ctx, r.snapshot.pages[r.snapshot.pageAt(offset)])
 		i := slices.IndexFunc(segments, func(s segment) bool { return s.From <= offset && offset < s.To })
-		if i < 0 || segments[i].packs == 0 && segments[i].fault.Kind == "" && !segments[i].hasUnexpired() {
+		if i < 0 || segments[i].packCount == 0 && segments[i].faultyObject.Kind == "" && !segments[i].hasUnexpired() {
 			return nil, err
 		}
 		b, ok, err := r.blockAt(ctx, &segments[i], offset)
@@ -219,17 +219,17 @@ func (r reader) blockAt(ctx context.Context, s *segment, offset int64) (b block,
 // stored at or after a time.
 func (r reader) findBlock(ctx context.Context, q queueKey, offset, time int64) (b block, ok bool, err error) {
 	var found blockRun
-	e, ok, err := r.extentOf(r.v, q, r.first)
+	e, ok, err := r.extentOf(r.snapshot, q, r.localFirst)
 	if ok && err == nil {
 		found, ok, err = r.findRun(ctx, q, e, func(r blockRun) bool { return r.end > offset && r.newestTime >= time })
 	}
 	if err != nil {
 		return b, false, err
 	} else if !ok {
-		return b, false, r.v.checkIndexed(archive.Range{To: r.first})
+		return b, false, r.snapshot.checkIndexed(archive.Range{To: r.localFirst})
 	}
 	if found.first > offset {
-		if err := r.v.checkIndexed(archive.Range{To: found.logOffset}); err != nil {
+		if err := r.snapshot.checkIndexed(archive.Range{To: found.logOffset}); err != nil {
 			return b, false, err
 		}
 	}
@@ -246,12 +246,12 @@ func (r reader) findBlock(ctx context.Context, q queueKey, offset, time int64) (
 func (r reader) findRun(
 	ctx context.Context, q queueKey, e queueExtent, test func(blockRun) bool,
 ) (found blockRun, ok bool, err error) {
-	for lo, hi := r.v.pageAt(e.firstRunAt), r.v.pageAt(e.lastRunAt)+1; lo < hi; {
+	for lo, hi := r.snapshot.pageAt(e.firstRunAt), r.snapshot.pageAt(e.lastRunAt)+1; lo < hi; {
 		mid := (lo + hi) / 2
 		var runs []blockRun
 		next := mid
 		for ; next < hi && len(runs) == 0; next++ { // A page without the queue decides nothing.
-			if runs, err = r.runsOf(ctx, r.v.pages[next], q, e); err != nil {
+			if runs, err = r.runsOf(ctx, r.snapshot.pages[next], q, e); err != nil {
 				return found, false, err
 			}
 		}
@@ -286,28 +286,28 @@ type readStreak struct {
 func (r reader) trackReadAhead(q queueKey, offset int64, b block) {
 	from, to := blockEnd{q, offset}, blockEnd{q, b.end()}
 	r.mu.Lock()
-	t, entered := r.streaks[0][from]
+	t, entered := r.readStreaks[0][from]
 	if !entered {
-		t, entered = r.streaks[1][from]
+		t, entered = r.readStreaks[1][from]
 	}
-	if len(r.streaks[0]) >= maxStreaks {
-		r.streaks = [2]map[blockEnd]readStreak{{}, r.streaks[0]}
+	if len(r.readStreaks[0]) >= maxStreaks {
+		r.readStreaks = [2]map[blockEnd]readStreak{{}, r.readStreaks[0]}
 	}
-	if _, tracked := r.streaks[0][to]; entered || !tracked {
-		r.streaks[0][to] = readStreak{min(t.blocks+1, aheadBlocks), b.key()}
+	if _, tracked := r.readStreaks[0][to]; entered || !tracked {
+		r.readStreaks[0][to] = readStreak{min(t.blocks+1, aheadBlocks), b.key()}
 	}
 	r.mu.Unlock()
 	if entered {
 		r.blockCache.release(t.lastBlock)
-		r.blockCache.request(r.blockFetch(b).boxed(), false) // The current block is fetched before those that are read ahead.
+		r.blockCache.request(r.blockFetch(b).untyped(), false) // The current block is fetched before those that are read ahead.
 		r.fetchAhead(q, b, t.blocks)
 	}
 }
 
 // fetchAhead starts the fetches for some blocks after a given one, or for the pages and indexes that list them.
 func (r reader) fetchAhead(q queueKey, after block, blocks int) {
-	ctx, e, room := noWaitContext(), r.v.extent(q), int64(aheadBytes)
-	for _, p := range r.v.pages[r.v.pageAt(after.Log.From) : r.v.pageAt(e.lastRunAt)+1] {
+	ctx, e, room := noWaitContext(), r.snapshot.extent(q), int64(aheadBytes)
+	for _, p := range r.snapshot.pages[r.snapshot.pageAt(after.Log.From) : r.snapshot.pageAt(e.lastRunAt)+1] {
 		runs, err := r.runsOf(ctx, p, q, e)
 		for _, run := range runs {
 			if run.end <= after.end() {
@@ -315,12 +315,12 @@ func (r reader) fetchAhead(q queueKey, after block, blocks int) {
 			}
 			list, err := r.blocksOf(ctx, q, run)
 			if err != nil {
-				blocks, room = blocks-int(run.blocks), room-int64(run.blocks)*after.Size
+				blocks, room = blocks-int(run.blockCount), room-int64(run.blockCount)*after.Size
 			}
 			for _, b := range list {
 				if b.First >= after.end() {
 					blocks, room = blocks-1, room-b.Size
-					if blocks < 0 || room < 0 || r.blockCache.request(r.blockFetch(b).boxed(), true) == nil {
+					if blocks < 0 || room < 0 || r.blockCache.request(r.blockFetch(b).untyped(), true) == nil {
 						return
 					}
 				}

@@ -128,10 +128,10 @@ func BenchmarkAStartAfterAYear(b *testing.B) {
 	w.fs, w.folder, w.pageSize = vfs.OS(), b.TempDir(), pageSize
 	w.launch()
 	w.stop()
-	k := &indexer{Catalogue: w.Catalogue, history: w.history, v: &view{sources: make([]Source, 1)}}
-	pages := &viewBuilder{indexer: k, next: &view{queues: map[queueKey]int{}}}
+	k := &indexer{Catalogue: w.Catalogue, history: w.history, current: &view{sources: make([]Source, 1)}}
+	pages := &viewBuilder{indexer: k, next: &view{extentIndex: map[queueKey]int{}}}
 	for i, n := range w.names(archive.KindIndex, 0, segments<<30) {
-		s, first := segment{Piece: archive.Piece{Range: n.Range, Object: n}, size: 80_000, packs: 32}, int64(i)*10_000
+		s, first := segment{Piece: archive.Piece{Range: n.Range, Object: n}, indexSize: 80_000, packCount: 32}, int64(i)*10_000
 		var runs []queueRun
 		for j, q := range queues {
 			r := blockRun{n.From + int64(j)<<10, first, first + 10_000, n.Time + int64(j), 1 << 35, 32, 0}
@@ -141,7 +141,7 @@ func BenchmarkAStartAfterAYear(b *testing.B) {
 		w.must(pages.add([]segment{s}))
 	}
 	w.must(pages.flush())
-	k.setSwept(time.Now())
+	k.recordSweepTime(time.Now())
 	w.first = segments << 30
 	heap := func() float64 {
 		var m runtime.MemStats

@@ -127,13 +127,13 @@ func (c *Catalogue) reportTask(t task, err error) {
 		*f = failure{e, cmp.Or(f.since, time.Now()), time.Now()}
 	}
 	// A lasting failure is logged once.
-	log := f.isShown(t) && time.Since(c.loggedAt[e.Reason]) > 2*quietTime
+	log := f.isShown(t) && time.Since(c.failureLoggedAt[e.Reason]) > 2*quietTime
 	if f.isShown(t) {
-		c.loggedAt[e.Reason] = time.Now()
+		c.failureLoggedAt[e.Reason] = time.Now()
 	}
 	c.mu.Unlock()
 	if log {
-		c.o.Log.Warn("old messages cannot be read from the archive",
+		c.opts.Log.Warn("old messages cannot be read from the archive",
 			"reason", e.Reason, "error", e.WithRemedy("").Error(), "remedy", e.Remedy)
 	}
 }

@@ -21,8 +21,8 @@ const (
 	markerDueAfter, markerOutlasts = 18 * time.Hour, 12 * time.Hour
 )
 
-// scaled converts a duration of expiry to real time; see Options.HourLength.
-func (o *Options) scaled(d time.Duration) time.Duration {
+// toRealTime converts a duration of expiry to real time; see Options.HourLength.
+func (o *Options) toRealTime(d time.Duration) time.Duration {
 	return d / (time.Hour / cmp.Or(o.HourLength, time.Hour))
 }
 
@@ -35,7 +35,7 @@ type markedObject struct {
 // readMarkers lists the deletion markers, and reads the new ones. An unreadable marker explains no missing object.
 func (k *indexer) readMarkers(ctx context.Context) error {
 	markers := map[archive.Name][]markedObject{}
-	for _, source := range k.v.sources {
+	for _, source := range k.current.sources {
 		var listed []archive.Name
 		err := source.Archive.List(ctx, archive.KindMark, remote.Everything, func(n archive.Name, _ int64) bool {
 			listed = append(listed, n)
@@ -46,7 +46,7 @@ func (k *indexer) readMarkers(ctx context.Context) error {
 		}
 		for _, marker := range listed {
 			var known bool
-			if markers[marker], known = k.markers[marker]; known {
+			if markers[marker], known = k.deletionMarkers[marker]; known {
 				continue
 			}
 			body, err := retryIfDamaged(func() ([]byte, error) { return source.Archive.Read(ctx, marker) })
@@ -61,13 +61,13 @@ func (k *indexer) readMarkers(ctx context.Context) error {
 			}
 		}
 	}
-	k.markers = markers
+	k.deletionMarkers = markers
 	return nil
 }
 
 func (k *indexer) markedIDs(ctx context.Context) (map[uint64]bool, error) {
 	ids, err := map[uint64]bool{}, k.readMarkers(ctx)
-	for _, all := range k.markers {
+	for _, all := range k.deletionMarkers {
 		for _, m := range all {
 			ids[m.id] = true
 		}
@@ -92,7 +92,7 @@ func (k *indexer) sweepExpired(ctx context.Context, due bool) (err error) {
 	}()
 	suspects := map[int][]markedObject{} // by the position of their page
 	suspect := func(m markedObject) {
-		for i := k.v.pageAt(m.From); i < len(k.v.pages) && k.v.pages[i].From < m.To; i++ {
+		for i := k.current.pageAt(m.From); i < len(k.current.pages) && k.current.pages[i].From < m.To; i++ {
 			suspects[i] = append(suspects[i], m)
 		}
 	}
@@ -103,21 +103,21 @@ func (k *indexer) sweepExpired(ctx context.Context, due bool) (err error) {
 		if err := k.readMarkers(ctx); err != nil {
 			return err
 		}
-		if k.uncheckedFrom == archive.End && time.Since(k.sweptAt).Abs() > k.o.scaled(markerOutlasts) {
+		if k.uncheckedFrom == archive.End && time.Since(k.sweptAt).Abs() > k.opts.toRealTime(markerOutlasts) {
 			k.uncheckedFrom = 0
 		}
-		for marker, all := range k.markers {
-			for i := 0; i < len(all) && time.Since(time.UnixMilli(marker.Time)) >= k.o.scaled(markerDueAfter); i++ {
+		for marker, all := range k.deletionMarkers {
+			for i := 0; i < len(all) && time.Since(time.UnixMilli(marker.Time)) >= k.opts.toRealTime(markerDueAfter); i++ {
 				suspect(all[i])
 			}
 		}
 	}
 	serial := k.lastSerial
-	for i, p := range k.v.pages {
+	for i, p := range k.current.pages {
 		all := due && p.To > k.uncheckedFrom
 		if err == nil && (all && p.hasUnexpired || due && p.faulty || len(suspects[i]) > 0) {
 			err = k.sweepPage(ctx, p, missed, func(s *segment) bool {
-				return all || s.fault.Kind != "" || slices.ContainsFunc(suspects[i], func(m markedObject) bool {
+				return all || s.faultyObject.Kind != "" || slices.ContainsFunc(suspects[i], func(m markedObject) bool {
 					return m.Range == s.Object.Range && !slices.Contains(s.expiredPacks, m.id)
 				})
 			})
@@ -130,7 +130,7 @@ func (k *indexer) sweepExpired(ctx context.Context, due bool) (err error) {
 		err = errors.Join(err, k.reloadAfterSweep(ctx))
 	}
 	if due && err == nil {
-		k.setSwept(began)
+		k.recordSweepTime(began)
 	}
 	return err
 }
@@ -144,7 +144,7 @@ func (k *indexer) sweepPage(
 		return err
 	}
 	before := p.encode(segments)
-	for _, source := range k.v.sources {
+	for _, source := range k.current.sources {
 		some := slices.DeleteFunc(slices.Clone(segments), func(s segment) bool {
 			return !s.Overlaps(source.Range) || !suspect(&s) || !s.hasUnexpired() && !missed[s.Object.Range]
 		})
@@ -153,9 +153,9 @@ func (k *indexer) sweepPage(
 			return err
 		}
 		some = slices.DeleteFunc(some, func(s segment) bool {
-			return s.fault.Kind == "" && !missed[s.Object.Range] && s.packs == int64(len(c.listedPacks[segmentName(s.Object)]))
+			return s.faultyObject.Kind == "" && !missed[s.Object.Range] && s.packCount == int64(len(c.listedPacks[segmentName(s.Object)]))
 		})
-		if err := c.describeAll(ctx, some); err != nil {
+		if err := c.buildAllRuns(ctx, some); err != nil {
 			return err
 		}
 		for _, s := range some {
@@ -170,23 +170,23 @@ func (k *indexer) sweepPage(
 
 // reloadAfterSweep makes the view from the changed pages, and then drops those at the beginning that have expired.
 func (k *indexer) reloadAfterSweep(ctx context.Context) error {
-	if err := k.load(ctx, archive.End); err != nil {
-		k.reload.Store(true)
+	if err := k.loadView(ctx, archive.End); err != nil {
+		k.needsReload.Store(true)
 		return err
 	}
-	last := len(k.v.pages) - 1
-	first := slices.IndexFunc(k.v.pages, func(p page) bool { return p.hasUnexpired || p.To == k.v.pages[last].To })
+	last := len(k.current.pages) - 1
+	first := slices.IndexFunc(k.current.pages, func(p page) bool { return p.hasUnexpired || p.To == k.current.pages[last].To })
 	if first <= 0 {
 		return nil
 	}
-	v := k.v.clone()
+	v := k.current.clone()
 	v.pages = v.pages[first:]
 	segments, err := k.readSegments(v.pages[0])
 	if v.pages[0].From = 0; err == nil {
 		err = k.writePage(&v.pages[0], segments)
 	}
 	if err == nil {
-		k.commit(v)
+		k.commitView(v)
 	}
 	return err
 }

@@ -13,19 +13,19 @@ import (
 // view is the catalogue at one moment. It does not change once it is published, except for verifiedEpoch.
 type view struct {
 	pages []page
-	// queues has the position of each queue's extent, so that loading a run takes only one lookup.
-	queues  map[queueKey]int
-	extents []queueExtent
+	// extentIndex has the position of each queue's extent, so that loading a run takes only one lookup.
+	extentIndex map[queueKey]int
+	extents     []queueExtent
 	// sources follow each other, and the last one is the group's own archive. They are nil until the bucket has answered.
 	sources []Source
 	// fault is the first fault among the segments. A segment whose index has never been read may have any message:
-	// unreadFrom has the first offsets of these segments, and unreadErr the fault of one.
-	fault, unreadErr *errdefs.Error
-	unreadFrom       []int64
+	// unreadSegmentStarts has the first offsets of these segments, and unreadIndexErr the fault of one.
+	fault, unreadIndexErr *errdefs.Error
+	unreadSegmentStarts   []int64
 	// hasMissing says that an object is missing or damaged. Either can pass, as when the archive is being copied.
 	hasMissing bool
-	// repairable says that a segment has damaged records, so that a master may upload it again.
-	repairable bool
+	// hasDamagedRecords says that a segment has damaged records, so that a master may upload it again.
+	hasDamagedRecords bool
 	// verifiedEpoch is the id of the last epoch of a history that the pages are known to fit.
 	verifiedEpoch atomic.Uint64
 }
@@ -58,51 +58,51 @@ func (v *view) sourceAt(offset int64) Source {
 
 func (v *view) clone() *view {
 	return &view{
-		pages: slices.Clone(v.pages), queues: maps.Clone(v.queues), extents: slices.Clone(v.extents),
-		sources: v.sources, hasMissing: v.hasMissing, repairable: v.repairable,
-		fault: v.fault, unreadErr: v.unreadErr, unreadFrom: slices.Clone(v.unreadFrom),
+		pages: slices.Clone(v.pages), extentIndex: maps.Clone(v.extentIndex), extents: slices.Clone(v.extents),
+		sources: v.sources, hasMissing: v.hasMissing, hasDamagedRecords: v.hasDamagedRecords,
+		fault: v.fault, unreadIndexErr: v.unreadIndexErr, unreadSegmentStarts: slices.Clone(v.unreadSegmentStarts),
 	}
 }
 
 // addSegment adds the next segment of the log, which lies in a page, to the view.
 func (v *view) addSegment(p *page, s *segment) {
 	if s.cause == causeRecords {
-		p.faulty, v.repairable = true, true
+		p.faulty, v.hasDamagedRecords = true, true
 	}
-	if s.fault.Kind != "" {
-		err := faultOf(s.fault, s.cause)
+	if s.faultyObject.Kind != "" {
+		err := faultOf(s.faultyObject, s.cause)
 		if p.hasUnexpired, p.faulty = true, true; v.fault == nil {
 			v.fault = err
 		}
 		v.hasMissing = v.hasMissing || s.cause != causeCold
-		if len(s.runs) == 0 {
-			v.unreadErr, v.unreadFrom = err, append(v.unreadFrom, s.From)
+		if len(s.encodedRuns) == 0 {
+			v.unreadIndexErr, v.unreadSegmentStarts = err, append(v.unreadSegmentStarts, s.From)
 		}
 	}
 	s.eachRun(func(q queueKey, r blockRun) {
-		i, known := v.queues[q]
+		i, known := v.extentIndex[q]
 		if !known {
 			i, v.extents = len(v.extents), append(v.extents, queueExtent{})
-			v.queues[q] = i
+			v.extentIndex[q] = i
 		}
 		e := &v.extents[i]
 		if !e.hasUnexpired || r.first < e.end { // If the offset goes back, the earlier messages are of a deleted topic.
-			e.first, e.firstRunAt, e.hasUnexpired = r.first, r.logOffset, r.blocks > 0
+			e.first, e.firstRunAt, e.hasUnexpired = r.first, r.logOffset, r.blockCount > 0
 		}
-		e.end, e.lastRunAt, p.hasUnexpired = r.end, r.logOffset, p.hasUnexpired || r.blocks > 0
+		e.end, e.lastRunAt, p.hasUnexpired = r.end, r.logOffset, p.hasUnexpired || r.blockCount > 0
 	})
 }
 
 // checkIndexed returns an error if a range of the log has a segment of which the view knows nothing.
 func (v *view) checkIndexed(r archive.Range) error {
-	if i, _ := slices.BinarySearch(v.unreadFrom, r.From); i < len(v.unreadFrom) && v.unreadFrom[i] < r.To {
-		return v.unreadErr
+	if i, _ := slices.BinarySearch(v.unreadSegmentStarts, r.From); i < len(v.unreadSegmentStarts) && v.unreadSegmentStarts[i] < r.To {
+		return v.unreadIndexErr
 	}
 	return nil
 }
 
 func (v *view) extent(q queueKey) queueExtent {
-	if i, known := v.queues[q]; known {
+	if i, known := v.extentIndex[q]; known {
 		return v.extents[i]
 	}
 	return queueExtent{}

@@ -157,11 +157,11 @@ func (w *world) launch() {
 			}
 			return append(slices.Clone(w.parents), own), nil
 		},
-		Archived: func() (had archive.Range) { w.change(func() { had = w.had }); return had },
+		ArchivedRange: func() (had archive.Range) { w.change(func() { had = w.had }); return had },
 	})
 	w.must(err)
 	if c.pageSize = w.pageSize; w.room > 0 {
-		c.blockCache.limit = w.room
+		c.blockCache.maxBytes = w.room
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup

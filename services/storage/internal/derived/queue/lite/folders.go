@@ -47,7 +47,7 @@ func (t *Table) Reconcile(found StartInfo) error {
 		return nil
 	}
 	next := make([]int64, len(folders))
-	err := queuefile.Each(len(folders), func(i int) error {
+	err := queuefile.ForEachParallel(len(folders), func(i int) error {
 		if _, info := t.Lookup(folders[i]); !trusted || info.Min < info.Max {
 			return nil
 		}
@@ -146,7 +146,7 @@ func (t *Table) Tidy() (more bool, err error) {
 	if len(names) == 0 {
 		return false, nil
 	}
-	err = queuefile.Each(len(names), func(i int) error {
+	err = queuefile.ForEachParallel(len(names), func(i int) error {
 		return t.fsys.RemoveAll(filepath.Join(t.queuesDir(), names[i]))
 	})
 	if err != nil {
@@ -176,7 +176,7 @@ func (t *Table) Export(ctx context.Context, fileSize int64) (err error) {
 	if err != nil {
 		return err
 	}
-	err = queuefile.Each(len(all), func(i int) error {
+	err = queuefile.ForEachParallel(len(all), func(i int) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}

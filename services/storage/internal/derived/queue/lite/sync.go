@@ -22,7 +22,7 @@ func (t *Table) syncFolders(ctx context.Context, all []*Queue) error {
 			return err
 		}
 	}
-	return queuefile.Each(len(all), func(i int) error {
+	return queuefile.ForEachParallel(len(all), func(i int) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}

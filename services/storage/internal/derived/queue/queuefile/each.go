@@ -9,9 +9,9 @@ const (
 	workers = 32
 )
 
-// Each calls f for every index below n and returns the first error. The files of many queues are handled side by side:
+// ForEachParallel calls f for every index below n and returns the first error. The files of many queues are handled side by side:
 // a disk serves many requests at once, and a journal commits many syncs as one. Up to 64 go in order.
-func Each(n int, f func(i int) error) error {
+func ForEachParallel(n int, f func(i int) error) error {
 	var g errgroup.Group
 	g.SetLimit(workers)
 	for from := 0; from < n; from += batch {

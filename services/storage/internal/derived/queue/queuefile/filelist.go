@@ -20,17 +20,17 @@ func (r FileRange) Empty() bool { return r.Lo == r.Hi }
 
 // FileList is the files of one queue. The package comment says who may call which method.
 type FileList struct {
-	pool *Pool
-	dir  string
-	size int64
+	pool     *Pool
+	dir      string
+	fileSize int64
 
 	Files FileRange
-	// Found has the ranges of files that existed at the start. Adopt makes one of them Files.
-	Found []FileRange
+	// FoundRanges has the ranges of files that existed at the start. Adopt makes one of them Files.
+	FoundRanges []FileRange
 	// DirChanged says that files were made or removed since the caller cleared it.
 	DirChanged bool
-	// Unpacked says that the files were restored from the packed file since the caller cleared it.
-	Unpacked bool
+	// WasUnpacked says that the files were restored from the packed file since the caller cleared it.
+	WasUnpacked bool
 
 	packed    atomic.Pointer[PackedQueue]
 	packCount atomic.Int64 // counts the calls of Pack
@@ -40,7 +40,7 @@ type FileList struct {
 
 // NewFileList makes a file list without files in a folder that need not exist. size is the length of its files, bytes.
 func NewFileList(p *Pool, dir string, size int64) FileList {
-	return FileList{pool: p, dir: dir, size: size}
+	return FileList{pool: p, dir: dir, fileSize: size}
 }
 
 // Dir returns the folder.
@@ -51,19 +51,19 @@ func (r *FileList) name() string {
 	return filepath.Join(filepath.Base(filepath.Dir(r.dir)), filepath.Base(r.dir))
 }
 
-// Start returns the start of the file that holds byte pos.
-func (r *FileList) Start(pos int64) int64 { return pos - pos%r.size }
+// FileStart returns the start of the file that holds byte pos.
+func (r *FileList) FileStart(pos int64) int64 { return pos - pos%r.fileSize }
 
-// Add registers a file that was found on disk; the calls come in ascending order. A file that a crash has left short
+// AddFound registers a file that was found on disk; the calls come in ascending order. A file that a crash has left short
 // reads as if zeros followed, until Adopt extends it.
-func (r *FileList) Add(start, length int64) {
-	if length < r.size {
+func (r *FileList) AddFound(start, length int64) {
+	if length < r.fileSize {
 		r.shortFiles = append(r.shortFiles, start)
 	}
-	if n := len(r.Found); n > 0 && r.Found[n-1].Hi == start {
-		r.Found[n-1].Hi += r.size
+	if n := len(r.FoundRanges); n > 0 && r.FoundRanges[n-1].Hi == start {
+		r.FoundRanges[n-1].Hi += r.fileSize
 	} else {
-		r.Found = append(r.Found, FileRange{start, start + r.size})
+		r.FoundRanges = append(r.FoundRanges, FileRange{start, start + r.fileSize})
 	}
 }
 
@@ -78,7 +78,7 @@ func (r *FileList) extendShortFiles() error {
 		if err != nil {
 			return fmt.Errorf("open queue file: %w", err)
 		}
-		if err := errors.Join(f.Truncate(r.size), f.Close()); err != nil {
+		if err := errors.Join(f.Truncate(r.fileSize), f.Close()); err != nil {
 			return fmt.Errorf("lengthen queue file: %w", err)
 		}
 		r.DirChanged = true
@@ -103,12 +103,12 @@ func (r *FileList) ReadAt(b []byte, pos int64) (err error) {
 }
 
 func (r *FileList) readFile(b []byte, pos int64) error {
-	start := r.Start(pos)
+	start := r.FileStart(pos)
 	h, err := r.pool.acquire(fileKey{r, start})
 	if err != nil {
 		return err
 	}
-	n, err := h.f.ReadAt(b, pos-start)
+	n, err := h.file.ReadAt(b, pos-start)
 	if errors.Is(err, io.EOF) { // short, and not ours to change
 		clear(b[n:])
 		err = nil
@@ -122,16 +122,16 @@ func (r *FileList) readFile(b []byte, pos int64) error {
 // WriteAt writes bytes that may span files, and creates the next file when it is needed.
 func (r *FileList) WriteAt(b []byte, pos int64) error {
 	for len(b) > 0 {
-		start := r.Start(pos)
-		if err := r.Ensure(start); err != nil {
+		start := r.FileStart(pos)
+		if err := r.EnsureFile(start); err != nil {
 			return err
 		}
-		n := min(int64(len(b)), start+r.size-pos)
+		n := min(int64(len(b)), start+r.fileSize-pos)
 		h, err := r.pool.acquire(fileKey{r, start})
 		if err != nil {
 			return err
 		}
-		if _, err = h.f.WriteAt(b[:n], pos-start); err != nil {
+		if _, err = h.file.WriteAt(b[:n], pos-start); err != nil {
 			err = fmt.Errorf("write queue file: %w", err)
 		}
 		if err := errors.Join(err, r.pool.release(h)); err != nil {
@@ -143,19 +143,19 @@ func (r *FileList) WriteAt(b []byte, pos int64) error {
 	return nil
 }
 
-// Ensure makes the file at start, full of zeros, when it is not there.
-func (r *FileList) Ensure(start int64) error {
+// EnsureFile makes the file at start, full of zeros, when it is not there.
+func (r *FileList) EnsureFile(start int64) error {
 	if err := r.Unpack(); err != nil {
 		return err
 	}
-	if r.Holds(start) {
+	if r.HasFileAt(start) {
 		return r.extendShortFiles()
 	}
 	if err := r.pool.fsys.MkdirAll(r.dir, 0o755); err != nil {
 		return fmt.Errorf("make queue folder: %w", err)
 	}
 	r.DirChanged = true
-	h, err := r.pool.create(fileKey{r, start}, r.size)
+	h, err := r.pool.create(fileKey{r, start}, r.fileSize)
 	if err != nil {
 		return err
 	}
@@ -165,14 +165,14 @@ func (r *FileList) Ensure(start int64) error {
 	if r.Files.Empty() {
 		r.Files.Lo = start
 	}
-	r.Files.Hi = start + r.size
+	r.Files.Hi = start + r.fileSize
 	return nil
 }
 
-// Adopt keeps the found range that has the file at start, or ends there, and removes all other files.
-func (r *FileList) Adopt(start int64) error {
-	runs := r.all()
-	r.Found, r.Files = nil, FileRange{start, start}
+// KeepRangeAt keeps the found range that has the file at start, or ends there, and removes all other files.
+func (r *FileList) KeepRangeAt(start int64) error {
+	runs := r.allRanges()
+	r.FoundRanges, r.Files = nil, FileRange{start, start}
 	for _, run := range runs {
 		if start >= run.Lo && start <= run.Hi {
 			r.Files = run
@@ -188,16 +188,16 @@ func (r *FileList) Adopt(start int64) error {
 	return r.extendShortFiles()
 }
 
-// Holds reports whether there is a file for byte pos.
-func (r *FileList) Holds(pos int64) bool { return pos >= r.Files.Lo && pos < r.Files.Hi }
+// HasFileAt reports whether there is a file for byte pos.
+func (r *FileList) HasFileAt(pos int64) bool { return pos >= r.Files.Lo && pos < r.Files.Hi }
 
 // HasFiles reports whether there are files.
-func (r *FileList) HasFiles() bool { return len(r.Found) > 0 || !r.Files.Empty() }
+func (r *FileList) HasFiles() bool { return len(r.FoundRanges) > 0 || !r.Files.Empty() }
 
-// SelectLast makes the last found range the list's files, and changes nothing on the disk. There must be files.
-func (r *FileList) SelectLast() {
-	runs := r.all()
-	r.Found, r.Files = runs[:len(runs)-1], runs[len(runs)-1]
+// SelectLastRange makes the last found range the list's files, and changes nothing on the disk. There must be files.
+func (r *FileList) SelectLastRange() {
+	runs := r.allRanges()
+	r.FoundRanges, r.Files = runs[:len(runs)-1], runs[len(runs)-1]
 }
 
 // IsAllZeros reports whether the files contain only zeros.
@@ -205,13 +205,13 @@ func (r *FileList) IsAllZeros() (bool, error) {
 	if r.Packed() != nil {
 		return false, nil
 	}
-	for start := r.Files.Lo; start < r.Files.Hi; start += r.size {
+	for start := r.Files.Lo; start < r.Files.Hi; start += r.fileSize {
 		h, err := r.pool.acquire(fileKey{r, start})
 		if err != nil {
 			return false, err
 		}
-		at, err := firstNonZeroBlock(h.f, 0, r.size)
-		if err := errors.Join(err, r.pool.release(h)); err != nil || at < r.size {
+		at, err := firstNonZeroBlock(h.file, 0, r.fileSize)
+		if err := errors.Join(err, r.pool.release(h)); err != nil || at < r.fileSize {
 			return false, err
 		}
 	}
@@ -223,49 +223,49 @@ func (r *FileList) EndsAt(pos int64) (bool, error) {
 	if e := r.Packed(); e != nil {
 		return pos == e.To*UnitSize, nil
 	}
-	start := r.Start(pos)
-	if !r.Holds(pos) || start+r.size != r.Files.Hi || pos == start {
+	start := r.FileStart(pos)
+	if !r.HasFileAt(pos) || start+r.fileSize != r.Files.Hi || pos == start {
 		return false, nil
 	}
 	h, err := r.pool.acquire(fileKey{r, start})
 	if err != nil {
 		return false, err
 	}
-	at, err := firstNonZeroBlock(h.f, pos-start, r.size)
-	return at >= r.size, errors.Join(err, r.pool.release(h))
+	at, err := firstNonZeroBlock(h.file, pos-start, r.fileSize)
+	return at >= r.fileSize, errors.Join(err, r.pool.release(h))
 }
 
 // Prefetch says that the bytes [from, to) of one file are read next. Without it, the first read of a short queue has the
 // kernel read ahead, and fill pages of memory with the zeros that follow.
 func (r *FileList) Prefetch(from, to int64) error {
-	if !r.Holds(from) || r.Packed() != nil {
+	if !r.HasFileAt(from) || r.Packed() != nil {
 		return nil
 	}
-	start := r.Start(from)
+	start := r.FileStart(from)
 	h, err := r.pool.acquire(fileKey{r, start})
 	if err != nil {
 		return err
 	}
-	if fd, ok := h.f.Fd(); ok {
+	if fd, ok := h.file.Fd(); ok {
 		adviseWillNeed(fd, from-start, to-from)
 	}
 	return r.pool.release(h)
 }
 
-// Deselect moves Files back to Found.
-func (r *FileList) Deselect() { r.Found, r.Files = r.all(), FileRange{} }
+// DeselectRange moves Files back to Found.
+func (r *FileList) DeselectRange() { r.FoundRanges, r.Files = r.allRanges(), FileRange{} }
 
 // Clear removes all files, and the folder and the one above it where they are empty then.
 func (r *FileList) Clear() error {
 	err := r.removeAll()
-	r.Found, r.Files = nil, FileRange{}
+	r.FoundRanges, r.Files = nil, FileRange{}
 	r.packed.Store(nil)
 	return err
 }
 
 // removeAll is Clear on the disk alone.
 func (r *FileList) removeAll() error {
-	for _, run := range r.all() {
+	for _, run := range r.allRanges() {
 		if err := r.remove(run); err != nil {
 			return err
 		}
@@ -281,16 +281,16 @@ func (r *FileList) removeFolders() {
 	}
 }
 
-func (r *FileList) all() []FileRange {
+func (r *FileList) allRanges() []FileRange {
 	if r.Files.Empty() {
-		return r.Found
+		return r.FoundRanges
 	}
-	return append(r.Found, r.Files)
+	return append(r.FoundRanges, r.Files)
 }
 
 // remove removes a range of files, the last one first. A reader that has one open can go on reading it.
 func (r *FileList) remove(run FileRange) error {
-	for start := run.Hi - r.size; start >= run.Lo; start -= r.size {
+	for start := run.Hi - r.fileSize; start >= run.Lo; start -= r.fileSize {
 		k := fileKey{r, start}
 		r.DirChanged = true
 		err := r.pool.fsys.Remove(k.path())
@@ -298,7 +298,7 @@ func (r *FileList) remove(run FileRange) error {
 			err = nil
 		}
 		// This must follow the removal, or a reader could leave the old file in the pool under a new file's name.
-		if err := errors.Join(err, r.pool.forget(k)); err != nil {
+		if err := errors.Join(err, r.pool.closeRemoved(k)); err != nil {
 			return fmt.Errorf("remove queue file: %w", err)
 		}
 	}
@@ -307,7 +307,7 @@ func (r *FileList) remove(run FileRange) error {
 
 // DropBefore removes the files that end at or before pos, the first one first, and never the last one.
 func (r *FileList) DropBefore(pos int64) error {
-	for next := r.Files.Lo + r.size; next <= pos && next < r.Files.Hi; next += r.size {
+	for next := r.Files.Lo + r.fileSize; next <= pos && next < r.Files.Hi; next += r.fileSize {
 		if err := r.remove(FileRange{r.Files.Lo, next}); err != nil {
 			return err
 		}
@@ -316,9 +316,9 @@ func (r *FileList) DropBefore(pos int64) error {
 	return nil
 }
 
-// Shorten removes the files after pos, which is above 0, and zeroes the rest of its file. If the first file begins at
+// Truncate removes the files after pos, which is above 0, and zeroes the rest of its file. If the first file begins at
 // pos, it stays, as only its name still shows the queue's offset. changed says that bytes were zeroed.
-func (r *FileList) Shorten(pos int64) (changed bool, err error) {
+func (r *FileList) Truncate(pos int64) (changed bool, err error) {
 	if r.Files.Empty() {
 		return false, nil
 	}
@@ -328,9 +328,9 @@ func (r *FileList) Shorten(pos int64) (changed bool, err error) {
 	end := r.Files.Hi
 	keep := r.Files.Lo
 	if pos == r.Files.Lo {
-		keep += r.size
+		keep += r.fileSize
 	} else if pos > r.Files.Lo {
-		keep = min(r.Start(pos-1)+r.size, end)
+		keep = min(r.FileStart(pos-1)+r.fileSize, end)
 	}
 	if err := r.remove(FileRange{keep, end}); err != nil {
 		return false, err
@@ -339,19 +339,19 @@ func (r *FileList) Shorten(pos int64) (changed bool, err error) {
 	if pos >= keep {
 		return false, nil
 	}
-	start := r.Start(pos)
+	start := r.FileStart(pos)
 	h, err := r.pool.acquire(fileKey{r, start})
 	if err != nil {
 		return false, err
 	}
-	changed, err = zeroFrom(h.f, pos-start, r.size)
+	changed, err = zeroFrom(h.file, pos-start, r.fileSize)
 	return changed, errors.Join(err, r.pool.release(h))
 }
 
 // Sync makes the bytes [from, to] durable in files, which is an earlier copy of Files. It skips removed files.
 func (r *FileList) Sync(files FileRange, from, to int64) error {
-	last := min(r.Start(to), files.Hi-r.size)
-	for start := max(r.Start(from), files.Lo); start <= last; start += r.size {
+	last := min(r.FileStart(to), files.Hi-r.fileSize)
+	for start := max(r.FileStart(from), files.Lo); start <= last; start += r.fileSize {
 		h, err := r.pool.acquire(fileKey{r, start})
 		if isMissing(err) {
 			continue
@@ -359,7 +359,7 @@ func (r *FileList) Sync(files FileRange, from, to int64) error {
 		if err != nil {
 			return err
 		}
-		if err := h.f.Sync(); err != nil {
+		if err := h.file.Sync(); err != nil {
 			return ErrSync.With("queue", r.name()).With("file", mappedfile.Name(start)).Wrap(errors.Join(err, r.pool.release(h)))
 		}
 		if err := r.pool.release(h); err != nil {

@@ -14,7 +14,7 @@ func TestOnlyAReadAndAWriteOfTheSameBytesWaitForEachOther(t *testing.T) {
 		return func(r *FileList) error { return r.WriteAt([]byte("the unit of 20 bytes"), pos) }
 	}
 	shorten := func(r *FileList) error {
-		_, err := r.Shorten(20)
+		_, err := r.Truncate(20)
 		return err
 	}
 	for name, c := range map[string]struct {

@@ -13,7 +13,7 @@ func (r *FileList) Packed() *PackedQueue { return r.packed.Load() }
 
 // AddPacked counts the files that an entry replaces as found. The queue has no other files.
 func (r *FileList) AddPacked(e *PackedQueue) {
-	r.Found = []FileRange{{r.Start(e.From * UnitSize), r.Start(e.To*UnitSize-1) + r.size}}
+	r.FoundRanges = []FileRange{{r.FileStart(e.From * UnitSize), r.FileStart(e.To*UnitSize-1) + r.fileSize}}
 	r.packed.Store(e)
 	r.removeFolders() // a crash may have left them
 }
@@ -38,35 +38,35 @@ func (r *FileList) Unpack() error {
 	}
 	r.DirChanged = true
 	buf := make([]byte, unpackChunkSize)
-	for _, run := range r.all() {
-		for start := run.Lo; start < run.Hi; start += r.size {
+	for _, run := range r.allRanges() {
+		for start := run.Lo; start < run.Hi; start += r.fileSize {
 			if err := r.unpackFile(start, buf); err != nil {
 				return errors.Join(err, r.removeAll())
 			}
 		}
 	}
 	r.packed.Store(nil)
-	r.Unpacked = true
+	r.WasUnpacked = true
 	return nil
 }
 
 // unpackFile makes the file at start. After a crash only the last file of a queue is checked, so the others are synced.
 func (r *FileList) unpackFile(start int64, buf []byte) error {
-	h, err := r.pool.create(fileKey{r, start}, r.size)
+	h, err := r.pool.create(fileKey{r, start}, r.fileSize)
 	if err != nil {
 		return err
 	}
 	end := r.Packed().To * UnitSize
-	for pos, to := start, min(start+r.size, end); pos < to && err == nil; pos += unpackChunkSize {
+	for pos, to := start, min(start+r.fileSize, end); pos < to && err == nil; pos += unpackChunkSize {
 		b := buf[:min(unpackChunkSize, to-pos)]
 		if err = r.ReadAt(b, pos); err == nil {
-			_, err = h.f.WriteAt(b, pos-start)
+			_, err = h.file.WriteAt(b, pos-start)
 		}
 	}
 	if err != nil {
 		err = fmt.Errorf("write queue file: %w", err)
-	} else if start+r.size < end {
-		if err = h.f.Sync(); err != nil {
+	} else if start+r.fileSize < end {
+		if err = h.file.Sync(); err != nil {
 			err = ErrSync.With("queue", r.name()).Wrap(err)
 		}
 	}

@@ -76,8 +76,8 @@ func parseHeader(b []byte) (Extent, bool) {
 type PackedQueue struct {
 	Extent
 
-	file vfs.File
-	at   int64 // the position of its first unit in the file
+	file    vfs.File
+	filePos int64 // the position of its first unit in the file
 }
 
 // ReadAt reads whole units from byte pos of the queue on. They are blank before the extent and zeros after it. It
@@ -91,7 +91,7 @@ func (e *PackedQueue) ReadAt(b []byte, pos int64) error {
 	if n == 0 {
 		return nil
 	}
-	if _, err := e.file.ReadAt(b[:n], e.at+pos-e.From*UnitSize); err != nil {
+	if _, err := e.file.ReadAt(b[:n], e.filePos+pos-e.From*UnitSize); err != nil {
 		return fmt.Errorf("read shelf: %w", err)
 	}
 	return nil
@@ -156,7 +156,7 @@ func (s *PackedFile) scan() (map[Key]*PackedQueue, error) {
 }
 
 func entryAt(f vfs.File, at int64, e Extent) *PackedQueue {
-	return &PackedQueue{Extent: e, file: f, at: at + packedHeaderSize + int64(len(e.Topic))}
+	return &PackedQueue{Extent: e, file: f, filePos: at + packedHeaderSize + int64(len(e.Topic))}
 }
 
 // Size returns the bytes of all entries, also the replaced ones.

@@ -14,16 +14,16 @@ import (
 
 // Pool keeps the most recently used files open. Its methods may be called concurrently.
 type Pool struct {
-	fsys vfs.FS
-	max  int
+	fsys    vfs.FS
+	maxOpen int
 
-	mu     sync.Mutex
-	open   map[fileKey]*handle
-	recent handle // ring; next is the most recently used
-	idle   int    // open ones that are not in use
-	closed bool
-	// removed counts the removals of files.
-	removed int64
+	mu        sync.Mutex
+	open      map[fileKey]*handle
+	lru       handle // ring; next is the most recently used
+	idleCount int    // open ones that are not in use
+	closed    bool
+	// removalCount counts the removals of files.
+	removalCount int64
 }
 
 type fileKey struct {
@@ -34,16 +34,16 @@ type fileKey struct {
 // handle is an open file. All fields but f and key are guarded by Pool.mu.
 type handle struct {
 	key        fileKey
-	f          *rangelock.File
+	file       *rangelock.File
 	users      int
-	gone       bool // not in open any more: the last user closes it
+	dropped    bool // not in open any more: the last user closes it
 	prev, next *handle
 }
 
 // NewPool makes a pool that keeps at most limit files open besides those in use.
 func NewPool(fsys vfs.FS, limit int) *Pool {
-	p := &Pool{fsys: fsys, max: limit, open: map[fileKey]*handle{}}
-	p.recent.prev, p.recent.next = &p.recent, &p.recent
+	p := &Pool{fsys: fsys, maxOpen: limit, open: map[fileKey]*handle{}}
+	p.lru.prev, p.lru.next = &p.lru, &p.lru
 	return p
 }
 
@@ -53,7 +53,7 @@ func (k fileKey) path() string { return filepath.Join(k.list.dir, mappedfile.Nam
 func (p *Pool) acquire(k fileKey) (*handle, error) {
 	for {
 		p.mu.Lock()
-		e, closed, removed := p.use(k), p.closed, p.removed
+		e, closed, removed := p.acquireIfOpen(k), p.closed, p.removalCount
 		p.mu.Unlock()
 		if e != nil {
 			return e, nil
@@ -74,7 +74,7 @@ func (p *Pool) acquire(k fileKey) (*handle, error) {
 // create makes a file of size bytes, or resizes an existing one. The caller releases the handle.
 func (p *Pool) create(k fileKey, size int64) (*handle, error) {
 	p.mu.Lock()
-	removed := p.removed // files are made and removed by one goroutine at a time
+	removed := p.removalCount // files are made and removed by one goroutine at a time
 	p.mu.Unlock()
 	f, err := p.openFile(k, os.O_RDWR|os.O_CREATE)
 	if err != nil {
@@ -99,7 +99,7 @@ func (p *Pool) openFile(k fileKey, flag int) (vfs.File, error) {
 		if victim == nil {
 			return nil, err
 		}
-		if err := victim.f.Close(); err != nil {
+		if err := victim.file.Close(); err != nil {
 			return nil, err
 		}
 	}
@@ -110,28 +110,28 @@ func (p *Pool) openFile(k fileKey, flag int) (vfs.File, error) {
 // closes f and returns nil.
 func (p *Pool) add(k fileKey, f vfs.File, removed int64) (*handle, error) {
 	p.mu.Lock()
-	if p.removed != removed {
+	if p.removalCount != removed {
 		p.mu.Unlock()
 		if err := f.Close(); err != nil {
 			return nil, fmt.Errorf("close queue file: %w", err)
 		}
 		return nil, nil
 	}
-	e := p.use(k)
+	e := p.acquireIfOpen(k)
 	if e == nil {
-		e = &handle{key: k, f: rangelock.New().Guard(f), users: 1}
+		e = &handle{key: k, file: rangelock.New().Guard(f), users: 1}
 		p.open[k] = e
-		p.attach(e)
+		p.linkAsNewest(e)
 		f = nil
 	}
-	victim := p.evict(p.max)
+	victim := p.evict(p.maxOpen)
 	p.mu.Unlock()
 	var err error
 	if f != nil {
 		err = f.Close()
 	}
 	if victim != nil {
-		err = errors.Join(err, victim.f.Close())
+		err = errors.Join(err, victim.file.Close())
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("close queue file: %w", err), p.release(e))
@@ -139,38 +139,38 @@ func (p *Pool) add(k fileKey, f vfs.File, removed int64) (*handle, error) {
 	return e, nil
 }
 
-// use takes a file that is open already. p.mu is held.
-func (p *Pool) use(k fileKey) *handle {
+// acquireIfOpen takes a file that is open already. p.mu is held.
+func (p *Pool) acquireIfOpen(k fileKey) *handle {
 	e := p.open[k]
 	if e == nil {
 		return nil
 	}
 	if e.users == 0 {
-		p.idle--
+		p.idleCount--
 	}
 	e.users++
-	if p.recent.next != e {
-		e.detach()
-		p.attach(e)
+	if p.lru.next != e {
+		e.unlinkFromLRU()
+		p.linkAsNewest(e)
 	}
 	return e
 }
 
-func (p *Pool) attach(e *handle) {
-	e.prev, e.next = &p.recent, p.recent.next
+func (p *Pool) linkAsNewest(e *handle) {
+	e.prev, e.next = &p.lru, p.lru.next
 	e.prev.next, e.next.prev = e, e
 }
 
-func (e *handle) detach() {
+func (e *handle) unlinkFromLRU() {
 	e.prev.next, e.next.prev = e.next, e.prev
 }
 
 // evict takes out the least recently used file when more than most are open; the caller closes it. p.mu is held.
 func (p *Pool) evict(most int) *handle {
-	if len(p.open) <= most || p.idle == 0 {
+	if len(p.open) <= most || p.idleCount == 0 {
 		return nil
 	}
-	e := p.recent.prev
+	e := p.lru.prev
 	for e.users > 0 {
 		e = e.prev
 	}
@@ -180,30 +180,30 @@ func (p *Pool) evict(most int) *handle {
 
 // drop removes a handle from the pool. p.mu is held.
 func (p *Pool) drop(e *handle) {
-	e.gone = true
-	e.detach()
+	e.dropped = true
+	e.unlinkFromLRU()
 	delete(p.open, e.key)
 	if e.users == 0 {
-		p.idle--
+		p.idleCount--
 	}
 }
 
 func (p *Pool) release(e *handle) error {
 	p.mu.Lock()
 	e.users--
-	closing := e.gone && e.users == 0
+	closing := e.dropped && e.users == 0
 	var victim *handle
-	if e.users == 0 && !e.gone {
-		p.idle++
-		victim = p.evict(p.max)
+	if e.users == 0 && !e.dropped {
+		p.idleCount++
+		victim = p.evict(p.maxOpen)
 	}
 	p.mu.Unlock()
 	var err error
 	if closing {
-		err = e.f.Close()
+		err = e.file.Close()
 	}
 	if victim != nil {
-		err = errors.Join(err, victim.f.Close())
+		err = errors.Join(err, victim.file.Close())
 	}
 	if err != nil {
 		return fmt.Errorf("close queue file: %w", err)
@@ -211,10 +211,10 @@ func (p *Pool) release(e *handle) error {
 	return nil
 }
 
-// forget closes a file that was removed, at once or after its last user.
-func (p *Pool) forget(k fileKey) error {
+// closeRemoved closes a file that was removed, at once or after its last user.
+func (p *Pool) closeRemoved(k fileKey) error {
 	p.mu.Lock()
-	p.removed++
+	p.removalCount++
 	e := p.open[k]
 	closing := e != nil && e.users == 0
 	if e != nil {
@@ -222,7 +222,7 @@ func (p *Pool) forget(k fileKey) error {
 	}
 	p.mu.Unlock()
 	if closing {
-		return e.f.Close()
+		return e.file.Close()
 	}
 	return nil
 }
@@ -241,13 +241,13 @@ func (p *Pool) Close() error {
 	p.mu.Unlock()
 	var errs []error
 	for _, e := range closing {
-		errs = append(errs, e.f.Close())
+		errs = append(errs, e.file.Close())
 	}
 	return errors.Join(errs...)
 }
 
-// Count returns how many files are open.
-func (p *Pool) Count() int {
+// OpenCount returns how many files are open.
+func (p *Pool) OpenCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.open)

@@ -38,12 +38,12 @@ func TestPoolUnderLoad(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if n := p.Count(); n != limit {
+	if n := p.OpenCount(); n != limit {
 		t.Errorf("%d files are open, the limit is %d", n, limit)
 	}
 	testkit.Must(t, p.Close())
-	if err := all[0].ReadAt(make([]byte, 8), 0); !errors.Is(err, ErrClosed) || p.Count() != 0 {
-		t.Errorf("after close: %v, %d open", err, p.Count())
+	if err := all[0].ReadAt(make([]byte, 8), 0); !errors.Is(err, ErrClosed) || p.OpenCount() != 0 {
+		t.Errorf("after close: %v, %d open", err, p.OpenCount())
 	}
 }
 
@@ -54,7 +54,7 @@ func TestShorten(t *testing.T) {
 		p := NewPool(fsys, 4)
 		r := NewFileList(p, "/q/T/0", 100)
 		testkit.Must(t, r.WriteAt(full, 0))
-		changed, err := r.Shorten(pos)
+		changed, err := r.Truncate(pos)
 		testkit.Must(t, err)
 		if changed != (pos%100 != 0 && pos < 250) {
 			t.Errorf("at %d: changed %v", pos, changed)
@@ -82,7 +82,7 @@ func TestTheFirstFileStaysWhenItIsTruncatedAtItsStart(t *testing.T) {
 	p := NewPool(memfs.New(), 4)
 	r := NewFileList(p, "/q/T/0", 100)
 	testkit.Must(t, r.WriteAt(bytes.Repeat([]byte{7}, 250), 300))
-	changed, err := r.Shorten(300)
+	changed, err := r.Truncate(300)
 	testkit.Must(t, err)
 	if !changed || r.Files != (FileRange{300, 400}) {
 		t.Errorf("changed %v, files %v", changed, r.Files)
@@ -100,9 +100,9 @@ func TestAdoptKeepsTheRunThatLeadsThere(t *testing.T) {
 			f, err := fsys.OpenFile(filepath.Join("/q/T/0", mappedfile.Name(at)), os.O_RDWR|os.O_CREATE, 0o644)
 			testkit.Must(t, err)
 			testkit.Must(t, f.Close())
-			r.Add(at, 0)
+			r.AddFound(at, 0)
 		}
-		testkit.Must(t, r.Adopt(start))
+		testkit.Must(t, r.KeepRangeAt(start))
 		infos, err := fsys.ReadDir("/q/T/0")
 		testkit.Must(t, err)
 		if r.Files != want || int64(len(infos)) != (want.Hi-want.Lo)/100 {

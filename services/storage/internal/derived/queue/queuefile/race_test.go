@@ -41,7 +41,7 @@ func TestAReaderDoesNotBringBackARemovedFile(t *testing.T) {
 		}
 	}
 	must(row.WriteAt([]byte("old"), 0))
-	must(pool.forget(fileKey{&row, 0})) // closed, as when other files have been used since
+	must(pool.closeRemoved(fileKey{&row, 0})) // closed, as when other files have been used since
 	p.opened, p.goOn = make(chan struct{}), make(chan struct{})
 	opened := p.opened
 	read := make(chan error, 1)

@@ -29,7 +29,7 @@ func (d *Folder) path(f FileInfo) string {
 
 // Scan lists all queue files below dir, which need not exist. foreign counts other names and illegal topics.
 func Scan(fsys vfs.FS, dir string, legal func(topic string) bool) (found []Folder, foreign int, err error) {
-	topics, err := list(fsys, dir)
+	topics, err := listDir(fsys, dir)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -38,8 +38,8 @@ func Scan(fsys vfs.FS, dir string, legal func(topic string) bool) (found []Folde
 	topics = slices.DeleteFunc(topics, func(t vfs.Info) bool { return !t.Dir || !legal(t.Name) })
 	others.Add(-int64(len(topics)))
 	ofTopic := make([][]Folder, len(topics))
-	err = Each(len(topics), func(i int) error {
-		ids, err := list(fsys, filepath.Join(dir, topics[i].Name))
+	err = ForEachParallel(len(topics), func(i int) error {
+		ids, err := listDir(fsys, filepath.Join(dir, topics[i].Name))
 		for _, e := range ids {
 			id, err := strconv.ParseInt(e.Name, 10, 32)
 			if !e.Dir || err != nil || id < 0 || strconv.FormatInt(id, 10) != e.Name {
@@ -54,7 +54,7 @@ func Scan(fsys vfs.FS, dir string, legal func(topic string) bool) (found []Folde
 		return nil, 0, err
 	}
 	found = slices.Concat(ofTopic...)
-	err = Each(len(found), func(i int) error {
+	err = ForEachParallel(len(found), func(i int) error {
 		d := &found[i]
 		n, err := d.scan(fsys, filepath.Join(dir, d.Topic, strconv.Itoa(int(d.ID))))
 		others.Add(int64(n))
@@ -64,7 +64,7 @@ func Scan(fsys vfs.FS, dir string, legal func(topic string) bool) (found []Folde
 }
 
 func (d *Folder) scan(fsys vfs.FS, dir string) (foreign int, err error) {
-	files, err := list(fsys, dir)
+	files, err := listDir(fsys, dir)
 	if err != nil {
 		return 0, err
 	}
@@ -79,7 +79,7 @@ func (d *Folder) scan(fsys vfs.FS, dir string) (foreign int, err error) {
 	return foreign, nil
 }
 
-func list(fsys vfs.FS, dir string) ([]vfs.Info, error) {
+func listDir(fsys vfs.FS, dir string) ([]vfs.Info, error) {
 	infos, err := fsys.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("list queue files: %w", err)
@@ -87,10 +87,10 @@ func list(fsys vfs.FS, dir string) ([]vfs.Info, error) {
 	return infos, nil
 }
 
-// Length returns the length that queue files have: the longest file's, or what is remembered, else what is configured;
+// ChooseFileSize returns the length that queue files have: the longest file's, or what is remembered, else what is configured;
 // 0 when nothing says so. It must be a multiple of unit, and what is configured must agree. Shorter files are what a
 // crash leaves behind.
-func Length(found []Folder, configured, remembered, unit int64) (int64, error) {
+func ChooseFileSize(found []Folder, configured, remembered, unit int64) (int64, error) {
 	size, longest := remembered, "the summary"
 	for _, d := range found {
 		for _, f := range d.Files {

@@ -27,12 +27,12 @@ func (u Unit) End() int64 { return u.Offset + int64(u.Size) }
 // Valid is RocketMQ's test of a unit; what was never written fails it.
 func (u Unit) Valid() bool { return u.Offset >= 0 && u.Size > 0 }
 
-// Extended reports whether the tags code is an address in RocketMQ's ConsumeQueueExt (isExtAddr), and no hash.
-func (u Unit) Extended() bool { return u.TagsCode < math.MinInt32 }
+// HasExtAddress reports whether the tags code is an address in RocketMQ's ConsumeQueueExt (isExtAddr), and no hash.
+func (u Unit) HasExtAddress() bool { return u.TagsCode < math.MinInt32 }
 
 // Matches reports whether u equals w, or differs only by having a ConsumeQueueExt address in place of the tags' hash.
 func (u Unit) Matches(w Unit) bool {
-	return u.Offset == w.Offset && u.Size == w.Size && (u.TagsCode == w.TagsCode || u.Extended())
+	return u.Offset == w.Offset && u.Size == w.Size && (u.TagsCode == w.TagsCode || u.HasExtAddress())
 }
 
 // AppendUnit appends the unit's bytes.

@@ -48,21 +48,21 @@ func (v Version) Before(o Version) bool {
 
 // Delta has the changes between two versions of the table. If it is Full, it has the entire table, and no From.
 type Delta struct {
-	Full     bool
-	From, To Version
-	Sum      uint64 // hash of the table at To
-	Deleted  []string
-	Topics   []Topic // a topic that is in both was deleted and came back
+	IsFullTable bool
+	From, To    Version
+	TableHash   uint64 // hash of the table at To
+	Deleted     []string
+	Topics      []Topic // a topic that is in both was deleted and came back
 }
 
-// Assembly puts the chunks of one sequence together. The zero value waits for the first one.
-type Assembly struct {
+// Assembler puts the chunks of one sequence together. The zero value waits for the first one.
+type Assembler struct {
 	sequence tablechunk.Sequence
-	content  content
+	content  deltaBuilder
 }
 
 // Add takes the next chunk. After an error the Assembly must be thrown away.
-func (a *Assembly) Add(data []byte) error {
+func (a *Assembler) Add(data []byte) error {
 	err := a.sequence.Add(data, &a.content)
 	if errors.Is(err, tablechunk.ErrBroken) || errors.Is(err, tablechunk.ErrNewer) {
 		return ErrChunk.WithMsg("not a chunk of the topic table").Wrap(err)
@@ -71,39 +71,39 @@ func (a *Assembly) Add(data []byte) error {
 }
 
 // Done reports whether the last chunk has arrived.
-func (a *Assembly) Done() bool { return a.sequence.Done() }
+func (a *Assembler) Done() bool { return a.sequence.Done() }
 
 // Delta returns the delta, or ErrIncomplete when chunks are missing.
-func (a *Assembly) Delta() (*Delta, error) {
+func (a *Assembler) Delta() (*Delta, error) {
 	if err := a.sequence.CheckDone(); err != nil {
 		return nil, err
 	}
 	return (*Delta)(&a.content), nil
 }
 
-// content makes a Delta of what the chunks hold. It implements tablechunk.Receiver.
-type content Delta
+// deltaBuilder makes a Delta of what the chunks hold. It implements tablechunk.Receiver.
+type deltaBuilder Delta
 
-func (c *content) Begin(h tablechunk.Head) error {
+func (c *deltaBuilder) Begin(h tablechunk.Head) error {
 	if h.Kind != tablechunk.Topics {
 		return tablechunk.ErrBroken.WithMsg("a chunk of kind %d, want %d", h.Kind, tablechunk.Topics)
 	}
-	c.Full, c.From, c.To, c.Sum = h.Full, Version(h.From), Version(h.To), h.TableHash
+	c.IsFullTable, c.From, c.To, c.TableHash = h.Full, Version(h.From), Version(h.To), h.TableHash
 	return nil
 }
 
 // ReadUnknown passes over the fields beside the table, which mean nothing to a storage.
-func (c *content) ReadUnknown(r *packed.Reader) { readPairs(r, func(_, _ []byte) {}) }
+func (c *deltaBuilder) ReadUnknown(r *packed.Reader) { readPairs(r, func(_, _ []byte) {}) }
 
-func (c *content) Delete(key string, _ int64) { c.Deleted = append(c.Deleted, key) }
+func (c *deltaBuilder) Delete(key string, _ int64) { c.Deleted = append(c.Deleted, key) }
 
-func (c *content) ReadEntry(r *packed.Reader, _ int64, _ uint32) error {
+func (c *deltaBuilder) ReadEntry(r *packed.Reader, _ int64, _ uint32) error {
 	t := Topic{Name: r.Text()}
 	r.Byte() // order and filter type
 	t.ReadQueues, t.WriteQueues, t.Perm = r.Int32(), r.Int32(), r.Int32()
 	r.Int32() // topicSysFlag
-	readPairs(r, t.takeAttribute)
-	readPairs(r, t.takeField)
+	readPairs(r, t.parseAttribute)
+	readPairs(r, t.parseExtraField)
 	c.Topics = append(c.Topics, t)
 	return nil
 }
@@ -115,14 +115,14 @@ func readPairs(r *packed.Reader, take func(name, value []byte)) {
 	}
 }
 
-func (t *Topic) takeAttribute(name, value []byte) {
+func (t *Topic) parseAttribute(name, value []byte) {
 	if string(name) == rocketmq.AttributeDedupWindow {
 		t.DedupWindow = string(value)
 	}
 }
 
-// takeField takes a field that RocketMQ does not know. A value that is no number counts as 0.
-func (t *Topic) takeField(name, value []byte) {
+// parseExtraField takes a field that RocketMQ does not know. A value that is no number counts as 0.
+func (t *Topic) parseExtraField(name, value []byte) {
 	switch string(name) {
 	case rocketmq.FieldGraceQueues:
 		queues, _ := strconv.ParseInt(string(value), 10, 32)

@@ -40,7 +40,7 @@ func examples(t *testing.T) [][]byte {
 }
 
 func read(chunks ...[]byte) (*chunk.Delta, error) {
-	var a chunk.Assembly
+	var a chunk.Assembler
 	for _, c := range chunks {
 		if err := a.Add(c); err != nil {
 			return nil, err
@@ -66,7 +66,7 @@ func TestGolden(t *testing.T) {
 		deltas = append(deltas, d)
 	}
 	want := &chunk.Delta{
-		From: chunk.Version{State: 1, Counter: 2, Timestamp: deltas[0].From.Timestamp}, Sum: 0x0123456789abcdef,
+		From: chunk.Version{State: 1, Counter: 2, Timestamp: deltas[0].From.Timestamp}, TableHash: 0x0123456789abcdef,
 		To:      chunk.Version{State: 1, Counter: 3, Timestamp: deltas[0].To.Timestamp},
 		Deleted: []string{"gone"}, Topics: []chunk.Topic{{Name: "T", ReadQueues: 16, WriteQueues: 16, Perm: 6}},
 	}
@@ -76,7 +76,7 @@ func TestGolden(t *testing.T) {
 }
 
 func some() *chunk.Delta {
-	d := &chunk.Delta{To: chunk.Version{State: 2, Counter: 9, Timestamp: 1000}, From: chunk.Version{State: 2, Counter: 7}, Sum: 77}
+	d := &chunk.Delta{To: chunk.Version{State: 2, Counter: 9, Timestamp: 1000}, From: chunk.Version{State: 2, Counter: 7}, TableHash: 77}
 	for i := range 7 {
 		d.Topics = append(d.Topics, chunk.Topic{Name: fmt.Sprint("topic", i), ReadQueues: int32(i), WriteQueues: 2 * int32(i), Perm: int32(i)})
 		d.Deleted = append(d.Deleted, fmt.Sprint("gone", i))
@@ -87,7 +87,7 @@ func some() *chunk.Delta {
 func TestRowOfChunks(t *testing.T) {
 	for size := range 15 {
 		d := some()
-		d.Full = size%2 == 0
+		d.IsFullTable = size%2 == 0
 		chunks := topicstest.Chunks(d, size+1)
 		if got, err := read(chunks...); err != nil || !reflect.DeepEqual(got, d) {
 			t.Fatalf("size %d: %+v, %v", size+1, got, err)
@@ -106,7 +106,7 @@ func TestIncompleteTable(t *testing.T) {
 			t.Errorf("chunk %d twice: %+v, %v", i, d, err)
 		}
 		other := some()
-		other.Sum++
+		other.TableHash++
 		mixed := slices.Clone(chunks)
 		mixed[i] = topicstest.Chunks(other, 3)[i]
 		if d, err := read(mixed...); !errors.Is(err, chunk.ErrIncomplete) {
@@ -155,7 +155,7 @@ func FuzzChunk(f *testing.F) {
 		if b = slices.Clone(b); len(b) >= 4 {
 			seal(b)
 		}
-		var a chunk.Assembly
+		var a chunk.Assembler
 		if err := a.Add(b); err == nil && a.Done() {
 			d, err := a.Delta()
 			if err != nil {

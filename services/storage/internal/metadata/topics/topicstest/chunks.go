@@ -28,8 +28,8 @@ func Chunks(d *chunk.Delta, size int) [][]byte {
 
 func encode(d *chunk.Delta, seq int, last bool, deleted []string, topics []chunk.Topic) []byte {
 	b := tablechunk.AppendHead(nil, tablechunk.Head{
-		Kind: tablechunk.Topics, Full: d.Full, SameUnknownFields: true,
-		From: tablechunk.Version(d.From), To: tablechunk.Version(d.To), TableHash: d.Sum,
+		Kind: tablechunk.Topics, Full: d.IsFullTable, SameUnknownFields: true,
+		From: tablechunk.Version(d.From), To: tablechunk.Version(d.To), TableHash: d.TableHash,
 		Entries: len(d.Topics), Deletions: len(d.Deleted),
 	}, seq)
 	b = tablechunk.AppendDeletionCount(b, len(deleted))

@@ -31,16 +31,16 @@ type Fake struct {
 	// OnGet answers GetTopic; nil: there is no such topic. It is set before the first call.
 	OnGet func(name string) error
 
-	mu      sync.Mutex
-	table   map[string]chunk.Topic
-	version chunk.Version
-	history []change
-	changed syncx.Broadcast
-	ended   chan struct{} // closed by EndStreams
-	next    []Watcher
-	create  func(context.Context, string) error
-	creates map[string]int
-	watches []*configsyncv1.WatchRequest
+	mu           sync.Mutex
+	table        map[string]chunk.Topic
+	version      chunk.Version
+	history      []change
+	changed      syncx.Broadcast
+	streamsEnded chan struct{} // closed by EndStreams
+	nextWatchers []Watcher
+	onCreate     func(context.Context, string) error
+	createCounts map[string]int
+	watches      []*configsyncv1.WatchRequest
 }
 
 type change struct {
@@ -51,7 +51,7 @@ type change struct {
 // New makes a service with an empty table.
 func New() *Fake {
 	return &Fake{
-		table: map[string]chunk.Topic{}, ended: make(chan struct{}), creates: map[string]int{},
+		table: map[string]chunk.Topic{}, streamsEnded: make(chan struct{}), createCounts: map[string]int{},
 		version: chunk.Version{State: 1, Counter: 1},
 	}
 }
@@ -133,29 +133,29 @@ func (f *Fake) publish(names []string) {
 func (f *Fake) EndStreams() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	close(f.ended)
-	f.ended = make(chan struct{})
+	close(f.streamsEnded)
+	f.streamsEnded = make(chan struct{})
 }
 
 // OnNextWatch has the next Watch answered by w.
 func (f *Fake) OnNextWatch(w Watcher) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.next = append(f.next, w)
+	f.nextWatchers = append(f.nextWatchers, w)
 }
 
 // OnCreate sets a hook, or nil, that runs before each creation of a topic. Its error refuses the creation.
 func (f *Fake) OnCreate(do func(ctx context.Context, topic string) error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.create = do
+	f.onCreate = do
 }
 
-// Creates is how often the topic's creation was asked for.
-func (f *Fake) Creates(topic string) int {
+// CreateCount is how often the topic's creation was asked for.
+func (f *Fake) CreateCount(topic string) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.creates[topic]
+	return f.createCounts[topic]
 }
 
 // Topic returns a topic of the table.
@@ -177,8 +177,8 @@ func (f *Fake) Watches() []*configsyncv1.WatchRequest {
 func (f *Fake) CreateTopic(ctx context.Context, req *configsyncv1.CreateTopicRequest) (*configsyncv1.CreateTopicResponse, error) {
 	t := req.GetTopic()
 	f.mu.Lock()
-	f.creates[t.GetName()]++
-	do := f.create
+	f.createCounts[t.GetName()]++
+	do := f.onCreate
 	f.mu.Unlock()
 	if do != nil {
 		if err := do(ctx, t.GetName()); err != nil {
@@ -193,17 +193,17 @@ func (f *Fake) CreateTopic(ctx context.Context, req *configsyncv1.CreateTopicReq
 	f.set(chunk.Topic{
 		Name: t.GetName(), ReadQueues: t.GetReadQueues(), WriteQueues: t.GetWriteQueues(), Perm: chunk.PermRead | chunk.PermWrite,
 	})
-	return &configsyncv1.CreateTopicResponse{Topic: t, TableVersion: wire(f.version)}, nil
+	return &configsyncv1.CreateTopicResponse{Topic: t, TableVersion: versionToProto(f.version)}, nil
 }
 
-func wire(v chunk.Version) *configsyncv1.DataVersion {
+func versionToProto(v chunk.Version) *configsyncv1.DataVersion {
 	return &configsyncv1.DataVersion{StateVersion: v.State, Counter: v.Counter, Timestamp: v.Timestamp}
 }
 
 // Header is the header of a transfer of d.
 func Header(d *chunk.Delta) *configsyncv1.TransferHeader {
 	return &configsyncv1.TransferHeader{
-		Full: d.Full, Version: &configsyncv1.TableVersion{Kind: configsyncv1.Kind_KIND_TOPICS, DataVersion: wire(d.To), Sum: d.Sum},
+		Full: d.IsFullTable, Version: &configsyncv1.TableVersion{Kind: configsyncv1.Kind_KIND_TOPICS, DataVersion: versionToProto(d.To), Sum: d.TableHash},
 	}
 }
 
@@ -212,10 +212,10 @@ func (f *Fake) Watch(req *configsyncv1.WatchRequest, stream grpc.ServerStreaming
 	f.mu.Lock()
 	f.watches = append(f.watches, req)
 	var w Watcher
-	if len(f.next) > 0 {
-		w, f.next = f.next[0], f.next[1:]
+	if len(f.nextWatchers) > 0 {
+		w, f.nextWatchers = f.nextWatchers[0], f.nextWatchers[1:]
 	}
-	ended := f.ended
+	ended := f.streamsEnded
 	f.mu.Unlock()
 	if w != nil {
 		return w(req, stream.Send)
@@ -226,7 +226,7 @@ func (f *Fake) Watch(req *configsyncv1.WatchRequest, stream grpc.ServerStreaming
 		have = &chunk.Version{State: v.GetStateVersion(), Counter: v.GetCounter(), Timestamp: v.GetTimestamp()}
 	}
 	for first := true; ; first = false {
-		d, changed := f.transfer(have)
+		d, changed := f.deltaSince(have)
 		if err := send(d, first, stream.Send); err != nil {
 			return err
 		}
@@ -244,7 +244,7 @@ func (f *Fake) Watch(req *configsyncv1.WatchRequest, stream grpc.ServerStreaming
 // send sends d; a complete table that has not changed is left out.
 func send(d *chunk.Delta, first bool, send func(*configsyncv1.WatchResponse) error) error {
 	h := Header(d)
-	if !d.Full && d.From == d.To {
+	if !d.IsFullTable && d.From == d.To {
 		h.Unchanged = true
 		if !first {
 			return nil
@@ -260,11 +260,11 @@ func send(d *chunk.Delta, first bool, send func(*configsyncv1.WatchResponse) err
 	return nil
 }
 
-// transfer returns the changes since the version have, and a channel that is closed at the next change.
-func (f *Fake) transfer(have *chunk.Version) (*chunk.Delta, <-chan struct{}) {
+// deltaSince returns the changes since the version have, and a channel that is closed at the next change.
+func (f *Fake) deltaSince(have *chunk.Version) (*chunk.Delta, <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	d := &chunk.Delta{To: f.version, Sum: uint64(f.version.Counter)}
+	d := &chunk.Delta{To: f.version, TableHash: uint64(f.version.Counter)}
 	at := slices.IndexFunc(f.history, func(c change) bool { return have != nil && c.from == *have })
 	names := map[string]bool{}
 	switch {
@@ -278,7 +278,7 @@ func (f *Fake) transfer(have *chunk.Version) (*chunk.Delta, <-chan struct{}) {
 			}
 		}
 	default:
-		d.Full = true
+		d.IsFullTable = true
 		for name := range f.table {
 			names[name] = true
 		}
