@@ -176,7 +176,8 @@ func (am *actingMaster) takeOver(ctx context.Context) error {
 
 // capOffsets makes the session use cappedTables. Ends that are not final are too low, which only repeats messages.
 func (am *actingMaster) capOffsets(ctx context.Context, saved *table.Table) error {
-	ends, _, err := am.opts.Storage.EndsBelow(ctx, am.epochs.SharedPrefixEnd(saved.Version().State, am.opts.EpochHistories()))
+	shared := am.epochs.SharedPrefixEnd(saved.Version().State, am.opts.EpochHistories())
+	ends, _, err := am.opts.Storage.EndsBelow(ctx, shared)
 	if err != nil {
 		return err
 	}

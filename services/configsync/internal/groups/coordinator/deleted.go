@@ -56,9 +56,9 @@ func (c *Coordinator) OffsetsRemoved(resets []table.Reset) {
 
 // isExpired reports whether a subscription whose offsets are all committed is to be dropped.
 func (in *waitQueue) isExpired(now int64, open int) bool {
-	idle := now - in.usedAt
+	idle, g := now-in.usedAt, in.group
 	if idle > idleTimeout && open == 0 || idle > abandonTimeout {
 		return true
 	}
-	return idle > deletedTimeout && in.waiters.Len() == 0 && in.group.session.opts.Deletions.IsGroupDeleted(in.group.name)
+	return idle > deletedTimeout && in.waiters.Len() == 0 && g.session.opts.Deletions.IsGroupDeleted(g.name)
 }
