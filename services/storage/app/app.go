@@ -329,9 +329,9 @@ func (a *app) openTopics() (err error) {
 	}
 	a.topics, err = topics.New(topics.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.ConfigSync.Address,
-		DefaultQueues: c.DefaultTopicQueueNums, AutoCreate: c.AutoCreateTopicEnable, SavedTopics: saved, Dial: a.dialer.Dial,
-		MayCreate: func() error { return a.role.CheckWritable() },
-		Log:       a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "topics"),
+		DefaultQueues: c.DefaultTopicQueueNums, AutoCreate: c.AutoCreateTopicEnable, SavedTopics: saved,
+		Dial: a.dialer.Dial, MayCreate: func() error { return a.role.CheckWritable() },
+		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "topics"),
 	})
 	if err != nil {
 		return err

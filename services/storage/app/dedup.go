@@ -72,8 +72,8 @@ func (a *app) dedupStatus() *storagev1.DedupStatus {
 		return &storagev1.DedupStatus{}
 	}
 	out := &storagev1.DedupStatus{
-		Topics: int32(s.Topics), LongestWindow: durationpb.New(s.LongestWindow), Messages: s.Messages, MemoryBytes: s.Memory,
-		MemoryLimit: a.cfg.dedupMemory(), Building: s.Backfilling,
+		Topics: int32(s.Topics), LongestWindow: durationpb.New(s.LongestWindow),
+		Messages: s.Messages, MemoryBytes: s.Memory, MemoryLimit: a.cfg.dedupMemory(), Building: s.Backfilling,
 	}
 	if s.ShortenedTo > 0 {
 		out.ShortenedTo = durationpb.New(s.ShortenedTo)

@@ -93,8 +93,8 @@ func (r retained) PeerNeeds() (offset, nodeID int64) {
 	return offset, nodeID
 }
 
-// FirstUndelivered has a master move what waits before the offset due. A slave holds nothing that its upstream has removed, and
-// nothing at all for a RocketMQ master, which removes files whatever waits in them.
+// FirstUndelivered has a master move what waits before the offset due. A slave holds nothing that its upstream has
+// removed, and nothing at all for a RocketMQ master, which removes files whatever waits in them.
 func (r retained) FirstUndelivered(ctx context.Context, due, expired int64) (int64, error) {
 	c, st := r.cfg, r.role.State()
 	if c.Master.Legacy && !st.Role.Master() {
@@ -225,7 +225,8 @@ func (a *app) retentionStatus() *storagev1.RetentionStatus {
 	}
 	s := a.cleaner.State()
 	return &storagev1.RetentionStatus{
-		Policy: a.cfg.describe(), OldestStoredAt: stamp(s.OldestStoreTime), RemovedBytes: s.RemovedBytes, ForcedBytes: s.ForcedBytes,
+		Policy: a.cfg.describe(), OldestStoredAt: stamp(s.OldestStoreTime),
+		RemovedBytes: s.RemovedBytes, ForcedBytes: s.ForcedBytes,
 		HeldBytes: s.HeldBytes, Reason: s.Reason, Remedy: s.Remedy, Overridden: s.OverriddenHold,
 		MaxAge: durationpb.New(time.Duration(a.cfg.FileReservedTime)),
 	}

@@ -110,7 +110,8 @@ func damageToWire(f check.Finding) *storagev1.Damage {
 
 func rangeToWire(r repair.RangeResult) *storagev1.RepairedRange {
 	out := &storagev1.RepairedRange{
-		FromOffset: r.From, ToOffset: r.To, ChangedBytes: r.ChangedBytes, Units: int64(r.RewrittenUnits), Kept: r.SavedFiles,
+		FromOffset: r.From, ToOffset: r.To, ChangedBytes: r.ChangedBytes, Units: int64(r.RewrittenUnits),
+		Kept: r.SavedFiles,
 	}
 	if r.Err == nil {
 		return out

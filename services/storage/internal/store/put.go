@@ -40,7 +40,7 @@ type Message struct {
 	Body           []byte
 	Properties     []byte // encoded as record.AppendProperty does
 	PutID          uint64 // the same in all tries of a put; 0: none
-	// For a retry, FirstTryTime is when the first try began by the caller's clock, and Age how long ago, in ms. Otherwise
+	// For a retry, FirstTry is when the first try began by the caller's clock, and Age how long ago, in ms. Otherwise
 	// both are 0.
 	FirstTry, Age int64
 }

@@ -46,8 +46,8 @@ type Indexes interface {
 type Holds interface {
 	// PeerNeeds returns the first offset that a peer in sync lacks, or None, and the id of that peer.
 	PeerNeeds() (offset, nodeID int64)
-	// FirstUndelivered copies the undelivered messages before the offset due to the log's end if it can, and returns the offset
-	// before which there is none. The messages before expired have not been copied for Policy.Age.
+	// FirstUndelivered copies the undelivered messages before the offset due to the log's end if it can, and returns
+	// the offset before which there is none. The messages before expired have not been copied for Policy.MaxAge.
 	FirstUndelivered(ctx context.Context, due, expired int64) (int64, error)
 }
 
@@ -57,8 +57,8 @@ type Options struct {
 	Interval time.Duration // is the time between two rounds
 	// PeerClocks returns what the other nodes say about the age of files. It may be nil.
 	PeerClocks func() PeerClocks
-	// ArchivedUpTo returns the first offset that the archive lacks, or None, and waits for a second at most. It is called
-	// while the files before the offset due are to go. It is nil without an archive.
+	// ArchivedUpTo returns the first offset that the archive lacks, or None, and waits for a second at most. It is
+	// called while the files before the offset due are to go. It is nil without an archive.
 	ArchivedUpTo func(due int64) int64
 	// ArchiveGrace is how long files may wait for the archive before that is reported. A listing takes time.
 	ArchiveGrace time.Duration
@@ -69,7 +69,7 @@ type Options struct {
 // State is what a Cleaner has done since its start, and what it cannot do now. Sizes are in bytes.
 type State struct {
 	OldestStoreTime time.Time // store time of the first message; zero: not known
-	// ForcedBytes is the part of Removed that a full disk has caused. Overridden is the last Decision.Overridden.
+	// ForcedBytes is the part of RemovedBytes that a full disk has caused. OverriddenHold is from a Decision.
 	RemovedBytes, ForcedBytes int64
 	OverriddenHold            string
 	// HeldBytes is the size of the files that are due for removal, but stay for Reason.
@@ -126,7 +126,7 @@ func (c *Cleaner) Pause() (resume func()) {
 	return c.removalMu.Unlock
 }
 
-// Run does a Round at every interval until ctx ends.
+// Run calls RunRound at every interval until ctx ends.
 func (c *Cleaner) Run(ctx context.Context) error {
 	for backoff.Sleep(ctx, c.opts.Interval) {
 		c.RunRound(ctx)
@@ -257,7 +257,8 @@ func (c *Cleaner) reportRemoval(ctx context.Context, s *State, d Decision, f Fac
 	switch {
 	case d.OverriddenHold != "":
 		s.ForcedBytes, s.OverriddenHold = s.ForcedBytes+n, d.OverriddenHold
-		log.ErrorContext(ctx, "the disk is full: files were removed that were still needed", "overridden", d.OverriddenHold)
+		log.ErrorContext(ctx, "the disk is full: files were removed that were still needed",
+			"overridden", d.OverriddenHold)
 	case d.Cause == ByDisk:
 		s.ForcedBytes += n
 		log.WarnContext(ctx, "the disk is short of space: files were removed early")

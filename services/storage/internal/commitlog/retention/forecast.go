@@ -61,7 +61,7 @@ func (t *Trend) growthRates(period int) (log, others float64) {
 
 // Disk is what a forecast starts from. Sizes are in bytes.
 type Disk struct {
-	// Free is the free space of the disk, and Unused the rest of the log's files that has no messages yet.
+	// Free is the free space of the disk, and Preallocated the rest of the log's files that has no messages yet.
 	Free, Preallocated int64
 	// LogLength is the log from its first offset to its end.
 	LogLength, FileSize int64

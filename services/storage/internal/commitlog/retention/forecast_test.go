@@ -47,7 +47,8 @@ func TestSpaceForLessThanAFileIsNoRoom(t *testing.T) {
 	for at := time.Duration(0); at <= 3*time.Minute; at += SampleInterval {
 		trend.Add(100*kib*int64(at.Seconds()), 0)
 	}
-	in, _ := trend.Forecast(Policy{}, Disk{Free: 900 * mib, Preallocated: 100 * mib, LogLength: 924 * mib, FileSize: 1024 * mib})
+	in, _ := trend.Forecast(Policy{},
+		Disk{Free: 900 * mib, Preallocated: 100 * mib, LogLength: 924 * mib, FileSize: 1024 * mib})
 	if in != 18*time.Minute {
 		t.Errorf("the disk is full in %v, want 18 minutes", in)
 	}
@@ -64,7 +65,8 @@ func TestForecastDoesNotCountOnFilesThatWaitForTheArchive(t *testing.T) {
 		fills  bool
 	}{{"", false}, {ReasonArchiveLacks, false}, {ReasonArchiveLacks, true}, {ReasonArchiveLacks, true}, {"", false}} {
 		trend.RecordHold(step.reason)
-		_, rate := trend.Forecast(Policy{MaxSize: 512 * mib}, Disk{Free: 512 * mib, LogLength: 512 * mib, FileSize: 64 * mib})
+		_, rate := trend.Forecast(Policy{MaxSize: 512 * mib},
+			Disk{Free: 512 * mib, LogLength: 512 * mib, FileSize: 64 * mib})
 		if rate > 0 != step.fills {
 			t.Errorf("step %d: the disk fills at %d", i, rate)
 		}

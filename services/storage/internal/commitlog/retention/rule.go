@@ -30,7 +30,7 @@ const (
 // spareFiles is the free space, in log files, that the next file and the indexes need. Below it, the disk is full.
 const spareFiles = 2
 
-// MinFiles is the least Policy.Size, in files. With less a message could be removed a moment after its put.
+// MinFiles is the least Policy.MaxSize, in files. With less a message could be removed a moment after its put.
 const MinFiles = 2
 
 // Policy says when files are due. Each zero value turns its rule off.
@@ -53,10 +53,10 @@ func (p Policy) Enabled() bool { return p.MaxAge > 0 || p.MaxSize > 0 || p.Force
 // Facts are the inputs of Decide. Offsets and sizes are in bytes.
 type Facts struct {
 	First, End, FileSize int64
-	// ExpiredEnd is the end of the files that are older than Policy.Age.
+	// ExpiredEnd is the end of the files that are older than Policy.MaxAge.
 	ExpiredEnd int64
-	// UnconfirmedAgeBytes is the size of the last of these files, whose age no second clock confirms. ClockAhead is by how
-	// much this node's clock is ahead of that clock; 0: not known.
+	// UnconfirmedAgeBytes is the size of the last of these files, whose age no second clock confirms. ClockAhead is by
+	// how much this node's clock is ahead of that clock; 0: not known.
 	UnconfirmedAgeBytes int64
 	ClockAhead          time.Duration
 	Hour                int
@@ -73,7 +73,7 @@ type Facts struct {
 
 // Decision says what to remove.
 type Decision struct {
-	// NewFirst is the new first offset of the log. Cause is the first of ByAge, BySize and ByDisk that asks for as much.
+	// NewFirst is the log's new first offset. Cause is the first of ByAge, BySize and ByDisk that asks for as much.
 	NewFirst int64
 	Cause    string
 	// HeldBytes is the size of the files that are also due, but stay for Reason.

@@ -3,7 +3,7 @@
 //
 //	WriteIntent ──▶ tandem/cut ──▶ Apply: files after the truncation away or into rollback/<from>-<to>-<epoch>/,
 //	                    │                  the last one zeroed, all synced ──▶ RemoveIntent
-//	                    └── crash: Pending at the next start says what is left to do; Apply may be repeated
+//	                    └── crash: ReadIntent at the next start says what is left to do; Apply may be repeated
 //
 // Zeroing keeps truncated records from coming back: RocketMQ's MappedFileQueue#truncateDirtyFiles moves positions in
 // memory only, and its next start finds the records again.

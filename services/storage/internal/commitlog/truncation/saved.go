@@ -75,7 +75,7 @@ func (k *SavedRange) partToCopy(q *mappedfile.Queue) (f *mappedfile.File, from, 
 	return f, k.From - f.Start(), min(k.To, f.End()) - f.Start()
 }
 
-// canResume reports whether the folder of k has only the beginning of what Save copies, and sets k.copied.
+// canResume reports whether the folder of k has only the beginning of what Save copies, and sets k.copiedBytes.
 func (k *SavedRange) canResume(fsys vfs.FS, root string, q *mappedfile.Queue) (bool, error) {
 	infos, err := fsys.ReadDir(k.dir(root))
 	if err != nil || len(infos) == 0 {

@@ -77,8 +77,8 @@ type DamageList struct {
 	places   map[placeKey]DamagedPlace
 	overflow KnownDamage // counts the places beyond maxPlaces
 	// removals counts the repairs, scrubs and truncations, each of which may outdate an inspection that is under way.
-	removals          int64
-	activeTruncations int // truncations that the queues have not followed yet
+	removals    int64
+	truncations int // truncations that the queues have not followed yet
 }
 
 // NewDamageList makes an empty DamageList, and the gauge storage.damage.known.
@@ -149,7 +149,7 @@ func (b *DamageList) version() int64 {
 func (b *DamageList) addInspected(p DamagedPlace, version int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if _, known := b.places[p.key()]; known || len(b.places) >= maxPlaces || b.activeTruncations > 0 || b.removals != version {
+	if _, known := b.places[p.key()]; known || len(b.places) >= maxPlaces || b.truncations > 0 || b.removals != version {
 		return false
 	}
 	p.foundAt = b.now()
@@ -162,7 +162,7 @@ func (b *DamageList) BeginTruncation() (end func()) {
 	count := func(n int) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.activeTruncations += n
+		b.truncations += n
 		b.removals++
 	}
 	count(1)
@@ -192,8 +192,8 @@ func (k *KnownDamage) count(p DamagedPlace) {
 	}
 }
 
-// RemoveNotFoundSince removes the places in [from, to) that a complete scrub, which began at since, has not found again.
-func (b *DamageList) RemoveNotFoundSince(from, to int64, since time.Time) {
+// RemoveStale removes the places in [from, to) that a complete scrub, which began at since, has not found again.
+func (b *DamageList) RemoveStale(from, to int64, since time.Time) {
 	b.remove(func(p DamagedPlace) bool { return p.From >= from && p.From < to && p.foundAt.Before(since) })
 }
 

@@ -49,7 +49,7 @@ func TestRegistryMergesRanges(t *testing.T) {
 	since := b.now()
 	b.AddFinding(unit) // again, by a scrub that has found nothing else
 	b.AddRange(ByScrub, 500, 600)
-	b.RemoveNotFoundSince(100, 550, since)
+	b.RemoveStale(100, 550, since)
 	want("1 1 300-400t/1 unit 7(scrub) 500-600(recovery)")
 	b.RemoveRepaired(300, 400)
 	want("1 0 500-600(recovery)")

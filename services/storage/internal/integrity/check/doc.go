@@ -2,7 +2,7 @@
 // removed folder ([FolderWatch]). It changes no file.
 //
 //	package offline: a store that is stopped ──┐
-//	Scrubber: a log in use, at a bounded rate ─┴─▶ Records ─▶ Finding, Finding, ... Result
+//	Scrubber: a log in use, at a bounded rate ─┴─▶ WalkRecords ─▶ Finding, Finding, ... Result
 //
 //	  record ─▶ record ─▶ ? ─▶ record      the next valid record is searched for; what lies between is damage
 //	    │         │             │

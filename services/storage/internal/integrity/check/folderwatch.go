@@ -88,7 +88,8 @@ func (g *FolderWatch) checkFolder() error {
 		default:
 			continue
 		}
-		g.goneErr.CompareAndSwap(nil, ErrFolderGone.With("folder", absolutePath(g.root)).With("missing", filepath.Base(name)))
+		g.goneErr.CompareAndSwap(nil,
+			ErrFolderGone.With("folder", absolutePath(g.root)).With("missing", filepath.Base(name)))
 		return g.goneErr.Load()
 	}
 	return nil

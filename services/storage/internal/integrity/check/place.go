@@ -51,7 +51,8 @@ func (s *Scrubber) walkFrom(offset, readAhead int64) *walk {
 	end := l.written.Load()
 	return &walk{
 		log: l, offset: offset, opts: Options{To: end, OnFinding: func(Finding) error { return nil }},
-		buffer: readBuffer{log: l, limit: end, readAhead: readAhead}, probeBuffer: readBuffer{log: l, limit: end, readAhead: probeSize},
+		buffer:      readBuffer{log: l, limit: end, readAhead: readAhead},
+		probeBuffer: readBuffer{log: l, limit: end, readAhead: probeSize},
 	}
 }
 
@@ -82,8 +83,8 @@ func (s *Scrubber) DamageAt(ctx context.Context, offset int64) (_ Finding, damag
 	}
 }
 
-// DamageOfMessage returns what keeps a reader from the message at a queue offset: its record, or its unit. Only a scrub finds
-// the record of a wrong unit, so that finding has the first offset of the log.
+// DamageOfMessage returns what keeps a reader from the message at a queue offset: its record, or its unit. Only a scrub
+// finds the record of a wrong unit, so that finding has the first offset of the log.
 func (s *Scrubber) DamageOfMessage(ctx context.Context, q *queue.Queue, queueOffset int64) (_ Finding, damaged bool) {
 	u, ok, err := unitAt(q, queueOffset)
 	if !ok && !errors.Is(err, errQueueLost) {

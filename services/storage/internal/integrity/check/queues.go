@@ -305,8 +305,9 @@ func (m *unitMatcher) reportForeignQueue(t *queueCursor) error {
 	}
 	t.foreignReported = true
 	return m.walk.opts.OnFinding(Finding{
-		Kind: UnitStray, Harmless: true, Field: "offset", Topic: t.queue.Topic(), QueueID: t.queue.ID(), QueueOffset: t.next,
-		Detail: "the log has no message of this queue, which points to those of others: it is left alone",
+		Kind: UnitStray, Harmless: true, Field: "offset", Topic: t.queue.Topic(), QueueID: t.queue.ID(),
+		QueueOffset: t.next,
+		Detail:      "the log has no message of this queue, which points to those of others: it is left alone",
 	})
 }
 

@@ -68,8 +68,8 @@ type ScrubResult struct {
 	Took     time.Duration
 }
 
-// Run checks [From, To) and the units of its records. It fails with ErrLogTruncated, or as ctx, Emit or a read does.
-// When retention overtakes it, it goes on at the first offset of the log, which is then the From of the result.
+// Run checks [From, To) and the units of its records. It fails with ErrLogTruncated, or as ctx, OnFinding or a read
+// does. When retention overtakes it, it goes on at the first offset of the log, which is then the From of the result.
 func (s *Scrubber) Run(ctx context.Context, o ScrubOptions) (ScrubResult, error) {
 	began := time.Now()
 	l := s.newPacedLog(o.Rate)

@@ -21,14 +21,14 @@ const (
 	headerSize   = posOffset + 8
 )
 
-// Options configure Records.
+// Options configure WalkRecords.
 type Options struct {
 	// From is the start of a file, To where the log ends for this walk.
 	From, To int64
-	// MayEndEarly says that the log may end before To; the caller judges the bytes after its last valid record. Otherwise
-	// those bytes are damage, unless they are a record that reaches beyond To.
+	// MayEndEarly says that the log may end before To; the caller judges the bytes after its last valid record.
+	// Otherwise those bytes are damage, unless they are a record that reaches beyond To.
 	MayEndEarly bool
-	// Queues, unless nil, are compared with the records. Levels are the delay levels of their units.
+	// Queues, unless nil, are compared with the records. DelayLevels are the delay levels of their units.
 	Queues      Queues
 	DelayLevels record.DelayLevels
 	// FromLogStart says that From is the log's first offset, so that every unit must have its record.
@@ -44,12 +44,12 @@ type Options struct {
 	leadsToRecord func(ctx context.Context, q Queue, queueOffset int64, u queue.Unit) (bool, error)
 }
 
-// Result is what Records has seen.
+// Result is what WalkRecords has seen.
 type Result struct {
 	End int64 // the log offset after the last valid record
 	// TailFinding describes the non-zero bytes after End, with Options.MayEndEarly. Its kind is 0 if there are none.
 	TailFinding    Finding
-	TailRecordSize int64 // the size in the record header at which Tail begins, or 0
+	TailRecordSize int64 // the size in the record header at which TailFinding begins, or 0
 
 	Records      int64
 	Units        int64 // how many units were compared
@@ -286,7 +286,8 @@ func (w *walk) declaredSize(ctx context.Context) (int64, error) {
 	}
 	magic := binary.BigEndian.Uint32(b[posMagic:])
 	size := int64(int32(binary.BigEndian.Uint32(b)))
-	if magic != record.MagicV1 && magic != record.MagicV2 || size < headerSize || size > fileEnd(w.log, w.offset)-w.offset {
+	if magic != record.MagicV1 && magic != record.MagicV2 ||
+		size < headerSize || size > fileEnd(w.log, w.offset)-w.offset {
 		return 0, nil
 	}
 	return size, nil

@@ -1,7 +1,7 @@
 // Package offline checks a store folder that is not in use, Tandem's or RocketMQ's, and changes nothing in it: `storage
 // check`.
 //
-//	lock, shared ─▶ abort, checkpoint, epochs, summary, intent ─▶ files of log and queues ─▶ check.Records
+//	lock, shared ─▶ abort, checkpoint, epochs, summary, intent ─▶ files of log and queues ─▶ check.WalkRecords
 //	                       └───────────── compared with the end that was found ◀──────────────────┘
 //
 // Files are opened read-only. Bytes that are missing or unreadable are reported, and count as zeros. What the next

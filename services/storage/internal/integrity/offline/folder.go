@@ -49,7 +49,7 @@ type Report struct {
 }
 
 // Check checks the store in a folder without changing a byte of it. It holds the folder's lock meanwhile, shared:
-// vfs.ErrLocked when a process uses the folder. Damage is reported through Emit; an error means that the check was not finished.
+// vfs.ErrLocked when a process uses the folder. Damage is reported through OnFinding; an error means that the check was not finished.
 func Check(ctx context.Context, fsys vfs.FS, root string, o Options) (r Report, err error) {
 	f := &folderChecker{fsys: fsys, root: root, opts: o}
 	if _, err := fsys.ReadDir(filepath.Join(root, "commitlog")); errors.Is(err, fs.ErrNotExist) {
@@ -113,7 +113,7 @@ func (f *folderChecker) reportDamage(file, format string, args ...any) error {
 	return f.emit(check.Finding{Kind: check.BadFile, File: file, Detail: fmt.Sprintf(format, args...)})
 }
 
-func (f *folderChecker) reportHarmless(file, format string, args ...any) error {
+func (f *folderChecker) reportNote(file, format string, args ...any) error {
 	return f.emit(check.Finding{Kind: check.BadFile, Harmless: true, File: file, Detail: fmt.Sprintf(format, args...)})
 }
 
@@ -126,12 +126,12 @@ func (f *folderChecker) check(ctx context.Context) (err error) {
 		return err
 	}
 	if left {
-		if err := f.reportHarmless("abort", "is there for RocketMQ, which has to build queues that lack messages; the log was closed in order"); err != nil {
+		if err := f.reportNote("abort", "is there for RocketMQ, which has to build queues that lack messages; the log was closed in order"); err != nil {
 			return err
 		}
 	}
 	if !f.report.CleanStop {
-		if err := f.reportHarmless("abort", "the last process did not stop cleanly: the next start recovers the log"); err != nil {
+		if err := f.reportNote("abort", "the last process did not stop cleanly: the next start recovers the log"); err != nil {
 			return err
 		}
 	}
@@ -173,8 +173,8 @@ func (f *folderChecker) checkRecords(ctx context.Context, queues *queueFiles) (c
 		return check.Result{}, nil
 	}
 	o := check.Options{
-		From: f.log.first, To: f.log.end, MayEndEarly: true, FromLogStart: true, Queues: queues, DelayLevels: f.opts.DelayLevels,
-		Dispatched: f.report.Dispatched, OnFinding: f.emit,
+		From: f.log.first, To: f.log.end, MayEndEarly: true, FromLogStart: true, Queues: queues,
+		DelayLevels: f.opts.DelayLevels, Dispatched: f.report.Dispatched, OnFinding: f.emit,
 	}
 	if f.opts.Progress != nil {
 		o.Progress = func(offset int64) { f.opts.Progress(offset, f.log.first, f.log.end) }
@@ -186,7 +186,7 @@ func (f *folderChecker) checkRecords(ctx context.Context, queues *queueFiles) (c
 	case f.state.summary == nil && res.Undispatched == 0:
 		f.report.Dispatched = res.End
 	case f.state.summary == nil && f.report.CleanStop:
-		err = f.reportHarmless("consumequeue", "%d messages are not in their queues: the next start adds them from the log",
+		err = f.reportNote("consumequeue", "%d messages are not in their queues: the next start adds them from the log",
 			res.Undispatched)
 	}
 	if err == nil {

@@ -24,7 +24,8 @@ func inspect(t testing.TB, fsys vfs.FS, root string) (offline.Report, []check.Fi
 	}
 	var found []check.Finding
 	r, err := offline.Check(t.Context(), fsys, root, offline.Options{
-		DelayLevels: levels, Now: time.Now(), OnFinding: func(f check.Finding) error { found = append(found, f); return nil },
+		DelayLevels: levels, Now: time.Now(),
+		OnFinding: func(f check.Finding) error { found = append(found, f); return nil },
 	})
 	if err != nil {
 		t.Fatal(err)

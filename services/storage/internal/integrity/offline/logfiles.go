@@ -44,7 +44,7 @@ func (f *folderChecker) openLog() (*logFiles, error) {
 	for _, info := range infos {
 		start, ok := mappedfile.ParseName(info.Name)
 		if !ok || info.Dir {
-			if err := f.reportHarmless(filepath.Join("commitlog", info.Name), "is no file of the log: it is left alone"); err != nil {
+			if err := f.reportNote(filepath.Join("commitlog", info.Name), "is no file of the log: it is left alone"); err != nil {
 				return nil, err
 			}
 			continue
@@ -57,7 +57,7 @@ func (f *folderChecker) openLog() (*logFiles, error) {
 		name := filepath.Join("commitlog", mappedfile.Name(file.start))
 		switch {
 		case file.size == 0 && file == all[len(all)-1]:
-			err = f.reportHarmless(name, "is empty: the next start removes it")
+			err = f.reportNote(name, "is empty: the next start removes it")
 		case file.start%max(l.fileSize, 1) != 0:
 			err = f.reportDamage(name, "the name is no multiple of the file size %d", l.fileSize)
 		default:

@@ -56,7 +56,7 @@ func (f *folderChecker) openQueues() (*queueFiles, error) {
 		return nil, fmt.Errorf("list queues: %w", err)
 	}
 	if foreign > 0 {
-		if err := f.reportHarmless("consumequeue", "%d names are no queue files: they are left alone", foreign); err != nil {
+		if err := f.reportNote("consumequeue", "%d names are no queue files: they are left alone", foreign); err != nil {
 			return nil, err
 		}
 	}
@@ -88,7 +88,7 @@ func (f *folderChecker) openQueues() (*queueFiles, error) {
 			case file.Start%s.fileSize != 0 || s.fileSize%queue.UnitSize != 0:
 				err = f.reportDamage(name, "the name or the length does not fit the queue file size %d", s.fileSize)
 			case file.Size < s.fileSize && f.report.CleanStop && f.state.summary == nil:
-				err = f.reportHarmless(name, "has %d bytes, the others have %d: the next start completes it from the log",
+				err = f.reportNote(name, "has %d bytes, the others have %d: the next start completes it from the log",
 					file.Size, s.fileSize)
 			case file.Size < s.fileSize && f.report.CleanStop:
 				err = f.reportDamage(name, "has %d bytes, the others have %d", file.Size, s.fileSize)

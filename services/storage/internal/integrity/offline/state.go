@@ -120,7 +120,7 @@ func (f *folderChecker) reportMissingLineage() error {
 	if !f.state.writtenByTandem {
 		return nil
 	}
-	return f.reportHarmless(lineageFile, "is gone, and Tandem has used this folder: the next start knows neither this node's role nor what it has promised; "+
+	return f.reportNote(lineageFile, "is gone, and Tandem has used this folder: the next start knows neither this node's role nor what it has promised; "+
 		"as a slave it may truncate its log and fetch it again")
 }
 
@@ -137,7 +137,7 @@ func (f *folderChecker) readSummary() error {
 	return nil
 }
 
-// readRecreatedQueues runs after readSummary. Like a start, it drops a summary that does not cover the recreated queues.
+// readRecreatedQueues runs after readSummary. Like a start, it drops a summary that lacks the recreated queues.
 func (f *folderChecker) readRecreatedQueues() error {
 	list, err := summary.LoadRecreated(f.fsys, f.root)
 	switch {
@@ -150,7 +150,7 @@ func (f *folderChecker) readRecreatedQueues() error {
 		return err
 	}
 	f.state.summary = nil
-	return f.reportHarmless(summary.RecreatedFile, "does not go with the summary: the next start builds the queues anew")
+	return f.reportNote(summary.RecreatedFile, "does not go with the summary: the next start builds the queues anew")
 }
 
 func (f *folderChecker) readQueueStarts() error {
@@ -171,7 +171,7 @@ func (f *folderChecker) readIntents() error {
 	}
 	if c != nil {
 		f.state.hasPendingIntent = true
-		if err := f.reportHarmless(truncationFile, "a truncation to %d was interrupted: the next start finishes it",
+		if err := f.reportNote(truncationFile, "a truncation to %d was interrupted: the next start finishes it",
 			c.To); err != nil {
 			return err
 		}
@@ -182,7 +182,7 @@ func (f *folderChecker) readIntents() error {
 	}
 	if p != nil {
 		f.state.hasPendingIntent = true
-		return f.reportHarmless(overwrite.IntentFile, "a repair of [%d, %d) was interrupted: the next start finishes it",
+		return f.reportNote(overwrite.IntentFile, "a repair of [%d, %d) was interrupted: the next start finishes it",
 			p.From, p.To)
 	}
 	return nil
@@ -273,7 +273,7 @@ func (f *folderChecker) checkRecordedEnd(held, end int64) error {
 	}
 	for _, k := range kept {
 		if k.Complete && k.From == end && k.To >= held {
-			return f.reportHarmless(lineageFile,
+			return f.reportNote(lineageFile,
 				"the log was truncated from %d to %d, and the process ended before that was written down", held, end)
 		}
 	}

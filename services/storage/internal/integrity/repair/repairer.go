@@ -64,8 +64,8 @@ type Queues interface {
 // DamageList has the known damage of this node.
 type DamageList interface {
 	AddFinding(f check.Finding)
-	// RemoveNotFoundSince removes the places in [from, to) that a complete scrub, which began at since, has not found again.
-	RemoveNotFoundSince(from, to int64, since time.Time)
+	// RemoveStale removes the places in [from, to) that a complete scrub, which began at since, has not found again.
+	RemoveStale(from, to int64, since time.Time)
 	RemoveRepaired(from, to int64)
 }
 
@@ -116,13 +116,13 @@ func (k *Repairer) scrub(ctx context.Context, s check.ScrubOptions) (check.Scrub
 	emit, began := s.OnFinding, time.Now()
 	s.OnFinding = func(f check.Finding) error {
 		k.opts.Damage.AddFinding(f)
-		k.opts.Log.WarnContext(ctx, "damage found", slog.String("kind", f.Kind.String()), slog.String("place", f.Location()),
-			slog.Int64("offset", f.Offset), slog.String("detail", f.Detail))
+		k.opts.Log.WarnContext(ctx, "damage found", slog.String("kind", f.Kind.String()),
+			slog.String("place", f.Location()), slog.Int64("offset", f.Offset), slog.String("detail", f.Detail))
 		return emit(f)
 	}
 	out, err := k.opts.Scrubber.Run(ctx, s)
 	if err == nil {
-		k.opts.Damage.RemoveNotFoundSince(out.From, out.To, began)
+		k.opts.Damage.RemoveStale(out.From, out.To, began)
 		k.opts.Log.InfoContext(ctx, "log scrubbed", slog.Int64("from", out.From), slog.Int64("to", out.To),
 			slog.Int64("records", out.Records), slog.Int64("damages", out.Damages))
 	}

@@ -35,7 +35,7 @@ type probeResult struct {
 	probe     epoch.ConfigSyncProbe
 	report    Report
 	fixedRole bool // the node takes its role from no storage
-	// versions are nil unless the node is this storage's own. unfollowed says that it leads without a follower.
+	// versions are nil unless the node is this storage's own. leadsAlone says that it leads without a follower.
 	versions   *storagev1.TableVersions
 	leadsAlone bool
 }
@@ -98,7 +98,7 @@ func (o Options) impactText(role Role) string {
 	return stopped + ". `tandemctl promote` of a slave that has its config sync node helps too"
 }
 
-// summarizeTables sums up topics and groups: what they hold, whether both are in sync with a leader, and why one is broken.
+// summarizeTables sums up topics and groups: their state, whether both are in sync with a leader, and why one is broken.
 func summarizeTables(st *configsyncv1.StatusResponse) (t epoch.TablesDigest, follows bool, broken string) {
 	inSync := 0
 	for _, k := range st.GetKinds() {

@@ -25,8 +25,8 @@ type versionTracker struct {
 	// copy them: else the loss of a master just after a change would keep every slave from leading.
 	pendingCommit *storagev1.TableVersions
 	pendingSince  time.Time
-	// committedSinceProbe has the versions that raise has committed since the last probe. The probe under way may show older ones.
-	committedSinceProbe *storagev1.TableVersions
+	// justCommitted has what commitNow has committed since the last probe. The probe under way may show older ones.
+	justCommitted *storagev1.TableVersions
 
 	// A master keeps the committed version of the offsets for leaderTimeout, from leaderlessSince on.
 	leaderTimeout   time.Duration
@@ -43,10 +43,10 @@ func (n *versionTracker) observe(now time.Time, role Role, f probeResult) {
 		n.committed = nil
 	}
 	if f.versions != nil {
-		f.versions = tableversion.Later(f.versions, n.committedSinceProbe)
+		f.versions = tableversion.Later(f.versions, n.justCommitted)
 		n.local = f.versions
 	}
-	n.committedSinceProbe = nil
+	n.justCommitted = nil
 	if role.Epoch == 0 || f.probe.ServesConsumers {
 		n.leaderlessSince = time.Time{}
 	} else {
@@ -73,7 +73,7 @@ func (n *versionTracker) commitNow(number int64, versions *storagev1.TableVersio
 	if n.committed.GetEpoch() > number {
 		return false
 	}
-	n.committedSinceProbe, n.local = tableversion.Later(n.committedSinceProbe, versions), tableversion.Later(n.local, versions)
+	n.justCommitted, n.local = tableversion.Later(n.justCommitted, versions), tableversion.Later(n.local, versions)
 	if n.pendingCommit != nil {
 		n.pendingCommit = tableversion.Later(n.pendingCommit, versions)
 	}
@@ -81,9 +81,9 @@ func (n *versionTracker) commitNow(number int64, versions *storagev1.TableVersio
 	return true
 }
 
-// dropOffsetsIfLeaderless drops the committed version of the consumer offsets once no config sync node has led for leaderTimeout.
-// The master may then hand over to a slave that lacks only offsets, or uncommitted changes. Losing those is better than
-// letting consumers wait for ever.
+// dropOffsetsIfLeaderless drops the committed version of the consumer offsets once no config sync node has led for
+// leaderTimeout. The master may then hand over to a slave that lacks only offsets, or uncommitted changes. Losing those
+// is better than letting consumers wait for ever.
 func (n *versionTracker) dropOffsetsIfLeaderless(now time.Time, number int64) {
 	if n.leaderlessSince.IsZero() {
 		n.leaderlessSince = now

@@ -131,8 +131,8 @@ func (v *View) checkInConfigSync(ctx context.Context, topic string) error {
 	return err
 }
 
-// awaitIfJustCreated reports whether a topic is in the table after all, and has then waited for the view: a program that has
-// created a topic may put to it at once.
+// awaitIfJustCreated reports whether a topic is in the table after all, and has then waited for the view: a program
+// that has created a topic may put to it at once.
 func (v *View) awaitIfJustCreated(ctx context.Context, topic string) bool {
 	const timeout = time.Second // A config sync that hangs delays each put to a missing topic that long.
 	ctx, cancel := context.WithTimeout(ctx, timeout)

@@ -63,7 +63,7 @@ type View struct {
 	opts         Options
 	metrics      *metrics
 	table        atomic.Pointer[snapshot] // is nil until the first table has arrived
-	savedWindows *dedup.Windows           // the windows in Options.Saved
+	savedWindows *dedup.Windows           // the windows in Options.SavedTopics
 	// snapshotCount grows with each snapshot.
 	snapshotCount *watermark.Mark
 	warnNoTable   sync.Once // logs that there is no table yet
@@ -119,8 +119,9 @@ func New(o Options) (*View, error) {
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Log = o.Log.With("component", "topics")
 	v := &View{
-		opts: o, snapshotCount: watermark.New(0), conns: grpcx.Conns{Dial: o.Dial}, savedWindows: dedupWindowsOf(o.SavedTopics, o.Address != ""),
-		creations: creations{running: map[string]*creation{}}, earlyCreations: make(chan struct{}, maxAhead),
+		opts: o, snapshotCount: watermark.New(0), conns: grpcx.Conns{Dial: o.Dial},
+		savedWindows: dedupWindowsOf(o.SavedTopics, o.Address != ""),
+		creations:    creations{running: map[string]*creation{}}, earlyCreations: make(chan struct{}, maxAhead),
 		state: State{Address: o.Address, Reason: errConnecting.Reason, Remedy: errConnecting.Remedy},
 	}
 	var err error
@@ -174,7 +175,8 @@ func (v *View) GraceQueue(topic string, queueID int32) (int32, bool) {
 		t := v.opts.SavedTopics[topic]
 		c = topicConfig{t.ReadQueues, t.WriteQueues, t.Perm, t.GraceQueues, t.GraceEnd}
 	}
-	if queueID < 0 || queueID >= c.graceQueues || time.Now().UnixMilli() >= c.graceEnd || v.opts.SavedTopics[topic].IsBatchCQ {
+	if queueID < 0 || queueID >= c.graceQueues || time.Now().UnixMilli() >= c.graceEnd ||
+		v.opts.SavedTopics[topic].IsBatchCQ {
 		return 0, false
 	}
 	if queueID >= c.readQueues {

@@ -124,7 +124,8 @@ func (v *View) receive(stream grpc.ServerStreamingClient[configsyncv1.WatchRespo
 	if err != nil {
 		return nil, err
 	}
-	if d.IsFullTable != h.GetFull() || d.To != versionOf(h.GetVersion().GetDataVersion()) || d.TableHash != h.GetVersion().GetSum() {
+	if d.IsFullTable != h.GetFull() || d.To != versionOf(h.GetVersion().GetDataVersion()) ||
+		d.TableHash != h.GetVersion().GetSum() {
 		return nil, errBadAnswer.WithMsg("header and content of the configsync's answer contradict each other")
 	}
 	return d, nil
@@ -173,7 +174,8 @@ func (v *View) reportWatchFailure(err error) {
 	if reason == grpcx.ReasonUnreachable || reason == grpcx.ErrDraining.Reason {
 		timeout = loglevel.WarnAfter
 	}
-	v.opts.Log.Log(context.Background(), v.failureLog.FailedWithWarnDelay(timeout, reason), "the topic table is not followed",
+	v.opts.Log.Log(context.Background(), v.failureLog.FailedWithWarnDelay(timeout, reason),
+		"the topic table is not followed",
 		slog.String("configsync", v.opts.Address), slog.Bool("known", v.table.Load() != nil), slog.Any("error", err))
 }
 

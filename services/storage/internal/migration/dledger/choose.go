@@ -65,8 +65,8 @@ func (m *Member) endsEarlyError(proof string) *errdefs.Error {
 		cmp.Or(m.tailDefect, "zeros follow"), proof).With("offset", m.End)
 }
 
-// checkSameGroup fails unless both members belong to one DLedger group. It compares the beginning of the newest file that
-// both have, and of which other has committed an entry. Those bytes include a message's timestamps.
+// checkSameGroup fails unless both members belong to one DLedger group. It compares the beginning of the newest file
+// that both have, and of which other has committed an entry. Those bytes include a message's timestamps.
 func (m *Member) checkSameGroup(other *Member) error {
 	const compared = headerSize + 64
 	if ours, theirs := m.files[0], other.files[0]; ours.size != theirs.size {

@@ -30,7 +30,8 @@ func (c *copier) copyLog(ctx context.Context) error {
 	var syncing errgroup.Group // the disk takes one file while the next is read
 	syncing.SetLimit(1)
 	for i, f := range c.logSource.files {
-		out, err := createFile(c.logSource.fsys, filepath.Join(c.targetDir, logDir, mappedfile.Name(f.start+c.offsetShift)))
+		out, err := createFile(c.logSource.fsys,
+			filepath.Join(c.targetDir, logDir, mappedfile.Name(f.start+c.offsetShift)))
 		if err != nil {
 			return errors.Join(err, syncing.Wait())
 		}

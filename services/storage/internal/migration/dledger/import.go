@@ -21,8 +21,8 @@ import (
 
 // Plan is an import that has been checked as far as possible without reading the entire log.
 type Plan struct {
-	// NeededBytes is the most space that the new folder takes after its first start, without the key index. Free is the free
-	// space of its disk.
+	// NeededBytes is the most space that the new folder takes after its first start, without the key index. FreeBytes
+	// is the free space of its disk.
 	NeededBytes, FreeBytes int64
 
 	logSource, tableSource *Member
@@ -111,7 +111,8 @@ func (p *Plan) Run(ctx context.Context, progress func(offset int64)) (r Report, 
 		}
 	}
 	r = Report{
-		c.records, int64(len(p.queues.all)), p.logSource.First + c.offsetShift, c.end, p.queues.warnings(p.tableSource.consumerOffsets),
+		c.records, int64(len(p.queues.all)), p.logSource.First + c.offsetShift, c.end,
+		p.queues.warnings(p.tableSource.consumerOffsets),
 	}
 	if p.logSource.tailDefect != "" {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("left out what follows log offset %d, which is not known as committed: %s",

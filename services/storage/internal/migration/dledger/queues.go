@@ -135,7 +135,7 @@ func (qs *queues) addRecord(v *record.View, at int64) (replaced bool) {
 			return
 		}
 		q.next = queueOffset + 1
-		if q.unitDigest.count > 0 && at >= q.firstLogOffset && queueOffset < q.max { // later ones were not known to be committed
+		if q.unitDigest.count > 0 && at >= q.firstLogOffset && queueOffset < q.max { // later ones may be uncommitted
 			q.recordDigest.add(qs.seed, queueOffset, at, v.Size)
 		}
 	}
@@ -189,7 +189,7 @@ func (qs *queues) staleOffsets(consumed map[string]map[int64]int64) (all []strin
 	return all
 }
 
-// copyExpiredQueues copies the last file of each queue that has no message in the log. Its units are before the new log.
+// copyExpiredQueues copies the last file of each queue without a message in the log. Its units are before the new log.
 func (qs *queues) copyExpiredQueues(fsys vfs.FS, from, to string) error {
 	return queuefile.ForEachParallel(len(qs.all), func(i int) error {
 		q := qs.all[i]

@@ -37,7 +37,7 @@ type reviveBody struct {
 	poppedMessage
 
 	Count           int     `json:"n"`
-	OffsetDiffs     []int64 `json:"d"`  // the offsets relative to Start; empty if they are consecutive
+	OffsetDiffs     []int64 `json:"d"`  // the offsets relative to BatchStart; empty if they are consecutive
 	AckedBits       int32   `json:"bm"` // a bit for each message
 	InvisibleMillis int64   `json:"it"`
 	Suspended       bool    `json:"sp"` // the attempt does not count

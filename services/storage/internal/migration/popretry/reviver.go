@@ -38,7 +38,7 @@ type Reviver struct {
 	FirstOffset func() int64 // returns the first offset of the log
 	// DeliveredUntil waits for the dispatcher, and returns the Unix ms before which all timed messages are delivered.
 	DeliveredUntil func(context.Context) (int64, error)
-	// RevivedOffsets returns the offset of the last record that RocketMQ has dealt with, for each queue of a revive topic.
+	// RevivedOffsets returns the offset of the last record that RocketMQ has handled, for each queue of a revive topic.
 	RevivedOffsets func(ctx context.Context, topic string) (map[int64]int64, error)
 	// CreateTopic adds a retry topic to the topic table, unless it is there.
 	CreateTopic func(ctx context.Context, topic string) error

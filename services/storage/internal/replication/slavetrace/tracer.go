@@ -125,7 +125,8 @@ func (t *Tracer) takeTimes(end int64, parent trace.SpanID) (stageTimes, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	received, preceding := t.received.samplesAround(end)
-	if received.at.IsZero() || end <= t.lastTraced.end || received.offset == t.lastTraced.appendEnd && parent == t.lastTraced.parent {
+	if received.at.IsZero() || end <= t.lastTraced.end ||
+		received.offset == t.lastTraced.appendEnd && parent == t.lastTraced.parent {
 		return stageTimes{}, false
 	}
 	t.lastTraced = tracedRecord{end: end, appendEnd: received.offset, parent: parent}
@@ -138,7 +139,8 @@ func (t *Tracer) takeTimes(end int64, parent trace.SpanID) (stageTimes, bool) {
 	busy, _ := confirming.samplesAround(preceding.offset)
 	// The flusher and the dispatcher may overtake the goroutine that has written the record.
 	at := stageTimes{
-		received: received.at, confirmed: cmp.Or(confirmed.at, time.Now()), prevAppendFrom: preceding.at, prevAppendTo: busy.at,
+		received: received.at, confirmed: cmp.Or(confirmed.at, time.Now()),
+		prevAppendFrom: preceding.at, prevAppendTo: busy.at,
 	}
 	at.written = earlier(cmp.Or(written.at, at.confirmed), at.confirmed)
 	return at, true

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// maxStepsUnderLock bounds what Find reads for a retry, in steps of about 1 MiB. Prepare has read most of it.
+	// maxStepsUnderLock bounds what FindDuplicates reads for a retry, in steps of about 1 MiB. Prepare has read most.
 	maxStepsUnderLock = 32
 	// maxSizeDifference is by how many bytes two records with the same body can differ in size.
 	maxSizeDifference = 64 << 10
@@ -22,7 +22,7 @@ const (
 // Check is one put on its way through a Filter. After Reset its memory serves the next put.
 type Check struct {
 	Put
-	// Duplicates has an element for each record after Find, or none if no record is a duplicate.
+	// Duplicates has an element for each record after FindDuplicates, or none if no record is a duplicate.
 	Duplicates []Duplicate
 	// WithdrawnOffsets has the log offsets of first copies that were recalled or rolled back. It may be nil.
 	WithdrawnOffsets map[int64]bool
@@ -104,8 +104,8 @@ func (f *Filter) Prepare(ctx context.Context, c *Check) error {
 	return ctx.Err()
 }
 
-// FindDuplicates fills c.Duplicates for the records of a put, which are not stamped yet. It is called during a Hold that includes
-// the put, and sees only what is in the log. It reports false if the put needs another Prepare first.
+// FindDuplicates fills c.Duplicates for the records of a put, which are not stamped yet. It is called after a LockGroup
+// that includes the put, and sees only what is in the log. It reports false if the put needs another Prepare first.
 func (f *Filter) FindDuplicates(c *Check, records [][]byte) bool {
 	c.Duplicates, c.hashes = nil, c.hashes[:0]
 	for step := 0; c.FirstTryTime != 0 && f.putIDs.scanMore(c.searchFrom, f.opts.Now().Unix()); step++ {
@@ -122,7 +122,7 @@ func (f *Filter) FindDuplicates(c *Check, records [][]byte) bool {
 	return true
 }
 
-// findCopy returns the newest record at c.offsets that has at most maxSize bytes and passes a test, or nil.
+// findCopy returns the newest record at c.candidates that has at most maxSize bytes and passes a test, or nil.
 func (f *Filter) findCopy(c *Check, maxSize int, same func(*record.View) bool) (first *FirstCopy) {
 	slices.Sort(c.candidates)
 	for _, offset := range slices.Backward(slices.Compact(c.candidates)) {
@@ -225,7 +225,7 @@ func isSameMessage(rec []byte, v *record.View) bool {
 	return record.Decode(rec, first) == nil && sameMessage(first, v)
 }
 
-// AddStored registers the records of a put that were appended after Find, as they are in the log. The Hold still lasts.
+// AddStored registers the appended records of a put, as they are in the log. The group is still locked.
 func (f *Filter) AddStored(c *Check, stored [][]byte) {
 	w, v, now := &f.window, &c.view, c.Now.Unix()
 	for i, rec := range stored {

@@ -25,9 +25,9 @@ func isHalf(v *record.View) bool { return string(v.Topic) == rocketmq.TopicTrans
 // may stay open for much longer than a window; the oldest entries make room for new ones. Its methods must not be
 // called concurrently.
 type CommittedHalves struct {
-	table       *table
-	seed        uint64
-	identityBuf []byte
+	table  *table
+	seed   uint64
+	keyBuf []byte
 }
 
 // NewCommittedHalves returns an empty set. Clear gives its memory back.
@@ -38,8 +38,8 @@ func NewCommittedHalves() *CommittedHalves {
 }
 
 func (c *CommittedHalves) hashOf(half *record.View) uint64 {
-	c.identityBuf, _ = appendIdentity(binary.BigEndian.AppendUint64(c.identityBuf[:0], c.seed), waiting.RealTopic(half), half)
-	return xxhash.Sum64(c.identityBuf)
+	c.keyBuf, _ = appendIdentity(binary.BigEndian.AppendUint64(c.keyBuf[:0], c.seed), waiting.RealTopic(half), half)
+	return xxhash.Sum64(c.keyBuf)
 }
 
 // frozenTime is both the present time and the expiry of every entry in CommittedHalves, so that no entry expires.

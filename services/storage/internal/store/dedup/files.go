@@ -61,7 +61,8 @@ type fileHeader struct {
 func (s fileHeader) appendTo(b []byte) []byte {
 	b = binary.BigEndian.AppendUint64(append(b, format), s.hashSeed)
 	for _, n := range []int64{
-		s.scannedTo, s.lastRecord.offset, s.lastRecord.storeTime, int64(s.lastRecord.bodyCRC), s.evictedBelow, s.expiry, s.oldestFile,
+		s.scannedTo, s.lastRecord.offset, s.lastRecord.storeTime, int64(s.lastRecord.bodyCRC),
+		s.evictedBelow, s.expiry, s.oldestFile,
 	} {
 		b = binary.AppendVarint(b, n)
 	}
@@ -177,7 +178,8 @@ func (f *windowFiles) load(t *table, now int64, fits func(fileHeader) bool) (_ f
 	t.fill(total, now, func(add func(entry)) {
 		for i, n := range numbers {
 			s, b, ok := f.read(n, buffer)
-			follows := i == 0 && n <= newest.oldestFile || i > 0 && n == numbers[i-1]+1 && s.hashSeed == f.lastHeader.hashSeed
+			follows := i == 0 && n <= newest.oldestFile ||
+				i > 0 && n == numbers[i-1]+1 && s.hashSeed == f.lastHeader.hashSeed
 			if !ok || s.isOldFormat || !follows || !fits(s) {
 				return
 			}

@@ -248,8 +248,8 @@ func TestWhatTheStoreMakesOfAMessageIsNoFirstCopy(t *testing.T) {
 
 func exampleState() (fileHeader, []byte) {
 	return fileHeader{
-		hashSeed: 0x0102030405060708, scannedTo: 300, lastRecord: recordIdentity{150, 1_000_000, 9}, expiry: 1120, oldestFile: 1,
-		coveredWindows: map[string]time.Duration{"T": 2 * time.Minute},
+		hashSeed: 0x0102030405060708, scannedTo: 300, lastRecord: recordIdentity{150, 1_000_000, 9},
+		expiry: 1120, oldestFile: 1, coveredWindows: map[string]time.Duration{"T": 2 * time.Minute},
 	}, newEntry(0xAABBCCDDEE<<expiryBits, 1120, 150).appendTo(nil)
 }
 

@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// PutGroup is a number of puts that pass a Filter together. The zero value is empty, and so is a group after Release.
+// PutGroup is a set of puts that pass a Filter together. The zero value is empty, and so is a group after UnlockGroup.
 type PutGroup struct {
 	hasPutIDs, hasRetry, hasWindow bool
 	now                            time.Time
-	unwritten                      map[uint64]bool // hashes of the unwritten records that have passed Find
+	unwritten                      map[uint64]bool // hashes of the unwritten records that have passed FindDuplicates
 }
 
-// Include adds a put before Hold.
+// Include adds a put before LockGroup.
 func (g *PutGroup) Include(c *Check) {
 	g.hasPutIDs = g.hasPutIDs || c.HasPutIDs
 	g.hasRetry = g.hasRetry || c.FirstTryTime != 0
@@ -20,10 +20,10 @@ func (g *PutGroup) Include(c *Check) {
 	g.now = c.Now
 }
 
-// NeedsExclusiveLock reports whether Hold waits for the appends of other groups.
+// NeedsExclusiveLock reports whether LockGroup waits for the appends of other groups.
 func (g *PutGroup) NeedsExclusiveLock() bool { return g.hasRetry || g.hasWindow }
 
-// AddUnwritten records that a put which has passed Find is about to be written.
+// AddUnwritten records that a put which has passed FindDuplicates is about to be written.
 func (g *PutGroup) AddUnwritten(c *Check) {
 	for _, hash := range c.hashes {
 		if g.unwritten == nil {
@@ -33,7 +33,7 @@ func (g *PutGroup) AddUnwritten(c *Check) {
 	}
 }
 
-// Collides reports whether a put may duplicate an unwritten one. It then needs another Find after that one is written.
+// Collides reports whether a put may duplicate an unwritten one. It is checked again after that one is written.
 func (g *PutGroup) Collides(c *Check) bool {
 	return slices.ContainsFunc(c.hashes, func(hash uint64) bool { return g.unwritten[hash] })
 }
@@ -41,7 +41,7 @@ func (g *PutGroup) Collides(c *Check) bool {
 // ClearUnwritten records that each put from AddUnwritten is in the log, or has failed.
 func (g *PutGroup) ClearUnwritten() { clear(g.unwritten) }
 
-// LockGroup lets no other copy of the group's puts pass until Release.
+// LockGroup lets no other copy of the group's puts pass until UnlockGroup.
 func (f *Filter) LockGroup(g *PutGroup) {
 	if g.hasRetry {
 		f.putIDs.mu.Lock()
@@ -55,7 +55,7 @@ func (f *Filter) LockGroup(g *PutGroup) {
 	}
 }
 
-// UnlockGroup ends a Hold.
+// UnlockGroup undoes LockGroup.
 func (f *Filter) UnlockGroup(g *PutGroup) {
 	if g.hasWindow {
 		f.window.mu.Unlock()

@@ -24,8 +24,8 @@ const (
 	fewProperties = 32
 )
 
-// originalTopic returns the topic to which a producer has sent a record. It is nil for a record that the store has made of
-// another one: a delivery, a commit, a recall, a record that was moved.
+// originalTopic returns the topic to which a producer has sent a record. It is nil for a record that the store has made
+// of another one: a delivery, a commit, a recall, a record that was moved.
 func originalTopic(v *record.View) []byte {
 	if v.PreparedOffset() != 0 || record.Transaction(v.SysFlag) != record.TransactionNone {
 		return nil

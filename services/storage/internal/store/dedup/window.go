@@ -34,8 +34,8 @@ func longestWindow(windows map[string]time.Duration) (d time.Duration) {
 	return d
 }
 
-// windowIndex finds the records of the topics that have a deduplication window by their identity. It is filled from the log
-// up to head. If a topic's window is new or longer, its records in backfill are still missing.
+// windowIndex finds the records of the topics that have a deduplication window by their identity. It is filled from the
+// log up to scannedTo. If a topic's window is new or longer, its records in backfill are still missing.
 type windowIndex struct {
 	log           logReader
 	dispatched    func() int64
@@ -50,7 +50,7 @@ type windowIndex struct {
 	coveredWindows   map[string]time.Duration // the lengths that are complete without backfill; never changed in place
 	seed             uint64
 	scannedTo        int64
-	lastRecord       recordIdentity // identifies the record before head
+	lastRecord       recordIdentity // identifies the record before scannedTo
 	backfill         logRange
 	backfillDeadline time.Time      // until when a put waits for the backfill
 	evictionBoundary recordIdentity // identifies the record at table.evictedBelow
@@ -86,7 +86,8 @@ func (w *windowIndex) configure(windows *Windows, now time.Time) {
 	}
 	w.windows, w.coveredWindows, w.backfill = windows, covered, logRange{}
 	if missing > 0 {
-		w.backfill, w.backfillDeadline = logRange{w.log.offsetAtTime(now.Add(-missing).UnixMilli()), w.scannedTo}, now.Add(timeout)
+		w.backfill = logRange{w.log.offsetAtTime(now.Add(-missing).UnixMilli()), w.scannedTo}
+		w.backfillDeadline = now.Add(timeout)
 	}
 	w.finishBackfill()
 }
@@ -105,7 +106,8 @@ func (w *windowIndex) load(now int64) {
 	if !ok {
 		saved = fileHeader{hashSeed: rand.Uint64(), scannedTo: min(w.dispatched(), w.log.End())}
 	}
-	w.seed, w.scannedTo, w.lastRecord, w.coveredWindows = saved.hashSeed, saved.scannedTo, saved.lastRecord, saved.coveredWindows
+	w.seed, w.scannedTo = saved.hashSeed, saved.scannedTo
+	w.lastRecord, w.coveredWindows = saved.lastRecord, saved.coveredWindows
 	w.table.evictedBelow = max(w.table.evictedBelow, saved.evictedBelow)
 	// After the bound on memory was raised, what it has evicted is read from the log again.
 	if w.table.usedSlots < w.table.capacity()*3/4 {
@@ -119,7 +121,8 @@ func (w *windowIndex) load(now int64) {
 
 // matchesLog reports whether the log still has the record that a header names, or has dropped it with its oldest files.
 func (w *windowIndex) matchesLog(s fileHeader) bool {
-	return s.scannedTo <= w.log.End() && (w.log.identityAt(s.lastRecord.offset) == s.lastRecord || s.lastRecord.offset < w.log.FirstOffset())
+	return s.scannedTo <= w.log.End() &&
+		(w.log.identityAt(s.lastRecord.offset) == s.lastRecord || s.lastRecord.offset < w.log.FirstOffset())
 }
 
 // unload forgets everything that is in memory.
@@ -131,7 +134,7 @@ func (w *windowIndex) unload() {
 	w.backfilledFor.Store(nil)
 }
 
-// readNewRecords reads a part of the log between head and end, and reports whether more is left.
+// readNewRecords reads a part of the log between scannedTo and end, and reports whether more is left.
 func (w *windowIndex) readNewRecords(end int64, now time.Time) (more bool) {
 	if end-w.scannedTo > farBehind {
 		w.scannedTo = max(w.scannedTo, min(w.log.offsetAtTime(now.Add(-longestWindow(w.windows.ByTopic)).UnixMilli()), end))
@@ -195,12 +198,14 @@ func (w *windowIndex) contains(topic string, first *record.View, now time.Time) 
 		now.Sub(time.UnixMilli(first.StoreTimestamp)).Abs() <= w.windows.ByTopic[topic]
 }
 
-// prepareSave prepares a file if one is due or, with always, if anything has changed. It returns its write function, or nil.
+// prepareSave prepares a file if one is due or, with always, if anything has changed. It returns its writer, or nil.
 func (w *windowIndex) prepareSave(now int64, always bool) (write func() error) {
-	s := fileHeader{hashSeed: w.seed, scannedTo: w.scannedTo, lastRecord: w.lastRecord, evictedBelow: w.table.evictedBelow, coveredWindows: w.coveredWindows}
+	s := fileHeader{hashSeed: w.seed, scannedTo: w.scannedTo, lastRecord: w.lastRecord}
+	s.evictedBelow, s.coveredWindows = w.table.evictedBelow, w.coveredWindows
 	was := w.files.lastHeader
-	if w.lastRecord == (recordIdentity{}) || maps.Equal(s.coveredWindows, was.coveredWindows) && !w.files.isSaveDue(s.scannedTo) &&
-		(!always || s.scannedTo == was.scannedTo && len(w.files.unsavedEntries) == 0) {
+	if w.lastRecord == (recordIdentity{}) ||
+		maps.Equal(s.coveredWindows, was.coveredWindows) && !w.files.isSaveDue(s.scannedTo) &&
+			(!always || s.scannedTo == was.scannedTo && len(w.files.unsavedEntries) == 0) {
 		return nil
 	}
 	return w.files.prepareWrite(s, now)

@@ -9,7 +9,7 @@ func (c *Count) add(more Count) {
 	c.Calls, c.Messages, c.Bytes = c.Calls+more.Calls, c.Messages+more.Messages, c.Bytes+more.Bytes
 }
 
-// Window is the traffic of the time up to now. Its length is at most what its name in Figures says.
+// Window is the traffic of the time up to now. Its length is at most what its name in RecentWindows says.
 type Window struct {
 	Count
 	Length time.Duration
@@ -20,7 +20,7 @@ type RecentWindows struct {
 	TenSeconds, Minute, TenMinutes, Hour, Day Window
 }
 
-// ringLayout is the part of a series' slots that has one resolution. A time's slot is its Unix seconds divided by the width.
+// ringLayout is the part of a series' slots that has one resolution. A time's slot is its Unix time / slotSeconds.
 type ringLayout struct {
 	firstSlot, slots int64
 	slotSeconds      int64 // seconds

@@ -51,7 +51,7 @@ type Options struct {
 	Bucket bucket.Bucket
 	Node   Node
 	Tables Tables
-	// ParentFinder finds the archives from which the log was restored. It may be nil if the log cannot be a restored one.
+	// ParentFinder finds the archives from which the log was restored. It may be nil if the log was never restored.
 	ParentFinder *parents.Finder
 	// ArchivedRange may be nil if the node remembers nothing of its archive.
 	ArchivedRange RangeTracker
@@ -92,7 +92,7 @@ type Archiver struct {
 	failureLoggedAt      sync.Map                   // by reason, the time when a failure was last logged
 	retentions           atomic.Pointer[retentions] // the retentions that were read last
 	suspectRanges        suspectRanges
-	lastSession          *session // the newest session, also after its end; only Run and Finish use it
+	lastSession          *session // the newest session, also after its end; only Run and UploadAtShutdown use it
 }
 
 // New makes an Archiver. It makes no request.
@@ -132,8 +132,8 @@ func (a *Archiver) nextSession(st NodeState) *session {
 	return a.lastSession
 }
 
-// UploadAtShutdown has a master upload the end of its log, as it may be the last one. It is called after Run has returned, and
-// gives up when ctx ends, or at once if uploads have been failing.
+// UploadAtShutdown has a master upload the end of its log, as it may be the last one. It is called after Run has
+// returned, and gives up when ctx ends, or at once if uploads have been failing.
 func (a *Archiver) UploadAtShutdown(ctx context.Context) {
 	st, s := a.opts.Node.State(), a.lastSession
 	if !st.Writable || len(st.Log.History) == 0 {

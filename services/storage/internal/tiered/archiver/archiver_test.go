@@ -242,7 +242,8 @@ func TestEachFailureIsLoggedOnce(t *testing.T) {
 				elapse(20 * time.Minute)
 				f := m.Status().GetFailure()
 				if f.GetReason() != e.Reason || f.GetMessage() != e.Msg || f.GetRemedy() != e.Remedy ||
-					m.lines("\n") != 1 || m.lines(e.Remedy) != 1 || m.opts.Bucket.(*countingBucket).failureCount.Load() < 40 {
+					m.lines("\n") != 1 || m.lines(e.Remedy) != 1 ||
+					m.opts.Bucket.(*countingBucket).failureCount.Load() < 40 {
 					w.Errorf("%v\n%s", f, m.logged.String())
 				}
 				w.bucket.Set(buckettest.None)

@@ -13,7 +13,7 @@
 //	count   adds up the size
 //
 // Any other node only lists, when it starts and when retention asks ([Archiver.RemovableUpTo]). A master that stops
-// makes a last upload ([Archiver.Finish]).
+// makes a last upload ([Archiver.UploadAtShutdown]).
 //
 // What this package does not do: it takes no part in a send or a start, removes no local file, and serves no message
 // from the archive.

@@ -34,7 +34,7 @@ type expiryPass struct {
 	shortestRetention int64
 	// windowStart is the oldest time that could be restored when the pass began.
 	windowStart int64
-	// deletablePacks has the packs whose deletion markers can become due in this pass. Only they are recorded as expired.
+	// deletablePacks are those whose deletion markers can become due in this pass. Only they are recorded as expired.
 	deletablePacks map[archive.Name]bool
 	// nonSegments lists all objects but the segments. The tails are moved from it to tails, and sorted by their ends.
 	nonSegments remote.Listing

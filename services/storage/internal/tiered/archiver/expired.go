@@ -20,7 +20,7 @@ type expiryRecord struct {
 	archive.Expired
 	// mergedRecords has the records of other masters that it includes, and is nil before the first pass.
 	mergedRecords map[archive.Name]bool
-	// savedBody is the body that the archive has, and time is when this master last tried to write one.
+	// savedBody is the body that the archive has, and lastWriteTime is when this master last tried to write one.
 	savedBody     []byte
 	lastWriteTime int64
 }
@@ -79,7 +79,8 @@ func (p *expiryPass) saveExpiryRecord(ctx context.Context, deleted []archive.Nam
 		return nil
 	}
 	e.lastWriteTime = max(nowMillis(), e.lastWriteTime+1)
-	_, size, err := p.objects.Write(ctx, archive.Name{Kind: archive.KindExpired, Epoch: p.epoch, Time: e.lastWriteTime}, body)
+	_, size, err := p.objects.Write(ctx,
+		archive.Name{Kind: archive.KindExpired, Epoch: p.epoch, Time: e.lastWriteTime}, body)
 	if err != nil {
 		return err
 	}

@@ -142,7 +142,8 @@ func (s *session) refreshInventory(ctx context.Context) (damagedMarker, err erro
 	return damagedMarker, s.withInventory(func(k *inventory, _ archive.Log) {
 		missed := k.uploadedDuringListing
 		*k = inventory{
-			Contents: listing.Contents, listedAt: began, maxAge: s.opts.toRealTime(listingMaxAge), archivedHistory: announced,
+			Contents: listing.Contents, listedAt: began, maxAge: s.opts.toRealTime(listingMaxAge),
+			archivedHistory: announced,
 		}
 		for _, c := range missed {
 			k.add(c)

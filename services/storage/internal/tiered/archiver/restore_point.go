@@ -25,7 +25,7 @@ const (
 // pointWriter is the task that takes and uploads restore points.
 type pointWriter struct {
 	*session
-	// lastPoint is the newest restore point, and versions has the versions of its tables. body is nil once it is uploaded.
+	// lastPoint is the newest restore point, and versions has the versions of its tables. pendingBody is nil once it is uploaded.
 	lastPoint   archive.Name
 	versions    TableVersions
 	pendingBody []byte
@@ -157,8 +157,8 @@ func (s *pointBuilder) First() (first int64) {
 	return first
 }
 
-// findQueueStarts returns where the queues start at the first offset of a restore point. If the node has older files, the
-// earlier point with that offset spares it a search in every queue.
+// findQueueStarts returns where the queues start at the first offset of a restore point. If the node has older files,
+// the earlier point with that offset spares it a search in every queue.
 func (s *pointBuilder) findQueueStarts(first, local int64, earlier archive.Name) ([]object.Start, error) {
 	if first > local {
 		if point, err := s.objects.ReadPoint(s.ctx, earlier); !remote.Unreadable(err) {

@@ -99,7 +99,7 @@ func (s *session) addWindowRetentions(
 	w.readPoints = known
 	for _, points := range unread {
 		slices.SortFunc(points, func(a, b archive.Name) int { return cmp.Compare(a.Time, b.Time) })
-		if err := s.collectPointRetentions(ctx, points, map[archive.Name]uint64{}); err != nil {
+		if err := s.scanRetentions(ctx, points, map[archive.Name]uint64{}); err != nil {
 			return everything, err
 		}
 	}
@@ -113,8 +113,8 @@ func (s *session) addWindowRetentions(
 	return result, nil
 }
 
-// collectPointRetentions collects the retentions of consecutive restore points of one epoch. sums caches their checksums.
-func (s *session) collectPointRetentions(ctx context.Context, points []archive.Name, sums map[archive.Name]uint64) (err error) {
+// scanRetentions collects the retentions of consecutive restore points of one epoch. sums caches their checksums.
+func (s *session) scanRetentions(ctx context.Context, points []archive.Name, sums map[archive.Name]uint64) (err error) {
 	first, last := points[0], points[len(points)-1]
 	for _, n := range []archive.Name{first, last} {
 		if _, read := sums[n]; !read {
@@ -124,10 +124,10 @@ func (s *session) collectPointRetentions(ctx context.Context, points []archive.N
 		}
 	}
 	if middle := len(points) / 2; len(points) > 2 && (sums[first] != sums[last] || sums[first] == 0) {
-		if err := s.collectPointRetentions(ctx, points[:middle+1], sums); err != nil {
+		if err := s.scanRetentions(ctx, points[:middle+1], sums); err != nil {
 			return err
 		}
-		return s.collectPointRetentions(ctx, points[middle:], sums)
+		return s.scanRetentions(ctx, points[middle:], sums)
 	}
 	for _, n := range points {
 		s.pointRetentions.readPoints[n] = true

@@ -46,9 +46,9 @@ const (
 
 // fetch says how to get a value. Its cost is the memory that it is expected to take, and load returns the real one.
 type fetch[T any] struct {
-	key            cacheKey
-	estimatedBytes int64
-	load           func(context.Context) (T, int64, error)
+	key   cacheKey
+	bytes int64
+	load  func(context.Context) (T, int64, error)
 }
 
 type cacheEntry struct {
@@ -72,7 +72,7 @@ type cache struct {
 	spawn                  func(func(context.Context)) // nil unless the catalogue runs
 	entries                map[cacheKey]*cacheEntry
 	waiting, leased, idle  list.List
-	runningFetches         int
+	inFlight               int
 	usedBytes, pinnedBytes int64 // running and leased entries are pinned
 	timer                  *time.Timer
 }
@@ -106,7 +106,7 @@ func (f fetch[T]) get(ctx context.Context, c *cache) (value T, err error) {
 }
 
 func (f fetch[T]) untyped() fetch[any] {
-	return fetch[any]{f.key, f.estimatedBytes + entryCost, func(ctx context.Context) (any, int64, error) { return f.load(ctx) }}
+	return fetch[any]{f.key, f.bytes + entryCost, func(ctx context.Context) (any, int64, error) { return f.load(ctx) }}
 }
 
 func (e *cacheEntry) finished() bool { return syncx.IsClosed(e.done) }
@@ -126,7 +126,7 @@ func (c *cache) request(f fetch[any], ahead bool) *cacheEntry {
 	}
 	c.schedule()
 	if c.spawn == nil || c.waiting.Len() >= maxWaiting ||
-		ahead && (c.waiting.Len() > 0 || c.runningFetches >= c.maxFetches/2 || c.pinnedBytes+f.estimatedBytes > c.maxBytes/2) {
+		ahead && (c.waiting.Len() > 0 || c.inFlight >= c.maxFetches/2 || c.pinnedBytes+f.bytes > c.maxBytes/2) {
 		return nil
 	}
 	e := &cacheEntry{fetch: f, done: make(chan struct{})}
@@ -141,7 +141,7 @@ func (c *cache) release(k cacheKey) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if e := c.entries[k]; e != nil && e.list == &c.leased {
-		c.pinnedBytes -= e.estimatedBytes
+		c.pinnedBytes -= e.bytes
 		e.move(&c.idle)
 		c.schedule()
 	}
@@ -150,16 +150,16 @@ func (c *cache) release(k cacheKey) {
 // schedule ends leases, starts the entries that have room, and evicts idle ones beyond the limit. c.mu is held.
 func (c *cache) schedule() {
 	for e := front(&c.leased); e != nil && !time.Now().Before(e.validUntil); e = front(&c.leased) {
-		c.pinnedBytes -= e.estimatedBytes
+		c.pinnedBytes -= e.bytes
 		e.move(&c.idle)
 	}
-	for e := front(&c.waiting); e != nil && c.spawn != nil && c.runningFetches < c.maxFetches; e = front(&c.waiting) {
-		if c.maxBytes > 0 && c.pinnedBytes > 0 && c.pinnedBytes+e.estimatedBytes > c.maxBytes {
+	for e := front(&c.waiting); e != nil && c.spawn != nil && c.inFlight < c.maxFetches; e = front(&c.waiting) {
+		if c.maxBytes > 0 && c.pinnedBytes > 0 && c.pinnedBytes+e.bytes > c.maxBytes {
 			c.scheduleAfterLease()
 			break
 		}
 		e.move(nil)
-		c.runningFetches, c.usedBytes, c.pinnedBytes = c.runningFetches+1, c.usedBytes+e.estimatedBytes, c.pinnedBytes+e.estimatedBytes
+		c.inFlight, c.usedBytes, c.pinnedBytes = c.inFlight+1, c.usedBytes+e.bytes, c.pinnedBytes+e.bytes
 		c.spawn(func(ctx context.Context) { c.runFetch(ctx, e) })
 	}
 	for c.usedBytes > c.maxBytes && c.idle.Len() > 0 {
@@ -186,23 +186,23 @@ func (c *cache) runFetch(ctx context.Context, e *cacheEntry) {
 	value, size, err := e.load(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.runningFetches, c.usedBytes, c.pinnedBytes = c.runningFetches-1, c.usedBytes-e.estimatedBytes, c.pinnedBytes-e.estimatedBytes
+	c.inFlight, c.usedBytes, c.pinnedBytes = c.inFlight-1, c.usedBytes-e.bytes, c.pinnedBytes-e.bytes
 	if e.load, e.value, e.err = nil, value, err; err != nil {
-		e.estimatedBytes, e.validUntil = entryCost, time.Now().Add(failureTTL)
+		e.bytes, e.validUntil = entryCost, time.Now().Add(failureTTL)
 		e.move(&c.idle)
 	} else {
-		e.estimatedBytes, e.validUntil = size+entryCost, time.Now().Add(c.leaseDuration)
-		c.pinnedBytes += e.estimatedBytes
+		e.bytes, e.validUntil = size+entryCost, time.Now().Add(c.leaseDuration)
+		c.pinnedBytes += e.bytes
 		e.move(&c.leased)
 	}
-	c.usedBytes += e.estimatedBytes
+	c.usedBytes += e.bytes
 	close(e.done)
 	c.schedule()
 }
 
 func (c *cache) evict(e *cacheEntry) {
 	e.move(nil)
-	c.usedBytes -= e.estimatedBytes
+	c.usedBytes -= e.bytes
 	delete(c.entries, e.key)
 }
 

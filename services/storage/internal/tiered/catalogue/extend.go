@@ -97,9 +97,9 @@ func (w *viewBuilder) flush() error {
 	return err
 }
 
-// finalizedOffset returns the offset below which a source gets no further segments. That is the first offset of a restore
-// point, or the end of what the archive has had of the removed files. Points are listed before the segments, which are
-// older.
+// finalizedOffset returns the offset below which a source gets no further segments. That is the first offset of a
+// restore point, or the end of what the archive has had of the removed files. Points are listed before the segments,
+// which are older.
 func (k *indexer) finalizedOffset(ctx context.Context, source Source) (floor int64, err error) {
 	if source.History != nil {
 		return source.To, nil
@@ -270,7 +270,8 @@ func (c *segmentChecker) buildRuns(ctx context.Context, s *segment) error {
 		return nil
 	}
 	objects, next := c.source.Archive, *s
-	next.packCount, next.faultyObject, next.cause = int64(len(c.listedPacks[segmentName(s.Object)])), archive.Name{}, causeMissing
+	next.packCount = int64(len(c.listedPacks[segmentName(s.Object)]))
+	next.faultyObject, next.cause = archive.Name{}, causeMissing
 	failed := s.Object
 	index, err := retryIfDamaged(func() (object.Index, error) { return objects.ReadIndex(ctx, s.Object) })
 	if errors.Is(err, bucket.ErrNoObject) {

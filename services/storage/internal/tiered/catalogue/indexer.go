@@ -137,8 +137,8 @@ func (k *indexer) sweepIsDue() bool {
 		k.current.hasMissing && !time.Now().Before(k.nextSearch))
 }
 
-// loadView makes the view from the newest pages that follow each other, as far as they are valid, fit the history and begin
-// below an offset.
+// loadView makes the view from the newest pages that follow each other, as far as they are valid, fit the history and
+// begin below an offset.
 func (k *indexer) loadView(ctx context.Context, below int64) error {
 	files, err := k.opts.FS.ReadDir(k.opts.Folder)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -172,7 +172,7 @@ func (k *indexer) loadView(ctx context.Context, below int64) error {
 		v.pages = append(v.pages, p)
 	}
 	if k.current == nil {
-		text, _ := durable.ReadFile(k.opts.FS, filepath.Join(k.opts.Folder, sweptFile)) // Without it, all pages are checked.
+		text, _ := durable.ReadFile(k.opts.FS, filepath.Join(k.opts.Folder, sweptFile)) // If missing, check all pages.
 		ms, _ := strconv.ParseInt(string(text), 10, 64)
 		k.sweptAt = time.UnixMilli(ms)
 	}

@@ -86,7 +86,7 @@ func (k *indexer) addHoles(
 	return chosen, nil
 }
 
-// eachListedSegment calls use with the segments that the sources list for a range. It returns how far they account for it.
+// eachListedSegment calls use with what the sources list for a range. It returns how far they account for it.
 func (k *indexer) eachListedSegment(ctx context.Context, r archive.Range, use func(segment)) (int64, error) {
 	for r.From < r.To {
 		source := k.current.sourceAt(r.From)

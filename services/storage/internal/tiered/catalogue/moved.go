@@ -36,7 +36,8 @@ func (k *indexer) loadExpectedRanges(pages map[int64]page) error {
 	data, err := durable.ReadFile(k.opts.FS, filepath.Join(k.opts.Folder, expectedFile))
 	if vfs.IsScarce(err) {
 		return errDisk.Wrap(err)
-	} else if log := k.history[0].ID; err != nil || json.Unmarshal(data, &k.expectedAfterMove) != nil || k.expectedAfterMove.Log != log {
+	} else if log := k.history[0].ID; err != nil || json.Unmarshal(data, &k.expectedAfterMove) != nil ||
+		k.expectedAfterMove.Log != log {
 		k.expectedAfterMove = expectedRanges{Log: log}
 	}
 	if k.opts.FormerURL == "" || k.opts.FormerURL == k.opts.URL {
@@ -92,7 +93,8 @@ func (k *indexer) withoutExpected(expired archive.Cover, guessedBelow int64) (re
 
 // dropExpectedRanges forgets the expected ranges once the new address has them all, so that they can expire.
 func (k *indexer) dropExpectedRanges() {
-	if n := len(k.expectedAfterMove.Ranges); n > 0 && !k.current.hasMissing && k.current.indexedEnd() >= k.expectedAfterMove.Ranges[n-1][1] {
+	if n := len(k.expectedAfterMove.Ranges); n > 0 && !k.current.hasMissing &&
+		k.current.indexedEnd() >= k.expectedAfterMove.Ranges[n-1][1] {
 		k.expectedAfterMove.Ranges = nil
 		k.commitView(k.current)
 	}

@@ -31,7 +31,7 @@ type page struct {
 	archive.Range
 	// serial distinguishes the versions of a page, so that a reader of an older view does not read a newer one.
 	serial uint64
-	// historyHash and parents are fingerprints of the epoch history and the parent archives for which the page was built.
+	// historyHash and parentsHash identify the epoch history and the parent archives for which the page was built.
 	historyHash, parentsHash uint64
 	size                     int64
 	// faulty says that a segment has a fault or damaged records.
@@ -41,14 +41,14 @@ type page struct {
 // segment is the part of an archived segment that belongs to the node's log.
 type segment struct {
 	archive.Piece
-	// indexSize is the bytes of the index, and packs the number of packs that the bucket has listed.
+	// indexSize is the bytes of the index, and packCount the number of packs that the bucket has listed.
 	indexSize, packCount int64
 	// expiredPacks has the ids of the packs that have expired.
 	expiredPacks []uint64
 	// faultyObject names an object that is unreadable without an explanation. Its kind is empty otherwise.
 	faultyObject archive.Name
 	cause        faultCause
-	// encodedRuns has the encoded blockRuns, sorted by topic, queue and log offset. It is empty if the index was never read.
+	// encodedRuns has the blockRuns, sorted by topic, queue and log offset. It is empty if the index was never read.
 	encodedRuns []byte
 }
 
@@ -59,7 +59,7 @@ type blockRun struct {
 	newestTime            int64
 	// retention is the topic's retention as the index records it.
 	retention int64
-	// blockCount is the number of blocks, or 0 if they have expired. An expired run only shows where a queue has restarted.
+	// blockCount is 0 if the blocks have expired. An expired run only shows where a queue has restarted.
 	blockCount int32
 	// segmentIndex is the position of the run's segment in its page. It is not stored.
 	segmentIndex int32

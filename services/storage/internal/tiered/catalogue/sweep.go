@@ -175,7 +175,8 @@ func (k *indexer) reloadAfterSweep(ctx context.Context) error {
 		return err
 	}
 	last := len(k.current.pages) - 1
-	first := slices.IndexFunc(k.current.pages, func(p page) bool { return p.hasUnexpired || p.To == k.current.pages[last].To })
+	first := slices.IndexFunc(k.current.pages,
+		func(p page) bool { return p.hasUnexpired || p.To == k.current.pages[last].To })
 	if first <= 0 {
 		return nil
 	}

@@ -19,9 +19,9 @@ type view struct {
 	// sources follow each other, and the last one is the group's own archive. They are nil until the bucket has answered.
 	sources []Source
 	// fault is the first fault among the segments. A segment whose index has never been read may have any message:
-	// unreadSegmentStarts has the first offsets of these segments, and unreadIndexErr the fault of one.
+	// unreadStarts has the first offsets of these segments, and unreadIndexErr the fault of one.
 	fault, unreadIndexErr *errdefs.Error
-	unreadSegmentStarts   []int64
+	unreadStarts          []int64
 	// hasMissing says that an object is missing or damaged. Either can pass, as when the archive is being copied.
 	hasMissing bool
 	// hasDamagedRecords says that a segment has damaged records, so that a master may upload it again.
@@ -60,7 +60,7 @@ func (v *view) clone() *view {
 	return &view{
 		pages: slices.Clone(v.pages), extentIndex: maps.Clone(v.extentIndex), extents: slices.Clone(v.extents),
 		sources: v.sources, hasMissing: v.hasMissing, hasDamagedRecords: v.hasDamagedRecords,
-		fault: v.fault, unreadIndexErr: v.unreadIndexErr, unreadSegmentStarts: slices.Clone(v.unreadSegmentStarts),
+		fault: v.fault, unreadIndexErr: v.unreadIndexErr, unreadStarts: slices.Clone(v.unreadStarts),
 	}
 }
 
@@ -76,7 +76,7 @@ func (v *view) addSegment(p *page, s *segment) {
 		}
 		v.hasMissing = v.hasMissing || s.cause != causeCold
 		if len(s.encodedRuns) == 0 {
-			v.unreadIndexErr, v.unreadSegmentStarts = err, append(v.unreadSegmentStarts, s.From)
+			v.unreadIndexErr, v.unreadStarts = err, append(v.unreadStarts, s.From)
 		}
 	}
 	s.eachRun(func(q queueKey, r blockRun) {
@@ -95,7 +95,7 @@ func (v *view) addSegment(p *page, s *segment) {
 
 // checkIndexed returns an error if a range of the log has a segment of which the view knows nothing.
 func (v *view) checkIndexed(r archive.Range) error {
-	if i, _ := slices.BinarySearch(v.unreadSegmentStarts, r.From); i < len(v.unreadSegmentStarts) && v.unreadSegmentStarts[i] < r.To {
+	if i, _ := slices.BinarySearch(v.unreadStarts, r.From); i < len(v.unreadStarts) && v.unreadStarts[i] < r.To {
 		return v.unreadIndexErr
 	}
 	return nil

@@ -25,7 +25,7 @@ type FileList struct {
 	fileSize int64
 
 	Files FileRange
-	// FoundRanges has the ranges of files that existed at the start. Adopt makes one of them Files.
+	// FoundRanges has the ranges of files that existed at the start. KeepRangeAt makes one of them Files.
 	FoundRanges []FileRange
 	// DirChanged says that files were made or removed since the caller cleared it.
 	DirChanged bool
@@ -54,8 +54,8 @@ func (r *FileList) name() string {
 // FileStart returns the start of the file that holds byte pos.
 func (r *FileList) FileStart(pos int64) int64 { return pos - pos%r.fileSize }
 
-// AddFound registers a file that was found on disk; the calls come in ascending order. A file that a crash has left short
-// reads as if zeros followed, until Adopt extends it.
+// AddFound registers a file that was found on disk; the calls come in ascending order. A file that a crash has left
+// short reads as if zeros followed, until KeepRangeAt extends it.
 func (r *FileList) AddFound(start, length int64) {
 	if length < r.fileSize {
 		r.shortFiles = append(r.shortFiles, start)
@@ -252,7 +252,7 @@ func (r *FileList) Prefetch(from, to int64) error {
 	return r.pool.release(h)
 }
 
-// DeselectRange moves Files back to Found.
+// DeselectRange moves Files back to FoundRanges.
 func (r *FileList) DeselectRange() { r.FoundRanges, r.Files = r.allRanges(), FileRange{} }
 
 // Clear removes all files, and the folder and the one above it where they are empty then.

@@ -87,9 +87,9 @@ func listDir(fsys vfs.FS, dir string) ([]vfs.Info, error) {
 	return infos, nil
 }
 
-// ChooseFileSize returns the length that queue files have: the longest file's, or what is remembered, else what is configured;
-// 0 when nothing says so. It must be a multiple of unit, and what is configured must agree. Shorter files are what a
-// crash leaves behind.
+// ChooseFileSize returns the length that queue files have: the longest file's, or what is remembered, else what is
+// configured; 0 when nothing says so. It must be a multiple of unit, and what is configured must agree. Shorter files
+// are what a crash leaves behind.
 func ChooseFileSize(found []Folder, configured, remembered, unit int64) (int64, error) {
 	size, longest := remembered, "the summary"
 	for _, d := range found {

@@ -46,7 +46,7 @@ func (v Version) Before(o Version) bool {
 	return slices.Compare([]int64{v.State, v.Counter, v.Timestamp}, []int64{o.State, o.Counter, o.Timestamp}) < 0
 }
 
-// Delta has the changes between two versions of the table. If it is Full, it has the entire table, and no From.
+// Delta has the changes between two versions of the table. With IsFullTable, it has the entire table, and no From.
 type Delta struct {
 	IsFullTable bool
 	From, To    Version
@@ -61,7 +61,7 @@ type Assembler struct {
 	content  deltaBuilder
 }
 
-// Add takes the next chunk. After an error the Assembly must be thrown away.
+// Add takes the next chunk. After an error the Assembler must be thrown away.
 func (a *Assembler) Add(data []byte) error {
 	err := a.sequence.Add(data, &a.content)
 	if errors.Is(err, tablechunk.ErrBroken) || errors.Is(err, tablechunk.ErrNewer) {
