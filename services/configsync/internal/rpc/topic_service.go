@@ -169,7 +169,7 @@ func (s *TopicService) ListTopics(ctx context.Context, req *configsyncv1.ListTop
 	return &configsyncv1.ListTopicsResponse{Topics: topics, NextPageToken: next, TableVersion: syncer.VersionToProto(t.Version())}, nil
 }
 
-// SaveRemoteQueueData implements TopicService.
+// NoteElsewhere implements TopicService.
 func (s *TopicService) NoteElsewhere(
 	ctx context.Context, req *configsyncv1.NoteElsewhereRequest,
 ) (*configsyncv1.NoteElsewhereResponse, error) {
