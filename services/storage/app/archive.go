@@ -74,16 +74,16 @@ func (a *app) openArchive() error {
 	a.env.Defer("archive", func(error) error { a.parents.Close(); b.Close(); return nil })
 	o := archiver.Options{
 		Cluster: c.BrokerClusterName, Broker: c.BrokerName, URL: c.Archive.URL, Bucket: b, Node: archivedNode{a},
-		Tables: archiver.FileTables{FS: a.fs, Root: c.StorePathRootDir}, ParentFinder: a.parents, OnDamage: a.inspector.InspectLater,
-		Interval: c.Archive.Interval, Retention: time.Duration(cmp.Or(c.Archive.Keep, c.FileReservedTime)),
-		RestoreWindow: time.Duration(c.Archive.RestoreWindow), HourLength: c.Archive.Hour,
+		Tables: archiver.FileTables{FS: a.fs, Root: c.StorePathRootDir}, ParentFinder: a.parents, OnLocalLogDamage: a.inspector.InspectLater,
+		UploadInterval: c.Archive.Interval, Retention: time.Duration(cmp.Or(c.Archive.Keep, c.FileReservedTime)),
+		RestoreWindow: time.Duration(c.Archive.RestoreWindow), ExpiryHourLength: c.Archive.Hour,
 		BacklogRate: int64(c.Archive.BacklogRate),
 		OnArchiveFound: func() {
 			if !noted.Load() { // After a failure, as on a full disk, the next listing tries again.
 				noted.Store(durable.WriteFile(a.fs, note, []byte(c.Archive.URL)) == nil)
 			}
 		},
-		ReadFromPeers: a.copiesAtPeers, PeerTime: func() time.Time { return a.role.PeerTime() },
+		ReadFromPeers: a.copiesAtPeers, LatestPeerClock: func() time.Time { return a.role.PeerTime() },
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "archive"),
 	}
 	if a.syncConn != nil {
@@ -92,7 +92,7 @@ func (a *app) openArchive() error {
 	if err := a.openCatalogue(b, string(saved)); err != nil {
 		return err
 	}
-	o.ReadFailure, o.ArchivedRange = a.catalogue.Failure, rangeAndCatalogue{a.archivedRange, a.catalogue}
+	o.CatalogueFailure, o.ArchivedRange = a.catalogue.Failure, rangeAndCatalogue{a.archivedRange, a.catalogue}
 	a.env.Logger.Info("the archive is on", "url", c.Archive.URL)
 	a.archiver, err = archiver.New(o)
 	return err

@@ -21,7 +21,7 @@ var errDrillOnlyReads = errdefs.New(errdefs.FailedPrecondition, "ARCHIVE_READ_ON
 // openArchivedRange reads the log's archived range, which every node keeps, with or without archive.url.
 func (a *app) openArchivedRange() (err error) {
 	c := a.cfg
-	o := archivedrange.Options{FS: a.fs, Root: c.StorePathRootDir, Log: readingNode{a}, Logger: a.env.Logger}
+	o := archivedrange.Options{FS: a.fs, Root: c.StorePathRootDir, CommitLog: readingNode{a}, Logger: a.env.Logger}
 	if c.Archive.URL != "" {
 		o.URL = bucket.Config{URL: c.Archive.URL}.Portable()
 	}
@@ -100,7 +100,7 @@ func (a *app) giveUpArchive(ctx context.Context, validateOnly bool) (*storagev1.
 		return a.giveUpMissing(ctx, validateOnly)
 	}
 	out := &storagev1.GiveUpArchivedPastResponse{AbandonedUrl: a.archivedRange.Current().GetUrl()}
-	if older, exists := a.archivedRange.BeforeLocalLog(); exists {
+	if older, exists := a.archivedRange.RangeBeforeLocalLog(); exists {
 		out.LogBytes = older.To - older.From
 	}
 	if validateOnly || out.GetAbandonedUrl() == "" {

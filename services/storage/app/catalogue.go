@@ -20,9 +20,9 @@ const catalogueFolder = "tandem/archive"
 func (a *app) openCatalogue(b bucket.Bucket, formerURL string) (err error) {
 	c := a.cfg
 	a.catalogue, err = catalogue.New(catalogue.Options{
-		FS: a.fs, Folder: filepath.Join(c.StorePathRootDir, catalogueFolder), URL: c.Archive.URL, Node: readingNode{a},
-		FormerURL: formerURL, HourLength: c.Archive.Hour,
-		Sources: func(ctx context.Context, logID uint64) ([]catalogue.Source, error) {
+		FS: a.fs, PageFolder: filepath.Join(c.StorePathRootDir, catalogueFolder), URL: c.Archive.URL, Node: readingNode{a},
+		FormerURL: formerURL, ExpiryHourLength: c.Archive.Hour,
+		Sources: func(ctx context.Context, logID uint64) ([]catalogue.SourceArchive, error) {
 			return a.archiveSources(ctx, b, remote.Log{Cluster: c.BrokerClusterName, Broker: c.BrokerName, ID: logID})
 		},
 		ArchivedRange: a.archivedRange.Archived,
@@ -35,18 +35,18 @@ func (a *app) openCatalogue(b bucket.Bucket, formerURL string) (err error) {
 }
 
 // archiveSources returns the archives of a log's parents, and then its own.
-func (a *app) archiveSources(ctx context.Context, b bucket.Bucket, log remote.Log) ([]catalogue.Source, error) {
+func (a *app) archiveSources(ctx context.Context, b bucket.Bucket, log remote.Log) ([]catalogue.SourceArchive, error) {
 	found, err := a.parents.Find(ctx, log)
 	if errors.Is(err, parents.ErrUnknown) {
 		return nil, catalogue.ErrBehind
 	} else if err != nil {
 		return nil, err
 	}
-	var sources []catalogue.Source
-	own := catalogue.Source{Range: archive.Range{To: archive.End}, Log: log, Archive: remote.New(b, log)}
+	var sources []catalogue.SourceArchive
+	own := catalogue.SourceArchive{Range: archive.Range{To: archive.End}, LogIdentity: log, Archive: remote.New(b, log)}
 	for _, p := range found {
-		source := catalogue.Source{Range: p.Range, Log: p.Log, Archive: p.Archive, History: p.History, AssumedGaps: p.GivenUp}
-		if a.archiver.HasExpired(p.Time) { // A log without a master expires only by an operator's deletion.
+		source := catalogue.SourceArchive{Range: p.Range, LogIdentity: p.Log, Archive: p.Archive, History: p.History, AssumedGaps: p.GivenUp}
+		if a.archiver.IsPastAllRetentions(p.Time) { // A log without a master expires only by an operator's deletion.
 			source.AssumedGaps = append([]archive.Range{p.Range}, p.GivenUp...)
 		}
 		sources = append(sources, source)

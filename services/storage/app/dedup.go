@@ -40,8 +40,8 @@ var machineMemory = sync.OnceValue(service.Memory)
 func (a *app) openRepeats() (err error) {
 	a.dedup, err = dedup.Open(a.fs, a.cfg.StorePathRootDir, a.log, dedup.Options{
 		Windows: a.topics.Windows, MaxMemory: a.cfg.dedupMemory(), TicketRules: a.cfg.waitingRules(),
-		Dispatched: func() int64 { return a.dispatch.Dispatched().Load() },
-		IsQueued: func(v *record.View) bool {
+		DispatchedOffset: func() int64 { return a.dispatch.Dispatched().Load() },
+		IsInConsumeQueue: func(v *record.View) bool {
 			return a.store.CheckQueued(&store.Record{Offset: v.PhysicalOffset, View: *v}) == nil
 		},
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "dedup"),
@@ -68,15 +68,15 @@ func (a *app) withdrawn(ctx context.Context, e waiting.Entry) (bool, error) {
 
 func (a *app) dedupStatus() *storagev1.DedupStatus {
 	s := a.dedup.Status()
-	if s.Topics == 0 {
+	if s.TopicsWithWindow == 0 {
 		return &storagev1.DedupStatus{}
 	}
 	out := &storagev1.DedupStatus{
-		Topics: int32(s.Topics), LongestWindow: durationpb.New(s.LongestWindow),
+		Topics: int32(s.TopicsWithWindow), LongestWindow: durationpb.New(s.LongestWindow),
 		Messages: s.Messages, MemoryBytes: s.Memory, MemoryLimit: a.cfg.dedupMemory(), Building: s.Backfilling,
 	}
-	if s.ShortenedTo > 0 {
-		out.ShortenedTo = durationpb.New(s.ShortenedTo)
+	if s.WindowShortenedTo > 0 {
+		out.ShortenedTo = durationpb.New(s.WindowShortenedTo)
 	}
 	return out
 }

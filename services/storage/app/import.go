@@ -102,7 +102,7 @@ func runImport(ctx context.Context, fsys vfs.FS, args []string, out, term io.Wri
 	if _, err := out.Write(memberTable(members)); err != nil {
 		return err
 	}
-	choice, err := dledger.Choose(members)
+	choice, err := dledger.ChooseSources(members)
 	if err != nil {
 		return err
 	}
@@ -119,9 +119,9 @@ func runImport(ctx context.Context, fsys vfs.FS, args []string, out, term io.Wri
 	p, began := &printer{out: out, term: term}, time.Now()
 	said := began
 	r, err := plan.Run(ctx, func(offset int64) {
-		if p.progress(offset, from.First, from.End); term == nil && time.Since(said) > 10*time.Second {
+		if p.progress(offset, from.FirstOffset, from.EndOffset); term == nil && time.Since(said) > 10*time.Second {
 			said = time.Now()
-			_, _ = fmt.Fprintf(out, "copied %s of %s\n", human.Size(offset-from.First), human.Size(from.End-from.First)) // for people only
+			_, _ = fmt.Fprintf(out, "copied %s of %s\n", human.Size(offset-from.FirstOffset), human.Size(from.EndOffset-from.FirstOffset)) // for people only
 		}
 	})
 	if p.clear(); err != nil {
@@ -136,7 +136,7 @@ func memberTable(members []*dledger.Member) []byte {
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	_, _ = fmt.Fprintln(table, "FOLDER\tTERM\tLAST ENTRY\tCOMMITTED\tLOG OFFSETS") // a buffer takes all
 	for _, m := range members {
-		_, _ = fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d to %d\n", m.Root, m.Last.Term, m.Last.Index, m.Committed, m.First, m.End)
+		_, _ = fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d to %d\n", m.Root, m.LastEntry.Term, m.LastEntry.Index, m.CommittedIndex, m.FirstOffset, m.EndOffset)
 	}
 	_ = table.Flush()
 	return text.Bytes()
@@ -148,5 +148,5 @@ func importSummary(r dledger.Report, target string, took time.Duration) (text []
 	}
 	return fmt.Appendf(text, "IMPORTED: %s: log %d to %d, %d records; %d queues compared; %d warnings (%v)\n"+
 		"Start the first node of the group on this folder, and the others on empty ones.\n",
-		target, r.First, r.End, r.Records, r.Queues, len(r.Warnings), took.Round(time.Millisecond))
+		target, r.FirstOffset, r.EndOffset, r.Records, r.Queues, len(r.Warnings), took.Round(time.Millisecond))
 }

@@ -14,8 +14,8 @@ import (
 // runReviver delivers again what RocketMQ has handed out by pop.
 func (a *app) runReviver(ctx context.Context) error {
 	r := popretry.Reviver{
-		Store: a.store, Queues: a.queues, FirstOffset: a.log.FirstOffset, Log: a.env.Logger,
-		DeliveredUntil: a.settled, RevivedOffsets: a.popProgress, CreateTopic: a.createRetryTopic,
+		Store: a.store, Queues: a.queues, FirstLogOffset: a.log.FirstOffset, Log: a.env.Logger,
+		TimersDeliveredUntil: a.settled, RevivedOffsets: a.popProgress, CreateTopic: a.createRetryTopic,
 	}
 	return r.Run(ctx)
 }

@@ -75,7 +75,7 @@ func TestTopicTable(t *testing.T) {
 	t.Parallel()
 	n, f := withTable(t, func(c *Config) { c.DefaultTopicQueueNums = 3 })
 	n.put([]byte("first"), to("orders", 2))
-	if c, ok := f.Topic("orders"); !ok || c.WriteQueues != 3 || c.ReadQueues != 3 || f.CreateCount("orders") != 1 {
+	if c, ok := f.Topic("orders"); !ok || c.WriteQueues != 3 || c.ReadQueues != 3 || f.CreateCallCount("orders") != 1 {
 		t.Errorf("created as %+v", c)
 	}
 	_, err := n.tryPut([]byte("x"), to("orders", 3))
@@ -258,7 +258,7 @@ func TestNoTopicIsCreatedUnasked(t *testing.T) {
 	if _, err := s.tryPut([]byte("x"), to("another", 0)); errdefs.ReasonOf(err) != "NOT_MASTER" {
 		t.Errorf("a slave: %v", err)
 	}
-	if c := f.CreateCount("new") + f.CreateCount("another"); c != 0 {
+	if c := f.CreateCallCount("new") + f.CreateCallCount("another"); c != 0 {
 		t.Errorf("%d creations", c)
 	}
 }

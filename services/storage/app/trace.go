@@ -36,9 +36,9 @@ func (a *app) synced(to int64) {
 
 // observe is called with each record that is dispatched.
 func (a *app) observe(offset int64, v *record.View) {
-	a.dedup.Observe(v)
+	a.dedup.ObserveDispatched(v)
 	if a.slaveTracer != nil && offset < a.log.OwnFrom() {
-		a.slaveTracer.Observe(offset, v)
+		a.slaveTracer.TraceRecord(offset, v)
 	}
 }
 

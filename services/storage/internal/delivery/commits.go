@@ -30,10 +30,10 @@ func newEarlierCommits() *earlierCommits {
 // commit that needs old ones holds up no commit that needs only newer ones.
 func (s *Service) readCommits(ctx context.Context, t *term, half waiting.Record) (err error) {
 	window, put := s.o.Window(half.Topic()), s.o.Rules.PutTime(half.View)
-	if !window.Covers(put, put) {
+	if !window.CoversBoth(put, put) {
 		return nil
 	}
-	for from := max(put-window.Length.Milliseconds(), window.Since); err == nil && t.earlier.since.Load() >= from; {
+	for from := max(put-window.Length.Milliseconds(), window.EnabledAt); err == nil && t.earlier.since.Load() >= from; {
 		err = t.earlier.reading.Do(ctx, func() error { return s.readPageOfCommits(ctx, t) })
 	}
 	return err
@@ -95,13 +95,13 @@ func (s *Service) isDuplicate(half waiting.Record) bool {
 	if window.Length == 0 {
 		return false
 	}
-	for _, offset := range s.commits.Candidates(half.View) {
+	for _, offset := range s.commits.CandidateOffsets(half.View) {
 		first, err := s.store.GetByOffset(offset, 0)
 		switch {
 		case err != nil:
 		case first.View.StoreTimestamp < put-window.Length.Milliseconds():
 			return false
-		case window.Covers(s.o.Rules.PutTime(&first.View), put) && dedup.SameHalf(&first.View, half.View):
+		case window.CoversBoth(s.o.Rules.PutTime(&first.View), put) && dedup.SameHalf(&first.View, half.View):
 			return true
 		}
 	}

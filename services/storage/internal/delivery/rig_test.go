@@ -125,8 +125,8 @@ func (r *rig) openServices(queues *queue.Set) {
 	var err error
 	r.repeats, err = dedup.Open(r.fs, rigRoot, r.log, dedup.Options{
 		Windows: func() *dedup.Windows { return windows }, MaxMemory: dedup.MinMemory, TicketRules: rules,
-		Dispatched: func() int64 { return r.dispatch.Dispatched().Load() },
-		IsQueued:   func(*record.View) bool { return true },
+		DispatchedOffset: func() int64 { return r.dispatch.Dispatched().Load() },
+		IsInConsumeQueue: func(*record.View) bool { return true },
 	})
 	r.must(err)
 	r.store, err = store.New(store.Options{

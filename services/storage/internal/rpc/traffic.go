@@ -19,8 +19,8 @@ func (s *MessageServer) GetTraffic(
 	if err != nil {
 		return nil, err
 	}
-	now, name := time.Now(), traffic.Name{Topic: req.GetTopic(), Group: req.GetGroup()}
-	f, err := table.Figures(now, name)
+	now, name := time.Now(), traffic.TopicGroup{Topic: req.GetTopic(), Group: req.GetGroup()}
+	f, err := table.RecentWindows(now, name)
 	if err != nil {
 		return nil, err
 	}
@@ -28,7 +28,7 @@ func (s *MessageServer) GetTraffic(
 		TenSeconds: windowOf(f.TenSeconds), Minute: windowOf(f.Minute), TenMinutes: windowOf(f.TenMinutes),
 		Hour: windowOf(f.Hour), Day: windowOf(f.Day),
 	}
-	if name == (traffic.Name{}) {
+	if name == (traffic.TopicGroup{}) {
 		t := table.Totals(now)
 		resp.Total, resp.TotalBeforeToday = countOf(t.Now), countOf(t.TodayMorning)
 		resp.TotalBeforeYesterday = countOf(t.YesterdayMorning)

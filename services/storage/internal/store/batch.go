@@ -18,7 +18,7 @@ func (s *Store) BeginBatch(ctx context.Context, ms []Message, w Wait) (Pending, 
 }
 
 // fillBatchResults gives each message of a batch its offsets, and counts the duplicates. stored has the other records.
-func (p *Pending) fillBatchResults(c *dedup.Check, stored [][]byte) (repeats int) {
+func (p *Pending) fillBatchResults(c *dedup.PutCheck, stored [][]byte) (repeats int) {
 	next := p.Result
 	for i := range p.Batch {
 		r := &p.Batch[i]
@@ -34,7 +34,7 @@ func (p *Pending) fillBatchResults(c *dedup.Check, stored [][]byte) (repeats int
 		case c.Duplicates[i].First != nil:
 			*r = resultOf(c.Duplicates[i].First)
 		default:
-			*r = p.Batch[c.Duplicates[i].EarlierInBatch-1]
+			*r = p.Batch[c.Duplicates[i].FirstNumberInBatch-1]
 			r.Duplicate = true
 		}
 		repeats++

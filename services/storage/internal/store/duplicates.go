@@ -14,7 +14,7 @@ import (
 )
 
 // prepareDedup gives g.draft the put id of m, and records in c how duplicates are recognised.
-func (g *putGroup) prepareDedup(m *Message, c *dedup.Check) error {
+func (g *putGroup) prepareDedup(m *Message, c *dedup.PutCheck) error {
 	if g.s.o.Dedup == nil {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (s *Store) searchDuplicates(e *entry) error {
 		return err
 	}
 	e.needsSearch = false
-	return s.o.Dedup.Prepare(e.Context, &e.check)
+	return s.o.Dedup.ScanLogFor(e.Context, &e.check)
 }
 
 // findDuplicates fills e.check.Duplicates. It reports false if the put needs a search first.
@@ -67,7 +67,7 @@ func (g *putGroup) findDuplicates(e *entry) bool {
 	decided := filter.FindDuplicates(c, e.batch.Records)
 	// The first copy may be among the admitted puts. And a duplicate succeeds without a write, so the outcome of the put
 	// that it follows has to be known.
-	if len(g.admitted) > 0 && (len(c.Duplicates) > 0 || g.held.Collides(c)) {
+	if len(g.admitted) > 0 && (len(c.Duplicates) > 0 || g.held.CollidesWithUnwritten(c)) {
 		g.write()
 		decided = filter.FindDuplicates(c, e.batch.Records)
 	}
@@ -77,22 +77,22 @@ func (g *putGroup) findDuplicates(e *entry) bool {
 // mayBeWithdrawn reports whether the first copy of a duplicate may have been recalled or rolled back, so that the
 // duplicate has to be stored. Another try of the same put only replaces a half message whose check has come before any
 // answer did: whoever has recalled a message has had the answer, and wants no copy of it.
-func mayBeWithdrawn(c *dedup.Check, r dedup.Duplicate) bool {
-	if r.First == nil || r.First.Ticket == nil {
+func mayBeWithdrawn(c *dedup.PutCheck, r dedup.Duplicate) bool {
+	if r.First == nil || r.First.WaitingTicket == nil {
 		return false
 	}
 	_, asked := c.WithdrawnOffsets[r.First.Offset]
-	queue := r.First.Ticket.Queue
-	return !asked && (queue == waiting.Timers && !r.SamePut || queue == waiting.Halves && c.FirstTryTime != 0)
+	queue := r.First.WaitingTicket.Queue
+	return !asked && (queue == waiting.Timers && !r.IsRetryOfSamePut || queue == waiting.Halves && c.FirstTryTime != 0)
 }
 
 // findWithdrawn records in c which first copies were withdrawn.
-func (s *Store) findWithdrawn(ctx context.Context, c *dedup.Check) error {
+func (s *Store) findWithdrawn(ctx context.Context, c *dedup.PutCheck) error {
 	for _, r := range c.Duplicates {
 		if !mayBeWithdrawn(c, r) {
 			continue
 		}
-		withdrawn, err := s.o.Withdrawn(ctx, r.First.Ticket.Entry)
+		withdrawn, err := s.o.Withdrawn(ctx, r.First.WaitingTicket.Entry)
 		if err != nil {
 			return err
 		}
@@ -127,7 +127,7 @@ func (e *entry) dropDuplicates() {
 
 // CountDuplicate counts a duplicate that was dropped at its commit.
 func (s *Store) CountDuplicate(topic string) {
-	s.traffic.dropped.Add(s.o.Now(), 1, 0, traffic.Name{Topic: topic})
+	s.traffic.dropped.Add(s.o.Now(), 1, 0, traffic.TopicGroup{Topic: topic})
 }
 
 // resultOf returns the first copy's result for its duplicate.
@@ -135,6 +135,6 @@ func resultOf(first *dedup.FirstCopy) Result {
 	return Result{
 		Status: PutOK, Duplicate: true, Offset: first.Offset, Size: first.Size, QueueID: first.QueueID,
 		QueueOffset: first.QueueOffset, StoreTimestamp: first.StoreTimestamp, StoreHost: first.StoreHost,
-		MessageID: first.MessageID, Ticket: first.Ticket,
+		MessageID: first.MessageID, Ticket: first.WaitingTicket,
 	}
 }

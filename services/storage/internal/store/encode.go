@@ -60,7 +60,7 @@ func (g *putGroup) encodePut(p *Put) error {
 		g.encode(e, s.o.AppendPropCRC)
 		noWait = noWait || i == 0 && found.noWait
 	}
-	e.needsSearch = e.needsDedup() && s.o.Dedup.MustPrepare(&e.check)
+	e.needsSearch = e.needsDedup() && s.o.Dedup.NeedsLogScan(&e.check)
 	return s.planWaits(p.Context, &p.Pending, p.Wait, noWait)
 }
 
@@ -120,7 +120,7 @@ func (g *putGroup) chooseQueue(p *Put) (int32, error) {
 	if !known {
 		g.topic = knownTopic{name: m.Topic, routed: m.Routed}
 		if s.o.Dedup != nil {
-			g.topic.window = s.o.Dedup.Window(m.Topic)
+			g.topic.window = s.o.Dedup.WindowLength(m.Topic)
 		}
 	}
 	if queueID == m.QueueID {

@@ -115,7 +115,7 @@ type entry struct {
 	first       int // the index of its first record in the group
 	size        int // the bytes of its records
 	batch       commitlog.Batch
-	check       dedup.Check
+	check       dedup.PutCheck
 	needsSearch bool
 	light       []lightDraft
 	lightEnds   []lightEnd

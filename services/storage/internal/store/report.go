@@ -38,7 +38,7 @@ func (g *putGroup) report() {
 func (g *putGroup) countStored(topic string, c traffic.Count) {
 	if c.Calls > 0 {
 		g.s.metrics.appended(int(c.Messages), c.Bytes)
-		g.s.traffic.Stored.AddCalls(g.now, c, traffic.Name{Topic: topic})
+		g.s.traffic.Stored.AddCalls(g.now, c, traffic.TopicGroup{Topic: topic})
 	}
 }
 
@@ -61,7 +61,7 @@ func (g *putGroup) fillResults(e *entry, ids string) {
 		}
 	}
 	if repeats > 0 {
-		s.traffic.dropped.Add(g.now, repeats, 0, traffic.Name{Topic: e.Messages[0].Topic})
+		s.traffic.dropped.Add(g.now, repeats, 0, traffic.TopicGroup{Topic: e.Messages[0].Topic})
 	}
 }
 

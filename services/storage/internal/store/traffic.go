@@ -29,7 +29,7 @@ func (t Traffic) measure(set *instrument.Set, now func() time.Time, deleted func
 			if deleted != nil {
 				table.DropDeletedTopics(deleted)
 			}
-			for topic, c := range table.ByTopic(now()) {
+			for topic, c := range table.TotalsByTopic(now()) {
 				observe(value(c), attribute.String("topic", topic))
 			}
 		}
@@ -50,7 +50,7 @@ func (t Traffic) read(now time.Time, topic, group string, records []Record) {
 		bytes += int64(len(records[i].Bytes))
 	}
 	topic = rocketmq.ParentOrSelf(topic) // no lite topic has a series of its own
-	t.Read.Add(now, len(records), bytes, traffic.Name{Group: group}, traffic.Name{Topic: topic, Group: group})
+	t.Read.Add(now, len(records), bytes, traffic.TopicGroup{Group: group}, traffic.TopicGroup{Topic: topic, Group: group})
 }
 
 // put counts a message if it is one that a consumer has failed on.
@@ -64,6 +64,6 @@ func (t Traffic) put(now time.Time, m *Message) {
 	}
 	topic, named := record.FindProperty(m.Properties, rocketmq.PropertyRetryTopic)
 	if named && len(topic) <= rocketmq.MaxTopic {
-		t.SentBack.Add(now, 1, 0, traffic.Name{Topic: rocketmq.ParentOrSelf(string(topic)), Group: group})
+		t.SentBack.Add(now, 1, 0, traffic.TopicGroup{Topic: rocketmq.ParentOrSelf(string(topic)), Group: group})
 	}
 }

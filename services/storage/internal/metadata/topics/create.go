@@ -227,7 +227,7 @@ func (v *View) requestCreation(ctx context.Context, addr, topic string) (*chunk.
 	if err != nil {
 		return nil, err
 	}
-	version := versionOf(resp.GetTableVersion())
+	version := versionFromProto(resp.GetTableVersion())
 	return &version, nil
 }
 

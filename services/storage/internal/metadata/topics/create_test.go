@@ -40,7 +40,7 @@ func TestCreatesOnce(t *testing.T) {
 		if err := errors.Join(r.puts("new", 100)...); err != nil {
 			t.Error(err)
 		}
-		if n := r.fake.CreateCount("new"); n != 1 {
+		if n := r.fake.CreateCallCount("new"); n != 1 {
 			t.Errorf("%d creations", n)
 		}
 		if c, _ := r.fake.Topic("new"); c.ReadQueues != 5 || c.WriteQueues != 5 || c.Perm != 6 {
@@ -49,7 +49,7 @@ func TestCreatesOnce(t *testing.T) {
 		r.fake.Delete("new")
 		synctest.Wait()
 		r.wantQueues("new", 5)
-		if n := r.fake.CreateCount("new"); n != 2 {
+		if n := r.fake.CreateCallCount("new"); n != 2 {
 			t.Errorf("%d creations", n)
 		}
 	})
@@ -61,8 +61,8 @@ func TestASendCreatesNoTopicInARetiredBrokerGroup(t *testing.T) {
 		r.fake.Set(topic(rocketmq.TopicRetiring, 1, 1, 0))
 		synctest.Wait()
 		_, err := r.WriteQueues(t.Context(), "new")
-		if !errors.Is(err, topics.ErrNoPermission) || r.fake.CreateCount("new") > 0 {
-			t.Errorf("%v, with %d creations", err, r.fake.CreateCount("new"))
+		if !errors.Is(err, topics.ErrNoPermission) || r.fake.CreateCallCount("new") > 0 {
+			t.Errorf("%v, with %d creations", err, r.fake.CreateCallCount("new"))
 		}
 		r.wantQueues("%RETRY%g", 5)
 		r.wantQueues("%DLQ%g", 5)
@@ -83,7 +83,7 @@ func TestCreateIsForTheMaster(t *testing.T) {
 		if e := errdefs.As(err); e.Class != errdefs.NotFound || !strings.Contains(e.Remedy, "tandemctl topic create new") {
 			t.Errorf("%v", err)
 		}
-		if n := r.fake.CreateCount("new") + off.fake.CreateCount("new"); n != 0 {
+		if n := r.fake.CreateCallCount("new") + off.fake.CreateCallCount("new"); n != 0 {
 			t.Errorf("%d creations", n)
 		}
 	})
@@ -93,7 +93,7 @@ func TestCreateIsForTheMaster(t *testing.T) {
 func TestAPutWaitsForATopicThatWasJustCreated(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, true, func(o *topics.Options) { o.AutoCreate = false })
-		r.fake.OnGet = func(name string) error {
+		r.fake.OnGetTopic = func(name string) error {
 			time.AfterFunc(time.Millisecond, func() { r.fake.Set(topic(name, 7, 7, 6)) })
 			return nil
 		}
@@ -117,7 +117,7 @@ func TestCreatesAreBounded(t *testing.T) {
 		synctest.Wait()
 		_, err := r.WriteQueues(t.Context(), "more")
 		wantRefused(t, "one too many", err, topics.ErrTooManyCreations)
-		if r.fake.CreateCount("more") != 0 || errdefs.As(err).RetryAfter == 0 {
+		if r.fake.CreateCallCount("more") != 0 || errdefs.As(err).RetryAfter == 0 {
 			t.Errorf("%v", err)
 		}
 		close(hold)
@@ -145,7 +145,7 @@ func TestCreateFindsTheMaster(t *testing.T) {
 			return nil
 		})
 		r.wantQueues("new", 5)
-		if n := master.CreateCount("new"); n != 3 {
+		if n := master.CreateCallCount("new"); n != 3 {
 			t.Errorf("the master was asked %d times", n)
 		}
 	})
@@ -161,8 +161,8 @@ func TestCreateIsAnsweredTwice(t *testing.T) {
 		})
 		began := time.Now()
 		r.wantQueues("new", 7)
-		if d := time.Since(began); d != time.Second || r.fake.CreateCount("new") != 1 {
-			t.Errorf("after %v and %d requests", d, r.fake.CreateCount("new"))
+		if d := time.Since(began); d != time.Second || r.fake.CreateCallCount("new") != 1 {
+			t.Errorf("after %v and %d requests", d, r.fake.CreateCallCount("new"))
 		}
 	})
 }
@@ -228,7 +228,7 @@ func TestCreatorGoes(t *testing.T) {
 		if err := errors.Join(<-rest...); err != nil {
 			t.Error(err)
 		}
-		if n := r.fake.CreateCount("new"); n != 2 {
+		if n := r.fake.CreateCallCount("new"); n != 2 {
 			t.Errorf("%d creations", n)
 		}
 	})

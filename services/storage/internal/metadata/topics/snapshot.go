@@ -83,14 +83,14 @@ func (s *snapshot) apply(d *chunk.Delta) (*snapshot, error) {
 
 // dedupWindowsAfter returns the windows of the next snapshot. s is nil before the first one.
 func (s *snapshot) dedupWindowsAfter(d *chunk.Delta) *dedup.Windows {
-	w := &dedup.Windows{ByTopic: map[string]time.Duration{}, Since: map[string]int64{}}
+	w := &dedup.Windows{ByTopic: map[string]time.Duration{}, EnabledAt: map[string]int64{}}
 	if !d.IsFullTable {
 		maps.Copy(w.ByTopic, s.dedupWindows.ByTopic)
-		maps.Copy(w.Since, s.dedupWindows.Since)
+		maps.Copy(w.EnabledAt, s.dedupWindows.EnabledAt)
 	}
 	remove := func(topic string) {
 		delete(w.ByTopic, topic)
-		delete(w.Since, topic)
+		delete(w.EnabledAt, topic)
 	}
 	for _, topic := range d.Deleted {
 		remove(topic)
@@ -98,10 +98,10 @@ func (s *snapshot) dedupWindowsAfter(d *chunk.Delta) *dedup.Windows {
 	for _, t := range d.Topics {
 		remove(t.Name)
 		if window := rocketmq.DedupWindow(t.Name, t.DedupWindow); window > 0 {
-			w.ByTopic[t.Name], w.Since[t.Name] = window, t.DedupSince
+			w.ByTopic[t.Name], w.EnabledAt[t.Name] = window, t.DedupSince
 		}
 	}
-	if s != nil && maps.Equal(w.ByTopic, s.dedupWindows.ByTopic) && maps.Equal(w.Since, s.dedupWindows.Since) {
+	if s != nil && maps.Equal(w.ByTopic, s.dedupWindows.ByTopic) && maps.Equal(w.EnabledAt, s.dedupWindows.EnabledAt) {
 		return s.dedupWindows
 	}
 	return w

@@ -95,10 +95,10 @@ func NewStatic(queues int, saved map[string]SavedTopic) *View {
 }
 
 func dedupWindowsOf(saved map[string]SavedTopic, provisional bool) *dedup.Windows {
-	w := &dedup.Windows{ByTopic: map[string]time.Duration{}, Since: map[string]int64{}, Provisional: provisional}
+	w := &dedup.Windows{ByTopic: map[string]time.Duration{}, EnabledAt: map[string]int64{}, TopicTableUnknown: provisional}
 	for topic, t := range saved {
 		if t.DedupWindow > 0 {
-			w.ByTopic[topic], w.Since[topic] = t.DedupWindow, t.DedupSince
+			w.ByTopic[topic], w.EnabledAt[topic] = t.DedupWindow, t.DedupSince
 		}
 	}
 	return w

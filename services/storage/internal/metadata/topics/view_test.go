@@ -259,14 +259,14 @@ func TestShrinks(t *testing.T) {
 // TestBadAnswers: whatever a stream brings, or does not, the view stays as it was, says why, and goes on.
 func TestBadAnswers(t *testing.T) {
 	d := &chunk.Delta{IsFullTable: true, To: chunk.Version{State: 9, Counter: 9}, Topics: []chunk.Topic{topic("X", 1, 1, 6), topic("Y", 1, 1, 6)}}
-	parts := topicstest.Chunks(d, 1)
-	h := topicstest.Header(d)
+	parts := topicstest.EncodeChunks(d, 1)
+	h := topicstest.TransferHeader(d)
 	type answers = []*configsyncv1.WatchResponse
 	delta := *d
 	delta.IsFullTable, delta.From = false, chunk.Version{State: 8}
-	wrongKind := topicstest.Header(d)
+	wrongKind := topicstest.TransferHeader(d)
 	wrongKind.Version.Kind = configsyncv1.Kind_KIND_DELAY_OFFSETS
-	lie := topicstest.Header(d)
+	lie := topicstest.TransferHeader(d)
 	lie.Version.Sum++
 	broken := bytes.Clone(parts[0])
 	broken[20] ^= 1
@@ -274,7 +274,7 @@ func TestBadAnswers(t *testing.T) {
 		"TABLE_NOT_WHOLE": {{Header: h, Chunk: parts[1]}},
 		"STREAM_ENDED":    {{Header: h, Chunk: parts[0]}},
 		"BROKEN_CHUNK":    {{Header: h, Chunk: broken}},
-		"DELTA_GAP":       {{Header: topicstest.Header(&delta), Chunk: topicstest.Chunks(&delta, 9)[0]}},
+		"DELTA_GAP":       {{Header: topicstest.TransferHeader(&delta), Chunk: topicstest.EncodeChunks(&delta, 9)[0]}},
 		"STALLED":         {{Header: h, Chunk: parts[0]}, nil},
 		"BAD_ANSWER":      {{Chunk: parts[0]}},
 		"BAD_ANSWER 2":    {{Header: h, Chunk: parts[0]}, {Header: h, Chunk: parts[1]}},
@@ -349,12 +349,12 @@ func TestRestarts(t *testing.T) {
 			t.Errorf("after %v: %v", d, err)
 		}
 		r.fake.Set(topic("T", 4, 9, 6))
-		before := len(r.fake.Watches())
+		before := len(r.fake.WatchRequests())
 		r.up()
 		testkit.Elapse(4 * time.Second)
 		r.wantQueues("T", 9)
 		r.wantQueues("new", 5)
-		asked := r.fake.Watches()[before:]
+		asked := r.fake.WatchRequests()[before:]
 		if v := asked[0].GetHave().GetDataVersion(); len(asked) != 1 || v.GetCounter() != 2 {
 			t.Errorf("it asks %d times, first from %v", len(asked), v)
 		}

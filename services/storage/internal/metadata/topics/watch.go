@@ -68,7 +68,7 @@ func (v *View) watch(ctx context.Context, complete bool) (err error) {
 		return err
 	}
 	for {
-		d, err := v.receive(stream, silence)
+		d, err := v.receiveDelta(stream, silence)
 		if err == nil {
 			err = v.applyDelta(ctx, d)
 		}
@@ -87,8 +87,8 @@ func (v *View) callerIdentity() *configsyncv1.Caller {
 	return &configsyncv1.Caller{Cluster: v.opts.Cluster, BrokerName: v.opts.BrokerName, NodeId: v.opts.NodeID, AnyRole: true}
 }
 
-// receive reads one transfer. It returns nil if the view is up to date. The stream may be silent between transfers.
-func (v *View) receive(stream grpc.ServerStreamingClient[configsyncv1.WatchResponse], silence *time.Timer) (*chunk.Delta, error) {
+// receiveDelta reads one transfer. It returns nil if the view is up to date. The stream may be silent between transfers.
+func (v *View) receiveDelta(stream grpc.ServerStreamingClient[configsyncv1.WatchResponse], silence *time.Timer) (*chunk.Delta, error) {
 	resp, err := stream.Recv()
 	if err != nil {
 		return nil, err
@@ -124,7 +124,7 @@ func (v *View) receive(stream grpc.ServerStreamingClient[configsyncv1.WatchRespo
 	if err != nil {
 		return nil, err
 	}
-	if d.IsFullTable != h.GetFull() || d.To != versionOf(h.GetVersion().GetDataVersion()) ||
+	if d.IsFullTable != h.GetFull() || d.To != versionFromProto(h.GetVersion().GetDataVersion()) ||
 		d.TableHash != h.GetVersion().GetSum() {
 		return nil, errBadAnswer.WithMsg("header and content of the configsync's answer contradict each other")
 	}
@@ -179,6 +179,6 @@ func (v *View) reportWatchFailure(err error) {
 		slog.String("configsync", v.opts.Address), slog.Bool("known", v.table.Load() != nil), slog.Any("error", err))
 }
 
-func versionOf(v *configsyncv1.DataVersion) chunk.Version {
+func versionFromProto(v *configsyncv1.DataVersion) chunk.Version {
 	return chunk.Version{State: v.GetStateVersion(), Counter: v.GetCounter(), Timestamp: v.GetTimestamp()}
 }

@@ -15,21 +15,21 @@ var criteria = []struct {
 	why   string
 	value func(*Member) int64
 }{
-	{"its last entry has the highest term", func(m *Member) int64 { return m.Last.Term }},
-	{"it has the most entries of the last term", func(m *Member) int64 { return m.Last.Index }},
-	{"it has all entries, and keeps the oldest messages", func(m *Member) int64 { return -m.First }},
+	{"its last entry has the highest term", func(m *Member) int64 { return m.LastEntry.Term }},
+	{"it has the most entries of the last term", func(m *Member) int64 { return m.LastEntry.Index }},
+	{"it has all entries, and keeps the oldest messages", func(m *Member) int64 { return -m.FirstOffset }},
 }
 
-// Choice says whose log is imported and why, and whose tables.
-type Choice struct {
+// SourceChoice says whose log is imported and why, and whose tables.
+type SourceChoice struct {
 	LogSource, TableSource *Member
 	Why                    string
 
 	tablesFromLeader bool // the tables are a leader's
 }
 
-// Choose chooses among the members. It fails where the best log lacks entries which a member has committed.
-func Choose(members []*Member) (Choice, error) {
+// ChooseSources chooses among the members. It fails where the best log lacks entries which a member has committed.
+func ChooseSources(members []*Member) (SourceChoice, error) {
 	best, why := slices.Clone(members), "no other member was named, so it cannot be seen whether this one lagged"
 	for _, c := range criteria {
 		if len(best) > 1 {
@@ -37,8 +37,8 @@ func Choose(members []*Member) (Choice, error) {
 			best, why = slices.DeleteFunc(best, func(m *Member) bool { return c.value(m) < most }), c.why
 		}
 	}
-	c := Choice{LogSource: best[0], Why: why}
-	c.TableSource, c.tablesFromLeader = chooseTables(members, c.LogSource.Last)
+	c := SourceChoice{LogSource: best[0], Why: why}
+	c.TableSource, c.tablesFromLeader = chooseTableSource(members, c.LogSource.LastEntry)
 	switch {
 	case len(best) == 1:
 	case !slices.Contains(best, c.TableSource):
@@ -52,8 +52,8 @@ func Choose(members []*Member) (Choice, error) {
 		if err := c.LogSource.checkSameGroup(m); err != nil {
 			return c, err
 		}
-		if m.Committed > c.LogSource.Last.Index {
-			return c, m.endsEarlyError(fmt.Sprintf("it has committed entry %d, which no named folder has", m.Committed))
+		if m.CommittedIndex > c.LogSource.LastEntry.Index {
+			return c, m.endsEarlyError(fmt.Sprintf("it has committed entry %d, which no named folder has", m.CommittedIndex))
 		}
 	}
 	return c, nil
@@ -61,21 +61,21 @@ func Choose(members []*Member) (Choice, error) {
 
 // endsEarlyError returns the error for a log that ends before something that was committed.
 func (m *Member) endsEarlyError(proof string) *errdefs.Error {
-	return ErrDamaged.WithMsg("the log of %s ends after entry %d (%s), but %s", m.Root, m.Last.Index,
-		cmp.Or(m.tailDefect, "zeros follow"), proof).With("offset", m.End)
+	return ErrDamaged.WithMsg("the log of %s ends after entry %d (%s), but %s", m.Root, m.LastEntry.Index,
+		cmp.Or(m.tailDefect, "zeros follow"), proof).With("offset", m.EndOffset)
 }
 
 // checkSameGroup fails unless both members belong to one DLedger group. It compares the beginning of the newest file
 // that both have, and of which other has committed an entry. Those bytes include a message's timestamps.
 func (m *Member) checkSameGroup(other *Member) error {
 	const compared = headerSize + 64
-	if ours, theirs := m.files[0], other.files[0]; ours.size != theirs.size {
+	if ours, theirs := m.logFiles[0], other.logFiles[0]; ours.size != theirs.size {
 		return ErrDamaged.WithMsg("%s has %d bytes, and %s has %d", ours.path, ours.size, theirs.path, theirs.size).
 			WithRemedy("copy the shorter one again, or leave its member out")
 	}
-	for _, theirs := range slices.Backward(other.files) {
+	for _, theirs := range slices.Backward(other.logFiles) {
 		ours, has := m.fileAt(theirs.start)
-		if !has || theirs.firstIndex > other.Committed {
+		if !has || theirs.firstIndex > other.CommittedIndex {
 			continue
 		}
 		a, err := ours.read(m.fsys, theirs.start, compared)

@@ -19,24 +19,24 @@ type copier struct {
 	*Plan
 	in          *scanner
 	out         *bufio.Writer
-	progress    func(offset int64)
+	onProgress  func(offset int64)
 	offsetShift int64 // the distance from the start of an old file to the start of its new one
 
-	end     int64 // the end of the new log
-	records int64
+	newLogEnd   int64 // the end of the new log
+	recordCount int64
 }
 
 func (c *copier) copyLog(ctx context.Context) error {
 	var syncing errgroup.Group // the disk takes one file while the next is read
 	syncing.SetLimit(1)
-	for i, f := range c.logSource.files {
+	for i, f := range c.logSource.logFiles {
 		out, err := createFile(c.logSource.fsys,
 			filepath.Join(c.targetDir, logDir, mappedfile.Name(f.start+c.offsetShift)))
 		if err != nil {
 			return errors.Join(err, syncing.Wait())
 		}
 		c.out.Reset(io.NewOffsetWriter(out, 0))
-		if err := c.copyFile(ctx, f, i == len(c.logSource.files)-1); err != nil {
+		if err := c.copyFile(ctx, f, i == len(c.logSource.logFiles)-1); err != nil {
 			return errors.Join(err, out.Close(), syncing.Wait())
 		}
 		syncing.Go(func() error { return out.finish(f.size) })
@@ -45,24 +45,24 @@ func (c *copier) copyLog(ctx context.Context) error {
 }
 
 func (c *copier) copyFile(ctx context.Context, f logFile, last bool) error {
-	c.end = f.start + c.offsetShift
+	c.newLogEnd = f.start + c.offsetShift
 	shown := f.start
 	closed, err := c.in.scan(f, func(rec []byte, v *record.View, at int64) error {
 		if err := c.copyRecord(rec, v, at); err != nil || at-shown < chunkSize {
 			return err
 		}
 		shown = at
-		c.progress(at)
+		c.onProgress(at)
 		return ctx.Err()
 	})
 	switch {
 	case err != nil:
 		return err
-	case last && c.in.offset != c.logSource.End, !last && !closed:
+	case last && c.in.offset != c.logSource.EndOffset, !last && !closed:
 		return ErrDamaged.WithMsg("%s is damaged after entry %d: %s", f.path, c.in.lastEntry.Index,
 			cmp.Or(c.in.defect, "zeros follow")).With("offset", c.in.offset)
 	case !last:
-		_, _ = c.out.Write(record.AppendBlank(nil, int32(f.end()+c.offsetShift-c.end))) // Flush has the error
+		_, _ = c.out.Write(record.AppendBlank(nil, int32(f.end()+c.offsetShift-c.newLogEnd))) // Flush has the error
 	}
 	return cmp.Or(c.out.Flush(), ctx.Err())
 }
@@ -76,9 +76,9 @@ func (c *copier) copyRecord(rec []byte, v *record.View, at int64) (err error) {
 	if c.queues.addRecord(v, at) { // It must not be queued in place of the later message.
 		v.SysFlag |= record.TransactionRollback
 	}
-	v.PhysicalOffset = c.end
+	v.PhysicalOffset = c.newLogEnd
 	record.Restamp(rec, v)
-	c.end, c.records = c.end+int64(len(rec)), c.records+1
+	c.newLogEnd, c.recordCount = c.newLogEnd+int64(len(rec)), c.recordCount+1
 	_, err = c.out.Write(rec)
 	return err
 }

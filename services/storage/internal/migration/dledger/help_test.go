@@ -23,7 +23,7 @@ type broker struct {
 	log      []byte
 	entries  int // the log offset at which they begin; -1: not yet
 	first    int // the files before it have expired
-	last     Position
+	last     EntryPosition
 	starts   []int // of the entries
 	queues   map[string][]byte
 	records  []int // log offsets
@@ -34,7 +34,7 @@ type broker struct {
 
 func newBroker(seed uint64, fileSize int) *broker {
 	return &broker{
-		dice: rand.New(rand.NewPCG(seed, 0)), fileSize: fileSize, entries: -1, last: Position{1, -1}, committed: -1,
+		dice: rand.New(rand.NewPCG(seed, 0)), fileSize: fileSize, entries: -1, last: EntryPosition{1, -1}, committed: -1,
 		queues: map[string][]byte{},
 	}
 }
@@ -144,7 +144,7 @@ func importFrom(t testing.TB, fsys vfs.FS, roots ...string) (r Report, why strin
 		defer func() { testkit.Must(t, m.Close()) }()
 		members = append(members, m)
 	}
-	choice, err := Choose(members)
+	choice, err := ChooseSources(members)
 	if err != nil {
 		return r, "", err
 	}

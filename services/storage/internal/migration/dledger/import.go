@@ -33,18 +33,18 @@ type Plan struct {
 
 // Report says what an import has copied.
 type Report struct {
-	Records, Queues int64
-	First, End      int64 // the offsets of the new log
-	Warnings        []string
+	Records, Queues        int64
+	FirstOffset, EndOffset int64 // the offsets of the new log
+	Warnings               []string
 }
 
 // Prepare checks the queues of a member, and the new folder. It writes nothing.
-func Prepare(ctx context.Context, c Choice, to string) (p *Plan, err error) {
+func Prepare(ctx context.Context, c SourceChoice, to string) (p *Plan, err error) {
 	from := c.LogSource
 	p = &Plan{
-		logSource: from, tableSource: c.TableSource, tablesFromLeader: c.tablesFromLeader, targetDir: to, NeededBytes: int64(len(from.files)) * from.files[0].size,
+		logSource: from, tableSource: c.TableSource, tablesFromLeader: c.tablesFromLeader, targetDir: to, NeededBytes: int64(len(from.logFiles)) * from.logFiles[0].size,
 	}
-	left, err := p.leftovers()
+	left, err := p.listTargetLeftovers()
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func Prepare(ctx context.Context, c Choice, to string) (p *Plan, err error) {
 		return nil, err
 	}
 	for _, q := range p.queues.all {
-		p.NeededBytes += max(q.max*queuefile.UnitSize-q.Files[0].Start, 0)
+		p.NeededBytes += max(q.maxOffset*queuefile.UnitSize-q.Files[0].Start, 0)
 	}
 	disk := to
 	for p.FreeBytes, err = from.fsys.FreeSpace(disk); errors.Is(err, fs.ErrNotExist) && disk != filepath.Dir(disk); {
@@ -61,7 +61,7 @@ func Prepare(ctx context.Context, c Choice, to string) (p *Plan, err error) {
 	}
 	if len(left) > 0 {
 		files, _ := listDir(from.fsys, filepath.Join(to, logDir)) // Run says if they cannot be removed
-		p.FreeBytes += int64(len(files)) * from.files[0].size
+		p.FreeBytes += int64(len(files)) * from.logFiles[0].size
 	}
 	if err == nil && p.FreeBytes < p.NeededBytes {
 		err = vfs.ErrNoSpace.WithMsg("the import needs %s in %s, and %s are free", human.Size(p.NeededBytes), to, human.Size(p.FreeBytes)).
@@ -70,8 +70,8 @@ func Prepare(ctx context.Context, c Choice, to string) (p *Plan, err error) {
 	return p, err
 }
 
-// leftovers returns what an unfinished import has left in the new folder. Anything else in it is an error.
-func (p *Plan) leftovers() ([]vfs.Info, error) {
+// listTargetLeftovers returns what an unfinished import has left in the new folder. Anything else in it is an error.
+func (p *Plan) listTargetLeftovers() ([]vfs.Info, error) {
 	infos, err := listDir(p.logSource.fsys, p.targetDir)
 	own := []string{"lock", "lost+found", shape.ImportingFile}
 	unfinished := slices.ContainsFunc(infos, func(i vfs.Info) bool { return i.Name == shape.ImportingFile })
@@ -97,8 +97,8 @@ func (p *Plan) Run(ctx context.Context, progress func(offset int64)) (r Report, 
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
 	mark := filepath.Join(p.targetDir, shape.ImportingFile)
-	c := &copier{Plan: p, in: newScanner(fsys), out: bufio.NewWriterSize(nil, chunkSize), progress: progress}
-	c.offsetShift = p.logSource.files[len(p.logSource.files)-1].end() - p.logSource.First
+	c := &copier{Plan: p, in: newScanner(fsys), out: bufio.NewWriterSize(nil, chunkSize), onProgress: progress}
+	c.offsetShift = p.logSource.logFiles[len(p.logSource.logFiles)-1].end() - p.logSource.FirstOffset
 	for _, step := range []func() error{
 		func() error { return p.resetTargetDir(mark) },
 		func() error { return c.copyLog(ctx) },
@@ -111,15 +111,15 @@ func (p *Plan) Run(ctx context.Context, progress func(offset int64)) (r Report, 
 		}
 	}
 	r = Report{
-		c.records, int64(len(p.queues.all)), p.logSource.First + c.offsetShift, c.end,
+		c.recordCount, int64(len(p.queues.all)), p.logSource.FirstOffset + c.offsetShift, c.newLogEnd,
 		p.queues.warnings(p.tableSource.consumerOffsets),
 	}
 	if p.logSource.tailDefect != "" {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("left out what follows log offset %d, which is not known as committed: %s",
-			p.logSource.End, p.logSource.tailDefect))
+			p.logSource.EndOffset, p.logSource.tailDefect))
 	}
 	if !p.tablesFromLeader {
-		r.Warnings = append(r.Warnings, p.queues.staleOffsets(p.tableSource.consumerOffsets)...)
+		r.Warnings = append(r.Warnings, p.queues.staleOffsetWarnings(p.tableSource.consumerOffsets)...)
 	}
 	slices.Sort(r.Warnings)
 	return r, nil
@@ -127,7 +127,7 @@ func (p *Plan) Run(ctx context.Context, progress func(offset int64)) (r Report, 
 
 // resetTargetDir marks the new folder as unfinished, and empties it.
 func (p *Plan) resetTargetDir(mark string) error {
-	left, err := p.leftovers() // again, now under the lock
+	left, err := p.listTargetLeftovers() // again, now under the lock
 	if err != nil {
 		return err
 	}

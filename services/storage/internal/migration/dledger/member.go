@@ -26,29 +26,29 @@ const logDir, queuesDir, configDir = "commitlog", "consumequeue", "config"
 // Member is the folder of one broker of the group. RocketMQ cannot start on it until Close.
 type Member struct {
 	Root string
-	// Last is the member's last valid entry. Committed is its saved commit index, which may lag, or -1.
-	Last      Position
-	Committed int64
-	// First and End are the offsets at which the member's log begins and ends.
-	First, End int64
+	// LastEntry is the member's last valid entry. Committed is its saved commit index, which may lag, or -1.
+	LastEntry      EntryPosition
+	CommittedIndex int64
+	// FirstOffset and End are the offsets at which the member's log begins and ends.
+	FirstOffset, EndOffset int64
 
 	fsys            vfs.FS
 	id              string // its dLegerSelfId
 	vote            vote
-	files           []logFile
+	logFiles        []logFile
 	tailDefect      string                     // says what is wrong with the bytes at End
 	consumerOffsets map[string]map[int64]int64 // has the consumer offsets by topic@group and queue
-	lock            io.Closer                  // nil: it has no lock file
+	folderLock      io.Closer                  // nil: it has no lock file
 }
 
 // Open looks at the folder of a stopped broker. It reads only the last file of the log.
 func Open(fsys vfs.FS, root string) (m *Member, err error) {
-	m = &Member{Root: root, Committed: -1, fsys: fsys}
+	m = &Member{Root: root, CommittedIndex: -1, fsys: fsys}
 	switch lock, err := fsys.LockShared(filepath.Join(root, "lock")); {
 	case errors.Is(err, vfs.ErrLocked):
 		return nil, vfs.ErrLocked.With("folder", root).WithRemedy("stop its clients, and then the broker")
 	case err == nil:
-		m.lock = lock
+		m.folderLock = lock
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	}
@@ -65,10 +65,10 @@ func Open(fsys vfs.FS, root string) (m *Member, err error) {
 
 // Close releases the folder.
 func (m *Member) Close() error {
-	if m.lock == nil {
+	if m.folderLock == nil {
 		return nil
 	}
-	return m.lock.Close()
+	return m.folderLock.Close()
 }
 
 // listDir returns the names in a folder; none where there is no such folder.
@@ -104,17 +104,17 @@ func (m *Member) findFiles() error {
 	m.id, m.vote = strings.TrimPrefix(nodes[0].Name, "dledger-"), parseVote(voted)
 	text, _ := durable.ReadFile(m.fsys, filepath.Join(node, "checkpoint")) // a crash may leave none; the queues tell too
 	if line := committedLine.FindSubmatch(text); line != nil {
-		m.Committed, _ = strconv.ParseInt(string(line[1]), 10, 64) // too large a number is the largest, and is refused
+		m.CommittedIndex, _ = strconv.ParseInt(string(line[1]), 10, 64) // too large a number is the largest, and is refused
 	}
 	for _, dir := range []string{filepath.Join(m.Root, logDir), filepath.Join(node, "data")} {
 		if err := m.addFiles(dir); err != nil {
 			return err
 		}
 	}
-	if len(m.files) == 0 {
+	if len(m.logFiles) == 0 {
 		return ErrNoLog.WithMsg("%s/data has no entries", nodes[0].Name)
 	}
-	m.First = m.files[0].start
+	m.FirstOffset = m.logFiles[0].start
 	return nil
 }
 
@@ -141,11 +141,11 @@ func (m *Member) addFiles(dir string) error {
 		if empty != "" {
 			return ErrDamaged.WithMsg("%s is empty or begins with zeros, and later files have messages", empty)
 		}
-		if n := len(m.files); n > 0 && (start != m.files[n-1].end() || f.size != m.files[n-1].size) {
+		if n := len(m.logFiles); n > 0 && (start != m.logFiles[n-1].end() || f.size != m.logFiles[n-1].size) {
 			return ErrDamaged.WithMsg("%s does not continue %s: a file is missing or of another length",
-				f.path, m.files[n-1].path).WithRemedy("copy the folder again, with all paths of its log; or %s", remedyUseOther)
+				f.path, m.logFiles[n-1].path).WithRemedy("copy the folder again, with all paths of its log; or %s", remedyUseOther)
 		}
-		m.files = append(m.files, f)
+		m.logFiles = append(m.logFiles, f)
 	}
 	return err
 }
@@ -153,12 +153,12 @@ func (m *Member) addFiles(dir string) error {
 // findEnd reads the last file that has a valid entry, and ignores the files after it.
 func (m *Member) findEnd() error {
 	s, ignore := newScanner(m.fsys), func([]byte, *record.View, int64) error { return nil }
-	for ; len(m.files) > 0; m.files = m.files[:len(m.files)-1] {
-		f := m.files[len(m.files)-1]
+	for ; len(m.logFiles) > 0; m.logFiles = m.logFiles[:len(m.logFiles)-1] {
+		f := m.logFiles[len(m.logFiles)-1]
 		if _, err := s.scan(f, ignore); err != nil {
 			return err
 		}
-		if m.Last, m.End, m.tailDefect = s.lastEntry, s.offset, cmp.Or(s.defect, m.tailDefect); s.offset > f.start {
+		if m.LastEntry, m.EndOffset, m.tailDefect = s.lastEntry, s.offset, cmp.Or(s.defect, m.tailDefect); s.offset > f.start {
 			return nil
 		}
 	}
@@ -181,8 +181,8 @@ func (m *Member) readTables() error {
 
 // fileAt returns the file that has a log offset.
 func (m *Member) fileAt(offset int64) (logFile, bool) {
-	if offset < m.First || offset >= m.End {
+	if offset < m.FirstOffset || offset >= m.EndOffset {
 		return logFile{}, false
 	}
-	return m.files[(offset-m.First)/m.files[0].size], true
+	return m.logFiles[(offset-m.FirstOffset)/m.logFiles[0].size], true
 }

@@ -34,12 +34,12 @@ func (t *queueDigest) add(seed maphash.Seed, queueOffset, offset int64, size int
 // queue is a queue of the member, and what the log has of it.
 type queue struct {
 	queuefile.Folder
-	lastFile            queuefile.FileInfo // the file of its last unit
-	max                 int64              // the queue offset after that unit
-	min, firstLogOffset int64              // the queue offset and the log offset of its first message in the log
+	lastFile                  queuefile.FileInfo // the file of its last unit
+	maxOffset                 int64              // the queue offset after that unit
+	minOffset, firstLogOffset int64              // the queue offset and the log offset of its first message in the log
 
 	unitDigest, recordDigest queueDigest
-	next                     int64 // the queue offset after its last record; 0: the log has none
+	maxOffsetInLog           int64 // the queue offset after its last record; 0: the log has none
 }
 
 func (q *queue) dir() string { return filepath.Join(queuesDir, q.Topic, strconv.Itoa(int(q.ID))) }
@@ -48,11 +48,11 @@ func (q *queue) dir() string { return filepath.Join(queuesDir, q.Topic, strconv.
 type queues struct {
 	all          []*queue
 	byTopic      map[string]map[int32]*queue
-	seed         maphash.Seed
+	hashSeed     maphash.Seed
 	maxLogOffset int64 // the log offset after the newest message of all
 
 	// These count, by topic, the records whose queue offset a later record has taken, and those whose queue is gone.
-	replacedByTopic, unqueuedByTopic map[string]int64
+	supersededRecordCounts, unqueuedRecordCounts map[string]int64
 }
 
 // readQueues reads all units. It fails where one is after the end of the log: DLedger queues only what is committed.
@@ -68,8 +68,8 @@ func (m *Member) readQueues(ctx context.Context) (*queues, error) {
 		return nil, err
 	}
 	qs := &queues{
-		byTopic: map[string]map[int32]*queue{}, seed: maphash.MakeSeed(),
-		replacedByTopic: map[string]int64{}, unqueuedByTopic: map[string]int64{},
+		byTopic: map[string]map[int32]*queue{}, hashSeed: maphash.MakeSeed(),
+		supersededRecordCounts: map[string]int64{}, unqueuedRecordCounts: map[string]int64{},
 	}
 	in := bufio.NewReaderSize(nil, queuefile.UnitSize<<10)
 	for _, folder := range found {
@@ -102,17 +102,17 @@ func (m *Member) readUnits(in *bufio.Reader, qs *queues, q *queue, f queuefile.F
 		switch u := queuefile.DecodeUnit(b); {
 		case !u.Valid():
 			return nil
-		case u.Blank(), u.Offset < m.First:
-		case u.End() > m.End:
+		case u.Blank(), u.Offset < m.FirstOffset:
+		case u.End() > m.EndOffset:
 			return m.endsEarlyError(fmt.Sprintf("%s has a message at log offset %d", q.dir(), u.Offset))
 		default:
 			if q.unitDigest.count == 0 {
-				q.min, q.firstLogOffset = n, u.Offset
+				q.minOffset, q.firstLogOffset = n, u.Offset
 			}
-			q.unitDigest.add(qs.seed, n, u.Offset, u.Size)
+			q.unitDigest.add(qs.hashSeed, n, u.Offset, u.Size)
 			qs.maxLogOffset = max(qs.maxLogOffset, u.End())
 		}
-		q.lastFile, q.max = f, n+1
+		q.lastFile, q.maxOffset = f, n+1
 	}
 	return nil
 }
@@ -125,18 +125,18 @@ func (qs *queues) addRecord(v *record.View, at int64) (replaced bool) {
 	case !record.Queued(v.SysFlag):
 		return false
 	case own == nil && at < qs.maxLogOffset:
-		qs.unqueuedByTopic[string(v.Topic)]++
-	case own != nil && at < own.firstLogOffset && v.QueueOffset >= own.min:
-		qs.replacedByTopic[own.Topic]++
+		qs.unqueuedRecordCounts[string(v.Topic)]++
+	case own != nil && at < own.firstLogOffset && v.QueueOffset >= own.minOffset:
+		qs.supersededRecordCounts[own.Topic]++
 		return true
 	}
 	count := func(q *queue, queueOffset int64) {
 		if q == nil {
 			return
 		}
-		q.next = queueOffset + 1
-		if q.unitDigest.count > 0 && at >= q.firstLogOffset && queueOffset < q.max { // later ones may be uncommitted
-			q.recordDigest.add(qs.seed, queueOffset, at, v.Size)
+		q.maxOffsetInLog = queueOffset + 1
+		if q.unitDigest.count > 0 && at >= q.firstLogOffset && queueOffset < q.maxOffset { // later ones may be uncommitted
+			q.recordDigest.add(qs.hashSeed, queueOffset, at, v.Size)
 		}
 	}
 	count(own, v.QueueOffset)
@@ -153,10 +153,10 @@ func (qs *queues) warnings(consumed map[string]map[int64]int64) (all []string) {
 	if len(qs.all) == 0 {
 		all = append(all, "there are no queues in consumequeue/: those whose messages have all expired begin at 0 again")
 	}
-	for topic, n := range qs.replacedByTopic {
+	for topic, n := range qs.supersededRecordCounts {
 		all = append(all, fmt.Sprintf("topic %s was deleted and made again: %d earlier messages enter no queue", topic, n))
 	}
-	for topic, n := range qs.unqueuedByTopic {
+	for topic, n := range qs.unqueuedRecordCounts {
 		all = append(all, fmt.Sprintf("topic %s has %d messages in the log whose queue is gone, as after its deletion: "+
 			"they can be read again", topic, n))
 	}
@@ -169,19 +169,19 @@ func (qs *queues) warnings(consumed map[string]map[int64]int64) (all []string) {
 	for name, offsets := range consumed {
 		topic, group, _ := strings.Cut(name, "@")
 		for id, offset := range offsets {
-			if q := qs.byTopic[topic][int32(id)]; q != nil && offset > max(q.max, q.next) {
+			if q := qs.byTopic[topic][int32(id)]; q != nil && offset > max(q.maxOffset, q.maxOffsetInLog) {
 				all = append(all, fmt.Sprintf("group %s has read %s up to %d, and it ends at %d: this member may have lagged; "+
-					"name the folders of the others too", group, q.dir(), offset, max(q.max, q.next)))
+					"name the folders of the others too", group, q.dir(), offset, max(q.maxOffset, q.maxOffsetInLog)))
 			}
 		}
 	}
 	return all
 }
 
-// staleOffsets names the offsets of a follower that may count the messages of a deleted topic.
-func (qs *queues) staleOffsets(consumed map[string]map[int64]int64) (all []string) {
+// staleOffsetWarnings names the offsets of a follower that may count the messages of a deleted topic.
+func (qs *queues) staleOffsetWarnings(consumed map[string]map[int64]int64) (all []string) {
 	for name := range consumed {
-		if topic, group, _ := strings.Cut(name, "@"); qs.replacedByTopic[topic] > 0 {
+		if topic, group, _ := strings.Cut(name, "@"); qs.supersededRecordCounts[topic] > 0 {
 			all = append(all, fmt.Sprintf("group %s may skip messages of %s: the tables are not known to be the leader's, and "+
 				"a follower keeps the offsets of a deleted topic; name the leader's folder too, or reset the group", group, topic))
 		}
@@ -193,11 +193,11 @@ func (qs *queues) staleOffsets(consumed map[string]map[int64]int64) (all []strin
 func (qs *queues) copyExpiredQueues(fsys vfs.FS, from, to string) error {
 	return queuefile.ForEachParallel(len(qs.all), func(i int) error {
 		q := qs.all[i]
-		if q.next > 0 || q.max == 0 {
+		if q.maxOffsetInLog > 0 || q.maxOffset == 0 {
 			return nil
 		}
 		name := filepath.Join(q.dir(), mappedfile.Name(q.lastFile.Start))
-		units, err := logFile{path: filepath.Join(from, name)}.read(fsys, 0, q.max*queuefile.UnitSize-q.lastFile.Start)
+		units, err := logFile{path: filepath.Join(from, name)}.read(fsys, 0, q.maxOffset*queuefile.UnitSize-q.lastFile.Start)
 		if err != nil {
 			return err
 		}

@@ -19,12 +19,12 @@ const (
 	chunkSize = 256 << 10
 )
 
-// Position names an entry. Both numbers are -1 before the first one.
-type Position struct{ Term, Index int64 }
+// EntryPosition names an entry. Both numbers are -1 before the first one.
+type EntryPosition struct{ Term, Index int64 }
 
 // entryHeader precedes the body of a DLedger entry.
 type entryHeader struct {
-	Position
+	EntryPosition
 	size int64 // includes the body
 }
 
@@ -35,7 +35,7 @@ func parseHeader(b []byte, at int64) (entryHeader, bool) {
 	}
 	small := func(at int) int64 { return int64(binary.BigEndian.Uint32(b[at:])) }
 	large := func(at int) int64 { return int64(binary.BigEndian.Uint64(b[at:])) }
-	h := entryHeader{Position{Term: large(16), Index: large(8)}, small(4)}
+	h := entryHeader{EntryPosition{Term: large(16), Index: large(8)}, small(4)}
 	return h, (small(0) == magicEntry || small(0) == magicNoOp) && h.size == headerSize+small(44) && large(24) == at &&
 		h.Index >= 0
 }
@@ -62,23 +62,23 @@ func (f logFile) read(fsys vfs.FS, at, n int64) ([]byte, error) {
 // scanner reads the files of a log in their order, by the rules of DLedger's own recovery. It also checks each record.
 type scanner struct {
 	fsys      vfs.FS
-	lastEntry Position
+	lastEntry EntryPosition
 	offset    int64  // the log offset after what was read
 	defect    string // why the last file ended before its blank; empty: only zeros follow
 
-	in   *bufio.Reader
-	view record.View
+	in         *bufio.Reader
+	recordView record.View
 }
 
 func newScanner(fsys vfs.FS) *scanner {
-	return &scanner{fsys: fsys, lastEntry: Position{-1, -1}, in: bufio.NewReaderSize(nil, chunkSize)}
+	return &scanner{fsys: fsys, lastEntry: EntryPosition{-1, -1}, in: bufio.NewReaderSize(nil, chunkSize)}
 }
 
-// visitor gets a record and its log offset. It may change the bytes, which are valid until it returns.
-type visitor func(rec []byte, v *record.View, at int64) error
+// recordVisitor gets a record and its log offset. It may change the bytes, which are valid until it returns.
+type recordVisitor func(rec []byte, v *record.View, at int64) error
 
 // scan visits the records of a file, and reports whether a blank closes it.
-func (s *scanner) scan(f logFile, visit visitor) (closed bool, err error) {
+func (s *scanner) scan(f logFile, visit recordVisitor) (closed bool, err error) {
 	file, err := s.fsys.OpenFile(f.path, os.O_RDONLY, 0)
 	if err != nil {
 		return false, err
@@ -90,7 +90,7 @@ func (s *scanner) scan(f logFile, visit visitor) (closed bool, err error) {
 		if err != nil {
 			return false, fmt.Errorf("read %s: %w", f.path, err)
 		}
-		h, skip, closed := s.next(f, head)
+		h, skip, closed := s.parseNextHeader(f, head)
 		if h.size == 0 {
 			return closed, nil
 		}
@@ -102,21 +102,21 @@ func (s *scanner) scan(f logFile, visit visitor) (closed bool, err error) {
 			return false, fmt.Errorf("read %s: %w", f.path, err)
 		}
 		if rec := whole[skip:]; len(rec) > 0 {
-			if s.defect = s.recordDefect(rec, s.offset+skip); s.defect != "" {
+			if s.defect = s.defectOfRecord(rec, s.offset+skip); s.defect != "" {
 				return false, nil
 			}
-			if err := visit(rec, &s.view, s.offset+skip); err != nil {
+			if err := visit(rec, &s.recordView, s.offset+skip); err != nil {
 				return false, err
 			}
 		}
 		_, _ = s.in.Discard(len(whole)) // cannot fail after Peek
-		s.offset, s.lastEntry = s.offset+h.size, h.Position
+		s.offset, s.lastEntry = s.offset+h.size, h.EntryPosition
 	}
 	return true, nil
 }
 
-// next parses the start of the next entry. h.size is 0 if the file has no more. The record begins after skip bytes.
-func (s *scanner) next(f logFile, head []byte) (h entryHeader, skip int64, closed bool) {
+// parseNextHeader parses the start of the next entry. h.size is 0 if the file has no more. The record begins after skip bytes.
+func (s *scanner) parseNextHeader(f logFile, head []byte) (h entryHeader, skip int64, closed bool) {
 	first, second := binary.BigEndian.Uint32(head), binary.BigEndian.Uint32(head[4:])
 	h, isEntry := parseHeader(head, s.offset)
 	switch plain := f.firstIndex < 0; {
@@ -145,9 +145,9 @@ func (s *scanner) next(f logFile, head []byte) (h entryHeader, skip int64, close
 // largestEntry bounds the memory that a damaged length can take. DLedger's own buffer has 4 MiB.
 const largestEntry = 128 << 20
 
-// recordDefect returns what is wrong with a record, or "".
-func (s *scanner) recordDefect(rec []byte, at int64) string {
-	switch size, kind, err := record.CheckView(rec, at, record.CheckOptions{CRC: true, Offset: true}, &s.view); {
+// defectOfRecord returns what is wrong with a record, or "".
+func (s *scanner) defectOfRecord(rec []byte, at int64) string {
+	switch size, kind, err := record.CheckView(rec, at, record.CheckOptions{CRC: true, Offset: true}, &s.recordView); {
 	case err != nil:
 		return err.Error()
 	case kind != record.Record || size != len(rec):

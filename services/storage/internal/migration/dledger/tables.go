@@ -42,18 +42,18 @@ func (m *Member) wasLeader(members []*Member) bool {
 	}
 	own := votes[m.id]
 	delete(votes, m.id)
-	return m.vote.leader == m.id && m.vote.term >= m.Last.Term &&
+	return m.vote.leader == m.id && m.vote.term >= m.LastEntry.Term &&
 		!slices.ContainsFunc(slices.Collect(maps.Values(votes)), func(n int) bool { return n >= own })
 }
 
-// chooseTables returns the member whose tables count, of those whose log ends at last, and whether it has led.
+// chooseTableSource returns the member whose tables count, of those whose log ends at last, and whether it has led.
 //
 // Followers copy the leader's offsets some seconds later, and never remove one. So they keep the offsets of a deleted
 // topic, which would skip the messages of a new topic of that name. The leader's tables count for that reason, and of
 // several leaders the first one's: the others may have been elected while the group was being stopped. A later term
 // counts only where its members have read further.
-func chooseTables(members []*Member, last Position) (chosen *Member, led bool) {
-	complete := slices.DeleteFunc(slices.Clone(members), func(m *Member) bool { return m.Last != last })
+func chooseTableSource(members []*Member, last EntryPosition) (chosen *Member, led bool) {
+	complete := slices.DeleteFunc(slices.Clone(members), func(m *Member) bool { return m.LastEntry != last })
 	slices.SortStableFunc(complete, func(a, b *Member) int { return cmp.Compare(a.vote.term, b.vote.term) })
 	first := slices.IndexFunc(complete, func(m *Member) bool { return m.wasLeader(members) })
 	chosen = complete[max(first, 0)]

@@ -41,23 +41,23 @@ type reviveBody struct {
 	AckedBits       int32   `json:"bm"` // a bit for each message
 	InvisibleMillis int64   `json:"it"`
 	Suspended       bool    `json:"sp"` // the attempt does not count
-	Offsets         []int64 `json:"aol"`
+	AckedOffsets    []int64 `json:"aol"`
 }
 
 // unackedMessage is a message without an acknowledgement.
 type unackedMessage struct {
 	poppedMessage
 
-	reviveOffset int64 // offset in the revive queue
-	visibleAt    int64 // ms since 1970
-	suspended    bool
+	reviveOffset        int64 // offset in the revive queue
+	visibleAt           int64 // ms since 1970
+	keepsReconsumeTimes bool
 }
 
 // unackedSet has the messages that a range of a revive queue leaves without an acknowledgement.
 type unackedSet map[poppedMessage]unackedMessage
 
-// add takes the record at an offset of the revive queue. One that names no message changes nothing.
-func (u unackedSet) add(at int64, tag string, text []byte) {
+// applyReviveRecord takes the record at an offset of the revive queue. One that names no message changes nothing.
+func (u unackedSet) applyReviveRecord(at int64, tag string, text []byte) {
 	var b reviveBody
 	if json.Unmarshal(text, &b) != nil || b.Topic == "" || b.Group == "" {
 		return
@@ -66,7 +66,7 @@ func (u unackedSet) add(at int64, tag string, text []byte) {
 	case tagAck:
 		delete(u, b.key())
 	case tagBatchAck:
-		for _, b.Offset = range b.Offsets {
+		for _, b.Offset = range b.AckedOffsets {
 			delete(u, b.key())
 		}
 	case tagReceipt:
@@ -88,7 +88,7 @@ func (p unackedMessage) retryRecord(v *record.View) (record.Draft, error) {
 		Topic: p.Topic, Flag: v.Flag, SysFlag: v.SysFlag &^ record.TransactionMask, BornTimestamp: v.BornTimestamp,
 		BornHost: v.BornHost, ReconsumeTimes: v.ReconsumeTimes, Body: v.Body,
 	}
-	if !p.suspended {
+	if !p.keepsReconsumeTimes {
 		d.ReconsumeTimes++
 	}
 	first := !strings.HasPrefix(p.Topic, rocketmq.RetryPrefix)

@@ -31,7 +31,7 @@ func TestWhatStaysOpen(t *testing.T) {
 		open := unackedSet{}
 		for i, line := range tc.records {
 			tag, text, _ := strings.Cut(line, " ")
-			open.add(int64(i), tag, []byte(text))
+			open.applyReviveRecord(int64(i), tag, []byte(text))
 		}
 		var got []int64
 		for _, p := range slices.SortedFunc(maps.Values(open), byReviveOffset) {
@@ -66,9 +66,9 @@ func FuzzReceipt(f *testing.F) {
 	f.Add([]byte(`{"bn":"b","n":99,"d":[0,2,5],"bm":2,` + batch))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		open := unackedSet{}
-		open.add(0, tagReceipt, text)
+		open.applyReviveRecord(0, tagReceipt, text)
 		for _, p := range maps.Clone(open) {
-			open.add(1, tagAck, p.ackRecord("", 0).Body)
+			open.applyReviveRecord(1, tagAck, p.ackRecord("", 0).Body)
 		}
 		if len(open) > 0 {
 			t.Errorf("still open: %v", open)

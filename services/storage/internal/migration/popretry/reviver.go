@@ -33,11 +33,11 @@ var errGone = errors.New("the message is not in its queue")
 
 // Reviver works through the revive queues while its node accepts writes. Run owns it.
 type Reviver struct {
-	Store       *store.Store
-	Queues      *queue.Set
-	FirstOffset func() int64 // returns the first offset of the log
-	// DeliveredUntil waits for the dispatcher, and returns the Unix ms before which all timed messages are delivered.
-	DeliveredUntil func(context.Context) (int64, error)
+	Store          *store.Store
+	Queues         *queue.Set
+	FirstLogOffset func() int64 // returns the first offset of the log
+	// TimersDeliveredUntil waits for the dispatcher, and returns the Unix ms before which all timed messages are delivered.
+	TimersDeliveredUntil func(context.Context) (int64, error)
 	// RevivedOffsets returns the offset of the last record that RocketMQ has handled, for each queue of a revive topic.
 	RevivedOffsets func(ctx context.Context, topic string) (map[int64]int64, error)
 	// CreateTopic adds a retry topic to the topic table, unless it is there.
@@ -45,10 +45,10 @@ type Reviver struct {
 	Log         *slog.Logger
 
 	// The following fields belong to the present epoch.
-	writer          store.Writer
-	firstUnacked    map[*queue.Queue]int64 // all messages before this offset are acknowledged
-	createdTopics   map[string]bool
-	confirmedOffset int64 // the log offset up to which the appends are confirmed
+	writer             store.Writer
+	firstUnacked       map[*queue.Queue]int64 // all messages before this offset are acknowledged
+	createdTopics      map[string]bool
+	confirmedLogOffset int64 // the log offset up to which the appends are confirmed
 }
 
 // Run makes a pass every second until ctx ends; less often where the queues are so many that listing them takes time.
@@ -59,7 +59,7 @@ func (r *Reviver) Run(ctx context.Context) error {
 			continue
 		}
 		if w != r.writer {
-			r.writer, r.firstUnacked, r.createdTopics, r.confirmedOffset = w, map[*queue.Queue]int64{}, map[string]bool{}, 0
+			r.writer, r.firstUnacked, r.createdTopics, r.confirmedLogOffset = w, map[*queue.Queue]int64{}, map[string]bool{}, 0
 		}
 		began := time.Now()
 		all := r.Queues.List()
@@ -83,7 +83,7 @@ func (r *Reviver) Run(ctx context.Context) error {
 
 // redeliverDue redelivers the messages whose invisible time is over. An unreadable one waits for the next pass.
 func (r *Reviver) redeliverDue(ctx context.Context, q *queue.Queue) error {
-	until, err := r.DeliveredUntil(ctx)
+	until, err := r.TimersDeliveredUntil(ctx)
 	if err != nil {
 		return err
 	}
@@ -95,8 +95,8 @@ func (r *Reviver) redeliverDue(ctx context.Context, q *queue.Queue) error {
 	next, copied, removed := end, 0, 0
 	var problem error
 	for at := from; at < end && ctx.Err() == nil; at++ {
-		if v, err := r.read(q, at); err == nil {
-			open.add(at, tagOf(v), v.Body)
+		if v, err := r.readMessage(q, at); err == nil {
+			open.applyReviveRecord(at, tagOf(v), v.Body)
 		} else if !errors.Is(err, errGone) {
 			next, problem = min(next, at), err
 		}
@@ -106,7 +106,7 @@ func (r *Reviver) redeliverDue(ctx context.Context, q *queue.Queue) error {
 			next = min(next, p.reviveOffset)
 			continue
 		}
-		switch v, readErr := r.read(r.Queues.Lookup(p.Topic, p.QueueID), p.Offset); {
+		switch v, readErr := r.readMessage(r.Queues.Lookup(p.Topic, p.QueueID), p.Offset); {
 		case readErr == nil:
 			copied, err = copied+1, r.appendRetry(ctx, p, v)
 		case errors.Is(readErr, errGone):
@@ -134,7 +134,7 @@ func (r *Reviver) redeliverDue(ctx context.Context, q *queue.Queue) error {
 
 // startOffset returns the offset at which a pass begins.
 func (r *Reviver) startOffset(ctx context.Context, q *queue.Queue) (int64, error) {
-	first, err := q.MinFrom(r.FirstOffset())
+	first, err := q.MinFrom(r.FirstLogOffset())
 	if from, known := r.firstUnacked[q]; known || err != nil {
 		return max(from, first), err
 	}
@@ -143,7 +143,7 @@ func (r *Reviver) startOffset(ctx context.Context, q *queue.Queue) (int64, error
 	// The progress may come from a longer log, so it only counts up to a receipt that RocketMQ's timer has delivered.
 	// Tandem's deliveries name their waiting record.
 	for last = min(last, q.Max()-1); ok && last >= first; last-- {
-		if v, err := r.read(q, last); err == nil && v.PreparedTransactionOffset == 0 && tagOf(v) == tagReceipt {
+		if v, err := r.readMessage(q, last); err == nil && v.PreparedTransactionOffset == 0 && tagOf(v) == tagReceipt {
 			return last + 1, nil
 		}
 	}
@@ -159,12 +159,12 @@ func byReviveOffset(a, b unackedMessage) int {
 	return cmp.Or(cmp.Compare(a.reviveOffset, b.reviveOffset), cmp.Compare(a.Offset, b.Offset))
 }
 
-func (r *Reviver) read(q *queue.Queue, at int64) (*record.View, error) {
+func (r *Reviver) readMessage(q *queue.Queue, at int64) (*record.View, error) {
 	if q == nil || at < q.Min() || at >= q.Max() {
 		return nil, errGone
 	}
 	var u [1]queue.Unit
-	if n, err := q.Read(at, u[:]); err != nil || n == 0 || u[0].Blank() || u[0].Offset < r.FirstOffset() {
+	if n, err := q.Read(at, u[:]); err != nil || n == 0 || u[0].Blank() || u[0].Offset < r.FirstLogOffset() {
 		return nil, cmp.Or(err, errGone)
 	}
 	rec, err := r.Store.Read(u[0].Offset, u[0].Size)
@@ -191,9 +191,9 @@ func (r *Reviver) appendRetry(ctx context.Context, p unackedMessage, v *record.V
 
 func (r *Reviver) appendAck(ctx context.Context, p unackedMessage, q *queue.Queue) error {
 	end, err := r.writer.Append(ctx, p.ackRecord(q.Topic(), q.ID()))
-	if err != nil || end < r.confirmedOffset+roundBytes {
+	if err != nil || end < r.confirmedLogOffset+roundBytes {
 		return err
 	}
-	r.confirmedOffset = end
+	r.confirmedLogOffset = end
 	return r.writer.Confirm(ctx, end)
 }

@@ -18,25 +18,25 @@ type sample struct {
 
 // timeline has the samples of one stage, such as the write, in ascending order.
 type timeline struct {
-	from    int64 // It knows nothing of the log up to this offset.
-	samples []sample
+	startOffset int64 // It knows nothing of the log up to this offset.
+	samples     []sample
 }
 
-func (t *timeline) restart(from int64) { t.from, t.samples = from, t.samples[:0] }
+func (t *timeline) restart(from int64) { t.startOffset, t.samples = from, t.samples[:0] }
 
-func (t *timeline) end() int64 {
+func (t *timeline) endOffset() int64 {
 	if len(t.samples) == 0 {
-		return t.from
+		return t.startOffset
 	}
 	return t.samples[len(t.samples)-1].offset
 }
 
 func (t *timeline) add(offset int64, at time.Time) {
-	if offset <= t.end() {
+	if offset <= t.endOffset() {
 		return
 	}
 	if len(t.samples) == 2*keptSamples {
-		t.from = t.samples[keptSamples-1].offset
+		t.startOffset = t.samples[keptSamples-1].offset
 		t.samples = slices.Delete(t.samples, 0, keptSamples)
 	}
 	t.samples = append(t.samples, sample{offset, at})
@@ -44,7 +44,7 @@ func (t *timeline) add(offset int64, at time.Time) {
 
 // samplesAround returns the first sample at or beyond an offset, and the sample before it. An unknown sample is zero.
 func (t *timeline) samplesAround(offset int64) (found, before sample) {
-	if offset <= t.from || offset > t.end() {
+	if offset <= t.startOffset || offset > t.endOffset() {
 		return sample{}, sample{}
 	}
 	i := sort.Search(len(t.samples), func(i int) bool { return t.samples[i].offset >= offset })

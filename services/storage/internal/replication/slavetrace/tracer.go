@@ -31,9 +31,9 @@ type Tracer struct {
 
 // tracedRecord is a record that has got spans.
 type tracedRecord struct {
-	end       int64 // where the record ends
-	appendEnd int64 // where the append ends that completed the record
-	parent    trace.SpanID
+	endOffset       int64 // where the record ends
+	appendEndOffset int64 // where the append ends that completed the record
+	parentSpan      trace.SpanID
 }
 
 // New returns the tracer of a node. With syncFlush, the node confirms bytes only after it has flushed them.
@@ -46,7 +46,7 @@ func New(tracer trace.Tracer, node int64, syncFlush bool, connected func() time.
 func (t *Tracer) Received(from, to int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if from != t.received.end() { // The log was truncated, or this node has been master in between.
+	if from != t.received.endOffset() { // The log was truncated, or this node has been master in between.
 		t.received.restart(from)
 		t.written.restart(from)
 		t.flushed.restart(from)
@@ -67,12 +67,12 @@ func (t *Tracer) Flushed(to int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.syncFlush {
-		t.flushed.add(min(to, t.received.end()), time.Now())
+		t.flushed.add(min(to, t.received.endOffset()), time.Now())
 	}
 }
 
-// Observe makes the spans of a received record if its trace is sampled. The record must be readable.
-func (t *Tracer) Observe(offset int64, v *record.View) {
+// TraceRecord makes the spans of a received record if its trace is sampled. The record must be readable.
+func (t *Tracer) TraceRecord(offset int64, v *record.View) {
 	stored := time.UnixMilli(v.StoreTimestamp + 1) // It is rounded up, so that no span begins before its put.
 	parent, ok := v.Property(record.PropertyTraceParent)
 	if !ok || len(parent) == 0 || parent[len(parent)-1] == '0' || time.Since(stored) > maxAge {
@@ -82,7 +82,7 @@ func (t *Tracer) Observe(offset int64, v *record.View) {
 	if !tracing.Recorded(ctx) {
 		return
 	}
-	at, ok := t.takeTimes(offset+int64(v.Size), trace.SpanContextFromContext(ctx).SpanID())
+	at, ok := t.claimStageTimes(offset+int64(v.Size), trace.SpanContextFromContext(ctx).SpanID())
 	if !ok {
 		return
 	}
@@ -96,7 +96,7 @@ func (t *Tracer) Observe(offset int64, v *record.View) {
 	if connected := t.connectedSince(); connected.After(began) && !connected.After(at.received) {
 		t.addSpan(receiving, "wait for connection", began, connected)
 	}
-	if from, to := later(began, at.prevAppendFrom), earlier(at.prevAppendTo, at.received); from.Before(to) {
+	if from, to := later(began, at.prevAppendBegan), earlier(at.prevAppendEnded, at.received); from.Before(to) {
 		t.addSpan(receiving, "wait for disk", from, to)
 	}
 	t.addSpan(ctx, "write", at.received, at.written)
@@ -116,20 +116,20 @@ func (t *Tracer) addSpan(ctx context.Context, name string, from, to time.Time) c
 type stageTimes struct {
 	received, written, confirmed time.Time
 	// The slave stored the preceding append in this period. A master holds a small frame back until then.
-	prevAppendFrom, prevAppendTo time.Time
+	prevAppendBegan, prevAppendEnded time.Time
 }
 
-// takeTimes returns the times of the record that ends at an offset, unless they are unknown or its spans exist already.
+// claimStageTimes returns the times of the record that ends at an offset, unless they are unknown or its spans exist already.
 // The messages of a batch that arrive together share their spans.
-func (t *Tracer) takeTimes(end int64, parent trace.SpanID) (stageTimes, bool) {
+func (t *Tracer) claimStageTimes(end int64, parent trace.SpanID) (stageTimes, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	received, preceding := t.received.samplesAround(end)
-	if received.at.IsZero() || end <= t.lastTraced.end ||
-		received.offset == t.lastTraced.appendEnd && parent == t.lastTraced.parent {
+	if received.at.IsZero() || end <= t.lastTraced.endOffset ||
+		received.offset == t.lastTraced.appendEndOffset && parent == t.lastTraced.parentSpan {
 		return stageTimes{}, false
 	}
-	t.lastTraced = tracedRecord{end: end, appendEnd: received.offset, parent: parent}
+	t.lastTraced = tracedRecord{endOffset: end, appendEndOffset: received.offset, parentSpan: parent}
 	confirming := &t.written
 	if t.syncFlush {
 		confirming = &t.flushed
@@ -140,7 +140,7 @@ func (t *Tracer) takeTimes(end int64, parent trace.SpanID) (stageTimes, bool) {
 	// The flusher and the dispatcher may overtake the goroutine that has written the record.
 	at := stageTimes{
 		received: received.at, confirmed: cmp.Or(confirmed.at, time.Now()),
-		prevAppendFrom: preceding.at, prevAppendTo: busy.at,
+		prevAppendBegan: preceding.at, prevAppendEnded: busy.at,
 	}
 	at.written = earlier(cmp.Or(written.at, at.confirmed), at.confirmed)
 	return at, true

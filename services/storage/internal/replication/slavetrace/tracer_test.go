@@ -38,7 +38,7 @@ func TestEachStageHasItsOwnTime(t *testing.T) {
 		after(3).Received(130, 200)
 		after(2).Written(200)
 		after(40).Flushed(200)
-		after(500).Observe(100, v)
+		after(500).TraceRecord(100, v)
 		got := strings.Join(strings.Fields(spans.Spans().Tree(spantest.Span.ShortName)), " ")
 		const want = "+0.00 ms 52.00 ms ? slave append +0.00 ms 10.00 ms ? receive +0.00 ms 7.00 ms ? wait for disk " +
 			"+10.00 ms 2.00 ms ? write +12.00 ms 40.00 ms ? flush"
@@ -54,7 +54,7 @@ func TestWhichRecordsGetSpans(t *testing.T) {
 	check := func(what string, offset int64, parent string, want int) {
 		t.Helper()
 		before := len(spans.Spans().Named("slave append"))
-		tracer.Observe(offset, stored(parent))
+		tracer.TraceRecord(offset, stored(parent))
 		if got := len(spans.Spans().Named("slave append")) - before; got != want {
 			t.Errorf("%s has %d spans", what, got)
 		}
@@ -84,7 +84,7 @@ func TestUncollectedTracesCostNothing(t *testing.T) {
 	tracer, old, plain := New(nil, 1, false, longAgo), stored(sampled), stored(unsampled)
 	old.StoreTimestamp -= 2 * maxAge.Milliseconds()
 	tracer.Received(0, 100)
-	if n := testing.AllocsPerRun(10, func() { tracer.Observe(0, old); tracer.Observe(0, plain) }); n != 0 {
+	if n := testing.AllocsPerRun(10, func() { tracer.TraceRecord(0, old); tracer.TraceRecord(0, plain) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

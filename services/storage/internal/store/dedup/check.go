@@ -19,23 +19,23 @@ const (
 	maxSizeDifference = 64 << 10
 )
 
-// Check is one put on its way through a Filter. After Reset its memory serves the next put.
-type Check struct {
+// PutCheck is one put on its way through a Filter. After Reset its memory serves the next put.
+type PutCheck struct {
 	Put
 	// Duplicates has an element for each record after FindDuplicates, or none if no record is a duplicate.
 	Duplicates []Duplicate
 	// WithdrawnOffsets has the log offsets of first copies that were recalled or rolled back. It may be nil.
 	WithdrawnOffsets map[int64]bool
 
-	searchFrom int64 // log offset from which on a first try is searched
-	hashes     []uint64
-	candidates []int64
-	view       record.View
+	firstTrySearchOffset int64 // log offset from which on a first try is searched
+	newRecordHashes      []uint64
+	candidateOffsets     []int64
+	currentRecord        record.View
 }
 
 // Reset forgets the put.
-func (c *Check) Reset() {
-	c.Put, c.Duplicates, c.WithdrawnOffsets, c.view = Put{}, nil, nil, record.View{}
+func (c *PutCheck) Reset() {
+	c.Put, c.Duplicates, c.WithdrawnOffsets, c.currentRecord = Put{}, nil, nil, record.View{}
 }
 
 // Put says how the records of a put are checked.
@@ -50,11 +50,11 @@ type Put struct {
 
 // Duplicate names the earlier copy of a record. The zero value is for a record that has to be stored.
 type Duplicate struct {
-	// First is the copy in the log. SamePut says that another try of this very put has stored it.
-	First   *FirstCopy
-	SamePut bool
-	// EarlierInBatch is the number, from 1, of an equal earlier record in the same put.
-	EarlierInBatch int
+	// First is the copy in the log. IsRetryOfSamePut says that another try of this very put has stored it.
+	First            *FirstCopy
+	IsRetryOfSamePut bool
+	// FirstNumberInBatch is the number, from 1, of an equal earlier record in the same put.
+	FirstNumberInBatch int
 }
 
 // FirstCopy describes the stored copy of a message, as the result of its put did.
@@ -63,42 +63,42 @@ type FirstCopy struct {
 	Size, QueueID                       int32
 	StoreHost                           netip.AddrPort
 	MessageID                           string
-	Ticket                              *waiting.Ticket
+	WaitingTicket                       *waiting.Ticket
 }
 
 // MustStore reports whether the record with that index has to be stored.
-func (c *Check) MustStore(i int) bool {
+func (c *PutCheck) MustStore(i int) bool {
 	return len(c.Duplicates) == 0 || c.Duplicates[i] == Duplicate{}
 }
 
-func (c *Check) setDuplicate(i, of int, r Duplicate) {
+func (c *PutCheck) setDuplicate(i, of int, r Duplicate) {
 	if len(c.Duplicates) == 0 {
 		c.Duplicates = make([]Duplicate, of)
 	}
 	c.Duplicates[i] = r
 }
 
-// MustPrepare reports whether Prepare may have something to read for the put.
-func (f *Filter) MustPrepare(c *Check) bool {
-	return c.FirstTryTime != 0 || c.Window > 0 && f.window.backfilledFor.Load() != f.windows()
+// NeedsLogScan reports whether Prepare may have something to read for the put.
+func (f *Filter) NeedsLogScan(c *PutCheck) bool {
+	return c.FirstTryTime != 0 || c.Window > 0 && f.windowIndex.backfilledWindows.Load() != f.currentWindows()
 }
 
-// Prepare does the reading for a put that may take long, and lets other puts pass meanwhile.
-func (f *Filter) Prepare(ctx context.Context, c *Check) error {
+// ScanLogFor does the reading for a put that may take long, and lets other puts pass meanwhile.
+func (f *Filter) ScanLogFor(ctx context.Context, c *PutCheck) error {
 	if c.FirstTryTime != 0 {
-		c.searchFrom = f.putIDs.searchStart(c.FirstTryTime)
+		c.firstTrySearchOffset = f.putIDs.searchStart(c.FirstTryTime)
 	}
 	for more := c.FirstTryTime != 0; more && ctx.Err() == nil; {
 		f.putIDs.mu.Lock()
-		more = f.putIDs.scanMore(c.searchFrom, f.opts.Now().Unix())
+		more = f.putIDs.scanMore(c.firstTrySearchOffset, f.opts.Now().Unix())
 		f.putIDs.mu.Unlock()
 	}
-	w := &f.window
-	for more := c.Window > 0 && w.backfilledFor.Load() != f.windows(); more && ctx.Err() == nil; {
+	w := &f.windowIndex
+	for more := c.Window > 0 && w.backfilledWindows.Load() != f.currentWindows(); more && ctx.Err() == nil; {
 		now := f.opts.Now()
 		w.mu.Lock()
-		w.configure(f.windows(), now)
-		more = w.coveredWindows[c.Topic] < c.Window && now.Before(w.backfillDeadline) && w.readBackfill(now)
+		w.applyWindows(f.currentWindows(), now)
+		more = w.coveredWindows[c.Topic] < c.Window && now.Before(w.putsWaitUntil) && w.readBackfill(now)
 		w.mu.Unlock()
 	}
 	return ctx.Err()
@@ -106,14 +106,14 @@ func (f *Filter) Prepare(ctx context.Context, c *Check) error {
 
 // FindDuplicates fills c.Duplicates for the records of a put, which are not stamped yet. It is called after a LockGroup
 // that includes the put, and sees only what is in the log. It reports false if the put needs another Prepare first.
-func (f *Filter) FindDuplicates(c *Check, records [][]byte) bool {
-	c.Duplicates, c.hashes = nil, c.hashes[:0]
-	for step := 0; c.FirstTryTime != 0 && f.putIDs.scanMore(c.searchFrom, f.opts.Now().Unix()); step++ {
+func (f *Filter) FindDuplicates(c *PutCheck, records [][]byte) bool {
+	c.Duplicates, c.newRecordHashes = nil, c.newRecordHashes[:0]
+	for step := 0; c.FirstTryTime != 0 && f.putIDs.scanMore(c.firstTrySearchOffset, f.opts.Now().Unix()); step++ {
 		if step == maxStepsUnderLock {
 			return false
 		}
 	}
-	if c.FirstTryTime != 0 || c.HasPutIDs && f.putIDs.retried.usedSlots > 0 {
+	if c.FirstTryTime != 0 || c.HasPutIDs && f.putIDs.retriedPuts.usedSlots > 0 {
 		f.findByPutID(c, records)
 	}
 	if c.Window > 0 {
@@ -123,9 +123,9 @@ func (f *Filter) FindDuplicates(c *Check, records [][]byte) bool {
 }
 
 // findCopy returns the newest record at c.candidates that has at most maxSize bytes and passes a test, or nil.
-func (f *Filter) findCopy(c *Check, maxSize int, same func(*record.View) bool) (first *FirstCopy) {
-	slices.Sort(c.candidates)
-	for _, offset := range slices.Backward(slices.Compact(c.candidates)) {
+func (f *Filter) findCopy(c *PutCheck, maxSize int, same func(*record.View) bool) (first *FirstCopy) {
+	slices.Sort(c.candidateOffsets)
+	for _, offset := range slices.Backward(slices.Compact(c.candidateOffsets)) {
 		if first != nil || c.WithdrawnOffsets[offset] {
 			continue
 		}
@@ -142,38 +142,38 @@ func (f *Filter) firstCopyOf(v *record.View) *FirstCopy {
 	id, _ := v.Property(record.PropertyUniqueKey)
 	first := &FirstCopy{v.PhysicalOffset, v.QueueOffset, v.StoreTimestamp, v.Size, v.QueueID, v.StoreHost, string(id), nil}
 	if e, waits := f.opts.TicketRules.TicketOf(v); waits {
-		first.Ticket, first.QueueID, first.QueueOffset = &e, waiting.RealQueue(v), -1
+		first.WaitingTicket, first.QueueID, first.QueueOffset = &e, waiting.RealQueue(v), -1
 	}
 	return first
 }
 
-func (f *Filter) findByPutID(c *Check, records [][]byte) {
-	v, now := &c.view, c.Now.Unix()
+func (f *Filter) findByPutID(c *PutCheck, records [][]byte) {
+	v, now := &c.currentRecord, c.Now.Unix()
 	for i, rec := range records {
 		if record.Decode(rec, v) != nil {
 			continue
 		}
 		id, _ := v.PutID()
 		// A first try can only be a duplicate if its retry has overtaken it.
-		if c.candidates = f.putIDs.retried.find(c.candidates[:0], f.putIDs.hash(id), now); c.FirstTryTime != 0 {
-			c.candidates = f.putIDs.scanned.find(c.candidates, f.putIDs.hash(id), now)
+		if c.candidateOffsets = f.putIDs.retriedPuts.find(c.candidateOffsets[:0], f.putIDs.hash(id), now); c.FirstTryTime != 0 {
+			c.candidateOffsets = f.putIDs.scannedPuts.find(c.candidateOffsets, f.putIDs.hash(id), now)
 		}
-		if id == 0 || len(c.candidates) == 0 {
+		if id == 0 || len(c.candidateOffsets) == 0 {
 			continue
 		}
 		first := f.findCopy(c, len(rec)+maxSizeDifference, func(first *record.View) bool { return samePut(first, v) })
 		if first == nil {
 			continue
 		}
-		c.setDuplicate(i, len(records), Duplicate{First: first, SamePut: true})
+		c.setDuplicate(i, len(records), Duplicate{First: first, IsRetryOfSamePut: true})
 		if c.FirstTryTime != 0 {
-			f.putIDs.remember(id, first.Offset, now)
+			f.putIDs.addRetried(id, first.Offset, now)
 		}
 	}
 }
 
-func (f *Filter) findInWindow(c *Check, records [][]byte) {
-	w, v := &f.window, &c.view
+func (f *Filter) findInWindow(c *PutCheck, records [][]byte) {
+	w, v := &f.windowIndex, &c.currentRecord
 	if w.windows.ByTopic[c.Topic] == 0 { // The topic's window was removed just now.
 		return
 	}
@@ -189,8 +189,8 @@ func (f *Filter) findInWindow(c *Check, records [][]byte) {
 		}
 		hash := w.hashOf(originalTopic(v), v)
 		equal := earlier[hash]
-		if at := slices.IndexFunc(equal, func(j int) bool { return isSameMessage(records[j], v) }); at >= 0 {
-			c.setDuplicate(i, len(records), Duplicate{EarlierInBatch: equal[at] + 1})
+		if at := slices.IndexFunc(equal, func(j int) bool { return sameEncodedMessage(records[j], v) }); at >= 0 {
+			c.setDuplicate(i, len(records), Duplicate{FirstNumberInBatch: equal[at] + 1})
 			continue
 		}
 		if earlier != nil && len(equal) < maxEqual {
@@ -199,15 +199,15 @@ func (f *Filter) findInWindow(c *Check, records [][]byte) {
 		if duplicate := f.duplicateInWindow(c, hash); duplicate.First != nil {
 			c.setDuplicate(i, len(records), duplicate)
 		} else {
-			c.hashes = append(c.hashes, hash)
+			c.newRecordHashes = append(c.newRecordHashes, hash)
 		}
 	}
 }
 
 // duplicateInWindow looks for the first copy of c.view, which has that hash.
-func (f *Filter) duplicateInWindow(c *Check, hash uint64) Duplicate {
-	w, v := &f.window, &c.view
-	if c.candidates = w.table.find(c.candidates[:0], hash, c.Now.Unix()); len(c.candidates) == 0 {
+func (f *Filter) duplicateInWindow(c *PutCheck, hash uint64) Duplicate {
+	w, v := &f.windowIndex, &c.currentRecord
+	if c.candidateOffsets = w.table.find(c.candidateOffsets[:0], hash, c.Now.Unix()); len(c.candidateOffsets) == 0 {
 		return Duplicate{}
 	}
 	maxSize := int(v.Size) + maxSizeDifference
@@ -215,29 +215,29 @@ func (f *Filter) duplicateInWindow(c *Check, hash uint64) Duplicate {
 		maxSize = math.MaxInt
 	}
 	first := f.findCopy(c, maxSize, func(first *record.View) bool {
-		return w.contains(c.Topic, first, c.Now) && sameMessage(first, v)
+		return w.isInWindow(c.Topic, first, c.Now) && sameMessage(first, v)
 	})
 	return Duplicate{First: first}
 }
 
-func isSameMessage(rec []byte, v *record.View) bool {
+func sameEncodedMessage(rec []byte, v *record.View) bool {
 	first := new(record.View)
 	return record.Decode(rec, first) == nil && sameMessage(first, v)
 }
 
 // AddStored registers the appended records of a put, as they are in the log. The group is still locked.
-func (f *Filter) AddStored(c *Check, stored [][]byte) {
-	w, v, now := &f.window, &c.view, c.Now.Unix()
+func (f *Filter) AddStored(c *PutCheck, stored [][]byte) {
+	w, v, now := &f.windowIndex, &c.currentRecord, c.Now.Unix()
 	for i, rec := range stored {
 		if c.FirstTryTime == 0 && c.Window == 0 || record.Decode(rec, v) != nil {
 			break
 		}
 		if id, _ := v.PutID(); c.FirstTryTime != 0 {
-			f.putIDs.remember(id, v.PhysicalOffset, now)
+			f.putIDs.addRetried(id, v.PhysicalOffset, now)
 		}
 		// If the record is the next one that the window lacks, adding it here spares the next put a read of the log.
-		if len(c.hashes) == len(stored) && v.PhysicalOffset == w.scannedTo {
-			w.add(c.hashes[i], v, w.windows.ByTopic[c.Topic], now)
+		if len(c.newRecordHashes) == len(stored) && v.PhysicalOffset == w.scannedTo {
+			w.add(c.newRecordHashes[i], v, w.windows.ByTopic[c.Topic], now)
 			w.scannedTo, w.lastRecord = w.scannedTo+int64(v.Size), identityOf(v)
 		}
 	}

@@ -33,7 +33,7 @@ type CommittedHalves struct {
 // NewCommittedHalves returns an empty set. Clear gives its memory back.
 func NewCommittedHalves() *CommittedHalves {
 	t := newTable(commitsMemory)
-	t.maxPerHash = t.maxSlots // an identity is delivered once in each window, and a late commit may need any of them
+	t.maxPerHash = t.maxSlotsPerShard // an identity is delivered once in each window, and a late commit may need any of them
 	return &CommittedHalves{table: t, seed: rand.Uint64()}
 }
 
@@ -50,8 +50,8 @@ func (c *CommittedHalves) Add(half *record.View) {
 	c.table.add(newEntry(c.hashOf(half), frozenTime, half.PhysicalOffset), frozenTime)
 }
 
-// Candidates returns the log offsets of the delivered half records that may equal this one, newest first.
-func (c *CommittedHalves) Candidates(half *record.View) []int64 {
+// CandidateOffsets returns the log offsets of the delivered half records that may equal this one, newest first.
+func (c *CommittedHalves) CandidateOffsets(half *record.View) []int64 {
 	offsets := c.table.find(nil, c.hashOf(half), frozenTime)
 	slices.Sort(offsets)
 	slices.Reverse(offsets)
@@ -70,17 +70,17 @@ func SameHalf(a, b *record.View) bool {
 
 // TopicWindow is the deduplication window of one topic.
 type TopicWindow struct {
-	Length time.Duration // 0: the topic has no window
-	Since  int64         // when the topic got its window, in Unix ms
+	Length    time.Duration // 0: the topic has no window
+	EnabledAt int64         // when the topic got its window, in Unix ms
 }
 
 // TopicWindow returns the deduplication window of a topic.
 func (f *Filter) TopicWindow(topic string) TopicWindow {
-	windows := f.windows()
-	return TopicWindow{windows.ByTopic[topic], windows.Since[topic]}
+	windows := f.currentWindows()
+	return TopicWindow{windows.ByTopic[topic], windows.EnabledAt[topic]}
 }
 
-// Covers reports whether two messages that were put at these times, ms, are within the window of each other.
-func (s TopicWindow) Covers(a, b int64) bool {
-	return s.Length > 0 && min(a, b) >= s.Since && max(a-b, b-a) <= s.Length.Milliseconds()
+// CoversBoth reports whether two messages that were put at these times, ms, are within the window of each other.
+func (s TopicWindow) CoversBoth(a, b int64) bool {
+	return s.Length > 0 && min(a, b) >= s.EnabledAt && max(a-b, b-a) <= s.Length.Milliseconds()
 }

@@ -48,21 +48,21 @@ func identityOf(v *record.View) recordIdentity {
 
 // fileHeader describes the window that a file and the files before it hold together.
 type fileHeader struct {
-	hashSeed       uint64
-	scannedTo      int64
-	lastRecord     recordIdentity
-	evictedBelow   int64
-	coveredWindows map[string]time.Duration
-	expiry         int64 // the latest second in which an entry of this file expires
-	oldestFile     int64 // the number of the oldest file that is still needed
-	isOldFormat    bool  // the file has the oldFormat
+	hashSeed         uint64
+	scannedTo        int64
+	lastRecord       recordIdentity
+	evictedBelow     int64
+	coveredWindows   map[string]time.Duration
+	latestExpiry     int64 // the latest second in which an entry of this file expires
+	oldestNeededFile int64 // the number of the oldest file that is still needed
+	isOldFormat      bool  // the file has the oldFormat
 }
 
 func (s fileHeader) appendTo(b []byte) []byte {
 	b = binary.BigEndian.AppendUint64(append(b, format), s.hashSeed)
 	for _, n := range []int64{
 		s.scannedTo, s.lastRecord.offset, s.lastRecord.storeTime, int64(s.lastRecord.bodyCRC),
-		s.evictedBelow, s.expiry, s.oldestFile,
+		s.evictedBelow, s.latestExpiry, s.oldestNeededFile,
 	} {
 		b = binary.AppendVarint(b, n)
 	}
@@ -93,7 +93,7 @@ func decode(b []byte) (s fileHeader, entries []byte, ok bool) {
 	s = fileHeader{
 		hashSeed: binary.BigEndian.Uint64(b[1:]), scannedTo: r.Varint(),
 		lastRecord:   recordIdentity{r.Varint(), r.Varint(), uint32(r.Varint())},
-		evictedBelow: r.Varint(), expiry: r.Varint(), oldestFile: r.Varint(), coveredWindows: map[string]time.Duration{},
+		evictedBelow: r.Varint(), latestExpiry: r.Varint(), oldestNeededFile: r.Varint(), coveredWindows: map[string]time.Duration{},
 		isOldFormat: b[0] == oldFormat,
 	}
 	for left := r.Count(); left > 0 && r.Err() == nil; left-- {
@@ -110,16 +110,16 @@ type windowFiles struct {
 	fs  vfs.FS
 	dir string
 
-	writeMu        sync.Mutex // is held while a file is written; the window's lock is free then
-	onDisk         []savedFile
-	lastHeader     fileHeader // the header of the last file
-	unsavedEntries []byte
-	unsavedExpiry  int64 // the latest expiry among the pending entries
+	writeMu             sync.Mutex // is held while a file is written; the window's lock is free then
+	onDisk              []savedFile
+	lastHeader          fileHeader // the header of the last file
+	unsavedEntries      []byte
+	latestUnsavedExpiry int64 // the latest expiry among the pending entries
 }
 
 type savedFile struct{ number, scannedTo, expiry int64 }
 
-func (f *windowFiles) name(number int64) string {
+func (f *windowFiles) pathOf(number int64) string {
 	return filepath.Join(f.dir, fmt.Sprintf("%020d", number))
 }
 
@@ -136,7 +136,7 @@ func (f *windowFiles) list() (numbers, entries []int64) {
 
 // read reads a file into a buffer, which entries is a part of. A new one for each file would grow the heap.
 func (f *windowFiles) read(number int64, buffer *[]byte) (s fileHeader, entries []byte, ok bool) {
-	file, err := f.fs.OpenFile(f.name(number), os.O_RDONLY|vfs.Brief, 0)
+	file, err := f.fs.OpenFile(f.pathOf(number), os.O_RDONLY|vfs.Brief, 0)
 	if err != nil {
 		return fileHeader{}, nil, false
 	}
@@ -168,32 +168,32 @@ func (f *windowFiles) load(t *table, now int64, fits func(fileHeader) bool) (_ f
 	f.writeMu.Lock()
 	defer f.writeMu.Unlock()
 	numbers, entries := f.list()
-	f.onDisk, f.lastHeader, f.unsavedExpiry = nil, fileHeader{}, 0
+	f.onDisk, f.lastHeader, f.latestUnsavedExpiry = nil, fileHeader{}, 0
 	total, first := int64(0), len(numbers) // The files before first do not fit into the table.
 	for ; first > 0 && total < t.capacity(); first-- {
 		total += entries[first-1]
 	}
 	buffer := new([]byte)
 	newest, _ := f.newestHeader(buffer)
-	t.fill(total, now, func(add func(entry)) {
+	t.bulkLoad(total, now, func(add func(entry)) {
 		for i, n := range numbers {
 			s, b, ok := f.read(n, buffer)
-			follows := i == 0 && n <= newest.oldestFile ||
+			follows := i == 0 && n <= newest.oldestNeededFile ||
 				i > 0 && n == numbers[i-1]+1 && s.hashSeed == f.lastHeader.hashSeed
 			if !ok || s.isOldFormat || !follows || !fits(s) {
 				return
 			}
-			f.onDisk, f.lastHeader = append(f.onDisk, savedFile{n, s.scannedTo, s.expiry}), s
-			if i < first && s.expiry >= now {
+			f.onDisk, f.lastHeader = append(f.onDisk, savedFile{n, s.scannedTo, s.latestExpiry}), s
+			if i < first && s.latestExpiry >= now {
 				t.evictedBelow = max(t.evictedBelow, s.lastRecord.offset)
 			}
-			for ; i >= first && s.expiry >= now && len(b) > 0; b = b[entrySize:] {
-				add(entryAt(b))
+			for ; i >= first && s.latestExpiry >= now && len(b) > 0; b = b[entrySize:] {
+				add(decodeEntry(b))
 			}
 		}
 	})
 	for _, n := range slices.Backward(numbers[len(f.onDisk):]) {
-		_ = f.fs.Remove(f.name(n)) // A file that stays is ignored at the next start too.
+		_ = f.fs.Remove(f.pathOf(n)) // A file that stays is ignored at the next start too.
 	}
 	return f.lastHeader, len(f.onDisk) > 0
 }
@@ -209,9 +209,9 @@ func (f *windowFiles) removeAll() {
 	}
 }
 
-// add adds an entry to the next file.
-func (f *windowFiles) add(e entry, expiry int64) {
-	f.unsavedEntries, f.unsavedExpiry = e.appendTo(f.unsavedEntries), max(f.unsavedExpiry, expiry)
+// addEntry adds an entry to the next file.
+func (f *windowFiles) addEntry(e entry, expiry int64) {
+	f.unsavedEntries, f.latestUnsavedExpiry = e.appendTo(f.unsavedEntries), max(f.latestUnsavedExpiry, expiry)
 }
 
 // isSaveDue reports whether enough has gathered for a file when the log is read up to head.
@@ -225,21 +225,21 @@ func (f *windowFiles) prepareWrite(s fileHeader, now int64) (write func() error)
 	if len(f.onDisk) > 0 {
 		number = f.onDisk[len(f.onDisk)-1].number + 1
 	}
-	f.onDisk = append(f.onDisk, savedFile{number, s.scannedTo, f.unsavedExpiry})
+	f.onDisk = append(f.onDisk, savedFile{number, s.scannedTo, f.latestUnsavedExpiry})
 	n := slices.IndexFunc(f.onDisk, func(k savedFile) bool {
 		return k.number == number || k.expiry >= now && k.scannedTo > s.evictedBelow
 	})
 	old := f.onDisk[:n]
 	f.onDisk = f.onDisk[n:]
-	s.expiry, s.oldestFile = f.unsavedExpiry, f.onDisk[0].number
+	s.latestExpiry, s.oldestNeededFile = f.latestUnsavedExpiry, f.onDisk[0].number
 	parts := encode(s, f.unsavedEntries)
-	f.lastHeader, f.unsavedEntries, f.unsavedExpiry = s, make([]byte, 0, len(f.unsavedEntries)+len(f.unsavedEntries)/8), 0
+	f.lastHeader, f.unsavedEntries, f.latestUnsavedExpiry = s, make([]byte, 0, len(f.unsavedEntries)+len(f.unsavedEntries)/8), 0
 	f.writeMu.Lock()
 	return func() error {
 		defer f.writeMu.Unlock()
-		err := f.write(f.name(number), parts)
+		err := f.write(f.pathOf(number), parts)
 		for _, k := range old {
-			_ = f.fs.Remove(f.name(k.number)) // its write may have failed
+			_ = f.fs.Remove(f.pathOf(k.number)) // its write may have failed
 		}
 		return err
 	}

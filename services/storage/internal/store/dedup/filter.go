@@ -28,10 +28,10 @@ type Options struct {
 	Windows func() *Windows
 	// MaxMemory bounds the table of the windows, bytes.
 	MaxMemory int64
-	// Dispatched returns a log offset at which a record ends, close to the end of the log.
-	Dispatched func() int64
-	// IsQueued reports whether a consume queue points to the record.
-	IsQueued func(*record.View) bool
+	// DispatchedOffset returns a log offset at which a record ends, close to the end of the log.
+	DispatchedOffset func() int64
+	// IsInConsumeQueue reports whether a consume queue points to the record.
+	IsInConsumeQueue func(*record.View) bool
 	// TicketRules makes the handle for a first copy that is a delayed or half message.
 	TicketRules waiting.Rules
 	Now         func() time.Time // nil: the system's clock
@@ -41,21 +41,21 @@ type Options struct {
 
 // Filter recognises duplicates. Its methods may be called concurrently.
 type Filter struct {
-	opts         Options
-	putIDs       putIDIndex
-	window       windowIndex
-	savedWindows *Windows // the windows in the files at the start; nil: there were none
-	status       atomic.Pointer[Status]
-	saveFailed   bool // the last file could not be written; only Run uses it
+	opts           Options
+	putIDs         putIDIndex
+	windowIndex    windowIndex
+	windowsAtStart *Windows // the windows in the files at the start; nil: there were none
+	status         atomic.Pointer[Status]
+	saveFailed     bool // the last file could not be written; only Run uses it
 }
 
 // Status describes the windows of a node.
 type Status struct {
-	Topics           int
+	TopicsWithWindow int
 	LongestWindow    time.Duration
 	Messages, Memory int64
-	// ShortenedTo is the length to which the memory limit has shortened the longest window, or 0.
-	ShortenedTo time.Duration
+	// WindowShortenedTo is the length to which the memory limit has shortened the longest window, or 0.
+	WindowShortenedTo time.Duration
 	// Backfilling says that earlier messages are still being read.
 	Backfilling bool
 }
@@ -66,20 +66,20 @@ func Open(fsys vfs.FS, root string, log Log, o Options) (*Filter, error) {
 		o.Now = time.Now
 	}
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler)).With("component", "dedup")
-	r, seed := logReader{log, o.IsQueued}, rand.Uint64()|1
+	r, seed := logReader{log, o.IsInConsumeQueue}, rand.Uint64()|1
 	f := &Filter{
 		opts: o,
 		putIDs: putIDIndex{
-			log: r, retried: newTable(retryMemory), scanned: newTable(scanMemory),
+			log: r, retriedPuts: newTable(retryMemory), scannedPuts: newTable(scanMemory),
 			hash: func(id uint64) uint64 { return (id ^ id>>32) * seed },
 		},
-		window: windowIndex{
-			log: r, dispatched: o.Dispatched, hash: xxhash.Sum64, table: newTable(o.MaxMemory),
+		windowIndex: windowIndex{
+			log: r, dispatchedOffset: o.DispatchedOffset, hash: xxhash.Sum64, table: newTable(o.MaxMemory),
 			files: &windowFiles{fs: fsys, dir: filepath.Join(root, filepath.FromSlash(Dir))},
 		},
 	}
-	if saved, ok := f.window.files.newestHeader(new([]byte)); ok {
-		f.savedWindows = &Windows{ByTopic: saved.coveredWindows, Since: o.Windows().Since, Provisional: true}
+	if saved, ok := f.windowIndex.files.newestHeader(new([]byte)); ok {
+		f.windowsAtStart = &Windows{ByTopic: saved.coveredWindows, EnabledAt: o.Windows().EnabledAt, TopicTableUnknown: true}
 	}
 	f.status.Store(&Status{})
 	set := instrument.New(o.Meter)
@@ -88,7 +88,7 @@ func Open(fsys vfs.FS, root string, log Log, o Options) (*Filter, error) {
 	set.Gauge("storage.dedup.memory", "By", "Memory of the windows of topics.", func() int64 { return f.Status().Memory })
 	set.Gauge("storage.dedup.shortened", "s", "By how much dedupMemory shortens the longest window.", func() int64 {
 		s := f.Status()
-		return int64((s.LongestWindow - cmp.Or(s.ShortenedTo, s.LongestWindow) + time.Second - 1) / time.Second)
+		return int64((s.LongestWindow - cmp.Or(s.WindowShortenedTo, s.LongestWindow) + time.Second - 1) / time.Second)
 	})
 	return f, set.Err()
 }
@@ -97,44 +97,44 @@ func Open(fsys vfs.FS, root string, log Log, o Options) (*Filter, error) {
 func (f *Filter) Close() {
 	f.putIDs.mu.Lock()
 	defer f.putIDs.mu.Unlock()
-	f.window.mu.Lock()
-	defer f.window.mu.Unlock()
-	f.putIDs.retried.clear()
-	f.putIDs.scanned.clear()
-	f.window.unload()
+	f.windowIndex.mu.Lock()
+	defer f.windowIndex.mu.Unlock()
+	f.putIDs.retriedPuts.clear()
+	f.putIDs.scannedPuts.clear()
+	f.windowIndex.unload()
 }
 
-// windows returns the windows in force. Until the topic table is known, those from before the start hold.
-func (f *Filter) windows() *Windows {
-	if now := f.opts.Windows(); !now.Provisional || f.savedWindows == nil {
+// currentWindows returns the windows in force. Until the topic table is known, those from before the start hold.
+func (f *Filter) currentWindows() *Windows {
+	if now := f.opts.Windows(); !now.TopicTableUnknown || f.windowsAtStart == nil {
 		return now
 	}
-	return f.savedWindows
+	return f.windowsAtStart
 }
 
-// Window returns the window of a topic; 0: it has none.
-func (f *Filter) Window(topic string) time.Duration { return f.windows().ByTopic[topic] }
+// WindowLength returns the window of a topic; 0: it has none.
+func (f *Filter) WindowLength(topic string) time.Duration { return f.currentWindows().ByTopic[topic] }
 
 // Status returns the state of the windows, which is up to a second old. It waits for no put.
 func (f *Filter) Status() Status {
-	s, windows := *f.status.Load(), f.windows()
-	s.Topics, s.LongestWindow = len(windows.ByTopic), longestWindow(windows.ByTopic)
-	s.Backfilling = s.Topics > 0 && f.window.backfilledFor.Load() != windows
-	if s.ShortenedTo >= s.LongestWindow {
-		s.ShortenedTo = 0
+	s, windows := *f.status.Load(), f.currentWindows()
+	s.TopicsWithWindow, s.LongestWindow = len(windows.ByTopic), longestWindow(windows.ByTopic)
+	s.Backfilling = s.TopicsWithWindow > 0 && f.windowIndex.backfilledWindows.Load() != windows
+	if s.WindowShortenedTo >= s.LongestWindow {
+		s.WindowShortenedTo = 0
 	}
 	return s
 }
 
-// Observe is called with each record that is dispatched.
-func (f *Filter) Observe(v *record.View) { f.putIDs.observe(v) }
+// ObserveDispatched is called with each record that is dispatched.
+func (f *Filter) ObserveDispatched(v *record.View) { f.putIDs.observeIfRetry(v) }
 
 // BeginEpoch is called before a master takes puts. Observe has seen the records before the log offset dispatched.
 func (f *Filter) BeginEpoch(dispatched int64) { f.putIDs.beginEpoch(dispatched, f.opts.Now().Unix()) }
 
 // Truncated is called after the log was truncated at an offset, and before the next append.
 func (f *Filter) Truncated(to int64) {
-	w := &f.window
+	w := &f.windowIndex
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if to < w.scannedTo {
@@ -146,11 +146,11 @@ func (f *Filter) Truncated(to int64) {
 func (f *Filter) Run(ctx context.Context) error {
 	for pause := time.Duration(0); backoff.Sleep(ctx, pause); {
 		switch more := f.followLog(false); {
-		case more && f.window.sawPut.Swap(false):
+		case more && f.windowIndex.hadRecentPut.Swap(false):
 			pause = time.Millisecond // about as long as a step, so that puts have the lock half of the time
 		case more:
 			pause = 0
-		case len(f.windows().ByTopic) > 0:
+		case len(f.currentWindows().ByTopic) > 0:
 			pause = followEvery
 		default:
 			pause = idleEvery
@@ -162,15 +162,15 @@ func (f *Filter) Run(ctx context.Context) error {
 
 // followLog does one step of Run, and reports whether the next one is due at once.
 func (f *Filter) followLog(last bool) (more bool) {
-	w, now := &f.window, f.opts.Now()
+	w, now := &f.windowIndex, f.opts.Now()
 	f.putIDs.sweep(now.Unix())
 	w.mu.Lock()
-	w.configure(f.windows(), now)
+	w.applyWindows(f.currentWindows(), now)
 	var write func() error
 	if len(w.windows.ByTopic) > 0 {
-		more = w.readNewRecords(f.opts.Dispatched(), now)
+		more = w.readNewRecords(f.opts.DispatchedOffset(), now)
 		if more = w.readBackfill(now) || more; !more {
-			w.table.sweep(now.Unix())
+			w.table.sweepNextShard(now.Unix())
 		}
 		write = w.prepareSave(now.Unix(), last)
 	}

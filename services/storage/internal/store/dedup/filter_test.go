@@ -48,8 +48,8 @@ func TestAStartReadsTheFilesAndNotTheLog(t *testing.T) {
 	r.fill(0, 20_000)
 	r.stop()
 	log := &countingLog{Log: r.log}
-	r.tune = func(f *Filter) { f.window.log.Log = log }
-	r.windows = &Windows{Provisional: true} // the topic table comes later
+	r.tune = func(f *Filter) { f.windowIndex.log.Log = log }
+	r.windows = &Windows{TopicTableUnknown: true} // the topic table comes later
 	r.open()
 	if r.stores(numbered(0)) || r.stores(numbered(19_999)) || !r.stores(numbered(20_000)) || log.bytes > 2000 {
 		t.Errorf("a repeat was stored, or %d bytes of the log were read", log.bytes)
@@ -71,10 +71,10 @@ func TestTheListOfWindowsOutlastsALossOfPower(t *testing.T) {
 		for r.followLog(false) {
 		}
 		restarted, err := Open(disk.CrashClone(memfs.OnlySynced), r.root, r.log, Options{
-			Windows: func() *Windows { return &Windows{Provisional: true} }, MaxMemory: MinMemory,
+			Windows: func() *Windows { return &Windows{TopicTableUnknown: true} }, MaxMemory: MinMemory,
 		})
 		r.must(err)
-		if got := restarted.Window("T"); got != windows["T"] {
+		if got := restarted.WindowLength("T"); got != windows["T"] {
 			t.Errorf("without the topic table the window is %v, want %v", got, windows["T"])
 		}
 		restarted.Close()
@@ -94,13 +94,13 @@ func TestTheBoundOnMemoryShortensTheWindow(t *testing.T) {
 	for range 2 {
 		r.followLog(false)
 		s := r.Status()
-		kept := int(s.ShortenedTo / time.Millisecond)
+		kept := int(s.WindowShortenedTo / time.Millisecond)
 		if s.Memory > MinMemory || kept < MinMemory/40 || kept >= n || s.Backfilling {
 			t.Fatalf("%+v", s)
 		}
 		for i := n - kept + 1; i < n; i += 7 {
 			if r.stores(numbered(i)) {
-				t.Fatalf("the repeat of %d was stored, though the window has %v", i, s.ShortenedTo)
+				t.Fatalf("the repeat of %d was stored, though the window has %v", i, s.WindowShortenedTo)
 			}
 		}
 		r.open()
@@ -111,7 +111,7 @@ func TestTheBoundOnMemoryShortensTheWindow(t *testing.T) {
 	r.stop()
 	r.memory *= 4
 	r.open()
-	if r.stop(); r.stores(numbered(1)) || r.Status().ShortenedTo != 0 {
+	if r.stop(); r.stores(numbered(1)) || r.Status().WindowShortenedTo != 0 {
 		t.Errorf("with more memory: %+v", r.Status())
 	}
 	r.now = r.now.Add(2 * time.Hour)
@@ -119,8 +119,8 @@ func TestTheBoundOnMemoryShortensTheWindow(t *testing.T) {
 	for range shardCount + 1 {
 		r.followLog(true)
 	}
-	numbers, _ := r.window.files.list()
-	if s := r.Status(); s.ShortenedTo != 0 || s.Messages != 1 || s.Memory != pageSlots*entrySize || len(numbers) != 1 {
+	numbers, _ := r.windowIndex.files.list()
+	if s := r.Status(); s.WindowShortenedTo != 0 || s.Messages != 1 || s.Memory != pageSlots*entrySize || len(numbers) != 1 {
 		t.Errorf("after the window: %+v, with the files %v", s, numbers)
 	}
 }
@@ -132,7 +132,7 @@ func TestAMessageTakesAtMost32Bytes(t *testing.T) {
 	defer table.clear()
 	for n := int64(1); n <= 1_500_000; n++ {
 		table.add(newEntry(uint64(n)*0x9E3779B97F4A7C15, 100, n), 0)
-		if memory := table.slots * entrySize; memory > 30*n+MinMemory {
+		if memory := table.totalSlots * entrySize; memory > 30*n+MinMemory {
 			t.Fatalf("%d bytes for %d messages", memory, n)
 		}
 	}
@@ -170,7 +170,7 @@ func TestARecordInABodyIsNoPlaceToStart(t *testing.T) {
 		}
 		r.write(&record.Draft{Topic: "other", Body: body})
 	}
-	log := r.window.log
+	log := r.windowIndex.log
 	if log.identityAt(bodyAt).storeTime != 1 {
 		t.Fatal("the forgery fails")
 	}
@@ -221,7 +221,7 @@ func TestRepeatsDoNotWaitForEachOthersReading(t *testing.T) {
 
 func TestALongReadingForgetsNoRepeat(t *testing.T) {
 	r := windowedRig(t)
-	r.windows, r.putIDs.scanned = &Windows{}, newTable(MinMemory)
+	r.windows, r.putIDs.scannedPuts = &Windows{}, newTable(MinMemory)
 	overtaken := try{messages: []message{numbered(0)}, id: 1}
 	r.put(try{overtaken.messages, overtaken.id, r.now})
 	for id := range uint64(70_000) {
@@ -230,8 +230,8 @@ func TestALongReadingForgetsNoRepeat(t *testing.T) {
 		r.write(d)
 	}
 	r.put(try{overtaken.messages, 2, r.now})
-	if _, stored := r.put(overtaken); stored[0] || r.putIDs.scanned.evictedBelow == 0 {
-		t.Errorf("the stalled try is stored, or nothing was evicted: %d", r.putIDs.scanned.evictedBelow)
+	if _, stored := r.put(overtaken); stored[0] || r.putIDs.scannedPuts.evictedBelow == 0 {
+		t.Errorf("the stalled try is stored, or nothing was evicted: %d", r.putIDs.scannedPuts.evictedBelow)
 	}
 }
 
@@ -249,7 +249,7 @@ func TestWhatTheStoreMakesOfAMessageIsNoFirstCopy(t *testing.T) {
 func exampleState() (fileHeader, []byte) {
 	return fileHeader{
 		hashSeed: 0x0102030405060708, scannedTo: 300, lastRecord: recordIdentity{150, 1_000_000, 9},
-		expiry: 1120, oldestFile: 1, coveredWindows: map[string]time.Duration{"T": 2 * time.Minute},
+		latestExpiry: 1120, oldestNeededFile: 1, coveredWindows: map[string]time.Duration{"T": 2 * time.Minute},
 	}, newEntry(0xAABBCCDDEE<<expiryBits, 1120, 150).appendTo(nil)
 }
 
@@ -294,7 +294,7 @@ func BenchmarkLoad(b *testing.B) {
 	const total = 10_000_000
 	f := &windowFiles{fs: vfs.OS(), dir: b.TempDir()}
 	for n := int64(1); n <= total; n++ {
-		if f.add(newEntry(uint64(n)*0x9E3779B97F4A7C15, 100, n), 100); f.isSaveDue(0) || n == total {
+		if f.addEntry(newEntry(uint64(n)*0x9E3779B97F4A7C15, 100, n), 100); f.isSaveDue(0) || n == total {
 			if err := f.prepareWrite(fileHeader{scannedTo: n}, 0)(); err != nil {
 				b.Fatal(err)
 			}
@@ -303,7 +303,7 @@ func BenchmarkLoad(b *testing.B) {
 	for b.Loop() {
 		t := newTable(384 << 20)
 		f.load(t, 0, func(fileHeader) bool { return true })
-		b.ReportMetric(float64(t.slots*entrySize)/float64(t.usedSlots), "bytes/message")
+		b.ReportMetric(float64(t.totalSlots*entrySize)/float64(t.usedSlots), "bytes/message")
 		t.clear()
 	}
 }

@@ -9,11 +9,11 @@ import (
 type PutGroup struct {
 	hasPutIDs, hasRetry, hasWindow bool
 	now                            time.Time
-	unwritten                      map[uint64]bool // hashes of the unwritten records that have passed FindDuplicates
+	unwrittenHashes                map[uint64]bool // hashes of the unwritten records that have passed FindDuplicates
 }
 
 // Include adds a put before LockGroup.
-func (g *PutGroup) Include(c *Check) {
+func (g *PutGroup) Include(c *PutCheck) {
 	g.hasPutIDs = g.hasPutIDs || c.HasPutIDs
 	g.hasRetry = g.hasRetry || c.FirstTryTime != 0
 	g.hasWindow = g.hasWindow || c.Window > 0
@@ -24,22 +24,22 @@ func (g *PutGroup) Include(c *Check) {
 func (g *PutGroup) NeedsExclusiveLock() bool { return g.hasRetry || g.hasWindow }
 
 // AddUnwritten records that a put which has passed FindDuplicates is about to be written.
-func (g *PutGroup) AddUnwritten(c *Check) {
-	for _, hash := range c.hashes {
-		if g.unwritten == nil {
-			g.unwritten = map[uint64]bool{}
+func (g *PutGroup) AddUnwritten(c *PutCheck) {
+	for _, hash := range c.newRecordHashes {
+		if g.unwrittenHashes == nil {
+			g.unwrittenHashes = map[uint64]bool{}
 		}
-		g.unwritten[hash] = true
+		g.unwrittenHashes[hash] = true
 	}
 }
 
-// Collides reports whether a put may duplicate an unwritten one. It is checked again after that one is written.
-func (g *PutGroup) Collides(c *Check) bool {
-	return slices.ContainsFunc(c.hashes, func(hash uint64) bool { return g.unwritten[hash] })
+// CollidesWithUnwritten reports whether a put may duplicate an unwritten one. It is checked again after that one is written.
+func (g *PutGroup) CollidesWithUnwritten(c *PutCheck) bool {
+	return slices.ContainsFunc(c.newRecordHashes, func(hash uint64) bool { return g.unwrittenHashes[hash] })
 }
 
 // ClearUnwritten records that each put from AddUnwritten is in the log, or has failed.
-func (g *PutGroup) ClearUnwritten() { clear(g.unwritten) }
+func (g *PutGroup) ClearUnwritten() { clear(g.unwrittenHashes) }
 
 // LockGroup lets no other copy of the group's puts pass until UnlockGroup.
 func (f *Filter) LockGroup(g *PutGroup) {
@@ -48,22 +48,22 @@ func (f *Filter) LockGroup(g *PutGroup) {
 	} else if g.hasPutIDs {
 		f.putIDs.mu.RLock()
 	}
-	if w := &f.window; g.hasWindow {
+	if w := &f.windowIndex; g.hasWindow {
 		w.mu.Lock()
-		w.sawPut.Store(true)
-		w.configure(f.windows(), g.now)
+		w.hadRecentPut.Store(true)
+		w.applyWindows(f.currentWindows(), g.now)
 	}
 }
 
 // UnlockGroup undoes LockGroup.
 func (f *Filter) UnlockGroup(g *PutGroup) {
 	if g.hasWindow {
-		f.window.mu.Unlock()
+		f.windowIndex.mu.Unlock()
 	}
 	if g.hasRetry {
 		f.putIDs.mu.Unlock()
 	} else if g.hasPutIDs {
 		f.putIDs.mu.RUnlock()
 	}
-	*g = PutGroup{unwritten: g.unwritten}
+	*g = PutGroup{unwrittenHashes: g.unwrittenHashes}
 }

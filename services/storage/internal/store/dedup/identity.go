@@ -76,7 +76,7 @@ func appendIdentity(dst, topic []byte, v *record.View) (_ []byte, keyed bool) {
 		case propertyCancels:
 			cancels = value
 		}
-		if setBySender(name, value) {
+		if isSenderProperty(name, value) {
 			pairs = append(pairs, name[:len(name)+1+len(value)]) // the value follows the name and a separator
 		}
 		return true
@@ -96,8 +96,8 @@ func appendIdentity(dst, topic []byte, v *record.View) (_ []byte, keyed bool) {
 	return appendFields(dst, pairs...), false
 }
 
-// setBySender reports whether a property is the same in all tries of a send, as its sender has set it.
-func setBySender(name, value []byte) bool {
+// isSenderProperty reports whether a property is the same in all tries of a send, as its sender has set it.
+func isSenderProperty(name, value []byte) bool {
 	switch string(name) {
 	case record.PropertyUniqueKey, record.PropertyTags, record.PropertyKeys, propertyResendCount,
 		rocketmq.PropertySentOnBy:

@@ -110,15 +110,15 @@ func TestAFileOfRelease4GivesOnlyItsWindows(t *testing.T) {
 	r := newRig(t, memfs.New(), "data", 1<<20, windows)
 	r.stores(numbered(1))
 	r.stop()
-	name := r.window.files.name(1)
-	s, _, ok := r.window.files.read(1, new([]byte))
+	name := r.windowIndex.files.pathOf(1)
+	s, _, ok := r.windowIndex.files.read(1, new([]byte))
 	if !ok {
 		t.Fatal("no file was written")
 	}
-	head, entries := s.appendTo(nil), newEntry(1<<expiryBits, s.expiry, 0).appendTo(nil) // the hash of another identity
+	head, entries := s.appendTo(nil), newEntry(1<<expiryBits, s.latestExpiry, 0).appendTo(nil) // the hash of another identity
 	head[0] = oldFormat
-	r.must(r.window.files.write(name, [][]byte{head, entries, checksum(head, entries)}))
-	r.windows = &Windows{Provisional: true}
+	r.must(r.windowIndex.files.write(name, [][]byte{head, entries, checksum(head, entries)}))
+	r.windows = &Windows{TopicTableUnknown: true}
 	r.open()
 	if r.stores(numbered(1)) {
 		t.Error("the repeat of a message from before the upgrade is stored")

@@ -17,7 +17,7 @@ type Log interface {
 // logReader reads the log, and skips what it cannot read. The queues report such damage.
 type logReader struct {
 	Log
-	isQueued func(*record.View) bool
+	isInConsumeQueue func(*record.View) bool
 }
 
 // logRange is a part of the log that is still to be read. It begins and ends between records.
@@ -85,7 +85,7 @@ func (r logReader) offsetAtTime(time int64) int64 {
 			continue
 		}
 		low = head.PhysicalOffset
-		if r.isQueued(&head) { // else it may be a part of some message's body
+		if r.isInConsumeQueue(&head) { // else it may be a part of some message's body
 			found = low
 		}
 	}

@@ -82,7 +82,7 @@ func (w *walk) play(p try) {
 				w.t.Fatalf("%+v of put %d was stored, though %+v is at %d", m, putID, w.model[offset], offset)
 			}
 		}
-		w.model[offsets[i]] = logged{m, putID, time.UnixMilli(w.window.log.identityAt(offsets[i]).storeTime)}
+		w.model[offsets[i]] = logged{m, putID, time.UnixMilli(w.windowIndex.log.identityAt(offsets[i]).storeTime)}
 	}
 }
 
@@ -143,17 +143,17 @@ func (w *walk) replicate() {
 	for range w.random.IntN(40) {
 		m := w.message(pick(w, "A", "B", "C"), false)
 		offset := w.write(m.draft())
-		w.model[offset] = logged{m, 0, time.UnixMilli(w.window.log.identityAt(offset).storeTime)}
+		w.model[offset] = logged{m, 0, time.UnixMilli(w.windowIndex.log.identityAt(offset).storeTime)}
 	}
 }
 
 // damage cuts a file of the window short, or removes one.
 func (w *walk) damage() {
-	files := w.window.files
+	files := w.windowIndex.files
 	if numbers, _ := files.list(); len(numbers) > 0 && w.random.IntN(2) == 0 {
-		w.must(w.fs.Remove(files.name(pick(w, numbers...))))
+		w.must(w.fs.Remove(files.pathOf(pick(w, numbers...))))
 	} else if len(numbers) > 0 {
-		f, err := w.fs.OpenFile(files.name(pick(w, numbers...)), os.O_RDWR, 0)
+		f, err := w.fs.OpenFile(files.pathOf(pick(w, numbers...)), os.O_RDWR, 0)
 		w.must(err)
 		w.must(f.Truncate(w.random.Int64N(30)))
 		w.must(f.Close())
@@ -217,7 +217,7 @@ func TestTheFilterAgreesWithAPlainMap(t *testing.T) {
 			if w.hostile {
 				bits := pick(w, uint64(0), 3<<62, 15<<60)
 				w.tune = func(f *Filter) {
-					f.window.hash = func(b []byte) uint64 { return xxhash.Sum64(b)&bits | 1<<40 }
+					f.windowIndex.hash = func(b []byte) uint64 { return xxhash.Sum64(b)&bits | 1<<40 }
 					f.putIDs.hash = func(id uint64) uint64 { return id<<60&bits | 1<<40 }
 				}
 				w.tune(w.Filter)

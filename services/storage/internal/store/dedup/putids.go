@@ -38,11 +38,11 @@ type putIDIndex struct {
 	log  logReader
 	hash func(uint64) uint64
 
-	mu          sync.RWMutex // shared from the search for a first try to its append; exclusive for a retry
-	retried     *table       // the puts that were retried
-	scanned     *table       // the puts in those parts of the log that were scanned for retries
-	unscanned   []logRange   // the other parts, ascending; the last one has no end. Empty means the whole log.
-	scanBeganAt int64        // second in which the reading began
+	mu              sync.RWMutex // shared from the search for a first try to its append; exclusive for a retry
+	retriedPuts     *table       // the puts that were retried
+	scannedPuts     *table       // the puts in those parts of the log that were scanned for retries
+	unscannedRanges []logRange   // the other parts, ascending; the last one has no end. Empty means the whole log.
+	scanBeganAt     int64        // second in which the reading began
 
 	observedMu      sync.Mutex
 	observedRetries []entry // retries in the log that the table lacks
@@ -56,35 +56,35 @@ func (p *putIDIndex) searchStart(time int64) int64 {
 
 // scanMore reads the next unread part of the log from an offset on, and reports whether more is left.
 func (p *putIDIndex) scanMore(from, now int64) (more bool) {
-	if len(p.unscanned) == 0 || max(now-p.scanBeganAt, p.scanBeganAt-now) > scanTTL {
-		p.unscanned, p.scanBeganAt = []logRange{{0, math.MaxInt64}}, now
+	if len(p.unscannedRanges) == 0 || max(now-p.scanBeganAt, p.scanBeganAt-now) > scanTTL {
+		p.unscannedRanges, p.scanBeganAt = []logRange{{0, math.MaxInt64}}, now
 	}
-	i := slices.IndexFunc(p.unscanned, func(s logRange) bool { return s.end > from })
-	if s := p.unscanned[i]; s.pos < from {
-		p.unscanned = slices.Replace(p.unscanned, i, i+1, logRange{s.pos, from}, logRange{from, s.end})
+	i := slices.IndexFunc(p.unscannedRanges, func(s logRange) bool { return s.end > from })
+	if s := p.unscannedRanges[i]; s.pos < from {
+		p.unscannedRanges = slices.Replace(p.unscannedRanges, i, i+1, logRange{s.pos, from}, logRange{from, s.end})
 		i++
 	}
 	end := p.log.End()
-	next, ok := p.log.scan(logRange{p.unscanned[i].pos, min(p.unscanned[i].end, end)}, func(v *record.View) {
+	next, ok := p.log.scan(logRange{p.unscannedRanges[i].pos, min(p.unscannedRanges[i].end, end)}, func(v *record.View) {
 		if id, _ := v.PutID(); id != 0 {
-			p.scanned.add(newEntry(p.hash(id), now+2*scanTTL, v.PhysicalOffset), now)
+			p.scannedPuts.add(newEntry(p.hash(id), now+2*scanTTL, v.PhysicalOffset), now)
 		}
 	})
-	if p.unscanned[i].pos = next; p.unscanned[i].done() {
-		p.unscanned = slices.Delete(p.unscanned, i, i+1)
+	if p.unscannedRanges[i].pos = next; p.unscannedRanges[i].done() {
+		p.unscannedRanges = slices.Delete(p.unscannedRanges, i, i+1)
 	}
 	return ok && next < end
 }
 
-// remember keeps the record of a put that was retried. p.mu is held exclusively.
-func (p *putIDIndex) remember(id uint64, offset, now int64) {
+// addRetried keeps the record of a put that was retried. p.mu is held exclusively.
+func (p *putIDIndex) addRetried(id uint64, offset, now int64) {
 	if id != 0 {
-		p.retried.add(newEntry(p.hash(id), now+retryTTL, offset), now)
+		p.retriedPuts.add(newEntry(p.hash(id), now+retryTTL, offset), now)
 	}
 }
 
-// observe remembers a record that was stored as a retry. It does not wait for a put.
-func (p *putIDIndex) observe(v *record.View) {
+// observeIfRetry remembers a record that was stored as a retry. It does not wait for a put.
+func (p *putIDIndex) observeIfRetry(v *record.View) {
 	id, repeated := v.PutID()
 	if !repeated {
 		return
@@ -101,7 +101,7 @@ func (p *putIDIndex) observe(v *record.View) {
 // have stored. Those from the log offset unobserved on are still to be observed.
 func (p *putIDIndex) beginEpoch(unobserved, now int64) {
 	for s, ok := (logRange{unobserved, p.log.End()}), true; ok && !s.done(); {
-		s.pos, ok = p.log.scan(s, p.observe)
+		s.pos, ok = p.log.scan(s, p.observeIfRetry)
 	}
 	p.observedMu.Lock()
 	observed := p.observedRetries
@@ -109,10 +109,10 @@ func (p *putIDIndex) beginEpoch(unobserved, now int64) {
 	p.observedMu.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.unscanned = nil
+	p.unscannedRanges = nil
 	for _, e := range observed {
 		if e.secondsLeft(now) <= maxTTL {
-			p.retried.add(e, now)
+			p.retriedPuts.add(e, now)
 		}
 	}
 }
@@ -121,7 +121,7 @@ func (p *putIDIndex) beginEpoch(unobserved, now int64) {
 func (p *putIDIndex) sweep(now int64) {
 	if p.mu.TryLock() {
 		defer p.mu.Unlock()
-		p.retried.sweep(now)
-		p.scanned.sweep(now)
+		p.retriedPuts.sweepNextShard(now)
+		p.scannedPuts.sweepNextShard(now)
 	}
 }

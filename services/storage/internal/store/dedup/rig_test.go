@@ -22,7 +22,7 @@ type rig struct {
 	windows *Windows
 	memory  int64
 	tune    func(*Filter) // called after each Open
-	check   Check
+	check   PutCheck
 }
 
 func newRig(t testing.TB, fs vfs.FS, root string, fileSize int64, windows map[string]time.Duration) *rig {
@@ -54,8 +54,8 @@ func (r *rig) open() {
 	}
 	var err error
 	r.Filter, err = Open(r.fs, r.root, r.log, Options{
-		Windows: func() *Windows { return r.windows }, MaxMemory: r.memory, Dispatched: r.log.End,
-		IsQueued: func(v *record.View) bool { return string(v.Topic) != "forged" }, Now: func() time.Time { return r.now },
+		Windows: func() *Windows { return r.windows }, MaxMemory: r.memory, DispatchedOffset: r.log.End,
+		IsInConsumeQueue: func(v *record.View) bool { return string(v.Topic) != "forged" }, Now: func() time.Time { return r.now },
 	})
 	r.must(err)
 	r.tune(r.Filter)
@@ -110,7 +110,7 @@ type try struct {
 // put does what the store does. It returns the log offset of each message, and which of them were stored now.
 func (r *rig) put(p try) (offsets []int64, stored []bool) {
 	c, topic := &r.check, p.messages[0].topic
-	c.Put = Put{Topic: topic, Window: r.Window(topic), HasPutIDs: p.id != 0, Now: r.now}
+	c.Put = Put{Topic: topic, Window: r.WindowLength(topic), HasPutIDs: p.id != 0, Now: r.now}
 	if !p.began.IsZero() {
 		c.FirstTryTime = FirstTryTime(r.now.UnixMilli(), p.began.UnixMilli(), r.now.Sub(p.began).Milliseconds())
 	}
@@ -122,7 +122,7 @@ func (r *rig) put(p try) (offsets []int64, stored []bool) {
 		}
 		records = append(records, record.Append(nil, d, true))
 	}
-	r.must(r.Prepare(r.t.Context(), c))
+	r.must(r.ScanLogFor(r.t.Context(), c))
 	var g PutGroup
 	g.Include(c)
 	r.LockGroup(&g)
@@ -149,7 +149,7 @@ func (r *rig) put(p try) (offsets []int64, stored []bool) {
 		case c.Duplicates[i].First != nil:
 			offsets = append(offsets, c.Duplicates[i].First.Offset)
 		default:
-			offsets = append(offsets, offsets[c.Duplicates[i].EarlierInBatch-1])
+			offsets = append(offsets, offsets[c.Duplicates[i].FirstNumberInBatch-1])
 		}
 	}
 	return offsets, stored

@@ -30,73 +30,73 @@ const (
 
 // entry says that the record at a log offset has a hash.
 type entry struct {
-	key    uint64 // the upper 40 bits of the hash, then the lower 24 bits of the second in which it expires; 0: none
-	offset int64
+	hashAndExpiry uint64 // the upper 40 bits of the hash, then the lower 24 bits of the second in which it expires; 0: none
+	logOffset     int64
 }
 
 func newEntry(hash uint64, expiry, offset int64) entry {
 	return entry{hash&^expiryMask | uint64(expiry)&expiryMask, offset}
 }
 
-func entryAt(b []byte) entry {
+func decodeEntry(b []byte) entry {
 	return entry{binary.LittleEndian.Uint64(b), int64(binary.LittleEndian.Uint64(b[8:]))}
 }
 
 func (e entry) appendTo(b []byte) []byte {
-	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, e.key), uint64(e.offset))
+	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, e.hashAndExpiry), uint64(e.logOffset))
 }
 
-func (e entry) matchesHash(hash uint64) bool { return (e.key^hash)&^expiryMask == 0 }
+func (e entry) matchesHash(hash uint64) bool { return (e.hashAndExpiry^hash)&^expiryMask == 0 }
 
 // secondsLeft returns the seconds from now to the expiry; more than maxTTL for an entry that has expired.
-func (e entry) secondsLeft(now int64) uint64 { return (e.key - uint64(now)) & expiryMask }
+func (e entry) secondsLeft(now int64) uint64 { return (e.hashAndExpiry - uint64(now)) & expiryMask }
 
 // table is a hash table of entries with a bound on its memory. That memory is mapped and not on the heap, where the
 // collector would let as much garbage gather again. Times are seconds since 1970. Only find may run concurrently.
 type table struct {
-	shards         [shardCount]shard
-	maxSlots       int   // bounds the slots of one shard
-	maxPerHash     int   // bounds the entries with one hash
-	usedSlots      int64 // slots of all shards, expired entries included
-	slots          int64
-	evictedBelow   int64 // entries before this log offset may have been removed for lack of memory
-	lastSweptShard uint8 // the shard that sweep looked at last
-	scratch        []entry
+	shards           [shardCount]shard
+	maxSlotsPerShard int   // bounds the slots of one shard
+	maxPerHash       int   // bounds the entries with one hash
+	usedSlots        int64 // slots of all shards, expired entries included
+	totalSlots       int64
+	evictedBelow     int64 // entries before this log offset may have been removed for lack of memory
+	lastSweptShard   uint8 // the shard that sweep looked at last
+	scratch          []entry
 }
 
 // shard is a part of a table that is rebuilt by itself, so that no put waits long. It probes linearly.
 type shard struct {
-	memory []byte
-	used   int
+	memory    []byte
+	usedSlots int
 }
 
 func newTable(memory int64) *table {
-	return &table{maxSlots: int(max(memory/MinMemory, 1)) * pageSlots, maxPerHash: maxEqual}
+	return &table{maxSlotsPerShard: int(max(memory/MinMemory, 1)) * pageSlots, maxPerHash: maxEqual}
 }
 
 // capacity returns how many entries the table keeps at least.
-func (t *table) capacity() int64 { return int64(t.maxSlots) * shardCount * keptLoad / 100 }
+func (t *table) capacity() int64 { return int64(t.maxSlotsPerShard) * shardCount * keptLoad / 100 }
 
 func (t *table) shardOf(hash uint64) *shard { return &t.shards[hash>>shardShift] }
 
-func (s *shard) slots() int { return len(s.memory) / entrySize }
+func (s *shard) slotCount() int { return len(s.memory) / entrySize }
 
-func (s *shard) full() bool { return s.used*100 >= s.slots()*fullLoad }
+func (s *shard) full() bool { return s.usedSlots*100 >= s.slotCount()*fullLoad }
 
-func (s *shard) at(i int) entry { return entryAt(s.memory[i*entrySize:]) }
+func (s *shard) at(i int) entry { return decodeEntry(s.memory[i*entrySize:]) }
 
 func (s *shard) set(i int, e entry) {
 	b := s.memory[i*entrySize:][:entrySize]
-	binary.LittleEndian.PutUint64(b, e.key)
-	binary.LittleEndian.PutUint64(b[8:], uint64(e.offset))
+	binary.LittleEndian.PutUint64(b, e.hashAndExpiry)
+	binary.LittleEndian.PutUint64(b[8:], uint64(e.logOffset))
 }
 
-func (s *shard) firstSlot(hash uint64) int {
-	return int(uint64(uint32(hash>>expiryBits)) * uint64(s.slots()) >> 32)
+func (s *shard) homeSlot(hash uint64) int {
+	return int(uint64(uint32(hash>>expiryBits)) * uint64(s.slotCount()) >> 32)
 }
 
-func (s *shard) next(i int) int {
-	if i+1 == s.slots() {
+func (s *shard) nextSlot(i int) int {
+	if i+1 == s.slotCount() {
 		return 0
 	}
 	return i + 1
@@ -105,12 +105,12 @@ func (s *shard) next(i int) int {
 // find appends the log offsets of the entries with a hash that have not expired.
 func (t *table) find(dst []int64, hash uint64, now int64) []int64 {
 	s := t.shardOf(hash)
-	if s.used == 0 {
+	if s.usedSlots == 0 {
 		return dst
 	}
-	for i := s.firstSlot(hash); s.at(i).key != 0; i = s.next(i) {
+	for i := s.homeSlot(hash); s.at(i).hashAndExpiry != 0; i = s.nextSlot(i) {
 		if e := s.at(i); e.matchesHash(hash) && e.secondsLeft(now) <= maxTTL {
-			dst = append(dst, e.offset)
+			dst = append(dst, e.logOffset)
 		}
 	}
 	return dst
@@ -118,40 +118,40 @@ func (t *table) find(dst []int64, hash uint64, now int64) []int64 {
 
 // add adds an entry. If the table has it, the later expiry holds.
 func (t *table) add(e entry, now int64) {
-	s := t.shardOf(e.key)
+	s := t.shardOf(e.hashAndExpiry)
 	if s.full() {
-		t.rebuild(s, now)
+		t.rebuildShard(s, now)
 	}
 	if s.full() { // the system has no memory
-		t.evictedBelow = max(t.evictedBelow, e.offset)
+		t.evictedBelow = max(t.evictedBelow, e.logOffset)
 		return
 	}
 	t.insert(s, e, now)
 }
 
 func (t *table) insert(s *shard, e entry, now int64) {
-	i, equal, oldest := s.firstSlot(e.key), 0, 0
-	for ; s.at(i).key != 0; i = s.next(i) {
+	i, equal, oldest := s.homeSlot(e.hashAndExpiry), 0, 0
+	for ; s.at(i).hashAndExpiry != 0; i = s.nextSlot(i) {
 		there := s.at(i)
-		if !there.matchesHash(e.key) {
+		if !there.matchesHash(e.hashAndExpiry) {
 			continue
 		}
-		if there.offset == e.offset {
+		if there.logOffset == e.logOffset {
 			if left := there.secondsLeft(now); left > maxTTL || left < e.secondsLeft(now) {
 				s.set(i, e)
 			}
 			return
 		}
-		if equal == 0 || there.offset < s.at(oldest).offset {
+		if equal == 0 || there.logOffset < s.at(oldest).logOffset {
 			oldest = i
 		}
 		equal++
 	}
 	if equal < t.maxPerHash {
 		s.set(i, e)
-		s.used++
+		s.usedSlots++
 		t.usedSlots++
-	} else if e.offset > s.at(oldest).offset {
+	} else if e.logOffset > s.at(oldest).logOffset {
 		s.set(oldest, e)
 	}
 }
@@ -159,8 +159,8 @@ func (t *table) insert(s *shard, e entry, now int64) {
 // liveEntries returns the entries of a shard that have not expired. They are valid until the next call.
 func (t *table) liveEntries(s *shard, now int64) []entry {
 	t.scratch = t.scratch[:0]
-	for i := range s.slots() {
-		if e := s.at(i); e.key != 0 && e.secondsLeft(now) <= maxTTL {
+	for i := range s.slotCount() {
+		if e := s.at(i); e.hashAndExpiry != 0 && e.secondsLeft(now) <= maxTTL {
 			t.scratch = append(t.scratch, e)
 		}
 	}
@@ -168,34 +168,36 @@ func (t *table) liveEntries(s *shard, now int64) []entry {
 }
 
 // slotsFor returns the size of a shard for n entries.
-func (t *table) slotsFor(n int) int { return min((n*100/freshLoad/pageSlots+1)*pageSlots, t.maxSlots) }
+func (t *table) slotsFor(n int) int {
+	return min((n*100/freshLoad/pageSlots+1)*pageSlots, t.maxSlotsPerShard)
+}
 
-// rebuild removes what has expired from a shard, and the oldest entries if it cannot grow, and gives it a fitting size.
-func (t *table) rebuild(s *shard, now int64) {
+// rebuildShard removes what has expired from a shard, and the oldest entries if it cannot grow, and gives it a fitting size.
+func (t *table) rebuildShard(s *shard, now int64) {
 	live := t.liveEntries(s, now)
 	// New memory is not worth a small change.
-	if want := t.slotsFor(len(live)); max(want-s.slots(), s.slots()-want) > s.slots()/32 || want == t.maxSlots {
-		t.resize(s, want)
+	if want := t.slotsFor(len(live)); max(want-s.slotCount(), s.slotCount()-want) > s.slotCount()/32 || want == t.maxSlotsPerShard {
+		t.reallocateShard(s, want)
 	}
 	clear(s.memory)
-	t.usedSlots -= int64(s.used)
-	s.used = 0
-	from := t.evict(live, s.slots()*keptLoad/100)
+	t.usedSlots -= int64(s.usedSlots)
+	s.usedSlots = 0
+	from := t.chooseEvictionOffset(live, s.slotCount()*keptLoad/100)
 	for _, e := range live {
-		if e.offset >= from && !s.full() {
+		if e.logOffset >= from && !s.full() {
 			t.insert(s, e, now)
 		}
 	}
 }
 
-// evict returns the log offset from which on about keep of the entries lie.
-func (t *table) evict(live []entry, keep int) (from int64) {
+// chooseEvictionOffset returns the log offset from which on about keep of the entries lie.
+func (t *table) chooseEvictionOffset(live []entry, keep int) (from int64) {
 	if len(live) <= keep {
 		return 0
 	}
 	sample := make([]int64, min(len(live), 1024))
 	for i := range sample {
-		sample[i] = live[i*len(live)/len(sample)].offset
+		sample[i] = live[i*len(live)/len(sample)].logOffset
 	}
 	slices.Sort(sample)
 	from = sample[min((len(live)-keep)*len(sample)/len(live), len(sample)-1)]
@@ -203,9 +205,9 @@ func (t *table) evict(live []entry, keep int) (from int64) {
 	return from
 }
 
-// resize gives a shard new, empty memory. If it has that size, or the system has no memory, it stays as it is.
-func (t *table) resize(s *shard, slots int) {
-	if slots == s.slots() {
+// reallocateShard gives a shard new, empty memory. If it has that size, or the system has no memory, it stays as it is.
+func (t *table) reallocateShard(s *shard, slots int) {
+	if slots == s.slotCount() {
 		return
 	}
 	var memory []byte
@@ -219,50 +221,50 @@ func (t *table) resize(s *shard, slots int) {
 	if s.memory != nil {
 		_ = unix.Munmap(s.memory) // it fails only for memory that is not mapped
 	}
-	t.usedSlots, t.slots = t.usedSlots-int64(s.used), t.slots+int64(slots-s.slots())
+	t.usedSlots, t.totalSlots = t.usedSlots-int64(s.usedSlots), t.totalSlots+int64(slots-s.slotCount())
 	*s = shard{memory: memory}
 }
 
-// sweep gives back the memory that the next shard no longer needs.
-func (t *table) sweep(now int64) {
+// sweepNextShard gives back the memory that the next shard no longer needs.
+func (t *table) sweepNextShard(now int64) {
 	t.lastSweptShard++
 	s := &t.shards[t.lastSweptShard]
 	if n := len(t.liveEntries(s, now)); n == 0 {
-		t.resize(s, 0)
-	} else if t.slotsFor(n) < s.slots()-s.slots()/8 || n < s.used/2 {
-		t.rebuild(s, now)
+		t.reallocateShard(s, 0)
+	} else if t.slotsFor(n) < s.slotCount()-s.slotCount()/8 || n < s.usedSlots/2 {
+		t.rebuildShard(s, now)
 	}
 }
 
 // clear removes all entries and gives back all memory.
 func (t *table) clear() {
 	for i := range t.shards {
-		t.resize(&t.shards[i], 0)
+		t.reallocateShard(&t.shards[i], 0)
 	}
 	t.evictedBelow, t.scratch = 0, nil
 }
 
-// fill gives an empty table about n entries, which each passes to add. They are first sorted into their shards, and
+// bulkLoad gives an empty table about n entries, which each passes to add. They are first sorted into their shards, and
 // then placed while a shard is in the CPU's cache: that is several times faster than to add them one by one.
-func (t *table) fill(n, now int64, each func(add func(entry))) {
+func (t *table) bulkLoad(n, now int64, each func(add func(entry))) {
 	slots := t.slotsFor(int(n / shardCount))
 	var placed [shardCount]bool
 	each(func(e entry) {
-		s, placed := t.shardOf(e.key), &placed[e.key>>shardShift]
-		if s.used == 0 {
-			t.resize(s, slots)
+		s, placed := t.shardOf(e.hashAndExpiry), &placed[e.hashAndExpiry>>shardShift]
+		if s.usedSlots == 0 {
+			t.reallocateShard(s, slots)
 		}
 		if *placed = *placed || s.full(); *placed { // add rebuilds it, and evicts the oldest entries
 			t.add(e, now)
 			return
 		}
-		s.set(s.used, e)
-		s.used++
+		s.set(s.usedSlots, e)
+		s.usedSlots++
 		t.usedSlots++
 	})
 	for i := range t.shards {
-		if t.shards[i].used > 0 {
-			t.rebuild(&t.shards[i], now)
+		if t.shards[i].usedSlots > 0 {
+			t.rebuildShard(&t.shards[i], now)
 		}
 	}
 }

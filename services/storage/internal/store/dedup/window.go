@@ -21,10 +21,10 @@ const (
 // Windows are the windows of all topics that have one. A value never changes.
 type Windows struct {
 	ByTopic map[string]time.Duration
-	// Since is when a topic got its window, ms. Earlier messages do not count: they may be of a topic that was deleted.
-	Since map[string]int64
-	// Provisional says that the topic table is not known yet.
-	Provisional bool
+	// EnabledAt is when a topic got its window, ms. Earlier messages do not count: they may be of a topic that was deleted.
+	EnabledAt map[string]int64
+	// TopicTableUnknown says that the topic table is not known yet.
+	TopicTableUnknown bool
 }
 
 func longestWindow(windows map[string]time.Duration) (d time.Duration) {
@@ -37,28 +37,28 @@ func longestWindow(windows map[string]time.Duration) (d time.Duration) {
 // windowIndex finds the records of the topics that have a deduplication window by their identity. It is filled from the
 // log up to scannedTo. If a topic's window is new or longer, its records in backfill are still missing.
 type windowIndex struct {
-	log           logReader
-	dispatched    func() int64
-	hash          func([]byte) uint64
-	backfilledFor atomic.Pointer[Windows] // the windows for which no earlier message is missing
-	sawPut        atomic.Bool             // a put has come since Run last checked
+	log               logReader
+	dispatchedOffset  func() int64
+	hash              func([]byte) uint64
+	backfilledWindows atomic.Pointer[Windows] // the windows for which no earlier message is missing
+	hadRecentPut      atomic.Bool             // a put has come since Run last checked
 
-	mu               sync.Mutex // held from the search for a first copy to the append
-	table            *table
-	files            *windowFiles
-	windows          *Windows                 // nil: nothing is loaded
-	coveredWindows   map[string]time.Duration // the lengths that are complete without backfill; never changed in place
-	seed             uint64
-	scannedTo        int64
-	lastRecord       recordIdentity // identifies the record before scannedTo
-	backfill         logRange
-	backfillDeadline time.Time      // until when a put waits for the backfill
-	evictionBoundary recordIdentity // identifies the record at table.evictedBelow
-	identityBuf      []byte
+	mu                sync.Mutex // held from the search for a first copy to the append
+	table             *table
+	files             *windowFiles
+	windows           *Windows                 // nil: nothing is loaded
+	coveredWindows    map[string]time.Duration // the lengths that are complete without backfill; never changed in place
+	seed              uint64
+	scannedTo         int64
+	lastRecord        recordIdentity // identifies the record before scannedTo
+	backfillRange     logRange
+	putsWaitUntil     time.Time      // until when a put waits for the backfill
+	lastEvictedRecord recordIdentity // identifies the record at table.evictedBelow
+	identityBuf       []byte
 }
 
-// configure applies the topics' current windows.
-func (w *windowIndex) configure(windows *Windows, now time.Time) {
+// applyWindows applies the topics' current windows.
+func (w *windowIndex) applyWindows(windows *Windows, now time.Time) {
 	if w.windows == windows {
 		return
 	}
@@ -66,13 +66,13 @@ func (w *windowIndex) configure(windows *Windows, now time.Time) {
 	switch {
 	case len(windows.ByTopic) == 0:
 		w.unload()
-		if !windows.Provisional {
+		if !windows.TopicTableUnknown {
 			w.files.removeAll()
 		}
 		w.windows = windows
 		return
 	case w.windows == nil || len(w.windows.ByTopic) == 0:
-		if w.windows == nil || w.windows.Provisional {
+		if w.windows == nil || w.windows.TopicTableUnknown {
 			timeout = waitAfterStart
 		}
 		w.load(now.Unix())
@@ -81,22 +81,22 @@ func (w *windowIndex) configure(windows *Windows, now time.Time) {
 	var missing time.Duration
 	for topic, d := range windows.ByTopic {
 		if covered[topic] = min(d, w.coveredWindows[topic]); covered[topic] < d {
-			missing = max(missing, min(d, now.Sub(time.UnixMilli(windows.Since[topic]))), time.Millisecond)
+			missing = max(missing, min(d, now.Sub(time.UnixMilli(windows.EnabledAt[topic]))), time.Millisecond)
 		}
 	}
-	w.windows, w.coveredWindows, w.backfill = windows, covered, logRange{}
+	w.windows, w.coveredWindows, w.backfillRange = windows, covered, logRange{}
 	if missing > 0 {
-		w.backfill = logRange{w.log.offsetAtTime(now.Add(-missing).UnixMilli()), w.scannedTo}
-		w.backfillDeadline = now.Add(timeout)
+		w.backfillRange = logRange{w.log.offsetAtTime(now.Add(-missing).UnixMilli()), w.scannedTo}
+		w.putsWaitUntil = now.Add(timeout)
 	}
 	w.finishBackfill()
 }
 
 // finishBackfill records that all windows are complete, if the backfill is done.
 func (w *windowIndex) finishBackfill() {
-	if w.backfill.done() {
+	if w.backfillRange.done() {
 		w.coveredWindows = w.windows.ByTopic
-		w.backfilledFor.Store(w.windows)
+		w.backfilledWindows.Store(w.windows)
 	}
 }
 
@@ -104,7 +104,7 @@ func (w *windowIndex) finishBackfill() {
 func (w *windowIndex) load(now int64) {
 	saved, ok := w.files.load(w.table, now, w.matchesLog)
 	if !ok {
-		saved = fileHeader{hashSeed: rand.Uint64(), scannedTo: min(w.dispatched(), w.log.End())}
+		saved = fileHeader{hashSeed: rand.Uint64(), scannedTo: min(w.dispatchedOffset(), w.log.End())}
 	}
 	w.seed, w.scannedTo = saved.hashSeed, saved.scannedTo
 	w.lastRecord, w.coveredWindows = saved.lastRecord, saved.coveredWindows
@@ -130,8 +130,8 @@ func (w *windowIndex) unload() {
 	w.table.clear()
 	w.files.unsavedEntries = nil
 	w.windows, w.coveredWindows, w.scannedTo = nil, nil, 0
-	w.lastRecord, w.backfill, w.evictionBoundary = recordIdentity{}, logRange{}, recordIdentity{}
-	w.backfilledFor.Store(nil)
+	w.lastRecord, w.backfillRange, w.lastEvictedRecord = recordIdentity{}, logRange{}, recordIdentity{}
+	w.backfilledWindows.Store(nil)
 }
 
 // readNewRecords reads a part of the log between scannedTo and end, and reports whether more is left.
@@ -151,17 +151,17 @@ func (w *windowIndex) readNewRecords(end int64, now time.Time) (more bool) {
 
 // readBackfill reads a part of the backfill, and reports whether more is left.
 func (w *windowIndex) readBackfill(now time.Time) (more bool) {
-	if w.backfill.done() {
+	if w.backfillRange.done() {
 		return false
 	}
-	w.backfill.pos, more = w.log.scan(w.backfill, func(v *record.View) {
+	w.backfillRange.pos, more = w.log.scan(w.backfillRange, func(v *record.View) {
 		if v.PhysicalOffset >= w.lastRecord.offset {
 			w.lastRecord = identityOf(v)
 		}
 		w.addIfInWindow(v, now.Unix(), w.coveredWindows)
 	})
 	w.finishBackfill()
-	return more && !w.backfill.done()
+	return more && !w.backfillRange.done()
 }
 
 // addIfInWindow adds a record of the log if it is in a window that is longer than the topic's window in known.
@@ -182,7 +182,7 @@ func expiry(v *record.View, window time.Duration) int64 {
 func (w *windowIndex) add(hash uint64, v *record.View, window time.Duration, now int64) {
 	e := newEntry(hash, expiry(v, window), v.PhysicalOffset)
 	w.table.add(e, now)
-	w.files.add(e, expiry(v, window))
+	w.files.addEntry(e, expiry(v, window))
 }
 
 // hashOf hashes the identity of a send. The seed keeps producers from choosing messages that collide.
@@ -191,10 +191,10 @@ func (w *windowIndex) hashOf(topic []byte, v *record.View) uint64 {
 	return w.hash(w.identityBuf)
 }
 
-// contains reports whether a record is within its topic's window. The window reaches as far into the future as into the
+// isInWindow reports whether a record is within its topic's window. The window reaches as far into the future as into the
 // past, because the clock may have been set back.
-func (w *windowIndex) contains(topic string, first *record.View, now time.Time) bool {
-	return first.StoreTimestamp >= w.windows.Since[topic] &&
+func (w *windowIndex) isInWindow(topic string, first *record.View, now time.Time) bool {
+	return first.StoreTimestamp >= w.windows.EnabledAt[topic] &&
 		now.Sub(time.UnixMilli(first.StoreTimestamp)).Abs() <= w.windows.ByTopic[topic]
 }
 
@@ -213,12 +213,12 @@ func (w *windowIndex) prepareSave(now int64, always bool) (write func() error) {
 
 // status describes the window.
 func (w *windowIndex) status(now time.Time) Status {
-	if w.evictionBoundary.offset != w.table.evictedBelow {
-		w.evictionBoundary = recordIdentity{offset: w.table.evictedBelow, storeTime: w.log.identityAt(w.table.evictedBelow).storeTime}
+	if w.lastEvictedRecord.offset != w.table.evictedBelow {
+		w.lastEvictedRecord = recordIdentity{offset: w.table.evictedBelow, storeTime: w.log.identityAt(w.table.evictedBelow).storeTime}
 	}
-	s := Status{Messages: w.table.usedSlots, Memory: w.table.slots * entrySize}
-	if age := now.Sub(time.UnixMilli(w.evictionBoundary.storeTime)); age < longestWindow(w.windows.ByTopic) {
-		s.ShortenedTo = max(age, time.Millisecond)
+	s := Status{Messages: w.table.usedSlots, Memory: w.table.totalSlots * entrySize}
+	if age := now.Sub(time.UnixMilli(w.lastEvictedRecord.storeTime)); age < longestWindow(w.windows.ByTopic) {
+		s.WindowShortenedTo = max(age, time.Millisecond)
 	}
 	return s
 }

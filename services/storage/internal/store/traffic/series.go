@@ -34,36 +34,36 @@ var (
 
 // series is the traffic of the last day.
 type series struct {
-	lastSecond int64 // the latest second with traffic, since 1970
-	slots      [48]Count
-	topicTotal *topicTotal // the total of its topic, if that is among the MaxTopics
+	lastActiveSecond int64 // the latest second with traffic, since 1970
+	slots            [48]Count
+	topicTotal       *topicTotal // the total of its topic, if that is among the MaxTopics
 }
 
 func (s *series) add(second int64, c Count) {
-	second = max(second, s.lastSecond) // callers read the clock before they take the lock
+	second = max(second, s.lastActiveSecond) // callers read the clock before they take the lock
 	for _, r := range [...]ringLayout{minute, hour, day} {
 		slot := second / r.slotSeconds
-		if second != s.lastSecond {
-			for n := max(s.lastSecond/r.slotSeconds+1, slot-r.slots+1); n <= slot; n++ {
+		if second != s.lastActiveSecond {
+			for n := max(s.lastActiveSecond/r.slotSeconds+1, slot-r.slots+1); n <= slot; n++ {
 				s.slots[r.firstSlot+n%r.slots] = Count{}
 			}
 		}
 		s.slots[r.firstSlot+slot%r.slots].add(c)
 	}
-	s.lastSecond = second
+	s.lastActiveSecond = second
 }
 
 // sumWindow adds up the last slots of a ring, the current one included. Nothing was counted before began.
 func (s *series) sumWindow(r ringLayout, slots int64, began, now time.Time) (w Window) {
-	from := max(0, max(now.Unix(), s.lastSecond)/r.slotSeconds-slots+1)
-	for n := from; n <= s.lastSecond/r.slotSeconds; n++ {
+	from := max(0, max(now.Unix(), s.lastActiveSecond)/r.slotSeconds-slots+1)
+	for n := from; n <= s.lastActiveSecond/r.slotSeconds; n++ {
 		w.add(s.slots[r.firstSlot+n%r.slots])
 	}
 	w.Length = max(0, min(now.Sub(time.Unix(from*r.slotSeconds, 0)), now.Sub(began)))
 	return w
 }
 
-func (s *series) figures(began, now time.Time) RecentWindows {
+func (s *series) recentWindows(began, now time.Time) RecentWindows {
 	return RecentWindows{
 		TenSeconds: s.sumWindow(minute, 2, began, now), Minute: s.sumWindow(minute, minute.slots, began, now),
 		TenMinutes: s.sumWindow(hour, 2, began, now), Hour: s.sumWindow(hour, hour.slots, began, now),
@@ -76,18 +76,18 @@ type Totals struct{ Now, TodayMorning, YesterdayMorning Count }
 
 type dailyTotals struct {
 	Totals
-	tomorrow time.Time
+	nextMidnight time.Time
 }
 
 // rollOver begins a new day if now is in one.
 func (t *dailyTotals) rollOver(now time.Time) {
-	if now.Before(t.tomorrow) {
+	if now.Before(t.nextMidnight) {
 		return
 	}
 	t.YesterdayMorning = t.Now
-	if now.Before(t.tomorrow.AddDate(0, 0, 1)) {
+	if now.Before(t.nextMidnight.AddDate(0, 0, 1)) {
 		t.YesterdayMorning = t.TodayMorning
 	}
 	year, month, today := now.Date()
-	t.TodayMorning, t.tomorrow = t.Now, time.Date(year, month, today+1, 0, 0, 0, 0, now.Location())
+	t.TodayMorning, t.nextMidnight = t.Now, time.Date(year, month, today+1, 0, 0, 0, 0, now.Location())
 }

@@ -22,38 +22,38 @@ const (
 var ErrNotCounted = errdefs.New(errdefs.ResourceExhausted, "TRAFFIC_NOT_COUNTED",
 	"more topics and groups have traffic than this node counts").WithRemedy("use the offsets of their queues")
 
-// Name says whose traffic is meant. An empty part stands for all.
-type Name struct{ Topic, Group string }
+// TopicGroup says whose traffic is meant. An empty part stands for all.
+type TopicGroup struct{ Topic, Group string }
 
 // Table counts one kind of traffic. Its methods may be called concurrently.
 type Table struct {
 	began time.Time
 
-	mu         sync.Mutex // guards the following
-	all        series
-	totals     dailyTotals
-	byName     map[Name]*series
-	topics     topicTotals
-	sweptAt    time.Time
-	lastFullAt time.Time // when a name was last refused because the table was full
+	mu            sync.Mutex // guards the following
+	overallSeries series
+	totals        dailyTotals
+	byTopicGroup  map[TopicGroup]*series
+	topicTotals   topicTotals
+	sweptAt       time.Time
+	lastFullAt    time.Time // when a name was last refused because the table was full
 }
 
 // NewTable makes a table that counts from now on.
 func NewTable(now time.Time) *Table {
-	return &Table{began: now, byName: map[Name]*series{}, topics: topicTotals{byTopic: map[string]*topicTotal{}}}
+	return &Table{began: now, byTopicGroup: map[TopicGroup]*series{}, topicTotals: topicTotals{byTopic: map[string]*topicTotal{}}}
 }
 
 // Add counts a call once in the total, and once for each name. At most one of the names has a topic.
-func (t *Table) Add(now time.Time, messages int, bytes int64, names ...Name) {
+func (t *Table) Add(now time.Time, messages int, bytes int64, names ...TopicGroup) {
 	t.AddCalls(now, Count{1, int64(messages), bytes}, names...)
 }
 
 // AddCalls is Add for several calls.
-func (t *Table) AddCalls(now time.Time, c Count, names ...Name) {
+func (t *Table) AddCalls(now time.Time, c Count, names ...TopicGroup) {
 	second := now.Unix()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.all.add(second, c)
+	t.overallSeries.add(second, c)
 	t.totals.rollOver(now)
 	t.totals.Now.add(c)
 	for _, name := range names {
@@ -62,44 +62,44 @@ func (t *Table) AddCalls(now time.Time, c Count, names ...Name) {
 			s.add(second, c)
 		}
 		if name.Topic != "" {
-			t.topics.add(s, name.Topic, second, c)
+			t.topicTotals.add(s, name.Topic, second, c)
 		}
 	}
 }
 
 // seriesFor returns the series of a name, or nil if there is no room for a new one.
-func (t *Table) seriesFor(name Name, now time.Time) *series {
-	if s := t.byName[name]; s != nil {
+func (t *Table) seriesFor(name TopicGroup, now time.Time) *series {
+	if s := t.byTopicGroup[name]; s != nil {
 		return s
 	}
-	if len(t.byName) >= MaxNames && now.Sub(t.sweptAt) >= sweepEvery {
+	if len(t.byTopicGroup) >= MaxNames && now.Sub(t.sweptAt) >= sweepEvery {
 		t.sweptAt = now
 		idle := now.Add(-idleTime).Unix()
-		maps.DeleteFunc(t.byName, func(_ Name, s *series) bool { return s.lastSecond < idle })
+		maps.DeleteFunc(t.byTopicGroup, func(_ TopicGroup, s *series) bool { return s.lastActiveSecond < idle })
 	}
-	if len(t.byName) >= MaxNames {
+	if len(t.byTopicGroup) >= MaxNames {
 		t.lastFullAt = now
 		return nil
 	}
 	s := &series{}
-	t.byName[Name{strings.Clone(name.Topic), strings.Clone(name.Group)}] = s // they may be parts of a large buffer
+	t.byTopicGroup[TopicGroup{strings.Clone(name.Topic), strings.Clone(name.Group)}] = s // they may be parts of a large buffer
 	return s
 }
 
-// Figures returns the traffic of a name. The only error is ErrNotCounted.
-func (t *Table) Figures(now time.Time, name Name) (RecentWindows, error) {
+// RecentWindows returns the traffic of a name. The only error is ErrNotCounted.
+func (t *Table) RecentWindows(now time.Time, name TopicGroup) (RecentWindows, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	s := t.byName[name]
+	s := t.byTopicGroup[name]
 	switch {
-	case name == Name{}:
-		s = &t.all
+	case name == TopicGroup{}:
+		s = &t.overallSeries
 	case s == nil && now.Sub(t.lastFullAt) < idleTime:
 		return RecentWindows{}, ErrNotCounted
 	case s == nil:
 		s = &series{}
 	}
-	return s.figures(t.began, now), nil
+	return s.recentWindows(t.began, now), nil
 }
 
 // Totals returns the traffic of all names.

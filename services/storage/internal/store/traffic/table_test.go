@@ -12,7 +12,7 @@ var start = time.Date(2030, 5, 6, 22, 0, 1, 0, time.FixedZone("east", 8*3600))
 
 // TestWindowsHoldWhatCameInTheirTime compares with a list of all calls, across short and long pauses.
 func TestWindowsHoldWhatCameInTheirTime(t *testing.T) {
-	random, table, name, now := rand.New(rand.NewPCG(1, 2)), NewTable(start), Name{Topic: "T"}, start
+	random, table, name, now := rand.New(rand.NewPCG(1, 2)), NewTable(start), TopicGroup{Topic: "T"}, start
 	var calls []time.Time
 	for range 1000 {
 		now = now.Add(time.Duration(random.Int64N(int64(time.Second) << random.IntN(19))))
@@ -20,8 +20,8 @@ func TestWindowsHoldWhatCameInTheirTime(t *testing.T) {
 			table.Add(now, 2, 100, name)
 			calls = append(calls, now)
 		}
-		f, err := table.Figures(now, name)
-		if all, _ := table.Figures(now, Name{}); err != nil || all != f {
+		f, err := table.RecentWindows(now, name)
+		if all, _ := table.RecentWindows(now, TopicGroup{}); err != nil || all != f {
 			t.Fatalf("%v: the only name has %+v, and all have %+v", err, f, all)
 		}
 		for most, w := range map[time.Duration]Window{
@@ -45,7 +45,7 @@ func TestALateCallIsCounted(t *testing.T) {
 	table, now := NewTable(start), start.Add(time.Hour)
 	table.Add(now, 1, 1)
 	table.Add(now.Add(-time.Minute), 1, 1)
-	if f, _ := table.Figures(now, Name{}); f.TenSeconds.Messages != 2 {
+	if f, _ := table.RecentWindows(now, TopicGroup{}); f.TenSeconds.Messages != 2 {
 		t.Errorf("%+v", f)
 	}
 }
@@ -72,18 +72,18 @@ func TestTotalsTurnAtLocalMidnight(t *testing.T) {
 }
 
 func TestAFullTableSaysSoAndDropsIdleNames(t *testing.T) {
-	table, busy, late := NewTable(start), Name{Topic: "0"}, Name{Topic: "late"}
+	table, busy, late := NewTable(start), TopicGroup{Topic: "0"}, TopicGroup{Topic: "late"}
 	for i := range MaxNames {
-		table.Add(start, 1, 1, Name{Topic: fmt.Sprint(i)})
+		table.Add(start, 1, 1, TopicGroup{Topic: fmt.Sprint(i)})
 	}
 	table.Add(start.Add(idleTime), 1, 1, busy, late)
-	if _, err := table.Figures(start.Add(idleTime), late); !errors.Is(err, ErrNotCounted) || len(table.byName) != MaxNames {
-		t.Errorf("%v, with %d names", err, len(table.byName))
+	if _, err := table.RecentWindows(start.Add(idleTime), late); !errors.Is(err, ErrNotCounted) || len(table.byTopicGroup) != MaxNames {
+		t.Errorf("%v, with %d names", err, len(table.byTopicGroup))
 	}
 	now := start.Add(idleTime + sweepEvery)
 	table.Add(now, 1, 1, late)
-	for name, want := range map[Name]int64{busy: 2, late: 1, {}: MaxNames + 2} {
-		if f, err := table.Figures(now, name); err != nil || f.Hour.Messages != want {
+	for name, want := range map[TopicGroup]int64{busy: 2, late: 1, {}: MaxNames + 2} {
+		if f, err := table.RecentWindows(now, name); err != nil || f.Hour.Messages != want {
 			t.Errorf("%v has %d messages, want %d: %v", name, f.Hour.Messages, want, err)
 		}
 	}
@@ -93,6 +93,6 @@ func BenchmarkAdd(b *testing.B) {
 	table := NewTable(start)
 	b.ReportAllocs()
 	for b.Loop() {
-		table.Add(start, 1, 1024, Name{Topic: "orders"})
+		table.Add(start, 1, 1024, TopicGroup{Topic: "orders"})
 	}
 }

@@ -16,8 +16,8 @@ const (
 // topicTotal is the traffic of a topic since it became one of the MaxTopics.
 type topicTotal struct {
 	Count
-	lastSecond int64 // the latest second with traffic, since 1970
-	dropped    bool  // the topic is no longer listed
+	lastActiveSecond int64 // the latest second with traffic, since 1970
+	dropped          bool  // the topic is no longer listed
 }
 
 // topicTotals only grow, as counters must: a topic's traffic is never moved to the others, or back.
@@ -46,27 +46,27 @@ func (t *topicTotals) add(s *series, topic string, second int64, c Count) {
 		return
 	}
 	total.add(c)
-	total.lastSecond = second
+	total.lastActiveSecond = second
 }
 
-// ByTopic returns the traffic of at most MaxTopics topics, and of OtherTopics once they have any. When all places
+// TotalsByTopic returns the traffic of at most MaxTopics topics, and of OtherTopics once they have any. When all places
 // are taken, idle topics lose theirs.
-func (t *Table) ByTopic(now time.Time) map[string]Count {
+func (t *Table) TotalsByTopic(now time.Time) map[string]Count {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.topics.byTopic) >= MaxTopics {
+	if len(t.topicTotals.byTopic) >= MaxTopics {
 		idle := now.Add(-idleTime).Unix()
-		maps.DeleteFunc(t.topics.byTopic, func(_ string, total *topicTotal) bool {
-			total.dropped = total.lastSecond < idle
+		maps.DeleteFunc(t.topicTotals.byTopic, func(_ string, total *topicTotal) bool {
+			total.dropped = total.lastActiveSecond < idle
 			return total.dropped
 		})
 	}
-	all := make(map[string]Count, len(t.topics.byTopic)+1)
-	for topic, total := range t.topics.byTopic {
+	all := make(map[string]Count, len(t.topicTotals.byTopic)+1)
+	for topic, total := range t.topicTotals.byTopic {
 		all[topic] = total.Count
 	}
-	if t.topics.otherTopics.Calls > 0 {
-		all[OtherTopics] = t.topics.otherTopics
+	if t.topicTotals.otherTopics.Calls > 0 {
+		all[OtherTopics] = t.topicTotals.otherTopics
 	}
 	return all
 }
@@ -75,7 +75,7 @@ func (t *Table) ByTopic(now time.Time) map[string]Count {
 func (t *Table) DropDeletedTopics(deleted func(topic string) (deleted, known bool)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	maps.DeleteFunc(t.topics.byTopic, func(topic string, total *topicTotal) bool {
+	maps.DeleteFunc(t.topicTotals.byTopic, func(topic string, total *topicTotal) bool {
 		total.dropped, _ = deleted(topic)
 		return total.dropped
 	})

@@ -27,9 +27,9 @@ type Options struct {
 	FS   vfs.FS
 	Root string
 	// URL is the node's archive.url in a form that other processes can use, or empty.
-	URL    string
-	Log    Log
-	Logger *slog.Logger
+	URL       string
+	CommitLog CommitLog
+	Logger    *slog.Logger
 }
 
 // Open reads the archived range from a node's folder, if it has one.
@@ -43,7 +43,7 @@ func Open(o Options) (*Tracker, error) {
 	case errors.Is(err, durable.ErrCorrupt):
 		o.Logger.Warn("the note of the archived past is damaged, so all removed files count as archived",
 			"file", k.file.Path)
-		k.AssumeArchived(unknownURL, o.Log.First())
+		k.AssumeArchived(unknownURL, o.CommitLog.First())
 	case err != nil:
 		return nil, err
 	default:
@@ -59,7 +59,7 @@ func (k *Tracker) adoptRestoredParents() {
 	if err == nil { // The archiver reports a file that cannot be read.
 		_, err = parents.Parse(list)
 	}
-	if err == nil && k.opts.URL != "" && len(k.opts.Log.History()) == 0 {
+	if err == nil && k.opts.URL != "" && len(k.opts.CommitLog.History()) == 0 {
 		k.Adopt(&storagev1.ArchivedPast{Url: k.opts.URL, Parents: string(list)})
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/protofile"
 )
 
-// Log is the node's local log.
-type Log interface {
+// CommitLog is the node's local log.
+type CommitLog interface {
 	First() int64
 	History() epochs.History
 	// EpochID returns the id of the history's last epoch. It costs less than History.
@@ -52,7 +52,7 @@ func (k *Tracker) Changed() <-chan struct{} { return k.current.Load().replaced }
 
 // Current returns the archived range of the node's log, or nil. The caller must not change it.
 func (k *Tracker) Current() *storagev1.ArchivedPast {
-	if state := k.current.Load().state; state != nil && describesLog(state, k.opts.Log.History()) {
+	if state := k.current.Load().state; state != nil && describesLog(state, k.opts.CommitLog.History()) {
 		return state
 	}
 	return nil
@@ -68,10 +68,10 @@ func describesLog(state *storagev1.ArchivedPast, h epochs.History) bool {
 func (k *Tracker) Adopt(state *storagev1.ArchivedPast) {
 	k.updateMu.Lock()
 	defer k.updateMu.Unlock()
-	k.replace(state)
+	k.replaceState(state)
 }
 
-func (k *Tracker) replace(state *storagev1.ArchivedPast) {
+func (k *Tracker) replaceState(state *storagev1.ArchivedPast) {
 	if !proto.Equal(state, k.current.Load().state) {
 		close(k.current.Swap(newSnapshot(state)).replaced)
 	}
@@ -81,7 +81,7 @@ func (k *Tracker) replace(state *storagev1.ArchivedPast) {
 func (k *Tracker) update(edit func(state *storagev1.ArchivedPast, h epochs.History)) {
 	k.updateMu.Lock()
 	defer k.updateMu.Unlock()
-	h := k.opts.Log.History()
+	h := k.opts.CommitLog.History()
 	if len(h) == 0 {
 		return
 	}
@@ -90,14 +90,16 @@ func (k *Tracker) update(edit func(state *storagev1.ArchivedPast, h epochs.Histo
 		proto.Merge(state, old)
 	}
 	edit(state, h)
-	k.replace(state)
+	k.replaceState(state)
 }
 
 // Archived returns the range of the node's log that its own archive has had.
-func (k *Tracker) Archived() archive.Range { return rangeWithin(k.Current(), k.opts.Log.History()) }
+func (k *Tracker) Archived() archive.Range {
+	return untruncatedRange(k.Current(), k.opts.CommitLog.History())
+}
 
-// rangeWithin leaves out the bytes that a later master has truncated.
-func rangeWithin(state *storagev1.ArchivedPast, h epochs.History) archive.Range {
+// untruncatedRange leaves out the bytes that a later master has truncated.
+func untruncatedRange(state *storagev1.ArchivedPast, h epochs.History) archive.Range {
 	to := state.GetToOffset()
 	for _, e := range h {
 		if e.Epoch > state.GetEpoch() {
@@ -110,7 +112,7 @@ func rangeWithin(state *storagev1.ArchivedPast, h epochs.History) archive.Range 
 // Extend records that the master of an epoch has seen a range of its log in the node's archive.
 func (k *Tracker) Extend(epoch epochs.Key, seen archive.Range) {
 	k.update(func(state *storagev1.ArchivedPast, h epochs.History) {
-		had := rangeWithin(state, h)
+		had := untruncatedRange(state, h)
 		if h.Last().Key() != epoch || seen.To < had.To {
 			return
 		}
@@ -152,22 +154,22 @@ func (k *Tracker) SetParentArchives(logID uint64, list []byte) {
 	})
 }
 
-// BeforeLocalLog returns the range before the local log in which an archive may have messages, and whether there is
+// RangeBeforeLocalLog returns the range before the local log in which an archive may have messages, and whether there is
 // one. It goes beyond the recorded end, because a follower may remove a file before its master has archived it.
-func (k *Tracker) BeforeLocalLog() (archive.Range, bool) {
+func (k *Tracker) RangeBeforeLocalLog() (archive.Range, bool) {
 	v := k.current.Load()
 	if v.state.GetUrl() == "" {
 		return archive.Range{}, false
 	}
-	r := archive.Range{From: v.state.GetFromOffset(), To: k.opts.Log.First()}
+	r := archive.Range{From: v.state.GetFromOffset(), To: k.opts.CommitLog.First()}
 	if v.hasParents {
 		r.From = 0
 	}
-	return r, r.From < r.To && v.belongsTo(k.opts.Log)
+	return r, r.From < r.To && v.belongsTo(k.opts.CommitLog)
 }
 
 // belongsTo reports whether the state describes a log. Every read asks, so the answer is cached for each epoch.
-func (v *stateSnapshot) belongsTo(log Log) bool {
+func (v *stateSnapshot) belongsTo(log CommitLog) bool {
 	if id := v.verifiedEpochID.Load(); id != 0 && id == log.EpochID() {
 		return true
 	}

@@ -33,10 +33,10 @@ func newLog() *testLog {
 	return &testLog{first: 1024, history: epochs.History{{Epoch: 3, ID: 0xab}}}
 }
 
-func open(t *testing.T, fsys vfs.FS, log Log) *Tracker {
+func open(t *testing.T, fsys vfs.FS, log CommitLog) *Tracker {
 	t.Helper()
 	testkit.Must(t, durable.MkdirAll(fsys, "/tandem"))
-	k, err := Open(Options{FS: fsys, Root: "/", URL: "/a", Log: log, Logger: slog.New(slog.DiscardHandler)})
+	k, err := Open(Options{FS: fsys, Root: "/", URL: "/a", CommitLog: log, Logger: slog.New(slog.DiscardHandler)})
 	testkit.Must(t, err)
 	return k
 }

@@ -16,7 +16,7 @@ var errNoURL = store.ErrArchiveUnavailable.
 type UnconfiguredArchive struct{ *Tracker }
 
 func (u UnconfiguredArchive) readError() error {
-	if _, exists := u.BeforeLocalLog(); exists {
+	if _, exists := u.RangeBeforeLocalLog(); exists {
 		return errNoURL
 	}
 	return nil

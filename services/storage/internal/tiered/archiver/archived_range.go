@@ -45,7 +45,7 @@ func (a *Archiver) GiveUpMissing(ctx context.Context, missing []archive.Range) e
 		return errNotBegun
 	}
 	if a.opts.ParentFinder != nil {
-		if err := a.opts.ParentFinder.GiveUp(ctx, s.remoteLog(), missing, nowMillis()); err != nil {
+		if err := a.opts.ParentFinder.GiveUp(ctx, s.logIdentity(), missing, nowMillis()); err != nil {
 			return err
 		}
 	}
@@ -59,16 +59,16 @@ func (a *Archiver) GiveUpMissing(ctx context.Context, missing []archive.Range) e
 	return nil
 }
 
-// HasExpired reports whether every topic's messages up to a store time are older than their retention. It reports
+// IsPastAllRetentions reports whether every topic's messages up to a store time are older than their retention. It reports
 // false before the node has read the topics.
-func (a *Archiver) HasExpired(storeTime int64) bool {
+func (a *Archiver) IsPastAllRetentions(storeTime int64) bool {
 	r := a.retentions.Load()
-	_, longest := r.bounds()
+	_, longest := r.shortestAndLongest()
 	return r.topics != nil && nowMillis()-storeTime > longest
 }
 
-// hasMessages reports whether a master has archived more than tails.
-func (k *inventory) hasMessages() bool {
+// hasSegmentsOrPoints reports whether a master has archived more than tails.
+func (k *inventory) hasSegmentsOrPoints() bool {
 	return k.Had.From < k.Had.To || slices.ContainsFunc(k.Names, func(n archive.Name) bool {
 		return n.Kind == archive.KindPoint || n.Kind == archive.KindIndex
 	})

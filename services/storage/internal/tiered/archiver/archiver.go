@@ -55,44 +55,44 @@ type Options struct {
 	ParentFinder *parents.Finder
 	// ArchivedRange may be nil if the node remembers nothing of its archive.
 	ArchivedRange RangeTracker
-	// Interval is the time between two uploads of the log's tail. Retention is the default for topics, and 0 keeps them
+	// UploadInterval is the time between two uploads of the log's tail. Retention is the default for topics, and 0 keeps them
 	// for ever. RestoreWindow is how far back a restore can go.
-	Interval, Retention, RestoreWindow time.Duration
-	// HourLength lets tests speed up expiry: each hour of a retention, of the restore window, and of the age of a deletion
+	UploadInterval, Retention, RestoreWindow time.Duration
+	// ExpiryHourLength lets tests speed up expiry: each hour of a retention, of the restore window, and of the age of a deletion
 	// marker or a listing lasts this long. It must divide an hour, and 0 is a real hour.
-	HourLength time.Duration
+	ExpiryHourLength time.Duration
 	// BacklogRate is in bytes a second, and 0 is no limit.
 	BacklogRate int64
 	// OnArchiveFound is called whenever the bucket has shown that it has this log's archive.
 	OnArchiveFound func()
-	// OnDamage, which may be nil, is called where the local log is damaged. It must not block.
-	OnDamage func(offset int64)
+	// OnLocalLogDamage, which may be nil, is called where the local log is damaged. It must not block.
+	OnLocalLogDamage func(offset int64)
 	// ReadFromPeers, which may be nil, returns the bytes that other nodes have in a range of this node's log.
 	ReadFromPeers func(ctx context.Context, from, to int64) [][]byte
-	// PeerTime, which may be nil, returns the latest clock of the other nodes, or the zero time.
-	PeerTime func() time.Time
-	// ReadFailure, which may be nil, says why old messages cannot be read.
-	ReadFailure func() *storagev1.ArchiveFailure
-	Log         *slog.Logger
-	Meter       metric.Meter
+	// LatestPeerClock, which may be nil, returns the latest clock of the other nodes, or the zero time.
+	LatestPeerClock func() time.Time
+	// CatalogueFailure, which may be nil, says why old messages cannot be read.
+	CatalogueFailure func() *storagev1.ArchiveFailure
+	Log              *slog.Logger
+	Meter            metric.Meter
 }
 
-// toRealTime converts a duration of expiry to real time; see Options.HourLength.
+// toRealTime converts a duration of expiry to real time; see Options.ExpiryHourLength.
 func (o *Options) toRealTime(d time.Duration) time.Duration {
-	return d / (time.Hour / cmp.Or(o.HourLength, time.Hour))
+	return d / (time.Hour / cmp.Or(o.ExpiryHourLength, time.Hour))
 }
 
 // Archiver uploads a node's log and expires old objects. RemovableUpTo and Status may be called at any time.
 type Archiver struct {
 	opts    Options
 	session atomic.Pointer[session] // nil while the log has no epoch
-	// firstBeforeRetention is the log's first offset before retention could have removed a file, or -1 until retention
+	// initialFirstOffset is the log's first offset before retention could have removed a file, or -1 until retention
 	// has called RemovableUpTo.
-	firstBeforeRetention atomic.Int64
-	failureLoggedAt      sync.Map                   // by reason, the time when a failure was last logged
-	retentions           atomic.Pointer[retentions] // the retentions that were read last
-	suspectRanges        suspectRanges
-	lastSession          *session // the newest session, also after its end; only Run and UploadAtShutdown use it
+	initialFirstOffset atomic.Int64
+	failureLoggedAt    sync.Map                   // by reason, the time when a failure was last logged
+	retentions         atomic.Pointer[retentions] // the retentions that were read last
+	suspectRanges      suspectRanges
+	lastSession        *session // the newest session, also after its end; only Run and UploadAtShutdown use it
 }
 
 // New makes an Archiver. It makes no request.
@@ -100,7 +100,7 @@ func New(o Options) (*Archiver, error) {
 	o.Log = o.Log.With("component", "archive")
 	o.Retention, o.RestoreWindow = o.toRealTime(o.Retention), o.toRealTime(o.RestoreWindow)
 	a := &Archiver{opts: o}
-	a.firstBeforeRetention.Store(-1)
+	a.initialFirstOffset.Store(-1)
 	a.retentions.Store(a.retentionsOf(nil))
 	return a, a.instrument()
 }
@@ -110,7 +110,7 @@ func (a *Archiver) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		st := a.opts.Node.State()
 		if len(st.Log.History) == 0 {
-			backoff.Sleep(ctx, a.opts.Interval/roleChecksPerInterval)
+			backoff.Sleep(ctx, a.opts.UploadInterval/roleChecksPerInterval)
 			continue
 		}
 		s := a.nextSession(st)
@@ -126,7 +126,7 @@ func (a *Archiver) nextSession(st NodeState) *session {
 	log := remote.Log{Cluster: a.opts.Cluster, Broker: a.opts.Broker, ID: st.Log.History[0].ID}
 	objects := remote.New(a.opts.Bucket, log)
 	if a.lastSession != nil && a.lastSession.logID == log.ID {
-		objects = a.lastSession.objects
+		objects = a.lastSession.archive
 	}
 	a.lastSession = newSession(a, objects, st)
 	return a.lastSession
@@ -139,11 +139,11 @@ func (a *Archiver) UploadAtShutdown(ctx context.Context) {
 	if !st.Writable || len(st.Log.History) == 0 {
 		return
 	}
-	if s == nil || !s.isMaster() || !s.matches(st) {
+	if s == nil || !s.isMaster() || !s.matchesNodeState(st) {
 		s = a.nextSession(st)
 	}
 	if err := s.uploadLogEnd(ctx); err != nil && !errors.Is(err, errLogChanged) &&
-		s.progress.completeOffset < st.Log.Readable {
+		s.progress.archivedUpTo < st.Log.Readable {
 		a.opts.Log.WarnContext(ctx, "the node stops, and the archive may lack the end of its log", "error", err,
 			"remedy", "keep the nodes' folders until a master has started again and has uploaded it")
 	}
@@ -153,7 +153,7 @@ func (a *Archiver) UploadAtShutdown(ctx context.Context) {
 // node has yet to see in the archive, it looks for in the background.
 func (a *Archiver) RemovableUpTo(due int64) int64 {
 	first := a.opts.Node.State().Log.First
-	a.firstBeforeRetention.CompareAndSwap(-1, first)
+	a.initialFirstOffset.CompareAndSwap(-1, first)
 	if s := a.session.Load(); s != nil {
 		return s.removableUpTo(first, due)
 	}

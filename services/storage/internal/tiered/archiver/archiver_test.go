@@ -21,7 +21,7 @@ import (
 
 func TestAFailureOfUploadsHidesNoFailureOfReads(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.options.ReadFailure = func() *storagev1.ArchiveFailure { return &storagev1.ArchiveFailure{Reason: "READ"} }
+		w.options.CatalogueFailure = func() *storagev1.ArchiveFailure { return &storagev1.ArchiveFailure{Reason: "READ"} }
 		m := w.newMaster().start()
 		m.change(func() { m.stale = true }).put(1)
 		elapse(time.Minute)
@@ -99,7 +99,7 @@ func TestALongTailEndsWithARecord(t *testing.T) {
 		m.put(tailSize/recordSize + 1)
 		s := newSession(&Archiver{opts: Options{Node: m}}, w.objects, m.State())
 		n := archive.Name{Kind: archive.KindTail, Range: archive.Range{To: m.end()}, Epoch: s.epoch}
-		if err := (&uploader{session: s}).writeTail(w.Context(), n, 0); err != nil {
+		if err := (&uploader{session: s}).uploadTail(w.Context(), n, 0); err != nil {
 			w.Fatal(err)
 		}
 		if got := w.all(archive.KindTail); len(got) != 1 || got[0].To != 100+tailSize-recordSize {
@@ -243,7 +243,7 @@ func TestEachFailureIsLoggedOnce(t *testing.T) {
 				f := m.Status().GetFailure()
 				if f.GetReason() != e.Reason || f.GetMessage() != e.Msg || f.GetRemedy() != e.Remedy ||
 					m.lines("\n") != 1 || m.lines(e.Remedy) != 1 ||
-					m.opts.Bucket.(*countingBucket).failureCount.Load() < 40 {
+					m.opts.Bucket.(*failureCountingBucket).failureCount.Load() < 40 {
 					w.Errorf("%v\n%s", f, m.logged.String())
 				}
 				w.bucket.Set(buckettest.None)
@@ -408,7 +408,7 @@ func TestAQuietMasterLetsGoOfItsBuffers(t *testing.T) {
 	inWorld(t, func(w *world) {
 		m := w.newMaster().put(perFile + 1)
 		a, err := New(Options{
-			Node: m, Tables: m, Interval: interval, OnArchiveFound: func() {}, Log: slog.New(slog.DiscardHandler),
+			Node: m, Tables: m, UploadInterval: interval, OnArchiveFound: func() {}, Log: slog.New(slog.DiscardHandler),
 		})
 		if err != nil {
 			w.Fatal(err)

@@ -20,7 +20,7 @@ func (s *session) watchDivergentMasters(ctx context.Context) {
 	}
 	var next time.Time
 	var epochs []archive.Name
-	for backoff.Sleep(ctx, s.opts.Interval) {
+	for backoff.Sleep(ctx, s.opts.UploadInterval) {
 		shown := s.publishedStatus.Load()
 		if shown.warnings[divergentHistory].err == nil && (!shown.progress.isNewestMaster || time.Now().Before(next)) {
 			continue
@@ -38,7 +38,7 @@ func (s *session) watchDivergentMasters(ctx context.Context) {
 			}
 		}
 		// A long listing is repeated less often, which bounds the rate of requests.
-		epochs, next = present, time.Now().Add(time.Duration(intervals*(1+len(c.Names)/pageSize))*s.opts.Interval)
+		epochs, next = present, time.Now().Add(time.Duration(intervals*(1+len(c.Names)/pageSize))*s.opts.UploadInterval)
 	}
 }
 
@@ -57,8 +57,8 @@ func (s *session) listForDivergence(ctx context.Context, epochs []archive.Name) 
 		c.Names = append(c.Names, n)
 		return true
 	}
-	if err = s.objects.List(ctx, archive.KindIndex, first, add); err == nil {
-		err = s.objects.List(ctx, archive.KindTail, first, add)
+	if err = s.archive.List(ctx, archive.KindIndex, first, add); err == nil {
+		err = s.archive.List(ctx, archive.KindTail, first, add)
 	}
 	return c, err
 }

@@ -28,33 +28,33 @@ const (
 // expired: the oldest ones that are neither pinned nor in a retainedRange.
 type expiryPass struct {
 	*session
-	history           epochs.History
-	fileSize          int64
+	epochHistory      epochs.History
+	logFileSize       int64
 	topicRetentions   windowRetentions
 	shortestRetention int64
-	// windowStart is the oldest time that could be restored when the pass began.
-	windowStart int64
+	// oldestRestorableTime is the oldest time that could be restored when the pass began.
+	oldestRestorableTime int64
 	// deletablePacks are those whose deletion markers can become due in this pass. Only they are recorded as expired.
 	deletablePacks map[archive.Name]bool
-	// nonSegments lists all objects but the segments. The tails are moved from it to tails, and sorted by their ends.
-	nonSegments remote.Listing
-	tails       []archive.Name
+	// nonSegmentObjects lists all objects but the segments. The tails are moved from it to tails, and sorted by their ends.
+	nonSegmentObjects remote.Listing
+	tails             []archive.Name
 	// Pins keep the segments up to pinnedUpTo, and restore points keep the segments beyond neededFrom.
-	pinnedUpTo, neededFrom     int64
-	reachedUnexpired           bool // the pass has met a segment within the shortest retention, so all later ones stay too
-	markedCount                int
-	damageErr                  error
-	coldObjects, lockedObjects errorCount
-	refusedDeletions           int // the deletions that were refused or left out since the last one that succeeded
+	pinnedUpTo, neededFrom   int64
+	reachedUnexpired         bool // the pass has met a segment within the shortest retention, so all later ones stay too
+	markedCount              int
+	damageErr                error
+	coldErrors, lockedErrors errorCount
+	refusalsInARow           int // the deletions that were refused or left out since the last one that succeeded
 }
 
 func (s *session) expire(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.opts.toRealTime(listingMaxAge), errLogChanged)
 	defer cancel()
-	p := &expiryPass{session: s, neededFrom: archive.End, windowStart: s.restoreWindowStart()}
+	p := &expiryPass{session: s, neededFrom: archive.End, oldestRestorableTime: s.restoreWindowStart()}
 	var listed bool
 	err := s.withInventory(func(k *inventory, l archive.Log) {
-		p.history, p.fileSize, listed = l.History, l.FileSize, !k.listedAt.IsZero()
+		p.epochHistory, p.logFileSize, listed = l.History, l.FileSize, !k.listedAt.IsZero()
 	})
 	if err != nil || !listed {
 		return errLogChanged
@@ -62,37 +62,37 @@ func (s *session) expire(ctx context.Context) error {
 	if p.topicRetentions.retentions, err = s.currentRetentions(ctx); err != nil { // The pointWriter reports it.
 		return errLogChanged
 	}
-	p.shortestRetention, _ = p.topicRetentions.bounds()
+	p.shortestRetention, _ = p.topicRetentions.shortestAndLongest()
 	if err = p.run(ctx); ctx.Err() != nil {
 		return errLogChanged
 	}
 	if err == nil {
-		p.coldObjects.addCold(p.nonSegments)
-		s.setWarning(coldInExpiry, p.coldObjects)
+		p.coldErrors.addCold(p.nonSegmentObjects)
+		s.setWarning(coldInExpiry, p.coldErrors)
 		p.warnOfLocked()
 	}
 	return cmp.Or(err, p.damageErr)
 }
 
 func (p *expiryPass) run(ctx context.Context) (err error) {
-	if p.nonSegments, err = p.objects.ForExpiry(ctx, archive.Range{From: archive.End, To: archive.End}); err != nil {
+	if p.nonSegmentObjects, err = p.archive.ForExpiry(ctx, archive.Range{From: archive.End, To: archive.End}); err != nil {
 		return err
 	}
-	if !p.nonSegments.Leads(p.epoch) {
+	if !p.nonSegmentObjects.Leads(p.epoch) {
 		// The status is made from the inventory, which an idle master would otherwise not refresh.
 		return p.withInventory(func(k *inventory, _ archive.Log) { k.listedAt = time.Time{} })
 	}
-	p.topicRetentions, err = p.addWindowRetentions(ctx, p.topicRetentions.retentions, p.nonSegments.Contents, p.history)
+	p.topicRetentions, err = p.addWindowRetentions(ctx, p.topicRetentions.retentions, p.nonSegmentObjects.Contents, p.epochHistory)
 	if errors.Is(err, bucket.ErrCold) {
-		p.coldObjects.add(err)
+		p.coldErrors.add(err)
 	} else if err != nil {
 		return err
 	}
-	p.retained.prune(p.topicRetentions.nonDefault(), p.windowStart)
+	p.retainedRanges.prune(p.topicRetentions.nonDefault(), p.oldestRestorableTime)
 	if err := p.loadExpiryRecord(ctx); err != nil {
 		return err
 	}
-	p.nonSegments.Names = slices.DeleteFunc(p.nonSegments.Names, func(n archive.Name) bool {
+	p.nonSegmentObjects.Names = slices.DeleteFunc(p.nonSegmentObjects.Names, func(n archive.Name) bool {
 		switch n.Kind {
 		case archive.KindTail:
 			p.tails = append(p.tails, n)
@@ -103,19 +103,19 @@ func (p *expiryPass) run(ctx context.Context) (err error) {
 		case archive.KindPoint:
 			p.neededFrom = min(p.neededFrom, n.From)
 		default:
-			p.markedCount += len(p.nonSegments.Marked[n])
+			p.markedCount += len(p.nonSegmentObjects.Marked[n])
 		}
 		return n.Kind == archive.KindTail
 	})
 	p.findDeletable()
-	err = p.markAndDelete(ctx, p.nonSegments, func(n archive.Name) bool {
+	err = p.markAndDelete(ctx, p.nonSegmentObjects, func(n archive.Name) bool {
 		return n.Kind == archive.KindPoint || n.Kind == archive.KindMark || n.Kind == archive.KindPin ||
 			n.Kind == archive.KindExpired
 	})
-	for from := p.nextCandidate(0); err == nil && from < archive.End; {
+	for from := p.nextCandidateOffset(0); err == nil && from < archive.End; {
 		var to int64
 		to, err = p.expireBatch(ctx, from)
-		from = p.nextCandidate(to)
+		from = p.nextCandidateOffset(to)
 	}
 	return err
 }
@@ -128,11 +128,11 @@ func (p *expiryPass) tailsAfter(offset int64) []archive.Name {
 	return p.tails[i:]
 }
 
-// nextCandidate returns the first offset, from a given one on, after which an object may be unneeded.
-func (p *expiryPass) nextCandidate(offset int64) int64 {
+// nextCandidateOffset returns the first offset, from a given one on, after which an object may be unneeded.
+func (p *expiryPass) nextCandidateOffset(offset int64) int64 {
 	next := archive.End
 	if !p.reachedUnexpired {
-		next = p.retained.firstUnretained(max(offset, p.pinnedUpTo))
+		next = p.retainedRanges.firstUnretained(max(offset, p.pinnedUpTo))
 	}
 	if tails := p.tailsAfter(offset); len(tails) > 0 {
 		next = min(next, tails[0].To-1)
@@ -143,13 +143,13 @@ func (p *expiryPass) nextCandidate(offset int64) int64 {
 // expireBatch expires the objects that end after an offset, and not after the offset that it returns.
 func (p *expiryPass) expireBatch(ctx context.Context, from int64) (to int64, err error) {
 	l := remote.Listing{
-		Contents: p.nonSegments.Contents, Sizes: map[archive.Name]int64{}, Damaged: map[archive.Name]error{},
+		Contents: p.nonSegmentObjects.Contents, Sizes: map[archive.Name]int64{}, Damaged: map[archive.Name]error{},
 	}
 	l.Names, l.Packs = slices.Clone(l.Names), map[archive.Name][]archive.Pack{}
 	if to, err = p.readIndexes(ctx, &l, from); err != nil {
 		return 0, err
 	}
-	err = p.objects.List(ctx, archive.KindPack, from, func(n archive.Name, size int64) bool {
+	err = p.archive.List(ctx, archive.KindPack, from, func(n archive.Name, size int64) bool {
 		if n.To <= to {
 			l.Names, l.Sizes[n] = append(l.Names, n), size
 		}
@@ -162,13 +162,13 @@ func (p *expiryPass) expireBatch(ctx context.Context, from int64) (to int64, err
 		return 0, err
 	}
 	if p.neededFrom < archive.End { // A master may still write segments above that offset.
-		p.retained.addListing(l.Contents, archive.Range{From: from, To: min(to, p.neededFrom)}, p.windowStart)
+		p.retainedRanges.addListing(l.Contents, archive.Range{From: from, To: min(to, p.neededFrom)}, p.oldestRestorableTime)
 	}
 	l.TrustColdIndexes() // Their ranges are not cached, so the next pass reads these indexes again.
-	p.coldObjects.addCold(l)
+	p.coldErrors.addCold(l)
 	tails := p.tailsAfter(from)
 	for _, n := range tails[:len(tails)-len(p.tailsAfter(to))] {
-		l.Names, l.Sizes[n] = append(l.Names, n), p.nonSegments.Sizes[n]
+		l.Names, l.Sizes[n] = append(l.Names, n), p.nonSegmentObjects.Sizes[n]
 	}
 	return to, p.markAndDelete(ctx, l, func(n archive.Name) bool { _, has := l.Sizes[n]; return has })
 }
@@ -176,8 +176,8 @@ func (p *expiryPass) expireBatch(ctx context.Context, from int64) (to int64, err
 // listNeighbours returns the packs and indexes that end outside a range, and in its first or its last file.
 func (p *expiryPass) listNeighbours(ctx context.Context, ends archive.Range) (names []archive.Name, err error) {
 	for _, kind := range []archive.Kind{archive.KindIndex, archive.KindPack} {
-		err = p.objects.List(ctx, kind, ends.From-ends.From%p.fileSize, func(n archive.Name, _ int64) bool {
-			near := n.From/p.fileSize <= ends.To/p.fileSize
+		err = p.archive.List(ctx, kind, ends.From-ends.From%p.logFileSize, func(n archive.Name, _ int64) bool {
+			near := n.From/p.logFileSize <= ends.To/p.logFileSize
 			if near && (n.To <= ends.From || n.To > ends.To) {
 				names = append(names, n)
 			}
@@ -194,7 +194,7 @@ func (p *expiryPass) listNeighbours(ctx context.Context, ends archive.Range) (na
 func (p *expiryPass) readIndexes(ctx context.Context, l *remote.Listing, from int64) (to int64, err error) {
 	var indexes []archive.Name
 	to = archive.End
-	err = p.objects.List(ctx, archive.KindIndex, from, func(n archive.Name, size int64) bool {
+	err = p.archive.List(ctx, archive.KindIndex, from, func(n archive.Name, size int64) bool {
 		if len(indexes) >= segmentsPerBatch && n.To > indexes[len(indexes)-1].To {
 			to = n.To - 1
 			return false
@@ -205,31 +205,31 @@ func (p *expiryPass) readIndexes(ctx context.Context, l *remote.Listing, from in
 	for i := 0; err == nil && i < len(indexes); i++ {
 		n := indexes[i]
 		tails := p.tailsAfter(n.From)
-		mayExpire := !p.reachedUnexpired && n.To > p.pinnedUpTo && p.retained.firstUnretained(n.To-1) < n.To
+		mayExpire := !p.reachedUnexpired && n.To > p.pinnedUpTo && p.retainedRanges.firstUnretained(n.To-1) < n.To
 		matters := mayExpire || len(tails) > 0 && tails[0].To <= n.To
 		if !matters && n.To > from+1 && (i == 0 || n.To > indexes[i-1].To) {
 			return n.To - 1, nil
 		}
 		l.Names = append(l.Names, n)
-		if l.Packs[n], err = p.readPacks(ctx, n); errors.Is(err, bucket.ErrCold) {
+		if l.Packs[n], err = p.readPackList(ctx, n); errors.Is(err, bucket.ErrCold) {
 			l.Damaged[n], err = err, nil
 		}
 	}
 	return to, err
 }
 
-// readPacks returns the packs of an index, or none if it is damaged. Expiry then keeps everything in its range.
-func (p *expiryPass) readPacks(ctx context.Context, n archive.Name) ([]archive.Pack, error) {
-	index, err := p.objects.ReadIndex(ctx, n)
+// readPackList returns the packs of an index, or none if it is damaged. Expiry then keeps everything in its range.
+func (p *expiryPass) readPackList(ctx context.Context, n archive.Name) ([]archive.Pack, error) {
+	index, err := p.archive.ReadIndex(ctx, n)
 	if errors.Is(err, object.ErrDamaged) || errors.Is(err, bucket.ErrNoObject) {
-		p.damageErr = errDamagedIndex.With("key", p.objects.Key(n))
+		p.damageErr = errDamagedIndex.With("key", p.archive.Key(n))
 		return nil, nil
 	}
 	packs := index.Packs()
 	for i, pack := range packs {
 		// One entry with the longest retention replaces the entries of all topics, which bounds the memory.
 		if len(pack.Topics) > 0 {
-			keep, age := p.topicRetentions.ofPack(pack), p.windowStart-pack.Newest
+			keep, age := p.topicRetentions.ofPack(pack), p.oldestRestorableTime-pack.Newest
 			if age > keep && p.deletablePacks[pack.Name] {
 				p.expiryRecord.AddPack(pack, p.pinnedUpTo)
 			}
@@ -244,16 +244,16 @@ func (p *expiryPass) readPacks(ctx context.Context, n archive.Name) ([]archive.P
 // markAndDelete expires those objects of a listing that pass a test. The inventory does not need the new deletion
 // markers, as they never name the only copy of bytes that the local log still needs in the archive.
 func (p *expiryPass) markAndDelete(ctx context.Context, l remote.Listing, test func(archive.Name) bool) error {
-	l.Marked = filterMarkers(l.Marked, test)
+	l.Marked = filterMarkedNames(l.Marked, test)
 	// The restore window must begin where it did when the indexes were read. Otherwise a pack could be deleted without
 	// an entry in the record of expiry.
 	at := nowMillis()
-	policy := archive.Policy{Window: at - p.windowStart, Topics: map[string]int64{}, Hour: p.opts.HourLength.Milliseconds()}
-	mark, remove := l.Expire(p.history, policy, at)
+	policy := archive.Policy{Window: at - p.oldestRestorableTime, Topics: map[string]int64{}, Hour: p.opts.ExpiryHourLength.Milliseconds()}
+	mark, remove := l.Expire(p.epochHistory, policy, at)
 	other := func(n archive.Name) bool { return !test(n) }
 	// The oldest objects go first, as their locks end first.
 	slices.SortStableFunc(remove, func(a, b archive.Name) int { return cmp.Compare(a.Time, b.Time) })
-	p.refusedDeletions = 0
+	p.refusalsInARow = 0
 	remove = slices.DeleteFunc(remove, func(n archive.Name) bool {
 		return other(n) || n.Kind == archive.KindPack && !p.deletablePacks[n]
 	})
@@ -275,7 +275,7 @@ func (p *expiryPass) markAndDelete(ctx context.Context, l remote.Listing, test f
 		return nil
 	}
 	p.markedCount += len(mark)
-	_, size, err := p.objects.Write(ctx, archive.Name{Kind: archive.KindMark, Epoch: p.epoch, Time: nowMillis()},
+	_, size, err := p.archive.Write(ctx, archive.Name{Kind: archive.KindMark, Epoch: p.epoch, Time: nowMillis()},
 		object.EncodeMark(mark))
 	if err == nil {
 		p.mu.Lock()

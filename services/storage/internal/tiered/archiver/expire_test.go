@@ -59,7 +59,7 @@ func TestExpiry(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(w *world) {
-				w.options.Interval, w.options.RestoreWindow, w.options.Retention = 10*time.Minute, day, tc.keep
+				w.options.UploadInterval, w.options.RestoreWindow, w.options.Retention = 10*time.Minute, day, tc.keep
 				m := w.newMaster()
 				tc.prepare(w, m)
 				m.start().live(12)
@@ -89,7 +89,7 @@ func TestExpiry(t *testing.T) {
 // A pass takes the segments of the first file in two stretches, and an unfinished upload overlaps both.
 func TestExpiryKeepsOnlyThePacksWhoseIndexIsLost(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.options.Interval, w.options.RestoreWindow, w.options.Retention = 10*time.Minute, day, time.Hour
+		w.options.UploadInterval, w.options.RestoreWindow, w.options.Retention = 10*time.Minute, day, time.Hour
 		m, ctx := w.newMaster(), w.Context()
 		own := m.history.Last().Key()
 		write := func(kind archive.Kind, from, to int64, body []byte) archive.Name {
@@ -121,7 +121,7 @@ func TestExpiryKeepsOnlyThePacksWhoseIndexIsLost(t *testing.T) {
 func TestAYearOfObjectsCostsAStartLittle(t *testing.T) {
 	inWorld(t, func(w *world) {
 		const hours, localFiles = 365 * 24, 3
-		w.options.Retention, w.options.Interval = 365*day, time.Minute
+		w.options.Retention, w.options.UploadInterval = 365*day, time.Minute
 		m, ctx := w.newMaster(), w.Context()
 		own := m.history.Last().Key()
 		_, _, _ = w.objects.Write(ctx, archive.Name{Kind: archive.KindEpoch, Epoch: own}, object.EncodeHistory(m.history))

@@ -29,13 +29,13 @@ type expiryRecord struct {
 func (p *expiryPass) loadExpiryRecord(ctx context.Context) error {
 	e, others := &p.expiryRecord, map[archive.Name]bool{}
 	complete := e.mergedRecords != nil
-	for _, n := range p.nonSegments.Names {
+	for _, n := range p.nonSegmentObjects.Names {
 		if n.Kind == archive.KindExpired && n.Epoch != p.epoch {
 			others[n], complete = true, complete && e.mergedRecords[n]
 		}
 	}
 	if !complete {
-		found, err := p.objects.Expired(ctx, p.history)
+		found, err := p.archive.Expired(ctx, p.epochHistory)
 		if err != nil {
 			return err
 		} else if found.Partial { // A new record would replace the cold record, and lack its entries.
@@ -44,7 +44,7 @@ func (p *expiryPass) loadExpiryRecord(ctx context.Context) error {
 		e.Join(found)
 	}
 	e.mergedRecords = others
-	listed := slices.ContainsFunc(p.nonSegments.Names, func(n archive.Name) bool {
+	listed := slices.ContainsFunc(p.nonSegmentObjects.Names, func(n archive.Name) bool {
 		return n.Kind == archive.KindExpired && n.Epoch == p.epoch && n.Time == e.lastWriteTime
 	})
 	if !listed || nowMillis()-e.lastWriteTime > p.opts.toRealTime(expiryRecordMaxAge).Milliseconds() {
@@ -58,7 +58,7 @@ func (p *expiryPass) loadExpiryRecord(ctx context.Context) error {
 func (p *expiryPass) findDeletable() {
 	const markerDueAfter = 24 * time.Hour
 	p.deletablePacks = map[archive.Name]bool{}
-	for mark, names := range p.nonSegments.Marked {
+	for mark, names := range p.nonSegmentObjects.Marked {
 		if nowMillis()-mark.Time < p.opts.toRealTime(markerDueAfter-listingMaxAge).Milliseconds() {
 			continue
 		}
@@ -79,7 +79,7 @@ func (p *expiryPass) saveExpiryRecord(ctx context.Context, deleted []archive.Nam
 		return nil
 	}
 	e.lastWriteTime = max(nowMillis(), e.lastWriteTime+1)
-	_, size, err := p.objects.Write(ctx,
+	_, size, err := p.archive.Write(ctx,
 		archive.Name{Kind: archive.KindExpired, Epoch: p.epoch, Time: e.lastWriteTime}, body)
 	if err != nil {
 		return err

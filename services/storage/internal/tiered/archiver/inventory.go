@@ -76,9 +76,9 @@ func withoutTopics(packs []archive.Pack) []archive.Pack {
 	return packs
 }
 
-// filterMarkers returns the deletion markers with only the names that pass a test. Each marker keeps its first name, as
+// filterMarkedNames returns the deletion markers with only the names that pass a test. Each marker keeps its first name, as
 // an empty marker would count as unread.
-func filterMarkers(all map[archive.Name][]archive.Name, test func(archive.Name) bool) map[archive.Name][]archive.Name {
+func filterMarkedNames(all map[archive.Name][]archive.Name, test func(archive.Name) bool) map[archive.Name][]archive.Name {
 	kept := map[archive.Name][]archive.Name{}
 	for mark, names := range all {
 		for i, n := range names {
@@ -92,7 +92,7 @@ func filterMarkers(all map[archive.Name][]archive.Name, test func(archive.Name) 
 
 // listKind lists all objects of a kind.
 func (s *session) listKind(ctx context.Context, kind archive.Kind) (names []archive.Name, err error) {
-	err = s.objects.List(ctx, kind, remote.Everything, func(n archive.Name, _ int64) bool {
+	err = s.archive.List(ctx, kind, remote.Everything, func(n archive.Name, _ int64) bool {
 		names = append(names, n)
 		return true
 	})
@@ -112,7 +112,7 @@ func (s *session) refreshInventory(ctx context.Context) (damagedMarker, err erro
 		return nil, err
 	}
 	log.History = withEmptyEpochs(log.History, announced)
-	listing, err := s.objects.ForNode(ctx, log, s.isMaster())
+	listing, err := s.archive.ForNode(ctx, log, s.isMaster())
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func (s *session) refreshInventory(ctx context.Context) (damagedMarker, err erro
 		gaps = slices.DeleteFunc(gaps, func(n archive.Name) bool { _, has := listing.Sizes[n]; return has })
 		listing.Names = append(listing.Names, gaps...)
 	}
-	listing.Marked = filterMarkers(listing.Marked, func(n archive.Name) bool { _, has := listing.Sizes[n]; return has })
+	listing.Marked = filterMarkedNames(listing.Marked, func(n archive.Name) bool { _, has := listing.Sizes[n]; return has })
 	for _, packs := range listing.Packs {
 		withoutTopics(packs)
 	}
@@ -132,7 +132,7 @@ func (s *session) refreshInventory(ctx context.Context) (damagedMarker, err erro
 		switch {
 		case n.Kind != archive.KindMark:
 		case !listing.IsCold(n):
-			damagedMarker = errDamagedMarker.With("key", s.objects.Key(n))
+			damagedMarker = errDamagedMarker.With("key", s.archive.Key(n))
 		case slices.Contains(listing.Names, n):
 			damagedMarker = err
 		}
@@ -165,7 +165,7 @@ func (s *session) readArchivedHistory(ctx context.Context, own epochs.Key) (epoc
 			best = n
 		}
 	}
-	return s.readEpoch(ctx, epochs, best.Epoch)
+	return s.readEpochHistory(ctx, epochs, best.Epoch)
 }
 
 // withEmptyEpochs returns a node's history with the epochs of an earlier history that have no bytes in it. A storage

@@ -41,11 +41,13 @@ const (
 
 // errorCount counts objects that have the same problem, and keeps the error of the first.
 type errorCount struct {
-	first *errdefs.Error
-	count int
+	firstErr *errdefs.Error
+	count    int
 }
 
-func (t *errorCount) add(err error) { t.first, t.count = cmp.Or(t.first, errdefs.As(err)), t.count+1 }
+func (t *errorCount) add(err error) {
+	t.firstErr, t.count = cmp.Or(t.firstErr, errdefs.As(err)), t.count+1
+}
 
 func (t *errorCount) addCold(l remote.Listing) {
 	for n, err := range l.Damaged {
@@ -60,10 +62,10 @@ func (s *session) setWarning(source warningKind, t errorCount) {
 	s.mu.Lock()
 	defer s.publishAndUnlock()
 	was := s.warnings[source]
-	if s.warnings[source] = (failure{}); t.first == nil {
+	if s.warnings[source] = (failure{}); t.firstErr == nil {
 		return
 	}
-	e := t.first.With("objects", t.count)
+	e := t.firstErr.With("objects", t.count)
 	if s.warnings[source] = (failure{err: e, since: cmp.Or(was.since, time.Now())}); was.err == nil {
 		s.opts.Log.Warn("the archive has cold or locked objects; uploads go on",
 			"reason", e.Reason, "error", errorText(e), "remedy", e.Remedy)
@@ -83,16 +85,16 @@ func (f *statusData) warningsToProto() (all []*storagev1.ArchiveFailure) {
 // delete removes an object unless the bucket has locked it. A locked object stays unneeded, so later passes try again.
 func (p *expiryPass) delete(ctx context.Context, n archive.Name, size int64) error {
 	var err error = bucket.ErrLocked
-	if p.refusedDeletions < maxRefusals || p.refusedDeletions%maxRefusals == 0 {
-		err = p.objects.Delete(ctx, n)
+	if p.refusalsInARow < maxRefusals || p.refusalsInARow%maxRefusals == 0 {
+		err = p.archive.Delete(ctx, n)
 	}
 	switch {
 	case err == nil:
-		p.refusedDeletions = 0
+		p.refusalsInARow = 0
 		p.subtractSize(n, size)
 	case errors.Is(err, bucket.ErrLocked):
-		p.refusedDeletions++
-		p.lockedObjects.add(err)
+		p.refusalsInARow++
+		p.lockedErrors.add(err)
 	default:
 		return err
 	}
@@ -101,24 +103,24 @@ func (p *expiryPass) delete(ctx context.Context, n archive.Name, size int64) err
 
 // warnOfLocked keeps the warning of an earlier pass until the locked objects have been tried again.
 func (p *expiryPass) warnOfLocked() {
-	if p.lockedObjects.count > 0 {
+	if p.lockedErrors.count > 0 {
 		p.lockedObjectSeenAt = time.Now()
 	} else if time.Since(p.lockedObjectSeenAt) < p.opts.toRealTime(lockedWarningTTL) {
 		return
 	}
-	p.setWarning(lockedInExpiry, p.lockedObjects)
+	p.setWarning(lockedInExpiry, p.lockedErrors)
 }
 
-// readEpoch returns the history in the first object of an epoch that can be read. Without one, it returns nil and the
+// readEpochHistory returns the history in the first object of an epoch that can be read. Without one, it returns nil and the
 // cold objects. Copies have earlier times than their originals, so the newest copy is tried first.
-func (s *session) readEpoch(
+func (s *session) readEpochHistory(
 	ctx context.Context, epochs []archive.Name, e epochs.Key,
 ) (_ epochs.History, cold errorCount, _ error) {
 	for _, n := range epochs {
 		if n.Epoch != e {
 			continue
 		}
-		h, err := s.objects.ReadHistory(ctx, n)
+		h, err := s.archive.ReadHistory(ctx, n)
 		if !remote.Unreadable(err) {
 			return h, errorCount{}, err
 		} else if errors.Is(err, bucket.ErrCold) {
@@ -128,16 +130,16 @@ func (s *session) readEpoch(
 	return nil, cold, nil
 }
 
-// epochRefresher is the task that copies the master's epoch object when it has turned cold. That object is as old as
+// coldEpochCopier is the task that copies the master's epoch object when it has turned cold. That object is as old as
 // the master's start, and both the next master and a restore of the latest state need it.
-type epochRefresher struct {
+type coldEpochCopier struct {
 	*session
 	// restorePointTime is the time of the newest restore point when the object was last read.
 	restorePointTime, readAt, copiedAt time.Time
 }
 
-func (e *epochRefresher) step(ctx context.Context) error {
-	if time.Since(e.readAt) < masterCheckIntervals*e.opts.Interval {
+func (e *coldEpochCopier) step(ctx context.Context) error {
+	if time.Since(e.readAt) < masterCheckIntervals*e.opts.UploadInterval {
 		return nil
 	}
 	point := e.publishedStatus.Load().progress.newestPointTime
@@ -158,7 +160,7 @@ func (e *epochRefresher) step(ctx context.Context) error {
 		return err
 	}
 	slices.SortFunc(own, func(a, b archive.Name) int { return cmp.Compare(a.Time, b.Time) })
-	_, cold, err := e.readEpoch(ctx, own, e.epoch)
+	_, cold, err := e.readEpochHistory(ctx, own, e.epoch)
 	if err != nil {
 		return err
 	}

@@ -68,7 +68,7 @@ func TestExpiryPassesColdAndLockedObjects(t *testing.T) {
 	} {
 		t.Run(refusal.Reason, func(t *testing.T) {
 			inWorld(t, func(w *world) {
-				w.options.Interval, w.options.RestoreWindow, w.options.Retention = 10*time.Minute, day, time.Hour
+				w.options.UploadInterval, w.options.RestoreWindow, w.options.Retention = 10*time.Minute, day, time.Hour
 				m := w.newMaster().put(perFile).start()
 				pack, index := w.all(archive.KindPack)[0], w.all(archive.KindIndex)[0]
 				w.bucket.Refuse(op, refusal, w.objects.Key(pack), w.objects.Key(index))

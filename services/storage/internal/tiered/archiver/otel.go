@@ -11,7 +11,7 @@ import (
 
 // instrument makes the instruments of this package, and has the bucket count its failures.
 func (a *Archiver) instrument() error {
-	set, b := instrument.New(a.opts.Meter), &countingBucket{Bucket: a.opts.Bucket}
+	set, b := instrument.New(a.opts.Meter), &failureCountingBucket{Bucket: a.opts.Bucket}
 	a.opts.Bucket = b
 	set.Total("storage.archive.failed_requests", "{request}", "Requests to the archive that have failed.", b.failureCount.Load)
 	set.Gauge("storage.archive.failing", "{node}", "1 while something is wrong with the archive; Status says what.",
@@ -36,37 +36,37 @@ func (a *Archiver) masterOnlyGauge(read func(*storagev1.ArchiveStatus) int64) fu
 	}
 }
 
-// countingBucket is a bucket that counts the requests that fail, unless their caller has given up.
-type countingBucket struct {
+// failureCountingBucket is a bucket that counts the requests that fail, unless their caller has given up.
+type failureCountingBucket struct {
 	bucket.Bucket
 	failureCount atomic.Int64
 }
 
-func (c *countingBucket) countFailure(ctx context.Context, err error) error {
+func (c *failureCountingBucket) countFailure(ctx context.Context, err error) error {
 	if err != nil && ctx.Err() == nil {
 		c.failureCount.Add(1)
 	}
 	return err
 }
 
-func (c *countingBucket) Put(ctx context.Context, key string, data []byte) error {
+func (c *failureCountingBucket) Put(ctx context.Context, key string, data []byte) error {
 	return c.countFailure(ctx, c.Bucket.Put(ctx, key, data))
 }
 
-func (c *countingBucket) Get(ctx context.Context, key string, offset, length int64) ([]byte, error) {
+func (c *failureCountingBucket) Get(ctx context.Context, key string, offset, length int64) ([]byte, error) {
 	data, err := c.Bucket.Get(ctx, key, offset, length)
 	return data, c.countFailure(ctx, err)
 }
 
-func (c *countingBucket) List(ctx context.Context, prefix, after string, each func(string, int64) bool) error {
+func (c *failureCountingBucket) List(ctx context.Context, prefix, after string, each func(string, int64) bool) error {
 	return c.countFailure(ctx, c.Bucket.List(ctx, prefix, after, each))
 }
 
-func (c *countingBucket) Folders(ctx context.Context, parent string) ([]string, error) {
+func (c *failureCountingBucket) Folders(ctx context.Context, parent string) ([]string, error) {
 	names, err := c.Bucket.Folders(ctx, parent)
 	return names, c.countFailure(ctx, err)
 }
 
-func (c *countingBucket) Delete(ctx context.Context, key string) error {
+func (c *failureCountingBucket) Delete(ctx context.Context, key string) error {
 	return c.countFailure(ctx, c.Bucket.Delete(ctx, key))
 }

@@ -20,10 +20,10 @@ const pinEvery = 24 * time.Hour
 // objects of those parents, so that they do not expire.
 type parentPinner struct {
 	*session
-	warned bool
+	warnedOfReadOnly bool
 }
 
-func (s *session) remoteLog() remote.Log {
+func (s *session) logIdentity() remote.Log {
 	return remote.Log{Cluster: s.opts.Cluster, Broker: s.opts.Broker, ID: s.logID}
 }
 
@@ -32,7 +32,7 @@ func (s *session) uploadParentList(ctx context.Context) error {
 	if s.opts.ParentFinder == nil {
 		return nil
 	}
-	return s.opts.ParentFinder.Publish(ctx, s.remoteLog(), s.firstEpoch, nowMillis())
+	return s.opts.ParentFinder.Publish(ctx, s.logIdentity(), s.firstEpoch, nowMillis())
 }
 
 func (p *parentPinner) step(ctx context.Context) error {
@@ -49,7 +49,7 @@ func (p *parentPinner) step(ctx context.Context) error {
 	} else if !begun {
 		return errLogChanged
 	}
-	found, err := p.opts.ParentFinder.Find(ctx, p.remoteLog())
+	found, err := p.opts.ParentFinder.Find(ctx, p.logIdentity())
 	if err != nil || len(found) == 0 {
 		return err
 	}
@@ -78,7 +78,7 @@ func (p *parentPinner) longestRetention(ctx context.Context) int64 {
 	if err != nil {
 		return archive.End
 	}
-	_, longest := present.bounds()
+	_, longest := present.shortestAndLongest()
 	for _, keep := range topics.longestInWindow {
 		longest = max(longest, keep)
 	}
@@ -90,8 +90,8 @@ func (p *parentPinner) pin(ctx context.Context, parent parents.Found) error {
 	if !errors.Is(err, parents.ErrReadOnly) {
 		return err
 	}
-	if e := errdefs.As(err); !p.warned { // Such credentials are a valid choice, so this is no failure.
-		p.warned = true
+	if e := errdefs.As(err); !p.warnedOfReadOnly { // Such credentials are a valid choice, so this is no failure.
+		p.warnedOfReadOnly = true
 		p.opts.Log.WarnContext(ctx, "a parent's messages may expire", "error", errorText(e), "remedy", e.Remedy)
 	}
 	return nil

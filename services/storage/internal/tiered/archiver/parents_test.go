@@ -25,7 +25,7 @@ func (w *world) restoredMaster() (*node, *remote.Archive) {
 	_, _, _ = parent.Write(w.Context(), archive.Name{Kind: archive.KindEpoch, Epoch: p.History.Last().Key()}, nil)
 	_ = durable.MkdirAll(fsys, "/tandem")
 	_ = durable.WriteChecked(fsys, "/"+parents.File, parents.Encode([]parents.Parent{p}))
-	w.options.ParentFinder, w.options.Interval = parents.NewFinder(w.bucket, bucket.Config{}, fsys, "/"), 10*time.Minute
+	w.options.ParentFinder, w.options.UploadInterval = parents.NewFinder(w.bucket, bucket.Config{}, fsys, "/"), 10*time.Minute
 	m := w.newMaster().put(perFile + 1)
 	m.first = fileSize
 	return m, parent

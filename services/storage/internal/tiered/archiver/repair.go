@@ -70,13 +70,13 @@ func (r *logReader) Mend(local object.Stretch) error {
 		return nil
 	}
 	for _, d := range damage {
-		if r.opts.OnDamage != nil {
-			r.opts.OnDamage(d.From)
+		if r.opts.OnLocalLogDamage != nil {
+			r.opts.OnLocalLogDamage(d.From)
 		}
 	}
-	uploaded, err := r.uploadsOf(r.ctx, local.Range())
+	uploaded, err := r.listObjectsCovering(r.ctx, local.Range())
 	if err == nil {
-		damage, err = r.objects.Mend(r.ctx, local, uploaded)
+		damage, err = r.archive.Mend(r.ctx, local, uploaded)
 	}
 	if err != nil || len(damage) == 0 {
 		return err
@@ -86,15 +86,15 @@ func (r *logReader) Mend(local object.Stretch) error {
 			local.Take(object.Stretch{From: from, Data: data}, damage...)
 		}
 	}
-	if r.written.Err() != nil { // The copies may be of the history that has replaced this one.
+	if r.writtenMark.Err() != nil { // The copies may be of the history that has replaced this one.
 		return errLogChanged
 	}
 	r.suspectRanges.add(false, local.Damage()...)
 	return nil
 }
 
-// uploadsOf lists the tails and the segments that have bytes of a range within one file.
-func (s *session) uploadsOf(ctx context.Context, r archive.Range) (archive.Cover, error) {
+// listObjectsCovering lists the tails and the segments that have bytes of a range within one file.
+func (s *session) listObjectsCovering(ctx context.Context, r archive.Range) (archive.Cover, error) {
 	var names []archive.Name
 	var log archive.Log
 	err := s.withInventory(func(_ *inventory, l archive.Log) { log = l })
@@ -102,7 +102,7 @@ func (s *session) uploadsOf(ctx context.Context, r archive.Range) (archive.Cover
 		if err != nil {
 			return nil, err
 		}
-		err = s.objects.List(ctx, kind, r.From, func(n archive.Name, _ int64) bool {
+		err = s.archive.List(ctx, kind, r.From, func(n archive.Name, _ int64) bool {
 			if n.Overlaps(r) {
 				names = append(names, n)
 			}
@@ -150,7 +150,7 @@ func (p *segmentWriter) repairArchive(ctx context.Context) {
 			break
 		}
 	}
-	if m.pause = min(max(2*m.pause, p.opts.Interval), maxRepairPause); err != nil {
+	if m.pause = min(max(2*m.pause, p.opts.UploadInterval), maxRepairPause); err != nil {
 		m.pause = min(m.pause, longestRetry)
 	}
 	m.notBefore = time.Now().Add(m.pause)
@@ -195,7 +195,7 @@ func (p *segmentWriter) repairRange(ctx context.Context, r archive.Range) error 
 	if err != nil || slices.Contains(best.Damage(), r) {
 		return err
 	}
-	uploaded, err := p.uploadsOf(ctx, r)
+	uploaded, err := p.listObjectsCovering(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -207,7 +207,7 @@ func (p *segmentWriter) repairRange(ctx context.Context, r archive.Range) error 
 			continue
 		}
 		var differs bool
-		err := p.objects.ReadPiece(ctx, piece, r, func(archived object.Stretch) {
+		err := p.archive.ReadPiece(ctx, piece, r, func(archived object.Stretch) {
 			differs = archived.Take(best, archived.Range()) || differs
 		})
 		if differs || remote.Unreadable(err) {
@@ -234,7 +234,7 @@ func (p *segmentWriter) uploadAgain(ctx context.Context, piece archive.Piece) er
 	}
 	topics, _ := p.bestEffortRetentions(ctx, retentionsWait)
 	log := &logReader{session: p.session, ctx: ctx, offset: n.From, pacedBelow: math.MaxInt64}
-	segment, err := p.objects.WriteSegment(ctx, n, log, topics.ofTopic, &p.buffers.Buffers)
+	segment, err := p.archive.WriteSegment(ctx, n, log, topics.ofTopic, &p.buffers.Buffers)
 	if err != nil {
 		return err
 	}

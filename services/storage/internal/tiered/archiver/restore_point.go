@@ -26,14 +26,14 @@ const (
 type pointWriter struct {
 	*session
 	// lastPoint is the newest restore point, and versions has the versions of its tables. pendingBody is nil once it is uploaded.
-	lastPoint   archive.Name
-	versions    TableVersions
-	pendingBody []byte
+	lastPoint         archive.Name
+	lastPointVersions TableVersions
+	pendingBody       []byte
 
-	queueStartsOffset int64
-	queueStarts       []object.Start
-	accounts          []byte
-	failingSince      time.Time // since when no point can be taken
+	queueStartsLogOffset int64
+	queueStarts          []object.Start
+	lastPointAccounts    []byte
+	failingSince         time.Time // since when no point can be taken
 }
 
 func (p *pointWriter) step(ctx context.Context) error {
@@ -68,7 +68,7 @@ func (p *pointWriter) buildPointIfDue(ctx context.Context) error {
 		hasPoint = len(k.Points(l.History)) > 0 // The bucket may have been emptied.
 	})
 	// A clock that was set back must not stop the restore points. Half an interval lets each regular step through.
-	if err != nil || !listed || age.Abs() < p.opts.Interval/2 {
+	if err != nil || !listed || age.Abs() < p.opts.UploadInterval/2 {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, tablesTimeout)
@@ -77,10 +77,10 @@ func (p *pointWriter) buildPointIfDue(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	changed := log != p.lastPoint.Range || v.Offsets != p.versions.Offsets || v.AckProgress != p.versions.AckProgress
-	urgent := v.TopicsAndGroups != p.versions.TopicsAndGroups || v.Accounts != p.versions.Accounts ||
-		v.GroupStartsVersion != p.versions.GroupStartsVersion
-	if p.lastPoint.Kind != "" && hasPoint && !urgent && (!changed || age.Abs() < min(pointInterval, 6*p.opts.Interval)) {
+	changed := log != p.lastPoint.Range || v.Offsets != p.lastPointVersions.Offsets || v.AckProgress != p.lastPointVersions.AckProgress
+	urgent := v.TopicsAndGroups != p.lastPointVersions.TopicsAndGroups || v.Accounts != p.lastPointVersions.Accounts ||
+		v.GroupStartsVersion != p.lastPointVersions.GroupStartsVersion
+	if p.lastPoint.Kind != "" && hasPoint && !urgent && (!changed || age.Abs() < min(pointInterval, 6*p.opts.UploadInterval)) {
 		return nil
 	}
 	src := &pointBuilder{pointWriter: p, ctx: ctx, currentVersions: v, point: object.Point{Tables: map[string][]byte{}}}
@@ -89,10 +89,10 @@ func (p *pointWriter) buildPointIfDue(ctx context.Context) error {
 		return src.err
 	}
 	// The config sync node must have been the leader during all exports, without a restart.
-	if after, err := p.tableVersions(ctx); err != nil || after.ProcessStart != v.ProcessStart {
+	if after, err := p.tableVersions(ctx); err != nil || after.ConfigSyncStartTime != v.ConfigSyncStartTime {
 		return cmp.Or(err, errLogChanged)
 	}
-	p.lastPoint, p.versions, p.pendingBody, p.accounts = n, v, src.point.Encode(), src.point.Accounts
+	p.lastPoint, p.lastPointVersions, p.pendingBody, p.lastPointAccounts = n, v, src.point.Encode(), src.point.Accounts
 	return nil
 }
 
@@ -146,13 +146,13 @@ func (s *pointBuilder) First() (first int64) {
 			}
 		}
 	})
-	if s.err != nil || first == s.queueStartsOffset {
+	if s.err != nil || first == s.queueStartsLogOffset {
 		s.point.Starts = s.queueStarts
 		return first
 	}
 	s.point.Starts, s.err = s.findQueueStarts(first, local, floor)
 	if s.err == nil {
-		s.queueStartsOffset, s.queueStarts = first, s.point.Starts
+		s.queueStartsLogOffset, s.queueStarts = first, s.point.Starts
 	}
 	return first
 }
@@ -161,7 +161,7 @@ func (s *pointBuilder) First() (first int64) {
 // the earlier point with that offset spares it a search in every queue.
 func (s *pointBuilder) findQueueStarts(first, local int64, earlier archive.Name) ([]object.Start, error) {
 	if first > local {
-		if point, err := s.objects.ReadPoint(s.ctx, earlier); !remote.Unreadable(err) {
+		if point, err := s.archive.ReadPoint(s.ctx, earlier); !remote.Unreadable(err) {
 			return point.Starts, err
 		}
 	}
@@ -187,8 +187,8 @@ func (s *pointBuilder) SaveTables() {
 	s.exportTables(configsyncv1.Kind_KIND_TOPICS, configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS)
 	switch {
 	case s.err != nil, s.currentVersions.Accounts == "":
-	case s.currentVersions.Accounts == s.versions.Accounts: // Each export is a line in the audit log.
-		s.point.Accounts = s.accounts
+	case s.currentVersions.Accounts == s.lastPointVersions.Accounts: // Each export is a line in the audit log.
+		s.point.Accounts = s.lastPointAccounts
 	default:
 		if s.point.Accounts, s.err = s.opts.Tables.Accounts(s.ctx); s.err != nil {
 			s.err = errNoTables.Wrap(s.err)

@@ -24,14 +24,14 @@ const (
 
 // retentions say for how many milliseconds the archive keeps each topic. They do not change.
 type retentions struct {
-	// versions identifies the topic table that was read. It is nil if that table may be outdated.
-	versions *TableVersions
+	// tableVersions identifies the topic table that was read. It is nil if that table may be outdated.
+	tableVersions *TableVersions
 	// topics has all topics that exist, and overrides has those whose retention is not defaultMillis.
 	topics        map[string]time.Duration
 	overrides     map[string]int64
 	defaultMillis int64
-	// allowsUnlisted says that topics need no entry, so that none counts as deleted.
-	allowsUnlisted bool
+	// allowsUnlistedTopics says that topics need no entry, so that none counts as deleted.
+	allowsUnlistedTopics bool
 }
 
 func (a *Archiver) retentionsOf(topics map[string]time.Duration) *retentions {
@@ -40,7 +40,7 @@ func (a *Archiver) retentionsOf(topics map[string]time.Duration) *retentions {
 		r.defaultMillis = a.opts.Retention.Milliseconds()
 	}
 	_, isSaved := a.opts.Tables.(FileTables)
-	r.allowsUnlisted = isSaved && topics != nil // Before the first table, any topic may have a longer retention.
+	r.allowsUnlistedTopics = isSaved && topics != nil // Before the first table, any topic may have a longer retention.
 	for name, keep := range topics {
 		if keep == rocketmq.Forever {
 			r.overrides[name] = math.MaxInt64
@@ -57,11 +57,11 @@ func (r *retentions) ofTopic(topic string) int64 { return cmp.Or(r.overrides[top
 // ofExistingTopic returns the retention of a topic, unless it has been deleted.
 func (r *retentions) ofExistingTopic(topic string) (int64, bool) {
 	_, exists := r.topics[topic]
-	return r.ofTopic(topic), exists || r.allowsUnlisted || rocketmq.IsInternalTopic(topic)
+	return r.ofTopic(topic), exists || r.allowsUnlistedTopics || rocketmq.IsInternalTopic(topic)
 }
 
-// bounds returns the shortest and the longest retention.
-func (r *retentions) bounds() (shortest, longest int64) {
+// shortestAndLongest returns the shortest and the longest retention.
+func (r *retentions) shortestAndLongest() (shortest, longest int64) {
 	all := append(slices.Collect(maps.Values(r.overrides)), r.defaultMillis)
 	return slices.Min(all), slices.Max(all)
 }
@@ -87,8 +87,8 @@ func (s *session) currentRetentions(ctx context.Context) (*retentions, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r := s.retentions.Load(); r.versions != nil && r.versions.TopicsAndGroups[0] == v.TopicsAndGroups[0] &&
-		r.versions.ProcessStart == v.ProcessStart {
+	if r := s.retentions.Load(); r.tableVersions != nil && r.tableVersions.TopicsAndGroups[0] == v.TopicsAndGroups[0] &&
+		r.tableVersions.ConfigSyncStartTime == v.ConfigSyncStartTime {
 		return r, nil
 	}
 	r, err := s.readRetentions(ctx)
@@ -97,11 +97,11 @@ func (s *session) currentRetentions(ctx context.Context) (*retentions, error) {
 	}
 	// The config sync node must have been the leader during the export, without a restart.
 	after, err := s.tableVersions(ctx)
-	if err != nil || after.ProcessStart != v.ProcessStart {
+	if err != nil || after.ConfigSyncStartTime != v.ConfigSyncStartTime {
 		return nil, cmp.Or(err, errLogChanged)
 	}
 	if after.TopicsAndGroups[0] == v.TopicsAndGroups[0] {
-		r.versions = &v
+		r.tableVersions = &v
 	}
 	s.retentions.Store(r)
 	return r, nil
@@ -125,9 +125,9 @@ func (s *session) bestEffortRetentions(ctx context.Context, wait time.Duration) 
 	return r, true
 }
 
-// followRetentions keeps [Archiver.HasExpired] current until ctx ends. The pointWriter reports a missing table.
+// followRetentions keeps [Archiver.IsPastAllRetentions] current until ctx ends. The pointWriter reports a missing table.
 func (s *session) followRetentions(ctx context.Context) {
-	retry := backoff.Backoff{Min: s.opts.Interval, Max: max(s.opts.Interval, time.Minute)}
+	retry := backoff.Backoff{Min: s.opts.UploadInterval, Max: max(s.opts.UploadInterval, time.Minute)}
 	for ctx.Err() == nil {
 		if _, ok := s.bestEffortRetentions(ctx, tablesTimeout); ok {
 			retry.Reset()
@@ -142,24 +142,24 @@ func (s *session) followRetentions(ctx context.Context) {
 // begins at a given time.
 type retainedRange struct {
 	archive.Range
-	until int64
+	untilMillis int64
 }
 
 // retainedRanges is a cache that spares each expiry pass the indexes between the shortest retention and the longest.
 type retainedRanges struct {
-	overrides map[string]int64 // the retentions for which the ranges are valid
-	all       []retainedRange  // sorted by their ends
+	validForRetentions map[string]int64 // the retentions for which the ranges are valid
+	all                []retainedRange  // sorted by their ends
 }
 
 // prune drops the ranges whose time is over, and all of them if the retentions have changed.
 func (r *retainedRanges) prune(own map[string]int64, now int64) {
-	if !maps.Equal(r.overrides, own) {
-		*r = retainedRanges{overrides: own}
+	if !maps.Equal(r.validForRetentions, own) {
+		*r = retainedRanges{validForRetentions: own}
 	}
-	r.all = slices.DeleteFunc(r.all, func(x retainedRange) bool { return x.until <= now })
+	r.all = slices.DeleteFunc(r.all, func(x retainedRange) bool { return x.untilMillis <= now })
 }
 
-func (r *retainedRanges) indexAfter(offset int64) int {
+func (r *retainedRanges) positionAfter(offset int64) int {
 	i, _ := slices.BinarySearchFunc(r.all, offset, func(x retainedRange, offset int64) int {
 		return cmp.Or(cmp.Compare(x.To, offset), -1)
 	})
@@ -168,7 +168,7 @@ func (r *retainedRanges) indexAfter(offset int64) int {
 
 // firstUnretained returns the first offset, from a given one on, right after which objects may be unneeded.
 func (r *retainedRanges) firstUnretained(offset int64) int64 {
-	for i := r.indexAfter(offset); i < len(r.all) && r.all[i].From <= offset; i++ {
+	for i := r.positionAfter(offset); i < len(r.all) && r.all[i].From <= offset; i++ {
 		offset = r.all[i].To
 	}
 	return offset
@@ -201,8 +201,8 @@ func (r *retainedRanges) addListing(c archive.Contents, ends archive.Range, now 
 		if ends.From = to; i == len(sorted)-1 {
 			x.To = ends.To
 		}
-		if to <= ends.To && x.until > now && r.firstUnretained(x.From) < x.To {
-			r.all = slices.Insert(r.all, r.indexAfter(x.To), x)
+		if to <= ends.To && x.untilMillis > now && r.firstUnretained(x.From) < x.To {
+			r.all = slices.Insert(r.all, r.positionAfter(x.To), x)
 		}
 	}
 }

@@ -49,7 +49,7 @@ func (w *world) kept(files int64) map[string]int64 {
 // and the window have passed.
 func TestThreeTopicsWithThreeTimesThatChangeMidway(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.options.Interval, w.options.RestoreWindow, w.options.Retention = 10*time.Minute, day, 7*day
+		w.options.UploadInterval, w.options.RestoreWindow, w.options.Retention = 10*time.Minute, day, 7*day
 		m := w.newMaster()
 		m.names = []string{"A", "B", "C", "D"}
 		m.keep(map[string]int{"A": 5, "B": 0, "C": 100, "D": 16}).start()
@@ -91,7 +91,7 @@ func TestNoRetentionIsKnownBeforeATableIsRead(t *testing.T) {
 func TestExpiryDoesNotReadWhatALongRetentionKeepsInEachPass(t *testing.T) {
 	inWorld(t, func(w *world) {
 		const files = 60
-		w.options.Interval, w.options.RestoreWindow, w.options.Retention = 10*time.Minute, day, time.Hour
+		w.options.UploadInterval, w.options.RestoreWindow, w.options.Retention = 10*time.Minute, day, time.Hour
 		m := w.newMaster()
 		m.names = []string{"A", "B"}
 		m.keep(map[string]int{"A": 0, "B": 365}).put(files * perFile).start()

@@ -15,7 +15,7 @@ import (
 // no such tails, it returns up to where the gap has none.
 func (u *uploader) salvageTails(ctx context.Context, gap archive.Name, l archive.Log) (to int64, err error) {
 	var names []archive.Name
-	err = u.objects.List(ctx, archive.KindTail, gap.From, func(n archive.Name, _ int64) bool {
+	err = u.archive.List(ctx, archive.KindTail, gap.From, func(n archive.Name, _ int64) bool {
 		if n.Epoch == gap.Epoch && n.Overlaps(gap.Range) && !slices.Contains(u.unreadableTails, n) {
 			names = append(names, n)
 		}
@@ -30,9 +30,9 @@ func (u *uploader) salvageTails(ctx context.Context, gap archive.Name, l archive
 	}
 	index := archive.Name{Kind: archive.KindIndex, Range: covered[0], Epoch: gap.Epoch, Time: nowMillis()}
 	index.To = min(index.To, index.From-index.From%l.FileSize+l.FileSize)
-	log := &tailReader{ctx: ctx, objects: u.objects, tails: tails, unfetched: index.Range}
+	log := &tailReader{ctx: ctx, archive: u.archive, tails: tails, unfetchedRange: index.Range}
 	topics, _ := u.bestEffortRetentions(ctx, retentionsWait)
-	segment, err := u.objects.WriteSegment(ctx, index, log, topics.ofTopic, &u.buffers.Buffers)
+	segment, err := u.archive.WriteSegment(ctx, index, log, topics.ofTopic, &u.buffers.Buffers)
 	if remote.Unreadable(log.err) {
 		u.unreadableTails = append(u.unreadableTails, log.tails[0].Object)
 		return gap.From, nil
@@ -44,27 +44,27 @@ func (u *uploader) salvageTails(ctx context.Context, gap archive.Name, l archive
 
 // tailReader reads a range of the log from tails that cover it. After an error, the first tail is the one that failed.
 type tailReader struct {
-	ctx       context.Context //nolint:containedctx // io.Reader has no place for it
-	objects   *remote.Archive
-	tails     archive.Cover
-	unfetched archive.Range // what has not been fetched yet
-	fetched   []byte
-	err       error
+	ctx            context.Context //nolint:containedctx // io.Reader has no place for it
+	archive        *remote.Archive
+	tails          archive.Cover
+	unfetchedRange archive.Range // what has not been fetched yet
+	buffered       []byte
+	err            error
 }
 
 func (r *tailReader) Read(b []byte) (int, error) {
-	for ; len(r.fetched) == 0; r.tails = r.tails[1:] {
+	for ; len(r.buffered) == 0; r.tails = r.tails[1:] {
 		if len(r.tails) == 0 {
 			return 0, io.EOF
 		}
-		r.err = r.objects.ReadPiece(r.ctx, r.tails[0], r.unfetched, func(s object.Stretch) {
-			r.fetched, r.unfetched.From = s.Data, s.Range().To
+		r.err = r.archive.ReadPiece(r.ctx, r.tails[0], r.unfetchedRange, func(s object.Stretch) {
+			r.buffered, r.unfetchedRange.From = s.Data, s.Range().To
 		})
 		if r.err != nil {
 			return 0, r.err
 		}
 	}
-	n := copy(b, r.fetched)
-	r.fetched = r.fetched[n:]
+	n := copy(b, r.buffered)
+	r.buffered = r.buffered[n:]
 	return n, nil
 }

@@ -26,24 +26,24 @@ var errLogChanged = errors.New("the log has changed")
 // session is the work of a node with one log and one role.
 type session struct {
 	*Archiver
-	objects    *remote.Archive
-	logID      uint64
-	firstEpoch epochs.Key
-	epoch      epochs.Key // zero unless the node is the master
-	written    *watermark.Mark
-	startedAt  time.Time
+	archive     *remote.Archive
+	logID       uint64
+	firstEpoch  epochs.Key
+	epoch       epochs.Key // zero unless the node is the master
+	writtenMark *watermark.Mark
+	startedAt   time.Time
 
 	wakeUpload, wakeSegmentWriter, wakePointWriter syncx.Wakeup
 	pacer                                          pacer
-	retained                                       retainedRanges // only expiry uses them
+	retainedRanges                                 retainedRanges // only expiry uses them
 	expiryRecord                                   expiryRecord   // only expiry uses it
 	pointRetentions                                pointRetentions
 	lockedObjectSeenAt                             time.Time // when expiry has last met a locked object
 
-	mu              sync.Mutex // guards the following, and is never held during a request
-	inventory       inventory
-	retentionTarget int64 // retention waits for the archive up to this offset; 0: it does not
-	readable        int64
+	mu                  sync.Mutex // guards the following, and is never held during a request
+	inventory           inventory
+	removalTargetOffset int64 // retention waits for the archive up to this offset; 0: it does not
+	highestReadable     int64
 	statusData
 
 	publishedStatus atomic.Pointer[statusData] // a copy for the status, as mu can be held for seconds
@@ -64,13 +64,13 @@ func (s *session) publishAndUnlock() {
 
 func newSession(a *Archiver, objects *remote.Archive, st NodeState) *session {
 	s := &session{
-		Archiver: a, objects: objects, logID: st.Log.History[0].ID, written: st.Written, startedAt: time.Now(),
+		Archiver: a, archive: objects, logID: st.Log.History[0].ID, writtenMark: st.Written, startedAt: time.Now(),
 		firstEpoch: st.Log.History[0].Key(),
 		wakeUpload: syncx.NewWakeup(), wakeSegmentWriter: syncx.NewWakeup(), wakePointWriter: syncx.NewWakeup(),
 		pacer:           pacer{rate: a.opts.BacklogRate, readable: st.Log.Readable},
-		pointRetentions: pointRetentions{lock: syncx.NewLock(), lastSeen: map[topicRetention]int64{}},
+		pointRetentions: pointRetentions{lock: syncx.NewLock(), newestPointTimes: map[topicRetention]int64{}},
 	}
-	s.size.countUploadsFrom = s.startedAt.UnixMilli()
+	s.size.uploadsCountedSince = s.startedAt.UnixMilli()
 	s.publishedStatus.Store(&statusData{})
 	if st.Writable {
 		s.epoch = st.Log.History.Last().Key()
@@ -80,11 +80,11 @@ func newSession(a *Archiver, objects *remote.Archive, st NodeState) *session {
 
 func (s *session) isMaster() bool { return s.epoch != epochs.Key{} }
 
-// matches reports whether a state belongs to the session. A master that refuses sends for a while keeps its session.
-func (s *session) matches(st NodeState) bool {
+// matchesNodeState reports whether a state belongs to the session. A master that refuses sends for a while keeps its session.
+func (s *session) matchesNodeState(st NodeState) bool {
 	h := st.Log.History
 	if s.isMaster() {
-		return st.IsMaster && h.Last().Key() == s.epoch && s.written.Err() == nil
+		return st.IsMaster && h.Last().Key() == s.epoch && s.writtenMark.Err() == nil
 	}
 	return !st.Writable && len(h) > 0 && h[0].ID == s.logID
 }
@@ -94,16 +94,16 @@ func (s *session) run(ctx context.Context) {
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	start := func(t task, wake syncx.Wakeup, step func(context.Context) error) {
-		retry := backoff.Backoff{Min: min(s.opts.Interval, time.Second), Max: longestRetry}
-		running.Go(func() { s.runTask(ctx, t, s.opts.Interval, retry, wake, step) })
+	start := func(t taskKind, wake syncx.Wakeup, step func(context.Context) error) {
+		retry := backoff.Backoff{Min: min(s.opts.UploadInterval, time.Second), Max: longestRetry}
+		running.Go(func() { s.runTask(ctx, t, s.opts.UploadInterval, retry, wake, step) })
 	}
 	if s.isMaster() {
 		start(taskUpload, s.wakeUpload, (&uploader{session: s, lastReadable: s.pacer.readable}).step)
 		start(taskPack, s.wakeSegmentWriter, (&segmentWriter{session: s}).step)
 		start(taskPoint, s.wakePointWriter, (&pointWriter{session: s}).step)
 		start(taskSize, nil, s.measureSize)
-		start(taskEpoch, nil, (&epochRefresher{session: s, readAt: time.Now()}).step)
+		start(taskEpoch, nil, (&coldEpochCopier{session: s, readAt: time.Now()}).step)
 		running.Go(func() { s.watchDivergentMasters(ctx) })
 		running.Go(func() {
 			retry := backoff.Backoff{Min: s.opts.toRealTime(time.Minute), Max: s.opts.toRealTime(time.Hour)}
@@ -112,16 +112,16 @@ func (s *session) run(ctx context.Context) {
 			}
 		})
 	} else {
-		pause := backoff.Backoff{Min: s.opts.Interval, Max: time.Hour}
+		pause := backoff.Backoff{Min: s.opts.UploadInterval, Max: time.Hour}
 		start(taskUpload, nil, (&slavePoller{session: s, pause: pause}).step)
 	}
 	running.Go(func() { s.followRetentions(ctx) })
 	if s.opts.ParentFinder != nil {
-		retry := backoff.Backoff{Min: s.opts.Interval, Max: 10 * time.Minute}
+		retry := backoff.Backoff{Min: s.opts.UploadInterval, Max: 10 * time.Minute}
 		running.Go(func() { s.runTask(ctx, taskParents, pinEvery, retry, nil, (&parentPinner{session: s}).step) })
 	}
-	for backoff.Sleep(ctx, s.opts.Interval/roleChecksPerInterval) {
-		if !s.matches(s.opts.Node.State()) {
+	for backoff.Sleep(ctx, s.opts.UploadInterval/roleChecksPerInterval) {
+		if !s.matchesNodeState(s.opts.Node.State()) {
 			return
 		}
 	}
@@ -134,7 +134,7 @@ func (s *session) uploadLogEnd(ctx context.Context) error {
 	}
 	u, p := &uploader{session: s, epochsCheckedAt: time.Now()}, &segmentWriter{session: s, stopping: true}
 	for ctx.Err() == nil {
-		if err := u.step(ctx); err != nil || s.progress.completeOffset >= u.lastReadable {
+		if err := u.step(ctx); err != nil || s.progress.archivedUpTo >= u.lastReadable {
 			return err
 		}
 		if err := p.step(ctx); err != nil { // Bytes that are due for a segment are not uploaded as a tail.
@@ -146,7 +146,7 @@ func (s *session) uploadLogEnd(ctx context.Context) error {
 
 // runTask takes the steps of a task until ctx ends, and reports how they go.
 func (s *session) runTask(
-	ctx context.Context, t task, every time.Duration, retry backoff.Backoff, wake syncx.Wakeup,
+	ctx context.Context, t taskKind, every time.Duration, retry backoff.Backoff, wake syncx.Wakeup,
 	step func(context.Context) error,
 ) {
 	for ctx.Err() == nil {
@@ -176,12 +176,12 @@ func (s *session) withInventory(f func(k *inventory, l archive.Log)) error {
 	s.mu.Lock()
 	defer s.publishAndUnlock()
 	st := s.opts.Node.State()
-	if !s.matches(st) {
+	if !s.matchesNodeState(st) {
 		return errLogChanged
 	}
 	if s.isMaster() { // A rebuild of the queues must not lower Readable either.
-		s.readable = max(s.readable, st.Log.Readable)
-		st.Log.Readable = s.readable
+		s.highestReadable = max(s.highestReadable, st.Log.Readable)
+		st.Log.Readable = s.highestReadable
 	}
 	st.Log.History = withEmptyEpochs(st.Log.History, s.inventory.archivedHistory)
 	if s.opts.ArchivedRange != nil {
@@ -203,7 +203,7 @@ func (s *session) dueUploads() (due []archive.Name, err error) {
 
 // uploadObject uploads an object, and adds it to the inventory.
 func (s *session) uploadObject(ctx context.Context, n archive.Name, body []byte) error {
-	n, size, err := s.objects.Write(ctx, n, body)
+	n, size, err := s.archive.Write(ctx, n, body)
 	if err != nil {
 		return err
 	}
@@ -227,7 +227,7 @@ func (s *session) removableUpTo(first, due int64) int64 {
 			first += int64(files) * l.FileSize
 		}
 		if first < due {
-			s.retentionTarget = due
+			s.removalTargetOffset = due
 		}
 	})
 	return first
@@ -236,22 +236,22 @@ func (s *session) removableUpTo(first, due int64) int64 {
 // slavePoller is the task of a node that is not the master.
 type slavePoller struct {
 	*session
-	lastRetentionTarget int64 // what retention wanted at the last listing
-	pause               backoff.Backoff
-	notBefore           time.Time
+	lastRemovalTarget int64 // what retention wanted at the last listing
+	pause             backoff.Backoff
+	notBefore         time.Time
 }
 
 // step lists the bucket until the archive is found, and while retention waits. The pauses grow unless more files become
 // due, so an idle group gets quiet even if its master does not archive.
 func (f *slavePoller) step(ctx context.Context) error {
 	f.mu.Lock()
-	wanted := f.retentionTarget
+	wanted := f.removalTargetOffset
 	found := slices.ContainsFunc(f.inventory.Names, func(n archive.Name) bool { return n.Kind == archive.KindEpoch })
 	failed := f.failures[taskUpload].err != nil
-	f.retentionTarget = 0
+	f.removalTargetOffset = 0
 	f.publishAndUnlock()
-	if wanted > f.lastRetentionTarget {
-		f.lastRetentionTarget = wanted
+	if wanted > f.lastRemovalTarget {
+		f.lastRemovalTarget = wanted
 		f.pause.Reset()
 	} else if !failed && (found && wanted == 0 || time.Now().Before(f.notBefore)) {
 		return nil

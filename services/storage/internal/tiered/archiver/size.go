@@ -17,10 +17,10 @@ const (
 
 // archiveSize is the bytes of the objects that a session has written, and of the older ones that it has counted.
 type archiveSize struct {
-	bytes            int64
-	countUploadsFrom int64  // objects from this time on are counted when they are written
-	lastKey          string // the last name that is counted
-	measured         bool
+	bytes               int64
+	uploadsCountedSince int64  // objects from this time on are counted when they are written
+	lastCountedKey      string // the last name that is counted
+	measured            bool
 }
 
 // measureSize lists the whole archive once. It pauses between requests, as a year has millions of objects.
@@ -32,16 +32,16 @@ func (s *session) measureSize(ctx context.Context) error {
 		return nil
 	}
 	listed, readable := 0, s.opts.Node.State().Log.Readable
-	err := s.objects.Walk(ctx, at.lastKey, func(key string, bytes int64) bool {
+	err := s.archive.Walk(ctx, at.lastCountedKey, func(key string, bytes int64) bool {
 		s.mu.Lock()
-		if s.size.countUploadsFrom != at.countUploadsFrom { // The archive was emptied, and the next step begins again.
+		if s.size.uploadsCountedSince != at.uploadsCountedSince { // The archive was emptied, and the next step begins again.
 			s.publishAndUnlock()
 			return false
 		}
-		if n, err := archive.Parse(key); err == nil && n.Time < at.countUploadsFrom {
+		if n, err := archive.Parse(key); err == nil && n.Time < at.uploadsCountedSince {
 			s.size.bytes += bytes
 		}
-		s.size.lastKey = key
+		s.size.lastCountedKey = key
 		s.publishAndUnlock()
 		if listed++; listed%pageSize != 0 || listed < pagesWithoutPause*pageSize {
 			return true
@@ -49,13 +49,13 @@ func (s *session) measureSize(ctx context.Context) error {
 		s.reportTask(taskSize, nil)
 		pause, was := idlePause, readable
 		if readable = s.opts.Node.State().Log.Readable; readable > was {
-			pause = s.opts.Interval
+			pause = s.opts.UploadInterval
 		}
 		return backoff.Sleep(ctx, pause)
 	})
 	s.mu.Lock()
 	defer s.publishAndUnlock()
-	s.size.measured = err == nil && s.size.countUploadsFrom == at.countUploadsFrom
+	s.size.measured = err == nil && s.size.uploadsCountedSince == at.uploadsCountedSince
 	return err
 }
 
@@ -63,7 +63,7 @@ func (s *session) measureSize(ctx context.Context) error {
 func (s *session) subtractSize(n archive.Name, bytes int64) {
 	s.mu.Lock()
 	defer s.publishAndUnlock()
-	if s.size.measured || n.Time >= s.size.countUploadsFrom || n.String() <= s.size.lastKey {
+	if s.size.measured || n.Time >= s.size.uploadsCountedSince || n.String() <= s.size.lastCountedKey {
 		s.size.bytes = max(s.size.bytes-bytes, 0)
 	}
 }

@@ -42,11 +42,11 @@ const (
 	maxGaps, maxSamples = 16, 1024
 )
 
-// task is a source of failures. The status shows the first one that has any.
-type task int
+// taskKind is a source of failures. The status shows the first one that has any.
+type taskKind int
 
 const (
-	taskUpload task = iota
+	taskUpload taskKind = iota
 	taskPack
 	taskPoint
 	taskOtherMaster
@@ -71,7 +71,7 @@ func (f failure) toProto() *storagev1.ArchiveFailure {
 }
 
 // reportTask records how a task's last step went. It logs a reason that no task has had, and the end of all failures.
-func (s *session) reportTask(t task, err error) {
+func (s *session) reportTask(t taskKind, err error) {
 	e := errdefs.As(err)
 	if e == nil && err != nil {
 		e = bucket.ErrUnavailable.Wrap(err)
@@ -136,23 +136,23 @@ func (k *inventory) archiveStartTime() int64 {
 // progress is how far a master has archived its log. The tasks measure it, so a status costs little.
 type progress struct {
 	measured, isNewestMaster, restorePointPending bool
-	completeOffset, segmentsEnd, start            int64
-	completeUntil, newestPointTime                time.Time
+	archivedUpTo, segmentsEnd, start              int64
+	archivedUntilTime, newestPointTime            time.Time
 	gaps                                          archive.Cover
-	// samples are the values of Readable that the archive has yet to reach.
-	samples []sample
+	// backlogSamples are the values of Readable that the archive has yet to reach.
+	backlogSamples []readableSample
 }
 
-type sample struct {
+type readableSample struct {
 	readable int64
 	at       time.Time
 }
 
 func (p *progress) addSample(readable int64) {
-	if n := len(p.samples); n == maxSamples || n > 0 && p.samples[n-1].readable == readable {
-		p.samples = p.samples[:n-1]
+	if n := len(p.backlogSamples); n == maxSamples || n > 0 && p.backlogSamples[n-1].readable == readable {
+		p.backlogSamples = p.backlogSamples[:n-1]
 	}
-	p.samples = append(p.samples, sample{readable, time.Now()})
+	p.backlogSamples = append(p.backlogSamples, readableSample{readable, time.Now()})
 }
 
 func (p *progress) measure(k *inventory, l archive.Log) {
@@ -164,9 +164,9 @@ func (p *progress) measure(k *inventory, l archive.Log) {
 	p.segmentsEnd = min(unpacked.From, l.Readable)
 	accounted := archive.CoverOf(l.History, lasting, archive.KindIndex, archive.KindTail, archive.KindGap)
 	lacking, _ := accounted.Lacks(needed)
-	p.measured, p.completeOffset = true, min(lacking.From, l.Readable)
-	for len(p.samples) > 0 && p.samples[0].readable <= p.completeOffset {
-		p.completeUntil, p.samples = p.samples[0].at, p.samples[1:]
+	p.measured, p.archivedUpTo = true, min(lacking.From, l.Readable)
+	for len(p.backlogSamples) > 0 && p.backlogSamples[0].readable <= p.archivedUpTo {
+		p.archivedUntilTime, p.backlogSamples = p.backlogSamples[0].at, p.backlogSamples[1:]
 	}
 	if p.newestPointTime = (time.Time{}); len(k.Points(l.History)) > 0 {
 		p.newestPointTime = time.UnixMilli(k.Points(l.History)[0].Time)
@@ -190,8 +190,8 @@ func (p *progress) measure(k *inventory, l archive.Log) {
 // Status says what the node knows of the archive. It makes no request, and waits for no task.
 func (a *Archiver) Status() *storagev1.ArchiveStatus {
 	out, s := &storagev1.ArchiveStatus{Url: a.opts.URL}, a.session.Load()
-	if a.opts.ReadFailure != nil {
-		out.ReadFailure = a.opts.ReadFailure()
+	if a.opts.CatalogueFailure != nil {
+		out.ReadFailure = a.opts.CatalogueFailure()
 		out.Failure = out.ReadFailure
 	}
 	if s == nil {
@@ -203,14 +203,14 @@ func (a *Archiver) Status() *storagev1.ArchiveStatus {
 	}
 	out.Notes = shown.warningsToProto()
 	st, p := a.opts.Node.State(), &shown.progress
-	if !s.isMaster() || !s.matches(st) {
+	if !s.isMaster() || !s.matchesNodeState(st) {
 		return out
 	}
 	out.Uploads, out.Leads, out.SizeBytes = true, p.isNewestMaster, shown.size.bytes
-	out.CompleteOffset, out.StartOffset, out.NewestPoint = p.completeOffset, p.start, timestampOrNil(p.newestPointTime)
-	out.BehindBytes = max(st.Log.Readable-max(p.completeOffset, st.Log.First), 0)
-	until := p.completeUntil
-	if p.measured && p.completeOffset >= st.Log.Readable {
+	out.CompleteOffset, out.StartOffset, out.NewestPoint = p.archivedUpTo, p.start, timestampOrNil(p.newestPointTime)
+	out.BehindBytes = max(st.Log.Readable-max(p.archivedUpTo, st.Log.First), 0)
+	until := p.archivedUntilTime
+	if p.measured && p.archivedUpTo >= st.Log.Readable {
 		until = time.Now()
 	}
 	out.CompleteUntil, out.Behind = timestampOrNil(until), durationpb.New(0)

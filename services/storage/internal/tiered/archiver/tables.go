@@ -40,8 +40,8 @@ type TableVersions struct {
 	AckProgress int64
 	// Accounts is empty unless the broker group keeps the accounts of its cluster, and there are some.
 	Accounts string
-	// ProcessStart changes when the node restarts.
-	ProcessStart int64
+	// ConfigSyncStartTime changes when the node restarts.
+	ConfigSyncStartTime int64
 }
 
 // ConfigSyncTables is [Tables] for a storage with a config sync node beside it.
@@ -67,7 +67,7 @@ func (c ConfigSyncTables) Versions(ctx context.Context, epoch int64) (TableVersi
 	tables := tableversion.FromStatus(st)
 	v := TableVersions{
 		TopicsAndGroups: [2]uint64{tables.GetTopics().GetSum(), tables.GetGroups().GetSum()},
-		Offsets:         tables.GetOffsets().GetSum(), ProcessStart: st.GetStartedAt().AsTime().UnixNano(),
+		Offsets:         tables.GetOffsets().GetSum(), ConfigSyncStartTime: st.GetStartedAt().AsTime().UnixNano(),
 		GroupStartsVersion: st.GetStartsSum(), AckProgress: st.GetProgressVersion(),
 	}
 	if r := st.GetRights(); st.GetKeepsAccounts() && r.GetDocumentId() != "" {

@@ -47,11 +47,11 @@ func (b *buffers) releaseIfOld() {
 // uploader is the task that lists the bucket, and writes the epoch, gaps and tails.
 type uploader struct {
 	*session
-	lastReadable    int64 // Readable at the last step; what the archive lacks below it is a backlog
-	epochsCheckedAt time.Time
-	hasWritten      bool
-	markerErr       error
-	buffers         buffers
+	lastReadable      int64 // Readable at the last step; what the archive lacks below it is a backlog
+	epochsCheckedAt   time.Time
+	hasUploaded       bool
+	deletionMarkerErr error
+	buffers           buffers
 	// unreadableTails are the tails that salvageTails could not read.
 	unreadableTails []archive.Name
 }
@@ -59,7 +59,7 @@ type uploader struct {
 // step writes until the archive has what is readable now, or the next bytes are left to their segment.
 func (u *uploader) step(ctx context.Context) error {
 	u.buffers.releaseIfOld()
-	backlog, err := u.refreshIfNeeded(ctx)
+	backlog, err := u.refreshInventoryIfNeeded(ctx)
 	for err == nil {
 		var due []archive.Name
 		if due, err = u.dueUploads(); err != nil || len(due) == 0 {
@@ -72,25 +72,25 @@ func (u *uploader) step(ctx context.Context) error {
 		if n.Kind == archive.KindIndex || n.Kind == archive.KindTail && n.From >= u.lastReadable {
 			break
 		}
-		if err = u.upload(ctx, n, backlog); err == nil && u.markerErr == nil {
-			u.hasWritten = true
+		if err = u.upload(ctx, n, backlog); err == nil && u.deletionMarkerErr == nil {
+			u.hasUploaded = true
 			u.reportTask(taskUpload, nil) // A backlog can make the step last for hours.
 			u.wakePointWriter.Send()
 		}
 	}
 	if err == nil {
-		return u.markerErr
+		return u.deletionMarkerErr
 	}
 	return err
 }
 
-// refreshIfNeeded refreshes a stale inventory if an upload or retention needs it. It returns where the backlog ends.
-func (u *uploader) refreshIfNeeded(ctx context.Context) (backlog int64, err error) {
+// refreshInventoryIfNeeded refreshes a stale inventory if an upload or retention needs it. It returns where the backlog ends.
+func (u *uploader) refreshInventoryIfNeeded(ctx context.Context) (backlog int64, err error) {
 	var busy, fresh, wanted bool
 	every := time.Duration(masterCheckIntervals)
 	backlog = u.lastReadable
 	err = u.withInventory(func(k *inventory, l archive.Log) {
-		u.lastReadable, wanted, u.retentionTarget = l.Readable, u.retentionTarget > 0, 0
+		u.lastReadable, wanted, u.removalTargetOffset = l.Readable, u.removalTargetOffset > 0, 0
 		u.progress.addSample(l.Readable)
 		u.progress.measure(k, l)
 		busy, fresh = len(k.Uploads(l, nowMillis())) > 0, k.isFresh()
@@ -99,16 +99,16 @@ func (u *uploader) refreshIfNeeded(ctx context.Context) (backlog int64, err erro
 		}
 		wanted = wanted || u.progress.restorePointPending || k.listedAt.IsZero()
 	})
-	intervals := time.Since(u.epochsCheckedAt) / u.opts.Interval
+	intervals := time.Since(u.epochsCheckedAt) / u.opts.UploadInterval
 	if err == nil && (fresh && busy && intervals >= every || !busy && intervals >= idleMasterCheckIntervals) {
 		var intact bool
 		intact, err = u.checkEpochs(ctx)
 		fresh, wanted = fresh && intact, wanted || !intact
 	}
-	if err == nil && (u.markerErr != nil || !fresh && (busy || wanted)) {
+	if err == nil && (u.deletionMarkerErr != nil || !fresh && (busy || wanted)) {
 		var damaged error
 		if damaged, err = u.refreshInventory(ctx); err == nil {
-			u.epochsCheckedAt, u.markerErr = time.Now(), damaged
+			u.epochsCheckedAt, u.deletionMarkerErr = time.Now(), damaged
 			u.wakePointWriter.Send()
 		}
 	}
@@ -141,9 +141,9 @@ func (u *uploader) upload(ctx context.Context, n archive.Name, backlog int64) er
 	case archive.KindEpoch:
 		return u.uploadEpoch(ctx, n)
 	case archive.KindGap:
-		return u.recordGap(ctx, n)
+		return u.salvageOrUploadGap(ctx, n)
 	default:
-		return u.writeTail(ctx, n, backlog)
+		return u.uploadTail(ctx, n, backlog)
 	}
 }
 
@@ -152,8 +152,8 @@ func (u *uploader) uploadEpoch(ctx context.Context, n archive.Name) error {
 	var emptied, ahead bool
 	seen := n
 	if err := u.withInventory(func(k *inventory, l archive.Log) {
-		if k.archiveStartTime() == 0 && u.hasWritten { // The bucket has lost objects that were counted.
-			u.size = archiveSize{countUploadsFrom: n.Time}
+		if k.archiveStartTime() == 0 && u.hasUploaded { // The bucket has lost objects that were counted.
+			u.size = archiveSize{uploadsCountedSince: n.Time}
 		}
 		emptied = k.archiveStartTime() == 0 && k.Had.To > 0
 		seen.Time, ahead = k.SeenAhead(n.Epoch, n.Time)
@@ -181,20 +181,20 @@ func (u *uploader) uploadEpoch(ctx context.Context, n archive.Name) error {
 	return nil
 }
 
-// recordGap gives a gap the time at which the archive began if the files were gone before that, and else a later one.
+// salvageOrUploadGap gives a gap the time at which the archive began if the files were gone before that, and else a later one.
 // So each later master can tell a loss from the archive's start.
-func (u *uploader) recordGap(ctx context.Context, n archive.Name) error {
+func (u *uploader) salvageOrUploadGap(ctx context.Context, n archive.Name) error {
 	var start, early bool
 	var log archive.Log
 	err := u.withInventory(func(k *inventory, l archive.Log) {
 		log = l
 		// Until earlier epochs are readable, their restore points are ignored, and expired segments look like a gap.
 		early = l.Readable < l.History.Last().Start
-		untouched := u.firstBeforeRetention.Load()
+		untouched := u.initialFirstOffset.Load()
 		if untouched < 0 {
 			untouched = l.First
 		}
-		start = n.From < untouched && (n.To <= k.Had.From || !k.hasMessages())
+		start = n.From < untouched && (n.To <= k.Had.From || !k.hasSegmentsOrPoints())
 		if n.Time = max(n.Time, k.archiveStartTime()+1); start {
 			n.To, n.Time = min(n.To, untouched), k.archiveStartTime()
 		}
@@ -213,8 +213,8 @@ func (u *uploader) recordGap(ctx context.Context, n archive.Name) error {
 	return err
 }
 
-// writeTail writes the first bytes of a tail's range, up to the end of a record.
-func (u *uploader) writeTail(ctx context.Context, n archive.Name, backlog int64) error {
+// uploadTail writes the first bytes of a tail's range, up to the end of a record.
+func (u *uploader) uploadTail(ctx context.Context, n archive.Name, backlog int64) error {
 	log := &logReader{session: u.session, ctx: ctx, offset: n.From, pacedBelow: backlog}
 	var data []byte
 	for complete, all := 0, int(n.To-n.From); ; {
@@ -231,7 +231,7 @@ func (u *uploader) writeTail(ctx context.Context, n archive.Name, backlog int64)
 			if err := log.Mend(object.Stretch{From: n.From, Data: data[:complete]}); err != nil {
 				return err
 			}
-			n, size, err := u.objects.WriteWith(ctx, n, data[:complete], &u.buffers.Buffers)
+			n, size, err := u.archive.WriteWith(ctx, n, data[:complete], &u.buffers.Buffers)
 			if err != nil {
 				return err
 			}
@@ -267,7 +267,7 @@ func (p *segmentWriter) step(ctx context.Context) error {
 	if !p.stopping {
 		topics, _ = p.bestEffortRetentions(ctx, retentionsWait)
 	}
-	segment, err := p.objects.WriteSegment(ctx, n, log, topics.ofTopic, &p.buffers.Buffers)
+	segment, err := p.archive.WriteSegment(ctx, n, log, topics.ofTopic, &p.buffers.Buffers)
 	if err != nil {
 		return err
 	}
@@ -296,7 +296,7 @@ func (r *logReader) Read(b []byte) (int, error) {
 	}
 	err := r.opts.Node.ReadAt(r.ctx, b, r.offset)
 	switch {
-	case r.written.Err() != nil, err != nil && r.offset < r.opts.Node.State().Log.First:
+	case r.writtenMark.Err() != nil, err != nil && r.offset < r.opts.Node.State().Log.First:
 		return 0, errLogChanged
 	case err != nil:
 		return 0, errUnreadable.With("offset", r.offset).Wrap(err)

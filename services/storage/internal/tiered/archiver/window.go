@@ -27,10 +27,10 @@ const unlistedTopics, allTopics = "", "*"
 // pointRetentions is what a master has read of the restore points in the restore window.
 type pointRetentions struct {
 	lock syncx.Lock // is held during the requests
-	// readPoints has the restore points whose retentions are in lastSeen.
-	readPoints map[archive.Name]bool
-	// lastSeen has for each retention of each topic the time of the newest restore point with it.
-	lastSeen map[topicRetention]int64
+	// scannedPoints has the restore points whose retentions are in newestPointTimes.
+	scannedPoints map[archive.Name]bool
+	// newestPointTimes has for each retention of each topic the time of the newest restore point with it.
+	newestPointTimes map[topicRetention]int64
 }
 
 type topicRetention struct {
@@ -51,7 +51,7 @@ func (r windowRetentions) ofPack(p archive.Pack) (longest int64) {
 		if present, ok := r.ofExistingTopic(topic); ok {
 			keep = present
 		}
-		if r.allowsUnlisted || rocketmq.IsInternalTopic(topic) {
+		if r.allowsUnlistedTopics || rocketmq.IsInternalTopic(topic) {
 			keep = max(keep, r.longestInWindow[unlistedTopics])
 		}
 		longest = max(longest, keep, r.longestInWindow[topic], r.longestInWindow[allTopics])
@@ -69,8 +69,8 @@ func (r windowRetentions) nonDefault() map[string]int64 {
 // restoreWindowStart returns when the restore window begins. It uses the peers' clock if the local one is ahead.
 func (s *session) restoreWindowStart() int64 {
 	at := nowMillis()
-	if s.opts.PeerTime != nil {
-		if peers := s.opts.PeerTime(); !peers.IsZero() {
+	if s.opts.LatestPeerClock != nil {
+		if peers := s.opts.LatestPeerClock(); !peers.IsZero() {
 			at = min(at, peers.UnixMilli())
 		}
 	}
@@ -90,22 +90,22 @@ func (s *session) addWindowRetentions(
 	defer w.lock.Release()
 	known, unread, oldest := map[archive.Name]bool{}, map[epochs.Key][]archive.Name{}, archive.End
 	for _, n := range c.PointsSince(h, s.restoreWindowStart()) {
-		if oldest = min(oldest, n.Time); w.readPoints[n] {
+		if oldest = min(oldest, n.Time); w.scannedPoints[n] {
 			known[n] = true
 		} else {
 			unread[n.Epoch] = append(unread[n.Epoch], n)
 		}
 	}
-	w.readPoints = known
+	w.scannedPoints = known
 	for _, points := range unread {
 		slices.SortFunc(points, func(a, b archive.Name) int { return cmp.Compare(a.Time, b.Time) })
 		if err := s.scanRetentions(ctx, points, map[archive.Name]uint64{}); err != nil {
 			return everything, err
 		}
 	}
-	for r, time := range w.lastSeen {
+	for r, time := range w.newestPointTimes {
 		if keep, exists := present.ofExistingTopic(r.topic); time < oldest {
-			delete(w.lastSeen, r)
+			delete(w.newestPointTimes, r)
 		} else if r.millis > keep || !exists && r.topic != unlistedTopics {
 			result.longestInWindow[r.topic] = max(result.longestInWindow[r.topic], r.millis)
 		}
@@ -130,7 +130,7 @@ func (s *session) scanRetentions(ctx context.Context, points []archive.Name, sum
 		return s.scanRetentions(ctx, points[middle:], sums)
 	}
 	for _, n := range points {
-		s.pointRetentions.readPoints[n] = true
+		s.pointRetentions.scannedPoints[n] = true
 	}
 	return nil
 }
@@ -138,7 +138,7 @@ func (s *session) scanRetentions(ctx context.Context, points []archive.Name, sum
 // readPointRetentions records the retentions of a restore point, and returns a checksum of its topics. The checksum is
 // 0 if no restore can use it.
 func (s *session) readPointRetentions(ctx context.Context, n archive.Name) (uint64, error) {
-	point, err := s.objects.ReadPoint(ctx, n)
+	point, err := s.archive.ReadPoint(ctx, n)
 	if errors.Is(err, object.ErrDamaged) || errors.Is(err, bucket.ErrNoObject) {
 		return 0, nil
 	} else if err != nil {
@@ -150,7 +150,7 @@ func (s *session) readPointRetentions(ctx context.Context, n archive.Name) (uint
 	r.defaultMillis = cmp.Or(point.Notes.Keep, r.defaultMillis)
 	for _, topic := range append(slices.Collect(maps.Keys(topics)), unlistedTopics) {
 		seen := topicRetention{topic, r.ofTopic(topic)}
-		s.pointRetentions.lastSeen[seen] = max(s.pointRetentions.lastSeen[seen], n.Time)
+		s.pointRetentions.newestPointTimes[seen] = max(s.pointRetentions.newestPointTimes[seen], n.Time)
 	}
 	return xxhash.Sum64(table) | 1, nil
 }

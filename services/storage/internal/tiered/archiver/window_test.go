@@ -13,7 +13,7 @@ import (
 
 // withOldFile returns a master whose first file only the archive has. The window is three days.
 func (w *world) withOldFile(keep time.Duration, days int) *node {
-	w.options.Interval, w.options.RestoreWindow, w.options.Retention = time.Hour, 3*day, keep
+	w.options.UploadInterval, w.options.RestoreWindow, w.options.Retention = time.Hour, 3*day, keep
 	m := w.newMaster().keep(map[string]int{"T": days}).put(2 * perFile).start()
 	elapse(time.Hour)
 	m.retain(fileSize, false)
@@ -79,7 +79,7 @@ func TestAShortLivedTableIsFoundWithFewReads(t *testing.T) {
 
 func TestAClockThatIsAheadDoesNotShortenTheWindow(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.options.PeerTime = func() time.Time { return time.Now().Add(-30 * day) }
+		w.options.LatestPeerClock = func() time.Time { return time.Now().Add(-30 * day) }
 		w.withOldFile(time.Hour, 0)
 		if elapse(8 * day); !w.hasFirstFile() || oldest(w.all(archive.KindPoint)) != 0 {
 			w.Error("the beginning of the window has expired")
@@ -129,7 +129,7 @@ func TestAPackThatALongerRetentionSavesIsNotRecorded(t *testing.T) {
 
 func TestWhatRelease5HasDeletedStaysExplained(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.options.Interval, w.options.RestoreWindow = time.Hour, day
+		w.options.UploadInterval, w.options.RestoreWindow = time.Hour, day
 		m := w.newMaster().put(perFile)
 		m.first = fileSize
 		n := archive.Name{Kind: archive.KindEpoch, Epoch: m.history.Last().Key(), Time: nowMillis() - 1}

@@ -52,7 +52,7 @@ func inWorld(t *testing.T, f func(w *world)) {
 		b := buckettest.New()
 		f(&world{
 			T: t, bucket: b, objects: remote.New(b, remote.Log{Cluster: "c", Broker: "b", ID: logID}), ids: logID,
-			options: Options{Cluster: "c", Broker: "b", URL: "memory", Bucket: b, Interval: interval, RestoreWindow: 7 * day},
+			options: Options{Cluster: "c", Broker: "b", URL: "memory", Bucket: b, UploadInterval: interval, RestoreWindow: 7 * day},
 		})
 	})
 }
@@ -169,7 +169,7 @@ func (n *node) retain(due int64, diskFull bool) (first int64) {
 	if first = n.RemovableUpTo(due); diskFull {
 		first = due
 	} else if first < due {
-		elapse(n.opts.Interval)
+		elapse(n.opts.UploadInterval)
 		first = n.RemovableUpTo(due)
 	}
 	n.change(func() { n.first = first })

@@ -46,9 +46,9 @@ const (
 
 // fetch says how to get a value. Its cost is the memory that it is expected to take, and load returns the real one.
 type fetch[T any] struct {
-	key   cacheKey
-	bytes int64
-	load  func(context.Context) (T, int64, error)
+	key        cacheKey
+	memoryCost int64
+	load       func(context.Context) (T, int64, error)
 }
 
 type cacheEntry struct {
@@ -57,7 +57,7 @@ type cacheEntry struct {
 	value      any
 	err        error
 	validUntil time.Time // the end of its lease, or of its failure
-	list       *list.List
+	stateList  *list.List
 	element    *list.Element
 }
 
@@ -68,13 +68,13 @@ type cache struct {
 	maxFetches    int
 	leaseDuration time.Duration
 
-	mu                     sync.Mutex
-	spawn                  func(func(context.Context)) // nil unless the catalogue runs
-	entries                map[cacheKey]*cacheEntry
-	waiting, leased, idle  list.List
-	inFlight               int
-	usedBytes, pinnedBytes int64 // running and leased entries are pinned
-	timer                  *time.Timer
+	mu                           sync.Mutex
+	spawn                        func(func(context.Context)) // nil unless the catalogue runs
+	entries                      map[cacheKey]*cacheEntry
+	waitingForRoom, leased, idle list.List
+	inFlight                     int
+	usedBytes, pinnedBytes       int64 // running and leased entries are pinned
+	leaseTimer                   *time.Timer
 }
 
 // setSpawn begins the work of the cache, or ends it with nil.
@@ -83,14 +83,14 @@ func (c *cache) setSpawn(spawn func(func(context.Context))) {
 	defer c.mu.Unlock()
 	if c.spawn = spawn; spawn != nil {
 		c.entries = map[cacheKey]*cacheEntry{}
-	} else if c.timer != nil {
-		c.timer.Stop()
+	} else if c.leaseTimer != nil {
+		c.leaseTimer.Stop()
 	}
 }
 
 // get returns a value, and waits for it until ctx ends. The fetch goes on after that.
 func (f fetch[T]) get(ctx context.Context, c *cache) (value T, err error) {
-	e := c.request(f.untyped(), false)
+	e := c.getOrStartFetch(f.untyped(), false)
 	if e == nil {
 		return value, errPending
 	}
@@ -106,18 +106,18 @@ func (f fetch[T]) get(ctx context.Context, c *cache) (value T, err error) {
 }
 
 func (f fetch[T]) untyped() fetch[any] {
-	return fetch[any]{f.key, f.bytes + entryCost, func(ctx context.Context) (any, int64, error) { return f.load(ctx) }}
+	return fetch[any]{f.key, f.memoryCost + entryCost, func(ctx context.Context) (any, int64, error) { return f.load(ctx) }}
 }
 
 func (e *cacheEntry) finished() bool { return syncx.IsClosed(e.done) }
 
-// request returns the entry for a fetch, or nil if the cache is full. Read-ahead may use only half of the cache.
-func (c *cache) request(f fetch[any], ahead bool) *cacheEntry {
+// getOrStartFetch returns the entry for a fetch, or nil if the cache is full. Read-ahead may use only half of the cache.
+func (c *cache) getOrStartFetch(f fetch[any], ahead bool) *cacheEntry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if e := c.entries[f.key]; e != nil {
 		if e.err == nil || time.Now().Before(e.validUntil) {
-			if e.list == &c.idle {
+			if e.stateList == &c.idle {
 				c.idle.MoveToBack(e.element)
 			}
 			return e
@@ -125,24 +125,24 @@ func (c *cache) request(f fetch[any], ahead bool) *cacheEntry {
 		c.evict(e)
 	}
 	c.schedule()
-	if c.spawn == nil || c.waiting.Len() >= maxWaiting ||
-		ahead && (c.waiting.Len() > 0 || c.inFlight >= c.maxFetches/2 || c.pinnedBytes+f.bytes > c.maxBytes/2) {
+	if c.spawn == nil || c.waitingForRoom.Len() >= maxWaiting ||
+		ahead && (c.waitingForRoom.Len() > 0 || c.inFlight >= c.maxFetches/2 || c.pinnedBytes+f.memoryCost > c.maxBytes/2) {
 		return nil
 	}
 	e := &cacheEntry{fetch: f, done: make(chan struct{})}
 	c.entries[f.key] = e
-	e.move(&c.waiting)
+	e.moveToList(&c.waitingForRoom)
 	c.schedule()
 	return e
 }
 
-// release ends the lease of a value that its reader has used.
-func (c *cache) release(k cacheKey) {
+// endLease ends the lease of a value that its reader has used.
+func (c *cache) endLease(k cacheKey) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if e := c.entries[k]; e != nil && e.list == &c.leased {
-		c.pinnedBytes -= e.bytes
-		e.move(&c.idle)
+	if e := c.entries[k]; e != nil && e.stateList == &c.leased {
+		c.pinnedBytes -= e.memoryCost
+		e.moveToList(&c.idle)
 		c.schedule()
 	}
 }
@@ -150,16 +150,16 @@ func (c *cache) release(k cacheKey) {
 // schedule ends leases, starts the entries that have room, and evicts idle ones beyond the limit. c.mu is held.
 func (c *cache) schedule() {
 	for e := front(&c.leased); e != nil && !time.Now().Before(e.validUntil); e = front(&c.leased) {
-		c.pinnedBytes -= e.bytes
-		e.move(&c.idle)
+		c.pinnedBytes -= e.memoryCost
+		e.moveToList(&c.idle)
 	}
-	for e := front(&c.waiting); e != nil && c.spawn != nil && c.inFlight < c.maxFetches; e = front(&c.waiting) {
-		if c.maxBytes > 0 && c.pinnedBytes > 0 && c.pinnedBytes+e.bytes > c.maxBytes {
+	for e := front(&c.waitingForRoom); e != nil && c.spawn != nil && c.inFlight < c.maxFetches; e = front(&c.waitingForRoom) {
+		if c.maxBytes > 0 && c.pinnedBytes > 0 && c.pinnedBytes+e.memoryCost > c.maxBytes {
 			c.scheduleAfterLease()
 			break
 		}
-		e.move(nil)
-		c.inFlight, c.usedBytes, c.pinnedBytes = c.inFlight+1, c.usedBytes+e.bytes, c.pinnedBytes+e.bytes
+		e.moveToList(nil)
+		c.inFlight, c.usedBytes, c.pinnedBytes = c.inFlight+1, c.usedBytes+e.memoryCost, c.pinnedBytes+e.memoryCost
 		c.spawn(func(ctx context.Context) { c.runFetch(ctx, e) })
 	}
 	for c.usedBytes > c.maxBytes && c.idle.Len() > 0 {
@@ -171,10 +171,10 @@ func (c *cache) scheduleAfterLease() {
 	e := front(&c.leased)
 	switch {
 	case e == nil:
-	case c.timer != nil:
-		c.timer.Reset(time.Until(e.validUntil))
+	case c.leaseTimer != nil:
+		c.leaseTimer.Reset(time.Until(e.validUntil))
 	default:
-		c.timer = time.AfterFunc(time.Until(e.validUntil), func() {
+		c.leaseTimer = time.AfterFunc(time.Until(e.validUntil), func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			c.schedule()
@@ -186,23 +186,23 @@ func (c *cache) runFetch(ctx context.Context, e *cacheEntry) {
 	value, size, err := e.load(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.inFlight, c.usedBytes, c.pinnedBytes = c.inFlight-1, c.usedBytes-e.bytes, c.pinnedBytes-e.bytes
+	c.inFlight, c.usedBytes, c.pinnedBytes = c.inFlight-1, c.usedBytes-e.memoryCost, c.pinnedBytes-e.memoryCost
 	if e.load, e.value, e.err = nil, value, err; err != nil {
-		e.bytes, e.validUntil = entryCost, time.Now().Add(failureTTL)
-		e.move(&c.idle)
+		e.memoryCost, e.validUntil = entryCost, time.Now().Add(failureTTL)
+		e.moveToList(&c.idle)
 	} else {
-		e.bytes, e.validUntil = size+entryCost, time.Now().Add(c.leaseDuration)
-		c.pinnedBytes += e.bytes
-		e.move(&c.leased)
+		e.memoryCost, e.validUntil = size+entryCost, time.Now().Add(c.leaseDuration)
+		c.pinnedBytes += e.memoryCost
+		e.moveToList(&c.leased)
 	}
-	c.usedBytes += e.bytes
+	c.usedBytes += e.memoryCost
 	close(e.done)
 	c.schedule()
 }
 
 func (c *cache) evict(e *cacheEntry) {
-	e.move(nil)
-	c.usedBytes -= e.bytes
+	e.moveToList(nil)
+	c.usedBytes -= e.memoryCost
 	delete(c.entries, e.key)
 }
 
@@ -212,11 +212,11 @@ func (c *cache) size() int64 {
 	return c.usedBytes
 }
 
-func (e *cacheEntry) move(to *list.List) {
-	if e.list != nil {
-		e.list.Remove(e.element)
+func (e *cacheEntry) moveToList(to *list.List) {
+	if e.stateList != nil {
+		e.stateList.Remove(e.element)
 	}
-	if e.list = to; to != nil {
+	if e.stateList = to; to != nil {
 		e.element = to.PushBack(e)
 	}
 }

@@ -34,11 +34,11 @@ type Node interface {
 	QueueFirst(topic string, queueID int32, offset int64) (int64, error)
 }
 
-// Source is an archive that has a range of the node's log. The range begins and ends with a file.
-type Source struct {
+// SourceArchive is an archive that has a range of the node's log. The range begins and ends with a file.
+type SourceArchive struct {
 	archive.Range
-	Log     remote.Log
-	Archive *remote.Archive
+	LogIdentity remote.Log
+	Archive     *remote.Archive
 	// History is nil for the group's own archive, whose range has no end.
 	History epochs.History
 	// AssumedGaps has ranges that count as gaps, although the archive records none.
@@ -48,21 +48,21 @@ type Source struct {
 // Options of a Catalogue.
 type Options struct {
 	// Folder is where the pages are. Everything else in it is removed.
-	FS     vfs.FS
-	Folder string
+	FS         vfs.FS
+	PageFolder string
 	// URL is the address of the archive. Pages that were made for another one are dropped.
 	URL string
 	// FormerURL is the address at which the node has last found its archive, or is empty.
 	FormerURL string
 	Node      Node
 	// Sources returns the archives of a log, oldest first. It returns [ErrBehind] while no master has begun its archive.
-	Sources func(ctx context.Context, logID uint64) ([]Source, error)
+	Sources func(ctx context.Context, logID uint64) ([]SourceArchive, error)
 	// ArchivedRange returns the range that the node remembers its own archive to have had.
 	ArchivedRange func() archive.Range
-	// HourLength is how long an hour of expiry lasts, as for the archiver. 0 is a real one.
-	HourLength time.Duration
-	Log        *slog.Logger
-	Meter      metric.Meter
+	// ExpiryHourLength is how long an hour of expiry lasts, as for the archiver. 0 is a real one.
+	ExpiryHourLength time.Duration
+	Log              *slog.Logger
+	Meter            metric.Meter
 }
 
 // Catalogue reads a node's archived records. All methods may be called concurrently, also before Run.
@@ -75,26 +75,26 @@ type Catalogue struct {
 	blockCache, objectCache, queueCache, pendingReads cache
 
 	// wake has the indexer look for work. wakeUrgently also ends its long pause while the archive is behind.
-	wake, wakeUrgently syncx.Wakeup
-	retentionTarget    atomic.Pointer[retentionTarget]
-	needsReload        atomic.Bool // a page could not be read
-	recheckAll         atomic.Bool // all pages are to be compared with the bucket
-	reportRequests     chan chan missingReport
-	fetchedBytes       atomic.Int64
+	wake, wakeUrgently    syncx.Wakeup
+	removalTarget         atomic.Pointer[removalTarget]
+	needsReload           atomic.Bool // a page could not be read
+	recheckAll            atomic.Bool // all pages are to be compared with the bucket
+	missingReportRequests chan chan missingReport
+	fetchedBytes          atomic.Int64
 
-	mu              sync.Mutex // guards the following, and is never held during a request
-	changed         syncx.Broadcast
-	missedSegments  map[archive.Range]bool     // the segments in which a read has missed an object
-	damagedPacks    map[archive.Name]block     // a block of each pack in which a read has met damage
-	readStreaks     [2]map[blockEnd]readStreak // two generations, the newer one first
-	failures        [tasks]failure
-	failureLoggedAt map[string]time.Time
+	mu                     sync.Mutex // guards the following, and is never held during a request
+	changed                syncx.Broadcast
+	segmentsMissingObjects map[archive.Range]bool     // the segments in which a read has missed an object
+	damagedPacks           map[archive.Name]blockRef  // a block of each pack in which a read has met damage
+	readStreaks            [2]map[blockEnd]readStreak // two generations, the newer one first
+	failures               [tasks]failure
+	failureLoggedAt        map[string]time.Time
 }
 
-// retentionTarget is the offset up to which retention waits for the catalogue. A later epoch may have a shorter log.
-type retentionTarget struct {
-	offset int64
-	epoch  uint64
+// removalTarget is the offset up to which retention waits for the catalogue. A later epoch may have a shorter log.
+type removalTarget struct {
+	offset  int64
+	epochID uint64
 }
 
 // New makes a Catalogue. It touches neither the disk nor the bucket.
@@ -104,11 +104,11 @@ func New(o Options) (*Catalogue, error) {
 		opts: o, pageSize: pageSize,
 		blockCache:  cache{maxBytes: 64 << 20, maxFetches: 128, leaseDuration: 5 * time.Second},
 		objectCache: cache{maxBytes: 32 << 20, maxFetches: 64}, queueCache: cache{maxBytes: 32 << 20, maxFetches: 1024},
-		pendingReads: cache{maxFetches: 4096}, reportRequests: make(chan chan missingReport),
+		pendingReads: cache{maxFetches: 4096}, missingReportRequests: make(chan chan missingReport),
 		wake: syncx.NewWakeup(), wakeUrgently: syncx.NewWakeup(),
-		missedSegments: map[archive.Range]bool{}, readStreaks: [2]map[blockEnd]readStreak{{}, {}},
+		segmentsMissingObjects: map[archive.Range]bool{}, readStreaks: [2]map[blockEnd]readStreak{{}, {}},
 		failureLoggedAt: map[string]time.Time{},
-		damagedPacks:    map[archive.Name]block{},
+		damagedPacks:    map[archive.Name]blockRef{},
 	}
 	set := instrument.New(o.Meter)
 	set.Total("storage.archive.read", "By", "Bytes of messages that were fetched from the archive.", c.fetchedBytes.Load)
@@ -125,7 +125,7 @@ func (c *Catalogue) Run(ctx context.Context) error {
 		cache.setSpawn(func(f func(context.Context)) { running.Go(func() { f(ctx) }) })
 		defer cache.setSpawn(nil)
 	}
-	(&indexer{Catalogue: c, uncheckedFrom: archive.End}).run(ctx)
+	(&indexer{Catalogue: c, unsweptFromOffset: archive.End}).run(ctx)
 	return nil
 }
 
@@ -146,8 +146,8 @@ func (c *Catalogue) publish(v *view) {
 // emptyView is the view of a log that has lost no file.
 var emptyView = &view{}
 
-// viewUpTo returns the view if it knows the node's history up to an offset. Otherwise it wakes the indexer.
-func (c *Catalogue) viewUpTo(offset int64) *view {
+// viewIfIndexedTo returns the view if it knows the node's history up to an offset. Otherwise it wakes the indexer.
+func (c *Catalogue) viewIfIndexedTo(offset int64) *view {
 	if offset == 0 {
 		return emptyView
 	}
@@ -160,14 +160,14 @@ func (c *Catalogue) viewUpTo(offset int64) *view {
 
 // matchesHistory reports whether the pages belong to the node's epoch history. Only a new epoch changes the answer.
 func (c *Catalogue) matchesHistory(v *view) bool {
-	if id := c.opts.Node.EpochID(); len(v.pages) == 0 || id != 0 && id == v.verifiedEpoch.Load() {
+	if id := c.opts.Node.EpochID(); len(v.pages) == 0 || id != 0 && id == v.verifiedEpochID.Load() {
 		return true
 	}
 	h := c.opts.Node.History()
-	if fingerprint(c.opts.URL, h, v.indexedEnd()) != v.pages[len(v.pages)-1].historyHash {
+	if historyFingerprint(c.opts.URL, h, v.indexedEnd()) != v.pages[len(v.pages)-1].historyHash {
 		return false
 	}
-	v.verifiedEpoch.Store(h.Last().ID)
+	v.verifiedEpochID.Store(h.Last().ID)
 	return true
 }
 
@@ -178,13 +178,13 @@ func (c *Catalogue) AwaitIndexed(offset int64) int64 {
 	if offset <= first {
 		return offset
 	}
-	w := retentionTarget{offset, c.opts.Node.EpochID()}
-	if before := c.retentionTarget.Swap(&w); before == nil || *before != w {
+	w := removalTarget{offset, c.opts.Node.EpochID()}
+	if before := c.removalTarget.Swap(&w); before == nil || *before != w {
 		c.wakeUrgently.Send()
 	}
 	timeout := time.NewTimer(indexWaitTimeout)
 	defer timeout.Stop()
-	for changed := c.Changed(); c.viewUpTo(offset) == nil; changed = c.Changed() {
+	for changed := c.Changed(); c.viewIfIndexedTo(offset) == nil; changed = c.Changed() {
 		select {
 		case <-changed:
 		case <-timeout.C:
@@ -205,22 +205,22 @@ func (c *Catalogue) extentOf(v *view, q queueKey, first int64) (e queueExtent, o
 	}
 	// The queue may have restarted at offset 0, in the local log or in a gap. Its archived part does not count then.
 	local, err := c.opts.Node.QueueFirst(q.topic, q.id, first)
-	return e, e.first < local && (e.end <= local || e.lastRunAt >= first), err
+	return e, e.minQueueOffset < local && (e.endQueueOffset <= local || e.lastRunLogOffset >= first), err
 }
 
 // First implements store.Archive.
 func (c *Catalogue) First(topic string, queueID int32) (int64, bool) {
 	first := c.opts.Node.First()
-	v := c.viewUpTo(first)
+	v := c.viewIfIndexedTo(first)
 	if v == nil {
 		return store.NotArchived, false
 	}
 	e, ok, err := c.extentOf(v, queueKey{topic, queueID}, first)
 	if !ok {
-		e = queueExtent{first: store.NotArchived, firstRunAt: first}
+		e = queueExtent{minQueueOffset: store.NotArchived, firstRunLogOffset: first}
 	}
-	if err != nil || e.first > 0 && v.checkIndexed(archive.Range{To: e.firstRunAt}) != nil {
+	if err != nil || e.minQueueOffset > 0 && v.checkIndexed(archive.Range{To: e.firstRunLogOffset}) != nil {
 		return store.NotArchived, false
 	}
-	return e.first, true
+	return e.minQueueOffset, true
 }

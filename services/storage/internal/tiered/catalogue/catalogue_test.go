@@ -412,9 +412,9 @@ func TestACrashOrAFullDiskAtAnyStepLosesNothing(t *testing.T) {
 func TestARestoredGroupReadsItsParentUntilItGivesItUp(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.stop()
-		parent := Source{Range: archive.Range{To: 6 * w.fileSize}, Archive: w.objects, History: w.history}
+		parent := SourceArchive{Range: archive.Range{To: 6 * w.fileSize}, Archive: w.objects, History: w.history}
 		w.history = epochs.History{{Epoch: 1, ID: 7}}
-		w.objects, w.parents = remote.New(w.bucket, remote.Log{ID: 7}), []Source{parent}
+		w.objects, w.parents = remote.New(w.bucket, remote.Log{ID: 7}), []SourceArchive{parent}
 		w.write(archive.PartsOf(w.history, archive.KindGap, parent.Range, 1)[0], nil)
 		w.pack(parent.To, w.end())
 		w.point(parent.To)

@@ -20,7 +20,7 @@ const maxDamagedPacks = 1024
 var errGivenUp = errors.New("the damaged block was given up")
 
 // readBlock returns the bytes of a block, or errGivenUp.
-func (c *Catalogue) readBlock(ctx context.Context, source Source, b block) ([]byte, error) {
+func (c *Catalogue) readBlock(ctx context.Context, source SourceArchive, b blockRef) ([]byte, error) {
 	data, err := retryIfDamaged(func() ([]byte, error) { return source.Archive.ReadPlace(ctx, b.pack, b.Place) })
 	if errors.Is(err, object.ErrDamaged) {
 		if isGivenUp(ctx, source, b) {
@@ -34,7 +34,7 @@ func (c *Catalogue) readBlock(ctx context.Context, source Source, b block) ([]by
 }
 
 // isGivenUp reports whether the archive records a gap for a block. After an error it reports false, so readers retry.
-func isGivenUp(ctx context.Context, source Source, b block) bool {
+func isGivenUp(ctx context.Context, source SourceArchive, b blockRef) bool {
 	start := archive.BlockGap(b.Log.From)
 	found := slices.Contains(source.AssumedGaps, start)
 	if !found {
@@ -46,7 +46,7 @@ func isGivenUp(ctx context.Context, source Source, b block) bool {
 	return found
 }
 
-func (c *Catalogue) rememberDamage(b block) {
+func (c *Catalogue) rememberDamage(b blockRef) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.damagedPacks) < maxDamagedPacks {
@@ -55,7 +55,7 @@ func (c *Catalogue) rememberDamage(b block) {
 }
 
 // forgetDamage also ends the failure in the status, once no damaged pack is left.
-func (c *Catalogue) forgetDamage(b block) {
+func (c *Catalogue) forgetDamage(b blockRef) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if met, known := c.damagedPacks[b.pack]; !known || met.At != b.At {
@@ -73,11 +73,11 @@ func (k *indexer) damagedBlocks(ctx context.Context) (found []object.Block, _ er
 	blocks := maps.Clone(k.damagedPacks)
 	k.mu.Unlock()
 	for _, b := range blocks {
-		_, err := k.readBlock(ctx, k.current.sourceAt(b.pack.From), b)
+		_, err := k.readBlock(ctx, k.currentView.sourceAt(b.pack.From), b)
 		if err != nil && !errors.Is(err, errGivenUp) && !remote.Unreadable(err) {
 			return nil, err
 		}
-		if !errors.Is(err, object.ErrDamaged) || b.Log.From >= k.current.indexedEnd() {
+		if !errors.Is(err, object.ErrDamaged) || b.Log.From >= k.currentView.indexedEnd() {
 			k.forgetDamage(b)
 			continue
 		}
@@ -91,13 +91,13 @@ func (k *indexer) damagedBlocks(ctx context.Context) (found []object.Block, _ er
 }
 
 // otherDamagedBlocks checks the rest of a damaged block's pack, so that one `archive give-up` covers all its queues.
-func (k *indexer) otherDamagedBlocks(ctx context.Context, met block) ([]object.Block, error) {
-	segments, err := k.readSegments(k.current.pages[k.current.pageAt(met.Log.From)])
+func (k *indexer) otherDamagedBlocks(ctx context.Context, met blockRef) ([]object.Block, error) {
+	segments, err := k.readSegments(k.currentView.pages[k.currentView.pageIndexAt(met.Log.From)])
 	i := slices.IndexFunc(segments, func(s segment) bool { return segmentName(s.Object) == segmentName(met.pack) })
 	if err != nil || i < 0 {
 		return nil, err
 	}
-	s, objects := segments[i], k.current.sourceAt(met.pack.From).Archive
+	s, objects := segments[i], k.currentView.sourceAt(met.pack.From).Archive
 	index, err := objects.ReadIndex(ctx, s.Object)
 	if err != nil && !remote.Unreadable(err) { // A lost index must not make `archive give-up` fail.
 		return nil, err

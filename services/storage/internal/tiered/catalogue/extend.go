@@ -27,7 +27,7 @@ const (
 
 // indexNextBatch adds the next batch of segments below an offset to the catalogue.
 func (k *indexer) indexNextBatch(ctx context.Context, target int64) error {
-	from, source := k.current.indexedEnd(), k.current.sourceAt(k.current.indexedEnd())
+	from, source := k.currentView.indexedEnd(), k.currentView.sourceAt(k.currentView.indexedEnd())
 	if from == 0 {
 		k.recordSweepTime(time.Now())
 	}
@@ -41,66 +41,66 @@ func (k *indexer) indexNextBatch(ctx context.Context, target int64) error {
 	if err != nil {
 		return err
 	}
-	w := &viewBuilder{indexer: k, next: k.current.clone(), page: page{Range: archive.Range{From: from, To: from}}}
-	if n := len(w.next.pages) - 1; n >= 0 && w.next.pages[n].size < int64(k.pageSize) {
-		w.page, w.next.pages = w.next.pages[n], w.next.pages[:n]
-		if w.segments, err = k.readSegments(w.page); err != nil {
+	w := &viewBuilder{indexer: k, nextView: k.currentView.clone(), openPage: page{Range: archive.Range{From: from, To: from}}}
+	if n := len(w.nextView.pages) - 1; n >= 0 && w.nextView.pages[n].fileSize < int64(k.pageSize) {
+		w.openPage, w.nextView.pages = w.nextView.pages[n], w.nextView.pages[:n]
+		if w.pageSegments, err = k.readSegments(w.openPage); err != nil {
 			return err
 		}
 	}
 	for some := range slices.Chunk(added, parallelReads) {
-		if err = check.buildAllRuns(ctx, some); err != nil {
+		if err = check.buildAllBlockRuns(ctx, some); err != nil {
 			// What has been read is kept, or a bucket that fails now and then would never let a batch end.
-			to = w.page.To
+			to = w.openPage.To
 			break
 		}
 		if err := w.add(some); err != nil {
 			return err
 		}
 	}
-	if w.page.To = to; to == from {
+	if w.openPage.To = to; to == from {
 		return err
-	} else if err := w.flush(); err != nil {
+	} else if err := w.flushPage(); err != nil {
 		return err
 	}
-	k.commitView(w.next)
+	k.commitView(w.nextView)
 	return err
 }
 
 // viewBuilder adds segments to a view that is not published yet.
 type viewBuilder struct {
 	*indexer
-	next     *view
-	page     page
-	segments []segment
+	nextView     *view
+	openPage     page
+	pageSegments []segment
 }
 
 func (w *viewBuilder) add(segments []segment) error {
 	for i, s := range segments {
-		if w.page.size >= int64(w.pageSize) {
-			if err := w.flush(); err != nil {
+		if w.openPage.fileSize >= int64(w.pageSize) {
+			if err := w.flushPage(); err != nil {
 				return err
 			}
 		}
-		w.next.addSegment(&w.page, &s)
-		w.segments, w.page.To = append(w.segments, s), s.To
-		w.page.size += int64(len(s.encodedRuns) + 10*len(s.expiredPacks) + segmentCost)
+		w.nextView.addSegment(&w.openPage, &s)
+		w.pageSegments, w.openPage.To = append(w.pageSegments, s), s.To
+		w.openPage.fileSize += int64(len(s.encodedRuns) + 10*len(s.expiredPacks) + segmentCost)
 		segments[i].encodedRuns = nil
 	}
 	return nil
 }
 
-func (w *viewBuilder) flush() error {
-	err := w.writePage(&w.page, w.segments)
-	w.next.pages = append(w.next.pages, w.page)
-	w.page, w.segments = page{Range: archive.Range{From: w.page.To, To: w.page.To}}, nil
+func (w *viewBuilder) flushPage() error {
+	err := w.writePage(&w.openPage, w.pageSegments)
+	w.nextView.pages = append(w.nextView.pages, w.openPage)
+	w.openPage, w.pageSegments = page{Range: archive.Range{From: w.openPage.To, To: w.openPage.To}}, nil
 	return err
 }
 
 // finalizedOffset returns the offset below which a source gets no further segments. That is the first offset of a
 // restore point, or the end of what the archive has had of the removed files. Points are listed before the segments,
 // which are older.
-func (k *indexer) finalizedOffset(ctx context.Context, source Source) (floor int64, err error) {
+func (k *indexer) finalizedOffset(ctx context.Context, source SourceArchive) (floor int64, err error) {
 	if source.History != nil {
 		return source.To, nil
 	}
@@ -108,17 +108,17 @@ func (k *indexer) finalizedOffset(ctx context.Context, source Source) (floor int
 		floor = min(had.To, k.opts.Node.First())
 	}
 	err = source.Archive.List(ctx, archive.KindPoint, remote.Everything, func(n archive.Name, _ int64) bool {
-		if n.IsPointOf(k.history) {
+		if n.IsPointOf(k.epochHistory) {
 			floor = max(floor, n.From)
 		}
-		return !n.IsPointOf(k.history)
+		return !n.IsPointOf(k.epochHistory)
 	})
 	return floor, err
 }
 
 // chooseSegments returns the segments at the beginning of a range, and the offset up to which that list is final.
 func (k *indexer) chooseSegments(
-	ctx context.Context, source Source, r archive.Range,
+	ctx context.Context, source SourceArchive, r archive.Range,
 ) (chosen []segment, to int64, err error) {
 	floor, err := k.finalizedOffset(ctx, source)
 	if err != nil {
@@ -167,15 +167,15 @@ func (k *indexer) chooseSegments(
 		to = hole.To
 	}
 	r.To = to
-	if chosen, err = addLostIndexes(ctx, source.Archive, h, r, chosen, absent); err == nil {
-		chosen, err = k.addHoles(ctx, source, r, chosen, absent)
+	if chosen, err = addIndexlessSegments(ctx, source.Archive, h, r, chosen, absent); err == nil {
+		chosen, err = k.addHoleSegments(ctx, source, r, chosen, absent)
 	}
 	return chosen, to, err
 }
 
-// addLostIndexes adds the segments in a range that have packs, but neither an index nor a gap. Expiry deletes an index
+// addIndexlessSegments adds the segments in a range that have packs, but neither an index nor a gap. Expiry deletes an index
 // only after its packs, so the bucket has lost it. The name of such an index has no sum.
-func addLostIndexes(
+func addIndexlessSegments(
 	ctx context.Context, objects *remote.Archive, h epochs.History, r archive.Range,
 	chosen []segment, gaps archive.Cover,
 ) ([]segment, error) {
@@ -207,13 +207,13 @@ func addLostIndexes(
 // segmentChecker compares segments with what a source has.
 type segmentChecker struct {
 	*indexer
-	source Source
+	source SourceArchive
 	// listedPacks has the ids of the packs, by the name of their index without its sum.
 	listedPacks map[archive.Name][]uint64
 	// These are fetched only if an object is missing. That is after the listing, so they explain each deletion.
-	fetchMarkedIDs func() (map[uint64]bool, error)
-	fetchGaps      func() (archive.Cover, error)
-	fetchExpired   func() (archive.Expired, error)
+	fetchMarkedIDs    func() (map[uint64]bool, error)
+	fetchGaps         func() (archive.Cover, error)
+	fetchExpiryRecord func() (archive.Expired, error)
 }
 
 // fetchOnce is like sync.OnceValues for a request. Its callers wait for each other only until the context ends.
@@ -234,11 +234,11 @@ func segmentName(n archive.Name) archive.Name {
 }
 
 // newChecker lists the packs of segments that are in the order of the log.
-func (k *indexer) newChecker(ctx context.Context, source Source, segments []segment) (*segmentChecker, error) {
+func (k *indexer) newChecker(ctx context.Context, source SourceArchive, segments []segment) (*segmentChecker, error) {
 	c := &segmentChecker{indexer: k, source: source, listedPacks: map[archive.Name][]uint64{}}
 	c.fetchMarkedIDs = fetchOnce(ctx, func() (map[uint64]bool, error) { return k.markedIDs(ctx) })
 	c.fetchGaps = fetchOnce(ctx, func() (archive.Cover, error) { return k.gapsOf(ctx, source, 0) })
-	c.fetchExpired = fetchOnce(ctx, func() (archive.Expired, error) {
+	c.fetchExpiryRecord = fetchOnce(ctx, func() (archive.Expired, error) {
 		return source.Archive.Expired(ctx, k.historyOf(source))
 	})
 	if len(segments) == 0 {
@@ -249,29 +249,29 @@ func (k *indexer) newChecker(ctx context.Context, source Source, segments []segm
 		last = max(last, s.Object.To)
 	}
 	return c, source.Archive.List(ctx, archive.KindPack, segments[0].From, func(n archive.Name, _ int64) bool {
-		c.listedPacks[segmentName(n)] = append(c.listedPacks[segmentName(n)], idOf(n))
+		c.listedPacks[segmentName(n)] = append(c.listedPacks[segmentName(n)], objectID(n))
 		return n.To <= last
 	})
 }
 
-func (c *segmentChecker) buildAllRuns(ctx context.Context, segments []segment) error {
+func (c *segmentChecker) buildAllBlockRuns(ctx context.Context, segments []segment) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallelReads)
 	for i := range segments {
-		g.Go(func() error { return c.buildRuns(ctx, &segments[i]) })
+		g.Go(func() error { return c.buildBlockRuns(ctx, &segments[i]) })
 	}
 	return g.Wait()
 }
 
-// buildRuns makes the runs of a segment from its index. If an object fails for good, it records the fault instead.
-func (c *segmentChecker) buildRuns(ctx context.Context, s *segment) error {
+// buildBlockRuns makes the runs of a segment from its index. If an object fails for good, it records the fault instead.
+func (c *segmentChecker) buildBlockRuns(ctx context.Context, s *segment) error {
 	if s.lacksIndex() {
 		s.faultyObject = s.Object
 		return nil
 	}
 	objects, next := c.source.Archive, *s
 	next.packCount = int64(len(c.listedPacks[segmentName(s.Object)]))
-	next.faultyObject, next.cause = archive.Name{}, causeMissing
+	next.faultyObject, next.faultCause = archive.Name{}, causeMissing
 	failed := s.Object
 	index, err := retryIfDamaged(func() (object.Index, error) { return objects.ReadIndex(ctx, s.Object) })
 	if errors.Is(err, bucket.ErrNoObject) {
@@ -285,11 +285,11 @@ func (c *segmentChecker) buildRuns(ctx context.Context, s *segment) error {
 			return retryIfDamaged(func() ([]byte, error) { return objects.ReadPlace(ctx, p.Name, p.Map) })
 		}, func(p *object.Pack, b object.Block) {
 			q := queueKey{b.Topic, b.Queue}
-			runs[q] = appendBlock(runs[q], b, p.Topics[b.Topic], slices.Contains(next.expiredPacks, idOf(p.Name)))
+			runs[q] = addBlockToRuns(runs[q], b, p.Topics[b.Topic], slices.Contains(next.expiredPacks, objectID(p.Name)))
 		})
 	}
 	if remote.Unreadable(err) {
-		s.faultyObject, s.cause = failed, causeOf(err)
+		s.faultyObject, s.faultCause = failed, causeOf(err)
 		return nil
 	} else if err != nil {
 		return err
@@ -300,7 +300,7 @@ func (c *segmentChecker) buildRuns(ctx context.Context, s *segment) error {
 	}
 	next.setRuns(all)
 	if next.faultyObject.Kind == "" && index.MayHaveDamage() {
-		next.cause = causeRecords
+		next.faultCause = causeRecords
 	}
 	*s = next
 	return nil
@@ -312,7 +312,7 @@ func (c *segmentChecker) classifyMissingPacks(s *segment, index object.Index) er
 	s.expiredPacks = nil
 	for _, part := range index {
 		for _, p := range part.Packs {
-			id := idOf(p.Name)
+			id := objectID(p.Name)
 			if !part.Overlaps(s.Range) || slices.Contains(c.listedPacks[segmentName(p.Name)], id) {
 				continue
 			}
@@ -339,7 +339,7 @@ func (c *segmentChecker) isAbsenceExplained(s *segment, id uint64, contents ...a
 	if gaps, err := c.fetchGaps(); err != nil || covers(gaps, s.Range) {
 		return err == nil, err
 	}
-	expired, err := c.fetchExpired()
+	expired, err := c.fetchExpiryRecord()
 	kept := slices.ContainsFunc(contents, func(p archive.Pack) bool { return !expired.Explains(p) })
 	return err == nil && len(contents) > 0 && !kept, err
 }
@@ -359,7 +359,7 @@ func (c *segmentChecker) handleMissingIndex(s *segment, next segment) (err error
 	})
 	gone := len(runs) > 0 && len(live) == 0
 	if !gone {
-		gone, err = c.isAbsenceExplained(s, idOf(s.Object), live...)
+		gone, err = c.isAbsenceExplained(s, objectID(s.Object), live...)
 	}
 	if gone {
 		next.expiredPacks, next.packCount = nil, 0

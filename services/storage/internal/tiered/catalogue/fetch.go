@@ -11,16 +11,18 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 )
 
-// block is a block of a pack, clipped to the node's history.
-type block struct {
+// blockRef is a block of a pack, clipped to the node's history.
+type blockRef struct {
 	object.Block
 	pack archive.Name
 }
 
-func (b block) end() int64    { return b.First + b.Count }
-func (b block) key() cacheKey { return cacheKey{kind: kindRecords, id: idOf(b.pack), offset: b.At} }
+func (b blockRef) endQueueOffset() int64 { return b.First + b.Count }
+func (b blockRef) cacheKey() cacheKey {
+	return cacheKey{kind: kindRecords, id: objectID(b.pack), offset: b.At}
+}
 
-func sizeOf[T any](s []T) int64 { return int64(cap(s)) * int64(unsafe.Sizeof(s[0])) }
+func sliceMemory[T any](s []T) int64 { return int64(cap(s)) * int64(unsafe.Sizeof(s[0])) }
 
 // retryIfDamaged repeats a request whose answer is damaged, as that may have happened on the way.
 func retryIfDamaged[T any](request func() (T, error)) (T, error) {
@@ -33,7 +35,7 @@ func retryIfDamaged[T any](request func() (T, error)) (T, error) {
 
 func (r reader) segmentsOf(ctx context.Context, p page) ([]segment, error) {
 	key := cacheKey{kind: kindPage, id: p.serial}
-	return fetch[[]segment]{key, p.size, func(context.Context) ([]segment, int64, error) {
+	return fetch[[]segment]{key, p.fileSize, func(context.Context) ([]segment, int64, error) {
 		_, segments, err := r.readPage(p)
 		if err != nil {
 			if r.snapshot == r.view.Load() { // The indexer loads the pages again, and builds what is broken.
@@ -42,7 +44,7 @@ func (r reader) segmentsOf(ctx context.Context, p page) ([]segment, error) {
 			}
 			return nil, 0, errDisk.Wrap(err)
 		}
-		return segments, 2*p.size + sizeOf(segments), nil
+		return segments, 2*p.fileSize + sliceMemory(segments), nil
 	}}.get(ctx, &r.objectCache)
 }
 
@@ -57,28 +59,28 @@ func (r reader) runsOf(ctx context.Context, p page, q queueKey, e queueExtent) (
 				}
 			})
 		}
-		return runs, sizeOf(runs), err
+		return runs, sliceMemory(runs), err
 	}
 	key := cacheKey{kind: kindRuns, id: p.serial, queue: q}
 	runs, err := fetch[[]blockRun]{key: key, load: load}.get(ctx, &r.queueCache)
-	for len(runs) > 0 && runs[0].logOffset < e.firstRunAt {
+	for len(runs) > 0 && runs[0].logOffset < e.firstRunLogOffset {
 		runs = runs[1:]
 	}
 	return runs, err
 }
 
-func (r reader) indexOf(ctx context.Context, s *segment) (object.Index, error) {
+func (r reader) segmentIndexOf(ctx context.Context, s *segment) (object.Index, error) {
 	// The topics of each pack become a map.
 	n, cost := s.Object, 4*s.indexSize
 	source := r.snapshot.sourceAt(s.From)
 	load := func(ctx context.Context) (object.Index, int64, error) {
 		index, err := retryIfDamaged(func() (object.Index, error) { return source.Archive.ReadIndex(ctx, n) })
 		if r.observeFetch(ctx, n, err); errors.Is(err, object.ErrDamaged) {
-			err = faultOf(n, causeDamaged)
+			err = faultError(n, causeDamaged)
 		}
 		return index, cost, err
 	}
-	return fetch[object.Index]{cacheKey{kind: kindIndex, id: idOf(n)}, cost, load}.get(ctx, &r.objectCache)
+	return fetch[object.Index]{cacheKey{kind: kindIndex, id: objectID(n)}, cost, load}.get(ctx, &r.objectCache)
 }
 
 func (r reader) readPackRange(ctx context.Context, pack archive.Name, p object.Place) ([]byte, error) {
@@ -89,7 +91,7 @@ func (r reader) readPackRange(ctx context.Context, pack archive.Name, p object.P
 
 func (r reader) recordMapOf(ctx context.Context, p *object.Pack) ([]byte, error) {
 	n, place := p.Name, p.Map
-	key := cacheKey{kind: kindMap, id: idOf(n)}
+	key := cacheKey{kind: kindMap, id: objectID(n)}
 	return fetch[[]byte]{key, place.Size, func(ctx context.Context) ([]byte, int64, error) {
 		data, err := r.readPackRange(ctx, n, place)
 		return data, place.Size, err
@@ -97,15 +99,15 @@ func (r reader) recordMapOf(ctx context.Context, p *object.Pack) ([]byte, error)
 }
 
 // blocksOf returns the blocks that a run consists of.
-func (r reader) blocksOf(ctx context.Context, q queueKey, of blockRun) ([]block, error) {
-	p := r.snapshot.pages[r.snapshot.pageAt(of.logOffset)]
-	load := func(ctx context.Context) (blocks []block, size int64, err error) {
+func (r reader) blocksOf(ctx context.Context, q queueKey, of blockRun) ([]blockRef, error) {
+	p := r.snapshot.pages[r.snapshot.pageIndexAt(of.logOffset)]
+	load := func(ctx context.Context) (blocks []blockRef, size int64, err error) {
 		segments, err := r.segmentsOf(ctx, p)
 		if err != nil {
 			return nil, 0, err
 		}
 		s := &segments[of.segmentIndex]
-		index, err := r.indexOf(ctx, s)
+		index, err := r.segmentIndexOf(ctx, s)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -113,15 +115,15 @@ func (r reader) blocksOf(ctx context.Context, q queueKey, of blockRun) ([]block,
 		failed, err := s.eachBlock(index, q.topic, mapOf, func(p *object.Pack, b object.Block) {
 			if b.Topic == q.topic && b.Queue == q.id && b.Log.From >= of.logOffset && len(blocks) < int(of.blockCount) {
 				b.Topic = q.topic
-				blocks = append(blocks, block{b, p.Name})
+				blocks = append(blocks, blockRef{b, p.Name})
 			}
 		})
 		if errors.Is(err, object.ErrDamaged) {
-			err = faultOf(failed, causeDamaged)
+			err = faultError(failed, causeDamaged)
 		}
-		return blocks, sizeOf(blocks), err
+		return blocks, sliceMemory(blocks), err
 	}
-	return fetch[[]block]{key: cacheKey{kindBlocks, p.serial, of.logOffset, q}, load: load}.get(ctx, &r.queueCache)
+	return fetch[[]blockRef]{key: cacheKey{kindBlocks, p.serial, of.logOffset, q}, load: load}.get(ctx, &r.queueCache)
 }
 
 // eachBlock calls f for the blocks of queues within the segment, in the order of the log for each queue. With a topic,
@@ -156,7 +158,7 @@ func (s *segment) blocksWithin(part object.Part, p *object.Pack, mapOf func(*obj
 	if s.From <= part.From && part.To <= s.To {
 		return p.Blocks()
 	}
-	if !slices.Contains(s.expiredPacks, idOf(p.Name)) {
+	if !slices.Contains(s.expiredPacks, objectID(p.Name)) {
 		data, err := mapOf(p)
 		if err != nil {
 			return nil, err
@@ -173,14 +175,14 @@ func (s *segment) blocksWithin(part object.Part, p *object.Pack, mapOf func(*obj
 
 // blockRecords is all records of a block, and the queue offset of the first one.
 type blockRecords struct {
-	first   int64
-	records [][]byte
+	firstQueueOffset int64
+	records          [][]byte
 }
 
-func (r reader) blockFetch(b block) fetch[blockRecords] {
+func (r reader) blockFetch(b blockRef) fetch[blockRecords] {
 	// An allocation is rounded up by a quarter at most, and each record takes a slice.
 	cost := b.Size + b.Size/4 + b.Count*int64(unsafe.Sizeof([]byte(nil)))
-	return fetch[blockRecords]{b.key(), cost, func(ctx context.Context) (all blockRecords, size int64, err error) {
+	return fetch[blockRecords]{b.cacheKey(), cost, func(ctx context.Context) (all blockRecords, size int64, err error) {
 		data, err := r.readBlock(ctx, r.snapshot.sourceAt(b.pack.From), b)
 		r.fetchedBytes.Add(int64(len(data)))
 		var v record.View
@@ -190,18 +192,18 @@ func (r reader) blockFetch(b block) fetch[blockRecords] {
 			}
 			all.records = append(all.records, rest[:v.Size:v.Size])
 		}
-		return all, sizeOf(data) + sizeOf(all.records), err
+		return all, sliceMemory(data) + sliceMemory(all.records), err
 	}}
 }
 
 // recordsOf returns the records of a block from a queue offset on.
-func (r reader) recordsOf(ctx context.Context, b block, from int64) ([][]byte, error) {
+func (r reader) recordsOf(ctx context.Context, b blockRef, from int64) ([][]byte, error) {
 	all, err := r.blockFetch(b).get(ctx, &r.blockCache)
 	if err != nil {
 		return nil, err
 	}
-	if from < all.first || b.end() > all.first+int64(len(all.records)) {
+	if from < all.firstQueueOffset || b.endQueueOffset() > all.firstQueueOffset+int64(len(all.records)) {
 		return nil, object.ErrDamaged.With("object", b.pack).With("at", b.At)
 	}
-	return all.records[from-all.first : b.end()-all.first], nil
+	return all.records[from-all.firstQueueOffset : b.endQueueOffset()-all.firstQueueOffset], nil
 }

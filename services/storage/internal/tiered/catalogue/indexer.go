@@ -23,14 +23,14 @@ const sweptFile = "swept"
 // indexer is the goroutine that builds the pages and publishes the views.
 type indexer struct {
 	*Catalogue
-	current    *view // the published view
-	history    epochs.History
-	lastSerial uint64
+	currentView    *view // the published view
+	epochHistory   epochs.History
+	lastPageSerial uint64
 	// deletionMarkers has the packs and indexes that each deletion marker of the sources names.
 	deletionMarkers map[archive.Name][]markedObject
-	// sweptAt is when the last complete sweep began. The pages beyond uncheckedFrom may have missed a deletion marker.
-	sweptAt       time.Time
-	uncheckedFrom int64
+	// sweptAt is when the last complete sweep began. The pages beyond unsweptFromOffset may have missed a deletion marker.
+	sweptAt           time.Time
+	unsweptFromOffset int64
 	// missingSince and nextSearch are zero unless objects are missing.
 	missingSince, nextSearch time.Time
 	// lastStepFailed makes the next step find the sources again, as an operator may have copied a parent archive.
@@ -50,7 +50,7 @@ func (k *indexer) run(ctx context.Context) {
 		}
 		k.reportTask(taskIndex, err)
 		k.lastStepFailed = err != nil && !errors.Is(err, ErrBehind)
-		k.scheduleSearch(began)
+		k.scheduleMissingSearch(began)
 		pause, wake := retry.Next(), k.wakeUrgently
 		switch {
 		case err == nil:
@@ -69,7 +69,7 @@ func (k *indexer) run(ctx context.Context) {
 		}
 		timer := time.NewTimer(pause)
 		select {
-		case answer := <-k.reportRequests:
+		case answer := <-k.missingReportRequests:
 			answer <- k.findMissing(ctx)
 		case <-timer.C:
 		case <-wake:
@@ -82,23 +82,23 @@ func (k *indexer) run(ctx context.Context) {
 // step does what is due. It makes no request if nothing is.
 func (k *indexer) step(ctx context.Context) error {
 	target := k.opts.Node.First()
-	k.history = k.opts.Node.History()
-	if w := k.retentionTarget.Load(); w != nil && w.epoch == k.history.Last().ID {
+	k.epochHistory = k.opts.Node.History()
+	if w := k.removalTarget.Load(); w != nil && w.epochID == k.epochHistory.Last().ID {
 		target = max(target, w.offset)
 	}
 	if target == 0 {
 		return nil
-	} else if len(k.history) == 0 {
+	} else if len(k.epochHistory) == 0 {
 		return ErrBehind
 	}
-	if k.needsReload.Swap(false) || k.current == nil || !k.matchesHistory(k.current) {
+	if k.needsReload.Swap(false) || k.currentView == nil || !k.matchesHistory(k.currentView) {
 		if err := k.loadView(ctx, archive.End); err != nil {
 			k.needsReload.Store(true)
 			return err
 		}
 	}
 	due := k.sweepIsDue()
-	known := k.current.sources != nil && k.current.sources[len(k.current.sources)-1].Log.ID == k.history[0].ID
+	known := k.currentView.sources != nil && k.currentView.sources[len(k.currentView.sources)-1].LogIdentity.ID == k.epochHistory[0].ID
 	var refresh error // The known sources stay in use, so that a parent which fails does not hold retention.
 	if due || !known || k.lastStepFailed {
 		if refresh = k.findSources(ctx); refresh != nil && !known {
@@ -111,7 +111,7 @@ func (k *indexer) step(ctx context.Context) error {
 		}
 	}
 	var behind error
-	for behind == nil && k.current.indexedEnd() < target {
+	for behind == nil && k.currentView.indexedEnd() < target {
 		behind = k.indexNextBatch(ctx, target)
 	}
 	if behind != nil && !errors.Is(behind, ErrBehind) {
@@ -127,41 +127,41 @@ func (k *indexer) step(ctx context.Context) error {
 // sweepIsDue reports whether the pages are to be compared with the bucket now.
 func (k *indexer) sweepIsDue() bool {
 	if k.recheckAll.Swap(false) {
-		k.uncheckedFrom = 0
+		k.unsweptFromOffset = 0
 	}
 	pause := k.opts.toRealTime(sweepEvery)
-	if k.current.fault != nil || k.current.hasDamagedRecords {
+	if k.currentView.firstFault != nil || k.currentView.hasDamagedRecords {
 		pause = quietTime / 2
 	}
-	return len(k.current.pages) > 0 && (time.Since(k.sweptAt).Abs() >= pause || k.uncheckedFrom != archive.End ||
-		k.current.hasMissing && !time.Now().Before(k.nextSearch))
+	return len(k.currentView.pages) > 0 && (time.Since(k.sweptAt).Abs() >= pause || k.unsweptFromOffset != archive.End ||
+		k.currentView.hasMissingOrDamaged && !time.Now().Before(k.nextSearch))
 }
 
 // loadView makes the view from the newest pages that follow each other, as far as they are valid, fit the history and
 // begin below an offset.
 func (k *indexer) loadView(ctx context.Context, below int64) error {
-	files, err := k.opts.FS.ReadDir(k.opts.Folder)
+	files, err := k.opts.FS.ReadDir(k.opts.PageFolder)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return errDisk.Wrap(err)
 	}
 	newest := map[int64]page{}
 	for _, f := range files {
 		if p, ok := parsePageName(f.Name); ok {
-			newest[p.From], k.lastSerial = p, max(k.lastSerial, p.serial)
+			newest[p.From], k.lastPageSerial = p, max(k.lastPageSerial, p.serial)
 		}
 	}
 	if err := k.loadExpectedRanges(newest); err != nil {
 		return err
 	}
 	v := &view{extentIndex: map[queueKey]int{}}
-	if k.current != nil {
-		v.sources = k.current.sources
+	if k.currentView != nil {
+		v.sources = k.currentView.sources
 	}
 	for p, ok := newest[0]; ok && p.From < below && ctx.Err() == nil; p, ok = newest[v.indexedEnd()] {
 		p, segments, err := k.readPage(p)
 		if vfs.IsScarce(err) {
 			return errDisk.Wrap(err)
-		} else if err != nil || p.historyHash != fingerprint(k.opts.URL, k.history, p.To) ||
+		} else if err != nil || p.historyHash != historyFingerprint(k.opts.URL, k.epochHistory, p.To) ||
 			len(v.pages) > 0 && p.parentsHash != v.pages[0].parentsHash {
 			k.opts.Log.InfoContext(ctx, "the catalogue of the archive is built again", "from", p.From, "error", err)
 			break
@@ -171,8 +171,8 @@ func (k *indexer) loadView(ctx context.Context, below int64) error {
 		}
 		v.pages = append(v.pages, p)
 	}
-	if k.current == nil {
-		text, _ := durable.ReadFile(k.opts.FS, filepath.Join(k.opts.Folder, sweptFile)) // If missing, check all pages.
+	if k.currentView == nil {
+		text, _ := durable.ReadFile(k.opts.FS, filepath.Join(k.opts.PageFolder, sweptFile)) // If missing, check all pages.
 		ms, _ := strconv.ParseInt(string(text), 10, 64)
 		k.sweptAt = time.UnixMilli(ms)
 	}
@@ -184,31 +184,31 @@ func (k *indexer) loadView(ctx context.Context, below int64) error {
 
 // commitView publishes a view, and removes the files that it does not need.
 func (k *indexer) commitView(v *view) {
-	if k.current = v; v.fault == nil {
+	if k.currentView = v; v.firstFault == nil {
 		k.reportTask(taskFault, nil)
 	} else {
-		k.reportTask(taskFault, v.fault)
+		k.reportTask(taskFault, v.firstFault)
 	}
 	k.publish(v)
 	needed := map[string]bool{sweptFile: true, expectedFile: len(k.expectedAfterMove.Ranges) > 0}
 	for _, p := range v.pages {
 		needed[p.name()] = true
 	}
-	files, _ := k.opts.FS.ReadDir(k.opts.Folder) // What stays is removed the next time.
+	files, _ := k.opts.FS.ReadDir(k.opts.PageFolder) // What stays is removed the next time.
 	for _, f := range files {
 		if !needed[f.Name] {
-			_ = k.opts.FS.Remove(filepath.Join(k.opts.Folder, f.Name))
+			_ = k.opts.FS.Remove(filepath.Join(k.opts.PageFolder, f.Name))
 		}
 	}
 }
 
 // findSources drops all pages if they were made for other parents.
 func (k *indexer) findSources(ctx context.Context) error {
-	sources, err := k.opts.Sources(ctx, k.history[0].ID)
+	sources, err := k.opts.Sources(ctx, k.epochHistory[0].ID)
 	if err != nil {
 		return err
 	}
-	v := k.current.clone()
+	v := k.currentView.clone()
 	if len(v.pages) > 0 && v.pages[0].parentsHash != parentsFingerprint(sources) {
 		v = &view{extentIndex: map[queueKey]int{}}
 	}
@@ -217,26 +217,26 @@ func (k *indexer) findSources(ctx context.Context) error {
 	return nil
 }
 
-func parentsFingerprint(sources []Source) (sum uint64) {
+func parentsFingerprint(sources []SourceArchive) (sum uint64) {
 	for _, s := range sources[:len(sources)-1] {
-		sum ^= fingerprint(fmt.Sprint(s.Log, s.Range), s.History, s.To)
+		sum ^= historyFingerprint(fmt.Sprint(s.LogIdentity, s.Range), s.History, s.To)
 	}
 	return sum
 }
 
 // writePage makes a new version of a page, which counts from the next load on.
 func (k *indexer) writePage(p *page, segments []segment) error {
-	k.lastSerial++
-	p.serial, p.historyHash, p.parentsHash = k.lastSerial, fingerprint(k.opts.URL, k.history, p.To), parentsFingerprint(k.current.sources)
+	k.lastPageSerial++
+	p.serial, p.historyHash, p.parentsHash = k.lastPageSerial, historyFingerprint(k.opts.URL, k.epochHistory, p.To), parentsFingerprint(k.currentView.sources)
 	data := p.encode(segments)
-	p.size = int64(len(data))
+	p.fileSize = int64(len(data))
 	return k.writeFile(p.name(), data)
 }
 
 func (k *indexer) writeFile(name string, data []byte) error {
-	err := durable.MkdirAll(k.opts.FS, k.opts.Folder)
+	err := durable.MkdirAll(k.opts.FS, k.opts.PageFolder)
 	if err == nil {
-		err = durable.WriteFile(k.opts.FS, filepath.Join(k.opts.Folder, name), data)
+		err = durable.WriteFile(k.opts.FS, filepath.Join(k.opts.PageFolder, name), data)
 	}
 	if err != nil {
 		return errDisk.Wrap(err)
@@ -255,7 +255,7 @@ func (k *indexer) readSegments(p page) ([]segment, error) {
 }
 
 func (k *indexer) recordSweepTime(at time.Time) {
-	k.sweptAt, k.uncheckedFrom = at, archive.End
+	k.sweptAt, k.unsweptFromOffset = at, archive.End
 	// An older time only makes the next start check more.
 	_ = k.writeFile(sweptFile, strconv.AppendInt(nil, at.UnixMilli(), 10))
 }

@@ -21,12 +21,12 @@ const minSearchPause, maxSearchPause = time.Second, time.Minute
 func (s *segment) lacksIndex() bool { return s.Object.Sum == [16]byte{} }
 
 func (s *segment) hasMissingObject() bool {
-	return s.faultyObject.Kind != "" && s.cause == causeMissing
+	return s.faultyObject.Kind != "" && s.faultCause == causeMissing
 }
 
-// replaceable reports whether another upload of the segment's bytes would be better.
-func (s *segment) replaceable() bool {
-	return s.hasMissingObject() || s.cause == causeDamaged || s.cause == causeRecords
+// needsReplacement reports whether another upload of the segment's bytes would be better.
+func (s *segment) needsReplacement() bool {
+	return s.hasMissingObject() || s.faultCause == causeDamaged || s.faultCause == causeRecords
 }
 
 // coverOf joins segments and other covers.
@@ -44,15 +44,15 @@ func covers(c archive.Cover, r archive.Range) bool {
 	return !lacks
 }
 
-func (k *indexer) historyOf(source Source) epochs.History {
+func (k *indexer) historyOf(source SourceArchive) epochs.History {
 	if source.History == nil {
-		return k.history
+		return k.epochHistory
 	}
 	return source.History
 }
 
 // gapsOf returns the ranges of a source, beyond an offset, in which a missing object makes no reader wait.
-func (k *indexer) gapsOf(ctx context.Context, source Source, from int64) (archive.Cover, error) {
+func (k *indexer) gapsOf(ctx context.Context, source SourceArchive, from int64) (archive.Cover, error) {
 	var names []archive.Name
 	err := source.Archive.List(ctx, archive.KindGap, from, func(n archive.Name, _ int64) bool {
 		names = append(names, n)
@@ -65,9 +65,9 @@ func (k *indexer) gapsOf(ctx context.Context, source Source, from int64) (archiv
 	return coverOf(nil, gaps), err
 }
 
-// addHoles adds a segment for each part of a range that has neither a segment nor a gap, and has not expired.
-func (k *indexer) addHoles(
-	ctx context.Context, source Source, r archive.Range, chosen []segment, gaps archive.Cover,
+// addHoleSegments adds a segment for each part of a range that has neither a segment nor a gap, and has not expired.
+func (k *indexer) addHoleSegments(
+	ctx context.Context, source SourceArchive, r archive.Range, chosen []segment, gaps archive.Cover,
 ) ([]segment, error) {
 	if covers(coverOf(chosen, gaps), r) {
 		return chosen, nil
@@ -89,7 +89,7 @@ func (k *indexer) addHoles(
 // eachListedSegment calls use with what the sources list for a range. It returns how far they account for it.
 func (k *indexer) eachListedSegment(ctx context.Context, r archive.Range, use func(segment)) (int64, error) {
 	for r.From < r.To {
-		source := k.current.sourceAt(r.From)
+		source := k.currentView.sourceAt(r.From)
 		chosen, to, err := k.chooseSegments(ctx, source, r.Intersect(source.Range))
 		if err != nil || to == r.From {
 			return r.From, err
@@ -114,8 +114,8 @@ func (k *indexer) faultySegments(p page, test func(*segment) bool) ([]segment, e
 // dropOutdatedPages finds the first page for whose missing or damaged bytes the bucket now has other indexes, or an
 // explanation. It drops that page and the later ones, so that they are built again.
 func (k *indexer) dropOutdatedPages(ctx context.Context) error {
-	for _, p := range k.current.pages {
-		faulty, err := k.faultySegments(p, (*segment).replaceable)
+	for _, p := range k.currentView.pages {
+		faulty, err := k.faultySegments(p, (*segment).needsReplacement)
 		if err != nil {
 			return err
 		} else if len(faulty) == 0 {
@@ -140,9 +140,9 @@ func (k *indexer) dropOutdatedPages(ctx context.Context) error {
 	return nil
 }
 
-// scheduleSearch sets when the indexer looks for missing objects next.
-func (k *indexer) scheduleSearch(stepBegan time.Time) {
-	if k.current == nil || !k.current.hasMissing {
+// scheduleMissingSearch sets when the indexer looks for missing objects next.
+func (k *indexer) scheduleMissingSearch(stepBegan time.Time) {
+	if k.currentView == nil || !k.currentView.hasMissingOrDamaged {
 		k.missingSince, k.nextSearch = time.Time{}, time.Time{}
 	} else if !stepBegan.Before(k.nextSearch) {
 		k.missingSince = cmp.Or(k.missingSince, stepBegan)
@@ -164,9 +164,9 @@ func (c *Catalogue) Recheck() {
 
 // missingReport is the indexer's answer to [Catalogue.MissingRanges].
 type missingReport struct {
-	missing []archive.Range
-	size    int64
-	err     error
+	missing      []archive.Range
+	missingBytes int64
+	err          error
 }
 
 // MissingRanges compares all pages with the bucket. It returns the ranges before the local log in which objects are
@@ -175,13 +175,13 @@ type missingReport struct {
 func (c *Catalogue) MissingRanges(ctx context.Context) (_ []archive.Range, size int64, _ error) {
 	answer := make(chan missingReport, 1)
 	select {
-	case c.reportRequests <- answer:
+	case c.missingReportRequests <- answer:
 	case <-ctx.Done():
 		return nil, 0, ctx.Err()
 	}
 	select {
 	case s := <-answer:
-		return s.missing, s.size, s.err
+		return s.missing, s.missingBytes, s.err
 	case <-ctx.Done():
 		return nil, 0, ctx.Err()
 	}
@@ -193,9 +193,9 @@ func (k *indexer) findMissing(ctx context.Context) missingReport {
 		return missingReport{}
 	}
 	k.recheckAll.Store(true)
-	if err := k.step(ctx); err != nil && (!errors.Is(err, ErrBehind) || k.uncheckedFrom != archive.End) {
+	if err := k.step(ctx); err != nil && (!errors.Is(err, ErrBehind) || k.unsweptFromOffset != archive.End) {
 		return missingReport{err: err}
-	} else if k.current == nil || k.current.sources == nil || k.current.indexedEnd() < older.To {
+	} else if k.currentView == nil || k.currentView.sources == nil || k.currentView.indexedEnd() < older.To {
 		return missingReport{err: ErrBehind}
 	}
 	damaged, err := k.damagedBlocks(ctx)
@@ -203,7 +203,7 @@ func (k *indexer) findMissing(ctx context.Context) missingReport {
 		return missingReport{err: err}
 	}
 	var missing []segment
-	for _, p := range k.current.pages {
+	for _, p := range k.currentView.pages {
 		some, err := k.faultySegments(p, (*segment).hasMissingObject)
 		if err != nil {
 			return missingReport{err: err}
@@ -218,11 +218,11 @@ func (k *indexer) findMissing(ctx context.Context) missingReport {
 	})
 	out := missingReport{missing: coverOf(missing).Within(older), err: err}
 	for _, r := range out.missing {
-		out.size += r.To - r.From
+		out.missingBytes += r.To - r.From
 	}
 	for _, b := range damaged {
 		if b.Log.From < older.To {
-			out.missing, out.size = append(out.missing, archive.BlockGap(b.Log.From)), out.size+b.Size
+			out.missing, out.missingBytes = append(out.missing, archive.BlockGap(b.Log.From)), out.missingBytes+b.Size
 		}
 	}
 	slices.SortFunc(out.missing, func(a, b archive.Range) int { return cmp.Compare(a.From, b.From) })

@@ -136,8 +136,8 @@ func TestAParentThatNeverAnsweredIsGivenUpWithoutARestart(t *testing.T) {
 		w.must(w.fs.RemoveAll(folder))
 		away, log := buckettest.New(), remote.Log{ID: 7}
 		away.Set(buckettest.Failing)
-		w.parents = []Source{{
-			Range: archive.Range{To: w.fileSize}, Log: log, Archive: remote.New(away, log), History: w.history,
+		w.parents = []SourceArchive{{
+			Range: archive.Range{To: w.fileSize}, LogIdentity: log, Archive: remote.New(away, log), History: w.history,
 		}}
 		w.start().waits(qa, 0)
 		w.change(func() { w.parents = nil })

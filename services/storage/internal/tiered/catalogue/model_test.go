@@ -116,7 +116,7 @@ func (p *play) force() {
 	})
 	if p.point(at); p.first > 0 {
 		// The old view must not answer, so the new one is awaited.
-		for changed := p.Changed(); p.viewUpTo(p.first) == nil; changed = p.Changed() {
+		for changed := p.Changed(); p.viewIfIndexedTo(p.first) == nil; changed = p.Changed() {
 			<-changed
 		}
 	}

@@ -19,7 +19,7 @@ const expectedFile = "expected"
 
 // expectedRanges are the ranges of a log that had unexpired messages at the former address of its archive.
 type expectedRanges struct {
-	Log    uint64     `json:"log"`
+	LogID  uint64     `json:"log"`
 	Ranges [][2]int64 `json:"ranges"`
 }
 
@@ -33,12 +33,12 @@ func (e expectedRanges) cover() (cover archive.Cover) {
 // loadExpectedRanges reads the saved ranges, and adds what the pages for the former address have. The pages are given
 // by their first offsets.
 func (k *indexer) loadExpectedRanges(pages map[int64]page) error {
-	data, err := durable.ReadFile(k.opts.FS, filepath.Join(k.opts.Folder, expectedFile))
+	data, err := durable.ReadFile(k.opts.FS, filepath.Join(k.opts.PageFolder, expectedFile))
 	if vfs.IsScarce(err) {
 		return errDisk.Wrap(err)
-	} else if log := k.history[0].ID; err != nil || json.Unmarshal(data, &k.expectedAfterMove) != nil ||
-		k.expectedAfterMove.Log != log {
-		k.expectedAfterMove = expectedRanges{Log: log}
+	} else if log := k.epochHistory[0].ID; err != nil || json.Unmarshal(data, &k.expectedAfterMove) != nil ||
+		k.expectedAfterMove.LogID != log {
+		k.expectedAfterMove = expectedRanges{LogID: log}
 	}
 	if k.opts.FormerURL == "" || k.opts.FormerURL == k.opts.URL {
 		return nil
@@ -63,7 +63,7 @@ func (k *indexer) rangesAtFormerURL(pages map[int64]page) (kept archive.Cover, e
 		var segments []segment
 		if p, segments, err = k.readPage(p); vfs.IsScarce(err) {
 			return nil, errDisk.Wrap(err)
-		} else if err != nil || p.historyHash != fingerprint(k.opts.FormerURL, k.history, p.To) {
+		} else if err != nil || p.historyHash != historyFingerprint(k.opts.FormerURL, k.epochHistory, p.To) {
 			break
 		}
 		for _, s := range segments {
@@ -93,9 +93,9 @@ func (k *indexer) withoutExpected(expired archive.Cover, guessedBelow int64) (re
 
 // dropExpectedRanges forgets the expected ranges once the new address has them all, so that they can expire.
 func (k *indexer) dropExpectedRanges() {
-	if n := len(k.expectedAfterMove.Ranges); n > 0 && !k.current.hasMissing &&
-		k.current.indexedEnd() >= k.expectedAfterMove.Ranges[n-1][1] {
+	if n := len(k.expectedAfterMove.Ranges); n > 0 && !k.currentView.hasMissingOrDamaged &&
+		k.currentView.indexedEnd() >= k.expectedAfterMove.Ranges[n-1][1] {
 		k.expectedAfterMove.Ranges = nil
-		k.commitView(k.current)
+		k.commitView(k.currentView)
 	}
 }

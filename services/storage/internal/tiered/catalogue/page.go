@@ -33,7 +33,7 @@ type page struct {
 	serial uint64
 	// historyHash and parentsHash identify the epoch history and the parent archives for which the page was built.
 	historyHash, parentsHash uint64
-	size                     int64
+	fileSize                 int64
 	// faulty says that a segment has a fault or damaged records.
 	hasUnexpired, faulty bool
 }
@@ -47,7 +47,7 @@ type segment struct {
 	expiredPacks []uint64
 	// faultyObject names an object that is unreadable without an explanation. Its kind is empty otherwise.
 	faultyObject archive.Name
-	cause        faultCause
+	faultCause   faultCause
 	// encodedRuns has the blockRuns, sorted by topic, queue and log offset. It is empty if the index was never read.
 	encodedRuns []byte
 }
@@ -65,11 +65,11 @@ type blockRun struct {
 	segmentIndex int32
 }
 
-// idOf shortens the name of an object.
-func idOf(n archive.Name) uint64 { return binary.BigEndian.Uint64(n.Sum[:]) }
+// objectID shortens the name of an object.
+func objectID(n archive.Name) uint64 { return binary.BigEndian.Uint64(n.Sum[:]) }
 
-// fingerprint hashes the address of an archive, and the epochs that have written the bytes below an offset.
-func fingerprint(url string, h epochs.History, below int64) uint64 {
+// historyFingerprint hashes the address of an archive, and the epochs that have written the bytes below an offset.
+func historyFingerprint(url string, h epochs.History, below int64) uint64 {
 	sum := fnv.New64a()
 	b := []byte(url)
 	for i, e := range h {
@@ -95,8 +95,8 @@ type queueRun struct {
 	blockRun
 }
 
-// appendBlock appends a block to the runs, which are in the order of the log for each queue.
-func appendBlock(runs []queueRun, b object.Block, keep int64, gone bool) []queueRun {
+// addBlockToRuns appends a block to the runs, which are in the order of the log for each queue.
+func addBlockToRuns(runs []queueRun, b object.Block, keep int64, gone bool) []queueRun {
 	q, blocks := queueKey{b.Topic, b.Queue}, int32(1)
 	if gone {
 		blocks = 0
@@ -156,7 +156,7 @@ func (s *segment) appendTo(b []byte) []byte {
 		fault = s.faultyObject.String()
 	}
 	b = packed.AppendText(packed.AppendText(b, s.Object.String()), fault)
-	b = appendNumbers(b, int64(s.cause), s.From, s.To, s.indexSize, s.packCount, int64(len(s.expiredPacks)))
+	b = appendNumbers(b, int64(s.faultCause), s.From, s.To, s.indexSize, s.packCount, int64(len(s.expiredPacks)))
 	for _, id := range s.expiredPacks {
 		b = binary.AppendUvarint(b, id)
 	}
@@ -169,7 +169,7 @@ func parseSegment(r *packed.Reader) (s segment) {
 		r.Fail(err)
 	}
 	s.faultyObject, _ = archive.Parse(r.Text()) // The empty text is no name.
-	s.cause = faultCause(readNumber(r))
+	s.faultCause = faultCause(readNumber(r))
 	s.From, s.To, s.indexSize, s.packCount = readNumber(r), readNumber(r), readNumber(r), readNumber(r)
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
 		s.expiredPacks = append(s.expiredPacks, r.Uvarint(math.MaxUint64))
@@ -190,7 +190,7 @@ func parsePageName(name string) (p page, ok bool) {
 // SavedIndexedEnd returns the offset up to which the pages in a folder describe a log, for whichever address.
 func SavedIndexedEnd(fsys vfs.FS, folder string) int64 {
 	files, _ := fsys.ReadDir(folder) // Without the folder, there are no pages.
-	c := &Catalogue{opts: Options{FS: fsys, Folder: folder}}
+	c := &Catalogue{opts: Options{FS: fsys, PageFolder: folder}}
 	for _, f := range slices.Backward(files) {
 		if p, ok := parsePageName(f.Name); ok {
 			if p, _, err := c.readPage(p); err == nil {
@@ -213,7 +213,7 @@ func (p page) encode(segments []segment) []byte {
 
 // readPage returns the segments of the page with a first offset and a serial, and the page as its file describes it.
 func (c *Catalogue) readPage(p page) (page, []segment, error) {
-	file := filepath.Join(c.opts.Folder, p.name())
+	file := filepath.Join(c.opts.PageFolder, p.name())
 	data, err := durable.ReadFile(c.opts.FS, file)
 	if err != nil {
 		return p, nil, err
@@ -224,7 +224,7 @@ func (c *Catalogue) readPage(p page) (page, []segment, error) {
 		readNumber(r) != pageVersion || readNumber(r) != p.From {
 		return p, nil, durable.ErrCorrupt.With("file", file)
 	}
-	p.To, p.historyHash, p.parentsHash, p.size = readNumber(r), uint64(readNumber(r)), uint64(readNumber(r)), int64(len(data))
+	p.To, p.historyHash, p.parentsHash, p.fileSize = readNumber(r), uint64(readNumber(r)), uint64(readNumber(r)), int64(len(data))
 	var segments []segment
 	for r.Left() > 0 && r.Err() == nil {
 		segments = append(segments, parseSegment(r))

@@ -25,8 +25,8 @@ var errNotLoaded = store.ErrArchiveUnavailable.WithMsg("the catalogue of the arc
 // reader answers one call from a view, for a log with a first offset.
 type reader struct {
 	*Catalogue
-	snapshot   *view
-	localFirst int64
+	snapshot      *view
+	localLogStart int64
 }
 
 // noWaitContext returns a context with which a fetch is started, and not waited for.
@@ -44,14 +44,14 @@ func serveRead[T any](
 	try := func(ctx context.Context) (value T, size int64, err error) {
 		for {
 			first := c.opts.Node.First()
-			v := c.viewUpTo(first)
+			v := c.viewIfIndexedTo(first)
 			if v == nil || v != emptyView && v.sources == nil {
 				c.wakeUrgently.Send()
 				return value, 0, errNotLoaded
 			}
 			// A newer view may explain a failure, and may have what has left the log meanwhile.
 			value, err = call(ctx, reader{c, v, first})
-			if now := c.opts.Node.First(); now == first && v == c.viewUpTo(now) {
+			if now := c.opts.Node.First(); now == first && v == c.viewIfIndexedTo(now) {
 				return value, 0, err
 			}
 		}
@@ -85,7 +85,7 @@ func (c *Catalogue) Read(ctx context.Context, topic string, queueID int32, offse
 				if records, err := r.recordsOf(ctx, b, from); !errors.Is(err, errGivenUp) {
 					return store.Archived{First: from, Records: records}, err
 				}
-				at = b.end()
+				at = b.endQueueOffset()
 			}
 		})
 }
@@ -114,24 +114,24 @@ func (c *Catalogue) SearchByTime(ctx context.Context, topic string, queueID int3
 				}); i >= 0 {
 					return b.First + int64(i), nil
 				}
-				from = b.end() // The block's later records were truncated.
+				from = b.endQueueOffset() // The block's later records were truncated.
 			}
 		})
 }
 
 // FirstAfterLogOffset implements store.Archive. It reads only pages, so that a new master does not wait for the bucket.
 func (c *Catalogue) FirstAfterLogOffset(ctx context.Context, topic string, queueID int32, offset int64) (int64, error) {
-	q, r := queueKey{topic, queueID}, reader{Catalogue: c, localFirst: c.opts.Node.First()}
-	if r.snapshot = c.viewUpTo(r.localFirst); r.snapshot == nil {
+	q, r := queueKey{topic, queueID}, reader{Catalogue: c, localLogStart: c.opts.Node.First()}
+	if r.snapshot = c.viewIfIndexedTo(r.localLogStart); r.snapshot == nil {
 		c.wakeUrgently.Send()
 		return 0, errNotLoaded
 	}
-	e, ok, err := r.extentOf(r.snapshot, q, r.localFirst)
-	from, found := offset, blockRun{first: store.NotArchived, logOffset: r.localFirst}
+	e, ok, err := r.extentOf(r.snapshot, q, r.localLogStart)
+	from, found := offset, blockRun{first: store.NotArchived, logOffset: r.localLogStart}
 	if err == nil && offset < r.snapshot.indexedEnd() {
 		from, err = r.segmentStart(ctx, offset)
 	}
-	if err == nil && ok && e.lastRunAt >= from {
+	if err == nil && ok && e.lastRunLogOffset >= from {
 		var first blockRun
 		if first, ok, err = r.findRun(ctx, q, e, func(r blockRun) bool { return r.logOffset >= from }); ok {
 			found = first
@@ -142,7 +142,7 @@ func (c *Catalogue) FirstAfterLogOffset(ctx context.Context, topic string, queue
 
 // segmentStart returns where the segment with a log offset begins. In a gap it returns the offset.
 func (r reader) segmentStart(ctx context.Context, offset int64) (int64, error) {
-	segments, err := r.segmentsOf(ctx, r.snapshot.pages[r.snapshot.pageAt(offset)])
+	segments, err := r.segmentsOf(ctx, r.snapshot.pages[r.snapshot.pageIndexAt(offset)])
 	for _, s := range segments {
 		if s.From <= offset && offset < s.To {
 			return s.From, nil
@@ -157,7 +157,7 @@ func (c *Catalogue) Record(ctx context.Context, offset int64) ([]byte, error) {
 		if offset < 0 || offset >= r.snapshot.indexedEnd() {
 			return nil, store.ErrNoRecord.With("offset", offset)
 		}
-		segments, err := r.segmentsOf(ctx, r.snapshot.pages[r.snapshot.pageAt(offset)])
+		segments, err := r.segmentsOf(ctx, r.snapshot.pages[r.snapshot.pageIndexAt(offset)])
 		i := slices.IndexFunc(segments, func(s segment) bool { return s.From <= offset && offset < s.To })
 		if i < 0 || segments[i].packCount == 0 && segments[i].faultyObject.Kind == "" && !segments[i].hasUnexpired() {
 			return nil, err
@@ -184,8 +184,8 @@ func (c *Catalogue) Record(ctx context.Context, offset int64) ([]byte, error) {
 }
 
 // blockAt returns the block with the record at a log offset. If the record has expired, ok is false and err nil.
-func (r reader) blockAt(ctx context.Context, s *segment, offset int64) (b block, ok bool, err error) {
-	index, err := r.indexOf(ctx, s)
+func (r reader) blockAt(ctx context.Context, s *segment, offset int64) (b blockRef, ok bool, err error) {
+	index, err := r.segmentIndexOf(ctx, s)
 	if err != nil {
 		return b, false, err
 	}
@@ -199,7 +199,7 @@ func (r reader) blockAt(ctx context.Context, s *segment, offset int64) (b block,
 		}) {
 			continue
 		}
-		if slices.Contains(s.expiredPacks, idOf(p.Name)) {
+		if slices.Contains(s.expiredPacks, objectID(p.Name)) {
 			absent = nil
 			continue
 		}
@@ -217,16 +217,16 @@ func (r reader) blockAt(ctx context.Context, s *segment, offset int64) (b block,
 
 // findBlock returns the first block of a queue that has an offset from a given one on, and may have a record that was
 // stored at or after a time.
-func (r reader) findBlock(ctx context.Context, q queueKey, offset, time int64) (b block, ok bool, err error) {
+func (r reader) findBlock(ctx context.Context, q queueKey, offset, time int64) (b blockRef, ok bool, err error) {
 	var found blockRun
-	e, ok, err := r.extentOf(r.snapshot, q, r.localFirst)
+	e, ok, err := r.extentOf(r.snapshot, q, r.localLogStart)
 	if ok && err == nil {
 		found, ok, err = r.findRun(ctx, q, e, func(r blockRun) bool { return r.end > offset && r.newestTime >= time })
 	}
 	if err != nil {
 		return b, false, err
 	} else if !ok {
-		return b, false, r.snapshot.checkIndexed(archive.Range{To: r.localFirst})
+		return b, false, r.snapshot.checkIndexed(archive.Range{To: r.localLogStart})
 	}
 	if found.first > offset {
 		if err := r.snapshot.checkIndexed(archive.Range{To: found.logOffset}); err != nil {
@@ -234,7 +234,7 @@ func (r reader) findBlock(ctx context.Context, q queueKey, offset, time int64) (
 		}
 	}
 	blocks, err := r.blocksOf(ctx, q, found)
-	if i := slices.IndexFunc(blocks, func(b block) bool { return b.end() > offset && b.Newest >= time }); i >= 0 {
+	if i := slices.IndexFunc(blocks, func(b blockRef) bool { return b.endQueueOffset() > offset && b.Newest >= time }); i >= 0 {
 		return blocks[i], true, nil
 	} else if err == nil {
 		err = errDisk.WithMsg("a page of the catalogue does not fit its index")
@@ -246,7 +246,7 @@ func (r reader) findBlock(ctx context.Context, q queueKey, offset, time int64) (
 func (r reader) findRun(
 	ctx context.Context, q queueKey, e queueExtent, test func(blockRun) bool,
 ) (found blockRun, ok bool, err error) {
-	for lo, hi := r.snapshot.pageAt(e.firstRunAt), r.snapshot.pageAt(e.lastRunAt)+1; lo < hi; {
+	for lo, hi := r.snapshot.pageIndexAt(e.firstRunLogOffset), r.snapshot.pageIndexAt(e.lastRunLogOffset)+1; lo < hi; {
 		mid := (lo + hi) / 2
 		var runs []blockRun
 		next := mid
@@ -271,20 +271,20 @@ func (r reader) findRun(
 
 // blockEnd is a queue offset at which a block ends.
 type blockEnd struct {
-	queue  queueKey
-	offset int64
+	queue       queueKey
+	queueOffset int64
 }
 
 // readStreak says how many consecutive blocks a consumer has read, and has the cache key of the last one.
 type readStreak struct {
-	blocks    int
-	lastBlock cacheKey
+	blockCount int
+	lastBlock  cacheKey
 }
 
 // trackReadAhead records that a consumer reads a block. If it has just finished the block before, that block is
 // released, and the next ones are fetched ahead.
-func (r reader) trackReadAhead(q queueKey, offset int64, b block) {
-	from, to := blockEnd{q, offset}, blockEnd{q, b.end()}
+func (r reader) trackReadAhead(q queueKey, offset int64, b blockRef) {
+	from, to := blockEnd{q, offset}, blockEnd{q, b.endQueueOffset()}
 	r.mu.Lock()
 	t, entered := r.readStreaks[0][from]
 	if !entered {
@@ -294,23 +294,23 @@ func (r reader) trackReadAhead(q queueKey, offset int64, b block) {
 		r.readStreaks = [2]map[blockEnd]readStreak{{}, r.readStreaks[0]}
 	}
 	if _, tracked := r.readStreaks[0][to]; entered || !tracked {
-		r.readStreaks[0][to] = readStreak{min(t.blocks+1, aheadBlocks), b.key()}
+		r.readStreaks[0][to] = readStreak{min(t.blockCount+1, aheadBlocks), b.cacheKey()}
 	}
 	r.mu.Unlock()
 	if entered {
-		r.blockCache.release(t.lastBlock)
-		r.blockCache.request(r.blockFetch(b).untyped(), false) // The current block is fetched before those that are read ahead.
-		r.fetchAhead(q, b, t.blocks)
+		r.blockCache.endLease(t.lastBlock)
+		r.blockCache.getOrStartFetch(r.blockFetch(b).untyped(), false) // The current block is fetched before those that are read ahead.
+		r.fetchAhead(q, b, t.blockCount)
 	}
 }
 
 // fetchAhead starts the fetches for some blocks after a given one, or for the pages and indexes that list them.
-func (r reader) fetchAhead(q queueKey, after block, blocks int) {
+func (r reader) fetchAhead(q queueKey, after blockRef, blocks int) {
 	ctx, e, room := noWaitContext(), r.snapshot.extent(q), int64(aheadBytes)
-	for _, p := range r.snapshot.pages[r.snapshot.pageAt(after.Log.From) : r.snapshot.pageAt(e.lastRunAt)+1] {
+	for _, p := range r.snapshot.pages[r.snapshot.pageIndexAt(after.Log.From) : r.snapshot.pageIndexAt(e.lastRunLogOffset)+1] {
 		runs, err := r.runsOf(ctx, p, q, e)
 		for _, run := range runs {
-			if run.end <= after.end() {
+			if run.end <= after.endQueueOffset() {
 				continue
 			}
 			list, err := r.blocksOf(ctx, q, run)
@@ -318,9 +318,9 @@ func (r reader) fetchAhead(q queueKey, after block, blocks int) {
 				blocks, room = blocks-int(run.blockCount), room-int64(run.blockCount)*after.Size
 			}
 			for _, b := range list {
-				if b.First >= after.end() {
+				if b.First >= after.endQueueOffset() {
 					blocks, room = blocks-1, room-b.Size
-					if blocks < 0 || room < 0 || r.blockCache.request(r.blockFetch(b).untyped(), true) == nil {
+					if blocks < 0 || room < 0 || r.blockCache.getOrStartFetch(r.blockFetch(b).untyped(), true) == nil {
 						return
 					}
 				}

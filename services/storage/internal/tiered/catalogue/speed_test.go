@@ -128,8 +128,8 @@ func BenchmarkAStartAfterAYear(b *testing.B) {
 	w.fs, w.folder, w.pageSize = vfs.OS(), b.TempDir(), pageSize
 	w.launch()
 	w.stop()
-	k := &indexer{Catalogue: w.Catalogue, history: w.history, current: &view{sources: make([]Source, 1)}}
-	pages := &viewBuilder{indexer: k, next: &view{extentIndex: map[queueKey]int{}}}
+	k := &indexer{Catalogue: w.Catalogue, epochHistory: w.history, currentView: &view{sources: make([]SourceArchive, 1)}}
+	pages := &viewBuilder{indexer: k, nextView: &view{extentIndex: map[queueKey]int{}}}
 	for i, n := range w.names(archive.KindIndex, 0, segments<<30) {
 		s, first := segment{Piece: archive.Piece{Range: n.Range, Object: n}, indexSize: 80_000, packCount: 32}, int64(i)*10_000
 		var runs []queueRun
@@ -140,7 +140,7 @@ func BenchmarkAStartAfterAYear(b *testing.B) {
 		s.setRuns(runs)
 		w.must(pages.add([]segment{s}))
 	}
-	w.must(pages.flush())
+	w.must(pages.flushPage())
 	k.recordSweepTime(time.Now())
 	w.first = segments << 30
 	heap := func() float64 {
@@ -150,13 +150,13 @@ func BenchmarkAStartAfterAYear(b *testing.B) {
 		return float64(m.HeapAlloc)
 	}
 	var disk float64
-	for _, p := range pages.next.pages {
-		disk += float64(p.size)
+	for _, p := range pages.nextView.pages {
+		disk += float64(p.fileSize)
 	}
 	before := heap()
 	for b.Loop() {
 		w.launch()
-		for changed := w.Changed(); w.viewUpTo(w.first) == nil; changed = w.Changed() {
+		for changed := w.Changed(); w.viewIfIndexedTo(w.first) == nil; changed = w.Changed() {
 			<-changed
 		}
 	}

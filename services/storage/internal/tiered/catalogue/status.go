@@ -55,7 +55,7 @@ func causeOf(err error) faultCause {
 	return causeMissing
 }
 
-func faultOf(n archive.Name, cause faultCause) *errdefs.Error {
+func faultError(n archive.Name, cause faultCause) *errdefs.Error {
 	switch cause {
 	case causeMissing:
 		if n.Time == 0 { // Not even the name of an object is known.
@@ -79,13 +79,13 @@ const (
 	fetchFailureTTL = 90 * time.Second
 )
 
-// task is a source of failures. The status shows the first one that has any.
-type task int
+// failureSource is a source of failures. The status shows the first one that has any.
+type failureSource int
 
 const (
-	taskIndex  task = iota // this task blocks retention, so a lasting fault must not hide its failure
-	taskFault              // what the view has found
-	taskDamage             // a read has met damage
+	taskIndex  failureSource = iota // this task blocks retention, so a lasting fault must not hide its failure
+	taskFault                       // what the view has found
+	taskDamage                      // a read has met damage
 	taskFetch
 	tasks
 )
@@ -95,7 +95,7 @@ type failure struct {
 	since, last time.Time
 }
 
-func (f failure) isShown(t task) bool {
+func (f failure) isShown(t failureSource) bool {
 	if f.err == nil {
 		return false
 	}
@@ -113,7 +113,7 @@ func (f failure) isShown(t task) bool {
 }
 
 // reportTask records how a task's last step went.
-func (c *Catalogue) reportTask(t task, err error) {
+func (c *Catalogue) reportTask(t failureSource, err error) {
 	e := errdefs.As(err)
 	if e == nil && err != nil {
 		e = bucket.ErrUnavailable.Wrap(err)
@@ -144,7 +144,7 @@ func (c *Catalogue) observeFetch(ctx context.Context, n archive.Name, err error)
 	case ctx.Err() != nil:
 	case errors.Is(err, bucket.ErrNoObject):
 		c.mu.Lock()
-		c.missedSegments[n.Range] = true
+		c.segmentsMissingObjects[n.Range] = true
 		c.mu.Unlock()
 		c.wake.Send()
 	case errors.Is(err, object.ErrDamaged):
@@ -160,7 +160,7 @@ func (c *Catalogue) Failure() *storagev1.ArchiveFailure {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for t, f := range c.failures {
-		if f.isShown(task(t)) {
+		if f.isShown(failureSource(t)) {
 			return &storagev1.ArchiveFailure{
 				Reason: f.err.Reason, Message: f.err.WithRemedy("").Error(), Remedy: f.err.Remedy,
 				Since: timestamppb.New(f.since),

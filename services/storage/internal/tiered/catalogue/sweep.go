@@ -21,9 +21,9 @@ const (
 	markerDueAfter, markerOutlasts = 18 * time.Hour, 12 * time.Hour
 )
 
-// toRealTime converts a duration of expiry to real time; see Options.HourLength.
+// toRealTime converts a duration of expiry to real time; see Options.ExpiryHourLength.
 func (o *Options) toRealTime(d time.Duration) time.Duration {
-	return d / (time.Hour / cmp.Or(o.HourLength, time.Hour))
+	return d / (time.Hour / cmp.Or(o.ExpiryHourLength, time.Hour))
 }
 
 // markedObject is a pack or an index that a deletion marker names.
@@ -35,7 +35,7 @@ type markedObject struct {
 // readMarkers lists the deletion markers, and reads the new ones. An unreadable marker explains no missing object.
 func (k *indexer) readMarkers(ctx context.Context) error {
 	markers := map[archive.Name][]markedObject{}
-	for _, source := range k.current.sources {
+	for _, source := range k.currentView.sources {
 		var listed []archive.Name
 		err := source.Archive.List(ctx, archive.KindMark, remote.Everything, func(n archive.Name, _ int64) bool {
 			listed = append(listed, n)
@@ -56,7 +56,7 @@ func (k *indexer) readMarkers(ctx context.Context) error {
 			names, _ := object.ParseMark(body)
 			for _, n := range names {
 				if n.Kind == archive.KindPack || n.Kind == archive.KindIndex {
-					markers[marker] = append(markers[marker], markedObject{n.Range, idOf(n)})
+					markers[marker] = append(markers[marker], markedObject{n.Range, objectID(n)})
 				}
 			}
 		}
@@ -80,19 +80,19 @@ func (k *indexer) markedIDs(ctx context.Context) (map[uint64]bool, error) {
 func (k *indexer) sweepExpired(ctx context.Context, due bool) (err error) {
 	began := time.Now()
 	k.mu.Lock()
-	missed := maps.Clone(k.missedSegments)
-	clear(k.missedSegments)
+	missed := maps.Clone(k.segmentsMissingObjects)
+	clear(k.segmentsMissingObjects)
 	k.mu.Unlock()
 	defer func() {
 		if err != nil { // Otherwise the next step would succeed, and the failure would never be shown.
 			k.mu.Lock()
 			defer k.mu.Unlock()
-			maps.Copy(k.missedSegments, missed)
+			maps.Copy(k.segmentsMissingObjects, missed)
 		}
 	}()
 	suspects := map[int][]markedObject{} // by the position of their page
 	suspect := func(m markedObject) {
-		for i := k.current.pageAt(m.From); i < len(k.current.pages) && k.current.pages[i].From < m.To; i++ {
+		for i := k.currentView.pageIndexAt(m.From); i < len(k.currentView.pages) && k.currentView.pages[i].From < m.To; i++ {
 			suspects[i] = append(suspects[i], m)
 		}
 	}
@@ -103,8 +103,8 @@ func (k *indexer) sweepExpired(ctx context.Context, due bool) (err error) {
 		if err := k.readMarkers(ctx); err != nil {
 			return err
 		}
-		if k.uncheckedFrom == archive.End && time.Since(k.sweptAt).Abs() > k.opts.toRealTime(markerOutlasts) {
-			k.uncheckedFrom = 0
+		if k.unsweptFromOffset == archive.End && time.Since(k.sweptAt).Abs() > k.opts.toRealTime(markerOutlasts) {
+			k.unsweptFromOffset = 0
 		}
 		for marker, all := range k.deletionMarkers {
 			for i := 0; i < len(all) && time.Since(time.UnixMilli(marker.Time)) >= k.opts.toRealTime(markerDueAfter); i++ {
@@ -112,9 +112,9 @@ func (k *indexer) sweepExpired(ctx context.Context, due bool) (err error) {
 			}
 		}
 	}
-	serial := k.lastSerial
-	for i, p := range k.current.pages {
-		all := due && p.To > k.uncheckedFrom
+	serial := k.lastPageSerial
+	for i, p := range k.currentView.pages {
+		all := due && p.To > k.unsweptFromOffset
 		if err == nil && (all && p.hasUnexpired || due && p.faulty || len(suspects[i]) > 0) {
 			err = k.sweepPage(ctx, p, missed, func(s *segment) bool {
 				return all || s.faultyObject.Kind != "" || slices.ContainsFunc(suspects[i], func(m markedObject) bool {
@@ -123,10 +123,10 @@ func (k *indexer) sweepExpired(ctx context.Context, due bool) (err error) {
 			})
 		}
 		if err == nil && all {
-			k.uncheckedFrom = p.To
+			k.unsweptFromOffset = p.To
 		}
 	}
-	if k.lastSerial != serial {
+	if k.lastPageSerial != serial {
 		err = errors.Join(err, k.reloadAfterSweep(ctx))
 	}
 	if due && err == nil {
@@ -144,7 +144,7 @@ func (k *indexer) sweepPage(
 		return err
 	}
 	before := p.encode(segments)
-	for _, source := range k.current.sources {
+	for _, source := range k.currentView.sources {
 		some := slices.DeleteFunc(slices.Clone(segments), func(s segment) bool {
 			return !s.Overlaps(source.Range) || !suspect(&s) || !s.hasUnexpired() && !missed[s.Object.Range]
 		})
@@ -155,7 +155,7 @@ func (k *indexer) sweepPage(
 		some = slices.DeleteFunc(some, func(s segment) bool {
 			return s.faultyObject.Kind == "" && !missed[s.Object.Range] && s.packCount == int64(len(c.listedPacks[segmentName(s.Object)]))
 		})
-		if err := c.buildAllRuns(ctx, some); err != nil {
+		if err := c.buildAllBlockRuns(ctx, some); err != nil {
 			return err
 		}
 		for _, s := range some {
@@ -174,13 +174,13 @@ func (k *indexer) reloadAfterSweep(ctx context.Context) error {
 		k.needsReload.Store(true)
 		return err
 	}
-	last := len(k.current.pages) - 1
-	first := slices.IndexFunc(k.current.pages,
-		func(p page) bool { return p.hasUnexpired || p.To == k.current.pages[last].To })
+	last := len(k.currentView.pages) - 1
+	first := slices.IndexFunc(k.currentView.pages,
+		func(p page) bool { return p.hasUnexpired || p.To == k.currentView.pages[last].To })
 	if first <= 0 {
 		return nil
 	}
-	v := k.current.clone()
+	v := k.currentView.clone()
 	v.pages = v.pages[first:]
 	segments, err := k.readSegments(v.pages[0])
 	if v.pages[0].From = 0; err == nil {

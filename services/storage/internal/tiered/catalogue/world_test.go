@@ -70,7 +70,7 @@ type world struct {
 	fileSize           int64
 	partSize, pageSize int
 	room               int64 // for blocks; 0 leaves the default
-	parents            []Source
+	parents            []SourceArchive
 	parentFails        atomic.Bool
 	*Catalogue
 	stop func()
@@ -143,15 +143,15 @@ func (w *world) present(q queueKey) []*message {
 func (w *world) launch() {
 	w.stop()
 	c, err := New(Options{
-		FS: w.fs, Folder: w.folder, URL: w.url, FormerURL: w.formerURL, Node: node{w},
+		FS: w.fs, PageFolder: w.folder, URL: w.url, FormerURL: w.formerURL, Node: node{w},
 		Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
-		Sources: func(_ context.Context, id uint64) ([]Source, error) {
+		Sources: func(_ context.Context, id uint64) ([]SourceArchive, error) {
 			if w.parentFails.Load() {
 				return nil, parents.ErrFails
 			}
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			own := Source{Range: archive.Range{To: archive.End}, Log: remote.Log{ID: id}, Archive: w.objects}
+			own := SourceArchive{Range: archive.Range{To: archive.End}, LogIdentity: remote.Log{ID: id}, Archive: w.objects}
 			for _, p := range w.parents {
 				own.From = p.To
 			}

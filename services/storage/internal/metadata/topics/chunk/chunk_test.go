@@ -88,7 +88,7 @@ func TestRowOfChunks(t *testing.T) {
 	for size := range 15 {
 		d := some()
 		d.IsFullTable = size%2 == 0
-		chunks := topicstest.Chunks(d, size+1)
+		chunks := topicstest.EncodeChunks(d, size+1)
 		if got, err := read(chunks...); err != nil || !reflect.DeepEqual(got, d) {
 			t.Fatalf("size %d: %+v, %v", size+1, got, err)
 		}
@@ -97,7 +97,7 @@ func TestRowOfChunks(t *testing.T) {
 
 // TestIncompleteTable: a row that lacks one, has one twice, or is mixed with another is no table.
 func TestIncompleteTable(t *testing.T) {
-	chunks := topicstest.Chunks(some(), 3)
+	chunks := topicstest.EncodeChunks(some(), 3)
 	for i := range chunks {
 		if d, err := read(slices.Concat(chunks[:i], chunks[i+1:])...); !errors.Is(err, chunk.ErrIncomplete) {
 			t.Errorf("without chunk %d: %+v, %v", i, d, err)
@@ -108,12 +108,12 @@ func TestIncompleteTable(t *testing.T) {
 		other := some()
 		other.TableHash++
 		mixed := slices.Clone(chunks)
-		mixed[i] = topicstest.Chunks(other, 3)[i]
+		mixed[i] = topicstest.EncodeChunks(other, 3)[i]
 		if d, err := read(mixed...); !errors.Is(err, chunk.ErrIncomplete) {
 			t.Errorf("chunk %d of another table: %+v, %v", i, d, err)
 		}
 	}
-	lying := topicstest.Chunks(some(), 100)[0]
+	lying := topicstest.EncodeChunks(some(), 100)[0]
 	at := 3 + 1 + 3 + 4 + 8 // after versions and sum: the number of entries
 	if lying[at] != 7 {
 		t.Fatalf("% x", lying)
@@ -132,7 +132,7 @@ func seal(b []byte) {
 
 // TestDamaged: a flipped bit anywhere is seen; after a good checksum nothing panics, and what is truncated is refused.
 func TestDamaged(t *testing.T) {
-	complete := topicstest.Chunks(some(), 100)[0]
+	complete := topicstest.EncodeChunks(some(), 100)[0]
 	for i := range complete {
 		bad := slices.Clone(complete)
 		bad[i] ^= 0x10
@@ -150,7 +150,7 @@ func TestDamaged(t *testing.T) {
 }
 
 func FuzzChunk(f *testing.F) {
-	f.Add(topicstest.Chunks(some(), 100)[0])
+	f.Add(topicstest.EncodeChunks(some(), 100)[0])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if b = slices.Clone(b); len(b) >= 4 {
 			seal(b)
@@ -161,7 +161,7 @@ func FuzzChunk(f *testing.F) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			again := topicstest.Chunks(d, 1024)
+			again := topicstest.EncodeChunks(d, 1024)
 			if got, err := read(again...); err != nil || len(got.Topics) != len(d.Topics) {
 				t.Fatalf("%+v is read as %+v, %v", d, got, err)
 			}

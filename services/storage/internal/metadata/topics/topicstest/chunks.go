@@ -10,15 +10,15 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 )
 
-// Chunks encodes d as configsync's FORMAT.md of chunks says, with at most size entries and deletions in each.
-func Chunks(d *chunk.Delta, size int) [][]byte {
+// EncodeChunks encodes d as configsync's FORMAT.md of chunks says, with at most size entries and deletions in each.
+func EncodeChunks(d *chunk.Delta, size int) [][]byte {
 	var out [][]byte
 	topics, deleted := d.Topics, d.Deleted
 	for seq := 0; ; seq++ {
 		n := min(len(deleted), size)
 		m := min(len(topics), size-n)
 		last := n == len(deleted) && m == len(topics)
-		out = append(out, encode(d, seq, last, deleted[:n], topics[:m]))
+		out = append(out, encodeChunk(d, seq, last, deleted[:n], topics[:m]))
 		deleted, topics = deleted[n:], topics[m:]
 		if last {
 			return out
@@ -26,7 +26,7 @@ func Chunks(d *chunk.Delta, size int) [][]byte {
 	}
 }
 
-func encode(d *chunk.Delta, seq int, last bool, deleted []string, topics []chunk.Topic) []byte {
+func encodeChunk(d *chunk.Delta, seq int, last bool, deleted []string, topics []chunk.Topic) []byte {
 	b := tablechunk.AppendHead(nil, tablechunk.Head{
 		Kind: tablechunk.Topics, Full: d.IsFullTable, SameUnknownFields: true,
 		From: tablechunk.Version(d.From), To: tablechunk.Version(d.To), TableHash: d.TableHash,

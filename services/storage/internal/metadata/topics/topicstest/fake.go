@@ -20,38 +20,38 @@ import (
 // ErrEnded is the error of the streams that EndStreams ends.
 var ErrEnded = errdefs.New(errdefs.Unavailable, "ENDED", "the test has ended the stream")
 
-// Watcher is a test's own handler for one Watch call.
-type Watcher func(req *configsyncv1.WatchRequest, send func(*configsyncv1.WatchResponse) error) error
+// WatchHandler is a test's own handler for one Watch call.
+type WatchHandler func(req *configsyncv1.WatchRequest, send func(*configsyncv1.WatchResponse) error) error
 
 // Fake is a config sync service in memory. All methods may be called concurrently.
 type Fake struct {
 	configsyncv1.UnimplementedConfigSyncServiceServer
 	configsyncv1.UnimplementedTopicServiceServer
 
-	// OnGet answers GetTopic; nil: there is no such topic. It is set before the first call.
-	OnGet func(name string) error
+	// OnGetTopic answers GetTopic; nil: there is no such topic. It is set before the first call.
+	OnGetTopic func(name string) error
 
-	mu           sync.Mutex
-	table        map[string]chunk.Topic
-	version      chunk.Version
-	history      []change
-	changed      syncx.Broadcast
-	streamsEnded chan struct{} // closed by EndStreams
-	nextWatchers []Watcher
-	onCreate     func(context.Context, string) error
-	createCounts map[string]int
-	watches      []*configsyncv1.WatchRequest
+	mu                sync.Mutex
+	table             map[string]chunk.Topic
+	version           chunk.Version
+	history           []change
+	changed           syncx.Broadcast
+	streamsEnded      chan struct{} // closed by EndStreams
+	nextWatchHandlers []WatchHandler
+	onCreate          func(context.Context, string) error
+	createCallCounts  map[string]int
+	watchRequests     []*configsyncv1.WatchRequest
 }
 
 type change struct {
-	from, to chunk.Version
-	names    []string
+	fromVersion, toVersion chunk.Version
+	topicNames             []string
 }
 
 // New makes a service with an empty table.
 func New() *Fake {
 	return &Fake{
-		table: map[string]chunk.Topic{}, streamsEnded: make(chan struct{}), createCounts: map[string]int{},
+		table: map[string]chunk.Topic{}, streamsEnded: make(chan struct{}), createCallCounts: map[string]int{},
 		version: chunk.Version{State: 1, Counter: 1},
 	}
 }
@@ -138,10 +138,10 @@ func (f *Fake) EndStreams() {
 }
 
 // OnNextWatch has the next Watch answered by w.
-func (f *Fake) OnNextWatch(w Watcher) {
+func (f *Fake) OnNextWatch(w WatchHandler) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.nextWatchers = append(f.nextWatchers, w)
+	f.nextWatchHandlers = append(f.nextWatchHandlers, w)
 }
 
 // OnCreate sets a hook, or nil, that runs before each creation of a topic. Its error refuses the creation.
@@ -151,11 +151,11 @@ func (f *Fake) OnCreate(do func(ctx context.Context, topic string) error) {
 	f.onCreate = do
 }
 
-// CreateCount is how often the topic's creation was asked for.
-func (f *Fake) CreateCount(topic string) int {
+// CreateCallCount is how often the topic's creation was asked for.
+func (f *Fake) CreateCallCount(topic string) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.createCounts[topic]
+	return f.createCallCounts[topic]
 }
 
 // Topic returns a topic of the table.
@@ -166,18 +166,18 @@ func (f *Fake) Topic(name string) (chunk.Topic, bool) {
 	return t, ok
 }
 
-// Watches returns the Watch requests so far.
-func (f *Fake) Watches() []*configsyncv1.WatchRequest {
+// WatchRequests returns the Watch requests so far.
+func (f *Fake) WatchRequests() []*configsyncv1.WatchRequest {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return slices.Clone(f.watches)
+	return slices.Clone(f.watchRequests)
 }
 
 // CreateTopic implements TopicService.
 func (f *Fake) CreateTopic(ctx context.Context, req *configsyncv1.CreateTopicRequest) (*configsyncv1.CreateTopicResponse, error) {
 	t := req.GetTopic()
 	f.mu.Lock()
-	f.createCounts[t.GetName()]++
+	f.createCallCounts[t.GetName()]++
 	do := f.onCreate
 	f.mu.Unlock()
 	if do != nil {
@@ -200,8 +200,8 @@ func versionToProto(v chunk.Version) *configsyncv1.DataVersion {
 	return &configsyncv1.DataVersion{StateVersion: v.State, Counter: v.Counter, Timestamp: v.Timestamp}
 }
 
-// Header is the header of a transfer of d.
-func Header(d *chunk.Delta) *configsyncv1.TransferHeader {
+// TransferHeader is the header of a transfer of d.
+func TransferHeader(d *chunk.Delta) *configsyncv1.TransferHeader {
 	return &configsyncv1.TransferHeader{
 		Full: d.IsFullTable, Version: &configsyncv1.TableVersion{Kind: configsyncv1.Kind_KIND_TOPICS, DataVersion: versionToProto(d.To), Sum: d.TableHash},
 	}
@@ -210,10 +210,10 @@ func Header(d *chunk.Delta) *configsyncv1.TransferHeader {
 // Watch implements ConfigSyncService.
 func (f *Fake) Watch(req *configsyncv1.WatchRequest, stream grpc.ServerStreamingServer[configsyncv1.WatchResponse]) error {
 	f.mu.Lock()
-	f.watches = append(f.watches, req)
-	var w Watcher
-	if len(f.nextWatchers) > 0 {
-		w, f.nextWatchers = f.nextWatchers[0], f.nextWatchers[1:]
+	f.watchRequests = append(f.watchRequests, req)
+	var w WatchHandler
+	if len(f.nextWatchHandlers) > 0 {
+		w, f.nextWatchHandlers = f.nextWatchHandlers[0], f.nextWatchHandlers[1:]
 	}
 	ended := f.streamsEnded
 	f.mu.Unlock()
@@ -227,7 +227,7 @@ func (f *Fake) Watch(req *configsyncv1.WatchRequest, stream grpc.ServerStreaming
 	}
 	for first := true; ; first = false {
 		d, changed := f.deltaSince(have)
-		if err := send(d, first, stream.Send); err != nil {
+		if err := sendDelta(d, first, stream.Send); err != nil {
 			return err
 		}
 		have = &d.To
@@ -241,9 +241,9 @@ func (f *Fake) Watch(req *configsyncv1.WatchRequest, stream grpc.ServerStreaming
 	}
 }
 
-// send sends d; a complete table that has not changed is left out.
-func send(d *chunk.Delta, first bool, send func(*configsyncv1.WatchResponse) error) error {
-	h := Header(d)
+// sendDelta sends d; a complete table that has not changed is left out.
+func sendDelta(d *chunk.Delta, first bool, send func(*configsyncv1.WatchResponse) error) error {
+	h := TransferHeader(d)
 	if !d.IsFullTable && d.From == d.To {
 		h.Unchanged = true
 		if !first {
@@ -251,7 +251,7 @@ func send(d *chunk.Delta, first bool, send func(*configsyncv1.WatchResponse) err
 		}
 		return send(&configsyncv1.WatchResponse{Header: h})
 	}
-	for _, b := range Chunks(d, max(2, (len(d.Topics)+len(d.Deleted))/100)) {
+	for _, b := range EncodeChunks(d, max(2, (len(d.Topics)+len(d.Deleted))/100)) {
 		if err := send(&configsyncv1.WatchResponse{Header: h, Chunk: b}); err != nil {
 			return err
 		}
@@ -265,7 +265,7 @@ func (f *Fake) deltaSince(have *chunk.Version) (*chunk.Delta, <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	d := &chunk.Delta{To: f.version, TableHash: uint64(f.version.Counter)}
-	at := slices.IndexFunc(f.history, func(c change) bool { return have != nil && c.from == *have })
+	at := slices.IndexFunc(f.history, func(c change) bool { return have != nil && c.fromVersion == *have })
 	names := map[string]bool{}
 	switch {
 	case have != nil && *have == f.version:
@@ -273,7 +273,7 @@ func (f *Fake) deltaSince(have *chunk.Version) (*chunk.Delta, <-chan struct{}) {
 	case at >= 0:
 		d.From = *have
 		for _, c := range f.history[at:] {
-			for _, name := range c.names {
+			for _, name := range c.topicNames {
 				names[name] = true
 			}
 		}
@@ -283,7 +283,7 @@ func (f *Fake) deltaSince(have *chunk.Version) (*chunk.Delta, <-chan struct{}) {
 			names[name] = true
 		}
 		for _, c := range f.history { // deletions are sent all the same
-			for _, name := range c.names {
+			for _, name := range c.topicNames {
 				names[name] = true
 			}
 		}
@@ -300,8 +300,8 @@ func (f *Fake) deltaSince(have *chunk.Version) (*chunk.Delta, <-chan struct{}) {
 
 // GetTopic implements TopicService.
 func (f *Fake) GetTopic(_ context.Context, req *configsyncv1.GetTopicRequest) (*configsyncv1.GetTopicResponse, error) {
-	if f.OnGet == nil {
+	if f.OnGetTopic == nil {
 		return nil, errdefs.New(errdefs.NotFound, "ENTRY_NOT_FOUND", "there is no such entry")
 	}
-	return &configsyncv1.GetTopicResponse{}, f.OnGet(req.GetName())
+	return &configsyncv1.GetTopicResponse{}, f.OnGetTopic(req.GetName())
 }
