@@ -81,7 +81,7 @@ func adminRegistrar(
 func serveAdminAPI(
 	ctx context.Context, c *Config, env *service.Env, gate *access.Gate, self *peers.Announcer, to access.AdminRegistrar,
 ) (service.Actor, error) {
-	cluster, err := admin.OpenWithinProxy(tracing.Untraced(ctx), self.Report, admin.Options{
+	cluster, err := admin.OpenWithinProxy(tracing.Untraced(ctx), self.OwnReport, admin.Options{
 		TLS: c.BrokerTLS.tls(), Credentials: gate.Credentials(), MaxMessage: c.maxBrokerMessage(), Clustered: true,
 		Network: env.Machine.Network, TracerProvider: env.TracerProvider,
 	})

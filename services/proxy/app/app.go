@@ -61,7 +61,7 @@ func buildBeside(ctx context.Context, c *Config, env *service.Env, node *Node) (
 		return cmp.Or(announcer.CheckCutOff(), cluster.Ready(ctx), accounts.Ready(ctx))
 	}
 	front.reportTo(announcer, c, env, listeners, ready)
-	server, err := newServer(c, env, node, shared, front.Serve, announcer.CheckServing)
+	server, err := newServer(c, env, node, shared, front.ServeConn, announcer.CheckServing)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func buildBeside(ctx context.Context, c *Config, env *service.Env, node *Node) (
 	}
 	behind = append(behind, service.Actor{Name: "guard", Run: gate.Run}, service.Actor{Name: "accounts", Run: accounts.Run},
 		service.Actor{Name: "reach", Run: func(ctx context.Context) error {
-			return announcer.WatchMasters(ctx, shared.Delivered.Load, func(l peers.Redirect) {
+			return announcer.WatchMasters(ctx, shared.Delivered.Load, func(l peers.RedirectDecision) {
 				redirectClients(l, server, front)
 				node.recordIfLast(cluster)
 			})
@@ -105,9 +105,9 @@ func (n *Node) recordIfLast(cluster *route.Cluster) {
 
 // redirectClients sends clients to other proxies, or takes that back. Classic clients stay connected if routes can name
 // another proxy, as this one may be their only name server.
-func redirectClients(l peers.Redirect, server *grpcx.Server, front *classicFront) {
-	server.TurnAway(l.CutOff || l.Reconnect)
-	if l.Reconnect {
+func redirectClients(l peers.RedirectDecision, server *grpcx.Server, front *classicFront) {
+	server.TurnAway(l.CutOff || l.ForceReconnect)
+	if l.ForceReconnect {
 		front.ReconnectClients()
 	}
 	if l.Isolated {
@@ -120,8 +120,8 @@ func redirectClients(l peers.Redirect, server *grpcx.Server, front *classicFront
 func newCore(ctx context.Context, c *Config, env *service.Env, gate *access.Gate) (*core.Core, error) {
 	cluster, err := route.New(ctx, route.Options{
 		Brokers: c.brokers, TLS: c.BrokerTLS.tls(), Credentials: gate.Credentials(),
-		MaxMessageBytes: c.maxBrokerMessage(),
-		CreateTopics:    c.AutoCreateTopicEnable, CreateGroups: c.AutoCreateSubscriptionGroup,
+		MaxMessageBytes:  c.maxBrokerMessage(),
+		AutoCreateTopics: c.AutoCreateTopicEnable, AutoCreateGroups: c.AutoCreateSubscriptionGroup,
 		NewTopicQueues: c.DefaultTopicQueueNums,
 		Log:            env.Logger, Tracer: env.TracerProvider, Meter: env.MeterProvider.Meter(scope + "route"),
 		Network: env.Machine.Network,

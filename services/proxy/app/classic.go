@@ -143,7 +143,7 @@ func newClassicFront(
 ) (*classicFront, error) {
 	o := classic.Options{
 		ClusterName: c.Classic.ClusterName, AllowAdmin: c.Classic.AllowAdmin, MaxBody: int(c.MaxMessageSize),
-		ProxyView: announcer.View, ReachesNoProxy: announcer.IsIsolatedFromPeers,
+		ProxyView: announcer.View, IsIsolatedFromPeers: announcer.IsIsolatedFromPeers,
 		Advertise: map[string]string{}, PortByBroker: map[string]uint16{}, MaxPullMessages: c.Classic.MaxPullMessages,
 		AutoCreateTopics: c.AutoCreateTopicEnable, DefaultQueues: c.DefaultTopicQueueNums,
 		MaxMemory: max(min(512<<20, env.MemoryLimit()/4), 4*int64(c.MaxMessageSize)),
@@ -155,7 +155,7 @@ func newClassicFront(
 		o.Advertise[broker] = addr
 	}
 	if c.ExternalListen != "" {
-		o.InternalPorts = []int{portOf(main[0]), portOf(main[0]) - vipDistance}
+		o.PortsWithoutAdvertise = []int{portOf(main[0]), portOf(main[0]) - vipDistance}
 	}
 	front := &classicFront{}
 	for i, entry := range c.Classic.Listen {
@@ -183,12 +183,12 @@ func (f *classicFront) actors(server *grpcx.Server) []service.Actor {
 	actors := []service.Actor{{Name: "classic", Run: f.Run}}
 	for _, port := range f.ports {
 		actors = append(actors, service.Actor{Name: "classic " + port.Addr().String(), Run: func(ctx context.Context) error {
-			f.Accept(ctx, port, port.Port, server.Secure)
+			f.ServeListener(ctx, port, port.Port, server.Secure)
 			return nil
 		}})
 	}
 	return append(actors, service.Actor{Name: "classic VIP ports", Run: func(ctx context.Context) error {
-		f.vip.run(ctx, func(port classicPort) { f.Accept(ctx, port, port.Port, server.Secure) })
+		f.vip.run(ctx, func(port classicPort) { f.ServeListener(ctx, port, port.Port, server.Secure) })
 		return nil
 	}})
 }

@@ -265,10 +265,10 @@ func TestASlaveShowsThatALiteTopicIsThereButNotThatItIsMissing(t *testing.T) {
 	defer routes.Close()
 	group := routes.Brokers()[0]
 	r.must(r.broker.Await(r.ctx(), "the slave to show the lite topic", func() bool {
-		part, _ := group.LitePart(r.ctx(), rocketmq.LiteQueue(r.name.GetName(), "a"))
+		part, _ := group.FetchLiteQueue(r.ctx(), rocketmq.LiteQueue(r.name.GetName(), "a"))
 		return part != nil
 	}))
-	if part, err := group.LitePart(r.ctx(), rocketmq.LiteQueue(r.name.GetName(), "b")); err == nil {
+	if part, err := group.FetchLiteQueue(r.ctx(), rocketmq.LiteQueue(r.name.GetName(), "b")); err == nil {
 		t.Errorf("without a master, the search for an unknown lite topic returns %v and no error", part)
 	}
 }

@@ -31,7 +31,7 @@ func newAnnouncer(c *Config, env *service.Env, node *Node, shared *core.Core, ma
 	host, _ := os.Hostname() // Without a name the address identifies it.
 	a := peers.NewAnnouncer(shared.Cluster, env.Machine.Network, env.Logger)
 	a.Host, a.Listen, a.Version, a.StartedAt = host, main.Addr().String(), env.Version, time.Now()
-	a.ReachedLimits, a.RouteMode = shared.Limits.Report, routeKinds[c.Classic.Routes]
+	a.RecentlyHitLimits, a.RouteMode = shared.Limits.Report, routeKinds[c.Classic.Routes]
 	if node != nil {
 		a.LocalStorage = &clusterv1.Node{
 			BrokerName: node.BrokerName, NodeId: node.ID, Address: node.Address, Peers: node.Peers,
@@ -50,7 +50,7 @@ func (f *classicFront) reportTo(
 		c.AutoCreateSubscriptionGroup, int64(c.MaxMessageSize))
 	a.ClassicAddresses, a.HasAdvertisedAddress = f.BrokerAddresses(main[0].Addr()), f.HasAdvertisedAddress
 	a.Ready = ready
-	a.DescribeClassic = func() *clusterv1.ClassicAccess {
+	a.DescribeClassicPorts = func() *clusterv1.ClassicAccess {
 		access := &clusterv1.ClassicAccess{
 			Settings: settings, RequiresTls: !c.AllowPlainText, HasCertificate: c.TLS.CertFile != "",
 			RequiresClientCertificate: c.TLS.RequireClientCert, NamedProxies: f.ProxiesInClientRoutes(),

@@ -20,9 +20,9 @@ func (c *conn) brokerAddress(b *Broker) string {
 	return b.advertisedAddr
 }
 
-// isOnInternalPort reports whether the client has connected to one of Options.InternalPorts.
+// isOnInternalPort reports whether the client has connected to one of Options.PortsWithoutAdvertise.
 func (c *conn) isOnInternalPort() bool {
-	return slices.Contains(c.server.opts.InternalPorts, int(c.localAddr.Port()))
+	return slices.Contains(c.server.opts.PortsWithoutAdvertise, int(c.localAddr.Port()))
 }
 
 // BrokerAddresses returns the host:port at which clients reach each broker group, as far as that follows from the
@@ -106,7 +106,7 @@ func (r *Request) TargetBrokers() []*Broker {
 		return []*Broker{b}
 	}
 	if name != "" {
-		r.Fail(Refuse(SystemError, "this proxy has no broker group %.64q; give all proxies the same", name))
+		r.RecordErr(Refuse(SystemError, "this proxy has no broker group %.64q; give all proxies the same", name))
 	}
 	return s.brokers
 }
@@ -115,7 +115,7 @@ func (r *Request) TargetBrokers() []*Broker {
 func (r *Request) Broker() *Broker {
 	brokers := r.TargetBrokers()
 	if len(brokers) > 1 {
-		r.Fail(Refuse(NoPermission, "the request does not name its broker group, and this port serves several; "+
+		r.RecordErr(Refuse(NoPermission, "the request does not name its broker group, and this port serves several; "+
 			"give each a port of its own in classic.listen of the proxy, as NAME/host:port"))
 	}
 	return brokers[0]

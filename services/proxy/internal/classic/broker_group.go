@@ -50,7 +50,7 @@ func newBroker(s *Server, routed *route.Broker) *Broker {
 		Broker: routed, server: s, firstUse: syncx.NewEvent(),
 		reportsDue: syncx.NewWakeup(), toOtherProxies: make(chan *configsyncv1.ClientNote),
 	}
-	b.committer, b.queueEnds.firstUse, b.queueEnds.queues = newCommitter(b), syncx.NewEvent(), map[queue]*queueEnd{}
+	b.committer, b.queueEnds.firstUseEvent, b.queueEnds.queues = newCommitter(b), syncx.NewEvent(), map[queue]*queueEnd{}
 	b.addedProperties = addedProperties(s.opts.ClusterName)
 	b.lastCoordinator.Store(&coordinator.Serving{})
 	b.setAddress(s.opts)
@@ -98,9 +98,9 @@ func (b *Broker) relayMembers(ctx context.Context) {
 				c.invalidatePositions(b, "")
 			}
 			b.coordinatorStopAt.Store(nil)
-			rosters := b.server.groups.earlierRosters(b)
-			b.server.groups.streamOpened(b)
-			defer b.server.groups.streamClosed(b)
+			rosters := b.server.groups.rostersOfEndedStreams(b)
+			b.server.groups.coordinatorStreamOpened(b)
+			defer b.server.groups.coordinatorStreamClosed(b)
 			var sender sync.WaitGroup
 			defer sender.Wait()
 			ended := make(chan struct{})
@@ -208,7 +208,7 @@ func (b *Broker) sendProxyID(stream coordinator.PullerStream) error {
 }
 
 func (b *Broker) sendReports(stream coordinator.PullerStream) error {
-	reports := b.server.groups.takeReports(b)
+	reports := b.server.groups.takeMemberReports(b)
 	// The last progress of a member comes before the report that lets another member take its queues.
 	final := b.closedConnReports.take()
 	if err := sendProgress(stream, final); err != nil {

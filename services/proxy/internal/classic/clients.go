@@ -247,16 +247,16 @@ func (b *Broker) handleRelayedFrame(relayed *configsyncv1.ClientNote, work *sync
 // forwardReply passes the reply to a request on to the client that waits for it.
 func (s *Server) forwardReply(ctx context.Context, r *Request) (Answer, error) {
 	n, now := r.sendFields(), itoa(time.Now().UnixMilli())
-	r.Fail(checkProperties(r.Fields[n.properties]))
+	r.RecordErr(checkPropertiesSize(r.Fields[n.properties]))
 	replyTo := sendgroup.DecodeProperties([]byte(r.Fields[n.properties]))[propReplyTo]
 	if CheckClientID(replyTo) != nil {
-		r.Fail(errdefs.Invalid("properties", "lack %s", propReplyTo).WithRemedy("make the reply from its request"))
+		r.RecordErr(errdefs.Invalid("properties", "lack %s", propReplyTo).WithRemedy("make the reply from its request"))
 	}
 	host := r.conn.storeHost(r.TargetBrokers()[0])
 	fields := map[string]string{
-		"producerGroup": r.RequiredField(n.group), "topic": r.RequiredField(n.topic), "defaultTopic": "TBW102",
-		"defaultTopicQueueNums": "1", "queueId": "0", "sysFlag": itoa(r.Int32(n.sysFlag)), "flag": itoa(r.Int32(n.flag)),
-		"bornTimestamp": itoa(r.NumberOr(n.bornTime, 0)), "bornHost": r.conn.remoteText, "reconsumeTimes": "0",
+		"producerGroup": r.RequiredField(n.producerGroup), "topic": r.RequiredField(n.topic), "defaultTopic": "TBW102",
+		"defaultTopicQueueNums": "1", "queueId": "0", "sysFlag": itoa(r.Int32Field(n.sysFlag)), "flag": itoa(r.Int32Field(n.flag)),
+		"bornTimestamp": itoa(r.IntFieldOr(n.bornTime, 0)), "bornHost": r.conn.remoteText, "reconsumeTimes": "0",
 		"storeTimestamp": now, "storeHost": host.String(), "unitMode": "false", "properties": r.Fields[n.properties],
 	}
 	if r.Err != nil {

@@ -83,11 +83,11 @@ type conn struct {
 	parkedBytes     int64      // taken from the memory budget of parked pulls
 	runningRequests int        // counts the requests in progress
 	draining        drainState
-	routing         routeState
-	currentChunk    chunk   // frames that the writer has taken and not written yet
-	queuedChunks    []chunk // frames that are written before the frames in openChunk
-	openChunk       *[]byte // frames that the writer has not taken yet
-	unsentBytes     int     // counts the bytes of all unwritten frames
+	routing         clientRouteState
+	currentChunk    writeChunk   // frames that the writer has taken and not written yet
+	queuedChunks    []writeChunk // frames that are written before the frames in openChunk
+	openChunk       *[]byte      // frames that the writer has not taken yet
+	unsentBytes     int          // counts the bytes of all unwritten frames
 	writing         bool
 	stateChanged    syncx.Broadcast    // fires when a request ends, or bytes are written
 	waitingPulls    map[*pull]struct{} // the pulls that may be parked
@@ -95,14 +95,14 @@ type conn struct {
 	lastOpaque      int32                       // the number of the last request to the client
 	pendingAnswers  map[int32]chan relayedFrame // for the client's answers, by the request's number
 	consumeState
-	producer   producer
+	producer   connProducerState
 	lastCaller access.Caller // the account of the client, as rememberCaller has recorded it
 }
 
 func newConn(s *Server, nc net.Conn, port Port) *conn {
 	c := &conn{
 		server: s, netConn: nc, socket: socketOf(nc), portBroker: s.broker(port.Broker), onVIPPort: port.VIP,
-		id: s.acceptedConns.Add(1), localAddr: addrOf(nc.LocalAddr()), remoteAddr: addrOf(nc.RemoteAddr()),
+		id: s.acceptedConnCount.Add(1), localAddr: addrOf(nc.LocalAddr()), remoteAddr: addrOf(nc.RemoteAddr()),
 		readSlots: make(chan struct{}, parallelReads), closed: make(chan struct{}), backlog: newBacklog(),
 	}
 	untraced := tracing.Untraced(context.Background())
@@ -117,9 +117,9 @@ func newConn(s *Server, nc net.Conn, port Port) *conn {
 		state = new(secured.ConnectionState())
 	}
 	c.authPeer = s.core.Gate.NewAuthenticator(nc.RemoteAddr(), state)
-	resetAtClose(nc, true)
+	setTCPResetOnClose(nc, true)
 	c.close = sync.OnceFunc(func() {
-		resetAtClose(nc, false) // a reset would drop the answers that the kernel has not delivered yet
+		setTCPResetOnClose(nc, false) // a reset would drop the answers that the kernel has not delivered yet
 		close(c.closed)
 		_ = nc.Close() // The client gets no further answer.
 	})
@@ -173,7 +173,7 @@ func (c *conn) countMemory(n int) {
 // run reads requests until the connection ends, and then forgets the client.
 func (c *conn) run() {
 	c.server.usedMemory.Add(connCost)
-	c.socketReader = socketReader{conn: c, watchdog: time.AfterFunc(IdleTimeout, c.close)}
+	c.socketReader = socketReader{conn: c, readTimeoutTimer: time.AfterFunc(IdleTimeout, c.close)}
 	in := bufio.NewReaderSize(&c.socketReader, readBuffer)
 	var err error
 	for err == nil {
@@ -183,8 +183,8 @@ func (c *conn) run() {
 			err = c.serveFrame(in)
 		}
 	}
-	c.startSends()
-	c.socketReader.watchdog.Stop()
+	c.startStagedSends()
+	c.socketReader.readTimeoutTimer.Stop()
 	if errdefs.As(err) != nil {
 		c.server.logFailure("Frame", c, err)
 	}
@@ -272,7 +272,7 @@ func (c *conn) serveFrame(in *bufio.Reader) error {
 func (c *conn) serveRequest(k *RequestType, r *Request, cost int) (mustWrite bool) {
 	a := c.server.handle(k, r)
 	if a.parked {
-		c.park(r.pull, cost)
+		c.parkOrHandOff(r.pull, cost)
 		return false
 	}
 	defer c.finishRequest(cost, r)

@@ -112,7 +112,7 @@ func (c *conn) cursorsOf(b *Broker, group string) (all []*cursor) {
 // findQueueEnd links the cursor to its queueEnd. Only a permitted pull calls it, because a commit may name any queue,
 // and a queueEnd is kept for as long as the proxy runs.
 func (c *cursor) findQueueEnd() {
-	c.queueEndOnce.Do(func() { c.queueEnd = c.broker.queueEnds.find(c.queue) })
+	c.queueEndOnce.Do(func() { c.queueEnd = c.broker.queueEnds.getOrCreate(c.queue) })
 }
 
 // withPosition calls f under the cursor's lock.
@@ -190,7 +190,7 @@ func (c *cursor) observePull(from consumerInfo, offset, commit int64) {
 		c.mu.Unlock()
 		lookup = c.conn.takeLookup(c.broker, c.queue, offset)
 		if from.Broadcaster != "" && lookup == (position.Lookup{}) {
-			lookup = c.conn.takeVIPLookup(c.broker, c.queue, offset)
+			lookup = c.conn.takeVIPOffsetLookup(c.broker, c.queue, offset)
 		}
 		c.mu.Lock()
 	}
@@ -240,9 +240,9 @@ func (c *cursor) checkPosition(ctx context.Context) error {
 // submitPositionReport has the coordinator judge a position report, and gives its answer to the position.
 func (c *cursor) submitPositionReport(ctx context.Context, report position.Report, checkID position.CheckID) error {
 	if s := c.conn.server; len(s.brokers) > 1 && !isRetryTopic(c.topic) && report.Broadcaster == "" {
-		s.logFailure("MarkHistory", c.conn, s.core.RecordOldMessages(ctx, c.broker.Broker, c.topic, c.group))
+		s.logFailure("MarkHistory", c.conn, s.core.RecordBacklogForNewGroup(ctx, c.broker.Broker, c.topic, c.group))
 	}
-	report.RetryLogEnd, report.Conn = c.conn.retryLogEnd(c.broker, c.group), c.describeConn(report)
+	report.RetryLogEnd, report.Conn = c.conn.retryLogEnd(c.broker, c.group), c.connectionForReport(report)
 	at, err := c.broker.Coordinator.CheckPosition(ctx, c.group, c.topic, c.id, report.Proto())
 	if err != nil {
 		return err

@@ -28,8 +28,8 @@ type groups struct {
 
 	mu         sync.Mutex // guards the following, with all groups and memberships
 	byName     map[string]*group
-	unreported map[*Broker]map[string]bool    // the groups to report; nil while the broker group has no stream
-	rosters    map[*Broker]map[string]*roster // by group, also for the groups without a client here
+	unreported map[*Broker]map[string]bool         // the groups to report; nil while the broker group has no stream
+	rosters    map[*Broker]map[string]*groupRoster // by group, also for the groups without a client here
 }
 
 type group struct {
@@ -69,10 +69,10 @@ type unidentifiedClient struct {
 func newGroups(brokers []*Broker) *groups {
 	gs := &groups{
 		brokers: brokers, proxyID: rand.Uint64() | 1, byName: map[string]*group{},
-		unreported: map[*Broker]map[string]bool{}, rosters: map[*Broker]map[string]*roster{},
+		unreported: map[*Broker]map[string]bool{}, rosters: map[*Broker]map[string]*groupRoster{},
 	}
 	for _, b := range brokers {
-		gs.rosters[b] = map[string]*roster{}
+		gs.rosters[b] = map[string]*groupRoster{}
 	}
 	return gs
 }

@@ -23,7 +23,7 @@ func TestALongIDIsLeftOutAfterACoordinatorHasRefusedIt(t *testing.T) {
 	}
 	for field, want := range map[string]int{"client_id": 1, "group": 2} {
 		b.needsShortIDs.Store(isClientIDRefusal(grpcx.ToStatus(errdefs.Invalid(field, "is too long"))))
-		if r := g.buildReport(b, now); len(r.GetPullers()) != want || len(r.GetLocks()) != want {
+		if r := g.buildMemberReport(b, now); len(r.GetPullers()) != want || len(r.GetLocks()) != want {
 			t.Errorf("after a refusal of %s the report is %v", field, r)
 		}
 	}
@@ -36,7 +36,7 @@ func TestAConnectionThatAMemberHasLeftDoesNotKeepItForEver(t *testing.T) {
 	gs.byName["G"], g.memberships = g, map[*conn]*membership{{portBroker: b}: p}
 	isReportedAfter := func(silence time.Duration) bool {
 		gs.suspendSilent(now.Add(silence))
-		return len(g.buildReport(b, now).GetPullers()) == 1
+		return len(g.buildMemberReport(b, now).GetPullers()) == 1
 	}
 	if !isReportedAfter(memberTimeout-1) || isReportedAfter(memberTimeout) {
 		t.Error("the member does not end after silenceTime")
@@ -84,8 +84,8 @@ func TestALockThatHasPassedOnElsewhereIsNotReported(t *testing.T) {
 		gs.applyRoster(b, &configsyncv1.PullerRoster{
 			Group: "G", Proxies: []uint64{1}, Locks: []*configsyncv1.QueueLock{lock},
 		})
-		gs.streamOpened(b)
-		if got := gs.takeReports(b)[0].GetLocks(); len(got) != want {
+		gs.coordinatorStreamOpened(b)
+		if got := gs.takeMemberReports(b)[0].GetLocks(); len(got) != want {
 			t.Errorf("%s owns the queue, and the proxy reports %v", owner, got)
 		}
 	}

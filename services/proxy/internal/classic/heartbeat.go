@@ -64,7 +64,7 @@ type member struct {
 // parseHeartbeat returns a heartbeat, and its consumers by group.
 func (r *Request) parseHeartbeat() (data heartbeatData, members map[string]*member) {
 	r.DecodeBody(&data)
-	r.Fail(CheckClientID(data.ClientID))
+	r.RecordErr(CheckClientID(data.ClientID))
 	members = map[string]*member{}
 	for _, c := range data.Consumers {
 		if r.Err != nil || core.CheckGroup(c.GroupName) != nil { // Only that group's pulls fail for its illegal name.

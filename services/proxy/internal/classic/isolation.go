@@ -41,7 +41,7 @@ func (s *Server) ReconnectProducers() {
 	}
 	for _, c := range s.connections() {
 		c.mu.Lock()
-		if c.routing.hasSent && !c.routing.hasPulled && c.runningRequests == 0 && !c.writing && !c.isOnInternalPort() {
+		if c.routing.hasSentMessages && !c.routing.hasPulled && c.runningRequests == 0 && !c.writing && !c.isOnInternalPort() {
 			go c.close() // Closing a TLS connection may block.
 		}
 		c.mu.Unlock()
@@ -80,7 +80,7 @@ type isolationState struct {
 }
 
 func (s *Server) isolationNow() isolationState {
-	return isolationState{time.Now(), s.core.RecentlyIsolated(), s.opts.ReachesNoProxy()}
+	return isolationState{time.Now(), s.core.RecentlyIsolated(), s.opts.IsIsolatedFromPeers()}
 }
 
 // goRouteHistory is what a Go client's requests for routes show about it. That client asks all its name servers in
@@ -191,18 +191,18 @@ func (c *conn) isNeededForJavaRoute(now isolationState) bool {
 }
 
 // javaHasBetterRoute is true for a producer whose route from before the isolation names another proxy.
-func (r *routeState) javaHasBetterRoute(now isolationState) bool {
-	routedHere := r.routeUsed || now.checkedAt.Sub(r.routedAt[""]) < routeLifetime
+func (r *clientRouteState) javaHasBetterRoute(now isolationState) bool {
+	routedHere := r.routeUsed || now.checkedAt.Sub(r.lastRoutedByProxy[""]) < routeLifetime
 	return now.recentlyIsolated && r.javaHistory.predatesIsolation && !r.javaHistory.isConsumer && !routedHere
 }
 
 // javaNeedsOtherProxy reports whether the client works at a proxy that is alone, and so should try another name server.
-func (r *routeState) javaNeedsOtherProxy() bool {
-	return r.javaHistory.proxyWasAlone && (r.hasSent || r.hasPulled)
+func (r *clientRouteState) javaNeedsOtherProxy() bool {
+	return r.javaHistory.proxyWasAlone && (r.hasSentMessages || r.hasPulled)
 }
 
 // javaOnlyFetchedRoutes is true at a proxy that is alone, for a connection that has only fetched routes to this proxy.
-func (r *routeState) javaOnlyFetchedRoutes(now isolationState) bool {
-	return now.reachesNoProxy && r.javaHistory.hasSecondTopic && !r.hasSent && !r.hasPulled &&
-		now.checkedAt.Sub(r.routedAt[""]) < routeLifetime
+func (r *clientRouteState) javaOnlyFetchedRoutes(now isolationState) bool {
+	return now.reachesNoProxy && r.javaHistory.hasSecondTopic && !r.hasSentMessages && !r.hasPulled &&
+		now.checkedAt.Sub(r.lastRoutedByProxy[""]) < routeLifetime
 }

@@ -97,18 +97,18 @@ func TestWhichJavaClientsGetTheRouteOfAnIsolatedProxy(t *testing.T) {
 	early, late := isolationState{at, true, true}, isolationState{at, false, true}
 	for name, tc := range map[string]struct {
 		askedBefore      string
-		routing          routeState
+		routing          clientRouteState
 		now              isolationState
 		withheld, closed bool
 	}{
-		"a producer at the master":        {"orders", routeState{}, early, true, false},
-		"a producer that once sent here":  {"orders", routeState{hasSent: true}, early, true, false},
-		"a producer after two minutes":    {"orders", routeState{}, late, false, false},
-		"a producer that sends here":      {"orders", routeState{routeUsed: true, hasSent: true}, early, true, true},
-		"a client that starts":            {"", routeState{routeUsed: true}, early, false, false},
-		"a consumer at a silent master":   {"%RETRY%billing", routeState{}, early, false, false},
-		"a consumer that pulls here":      {"", routeState{routeUsed: true, hasPulled: true}, late, true, true},
-		"a consumer of a healthy cluster": {"orders", routeState{routeUsed: true, hasPulled: true}, healthy, false, false},
+		"a producer at the master":        {"orders", clientRouteState{}, early, true, false},
+		"a producer that once sent here":  {"orders", clientRouteState{hasSentMessages: true}, early, true, false},
+		"a producer after two minutes":    {"orders", clientRouteState{}, late, false, false},
+		"a producer that sends here":      {"orders", clientRouteState{routeUsed: true, hasSentMessages: true}, early, true, true},
+		"a client that starts":            {"", clientRouteState{routeUsed: true}, early, false, false},
+		"a consumer at a silent master":   {"%RETRY%billing", clientRouteState{}, early, false, false},
+		"a consumer that pulls here":      {"", clientRouteState{routeUsed: true, hasPulled: true}, late, true, true},
+		"a consumer of a healthy cluster": {"orders", clientRouteState{routeUsed: true, hasPulled: true}, healthy, false, false},
 	} {
 		closed := false
 		c := &conn{routing: tc.routing, close: func() { closed = true }}

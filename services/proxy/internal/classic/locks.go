@@ -58,7 +58,7 @@ type lockRequest struct {
 func (s *Server) changeLocks(ctx context.Context, r *Request, unlock bool) ([]MessageQueue, error) {
 	var body lockRequest
 	r.DecodeBody(&body)
-	r.Fail(cmp.Or(core.CheckGroup(body.ConsumerGroup), CheckClientID(body.ClientID)))
+	r.RecordErr(cmp.Or(core.CheckGroup(body.ConsumerGroup), CheckClientID(body.ClientID)))
 	if r.Err != nil || len(body.MQSet) == 0 {
 		return []MessageQueue{}, r.Err
 	}

@@ -55,7 +55,7 @@ type assignmentRequest struct{ Topic, ConsumerGroup, ClientID, StrategyName, Mes
 func (s *Server) queryAssignment(ctx context.Context, r *Request) (Answer, error) {
 	var body assignmentRequest
 	r.DecodeBody(&body)
-	r.Fail(cmp.Or(core.CheckGroup(body.ConsumerGroup), CheckClientID(body.ClientID)))
+	r.RecordErr(cmp.Or(core.CheckGroup(body.ConsumerGroup), CheckClientID(body.ClientID)))
 	if r.Err != nil {
 		return Answer{}, r.Err
 	}

@@ -54,7 +54,7 @@ func (s *Server) queryOffset(ctx context.Context, r *Request) (Answer, error) {
 	if dropping && r.fromGoClient() {
 		return Answer{}, errors.Join(errDroppingQueue, errNotLogged)
 	}
-	at, err := s.groupOffset(ctx, q, st.member != nil)
+	at, err := s.fetchGroupPosition(ctx, q, st.member != nil)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -85,9 +85,9 @@ func (s *Server) queryOffset(ctx context.Context, r *Request) (Answer, error) {
 	return offsetAnswer(offset), nil
 }
 
-// groupOffset returns a consumer group's position in a queue. If a member asks, and the consumer group is new only in
+// fetchGroupPosition returns a consumer group's position in a queue. If a member asks, and the consumer group is new only in
 // this broker group, its start is first aligned with the other broker groups.
-func (s *Server) groupOffset(
+func (s *Server) fetchGroupPosition(
 	ctx context.Context, q groupQueue, forMember bool,
 ) (*configsyncv1.QueryPositionResponse, error) {
 	b := q.broker
@@ -108,14 +108,14 @@ func (s *Server) groupOffset(
 	return b.Coordinator.Position(ctx, q.group, q.topic, q.id)
 }
 
-// awaitsCommit reports whether a request is a commit whose sender waits for the result, as tools do.
-func (r *Request) awaitsCommit() bool {
+// isSyncCommit reports whether a request is a commit whose sender waits for the result, as tools do.
+func (r *Request) isSyncCommit() bool {
 	return r.Code == updateOffset && !r.OneWay() && !r.omitsOneWayFlag()
 }
 
 // isToolCommit reports whether a request is a commit whose sender awaits the answer and is no push consumer.
 func (r *Request) isToolCommit() bool {
-	if !r.awaitsCommit() {
+	if !r.isSyncCommit() {
 		return false
 	}
 	m := r.conn.server.groups.membersOnConn(r.conn)[r.Fields["consumerGroup"]]
@@ -124,13 +124,13 @@ func (r *Request) isToolCommit() bool {
 
 // commitOffset handles the commit of an offset. A consumer's commit is handled before the client's next request.
 func (s *Server) commitOffset(ctx context.Context, r *Request) (Answer, error) {
-	q, offset := r.groupQueue(), r.Number("commitOffset", cppUnknownOffset, math.MaxInt64)
+	q, offset := r.groupQueue(), r.IntField("commitOffset", cppUnknownOffset, math.MaxInt64)
 	if r.Err != nil || offset < 0 { // clients commit -1 for a queue that they have not read
 		return Answer{}, r.Err
 	}
 	// For 30 s after the loss of a connection, commits are all that the Java client 4 and the Go client send. At a VIP
 	// port no heartbeat will ever say whose commits they are.
-	st, err := s.groups.memberState(r, q.group, !r.awaitsCommit() && !r.conn.onVIPPort)
+	st, err := s.groups.memberState(r, q.group, !r.isSyncCommit() && !r.conn.onVIPPort)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -186,7 +186,7 @@ func (r *Request) searchOffset(ctx context.Context, from int64) (*storagev1.Sear
 }
 
 func (s *Server) searchOffset(ctx context.Context, r *Request) (Answer, error) {
-	at := r.Number("timestamp", math.MinInt64, math.MaxInt64)
+	at := r.IntField("timestamp", math.MinInt64, math.MaxInt64)
 	if !strings.EqualFold(r.Fields["boundaryType"], "upper") {
 		resp, err := r.searchOffset(ctx, at)
 		if err == nil {

@@ -46,7 +46,7 @@ type sendBacklog struct {
 	// between the client's and the proxy's clock.
 	minTransitMs      int64
 	framesSincePacing int // counts the frames since the reader last passed the pacer
-	lastAdmission     admission
+	lastAdmission     admissionDecision
 	waitQueue         *readerWaitQueue // is where the reader has last waited, or nil.
 }
 
@@ -67,11 +67,11 @@ func (b *sendBacklog) sendDelay(born int64, now time.Time) time.Duration {
 	return b.readDelay
 }
 
-// recordIdle subtracts a time for which the reader has waited for the client. Short ones count too: a client that
+// subtractIdleTime subtracts a time for which the reader has waited for the client. Short ones count too: a client that
 // repeats its refused sends at once would otherwise be refused for ever.
-func (b *sendBacklog) recordIdle(d time.Duration) {
+func (b *sendBacklog) subtractIdleTime(d time.Duration) {
 	if b.readDelay -= d; b.readDelay < 0 || d > idleThreshold {
-		b.readDelay, b.lastAdmission = 0, admission{}
+		b.readDelay, b.lastAdmission = 0, admissionDecision{}
 	}
 }
 
@@ -86,7 +86,7 @@ func (c *conn) awaitFrame(in *bufio.Reader) error {
 		return err
 	}
 	if !began.IsZero() {
-		b.recordIdle(time.Since(began))
+		b.subtractIdleTime(time.Since(began))
 	}
 	// The wait queue replaces the pacer. Both waits together would leave a send too little time.
 	b.lastAdmission.framesLeft = max(b.lastAdmission.framesLeft-1, 0)
@@ -102,7 +102,7 @@ func (c *conn) awaitFrame(in *bufio.Reader) error {
 	if due {
 		b.framesSincePacing = 0
 		if b.readDelay > 0 || c.stagedSends.hasQueuedRefusals { // The pacer is likely to hold the reader again.
-			c.startSends()
+			c.startStagedSends()
 		}
 		b.readDelay += c.server.cpuPacer.Pass()
 	}
@@ -116,7 +116,7 @@ func (s *Server) maxSendDelay() time.Duration { return s.opts.SendTimeout * 3 / 
 // large bodies. A send whose client would not learn of a refusal is only slowed.
 func (c *conn) admitSend(r *Request, size int) error {
 	s := c.server
-	born, _ := strconv.ParseInt(r.Field(r.sendFields().bornTime), 10, 64) // readSend reports a malformed field.
+	born, _ := strconv.ParseInt(r.Field(r.sendFields().bornTime), 10, 64) // parseSend reports a malformed field.
 	now := time.Now()
 	left := s.maxSendDelay() - c.backlog.sendDelay(born, now)
 	if r.mayBeOneWay() {
@@ -129,8 +129,8 @@ func (c *conn) admitSend(r *Request, size int) error {
 		}
 	}
 	if left > 0 && size > ioChunkSize {
-		c.startSends()
-		r.bodyReservation = r.sendBroker().reserveBody(min(int64(size), s.bodyBudgetSize()), left)
+		c.startStagedSends()
+		r.bodyReservation = r.brokerOfSend().reserveBody(min(int64(size), s.bodyBudgetSize()), left)
 		c.backlog.readDelay += time.Since(now)
 		if r.bodyReservation == nil && !r.mayBeOneWay() {
 			left = 0
@@ -160,7 +160,7 @@ func (c *conn) answerOverloaded(r *Request) (mustWrite bool) {
 	c.openChunk = growBuffer(c.openChunk, headerRoom)
 	before := len(*c.openChunk)
 	*c.openChunk = overloadedHeader.Append(*c.openChunk, r.Encoding, r.Opaque, 0)
-	return c.countQueued(len(*c.openChunk) - before)
+	return c.accountQueuedBytes(len(*c.openChunk) - before)
 }
 
 // refuseOverloaded answers a send that admitSend has refused, and reports whether the caller must start write. It has
@@ -183,16 +183,16 @@ type inFlightSends struct {
 	lastLatency atomic.Int64 // how long the last stored send took, in ns
 	// lastStoredAt is when a send was last stored, and stallEndedAt ends the last long time without one, in Unix ns.
 	lastStoredAt, stallEndedAt atomic.Int64
-	bodyBudget                 *semaphore.Weighted // bytes of large bodies
+	largeBodyBudget            *semaphore.Weighted // bytes of large bodies
 	waitQueue                  readerWaitQueue
 }
 
-// slowSendLatency is only a third of maxSendDelay, as in a growing backlog each send waits longer than the last one.
-func (s *Server) slowSendLatency() int64 { return int64(s.maxSendDelay() / 3) }
+// slowSendThresholdNs is only a third of maxSendDelay, as in a growing backlog each send waits longer than the last one.
+func (s *Server) slowSendThresholdNs() int64 { return int64(s.maxSendDelay() / 3) }
 
-// finishSend records the end of a send that was in flight. The latency of a failure says nothing about the load, and
+// recordSendEnd records the end of a send that was in flight. The latency of a failure says nothing about the load, and
 // neither does a time in which nothing was stored, as during a failover.
-func (b *Broker) finishSend(began time.Time, stored bool) {
+func (b *Broker) recordSendEnd(began time.Time, stored bool) {
 	q := &b.inFlight
 	q.count.Add(-1)
 	defer b.wakeFirstSendWaiter()
@@ -200,24 +200,24 @@ func (b *Broker) finishSend(began time.Time, stored bool) {
 		return
 	}
 	now := time.Now().UnixNano()
-	if now-q.lastStoredAt.Load() > b.server.slowSendLatency() {
+	if now-q.lastStoredAt.Load() > b.server.slowSendThresholdNs() {
 		q.stallEndedAt.Store(now)
 	}
 	q.lastLatency.Store(now - max(began.UnixNano(), q.stallEndedAt.Load()))
 	q.lastStoredAt.Store(now)
-	q.waitQueue.recentStores.add(now, b.server.slowSendLatency()/2)
+	q.waitQueue.recentlyStoredSends.add(now, b.server.slowSendThresholdNs()/2)
 }
 
 // hasTooManySends reports whether many sends wait although some were stored a moment ago, and either one of those has
 // waited long, or they hold the memory that pulls and heartbeats need.
 func (b *Broker) hasTooManySends() bool {
-	q, long := &b.inFlight, b.server.slowSendLatency()
+	q, long := &b.inFlight, b.server.slowSendThresholdNs()
 	return q.count.Load() > minInFlightLimit && time.Now().UnixNano()-q.lastStoredAt.Load() <= long &&
-		(q.lastLatency.Load() > long || q.count.Load() > b.server.maxInFlight())
+		(q.lastLatency.Load() > long || q.count.Load() > b.server.maxInFlightSends())
 }
 
-// maxInFlight is how many sends take half of the memory of requests.
-func (s *Server) maxInFlight() int64 { return s.opts.MaxMemory / 2 / requestCost }
+// maxInFlightSends is how many sends take half of the memory of requests.
+func (s *Server) maxInFlightSends() int64 { return s.opts.MaxMemory / 2 / requestCost }
 
 // overloadedBroker returns the broker group of a send if that group is overloaded, else nil.
 func (s *Server) overloadedBroker(r *Request) *Broker {
@@ -226,24 +226,24 @@ func (s *Server) overloadedBroker(r *Request) *Broker {
 	}
 	b := r.Broker()
 	known := r.Err == nil
-	r.Err = nil // readSend finds the error again.
+	r.Err = nil // parseSend finds the error again.
 	if !known || !b.isOverloaded() {
 		return nil
 	}
 	return b
 }
 
-// sendBroker returns the broker group of a send, or the first one if the send is going to fail for naming none.
-func (r *Request) sendBroker() *Broker {
+// brokerOfSend returns the broker group of a send, or the first one if the send is going to fail for naming none.
+func (r *Request) brokerOfSend() *Broker {
 	b := r.Broker()
-	r.Err = nil // readSend finds the error again.
+	r.Err = nil // parseSend finds the error again.
 	return b
 }
 
 // initSendLimits gives each broker group its own byte budget and wait queue, so that a slow group delays no other.
 func (s *Server) initSendLimits() {
 	for _, b := range s.brokers {
-		b.inFlight.bodyBudget = semaphore.NewWeighted(s.bodyBudgetSize())
+		b.inFlight.largeBodyBudget = semaphore.NewWeighted(s.bodyBudgetSize())
 		b.inFlight.waitQueue.headLock, b.inFlight.waitQueue.roomFreed = make(chan struct{}, 1), syncx.NewWakeup()
 	}
 }
@@ -255,15 +255,15 @@ func (s *Server) bodyBudgetSize() int64 {
 
 // bodyReservation is a large body's part of the byte budget. Its methods may be called on nil.
 type bodyReservation struct {
-	releaseOnce func()
-	expiry      *time.Timer // calls releaseOnce if the body takes too long
+	releaseOnce  func()
+	releaseTimer *time.Timer // calls releaseOnce if the body takes too long
 }
 
 // reserveBody waits until the byte budget has room for a body, and returns nil after the timeout.
 func (b *Broker) reserveBody(size int64, timeout time.Duration) *bodyReservation {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	budget := b.inFlight.bodyBudget
+	budget := b.inFlight.largeBodyBudget
 	if budget.Acquire(ctx, size) != nil {
 		return nil
 	}
@@ -273,13 +273,13 @@ func (b *Broker) reserveBody(size int64, timeout time.Duration) *bodyReservation
 
 func (p *bodyReservation) bodyArrived() {
 	if p != nil {
-		p.expiry.Reset(bodyStoreTimeout)
+		p.releaseTimer.Reset(bodyStoreTimeout)
 	}
 }
 
 func (p *bodyReservation) release() {
 	if p != nil {
-		p.expiry.Stop()
+		p.releaseTimer.Stop()
 		p.releaseOnce()
 	}
 }

@@ -131,13 +131,13 @@ func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {
 			began := time.Now()
 			for range 10 {
 				if c.othersPass {
-					b.finishSend(time.Now(), true)
+					b.recordSendEnd(time.Now(), true)
 				}
 				<-time.After(c.took / 10)
 			}
 			b.inFlight.count.Store(c.length)
-			b.finishSend(began, c.stored)
-			b.finishSend(began, c.stored)
+			b.recordSendEnd(began, c.stored)
+			b.recordSendEnd(began, c.stored)
 			<-time.After(c.since)
 			if err := r.conn.admitSend(r, 1); !errors.Is(err, c.want) {
 				t.Errorf("%s: %v", name, err)

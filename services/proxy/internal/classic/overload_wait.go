@@ -17,10 +17,10 @@ const framesPerAdmission = 32
 
 // readerWaitQueue holds the connections' readers that wait until fewer sends to a broker group are in flight.
 type readerWaitQueue struct {
-	length       atomic.Int64
-	headLock     chan struct{} // is held by the first reader.
-	roomFreed    syncx.Wakeup  // wakes the first reader.
-	recentStores recentCount
+	length              atomic.Int64
+	headLock            chan struct{} // is held by the first reader.
+	roomFreed           syncx.Wakeup  // wakes the first reader.
+	recentlyStoredSends recentCount
 }
 
 // recentCount counts the events of the last two periods that had any.
@@ -36,8 +36,8 @@ func (c *recentCount) add(now, period int64) {
 
 func (c *recentCount) sum() int64 { return c.previous.Load() + c.current.Load() }
 
-// admission is the outcome of a reader's last wait in a readerWaitQueue.
-type admission struct {
+// admissionDecision is the outcome of a reader's last wait in a readerWaitQueue.
+type admissionDecision struct {
 	framesLeft int // is the number of requests for which the outcome holds.
 	refused    bool
 }
@@ -49,10 +49,10 @@ func (c *conn) awaitAdmission(b *Broker, left time.Duration) bool {
 	}
 	outcome := &c.backlog.lastAdmission
 	if outcome.framesLeft == 0 {
-		c.startSends()
+		c.startStagedSends()
 		began := time.Now()
 		admitted := b.awaitRoomForSends(min(left, c.server.admissionTimeout())) || b.isStalled()
-		*outcome = admission{framesLeft: framesPerAdmission, refused: !admitted}
+		*outcome = admissionDecision{framesLeft: framesPerAdmission, refused: !admitted}
 		c.backlog.readDelay += time.Since(began)
 		c.backlog.waitQueue = &b.inFlight.waitQueue
 	}
@@ -72,11 +72,11 @@ func (b *Broker) isStalled() bool {
 	return b.Down() || time.Now().UnixNano()-b.inFlight.lastStoredAt.Load() >= int64(b.server.admissionTimeout())
 }
 
-// hasRoomForSends reports whether no more sends are in flight than were lately stored within slowSendLatency. The time
+// hasRoomForSends reports whether no more sends are in flight than were lately stored within slowSendThresholdNs. The time
 // that a send has taken would tell too late, when thousands have joined behind it.
 func (b *Broker) hasRoomForSends() bool {
 	length := b.inFlight.count.Load()
-	return length <= minInFlightLimit || length <= min(b.inFlight.waitQueue.recentStores.sum(), b.server.maxInFlight())
+	return length <= minInFlightLimit || length <= min(b.inFlight.waitQueue.recentlyStoredSends.sum(), b.server.maxInFlightSends())
 }
 
 // awaitRoomForSends joins the wait queue, and reports whether there was room for more sends in time.

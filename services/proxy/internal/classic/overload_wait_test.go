@@ -36,7 +36,7 @@ func TestOneWaitForAFullQueueAdmitsTheSendsBehindIt(t *testing.T) {
 		const wait = 100 * time.Millisecond
 		b := fullBroker()
 		c := &conn{server: b.server, portBroker: b, backlog: newBacklog()}
-		time.AfterFunc(wait, func() { b.finishSend(time.Now().Add(-time.Second), true) })
+		time.AfterFunc(wait, func() { b.recordSendEnd(time.Now().Add(-time.Second), true) })
 		for _, want := range []time.Duration{wait, 0, 0} {
 			if took, err := offer(c); took != want || err != nil {
 				t.Fatalf("%v after %v, want room after %v", err, took, want)
@@ -44,8 +44,8 @@ func TestOneWaitForAFullQueueAdmitsTheSendsBehindIt(t *testing.T) {
 			synctest.Wait()
 			b.inFlight.count.Add(1)
 		}
-		c.backlog.recordIdle(2 * idleThreshold)
-		time.AfterFunc(wait, func() { b.finishSend(time.Now(), true) })
+		c.backlog.subtractIdleTime(2 * idleThreshold)
+		time.AfterFunc(wait, func() { b.recordSendEnd(time.Now(), true) })
 		for _, want := range []time.Duration{b.server.opts.SendTimeout * 2 / 5, 0, 0} {
 			if took, err := offer(c); took != want || !errors.Is(err, grpcx.ErrOverloaded) {
 				t.Fatalf("%v after %v, want a refusal after %v", err, took, want)
@@ -86,14 +86,14 @@ func TestARefusedBodyIsPassedOverExactly(t *testing.T) {
 	}
 	defer nc.Close()
 	c := &conn{netConn: nc, socket: socketOf(nc)}
-	c.socketReader = socketReader{conn: c, watchdog: time.NewTimer(time.Hour)}
+	c.socketReader = socketReader{conn: c, readTimeoutTimer: time.NewTimer(time.Hour)}
 	in := bufio.NewReaderSize(&c.socketReader, readBuffer)
 	_, err = in.Peek(1)
 	err = errors.Join(err, c.skipBody(in, size))
 	if rest, _ := io.ReadAll(in); err != nil || c.socket == nil || string(rest) != "next" {
 		t.Errorf("%.20q remains, %v", rest, err)
 	}
-	if _, err := c.socket.discard(make([]byte, 1)); !errors.Is(err, io.ErrUnexpectedEOF) {
+	if _, err := c.socket.discardInput(make([]byte, 1)); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("a body that ends early: %v", err)
 	}
 }
@@ -103,14 +103,14 @@ func TestTheQueueHasRoomForWhatWasStoredLately(t *testing.T) {
 		b := overloadServer().brokers[0]
 		for _, step := range []struct{ stored, room int64 }{{0, 1024}, {3000, 3000}, {2000, 5000}, {1, 2001}, {1, 1024}} {
 			for range step.stored {
-				b.finishSend(time.Now(), true)
+				b.recordSendEnd(time.Now(), true)
 			}
 			for _, length := range []int64{step.room, step.room + 1} {
 				if b.inFlight.count.Store(length); b.hasRoomForSends() != (length == step.room) {
 					t.Errorf("%+v: room beside %d sends: %v", step, length, b.hasRoomForSends())
 				}
 			}
-			<-time.After(time.Duration(b.server.slowSendLatency()))
+			<-time.After(time.Duration(b.server.slowSendThresholdNs()))
 		}
 	})
 }

@@ -30,17 +30,17 @@ var (
 	errTooManyParked = errBusy.WithMsg("too many pulls wait at this proxy")
 )
 
-// continuationError is errParked for a pull that does not wait to be woken. It says who continues the pull.
-type continuationError uint8
+// pullHandoffError is errParked for a pull that does not wait to be woken. It says who continues the pull.
+type pullHandoffError uint8
 
 const (
-	errMustWait   continuationError = iota + 1 // A worker continues, as the next step may block.
-	errMustUnpack                              // A worker unpacks the records that the pull has read.
-	errSharesRead                              // The sharedRead that the pull has joined continues it.
+	errMustWait   pullHandoffError = iota + 1 // A worker continues, as the next step may block.
+	errMustUnpack                             // A worker unpacks the records that the pull has read.
+	errSharesRead                             // The sharedRead that the pull has joined continues it.
 )
 
-func (continuationError) Error() string { return "the pull goes on elsewhere" }
-func (continuationError) Unwrap() error { return errParked }
+func (pullHandoffError) Error() string { return "the pull goes on elsewhere" }
+func (pullHandoffError) Unwrap() error { return errParked }
 
 // The states of a pull that may wait.
 const (
@@ -51,8 +51,8 @@ const (
 
 // parkState is what a pull needs to wait.
 type parkState struct {
-	state        atomic.Int32
-	continuation continuationError // says how the last step ended, or is 0
+	wakeState    atomic.Int32
+	handoff      pullHandoffError // says how the last step ended, or is 0
 	cursor       *cursor
 	deadline     time.Time // when the long poll ends
 	timer        *time.Timer
@@ -67,12 +67,12 @@ func (p *pull) wake() {
 }
 
 // markWoken marks the pull as woken, and reports whether it was parked. If so, the caller must resume it.
-func (p *pull) markWoken() bool { return p.state.Swap(stateWoken) == stateParked }
+func (p *pull) markWoken() bool { return p.wakeState.Swap(stateWoken) == stateParked }
 
 // watchChanges has the pull woken by all changes that it depends on, until stopWaiting.
 func (p *pull) watchChanges() {
 	c := p.conn
-	p.broker.queueEnds.watch(p)
+	p.broker.queueEnds.addWaitingPull(p)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.waitingPulls == nil {
@@ -81,15 +81,15 @@ func (p *pull) watchChanges() {
 	c.waitingPulls[p] = struct{}{}
 }
 
-// stopWaiting undoes watchChanges and parkFor.
+// stopWaiting undoes watchChanges and prepareParking.
 func (p *pull) stopWaiting() {
-	if !p.admitted || p.holdTime == 0 && p.timer == nil {
+	if !p.passedChecks || p.holdTime == 0 && p.timer == nil {
 		return
 	}
 	if p.timer != nil {
 		p.timer.Stop()
 	}
-	p.broker.queueEnds.unwatch(p)
+	p.broker.queueEnds.removeWaitingPull(p)
 	c := p.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -98,8 +98,8 @@ func (p *pull) stopWaiting() {
 	c.server.core.Waiting.Give(int64(p.chargedBytes))
 }
 
-// parkFor prepares the pull to be parked for at most d, and returns errParked unless there is no memory for that.
-func (p *pull) parkFor(d time.Duration) error {
+// prepareParking prepares the pull to be parked for at most d, and returns errParked unless there is no memory for that.
+func (p *pull) prepareParking(d time.Duration) error {
 	if p.timer != nil {
 		p.timer.Reset(d)
 		return errParked
@@ -131,10 +131,10 @@ func (c *conn) chargeParkedMemory(n int) bool {
 	return true
 }
 
-// park passes on a pull that has no answer yet. One that waits for messages gives back the memory that it has held as a
+// parkOrHandOff passes on a pull that has no answer yet. One that waits for messages gives back the memory that it has held as a
 // running request. Nothing of the pull may be used afterwards.
-func (c *conn) park(p *pull, cost int) {
-	if p.continuation == errMustWait || p.continuation == errMustUnpack {
+func (c *conn) parkOrHandOff(p *pull, cost int) {
+	if p.handoff == errMustWait || p.handoff == errMustUnpack {
 		p.mustNotBlock, p.wakeRound = false, nil
 		c.server.runPullOnWorker(func() {
 			if c.serveRequest(p.request.requestType, p.request, cost) {
@@ -147,7 +147,7 @@ func (c *conn) park(p *pull, cost int) {
 		c.chargeMemory(-held)
 		p.request.reservedBytes = 0
 	}
-	if p.continuation != errSharesRead && !p.state.CompareAndSwap(stateRunning, stateParked) {
+	if p.handoff != errSharesRead && !p.wakeState.CompareAndSwap(stateRunning, stateParked) {
 		c.server.wokenPulls.Add([]*pull{p})
 	}
 }

@@ -115,7 +115,7 @@ func TestAHeartbeatMayHaveNumbersForNames(t *testing.T) {
 	r, members := heartbeatOf(cppHeartbeat)
 	m := members["g"]
 	if r.Err != nil || !m.GetBroadcasting() || m.GetConsumeFrom() != fromFirst || len(m.subscriptions) != 1 ||
-		m.subscriptions["T"].version != 17 || m.subscriptions["T"].tags != "a || b" {
+		m.subscriptions["T"].version != 17 || m.subscriptions["T"].storageTagFilter != "a || b" {
 		t.Errorf("%v, %v", m, r.Err)
 	}
 }

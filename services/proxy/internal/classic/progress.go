@@ -47,9 +47,9 @@ func (c *conn) connectionID() position.ConnectionID {
 	return position.ConnectionID{Proxy: c.server.groups.proxyID, Connection: uint64(c.id)}
 }
 
-// describeConn returns the Conn of a position report. It is zero for a commit after a lookup, as an application may
+// connectionForReport returns the Conn of a position report. It is zero for a commit after a lookup, as an application may
 // commit an offset that it has looked up without ever pulling there. A plain pull consumer may do that with any offset.
-func (c *cursor) describeConn(report position.Report) (v position.Connection) {
+func (c *cursor) connectionForReport(report position.Report) (v position.Connection) {
 	if c.pendingPulls.Load() == 0 && c.conn.server.groups.membersOnConn(c.conn)[c.group].isPlainPullConsumer(c.topic) {
 		return v
 	}
@@ -116,9 +116,9 @@ func sendProgress(stream coordinator.PullerStream, all []*configsyncv1.QueueProg
 	return nil
 }
 
-// takeVIPLookup is takeLookup for a Java client up to 4.5.0, which looks offsets up on a second connection. Without it,
+// takeVIPOffsetLookup is takeLookup for a Java client up to 4.5.0, which looks offsets up on a second connection. Without it,
 // a broadcasting consumer that starts at the end of a queue would seem to come from another log.
-func (c *conn) takeVIPLookup(b *Broker, q queue, offset int64) (lookup position.Lookup) {
+func (c *conn) takeVIPOffsetLookup(b *Broker, q queue, offset int64) (lookup position.Lookup) {
 	c.mu.Lock()
 	usesVIP := firstVIPVersion <= c.draining.javaVersion && c.draining.javaVersion < firstNonVIPVersion
 	c.mu.Unlock()

@@ -60,15 +60,15 @@ type pull struct {
 	holdTime                time.Duration
 	subscription            *subscription // nil: the heartbeat's subscription counts
 	subVersion              int64
-	bounds                  bounds
+	queueBounds             bounds
 	consumerKind            position.ConsumerKind // the kind of consumer, as far as the request shows it
 	commitOffset            int64                 // the offset that it commits, or -1
 	wantsSQL                bool                  // its type of expression is not TAG
-	admitted                bool                  // admitPull has accepted it, and its cursor counts it
+	passedChecks            bool                  // admitPull has accepted it, and its cursor counts it
 	lacksHeartbeat          bool                  // its cursor has not seen a heartbeat of the client yet
 	mustNotBlock            bool                  // it runs on a goroutine that must not wait
 	stepStartedAt           time.Time             // when it last began to run
-	archivePause            time.Duration         // the wait before the next read, if the last one needed the archive
+	archiveRetryPause       time.Duration         // the wait before the next read, if the last one needed the archive
 	parkState
 	readState
 }
@@ -77,7 +77,7 @@ func isPull(code int32) bool { return code == pullMessage || code == litePull }
 
 // startPull carries a pull out on the connection's reader, as far as that needs no wait.
 func (c *conn) startPull(k *RequestType, r *Request, cost int) {
-	c.startSends() // Earlier sends must not wait while the pull copies records.
+	c.startStagedSends() // Earlier sends must not wait while the pull copies records.
 	for i, f := range r.List {
 		if f.Name == "AccessKey" { // A parked pull keeps this field, which must not keep the whole header alive.
 			r.List[i].Value = strings.Clone(f.Value)
@@ -90,16 +90,16 @@ func (c *conn) startPull(k *RequestType, r *Request, cost int) {
 
 func (r *Request) parsePull() *pull {
 	p := &pull{request: r, conn: r.conn, groupQueue: r.groupQueue()}
-	flags := r.Int32("sysFlag")
-	p.askedOffset, p.subVersion = r.Number("queueOffset", -1, math.MaxInt64), r.NumberOr("subVersion", 0)
+	flags := r.Int32Field("sysFlag")
+	p.askedOffset, p.subVersion = r.IntField("queueOffset", -1, math.MaxInt64), r.IntFieldOr("subVersion", 0)
 	p.nextOffset = max(p.askedOffset, 0)
-	p.maxMessages = min(int32(r.Number("maxMsgNums", 1, math.MaxInt32)), r.conn.server.opts.MaxPullMessages)
+	p.maxMessages = min(int32(r.IntField("maxMsgNums", 1, math.MaxInt32)), r.conn.server.opts.MaxPullMessages)
 	p.maxBytes = r.conn.server.opts.MaxPullBytes
-	if asked := r.NumberOr("maxMsgBytes", 0); asked > 0 {
+	if asked := r.IntFieldOr("maxMsgBytes", 0); asked > 0 {
 		p.maxBytes = int32(min(asked, int64(p.maxBytes)))
 	}
 	if flags&pullMayWait != 0 {
-		askedMs := max(r.NumberOr("suspendTimeoutMillis", 0), 0)
+		askedMs := max(r.IntFieldOr("suspendTimeoutMillis", 0), 0)
 		p.holdTime = time.Duration(min(askedMs, maxHold.Milliseconds())) * time.Millisecond
 	}
 	expressionType := r.Field("expressionType")
@@ -107,12 +107,12 @@ func (r *Request) parsePull() *pull {
 	if flags&pullHasSubscription != 0 {
 		p.subscription = subscriptionOfPull(r.Field("subscription"), expressionType)
 		if p.subscription.isSQL {
-			r.Fail(r.ReserveMemory(p.subscription.memorySize()))
+			r.RecordErr(r.ReserveMemory(p.subscription.memorySize()))
 		}
 	}
 	p.commitOffset = -1
 	if flags&pullCommits != 0 {
-		p.commitOffset = r.NumberOr("commitOffset", -1)
+		p.commitOffset = r.IntFieldOr("commitOffset", -1)
 	}
 	switch {
 	case r.Code == litePull || flags&pullIsLite != 0:
@@ -125,9 +125,9 @@ func (r *Request) parsePull() *pull {
 	return p
 }
 
-// pull answers with messages, and waits for them if the client lets it. Clients ask again at once after any answer
+// handlePull answers with messages, and waits for them if the client lets it. Clients ask again at once after any answer
 // but an error.
-func (s *Server) pull(_ context.Context, r *Request) (Answer, error) {
+func (s *Server) handlePull(_ context.Context, r *Request) (Answer, error) {
 	p := r.parsePull()
 	if r.Err != nil {
 		return Answer{}, r.Err
@@ -145,7 +145,7 @@ func (s *Server) pull(_ context.Context, r *Request) (Answer, error) {
 
 // admitPull checks a new pull against the topic and group tables, records it in its cursor, and tries to read.
 func (s *Server) admitPull(p *pull) (Answer, error) {
-	if !p.isPermitted() {
+	if !p.isPermittedByCache() {
 		if p.mustNotBlock {
 			return Answer{}, errMustWait
 		}
@@ -164,7 +164,7 @@ func (s *Server) admitPull(p *pull) (Answer, error) {
 	p.cursor.findQueueEnd()
 	p.cursor.pendingPulls.Add(1)
 	p.cursor.observePull(p.request.consumerInfo(st, p.consumerKind), p.nextOffset, p.commitOffset)
-	p.admitted, p.lacksHeartbeat, p.deadline = true, st.member == nil, p.stepStartedAt.Add(p.holdTime)
+	p.passedChecks, p.lacksHeartbeat, p.deadline = true, st.member == nil, p.stepStartedAt.Add(p.holdTime)
 	if p.holdTime > 0 {
 		p.watchChanges()
 	}
@@ -173,11 +173,11 @@ func (s *Server) admitPull(p *pull) (Answer, error) {
 
 // endStep cleans up after a step of the pull. It records the pull's end before the client can send the next one.
 func (p *pull) endStep(a Answer, err error) (Answer, error) {
-	p.continuation, _ = errors.AsType[continuationError](err)
-	if p.continuation != errSharesRead && p.continuation != errMustUnpack {
-		p.endRead()
+	p.handoff, _ = errors.AsType[pullHandoffError](err)
+	if p.handoff != errSharesRead && p.handoff != errMustUnpack {
+		p.releaseReadResources()
 	}
-	if p.admitted && !errors.Is(err, errParked) {
+	if p.passedChecks && !errors.Is(err, errParked) {
 		p.cursor.pendingPulls.Add(-1)
 	}
 	return a, err
@@ -186,7 +186,7 @@ func (p *pull) endStep(a Answer, err error) (Answer, error) {
 // ShortenLongPolls makes a proxy that has left the routes hold pulls only briefly. A client sends its next pull by its
 // newest route, so no pull waits here any more when the client has moved.
 func (s *Server) ShortenLongPolls() {
-	s.shortensPulls.Store(true)
+	s.shortensLongPolls.Store(true)
 	for _, c := range s.connections() {
 		c.wakePulls()
 	}
@@ -194,12 +194,12 @@ func (s *Server) ShortenLongPolls() {
 
 // readOrPark looks for messages. It returns errParked if there are none and the client has time left.
 func (s *Server) readOrPark(p *pull) (Answer, error) {
-	if s.shortensPulls.Load() && p.holdTime > briefHold {
+	if s.shortensLongPolls.Load() && p.holdTime > briefHold {
 		p.deadline = p.request.startedAt.Add(briefHold)
 	}
 	known, live := p.broker.queueEnds.bounds(p.cursor.queueEnd)
 	if live {
-		p.bounds = known
+		p.queueBounds = known
 	}
 	if err := p.request.stillAuthorized(); err != nil { // A change of rights wakes the pull.
 		return Answer{}, err
@@ -210,7 +210,7 @@ func (s *Server) readOrPark(p *pull) (Answer, error) {
 			return Answer{}, errMustWait
 		}
 		if time.Now().Before(p.deadline) && !syncx.IsClosed(s.stopping) && !syncx.IsClosed(p.conn.closed) {
-			return Answer{}, p.parkFor(0)
+			return Answer{}, p.prepareParking(0)
 		}
 		return p.buildAnswer(p.cursor, pullNotFound, nil), nil
 	}
@@ -229,16 +229,16 @@ func (s *Server) readOrPark(p *pull) (Answer, error) {
 	if err := p.interruptionError(); err != nil {
 		return Answer{}, err
 	}
-	if p.archivePause > 0 { // nothing wakes the pull when the archive has answered
-		wait = min(wait, p.archivePause)
+	if p.archiveRetryPause > 0 { // nothing wakes the pull when the archive has answered
+		wait = min(wait, p.archiveRetryPause)
 	}
-	return Answer{}, p.parkFor(wait)
+	return Answer{}, p.prepareParking(wait)
 }
 
 // resumePull goes on with a pull that was parked, or has changed its goroutine.
 func (s *Server) resumePull(p *pull) (Answer, error) {
 	p.stepStartedAt = time.Now()
-	if !p.admitted {
+	if !p.passedChecks {
 		return s.admitPull(p)
 	}
 	if p.timer == nil { // it has not waited for messages yet
@@ -250,7 +250,7 @@ func (s *Server) resumePull(p *pull) (Answer, error) {
 	if !p.stepStartedAt.Before(p.deadline) && p.prefetched == nil {
 		return p.buildAnswer(p.cursor, pullNotFound, nil), nil
 	}
-	if err := s.recheckForbidden(p); err != nil {
+	if err := s.recheckReadPermission(p); err != nil {
 		return Answer{}, err
 	}
 	return s.readOrPark(p)
@@ -317,7 +317,7 @@ func (p *pull) checkGroup(group *config.Group) error {
 		return Refuse(NoPermission,
 			"the group may not consume; `tandemctl group update %s --consume-enable=true`", p.group)
 	}
-	return checkForbidden(group, p)
+	return checkForbiddenTopic(group, p)
 }
 
 // readOnce reads once, unless the queue is known to have nothing new.
@@ -346,7 +346,7 @@ func (s *Server) readOnce(p *pull, cursor *cursor, idle bool) (Code, []byte, err
 	case idle:
 		return pullNotFound, nil, nil
 	}
-	c, body, count, err := p.read(sub, by)
+	c, body, count, err := p.readAndEncode(sub, by)
 	if errors.Is(err, errParked) {
 		return c, nil, err
 	}
@@ -451,5 +451,5 @@ func pullAnswerTemplate(c Code) *frame.Template {
 // appendHeader appends all of the pull's answer but the body.
 func (p *pull) appendHeader(to []byte, a Answer) []byte {
 	return pullAnswers[a.Code].Append(to, p.request.Encoding, p.request.Opaque, len(a.Body),
-		frame.Number(max(p.bounds.max, p.nextOffset)), frame.Number(p.bounds.min), frame.Number(p.nextOffset))
+		frame.Number(max(p.queueBounds.max, p.nextOffset)), frame.Number(p.queueBounds.min), frame.Number(p.nextOffset))
 }

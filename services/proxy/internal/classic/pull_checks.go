@@ -11,8 +11,8 @@ import (
 // A cursor caches what its pulls have looked up in the tables and in the consumer group. With many consumers these
 // lookups miss the processor's cache, and they take locks that all pulls share.
 
-// isPermitted reports whether the cached topic and group settings allow a pull. The cursor caches the result.
-func (p *pull) isPermitted() bool {
+// isPermittedByCache reports whether the cached topic and group settings allow a pull. The cursor caches the result.
+func (p *pull) isPermittedByCache() bool {
 	c := p.cursor
 	if c == nil || p.group == toolsGroup {
 		return false
@@ -23,7 +23,7 @@ func (p *pull) isPermitted() bool {
 	if p.broker.IsPermitValid(permit, p.stepStartedAt) {
 		return true
 	}
-	permit, group := p.broker.PermitRead(p.group, p.topic, p.id)
+	permit, group := p.broker.ReadPermitFromCache(p.group, p.topic, p.id)
 	if group == nil || p.checkGroup(group) != nil {
 		return false
 	}
@@ -77,9 +77,9 @@ func (p *membership) dropCachedState() {
 	p.cachingCursors = p.cachingCursors[:0]
 }
 
-// checkForbidden refuses a pull of a topic that the group may not read. As in RocketMQ, that holds only for a pull
+// checkForbiddenTopic refuses a pull of a topic that the group may not read. As in RocketMQ, that holds only for a pull
 // without a subscription of its own, as a push consumer sends it.
-func checkForbidden(group *config.Group, p *pull) error {
+func checkForbiddenTopic(group *config.Group, p *pull) error {
 	if _, forbidden := slices.BinarySearch(group.GetForbiddenTopics(), p.topic); !forbidden || p.subscription != nil {
 		return nil
 	}
@@ -87,9 +87,9 @@ func checkForbidden(group *config.Group, p *pull) error {
 		"see `tandemctl group get %[1]s`, and `tandemctl group update %[1]s --forbidden-topics`", p.group, p.topic)
 }
 
-// recheckForbidden refuses a pull that was forbidden while it waited. Where the tables do not answer, the pull goes on.
-func (s *Server) recheckForbidden(p *pull) error {
-	if p.isPermitted() {
+// recheckReadPermission refuses a pull that was forbidden while it waited. Where the tables do not answer, the pull goes on.
+func (s *Server) recheckReadPermission(p *pull) error {
+	if p.isPermittedByCache() {
 		return nil
 	}
 	if p.mustNotBlock {
@@ -103,5 +103,5 @@ func (s *Server) recheckForbidden(p *pull) error {
 		return nil
 	}
 	group, _ := s.core.GroupAt(ctx, p.broker.Broker, p.group)
-	return checkForbidden(group, p)
+	return checkForbiddenTopic(group, p)
 }

@@ -25,26 +25,26 @@ type readResult struct {
 	err     error
 }
 
-// read gets messages from the storage, when the connection has room for them.
-func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ Code, body []byte, count int, _ error) {
+// readAndEncode gets messages from the storage, when the connection has room for them.
+func (p *pull) readAndEncode(sub *subscription, by *coordinator.Serving) (_ Code, body []byte, count int, _ error) {
 	e := p.conn.encoder(p.broker)
 	e.onlyIPv4 = p.request.Language == frame.CPP
-	got, err := p.fetch(sub, by, e.bufferPadding())
+	got, err := p.fetchRecords(sub, by, e.bufferPadding())
 	if err != nil {
 		return SystemError, nil, 0, err
 	}
-	unpacks := mayNeedUnpacking(got.GetResponse)
+	unpacks := mayNeedGunzip(got.GetResponse)
 	if p.cursor.lastReadHadGzip.Store(unpacks); unpacks && p.mustNotBlock {
-		if !p.tryReadSlot() {
+		if !p.tryTakeReadSlot() {
 			return SystemError, nil, 0, errMustWait
 		}
 		p.prefetched = &readResult{key: p.readKey(sub, by), records: got}
 		return SystemError, nil, 0, errMustUnpack
 	}
-	if by.StandIn != nil && lacksOffset(got.GetResponse, p.nextOffset) { // the master may be ahead of its slave
+	if by.StandIn != nil && queueLacksOffset(got.GetResponse, p.nextOffset) { // the master may be ahead of its slave
 		return pullNotFound, nil, 0, nil
 	}
-	body, buffer, count, err := e.encodeBody(got)
+	body, buffer, count, err := e.encodePullBody(got)
 	switch {
 	case err != nil:
 		return SystemError, nil, 0, err
@@ -56,8 +56,8 @@ func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ Code, body []
 	return p.advanceOffset(got.GetResponse, count), body, count, nil
 }
 
-// fetch returns the next records that pass a subscription, if the caller may see them.
-func (p *pull) fetch(sub *subscription, by *coordinator.Serving, room node.Padding) (node.Records, error) {
+// fetchRecords returns the next records that pass a subscription, if the caller may see them.
+func (p *pull) fetchRecords(sub *subscription, by *coordinator.Serving, room node.Padding) (node.Records, error) {
 	if p.mustNotBlock && sub.isSQL { // it may have to look at many messages
 		return node.Records{}, errMustWait
 	}
@@ -78,7 +78,7 @@ func (p *pull) fetch(sub *subscription, by *coordinator.Serving, room node.Paddi
 		return p.checkReadRights(p.prefetched.records, p.prefetched.err)
 	case !p.mustNotBlock:
 		return p.checkReadRights(from.Read(ctx, by, p.storageRequest(key), room))
-	case p.wakeRound != nil && by.StandIn == nil && p.wakeRound.join(p, key, by):
+	case p.wakeRound != nil && by.StandIn == nil && p.wakeRound.joinSharedRead(p, key, by):
 		return node.Records{}, errSharesRead
 	case p.cursor.lastReadHadGzip.Load(): // without a free slot, the records would be read twice
 		return node.Records{}, errMustWait
@@ -93,7 +93,7 @@ func (p *pull) fetch(sub *subscription, by *coordinator.Serving, room node.Paddi
 // checkReadRights passes the result of a read on, unless the caller must not see one of its messages.
 func (p *pull) checkReadRights(got node.Records, err error) (node.Records, error) {
 	if err == nil {
-		err = p.request.authorizePulled(p.topic, got.GetResponse)
+		err = p.request.authorizePulledMessages(p.topic, got.GetResponse)
 	}
 	return got, err
 }
@@ -109,7 +109,7 @@ type readKey struct {
 
 func (p *pull) readKey(sub *subscription, by *coordinator.Serving) readKey {
 	maxBytes := min(p.maxBytes, int32(p.reservedBytes))
-	return readKey{p.cursor.queueEnd, by.GetEpochId(), by.GetEpoch(), p.nextOffset, sub.tags, p.maxMessages, maxBytes}
+	return readKey{p.cursor.queueEnd, by.GetEpochId(), by.GetEpoch(), p.nextOffset, sub.storageTagFilter, p.maxMessages, maxBytes}
 }
 
 func (p *pull) storageRequest(key readKey) *storagev1.GetRequest {
@@ -119,8 +119,8 @@ func (p *pull) storageRequest(key readKey) *storagev1.GetRequest {
 	}
 }
 
-// lacksOffset reports whether a read has found that the queue does not have an offset.
-func lacksOffset(resp *storagev1.GetResponse, offset int64) bool {
+// queueLacksOffset reports whether a read has found that the queue does not have an offset.
+func queueLacksOffset(resp *storagev1.GetResponse, offset int64) bool {
 	return offset < resp.GetMinQueueOffset() || offset > resp.GetMaxQueueOffset() || resp.GetGap()
 }
 
@@ -138,19 +138,19 @@ func (p *pull) archiveWait() *int32 {
 // advanceOffset moves the pull past the messages of a read, and returns the code for its answer.
 func (p *pull) advanceOffset(resp *storagev1.GetResponse, count int) Code {
 	from := p.nextOffset
-	p.nextOffset, p.bounds = resp.GetNextQueueOffset(), bounds{resp.GetMinQueueOffset(), resp.GetMaxQueueOffset()}
-	pause := p.archivePause
-	p.archivePause = 0
+	p.nextOffset, p.queueBounds = resp.GetNextQueueOffset(), bounds{resp.GetMinQueueOffset(), resp.GetMaxQueueOffset()}
+	pause := p.archiveRetryPause
+	p.archiveRetryPause = 0
 	switch status := resp.GetStatus(); {
 	case count > 0:
 		return success
 	case status == storagev1.GetStatus_GET_STATUS_ARCHIVE_PENDING:
-		p.archivePause = min(max(2*pause, shortestArchivePause), longestArchivePause)
+		p.archiveRetryPause = min(max(2*pause, shortestArchivePause), longestArchivePause)
 	case status != storagev1.GetStatus_GET_STATUS_FOUND && status != storagev1.GetStatus_GET_STATUS_NO_MATCHED_MESSAGE:
 		if p.nextOffset != from {
 			return pullOffsetMoved
 		}
-	case p.nextOffset < p.bounds.max || p.holdTime == 0:
+	case p.nextOffset < p.queueBounds.max || p.holdTime == 0:
 		return pullRetry
 	}
 	return pullNotFound
@@ -191,8 +191,8 @@ var alreadyClosed = func() <-chan struct{} {
 	return ch
 }()
 
-// tryReadSlot takes a read slot of the connection if one is free. With it, the pull may keep memory beyond this step.
-func (p *pull) tryReadSlot() bool {
+// tryTakeReadSlot takes a read slot of the connection if one is free. With it, the pull may keep memory beyond this step.
+func (p *pull) tryTakeReadSlot() bool {
 	if !p.hasReadSlot {
 		select {
 		case p.conn.readSlots <- struct{}{}:
@@ -203,8 +203,8 @@ func (p *pull) tryReadSlot() bool {
 	return p.hasReadSlot
 }
 
-// endRead gives back what the pull has held for a read.
-func (p *pull) endRead() {
+// releaseReadResources gives back what the pull has held for a read.
+func (p *pull) releaseReadResources() {
 	if p.reservedBytes > 0 {
 		p.conn.chargeMemory(-p.reservedBytes)
 	}

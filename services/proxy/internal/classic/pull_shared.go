@@ -18,9 +18,9 @@ type wakeRound struct{ reads []*sharedRead }
 // sharedRead is one read for several pulls. The first of them holds the memory for it.
 type sharedRead struct {
 	readResult
-	coordinator *coordinator.Serving
-	req         *storagev1.GetRequest
-	pulls       []*pull
+	servingCoordinator *coordinator.Serving
+	req                *storagev1.GetRequest
+	pulls              []*pull
 }
 
 // resumeAll continues pulls that were woken, without blocking. The pulls of one queue must be adjacent in the list.
@@ -35,16 +35,16 @@ func resumeAll(pulls []*pull) {
 			p.wakeRound = &r
 		}
 		previous = at
-		p.state.Store(stateRunning)
-		answers.resume(p)
+		p.wakeState.Store(stateRunning)
+		answers.resumePull(p)
 		if i+1 == len(pulls) || pulls[i+1].cursor.queueEnd != at {
 			r.startReads(&answers)
 		}
 	}
 }
 
-// join adds a pull to the read for its key. It returns false if that would be one read too many for its connection.
-func (r *wakeRound) join(p *pull, key readKey, by *coordinator.Serving) bool {
+// joinSharedRead adds a pull to the read for its key. It returns false if that would be one read too many for its connection.
+func (r *wakeRound) joinSharedRead(p *pull, key readKey, by *coordinator.Serving) bool {
 	for _, j := range r.reads {
 		if j.key != key {
 			continue
@@ -53,14 +53,14 @@ func (r *wakeRound) join(p *pull, key readKey, by *coordinator.Serving) bool {
 			j.req.FurtherGroups = append(j.req.FurtherGroups, group)
 		}
 		j.pulls = append(j.pulls, p)
-		p.endRead()
+		p.releaseReadResources()
 		return true
 	}
-	if !p.tryReadSlot() {
+	if !p.tryTakeReadSlot() {
 		return false
 	}
 	r.reads = append(r.reads, &sharedRead{
-		readResult: readResult{key: key}, coordinator: by, req: p.storageRequest(key), pulls: []*pull{p},
+		readResult: readResult{key: key}, servingCoordinator: by, req: p.storageRequest(key), pulls: []*pull{p},
 	})
 	return true
 }
@@ -70,7 +70,7 @@ func (r *wakeRound) startReads(answers *answerFlusher) {
 	for _, j := range r.reads {
 		b := j.pulls[0].broker
 		ctx := b.server.pullContext()
-		if got, ok := b.DataPath.ReadAtOnce(ctx, j.coordinator, j.req, node.Padding{}); ok {
+		if got, ok := b.DataPath.ReadAtOnce(ctx, j.servingCoordinator, j.req, node.Padding{}); ok {
 			j.records = got
 			j.resumePulls(answers)
 			continue
@@ -78,7 +78,7 @@ func (r *wakeRound) startReads(answers *answerFlusher) {
 		b.server.runPullOnWorker(func() {
 			var answers answerFlusher
 			defer answers.flush()
-			j.records, j.err = b.DataPath.Scan(ctx, j.coordinator, j.req, node.Padding{})
+			j.records, j.err = b.DataPath.Scan(ctx, j.servingCoordinator, j.req, node.Padding{})
 			j.resumePulls(&answers)
 		})
 	}
@@ -90,15 +90,15 @@ func (j *sharedRead) resumePulls(answers *answerFlusher) {
 	j.records.Buffer = nil // no pull may patch the shared records, or reuse their buffer
 	for _, p := range j.pulls {
 		p.wakeRound, p.prefetched = nil, &j.readResult
-		answers.resume(p)
+		answers.resumePull(p)
 	}
 }
 
 // answerFlusher lets successive answers for the same connection share a write.
 type answerFlusher struct{ unflushed *conn }
 
-// resume goes on with a pull, as far as that needs no wait.
-func (f *answerFlusher) resume(p *pull) {
+// resumePull goes on with a pull, as far as that needs no wait.
+func (f *answerFlusher) resumePull(p *pull) {
 	c := p.conn
 	if f.unflushed != c {
 		f.flush()

@@ -12,7 +12,7 @@ func TestOnlyEqualPullsShareARead(t *testing.T) {
 		"group":    func(*pull, *subscription, *coordinator.Serving) {},
 		"epoch":    func(_ *pull, _ *subscription, by *coordinator.Serving) { by.Epoch++ },
 		"epoch id": func(_ *pull, _ *subscription, by *coordinator.Serving) { by.EpochId++ },
-		"tags":     func(_ *pull, sub *subscription, _ *coordinator.Serving) { sub.tags = "a" },
+		"tags":     func(_ *pull, sub *subscription, _ *coordinator.Serving) { sub.storageTagFilter = "a" },
 		"queue":    func(p *pull, _ *subscription, _ *coordinator.Serving) { p.cursor.queueEnd = new(queueEnd) },
 		"offset":   func(p *pull, _ *subscription, _ *coordinator.Serving) { p.nextOffset++ },
 		"count":    func(p *pull, _ *subscription, _ *coordinator.Serving) { p.maxMessages++ },
@@ -26,7 +26,7 @@ func TestOnlyEqualPullsShareARead(t *testing.T) {
 			if group == "second" {
 				change(p, sub, by)
 			}
-			r.join(p, p.readKey(sub, by), by)
+			r.joinSharedRead(p, p.readKey(sub, by), by)
 		}
 		shared := len(r.reads) == 1 && slices.Equal(r.reads[0].req.GetFurtherGroups(), []string{"second"})
 		if shared != (name == "group") || len(c.readSlots) != len(r.reads) {

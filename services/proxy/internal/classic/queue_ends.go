@@ -17,23 +17,23 @@ const muteAfterChanges = 16
 
 // queueEnds follows the bounds of a broker group's queues, for the pulls that wait there.
 type queueEnds struct {
-	firstUse *syncx.Event
+	firstUseEvent *syncx.Event
 
-	mu         sync.Mutex // guards the following, with each queueEnd and queueWatcher
-	queues     map[queue]*queueEnd
-	areCurrent bool               // the bounds come from the present master
-	watcher    *queueWatcher      // is nil while no stream is open
-	cancel     context.CancelFunc // ends the stream
+	mu           sync.Mutex // guards the following, with each queueEnd and queueWatcher
+	queues       map[queue]*queueEnd
+	areCurrent   bool               // the bounds come from the present master
+	watcher      *queueWatcher      // is nil while no stream is open
+	cancelStream context.CancelFunc // ends the stream
 }
 
 // queueEnd has the bounds of one queue and the pulls that wait there. It is never replaced, so cursors keep it.
 type queueEnd struct {
 	bounds
-	waitingPulls     map[*pull]struct{} // are woken at each change
-	unwatchedChanges int                // counts the changes since a pull last waited here
+	waitingPulls         map[*pull]struct{} // are woken at each change
+	changesWithoutWaiter int                // counts the changes since a pull last waited here
 }
 
-func (x *queueEnd) updatesMuted() bool { return x.unwatchedChanges >= muteAfterChanges }
+func (x *queueEnd) updatesMuted() bool { return x.changesWithoutWaiter >= muteAfterChanges }
 
 // markPullsWoken marks the queue's pulls as woken, and appends those that the caller has to resume.
 func (x *queueEnd) markPullsWoken(woken []*pull) []*pull {
@@ -50,14 +50,14 @@ type bounds struct{ min, max int64 }
 
 // bounds returns the bounds of a queue, and whether a later change wakes its pulls.
 func (e *queueEnds) bounds(x *queueEnd) (_ bounds, live bool) {
-	e.firstUse.Fire()
+	e.firstUseEvent.Fire()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return x.bounds, e.areCurrent
 }
 
-// watch has a pull woken at each change of its queue, until unwatch.
-func (e *queueEnds) watch(p *pull) {
+// addWaitingPull has a pull woken at each change of its queue, until unwatch.
+func (e *queueEnds) addWaitingPull(p *pull) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	x := p.cursor.queueEnd
@@ -67,23 +67,23 @@ func (e *queueEnds) watch(p *pull) {
 	if x.waitingPulls == nil {
 		x.waitingPulls = map[*pull]struct{}{}
 	}
-	x.waitingPulls[p], x.unwatchedChanges = struct{}{}, 0
+	x.waitingPulls[p], x.changesWithoutWaiter = struct{}{}, 0
 }
 
-func (e *queueEnds) unwatch(p *pull) {
+func (e *queueEnds) removeWaitingPull(p *pull) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	delete(p.cursor.queueEnd.waitingPulls, p)
 }
 
-// find returns the queueEnd of a queue, and creates it if need be.
-func (e *queueEnds) find(q queue) *queueEnd {
+// getOrCreate returns the queueEnd of a queue, and creates it if need be.
+func (e *queueEnds) getOrCreate(q queue) *queueEnd {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.findLocked(q)
+	return e.getOrCreateLocked(q)
 }
 
-func (e *queueEnds) findLocked(q queue) *queueEnd {
+func (e *queueEnds) getOrCreateLocked(q queue) *queueEnd {
 	if e.queues[q] == nil {
 		e.queues[q] = &queueEnd{}
 	}
@@ -94,24 +94,24 @@ func (e *queueEnds) findLocked(q queue) *queueEnd {
 func (e *queueEnds) restartStream() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.cancel != nil {
-		e.cancel()
+	if e.cancelStream != nil {
+		e.cancelStream()
 	}
 }
 
 // queueWatcher receives the changes of queues from one stream of the storage. It implements node.QueueWatcher.
 type queueWatcher struct {
-	ends         *queueEnds
-	resumePulls  func([]*pull)
-	pendingMutes map[queue]bool // the mutes and unmutes that the storage has not got yet
-	mutesDue     syncx.Wakeup   // wakes the sender of pendingMutes
+	ends             *queueEnds
+	resumePulls      func([]*pull)
+	pendingMutes     map[queue]bool // the mutes and unmutes that the storage has not got yet
+	muteSenderWakeup syncx.Wakeup   // wakes the sender of pendingMutes
 }
 
 // newWatcher begins a stream. resume gets the pulls that its reports have woken.
 func (e *queueEnds) newWatcher(resume func([]*pull)) *queueWatcher {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.watcher = &queueWatcher{ends: e, resumePulls: resume, pendingMutes: map[queue]bool{}, mutesDue: syncx.NewWakeup()}
+	e.watcher = &queueWatcher{ends: e, resumePulls: resume, pendingMutes: map[queue]bool{}, muteSenderWakeup: syncx.NewWakeup()}
 	return e.watcher
 }
 
@@ -132,10 +132,10 @@ func (f *queueWatcher) applyBounds(queues []*storagev1.Queue, more bool) (woken 
 	}
 	for _, q := range queues {
 		name := queue{q.GetTopic(), q.GetQueueId()}
-		x := e.findLocked(name)
+		x := e.getOrCreateLocked(name)
 		x.bounds, woken = bounds{client.Oldest(q), q.GetMaxQueueOffset()}, x.markPullsWoken(woken)
 		if len(x.waitingPulls) == 0 && !x.updatesMuted() {
-			if x.unwatchedChanges++; x.updatesMuted() {
+			if x.changesWithoutWaiter++; x.updatesMuted() {
 				f.setMuted(name, true)
 			}
 		}
@@ -152,24 +152,24 @@ func (f *queueWatcher) applyBounds(queues []*storagev1.Queue, more bool) (woken 
 // setMuted asks the storage to stop or to resume its reports of a queue. It needs the lock.
 func (f *queueWatcher) setMuted(q queue, muted bool) {
 	f.pendingMutes[q] = muted
-	f.mutesDue.Send()
+	f.muteSenderWakeup.Send()
 }
 
 // NextMuting implements node.QueueWatcher.
 func (f *queueWatcher) NextMuting(ctx context.Context) (*storagev1.FollowQueuesRequest, error) {
 	for {
-		if req := f.takeMuting(); req != nil {
+		if req := f.takeMuteRequest(); req != nil {
 			return req, nil
 		}
 		select {
-		case <-f.mutesDue:
+		case <-f.muteSenderWakeup:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
 	}
 }
 
-func (f *queueWatcher) takeMuting() *storagev1.FollowQueuesRequest {
+func (f *queueWatcher) takeMuteRequest() *storagev1.FollowQueuesRequest {
 	f.ends.mu.Lock()
 	defer f.ends.mu.Unlock()
 	for q, muted := range f.pendingMutes {
@@ -186,16 +186,16 @@ func (f *queueWatcher) End() {
 	defer e.mu.Unlock()
 	e.areCurrent, e.watcher = false, nil
 	for _, x := range e.queues {
-		x.bounds, x.unwatchedChanges = bounds{}, 0
+		x.bounds, x.changesWithoutWaiter = bounds{}, 0
 	}
 }
 
 func (b *Broker) watchQueueEnds(ctx context.Context) {
-	b.keepStreamOpen(ctx, b.queueEnds.firstUse, "WatchQueues", func() error {
+	b.keepStreamOpen(ctx, b.queueEnds.firstUseEvent, "WatchQueues", func() error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		b.queueEnds.mu.Lock()
-		b.queueEnds.cancel = cancel
+		b.queueEnds.cancelStream = cancel
 		b.queueEnds.mu.Unlock()
 		err := b.DataPath.Follow(ctx, b.lastCoordinator.Load(),
 			func() node.QueueWatcher { return b.queueEnds.newWatcher(b.server.resumeWoken) })

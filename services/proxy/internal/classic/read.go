@@ -80,7 +80,7 @@ func (c *conn) parseHeader(r *Request, e frame.Encoding, text []byte) (*frame.Co
 	case isSend(header.Code) && !header.Response():
 		r.send = newPendingSend()
 		r.send.header = header
-		r.send.header.List = c.parser.ListIn(r.send.headerFields[:0])
+		r.send.header.List = c.parser.ListIn(r.send.headerFieldsBuf[:0])
 		return &r.send.header, nil
 	case isPull(header.Code) && !header.Response():
 		header.List = c.parser.List()
@@ -134,7 +134,7 @@ func (c *conn) skipBody(in *bufio.Reader, size int) error {
 	for emptied := false; size > 0; {
 		read, reaches := in.Read, in.Buffered()+len(c.socketReader.readAhead) == 0
 		if emptied && reaches && c.socket != nil {
-			read = c.socket.discard
+			read = c.socket.discardInput
 		}
 		emptied = reaches
 		n, err := read((*buffer)[:min(size, ioChunkSize)])

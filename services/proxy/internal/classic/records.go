@@ -49,14 +49,14 @@ func (r *Request) EncodeRecords(b *Broker, messages ...*client.StoredMessage) []
 	return e.out
 }
 
-// bufferPadding returns the spare bytes that encodeBody needs in the buffer of a read.
+// bufferPadding returns the spare bytes that encodePullBody needs in the buffer of a read.
 func (e *recordEncoder) bufferPadding() node.Padding {
 	return node.Padding{Front: headerRoom, PerRecord: len(e.addedProperties)}
 }
 
-// encodeBody returns the records of a read, and their number. Records are patched where they lie, or copied once if
+// encodePullBody returns the records of a read, and their number. Records are patched where they lie, or copied once if
 // they have come over gRPC. buffer has the body behind headerRoom, and is nil if the body has left it.
-func (e *recordEncoder) encodeBody(got node.Records) (body []byte, buffer *[]byte, count int, _ error) {
+func (e *recordEncoder) encodePullBody(got node.Records) (body []byte, buffer *[]byte, count int, _ error) {
 	size := 0
 	for _, raw := range got.GetRecords() {
 		size += len(raw) + len(e.addedProperties) + 1
@@ -69,7 +69,7 @@ func (e *recordEncoder) encodeBody(got node.Records) (body []byte, buffer *[]byt
 	first := &e.out[0]
 	err := eachRecord(got.GetResponse, func(raw []byte, v *record.View) {
 		count++
-		if raw != nil && e.canPatch(v) {
+		if raw != nil && e.canPatchInPlace(v) {
 			e.out = record.AppendPatched(e.out, raw, v, e.storeHost, e.addedProperties)
 			return
 		}
@@ -100,8 +100,8 @@ func eachRecord(resp *storagev1.GetResponse, f func(raw []byte, v *record.View))
 	return nil
 }
 
-// mayNeedUnpacking reports whether a message of a read may have to be decompressed, which can take long.
-func mayNeedUnpacking(resp *storagev1.GetResponse) bool {
+// mayNeedGunzip reports whether a message of a read may have to be decompressed, which can take long.
+func mayNeedGunzip(resp *storagev1.GetResponse) bool {
 	var v record.View
 	for _, raw := range resp.GetRecords() {
 		if record.Decode(raw, &v) == nil && isGzip(v.Body, v.SysFlag) {
@@ -111,21 +111,21 @@ func mayNeedUnpacking(resp *storagev1.GetResponse) bool {
 	return len(resp.GetMessages()) > 0
 }
 
-// canPatch reports whether record.AppendPatched gives a client the same message as appendRecord, which encodes it anew.
-func (e *recordEncoder) canPatch(v *record.View) bool {
+// canPatchInPlace reports whether record.AppendPatched gives a client the same message as appendRecord, which encodes it anew.
+func (e *recordEncoder) canPatchInPlace(v *record.View) bool {
 	return record.Patchable(v, e.storeHost, len(e.addedProperties)) && !isGzip(v.Body, v.SysFlag) &&
-		(!e.onlyIPv4 || v.BornHost.Addr().Is4()) && !mayHaveKeptPrefix(v)
+		(!e.onlyIPv4 || v.BornHost.Addr().Is4()) && !mayHavePrefixedProperties(v)
 }
 
-// mayHaveKeptPrefix reports whether a record is a retry or dead letter whose properties may have record.KeptPrefix.
-func mayHaveKeptPrefix(v *record.View) bool {
+// mayHavePrefixedProperties reports whether a record is a retry or dead letter whose properties may have record.KeptPrefix.
+func mayHavePrefixedProperties(v *record.View) bool {
 	return bytes.HasPrefix(v.Topic, []byte("%")) && bytes.Contains(v.Properties, []byte(record.KeptPrefix))
 }
 
 // appendRecord encodes a record anew.
 func (e *recordEncoder) appendRecord(v *record.View) {
 	e.propsBuf = e.propsBuf[:0]
-	kept := mayHaveKeptPrefix(v)
+	kept := mayHavePrefixedProperties(v)
 	record.EachProperty(v.Properties, func(name, value []byte) bool {
 		if kept && len(name) > len(record.KeptPrefix) {
 			name = bytes.TrimPrefix(name, []byte(record.KeptPrefix))
@@ -200,9 +200,9 @@ func (b *Broker) MessageAtOffset(ctx context.Context, offset int64) (*client.Sto
 	return resp.GetMessage(), err
 }
 
-// MessageAt returns the message at an offset of the log, if its topic is readable and the caller has one of the rights
+// AuthorizedMessageAt returns the message at an offset of the log, if its topic is readable and the caller has one of the rights
 // on it. For a delayed or a half message, the topic to which it was sent is checked.
-func (r *Request) MessageAt(
+func (r *Request) AuthorizedMessageAt(
 	ctx context.Context, b *Broker, offset int64, anyOf rights.Action,
 ) (*client.StoredMessage, error) {
 	stored, err := b.MessageAtOffset(ctx, offset)

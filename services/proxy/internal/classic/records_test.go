@@ -84,7 +84,7 @@ func TestPatchingAndEncodingGiveTheSameBytes(t *testing.T) {
 		overGRPC := node.Records{GetResponse: &storagev1.GetResponse{Records: records}}
 		for _, got := range []node.Records{overGRPC, inOneBuffer(records, views, settings.bufferPadding())} {
 			e := settings
-			body, buffer, count, err := e.encodeBody(got)
+			body, buffer, count, err := e.encodePullBody(got)
 			if err != nil || count != len(records) || !bytes.Equal(body, want.out) {
 				t.Fatalf("seed %d: %d records, want %d, %v:\n%.600x\n%.600x",
 					seed, count, len(records), err, body, want.out)

@@ -19,7 +19,7 @@ const (
 	maxTopicBytes = 256 << 10
 )
 
-func (gs *groups) streamOpened(b *Broker) {
+func (gs *groups) coordinatorStreamOpened(b *Broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	gs.unreported[b] = map[string]bool{}
@@ -29,7 +29,7 @@ func (gs *groups) streamOpened(b *Broker) {
 	b.reportsDue.Send()
 }
 
-func (gs *groups) streamClosed(b *Broker) {
+func (gs *groups) coordinatorStreamClosed(b *Broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	delete(gs.unreported, b)
@@ -45,14 +45,14 @@ func (gs *groups) streamClosed(b *Broker) {
 	}
 }
 
-// takeReports returns the reports that are due at a coordinator.
-func (gs *groups) takeReports(b *Broker) (reports []*configsyncv1.PullerReport) {
+// takeMemberReports returns the reports that are due at a coordinator.
+func (gs *groups) takeMemberReports(b *Broker) (reports []*configsyncv1.PullerReport) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	defer clear(gs.unreported[b])
 	for name := range gs.unreported[b] {
 		if g := gs.byName[name]; g != nil {
-			report := g.buildReport(b, time.Now())
+			report := g.buildMemberReport(b, time.Now())
 			report.Locks = withoutReassignedLocks(report.GetLocks(), gs.rosters[b][name])
 			reports = append(reports, report)
 		} else {
@@ -64,7 +64,7 @@ func (gs *groups) takeReports(b *Broker) (reports []*configsyncv1.PullerReport) 
 
 // withoutReassignedLocks leaves out the locks for which a roster, if there is one, has another owner. A member that has
 // moved gives its queues up through its new proxy, and the next coordinator must not give them back to it.
-func withoutReassignedLocks(locks []*configsyncv1.QueueLock, r *roster) []*configsyncv1.QueueLock {
+func withoutReassignedLocks(locks []*configsyncv1.QueueLock, r *groupRoster) []*configsyncv1.QueueLock {
 	if r == nil || len(locks) == 0 {
 		return locks
 	}
@@ -78,7 +78,7 @@ func withoutReassignedLocks(locks []*configsyncv1.QueueLock, r *roster) []*confi
 	})
 }
 
-func (g *group) buildReport(b *Broker, now time.Time) *configsyncv1.PullerReport {
+func (g *group) buildMemberReport(b *Broker, now time.Time) *configsyncv1.PullerReport {
 	v := g.coordinatorViews[b]
 	report := &configsyncv1.PullerReport{Group: g.name, NeedsView: v == nil, Topics: g.subscribedTopics(), Moved: true}
 	for c, p := range g.memberships {

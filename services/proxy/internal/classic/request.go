@@ -64,64 +64,64 @@ type Answer struct {
 	parked bool // there is no answer yet
 }
 
-// Fail records an error in Err, unless that has one already.
-func (r *Request) Fail(err error) { r.Err = cmp.Or(r.Err, err) }
+// RecordErr records an error in Err, unless that has one already.
+func (r *Request) RecordErr(err error) { r.Err = cmp.Or(r.Err, err) }
 
 // RequiredField reads a field that is required.
 func (r *Request) RequiredField(name string) string {
 	value := r.Field(name)
 	if value == "" || !utf8.ValidString(value) {
-		r.Fail(errdefs.Invalid(name, "is missing, or no UTF-8"))
+		r.RecordErr(errdefs.Invalid(name, "is missing, or no UTF-8"))
 	}
 	return value
 }
 
-// Number reads a required field with a number from least to most.
-func (r *Request) Number(name string, least, most int64) int64 {
+// IntField reads a required field with a number from least to most.
+func (r *Request) IntField(name string, least, most int64) int64 {
 	n, err := strconv.ParseInt(r.Field(name), 10, 64)
 	if err != nil || n < least || n > most {
-		r.Fail(errdefs.Invalid(name, "%.40q is not a number from %d to %d", r.Field(name), least, most))
+		r.RecordErr(errdefs.Invalid(name, "%.40q is not a number from %d to %d", r.Field(name), least, most))
 		return least
 	}
 	return n
 }
 
-// NumberOr reads a number that may be left out.
-func (r *Request) NumberOr(name string, absent int64) int64 {
+// IntFieldOr reads a number that may be left out.
+func (r *Request) IntFieldOr(name string, absent int64) int64 {
 	if r.Field(name) == "" {
 		return absent
 	}
-	return r.Number(name, math.MinInt64, math.MaxInt64)
+	return r.IntField(name, math.MinInt64, math.MaxInt64)
 }
 
-// Int32 reads a required field with a 32-bit number.
-func (r *Request) Int32(name string) int32 {
-	return int32(r.Number(name, math.MinInt32, math.MaxInt32))
+// Int32Field reads a required field with a 32-bit number.
+func (r *Request) Int32Field(name string) int32 {
+	return int32(r.IntField(name, math.MinInt32, math.MaxInt32))
 }
 
-// Offset reads a required field with an offset.
-func (r *Request) Offset(name string) int64 { return r.Number(name, 0, math.MaxInt64) }
+// OffsetField reads a required field with an offset.
+func (r *Request) OffsetField(name string) int64 { return r.IntField(name, 0, math.MaxInt64) }
 
 // Topic reads a required field with the name of a topic.
 func (r *Request) Topic(name string) string {
-	r.Fail(checkTopic(r.Field(name)))
+	r.RecordErr(checkTopic(r.Field(name)))
 	return r.Field(name)
 }
 
 // Group reads a required field with the name of a consumer group.
 func (r *Request) Group(name string) string {
-	r.Fail(core.CheckGroup(r.Field(name)))
+	r.RecordErr(core.CheckGroup(r.Field(name)))
 	return r.Field(name)
 }
 
 // TopicToRead is like Topic, but also accepts the system topic that can only be read.
 func (r *Request) TopicToRead(name string) string {
-	r.Fail(checkReadTopic(r.Field(name)))
+	r.RecordErr(checkReadTopic(r.Field(name)))
 	return r.Field(name)
 }
 
 func (r *Request) queue() queue {
-	return queue{r.TopicToRead("topic"), int32(r.Number("queueId", 0, maxQueueID))}
+	return queue{r.TopicToRead("topic"), int32(r.IntField("queueId", 0, maxQueueID))}
 }
 
 // ReserveMemory takes bytes from the memory budget until the request is answered.
@@ -137,11 +137,11 @@ func (r *Request) ReserveMemory(size int) error {
 func (r *Request) DecodeBody(into any) {
 	values := bytes.Count(r.Body, []byte("{")) + bytes.Count(r.Body, []byte(","))
 	if err := r.ReserveMemory(len(r.Body) + jsonValueCost*values); err != nil {
-		r.Fail(err)
+		r.RecordErr(err)
 		return
 	}
 	if err := json.Unmarshal(r.Body, into); err != nil {
-		r.Fail(errdefs.Invalid("body", "is not the JSON of this request: %v", err))
+		r.RecordErr(errdefs.Invalid("body", "is not the JSON of this request: %v", err))
 	}
 }
 

@@ -58,12 +58,12 @@ func retryQueueCount(group *config.Group) int32 {
 	return min(group.GetRetryQueues(), maxQueueID+1)
 }
 
-// retryQueue chooses one of the queues that the group asks for and that its retry topic has.
-func (s *Server) retryQueue(ctx context.Context, b *Broker, topic string, asked int32) int32 {
+// chooseRetryQueue chooses one of the queues that the group asks for and that its retry topic has.
+func (s *Server) chooseRetryQueue(ctx context.Context, b *Broker, topic string, asked int32) int32 {
 	if asked <= 1 {
 		return 0
 	}
-	_, data, err := b.QueueData(ctx, topic, AcceptAnyQueues)
+	_, data, err := b.QueueData(ctx, topic, AcceptCachedQueues)
 	if err != nil { // the put reports an outage
 		return 0
 	}
@@ -93,7 +93,7 @@ func (s *Server) storeRetry(
 	record.Fit(m.GetProperties())
 	m.Topic = topic
 	if queues := retryQueueCount(group); queues > 0 && !exhausted(limit) {
-		return b.putRetry(ctx, c, name, s.retryQueue(ctx, b, topic, queues), m)
+		return b.putRetry(ctx, c, name, s.chooseRetryQueue(ctx, b, topic, queues), m)
 	}
 	m.Topic = rocketmq.DeadLetterPrefix + name
 	delete(m.GetProperties(), record.PropertyDelay)
@@ -202,12 +202,12 @@ func (b *Broker) putRetry(
 
 // sendBack stores a retry or a dead letter for a message that a consumer has failed to process.
 func (s *Server) sendBack(ctx context.Context, r *Request) (Answer, error) {
-	b, group, offset := r.Broker(), r.Group("group"), r.Offset("offset")
-	level, limit := int64(r.Int32("delayLevel")), r.NumberOr("maxReconsumeTimes", -1)
+	b, group, offset := r.Broker(), r.Group("group"), r.OffsetField("offset")
+	level, limit := int64(r.Int32Field("delayLevel")), r.IntFieldOr("maxReconsumeTimes", -1)
 	if r.Err != nil {
 		return Answer{}, r.Err
 	}
-	stored, err := r.MessageAt(ctx, b, offset, rights.Sub)
+	stored, err := r.AuthorizedMessageAt(ctx, b, offset, rights.Sub)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -215,7 +215,7 @@ func (s *Server) sendBack(ctx context.Context, r *Request) (Answer, error) {
 	props := map[string]string{}
 	maps.Copy(props, m.GetProperties())
 	id := record.OffsetMessageID(r.conn.storeHost(b), offset)
-	if !idMatches(r.Fields["originMsgId"], stored) { // a later master has put another message there
+	if !idMatchesMessage(r.Fields["originMsgId"], stored) { // a later master has put another message there
 		return Answer{}, errdefs.Invalid("offset", "the message at %d is %s, not %.64q",
 			offset, cmp.Or(props[record.PropertyUniqueKey], id), r.Fields["originMsgId"])
 	}
@@ -236,8 +236,8 @@ func (s *Server) sendBack(ctx context.Context, r *Request) (Answer, error) {
 	return Answer{}, err
 }
 
-// idMatches reports whether an id can belong to a message: it is empty, the message's own, or made of its offset.
-func idMatches(id string, m *client.StoredMessage) bool {
+// idMatchesMessage reports whether an id can belong to a message: it is empty, the message's own, or made of its offset.
+func idMatchesMessage(id string, m *client.StoredMessage) bool {
 	const offsetDigits = 16
 	byOffset := m.GetOffsetMessageId()
 	return id == "" || id == m.GetMessage().GetProperties()[record.PropertyUniqueKey] ||

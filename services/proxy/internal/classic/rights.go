@@ -42,7 +42,7 @@ var (
 	AnyAccount = Right{"an account", func(r *Request) error { return r.Caller.Authenticate() }}
 	// A reply is not stored, so the topic that it names proves nothing.
 	replyRight = Right{"Pub on the topic CLUSTER_REPLY_TOPIC", func(r *Request) error {
-		return r.Require(rights.Pub, rights.Topic(r.conn.server.opts.ClusterName+ReplyTopicSuffix))
+		return r.RequireRight(rights.Pub, rights.Topic(r.conn.server.opts.ClusterName+ReplyTopicSuffix))
 	}}
 )
 
@@ -86,7 +86,7 @@ var (
 // OnCluster requires one of the actions on the cluster.
 func OnCluster(anyOf rights.Action) Right {
 	return Right{describeActions(anyOf) + " on the cluster", func(r *Request) error {
-		return r.Require(anyOf, r.conn.server.core.Gate.ClusterResource)
+		return r.RequireRight(anyOf, r.conn.server.core.Gate.ClusterResource)
 	}}
 }
 
@@ -139,8 +139,8 @@ func (r *Request) stillAuthorized() error {
 	return r.authorize()
 }
 
-// Require checks that the caller may take one of the actions on a resource.
-func (r *Request) Require(anyOf rights.Action, on rights.Resource) error {
+// RequireRight checks that the caller may take one of the actions on a resource.
+func (r *Request) RequireRight(anyOf rights.Action, on rights.Resource) error {
 	if r.requestType.IsAdminChange {
 		r.AuditedResources = append(r.AuditedResources, fmt.Sprintf("%.200s", on))
 	}
@@ -149,7 +149,7 @@ func (r *Request) Require(anyOf rights.Action, on rights.Resource) error {
 
 // AuthorizeTopic is Require for a topic.
 func (r *Request) AuthorizeTopic(anyOf rights.Action, name string) error {
-	if err := r.Require(access.RightForTopic(anyOf, name)); err != nil {
+	if err := r.RequireRight(access.RightForTopic(anyOf, name)); err != nil {
 		return access.InvalidNameOrDenial(err, checkReadTopic(name))
 	}
 	return nil
@@ -157,7 +157,7 @@ func (r *Request) AuthorizeTopic(anyOf rights.Action, name string) error {
 
 // AuthorizeGroup is Require for a consumer group.
 func (r *Request) AuthorizeGroup(anyOf rights.Action, name string) error {
-	if err := r.Require(anyOf, rights.Group(name)); err != nil {
+	if err := r.RequireRight(anyOf, rights.Group(name)); err != nil {
 		return access.InvalidNameOrDenial(err, core.CheckGroup(name))
 	}
 	return nil
@@ -206,9 +206,9 @@ func (r *Request) AuthorizeMessage(anyOf rights.Action, m rights.Message, offset
 	return r.Caller.CheckRead(anyOf, m, "the topic of the message at offset "+itoa(offset))
 }
 
-// authorizePulled checks the messages of a read. A rule on Topic:* or Group:* covers the topics of dropped
+// authorizePulledMessages checks the messages of a read. A rule on Topic:* or Group:* covers the topics of dropped
 // transactions, retries and dead letters, and must not show the messages of a topic that another rule denies.
-func (r *Request) authorizePulled(topic string, resp *storagev1.GetResponse) (denial error) {
+func (r *Request) authorizePulledMessages(topic string, resp *storagev1.GetResponse) (denial error) {
 	dropped, anyOf := topic == rocketmq.TopicTransactionCheckMax, rights.Sub
 	if r.pull.group == toolsGroup {
 		anyOf = SubOrGet

@@ -17,17 +17,17 @@ import (
 // rosterLifetime is how long a roster outlives its stream. No coordinator keeps an absent member for longer.
 const rosterLifetime = 70 * time.Second
 
-// roster is a coordinator's latest list of a group's members, filters and proxies. The lock of groups guards it.
-type roster struct {
+// groupRoster is a coordinator's latest list of a group's members, filters and proxies. The lock of groups guards it.
+type groupRoster struct {
 	*configsyncv1.PullerRoster
-	receivedAt    time.Time
-	streamEndedAt time.Time                // when its stream ended; zero while that is open
-	filters       map[string]*subscription // the results of filter, by topic
+	receivedAt        time.Time
+	streamEndedAt     time.Time                // when its stream ended; zero while that is open
+	commonFilterCache map[string]*subscription // the results of filter, by topic
 }
 
-// filter returns the filter that all members have for a topic, or nil if there is no such filter.
-func (r *roster) filter(topic string) *subscription {
-	if sub, known := r.filters[topic]; known {
+// commonFilter returns the filter that all members have for a topic, or nil if there is no such filter.
+func (r *groupRoster) commonFilter(topic string) *subscription {
+	if sub, known := r.commonFilterCache[topic]; known {
 		return sub
 	}
 	var found *configsyncv1.PulledTopic
@@ -47,12 +47,12 @@ func (r *roster) filter(topic string) *subscription {
 	if found.GetSql() {
 		sub = newSubscription(found.GetExpression(), "SQL92")
 	}
-	r.filters[found.GetTopic()] = sub
+	r.commonFilterCache[found.GetTopic()] = sub
 	return sub
 }
 
 // hasFilterVersion reports whether the filter of a pull with this subVersion is certainly among the roster's topics.
-func (r *roster) hasFilterVersion(version int64) bool {
+func (r *groupRoster) hasFilterVersion(version int64) bool {
 	isUnlisted := func(t *configsyncv1.PulledTopic) bool { return t.GetTopic() == "" }
 	isAsNew := func(m *configsyncv1.RosterMember) bool { return m.GetPuller().GetHeartbeats().GetVersion() >= version }
 	return r.streamEndedAt.IsZero() && r.GetComplete() && !slices.ContainsFunc(r.GetTopics(), isUnlisted) &&
@@ -60,7 +60,7 @@ func (r *roster) hasFilterVersion(version int64) bool {
 }
 
 // hasLaterSubVersion reports whether another connection with a member's client id has shown a higher subVersion.
-func (r *roster) hasLaterSubVersion(m *member, version int64) bool {
+func (r *groupRoster) hasLaterSubVersion(m *member, version int64) bool {
 	return slices.ContainsFunc(r.GetMembers(), func(listed *configsyncv1.RosterMember) bool {
 		other := listed.GetPuller()
 		return other.GetClientId() == m.GetClientId() && other.GetAddress() != m.GetAddress() &&
@@ -69,7 +69,7 @@ func (r *roster) hasLaterSubVersion(m *member, version int64) bool {
 }
 
 // withAbsenceTimes returns a roster whose stream has ended, with the time for which each member has not been reported.
-func (r *roster) withAbsenceTimes(now time.Time) *configsyncv1.PullerRoster {
+func (r *groupRoster) withAbsenceTimes(now time.Time) *configsyncv1.PullerRoster {
 	aged := proto.CloneOf(r.PullerRoster)
 	for _, m := range aged.GetMembers() {
 		since := r.streamEndedAt
@@ -90,7 +90,7 @@ func (gs *groups) applyRoster(b *Broker, news *configsyncv1.PullerRoster) {
 		delete(gs.rosters[b], name)
 		return
 	}
-	gs.rosters[b][name] = &roster{PullerRoster: news, receivedAt: time.Now(), filters: map[string]*subscription{}}
+	gs.rosters[b][name] = &groupRoster{PullerRoster: news, receivedAt: time.Now(), commonFilterCache: map[string]*subscription{}}
 	if g := gs.byName[name]; g != nil {
 		for c, p := range g.memberships {
 			if gs.matchMovedMember(p) || p.awaitsFilter {
@@ -101,12 +101,12 @@ func (gs *groups) applyRoster(b *Broker, news *configsyncv1.PullerRoster) {
 	}
 }
 
-// earlierRosters returns the rosters from earlier streams, for a coordinator to which the proxy has just connected.
-func (gs *groups) earlierRosters(b *Broker) (kept []*configsyncv1.PullerRoster) {
+// rostersOfEndedStreams returns the rosters from earlier streams, for a coordinator to which the proxy has just connected.
+func (gs *groups) rostersOfEndedStreams(b *Broker) (kept []*configsyncv1.PullerRoster) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(gs.rosters[b], func(_ string, r *roster) bool { return now.Sub(r.streamEndedAt) >= rosterLifetime })
+	maps.DeleteFunc(gs.rosters[b], func(_ string, r *groupRoster) bool { return now.Sub(r.streamEndedAt) >= rosterLifetime })
 	for _, r := range gs.rosters[b] {
 		kept = append(kept, r.withAbsenceTimes(now))
 	}
@@ -115,7 +115,7 @@ func (gs *groups) earlierRosters(b *Broker) (kept []*configsyncv1.PullerRoster) 
 
 // rosterOf returns a group's roster, from an open stream if there is one, with its broker group. Without any it returns
 // an empty roster and nil. It needs the lock.
-func (gs *groups) rosterOf(name string) (found *roster, from *Broker) {
+func (gs *groups) rosterOf(name string) (found *groupRoster, from *Broker) {
 	found = noRoster
 	for _, b := range gs.brokers {
 		switch r := gs.rosters[b][name]; {
@@ -129,7 +129,7 @@ func (gs *groups) rosterOf(name string) (found *roster, from *Broker) {
 	return found, from
 }
 
-var noRoster = &roster{}
+var noRoster = &groupRoster{}
 
 // commonFilter returns the filter that all members of a pull's group have for its topic. Without one it returns nil,
 // and the next roster wakes the pulls of the connection. An SQL92 filter must certainly be the client's own, as
@@ -138,7 +138,7 @@ func (gs *groups) commonFilter(p *pull, mustBeSQL bool) *subscription {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	r, _ := gs.rosterOf(p.group)
-	sub := r.filter(p.topic)
+	sub := r.commonFilter(p.topic)
 	if sub != nil && (sub.isSQL && r.hasFilterVersion(p.subVersion) || !sub.isSQL && !mustBeSQL) {
 		return sub
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // movedPull returns the pull of a Go client whose heartbeat with the filter "n > 1" has gone to another proxy.
-func movedPull() (*pull, *roster) {
+func movedPull() (*pull, *groupRoster) {
 	b := new(Broker)
 	gs := newGroups([]*Broker{b})
 	consumer := &configsyncv1.Puller{
@@ -26,11 +26,11 @@ func movedPull() (*pull, *roster) {
 }
 
 func TestAPullWaitsIfTheRosterMayLackItsFilter(t *testing.T) {
-	for name, change := range map[string]func(*pull, *roster){
-		"a member is missing":  func(_ *pull, r *roster) { r.Complete = false },
-		"topics are missing":   func(_ *pull, r *roster) { r.Topics = append(r.Topics, &configsyncv1.PulledTopic{}) },
-		"the stream has ended": func(_ *pull, r *roster) { r.streamEndedAt = time.Now() },
-		"the pull is newer":    func(p *pull, _ *roster) { p.subVersion = 11 },
+	for name, change := range map[string]func(*pull, *groupRoster){
+		"a member is missing":  func(_ *pull, r *groupRoster) { r.Complete = false },
+		"topics are missing":   func(_ *pull, r *groupRoster) { r.Topics = append(r.Topics, &configsyncv1.PulledTopic{}) },
+		"the stream has ended": func(_ *pull, r *groupRoster) { r.streamEndedAt = time.Now() },
+		"the pull is newer":    func(p *pull, _ *groupRoster) { p.subVersion = 11 },
 	} {
 		p, r := movedPull()
 		if p.effectiveFilter(memberState{}) == nil {

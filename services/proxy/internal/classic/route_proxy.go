@@ -17,25 +17,25 @@ import (
 // routeLifetime is how long a client may use a route. Clients ask for a new one every 30 s, and may need a second try.
 const routeLifetime = 33 * time.Second
 
-// routeState is what is known of the routes of a connection's client. The connection's lock guards it.
-type routeState struct {
-	// routedAt says when the client last got or used a route to each proxy. The key "" stands for this proxy.
-	routedAt map[string]time.Time
-	// routeUsed says that the client has used its route here since routedAt was updated. It saves reading the clock.
+// clientRouteState is what is known of the routes of a connection's client. The connection's lock guards it.
+type clientRouteState struct {
+	// lastRoutedByProxy says when the client last got or used a route to each proxy. The key "" stands for this proxy.
+	lastRoutedByProxy map[string]time.Time
+	// routeUsed says that the client has used its route here since lastRoutedByProxy was updated. It saves reading the clock.
 	routeUsed      bool
 	usesVIPChannel bool
 	// hasSentMessages and hasPulled hold for the connection's lifetime.
-	hasSent, hasPulled bool
+	hasSentMessages, hasPulled bool
 
 	javaHistory javaRouteHistory
 }
 
 // observeRequest records the requests that clients make only at the proxy that their route names. Heartbeats count, as
 // a producer that rarely sends shows its route in no other way.
-func (r *routeState) observeRequest(req *Request) {
+func (r *clientRouteState) observeRequest(req *Request) {
 	switch {
 	case req.isSend():
-		r.routeUsed, r.hasSent = true, true
+		r.routeUsed, r.hasSentMessages = true, true
 	case isPull(req.Code):
 		r.routeUsed, r.hasPulled = true, true
 	case req.Code == heartbeatCode:
@@ -48,17 +48,17 @@ func (s *Server) RedirectRoutes(addresses map[string]string) { s.redirectAddress
 
 // chooseProxy returns the proxy at which the client is to reach a broker group.
 func (c *conn) chooseProxy(v *peers.View, b *Broker) peers.ChosenProxy {
-	return v.ChooseProxy(c.placementClient(b), b.Name, c.brokerAddress(b))
+	return v.ChooseProxy(c.clientForProxyChoice(b), b.Name, c.brokerAddress(b))
 }
 
-// placementClient returns what the choice of a proxy needs to know of the client.
-func (c *conn) placementClient(b *Broker) peers.Client {
+// clientForProxyChoice returns what the choice of a proxy needs to know of the client.
+func (c *conn) clientForProxyChoice(b *Broker) peers.Client {
 	_, secured := c.netConn.(*tls.Conn)
 	remote := c.netConn.RemoteAddr()
 	client := peers.Client{
 		RemoteIP: c.remoteAddr.Addr(), LocalAddr: c.localAddr,
 		UsesAdvertised: b.advertisedAddr != "" && !c.isOnInternalPort(), UsesTLS: secured,
-		HasProxyHeader: grpcx.TCPPeer(remote).String() != remote.String(),
+		UsesProxyProtocol: grpcx.TCPPeer(remote).String() != remote.String(),
 	}
 	if c.onVIPPort {
 		client.LocalAddr = netip.AddrPortFrom(c.localAddr.Addr(), c.localAddr.Port()+peers.VIPDistance)
@@ -77,7 +77,7 @@ func (r *Request) routeAddress(ctx context.Context, b *Broker) string {
 	c.mu.Unlock()
 	view := c.server.opts.ProxyView(ctx)
 	chosen := c.chooseProxy(view, b)
-	if master, found := view.SilentMaster(c.placementClient(b), b.Name); found && c.goRoutes.wantsSilentMaster() {
+	if master, found := view.ProxyOfSilentMaster(c.clientForProxyChoice(b), b.Name); found && c.goRoutes.wantsSilentMaster() {
 		chosen = master
 	}
 	if other := c.server.redirectAddresses.Load(); chosen.ProxyID == "" && other != nil && (*other)[b.Name] != "" {
@@ -89,26 +89,26 @@ func (r *Request) routeAddress(ctx context.Context, b *Broker) string {
 	return chosen.Address
 }
 
-func (r *routeState) recordRoute(proxy string) {
-	if r.routedAt == nil {
-		r.routedAt = map[string]time.Time{}
+func (r *clientRouteState) recordRoute(proxy string) {
+	if r.lastRoutedByProxy == nil {
+		r.lastRoutedByProxy = map[string]time.Time{}
 	}
-	r.routedAt[proxy] = time.Now()
+	r.lastRoutedByProxy[proxy] = time.Now()
 }
 
-// addRoutedProxies adds to a set the proxies that the client's routes may name.
-func (c *conn) addRoutedProxies(proxies map[string]bool) {
+// collectProxiesInRoutes adds to a set the proxies that the client's routes may name.
+func (c *conn) collectProxiesInRoutes(proxies map[string]bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.routing.routeUsed {
 		c.routing.routeUsed = false
 		c.routing.recordRoute("")
 	}
-	for proxy, at := range c.routing.routedAt {
+	for proxy, at := range c.routing.lastRoutedByProxy {
 		if time.Since(at) < routeLifetime {
 			proxies[proxy] = true
 		} else {
-			delete(c.routing.routedAt, proxy)
+			delete(c.routing.lastRoutedByProxy, proxy)
 		}
 	}
 }
@@ -118,18 +118,18 @@ func (c *conn) addRoutedProxies(proxies map[string]bool) {
 func (s *Server) ProxiesInClientRoutes() []string {
 	proxies := map[string]bool{}
 	for _, c := range s.connections() {
-		c.addRoutedProxies(proxies)
+		c.collectProxiesInRoutes(proxies)
 	}
 	delete(proxies, "")
 	return slices.Sorted(maps.Keys(proxies))
 }
 
-// CountMovingClients counts the connections whose client may be routed to this proxy, and will be routed to another.
-func (s *Server) CountMovingClients(v *peers.View) (count int) {
+// CountClientsToReroute counts the connections whose client may be routed to this proxy, and will be routed to another.
+func (s *Server) CountClientsToReroute(v *peers.View) (count int) {
 	proxies := map[string]bool{}
 	for _, c := range s.connections() {
 		clear(proxies)
-		c.addRoutedProxies(proxies)
+		c.collectProxiesInRoutes(proxies)
 		if proxies[""] && slices.ContainsFunc(s.brokers, func(b *Broker) bool {
 			return (c.portBroker == nil || c.portBroker == b) && c.chooseProxy(v, b).ProxyID != ""
 		}) {

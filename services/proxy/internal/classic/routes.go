@@ -42,12 +42,12 @@ func (s *Server) queryRoute(ctx context.Context, r *Request) (Answer, error) {
 	}
 	t, fallback, err := s.topicForRoute(ctx, name)
 	if err == nil {
-		t, err = s.core.PrepareForRoute(ctx, t)
+		t, err = s.core.CompleteOrderedTopic(ctx, t)
 	}
 	switch template := name == rocketmq.TopicAutoCreate; {
-	case template && failedRecently(&r.conn.routeUnknownAt):
+	case template && routeFailedRecently(&r.conn.routeUnknownAt):
 		return Answer{}, errTemplateWithheld
-	case template && err != nil && failedRecently(&r.conn.routeDeniedAt):
+	case template && err != nil && routeFailedRecently(&r.conn.routeDeniedAt):
 		fallback = topicWithQueues(1, permReadWrite|permInherit)
 	case errors.Is(err, route.ErrNoTopic): // producers ask before each first send to a topic
 		return Answer{Code: TopicNotExist, Remark: remarkOf(err)}, nil
@@ -96,7 +96,7 @@ var errTemplateWithheld = errors.Join(errNotLogged, errors.New("the route that w
 
 func (c *conn) recordDeniedRoute() { c.routeDeniedAt.Store(time.Now().UnixNano()) }
 
-func failedRecently(at *atomic.Int64) bool {
+func routeFailedRecently(at *atomic.Int64) bool {
 	return time.Since(time.Unix(0, at.Load())) < routeFailureWindow
 }
 
@@ -141,8 +141,8 @@ func (r *Request) BrokerData(ctx context.Context, b *Broker) map[string]any {
 	}
 }
 
-// AcceptAnyQueues lets QueueData accept whatever queues the cache has.
-func AcceptAnyQueues(route.Topic, route.QueueData) bool { return true }
+// AcceptCachedQueues lets QueueData accept whatever queues the cache has.
+func AcceptCachedQueues(route.Topic, route.QueueData) bool { return true }
 
 // QueueData returns a topic and its queues in the broker group. If the cached queues do not fit, it fetches them.
 func (b *Broker) QueueData(

@@ -31,7 +31,7 @@ const propGoShardingKey = "SHARDING_KEY"
 
 // sendFieldNames are the names of a send's header fields, which have a long and a short form.
 type sendFieldNames struct {
-	group, topic, defaultQueues, queueID, sysFlag, bornTime, flag, properties, attempts, maxAttempts, batch string
+	producerGroup, topic, defaultQueues, queueID, sysFlag, bornTime, flag, properties, attempts, maxAttempts, batch string
 }
 
 var (
@@ -73,22 +73,22 @@ func (r *Request) isBatch() bool {
 func (r *Request) parseMessages(messages []node.Message) []node.Message {
 	n, err := r.sendFields(), error(nil)
 	if len(r.Body) > r.conn.server.opts.MaxBody {
-		r.Fail(r.conn.server.errBodySize(len(r.Body)))
+		r.RecordErr(r.conn.server.errBodySize(len(r.Body)))
 		return nil
 	}
 	if r.isBatch() {
 		messages, err = parseBatch(r.Body, r.ReserveMemory)
 	} else {
-		messages = append(messages, node.Message{Body: r.Body, Flag: r.Int32(n.flag)})
+		messages = append(messages, node.Message{Body: r.Body, Flag: r.Int32Field(n.flag)})
 		messages[0].Properties, err = parseProperties(r.sentProperties())
 		if len(r.Body) == 0 && !isRetryTopic(r.Field(n.topic)) { // RocketMQ takes an empty body only in a batch
 			err = errdefs.Invalid("body", "is empty")
 		}
 	}
-	r.Fail(err)
+	r.RecordErr(err)
 	topic := strings.Clone(r.Topic(n.topic)) // tables keep the name, and must not keep the whole header
-	sysFlag, born := r.Int32(n.sysFlag)&BodyFlags, max(0, r.NumberOr(n.bornTime, 0))
-	attempts := int32(min(max(r.NumberOr(n.attempts, 0), 0), 1<<30))
+	sysFlag, born := r.Int32Field(n.sysFlag)&BodyFlags, max(0, r.IntFieldOr(n.bornTime, 0))
+	attempts := int32(min(max(r.IntFieldOr(n.attempts, 0), 0), 1<<30))
 	for i := range messages {
 		m := &messages[i]
 		m.Topic, m.SysFlag, m.BornTimestamp, m.BornHost, m.ReconsumeTimes = topic, sysFlag, born, r.conn.remoteAddr, attempts
@@ -127,22 +127,22 @@ type pendingSend struct {
 	ctx          context.Context //nolint:containedctx // No goroutine waits for a usual send.
 	span         trace.Span      // is nil unless its trace is recorded.
 
-	broker                     *Broker
-	messages                   []node.Message
-	queueID                    int32
-	defaultQueues, maxAttempts int64
+	broker                      *Broker
+	messages                    []node.Message
+	queueID                     int32
+	newTopicQueues, maxAttempts int64
 
-	topic         route.Topic
-	brokerRefusal error // says that only another broker group can take the send.
-	batch         route.Batch
-	firstAttempt  node.Try
-	results       []*client.Result
+	topic           route.Topic
+	chosenBrokerErr error // says that only another broker group can take the send.
+	batch           route.Batch
+	firstAttempt    node.Try
+	results         []*client.Result
 	liteRouting
 
 	// This is the memory for the header and the message of a usual send.
-	header        frame.Command
-	headerFields  [16]frame.Field
-	singleMessage [1]node.Message
+	header           frame.Command
+	headerFieldsBuf  [16]frame.Field
+	singleMessageBuf [1]node.Message
 }
 
 var sendPool = sync.Pool{New: func() any { return new(pendingSend) }}
@@ -159,15 +159,15 @@ func (x *pendingSend) recycle() {
 	sendPool.Put(x)
 }
 
-// readSend reads the fields and the messages of a send. It does not wait, and the answer comes later.
-func (*Server) readSend(_ context.Context, r *Request) (Answer, error) {
+// parseSend reads the fields and the messages of a send. It does not wait, and the answer comes later.
+func (*Server) parseSend(_ context.Context, r *Request) (Answer, error) {
 	x, n := r.send, r.sendFields()
-	x.broker, x.messages, x.queueID = r.Broker(), r.parseMessages(x.singleMessage[:0]), r.Int32(n.queueID)
-	x.defaultQueues, x.maxAttempts = r.NumberOr(n.defaultQueues, 0), r.NumberOr(n.maxAttempts, -1)
+	x.broker, x.messages, x.queueID = r.Broker(), r.parseMessages(x.singleMessageBuf[:0]), r.Int32Field(n.queueID)
+	x.newTopicQueues, x.maxAttempts = r.IntFieldOr(n.defaultQueues, 0), r.IntFieldOr(n.maxAttempts, -1)
 	if r.Err != nil {
 		return Answer{}, r.Err
 	}
-	dropLiteQueues(x.messages)
+	dropClientSetLiteQueues(x.messages)
 	return Answer{}, r.authorizeLightQueues(x.messages)
 }
 
@@ -187,11 +187,11 @@ func (x *pendingSend) findDestination() error {
 		return err
 	}
 	name := x.messages[0].Topic
-	x.topic, x.queueID, x.brokerRefusal = s.sendDestination(x.ctx, x.Caller, x.broker, name, x.queueID, x.defaultQueues)
-	if x.brokerRefusal == nil || x.OneWay() || x.mayBeOneWay() && isOutage(x.brokerRefusal) {
+	x.topic, x.queueID, x.chosenBrokerErr = s.sendDestination(x.ctx, x.Caller, x.broker, name, x.queueID, x.newTopicQueues)
+	if x.chosenBrokerErr == nil || x.OneWay() || x.mayBeOneWay() && isOutage(x.chosenBrokerErr) {
 		return x.routeToHome()
 	}
-	return x.brokerRefusal
+	return x.chosenBrokerErr
 }
 
 // prepareBatch gives the messages the form in which they are stored in their topic.
@@ -200,7 +200,7 @@ func (x *pendingSend) prepareBatch() error {
 		return nil
 	}
 	s, first, batch := x.conn.server, &x.messages[0], &x.batch
-	x.markForwarded(x.topic, x.broker, x.messages)
+	x.markForwardedForDedup(x.topic, x.broker, x.messages)
 	*batch = route.Batch{
 		Messages: x.messages, SentAsBatch: x.isBatch(), OrderTicket: &x.orderTicket, ShardKey: x.conn.id,
 	}
@@ -212,7 +212,7 @@ func (x *pendingSend) prepareBatch() error {
 	if asked.hasPriority {
 		applyPriority(x.topic, batch)
 	}
-	if err := s.addLiteQueues(x.ctx, x.topic, x.messages); err != nil {
+	if err := s.setLiteQueueProperty(x.ctx, x.topic, x.messages); err != nil {
 		return err
 	}
 	if batch.HasPriority {
@@ -221,7 +221,7 @@ func (x *pendingSend) prepareBatch() error {
 	}
 	if batch.Half {
 		x.rememberCaller()
-		s.beginTransaction(x.conn, first, x.Field(x.sendFields().group))
+		s.markHalfMessageSender(x.conn, first, x.Field(x.sendFields().producerGroup))
 	}
 	// The client may not have sent a heartbeat yet.
 	if id := asked.replyTo; id != "" && len(id) <= rocketmq.MaxClassicClientID {
@@ -243,9 +243,9 @@ func (x *pendingSend) store() error {
 		return x.storeAtHomes()
 	}
 	if x.OneWay() {
-		return b.putOneWay(x.ctx, x.topic, x.queueID, x.batch, x.brokerRefusal)
+		return b.putOneWay(x.ctx, x.topic, x.queueID, x.batch, x.chosenBrokerErr)
 	}
-	err := x.brokerRefusal
+	err := x.chosenBrokerErr
 	if err == nil {
 		x.results, err = b.StoreBatch(x.ctx, x.queueID, x.batch, b.Down() && x.topic.CanSendElsewhere(b.Broker))
 	}
@@ -392,7 +392,7 @@ func (b *Broker) StoreBatch(
 		b.inFlight.count.Add(1)
 	}
 	results, err := b.Put(ctx, queueID, batch, elsewhere)
-	b.finishSend(began, err == nil && results[0].GetStatus() == client.StatusOK)
+	b.recordSendEnd(began, err == nil && results[0].GetStatus() == client.StatusOK)
 	if e := errdefs.As(err); e != nil && strings.HasSuffix(e.Field, "[DELAY]") && e.Meta["max"] != "" {
 		m := batch.Messages[0]
 		if level, invalid := strconv.ParseInt(m.Property(record.PropertyDelay), 10, 32); invalid == nil {
@@ -423,7 +423,7 @@ func (s *Server) recallMessage(ctx context.Context, r *Request) (Answer, error) 
 	text, err := base64.URLEncoding.DecodeString(r.RequiredField("recallHandle"))
 	words := strings.Split(string(text), " ")
 	if err != nil || len(words) != 5 || s.broker(words[2]) == nil {
-		r.Fail(errdefs.Invalid("recallHandle", "is of no broker group of this proxy").WithRemedy("pass it on unchanged"))
+		r.RecordErr(errdefs.Invalid("recallHandle", "is of no broker group of this proxy").WithRemedy("pass it on unchanged"))
 	}
 	if r.Err != nil {
 		return Answer{}, r.Err

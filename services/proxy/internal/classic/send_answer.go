@@ -83,7 +83,7 @@ func (x *pendingSend) answerStored(a Answer) (mustWrite bool) {
 	*c.openChunk = template.Append(*c.openChunk, x.Encoding, x.Opaque, 0, frame.Bytes(ids[:len(ids)-1]),
 		frame.Number(int64(first.GetQueueId())), frame.Number(max(0, first.GetQueueOffset())),
 		textUnlessEmpty(id), textUnlessEmpty(handle))
-	return c.countQueued(len(*c.openChunk) - before)
+	return c.accountQueuedBytes(len(*c.openChunk) - before)
 }
 
 func textUnlessEmpty(text string) frame.Value {

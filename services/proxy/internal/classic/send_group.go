@@ -71,7 +71,7 @@ func (c *conn) tryFindDestination(x *pendingSend) bool {
 	if rights.IsCopy(name) || isRetryTopic(name) || x.Caller.HasQuota() || x.broker.Down() {
 		return false
 	}
-	c.stageSendsFor(x.broker)
+	c.switchStagingBroker(x.broker)
 	if g.lastTopic.Name != name {
 		var cached bool
 		if g.lastTopic, cached = c.server.core.CachedTopicAt(x.broker.Broker, name); !cached {
@@ -80,27 +80,27 @@ func (c *conn) tryFindDestination(x *pendingSend) bool {
 	}
 	data, there := g.lastTopic.QueuesAt(x.broker.Broker)
 	if !there || x.queueID < 0 || x.queueID >= g.lastTopic.AcceptingQueues(data) ||
-		needsTypeLookup(g.lastTopic, x.messages) {
+		needsTopicTypeLookup(g.lastTopic, x.messages) {
 		return false
 	}
 	x.topic = g.lastTopic
 	if c.server.core.NeedsLiteLookup(x.topic) && !x.tryRouteToHome() {
 		return false
 	}
-	c.stageSendsFor(x.broker)
+	c.switchStagingBroker(x.broker)
 	return true
 }
 
-// stageSendsFor starts the sends that the reader has checked, unless they are for this broker group too.
-func (c *conn) stageSendsFor(b *Broker) {
+// switchStagingBroker starts the sends that the reader has checked, unless they are for this broker group too.
+func (c *conn) switchStagingBroker(b *Broker) {
 	if c.stagedSends.broker != b {
-		c.startSends()
+		c.startStagedSends()
 		c.stagedSends.broker = b
 	}
 }
 
-// startSends starts the sends that the reader has checked. The reader calls it before it waits for anything.
-func (c *conn) startSends() {
+// startStagedSends starts the sends that the reader has checked. The reader calls it before it waits for anything.
+func (c *conn) startStagedSends() {
 	g := &c.stagedSends
 	if len(g.putAttempts) > 0 {
 		g.broker.DataPath.Start(c.id, c, g.putAttempts)
@@ -141,7 +141,7 @@ func (x *pendingSend) runSteps(steps ...func() error) {
 	}
 }
 
-// authorizeAndParse is the first step of a send. It checks the right, and reads the request by readSend.
+// authorizeAndParse is the first step of a send. It checks the right, and reads the request by parseSend.
 func (x *pendingSend) authorizeAndParse() error {
 	s := x.conn.server
 	x.ctx = x.startSpan(s.sendContext(x.Request))
@@ -160,7 +160,7 @@ func (x *pendingSend) finish(err error) (mustWrite bool) {
 		c.server.sendDeadlines.recordFailure(r, r.firstTryAt)
 	}
 	x.endSpan(a, err)
-	a = c.server.recordOutcome(r.requestType, r, a, err)
+	a = c.server.recordAndBuildAnswer(r.requestType, r, a, err)
 	defer c.finishRequest(x.chargedBytes, r)
 	defer r.release()
 	r.orderTicket.End()

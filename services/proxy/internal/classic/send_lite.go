@@ -47,14 +47,14 @@ func (x *pendingSend) tryRouteToHome() bool {
 	if home.Down() || x.orderTicket.Behind() {
 		return false
 	}
-	x.redirect(home)
+	x.redirectToHome(home)
 	return true
 }
 
 // routeToHome makes the home of the messages the destination of a send to a parent topic.
 func (x *pendingSend) routeToHome() error {
 	s := x.conn.server
-	if len(s.brokers) > 1 && needsTypeLookup(x.topic, x.messages) {
+	if len(s.brokers) > 1 && needsTopicTypeLookup(x.topic, x.messages) {
 		if t, err := s.core.CurrentTopic(x.ctx, x.messages[0].Topic); err == nil { // prepare reports a failure.
 			x.topic = t
 		}
@@ -69,11 +69,11 @@ func (x *pendingSend) routeToHome() error {
 	if err != nil {
 		return err
 	}
-	x.brokerRefusal = nil
+	x.chosenBrokerErr = nil
 	if slices.ContainsFunc(homes, func(home route.QueueData) bool { return home.Broker != homes[0].Broker }) {
 		x.homeByMessage = homes
 	} else {
-		x.redirect(homes[0])
+		x.redirectToHome(homes[0])
 	}
 	return nil
 }
@@ -91,7 +91,7 @@ func (x *pendingSend) findHomes() ([]route.QueueData, error) {
 	for name, indexes := range indexesByName {
 		searches.Go(func() error {
 			home, there := x.topic.QueuesAt(x.broker.Broker)
-			err := x.brokerRefusal
+			err := x.chosenBrokerErr
 			if rocketmq.CheckLiteTopic(name) == nil {
 				home, err = x.conn.server.core.LiteHome(ctx, x.topic, name)
 			} else if !there && err == nil { // The lookup in routeToHome has found the topic deleted there.
@@ -106,15 +106,15 @@ func (x *pendingSend) findHomes() ([]route.QueueData, error) {
 	return homes, searches.Wait()
 }
 
-// redirect points a send at its home, and exchanges its ordering ticket. No earlier ticket may be outstanding.
-func (x *pendingSend) redirect(home route.QueueData) {
+// redirectToHome points a send at its home, and exchanges its ordering ticket. No earlier ticket may be outstanding.
+func (x *pendingSend) redirectToHome(home route.QueueData) {
 	x.hasHomeBroker, x.isRedirected = true, home.Broker != x.broker.Broker
 	x.broker, x.queueID = x.conn.server.broker(home.Name), x.queueAtHome(home)
-	x.takeHomeTicket(home, &x.homeOrderTicket)
+	x.takeHomeOrderTicket(home, &x.homeOrderTicket)
 	x.orderTicket.End()
 }
 
-func (x *pendingSend) takeHomeTicket(home route.QueueData, t *turn.Turn) {
+func (x *pendingSend) takeHomeOrderTicket(home route.QueueData, t *turn.Turn) {
 	x.conn.sendOrder.Take(turn.Queue{Broker: home.Name, Topic: x.topic.Name, ID: rocketmq.TypeLite}, t)
 }
 
@@ -124,7 +124,7 @@ func (x *pendingSend) queueAtHome(home route.QueueData) int32 {
 	if home.Broker == x.broker.Broker && queueID < x.topic.AcceptingQueues(home) {
 		return queueID
 	}
-	return queueID % max(home.QueuesInUse(), 1)
+	return queueID % max(home.UsableWriteQueues(), 1)
 }
 
 // batchPart holds the messages of a batch that have the same home.
@@ -140,7 +140,7 @@ func (x *pendingSend) splitByHome() (parts []*batchPart) {
 		at := slices.IndexFunc(parts, func(p *batchPart) bool { return p.homeBroker.Broker == home.Broker })
 		if at < 0 {
 			batch := route.Batch{SentAsBatch: true, ShardKey: x.batch.ShardKey, OrderTicket: new(turn.Turn)}
-			x.takeHomeTicket(home, batch.OrderTicket)
+			x.takeHomeOrderTicket(home, batch.OrderTicket)
 			at, parts = len(parts), append(parts, &batchPart{homeBroker: home, batch: batch})
 		}
 		p := parts[at]

@@ -36,7 +36,7 @@ const (
 // fewProperties is how many properties are checked for a repeated name without a map.
 const fewProperties = 16
 
-func checkProperties(text string) error {
+func checkPropertiesSize(text string) error {
 	if len(text) > record.MaxProperties {
 		return errdefs.Invalid("properties", "have %d bytes, more than the %d allowed", len(text), record.MaxProperties).
 			WithRemedy("put long values into the body")
@@ -50,7 +50,7 @@ func parseProperties(text string) ([]byte, error) {
 	if !utf8.ValidString(text) {
 		text = strings.ToValidUTF8(text, string(utf8.RuneError))
 	}
-	if err := checkProperties(text); err != nil {
+	if err := checkPropertiesSize(text); err != nil {
 		return nil, err
 	}
 	props, names, mayRepeat := make([]byte, 0, len(text)+1), make([]string, 0, fewProperties), false

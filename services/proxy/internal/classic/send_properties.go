@@ -17,8 +17,8 @@ import (
 // propShardingKey is the message group of a FIFO message.
 const propShardingKey = "__SHARDINGKEY"
 
-// dropLiteQueues takes the queues of lite topics out of the light queues that the producer has named itself.
-func dropLiteQueues(messages []node.Message) {
+// dropClientSetLiteQueues takes the queues of lite topics out of the light queues that the producer has named itself.
+func dropClientSetLiteQueues(messages []node.Message) {
 	for i := range messages {
 		m := &messages[i]
 		if bytes.Contains(m.Properties, []byte(rocketmq.LiteQueuePrefix)) {
@@ -50,8 +50,8 @@ func liteTopicOf(m *node.Message) string {
 	return m.Property(rocketmq.PropertyLiteTopic)
 }
 
-// needsTypeLookup reports whether addLiteQueues would look the topic up again.
-func needsTypeLookup(t route.Topic, messages []node.Message) bool {
+// needsTopicTypeLookup reports whether setLiteQueueProperty would look the topic up again.
+func needsTopicTypeLookup(t route.Topic, messages []node.Message) bool {
 	for i := 0; i < len(messages) && t.Type != rocketmq.TypeLite; i++ {
 		if liteTopicOf(&messages[i]) != "" {
 			return true
@@ -60,9 +60,9 @@ func needsTypeLookup(t route.Topic, messages []node.Message) bool {
 	return false
 }
 
-// addLiteQueues names the light queue in each message that has a lite topic. In a topic of another type than LITE,
+// setLiteQueueProperty names the light queue in each message that has a lite topic. In a topic of another type than LITE,
 // the lite topic is a property like any other.
-func (s *Server) addLiteQueues(ctx context.Context, t route.Topic, messages []node.Message) error {
+func (s *Server) setLiteQueueProperty(ctx context.Context, t route.Topic, messages []node.Message) error {
 	for i := range messages {
 		m := &messages[i]
 		name := liteTopicOf(m)
@@ -101,13 +101,13 @@ func applyPriority(t route.Topic, batch *route.Batch) {
 // storagePropertiesRoom is left in a record for the properties that the storage adds, in bytes.
 const storagePropertiesRoom = 256
 
-// markForwarded names the producer group in each consumed message that is forwarded to a topic with deduplication. Two
+// markForwardedForDedup names the producer group in each consumed message that is forwarded to a topic with deduplication. Two
 // applications can forward equal messages, and only the group tells their sends from a duplicate.
-func (r *Request) markForwarded(t route.Topic, b *Broker, messages []node.Message) {
+func (r *Request) markForwardedForDedup(t route.Topic, b *Broker, messages []node.Message) {
 	if data, _ := t.QueuesAt(b.Broker); data.Config.GetAttributes()[rocketmq.AttributeDedupWindow] == "" {
 		return
 	}
-	group := r.Field(r.sendFields().group)
+	group := r.Field(r.sendFields().producerGroup)
 	for i := range messages {
 		m := &messages[i]
 		received := m.Property(record.PropertyConsumed) != "" || m.Property(propRegion) != ""

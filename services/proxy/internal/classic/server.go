@@ -33,8 +33,8 @@ type Options struct {
 	ClusterName string
 	// Advertise has the host:port at which clients reach a broker group, by its name; "" stands for all other groups.
 	Advertise map[string]string
-	// InternalPorts are the ports whose clients reach the proxy directly, so that Advertise does not apply to them.
-	InternalPorts []int
+	// PortsWithoutAdvertise are the ports whose clients reach the proxy directly, so that Advertise does not apply to them.
+	PortsWithoutAdvertise []int
 	// PortByBroker has the port that serves only one broker group, by its name.
 	PortByBroker map[string]uint16
 	// AutoCreateTopics lets a send create its topic, with at most DefaultQueues queues in each broker group.
@@ -55,8 +55,8 @@ type Options struct {
 	OpenVIPPorts func()
 	// ProxyView returns what is known of the proxies that routes may name.
 	ProxyView func(context.Context) *peers.View
-	// ReachesNoProxy reports whether the proxy is isolated and hears from no other proxy.
-	ReachesNoProxy func() bool
+	// IsIsolatedFromPeers reports whether the proxy is isolated and hears from no other proxy.
+	IsIsolatedFromPeers func() bool
 
 	Log   *slog.Logger
 	Meter metric.Meter
@@ -86,12 +86,12 @@ type Server struct {
 	cpuPacer         grpcx.Pacer
 	resolvedHosts    sync.Map // the host of an advertised address -> netip.Addr
 
-	acceptedConns     atomic.Uint32 // counts connections
+	acceptedConnCount atomic.Uint32 // counts connections
 	sendDeadlines     sendDeadlines
 	pullContexts      sharedContexts
 	redirectAddresses atomic.Pointer[map[string]string] // the addresses that RedirectRoutes has set
 
-	shortensPulls atomic.Bool // says that long polls last briefHold at most
+	shortensLongPolls atomic.Bool // says that long polls last briefHold at most
 
 	stopping     chan struct{} // closed when Run begins to stop
 	mu           sync.Mutex    // guards conns, and the closing of stopping
@@ -128,10 +128,10 @@ func (s *Server) connections() []*conn {
 	return slices.Collect(maps.Keys(s.conns))
 }
 
-// Serve takes over a connection, and returns at once.
-func (s *Server) Serve(nc net.Conn) { s.serve(nc, Port{}) }
+// ServeConn takes over a connection, and returns at once.
+func (s *Server) ServeConn(nc net.Conn) { s.serveConnOnPort(nc, Port{}) }
 
-func (s *Server) serve(nc net.Conn, port Port) {
+func (s *Server) serveConnOnPort(nc net.Conn, port Port) {
 	c := newConn(s, nc, port)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -154,8 +154,8 @@ func (s *Server) serve(nc net.Conn, port Port) {
 	})
 }
 
-// Accept serves a further port until ctx ends. secure makes the handshake of a connection.
-func (s *Server) Accept(ctx context.Context, ln net.Listener, port Port, secure func(net.Conn) (net.Conn, error)) {
+// ServeListener serves a further port until ctx ends. secure makes the handshake of a connection.
+func (s *Server) ServeListener(ctx context.Context, ln net.Listener, port Port, secure func(net.Conn) (net.Conn, error)) {
 	var handshakes sync.WaitGroup
 	defer handshakes.Wait()
 	defer context.AfterFunc(ctx, func() { _ = ln.Close() })()
@@ -173,7 +173,7 @@ func (s *Server) Accept(ctx context.Context, ln net.Listener, port Port, secure 
 		handshakes.Go(func() {
 			stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
 			if nc, err := secure(raw); stop() && err == nil {
-				s.serve(nc, port)
+				s.serveConnOnPort(nc, port)
 			} else {
 				_ = raw.Close() // secure has reported it
 			}
@@ -219,13 +219,13 @@ func (s *Server) handle(k *RequestType, r *Request) (a Answer) {
 	if r.pull != nil {
 		a, err = r.pull.endStep(s.resumePull(r.pull))
 	} else {
-		a, err = s.beginRequest(k, r)
+		a, err = s.dispatchNewRequest(k, r)
 	}
-	return s.recordOutcome(k, r, a, err)
+	return s.recordAndBuildAnswer(k, r, a, err)
 }
 
-// recordOutcome measures and logs the outcome of a request, and returns its answer.
-func (s *Server) recordOutcome(k *RequestType, r *Request, a Answer, err error) Answer {
+// recordAndBuildAnswer measures and logs the outcome of a request, and returns its answer.
+func (s *Server) recordAndBuildAnswer(k *RequestType, r *Request, a Answer, err error) Answer {
 	switch {
 	case err == nil:
 	case errors.Is(err, errParked):
@@ -243,8 +243,8 @@ func (s *Server) recordOutcome(k *RequestType, r *Request, a Answer, err error) 
 	return a
 }
 
-// beginRequest gives a request its context, and carries it out.
-func (s *Server) beginRequest(k *RequestType, r *Request) (Answer, error) {
+// dispatchNewRequest gives a request its context, and carries it out.
+func (s *Server) dispatchNewRequest(k *RequestType, r *Request) (Answer, error) {
 	r.startedAt = time.Now()
 	ctx, cancel := s.contextFor(r)
 	defer cancel()
@@ -265,7 +265,7 @@ func (s *Server) dispatch(ctx context.Context, k *RequestType, r *Request) (a An
 	case k.IsAdminChange && !s.AllowsAdminChanges():
 		err = errAdminDisabled(k.CtlCommand)
 	case k.IsAdminChange:
-		ctx, span := r.StartChangeSpan(ctx)
+		ctx, span := r.StartAdminChangeSpan(ctx)
 		a, err = k.Handler(ctx, r)
 		EndSpan(span, a, err)
 		r.audit(err)

@@ -16,10 +16,10 @@ import (
 // socket writes to a plain TCP connection without waiting. Only the connection's writer calls tryWrite.
 type socket struct {
 	raw syscall.RawConn
-	// writeOnce writes toWrite and sets written. It is made once, because a closure for each write would be allocated.
-	writeOnce func(fd uintptr) bool
-	toWrite   []byte
-	written   int
+	// rawWriteFunc writes toWrite and sets written. It is made once, because a closure for each write would be allocated.
+	rawWriteFunc func(fd uintptr) bool
+	toWrite      []byte
+	written      int
 }
 
 // socketOf returns nil for a connection whose writes may always block, as with TLS.
@@ -29,16 +29,16 @@ func socketOf(nc net.Conn) *socket {
 		return nil
 	}
 	s := &socket{raw: raw}
-	s.writeOnce = func(fd uintptr) bool {
+	s.rawWriteFunc = func(fd uintptr) bool {
 		s.written, _ = syscall.Write(int(fd), s.toWrite) // see tryWrite
 		return true
 	}
 	return s
 }
 
-// resetAtClose chooses whether the kernel resets the connection when its socket is closed, which the death of the
+// setTCPResetOnClose chooses whether the kernel resets the connection when its socket is closed, which the death of the
 // process does too. The Java client 4 fails its pulls after a reset, but waits 30 s for them after an orderly end.
-func resetAtClose(nc net.Conn, on bool) {
+func setTCPResetOnClose(nc net.Conn, on bool) {
 	if secured, ok := nc.(*tls.Conn); ok {
 		nc = secured.NetConn()
 	}
@@ -56,13 +56,13 @@ func resetAtClose(nc net.Conn, on bool) {
 // tryWrite returns how many bytes the socket has taken at once.
 func (s *socket) tryWrite(out []byte) int {
 	s.toWrite, s.written = out, 0
-	_ = s.raw.Write(s.writeOnce) // the ordinary write of the remaining bytes meets a lasting error again
+	_ = s.raw.Write(s.rawWriteFunc) // the ordinary write of the remaining bytes meets a lasting error again
 	s.toWrite = nil
 	return max(s.written, 0)
 }
 
-// discard is a read whose bytes the kernel drops without copying them into room.
-func (s *socket) discard(room []byte) (n int, err error) {
+// discardInput is a read whose bytes the kernel drops without copying them into room.
+func (s *socket) discardInput(room []byte) (n int, err error) {
 	closed := s.raw.Read(func(fd uintptr) bool {
 		for err = syscall.EINTR; errors.Is(err, syscall.EINTR); {
 			n, _, err = syscall.Recvfrom(int(fd), room, syscall.MSG_TRUNC)
@@ -86,13 +86,13 @@ const (
 // socketReader is the socket as the connection's reader sees it. Timers bound its reads, because gRPC lifts the
 // deadlines of a connection after it has handed it over.
 type socketReader struct {
-	conn            *conn
-	watchdog        *time.Timer // closes the connection.
-	inFrame         bool        // A part of the current frame has arrived.
-	frameTimerSet   bool        // The watchdog has been set for that frame.
-	lastReadFull    bool        // The last read has got all that it asked for.
-	readAheadBuffer *[]byte     // holds readAhead; it is nil if that is empty.
-	readAhead       []byte
+	conn             *conn
+	readTimeoutTimer *time.Timer // closes the connection.
+	inFrame          bool        // A part of the current frame has arrived.
+	frameTimerSet    bool        // The watchdog has been set for that frame.
+	lastReadFull     bool        // The last read has got all that it asked for.
+	readAheadBuffer  *[]byte     // holds readAhead; it is nil if that is empty.
+	readAhead        []byte
 }
 
 // Read implements io.Reader.
@@ -122,13 +122,13 @@ func (s *socketReader) Read(p []byte) (n int, err error) {
 // beforeWait starts the sends that the reader has checked, and sets the watchdog. Each frame gets its own time, however
 // long the frames of the same read have waited.
 func (s *socketReader) beforeWait() {
-	s.conn.startSends()
+	s.conn.startStagedSends()
 	switch {
 	case !s.inFrame:
-		s.watchdog.Reset(IdleTimeout)
+		s.readTimeoutTimer.Reset(IdleTimeout)
 	case !s.frameTimerSet:
 		s.frameTimerSet = true
-		s.watchdog.Reset(stallTimeout)
+		s.readTimeoutTimer.Reset(stallTimeout)
 	}
 }
 

@@ -15,10 +15,10 @@ const maxStorageTags = 4096
 // subscription is the filter of one consumer for one topic. Clients check tags again, so a tag filter may pass too
 // much. They do not check SQL92.
 type subscription struct {
-	expression string
-	isSQL      bool
-	version    int64
-	tags       string // the tag filter for the storage; empty passes all messages
+	expression       string
+	isSQL            bool
+	version          int64
+	storageTagFilter string // the tag filter for the storage; empty passes all messages
 	// selector returns nil for a tag filter.
 	selector func() (*filter.Selector, error)
 }
@@ -41,13 +41,15 @@ func newSubscription(expression, kind string) *subscription {
 		return selector, nil
 	})
 	if !sub.isSQL && storageAcceptsTags(expression) {
-		sub.tags = expression
+		sub.storageTagFilter = expression
 	}
 	return sub
 }
 
 // StorageTagFilter returns the filter that a storage gets for a tag expression. An empty one passes all messages.
-func StorageTagFilter(expression string) string { return newSubscription(expression, "").tags }
+func StorageTagFilter(expression string) string {
+	return newSubscription(expression, "").storageTagFilter
+}
 
 // subscriptionOfPull is newSubscription for the strings of a header, which it does not keep.
 func subscriptionOfPull(expression, kind string) *subscription {

@@ -15,16 +15,16 @@ type RequestType struct {
 	// Handler is nil for a request that is not supported.
 	Handler func(context.Context, *Request) (Answer, error)
 	Right   Right
-	// errorCode chooses the code for an error; nil: codeOf.
-	errorCode func(*Request, error) Code
+	// codeForError chooses the code for an error; nil: codeOf.
+	codeForError func(*Request, error) Code
 	// runsOnReader says that the connection's reader runs the handler, which must not wait, even while the proxy stops.
 	runsOnReader bool
 	// IsAdminChange says that the request is audited, and needs Options.AllowAdmin unless rights are enforced.
 	IsAdminChange bool
 	About         string // describes the request in the manual
 	CtlCommand    string // the command of tandemctl that does the same
-	// Replacement says what to do in place of a request that is not supported.
-	Replacement string
+	// UnsupportedAdvice says what to do in place of a request that is not supported.
+	UnsupportedAdvice string
 }
 
 // These are the request codes that are needed outside the table.
@@ -63,15 +63,15 @@ func (s *Server) ProducerRequests() []RequestType {
 			Right: AnyAccount, About: "remove a client from a group",
 		},
 		{
-			Code: sendWithLongNames, Name: "SEND_MESSAGE", Handler: s.readSend, errorCode: sendErrorCode,
+			Code: sendWithLongNames, Name: "SEND_MESSAGE", Handler: s.parseSend, codeForError: sendErrorCode,
 			Right: sendRight, About: "send a message",
 		},
 		{
-			Code: sendWithShortNames, Name: "SEND_MESSAGE_V2", Handler: s.readSend, errorCode: sendErrorCode,
+			Code: sendWithShortNames, Name: "SEND_MESSAGE_V2", Handler: s.parseSend, codeForError: sendErrorCode,
 			Right: sendRight, About: "send a message",
 		},
 		{
-			Code: sendBatch, Name: "SEND_BATCH_MESSAGE", Handler: s.readSend, errorCode: sendErrorCode,
+			Code: sendBatch, Name: "SEND_BATCH_MESSAGE", Handler: s.parseSend, codeForError: sendErrorCode,
 			Right: sendRight, About: "send a batch",
 		},
 		{
@@ -96,13 +96,13 @@ func (s *Server) ProducerRequests() []RequestType {
 // ConsumerRequests lists the requests of consumers.
 func (s *Server) ConsumerRequests() []RequestType {
 	return []RequestType{
-		{Code: pullMessage, Name: "PULL_MESSAGE", Handler: s.pull, About: "pull, with long polling", Right: pullRight},
+		{Code: pullMessage, Name: "PULL_MESSAGE", Handler: s.handlePull, About: "pull, with long polling", Right: pullRight},
 		{
-			Code: litePull, Name: "LITE_PULL_MESSAGE", Handler: s.pull,
+			Code: litePull, Name: "LITE_PULL_MESSAGE", Handler: s.handlePull,
 			Right: pullRight, About: "pull, with long polling",
 		},
 		{
-			Code: 14, Name: "QUERY_CONSUMER_OFFSET", Handler: s.queryOffset, errorCode: successWithoutOffset,
+			Code: 14, Name: "QUERY_CONSUMER_OFFSET", Handler: s.queryOffset, codeForError: successWithoutOffset,
 			Right: OnGroupAndTopic(SubOrGet, "consumerGroup"),
 			About: "get a consumer group's offset",
 		},
@@ -128,12 +128,12 @@ func (s *Server) ConsumerRequests() []RequestType {
 			Right: OnTopic(SubOrGet), About: "get the store time of a queue's oldest message",
 		},
 		{
-			Code: 36, Name: "CONSUMER_SEND_MSG_BACK", Handler: s.sendBack, errorCode: sendBackErrorCode,
+			Code: 36, Name: "CONSUMER_SEND_MSG_BACK", Handler: s.sendBack, codeForError: sendBackErrorCode,
 			Right: OnGroup(rights.Sub, "group").WithNote("Sub on the message's topic"),
 			About: "retry a message later, or make it a dead letter",
 		},
 		{
-			Code: 38, Name: "GET_CONSUMER_LIST_BY_GROUP", Handler: s.listMembers, errorCode: noAnswerForGoClient,
+			Code: 38, Name: "GET_CONSUMER_LIST_BY_GROUP", Handler: s.listMembers, codeForError: noAnswerForGoClient,
 			Right: OnGroup(SubOrGet, "consumerGroup"),
 			About: "list a consumer group's members on all proxies",
 		},
@@ -169,12 +169,12 @@ func (s *Server) AddRequestTypes(types []RequestType) error {
 
 // unknownRequest stands for all codes that the table lacks, so that clients cannot add labels to the metrics.
 var unknownRequest = &RequestType{
-	Name: "UNKNOWN_REQUEST", Right: AnyAccount, Replacement: "`tandemctl --help` lists the commands",
+	Name: "UNKNOWN_REQUEST", Right: AnyAccount, UnsupportedAdvice: "`tandemctl --help` lists the commands",
 }
 
 // UnsupportedError returns the error for a request that is not supported.
 func (k *RequestType) UnsupportedError(code int32) error {
-	return Refuse(NotSupported, "request type %d not supported: %s", code, k.Replacement)
+	return Refuse(NotSupported, "request type %d not supported: %s", code, k.UnsupportedAdvice)
 }
 
 func (s *Server) requestType(code int32) *RequestType {
@@ -187,8 +187,8 @@ func (s *Server) requestType(code int32) *RequestType {
 // errorAnswer returns the answer for an error.
 func (k *RequestType) errorAnswer(r *Request, err error) Answer {
 	a := Answer{Code: codeOf(err), Remark: remarkOf(err)}
-	if k.errorCode != nil {
-		a.Code = k.errorCode(r, err)
+	if k.codeForError != nil {
+		a.Code = k.codeForError(r, err)
 	}
 	if a.Code == success && r.Language == frame.CPP { // see successWithoutOffset
 		a.Fields = offsetAnswer(cppUnknownOffset).Fields

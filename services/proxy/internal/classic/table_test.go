@@ -77,7 +77,7 @@ func supportPage() string {
 	}
 	page.WriteString("\n## Not supported\n\nFor a caller with an account, the proxy answers these requests with the " +
 		"error code 3 (not supported).\nIt gives the same answer to every request that this page does not list.\n\n")
-	writeGroups(&page, "- %s: %s.\n", unsupported, func(k classic.RequestType) string { return k.Replacement })
+	writeGroups(&page, "- %s: %s.\n", unsupported, func(k classic.RequestType) string { return k.UnsupportedAdvice })
 	return page.String()
 }
 

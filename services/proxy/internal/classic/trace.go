@@ -49,8 +49,8 @@ func (x *pendingSend) endSpan(a Answer, err error) {
 	EndSpan(span, a, err)
 }
 
-// StartChangeSpan begins the trace of an operator's change, such as mqadmin's updateTopic.
-func (r *Request) StartChangeSpan(ctx context.Context) (context.Context, trace.Span) {
+// StartAdminChangeSpan begins the trace of an operator's change, such as mqadmin's updateTopic.
+func (r *Request) StartAdminChangeSpan(ctx context.Context) (context.Context, trace.Span) {
 	return tracing.StartEvent(ctx, r.conn.server.opts.Tracer, r.requestType.Name, serverSpan...)
 }
 

@@ -22,13 +22,13 @@ import (
 // innerProducerGroup is the group that every Java client has for its own sends.
 const innerProducerGroup = "CLIENT_INNER_PRODUCER"
 
-// producer is what a connection has said of its producers. The connection's lock guards it.
-type producer struct {
-	id           string // marks its half messages, as the client's id is not known before its first heartbeat
-	groups       []string
-	registration *core.Producer
-	language     string
-	version      int32
+// connProducerState is what a connection has said of its producers. The connection's lock guards it.
+type connProducerState struct {
+	senderID          string // marks its half messages, as the client's id is not known before its first heartbeat
+	groups            []string
+	checkRegistration *core.Producer
+	language          string
+	version           int32
 }
 
 // changeProducerGroups sets the producer groups whose transaction checks a connection gets, and returns its id.
@@ -38,18 +38,18 @@ func (s *Server) changeProducerGroups(c *conn, change func(groups []string) []st
 	p := &c.producer
 	groups := slices.Compact(slices.Sorted(slices.Values(change(slices.Clone(p.groups)))))
 	if groups = groups[:min(len(groups), core.MaxTopics)]; slices.Equal(groups, p.groups) {
-		return p.id
+		return p.senderID
 	}
-	before := p.registration
-	p.id, p.groups, p.registration = cmp.Or(p.id, "classic-"+rand.Text()), groups, nil
+	before := p.checkRegistration
+	p.senderID, p.groups, p.checkRegistration = cmp.Or(p.senderID, "classic-"+rand.Text()), groups, nil
 	if len(groups) > 0 {
-		p.registration = &core.Producer{ID: p.id, Ask: c.checkTransaction}
-		s.core.Producers.Add(p.registration, groups)
+		p.checkRegistration = &core.Producer{ID: p.senderID, Ask: c.checkTransaction}
+		s.core.Producers.Add(p.checkRegistration, groups)
 	}
 	if before != nil {
 		s.core.Producers.Remove(before)
 	}
-	return p.id
+	return p.senderID
 }
 
 func (s *Server) forgetProducer(c *conn) {
@@ -62,9 +62,9 @@ func IsProducerGroup(group string) bool {
 	return at < 0 && group != "" && len(group) <= rocketmq.MaxGroup && group != innerProducerGroup
 }
 
-// beginTransaction marks a half message, so that its checks go to this connection first. A message that was consumed
+// markHalfMessageSender marks a half message, so that its checks go to this connection first. A message that was consumed
 // and is forwarded still names the group of its first producer, and only that group can answer for it.
-func (s *Server) beginTransaction(c *conn, m *node.Message, own string) {
+func (s *Server) markHalfMessageSender(c *conn, m *node.Message, own string) {
 	own = strings.Clone(own) // The stored name must not keep the whole header alive.
 	if group := cmp.Or(m.Property(propProducerGroup), own); group == own && IsProducerGroup(own) {
 		m.SetProperty(propProducerGroup, own)
@@ -104,16 +104,16 @@ func (c *conn) checkTransaction(from *route.Broker, check *client.Check) bool {
 // endTransaction commits a transaction or rolls it back. Clients do not wait, so a check repairs a failure.
 func (s *Server) endTransaction(ctx context.Context, r *Request) (Answer, error) {
 	b, first := r.transactionBroker()
-	group, offset, id := r.RequiredField("producerGroup"), r.Offset("commitLogOffset"), r.RequiredField("msgId")
+	group, offset, id := r.RequiredField("producerGroup"), r.OffsetField("commitLogOffset"), r.RequiredField("msgId")
 	decision := client.Undecided
-	switch outcome := r.Int32("commitOrRollback"); outcome {
+	switch outcome := r.Int32Field("commitOrRollback"); outcome {
 	case record.TransactionNone:
 	case record.TransactionCommit:
 		decision = client.Commit
 	case record.TransactionRollback:
 		decision = client.RollBack
 	default:
-		r.Fail(errdefs.Invalid("commitOrRollback", "%d is none of 0, 8 and 12", outcome))
+		r.RecordErr(errdefs.Invalid("commitOrRollback", "%d is none of 0, 8 and 12", outcome))
 	}
 	if r.Err != nil || decision == client.Undecided {
 		return Answer{}, r.Err

@@ -22,8 +22,8 @@ const (
 // flushRounds bounds the writes of one flush, so that the answers of others cannot keep its caller for long.
 const flushRounds = 4
 
-// chunk holds encoded frames, and the pooled buffer in which they lie.
-type chunk struct {
+// writeChunk holds encoded frames, and the pooled buffer in which they lie.
+type writeChunk struct {
 	frames []byte
 	buffer *[]byte
 }
@@ -57,7 +57,7 @@ func (c *conn) queueAnswer(r *Request, a Answer) (mustWrite bool) {
 		return false
 	}
 	if r.answerBuffer != nil && len(a.Body) >= max(largeBody, cap(*r.answerBuffer)/4) { // only the body is budgeted
-		return c.answerInPlace(r, a)
+		return c.queueAnswerWithoutCopy(r, a)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -70,9 +70,9 @@ func (c *conn) queueAnswer(r *Request, a Answer) (mustWrite bool) {
 	}, a.Body)
 }
 
-// answerInPlace queues an answer whose body lies behind headerRoom in the request's buffer, without copying it. The
+// queueAnswerWithoutCopy queues an answer whose body lies behind headerRoom in the request's buffer, without copying it. The
 // writer takes the buffer over.
-func (c *conn) answerInPlace(r *Request, a Answer) (mustWrite bool) {
+func (c *conn) queueAnswerWithoutCopy(r *Request, a Answer) (mustWrite bool) {
 	all := (*r.answerBuffer)[:headerRoom+len(a.Body)]
 	header := r.pull.appendHeader(all[:0:headerRoom], a)
 	frames := all[headerRoom-len(header):]
@@ -82,9 +82,9 @@ func (c *conn) answerInPlace(r *Request, a Answer) (mustWrite bool) {
 	if syncx.IsClosed(c.closed) || c.draining.writesClosed {
 		return false
 	}
-	c.closeChunk()
-	c.queuedChunks, r.answerBuffer = append(c.queuedChunks, chunk{frames, r.answerBuffer}), nil
-	return c.countQueued(len(frames))
+	c.sealOpenChunk()
+	c.queuedChunks, r.answerBuffer = append(c.queuedChunks, writeChunk{frames, r.answerBuffer}), nil
+	return c.accountQueuedBytes(len(frames))
 }
 
 // pushRequest sends a request to the client, unless the client has stopped reading. If to is nil, it is one-way.
@@ -122,7 +122,7 @@ func (c *conn) queueFrame(header *frame.Command, body []byte) (mustWrite bool) {
 	c.openChunk = growBuffer(c.openChunk, headerRoom+len(body))
 	before := len(*c.openChunk)
 	*c.openChunk = append(frame.Append(*c.openChunk, header, len(body)), body...)
-	return c.countQueued(len(*c.openChunk) - before)
+	return c.accountQueuedBytes(len(*c.openChunk) - before)
 }
 
 // queuePullAnswer is queueFrame for the answer to a pull.
@@ -133,28 +133,28 @@ func (c *conn) queuePullAnswer(r *Request, a Answer) (mustWrite bool) {
 	c.openChunk = growBuffer(c.openChunk, headerRoom+len(a.Body))
 	before := len(*c.openChunk)
 	*c.openChunk = append(r.pull.appendHeader(*c.openChunk, a), a.Body...)
-	return c.countQueued(len(*c.openChunk) - before)
+	return c.accountQueuedBytes(len(*c.openChunk) - before)
 }
 
-// countQueued counts the bytes of a frame. It needs the lock, and reports whether the caller must start write.
-func (c *conn) countQueued(n int) (mustWrite bool) {
+// accountQueuedBytes counts the bytes of a frame. It needs the lock, and reports whether the caller must start write.
+func (c *conn) accountQueuedBytes(n int) (mustWrite bool) {
 	c.unsentBytes += n
 	c.countMemory(n)
 	mustWrite, c.writing = !c.writing, true
 	return mustWrite
 }
 
-// closeChunk lets no further frame join the ones in openChunk. It needs the lock.
-func (c *conn) closeChunk() {
+// sealOpenChunk lets no further frame join the ones in openChunk. It needs the lock.
+func (c *conn) sealOpenChunk() {
 	if c.openChunk != nil {
-		c.queuedChunks, c.openChunk = append(c.queuedChunks, chunk{*c.openChunk, c.openChunk}), nil
+		c.queuedChunks, c.openChunk = append(c.queuedChunks, writeChunk{*c.openChunk, c.openChunk}), nil
 	}
 }
 
 // nextChunk takes the oldest frames that are queued, if any. It needs the lock.
-func (c *conn) nextChunk() (next chunk) {
+func (c *conn) nextChunk() (next writeChunk) {
 	if len(c.queuedChunks) == 0 {
-		c.closeChunk()
+		c.sealOpenChunk()
 	}
 	if len(c.queuedChunks) > 0 {
 		next = c.queuedChunks[0]

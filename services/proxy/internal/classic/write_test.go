@@ -27,8 +27,8 @@ func TestFlushDoesNotWaitForAClientThatDoesNotRead(t *testing.T) {
 	want := bytes.Repeat([]byte("eleven byte"), 1<<20)
 	c := &conn{server: new(Server), netConn: nc, socket: socketOf(nc), close: func() {}}
 	c.writeTimer = time.NewTimer(stallTimeout)
-	c.queuedChunks = []chunk{{frames: want[:5]}, {frames: want[5:]}}
-	c.countQueued(len(want))
+	c.queuedChunks = []writeChunk{{frames: want[:5]}, {frames: want[5:]}}
+	c.accountQueuedBytes(len(want))
 	c.flushNonBlocking()
 	got := make([]byte, len(want))
 	if _, err := io.ReadFull(client, got); err != nil || !bytes.Equal(got, want) {

@@ -38,7 +38,7 @@ type rig struct {
 func newRig(t *testing.T, checkTypes bool) *rig {
 	t.Helper()
 	r := &rig{t: t}
-	o := route.Options{Log: slog.New(slog.NewTextHandler(&r.log, nil)), Meter: noop.Meter{}, CreateGroups: true}
+	o := route.Options{Log: slog.New(slog.NewTextHandler(&r.log, nil)), Meter: noop.Meter{}, AutoCreateGroups: true}
 	for _, name := range []string{"a", "b"} {
 		master, tables := clienttest.Start(t, clienttest.Options{}), configtest.Start(t, 1)
 		master.OnStatus(func(s *storagev1.StatusResponse) { s.BrokerName = name })

@@ -37,7 +37,7 @@ func (m *LiteMember) isBehind(t route.Topic, b *route.Broker) bool {
 	if len(t.QueueDatas) == 1 {
 		return false
 	}
-	back := b.RecoveredAt()
+	back := b.LongOutageEndedAt()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return time.Since(back) < listTime && m.link(b).replaced.Before(back)
@@ -107,7 +107,7 @@ func (m *LiteMember) renewAt(ctx context.Context, t route.Topic, b *route.Broker
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	back := b.RecoveredAt()
+	back := b.LongOutageEndedAt()
 	m.mu.Lock()
 	if !m.complete || m.synced.Before(back) {
 		m.names, m.complete = map[string]bool{}, false

@@ -26,7 +26,7 @@ func findSplitStarts(ctx context.Context, t route.Topic, change *coordinator.Lit
 	queue := rocketmq.LiteQueue(t.Name, change.GetAdd()[0])
 	// The change itself fails at a broker group that is down.
 	found, _ := route.AskAll(t.QueueDatas, func(s route.QueueData) (*litehome.Part, error) {
-		return s.LitePart(ctx, queue)
+		return s.FetchLiteQueue(ctx, queue)
 	})
 	parts := slices.DeleteFunc(slices.Clone(found), func(p *litehome.Part) bool { return p == nil })
 	if len(parts) < 2 {

@@ -32,8 +32,8 @@ type Announcer struct {
 	Cluster               *route.Cluster
 	// ClassicAddresses has the host:port at which classic clients reach each broker group here, where that is known.
 	ClassicAddresses map[string]string
-	// ReachedLimits returns the limits that the proxy has lately reached. It may be nil.
-	ReachedLimits func() []*clusterv1.Limit
+	// RecentlyHitLimits returns the limits that the proxy has lately reached. It may be nil.
+	RecentlyHitLimits func() []*clusterv1.Limit
 	// HasAdvertisedAddress reports whether a broker group's classic address is from classic.advertise.
 	HasAdvertisedAddress func(broker string) bool
 	// RouteMode is the key classic.routes.
@@ -42,21 +42,21 @@ type Announcer struct {
 	LocalStorage *clusterv1.Node
 	// Ready is the proxy's health check.
 	Ready func(context.Context) error
-	// DescribeClassic describes the classic ports and their clients. It is called once a second.
-	DescribeClassic func() *clusterv1.ClassicAccess
+	// DescribeClassicPorts describes the classic ports and their clients. It is called once a second.
+	DescribeClassicPorts func() *clusterv1.ClassicAccess
 	// ExpiringCertificates returns the expiring certificates of the proxy. It may be nil.
 	ExpiringCertificates func() []*clusterv1.ExpiringCertificate
 
-	log              *slog.Logger
-	network          *network.Network
-	draining         atomic.Bool
-	stopBegun        chan struct{}
-	classicAccess    atomic.Pointer[clusterv1.ClassicAccess] // It is the last result of DescribeClassic.
-	directory        directory
-	configSyncsAsked atomic.Int32 // It counts the config sync nodes that were asked once.
-	cachedView       atomic.Pointer[datedView]
+	log                  *slog.Logger
+	network              *network.Network
+	draining             atomic.Bool
+	stopBegun            chan struct{}
+	cachedClassicPorts   atomic.Pointer[clusterv1.ClassicAccess] // It is the last result of DescribeClassicPorts.
+	peerReports          reportCache
+	askedConfigSyncCount atomic.Int32 // It counts the config sync nodes that were asked once.
+	cachedView           atomic.Pointer[datedView]
 	// WatchMasters sets these three.
-	cutOff, isolated, hearsNoPeer atomic.Bool
+	cutOffFromMaster, isolated, hearsNoPeer atomic.Bool
 }
 
 // NewAnnouncer makes an announcer. The caller sets the other exported fields before it is used.
@@ -74,7 +74,7 @@ func (a *Announcer) BeginStop(ctx context.Context) {
 	var calls sync.WaitGroup
 	for _, b := range a.Cluster.Brokers() {
 		for _, addr := range b.Addresses.ConfigSyncs {
-			if b.UsesNode(addr) {
+			if b.IsGroupMember(addr) {
 				calls.Go(func() { a.fetchReports(ctx, b, addr) })
 			}
 		}
@@ -93,12 +93,12 @@ func (a *Announcer) CheckServing(ctx context.Context) error {
 // SharesRoutes reports whether the proxy gives shared routes.
 func (a *Announcer) SharesRoutes() bool { return a.effectiveRouteMode() == RoutesShared }
 
-// Report describes the proxy and its broker groups. The caller may change the result.
-func (a *Announcer) Report() *clusterv1.Proxy {
+// OwnReport describes the proxy and its broker groups. The caller may change the result.
+func (a *Announcer) OwnReport() *clusterv1.Proxy {
 	p := &clusterv1.Proxy{
 		Host: a.Host, Listen: a.Listen, Version: a.Version, StartedAt: timestamppb.New(a.StartedAt),
 		Draining: a.draining.Load(), KnowsLiteTopics: true,
-		Classic: proto.CloneOf(a.classicAccess.Load()), Node: proto.CloneOf(a.LocalStorage),
+		Classic: proto.CloneOf(a.cachedClassicPorts.Load()), Node: proto.CloneOf(a.LocalStorage),
 	}
 	if p.Classic != nil {
 		p.Classic.Routes, p.Classic.Ready = a.effectiveRouteMode(), a.Ready(context.Background()) == nil
@@ -106,8 +106,8 @@ func (a *Announcer) Report() *clusterv1.Proxy {
 	if a.ExpiringCertificates != nil {
 		p.ExpiringCertificates = a.ExpiringCertificates()
 	}
-	if a.ReachedLimits != nil {
-		p.Limits = a.ReachedLimits()
+	if a.RecentlyHitLimits != nil {
+		p.Limits = a.RecentlyHitLimits()
 	}
 	for _, b := range a.Cluster.Brokers() {
 		_, isMaster := roleInGroup(b, a.LocalStorage)
@@ -125,7 +125,7 @@ func (a *Announcer) Report() *clusterv1.Proxy {
 // Describe implements DiscoveryService.
 func (a *Announcer) Describe(context.Context, *clusterv1.DescribeRequest) (*clusterv1.DescribeResponse, error) {
 	return &clusterv1.DescribeResponse{
-		Kind: clusterv1.NodeKind_NODE_KIND_PROXY, Proxies: []*clusterv1.Proxy{a.Report()},
+		Kind: clusterv1.NodeKind_NODE_KIND_PROXY, Proxies: []*clusterv1.Proxy{a.OwnReport()},
 	}, nil
 }
 
@@ -133,11 +133,11 @@ func (a *Announcer) Describe(context.Context, *clusterv1.DescribeRequest) (*clus
 // the polls report a node that is away, and one of release 2 lacks the call.
 func (a *Announcer) Run(ctx context.Context) error {
 	ctx = tracing.Untraced(ctx)
-	a.classicAccess.Store(a.DescribeClassic())
+	a.cachedClassicPorts.Store(a.DescribeClassicPorts())
 	var all sync.WaitGroup
 	all.Go(func() {
 		for backoff.Sleep(ctx, route.PollInterval) {
-			a.classicAccess.Store(a.DescribeClassic())
+			a.cachedClassicPorts.Store(a.DescribeClassicPorts())
 		}
 	})
 	all.Go(func() {
@@ -147,14 +147,14 @@ func (a *Announcer) Run(ctx context.Context) error {
 	})
 	for _, b := range a.Cluster.Brokers() {
 		for _, addr := range b.Addresses.ConfigSyncs {
-			all.Go(func() { a.reportTo(ctx, b, addr) })
+			all.Go(func() { a.keepReportingTo(ctx, b, addr) })
 		}
 	}
 	all.Wait()
 	return nil
 }
 
-func (a *Announcer) reportTo(ctx context.Context, b *route.Broker, addr string) {
+func (a *Announcer) keepReportingTo(ctx context.Context, b *route.Broker, addr string) {
 	node, err := b.Tables().Admin(addr)
 	if err != nil {
 		return
@@ -162,11 +162,11 @@ func (a *Announcer) reportTo(ctx context.Context, b *route.Broker, addr string) 
 	send := func(ctx context.Context, limit time.Duration, stopped bool) {
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
-		p := a.Report()
+		p := a.OwnReport()
 		p.Stopped = stopped
 		_ = node.AnnounceProxy(ctx, p)
 	}
-	countAsked, stopBegun := sync.OnceFunc(func() { a.configSyncsAsked.Add(1) }), a.stopBegun
+	countAsked, stopBegun := sync.OnceFunc(func() { a.askedConfigSyncCount.Add(1) }), a.stopBegun
 	// The first reports come sooner, as the polls are just finding the masters.
 	for pause := route.PollInterval / 16; ; pause = min(2*pause, route.HeartbeatInterval) {
 		select {
@@ -177,7 +177,7 @@ func (a *Announcer) reportTo(ctx context.Context, b *route.Broker, addr string) 
 			send(context.WithoutCancel(ctx), stopReportTimeout, true)
 			return
 		}
-		if b.UsesNode(addr) { // A node of another cluster would lead its operators to this proxy.
+		if b.IsGroupMember(addr) { // A node of another cluster would lead its operators to this proxy.
 			send(ctx, route.PollTimeout, false)
 			a.fetchReports(ctx, b, addr)
 		}
@@ -191,9 +191,9 @@ func (a *Announcer) fetchReports(ctx context.Context, b *route.Broker, addr stri
 		return
 	}
 	asked := time.Now()
-	for _, p := range a.Cluster.FetchProxies(ctx, b, addr) {
+	for _, p := range a.Cluster.FetchProxyReports(ctx, b, addr) {
 		if p.GetHost() != a.Host || p.GetListen() != a.Listen {
-			a.directory.record(p, asked)
+			a.peerReports.record(p, asked)
 		}
 	}
 }

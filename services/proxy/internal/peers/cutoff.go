@@ -36,37 +36,37 @@ var ErrCutOff = errdefs.New(errdefs.Unavailable, "MASTER_NOT_REACHED",
 	"this proxy cannot reach a master that serves, or may serve").
 	WithRemedy("repair the network between them, or correct `storages` and `configsyncs` of the proxy")
 
-// Redirect says whether a proxy keeps its clients or sends them to another proxy.
-type Redirect struct {
+// RedirectDecision says whether a proxy keeps its clients or sends them to another proxy.
+type RedirectDecision struct {
 	// CutOff says that the clients must go to another proxy.
 	CutOff bool
 	// SuccessorAddrs has the addresses of that proxy for classic clients, by broker group, or nil if they are unknown.
 	SuccessorAddrs map[string]string
-	// Reconnect says that the clients must try their other addresses now, although the proxy stays.
-	Reconnect bool
+	// ForceReconnect says that the clients must try their other addresses now, although the proxy stays.
+	ForceReconnect bool
 	// Isolated says that the proxy stays for consumers only, as a master may serve elsewhere.
 	Isolated bool
 }
 
 // WatchMasters calls redirect about once a second until ctx ends or the proxy drains. delivered counts the messages
 // that consumers have got from this proxy.
-func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, redirect func(Redirect)) error {
+func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, redirect func(RedirectDecision)) error {
 	ctx = tracing.Untraced(ctx)
 	var others []*clusterv1.Proxy
-	var alone isolation
+	var alone isolationTracker
 	var remembered, since time.Time // since is when this proxy was first found to be cut off.
 	for draw := rand.Int(); backoff.Sleep(ctx, route.PollInterval); {
-		own, reports, lacks := a.Report(), others, slices.ContainsFunc(a.Cluster.Brokers(), lacksMaster)
+		own, reports, lacks := a.OwnReport(), others, slices.ContainsFunc(a.Cluster.Brokers(), lacksMaster)
 		if lacks {
 			reports = a.askOtherProxies(ctx, others)
 		} else if time.Since(remembered) >= refreshInterval || time.Since(a.StartedAt) < refreshInterval {
-			if now, ok := a.otherReports(ctx); ok {
+			if now, ok := a.fetchOtherReports(ctx); ok {
 				others, remembered = now, time.Now()
 			}
 		}
 		for _, b := range a.Cluster.Brokers() {
 			reaches := func(p *clusterv1.Proxy) bool { return reachesMaster(p, b.Name) }
-			b.SetReachedByOthers(lacks && slices.ContainsFunc(reports, reaches))
+			b.SetReachedByOtherProxies(lacks && slices.ContainsFunc(reports, reaches))
 		}
 		delay, cutOff := a.isCutOff(own, reports)
 		if !lacks || !cutOff {
@@ -74,7 +74,7 @@ func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, re
 		} else if since.IsZero() {
 			since = time.Now()
 		}
-		next := Redirect{CutOff: !since.IsZero() && time.Since(since) > delay}
+		next := RedirectDecision{CutOff: !since.IsZero() && time.Since(since) > delay}
 		if next.CutOff {
 			next.SuccessorAddrs = successorWhenCutOff(own, reports, draw)
 		}
@@ -87,7 +87,7 @@ func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, re
 		a.setIsolated(next.Isolated)
 		a.hearsNoPeer.Store(next.Isolated && !slices.ContainsFunc(reports, isRunning))
 		if alone.beginReconnectRound(time.Now()) {
-			redirect(Redirect{Reconnect: true})
+			redirect(RedirectDecision{ForceReconnect: true})
 			backoff.Sleep(ctx, alone.reconnectRoundDuration())
 		}
 		redirect(next)
@@ -106,7 +106,7 @@ func reachesMaster(p *clusterv1.Proxy, broker string) bool {
 
 // CheckCutOff returns ErrCutOff while the proxy sends its clients to other proxies.
 func (a *Announcer) CheckCutOff() error {
-	if a.cutOff.Load() {
+	if a.cutOffFromMaster.Load() {
 		return ErrCutOff
 	}
 	return nil
@@ -114,7 +114,7 @@ func (a *Announcer) CheckCutOff() error {
 
 func (a *Announcer) setCutOff(cutOff bool) {
 	switch {
-	case a.cutOff.Swap(cutOff) == cutOff:
+	case a.cutOffFromMaster.Swap(cutOff) == cutOff:
 	case cutOff:
 		a.log.Warn("this proxy sends its clients to other proxies, and is not ready", slog.Any("error", ErrCutOff))
 	default:
@@ -133,7 +133,7 @@ func (a *Announcer) isCutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy) (
 		if b.Up() {
 			return 0, false
 		}
-		if timeout, reported := b.MasterReported(); reported {
+		if timeout, reported := b.StorageReportsMaster(); reported {
 			delay, yes = max(delay, route.ElectionTime, timeout+route.PollTimeout), true
 		}
 	}
@@ -161,14 +161,14 @@ func successorWhenCutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy, draw 
 		reports[0].Age = nil
 	}
 	reports = slices.DeleteFunc(reports, func(p *clusterv1.Proxy) bool { return !reachesMoreMasters(p, own) })
-	return successor(own, reports, draw)
+	return successorAddresses(own, reports, draw)
 }
 
-// otherReports returns the reports of the other proxies that a config sync node has. It returns false if no node
+// fetchOtherReports returns the reports of the other proxies that a config sync node has. It returns false if no node
 // answers.
-func (a *Announcer) otherReports(ctx context.Context) ([]*clusterv1.Proxy, bool) {
+func (a *Announcer) fetchOtherReports(ctx context.Context) ([]*clusterv1.Proxy, bool) {
 	reports, ok := a.reportsFromAnyNode(ctx)
-	own := a.Report()
+	own := a.OwnReport()
 	return slices.DeleteFunc(reports, func(p *clusterv1.Proxy) bool { return sameProxy(p, own) }), ok
 }
 
@@ -180,7 +180,7 @@ func sameProxy(a, b *clusterv1.Proxy) bool {
 // hears from, as this proxy may reach no such node. remembered are the reports from before the outage. The directory
 // cannot replace them: it is empty with local routes, and forgets a proxy after two minutes of a partition.
 func (a *Announcer) askOtherProxies(ctx context.Context, remembered []*clusterv1.Proxy) []*clusterv1.Proxy {
-	reports, _ := a.otherReports(ctx)
+	reports, _ := a.fetchOtherReports(ctx)
 	for _, old := range remembered {
 		if !slices.ContainsFunc(reports, func(p *clusterv1.Proxy) bool { return sameProxy(p, old) }) {
 			old = proto.CloneOf(old)

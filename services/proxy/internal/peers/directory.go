@@ -24,9 +24,9 @@ const (
 	forgetAfter = 2 * time.Minute
 )
 
-// directory has the newest report of each other proxy, from whichever source. So the restart of a config sync node,
+// reportCache has the newest report of each other proxy, from whichever source. So the restart of a config sync node,
 // which forgets its reports, changes no route.
-type directory struct {
+type reportCache struct {
 	mu      sync.Mutex
 	entries map[string]datedReport // The key is the proxyID.
 }
@@ -37,7 +37,7 @@ type datedReport struct {
 }
 
 // record keeps a report, unless a later one is known. asked is when the report was requested.
-func (d *directory) record(p *clusterv1.Proxy, asked time.Time) {
+func (d *reportCache) record(p *clusterv1.Proxy, asked time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.entries == nil {
@@ -55,7 +55,7 @@ func (d *directory) record(p *clusterv1.Proxy, asked time.Time) {
 }
 
 // reports returns the reports with their present ages.
-func (d *directory) reports() (all []*clusterv1.Proxy) {
+func (d *reportCache) reports() (all []*clusterv1.Proxy) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	maps.DeleteFunc(d.entries, func(_ string, e datedReport) bool { return time.Since(e.at) > forgetAfter })
@@ -67,8 +67,8 @@ func (d *directory) reports() (all []*clusterv1.Proxy) {
 	return all
 }
 
-// anyLiveReport reports whether the report of a proxy that is not silent meets a condition.
-func (d *directory) anyLiveReport(condition func(*clusterv1.Proxy) bool) bool {
+// anyLiveReportMatches reports whether the report of a proxy that is not silent meets a condition.
+func (d *reportCache) anyLiveReportMatches(condition func(*clusterv1.Proxy) bool) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, e := range d.entries {
@@ -88,20 +88,20 @@ func (a *Announcer) askOverdueProxies(ctx context.Context) {
 	}
 	var calls sync.WaitGroup
 	defer calls.Wait()
-	for _, p := range a.directory.reports() {
+	for _, p := range a.peerReports.reports() {
 		age, addr := p.GetAge().AsDuration(), a.addressOf(p)
 		isDoubtful := age > overdueAge || slices.ContainsFunc(p.GetRoutes(), hadLostMaster)
 		if isDoubtful && age < 2*SilenceLimit && addr != "" && sharesRoutes(p) && !p.GetStopped() {
-			calls.Go(func() { a.askDirectly(ctx, p, addr) })
+			calls.Go(func() { a.refreshReportDirectly(ctx, p, addr) })
 		}
 	}
 }
 
-// askDirectly renews the report p. A proxy whose machine refuses the connection counts as stopped until it reports.
-func (a *Announcer) askDirectly(ctx context.Context, p *clusterv1.Proxy, addr string) {
+// refreshReportDirectly renews the report p. A proxy whose machine refuses the connection counts as stopped until it reports.
+func (a *Announcer) refreshReportDirectly(ctx context.Context, p *clusterv1.Proxy, addr string) {
 	asked := time.Now()
 	if now := a.describeProxy(ctx, addr); now != nil && proxyID(now) == proxyID(p) {
-		a.directory.record(now, asked)
+		a.peerReports.record(now, asked)
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, route.ShortTimeout)
@@ -111,6 +111,6 @@ func (a *Announcer) askDirectly(ctx context.Context, p *clusterv1.Proxy, addr st
 		_ = conn.Close() // Nothing was written to it.
 	} else if errors.Is(err, syscall.ECONNREFUSED) {
 		p.Stopped, p.Age = true, nil
-		a.directory.record(p, asked)
+		a.peerReports.record(p, asked)
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func TestTheDirectoryKeepsTheLatestReport(t *testing.T) {
-	var d directory
+	var d reportCache
 	now := time.Now()
 	for _, step := range []struct {
 		name            string
@@ -51,7 +51,7 @@ func TestOneOlderBrokerGroupKeepsRoutesLocal(t *testing.T) {
 		{groups: []*route.MasterInfo{fresh}, key: RoutesLocal, want: RoutesLocal},
 	} {
 		a := &Announcer{RouteMode: tc.key}
-		a.directory.record(&clusterv1.Proxy{Classic: &clusterv1.ClassicAccess{Routes: tc.other}}, time.Now())
+		a.peerReports.record(&clusterv1.Proxy{Classic: &clusterv1.ClassicAccess{Routes: tc.other}}, time.Now())
 		if got := a.routeModeFor(tc.groups); got != tc.want {
 			t.Errorf("case %d: %v, want %v", i, got, tc.want)
 		}

@@ -20,31 +20,31 @@ const (
 	roundPause, longestRoundPause = 30 * time.Second, 5 * time.Minute
 )
 
-// isolation decides when an isolated proxy makes its clients reconnect. The zero value is a proxy that is not isolated.
-type isolation struct {
+// isolationTracker decides when an isolated proxy makes its clients reconnect. The zero value is a proxy that is not isolated.
+type isolationTracker struct {
 	since, lastReconnectRound, lastDelivery time.Time
-	deliveredMessages, reconnectRounds      int64
+	lastDeliveredCount, reconnectRounds     int64
 }
 
 // observe records whether the proxy is isolated now, and the count of the messages that it has delivered.
-func (i *isolation) observe(isolated bool, delivered int64, now time.Time) {
+func (i *isolationTracker) observe(isolated bool, delivered int64, now time.Time) {
 	switch {
 	case !isolated:
-		*i = isolation{}
+		*i = isolationTracker{}
 	case i.since.IsZero():
-		*i = isolation{since: now, deliveredMessages: delivered}
-	case delivered != i.deliveredMessages:
-		i.deliveredMessages, i.lastDelivery = delivered, now
+		*i = isolationTracker{since: now, lastDeliveredCount: delivered}
+	case delivered != i.lastDeliveredCount:
+		i.lastDeliveredCount, i.lastDelivery = delivered, now
 	}
 }
 
 // outlastsElection reports whether the other members have had the time to elect a master.
-func (i *isolation) outlastsElection(now time.Time) bool {
+func (i *isolationTracker) outlastsElection(now time.Time) bool {
 	return !i.since.IsZero() && now.Sub(i.since) > route.ElectionTime
 }
 
 // beginReconnectRound reports whether the clients must reconnect now.
-func (i *isolation) beginReconnectRound(now time.Time) bool {
+func (i *isolationTracker) beginReconnectRound(now time.Time) bool {
 	pause := now.Sub(i.lastReconnectRound)
 	due := i.outlastsElection(now) && (pause >= longestRoundPause || min(pause, now.Sub(i.lastDelivery)) >= roundPause)
 	if due {
@@ -56,7 +56,7 @@ func (i *isolation) beginReconnectRound(now time.Time) bool {
 // reconnectRoundDuration returns how long the present round lasts. An application that pauses for some seconds after an
 // error would miss every round of reconnectTime. Only the second round is longer, because the proxy may be the last
 // one.
-func (i *isolation) reconnectRoundDuration() time.Duration {
+func (i *isolationTracker) reconnectRoundDuration() time.Duration {
 	if i.reconnectRounds == 2 {
 		return 2 * reconnectTime
 	}

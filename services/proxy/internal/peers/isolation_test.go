@@ -16,7 +16,7 @@ func TestWhenAnIsolatedProxyMakesItsClientsReconnect(t *testing.T) {
 		"a backlog":          {170, 100, []int64{8, 130, 160}},
 		"an endless backlog": {400, 400, []int64{8, 308}},
 	} {
-		var i isolation
+		var i isolationTracker
 		var rounds []int64
 		for second := range int64(500) {
 			now := time.Unix(second, 0)
@@ -32,7 +32,7 @@ func TestWhenAnIsolatedProxyMakesItsClientsReconnect(t *testing.T) {
 
 func TestOneRoundOutlastsAnApplicationsPauseAfterAnError(t *testing.T) {
 	const pause = 5 * time.Second
-	var i isolation
+	var i isolationTracker
 	var outlasts []bool
 	for second := range int64(100) {
 		now := time.Unix(second, 0)

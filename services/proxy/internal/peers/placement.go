@@ -20,9 +20,9 @@ type Client struct {
 	LocalAddr netip.AddrPort
 	// UsesAdvertised says that this proxy's classic.advertise applies to the client.
 	UsesAdvertised bool
-	// HasProxyHeader says that the connection began with a header of the PROXY protocol.
-	HasProxyHeader bool
-	UsesTLS        bool
+	// UsesProxyProtocol says that the connection began with a header of the PROXY protocol.
+	UsesProxyProtocol bool
+	UsesTLS           bool
 	// NeedsVIPChannel says that the client needs the VIP channel.
 	NeedsVIPChannel bool
 }
@@ -40,7 +40,7 @@ func (v *View) ChooseProxy(c Client, broker, own string) ChosenProxy {
 	if takesClients(v.self.Proxy) && !v.self.standby {
 		bestRank = v.rank(v.self, c, broker, own)
 	}
-	for _, p := range v.others {
+	for _, p := range v.eligibleProxies {
 		addr := v.addressForClient(p, c, broker)
 		if addr == "" || addr == own {
 			continue
@@ -52,12 +52,12 @@ func (v *View) ChooseProxy(c Client, broker, own string) ChosenProxy {
 	return best
 }
 
-// SilentMaster returns the node that was the master of a broker group when all other proxies fell silent, if there is
+// ProxyOfSilentMaster returns the node that was the master of a broker group when all other proxies fell silent, if there is
 // one that the client may be sent to.
-func (v *View) SilentMaster(c Client, broker string) (_ ChosenProxy, found bool) {
+func (v *View) ProxyOfSilentMaster(c Client, broker string) (_ ChosenProxy, found bool) {
 	var last *proxy
 	for _, p := range v.silentProxies {
-		if p.isMasterOf(broker) && (last == nil || p.GetAge().AsDuration() < last.GetAge().AsDuration()) {
+		if p.isBesideMasterOf(broker) && (last == nil || p.GetAge().AsDuration() < last.GetAge().AsDuration()) {
 			last = p
 		}
 	}
@@ -82,7 +82,7 @@ func (v *View) rank(p *proxy, c Client, broker, addr string) []uint64 {
 // masterRank is 0 unless the proxy reports that it is beside the master. A lost master's last report still says so
 // for some seconds after a promotion, so the newer report ranks higher.
 func (p *proxy) masterRank(broker string) uint64 {
-	if !p.isMasterOf(broker) {
+	if !p.isBesideMasterOf(broker) {
 		return 0
 	}
 	return math.MaxUint64 - uint64(max(p.GetAge().AsDuration(), 0))
@@ -98,14 +98,14 @@ func oneIf(condition bool) uint64 {
 // addressForClient returns where a client reaches a broker group at another proxy, or "" if that is in doubt.
 func (v *View) addressForClient(p *proxy, c Client, broker string) string {
 	switch {
-	case p.route(broker) == nil, !v.acceptsHandshake(p, c):
+	case p.brokerGroupReport(broker) == nil, !v.acceptsHandshake(p, c):
 		return ""
 	case c.UsesAdvertised:
 		return v.advertisedAddress(p, c, broker)
-	case c.HasProxyHeader:
+	case c.UsesProxyProtocol:
 		return ""
 	}
-	for _, at := range v.portsFor(p, c, broker) {
+	for _, at := range v.matchingPorts(p, c, broker) {
 		if ip := v.reachableIP(p, at.Addr(), c.LocalAddr.Addr()); ip.IsValid() &&
 			(!c.NeedsVIPChannel || p.hasVIPPort(at)) {
 			return netip.AddrPortFrom(ip, at.Port()).String()
@@ -120,7 +120,7 @@ func (v *View) advertisedAddress(p *proxy, c Client, broker string) string {
 	ip, _ := netip.ParseAddr(host)        // A name gives the zero address.
 	isLocal := ip.IsLoopback() || strings.EqualFold(host, "localhost")
 	if v.self.behindBalancer || p.behindBalancer || isLocal && (!p.sameMachine || !c.RemoteIP.IsLoopback()) ||
-		c.NeedsVIPChannel && !slices.ContainsFunc(v.portsFor(p, c, broker), p.hasVIPPort) {
+		c.NeedsVIPChannel && !slices.ContainsFunc(v.matchingPorts(p, c, broker), p.hasVIPPort) {
 		return ""
 	}
 	return addr
@@ -136,9 +136,9 @@ func (v *View) acceptsHandshake(p *proxy, c Client) bool {
 		(here.GetRequiresClientCertificate() || !there.GetRequiresClientCertificate())
 }
 
-// portsFor returns the ports of p that correspond to the port which this proxy would name: the broker group's own, the
+// matchingPorts returns the ports of p that correspond to the port which this proxy would name: the broker group's own, the
 // main port, or a further port with the same number.
-func (v *View) portsFor(p *proxy, c Client, broker string) (ports []port) {
+func (v *View) matchingPorts(p *proxy, c Client, broker string) (ports []port) {
 	isOfGroup := func(at port) bool { return at.broker == broker }
 	switch {
 	case slices.ContainsFunc(v.self.ports, isOfGroup):
@@ -173,11 +173,11 @@ func (v *View) reachableIP(p *proxy, listener, local netip.Addr) netip.Addr {
 	case p.sameMachine && listener.IsLoopback() && local.IsLoopback():
 		return listener
 	}
-	network := v.self.networkAt(local)
+	network := v.self.subnetOfOwnIP(local)
 	for _, other := range p.networks {
 		ip := other.Addr()
 		// Two machines that have the same address are on two networks, such as their bridges for containers.
-		isTwice := !p.sameMachine && v.self.networkAt(ip).IsValid()
+		isTwice := !p.sameMachine && v.self.subnetOfOwnIP(ip).IsValid()
 		if network.Contains(ip) && !isTwice && (listener.IsUnspecified() || listener == ip) {
 			return ip
 		}
@@ -185,8 +185,8 @@ func (v *View) reachableIP(p *proxy, listener, local netip.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// networkAt returns the network in which the proxy has an address, or the zero prefix.
-func (p *proxy) networkAt(ip netip.Addr) netip.Prefix {
+// subnetOfOwnIP returns the network in which the proxy has an address, or the zero prefix.
+func (p *proxy) subnetOfOwnIP(ip netip.Addr) netip.Prefix {
 	for _, network := range p.networks {
 		if network.Addr() == ip {
 			return network

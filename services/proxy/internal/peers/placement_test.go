@@ -90,7 +90,7 @@ func TestTheAddressInARoute(t *testing.T) {
 		}},
 		{"one machine", "127.0.0.1:8101", func(s *scene) { s.onOneMachine("[::]:8101") }},
 		{"one machine with two addresses", "127.0.0.2:8081", func(s *scene) { s.onOneMachine("127.0.0.2:8081") }},
-		{"the PROXY protocol", itself, func(s *scene) { s.HasProxyHeader = true }},
+		{"the PROXY protocol", itself, func(s *scene) { s.UsesProxyProtocol = true }},
 		{"a load balancer", itself, func(s *scene) { s.advertise("lb:1", "lb:1"); s.self.Draining = true }},
 		{"a load balancer before this proxy", itself, func(s *scene) { s.advertise("lb:1", "b:1", "lb:1") }},
 		{"a load balancer before the others", itself, func(s *scene) { s.advertise("a:1", "lb:1", "lb:1") }},
@@ -209,7 +209,7 @@ func TestWhenASilentMasterIsKnown(t *testing.T) {
 		s.at("10.0.0.1:8081")
 		silence(time.Minute, s.master, s.third)
 		tc.change(s)
-		got, found := NewView(s.self, []*report{s.master, s.third}).SilentMaster(s.Client, "a")
+		got, found := NewView(s.self, []*report{s.master, s.third}).ProxyOfSilentMaster(s.Client, "a")
 		if got.Address != tc.want || found != (tc.want != "") {
 			t.Errorf("%s: got %+v and %t, want %q", name, got, found, tc.want)
 		}

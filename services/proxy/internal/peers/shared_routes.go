@@ -74,7 +74,7 @@ func (a *Announcer) routeModeFor(masters []*route.MasterInfo) clusterv1.ClassicR
 		}
 		knowsAll = knowsAll && m != nil
 	}
-	if knowsAll || a.directory.anyLiveReport(sharesRoutes) {
+	if knowsAll || a.peerReports.anyLiveReportMatches(sharesRoutes) {
 		return RoutesShared
 	}
 	return RoutesAuto
@@ -100,7 +100,7 @@ func (a *Announcer) View(ctx context.Context) *View {
 	}
 	v, draining := a.cachedView.Load(), a.draining.Load()
 	if v == nil || time.Since(v.at) >= viewCacheTime || v.draining != draining {
-		v = &datedView{NewView(a.Report(), a.directory.reports()), time.Now(), draining}
+		v = &datedView{NewView(a.OwnReport(), a.peerReports.reports()), time.Now(), draining}
 		a.cachedView.Store(v)
 	}
 	return v.View
@@ -112,5 +112,5 @@ func (a *Announcer) askedAllConfigSyncs() bool {
 	for _, b := range a.Cluster.Brokers() {
 		nodes += len(b.Addresses.ConfigSyncs)
 	}
-	return int(a.configSyncsAsked.Load()) == nodes
+	return int(a.askedConfigSyncCount.Load()) == nodes
 }

@@ -12,13 +12,13 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// Drain is for a stopping proxy with local routes. It looks for a proxy that classic clients reach at other
+// WatchSuccessor is for a stopping proxy with local routes. It looks for a proxy that classic clients reach at other
 // addresses. Until ctx ends it calls handOver with these addresses by broker group, or with nil while there is none.
-func (a *Announcer) Drain(ctx context.Context, handOver func(map[string]string)) {
+func (a *Announcer) WatchSuccessor(ctx context.Context, handOver func(map[string]string)) {
 	draw := rand.Int()
 	for ctx = tracing.Untraced(ctx); ctx.Err() == nil; backoff.Sleep(ctx, route.PollInterval) {
 		if reports, ok := a.reportsFromAnyNode(ctx); ok {
-			handOver(successor(a.Report(), reports, draw))
+			handOver(successorAddresses(a.OwnReport(), reports, draw))
 		}
 	}
 }
@@ -28,7 +28,7 @@ func (a *Announcer) reportsFromAnyNode(ctx context.Context) ([]*clusterv1.Proxy,
 	for _, b := range a.Cluster.Brokers() {
 		for _, addr := range b.Addresses.ConfigSyncs {
 			node, err := b.Tables().Admin(addr)
-			if err != nil || !b.UsesNode(addr) {
+			if err != nil || !b.IsGroupMember(addr) {
 				continue
 			}
 			ask, cancel := context.WithTimeout(ctx, route.ShortTimeout)
@@ -42,9 +42,9 @@ func (a *Announcer) reportsFromAnyNode(ctx context.Context) ([]*clusterv1.Proxy,
 	return nil, false
 }
 
-// successor returns the classic addresses of a proxy that can take this proxy's clients, or nil. The random number draw
+// successorAddresses returns the classic addresses of a proxy that can take this proxy's clients, or nil. The random number draw
 // chooses among several proxies.
-func successor(own *clusterv1.Proxy, reports []*clusterv1.Proxy, draw int) map[string]string {
+func successorAddresses(own *clusterv1.Proxy, reports []*clusterv1.Proxy, draw int) map[string]string {
 	reports = slices.DeleteFunc(slices.Clone(reports), func(p *clusterv1.Proxy) bool { return !canTakeOver(p, own) })
 	if len(reports) == 0 {
 		return nil

@@ -19,8 +19,8 @@ const (
 // View is what one proxy knows of all proxies at one moment. It does not change.
 type View struct {
 	self *proxy
-	// others are the proxies to which this one may send clients, if the clients can reach them.
-	others []*proxy
+	// eligibleProxies are the proxies to which this one may send clients, if the clients can reach them.
+	eligibleProxies []*proxy
 	// silentProxies are the proxies that took clients until they fell silent. It is empty while another proxy reports.
 	silentProxies []*proxy
 	// awaitsStartingProxy says that no other proxy takes clients, but that one may be ready in a moment.
@@ -65,13 +65,13 @@ func NewView(own *clusterv1.Proxy, others []*clusterv1.Proxy) *View {
 		}
 		other := parseReport(p, own, all)
 		if !other.standby && p.GetAge().AsDuration() < limit {
-			v.others = append(v.others, other)
+			v.eligibleProxies = append(v.eligibleProxies, other)
 		}
 		if hearsNone {
 			v.silentProxies = append(v.silentProxies, other)
 		}
 	}
-	v.awaitsStartingProxy = sharesRoutes(own) && len(v.others) == 0 &&
+	v.awaitsStartingProxy = sharesRoutes(own) && len(v.eligibleProxies) == 0 &&
 		slices.ContainsFunc(others, func(p *clusterv1.Proxy) bool {
 			return isReporting(p) && !p.GetDraining() && p.GetClassic() != nil && !p.GetClassic().GetReady()
 		})
@@ -119,15 +119,15 @@ func parseReport(report, own *clusterv1.Proxy, all []*clusterv1.Proxy) *proxy {
 	}
 	for _, other := range all {
 		if other != report {
-			p.standby = p.standby || excludesSlave(other.GetNode(), report.GetNode())
+			p.standby = p.standby || omitsSlaveFromPeers(other.GetNode(), report.GetNode())
 			p.behindBalancer = p.behindBalancer || isReporting(other) && p.sharesAddressWith(other)
 		}
 	}
 	return p
 }
 
-// excludesSlave reports whether a node does not count a slave of its broker group as a member.
-func excludesSlave(node, slave *clusterv1.Node) bool {
+// omitsSlaveFromPeers reports whether a node does not count a slave of its broker group as a member.
+func omitsSlaveFromPeers(node, slave *clusterv1.Node) bool {
 	return node != nil && node.GetBrokerName() == slave.GetBrokerName() && !slave.GetMaster() &&
 		!slices.Contains(node.GetPeers(), slave.GetAddress())
 }
@@ -138,8 +138,8 @@ func (p *proxy) sharesAddressWith(other *clusterv1.Proxy) bool {
 	})
 }
 
-// route returns the proxy's report about a broker group, or nil.
-func (p *proxy) route(broker string) *clusterv1.Route {
+// brokerGroupReport returns the proxy's report about a broker group, or nil.
+func (p *proxy) brokerGroupReport(broker string) *clusterv1.Route {
 	for _, r := range p.GetRoutes() {
 		if r.GetName() == broker {
 			return r
@@ -150,17 +150,19 @@ func (p *proxy) route(broker string) *clusterv1.Route {
 
 // advertisedAddress returns the proxy's classic.advertise for a broker group, or "".
 func (p *proxy) advertisedAddress(broker string) string {
-	if r := p.route(broker); r.GetAdvertised() {
+	if r := p.brokerGroupReport(broker); r.GetAdvertised() {
 		return r.GetClassicAddress()
 	}
 	return ""
 }
 
-func (p *proxy) isMasterOf(broker string) bool { return p.route(broker).GetBesideMaster() }
+func (p *proxy) isBesideMasterOf(broker string) bool {
+	return p.brokerGroupReport(broker).GetBesideMaster()
+}
 
 // IsInOthersRoutes reports whether another proxy has given a client a route that names this one and may be in use.
 func (v *View) IsInOthersRoutes() bool {
-	return slices.ContainsFunc(v.others, func(p *proxy) bool {
+	return slices.ContainsFunc(v.eligibleProxies, func(p *proxy) bool {
 		return slices.Contains(p.GetClassic().GetNamedProxies(), proxyID(v.self.Proxy))
 	})
 }
@@ -171,10 +173,10 @@ func (v *View) MayBeChosenByOthers() bool {
 	if v.awaitsStartingProxy {
 		return true
 	}
-	if len(v.others) == 0 || v.self.standby || v.self.behindBalancer {
+	if len(v.eligibleProxies) == 0 || v.self.standby || v.self.behindBalancer {
 		return false
 	}
 	return slices.ContainsFunc(v.self.GetRoutes(), func(r *clusterv1.Route) bool {
-		return !slices.ContainsFunc(v.others, func(p *proxy) bool { return p.isMasterOf(r.GetName()) })
+		return !slices.ContainsFunc(v.eligibleProxies, func(p *proxy) bool { return p.isBesideMasterOf(r.GetName()) })
 	})
 }

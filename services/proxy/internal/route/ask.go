@@ -38,7 +38,7 @@ type brokerTopic struct {
 }
 
 // findCachedTopic returns the cached entry of a topic. It returns false if the caller has to wait for a lookup.
-func (b *Broker) findCachedTopic(name string, f freshness) (brokerTopic, bool) {
+func (b *Broker) findCachedTopic(name string, f requiredFreshness) (brokerTopic, bool) {
 	e, ok := b.topics.loadCached(name, f)
 	if !ok || e.value == nil {
 		return brokerTopic{cached: e}, ok
@@ -48,7 +48,7 @@ func (b *Broker) findCachedTopic(name string, f freshness) (brokerTopic, bool) {
 }
 
 // findTopic looks up a topic and the broker group's restriction in parallel.
-func (b *Broker) findTopic(ctx context.Context, name string, f freshness) (found brokerTopic) {
+func (b *Broker) findTopic(ctx context.Context, name string, f requiredFreshness) (found brokerTopic) {
 	var marker sync.WaitGroup
 	marker.Go(func() { found.restriction = b.restriction(ctx, f) })
 	found.cached = b.topics.load(ctx, name, f)
@@ -57,7 +57,7 @@ func (b *Broker) findTopic(ctx context.Context, name string, f freshness) (found
 }
 
 // findTopicEntries returns the entries of a topic in all broker groups. The arguments are as for Cluster.findTopicFor.
-func (c *Cluster) findTopicEntries(ctx context.Context, name string, f freshness, only *Broker) []brokerTopic {
+func (c *Cluster) findTopicEntries(ctx context.Context, name string, f requiredFreshness, only *Broker) []brokerTopic {
 	all, _ := AskAll(c.brokers, func(b *Broker) (brokerTopic, error) {
 		return b.findTopic(ctx, name, c.freshnessFor(b, f, only)), nil
 	})
@@ -66,7 +66,7 @@ func (c *Cluster) findTopicEntries(ctx context.Context, name string, f freshness
 
 // freshnessFor is like freshnessAt, for a request that only one broker group will serve. Such a request does not wait
 // for another broker group that has answered before.
-func (c *Cluster) freshnessFor(b *Broker, f freshness, only *Broker) freshness {
+func (c *Cluster) freshnessFor(b *Broker, f requiredFreshness, only *Broker) requiredFreshness {
 	if f = c.freshnessAt(b, f); f == recentlyCached && only != nil && only != b && only.Up() {
 		return cachedOrFirstLookup
 	}

@@ -36,18 +36,18 @@ type cache[E any] struct {
 
 	changeCount atomic.Uint64 // It counts the lookups that have changed a cached value.
 
-	mu           sync.Mutex
-	entries      map[string]cached[E]
-	addedEntries int
+	mu          sync.Mutex
+	entries     map[string]cached[E]
+	insertCount int
 }
 
 type cached[E any] struct {
-	value       *E        // It is nil if the table lacks the name, or no lookup has succeeded.
-	everFetched bool      // A lookup has succeeded.
-	stale       bool      // The value came from a slave that may be behind.
-	err         error     // It is the error of the last lookup.
-	lookedUpAt  time.Time // It is when the last lookup began.
-	inFlight    *lookup
+	value          *E        // It is nil if the table lacks the name, or no lookup has succeeded.
+	everFetched    bool      // A lookup has succeeded.
+	fromStaleSlave bool      // The value came from a slave that may be behind.
+	err            error     // It is the error of the last lookup.
+	lookedUpAt     time.Time // It is when the last lookup began.
+	runningLookup  *lookup
 }
 
 type lookup struct {
@@ -55,24 +55,24 @@ type lookup struct {
 	done  chan struct{}
 }
 
-// peek returns what is known of a name. If that is older than maxAge, a lookup is running.
-func (c *cache[E]) peek(name string, now time.Time, maxAge time.Duration) cached[E] {
+// peekAndStartRefresh returns what is known of a name. If that is older than maxAge, a lookup is running.
+func (c *cache[E]) peekAndStartRefresh(name string, now time.Time, maxAge time.Duration) cached[E] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e, there := c.entries[name]
-	if e.inFlight != nil || there && maxAge > 0 && now.Sub(e.lookedUpAt) < maxAge {
+	if e.runningLookup != nil || there && maxAge > 0 && now.Sub(e.lookedUpAt) < maxAge {
 		return e
 	}
 	if c.entries == nil {
 		c.entries = map[string]cached[E]{}
 	}
 	if !there {
-		c.addedEntries++
-		if c.addedEntries%sweepEvery == 0 {
-			maps.DeleteFunc(c.entries, func(_ string, e cached[E]) bool { return e.value == nil && e.inFlight == nil })
+		c.insertCount++
+		if c.insertCount%sweepEvery == 0 {
+			maps.DeleteFunc(c.entries, func(_ string, e cached[E]) bool { return e.value == nil && e.runningLookup == nil })
 		}
 	}
-	e.inFlight = &lookup{began: now, done: make(chan struct{})}
+	e.runningLookup = &lookup{began: now, done: make(chan struct{})}
 	c.entries[name] = e
 	c.spawn(func(ctx context.Context) { c.refresh(ctx, name) })
 	return e
@@ -87,15 +87,15 @@ func (c *cache[E]) refresh(ctx context.Context, name string) {
 	e := c.entries[name]
 	before := e.value
 	if err == nil || errdefs.ClassOf(err) == errdefs.NotFound {
-		e.value, e.everFetched, e.stale, err = value, true, false, nil
-	} else if errors.Is(err, errStale) && (!e.everFetched || e.stale) {
-		e.value, e.everFetched, e.stale = value, true, true
+		e.value, e.everFetched, e.fromStaleSlave, err = value, true, false, nil
+	} else if errors.Is(err, errStale) && (!e.everFetched || e.fromStaleSlave) {
+		e.value, e.everFetched, e.fromStaleSlave = value, true, true
 	}
 	if !sameEntry(before, e.value) {
 		c.changeCount.Add(1)
 	}
-	close(e.inFlight.done)
-	e.err, e.lookedUpAt, e.inFlight = err, e.inFlight.began, nil
+	close(e.runningLookup.done)
+	e.err, e.lookedUpAt, e.runningLookup = err, e.runningLookup.began, nil
 	c.entries[name] = e
 }
 
@@ -112,8 +112,8 @@ func (c *cache[E]) has(name string) bool {
 	return c.entries[name].value != nil
 }
 
-// await returns the entry once its lookup has ended or has timed out, or ctx has ended.
-func (c *cache[E]) await(ctx context.Context, name string, l *lookup, timeout time.Duration) cached[E] {
+// awaitLookup returns the entry once its lookup has ended or has timed out, or ctx has ended.
+func (c *cache[E]) awaitLookup(ctx context.Context, name string, l *lookup, timeout time.Duration) cached[E] {
 	select {
 	case <-l.done:
 	case <-time.After(time.Until(l.began.Add(timeout))):
@@ -124,25 +124,25 @@ func (c *cache[E]) await(ctx context.Context, name string, l *lookup, timeout ti
 	return c.entries[name]
 }
 
-// freshness says how current a cached entry must be for a caller.
-type freshness uint8
+// requiredFreshness says how current a cached entry must be for a caller.
+type requiredFreshness uint8
 
 const (
-	recentlyCached      freshness = iota // The cached entry serves, unless it is older than staleAge.
-	freshIfQuick                         // The caller awaits a new lookup, unless that is slow or has just failed.
-	alwaysFresh                          // The caller awaits a new lookup, however long it takes.
-	cachedOnly                           // The cached entry serves, however old it is.
-	cachedOrFirstLookup                  // Any cached entry serves, but the first lookup of a name is awaited.
+	recentlyCached      requiredFreshness = iota // The cached entry serves, unless it is older than staleAge.
+	freshIfQuick                                 // The caller awaits a new lookup, unless that is slow or has just failed.
+	alwaysFresh                                  // The caller awaits a new lookup, however long it takes.
+	cachedOnly                                   // The cached entry serves, however old it is.
+	cachedOrFirstLookup                          // Any cached entry serves, but the first lookup of a name is awaited.
 )
 
 // get returns the entry, nil if the table has none, and an error if that is not known.
-func (c *cache[E]) get(ctx context.Context, name string, f freshness) (*E, error) {
+func (c *cache[E]) get(ctx context.Context, name string, f requiredFreshness) (*E, error) {
 	e := c.load(ctx, name, f)
 	return e.value, e.errIfNeverFetched()
 }
 
 // load is like get, but also returns the age and the state of the entry.
-func (c *cache[E]) load(ctx context.Context, name string, f freshness) cached[E] {
+func (c *cache[E]) load(ctx context.Context, name string, f requiredFreshness) cached[E] {
 	now, maxAge, timeout := time.Now(), time.Duration(0), ShortTimeout
 	switch f {
 	case recentlyCached, cachedOnly, cachedOrFirstLookup:
@@ -151,33 +151,33 @@ func (c *cache[E]) load(ctx context.Context, name string, f freshness) cached[E]
 		timeout = lookupTimeout
 	case freshIfQuick:
 	}
-	e := c.peek(name, now, maxAge)
-	if l := e.inFlight; e.mustWait(f, now) {
-		e = c.await(ctx, name, l, timeout)
+	e := c.peekAndStartRefresh(name, now, maxAge)
+	if l := e.runningLookup; e.mustWait(f, now) {
+		e = c.awaitLookup(ctx, name, l, timeout)
 		if maxAge == 0 && e.err == nil && e.lookedUpAt.Equal(l.began) && l.began.Before(now) { // It may have missed a change.
-			e = c.await(ctx, name, c.peek(name, time.Now(), 0).inFlight, timeout)
+			e = c.awaitLookup(ctx, name, c.peekAndStartRefresh(name, time.Now(), 0).runningLookup, timeout)
 		}
 	}
 	return e
 }
 
 // loadCached is like load, but returns false instead of waiting for a lookup.
-func (c *cache[E]) loadCached(name string, f freshness) (cached[E], bool) {
+func (c *cache[E]) loadCached(name string, f requiredFreshness) (cached[E], bool) {
 	if f == freshIfQuick || f == alwaysFresh {
 		return cached[E]{}, false
 	}
 	now := time.Now()
-	e := c.peek(name, now, refreshAge)
+	e := c.peekAndStartRefresh(name, now, refreshAge)
 	return e, !e.mustWait(f, now)
 }
 
 // mustWait reports whether a caller waits for the lookup that is running.
-func (e cached[E]) mustWait(f freshness, now time.Time) bool {
+func (e cached[E]) mustWait(f requiredFreshness, now time.Time) bool {
 	wanted := f == freshIfQuick || f == recentlyCached && now.Sub(e.lookedUpAt) > staleAge ||
 		f == cachedOrFirstLookup && !e.everFetched
 	// An old failure says nothing about the present, and a client keeps an incomplete route for 30 s.
 	maySucceed := e.err == nil || f == freshIfQuick && now.Sub(e.lookedUpAt) > lookupTimeout+staleAge
-	return e.inFlight != nil && (f == alwaysFresh || wanted && maySucceed)
+	return e.runningLookup != nil && (f == alwaysFresh || wanted && maySucceed)
 }
 
 // errIfNeverFetched returns why no lookup has succeeded, or nil.

@@ -43,9 +43,9 @@ type Options struct {
 	TLS             grpcx.TLS
 	Credentials     grpcx.Credentials // They identify this proxy at the nodes, and may be nil.
 	MaxMessageBytes int               // It is the largest size of a gRPC message in bytes.
-	// CreateTopics and CreateGroups add unknown names to the tables; a topic gets NewTopicQueues in each broker group.
-	CreateTopics, CreateGroups bool
-	NewTopicQueues             int32
+	// AutoCreateTopics and AutoCreateGroups add unknown names to the tables; a topic gets NewTopicQueues in each broker group.
+	AutoCreateTopics, AutoCreateGroups bool
+	NewTopicQueues                     int32
 	// Network makes the connections of this process.
 	Network *network.Network
 
@@ -64,15 +64,15 @@ type Broker struct {
 	// Coordinator knows the members and the positions of consumer groups.
 	Coordinator *coordinator.Client
 
-	storage       *client.Client
-	tables        *config.Client
-	topics        cache[config.Topic]
-	topicsVersion atomic.Pointer[config.Version] // It is the topic table's version in the master's last answer.
-	groups        cache[config.Group]
-	consumeStarts sync.Map // It has a cachedStart for each subscription that has started here.
+	storage           *client.Client
+	configClient      *config.Client
+	topics            cache[config.Topic]
+	topicsVersion     atomic.Pointer[config.Version] // It is the topic table's version in the master's last answer.
+	groups            cache[config.Group]
+	consumeStartTimes sync.Map // It has a cachedStartTime for each subscription that has started here.
 
 	Addresses            Addresses
-	roster               *roster.Roster // It knows which listed nodes really belong to the broker group.
+	nodeRoster           *roster.Roster // It knows which listed nodes really belong to the broker group.
 	health               health
 	sendFailedAt         atomic.Pointer[time.Time] // It is when a send last failed.
 	receiveFailedAt      atomic.Pointer[time.Time] // It is when a receive last met an outage.
@@ -95,12 +95,12 @@ func (b *Broker) InLongOutage() bool {
 // DownForAllProxies reports whether the broker group is in a long outage, and no other proxy is known to reach its
 // master.
 func (b *Broker) DownForAllProxies() bool {
-	return b.InLongOutage() && !b.health.reachedByOthers.Load()
+	return b.InLongOutage() && !b.health.reachedByOtherProxies.Load()
 }
 
-// RecoveredAt returns when the broker group's last long outage ended. It returns the present time during such an
+// LongOutageEndedAt returns when the broker group's last long outage ended. It returns the present time during such an
 // outage, and the zero time if there was none.
-func (b *Broker) RecoveredAt() time.Time {
+func (b *Broker) LongOutageEndedAt() time.Time {
 	if b.InLongOutage() {
 		return time.Now()
 	}
@@ -118,20 +118,20 @@ func (b *Broker) RecordReceiveFailure() { b.receiveFailedAt.Store(new(time.Now()
 
 // Cluster is all broker groups. Its methods may be called concurrently.
 type Cluster struct {
-	opts            Options
-	brokers         []*Broker
-	ProxyDialer     *grpcx.Dialer // It connects to other proxies.
-	configSyncConns *grpcx.Conns  // These lead to the config sync nodes.
-	reachedMaster   atomic.Bool
-	roundRobin      [256]atomic.Uint32 // These counters choose a topic's next queue, by the hash of its name.
-	masterClock     atomic.Pointer[clockReading]
-	liteHomes       homeCache
-	liteParents     liteParents
-	reroutedSends   metric.Int64Counter
-	divertedSends   metric.Int64Counter
+	opts                Options
+	brokers             []*Broker
+	ProxyDialer         *grpcx.Dialer // It connects to other proxies.
+	configSyncConns     *grpcx.Conns  // These lead to the config sync nodes.
+	everReachedMaster   atomic.Bool
+	roundRobin          [256]atomic.Uint32 // These counters choose a topic's next queue, by the hash of its name.
+	masterClock         atomic.Pointer[clockReading]
+	liteHomes           homeCache
+	liteParents         liteParents
+	reroutedSends       metric.Int64Counter
+	divertedOneWaySends metric.Int64Counter
 
-	spawn func(func(context.Context))
-	stop  func()
+	spawn       func(func(context.Context))
+	stopLookups func()
 }
 
 // New makes the clients of all broker groups; they connect when they are first used.
@@ -151,7 +151,7 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 		ProxyDialer:     dialer,
 		configSyncConns: conns,
 		spawn:           func(f func(context.Context)) { lookups.Go(func() { f(background) }) },
-		stop:            func() { cancel(); lookups.Wait() },
+		stopLookups:     func() { cancel(); lookups.Wait() },
 	}
 	for _, a := range o.Brokers {
 		b, err := c.dial(ctx, a)
@@ -163,7 +163,7 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 	set := instrument.New(o.Meter)
 	c.reroutedSends = set.Counter("proxy.sends.rerouted", "{call}",
 		"Sends that a broker group failed and another one got")
-	c.divertedSends = set.Counter("proxy.sends.diverted", "{call}",
+	c.divertedOneWaySends = set.Counter("proxy.sends.diverted", "{call}",
 		"Sends that may be one-way and were stored in another broker group than their client chose")
 	c.registerHealthGauges(set)
 	set.LogErr(o.Log)
@@ -210,7 +210,7 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 		return nil, errors.Join(err, storage.Close(), tables.Close())
 	}
 	b := &Broker{
-		Name: a.Name, Coordinator: groups, storage: storage, tables: tables, Addresses: a, roster: r,
+		Name: a.Name, Coordinator: groups, storage: storage, configClient: tables, Addresses: a, nodeRoster: r,
 		Producer: storage.Producer(client.ProducerOptions{}),
 		DataPath: node.Node{
 			Appender: node.NewAppender(c.opts.Network, storage), Consumer: node.NewConsumer(c.opts.Network, groups),
@@ -224,10 +224,10 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 
 // Close ends the lookups and closes all connections.
 func (c *Cluster) Close() (err error) {
-	c.stop()
+	c.stopLookups()
 	for _, b := range c.brokers {
 		b.DataPath.Close()
-		err = errors.Join(err, b.Coordinator.Close(), b.storage.Close(), b.tables.Close())
+		err = errors.Join(err, b.Coordinator.Close(), b.storage.Close(), b.configClient.Close())
 	}
 	return errors.Join(err, c.configSyncConns.Close())
 }
@@ -248,7 +248,7 @@ func (c *Cluster) Broker(name string) *Broker {
 // ClusterNames returns the brokerClusterName of the broker groups that have answered, each name once.
 func (c *Cluster) ClusterNames() (names []string) {
 	for _, b := range c.brokers {
-		if name := b.roster.Chosen().Cluster; name != "" && !slices.Contains(names, name) {
+		if name := b.nodeRoster.Chosen().Cluster; name != "" && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
@@ -261,7 +261,7 @@ var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "no writable mas
 // Ready fails until a master was reached, or an acting master. The loss of a master does not count: it would take all
 // proxies out of their balancer at once, and clients would lose their connections for a failover.
 func (c *Cluster) Ready(context.Context) error {
-	if !c.reachedMaster.Load() {
+	if !c.everReachedMaster.Load() {
 		return errNotReady
 	}
 	return nil

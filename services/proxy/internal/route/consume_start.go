@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-type subscription struct{ group, topic string }
+type groupTopic struct{ group, topic string }
 
 // AlignConsumeStart is called before a consumer group reads a topic at b. If the group is new only there, as when the
 // topic was extended to b or another proxy did not know b, it gets all that b has stored since it started elsewhere. By
@@ -20,7 +20,7 @@ func (c *Cluster) AlignConsumeStart(ctx context.Context, b *Broker, t Topic, gro
 	if len(c.brokers) < 2 {
 		return nil
 	}
-	_, started, err := b.consumeStartTime(ctx, subscription{group, t.Name})
+	_, started, err := b.consumeStartTime(ctx, groupTopic{group, t.Name})
 	if err == nil && !started {
 		var since time.Time
 		var found bool
@@ -34,43 +34,43 @@ func (c *Cluster) AlignConsumeStart(ctx context.Context, b *Broker, t Topic, gro
 	return err
 }
 
-// cachedStart is when a consumer group has started in a topic at a broker group, and when that was asked.
-type cachedStart struct{ startedAt, askedAt time.Time }
+// cachedStartTime is when a consumer group has started in a topic at a broker group, and when that was asked.
+type cachedStartTime struct{ startedAt, askedAt time.Time }
 
 // isCurrent reports whether the answer needs no check. A group loses its offsets in a deleted topic some seconds after
 // the deletion, and is new to a later topic of that name.
-func (k cachedStart) isCurrent() bool { return time.Since(k.askedAt) < staleAge }
+func (k cachedStartTime) isCurrent() bool { return time.Since(k.askedAt) < staleAge }
 
 // consumeStartTime returns when a consumer group started in a topic at b. The last answer counts until b gives another.
-func (b *Broker) consumeStartTime(ctx context.Context, key subscription) (_ time.Time, started bool, _ error) {
-	kept, known := b.cachedStart(key)
+func (b *Broker) consumeStartTime(ctx context.Context, key groupTopic) (_ time.Time, started bool, _ error) {
+	kept, known := b.cachedStartTime(key)
 	if known && (kept.isCurrent() || b.Leaderless()) {
 		return kept.startedAt, true, nil
 	}
 	at, started, err := b.Coordinator.StartTime(ctx, key.group, key.topic)
 	switch {
 	case started:
-		b.consumeStarts.Store(key, cachedStart{at, time.Now()})
+		b.consumeStartTimes.Store(key, cachedStartTime{at, time.Now()})
 	case err == nil:
-		b.consumeStarts.Delete(key)
+		b.consumeStartTimes.Delete(key)
 	case known:
 		return kept.startedAt, true, nil
 	}
 	return at, started, err
 }
 
-func (b *Broker) cachedStart(key subscription) (cachedStart, bool) {
-	value, _ := b.consumeStarts.Load(key)
-	kept, known := value.(cachedStart)
+func (b *Broker) cachedStartTime(key groupTopic) (cachedStartTime, bool) {
+	value, _ := b.consumeStartTimes.Load(key)
+	kept, known := value.(cachedStartTime)
 	return kept, known
 }
 
-// RecordOldMessages is called before a classic consumer reads or commits at b. If its group is new to the topic, the
+// RecordBacklogForNewGroup is called before a classic consumer reads or commits at b. If its group is new to the topic, the
 // other broker groups record which queues have old messages now, as b does itself. AlignConsumeStart leaves these
 // queues to their consumers, which may come much later. A broker group without such a record is read from its start.
-func (c *Cluster) RecordOldMessages(ctx context.Context, b *Broker, topic, group string) error {
-	key := subscription{group, topic}
-	if kept, known := b.cachedStart(key); known && kept.isCurrent() {
+func (c *Cluster) RecordBacklogForNewGroup(ctx context.Context, b *Broker, topic, group string) error {
+	key := groupTopic{group, topic}
+	if kept, known := b.cachedStartTime(key); known && kept.isCurrent() {
 		return nil
 	}
 	t, err := c.Topic(ctx, topic)
@@ -108,7 +108,7 @@ func (c *Cluster) earliestStartElsewhere(
 		switch _, hasTopic := t.QueuesAt(other); {
 		case other == b:
 		case other.Leaderless():
-			kept, known := other.cachedStart(subscription{group, t.Name})
+			kept, known := other.cachedStartTime(groupTopic{group, t.Name})
 			at, started = kept.startedAt, known
 		case hasTopic || t.incompleteErr != nil:
 			at, started, err = other.Coordinator.StartTime(ctx, group, t.Name)

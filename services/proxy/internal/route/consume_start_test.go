@@ -101,9 +101,9 @@ func TestAGroupIsAlignedAgainInATopicThatWasDeletedAndCreated(t *testing.T) {
 	}
 	later.started.Store(nil) // the offsets are removed, and the group starts anew at the other broker group
 	first.started.Store(new(int64(2000)))
-	key := subscription{"billing", "orders"}
-	kept, _ := b.cachedStart(key)
-	b.consumeStarts.Store(key, cachedStart{kept.startedAt, kept.askedAt.Add(-staleAge)})
+	key := groupTopic{"billing", "orders"}
+	kept, _ := b.cachedStartTime(key)
+	b.consumeStartTimes.Store(key, cachedStartTime{kept.startedAt, kept.askedAt.Add(-staleAge)})
 	if err := c.AlignConsumeStart(t.Context(), b, topic, "billing"); err != nil {
 		t.Fatal(err)
 	}

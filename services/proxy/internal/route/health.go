@@ -32,27 +32,27 @@ const (
 // health is what the polls have found of a broker group.
 type health struct {
 	up              atomic.Bool // A storage accepts writes.
-	hasLeader       atomic.Bool // A config sync node accepts writes.
+	hasConfigLeader atomic.Bool // A config sync node accepts writes.
 	hasActingMaster atomic.Bool // No config sync node leads, and a slave serves consumers.
-	// These are the opposites of up and hasLeader, but false until the first poll has ended.
+	// These are the opposites of up and hasConfigLeader, but false until the first poll has ended.
 	down, leaderless              atomic.Bool
 	lastUpAt                      atomic.Pointer[time.Time] // It is when a poll last found a master, or the polls began.
 	recoveredAt                   atomic.Pointer[time.Time] // It is when the last long outage ended.
-	reachedByOthers               atomic.Bool               // Another proxy reaches the master that this one lacks.
-	masterReport                  atomic.Pointer[masterReport]
+	reachedByOtherProxies         atomic.Bool               // Another proxy reaches the master that this one lacks.
+	masterSighting                atomic.Pointer[masterSighting]
 	reachability                  reachability
 	storageBeats, configSyncBeats *heartbeats
 	// master is nil until a master has answered.
 	master atomic.Pointer[MasterInfo]
-	// storagesWithoutTopics counts the storages that check puts without the topic table.
-	storagesWithoutTopics atomic.Int64
+	// storagesLackingTopicTable counts the storages that check puts without the topic table.
+	storagesLackingTopicTable atomic.Int64
 }
 
-// masterReport is the last time at which a storage has said that a master serves. It goes on saying so for timeout
+// masterSighting is the last time at which a storage has said that a master serves. It goes on saying so for timeout
 // after the master's loss.
-type masterReport struct {
-	at      time.Time
-	timeout time.Duration
+type masterSighting struct {
+	at              time.Time
+	failoverTimeout time.Duration
 }
 
 // Run polls the broker groups until ctx ends.
@@ -62,7 +62,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	for _, b := range c.brokers {
 		log := c.opts.Log.With(slog.String("broker", b.Name))
 		all.Go(func() { c.pollMaster(ctx, b, log) })
-		all.Go(func() { c.pollLeader(ctx, b, log) })
+		all.Go(func() { c.pollConfigLeader(ctx, b, log) })
 		all.Go(func() { b.logForeignNodes(ctx, log) })
 		if len(c.brokers) > 1 {
 			all.Go(func() { c.refreshInventories(ctx, b, log) })
@@ -85,7 +85,7 @@ func (b *Broker) poll(
 	onResult func(context.Context, string, error), onChange func(string, error),
 ) {
 	pause := backoff.Backoff{Min: 20 * time.Millisecond, Max: PollInterval}
-	for last, confirmed := "?", false; b.roster.Survey(ctx) == nil; {
+	for last, confirmed := "?", false; b.nodeRoster.Survey(ctx) == nil; {
 		probe, cancel := context.WithTimeout(ctx, PollTimeout)
 		addr, err := last, error(nil)
 		if !confirmed {
@@ -119,7 +119,7 @@ func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 			}
 			b.health.lastUpAt.Store(new(time.Now()))
 			isNew = false
-			b.describeMaster(ctx, master)
+			b.refreshMasterInfo(ctx, master)
 		}
 	}
 	var failure loglevel.Failure
@@ -131,13 +131,13 @@ func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 			return
 		}
 		b.DataPath.SetMaster(master)
-		c.reachedMaster.Store(true)
+		c.everReachedMaster.Store(true)
 		failure.Worked()
 		log.Info("master found", slog.String("address", master))
 	})
 }
 
-func (c *Cluster) pollLeader(ctx context.Context, b *Broker, log *slog.Logger) {
+func (c *Cluster) pollConfigLeader(ctx context.Context, b *Broker, log *slog.Logger) {
 	each := func(ctx context.Context, _ string, err error) {
 		if err == nil {
 			_ = b.Coordinator.OfferReports(ctx) // The next poll tries again.
@@ -145,13 +145,13 @@ func (c *Cluster) pollLeader(ctx context.Context, b *Broker, log *slog.Logger) {
 		hasActingMaster := err != nil && b.Coordinator.HasStandIn(ctx)
 		b.health.hasActingMaster.Store(hasActingMaster)
 		if hasActingMaster {
-			c.reachedMaster.Store(true)
+			c.everReachedMaster.Store(true)
 		}
 	}
 	var failure loglevel.Failure
-	b.poll(ctx, b.health.configSyncBeats, b.tables.FindMaster, each, func(leader string, err error) {
+	b.poll(ctx, b.health.configSyncBeats, b.configClient.FindMaster, each, func(leader string, err error) {
 		b.health.leaderless.Store(err != nil)
-		b.health.hasLeader.Store(err == nil)
+		b.health.hasConfigLeader.Store(err == nil)
 		if err != nil {
 			log.Log(ctx, failure.Failed(""),
 				"no config sync node leads: consumers of this broker group wait, or go on at a slave", slog.Any("error", err))
@@ -204,20 +204,20 @@ func (b *Broker) watchStorage(ctx context.Context, addr string, log *slog.Logger
 		isMaster := st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER || st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER
 		beat := heartbeat{isMaster && st.GetOpen(), st.GetLogId(), st.GetStartedAt().AsTime()}
 		b.health.storageBeats.record(addr, beat)
-		if f := st.GetFailover(); f.GetMasterServes() && b.UsesNode(addr) {
-			b.health.masterReport.Store(&masterReport{time.Now(), f.GetTimeout().AsDuration()})
+		if f := st.GetFailover(); f.GetMasterServes() && b.IsGroupMember(addr) {
+			b.health.masterSighting.Store(&masterSighting{time.Now(), f.GetTimeout().AsDuration()})
 		}
 		table := st.GetTopicTable()
-		lacks := b.UsesNode(addr) &&
+		lacks := b.IsGroupMember(addr) &&
 			(table == nil || !table.GetKnown() && time.Since(st.GetStartedAt().AsTime()) > startTime)
 		switch {
 		case lacks && !lacked:
-			b.health.storagesWithoutTopics.Add(1)
+			b.health.storagesLackingTopicTable.Add(1)
 			log.Warn("a storage lacks the topic table: sends can fail, and messages can land where no group reads",
 				slog.String("address", addr),
 				slog.String("remedy", "set its configsync.address, and start the config sync node there"))
 		case lacked && !lacks:
-			b.health.storagesWithoutTopics.Add(-1)
+			b.health.storagesLackingTopicTable.Add(-1)
 		}
 		lacked = lacks
 	})
@@ -225,9 +225,9 @@ func (b *Broker) watchStorage(ctx context.Context, addr string, log *slog.Logger
 
 // logForeignNodes logs each listed node that is not used, as it belongs to another broker group or may.
 func (b *Broker) logForeignNodes(ctx context.Context, log *slog.Logger) {
-	for logged := map[string]string{}; b.roster.Survey(ctx) == nil && ctx.Err() == nil; backoff.Sleep(ctx, PollInterval) {
+	for logged := map[string]string{}; b.nodeRoster.Survey(ctx) == nil && ctx.Err() == nil; backoff.Sleep(ctx, PollInterval) {
 		for _, addr := range slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs) {
-			err := b.roster.Refusal(addr)
+			err := b.nodeRoster.Refusal(addr)
 			if reason := errdefs.ReasonOf(err); reason != logged[addr] {
 				logged[addr] = reason
 				if err != nil {
@@ -240,7 +240,7 @@ func (b *Broker) logForeignNodes(ctx context.Context, log *slog.Logger) {
 
 func (b *Broker) countForeignNodes() (n int64) {
 	for _, addr := range slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs) {
-		n += instrument.OneIf(!b.UsesNode(addr))
+		n += instrument.OneIf(!b.IsGroupMember(addr))
 	}
 	return n
 }
@@ -257,9 +257,9 @@ func (c *Cluster) registerHealthGauges(set *instrument.Set) {
 	gauge("proxy.broker.up", "{master}", "1 if the group has a writable master",
 		func(b *Broker) int64 { return instrument.OneIf(b.Up()) })
 	gauge("proxy.configsync.up", "{leader}", "1 if a config sync node of the group leads",
-		func(b *Broker) int64 { return instrument.OneIf(b.health.hasLeader.Load()) })
+		func(b *Broker) int64 { return instrument.OneIf(b.health.hasConfigLeader.Load()) })
 	gauge("proxy.storages.without_topic_table", "{node}", "Storages of the group that lack the topic table",
-		func(b *Broker) int64 { return b.health.storagesWithoutTopics.Load() })
+		func(b *Broker) int64 { return b.health.storagesLackingTopicTable.Load() })
 	gauge("proxy.nodes.refused", "{node}", "Listed nodes that are not used, as they belong to another group",
 		(*Broker).countForeignNodes)
 }

@@ -90,7 +90,7 @@ func besideIdleMaster(t *testing.T, f func(*testing.T, *idleMaster, *route.Broke
 		}
 		a := peers.NewAnnouncer(c, network.New(m), slog.New(slog.DiscardHandler))
 		a.RouteMode, a.HasAdvertisedAddress = peers.RoutesShared, func(string) bool { return false }
-		a.DescribeClassic = func() *clusterv1.ClassicAccess { return nil }
+		a.DescribeClassicPorts = func() *clusterv1.ClassicAccess { return nil }
 		var all sync.WaitGroup
 		all.Go(func() { server.Serve(m.listener) })
 		all.Go(func() { c.Run(t.Context()) })

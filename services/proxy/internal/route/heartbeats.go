@@ -21,12 +21,12 @@ type heartbeat struct {
 // heartbeats has the latest heartbeats of a broker group's storages, or of its config sync nodes. They spare a poll
 // that would find nothing new. They never choose a master: after any change or silence, a poll decides.
 type heartbeats struct {
-	nodes      []string
-	masterSeen syncx.Wakeup // A node has said that it leads.
+	nodes            []string
+	masterBeatWakeup syncx.Wakeup // A node has said that it leads.
 
-	mu      sync.Mutex // It guards the following fields.
-	latest  map[string]timedHeartbeat
-	changed bool // A heartbeat has differed since the last call of confirmMaster.
+	mu                  sync.Mutex // It guards the following fields.
+	latest              map[string]timedHeartbeat
+	changedSinceConfirm bool // A heartbeat has differed since the last call of confirmMaster.
 }
 
 type timedHeartbeat struct {
@@ -35,16 +35,16 @@ type timedHeartbeat struct {
 }
 
 func newHeartbeats(nodes []string) *heartbeats {
-	return &heartbeats{nodes: nodes, masterSeen: syncx.NewWakeup(), latest: map[string]timedHeartbeat{}}
+	return &heartbeats{nodes: nodes, masterBeatWakeup: syncx.NewWakeup(), latest: map[string]timedHeartbeat{}}
 }
 
 func (hs *heartbeats) record(addr string, beat heartbeat) {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
-	hs.changed = hs.changed || beat != hs.latest[addr].heartbeat
+	hs.changedSinceConfirm = hs.changedSinceConfirm || beat != hs.latest[addr].heartbeat
 	hs.latest[addr] = timedHeartbeat{beat, time.Now()}
 	if beat.isLeader {
-		hs.masterSeen.Send()
+		hs.masterBeatWakeup.Send()
 	}
 }
 
@@ -52,7 +52,7 @@ func (hs *heartbeats) record(addr string, beat heartbeat) {
 // lately repeated their roles, and only that master leads.
 func (hs *heartbeats) confirmMaster(ctx context.Context, master string) bool {
 	select {
-	case <-hs.masterSeen:
+	case <-hs.masterBeatWakeup:
 	case <-time.After(PollInterval):
 		return false
 	case <-ctx.Done():
@@ -60,8 +60,8 @@ func (hs *heartbeats) confirmMaster(ctx context.Context, master string) bool {
 	}
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
-	holds := !hs.changed && hs.latest[master].isLeader
-	hs.changed = false
+	holds := !hs.changedSinceConfirm && hs.latest[master].isLeader
+	hs.changedSinceConfirm = false
 	for _, addr := range hs.nodes {
 		beat := hs.latest[addr]
 		holds = holds && time.Since(beat.at) < PollInterval && beat.isLeader == (addr == master)

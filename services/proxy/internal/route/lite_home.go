@@ -31,15 +31,15 @@ func (c *Cluster) NeedsLiteLookup(t Topic) bool {
 	return len(c.brokers) > 1 && t.Type == rocketmq.TypeLite
 }
 
-// QueuesInUse counts the queues, from 0 on, that the topic's entry gives to sends.
-func (s QueueData) QueuesInUse() int32 {
+// UsableWriteQueues counts the queues, from 0 on, that the topic's entry gives to sends.
+func (s QueueData) UsableWriteQueues() int32 {
 	return min(s.Config.GetWriteQueues(), max(s.Config.GetReadQueues(), 1))
 }
 
 // keepsLiteTopics reports whether the lite topics stay in this broker group. After wipeWritePerm it gets no new lite
 // topics, but it stores the sends to its own for as long as it runs.
 func (s QueueData) keepsLiteTopics() bool {
-	return s.sendQueues > 0 || s.Perm()&permWrite != 0 && s.QueuesInUse() > 0 && !s.InLongOutage()
+	return s.sendQueues > 0 || s.Perm()&permWrite != 0 && s.UsableWriteQueues() > 0 && !s.InLongOutage()
 }
 
 // hashedHome returns the broker group in which a new lite topic of this name begins. Some group must take sends.
@@ -99,8 +99,8 @@ const (
 func (c *Cluster) searchHome(ctx context.Context, t Topic, name string) (QueueData, searchOutcome) {
 	began, queue := time.Now(), rocketmq.LiteQueue(t.Name, name)
 	hashed := t.hashedHome(name)
-	isSettled := c.liteParents.layoutAge(t, began) >= minLayoutAge
-	parts, errs := AskAll(t.QueueDatas, func(s QueueData) (*litehome.Part, error) { return s.LitePart(ctx, queue) })
+	isSettled := c.liteParents.observeLayoutAge(t, began) >= minLayoutAge
+	parts, errs := AskAll(t.QueueDatas, func(s QueueData) (*litehome.Part, error) { return s.FetchLiteQueue(ctx, queue) })
 	var candidates []litehome.Candidate
 	for i, s := range t.QueueDatas {
 		if !s.keepsLiteTopics() {
@@ -116,7 +116,7 @@ func (c *Cluster) searchHome(ctx context.Context, t Topic, name string) (QueueDa
 				return s, homeUndecided
 			case hasInventory:
 				seemsNew := cmp.Or(parts...) == nil
-				candidate.MayHavePart = known.Has(queue) || seemsNew && known.mayHaveMissed(s.Broker, t, name)
+				candidate.MayHavePart = known.Has(queue) || seemsNew && known.mayLackLiteTopic(s.Broker, t, name)
 			case s.Down():
 				candidate.MayHavePart = s.Broker == hashed.Broker || t.hasDisplacedLiteTopics(s.Broker)
 			default: // The next poll shows whether it is only slow.
@@ -141,17 +141,17 @@ func (c *Cluster) searchHome(ctx context.Context, t Topic, name string) (QueueDa
 	return home, homeFound
 }
 
-// LitePart returns what the broker group has of a lite topic's queue, or nil. While the master does not answer, a slave
+// FetchLiteQueue returns what the broker group has of a lite topic's queue, or nil. While the master does not answer, a slave
 // can show that there is a part, but not that there is none.
-func (b *Broker) LitePart(ctx context.Context, queue string) (*litehome.Part, error) {
+func (b *Broker) FetchLiteQueue(ctx context.Context, queue string) (*litehome.Part, error) {
 	master, err := b.storage.Carrier().Master()
 	if err == nil && b.Up() {
-		if part, err := b.litePartAt(ctx, master, queue); err == nil {
+		if part, err := b.fetchLiteQueueAt(ctx, master, queue); err == nil {
 			return part, nil
 		}
 	}
 	parts, _ := AskAll(b.Addresses.Storages, func(address string) (*litehome.Part, error) {
-		return b.litePartAt(ctx, address, queue)
+		return b.fetchLiteQueueAt(ctx, address, queue)
 	})
 	if part := cmp.Or(parts...); part != nil {
 		return part, nil
@@ -159,9 +159,9 @@ func (b *Broker) LitePart(ctx context.Context, queue string) (*litehome.Part, er
 	return nil, errHomeUnknown
 }
 
-// litePartAt asks one storage. A storage that hangs would hold up the sends to all broker groups, so it is left
+// fetchLiteQueueAt asks one storage. A storage that hangs would hold up the sends to all broker groups, so it is left
 // out for a while, or until a poll finds a master.
-func (b *Broker) litePartAt(ctx context.Context, address, queue string) (*litehome.Part, error) {
+func (b *Broker) fetchLiteQueueAt(ctx context.Context, address, queue string) (*litehome.Part, error) {
 	saved, _ := b.liteLookupTimedOutAt.Load(address)
 	at, hung := saved.(time.Time)
 	if hung && time.Since(at) < avoidAfterFailure && (!b.Up() || b.health.lastUpAt.Load().Before(at)) {

@@ -60,20 +60,20 @@ type liteInventory struct {
 	displacedFlagSaved bool
 }
 
-// isDue reports whether an inventory has to be taken again, given the age of its parent's layout.
-func (c liteInventory) isDue(layoutAge time.Duration, now time.Time) bool {
+// needsRefresh reports whether an inventory has to be taken again, given the age of its parent's layout.
+func (c liteInventory) needsRefresh(layoutAge time.Duration, now time.Time) bool {
 	age := now.Sub(c.began)
 	return age > min(layoutAge, inventoryInterval) || layoutAge >= lateSendTime && age > layoutAge-lateSendTime
 }
 
-// mayHaveMissed reports whether a lite topic can have begun in b after the inventory, although its hash leads to
+// mayLackLiteTopic reports whether a lite topic can have begun in b after the inventory, although its hash leads to
 // another broker group now. That is possible if the layout has changed since b last answered.
-func (c liteInventory) mayHaveMissed(b *Broker, t Topic, name string) bool {
+func (c liteInventory) mayLackLiteTopic(b *Broker, t Topic, name string) bool {
 	return c.parent.hashedHome(name).Broker == b && t.hashedHome(name).Broker != b
 }
 
-// entry returns a parent, and adds it if it is new. The caller holds the lock.
-func (p *liteParents) entry(name string) *liteParent {
+// getOrCreateLocked returns a parent, and adds it if it is new. The caller holds the lock.
+func (p *liteParents) getOrCreateLocked(name string) *liteParent {
 	if p.byName == nil {
 		p.byName = map[string]*liteParent{}
 	}
@@ -86,7 +86,7 @@ func (p *liteParents) entry(name string) *liteParent {
 func (p *liteParents) add(name string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.entry(name)
+	p.getOrCreateLocked(name)
 }
 
 func (p *liteParents) remove(name string) {
@@ -101,12 +101,12 @@ func (p *liteParents) names() []string {
 	return slices.Sorted(maps.Keys(p.byName))
 }
 
-// layoutAge records the layout of a parent topic, and returns for how long it has been the same.
-func (p *liteParents) layoutAge(t Topic, now time.Time) time.Duration {
+// observeLayoutAge records the layout of a parent topic, and returns for how long it has been the same.
+func (p *liteParents) observeLayoutAge(t Topic, now time.Time) time.Duration {
 	layout := queueLayoutOf(t)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	parent := p.entry(t.Name)
+	parent := p.getOrCreateLocked(t.Name)
 	if parent.queueLayout != layout {
 		parent.queueLayout, parent.layoutSince = layout, now
 	}
@@ -116,14 +116,14 @@ func (p *liteParents) layoutAge(t Topic, now time.Time) time.Duration {
 func (p *liteParents) inventory(name string, b *Broker) (_ liteInventory, taken bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c, taken := p.entry(name).inventories[b]
+	c, taken := p.getOrCreateLocked(name).inventories[b]
 	return c, taken
 }
 
 func (p *liteParents) setInventory(name string, b *Broker, c liteInventory) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.entry(name).inventories[b] = c
+	p.getOrCreateLocked(name).inventories[b] = c
 }
 
 // refreshInventories renews the inventories of the lite topics in a broker group until ctx ends.
@@ -147,7 +147,7 @@ func (c *Cluster) refreshInventory(ctx context.Context, b *Broker, name string) 
 		return err
 	}
 	now := time.Now()
-	layoutAge := c.liteParents.layoutAge(t, now)
+	layoutAge := c.liteParents.observeLayoutAge(t, now)
 	last, taken := c.liteParents.inventory(name, b)
 	switch {
 	case !b.Up() && !taken:
@@ -156,9 +156,9 @@ func (c *Cluster) refreshInventory(ctx context.Context, b *Broker, name string) 
 		if !last.HasDisplaced && queueLayoutOf(last.parent) != queueLayoutOf(t) { // The hashes may lead elsewhere.
 			last.HasDisplaced, last.displacedFlagSaved = true, false
 		}
-	case last.isDue(layoutAge, now):
+	case last.needsRefresh(layoutAge, now):
 		last = liteInventory{began: now, parent: t}
-		if last.Inventory, err = b.takeInventory(ctx, t); err != nil {
+		if last.Inventory, err = b.fetchLiteInventory(ctx, t); err != nil {
 			return err
 		}
 		c.liteParents.setInventory(name, b, last)
@@ -170,7 +170,7 @@ func (c *Cluster) refreshInventory(ctx context.Context, b *Broker, name string) 
 	return err
 }
 
-func (b *Broker) takeInventory(ctx context.Context, t Topic) (litehome.Inventory, error) {
+func (b *Broker) fetchLiteInventory(ctx context.Context, t Topic) (litehome.Inventory, error) {
 	ctx, cancel := context.WithTimeout(ctx, inventoryTimeout)
 	defer cancel()
 	master, err := b.storage.FindMaster(ctx)
@@ -198,7 +198,7 @@ func (b *Broker) saveDisplacedFlag(ctx context.Context, t Topic, displaced bool)
 			continue
 		}
 		// A node of release 5 refuses the request, and is asked again only after the next inventory.
-		failure := s.tables.Topics().NoteDisplaced(ctx, t.Name, b.Name, displaced)
+		failure := s.configClient.Topics().NoteDisplaced(ctx, t.Name, b.Name, displaced)
 		if errdefs.ClassOf(failure) != errdefs.InvalidArgument {
 			agreed, err = false, errors.Join(err, failure)
 		}

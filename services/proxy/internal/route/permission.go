@@ -47,7 +47,7 @@ func (r restriction) forTopic(name string) restriction {
 }
 
 // restriction returns which permissions the broker group has lost, as far as that is known.
-func (b *Broker) restriction(ctx context.Context, f freshness) restriction {
+func (b *Broker) restriction(ctx context.Context, f requiredFreshness) restriction {
 	marker, _ := b.topics.get(ctx, rocketmq.TopicWiped, f)
 	return restrictionOf(marker)
 }
@@ -60,10 +60,10 @@ func (b *Broker) saveRestriction(ctx context.Context, r restriction) (err error)
 		marker.Perm = new(int32(0))
 	}
 	if r == (restriction{}) {
-		err = b.tables.Topics().Delete(ctx, rocketmq.TopicWiped, config.Condition{})
+		err = b.configClient.Topics().Delete(ctx, rocketmq.TopicWiped, config.Condition{})
 	} else {
 		fields := []string{"read_queues", "write_queues", "perm", "sys_flag"}
-		_, err = b.tables.Topics().Update(ctx, marker, fields, true, config.Condition{})
+		_, err = b.configClient.Topics().Update(ctx, marker, fields, true, config.Condition{})
 	}
 	if err != nil && errdefs.ClassOf(err) != errdefs.NotFound {
 		return err

@@ -22,49 +22,49 @@ const (
 	oldRouteLife = 2 * time.Minute
 )
 
-// timeByAddress has a time by the address of a storage. The witness has the empty address.
-type timeByAddress map[string]time.Time
+// sinceByAddress has a time by the address of a storage. The witness has the empty address.
+type sinceByAddress map[string]time.Time
 
 // reachability knows since when members of a broker group have been silent. The zero value is empty.
 type reachability struct {
-	mu            sync.Mutex
-	silentSince   timeByAddress
-	lostSince     timeByAddress // It also has the members that refuse connections.
-	electedMaster string        // It is the address of a master with ha.failover, while that answers.
-	hasWitness    bool
+	mu                sync.Mutex
+	silentSince       sinceByAddress
+	silentOrDownSince sinceByAddress // It also has the members that refuse connections.
+	electedMaster     string         // It is the address of a master with ha.failover, while that answers.
+	hasWitness        bool
 	// masterIsAsync says that the last master that has answered needs no other member.
-	masterIsAsync  bool
-	absentStorages []string // No process answers at the addresses of these storages.
+	masterIsAsync       bool
+	unreachableStorages []string // No process answers at the addresses of these storages.
 }
 
 // observe takes the result of a poll of a storage.
 func (r *reachability) observe(addr string, st *client.NodeStatus, err error, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.silentSince.set(addr, isSilence(err), now)
-	r.lostSince.set(addr, isSilence(err) || isAbsence(err), now)
+	r.silentSince.startOrClear(addr, isNoAnswerError(err), now)
+	r.silentOrDownSince.startOrClear(addr, isNoAnswerError(err) || isUnreachableError(err), now)
 	if st.GetFailover() != nil && st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER {
 		r.electedMaster = addr
 	} else if r.electedMaster == addr {
 		r.electedMaster = ""
 	}
-	r.absentStorages = slices.DeleteFunc(r.absentStorages, func(other string) bool { return other == addr })
-	if isAbsence(err) {
-		r.absentStorages = append(r.absentStorages, addr)
+	r.unreachableStorages = slices.DeleteFunc(r.unreachableStorages, func(other string) bool { return other == addr })
+	if isUnreachableError(err) {
+		r.unreachableStorages = append(r.unreachableStorages, addr)
 	}
 	if role := st.GetRole(); role == storagev1.Role_ROLE_ASYNC_MASTER || role == storagev1.Role_ROLE_SYNC_MASTER {
 		r.masterIsAsync = role == storagev1.Role_ROLE_ASYNC_MASTER
 	}
 	if witness := st.GetFailover().GetWitness(); witness != nil {
 		r.hasWitness = true
-		r.silentSince.set("", witness.GetReason() == reasonNoWitness, now)
-		r.lostSince.set("", witness.GetReason() == reasonNoWitness, now)
+		r.silentSince.startOrClear("", witness.GetReason() == reasonNoWitness, now)
+		r.silentOrDownSince.startOrClear("", witness.GetReason() == reasonNoWitness, now)
 	}
 }
 
-func (s *timeByAddress) set(addr string, holds bool, now time.Time) {
+func (s *sinceByAddress) startOrClear(addr string, holds bool, now time.Time) {
 	if *s == nil {
-		*s = timeByAddress{}
+		*s = sinceByAddress{}
 	}
 	if !holds {
 		delete(*s, addr)
@@ -73,26 +73,26 @@ func (s *timeByAddress) set(addr string, holds bool, now time.Time) {
 	}
 }
 
-// isSilence reports whether a call got no answer, as in a partition. It is false if the process is known to be down. It
-// has to read the error's text, as isAbsence does: gRPC reports why a dial has failed only as text.
-func isSilence(err error) bool {
+// isNoAnswerError reports whether a call got no answer, as in a partition. It is false if the process is known to be down. It
+// has to read the error's text, as isUnreachableError does: gRPC reports why a dial has failed only as text.
+func isNoAnswerError(err error) bool {
 	if errdefs.ReasonOf(err) == client.ErrUnreachable.Reason {
 		return !strings.Contains(err.Error(), "connection refused") && !strings.Contains(err.Error(), "no such host")
 	}
 	return err != nil && errdefs.ClassOf(err) == errdefs.DeadlineExceeded
 }
 
-// isAbsence reports whether no connection was made or no answer came. It is false if a process has rejected the call.
-func isAbsence(err error) bool {
+// isUnreachableError reports whether no connection was made or no answer came. It is false if a process has rejected the call.
+func isUnreachableError(err error) bool {
 	return err != nil && (errdefs.ClassOf(err) == errdefs.DeadlineExceeded ||
 		slices.ContainsFunc([]string{"dial tcp", "no such host", "produced zero addresses", "deadline exceeded"},
 			func(text string) bool { return strings.Contains(err.Error(), text) }))
 }
 
-func (r *reachability) countAbsent() int {
+func (r *reachability) countUnreachable() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.absentStorages)
+	return len(r.unreachableStorages)
 }
 
 // majorityIsSilent reports whether so many members have fallen silent together that they could have a master by
@@ -102,7 +102,7 @@ func (r *reachability) majorityIsSilent(storages int) bool {
 	defer r.mu.Unlock()
 	since := r.silentSince
 	if r.electedMaster != "" { // Behind a firewall that rejects, the others take this master for dead, and replace it.
-		since = r.lostSince
+		since = r.silentOrDownSince
 	}
 	times := slices.SortedFunc(maps.Values(since), time.Time.Compare)
 	members := storages + int(instrument.OneIf(r.hasWitness))
@@ -129,9 +129,9 @@ func (c *Cluster) RecentlyIsolated() bool {
 // are absent. A node that its peers reject, as after a wrong change of its settings, does not count.
 func (c *Cluster) IsLastServingNode(broker string) bool {
 	return slices.ContainsFunc(c.brokers, func(b *Broker) bool {
-		_, hasMaster := b.MasterReported()
+		_, hasMaster := b.StorageReportsMaster()
 		return (b.Name == broker || b.Addresses.HasDefaultName) && b.health.hasActingMaster.Load() &&
 			b.DownForAllProxies() &&
-			!hasMaster && 2*b.health.reachability.countAbsent() >= len(b.Addresses.Storages)
+			!hasMaster && 2*b.health.reachability.countUnreachable() >= len(b.Addresses.Storages)
 	})
 }

@@ -42,7 +42,7 @@ func TestOnlyANodeWhosePeersAreAbsentServesAsTheLast(t *testing.T) {
 		b.health.lastUpAt.Store(new(time.Time))
 		b.health.reachability.observe("peer", nil, tc.err, time.Now())
 		if tc.masterServes {
-			b.health.masterReport.Store(&masterReport{at: time.Now().Add(time.Hour)})
+			b.health.masterSighting.Store(&masterSighting{at: time.Now().Add(time.Hour)})
 		}
 		if c := (&Cluster{brokers: []*Broker{b}}); c.IsLastServingNode("a") != tc.want || c.IsLastServingNode("b") {
 			t.Errorf("%s: want %t for this broker group only", name, tc.want)
@@ -51,4 +51,4 @@ func TestOnlyANodeWhosePeersAreAbsentServesAsTheLast(t *testing.T) {
 }
 
 // CountAbsent is for the tests of package route_test.
-func (b *Broker) CountAbsent() int { return b.health.reachability.countAbsent() }
+func (b *Broker) CountAbsent() int { return b.health.reachability.countUnreachable() }

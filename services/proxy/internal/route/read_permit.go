@@ -11,14 +11,14 @@ import (
 // ReadPermit says that a broker group has a consumer group, and a queue that may be read. Its holder need not look at
 // the tables while the permit holds. The zero value does not hold.
 type ReadPermit struct {
-	tableChanges uint64    // It is the caches' count of changes before the permit was made.
-	validUntil   time.Time // It is when one of the cached entries is due for a lookup.
+	tableChangeCount uint64    // It is the caches' count of changes before the permit was made.
+	validUntil       time.Time // It is when one of the cached entries is due for a lookup.
 }
 
-// PermitRead returns a permit from the caches, and the settings of the consumer group, which may still forbid the read.
+// ReadPermitFromCache returns a permit from the caches, and the settings of the consumer group, which may still forbid the read.
 // These are nil if the answer needs a lookup, or may be a refusal.
-func (b *Broker) PermitRead(group, topic string, queueID int32) (ReadPermit, *config.Group) {
-	changes := b.tableChanges()
+func (b *Broker) ReadPermitFromCache(group, topic string, queueID int32) (ReadPermit, *config.Group) {
+	changes := b.tableChangeCount()
 	g, hasGroup := b.groups.loadCached(group, recentlyCached)
 	t, hasTopic := b.topics.loadCached(topic, recentlyCached)
 	marker, hasMarker := b.topics.loadCached(rocketmq.TopicWiped, recentlyCached)
@@ -30,11 +30,11 @@ func (b *Broker) PermitRead(group, topic string, queueID int32) (ReadPermit, *co
 	return ReadPermit{changes, oldest.Add(refreshAge)}, g.value
 }
 
-// IsPermitValid reports whether PermitRead would return the same, and start no lookup.
+// IsPermitValid reports whether ReadPermitFromCache would return the same, and start no lookup.
 func (b *Broker) IsPermitValid(p ReadPermit, now time.Time) bool {
-	return now.Before(p.validUntil) && p.tableChanges == b.tableChanges()
+	return now.Before(p.validUntil) && p.tableChangeCount == b.tableChangeCount()
 }
 
-func (b *Broker) tableChanges() uint64 {
+func (b *Broker) tableChangeCount() uint64 {
 	return b.groups.changeCount.Load() + b.topics.changeCount.Load()
 }

@@ -21,18 +21,18 @@ func TestAReadPermitEndsWithAChangeOrWhenALookupIsDue(t *testing.T) {
 		b.topics.fetch = func(context.Context, string) (*config.Topic, error) {
 			return &config.Topic{ReadQueues: queues.Load(), Perm: new(int32(permRead))}, nil
 		}
-		if _, group := b.PermitRead("G", "T", 1); group != nil {
+		if _, group := b.ReadPermitFromCache("G", "T", 1); group != nil {
 			t.Error("there is a permit before the first lookup")
 		}
 		synctest.Wait()
-		permit, _ := b.PermitRead("G", "T", 1)
+		permit, _ := b.ReadPermitFromCache("G", "T", 1)
 		b.topics.load(t.Context(), "T", alwaysFresh)
 		if !b.IsPermitValid(permit, time.Now()) || b.IsPermitValid(permit, time.Now().Add(refreshAge)) {
 			t.Error("without a change, the permit does not hold just until the next lookup is due")
 		}
 		queues.Store(1)
 		b.topics.load(t.Context(), "T", alwaysFresh)
-		if _, group := b.PermitRead("G", "T", 1); group != nil || b.IsPermitValid(permit, time.Now()) {
+		if _, group := b.ReadPermitFromCache("G", "T", 1); group != nil || b.IsPermitValid(permit, time.Now()) {
 			t.Error("a queue that was removed may be read")
 		}
 	})

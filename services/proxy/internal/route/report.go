@@ -21,9 +21,9 @@ type MasterInfo struct {
 // LastMaster returns the last known master, or nil if none has answered yet.
 func (b *Broker) LastMaster() *MasterInfo { return b.health.master.Load() }
 
-// describeMaster asks the master that a poll has found for its MasterInfo, unless that is known. After a failure the
+// refreshMasterInfo asks the master that a poll has found for its MasterInfo, unless that is known. After a failure the
 // next poll asks again.
-func (b *Broker) describeMaster(ctx context.Context, addr string) {
+func (b *Broker) refreshMasterInfo(ctx context.Context, addr string) {
 	if known := b.health.master.Load(); known != nil && known.Address == addr && b.Up() {
 		return
 	}
@@ -41,21 +41,21 @@ func (b *Broker) describeMaster(ctx context.Context, addr string) {
 	}
 }
 
-// UsesNode is false for a listed node that belongs, or may belong, to another broker group.
-func (b *Broker) UsesNode(addr string) bool { return b.roster.Refusal(addr) == nil }
+// IsGroupMember is false for a listed node that belongs, or may belong, to another broker group.
+func (b *Broker) IsGroupMember(addr string) bool { return b.nodeRoster.Refusal(addr) == nil }
 
 // Report describes the broker group as this proxy sees it. The caller may change the result.
 func (b *Broker) Report() *clusterv1.Route {
 	return &clusterv1.Route{
-		Name: b.Name, Unnamed: b.Addresses.HasDefaultName, HasMaster: b.Up(), HasLeader: b.health.hasLeader.Load(),
+		Name: b.Name, Unnamed: b.Addresses.HasDefaultName, HasMaster: b.Up(), HasLeader: b.health.hasConfigLeader.Load(),
 		Storages: slices.Clone(b.Addresses.Storages), ConfigSyncs: slices.Clone(b.Addresses.ConfigSyncs),
-		Refused: slices.DeleteFunc(slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs), b.UsesNode),
+		Refused: slices.DeleteFunc(slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs), b.IsGroupMember),
 	}
 }
 
-// FetchProxies returns the proxies' reports from a config sync node of b, whose answer also counts as its heartbeat.
+// FetchProxyReports returns the proxies' reports from a config sync node of b, whose answer also counts as its heartbeat.
 // It returns nil after a failure, since the polls log a node that is away.
-func (c *Cluster) FetchProxies(ctx context.Context, b *Broker, addr string) []*clusterv1.Proxy {
+func (c *Cluster) FetchProxyReports(ctx context.Context, b *Broker, addr string) []*clusterv1.Proxy {
 	conn, err := c.configSyncConns.Get(addr)
 	if err != nil {
 		return nil
@@ -71,14 +71,16 @@ func (c *Cluster) FetchProxies(ctx context.Context, b *Broker, addr string) []*c
 	return resp.GetProxies()
 }
 
-// SetReachedByOthers records whether another proxy reaches the master that this proxy lacks.
-func (b *Broker) SetReachedByOthers(reached bool) { b.health.reachedByOthers.Store(reached) }
+// SetReachedByOtherProxies records whether another proxy reaches the master that this proxy lacks.
+func (b *Broker) SetReachedByOtherProxies(reached bool) {
+	b.health.reachedByOtherProxies.Store(reached)
+}
 
-// MasterReported returns whether a storage has just reported that a master serves, and for how long that storage would
+// StorageReportsMaster returns whether a storage has just reported that a master serves, and for how long that storage would
 // go on reporting so after the master's loss.
-func (b *Broker) MasterReported() (timeout time.Duration, reported bool) {
-	if last := b.health.masterReport.Load(); last != nil && time.Since(last.at) < 3*PollInterval {
-		return last.timeout, true
+func (b *Broker) StorageReportsMaster() (timeout time.Duration, reported bool) {
+	if last := b.health.masterSighting.Load(); last != nil && time.Since(last.at) < 3*PollInterval {
+		return last.failoverTimeout, true
 	}
 	return 0, false
 }

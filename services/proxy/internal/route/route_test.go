@@ -36,7 +36,7 @@ func TestCache(t *testing.T) {
 			what          string
 			after, slower time.Duration
 			table, want   int64
-			asks          freshness
+			asks          requiredFreshness
 			takes         time.Duration
 		}{
 			{"first use", 0, 0, 1, 1, recentlyCached, trip},

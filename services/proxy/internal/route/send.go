@@ -77,7 +77,7 @@ func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*c
 				return nil, nil, err
 			}
 			if home.Broker != target.Broker {
-				target, queue = home, rocketmq.KeyQueue(batch.OrderingKey, home.QueuesInUse())
+				target, queue = home, rocketmq.KeyQueue(batch.OrderingKey, home.UsableWriteQueues())
 			}
 		}
 		results, err := target.Put(ctx, queue, batch, false)

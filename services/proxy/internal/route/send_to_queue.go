@@ -20,7 +20,7 @@ import (
 // This file is for clients that choose the broker group and the queue themselves.
 
 // Tables returns the client of the group's config sync nodes.
-func (b *Broker) Tables() *config.Client { return b.tables }
+func (b *Broker) Tables() *config.Client { return b.configClient }
 
 // Storage returns the client of the group's storages.
 func (b *Broker) Storage() *client.Client { return b.storage }
@@ -53,7 +53,7 @@ func (b *Broker) EnsureTopic(ctx context.Context, name string, queues int32) err
 	if !isRetryOrDLQ(name) {
 		topic.Attributes = map[string]string{typeAttribute: Mixed}
 	}
-	if _, err := b.tables.Topics().CreateForClient(ctx, topic); !createdOrExists(err) {
+	if _, err := b.configClient.Topics().CreateForClient(ctx, topic); !createdOrExists(err) {
 		return err
 	}
 	_, err := b.topics.get(ctx, name, alwaysFresh)
@@ -118,7 +118,7 @@ func (c *Cluster) Divert(
 	t.QueueDatas = slices.DeleteFunc(slices.Clone(t.QueueDatas), func(s QueueData) bool { return s.Broker == from })
 	_, results, err := c.sendToAnyGroup(ctx, t, uint32(max(queue, 0)), batch)
 	if err == nil && client.Stored(results[0].GetStatus()) {
-		c.divertedSends.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", from.Name)))
+		c.divertedOneWaySends.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", from.Name)))
 	}
 	return results, err
 }

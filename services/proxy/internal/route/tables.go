@@ -56,7 +56,7 @@ func queueDataOf(b *Broker, e *config.Topic, closed restriction) QueueData {
 		s.ReadQueues = s.SearchQueues
 	}
 	if e.GetPerm()&permWrite != 0 && !closed.writeWiped {
-		s.WriteQueues, s.sendQueues = e.GetWriteQueues(), s.QueuesInUse()
+		s.WriteQueues, s.sendQueues = e.GetWriteQueues(), s.UsableWriteQueues()
 	}
 	return s
 }
@@ -100,13 +100,13 @@ func (c *Cluster) TopicAt(ctx context.Context, b *Broker, name string) (Topic, e
 	return c.findTopicFor(ctx, name, recentlyCached, b)
 }
 
-// Route returns a topic as PrepareForRoute does, and creates it where the options say so and the caller in ctx may.
+// Route returns a topic as CompleteOrderedTopic does, and creates it where the options say so and the caller in ctx may.
 func (c *Cluster) Route(ctx context.Context, name string) (Topic, error) {
 	t, err := c.findOrCreateTopic(ctx, name, freshIfQuick)
 	if err != nil {
 		return t, err
 	}
-	t, err = c.PrepareForRoute(ctx, t)
+	t, err = c.CompleteOrderedTopic(ctx, t)
 	t.unwritable = false // Here the proxy chooses the queue of a key, so Send refuses instead.
 	return t, err
 }
@@ -116,9 +116,9 @@ func (c *Cluster) TopicForSend(ctx context.Context, name string) (Topic, error) 
 	return c.findOrCreateTopic(ctx, name, recentlyCached)
 }
 
-func (c *Cluster) findOrCreateTopic(ctx context.Context, name string, f freshness) (Topic, error) {
+func (c *Cluster) findOrCreateTopic(ctx context.Context, name string, f requiredFreshness) (Topic, error) {
 	t, err := c.findTopic(ctx, name, f)
-	if !errors.Is(err, ErrNoTopic) || !c.opts.CreateTopics || isRetryOrDLQ(name) {
+	if !errors.Is(err, ErrNoTopic) || !c.opts.AutoCreateTopics || isRetryOrDLQ(name) {
 		return t, err
 	}
 	topic := &config.Topic{
@@ -131,7 +131,7 @@ func (c *Cluster) findOrCreateTopic(ctx context.Context, name string, f freshnes
 				return nil
 			}
 			// It goes on if the client gives up, as no later call would complete it.
-			if _, err := b.tables.Topics().CreateForClient(context.WithoutCancel(ctx), topic); !createdOrExists(err) {
+			if _, err := b.configClient.Topics().CreateForClient(context.WithoutCancel(ctx), topic); !createdOrExists(err) {
 				return err
 			}
 			return nil
@@ -152,12 +152,12 @@ func isRetryOrDLQ(topic string) bool {
 	return strings.HasPrefix(topic, rocketmq.RetryPrefix) || strings.HasPrefix(topic, rocketmq.DeadLetterPrefix)
 }
 
-func (c *Cluster) findTopic(ctx context.Context, name string, f freshness) (Topic, error) {
+func (c *Cluster) findTopic(ctx context.Context, name string, f requiredFreshness) (Topic, error) {
 	return c.findTopicFor(ctx, name, f, nil)
 }
 
 // findTopicFor looks a topic up in all broker groups. only is the group that will serve the request, or nil if any may.
-func (c *Cluster) findTopicFor(ctx context.Context, name string, f freshness, only *Broker) (Topic, error) {
+func (c *Cluster) findTopicFor(ctx context.Context, name string, f requiredFreshness, only *Broker) (Topic, error) {
 	t := Topic{Name: name, QueueDatas: make([]QueueData, 0, len(c.brokers))}
 	var unknown []error       // It has an entry for each of t.unanswered.
 	var awaited []brokerTopic // It stays nil as long as the cache has all that is needed.
@@ -184,7 +184,7 @@ func (c *Cluster) findTopicFor(ctx context.Context, name string, f freshness, on
 	case strings.HasPrefix(name, rocketmq.DeadLetterPrefix):
 		return t, ErrNoTopic.With("topic", name).
 			WithRemedy("it is created with the first dead letter, or by `tandemctl topic create %s --queues 1`", name)
-	case c.opts.CreateTopics: // A classic client may give up before the send that would create the topic.
+	case c.opts.AutoCreateTopics: // A classic client may give up before the send that would create the topic.
 		return t, ErrNoTopic.With("topic", name).
 			WithRemedy("create it: `tandemctl topic create %s`; a send does that only if its client takes the route of %s",
 				name, rocketmq.TopicAutoCreate)
@@ -213,7 +213,7 @@ func (t *Topic) addBrokerGroup(b *Broker, e brokerTopic, unknown []error) []erro
 	if !e.fresh() || b.Leaderless() {
 		t.unansweredBrokers, unknown = append(t.unansweredBrokers, b), append(unknown, e.errIfNeverFetched())
 	}
-	if e.stale {
+	if e.fromStaleSlave {
 		t.staleBrokers = append(t.staleBrokers, b)
 	}
 	if t.Name == rocketmq.TopicTransactionCheckMax { // the storage writes to it without an entry in the table
@@ -228,7 +228,7 @@ func (t *Topic) addBrokerGroup(b *Broker, e brokerTopic, unknown []error) []erro
 
 // freshnessAt returns how current a broker group's entry must be. Requests do not wait for a group that is down while
 // others serve.
-func (c *Cluster) freshnessAt(b *Broker, f freshness) freshness {
+func (c *Cluster) freshnessAt(b *Broker, f requiredFreshness) requiredFreshness {
 	if f != alwaysFresh && b.Down() && slices.ContainsFunc(c.brokers, (*Broker).Up) {
 		return cachedOnly
 	}
@@ -246,7 +246,7 @@ func messageTypeOf(t *config.Topic) string {
 // the options let the first receive create it, the settings are nil, which means the defaults.
 func (c *Cluster) Group(ctx context.Context, name string) (*config.Group, error) {
 	var unknown error
-	for _, f := range []freshness{freshIfQuick, alwaysFresh} {
+	for _, f := range []requiredFreshness{freshIfQuick, alwaysFresh} {
 		unknown = nil
 		groups, errs := AskAll(c.brokers, func(b *Broker) (*config.Group, error) {
 			return b.groups.get(ctx, name, c.freshnessAt(b, f))
@@ -261,7 +261,7 @@ func (c *Cluster) Group(ctx context.Context, name string) (*config.Group, error)
 			}
 		}
 	}
-	if unknown != nil || c.opts.CreateGroups || strings.HasPrefix(name, rocketmq.SystemGroupPrefix) { // as in RocketMQ
+	if unknown != nil || c.opts.AutoCreateGroups || strings.HasPrefix(name, rocketmq.SystemGroupPrefix) { // as in RocketMQ
 		return nil, unknown
 	}
 	return nil, ErrNoGroup.With("group", name).
@@ -282,7 +282,7 @@ func (b *Broker) mayKnowGroup(ctx context.Context, group, topic string) bool {
 	if g, err := b.groups.get(ctx, group, freshIfQuick); g != nil || err != nil {
 		return true
 	}
-	offsets, err := b.tables.Offsets().Query(ctx, group, topic)
+	offsets, err := b.configClient.Offsets().Query(ctx, group, topic)
 	return len(offsets) > 0 || err != nil && errdefs.ClassOf(err) != errdefs.NotFound &&
 		errdefs.ClassOf(err) != errdefs.InvalidArgument
 }
@@ -311,9 +311,9 @@ func (c *Cluster) groupAt(ctx context.Context, b *Broker, name string, mayBeNew 
 	if err != nil || g == nil && !mayBeNew || b.health.hasActingMaster.Load() { // An acting master creates nothing.
 		return g, err
 	}
-	_, err = b.tables.Groups().CreateForClient(ctx, cmp.Or(g, &config.Group{Name: name}))
+	_, err = b.configClient.Groups().CreateForClient(ctx, cmp.Or(g, &config.Group{Name: name}))
 	if e := errdefs.As(err); g != nil && e != nil && e.Class == errdefs.InvalidArgument {
-		_, err = b.tables.Groups().CreateForClient(ctx, withoutInvalidSettings(g, e.Field))
+		_, err = b.configClient.Groups().CreateForClient(ctx, withoutInvalidSettings(g, e.Field))
 	}
 	if !createdOrExists(err) {
 		return nil, err

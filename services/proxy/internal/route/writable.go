@@ -45,7 +45,7 @@ func (c *Cluster) IsRetiring(ctx context.Context, b *Broker) bool {
 	return c.isRetiring(ctx, b, alwaysFresh)
 }
 
-func (c *Cluster) isRetiring(ctx context.Context, b *Broker, f freshness) bool {
+func (c *Cluster) isRetiring(ctx context.Context, b *Broker, f requiredFreshness) bool {
 	if len(c.brokers) == 1 {
 		return false
 	}
@@ -55,7 +55,7 @@ func (c *Cluster) isRetiring(ctx context.Context, b *Broker, f freshness) bool {
 
 // CountWritableTopics counts the applications' writable topics, whose routes wipeWritePerm changes.
 func (b *Broker) CountWritableTopics(ctx context.Context) (n int, err error) {
-	err = b.tables.Topics().List(ctx, "", func(e *config.Topic) error {
+	err = b.configClient.Topics().List(ctx, "", func(e *config.Topic) error {
 		if e.GetPerm()&permWrite != 0 && !isRetryOrDLQ(e.GetName()) && !rocketmq.IsInternalTopic(e.GetName()) {
 			n++
 		}

@@ -67,7 +67,7 @@ func parseFlag(r *request, w boolNames, text string) *bool {
 	case text == "":
 		return nil
 	case !strings.EqualFold(text, w.whenFalse) && !strings.EqualFold(text, w.whenTrue):
-		r.Fail(errdefs.Invalid(w.field, "%.40q is neither %s nor %s", text, w.whenFalse, w.whenTrue))
+		r.RecordErr(errdefs.Invalid(w.field, "%.40q is neither %s nor %s", text, w.whenFalse, w.whenTrue))
 	}
 	return new(strings.EqualFold(text, w.whenTrue))
 }
@@ -79,7 +79,7 @@ const subjectPrefix = "User:"
 // parseSubject returns the account of a subject.
 func parseSubject(r *request, text string) string {
 	if len(text) <= len(subjectPrefix) || !strings.EqualFold(text[:len(subjectPrefix)], subjectPrefix) {
-		r.Fail(errdefs.Invalid("subject", "%.140q is not User:NAME", text))
+		r.RecordErr(errdefs.Invalid("subject", "%.140q is not User:NAME", text))
 		return ""
 	}
 	return text[len(subjectPrefix):]
@@ -89,12 +89,12 @@ func (h *Handlers) createUser(ctx context.Context, r *request) (answer, error) {
 	var u userData
 	r.DecodeBody(&u)
 	if strings.TrimSpace(u.Password) == "" {
-		r.Fail(errdefs.Invalid("password", "is missing").
+		r.RecordErr(errdefs.Invalid("password", "is missing").
 			WithRemedy("give one; in place of `copyUser`, use `tandemctl rights export` and `tandemctl rights import`"))
 	}
 	name := cmp.Or(r.Fields["username"], u.Username)
 	if name == rights.Anonymous {
-		r.Fail(errdefs.Invalid("username", "callers without credentials would get the rights of %s", name).
+		r.RecordErr(errdefs.Invalid("username", "callers without credentials would get the rights of %s", name).
 			WithRemedy("choose another name, or create it with tandemctl if you want that"))
 	}
 	account := &config.Account{
@@ -139,7 +139,7 @@ func (h *Handlers) putACL(ctx context.Context, r *request) (answer, error) {
 		for _, e := range p.Entries {
 			deny := parseFlag(r, decision, e.Decision)
 			if deny == nil {
-				r.Fail(errdefs.Invalid("decision", "is missing").WithRemedy("write Allow or Deny"))
+				r.RecordErr(errdefs.Invalid("decision", "is missing").WithRemedy("write Allow or Deny"))
 			}
 			all.Rules = append(all.Rules, &config.Rule{
 				Resource: e.Resource, Actions: e.Actions, SourceIps: e.SourceIPs, Deny: isTrue(deny),
@@ -148,7 +148,7 @@ func (h *Handlers) putACL(ctx context.Context, r *request) (answer, error) {
 		}
 	}
 	if len(all.GetRules()) == 0 {
-		r.Fail(errdefs.Invalid("policies", "have no entry"))
+		r.RecordErr(errdefs.Invalid("policies", "have no entry"))
 	}
 	return h.changeAccounts(ctx, r, &config.RightsChange{
 		Account: name, Change: &configsyncv1.RightsChange_PutRules{PutRules: all},
@@ -179,7 +179,7 @@ func (h *Handlers) changeAccounts(ctx context.Context, r *request, changes ...*c
 	}
 	var resp *configsyncv1.ChangeRightsResponse
 	var err error
-	ctx, span := r.StartChangeSpan(ctx)
+	ctx, span := r.StartAdminChangeSpan(ctx)
 	defer func() { classic.EndSpan(span, answer{}, err) }()
 	for _, b := range h.server.ReachableBrokers() { // Any of them forwards it to the one that owns the accounts.
 		resp, err = b.Tables().Rights().Change(ctx, req)

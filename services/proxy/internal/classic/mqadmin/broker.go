@@ -102,7 +102,7 @@ func addTrafficStats(ctx context.Context, b *broker, table map[string]string) er
 	if err != nil {
 		return err
 	}
-	rates := func(t *storagev1.GetTrafficResponse, of trafficUnit) string {
+	rates := func(t *storagev1.GetTrafficResponse, of counterSelector) string {
 		return fmt.Sprintf("%.2f %.2f %.2f",
 			perSecond(t.GetTenSeconds(), of), perSecond(t.GetMinute(), of), perSecond(t.GetTenMinutes(), of))
 	}

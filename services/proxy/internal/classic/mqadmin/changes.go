@@ -30,7 +30,7 @@ const filterTypePrefix = "TOPIC_FILTER_TYPE_"
 func changeEachBroker(r *request, change func(*broker) error) (answer, error) {
 	for _, b := range r.TargetBrokers() {
 		if r.Err == nil {
-			r.Fail(change(b))
+			r.RecordErr(change(b))
 		}
 	}
 	return answer{}, r.Err
@@ -88,8 +88,8 @@ func checkAttribute(before map[string]string, name, value string, known rocketmq
 func (h *Handlers) updateTopic(ctx context.Context, r *request) (answer, error) {
 	filterType := configsyncv1.TopicFilterType_value[filterTypePrefix+r.RequiredField("topicFilterType")]
 	t := &config.Topic{
-		Name: r.Topic("topic"), ReadQueues: r.Int32("readQueueNums"), WriteQueues: r.Int32("writeQueueNums"),
-		Perm: new(r.Int32("perm")), SysFlag: int32(r.NumberOr("topicSysFlag", 0)), Order: r.Fields["order"] == "true",
+		Name: r.Topic("topic"), ReadQueues: r.Int32Field("readQueueNums"), WriteQueues: r.Int32Field("writeQueueNums"),
+		Perm: new(r.Int32Field("perm")), SysFlag: int32(r.IntFieldOr("topicSysFlag", 0)), Order: r.Fields["order"] == "true",
 		FilterType: configsyncv1.TopicFilterType(filterType),
 	}
 	changes := map[string]string{}
@@ -194,7 +194,7 @@ func isNewValue[T comparable](sent *T, standard, has T, exists bool) bool {
 func (h *Handlers) updateGroup(ctx context.Context, r *request) (answer, error) {
 	var data groupData
 	r.DecodeBody(&data)
-	r.Fail(core.CheckGroup(data.GroupName))
+	r.RecordErr(core.CheckGroup(data.GroupName))
 	g, fields := data.toConfig()
 	return changeEachBroker(r, func(b *broker) error {
 		before, err := b.Tables().Groups().Get(ctx, g.GetName())
@@ -226,8 +226,8 @@ func (h *Handlers) deleteGroup(ctx context.Context, r *request) (answer, error) 
 // resetOffsets resets a consumer group's offsets in a topic. Package position makes running consumers follow.
 func (h *Handlers) resetOffsets(ctx context.Context, r *request) (answer, error) {
 	req := &config.ResetRequest{Group: r.Group("group"), Topic: r.TopicToRead("topic")}
-	id, offset := r.NumberOr("queueId", -1), r.NumberOr("offset", -1)
-	switch at := r.Number("timestamp", -1, math.MaxInt64); {
+	id, offset := r.IntFieldOr("queueId", -1), r.IntFieldOr("offset", -1)
+	switch at := r.IntField("timestamp", -1, math.MaxInt64); {
 	case id >= 0 && offset >= 0:
 		req.To = &configsyncv1.ResetRequest_Offset{Offset: offset}
 	case at < 0:
@@ -238,7 +238,7 @@ func (h *Handlers) resetOffsets(ctx context.Context, r *request) (answer, error)
 	if id >= 0 {
 		req.QueueId = new(int32(min(id, math.MaxInt32)))
 	}
-	byBroker, err := h.queueData(ctx, r, req.GetTopic())
+	byBroker, err := h.queueDataByBroker(ctx, r, req.GetTopic())
 	if err != nil {
 		return answer{}, err
 	}
@@ -294,7 +294,7 @@ type groupForbidden struct {
 func (h *Handlers) updateGroupForbidden(ctx context.Context, r *request) (answer, error) {
 	state, wish := groupForbidden{r.Group("group"), r.TopicToRead("topic"), true}, r.Fields["readable"]
 	if wish != "" && wish != "true" && wish != "false" {
-		r.Fail(errdefs.Invalid("readable", "%.64q is neither true nor false", wish))
+		r.RecordErr(errdefs.Invalid("readable", "%.64q is neither true nor false", wish))
 	}
 	_, err := changeEachBroker(r, func(b *broker) error {
 		before, err := b.Tables().Groups().Get(ctx, state.Group)

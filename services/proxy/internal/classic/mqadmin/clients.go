@@ -103,10 +103,10 @@ func grpcConsumersJSON(members []*configsyncv1.GroupMember, sees func(topic stri
 	}
 }
 
-// askConsumer forwards a request to the consumer that it names, and returns that consumer's answer.
-func (h *Handlers) askConsumer(ctx context.Context, r *request, fields map[string]string, body []byte) (answer, error) {
+// forwardToConsumer forwards a request to the consumer that it names, and returns that consumer's answer.
+func (h *Handlers) forwardToConsumer(ctx context.Context, r *request, fields map[string]string, body []byte) (answer, error) {
 	id, group := r.RequiredField("clientId"), r.Group("consumerGroup")
-	r.Fail(classic.CheckClientID(id))
+	r.RecordErr(classic.CheckClientID(id))
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
@@ -151,16 +151,16 @@ func (h *Handlers) consumerRunningInfo(ctx context.Context, r *request) (answer,
 	// A stack dump stops the application's threads for a moment, so it counts as a change.
 	stacks := r.Fields["jstackEnable"] == "true" && h.server.AllowsAdminChanges() &&
 		r.Caller.May(rights.Update, rights.Group(r.Fields["consumerGroup"]))
-	return h.askConsumer(ctx, r, map[string]string{"jstackEnable": strconv.FormatBool(stacks)}, nil)
+	return h.forwardToConsumer(ctx, r, map[string]string{"jstackEnable": strconv.FormatBool(stacks)}, nil)
 }
 
 // consumeDirectly has one member consume a stored message now. No offset changes.
 func (h *Handlers) consumeDirectly(ctx context.Context, r *request) (answer, error) {
-	b, body, err := h.recordAt(ctx, r, offsetOfID(r, "msgId"))
+	b, body, err := h.recordAt(ctx, r, logOffsetOfMessageID(r, "msgId"))
 	if err != nil {
 		return answer{}, err
 	}
-	return h.askConsumer(ctx, r, map[string]string{"msgId": r.Fields["msgId"], "brokerName": b.Name}, body)
+	return h.forwardToConsumer(ctx, r, map[string]string{"msgId": r.Fields["msgId"], "brokerName": b.Name}, body)
 }
 
 func (h *Handlers) producerConnections(ctx context.Context, r *request) (answer, error) {

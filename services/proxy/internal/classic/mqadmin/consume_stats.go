@@ -49,7 +49,7 @@ func (h *Handlers) consumeStats(ctx context.Context, r *request) (answer, error)
 	if err := cmp.Or(errs...); err != nil {
 		return answer{}, err
 	}
-	tps, err := meanRate(ctx, brokers, readMessages, topic, group)
+	tps, err := meanMessageRate(ctx, brokers, readMessages, topic, group)
 	return answer{Body: consumeStatsBody(slices.Concat(rows...), tps)}, err
 }
 
@@ -92,7 +92,7 @@ func (h *Handlers) queueLags(
 			return nil, err
 		}
 		if data, there := t.QueuesAt(b.Broker); there {
-			lags, err := withAllQueues(ctx, b, group, data.Config, byTopic[topic])
+			lags, err := withMissingQueueLags(ctx, b, group, data.Config, byTopic[topic])
 			if err != nil {
 				return nil, err
 			}
@@ -102,8 +102,8 @@ func (h *Handlers) queueLags(
 	return all, nil
 }
 
-// withAllQueues adds the read queues of a topic that lags lacks, at the offsets from which the group would read them.
-func withAllQueues(
+// withMissingQueueLags adds the read queues of a topic that lags lacks, at the offsets from which the group would read them.
+func withMissingQueueLags(
 	ctx context.Context, b *broker, group string, t *config.Topic, lags []*config.Lag,
 ) (_ []*config.Lag, err error) {
 	if len(lags) == 1 && lags[0].GetLite() != nil { // a lite group reads no queue of its parent topic
@@ -113,7 +113,7 @@ func withAllQueues(
 	offsets, listed := map[int32]int64{}, map[int32]bool{}
 	if len(lags) == 0 { // else only queues without any message are missing
 		if ends, err = queueBounds(ctx, b, t.GetName()); err == nil {
-			offsets, err = startOffsets(ctx, b, group, t.GetName())
+			offsets, err = groupStartOffsets(ctx, b, group, t.GetName())
 		}
 	}
 	for _, lag := range lags {
@@ -129,8 +129,8 @@ func withAllQueues(
 	return lags, err
 }
 
-// startOffsets returns the offsets that a deleted group has left behind, or else the ends of a deleted topic.
-func startOffsets(ctx context.Context, b *broker, group, topic string) (map[int32]int64, error) {
+// groupStartOffsets returns the offsets that a deleted group has left behind, or else the ends of a deleted topic.
+func groupStartOffsets(ctx context.Context, b *broker, group, topic string) (map[int32]int64, error) {
 	held, err := b.Tables().Offsets().Query(ctx, group, topic)
 	if err == nil && len(held) == 0 {
 		held, err = b.Tables().Offsets().Starts(ctx, group, topic)
@@ -169,22 +169,22 @@ func consumeStatsBody(rows []queueProgress, tps float64) []byte {
 	return table.Answer(fmt.Sprintf(`"consumeTps":%.2f,`, tps)).Body
 }
 
-// pulledOffsets returns how far a group has pulled. The other proxies are asked only if they are needed, and only once.
-type pulledOffsets func() map[classic.MessageQueue]int64
+// pulledOffsetsFunc returns how far a group has pulled. The other proxies are asked only if they are needed, and only once.
+type pulledOffsetsFunc func() map[classic.MessageQueue]int64
 
-func (h *Handlers) lazyPulledOffsets(ctx context.Context, group string) pulledOffsets {
+func (h *Handlers) lazyPulledOffsets(ctx context.Context, group string) pulledOffsetsFunc {
 	return sync.OnceValue(func() map[classic.MessageQueue]int64 { return h.server.PulledOffsets(ctx, group) })
 }
 
 // groupProgress returns how far a group has got in all read queues of some topics.
 func (h *Handlers) groupProgress(
-	ctx context.Context, r *request, b *broker, group string, byTopic topicLags, pulled pulledOffsets,
+	ctx context.Context, r *request, b *broker, group string, byTopic topicLags, pulled pulledOffsetsFunc,
 ) (rows []queueProgress, _ error) {
 	lags, err := h.queueLags(ctx, r, b, group, byTopic)
 	if err != nil {
 		return nil, err
 	}
-	leased := sync.OnceValue(func() map[queue]int64 { return leasedCounts(ctx, b, group) })
+	leased := sync.OnceValue(func() map[queue]int64 { return leasedCountsByQueue(ctx, b, group) })
 	for _, lag := range lags {
 		row := queueProgress{queue: b.Queue(lag.GetTopic(), lag.GetQueueId())}
 		row.BrokerOffset = lag.GetMaxOffset() + lag.GetRetries().GetMessages()
@@ -195,7 +195,7 @@ func (h *Handlers) groupProgress(
 		}
 		rows = append(rows, row)
 	}
-	return rows, addStoreTimes(ctx, b, rows)
+	return rows, fillLastStoreTimes(ctx, b, rows)
 }
 
 // inFlightCount returns the part of a lag that consumers have been given, or -1 if the coordinator has not answered.
@@ -210,12 +210,12 @@ func inFlightCount(lag *config.Lag, leased map[queue]int64, pulled int64) int64 
 	return min(max(leased[at], pulled), lag.GetLag())
 }
 
-// allLiteTopics is the key in the result of leasedCounts for all that the members of a lite group hold.
+// allLiteTopics is the key in the result of leasedCountsByQueue for all that the members of a lite group hold.
 var allLiteTopics = queue{id: -1}
 
-// leasedCounts returns how many unfinished messages of each queue a group's gRPC members have been given, or nil if the
+// leasedCountsByQueue returns how many unfinished messages of each queue a group's gRPC members have been given, or nil if the
 // coordinator does not say so in time.
-func leasedCounts(ctx context.Context, b *broker, group string) map[queue]int64 {
+func leasedCountsByQueue(ctx context.Context, b *broker, group string) map[queue]int64 {
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
 	described, err := b.Coordinator.Describe(ctx, group)
@@ -233,8 +233,8 @@ func leasedCounts(ctx context.Context, b *broker, group string) map[queue]int64 
 	return counts
 }
 
-// addStoreTimes sets LastStoreTime. `brokerConsumeStats` prints only the rows that have it.
-func addStoreTimes(ctx context.Context, b *broker, rows []queueProgress) error {
+// fillLastStoreTimes sets LastStoreTime. `brokerConsumeStats` prints only the rows that have it.
+func fillLastStoreTimes(ctx context.Context, b *broker, rows []queueProgress) error {
 	var timed []*queueProgress
 	for i := range rows {
 		if row := &rows[i]; row.ConsumerOffset > 0 && row.queue.QueueID >= 0 {
@@ -267,8 +267,8 @@ const (
 	parallelGroups = 8
 )
 
-// groupStats is the part of one consumer group in the answer to brokerConsumeStats.
-type groupStats struct {
+// groupConsumeStats is the part of one consumer group in the answer to brokerConsumeStats.
+type groupConsumeStats struct {
 	encodedJSON   []byte
 	lag, inFlight int64
 }
@@ -292,12 +292,12 @@ func (h *Handlers) brokerConsumeStats(ctx context.Context, r *request) (answer, 
 	if err != nil {
 		return answer{}, err
 	}
-	all := make([]groupStats, len(byGroup))
+	all := make([]groupConsumeStats, len(byGroup))
 	var work errgroup.Group
 	work.SetLimit(parallelGroups)
 	for i, group := range slices.Sorted(maps.Keys(byGroup)) {
 		work.Go(func() (err error) {
-			all[i], err = h.groupStats(ctx, r, b, group, byGroup[group])
+			all[i], err = h.consumeStatsOfGroup(ctx, r, b, group, byGroup[group])
 			return err
 		})
 	}
@@ -305,7 +305,7 @@ func (h *Handlers) brokerConsumeStats(ctx context.Context, r *request) (answer, 
 		return answer{}, err
 	}
 	var texts [][]byte
-	var total groupStats
+	var total groupConsumeStats
 	for _, g := range all {
 		texts, total.lag, total.inFlight = append(texts, g.encodedJSON), total.lag+g.lag, total.inFlight+g.inFlight
 	}
@@ -340,10 +340,10 @@ func lagsByGroup(ctx context.Context, b *broker, onlyOrdered bool) (map[string]t
 	return byGroup, err
 }
 
-// groupStats describes a group as RocketMQ does, with one ConsumeStats for each topic.
-func (h *Handlers) groupStats(
+// groupConsumeStats describes a group as RocketMQ does, with one ConsumeStats for each topic.
+func (h *Handlers) consumeStatsOfGroup(
 	ctx context.Context, r *request, b *broker, group string, lags topicLags,
-) (g groupStats, _ error) {
+) (g groupConsumeStats, _ error) {
 	rows, err := h.groupProgress(ctx, r, b, group, lags, h.lazyPulledOffsets(ctx, group))
 	if err != nil {
 		return g, err
@@ -355,7 +355,7 @@ func (h *Handlers) groupStats(
 	}
 	var bodies [][]byte
 	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
-		tps, err := meanRate(ctx, []*broker{b}, readMessages, topic, group)
+		tps, err := meanMessageRate(ctx, []*broker{b}, readMessages, topic, group)
 		if err != nil {
 			return g, err
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
-// Server is what the handlers need of classic.Server, which describes these methods.
-type Server interface {
+// ClassicServer is what the handlers need of classic.Server, which describes these methods.
+type ClassicServer interface {
 	Brokers() []*classic.Broker
 	ReachableBrokers() []*classic.Broker
 	AllowsAdminChanges() bool
@@ -24,12 +24,12 @@ type Server interface {
 type Handlers struct {
 	options classic.Options
 	core    *core.Core
-	server  Server
+	server  ClassicServer
 	brokers []*broker
 }
 
 // New makes the handlers for a server that has these options.
-func New(o classic.Options, c *core.Core, server Server) *Handlers {
+func New(o classic.Options, c *core.Core, server ClassicServer) *Handlers {
 	return &Handlers{options: o, core: c, server: server, brokers: server.Brokers()}
 }
 

@@ -33,7 +33,7 @@ func (h *Handlers) liteRequests() []classic.RequestType {
 		},
 		{
 			Code: 200076, Name: "GET_LITE_TOPIC_INFO", Handler: h.liteTopicInfo,
-			Right: onTopicInField(parentField).WithNote(answerIsFiltered), About: "`getLiteTopicInfo`",
+			Right: rightOnTopicField(parentField).WithNote(answerIsFiltered), About: "`getLiteTopicInfo`",
 		},
 		{
 			Code: 200077, Name: "GET_LITE_CLIENT_INFO", Handler: h.liteClientInfo,
@@ -74,8 +74,8 @@ func parentTopicOfGroup(ctx context.Context, b *broker, group string) (string, e
 	return parent, err
 }
 
-// liteGroups returns the lite groups that the caller may see, by parent topic.
-func liteGroups(ctx context.Context, r *request, b *broker) (map[string][]string, error) {
+// liteGroupsByParent returns the lite groups that the caller may see, by parent topic.
+func liteGroupsByParent(ctx context.Context, r *request, b *broker) (map[string][]string, error) {
 	all := map[string][]string{}
 	return all, b.Tables().Groups().List(ctx, "", func(g *config.Group) error {
 		parent := rocketmq.LiteGroupOf(g.GetAttributes()).Parent
@@ -86,8 +86,8 @@ func liteGroups(ctx context.Context, r *request, b *broker) (map[string][]string
 	})
 }
 
-// listQueues asks for one page of the broker group's queues.
-func listQueues(
+// fetchQueuePage asks for one page of the broker group's queues.
+func fetchQueuePage(
 	ctx context.Context, b *broker, req *storagev1.ListQueuesRequest,
 ) (*storagev1.ListQueuesResponse, error) {
 	return classic.AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.ListQueuesResponse, error) {
@@ -120,13 +120,13 @@ func (h *Handlers) brokerLiteInfo(ctx context.Context, r *request) (answer, erro
 	}
 	count, limit := int64(0), int64(-1)
 	for parent := range expiries {
-		resp, err := listQueues(ctx, b, &storagev1.ListQueuesRequest{LiteParent: parent, PageSize: 1})
+		resp, err := fetchQueuePage(ctx, b, &storagev1.ListQueuesRequest{LiteParent: parent, PageSize: 1})
 		if err != nil {
 			return answer{}, err
 		}
 		count, limit = count+resp.GetLiteCount(), resp.GetLiteLimit()
 	}
-	groups, err := liteGroups(ctx, r, b)
+	groups, err := liteGroupsByParent(ctx, r, b)
 	if err != nil {
 		return answer{}, err
 	}
@@ -145,11 +145,11 @@ func (h *Handlers) parentTopicInfo(ctx context.Context, r *request) (answer, err
 	if err != nil {
 		return answer{}, err
 	}
-	resp, err := listQueues(ctx, b, &storagev1.ListQueuesRequest{LiteParent: parent, PageSize: 1})
+	resp, err := fetchQueuePage(ctx, b, &storagev1.ListQueuesRequest{LiteParent: parent, PageSize: 1})
 	if err != nil {
 		return answer{}, err
 	}
-	groups, err := liteGroups(ctx, r, b)
+	groups, err := liteGroupsByParent(ctx, r, b)
 	if err != nil {
 		return answer{}, err
 	}
@@ -162,13 +162,13 @@ func (h *Handlers) parentTopicInfo(ctx context.Context, r *request) (answer, err
 // liteTopicInfo says that a lite topic is sharded to the broker group if it has messages there.
 func (h *Handlers) liteTopicInfo(ctx context.Context, r *request) (answer, error) {
 	b, parent, name := r.Broker(), r.Topic("parentTopic"), r.Fields["liteTopic"]
-	if r.Fail(rocketmq.CheckLiteTopic(name)); r.Err != nil {
+	if r.RecordErr(rocketmq.CheckLiteTopic(name)); r.Err != nil {
 		return answer{}, r.Err
 	}
 	if _, err := parentTopic(ctx, b, parent); err != nil {
 		return answer{}, err
 	}
-	resp, err := listQueues(ctx, b, &storagev1.ListQueuesRequest{Topic: rocketmq.LiteQueue(parent, name)})
+	resp, err := fetchQueuePage(ctx, b, &storagev1.ListQueuesRequest{Topic: rocketmq.LiteQueue(parent, name)})
 	if err != nil {
 		return answer{}, err
 	}
@@ -176,7 +176,7 @@ func (h *Handlers) liteTopicInfo(ctx context.Context, r *request) (answer, error
 	if len(resp.GetQueues()) > 0 {
 		q = resp.GetQueues()[0]
 	}
-	groups, err := liteGroups(ctx, r, b)
+	groups, err := liteGroupsByParent(ctx, r, b)
 	if err != nil {
 		return answer{}, err
 	}
@@ -202,7 +202,7 @@ func (h *Handlers) liteTopicInfo(ctx context.Context, r *request) (answer, error
 func (h *Handlers) liteClientInfo(ctx context.Context, r *request) (answer, error) {
 	const defaultCount = 1000
 	b, parent, group, id := r.Broker(), r.Topic("parentTopic"), r.Group("group"), r.RequiredField("clientId")
-	most := max(r.NumberOr("maxCount", defaultCount), 0)
+	most := max(r.IntFieldOr("maxCount", defaultCount), 0)
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
@@ -232,7 +232,7 @@ func (h *Handlers) liteClientInfo(ctx context.Context, r *request) (answer, erro
 }
 
 func (h *Handlers) liteGroupInfo(ctx context.Context, r *request) (answer, error) {
-	b, group, name, most := r.Broker(), r.Group("group"), r.Fields["liteTopic"], max(r.NumberOr("topK", 0), 0)
+	b, group, name, most := r.Broker(), r.Group("group"), r.Fields["liteTopic"], max(r.IntFieldOr("topK", 0), 0)
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
@@ -258,7 +258,7 @@ func (h *Handlers) liteGroupInfo(ctx context.Context, r *request) (answer, error
 		"earliestUnconsumedTimestamp": -1,
 	}
 	if delayed := row.GetLite().GetMostDelayed(); len(delayed) > 0 {
-		info["earliestUnconsumedTimestamp"] = oldestStoreTime(delayed[0])
+		info["earliestUnconsumedTimestamp"] = oldestUnconsumedTime(delayed[0])
 	}
 	if name == "" {
 		info["lagCountTopK"] = liteLagsJSON(row.GetLite().GetLargest(), most)
@@ -271,7 +271,7 @@ func (h *Handlers) liteGroupInfo(ctx context.Context, r *request) (answer, error
 	return classic.JSONAnswer(info)
 }
 
-func oldestStoreTime(t *configsyncv1.LiteTopicLag) int64 {
+func oldestUnconsumedTime(t *configsyncv1.LiteTopicLag) int64 {
 	if t.GetOldestStored() == nil {
 		return -1
 	}
@@ -282,7 +282,7 @@ func liteLagsJSON(topics []*configsyncv1.LiteTopicLag, most int64) []object {
 	all := []object{}
 	for _, t := range topics[:min(int64(len(topics)), most)] {
 		all = append(all, object{
-			"liteTopic": t.GetName(), "lagCount": t.GetLag(), "earliestUnconsumedTimestamp": oldestStoreTime(t),
+			"liteTopic": t.GetName(), "lagCount": t.GetLag(), "earliestUnconsumedTimestamp": oldestUnconsumedTime(t),
 		})
 	}
 	return all

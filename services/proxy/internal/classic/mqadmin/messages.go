@@ -47,26 +47,26 @@ type messageQuery struct {
 	topic, key         string
 	indexType          string
 	beginTime, endTime int64 // store times, both included
-	limit              int   // messages in each broker group
+	maxPerBroker       int   // messages in each broker group
 	bytesLeft          int   // bytes that the answer may still take; its first message may have more
 }
 
 func parseQuery(r *request, room int) *messageQuery {
 	q := &messageQuery{
 		topic: r.Topic("topic"), key: r.RequiredField("key"), indexType: r.Fields["indexType"],
-		beginTime: max(0, r.NumberOr("beginTimestamp", 0)),
-		endTime:   cmp.Or(max(0, r.NumberOr("endTimestamp", 0)), math.MaxInt64),
-		limit:     int(min(r.Number("maxNum", 1, math.MaxInt32), maxMessages)), bytesLeft: min(room, maxAnswerBytes),
+		beginTime:    max(0, r.IntFieldOr("beginTimestamp", 0)),
+		endTime:      cmp.Or(max(0, r.IntFieldOr("endTimestamp", 0)), math.MaxInt64),
+		maxPerBroker: int(min(r.IntField("maxNum", 1, math.MaxInt32), maxMessages)), bytesLeft: min(room, maxAnswerBytes),
 	}
 	if r.Fields["_UNIQUE_KEY_QUERY"] == "true" {
-		q.indexType, q.limit = indexOfIDs, max(q.limit, minMessagesByID)
+		q.indexType, q.maxPerBroker = indexOfIDs, max(q.maxPerBroker, minMessagesByID)
 	}
 	return q
 }
 
 // queryMessages searches a topic for messages by key, id or tag.
 func (h *Handlers) queryMessages(ctx context.Context, r *request) (answer, error) {
-	room, err := awaitQuota(ctx, r)
+	room, err := awaitReceiveQuota(ctx, r)
 	if err != nil {
 		return answer{}, err
 	}
@@ -99,7 +99,7 @@ func (h *Handlers) queryMessages(ctx context.Context, r *request) (answer, error
 
 // find returns the matching messages of one broker group, the newest first.
 func (q *messageQuery) find(ctx context.Context, r *request, b *broker) ([]*client.StoredMessage, error) {
-	_, data, err := b.QueueData(ctx, q.topic, classic.AcceptAnyQueues)
+	_, data, err := b.QueueData(ctx, q.topic, classic.AcceptCachedQueues)
 	if errors.Is(err, route.ErrNoTopic) || q.endTime < q.beginTime || q.bytesLeft <= 0 {
 		return nil, nil
 	}
@@ -132,7 +132,7 @@ func (n *newestMessages) add(found []*client.StoredMessage) error {
 	slices.SortFunc(n.messages, func(a, b *client.StoredMessage) int { return cmp.Compare(b.GetOffset(), a.GetOffset()) })
 	size := 0
 	for i, m := range n.messages {
-		if i == n.limit || i > 0 && size+int(m.GetSize()) > n.bytesLeft {
+		if i == n.maxPerBroker || i > 0 && size+int(m.GetSize()) > n.bytesLeft {
 			n.messages, n.overflowed = slices.Delete(n.messages, i, len(n.messages)), true
 			break
 		}
@@ -143,13 +143,13 @@ func (n *newestMessages) add(found []*client.StoredMessage) error {
 	return n.reserveMemory(3 * more) // A message is held three times: decoded, encoded and in the answer.
 }
 
-func (n *newestMessages) full() bool { return n.overflowed || len(n.messages) == n.limit }
+func (n *newestMessages) full() bool { return n.overflowed || len(n.messages) == n.maxPerBroker }
 
 func (n *newestMessages) searchIndex(ctx context.Context, b *broker) error {
 	req := &storagev1.GetByKeyRequest{
 		Topic: n.topic, Key: n.key, Unique: n.indexType == indexOfIDs,
 		FromTimestamp: n.beginTime, ToTimestamp: n.endTime,
-		MaxMessages: int32(n.limit), MaxBytes: int32(min(n.bytesLeft, pageBytes)),
+		MaxMessages: int32(n.maxPerBroker), MaxBytes: int32(min(n.bytesLeft, pageBytes)),
 	}
 	for {
 		resp, err := classic.AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
@@ -172,10 +172,10 @@ func (n *newestMessages) searchTag(ctx context.Context, b *broker, id int32) err
 		return err
 	}
 	last, err := b.SearchOffset(ctx, n.topic, id, min(n.endTime, math.MaxInt64-1)+1)
-	for end, step := last.GetQueueOffset(), int64(n.limit); err == nil && end > first.GetQueueOffset(); {
+	for end, step := last.GetQueueOffset(), int64(n.maxPerBroker); err == nil && end > first.GetQueueOffset(); {
 		start := max(end-step, first.GetQueueOffset())
 		var enough bool
-		if enough, err = n.addTagged(ctx, b, q, start, end); enough {
+		if enough, err = n.scanRangeForTag(ctx, b, q, start, end); enough {
 			break
 		}
 		end, step = start, min(2*step, maxTagScanStep)
@@ -183,8 +183,8 @@ func (n *newestMessages) searchTag(ctx context.Context, b *broker, id int32) err
 	return err
 }
 
-// addTagged adds the messages with the tag from start up to end, and reports whether the first was too old to be kept.
-func (n *newestMessages) addTagged(ctx context.Context, b *broker, q queue, start, end int64) (enough bool, _ error) {
+// scanRangeForTag adds the messages with the tag from start up to end, and reports whether the first was too old to be kept.
+func (n *newestMessages) scanRangeForTag(ctx context.Context, b *broker, q queue, start, end int64) (enough bool, _ error) {
 	oldest, tags := int64(math.MaxInt64), classic.StorageTagFilter(n.key)
 	for start < end {
 		resp, err := b.GetMessages(ctx, &storagev1.GetRequest{
@@ -205,12 +205,12 @@ func (n *newestMessages) addTagged(ctx context.Context, b *broker, q queue, star
 	return n.full() && oldest <= n.messages[len(n.messages)-1].GetOffset(), nil
 }
 
-// offsetOfID reads a field with an offset message id.
-func offsetOfID(r *request, name string) int64 {
+// logOffsetOfMessageID reads a field with an offset message id.
+func logOffsetOfMessageID(r *request, name string) int64 {
 	id := r.RequiredField(name)
 	offset, err := strconv.ParseUint(id[max(0, len(id)-16):], 16, 63)
 	if err != nil || len(id) != 32 && len(id) != 56 { // with an address of IPv4 or IPv6
-		r.Fail(errdefs.Invalid(name, "%.64q is no offset message id", id))
+		r.RecordErr(errdefs.Invalid(name, "%.64q is no offset message id", id))
 	}
 	return int64(offset)
 }
@@ -223,7 +223,7 @@ func (h *Handlers) recordAt(ctx context.Context, r *request, offset int64) (at *
 	}
 	var denial error // counts only if no other broker group has the message.
 	found, errs := route.AskAll(brokers, func(b *broker) (*client.StoredMessage, error) {
-		return r.MessageAt(ctx, b, offset, classic.SubOrGet)
+		return r.AuthorizedMessageAt(ctx, b, offset, classic.SubOrGet)
 	})
 	for i, b := range brokers {
 		m, err := found[i], errs[i]
@@ -247,29 +247,29 @@ func (h *Handlers) recordAt(ctx context.Context, r *request, offset int64) (at *
 	return at, record, nil
 }
 
-// awaitQuota waits for the account's quota as a storage does, and returns how many bytes a lookup should take. An
+// awaitReceiveQuota waits for the account's quota as a storage does, and returns how many bytes a lookup should take. An
 // account that is still over it gets one message: an empty answer would say that there is none.
-func awaitQuota(ctx context.Context, r *request) (int, error) {
+func awaitReceiveQuota(ctx context.Context, r *request) (int, error) {
 	room, err := r.Caller.AwaitReceive(ctx, authz.Patience(ctx))
 	return max(room, 1), err
 }
 
 func (h *Handlers) viewMessage(ctx context.Context, r *request) (answer, error) {
-	if _, err := awaitQuota(ctx, r); err != nil {
+	if _, err := awaitReceiveQuota(ctx, r); err != nil {
 		return answer{}, err
 	}
-	_, record, err := h.recordAt(ctx, r, r.Offset("offset"))
+	_, record, err := h.recordAt(ctx, r, r.OffsetField("offset"))
 	r.Caller.Received(len(record))
 	return answer{Body: record}, err
 }
 
 // resumeHalfMessageCheck stores a given-up transaction as a new half message, so that its producer is asked again.
 func (h *Handlers) resumeHalfMessageCheck(ctx context.Context, r *request) (answer, error) {
-	b, offset := r.Broker(), offsetOfID(r, "msgId")
+	b, offset := r.Broker(), logOffsetOfMessageID(r, "msgId")
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
-	stored, err := r.MessageAt(ctx, b, offset, rights.Update)
+	stored, err := r.AuthorizedMessageAt(ctx, b, offset, rights.Update)
 	if err != nil {
 		return answer{}, err
 	}
@@ -283,7 +283,7 @@ func (h *Handlers) resumeHalfMessageCheck(ctx context.Context, r *request) (answ
 	queueID, _ := strconv.ParseInt(props["REAL_QID"], 10, 32) // Without the property, queue 0 is used.
 	maps.DeleteFunc(props, func(name, _ string) bool { return record.SteersPut(name) || name == rocketmq.PropertySender })
 	props[record.PropertyTransactionMessage] = "true"
-	_, data, err := b.QueueData(ctx, topic, classic.AcceptAnyQueues)
+	_, data, err := b.QueueData(ctx, topic, classic.AcceptCachedQueues)
 	if err != nil {
 		return answer{}, err
 	}

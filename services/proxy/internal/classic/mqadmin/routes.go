@@ -33,12 +33,12 @@ func (h *Handlers) routeRequests() []classic.RequestType {
 		},
 		{
 			Code: 100, Name: "PUT_KV_CONFIG", Handler: h.putOrderConfig, IsAdminChange: true,
-			Right: onTopicInField("key").WithNote(ifChanged), CtlCommand: "topic update --order",
+			Right: rightOnTopicField("key").WithNote(ifChanged), CtlCommand: "topic update --order",
 			About: "`updateTopic -o`, `updateOrderConf`: mark a topic as ordered; the value must list its write queues",
 		},
 		{
 			Code: 102, Name: "DELETE_KV_CONFIG", Handler: h.deleteOrderConfig, IsAdminChange: true,
-			Right: onTopicInField("key").WithNote(ifChanged), CtlCommand: "topic update --order=false",
+			Right: rightOnTopicField("key").WithNote(ifChanged), CtlCommand: "topic update --order=false",
 			About: "`deleteTopic`, `updateOrderConf -m delete`: mark a topic as not ordered",
 		},
 	}
@@ -78,7 +78,7 @@ func (h *Handlers) namedBroker(r *request) *route.Broker {
 	name := r.RequiredField("brokerName")
 	b := h.core.Broker(name)
 	if b == nil {
-		r.Fail(classic.Refuse(classic.SystemError, "this proxy has no broker group %.64q; `clusterList` shows them", name))
+		r.RecordErr(classic.Refuse(classic.SystemError, "this proxy has no broker group %.64q; `clusterList` shows them", name))
 		return nil
 	}
 	r.AuditedResources = append(r.AuditedResources, name)
@@ -89,10 +89,10 @@ func (h *Handlers) namedBroker(r *request) *route.Broker {
 // producers go on counting the queues of a broker that is down. Here routes do that for each topic that has `order`.
 const orderNamespace = "ORDER_TOPIC_CONFIG"
 
-// orderedTopic returns the topic of a request about orderNamespace, as all broker groups have it.
-func (h *Handlers) orderedTopic(ctx context.Context, r *request) (route.Topic, error) {
+// topicOfOrderConfig returns the topic of a request about orderNamespace, as all broker groups have it.
+func (h *Handlers) topicOfOrderConfig(ctx context.Context, r *request) (route.Topic, error) {
 	if namespace := r.RequiredField("namespace"); namespace != orderNamespace {
-		r.Fail(classic.Refuse(classic.NotSupported, "the proxy keeps no entries of the namespace %.64q; keep them in your "+
+		r.RecordErr(classic.Refuse(classic.NotSupported, "the proxy keeps no entries of the namespace %.64q; keep them in your "+
 			"application's configuration, and mark ordered topics with `tandemctl topic update --order`", namespace))
 	}
 	name := r.Topic("key")
@@ -101,7 +101,7 @@ func (h *Handlers) orderedTopic(ctx context.Context, r *request) (route.Topic, e
 	}
 	t, err := h.core.CurrentTopic(ctx, name)
 	if err == nil {
-		t, err = h.core.PrepareForRoute(ctx, t)
+		t, err = h.core.CompleteOrderedTopic(ctx, t)
 	}
 	if err == nil {
 		err = t.IncompleteErr()
@@ -119,7 +119,7 @@ func orderConfigItems(t route.Topic) (items []string) {
 }
 
 func (h *Handlers) getOrderConfig(ctx context.Context, r *request) (answer, error) {
-	t, err := h.orderedTopic(ctx, r)
+	t, err := h.topicOfOrderConfig(ctx, r)
 	switch {
 	case err != nil && !errors.Is(err, route.ErrNoTopic):
 		return answer{}, err
@@ -130,7 +130,7 @@ func (h *Handlers) getOrderConfig(ctx context.Context, r *request) (answer, erro
 }
 
 func (h *Handlers) putOrderConfig(ctx context.Context, r *request) (answer, error) {
-	t, err := h.orderedTopic(ctx, r)
+	t, err := h.topicOfOrderConfig(ctx, r)
 	if err != nil {
 		return answer{}, err
 	}
@@ -140,29 +140,29 @@ func (h *Handlers) putOrderConfig(ctx context.Context, r *request) (answer, erro
 			"change them with `updateTopic`", strings.Join(have, ";"))
 	}
 	if t.Ordered() {
-		return answer{}, confirmOrderFlag(ctx, t)
+		return answer{}, awaitOrderFlagReplicated(ctx, t)
 	}
 	return answer{}, setOrderFlag(ctx, r, t, true)
 }
 
 func (h *Handlers) deleteOrderConfig(ctx context.Context, r *request) (answer, error) {
-	t, err := h.orderedTopic(ctx, r)
+	t, err := h.topicOfOrderConfig(ctx, r)
 	switch {
 	case errors.Is(err, route.ErrNoTopic): // `deleteTopic` has just removed it
 		return answer{}, nil
 	case err != nil:
 		return answer{}, err
 	case !t.Ordered():
-		return answer{}, confirmOrderFlag(ctx, t)
+		return answer{}, awaitOrderFlagReplicated(ctx, t)
 	case t.Type == rocketmq.TypeFIFO || t.Type == rocketmq.TypeLite:
 		return answer{}, classic.Refuse(classic.SystemError, "the topic %s stays ordered, as its type is %s", t.Name, t.Type)
 	}
 	return answer{}, setOrderFlag(ctx, r, t, false)
 }
 
-// confirmOrderFlag handles a request that finds `order` as it wants it, and so may repeat an unconfirmed change. It
+// awaitOrderFlagReplicated handles a request that finds `order` as it wants it, and so may repeat an unconfirmed change. It
 // sends each master an update that changes nothing, and fails only if that is not confirmed either.
-func confirmOrderFlag(ctx context.Context, t route.Topic) error {
+func awaitOrderFlagReplicated(ctx context.Context, t route.Topic) error {
 	for _, data := range t.QueueDatas {
 		unchanged := config.Condition{Etag: data.Config.GetEtag()}
 		if _, err := data.Tables().FindMaster(ctx); err != nil || unchanged.Etag == 0 {

@@ -50,7 +50,7 @@ func settingsAnswer(settings object) answer {
 // updateBrokerConfig sets brokerPermission. At a port of several broker groups it is refused, as the tool means one.
 func (h *Handlers) updateBrokerConfig(ctx context.Context, r *request) (answer, error) {
 	perm, err := parsePermission(string(r.Body))
-	r.Fail(err)
+	r.RecordErr(err)
 	b := r.Broker()
 	if r.Err != nil {
 		return answer{}, r.Err

@@ -34,7 +34,7 @@ var (
 	getCluster, updateCluster = classic.OnCluster(rights.Get), classic.OnCluster(rights.Update)
 )
 
-func onTopicInField(field string) classic.Right {
+func rightOnTopicField(field string) classic.Right {
 	return classic.Right{Doc: "any right on the topic", Check: func(r *request) error {
 		return r.AuthorizeTopic(authz.See, r.Fields[field])
 	}}
@@ -84,7 +84,7 @@ func (h *Handlers) clusterRequests() []classic.RequestType {
 			Right: getCluster, About: "`statsAll`: get message rates",
 		},
 		{
-			Code: 101, Name: "GET_KV_CONFIG", Handler: h.getOrderConfig, Right: onTopicInField("key"),
+			Code: 101, Name: "GET_KV_CONFIG", Handler: h.getOrderConfig, Right: rightOnTopicField("key"),
 			About: "`updateOrderConf -m get`, `updateTopic -o -b`: get an ordered topic's write queues",
 		},
 	}

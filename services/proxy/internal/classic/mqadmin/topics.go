@@ -87,12 +87,12 @@ func (h *Handlers) exportTable(
 	if r.Caller.May(rights.Get, h.core.Gate.ClusterResource) {
 		return answer{Body: files[0].Data}, nil
 	}
-	body, err := filterTable(files[0].Data, func(name string) bool { return maySee(r, resource(name)) })
+	body, err := keepVisibleEntries(files[0].Data, func(name string) bool { return maySee(r, resource(name)) })
 	return answer{Body: body}, err
 }
 
-// filterTable keeps a table's version and the shown entries. The file's other parts would reveal hidden names.
-func filterTable(file []byte, shown func(name string) bool) ([]byte, error) {
+// keepVisibleEntries keeps a table's version and the shown entries. The file's other parts would reveal hidden names.
+func keepVisibleEntries(file []byte, shown func(name string) bool) ([]byte, error) {
 	in, out := fastjson.NewReader(file), fastjson.NewWriter(nil, false)
 	pass := func(key string) error {
 		raw, err := in.Raw()
@@ -122,8 +122,8 @@ func filterTable(file []byte, shown func(name string) bool) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// queueData returns a topic's queue data in the request's broker groups. It fails if none of them has the topic.
-func (h *Handlers) queueData(ctx context.Context, r *request, topic string) (map[*broker]route.QueueData, error) {
+// queueDataByBroker returns a topic's queue data in the request's broker groups. It fails if none of them has the topic.
+func (h *Handlers) queueDataByBroker(ctx context.Context, r *request, topic string) (map[*broker]route.QueueData, error) {
 	brokers := r.TargetBrokers()
 	if r.Err != nil {
 		return nil, r.Err
@@ -142,7 +142,7 @@ func (h *Handlers) queueData(ctx context.Context, r *request, topic string) (map
 }
 
 func (h *Handlers) topicConfig(ctx context.Context, r *request) (answer, error) {
-	byBroker, err := h.queueData(ctx, r, r.RequiredField("topic"))
+	byBroker, err := h.queueDataByBroker(ctx, r, r.RequiredField("topic"))
 	if err != nil {
 		return answer{}, err
 	}
@@ -158,7 +158,7 @@ func (h *Handlers) topicConfig(ctx context.Context, r *request) (answer, error) 
 
 func (h *Handlers) topicStats(ctx context.Context, r *request) (answer, error) {
 	topic := r.RequiredField("topic")
-	byBroker, err := h.queueData(ctx, r, topic)
+	byBroker, err := h.queueDataByBroker(ctx, r, topic)
 	if err != nil {
 		return answer{}, err
 	}
@@ -177,7 +177,7 @@ func (h *Handlers) topicStats(ctx context.Context, r *request) (answer, error) {
 			return answer{}, err
 		}
 	}
-	tps, err := meanRate(ctx, slices.Collect(maps.Keys(byBroker)), storedMessages, topic, "")
+	tps, err := meanMessageRate(ctx, slices.Collect(maps.Keys(byBroker)), storedMessages, topic, "")
 	return table.Answer(fmt.Sprintf(`"topicPutTps":%.2f,`, tps)), err
 }
 
@@ -188,7 +188,7 @@ type bounds struct{ min, max int64 }
 func queueBounds(ctx context.Context, b *broker, topic string) (map[int32]bounds, error) {
 	all := map[int32]bounds{}
 	for req := (&storagev1.ListQueuesRequest{Topic: topic}); ; {
-		resp, err := listQueues(ctx, b, req)
+		resp, err := fetchQueuePage(ctx, b, req)
 		for _, q := range resp.GetQueues() {
 			all[q.GetQueueId()] = bounds{client.Oldest(q), q.GetMaxQueueOffset()}
 		}

@@ -19,8 +19,8 @@ const (
 	sentBackMessages = storagev1.TrafficKind_TRAFFIC_KIND_SENT_BACK
 )
 
-// trafficUnit picks the messages, the bytes or the calls from a traffic count.
-type trafficUnit = func(*storagev1.TrafficCount) int64
+// counterSelector picks the messages, the bytes or the calls from a traffic count.
+type counterSelector = func(*storagev1.TrafficCount) int64
 
 func getTraffic(
 	ctx context.Context, b *broker, kind storagev1.TrafficKind, topic, group string,
@@ -38,12 +38,12 @@ func ignoreNoTrafficStats(err error) error {
 	return err
 }
 
-func perSecond(w *storagev1.TrafficWindow, of trafficUnit) float64 {
+func perSecond(w *storagev1.TrafficWindow, of counterSelector) float64 {
 	return float64(of(w.GetCount())) / max(w.GetLength().AsDuration().Seconds(), 1)
 }
 
-// parseStatistic returns what RocketMQ's name of a statistic and its key ask for.
-func parseStatistic(r *request) (kind storagev1.TrafficKind, topic, group string, of trafficUnit) {
+// parseStatsRequest returns what RocketMQ's name of a statistic and its key ask for.
+func parseStatsRequest(r *request) (kind storagev1.TrafficKind, topic, group string, of counterSelector) {
 	name, key := r.RequiredField("statsName"), r.RequiredField("statsKey")
 	what, bySize := strings.CutSuffix(name, "_SIZE")
 	of = (*storagev1.TrafficCount).GetBytes
@@ -62,18 +62,18 @@ func parseStatistic(r *request) (kind storagev1.TrafficKind, topic, group string
 	case name == "SNDBCK_PUT_NUMS":
 		kind = sentBackMessages
 	default:
-		r.Fail(errdefs.Invalid("statsName", "%.64q is not measured", name).
+		r.RecordErr(errdefs.Invalid("statsName", "%.64q is not measured", name).
 			WithRemedy("use BROKER_PUT, BROKER_GET, TOPIC_PUT or GROUP_GET with _NUMS or _SIZE, or SNDBCK_PUT_NUMS"))
 	}
 	if topic, group, _ = strings.Cut(key, "@"); topic == "" || group == "" {
-		r.Fail(errdefs.Invalid("statsKey", "%.64q is not topic@group", key))
+		r.RecordErr(errdefs.Invalid("statsKey", "%.64q is not topic@group", key))
 	}
 	return kind, topic, group, of
 }
 
 func (h *Handlers) brokerStatsData(ctx context.Context, r *request) (answer, error) {
 	b := r.Broker()
-	kind, topic, group, of := parseStatistic(r)
+	kind, topic, group, of := parseStatsRequest(r)
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
@@ -90,9 +90,9 @@ func (h *Handlers) brokerStatsData(ctx context.Context, r *request) (answer, err
 	})
 }
 
-// meanRate returns the messages per second in the last minute. At a port of several broker groups it is their mean, as
+// meanMessageRate returns the messages per second in the last minute. At a port of several broker groups it is their mean, as
 // tools ask once for each and add up.
-func meanRate(
+func meanMessageRate(
 	ctx context.Context, brokers []*broker, kind storagev1.TrafficKind, topic, group string,
 ) (float64, error) {
 	rates, errs := route.AskAll(brokers, func(b *broker) (float64, error) {
