@@ -74,8 +74,9 @@ func (a *app) openArchive() error {
 	a.env.Defer("archive", func(error) error { a.parents.Close(); b.Close(); return nil })
 	o := archiver.Options{
 		Cluster: c.BrokerClusterName, Broker: c.BrokerName, URL: c.Archive.URL, Bucket: b, Node: archivedNode{a},
-		Tables: archiver.FileTables{FS: a.fs, Root: c.StorePathRootDir}, ParentFinder: a.parents, OnLocalLogDamage: a.inspector.InspectLater,
-		UploadInterval: c.Archive.Interval, Retention: time.Duration(cmp.Or(c.Archive.Keep, c.FileReservedTime)),
+		Tables: archiver.FileTables{FS: a.fs, Root: c.StorePathRootDir}, ParentFinder: a.parents,
+		OnLocalLogDamage: a.inspector.InspectLater,
+		UploadInterval:   c.Archive.Interval, Retention: time.Duration(cmp.Or(c.Archive.Keep, c.FileReservedTime)),
 		RestoreWindow: time.Duration(c.Archive.RestoreWindow), ExpiryHourLength: c.Archive.Hour,
 		BacklogRate: int64(c.Archive.BacklogRate),
 		OnArchiveFound: func() {

@@ -20,7 +20,8 @@ const catalogueFolder = "tandem/archive"
 func (a *app) openCatalogue(b bucket.Bucket, formerURL string) (err error) {
 	c := a.cfg
 	a.catalogue, err = catalogue.New(catalogue.Options{
-		FS: a.fs, PageFolder: filepath.Join(c.StorePathRootDir, catalogueFolder), URL: c.Archive.URL, Node: readingNode{a},
+		FS: a.fs, PageFolder: filepath.Join(c.StorePathRootDir, catalogueFolder), URL: c.Archive.URL,
+		Node:      readingNode{a},
 		FormerURL: formerURL, ExpiryHourLength: c.Archive.Hour,
 		Sources: func(ctx context.Context, logID uint64) ([]catalogue.SourceArchive, error) {
 			return a.archiveSources(ctx, b, remote.Log{Cluster: c.BrokerClusterName, Broker: c.BrokerName, ID: logID})
@@ -45,7 +46,9 @@ func (a *app) archiveSources(ctx context.Context, b bucket.Bucket, log remote.Lo
 	var sources []catalogue.SourceArchive
 	own := catalogue.SourceArchive{Range: archive.Range{To: archive.End}, LogIdentity: log, Archive: remote.New(b, log)}
 	for _, p := range found {
-		source := catalogue.SourceArchive{Range: p.Range, LogIdentity: p.Log, Archive: p.Archive, History: p.History, AssumedGaps: p.GivenUp}
+		source := catalogue.SourceArchive{
+			Range: p.Range, LogIdentity: p.Log, Archive: p.Archive, History: p.History, AssumedGaps: p.GivenUp,
+		}
 		if a.archiver.IsPastAllRetentions(p.Time) { // A log without a master expires only by an operator's deletion.
 			source.AssumedGaps = append([]archive.Range{p.Range}, p.GivenUp...)
 		}

@@ -121,7 +121,8 @@ func runImport(ctx context.Context, fsys vfs.FS, args []string, out, term io.Wri
 	r, err := plan.Run(ctx, func(offset int64) {
 		if p.progress(offset, from.FirstOffset, from.EndOffset); term == nil && time.Since(said) > 10*time.Second {
 			said = time.Now()
-			_, _ = fmt.Fprintf(out, "copied %s of %s\n", human.Size(offset-from.FirstOffset), human.Size(from.EndOffset-from.FirstOffset)) // for people only
+			_, _ = fmt.Fprintf(out, "copied %s of %s\n",
+				human.Size(offset-from.FirstOffset), human.Size(from.EndOffset-from.FirstOffset)) // for people only
 		}
 	})
 	if p.clear(); err != nil {
@@ -136,7 +137,8 @@ func memberTable(members []*dledger.Member) []byte {
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	_, _ = fmt.Fprintln(table, "FOLDER\tTERM\tLAST ENTRY\tCOMMITTED\tLOG OFFSETS") // a buffer takes all
 	for _, m := range members {
-		_, _ = fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d to %d\n", m.Root, m.LastEntry.Term, m.LastEntry.Index, m.CommittedIndex, m.FirstOffset, m.EndOffset)
+		_, _ = fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d to %d\n",
+			m.Root, m.LastEntry.Term, m.LastEntry.Index, m.CommittedIndex, m.FirstOffset, m.EndOffset)
 	}
 	_ = table.Flush()
 	return text.Bytes()

@@ -50,7 +50,8 @@ func (t Traffic) read(now time.Time, topic, group string, records []Record) {
 		bytes += int64(len(records[i].Bytes))
 	}
 	topic = rocketmq.ParentOrSelf(topic) // no lite topic has a series of its own
-	t.Read.Add(now, len(records), bytes, traffic.TopicGroup{Group: group}, traffic.TopicGroup{Topic: topic, Group: group})
+	t.Read.Add(now, len(records), bytes,
+		traffic.TopicGroup{Group: group}, traffic.TopicGroup{Topic: topic, Group: group})
 }
 
 // put counts a message if it is one that a consumer has failed on.

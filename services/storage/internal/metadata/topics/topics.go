@@ -95,7 +95,9 @@ func NewStatic(queues int, saved map[string]SavedTopic) *View {
 }
 
 func dedupWindowsOf(saved map[string]SavedTopic, provisional bool) *dedup.Windows {
-	w := &dedup.Windows{ByTopic: map[string]time.Duration{}, EnabledAt: map[string]int64{}, TopicTableUnknown: provisional}
+	w := &dedup.Windows{
+		ByTopic: map[string]time.Duration{}, EnabledAt: map[string]int64{}, TopicTableUnknown: provisional,
+	}
 	for topic, t := range saved {
 		if t.DedupWindow > 0 {
 			w.ByTopic[topic], w.EnabledAt[topic] = t.DedupWindow, t.DedupSince

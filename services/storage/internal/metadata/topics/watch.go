@@ -87,7 +87,7 @@ func (v *View) callerIdentity() *configsyncv1.Caller {
 	return &configsyncv1.Caller{Cluster: v.opts.Cluster, BrokerName: v.opts.BrokerName, NodeId: v.opts.NodeID, AnyRole: true}
 }
 
-// receiveDelta reads one transfer. It returns nil if the view is up to date. The stream may be silent between transfers.
+// receiveDelta returns one transfer, or nil if the view is up to date. The stream may be silent between transfers.
 func (v *View) receiveDelta(stream grpc.ServerStreamingClient[configsyncv1.WatchResponse], silence *time.Timer) (*chunk.Delta, error) {
 	resp, err := stream.Recv()
 	if err != nil {

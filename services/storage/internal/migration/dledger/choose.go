@@ -53,7 +53,8 @@ func ChooseSources(members []*Member) (SourceChoice, error) {
 			return c, err
 		}
 		if m.CommittedIndex > c.LogSource.LastEntry.Index {
-			return c, m.endsEarlyError(fmt.Sprintf("it has committed entry %d, which no named folder has", m.CommittedIndex))
+			return c, m.endsEarlyError(
+				fmt.Sprintf("it has committed entry %d, which no named folder has", m.CommittedIndex))
 		}
 	}
 	return c, nil

@@ -42,7 +42,8 @@ type Report struct {
 func Prepare(ctx context.Context, c SourceChoice, to string) (p *Plan, err error) {
 	from := c.LogSource
 	p = &Plan{
-		logSource: from, tableSource: c.TableSource, tablesFromLeader: c.tablesFromLeader, targetDir: to, NeededBytes: int64(len(from.logFiles)) * from.logFiles[0].size,
+		logSource: from, tableSource: c.TableSource, tablesFromLeader: c.tablesFromLeader, targetDir: to,
+		NeededBytes: int64(len(from.logFiles)) * from.logFiles[0].size,
 	}
 	left, err := p.listTargetLeftovers()
 	if err != nil {

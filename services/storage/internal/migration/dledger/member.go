@@ -26,17 +26,17 @@ const logDir, queuesDir, configDir = "commitlog", "consumequeue", "config"
 // Member is the folder of one broker of the group. RocketMQ cannot start on it until Close.
 type Member struct {
 	Root string
-	// LastEntry is the member's last valid entry. Committed is its saved commit index, which may lag, or -1.
+	// LastEntry is the member's last valid entry. CommittedIndex is its saved commit index, which may lag, or -1.
 	LastEntry      EntryPosition
 	CommittedIndex int64
-	// FirstOffset and End are the offsets at which the member's log begins and ends.
+	// FirstOffset and EndOffset are the offsets at which the member's log begins and ends.
 	FirstOffset, EndOffset int64
 
 	fsys            vfs.FS
 	id              string // its dLegerSelfId
 	vote            vote
 	logFiles        []logFile
-	tailDefect      string                     // says what is wrong with the bytes at End
+	tailDefect      string                     // says what is wrong with the bytes at EndOffset
 	consumerOffsets map[string]map[int64]int64 // has the consumer offsets by topic@group and queue
 	folderLock      io.Closer                  // nil: it has no lock file
 }
@@ -104,7 +104,7 @@ func (m *Member) findFiles() error {
 	m.id, m.vote = strings.TrimPrefix(nodes[0].Name, "dledger-"), parseVote(voted)
 	text, _ := durable.ReadFile(m.fsys, filepath.Join(node, "checkpoint")) // a crash may leave none; the queues tell too
 	if line := committedLine.FindSubmatch(text); line != nil {
-		m.CommittedIndex, _ = strconv.ParseInt(string(line[1]), 10, 64) // too large a number is the largest, and is refused
+		m.CommittedIndex, _ = strconv.ParseInt(string(line[1]), 10, 64) // an overflow gives the maximum, and is refused
 	}
 	for _, dir := range []string{filepath.Join(m.Root, logDir), filepath.Join(node, "data")} {
 		if err := m.addFiles(dir); err != nil {
@@ -143,7 +143,8 @@ func (m *Member) addFiles(dir string) error {
 		}
 		if n := len(m.logFiles); n > 0 && (start != m.logFiles[n-1].end() || f.size != m.logFiles[n-1].size) {
 			return ErrDamaged.WithMsg("%s does not continue %s: a file is missing or of another length",
-				f.path, m.logFiles[n-1].path).WithRemedy("copy the folder again, with all paths of its log; or %s", remedyUseOther)
+				f.path, m.logFiles[n-1].path).
+				WithRemedy("copy the folder again, with all paths of its log; or %s", remedyUseOther)
 		}
 		m.logFiles = append(m.logFiles, f)
 	}
@@ -158,7 +159,8 @@ func (m *Member) findEnd() error {
 		if _, err := s.scan(f, ignore); err != nil {
 			return err
 		}
-		if m.LastEntry, m.EndOffset, m.tailDefect = s.lastEntry, s.offset, cmp.Or(s.defect, m.tailDefect); s.offset > f.start {
+		if m.LastEntry, m.EndOffset, m.tailDefect = s.lastEntry, s.offset,
+			cmp.Or(s.defect, m.tailDefect); s.offset > f.start {
 			return nil
 		}
 	}

@@ -135,7 +135,8 @@ func (qs *queues) addRecord(v *record.View, at int64) (replaced bool) {
 			return
 		}
 		q.maxOffsetInLog = queueOffset + 1
-		if q.unitDigest.count > 0 && at >= q.firstLogOffset && queueOffset < q.maxOffset { // later ones may be uncommitted
+		if q.unitDigest.count > 0 && at >= q.firstLogOffset &&
+			queueOffset < q.maxOffset { // later ones may be uncommitted
 			q.recordDigest.add(qs.hashSeed, queueOffset, at, v.Size)
 		}
 	}
@@ -197,7 +198,8 @@ func (qs *queues) copyExpiredQueues(fsys vfs.FS, from, to string) error {
 			return nil
 		}
 		name := filepath.Join(q.dir(), mappedfile.Name(q.lastFile.Start))
-		units, err := logFile{path: filepath.Join(from, name)}.read(fsys, 0, q.maxOffset*queuefile.UnitSize-q.lastFile.Start)
+		units, err := logFile{path: filepath.Join(from, name)}.
+			read(fsys, 0, q.maxOffset*queuefile.UnitSize-q.lastFile.Start)
 		if err != nil {
 			return err
 		}

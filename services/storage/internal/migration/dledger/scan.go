@@ -115,7 +115,7 @@ func (s *scanner) scan(f logFile, visit recordVisitor) (closed bool, err error) 
 	return true, nil
 }
 
-// parseNextHeader parses the start of the next entry. h.size is 0 if the file has no more. The record begins after skip bytes.
+// parseNextHeader parses the next entry's start. h.size is 0 if there is none. The record begins after skip bytes.
 func (s *scanner) parseNextHeader(f logFile, head []byte) (h entryHeader, skip int64, closed bool) {
 	first, second := binary.BigEndian.Uint32(head), binary.BigEndian.Uint32(head[4:])
 	h, isEntry := parseHeader(head, s.offset)

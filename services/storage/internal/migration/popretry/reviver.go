@@ -36,7 +36,7 @@ type Reviver struct {
 	Store          *store.Store
 	Queues         *queue.Set
 	FirstLogOffset func() int64 // returns the first offset of the log
-	// TimersDeliveredUntil waits for the dispatcher, and returns the Unix ms before which all timed messages are delivered.
+	// TimersDeliveredUntil waits for the dispatcher, and returns the Unix ms before which all timers are delivered.
 	TimersDeliveredUntil func(context.Context) (int64, error)
 	// RevivedOffsets returns the offset of the last record that RocketMQ has handled, for each queue of a revive topic.
 	RevivedOffsets func(ctx context.Context, topic string) (map[int64]int64, error)
@@ -59,7 +59,8 @@ func (r *Reviver) Run(ctx context.Context) error {
 			continue
 		}
 		if w != r.writer {
-			r.writer, r.firstUnacked, r.createdTopics, r.confirmedLogOffset = w, map[*queue.Queue]int64{}, map[string]bool{}, 0
+			r.writer, r.firstUnacked, r.createdTopics, r.confirmedLogOffset = w,
+				map[*queue.Queue]int64{}, map[string]bool{}, 0
 		}
 		began := time.Now()
 		all := r.Queues.List()

@@ -119,7 +119,7 @@ type stageTimes struct {
 	prevAppendBegan, prevAppendEnded time.Time
 }
 
-// claimStageTimes returns the times of the record that ends at an offset, unless they are unknown or its spans exist already.
+// claimStageTimes returns the times of the record that ends at an offset, unless they are unknown or its spans exist.
 // The messages of a batch that arrive together share their spans.
 func (t *Tracer) claimStageTimes(end int64, parent trace.SpanID) (stageTimes, bool) {
 	t.mu.Lock()

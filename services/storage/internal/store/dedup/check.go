@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// maxStepsUnderLock bounds what FindDuplicates reads for a retry, in steps of about 1 MiB. Prepare has read most.
+	// maxStepsUnderLock bounds what FindDuplicates reads for a retry, in steps of about 1 MiB. ScanLogFor reads most.
 	maxStepsUnderLock = 32
 	// maxSizeDifference is by how many bytes two records with the same body can differ in size.
 	maxSizeDifference = 64 << 10
@@ -78,7 +78,7 @@ func (c *PutCheck) setDuplicate(i, of int, r Duplicate) {
 	c.Duplicates[i] = r
 }
 
-// NeedsLogScan reports whether Prepare may have something to read for the put.
+// NeedsLogScan reports whether ScanLogFor may have something to read for the put.
 func (f *Filter) NeedsLogScan(c *PutCheck) bool {
 	return c.FirstTryTime != 0 || c.Window > 0 && f.windowIndex.backfilledWindows.Load() != f.currentWindows()
 }
@@ -105,7 +105,7 @@ func (f *Filter) ScanLogFor(ctx context.Context, c *PutCheck) error {
 }
 
 // FindDuplicates fills c.Duplicates for the records of a put, which are not stamped yet. It is called after a LockGroup
-// that includes the put, and sees only what is in the log. It reports false if the put needs another Prepare first.
+// that includes the put, and sees only what is in the log. It reports false if the put needs another ScanLogFor first.
 func (f *Filter) FindDuplicates(c *PutCheck, records [][]byte) bool {
 	c.Duplicates, c.newRecordHashes = nil, c.newRecordHashes[:0]
 	for step := 0; c.FirstTryTime != 0 && f.putIDs.scanMore(c.firstTrySearchOffset, f.opts.Now().Unix()); step++ {
@@ -155,7 +155,8 @@ func (f *Filter) findByPutID(c *PutCheck, records [][]byte) {
 		}
 		id, _ := v.PutID()
 		// A first try can only be a duplicate if its retry has overtaken it.
-		if c.candidateOffsets = f.putIDs.retriedPuts.find(c.candidateOffsets[:0], f.putIDs.hash(id), now); c.FirstTryTime != 0 {
+		if c.candidateOffsets = f.putIDs.retriedPuts.find(c.candidateOffsets[:0],
+			f.putIDs.hash(id), now); c.FirstTryTime != 0 {
 			c.candidateOffsets = f.putIDs.scannedPuts.find(c.candidateOffsets, f.putIDs.hash(id), now)
 		}
 		if id == 0 || len(c.candidateOffsets) == 0 {

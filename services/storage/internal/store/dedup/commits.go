@@ -33,7 +33,7 @@ type CommittedHalves struct {
 // NewCommittedHalves returns an empty set. Clear gives its memory back.
 func NewCommittedHalves() *CommittedHalves {
 	t := newTable(commitsMemory)
-	t.maxPerHash = t.maxSlotsPerShard // an identity is delivered once in each window, and a late commit may need any of them
+	t.maxPerHash = t.maxSlotsPerShard // an identity is delivered once per window; a late commit may need any of them
 	return &CommittedHalves{table: t, seed: rand.Uint64()}
 }
 

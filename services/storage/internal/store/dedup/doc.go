@@ -1,8 +1,8 @@
 // Package dedup finds the first copy of a message that is put again, so that a master stores it once.
 //
-//	put ─▶ Prepare ─▶ FindDuplicates: same put id? ─ no ─▶ same message in the window? ─ no ─▶ append ─▶ AddStored
-//	                                    │ yes                        │ yes
-//	                                    └────────▶ the first copy ◀──┘
+//	put ─▶ ScanLogFor ─▶ FindDuplicates: same put id? ─ no ─▶ same message in the window? ─ no ─▶ append ─▶ AddStored
+//	                                       │ yes                        │ yes
+//	                                       └────────▶ the first copy ◀──┘
 //
 // Both questions go to a hash table of log offsets, and the record at such an offset is compared with the put: a hash
 // alone never drops a message. Whatever is lost, evicted or unreadable only means that a duplicate is stored.

@@ -93,8 +93,9 @@ func decode(b []byte) (s fileHeader, entries []byte, ok bool) {
 	s = fileHeader{
 		hashSeed: binary.BigEndian.Uint64(b[1:]), scannedTo: r.Varint(),
 		lastRecord:   recordIdentity{r.Varint(), r.Varint(), uint32(r.Varint())},
-		evictedBelow: r.Varint(), latestExpiry: r.Varint(), oldestNeededFile: r.Varint(), coveredWindows: map[string]time.Duration{},
-		isOldFormat: b[0] == oldFormat,
+		evictedBelow: r.Varint(), latestExpiry: r.Varint(), oldestNeededFile: r.Varint(),
+		coveredWindows: map[string]time.Duration{},
+		isOldFormat:    b[0] == oldFormat,
 	}
 	for left := r.Count(); left > 0 && r.Err() == nil; left-- {
 		topic := r.Text()
@@ -233,7 +234,8 @@ func (f *windowFiles) prepareWrite(s fileHeader, now int64) (write func() error)
 	f.onDisk = f.onDisk[n:]
 	s.latestExpiry, s.oldestNeededFile = f.latestUnsavedExpiry, f.onDisk[0].number
 	parts := encode(s, f.unsavedEntries)
-	f.lastHeader, f.unsavedEntries, f.latestUnsavedExpiry = s, make([]byte, 0, len(f.unsavedEntries)+len(f.unsavedEntries)/8), 0
+	f.lastHeader, f.unsavedEntries, f.latestUnsavedExpiry = s,
+		make([]byte, 0, len(f.unsavedEntries)+len(f.unsavedEntries)/8), 0
 	f.writeMu.Lock()
 	return func() error {
 		defer f.writeMu.Unlock()

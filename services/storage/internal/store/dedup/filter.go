@@ -79,7 +79,9 @@ func Open(fsys vfs.FS, root string, log Log, o Options) (*Filter, error) {
 		},
 	}
 	if saved, ok := f.windowIndex.files.newestHeader(new([]byte)); ok {
-		f.windowsAtStart = &Windows{ByTopic: saved.coveredWindows, EnabledAt: o.Windows().EnabledAt, TopicTableUnknown: true}
+		f.windowsAtStart = &Windows{
+			ByTopic: saved.coveredWindows, EnabledAt: o.Windows().EnabledAt, TopicTableUnknown: true,
+		}
 	}
 	f.status.Store(&Status{})
 	set := instrument.New(o.Meter)
@@ -129,7 +131,7 @@ func (f *Filter) Status() Status {
 // ObserveDispatched is called with each record that is dispatched.
 func (f *Filter) ObserveDispatched(v *record.View) { f.putIDs.observeIfRetry(v) }
 
-// BeginEpoch is called before a master takes puts. Observe has seen the records before the log offset dispatched.
+// BeginEpoch is called before a master takes puts. ObserveDispatched has seen the log up to dispatched.
 func (f *Filter) BeginEpoch(dispatched int64) { f.putIDs.beginEpoch(dispatched, f.opts.Now().Unix()) }
 
 // Truncated is called after the log was truncated at an offset, and before the next append.

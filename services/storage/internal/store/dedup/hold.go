@@ -33,7 +33,7 @@ func (g *PutGroup) AddUnwritten(c *PutCheck) {
 	}
 }
 
-// CollidesWithUnwritten reports whether a put may duplicate an unwritten one. It is checked again after that one is written.
+// CollidesWithUnwritten reports whether a put may duplicate an unwritten one. It is checked again after that write.
 func (g *PutGroup) CollidesWithUnwritten(c *PutCheck) bool {
 	return slices.ContainsFunc(c.newRecordHashes, func(hash uint64) bool { return g.unwrittenHashes[hash] })
 }

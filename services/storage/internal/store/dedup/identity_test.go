@@ -115,7 +115,7 @@ func TestAFileOfRelease4GivesOnlyItsWindows(t *testing.T) {
 	if !ok {
 		t.Fatal("no file was written")
 	}
-	head, entries := s.appendTo(nil), newEntry(1<<expiryBits, s.latestExpiry, 0).appendTo(nil) // the hash of another identity
+	head, entries := s.appendTo(nil), newEntry(1<<expiryBits, s.latestExpiry, 0).appendTo(nil) // of another identity
 	head[0] = oldFormat
 	r.must(r.windowIndex.files.write(name, [][]byte{head, entries, checksum(head, entries)}))
 	r.windows = &Windows{TopicTableUnknown: true}

@@ -30,7 +30,7 @@ const (
 
 // entry says that the record at a log offset has a hash.
 type entry struct {
-	hashAndExpiry uint64 // the upper 40 bits of the hash, then the lower 24 bits of the second in which it expires; 0: none
+	hashAndExpiry uint64 // the upper 40 bits of the hash, then the lower 24 bits of its expiry in seconds; 0: none
 	logOffset     int64
 }
 
@@ -172,11 +172,12 @@ func (t *table) slotsFor(n int) int {
 	return min((n*100/freshLoad/pageSlots+1)*pageSlots, t.maxSlotsPerShard)
 }
 
-// rebuildShard removes what has expired from a shard, and the oldest entries if it cannot grow, and gives it a fitting size.
+// rebuildShard removes a shard's expired entries, and the oldest ones if it cannot grow, and gives it a fitting size.
 func (t *table) rebuildShard(s *shard, now int64) {
 	live := t.liveEntries(s, now)
 	// New memory is not worth a small change.
-	if want := t.slotsFor(len(live)); max(want-s.slotCount(), s.slotCount()-want) > s.slotCount()/32 || want == t.maxSlotsPerShard {
+	if want := t.slotsFor(len(live)); max(want-s.slotCount(), s.slotCount()-want) > s.slotCount()/32 ||
+		want == t.maxSlotsPerShard {
 		t.reallocateShard(s, want)
 	}
 	clear(s.memory)

@@ -21,7 +21,7 @@ const (
 // Windows are the windows of all topics that have one. A value never changes.
 type Windows struct {
 	ByTopic map[string]time.Duration
-	// EnabledAt is when a topic got its window, ms. Earlier messages do not count: they may be of a topic that was deleted.
+	// EnabledAt is when a topic got its window, ms. Earlier messages do not count: they may be of a deleted topic.
 	EnabledAt map[string]int64
 	// TopicTableUnknown says that the topic table is not known yet.
 	TopicTableUnknown bool
@@ -35,7 +35,7 @@ func longestWindow(windows map[string]time.Duration) (d time.Duration) {
 }
 
 // windowIndex finds the records of the topics that have a deduplication window by their identity. It is filled from the
-// log up to scannedTo. If a topic's window is new or longer, its records in backfill are still missing.
+// log up to scannedTo. If a topic's window is new or longer, its records in backfillRange are still missing.
 type windowIndex struct {
 	log               logReader
 	dispatchedOffset  func() int64
@@ -191,8 +191,8 @@ func (w *windowIndex) hashOf(topic []byte, v *record.View) uint64 {
 	return w.hash(w.identityBuf)
 }
 
-// isInWindow reports whether a record is within its topic's window. The window reaches as far into the future as into the
-// past, because the clock may have been set back.
+// isInWindow reports whether a record is within its topic's window. The window reaches as far into the future as into
+// the past, because the clock may have been set back.
 func (w *windowIndex) isInWindow(topic string, first *record.View, now time.Time) bool {
 	return first.StoreTimestamp >= w.windows.EnabledAt[topic] &&
 		now.Sub(time.UnixMilli(first.StoreTimestamp)).Abs() <= w.windows.ByTopic[topic]

@@ -40,7 +40,9 @@ type Table struct {
 
 // NewTable makes a table that counts from now on.
 func NewTable(now time.Time) *Table {
-	return &Table{began: now, byTopicGroup: map[TopicGroup]*series{}, topicTotals: topicTotals{byTopic: map[string]*topicTotal{}}}
+	return &Table{
+		began: now, byTopicGroup: map[TopicGroup]*series{}, topicTotals: topicTotals{byTopic: map[string]*topicTotal{}},
+	}
 }
 
 // Add counts a call once in the total, and once for each name. At most one of the names has a topic.
@@ -82,7 +84,7 @@ func (t *Table) seriesFor(name TopicGroup, now time.Time) *series {
 		return nil
 	}
 	s := &series{}
-	t.byTopicGroup[TopicGroup{strings.Clone(name.Topic), strings.Clone(name.Group)}] = s // they may be parts of a large buffer
+	t.byTopicGroup[TopicGroup{strings.Clone(name.Topic), strings.Clone(name.Group)}] = s // they may pin a large buffer
 	return s
 }
 

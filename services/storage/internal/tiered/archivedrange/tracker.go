@@ -154,8 +154,8 @@ func (k *Tracker) SetParentArchives(logID uint64, list []byte) {
 	})
 }
 
-// RangeBeforeLocalLog returns the range before the local log in which an archive may have messages, and whether there is
-// one. It goes beyond the recorded end, because a follower may remove a file before its master has archived it.
+// RangeBeforeLocalLog returns the range before the local log in which an archive may have messages, and whether there
+// is one. It goes beyond the recorded end, because a follower may remove a file before its master has archived it.
 func (k *Tracker) RangeBeforeLocalLog() (archive.Range, bool) {
 	v := k.current.Load()
 	if v.state.GetUrl() == "" {

@@ -59,8 +59,8 @@ func (a *Archiver) GiveUpMissing(ctx context.Context, missing []archive.Range) e
 	return nil
 }
 
-// IsPastAllRetentions reports whether every topic's messages up to a store time are older than their retention. It reports
-// false before the node has read the topics.
+// IsPastAllRetentions reports whether every topic's messages up to a store time are older than their retention. It
+// reports false before the node has read the topics.
 func (a *Archiver) IsPastAllRetentions(storeTime int64) bool {
 	r := a.retentions.Load()
 	_, longest := r.shortestAndLongest()

@@ -21,7 +21,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 )
 
-// roleChecksPerInterval is how many times in each Options.Interval the node's role is checked.
+// roleChecksPerInterval is how many times in each Options.UploadInterval the node's role is checked.
 const roleChecksPerInterval = 5
 
 // NodeState is a snapshot of the node's log and role.
@@ -55,11 +55,11 @@ type Options struct {
 	ParentFinder *parents.Finder
 	// ArchivedRange may be nil if the node remembers nothing of its archive.
 	ArchivedRange RangeTracker
-	// UploadInterval is the time between two uploads of the log's tail. Retention is the default for topics, and 0 keeps them
-	// for ever. RestoreWindow is how far back a restore can go.
+	// UploadInterval is the time between two uploads of the log's tail. Retention is the default for topics, and 0
+	// keeps them for ever. RestoreWindow is how far back a restore can go.
 	UploadInterval, Retention, RestoreWindow time.Duration
-	// ExpiryHourLength lets tests speed up expiry: each hour of a retention, of the restore window, and of the age of a deletion
-	// marker or a listing lasts this long. It must divide an hour, and 0 is a real hour.
+	// ExpiryHourLength lets tests speed up expiry: each hour of a retention, of the restore window, and of the age of a
+	// deletion marker or a listing lasts this long. It must divide an hour, and 0 is a real hour.
 	ExpiryHourLength time.Duration
 	// BacklogRate is in bytes a second, and 0 is no limit.
 	BacklogRate int64

@@ -36,12 +36,12 @@ type expiryPass struct {
 	oldestRestorableTime int64
 	// deletablePacks are those whose deletion markers can become due in this pass. Only they are recorded as expired.
 	deletablePacks map[archive.Name]bool
-	// nonSegmentObjects lists all objects but the segments. The tails are moved from it to tails, and sorted by their ends.
+	// nonSegmentObjects lists all objects but the segments. The tails are moved to tails, and sorted by their ends.
 	nonSegmentObjects remote.Listing
 	tails             []archive.Name
 	// Pins keep the segments up to pinnedUpTo, and restore points keep the segments beyond neededFrom.
 	pinnedUpTo, neededFrom   int64
-	reachedUnexpired         bool // the pass has met a segment within the shortest retention, so all later ones stay too
+	reachedUnexpired         bool // the pass has met a segment within the shortest retention, so later ones stay too
 	markedCount              int
 	damageErr                error
 	coldErrors, lockedErrors errorCount
@@ -75,14 +75,16 @@ func (s *session) expire(ctx context.Context) error {
 }
 
 func (p *expiryPass) run(ctx context.Context) (err error) {
-	if p.nonSegmentObjects, err = p.archive.ForExpiry(ctx, archive.Range{From: archive.End, To: archive.End}); err != nil {
+	if p.nonSegmentObjects, err = p.archive.ForExpiry(ctx,
+		archive.Range{From: archive.End, To: archive.End}); err != nil {
 		return err
 	}
 	if !p.nonSegmentObjects.Leads(p.epoch) {
 		// The status is made from the inventory, which an idle master would otherwise not refresh.
 		return p.withInventory(func(k *inventory, _ archive.Log) { k.listedAt = time.Time{} })
 	}
-	p.topicRetentions, err = p.addWindowRetentions(ctx, p.topicRetentions.retentions, p.nonSegmentObjects.Contents, p.epochHistory)
+	p.topicRetentions, err = p.addWindowRetentions(ctx, p.topicRetentions.retentions,
+		p.nonSegmentObjects.Contents, p.epochHistory)
 	if errors.Is(err, bucket.ErrCold) {
 		p.coldErrors.add(err)
 	} else if err != nil {
@@ -162,7 +164,8 @@ func (p *expiryPass) expireBatch(ctx context.Context, from int64) (to int64, err
 		return 0, err
 	}
 	if p.neededFrom < archive.End { // A master may still write segments above that offset.
-		p.retainedRanges.addListing(l.Contents, archive.Range{From: from, To: min(to, p.neededFrom)}, p.oldestRestorableTime)
+		p.retainedRanges.addListing(l.Contents,
+			archive.Range{From: from, To: min(to, p.neededFrom)}, p.oldestRestorableTime)
 	}
 	l.TrustColdIndexes() // Their ranges are not cached, so the next pass reads these indexes again.
 	p.coldErrors.addCold(l)
@@ -248,7 +251,9 @@ func (p *expiryPass) markAndDelete(ctx context.Context, l remote.Listing, test f
 	// The restore window must begin where it did when the indexes were read. Otherwise a pack could be deleted without
 	// an entry in the record of expiry.
 	at := nowMillis()
-	policy := archive.Policy{Window: at - p.oldestRestorableTime, Topics: map[string]int64{}, Hour: p.opts.ExpiryHourLength.Milliseconds()}
+	policy := archive.Policy{
+		Window: at - p.oldestRestorableTime, Topics: map[string]int64{}, Hour: p.opts.ExpiryHourLength.Milliseconds(),
+	}
 	mark, remove := l.Expire(p.epochHistory, policy, at)
 	other := func(n archive.Name) bool { return !test(n) }
 	// The oldest objects go first, as their locks end first.

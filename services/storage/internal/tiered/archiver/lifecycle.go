@@ -111,8 +111,8 @@ func (p *expiryPass) warnOfLocked() {
 	p.setWarning(lockedInExpiry, p.lockedErrors)
 }
 
-// readEpochHistory returns the history in the first object of an epoch that can be read. Without one, it returns nil and the
-// cold objects. Copies have earlier times than their originals, so the newest copy is tried first.
+// readEpochHistory returns the history in the first object of an epoch that can be read. Without one, it returns nil
+// and the cold objects. Copies have earlier times than their originals, so the newest copy is tried first.
 func (s *session) readEpochHistory(
 	ctx context.Context, epochs []archive.Name, e epochs.Key,
 ) (_ epochs.History, cold errorCount, _ error) {

@@ -25,7 +25,7 @@ const (
 // pointWriter is the task that takes and uploads restore points.
 type pointWriter struct {
 	*session
-	// lastPoint is the newest restore point, and versions has the versions of its tables. pendingBody is nil once it is uploaded.
+	// lastPoint is the newest restore point, with the versions of its tables. pendingBody is nil after its upload.
 	lastPoint         archive.Name
 	lastPointVersions TableVersions
 	pendingBody       []byte
@@ -77,10 +77,12 @@ func (p *pointWriter) buildPointIfDue(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	changed := log != p.lastPoint.Range || v.Offsets != p.lastPointVersions.Offsets || v.AckProgress != p.lastPointVersions.AckProgress
+	changed := log != p.lastPoint.Range || v.Offsets != p.lastPointVersions.Offsets ||
+		v.AckProgress != p.lastPointVersions.AckProgress
 	urgent := v.TopicsAndGroups != p.lastPointVersions.TopicsAndGroups || v.Accounts != p.lastPointVersions.Accounts ||
 		v.GroupStartsVersion != p.lastPointVersions.GroupStartsVersion
-	if p.lastPoint.Kind != "" && hasPoint && !urgent && (!changed || age.Abs() < min(pointInterval, 6*p.opts.UploadInterval)) {
+	if p.lastPoint.Kind != "" && hasPoint && !urgent &&
+		(!changed || age.Abs() < min(pointInterval, 6*p.opts.UploadInterval)) {
 		return nil
 	}
 	src := &pointBuilder{pointWriter: p, ctx: ctx, currentVersions: v, point: object.Point{Tables: map[string][]byte{}}}

@@ -125,7 +125,7 @@ func (s *session) bestEffortRetentions(ctx context.Context, wait time.Duration) 
 	return r, true
 }
 
-// followRetentions keeps [Archiver.IsPastAllRetentions] current until ctx ends. The pointWriter reports a missing table.
+// followRetentions keeps [Archiver.IsPastAllRetentions] current until ctx ends. The pointWriter reports failures.
 func (s *session) followRetentions(ctx context.Context) {
 	retry := backoff.Backoff{Min: s.opts.UploadInterval, Max: max(s.opts.UploadInterval, time.Minute)}
 	for ctx.Err() == nil {

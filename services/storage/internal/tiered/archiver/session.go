@@ -80,7 +80,7 @@ func newSession(a *Archiver, objects *remote.Archive, st NodeState) *session {
 
 func (s *session) isMaster() bool { return s.epoch != epochs.Key{} }
 
-// matchesNodeState reports whether a state belongs to the session. A master that refuses sends for a while keeps its session.
+// matchesNodeState reports whether a state belongs to the session. A master that refuses sends for a while keeps it.
 func (s *session) matchesNodeState(st NodeState) bool {
 	h := st.Log.History
 	if s.isMaster() {

@@ -34,7 +34,7 @@ func (s *session) measureSize(ctx context.Context) error {
 	listed, readable := 0, s.opts.Node.State().Log.Readable
 	err := s.archive.Walk(ctx, at.lastCountedKey, func(key string, bytes int64) bool {
 		s.mu.Lock()
-		if s.size.uploadsCountedSince != at.uploadsCountedSince { // The archive was emptied, and the next step begins again.
+		if s.size.uploadsCountedSince != at.uploadsCountedSince { // The archive was emptied; the next step starts over.
 			s.publishAndUnlock()
 			return false
 		}

@@ -84,7 +84,7 @@ func (u *uploader) step(ctx context.Context) error {
 	return err
 }
 
-// refreshInventoryIfNeeded refreshes a stale inventory if an upload or retention needs it. It returns where the backlog ends.
+// refreshInventoryIfNeeded refreshes a stale inventory if an upload or retention needs it. It gives the backlog's end.
 func (u *uploader) refreshInventoryIfNeeded(ctx context.Context) (backlog int64, err error) {
 	var busy, fresh, wanted bool
 	every := time.Duration(masterCheckIntervals)
@@ -181,8 +181,8 @@ func (u *uploader) uploadEpoch(ctx context.Context, n archive.Name) error {
 	return nil
 }
 
-// salvageOrUploadGap gives a gap the time at which the archive began if the files were gone before that, and else a later one.
-// So each later master can tell a loss from the archive's start.
+// salvageOrUploadGap gives a gap the time at which the archive began if the files were gone before that, and else a
+// later one. So each later master can tell a loss from the archive's start.
 func (u *uploader) salvageOrUploadGap(ctx context.Context, n archive.Name) error {
 	var start, early bool
 	var log archive.Log

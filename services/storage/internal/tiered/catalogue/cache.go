@@ -106,12 +106,14 @@ func (f fetch[T]) get(ctx context.Context, c *cache) (value T, err error) {
 }
 
 func (f fetch[T]) untyped() fetch[any] {
-	return fetch[any]{f.key, f.memoryCost + entryCost, func(ctx context.Context) (any, int64, error) { return f.load(ctx) }}
+	return fetch[any]{f.key, f.memoryCost + entryCost, func(ctx context.Context) (any, int64, error) {
+		return f.load(ctx)
+	}}
 }
 
 func (e *cacheEntry) finished() bool { return syncx.IsClosed(e.done) }
 
-// getOrStartFetch returns the entry for a fetch, or nil if the cache is full. Read-ahead may use only half of the cache.
+// getOrStartFetch returns the entry for a fetch, or nil if the cache is full. Read-ahead may use only half of it.
 func (c *cache) getOrStartFetch(f fetch[any], ahead bool) *cacheEntry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -126,7 +128,8 @@ func (c *cache) getOrStartFetch(f fetch[any], ahead bool) *cacheEntry {
 	}
 	c.schedule()
 	if c.spawn == nil || c.waitingForRoom.Len() >= maxWaiting ||
-		ahead && (c.waitingForRoom.Len() > 0 || c.inFlight >= c.maxFetches/2 || c.pinnedBytes+f.memoryCost > c.maxBytes/2) {
+		ahead && (c.waitingForRoom.Len() > 0 || c.inFlight >= c.maxFetches/2 ||
+			c.pinnedBytes+f.memoryCost > c.maxBytes/2) {
 		return nil
 	}
 	e := &cacheEntry{fetch: f, done: make(chan struct{})}
@@ -153,7 +156,8 @@ func (c *cache) schedule() {
 		c.pinnedBytes -= e.memoryCost
 		e.moveToList(&c.idle)
 	}
-	for e := front(&c.waitingForRoom); e != nil && c.spawn != nil && c.inFlight < c.maxFetches; e = front(&c.waitingForRoom) {
+	for e := front(&c.waitingForRoom); e != nil && c.spawn != nil &&
+		c.inFlight < c.maxFetches; e = front(&c.waitingForRoom) {
 		if c.maxBytes > 0 && c.pinnedBytes > 0 && c.pinnedBytes+e.memoryCost > c.maxBytes {
 			c.scheduleAfterLease()
 			break

@@ -47,7 +47,7 @@ type SourceArchive struct {
 
 // Options of a Catalogue.
 type Options struct {
-	// Folder is where the pages are. Everything else in it is removed.
+	// PageFolder is where the pages are. Everything else in it is removed.
 	FS         vfs.FS
 	PageFolder string
 	// URL is the address of the archive. Pages that were made for another one are dropped.

@@ -41,7 +41,9 @@ func (k *indexer) indexNextBatch(ctx context.Context, target int64) error {
 	if err != nil {
 		return err
 	}
-	w := &viewBuilder{indexer: k, nextView: k.currentView.clone(), openPage: page{Range: archive.Range{From: from, To: from}}}
+	w := &viewBuilder{
+		indexer: k, nextView: k.currentView.clone(), openPage: page{Range: archive.Range{From: from, To: from}},
+	}
 	if n := len(w.nextView.pages) - 1; n >= 0 && w.nextView.pages[n].fileSize < int64(k.pageSize) {
 		w.openPage, w.nextView.pages = w.nextView.pages[n], w.nextView.pages[:n]
 		if w.pageSegments, err = k.readSegments(w.openPage); err != nil {
@@ -173,8 +175,8 @@ func (k *indexer) chooseSegments(
 	return chosen, to, err
 }
 
-// addIndexlessSegments adds the segments in a range that have packs, but neither an index nor a gap. Expiry deletes an index
-// only after its packs, so the bucket has lost it. The name of such an index has no sum.
+// addIndexlessSegments adds the segments in a range that have packs, but neither an index nor a gap. Expiry deletes an
+// index only after its packs, so the bucket has lost it. The name of such an index has no sum.
 func addIndexlessSegments(
 	ctx context.Context, objects *remote.Archive, h epochs.History, r archive.Range,
 	chosen []segment, gaps archive.Cover,
@@ -285,7 +287,8 @@ func (c *segmentChecker) buildBlockRuns(ctx context.Context, s *segment) error {
 			return retryIfDamaged(func() ([]byte, error) { return objects.ReadPlace(ctx, p.Name, p.Map) })
 		}, func(p *object.Pack, b object.Block) {
 			q := queueKey{b.Topic, b.Queue}
-			runs[q] = addBlockToRuns(runs[q], b, p.Topics[b.Topic], slices.Contains(next.expiredPacks, objectID(p.Name)))
+			runs[q] = addBlockToRuns(runs[q], b, p.Topics[b.Topic],
+				slices.Contains(next.expiredPacks, objectID(p.Name)))
 		})
 	}
 	if remote.Unreadable(err) {

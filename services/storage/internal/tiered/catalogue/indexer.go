@@ -28,7 +28,7 @@ type indexer struct {
 	lastPageSerial uint64
 	// deletionMarkers has the packs and indexes that each deletion marker of the sources names.
 	deletionMarkers map[archive.Name][]markedObject
-	// sweptAt is when the last complete sweep began. The pages beyond unsweptFromOffset may have missed a deletion marker.
+	// sweptAt is when the last complete sweep began. Pages beyond unsweptFromOffset may have missed a deletion marker.
 	sweptAt           time.Time
 	unsweptFromOffset int64
 	// missingSince and nextSearch are zero unless objects are missing.
@@ -98,7 +98,8 @@ func (k *indexer) step(ctx context.Context) error {
 		}
 	}
 	due := k.sweepIsDue()
-	known := k.currentView.sources != nil && k.currentView.sources[len(k.currentView.sources)-1].LogIdentity.ID == k.epochHistory[0].ID
+	known := k.currentView.sources != nil &&
+		k.currentView.sources[len(k.currentView.sources)-1].LogIdentity.ID == k.epochHistory[0].ID
 	var refresh error // The known sources stay in use, so that a parent which fails does not hold retention.
 	if due || !known || k.lastStepFailed {
 		if refresh = k.findSources(ctx); refresh != nil && !known {
@@ -133,8 +134,9 @@ func (k *indexer) sweepIsDue() bool {
 	if k.currentView.firstFault != nil || k.currentView.hasDamagedRecords {
 		pause = quietTime / 2
 	}
-	return len(k.currentView.pages) > 0 && (time.Since(k.sweptAt).Abs() >= pause || k.unsweptFromOffset != archive.End ||
-		k.currentView.hasMissingOrDamaged && !time.Now().Before(k.nextSearch))
+	return len(k.currentView.pages) > 0 &&
+		(time.Since(k.sweptAt).Abs() >= pause || k.unsweptFromOffset != archive.End ||
+			k.currentView.hasMissingOrDamaged && !time.Now().Before(k.nextSearch))
 }
 
 // loadView makes the view from the newest pages that follow each other, as far as they are valid, fit the history and
@@ -172,7 +174,7 @@ func (k *indexer) loadView(ctx context.Context, below int64) error {
 		v.pages = append(v.pages, p)
 	}
 	if k.currentView == nil {
-		text, _ := durable.ReadFile(k.opts.FS, filepath.Join(k.opts.PageFolder, sweptFile)) // If missing, check all pages.
+		text, _ := durable.ReadFile(k.opts.FS, filepath.Join(k.opts.PageFolder, sweptFile)) // If missing, sweep all.
 		ms, _ := strconv.ParseInt(string(text), 10, 64)
 		k.sweptAt = time.UnixMilli(ms)
 	}
@@ -227,7 +229,8 @@ func parentsFingerprint(sources []SourceArchive) (sum uint64) {
 // writePage makes a new version of a page, which counts from the next load on.
 func (k *indexer) writePage(p *page, segments []segment) error {
 	k.lastPageSerial++
-	p.serial, p.historyHash, p.parentsHash = k.lastPageSerial, historyFingerprint(k.opts.URL, k.epochHistory, p.To), parentsFingerprint(k.currentView.sources)
+	p.serial, p.historyHash, p.parentsHash = k.lastPageSerial,
+		historyFingerprint(k.opts.URL, k.epochHistory, p.To), parentsFingerprint(k.currentView.sources)
 	data := p.encode(segments)
 	p.fileSize = int64(len(data))
 	return k.writeFile(p.name(), data)

@@ -234,7 +234,9 @@ func (r reader) findBlock(ctx context.Context, q queueKey, offset, time int64) (
 		}
 	}
 	blocks, err := r.blocksOf(ctx, q, found)
-	if i := slices.IndexFunc(blocks, func(b blockRef) bool { return b.endQueueOffset() > offset && b.Newest >= time }); i >= 0 {
+	if i := slices.IndexFunc(blocks, func(b blockRef) bool {
+		return b.endQueueOffset() > offset && b.Newest >= time
+	}); i >= 0 {
 		return blocks[i], true, nil
 	} else if err == nil {
 		err = errDisk.WithMsg("a page of the catalogue does not fit its index")
@@ -299,7 +301,7 @@ func (r reader) trackReadAhead(q queueKey, offset int64, b blockRef) {
 	r.mu.Unlock()
 	if entered {
 		r.blockCache.endLease(t.lastBlock)
-		r.blockCache.getOrStartFetch(r.blockFetch(b).untyped(), false) // The current block is fetched before those that are read ahead.
+		r.blockCache.getOrStartFetch(r.blockFetch(b).untyped(), false) // The current block is fetched first.
 		r.fetchAhead(q, b, t.blockCount)
 	}
 }

@@ -92,7 +92,8 @@ func (k *indexer) sweepExpired(ctx context.Context, due bool) (err error) {
 	}()
 	suspects := map[int][]markedObject{} // by the position of their page
 	suspect := func(m markedObject) {
-		for i := k.currentView.pageIndexAt(m.From); i < len(k.currentView.pages) && k.currentView.pages[i].From < m.To; i++ {
+		for i := k.currentView.pageIndexAt(m.From); i < len(k.currentView.pages) &&
+			k.currentView.pages[i].From < m.To; i++ {
 			suspects[i] = append(suspects[i], m)
 		}
 	}

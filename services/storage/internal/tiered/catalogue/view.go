@@ -22,7 +22,7 @@ type view struct {
 	// unindexedSegmentStarts has the first offsets of these segments, and unreadIndexErr the fault of one.
 	firstFault, unreadIndexErr *errdefs.Error
 	unindexedSegmentStarts     []int64
-	// hasMissingOrDamaged says that an object is missing or damaged. Either can pass, as when the archive is being copied.
+	// hasMissingOrDamaged says that an object is missing or damaged. Either can pass, as while the archive is copied.
 	hasMissingOrDamaged bool
 	// hasDamagedRecords says that a segment has damaged records, so that a master may upload it again.
 	hasDamagedRecords bool
@@ -34,7 +34,7 @@ type view struct {
 type queueExtent struct {
 	// minQueueOffset is the lowest queue offset that has not expired, and end follows the highest one.
 	minQueueOffset, endQueueOffset int64
-	// firstRunLogOffset and lastRunLogOffset are the log offsets of the queue's first unexpired run and of its last run.
+	// firstRunLogOffset and lastRunLogOffset are the log offsets of the queue's first unexpired run and its last run.
 	firstRunLogOffset, lastRunLogOffset int64
 	hasUnexpired                        bool
 }
@@ -60,7 +60,8 @@ func (v *view) clone() *view {
 	return &view{
 		pages: slices.Clone(v.pages), extentIndex: maps.Clone(v.extentIndex), extents: slices.Clone(v.extents),
 		sources: v.sources, hasMissingOrDamaged: v.hasMissingOrDamaged, hasDamagedRecords: v.hasDamagedRecords,
-		firstFault: v.firstFault, unreadIndexErr: v.unreadIndexErr, unindexedSegmentStarts: slices.Clone(v.unindexedSegmentStarts),
+		firstFault: v.firstFault, unreadIndexErr: v.unreadIndexErr,
+		unindexedSegmentStarts: slices.Clone(v.unindexedSegmentStarts),
 	}
 }
 
@@ -86,7 +87,7 @@ func (v *view) addSegment(p *page, s *segment) {
 			v.extentIndex[q] = i
 		}
 		e := &v.extents[i]
-		if !e.hasUnexpired || r.first < e.endQueueOffset { // If the offset goes back, the earlier messages are of a deleted topic.
+		if !e.hasUnexpired || r.first < e.endQueueOffset { // An offset that goes back means the topic was deleted.
 			e.minQueueOffset, e.firstRunLogOffset, e.hasUnexpired = r.first, r.logOffset, r.blockCount > 0
 		}
 		e.endQueueOffset, e.lastRunLogOffset, p.hasUnexpired = r.end, r.logOffset, p.hasUnexpired || r.blockCount > 0
@@ -95,7 +96,8 @@ func (v *view) addSegment(p *page, s *segment) {
 
 // checkIndexed returns an error if a range of the log has a segment of which the view knows nothing.
 func (v *view) checkIndexed(r archive.Range) error {
-	if i, _ := slices.BinarySearch(v.unindexedSegmentStarts, r.From); i < len(v.unindexedSegmentStarts) && v.unindexedSegmentStarts[i] < r.To {
+	if i, _ := slices.BinarySearch(v.unindexedSegmentStarts, r.From); i < len(v.unindexedSegmentStarts) &&
+		v.unindexedSegmentStarts[i] < r.To {
 		return v.unreadIndexErr
 	}
 	return nil
