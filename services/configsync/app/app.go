@@ -228,13 +228,13 @@ func (a *app) openCoordinator() (err error) {
 		SilentPeers: a.role.SilentPeers, Deletions: a.deleter, Replica: a.replica,
 		NodeID: c.BrokerID, MasterLastSeen: a.syncer.LastMasterContact, LogID: a.logID, EpochHistories: a.role.Histories,
 		ReadableTimeout: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
-		Tracer: a.tracer(), TakeoverSpan: a.role.ClaimTakeoverSpan, OtherSitePeers: c.siteKeys().OtherSiteAddrs(),
+		Tracer: a.tracer(), TakeoverTraceParent: a.role.ClaimTakeoverSpan, OtherSitePeers: c.siteKeys().OtherSiteAddrs(),
 		StartedEmpty: a.registry.Snapshot(entry.Topics).Version().IsZero() && !c.Master.Legacy,
 	}
 	if a.queues != nil {
 		o.Storage, a.deleter.ListQueues, a.deleter.HasWaitingRetries = a.queues, a.queues.List,
 			a.queues.HasWaitingRetries
-		o.Expirer = &expiry.Expirer{
+		o.LiteExpirer = &expiry.Expirer{
 			Tables: a.registry, Storage: a.queues, Deletions: a.deleter, MinuteLength: c.LiteExpiryMinute,
 			Log: a.env.Logger,
 		}
@@ -304,7 +304,7 @@ func (a *app) openServer() error {
 	topics := rpc.NewTopicService(a.registry, a.deleter.DeleteTopic, a.role)
 	topics.TableSource, topics.CheckLiteAllowed, topics.CheckRetention = a.topicSource, a.upgradeGate.Check,
 		a.queues.CheckRetention
-	topics.OnDeleted, topics.FinishDeletion = a.groups.TopicDeleted, a.groups.FinishDeletion
+	topics.OnDeleted, topics.FinishDeletion = a.groups.RemoveLiteTopicsOf, a.groups.RemoveLeftoverLiteTopics
 	topics.DropBacklog, topics.IsTopicDeleted, a.deleter.ApplyReset = a.deleter.DropBacklog, a.deleter.IsTopicDeleted, a.groups.ApplyReset
 	topics.Replica, topics.HasOlderProxy = a.replica, discovery.HasOlderProxy
 	configsyncv1.RegisterTopicServiceServer(a.server, topics)
@@ -318,7 +318,7 @@ func (a *app) openServer() error {
 	configsyncv1.RegisterOffsetServiceServer(a.server, a.offsets)
 	admin := rpc.NewAdmin(a.registry, a.role, a.upstream, a.status)
 	admin.CheckLiteAllowed, admin.GroupProgress, admin.Replica = a.upgradeGate.Check, a.groups, a.replica
-	admin.DropExpiredLiteOffsets, admin.WithExpiriesPaused = a.groups.WithoutExpired, a.groups.WithExpiriesPaused
+	admin.DropExpiredLiteOffsets, admin.WithExpiriesPaused = a.groups.WithoutExpiredLiteOffsets, a.groups.WithExpiriesPaused
 	configsyncv1.RegisterConfigAdminServiceServer(a.server, admin)
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery)
 	clusterv1.RegisterProxyRegistryServiceServer(a.server, discovery)

@@ -41,7 +41,7 @@ func (a *app) status() *configsyncv1.StatusResponse {
 		ExpiringCertificates: a.certs.Expiring(),
 		StandIn:              a.groups.ActingMasterStatus(), LogId: a.logID.Get(),
 		Unfollowed: st.Writable && !a.sync.HasFollowers(), KeepsAccounts: a.accounts.OwnsAccounts(),
-		CoordinatorStarting: st.Writable && !a.groups.IsEstablished(), Drill: a.cfg.Drill,
+		CoordinatorStarting: st.Writable && !a.groups.IsReadyForHandover(), Drill: a.cfg.Drill,
 	}
 	mixed := a.groups.MixedGroups()
 	out.MixedGroups = mixed[:min(len(mixed), maxMixedGroups)]

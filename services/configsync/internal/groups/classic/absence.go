@@ -18,12 +18,12 @@ const (
 	reconnectTimeout = 35_000
 )
 
-// lingeringMember is a consumer of a lost proxy. It still counts as a member.
-type lingeringMember struct {
+// lostProxyMember is a consumer of a lost proxy. It still counts as a member.
+type lostProxyMember struct {
 	*configsyncv1.Puller
-	topics     []*pulledTopic // the topics of all consumers at that proxy
-	expiresAt  int64
-	fromRoster bool // the consumer comes from the member list of an earlier coordinator
+	proxyTopics []*pulledTopic // the topics of all consumers at that proxy
+	expiresAt   int64
+	fromRoster  bool // the consumer comes from the member list of an earlier coordinator
 }
 
 // departure is the end of a membership. It is remembered for reconnectTimeout.
@@ -32,10 +32,10 @@ type departure struct {
 	hasUnregistered bool // the client has said that it leaves; otherwise it may only have lost its connection
 }
 
-// keepLingering keeps a consumer in its group, unless a later connection of the same process is kept already.
-func (g *group) keepLingering(l lingeringMember) {
-	if other, known := g.lingering[l.GetClientId()]; !known || !hasReconnected(l.Puller, other.Puller) {
-		g.lingering[l.GetClientId()] = l
+// keepLostProxyMember keeps a consumer in its group, unless a later connection of the same process is kept already.
+func (g *group) keepLostProxyMember(l lostProxyMember) {
+	if other, known := g.lostProxyMembers[l.GetClientId()]; !known || !hasReconnected(l.Puller, other.Puller) {
+		g.lostProxyMembers[l.GetClientId()] = l
 	}
 }
 
@@ -70,8 +70,8 @@ func (ps *Registry) unregister(name, id string, now int64) {
 	}
 	if _, isGone := g.departed[id]; isGone || g.consumersByID()[id] != nil {
 		g.departed[id] = departure{expiresAt: now + reconnectTimeout, hasUnregistered: true}
-		delete(g.lingering, id)
-		ps.publishGroup(g, now)
+		delete(g.lostProxyMembers, id)
+		ps.publishViewAndRoster(g, now)
 	}
 }
 
@@ -93,8 +93,8 @@ func (g *group) expectsReconnect() bool {
 
 // expireAbsent forgets the consumers that have not returned, and reports whether the list of members may have changed.
 func (g *group) expireAbsent(now int64) bool {
-	lingered := len(g.lingering)
-	maps.DeleteFunc(g.lingering, func(_ string, l lingeringMember) bool { return now >= l.expiresAt })
+	lingered := len(g.lostProxyMembers)
+	maps.DeleteFunc(g.lostProxyMembers, func(_ string, l lostProxyMember) bool { return now >= l.expiresAt })
 	maps.DeleteFunc(g.departed, func(_ string, d departure) bool { return now >= d.expiresAt })
-	return len(g.lingering) < lingered
+	return len(g.lostProxyMembers) < lingered
 }

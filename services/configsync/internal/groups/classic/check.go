@@ -16,13 +16,13 @@ const maxCount = 100_000
 // shortIDBytes is the longest client id that counts only once, in bytes.
 const shortIDBytes = 255
 
-// quotaWeight is how often a classic client counts against the bounds of members, locks and followers of resets. A long
+// clientQuotaWeight is how often a classic client counts against the bounds of members, locks and followers of resets. A long
 // id counts several times, so that these bounds also hold for memory.
-func quotaWeight(id string) int { return 1 + len(id)/(shortIDBytes+1) }
+func clientQuotaWeight(id string) int { return 1 + len(id)/(shortIDBytes+1) }
 
-func reportQuotaWeight(report *configsyncv1.PullerReport) (n int) {
+func quotaWeightOfReport(report *configsyncv1.PullerReport) (n int) {
 	for _, p := range report.GetPullers() {
-		n += quotaWeight(p.GetClientId())
+		n += clientQuotaWeight(p.GetClientId())
 	}
 	return n
 }

@@ -35,7 +35,7 @@ func (fs *ResetFollowers) Add(q groupmeta.Queue, resets uint32, client string, n
 	}
 	if !reset.clients[client] && fs.quotaUsed < maxLocks {
 		fs.queues[q], reset.clients[client] = reset, true
-		fs.quotaUsed += quotaWeight(client)
+		fs.quotaUsed += clientQuotaWeight(client)
 	}
 }
 
@@ -43,15 +43,15 @@ func (fs *ResetFollowers) Add(q groupmeta.Queue, resets uint32, client string, n
 func (fs *ResetFollowers) drop(q groupmeta.Queue) {
 	if reset := fs.queues[q]; reset != nil {
 		for client := range reset.clients {
-			fs.quotaUsed -= quotaWeight(client)
+			fs.quotaUsed -= clientQuotaWeight(client)
 		}
 		delete(fs.queues, q)
 	}
 }
 
-// HasFollowedOrInherits reports whether a client has followed a reset. A client with a new id replaces the entry of the
+// HasFollowedOrReplacesFollower reports whether a client has followed a reset. A client with a new id replaces the entry of the
 // client that it succeeds, so each entry is inherited by only one new id.
-func (fs *ResetFollowers) HasFollowedOrInherits(
+func (fs *ResetFollowers) HasFollowedOrReplacesFollower(
 	q groupmeta.Queue, resets uint32, client string, succeeds func(string) bool,
 ) bool {
 	fs.mu.Lock()
@@ -64,7 +64,7 @@ func (fs *ResetFollowers) HasFollowedOrInherits(
 		if !reset.clients[client] && succeeds(earlier) {
 			delete(reset.clients, earlier)
 			reset.clients[client] = true
-			fs.quotaUsed += quotaWeight(client) - quotaWeight(earlier)
+			fs.quotaUsed += clientQuotaWeight(client) - clientQuotaWeight(earlier)
 		}
 	}
 	return reset.clients[client]

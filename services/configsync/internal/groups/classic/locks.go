@@ -38,11 +38,11 @@ type lockKey struct {
 func lockKeyOf(q *configsyncv1.TopicQueue) lockKey { return lockKey{q.GetTopic(), q.GetQueueId()} }
 
 type queueLock struct {
-	owner       string // empty: the queue is known to be free
-	address     string // the address of the owner's connection
-	expiresAt   int64
-	isContended bool              // another consumer has asked for the queue
-	stallTimer  limits.StallTimer // watches the group's offset
+	owner        string // empty: the queue is known to be free
+	ownerAddress string // the address of the owner's connection
+	expiresAt    int64
+	isContended  bool              // another consumer has asked for the queue
+	stallTimer   limits.StallTimer // watches the group's offset
 }
 
 // ownedBy reports whether the sender of a request has the lock. Two processes can have one client id, and one process
@@ -51,12 +51,12 @@ func (l *queueLock) ownedBy(req *configsyncv1.LockQueuesRequest, g *group) bool 
 	if l.owner != req.GetClientId() {
 		return false
 	}
-	if l.address == req.GetAddress() || req.GetRenewal() || req.GetMoved() && !g.isDuplicateClientID(l.owner) {
+	if l.ownerAddress == req.GetAddress() || req.GetRenewal() || req.GetMoved() && !g.isDuplicateClientID(l.owner) {
 		return true
 	}
 	for _, report := range g.proxyReports {
 		if slices.ContainsFunc(report.GetPullers(), func(p *configsyncv1.Puller) bool {
-			return p.GetClientId() == l.owner && p.GetAddress() == l.address &&
+			return p.GetClientId() == l.owner && p.GetAddress() == l.ownerAddress &&
 				!sameProcess(p.GetHeartbeats(), req.GetHeartbeats())
 		}) {
 			return false
@@ -82,7 +82,7 @@ func (ps *Registry) LockQueues(
 		l := g.locks[key]
 		known := l != nil && now < l.expiresAt
 		if l != nil && !known {
-			g.reserveQueue(key, l.owner)
+			g.reserveForAbsentOwner(key, l.owner)
 		}
 		switch {
 		case known && l.owner != "" && !l.ownedBy(req, g):
@@ -116,9 +116,9 @@ func (ps *Registry) inheritLock(g *group, l *configsyncv1.QueueLock, now int64) 
 
 // setLock gives a queue to an owner, and reports whether there was room for the lock.
 func (ps *Registry) setLock(g *group, key lockKey, owner, address string, until int64) bool {
-	l, count := g.locks[key], ps.lockQuotaUsed+quotaWeight(owner)
+	l, count := g.locks[key], ps.lockQuotaUsed+clientQuotaWeight(owner)
 	if l != nil {
-		count -= quotaWeight(l.owner)
+		count -= clientQuotaWeight(l.owner)
 	}
 	if count > maxLocks {
 		return false
@@ -129,7 +129,7 @@ func (ps *Registry) setLock(g *group, key lockKey, owner, address string, until 
 	}
 	delete(g.reservedQueues, key)
 	g.lockOwnersChanged = g.lockOwnersChanged || l.owner != owner
-	l.owner, l.address, l.expiresAt = owner, address, until
+	l.owner, l.ownerAddress, l.expiresAt = owner, address, until
 	return true
 }
 
@@ -138,19 +138,19 @@ func (ps *Registry) setLock(g *group, key lockKey, owner, address string, until 
 func (ps *Registry) unlock(g *group, key lockKey) {
 	l := g.locks[key]
 	if l != nil {
-		ps.lockQuotaUsed -= quotaWeight(l.owner)
+		ps.lockQuotaUsed -= clientQuotaWeight(l.owner)
 		delete(g.locks, key)
 		g.lockOwnersChanged = true
 	}
 	if l != nil && l.isContended || g.awaitsLockRecovery {
-		g.broadcastView()
+		g.sendViewToProxies()
 	}
 }
 
 func (ps *Registry) expireLocks(g *group, now int64) {
 	for key, l := range g.locks {
 		if now >= l.expiresAt {
-			g.reserveQueue(key, l.owner)
+			g.reserveForAbsentOwner(key, l.owner)
 			ps.unlock(g, key)
 		}
 	}
@@ -158,18 +158,18 @@ func (ps *Registry) expireLocks(g *group, now int64) {
 	maps.DeleteFunc(g.reservedQueues, func(key lockKey, _ string) bool { return !g.isReserved(key) })
 	if len(g.reservedQueues) < reserved {
 		g.lockOwnersChanged = true
-		g.broadcastView()
+		g.sendViewToProxies()
 	}
 	if g.awaitsLockRecovery && now >= ps.locksUnknownUntil {
 		g.awaitsLockRecovery = false
-		g.broadcastView()
+		g.sendViewToProxies()
 	}
 }
 
-// reserveQueue keeps a queue from other consumers while its last owner waits for a new route. Unlike a lock, a
+// reserveForAbsentOwner keeps a queue from other consumers while its last owner waits for a new route. Unlike a lock, a
 // reservation gives the owner no right, so it does no harm if it comes from an outdated roster.
-func (g *group) reserveQueue(key lockKey, owner string) {
-	if _, lingers := g.lingering[owner]; lingers {
+func (g *group) reserveForAbsentOwner(key lockKey, owner string) {
+	if _, lingers := g.lostProxyMembers[owner]; lingers {
 		g.reservedQueues[key] = owner
 	}
 }
@@ -179,12 +179,12 @@ func (g *group) endReservation(key lockKey, owner string) {
 	if g.reservedQueues[key] == owner {
 		delete(g.reservedQueues, key)
 		g.lockOwnersChanged = true
-		g.broadcastView()
+		g.sendViewToProxies()
 	}
 }
 
 func (g *group) isReserved(key lockKey) bool {
-	_, lingers := g.lingering[g.reservedQueues[key]]
+	_, lingers := g.lostProxyMembers[g.reservedQueues[key]]
 	return lingers
 }
 
@@ -203,8 +203,8 @@ func (g *group) lockOwners() (list []*configsyncv1.QueueLock) {
 	return list
 }
 
-// SaveLocks returns all locks, for the last snapshot of a coordinator.
-func (ps *Registry) SaveLocks(now int64) *snapshot.Locks {
+// LocksForSnapshot returns all locks, for the last snapshot of a coordinator.
+func (ps *Registry) LocksForSnapshot(now int64) *snapshot.Locks {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	saved := &snapshot.Locks{RecoveryLeftMs: min(max(0, ps.locksUnknownUntil-now), snapshot.MaxLockRecovery)}
@@ -213,7 +213,7 @@ func (ps *Registry) SaveLocks(now int64) *snapshot.Locks {
 			if now < l.expiresAt { // A queue known to be free is saved too, or it would wait for the lock recovery.
 				saved.Held = append(saved.Held, snapshot.Lock{
 					Group: name, Topic: key.topic, QueueID: key.queueID,
-					ClientID: l.owner, Address: l.address, Age: now + lockTimeout - l.expiresAt,
+					ClientID: l.owner, Address: l.ownerAddress, Age: now + lockTimeout - l.expiresAt,
 				})
 			}
 		}

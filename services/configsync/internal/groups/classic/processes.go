@@ -10,19 +10,19 @@ import (
 // A client that moves to another proxy keeps its old connection, so several connections have its client id. So do two
 // processes that were given one id by mistake. This file tells the two cases apart by their heartbeats.
 
-type heartbeats = configsyncv1.PullerHeartbeats
+type connectionHeartbeats = configsyncv1.PullerHeartbeats
 
 // isLaterRequest compares two request numbers of a process, whose counter wraps around.
 func isLaterRequest(request, than int32) bool { return request-than > 0 }
 
 // compareHeartbeats orders the connections of one process by their last heartbeats.
-func compareHeartbeats(a, b *heartbeats) int {
+func compareHeartbeats(a, b *connectionHeartbeats) int {
 	return cmp.Or(cmp.Compare(a.GetVersion(), b.GetVersion()), int(a.GetLastRequest()-b.GetLastRequest()))
 }
 
 // sameProcess reports whether two connections with one client id can belong to one process. A process has one
 // connection to an address, and once it has shown a version, it never shows a lower one again.
-func sameProcess(a, b *heartbeats) bool {
+func sameProcess(a, b *connectionHeartbeats) bool {
 	if a == nil || b == nil {
 		return false
 	}

@@ -70,9 +70,9 @@ func (ps *Registry) FilterExpression(name, topic string) string {
 	return ""
 }
 
-// ObserveOffsets records a group's offsets in the queues that a consumer has just locked. A consumer renews its locks
+// UpdateStallTimers records a group's offsets in the queues that a consumer has just locked. A consumer renews its locks
 // every 20 s, so this shows where it has stalled.
-func (ps *Registry) ObserveOffsets(name string, queues []*configsyncv1.TopicQueue, offsets *table.Table, now int64) {
+func (ps *Registry) UpdateStallTimers(name string, queues []*configsyncv1.TopicQueue, offsets *table.Table, now int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	g := ps.groups[name]
@@ -184,7 +184,7 @@ func (ps *Registry) TopicsOfRetryReaders() map[string][]string {
 	defer ps.mu.Unlock()
 	all := map[string][]string{}
 	for name, g := range ps.groups {
-		if topics := g.topicsOfRetryReader(); len(topics) > 0 && ps.OwnsGroup(name) {
+		if topics := g.topicsOfRetryReader(); len(topics) > 0 && ps.IsClassicGroup(name) {
 			all[name] = topics
 		}
 	}
@@ -196,7 +196,7 @@ func (ps *Registry) ReadsRetryTopic(name string) bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	g := ps.groups[name]
-	return g != nil && ps.OwnsGroup(name) && len(g.topicsOfRetryReader()) > 0
+	return g != nil && ps.IsClassicGroup(name) && len(g.topicsOfRetryReader()) > 0
 }
 
 // topicsOfRetryReader returns the other topics of a consumer that reads the retry topic. Only push consumers read it.

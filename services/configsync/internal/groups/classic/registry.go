@@ -22,14 +22,14 @@ type Registry struct {
 
 	hasSharingMembers func(group string) bool
 	log               *slog.Logger
-	ownedGroups       sync.Map // the names of the groups for which OwnsGroup is true
+	classicGroups     sync.Map // the names of the groups for which IsClassicGroup is true
 	broadcastGroups   sync.Map // the names of the groups whose consumers all broadcast
 
 	mu              sync.Mutex // guards the following fields, with all groups and streams
 	groups          map[string]*group
 	streams         map[*proxyStream]bool
-	memberQuotaUsed int // the quotaWeight of all reported consumers
-	lockQuotaUsed   int // the quotaWeight of all locks
+	memberQuotaUsed int // the clientQuotaWeight of all reported consumers
+	lockQuotaUsed   int // the clientQuotaWeight of all locks
 	// locksUnknownUntil ends the time in which a client may hold a lock that this coordinator does not know.
 	locksUnknownUntil  int64
 	isFirstCoordinator bool // no coordinator has served consumers before this one
@@ -41,7 +41,7 @@ type Registry struct {
 type group struct {
 	name               string
 	proxyReports       map[*proxyStream]*configsyncv1.PullerReport
-	lingering          map[string]lingeringMember // by client id
+	lostProxyMembers   map[string]lostProxyMember // by client id
 	departed           map[string]departure       // by client id
 	locks              map[lockKey]*queueLock
 	reservedQueues     map[lockKey]string       // the queues that wait for a lingering owner, with its client id
@@ -64,14 +64,14 @@ func New(hasMembers func(string) bool, log *slog.Logger) *Registry {
 	}
 }
 
-// OwnsGroup reports whether a group belongs to its classic consumers, and not to sharing members. It takes no lock.
-func (ps *Registry) OwnsGroup(group string) bool {
-	_, served := ps.ownedGroups.Load(group)
+// IsClassicGroup reports whether a group belongs to its classic consumers, and not to sharing members. It takes no lock.
+func (ps *Registry) IsClassicGroup(group string) bool {
+	_, served := ps.classicGroups.Load(group)
 	return served
 }
 
-// AllBroadcast reports whether a group has only broadcasting consumers, which commit nothing. It takes no lock.
-func (ps *Registry) AllBroadcast(group string) bool {
+// HasOnlyBroadcasters reports whether a group has only broadcasting consumers, which commit nothing. It takes no lock.
+func (ps *Registry) HasOnlyBroadcasters(group string) bool {
 	_, all := ps.broadcastGroups.Load(group)
 	return all
 }
@@ -82,7 +82,7 @@ func (ps *Registry) AnnounceReset(name string, resetEpoch uint32, now int64) {
 	defer ps.mu.Unlock()
 	if g := ps.groups[name]; g != nil && g.resetEpoch < resetEpoch {
 		g.resetEpoch = resetEpoch
-		ps.publishGroup(g, now)
+		ps.publishViewAndRoster(g, now)
 	}
 }
 
@@ -93,8 +93,8 @@ func (ps *Registry) ensureGroup(name string) (*group, error) {
 		}
 		ps.groups[name] = &group{
 			name: name, proxyReports: map[*proxyStream]*configsyncv1.PullerReport{},
-			lingering: map[string]lingeringMember{},
-			departed:  map[string]departure{}, locks: map[lockKey]*queueLock{}, reservedQueues: map[lockKey]string{},
+			lostProxyMembers: map[string]lostProxyMember{},
+			departed:         map[string]departure{}, locks: map[lockKey]*queueLock{}, reservedQueues: map[lockKey]string{},
 		}
 	}
 	return ps.groups[name], nil
@@ -110,12 +110,12 @@ func (ps *Registry) applyReport(r *proxyStream, report *configsyncv1.PullerRepor
 	}
 	before := g.proxyReports[r]
 	if report.GetClosed() {
-		ps.memberQuotaUsed -= reportQuotaWeight(before)
+		ps.memberQuotaUsed -= quotaWeightOfReport(before)
 		delete(g.proxyReports, r)
-		ps.publishGroup(g, now)
+		ps.publishViewAndRoster(g, now)
 		return nil
 	}
-	count := ps.memberQuotaUsed - reportQuotaWeight(before) + reportQuotaWeight(report)
+	count := ps.memberQuotaUsed - quotaWeightOfReport(before) + quotaWeightOfReport(report)
 	if count > maxCount {
 		return limits.ErrFull.With("members", maxCount)
 	}
@@ -123,9 +123,9 @@ func (ps *Registry) applyReport(r *proxyStream, report *configsyncv1.PullerRepor
 	if now < StartupWait {
 		ps.inheritFromReport(g, report, now)
 	}
-	ps.publishGroup(g, now)
+	ps.publishViewAndRoster(g, now)
 	if before == nil || report.GetNeedsView() {
-		r.sendView(g.memberView)
+		r.enqueueView(g.memberView)
 	}
 	return nil
 }
@@ -133,7 +133,7 @@ func (ps *Registry) applyReport(r *proxyStream, report *configsyncv1.PullerRepor
 // inheritFromReport takes over the decisions and locks of the previous coordinator from a proxy's report.
 func (ps *Registry) inheritFromReport(g *group, report *configsyncv1.PullerReport, now int64) {
 	if report.GetServed() {
-		ps.ownedGroups.Store(g.name, true)
+		ps.classicGroups.Store(g.name, true)
 	}
 	for _, l := range report.GetLocks() {
 		ps.inheritLock(g, l, now)
@@ -149,12 +149,12 @@ func (g *group) consumersByID() map[string]*configsyncv1.Puller {
 			if !hasReconnected(p, all[id]) {
 				all[id] = p
 			}
-			if !hasReconnected(p, g.lingering[id].Puller) { // An abandoned connection does not count as a return.
-				delete(g.lingering, id)
+			if !hasReconnected(p, g.lostProxyMembers[id].Puller) { // An abandoned connection does not count as a return.
+				delete(g.lostProxyMembers, id)
 			}
 		}
 	}
-	for id, l := range g.lingering {
+	for id, l := range g.lostProxyMembers {
 		all[id] = l.Puller
 	}
 	return all
@@ -170,8 +170,8 @@ func anyCommitsOffsets(consumers map[string]*configsyncv1.Puller) bool {
 	return false
 }
 
-// publishGroup sends a group's view and roster after its consumers have changed.
-func (ps *Registry) publishGroup(g *group, now int64) {
+// publishViewAndRoster sends a group's view and roster after its consumers have changed.
+func (ps *Registry) publishViewAndRoster(g *group, now int64) {
 	ps.refreshView(g, now)
 	ps.publishRoster(g)
 }
@@ -194,13 +194,13 @@ func (ps *Registry) refreshView(g *group, now int64) {
 	}
 	switch {
 	case !commits && certain:
-		ps.ownedGroups.Delete(g.name)
+		ps.classicGroups.Delete(g.name)
 	case commits && !contested && now >= StartupWait: // By then the sharing members have called too.
-		ps.ownedGroups.Store(g.name, true)
+		ps.classicGroups.Store(g.name, true)
 	}
 	view := &configsyncv1.PullerView{
 		Group: g.name, ClientIds: slices.Sorted(maps.Keys(all)), Certain: certain,
-		Excluded: contested && !ps.OwnsGroup(g.name), ResetEpoch: g.resetEpoch,
+		Excluded: contested && !ps.IsClassicGroup(g.name), ResetEpoch: g.resetEpoch,
 	}
 	if contested && !g.isMixedWithSharing {
 		ps.log.Warn("a group has classic consumers and sharing members; the later kind gets nothing until the other has left",
@@ -209,14 +209,14 @@ func (ps *Registry) refreshView(g *group, now int64) {
 	g.isMixedWithSharing = contested
 	if !proto.Equal(view, g.memberView) {
 		g.memberView = view
-		g.broadcastView()
+		g.sendViewToProxies()
 		ps.publishRoster(g)
 	}
 }
 
-func (g *group) broadcastView() {
+func (g *group) sendViewToProxies() {
 	for r := range g.proxyReports {
-		r.sendView(g.memberView)
+		r.enqueueView(g.memberView)
 	}
 }
 
@@ -228,13 +228,13 @@ func (ps *Registry) Sweep(now int64) {
 		changed := g.expireAbsent(now)
 		ps.expireLocks(g, now)
 		if changed || g.lockOwnersChanged || g.knowsAllMembers != ps.knowsAllMembers(g, now) {
-			ps.publishGroup(g, now)
+			ps.publishViewAndRoster(g, now)
 		} else if !g.memberView.GetCertain() || g.isMixedWithSharing != ps.hasSharingMembers(name) {
 			ps.refreshView(g, now)
 		}
-		if len(g.proxyReports)+len(g.lingering)+len(g.locks) == 0 && !g.expectsReconnect() {
+		if len(g.proxyReports)+len(g.lostProxyMembers)+len(g.locks) == 0 && !g.expectsReconnect() {
 			delete(ps.groups, name)
-			ps.ownedGroups.Delete(name)
+			ps.classicGroups.Delete(name)
 		}
 	}
 }

@@ -43,7 +43,7 @@ func (r *pullRig) say(from *proxyStream, report *configsyncv1.PullerReport, now 
 func (r *pullRig) expect(at *proxyStream, want string) {
 	r.t.Helper()
 	got := ""
-	for _, v := range r.takeViews(at) {
+	for _, v := range r.takePendingViews(at) {
 		got = fmt.Sprint(v.GetClientIds())
 		if !v.GetCertain() {
 			got += " uncertain"
@@ -108,7 +108,7 @@ func TestPullersOutlastTheirProxy(t *testing.T) {
 	r.removeStream(other, 60_000)
 	r.Sweep(60_000 + lingerTime)
 	r.Sweep(60_000 + lingerTime + reconnectTimeout)
-	if len(r.groups) > 0 || r.memberQuotaUsed != 0 || r.OwnsGroup("G") {
+	if len(r.groups) > 0 || r.memberQuotaUsed != 0 || r.IsClassicGroup("G") {
 		t.Errorf("left over: %v, %d pullers", r.groups, r.memberQuotaUsed)
 	}
 }
@@ -118,7 +118,7 @@ func TestTheDoubtOutlastsAMasterThatWasTakenForDead(t *testing.T) {
 	r := newPullRig(t)
 	r.RestoreLocks(nil, false, 0)
 	r.ExtendLockRecovery(timeout)
-	if saved := r.SaveLocks(0).RecoveryLeftMs; saved != lockRecoveryTime {
+	if saved := r.LocksForSnapshot(0).RecoveryLeftMs; saved != lockRecoveryTime {
 		t.Errorf("the saved doubt is %d, want the most that all releases read", saved)
 	}
 	if _, err := r.LockQueues(lockRequest("b", false), timeout+trusted); !errors.Is(err, ErrLocksUnknown) {
@@ -164,13 +164,13 @@ func TestTheFirstKindOfConsumerKeepsItsGroup(t *testing.T) {
 	r.expect(proxy, "[a]")
 	r.sharing = true
 	r.Sweep(StartupWait)
-	if !r.OwnsGroup("G") {
+	if !r.IsClassicGroup("G") {
 		t.Fatal("sharing members have taken the group back")
 	}
 	broadcast := reportOf("a")
 	broadcast.Pullers[0].Broadcasting = true
 	r.say(proxy, broadcast, StartupWait)
-	if r.OwnsGroup("G") {
+	if r.IsClassicGroup("G") {
 		t.Fatal("a puller that commits nothing keeps sharing members out")
 	}
 

@@ -18,12 +18,12 @@ type (
 	relayResponse = configsyncv1.RelayPullersResponse
 )
 
-// Session is what the stream of a proxy needs of the coordinator.
-type Session struct {
+// CoordinatorSession is what the stream of a proxy needs of the coordinator.
+type CoordinatorSession struct {
 	Identity *configsyncv1.Serving
 	Now      func() int64
-	// OnProgress takes a proxy's report of how far its consumers have read.
-	OnProgress func(*configsyncv1.PullerProgress)
+	// OnReadProgress takes a proxy's report of how far its consumers have read.
+	OnReadProgress func(*configsyncv1.PullerProgress)
 	// Done is closed when the coordinator stops serving. The stream then ends with ErrDone.
 	Done    <-chan struct{}
 	ErrDone error
@@ -44,7 +44,7 @@ type proxyStream struct {
 const maxNoteBytes = 128 << 20
 
 // ServeProxyStream serves the stream of a proxy until that stream or the session ends.
-func (ps *Registry) ServeProxyStream(stream relayStream, s *Session) error {
+func (ps *Registry) ServeProxyStream(stream relayStream, s *CoordinatorSession) error {
 	r := ps.addStream()
 	defer func() { ps.removeStream(r, s.Now()) }()
 	ended := make(chan error, 1)
@@ -54,8 +54,8 @@ func (ps *Registry) ServeProxyStream(stream relayStream, s *Session) error {
 	for err == nil {
 		select {
 		case <-r.wakeup:
-			views := ps.takeViews(r) // Rosters go first, as a client that acts on a view must find the roster at its proxy.
-			for _, roster := range ps.takeRosters(r, s.Now()) {
+			views := ps.takePendingViews(r) // Rosters go first, as a client that acts on a view must find the roster at its proxy.
+			for _, roster := range ps.takePendingRosters(r, s.Now()) {
 				err = cmp.Or(err, stream.Send(&relayResponse{News: &configsyncv1.RelayPullersResponse_Roster{Roster: roster}}))
 			}
 			for _, view := range views {
@@ -77,7 +77,7 @@ func (ps *Registry) ServeProxyStream(stream relayStream, s *Session) error {
 	return err
 }
 
-func (ps *Registry) receiveRequests(s *Session, r *proxyStream, stream relayStream) error {
+func (ps *Registry) receiveRequests(s *CoordinatorSession, r *proxyStream, stream relayStream) error {
 	for {
 		req, err := stream.Recv()
 		if err == nil {
@@ -90,7 +90,7 @@ func (ps *Registry) receiveRequests(s *Session, r *proxyStream, stream relayStre
 }
 
 // handleRequest carries out one message of a proxy.
-func (ps *Registry) handleRequest(s *Session, r *proxyStream, req *configsyncv1.RelayPullersRequest) error {
+func (ps *Registry) handleRequest(s *CoordinatorSession, r *proxyStream, req *configsyncv1.RelayPullersRequest) error {
 	switch note, report, roster := req.GetNote(), req.GetReport(), req.GetRoster(); {
 	case note != nil:
 		if note.GetLeftGroup() != "" {
@@ -111,7 +111,7 @@ func (ps *Registry) handleRequest(s *Session, r *proxyStream, req *configsyncv1.
 		}
 		return ps.inheritRoster(r, roster, s.Now())
 	case req.GetProgress() != nil:
-		s.OnProgress(req.GetProgress())
+		s.OnReadProgress(req.GetProgress())
 	case req.GetProxy() != 0:
 		ps.registerProxy(r, req.GetProxy(), s.Now())
 	}
@@ -137,22 +137,22 @@ func (ps *Registry) removeStream(r *proxyStream, now int64) {
 	for _, g := range ps.groups {
 		if report := g.proxyReports[r]; report != nil {
 			for _, p := range report.GetPullers() {
-				g.keepLingering(lingeringMember{Puller: p, topics: report.GetTopics(), expiresAt: now + lingerTime})
+				g.keepLostProxyMember(lostProxyMember{Puller: p, proxyTopics: report.GetTopics(), expiresAt: now + lingerTime})
 			}
-			ps.memberQuotaUsed -= reportQuotaWeight(report)
+			ps.memberQuotaUsed -= quotaWeightOfReport(report)
 			delete(g.proxyReports, r)
-			ps.publishGroup(g, now)
+			ps.publishViewAndRoster(g, now)
 		}
 	}
 }
 
-func (r *proxyStream) sendView(view *configsyncv1.PullerView) {
+func (r *proxyStream) enqueueView(view *configsyncv1.PullerView) {
 	r.pendingViews[view.GetGroup()] = view
 	r.wakeup.Send()
 }
 
-// takeViews returns the views that a proxy has yet to get.
-func (ps *Registry) takeViews(r *proxyStream) []*configsyncv1.PullerView {
+// takePendingViews returns the views that a proxy has yet to get.
+func (ps *Registry) takePendingViews(r *proxyStream) []*configsyncv1.PullerView {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	defer clear(r.pendingViews)

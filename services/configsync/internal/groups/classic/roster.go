@@ -26,19 +26,19 @@ func (ps *Registry) registerProxy(r *proxyStream, proxy uint64, now int64) {
 	defer ps.mu.Unlock()
 	r.proxyID = proxy
 	for _, g := range ps.groups {
-		lingered := len(g.lingering)
-		maps.DeleteFunc(g.lingering, func(_ string, l lingeringMember) bool {
+		lingered := len(g.lostProxyMembers)
+		maps.DeleteFunc(g.lostProxyMembers, func(_ string, l lostProxyMember) bool {
 			return l.fromRoster && l.GetHeartbeats().GetProxy() == proxy
 		})
-		if len(g.lingering) < lingered || g.proxyReports[r] != nil {
-			ps.publishGroup(g, now)
+		if len(g.lostProxyMembers) < lingered || g.proxyReports[r] != nil {
+			ps.publishViewAndRoster(g, now)
 		}
-		r.sendRoster(g.name)
+		r.enqueueRoster(g.name)
 	}
 }
 
-// isConnected reports whether a proxy has introduced itself, and still has its stream.
-func (ps *Registry) isConnected(proxy uint64) bool {
+// isProxyConnected reports whether a proxy has introduced itself, and still has its stream.
+func (ps *Registry) isProxyConnected(proxy uint64) bool {
 	for r := range ps.streams {
 		if r.proxyID == proxy {
 			return true
@@ -61,7 +61,7 @@ func (ps *Registry) inheritRoster(from *proxyStream, roster *configsyncv1.Puller
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if len(from.pendingRosters) < maxCount {
-		from.sendRoster(roster.GetGroup()) // the proxy's roster is replaced in any case
+		from.enqueueRoster(roster.GetGroup()) // the proxy's roster is replaced in any case
 	}
 	if now >= StartupWait || ps.ignoresRosters {
 		return nil
@@ -75,20 +75,20 @@ func (ps *Registry) inheritRoster(from *proxyStream, roster *configsyncv1.Puller
 		if until <= now || g.departed[p.GetClientId()].hasUnregistered {
 			continue
 		}
-		if ps.isConnected(p.GetHeartbeats().GetProxy()) {
-			g.recordDeparture(p.GetClientId(), now) // publishGroup undoes that if the proxy reports the member
+		if ps.isProxyConnected(p.GetHeartbeats().GetProxy()) {
+			g.recordDeparture(p.GetClientId(), now) // publishViewAndRoster undoes that if the proxy reports the member
 		} else {
-			g.keepLingering(lingeringMember{Puller: p, topics: roster.GetTopics(), expiresAt: until, fromRoster: true})
+			g.keepLostProxyMember(lostProxyMember{Puller: p, proxyTopics: roster.GetTopics(), expiresAt: until, fromRoster: true})
 		}
 	}
 	for _, l := range roster.GetLocks() {
-		g.reserveQueue(lockKeyOf(l.GetQueue()), l.GetClientId())
+		g.reserveForAbsentOwner(lockKeyOf(l.GetQueue()), l.GetClientId())
 	}
 	if roster.GetServed() {
-		ps.ownedGroups.Store(g.name, true)
+		ps.classicGroups.Store(g.name, true)
 	}
 	g.hasInheritedRoster = g.hasInheritedRoster || roster.GetComplete()
-	ps.publishGroup(g, now)
+	ps.publishViewAndRoster(g, now)
 	return nil
 }
 
@@ -96,19 +96,19 @@ func (ps *Registry) inheritRoster(from *proxyStream, roster *configsyncv1.Puller
 func (ps *Registry) publishRoster(g *group) {
 	g.roster, g.lockOwnersChanged = nil, false
 	for r := range ps.streams {
-		r.sendRoster(g.name)
+		r.enqueueRoster(g.name)
 	}
 }
 
-func (r *proxyStream) sendRoster(group string) {
+func (r *proxyStream) enqueueRoster(group string) {
 	if r.proxyID != 0 { // a proxy of release 5 has no use for rosters
 		r.pendingRosters[group] = true
 		r.wakeup.Send()
 	}
 }
 
-// takeRosters returns the rosters that are due at a proxy.
-func (ps *Registry) takeRosters(r *proxyStream, now int64) (due []*configsyncv1.PullerRoster) {
+// takePendingRosters returns the rosters that are due at a proxy.
+func (ps *Registry) takePendingRosters(r *proxyStream, now int64) (due []*configsyncv1.PullerRoster) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	defer clear(r.pendingRosters)
@@ -118,7 +118,7 @@ func (ps *Registry) takeRosters(r *proxyStream, now int64) (due []*configsyncv1.
 			due = append(due, &configsyncv1.PullerRoster{Group: name})
 			continue
 		}
-		if g.roster == nil || len(g.lingering) > 0 { // The absences have grown since.
+		if g.roster == nil || len(g.lostProxyMembers) > 0 { // The absences have grown since.
 			g.roster = ps.rosterOf(g, now)
 		}
 		due = append(due, g.roster)
@@ -127,7 +127,7 @@ func (ps *Registry) takeRosters(r *proxyStream, now int64) (due []*configsyncv1.
 }
 
 func (ps *Registry) rosterOf(g *group, now int64) *configsyncv1.PullerRoster {
-	roster := &configsyncv1.PullerRoster{Group: g.name, Served: ps.OwnsGroup(g.name)}
+	roster := &configsyncv1.PullerRoster{Group: g.name, Served: ps.IsClassicGroup(g.name)}
 	var members []*configsyncv1.RosterMember
 	for r, report := range g.proxyReports {
 		if r.proxyID != 0 {
@@ -137,7 +137,7 @@ func (ps *Registry) rosterOf(g *group, now int64) *configsyncv1.PullerRoster {
 			members = append(members, &configsyncv1.RosterMember{Puller: p})
 		}
 	}
-	for _, l := range g.lingering {
+	for _, l := range g.lostProxyMembers {
 		absence := limits.Duration(now + lingerTime - l.expiresAt)
 		members = append(members, &configsyncv1.RosterMember{Puller: l.Puller, Absence: absence})
 	}
@@ -191,8 +191,8 @@ func (g *group) pulledTopicsByProxy() (lists [][]*pulledTopic) {
 	for _, report := range g.proxyReports {
 		add(report.GetTopics())
 	}
-	for _, l := range g.lingering {
-		add(l.topics)
+	for _, l := range g.lostProxyMembers {
+		add(l.proxyTopics)
 	}
 	return lists
 }

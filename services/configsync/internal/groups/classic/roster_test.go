@@ -20,7 +20,7 @@ func (r *pullRig) proxy(number uint64, now int64, ids ...string) *proxyStream {
 func reportAt(proxy uint64, ids ...string) *configsyncv1.PullerReport {
 	report := reportOf(ids...)
 	for _, p := range report.GetPullers() {
-		p.Heartbeats = &heartbeats{Proxy: proxy, Version: 1, LastRequest: int32(proxy)}
+		p.Heartbeats = &connectionHeartbeats{Proxy: proxy, Version: 1, LastRequest: int32(proxy)}
 	}
 	return report
 }
@@ -31,7 +31,7 @@ func (r *pullRig) crash(survivor *proxyStream, now int64) (*pullRig, *proxyStrea
 	next := newPullRig(r.t)
 	next.RestoreLocks(nil, false, 0)
 	at := next.proxy(survivor.proxyID, 1)
-	for _, roster := range r.takeRosters(survivor, now) {
+	for _, roster := range r.takePendingRosters(survivor, now) {
 		if err := next.inheritRoster(at, roster, 1); err != nil {
 			r.t.Fatal(err)
 		}
@@ -65,7 +65,7 @@ func TestTheMembersOfALostSiteKeepNoQueues(t *testing.T) {
 	r, next := newPullRig(t), newPullRig(t)
 	r.proxy(1, 1, "lost")
 	r.expectLock("lost", false, 1, true)
-	roster := r.takeRosters(r.proxy(2, 1), 1)[0]
+	roster := r.takePendingRosters(r.proxy(2, 1), 1)[0]
 	next.RestoreLocks(nil, false, 0)
 	next.IgnoreRosters()
 	at := next.proxy(2, 1, "new")
@@ -167,19 +167,19 @@ func TestThePullersOfALostProxyShareTheirTopics(t *testing.T) {
 }
 
 func TestSameProcess(t *testing.T) {
-	old := &heartbeats{Proxy: 1, Version: 10, LastRequest: 50}
+	old := &connectionHeartbeats{Proxy: 1, Version: 10, LastRequest: 50}
 	for name, c := range map[string]struct {
-		a, b *heartbeats
+		a, b *connectionHeartbeats
 		want bool
 	}{
-		"moved":                  {old, &heartbeats{Proxy: 2, Version: 10}, true},
-		"moved, with new queues": {old, &heartbeats{Proxy: 2, Version: 20, FirstRequest: 51}, true},
-		"a second start":         {old, &heartbeats{Proxy: 2, Version: 20, FirstRequest: 5}, false},
-		"at one proxy":           {old, &heartbeats{Proxy: 1, Version: 20, FirstRequest: 51}, false},
-		"both send heartbeats":   {old, &heartbeats{Proxy: 2, Version: 5, LastRequest: -1, Outdated: true}, false},
+		"moved":                  {old, &connectionHeartbeats{Proxy: 2, Version: 10}, true},
+		"moved, with new queues": {old, &connectionHeartbeats{Proxy: 2, Version: 20, FirstRequest: 51}, true},
+		"a second start":         {old, &connectionHeartbeats{Proxy: 2, Version: 20, FirstRequest: 5}, false},
+		"at one proxy":           {old, &connectionHeartbeats{Proxy: 1, Version: 20, FirstRequest: 51}, false},
+		"both send heartbeats":   {old, &connectionHeartbeats{Proxy: 2, Version: 5, LastRequest: -1, Outdated: true}, false},
 		"at release 5":           {old, nil, false},
 		"the counter wraps": {
-			&heartbeats{Proxy: 1, LastRequest: math.MaxInt32}, &heartbeats{Version: 1, FirstRequest: math.MinInt32}, true,
+			&connectionHeartbeats{Proxy: 1, LastRequest: math.MaxInt32}, &connectionHeartbeats{Version: 1, FirstRequest: math.MinInt32}, true,
 		},
 	} {
 		if sameProcess(c.a, c.b) != c.want || sameProcess(c.b, c.a) != c.want {

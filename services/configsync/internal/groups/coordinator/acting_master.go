@@ -71,7 +71,7 @@ func (c *Coordinator) ActingMasterStatus() *configsyncv1.StandIn {
 		wait = actAfterWithElections
 	}
 	epoch := role.LogHistory.Last().Epoch
-	if role.Master || role.Site.GetFenced() || epoch == 0 || !c.canUseOffsets(role) ||
+	if role.Master || role.Site.GetFenced() || epoch == 0 || !c.savedOffsetsFitLog(role) ||
 		min(time.Since(*since), time.Since(c.opts.MasterLastSeen())) < wait {
 		return nil
 	}
@@ -82,16 +82,16 @@ func (c *Coordinator) ActingMasterStatus() *configsyncv1.StandIn {
 	}
 	status := &configsyncv1.StandIn{
 		NodeId: c.opts.NodeID, Epoch: epoch, ReadableOffset: role.ReadableOffset, Linked: role.UpstreamAddr != "",
-		CurrentAt: timestamppb.New(time.UnixMilli(c.snapshots.Latest().Version)),
+		CurrentAt: timestamppb.New(time.UnixMilli(c.snapshotFile.Latest().Version)),
 	}
-	if am, isActing := c.currentOwner().(*actingMaster); isActing {
+	if am, isActing := c.currentSessionOwner().(*actingMaster); isActing {
 		status.Since = timestamppb.New(am.startedAt)
 	}
 	return status
 }
 
-// canUseOffsets reports whether an acting master can tell how far the saved offsets count in the node's log.
-func (c *Coordinator) canUseOffsets(role storageclient.Role) bool {
+// savedOffsetsFitLog reports whether an acting master can tell how far the saved offsets count in the node's log.
+func (c *Coordinator) savedOffsetsFitLog(role storageclient.Role) bool {
 	saved, epoch := c.opts.Tables.Snapshot(entry.ConsumerOffsets).Version().State, role.LogHistory.Last().Epoch
 	switch {
 	case saved == epoch:
@@ -153,11 +153,11 @@ func (c *Coordinator) actAsMaster(ctx context.Context) error {
 // takeOver starts from the node's own snapshot.
 func (am *actingMaster) takeOver(ctx context.Context) error {
 	role := am.opts.StorageRole()
-	am.epochs = role.LogHistory
-	if am.epochs.Last().Epoch != am.epoch {
+	am.epochHistory = role.LogHistory
+	if am.epochHistory.Last().Epoch != am.epoch {
 		return errStartingOrStopping
 	}
-	if applied := am.appliedExpiries(); applied > 0 {
+	if applied := am.appliedLiteExpiries(); applied > 0 {
 		records, err := am.opts.Storage.List(ctx, liteexpiry.Topic, 0)
 		if err != nil {
 			return err
@@ -167,16 +167,16 @@ func (am *actingMaster) takeOver(ctx context.Context) error {
 	found := foundSnapshots{newest: am.saver.file.Latest()}
 	if saved := am.opts.Tables.Snapshot(entry.ConsumerOffsets); saved.Version().State != am.epoch {
 		found.mayBeOutdated = true
-		if err := am.capOffsets(ctx, saved); err != nil {
+		if err := am.capOffsetsToSharedLog(ctx, saved); err != nil {
 			return err
 		}
 	}
 	return am.restore(ctx, role, found)
 }
 
-// capOffsets makes the session use cappedTables. Ends that are not final are too low, which only repeats messages.
-func (am *actingMaster) capOffsets(ctx context.Context, saved *table.Table) error {
-	shared := am.epochs.SharedPrefixEnd(saved.Version().State, am.opts.EpochHistories())
+// capOffsetsToSharedLog makes the session use cappedOffsetTables. Ends that are not final are too low, which only repeats messages.
+func (am *actingMaster) capOffsetsToSharedLog(ctx context.Context, saved *table.Table) error {
+	shared := am.epochHistory.SharedPrefixEnd(saved.Version().State, am.opts.EpochHistories())
 	ends, _, err := am.opts.Storage.EndsBelow(ctx, shared)
 	if err != nil {
 		return err
@@ -187,19 +187,19 @@ func (am *actingMaster) capOffsets(ctx context.Context, saved *table.Table) erro
 	return nil
 }
 
-// CommitAhead saves valid commits if this node acts as master in the session with this id.
-func (c *Coordinator) CommitAhead(ctx context.Context, id uint64, cs []table.Commit) error {
-	if am, isActing := c.currentOwner().(*actingMaster); isActing && am.identity.GetSession() == id {
+// CommitAsActingMaster saves valid commits if this node acts as master in the session with this id.
+func (c *Coordinator) CommitAsActingMaster(ctx context.Context, id uint64, cs []table.Commit) error {
+	if am, isActing := c.currentSessionOwner().(*actingMaster); isActing && am.identity.GetSession() == id {
 		return am.commit(ctx, cs, true)
 	}
 	return ErrOtherSession
 }
 
-// mayServeOrdered is false, as the master or another acting master may be serving too.
-func (*actingMaster) mayServeOrdered() bool { return false }
+// isSoleCoordinator is false, as the master or another acting master may be serving too.
+func (*actingMaster) isSoleCoordinator() bool { return false }
 
-// isRetentionFinal is false, as the master may have what this slave has removed, and the other way round.
-func (*actingMaster) isRetentionFinal() bool { return false }
+// countsRetentionLosses is false, as the master may have what this slave has removed, and the other way round.
+func (*actingMaster) countsRetentionLosses() bool { return false }
 
 // hasSilentPeers is false, as an acting master polls no peer.
 func (*actingMaster) hasSilentPeers() bool { return false }
@@ -213,28 +213,28 @@ func (am *actingMaster) commit(ctx context.Context, cs []table.Commit, _ bool) e
 	return am.opts.Tables.CommitAhead(ctx, am.epoch, am.liteExpiriesAtStart, cs)
 }
 
-// beginSnapshot keeps the version, so that a later snapshot of the master counts for more than any of this slave.
-func (am *actingMaster) beginSnapshot(next, previous *snapshot.Snapshot) {
+// stampSnapshot keeps the version, so that a later snapshot of the master counts for more than any of this slave.
+func (am *actingMaster) stampSnapshot(next, previous *snapshot.Snapshot) {
 	next.Version, next.TakenAt = previous.Version, max(previous.Stamp()+1, time.Now().UnixMilli())
 	// After a crash, the master may have answered more than this slave learns.
 	next.IsFinal = am.saver.closed.Load() && !am.takeover.afterCrash
 }
 
-// adjustStart allows for what the slave has missed. The master may have started the group after the last snapshot
+// adjustGroupStart allows for what the slave has missed. The master may have started the group after the last snapshot
 // that this slave has got, so the group gets all that was stored since then.
-func (am *actingMaster) adjustStart(ctx context.Context, group, topic string, from groupStart) (groupStart, error) {
+func (am *actingMaster) adjustGroupStart(ctx context.Context, group, topic string, from groupStart) (groupStart, error) {
 	if from.position == 0 && from.offsets == nil && !am.knowsGroup(group) {
 		if err := am.admitUnknownGroup(ctx, group, topic); err != nil {
 			return from, err
 		}
 	}
-	return from.notAfter(am.earliestMissedStart(group, topic)), nil
+	return from.notAfter(am.earliestUnseenStartTime(group, topic)), nil
 }
 
-// earliestMissedStart returns the time since which a group may have started without this node's knowledge.
-func (am *actingMaster) earliestMissedStart(group, topic string) int64 {
+// earliestUnseenStartTime returns the time since which a group may have started without this node's knowledge.
+func (am *actingMaster) earliestUnseenStartTime(group, topic string) int64 {
 	since := am.saver.file.Latest().Version
-	if lost, ok := am.lostStartSince(group, topic); ok {
+	if lost, ok := am.earliestLostStartTime(group, topic); ok {
 		return min(since, lost)
 	}
 	return since
@@ -250,7 +250,7 @@ func (am *actingMaster) admitUnknownGroup(ctx context.Context, group, topic stri
 	switch {
 	case err != nil && !errors.Is(err, errNoTopic):
 		return err
-	case am.startNeedsMaster(group, firsts, starts):
+	case am.newGroupNeedsMaster(group, firsts, starts):
 		return errUnknownGroup.With("group", group)
 	}
 	return nil
@@ -261,28 +261,28 @@ func (am *actingMaster) hasSeenNoMaster() bool {
 	return !am.hasLed && am.opts.MasterLastSeen().IsZero()
 }
 
-// startNeedsMaster is true for an unknown group if the default rule would pass over messages, which consume.from may
+// newGroupNeedsMaster is true for an unknown group if the default rule would pass over messages, which consume.from may
 // ask for. At a node that was away it is also true for a while otherwise, as the group may have had the messages.
-func (am *actingMaster) startNeedsMaster(group string, firsts, starts map[int32]int64) bool {
+func (am *actingMaster) newGroupNeedsMaster(group string, firsts, starts map[int32]int64) bool {
 	awaitsMaster := am.hasSeenNoMaster() && time.Since(am.slaveSince) < unknownGroupWait
 	return !am.knowsGroup(group) && (awaitsMaster || !maps.Equal(firsts, starts))
 }
 
-// latestSafeStart returns the first local message after the last snapshot from the master. An unknown group may have
+// maxSafeStartOffset returns the first local message after the last snapshot from the master. An unknown group may have
 // settings and a backlog if the node was away, so it gets all local messages.
-func (am *actingMaster) latestSafeStart(ctx context.Context, q groupQueue) (int64, error) {
+func (am *actingMaster) maxSafeStartOffset(ctx context.Context, q groupQueue) (int64, error) {
 	if !am.knowsGroup(q.group) && am.hasSeenNoMaster() {
 		firsts, err := am.startOffsets(ctx, q.topic, localFirst)
 		return firsts[q.id], err
 	}
-	return am.firstOffsetSince(ctx, q, am.earliestMissedStart(q.group, q.topic))
+	return am.firstOffsetSince(ctx, q, am.earliestUnseenStartTime(q.group, q.topic))
 }
 
-func (am *actingMaster) saveStart(ctx context.Context, cs []table.Commit) error {
+func (am *actingMaster) saveStartOffsets(ctx context.Context, cs []table.Commit) error {
 	return am.commit(ctx, cs, true)
 }
 
-func (*actingMaster) prepareCopy(context.Context, string, bool) (*configsyncv1.PrepareCopyResponse, error) {
+func (*actingMaster) prepareRetryOrDLQ(context.Context, string, bool) (*configsyncv1.PrepareCopyResponse, error) {
 	return nil, errNoSlaves.WithMsg("the broker group has no master to store a copy").
 		WithRemedy("start the master, or promote a slave; until then failed messages stay in their queue")
 }
@@ -292,12 +292,12 @@ func (*actingMaster) prepareClassicRead(context.Context, groupQueue, *configsync
 	return nil
 }
 
-func (am *actingMaster) lastReset(_ context.Context, q groupQueue, resets uint32) *position.ResetRecord {
+func (am *actingMaster) lastResetRecord(_ context.Context, q groupQueue, resets uint32) *position.ResetRecord {
 	return am.resetRecord(q, resets)
 }
 
-// describeQueue says how much this slave has of a queue and of the log.
-func (am *actingMaster) describeQueue(ctx context.Context, q groupQueue) (*position.ActingMaster, error) {
+// actingMasterEnds says how much this slave has of a queue and of the log.
+func (am *actingMaster) actingMasterEnds(ctx context.Context, q groupQueue) (*position.ActingMaster, error) {
 	if err := am.awaitQueueEnds(ctx); err != nil {
 		return nil, err
 	}

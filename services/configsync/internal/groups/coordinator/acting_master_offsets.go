@@ -11,13 +11,13 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// cappedTables are the tables of an acting master whose saved offsets belong to another epoch than its log. A slave
+// cappedOffsetTables are the tables of an acting master whose saved offsets belong to another epoch than its log. A slave
 // takes the two separately, so a new master that is soon lost can leave either of them behind.
 //
 // The saved offsets count only in the part of the log that both epochs share. The acting master therefore works on a
 // copy in memory that is lowered to the end of that part. Its commits stay in the copy, because they could name other
 // messages in the log of the saved offsets. The next coordinator may deliver those messages again.
-type cappedTables struct {
+type cappedOffsetTables struct {
 	Tables
 	savedEpoch     int64
 	commonQueueEnd table.OffsetLimit
@@ -26,14 +26,14 @@ type cappedTables struct {
 	offsets  atomic.Pointer[table.Table]
 }
 
-func newCappedTables(all Tables, saved *table.Table, sharedEnd table.OffsetLimit) *cappedTables {
-	t := &cappedTables{Tables: all, savedEpoch: saved.Version().State, commonQueueEnd: sharedEnd}
+func newCappedTables(all Tables, saved *table.Table, sharedEnd table.OffsetLimit) *cappedOffsetTables {
+	t := &cappedOffsetTables{Tables: all, savedEpoch: saved.Version().State, commonQueueEnd: sharedEnd}
 	t.offsets.Store(saved.WithOffsetsCapped(sharedEnd))
 	return t
 }
 
 // Snapshot implements Tables.
-func (t *cappedTables) Snapshot(k entry.Kind) *table.Table {
+func (t *cappedOffsetTables) Snapshot(k entry.Kind) *table.Table {
 	if k == entry.ConsumerOffsets {
 		return t.offsets.Load()
 	}
@@ -41,7 +41,7 @@ func (t *cappedTables) Snapshot(k entry.Kind) *table.Table {
 }
 
 // Offsets implements Tables.
-func (t *cappedTables) Offsets(topic, group string) []entry.QueueOffset {
+func (t *cappedOffsetTables) Offsets(topic, group string) []entry.QueueOffset {
 	if offsets := t.offsets.Load().Offsets(topic, group); offsets != nil {
 		return slices.Collect(offsets.All())
 	}
@@ -49,12 +49,12 @@ func (t *cappedTables) Offsets(topic, group string) []entry.QueueOffset {
 }
 
 // AllOffsets implements Tables.
-func (t *cappedTables) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
+func (t *cappedOffsetTables) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
 	return table.GroupOffsetsIn(t.offsets.Load().Ascend(from))
 }
 
-// CommitAhead implements Tables.
-func (t *cappedTables) CommitAhead(ctx context.Context, _, expiries int64, cs []table.Commit) error {
+// CommitAsActingMaster implements Tables.
+func (t *cappedOffsetTables) CommitAhead(ctx context.Context, _, expiries int64, cs []table.Commit) error {
 	if starts := t.firstCommitsToSave(cs); len(starts) > 0 {
 		if err := t.Tables.CommitAhead(ctx, t.savedEpoch, expiries, starts); err != nil {
 			return err
@@ -73,7 +73,7 @@ func (t *cappedTables) CommitAhead(ctx context.Context, _, expiries int64, cs []
 
 // firstCommitsToSave returns the commits in queues without a saved offset, lowered to the shared part of the log. They
 // must be saved, or the next master would take the group for a new one, and might start it at the end.
-func (t *cappedTables) firstCommitsToSave(cs []table.Commit) (starts []table.Commit) {
+func (t *cappedOffsetTables) firstCommitsToSave(cs []table.Commit) (starts []table.Commit) {
 	saved := t.Tables.Snapshot(entry.ConsumerOffsets)
 	for _, c := range cs {
 		at, exists := saved.Offset(c.Topic, c.Group, c.Queue)

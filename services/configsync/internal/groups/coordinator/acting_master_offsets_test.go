@@ -58,7 +58,7 @@ func TestAStandInSavesAStartForTheLogOfItsOffsets(t *testing.T) {
 		r.takeOnlyOffsets(4)
 		r.loseMaster(snapshot)
 		session := r.position(0, nil).GetServing().GetSession()
-		r.must(r.c.CommitAhead(r.ctx(), session, []table.Commit{{Topic: "T", Group: "G", Offset: 7}}))
+		r.must(r.c.CommitAsActingMaster(r.ctx(), session, []table.Commit{{Topic: "T", Group: "G", Offset: 7}}))
 		r.check(r.offset("G") == 4, "the saved start is %d", r.offset("G"))
 	})
 }

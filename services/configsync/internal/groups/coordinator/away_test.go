@@ -59,7 +59,7 @@ func (*noPieces) Send(*configsyncv1.FetchSnapshotResponse) error { return nil }
 // lastSnapshot stops the node in order.
 func (r *rig) lastSnapshot() []byte {
 	r.stop()
-	return r.c.snapshots.Latest().Data
+	return r.c.snapshotFile.Latest().Data
 }
 
 // inBothPlaces runs a test with the master's snapshot at the next coordinator, and with the acting master's there.
@@ -157,11 +157,11 @@ func TestASnapshotOfAStandInKeepsItsVersion(t *testing.T) {
 		r.put("T", 0, 2)
 		r.ack(r.expect(&request{MaxMessages: 1}, 0)...)
 		r.snapshot()
-		copied := r.c.snapshots.Latest()
+		copied := r.c.snapshotFile.Latest()
 		r.loseMaster(copied.Data)
 		r.ack(r.expect(&request{}, 1)...)
 		r.snapshot()
-		own := r.c.snapshots.Latest()
+		own := r.c.snapshotFile.Latest()
 		r.check(own.Version == copied.Version && own.Compare(copied) > 0, "%d after %d", own.Version, copied.Version)
 	})
 }
@@ -284,22 +284,22 @@ func TestANodeWithoutASnapshotSendsNone(t *testing.T) {
 		r.slave = true
 		r.restart(nil)
 		req := &configsyncv1.FetchSnapshotRequest{BrokerName: "b", Version: -1, Format: snapshot.Format}
-		r.check(r.c.snapshots.Latest().Data == nil, "the node has a snapshot")
+		r.check(r.c.snapshotFile.Latest().Data == nil, "the node has a snapshot")
 		r.must(r.c.FetchSnapshot(req, idleStream{ctx: r.ctx()})) // this stream cannot send
 	})
 }
 
 func TestACoordinatorIsEstablishedWhenAPeerHasItsSnapshot(t *testing.T) {
 	simulate(t, func(r *rig) {
-		r.check(r.c.IsEstablished(), "a coordinator without peers waits for one")
+		r.check(r.c.IsReadyForHandover(), "a coordinator without peers waits for one")
 		r.silent = []string{"peer"}
 		r.handOver(0)
-		r.check(!r.c.IsEstablished(), "the coordinator is established although no peer has its snapshot")
-		own := r.c.snapshots.Latest()
+		r.check(!r.c.IsReadyForHandover(), "the coordinator is established although no peer has its snapshot")
+		own := r.c.snapshotFile.Latest()
 		req := &configsyncv1.FetchSnapshotRequest{
 			BrokerName: "b", Format: snapshot.Format, Epoch: own.Epoch(), Version: own.Version,
 		}
 		r.must(r.c.FetchSnapshot(req, idleStream{ctx: r.ctx()}))
-		r.check(r.c.IsEstablished(), "the coordinator is not established although a peer has its snapshot")
+		r.check(r.c.IsReadyForHandover(), "the coordinator is not established although a peer has its snapshot")
 	})
 }

@@ -22,7 +22,7 @@ import (
 func (r *rig) saveNow() *snapshot.Snapshot {
 	r.c.session.Load().saver.sweepSoon()
 	synctest.Wait()
-	return r.c.snapshots.Latest()
+	return r.c.snapshotFile.Latest()
 }
 
 // checkRebuilt compares the session with what the base and the changes in its file give.
@@ -87,7 +87,7 @@ func (w *walk) stepOthers(held []message) []message {
 			Group: group, Topic: topic, ClientId: id, Renew: id == "0", MaxMessages: 4, Invisible: seconds(4),
 		})...)
 	case n < 11:
-		w.c.Forget(group)
+		w.c.DropIdleSubscriptions(group)
 	case n < 20:
 		w.transit([]configsyncv1.Transit{written, arrived}[w.IntN(2)], held[w.IntN(len(held))])
 	default:

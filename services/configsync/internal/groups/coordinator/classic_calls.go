@@ -19,8 +19,8 @@ func (c *Coordinator) RelayPullers(stream configsyncv1.CoordinatorService_RelayP
 		}
 		return err
 	}
-	return s.classic.ServeProxyStream(stream, &classic.Session{
-		Identity: s.identity, Now: s.now, OnProgress: s.applyProgress, Done: s.done, ErrDone: errStartingOrStopping,
+	return s.classic.ServeProxyStream(stream, &classic.CoordinatorSession{
+		Identity: s.identity, Now: s.now, OnReadProgress: s.applyReadProgress, Done: s.done, ErrDone: errStartingOrStopping,
 	})
 }
 
@@ -38,10 +38,10 @@ func (c *Coordinator) LockQueues(
 		return nil, err
 	}
 	req.Address = limits.ShortenText(req.GetAddress())
-	if !s.owner.mayServeOrdered() && !req.GetUnlock() {
+	if !s.owner.isSoleCoordinator() && !req.GetUnlock() {
 		return nil, classic.ErrLocksUnknown.WithMsg("the broker group has no master, and ordered queues wait for one")
 	}
 	held, err := s.classic.LockQueues(req, s.now())
-	s.classic.ObserveOffsets(req.GetGroup(), held, s.opts.Tables.Snapshot(entry.ConsumerOffsets), s.now())
+	s.classic.UpdateStallTimers(req.GetGroup(), held, s.opts.Tables.Snapshot(entry.ConsumerOffsets), s.now())
 	return &configsyncv1.LockQueuesResponse{Held: held}, cmp.Or(err, s.saver.checkOpen())
 }

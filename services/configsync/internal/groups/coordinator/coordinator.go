@@ -85,7 +85,7 @@ type Options struct {
 	Tables              Tables
 	Deletions           Deletions
 	Storage             Storage         // nil: none, and every call is refused
-	Expirer             *expiry.Expirer // nil: no lite topic expires
+	LiteExpirer         *expiry.Expirer // nil: no lite topic expires
 	StorageRole         func() storageclient.Role
 	EpochHistories      func() []epochs.History // the histories of the offsets' epochs
 	Peers               []string                // the addresses of the other nodes
@@ -98,7 +98,7 @@ type Options struct {
 	Log                 *slog.Logger
 	Meter               metric.Meter
 	Tracer              tabletrace.Tracer
-	TakeoverSpan        func() string // returns the parent for the span of the start; may be nil
+	TakeoverTraceParent func() string // returns the parent for the span of the start; may be nil
 	// StartedEmpty says that the process has started without tables, and that only a node of Tandem can give it any.
 	StartedEmpty bool
 }
@@ -115,18 +115,18 @@ var (
 type Coordinator struct {
 	configsyncv1.UnimplementedCoordinatorServiceServer
 
-	opts        Options
-	snapshots   *snapshot.File
-	session     atomic.Pointer[session] // nil while the node neither leads nor acts as master
-	eventCounts [eventKinds]atomic.Int64
-	// savedSnapshot is the last snapshot that this node has saved as a follower, or nil.
-	savedSnapshot atomic.Pointer[snapshotVersion]
-	// oldPeerFetchedAt is when a peer that knows no internal offsets last fetched a snapshot, in milliseconds since 1970.
-	oldPeerFetchedAt atomic.Int64
+	opts         Options
+	snapshotFile *snapshot.File
+	session      atomic.Pointer[session] // nil while the node neither leads nor acts as master
+	eventCounts  [eventKinds]atomic.Int64
+	// savedSnapshotVersion is the last snapshot that this node has saved as a follower, or nil.
+	savedSnapshotVersion atomic.Pointer[snapshotVersion]
+	// oldReleaseFetchedAt is when a peer that knows no internal offsets last fetched a snapshot, in milliseconds since 1970.
+	oldReleaseFetchedAt atomic.Int64
 
-	// expiryLock is held exclusively while expiries are applied, and shared by each caller of WithExpiriesPaused. It is
+	// liteExpiryLock is held exclusively while expiries are applied, and shared by each caller of WithExpiriesPaused. It is
 	// taken before the role is entered, and before a group is locked.
-	expiryLock *semaphore.Weighted
+	liteExpiryLock *semaphore.Weighted
 
 	slaveSince        atomic.Pointer[time.Time] // nil while the node leads
 	epochMismatch     atomic.Pointer[epochMismatch]
@@ -137,8 +137,8 @@ type Coordinator struct {
 // Open reads the snapshot in dir, which exists and is locked by this process.
 func Open(fsys vfs.FS, dir string, o Options) (*Coordinator, error) {
 	c := &Coordinator{
-		opts: o, snapshots: snapshot.OpenFile(fsys, dir, o.Log), actAsMasterWakeup: syncx.NewWakeup(),
-		expiryLock: semaphore.NewWeighted(exclusiveWeight),
+		opts: o, snapshotFile: snapshot.OpenFile(fsys, dir, o.Log), actAsMasterWakeup: syncx.NewWakeup(),
+		liteExpiryLock: semaphore.NewWeighted(exclusiveWeight),
 	}
 	o.Replica.SetSource(replica.Snapshots,
 		replica.VersionSource{LocalVersion: c.localVersion, PeerVersion: c.peerSavedVersion})

@@ -63,7 +63,7 @@ func (s *session) deadLetterQueues(
 		for _, id := range slices.Sorted(maps.Keys(bounds)) {
 			b := bounds[id]
 			// The log of resends is local, so archived dead letters would seem to wait again.
-			oldest := min(max(b.Min, s.deletedUpTo(topic, id)), b.Max)
+			oldest := min(max(b.Min, s.queueEndAtDeletion(topic, id)), b.Max)
 			begin := min(max(b.LocalMin(), oldest), b.Max)
 			all = append(all, &configsyncv1.DeadLetterQueue{
 				Group: group, QueueId: id, Begin: begin, End: b.Max, Archived: begin - oldest,
@@ -92,8 +92,8 @@ func (s *session) groupsWithDeadLetters(only string) (groups []string) {
 	return groups
 }
 
-// deletedUpTo returns the end that a queue had when its topic was last deleted.
-func (s *session) deletedUpTo(topic string, id int32) int64 {
+// queueEndAtDeletion returns the end that a queue had when its topic was last deleted.
+func (s *session) queueEndAtDeletion(topic string, id int32) int64 {
 	for _, q := range s.opts.Deletions.EndsAtDeletion(topic) {
 		if q.Queue == id {
 			return q.Offset

@@ -36,9 +36,9 @@ func (c *Coordinator) MayBeReading(name, stored string) (reads bool) {
 	return reads
 }
 
-// OffsetsRemoved drops what the coordinator knows of the queues whose offsets these resets remove: the group metadata,
+// OnOffsetsRemoved drops what the coordinator knows of the queues whose offsets these resets remove: the group metadata,
 // and the subscriptions in which no member waits.
-func (c *Coordinator) OffsetsRemoved(resets []table.Reset) {
+func (c *Coordinator) OnOffsetsRemoved(resets []table.Reset) {
 	s := c.session.Load()
 	if s == nil || len(resets) == 0 {
 		return

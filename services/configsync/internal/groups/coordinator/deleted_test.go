@@ -51,9 +51,9 @@ func (r *rig) expectOffsets(want ...string) {
 // expectNoState checks what a slave or a restart would get.
 func (r *rig) expectNoState() {
 	r.t.Helper()
-	st, err := r.c.snapshots.Latest().ApplyRecords(inflight.Reader{})
+	st, err := r.c.snapshotFile.Latest().ApplyRecords(inflight.Reader{})
 	r.must(err)
-	r.check(len(st.Subscriptions)+st.Meta.Losses.Len()+st.Meta.Filters.Len()+st.Meta.StartTimes.Len() == 0, "%+v", st)
+	r.check(len(st.Subscriptions)+st.Meta.Losses.Len()+st.Meta.FilterCounts.Len()+st.Meta.StartTimes.Len() == 0, "%+v", st)
 }
 
 const topicMark, goneMark = "@CID_RMQ_SYS_TANDEM_DELETED", "@CID_RMQ_SYS_TANDEM_GONE"
@@ -162,7 +162,7 @@ func TestADeletedGroupKeepsOnlyItsOffsets(t *testing.T) {
 		r.must(err)
 		_, err = r.tables.ResetOffsets(r.t.Context(), resets)
 		r.must(err)
-		r.c.OffsetsRemoved(resets)
+		r.c.OnOffsetsRemoved(resets)
 		r.setGroup(func(*entry.GroupConfig) {})
 		r.must(marks.DeleteGroup(r.t.Context(), "G", registry.Condition{}))
 		pass(saveInterval)

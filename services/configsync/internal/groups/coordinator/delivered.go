@@ -18,15 +18,15 @@ const readableWait = time.Second
 // connected is checked again before it reads in a new epoch, and that renews its delivered range.
 func (s *session) markInheritedRangesLost(ctx context.Context, from *snapshot.Snapshot) error {
 	// An acting master cannot know who still reads at the real master.
-	if s.meta.Delivered.Len() == 0 || !s.owner.mayServeOrdered() {
+	if s.meta.Delivered.Len() == 0 || !s.owner.isSoleCoordinator() {
 		return nil
 	}
 	if s.hasMissedGeneration(from) { // The other site's log may have parted from this one before its end.
 		s.meta.Delivered.FinalizeAll()
 		return nil
 	}
-	logEnd := s.epochs.Last().Start
-	if from.Epochs.Last() == s.epochs.Last() {
+	logEnd := s.epochHistory.Last().Start
+	if from.Epochs.Last() == s.epochHistory.Last() {
 		log, err := s.opts.Storage.Log(ctx)
 		if err != nil {
 			return err
@@ -44,7 +44,7 @@ func (s *session) queueEndAt(ctx context.Context, q groupQueue, logEnd, wanted i
 		return 0, nil
 	}
 	ends, err := s.opts.Storage.List(ctx, q.topic, logEnd)
-	final, deadline := !s.owner.mayServeOrdered(), time.Now().Add(readableWait)
+	final, deadline := !s.owner.isSoleCoordinator(), time.Now().Add(readableWait)
 	for err == nil && !final && ends.Max(q.topic, q.id) < wanted && time.Now().Before(deadline) {
 		if ends, final, err = s.opts.Storage.EndsBelow(ctx, logEnd); !final && !backoff.Sleep(ctx, pollInterval) {
 			return 0, ctx.Err()
@@ -53,15 +53,15 @@ func (s *session) queueEndAt(ctx context.Context, q groupQueue, logEnd, wanted i
 	return ends.Max(q.topic, q.id), err // It is too low while the archive cannot be read, which only repeats messages.
 }
 
-// sweepDelivered marks the delivered ranges at disconnected proxies as lost.
-func (s *session) sweepDelivered() {
+// sweepDeliveredRanges marks the delivered ranges at disconnected proxies as lost.
+func (s *session) sweepDeliveredRanges() {
 	role := s.opts.StorageRole()
-	if s.owner.mayServeOrdered() && s.meta.Delivered.MarkDisconnectedLost(s.classic.ConnectedProxies(), role.ReadableOffset) {
+	if s.owner.isSoleCoordinator() && s.meta.Delivered.MarkDisconnectedLost(s.classic.ConnectedProxies(), role.ReadableOffset) {
 		s.saver.markDirty()
 	}
 }
 
-func (s *session) updateDelivered(
+func (s *session) updateDeliveredRange(
 	q groupQueue, broadcaster string, next func(position.DeliveredRange) position.DeliveredRange,
 ) {
 	if s.meta.Delivered.Update(q.key(), broadcaster, next) {
@@ -69,23 +69,23 @@ func (s *session) updateDelivered(
 	}
 }
 
-// applyProgress advances the delivered ranges by the progress that a proxy has sent.
-func (s *session) applyProgress(report *configsyncv1.PullerProgress) {
+// applyReadProgress advances the delivered ranges by the progress that a proxy has sent.
+func (s *session) applyReadProgress(report *configsyncv1.PullerProgress) {
 	logEnd := s.opts.StorageRole().ReadableOffset
 	for _, m := range report.GetQueues() {
 		if p := position.ProgressFromProto(m); p.TruncationID == s.truncations.last.ID {
 			q := groupQueue{m.GetGroup(), m.GetQueue().GetTopic(), m.GetQueue().GetQueueId()}
 			advance := func(r position.DeliveredRange) position.DeliveredRange { return r.Advance(p, logEnd) }
-			s.updateDelivered(q, p.Broadcaster, advance)
+			s.updateDeliveredRange(q, p.Broadcaster, advance)
 			if p.Broadcasts() {
-				s.updateDelivered(q, position.AllBroadcasters, advance)
+				s.updateDeliveredRange(q, position.AllBroadcasters, advance)
 			}
 		}
 	}
 }
 
-// recordDelivered records what a verdict means for the delivered range of a classic consumer.
-func (s *session) recordDelivered(
+// recordDeliveredRange records what a verdict means for the delivered range of a classic consumer.
+func (s *session) recordDeliveredRange(
 	q groupQueue, now position.Situation, report position.Report, verdict position.Verdict,
 ) {
 	if now.RevealsOtherLog(report) && s.meta.Delivered.RecordUnknownLog(q.group) {
@@ -93,11 +93,11 @@ func (s *session) recordDelivered(
 			"a consumer brings an offset that this log has not given it, and goes back to its group's offset",
 			slog.String("group", q.group), slog.String("topic", q.topic), slog.Int64("offset", report.Next))
 	}
-	s.updateDelivered(q, report.Broadcaster, func(r position.DeliveredRange) position.DeliveredRange {
+	s.updateDeliveredRange(q, report.Broadcaster, func(r position.DeliveredRange) position.DeliveredRange {
 		now.Saved.Delivered = r // Progress may have come during the check.
 		return now.DeliveredRangeAfter(report, verdict)
 	})
-	s.updateDelivered(q, report.SharedStateKey(), func(r position.DeliveredRange) position.DeliveredRange {
+	s.updateDeliveredRange(q, report.SharedStateKey(), func(r position.DeliveredRange) position.DeliveredRange {
 		now.Saved.SharedDelivered = r
 		return now.SharedDeliveredAfter(report, verdict)
 	})
@@ -105,7 +105,7 @@ func (s *session) recordDelivered(
 		return
 	}
 	// What the classic consumer has read before its heartbeat now counts under its name.
-	s.updateDelivered(q, "", func(unnamed position.DeliveredRange) position.DeliveredRange {
+	s.updateDeliveredRange(q, "", func(unnamed position.DeliveredRange) position.DeliveredRange {
 		if unnamed.Reader == report.Conn.ID {
 			return position.DeliveredRange{}
 		}

@@ -30,7 +30,7 @@ func (r *rig) readTo(c *report, next int64, readsOn bool) {
 		p.Broadcaster = position.AllPlain
 	}
 	report := &configsyncv1.PullerProgress{Queues: []*configsyncv1.QueueProgress{p.Proto("G", "T", 0)}}
-	r.c.session.Load().applyProgress(report)
+	r.c.session.Load().applyReadProgress(report)
 }
 
 // readTo20 lets the group and the broadcaster "a" read 20 of 30 messages.

@@ -18,14 +18,14 @@ import (
 // has not prevailed. The present log was never truncated, but to the divergent master's consumers it is as if it had
 // been. Only the divergent master's snapshot shows that there was one.
 
-// isDivergent reports whether a snapshot is of a log version that the session neither has nor has ended, and whose
+// isOfDivergentMaster reports whether a snapshot is of a log version that the session neither has nor has ended, and whose
 // epochs the log lacks.
-func (s *session) isDivergent(other *snapshot.Snapshot) bool {
+func (s *session) isOfDivergentMaster(other *snapshot.Snapshot) bool {
 	id := other.Truncation.ID
 	if id == 0 || id == s.truncations.last.ID || other.Epoch() > s.epoch {
 		return false
 	}
-	for _, e := range s.epochs {
+	for _, e := range s.epochHistory {
 		if e.ID == id || e == other.Epochs.Last() {
 			return false
 		}
@@ -36,7 +36,7 @@ func (s *session) isDivergent(other *snapshot.Snapshot) bool {
 // recordDivergences begins a new log version for each divergent master among the snapshots, where the logs diverge.
 func (s *session) recordDivergences(all []*snapshot.Snapshot) {
 	for _, other := range all {
-		if !s.isDivergent(other) {
+		if !s.isOfDivergentMaster(other) {
 			continue
 		}
 		at := s.sharedLogEnd(other)
@@ -49,8 +49,8 @@ func (s *session) recordDivergences(all []*snapshot.Snapshot) {
 	}
 }
 
-// mergeRewinds adds the rewinds of broadcasting consumers from the snapshots that are not of the last epoch of a log.
-func (s *session) mergeRewinds(all []*snapshot.Snapshot, log epochs.History) {
+// mergeBroadcasterRewinds adds the rewinds of broadcasting consumers from the snapshots that are not of the last epoch of a log.
+func (s *session) mergeBroadcasterRewinds(all []*snapshot.Snapshot, log epochs.History) {
 	for _, other := range all {
 		if other.Data != nil && other.Epochs.Last() != log.Last() {
 			s.meta.Broadcasters.MergeRewinds(&s.decodeSnapshot(other).Meta.Broadcasters)
@@ -66,7 +66,7 @@ func (s *session) otherLogSuspicion(group string) position.OtherLog {
 	isRecent := func(ms int64) bool { return time.Since(time.UnixMilli(ms)) < position.MaxAbsence }
 	byHand, silent := !s.opts.StorageRole().HasFailover, s.owner.hasSilentPeers()
 	switch t := &s.truncations; {
-	case isRecent(t.last.Time), byHand && t.hasTruncated && (silent || isRecent(t.peerReturnedAt.Load())):
+	case isRecent(t.last.Time), byHand && t.beganWithTruncation && (silent || isRecent(t.peerReturnedAt.Load())):
 		return position.DeposedLog
 	case s.meta.Delivered.HasReadUnknownLog(group), byHand && silent && isRecent(s.startedAt.UnixMilli()):
 		return position.SuspectedLog
@@ -85,11 +85,11 @@ func (ld *leader) findDivergentMaster(ctx context.Context, end context.CancelFun
 		case err != nil:
 			return false
 		case other == nil:
-		case ld.isDivergent(other):
+		case ld.isOfDivergentMaster(other):
 			end()
 			return false
 		default:
-			ld.mergeRewinds([]*snapshot.Snapshot{other}, ld.epochs)
+			ld.mergeBroadcasterRewinds([]*snapshot.Snapshot{other}, ld.epochHistory)
 		}
 		ld.truncations.peerReturnedAt.Store(time.Now().UnixMilli())
 		return true
@@ -99,14 +99,14 @@ func (ld *leader) findDivergentMaster(ctx context.Context, end context.CancelFun
 // admitFollower keeps a divergent master from replacing its snapshot before the leader has seen it. The wait is
 // bounded, as the caller may be a node that the leader does not reach, or another peer may stay silent.
 func (c *Coordinator) admitFollower(ctx context.Context, req *configsyncv1.FetchSnapshotRequest) error {
-	ld, leads := c.currentOwner().(*leader)
+	ld, leads := c.currentSessionOwner().(*leader)
 	if !leads {
 		if _, _, err := c.opts.Role.LeadingEpoch(); err == nil {
 			return errStartingOrStopping // the next session has yet to see the snapshots
 		}
 		return nil
 	}
-	isKnown := req.GetVersion() == 0 || slices.Contains(ld.inheritedVersions, req.GetVersion())
+	isKnown := req.GetVersion() == 0 || slices.Contains(ld.inheritedSnapshotVersions, req.GetVersion())
 	if req.GetEpoch() >= ld.epoch || isKnown || !ld.hasSilentPeers() {
 		return nil
 	}

@@ -28,15 +28,15 @@ const (
 	expiryTimeout = 10 * time.Second
 	// removalTimeout bounds the removal of a deleted topic's lite topics. Later rounds do the rest.
 	removalTimeout = 2 * time.Minute
-	// exclusiveWeight is the weight of Coordinator.expiryLock that excludes all other holders.
+	// exclusiveWeight is the weight of Coordinator.liteExpiryLock that excludes all other holders.
 	exclusiveWeight = math.MaxInt64
 )
 
 // expireLite runs the rounds of the expiry while the node leads.
 func (ld *leader) expireLite(ctx context.Context) {
-	e, failing := ld.opts.Expirer, false
+	e, failing := ld.opts.LiteExpirer, false
 	for round := 0; e != nil && backoff.Sleep(ctx, e.Interval()); round++ {
-		err := ld.roundLock.Do(ctx, func() error { return e.RunRound(ctx, ld, round%orphanScanEvery == 0) })
+		err := ld.expiryRoundLock.Do(ctx, func() error { return e.RunRound(ctx, ld, round%orphanScanEvery == 0) })
 		if err != nil && !failing && ctx.Err() == nil {
 			ld.opts.Log.Warn("lite topics have not expired, the next round tries again", slog.Any("error", err))
 		}
@@ -44,45 +44,45 @@ func (ld *leader) expireLite(ctx context.Context) {
 	}
 }
 
-// TopicDeleted removes the lite topics of a topic that has just been deleted. The caller has called Role.Leave.
-func (c *Coordinator) TopicDeleted(ctx context.Context, topic string) {
+// RemoveLiteTopicsOf removes the lite topics of a topic that has just been deleted. The caller has called Role.Leave.
+func (c *Coordinator) RemoveLiteTopicsOf(ctx context.Context, topic string) {
 	ld, err := c.requireLeader()
-	if err != nil || c.opts.Expirer == nil {
+	if err != nil || c.opts.LiteExpirer == nil {
 		return
 	}
 	// The removal goes on when its caller has gone, as the topic may be created again before the next round.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removalTimeout)
 	defer cancel()
 	deleted := time.Now().UnixMilli()
-	err = ld.roundLock.Do(ctx, func() error { return c.opts.Expirer.RemoveAll(ctx, ld, topic, deleted) })
+	err = ld.expiryRoundLock.Do(ctx, func() error { return c.opts.LiteExpirer.RemoveAll(ctx, ld, topic, deleted) })
 	if err != nil {
 		c.opts.Log.Warn("the next round of the expiry removes the lite topics of a deleted topic",
 			slog.String("topic", topic), slog.Any("error", err))
 	}
 }
 
-// FinishDeletion removes the lite topics that a crash has left of a deleted topic. It comes before the topic is created
+// RemoveLeftoverLiteTopics removes the lite topics that a crash has left of a deleted topic. It comes before the topic is created
 // again, as no round would remove them afterwards. The caller has not called Role.Enter.
-func (c *Coordinator) FinishDeletion(ctx context.Context, topic string) error {
-	if c.opts.Expirer == nil || !c.opts.Expirer.Deletions.IsTopicDeleted(topic) {
+func (c *Coordinator) RemoveLeftoverLiteTopics(ctx context.Context, topic string) error {
+	if c.opts.LiteExpirer == nil || !c.opts.LiteExpirer.Deletions.IsTopicDeleted(topic) {
 		return nil
 	}
 	ld, err := c.requireLeader()
 	if err != nil {
 		return err
 	}
-	if err := ld.roundLock.Do(ctx, func() error { return c.opts.Expirer.RemoveAll(ctx, ld, topic, 0) }); err != nil {
+	if err := ld.expiryRoundLock.Do(ctx, func() error { return c.opts.LiteExpirer.RemoveAll(ctx, ld, topic, 0) }); err != nil {
 		return storageError(err)
 	}
 	return nil
 }
 
-// WithoutExpired returns a table of consumer offsets as it may be imported, see expiry.Expirer.FilterImport.
-func (c *Coordinator) WithoutExpired(ctx context.Context, imported *table.Table) (*table.Table, error) {
-	if c.opts.Expirer == nil {
+// WithoutExpiredLiteOffsets returns a table of consumer offsets as it may be imported, see expiry.Expirer.FilterImport.
+func (c *Coordinator) WithoutExpiredLiteOffsets(ctx context.Context, imported *table.Table) (*table.Table, error) {
+	if c.opts.LiteExpirer == nil {
 		return imported, nil
 	}
-	t, err := c.opts.Expirer.FilterImport(ctx, imported)
+	t, err := c.opts.LiteExpirer.FilterImport(ctx, imported)
 	if err != nil {
 		return nil, storageError(err)
 	}
@@ -97,10 +97,10 @@ func (c *Coordinator) WithExpiriesPaused(ctx context.Context, f func() error) er
 }
 
 func (c *Coordinator) withExpiryLock(ctx context.Context, weight int64, f func() error) error {
-	if err := c.expiryLock.Acquire(ctx, weight); err != nil {
+	if err := c.liteExpiryLock.Acquire(ctx, weight); err != nil {
 		return err
 	}
-	defer c.expiryLock.Release(weight)
+	defer c.liteExpiryLock.Release(weight)
 	return f()
 }
 
@@ -121,21 +121,21 @@ func (ld *leader) AwaitExpiries(ctx context.Context, count int64) error {
 	if err := ld.awaitQueueEnds(ctx); err != nil {
 		return err
 	}
-	return ld.expiryCount.WaitUntil(ctx, count, time.Now().Add(expiryTimeout))
+	return ld.liteExpiryCount.WaitUntil(ctx, count, time.Now().Add(expiryTimeout))
 }
 
-// deferredUpdates has the new bounds of lite topics, which wait until the expiries before them are applied. Until then,
+// deferredLiteBounds has the new bounds of lite topics, which wait until the expiries before them are applied. Until then,
 // offsets of an earlier incarnation could hide their messages.
-type deferredUpdates struct {
+type deferredLiteBounds struct {
 	wakeup syncx.Wakeup
 
 	mu         sync.Mutex
-	updates    []deferredUpdate // the oldest first
-	isApplying bool             // an update was taken, and is not passed on yet
+	updates    []deferredBoundsUpdate // the oldest first
+	isApplying bool                   // an update was taken, and is not passed on yet
 }
 
-// deferredUpdate has the bounds that lite topics had after a number of expiries.
-type deferredUpdate struct {
+// deferredBoundsUpdate has the bounds that lite topics had after a number of expiries.
+type deferredBoundsUpdate struct {
 	expiryCount int64
 	ends        storageclient.Ends
 }
@@ -145,12 +145,12 @@ func (ld *leader) deferLiteUpdates(ends storageclient.Ends) {
 	h, count := &ld.deferredLite, ends.Max(liteexpiry.Topic, 0)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.isApplying && len(h.updates) == 0 && (count == 0 || ld.opts.Expirer == nil || count <= ld.appliedExpiries()) {
-		ld.expiryCount.Advance(count)
+	if !h.isApplying && len(h.updates) == 0 && (count == 0 || ld.opts.LiteExpirer == nil || count <= ld.appliedLiteExpiries()) {
+		ld.liteExpiryCount.Advance(count)
 		return
 	}
 	if n := len(h.updates); n == 0 || h.updates[n-1].expiryCount != count {
-		h.updates = append(h.updates, deferredUpdate{count, storageclient.Ends{}})
+		h.updates = append(h.updates, deferredBoundsUpdate{count, storageclient.Ends{}})
 	}
 	for topic, queues := range ends {
 		if _, _, isLite := lite.SplitQueueName(topic); isLite {
@@ -165,7 +165,7 @@ func (ld *leader) deferLiteUpdates(ends storageclient.Ends) {
 func (*actingMaster) deferLiteUpdates(storageclient.Ends) {}
 
 // next takes the oldest update. The caller has passed all earlier updates on.
-func (h *deferredUpdates) next() (update deferredUpdate, ok bool) {
+func (h *deferredLiteBounds) next() (update deferredBoundsUpdate, ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.isApplying = len(h.updates) > 0; h.isApplying {
@@ -187,7 +187,7 @@ func (ld *leader) followExpiries(ctx context.Context) {
 				return
 			}
 			ld.updateLiteBounds(update.ends)
-			ld.expiryCount.Advance(update.expiryCount)
+			ld.liteExpiryCount.Advance(update.expiryCount)
 		}
 	}
 }
@@ -202,7 +202,7 @@ func (ld *leader) applyExpiries(ctx context.Context, count int64) bool {
 	}
 	for pause, logged := newBackoff(), false; ; logged = true {
 		err := ld.coordinator.withExpiryLock(ctx, exclusiveWeight, func() error {
-			return ld.opts.Expirer.ApplyUpTo(ctx, count, applyExpiry)
+			return ld.opts.LiteExpirer.ApplyUpTo(ctx, count, applyExpiry)
 		})
 		if err == nil || !pause.Wait(ctx) {
 			return err == nil
@@ -222,16 +222,16 @@ func isOfLiteTopic(x snapshot.Subscription) bool {
 // dropExpiredLite takes out what a snapshot has of lite topics that have expired since a leader took it, at a time in
 // ms since 1970. An expiry that the table has not applied yet is left to followExpiries.
 func (s *session) dropExpiredLite(ctx context.Context, st *snapshot.State, taken int64) error {
-	if s.opts.Expirer == nil || !slices.ContainsFunc(st.Subscriptions, isOfLiteTopic) {
+	if s.opts.LiteExpirer == nil || !slices.ContainsFunc(st.Subscriptions, isOfLiteTopic) {
 		return nil
 	}
-	if s.appliedExpiries() == 0 { // followExpiries cannot name the lite topics of records that retention has removed
+	if s.appliedLiteExpiries() == 0 { // followExpiries cannot name the lite topics of records that retention has removed
 		records, err := s.opts.Storage.List(ctx, liteexpiry.Topic, 0)
 		if err != nil || records[liteexpiry.Topic][0].Min == 0 {
 			return err
 		}
 	}
-	lives, err := s.opts.Expirer.Storage.LiteQueues(ctx)
+	lives, err := s.opts.LiteExpirer.Storage.LiteQueues(ctx)
 	st.Subscriptions = slices.DeleteFunc(st.Subscriptions, func(x snapshot.Subscription) bool {
 		life := lives[x.Topic]
 		beyond := func(q snapshot.Queue) bool { return q.Next() > life.GetMaxQueueOffset() }
@@ -241,7 +241,7 @@ func (s *session) dropExpiredLite(ctx context.Context, st *snapshot.State, taken
 	return err
 }
 
-func (s *session) appliedExpiries() int64 {
+func (s *session) appliedLiteExpiries() int64 {
 	return s.opts.Tables.Snapshot(entry.ConsumerOffsets).LiteExpiryCount()
 }
 

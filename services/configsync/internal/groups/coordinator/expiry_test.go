@@ -49,7 +49,7 @@ func (r *rig) leaderWithLives(queues map[string]*storagev1.Queue) *leader {
 	r.must(err)
 	lives := liteLives{queues: queues}
 	e := &expiry.Expirer{Tables: r.tables, Storage: lives, Deletions: lives}
-	ld.opts.Expirer, r.c.opts.Expirer = e, e
+	ld.opts.LiteExpirer, r.c.opts.LiteExpirer = e, e
 	return ld
 }
 
@@ -153,9 +153,9 @@ func TestACreationFinishesTheDeletionOfAParent(t *testing.T) {
 	simulate(t, func(r *rig) {
 		queues := map[string]*storagev1.Queue{inT("a"): {}}
 		r.leaderWithLives(queues)
-		r.must(r.c.FinishDeletion(r.ctx(), "other"))
+		r.must(r.c.RemoveLeftoverLiteTopics(r.ctx(), "other"))
 		r.check(len(queues) == 1, "a topic that is not deleted has lost a lite topic")
-		r.must(r.c.FinishDeletion(r.ctx(), "T"))
+		r.must(r.c.RemoveLeftoverLiteTopics(r.ctx(), "T"))
 		r.check(len(queues) == 0, "the lite topics %v are left", queues)
 	})
 }

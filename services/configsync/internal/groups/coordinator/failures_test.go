@@ -290,7 +290,7 @@ func TestAPromotionSkipsAnEpoch(t *testing.T) {
 			r.expect(push("a"), 0)
 			r.stop()
 			r.silent = silent
-			r.restart(r.c.snapshots.Latest().Data, 1, 1)
+			r.restart(r.c.snapshotFile.Latest().Data, 1, 1)
 			if silent == nil {
 				r.alive("a", time.Minute)
 			} else {
@@ -420,7 +420,7 @@ func TestTheLossOfACommittingGroupIsSavedAtOnce(t *testing.T) {
 		r.retain(5)
 		r.c.LagAndLoss("G", "T", entry.QueueOffset{Offset: 2}, r.ends(math.MaxInt64)["T"][0])
 		pass(0)
-		r.restart(r.c.snapshots.Latest().Data, 10)
+		r.restart(r.c.snapshotFile.Latest().Data, 10)
 		_, removed := r.c.LagAndLoss("G", "T", entry.QueueOffset{Offset: 7}, r.ends(math.MaxInt64)["T"][0])
 		r.check(removed == 3, "removed %d", removed)
 	})

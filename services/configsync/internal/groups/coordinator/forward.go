@@ -47,27 +47,27 @@ func (ld *leader) forwardStranded(ctx context.Context, l strandedRetries) (err e
 func (ld *leader) forwardBatch(ctx context.Context, l *strandedRetries) error {
 	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
 	defer cancel()
-	copies, err := ld.readCopies(ctx, l)
+	copies, err := ld.readRetryCopies(ctx, l)
 	if err != nil && len(copies) == 0 { // With copies, the next round meets the error again.
 		return err
 	}
-	at := l.commit
+	at := l.finalCommit
 	if len(l.spans) > 0 {
 		at.Offset = l.spans[0].From
 	}
-	stored, err := ld.putCopies(ctx, at.Group, copies)
+	stored, err := ld.putRetryCopies(ctx, at.Group, copies)
 	if stored < len(copies) {
 		at.Offset = copies[stored].sourceOffset
 	}
 	return cmp.Or(err, ld.commit(ctx, []table.Commit{at}, true))
 }
 
-// readCopies takes the next messages out of the stranded retries, and returns their copies.
-func (ld *leader) readCopies(ctx context.Context, l *strandedRetries) (copies []retryCopy, _ error) {
+// readRetryCopies takes the next messages out of the stranded retries, and returns their copies.
+func (ld *leader) readRetryCopies(ctx context.Context, l *strandedRetries) (copies []retryCopy, _ error) {
 	for count, bytes := 0, 0; len(l.spans) > 0 && count < maxCopies && bytes < maxCopyBytes; {
 		span := &l.spans[0]
 		resp, err := ld.opts.Storage.Get(ctx, &storagev1.GetRequest{
-			Topic: l.commit.Topic, QueueId: l.commit.Queue, QueueOffset: span.From, MaxBytes: maxCopyBytes,
+			Topic: l.finalCommit.Topic, QueueId: l.finalCommit.Queue, QueueOffset: span.From, MaxBytes: maxCopyBytes,
 			MaxMessages: int32(min(span.To-span.From, int64(maxCopies-count))),
 		})
 		if err == nil && resp.GetNextQueueOffset() <= span.From {
@@ -80,8 +80,8 @@ func (ld *leader) readCopies(ctx context.Context, l *strandedRetries) (copies []
 			if len(copies) > 0 { // These copies must be stored before the loss is counted.
 				return copies, nil
 			}
-			at := entry.QueueOffset{Queue: l.commit.Queue, Offset: span.From, ResetEpoch: l.commit.ResetEpoch}
-			ld.coordinator.LagAndLoss(l.commit.Group, l.commit.Topic, at, storageclient.Bounds{Min: first, Max: resp.GetMaxQueueOffset()})
+			at := entry.QueueOffset{Queue: l.finalCommit.Queue, Offset: span.From, ResetEpoch: l.finalCommit.ResetEpoch}
+			ld.coordinator.LagAndLoss(l.finalCommit.Group, l.finalCommit.Topic, at, storageclient.Bounds{Min: first, Max: resp.GetMaxQueueOffset()})
 		}
 		for _, m := range resp.GetMessages() {
 			count, bytes = count+1, bytes+int(m.GetSize())
@@ -108,13 +108,13 @@ func (l *strandedRetries) copyOf(stored *storagev1.StoredMessage, failures int32
 	return resend.RetryOf(stored, origin, l.targetTopic(origin), failures)
 }
 
-// putCopies stores retries, and returns how many succeeded before the first failure. The first goes alone: if it fails
+// putRetryCopies stores retries, and returns how many succeeded before the first failure. The first goes alone: if it fails
 // each time, the others are not repeated with it.
-func (ld *leader) putCopies(ctx context.Context, group string, copies []retryCopy) (stored int, _ error) {
+func (ld *leader) putRetryCopies(ctx context.Context, group string, copies []retryCopy) (stored int, _ error) {
 	if len(copies) == 0 {
 		return 0, nil
 	}
-	acks, err := ld.acksForCopy(ctx, true)
+	acks, err := ld.acksForRetryOrDLQ(ctx, true)
 	for i, c := range copies {
 		if err == nil && (i == 0 || c.GetTopic() != copies[i-1].GetTopic()) {
 			err = ld.prepareTargetTopic(ctx, group, c.GetTopic())
@@ -148,7 +148,7 @@ func (ld *leader) prepareTargetTopic(ctx context.Context, group, topic string) e
 	if err != nil {
 		return storageError(err)
 	}
-	first := max(ends[topic][0].Min, ld.deletedUpTo(topic, 0))
+	first := max(ends[topic][0].Min, ld.queueEndAtDeletion(topic, 0))
 	return ld.commit(ctx, []table.Commit{{Topic: topic, Group: group, Offset: first}}, true)
 }
 

@@ -24,22 +24,22 @@ const (
 
 // group is a consumer group.
 type group struct {
-	session       *session
-	name          string
-	startLock     syncx.Lock // serializes the choice of start offsets, and the forwarding of retries
-	awaitedTopics []string   // the last topics that it asked for before they existed; startLock guards it
+	session              *session
+	name                 string
+	startOffsetLock      syncx.Lock // serializes the choice of start offsets, and the forwarding of retries
+	awaitedMissingTopics []string   // the last topics that it asked for before they existed; startOffsetLock guards it
 
 	mu               sync.Mutex // guards the following, with all members and subscriptions
 	members          map[string]*member
 	topics           map[string]*subscription
-	peakTopics       int        // the highest len(topics), for lite.ShrinkMap
+	peakTopicCount   int        // the highest len(topics), for lite.ShrinkMap
 	lite             *liteGroup // nil: no member reads lite topics
 	droppedTopics    []string   // the topics whose subscriptions were dropped since the last snapshot
 	usedAt           int64
 	selfCommitsUntil int64 // until then, the group has a consumer that commits offsets itself
 	isDropped        bool
 	// Deliveries after the first, and messages that filters have dropped, since the session knows the group.
-	retryCount, filteredCount int64
+	redeliveryCount, filteredCount int64
 }
 
 type member struct {
@@ -54,7 +54,7 @@ type member struct {
 func (s *session) ensureGroup(name string) *group {
 	if s.groups[name] == nil {
 		s.groups[name] = &group{
-			session: s, name: name, startLock: syncx.NewLock(), topics: map[string]*subscription{}, usedAt: s.now(),
+			session: s, name: name, startOffsetLock: syncx.NewLock(), topics: map[string]*subscription{}, usedAt: s.now(),
 		}
 	}
 	return s.groups[name]
@@ -85,10 +85,12 @@ func (g *group) removeMember(m *member) {
 	}
 }
 
-func (g *group) isMixed(now int64) bool { return now < g.selfCommitsUntil && len(g.members) > 0 }
+func (g *group) hasMembersAndSelfCommitters(now int64) bool {
+	return now < g.selfCommitsUntil && len(g.members) > 0
+}
 
-// hasMembers reports whether a group has members that share messages.
-func (s *session) hasMembers(name string) (has bool) {
+// hasSharingMembers reports whether a group has members that share messages.
+func (s *session) hasSharingMembers(name string) (has bool) {
 	s.withGroup(name, func(g *group) { has = len(g.members) > 0 })
 	return has
 }
@@ -102,15 +104,15 @@ func (g *group) sweep(now int64, out *sweepResult) {
 	if g.lite != nil {
 		g.lite.sweep(now)
 	}
-	g.topics = lite.ShrinkMap(g.topics, &g.peakTopics)
+	g.topics = lite.ShrinkMap(g.topics, &g.peakTopicCount)
 	now = g.sweepTopics(now, out)
-	if out.isSaving {
-		g.save(now, out)
+	if out.takesSnapshot {
+		g.addToSnapshot(now, out)
 	}
-	if g.isMixed(now) {
+	if g.hasMembersAndSelfCommitters(now) {
 		out.mixedGroups = append(out.mixedGroups, g.name)
 	}
-	unused := len(g.members)+len(g.topics)+len(g.droppedTopics) == 0 && g.lite == nil && !g.startLock.IsHeld()
+	unused := len(g.members)+len(g.topics)+len(g.droppedTopics) == 0 && g.lite == nil && !g.startOffsetLock.IsHeld()
 	if g.isDropped = unused && now-g.usedAt > memberTimeout; g.isDropped {
 		g.session.mu.Lock()
 		defer g.session.mu.Unlock()
@@ -137,42 +139,42 @@ func (g *group) sweepTopics(now int64, out *sweepResult) int64 {
 	return now
 }
 
-// save adds to a snapshot what has changed in the group's subscriptions, or all of them.
-func (g *group) save(now int64, out *sweepResult) {
-	if !out.isBase {
+// addToSnapshot adds to a snapshot what has changed in the group's subscriptions, or all of them.
+func (g *group) addToSnapshot(now int64, out *sweepResult) {
+	if !out.isFullSnapshot {
 		for _, topic := range g.droppedTopics {
 			out.subscriptionBytes = snapshot.AppendDropped(out.subscriptionBytes, g.name, topic)
 		}
 	}
 	g.droppedTopics = nil
 	for _, sub := range g.topics {
-		sub.save(now, out)
+		sub.addToSnapshot(now, out)
 	}
 	if g.lite != nil {
-		g.lite.save(now, out)
+		g.lite.addToSnapshot(now, out)
 	}
 }
 
-// ObserveCommit records that a consumer commits offsets of a group by itself.
-func (c *Coordinator) ObserveCommit(name string) {
+// ObserveSelfCommit records that a consumer commits offsets of a group by itself.
+func (c *Coordinator) ObserveSelfCommit(name string) {
 	s := c.session.Load()
-	if s == nil || s.classic.OwnsGroup(name) { // while classic consumers are served, sharing members get nothing
+	if s == nil || s.classic.IsClassicGroup(name) { // while classic consumers are served, sharing members get nothing
 		return
 	}
 	now := s.now()
-	s.committers.record(name, now)
+	s.selfCommitters.record(name, now)
 	s.withGroup(name, func(g *group) {
-		was := g.isMixed(now)
+		was := g.hasMembersAndSelfCommitters(now)
 		g.selfCommitsUntil = now + memberTimeout
-		if !was && g.isMixed(now) {
+		if !was && g.hasMembersAndSelfCommitters(now) {
 			c.opts.Log.Warn("a group has sharing members and consumers that commit offsets; messages repeat, retries are lost",
 				slog.String("group", name))
 		}
 	})
 }
 
-// Forget drops the subscriptions of a group in which no member waits. They begin again at the committed offsets.
-func (c *Coordinator) Forget(name string) {
+// DropIdleSubscriptions drops the subscriptions of a group in which no member waits. They begin again at the committed offsets.
+func (c *Coordinator) DropIdleSubscriptions(name string) {
 	s := c.session.Load()
 	if s == nil {
 		return
@@ -192,7 +194,7 @@ func (c *Coordinator) Forget(name string) {
 // MixedGroups returns the groups that have both members and consumers that commit offsets by themselves, sorted.
 func (c *Coordinator) MixedGroups() []string {
 	if s := c.session.Load(); s != nil {
-		return s.committers.mixedGroups()
+		return s.selfCommitters.mixedGroups()
 	}
 	return nil
 }

@@ -151,7 +151,7 @@ func (r *rig) start() {
 		StorageRole: r.role, MasterAddr: func() string { return r.master },
 		MasterLastSeen: func() time.Time { return r.masterLost },
 		EpochHistories: func() []epochs.History { return []epochs.History{r.followed} },
-		Expirer:        r.expiry, Peers: r.silent, OtherSitePeers: r.standby, SilentPeers: func() []string { return r.silent },
+		LiteExpirer:    r.expiry, Peers: r.silent, OtherSitePeers: r.standby, SilentPeers: func() []string { return r.silent },
 		Dial: func(string) (*grpc.ClientConn, error) {
 			if peer := r.peer.Load(); peer != nil && !time.Now().Before(r.peerUp) {
 				return peer, nil
@@ -182,7 +182,7 @@ func (r *rig) restart(snapshot []byte, starts ...int64) {
 func (r *rig) handOver(pause time.Duration) {
 	r.stop()
 	pass(pause)
-	r.restart(r.c.snapshots.Latest().Data, r.log.ReadableOffset)
+	r.restart(r.c.snapshotFile.Latest().Data, r.log.ReadableOffset)
 }
 
 func (r *rig) newEpoch(start int64) {
@@ -208,7 +208,7 @@ func pass(d time.Duration) {
 // snapshot waits for the next one.
 func (r *rig) snapshot() []byte {
 	pass(saveInterval)
-	return r.c.snapshots.Latest().Data
+	return r.c.snapshotFile.Latest().Data
 }
 
 var errSlave = errors.New("this node is a slave")

@@ -33,7 +33,7 @@ func (c *Coordinator) ConfirmCopy(
 	if err != nil {
 		return nil, err
 	}
-	held, err := ld.holdUnlessConfirmed(ctx, req.GetGroup(), topic, req.GetCopyEnd(), confirmWait)
+	held, err := ld.holdOffsetsUnlessReplicated(ctx, req.GetGroup(), topic, req.GetCopyEnd(), confirmWait)
 	if held && !ld.nextMasterHonorsHolds() {
 		return nil, errNoSlaves
 	}
@@ -44,12 +44,12 @@ func (c *Coordinator) ConfirmCopy(
 // as it has every message that was readable. A master of release 3 does not know holds.
 func (ld *leader) nextMasterHonorsHolds() bool {
 	return !ld.opts.StorageRole().HasFailover &&
-		time.Since(time.UnixMilli(ld.coordinator.oldPeerFetchedAt.Load())) > 2*fetchTimeout
+		time.Since(time.UnixMilli(ld.coordinator.oldReleaseFetchedAt.Load())) > 2*fetchTimeout
 }
 
-// holdUnlessConfirmed saves holds for a group's offsets in a topic and its retry topics, unless a slave has the log up
+// holdOffsetsUnlessReplicated saves holds for a group's offsets in a topic and its retry topics, unless a slave has the log up
 // to an end within a time, or no other node can become master.
-func (ld *leader) holdUnlessConfirmed(
+func (ld *leader) holdOffsetsUnlessReplicated(
 	ctx context.Context, group, topic string, end int64, wait time.Duration,
 ) (held bool, _ error) {
 	if len(ld.opts.Peers) == 0 {
@@ -64,9 +64,9 @@ func (ld *leader) holdUnlessConfirmed(
 		case log.ConfirmedOffset >= end:
 			return false, nil
 		case log.InSyncSlaves == 0 && !log.ConfirmsAlone || !time.Now().Before(deadline):
-			return true, ld.holds.lock.Do(ctx, func() error {
-				ld.holds.awaitedLogEnd = max(ld.holds.awaitedLogEnd, end)
-				return ld.writeResets(ctx, ld.missingHolds(group, topic))
+			return true, ld.offsetHolds.lock.Do(ctx, func() error {
+				ld.offsetHolds.awaitedLogEnd = max(ld.offsetHolds.awaitedLogEnd, end)
+				return ld.writeResets(ctx, ld.missingOffsetHolds(group, topic))
 			})
 		case !backoff.Sleep(ctx, pollInterval):
 			return false, ctx.Err()
@@ -74,8 +74,8 @@ func (ld *leader) holdUnlessConfirmed(
 	}
 }
 
-// missingHolds returns holds for the group's offsets that have none. An existing hold stays, as it is lower.
-func (ld *leader) missingHolds(group, topic string) (all []table.Reset) {
+// missingOffsetHolds returns holds for the group's offsets that have none. An existing hold stays, as it is lower.
+func (ld *leader) missingOffsetHolds(group, topic string) (all []table.Reset) {
 	stored := []string{rocketmq.RetryPrefix + group}
 	for source := range receipt.Sources {
 		stored = append(stored, source.Topic(group, topic))
@@ -104,11 +104,11 @@ func (ld *leader) missingHolds(group, topic string) (all []table.Reset) {
 	return all
 }
 
-// releaseHolds removes the holds once a slave has every retry and dead letter that they wait for. found says that the
+// releaseOffsetHolds removes the holds once a slave has every retry and dead letter that they wait for. found says that the
 // table has holds, which an earlier coordinator may have written.
-func (ld *leader) releaseHolds(ctx context.Context, found bool) error {
-	return ld.holds.lock.Do(ctx, func() error {
-		if ld.holds.awaitedLogEnd == 0 && !found {
+func (ld *leader) releaseOffsetHolds(ctx context.Context, found bool) error {
+	return ld.offsetHolds.lock.Do(ctx, func() error {
+		if ld.offsetHolds.awaitedLogEnd == 0 && !found {
 			return nil
 		}
 		log, err := ld.opts.Storage.Log(ctx)
@@ -116,13 +116,13 @@ func (ld *leader) releaseHolds(ctx context.Context, found bool) error {
 			return err
 		}
 		if found {
-			ld.holds.awaitedLogEnd = max(ld.holds.awaitedLogEnd, log.WrittenOffset)
+			ld.offsetHolds.awaitedLogEnd = max(ld.offsetHolds.awaitedLogEnd, log.WrittenOffset)
 		}
-		if log.ConfirmedOffset < ld.holds.awaitedLogEnd && len(ld.opts.Peers) > 0 {
+		if log.ConfirmedOffset < ld.offsetHolds.awaitedLogEnd && len(ld.opts.Peers) > 0 {
 			return nil
 		}
 		if err = ld.writeResets(ctx, ld.opts.Tables.Snapshot(entry.ConsumerOffsets).HeldOffsetRemovals()); err == nil {
-			ld.holds.awaitedLogEnd = 0
+			ld.offsetHolds.awaitedLogEnd = 0
 		}
 		return err
 	})
@@ -133,11 +133,11 @@ func (ld *leader) releaseHolds(ctx context.Context, found bool) error {
 func (c *Coordinator) OffsetsForRestore(ctx context.Context) *table.Table {
 	offsets := c.opts.Tables.Snapshot(entry.ConsumerOffsets)
 	ld, err := c.requireLeader()
-	if err != nil || ld.holds.lock.Acquire(ctx) != nil {
+	if err != nil || ld.offsetHolds.lock.Acquire(ctx) != nil {
 		return offsets
 	}
-	until := ld.holds.awaitedLogEnd
-	ld.holds.lock.Release()
+	until := ld.offsetHolds.awaitedLogEnd
+	ld.offsetHolds.lock.Release()
 	if until == 0 {
 		return offsets
 	}

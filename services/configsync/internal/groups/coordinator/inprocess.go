@@ -7,15 +7,15 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
-// InProcess is the coordinator as the proxy of the same process calls it. The proxy is a node, which has all rights.
-type InProcess struct {
+// InProcessClient is the coordinator as the proxy of the same process calls it. The proxy is a node, which has all rights.
+type InProcessClient struct {
 	coordinator                        *Coordinator
 	leaseEntry, settleEntry, skipEntry *grpcx.Entry
 }
 
-// InProcess returns direct calls of the coordinator, which the server s accounts for like its own.
-func (c *Coordinator) InProcess(s *grpcx.Server) *InProcess {
-	return &InProcess{
+// InProcessClient returns direct calls of the coordinator, which the server s accounts for like its own.
+func (c *Coordinator) InProcess(s *grpcx.Server) *InProcessClient {
+	return &InProcessClient{
 		coordinator: c, leaseEntry: s.Entry(configsyncv1.CoordinatorService_Lease_FullMethodName),
 		settleEntry: s.Entry(configsyncv1.CoordinatorService_Settle_FullMethodName),
 		skipEntry:   s.Entry(configsyncv1.CoordinatorService_Skip_FullMethodName),
@@ -23,7 +23,7 @@ func (c *Coordinator) InProcess(s *grpcx.Server) *InProcess {
 }
 
 // Lease is Coordinator.Lease without a stream.
-func (p *InProcess) Lease(ctx context.Context, req *configsyncv1.LeaseRequest) (*configsyncv1.LeaseResponse, error) {
+func (p *InProcessClient) Lease(ctx context.Context, req *configsyncv1.LeaseRequest) (*configsyncv1.LeaseResponse, error) {
 	return grpcx.Enter(ctx, p.leaseEntry, func(ctx context.Context) (resp *configsyncv1.LeaseResponse, err error) {
 		err = p.coordinator.lease(ctx, req, func(leased *configsyncv1.LeaseResponse) error {
 			resp = leased
@@ -34,14 +34,14 @@ func (p *InProcess) Lease(ctx context.Context, req *configsyncv1.LeaseRequest) (
 }
 
 // Settle is Coordinator.Settle.
-func (p *InProcess) Settle(ctx context.Context, req *configsyncv1.SettleRequest) (*configsyncv1.SettleResponse, error) {
+func (p *InProcessClient) Settle(ctx context.Context, req *configsyncv1.SettleRequest) (*configsyncv1.SettleResponse, error) {
 	return grpcx.Enter(ctx, p.settleEntry, func(ctx context.Context) (*configsyncv1.SettleResponse, error) {
 		return p.coordinator.Settle(ctx, req)
 	})
 }
 
 // Skip is Coordinator.Skip.
-func (p *InProcess) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (*configsyncv1.SkipResponse, error) {
+func (p *InProcessClient) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (*configsyncv1.SkipResponse, error) {
 	return grpcx.Enter(ctx, p.skipEntry, func(ctx context.Context) (*configsyncv1.SkipResponse, error) {
 		return p.coordinator.Skip(ctx, req)
 	})

@@ -34,7 +34,7 @@ func (s *session) resetEpochOf(q groupmeta.Queue) uint32 {
 // lost before its first commit, nothing else shows which of the removed messages the group was meant to get.
 func (s *session) recordFirstRead(ctx context.Context, q groupQueue, at entry.QueueOffset, report position.Report) {
 	if at.Offset != entry.NoOffset || report.Kind != position.Push || report.Broadcaster != "" ||
-		!s.owner.isRetentionFinal() || s.meta.Losses.HasBaseline(q.key(), at.Offset != entry.NoOffset) {
+		!s.owner.countsRetentionLosses() || s.meta.Losses.KnowsStartOffset(q.key(), at.Offset != entry.NoOffset) {
 		return
 	}
 	firsts, err := s.startOffsets(ctx, q.topic, earliest)
@@ -48,7 +48,7 @@ func (s *session) recordFirstRead(ctx context.Context, q groupQueue, at entry.Qu
 
 // clearRetentionLosses drops the counts of a group in the queues that a reset has moved.
 func (s *session) clearRetentionLosses(group string, resetEpoch uint32) {
-	if s.meta.Losses.Clear(group, resetEpoch, s.resetEpochOf) {
+	if s.meta.Losses.ClearAfterReset(group, resetEpoch, s.resetEpochOf) {
 		s.saver.sweepSoon()
 	}
 }
@@ -65,12 +65,12 @@ func (s *session) countRetentionLoss(
 
 // countRetentionLoss counts the unfinished messages that retention has removed below begin, and returns the total.
 func (sub *subscription) countRetentionLoss(q *queue, begin int64) int64 {
-	sub.refresh()
+	sub.applyTables()
 	if q.committed == entry.NoOffset && (q.source != receipt.Original || sub.isLite()) && q.Next() == 0 &&
 		!sub.group.session.countsAllRemovedAsLost(sub.group.name, sub.topic()) {
 		begin = 0 // a retry topic or a lite topic from before the group's time
 	}
-	return sub.group.session.countRetentionLoss(groupQueue{sub.group.name, sub.topicNames[q.source], q.id},
+	return sub.group.session.countRetentionLoss(groupQueue{sub.group.name, sub.topicsBySource[q.source], q.id},
 		q.ResetEpoch(), begin, q.CountUnfinished)
 }
 
@@ -90,7 +90,7 @@ func (s *session) countsAllRemovedAsLost(name, topic string) bool {
 	for key, offsets := range s.opts.Tables.Snapshot(entry.ConsumerOffsets).GroupOffsets(entry.OffsetKey(topic, "")) {
 		_, other, _ := entry.SplitOffsetKey(key)
 		at, _ := offsets.Get(0)
-		if at.Offset >= first && !s.meta.Losses.HasBaseline(groupmeta.Queue{Group: other, Topic: topic}, false) {
+		if at.Offset >= first && !s.meta.Losses.KnowsStartOffset(groupmeta.Queue{Group: other, Topic: topic}, false) {
 			return false
 		}
 	}
@@ -109,10 +109,10 @@ func (c *Coordinator) LagAndLoss(
 		begin = 0 // the group would have begun at the first message
 	}
 	s := c.session.Load()
-	if s == nil || !s.owner.isRetentionFinal() {
+	if s == nil || !s.owner.countsRetentionLosses() {
 		return lag, unfinished(0, begin)
 	}
-	if s.classic.AllBroadcast(name) { // its members keep their own offsets; this one only tells them of a reset
+	if s.classic.HasOnlyBroadcasters(name) { // its members keep their own offsets; this one only tells them of a reset
 		return 0, 0
 	}
 	isShared := false
@@ -126,7 +126,7 @@ func (c *Coordinator) LagAndLoss(
 		return lag, removed
 	}
 	q := groupQueue{name, topic, at.Queue}
-	if s.meta.Losses.HasBaseline(q.key(), at.Offset != entry.NoOffset) || s.countsAllRemovedAsLost(name, topic) {
+	if s.meta.Losses.KnowsStartOffset(q.key(), at.Offset != entry.NoOffset) || s.countsAllRemovedAsLost(name, topic) {
 		begin = b.Min
 	}
 	return lag, s.countRetentionLoss(q, at.ResetEpoch, begin, unfinished)
@@ -139,7 +139,7 @@ func (s *session) skipArchiveGap(q groupQueue, gap *configsyncv1.PassedGap) erro
 		return errdefs.Invalid("gap", "%d to %d is no range of a queue that begins at %d", begin, end, first)
 	}
 	at, _ := s.groupOffset(q)
-	if at.Offset == entry.NoOffset || !s.owner.isRetentionFinal() || s.classic.AllBroadcast(q.group) {
+	if at.Offset == entry.NoOffset || !s.owner.countsRetentionLosses() || s.classic.HasOnlyBroadcasters(q.group) {
 		return nil
 	}
 	// What lies before the queue's first offset is counted too, as nothing below the gap's end is looked at again.

@@ -29,16 +29,16 @@ import (
 // offsets: see forward.go, stranded_retries.go, resend.go, resets.go and holds.go.
 type leader struct {
 	*session
-	coordinator  *Coordinator
-	holds        holdState
-	lastReadable int64 // how far the log was readable at the last sweep
+	coordinator        *Coordinator
+	offsetHolds        offsetHoldState
+	lastReadableOffset int64 // how far the log was readable at the last sweep
 
-	peerPoll          *replica.Poll // knows which peers have not shown their snapshots yet.
-	inheritedVersions []int64       // the versions of the snapshots with which the session began
+	peerPoll                  *replica.Poll // knows which peers have not shown their snapshots yet.
+	inheritedSnapshotVersions []int64       // the versions of the snapshots with which the session began
 
-	roundLock    syncx.Lock      // held while lite topics are chosen for an expiry
-	expiryCount  *watermark.Mark // how many expiries the storage has reported
-	deferredLite deferredUpdates
+	expiryRoundLock syncx.Lock      // held while lite topics are chosen for an expiry
+	liteExpiryCount *watermark.Mark // how many expiries the storage has reported
+	deferredLite    deferredLiteBounds
 }
 
 // lead serves until ctx ends, which it does after the end of the epoch, or until it finds a divergent master: the next
@@ -49,7 +49,7 @@ func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{
 	starting := c.traceStart(ctx)
 	var failure loglevel.Failure
 	for pause := newBackoff(); ; {
-		ld := &leader{coordinator: c, holds: holdState{lock: syncx.NewLock()}, roundLock: syncx.NewLock(), expiryCount: watermark.New(0)}
+		ld := &leader{coordinator: c, offsetHolds: offsetHoldState{lock: syncx.NewLock()}, expiryRoundLock: syncx.NewLock(), liteExpiryCount: watermark.New(0)}
 		ld.deferredLite.wakeup = syncx.NewWakeup()
 		ld.session = newSession(c, ld, epoch, over, ctx.Done())
 		err := ld.takeOver(ctx)
@@ -76,8 +76,8 @@ func (ld *leader) oldLeaderOverlap(failoverTimeout time.Duration, silent []strin
 // takeOver starts from the snapshots of all nodes.
 func (ld *leader) takeOver(ctx context.Context) error {
 	role := ld.opts.StorageRole()
-	ld.epochs = role.History
-	if ld.epochs.Last().Epoch != ld.epoch {
+	ld.epochHistory = role.History
+	if ld.epochHistory.Last().Epoch != ld.epoch {
 		return errStartingOrStopping
 	}
 	found := ld.coordinator.gatherSnapshots(ctx)
@@ -85,7 +85,7 @@ func (ld *leader) takeOver(ctx context.Context) error {
 	ld.takeover.leaderOverlapMs = ld.oldLeaderOverlap(role.FailoverTimeout, found.silentPeers).Milliseconds()
 	ld.peerPoll = replica.NewPoll(found.silentPeers)
 	for _, s := range found.all {
-		ld.inheritedVersions = append(ld.inheritedVersions, s.Version)
+		ld.inheritedSnapshotVersions = append(ld.inheritedSnapshotVersions, s.Version)
 	}
 	if err := ld.restore(ctx, role, found); err != nil {
 		return err
@@ -97,7 +97,7 @@ func (ld *leader) takeOver(ctx context.Context) error {
 func (ld *leader) mergeActingMasters(ctx context.Context) {
 	found := ld.coordinator.gatherSnapshots(ctx)
 	for _, other := range append(found.sameEpoch, found.newest) {
-		if !other.IsFromActingMaster() || other.Epochs.Last() != ld.epochs.Last() {
+		if !other.IsFromActingMaster() || other.Epochs.Last() != ld.epochHistory.Last() {
 			continue
 		}
 		st, err := other.Decode(ld.now(), time.Now().UnixMilli(), false)
@@ -117,7 +117,7 @@ func (ld *leader) mergeSubscription(x snapshot.Subscription) {
 	ld.withSubscription(x.Group, x.Topic, ld.hasOffsets(x.Group, x.Topic), func(sub *subscription) {
 		sub.retryLogEnd = max(sub.retryLogEnd, x.RetryLogEnd)
 		for _, other := range x.Queues {
-			sub.queue(other.Source, other.ID).Merge(ld.now(), other.Queue)
+			sub.ensureQueue(other.Source, other.ID).Merge(ld.now(), other.Queue)
 		}
 		clear(sub.appliedTables[:]) // so that the queues follow the group's offsets again
 		sub.serveWaiters(ld.now())
@@ -132,9 +132,9 @@ func (ld *leader) serve(ctx context.Context, end context.CancelFunc, starting tr
 	defer end()
 	children.Go(func() { ld.findDivergentMaster(ctx, end) })
 	children.Go(func() { ld.watchQueues(ctx) })
-	children.Go(func() { ld.forwardRetries(ctx) })
+	children.Go(func() { ld.runRetryForwarding(ctx) })
 	children.Go(func() { ld.indexResent(ctx) })
-	children.Go(func() { ld.maintainOffsets(ctx) })
+	children.Go(func() { ld.maintainResetsAndHolds(ctx) })
 	children.Go(func() { ld.expireLite(ctx) })
 	children.Go(func() { ld.followExpiries(ctx) })
 	err := ld.sweep(ctx)
@@ -152,9 +152,9 @@ func (ld *leader) serve(ctx context.Context, end context.CancelFunc, starting tr
 	return nil
 }
 
-func (*leader) mayServeOrdered() bool   { return true }
-func (*leader) isRetentionFinal() bool  { return true }
-func (*leader) lacksLogUpTo(int64) bool { return false }
+func (*leader) isSoleCoordinator() bool     { return true }
+func (*leader) countsRetentionLosses() bool { return true }
+func (*leader) lacksLogUpTo(int64) bool     { return false }
 
 // whileLeading runs f while the node leads in this epoch.
 func (ld *leader) whileLeading(f func() error) error {
@@ -178,38 +178,38 @@ func (ld *leader) commit(ctx context.Context, cs []table.Commit, wait bool) erro
 	})
 }
 
-// beginSnapshot takes the time as the version, which keeps versions growing where a restart has lost the file.
-func (ld *leader) beginSnapshot(next, previous *snapshot.Snapshot) {
+// stampSnapshot takes the time as the version, which keeps versions growing where a restart has lost the file.
+func (ld *leader) stampSnapshot(next, previous *snapshot.Snapshot) {
 	next.TakenAt = time.Now().UnixMilli()
 	next.Version = max(previous.Version+1, ld.takeover.snapshotStamp+1, next.TakenAt)
 	next.IsFinal = ld.saver.closed.Load()
 	// The version tells an acting master which messages are older than every group that it does not know.
-	if readable := ld.opts.StorageRole().ReadableOffset; readable != ld.lastReadable && len(ld.opts.Peers) > 0 {
-		ld.lastReadable = readable
+	if readable := ld.opts.StorageRole().ReadableOffset; readable != ld.lastReadableOffset && len(ld.opts.Peers) > 0 {
+		ld.lastReadableOffset = readable
 		ld.saver.markDirty()
 	}
 }
 
-// adjustStart moves a new group's start back if a restore or a forced change of the site may have lost an earlier one.
-func (ld *leader) adjustStart(_ context.Context, group, topic string, asked groupStart) (groupStart, error) {
-	if since, ok := ld.lostStartSince(group, topic); ok {
+// adjustGroupStart moves a new group's start back if a restore or a forced change of the site may have lost an earlier one.
+func (ld *leader) adjustGroupStart(_ context.Context, group, topic string, asked groupStart) (groupStart, error) {
+	if since, ok := ld.earliestLostStartTime(group, topic); ok {
 		return asked.notAfter(since), nil
 	}
 	return asked, nil
 }
 
-func (*leader) startNeedsMaster(string, map[int32]int64, map[int32]int64) bool { return false }
+func (*leader) newGroupNeedsMaster(string, map[int32]int64, map[int32]int64) bool { return false }
 
-func (ld *leader) latestSafeStart(ctx context.Context, q groupQueue) (int64, error) {
-	if since, ok := ld.lostStartSince(q.group, q.topic); ok {
+func (ld *leader) maxSafeStartOffset(ctx context.Context, q groupQueue) (int64, error) {
+	if since, ok := ld.earliestLostStartTime(q.group, q.topic); ok {
 		return ld.firstOffsetSince(ctx, q, since)
 	}
 	return math.MaxInt64, nil
 }
 
-// saveStart commits a group's first offsets, and waits a moment for the peers: a master without them would choose later
+// saveStartOffsets commits a group's first offsets, and waits a moment for the peers: a master without them would choose later
 // ones.
-func (ld *leader) saveStart(ctx context.Context, cs []table.Commit) error {
+func (ld *leader) saveStartOffsets(ctx context.Context, cs []table.Commit) error {
 	if err := ld.commit(ctx, cs, true); err != nil {
 		return err
 	}
@@ -224,15 +224,15 @@ func (ld *leader) prepareClassicRead(ctx context.Context, q groupQueue, report *
 		return ctx.Err()
 	}
 	if report.GetCopyEnd() > 0 { // its proxy may not have reached ConfirmCopy
-		if _, err := ld.holdUnlessConfirmed(ctx, q.group, q.topic, report.GetCopyEnd(), 0); err != nil {
+		if _, err := ld.holdOffsetsUnlessReplicated(ctx, q.group, q.topic, report.GetCopyEnd(), 0); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// lastReset writes the record of the reset if it is missing.
-func (ld *leader) lastReset(ctx context.Context, q groupQueue, resets uint32) *position.ResetRecord {
+// lastResetRecord writes the record of the reset if it is missing.
+func (ld *leader) lastResetRecord(ctx context.Context, q groupQueue, resets uint32) *position.ResetRecord {
 	if record := ld.resetRecord(q, resets); record != nil {
 		return record
 	}
@@ -240,15 +240,15 @@ func (ld *leader) lastReset(ctx context.Context, q groupQueue, resets uint32) *p
 	return ld.resetRecord(q, resets)
 }
 
-func (*leader) describeQueue(context.Context, groupQueue) (*position.ActingMaster, error) {
+func (*leader) actingMasterEnds(context.Context, groupQueue) (*position.ActingMaster, error) {
 	return nil, nil
 }
 
-// prepareCopy creates the retry or dead-letter topic. Without enough slaves, it refuses unless mayConfirm is set.
-func (ld *leader) prepareCopy(
+// prepareRetryOrDLQ creates the retry or dead-letter topic. Without enough slaves, it refuses unless mayConfirm is set.
+func (ld *leader) prepareRetryOrDLQ(
 	ctx context.Context, topic string, mayConfirm bool,
 ) (*configsyncv1.PrepareCopyResponse, error) {
-	acks, err := ld.acksForCopy(ctx, mayConfirm)
+	acks, err := ld.acksForRetryOrDLQ(ctx, mayConfirm)
 	confirm := errors.Is(err, errNoSlaves) && mayConfirm && ld.nextMasterHonorsHolds()
 	if err == nil || confirm {
 		err = ld.ensureTopic(ctx, topic)
@@ -261,13 +261,13 @@ func (ld *leader) prepareCopy(
 	}, nil
 }
 
-// acksForCopy returns how many slaves must confirm a retry or dead letter. That is at least one wherever another node
+// acksForRetryOrDLQ returns how many slaves must confirm a retry or dead letter. That is at least one wherever another node
 // may become master: its log could lack the copy while its snapshot has the message as finished.
 //
 // A pair with a witness can change between one and two replicas until the put, so only its storage knows what to wait
 // for. A caller that can leave this to the storage (mayDefault) gets storageclient.DefaultAcks. Clients up to release 3
 // always name a number, and need the slave.
-func (ld *leader) acksForCopy(ctx context.Context, mayDefault bool) (int32, error) {
+func (ld *leader) acksForRetryOrDLQ(ctx context.Context, mayDefault bool) (int32, error) {
 	log, err := ld.opts.Storage.Log(ctx)
 	if err != nil {
 		return 0, storageError(err)

@@ -25,19 +25,19 @@ const (
 	maxWait      = 5 * time.Minute // less than idleTimeout
 )
 
-// waiter is a call of Lease. The lock of its group guards it.
-type waiter struct {
-	waitQueue  *waitQueue
-	sub        *subscription // nil in a request for lite topics
-	req        *configsyncv1.LeaseRequest
-	member     *member // nil if the request has no client id
-	lease      *inflight.Lease
-	lite       liteCall // set in a request for lite topics, for which lease is only a template
-	leasedRuns []*configsyncv1.LeasedRun
-	isRepeat   bool          // the runs repeat the answer to an earlier request
-	leasedAt   time.Time     // when the call got its messages
-	element    *list.Element // its place in the wait queue; nil: the call does not wait
-	woken      chan struct{}
+// leaseCall is a call of Lease. The lock of its group guards it.
+type leaseCall struct {
+	waitQueue       *waitQueue
+	sub             *subscription // nil in a request for lite topics
+	req             *configsyncv1.LeaseRequest
+	member          *member // nil if the request has no client id
+	lease           *inflight.Lease
+	lite            liteLeaseCall // set in a request for lite topics, for which lease is only a template
+	leasedRuns      []*configsyncv1.LeasedRun
+	isRepeat        bool          // the runs repeat the answer to an earlier request
+	leasedAt        time.Time     // when the call got its messages
+	waitListElement *list.Element // its place in the wait queue; nil: the call does not wait
+	woken           chan struct{}
 }
 
 // Lease implements CoordinatorService.
@@ -57,7 +57,7 @@ func (c *Coordinator) lease(
 	}
 	s, err := c.servingSession(ctx)
 	if err == nil {
-		err = cmp.Or(s.requireReplay(req.GetCaller()), s.opts.Deletions.UndeleteGroup(ctx, req.GetGroup()))
+		err = cmp.Or(s.checkCallerReplayed(req.GetCaller()), s.opts.Deletions.UndeleteGroup(ctx, req.GetGroup()))
 	}
 	if err == nil {
 		err = s.awaitQueueEnds(ctx)
@@ -87,7 +87,7 @@ func (c *Coordinator) lease(
 }
 
 // leaseOrWait leases the available messages, or puts the call into the wait queue.
-func (s *session) leaseOrWait(ctx context.Context, req *configsyncv1.LeaseRequest) (w *waiter, err error) {
+func (s *session) leaseOrWait(ctx context.Context, req *configsyncv1.LeaseRequest) (w *leaseCall, err error) {
 	if req.GetLite() {
 		return s.leaseLiteOrWait(req)
 	}
@@ -99,8 +99,8 @@ func (s *session) leaseOrWait(ctx context.Context, req *configsyncv1.LeaseReques
 	return w, err
 }
 
-func (sub *subscription) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*waiter, error) {
-	w, err := sub.newWaiter(now, req)
+func (sub *subscription) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*leaseCall, error) {
+	w, err := sub.newLeaseCall(now, req)
 	if err != nil {
 		return nil, err
 	}
@@ -128,18 +128,18 @@ func (sub *subscription) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) 
 }
 
 // enqueue puts a call into the wait queue. wake takes it out again.
-func (w *waiter) enqueue() error {
+func (w *leaseCall) enqueue() error {
 	in := w.waitQueue
 	if err := in.group.session.usage.waiters.take("waiting_calls"); err != nil {
 		return err
 	}
-	w.woken, w.element = make(chan struct{}), in.waiters.PushBack(w)
+	w.woken, w.waitListElement = make(chan struct{}), in.waiters.PushBack(w)
 	if w.member != nil {
 		w.member.waitingCalls++
 	}
 	if w.lease.AttemptID != 0 {
 		if in.byAttemptID == nil {
-			in.byAttemptID = map[uint64]*waiter{}
+			in.byAttemptID = map[uint64]*leaseCall{}
 		}
 		in.byAttemptID[w.lease.AttemptID] = w
 	}
@@ -149,15 +149,15 @@ func (w *waiter) enqueue() error {
 	return nil
 }
 
-func (in *waitQueue) newWaiter(now int64, req *configsyncv1.LeaseRequest) (*waiter, error) {
-	if in.refusal != nil {
-		return nil, in.refusal
+func (in *waitQueue) newLeaseCall(now int64, req *configsyncv1.LeaseRequest) (*leaseCall, error) {
+	if in.consumeDeniedErr != nil {
+		return nil, in.consumeDeniedErr
 	}
 	if req.GetQueueId() >= in.readQueues {
 		return nil, errdefs.Invalid("queue_id", "%d is not among the %d read queues", req.GetQueueId(), in.readQueues)
 	}
 	l, m, err := in.newLease(now, req.GetTopic(), req)
-	return &waiter{waitQueue: in, req: req, lease: l, member: m}, err
+	return &leaseCall{waitQueue: in, req: req, lease: l, member: m}, err
 }
 
 // newLease returns the terms of a request, and its member if it names one.
@@ -166,8 +166,8 @@ func (in *waitQueue) newLease(
 ) (*inflight.Lease, *member, error) {
 	l := &inflight.Lease{
 		InvisibleMs: cmp.Or(limits.Millis(req.GetInvisible()), minute),
-		MaxAttempts: max(0, cmp.Or(req.GetMaxAttempts(), in.config.RetryMax+1)),
-		Ordered:     req.GetOrdered() || in.config.ConsumeMessageOrderly,
+		MaxAttempts: max(0, cmp.Or(req.GetMaxAttempts(), in.groupConfig.RetryMax+1)),
+		Ordered:     req.GetOrdered() || in.groupConfig.ConsumeMessageOrderly,
 	}
 	dead, fits := deadLetterTopic(in.group.name)
 	if !fits || dead == topic { // Failed messages have no dead-letter topic to go to.
@@ -185,7 +185,7 @@ func (in *waitQueue) newLease(
 	}
 	l.Member = m.Member
 	if req.GetRenew() {
-		l.RenewTimeout = max(int64(max(in.config.ConsumeTimeoutMinutes, 1))*minute, limits.Millis(req.GetMinConsumeTimeout()))
+		l.RenewTimeout = max(int64(max(in.groupConfig.ConsumeTimeoutMinutes, 1))*minute, limits.Millis(req.GetMinConsumeTimeout()))
 	}
 	return l, m, nil
 }
@@ -207,20 +207,20 @@ func (sub *subscription) observeFilter(now int64, filter string) {
 	sub.filter, sub.hasFilter, sub.filterMatched = filter, true, sub.filterMatched && filter == sub.filter
 }
 
-func (w *waiter) readsQueue(q *queue) bool {
+func (w *leaseCall) readsQueue(q *queue) bool {
 	return q.isReadable && (w.req.QueueId == nil || q.id == w.req.GetQueueId() || q.source != receipt.Original)
 }
 
 // tryLease leases a suspect message or a batch of others, and reports whether it got anything.
-func (w *waiter) tryLease(now int64) bool {
+func (w *leaseCall) tryLease(now int64) bool {
 	sub, s := w.sub, w.sub.group.session
-	if s.saver.closed.Load() || w.lease.IsBlockedBySuspect(now) || s.classic.OwnsGroup(sub.group.name) {
+	if s.saver.closed.Load() || w.lease.IsBlockedBySuspect(now) || s.classic.IsClassicGroup(sub.group.name) {
 		return false
 	}
-	if w.lease.Ordered && !s.owner.mayServeOrdered() {
+	if w.lease.Ordered && !s.owner.isSoleCoordinator() {
 		return false
 	}
-	w.lease.Delivery, w.lease.MaxOpen = s.receipts.nextDelivery(), s.usage.maxUnfinished()
+	w.lease.DeliveryID, w.lease.MaxOpenPerQueue = s.receipts.nextDeliveryID(), s.usage.maxOpenPerQueue()
 	for _, alone := range [...]bool{sub.suspectsFirst, !sub.suspectsFirst} {
 		w.takeRoundRobin(now, alone)
 		if len(w.leasedRuns) > 0 {
@@ -231,7 +231,7 @@ func (w *waiter) tryLease(now int64) bool {
 	return false
 }
 
-func (w *waiter) takeRoundRobin(now int64, alone bool) {
+func (w *leaseCall) takeRoundRobin(now int64, alone bool) {
 	sub, room := w.sub, int(cmp.Or(w.req.GetMaxMessages(), defaultBatch))
 	if alone {
 		room = 1
@@ -256,7 +256,7 @@ func (w *waiter) takeRoundRobin(now int64, alone bool) {
 	}
 }
 
-func (w *waiter) addRuns(q *queue, runs []inflight.Run) (count int) {
+func (w *leaseCall) addRuns(q *queue, runs []inflight.Run) (count int) {
 	for _, r := range runs {
 		count, w.leasedAt = count+int(r.Count), time.Now()
 		w.waitQueue.group.session.saver.markDirty()
@@ -270,7 +270,7 @@ func (w *waiter) addRuns(q *queue, runs []inflight.Run) (count int) {
 	return count
 }
 
-func (w *waiter) wait(ctx context.Context, d time.Duration) (err error) {
+func (w *leaseCall) wait(ctx context.Context, d time.Duration) (err error) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -286,19 +286,19 @@ func (w *waiter) wait(ctx context.Context, d time.Duration) (err error) {
 	if len(w.leasedRuns) > 0 {
 		err = nil // The final snapshot has these leases, so they are valid.
 	}
-	return cmp.Or(err, w.waitQueue.refusal)
+	return cmp.Or(err, w.waitQueue.consumeDeniedErr)
 }
 
-func (w *waiter) wake() {
-	if w.element == nil {
+func (w *leaseCall) wake() {
+	if w.waitListElement == nil {
 		return
 	}
 	in := w.waitQueue
-	in.waiters.Remove(w.element)
+	in.waiters.Remove(w.waitListElement)
 	if in.waiters.Len() == 0 && in.timer != nil {
 		in.timer.Stop()
 	}
-	w.element = nil
+	w.waitListElement = nil
 	if w.member != nil {
 		w.member.waitingCalls--
 		w.member.SeenAt = max(w.member.SeenAt, in.group.session.now()-memberTimeout/2) // Keep it until its next call.
@@ -312,7 +312,7 @@ func (w *waiter) wake() {
 }
 
 // releaseLeases ends the leases of a response that was not sent.
-func (w *waiter) releaseLeases() {
+func (w *leaseCall) releaseLeases() {
 	sub := w.sub
 	w.waitQueue.group.mu.Lock()
 	defer w.waitQueue.group.mu.Unlock()
@@ -339,13 +339,13 @@ func (sub *subscription) serveWaiters(now int64) {
 	if sub.waiters.Len() == 0 {
 		return
 	}
-	sub.refresh()
-	if sub.refusal != nil {
-		sub.wakeAll(func(*waiter) bool { return true })
+	sub.applyTables()
+	if sub.consumeDeniedErr != nil {
+		sub.wakeAll(func(*leaseCall) bool { return true })
 	}
 	ready, later := sub.dueQueues(now, make([]*queue, 0, defaultBatch))
 	for e := sub.waiters.Front(); e != nil && len(ready) > 0; {
-		w, _ := e.Value.(*waiter)
+		w, _ := e.Value.(*leaseCall)
 		e = e.Next()
 		if !slices.ContainsFunc(ready, w.readsQueue) {
 			continue
@@ -375,7 +375,7 @@ func (sub *subscription) serveAfter(d time.Duration) {
 // dueQueues appends the queues that may have a message to lease now, and returns when the next one becomes due.
 func (sub *subscription) dueQueues(now int64, ready []*queue) (_ []*queue, later int64) {
 	later = inflight.Never
-	limit := sub.group.session.usage.maxUnfinished()
+	limit := sub.group.session.usage.maxOpenPerQueue()
 	for _, q := range sub.queues {
 		if at := q.NextDue(limit); at > now {
 			later = min(later, at)

@@ -101,7 +101,7 @@ func (w *listeners) replace(l *listener, down time.Duration) {
 }
 
 func (w *listeners) step(troubled bool) {
-	older := w.c.snapshots.Latest().Data
+	older := w.c.snapshotFile.Latest().Data
 	pass(time.Second)
 	if troubled && w.IntN(2) == 0 {
 		id := w.Int32N(2)
@@ -121,7 +121,7 @@ func (w *listeners) step(troubled bool) {
 	case n < 5:
 		w.handOver(time.Duration(w.IntN(3)) * time.Second)
 	case n < 9 && (w.ordered || !w.gentle) && older != nil:
-		w.restart([][]byte{older, w.c.snapshots.Latest().Data}[w.IntN(2)], w.log.ReadableOffset)
+		w.restart([][]byte{older, w.c.snapshotFile.Latest().Data}[w.IntN(2)], w.log.ReadableOffset)
 	case n < 10 && !w.gentle:
 		w.replace(&w.members[w.IntN(len(w.members))], time.Second)
 	}

@@ -27,17 +27,17 @@ var (
 type liteGroup struct {
 	waitQueue
 
-	parent        string
-	state         *lite.Group
-	resentIndex   *resend.LiteIndex          // nil: the group has no resent dead letters
-	waitersOf     map[*lite.Member][]*waiter // the waiters by member, the oldest first
-	lossWatches   map[*lite.Member]lossWatch
-	appliedTables [2]*table.Table // the tables from which the settings were taken
-	nextWarningAt int64           // the earliest time of the next warning about a limit
+	parent           string
+	state            *lite.Group
+	resentIndex      *resend.LiteIndex             // nil: the group has no resent dead letters
+	waitersOf        map[*lite.Member][]*leaseCall // the waiters by member, the oldest first
+	lostTopicWatches map[*lite.Member]lostTopicWatch
+	appliedTables    [2]*table.Table // the tables from which the settings were taken
+	nextWarningAt    int64           // the earliest time of the next warning about a limit
 
 	seenChangeCount uint64 // the last value of state.ChangeCount
-	// changedAt is the stamp of the last snapshot that may lack a change for which calls wait; 0: there was none.
-	changedAt int64
+	// lastChangeStamp is the stamp of the last snapshot that may lack a change for which calls wait; 0: there was none.
+	lastChangeStamp int64
 }
 
 // isValidLiteReceipt reports whether a receipt is of an ordinary topic, or of the one queue that a lite topic has.
@@ -54,8 +54,8 @@ func (s *session) liteParentOf(name string) string {
 	return ""
 }
 
-// checkBinding returns why a group cannot read the lite topics of a parent topic, or nil.
-func (s *session) checkBinding(name, parent string) error {
+// checkLiteBinding returns why a group cannot read the lite topics of a parent topic, or nil.
+func (s *session) checkLiteBinding(name, parent string) error {
 	switch bound := s.liteParentOf(name); {
 	case bound == "":
 		return errNoLiteGroup.With("group", name).
@@ -79,7 +79,7 @@ func (g *group) liteGroupOf(parent string) *liteGroup {
 
 // withLiteGroup calls f with a lite group, refreshed and locked. It binds the group to the parent topic if necessary.
 func (s *session) withLiteGroup(name, parent string, f func(*liteGroup) error) error {
-	if err := s.checkBinding(name, parent); err != nil {
+	if err := s.checkLiteBinding(name, parent); err != nil {
 		return err
 	}
 	return s.useGroup(name, func(g *group) error {
@@ -90,7 +90,7 @@ func (s *session) withLiteGroup(name, parent string, f func(*liteGroup) error) e
 			g.bindLite(parent, nil)
 		}
 		g.lite.usedAt = g.usedAt
-		g.lite.refresh()
+		g.lite.applyTables()
 		return f(g.lite)
 	})
 }
@@ -104,7 +104,7 @@ func (g *group) bindLite(parent string, callers []uint64) {
 	}
 	g.lite = &liteGroup{
 		waitQueue: waitQueue{group: g, usedAt: s.now()}, parent: parent,
-		waitersOf: map[*lite.Member][]*waiter{}, lossWatches: map[*lite.Member]lossWatch{},
+		waitersOf: map[*lite.Member][]*leaseCall{}, lostTopicWatches: map[*lite.Member]lostTopicWatch{},
 	}
 	g.lite.state = lite.NewGroup(lite.Options{
 		GroupName: g.name, Origin: s.lite.snapshotOrigin, TotalSubscriptions: &s.lite.subscriptionCount,
@@ -123,9 +123,9 @@ func (g *group) bindLite(parent string, callers []uint64) {
 // close ends the lite state. Members that still run subscribe again, as their tokens no longer count.
 func (lg *liteGroup) close() {
 	g := lg.group
-	lg.refresh()
-	lg.wakeAll(func(*waiter) bool { return true })
-	lg.endWatches(func(*lite.Member, lossWatch) bool { return true })
+	lg.applyTables()
+	lg.wakeAll(func(*leaseCall) bool { return true })
+	lg.endWatches(func(*lite.Member, lostTopicWatch) bool { return true })
 	lg.state.Close()
 	lg.recordDropped(lg.snapshotTopicName())
 	g.lite = nil
@@ -134,8 +134,8 @@ func (lg *liteGroup) close() {
 	})
 }
 
-// refresh applies the settings of the group and of the parent topic.
-func (lg *liteGroup) refresh() {
+// applyTables applies the settings of the group and of the parent topic.
+func (lg *liteGroup) applyTables() {
 	s := lg.group.session
 	topics, groups := s.opts.Tables.Snapshot(entry.Topics), s.opts.Tables.Snapshot(entry.Groups)
 	if lg.appliedTables == [...]*table.Table{topics, groups} {
@@ -143,29 +143,29 @@ func (lg *liteGroup) refresh() {
 	}
 	lg.appliedTables = [...]*table.Table{topics, groups}
 	lg.setConfig(groups)
-	lg.setRefusal(lg.parent, readableQueueCount(topics.Topic(lg.parent)))
-	if err := s.checkBinding(lg.group.name, lg.parent); err != nil {
-		lg.refusal = err
+	lg.setReadAccess(lg.parent, readableQueueCount(topics.Topic(lg.parent)))
+	if err := s.checkLiteBinding(lg.group.name, lg.parent); err != nil {
+		lg.consumeDeniedErr = err
 	}
-	if lg.state.Configure(rocketmq.LiteGroupOf(lg.config.Attributes)) {
-		lg.offerAll()
+	if lg.state.Configure(rocketmq.LiteGroupOf(lg.groupConfig.Attributes)) {
+		lg.offerAllTopics()
 	}
 }
 
 // sweep forgets silent members, and serves the calls that a limit has kept waiting.
 func (lg *liteGroup) sweep(now int64) {
-	if lg.group.session.checkBinding(lg.group.name, lg.parent) != nil || lg.isExpired(now, 0) {
+	if lg.group.session.checkLiteBinding(lg.group.name, lg.parent) != nil || lg.isExpired(now, 0) {
 		lg.close()
 		return
 	}
-	lg.refresh()
+	lg.applyTables()
 	for m := range lg.waitersOf {
 		m.Touch(now)
 	}
 	lg.state.Expire(now)
-	lg.endWatches(func(m *lite.Member, w lossWatch) bool { return lg.state.FindMember(w.clientID) != m })
+	lg.endWatches(func(m *lite.Member, w lostTopicWatch) bool { return lg.state.FindMember(w.clientID) != m })
 	lg.saveIfChanged()
-	lg.serve(now)
+	lg.serveWaiters(now)
 	for m := range lg.waitersOf {
 		lg.serveMember(now, m)
 	}
@@ -180,12 +180,12 @@ func (lg *liteGroup) leave(id string, now int64) {
 		}
 		lg.state.Leave(m)
 		lg.saveIfChanged()
-		lg.serve(now)
+		lg.serveWaiters(now)
 	}
 }
 
-// offerAll offers every lite topic that has messages. The leases then find out which of them have unread ones.
-func (lg *liteGroup) offerAll() {
+// offerAllTopics offers every lite topic that has messages. The leases then find out which of them have unread ones.
+func (lg *liteGroup) offerAllTopics() {
 	x := &lg.group.session.lite
 	x.mu.RLock()
 	defer x.mu.RUnlock()

@@ -12,7 +12,7 @@ import (
 )
 
 // crashNow starts the next master from what the present one has saved at this moment.
-func (r *rig) crashNow() { r.restart(r.c.snapshots.Latest().Data, r.log.ReadableOffset) }
+func (r *rig) crashNow() { r.restart(r.c.snapshotFile.Latest().Data, r.log.ReadableOffset) }
 
 func TestALiteConsumerIsServedSoonAfterACrash(t *testing.T) {
 	const first, second = 7, 8

@@ -12,11 +12,11 @@ import (
 
 // liteIndex is what the lite groups of a session have in common.
 type liteIndex struct {
-	snapshotOrigin    lite.SnapshotOrigin // set before the session serves
-	openTopics        quota               // counts the lite topics that have messages in flight
-	subscriptionCount atomic.Int64        // counts the pairs of member and lite topic
-	peakCounts        [2]int64            // the highest values of these two counts, for hasShrunk
-	replicatedStamp   atomic.Int64        // enough nodes have saved a snapshot after this stamp
+	snapshotOrigin     lite.SnapshotOrigin // set before the session serves
+	inFlightTopicQuota quota               // counts the lite topics that have messages in flight
+	subscriptionCount  atomic.Int64        // counts the pairs of member and lite topic
+	peakCounts         [2]int64            // the highest values of these two counts, for hasShrunk
+	replicatedStamp    atomic.Int64        // enough nodes have saved a snapshot after this stamp
 
 	mu      sync.RWMutex // guards parents, and is taken after a group's lock
 	parents map[string]*liteParent
@@ -28,7 +28,7 @@ const minShrinkPeak = 256
 // hasShrunk reports whether the number of lite topics in flight, or of subscriptions, has fallen sharply. Without a new
 // base, an idle coordinator would keep their records for ever. Only the session's own goroutine calls it.
 func (x *liteIndex) hasShrunk() (ended bool) {
-	for i, count := range [...]int64{x.openTopics.Load(), x.subscriptionCount.Load()} {
+	for i, count := range [...]int64{x.inFlightTopicQuota.Load(), x.subscriptionCount.Load()} {
 		if x.peakCounts[i] = max(x.peakCounts[i], count); x.peakCounts[i] >= max(minShrinkPeak, 4*count) {
 			x.peakCounts[i], ended = count, true
 		}
@@ -96,9 +96,9 @@ func (s *session) liteSubscriberGroups(parent, name string) (groups []string) {
 	return groups
 }
 
-// liteUpdate is a change in the bounds of a lite topic.
-type liteUpdate struct {
-	topic, name string // the names of the light queue and of the lite topic
+// liteBoundsUpdate is a change in the bounds of a lite topic.
+type liteBoundsUpdate struct {
+	queueName, name string // the names of the light queue and of the lite topic
 	storageclient.Bounds
 	// previousMin is the first offset that the session knew before, or else Min.
 	previousMin int64
@@ -106,7 +106,7 @@ type liteUpdate struct {
 
 // updateLiteBounds takes the lite topics out of what a watch has reported, and serves their members.
 func (s *session) updateLiteBounds(ends storageclient.Ends) {
-	var byParent map[string][]liteUpdate
+	var byParent map[string][]liteBoundsUpdate
 	var gone []string
 	for topic, queues := range ends {
 		parent, name, isLite := lite.SplitQueueName(topic)
@@ -119,9 +119,9 @@ func (s *session) updateLiteBounds(ends storageclient.Ends) {
 		case b.Max == 0:
 			gone = append(gone, topic)
 		case byParent == nil:
-			byParent = map[string][]liteUpdate{parent: {{topic, name, b, b.Min}}}
+			byParent = map[string][]liteBoundsUpdate{parent: {{topic, name, b, b.Min}}}
 		default:
-			byParent[parent] = append(byParent[parent], liteUpdate{topic, name, b, b.Min})
+			byParent[parent] = append(byParent[parent], liteBoundsUpdate{topic, name, b, b.Min})
 		}
 	}
 	s.forgetLite(gone...)
@@ -138,27 +138,27 @@ func (s *session) updateLiteBounds(ends storageclient.Ends) {
 	}
 }
 
-func (lg *liteGroup) updateBounds(now int64, all []liteUpdate) {
+func (lg *liteGroup) updateBounds(now int64, all []liteBoundsUpdate) {
 	for _, update := range all {
 		if update.Min > update.previousMin {
 			lg.countRemovedUnread(update)
 		}
-		if sub := lg.group.topics[update.topic]; sub != nil {
+		if sub := lg.group.topics[update.queueName]; sub != nil {
 			if sub.setLiteBounds(update.Bounds); !sub.isDueOrSetTimer(now) {
 				continue
 			}
 		}
 		lg.state.Offer(update.name)
 	}
-	lg.serve(now)
+	lg.serveWaiters(now)
 }
 
 // countRemovedUnread counts what retention has just taken from a lite topic to which the group subscribes, but of which
 // it has got nothing yet. Later, these messages would look as if they were from before the group's time.
-func (lg *liteGroup) countRemovedUnread(update liteUpdate) {
-	s, q := lg.group.session, groupQueue{lg.group.name, update.topic, 0}
+func (lg *liteGroup) countRemovedUnread(update liteBoundsUpdate) {
+	s, q := lg.group.session, groupQueue{lg.group.name, update.queueName, 0}
 	at, _ := s.groupOffset(q)
-	sub := lg.group.topics[update.topic]
+	sub := lg.group.topics[update.queueName]
 	hasBegun := at.Offset != entry.NoOffset || sub != nil && sub.queues[0].Next() > 0
 	if hasBegun || !lg.state.IsSubscribedOrWildcard(update.name) {
 		return
@@ -166,7 +166,7 @@ func (lg *liteGroup) countRemovedUnread(update liteUpdate) {
 	if s.countsAllRemovedAsLost(q.group, q.topic) {
 		update.previousMin = 0
 	}
-	if s.owner.isRetentionFinal() {
+	if s.owner.countsRetentionLosses() {
 		s.countRetentionLoss(q, at.ResetEpoch, update.Min,
 			func(from, to int64) int64 { return max(0, to-max(from, update.previousMin)) })
 	}
@@ -206,7 +206,7 @@ func (s *session) offerResetLiteTopic(name, topic string) {
 	s.withGroup(name, func(g *group) {
 		if lg := g.liteGroupOf(parent); lg != nil {
 			lg.state.Offer(liteTopic)
-			lg.serve(s.now())
+			lg.serveWaiters(s.now())
 		}
 	})
 }

@@ -21,15 +21,15 @@ const liteReserve, liteShare = 10_000, 1000
 var errRepeatLite = errdefs.New(errdefs.FailedPrecondition, "REPEAT_LITE_TOPICS",
 	"the coordinator may not know the lite topics of the member").WithRemedy("repeat them with SyncLite")
 
-// liteCall is the part of a waiter that asks for lite topics.
-type liteCall struct {
+// liteLeaseCall is the part of a waiter that asks for lite topics.
+type liteLeaseCall struct {
 	group      *liteGroup
 	member     *lite.Member
 	lostTopics []string // the lite topics that other members have taken
 }
 
 // leaseLiteOrWait is leaseOrWait for a request for lite topics.
-func (s *session) leaseLiteOrWait(req *configsyncv1.LeaseRequest) (w *waiter, err error) {
+func (s *session) leaseLiteOrWait(req *configsyncv1.LeaseRequest) (w *leaseCall, err error) {
 	err = s.withLiteGroup(req.GetGroup(), req.GetTopic(), func(lg *liteGroup) (err error) {
 		w, err = lg.leaseOrWait(s.now(), req)
 		return err
@@ -37,12 +37,12 @@ func (s *session) leaseLiteOrWait(req *configsyncv1.LeaseRequest) (w *waiter, er
 	return w, err
 }
 
-func (lg *liteGroup) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*waiter, error) {
-	w, err := lg.newWaiter(now, req)
+func (lg *liteGroup) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*leaseCall, error) {
+	w, err := lg.newLeaseCall(now, req)
 	if err != nil {
 		return nil, err
 	}
-	w.lite, w.lease.Ordered = liteCall{group: lg, member: lg.state.Join(req.GetClientId(), now)}, true
+	w.lite, w.lease.Ordered = liteLeaseCall{group: lg, member: lg.state.Join(req.GetClientId(), now)}, true
 	if !w.lite.member.AcceptsToken(req.GetLiteToken(), now) {
 		return nil, errRepeatLite
 	}
@@ -59,7 +59,7 @@ func (lg *liteGroup) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*wa
 
 // repeatAttempt gives a call what an earlier request with its attempt id still holds. That needs a search, which most
 // calls are spared. The attempt ids of the members are not in a snapshot, so a new session searches once for each.
-func (lg *liteGroup) repeatAttempt(now int64, w *waiter) {
+func (lg *liteGroup) repeatAttempt(now int64, w *leaseCall) {
 	m := w.lite.member
 	if !w.lease.MayRepeatAttempt() || !w.req.GetRenew() && !m.MayHaveAttempt(w.lease.AttemptID, now) {
 		return
@@ -68,28 +68,28 @@ func (lg *liteGroup) repeatAttempt(now int64, w *waiter) {
 	lg.repeatResent(now, w)
 	for _, sub := range lg.group.topics {
 		if of, name := sub.liteTopic(); of == lg && lg.state.DeliversTo(m, name) {
-			sub.refresh()
+			sub.applyTables()
 			w.addLiteRuns(sub, sub.queues[0].RepeatAttempt(now, w.lease))
 		}
 	}
 }
 
 // removeWaiter removes a call that has stopped waiting from its member's calls.
-func (lg *liteGroup) removeWaiter(w *waiter) {
+func (lg *liteGroup) removeWaiter(w *leaseCall) {
 	m := w.lite.member
 	m.Touch(lg.group.session.now())
-	lg.waitersOf[m] = slices.DeleteFunc(lg.waitersOf[m], func(other *waiter) bool { return other == w })
+	lg.waitersOf[m] = slices.DeleteFunc(lg.waitersOf[m], func(other *leaseCall) bool { return other == w })
 	if len(lg.waitersOf[m]) == 0 {
 		delete(lg.waitersOf, m)
 	}
 }
 
 // tryLease leases from the ready lite topics of a member, and reports whether the call has got anything to answer with.
-func (lg *liteGroup) tryLease(now int64, w *waiter) bool {
+func (lg *liteGroup) tryLease(now int64, w *leaseCall) bool {
 	s, m := lg.group.session, w.lite.member
 	w.lite.lostTopics = m.TakeLostTopics()
-	if s.saver.closed.Load() || !s.owner.mayServeOrdered() || w.lease.IsBlockedBySuspect(now) ||
-		s.classic.OwnsGroup(lg.group.name) {
+	if s.saver.closed.Load() || !s.owner.isSoleCoordinator() || w.lease.IsBlockedBySuspect(now) ||
+		s.classic.IsClassicGroup(lg.group.name) {
 		return len(w.lite.lostTopics) > 0
 	}
 	var refused []string // These lite topics go to the end of the ready list, as too many are in flight.
@@ -135,10 +135,10 @@ func (lg *liteGroup) requeue(now int64, m *lite.Member, names []string) {
 
 // takeLite leases from a lite topic, and returns how many more messages fit into the response. isLeft says that the
 // lite topic has a message which needs a response of its own.
-func (w *waiter) takeLite(now int64, sub *subscription, room int) (_ int, isLeft bool) {
+func (w *leaseCall) takeLite(now int64, sub *subscription, room int) (_ int, isLeft bool) {
 	s, q := sub.group.session, sub.queues[0]
 	l := *w.lease // a lease is saved with its subscription, so each lite topic gets its own
-	l.Delivery, l.MaxOpen = s.receipts.nextDelivery(), s.usage.maxUnfinished()
+	l.DeliveryID, l.MaxOpenPerQueue = s.receipts.nextDeliveryID(), s.usage.maxOpenPerQueue()
 	isFirst := len(w.leasedRuns) == 0
 	taken := w.addLiteRuns(sub, q.Take(now, &l, room, false))
 	if taken == 0 && isFirst && w.addLiteRuns(sub, q.TakeSuspect(now, &l)) > 0 {
@@ -151,7 +151,7 @@ func (w *waiter) takeLite(now int64, sub *subscription, room int) (_ int, isLeft
 	return room - taken, taken == 0 && isDue && !isFirst
 }
 
-func (w *waiter) addLiteRuns(sub *subscription, runs []inflight.Run) (count int) {
+func (w *leaseCall) addLiteRuns(sub *subscription, runs []inflight.Run) (count int) {
 	first := len(w.leasedRuns)
 	count = w.addRuns(sub.queues[0], runs)
 	for _, r := range w.leasedRuns[first:] {
@@ -168,12 +168,12 @@ func (lg *liteGroup) openSubscription(name string) (_ *subscription, err error) 
 		sub.setLiteBounds(b)
 	} else if max(g.session.savedLiteOffset(g.name, topic), b.Min) >= b.Max {
 		return nil, nil
-	} else if len(g.topics) >= liteShare && g.session.lite.openTopics.Load() >= maxCount-liteReserve {
+	} else if len(g.topics) >= liteShare && g.session.lite.inFlightTopicQuota.Load() >= maxCount-liteReserve {
 		return nil, limits.ErrFull
 	} else if sub, err = g.subscribe(snapshot.Subscription{Topic: topic}); err != nil {
 		return nil, err
 	}
-	sub.refresh()
+	sub.applyTables()
 	return sub, nil
 }
 
@@ -183,18 +183,18 @@ func (s *session) savedLiteOffset(group, topic string) int64 {
 	return max(at.Offset, 0)
 }
 
-// serve leases for the waiting calls of the members that were offered a lite topic.
-func (lg *liteGroup) serve(now int64) {
-	lg.refresh()
-	if lg.refusal != nil {
-		lg.wakeAll(func(*waiter) bool { return true })
+// serveWaiters leases for the waiting calls of the members that were offered a lite topic.
+func (lg *liteGroup) serveWaiters(now int64) {
+	lg.applyTables()
+	if lg.consumeDeniedErr != nil {
+		lg.wakeAll(func(*leaseCall) bool { return true })
 	}
 	for m := lg.state.NextMemberToServe(); m != nil; m = lg.state.NextMemberToServe() {
-		lg.serveWatch(m)
+		lg.wakeLostTopicWatch(m)
 		lg.serveMember(now, m)
 	}
 	for e := lg.waiters.Front(); e != nil && lg.state.HasWildcardReady(); {
-		w, _ := e.Value.(*waiter)
+		w, _ := e.Value.(*leaseCall)
 		if e = e.Next(); lg.tryLease(now, w) {
 			w.wake()
 		}
@@ -209,7 +209,7 @@ func (lg *liteGroup) serveMember(now int64, m *lite.Member) {
 
 // releaseLiteLeases ends the leases of a response that was not sent. A loss is reported again when the member repeats
 // its lite topics.
-func (w *waiter) releaseLiteLeases() {
+func (w *leaseCall) releaseLiteLeases() {
 	g := w.waitQueue.group
 	for _, r := range w.leasedRuns {
 		if r.GetLiteTopic() == "" {

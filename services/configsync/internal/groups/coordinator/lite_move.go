@@ -84,7 +84,7 @@ func (ld *leader) resolveLiteStart(ctx context.Context, topic string, start *con
 func (ld *leader) nextLiteOffset(group, topic string) int64 {
 	reached := int64(math.MaxInt64)
 	isOpen := ld.withSubscription(group, topic, false, func(sub *subscription) {
-		if sub.refresh(); sub.queues[0].OpenCount() == 0 {
+		if sub.applyTables(); sub.queues[0].OpenCount() == 0 {
 			reached = sub.queues[0].Next()
 		}
 	})

@@ -31,7 +31,7 @@ func (sub *subscription) liteTopic() (_ *liteGroup, name string) {
 func (sub *subscription) startLite(callers []uint64) {
 	s := sub.group.session
 	parent, name, _ := lite.SplitQueueName(sub.topic())
-	sub.queue(receipt.Original, 0).SetOrdered()
+	sub.ensureQueue(receipt.Original, 0).SetOrdered()
 	sub.queues = sub.queues[:1]
 	sub.queues[0].ShortenRecoveryWait(s.lite.snapshotOrigin.TakenAt - briefWork)
 	if lg := sub.group.liteGroupOf(parent); lg != nil && s.isRecovering() {
@@ -61,15 +61,15 @@ func (sub *subscription) serveLite(now int64) {
 	if lg == nil || sub.group.topics[sub.topic()] != sub {
 		return
 	}
-	if sub.refresh(); sub.isDueOrSetTimer(now) {
+	if sub.applyTables(); sub.isDueOrSetTimer(now) {
 		lg.state.Offer(name)
-		lg.serve(now)
+		lg.serveWaiters(now)
 	}
 }
 
 // isDueOrSetTimer reports whether a lite topic may have a message to lease now. If not, it sets the timer.
 func (sub *subscription) isDueOrSetTimer(now int64) (isDue bool) {
-	at := sub.queues[0].NextDue(sub.group.session.usage.maxUnfinished())
+	at := sub.queues[0].NextDue(sub.group.session.usage.maxOpenPerQueue())
 	if at > now && at != inflight.Never {
 		sub.serveAfter(time.Duration(at-now) * time.Millisecond)
 	} else if sub.timer != nil {
@@ -95,10 +95,10 @@ func (sub *subscription) isLiteExpired(now int64) bool {
 	}
 	idle, q := now-sub.usedAt, sub.queues[0]
 	if sub.isIdleLite() {
-		due := q.NextDue(sub.group.session.usage.maxUnfinished())
+		due := q.NextDue(sub.group.session.usage.maxOpenPerQueue())
 		return idle > liteLinger && (due <= now || due == inflight.Never)
 	}
 	lg, name := sub.liteTopic()
 	return idle > idleTimeout && (lg == nil || lg.state.ReaderCount(name) == 0) && q.FirstUnfinished() <= q.committed &&
-		q.Summarize(now, map[string]int32{}).Invisible == 0
+		q.Summarize(now, map[string]int32{}).InvisibleCount == 0
 }

@@ -39,7 +39,7 @@ func (ld *leader) indexResentOf(ctx context.Context, g *group) error {
 	var index *resend.LiteIndex
 	var next *storagev1.GetRequest
 	g.withLockIfLive(func(g *group) {
-		if g.lite != nil && g.lite.openResent() {
+		if g.lite != nil && g.lite.subscribeToResent() {
 			index, next = g.lite.resentIndex, g.lite.resentIndex.NextRead()
 		}
 	})
@@ -62,8 +62,8 @@ func (ld *leader) indexResentOf(ctx context.Context, g *group) error {
 	return nil
 }
 
-// openResent reports whether the group has unfinished resent messages. If so, it subscribes to and indexes them.
-func (lg *liteGroup) openResent() bool {
+// subscribeToResent reports whether the group has unfinished resent messages. If so, it subscribes to and indexes them.
+func (lg *liteGroup) subscribeToResent() bool {
 	g, topic := lg.group, receipt.Retry.Topic(lg.group.name, lg.parent)
 	g.session.mu.RLock()
 	end := g.session.queueEnds.Max(topic, 0)
@@ -81,8 +81,8 @@ func (lg *liteGroup) openResent() bool {
 	}
 	sub := g.topics[lg.parent]
 	sub.usedAt = max(sub.usedAt, lg.usedAt)
-	q := sub.queue(receipt.Retry, 0)
-	if sub.refresh(); !lg.resentIndex.IsValidFor(&q.Queue) {
+	q := sub.ensureQueue(receipt.Retry, 0)
+	if sub.applyTables(); !lg.resentIndex.IsValidFor(&q.Queue) {
 		lg.resentIndex = resend.NewLiteIndex(g.name, lg.parent, &q.Queue)
 	}
 	return true
@@ -94,8 +94,8 @@ func (lg *liteGroup) resentQueue() *queue {
 		return nil
 	}
 	sub := lg.group.topics[lg.parent]
-	q := sub.queue(receipt.Retry, 0)
-	if sub.refresh(); !q.isReadable || !lg.resentIndex.IsValidFor(&q.Queue) {
+	q := sub.ensureQueue(receipt.Retry, 0)
+	if sub.applyTables(); !q.isReadable || !lg.resentIndex.IsValidFor(&q.Queue) {
 		return nil
 	}
 	return q
@@ -105,7 +105,7 @@ func (lg *liteGroup) resentQueue() *queue {
 func (g *group) offerResent() {
 	if lg := g.lite; lg.resentQueue() != nil {
 		lg.resentIndex.OfferDue(g.session.now(), lg.state.Offer)
-		lg.serve(g.session.now())
+		lg.serveWaiters(g.session.now())
 	}
 }
 
@@ -118,7 +118,7 @@ func (lg *liteGroup) offerNextResent(offset int64) {
 
 // takeResent leases the first resent message of the member's first ready lite topic if it is due. It returns how many
 // more messages fit into the response.
-func (lg *liteGroup) takeResent(now int64, w *waiter, name string, room int) int {
+func (lg *liteGroup) takeResent(now int64, w *leaseCall, name string, room int) int {
 	q := lg.resentQueue()
 	if q == nil {
 		return room
@@ -132,7 +132,7 @@ func (lg *liteGroup) takeResent(now int64, w *waiter, name string, room int) int
 		return 0 // The next answer begins with this lite topic.
 	}
 	l := *w.lease
-	l.Delivery, l.Ordered = lg.group.session.receipts.nextDelivery(), false
+	l.DeliveryID, l.Ordered = lg.group.session.receipts.nextDeliveryID(), false
 	taken := w.addRuns(q, q.TakeOffset(now, &l, offset))
 	if taken > 0 && (goesAlone || taken == room) {
 		// The lite topic may have more to give, but a backlog of copies must not keep the other lite topics waiting.
@@ -144,7 +144,7 @@ func (lg *liteGroup) takeResent(now int64, w *waiter, name string, room int) int
 }
 
 // repeatResent gives a call the resent messages that an earlier request with its attempt id still holds.
-func (lg *liteGroup) repeatResent(now int64, w *waiter) {
+func (lg *liteGroup) repeatResent(now int64, w *leaseCall) {
 	if q := lg.resentQueue(); q != nil {
 		w.addRuns(q, slices.DeleteFunc(q.RepeatAttempt(now, w.lease), func(r inflight.Run) bool {
 			return !lg.state.DeliversTo(w.lite.member, lg.resentIndex.LiteTopicAt(r.Offset))

@@ -15,19 +15,19 @@ import (
 // snapshotTopicName is the topic name under which a snapshot keeps the lite group's parent topic and callers.
 func (lg *liteGroup) snapshotTopicName() string { return rocketmq.LiteQueue(lg.parent, "") }
 
-// save adds to a snapshot what has changed in the lite group, or all of it.
-func (lg *liteGroup) save(now int64, out *sweepResult) {
+// addToSnapshot adds to a snapshot what has changed in the lite group, or all of it.
+func (lg *liteGroup) addToSnapshot(now int64, out *sweepResult) {
 	lg.saveQueues(now, lg.snapshotTopicName(), nil, 0, out)
-	out.liteRows = lg.state.AppendRows(out.liteRows, out.isBase)
+	out.liteRows = lg.state.AppendRows(out.liteRows, out.isFullSnapshot)
 }
 
 // saveIfChanged asks for a snapshot if subscriptions have changed. It returns the stamp for awaitReplicated.
 func (lg *liteGroup) saveIfChanged() (changedAt int64) {
 	if s := lg.group.session; lg.seenChangeCount != lg.state.ChangeCount() {
-		lg.seenChangeCount, lg.changedAt = lg.state.ChangeCount(), s.saver.latestStamp.Load()
+		lg.seenChangeCount, lg.lastChangeStamp = lg.state.ChangeCount(), s.saver.latestStamp.Load()
 		s.saver.saveSoon()
 	}
-	return lg.changedAt
+	return lg.lastChangeStamp
 }
 
 // writeWait is how long a change of subscriptions waits for the node's own disk.
@@ -36,7 +36,7 @@ const writeWait = time.Second
 // awaitReplicated waits until this node, and as many peers as a send needs, have a snapshot after a stamp. It returns
 // false if that does not happen soon.
 func (s *session) awaitReplicated(ctx context.Context, after int64) bool {
-	if !s.owner.mayServeOrdered() {
+	if !s.owner.isSoleCoordinator() {
 		return false
 	}
 	if after <= s.lite.replicatedStamp.Load() {
@@ -65,7 +65,7 @@ func (s *session) generationsSince(from *snapshot.Snapshot) int64 {
 	if s.takeover.standbyNeverLed {
 		return 0
 	}
-	return epochs.GenerationOf(s.epochs.Last().Epoch) - epochs.GenerationOf(from.Epoch())
+	return epochs.GenerationOf(s.epochHistory.Last().Epoch) - epochs.GenerationOf(from.Epoch())
 }
 
 // resumeLite gives the members of the resumed lite groups their subscriptions back.
@@ -73,21 +73,21 @@ func (s *session) resumeLite(from *lite.SavedGroups) {
 	for _, g := range s.allGroups() {
 		g.mu.Lock()
 		if lg := g.lite; lg != nil {
-			lg.refresh()
+			lg.applyTables()
 			lg.state.Resume(from, s.now())
 		}
 		g.mu.Unlock()
 	}
 }
 
-func (s *session) liteOriginOf(found foundSnapshots) lite.SnapshotOrigin {
+func (s *session) liteSnapshotOrigin(found foundSnapshots) lite.SnapshotOrigin {
 	from := found.newest
 	// The coordinator of an epoch that the log lacks may have led beside another one, which has taken changes too.
-	wasAlone := slices.ContainsFunc(s.epochs, func(e epochs.Entry) bool { return e.Epoch == from.Epoch() })
+	wasAlone := slices.ContainsFunc(s.epochHistory, func(e epochs.Entry) bool { return e.Epoch == from.Epoch() })
 	return lite.SnapshotOrigin{
 		HasCrashed: s.takeover.afterCrash, WasSoleCoordinator: wasAlone, MayLackChanges: s.hasMissedOtherSite(from),
 		MostPeersSilent: len(found.silentPeers) > max(1, len(s.opts.Peers)/2),
-		IsActingMaster:  !s.owner.mayServeOrdered(),
+		IsActingMaster:  !s.owner.isSoleCoordinator(),
 		TakenAt:         min(0, min(from.TakenAt, from.Version)-s.startedAt.UnixMilli()),
 	}
 }

@@ -33,7 +33,7 @@ func TestTheHoldersOfAnExclusiveLiteTopicKeepTheirTurns(t *testing.T) {
 func (r *rig) changeSite(to int64, fromLast bool) {
 	from := r.snapshot()
 	if r.stop(); fromLast {
-		from = r.c.snapshots.Latest().Data
+		from = r.c.snapshotFile.Latest().Data
 	}
 	r.lineage = append(r.lineage, epochs.Entry{Epoch: epochs.GenerationFloor(to), Start: r.log.ReadableOffset})
 	r.restart(from, r.log.ReadableOffset)
@@ -129,7 +129,7 @@ func TestFrequentSubscriptionsDoNotMoveTheVersionAheadOfTheClock(t *testing.T) {
 		for i := range 200 {
 			r.subscribe("one", fmt.Sprint("a", i))
 		}
-		ahead := time.Until(time.UnixMilli(r.c.snapshots.Latest().Version))
+		ahead := time.Until(time.UnixMilli(r.c.snapshotFile.Latest().Version))
 		r.check(ahead < 10*time.Millisecond, "the version is %v ahead of the clock", ahead)
 	})
 }

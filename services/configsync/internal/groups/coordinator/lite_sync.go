@@ -48,11 +48,11 @@ func (c *Coordinator) SyncLite(
 	}
 	var moves map[string]*configsyncv1.LiteStart
 	err = s.withLiteMember(req, func(lg *liteGroup, m *lite.Member) error {
-		if isUnsubscription(req) && !s.owner.mayServeOrdered() {
+		if isUnsubscription(req) && !s.owner.isSoleCoordinator() {
 			return errNoUnsubscription
 		}
 		rewound, err := lg.state.BeginChange(m, liteChangeOf(req), s.now())
-		moves = liteMovesOf(req, rewound)
+		moves = liteOffsetMovesOf(req, rewound)
 		return err
 	})
 	if err == nil && len(moves) > 0 {
@@ -74,7 +74,7 @@ func (s *session) finishLiteChange(
 		for name := range moves {
 			lg.state.Offer(name)
 		}
-		if s.owner.mayServeOrdered() { // The master does not learn of a change at an acting master.
+		if s.owner.isSoleCoordinator() { // The master does not learn of a change at an acting master.
 			resp.Token, resp.Intact = m.SyncToken(), m.InheritedSafeChanges()
 		}
 		if req.GetListHeld() {
@@ -100,7 +100,7 @@ func (s *session) withLiteMember(req *configsyncv1.SyncLiteRequest, f func(*lite
 		if _, err := lg.group.touchMember(req.GetClientId(), now); err != nil {
 			return err
 		}
-		defer lg.serve(now)
+		defer lg.serveWaiters(now)
 		defer lg.saveIfChanged()
 		return f(lg, lg.state.Join(req.GetClientId(), now))
 	})
@@ -123,8 +123,8 @@ func liteChangeOf(req *configsyncv1.SyncLiteRequest) lite.Change {
 	return c
 }
 
-// liteMovesOf returns where the group goes on in the lite topics whose offsets a request moves.
-func liteMovesOf(req *configsyncv1.SyncLiteRequest, rewound []string) map[string]*configsyncv1.LiteStart {
+// liteOffsetMovesOf returns where the group goes on in the lite topics whose offsets a request moves.
+func liteOffsetMovesOf(req *configsyncv1.SyncLiteRequest, rewound []string) map[string]*configsyncv1.LiteStart {
 	moves := map[string]*configsyncv1.LiteStart{}
 	for _, name := range rewound {
 		moves[name] = &configsyncv1.LiteStart{}

@@ -195,7 +195,7 @@ func TestLiteTopicsWaitAtTheLimitAndASmallGroupHasAReserve(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.bind()
 		r.subscribe("one", "a", "b")
-		open := &r.c.session.Load().lite.openTopics
+		open := &r.c.session.Load().lite.inFlightTopicQuota
 		open.Add(maxCount - 1)
 		r.putLite("a", 1)
 		held := r.expectLite("one", "a0")
@@ -334,7 +334,7 @@ func TestACrashGivesNoLiteTopicBackToAMemberThatHasGivenItUp(t *testing.T) {
 		r.snapshot()
 		r.sync("one", &liteRequest{Remove: []string{"a"}, Asked: true})
 		r.sync("one", &liteRequest{Remove: []string{"b"}, Asked: true})
-		snapshot := r.c.snapshots.Latest().Data
+		snapshot := r.c.snapshotFile.Latest().Data
 		r.restart(snapshot, r.log.ReadableOffset)
 		r.putLite("a", 1)
 		r.putLite("b", 1)
@@ -357,7 +357,7 @@ func TestACopyThatHasMissedARemovalBringsNoLiteTopicBack(t *testing.T) {
 			r.sync("one", &liteRequest{Remove: []string{"a"}, Asked: true, CopyId: second})
 			r.sync("one", &liteRequest{Remove: []string{"b"}, Asked: true, CopyId: first})
 			if crashes {
-				r.restart(r.c.snapshots.Latest().Data, r.log.ReadableOffset)
+				r.restart(r.c.snapshotFile.Latest().Data, r.log.ReadableOffset)
 				pass(replayWait * time.Millisecond)
 			}
 			for _, name := range []string{"a", "b", "missed", "listed"} {
@@ -388,7 +388,7 @@ func TestLiteTopicsAreRepeatedAfterAnEpochThatTheLogLacks(t *testing.T) {
 		start := r.log.ReadableOffset
 		r.putLite("b", 1)
 		r.stop()
-		r.restart(r.c.snapshots.Latest().Data, start)
+		r.restart(r.c.snapshotFile.Latest().Data, start)
 		_, err = r.tryLite("one", &request{LiteToken: token})
 		r.check(errors.Is(err, errRepeatLite), "after another master's log has prevailed: %v", err)
 	})
@@ -420,7 +420,7 @@ func TestOlderReleasesGetASnapshotWithoutLiteTopics(t *testing.T) {
 		r.put("T", 0, 1)
 		r.expect(&request{Group: "plain"}, 0)
 		r.snapshot()
-		older, err := snapshot.Parse(r.c.snapshots.Latest().BytesInFormat(snapshot.InternalOffsetsFormat))
+		older, err := snapshot.Parse(r.c.snapshotFile.Latest().BytesInFormat(snapshot.InternalOffsetsFormat))
 		r.must(err)
 		st, err := older.Decode(1, 0, false)
 		r.check(err == nil && len(st.Subscriptions) == 1 && st.Subscriptions[0].Group == "plain", "%+v, %v", st, err)
@@ -475,7 +475,7 @@ func TestAnIdleLiteTopicIsOnlyANameAndAnExpiredOneIsNothing(t *testing.T) {
 		pass(10 * time.Second)
 		s := r.c.session.Load()
 		var left, peak int
-		s.withGroup("G", func(g *group) { left, peak = len(g.topics), g.peakTopics })
+		s.withGroup("G", func(g *group) { left, peak = len(g.topics), g.peakTopicCount })
 		r.check(left == 0 && peak <= 8, "%d subscriptions, with room for %d", left, peak)
 		size := len(r.snapshot())
 		r.check(size < 20*count, "the snapshot has %d bytes", size)
@@ -488,8 +488,8 @@ func TestAnIdleLiteTopicIsOnlyANameAndAnExpiredOneIsNothing(t *testing.T) {
 		defer s.mu.RUnlock()
 		s.lite.mu.RLock()
 		defer s.lite.mu.RUnlock()
-		r.check(len(s.lite.parents)+len(s.groups) == 0 && s.lite.subscriptionCount.Load()+s.lite.openTopics.Load() == 0,
+		r.check(len(s.lite.parents)+len(s.groups) == 0 && s.lite.subscriptionCount.Load()+s.lite.inFlightTopicQuota.Load() == 0,
 			"state is left")
-		r.check(len(r.c.snapshots.Latest().Data) < count, "the snapshot has %d bytes", len(r.c.snapshots.Latest().Data))
+		r.check(len(r.c.snapshotFile.Latest().Data) < count, "the snapshot has %d bytes", len(r.c.snapshotFile.Latest().Data))
 	})
 }

@@ -56,10 +56,10 @@ func (c *Coordinator) DescribeLite(group, parent string, topics []*configsyncv1.
 			if q == nil {
 				continue
 			}
-			sub.refresh()
+			sub.applyTables()
 			d, sum := q.withProgress(now, &configsyncv1.GroupQueue{}), q.Summarize(now, map[string]int32{})
 			t.Offset = max(t.GetOffset(), q.FirstUnfinished())
-			t.Oldest, t.Stalled, t.InFlight = d.GetOldest(), d.GetStalled(), sum.Invisible+sum.Due
+			t.Oldest, t.Stalled, t.InFlight = d.GetOldest(), d.GetStalled(), sum.InvisibleCount+sum.DueCount
 		}
 	})
 }

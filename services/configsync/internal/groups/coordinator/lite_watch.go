@@ -16,8 +16,8 @@ import (
 // liteWatchWait is how long a call of WatchLite waits for a loss.
 const liteWatchWait = 20 * time.Second
 
-// lossWatch wakes the calls of WatchLite for one member.
-type lossWatch struct {
+// lostTopicWatch wakes the calls of WatchLite for one member.
+type lostTopicWatch struct {
 	clientID string
 	cursor   uint64
 	ended    chan struct{}
@@ -41,14 +41,14 @@ func (c *Coordinator) pollLostLiteTopics(
 	err = cmp.Or(entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(req.GetTopic()),
 		checkClientID(req.GetClientId(), true), err)
 	if err == nil && req.GetWait() {
-		err = s.awaitLoss(ctx, req)
+		err = s.awaitLostLiteTopic(ctx, req)
 	}
 	if err != nil {
 		return nil, err
 	}
 	resp, changedAt := &configsyncv1.WatchLiteResponse{}, int64(0)
 	err = s.withWatchedMember(req, func(lg *liteGroup, m *lite.Member) {
-		resp.Lost, resp.Cursor, changedAt = m.LostSince(req.GetCursor()), m.LossCursor(), lg.changedAt
+		resp.Lost, resp.Cursor, changedAt = m.LostSince(req.GetCursor()), m.LossCursor(), lg.lastChangeStamp
 	})
 	if req.GetWait() && len(resp.GetLost()) > 0 {
 		s.awaitReplicated(ctx, changedAt) // A crash should not give back a lite topic that the client has dropped.
@@ -71,16 +71,16 @@ func (s *session) withWatchedMember(req *configsyncv1.WatchLiteRequest, f func(*
 	})
 }
 
-// awaitLoss waits while the request has the member's latest cursor.
-func (s *session) awaitLoss(ctx context.Context, req *configsyncv1.WatchLiteRequest) error {
+// awaitLostLiteTopic waits while the request has the member's latest cursor.
+func (s *session) awaitLostLiteTopic(ctx context.Context, req *configsyncv1.WatchLiteRequest) error {
 	var ended chan struct{}
 	err := s.withWatchedMember(req, func(lg *liteGroup, m *lite.Member) {
 		if m.LossCursor() != req.GetCursor() {
 			return
 		}
-		if ended = lg.lossWatches[m].ended; ended == nil {
+		if ended = lg.lostTopicWatches[m].ended; ended == nil {
 			ended = make(chan struct{})
-			lg.lossWatches[m] = lossWatch{req.GetClientId(), m.LossCursor(), ended}
+			lg.lostTopicWatches[m] = lostTopicWatch{req.GetClientId(), m.LossCursor(), ended}
 		}
 	})
 	if ended == nil {
@@ -100,19 +100,19 @@ func (s *session) awaitLoss(ctx context.Context, req *configsyncv1.WatchLiteRequ
 	return context.Cause(ctx)
 }
 
-// serveWatch ends the wait of a member's watch if there is a new notice.
-func (lg *liteGroup) serveWatch(m *lite.Member) {
-	if w, isWatched := lg.lossWatches[m]; isWatched && w.cursor != m.LossCursor() {
+// wakeLostTopicWatch ends the wait of a member's watch if there is a new notice.
+func (lg *liteGroup) wakeLostTopicWatch(m *lite.Member) {
+	if w, isWatched := lg.lostTopicWatches[m]; isWatched && w.cursor != m.LossCursor() {
 		close(w.ended)
-		delete(lg.lossWatches, m)
+		delete(lg.lostTopicWatches, m)
 	}
 }
 
-func (lg *liteGroup) endWatches(which func(*lite.Member, lossWatch) bool) {
-	for m, w := range lg.lossWatches {
+func (lg *liteGroup) endWatches(which func(*lite.Member, lostTopicWatch) bool) {
+	for m, w := range lg.lostTopicWatches {
 		if which(m, w) {
 			close(w.ended)
-			delete(lg.lossWatches, m)
+			delete(lg.lostTopicWatches, m)
 		}
 	}
 }

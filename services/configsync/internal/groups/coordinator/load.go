@@ -22,8 +22,8 @@ type resourceUsage struct {
 	unfinished    atomic.Int64 // the unfinished messages at the last sweep
 }
 
-// maxUnfinished returns how many unfinished messages a group may now have in a queue.
-func (l *resourceUsage) maxUnfinished() int32 {
+// maxOpenPerQueue returns how many unfinished messages a group may now have in a queue.
+func (l *resourceUsage) maxOpenPerQueue() int32 {
 	switch open := l.unfinished.Load(); {
 	case open > maxOpenInAll:
 		return scarceOpen

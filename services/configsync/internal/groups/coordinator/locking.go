@@ -75,8 +75,8 @@ func (s *session) withSubscription(name, topic string, create bool, f func(*subs
 	return found
 }
 
-// withStartLock calls f while it holds only the lock group.startLock, so this callback may do I/O.
-func (s *session) withStartLock(ctx context.Context, name string, f func(*group) error) error {
+// withStartOffsetLock calls f while it holds only the lock group.startOffsetLock, so this callback may do I/O.
+func (s *session) withStartOffsetLock(ctx context.Context, name string, f func(*group) error) error {
 	var used *group
 	err := s.useGroup(name, func(g *group) error {
 		used = g
@@ -85,5 +85,5 @@ func (s *session) withStartLock(ctx context.Context, name string, f func(*group)
 	if err != nil {
 		return err
 	}
-	return used.startLock.Do(ctx, func() error { return f(used) })
+	return used.startOffsetLock.Do(ctx, func() error { return f(used) })
 }

@@ -32,7 +32,7 @@ func (c *Coordinator) Heartbeat(
 		}
 	}
 	if err == nil {
-		err = s.requireReplay(req.GetCaller())
+		err = s.checkCallerReplayed(req.GetCaller())
 	}
 	if err == nil {
 		err = s.useGroup(req.GetGroup(), func(g *group) error { return g.join(req, kept) })
@@ -84,11 +84,11 @@ func (c *Coordinator) Leave(ctx context.Context, req *configsyncv1.LeaveRequest)
 }
 
 func (g *group) leave(m *member, now int64) {
-	m.SeenAt, m.Left = now, true
+	m.SeenAt, m.HasLeft = now, true
 	g.removeMember(m)
 	g.session.saver.markDirty()
 	for _, sub := range g.topics {
-		sub.wakeAll(func(w *waiter) bool { return w.member == m })
+		sub.wakeAll(func(w *leaseCall) bool { return w.member == m })
 		for _, q := range sub.queues {
 			q.RecheckDeadlines()
 		}
@@ -116,8 +116,8 @@ func (c *Coordinator) DescribeGroup(
 	if _, isActing := s.owner.(*actingMaster); isActing {
 		resp.StandIn = c.ActingMasterStatus()
 	}
-	resp.Tallies, resp.PullersServed = s.meta.Filters.Describe(req.GetGroup()), s.classic.OwnsGroup(req.GetGroup())
-	if at := s.committers.lastCommitOf(req.GetGroup()); at > 0 {
+	resp.Tallies, resp.PullersServed = s.meta.FilterCounts.Describe(req.GetGroup()), s.classic.IsClassicGroup(req.GetGroup())
+	if at := s.selfCommitters.lastCommitOf(req.GetGroup()); at > 0 {
 		resp.SinceCommit = limits.Duration(s.now() - at)
 	}
 	if who := authz.From(ctx); !who.MayWatch() {
@@ -151,20 +151,20 @@ func dropTopics[T interface{ GetTopic() string }](all []T, hidden func(string) b
 func (g *group) describe(
 	now int64, req *configsyncv1.DescribeGroupRequest, withLite bool,
 ) *configsyncv1.DescribeGroupResponse {
-	resp := &configsyncv1.DescribeGroupResponse{Mixed: g.isMixed(now)}
+	resp := &configsyncv1.DescribeGroupResponse{Mixed: g.hasMembersAndSelfCommitters(now)}
 	held := map[string]int32{}
 	for _, topic := range slices.Sorted(maps.Keys(g.topics)) {
 		sub := g.topics[topic]
-		sub.refresh()
+		sub.applyTables()
 		for _, q := range sub.queues {
 			sum := q.Summarize(now, held)
 			if sub.isLite() { // There may be too many lite topics to list.
 				continue
 			}
 			resp.Queues = append(resp.Queues, q.withProgress(now, &configsyncv1.GroupQueue{
-				Topic: sub.topicNames[q.source], QueueId: q.id, Floor: q.FirstUnfinished(), Next: q.Next(),
+				Topic: sub.topicsBySource[q.source], QueueId: q.id, Floor: q.FirstUnfinished(), Next: q.Next(),
 				End:      q.End(),
-				InFlight: sum.Invisible, Due: sum.Due, MaxAttempts: sum.MaxAttempts, LockedBy: sum.LockedBy,
+				InFlight: sum.InvisibleCount, Due: sum.DueCount, MaxAttempts: sum.MaxAttempts, LockedBy: sum.LockedBy,
 			}))
 		}
 	}
@@ -186,9 +186,9 @@ func (g *group) describe(
 	return resp
 }
 
-// Unsubscribed reports whether a group has members, and none of them subscribes to a stored topic. As in RocketMQ, what
+// IsTopicUnsubscribed reports whether a group has members, and none of them subscribes to a stored topic. As in RocketMQ, what
 // is left in such a topic does not count as the group's lag. In doubt the result is false, and retries always count.
-func (c *Coordinator) Unsubscribed(name, topic string) bool {
+func (c *Coordinator) IsTopicUnsubscribed(name, topic string) bool {
 	s := c.session.Load()
 	if s == nil || isRetryTopic(topic) {
 		return false
@@ -213,8 +213,8 @@ func (s *session) membersMayBeSubscribed(name, topic string) (some, may bool) {
 	return some, may
 }
 
-// ClassicTopics returns the topics that classic members subscribe to, for each group that does not broadcast.
-func (c *Coordinator) ClassicTopics() map[string][]string {
+// ClassicTopicsByGroup returns the topics that classic members subscribe to, for each group that does not broadcast.
+func (c *Coordinator) ClassicTopicsByGroup() map[string][]string {
 	if s := c.session.Load(); s != nil {
 		return s.classic.TopicsByGroup()
 	}

@@ -35,7 +35,7 @@ func (g *group) countLeased(r inflight.Run) {
 		c.eventCounts[eventSpilled].Add(int64(r.Count))
 	case r.Attempts > 0:
 		c.eventCounts[eventRedelivered].Add(int64(r.Count))
-		g.retryCount += int64(r.Count)
+		g.redeliveryCount += int64(r.Count)
 	}
 }
 
@@ -68,16 +68,16 @@ func (c *Coordinator) registerMetrics() error {
 	set.Gauge("configsync.coordinator.mixed", "{group}", "Groups with sharing members and committing consumers",
 		func() int64 { return int64(len(c.MixedGroups())) })
 	set.Gauge("configsync.coordinator.snapshot.size", "By", "Size of this node's newest snapshot",
-		func() int64 { return int64(len(c.snapshots.Latest().Data)) })
+		func() int64 { return int64(len(c.snapshotFile.Latest().Data)) })
 	set.Gauge("configsync.coordinator.snapshot.unsaved", "{snapshot}", "1 while the disk has no room for it",
-		func() int64 { return instrument.OneIf(c.snapshots.IsUnsaved()) })
+		func() int64 { return instrument.OneIf(c.snapshotFile.IsUnsaved()) })
 	return set.Err()
 }
 
 // traceStart starts the span for the time after a takeover in which consumers still wait for the coordinator.
 func (c *Coordinator) traceStart(ctx context.Context) trace.Span {
-	if c.opts.TakeoverSpan != nil {
-		ctx = tracing.WithParent(ctx, c.opts.TakeoverSpan())
+	if c.opts.TakeoverTraceParent != nil {
+		ctx = tracing.WithParent(ctx, c.opts.TakeoverTraceParent())
 	}
 	_, span := c.opts.Tracer.StartStep(ctx, "start coordinator")
 	return span

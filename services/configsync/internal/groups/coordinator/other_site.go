@@ -61,7 +61,7 @@ func (ld *leader) standbyNeverLed(ctx context.Context, from *snapshot.Snapshot) 
 
 // rewindToSavedOffsets takes back the queues that begin beyond their saved offsets. A subscription knows only its own
 // retries, and the messages in between may have been passed by an earlier subscription or by a classic consumer. A
-// group whose start is not among the offsets starts again, by startAtLostSite.
+// group whose start is not among the offsets starts again, by startTimeAtLostSite.
 func (s *session) rewindToSavedOffsets(st *snapshot.State, taken int64) {
 	st.Meta.SetOtherSiteLostAt(taken)
 	if now := time.Now(); taken > now.UnixMilli() { // This site's clock is behind, and dates the new messages.
@@ -89,9 +89,9 @@ func (s *session) recordUntimedStart(group, topic string) {
 	}
 }
 
-// startAtLostSite returns when a group has started in a topic, if that was at a site which has been lost since.
+// startTimeAtLostSite returns when a group has started in a topic, if that was at a site which has been lost since.
 // It returns the time 0 if the group may have begun at any message.
-func (s *session) startAtLostSite(group, topic string) (_ int64, found bool) {
+func (s *session) startTimeAtLostSite(group, topic string) (_ int64, found bool) {
 	lostAt, wasLost := s.meta.OtherSiteLostAt()
 	if wasLost && s.meta.HasUntimedStart(group, topic) && !s.hasOffsets(group, topic) {
 		return 0, true

@@ -89,7 +89,7 @@ func TestAGroupThatBeganByAResetWhichTheStandbyLacksSkipsNothing(t *testing.T) {
 		}, first},
 		"a reset and a deletion": {func(r *rig) {
 			r.reset(1)
-			r.c.OffsetsRemoved([]table.Reset{{Group: "G", Topic: "T"}})
+			r.c.OnOffsetsRemoved([]table.Reset{{Group: "G", Topic: "T"}})
 		}, end},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -19,10 +19,10 @@ import (
 // sessionOwner is the *leader or the *actingMaster that runs a session. Its methods are all that the two do differently
 // in the calls that both serve. What an acting master never does is a method of leader alone.
 type sessionOwner interface {
-	// mayServeOrdered reports whether the node is the only one that serves, and so may give ordered messages and locks.
-	mayServeOrdered() bool
-	// isRetentionFinal reports whether a message that the node's storage has removed is gone for the broker group.
-	isRetentionFinal() bool
+	// isSoleCoordinator reports whether the node is the only one that serves, and so may give ordered messages and locks.
+	isSoleCoordinator() bool
+	// countsRetentionLosses reports whether a message that the node's storage has removed is gone for the broker group.
+	countsRetentionLosses() bool
 	// lacksLogUpTo reports whether the node lacks a part of its epoch's log before this offset.
 	lacksLogUpTo(end int64) bool
 
@@ -31,31 +31,31 @@ type sessionOwner interface {
 
 	// commit commits offsets. With wait, they are saved when it returns.
 	commit(ctx context.Context, cs []table.Commit, wait bool) error
-	// beginSnapshot gives the next snapshot its version and its time, and says whether it is the last state.
-	beginSnapshot(next, previous *snapshot.Snapshot)
+	// stampSnapshot gives the next snapshot its version and its time, and says whether it is the last state.
+	stampSnapshot(next, previous *snapshot.Snapshot)
 
-	// adjustStart returns where a group without offsets starts, or why it cannot start at this node.
-	adjustStart(ctx context.Context, group, topic string, asked groupStart) (groupStart, error)
-	// startNeedsMaster reports whether a new group's start may depend on settings that the node lacks. By the node's own
+	// adjustGroupStart returns where a group without offsets starts, or why it cannot start at this node.
+	adjustGroupStart(ctx context.Context, group, topic string, asked groupStart) (groupStart, error)
+	// newGroupNeedsMaster reports whether a new group's start may depend on settings that the node lacks. By the node's own
 	// table the group would begin at starts, in queues that begin at firsts.
-	startNeedsMaster(group string, firsts, starts map[int32]int64) bool
-	// latestSafeStart returns the highest offset at which a group without offsets can start in a queue, and not skip
+	newGroupNeedsMaster(group string, firsts, starts map[int32]int64) bool
+	// maxSafeStartOffset returns the highest offset at which a group without offsets can start in a queue, and not skip
 	// what it would get by a start that another node has given it.
-	latestSafeStart(ctx context.Context, q groupQueue) (int64, error)
-	// saveStart saves the first offsets of a group.
-	saveStart(ctx context.Context, cs []table.Commit) error
-	// prepareCopy says how a member stores a retry or a dead letter in a topic, or why it cannot.
-	prepareCopy(ctx context.Context, topic string, mayConfirm bool) (*configsyncv1.PrepareCopyResponse, error)
+	maxSafeStartOffset(ctx context.Context, q groupQueue) (int64, error)
+	// saveStartOffsets saves the first offsets of a group.
+	saveStartOffsets(ctx context.Context, cs []table.Commit) error
+	// prepareRetryOrDLQ says how a member stores a retry or a dead letter in a topic, or why it cannot.
+	prepareRetryOrDLQ(ctx context.Context, topic string, mayConfirm bool) (*configsyncv1.PrepareCopyResponse, error)
 
 	// prepareClassicRead makes the changes that come before a classic consumer reads or commits in a queue. A query has
 	// no position report.
 	prepareClassicRead(ctx context.Context, q groupQueue, report *configsyncv1.PositionClaim) error
-	// lastReset returns the record of a group's last reset, which has this number, or nil if it is missing.
-	lastReset(ctx context.Context, q groupQueue, resets uint32) *position.ResetRecord
+	// lastResetRecord returns the record of a group's last reset, which has this number, or nil if it is missing.
+	lastResetRecord(ctx context.Context, q groupQueue, resets uint32) *position.ResetRecord
 	// hasSilentPeers reports whether a leader has yet to see the snapshot of a peer.
 	hasSilentPeers() bool
-	// describeQueue returns where a queue and the log end at an acting master. A leader returns nil.
-	describeQueue(ctx context.Context, q groupQueue) (*position.ActingMaster, error)
+	// actingMasterEnds returns where a queue and the log end at an acting master. A leader returns nil.
+	actingMasterEnds(ctx context.Context, q groupQueue) (*position.ActingMaster, error)
 }
 
 // ErrOtherSession refuses the commits of classic consumers whose positions another coordinator has checked.
@@ -65,7 +65,7 @@ var ErrOtherSession = errdefs.New(errdefs.Aborted, "COORDINATOR_CHANGED",
 // requireLeader returns the leader, or why there is none. The calls that an acting master does not serve begin with it.
 func (c *Coordinator) requireLeader() (*leader, error) {
 	_, over, err := c.opts.Role.LeadingEpoch()
-	switch ld, leads := c.currentOwner().(*leader); {
+	switch ld, leads := c.currentSessionOwner().(*leader); {
 	case c.opts.Storage == nil:
 		return nil, errNoStorage
 	case err != nil:
@@ -87,7 +87,7 @@ func (c *Coordinator) servingSession(ctx context.Context) (*session, error) {
 	if len(metadata.ValueFromIncomingContext(ctx, grpcx.StandInHeader)) == 0 {
 		return nil, err
 	}
-	if am, isActing := c.currentOwner().(*actingMaster); isActing && !am.saver.closed.Load() {
+	if am, isActing := c.currentSessionOwner().(*actingMaster); isActing && !am.saver.closed.Load() {
 		return am.session, nil
 	}
 	if c.ActingMasterStatus() == nil || isBackgroundCall(ctx) {
@@ -102,8 +102,8 @@ func isBackgroundCall(ctx context.Context) bool {
 	return len(metadata.ValueFromIncomingContext(ctx, node.IdleHeader)) > 0
 }
 
-// currentOwner returns who runs the session, or nil while the node neither leads nor acts as master.
-func (c *Coordinator) currentOwner() sessionOwner {
+// currentSessionOwner returns who runs the session, or nil while the node neither leads nor acts as master.
+func (c *Coordinator) currentSessionOwner() sessionOwner {
 	if s := c.session.Load(); s != nil {
 		return s.owner
 	}

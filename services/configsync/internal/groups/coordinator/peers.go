@@ -43,7 +43,7 @@ func (c *Coordinator) FetchSnapshot(
 		return err
 	}
 	// A follower saves the file before it asks again, as this node may be lost before its first snapshot.
-	if hasSent, err := c.snapshots.SendRestoreFile(req, stream.Send); err != nil || hasSent && req.GetWait() {
+	if hasSent, err := c.snapshotFile.SendRestoreFile(req, stream.Send); err != nil || hasSent && req.GetWait() {
 		return err
 	}
 	if req.GetWait() {
@@ -65,16 +65,16 @@ func (c *Coordinator) FetchSnapshot(
 	}
 	c.opts.Replica.RecordSnapshotFetch(0)
 	if req.GetFormat() < snapshot.InternalOffsetsFormat {
-		c.oldPeerFetchedAt.Store(time.Now().UnixMilli())
+		c.oldReleaseFetchedAt.Store(time.Now().UnixMilli())
 	}
-	if own := c.snapshots.Latest(); !own.IsNewerThan(req.GetEpoch(), req.GetVersion()) {
+	if own := c.snapshotFile.Latest(); !own.IsNewerThan(req.GetEpoch(), req.GetVersion()) {
 		c.opts.Replica.RecordSnapshotFetch(own.Version)
 	}
-	seen := c.snapshots.ChangeCount().Load()
-	if req.GetWait() && !c.snapshots.Latest().IsNewerThan(req.GetEpoch(), req.GetVersion()) {
-		_ = c.snapshots.ChangeCount().WaitUntil(stream.Context(), seen+1, time.Now().Add(fetchWait)) // or times out
+	seen := c.snapshotFile.ChangeCount().Load()
+	if req.GetWait() && !c.snapshotFile.Latest().IsNewerThan(req.GetEpoch(), req.GetVersion()) {
+		_ = c.snapshotFile.ChangeCount().WaitUntil(stream.Context(), seen+1, time.Now().Add(fetchWait)) // or times out
 	}
-	if s := c.snapshots.Latest(); s.IsNewerThan(req.GetEpoch(), req.GetVersion()) {
+	if s := c.snapshotFile.Latest(); s.IsNewerThan(req.GetEpoch(), req.GetVersion()) {
 		if err := s.Send(req, stream.Send); err != nil {
 			return err
 		}
@@ -96,9 +96,9 @@ func (s *session) awaitFinalSnapshot(ctx context.Context) {
 	}
 }
 
-// IsEstablished reports whether this node coordinates as the leader, and a peer, if there is one, has a snapshot of
+// IsReadyForHandover reports whether this node coordinates as the leader, and a peer, if there is one, has a snapshot of
 // that session. Until then the next coordinator could not tell a planned change of the master from a crash.
-func (c *Coordinator) IsEstablished() bool {
+func (c *Coordinator) IsReadyForHandover() bool {
 	ld, err := c.requireLeader()
 	return err == nil && (len(c.opts.Peers) == 0 || c.opts.Replica.FetchedSnapshot() > ld.takeover.snapshotStamp)
 }
@@ -118,12 +118,12 @@ func (c *Coordinator) fetchSnapshot(
 	defer silent.Stop()
 	follows, own := silence > fetchWait, new(snapshot.Snapshot)
 	if follows { // else several peers are asked at once, and only one may extend a snapshot
-		own = c.snapshots.Latest()
+		own = c.snapshotFile.Latest()
 	}
 	stream, err := configsyncv1.NewCoordinatorServiceClient(conn).FetchSnapshot(ctx, &configsyncv1.FetchSnapshotRequest{
 		Cluster: c.opts.Cluster, BrokerName: c.opts.BrokerName, Epoch: epoch, Version: version,
 		Wait: follows, StoodIn: own.IsFromActingMaster(), Format: snapshot.Format, LogId: c.opts.LogID.Get(),
-		Size: int64(len(own.Data)), Checksum: own.Checksum(), WantsRestored: c.snapshots.WantsRestoreFile(),
+		Size: int64(len(own.Data)), Checksum: own.Checksum(), WantsRestored: c.snapshotFile.WantsRestoreFile(),
 	})
 	var data, restored []byte
 	previous := new(snapshot.Snapshot)
@@ -140,7 +140,7 @@ func (c *Coordinator) fetchSnapshot(
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
-	c.snapshots.OfferRestoreFile(restored)
+	c.snapshotFile.OfferRestoreFile(restored)
 	if len(data) == 0 {
 		return nil, nil
 	}
@@ -189,16 +189,16 @@ func (c *Coordinator) replicateSnapshots(ctx context.Context) error {
 		if addr == "" {
 			continue
 		}
-		own := c.snapshots.Latest()
+		own := c.snapshotFile.Latest()
 		s, err := c.fetchSnapshot(ctx, addr, own.Epoch(), own.Version, fetchTimeout)
 		if err != nil {
 			c.opts.Log.Debug("no snapshot from the master", slog.String("master", addr), slog.Any("error", err))
 			continue
 		}
 		pause.Reset()
-		c.snapshots.SaveRestoreFile()
-		if s != nil || c.snapshots.IsUnsaved() {
-			if err := c.snapshots.Save(cmp.Or(s, own)); err != nil {
+		c.snapshotFile.SaveRestoreFile()
+		if s != nil || c.snapshotFile.IsUnsaved() {
+			if err := c.snapshotFile.Save(cmp.Or(s, own)); err != nil {
 				return err
 			}
 		}
@@ -210,7 +210,7 @@ func (c *Coordinator) replicateSnapshots(ctx context.Context) error {
 
 // gatherSnapshots returns the snapshots of this node and of the peers that respond.
 func (c *Coordinator) gatherSnapshots(ctx context.Context) foundSnapshots {
-	own := c.snapshots.Latest()
+	own := c.snapshotFile.Latest()
 	peers := c.opts.Peers
 	if mayAwaitHandover(c.opts.StorageRole(), own) {
 		peers = slices.Concat(peers, c.opts.OtherSitePeers)
@@ -252,8 +252,8 @@ func (c *Coordinator) ApplyReset(name string, resetEpoch uint32) {
 			sub.serveWaiters(s.now())
 		}
 		if g.lite != nil {
-			g.lite.offerAll()
-			g.lite.serve(s.now())
+			g.lite.offerAllTopics()
+			g.lite.serveWaiters(s.now())
 		}
 	})
 }

@@ -28,11 +28,11 @@ type positionResponse = configsyncv1.QueryPositionResponse
 // truncations is what a session knows of other logs in which its classic consumers may have read.
 type truncations struct {
 	// These fields do not change once the session serves.
-	last         position.LastTruncation  // the last truncation
-	chain        position.TruncationChain // the truncations that have led to it
-	hasTruncated bool                     // the session has begun with a truncation
+	last                position.LastTruncation  // the last truncation
+	chain               position.TruncationChain // the truncations that have led to it
+	beganWithTruncation bool                     // the session has begun with a truncation
 
-	queueEnds atomic.Pointer[storageclient.Ends] // the queues at the last truncation; nil: they are not known yet
+	queueEndsAtLast atomic.Pointer[storageclient.Ends] // the queues at the last truncation; nil: they are not known yet
 
 	peerReturnedAt atomic.Int64 // when the last silent peer responded, in ms since 1970; 0: none has
 }
@@ -71,7 +71,7 @@ func (c *Coordinator) QueryPosition(
 			s.recordFirstRead(ctx, q, at, position.ReportFromProto(report))
 		}
 	case resp.Offset == nil:
-		err = s.findStart(ctx, q, started, resp)
+		err = s.fillStartPosition(ctx, q, started, resp)
 	}
 	return resp, err
 }
@@ -90,7 +90,7 @@ func (s *session) startClassicGroup(ctx context.Context, q groupQueue, report *c
 	if from.since != nil {
 		from.position = latest
 	}
-	return s.withStartLock(ctx, q.group, func(g *group) error { return g.initOffsets(ctx, q.topic, from) })
+	return s.withStartOffsetLock(ctx, q.group, func(g *group) error { return g.initOffsets(ctx, q.topic, from) })
 }
 
 // recordSkippedBacklog records the queues that a new group would not read from their start. Its first consumer has
@@ -145,9 +145,9 @@ func (s *session) groupOffset(q groupQueue) (at entry.QueueOffset, started bool)
 	return at, started
 }
 
-// findStart completes the position of a group that has no offset in the queue. With started, it has an offset in
+// fillStartPosition completes the position of a group that has no offset in the queue. With started, it has an offset in
 // another queue.
-func (s *session) findStart(ctx context.Context, q groupQueue, started bool, resp *positionResponse) error {
+func (s *session) fillStartPosition(ctx context.Context, q groupQueue, started bool, resp *positionResponse) error {
 	firsts, starts, err := s.firstAndStartOffsets(ctx, q.group, q.topic)
 	if err != nil && !errors.Is(err, errNoTopic) {
 		return err
@@ -159,11 +159,11 @@ func (s *session) findStart(ctx context.Context, q groupQueue, started bool, res
 	}
 	resp.Started = started && !s.hasSkippedBacklog(q, firsts[q.id])
 	resp.BeginsAtFirst = resp.GetStarted() || starts[q.id] <= firsts[q.id]
-	resp.StartNeedsMaster = !started && !isRetryTopic(q.topic) && s.owner.startNeedsMaster(q.group, firsts, starts)
+	resp.StartNeedsMaster = !started && !isRetryTopic(q.topic) && s.owner.newGroupNeedsMaster(q.group, firsts, starts)
 	if resp.GetBeginsAtFirst() {
 		return nil
 	}
-	safe, err := s.owner.latestSafeStart(ctx, q)
+	safe, err := s.owner.maxSafeStartOffset(ctx, q)
 	if err == nil && safe < starts[q.id] {
 		resp.BeginsAtFirst, resp.InsteadOfEnd = safe <= firsts[q.id], new(max(safe, firsts[q.id]))
 	}
@@ -174,7 +174,7 @@ func (s *session) findStart(ctx context.Context, q groupQueue, started bool, res
 func (s *session) newGroupStartOffset(ctx context.Context, q groupQueue) (int64, error) {
 	_, started := s.groupOffset(q)
 	var at positionResponse
-	switch err := s.findStart(ctx, q, started, &at); {
+	switch err := s.fillStartPosition(ctx, q, started, &at); {
 	case at.GetBeginsAtFirst():
 		return at.GetFirstOffset(), err
 	case at.InsteadOfEnd != nil:
@@ -188,17 +188,17 @@ func (s *session) newGroupStartOffset(ctx context.Context, q groupQueue) (int64,
 func (s *session) checkPosition(
 	ctx context.Context, q groupQueue, group position.Group, report position.Report, resp *positionResponse,
 ) (err error) {
-	now := position.Situation{Group: group, AllBroadcast: s.classic.AllBroadcast(q.group), OtherLog: s.otherLogSuspicion(q.group)}
+	now := position.Situation{Group: group, AllBroadcast: s.classic.HasOnlyBroadcasters(q.group), OtherLog: s.otherLogSuspicion(q.group)}
 	role := s.opts.StorageRole()
 	now.AllReplicasFollow = !role.HasOfflineSlave && !role.OtherSiteOffline
-	_, now.StartMayBeLost = s.lostStartSince(q.group, q.topic)
-	if now.ActingMaster, err = s.owner.describeQueue(ctx, q); err != nil {
+	_, now.StartMayBeLost = s.earliestLostStartTime(q.group, q.topic)
+	if now.ActingMaster, err = s.owner.actingMasterEnds(ctx, q); err != nil {
 		return err
 	}
 	if now.Truncation, err = s.describeTruncation(ctx, q, group, report); err != nil {
 		return err
 	}
-	if err := s.loadSavedState(ctx, q, report, &now); err != nil {
+	if err := s.loadConsumerState(ctx, q, report, &now); err != nil {
 		return err
 	}
 	s.loadFollowedReset(q, report, &now)
@@ -216,7 +216,7 @@ func (s *session) checkPosition(
 	}
 	verdict := now.Judge(report)
 	s.recordVerdict(q, now, report, verdict)
-	s.recordDelivered(q, now, report, verdict)
+	s.recordDeliveredRange(q, now, report, verdict)
 	resp.Verdict, resp.RewindTo = verdict.Proto(), now.RewindTo(report)
 	return nil
 }
@@ -254,13 +254,13 @@ func (s *session) loadFollowedReset(q groupQueue, report position.Report, now *p
 		return now.ReplacesBroadcaster(report, s.meta.Delivered.Get(q.key(), client))
 	}
 	now.HasFollowedReset = followed(report.Broadcaster) || !report.Validated.Known &&
-		s.classic.ResetFollowers.HasFollowedOrInherits(q.key(), now.Group.Resets, report.Broadcaster, succeeds)
+		s.classic.ResetFollowers.HasFollowedOrReplacesFollower(q.key(), now.Group.Resets, report.Broadcaster, succeeds)
 	// After a restart of the servers, no heartbeat has shown yet that the group broadcasts.
 	now.AllBroadcast = now.AllBroadcast || report.Newcomer && followed(position.AllBroadcasters)
 }
 
-// loadSavedState completes a situation with what the session remembers of truncations and of the consumer.
-func (s *session) loadSavedState(
+// loadConsumerState completes a situation with what the session remembers of truncations and of the consumer.
+func (s *session) loadConsumerState(
 	ctx context.Context, q groupQueue, report position.Report, now *position.Situation,
 ) error {
 	now.Saved = position.SavedState{
@@ -342,12 +342,12 @@ func (s *session) describeTruncation(
 	return t, nil
 }
 
-// nextTruncation returns the last truncation with which the session starts from a snapshot. To the classic consumers of
+// truncationAtTakeover returns the last truncation with which the session starts from a snapshot. To the classic consumers of
 // the other site, a lifted fence is a truncation even if this log has lost nothing.
-func (s *session) nextTruncation(
+func (s *session) truncationAtTakeover(
 	from *snapshot.Snapshot, role storageclient.Role, hasOffsets bool,
 ) position.LastTruncation {
-	last := s.epochs.Last()
+	last := s.epochHistory.Last()
 	t := position.Takeover{
 		EpochID: last.ID, EpochStart: last.Start,
 		LogIsComplete: role.Succession.GetComplete(), EpochIsOld: role.Succession == nil, HasOffsets: hasOffsets,
@@ -355,14 +355,14 @@ func (s *session) nextTruncation(
 	if from.Data != nil {
 		t.SavedTruncation = &from.Truncation
 		t.ContinuesSnapshot = from.Epochs.Last() == last ||
-			role.HasAllOfEpoch(from.Epoch()) && from.IsOfEarlierEpochIn(s.epochs) && !s.hasMissedGeneration(from)
+			role.HasAllOfEpoch(from.Epoch()) && from.IsOfEarlierEpochIn(s.epochHistory) && !s.hasMissedGeneration(from)
 	}
 	return t.LastTruncation(time.Now())
 }
 
 // queueEndsAtTruncation returns the queues as of the last truncation. Ends that are too low only repeat messages.
 func (s *session) queueEndsAtTruncation(ctx context.Context) (storageclient.Ends, error) {
-	if ends := s.truncations.queueEnds.Load(); ends != nil {
+	if ends := s.truncations.queueEndsAtLast.Load(); ends != nil {
 		return *ends, nil
 	}
 	ends, final, err := s.opts.Storage.EndsBelow(ctx, s.truncations.last.LogOffset)
@@ -371,7 +371,7 @@ func (s *session) queueEndsAtTruncation(ctx context.Context) (storageclient.Ends
 	}
 	if final {
 		ends = withoutLite(ends)
-		s.truncations.queueEnds.Store(&ends)
+		s.truncations.queueEndsAtLast.Store(&ends)
 	}
 	return ends, nil
 }
@@ -382,6 +382,6 @@ func (s *session) groupPosition(ctx context.Context, q groupQueue, at entry.Queu
 	if !group.WasReset() {
 		return group
 	}
-	group.LastReset = s.owner.lastReset(ctx, q, group.Resets)
+	group.LastReset = s.owner.lastResetRecord(ctx, q, group.Resets)
 	return group
 }

@@ -22,12 +22,12 @@ func hasPriorities(t *entry.TopicConfig) bool {
 }
 
 // queuesByPriority returns the queues with the most urgent first, or nil if this lease takes them in turn.
-func (w *waiter) queuesByPriority() []*queue {
+func (w *leaseCall) queuesByPriority() []*queue {
 	sub := w.sub
 	if w.lease.Ordered || !hasPriorities(sub.group.session.opts.Tables.Snapshot(entry.Topics).Topic(sub.topic())) {
 		return nil
 	}
-	if rand.IntN(rocketmq.MaxPriorityFactor) >= rocketmq.PriorityFactor(sub.config.Attributes) {
+	if rand.IntN(rocketmq.MaxPriorityFactor) >= rocketmq.PriorityFactor(sub.groupConfig.Attributes) {
 		return nil
 	}
 	// Within a priority, the retry topics and the topic take turns at being first: neither may keep the other out.
@@ -39,19 +39,19 @@ func (w *waiter) queuesByPriority() []*queue {
 	return order
 }
 
-// prepareRetry is prepareCopy for the retry topic of a handle.
+// prepareRetry is prepareRetryOrDLQ for the retry topic of a handle.
 func (s *session) prepareRetry(
 	ctx context.Context, r receipt.Receipt, mayConfirm bool,
 ) (*configsyncv1.PrepareCopyResponse, error) {
 	name, origin := receipt.Retry.Topic(r.Group, r.Topic), s.opts.Tables.Snapshot(entry.Topics).Topic(r.Topic)
 	ld, leads := s.owner.(*leader)
 	if !leads || !hasPriorities(origin) {
-		return s.owner.prepareCopy(ctx, name, mayConfirm)
+		return s.owner.prepareRetryOrDLQ(ctx, name, mayConfirm)
 	}
 	if err := ld.ensureQueues(ctx, name, origin.ReadQueues); err != nil {
 		return nil, err
 	}
-	resp, err := ld.prepareCopy(ctx, name, mayConfirm)
+	resp, err := ld.prepareRetryOrDLQ(ctx, name, mayConfirm)
 	if err == nil {
 		resp.KeepsQueue = true
 	}

@@ -73,12 +73,12 @@ func (c *Coordinator) GetProgress(
 			break
 		}
 		at, _ := offsets.Get(req.GetQueueId())
-		resp.Groups = append(resp.Groups, s.progress(name, req, at.Offset))
+		resp.Groups = append(resp.Groups, s.messageProgress(name, req, at.Offset))
 	}
 	return resp, nil
 }
 
-func (s *session) progress(
+func (s *session) messageProgress(
 	name string, req *configsyncv1.GetProgressRequest, committed int64,
 ) *configsyncv1.GroupProgress {
 	offset, state := req.GetQueueOffset(), inflight.Waiting
@@ -87,11 +87,11 @@ func (s *session) progress(
 	}
 	p := &configsyncv1.GroupProgress{
 		Group: name, Progress: &configsyncv1.MessageProgress{QueueOffset: offset, State: configsyncv1.MessageState(state)},
-		Filter: cmp.Or(s.classic.FilterExpression(name, req.GetTopic()), s.meta.Filters.Filter(name, req.GetTopic())),
+		Filter: cmp.Or(s.classic.FilterExpression(name, req.GetTopic()), s.meta.FilterCounts.LastFilter(name, req.GetTopic())),
 	}
 	s.withGroup(name, func(g *group) {
 		if sub, q := g.findQueue(req.GetTopic(), req.GetQueueId()); q != nil && state == inflight.Waiting {
-			sub.refresh()
+			sub.applyTables()
 			p.Progress = q.progress(s.now(), offset)
 		}
 	})
@@ -136,15 +136,15 @@ func (c *selfCommitters) sweep(now int64, mixed []string) {
 	maps.DeleteFunc(c.lastCommitAt, func(_ string, at int64) bool { return now-at > idleTimeout })
 }
 
-// Activity returns how many members of all protocols a group has. It also returns the deliveries after the first and
+// GroupCounters returns how many members of all protocols a group has. It also returns the deliveries after the first and
 // the filtered messages of its sharing members; these two start at 0 with each coordinator, and after an idle time.
-func (c *Coordinator) Activity(name string) (members, retries, filtered int64) {
+func (c *Coordinator) GroupCounters(name string) (members, retries, filtered int64) {
 	s := c.session.Load()
 	if s == nil {
 		return 0, 0, 0
 	}
 	s.withGroup(name, func(g *group) {
-		members, retries, filtered = int64(len(g.members)), g.retryCount, g.filteredCount
+		members, retries, filtered = int64(len(g.members)), g.redeliveryCount, g.filteredCount
 	})
 	return members + int64(s.classic.ConsumerCount(name)), retries, filtered
 }

@@ -111,7 +111,7 @@ func TestACopyForRelease4DoesNotReplaceItsOriginal(t *testing.T) {
 		r.verdict(stay, broadcasterAt("a", 70))
 		r.loseLogFrom(20, 100)
 		own := r.lastSnapshot()
-		r.masterReturns(own, r.c.snapshots.Latest().BytesInFormat(3))
+		r.masterReturns(own, r.c.snapshotFile.Latest().BytesInFormat(3))
 		r.rewinds(broadcasterAt("a", 70), 20)
 	})
 }

@@ -74,13 +74,13 @@ func (c *replayCallers) stopAwaiting(caller uint64) (wasLast bool) {
 
 func (s *session) isRecovering() bool { return s.takeover.afterCrash && s.now() < recoveryTime }
 
-// requireReplay refuses a caller that has yet to repeat its settlements.
-func (s *session) requireReplay(caller uint64) error {
+// checkCallerReplayed refuses a caller that has yet to repeat its settlements.
+func (s *session) checkCallerReplayed(caller uint64) error {
 	if caller == unknownCaller || !s.isRecovering() {
 		return nil
 	}
 	if _, done := s.takeover.replayedCallers.Load(caller); !done {
-		return errReplay.With("version", s.takeover.replayFrom)
+		return errReplay.With("version", s.takeover.replayFromVersion)
 	}
 	return nil
 }
@@ -111,7 +111,7 @@ func (in *waitQueue) addCaller(now int64, id uint64) {
 // awaited: the next master must not trust leases whose settlements were lost with those callers.
 func (in *waitQueue) sweepCallers(now int64) {
 	maps.DeleteFunc(in.callers.lastCallAt, func(id uint64, at int64) bool {
-		kept := !in.group.session.owner.mayServeOrdered() && slices.Contains(in.callers.awaited, id)
+		kept := !in.group.session.owner.isSoleCoordinator() && slices.Contains(in.callers.awaited, id)
 		gone := now-at > callerTimeout && !kept
 		if gone {
 			in.group.session.saver.markDirty()
@@ -134,7 +134,7 @@ func (sub *subscription) awaitCallers(ids []uint64) {
 	for _, q := range sub.queues {
 		q.BlockUntil(c.blockedUntil)
 		// While nothing changes no snapshot is taken, so an old one can show a slow listener as just begun.
-		q.ShortenWaitIfSingle(max(s.lite.snapshotOrigin.TakenAt, -briefWork) - saveInterval.Milliseconds())
+		q.ShortenSingleMessageWait(max(s.lite.snapshotOrigin.TakenAt, -briefWork) - saveInterval.Milliseconds())
 		if len(ids) == 0 && q.Ordered() {
 			q.EndRecoveryWait(c.blockedUntil)
 		}
@@ -187,11 +187,11 @@ func (sub *subscription) recoverDelivery(
 			return
 		}
 		if l, _, err := sub.newLease(now, sub.topic(), x.GetTerms()); err == nil {
-			l.Delivery, l.Ordered = r.Delivery, true
+			l.DeliveryID, l.Ordered = r.Delivery, true
 			q.AdoptLostDelivery(now, l, r.QueueOffset, len(c.awaited) == 0)
 		}
 	case configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED:
-		if q.AcknowledgeLost(r.QueueOffset, r.Delivery) && !replay {
+		if q.AcknowledgeLostDelivery(r.QueueOffset, r.Delivery) && !replay {
 			q.BlockUntil(now + c.replayTimeout())
 		}
 	default:
@@ -213,11 +213,11 @@ func acknowledgesLite(x *configsyncv1.Settlement) bool {
 // topic. If they counted as lost deliveries, they would finish newer messages. In the log, their messages lie before
 // both the last applied expiry and the first message of the present incarnation.
 func (s *session) settlementsBeforeExpiry(ctx context.Context, all []*configsyncv1.Settlement) map[int]bool {
-	applied := s.appliedExpiries()
+	applied := s.appliedLiteExpiries()
 	if applied == 0 {
 		return nil
 	}
-	lastExpiry := min(s.logOffsetFrom(ctx, liteexpiry.Topic, applied-1), s.opts.StorageRole().ReadableOffset)
+	lastExpiry := min(s.logOffsetAtOrAfter(ctx, liteexpiry.Topic, applied-1), s.opts.StorageRole().ReadableOffset)
 	stale, firsts := map[int]bool{}, map[string]int64{}
 	for i, x := range all {
 		r, _ := receipt.Parse(x.GetHandle())
@@ -225,16 +225,16 @@ func (s *session) settlementsBeforeExpiry(ctx context.Context, all []*configsync
 			continue
 		}
 		if _, known := firsts[r.Topic]; !known {
-			firsts[r.Topic] = s.logOffsetFrom(ctx, r.Topic, 0)
+			firsts[r.Topic] = s.logOffsetAtOrAfter(ctx, r.Topic, 0)
 		}
 		stale[i] = r.Position < firsts[r.Topic]
 	}
 	return stale
 }
 
-// logOffsetFrom returns the log offset of the first message at or after an offset in a topic's only queue. It returns
+// logOffsetAtOrAfter returns the log offset of the first message at or after an offset in a topic's only queue. It returns
 // math.MaxInt64 if the storage shows none: a settlement that is ignored needlessly only causes a duplicate.
-func (s *session) logOffsetFrom(ctx context.Context, topic string, offset int64) int64 {
+func (s *session) logOffsetAtOrAfter(ctx context.Context, topic string, offset int64) int64 {
 	for {
 		resp, err := s.opts.Storage.Get(ctx, &storagev1.GetRequest{Topic: topic, QueueOffset: offset, MaxMessages: 1})
 		switch {

@@ -61,12 +61,12 @@ func TestAForcedStandInAsksForTheReportsThatItsMasterTook(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 2)
 		r.expect(&request{}, 0, 1)
-		ofMaster, version := r.snapshot(), r.c.snapshots.Latest().Version
+		ofMaster, version := r.snapshot(), r.c.snapshotFile.Latest().Version
 		r.loseMaster(ofMaster)
 		pass(time.Minute)
 		r.lease(&request{})
 		ofStandIn := r.snapshot()
-		r.check(r.c.snapshots.Latest().IsFromActingMaster(), "the stand-in has taken no snapshot")
+		r.check(r.c.snapshotFile.Latest().IsFromActingMaster(), "the stand-in has taken no snapshot")
 		r.stop()
 		r.slave, r.succession = false, nil
 		r.restart(ofStandIn, r.log.ReadableOffset)

@@ -26,13 +26,15 @@ func (c *Coordinator) ResendDeadLetters(
 // resender implements resend.Master.
 type resender struct{ *leader }
 
-func (ld resender) DeletedUpTo(topic string, queue int32) int64 { return ld.deletedUpTo(topic, queue) }
+func (ld resender) QueueEndAtDeletion(topic string, queue int32) int64 {
+	return ld.queueEndAtDeletion(topic, queue)
+}
 
 func (ld resender) EnsureTopic(ctx context.Context, topic string) error {
 	return ld.ensureTopic(ctx, topic)
 }
 
-func (ld resender) Acks(ctx context.Context) (int32, error) { return ld.acksForCopy(ctx, true) }
+func (ld resender) Acks(ctx context.Context) (int32, error) { return ld.acksForRetryOrDLQ(ctx, true) }
 
 func (ld resender) Put(ctx context.Context, m *storagev1.Message, acks int32) error {
 	return ld.put(ctx, m, acks)
@@ -82,12 +84,12 @@ func (ld resender) Consumers(name string) *resend.Consumers {
 		}
 	})
 	switch hasClassic, readsRetries := ld.classic.HasConsumers(name); {
-	case hasClassic && (!members || ld.classic.OwnsGroup(name)):
+	case hasClassic && (!members || ld.classic.IsClassicGroup(name)):
 		r.AreClassic = readsRetries
 		if !readsRetries {
 			r.NoRetryReason = "its classic consumers are pull or broadcasting consumers"
 		}
-	case members || r.LiteParent != "" || shared > ld.committers.lastCommitOf(name):
+	case members || r.LiteParent != "" || shared > ld.selfCommitters.lastCommitOf(name):
 		r.AreSharing = true
 	case r.HasOffsetsIn[rocketmq.RetryPrefix+name]:
 		r.AreClassic = true

@@ -19,8 +19,8 @@ import (
 // rescanInterval is how often the complete table is searched. That repeats failed work, and reaches new consumers.
 const rescanInterval = 30 * time.Second
 
-// holdState is what a leader knows about the offsets that it holds back (holds.go).
-type holdState struct {
+// offsetHoldState is what a leader knows about the offsets that it holds back (holds.go).
+type offsetHoldState struct {
 	lock syncx.Lock // held while internal offsets are written; it guards awaitedLogEnd
 	// awaitedLogEnd is how far a slave must have the log before the holds are removed, in bytes; 0: there are none.
 	awaitedLogEnd int64
@@ -52,7 +52,7 @@ func (s *session) resetRecord(q groupQueue, resets uint32) *position.ResetRecord
 // recordResets records the resets of a group in a topic that have no record yet. That is before the first commit of a
 // classic consumer can follow them. A failure only means that consumers which connect anew may be moved needlessly.
 func (ld *leader) recordResets(ctx context.Context, group, topic string) {
-	err := ld.holds.lock.Do(ctx, func() error {
+	err := ld.offsetHolds.lock.Do(ctx, func() error {
 		unrecorded := slices.DeleteFunc(ld.opts.Tables.Offsets(topic, group), func(at entry.QueueOffset) bool {
 			wasReset := at.ResetEpoch != 0 && at.Offset != entry.NoOffset
 			return !wasReset || ld.resetRecord(groupQueue{group, topic, at.Queue}, at.ResetEpoch) != nil
@@ -78,12 +78,12 @@ func (ld *leader) recordResets(ctx context.Context, group, topic string) {
 	}
 }
 
-// maintainOffsets announces resets and releases holds while the node leads.
-func (ld *leader) maintainOffsets(ctx context.Context) {
-	var sc offsetScanner
+// maintainResetsAndHolds announces resets and releases holds while the node leads.
+func (ld *leader) maintainResetsAndHolds(ctx context.Context) {
+	var sc changedOffsetScanner
 	for backoff.Sleep(ctx, saveInterval) {
 		held := ld.scanResets(sc.next(ld.opts.Tables.Snapshot(entry.ConsumerOffsets), time.Now()))
-		if err := ld.releaseHolds(ctx, held); err != nil {
+		if err := ld.releaseOffsetHolds(ctx, held); err != nil {
 			ld.opts.Log.Debug("held offsets are not released", slog.Any("error", err))
 		}
 		if err := ld.endBroadcastResets(ctx); err != nil {
@@ -92,15 +92,15 @@ func (ld *leader) maintainOffsets(ctx context.Context) {
 	}
 }
 
-// offsetScanner chooses the entries of the table of offsets that a scan has to look at.
-type offsetScanner struct {
+// changedOffsetScanner chooses the entries of the table of offsets that a scan has to look at.
+type changedOffsetScanner struct {
 	version      entry.Version // the table's version at the last scan
 	resetEpoch   uint32        // the table's reset epoch at the last scan
 	lastFullScan time.Time     // when all entries were last chosen
 }
 
 // next returns the entries that have changed since its last call, or all of them, and the reset epoch of that call.
-func (sc *offsetScanner) next(offsets *table.Table, now time.Time) (_ iter.Seq[table.Entry], seen uint32) {
+func (sc *changedOffsetScanner) next(offsets *table.Table, now time.Time) (_ iter.Seq[table.Entry], seen uint32) {
 	before := *sc
 	sc.version, sc.resetEpoch = offsets.Version(), offsets.ResetEpoch()
 	if now.Sub(sc.lastFullScan) < rescanInterval {
@@ -137,7 +137,7 @@ func (ld *leader) endBroadcastResets(ctx context.Context) error {
 		q := groupQueue{key.Group, key.Topic, key.ID}
 		at, _ := ld.groupOffset(q)
 		group := ld.groupPosition(ctx, q, at)
-		if group.Resets == resets && group.IsAtReset() && !ld.classic.OwnsGroup(q.group) && !ld.hasMembers(q.group) {
+		if group.Resets == resets && group.IsAtReset() && !ld.classic.IsClassicGroup(q.group) && !ld.hasSharingMembers(q.group) {
 			all = append(all, table.Reset{Topic: q.topic, Group: q.group, Queue: q.id, Offset: entry.NoOffset})
 		}
 	}

@@ -12,7 +12,7 @@ import (
 
 func TestAScanAfterAResetLooksOnlyAtWhatHasChanged(t *testing.T) {
 	simulate(t, func(r *rig) {
-		var sc offsetScanner
+		var sc changedOffsetScanner
 		var all []table.Reset
 		for i := range 100 {
 			all = append(all, table.Reset{Topic: inT(fmt.Sprint(i)), Group: "G"})

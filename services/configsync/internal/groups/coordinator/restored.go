@@ -43,7 +43,7 @@ func (c *Coordinator) ProgressVersions() (starts uint64, progress int64) {
 // ExportProgress returns a snapshot.Progress with the queues in which groups are ahead of their saved offsets.
 // It returns nil if there is no such queue, no truncation and no loss to retention, or if the node does not lead.
 func (c *Coordinator) ExportProgress() []byte {
-	ld, leads := c.currentOwner().(*leader)
+	ld, leads := c.currentSessionOwner().(*leader)
 	if !leads {
 		return nil
 	}
@@ -62,7 +62,7 @@ func (c *Coordinator) ExportProgress() []byte {
 }
 
 func (sub *subscription) appendProgress(b []byte, now int64) []byte {
-	sub.refresh() // A reset may have ended the progress.
+	sub.applyTables() // A reset may have ended the progress.
 	x := snapshot.Subscription{Group: sub.group.name, Topic: sub.topic(), RetryLogEnd: sub.retryLogEnd}
 	for _, q := range sub.queues {
 		if q.Next() > max(q.committed, 0) {
@@ -79,9 +79,9 @@ func (ld *leader) adoptRestore(ctx context.Context, from *snapshot.Snapshot) err
 		return nil
 	}
 	data, found, err := ld.saver.file.ReadRestoreFile()
-	end := ld.epochs[0].Start // The restored log ends where the first epoch begins.
+	end := ld.epochHistory[0].Start // The restored log ends where the first epoch begins.
 	if !found {
-		if ld.mayMissRestore(from) {
+		if ld.mayLackRestoreFile(from) {
 			ld.opts.Log.Warn("a silent peer may have the notes of a restore; " +
 				"consumer groups without offsets start at the first message on the disk")
 			ld.recordRestore(unknownTime, end)
@@ -115,10 +115,10 @@ func (ld *leader) adoptRestore(ctx context.Context, from *snapshot.Snapshot) err
 	return nil
 }
 
-// mayMissRestore reports whether this node may have copied the tables of a restored peer, and has lost that peer before
+// mayLackRestoreFile reports whether this node may have copied the tables of a restored peer, and has lost that peer before
 // it got the restore's file or a snapshot. Only a restored or adopted log has messages before its first epoch.
-func (ld *leader) mayMissRestore(from *snapshot.Snapshot) bool {
-	return ld.opts.StartedEmpty && ld.epochs[0].Start > 0 && !from.DerivesFromLeader() && ld.hasSilentPeers()
+func (ld *leader) mayLackRestoreFile(from *snapshot.Snapshot) bool {
+	return ld.opts.StartedEmpty && ld.epochHistory[0].Start > 0 && !from.DerivesFromLeader() && ld.hasSilentPeers()
 }
 
 // adoptTruncations puts the truncations of the restored log, which ends at logEnd, before the session's own.
@@ -131,12 +131,12 @@ func (ld *leader) adoptTruncations(before *snapshot.Progress, logEnd int64) {
 		chain = chain.Extend(link)
 	}
 	ld.truncations.chain = chain
-	ld.meta.Broadcasters.MergeUnknown(&before.Broadcasters)
+	ld.meta.Broadcasters.MergeMissing(&before.Broadcasters)
 }
 
 // recordRestore saves the time and the log end of a restore, and which groups had consume.from=latest then.
 func (ld *leader) recordRestore(readAt, logEnd int64) {
-	ld.meta.SetRestore(groupmeta.Restore{OffsetsReadAt: readAt, LogEnd: logEnd})
+	ld.meta.SetRestore(groupmeta.RestoreInfo{OffsetsReadAt: readAt, LogEnd: logEnd})
 	for group := range ld.opts.Tables.Snapshot(entry.Groups).Ascend("") {
 		if ld.startPosition(group.Key, 0) == latest {
 			ld.meta.SetRestoredAsLatest(group.Key)
@@ -144,12 +144,12 @@ func (ld *leader) recordRestore(readAt, logEnd int64) {
 	}
 }
 
-// lostStartSince returns the time since which a group may have had a start that a restore has lost. The group's entry
+// earliestLostStartTime returns the time since which a group may have had a start that a restore has lost. The group's entry
 // proves nothing, as that may have been lost and created again. So this precaution ends only if an operator has chosen
 // the end of the queues since the restore, or when retention has removed messages that such a group would have been
 // owed. A start that was lost with the other site is known from that site's snapshot.
-func (s *session) lostStartSince(group, topic string) (_ int64, mayBeLost bool) {
-	if started, found := s.startAtLostSite(group, topic); found {
+func (s *session) earliestLostStartTime(group, topic string) (_ int64, mayBeLost bool) {
+	if started, found := s.startTimeAtLostSite(group, topic); found {
 		return started, true
 	}
 	restore, wasRestored := s.meta.Restore()

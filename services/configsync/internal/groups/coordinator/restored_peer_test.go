@@ -93,7 +93,7 @@ func TestARestoredNodeThatLeadsSecondDoesNotUndoAReset(t *testing.T) {
 		r.must(r.fs.Remove("/inflight"))
 		r.must(durable.WriteFile(r.fs, "/"+newfolder.ConsumersName, left))
 		r.newEpoch(r.log.ReadableOffset)
-		r.withPeer(r.c.snapshots.Latest().Data, r.start)
+		r.withPeer(r.c.snapshotFile.Latest().Data, r.start)
 		pass(time.Minute)
 		restore, _ := r.c.session.Load().meta.Restore()
 		readAt := restore.OffsetsReadAt

@@ -34,25 +34,25 @@ type session struct {
 	owner       sessionOwner // the leader or the acting master that runs this session
 
 	// These fields do not change once the session serves.
-	epoch      int64
-	epochEnded <-chan struct{} // closed when the node no longer leads
-	done       <-chan struct{} // closed after that, and at a stop
-	startedAt  time.Time
-	identity   *configsyncv1.Serving
-	epochs     epochs.History
+	epoch        int64
+	epochEnded   <-chan struct{} // closed when the node no longer leads
+	done         <-chan struct{} // closed after that, and at a stop
+	startedAt    time.Time
+	identity     *configsyncv1.Serving
+	epochHistory epochs.History
 
 	// Each of these parts guards its own state.
-	takeover    takeover
-	truncations truncations
-	receipts    receipts
-	saver       *snapshotSaver
-	endsWatch   queueEndsWatch
-	usage       resourceUsage
-	meta        groupmeta.Metadata
-	classic     *classic.Registry
-	committers  selfCommitters
-	resendLog   *resend.Log
-	lite        liteIndex
+	takeover       takeoverState
+	truncations    truncations
+	receipts       receiptVerifier
+	saver          *snapshotSaver
+	endsWatch      queueEndsWatch
+	usage          resourceUsage
+	meta           groupmeta.Metadata
+	classic        *classic.Registry
+	selfCommitters selfCommitters
+	resendLog      *resend.Log
+	lite           liteIndex
 
 	mu          sync.RWMutex // guards the following
 	groups      map[string]*group
@@ -63,16 +63,16 @@ type session struct {
 func newSession(c *Coordinator, by sessionOwner, epoch int64, over, done <-chan struct{}) *session {
 	s := &session{
 		opts: &c.opts, eventCounts: &c.eventCounts, owner: by, epoch: epoch, epochEnded: over, done: done,
-		startedAt: time.Now(), receipts: receipts{issuers: map[int64]snapshot.ReceiptIssuer{}},
-		saver:     newSaver(c.snapshots),
+		startedAt: time.Now(), receipts: receiptVerifier{issuers: map[int64]snapshot.ReceiptIssuer{}},
+		saver:     newSaver(c.snapshotFile),
 		endsWatch: queueEndsWatch{startRequested: syncx.NewEvent(), firstResult: syncx.NewEvent()},
 		resendLog: resend.NewLog(c.opts.Storage),
 
 		groups: map[string]*group{}, queueEnds: storageclient.Ends{}, subsByTopic: map[string][]*subscription{},
 	}
-	s.receipts.lastDelivery.Store(rand.Uint64()>>2 + 1)
+	s.receipts.lastDeliveryID.Store(rand.Uint64()>>2 + 1)
 	s.identity = &configsyncv1.Serving{Session: rand.Uint64() | 1, Epoch: epoch}
-	s.classic = classic.New(s.hasMembers, c.opts.Log)
+	s.classic = classic.New(s.hasSharingMembers, c.opts.Log)
 	return s
 }
 
@@ -89,7 +89,7 @@ func (s *session) run(ctx context.Context) error {
 		case <-tick.C:
 		case <-s.saver.sweepWanted:
 		case <-s.saver.saveWanted:
-			if err := s.saveForWaiters(ctx); err != nil {
+			if err := s.saveAwaitedSnapshot(ctx); err != nil {
 				return err
 			}
 			continue
@@ -115,11 +115,11 @@ func (s *session) sweep(ctx context.Context) error {
 		return err
 	}
 	defer s.saver.commitLock.Release()
-	s.sweepDelivered()
+	s.sweepDeliveredRanges()
 	out, err := s.takeSnapshot((*group).sweep)
 	s.usage.unfinished.Store(out.unfinished)
 	s.meta.Losses.LogNew(s.opts.Log)
-	s.committers.sweep(s.now(), out.mixedGroups)
+	s.selfCommitters.sweep(s.now(), out.mixedGroups)
 	if err == nil && len(out.commits) > 0 {
 		if err := s.owner.commit(ctx, out.commits, false); err != nil { // The next sweep tries again.
 			s.opts.Log.Debug("the floors of groups are not committed", slog.Any("error", err))
@@ -133,41 +133,41 @@ func (s *session) sweep(ctx context.Context) error {
 func (s *session) takeSnapshot(visit func(g *group, now int64, out *sweepResult)) (*sweepResult, error) {
 	out := &sweepResult{}
 	next := &snapshot.Snapshot{
-		Epochs: s.epochs.Tail(), UnlistedEpochs: s.receipts.unlisted,
-		LastDelivery: s.receipts.lastDelivery.Load(),
+		Epochs: s.epochHistory.Tail(), UnlistedEpochs: s.receipts.issuersNotInHistory,
+		LastDelivery: s.receipts.lastDeliveryID.Load(),
 		Truncation:   s.truncations.last, TruncationChain: s.truncations.chain,
 	}
-	s.owner.beginSnapshot(next, s.saver.file.Latest())
+	s.owner.stampSnapshot(next, s.saver.file.Latest())
 	if next.IsFinal {
-		next.Locks = s.classic.SaveLocks(s.now())
+		next.Locks = s.classic.LocksForSnapshot(s.now())
 	}
 	if s.saver.dirty.Swap(false) {
 		s.saver.latestStamp.Store(next.Stamp())
-		out.isSaving, out.isBase = true, s.lite.hasShrunk() || s.saver.lastSnapshot.NeedsBase()
+		out.takesSnapshot, out.isFullSnapshot = true, s.lite.hasShrunk() || s.saver.lastSnapshot.NeedsBase()
 	}
 	for _, g := range s.allGroups() {
 		g.mu.Lock()
 		visit(g, s.now(), out)
 		g.mu.Unlock()
 	}
-	if !out.isSaving {
+	if !out.takesSnapshot {
 		return out, s.saver.file.RetrySave()
 	}
 	next.UptimeMs = s.now()
 	return out, s.saver.save(next, snapshot.Record{
-		IsBase: out.isBase, Subscriptions: out.subscriptionBytes, LiteRows: out.liteRows, Meta: &s.meta,
+		IsBase: out.isFullSnapshot, Subscriptions: out.subscriptionBytes, LiteRows: out.liteRows, Meta: &s.meta,
 	})
 }
 
-// saveForWaiters takes a snapshot for which calls wait. Then it rests for as long as that has taken, so that a steady
+// saveAwaitedSnapshot takes a snapshot for which calls wait. Then it rests for as long as that has taken, so that a steady
 // stream of changes shares snapshots, and leaves the groups' locks and the disk to others.
-func (s *session) saveForWaiters(ctx context.Context) error {
+func (s *session) saveAwaitedSnapshot(ctx context.Context) error {
 	// Each snapshot raises the version by a millisecond at least, and the version must not run ahead of the clock.
 	const shortestRest, longestRest = time.Millisecond, 100 * time.Millisecond
 	began := time.Now()
 	_, err := s.takeSnapshot(func(g *group, now int64, out *sweepResult) {
-		if out.isSaving {
-			g.save(now, out)
+		if out.takesSnapshot {
+			g.addToSnapshot(now, out)
 		}
 	})
 	backoff.Sleep(ctx, min(max(time.Since(began), shortestRest), longestRest))
@@ -182,8 +182,8 @@ func (s *session) allGroups() []*group {
 
 // sweepResult is what a sweep collects.
 type sweepResult struct {
-	isSaving          bool   // a snapshot is taken
-	isBase            bool   // the snapshot is a new base, with the complete state
+	takesSnapshot     bool   // a snapshot is taken
+	isFullSnapshot    bool   // the snapshot is a new base, with the complete state
 	subscriptionBytes []byte // the encoded subscriptions
 	liteRows          []byte // the encoded lite topics of the members
 	commits           []table.Commit

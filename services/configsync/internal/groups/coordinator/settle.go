@@ -37,52 +37,52 @@ func isDeliveryCancelled(err error) bool {
 	return e == errReset || e == errTruncated || e == errLostEpoch
 }
 
-// queueFinder finds the queues of receipts in one subscription. It is valid only within withQueueFinder.
-type queueFinder struct {
+// receiptSettler finds the queues of receipts in one subscription. It is valid only within withReceiptSettler.
+type receiptSettler struct {
 	session *session
 	sub     *subscription // nil: the session does not have the subscription
 }
 
-// withQueueFinder calls f while the group of a receipt is locked, and then serves the calls that wait.
-func (s *session) withQueueFinder(r receipt.Receipt, create bool, f func(queueFinder)) {
+// withReceiptSettler calls f while the group of a receipt is locked, and then serves the calls that wait.
+func (s *session) withReceiptSettler(r receipt.Receipt, create bool, f func(receiptSettler)) {
 	found := s.withSubscription(r.Group, r.Topic, create, func(sub *subscription) {
-		f(queueFinder{s, sub})
+		f(receiptSettler{s, sub})
 		s.saver.markDirty()
 		if sub.isLite() {
 			sub.usedAt = s.now()
 		}
 		sub.serveWaiters(s.now())
 		if lg := sub.group.liteGroupOf(r.Topic); lg != nil {
-			lg.serve(s.now())
+			lg.serveWaiters(s.now())
 		}
 	})
 	if !found {
-		f(queueFinder{session: s})
+		f(receiptSettler{session: s})
 	}
 }
 
-func (c *queueFinder) coversReceipt(r receipt.Receipt) bool {
+func (c *receiptSettler) coversReceipt(r receipt.Receipt) bool {
 	return c.sub != nil && c.sub.group.name == r.Group && c.sub.topic() == r.Topic
 }
 
 // liteGroupOfResent returns the lite group if a receipt is for one of its resent dead letters, and otherwise nil.
-func (c *queueFinder) liteGroupOfResent(r receipt.Receipt) *liteGroup {
+func (c *receiptSettler) liteGroupOfResent(r receipt.Receipt) *liteGroup {
 	if c.sub == nil || r.Source != receipt.Retry {
 		return nil
 	}
 	return c.sub.group.liteGroupOf(r.Topic)
 }
 
-// find returns the queue of a receipt. An unknown queue has nothing in flight, and is added only with create.
-func (c *queueFinder) find(r receipt.Receipt, create bool) (*inflight.Queue, error) {
+// findQueue returns the queue of a receipt. An unknown queue has nothing in flight, and is added only with create.
+func (c *receiptSettler) findQueue(r receipt.Receipt, create bool) (*inflight.Queue, error) {
 	if c.sub == nil {
 		return &inflight.Queue{}, nil
 	}
 	if _, known := c.sub.queueIndex(r.Source, r.QueueID); !known && !create {
 		return &inflight.Queue{}, nil
 	}
-	q := c.sub.queue(r.Source, r.QueueID)
-	c.sub.refresh()
+	q := c.sub.ensureQueue(r.Source, r.QueueID)
+	c.sub.applyTables()
 	if q.ResetEpoch() != r.ResetEpoch {
 		return &q.Queue, errReset
 	}
@@ -90,10 +90,10 @@ func (c *queueFinder) find(r receipt.Receipt, create bool) (*inflight.Queue, err
 }
 
 // withQueue calls f with the queue of a handle, unless a reset or a truncation has ended the delivery.
-func (s *session) withQueue(handle string, f func(queueFinder, *inflight.Queue)) {
+func (s *session) withQueue(handle string, f func(receiptSettler, *inflight.Queue)) {
 	if r, err := s.receipts.verifyInLog(handle); err == nil {
-		s.withQueueFinder(r, false, func(at queueFinder) {
-			if q, err := at.find(r, false); err == nil {
+		s.withReceiptSettler(r, false, func(at receiptSettler) {
+			if q, err := at.findQueue(r, false); err == nil {
 				f(at, q)
 			}
 		})
@@ -106,7 +106,7 @@ func (c *Coordinator) Settle(
 ) (*configsyncv1.SettleResponse, error) {
 	s, err := c.servingSession(ctx)
 	if err = cmp.Or(err, checkSettle(req)); err == nil && req.GetReplay() == 0 {
-		err = s.requireReplay(req.GetCaller())
+		err = s.checkCallerReplayed(req.GetCaller())
 	}
 	if err != nil {
 		return nil, err
@@ -136,16 +136,16 @@ func (c *Coordinator) Settle(
 // settleAll applies the settlements that resp does not refuse yet. Those from before an expiry restore no lost
 // delivery.
 func (s *session) settleAll(req *configsyncv1.SettleRequest, resp *configsyncv1.SettleResponse, stale map[int]bool) {
-	all := settleIterator{session: s, req: req, resp: resp, predatesExpiry: stale, index: -1}
+	all := settleIterator{session: s, req: req, resp: resp, predatesLiteExpiry: stale, index: -1}
 	for more := all.next(); more; {
 		if all.handleErr != nil {
-			s.observeLostMessage(all.receipt)
+			s.blockForTruncatedMessage(all.receipt)
 			all.refuse(all.handleErr)
 			more = all.next()
 			continue
 		}
 		// Neighbouring settlements of one subscription are applied together, before any waiting call is served.
-		s.withQueueFinder(all.receipt, all.isRecovering && provesDelivery(all.settlement), func(at queueFinder) {
+		s.withReceiptSettler(all.receipt, all.isRecovering && provesDelivery(all.settlement), func(at receiptSettler) {
 			all.settle(at)
 			for more = all.next(); more && all.handleErr == nil && at.coversReceipt(all.receipt); more = all.next() {
 				all.settle(at)
@@ -156,10 +156,10 @@ func (s *session) settleAll(req *configsyncv1.SettleRequest, resp *configsyncv1.
 
 // settleIterator walks through the settlements of a call of Settle.
 type settleIterator struct {
-	session        *session
-	req            *configsyncv1.SettleRequest
-	resp           *configsyncv1.SettleResponse
-	predatesExpiry map[int]bool
+	session            *session
+	req                *configsyncv1.SettleRequest
+	resp               *configsyncv1.SettleResponse
+	predatesLiteExpiry map[int]bool
 
 	// The following fields describe the current settlement.
 	index        int32
@@ -175,14 +175,14 @@ func (rs *settleIterator) next() bool {
 		if _, denied := rs.resp.GetRefused()[rs.index]; !denied {
 			rs.settlement = rs.req.GetSettlements()[rs.index]
 			rs.receipt, rs.handleErr = rs.session.receipts.verifyInLog(rs.settlement.GetHandle())
-			rs.isRecovering = rs.session.isRecovering() && !rs.predatesExpiry[int(rs.index)]
+			rs.isRecovering = rs.session.isRecovering() && !rs.predatesLiteExpiry[int(rs.index)]
 			return true
 		}
 	}
 	return false
 }
 
-func (rs *settleIterator) settle(at queueFinder) {
+func (rs *settleIterator) settle(at receiptSettler) {
 	switch ordered, err := at.settle(rs.receipt, rs.settlement, rs.req.GetReplay() != 0, rs.isRecovering); {
 	case err != nil:
 		rs.refuse(err)
@@ -207,10 +207,10 @@ func provesDelivery(x *configsyncv1.Settlement) bool {
 
 // settle applies a settlement, such as an acknowledgement, and says whether its queue is ordered. With recovering, it
 // may be about a delivery that a crash has lost.
-func (c *queueFinder) settle(
+func (c *receiptSettler) settle(
 	r receipt.Receipt, x *configsyncv1.Settlement, replay, recovering bool,
 ) (ordered bool, err error) {
-	q, err := c.find(r, recovering && provesDelivery(x))
+	q, err := c.findQueue(r, recovering && provesDelivery(x))
 	if errors.Is(err, errReset) {
 		c.settleBeforeReset(q, r, x, recovering)
 	}
@@ -243,14 +243,14 @@ func (c *queueFinder) settle(
 }
 
 // settleBeforeReset applies a settlement for a delivery from before a reset.
-func (c *queueFinder) settleBeforeReset(
+func (c *receiptSettler) settleBeforeReset(
 	q *inflight.Queue, r receipt.Receipt, x *configsyncv1.Settlement, recovering bool,
 ) {
 	if x.GetOutcome() >= configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED {
 		q.AcknowledgeBeforeReset(c.session.now(), r.QueueOffset, r.Delivery)
 	}
 	if recovering {
-		q.ObserveLostBeforeReset(c.session.now(), r.Delivery)
+		q.BlockIfLostBeforeReset(c.session.now(), r.Delivery)
 		q.BlockUntil(c.sub.callers.blockedUntil) // The crash may have lost a later batch too.
 	}
 }
@@ -262,9 +262,9 @@ func (s *session) logLacksRetry(x *configsyncv1.Settlement) bool {
 	return end > 0 && (end > s.receipts.issuers[x.GetCopyEpoch()].SharedLogEnd || s.owner.lacksLogUpTo(end))
 }
 
-// observeLostMessage applies a settlement for a message that a truncation or a restore has removed. A restored node
+// blockForTruncatedMessage applies a settlement for a message that a truncation or a restore has removed. A restored node
 // cannot verify the receipt, but the caller has the right to hold the group's queue anyway.
-func (s *session) observeLostMessage(r receipt.Receipt) {
+func (s *session) blockForTruncatedMessage(r receipt.Receipt) {
 	if r.Group == "" || s.now() >= recoveryTime { // A malformed handle has no group.
 		return
 	}
@@ -275,9 +275,9 @@ func (s *session) observeLostMessage(r receipt.Receipt) {
 	if _, started := s.groupOffset(groupQueue{r.Group, r.Topic, r.QueueID}); !started {
 		return
 	}
-	s.withQueueFinder(r, true, func(at queueFinder) {
+	s.withReceiptSettler(r, true, func(at receiptSettler) {
 		if at.sub != nil {
-			at.sub.queue(r.Source, r.QueueID).BlockForLostBatch(s.now())
+			at.sub.ensureQueue(r.Source, r.QueueID).BlockForLostBatch(s.now())
 		}
 	})
 }
@@ -294,7 +294,7 @@ func applyOutcome(
 		return q.Postpone(now, r.QueueOffset, r.Delivery, now+limits.Millis(x.GetInvisible())), eventPostponed
 	case outcome == configsyncv1.Outcome_OUTCOME_RETURNED:
 		if x.GetArchivePending() {
-			q.Pause(now)
+			q.PauseForArchive(now)
 		}
 		return q.Return(r.QueueOffset, r.Delivery, transit == configsyncv1.Transit_TRANSIT_LEFT_OUT), eventReturned
 	case transit == configsyncv1.Transit_TRANSIT_UNDER_WAY:
@@ -326,22 +326,22 @@ func (c *Coordinator) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (
 		return nil, err
 	}
 	resp := &configsyncv1.SkipResponse{}
-	s.withQueue(req.GetHandle(), func(at queueFinder, q *inflight.Queue) { at.skip(q, r, req, resp) })
+	s.withQueue(req.GetHandle(), func(at receiptSettler, q *inflight.Queue) { at.skipFiltered(q, r, req, resp) })
 	return resp, s.saver.checkOpen()
 }
 
-func (c *queueFinder) skip(
+func (c *receiptSettler) skipFiltered(
 	q *inflight.Queue, r receipt.Receipt, req *configsyncv1.SkipRequest, resp *configsyncv1.SkipResponse,
 ) {
 	switch s := c.session; {
 	case r.Epoch != s.epoch, // The caller may have read other messages at these offsets.
-		!s.owner.isRetentionFinal() && req.GetMinQueueOffset() > 0: // this slave may have what the master had removed
+		!s.owner.countsRetentionLosses() && req.GetMinQueueOffset() > 0: // this slave may have what the master had removed
 		for offset := r.QueueOffset; offset < min(req.GetEnd(), r.QueueOffset+maxBatch); offset++ {
 			q.Return(offset, r.Delivery, false)
 		}
 	default:
 		if first := min(req.GetMinQueueOffset(), q.End()); first > q.FirstUnfinished() { // The known bounds are stale.
-			c.sub.setBounds(c.sub.topicNames[r.Source], map[int32]storageclient.Bounds{r.QueueID: {Min: first, Max: q.End()}})
+			c.sub.setBounds(c.sub.topicsBySource[r.Source], map[int32]storageclient.Bounds{r.QueueID: {Min: first, Max: q.End()}})
 		}
 		finished := q.Next() - int64(q.OpenCount())
 		begin, end := max(req.GetGapBegin(), r.QueueOffset), min(req.GetGapEnd(), req.GetEnd(), q.End())
@@ -356,7 +356,7 @@ func (c *queueFinder) skip(
 
 // countArchiveGap counts as removed the n offsets that a Skip has finished in a gap of the archive, and returns n. The
 // count stays open from the queue's floor on, as earlier messages may be unfinished, and may be removed later.
-func (c *queueFinder) countArchiveGap(r receipt.Receipt, n, end int64) int64 {
+func (c *receiptSettler) countArchiveGap(r receipt.Receipt, n, end int64) int64 {
 	if c.sub == nil || n == 0 {
 		return 0
 	}
@@ -365,7 +365,7 @@ func (c *queueFinder) countArchiveGap(r receipt.Receipt, n, end int64) int64 {
 		return 0
 	}
 	q := c.sub.queues[i]
-	c.session.countRetentionLoss(groupQueue{r.Group, c.sub.topicNames[r.Source], q.id}, q.ResetEpoch(),
+	c.session.countRetentionLoss(groupQueue{r.Group, c.sub.topicsBySource[r.Source], q.id}, q.ResetEpoch(),
 		min(end, q.FirstUnfinished()), func(counted, _ int64) int64 { return min(n, max(end-counted, 0)) })
 	return n
 }
@@ -383,7 +383,7 @@ func (c *Coordinator) PrepareCopy(
 		return nil, err
 	}
 	held := false
-	s.withQueue(req.GetHandle(), func(_ queueFinder, q *inflight.Queue) {
+	s.withQueue(req.GetHandle(), func(_ receiptSettler, q *inflight.Queue) {
 		held = q.PredictAcknowledge(r.QueueOffset, r.Delivery) == inflight.Applied
 		if held && q.IsRemoved(r.QueueOffset) { // It cannot be copied, and is counted as removed.
 			q.Acknowledge(s.now(), r.QueueOffset, r.Delivery)
@@ -404,5 +404,5 @@ func (c *Coordinator) PrepareCopy(
 	case req.GetRetry():
 		return s.prepareRetry(ctx, r, req.GetMayConfirm())
 	}
-	return s.owner.prepareCopy(ctx, topic, req.GetMayConfirm())
+	return s.owner.prepareRetryOrDLQ(ctx, topic, req.GetMayConfirm())
 }

@@ -54,13 +54,13 @@ func (s *session) useSubscription(
 			sub.addOriginalQueues()
 		}
 		sub.usedAt = g.usedAt
-		sub.refresh()
+		sub.applyTables()
 		return f(sub)
 	}
 	if err := s.useGroup(name, use); err != nil || found {
 		return err
 	}
-	err := s.withStartLock(ctx, name, func(g *group) error {
+	err := s.withStartOffsetLock(ctx, name, func(g *group) error {
 		return g.initOffsets(ctx, topic, groupStart{position: start})
 	})
 	if err != nil {
@@ -79,7 +79,7 @@ func (c *Coordinator) AlignStart(
 	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(topic)); err != nil {
 		return nil, err
 	}
-	return resp, s.withStartLock(ctx, req.GetGroup(), func(g *group) (err error) {
+	return resp, s.withStartOffsetLock(ctx, req.GetGroup(), func(g *group) (err error) {
 		if req.StartTimestamp != nil {
 			err = g.initOffsets(ctx, topic, groupStart{since: req.StartTimestamp, omitsBacklogQueues: req.GetStartTimestamp() == 0})
 		}
@@ -117,11 +117,11 @@ func (g *group) initOffsets(ctx context.Context, topic string, from groupStart) 
 		}
 	}
 	since, start := time.Now().UnixMilli(), s.startPosition(g.name, from.position)
-	awaited := slices.Contains(g.awaitedTopics, topic) // the group was there before every message
+	awaited := slices.Contains(g.awaitedMissingTopics, topic) // the group was there before every message
 	if awaited {
 		start, since = earliest, 0
 	}
-	from, err := s.owner.adjustStart(ctx, g.name, topic, from)
+	from, err := s.owner.adjustGroupStart(ctx, g.name, topic, from)
 	if err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func (g *group) initOffsets(ctx context.Context, topic string, from groupStart) 
 		err = s.rewindStarts(ctx, topic, starts, since, from.skipsArchive || since == 0) // 0 stands for a time that is not known
 	}
 	if errors.Is(err, errNoTopic) && !awaited {
-		g.awaitedTopics = append(g.awaitedTopics[max(0, len(g.awaitedTopics)-limits.MaxSubscriptions+1):], topic)
+		g.awaitedMissingTopics = append(g.awaitedMissingTopics[max(0, len(g.awaitedMissingTopics)-limits.MaxSubscriptions+1):], topic)
 	}
 	if err != nil {
 		return err
@@ -154,7 +154,7 @@ func (g *group) initOffsets(ctx context.Context, topic string, from groupStart) 
 		s.recordUntimedStart(g.name, topic)
 	}
 	s.saver.sweepSoon() // so that the slaves get the time
-	return s.owner.saveStart(ctx, all)
+	return s.owner.saveStartOffsets(ctx, all)
 }
 
 func (s *session) startPosition(group string, asked configsyncv1.StartPosition) configsyncv1.StartPosition {

@@ -26,8 +26,8 @@ import (
 
 // strandedRetries are the retries in one queue that the group's present kind of consumers would not read.
 type strandedRetries struct {
-	commit table.Commit // commits the offset after the retries
-	spans  []inflight.Span
+	finalCommit table.Commit // commits the offset after the retries
+	spans       []inflight.Span
 	// targetTopic returns the topic for the copy of a retry of origin; "": it belongs to another group.
 	targetTopic   func(origin string) string
 	originTopic   string // the original topic, for a message that names none
@@ -37,13 +37,13 @@ type strandedRetries struct {
 // failurePause is the time after which a group's retries are tried again.
 const failurePause = 10 * time.Second
 
-// forwardRetries runs until ctx ends: a retry with a delay can reach its queue hours after the group has moved.
-func (ld *leader) forwardRetries(ctx context.Context) {
+// runRetryForwarding runs until ctx ends: a retry with a delay can reach its queue hours after the group has moved.
+func (ld *leader) runRetryForwarding(ctx context.Context) {
 	failed := map[string]time.Time{}
 	for backoff.Sleep(ctx, saveInterval) {
 		maps.DeleteFunc(failed, func(_ string, at time.Time) bool { return time.Since(at) >= failurePause })
 		try := func(name string, find func() []strandedRetries) {
-			if _, paused := failed[name]; !paused && len(find()) > 0 && ld.forwardAll(ctx, name, find) != nil {
+			if _, paused := failed[name]; !paused && len(find()) > 0 && ld.forwardGroupRetries(ctx, name, find) != nil {
 				failed[name] = time.Now()
 			}
 		}
@@ -56,16 +56,16 @@ func (ld *leader) forwardRetries(ctx context.Context) {
 	}
 }
 
-// forwardAll forwards what find returns once no other call does so for the group. It logs a failure.
-func (ld *leader) forwardAll(ctx context.Context, name string, find func() []strandedRetries) error {
-	return ld.withStartLock(ctx, name, func(*group) (failure error) {
+// forwardGroupRetries forwards what find returns once no other call does so for the group. It logs a failure.
+func (ld *leader) forwardGroupRetries(ctx context.Context, name string, find func() []strandedRetries) error {
+	return ld.withStartOffsetLock(ctx, name, func(*group) (failure error) {
 		for _, l := range find() {
 			// A retry is duplicated if its offset is not committed, so the work goes on when the caller gives up.
 			if err := ld.forwardStranded(context.WithoutCancel(ctx), l); err != nil {
 				failure = err
 				ld.opts.Log.Warn("retries cannot follow their group to the other protocol yet",
 					slog.String("group", name),
-					slog.String("topic", l.commit.Topic), slog.Int("queue_id", int(l.commit.Queue)), slog.Any("error", err))
+					slog.String("topic", l.finalCommit.Topic), slog.Int("queue_id", int(l.finalCommit.Queue)), slog.Any("error", err))
 			}
 		}
 		return failure
@@ -80,7 +80,7 @@ func (ld *leader) forwardToClassic(ctx context.Context, name, topic string, id i
 		return failed
 	}
 	if len(find()) > 0 && ld.classic.ReadsRetryTopic(name) {
-		_ = ld.forwardAll(ctx, name, find) // forwardAll logs the error.
+		_ = ld.forwardGroupRetries(ctx, name, find) // forwardGroupRetries logs the error.
 	}
 }
 
@@ -90,14 +90,14 @@ func (g *group) failedMessages(topic string, id int32) []strandedRetries {
 	if q == nil || q.source != receipt.Original {
 		return nil
 	}
-	sub.refresh()
+	sub.applyTables()
 	spans, next := q.FailedSpans()
 	if q.Ordered() || len(spans) == 0 {
 		return nil
 	}
 	return []strandedRetries{{
-		commit: table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: next, RefuseIfReset: true, ResetEpoch: q.ResetEpoch()},
-		spans:  spans, originTopic: topic, inOriginTopic: true,
+		finalCommit: table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: next, RefuseIfReset: true, ResetEpoch: q.ResetEpoch()},
+		spans:       spans, originTopic: topic, inOriginTopic: true,
 		targetTopic: func(string) string { return rocketmq.RetryPrefix + g.name },
 	}}
 }
@@ -130,7 +130,7 @@ func (ld *leader) retriesOfSharingMembers(name string, topics []string) (all []s
 // retriesOfClassic returns the unread retries in %RETRY%group, if the group now belongs to its sharing members.
 func (ld *leader) retriesOfClassic(name string) []strandedRetries {
 	stored := rocketmq.RetryPrefix + name
-	if ld.now() < classic.StartupWait || ld.classic.OwnsGroup(name) || !ld.hasMembers(name) {
+	if ld.now() < classic.StartupWait || ld.classic.IsClassicGroup(name) || !ld.hasSharingMembers(name) {
 		return nil
 	}
 	return ld.unreadRetries(name, stored, "", func(origin string) string {
@@ -158,7 +158,7 @@ func (ld *leader) unreadRetries(name, stored, origin string, target func(string)
 			at = offsets[i]
 		}
 		if at.Offset == entry.NoOffset {
-			b.Min = max(b.Min, ld.deletedUpTo(stored, id))
+			b.Min = max(b.Min, ld.queueEndAtDeletion(stored, id))
 		}
 		if id < 0 || id >= entry.MaxQueues || max(at.Offset, b.Min) >= b.Max {
 			continue
@@ -166,8 +166,8 @@ func (ld *leader) unreadRetries(name, stored, origin string, target func(string)
 		ld.coordinator.LagAndLoss(name, stored, at, b) // the commit would hide what retention has taken
 		if spans := ld.unfinishedSpans(name, stored, at, b); len(spans) > 0 {
 			all = append(all, strandedRetries{
-				commit: table.Commit{Topic: stored, Group: name, Queue: id, Offset: b.Max, RefuseIfReset: true, ResetEpoch: at.ResetEpoch},
-				spans:  spans, originTopic: origin, targetTopic: target,
+				finalCommit: table.Commit{Topic: stored, Group: name, Queue: id, Offset: b.Max, RefuseIfReset: true, ResetEpoch: at.ResetEpoch},
+				spans:       spans, originTopic: origin, targetTopic: target,
 			})
 		}
 	}
@@ -182,7 +182,7 @@ func (ld *leader) unfinishedSpans(name, stored string, at entry.QueueOffset, b s
 		case q.source == receipt.Original: // its members subscribe to the retry topic by its name
 			spans = nil
 		default:
-			sub.refresh()
+			sub.applyTables()
 			spans = q.UnfinishedSpans(b.Max)
 		}
 	})

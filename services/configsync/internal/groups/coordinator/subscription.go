@@ -26,9 +26,9 @@ var (
 type subscription struct {
 	waitQueue
 
-	topicNames [receipt.Sources]string // names of the topics
-	queues     []*queue                // by source and id
-	nextQueue  int                     // index of the queue that the next lease begins with
+	topicsBySource [receipt.Sources]string // names of the topics
+	queues         []*queue                // by source and id
+	nextQueue      int                     // index of the queue that the next lease begins with
 	// suspectsFirst alternates, so that suspect messages and all others do not keep each other out.
 	suspectsFirst bool
 	// onlyRetries leaves out the queues of the topic itself, in which the group has not started.
@@ -71,7 +71,7 @@ func queuesOf(x snapshot.Subscription) (queues []*queue) {
 	return queues
 }
 
-func (sub *subscription) topic() string { return sub.topicNames[receipt.Original] }
+func (sub *subscription) topic() string { return sub.topicsBySource[receipt.Original] }
 
 // subscribe adds a topic to the group, with the queues that a snapshot has of it.
 func (g *group) subscribe(x snapshot.Subscription) (*subscription, error) {
@@ -87,7 +87,7 @@ func (g *group) addSubscription(x snapshot.Subscription) *subscription {
 	sub := &subscription{
 		waitQueue: waitQueue{group: g, usedAt: s.now()}, queues: queuesOf(x), retryLogEnd: x.RetryLogEnd,
 	}
-	g.topics[topic], sub.topicNames[receipt.Original] = sub, topic
+	g.topics[topic], sub.topicsBySource[receipt.Original] = sub, topic
 	if sub.isLite() {
 		sub.startLite(x.Callers)
 		return sub
@@ -98,7 +98,7 @@ func (g *group) addSubscription(x snapshot.Subscription) *subscription {
 	defer s.mu.Unlock()
 	for source := range receipt.Sources {
 		name := source.Topic(g.name, topic)
-		sub.topicNames[source], s.subsByTopic[name] = name, append(s.subsByTopic[name], sub)
+		sub.topicsBySource[source], s.subsByTopic[name] = name, append(s.subsByTopic[name], sub)
 		sub.setBounds(name, s.queueEnds[name])
 	}
 	return sub
@@ -107,7 +107,7 @@ func (g *group) addSubscription(x snapshot.Subscription) *subscription {
 // quotaOf returns the quota that a topic counts against. Lite topics have their own, so they cannot crowd others out.
 func (s *session) quotaOf(topic string) *quota {
 	if _, liteTopic, _ := lite.SplitQueueName(topic); liteTopic != "" {
-		return &s.lite.openTopics
+		return &s.lite.inFlightTopicQuota
 	}
 	return &s.usage.subscriptions
 }
@@ -122,7 +122,7 @@ func (sub *subscription) drop() {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, name := range sub.topicNames {
+	for _, name := range sub.topicsBySource {
 		rest := slices.DeleteFunc(slices.Clone(s.subsByTopic[name]), func(x *subscription) bool { return x == sub })
 		s.subsByTopic[name] = rest
 		if len(rest) == 0 {
@@ -139,8 +139,8 @@ func (sub *subscription) queueIndex(source receipt.Source, id int32) (int, bool)
 	return slices.BinarySearchFunc(sub.queues, id, func(q *queue, id int32) int { return q.compare(source, id) })
 }
 
-// queue returns a queue. One that is new to the group starts at its committed offset, or at 0.
-func (sub *subscription) queue(source receipt.Source, id int32) *queue {
+// ensureQueue returns a queue. One that is new to the group starts at its committed offset, or at 0.
+func (sub *subscription) ensureQueue(source receipt.Source, id int32) *queue {
 	i, known := sub.queueIndex(source, id)
 	if !known {
 		q := &queue{source: source, id: id}
@@ -153,7 +153,7 @@ func (sub *subscription) queue(source receipt.Source, id int32) *queue {
 
 // setBounds applies the new bounds of a stored topic's queues.
 func (sub *subscription) setBounds(topic string, bounds map[int32]storageclient.Bounds) {
-	source := receipt.Source(slices.Index(sub.topicNames[:], topic))
+	source := receipt.Source(slices.Index(sub.topicsBySource[:], topic))
 	if source == receipt.Original && sub.onlyRetries {
 		return
 	}
@@ -161,8 +161,8 @@ func (sub *subscription) setBounds(topic string, bounds map[int32]storageclient.
 		if id < 0 || id >= entry.MaxQueues {
 			continue // no offset can be committed for it
 		}
-		q := sub.queue(source, id)
-		if !sub.group.session.owner.isRetentionFinal() { // the master may have what this slave has removed: see refresh
+		q := sub.ensureQueue(source, id)
+		if !sub.group.session.owner.countsRetentionLosses() { // the master may have what this slave has removed: see refresh
 			if q.localMinOffset != b.Min {
 				clear(sub.appliedTables[:])
 			}
@@ -175,8 +175,8 @@ func (sub *subscription) setBounds(topic string, bounds map[int32]storageclient.
 	}
 }
 
-// refresh applies changes of the tables: settings, permissions and resets. It comes before each use of the queues.
-func (sub *subscription) refresh() {
+// applyTables applies changes of the tables: settings, permissions and resets. It comes before each use of the queues.
+func (sub *subscription) applyTables() {
 	s, name := sub.group.session, sub.group.name
 	topics, groups := s.opts.Tables.Snapshot(entry.Topics), s.opts.Tables.Snapshot(entry.Groups)
 	offsets := s.opts.Tables.Snapshot(entry.ConsumerOffsets)
@@ -187,7 +187,7 @@ func (sub *subscription) refresh() {
 	sub.setConfig(groups)
 	var readable [receipt.Sources]int32
 	var committed [receipt.Sources]*entry.Offsets
-	for source, topic := range sub.topicNames {
+	for source, topic := range sub.topicsBySource {
 		if topic != "" {
 			readable[source], committed[source] = readableQueueCount(topics.Topic(topic)), offsets.Offsets(topic, name)
 		}
@@ -202,13 +202,13 @@ func (sub *subscription) refresh() {
 			s.saver.markDirty()
 		}
 		if q.committed == entry.NoOffset { // the messages of a deleted topic of this name are not for the group
-			at.Offset = s.deletedUpTo(sub.topicNames[q.source], q.id)
+			at.Offset = s.queueEndAtDeletion(sub.topicsBySource[q.source], q.id)
 		}
 		q.SyncCommitted(s.now(), at.ResetEpoch, at.Offset)
 		q.isReadable = q.isReadable && q.FirstUnfinished() >= q.localMinOffset
 	}
-	sub.maySpillToRetry = readable[receipt.Retry] > 0 && len(sub.topicNames[receipt.Retry]) <= rocketmq.MaxRetryTopic
-	sub.setRefusal(sub.topic(), readable[receipt.Original])
+	sub.maySpillToRetry = readable[receipt.Retry] > 0 && len(sub.topicsBySource[receipt.Retry]) <= rocketmq.MaxRetryTopic
+	sub.setReadAccess(sub.topic(), readable[receipt.Original])
 }
 
 // readableQueueCount is the number of queues that the storage lets consumers read.
@@ -224,13 +224,13 @@ func readableQueueCount(t *entry.TopicConfig) int32 {
 
 // warnIfStuck logs why messages stay away from members that are asking for them.
 func (sub *subscription) warnIfStuck(now int64) {
-	if now < sub.nextWarningAt || now-sub.usedAt > minute || sub.refusal != nil {
+	if now < sub.nextWarningAt || now-sub.usedAt > minute || sub.consumeDeniedErr != nil {
 		return
 	}
 	for _, q := range sub.queues {
 		attrs := func() []any {
 			return []any{
-				slog.String("group", sub.group.name), slog.String("topic", sub.topicNames[q.source]),
+				slog.String("group", sub.group.name), slog.String("topic", sub.topicsBySource[q.source]),
 				slog.Int("queue_id", int(q.id)), slog.Int64("lag", q.CountUnfinished(0, q.End())),
 			}
 		}
@@ -239,7 +239,7 @@ func (sub *subscription) warnIfStuck(now int64) {
 			log.Warn("unread messages are older than the log of this slave, and wait for a master", attrs()...)
 		case !q.isReadable && q.FirstUnfinished() < q.End():
 			log.Warn("unread messages lie in a queue that the topic hides; raise its read queues", attrs()...)
-		case q.OpenCount() >= int(sub.group.session.usage.maxUnfinished()) && q.Next() < q.End():
+		case q.OpenCount() >= int(sub.group.session.usage.maxOpenPerQueue()) && q.Next() < q.End():
 			log.Warn("a queue has too many unfinished messages, and hands out no new ones", attrs()...)
 		default:
 			continue
@@ -257,7 +257,7 @@ func (sub *subscription) sweep(now int64, out *sweepResult) {
 	if sub.isIdleLite() {
 		return
 	}
-	sub.refresh()
+	sub.applyTables()
 	sub.serveWaiters(now)
 	sub.warnIfStuck(now)
 	sub.sweepCallers(now)
@@ -267,7 +267,7 @@ func (sub *subscription) sweep(now int64, out *sweepResult) {
 		open += q.OpenCount()
 		if q.FirstUnfinished() > q.committed {
 			out.commits = append(out.commits, table.Commit{
-				Topic: sub.topicNames[q.source], Group: sub.group.name, Queue: q.id, Offset: q.FirstUnfinished(),
+				Topic: sub.topicsBySource[q.source], Group: sub.group.name, Queue: q.id, Offset: q.FirstUnfinished(),
 				RefuseIfReset: true, ResetEpoch: q.ResetEpoch(),
 			})
 		}
@@ -279,9 +279,9 @@ func (sub *subscription) sweep(now int64, out *sweepResult) {
 	out.unfinished += int64(open)
 }
 
-// save adds to a snapshot what has changed in the subscription, or all of it.
-func (sub *subscription) save(now int64, out *sweepResult) {
-	if sub.isIdleLite() && sub.snapshotWriter != nil && !out.isBase && !sub.queues[0].HasChanges() {
+// addToSnapshot adds to a snapshot what has changed in the subscription, or all of it.
+func (sub *subscription) addToSnapshot(now int64, out *sweepResult) {
+	if sub.isIdleLite() && sub.snapshotWriter != nil && !out.isFullSnapshot && !sub.queues[0].HasChanges() {
 		return
 	}
 	sub.saveQueues(now, sub.topic(), sub.queues, sub.retryLogEnd, out)
@@ -293,13 +293,13 @@ func (sub *subscription) countFiltered(n int64, source receipt.Source) {
 	g.session.eventCounts[eventFiltered].Add(n)
 	if source == receipt.Original { // a retry topic can hold another group's messages
 		g.filteredCount += n
-		g.session.meta.Filters.Add(g.name, sub.topic(), sub.filter, n, sub.filterMatched)
+		g.session.meta.FilterCounts.Add(g.name, sub.topic(), sub.filter, n, sub.filterMatched)
 	}
 }
 
 // recordFilterMatch is called for the first message that passes a filter.
 func (sub *subscription) recordFilterMatch() {
 	if sub.filterMatched = sub.hasFilter; sub.filterMatched {
-		sub.group.session.meta.Filters.Add(sub.group.name, sub.topic(), sub.filter, 0, true)
+		sub.group.session.meta.FilterCounts.Add(sub.group.name, sub.topic(), sub.filter, 0, true)
 	}
 }

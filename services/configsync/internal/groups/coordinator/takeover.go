@@ -35,22 +35,22 @@ type foundSnapshots struct {
 	mayBeOutdated bool
 }
 
-// takeover says how a session has begun.
-type takeover struct {
-	snapshotStamp   int64    // the stamp of the snapshot that the session began with
-	replayFrom      int64    // the version from which on that snapshot may lack settlements
-	afterCrash      bool     // that snapshot was not the last state of its coordinator
-	leaderOverlapMs int64    // milliseconds by which the waits after a crash begin later; see oldLeaderOverlap
-	standbyNeverLed bool     // the other site has had a generation since, and has given it back unused
-	replayedCallers sync.Map // the callers that have repeated their settlements since then
+// takeoverState says how a session has begun.
+type takeoverState struct {
+	snapshotStamp     int64    // the stamp of the snapshot that the session began with
+	replayFromVersion int64    // the version from which on that snapshot may lack settlements
+	afterCrash        bool     // that snapshot was not the last state of its coordinator
+	leaderOverlapMs   int64    // milliseconds by which the waits after a crash begin later; see oldLeaderOverlap
+	standbyNeverLed   bool     // the other site has had a generation since, and has given it back unused
+	replayedCallers   sync.Map // the callers that have repeated their settlements since then
 }
 
 // beginWith records the snapshot of a session. If the last master may have gone on without this node, an acting
 // master's snapshot lacks the settlements that this master has applied meanwhile, however new its stamp is.
-func (t *takeover) beginWith(from *snapshot.Snapshot, role storageclient.Role) {
-	t.snapshotStamp, t.replayFrom = from.Stamp(), from.Stamp()
+func (t *takeoverState) beginWith(from *snapshot.Snapshot, role storageclient.Role) {
+	t.snapshotStamp, t.replayFromVersion = from.Stamp(), from.Stamp()
 	if !role.HasAllOfEpoch(from.Epoch()) {
-		t.replayFrom = from.Version
+		t.replayFromVersion = from.Version
 	}
 }
 
@@ -58,13 +58,13 @@ func (t *takeover) beginWith(from *snapshot.Snapshot, role storageclient.Role) {
 func (s *session) restore(ctx context.Context, role storageclient.Role, found foundSnapshots) error {
 	from := found.newest
 	hasOffsets := s.opts.Tables.Snapshot(entry.ConsumerOffsets).Len() > 0
-	s.identity.EpochId = s.epochs.Last().ID
-	s.truncations.last = s.nextTruncation(from, role, hasOffsets)
+	s.identity.EpochId = s.epochHistory.Last().ID
+	s.truncations.last = s.truncationAtTakeover(from, role, hasOffsets)
 	s.saver.markDirty()
 	shared := s.sharedLogEnd(from)
-	for _, e := range s.epochs {
+	for _, e := range s.epochHistory {
 		s.receipts.issuers[e.Epoch] = snapshot.ReceiptIssuer{
-			Key: s.receiptKey(e), SharedLogEnd: s.epochs.SharedPrefixEnd(e.Epoch, nil),
+			Key: s.receiptKey(e), SharedLogEnd: s.epochHistory.SharedPrefixEnd(e.Epoch, nil),
 		}
 	}
 	if from.Data == nil {
@@ -86,7 +86,7 @@ func (s *session) restore(ctx context.Context, role storageclient.Role, found fo
 		s.epoch > from.Epoch()+1 && len(found.silentPeers) > 0
 	state := s.decodeForLocalLog(from, shared, role)
 	s.meta.Inherit(&state.Meta)
-	s.mergeRewinds(found.all, from.Epochs)
+	s.mergeBroadcasterRewinds(found.all, from.Epochs)
 	s.mergeSnapshots(state, found.sameEpoch, shared, role)
 	if err := s.markInheritedRangesLost(ctx, from); err != nil {
 		return err
@@ -105,11 +105,11 @@ func (s *session) restore(ctx context.Context, role storageclient.Role, found fo
 	if s.hasMissedOtherSite(from) {
 		s.classic.IgnoreRosters()
 	}
-	s.lite.snapshotOrigin = s.liteOriginOf(found)
-	s.resumeAll(state, missedGeneration)
+	s.lite.snapshotOrigin = s.liteSnapshotOrigin(found)
+	s.resumeSubscriptions(state, missedGeneration)
 	s.resumeLite(&state.Lite)
 	if from.LastDelivery > 0 { // Skip the numbers that a crash has lost, or that other sessions may use.
-		s.receipts.lastDelivery.Store(from.LastDelivery + 1<<32 + rand.Uint64N(1<<40))
+		s.receipts.lastDeliveryID.Store(from.LastDelivery + 1<<32 + rand.Uint64N(1<<40))
 	}
 	return nil
 }
@@ -121,7 +121,7 @@ func (s *session) restoreLocks(saved *snapshot.Locks, exact bool, age int64) {
 	}
 }
 
-func (s *session) resumeAll(from *snapshot.State, missedGeneration bool) {
+func (s *session) resumeSubscriptions(from *snapshot.State, missedGeneration bool) {
 	for _, x := range from.Subscriptions {
 		if missedGeneration { // The members of the other site may still work in ordered queues.
 			x.Callers = append(x.Callers, otherSiteCaller)
@@ -150,19 +150,19 @@ func (s *session) mergeSnapshots(
 // unknown log.
 func (s *session) mergeClassicState(acting *snapshot.State) {
 	s.meta.Delivered.Merge(&acting.Meta.Delivered)
-	s.meta.Broadcasters.MergeUnknown(&acting.Meta.Broadcasters)
+	s.meta.Broadcasters.MergeMissing(&acting.Meta.Broadcasters)
 }
 
 // sharedLogEnd returns the offset below which the log of a snapshot is the present one.
 func (s *session) sharedLogEnd(other *snapshot.Snapshot) int64 {
-	return s.epochs.SharedPrefixEnd(other.Epoch(), []epochs.History{other.Epochs})
+	return s.epochHistory.SharedPrefixEnd(other.Epoch(), []epochs.History{other.Epochs})
 }
 
 // inheritTruncations takes over what a snapshot knows of truncations, and adds the one with which the session begins.
 // That one may lie before the last epoch, if no snapshot has come from the epochs in between.
 func (s *session) inheritTruncations(from *snapshot.Snapshot, shared int64) {
 	s.truncations.chain = from.TruncationChain
-	if s.truncations.hasTruncated = s.truncations.last != from.Truncation; s.truncations.hasTruncated {
+	if s.truncations.beganWithTruncation = s.truncations.last != from.Truncation; s.truncations.beganWithTruncation {
 		at := min(s.truncations.last.LogOffset, shared)
 		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: from.Truncation.ID, LogOffset: at})
 	}
@@ -183,13 +183,13 @@ func (s *session) decodeForLocalLog(from *snapshot.Snapshot, shared int64, role 
 	if s.isOfLostSite(from, role) {
 		s.rewindToSavedOffsets(st, from.TakenAt)
 	}
-	s.undoLostRetries(st, shared, role)
+	s.rewindForLostRetries(st, shared, role)
 	return st
 }
 
-// undoLostRetries takes subscriptions back to their saved offsets if this node's log lacks a retry or dead letter that
+// rewindForLostRetries takes subscriptions back to their saved offsets if this node's log lacks a retry or dead letter that
 // has finished one of their messages. Holds guard the offsets, but a snapshot can be newer than the table.
-func (s *session) undoLostRetries(st *snapshot.State, shared int64, role storageclient.Role) {
+func (s *session) rewindForLostRetries(st *snapshot.State, shared int64, role storageclient.Role) {
 	for i := range st.Subscriptions {
 		x := &st.Subscriptions[i]
 		// With elections a quorum has each retry, so the next master has it even if this acting master does not.
@@ -221,22 +221,22 @@ const maxUnlisted = 64
 // inheritReceiptIssuers keeps the receipts valid whose epochs the epoch history lacks. That history drops each epoch
 // without messages, and a member may hold a batch over several such epochs.
 func (s *session) inheritReceiptIssuers(from *snapshot.Snapshot, shared int64) {
-	s.receipts.unlisted = map[int64]snapshot.ReceiptIssuer{}
+	s.receipts.issuersNotInHistory = map[int64]snapshot.ReceiptIssuer{}
 	if _, listed := s.receipts.issuers[from.Epoch()]; !listed {
-		s.receipts.unlisted[from.Epoch()] = snapshot.ReceiptIssuer{
+		s.receipts.issuersNotInHistory[from.Epoch()] = snapshot.ReceiptIssuer{
 			Key: s.receiptKey(from.Epochs.Last()), SharedLogEnd: shared,
 		}
 	}
 	for epoch, by := range from.UnlistedEpochs {
 		if _, listed := s.receipts.issuers[epoch]; !listed {
-			s.receipts.unlisted[epoch] = snapshot.ReceiptIssuer{Key: by.Key, SharedLogEnd: min(by.SharedLogEnd, shared)}
+			s.receipts.issuersNotInHistory[epoch] = snapshot.ReceiptIssuer{Key: by.Key, SharedLogEnd: min(by.SharedLogEnd, shared)}
 		}
 	}
-	epochs := slices.Sorted(maps.Keys(s.receipts.unlisted))
+	epochs := slices.Sorted(maps.Keys(s.receipts.issuersNotInHistory))
 	for _, epoch := range epochs[:max(0, len(epochs)-maxUnlisted)] {
-		delete(s.receipts.unlisted, epoch)
+		delete(s.receipts.issuersNotInHistory, epoch)
 	}
-	maps.Copy(s.receipts.issuers, s.receipts.unlisted)
+	maps.Copy(s.receipts.issuers, s.receipts.issuersNotInHistory)
 }
 
 // resumeSubscription goes on with a subscription of a snapshot, and with the members of its group. The limits only

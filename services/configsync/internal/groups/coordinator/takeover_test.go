@@ -13,7 +13,7 @@ func TestARestoreKeepsSubscriptionsBeyondTheLimits(t *testing.T) {
 		r.must(err)
 		s := newSession(r.c, ld, 1, nil, nil)
 		s.usage.subscriptions.Add(maxCount)
-		s.lite.openTopics.Add(maxCount)
+		s.lite.inFlightTopicQuota.Add(maxCount)
 		for i := range maxCount {
 			s.groups[fmt.Sprint(i)] = nil
 		}
@@ -21,6 +21,6 @@ func TestARestoreKeepsSubscriptionsBeyondTheLimits(t *testing.T) {
 			s.resumeSubscription(snapshot.Subscription{Group: "G", Topic: topic}, nil)
 			r.check(s.groups["G"] != nil && s.groups["G"].topics[topic] != nil, "%s is dropped", topic)
 		}
-		r.check(s.usage.subscriptions.Load() == maxCount+1 && s.lite.openTopics.Load() == maxCount+1, "not counted")
+		r.check(s.usage.subscriptions.Load() == maxCount+1 && s.lite.inFlightTopicQuota.Load() == maxCount+1, "not counted")
 	})
 }

@@ -22,7 +22,7 @@ func (v snapshotVersion) forReplica() replica.Version {
 }
 
 func (c *Coordinator) latestVersion() snapshotVersion {
-	s := c.snapshots.Latest()
+	s := c.snapshotFile.Latest()
 	return snapshotVersion{s.Epochs.Last().ID, s.Version}
 }
 
@@ -31,10 +31,10 @@ func (c *Coordinator) localVersion() replica.Version { return c.latestVersion().
 // recordSavedSnapshot publishes which snapshot is on this follower's disk. It runs between two fetches, as the file may
 // show an unwritten snapshot at other times.
 func (c *Coordinator) recordSavedSnapshot() {
-	if c.snapshots.IsUnsaved() {
-		c.savedSnapshot.Store(nil)
+	if c.snapshotFile.IsUnsaved() {
+		c.savedSnapshotVersion.Store(nil)
 	} else {
-		c.savedSnapshot.Store(new(c.latestVersion()))
+		c.savedSnapshotVersion.Store(new(c.latestVersion()))
 	}
 }
 
@@ -43,7 +43,7 @@ func (c *Coordinator) GetSavedSnapshot(
 	context.Context, *configsyncv1.GetSavedSnapshotRequest,
 ) (*configsyncv1.GetSavedSnapshotResponse, error) {
 	resp := &configsyncv1.GetSavedSnapshotResponse{}
-	if saved := c.savedSnapshot.Load(); saved != nil {
+	if saved := c.savedSnapshotVersion.Load(); saved != nil {
 		resp.EpochId, resp.Version = saved.epochID, saved.version
 	}
 	return resp, nil

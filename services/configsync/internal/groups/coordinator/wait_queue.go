@@ -18,13 +18,13 @@ type waitQueue struct {
 	usedAt  int64 // the time of the last call
 	callers replayCallers
 
-	waiters     list.List          // the waiting calls, the oldest first
-	byAttemptID map[uint64]*waiter // the waiters with an attempt id
-	timer       *time.Timer        // serves the waiters when a message becomes due
+	waiters     list.List             // the waiting calls, the oldest first
+	byAttemptID map[uint64]*leaseCall // the waiters with an attempt id
+	timer       *time.Timer           // serves the waiters when a message becomes due
 
-	config     *entry.GroupConfig
-	readQueues int32
-	refusal    error // why the group may not read
+	groupConfig      *entry.GroupConfig
+	readQueues       int32
+	consumeDeniedErr error // why the group may not read
 
 	snapshotWriter *inflight.Writer // nil: no snapshot has this subscription yet
 	savedCallers   []uint64
@@ -32,27 +32,27 @@ type waitQueue struct {
 
 // setConfig takes the group's settings from the table of groups.
 func (in *waitQueue) setConfig(groups *table.Table) {
-	if in.config = groups.Group(in.group.name); in.config == nil {
-		in.config = entry.NewGroup(in.group.name)
+	if in.groupConfig = groups.Group(in.group.name); in.groupConfig == nil {
+		in.groupConfig = entry.NewGroup(in.group.name)
 	}
 }
 
-// setRefusal stores the number of read queues, and the reason why the group may not read the topic, if there is one.
-func (in *waitQueue) setRefusal(topic string, queues int32) {
+// setReadAccess stores the number of read queues, and the reason why the group may not read the topic, if there is one.
+func (in *waitQueue) setReadAccess(topic string, queues int32) {
 	name := in.group.name
-	in.readQueues, in.refusal = queues, nil
-	if !in.config.ConsumeEnable {
-		in.refusal = errDisabled.With("group", name).
+	in.readQueues, in.consumeDeniedErr = queues, nil
+	if !in.groupConfig.ConsumeEnable {
+		in.consumeDeniedErr = errDisabled.With("group", name).
 			WithRemedy("enable it: `tandemctl group update %s --consume-enable=true`", name)
 	} else if in.readQueues == 0 {
-		in.refusal = errNoPermission.With("topic", topic).
+		in.consumeDeniedErr = errNoPermission.With("topic", topic).
 			WithRemedy("permit it: `tandemctl topic update %s --perm rw`", topic)
 	}
 }
 
-func (in *waitQueue) wakeAll(which func(*waiter) bool) {
+func (in *waitQueue) wakeAll(which func(*leaseCall) bool) {
 	for e := in.waiters.Front(); e != nil; {
-		w, _ := e.Value.(*waiter)
+		w, _ := e.Value.(*leaseCall)
 		e = e.Next()
 		if which(w) {
 			w.wake()
@@ -63,7 +63,7 @@ func (in *waitQueue) wakeAll(which func(*waiter) bool) {
 // saveQueues adds to a snapshot what has changed in the callers and in the queues of a topic, or all of that.
 func (in *waitQueue) saveQueues(now int64, topic string, queues []*queue, retryLogEnd int64, out *sweepResult) {
 	x := snapshot.Subscription{Group: in.group.name, Topic: topic, Callers: in.callers.list(), RetryLogEnd: retryLogEnd}
-	isBase := out.isBase || in.snapshotWriter == nil
+	isBase := out.isFullSnapshot || in.snapshotWriter == nil
 	if isBase {
 		in.snapshotWriter = new(inflight.Writer)
 	}

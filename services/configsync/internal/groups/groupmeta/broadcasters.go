@@ -16,7 +16,7 @@ const maxConsumers = 200_000
 // Broadcasters remembers which truncations each broadcasting consumer has followed in each queue. Such a consumer
 // commits no offsets, so nothing else shows this when it connects again. The zero value is empty.
 type Broadcasters struct {
-	trackedMap[hash, broadcasterEntry]
+	changeTrackingMap[hashedKey, broadcasterEntry]
 }
 
 type broadcasterEntry struct {
@@ -59,7 +59,7 @@ func (rs *Broadcasters) AddRewind(q Queue, name string, from, to int64) (changed
 }
 
 // set replaces an entry. The caller holds the lock.
-func (rs *Broadcasters) set(key hash, r position.BroadcasterState) (changed bool) {
+func (rs *Broadcasters) set(key hashedKey, r position.BroadcasterState) (changed bool) {
 	next := broadcasterEntry{r, today()}
 	if r == (position.BroadcasterState{}) || rs.entries[key] == next {
 		return false
@@ -69,8 +69,8 @@ func (rs *Broadcasters) set(key hash, r position.BroadcasterState) (changed bool
 	return true
 }
 
-// MergeUnknown takes over the consumers that only another coordinator knows.
-func (rs *Broadcasters) MergeUnknown(others *Broadcasters) {
+// MergeMissing takes over the consumers that only another coordinator knows.
+func (rs *Broadcasters) MergeMissing(others *Broadcasters) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for key, other := range others.entries {

@@ -10,35 +10,35 @@ import (
 	"github.com/tandemlog/tandem/pkg/packed"
 )
 
-// encodable is a key or a value of a trackedMap.
+// encodable is a key or a value of a changeTrackingMap.
 type encodable[T any] interface {
 	comparable
 	append(b []byte) []byte
 	read(r *packed.Reader) T // ignores its receiver
 }
 
-// trackedMap is a map that knows which keys have changed since the last snapshot. The callers of put, remove and
+// changeTrackingMap is a map that knows which keys have changed since the last snapshot. The callers of put, remove and
 // evictOldest hold its lock. The zero value is empty.
-type trackedMap[K encodable[K], V encodable[V]] struct {
+type changeTrackingMap[K encodable[K], V encodable[V]] struct {
 	mu          sync.Mutex
 	entries     map[K]V
 	changedKeys map[K]bool
 }
 
-func (n *trackedMap[K, V]) load(key K) V {
+func (n *changeTrackingMap[K, V]) load(key K) V {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.entries[key]
 }
 
 // forget is remove for a caller without the lock.
-func (n *trackedMap[K, V]) forget(key K) {
+func (n *changeTrackingMap[K, V]) forget(key K) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.remove(key)
 }
 
-func (n *trackedMap[K, V]) put(key K, value V) {
+func (n *changeTrackingMap[K, V]) put(key K, value V) {
 	if n.entries == nil {
 		n.entries = map[K]V{}
 	}
@@ -46,14 +46,14 @@ func (n *trackedMap[K, V]) put(key K, value V) {
 	n.markChanged(key)
 }
 
-func (n *trackedMap[K, V]) remove(key K) {
+func (n *changeTrackingMap[K, V]) remove(key K) {
 	if _, known := n.entries[key]; known {
 		delete(n.entries, key)
 		n.markChanged(key)
 	}
 }
 
-func (n *trackedMap[K, V]) markChanged(key K) {
+func (n *changeTrackingMap[K, V]) markChanged(key K) {
 	if n.changedKeys == nil {
 		n.changedKeys = map[K]bool{}
 	}
@@ -61,7 +61,7 @@ func (n *trackedMap[K, V]) markChanged(key K) {
 }
 
 // evictOldest forgets the oldest tenth of the entries if their number has reached the limit.
-func (n *trackedMap[K, V]) evictOldest(limit int, time func(V) int64) {
+func (n *changeTrackingMap[K, V]) evictOldest(limit int, time func(V) int64) {
 	if len(n.entries) < limit {
 		return
 	}
@@ -83,7 +83,7 @@ func (n *trackedMap[K, V]) evictOldest(limit int, time func(V) int64) {
 }
 
 // appendChanges appends the entries that have changed, or all of them, and then the keys that were removed.
-func (n *trackedMap[K, V]) appendChanges(b []byte, isBase bool) []byte {
+func (n *changeTrackingMap[K, V]) appendChanges(b []byte, isBase bool) []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	keys := maps.Keys(n.changedKeys)
@@ -106,7 +106,7 @@ func (n *trackedMap[K, V]) appendChanges(b []byte, isBase bool) []byte {
 }
 
 // encodedEntries returns the encoded key and value of each entry.
-func (n *trackedMap[K, V]) encodedEntries() (rows [][]byte) {
+func (n *changeTrackingMap[K, V]) encodedEntries() (rows [][]byte) {
 	for key, value := range n.entries {
 		rows = append(rows, value.append(key.append(nil)))
 	}
@@ -123,7 +123,7 @@ func appendRows(b []byte, rows [][]byte) []byte {
 }
 
 // read applies what appendChanges wrote.
-func (n *trackedMap[K, V]) read(r *packed.Reader) {
+func (n *changeTrackingMap[K, V]) read(r *packed.Reader) {
 	n.ReadAll(r)
 	var key K
 	for count := r.Count(); count > 0 && r.Err() == nil; count-- {
@@ -131,7 +131,7 @@ func (n *trackedMap[K, V]) read(r *packed.Reader) {
 	}
 }
 
-func (n *trackedMap[K, V]) readRow(r *packed.Reader) {
+func (n *changeTrackingMap[K, V]) readRow(r *packed.Reader) {
 	if n.entries == nil {
 		n.entries = map[K]V{}
 	}
@@ -142,21 +142,21 @@ func (n *trackedMap[K, V]) readRow(r *packed.Reader) {
 }
 
 // AppendAll appends the number of entries and each entry, for the older formats and for snapshot.Progress.
-func (n *trackedMap[K, V]) AppendAll(b []byte) []byte {
+func (n *changeTrackingMap[K, V]) AppendAll(b []byte) []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return appendRows(binary.AppendUvarint(b, uint64(len(n.entries))), n.encodedEntries())
 }
 
 // ReadAll adds the entries that AppendAll has written.
-func (n *trackedMap[K, V]) ReadAll(r *packed.Reader) {
+func (n *changeTrackingMap[K, V]) ReadAll(r *packed.Reader) {
 	for count := r.Count(); count > 0 && r.Err() == nil; count-- {
 		n.readRow(r)
 	}
 }
 
 // Len returns the number of entries.
-func (n *trackedMap[K, V]) Len() int {
+func (n *changeTrackingMap[K, V]) Len() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return len(n.entries)

@@ -16,14 +16,14 @@ const LostProxyTime = 10 * time.Second
 // DeliveredRanges remembers which offsets were delivered to each group, and to each broadcasting consumer, in each
 // queue. The zero value is empty.
 type DeliveredRanges struct {
-	trackedMap[hash, rangeEntry]
+	changeTrackingMap[hashedKey, rangeEntry]
 
 	// proxySeenAt has the last sign of life of each proxy at which a delivered range may be position.Reading. The lock of the
 	// map guards it.
 	proxySeenAt map[uint64]time.Time
-	// unknownLogAt has the groups of which a member has come from an unknown log within position.MaxAbsence, and when it
+	// unknownLogSeenAt has the groups of which a member has come from an unknown log within position.MaxAbsence, and when it
 	// did. The same lock guards it. Each of these groups has a delivered range, which bounds their number.
-	unknownLogAt map[string]time.Time
+	unknownLogSeenAt map[string]time.Time
 }
 
 type rangeEntry struct {
@@ -56,7 +56,7 @@ func (rs *DeliveredRanges) Update(
 }
 
 // update replaces a delivered range by what next returns, and reports whether that has changed it.
-func (rs *DeliveredRanges) update(key hash, next func(position.DeliveredRange) position.DeliveredRange) bool {
+func (rs *DeliveredRanges) update(key hashedKey, next func(position.DeliveredRange) position.DeliveredRange) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	old, known := rs.entries[key]
@@ -82,12 +82,12 @@ func (rs *DeliveredRanges) update(key hash, next func(position.DeliveredRange) p
 func (rs *DeliveredRanges) RecordUnknownLog(group string) (isFirst bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if rs.unknownLogAt == nil {
-		rs.unknownLogAt = map[string]time.Time{}
+	if rs.unknownLogSeenAt == nil {
+		rs.unknownLogSeenAt = map[string]time.Time{}
 	}
-	maps.DeleteFunc(rs.unknownLogAt, func(_ string, at time.Time) bool { return time.Since(at) >= position.MaxAbsence })
-	isFirst = rs.unknownLogAt[group].IsZero()
-	rs.unknownLogAt[group] = time.Now()
+	maps.DeleteFunc(rs.unknownLogSeenAt, func(_ string, at time.Time) bool { return time.Since(at) >= position.MaxAbsence })
+	isFirst = rs.unknownLogSeenAt[group].IsZero()
+	rs.unknownLogSeenAt[group] = time.Now()
 	return isFirst
 }
 
@@ -95,7 +95,7 @@ func (rs *DeliveredRanges) RecordUnknownLog(group string) (isFirst bool) {
 func (rs *DeliveredRanges) HasReadUnknownLog(group string) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	return time.Since(rs.unknownLogAt[group]) < position.MaxAbsence
+	return time.Since(rs.unknownLogSeenAt[group]) < position.MaxAbsence
 }
 
 // Merge adds the delivered ranges that an acting master has recorded.

@@ -21,47 +21,53 @@ const (
 	rangesPrefix = "#"
 )
 
-// setFact stores a number that is not negative as its complement, so it is forgotten only after all start times.
-func (n *Metadata) setFact(group, key string, number int64) { n.StartTimes.Set(group, key, ^number) }
+// setEmbeddedNumber stores a number that is not negative as its complement, so it is forgotten only after all start times.
+func (n *Metadata) setEmbeddedNumber(group, key string, number int64) {
+	n.StartTimes.Set(group, key, ^number)
+}
 
-func (n *Metadata) getFact(group, key string) (_ int64, found bool) {
+func (n *Metadata) embeddedNumber(group, key string) (_ int64, found bool) {
 	stored := n.StartTimes.Get(group, key)
 	return ^stored, stored < 0
 }
 
-// Restore describes the restore from an archive or a backup with which the broker group has begun.
-type Restore struct {
+// RestoreInfo describes the restore from an archive or a backup with which the broker group has begun.
+type RestoreInfo struct {
 	OffsetsReadAt int64 // when the restored consumer offsets were read, in ms since 1970
 	LogEnd        int64 // the end of the restored log
 }
 
 // SetRestore records a restore.
-func (n *Metadata) SetRestore(r Restore) {
-	n.setFact("", offsetsReadAtKey, r.OffsetsReadAt)
-	n.setFact("", restoredEndKey, r.LogEnd)
+func (n *Metadata) SetRestore(r RestoreInfo) {
+	n.setEmbeddedNumber("", offsetsReadAtKey, r.OffsetsReadAt)
+	n.setEmbeddedNumber("", restoredEndKey, r.LogEnd)
 }
 
 // Restore returns what SetRestore has recorded.
-func (n *Metadata) Restore() (r Restore, found bool) {
-	r.OffsetsReadAt, found = n.getFact("", offsetsReadAtKey)
-	r.LogEnd, _ = n.getFact("", restoredEndKey)
+func (n *Metadata) Restore() (r RestoreInfo, found bool) {
+	r.OffsetsReadAt, found = n.embeddedNumber("", offsetsReadAtKey)
+	r.LogEnd, _ = n.embeddedNumber("", restoredEndKey)
 	return r, found
 }
 
 // SetRestoredAsLatest records that a group was restored with the attribute consume.from=latest.
-func (n *Metadata) SetRestoredAsLatest(group string) { n.setFact(group, restoredAsLatestKey, 0) }
+func (n *Metadata) SetRestoredAsLatest(group string) {
+	n.setEmbeddedNumber(group, restoredAsLatestKey, 0)
+}
 
 // WasRestoredAsLatest reports whether SetRestoredAsLatest has recorded a group.
 func (n *Metadata) WasRestoredAsLatest(group string) bool {
-	_, found := n.getFact(group, restoredAsLatestKey)
+	_, found := n.embeddedNumber(group, restoredAsLatestKey)
 	return found
 }
 
 // SetOtherSiteLostAt records the time of the last snapshot from a site that was lost, in ms since 1970.
-func (n *Metadata) SetOtherSiteLostAt(at int64) { n.setFact("", otherSiteLostAtKey, at) }
+func (n *Metadata) SetOtherSiteLostAt(at int64) { n.setEmbeddedNumber("", otherSiteLostAtKey, at) }
 
 // OtherSiteLostAt returns what SetOtherSiteLostAt has recorded.
-func (n *Metadata) OtherSiteLostAt() (_ int64, found bool) { return n.getFact("", otherSiteLostAtKey) }
+func (n *Metadata) OtherSiteLostAt() (_ int64, found bool) {
+	return n.embeddedNumber("", otherSiteLostAtKey)
+}
 
 // SetUntimedStart records that a group has got offsets in a topic which no start time describes, as by a reset. The
 // time now only decides when the entry is forgotten.

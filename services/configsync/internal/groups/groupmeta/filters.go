@@ -15,15 +15,15 @@ const maxFilterCounts = 100_000
 
 // filterCount is what the filters of a group have dropped in a topic.
 type filterCount struct {
-	totalDropped    int64
-	filter          string // the filter that was last applied
-	droppedByFilter int64  // the messages that this filter has dropped
-	hasMatched      bool   // this filter has passed a message
+	totalDropped        int64
+	lastFilter          string // the filter that was last applied
+	droppedByLastFilter int64  // the messages that this filter has dropped
+	hasMatched          bool   // this filter has passed a message
 }
 
 func (t filterCount) append(b []byte) []byte {
-	b = packed.AppendText(b, t.filter)
-	for _, n := range [...]int64{t.totalDropped, t.droppedByFilter, instrument.OneIf(t.hasMatched)} {
+	b = packed.AppendText(b, t.lastFilter)
+	for _, n := range [...]int64{t.totalDropped, t.droppedByLastFilter, instrument.OneIf(t.hasMatched)} {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
 	return b
@@ -31,7 +31,7 @@ func (t filterCount) append(b []byte) []byte {
 
 func (filterCount) read(r *packed.Reader) filterCount {
 	return filterCount{
-		filter: r.Text(), totalDropped: int64(r.Uvarint(MaxCounted)), droppedByFilter: int64(r.Uvarint(MaxCounted)),
+		lastFilter: r.Text(), totalDropped: int64(r.Uvarint(MaxCounted)), droppedByLastFilter: int64(r.Uvarint(MaxCounted)),
 		hasMatched: r.Uvarint(1) == 1,
 	}
 }
@@ -39,7 +39,7 @@ func (filterCount) read(r *packed.Reader) filterCount {
 // FilterCounts counts the messages that the filters of groups have dropped. The counts outlive subscriptions, because a
 // consumer with a wrong filter may be long gone when someone asks where the messages are.
 type FilterCounts struct {
-	trackedMap[groupTopic, filterCount]
+	changeTrackingMap[groupTopic, filterCount]
 }
 
 // Add counts messages that a filter has dropped, and records whether it has passed any.
@@ -51,15 +51,15 @@ func (ts *FilterCounts) Add(group, topic, filter string, missed int64, matched b
 	if !known && (missed == 0 || len(ts.entries) >= maxFilterCounts) {
 		return
 	}
-	if t.filter != filter {
-		t = filterCount{totalDropped: t.totalDropped, filter: filter}
+	if t.lastFilter != filter {
+		t = filterCount{totalDropped: t.totalDropped, lastFilter: filter}
 	}
-	ts.put(at, filterCount{t.totalDropped + missed, filter, t.droppedByFilter + missed, t.hasMatched || matched})
+	ts.put(at, filterCount{t.totalDropped + missed, filter, t.droppedByLastFilter + missed, t.hasMatched || matched})
 }
 
-// Filter returns the filter that was last applied in a topic, or "".
-func (ts *FilterCounts) Filter(group, topic string) string {
-	return ts.load(groupTopic{group, topic}).filter
+// LastFilter returns the filter that was last applied in a topic, or "".
+func (ts *FilterCounts) LastFilter(group, topic string) string {
+	return ts.load(groupTopic{group, topic}).lastFilter
 }
 
 // Describe returns the filter counts of a group, sorted by topic.
@@ -69,7 +69,7 @@ func (ts *FilterCounts) Describe(group string) (all []*configsyncv1.GroupTally) 
 	for at, t := range ts.entries {
 		if at.group == group {
 			all = append(all, &configsyncv1.GroupTally{
-				Topic: at.topic, Filtered: t.totalDropped, Filter: t.filter, Missed: t.droppedByFilter,
+				Topic: at.topic, Filtered: t.totalDropped, Filter: t.lastFilter, Missed: t.droppedByLastFilter,
 				Matched: t.hasMatched,
 			})
 		}

@@ -32,15 +32,17 @@ func (at groupTopic) append(b []byte) []byte {
 
 func (groupTopic) read(r *packed.Reader) groupTopic { return groupTopic{r.Text(), r.Text()} }
 
-// hash is a key whose size does not depend on names that clients choose.
-type hash uint64
+// hashedKey is a key whose size does not depend on names that clients choose.
+type hashedKey uint64
 
-func (h hash) append(b []byte) []byte { return binary.AppendUvarint(b, uint64(h)) }
+func (h hashedKey) append(b []byte) []byte { return binary.AppendUvarint(b, uint64(h)) }
 
-func (hash) read(r *packed.Reader) hash { return hash(r.Uvarint(math.MaxUint64)) }
+func (hashedKey) read(r *packed.Reader) hashedKey { return hashedKey(r.Uvarint(math.MaxUint64)) }
 
-func consumerKey(q Queue, client string) hash {
-	return hash(xxhash.Sum64(fmt.Appendln(nil, q.Group, q.Topic, q.ID, client)))
+func consumerKey(q Queue, client string) hashedKey {
+	return hashedKey(xxhash.Sum64(fmt.Appendln(nil, q.Group, q.Topic, q.ID, client)))
 }
 
-func startKey(group, topic string) hash { return hash(xxhash.Sum64(fmt.Appendln(nil, group, topic))) }
+func startTimeKey(group, topic string) hashedKey {
+	return hashedKey(xxhash.Sum64(fmt.Appendln(nil, group, topic)))
+}

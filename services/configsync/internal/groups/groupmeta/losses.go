@@ -32,7 +32,7 @@ func (retentionLoss) read(r *packed.Reader) retentionLoss {
 // RetentionLosses counts the messages that retention has removed before a group finished them. It also covers the
 // groups that commit offsets by themselves.
 type RetentionLosses struct {
-	trackedMap[Queue, retentionLoss]
+	changeTrackingMap[Queue, retentionLoss]
 
 	unloggedCounts map[[2]string]int64 // the messages that LogNew has not logged yet, by group and topic
 }
@@ -60,9 +60,9 @@ func (l *RetentionLosses) AddRemoved(
 	return x.count + n, true
 }
 
-// HasBaseline reports whether it is known from which offset on a group is meant to get the messages of a queue. It
+// KnowsStartOffset reports whether it is known from which offset on a group is meant to get the messages of a queue. It
 // drops the entry of StartCounting once the group has an offset.
-func (l *RetentionLosses) HasBaseline(q Queue, hasOffset bool) bool {
+func (l *RetentionLosses) KnowsStartOffset(q Queue, hasOffset bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	x, known := l.entries[q]
@@ -95,9 +95,9 @@ func (l *RetentionLosses) StartCounting(q Queue, resetEpoch uint32, offset int64
 	return !known
 }
 
-// Clear drops a group's counts in the queues that a reset has moved. A higher reset epoch alone clears no count,
+// ClearAfterReset drops a group's counts in the queues that a reset has moved. A higher reset epoch alone clears no count,
 // because a master also raises that epoch when it lowers an offset after a truncation.
-func (l *RetentionLosses) Clear(group string, resetEpoch uint32, resetEpochOf func(Queue) uint32) (changed bool) {
+func (l *RetentionLosses) ClearAfterReset(group string, resetEpoch uint32, resetEpochOf func(Queue) uint32) (changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for q, x := range l.entries {

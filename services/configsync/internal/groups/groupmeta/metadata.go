@@ -5,7 +5,7 @@ import "github.com/tandemlog/tandem/pkg/packed"
 // Metadata is all that a coordinator saves about groups besides their messages in flight. The zero value is empty.
 type Metadata struct {
 	Losses       RetentionLosses
-	Filters      FilterCounts
+	FilterCounts FilterCounts
 	Broadcasters Broadcasters
 	Delivered    DeliveredRanges
 	StartTimes   StartTimes
@@ -14,34 +14,34 @@ type Metadata struct {
 // AppendChanges appends the entries that have changed since its last call, or all entries for a base snapshot. It
 // leaves out the delivered ranges, which have another place in a record.
 func (n *Metadata) AppendChanges(b []byte, isBase bool) []byte {
-	b = n.Filters.appendChanges(n.Losses.appendChanges(b, isBase), isBase)
+	b = n.FilterCounts.appendChanges(n.Losses.appendChanges(b, isBase), isBase)
 	return n.StartTimes.appendChanges(n.Broadcasters.appendChanges(b, isBase), isBase)
 }
 
 // Read applies the changes that AppendChanges has written.
 func (n *Metadata) Read(r *packed.Reader) {
 	n.Losses.read(r)
-	n.Filters.read(r)
+	n.FilterCounts.read(r)
 	n.Broadcasters.read(r)
 	n.StartTimes.read(r)
 }
 
 // AppendOldFormat appends the entries that the formats 2 and 3 of a snapshot have.
 func (n *Metadata) AppendOldFormat(b []byte) []byte {
-	return appendRows(n.Losses.AppendAll(b), n.Filters.encodedEntries())
+	return appendRows(n.Losses.AppendAll(b), n.FilterCounts.encodedEntries())
 }
 
 // ReadOldFormat reads what AppendOldFormat has written, up to the end of the input.
 func (n *Metadata) ReadOldFormat(r *packed.Reader) {
 	n.Losses.ReadAll(r)
 	for r.Left() > 0 && r.Err() == nil {
-		n.Filters.readRow(r)
+		n.FilterCounts.readRow(r)
 	}
 }
 
 // Inherit fills empty metadata from the metadata of a snapshot, which must not be used afterwards.
 func (n *Metadata) Inherit(from *Metadata) {
-	n.Losses.entries, n.Filters.entries = from.Losses.entries, from.Filters.entries
+	n.Losses.entries, n.FilterCounts.entries = from.Losses.entries, from.FilterCounts.entries
 	n.Broadcasters.entries, n.Delivered.entries = from.Broadcasters.entries, from.Delivered.entries
 	n.StartTimes.Merge(&from.StartTimes)
 }
@@ -49,7 +49,7 @@ func (n *Metadata) Inherit(from *Metadata) {
 // Forget drops the counts and the start time that belong to a removed offset.
 func (n *Metadata) Forget(q Queue) {
 	n.Losses.forget(q)
-	n.Filters.forget(groupTopic{q.Group, q.Topic})
-	n.StartTimes.forget(startKey(q.Group, q.Topic))
-	n.StartTimes.forget(startKey(q.Group, untimedPrefix+q.Topic))
+	n.FilterCounts.forget(groupTopic{q.Group, q.Topic})
+	n.StartTimes.forget(startTimeKey(q.Group, q.Topic))
+	n.StartTimes.forget(startTimeKey(q.Group, untimedPrefix+q.Topic))
 }

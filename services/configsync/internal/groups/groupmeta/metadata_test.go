@@ -13,7 +13,7 @@ import (
 func TestReadersAreBounded(t *testing.T) {
 	accepted, q := position.BroadcasterState{Accepted: true}, Queue{"G", "T", 0}
 	rs := new(Broadcasters)
-	for key := range hash(maxConsumers - 1) {
+	for key := range hashedKey(maxConsumers - 1) {
 		rs.put(key, broadcasterEntry{accepted, 1})
 	}
 	rs.Set(q, "a", accepted)
@@ -54,7 +54,7 @@ func FuzzReaches(f *testing.F) {
 func TestARecordHasOnlyTheChangedNotes(t *testing.T) {
 	var written, read Metadata
 	written.StartTimes.put(3, 50)
-	written.Filters.Add("G", "T", "tag", 2, false)
+	written.FilterCounts.Add("G", "T", "tag", 2, false)
 	read.Read(packed.NewReader(written.AppendChanges(nil, true), false))
 	written.StartTimes.forget(3)
 	change := written.AppendChanges(nil, false)
@@ -62,7 +62,7 @@ func TestARecordHasOnlyTheChangedNotes(t *testing.T) {
 		t.Fatalf("the change is %x, want %x", change, want)
 	}
 	read.Read(packed.NewReader(change, false))
-	if read.StartTimes.Len() != 0 || read.Filters.Filter("G", "T") != "tag" {
-		t.Errorf("the reader has the times %v and the tallies %v", read.StartTimes.entries, read.Filters.entries)
+	if read.StartTimes.Len() != 0 || read.FilterCounts.LastFilter("G", "T") != "tag" {
+		t.Errorf("the reader has the times %v and the tallies %v", read.StartTimes.entries, read.FilterCounts.entries)
 	}
 }

@@ -13,7 +13,9 @@ const MaxStartTimes = 10_000
 // StartTimes remembers when consumer groups have started in topics, in ms since 1970. A broker group that a consumer
 // group reaches later starts it at the same time. Without that time it would deliver all old messages. The zero value
 // is empty.
-type StartTimes struct{ trackedMap[hash, startedAt] }
+type StartTimes struct {
+	changeTrackingMap[hashedKey, startedAt]
+}
 
 type startedAt int64
 
@@ -22,17 +24,19 @@ func (at startedAt) append(b []byte) []byte { return binary.AppendVarint(b, int6
 func (startedAt) read(r *packed.Reader) startedAt { return startedAt(r.Varint()) }
 
 // Get returns when a group has started in a topic, or 0 if that is not known.
-func (ts *StartTimes) Get(group, topic string) int64 { return int64(ts.load(startKey(group, topic))) }
+func (ts *StartTimes) Get(group, topic string) int64 {
+	return int64(ts.load(startTimeKey(group, topic)))
+}
 
 // Set records when a group has started in a topic.
 func (ts *StartTimes) Set(group, topic string, at int64) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	ts.add(startKey(group, topic), startedAt(at))
+	ts.add(startTimeKey(group, topic), startedAt(at))
 }
 
 // add records a time. The caller holds the lock.
-func (ts *StartTimes) add(key hash, at startedAt) {
+func (ts *StartTimes) add(key hashedKey, at startedAt) {
 	ts.evictOldest(MaxStartTimes, func(at startedAt) int64 {
 		if at < 0 {
 			return math.MaxInt64

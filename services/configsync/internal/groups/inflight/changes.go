@@ -2,22 +2,22 @@ package inflight
 
 import "slices"
 
-// queueHead is what a snapshot has of a queue beside its open offsets. No queue has the zero value.
-type queueHead struct {
+// queueHeader is what a snapshot has of a queue beside its open offsets. No queue has the zero value.
+type queueHeader struct {
 	nextOffset, blockedUntil int64
-	lastDelivery             uint64
-	heldAtReset              int
+	lastDeliveryID           uint64
+	heldCountAtReset         int
 	resetEpoch               uint32
 	ordered, isSet           bool
 }
 
-func (q *Queue) head() queueHead {
-	return queueHead{q.next, q.blockedUntil, q.lastDelivery, q.heldAtReset, q.resetEpoch, q.ordered, true}
+func (q *Queue) header() queueHeader {
+	return queueHeader{q.next, q.blockedUntil, q.lastDeliveryID, q.heldCountAtReset, q.resetEpoch, q.ordered, true}
 }
 
-// savedQueue says how a queue differs from what was written of it. With the zero value all of it is written.
-type savedQueue struct {
-	head queueHead
+// queueSaveState says how a queue differs from what was written of it. With the zero value all of it is written.
+type queueSaveState struct {
+	header queueHeader
 	// Only offsets below this one were written. A message leased and finished between two snapshots is not recorded.
 	writtenBelow   int64
 	changedOffsets []int64 // offsets that were written as open; unsorted, and with repeats
@@ -31,10 +31,10 @@ func (q *Queue) markChanged(e *entry) {
 	if e.lease != nil {
 		e.lease.markChanged()
 	}
-	s := &q.lastSaved
+	s := &q.saveState
 	switch n := len(s.changedOffsets); {
 	case e.offset >= s.writtenBelow || n > 0 && s.changedOffsets[n-1] == e.offset:
-	case n > len(q.open)+spareChanges:
+	case n > len(q.openEntries)+spareChanges:
 		q.MarkUnsaved()
 	default:
 		s.changedOffsets = append(s.changedOffsets, e.offset)
@@ -43,36 +43,38 @@ func (q *Queue) markChanged(e *entry) {
 
 // markChanged records that the lease changes.
 func (l *Lease) markChanged() {
-	if l.writer != nil && !l.isDirty {
-		l.isDirty, l.writer.changedLeases = true, append(l.writer.changedLeases, l)
+	if l.snapshotWriter != nil && !l.isDirty {
+		l.isDirty, l.snapshotWriter.changedLeases = true, append(l.snapshotWriter.changedLeases, l)
 	}
 }
 
 // MarkUnsaved makes the next Append write the whole queue.
-func (q *Queue) MarkUnsaved() { q.lastSaved = savedQueue{} }
+func (q *Queue) MarkUnsaved() { q.saveState = queueSaveState{} }
 
 // HasChanges reports whether Append has anything to write.
 func (q *Queue) HasChanges() bool {
-	return q.lastSaved.head != q.head() || len(q.lastSaved.changedOffsets) > 0
+	return q.saveState.header != q.header() || len(q.saveState.changedOffsets) > 0
 }
 
 // takeChanges returns the changed offsets, ascending, and the new entries. The queue then counts as saved.
 func (q *Queue) takeChanges() (changed []int64, added []entry) {
-	first, _ := q.search(q.lastSaved.writtenBelow)
-	changed = q.lastSaved.changedOffsets
+	first, _ := q.search(q.saveState.writtenBelow)
+	changed = q.saveState.changedOffsets
 	slices.Sort(changed)
-	q.lastSaved = savedQueue{head: q.head(), writtenBelow: q.next}
-	return slices.Compact(changed), q.open[first:]
+	q.saveState = queueSaveState{header: q.header(), writtenBelow: q.next}
+	return slices.Compact(changed), q.openEntries[first:]
 }
 
 // savedMember is a member as it was last written.
 type savedMember struct {
-	member             *Member
-	seenAt, reportedAt int64
-	hasLeft            bool
+	member                *Member
+	seenAt, lastSettledAt int64
+	hasLeft               bool
 }
 
-func savedMemberOf(m *Member) savedMember { return savedMember{m, m.SeenAt, m.reportedAt, m.Left} }
+func savedMemberOf(m *Member) savedMember {
+	return savedMember{m, m.SeenAt, m.lastSettledAt, m.HasLeft}
+}
 
 func (s savedMember) changed() bool { return s != savedMemberOf(s.member) }
 

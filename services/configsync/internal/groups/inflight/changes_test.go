@@ -22,8 +22,8 @@ type changeWalk struct {
 func (w *changeWalk) newLease() *Lease {
 	w.delivery++
 	l := &Lease{
-		Delivery: w.delivery, AttemptID: w.Uint64N(3), Member: &w.members[w.IntN(2)], InvisibleMs: invisible,
-		MaxAttempts: 4, MaxOpen: 20, Ordered: w.ordered,
+		DeliveryID: w.delivery, AttemptID: w.Uint64N(3), Member: &w.members[w.IntN(2)], InvisibleMs: invisible,
+		MaxAttempts: 4, MaxOpenPerQueue: 20, Ordered: w.ordered,
 	}
 	if l.Member == &w.members[0] {
 		l.RenewTimeout = 3 * invisible
@@ -34,10 +34,10 @@ func (w *changeWalk) newLease() *Lease {
 func (w *changeWalk) step() {
 	q := &w.queues[w.IntN(2)]
 	offset, delivery := q.next, w.delivery
-	if len(q.open) > 0 {
-		e := &q.open[w.IntN(len(q.open))]
+	if len(q.openEntries) > 0 {
+		e := &q.openEntries[w.IntN(len(q.openEntries))]
 		if offset = e.offset; e.lease != nil {
-			delivery = e.lease.Delivery
+			delivery = e.lease.DeliveryID
 		}
 	}
 	switch n := w.IntN(100); {
@@ -80,7 +80,7 @@ func (w *changeWalk) rareStep(q *Queue, offset int64, delivery uint64) {
 	case 6:
 		q.Truncate(offset)
 	case 7:
-		q.Merge(w.now, &Queue{resetEpoch: q.resetEpoch, next: offset + 2, open: []entry{{offset: offset, phase: due}}})
+		q.Merge(w.now, &Queue{resetEpoch: q.resetEpoch, next: offset + 2, openEntries: []entry{{offset: offset, phase: due}}})
 	case 8:
 		q.hasLeased = false
 		l := w.newLease()
@@ -91,11 +91,11 @@ func (w *changeWalk) rareStep(q *Queue, offset int64, delivery uint64) {
 	case 10:
 		q.BlockUntil(w.now + 100)
 	case 11:
-		q.AcknowledgeLost(offset, w.delivery+1)
+		q.AcknowledgeLostDelivery(offset, w.delivery+1)
 	case 12:
 		m.SeenAt = w.now
 	default:
-		m.Left = !m.Left
+		m.HasLeft = !m.HasLeft
 	}
 }
 
@@ -144,12 +144,12 @@ func finishedCopy(queues *[2]Queue) *[2]Queue {
 	copies, leases := *queues, map[*Lease]*Lease{nil: nil}
 	r := Reader{queues: map[*Queue]bool{&copies[0]: true, &copies[1]: true}}
 	for q := range r.queues {
-		q.open = slices.Clone(q.open)
-		for i, e := range q.open {
+		q.openEntries = slices.Clone(q.openEntries)
+		for i, e := range q.openEntries {
 			if _, copied := leases[e.lease]; !copied {
 				leases[e.lease] = new(*e.lease)
 			}
-			q.open[i].lease = leases[e.lease]
+			q.openEntries[i].lease = leases[e.lease]
 		}
 	}
 	r.Finish()

@@ -51,19 +51,19 @@ type Writer struct {
 
 // Append appends what has changed in q.
 func (w *Writer) Append(b []byte, q *Queue) []byte {
-	b = binary.AppendUvarint(appendNumbers(b, int64(q.resetEpoch), q.next, packBits(q.ordered)), q.lastDelivery)
-	b = appendNumbers(b, q.blockedUntil-w.Now, int64(q.heldAtReset))
+	b = binary.AppendUvarint(appendNumbers(b, int64(q.resetEpoch), q.next, packBits(q.ordered)), q.lastDeliveryID)
+	b = appendNumbers(b, q.blockedUntil-w.Now, int64(q.heldCountAtReset))
 	var changed []int64
-	added := q.open
+	added := q.openEntries
 	if !w.OldFormat {
-		b = appendNumbers(b, q.lastSaved.writtenBelow)
+		b = appendNumbers(b, q.saveState.writtenBelow)
 		changed, added = q.takeChanges()
 	}
 	b = appendNumbers(b, int64(len(changed)+len(added)))
 	var at entryCursor
 	for _, offset := range changed {
 		if i, open := q.search(offset); open {
-			b = w.appendEntry(b, &q.open[i], &at)
+			b = w.appendEntry(b, &q.openEntries[i], &at)
 		} else {
 			b = w.appendEntry(b, &entry{offset: offset, phase: finished}, &at)
 		}
@@ -88,11 +88,11 @@ func (w *Writer) appendEntry(b []byte, e *entry, at *entryCursor) []byte {
 	case w.OldFormat && e.phase == sent:
 		left = max(left, 1)
 	}
-	other, history := e.lease != nil && e.lease != at.lease, e.excusedTries > 0 || e.suspicion > 0
+	other, history := e.lease != nil && e.lease != at.lease, e.excusedTries > 0 || e.poisonSuspicion > 0
 	flags := packBits(e.lease != nil, other, history, e.attemptCounted) | int64(e.phase)<<phaseShift
 	b, at.offset = appendNumbers(b, e.offset-at.offset, int64(e.attempts), left, flags), e.offset+1
 	if history {
-		b = appendNumbers(b, int64(e.excusedTries), int64(e.suspicion))
+		b = appendNumbers(b, int64(e.excusedTries), int64(e.poisonSuspicion))
 	}
 	if other {
 		b, at.lease = w.appendLease(b, e.lease), e.lease
@@ -102,19 +102,19 @@ func (w *Writer) appendEntry(b []byte, e *entry, at *entryCursor) []byte {
 
 func (w *Writer) appendLease(b []byte, l *Lease) []byte {
 	holds := l.heldCount > 0
-	flags := packBits(holds, l.Ordered, l.hasReport, l.isStarted, l.couldNotReport,
-		holds && l.uncertainSince > 0, holds && l.arriveBy > 0)
-	b = appendNumbers(binary.AppendUvarint(b, l.Delivery), flags)
+	flags := packBits(holds, l.Ordered, l.hasSettlement, l.isStarted, l.couldNotSettle,
+		holds && l.acksUncertainSince > 0, holds && l.arriveBy > 0)
+	b = appendNumbers(binary.AppendUvarint(b, l.DeliveryID), flags)
 	if !w.OldFormat {
-		l.writer, l.isDirty = w, false
+		l.snapshotWriter, l.isDirty = w, false
 	}
 	if !holds {
 		return b
 	}
 	b = appendNumbers(binary.AppendUvarint(b, l.AttemptID), l.InvisibleMs, l.RenewTimeout, int64(l.MaxAttempts),
-		int64(l.suspicion), int64(l.sentCount), int64(l.ackCount), w.Now-l.idleSince(), l.arriveBy-w.Now)
-	if !w.OldFormat && l.uncertainSince > 0 {
-		b = appendNumbers(b, w.Now-l.uncertainSince)
+		int64(l.poisonSuspicion), int64(l.sentCount), int64(l.ackCount), w.Now-l.idleSince(), l.arriveBy-w.Now)
+	if !w.OldFormat && l.acksUncertainSince > 0 {
+		b = appendNumbers(b, w.Now-l.acksUncertainSince)
 	}
 	m := l.Member
 	if number, known := w.memberNumbers[m]; known || m == nil {
@@ -129,11 +129,11 @@ func (w *Writer) appendLease(b []byte, l *Lease) []byte {
 }
 
 func (w *Writer) appendMember(b []byte, m *Member) []byte {
-	b = appendNumbers(b, w.Now-m.SeenAt, packBits(m.Left))
+	b = appendNumbers(b, w.Now-m.SeenAt, packBits(m.HasLeft))
 	if w.OldFormat {
 		return b
 	}
-	return appendNumbers(b, min(w.Now-m.reportedAt, maxLeft))
+	return appendNumbers(b, min(w.Now-m.lastSettledAt, maxLeft))
 }
 
 // Reader reads the queues of one subscription: first all that one Writer wrote, in that order. After Finish the queues
@@ -161,7 +161,7 @@ func (r *Reader) readInt32() int32 { return int32(r.Uvarint(math.MaxInt32 - 1)) 
 
 func (r *Reader) readSuspicion() uint8 { return uint8(r.Uvarint(isolated)) }
 
-func (r *Reader) readHead(q *Queue) {
+func (r *Reader) readHeader(q *Queue) {
 	q.resetEpoch, q.next, q.ordered = uint32(r.readInt(math.MaxUint32)), r.readInt(maxSaved), r.readInt(1) == 1
 }
 
@@ -170,7 +170,7 @@ func (r *Reader) addOpenEntry(q *Queue, e entry) {
 	if e.offset >= q.next {
 		r.Failf("open offset %d is not below next, %d", e.offset, q.next)
 	}
-	q.open = append(q.open, e)
+	q.openEntries = append(q.openEntries, e)
 }
 
 // Read applies to q what a call of Append wrote.
@@ -179,21 +179,21 @@ func (r *Reader) Read(q *Queue) {
 		r.queues = map[*Queue]bool{}
 	}
 	r.queues[q] = true
-	r.readHead(q)
-	q.lastDelivery = r.Uvarint(math.MaxUint64)
-	q.blockedUntil, q.heldAtReset = r.WrittenAt+r.readInt(maxLeft), int(r.readInt32())
+	r.readHeader(q)
+	q.lastDeliveryID = r.Uvarint(math.MaxUint64)
+	q.blockedUntil, q.heldCountAtReset = r.WrittenAt+r.readInt(maxLeft), int(r.readInt32())
 	var below int64
 	if !r.OldFormat {
 		below = r.readInt(uint64(q.next))
 	}
 	kept, _ := q.search(below)
-	q.open = q.open[:kept]
+	q.openEntries = q.openEntries[:kept]
 	var at entryCursor
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
 		if e := r.readEntry(&at); e.offset >= below {
 			r.addOpenEntry(q, e)
 		} else if i, open := q.search(e.offset); open {
-			q.open[i] = e
+			q.openEntries[i] = e
 		} else {
 			r.Failf("offset %d has changed, but was not open", e.offset)
 		}
@@ -204,9 +204,9 @@ func (r *Reader) readEntry(at *entryCursor) entry {
 	e := entry{offset: at.offset + r.readInt(maxSaved), attempts: r.readInt32()}
 	e.dueAt = r.WrittenAt + r.readInt(maxLeft)
 	flags := r.readInt(uint64(finished+1)<<phaseShift - 1)
-	at.offset, e.phase, e.attemptCounted = e.offset+1, phase(flags>>phaseShift), flags&isCounted != 0
+	at.offset, e.phase, e.attemptCounted = e.offset+1, deliveryPhase(flags>>phaseShift), flags&isCounted != 0
 	if flags&hasHistory != 0 {
-		e.excusedTries, e.suspicion = min(r.readInt32(), e.attempts), r.readSuspicion()
+		e.excusedTries, e.poisonSuspicion = min(r.readInt32(), e.attempts), r.readSuspicion()
 	}
 	if flags&newDelivery != 0 {
 		at.lease = r.readLease()
@@ -228,26 +228,26 @@ func (r *Reader) readLease() *Lease {
 		if r.leases == nil {
 			r.leases = map[uint64]*Lease{}
 		}
-		l = &Lease{Delivery: delivery}
+		l = &Lease{DeliveryID: delivery}
 		r.leases[delivery] = l
 	}
 	flags := r.readInt(1<<7 - 1)
 	set := func(bit int) bool { return flags>>bit&1 == 1 }
-	l.Ordered, l.hasReport, l.isStarted, l.couldNotReport = set(1), set(2), set(3), set(4)
+	l.Ordered, l.hasSettlement, l.isStarted, l.couldNotSettle = set(1), set(2), set(3), set(4)
 	if !set(0) {
 		return l
 	}
 	l.AttemptID, l.InvisibleMs, l.RenewTimeout = r.Uvarint(math.MaxUint64), r.readInt(maxLeft), r.readInt(maxSaved)
-	l.MaxAttempts, l.suspicion, l.sentCount, l.ackCount = r.readInt32(), r.readSuspicion(), r.readInt32(), r.readInt32()
-	l.activeAt, l.arriveBy, l.uncertainSince = r.WrittenAt-r.readInt(maxLeft), 0, 0
+	l.MaxAttempts, l.poisonSuspicion, l.sentCount, l.ackCount = r.readInt32(), r.readSuspicion(), r.readInt32(), r.readInt32()
+	l.activeAt, l.arriveBy, l.acksUncertainSince = r.WrittenAt-r.readInt(maxLeft), 0, 0
 	if left := r.readInt(maxLeft); set(6) {
 		l.arriveBy = r.WrittenAt + left
 	}
 	if set(5) {
-		l.uncertainSince = r.WrittenAt
+		l.acksUncertainSince = r.WrittenAt
 	}
 	if set(5) && !r.OldFormat {
-		l.uncertainSince = max(1, r.WrittenAt-r.readInt(maxLeft))
+		l.acksUncertainSince = max(1, r.WrittenAt-r.readInt(maxLeft))
 	}
 	if l.Member = r.readMemberRef(); l.Member == nil {
 		l.RenewTimeout = 0
@@ -269,18 +269,18 @@ func (r *Reader) readMemberRef() *Member {
 }
 
 func (r *Reader) readMember(m *Member) {
-	m.SeenAt, m.Left, m.reportedAt = r.WrittenAt-r.readInt(maxLeft), r.readInt(1) == 1, -maxLeft
+	m.SeenAt, m.HasLeft, m.lastSettledAt = r.WrittenAt-r.readInt(maxLeft), r.readInt(1) == 1, -maxLeft
 	if !r.OldFormat {
-		m.reportedAt = r.WrittenAt - r.readInt(maxLeft)
+		m.lastSettledAt = r.WrittenAt - r.readInt(maxLeft)
 	}
 }
 
 // Finish completes the queues and leases. It must be called after the last Read, unless that has failed.
 func (r *Reader) Finish() {
 	for q := range r.queues {
-		q.open = slices.DeleteFunc(q.open, func(e entry) bool { return e.phase == finished })
-		for i := range q.open {
-			if e := &q.open[i]; e.isHeld() {
+		q.openEntries = slices.DeleteFunc(q.openEntries, func(e entry) bool { return e.phase == finished })
+		for i := range q.openEntries {
+			if e := &q.openEntries[i]; e.isHeld() {
 				e.lease.heldCount++
 			} else {
 				q.countEntry(e)
@@ -290,7 +290,7 @@ func (r *Reader) Finish() {
 	for delivery, l := range r.leases {
 		if l.heldCount == 0 { // The settings of an empty lease may be outdated.
 			*l = Lease{
-				Delivery: delivery, Ordered: l.Ordered, hasReport: l.hasReport, isStarted: l.isStarted, couldNotReport: l.couldNotReport,
+				DeliveryID: delivery, Ordered: l.Ordered, hasSettlement: l.hasSettlement, isStarted: l.isStarted, couldNotSettle: l.couldNotSettle,
 			}
 			delete(r.leases, delivery)
 		}

@@ -12,13 +12,13 @@ func (q *Queue) BlockUntil(until int64) { q.blockedUntil = max(q.blockedUntil, u
 
 // EndRecoveryWait ends the wait after a crash. It is called when all reports that the crash has lost were made again.
 func (q *Queue) EndRecoveryWait(hold int64) {
-	if q.heldAtReset == 0 { // Otherwise the queue also waits for a batch from before a reset.
+	if q.heldCountAtReset == 0 { // Otherwise the queue also waits for a batch from before a reset.
 		q.blockedUntil = min(q.blockedUntil, hold)
 	}
-	for i := range q.open {
-		if l := q.open[i].lease; l != nil && !l.spansEarlierCrash && l.uncertainSince > 0 {
+	for i := range q.openEntries {
+		if l := q.openEntries[i].lease; l != nil && !l.spansEarlierCrash && l.acksUncertainSince > 0 {
 			l.markChanged()
-			l.uncertainSince = 0
+			l.acksUncertainSince = 0
 		}
 	}
 }
@@ -26,21 +26,21 @@ func (q *Queue) EndRecoveryWait(hold int64) {
 // ShortenRecoveryWait shortens the wait for the restored leases that were active since a time shortly before the crash.
 // Their acknowledgements are the likeliest to be lost. An older lease belongs to a slow listener, and keeps its wait.
 func (q *Queue) ShortenRecoveryWait(since int64) {
-	for i := range q.open {
-		if l := q.open[i].lease; l != nil && l.uncertainSince > 0 && l.activeAt >= since {
-			l.hasShortWait, q.nextDeadline = true, 0
+	for i := range q.openEntries {
+		if l := q.openEntries[i].lease; l != nil && l.acksUncertainSince > 0 && l.activeAt >= since {
+			l.hasShortRecoveryWait, q.nextDeadline = true, 0
 		}
 	}
 }
 
-// ShortenWaitIfSingle is ShortenRecoveryWait for an ordered queue whose lease holds a single message. A larger batch
+// ShortenSingleMessageWait is ShortenRecoveryWait for an ordered queue whose lease holds a single message. A larger batch
 // keeps its wait: its member may hang in an acknowledgement to a silent proxy, and go on with the rest afterwards.
-func (q *Queue) ShortenWaitIfSingle(since int64) {
-	if !q.ordered || len(q.open) != 1 || !q.open[0].isHeld() {
+func (q *Queue) ShortenSingleMessageWait(since int64) {
+	if !q.ordered || len(q.openEntries) != 1 || !q.openEntries[0].isHeld() {
 		return
 	}
-	if l := q.open[0].lease; l.heldCount == 1 && l.uncertainSince > 0 && l.activeAt >= since {
-		l.hasShortSingleWait, q.nextDeadline = true, 0
+	if l := q.openEntries[0].lease; l.heldCount == 1 && l.acksUncertainSince > 0 && l.activeAt >= since {
+		l.hasSingleMessageWait, q.nextDeadline = true, 0
 	}
 }
 
@@ -52,7 +52,7 @@ func (q *Queue) openLostOffset(offset int64) *entry {
 	}
 	q.openThrough(offset)
 	if i, open := q.search(offset); open {
-		return &q.open[i]
+		return &q.openEntries[i]
 	}
 	return nil
 }
@@ -60,16 +60,16 @@ func (q *Queue) openLostOffset(offset int64) *entry {
 // AdoptLostDelivery leases an offset on the terms of an ordered delivery that the snapshot may lack. MarkSent follows.
 // trusted says that EndRecoveryWait was called.
 func (q *Queue) AdoptLostDelivery(now int64, l *Lease, offset int64, trusted bool) {
-	if l.Delivery < q.lastDelivery {
+	if l.DeliveryID < q.lastDeliveryID {
 		return
 	}
 	e := q.openLostOffset(offset)
-	if e == nil || e.hasDelivery(l.Delivery) {
+	if e == nil || e.hasDelivery(l.DeliveryID) {
 		return
 	}
-	for i := range q.open {
-		switch other := &q.open[i]; {
-		case other.hasDelivery(l.Delivery):
+	for i := range q.openEntries {
+		switch other := &q.openEntries[i]; {
+		case other.hasDelivery(l.DeliveryID):
 			if other.isHeld() {
 				l = other.lease
 			}
@@ -79,21 +79,21 @@ func (q *Queue) AdoptLostDelivery(now int64, l *Lease, offset int64, trusted boo
 		}
 	}
 	if !trusted {
-		l.uncertainSince = now
+		l.acksUncertainSince = now
 	}
 	q.ordered = true
 	q.leaseEntry(now, l, nil, e, Deliver)
 	q.hasLeased = false
 }
 
-// AcknowledgeLost finishes a message of an ordered queue by a delivery that the snapshot lacks. It reports whether it
+// AcknowledgeLostDelivery finishes a message of an ordered queue by a delivery that the snapshot lacks. It reports whether it
 // has: then the member may hold more of that delivery.
-func (q *Queue) AcknowledgeLost(offset int64, delivery uint64) bool {
+func (q *Queue) AcknowledgeLostDelivery(offset int64, delivery uint64) bool {
 	if !q.ordered {
 		return false
 	}
 	e := q.openLostOffset(offset)
-	if e == nil || e.isHeld() && e.lease.Delivery >= delivery {
+	if e == nil || e.isHeld() && e.lease.DeliveryID >= delivery {
 		return false
 	}
 	i, _ := q.search(offset)
@@ -101,10 +101,10 @@ func (q *Queue) AcknowledgeLost(offset int64, delivery uint64) bool {
 	return true
 }
 
-// ObserveLostBeforeReset applies any report about a delivery from before a reset. If the snapshot may lack that
+// BlockIfLostBeforeReset applies any report about a delivery from before a reset. If the snapshot may lack that
 // delivery, the size of its batch is unknown, so the queue waits until such reports stop.
-func (q *Queue) ObserveLostBeforeReset(now int64, delivery uint64) {
-	if !q.hasLeased && delivery != q.lastDelivery {
+func (q *Queue) BlockIfLostBeforeReset(now int64, delivery uint64) {
+	if !q.hasLeased && delivery != q.lastDeliveryID {
 		q.BlockForLostBatch(now)
 	}
 }

@@ -40,7 +40,7 @@ func (e *entry) deadline() int64 {
 	switch {
 	case e.phase != sent:
 		return end
-	case l.autoRenews() && l.Member.Left:
+	case l.autoRenews() && l.Member.HasLeft:
 		return l.Member.SeenAt + GracePeriod
 	case l.autoRenews():
 		end = max(end, min(l.Member.SeenAt+l.InvisibleMs, l.idleSince()+l.RenewTimeout))
@@ -48,11 +48,11 @@ func (e *entry) deadline() int64 {
 	if l.arriveBy > 0 {
 		end = min(end, l.arriveBy)
 	}
-	switch idle := max(l.idleSince(), l.uncertainSince); {
-	case l.uncertainSince == 0:
-	case l.hasShortWait:
-		end = min(end, l.uncertainSince+uncertainIdleBrief)
-	case l.hasShortSingleWait: // It may still wait behind older batches of its member, whose reports renew it.
+	switch idle := max(l.idleSince(), l.acksUncertainSince); {
+	case l.acksUncertainSince == 0:
+	case l.hasShortRecoveryWait:
+		end = min(end, l.acksUncertainSince+uncertainIdleBrief)
+	case l.hasSingleMessageWait: // It may still wait behind older batches of its member, whose reports renew it.
 		end = min(end, idle+uncertainIdleBrief)
 	case l.Ordered:
 		end = min(end, idle+uncertainIdleInOrder)
@@ -69,8 +69,8 @@ func (q *Queue) expire(now int64) {
 		return
 	}
 	q.nextDeadline = Never
-	for i := range q.open {
-		e := &q.open[i]
+	for i := range q.openEntries {
+		e := &q.openEntries[i]
 		if e.phase == due {
 			continue
 		}
@@ -81,12 +81,12 @@ func (q *Queue) expire(now int64) {
 		if e.phase == sent {
 			e.handleTimeout(now, q.ordered && i == 0)
 		} else if e.phase == postponed && e.postponedWithBatch() {
-			e.excusedTries, e.suspicion = e.excusedTries+1, alone
+			e.excusedTries, e.poisonSuspicion = e.excusedTries+1, alone
 		}
-		e.copyFailed = e.phase == moving
+		e.moveFailed = e.phase == moving
 		q.setPhase(e, due)
 	}
-	q.nextDeadline = max(q.nextDeadline, now+int64(len(q.open)/scannedPerMilli))
+	q.nextDeadline = max(q.nextDeadline, now+int64(len(q.openEntries)/scannedPerMilli))
 }
 
 // scannedPerMilli bounds the share of a core that a queue with very many open offsets takes.
@@ -96,20 +96,20 @@ const scannedPerMilli = 2000
 // message comes again. The first one of an ordered queue is suspect at once, as its member stops where it fails.
 func (e *entry) handleTimeout(now int64, firstInOrder bool) {
 	l := e.lease
-	if l.couldNotReport || l.uncertainSince > 0 || l.autoRenews() && l.Member.Left {
+	if l.couldNotSettle || l.acksUncertainSince > 0 || l.autoRenews() && l.Member.HasLeft {
 		e.excusedTries++
 		return
 	}
 	if !l.isMessageAtFault(now) {
 		e.excusedTries++
 	}
-	switch suspect := e.addUnexplainedFailure() || e.suspicion > 0; {
+	switch suspect := e.addUnexplainedFailure() || e.poisonSuspicion > 0; {
 	case l.exhaustsAttempts(e):
-		e.suspicion = 0
-	case suspect && (!l.autoRenews() || l.memberSeq < l.Member.startedCount+workWindow):
-		e.suspicion = isolated
+		e.poisonSuspicion = 0
+	case suspect && (!l.autoRenews() || l.deliveredBefore < l.Member.startedCount+workWindow):
+		e.poisonSuspicion = isolated
 	case firstInOrder:
-		e.suspicion = max(e.suspicion, alone)
+		e.poisonSuspicion = max(e.poisonSuspicion, alone)
 	}
 }
 
@@ -130,14 +130,14 @@ func (e *entry) addUnexplainedFailure() bool {
 func (q *Queue) endIsolation(failures int32) {
 	i, _ := q.search(q.dueIndex[alone].minOffset)
 	for left := q.dueIndex[alone].count; left > 0; i++ {
-		e := &q.open[i]
-		if e.phase != due || e.suspicion == 0 {
+		e := &q.openEntries[i]
+		if e.phase != due || e.poisonSuspicion == 0 {
 			continue
 		}
 		left--
-		if e.suspicion == isolated && !e.leftIsolation && e.attempts-e.excusedTries <= failures {
+		if e.poisonSuspicion == isolated && !e.leftIsolation && e.attempts-e.excusedTries <= failures {
 			q.uncountEntry(e)
-			e.suspicion, e.leftIsolation = 0, true
+			e.poisonSuspicion, e.leftIsolation = 0, true
 			q.countEntry(e)
 		}
 	}
@@ -155,7 +155,7 @@ func (e *entry) postponedWithBatch() bool {
 func (l *Lease) isMessageAtFault(now int64) bool {
 	m, last := l.Member, l.sentCount-l.ackCount == 1
 	switch {
-	case l.suspicion >= isolated:
+	case l.poisonSuspicion >= isolated:
 		return true
 	case l.arriveBy > 0 && l.arriveBy <= now && m != nil && m.SeenAt > l.arriveBy-trialTime:
 		return false // the member has outlived its connection, so the answer was lost

@@ -11,11 +11,11 @@ const graceOnly = 4
 
 // AppendFormat1 appends the state of q for a node of release 2.
 func (w *Writer) AppendFormat1(b []byte, q *Queue) []byte {
-	b = appendNumbers(b, int64(q.resetEpoch), q.next, packBits(q.ordered), int64(len(q.open)))
+	b = appendNumbers(b, int64(q.resetEpoch), q.next, packBits(q.ordered), int64(len(q.openEntries)))
 	var from int64
 	var last *Lease
-	for i := range q.open {
-		e := &q.open[i]
+	for i := range q.openEntries {
+		e := &q.openEntries[i]
 		changed := e.lease != nil && e.lease != last
 		flags, left := packBits(e.lease != nil, changed), e.deadline()-w.Now
 		if e.phase == due {
@@ -25,7 +25,7 @@ func (w *Writer) AppendFormat1(b []byte, q *Queue) []byte {
 		}
 		b, from = appendNumbers(b, e.offset-from, int64(e.attempts-e.excusedTries), left, flags), e.offset+1
 		if changed {
-			b, last = binary.AppendUvarint(b, e.lease.Delivery), e.lease
+			b, last = binary.AppendUvarint(b, e.lease.DeliveryID), e.lease
 		}
 	}
 	return b
@@ -34,7 +34,7 @@ func (w *Writer) AppendFormat1(b []byte, q *Queue) []byte {
 // ReadFormat1 reads a queue that release 2 wrote. Finish and Resume have nothing to add to it.
 func (r *Reader) ReadFormat1() Queue {
 	q := Queue{}
-	r.readHead(&q)
+	r.readHeader(&q)
 	var lease *Lease
 	for n, from := r.Count(), int64(0); n > 0 && r.Err() == nil; n-- {
 		e := entry{offset: from + r.readInt(maxSaved), attempts: r.readInt32(), phase: postponed, attemptCounted: true}
@@ -44,7 +44,7 @@ func (r *Reader) ReadFormat1() Queue {
 			e.dueAt, e.excusedTries = r.Now+GracePeriod, min(e.attempts, 1)
 		}
 		if flags&newDelivery != 0 {
-			lease = &Lease{Delivery: r.Uvarint(math.MaxUint64)}
+			lease = &Lease{DeliveryID: r.Uvarint(math.MaxUint64)}
 		}
 		if flags&hasLease != 0 {
 			e.lease = lease

@@ -22,8 +22,8 @@ type rig struct {
 
 // newRig returns a queue with the offsets below end, whose leases have these terms.
 func newRig(t *testing.T, end int64, terms Lease) *rig {
-	if terms.MaxOpen == 0 {
-		terms.MaxOpen = 100
+	if terms.MaxOpenPerQueue == 0 {
+		terms.MaxOpenPerQueue = 100
 	}
 	terms.InvisibleMs = invisible
 	r := &rig{t: t, now: start, termsOfLeases: terms}
@@ -34,7 +34,7 @@ func newRig(t *testing.T, end int64, terms Lease) *rig {
 func (r *rig) newLease() *Lease {
 	r.lastDelivery++
 	l := r.termsOfLeases
-	l.Delivery = r.lastDelivery
+	l.DeliveryID = r.lastDelivery
 	return &l
 }
 
@@ -102,7 +102,7 @@ func TestTakeIsBoundedByRoomEndAndOpenOffsets(t *testing.T) {
 		"room": {10, 3, 100, 3}, "end": {2, 3, 100, 2}, "open offsets": {10, 5, 4, 4},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, tc.end, Lease{MaxOpen: tc.maxOpen})
+			r := newRig(t, tc.end, Lease{MaxOpenPerQueue: tc.maxOpen})
 			want(t, r.take(tc.room), []Run{{Count: tc.want, Action: Deliver, Delivery: 1, ScanEnd: tc.end}})
 			want(t, r.Next(), int64(tc.want))
 			want(t, r.CountUnfinished(0, tc.end), tc.end)
@@ -127,7 +127,7 @@ func TestWhenAMessageIsDueAgain(t *testing.T) {
 	for name, tc := range map[string]struct {
 		report             func(r *rig)
 		after              int64
-		state              State
+		state              MessageState
 		attempts, failures int32
 	}{
 		"never sent": {func(*rig) {}, UnsentTimeout, Held, 0, 0},
@@ -209,12 +209,12 @@ func TestFailingMessagesLeaveHalfOfABatchToNewOnes(t *testing.T) {
 }
 
 func TestACrowdedQueueSpillsFailedMessagesOnce(t *testing.T) {
-	r := newRig(t, 3, Lease{MaxOpen: 4})
+	r := newRig(t, 3, Lease{MaxOpenPerQueue: 4})
 	r.Postpone(r.now, 0, r.deliver(3, 0, 1, 2), r.now)
 	for _, action := range []Action{Retry, Deliver} { // the first copy fails
 		l := r.newLease()
-		want(t, r.Take(r.now, l, 1, true), []Run{{Count: 1, Attempts: 1, Action: action, Delivery: l.Delivery}})
-		want(t, r.Return(0, l.Delivery, false), Applied)
+		want(t, r.Take(r.now, l, 1, true), []Run{{Count: 1, Attempts: 1, Action: action, Delivery: l.DeliveryID}})
+		want(t, r.Return(0, l.DeliveryID, false), Applied)
 	}
 }
 
@@ -259,9 +259,9 @@ func TestARenewedLeaseFollowsItsMember(t *testing.T) {
 			m := &Member{ID: "m", SeenAt: start}
 			r := newRig(t, 1, Lease{Member: m, RenewTimeout: timeout})
 			r.deliver(1, 0)
-			m.SeenAt, m.Left = start+tc.seen, tc.left
+			m.SeenAt, m.HasLeft = start+tc.seen, tc.left
 			r.RecheckDeadlines()
-			want(t, r.Progress(r.now, 0), Progress{State: Held, Attempts: 1, Holder: "m", DueIn: tc.dueIn, IsAutoRenewed: !tc.left})
+			want(t, r.Progress(r.now, 0), MessageProgress{State: Held, Attempts: 1, Holder: "m", DueIn: tc.dueIn, IsAutoRenewed: !tc.left})
 			r.now += tc.dueIn
 			r.deliver(1, 0)
 		})
@@ -269,7 +269,7 @@ func TestARenewedLeaseFollowsItsMember(t *testing.T) {
 }
 
 func TestSkipFinishesWhatAFilterRefuses(t *testing.T) {
-	r := newRig(t, 10, Lease{MaxOpen: 3})
+	r := newRig(t, 10, Lease{MaxOpenPerQueue: 3})
 	r.take(2)
 	want(t, r.SkipFiltered(r.now, 9, 0, 10, nil), nil) // another delivery
 	want(t, r.SkipFiltered(r.now, 1, 0, 10, []int64{1, 4, 6, 8}), []int64{1, 4, 6})
@@ -333,10 +333,10 @@ func TestAnOrderedQueueTakesReportsThatACrashHasLost(t *testing.T) {
 	r := newRig(t, 4, Lease{Ordered: true})
 	lost := r.newLease()
 	r.AdoptLostDelivery(r.now, lost, 1, true)
-	want(t, r.MarkSent(r.now, 1, lost.Delivery, true), Applied)
+	want(t, r.MarkSent(r.now, 1, lost.DeliveryID, true), Applied)
 	r.givesNothing()
-	want(t, r.AcknowledgeLost(0, lost.Delivery), true)
-	want(t, r.Acknowledge(r.now, 1, lost.Delivery), Applied)
+	want(t, r.AcknowledgeLostDelivery(0, lost.DeliveryID), true)
+	want(t, r.Acknowledge(r.now, 1, lost.DeliveryID), Applied)
 	r.deliver(1, 2)
-	want(t, r.AcknowledgeLost(3, lost.Delivery), false) // the queue has handed out messages since
+	want(t, r.AcknowledgeLostDelivery(3, lost.DeliveryID), false) // the queue has handed out messages since
 }

@@ -4,14 +4,14 @@ import "container/list"
 
 // Member is a consumer. Its owner keeps the exported fields up to date.
 type Member struct {
-	ID     string
-	SeenAt int64 // the time of its last call
-	Left   bool
+	ID      string
+	SeenAt  int64 // the time of its last call
+	HasLeft bool
 
 	// A member that renews its leases fetches ahead and processes them in order. These fields say how far it is.
 	leases         list.List     // of *Lease: those that hold messages, the oldest first
 	firstUnstarted *list.Element // the first lease on which the member has shown no work yet
-	reportedAt     int64         // the time of its last report
+	lastSettledAt  int64         // the time of its last report
 	deliveredCount int64         // how many messages it has ever got
 	startedCount   int64         // deliveredCount at the end of the latest lease that it has reported about
 	heldCount      int
@@ -22,33 +22,33 @@ type Member struct {
 // Lease is one delivery: the terms on which a request gets messages, and what has become of them. The exported fields
 // are not changed once it holds one.
 type Lease struct {
-	Delivery     uint64 // no other lease ever has it, and later ones have higher numbers
-	AttemptID    uint64 // a retried request has the same id; 0: none
-	Member       *Member
-	InvisibleMs  int64
-	RenewTimeout int64 // the member's calls renew the lease until it has been idle so long; 0: no renewal
-	MaxAttempts  int32 // 0: no limit
-	MaxOpen      int32 // with so many open offsets a queue gives no new ones
-	Ordered      bool
+	DeliveryID      uint64 // no other lease ever has it, and later ones have higher numbers
+	AttemptID       uint64 // a retried request has the same id; 0: none
+	Member          *Member
+	InvisibleMs     int64
+	RenewTimeout    int64 // the member's calls renew the lease until it has been idle so long; 0: no renewal
+	MaxAttempts     int32 // 0: no limit
+	MaxOpenPerQueue int32 // with so many open offsets a queue gives no new ones
+	Ordered         bool
 
-	suspicion          uint8 // the level of suspicion against its message, if that was handed out alone
-	hasReport          bool  // the member has acknowledged or postponed one of its messages
-	isStarted          bool  // the member has reported about this lease or a later one
-	couldNotReport     bool  // the member could not report when the lease's time ended
-	spansEarlierCrash  bool  // its uncertainty is from an earlier crash, whose callers this coordinator may not know
-	hasShortWait       bool  // Queue.ShortenRecoveryWait has shortened its wait after a crash
-	hasShortSingleWait bool  // Queue.ShortenWaitIfSingle has shortened its wait after a crash
+	poisonSuspicion      uint8 // the level of suspicion against its message, if that was handed out alone
+	hasSettlement        bool  // the member has acknowledged or postponed one of its messages
+	isStarted            bool  // the member has reported about this lease or a later one
+	couldNotSettle       bool  // the member could not report when the lease's time ended
+	spansEarlierCrash    bool  // its uncertainty is from an earlier crash, whose callers this coordinator may not know
+	hasShortRecoveryWait bool  // Queue.ShortenRecoveryWait has shortened its wait after a crash
+	hasSingleMessageWait bool  // Queue.ShortenSingleMessageWait has shortened its wait after a crash
 
 	heldCount, sentCount, ackCount int32 // numbers of messages
 	activeAt                       int64 // when it was sent, or last known to be worked on
 	arriveBy                       int64 // it ends then, unless it is known to have arrived; 0: it has
-	uncertainSince                 int64 // a crash may have lost reports about it; 0: none was lost
-	memberSeq                      int64 // Member.deliveredCount at the start of the lease
+	acksUncertainSince             int64 // a crash may have lost reports about it; 0: none was lost
+	deliveredBefore                int64 // Member.deliveredCount at the start of the lease
 	leasedAt                       int64 // 0: an earlier coordinator has given the lease
 	listElement                    *list.Element
 
-	writer  *Writer // the writer that has saved the lease, or nil
-	isDirty bool    // the lease has changed since it was saved
+	snapshotWriter *Writer // the writer that has saved the lease, or nil
+	isDirty        bool    // the lease has changed since it was saved
 }
 
 func (l *Lease) autoRenews() bool { return l.RenewTimeout > 0 }
@@ -61,7 +61,7 @@ func (l *Lease) addMessage() {
 	}
 	m := l.Member
 	if l.heldCount == 1 {
-		l.memberSeq, l.listElement = m.deliveredCount, m.leases.PushBack(l)
+		l.deliveredBefore, l.listElement = m.deliveredCount, m.leases.PushBack(l)
 		if m.firstUnstarted == nil && !l.isStarted {
 			m.firstUnstarted = l.listElement
 		}
@@ -86,13 +86,13 @@ func (l *Lease) releaseMessage() {
 	}
 }
 
-// recordReport records that the member has acknowledged or postponed a message, which the lease has released. The
+// recordSettlement records that the member has acknowledged or postponed a message, which the lease has released. The
 // member has the whole lease then, and has begun the older ones. Answers that were on their way together may have
 // overtaken each other, so they say nothing about each other.
-func (l *Lease) recordReport(now int64) {
-	l.hasReport, l.isStarted, l.arriveBy, l.activeAt = true, true, 0, now
-	if l.hasShortWait && l.uncertainSince > 0 {
-		l.uncertainSince = now
+func (l *Lease) recordSettlement(now int64) {
+	l.hasSettlement, l.isStarted, l.arriveBy, l.activeAt = true, true, 0, now
+	if l.hasShortRecoveryWait && l.acksUncertainSince > 0 {
+		l.acksUncertainSince = now
 	}
 	m := l.Member
 	if m == nil {
@@ -102,12 +102,12 @@ func (l *Lease) recordReport(now int64) {
 	if !l.autoRenews() {
 		return
 	}
-	m.reportedAt, m.startedCount = now, max(m.startedCount, l.memberSeq+int64(l.sentCount))
+	m.lastSettledAt, m.startedCount = now, max(m.startedCount, l.deliveredBefore+int64(l.sentCount))
 	m.holdsOnlyOne = m.heldCount == 1
 	for ; m.firstUnstarted != nil; m.firstUnstarted = m.firstUnstarted.Next() {
 		older, _ := m.firstUnstarted.Value.(*Lease)
 		if older != l && !older.isStarted && older.leasedAt+reorderWindow > l.leasedAt ||
-			older.memberSeq > l.memberSeq {
+			older.deliveredBefore > l.deliveredBefore {
 			break
 		}
 		older.markChanged()
@@ -121,7 +121,7 @@ func (l *Lease) idleSince() int64 {
 	if l.isStarted || !l.autoRenews() {
 		return l.activeAt
 	}
-	return max(l.activeAt, l.Member.reportedAt)
+	return max(l.activeAt, l.Member.lastSettledAt)
 }
 
 // MayRepeatAttempt reports whether RepeatAttempt can find anything for the lease. It spares most requests of a renewing
@@ -152,5 +152,5 @@ func (l *Lease) suspectInProgress(now int64) *Lease {
 // IsBlockedBySuspect reports whether the lease must stay empty, as its member is trying a message in isolation.
 func (l *Lease) IsBlockedBySuspect(now int64) bool {
 	d := l.suspectInProgress(now)
-	return d != nil && d.suspicion >= isolated
+	return d != nil && d.poisonSuspicion >= isolated
 }

@@ -10,12 +10,12 @@ func (q *Queue) Merge(now int64, other *Queue) {
 	q.SyncCommitted(now, other.resetEpoch, 0)
 	q.MarkUnsaved()
 	var kept []entry
-	for _, e := range q.open {
+	for _, e := range q.openEntries {
 		i, open := other.search(e.offset)
 		switch {
-		case open && other.open[i].postponedAfter(&e, now):
+		case open && other.openEntries[i].postponedAfter(&e, now):
 			q.uncountEntry(&e)
-			kept = append(kept, other.open[i].withoutLease())
+			kept = append(kept, other.openEntries[i].withoutLease())
 		case open || e.offset >= other.next:
 			kept = append(kept, e)
 		default:
@@ -23,13 +23,13 @@ func (q *Queue) Merge(now int64, other *Queue) {
 		}
 	}
 	unknown, _ := other.search(q.next)
-	for i := range other.open[unknown:] {
-		kept = append(kept, other.open[unknown+i].withoutLease())
+	for i := range other.openEntries[unknown:] {
+		kept = append(kept, other.openEntries[unknown+i].withoutLease())
 	}
 	if other.next > q.next { // only a state that is further says whether the queue is ordered now
 		q.next, q.ordered = other.next, q.ordered || other.ordered
 	}
-	q.open, q.nextDeadline = kept, 0
+	q.openEntries, q.nextDeadline = kept, 0
 }
 
 // postponedAfter reports whether e is still postponed by a report that an earlier state of its message lacks.
@@ -37,13 +37,13 @@ func (e *entry) postponedAfter(earlier *entry, now int64) bool {
 	if e.phase != postponed || e.dueAt <= now {
 		return false
 	}
-	return e.attempts > earlier.attempts || earlier.isHeld() && e.hasDelivery(earlier.lease.Delivery)
+	return e.attempts > earlier.attempts || earlier.isHeld() && e.hasDelivery(earlier.lease.DeliveryID)
 }
 
 // withoutLease returns an entry that no member holds, and that is due when e is.
 func (e *entry) withoutLease() entry {
 	free := entry{
-		offset: e.offset, attempts: e.attempts, excusedTries: e.excusedTries, suspicion: e.suspicion, phase: postponed,
+		offset: e.offset, attempts: e.attempts, excusedTries: e.excusedTries, poisonSuspicion: e.poisonSuspicion, phase: postponed,
 	}
 	if e.phase != due {
 		free.dueAt = e.deadline()

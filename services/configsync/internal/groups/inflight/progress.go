@@ -1,11 +1,11 @@
 package inflight
 
-// State is where a message stands. The numbers match the proto's MessageState.
-type State uint8
+// MessageState is where a message stands. The numbers match the proto's MessageState.
+type MessageState uint8
 
 // The states of a message.
 const (
-	Waiting State = iota + 1
+	Waiting MessageState = iota + 1
 	Held
 	Postponed
 	Due
@@ -13,9 +13,9 @@ const (
 	Finished
 )
 
-// Progress is how far the group has got with a message.
-type Progress struct {
-	State         State
+// MessageProgress is how far the group has got with a message.
+type MessageProgress struct {
+	State         MessageState
 	Attempts      int32 // the number of deliveries
 	Failures      int32 // the deliveries that have ended, and count toward the limit
 	MaxAttempts   int32 // the limit of its latest delivery; 0: no limit, or unknown
@@ -25,16 +25,16 @@ type Progress struct {
 }
 
 // Progress describes the message at an offset. It changes nothing.
-func (q *Queue) Progress(now, offset int64) Progress {
+func (q *Queue) Progress(now, offset int64) MessageProgress {
 	i, open := q.search(offset)
 	switch {
 	case offset >= q.next:
-		return Progress{State: Waiting}
+		return MessageProgress{State: Waiting}
 	case !open:
-		return Progress{State: Finished}
+		return MessageProgress{State: Finished}
 	}
-	e := &q.open[i]
-	p := Progress{State: Due, Attempts: e.attempts, Failures: e.failures(now)}
+	e := &q.openEntries[i]
+	p := MessageProgress{State: Due, Attempts: e.attempts, Failures: e.failures(now)}
 	if l := e.lease; l != nil {
 		p.MaxAttempts = l.MaxAttempts
 		if l.Member != nil {
@@ -50,7 +50,7 @@ func (q *Queue) Progress(now, offset int64) Progress {
 	case postponed:
 		p.State = Postponed
 	default:
-		p.State, p.IsAutoRenewed = Held, e.lease.autoRenews() && !e.lease.Member.Left
+		p.State, p.IsAutoRenewed = Held, e.lease.autoRenews() && !e.lease.Member.HasLeft
 	}
 	return p
 }
@@ -66,9 +66,9 @@ func (e *entry) failures(now int64) int32 {
 // MostFailedOffset returns the lowest of the open offsets that have failed most often, and false if none has failed.
 func (q *Queue) MostFailedOffset(now int64) (offset int64, _ bool) {
 	var most int32
-	for i := range q.open {
-		if n := q.open[i].failures(now); n > most {
-			offset, most = q.open[i].offset, n
+	for i := range q.openEntries {
+		if n := q.openEntries[i].failures(now); n > most {
+			offset, most = q.openEntries[i].offset, n
 		}
 	}
 	return offset, most > 0

@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-type phase uint8
+type deliveryPhase uint8
 
 const (
-	leased    phase = iota // not sent yet
-	repeated               // not sent yet, and two requests have it, so that neither may give it back
-	sent                   // its attempt is counted
-	moving                 // on its way to another topic
-	postponed              // its attempt is counted, and it is invisible until a fixed time
-	due                    // it may be handed out again
-	finished               // only in a snapshot: the offset is no longer open
+	leased    deliveryPhase = iota // not sent yet
+	repeated                       // not sent yet, and two requests have it, so that neither may give it back
+	sent                           // its attempt is counted
+	moving                         // on its way to another topic
+	postponed                      // its attempt is counted, and it is invisible until a fixed time
+	due                            // it may be handed out again
+	finished                       // only in a snapshot: the offset is no longer open
 )
 
 // entry is an open offset: a message that was handed out and is not finished.
@@ -24,16 +24,16 @@ type entry struct {
 	lease            *Lease // the latest delivery; nil: none whose handle is current
 	attempts         int32  // deliveries that were sent
 	excusedTries     int32  // of these, the ones that were no failure of this message
-	phase            phase
-	suspicion        uint8
+	phase            deliveryPhase
+	poisonSuspicion  uint8
 	unexplainedFails uint8 // its latest deliveries that have failed for an unknown cause; a snapshot does not keep them
 	attemptCounted   bool  // the latest delivery is among the attempts
 	leftIsolation    bool  // it has had its one return from isolation to a batch; a snapshot does not keep that
-	copyFailed       bool  // it could not be copied to another topic
+	moveFailed       bool  // it could not be copied to another topic
 }
 
 func (e *entry) hasDelivery(delivery uint64) bool {
-	return e.lease != nil && e.lease.Delivery == delivery
+	return e.lease != nil && e.lease.DeliveryID == delivery
 }
 
 // isHeld reports whether the entry counts among the messages of its lease.
@@ -41,26 +41,26 @@ func (e *entry) isHeld() bool { return e.phase <= sent && e.lease != nil }
 
 // Queue is the state of one group in one queue. The zero value starts at offset 0.
 type Queue struct {
-	resetEpoch   uint32
-	next         int64
-	open         []entry // ascending
-	ordered      bool
-	lastDelivery uint64 // the number of the last delivery
+	resetEpoch     uint32
+	next           int64
+	openEntries    []entry // ascending
+	ordered        bool
+	lastDeliveryID uint64 // the number of the last delivery
 
-	begin, end         int64         // the range of readable offsets
-	nextDeadline       int64         // before this time no further entry becomes due
-	dueIndex           [2]dueEntries // the due entries: those for a batch, and those that go alone
-	blockedUntil       int64         // before this time an ordered queue leases nothing
-	lostBatchUntil     int64         // an ordered queue waits until then for a batch from a lost log
-	pausedUntil        int64         // before this time the queue leases nothing, as its messages wait for the archive
-	pauseLength        int64         // the length of the last such pause
-	heldAtReset        int           // messages that a member held at a reset and has not reported about
-	heldOffsetsAtReset []int64       // their offsets, which a snapshot does not keep
-	hasLeased          bool          // this coordinator has handed out messages
-	holdsRemoved       bool          // a member still works on a message that retention has removed
-	favorsNewMessages  bool          // new messages get the larger half of the next batch
+	minOffset, end       int64         // the range of readable offsets
+	nextDeadline         int64         // before this time no further entry becomes due
+	dueIndex             [2]dueEntries // the due entries: those for a batch, and those that go alone
+	blockedUntil         int64         // before this time an ordered queue leases nothing
+	awaitsLostBatchUntil int64         // an ordered queue waits until then for a batch from a lost log
+	pausedUntil          int64         // before this time the queue leases nothing, as its messages wait for the archive
+	pauseLength          int64         // the length of the last such pause
+	heldCountAtReset     int           // messages that a member held at a reset and has not reported about
+	heldOffsetsAtReset   []int64       // their offsets, which a snapshot does not keep
+	hasLeased            bool          // this coordinator has handed out messages
+	holdsRemovedMessage  bool          // a member still works on a message that retention has removed
+	favorsNewMessages    bool          // new messages get the larger half of the next batch
 
-	lastSaved savedQueue
+	saveState queueSaveState
 }
 
 // dueEntries finds due entries of one kind without a scan from the start.
@@ -69,7 +69,7 @@ type dueEntries struct {
 	minOffset int64 // no such entry has a lower offset
 }
 
-func (q *Queue) dueEntriesOf(e *entry) *dueEntries { return &q.dueIndex[min(e.suspicion, alone)] }
+func (q *Queue) dueEntriesOf(e *entry) *dueEntries { return &q.dueIndex[min(e.poisonSuspicion, alone)] }
 
 // countEntry counts an entry among the messages of its lease, or among the due entries. uncountEntry undoes that.
 func (q *Queue) countEntry(e *entry) {
@@ -92,7 +92,7 @@ func (q *Queue) uncountEntry(e *entry) {
 	}
 }
 
-func (q *Queue) setPhase(e *entry, to phase) {
+func (q *Queue) setPhase(e *entry, to deliveryPhase) {
 	if e.isHeld() && to <= sent {
 		q.markChanged(e)
 		e.phase = to
@@ -105,8 +105,8 @@ func (q *Queue) setPhase(e *entry, to phase) {
 
 // FirstUnfinished is the lowest unfinished offset.
 func (q *Queue) FirstUnfinished() int64 {
-	if len(q.open) > 0 {
-		return q.open[0].offset
+	if len(q.openEntries) > 0 {
+		return q.openEntries[0].offset
 	}
 	return q.next
 }
@@ -118,7 +118,7 @@ func (q *Queue) Next() int64 { return q.next }
 func (q *Queue) End() int64 { return q.end }
 
 // OpenCount is the number of unfinished offsets below Next.
-func (q *Queue) OpenCount() int { return len(q.open) }
+func (q *Queue) OpenCount() int { return len(q.openEntries) }
 
 // Ordered reports whether the queue hands out one batch at a time.
 func (q *Queue) Ordered() bool { return q.ordered }
@@ -140,15 +140,15 @@ const waitAfterReset = 10_000
 // still processes its ordered batch, and the replay must not run beside that.
 func (q *Queue) SyncCommitted(now int64, resetEpoch uint32, offset int64) {
 	if resetEpoch != q.resetEpoch {
-		for i := range q.open {
-			if e := &q.open[i]; q.ordered && e.isHeld() && e.deadline() > now {
-				q.heldAtReset, q.heldOffsetsAtReset = q.heldAtReset+1, append(q.heldOffsetsAtReset, e.offset)
+		for i := range q.openEntries {
+			if e := &q.openEntries[i]; q.ordered && e.isHeld() && e.deadline() > now {
+				q.heldCountAtReset, q.heldOffsetsAtReset = q.heldCountAtReset+1, append(q.heldOffsetsAtReset, e.offset)
 				q.BlockUntil(now + waitAfterReset)
 			}
 		}
 		q.MarkUnsaved()
-		q.remove(0, len(q.open))
-		q.resetEpoch, q.next, q.pausedUntil = resetEpoch, q.begin, 0
+		q.remove(0, len(q.openEntries))
+		q.resetEpoch, q.next, q.pausedUntil = resetEpoch, q.minOffset, 0
 	}
 	q.finishBelow(offset)
 }
@@ -157,36 +157,36 @@ func (q *Queue) SyncCommitted(now int64, resetEpoch uint32, offset int64) {
 // free when each message of the batch was reported. Reports can come twice, so a queue from a snapshot, which lacks the
 // batch's offsets, waits until they stop.
 func (q *Queue) AcknowledgeBeforeReset(now, offset int64, delivery uint64) {
-	if q.heldAtReset == 0 || delivery != q.lastDelivery {
+	if q.heldCountAtReset == 0 || delivery != q.lastDeliveryID {
 		return
 	}
 	q.BlockUntil(now + waitAfterReset)
 	if i := slices.Index(q.heldOffsetsAtReset, offset); i >= 0 {
-		q.heldAtReset, q.heldOffsetsAtReset = q.heldAtReset-1, slices.Delete(q.heldOffsetsAtReset, i, i+1)
+		q.heldCountAtReset, q.heldOffsetsAtReset = q.heldCountAtReset-1, slices.Delete(q.heldOffsetsAtReset, i, i+1)
 	}
-	if q.heldAtReset == 0 {
+	if q.heldCountAtReset == 0 {
 		q.blockedUntil = 0
 	}
 }
 
 // SetBounds sets the first and the next offset that the storage shows.
 func (q *Queue) SetBounds(begin, end int64) {
-	q.begin, q.end = begin, end
+	q.minOffset, q.end = begin, end
 	q.dropRemoved()
 }
 
 // dropRemoved finishes what retention has removed. An ordered queue puts that off while a member works on such a
 // message, because the next batch must not run beside it.
 func (q *Queue) dropRemoved() {
-	removed, _ := q.search(q.begin)
-	q.holdsRemoved = q.ordered && slices.ContainsFunc(q.open[:removed], func(e entry) bool { return e.phase == sent })
-	if !q.holdsRemoved {
-		q.finishBelow(q.begin)
+	removed, _ := q.search(q.minOffset)
+	q.holdsRemovedMessage = q.ordered && slices.ContainsFunc(q.openEntries[:removed], func(e entry) bool { return e.phase == sent })
+	if !q.holdsRemovedMessage {
+		q.finishBelow(q.minOffset)
 	}
 }
 
 // IsRemoved reports whether retention has removed the message at an offset, so that it cannot be read again.
-func (q *Queue) IsRemoved(offset int64) bool { return offset < q.begin }
+func (q *Queue) IsRemoved(offset int64) bool { return offset < q.minOffset }
 
 func (q *Queue) finishBelow(offset int64) {
 	if offset > q.FirstUnfinished() {
@@ -198,14 +198,14 @@ func (q *Queue) finishBelow(offset int64) {
 
 // BlockForLostBatch records that a member has messages that the log has lost. It still processes them, so an ordered
 // queue waits as after a reset.
-func (q *Queue) BlockForLostBatch(now int64) { q.lostBatchUntil = now + waitAfterReset }
+func (q *Queue) BlockForLostBatch(now int64) { q.awaitsLostBatchUntil = now + waitAfterReset }
 
 // The bounds of a pause, in milliseconds.
 const shortestPause, longestPause = 10, 500
 
-// Pause makes the queue lease nothing for a moment, because its messages wait for the archive. Receives then wait for
+// PauseForArchive makes the queue lease nothing for a moment, because its messages wait for the archive. Receives then wait for
 // the other queues. A pause that follows closely on another is twice as long.
-func (q *Queue) Pause(now int64) {
+func (q *Queue) PauseForArchive(now int64) {
 	switch {
 	case now < q.pausedUntil:
 		return
@@ -220,46 +220,46 @@ func (q *Queue) Pause(now int64) {
 // Truncate forgets the offsets from end on, which name other messages now. It is called before the queue serves.
 func (q *Queue) Truncate(end int64) {
 	i, _ := q.search(end)
-	for _, e := range q.open[i:] {
+	for _, e := range q.openEntries[i:] {
 		if e.isHeld() && e.lease.autoRenews() {
 			q.BlockForLostBatch(0)
 		}
 	}
 	q.MarkUnsaved()
-	q.remove(i, len(q.open))
+	q.remove(i, len(q.openEntries))
 	q.next = min(q.next, end)
 }
 
 // RewindTo undoes all progress from the first finished offset at or above from. It is called before the queue serves.
 func (q *Queue) RewindTo(from int64) {
 	i, _ := q.search(from)
-	for ; i < len(q.open) && q.open[i].offset == from; i++ {
+	for ; i < len(q.openEntries) && q.openEntries[i].offset == from; i++ {
 		from++
 	}
 	q.Truncate(from)
 }
 
 func (q *Queue) search(offset int64) (int, bool) {
-	return slices.BinarySearchFunc(q.open, offset, func(e entry, o int64) int { return cmp.Compare(e.offset, o) })
+	return slices.BinarySearchFunc(q.openEntries, offset, func(e entry, o int64) int { return cmp.Compare(e.offset, o) })
 }
 
 func (q *Queue) remove(from, to int) {
 	for i := from; i < to; i++ {
-		q.uncountEntry(&q.open[i])
+		q.uncountEntry(&q.openEntries[i])
 	}
 	q.deleteEntries(from, to)
 }
 
 func (q *Queue) deleteEntries(from, to int) {
-	if from < len(q.open)-to { // acknowledgements come near the front
-		copy(q.open[to-from:], q.open[:from])
-		clear(q.open[:to-from])
-		q.open = q.open[to-from:]
+	if from < len(q.openEntries)-to { // acknowledgements come near the front
+		copy(q.openEntries[to-from:], q.openEntries[:from])
+		clear(q.openEntries[:to-from])
+		q.openEntries = q.openEntries[to-from:]
 	} else {
-		q.open = slices.Delete(q.open, from, to)
+		q.openEntries = slices.Delete(q.openEntries, from, to)
 	}
-	if len(q.open) == 0 {
-		q.open, q.nextDeadline = nil, Never
+	if len(q.openEntries) == 0 {
+		q.openEntries, q.nextDeadline = nil, Never
 	}
 }
 
@@ -268,20 +268,20 @@ func (q *Queue) RecheckDeadlines() { q.nextDeadline = 0 }
 
 // Summary describes the open offsets.
 type Summary struct {
-	Invisible, Due, MaxAttempts int32
-	LockedBy                    string
+	InvisibleCount, DueCount, MaxAttempts int32
+	LockedBy                              string
 }
 
 // Summarize counts the invisible and the due messages. It also adds to held how many messages each member holds.
 func (q *Queue) Summarize(now int64, held map[string]int32) (s Summary) {
-	for i := range q.open {
-		e := &q.open[i]
+	for i := range q.openEntries {
+		e := &q.openEntries[i]
 		s.MaxAttempts = max(s.MaxAttempts, e.attempts)
 		if e.phase == due || e.deadline() <= now {
-			s.Due++
+			s.DueCount++
 			continue
 		}
-		s.Invisible++
+		s.InvisibleCount++
 		if e.lease != nil && e.lease.Member != nil {
 			held[e.lease.Member.ID]++
 			if q.ordered {

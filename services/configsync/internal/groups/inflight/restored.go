@@ -5,10 +5,10 @@ import "github.com/tandemlog/tandem/pkg/packed"
 // AppendProgress appends what a restored broker group needs of the queue, as ../snapshot/FORMAT.md says. It leaves
 // out the leases, because their receipts do not count in a new log.
 func (q *Queue) AppendProgress(b []byte, now int64) []byte {
-	b = appendNumbers(b, q.next, packBits(q.ordered), int64(len(q.open)))
+	b = appendNumbers(b, q.next, packBits(q.ordered), int64(len(q.openEntries)))
 	var from int64
-	for i := range q.open {
-		e := &q.open[i]
+	for i := range q.openEntries {
+		e := &q.openEntries[i]
 		left, excused := int64(0), e.excusedTries
 		if e.phase == postponed {
 			left = e.dueAt - now

@@ -13,8 +13,8 @@ func (r *Reader) deadlineAfter(left int64) int64 { return r.Now + max(0, left-ma
 func (r *Reader) Resume() {
 	for q := range r.queues {
 		q.blockedUntil = r.deadlineAfter(q.blockedUntil - r.WrittenAt)
-		for i := range q.open {
-			r.resumeEntry(&q.open[i])
+		for i := range q.openEntries {
+			r.resumeEntry(&q.openEntries[i])
 		}
 	}
 	resumed := map[*Member]*Member{}
@@ -24,8 +24,8 @@ func (r *Reader) Resume() {
 		if l.arriveBy > 0 {
 			l.arriveBy = max(r.deadlineAfter(l.arriveBy-r.WrittenAt), r.Now+UnsentTimeout)
 		}
-		if l.spansEarlierCrash = l.uncertainSince > 0; l.spansEarlierCrash || r.AfterCrash {
-			l.uncertainSince = r.Now
+		if l.spansEarlierCrash = l.acksUncertainSince > 0; l.spansEarlierCrash || r.AfterCrash {
+			l.acksUncertainSince = r.Now
 		}
 		if l.Member != nil && resumed[l.Member] == nil {
 			resumed[l.Member] = r.resumeMember(l.Member)
@@ -46,16 +46,16 @@ func (r *Reader) resumeEntry(e *entry) {
 	}
 	e.dueAt = r.deadlineAfter(e.dueAt - r.WrittenAt)
 	if l := e.lease; e.isHeld() {
-		l.couldNotReport = l.couldNotReport || e.phase == sent && !l.autoRenews() && e.dueAt == r.Now
+		l.couldNotSettle = l.couldNotSettle || e.phase == sent && !l.autoRenews() && e.dueAt == r.Now
 		e.dueAt = max(e.dueAt, r.Now+GracePeriod)
 	}
 }
 
 // resumeMember returns the group's member for a saved one. Time without a coordinator does not count against it.
 func (r *Reader) resumeMember(saved *Member) *Member {
-	m := &Member{ID: saved.ID, SeenAt: r.Now - max(0, r.WrittenAt-saved.SeenAt), Left: saved.Left, reportedAt: -maxLeft}
+	m := &Member{ID: saved.ID, SeenAt: r.Now - max(0, r.WrittenAt-saved.SeenAt), HasLeft: saved.HasLeft, lastSettledAt: -maxLeft}
 	switch same := r.Members[m.ID]; {
-	case m.Left:
+	case m.HasLeft:
 	case same != nil && same.SeenAt == m.SeenAt:
 		return same
 	case same == nil || same.SeenAt < m.SeenAt: // Otherwise the member has left and come back since.

@@ -17,11 +17,11 @@ func (q *Queue) currentEntry(offset int64, delivery uint64) (*entry, SettleResul
 	switch i, open := q.search(offset); {
 	case !open:
 		return nil, Unchanged
-	case !q.open[i].hasDelivery(delivery):
+	case !q.openEntries[i].hasDelivery(delivery):
 		return nil, Superseded
 	default:
-		q.markChanged(&q.open[i])
-		return &q.open[i], Applied
+		q.markChanged(&q.openEntries[i])
+		return &q.openEntries[i], Applied
 	}
 }
 
@@ -55,7 +55,7 @@ func (q *Queue) MarkSent(now, offset int64, delivery uint64, arrived bool) Settl
 		return result
 	}
 	l := e.lease
-	if !arrived && !l.hasReport {
+	if !arrived && !l.hasSettlement {
 		l.arriveBy = now + ArrivalTimeout
 	}
 	result = Unchanged
@@ -84,7 +84,7 @@ func (q *Queue) Return(offset int64, delivery uint64, leftOut bool) SettleResult
 			e.attempts--
 			e.lease.sentCount--
 		}
-		e.copyFailed = e.phase == moving
+		e.moveFailed = e.phase == moving
 		q.setPhase(e, due)
 		e.lease = nil
 		return Applied
@@ -102,22 +102,22 @@ func (q *Queue) Postpone(now, offset int64, delivery uint64, until int64) Settle
 	first := e.countAttempt() || e.phase == sent
 	q.setPhase(e, postponed)
 	e.dueAt, q.nextDeadline = until, min(q.nextDeadline, until)
-	l.recordReport(now)
+	l.recordSettlement(now)
 	if !first {
 		return Applied
 	}
 	// A member that fails on one message may postpone the rest of its batch with it. So in an ordered queue only the
 	// first counts, and the last attempt is made alone.
 	suspect := q.ordered
-	if q.ordered && e != &q.open[0] {
+	if q.ordered && e != &q.openEntries[0] {
 		e.excusedTries, suspect = e.excusedTries+1, e.addUnexplainedFailure()
 	} else {
 		e.unexplainedFails = 0
 	}
 	last := !l.autoRenews() && e.attempts-e.excusedTries == l.MaxAttempts-1
-	e.suspicion = 0
+	e.poisonSuspicion = 0
 	if suspect || last {
-		e.suspicion = alone
+		e.poisonSuspicion = alone
 	}
 	return Applied
 }
@@ -137,13 +137,13 @@ func (q *Queue) Acknowledge(now, offset int64, delivery uint64) SettleResult {
 		return result
 	}
 	i, _ := q.search(offset)
-	e := q.open[i]
+	e := q.openEntries[i]
 	q.remove(i, i+1)
 	if e.hasDelivery(delivery) && e.phase != moving {
 		e.countAttempt()
 		e.lease.ackCount++
-		e.lease.recordReport(now)
-		if e.suspicion == isolated && !e.lease.autoRenews() {
+		e.lease.recordSettlement(now)
+		if e.poisonSuspicion == isolated && !e.lease.autoRenews() {
 			q.endIsolation(e.attempts - e.excusedTries - 1)
 		}
 	}
@@ -161,18 +161,18 @@ func (q *Queue) Suspend(now, offset int64, delivery uint64, until int64) SettleR
 		return result
 	}
 	l := named.lease
-	for i := range q.open {
-		e := &q.open[i]
+	for i := range q.openEntries {
+		e := &q.openEntries[i]
 		if e != named && (!e.hasDelivery(delivery) || e.phase == moving || e.phase == due) {
 			continue
 		}
 		if e.countAttempt() || e.phase == sent {
-			e.excusedTries, e.suspicion, e.unexplainedFails = e.excusedTries+1, 0, 0
+			e.excusedTries, e.poisonSuspicion, e.unexplainedFails = e.excusedTries+1, 0, 0
 		}
 		q.setPhase(e, postponed)
 		e.dueAt = until
 	}
 	q.nextDeadline = min(q.nextDeadline, until)
-	l.recordReport(now)
+	l.recordSettlement(now)
 	return Applied
 }

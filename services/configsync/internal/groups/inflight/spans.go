@@ -9,8 +9,8 @@ type Span struct {
 // FailedSpans returns the open offsets before the first that was never sent, for consumers that know only a committed
 // offset. These go on at next. A message that was never sent may not have passed the group's filter yet.
 func (q *Queue) FailedSpans() (spans []Span, next int64) {
-	for i := range q.open {
-		e := &q.open[i]
+	for i := range q.openEntries {
+		e := &q.openEntries[i]
 		if e.attempts == 0 {
 			return spans, e.offset
 		}
@@ -23,7 +23,7 @@ func (q *Queue) FailedSpans() (spans []Span, next int64) {
 func (q *Queue) UnfinishedSpans(end int64) (spans []Span) {
 	last, _ := q.search(end)
 	for i := range last {
-		spans = append(spans, q.open[i].span())
+		spans = append(spans, q.openEntries[i].span())
 	}
 	if q.next < end {
 		spans = append(spans, Span{From: q.next, To: end})

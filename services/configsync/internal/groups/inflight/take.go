@@ -29,7 +29,7 @@ const spillThreshold = 5000
 // appendRun adds an offset to the last run where it fits.
 func appendRun(runs []Run, e *entry, action Action) []Run {
 	r := Run{Offset: e.offset, Attempts: e.attempts, Excused: e.excusedTries, Action: action}
-	r.Delivery = e.lease.Delivery
+	r.Delivery = e.lease.DeliveryID
 	if e.phase == sent {
 		r.Attempts--
 	}
@@ -49,11 +49,11 @@ func appendRun(runs []Run, e *entry, action Action) []Run {
 // In an ordered queue that ends at the first message which it does not hold.
 func (q *Queue) RepeatAttempt(now int64, l *Lease) (runs []Run) {
 	isOfAttempt := func(e entry) bool { return l.AttemptID != 0 && e.isHeld() && e.lease.AttemptID == l.AttemptID }
-	if q.holdsRemoved && slices.ContainsFunc(q.open, isOfAttempt) {
-		q.finishBelow(q.begin) // The member has never got the removed messages, and they cannot be read again.
+	if q.holdsRemovedMessage && slices.ContainsFunc(q.openEntries, isOfAttempt) {
+		q.finishBelow(q.minOffset) // The member has never got the removed messages, and they cannot be read again.
 	}
-	for i := 0; l.AttemptID != 0 && i < len(q.open); i++ {
-		e := &q.open[i]
+	for i := 0; l.AttemptID != 0 && i < len(q.openEntries); i++ {
+		e := &q.openEntries[i]
 		switch held := e.isHeld() && e.lease.AttemptID == l.AttemptID && e.deadline() > now; {
 		case held && e.phase == sent:
 			e.dueAt = now + e.lease.InvisibleMs
@@ -79,7 +79,7 @@ func (q *Queue) NextDue(maxOpen int32) int64 { return max(q.nextDue(maxOpen), q.
 func (q *Queue) nextDue(maxOpen int32) int64 {
 	waiting := q.dueIndex[0].count + q.dueIndex[alone].count
 	switch {
-	case len(q.open) == 0 && q.leasableNewCount(maxOpen) == 0:
+	case len(q.openEntries) == 0 && q.leasableNewCount(maxOpen) == 0:
 		return Never
 	case !q.ordered && (waiting > 0 || q.leasableNewCount(maxOpen) > 0):
 		return 0
@@ -87,25 +87,25 @@ func (q *Queue) nextDue(maxOpen int32) int64 {
 		return q.nextDeadline
 	case q.next > q.end:
 		return Never
-	case waiting < len(q.open):
-		return max(q.nextDeadline, q.blockedUntil, q.lostBatchUntil)
+	case waiting < len(q.openEntries):
+		return max(q.nextDeadline, q.blockedUntil, q.awaitsLostBatchUntil)
 	}
-	return max(q.blockedUntil, q.lostBatchUntil)
+	return max(q.blockedUntil, q.awaitsLostBatchUntil)
 }
 
 // leasableNewCount is the number of new offsets that may be handed out.
 func (q *Queue) leasableNewCount(maxOpen int32) int {
-	return int(max(0, min(q.end-q.next, int64(maxOpen)-int64(len(q.open)))))
+	return int(max(0, min(q.end-q.next, int64(maxOpen)-int64(len(q.openEntries)))))
 }
 
 // prepareToLease reports whether the queue may have a message for a lease now.
 func (q *Queue) prepareToLease(now int64, l *Lease) bool {
-	q.ordered = l.Ordered || q.ordered && len(q.open) > 0
+	q.ordered = l.Ordered || q.ordered && len(q.openEntries) > 0
 	q.expire(now)
-	if q.holdsRemoved {
+	if q.holdsRemovedMessage {
 		q.dropRemoved()
 	}
-	return q.NextDue(l.MaxOpen) <= now
+	return q.NextDue(l.MaxOpenPerQueue) <= now
 }
 
 // Take leases up to room offsets that may share a response: those that are due again, and new ones. With spill, failed
@@ -114,15 +114,15 @@ func (q *Queue) Take(now int64, l *Lease, room int, spill bool) (runs []Run) {
 	if !q.prepareToLease(now, l) {
 		return nil
 	}
-	if q.ordered && len(q.open) > 0 {
+	if q.ordered && len(q.openEntries) > 0 {
 		return q.redeliverInOrder(now, l, room)
 	}
-	runs, room = q.redeliver(now, l, room, spill && len(q.open) > min(spillThreshold, int(l.MaxOpen/2)))
-	if n := min(room, q.leasableNewCount(l.MaxOpen)); n > 0 {
+	runs, room = q.redeliver(now, l, room, spill && len(q.openEntries) > min(spillThreshold, int(l.MaxOpenPerQueue/2)))
+	if n := min(room, q.leasableNewCount(l.MaxOpenPerQueue)); n > 0 {
 		runs = append(runs, Run{
-			Offset: q.next, Count: int32(n), Action: Deliver, Delivery: l.Delivery, ScanEnd: q.end,
+			Offset: q.next, Count: int32(n), Action: Deliver, Delivery: l.DeliveryID, ScanEnd: q.end,
 		})
-		q.open = slices.Grow(q.open, n)
+		q.openEntries = slices.Grow(q.openEntries, n)
 		for range n {
 			q.leaseNew(now, l, q.next)
 		}
@@ -137,9 +137,9 @@ func (q *Queue) TakeSuspect(now int64, l *Lease) []Run {
 		return nil
 	}
 	i, _ := q.search(b.minOffset)
-	for left := b.count; left > 0 && q.open[i].offset < q.end && (i == 0 || !q.ordered); i++ {
-		e := &q.open[i]
-		if e.phase != due || e.suspicion == 0 {
+	for left := b.count; left > 0 && q.openEntries[i].offset < q.end && (i == 0 || !q.ordered); i++ {
+		e := &q.openEntries[i]
+		if e.phase != due || e.poisonSuspicion == 0 {
 			continue
 		}
 		if left == b.count {
@@ -158,10 +158,10 @@ func (q *Queue) leaseAlone(now int64, l *Lease, e *entry) []Run {
 	switch {
 	case l.exhaustsAttempts(e):
 		return q.leaseEntry(now, l, nil, e, DeadLetter)
-	case e.suspicion >= isolated && l.suspectInProgress(now) != nil:
+	case e.poisonSuspicion >= isolated && l.suspectInProgress(now) != nil:
 		return nil
-	case e.suspicion > 0:
-		l.suspicion, l.activeAt = e.suspicion, now
+	case e.poisonSuspicion > 0:
+		l.poisonSuspicion, l.activeAt = e.poisonSuspicion, now
 		if l.autoRenews() {
 			l.Member.suspectLease = l
 		}
@@ -176,7 +176,7 @@ func (q *Queue) IsDueAt(now, offset int64) (isDue, goesAlone bool) {
 	}
 	q.expire(now)
 	if i, open := q.search(offset); open {
-		return q.open[i].phase == due, q.open[i].suspicion > 0
+		return q.openEntries[i].phase == due, q.openEntries[i].poisonSuspicion > 0
 	}
 	return offset >= q.next, false
 }
@@ -190,27 +190,27 @@ func (q *Queue) TakeOffset(now int64, l *Lease, offset int64) []Run {
 	q.ordered = false
 	q.openThrough(offset)
 	i, _ := q.search(offset)
-	return q.leaseAlone(now, l, &q.open[i])
+	return q.leaseAlone(now, l, &q.openEntries[i])
 }
 
 // openThrough makes the offsets due that were never handed out, up to and including this one.
 func (q *Queue) openThrough(offset int64) {
 	for ; q.next <= offset; q.next++ {
-		q.open = append(q.open, entry{offset: q.next, phase: due})
-		q.countEntry(&q.open[len(q.open)-1])
+		q.openEntries = append(q.openEntries, entry{offset: q.next, phase: due})
+		q.countEntry(&q.openEntries[len(q.openEntries)-1])
 	}
 }
 
 func (q *Queue) leaseNew(now int64, l *Lease, offset int64) {
-	q.open, q.next = append(q.open, entry{offset: offset, dueAt: now + UnsentTimeout, lease: l}), offset+1
+	q.openEntries, q.next = append(q.openEntries, entry{offset: offset, dueAt: now + UnsentTimeout, lease: l}), offset+1
 	l.addMessage()
 	q.recordDelivery(now, l)
 }
 
 func (q *Queue) recordDelivery(now int64, l *Lease) {
 	l.leasedAt = now
-	q.nextDeadline, q.lastDelivery, q.hasLeased = min(q.nextDeadline, now+UnsentTimeout), l.Delivery, true
-	q.heldAtReset, q.heldOffsetsAtReset = 0, nil
+	q.nextDeadline, q.lastDeliveryID, q.hasLeased = min(q.nextDeadline, now+UnsentTimeout), l.DeliveryID, true
+	q.heldCountAtReset, q.heldOffsetsAtReset = 0, nil
 }
 
 func (l *Lease) exhaustsAttempts(e *entry) bool {
@@ -219,9 +219,9 @@ func (l *Lease) exhaustsAttempts(e *entry) bool {
 
 // leaseEntry leases an entry that is due.
 func (q *Queue) leaseEntry(now int64, l *Lease, runs []Run, e *entry, action Action) []Run {
-	if q.ordered && q.lastDelivery != l.Delivery {
-		for i := range q.open {
-			if other := &q.open[i]; other.lease != nil { // a new delivery ends all older ones
+	if q.ordered && q.lastDeliveryID != l.DeliveryID {
+		for i := range q.openEntries {
+			if other := &q.openEntries[i]; other.lease != nil { // a new delivery ends all older ones
 				q.markChanged(other)
 				other.lease = nil
 			}
@@ -251,17 +251,17 @@ func (q *Queue) redeliver(now int64, l *Lease, room int, spill bool) (runs []Run
 	if q.favorsNewMessages = !q.favorsNewMessages; q.favorsNewMessages {
 		reserved = room - reserved
 	}
-	reserved = min(reserved, q.leasableNewCount(l.MaxOpen))
-	for i, _ := q.search(b.minOffset); b.count > 0 && room > reserved && q.open[i].offset < q.end; i++ {
-		e := &q.open[i]
+	reserved = min(reserved, q.leasableNewCount(l.MaxOpenPerQueue))
+	for i, _ := q.search(b.minOffset); b.count > 0 && room > reserved && q.openEntries[i].offset < q.end; i++ {
+		e := &q.openEntries[i]
 		b.minOffset = e.offset
-		if e.phase != due || e.suspicion > 0 {
+		if e.phase != due || e.poisonSuspicion > 0 {
 			continue
 		}
 		action := Deliver
 		if l.exhaustsAttempts(e) {
 			action = DeadLetter
-		} else if spill && e.attempts > e.excusedTries && !e.copyFailed {
+		} else if spill && e.attempts > e.excusedTries && !e.moveFailed {
 			action = Retry
 		}
 		runs, room = q.leaseEntry(now, l, runs, e, action), room-1
@@ -272,8 +272,8 @@ func (q *Queue) redeliver(now int64, l *Lease, room int, spill bool) (runs []Run
 // redeliverInOrder leases from the first unfinished offset on; all are due. Nothing passes a message that goes alone or
 // to the dead letters, and nothing new is handed out before all of these are finished.
 func (q *Queue) redeliverInOrder(now int64, l *Lease, room int) (runs []Run) {
-	for i := 0; i < min(room, len(q.open)) && q.open[i].suspicion == 0; i++ {
-		switch e := &q.open[i]; {
+	for i := 0; i < min(room, len(q.openEntries)) && q.openEntries[i].poisonSuspicion == 0; i++ {
+		switch e := &q.openEntries[i]; {
 		case !l.exhaustsAttempts(e):
 			runs = q.leaseEntry(now, l, runs, e, Deliver)
 		case i == 0:
@@ -293,7 +293,7 @@ func (q *Queue) SkipFiltered(now int64, delivery uint64, from, to int64, matches
 	first, _ := q.search(from)
 	last, _ := q.search(to)
 	kept := first
-	for _, e := range q.open[first:last] {
+	for _, e := range q.openEntries[first:last] {
 		if e.hasDelivery(delivery) {
 			l = e.lease
 			if _, match := slices.BinarySearch(matches, e.offset); !match {
@@ -302,7 +302,7 @@ func (q *Queue) SkipFiltered(now int64, delivery uint64, from, to int64, matches
 			}
 			held = append(held, e.offset)
 		}
-		q.open[kept] = e
+		q.openEntries[kept] = e
 		kept++
 	}
 	q.deleteEntries(kept, last)
@@ -313,7 +313,7 @@ func (q *Queue) SkipFiltered(now int64, delivery uint64, from, to int64, matches
 	for _, offset := range matches {
 		switch {
 		case offset < q.next || offset >= to:
-		case len(q.open) >= int(l.MaxOpen):
+		case len(q.openEntries) >= int(l.MaxOpenPerQueue):
 			to = offset
 		default:
 			q.leaseNew(now, l, offset)

@@ -33,7 +33,7 @@ func TestWalk(t *testing.T) {
 	const messages = 40
 	for seed := range uint64(100) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-			terms := Lease{Ordered: seed%2 == 0, MaxAttempts: 3, MaxOpen: 12}
+			terms := Lease{Ordered: seed%2 == 0, MaxAttempts: 3, MaxOpenPerQueue: 12}
 			if seed%4 < 2 {
 				terms.Member, terms.RenewTimeout = &Member{ID: "m", SeenAt: start}, 2*invisible
 			}
@@ -80,8 +80,8 @@ func (w *walk) step() {
 }
 
 func (w *walk) lease() {
-	before := map[int64]State{}
-	for _, e := range w.open {
+	before := map[int64]MessageState{}
+	for _, e := range w.openEntries {
 		before[e.offset] = w.Progress(w.now, e.offset).State
 	}
 	floor := w.FirstUnfinished()
@@ -89,7 +89,7 @@ func (w *walk) lease() {
 		if state, open := before[offset]; w.finished[offset] || open && state != Due {
 			w.t.Fatalf("offset %d is handed out in state %d; finished: %v", offset, state, w.finished[offset])
 		}
-		busy := slices.ContainsFunc(slices.Collect(maps.Values(before)), func(s State) bool { return s != Due })
+		busy := slices.ContainsFunc(slices.Collect(maps.Values(before)), func(s MessageState) bool { return s != Due })
 		if w.Ordered() && (busy || i == 0 && offset != floor) {
 			w.t.Fatalf("offset %d is handed out of order: %v", offset, before)
 		}
@@ -136,9 +136,9 @@ func (w *walk) check() {
 	}
 	var waiting [2]int
 	held := map[*Lease]int32{}
-	for _, e := range w.open {
+	for _, e := range w.openEntries {
 		if e.phase == due {
-			waiting[min(e.suspicion, alone)]++
+			waiting[min(e.poisonSuspicion, alone)]++
 		} else if e.isHeld() {
 			held[e.lease]++
 		}
@@ -147,7 +147,7 @@ func (w *walk) check() {
 	for l, n := range held {
 		want(w.t, l.heldCount, n)
 	}
-	if w.OpenCount() > int(w.termsOfLeases.MaxOpen) {
+	if w.OpenCount() > int(w.termsOfLeases.MaxOpenPerQueue) {
 		w.t.Fatalf("%d offsets are open", w.OpenCount())
 	}
 }

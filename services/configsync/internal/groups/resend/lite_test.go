@@ -24,7 +24,7 @@ func TestTheIndexOfLiteCopies(t *testing.T) {
 		if offset, _ := x.FirstUnfinished("a"); offset != want {
 			t.Fatalf("the first copy is at %d, want %d", offset, want)
 		}
-		q.TakeOffset(1, &inflight.Lease{Delivery: 1}, want)
+		q.TakeOffset(1, &inflight.Lease{DeliveryID: 1}, want)
 		x.OfferDue(1, func(string) { t.Errorf("a copy is offered while offset %d is in flight", want) })
 		q.Acknowledge(1, want, 1)
 	}

@@ -48,8 +48,8 @@ func (r *deadLetter) refuse(format string, args ...any) {
 type Master interface {
 	// Consumers says which retry topic a group reads.
 	Consumers(group string) *Consumers
-	// DeletedUpTo returns the end that a queue had when its topic was last deleted.
-	DeletedUpTo(topic string, queue int32) int64
+	// QueueEndAtDeletion returns the end that a queue had when its topic was last deleted.
+	QueueEndAtDeletion(topic string, queue int32) int64
 	// EnsureTopic creates a topic with one queue, unless the topic exists.
 	EnsureTopic(ctx context.Context, topic string) error
 	// PrepareQueue makes a group's retry topic ready for a copy, with at least the given number of queues. It returns the
@@ -110,7 +110,7 @@ func (s *sender) planCopies(
 		return nil, err
 	}
 	topic := rocketmq.DeadLetterPrefix + req.GetGroup()
-	readers, bytes, deleted := s.master.Consumers(req.GetGroup()), 0, s.master.DeletedUpTo(topic, req.GetQueueId())
+	readers, bytes, deleted := s.master.Consumers(req.GetGroup()), 0, s.master.QueueEndAtDeletion(topic, req.GetQueueId())
 	for _, offset := range req.GetQueueOffsets() {
 		if bytes >= maxResendBytes {
 			break

@@ -25,7 +25,7 @@ import (
 func example(version int64) (base, changed *Snapshot) {
 	q, m := Queue{Queue: new(inflight.Queue), ID: 3}, &inflight.Member{ID: "m", SeenAt: 1}
 	q.SetBounds(10, 13)
-	q.Take(1, &inflight.Lease{Delivery: 9, Member: m, InvisibleMs: 5000, MaxAttempts: 17, MaxOpen: 1000}, 3, false)
+	q.Take(1, &inflight.Lease{DeliveryID: 9, Member: m, InvisibleMs: 5000, MaxAttempts: 17, MaxOpenPerQueue: 1000}, 3, false)
 	q.MarkSent(1, 10, 9, true)
 	q.Acknowledge(1, 11, 9)
 	base = &Snapshot{
@@ -74,7 +74,7 @@ func TestClockJumps(t *testing.T) {
 		}
 		q := st.Subscriptions[0].Queues[0]
 		q.Return(12, 9, false)
-		if held := map[string]int32{}; q.Summarize(left, held).Due != 1 || q.Summarize(left+1, held).Due != 2 {
+		if held := map[string]int32{}; q.Summarize(left, held).DueCount != 1 || q.Summarize(left+1, held).DueCount != 2 {
 			t.Errorf("at %d the lease has not %d ms left", wall, left)
 		}
 	}
@@ -130,8 +130,8 @@ func FuzzSnapshot(f *testing.F) {
 				}
 				q.SetBounds(0, q.Next())
 				for _, now := range []int64{1, 1 << 50} {
-					q.TakeSuspect(now, &inflight.Lease{MaxOpen: 1000})
-					q.Take(now, &inflight.Lease{MaxOpen: 1000}, 3, true)
+					q.TakeSuspect(now, &inflight.Lease{MaxOpenPerQueue: 1000})
+					q.Take(now, &inflight.Lease{MaxOpenPerQueue: 1000}, 3, true)
 				}
 				q.Truncate(0)
 			}

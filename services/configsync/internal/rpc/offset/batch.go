@@ -68,7 +68,7 @@ func (s *Service) commitAsActingMaster(
 		}
 		cs[i].Offset = min(cs[i].Offset, s.queues.Bounds(ctx, cs[i].Topic, cs[i].Queue).Max)
 	}
-	if err := s.Coordinator.CommitAhead(ctx, req.GetSession(), cs); err != nil {
+	if err := s.Coordinator.CommitAsActingMaster(ctx, req.GetSession(), cs); err != nil {
 		return nil, err
 	}
 	resp := &configsyncv1.CommitBatchResponse{}

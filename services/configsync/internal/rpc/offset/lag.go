@@ -84,7 +84,7 @@ func (s *Service) classicSubscriptions(req *configsyncv1.ListLagRequest) map[str
 		return nil
 	}
 	keys := map[string]bool{}
-	for group, topics := range s.Coordinator.ClassicTopics() {
+	for group, topics := range s.Coordinator.ClassicTopicsByGroup() {
 		for _, topic := range topics {
 			if s.tables.Snapshot(entry.Topics).Topic(topic) != nil {
 				keys[entry.OffsetKey(topic, group)] = true
@@ -183,7 +183,7 @@ func (r *lagRows) queueLags(
 	if needsNoOffset {
 		bounds = s.boundsToRead(topic, offsets, bounds)
 	}
-	unsubscribed := s.Coordinator.Unsubscribed(group, topic)
+	unsubscribed := s.Coordinator.IsTopicUnsubscribed(group, topic)
 	add := func(at entry.QueueOffset) {
 		b := bounds[at.Queue]
 		l := &configsyncv1.Lag{

@@ -114,7 +114,7 @@ func (*liteWorld) ReplicateReset(context.Context, table.Reset, uint32) []string 
 
 func (*liteWorld) WithExpiriesPaused(_ context.Context, f func() error) error { return f() }
 
-func (*liteWorld) Unsubscribed(string, string) bool { return false }
+func (*liteWorld) IsTopicUnsubscribed(string, string) bool { return false }
 
 func listLag(t *testing.T, s *Service, req *configsyncv1.ListLagRequest) (all []*configsyncv1.Lag) {
 	t.Helper()

@@ -108,7 +108,7 @@ func (s *Service) observeGroups(
 	for _, f := range all[:min(len(all), maxMetricSeries)] {
 		name := attribute.String("consumer_group", f.name)
 		group := metric.WithAttributes(name)
-		members, retries, filtered := s.Coordinator.Activity(f.name)
+		members, retries, filtered := s.Coordinator.GroupCounters(f.name)
 		o.ObserveInt64(g.members, members, group)
 		o.ObserveInt64(g.filtered, filtered, group)
 		if f.hasRetryTopic {

@@ -194,7 +194,7 @@ func (s *Service) RemoveOffsets(
 
 func (s *Service) removeOffsets(ctx context.Context, group string) error {
 	if s.queues != nil {
-		s.Coordinator.Forget(group) // The coordinator would commit where the group stands.
+		s.Coordinator.DropIdleSubscriptions(group) // The coordinator would commit where the group stands.
 	}
 	if err := s.deletions.DropRetries(ctx, group); err != nil {
 		return err
@@ -204,7 +204,7 @@ func (s *Service) removeOffsets(ctx context.Context, group string) error {
 		_, err = s.reset(ctx, rs)
 	}
 	if err == nil && s.queues != nil {
-		s.Coordinator.OffsetsRemoved(rs)
+		s.Coordinator.OnOffsetsRemoved(rs)
 	}
 	return err
 }

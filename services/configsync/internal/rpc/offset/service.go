@@ -67,36 +67,36 @@ type Queues interface {
 
 // Coordinator is the coordinator of groups that share queues.
 type Coordinator interface {
-	// ObserveCommit records a consumer that commits offsets by itself.
-	ObserveCommit(group string)
+	// ObserveSelfCommit records a consumer that commits offsets by itself.
+	ObserveSelfCommit(group string)
 	// ReplicateReset returns the peers that have not saved a reset in time.
 	ReplicateReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string
 	// ApplyReset lets the consumers of a group follow a reset.
 	ApplyReset(group string, resetEpoch uint32)
-	// CheckSession returns an error unless the coordinator with this number serves. CommitAhead commits at an acting
+	// CheckSession returns an error unless the coordinator with this number serves. CommitAsActingMaster commits at an acting
 	// master.
 	CheckSession(id uint64) (isActingMaster bool, _ error)
-	CommitAhead(ctx context.Context, id uint64, cs []table.Commit) error
+	CommitAsActingMaster(ctx context.Context, id uint64, cs []table.Commit) error
 	// WithExpiriesPaused calls f while the offsets of no lite topic expire. The caller has not entered the role.
 	WithExpiriesPaused(ctx context.Context, f func() error) error
 	// LagAndLoss returns the messages that a group has left in a queue, and those that retention has taken from it.
 	LagAndLoss(group, topic string, at entry.QueueOffset, b storageclient.Bounds) (lag, removed int64)
-	// Unsubscribed reports whether a group has members, and none of them subscribes to a topic.
-	Unsubscribed(group, topic string) bool
-	// ClassicTopics returns the topics that classic members subscribe to, for each group that does not broadcast.
-	ClassicTopics() map[string][]string
+	// IsTopicUnsubscribed reports whether a group has members, and none of them subscribes to a topic.
+	IsTopicUnsubscribed(group, topic string) bool
+	// ClassicTopicsByGroup returns the topics that classic members subscribe to, for each group that does not broadcast.
+	ClassicTopicsByGroup() map[string][]string
 	// LiteSubscriptions returns the lite topics of a parent that the members of a group have subscribed to.
 	LiteSubscriptions(group, parent string) []string
 	// LiteTopicsInUse returns the lite topics of a parent in which a group may have progress that no offset shows yet.
 	LiteTopicsInUse(group, parent string) map[string]bool
 	// DescribeLite adds to each of these lite topics its subscribers in a group, and what is in flight there.
 	DescribeLite(group, parent string, topics []*configsyncv1.LiteTopicLag)
-	// Forget drops what the coordinator knows of a group's progress.
-	Forget(group string)
-	// OffsetsRemoved makes the coordinator forget the queues whose offsets these resets have removed.
-	OffsetsRemoved(resets []table.Reset)
-	// Activity returns a group's members, and the retries and filtered messages of those that share queues.
-	Activity(group string) (members, retries, filtered int64)
+	// DropIdleSubscriptions drops what the coordinator knows of a group's progress.
+	DropIdleSubscriptions(group string)
+	// OnOffsetsRemoved makes the coordinator forget the queues whose offsets these resets have removed.
+	OnOffsetsRemoved(resets []table.Reset)
+	// GroupCounters returns a group's members, and the retries and filtered messages of those that share queues.
+	GroupCounters(group string) (members, retries, filtered int64)
 	DeadLetterQueues(ctx context.Context, ends *storageclient.TopicEnds) ([]*configsyncv1.DeadLetterQueue, error)
 }
 
@@ -215,7 +215,7 @@ func (s *Service) checkCommit(ctx context.Context, o *configsyncv1.ConsumerOffse
 		return c, err
 	}
 	if s.queues != nil {
-		s.Coordinator.ObserveCommit(c.Group)
+		s.Coordinator.ObserveSelfCommit(c.Group)
 		if err := s.queues.CheckOffset(ctx, c.Topic, c.Queue, c.Offset); err != nil {
 			return c, err
 		}

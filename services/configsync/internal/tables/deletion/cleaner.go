@@ -25,8 +25,8 @@ const (
 type Consumers interface {
 	// MayBeReading reports whether a group may have a running consumer of a topic.
 	MayBeReading(group, topic string) bool
-	// OffsetsRemoved makes the coordinator forget the queues whose offsets these resets remove.
-	OffsetsRemoved(resets []table.Reset)
+	// OnOffsetsRemoved makes the coordinator forget the queues whose offsets these resets remove.
+	OnOffsetsRemoved(resets []table.Reset)
 }
 
 // Cleaner removes the offsets in deleted topics while the node leads. A topic's deletion markers stay if the topic had
@@ -120,7 +120,7 @@ func (c *Cleaner) clean(ctx context.Context, now time.Time) (err error) {
 		return err
 	}
 	defer c.Deleter.Role.Leave()
-	c.Consumers.OffsetsRemoved(all) // Otherwise the coordinator would commit the offsets again.
+	c.Consumers.OnOffsetsRemoved(all) // Otherwise the coordinator would commit the offsets again.
 	_, failure := c.Deleter.Tables.ResetOffsets(ctx, all)
 	return errors.Join(err, failure)
 }
