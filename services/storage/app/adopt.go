@@ -32,12 +32,12 @@ func runAdopt(fsys vfs.FS, c *Config, args []string, out io.Writer) error {
 	if len(args) > 0 {
 		return errdefs.Invalid("adopt", "takes no arguments; usage: storage [-config FILE] adopt")
 	}
-	dir, now := c.StorePathRootDir, statefile.Broker{Cluster: c.BrokerClusterName, Name: c.BrokerName}
-	was, err := statefile.Adopt(fsys, dir, now)
+	dir, now := c.StorePathRootDir, statefile.BrokerGroup{Cluster: c.BrokerClusterName, Name: c.BrokerName}
+	was, err := statefile.ReassignFolder(fsys, dir, now)
 	switch {
 	case err != nil:
 		return fmt.Errorf("storePathRootDir %s: %w", dir, err)
-	case was == statefile.Broker{}:
+	case was == statefile.BrokerGroup{}:
 		passed, err := adoptForm(fsys, dir)
 		if err != nil {
 			return fmt.Errorf("storePathRootDir %s: %w", dir, err)

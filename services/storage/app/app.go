@@ -182,8 +182,8 @@ func (a *app) openLog() error {
 	if err != nil {
 		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)
 	}
-	owner := statefile.Broker{Cluster: c.BrokerClusterName, Name: c.BrokerName}
-	if err := errors.Join(statefile.New(a.fs, c.StorePathRootDir).CheckOwner(owner), offline.CheckSizes(a.fs, c.StorePathRootDir)); err != nil { // before the recovery, which changes the folder
+	owner := statefile.BrokerGroup{Cluster: c.BrokerClusterName, Name: c.BrokerName}
+	if err := errors.Join(statefile.New(a.fs, c.StorePathRootDir).CheckOwner(owner), offline.CheckLogFileSizes(a.fs, c.StorePathRootDir)); err != nil { // before the recovery, which changes the folder
 		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)
 	}
 	if err := telemetry.MeasureDisk(a.env.MeterProvider, a.fs, c.StorePathRootDir); err != nil {
@@ -328,9 +328,9 @@ func (a *app) openTopics() (err error) {
 		return nil
 	}
 	a.topics, err = topics.New(topics.Options{
-		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.ConfigSync.Address,
+		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, ConfigSyncAddress: c.ConfigSync.Address,
 		DefaultQueues: c.DefaultTopicQueueNums, AutoCreate: c.AutoCreateTopicEnable, SavedTopics: saved,
-		Dial: a.dialer.Dial, MayCreate: func() error { return a.role.CheckWritable() },
+		Dial: a.dialer.Dial, CheckWritable: func() error { return a.role.CheckWritable() },
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "topics"),
 	})
 	if err != nil {
@@ -370,12 +370,12 @@ func (a *app) openRole() error {
 	others := slices.DeleteFunc(slices.Clone(c.ownSite()), func(p string) bool { return p == c.Advertise })
 	a.role, err = mastership.Open(mastership.Options{
 		FS: a.fs, Root: c.StorePathRootDir, Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID,
-		Address: c.Advertise, HAAddress: c.HAAdvertise, Role: roles[c.BrokerRole], MasterRole: roles[c.HA.MasterRole], Peers: others,
-		Required: c.HA.Required, RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, SyncFlush: c.FlushDiskType == syncFlush,
-		AllowDataLoss: c.AllowDataLoss, StartWait: c.HA.StartWait, MaxRollbackBytes: int64(c.HA.RollbackKeep),
-		MaxFrame: int32(c.HA.FrameSize), FileSize: int64(c.MappedFileSizeCommitLog), MasterAddress: c.Master.Address, MasterIsRocketMQ: c.Master.Legacy, RocketMQStart: c.Master.FirstOffset,
-		Failover: c.HA.Failover, FailoverTimeout: c.HA.FailoverTimeout, Priority: c.HA.Priority, FlushTimeout: c.SyncFlushTimeout,
-		ConfigSync: a.configLink.ConfigSync, AwaitCoordinator: a.configLink.AwaitCoordinator,
+		OwnAddress: c.Advertise, HAAddress: c.HAAdvertise, ConfiguredRole: roles[c.BrokerRole], MasterRole: roles[c.HA.MasterRole], Peers: others,
+		RequiredSlaves: c.HA.Required, RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, SyncFlush: c.FlushDiskType == syncFlush,
+		AllowDataLoss: c.AllowDataLoss, StartPeerWait: c.HA.StartWait, MaxRollbackBytes: int64(c.HA.RollbackKeep),
+		MaxFrame: int32(c.HA.FrameSize), FileSize: int64(c.MappedFileSizeCommitLog), MasterAddress: c.Master.Address, MasterIsRocketMQ: c.Master.Legacy, RocketMQFirstOffset: c.Master.FirstOffset,
+		AutoFailover: c.HA.Failover, FailoverTimeout: c.HA.FailoverTimeout, ElectionPriority: c.HA.Priority, FlushTimeout: c.SyncFlushTimeout,
+		ConfigSyncState: a.configLink.StateForElection, AwaitCoordinator: a.configLink.AwaitCoordinator,
 		EncryptLinksIfPossible: c.HA.TLS != tlsOff, Pair: a.pair(), Sites: a.sites(), DeathDetector: a.peers,
 		Recovery: mastership.Recovery{CleanStop: a.recovery.Clean, LostBytes: a.recovery.Lost, PartialRecordEnd: a.recovery.Unfinished},
 		Stopping: func() bool { return a.env.Stopping() || a.log.Err() != nil }, // a failed log ends the process
@@ -398,7 +398,7 @@ func (a *app) openRole() error {
 		Keys: a.addKeyIndex(), LightQueues: c.EnableLmq, MaxLiteTopics: c.MaxLiteTopics, Waiting: c.waitingRules(),
 		Dedup: a.dedup, Withdrawn: a.withdrawn, Inspector: a.inspector,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "store"), Tracer: a.tracer("store"),
-		Deleted: a.deleted, SlavesAt: a.master.SlavesAt, ExpectsSlaves: a.role.ExpectsSlaves,
+		Deleted: a.deleted, SlavesAt: a.master.SlavesAt, ExpectsSlaves: a.role.ExpectsSlavesSoon,
 	}, storeLog{a.log, a.queuesLackSpace}, replication.ExplicitAcks{Master: a.master}, a.queues, a.topics, a.role)
 	return err
 }
@@ -453,8 +453,8 @@ func (a *app) openServer() error {
 		Log: commitlog.Intact{Log: a.log}, Flusher: flusher{a.log, a.queues}, Repairer: repairer,
 		Operator: a.role, Sites: a.role.Sites(),
 		Rollbacks: truncation.NewReader(a.fs, a.cfg.StorePathRootDir), Compose: a.status,
-		Watched:      a.configLink.OnWatcherChange,
-		GiveUpTables: a.configLink.GiveUpMissing, GiveUpArchive: a.giveUpArchive, NextRole: a.role.NextRole,
+		Watched:      a.configLink.OnRoleWatcherChange,
+		GiveUpTables: a.configLink.GiveUpMissingChanges, GiveUpArchive: a.giveUpArchive, NextRole: a.role.NextRoleChange,
 	})
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery{a: a})
 	storagev1.RegisterReplicationServiceServer(a.server,

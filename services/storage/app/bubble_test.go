@@ -85,7 +85,7 @@ type process struct {
 
 	mu     sync.Mutex
 	next   byte
-	tokens map[mastership.Token]*bubbleLink
+	tokens map[mastership.LinkToken]*bubbleLink
 	live   map[int64]*bubbleLink
 }
 
@@ -129,7 +129,7 @@ func newBubble(t *testing.T, nodes int, syncFlush bool) *bubble {
 
 // start runs a process on what the disk has. An error is that of a disk that fails.
 func (c *cell) start() error {
-	p := &process{c: c, tokens: map[mastership.Token]*bubbleLink{}, live: map[int64]*bubbleLink{}}
+	p := &process{c: c, tokens: map[mastership.LinkToken]*bubbleLink{}, live: map[int64]*bubbleLink{}}
 	p.truncating.Store(-1)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	c.fs.SetHook(func(op memfs.Op) memfs.Action {
@@ -179,13 +179,13 @@ func (p *process) open() (err error) {
 	}
 	p.tracker = acks.New(8, 1<<30, p.log.End)
 	o := mastership.Options{
-		FS: c.fs, Root: bubbleRoot, Cluster: "c", BrokerName: "b", NodeID: int64(c.id), Address: strconv.Itoa(c.id), HAAddress: strconv.Itoa(c.id),
-		Role: epoch.RoleSlave, MasterRole: epoch.RoleSyncMaster, Required: 1, RefuseWithoutReplicas: true, SyncFlush: c.b.sync,
+		FS: c.fs, Root: bubbleRoot, Cluster: "c", BrokerName: "b", NodeID: int64(c.id), OwnAddress: strconv.Itoa(c.id), HAAddress: strconv.Itoa(c.id),
+		ConfiguredRole: epoch.RoleSlave, MasterRole: epoch.RoleSyncMaster, RequiredSlaves: 1, RefuseWithoutReplicas: true, SyncFlush: c.b.sync,
 		MaxRollbackBytes: 1 << 30, Recovery: mastership.Recovery{CleanStop: p.recovery.Clean, LostBytes: p.recovery.Lost}, BootID: boot,
 		NewID: func() uint64 { return c.b.ids.Add(1) },
 	}
 	if c.id == 0 {
-		o.Role = epoch.RoleSyncMaster
+		o.ConfiguredRole = epoch.RoleSyncMaster
 	}
 	for _, x := range c.b.cells {
 		if x != c {
@@ -344,13 +344,13 @@ func (p *process) Revoke(id int64, reason error) {
 	}
 }
 
-func (p *process) Grant(g replication.Grant) (mastership.Token, <-chan struct{}, error) {
+func (p *process) Grant(g replication.Grant) (mastership.LinkToken, <-chan struct{}, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.next++
 	k := &bubbleLink{Grant: g, gone: make(chan struct{})}
 	k.ctx, k.cancel = context.WithCancelCause(p.ctx)
-	t := mastership.Token{0: p.next}
+	t := mastership.LinkToken{0: p.next}
 	p.tokens[t] = k
 	return t, k.gone, nil
 }
@@ -383,7 +383,7 @@ func answered[T any](u *process, v T, err error) (T, error) {
 }
 
 // take makes a token a link.
-func (p *process) take(t mastership.Token) *bubbleLink {
+func (p *process) take(t mastership.LinkToken) *bubbleLink {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	k := p.tokens[t]

@@ -55,7 +55,7 @@ func runCheck(ctx context.Context, fsys vfs.FS, c *Config, args []string, out, t
 	if err := checkFolder(fsys, "check", dir); err != nil {
 		return err
 	}
-	form, err := checkForm(fsys, dir, statefile.Broker{Cluster: c.BrokerClusterName, Name: c.BrokerName}, out, asJSON)
+	form, err := checkForm(fsys, dir, statefile.BrokerGroup{Cluster: c.BrokerClusterName, Name: c.BrokerName}, out, asJSON)
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func runCheck(ctx context.Context, fsys vfs.FS, c *Config, args []string, out, t
 }
 
 // checkForm says whether a start opens the folder, and returns why not.
-func checkForm(fsys vfs.FS, dir string, owner statefile.Broker, out io.Writer, asJSON bool) (shape.Form, error) {
+func checkForm(fsys vfs.FS, dir string, owner statefile.BrokerGroup, out io.Writer, asJSON bool) (shape.Form, error) {
 	found, err := shape.Store(fsys, dir)
 	if err != nil {
 		return shape.Form{}, err
@@ -139,7 +139,7 @@ type findingLine struct {
 func (p *printer) finding(f check.Finding) error {
 	p.clear()
 	if p.json {
-		l := findingLine{!f.Harmless, f.Kind.String(), f.Offset, f.End, f.Field, f.Detail, f.Topic, nil, nil, f.File}
+		l := findingLine{!f.Harmless, f.Kind.String(), f.Offset, f.End, f.FaultyField, f.Detail, f.Topic, nil, nil, f.File}
 		if f.Topic != "" {
 			l.Queue, l.QueueOffset = &f.QueueID, &f.QueueOffset
 		}
@@ -196,7 +196,7 @@ func (p *printer) report(dir string, r offline.Report, took time.Duration) error
 		word, verdict = "DAMAGED", ""
 	}
 	_, err := fmt.Fprintf(p.out, "%s: %s: log %d to %d in %d files, %d records; %d queues, %d units compared, %d records not dispatched yet; %d kept ranges; %d damages, %d notes (%v)%s\n",
-		word, dir, r.First, r.End, r.Files, r.Records, r.Queues, r.Units, r.Undispatched, r.SavedRanges, r.Damages, r.HarmlessFindings, took.Round(time.Millisecond), verdict)
+		word, dir, r.FirstOffset, r.End, r.LogFileCount, r.Records, r.Queues, r.UnitsCompared, r.UndispatchedRecords, r.SavedRanges, r.Damages, r.HarmlessFindings, took.Round(time.Millisecond), verdict)
 	return err
 }
 

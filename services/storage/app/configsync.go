@@ -20,9 +20,9 @@ func (a *app) openConfigLink() (err error) {
 		a.env.Defer("config sync connection", func(error) error { return a.syncConn.Close() })
 	}
 	a.configLink, err = configlink.New(configlink.Options{
-		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.ConfigSync.Address,
-		FetchStatus: a.askConfigSync, Role: a.linkRole, TopicTable: a.topics, FS: a.fs, Root: c.StorePathRootDir,
-		Failover: c.HA.Failover, Timeout: c.HA.ConfigSyncTimeout,
+		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, ConfigSyncAddress: c.ConfigSync.Address,
+		FetchStatus: a.askConfigSync, StorageRole: a.linkRole, TopicTable: a.topics, FS: a.fs, Root: c.StorePathRootDir,
+		AutoFailover: c.HA.Failover, ConfigSyncTimeout: c.HA.ConfigSyncTimeout,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "configlink"),
 	})
 	return err
@@ -33,11 +33,11 @@ func (a *app) askConfigSync(ctx context.Context) (*configsyncv1.StatusResponse, 
 	return configsyncv1.NewConfigAdminServiceClient(a.syncConn).Status(ctx, &configsyncv1.StatusRequest{})
 }
 
-func (a *app) linkRole() configlink.Role {
+func (a *app) linkRole() configlink.StorageRole {
 	st := a.role.State()
-	r := configlink.Role{LogID: a.shownLogID(st), Generation: epochs.GenerationOf(st.Lineage.HighestEpoch().Number)}
+	r := configlink.StorageRole{LogID: a.shownLogID(st), SiteGeneration: epochs.GenerationOf(st.Lineage.HighestEpoch().Number)}
 	if st.Writable {
-		r.Epoch = st.Lineage.Epochs.Last().Epoch
+		r.WritableEpoch = st.Lineage.Epochs.Last().Epoch
 	} else {
 		r.IsConnectedSlave = st.Upstream.State == replication.LinkInSync && len(a.cfg.HA.Peers) > 0
 	}
@@ -47,14 +47,14 @@ func (a *app) linkRole() configlink.Role {
 // configSyncStatus is nil where no config sync node is known. A slave of a RocketMQ broker judges no puts, and does
 // without the topic table.
 func (a *app) configSyncStatus(master bool) *storagev1.ConfigSyncStatus {
-	r := a.configLink.Report()
+	r := a.configLink.Health()
 	if r.Address == "" || r.Reason == configlink.ReasonTableNotUsed && a.cfg.Master.Legacy && !master {
 		return nil
 	}
 	standIn := a.configLink.ActingMaster()
 	return &storagev1.ConfigSyncStatus{
 		Address: r.Address, Reason: r.Reason, Remedy: r.Remedy, StandsIn: standIn != nil, StandsInSince: standIn.GetSince(),
-		Behind: a.configLink.WaitsForPeer(),
+		Behind: a.configLink.NeedsPeerTablesToLead(),
 	}
 }
 
@@ -64,5 +64,5 @@ func (a *app) deleted(topic string) (deleted, known bool) {
 	if a.cfg.Master.Legacy && a.role.CheckWritable() != nil {
 		return false, false
 	}
-	return a.topics.Deleted(topic)
+	return a.topics.IsDeleted(topic)
 }

@@ -39,7 +39,7 @@ var machineMemory = sync.OnceValue(service.Memory)
 
 func (a *app) openRepeats() (err error) {
 	a.dedup, err = dedup.Open(a.fs, a.cfg.StorePathRootDir, a.log, dedup.Options{
-		Windows: a.topics.Windows, MaxMemory: a.cfg.dedupMemory(), TicketRules: a.cfg.waitingRules(),
+		Windows: a.topics.DedupWindows, MaxMemory: a.cfg.dedupMemory(), TicketRules: a.cfg.waitingRules(),
 		DispatchedOffset: func() int64 { return a.dispatch.Dispatched().Load() },
 		IsInConsumeQueue: func(v *record.View) bool {
 			return a.store.CheckQueued(&store.Record{Offset: v.PhysicalOffset, View: *v}) == nil

@@ -67,7 +67,7 @@ func (a *app) openDelivery() error {
 	a.waiting = a.dispatch.Add("waiting", index, derived.AtOnce)
 	a.delivery, err = delivery.New(delivery.Options{
 		CheckInterval: c.TransactionCheckInterval, MaxChecks: int32(c.TransactionCheckMax), MaxAge: policy.MaxAge,
-		Queue: a.configLink.DeliveryQueue, Window: a.dedup.TopicWindow, Rules: c.waitingRules(),
+		Queue: a.configLink.QueueForDueMessage, Window: a.dedup.TopicWindow, Rules: c.waitingRules(),
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "delivery"),
 	}, a.log, a.store, index, a.waiting)
 	a.handback = &delivery.Handback{

@@ -19,7 +19,7 @@ func (d discovery) Describe(context.Context, *clusterv1.DescribeRequest) (*clust
 	c, st := d.a.cfg, d.a.role.State()
 	n := &clusterv1.Node{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeId: c.BrokerID,
-		Address: c.Advertise, Peers: d.a.shownPeers(st), Beside: d.a.configLink.Report().Address, Master: st.Writable,
+		Address: c.Advertise, Peers: d.a.shownPeers(st), Beside: d.a.configLink.Health().Address, Master: st.Writable,
 		LogId: d.a.shownLogID(st), StartedAt: timestamppb.New(d.a.env.Machine.Started),
 		KnowsLiteTopics: true, Drill: c.HA.Drill,
 	}

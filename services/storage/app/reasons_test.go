@@ -101,7 +101,7 @@ func TestEveryReasonHasARemedy(t *testing.T) {
 		t.Fatalf("found only %v", r.all)
 	}
 	for reason, own := range r.all {
-		if reason != "" && !own && mastership.Remedy(reason) == "" { // "": passed on, with the remedy
+		if reason != "" && !own && mastership.DefaultRemedy(reason) == "" { // "": passed on, with the remedy
 			t.Errorf("reason %q has no remedy", reason)
 		}
 	}

@@ -17,9 +17,9 @@ func (a *app) newRepairer() (*repair.Repairer, error) {
 		Identity: epoch.PromiseRequest{
 			Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID,
 		},
-		Epochs:        func() epochs.History { return a.role.State().Lineage.Epochs },
-		MaxSavedBytes: int64(a.cfg.HA.RollbackKeep),
-		Scrubber:      a.scrubs, Queues: unitRepairer{a}, PeerClient: a.peers, Damage: a.damage, OnReplaced: a.archiveRepair,
+		Epochs:         func() epochs.History { return a.role.State().Lineage.Epochs },
+		MaxBackupBytes: int64(a.cfg.HA.RollbackKeep),
+		Scrubber:       a.scrubs, Queues: unitRepairer{a}, PeerClient: a.peers, Damage: a.damage, OnReplaced: a.archiveRepair,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "repair"),
 	}, a.log)
 }

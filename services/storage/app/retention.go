@@ -56,7 +56,7 @@ func (c *Config) retentionGroupOf(st mastership.State, now time.Time) retention.
 		return retention.PeerClocks{PeerTime: now, RoleUnknown: now.IsZero() && !st.Writable && hasOthers}
 	}
 	follows := st.Upstream.ConnectCount > 0
-	return retention.PeerClocks{PeerTime: now, RoleUnknown: !follows, HasUpstream: follows, UpstreamFirst: st.Upstream.First}
+	return retention.PeerClocks{PeerTime: now, RoleUnknown: !follows, HasUpstream: follows, UpstreamFirst: st.Upstream.FirstOffset}
 }
 
 // retained is a node whose log may begin above 0: retention.Indexes, retention.Holds, mastership.Seeder and
@@ -233,9 +233,9 @@ func (a *app) retentionStatus() *storagev1.RetentionStatus {
 }
 
 // startedAnew is nil without a gap.
-func startedAnew(g mastership.Gap) *storagev1.StartedAnew {
-	if g.At.IsZero() {
+func startedAnew(g mastership.MissedLogRange) *storagev1.StartedAnew {
+	if g.DetectedAt.IsZero() {
 		return nil
 	}
-	return &storagev1.StartedAnew{FromOffset: g.From, ToOffset: g.To, Time: stamp(g.At)}
+	return &storagev1.StartedAnew{FromOffset: g.From, ToOffset: g.To, Time: stamp(g.DetectedAt)}
 }

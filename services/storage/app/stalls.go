@@ -80,7 +80,7 @@ func (a *app) diskReason(writable bool) (reason, remedy string) {
 	case full, a.queuesLackSpace():
 		reason = epoch.ReasonDiskFull
 	}
-	return reason, mastership.Remedy(reason)
+	return reason, mastership.DefaultRemedy(reason)
 }
 
 // noteStall gives a reason to a slave for which puts wait in vain. Its link may look healthy for 15 s more.

@@ -48,7 +48,7 @@ func (a *app) sites() mastership.SiteOptions {
 	keys := a.cfg.siteKeys()
 	return mastership.SiteOptions{
 		Remotes: keys.OtherSiteAddrs(), IsStandby: keys.IsStandby(), Drill: keys.Drill,
-		HasArchive: a.cfg.Archive.URL != "", ConfigSyncProblem: func() string { return a.configLink.Report().Reason },
+		HasArchive: a.cfg.Archive.URL != "", ConfigSyncProblem: func() string { return a.configLink.Health().Reason },
 	}
 }
 
@@ -93,7 +93,7 @@ func (a *app) siteStatus(st mastership.State) *storagev1.SiteStatus {
 	if (site.Elsewhere || out.GetStandby()) && !st.Role.Master() && !site.CurrentAt.IsZero() {
 		out.CopyAge = durationpb.New(max(0, time.Since(site.CurrentAt)))
 	}
-	for _, r := range a.role.Sites().Remotes() {
+	for _, r := range a.role.Sites().RemoteStatuses() {
 		out.OtherSite = append(out.OtherSite, &storagev1.RemoteNode{
 			Address: r.Address, Responds: r.Responds, Master: r.Master, LagBytes: r.LagBytes, Lag: durationpb.New(r.Lag),
 			Reason: r.Reason, Remedy: r.Remedy,

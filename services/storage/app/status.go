@@ -108,13 +108,13 @@ func (a *app) status() *storagev1.StatusResponse {
 	out.Retention, out.StartedAnew = a.retentionStatus(), startedAnew(st.Upstream.MissedRange)
 	out.Indexes, out.Delivery, out.Dedup = a.indexes(), a.deliveryStatus(), a.dedupStatus()
 	out.TopicTable, out.ConfigSync = topicTable(a.topics.State()), a.configSyncStatus(st.Role.Master())
-	out.TablesNote, out.Archive = a.configLink.Committed(), a.archiveStatus()
+	out.TablesNote, out.Archive = a.configLink.LatestCommittedVersions(), a.archiveStatus()
 	out.GroupSize, out.Peers = int32(len(a.cfg.ownSite())), a.cfg.ownSite()
 	out.ArchivedPast, out.PastFailure = a.archivedRange.Current(), a.missingArchiveFailure()
 	out.UnreachedPeers = st.UnreachedPeers
 	if s := st.Succession; st.Writable && s != nil {
 		out.Succession = &storagev1.Succession{
-			PreviousEpoch: s.Previous, Complete: s.Lossless, SameNode: s.SameNode, TraceParent: st.ChangeTrace(),
+			PreviousEpoch: s.Previous, Complete: s.Lossless, SameNode: s.SameNode, TraceParent: st.MasterChangeTraceParent(),
 		}
 	}
 	out.WitnessedPairs = a.witnessedPairs()
@@ -191,12 +191,12 @@ func (a *app) failover() *storagev1.FailoverStatus {
 func (a *app) upstream(u mastership.Upstream) *storagev1.UpstreamStatus {
 	raw := a.slave.Status()
 	out := &storagev1.UpstreamStatus{
-		Address: u.Address, State: storagev1.LinkState(u.State), EndOffset: u.End, ReadableOffset: u.Readable,
-		LagBytes: max(u.End-a.log.End(), 0), Reason: u.Reason, Remedy: u.Remedy, Connects: u.ConnectCount, DroppedBytes: u.DroppedBytes,
+		Address: u.Address, State: storagev1.LinkState(u.State), EndOffset: u.End, ReadableOffset: u.ReadableEnd,
+		LagBytes: max(u.End-a.log.End(), 0), Reason: u.Reason, Remedy: u.Remedy, Connects: u.ConnectCount, DroppedBytes: u.DiscardedLogBytes,
 		LastReceive: stamp(raw.LastReceive), ConnectedAt: stamp(raw.ConnectedAt),
 	}
 	if out.Reason == "" && raw.Reason != "" && !raw.Connected {
-		out.Reason, out.Remedy = raw.Reason, cmp.Or(raw.Remedy, mastership.Remedy(raw.Reason))
+		out.Reason, out.Remedy = raw.Reason, cmp.Or(raw.Remedy, mastership.DefaultRemedy(raw.Reason))
 	}
 	return out
 }
@@ -205,27 +205,27 @@ func slaveStatus(s replication.SlaveStatus) *storagev1.SlaveStatus {
 	return &storagev1.SlaveStatus{
 		NodeId: s.NodeID, Address: s.Address, State: storagev1.LinkState(s.State), AckedOffset: s.Acked, SentOffset: s.Sent,
 		LagBytes: s.LagBytes, Lag: durationpb.New(s.Lag), LastReport: stamp(s.LastReport), ConnectedAt: stamp(s.Connected),
-		InSync: s.InSync, Legacy: s.Legacy, Tls: s.TLS, Reason: s.Reason, Remedy: cmp.Or(s.Remedy, mastership.Remedy(s.Reason)),
+		InSync: s.InSync, Legacy: s.Legacy, Tls: s.TLS, Reason: s.Reason, Remedy: cmp.Or(s.Remedy, mastership.DefaultRemedy(s.Reason)),
 	}
 }
 
 // topicTable is nil without a configsync.
 func topicTable(st topics.State) *storagev1.TopicTableStatus {
-	if st.Address == "" {
+	if st.ConfigSyncAddress == "" {
 		return nil
 	}
 	return &storagev1.TopicTableStatus{
-		Address: st.Address, Current: st.UpToDate, Known: st.HasTable, Topics: int64(st.Topics), UpdatedAt: stamp(st.Updated),
+		Address: st.ConfigSyncAddress, Current: st.UpToDate, Known: st.HasTable, Topics: int64(st.TopicCount), UpdatedAt: stamp(st.LastAnswerAt),
 		Reason: st.Reason, Remedy: st.Remedy,
 	}
 }
 
 // knownDamage is nil when there is none.
 func knownDamage(k check.KnownDamage) *storagev1.KnownDamage {
-	if k.Records+k.Units == 0 {
+	if k.RecordCount+k.UnitCount == 0 {
 		return nil
 	}
-	out := &storagev1.KnownDamage{Records: k.Records, Units: k.Units}
+	out := &storagev1.KnownDamage{Records: k.RecordCount, Units: k.UnitCount}
 	for _, p := range k.Places {
 		out.Places = append(out.Places,
 			&storagev1.DamagedPlace{FromOffset: p.From, ToOffset: p.To, Unit: p.UnitName, FoundBy: p.FoundBy})

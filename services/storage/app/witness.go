@@ -70,7 +70,7 @@ func (a *app) machine() string {
 func (a *app) openWitness() (err error) {
 	nodes := rpc.NewPeers(a.env.Machine.Network, a.dialer.Dial)
 	o := witness.Options{
-		FS: a.fs, Root: a.cfg.StorePathRootDir, Cluster: a.cfg.BrokerClusterName, Machine: a.machine(),
+		FS: a.fs, Root: a.cfg.StorePathRootDir, Cluster: a.cfg.BrokerClusterName, MachineID: a.machine(),
 		Log: a.env.Logger.With("component", "witness"), QueryNode: nodes.AskOnce, IsNodeGone: nodes.IsGone,
 	}
 	if !a.cfg.WitnessOnly() {
@@ -181,7 +181,7 @@ func (a *app) pair() *mastership.PairOptions {
 	if a.cfg.HA.Witness == "" {
 		return nil
 	}
-	return &mastership.PairOptions{WitnessAddress: a.cfg.HA.Witness, Consult: a.peers.Consult, Acks: a.master.Pair()}
+	return &mastership.PairOptions{WitnessAddress: a.cfg.HA.Witness, ConsultWitness: a.peers.Consult, Acks: a.master.Pair()}
 }
 
 // confirming returns what confirms a put that names no acks.

@@ -63,9 +63,9 @@ type guard struct {
 }
 
 func (*guard) CheckWritable() error { return nil }
-func (*guard) Leave()               {}
+func (*guard) EndAppend()           {}
 
-func (g *guard) Enter() error {
+func (g *guard) BeginAppend() error {
 	if g.refuses.Load() {
 		return errors.New("too few slaves")
 	}

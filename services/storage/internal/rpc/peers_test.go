@@ -127,8 +127,8 @@ type countedNotes struct {
 	learned int
 }
 
-func (n *countedNotes) Adopt(*storagev1.TablesNote)    { n.learned++ }
-func (*countedNotes) Committed() *storagev1.TablesNote { return nil }
+func (n *countedNotes) AdoptVersions(*storagev1.TablesNote)          { n.learned++ }
+func (*countedNotes) LatestCommittedVersions() *storagev1.TablesNote { return nil }
 
 func TestTheTablesOfAPassiveSiteAreNotNoted(t *testing.T) {
 	for passive, want := range map[bool]int{false: 1, true: 0} {

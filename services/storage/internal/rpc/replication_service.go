@@ -28,12 +28,12 @@ type PeerHandler interface {
 // CommittedVersions keeps the committed versions of config sync's tables. They travel with each Promise, in both
 // directions, so a new master has the latest versions of all nodes that have elected it.
 type CommittedVersions interface {
-	Adopt(*storagev1.TablesNote)
-	Committed() *storagev1.TablesNote
-	// Behind reports whether the local config sync node lacks committed changes.
-	Behind() bool
-	// Raise commits versions as the master of an epoch. It reports false if a later master has committed some.
-	Raise(epoch int64, versions *storagev1.TableVersions) bool
+	AdoptVersions(*storagev1.TablesNote)
+	LatestCommittedVersions() *storagev1.TablesNote
+	// TablesBehind reports whether the local config sync node lacks committed changes.
+	TablesBehind() bool
+	// CommitVersions commits versions as the master of an epoch. It reports false if a later master has committed some.
+	CommitVersions(epoch int64, versions *storagev1.TableVersions) bool
 	// Save returns nil when the committed versions are on the disk.
 	Save(ctx context.Context) error
 }
@@ -43,8 +43,8 @@ func exchangeVersions(n CommittedVersions, note *storagev1.TablesNote) *storagev
 	if n == nil {
 		return nil
 	}
-	n.Adopt(note)
-	return n.Committed()
+	n.AdoptVersions(note)
+	return n.LatestCommittedVersions()
 }
 
 // Replication implements ReplicationService.
@@ -76,7 +76,7 @@ func (s *Replication) Promise(ctx context.Context, req *storagev1.PromiseRequest
 	resp := stateToWire(h)
 	resp.TablesNote = exchangeVersions(s.Versions, req.GetTablesNote())
 	if b := resp.GetBallot(); b != nil && s.Versions != nil {
-		b.TablesBehind = s.Versions.Behind()
+		b.TablesBehind = s.Versions.TablesBehind()
 	}
 	if req.GetSaveNote() && s.Versions != nil {
 		if err := s.Versions.Save(ctx); err != nil {

@@ -45,7 +45,7 @@ func (s *Admin) Scrub(req *storagev1.ScrubRequest, stream grpc.ServerStreamingSe
 		return err
 	}
 	out, err := s.Repairer.Scrub(stream.Context(), check.ScrubOptions{
-		From: req.GetFromOffset(), To: req.GetToOffset(), Rate: req.GetBytesPerSecond(),
+		From: req.GetFromOffset(), To: req.GetToOffset(), BytesPerSecond: req.GetBytesPerSecond(),
 		OnFinding: func(f check.Finding) error {
 			return stream.Send(&storagev1.ScrubResponse{News: &storagev1.ScrubResponse_Damage{Damage: damageToWire(f)}})
 		},
@@ -57,7 +57,7 @@ func (s *Admin) Scrub(req *storagev1.ScrubRequest, stream grpc.ServerStreamingSe
 		return err
 	}
 	return stream.Send(&storagev1.ScrubResponse{News: &storagev1.ScrubResponse_Summary{Summary: &storagev1.ScrubSummary{
-		FromOffset: out.From, ToOffset: out.To, Records: out.Records, Units: out.Units, Damages: out.Damages, Took: durationpb.New(out.Took),
+		FromOffset: out.From, ToOffset: out.To, Records: out.Records, Units: out.UnitsCompared, Damages: out.DamageCount, Took: durationpb.New(out.Took),
 	}}})
 }
 
@@ -71,7 +71,7 @@ func (s *Admin) Repair(req *storagev1.RepairRequest, stream grpc.ServerStreaming
 		return err
 	}
 	sum, err := s.Repairer.Repair(stream.Context(), repair.Request{
-		Source: req.GetSource(), From: req.GetFromOffset(), To: req.GetToOffset(), DryRun: req.GetDryRun(), Rate: req.GetBytesPerSecond(),
+		SourceAddress: req.GetSource(), From: req.GetFromOffset(), To: req.GetToOffset(), DryRun: req.GetDryRun(), ScrubRate: req.GetBytesPerSecond(),
 		OnFinding: func(f check.Finding) error {
 			return stream.Send(&storagev1.RepairResponse{News: &storagev1.RepairResponse_Damage{Damage: damageToWire(f)}})
 		},
@@ -86,7 +86,7 @@ func (s *Admin) Repair(req *storagev1.RepairRequest, stream grpc.ServerStreaming
 		return err
 	}
 	return stream.Send(&storagev1.RepairResponse{News: &storagev1.RepairResponse_Summary{Summary: &storagev1.RepairSummary{
-		Repaired: sum.Repaired, Left: sum.Unrepaired, ChangedBytes: sum.ChangedBytes, Units: sum.RewrittenUnits,
+		Repaired: sum.RepairedRanges, Left: sum.UnrepairedRanges, ChangedBytes: sum.ChangedBytes, Units: sum.RewrittenUnits,
 	}}})
 }
 
@@ -103,7 +103,7 @@ func checkRepair(req *storagev1.RepairRequest) error {
 
 func damageToWire(f check.Finding) *storagev1.Damage {
 	return &storagev1.Damage{
-		Kind: storagev1.DamageKind(f.Kind), Offset: f.Offset, EndOffset: f.End, Field: f.Field, Detail: f.Detail,
+		Kind: storagev1.DamageKind(f.Kind), Offset: f.Offset, EndOffset: f.End, Field: f.FaultyField, Detail: f.Detail,
 		Topic: validUTF8([]byte(f.Topic)), QueueId: f.QueueID, QueueOffset: f.QueueOffset,
 	}
 }
@@ -111,7 +111,7 @@ func damageToWire(f check.Finding) *storagev1.Damage {
 func rangeToWire(r repair.RangeResult) *storagev1.RepairedRange {
 	out := &storagev1.RepairedRange{
 		FromOffset: r.From, ToOffset: r.To, ChangedBytes: r.ChangedBytes, Units: int64(r.RewrittenUnits),
-		Kept: r.SavedFiles,
+		Kept: r.BackupFiles,
 	}
 	if r.Err == nil {
 		return out

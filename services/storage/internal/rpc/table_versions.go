@@ -25,7 +25,7 @@ func (s *Replication) NoteTables(
 	if req.GetVersions() == nil {
 		return nil, errdefs.Invalid("versions", "is missing")
 	}
-	if !s.Master.IsMasterOf(req.GetEpoch()) || !s.Versions.Raise(req.GetEpoch(), req.GetVersions()) {
+	if !s.Master.IsMasterOf(req.GetEpoch()) || !s.Versions.CommitVersions(req.GetEpoch(), req.GetVersions()) {
 		return nil, mastership.ErrVersionNotReplicated.WithMsg("this storage is not the master of epoch %d", req.GetEpoch())
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxVersionsWait)

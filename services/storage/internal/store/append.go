@@ -35,10 +35,10 @@ func (g *putGroup) append() {
 // An error refuses only the first put, so that the write gate counts each refusal.
 func (g *putGroup) appendInEpoch(entries []entry) error {
 	s := g.s
-	if err := s.gate.Enter(); err != nil {
+	if err := s.gate.BeginAppend(); err != nil {
 		return err
 	}
-	defer s.gate.Leave()
+	defer s.gate.EndAppend()
 	switch g.epoch = s.epoch.Load(); {
 	case s.stopped.Load():
 		return ErrStopping

@@ -127,10 +127,10 @@ func (s *Store) ExpireLite(ctx context.Context, queues []LiteEnd, expiries int64
 // expireSome writes at most one record, and returns the queues that are left and where the record ends. It holds the
 // lock of the sends to light queues, so each message comes either before its check or after the record.
 func (s *Store) expireSome(r *epoch, queues []LiteEnd, expiries int64) (left []LiteEnd, end int64, _ error) {
-	if err := s.gate.Enter(); err != nil {
+	if err := s.gate.BeginAppend(); err != nil {
 		return nil, 0, err
 	}
-	defer s.gate.Leave()
+	defer s.gate.EndAppend()
 	if s.epoch.Load() != r || s.stopped.Load() {
 		return nil, 0, errEpochEnded
 	}

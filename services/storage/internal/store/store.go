@@ -90,8 +90,8 @@ type Topics interface {
 // end of an epoch waits. The error of Enter names the reason, the remedy and, where known, the master.
 type WriteGate interface {
 	CheckWritable() error
-	Enter() error
-	Leave()
+	BeginAppend() error
+	EndAppend()
 }
 
 // Options of a Store; zero values get the defaults that are named.

@@ -57,8 +57,8 @@ func (s *slaves) newEpoch() {
 type guard struct{ err error }
 
 func (g *guard) CheckWritable() error { return g.err }
-func (g *guard) Enter() error         { return g.err }
-func (g *guard) Leave()               {}
+func (g *guard) BeginAppend() error   { return g.err }
+func (g *guard) EndAppend()           {}
 
 // rig is a store on a real log and real queues in memory.
 type rig struct {

@@ -13,7 +13,7 @@ import (
 
 // envelope is an input on its way to the actor.
 type envelope struct {
-	input input
+	input actorMessage
 	done  chan error
 }
 
@@ -26,20 +26,20 @@ type task struct {
 
 // Run is the actor. It works until ctx ends, and is called once.
 func (m *Manager) Run(ctx context.Context) error {
-	defer close(m.ended)
+	defer close(m.runDone)
 	var heartbeats sync.WaitGroup
 	defer heartbeats.Wait()
 	heartbeats.Go(func() { m.sites.runMasterClaims(ctx) })
 	heartbeats.Go(func() { m.sites.watchOtherSite(ctx) })
-	if m.opts.Failover {
+	if m.opts.AutoFailover {
 		heartbeats.Go(func() { m.runHeartbeats(ctx) })
 		heartbeats.Go(func() { m.watchConfigSync(ctx) })
 	}
-	if m.opts.Failover || m.opts.Sites.hasStandby() {
-		heartbeats.Go(func() { m.runSaveProbes(ctx) })
+	if m.opts.AutoFailover || m.opts.Sites.hasStandby() {
+		heartbeats.Go(func() { m.runDiskWriteProbes(ctx) })
 	}
 	for ctx.Err() == nil {
-		if m.task == nil {
+		if m.roleTask == nil {
 			m.startTask(ctx)
 		}
 		select {
@@ -49,7 +49,7 @@ func (m *Manager) Run(ctx context.Context) error {
 			m.tick()
 		case <-m.sites.reconcileDue:
 			_ = m.sites.reconcile() // A record that could not be saved stays in memory, and is saved later.
-		case <-m.task.done:
+		case <-m.roleTask.done:
 			m.stopTask(nil)
 		case <-ctx.Done():
 		}
@@ -59,25 +59,25 @@ func (m *Manager) Run(ctx context.Context) error {
 }
 
 // send passes an input to the actor, and waits for the result. After an error of ctx, the input was not handled.
-func (m *Manager) send(ctx context.Context, in input) error {
+func (m *Manager) send(ctx context.Context, in actorMessage) error {
 	e := envelope{input: in, done: make(chan error, 1)}
 	select {
 	case m.inbox <- e:
 		return <-e.done
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	case <-m.ended:
+	case <-m.runDone:
 		return ErrStopping
 	}
 }
 
 // notifyActor sends an input that cannot fail, even after ctx ends. Tasks do not use it: the actor may wait for them.
-func (m *Manager) notifyActor(ctx context.Context, in input) {
+func (m *Manager) notifyActor(ctx context.Context, in actorMessage) {
 	_ = m.send(context.WithoutCancel(ctx), in) // an actor that has ended has undone everything
 }
 
 // handle carries out the calls of peers and operators, which may stop the task, and passes on the rest.
-func (m *Manager) handle(in input) (err error) {
+func (m *Manager) handle(in actorMessage) (err error) {
 	switch in := in.(type) {
 	case *promiseCall:
 		in.state, err = m.promise(in.request, in.peers)
@@ -109,11 +109,11 @@ func (m *Manager) handle(in input) (err error) {
 }
 
 // handleTaskReport carries out what the task reports. It never stops the task, which waits for the answer.
-func (m *Manager) handleTaskReport(in input) error {
+func (m *Manager) handleTaskReport(in actorMessage) error {
 	next := m.lineage
 	switch in := in.(type) {
 	case *leadStateQuery:
-		in.state = m.leadState()
+		in.state = m.leadDecisionInput()
 	case candidacy:
 		if m.lineage.Promised != in.expectedPromise || !m.lineage.Role.Master() {
 			return errCandidacy
@@ -128,13 +128,13 @@ func (m *Manager) handleTaskReport(in input) error {
 		return m.stepDownToSlave()
 	case peersPolled:
 		m.markPeersReached(in.result.Addresses...)
-		m.update(func(s *State) { s.unlistedByPeers = in.result.unlistedBy })
+		m.updateState(func(s *State) { s.unlistedByPeers = in.result.unlistedBy })
 		return m.applyPeerStates(in.result.Peers)
 	case syncFlushChange:
 		next.SyncFlush = m.opts.SyncFlush || in.on
 		return m.saveLineage(next)
 	case *handshakeStateQuery:
-		*in = handshakeStateQuery{lineage: m.lineage, downstreamIDs: m.downstreamIDs(), pathToMaster: m.lastPath}
+		*in = handshakeStateQuery{lineage: m.lineage, downstreamIDs: m.downstreamIDs(), pathToMaster: m.lastPathToMaster}
 	case promiseLearned:
 		next.Promised = in.epochKey
 		return m.saveLineage(next)
@@ -144,7 +144,7 @@ func (m *Manager) handleTaskReport(in input) error {
 			return m.saveLineage(epoch.AfterLogReset(next))
 		}
 	case linkStarted:
-		m.cleanStop, m.lastPath = false, in.pathToMaster
+		m.cleanStop, m.lastPathToMaster = false, in.pathToMaster
 		m.setUpstreamPath(in.pathToMaster)
 		in.nextLineage.Membership = m.lineage.Membership // a tick may have changed it since the task asked
 		in.nextLineage.SyncFlush = m.opts.SyncFlush
@@ -152,7 +152,7 @@ func (m *Manager) handleTaskReport(in input) error {
 	case linkEnded:
 		m.setUpstreamPath(nil)
 	case caughtUp:
-		return m.saveLineage(epoch.AfterCatchUp(m.lineage, in.flushed, m.opts.Required))
+		return m.saveLineage(epoch.AfterCatchUp(m.lineage, in.flushed, m.opts.RequiredSlaves))
 	case requiredAcksLearned:
 		next.Required = next.Required.WithUpstream(in.answer.Required, in.answer.WritableMaster)
 		return m.saveLineage(next)
@@ -165,20 +165,20 @@ func (m *Manager) handleTaskReport(in input) error {
 // startTask starts the task of the current role.
 func (m *Manager) startTask(ctx context.Context) {
 	m.setUpstreamPath(nil)
-	el, master, begun := m.election, m.master.addr, m.writableFromOffset
+	el, master, begun := m.election, m.knownMaster.addr, m.writableFromOffset
 	run := func(ctx context.Context) { m.runSlave(ctx, master) }
 	switch {
 	case m.writable:
 		run = func(ctx context.Context) { m.runMaster(ctx, begun) }
 	case m.State().site.Elsewhere && el == nil:
 	case m.lineage.Role.Master():
-		run = m.runStart
+		run = m.runStartingMaster
 	case el != nil:
 		run = func(ctx context.Context) { el.failure = m.runElection(ctx, el) }
 	}
 	ctx, cancel := context.WithCancelCause(m.withChangeSpan(ctx))
 	t := &task{cancel: cancel, done: make(chan struct{}), startedAt: time.Now()}
-	m.task = t
+	m.roleTask = t
 	go func() {
 		defer close(t.done)
 		run(ctx)
@@ -188,10 +188,10 @@ func (m *Manager) startTask(ctx context.Context) {
 // stopTask ends the task and waits for it, so that no append or truncation of an old role comes after the input that
 // ends the role. What the task was about to report is not carried out.
 func (m *Manager) stopTask(reason error) {
-	if m.task != nil {
-		m.task.cancel(reason)
-		<-m.task.done
-		m.task = nil
+	if m.roleTask != nil {
+		m.roleTask.cancel(reason)
+		<-m.roleTask.done
+		m.roleTask = nil
 	}
 	if m.election != nil {
 		m.endElection(cmp.Or(reason, m.election.failure))
@@ -200,8 +200,8 @@ func (m *Manager) stopTask(reason error) {
 
 // setUpstreamPath records the node ids from the upstream to the master. above is nil without an upstream.
 func (m *Manager) setUpstreamPath(above []int64) {
-	m.upstreamPath = append([]int64{m.opts.NodeID}, above...)
-	m.update(func(s *State) {
+	m.pathToMaster = append([]int64{m.opts.NodeID}, above...)
+	m.updateState(func(s *State) {
 		s.upstreamID = epoch.None
 		if len(above) > 0 {
 			s.upstreamID = above[0]

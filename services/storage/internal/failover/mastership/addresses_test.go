@@ -25,7 +25,7 @@ func TestSlavesThatSwapTheirAddressesAreNoCopies(t *testing.T) {
 func TestAMasterAtTheOldAddressOfItsStandbyIsNoSecondMaster(t *testing.T) {
 	withTwoSites(t, func(_ *testing.T, c *cluster, _ *node) {
 		master := c.onlyMaster()
-		c.outdated.Store("3", master.o.Address)
+		c.outdated.Store("3", master.o.OwnAddress)
 		master.reportsOfOtherSite("STANDBY_MISSING")
 		c.outdated.Clear()
 		master.reportsOfOtherSite("")

@@ -90,11 +90,11 @@ func TestPlannedChange(t *testing.T) {
 					return
 				case <-time.After(time.Millisecond):
 				}
-				if old.m.Enter() == nil {
+				if old.m.BeginAppend() == nil {
 					rec := fmt.Sprintf("%d|", i)
 					old.log.append(rec)
 					text += rec
-					old.m.Leave()
+					old.m.EndAppend()
 				}
 			}
 		}()
@@ -166,7 +166,7 @@ func TestADrainIsGivenUp(t *testing.T) {
 		}
 		e := errdefs.As(m.m.CheckWritable())
 		if e == nil || e.Meta["reason"] != "HANDING_OVER" || e.Remedy == "" ||
-			errdefs.ReasonOf(m.m.Enter()) != "NOT_MASTER" {
+			errdefs.ReasonOf(m.m.BeginAppend()) != "NOT_MASTER" {
 			t.Errorf("takes puts while it is drained: %v", e)
 		}
 		if _, _, err := c.nodes[2].Drain(t.Context(), "0", req); errdefs.ReasonOf(err) != "NOT_DRAINED" {
@@ -329,7 +329,7 @@ func TestAPromotionHalfWay(t *testing.T) {
 		young.fs.SetHook(nil)
 		s := young.m.State()
 		if s.Writable || s.Role != epoch.RoleSyncMaster || s.Reason != mastership.ReasonHalfWay || s.Remedy == "" ||
-			errdefs.ReasonOf(young.m.Enter()) != "NOT_MASTER" {
+			errdefs.ReasonOf(young.m.BeginAppend()) != "NOT_MASTER" {
 			t.Errorf("state %+v", s)
 		}
 		young.refusedSecond(t)
@@ -505,7 +505,7 @@ func TestTwoArePromotedAtOnce(t *testing.T) {
 func TestTheKindOfMaster(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, 2)
-		c.nodes[0].o.Role = epoch.RoleAsyncMaster
+		c.nodes[0].o.ConfiguredRole = epoch.RoleAsyncMaster
 		c.nodes[1].o.MasterRole = epoch.RoleAsyncMaster
 		for _, n := range c.nodes {
 			n.start()
@@ -535,9 +535,9 @@ func TestTheKindOfMaster(t *testing.T) {
 func TestAPromotedSlaveWithoutAGroup(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, 2)
-		c.nodes[0].o.Role, c.nodes[0].o.Peers, c.nodes[0].o.Required = epoch.RoleAsyncMaster, nil, 0
+		c.nodes[0].o.ConfiguredRole, c.nodes[0].o.Peers, c.nodes[0].o.RequiredSlaves = epoch.RoleAsyncMaster, nil, 0
 		s := c.nodes[1]
-		s.o.Peers, s.o.Required, s.o.MasterAddress = nil, 0, "0"
+		s.o.Peers, s.o.RequiredSlaves, s.o.MasterAddress = nil, 0, "0"
 		for _, n := range c.nodes {
 			n.start()
 		}

@@ -45,7 +45,7 @@ func (c *peerClocks) latest(peers ...string) (latest time.Time) {
 // the latest clock of its peers and of the other site, and for a slave the clock of its upstream.
 func (m *Manager) PeerTime() time.Time {
 	if st := m.State(); !st.Role.Master() {
-		return m.clocks.latest(st.Upstream.Address)
+		return m.peerClocks.latest(st.Upstream.Address)
 	}
-	return m.clocks.latest(slices.Concat(m.opts.Peers, m.opts.Sites.Remotes)...)
+	return m.peerClocks.latest(slices.Concat(m.opts.Peers, m.opts.Sites.Remotes)...)
 }

@@ -71,11 +71,11 @@ func newCluster(t *testing.T, n int) *cluster {
 	for i := range n {
 		x := &node{c: c, fs: memfs.New(), log: newLog(0, ""), clean: true, stop: func() error { return nil }}
 		x.o = mastership.Options{
-			Root: "root", Cluster: "c", BrokerName: "b", NodeID: int64(i), Address: strconv.Itoa(i), HAAddress: strconv.Itoa(i),
-			Role: epoch.RoleSlave, Required: min(1, n-1), MaxRollbackBytes: 1 << 20,
+			Root: "root", Cluster: "c", BrokerName: "b", NodeID: int64(i), OwnAddress: strconv.Itoa(i), HAAddress: strconv.Itoa(i),
+			ConfiguredRole: epoch.RoleSlave, RequiredSlaves: min(1, n-1), MaxRollbackBytes: 1 << 20,
 		}
 		if i == 0 {
-			x.o.Role = epoch.RoleSyncMaster
+			x.o.ConfiguredRole = epoch.RoleSyncMaster
 		}
 		for j := range n {
 			if j != i {
@@ -199,10 +199,10 @@ func (n *node) power() {
 // put appends as store does.
 func (n *node) put(text string) {
 	n.c.t.Helper()
-	if err := n.m.Enter(); err != nil {
+	if err := n.m.BeginAppend(); err != nil {
 		n.c.t.Fatal(err)
 	}
-	defer n.m.Leave()
+	defer n.m.EndAppend()
 	n.log.append(text)
 }
 

@@ -15,7 +15,7 @@ func TestAMasterWithoutConfigSyncHandsOver(t *testing.T) {
 		c := electing(t, 3, func(c *cluster) {
 			for i, n := range c.nodes {
 				syncs[i].Store(&epoch.ConfigSync{State: epoch.SyncDown})
-				n.o.ConfigSync = func() epoch.ConfigSync { return *syncs[i].Load() }
+				n.o.ConfigSyncState = func() epoch.ConfigSync { return *syncs[i].Load() }
 			}
 		})
 		syncs[0].Store(&epoch.ConfigSync{State: epoch.SyncDown, OverdueEpoch: c.nodes[0].m.State().Lineage.Epochs.Last().Epoch})

@@ -1,7 +1,7 @@
 // Package mastership carries out the decisions of package epoch: it owns the lineage file, makes a storage master or
 // slave, answers its peers, and holds the link to the upstream. It saves a decision, acts on it, and only then answers.
 //
-//	peers, operators ── calls ──▶ ┌───────┐ ── starts, stops ──▶ one task: runSlave, runElection, runStart or runMaster
+//	peers, operators ── calls ──▶ ┌───────┐ ── starts, stops ──▶ one task: runSlave, runElection, runStartingMaster or runMaster
 //	heartbeats ──────── ticks ──▶ │ actor │ ◀───── reports ─────
 //	                              └───────┘ ──▶ State: for puts, Status and the answers to heartbeats
 //
@@ -11,7 +11,7 @@
 //
 //   - runSlave finds the upstream and follows it, in a crash-safe order: it disconnects its slaves, copies diverging
 //     bytes to rollback/, truncates the checkpoint and the log, saves the epoch history, and only then appends.
-//   - runStart is a master that does not accept writes yet, after a start or a promotion: it polls the peers, copies
+//   - runStartingMaster is a master that does not accept writes yet, after a start or a promotion: it polls the peers, copies
 //     the best-ranked log, has an epoch promised and begins it. It goes on until it has, or is demoted.
 //   - runElection does the same for a slave with ha.failover, once: if it fails, the node follows again.
 //   - runMaster moves Readable and, without heartbeats, polls the peers for a newer master. In a pair with a witness

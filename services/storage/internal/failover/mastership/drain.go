@@ -46,7 +46,7 @@ func (m *Manager) holdPuts(r *epoch.DrainRequest) (*putHold, error) {
 	m.appendGate.Lock()
 	defer m.appendGate.Unlock()
 	m.putHold = &putHold{released: make(chan struct{})}
-	m.update(func(s *State) { s.Writable, s.Reason, s.Remedy = false, reasonHeld, remedy })
+	m.updateState(func(s *State) { s.Writable, s.Reason, s.Remedy = false, reasonHeld, remedy })
 	return m.putHold, nil
 }
 
@@ -61,7 +61,7 @@ func (m *Manager) endHold(h *putHold) {
 // awaitPendingPuts waits briefly until the slaves have confirmed all puts, and returns the end of the log.
 func (m *Manager) awaitPendingPuts(ctx context.Context) int64 {
 	end := m.log.End()
-	if k := m.opts.Required; m.opts.MasterRole == epoch.RoleSyncMaster && k > 0 && m.acks.InSync() >= k {
+	if k := m.opts.RequiredSlaves; m.opts.MasterRole == epoch.RoleSyncMaster && k > 0 && m.acks.InSync() >= k {
 		// Puts that still wait then end with the epoch.
 		_ = m.acks.Acked(k).WaitUntil(ctx, end, time.Now().Add(drainWait))
 	}
@@ -86,7 +86,7 @@ func (m *Manager) OnDrain(ctx context.Context, r epoch.DrainRequest, send func(e
 	if err := send(m.awaitPendingPuts(ctx)); err != nil {
 		return err
 	}
-	most := m.sites.maxHoldTime(r.NodeID)
+	most := m.sites.maxPutHoldTime(r.NodeID)
 	late := time.NewTimer(most)
 	defer late.Stop()
 	select {

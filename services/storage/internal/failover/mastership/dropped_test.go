@@ -19,9 +19,9 @@ func TestAPromotedSlaveThatWasTakenOffTheListDoesNotStopTheGroup(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		for _, n := range c.nodes {
-			n.o.MasterRole, n.o.Required = epoch.RoleAsyncMaster, 0
+			n.o.MasterRole, n.o.RequiredSlaves = epoch.RoleAsyncMaster, 0
 		}
-		c.nodes[0].o.Role = epoch.RoleAsyncMaster
+		c.nodes[0].o.ConfiguredRole = epoch.RoleAsyncMaster
 		each("012", (*node).start)(c)
 		c.until("the slaves follow", func() bool { return c.nodes[0].isWritable() && c.nodes[0].links.InSync() >= 2 })
 		old := c.nodes[2]

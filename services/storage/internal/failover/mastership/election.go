@@ -61,12 +61,12 @@ func (m *Manager) tick() {
 		stand, stands = e.DecideCandidacy(s)
 		if peer, h := e.Master(s); peer != epoch.None {
 			found = knownMaster{m.opts.Peers[peer], h.Epochs.Last().Key()}
-		} else if s.UpstreamID != epoch.None && s.Now.Sub(m.state.Upstream.LastReceive) < e.RoundTimeout() {
-			found = m.master // The master still replicates, and only its heartbeats are late.
+		} else if s.UpstreamID != epoch.None && s.Now.Sub(m.state.Upstream.LastAnswerAt) < e.RoundTimeout() {
+			found = m.knownMaster // The master still replicates, and only its heartbeats are late.
 		}
 	})
-	was := m.master
-	m.master = found
+	was := m.knownMaster
+	m.knownMaster = found
 	if found.addr == "" && was.addr != "" && m.lineage.Promised == was.epochKey && !m.State().site.Elsewhere {
 		r, _ := m.Readiness()
 		m.slog.Warn("master lost", "master", was.addr, "silence", r.MasterSilence, "last_epoch", was.epochKey.Number)
@@ -115,7 +115,7 @@ func (m *Manager) becomeCandidate(d epoch.Candidacy, planned bool, caller trace.
 		return el
 	}
 	m.withElector((*epoch.Elector).OnCandidacy)
-	m.update(func(s *State) { s.Reason, s.Remedy, s.Master = errCandidate.Reason, errCandidate.Remedy, "" })
+	m.updateState(func(s *State) { s.Reason, s.Remedy, s.MasterAddress = errCandidate.Reason, errCandidate.Remedy, "" })
 	m.slog.Info("candidate for master", "epoch", el.epochKey.Number, "planned", planned, "votes", d.Votes, "place", d.Position)
 	return el
 }
@@ -204,7 +204,7 @@ func (m *Manager) collectPromises(
 	asking, cancel := context.WithTimeout(ctx, forPeers)
 	defer cancel()
 	r := m.peers.askAll(asking, req, func(r pollResult) {
-		if !m.opts.Failover {
+		if !m.opts.AutoFailover {
 			return
 		}
 		enough := decide(r).Action != epoch.LeadWait
@@ -238,7 +238,7 @@ func (m *Manager) copyBestLog(ctx context.Context, addr string, source epoch.Pee
 		}
 	})
 	err := m.runFollowSession(ctx, addr, followPurpose{copiesBestLog: true, copySource: &source})
-	m.linkDown(err)
+	m.recordLinkDown(err)
 	if errors.Is(err, errCopied) {
 		return nil
 	}

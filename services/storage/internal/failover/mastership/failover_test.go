@@ -24,7 +24,7 @@ func electing(t *testing.T, n int, configure ...func(c *cluster)) *cluster {
 	t.Helper()
 	c := newCluster(t, n)
 	for _, x := range c.nodes {
-		x.o.Failover, x.o.Priority, x.o.Required = true, 1, n/2
+		x.o.AutoFailover, x.o.ElectionPriority, x.o.RequiredSlaves = true, 1, n/2
 	}
 	for _, f := range configure {
 		f(c)
@@ -52,13 +52,13 @@ func (c *cluster) ready(reason string) {
 // confirms puts a message to every node that takes one, and returns the node whose put is confirmed, or nil.
 func (c *cluster) confirms() (master *node) {
 	for _, n := range c.nodes {
-		if n.dead.Load() || n.log.full.Load() || n.log.stalled.Load() || n.m.Enter() != nil {
+		if n.dead.Load() || n.log.full.Load() || n.log.stalled.Load() || n.m.BeginAppend() != nil {
 			continue
 		}
-		acked, text := n.links.Acked(n.o.Required), fmt.Sprintf("m%d|", c.ids.Add(1))
+		acked, text := n.links.Acked(n.o.RequiredSlaves), fmt.Sprintf("m%d|", c.ids.Add(1))
 		n.log.append(text)
 		end := n.log.End()
-		n.m.Leave()
+		n.m.EndAppend()
 		synctest.Wait()
 		if acked.Load() < end {
 			continue
@@ -205,7 +205,7 @@ func TestFaultsChangeTheMasterOnceOrNever(t *testing.T) {
 // The only node that may be master has a tail that was never confirmed, and lacks what was.
 func TestACandidateTakesTheBestLog(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := electing(t, 3, func(c *cluster) { c.nodes[2].o.Priority = 0 })
+		c := electing(t, 3, func(c *cluster) { c.nodes[2].o.ElectionPriority = 0 })
 		apart("0", "12")(c)
 		c.nodes[0].put("unconfirmed|")
 		c.nodes[0].kill()
@@ -222,7 +222,7 @@ func TestACandidateTakesTheBestLog(t *testing.T) {
 
 func TestAMasterHandsOver(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := electing(t, 3, func(c *cluster) { c.nodes[2].o.Priority = 2 })
+		c := electing(t, 3, func(c *cluster) { c.nodes[2].o.ElectionPriority = 2 })
 		begun := time.Now()
 		c.nodes[0].m.PrepareStop(t.Context())
 		if m := c.served(); m != c.nodes[2] || time.Since(begun) > 0 {
@@ -289,14 +289,14 @@ func TestAMasterWithoutFailoverIsNotReplaced(t *testing.T) {
 		c := electing(t, 3)
 		m := c.nodes[0]
 		m.cleanStop()
-		m.o.Failover = false
+		m.o.AutoFailover = false
 		m.start()
 		c.ready(epoch.ReasonConfigDiffers)
 		m.kill()
 		if gap := c.load(5 * timeout); gap < 5*timeout {
 			t.Errorf("the masters were %v", c.masters)
 		}
-		m.o.Failover = true
+		m.o.AutoFailover = true
 		m.start()
 		c.ready("")
 		c.nothingLost()

@@ -233,7 +233,7 @@ type memLinks struct {
 	mu      sync.Mutex
 	open    bool
 	start   int64
-	tokens  map[mastership.Token]*memLink
+	tokens  map[mastership.LinkToken]*memLink
 	live    map[int64]*memLink
 	acked   map[int]*watermark.Mark
 	changes *watermark.Mark
@@ -258,7 +258,7 @@ func (k *memLink) end(reason error) {
 
 func newLinks(l *memLog) *memLinks {
 	return &memLinks{
-		log: l, tokens: map[mastership.Token]*memLink{}, live: map[int64]*memLink{}, acked: map[int]*watermark.Mark{},
+		log: l, tokens: map[mastership.LinkToken]*memLink{}, live: map[int64]*memLink{}, acked: map[int]*watermark.Mark{},
 		changes: watermark.New(0),
 	}
 }
@@ -309,21 +309,21 @@ func (s *memLinks) Revoke(id int64, reason error) {
 	}
 }
 
-func (s *memLinks) Grant(g replication.Grant) (mastership.Token, <-chan struct{}, error) {
+func (s *memLinks) Grant(g replication.Grant) (mastership.LinkToken, <-chan struct{}, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.full {
-		return mastership.Token{}, nil, errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_SLAVES", "full").WithRemedy("raise ha.maxSlaves")
+		return mastership.LinkToken{}, nil, errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_SLAVES", "full").WithRemedy("raise ha.maxSlaves")
 	}
 	s.next++
-	t := mastership.Token{0: s.next}
+	t := mastership.LinkToken{0: s.next}
 	k := &memLink{Grant: g, acked: -1, gone: make(chan struct{})}
 	k.ctx, k.cancel = context.WithCancelCause(context.Background())
 	s.tokens[t] = k
 	return t, k.gone, nil
 }
 
-func (s *memLinks) take(t mastership.Token) *memLink {
+func (s *memLinks) take(t mastership.LinkToken) *memLink {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k := s.tokens[t]

@@ -463,7 +463,7 @@ func TestLegacyMaster(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		n := c.nodes[0]
-		n.o.Role, n.o.MasterIsRocketMQ, n.o.MasterAddress, n.o.Required = epoch.RoleSlave, true, "java:10912", 0
+		n.o.ConfiguredRole, n.o.MasterIsRocketMQ, n.o.MasterAddress, n.o.RequiredSlaves = epoch.RoleSlave, true, "java:10912", 0
 		n.start()
 		wait(0)
 		if len(n.args) != 1 || n.args[0].Token != nil || n.args[0].EmptyReport != 1 || n.args[0].Addr != "java:10912" {
@@ -478,7 +478,7 @@ func TestLegacyMaster(t *testing.T) {
 			t.Errorf("link %+v", up)
 		}
 		n.cleanStop()
-		n.log, n.o.RocketMQStart = newLog(0, ""), 4<<20
+		n.log, n.o.RocketMQFirstOffset = newLog(0, ""), 4<<20
 		n.start()
 		wait(0)
 		if n.log.End() != 4<<20 || n.args[1].EmptyReport != 0 {
@@ -500,7 +500,7 @@ func TestAppendsEndBeforeAStepDown(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := opened(t, 2)
 		m := c.nodes[0]
-		if err := m.m.Enter(); err != nil {
+		if err := m.m.BeginAppend(); err != nil {
 			t.Fatal(err)
 		}
 		answered := make(chan epoch.PeerState, 1)
@@ -526,7 +526,7 @@ func TestAppendsEndBeforeAStepDown(t *testing.T) {
 		default:
 		}
 		m.log.append("x|")
-		m.m.Leave()
+		m.m.EndAppend()
 		if h := <-answered; h.End != 7 {
 			t.Errorf("reported the end %d, the append made it 7", h.End)
 		}
@@ -537,9 +537,9 @@ func TestTwoCandidates(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		for _, n := range c.nodes {
-			n.o.Role = epoch.RoleSyncMaster
+			n.o.ConfiguredRole = epoch.RoleSyncMaster
 			if n.o.NodeID == 2 {
-				n.o.Role = epoch.RoleSlave
+				n.o.ConfiguredRole = epoch.RoleSlave
 			}
 			n.start()
 		}
@@ -552,9 +552,9 @@ func TestTwoCandidates(t *testing.T) {
 
 func TestBadOptions(t *testing.T) {
 	for _, change := range []func(o *mastership.Options){
-		func(o *mastership.Options) { o.Role = epoch.RoleUnset },
-		func(o *mastership.Options) { o.Required = 9 },
-		func(o *mastership.Options) { o.Peers = append(o.Peers, o.Address) },
+		func(o *mastership.Options) { o.ConfiguredRole = epoch.RoleUnset },
+		func(o *mastership.Options) { o.RequiredSlaves = 9 },
+		func(o *mastership.Options) { o.Peers = append(o.Peers, o.OwnAddress) },
 		func(o *mastership.Options) { o.MasterIsRocketMQ = true },
 	} {
 		n := newCluster(t, 3).nodes[0]

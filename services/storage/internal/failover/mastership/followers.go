@@ -82,7 +82,7 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 	defer cancel(nil)
 	f := &follower{
 		id: r.NodeID, address: r.Address, downstreamIDs: r.DownstreamIDs, revoke: cancel, processID: r.ProcessID,
-		unlisted: m.sites.isRemote(r.Address) || !m.peers.Has(ctx, r.Address, r.NodeID),
+		unlisted: m.sites.isConfiguredRemote(r.Address) || !m.peers.IsMember(ctx, r.Address, r.NodeID),
 	}
 	f.identity, f.cloneVerdict = m.identifyFollower(ctx, r)
 	call := &followCall{request: r, tail: tail, follower: f}
@@ -99,7 +99,7 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 		return err
 	}
 	var wg sync.WaitGroup
-	joined := m.peers.WaitJoined(ctx, !f.unlisted || m.sites.isRemote(r.Address), r.Address, r.NodeID, peerPollInterval)
+	joined := m.peers.NotifyWhenMember(ctx, !f.unlisted || m.sites.isConfiguredRemote(r.Address), r.Address, r.NodeID, peerPollInterval)
 	wg.Go(func() {
 		select {
 		case <-f.disconnected:
@@ -133,13 +133,13 @@ func (m *Manager) admitFollower(
 	a, down := epoch.DecideFollow(epoch.Upstream{
 		Cluster: m.opts.Cluster, BrokerName: m.opts.BrokerName, NodeID: m.opts.NodeID, Lineage: m.lineage,
 		Writable: m.writable, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(),
-		MaxFrame: m.opts.MaxFrame, PathToMaster: m.upstreamPath, Tail: tail,
+		MaxFrame: m.opts.MaxFrame, PathToMaster: m.pathToMaster, Tail: tail,
 	}, r)
 	if m.needsHigherEpoch(f, r, a) {
-		m.update(func(s *State) { s.unlistedSlaveEpoch = max(s.unlistedSlaveEpoch, r.HighestEpoch().Number) })
+		m.updateState(func(s *State) { s.unlistedSlaveEpoch = max(s.unlistedSlaveEpoch, r.HighestEpoch().Number) })
 		// Most nodes have promised this epoch, so the standby's epoch of the same number can confirm nothing.
 		down = down ||
-			m.writable && m.opts.Failover && m.lineage.Elected && m.opts.Pair == nil && m.sites.isRemote(r.Address)
+			m.writable && m.opts.AutoFailover && m.lineage.Elected && m.opts.Pair == nil && m.sites.isConfiguredRemote(r.Address)
 	}
 	if down && f.cloneVerdict != clonecheck.Absent && !m.hasLeftGroup(f, r) {
 		if err := m.stepDownToSlave(); err != nil {
@@ -189,7 +189,7 @@ func (m *Manager) grantLink(r epoch.FollowRequest, a epoch.FollowAnswer, f *foll
 	if err != nil {
 		return epoch.FollowAnswer{Action: epoch.ActionRefuse, Reason: reasonOf(err), Remedy: remedyOf(err)}
 	}
-	if f.unlisted && !m.sites.isRemote(r.Address) {
+	if f.unlisted && !m.sites.isConfiguredRemote(r.Address) {
 		m.slog.Warn("a slave that is not among ha.peers follows: no put is confirmed by it", "node", r.NodeID, "address", r.Address)
 	}
 	if f.cloneVerdict == clonecheck.Absent {

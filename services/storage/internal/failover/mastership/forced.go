@@ -12,7 +12,7 @@ func (m *Manager) loadForcedPromotion() {
 	if err != nil {
 		m.slog.Warn("the survivors of the forced promotion are not known", "error", err)
 	}
-	m.update(func(s *State) { s.forcedPromotion = forced })
+	m.updateState(func(s *State) { s.forcedPromotion = forced })
 }
 
 // saveForcedPromotion makes the record of a forced promotion durable, and then current.
@@ -23,7 +23,7 @@ func (m *Manager) saveForcedPromotion(next epoch.ForcedPromotion) error {
 	if err := m.stateFiles.WriteForcedPromotion(next); err != nil {
 		return err
 	}
-	m.update(func(s *State) { s.forcedPromotion = next })
+	m.updateState(func(s *State) { s.forcedPromotion = next })
 	return nil
 }
 
@@ -32,5 +32,5 @@ func (m *Manager) recordSurvivor(f *follower) error {
 	if !f.confirmsPuts() {
 		return nil
 	}
-	return m.saveForcedPromotion(m.State().forcedPromotion.WithSurvivor(f.id, m.peers.Size()))
+	return m.saveForcedPromotion(m.State().forcedPromotion.WithSurvivor(f.id, m.peers.GroupSize()))
 }

@@ -29,12 +29,12 @@ var ErrNotTakenOver = errdefs.New(errdefs.FailedPrecondition, "NOT_TAKEN_OVER", 
 // PrepareStop prepares the end of the process: the node is no candidate any more, and a master hands over until ctx
 // ends. Without ha.failover it changes nothing.
 func (m *Manager) PrepareStop(ctx context.Context) {
-	m.update(func(s *State) { s.stopping = true })
+	m.updateState(func(s *State) { s.stopping = true })
 	m.handOver(ctx)
 	if m.opts.Pair != nil {
 		m.awaitSoloMaster(ctx)
 	}
-	if m.opts.Failover {
+	if m.opts.AutoFailover {
 		m.announceStop(ctx)
 	}
 }

@@ -50,7 +50,7 @@ func TestASlaveTakesOverWithAPeerThatHasJustReturned(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := electing(t, 5, func(c *cluster) {
 			for _, n := range c.nodes[2:] {
-				n.o.Priority = 0
+				n.o.ElectionPriority = 0
 			}
 		})
 		each("234", (*node).kill)(c)

@@ -23,8 +23,8 @@ func (m *Manager) electorInput() epoch.LocalState {
 		Now: time.Now(), Lineage: s.Lineage, End: m.log.End(), UpstreamID: s.upstreamID,
 		Stopping:     s.stopping || m.opts.Stopping(),
 		Writable:     s.isLeader && s.Lineage.Writable, // a step-down is saved before puts end
-		TooFewInSync: s.isLeader && m.links.InSync() < m.opts.Required,
-		ConfigSync:   m.opts.ConfigSync(), UpstreamReadable: s.Upstream.Readable, Site: s.site.Site,
+		TooFewInSync: s.isLeader && m.links.InSync() < m.opts.RequiredSlaves,
+		ConfigSync:   m.opts.ConfigSyncState(), UpstreamReadable: s.Upstream.ReadableEnd, Site: s.site.Site,
 		UnlistedSlaveEpoch: s.unlistedSlaveEpoch, ReadableEnd: m.log.Readable().Load(),
 	}
 	if s.isLeader && m.opts.Pair != nil {
@@ -64,7 +64,7 @@ func (m *Manager) Readiness() (r epoch.Readiness, on bool) {
 
 // promiseRequest asks a peer to promise key, or with the zero key for its state.
 func (m *Manager) promiseRequest(key epochs.Key) epoch.PromiseRequest {
-	r := m.sites.peersWithClaim().BaseRequest
+	r := m.sites.peerSetSendingClaim().BaseRequest
 	r.Epoch, r.FirstEpoch = key, m.State().Lineage.Epochs.First()
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { r = e.WithElectionFields(s, r) })
 	return r
@@ -120,7 +120,7 @@ func (m *Manager) diskHealth() (d epoch.DiskHealth) {
 
 // heartbeatNow has a heartbeat sent to each peer and to the witness, after the one that is under way.
 func (m *Manager) heartbeatNow() {
-	m.witnessDue.Send()
+	m.witnessHeartbeatDue.Send()
 	for _, b := range m.heartbeatDue {
 		b.Send()
 	}
@@ -141,7 +141,7 @@ func (m *Manager) heartbeatPeer(ctx context.Context, peer int) {
 		h, err := m.peers.Promise(call, addr, m.promiseRequest(epochs.Key{}))
 		cancel()
 		if err = cmp.Or(err, m.peers.validateAnswer(h)); err == nil {
-			m.peers.SeenIDs.Store(h.NodeID, true)
+			m.peers.SeenNodeIDs.Store(h.NodeID, true)
 			m.withElector(func(e *epoch.Elector, s epoch.LocalState) { e.ObservePeerAnswer(s, peer, sent, h) })
 			m.refreshServing()
 		} else {
@@ -192,16 +192,16 @@ func (m *Manager) refreshServing() {
 		if m.opts.Pair != nil {
 			m.updateSoloMode(e, s)
 		}
-		was, is, leads = m.state.cannotServe, e.CannotServe(s), s.Writable
+		was, is, leads = m.state.cannotServeReason, e.CannotServe(s), s.Writable
 		if was != is {
-			m.state.cannotServe = is
-			m.publish()
+			m.state.cannotServeReason = is
+			m.publishPutRefusal()
 		}
 	})
 	switch {
 	case was == is || !leads:
 	case is != "":
-		m.slog.Warn("cannot serve", "reason", is, "remedy", Remedy(is))
+		m.slog.Warn("cannot serve", "reason", is, "remedy", DefaultRemedy(is))
 	default:
 		m.slog.Info("serves again", "reason", was)
 	}

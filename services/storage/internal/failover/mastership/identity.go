@@ -63,19 +63,19 @@ type cloneCheckingPeers struct {
 
 func (p cloneCheckingPeers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest) (epoch.PeerState, error) {
 	m := p.manager
-	r.ProcessID, r.Address = m.processID, m.opts.Address
+	r.ProcessID, r.Address = m.processID, m.opts.OwnAddress
 	asked := m.cloneChecker.NextSequence()
 	h, err := p.Peers.Promise(ctx, addr, r)
 	m.cloneChecker.Observe(addr, asked, h, err)
 	if slices.Contains(m.opts.Peers, addr) {
 		m.cloneStatus.observe(addr, err)
-		m.witnessCheck.observePeer(h.WitnessProcessID, m.opts.FailoverTimeout)
-	} else if m.peers.Size() == 1 && m.sites.isRemote(addr) {
+		m.witnessCloneCheck.observePeersWitness(h.WitnessProcessID, m.opts.FailoverTimeout)
+	} else if m.peers.GroupSize() == 1 && m.sites.isConfiguredRemote(addr) {
 		// Only the other site can tell a node without peers that it is a copy.
 		m.cloneStatus.observe(addr, err)
 	}
-	if m.sites.isConfigured(addr) {
-		m.clocks.observe(addr, h.ClockMillis)
+	if m.sites.isPeerOrRemote(addr) {
+		m.peerClocks.observe(addr, h.ClockMillis)
 	}
 	return h, err
 }
@@ -87,7 +87,7 @@ func (m *Manager) setUpCloneCheck(calls Peers) {
 		Identify: func(ctx context.Context, address string) (epoch.PeerState, error) {
 			return calls.Promise(ctx, address, question)
 		},
-		RequireProbeAnswer: m.opts.Failover, CallerTTL: m.opts.backoff().Max + 2*m.peers.Timeout, Log: m.slog,
+		RequireProbeAnswer: m.opts.AutoFailover, CallerTTL: m.opts.backoff().Max + 2*m.peers.Timeout, Log: m.slog,
 	})
 	m.peers.Peers = cloneCheckingPeers{calls, m}
 }
@@ -119,7 +119,7 @@ func (m *Manager) checkNotClone(ctx context.Context, r epoch.PromiseRequest) err
 	switch {
 	case r.Epoch.Number > 0:
 		verdict = m.cloneChecker.Check(ctx, c, m.peers.identifyTimeout())
-	case m.opts.Failover: // This node's own heartbeats ask the address.
+	case m.opts.AutoFailover: // This node's own heartbeats ask the address.
 		verdict = m.cloneChecker.CachedVerdict(c)
 	default:
 		verdict = m.cloneChecker.CheckDuplicate(ctx, c, m.peers.identifyTimeout())
@@ -153,7 +153,7 @@ func (m *Manager) watchFollowerIdentity(ctx context.Context, f *follower) {
 
 // reportUnreachableSlave lists in Status a slave that does not answer at its address, or removes it if refusal is nil.
 func (m *Manager) reportUnreachableSlave(nodeID int64, refusal *errdefs.Error) {
-	m.update(func(s *State) {
+	m.updateState(func(s *State) {
 		absent := map[int64]string{} // Callers of State have the old map.
 		maps.Copy(absent, s.UnreachableSlaves)
 		if delete(absent, nodeID); refusal != nil {

@@ -84,7 +84,7 @@ func TestACloneOfAnAsyncMasterTakesNoPuts(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, 2)
 		master, slave := c.nodes[0], c.nodes[1]
-		master.o.Role = epoch.RoleAsyncMaster
+		master.o.ConfiguredRole = epoch.RoleAsyncMaster
 		slave.start()
 		master.start()
 		c.served()

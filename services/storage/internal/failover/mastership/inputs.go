@@ -7,8 +7,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// input is what the actor is asked to do. Fields after a blank line are its answer, set when send returns.
-type input any
+// actorMessage is what the actor is asked to do. Fields after a blank line are its answer, set when send returns.
+type actorMessage any
 
 // Calls of peers and operators.
 type (

@@ -12,25 +12,25 @@ type Upstream struct {
 	Address string
 	State   replication.LinkState
 	// FirstOffset, End and Readable are the offsets that the upstream has last reported.
-	First, End, Readable int64
-	// LastReceive is the time of the last answer on the control stream.
-	LastReceive time.Time
+	FirstOffset, End, ReadableEnd int64
+	// LastAnswerAt is the time of the last answer on the control stream.
+	LastAnswerAt time.Time
 	// Reason says why the link does not replicate, and Remedy says what to do.
 	Reason, Remedy string
 	// CannotReachSlave says that the upstream has granted the link without reaching this node, whose acks do not count.
 	CannotReachSlave bool
 	// ConnectCount counts the links since the start.
 	ConnectCount int64
-	// DroppedBytes counts the bytes removed from the log since the start and not kept.
-	DroppedBytes int64
+	// DiscardedLogBytes counts the bytes removed from the log since the start and not kept.
+	DiscardedLogBytes int64
 	// MissedRange is the last range that this node has missed since its start, or the zero value.
-	MissedRange Gap
+	MissedRange MissedLogRange
 }
 
-// Gap is a range of the log that the upstream had removed before this node got it, so that it started anew at To.
-type Gap struct {
-	From, To int64
-	At       time.Time
+// MissedLogRange is a range of the log that the upstream had removed before this node got it, so that it started anew at To.
+type MissedLogRange struct {
+	From, To   int64
+	DetectedAt time.Time
 }
 
 // remedyNoHistory is the remedy of ErrNoUpstream where no log has begun.

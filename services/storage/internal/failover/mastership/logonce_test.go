@@ -6,7 +6,7 @@ import (
 )
 
 func TestLogOnce(t *testing.T) {
-	var once logOnce
+	var once repeatLogLimiter
 	began := time.Unix(1_700_000_000, 0)
 	for i, c := range []struct {
 		text  string

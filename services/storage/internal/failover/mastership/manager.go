@@ -23,46 +23,46 @@ import (
 type Manager struct {
 	opts       Options
 	log        Log
-	links      Links
+	links      SlaveLinks
 	acks       Acks // what confirms a put: links, or in a pair also a master that is alone
 	peers      peerSet
 	replicator Replicator
-	stateFiles *statefile.File
+	stateFiles *statefile.Files
 	checksums  Checksums
 	slog       *slog.Logger
 	metrics    instruments
 	sites      *SiteController
 
 	// processID is a random number. It distinguishes this node from one started on a copy of its folder and settings.
-	processID    uint64
-	cloneChecker *clonecheck.Registry
-	cloneStatus  cloneStatus
-	witnessCheck witnessCloneCheck
-	clocks       peerClocks
-	promoting    atomic.Bool
+	processID         uint64
+	cloneChecker      *clonecheck.Registry
+	cloneStatus       cloneStatus
+	witnessCloneCheck witnessCloneCheck
+	peerClocks        peerClocks
+	promoting         atomic.Bool
 
 	inbox        chan envelope
 	tickDue      syncx.Wakeup   // It wakes the actor when the Elector has learned something.
 	heartbeatDue []syncx.Wakeup // Each one wakes the sender of one peer's heartbeats.
-	ended        chan struct{}  // closed when Run has returned
+	runDone      chan struct{}  // closed when Run has returned
 
-	witnessDue  syncx.Wakeup // a heartbeat to the witness is due
-	soloStarted syncx.Wakeup // the master has begun to confirm puts without its slave
+	witnessHeartbeatDue syncx.Wakeup // a heartbeat to the witness is due
+	soloStarted         syncx.Wakeup // the master has begun to confirm puts without its slave
 
 	appendGate sync.RWMutex // held for reading during an append
 	putRefusal atomic.Pointer[errdefs.Error]
 	epochID    atomic.Uint64
-	// handedOverAt is when this node last became the master in a planned change. It is nil if it never has.
-	handedOverAt atomic.Pointer[time.Time]
+	// plannedTakeoverAt is when this node last became the master in a planned change. It is nil if it never has.
+	plannedTakeoverAt atomic.Pointer[time.Time]
 
 	mu          sync.Mutex // guards the following three; never held while waiting
 	state       State
 	roleChanged syncx.Broadcast // It fires when the role or the promise changes.
 	elector     *epoch.Elector  // nil without ha.failover
 
-	startFailure     loglevel.Failure // how long a starting master has failed to accept writes
-	lastPromiseTrace atomic.Pointer[promiseTrace]
-	linkFailures     map[string]bool // owned by the task; see isNewLinkOutcome
+	startFailureLog    loglevel.Failure // how long a starting master has failed to accept writes
+	lastPromiseTrace   atomic.Pointer[promiseTrace]
+	tracedLinkFailures map[string]bool // owned by the task; see isNewLinkOutcome
 
 	// Owned by the actor.
 	lineage            epoch.Lineage
@@ -70,23 +70,23 @@ type Manager struct {
 	writable           bool
 	writableFromOffset int64 // end of the log when this process last began to accept writes
 	cleanStop          bool  // the last stop was clean, and nothing has happened since
-	task               *task
-	upstreamPath       []int64 // node ids from this node to the master, while there is a link
-	lastPath           []int64 // node ids from the last upstream to the master
+	roleTask           *task
+	pathToMaster       []int64 // node ids from this node to the master, while there is a link
+	lastPathToMaster   []int64 // node ids from the last upstream to the master
 	followers          map[int64]*follower
 	putHold            *putHold   // puts are held back though the node is a writable master
 	promotion          *promotion // a promotion that is under way
 	election           *election
 	changeSpan         trace.Span // the span of the running election or promotion, or nil
-	master             knownMaster
-	voteRefusalLog     logOnce
+	knownMaster        knownMaster
+	voteRefusalLog     repeatLogLimiter
 	soloWarning        loglevel.Failure
 	lastPairStatus     epoch.PairStatus // the pair's status at the last tick
 }
 
 // Open reads the lineage, and saves in it how the last run ended, so that a second crash cannot hide the first. The log
 // has been recovered and is not in use yet.
-func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (*Manager, error) {
+func Open(o Options, log Log, links SlaveLinks, replicator Replicator, calls Peers) (*Manager, error) {
 	o = o.withDefaults()
 	if err := o.validate(); err != nil {
 		return nil, err
@@ -94,9 +94,9 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 	m := &Manager{
 		opts: o, log: log, links: links, peers: o.newPeerSet(calls), checksums: NewChecksums(log),
 		stateFiles: statefile.New(o.FS, o.Root), slog: o.Log.With("component", "role"),
-		inbox: make(chan envelope), ended: make(chan struct{}), followers: map[int64]*follower{}, cleanStop: o.Recovery.CleanStop,
+		inbox: make(chan envelope), runDone: make(chan struct{}), followers: map[int64]*follower{}, cleanStop: o.Recovery.CleanStop,
 		replicator: replicator, processID: randomID(), tickDue: syncx.NewWakeup(), state: State{upstreamID: epoch.None},
-		acks: links, witnessDue: syncx.NewWakeup(), soloStarted: syncx.NewWakeup(), linkFailures: map[string]bool{},
+		acks: links, witnessHeartbeatDue: syncx.NewWakeup(), soloStarted: syncx.NewWakeup(), tracedLinkFailures: map[string]bool{},
 	}
 	if o.Pair != nil {
 		m.acks = o.Pair.Acks
@@ -106,7 +106,7 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 	m.sites = &SiteController{
 		node: m, opts: o, log: log, links: links, stateFiles: m.stateFiles, slog: m.slog,
 		cloneChecker: m.cloneChecker, cloneStatus: &m.cloneStatus, promoting: &m.promoting, mu: &m.mu, state: &m.state,
-		reconcileDue: syncx.NewWakeup(), firstCallsDone: make(chan struct{}),
+		reconcileDue: syncx.NewWakeup(), otherSiteAsked: make(chan struct{}),
 	}
 	m.peers.Peers = siteReportingPeers{m.peers.Peers, m.sites}
 	m.sites.peers = m.peers
@@ -122,13 +122,13 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 	}
 	m.loadForcedPromotion()
 	if o.mayBeStandby() {
-		m.sites.loadPromotion()
+		m.sites.loadPromotionEpoch()
 	}
 	if next.Role.Master() && next.Candidate.Number == 0 { // else a promotion was under way
 		m.lastLedEpoch = next.Epochs.Last().Key()
 	}
-	m.update(func(s *State) { s.Reason, s.Remedy = reasonStarting, "wait, or look at Status again" })
-	if o.Failover {
+	m.updateState(func(s *State) { s.Reason, s.Remedy = reasonStarting, "wait, or look at Status again" })
+	if o.AutoFailover {
 		m.elector = epoch.NewElector(o.electorConfig(), m.electorInput())
 		for range o.Peers {
 			m.heartbeatDue = append(m.heartbeatDue, syncx.NewWakeup())
@@ -144,14 +144,14 @@ func (m *Manager) Sites() *SiteController { return m.sites }
 // loadLineage reads the lineage as it is after this start.
 func (m *Manager) loadLineage() (epoch.Lineage, error) {
 	boot := epoch.Boot{
-		Role: m.opts.Role, Clean: m.opts.Recovery.CleanStop, ID: m.opts.BootID, SyncFlush: m.opts.SyncFlush,
+		Role: m.opts.ConfiguredRole, Clean: m.opts.Recovery.CleanStop, ID: m.opts.BootID, SyncFlush: m.opts.SyncFlush,
 		FirstOffset: m.log.FirstOffset(), End: m.log.End(), LostData: m.opts.Recovery.LostBytes > 0,
-		RequiredSlaves: m.opts.Required, PartialRecordEnd: m.opts.Recovery.PartialRecordEnd,
+		RequiredSlaves: m.opts.RequiredSlaves, PartialRecordEnd: m.opts.Recovery.PartialRecordEnd,
 	}
-	if m.opts.Failover {
+	if m.opts.AutoFailover {
 		boot.PeersHash, boot.HasWitness = epoch.PeersHash(m.opts.Peers), m.opts.Pair != nil
 	}
-	l, found, backup, err := m.stateFiles.Read()
+	l, found, backup, err := m.stateFiles.ReadLineage()
 	if err != nil {
 		return l, err
 	}
@@ -172,9 +172,9 @@ func (m *Manager) loadLineage() (epoch.Lineage, error) {
 		l.DurableEnd = max(l.DurableEnd, boot.End+lost)
 	}
 	l = epoch.AfterBoot(l, boot)
-	if l.Role.Master() != m.opts.Role.Master() && !m.opts.Failover {
+	if l.Role.Master() != m.opts.ConfiguredRole.Master() && !m.opts.AutoFailover {
 		m.slog.Info("the saved role holds, not the configured one; promote or demote to change it",
-			"role", l.Role.String(), "configured", m.opts.Role.String())
+			"role", l.Role.String(), "configured", m.opts.ConfiguredRole.String())
 	}
 	if l.Role.Master() {
 		l.Role = m.opts.MasterRole
@@ -201,7 +201,7 @@ func (m *Manager) saveLineage(next epoch.Lineage) error {
 	next.DurableEnd = max(next.DurableEnd, m.log.Flushed().Load())
 	next.Cluster, next.BrokerName, next.FileSize = m.opts.Cluster, m.opts.BrokerName, m.log.FileSize()
 	begun := time.Now()
-	if err := m.stateFiles.Write(next); err != nil {
+	if err := m.stateFiles.WriteLineage(next); err != nil {
 		return err
 	}
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { e.ObserveSaveTime(s, s.Now.Sub(begun)) })
@@ -216,10 +216,10 @@ func (m *Manager) setLineage(next epoch.Lineage) {
 		m.slog.Info("role saved", "role", next.Role.String(), "was", m.lineage.Role.String())
 	}
 	m.lineage = next
-	m.update(func(s *State) {
+	m.updateState(func(s *State) {
 		s.Role, s.Lineage = next.Role, next
 		if s.Writable && !s.Role.Master() {
-			s.Writable, s.Reason, s.Remedy, s.Master = false, ErrSteppedDown.Reason, "send to the master", ""
+			s.Writable, s.Reason, s.Remedy, s.MasterAddress = false, ErrSteppedDown.Reason, "send to the master", ""
 		}
 	})
 }

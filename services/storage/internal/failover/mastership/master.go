@@ -19,14 +19,14 @@ func (m *Manager) runMaster(ctx context.Context, begun int64) {
 	wg.Go(func() { m.finishChangeSpan(traced, begun) })
 	wg.Go(func() {
 		advanceReadable(ctx, m.log, m.acks, epoch.Progress{
-			Required: m.opts.Required, EpochStart: l.Epochs[len(l.Epochs)-1].Start, SyncFlush: m.opts.SyncFlush,
-			Sync: l.Role == epoch.RoleSyncMaster && m.opts.Required > 0, NeedsReplicas: m.opts.RefuseWithoutReplicas,
+			Required: m.opts.RequiredSlaves, EpochStart: l.Epochs[len(l.Epochs)-1].Start, SyncFlush: m.opts.SyncFlush,
+			Sync: l.Role == epoch.RoleSyncMaster && m.opts.RequiredSlaves > 0, NeedsReplicas: m.opts.RefuseWithoutReplicas,
 		})
 	})
 	if m.opts.Pair != nil {
-		m.confirmAlone(ctx, m.acks.Acked(1))
+		m.runSoloConfirmer(ctx, m.acks.Acked(1))
 	}
-	if len(m.opts.Peers) > 0 && !m.opts.Failover {
+	if len(m.opts.Peers) > 0 && !m.opts.AutoFailover {
 		m.watchPeers(ctx)
 		cancel()
 	}
@@ -39,7 +39,7 @@ func (m *Manager) watchPeers(ctx context.Context) {
 	t := time.NewTicker(peerPollInterval)
 	defer t.Stop()
 	for ctx.Err() == nil {
-		_ = m.send(ctx, peersPolled{m.sites.peersWithClaim().Poll(ctx)}) // After a failure, the next poll tries again.
+		_ = m.send(ctx, peersPolled{m.sites.peerSetSendingClaim().Poll(ctx)}) // After a failure, the next poll tries again.
 		if !m.State().isLeader {
 			return
 		}
@@ -59,22 +59,22 @@ func (m *Manager) applyPeerStates(states []epoch.PeerState) error {
 	case replaced, epoch.Outranked(m.lineage, states):
 		return m.stepDownToSlave()
 	// This process is a clone that started during a partition.
-	case !m.opts.Failover && len(states) == 0 && m.cloneStatus.refusal() != nil:
+	case !m.opts.AutoFailover && len(states) == 0 && m.cloneStatus.refusal() != nil:
 		return m.stepDownToSlave()
 	case epoch.HasEpochConflict(m.lineage, states):
 		return m.stopWrites(epoch.ReasonEpochConflict, epoch.RemedyEpochConflict)
 	}
-	next := epoch.AfterPeerPoll(m.lineage, m.opts.Required, m.peers.Size(), states, m.allPeersCaughtUp())
+	next := epoch.AfterPeerPoll(m.lineage, m.opts.RequiredSlaves, m.peers.GroupSize(), states, m.allPeersCaughtUp())
 	if m.opts.Pair == nil {
-		next = epoch.AfterWitnessRemoval(next, m.peers.Size(), states, m.allPeersCaughtUp())
+		next = epoch.AfterWitnessRemoval(next, m.peers.GroupSize(), states, m.allPeersCaughtUp())
 	}
 	other := map[int64]int{}
 	for _, h := range states {
-		if h.Required > 0 && h.Required != m.opts.Required {
+		if h.Required > 0 && h.Required != m.opts.RequiredSlaves {
 			other[h.NodeID] = h.Required
 		}
 	}
-	m.update(func(s *State) { s.DifferingRequiredByPeer = other })
+	m.updateState(func(s *State) { s.DifferingRequiredByPeer = other })
 	if next.Required == m.lineage.Required && next.Elected == m.lineage.Elected {
 		return nil
 	}
@@ -83,7 +83,7 @@ func (m *Manager) applyPeerStates(states []epoch.PeerState) error {
 		return err
 	}
 	if next.Required.Min != was.Min || next.Required.Max != was.Max {
-		m.slog.Info("ha.required in force", "least", next.Required.Min, "most", next.Required.Max, "configured", m.opts.Required)
+		m.slog.Info("ha.required in force", "least", next.Required.Min, "most", next.Required.Max, "configured", m.opts.RequiredSlaves)
 	}
 	return nil
 }

@@ -44,39 +44,39 @@ type Options struct {
 
 	Cluster, BrokerName string
 	NodeID              int64
-	Address             string // the gRPC address at which peers reach this node
+	OwnAddress          string // the gRPC address at which peers reach this node
 	HAAddress           string // the replication address at which slaves reach this node
 
-	// Role is the configured role. The saved lineage decides whether the node is a slave or a master now.
-	Role epoch.Role
+	// ConfiguredRole is the configured role. The saved lineage decides whether the node is a slave or a master now.
+	ConfiguredRole epoch.Role
 	// MasterRole is the kind of master that the group has. It is Role where that is a master's role; else it is a sync
 	// master, or an async master where there are no Peers.
 	MasterRole epoch.Role
 	// Peers are the gRPC addresses of the other nodes of the set.
 	Peers []string
-	// Required slaves confirm a put on a sync master. RefuseWithoutReplicas stops puts and Readable with fewer.
-	Required               int
+	// RequiredSlaves slaves confirm a put on a sync master. RefuseWithoutReplicas stops puts and Readable with fewer.
+	RequiredSlaves         int
 	RefuseWithoutReplicas  bool
 	SyncFlush              bool
 	EncryptLinksIfPossible bool // raw links are encrypted where the other end can do that too
 	AllowDataLoss          bool
 	AlwaysNewEpoch         bool          // a master begins a new epoch also after a clean stop
-	StartWait              time.Duration // how long a starting async master waits for its peers (3 s)
+	StartPeerWait          time.Duration // how long a starting async master waits for its peers (3 s)
 	MaxRollbackBytes       int64         // how many truncated bytes rollback/ may hold
 	MaxFrame               int32         // largest frame granted and taken, bytes
 	FileSize               int64         // the size of the log's files; with 0, an empty log takes its upstream's size
 
 	// MasterAddress is followed first; without it, the node looks for the master among its peers. MasterIsRocketMQ says that it is
-	// the raw address of a RocketMQ broker, whose log begins at RocketMQStart where that is known.
-	MasterAddress    string
-	MasterIsRocketMQ bool
-	RocketMQStart    int64
+	// the raw address of a RocketMQ broker, whose log begins at RocketMQFirstOffset where that is known.
+	MasterAddress       string
+	MasterIsRocketMQ    bool
+	RocketMQFirstOffset int64
 
-	// Failover says that the nodes elect a master after FailoverTimeout (3 s) without one. It implies
+	// AutoFailover says that the nodes elect a master after FailoverTimeout (3 s) without one. It implies
 	// RefuseWithoutReplicas. Priority 0 is never elected. A disk that ends no write for FlushTimeout (5 s) counts as
 	// stalled.
-	Failover                      bool
-	Priority                      int
+	AutoFailover                  bool
+	ElectionPriority              int
 	FailoverTimeout, FlushTimeout time.Duration
 	// DeathDetector shows the death of a peer. If it is nil, only silence does.
 	DeathDetector DeathDetector
@@ -84,8 +84,8 @@ type Options struct {
 	Sites SiteOptions
 	// Pair is nil unless the group is a pair with a witness. It needs Failover.
 	Pair *PairOptions
-	// ConfigSync returns the state of the config sync node beside this one, without waiting. It may be nil.
-	ConfigSync func() epoch.ConfigSync
+	// ConfigSyncState returns the state of the config sync node beside this one, without waiting. It may be nil.
+	ConfigSyncState func() epoch.ConfigSync
 	// AwaitCoordinator waits until that node coordinates consumers in an epoch, or until ctx ends. It may be nil.
 	AwaitCoordinator func(ctx context.Context, epoch int64)
 	// Stopping reports, without waiting, whether the process is about to end. It may be nil.
@@ -105,21 +105,21 @@ type Options struct {
 	Meter  metric.Meter
 	Tracer trace.Tracer // If it is nil, no spans are made.
 
-	neverAlone bool // RefuseWithoutReplicas as it was configured
+	neverConfirmsAlone bool // RefuseWithoutReplicas as it was configured
 }
 
 func (o Options) withDefaults() Options {
-	o.StartWait = cmp.Or(o.StartWait, 3*time.Second)
+	o.StartPeerWait = cmp.Or(o.StartPeerWait, 3*time.Second)
 	o.MaxPutHoldTime = cmp.Or(o.MaxPutHoldTime, 30*time.Second)
 	o.MaxFrame = cmp.Or(o.MaxFrame, 256<<10)
 	o.FailoverTimeout = cmp.Or(o.FailoverTimeout, 3*time.Second)
 	o.FlushTimeout = cmp.Or(o.FlushTimeout, 5*time.Second)
-	o.neverAlone, o.RefuseWithoutReplicas = o.RefuseWithoutReplicas, o.RefuseWithoutReplicas || o.Failover
+	o.neverConfirmsAlone, o.RefuseWithoutReplicas = o.RefuseWithoutReplicas, o.RefuseWithoutReplicas || o.AutoFailover
 	if o.MasterRole == epoch.RoleUnset {
 		o.MasterRole = o.defaultMasterRole()
 	}
-	if o.ConfigSync == nil {
-		o.ConfigSync = func() epoch.ConfigSync { return epoch.ConfigSync{State: epoch.SyncNotConfigured} }
+	if o.ConfigSyncState == nil {
+		o.ConfigSyncState = func() epoch.ConfigSync { return epoch.ConfigSync{State: epoch.SyncNotConfigured} }
 	}
 	if o.Stopping == nil {
 		o.Stopping = func() bool { return false }
@@ -133,8 +133,8 @@ func (o Options) withDefaults() Options {
 
 func (o Options) defaultMasterRole() epoch.Role {
 	switch {
-	case o.Role.Master():
-		return o.Role
+	case o.ConfiguredRole.Master():
+		return o.ConfiguredRole
 	case len(o.Peers) > 0:
 		return epoch.RoleSyncMaster
 	}
@@ -143,15 +143,15 @@ func (o Options) defaultMasterRole() epoch.Role {
 
 func (o Options) validate() error {
 	switch {
-	case !o.MasterRole.Master(), o.Role.Master() && o.MasterRole != o.Role:
-		return errdefs.Invalid("ha.masterRole", "is %s, brokerRole is %s", o.MasterRole, o.Role)
-	case o.Role == epoch.RoleUnset:
+	case !o.MasterRole.Master(), o.ConfiguredRole.Master() && o.MasterRole != o.ConfiguredRole:
+		return errdefs.Invalid("ha.masterRole", "is %s, brokerRole is %s", o.MasterRole, o.ConfiguredRole)
+	case o.ConfiguredRole == epoch.RoleUnset:
 		return errdefs.Invalid("brokerRole", "is not set")
-	case o.Role == epoch.RoleSyncMaster && o.Required < 0, o.Required > 0 && len(o.Peers) > 0 && o.Required > len(o.Peers):
-		return errdefs.Invalid("ha.required", "%d slaves are required, ha.peers has %d", o.Required, len(o.Peers))
-	case slices.Contains(o.Peers, o.Address):
-		return errdefs.Invalid("ha.peers", "%q is this node itself", o.Address)
-	case o.MasterIsRocketMQ && (o.MasterAddress == "" || o.Role.Master()):
+	case o.ConfiguredRole == epoch.RoleSyncMaster && o.RequiredSlaves < 0, o.RequiredSlaves > 0 && len(o.Peers) > 0 && o.RequiredSlaves > len(o.Peers):
+		return errdefs.Invalid("ha.required", "%d slaves are required, ha.peers has %d", o.RequiredSlaves, len(o.Peers))
+	case slices.Contains(o.Peers, o.OwnAddress):
+		return errdefs.Invalid("ha.peers", "%q is this node itself", o.OwnAddress)
+	case o.MasterIsRocketMQ && (o.MasterAddress == "" || o.ConfiguredRole.Master()):
 		return errdefs.Invalid("master.legacy", "needs brokerRole SLAVE and master.address")
 	}
 	return nil
@@ -159,11 +159,11 @@ func (o Options) validate() error {
 
 func (o Options) newPeerSet(p Peers) peerSet {
 	timeout := callTimeout
-	if o.Failover { // a silent peer must not hold up a slave for as long as its master waits for it
+	if o.AutoFailover { // a silent peer must not hold up a slave for as long as its master waits for it
 		timeout = min(timeout, o.electorConfig().RoundTimeout())
 	}
 	return peerSet{
-		Peers: p, Addresses: o.Peers, Timeout: timeout, SeenIDs: new(sync.Map),
+		Peers: p, Addresses: o.Peers, Timeout: timeout, SeenNodeIDs: new(sync.Map),
 		BaseRequest: epoch.PromiseRequest{
 			Cluster: o.Cluster, BrokerName: o.BrokerName, NodeID: o.NodeID, Required: o.requiredAcks(),
 		},
@@ -173,14 +173,14 @@ func (o Options) newPeerSet(p Peers) peerSet {
 // requiredAcks returns how many slaves confirm a put of this node as master, which is 0 for an async master.
 func (o Options) requiredAcks() int {
 	if o.MasterRole == epoch.RoleSyncMaster {
-		return o.Required
+		return o.RequiredSlaves
 	}
 	return 0
 }
 
 func (o Options) backoff() backoff.Backoff {
 	b := backoff.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
-	if o.Failover { // a master waits for its slaves for FailoverTimeout only
+	if o.AutoFailover { // a master waits for its slaves for FailoverTimeout only
 		b.Max = min(b.Max, 2*o.electorConfig().HeartbeatInterval())
 	}
 	return b
@@ -188,11 +188,11 @@ func (o Options) backoff() backoff.Backoff {
 
 func (o Options) electorConfig() epoch.ElectorConfig {
 	f := epoch.ElectorConfig{
-		NodeID: o.NodeID, Peers: o.Peers, Required: o.Required, Priority: o.Priority,
+		NodeID: o.NodeID, Peers: o.Peers, Required: o.RequiredSlaves, Priority: o.ElectionPriority,
 		Timeout: o.FailoverTimeout, StallTimeout: o.FlushTimeout, Jitter: rand.N[time.Duration],
 	}
 	if o.Pair != nil {
-		f.WitnessAddress, f.NeverAlone = o.Pair.WitnessAddress, o.neverAlone
+		f.WitnessAddress, f.NeverAlone = o.Pair.WitnessAddress, o.neverConfirmsAlone
 	}
 	return f
 }

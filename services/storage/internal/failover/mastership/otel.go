@@ -55,7 +55,7 @@ func newInstruments(meter metric.Meter, m *Manager) (instruments, error) {
 		refusedPuts: count("storage.puts.refused", "{put}",
 			"Puts that were answered NOT_MASTER, by reason.", "reason"),
 	}
-	if err := set.Err(); err != nil || !m.opts.Failover {
+	if err := set.Err(); err != nil || !m.opts.AutoFailover {
 		return i, err
 	}
 	// A series that begins at 1 shows no increase.

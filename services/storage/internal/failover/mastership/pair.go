@@ -23,7 +23,7 @@ const (
 type PairOptions struct {
 	// WitnessAddress is the witness's gRPC address, and Consult calls it.
 	WitnessAddress string
-	Consult        func(ctx context.Context, addr string, r epoch.WitnessRequest) (epoch.WitnessAnswer, error)
+	ConsultWitness func(ctx context.Context, addr string, r epoch.WitnessRequest) (epoch.WitnessAnswer, error)
 	Acks           PairAcks
 }
 
@@ -49,7 +49,7 @@ func (m *Manager) heartbeatWitness(ctx context.Context) {
 	var failure loglevel.Failure
 	for {
 		select {
-		case <-m.witnessDue:
+		case <-m.witnessHeartbeatDue:
 		case <-ctx.Done():
 			return
 		}
@@ -79,13 +79,13 @@ func (m *Manager) askWitness(ctx context.Context, r epoch.WitnessRequest, most t
 		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { e.ObserveWitness(s, sent, a) })
 		return "", ""
 	}
-	reason, remedy = witnessFailure(err)
+	reason, remedy = explainWitnessError(err)
 	m.withElector(func(e *epoch.Elector, _ epoch.LocalState) { e.OnWitnessFailure(reason, remedy) })
 	return reason, remedy
 }
 
-// witnessFailure turns the error of a call to the witness into a reason and a remedy.
-func witnessFailure(err error) (reason, remedy string) {
+// explainWitnessError turns the error of a call to the witness into a reason and a remedy.
+func explainWitnessError(err error) (reason, remedy string) {
 	refusals := []string{
 		epoch.ReasonWrongCluster, epoch.ReasonWitnessTaken, epoch.ReasonWitnessDiskFull, epoch.ReasonNoWitness,
 		epoch.ReasonWitnessCannotSave, epoch.ReasonSameNode, epoch.ReasonNotAtAddress,
@@ -106,7 +106,7 @@ func witnessFailure(err error) (reason, remedy string) {
 // updateSoloMode lets the Elector decide whether the master confirms puts without its slave. m.mu is held.
 func (m *Manager) updateSoloMode(e *epoch.Elector, s epoch.LocalState) {
 	if e.UpdateSoloMode(s) {
-		m.witnessDue.Send()
+		m.witnessHeartbeatDue.Send()
 	}
 	alone := e.IsSolo(s)
 	m.opts.Pair.Acks.SetAlone(alone)
@@ -146,8 +146,8 @@ func (m *Manager) saveWitnessRecordID() {
 	}
 }
 
-// limitAcks prepares the acks of a new epoch. A master that begins alone confirms only up to the flushed end.
-func (m *Manager) limitAcks(alone bool, end int64) {
+// initPairAckLimit prepares the acks of a new epoch. A master that begins alone confirms only up to the flushed end.
+func (m *Manager) initPairAckLimit(alone bool, end int64) {
 	if !alone {
 		m.opts.Pair.Acks.Limit(watermark.Max)
 		return
@@ -156,22 +156,22 @@ func (m *Manager) limitAcks(alone bool, end int64) {
 	m.soloStarted.Send()
 }
 
-// confirmAlone confirms what is on this master's disk whenever it is alone, until ctx or the epoch ends.
-func (m *Manager) confirmAlone(ctx context.Context, confirmed *watermark.Mark) {
+// runSoloConfirmer confirms what is on this master's disk whenever it is alone, until ctx or the epoch ends.
+func (m *Manager) runSoloConfirmer(ctx context.Context, confirmed *watermark.Mark) {
 	for {
 		select {
 		case <-m.soloStarted:
-			m.confirmFlushed(ctx, confirmed)
+			m.confirmFlushedWhileSolo(ctx, confirmed)
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// confirmFlushed confirms only what is flushed, also where a returning slave is faster, until the master waits for its
+// confirmFlushedWhileSolo confirms only what is flushed, also where a returning slave is faster, until the master waits for its
 // slave again. The lineage says so meanwhile, so that the node is complete after a loss of power. One flush serves all
 // puts that wait.
-func (m *Manager) confirmFlushed(ctx context.Context, confirmed *watermark.Mark) {
+func (m *Manager) confirmFlushedWhileSolo(ctx context.Context, confirmed *watermark.Mark) {
 	acks, l := m.opts.Pair.Acks, m.State().Lineage
 	acks.Limit(m.log.Flushed().Load())
 	// The lineage of an empty log is saved again after the first flush, or a lost commitlog/ would go unnoticed.
@@ -220,7 +220,7 @@ func (m *Manager) awaitSoloMaster(ctx context.Context) {
 	defer cancel()
 	for !m.State().isLeader {
 		h, err := m.peers.Promise(ctx, m.opts.Peers[0], m.promiseRequest(epochs.Key{}))
-		if err != nil || !h.WritableMaster || h.Ballot.ConfirmsAlone || m.opts.neverAlone ||
+		if err != nil || !h.WritableMaster || h.Ballot.ConfirmsAlone || m.opts.neverConfirmsAlone ||
 			!backoff.Sleep(ctx, soloPollPause) {
 			return
 		}

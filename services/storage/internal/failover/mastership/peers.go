@@ -22,14 +22,14 @@ type peerSet struct {
 	BaseRequest epoch.PromiseRequest
 	// Timeout bounds each call.
 	Timeout time.Duration
-	// SeenIDs has the node ids of the peers that have responded.
-	SeenIDs *sync.Map
+	// SeenNodeIDs has the node ids of the peers that have responded.
+	SeenNodeIDs *sync.Map
 	// CheckSameLog returns an error for the answer of a node with the log of another group. It may be nil.
 	CheckSameLog func(epoch.PeerState) error
 }
 
-// Size is the size of the set, this node included.
-func (s peerSet) Size() int { return len(s.Addresses) + 1 }
+// GroupSize is the size of the set, this node included.
+func (s peerSet) GroupSize() int { return len(s.Addresses) + 1 }
 
 // withTimeout returns the set with a Timeout of at most d.
 func (s peerSet) withTimeout(d time.Duration) peerSet {
@@ -39,9 +39,9 @@ func (s peerSet) withTimeout(d time.Duration) peerSet {
 
 // pollResult is what the peers said to one PromiseRequest.
 type pollResult struct {
-	Peers     []epoch.PeerState
-	Addresses []string // the address of each entry of Peers
-	silent    []string // the addresses of the peers without a valid answer, each with its error
+	Peers           []epoch.PeerState
+	Addresses       []string // the address of each entry of Peers
+	silentPeerTexts []string // the addresses of the peers without a valid answer, each with its error
 	// unlistedBy are the silent peers whose ha.peers lack this master. Their epochs do not depose the master.
 	unlistedBy []string
 }
@@ -89,12 +89,12 @@ func (s peerSet) classifyAnswers(req epoch.PromiseRequest, states []epoch.PeerSt
 			err = fmt.Errorf("its node id %d is taken", h.NodeID)
 		}
 		if err != nil {
-			r.silent = append(r.silent, fmt.Sprintf("%s (%s)", s.Addresses[i], summarizeError(err)))
+			r.silentPeerTexts = append(r.silentPeerTexts, fmt.Sprintf("%s (%s)", s.Addresses[i], summarizeError(err)))
 			continue
 		}
 		ids = append(ids, h.NodeID)
-		if s.SeenIDs != nil {
-			s.SeenIDs.Store(h.NodeID, true)
+		if s.SeenNodeIDs != nil {
+			s.SeenNodeIDs.Store(h.NodeID, true)
 		}
 		r.Peers, r.Addresses = append(r.Peers, h), append(r.Addresses, s.Addresses[i])
 	}
@@ -109,24 +109,24 @@ func (s peerSet) validateAnswer(h epoch.PeerState) error {
 	return s.CheckSameLog(h)
 }
 
-// Has reports whether the node with this address and id is a member of the set. A member that uses another address is
+// IsMember reports whether the node with this address and id is a member of the set. A member that uses another address is
 // recognised by its id once it has responded. Has polls the peers for a third of Timeout, as the node waits for an
 // answer meanwhile.
-func (s peerSet) Has(ctx context.Context, addr string, id int64) bool {
+func (s peerSet) IsMember(ctx context.Context, addr string, id int64) bool {
 	if len(s.Addresses) == 0 || slices.Contains(s.Addresses, addr) {
 		return true
 	}
-	if _, seen := s.SeenIDs.Load(id); seen {
+	if _, seen := s.SeenNodeIDs.Load(id); seen {
 		return true
 	}
 	s.Timeout /= 3
 	s.Poll(ctx)
-	_, seen := s.SeenIDs.Load(id)
+	_, seen := s.SeenNodeIDs.Load(id)
 	return seen
 }
 
-// WaitJoined returns a channel that closes once Has is true, which it polls until ctx ends. With has, it returns nil.
-func (s peerSet) WaitJoined(ctx context.Context, has bool, addr string, id int64, every time.Duration) <-chan struct{} {
+// NotifyWhenMember returns a channel that closes once Has is true, which it polls until ctx ends. With has, it returns nil.
+func (s peerSet) NotifyWhenMember(ctx context.Context, has bool, addr string, id int64, every time.Duration) <-chan struct{} {
 	if has {
 		return nil
 	}
@@ -134,7 +134,7 @@ func (s peerSet) WaitJoined(ctx context.Context, has bool, addr string, id int64
 	go func() {
 		t := time.NewTicker(every)
 		defer t.Stop()
-		for !s.Has(ctx, addr, id) {
+		for !s.IsMember(ctx, addr, id) {
 			select {
 			case <-t.C:
 			case <-ctx.Done():
@@ -146,8 +146,8 @@ func (s peerSet) WaitJoined(ctx context.Context, has bool, addr string, id int64
 	return joined
 }
 
-// Master returns the address of the writable master with the newest epoch, "" when there is none.
-func (r pollResult) Master() string {
+// MasterAddress returns the address of the writable master with the newest epoch, "" when there is none.
+func (r pollResult) MasterAddress() string {
 	if i := r.masterIndex(); i >= 0 {
 		return r.Addresses[i]
 	}
@@ -179,10 +179,10 @@ func (r pollResult) AllEmpty() bool {
 
 // SilentPeersText names the peers that did not respond, for the end of a remedy.
 func (r pollResult) SilentPeersText() string {
-	if len(r.silent) == 0 {
+	if len(r.silentPeerTexts) == 0 {
 		return ""
 	}
-	return "; no answer from " + strings.Join(r.silent, ", ")
+	return "; no answer from " + strings.Join(r.silentPeerTexts, ", ")
 }
 
 // summarizeError describes a failed call to a peer in a few words. It adds the remedy, unless the peer is merely down.

@@ -58,14 +58,14 @@ func TestHas(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		p := &shy{}
-		s := peerSet{Peers: p, Addresses: []string{"b:1", "c:1"}, Timeout: time.Second, SeenIDs: new(sync.Map)}
-		if !s.Has(ctx, "c:1", 2) || !(peerSet{}).Has(ctx, "x:1", 9) {
+		s := peerSet{Peers: p, Addresses: []string{"b:1", "c:1"}, Timeout: time.Second, SeenNodeIDs: new(sync.Map)}
+		if !s.IsMember(ctx, "c:1", 2) || !(peerSet{}).IsMember(ctx, "x:1", 9) {
 			t.Error("a member by its address, or any node where there is no set, is not known")
 		}
-		if s.Has(ctx, "localhost:1", 1) || s.WaitJoined(ctx, true, "c:1", 2, time.Second) != nil {
+		if s.IsMember(ctx, "localhost:1", 1) || s.NotifyWhenMember(ctx, true, "c:1", 2, time.Second) != nil {
 			t.Error("a node that has not responded is known by its id")
 		}
-		member, other := s.WaitJoined(ctx, false, "localhost:1", 1, time.Second), s.WaitJoined(ctx, false, "x:1", 9, time.Second)
+		member, other := s.NotifyWhenMember(ctx, false, "localhost:1", 1, time.Second), s.NotifyWhenMember(ctx, false, "x:1", 9, time.Second)
 		time.Sleep(time.Minute) //nolint:forbidigo // fake time
 		select {
 		case <-member:
@@ -75,7 +75,7 @@ func TestHas(t *testing.T) {
 		p.up.Store(true)
 		<-member
 		p.up.Store(false)
-		if !s.Has(ctx, "localhost:1", 1) || s.Has(ctx, "x:1", 9) {
+		if !s.IsMember(ctx, "localhost:1", 1) || s.IsMember(ctx, "x:1", 9) {
 			t.Error("a node that responded is forgotten, or an unexpected peer is known")
 		}
 		time.Sleep(time.Minute) //nolint:forbidigo // fake time

@@ -40,14 +40,14 @@ type Log interface {
 	Adopt(fileSize int64) error
 }
 
-// Links are the links to slaves, and what they confirm. Shut and Revoke wait until the links have stopped.
-type Links interface {
+// SlaveLinks are the links to slaves, and what they confirm. Shut and Revoke wait until the links have stopped.
+type SlaveLinks interface {
 	// Prepare does the slow work that must precede Open, such as building queues. It fails if ctx ends first.
 	Prepare(ctx context.Context) error
 	// Open begins an epoch: reports below ownStart confirm nothing. Shut ends it, all links and all waiting puts.
 	Open(ownStart int64)
 	Shut(reason error)
-	Grant(g replication.Grant) (token Token, gone <-chan struct{}, err error)
+	Grant(g replication.Grant) (token LinkToken, gone <-chan struct{}, err error)
 	Revoke(nodeID int64, reason error)
 	// Acked returns the watermark of what k slaves have confirmed in this epoch.
 	Acked(k int) *watermark.Mark
@@ -71,8 +71,8 @@ type Retention interface {
 	ReopensRemoved(to int64) (bool, error)
 }
 
-// Token authorises one replication connection.
-type Token = [16]byte
+// LinkToken authorises one replication connection.
+type LinkToken = [16]byte
 
 // Replicator appends an upstream's replication stream to the log. Pull always returns the error that has ended it.
 type Replicator interface {

@@ -11,17 +11,17 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
 )
 
-// runSaveProbes lets the Elector and the other site know whether this node could save a promise, until ctx ends.
-func (m *Manager) runSaveProbes(ctx context.Context) {
+// runDiskWriteProbes lets the Elector and the other site know whether this node could save a promise, until ctx ends.
+func (m *Manager) runDiskWriteProbes(ctx context.Context) {
 	for failed := false; backoff.Sleep(ctx, statefile.ProbeInterval); {
 		err, failure := statefile.ProbeWritable(m.opts.FS, m.stateFiles.Dir()), ""
 		m.mu.Lock()
-		m.state.cannotSave = err != nil
+		m.state.diskProbeFailed = err != nil
 		m.mu.Unlock()
 		// A slave reports a full disk as such, and a master saves its promise in place of the old one.
 		full := errors.Is(err, vfs.ErrNoSpace) && (m.State().isLeader || m.diskHealth().Full)
 		if err != nil && !full {
-			failure = fmt.Sprintf("%s cannot save its vote (%v)", m.opts.Address, err)
+			failure = fmt.Sprintf("%s cannot save its vote (%v)", m.opts.OwnAddress, err)
 			if !failed {
 				m.slog.Warn("this node could not save a vote", "error", err)
 			}

@@ -79,7 +79,7 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 		return h, err
 	}
 	unlisted := m.sites.observeClaim(ctx, r)
-	if m.opts.Failover && r.Epoch.Number == 0 {
+	if m.opts.AutoFailover && r.Epoch.Number == 0 {
 		h = m.onHeartbeat(r)
 		h.CallerUnlisted = unlisted
 		return h, nil
@@ -88,7 +88,7 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 		m.lastPromiseTrace.Store(&promiseTrace{epoch: r.Epoch.Number, span: span})
 	}
 	call := &promiseCall{request: r}
-	if err = m.send(ctx, call); errors.Is(err, ErrEpochTooFar) && m.peers.Size() > 1 {
+	if err = m.send(ctx, call); errors.Is(err, ErrEpochTooFar) && m.peers.GroupSize() > 1 {
 		set := m.peers
 		set.Timeout /= 3 // The caller waits for the answer meanwhile.
 		call.peers = set.Poll(ctx).Peers
@@ -162,10 +162,10 @@ func (m *Manager) ownPeerState(r epoch.PromiseRequest) epoch.PeerState {
 	h := epoch.PeerState{
 		NodeID: m.opts.NodeID, Epochs: l.Epochs, Promised: l.Promised, End: s.End, First: m.log.FirstOffset(),
 		Complete: l.Complete(), WritableMaster: s.Writable, HAAddress: m.opts.HAAddress, FileSize: m.log.FileSize(),
-		Empty: l.Empty, Required: m.opts.Required, GroupAcks: l.Required, DurableEnd: l.DurableEnd,
-		ProcessID: m.processID, WitnessProcessID: m.witnessCheck.localWitness(), ClockMillis: s.Now.UnixMilli(),
+		Empty: l.Empty, Required: m.opts.RequiredSlaves, GroupAcks: l.Required, DurableEnd: l.DurableEnd,
+		ProcessID: m.processID, WitnessProcessID: m.witnessCloneCheck.answeringProcessID(), ClockMillis: s.Now.UnixMilli(),
 	}
-	if h.WithoutPeers = m.peers.Size() == 1; m.sites.agreesOnSites(r.Site) {
+	if h.WithoutPeers = m.peers.GroupSize() == 1; m.sites.agreesOnSites(r.Site) {
 		h.Site = m.sites.reportFor(r.Site.Address)
 	}
 	if r := m.state.divergentMaster; s.Now.Sub(r.calledAt) <= divergentMasterTTL {

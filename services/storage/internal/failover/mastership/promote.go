@@ -74,7 +74,7 @@ func (m *Manager) promote(ctx context.Context, force, depose bool) (_ PromoteRes
 		at.AlreadyMaster = true
 		return at, nil
 	}
-	if m.peers.Size() == 1 && m.opts.MasterAddress != "" && !force {
+	if m.peers.GroupSize() == 1 && m.opts.MasterAddress != "" && !force {
 		return PromoteResult{}, ErrNotPromoted.With("reason", "NO_PEERS").
 			WithRemedy("set ha.peers, so that the master at %s can hand over; or stop that one for good and force this", m.opts.MasterAddress)
 	}
@@ -93,7 +93,7 @@ func (m *Manager) promote(ctx context.Context, force, depose bool) (_ PromoteRes
 		return m.sites.promoteUnlistedStandby(ctx, s, r, depose)
 	}
 	planned := false
-	if addr := r.Master(); addr != "" && !s.Lineage.Role.Master() {
+	if addr := r.MasterAddress(); addr != "" && !s.Lineage.Role.Master() {
 		release, err := m.drainAndCatchUp(ctx, addr, r.MasterEnd())
 		switch {
 		case err == nil:
@@ -119,7 +119,7 @@ func (m *Manager) promote(ctx context.Context, force, depose bool) (_ PromoteRes
 // pollForPromotion polls the peers and returns what a promotion is decided on.
 func (m *Manager) pollForPromotion(ctx context.Context, force bool) (epoch.LeadState, pollResult, error) {
 	set := m.peers
-	set.BaseRequest.Claim.Address = m.opts.Address
+	set.BaseRequest.Claim.Address = m.opts.OwnAddress
 	if force {
 		m.cloneStatus.forgetRefusals()
 	}
@@ -145,7 +145,7 @@ func (m *Manager) drainAndCatchUp(ctx context.Context, addr string, end int64) (
 	if _, err := m.log.FlushNow(ctx); err != nil { // leaves less to flush while puts are held
 		return nil, err
 	}
-	end, release, err = m.drain(ctx, addr)
+	end, release, err = m.requestDrain(ctx, addr)
 	if err != nil {
 		return nil, drainRefusedError(addr, err)
 	}
@@ -156,9 +156,9 @@ func (m *Manager) drainAndCatchUp(ctx context.Context, addr string, end int64) (
 	return release, nil
 }
 
-// drain asks the writable master to hold its puts back. A node that does not follow its epoch yet, as after a change
+// requestDrain asks the writable master to hold its puts back. A node that does not follow its epoch yet, as after a change
 // just now, gets a while to do so.
-func (m *Manager) drain(ctx context.Context, addr string) (end int64, release func(), err error) {
+func (m *Manager) requestDrain(ctx context.Context, addr string) (end int64, release func(), err error) {
 	pause := m.opts.backoff()
 	until := time.Now().Add(catchUpWait)
 	for {

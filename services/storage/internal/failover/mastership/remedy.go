@@ -67,8 +67,8 @@ var defaultRemedies = map[string]string{
 	"ROLLBACK_STALE":      remedyReconnects + seeLog,
 }
 
-// Remedy is the remedy of a reason whose error names none; "" for one that is not known here.
-func Remedy(reason string) string { return defaultRemedies[reason] }
+// DefaultRemedy is the remedy of a reason whose error names none; "" for one that is not known here.
+func DefaultRemedy(reason string) string { return defaultRemedies[reason] }
 
 // reasonOf returns the reason that Status shows for an error.
 func reasonOf(err error) string {

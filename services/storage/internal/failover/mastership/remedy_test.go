@@ -18,7 +18,7 @@ func TestRemedySaysWhyAPeerIsNotReached(t *testing.T) {
 		{unreached.WithMsg("cannot reach the server: no answer from a:1 within 5s"), "no answer from a:1 within 5s: check the host's name"},
 		{
 			errdefs.New(errdefs.Unavailable, "CONNECT_FAILED", "cannot connect").Wrap(errors.New("dial tcp 10.0.0.1:10912: connect: connection refused")),
-			"connection refused: " + Remedy("CONNECT_FAILED"),
+			"connection refused: " + DefaultRemedy("CONNECT_FAILED"),
 		},
 		{ErrTooFewPeers, ErrTooFewPeers.Remedy},
 	} {

@@ -17,7 +17,7 @@ func openedWith(t *testing.T, n, required int) *cluster {
 	t.Helper()
 	c := newCluster(t, n)
 	for _, x := range c.nodes {
-		x.o.Required = required
+		x.o.RequiredSlaves = required
 		x.start()
 	}
 	c.until("open", c.nodes[0].isWritable)
@@ -39,7 +39,7 @@ func (c *cluster) isolate(on bool, ids ...int) {
 // configure restarts the node with another ha.required.
 func (n *node) configure(required int) {
 	n.cleanStop()
-	n.o.Required = required
+	n.o.RequiredSlaves = required
 	n.start()
 }
 
@@ -95,7 +95,7 @@ func TestTwoCandidatesOfOneNumber(t *testing.T) {
 		}
 		loser, winner, voter := c.nodes[1], c.nodes[2], c.nodes[4]
 		c.isolate(true, 0, 2)
-		loser.lostPromise = func(addr string, number int64) bool { return number > 3 || number == 3 && addr != voter.o.Address }
+		loser.lostPromise = func(addr string, number int64) bool { return number > 3 || number == 3 && addr != voter.o.OwnAddress }
 		ended := make(chan error, 1)
 		go func() { _, err := loser.m.Promote(t.Context(), false); ended <- err }()
 		c.until("one of five has promised", func() bool { return voter.m.State().Lineage.Promised.Number == 3 })

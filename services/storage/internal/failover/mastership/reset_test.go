@@ -55,7 +55,7 @@ func TestANodeThatStartsAnewDoesNotCountUntilItHasCaughtUp(t *testing.T) {
 
 func TestACandidateThatStartsAnewForTheBestLogIsElected(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := electing(t, 3, func(c *cluster) { c.nodes[2].o.Priority = 0 })
+		c := electing(t, 3, func(c *cluster) { c.nodes[2].o.ElectionPriority = 0 })
 		first := c.leaveBehind()
 		c.nodes[0].kill()
 		c.nodes[1].start()

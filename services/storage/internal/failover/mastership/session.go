@@ -22,7 +22,7 @@ type linkRefusal struct{ err *errdefs.Error }
 func (r *linkRefusal) Error() string { return r.err.Error() }
 func (r *linkRefusal) Unwrap() error { return r.err }
 
-func refusalOf(reason, remedy string) error {
+func newLinkRefusal(reason, remedy string) error {
 	return &linkRefusal{errdefs.New(errdefs.FailedPrecondition, reason, "the link was refused").WithRemedy("%s", remedy)}
 }
 
@@ -52,7 +52,7 @@ func (m *Manager) runFollowSession(ctx context.Context, addr string, why followP
 			return err
 		}
 		own := epoch.SlaveState{
-			Lineage: st.lineage, End: m.log.End(), FirstOffset: m.log.FirstOffset(), FileSize: m.fileSize(), EqualUpTo: compared,
+			Lineage: st.lineage, End: m.log.End(), FirstOffset: m.log.FirstOffset(), FileSize: m.fileSizeOrZero(), EqualUpTo: compared,
 			Copying: why.copiesBestLog, CopySource: why.copySource, Path: st.pathToMaster, FullResync: fullResync,
 		}
 		steps.beginStep("handshake")
@@ -78,32 +78,32 @@ func (m *Manager) runFollowSession(ctx context.Context, addr string, why followP
 			if why.requiresMaster && p.Reason == epoch.ReasonStaleEpoch {
 				steps.discard() // In an ordinary change, a slave that has just promised asks the old master once more.
 			}
-			return refusalOf(p.Reason, p.Remedy)
+			return newLinkRefusal(p.Reason, p.Remedy)
 		case gone:
 			return ErrNoUpstream
 		case p.CompareLogs:
-			steps.beginStep("compare", logRange(p.CompareFrom, p.CompareTo)...)
+			steps.beginStep("compare", logRangeAttributes(p.CompareFrom, p.CompareTo)...)
 			if compared, err = m.compareLogs(ctx, addr, p); err != nil {
 				return err
 			}
 			continue
 		}
-		if err = m.replicate(ctx, addr, fs, own, a, p, steps); !errors.Is(err, errFullResync) {
+		if err = m.applyPlanAndStream(ctx, addr, fs, own, a, p, steps); !errors.Is(err, errFullResync) {
 			return err
 		}
 		fullResync = true
 	}
 }
 
-// replicate carries out the plan and streams. A node that empties its log is incomplete until it has caught up.
-func (m *Manager) replicate(
+// applyPlanAndStream carries out the plan and streams. A node that empties its log is incomplete until it has caught up.
+func (m *Manager) applyPlanAndStream(
 	ctx context.Context, addr string, fs FollowStream, own epoch.SlaveState, a epoch.FollowAnswer, p epoch.FollowPlan,
 	steps *linkTrace,
 ) error {
 	if p.Reset {
 		p.Next = epoch.AfterLogReset(p.Next)
 	}
-	steps.beginPlan(own, p)
+	steps.beginPlanStep(own, p)
 	err := m.applyPlan(ctx, own, a, p)
 	if first := m.log.FirstOffset(); err == nil && first > 0 && first == m.log.End() && m.opts.Seeder != nil {
 		err = m.opts.Seeder.Seed(ctx, addr, first)
@@ -119,8 +119,8 @@ func (m *Manager) replicate(
 	return err
 }
 
-// fileSize is 0 for a log without files.
-func (m *Manager) fileSize() int64 {
+// fileSizeOrZero is 0 for a log without files.
+func (m *Manager) fileSizeOrZero() int64 {
 	if m.log.End() <= m.log.FirstOffset() {
 		return 0
 	}
@@ -135,7 +135,7 @@ func (m *Manager) sendFollow(ctx context.Context, addr string, own epoch.SlaveSt
 	}
 	self := m.peers.BaseRequest
 	req := epoch.FollowRequest{
-		Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, Address: m.opts.Address, DownstreamIDs: below,
+		Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, Address: m.opts.OwnAddress, DownstreamIDs: below,
 		Epochs: l.Epochs, Promised: l.Promised, End: own.End, First: own.OfferedFirst(), FileSize: own.FileSize,
 		AnswersWithProcessID: true,
 		MaxFrame:             m.opts.MaxFrame, AcksAfterFlush: m.opts.SyncFlush, EqualUpTo: own.EqualUpTo, ProcessID: m.processID, SupportsTLS: m.opts.EncryptLinksIfPossible,
@@ -181,7 +181,7 @@ func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.F
 		err := m.log.Rollback(p.RollbackFrom, a.Epochs.Last().Epoch, m.opts.MaxRollbackBytes)
 		switch full := errdefs.ReasonOf(err) == epoch.ReasonRollbackFull; {
 		case full && !m.opts.AllowDataLoss:
-			return refusalOf(epoch.ReasonRollbackFull, fmt.Sprintf("[%d, %d) has to be truncated and does not fit: "+
+			return newLinkRefusal(epoch.ReasonRollbackFull, fmt.Sprintf("[%d, %d) has to be truncated and does not fit: "+
 				"raise ha.rollbackKeep, or make room in rollback/. Only where these bytes may be lost: allowDataLoss",
 				p.RollbackFrom, own.End))
 		case full:
@@ -195,17 +195,17 @@ func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.F
 			return err
 		}
 	}
-	if err := m.truncate(p); err != nil {
+	if err := m.truncateOrResetLog(p); err != nil {
 		return fmt.Errorf("truncate log: %w", err)
 	}
 	if p.Reset && 0 < own.End && own.End < p.NewEnd {
 		m.slog.Warn("the upstream has removed what this log lacks: it starts anew", "end", own.End, "first", p.NewEnd)
-		m.updateUpstream(func(up *Upstream) { up.MissedRange = Gap{own.End, p.NewEnd, time.Now()} }, "")
+		m.updateUpstream(func(up *Upstream) { up.MissedRange = MissedLogRange{own.End, p.NewEnd, time.Now()} }, "")
 	}
 	if (p.Truncate || p.Reset) && own.End > own.FirstOffset {
 		dropped := droppedBytes(own, p, kept)
 		m.slog.Warn("log truncated", "from", own.End, "to", p.NewEnd, "reset", p.Reset, "dropped_bytes", dropped, "upstream_epoch", a.Epochs.Last().Epoch)
-		m.updateUpstream(func(up *Upstream) { up.DroppedBytes += dropped }, "")
+		m.updateUpstream(func(up *Upstream) { up.DiscardedLogBytes += dropped }, "")
 	}
 	return m.send(ctx, linkStarted{p.Next, a.PathToMaster})
 }
@@ -260,13 +260,13 @@ func (m *Manager) compareLogs(ctx context.Context, addr string, p epoch.FollowPl
 		return equal, nil
 	}
 	if !m.opts.AllowDataLoss {
-		return 0, refusalOf(epoch.ReasonUnrelated, "not one record is the same: this folder belongs to another log. "+
+		return 0, newLinkRefusal(epoch.ReasonUnrelated, "not one record is the same: this folder belongs to another log. "+
 			"Start in an empty folder; only where what is here may go, set allowDataLoss")
 	}
 	return epoch.NothingEqual, nil
 }
 
-func (m *Manager) truncate(p epoch.FollowPlan) error {
+func (m *Manager) truncateOrResetLog(p epoch.FollowPlan) error {
 	if p.FileSize > 0 {
 		if err := m.log.Adopt(p.FileSize); err != nil {
 			return err
@@ -286,7 +286,7 @@ func (m *Manager) receiveStream(
 	ctx context.Context, addr string, fs FollowStream, a epoch.FollowAnswer, p epoch.FollowPlan, copying bool,
 	steps *linkTrace,
 ) error {
-	m.linkUp(addr, a)
+	m.recordLinkUp(addr, a)
 	m.slog.Info("following", "upstream", addr, "action", a.Action.String(), "from", m.log.End(), "upstream_end", a.End)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -302,20 +302,20 @@ func (m *Manager) receiveStream(
 	args := replication.StreamArgs{Addr: a.HAAddress, Token: &a.Token, Frame: int(a.FrameSize), TLS: a.RequiresTLS}
 	traceCatchUp := steps.catchUpWatcher(&args, a.End)
 	if copying {
-		return m.pull(ctx, args, traceCatchUp, func(ctx context.Context) {
+		return m.pullStreamWith(ctx, args, traceCatchUp, func(ctx context.Context) {
 			if m.log.Written().Wait(ctx, a.End) == nil {
 				cancel(errCopied)
 			}
 		})
 	}
-	return m.pull(ctx, args,
+	return m.pullStreamWith(ctx, args,
 		func(ctx context.Context) { followReadable(ctx, m.log, learned) },
 		func(ctx context.Context) { m.awaitCatchUpAndSave(ctx, p.Next, p.CatchUpEnd) },
-		m.watchStall, traceCatchUp)
+		m.watchLinkStall, traceCatchUp)
 }
 
-// pull receives the replication stream, and runs the functions of beside meanwhile, until the stream or ctx ends.
-func (m *Manager) pull(ctx context.Context, args replication.StreamArgs, beside ...func(context.Context)) error {
+// pullStreamWith receives the replication stream, and runs the functions of beside meanwhile, until the stream or ctx ends.
+func (m *Manager) pullStreamWith(ctx context.Context, args replication.StreamArgs, beside ...func(context.Context)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	for _, f := range beside {
@@ -341,14 +341,14 @@ func (m *Manager) readControlStream(fs FollowStream, learned *watermark.Mark, pr
 		case epoch.ActionProgress:
 			learned.Advance(a.ReadableEnd)
 			m.updateUpstream(func(up *Upstream) {
-				up.End, up.Readable, up.LastReceive = max(up.End, a.End), max(up.Readable, a.ReadableEnd), time.Now()
-				up.First = a.FirstOffset
+				up.End, up.ReadableEnd, up.LastAnswerAt = max(up.End, a.End), max(up.ReadableEnd, a.ReadableEnd), time.Now()
+				up.FirstOffset = a.FirstOffset
 			}, "")
 			progress(a)
 		case epoch.ActionRevoke, epoch.ActionRefuse:
-			return refusalOf(a.Reason, a.Remedy)
+			return newLinkRefusal(a.Reason, a.Remedy)
 		default:
-			return refusalOf(epoch.ReasonBadAnswer, "run the same version on both nodes")
+			return newLinkRefusal(epoch.ReasonBadAnswer, "run the same version on both nodes")
 		}
 	}
 }
@@ -369,8 +369,8 @@ func (m *Manager) requiredAcksSaver(ctx context.Context, known epoch.RequiredAck
 	}
 }
 
-// watchStall marks the link as stalled in Status while the slave is behind and makes no progress.
-func (m *Manager) watchStall(ctx context.Context) {
+// watchLinkStall marks the link as stalled in Status while the slave is behind and makes no progress.
+func (m *Manager) watchLinkStall(ctx context.Context) {
 	t := time.NewTicker(stallAfter)
 	defer t.Stop()
 	last := m.log.End()

@@ -25,9 +25,9 @@ type SiteController struct {
 	node         localNode
 	opts         Options
 	log          Log
-	links        Links
+	links        SlaveLinks
 	peers        peerSet
-	stateFiles   *statefile.File
+	stateFiles   *statefile.Files
 	slog         *slog.Logger
 	cloneChecker *clonecheck.Registry
 	cloneStatus  *cloneStatus
@@ -39,7 +39,7 @@ type SiteController struct {
 
 	remotes        []*remoteNode // The list does not change after Open.
 	reconcileDue   syncx.Wakeup  // It makes the actor call reconcile.
-	firstCallsDone chan struct{} // It is closed when the first calls to the other site have ended.
+	otherSiteAsked chan struct{} // It is closed when the first calls to the other site have ended.
 
 	// Only the actor uses the following.
 	savedRecord      *statefile.SiteRecord // It is nil while the content of the file is not known.
@@ -50,13 +50,13 @@ type SiteController struct {
 // localNode is what a SiteController needs from the Manager.
 type localNode interface {
 	State() State
-	update(func(*State))
-	send(context.Context, input) error
+	updateState(func(*State))
+	send(context.Context, actorMessage) error
 	drainAndCatchUp(ctx context.Context, addr string, end int64) (release func(), err error)
 	runPromotion(ctx context.Context, s epoch.LeadState, r pollResult, planned bool) error
 
 	// The caller holds the lock.
-	publish()
+	publishPutRefusal()
 	restartElectionTimer()
 
 	// The caller is the actor.
@@ -136,7 +136,7 @@ func (c *SiteController) loadRecord() error {
 	}
 	r.Standby, r.Drill, r.Unlisted = o.IsStandby, o.Drill, r.Unlisted && c.opts.mayBeUnlisted()
 	c.savedRecord, c.role = &saved, siteRole{r.Generation, r.FollowsOtherSite(st.Lineage.Epochs, r.Standby)}
-	c.node.update(func(s *State) { s.site = r })
+	c.node.updateState(func(s *State) { s.site = r })
 	c.initRemotes(r.Replaced)
 	if r.Drill { // Otherwise the node starts on a full disk too, and reconcile saves the record later.
 		return c.saveRecord(r, 0)
@@ -155,9 +155,9 @@ func (c *SiteController) saveRecord(r statefile.SiteRecord, slack time.Duration)
 	c.savedRecord = nil // After a failure the file may hold either record.
 	switch err := c.stateFiles.WriteSite(r); {
 	case errors.Is(err, vfs.ErrNoSpace):
-		return errSiteNotSaved.Wrap(err).WithRemedy("the disk of %s is full: free some space on it", c.opts.Address)
+		return errSiteNotSaved.Wrap(err).WithRemedy("the disk of %s is full: free some space on it", c.opts.OwnAddress)
 	case err != nil:
-		return errSiteNotSaved.Wrap(err).WithRemedy("make the data directory of %s writable", c.opts.Address)
+		return errSiteNotSaved.Wrap(err).WithRemedy("make the data directory of %s writable", c.opts.OwnAddress)
 	}
 	c.savedRecord = &r
 	return nil
@@ -180,7 +180,7 @@ func (c *SiteController) adoptGeneration(site epoch.Site) {
 		return
 	}
 	c.state.site = c.recordWithSite(c.state.site, site)
-	c.node.publish()
+	c.node.publishPutRefusal()
 	c.reconcileDue.Send()
 	if site.Generation > was.Generation {
 		c.state.siteChangedAt = time.Now()
@@ -202,7 +202,7 @@ func (c *SiteController) commitGeneration(site epoch.Site) error {
 	if err := c.saveRecord(c.recordWithSite(c.node.State().site, site), 0); err != nil {
 		return err
 	}
-	c.node.update(func(*State) { c.adoptGeneration(site) })
+	c.node.updateState(func(*State) { c.adoptGeneration(site) })
 	return c.reconcile()
 }
 
@@ -242,7 +242,7 @@ func (c *SiteController) reconcile() error {
 	case role != c.role:
 		c.node.stopTask(errSiteChanged)
 		c.node.dropFollowers(errSiteChanged)
-		c.node.update(func(s *State) { s.Master, s.Upstream.Address = "", "" })
+		c.node.updateState(func(s *State) { s.MasterAddress, s.Upstream.Address = "", "" })
 	case role.followsOtherSite && source.addr != "" && source != c.lastRemoteMaster:
 		c.node.stopTask(errMasterChanged)
 	}
@@ -261,7 +261,7 @@ func (c *SiteController) endOutdatedRole(site epoch.Site, source knownMaster) (e
 		err = c.node.stopWrites(epoch.ReasonSameNode, "stop this process if it runs on a copy of a machine")
 	case !st.Lineage.Role.Master() || !outdated:
 		return nil
-	case c.opts.Failover || replaced:
+	case c.opts.AutoFailover || replaced:
 		err = c.node.stepDown(epoch.AfterStepDown(st.Lineage), errSiteChanged)
 	case st.isLeader:
 		err = c.node.stopWrites(errSiteChanged.Reason, errSiteChanged.Remedy)
@@ -283,11 +283,11 @@ func (c *SiteController) findUpstream(ctx context.Context) (address string, err 
 	st, source := c.node.State(), c.remoteMaster()
 	switch {
 	case st.site.Drill:
-		return "", errDrill.WithRemedy("rehearse the promotion with `tandemctl promote %s --force`", c.opts.Address)
+		return "", errDrill.WithRemedy("rehearse the promotion with `tandemctl promote %s --force`", c.opts.OwnAddress)
 	case !c.opts.Sites.hasStandby():
-		return "", refusalOf(epoch.ReasonFenced, remedyUnknownStandby)
+		return "", newLinkRefusal(epoch.ReasonFenced, remedyUnknownStandby)
 	case !st.site.FollowsOtherSite(st.Lineage.Epochs, st.site.Standby):
-		return "", refusalOf(epoch.ReasonFenced, fencedRemedy(c.opts.Address, st.site.Standby))
+		return "", newLinkRefusal(epoch.ReasonFenced, fencedRemedy(c.opts.OwnAddress, st.site.Standby))
 	case source.addr == "" || st.Role.Master():
 		return "", ErrNoUpstream.WithRemedy("%s", c.silentSiteRemedy())
 	}

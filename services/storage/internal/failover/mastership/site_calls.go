@@ -41,7 +41,7 @@ func (r *remoteNode) responds() bool { return time.Since(r.answeredAt) < remoteA
 
 // copyProgress measures replication lag as a time, from the local clock and samples of the ends of both logs.
 type copyProgress struct {
-	sampleEnd             int64
+	sampledSourceEnd      int64
 	sampledAt, caughtUpAt time.Time
 }
 
@@ -50,29 +50,29 @@ func (p *copyProgress) observe(at time.Time, source, copied int64) time.Time {
 	switch {
 	case copied >= source:
 		*p = copyProgress{source, at, at}
-	case copied >= p.sampleEnd:
+	case copied >= p.sampledSourceEnd:
 		*p = copyProgress{source, at, p.sampledAt}
-	case source < p.sampleEnd: // The source was truncated.
-		p.sampleEnd, p.sampledAt = source, at
+	case source < p.sampledSourceEnd: // The source was truncated.
+		p.sampledSourceEnd, p.sampledAt = source, at
 	}
 	return p.caughtUpAt
 }
 
 // initRemotes lists the other site, and the replaced nodes that no other part of this package calls.
 func (c *SiteController) initRemotes(replaced []string) {
-	known := slices.Concat(c.opts.Sites.Remotes, c.opts.Peers, []string{c.opts.Address, c.opts.MasterAddress})
+	known := slices.Concat(c.opts.Sites.Remotes, c.opts.Peers, []string{c.opts.OwnAddress, c.opts.MasterAddress})
 	for _, address := range slices.Concat(c.opts.Sites.Remotes, without(replaced, known...)) {
 		if !c.opts.Sites.Drill {
 			c.remotes = append(c.remotes, &remoteNode{address: address, callDue: syncx.NewWakeup()})
 		}
 	}
 	if len(c.opts.Sites.Remotes) == 0 {
-		close(c.firstCallsDone)
+		close(c.otherSiteAsked)
 	}
 }
 
-// isRemote reports whether a slave is of the other site, and therefore confirms nothing.
-func (c *SiteController) isRemote(address string) bool {
+// isConfiguredRemote reports whether a slave is of the other site, and therefore confirms nothing.
+func (c *SiteController) isConfiguredRemote(address string) bool {
 	return slices.Contains(c.opts.Sites.Remotes, address)
 }
 
@@ -81,7 +81,7 @@ func (c *SiteController) isCrossSite(address string) bool {
 }
 
 // hasAskedOtherSite reports whether the first calls to the other site have ended.
-func (c *SiteController) hasAskedOtherSite() bool { return syncx.IsClosed(c.firstCallsDone) }
+func (c *SiteController) hasAskedOtherSite() bool { return syncx.IsClosed(c.otherSiteAsked) }
 
 // siteReportingPeers exchanges a SiteReport in each Promise, so that a request for a vote also passes on a fence.
 type siteReportingPeers struct {
@@ -98,19 +98,19 @@ func (p siteReportingPeers) Promise(ctx context.Context, addr string, r epoch.Pr
 	c.mu.Unlock()
 	r.Site.SwitchEpoch, r.Site.SwitchEnd, r.ToOtherSite = asked.SwitchEpoch, asked.SwitchEnd, hasLeft || r.Site.CrossSite
 	if hasLeft && r.Epoch.Number > 0 { // Nodes that promised this epoch would hold their elections in its generation.
-		if h, err := p.Promise(ctx, addr, c.listingRequest()); err != nil || h.DoesNotList(c.opts.NodeID) {
+		if h, err := p.Promise(ctx, addr, c.listedCheckRequest()); err != nil || h.DoesNotList(c.opts.NodeID) {
 			return epoch.PeerState{}, cmp.Or(err, errNotListed)
 		}
 	}
 	h, err := p.Peers.Promise(ctx, addr, r)
 	if err == nil && h.Site.Address != "" {
-		c.applyReport(h.Site, c.isConfigured(addr))
+		c.applyReport(h.Site, c.isPeerOrRemote(addr))
 	}
 	return h, err
 }
 
-func (c *SiteController) isConfigured(address string) bool {
-	return c.isRemote(address) || slices.Contains(c.opts.Peers, address)
+func (c *SiteController) isPeerOrRemote(address string) bool {
+	return c.isConfiguredRemote(address) || slices.Contains(c.opts.Peers, address)
 }
 
 // reportFor returns what this node tells the one at an address, which may be nothing. c.mu is held.
@@ -120,13 +120,13 @@ func (c *SiteController) reportFor(to string) epoch.SiteReport {
 		return epoch.SiteReport{}
 	}
 	n := epoch.SiteReport{
-		Site: s.site.Site, Address: c.opts.Address, LogID: s.Lineage.Epochs.First().ID, CrossSite: crosses,
+		Site: s.site.Site, Address: c.opts.OwnAddress, LogID: s.Lineage.Epochs.First().ID, CrossSite: crosses,
 		CopyObstacle: s.Upstream.Reason, HasArchive: o.HasArchive,
 	}
-	if crosses && !c.isRemote(to) { // The generation of a later standby does not belong to the replaced nodes.
+	if crosses && !c.isConfiguredRemote(to) { // The generation of a later standby does not belong to the replaced nodes.
 		n.Elsewhere, n.Joined = false, false
 	}
-	if s.cannotSave && n.CopyObstacle != epoch.ReasonFenced {
+	if s.diskProbeFailed && n.CopyObstacle != epoch.ReasonFenced {
 		n.CopyObstacle = epoch.ReasonCannotSave
 	}
 	if n.CopyObstacle == "" && o.ConfigSyncProblem != nil {
@@ -160,7 +160,7 @@ func (c *SiteController) receiveReport(ctx context.Context, r epoch.PromiseReque
 	if err := c.checkRemoteNotClone(ctx, r); err != nil {
 		return err
 	}
-	c.applyReport(n, c.isConfigured(n.Address))
+	c.applyReport(n, c.isPeerOrRemote(n.Address))
 	if n.SwitchEpoch == 0 && r.Epoch.Number == 0 && (!n.CrossSite || n.Elsewhere || c.opts.Sites.IsStandby) {
 		return nil
 	}
@@ -192,7 +192,7 @@ func (c *SiteController) watchOtherSite(ctx context.Context) {
 	}
 	if len(c.opts.Sites.Remotes) > 0 {
 		first.Wait()
-		close(c.firstCallsDone)
+		close(c.otherSiteAsked)
 	}
 	var listing listedCheckState
 	for backoff.Sleep(ctx, remoteInterval) {
@@ -223,7 +223,7 @@ func (c *SiteController) askRemote(ctx context.Context, r *remoteNode) (epoch.Pe
 	last := st.Lineage.Epochs.Last().Key()
 	if req.FirstEpoch = st.Lineage.Epochs.First(); st.isLeader && slices.Contains(st.site.Replaced, r.address) {
 		promotion := epochs.GenerationFloor(epochs.GenerationOf(last.Number))
-		req.Claim = epoch.NewMasterClaim(st.Lineage, c.claimedEnd(st), promotion, c.opts.Address, true)
+		req.Claim = epoch.NewMasterClaim(st.Lineage, c.claimedEnd(st), promotion, c.opts.OwnAddress, true)
 	}
 	call, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
@@ -298,7 +298,7 @@ func (c *SiteController) remoteMaster() (found knownMaster) {
 
 // checkRemoteNotClone refuses a copy of a machine of the other site, which must neither serve nor fence a node.
 func (c *SiteController) checkRemoteNotClone(ctx context.Context, r epoch.PromiseRequest) error {
-	if !c.isRemote(r.Site.Address) {
+	if !c.isConfiguredRemote(r.Site.Address) {
 		return nil
 	}
 	caller := clonecheck.Caller{
@@ -315,5 +315,5 @@ func (c *SiteController) checkRemoteNotClone(ctx context.Context, r epoch.Promis
 func (c *SiteController) isRefusedByOtherSite() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.peers.Size() == 1 && c.cloneStatus.refusal() != nil && !slices.ContainsFunc(c.remotes, (*remoteNode).responds)
+	return c.peers.GroupSize() == 1 && c.cloneStatus.refusal() != nil && !slices.ContainsFunc(c.remotes, (*remoteNode).responds)
 }

@@ -48,7 +48,7 @@ type SiteChangeResult struct {
 	Unchanged  bool  // There was nothing to do.
 }
 
-func notChanged(reason, remedy string, args ...any) error {
+func siteNotChangedError(reason, remedy string, args ...any) error {
 	return ErrSiteNotChanged.With("reason", reason).WithRemedy(remedy, args...)
 }
 
@@ -98,18 +98,18 @@ func (c *SiteController) admitPromotion(ctx context.Context, force, depose bool)
 		return nil
 	case !site.Standby:
 		return refusal.WithRemedy("the standby has taken over. `tandemctl standby switch %[1]s` moves the master back. "+
-			"Only if the standby is lost for good: `tandemctl standby unfence %[1]s`", c.opts.Address)
+			"Only if the standby is lost for good: `tandemctl standby unfence %[1]s`", c.opts.OwnAddress)
 	case !force:
 		return refusal.WithRemedy("this node is the standby. `tandemctl standby switch %s` makes it the master without "+
-			"a loss. Only if the other site is lost: add --force", c.opts.Address)
+			"a loss. Only if the other site is lost: add --force", c.opts.OwnAddress)
 	case len(st.Lineage.Epochs) == 0:
 		return ErrNotPromoted.With("reason", "NO_COPY").WithRemedy(remedyNoCopy)
 	}
 	return c.forceGeneration(ctx, ErrNotPromoted, depose)
 }
 
-// changeSite runs an operator's command in a span. Only one such command or promotion runs at a time.
-func (c *SiteController) changeSite(
+// runSiteCommand runs an operator's command in a span. Only one such command or promotion runs at a time.
+func (c *SiteController) runSiteCommand(
 	ctx context.Context, name string, change func(context.Context) (SiteChangeResult, error),
 ) (done SiteChangeResult, err error) {
 	ctx, span := tracing.StartEvent(ctx, c.opts.Tracer, name, trace.WithAttributes(c.opts.nodeAttribute()))
@@ -120,10 +120,10 @@ func (c *SiteController) changeSite(
 	case !c.opts.Sites.hasStandby() && c.node.State().site.Generation == 0:
 		return done, ErrNoStandby
 	case !c.opts.Sites.hasStandby() &&
-		(c.node.State().site.Unlisted || c.peers.Size() == 1 && c.opts.MasterAddress != ""):
-		return done, notChanged(epoch.ReasonNotListed, "the broker group does not list this slave: name one of its nodes")
+		(c.node.State().site.Unlisted || c.peers.GroupSize() == 1 && c.opts.MasterAddress != ""):
+		return done, siteNotChangedError(epoch.ReasonNotListed, "the broker group does not list this slave: name one of its nodes")
 	case !c.promoting.CompareAndSwap(false, true):
-		return done, notChanged("PROMOTION_RUNNING", "wait until the change that runs has ended, and repeat the command")
+		return done, siteNotChangedError("PROMOTION_RUNNING", "wait until the change that runs has ended, and repeat the command")
 	}
 	defer c.reconcileDue.Send() // An unused generation goes back to the other site.
 	defer c.promoting.Store(false)
@@ -135,10 +135,10 @@ func (c *SiteController) changeSite(
 
 // Unfence lets this node's site serve again with the data that it has.
 func (c *SiteController) Unfence(ctx context.Context, depose bool) (SiteChangeResult, error) {
-	return c.changeSite(ctx, "lift fence", func(ctx context.Context) (SiteChangeResult, error) {
+	return c.runSiteCommand(ctx, "lift fence", func(ctx context.Context) (SiteChangeResult, error) {
 		fenced := c.node.State().site.Elsewhere
 		if c.opts.Sites.IsStandby {
-			return SiteChangeResult{}, notChanged("OTHER_SITE", "this node is the standby: name one of the group's nodes")
+			return SiteChangeResult{}, siteNotChangedError("OTHER_SITE", "this node is the standby: name one of the group's nodes")
 		}
 		if fenced {
 			if err := c.forceGeneration(ctx, ErrSiteNotChanged, depose); err != nil {
@@ -153,25 +153,25 @@ func (c *SiteController) Unfence(ctx context.Context, depose bool) (SiteChangeRe
 
 // Rejoin lets this node's site give up its own history, and returns when the node follows the other site's master.
 func (c *SiteController) Rejoin(ctx context.Context) (SiteChangeResult, error) {
-	return c.changeSite(ctx, "rejoin", func(ctx context.Context) (SiteChangeResult, error) {
+	return c.runSiteCommand(ctx, "rejoin", func(ctx context.Context) (SiteChangeResult, error) {
 		st := c.node.State()
 		if !st.site.Elsewhere {
-			return SiteChangeResult{}, notChanged("NOT_FENCED", "this node's site may serve: name a node of the fenced site")
+			return SiteChangeResult{}, siteNotChangedError("NOT_FENCED", "this node's site may serve: name a node of the fenced site")
 		}
 		var source pollResult
-		err := retryUntil(ctx, prepareDeadline(ctx), func() (err error) {
+		err := retryUntil(ctx, preparationDeadline(ctx), func() (err error) {
 			source, err = c.joinOtherSite(ctx)
 			return err
 		})
-		return SiteChangeResult{Master: source.Master(), Unchanged: !st.site.Fences(st.Lineage.Epochs)}, err
+		return SiteChangeResult{Master: source.MasterAddress(), Unchanged: !st.site.Fences(st.Lineage.Epochs)}, err
 	})
 }
 
 // Switch makes this node the master in place of the other site's master, which loses nothing.
 func (c *SiteController) Switch(ctx context.Context) (SiteChangeResult, error) {
-	return c.changeSite(ctx, "switch site", func(ctx context.Context) (SiteChangeResult, error) {
+	return c.runSiteCommand(ctx, "switch site", func(ctx context.Context) (SiteChangeResult, error) {
 		var source pollResult
-		err := retryUntil(ctx, prepareDeadline(ctx), func() (err error) {
+		err := retryUntil(ctx, preparationDeadline(ctx), func() (err error) {
 			if source = (pollResult{}); c.node.State().site.Elsewhere {
 				source, err = c.prepareSwitch(ctx)
 			}
@@ -181,17 +181,17 @@ func (c *SiteController) Switch(ctx context.Context) (SiteChangeResult, error) {
 		case err != nil:
 			return SiteChangeResult{}, err
 		case len(source.Addresses) > 0:
-			return SiteChangeResult{Master: c.opts.Address}, c.takeOverFrom(ctx, source.Addresses[0], source.Peers[0])
+			return SiteChangeResult{Master: c.opts.OwnAddress}, c.takeOverFrom(ctx, source.Addresses[0], source.Peers[0])
 		case st.site.Standby && st.site.IsSwitchPending(st.Lineage):
-			return SiteChangeResult{}, notChanged(errSiteChanged.Reason, "an earlier switch is unfinished: repeat the command. "+
+			return SiteChangeResult{}, siteNotChangedError(errSiteChanged.Reason, "an earlier switch is unfinished: repeat the command. "+
 				"If this standby runs on an older copy of its folder, use `tandemctl standby unfence` on a node")
 		}
 		return c.ensureMaster(ctx)
 	})
 }
 
-// prepareDeadline leaves a third of the caller's time for the change itself.
-func prepareDeadline(ctx context.Context) time.Time {
+// preparationDeadline leaves a third of the caller's time for the change itself.
+func preparationDeadline(ctx context.Context) time.Time {
 	if deadline, ok := ctx.Deadline(); ok {
 		return deadline.Add(-time.Until(deadline) / 3)
 	}
@@ -222,14 +222,14 @@ func (c *SiteController) joinOtherSite(ctx context.Context) (pollResult, error) 
 		if c.standbyHasLostData() {
 			reason = reasonLostData
 		}
-		return r, notChanged(reason, "%s", c.silentSiteRemedy())
+		return r, siteNotChangedError(reason, "%s", c.silentSiteRemedy())
 	}
 	if err := c.node.send(ctx, siteCall{joinOtherSite: true}); err != nil {
 		return r, err
 	}
 	st := c.node.State()
 	if st.upstreamID == epoch.None || st.Lineage.Epochs.Last().Key() != r.Peers[0].Epochs.Last().Key() {
-		return r, notChanged(cmp.Or(st.Upstream.Reason, epoch.ReasonNotFollowing), "this node does not follow %s yet: %s",
+		return r, siteNotChangedError(cmp.Or(st.Upstream.Reason, epoch.ReasonNotFollowing), "this node does not follow %s yet: %s",
 			r.Addresses[0], cmp.Or(st.Upstream.Remedy, "repeat the command"))
 	}
 	return r, nil
@@ -241,22 +241,22 @@ func (c *SiteController) prepareSwitch(ctx context.Context) (pollResult, error) 
 	if err != nil {
 		return r, err
 	}
-	tables := c.settledConfigSync(ctx)
+	tables := c.awaitTablesCaughtUp(ctx)
 	st, source := c.node.State(), r.Peers[0]
 	needed := epoch.FencedNodesNeeded(source, len(c.opts.Sites.Remotes))
 	knowsStandby := func(h epoch.PeerState) bool { return h.Site.Address != "" }
 	switch {
 	case !knowsStandby(source):
-		return r, notChanged(reasonKeyMissing, "%s: %s", r.Addresses[0], remedyKeyMissing)
+		return r, siteNotChangedError(reasonKeyMissing, "%s: %s", r.Addresses[0], remedyKeyMissing)
 	case source.Site.HasArchive && !c.opts.Sites.HasArchive:
-		return r, notChanged(reasonArchiveDiffers, remedyArchiveDiffers)
+		return r, siteNotChangedError(reasonArchiveDiffers, remedyArchiveDiffers)
 	case !st.Lineage.Complete() || time.Since(st.site.CurrentAt) > maxSwitchLag:
-		return r, notChanged(ErrBehind.Reason, "this node lacks %d bytes: repeat the command when it has caught up",
+		return r, siteNotChangedError(ErrBehind.Reason, "this node lacks %d bytes: repeat the command when it has caught up",
 			max(0, source.End-c.log.End()))
 	case tables.State == epoch.SyncDown || tables.TablesBehind:
-		return r, notChanged(epoch.ReasonNoTables, "start the config sync nodes of both sites, and let them catch up")
+		return r, siteNotChangedError(epoch.ReasonNoTables, "start the config sync nodes of both sites, and let them catch up")
 	case len(c.askOtherSite(ctx, needed, knowsStandby).Addresses) < needed:
-		return r, notChanged(epoch.ReasonNotEnoughNodes, "%d nodes of the other site must respond and know the standby",
+		return r, siteNotChangedError(epoch.ReasonNotEnoughNodes, "%d nodes of the other site must respond and know the standby",
 			needed)
 	}
 	_, err = c.awaitPeersCaughtUp(ctx, source.End)
@@ -265,7 +265,7 @@ func (c *SiteController) prepareSwitch(ctx context.Context) (pollResult, error) 
 
 // awaitPeersCaughtUp waits briefly until enough peers have this node's log up to end, and returns their states.
 func (c *SiteController) awaitPeersCaughtUp(ctx context.Context, end int64) (r pollResult, err error) {
-	needed := epoch.CopiesNeeded(c.peers.Size(), c.opts.requiredAcks())
+	needed := epoch.CopiesNeeded(c.peers.GroupSize(), c.opts.requiredAcks())
 	last := c.node.State().Lineage.Epochs.Last().Key()
 	if needed == 0 {
 		return r, nil
@@ -285,7 +285,7 @@ func (c *SiteController) awaitPeersCaughtUp(ctx context.Context, end int64) (r p
 		if enough(r) {
 			return nil
 		}
-		return notChanged(epoch.ReasonNotEnoughNodes, "%d nodes of this site must have caught up with the standby%s",
+		return siteNotChangedError(epoch.ReasonNotEnoughNodes, "%d nodes of this site must have caught up with the standby%s",
 			needed+1, r.SilentPeersText())
 	})
 	return r, err
@@ -295,7 +295,7 @@ func (c *SiteController) awaitPeersCaughtUp(ctx context.Context, end int64) (r p
 func (c *SiteController) takeOverFrom(ctx context.Context, addr string, source epoch.PeerState) error {
 	release, err := c.node.drainAndCatchUp(ctx, addr, source.End)
 	if err != nil {
-		return notChanged(reasonOf(err), "%s has not handed over: repeat the command when this node is in sync", addr)
+		return siteNotChangedError(reasonOf(err), "%s has not handed over: repeat the command when this node is in sync", addr)
 	}
 	defer release()
 	last, end := c.node.State().Lineage.Epochs.Last().Key(), c.log.End()
@@ -319,7 +319,7 @@ func (c *SiteController) fenceOtherSite(
 ) (err error) {
 	ctx, span := c.opts.startStepSpan(ctx, "fence other site", trace.WithAttributes(tracing.Server(addr)...))
 	defer func() { tracing.End(span, err) }()
-	c.node.update(func(s *State) { s.site.Asked = s.site.NextGeneration(s.Lineage, true).Generation })
+	c.node.updateState(func(s *State) { s.site.Asked = s.site.NextGeneration(s.Lineage, true).Generation })
 	if err := c.node.send(ctx, siteCall{}); err != nil {
 		return err
 	}
@@ -335,16 +335,16 @@ func (c *SiteController) fenceOtherSite(
 	if e := errdefs.As(refusal); site.Elsewhere && e != nil && e.Reason == epoch.ReasonCannotSave {
 		remedy := "the master cannot save the switch; " + e.Remedy + ", and repeat the command"
 		if !site.Standby {
-			remedy += ". Or stop the standby, and give up what only it has: `tandemctl standby unfence " + c.opts.Address + "`"
+			remedy += ". Or stop the standby, and give up what only it has: `tandemctl standby unfence " + c.opts.OwnAddress + "`"
 		}
-		return notChanged(e.Reason, "%s", remedy)
+		return siteNotChangedError(e.Reason, "%s", remedy)
 	}
 	isFenced := func(h epoch.PeerState) bool {
 		hasNoMore := h.Promised.Number > 0 && h.HighestEpoch().Number <= last.Number
 		return h.Site.Elsewhere && h.Site.Generation == site.Generation && hasNoMore
 	}
 	if site.Elsewhere || needed > 1 && len(c.askOtherSite(ctx, needed, isFenced).Addresses) < needed {
-		return notChanged("FENCE_NOT_CONFIRMED", "the other site has not confirmed the switch. One site serves as soon "+
+		return siteNotChangedError("FENCE_NOT_CONFIRMED", "the other site has not confirmed the switch. One site serves as soon "+
 			"as the sites reach each other: see `tandemctl status`, and repeat the command")
 	}
 	return nil
@@ -355,15 +355,15 @@ func (c *SiteController) ensureMaster(ctx context.Context) (SiteChangeResult, er
 	r := c.peers.Poll(ctx)
 	switch st, i := c.node.State(), r.masterIndex(); {
 	case st.isLeader:
-		return SiteChangeResult{Master: c.opts.Address, Unchanged: true}, nil
+		return SiteChangeResult{Master: c.opts.OwnAddress, Unchanged: true}, nil
 	case i >= 0 && !st.site.Outdates(r.Peers[i].Epochs):
 		return SiteChangeResult{Master: r.Addresses[i], Unchanged: true}, nil
-	case c.opts.requiredAcks() == 0 && c.peers.Size() > 1 && !st.Role.Master() && !st.site.Outdates(st.Lineage.Epochs):
+	case c.opts.requiredAcks() == 0 && c.peers.GroupSize() > 1 && !st.Role.Master() && !st.site.Outdates(st.Lineage.Epochs):
 		// An asynchronous master that is only cut off would go on beside this node.
-		return SiteChangeResult{}, notChanged(ErrNoUpstream.Reason, "this site serves already, but its master does not "+
+		return SiteChangeResult{}, siteNotChangedError(ErrNoUpstream.Reason, "this site serves already, but its master does not "+
 			"respond to this node: see `tandemctl status`%s", r.SilentPeersText())
 	}
-	return SiteChangeResult{Master: c.opts.Address}, c.promoteWithinSite(ctx, r, false)
+	return SiteChangeResult{Master: c.opts.OwnAddress}, c.promoteWithinSite(ctx, r, false)
 }
 
 // promoteWithinSite promotes this node among its peers, whose states r has.
@@ -390,22 +390,22 @@ func (c *SiteController) peerTimeout() time.Duration {
 	return callTimeout
 }
 
-// maxHoldTime returns for how long puts are held back for the node with this id.
-func (c *SiteController) maxHoldTime(id int64) time.Duration {
+// maxPutHoldTime returns for how long puts are held back for the node with this id.
+func (c *SiteController) maxPutHoldTime(id int64) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, r := range c.remotes {
-		if r.responds() && r.state.NodeID == id && c.isRemote(r.address) {
+		if r.responds() && r.state.NodeID == id && c.isConfiguredRemote(r.address) {
 			return min(c.opts.MaxPutHoldTime, maxSwitchHold)
 		}
 	}
 	return c.opts.MaxPutHoldTime
 }
 
-// settledConfigSync returns the state of the config sync node, after a short wait if it lacks committed changes.
-func (c *SiteController) settledConfigSync(ctx context.Context) epoch.ConfigSync {
+// awaitTablesCaughtUp returns the state of the config sync node, after a short wait if it lacks committed changes.
+func (c *SiteController) awaitTablesCaughtUp(ctx context.Context) epoch.ConfigSync {
 	for deadline := time.Now().Add(tablesWait); ; {
-		s := c.opts.ConfigSync()
+		s := c.opts.ConfigSyncState()
 		if !s.TablesBehind || time.Now().After(deadline) || !backoff.Sleep(ctx, versionPollPause) {
 			return s
 		}

@@ -48,20 +48,20 @@ func notListedRemedy(nodes []string) string {
 
 // mayBeStandby is false with ha.failover, where a master confirms nothing without its peers. It is also false for a
 // node that is configured as a master: if a group does not list that node, the group has dropped it.
-func (o Options) mayBeStandby() bool { return !o.Failover && !o.Role.Master() }
+func (o Options) mayBeStandby() bool { return !o.AutoFailover && !o.ConfiguredRole.Master() }
 
-// loadPromotion reads what savePromotion has saved. Without it the node claims its last epoch.
-func (c *SiteController) loadPromotion() {
+// loadPromotionEpoch reads what savePromotionEpoch has saved. Without it the node claims its last epoch.
+func (c *SiteController) loadPromotionEpoch() {
 	number, err := c.stateFiles.ReadPromotionEpoch()
 	if err != nil {
 		c.slog.Warn("the epoch of the last promotion is not known", "error", err)
 	}
-	c.node.update(func(s *State) { s.promotionEpoch = number })
+	c.node.updateState(func(s *State) { s.promotionEpoch = number })
 }
 
-// savePromotion saves with which epoch this node has become master, before it begins the epoch next. restarts says
+// savePromotionEpoch saves with which epoch this node has become master, before it begins the epoch next. restarts says
 // that the node was the master of the last epoch too, and that no operator promotes it.
-func (c *SiteController) savePromotion(next epochs.Key, restarts bool) error {
+func (c *SiteController) savePromotionEpoch(next epochs.Key, restarts bool) error {
 	st := c.node.State()
 	was, number := st.promotionEpoch, next.Number
 	if restarts {
@@ -73,17 +73,17 @@ func (c *SiteController) savePromotion(next epochs.Key, restarts bool) error {
 	if err := c.stateFiles.WritePromotionEpoch(number); err != nil {
 		return err
 	}
-	c.node.update(func(s *State) { s.promotionEpoch = number })
+	c.node.updateState(func(s *State) { s.promotionEpoch = number })
 	return nil
 }
 
-// peersWithClaim returns the peer set, with this node's MasterClaim in its requests if it may be a promoted standby.
-func (c *SiteController) peersWithClaim() peerSet {
+// peerSetSendingClaim returns the peer set, with this node's MasterClaim in its requests if it may be a promoted standby.
+func (c *SiteController) peerSetSendingClaim() peerSet {
 	set := c.peers
 	if st := c.node.State(); c.opts.mayBeStandby() && st.Role.Master() {
 		confirms := st.isLeader && c.links.InSync() >= c.opts.requiredAcks()
 		set.BaseRequest.Claim = epoch.NewMasterClaim(st.Lineage, c.claimedEnd(st), st.promotionEpoch,
-			c.opts.Address, confirms)
+			c.opts.OwnAddress, confirms)
 		set.BaseRequest.FirstEpoch = st.Lineage.Epochs.First()
 	}
 	return set
@@ -103,10 +103,10 @@ func (c *SiteController) observeClaim(ctx context.Context, r epoch.PromiseReques
 	own, claim := c.node.State().Lineage, r.Claim
 	switch {
 	case claim.Address == "" || !epoch.ClaimApplies(own, r):
-	case c.peers.Size() == 1: // a lone slave is in no group; a promotion replaces a master by a promise
+	case c.peers.GroupSize() == 1: // a lone slave is in no group; a promotion replaces a master by a promise
 		unlisted = own.Role.Master() && claim.Epoch.Number > 0
 	case own.Role.Master() || claim.Address != c.opts.MasterAddress:
-		unlisted = !c.peers.Has(ctx, claim.Address, r.NodeID)
+		unlisted = !c.peers.IsMember(ctx, claim.Address, r.NodeID)
 	}
 	if unlisted && claim.ConfirmsPuts {
 		c.recordDivergentMaster(claim.Address, true)
@@ -115,7 +115,7 @@ func (c *SiteController) observeClaim(ctx context.Context, r epoch.PromiseReques
 }
 
 func (c *SiteController) recordDivergentMaster(address string, called bool) {
-	c.node.update(func(s *State) {
+	c.node.updateState(func(s *State) {
 		if s.divergentMaster.address == "" {
 			c.slog.Warn("a master outside of ha.peers confirms puts", "address", address)
 		}
@@ -128,7 +128,7 @@ func (c *SiteController) recordDivergentMaster(address string, called bool) {
 // learnDivergentMasters records the divergent masters that the peers report, as one may call only a single peer.
 func (c *SiteController) learnDivergentMasters(states []epoch.PeerState) {
 	for _, h := range states {
-		if h.DivergentMaster != "" && h.DivergentMaster != c.opts.Address {
+		if h.DivergentMaster != "" && h.DivergentMaster != c.opts.OwnAddress {
 			c.recordDivergentMaster(h.DivergentMaster, false)
 		}
 	}
@@ -137,24 +137,24 @@ func (c *SiteController) learnDivergentMasters(states []epoch.PeerState) {
 // runMasterClaims forgets a silent divergent master, and calls the group that this master has left, until ctx ends.
 func (c *SiteController) runMasterClaims(ctx context.Context) {
 	for {
-		c.node.update(func(s *State) {
+		c.node.updateState(func(s *State) {
 			if s.divergentMaster.address != "" && time.Since(s.divergentMaster.learnedAt) > divergentMasterTTL {
 				c.slog.Info("the master outside of ha.peers is gone", "address", s.divergentMaster.address)
 				s.divergentMaster = divergentMaster{}
 			}
 		})
-		c.notifyOldUpstream(ctx)
+		c.sendClaimToOldUpstream(ctx)
 		if !backoff.Sleep(ctx, claimInterval) {
 			return
 		}
 	}
 }
 
-// notifyOldUpstream makes the claim of a promoted slave to the node that it has followed.
-func (c *SiteController) notifyOldUpstream(ctx context.Context) {
+// sendClaimToOldUpstream makes the claim of a promoted slave to the node that it has followed.
+func (c *SiteController) sendClaimToOldUpstream(ctx context.Context) {
 	var omits []string
-	if st := c.node.State(); st.isLeader && !c.opts.Role.Master() {
-		switch h, ok := c.askUpstream(ctx, c.peersWithClaim()); {
+	if st := c.node.State(); st.isLeader && !c.opts.ConfiguredRole.Master() {
+		switch h, ok := c.askUpstream(ctx, c.peerSetSendingClaim()); {
 		case !ok:
 		case h.WritableMaster && h.Epochs.Has(st.Lineage.Epochs.Last().Key()): // That node has replaced this one by force.
 			c.recordDivergentMaster(c.opts.MasterAddress, false)
@@ -162,7 +162,7 @@ func (c *SiteController) notifyOldUpstream(ctx context.Context) {
 			omits = []string{c.opts.MasterAddress}
 		}
 	}
-	c.node.update(func(s *State) { s.unlistedByUpstream = omits })
+	c.node.updateState(func(s *State) { s.unlistedByUpstream = omits })
 }
 
 // askUpstream returns the state of the node at master.address, if that responds, has this log and is none of ha.peers.
@@ -174,7 +174,7 @@ func (c *SiteController) askUpstream(ctx context.Context, set peerSet) (h epoch.
 	ctx, cancel := context.WithTimeout(ctx, set.Timeout)
 	defer cancel()
 	h, err := set.Promise(ctx, addr, set.BaseRequest)
-	_, peer := set.SeenIDs.Load(h.NodeID)
+	_, peer := set.SeenNodeIDs.Load(h.NodeID)
 	return h, err == nil && !peer && h.Epochs.First() == c.node.State().Lineage.Epochs.First()
 }
 
@@ -186,10 +186,10 @@ func (c *SiteController) checkListed(ctx context.Context, r pollResult) error {
 			return ErrNotPromoted.With("reason", epoch.ReasonNotListed).WithRemedy("ha.peers of %s lack this node, so "+
 				"the group would not follow it: add %s to ha.peers of all nodes, and restart them. If they list it "+
 				"by another address, it has not responded there in time: make it reachable, and promote again%s",
-				r.Addresses[i], c.opts.Address, orForce)
+				r.Addresses[i], c.opts.OwnAddress, orForce)
 		}
 	}
-	if r.Master() != "" {
+	if r.MasterAddress() != "" {
 		return nil
 	}
 	if h, ok := c.askUpstream(ctx, c.peers); ok && (h.WritableMaster || c.node.State().upstreamID == h.NodeID) {

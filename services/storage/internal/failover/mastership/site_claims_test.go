@@ -24,11 +24,11 @@ func withStandbys(t *testing.T, f func(t *testing.T, c *cluster, standby *node))
 				bubble(t, func(t *testing.T) {
 					c := newCluster(t, 5)
 					for i, n := range c.nodes[:3] {
-						n.o.Peers, n.o.Failover, n.o.Priority = n.o.Peers[:2], failover, 3-i
+						n.o.Peers, n.o.AutoFailover, n.o.ElectionPriority = n.o.Peers[:2], failover, 3-i
 						n.start()
 					}
 					standby := c.nodes[3]
-					standby.o.MasterRole, standby.o.Required = epoch.RoleAsyncMaster, 0
+					standby.o.MasterRole, standby.o.RequiredSlaves = epoch.RoleAsyncMaster, 0
 					configure(standby)
 					standby.start()
 					if slices.Contains(standby.o.Peers, "4") {
@@ -126,10 +126,10 @@ func TestAMasterThatWasTakenOffTheListDoesNotStopTheGroup(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				c := newCluster(t, 3)
 				for _, n := range c.nodes {
-					n.o.MasterRole, n.o.Required = epoch.RoleAsyncMaster, 0
+					n.o.MasterRole, n.o.RequiredSlaves = epoch.RoleAsyncMaster, 0
 				}
 				old := c.nodes[0]
-				old.o.Role = epoch.RoleAsyncMaster
+				old.o.ConfiguredRole = epoch.RoleAsyncMaster
 				each("012", (*node).start)(c)
 				c.until("the slaves follow", func() bool { return old.isWritable() && old.links.InSync() >= 2 })
 				old.put("a|")

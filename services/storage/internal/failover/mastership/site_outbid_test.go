@@ -25,7 +25,7 @@ func TestTheNextEpochExceedsOneThatOnlyTheStandbyKnows(t *testing.T) {
 				if a := c.ask(master, request); a.Action != epoch.ActionRefuse {
 					t.Fatalf("the standby may follow: %+v", a)
 				}
-				if !master.o.Failover {
+				if !master.o.AutoFailover {
 					if _, err := master.m.Demote(t.Context()); err != nil {
 						t.Fatal(err)
 					}

@@ -43,9 +43,9 @@ type RemoteStatus struct {
 // Site returns what the node knows of the two sites of its group.
 func (s State) Site() statefile.SiteRecord { return s.site }
 
-// Remotes describes the nodes of the other site. A replaced node that is no longer configured is left out, unless it
+// RemoteStatuses describes the nodes of the other site. A replaced node that is no longer configured is left out, unless it
 // is a second master.
-func (c *SiteController) Remotes() (all []RemoteStatus) {
+func (c *SiteController) RemoteStatuses() (all []RemoteStatus) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, r := range c.remotes {
@@ -55,7 +55,7 @@ func (c *SiteController) Remotes() (all []RemoteStatus) {
 			out.Lag = min(time.Since(r.progress.caughtUpAt), time.Since(c.state.writableSince))
 			out.Reason, out.Remedy = c.diagnoseRemote(r, out.Lag)
 		}
-		if c.isRemote(r.address) || out.Reason == reasonTwoMasters {
+		if c.isConfiguredRemote(r.address) || out.Reason == reasonTwoMasters {
 			all = append(all, out)
 		}
 	}
@@ -115,7 +115,7 @@ func (c *SiteController) standbyHasLostData() bool {
 	site := c.state.site
 	return site.Elsewhere && !site.Standby && slices.ContainsFunc(c.remotes, func(r *remoteNode) bool {
 		isOlder := site.Outdates(r.state.Epochs) && !site.Outdates(c.state.Lineage.Epochs)
-		return c.isRemote(r.address) && r.err == nil && r.responds() && (len(r.state.Epochs) == 0 || isOlder)
+		return c.isConfiguredRemote(r.address) && r.err == nil && r.responds() && (len(r.state.Epochs) == 0 || isOlder)
 	})
 }
 
@@ -124,13 +124,13 @@ func (c *SiteController) silentSiteRemedy() string {
 	if !c.opts.Sites.hasStandby() {
 		return remedyUnknownStandby
 	}
-	command := "standby unfence " + c.opts.Address
+	command := "standby unfence " + c.opts.OwnAddress
 	if c.standbyHasLostData() {
 		return fmt.Sprintf("the standby %s responds, but it has lost its data. Unless you can bring its data directory "+
 			"back, let the nodes serve with their copy: `tandemctl %s`", c.opts.Sites.Remotes[0], command)
 	}
 	if c.opts.Sites.IsStandby {
-		command = "promote " + c.opts.Address + " --force"
+		command = "promote " + c.opts.OwnAddress + " --force"
 	}
 	return fmt.Sprintf("the other site (%s) may still take sends: run `tandemctl status` there, and repair the network. "+
 		"Only if you know that it is down and stays down: `tandemctl %s`",
@@ -142,18 +142,18 @@ func (c *SiteController) registerGauges(set *instrument.Set) {
 	set.Gauge("storage.role.second_master", "{master}", "1 while this master knows of a second one, else 0.",
 		func() int64 {
 			st, isMaster := c.node.State(), func(r RemoteStatus) bool { return r.Reason == reasonTwoMasters }
-			return instrument.OneIf(st.isLeader && st.divergentMaster.address != "" || slices.ContainsFunc(c.Remotes(), isMaster))
+			return instrument.OneIf(st.isLeader && st.divergentMaster.address != "" || slices.ContainsFunc(c.RemoteStatuses(), isMaster))
 		})
 	if !c.opts.Sites.hasStandby() {
 		return
 	}
 	set.Gauge("storage.standby.usable", "{site}", "0 while this master finds a fault at the other site, else 1.",
 		func() int64 {
-			return instrument.OneIf(!slices.ContainsFunc(c.Remotes(), func(r RemoteStatus) bool { return r.Reason != "" }))
+			return instrument.OneIf(!slices.ContainsFunc(c.RemoteStatuses(), func(r RemoteStatus) bool { return r.Reason != "" }))
 		})
 	set.Gauge("storage.standby.lag", "s", "Time since the other site last had all that this master had.",
 		func() (most int64) {
-			for _, r := range c.Remotes() {
+			for _, r := range c.RemoteStatuses() {
 				most = max(most, int64(r.Lag.Seconds()))
 			}
 			return most

@@ -25,7 +25,7 @@ func twoSites(t *testing.T, failover bool) (*cluster, *node) {
 func (c *cluster) startSites(failover bool) *node {
 	c.t.Helper()
 	for i, n := range c.nodes[:3] {
-		n.o.Peers, n.o.Failover, n.o.Priority, n.o.Sites.Remotes = n.o.Peers[:2], failover, 3-i, []string{"3"}
+		n.o.Peers, n.o.AutoFailover, n.o.ElectionPriority, n.o.Sites.Remotes = n.o.Peers[:2], failover, 3-i, []string{"3"}
 	}
 	standby := c.nodes[3]
 	standby.o.Sites = mastership.SiteOptions{IsStandby: true, Remotes: standby.o.Peers[:3]}
@@ -51,10 +51,10 @@ func withTwoSites(t *testing.T, f func(t *testing.T, c *cluster, standby *node))
 }
 
 func (n *node) takesPuts() bool {
-	if n.dead.Load() || n.m.Enter() != nil {
+	if n.dead.Load() || n.m.BeginAppend() != nil {
 		return false
 	}
-	n.m.Leave()
+	n.m.EndAppend()
 	return true
 }
 
@@ -96,7 +96,7 @@ func (c *cluster) areFenced(ids, text string) {
 
 func (n *node) reportsOfOtherSite(reason string) {
 	n.c.t.Helper()
-	n.c.until("the master reports "+reason, func() bool { return n.m.Sites().Remotes()[0].Reason == reason })
+	n.c.until("the master reports "+reason, func() bool { return n.m.Sites().RemoteStatuses()[0].Reason == reason })
 }
 
 func TestTenSwitchesLoseNothing(t *testing.T) {
@@ -158,7 +158,7 @@ func TestNodesAskTheStandbyBeforeTheirFirstElection(t *testing.T) {
 		each("012", (*node).kill)(c)
 		standby.promote(true)
 		standby.cleanStop()
-		standby.o.Sites, standby.o.Role, standby.o.NodeID = mastership.SiteOptions{}, epoch.RoleAsyncMaster, 0
+		standby.o.Sites, standby.o.ConfiguredRole, standby.o.NodeID = mastership.SiteOptions{}, epoch.RoleAsyncMaster, 0
 		standby.start()
 		before := c.nodes[0].m.State().Lineage.Promised
 		each("012", (*node).start)(c)
@@ -185,7 +185,7 @@ func TestLiftingAFenceKeepsTheLogOfTheNodes(t *testing.T) {
 		c.onlyMaster().put("b|")
 		standby.start()
 		c.areFenced("3", "a|mistake|")
-		c.says(c.onlyMaster().m.Sites().Remotes()[0].Remedy, "the nodes have taken over", "only the standby has")
+		c.says(c.onlyMaster().m.Sites().RemoteStatuses()[0].Remedy, "the nodes have taken over", "only the standby has")
 		c.changed(standby.m.Sites().Rejoin(t.Context()))
 		c.same("a|b|")
 	})
@@ -215,7 +215,7 @@ func TestAnInterruptedSwitchCanBeRepeated(t *testing.T) {
 				left.Store(0)
 				target.isolated.Store(false)
 				target.start()
-				if wait(3 * timeout); target == standby || target.o.Failover {
+				if wait(3 * timeout); target == standby || target.o.AutoFailover {
 					c.onlyMaster()
 				}
 				c.changed(target.m.Sites().Switch(t.Context()))
@@ -306,7 +306,7 @@ func TestAStandbyWithoutTheKeyKeepsItsGenerationToItself(t *testing.T) {
 		})
 		standby.put("b|")
 		standby.cleanStop()
-		standby.o.Peers, standby.o.MasterAddress, standby.o.Role = nil, "", epoch.RoleAsyncMaster
+		standby.o.Peers, standby.o.MasterAddress, standby.o.ConfiguredRole = nil, "", epoch.RoleAsyncMaster
 		standby.start()
 		wait(10 * timeout)
 		m, reason := c.groupMaster()
@@ -375,7 +375,7 @@ func TestASilentNodeHardlyDelaysASwitch(t *testing.T) {
 func TestASwitchWithinTheServingSiteMakesNoSecondMaster(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, 4)
-		c.nodes[0].o.Role = epoch.RoleAsyncMaster
+		c.nodes[0].o.ConfiguredRole = epoch.RoleAsyncMaster
 		each("012", func(n *node) { n.o.MasterRole = epoch.RoleAsyncMaster })(c)
 		c.startSites(false)
 		apart("0", "12")(c)

@@ -17,14 +17,14 @@ func (o Options) mayBeUnlisted() bool {
 	return o.mayBeStandby() && !o.MasterIsRocketMQ && !o.Sites.hasStandby()
 }
 
-// listingRequest asks a node whether its ha.peers have this one.
-func (c *SiteController) listingRequest() epoch.PromiseRequest {
+// listedCheckRequest asks a node whether its ha.peers have this one.
+func (c *SiteController) listedCheckRequest() epoch.PromiseRequest {
 	r := c.peers.BaseRequest
-	r.Claim.Address = c.opts.Address
+	r.Claim.Address = c.opts.OwnAddress
 	return r
 }
 
-// isUnlistedBy interprets the answer of the node at addr to a listingRequest.
+// isUnlistedBy interprets the answer of the node at addr to a listedCheckRequest.
 func (c *SiteController) isUnlistedBy(addr string, h epoch.PeerState) bool {
 	return h.DoesNotList(c.opts.NodeID) || h.WithoutPeers && slices.Contains(c.opts.Peers, addr)
 }
@@ -44,7 +44,7 @@ func (c *SiteController) checkListedByUpstream(ctx context.Context, w *listedChe
 		return
 	}
 	if isNew {
-		req = c.listingRequest()
+		req = c.listedCheckRequest()
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -52,7 +52,7 @@ func (c *SiteController) checkListedByUpstream(ctx context.Context, w *listedChe
 	if err != nil {
 		return
 	}
-	c.node.update(func(s *State) {
+	c.node.updateState(func(s *State) {
 		if isNew {
 			w.askedAtConnectCount, s.site.Unlisted = up.ConnectCount, c.isUnlistedBy(up.Address, h)
 		}
@@ -85,7 +85,7 @@ func (c *SiteController) promoteUnlistedStandby(
 		return PromoteResult{}, masterServesError(ErrNotPromoted, c.opts.MasterAddress)
 	}
 	replaced := without(append(slices.Clone(c.opts.Peers), c.opts.MasterAddress), "")
-	c.node.update(func(st *State) { st.site.Unlisted, st.site.Replaced = true, replaced })
+	c.node.updateState(func(st *State) { st.site.Unlisted, st.site.Replaced = true, replaced })
 	if err := c.node.send(ctx, siteCall{}); err != nil {
 		return PromoteResult{}, err
 	}
@@ -111,10 +111,10 @@ func (c *SiteController) recordUnlistedSlave() {
 			next = statefile.SeenSlave{}
 		}
 	}
-	if c.opts.Sites.hasStandby() || c.isConfigured(next.Address) || time.Since(next.Seen) > unlistedSlaveTTL {
+	if c.opts.Sites.hasStandby() || c.isPeerOrRemote(next.Address) || time.Since(next.Seen) > unlistedSlaveTTL {
 		next = statefile.SeenSlave{}
 	}
 	if next != known {
-		c.node.update(func(s *State) { s.site.UnlistedSlave = next })
+		c.node.updateState(func(s *State) { s.site.UnlistedSlave = next })
 	}
 }

@@ -19,7 +19,7 @@ const stableLinkTime = 10 * time.Second
 // runSlave is the task of a slave. It finds an upstream, follows it, and begins again, until ctx ends. With ha.failover
 // it follows only the address master, and the actor restarts the task when the master changes.
 func (m *Manager) runSlave(ctx context.Context, master string) {
-	m.update(func(s *State) { s.Reason, s.Remedy = ReasonSlave, "send to the master" })
+	m.updateState(func(s *State) { s.Reason, s.Remedy = ReasonSlave, "send to the master" })
 	pause := m.opts.backoff()
 	last := ""
 	var failure loglevel.Failure
@@ -27,10 +27,10 @@ func (m *Manager) runSlave(ctx context.Context, master string) {
 		begun, connects := time.Now(), m.State().Upstream.ConnectCount
 		err := m.followOnce(ctx, master)
 		if ctx.Err() != nil {
-			m.linkDown(context.Cause(ctx))
+			m.recordLinkDown(context.Cause(ctx))
 			return
 		}
-		m.linkDown(err)
+		m.recordLinkDown(err)
 		if m.send(ctx, linkEnded{}) != nil {
 			return
 		}
@@ -60,22 +60,22 @@ func (m *Manager) followOnce(ctx context.Context, master string) error {
 		}
 		return m.followMaster(ctx, addr)
 	case m.opts.MasterIsRocketMQ:
-		return m.followLegacy(ctx)
+		return m.followRocketMQ(ctx)
 	case master != "":
 		return m.followMaster(ctx, master)
-	case m.opts.Failover:
+	case m.opts.AutoFailover:
 		r, _ := m.Readiness()
 		return ErrNoUpstream.WithRemedy("%s", cmp.Or(r.NotReadyRemedy, errMasterChanged.Remedy))
 	}
 	err := error(ErrNoUpstream)
 	if addr := m.opts.MasterAddress; addr != "" {
 		err = m.follow(ctx, addr, followPurpose{})
-		if ctx.Err() != nil || m.peers.Size() == 1 {
+		if ctx.Err() != nil || m.peers.GroupSize() == 1 {
 			return err
 		}
 	}
 	r := m.peers.withTimeout(m.sites.peerTimeout()).Poll(ctx)
-	addr := r.Master()
+	addr := r.MasterAddress()
 	switch {
 	case addr != "" && addr != m.opts.MasterAddress:
 		return m.followMaster(ctx, addr)
@@ -101,17 +101,17 @@ func (m *Manager) followMaster(ctx context.Context, addr string) error {
 // follow replicates from addr until the link ends, and returns the error that has ended it.
 func (m *Manager) follow(ctx context.Context, addr string, why followPurpose) error {
 	if l := m.State().Lineage; l.Promised.Number == 0 {
-		if err := m.recoverPromise(ctx, l); err != nil {
+		if err := m.learnPromiseFromPeers(ctx, l); err != nil {
 			return err
 		}
 	}
 	return m.runFollowSession(ctx, addr, why)
 }
 
-// recoverPromise asks the peers which epoch a node without a saved promise may have promised, and saves that epoch.
-func (m *Manager) recoverPromise(ctx context.Context, l epoch.Lineage) error {
+// learnPromiseFromPeers asks the peers which epoch a node without a saved promise may have promised, and saves that epoch.
+func (m *Manager) learnPromiseFromPeers(ctx context.Context, l epoch.Lineage) error {
 	r := m.peers.Poll(ctx)
-	d := epoch.DecideFollowWithoutPromise(l, r.Peers, m.peers.Size(), m.opts.Required)
+	d := epoch.DecideFollowWithoutPromise(l, r.Peers, m.peers.GroupSize(), m.opts.RequiredSlaves)
 	missing := d.MissingPeers
 	if !d.Granted {
 		d = epoch.DecideReplacementFollow(l, m.opts.NodeID, r.Peers)
@@ -125,11 +125,11 @@ func (m *Manager) recoverPromise(ctx context.Context, l epoch.Lineage) error {
 	return m.send(ctx, promiseLearned{d.Next.Promised})
 }
 
-// copyLog fetches the rest of the better-ranked log of node nodeID and its epoch history, as a slave would. It fails
+// copyRestOfBetterLog fetches the rest of the better-ranked log of node nodeID and its epoch history, as a slave would. It fails
 // with LOG_DIVERGES if that log does not extend this one.
-func (m *Manager) copyLog(ctx context.Context, addr string, nodeID int64) error {
+func (m *Manager) copyRestOfBetterLog(ctx context.Context, addr string, nodeID int64) error {
 	err := m.runFollowSession(ctx, addr, followPurpose{copiesBestLog: true})
-	m.linkDown(err)
+	m.recordLinkDown(err)
 	switch errdefs.ReasonOf(err) {
 	case errCopied.Reason:
 		return nil
@@ -146,7 +146,7 @@ func (m *Manager) awaitCatchUpAndSave(ctx context.Context, l epoch.Lineage, want
 	if want < 0 || l.Complete() || m.log.Written().Wait(ctx, want) != nil {
 		return
 	}
-	var once logOnce
+	var once repeatLogLimiter
 	for pause := m.opts.backoff(); ctx.Err() == nil; pause.Wait(ctx) {
 		flushed, err := m.log.FlushNow(ctx)
 		if err == nil {
@@ -165,8 +165,8 @@ func (m *Manager) awaitCatchUpAndSave(ctx context.Context, l epoch.Lineage, want
 	}
 }
 
-// followLegacy holds a link to a RocketMQ master: no control stream, no epochs, Readable is the local end.
-func (m *Manager) followLegacy(ctx context.Context) error {
+// followRocketMQ holds a link to a RocketMQ master: no control stream, no epochs, Readable is the local end.
+func (m *Manager) followRocketMQ(ctx context.Context) error {
 	l := m.State().Lineage
 	if len(l.Epochs) > 0 || l.Promised.Number > 0 {
 		return ErrLegacyEpochs.With("last_epoch", l.HighestEpoch().Number)
@@ -175,8 +175,8 @@ func (m *Manager) followLegacy(ctx context.Context) error {
 		return err
 	}
 	empty := m.log.End() <= m.log.FirstOffset()
-	if empty && m.opts.RocketMQStart > 0 && m.log.End() != m.opts.RocketMQStart {
-		if err := m.log.Reset(m.opts.RocketMQStart); err != nil {
+	if empty && m.opts.RocketMQFirstOffset > 0 && m.log.End() != m.opts.RocketMQFirstOffset {
+		if err := m.log.Reset(m.opts.RocketMQFirstOffset); err != nil {
 			return err
 		}
 	}
@@ -184,11 +184,11 @@ func (m *Manager) followLegacy(ctx context.Context) error {
 	if m.log.End() == 0 {
 		args.EmptyReport = 1
 	}
-	m.linkUp(m.opts.MasterAddress, epoch.FollowAnswer{End: m.log.End()})
+	m.recordLinkUp(m.opts.MasterAddress, epoch.FollowAnswer{End: m.log.End()})
 	learned := watermark.New(watermark.Max)
 	ctx, steps := m.traceLink(ctx, args.Addr)
 	traceConnect := steps.catchUpWatcher(&args, 0) // RocketMQ does not say where its log ends.
-	err := m.pull(ctx, args, traceConnect, func(ctx context.Context) { followReadable(ctx, m.log, learned) })
+	err := m.pullStreamWith(ctx, args, traceConnect, func(ctx context.Context) { followReadable(ctx, m.log, learned) })
 	steps.end(ctx, err)
 	if e := errdefs.As(err); e != nil && e.Class == errdefs.FailedPrecondition { // Trying again would not help.
 		return &linkRefusal{e}
@@ -196,22 +196,22 @@ func (m *Manager) followLegacy(ctx context.Context) error {
 	return err
 }
 
-func (m *Manager) linkUp(addr string, a epoch.FollowAnswer) {
+func (m *Manager) recordLinkUp(addr string, a epoch.FollowAnswer) {
 	now := time.Now()
 	master := ""
 	if a.WritableMaster {
 		master = addr
 	}
 	m.updateUpstream(func(up *Upstream) {
-		up.Address, up.State, up.End, up.Readable = addr, replication.LinkCatchingUp, a.End, a.ReadableEnd
-		up.First, up.LastReceive, up.Reason, up.Remedy = a.FirstOffset, now, "", ""
+		up.Address, up.State, up.End, up.ReadableEnd = addr, replication.LinkCatchingUp, a.End, a.ReadableEnd
+		up.FirstOffset, up.LastAnswerAt, up.Reason, up.Remedy = a.FirstOffset, now, "", ""
 		up.CannotReachSlave = a.Reason == epoch.ReasonNotAtAddress
 		up.ConnectCount++
 	}, master)
 }
 
-// linkDown records why the link ended.
-func (m *Manager) linkDown(err error) {
+// recordLinkDown records why the link ended.
+func (m *Manager) recordLinkDown(err error) {
 	state := replication.LinkDisconnected
 	if r := (*linkRefusal)(nil); errors.As(err, &r) {
 		state = replication.LinkRefused

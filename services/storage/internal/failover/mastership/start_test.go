@@ -18,7 +18,7 @@ func TestAloneOpensAtOnce(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		n := c.nodes[0]
-		n.o.Required = 0
+		n.o.RequiredSlaves = 0
 		n.start()
 		wait(0)
 		if !n.isWritable() {
@@ -59,7 +59,7 @@ func TestAFreshSetOpensWhenAllRespond(t *testing.T) {
 		c.same("hello|world|")
 		for _, n := range c.nodes[1:] {
 			s := n.m.State()
-			if s.Upstream.State != replication.LinkInSync || s.Master != "0" || !s.Lineage.Complete() || s.Upstream.End != 12 || s.Upstream.Readable != 12 {
+			if s.Upstream.State != replication.LinkInSync || s.MasterAddress != "0" || !s.Lineage.Complete() || s.Upstream.End != 12 || s.Upstream.ReadableEnd != 12 {
 				t.Errorf("slave %+v", s)
 			}
 			if e := errdefs.As(n.m.CheckWritable()); e == nil || e.Meta["master"] != "0" {
@@ -157,7 +157,7 @@ func TestAsyncMasterWaitsForStartWaitOnly(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		m := c.nodes[0]
-		m.o.Role = epoch.RoleAsyncMaster
+		m.o.ConfiguredRole = epoch.RoleAsyncMaster
 		m.start()
 		wait(2500e6)
 		if m.isWritable() {
@@ -234,7 +234,7 @@ func TestWaitingPutsEndWhenSteppingDown(t *testing.T) {
 		default:
 			t.Error("answered while a put still waits")
 		}
-		if m.isWritable() || errdefs.ReasonOf(m.m.Enter()) != "NOT_MASTER" {
+		if m.isWritable() || errdefs.ReasonOf(m.m.BeginAppend()) != "NOT_MASTER" {
 			t.Error("takes puts after a promise")
 		}
 	})

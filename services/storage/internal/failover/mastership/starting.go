@@ -17,25 +17,25 @@ import (
 // errCandidacy says that the node's state has changed since it decided to become master.
 var errCandidacy = errdefs.New(errdefs.Aborted, "CANDIDACY_ENDED", "another candidate or a put came in between")
 
-// runStart is the task of a master that does not accept writes yet, after a start or a promotion. It returns when the
+// runStartingMaster is the task of a master that does not accept writes yet, after a start or a promotion. It returns when the
 // node accepts writes or has stepped down.
-func (m *Manager) runStart(ctx context.Context) {
+func (m *Manager) runStartingMaster(ctx context.Context) {
 	begun := time.Now()
 	select {
-	case <-m.sites.firstCallsDone:
+	case <-m.sites.otherSiteAsked:
 	case <-ctx.Done():
 		return
 	}
 	pause := m.opts.backoff()
 	diverged := false
 	timeout := callTimeout
-	if !m.opts.Failover { // Otherwise the heartbeats say which peers are worth waiting for.
+	if !m.opts.AutoFailover { // Otherwise the heartbeats say which peers are worth waiting for.
 		timeout = m.sites.peerTimeout()
 	}
-	var once logOnce
-	defer m.startFailure.Worked()
+	var once repeatLogLimiter
+	defer m.startFailureLog.Worked()
 	for {
-		done, again, err := m.tryToLead(ctx, time.Since(begun) >= m.opts.StartWait, diverged, &timeout)
+		done, again, err := m.tryToLead(ctx, time.Since(begun) >= m.opts.StartPeerWait, diverged, &timeout)
 		diverged = errdefs.ReasonOf(err) == epoch.ReasonLogDiverges
 		switch {
 		case ctx.Err() != nil || done:
@@ -67,7 +67,7 @@ func (m *Manager) tryToLead(
 	s := q.state
 	var r pollResult
 	if epoch.DecideLead(s).Action != epoch.LeadStepDown { // else a silent peer would only hold up the election
-		r = m.sites.peersWithClaim().withTimeout(m.sites.peerTimeout()).Poll(ctx)
+		r = m.sites.peerSetSendingClaim().withTimeout(m.sites.peerTimeout()).Poll(ctx)
 		if refusal := m.cloneStatus.refusal(); refusal != nil {
 			return false, false, refusal
 		}
@@ -107,7 +107,7 @@ func (m *Manager) tryToLead(
 		return err == nil, false, err
 	case epoch.LeadCopy:
 		m.reportNotWritable("COPYING", "wait: the best-ranked log is being copied from "+r.Addresses[d.CopyFromPeer])
-		err := m.copyLog(ctx, r.Addresses[d.CopyFromPeer], r.Peers[d.CopyFromPeer].NodeID)
+		err := m.copyRestOfBetterLog(ctx, r.Addresses[d.CopyFromPeer], r.Peers[d.CopyFromPeer].NodeID)
 		return false, err == nil, err
 	case epoch.LeadStepDown:
 		err := m.send(ctx, stepDownDecided{})
@@ -151,12 +151,12 @@ func (m *Manager) withEpochID(key epochs.Key) epochs.Key {
 	return key
 }
 
-// leadState returns what a start or a promotion is decided on, except for the peers' answers.
-func (m *Manager) leadState() epoch.LeadState {
+// leadDecisionInput returns what a start or a promotion is decided on, except for the peers' answers.
+func (m *Manager) leadDecisionInput() epoch.LeadState {
 	s := epoch.LeadState{
 		Lineage: m.lineage, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(),
-		SyncMaster: m.opts.MasterRole == epoch.RoleSyncMaster, NumNodes: m.peers.Size(), Required: m.opts.Required,
-		Clean: m.cleanStop, Force: m.opts.AllowDataLoss && !m.opts.Failover, NodeID: m.opts.NodeID,
+		SyncMaster: m.opts.MasterRole == epoch.RoleSyncMaster, NumNodes: m.peers.GroupSize(), Required: m.opts.RequiredSlaves,
+		Clean: m.cleanStop, Force: m.opts.AllowDataLoss && !m.opts.AutoFailover, NodeID: m.opts.NodeID,
 		AlwaysNewEpoch: m.opts.AlwaysNewEpoch,
 	}
 	site := m.State().site
@@ -190,7 +190,7 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 			return errCandidacy
 		}
 		restarts := m.promotion == nil && m.lastLedEpoch == m.lineage.Epochs.Last().Key()
-		if err := errors.Join(m.sites.savePromotion(d.Epoch, restarts), m.saveForcedPromotion(w.forcedPromotion)); err != nil {
+		if err := errors.Join(m.sites.savePromotionEpoch(d.Epoch, restarts), m.saveForcedPromotion(w.forcedPromotion)); err != nil {
 			return err
 		}
 		m.dropFollowers(ErrNewEpoch)
@@ -198,7 +198,7 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 		succession = new(epoch.SuccessionOf(epoch.Takeover{
 			Lineage: m.lineage, LastLedEpoch: m.lastLedEpoch, Forced: w.forced,
 			HandedOver: m.promotion != nil && m.promotion.isHandover,
-			Failover:   m.opts.Failover, AllComplete: w.allComplete, AllConfirmed: d.HasAllConfirmed,
+			Failover:   m.opts.AutoFailover, AllComplete: w.allComplete, AllConfirmed: d.HasAllConfirmed,
 		}))
 	}
 	next.SyncFlush = m.opts.SyncFlush || d.ElectedByWitness
@@ -206,7 +206,7 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 		return err
 	}
 	if m.opts.Pair != nil {
-		m.limitAcks(d.ElectedByWitness, end)
+		m.initPairAckLimit(d.ElectedByWitness, end)
 	}
 	if d.Action == epoch.LeadNow {
 		m.slog.Info("accepts writes as master", "epoch", d.Epoch.Number, "start", end, "role", next.Role.String())
@@ -215,7 +215,7 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 			"unreached_peers", w.unreached)
 	}
 	m.traceNewEpoch(d.Epoch, end)
-	m.update(func(s *State) { s.UnreachedPeers, s.Succession, s.writableSince = w.unreached, succession, time.Now() })
+	m.updateState(func(s *State) { s.UnreachedPeers, s.Succession, s.writableSince = w.unreached, succession, time.Now() })
 	m.cleanStop, m.writableFromOffset, m.lastLedEpoch = false, end, next.Epochs.Last().Key()
 	m.setUpstreamPath(nil)
 	m.links.Open(next.Epochs[len(next.Epochs)-1].Start)
@@ -223,7 +223,7 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 	m.metrics.roleChanges.add(next.Role.String())
 	m.withElector((*epoch.Elector).OnWritable)
 	if m.promotion != nil && m.promotion.isHandover {
-		m.handedOverAt.Store(new(time.Now()))
+		m.plannedTakeoverAt.Store(new(time.Now()))
 	}
 	m.setWritable(true, "", "")
 	m.heartbeatNow()

@@ -27,7 +27,7 @@ var (
 	// errTooFewSlaves is NOT_MASTER, so that clients try again and look elsewhere: the slaves are about to follow this
 	// master, or have elected another one.
 	errTooFewSlaves = ErrNotMaster.With("reason", epoch.ReasonTooFewSlaves).
-			WithRemedy("%s", Remedy(epoch.ReasonTooFewSlaves))
+			WithRemedy("%s", DefaultRemedy(epoch.ReasonTooFewSlaves))
 	// ErrStopping says that the process ends.
 	ErrStopping = errdefs.New(errdefs.Unavailable, "STOPPED", "the storage is stopping")
 )
@@ -46,8 +46,8 @@ type State struct {
 	Reason, Remedy string
 	Lineage        epoch.Lineage
 	Upstream       Upstream
-	// Master is the gRPC address of the writable master where it is known.
-	Master string
+	// MasterAddress is the gRPC address of the writable master where it is known.
+	MasterAddress string
 	// DifferingRequiredByPeer is ha.required of the peers that have another one than this node, by brokerId, at the
 	// last poll of a master.
 	DifferingRequiredByPeer map[int64]int
@@ -60,13 +60,13 @@ type State struct {
 
 	siteState
 	isLeader           bool   // the node is master of the last epoch, whether or not it holds puts back
-	cannotServe        string // why this master cannot confirm puts, or ""
+	cannotServeReason  string // why this master cannot confirm puts, or ""
 	upstreamID         int64  // the upstream's node id, or epoch.None
 	unlistedSlaveEpoch int64  // see epoch.LocalState.UnlistedSlaveEpoch
 	forcedPromotion    epoch.ForcedPromotion
 	stopping           bool
-	cannotSave         bool      // The last probe of the data directory has failed.
-	changeTraceParent  string    // see ChangeTrace
+	diskProbeFailed    bool      // The last probe of the data directory has failed.
+	changeTraceParent  string    // see MasterChangeTraceParent
 	writableSince      time.Time // when the node last began to accept writes
 	// The peers, and the node at master.address, that do not list this master.
 	unlistedByPeers, unlistedByUpstream []string
@@ -91,20 +91,20 @@ func (m *Manager) State() State {
 // EpochID returns the id of the log's last epoch, without a lock.
 func (m *Manager) EpochID() uint64 { return m.epochID.Load() }
 
-// update changes the state and what CheckWritable answers.
-func (m *Manager) update(f func(s *State)) {
+// updateState changes the state and what CheckWritable answers.
+func (m *Manager) updateState(f func(s *State)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	led, promised := m.state.isLeader, m.state.Lineage.Promised
 	f(&m.state)
-	m.publish()
+	m.publishPutRefusal()
 	if led != m.state.isLeader || promised != m.state.Lineage.Promised {
 		m.roleChanged.Fire()
 	}
 }
 
-// NextRole returns a channel that is closed when the node begins or ceases to be master, or promises another epoch.
-func (m *Manager) NextRole() <-chan struct{} {
+// NextRoleChange returns a channel that is closed when the node begins or ceases to be master, or promises another epoch.
+func (m *Manager) NextRoleChange() <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.roleChanged.Next()
@@ -113,11 +113,11 @@ func (m *Manager) NextRole() <-chan struct{} {
 // takesPuts is also true on a full disk, where puts are tried and fail with DISK_FULL until there is space again.
 func (s *State) takesPuts() bool {
 	return s.Writable && !s.site.Elsewhere && s.divergentMaster.address == "" &&
-		(s.cannotServe == "" || s.cannotServe == epoch.ReasonDiskFull)
+		(s.cannotServeReason == "" || s.cannotServeReason == epoch.ReasonDiskFull)
 }
 
-// publish sets what CheckWritable and EpochID answer. m.mu is held.
-func (m *Manager) publish() {
+// publishPutRefusal sets what CheckWritable and EpochID answer. m.mu is held.
+func (m *Manager) publishPutRefusal() {
 	s := &m.state
 	m.epochID.Store(s.Lineage.Epochs.Last().ID)
 	if s.takesPuts() {
@@ -126,8 +126,8 @@ func (m *Manager) publish() {
 	}
 	reason, remedy := s.reasonAndRemedy()
 	e := ErrNotMaster.With("reason", reason).WithRemedy("%s", remedy)
-	if s.Master != "" && s.cannotServe == "" && !s.Writable && reason != ErrNoUpstream.Reason {
-		e = e.With("master", s.Master)
+	if s.MasterAddress != "" && s.cannotServeReason == "" && !s.Writable && reason != ErrNoUpstream.Reason {
+		e = e.With("master", s.MasterAddress)
 	}
 	m.putRefusal.Store(e)
 }
@@ -140,8 +140,8 @@ func (s *State) reasonAndRemedy() (reason, remedy string) {
 		return errSiteChanged.Reason, errSiteChanged.Remedy
 	case s.divergentMaster.address != "":
 		return epoch.ReasonOtherMaster, s.divergentMaster.remedy()
-	case s.cannotServe != "":
-		return s.cannotServe, Remedy(s.cannotServe)
+	case s.cannotServeReason != "":
+		return s.cannotServeReason, DefaultRemedy(s.cannotServeReason)
 	case len(s.unlistedByPeers)+len(s.unlistedByUpstream) > 0:
 		return epoch.ReasonNotListed, notListedRemedy(slices.Concat(s.unlistedByPeers, s.unlistedByUpstream))
 	}
@@ -153,17 +153,17 @@ func (s *State) reasonAndRemedy() (reason, remedy string) {
 
 // updateUpstream changes what Status says of the link. master is the writable master's address, or "" if unknown.
 func (m *Manager) updateUpstream(change func(up *Upstream), master string) {
-	m.update(func(s *State) {
+	m.updateState(func(s *State) {
 		change(&s.Upstream)
 		if master != "" {
-			s.Master = master
+			s.MasterAddress = master
 		}
 	})
 }
 
 // markPeersReached removes peers from State.UnreachedPeers.
 func (m *Manager) markPeersReached(peers ...string) {
-	m.update(func(s *State) { s.UnreachedPeers = without(s.UnreachedPeers, peers...) })
+	m.updateState(func(s *State) { s.UnreachedPeers = without(s.UnreachedPeers, peers...) })
 }
 
 func without(all []string, these ...string) []string {
@@ -172,8 +172,8 @@ func without(all []string, these ...string) []string {
 
 // reportNotWritable says why the node does not accept writes.
 func (m *Manager) reportNotWritable(reason, remedy string) {
-	m.update(func(s *State) { s.Reason, s.Remedy = reason, remedy })
-	m.slog.Log(context.Background(), m.startFailure.Failed(reason), "puts are refused", "reason", reason, "remedy", remedy)
+	m.updateState(func(s *State) { s.Reason, s.Remedy = reason, remedy })
+	m.slog.Log(context.Background(), m.startFailureLog.Failed(reason), "puts are refused", "reason", reason, "remedy", remedy)
 }
 
 // CheckWritable returns nil on a writable master, or else ErrNotMaster with the master's address if that is known.
@@ -184,11 +184,11 @@ func (m *Manager) CheckWritable() error {
 	return nil
 }
 
-// Enter is CheckWritable for a caller that is about to append: until Leave, a step-down waits, so that nothing is
+// BeginAppend is CheckWritable for a caller that is about to append: until Leave, a step-down waits, so that nothing is
 // appended after it. Leave is called only after a nil.
-func (m *Manager) Enter() error {
+func (m *Manager) BeginAppend() error {
 	e := m.putRefusal.Load() // This comes before appendGate, which an append on a stalled disk may block.
-	if e == nil && m.opts.Failover && m.acks.InSync() < m.opts.Required {
+	if e == nil && m.opts.AutoFailover && m.acks.InSync() < m.opts.RequiredSlaves {
 		e = errTooFewSlaves
 	}
 	if e == nil {
@@ -205,14 +205,14 @@ func (m *Manager) Enter() error {
 // slaveConnectTime is how long the slaves may take to connect to their new master after a planned change.
 const slaveConnectTime = time.Second
 
-// ExpectsSlaves reports whether a planned change has just ended, so that the slaves are about to connect.
-func (m *Manager) ExpectsSlaves() bool {
-	at := m.handedOverAt.Load()
+// ExpectsSlavesSoon reports whether a planned change has just ended, so that the slaves are about to connect.
+func (m *Manager) ExpectsSlavesSoon() bool {
+	at := m.plannedTakeoverAt.Load()
 	return at != nil && time.Since(*at) < slaveConnectTime
 }
 
-// Leave ends an Enter.
-func (m *Manager) Leave() { m.appendGate.RUnlock() }
+// EndAppend ends an Enter.
+func (m *Manager) EndAppend() { m.appendGate.RUnlock() }
 
 // setWritable lets puts in or refuses them; before it refuses them it waits for the appends under way.
 func (m *Manager) setWritable(open bool, reason, remedy string) {
@@ -223,16 +223,16 @@ func (m *Manager) setWritable(open bool, reason, remedy string) {
 		close(m.putHold.released)
 		m.putHold = nil
 	}
-	m.update(func(s *State) {
+	m.updateState(func(s *State) {
 		s.Writable, s.Reason, s.Remedy = open, reason, remedy
 		s.isLeader = open
 		if open {
-			s.Master, s.Upstream = m.opts.Address, Upstream{}
+			s.MasterAddress, s.Upstream = m.opts.OwnAddress, Upstream{}
 			return
 		}
 		s.UnreachedPeers, s.unlistedByPeers, s.unlistedByUpstream = nil, nil, nil
-		if s.Master == m.opts.Address {
-			s.Master = ""
+		if s.MasterAddress == m.opts.OwnAddress {
+			s.MasterAddress = ""
 		}
 	})
 }

@@ -13,7 +13,7 @@ import (
 func TestASlaveIsNeverShownAsWritable(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := opened(t, 3).nodes[0].m
-		if err := m.Enter(); err != nil {
+		if err := m.BeginAppend(); err != nil {
 			t.Fatal(err)
 		}
 		go func() {
@@ -24,10 +24,10 @@ func TestASlaveIsNeverShownAsWritable(t *testing.T) {
 		for m.State().Role.Master() { // a goroutine that waits for a mutex does not let the bubble settle
 			runtime.Gosched()
 		}
-		if s, err := m.State(), m.CheckWritable(); s.Writable || s.Master != "" || !errors.Is(err, mastership.ErrNotMaster) {
+		if s, err := m.State(), m.CheckWritable(); s.Writable || s.MasterAddress != "" || !errors.Is(err, mastership.ErrNotMaster) {
 			t.Errorf("%+v, %v", s, err)
 		}
-		m.Leave()
+		m.EndAppend()
 		synctest.Wait()
 	})
 }

@@ -41,7 +41,7 @@ func (m *Manager) ReplicateTableVersion(ctx context.Context, number int64, onlyA
 	for _, addr := range m.opts.Peers {
 		calls.Go(func() {
 			for again := !onlyAlone; again; again = backoff.Sleep(ctx, versionPollPause) {
-				if id, saved := m.saveVersionOnPeer(ctx, addr, number); saved {
+				if id, saved := m.saveTableVersionOnPeer(ctx, addr, number); saved {
 					answers <- id
 					return
 				}
@@ -51,7 +51,7 @@ func (m *Manager) ReplicateTableVersion(ctx context.Context, number int64, onlyA
 	for savedBy := map[int64]bool{}; ctx.Err() == nil && m.IsMasterOf(number); {
 		alone := false
 		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { alone = e.ConfirmTablesAlone(s) })
-		if alone || len(savedBy) >= m.opts.Required {
+		if alone || len(savedBy) >= m.opts.RequiredSlaves {
 			return nil
 		}
 		if onlyAlone {
@@ -66,8 +66,8 @@ func (m *Manager) ReplicateTableVersion(ctx context.Context, number int64, onlyA
 	return ErrVersionNotReplicated
 }
 
-// saveVersionOnPeer sends the table version to a peer, and reports whether the peer has saved it within this epoch.
-func (m *Manager) saveVersionOnPeer(ctx context.Context, addr string, number int64) (nodeID int64, saved bool) {
+// saveTableVersionOnPeer sends the table version to a peer, and reports whether the peer has saved it within this epoch.
+func (m *Manager) saveTableVersionOnPeer(ctx context.Context, addr string, number int64) (nodeID int64, saved bool) {
 	r := m.promiseRequest(epochs.Key{})
 	r.SaveTableVersion = true
 	if _, err := m.peers.Promise(ctx, addr, r); err != nil {

@@ -62,15 +62,15 @@ func (m *Manager) traceElection(parent trace.SpanContext, el *election) {
 // traceNewEpoch records in the trace that the node is about to accept writes.
 func (m *Manager) traceNewEpoch(key epochs.Key, end int64) {
 	if m.changeSpan == nil { // A master that starts may wait for hours, so its span begins in retrospect.
-		m.beginChangeSpan(trace.SpanContext{}, "start", m.task.startedAt)
+		m.beginChangeSpan(trace.SpanContext{}, "start", m.roleTask.startedAt)
 	}
 	m.changeSpan.SetAttributes(epochKey.Int64(key.Number), attribute.Int64("tandem.log.end", end))
 	parent := tracing.Parent(trace.ContextWithSpan(context.Background(), m.changeSpan))
-	m.update(func(s *State) { s.changeTraceParent = parent })
+	m.updateState(func(s *State) { s.changeTraceParent = parent })
 }
 
-// ChangeTrace returns the W3C traceparent of the change that has just made this node master, or "".
-func (s State) ChangeTrace() string {
+// MasterChangeTraceParent returns the W3C traceparent of the change that has just made this node master, or "".
+func (s State) MasterChangeTraceParent() string {
 	if time.Since(s.writableSince) > changeTraceTTL {
 		return ""
 	}
@@ -115,7 +115,7 @@ func (m *Manager) finishChangeSpan(ctx context.Context, start int64) {
 	if !change.IsRecording() {
 		return
 	}
-	if err := m.awaitSlaves(ctx); err != nil {
+	if err := m.traceWaitForSlaves(ctx); err != nil {
 		tracing.End(change, err)
 		return
 	}
@@ -129,15 +129,15 @@ func (m *Manager) finishChangeSpan(ctx context.Context, start int64) {
 	change.End()
 }
 
-// awaitSlaves waits, in a span, for the slaves without which the master refuses puts.
-func (m *Manager) awaitSlaves(ctx context.Context) (err error) {
+// traceWaitForSlaves waits, in a span, for the slaves without which the master refuses puts.
+func (m *Manager) traceWaitForSlaves(ctx context.Context) (err error) {
 	if !m.opts.RefuseWithoutReplicas || m.opts.MasterRole != epoch.RoleSyncMaster {
 		return nil
 	}
 	_, span := m.opts.startStepSpan(ctx, "wait for slaves to connect")
 	defer func() { tracing.End(span, err) }()
 	changes, deadline := m.acks.InSyncChanged(), time.Now().Add(slavesTraceTimeout)
-	for seen := changes.Load(); m.acks.InSync() < m.opts.Required; seen = changes.Load() {
+	for seen := changes.Load(); m.acks.InSync() < m.opts.RequiredSlaves; seen = changes.Load() {
 		if changes.WaitUntil(ctx, seen+1, deadline) != nil {
 			return errTooFewSlaves
 		}

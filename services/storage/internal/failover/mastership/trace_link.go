@@ -44,8 +44,8 @@ func (t *linkTrace) beginStep(step string, attributes ...attribute.KeyValue) {
 	t.steps = append(t.steps, linkStep{step, time.Now(), attributes})
 }
 
-// describe adds attributes to the current step.
-func (t *linkTrace) describe(attributes ...attribute.KeyValue) {
+// addStepAttributes adds attributes to the current step.
+func (t *linkTrace) addStepAttributes(attributes ...attribute.KeyValue) {
 	step := &t.steps[len(t.steps)-1]
 	step.attributes = append(step.attributes, attributes...)
 }
@@ -53,23 +53,23 @@ func (t *linkTrace) describe(attributes ...attribute.KeyValue) {
 // recordAnswer describes the upstream's answer to the handshake.
 func (t *linkTrace) recordAnswer(own epoch.SlaveState, a epoch.FollowAnswer) {
 	t.epoch = a.Epochs.Last().Epoch
-	t.describe(attribute.String("tandem.link.action", a.Action.String()), attribute.Int64("tandem.log.end", own.End),
+	t.addStepAttributes(attribute.String("tandem.link.action", a.Action.String()), attribute.Int64("tandem.log.end", own.End),
 		attribute.Int64("tandem.peer.log.end", a.End))
 }
 
-// beginPlan begins the step in which the node carries out what the upstream's answer asks for.
-func (t *linkTrace) beginPlan(own epoch.SlaveState, p epoch.FollowPlan) {
+// beginPlanStep begins the step in which the node carries out what the upstream's answer asks for.
+func (t *linkTrace) beginPlanStep(own epoch.SlaveState, p epoch.FollowPlan) {
 	switch {
 	case p.Truncate:
-		t.beginStep("truncate", logRange(p.NewEnd, own.End)...)
+		t.beginStep("truncate", logRangeAttributes(p.NewEnd, own.End)...)
 	case p.Reset && own.End > own.FirstOffset:
-		t.beginStep("truncate", logRange(own.FirstOffset, own.End)...)
+		t.beginStep("truncate", logRangeAttributes(own.FirstOffset, own.End)...)
 	default:
 		t.beginStep("save epochs")
 	}
 }
 
-func logRange(from, to int64) []attribute.KeyValue {
+func logRangeAttributes(from, to int64) []attribute.KeyValue {
 	return []attribute.KeyValue{
 		attribute.Int64("tandem.offset.from", from), attribute.Int64("tandem.offset.to", to),
 		attribute.Int64("tandem.bytes", to-from),
@@ -95,9 +95,9 @@ func (t *linkTrace) catchUpWatcher(args *replication.StreamArgs, target int64) f
 		}
 		if target > from {
 			_ = t.manager.log.Written().Wait(ctx, target) // If the link ends first, its reason ends the trace.
-			t.steps = append(t.steps, linkStep{"catch up", began, logRange(from, min(t.manager.log.End(), target))})
+			t.steps = append(t.steps, linkStep{"catch up", began, logRangeAttributes(from, min(t.manager.log.End(), target))})
 			if ms := time.Duration(held.Load()).Milliseconds(); ms > 0 {
-				t.describe(attribute.Int64("tandem.quota.held_ms", ms))
+				t.addStepAttributes(attribute.Int64("tandem.quota.held_ms", ms))
 			}
 		}
 		if t.manager.log.End() >= target {
@@ -145,13 +145,13 @@ const maxLinkFailures = 16
 // isNewLinkOutcome reports whether a link has caught up, or has failed for a reason that is new since a link last did.
 func (m *Manager) isNewLinkOutcome(err error) bool {
 	if err == nil {
-		clear(m.linkFailures)
+		clear(m.tracedLinkFailures)
 		return true
 	}
 	reason := errdefs.ReasonOf(err)
-	if m.linkFailures[reason] || len(m.linkFailures) == maxLinkFailures {
+	if m.tracedLinkFailures[reason] || len(m.tracedLinkFailures) == maxLinkFailures {
 		return false
 	}
-	m.linkFailures[reason] = true
+	m.tracedLinkFailures[reason] = true
 	return true
 }

@@ -26,8 +26,8 @@ type witnessCloneCheck struct {
 	isCloned         bool      // The difference has lasted too long for a restart of the witness.
 }
 
-// observeLocal takes the process that has answered this node, or 0, and reports whether there are two witnesses.
-func (w *witnessCloneCheck) observeLocal(process uint64) (isCloned bool) {
+// observeOwnWitness takes the process that has answered this node, or 0, and reports whether there are two witnesses.
+func (w *witnessCloneCheck) observeOwnWitness(process uint64) (isCloned bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.answered = process != 0; w.answered && process != w.witnessProcessID {
@@ -36,8 +36,8 @@ func (w *witnessCloneCheck) observeLocal(process uint64) (isCloned bool) {
 	return w.answered && w.isCloned
 }
 
-// observePeer takes the process that has answered the peer, or 0.
-func (w *witnessCloneCheck) observePeer(process uint64, timeout time.Duration) {
+// observePeersWitness takes the process that has answered the peer, or 0.
+func (w *witnessCloneCheck) observePeersWitness(process uint64, timeout time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
@@ -52,8 +52,8 @@ func (w *witnessCloneCheck) observePeer(process uint64, timeout time.Duration) {
 	}
 }
 
-// localWitness returns the process id of the witness that answers this node, or 0.
-func (w *witnessCloneCheck) localWitness() uint64 {
+// answeringProcessID returns the process id of the witness that answers this node, or 0.
+func (w *witnessCloneCheck) answeringProcessID() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.answered {
@@ -67,13 +67,13 @@ func (m *Manager) callWitness(ctx context.Context, r epoch.WitnessRequest) (epoc
 	if refusal := m.cloneStatus.refusal(); refusal != nil {
 		return epoch.WitnessAnswer{}, refusal
 	}
-	r.ProcessID, r.Address, r.ReachedByPeer = m.processID, m.opts.Address, m.cloneStatus.calledByPeer.Load()
-	a, err := m.opts.Pair.Consult(ctx, m.opts.Pair.WitnessAddress, r)
+	r.ProcessID, r.Address, r.ReachedByPeer = m.processID, m.opts.OwnAddress, m.cloneStatus.calledByPeer.Load()
+	a, err := m.opts.Pair.ConsultWitness(ctx, m.opts.Pair.WitnessAddress, r)
 	process := a.ProcessID
 	if a.Record.ID == 0 || a.Record.ID != m.State().Lineage.Required.WitnessID {
 		process = 0 // While a witness is being replaced there are two, but only one has the pair's record.
 	}
-	if m.witnessCheck.observeLocal(process) {
+	if m.witnessCloneCheck.observeOwnWitness(process) {
 		return epoch.WitnessAnswer{}, errTwoWitnesses
 	}
 	return a, err

@@ -23,11 +23,11 @@ func TestTwoWitnessesDifferFromARestart(t *testing.T) {
 			{2, 2, 1, false},
 		} {
 			for range step.seconds {
-				w.observeLocal(step.own)
-				w.observePeer(step.peers, 3*time.Second)
+				w.observeOwnWitness(step.own)
+				w.observePeersWitness(step.peers, 3*time.Second)
 				<-time.After(time.Second)
 			}
-			if got := w.observeLocal(step.own); got != step.isCloned {
+			if got := w.observeOwnWitness(step.own); got != step.isCloned {
 				t.Errorf("step %d: two witnesses: %v", i, got)
 			}
 		}

@@ -22,8 +22,8 @@ type forcedPromotionJSON struct {
 }
 
 // ReadForcedPromotion returns what WriteForcedPromotion has saved, or the zero value.
-func (f *File) ReadForcedPromotion() (epoch.ForcedPromotion, error) {
-	data, source, err := durable.ReadChecked(f.fsys, f.path+forcedSuffix)
+func (f *Files) ReadForcedPromotion() (epoch.ForcedPromotion, error) {
+	data, source, err := durable.ReadChecked(f.fsys, f.lineagePath+forcedSuffix)
 	if errors.Is(err, fs.ErrNotExist) || source == durable.Backup { // The backup lacks a survivor.
 		return epoch.ForcedPromotion{}, nil
 	}
@@ -40,10 +40,10 @@ func (f *File) ReadForcedPromotion() (epoch.ForcedPromotion, error) {
 
 // WriteForcedPromotion replaces the saved record. If the new one cannot be written, as on a full disk, it is enough
 // that the old one is removed: a master without a record makes no exception for any node.
-func (f *File) WriteForcedPromotion(r epoch.ForcedPromotion) error {
+func (f *Files) WriteForcedPromotion(r epoch.ForcedPromotion) error {
 	data, err := json.Marshal(forcedPromotionJSON{r.Epoch.Number, r.Epoch.ID, r.Survivors})
-	if err == nil && len(r.Survivors) > 0 && durable.WriteChecked(f.fsys, f.path+forcedSuffix, data) == nil {
+	if err == nil && len(r.Survivors) > 0 && durable.WriteChecked(f.fsys, f.lineagePath+forcedSuffix, data) == nil {
 		return nil
 	}
-	return durable.RemoveNote(f.fsys, f.path+forcedSuffix)
+	return durable.RemoveNote(f.fsys, f.lineagePath+forcedSuffix)
 }

@@ -14,21 +14,21 @@ func TestANodeWithAFullDiskPromisesAndIsNoCandidate(t *testing.T) {
 	f := opened(t, disk)
 	next := sampleLineage()
 	next.DurableEnd = 200
-	if err := f.Write(next); err != nil {
+	if err := f.WriteLineage(next); err != nil {
 		t.Fatal(err)
 	}
 	disk.SetQuota(disk.Used())
 	for next = epoch.AfterStepDown(next); next.Promised.Number < 12; {
 		next.Promised.Number++
-		if err := f.Write(next); err != nil {
+		if err := f.WriteLineage(next); err != nil {
 			t.Fatalf("promise %d: %v", next.Promised.Number, err)
 		}
 	}
 	next.Candidate = epochs.Key{Number: 13, ID: 13}
-	if err := f.Write(next); !vfs.IsScarce(err) {
+	if err := f.WriteLineage(next); !vfs.IsScarce(err) {
 		t.Errorf("a candidacy: %v", err)
 	}
-	l, _, backup, err := New(disk.CrashClone(memfs.OnlySynced), "root").Read()
+	l, _, backup, err := New(disk.CrashClone(memfs.OnlySynced), "root").ReadLineage()
 	if err != nil || backup || l.Role != epoch.RoleSlave || l.Promised.Number != 12 || l.Candidate.Number != 0 {
 		t.Errorf("the disk has %+v, from the backup: %t, %v", l, backup, err)
 	}

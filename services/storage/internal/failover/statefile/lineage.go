@@ -16,12 +16,12 @@ import (
 // name is the path of the lineage file below the folder of a storage.
 const name = "tandem/lineage"
 
-// File is the lineage file.
-type File struct {
-	fsys vfs.FS
-	path string
+// Files is the lineage file.
+type Files struct {
+	fsys        vfs.FS
+	lineagePath string
 
-	found, fromBackup bool
+	lineageExists, fromBackup bool
 	// The last content that is known to be durable, and whether the file still holds it: after a write that failed it may
 	// hold either.
 	lastSaved      epoch.Lineage
@@ -30,21 +30,21 @@ type File struct {
 }
 
 // New makes a File of the storage in the folder root.
-func New(fsys vfs.FS, root string) *File {
-	return &File{fsys: fsys, path: filepath.Join(root, filepath.FromSlash(name))}
+func New(fsys vfs.FS, root string) *Files {
+	return &Files{fsys: fsys, lineagePath: filepath.Join(root, filepath.FromSlash(name))}
 }
 
-// Read returns the lineage on the disk, and makes its folder. found says that there is one. backup says that it is the
+// ReadLineage returns the lineage on the disk, and makes its folder. found says that there is one. backup says that it is the
 // older copy, as the newest cannot be read.
-func (f *File) Read() (l epoch.Lineage, found, backup bool, err error) {
-	if err := durable.MkdirAll(f.fsys, filepath.Dir(f.path)); err != nil {
+func (f *Files) ReadLineage() (l epoch.Lineage, found, backup bool, err error) {
+	if err := durable.MkdirAll(f.fsys, filepath.Dir(f.lineagePath)); err != nil {
 		return l, false, false, fmt.Errorf("make folder of the lineage: %w", err)
 	}
-	return f.read()
+	return f.readLineage()
 }
 
-func (f *File) read() (l epoch.Lineage, found, backup bool, err error) {
-	data, source, err := durable.ReadChecked(f.fsys, f.path)
+func (f *Files) readLineage() (l epoch.Lineage, found, backup bool, err error) {
+	data, source, err := durable.ReadChecked(f.fsys, f.lineagePath)
 	if errors.Is(err, fs.ErrNotExist) {
 		return l, false, false, nil
 	}
@@ -60,22 +60,22 @@ func (f *File) read() (l epoch.Lineage, found, backup bool, err error) {
 		return l, false, false, epoch.ErrBadLineage.With("file", name).Wrap(err).
 			WithRemedy("restore the file, or start this node as a slave in an empty folder")
 	}
-	f.found, f.fromBackup = true, source == durable.Backup
+	f.lineageExists, f.fromBackup = true, source == durable.Backup
 	f.lastSaved, f.lastSavedBytes, f.matchesDisk = l, data, !f.fromBackup
 	return l, true, f.fromBackup, nil
 }
 
-// Write makes next durable; it writes nothing when the file has the same content. When the disk is full, Write also
+// WriteLineage makes next durable; it writes nothing when the file has the same content. When the disk is full, Write also
 // succeeds if the old content makes the next start only more careful.
-func (f *File) Write(next epoch.Lineage) error {
-	err := f.write(next)
-	if vfs.IsScarce(err) && f.found && !f.fromBackup && epoch.CanSkipSave(f.lastSaved, next) {
+func (f *Files) WriteLineage(next epoch.Lineage) error {
+	err := f.writeLineage(next)
+	if vfs.IsScarce(err) && f.lineageExists && !f.fromBackup && epoch.CanSkipSave(f.lastSaved, next) {
 		return nil
 	}
 	return err
 }
 
-func (f *File) write(next epoch.Lineage) error {
+func (f *Files) writeLineage(next epoch.Lineage) error {
 	data, err := next.MarshalText()
 	if err != nil {
 		return fmt.Errorf("encode lineage: %w", err)
@@ -83,14 +83,14 @@ func (f *File) write(next epoch.Lineage) error {
 	if f.matchesDisk && bytes.Equal(data, f.lastSavedBytes) {
 		return nil
 	}
-	err = durable.WriteChecked(f.fsys, f.path, data)
+	err = durable.WriteChecked(f.fsys, f.lineagePath, data)
 	// A node with a full disk still has to step down and to promise, or its peers could not take its log over. It is no
 	// candidate, as it could not begin an epoch.
 	if f.CanStartUnsaved(err) && next.Candidate.Number == 0 && !epoch.CanSkipSave(f.lastSaved, next) {
-		err = durable.OverwriteChecked(f.fsys, f.path, data)
+		err = durable.OverwriteChecked(f.fsys, f.lineagePath, data)
 	}
 	if err == nil {
-		f.found, f.fromBackup = true, false
+		f.lineageExists, f.fromBackup = true, false
 		f.lastSaved, f.lastSavedBytes, f.matchesDisk = next.Clone(), data, true
 		return nil
 	}
@@ -100,7 +100,9 @@ func (f *File) write(next epoch.Lineage) error {
 
 // CanStartUnsaved reports whether the start may go on though Write has failed with err: the disk is full, the old file
 // is intact, and the next start would compute the same lineage from it.
-func (f *File) CanStartUnsaved(err error) bool { return vfs.IsScarce(err) && f.found && !f.fromBackup }
+func (f *Files) CanStartUnsaved(err error) bool {
+	return vfs.IsScarce(err) && f.lineageExists && !f.fromBackup
+}
 
 // Dir returns the folder of the file. It may be called concurrently with the other methods.
-func (f *File) Dir() string { return filepath.Dir(f.path) }
+func (f *Files) Dir() string { return filepath.Dir(f.lineagePath) }

@@ -20,17 +20,17 @@ func sampleLineage() epoch.Lineage {
 }
 
 // opened is a File that has read what it wrote.
-func opened(t *testing.T, fsys vfs.FS) *File {
+func opened(t *testing.T, fsys vfs.FS) *Files {
 	t.Helper()
 	f := New(fsys, "root")
-	if _, found, _, err := f.Read(); err != nil || found {
+	if _, found, _, err := f.ReadLineage(); err != nil || found {
 		t.Fatalf("a new folder has a lineage: %v, %v", found, err)
 	}
-	if err := f.Write(sampleLineage()); err != nil {
+	if err := f.WriteLineage(sampleLineage()); err != nil {
 		t.Fatal(err)
 	}
 	f = New(fsys, "root")
-	if l, found, backup, err := f.Read(); err != nil || !found || backup || l.DurableEnd != 100 {
+	if l, found, backup, err := f.ReadLineage(); err != nil || !found || backup || l.DurableEnd != 100 {
 		t.Fatalf("read %+v %v %v %v", l, found, backup, err)
 	}
 	return f
@@ -53,15 +53,15 @@ func TestTheSameIsNotWrittenAgain(t *testing.T) {
 	disk := memfs.New()
 	f := opened(t, disk)
 	full(disk, true)
-	if err := f.Write(sampleLineage()); err != nil {
+	if err := f.WriteLineage(sampleLineage()); err != nil {
 		t.Error(err)
 	}
 	next := epoch.AfterStepDown(sampleLineage())
-	if err := f.Write(next); !errors.Is(err, vfs.ErrNoSpace) || !f.CanStartUnsaved(err) {
+	if err := f.WriteLineage(next); !errors.Is(err, vfs.ErrNoSpace) || !f.CanStartUnsaved(err) {
 		t.Errorf("a step-down that is not on the disk: %v", err)
 	}
 	full(disk, false)
-	if err := f.Write(sampleLineage()); err != nil {
+	if err := f.WriteLineage(sampleLineage()); err != nil {
 		t.Fatal(err)
 	}
 	disk.SetHook(func(op memfs.Op) memfs.Action { // the name may be there, and whoever reads it later finds it
@@ -70,14 +70,14 @@ func TestTheSameIsNotWrittenAgain(t *testing.T) {
 		}
 		return memfs.Proceed
 	})
-	if err := f.Write(next); !strings.Contains(fmt.Sprint(err), "disk on fire") || f.CanStartUnsaved(err) {
+	if err := f.WriteLineage(next); !strings.Contains(fmt.Sprint(err), "disk on fire") || f.CanStartUnsaved(err) {
 		t.Fatalf("error %v", err)
 	}
 	disk.SetHook(nil)
-	if err := f.Write(sampleLineage()); err != nil { // the file has the other one: it is written, though it is what was last known
+	if err := f.WriteLineage(sampleLineage()); err != nil { // the file has the other one: it is written, though it is what was last known
 		t.Fatal(err)
 	}
-	if l, _, _, err := New(disk, "root").Read(); err != nil || l.Role != epoch.RoleSyncMaster {
+	if l, _, _, err := New(disk, "root").ReadLineage(); err != nil || l.Role != epoch.RoleSyncMaster {
 		t.Errorf("the disk has %+v, %v", l, err)
 	}
 }
@@ -107,14 +107,14 @@ func TestAFullDiskTakesNothingAway(t *testing.T) {
 		if tc.ok && !epoch.CanSkipSave(sampleLineage(), next) || epoch.CanSkipSave(epoch.Lineage{SyncFlush: true}, epoch.Lineage{}) {
 			t.Errorf("%s: an async flush that the disk does not know of passes, or this does not", name)
 		}
-		if err := f.Write(next); (err == nil) != tc.ok || err != nil && errdefs.ReasonOf(err) != "DISK_FULL" {
+		if err := f.WriteLineage(next); (err == nil) != tc.ok || err != nil && errdefs.ReasonOf(err) != "DISK_FULL" {
 			t.Errorf("%s: %v", name, err)
 		}
 		full(disk, false)
-		if err := f.Write(next); err != nil {
+		if err := f.WriteLineage(next); err != nil {
 			t.Errorf("%s, with space: %v", name, err)
 		}
-		l, _, _, err := New(disk, "root").Read()
+		l, _, _, err := New(disk, "root").ReadLineage()
 		if err != nil || l.DurableEnd != next.DurableEnd || l.BootID != next.BootID || l.SyncFlush != next.SyncFlush {
 			t.Errorf("%s: the disk has %+v, %v", name, l, err)
 		}
@@ -125,7 +125,7 @@ func TestAFullDiskTakesNothingAway(t *testing.T) {
 func TestOneRemedy(t *testing.T) {
 	disk := memfs.New()
 	f := opened(t, disk)
-	if err := f.Write(epoch.AfterStepDown(sampleLineage())); err != nil {
+	if err := f.WriteLineage(epoch.AfterStepDown(sampleLineage())); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"root/tandem/lineage", "root/tandem/lineage.bak"} {
@@ -140,7 +140,7 @@ func TestOneRemedy(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	_, _, _, err := New(disk, "root").Read()
+	_, _, _, err := New(disk, "root").ReadLineage()
 	if errdefs.ReasonOf(err) != epoch.ErrBadLineage.Reason || strings.Contains(err.Error(), "may be forgotten") || !strings.Contains(err.Error(), "empty folder") {
 		t.Errorf("error %v", err)
 	}

@@ -14,35 +14,35 @@ import (
 var ErrOtherBroker = errdefs.New(errdefs.FailedPrecondition, "OTHER_BROKER", "the folder is that of another broker").
 	WithRemedy("where storePathRootDir, brokerClusterName or brokerName is wrong, set it right; where the broker was renamed, run `storage adopt` with this configuration once, on each of its nodes")
 
-// Broker names a broker group, whose nodes have one log. The zero value is none.
-type Broker struct{ Cluster, Name string }
+// BrokerGroup names a broker group, whose nodes have one log. The zero value is none.
+type BrokerGroup struct{ Cluster, Name string }
 
-func (b Broker) String() string { return b.Name + " of " + b.Cluster }
+func (b BrokerGroup) String() string { return b.Name + " of " + b.Cluster }
 
 // owner returns the broker of the folder: none when it is new, when RocketMQ wrote it, and when the lineage is lost.
 // The backup does not count, as it may be older than an Adopt.
-func (f *File) owner() Broker {
-	l, _, backup, err := f.read()
+func (f *Files) owner() BrokerGroup {
+	l, _, backup, err := f.readLineage()
 	if err != nil || backup {
-		return Broker{}
+		return BrokerGroup{}
 	}
-	return Broker{l.Cluster, l.BrokerName}
+	return BrokerGroup{l.Cluster, l.BrokerName}
 }
 
 // CheckOwner refuses a folder that another broker has used last, or whose lineage this version cannot read.
-func (f *File) CheckOwner(b Broker) error {
-	if _, _, _, err := f.read(); errors.Is(err, epoch.ErrBadLineage) {
+func (f *Files) CheckOwner(b BrokerGroup) error {
+	if _, _, _, err := f.readLineage(); errors.Is(err, epoch.ErrBadLineage) {
 		return err
 	}
-	if was := f.owner(); was != (Broker{}) && was != b {
+	if was := f.owner(); was != (BrokerGroup{}) && was != b {
 		return ErrOtherBroker.With("cluster", was.Cluster).With("broker", was.Name).With("configured_cluster", b.Cluster).With("configured_broker", b.Name)
 	}
 	return nil
 }
 
-// Adopt assigns the folder root to b and returns its broker before. A folder without a broker stays so. It fails while
+// ReassignFolder assigns the folder root to b and returns its broker before. A folder without a broker stays so. It fails while
 // a process uses the folder.
-func Adopt(fsys vfs.FS, root string, b Broker) (was Broker, err error) {
+func ReassignFolder(fsys vfs.FS, root string, b BrokerGroup) (was BrokerGroup, err error) {
 	if _, err := fsys.Stat(root); err != nil {
 		return was, err
 	}
@@ -52,10 +52,10 @@ func Adopt(fsys vfs.FS, root string, b Broker) (was Broker, err error) {
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
 	f := New(fsys, root)
-	if was = f.owner(); was == (Broker{}) || was == b {
+	if was = f.owner(); was == (BrokerGroup{}) || was == b {
 		return was, nil
 	}
 	next := f.lastSaved.Clone()
 	next.Cluster, next.BrokerName = b.Cluster, b.Name
-	return was, f.write(next)
+	return was, f.writeLineage(next)
 }

@@ -13,37 +13,37 @@ import (
 )
 
 func TestOwner(t *testing.T) {
-	a, b := Broker{"c", "a"}, Broker{"c", "b"}
+	a, b := BrokerGroup{"c", "a"}, BrokerGroup{"c", "b"}
 	disk := memfs.New()
 	if err := durable.MkdirAll(disk, "root"); err != nil {
 		t.Fatal(err)
 	}
-	check := func(who Broker, want error) {
+	check := func(who BrokerGroup, want error) {
 		t.Helper()
 		if err := New(disk, "root").CheckOwner(who); !errors.Is(err, want) {
 			t.Errorf("%v: %v, want %v", who, err, want)
 		}
 	}
-	adopt := func(who, want Broker) {
+	adopt := func(who, want BrokerGroup) {
 		t.Helper()
-		if was, err := Adopt(disk, "root", who); err != nil || was != want {
+		if was, err := ReassignFolder(disk, "root", who); err != nil || was != want {
 			t.Errorf("adopted by %v: was %v's, %v; want %v", who, was, err, want)
 		}
 	}
 	check(a, nil)
-	adopt(a, Broker{})
+	adopt(a, BrokerGroup{})
 	f := opened(t, disk) // of a version that did not save the names
 	check(a, nil)
-	adopt(a, Broker{})
+	adopt(a, BrokerGroup{})
 	l := sampleLineage()
 	l.Cluster, l.BrokerName = a.Cluster, a.Name
-	if err := f.Write(l); err != nil {
+	if err := f.WriteLineage(l); err != nil {
 		t.Fatal(err)
 	}
 	check(a, nil)
 	check(b, ErrOtherBroker)
 	full(disk, true)
-	if _, err := Adopt(disk, "root", b); !errors.Is(err, vfs.ErrNoSpace) {
+	if _, err := ReassignFolder(disk, "root", b); !errors.Is(err, vfs.ErrNoSpace) {
 		t.Errorf("adopted on a full disk: %v", err)
 	}
 	full(disk, false)
@@ -52,7 +52,7 @@ func TestOwner(t *testing.T) {
 	check(a, ErrOtherBroker)
 	check(b, nil)
 	adopt(b, b)
-	if got, _, _, err := New(disk, "root").Read(); err != nil || got.Promised != l.Promised || got.Role != l.Role || got.DurableEnd != l.DurableEnd {
+	if got, _, _, err := New(disk, "root").ReadLineage(); err != nil || got.Promised != l.Promised || got.Role != l.Role || got.DurableEnd != l.DurableEnd {
 		t.Errorf("%+v is kept of %+v, %v", got, l, err)
 	}
 
@@ -68,8 +68,8 @@ func TestOwner(t *testing.T) {
 		t.Fatal(err)
 	}
 	check(b, nil)
-	adopt(b, Broker{})
-	if got, _, backup, err := New(disk, "root").Read(); err != nil || !backup || got.BrokerName != a.Name {
+	adopt(b, BrokerGroup{})
+	if got, _, backup, err := New(disk, "root").ReadLineage(); err != nil || !backup || got.BrokerName != a.Name {
 		t.Errorf("%+v, backup %t, %v", got, backup, err)
 	}
 }
@@ -80,7 +80,7 @@ func TestOwnerOfALaterVersion(t *testing.T) {
 	if err := errors.Join(durable.MkdirAll(disk, "root/tandem"), durable.WriteChecked(disk, "root/tandem/lineage", []byte("lineage 99\nnew 1\n"))); err != nil {
 		t.Fatal(err)
 	}
-	err := New(disk, "root").CheckOwner(Broker{"c", "a"})
+	err := New(disk, "root").CheckOwner(BrokerGroup{"c", "a"})
 	if !errors.Is(err, epoch.ErrBadLineage) || !strings.Contains(err.Error(), "run the version that wrote it") || strings.Contains(err.Error(), "empty folder") {
 		t.Errorf("%v", err)
 	}

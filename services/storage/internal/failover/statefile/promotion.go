@@ -13,8 +13,8 @@ import (
 const promotionSuffix = "-promotion"
 
 // ReadPromotionEpoch returns the number of the epoch with which the node last became master, or 0.
-func (f *File) ReadPromotionEpoch() (int64, error) {
-	data, source, err := durable.ReadChecked(f.fsys, f.path+promotionSuffix)
+func (f *Files) ReadPromotionEpoch() (int64, error) {
+	data, source, err := durable.ReadChecked(f.fsys, f.lineagePath+promotionSuffix)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), err == nil && source == durable.Backup: // the backup has an earlier promotion
 		return 0, nil
@@ -29,8 +29,8 @@ func (f *File) ReadPromotionEpoch() (int64, error) {
 }
 
 // WritePromotionEpoch makes the result of ReadPromotionEpoch durable.
-func (f *File) WritePromotionEpoch(number int64) error {
-	if err := durable.WriteChecked(f.fsys, f.path+promotionSuffix, strconv.AppendInt(nil, number, 10)); err != nil {
+func (f *Files) WritePromotionEpoch(number int64) error {
+	if err := durable.WriteChecked(f.fsys, f.lineagePath+promotionSuffix, strconv.AppendInt(nil, number, 10)); err != nil {
 		return fmt.Errorf("save the epoch of the promotion: %w", err)
 	}
 	return nil

@@ -39,8 +39,8 @@ type SeenSlave struct {
 }
 
 // ReadSite returns what WriteSite has saved, or the zero value.
-func (f *File) ReadSite() (r SiteRecord, err error) {
-	data, _, err := durable.ReadChecked(f.fsys, f.path+siteSuffix)
+func (f *Files) ReadSite() (r SiteRecord, err error) {
+	data, _, err := durable.ReadChecked(f.fsys, f.lineagePath+siteSuffix)
 	if errors.Is(err, fs.ErrNotExist) {
 		return r, nil
 	}
@@ -55,10 +55,10 @@ func (f *File) ReadSite() (r SiteRecord, err error) {
 }
 
 // WriteSite makes the record durable. It writes twice, so that the backup of the file has the fence too.
-func (f *File) WriteSite(r SiteRecord) error {
+func (f *Files) WriteSite(r SiteRecord) error {
 	data, err := json.Marshal(r)
 	for copies := 0; copies < 2 && err == nil; copies++ {
-		err = durable.WriteChecked(f.fsys, f.path+siteSuffix, data)
+		err = durable.WriteChecked(f.fsys, f.lineagePath+siteSuffix, data)
 	}
 	if err != nil {
 		return fmt.Errorf("save which site may serve: %w", err)

@@ -24,7 +24,7 @@ func TestTheRecordOfTheSitesIsAsDescribedAndSurvivesDamage(t *testing.T) {
 	f := New(memfs.New(), "root")
 	for _, err := range []error{
 		durable.MkdirAll(f.fsys, f.Dir()), f.WriteSite(SiteRecord{}), f.WriteSite(want),
-		durable.WriteFile(f.fsys, f.path+siteSuffix, []byte("damaged")),
+		durable.WriteFile(f.fsys, f.lineagePath+siteSuffix, []byte("damaged")),
 	} {
 		if err != nil {
 			t.Fatal(err)

@@ -14,7 +14,7 @@ const locateEvery = 10 * time.Second
 
 // locateMaster asks again at the address of a master that did not answer there at its first call, as when the name of a
 // new container did not resolve yet. A later probe needs the IP address.
-func (k *Service) locateMaster(ctx context.Context, p *pair, r epoch.WitnessRequest) {
+func (k *Service) locateMaster(ctx context.Context, p *servedPair, r epoch.WitnessRequest) {
 	if !r.IsServingMaster || r.Action != epoch.WitnessRead || r.ProcessID == 0 ||
 		p.cloneChecker.CachedVerdict(callerOf(r)) == clonecheck.Listed {
 		return
@@ -29,13 +29,13 @@ func (k *Service) locateMaster(ctx context.Context, p *pair, r epoch.WitnessRequ
 		ctx, cancel := context.WithTimeout(tracing.Untraced(ctx),
 			epoch.ElectorConfig{Timeout: r.Timeout}.HeartbeatInterval())
 		defer cancel()
-		_, _ = k.identify(ctx, r.BrokerName, r.Address) // Without an answer, a crash of this master counts as a silence.
+		_, _ = k.identifyNodeAt(ctx, r.BrokerName, r.Address) // Without an answer, a crash of this master counts as a silence.
 	}
 }
 
 // confirmMasterDeath checks a caller's report that its master is dead. It returns when the probe began that has
 // confirmed this, or the zero time. The pair is not locked during the probe, so that a living master can call.
-func (k *Service) confirmMasterDeath(ctx context.Context, p *pair, r epoch.WitnessRequest) time.Time {
+func (k *Service) confirmMasterDeath(ctx context.Context, p *servedPair, r epoch.WitnessRequest) time.Time {
 	if !r.MasterDead || p.lock.Acquire(ctx) != nil {
 		return time.Time{}
 	}

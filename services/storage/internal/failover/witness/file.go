@@ -34,11 +34,11 @@ type recordJSON struct {
 	SharedEnd  int64   `json:"shared"`
 }
 
-func (k *Service) path(broker string) string { return filepath.Join(k.dir, broker+suffix) }
+func (k *Service) recordPath(broker string) string { return filepath.Join(k.dir, broker+suffix) }
 
-// read returns the zero value where the pair has no file that can be trusted.
-func (k *Service) read(broker string) (epoch.WitnessRecord, error) {
-	data, source, err := durable.ReadChecked(k.opts.FS, k.path(broker))
+// readRecord returns the zero value where the pair has no file that can be trusted.
+func (k *Service) readRecord(broker string) (epoch.WitnessRecord, error) {
+	data, source, err := durable.ReadChecked(k.opts.FS, k.recordPath(broker))
 	var s recordJSON
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -46,10 +46,10 @@ func (k *Service) read(broker string) (epoch.WitnessRecord, error) {
 	case err != nil && !errors.Is(err, durable.ErrCorrupt):
 		return epoch.WitnessRecord{}, err
 	case err != nil, source == durable.Backup, json.Unmarshal(data, &s) != nil:
-		k.opts.Log.Warn("the file of a pair is broken or gone: the pair gets a new one", "file", k.path(broker))
+		k.opts.Log.Warn("the file of a pair is broken or gone: the pair gets a new one", "file", k.recordPath(broker))
 		return epoch.WitnessRecord{}, nil //nolint:nilerr // a new record is always safe
 	case s.Version != version:
-		return epoch.WitnessRecord{}, errOtherVersion.With("file", k.path(broker))
+		return epoch.WitnessRecord{}, errOtherVersion.With("file", k.recordPath(broker))
 	}
 	return epoch.WitnessRecord{
 		ID: s.ID, FirstEpoch: epochs.Entry{Epoch: s.FirstEpoch, Start: s.FirstStart, ID: s.FirstID},
@@ -57,8 +57,8 @@ func (k *Service) read(broker string) (epoch.WitnessRecord, error) {
 	}, nil
 }
 
-// write makes r durable. After an error the file may hold r all the same, as if its request had come later.
-func (k *Service) write(broker string, r epoch.WitnessRecord) error {
+// writeRecord makes r durable. After an error the file may hold r all the same, as if its request had come later.
+func (k *Service) writeRecord(broker string, r epoch.WitnessRecord) error {
 	data, err := json.Marshal(recordJSON{
 		version, r.ID, r.FirstEpoch.Epoch, r.FirstEpoch.Start, r.FirstEpoch.ID,
 		r.Epoch.Number, r.Epoch.ID, r.Seq, r.InSync,
@@ -70,5 +70,5 @@ func (k *Service) write(broker string, r epoch.WitnessRecord) error {
 	if err != nil {
 		return err
 	}
-	return durable.WriteChecked(k.opts.FS, k.path(broker), data)
+	return durable.WriteChecked(k.opts.FS, k.recordPath(broker), data)
 }

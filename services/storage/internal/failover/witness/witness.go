@@ -55,8 +55,8 @@ type Options struct {
 	Root string // folder of the storage
 	// Cluster is the only cluster that is served. BrokerName is this node's group, or "" if the node has no log.
 	Cluster, BrokerName string
-	// Machine identifies this machine, if that is known.
-	Machine string
+	// MachineID identifies this machine, if that is known.
+	MachineID string
 	// QueryNode calls Promise at a node of a pair, to learn which process answers there.
 	QueryNode func(ctx context.Context, address string, r epoch.PromiseRequest) (epoch.PeerState, error)
 	// IsNodeGone reports whether the IP address at which QueryNode has reached a node takes no connection any more.
@@ -72,7 +72,7 @@ type Service struct {
 	processID uint64 // a random number, which a copy of this witness does not have
 
 	mu    sync.Mutex // guards pairs and each Pair in it; never held while waiting for the disk
-	pairs map[string]*pair
+	pairs map[string]*servedPair
 
 	diskProbeLock syncx.Lock // guards the time and the result of the last probe
 	diskProbedAt  time.Time
@@ -86,7 +86,7 @@ type Pair struct {
 	LastCall   time.Time // It is zero if the pair has not called since the start.
 }
 
-type pair struct {
+type servedPair struct {
 	Pair
 	cloneChecker    *clonecheck.Registry
 	lock            syncx.Lock     // held while a call uses decider and the file
@@ -98,7 +98,7 @@ type pair struct {
 func Open(o Options) (*Service, error) {
 	k := &Service{
 		opts: o, dir: filepath.Join(o.Root, "tandem", "witness"), startedAt: time.Now(),
-		pairs: map[string]*pair{}, diskProbeLock: syncx.NewLock(), processID: rand.Uint64() | 1,
+		pairs: map[string]*servedPair{}, diskProbeLock: syncx.NewLock(), processID: rand.Uint64() | 1,
 	}
 	files, err := o.FS.ReadDir(k.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -106,25 +106,25 @@ func Open(o Options) (*Service, error) {
 	}
 	for _, file := range files {
 		name, isRecord := strings.CutSuffix(file.Name, suffix)
-		if p := k.pair(name, isRecord); p != nil {
-			_ = k.load(p) // tried again at the pair's next call, which gets the error
+		if p := k.getOrAddPair(name, isRecord); p != nil {
+			_ = k.loadRecord(p) // tried again at the pair's next call, which gets the error
 		}
 	}
 	return k, nil
 }
 
-// pair returns the pair with this name, or nil. With add, it creates a missing pair unless there are too many.
-func (k *Service) pair(name string, add bool) *pair {
+// getOrAddPair returns the pair with this name, or nil. With add, it creates a missing pair unless there are too many.
+func (k *Service) getOrAddPair(name string, add bool) *servedPair {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if add && k.pairs[name] == nil && len(k.pairs) < maxPairs {
-		k.pairs[name] = &pair{Pair: Pair{BrokerName: name}, cloneChecker: k.newChecker(name), lock: syncx.NewLock()}
+		k.pairs[name] = &servedPair{Pair: Pair{BrokerName: name}, cloneChecker: k.newCloneChecker(name), lock: syncx.NewLock()}
 	}
 	return k.pairs[name]
 }
 
-func (k *Service) load(p *pair) error {
-	r, err := k.read(p.BrokerName)
+func (k *Service) loadRecord(p *servedPair) error {
+	r, err := k.readRecord(p.BrokerName)
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (k *Service) load(p *pair) error {
 }
 
 // setCurrentRecord makes a saved record the pair's current one.
-func (k *Service) setCurrentRecord(p *pair, r epoch.WitnessRecord) {
+func (k *Service) setCurrentRecord(p *servedPair, r epoch.WitnessRecord) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	p.decider.Record, p.Record = r, r
@@ -159,7 +159,7 @@ func (k *Service) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.
 	if err := k.validateRequest(r); err != nil {
 		return a, err
 	}
-	p := k.pair(r.BrokerName, true)
+	p := k.getOrAddPair(r.BrokerName, true)
 	if p == nil {
 		return a, errTooMany
 	}
@@ -173,35 +173,35 @@ func (k *Service) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.
 	}
 	defer p.lock.Release()
 	if p.decider == nil || p.decider.ServesOtherPair(r) { // an operator may have removed the other pair's file
-		if err := k.load(p); err != nil {
+		if err := k.loadRecord(p); err != nil {
 			return a, err
 		}
 	}
 	if p.decider.ServesOtherPair(r) {
 		return a, errTaken.WithRemedy("it serves another pair named %s: give each pair a brokerName of its own. "+
-			"If the other pair is gone, remove %s there", r.BrokerName, k.path(r.BrokerName))
+			"If the other pair is gone, remove %s there", r.BrokerName, k.recordPath(r.BrokerName))
 	}
 	if !died.IsZero() {
 		p.decider.ObserveDeath(died)
 	}
-	if err := k.apply(ctx, p, r); err != nil {
+	if err := k.decideAndSave(ctx, p, r); err != nil {
 		return a, err
 	}
 	a = p.decider.Answer(time.Now(), r)
-	a.Machine, a.ProcessID = k.opts.Machine, k.processID
+	a.Machine, a.ProcessID = k.opts.MachineID, k.processID
 	return a, nil
 }
 
-func (k *Service) newChecker(brokerName string) *clonecheck.Registry {
+func (k *Service) newCloneChecker(brokerName string) *clonecheck.Registry {
 	return clonecheck.New(clonecheck.Options{
 		Identify: func(ctx context.Context, address string) (epoch.PeerState, error) {
-			return k.identify(ctx, brokerName, address)
+			return k.identifyNodeAt(ctx, brokerName, address)
 		},
 		Log: k.opts.Log.With("pair", brokerName),
 	})
 }
 
-func (k *Service) identify(ctx context.Context, brokerName, address string) (epoch.PeerState, error) {
+func (k *Service) identifyNodeAt(ctx context.Context, brokerName, address string) (epoch.PeerState, error) {
 	req := epoch.PromiseRequest{Cluster: k.opts.Cluster, BrokerName: brokerName, NodeID: epoch.None, IdentifyOnly: true}
 	return k.opts.QueryNode(ctx, address, req)
 }
@@ -211,7 +211,7 @@ func callerOf(r epoch.WitnessRequest) clonecheck.Caller {
 }
 
 // checkNotClone keeps a copy of a node's machine from being elected, and from passing for the serving master.
-func (p *pair) checkNotClone(ctx context.Context, r epoch.WitnessRequest) error {
+func (p *servedPair) checkNotClone(ctx context.Context, r epoch.WitnessRequest) error {
 	c := callerOf(r)
 	if r.Action == epoch.WitnessElect && !r.ReachedByPeer {
 		return p.cloneChecker.Admit(c, p.cloneChecker.Check(ctx, c, r.Timeout/4), true)
@@ -233,8 +233,8 @@ func (k *Service) validateRequest(r epoch.WitnessRequest) error {
 	return identity.CheckName("broker_name", r.BrokerName)
 }
 
-// apply saves what r changes. Otherwise it checks that it could, so that the pair warns in time.
-func (k *Service) apply(ctx context.Context, p *pair, r epoch.WitnessRequest) error {
+// decideAndSave saves what r changes. Otherwise it checks that it could, so that the pair warns in time.
+func (k *Service) decideAndSave(ctx context.Context, p *servedPair, r epoch.WitnessRequest) error {
 	now := time.Now()
 	k.mu.Lock()
 	p.LastCall = now
@@ -243,8 +243,8 @@ func (k *Service) apply(ctx context.Context, p *pair, r epoch.WitnessRequest) er
 	if !changed {
 		return k.probeDisk(ctx)
 	}
-	if err := k.write(p.BrokerName, next); err != nil {
-		return saveRefusal(err)
+	if err := k.writeRecord(p.BrokerName, next); err != nil {
+		return refusalForSaveError(err)
 	}
 	k.setCurrentRecord(p, next)
 	k.opts.Log.Info("record saved", "pair", p.BrokerName, "epoch", next.Epoch.Number, "nodes", next.InSync)
@@ -264,11 +264,11 @@ func (k *Service) probeDisk(ctx context.Context) error {
 		k.diskProbeErr = cmp.Or(durable.MkdirAll(k.opts.FS, k.dir), statefile.ProbeWritable(k.opts.FS, k.dir))
 		k.diskProbedAt = time.Now()
 	}
-	return saveRefusal(k.diskProbeErr)
+	return refusalForSaveError(k.diskProbeErr)
 }
 
-// saveRefusal turns the error of a save into a refusal for the pair's status.
-func saveRefusal(err error) error {
+// refusalForSaveError turns the error of a save into a refusal for the pair's status.
+func refusalForSaveError(err error) error {
 	switch {
 	case err == nil:
 		return nil

@@ -73,7 +73,7 @@ func TestFormatExample(t *testing.T) {
 	want := epoch.WitnessRecord{
 		ID: 7, FirstEpoch: first, Epoch: epochs.Key{Number: 4, ID: 0xc4}, Seq: 2, InSync: []int64{0, 1}, SharedEnd: 900,
 	}
-	r.must(r.write("a", want))
+	r.must(r.writeRecord("a", want))
 	written, _, err := durable.ReadChecked(r.disk, file)
 	r.must(err)
 	if example := strings.Split(string(doc), "```\n")[1]; example != string(written)+"\n" {
@@ -117,7 +117,7 @@ func TestAnOlderRecordIsNeverUsed(t *testing.T) {
 
 func TestRefusalsNameTheirRemedy(t *testing.T) {
 	r, both := withBoth(t)
-	r.must(durable.WriteChecked(r.disk, r.path("newer"), []byte(`{"version":2}`)))
+	r.must(durable.WriteChecked(r.disk, r.recordPath("newer"), []byte(`{"version":2}`)))
 	for says, change := range map[string]func(*epoch.WitnessRequest){
 		"it has brokerClusterName c": func(q *epoch.WitnessRequest) { q.Cluster = "other" },
 		"the pair's own brokerName":  func(q *epoch.WitnessRequest) { q.BrokerName = "own" },

@@ -48,7 +48,7 @@ func (p DamagedPlace) covers(offset int64) bool {
 
 // KnownDamage sums up a DamageList.
 type KnownDamage struct {
-	Records, Units int64
+	RecordCount, UnitCount int64
 	// Places is sorted by offset. A long list has only its first and last places.
 	Places []DamagedPlace
 }
@@ -72,13 +72,13 @@ func (p DamagedPlace) key() placeKey {
 // them. The list is in memory, so after a restart a read or a scrub must find older damage again. Places beyond
 // maxPlaces are only counted, and that count may be too high.
 type DamageList struct {
-	now      func() time.Time
-	mu       sync.Mutex // guards what follows
-	places   map[placeKey]DamagedPlace
-	overflow KnownDamage // counts the places beyond maxPlaces
-	// removals counts the repairs, scrubs and truncations, each of which may outdate an inspection that is under way.
-	removals    int64
-	truncations int // truncations that the queues have not followed yet
+	now            func() time.Time
+	mu             sync.Mutex // guards what follows
+	places         map[placeKey]DamagedPlace
+	overflowCounts KnownDamage // counts the places beyond maxPlaces
+	// removalCount counts the repairs, scrubs and truncations, each of which may outdate an inspection that is under way.
+	removalCount      int64
+	activeTruncations int // truncations that the queues have not followed yet
 }
 
 // NewDamageList makes an empty DamageList, and the gauge storage.damage.known.
@@ -89,8 +89,8 @@ func NewDamageList(m metric.Meter) (*DamageList, error) {
 		"Damaged places of log and queues that are known and not repaired, by kind: record, unit.",
 		func(observe instrument.Observe) {
 			k := b.Known()
-			observe(k.Records, attribute.String("kind", "record"))
-			observe(k.Units, attribute.String("kind", "unit"))
+			observe(k.RecordCount, attribute.String("kind", "record"))
+			observe(k.UnitCount, attribute.String("kind", "unit"))
 		})
 	return b, set.Err()
 }
@@ -137,11 +137,11 @@ func (b *DamageList) recordConsumerStop(unit string, offset int64) bool {
 	return false
 }
 
-// version is read before an inspection, for addInspected.
-func (b *DamageList) version() int64 {
+// currentRemovalCount is read before an inspection, for addInspected.
+func (b *DamageList) currentRemovalCount() int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.removals
+	return b.removalCount
 }
 
 // addInspected reports whether it has added a place. It leaves out one that is known, and one that may have been
@@ -149,7 +149,7 @@ func (b *DamageList) version() int64 {
 func (b *DamageList) addInspected(p DamagedPlace, version int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if _, known := b.places[p.key()]; known || len(b.places) >= maxPlaces || b.truncations > 0 || b.removals != version {
+	if _, known := b.places[p.key()]; known || len(b.places) >= maxPlaces || b.activeTruncations > 0 || b.removalCount != version {
 		return false
 	}
 	p.foundAt = b.now()
@@ -162,8 +162,8 @@ func (b *DamageList) BeginTruncation() (end func()) {
 	count := func(n int) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.truncations += n
-		b.removals++
+		b.activeTruncations += n
+		b.removalCount++
 	}
 	count(1)
 	return func() { count(-1) }
@@ -181,14 +181,14 @@ func (b *DamageList) add(p DamagedPlace) {
 		b.places[k] = p
 		return
 	}
-	b.overflow.count(p)
+	b.overflowCounts.countPlace(p)
 }
 
-func (k *KnownDamage) count(p DamagedPlace) {
+func (k *KnownDamage) countPlace(p DamagedPlace) {
 	if p.UnitName == "" {
-		k.Records++
+		k.RecordCount++
 	} else {
-		k.Units++
+		k.UnitCount++
 	}
 }
 
@@ -202,18 +202,18 @@ func (b *DamageList) RemoveRepaired(from, to int64) {
 	b.remove(func(p DamagedPlace) bool { return p.From >= from && p.From < to })
 }
 
-// Truncated removes the places from offset from on, where the log now ends.
-func (b *DamageList) Truncated(from int64) {
+// RemoveFrom removes the places from offset from on, where the log now ends.
+func (b *DamageList) RemoveFrom(from int64) {
 	b.remove(func(p DamagedPlace) bool { return p.From >= from })
 }
 
 func (b *DamageList) remove(gone func(DamagedPlace) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.removals++
+	b.removalCount++
 	maps.DeleteFunc(b.places, func(_ placeKey, p DamagedPlace) bool { return gone(p) })
 	if len(b.places) < maxPlaces/2 {
-		b.overflow = KnownDamage{} // The counted places have room when they are found again.
+		b.overflowCounts = KnownDamage{} // The counted places have room when they are found again.
 	}
 }
 
@@ -221,9 +221,9 @@ func (b *DamageList) remove(gone func(DamagedPlace) bool) {
 func (b *DamageList) Known() KnownDamage {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	k := KnownDamage{Records: b.overflow.Records, Units: b.overflow.Units}
+	k := KnownDamage{RecordCount: b.overflowCounts.RecordCount, UnitCount: b.overflowCounts.UnitCount}
 	for _, p := range b.places {
-		k.count(p)
+		k.countPlace(p)
 		if !p.consumerStoppedAt.IsZero() && b.now().Sub(p.consumerStoppedAt) < consumerStopTTL {
 			p.FoundBy = ByConsumer
 		}

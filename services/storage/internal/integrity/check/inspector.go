@@ -69,7 +69,7 @@ func logOffsetOf(q *queue.Queue, queueOffset int64) int64 {
 func (i *Inspector) inspect(examine func(context.Context) (Finding, bool)) bool {
 	i.inspectionSlots <- struct{}{}
 	defer func() { <-i.inspectionSlots }()
-	version := i.damage.version()
+	version := i.damage.currentRemovalCount()
 	f, damaged := examine(context.Background()) // The result counts even if the reader has given up.
 	if damaged && i.damage.addInspected(placeOf(f, ByRead), version) {
 		i.log.Error("a read has met damage; `tandemctl status` names the command that repairs it",

@@ -24,7 +24,7 @@ func TestAnOvertakenInspectionEntersNothing(t *testing.T) {
 			tc.meanwhile(registry)
 			return Finding{Kind: BadRecord, Offset: 10, End: 20}, true
 		})
-		if got := registry.Known().Records; got != tc.want {
+		if got := registry.Known().RecordCount; got != tc.want {
 			t.Errorf("after %s: %d records, want %d", name, got, tc.want)
 		}
 	}

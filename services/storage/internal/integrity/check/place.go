@@ -27,7 +27,7 @@ var errQueueLost = errdefs.New(errdefs.DataLoss, "QUEUE_UNREADABLE", "a file of 
 	WithRemedy("stop the node, remove its folder consumequeue and the file tandem/queues, and start it: " +
 		"the queues are built anew from the log")
 
-func queueUnreadable(q Queue, err error) error {
+func queueReadError(q Queue, err error) error {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EIO) {
 		return errQueueLost.With("topic", q.Topic()).With("queue", q.ID()).Wrap(err)
 	}
@@ -39,13 +39,13 @@ func unitAt(q Queue, queueOffset int64) (_ queue.Unit, ok bool, _ error) {
 	var units [1]queue.Unit
 	n, err := q.Read(queueOffset, units[:])
 	if err != nil && !errors.Is(err, queue.ErrOutOfRange) {
-		return queue.Unit{}, false, queueUnreadable(q, err)
+		return queue.Unit{}, false, queueReadError(q, err)
 	}
 	return units[0], err == nil && n == 1 && !units[0].Blank(), nil
 }
 
-// walkFrom prepares a walk to the end of the log that is neither paced nor counted as a scrub.
-func (s *Scrubber) walkFrom(offset, readAhead int64) *walk {
+// newWalkFrom prepares a walk to the end of the log that is neither paced nor counted as a scrub.
+func (s *Scrubber) newWalkFrom(offset, readAhead int64) *walk {
 	l := s.newPacedLog(math.MaxInt64)
 	l.countRead = func(int64) {}
 	end := l.written.Load()
@@ -62,17 +62,17 @@ func (s *Scrubber) DamageAt(ctx context.Context, offset int64) (_ Finding, damag
 	if offset < s.log.FirstOffset() || offset >= s.log.Written().Load() {
 		return Finding{}, false
 	}
-	_, kind, bad, err := s.walkFrom(offset, probeSize).checkCurrent(ctx)
+	_, kind, bad, err := s.newWalkFrom(offset, probeSize).checkCurrent(ctx)
 	if err != nil || bad == nil && kind != record.End {
 		return Finding{}, false
 	}
 	fileStart := offset - offset%s.log.FileSize()
 	for back := int64(lookBack); ; back *= 4 {
 		from := max(fileStart, offset-back)
-		w := s.walkFrom(from, chunkSize)
+		w := s.newWalkFrom(from, chunkSize)
 		w.onStep = func(_, end int64) bool { return end > offset }
 		err := w.run(ctx)
-		found := slices.Concat(w.damaged, w.unreported)
+		found := slices.Concat(w.reportedDamage, w.pendingDamage)
 		i := slices.IndexFunc(found, func(f Finding) bool { return f.Offset <= offset && offset < f.End })
 		if err != nil || i < 0 {
 			return Finding{}, false
@@ -91,7 +91,7 @@ func (s *Scrubber) DamageOfMessage(ctx context.Context, q *queue.Queue, queueOff
 		return Finding{}, false
 	}
 	if ok && u.Valid() {
-		if right, err := s.leadsToRecord(ctx, q, queueOffset, u); right || err != nil {
+		if right, err := s.unitPointsToOwnRecord(ctx, q, queueOffset, u); right || err != nil {
 			return Finding{}, false
 		}
 		if f, damaged := s.DamageAt(ctx, u.Offset); damaged {
@@ -106,12 +106,12 @@ func (s *Scrubber) DamageOfMessage(ctx context.Context, q *queue.Queue, queueOff
 	}, err == nil && queueOffset >= oldest
 }
 
-// leadsToRecord reports whether a unit points to a valid record with the unit's queue and queue offset.
-func (s *Scrubber) leadsToRecord(ctx context.Context, q Queue, queueOffset int64, u queue.Unit) (bool, error) {
+// unitPointsToOwnRecord reports whether a unit points to a valid record with the unit's queue and queue offset.
+func (s *Scrubber) unitPointsToOwnRecord(ctx context.Context, q Queue, queueOffset int64, u queue.Unit) (bool, error) {
 	if !u.Valid() || u.Offset < s.log.FirstOffset() || u.Offset >= s.log.Written().Load() {
 		return false, nil
 	}
 	var v record.View
-	valid, err := s.walkFrom(u.Offset, probeSize).viewAt(ctx, u.Offset, &v)
+	valid, err := s.newWalkFrom(u.Offset, probeSize).decodeRecordAt(ctx, u.Offset, &v)
 	return valid && v.Size == u.Size && queue.Belongs(&v, q.Topic(), q.ID(), queueOffset), err
 }

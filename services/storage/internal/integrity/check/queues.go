@@ -40,16 +40,16 @@ type unitMatcher struct {
 
 // queueCursor is the state of the comparison for one queue.
 type queueCursor struct {
-	queue           Queue // is nil if the queue does not exist
-	next            int64 // the units below this queue offset have been checked
-	bufStart        int64 // the queue offset of buf[0]
-	firstRecordAt   int64 // the log offset of unit 0's record, if the walk has begun before it
-	buffered        int
-	sawRecord       bool
-	foreignReported bool // it was reported that the units point to records of other queues
-	isBatchQueue    bool // its topic is of type BatchCQ
-	restartsAtZero  bool // the queue restarts at offset 0, so the next start empties it
-	buf             [unitsPerRead]queue.Unit
+	queue                Queue // is nil if the queue does not exist
+	nextQueueOffset      int64 // the units below this queue offset have been checked
+	bufStart             int64 // the queue offset of buf[0]
+	firstRecordLogOffset int64 // the log offset of unit 0's record, if the walk has begun before it
+	bufferedUnits        int
+	sawRecord            bool
+	foreignUnitsReported bool // it was reported that the units point to records of other queues
+	isBatchQueue         bool // its topic is of type BatchCQ
+	restartsAtZero       bool // the queue restarts at offset 0, so the next start empties it
+	buf                  [unitsPerRead]queue.Unit
 }
 
 func newMatcher(w *walk) *unitMatcher {
@@ -62,9 +62,9 @@ func (m *unitMatcher) checkRecord(ctx context.Context, offset int64, v *record.V
 		return nil
 	}
 	end := offset + int64(v.Size)
-	due := end <= m.walk.opts.Dispatched
+	due := end <= m.walk.opts.DispatchedEnd
 	if !due && !m.walk.opts.MayEndEarly {
-		m.walk.result.Undispatched++
+		m.walk.result.UndispatchedRecords++
 		return nil
 	}
 	if err := m.checkLightUnits(ctx, offset, v); err != nil {
@@ -85,10 +85,10 @@ func (m *unitMatcher) checkRecord(ctx context.Context, offset int64, v *record.V
 		return m.reportMissing(f, due)
 	}
 	k := v.QueueOffset
-	if t.restartsAtZero = t.restartsAtZero || !due && k == 0 && t.next > 0 && !queue.IsLight(f.Topic); t.restartsAtZero {
+	if t.restartsAtZero = t.restartsAtZero || !due && k == 0 && t.nextQueueOffset > 0 && !queue.IsLight(f.Topic); t.restartsAtZero {
 		return m.reportMissing(f, false)
 	}
-	if k < t.next {
+	if k < t.nextQueueOffset {
 		if k < t.queue.Min() {
 			return nil // Retention has removed the unit meanwhile.
 		}
@@ -102,8 +102,8 @@ func (m *unitMatcher) checkRecord(ctx context.Context, offset int64, v *record.V
 	if err != nil {
 		return err
 	}
-	t.next = k + 1
-	m.walk.result.Units++
+	t.nextQueueOffset = k + 1
+	m.walk.result.UnitsCompared++
 	want := queue.Unit{Offset: offset, Size: v.Size, TagsCode: v.TagsCode(m.walk.opts.DelayLevels)}
 	if u == want || k < t.queue.Min() || offset < t.queue.Recreated() { // It may have been removed meanwhile.
 		return nil
@@ -114,7 +114,7 @@ func (m *unitMatcher) checkRecord(ctx context.Context, offset int64, v *record.V
 // checkLightUnits compares the units that a record has in the light queues of a running node. Such a queue may have
 // expired and begun again, so a unit is also right if it leads to another record that claims its place.
 func (m *unitMatcher) checkLightUnits(ctx context.Context, offset int64, v *record.View) error {
-	if m.walk.opts.leadsToRecord == nil {
+	if m.walk.opts.unitPointsToOwnRecord == nil {
 		return nil
 	}
 	light, _ := v.LightUnits()
@@ -130,11 +130,11 @@ func (m *unitMatcher) checkLightUnits(ctx context.Context, offset int64, v *reco
 		if !ok || u.Offset == offset && u.Size == v.Size {
 			continue
 		}
-		right, err := m.walk.opts.leadsToRecord(ctx, q, l.Offset, u)
+		right, err := m.walk.opts.unitPointsToOwnRecord(ctx, q, l.Offset, u)
 		if err == nil && !right {
 			err = m.walk.opts.OnFinding(Finding{
 				Kind: UnitWrong, Offset: offset, End: offset + int64(v.Size), Topic: q.Topic(), QueueOffset: l.Offset,
-				Field: "offset", Detail: notItsRecord,
+				FaultyField: "offset", Detail: notItsRecord,
 			})
 		}
 		if err != nil {
@@ -155,16 +155,16 @@ func (m *unitMatcher) isOfDeletedTopic(ctx context.Context, t *queueCursor, offs
 	if first && t.queue.Min() == 0 && !queue.IsLight(t.queue.Topic()) {
 		u, err := t.unit(0)
 		if err == nil && u.Offset > offset {
-			t.firstRecordAt, err = m.walk.verifyQueueStart(ctx, t.queue, u.Offset)
+			t.firstRecordLogOffset, err = m.walk.verifyQueueStart(ctx, t.queue, u.Offset)
 		}
 		if err != nil {
 			return false, err
 		}
 	}
-	if offset >= max(t.firstRecordAt, t.queue.Recreated()) {
+	if offset >= max(t.firstRecordLogOffset, t.queue.Recreated()) {
 		return false, nil
 	}
-	t.next = t.queue.Min()
+	t.nextQueueOffset = t.queue.Min()
 	return true, nil
 }
 
@@ -179,11 +179,11 @@ func (m *unitMatcher) reportMismatch(f Finding, u, want queue.Unit, due bool) er
 		f.Detail = "a blank unit is in the record's place"
 		return m.reportMissing(f, due)
 	case u.Offset != want.Offset:
-		f.Kind, f.Field, f.Detail = UnitWrong, "offset", fmt.Sprintf("offset is %d, want %d", u.Offset, want.Offset)
+		f.Kind, f.FaultyField, f.Detail = UnitWrong, "offset", fmt.Sprintf("offset is %d, want %d", u.Offset, want.Offset)
 	case u.Size != want.Size:
-		f.Kind, f.Field, f.Detail = UnitWrong, "size", fmt.Sprintf("size is %d, want %d", u.Size, want.Size)
+		f.Kind, f.FaultyField, f.Detail = UnitWrong, "size", fmt.Sprintf("size is %d, want %d", u.Size, want.Size)
 	default:
-		f.Kind, f.Field, f.Detail = UnitWrong, "tagsCode", fmt.Sprintf("tags code is %d, want %d", u.TagsCode, want.TagsCode)
+		f.Kind, f.FaultyField, f.Detail = UnitWrong, "tagsCode", fmt.Sprintf("tags code is %d, want %d", u.TagsCode, want.TagsCode)
 	}
 	f.Harmless = !due // The next start writes the unit again.
 	return m.walk.opts.OnFinding(f)
@@ -195,7 +195,7 @@ func (m *unitMatcher) reportExtAddress(f Finding) error {
 		return nil
 	}
 	m.extAddressReported = true
-	f.Kind, f.Harmless, f.Field = UnitWrong, true, "tagsCode"
+	f.Kind, f.Harmless, f.FaultyField = UnitWrong, true, "tagsCode"
 	f.Detail = "the tags code is an address in consumequeue_ext/ (enableConsumeQueueExt), which stays; others are not listed"
 	return m.walk.opts.OnFinding(f)
 }
@@ -203,7 +203,7 @@ func (m *unitMatcher) reportExtAddress(f Finding) error {
 // reportMissing reports f unless the queues were not built that far.
 func (m *unitMatcher) reportMissing(f Finding, due bool) error {
 	if !due {
-		m.walk.result.Undispatched++
+		m.walk.result.UndispatchedRecords++
 		return nil
 	}
 	return m.walk.opts.OnFinding(f)
@@ -217,7 +217,7 @@ func (m *unitMatcher) cursorOf(v *record.View) *queueCursor {
 	}
 	t = m.addCursor(string(v.Topic), v.QueueID, m.walk.opts.Queues.Lookup(string(v.Topic), v.QueueID))
 	if !m.walk.opts.FromLogStart {
-		t.next = v.QueueOffset
+		t.nextQueueOffset = v.QueueOffset
 	}
 	return t
 }
@@ -225,7 +225,7 @@ func (m *unitMatcher) cursorOf(v *record.View) *queueCursor {
 func (m *unitMatcher) addCursor(topic string, id int32, q Queue) *queueCursor {
 	t := &queueCursor{queue: q, isBatchQueue: m.walk.opts.Queues.Batched(topic)}
 	if q != nil {
-		t.next = q.Min()
+		t.nextQueueOffset = q.Min()
 	}
 	ids := m.cursors[topic]
 	if ids == nil {
@@ -238,12 +238,12 @@ func (m *unitMatcher) addCursor(topic string, id int32, q Queue) *queueCursor {
 
 // unit returns the unit with a queue offset, zeros where there is none.
 func (t *queueCursor) unit(k int64) (queue.Unit, error) {
-	if k < t.bufStart || k >= t.bufStart+int64(t.buffered) {
+	if k < t.bufStart || k >= t.bufStart+int64(t.bufferedUnits) {
 		n, err := t.queue.Read(k, t.buf[:])
 		if err != nil && !errors.Is(err, queue.ErrOutOfRange) {
-			return queue.Unit{}, queueUnreadable(t.queue, err)
+			return queue.Unit{}, queueReadError(t.queue, err)
 		}
-		t.bufStart, t.buffered = k, n
+		t.bufStart, t.bufferedUnits = k, n
 		if n == 0 {
 			return queue.Unit{}, nil
 		}
@@ -253,8 +253,8 @@ func (t *queueCursor) unit(k int64) (queue.Unit, error) {
 
 // checkUnmatched checks the units below a queue offset for which the walk has met no record.
 func (m *unitMatcher) checkUnmatched(ctx context.Context, t *queueCursor, to int64) error {
-	for ; t.next < to; t.next++ {
-		u, err := t.unit(t.next)
+	for ; t.nextQueueOffset < to; t.nextQueueOffset++ {
+		u, err := t.unit(t.nextQueueOffset)
 		if err != nil {
 			return err
 		}
@@ -277,7 +277,7 @@ func (m *unitMatcher) checkUnmatchedUnit(
 	switch {
 	case u.Offset < w.opts.From:
 		return true, nil // Its record was removed, or is outside of this walk.
-	case !w.opts.MayEndEarly && u.Offset >= w.opts.Dispatched:
+	case !w.opts.MayEndEarly && u.Offset >= w.opts.DispatchedEnd:
 		return false, nil // The unit was written after the walk began.
 	}
 	if w.isDamaged(u.Offset) {
@@ -289,7 +289,7 @@ func (m *unitMatcher) checkUnmatchedUnit(
 		}
 	}
 	f := Finding{
-		Kind: UnitStray, Offset: u.Offset, End: u.End(), Field: "offset", Topic: t.queue.Topic(), QueueID: t.queue.ID(), QueueOffset: t.next,
+		Kind: UnitStray, Offset: u.Offset, End: u.End(), FaultyField: "offset", Topic: t.queue.Topic(), QueueID: t.queue.ID(), QueueOffset: t.nextQueueOffset,
 		Detail: "it points to no record of the queue",
 	}
 	if last && u.Offset >= w.result.End {
@@ -300,13 +300,13 @@ func (m *unitMatcher) checkUnmatchedUnit(
 
 // reportForeignQueue reports once that a queue's units point to records of other queues. Such a queue is left alone.
 func (m *unitMatcher) reportForeignQueue(t *queueCursor) error {
-	if t.foreignReported || queue.IsLight(t.queue.Topic()) { // Light queues always point to such records.
+	if t.foreignUnitsReported || queue.IsLight(t.queue.Topic()) { // Light queues always point to such records.
 		return nil
 	}
-	t.foreignReported = true
+	t.foreignUnitsReported = true
 	return m.walk.opts.OnFinding(Finding{
-		Kind: UnitStray, Harmless: true, Field: "offset", Topic: t.queue.Topic(), QueueID: t.queue.ID(),
-		QueueOffset: t.next,
+		Kind: UnitStray, Harmless: true, FaultyField: "offset", Topic: t.queue.Topic(), QueueID: t.queue.ID(),
+		QueueOffset: t.nextQueueOffset,
 		Detail:      "the log has no message of this queue, which points to those of others: it is left alone",
 	})
 }
@@ -324,8 +324,8 @@ func (m *unitMatcher) finish(ctx context.Context) error {
 		if t.queue == nil || t.restartsAtZero {
 			continue // The queue is newer than the walk, or is about to be emptied.
 		}
-		for ; ; t.next++ {
-			u, err := t.unit(t.next)
+		for ; ; t.nextQueueOffset++ {
+			u, err := t.unit(t.nextQueueOffset)
 			if err != nil {
 				return err
 			}

@@ -31,11 +31,11 @@ type LiveLog interface {
 
 // Scrubber checks a log in use.
 type Scrubber struct {
-	log         LiveLog
-	queues      *queue.Set
-	dispatched  func() int64
-	delayLevels record.DelayLevels
-	metrics     *metrics
+	log           LiveLog
+	queues        *queue.Set
+	dispatchedEnd func() int64
+	delayLevels   record.DelayLevels
+	metrics       *metrics
 }
 
 // NewScrubber makes a Scrubber; dispatched returns the offset below which every record has its unit, levels are those that the
@@ -47,40 +47,40 @@ func NewScrubber(
 	if err != nil {
 		return nil, err
 	}
-	return &Scrubber{log: log, queues: queues, dispatched: dispatched, delayLevels: levels, metrics: ms}, nil
+	return &Scrubber{log: log, queues: queues, dispatchedEnd: dispatched, delayLevels: levels, metrics: ms}, nil
 }
 
 // ScrubOptions configure one scrub.
 type ScrubOptions struct {
 	// From is rounded down to the start of its file. Zero values stand for the log's first offset and current end.
-	From, To  int64
-	Rate      int64 // bytes of the log in a second; 0: DefaultRate
-	OnFinding func(Finding) error
-	Progress  func(offset, to int64) // may be nil
+	From, To       int64
+	BytesPerSecond int64 // bytes of the log in a second; 0: DefaultRate
+	OnFinding      func(Finding) error
+	Progress       func(offset, to int64) // may be nil
 }
 
 // ScrubResult sums up a scrub.
 type ScrubResult struct {
 	Result
 
-	From, To int64
-	Damages  int64
-	Took     time.Duration
+	From, To    int64
+	DamageCount int64
+	Took        time.Duration
 }
 
 // Run checks [From, To) and the units of its records. It fails with ErrLogTruncated, or as ctx, OnFinding or a read
 // does. When retention overtakes it, it goes on at the first offset of the log, which is then the From of the result.
 func (s *Scrubber) Run(ctx context.Context, o ScrubOptions) (ScrubResult, error) {
 	began := time.Now()
-	l := s.newPacedLog(o.Rate)
+	l := s.newPacedLog(o.BytesPerSecond)
 	out, err := s.rangeOf(o)
 	if err != nil || out.From == out.To {
 		return out, err
 	}
 	opts := Options{
 		From: out.From, To: out.To, Queues: liveQueues{s.queues}, DelayLevels: s.delayLevels,
-		FromLogStart: out.From == s.log.FirstOffset(),
-		Dispatched:   min(s.dispatched(), out.To), leadsToRecord: s.leadsToRecord,
+		FromLogStart:  out.From == s.log.FirstOffset(),
+		DispatchedEnd: min(s.dispatchedEnd(), out.To), unitPointsToOwnRecord: s.unitPointsToOwnRecord,
 		OnFinding: func(f Finding) error {
 			if err := l.checkNotTruncated(); err != nil {
 				return err // The finding is false, because the log was truncated.
@@ -88,7 +88,7 @@ func (s *Scrubber) Run(ctx context.Context, o ScrubOptions) (ScrubResult, error)
 			if f.Harmless || f.Offset >= out.From && f.Offset < s.log.FirstOffset() {
 				return nil
 			}
-			out.Damages++
+			out.DamageCount++
 			s.metrics.countDamage(f.Kind)
 			return o.OnFinding(f)
 		},
@@ -133,7 +133,7 @@ func (s *Scrubber) AlignToRecords(ctx context.Context, from, to int64) (int64, i
 			With("first", s.log.FirstOffset()).With("end", s.log.Written().Load())
 	}
 	a, b := from, to
-	w := s.walkFrom(from-from%s.log.FileSize(), chunkSize)
+	w := s.newWalkFrom(from-from%s.log.FileSize(), chunkSize)
 	w.onStep = func(start, end int64) bool {
 		if start <= from {
 			a = start

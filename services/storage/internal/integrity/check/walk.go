@@ -33,15 +33,15 @@ type Options struct {
 	DelayLevels record.DelayLevels
 	// FromLogStart says that From is the log's first offset, so that every unit must have its record.
 	FromLogStart bool
-	// Dispatched is the log offset up to which every record must have its unit.
-	Dispatched int64
+	// DispatchedEnd is the log offset up to which every record must have its unit.
+	DispatchedEnd int64
 	// OnFinding is called with each finding; an error ends the walk.
 	OnFinding func(Finding) error
 	// Progress, where it is not nil, is called at the start and every 64 KiB with the offset of the walk.
 	Progress func(offset int64)
 
-	// leadsToRecord judges a unit of a light queue, which may point beyond To. With nil those are not compared.
-	leadsToRecord func(ctx context.Context, q Queue, queueOffset int64, u queue.Unit) (bool, error)
+	// unitPointsToOwnRecord judges a unit of a light queue, which may point beyond To. With nil those are not compared.
+	unitPointsToOwnRecord func(ctx context.Context, q Queue, queueOffset int64, u queue.Unit) (bool, error)
 }
 
 // Result is what WalkRecords has seen.
@@ -51,9 +51,9 @@ type Result struct {
 	TailFinding    Finding
 	TailRecordSize int64 // the size in the record header at which TailFinding begins, or 0
 
-	Records      int64
-	Units        int64 // how many units were compared
-	Undispatched int64 // records after Dispatched: they need no unit yet
+	Records             int64
+	UnitsCompared       int64 // how many units were compared
+	UndispatchedRecords int64 // records after Dispatched: they need no unit yet
 }
 
 // WalkRecords checks every record of [From, To), and its unit.
@@ -80,25 +80,25 @@ func WalkRecords(ctx context.Context, log Log, o Options) (Result, error) {
 
 // walk is the state of one pass over the log's records.
 type walk struct {
-	log            Log
-	opts           Options
-	result         Result
-	offset         int64
-	buffer         readBuffer
-	probeBuffer    readBuffer
-	view           record.View
-	unreported     []Finding // bad records that no valid one has followed yet
-	damaged        []Finding // the reported ranges, sorted by offset
-	matcher        *unitMatcher
-	nextProgressAt int64 // progress is due from this offset on
+	log                Log
+	opts               Options
+	result             Result
+	offset             int64
+	buffer             readBuffer
+	probeBuffer        readBuffer
+	currentRecord      record.View
+	pendingDamage      []Finding // bad records that no valid one has followed yet
+	reportedDamage     []Finding // the reported ranges, sorted by offset
+	matcher            *unitMatcher
+	nextProgressOffset int64 // progress is due from this offset on
 	// onStep, where it is not nil, is called for every record and damaged range that was passed; true ends the walk.
 	onStep func(start, end int64) bool
 }
 
 func (w *walk) run(ctx context.Context) error {
 	for w.offset < w.opts.To {
-		if w.opts.Progress != nil && w.offset >= w.nextProgressAt {
-			w.nextProgressAt = w.offset + progressStep
+		if w.opts.Progress != nil && w.offset >= w.nextProgressOffset {
+			w.nextProgressOffset = w.offset + progressStep
 			w.opts.Progress(w.offset)
 		}
 		from := w.offset
@@ -159,7 +159,7 @@ func (w *walk) checkCurrent(ctx context.Context) (size int64, kind record.Kind, 
 	if b, err = w.buffer.peek(ctx, w.offset, n); err != nil {
 		return 0, 0, nil, err
 	}
-	got, kind, cerr := record.CheckView(b, w.offset, record.CheckOptions{CRC: true, Offset: true}, &w.view)
+	got, kind, cerr := record.CheckView(b, w.offset, record.CheckOptions{CRC: true, Offset: true}, &w.currentRecord)
 	if cerr != nil && !errors.As(cerr, &bad) {
 		return 0, 0, nil, cerr
 	}
@@ -180,7 +180,7 @@ func (w *walk) acceptRecord(ctx context.Context, size int64) error {
 	}
 	w.result.Records++
 	if w.matcher != nil {
-		if err := w.matcher.checkRecord(ctx, w.offset, &w.view); err != nil {
+		if err := w.matcher.checkRecord(ctx, w.offset, &w.currentRecord); err != nil {
 			return err
 		}
 	}
@@ -191,20 +191,20 @@ func (w *walk) acceptRecord(ctx context.Context, size int64) error {
 
 // reportPending reports the bad records that a valid one has followed.
 func (w *walk) reportPending() error {
-	for _, f := range w.unreported {
+	for _, f := range w.pendingDamage {
 		if err := w.opts.OnFinding(f); err != nil {
 			return err
 		}
 	}
-	w.damaged = append(w.damaged, w.unreported...)
-	w.unreported = w.unreported[:0]
+	w.reportedDamage = append(w.reportedDamage, w.pendingDamage...)
+	w.pendingDamage = w.pendingDamage[:0]
 	return nil
 }
 
 // isDamaged reports whether offset lies in a range that was reported.
 func (w *walk) isDamaged(offset int64) bool {
-	i := sort.Search(len(w.damaged), func(i int) bool { return w.damaged[i].End > offset })
-	return i < len(w.damaged) && w.damaged[i].Offset <= offset
+	i := sort.Search(len(w.reportedDamage), func(i int) bool { return w.reportedDamage[i].End > offset })
+	return i < len(w.reportedDamage) && w.reportedDamage[i].Offset <= offset
 }
 
 // skipDamage moves to the next valid record. done says that there is none.
@@ -212,12 +212,12 @@ func (w *walk) skipDamage(ctx context.Context, bad *record.CorruptError) (done b
 	f := Finding{Kind: BadRecord, Offset: w.offset, Detail: "no record, only zeros"}
 	from := w.offset + 1
 	if bad != nil {
-		f.Field, f.Detail = bad.Field, bad.Error()
+		f.FaultyField, f.Detail = bad.Field, bad.Error()
 		if bad.Size > 0 && bad.Field != "physicalOffset" {
 			from = w.offset + int64(bad.Size)
 			if ok, err := w.looksLikeRecord(ctx, from); ok || err != nil {
 				f.End = from
-				w.unreported = append(w.unreported, f)
+				w.pendingDamage = append(w.pendingDamage, f)
 				w.offset = from
 				return false, err
 			}
@@ -234,7 +234,7 @@ func (w *walk) skipDamage(ctx context.Context, bad *record.CorruptError) (done b
 		return true, w.finishAtTail(ctx, f, last)
 	}
 	f.End = next
-	w.unreported = append(w.unreported, f)
+	w.pendingDamage = append(w.pendingDamage, f)
 	w.offset = next
 	return false, nil
 }
@@ -259,14 +259,14 @@ func (w *walk) finishAtTail(ctx context.Context, f Finding, last int64) error {
 	}
 	if w.offset < w.opts.To && (declared == 0 || w.opts.MayEndEarly || w.offset+declared <= w.opts.To) {
 		f.End = w.opts.To
-		w.unreported = append(w.unreported, f)
+		w.pendingDamage = append(w.pendingDamage, f)
 	}
-	if !w.opts.MayEndEarly || len(w.unreported) == 0 {
+	if !w.opts.MayEndEarly || len(w.pendingDamage) == 0 {
 		return w.reportPending()
 	}
-	w.result.TailFinding = w.unreported[0]
+	w.result.TailFinding = w.pendingDamage[0]
 	w.result.TailFinding.End = max(last, w.result.TailFinding.Offset)
-	if len(w.unreported) == 1 {
+	if len(w.pendingDamage) == 1 {
 		w.result.TailRecordSize = declared
 	}
 	return nil
@@ -332,7 +332,7 @@ func (w *walk) findNextRecord(ctx context.Context, from int64) (next int64, ok b
 // isValidAt reports whether a valid record begins at offset.
 func (w *walk) isValidAt(ctx context.Context, offset int64) (bool, error) {
 	var v record.View
-	return w.viewAt(ctx, offset, &v)
+	return w.decodeRecordAt(ctx, offset, &v)
 }
 
 // verifyQueueStart returns offset when a valid record of q with queue offset 0 begins there, else 0.
@@ -341,15 +341,15 @@ func (w *walk) verifyQueueStart(ctx context.Context, q Queue, offset int64) (int
 		return 0, nil
 	}
 	var v record.View
-	ok, err := w.viewAt(ctx, offset, &v)
+	ok, err := w.decodeRecordAt(ctx, offset, &v)
 	if !ok || !record.Queued(v.SysFlag) || v.QueueOffset != 0 || v.QueueID != q.ID() || string(v.Topic) != q.Topic() {
 		return 0, err
 	}
 	return offset, nil
 }
 
-// viewAt is isValidAt, and decodes a valid record into v, which is valid until the next probe.
-func (w *walk) viewAt(ctx context.Context, offset int64, v *record.View) (bool, error) {
+// decodeRecordAt is isValidAt, and decodes a valid record into v, which is valid until the next probe.
+func (w *walk) decodeRecordAt(ctx context.Context, offset int64, v *record.View) (bool, error) {
 	b, err := w.probeBuffer.peek(ctx, offset, headerSize)
 	if err != nil || len(b) < headerSize || !isRecord(b, offset) {
 		return false, err

@@ -70,9 +70,9 @@ func walk(t *testing.T, l check.Log, o check.Options) (check.Result, []string) {
 	t.Helper()
 	var found []string
 	o.OnFinding = func(f check.Finding) error {
-		text := fmt.Sprintf("%d..%d %s", f.Offset, f.End, f.Field)
+		text := fmt.Sprintf("%d..%d %s", f.Offset, f.End, f.FaultyField)
 		if f.Topic != "" {
-			text = fmt.Sprintf("%d %s/%d unit %d: %s", f.Kind, f.Topic, f.QueueID, f.QueueOffset, f.Field)
+			text = fmt.Sprintf("%d %s/%d unit %d: %s", f.Kind, f.Topic, f.QueueID, f.QueueOffset, f.FaultyField)
 		}
 		found = append(found, strings.TrimSpace(text))
 		return nil
@@ -305,14 +305,14 @@ func TestUnits(t *testing.T) {
 			l, qs := build()
 			c.damage(l, &qs)
 			end := int64(len(l.data))
-			r, found := walk(t, l, check.Options{To: end, Queues: qs, FromLogStart: true, Dispatched: end})
+			r, found := walk(t, l, check.Options{To: end, Queues: qs, FromLogStart: true, DispatchedEnd: end})
 			if name == "a rotten record" {
 				if len(found) != 1 || !strings.HasSuffix(found[0], c.want[0]) {
 					t.Errorf("found %v", found)
 				}
 				return
 			}
-			if !slices.Equal(found, c.want) || r.Undispatched != 0 {
+			if !slices.Equal(found, c.want) || r.UndispatchedRecords != 0 {
 				t.Errorf("found %v, want %v", found, c.want)
 			}
 		})
@@ -323,8 +323,8 @@ func TestUnits(t *testing.T) {
 		for _, q := range qs {
 			q.units = q.units[:60]
 		}
-		if r, found := walk(t, l, check.Options{To: int64(len(l.data)), Queues: qs, FromLogStart: true, Dispatched: half}); len(found) > 0 || r.Undispatched != 130 || r.Units != 120 {
-			t.Errorf("found %v, %d behind, %d units", found, r.Undispatched, r.Units)
+		if r, found := walk(t, l, check.Options{To: int64(len(l.data)), Queues: qs, FromLogStart: true, DispatchedEnd: half}); len(found) > 0 || r.UndispatchedRecords != 130 || r.UnitsCompared != 120 {
+			t.Errorf("found %v, %d behind, %d units", found, r.UndispatchedRecords, r.UnitsCompared)
 		}
 	})
 	t.Run("from the middle", func(t *testing.T) {
@@ -332,7 +332,7 @@ func TestUnits(t *testing.T) {
 		qs[0].units[2].Offset++ // in front
 		qs[0].units[100].Offset++
 		want := []string{"2 Topic/0 unit 100: offset"}
-		if _, found := walk(t, l, check.Options{From: 16 << 10, To: int64(len(l.data)), Queues: qs, Dispatched: int64(len(l.data))}); !slices.Equal(found, want) {
+		if _, found := walk(t, l, check.Options{From: 16 << 10, To: int64(len(l.data)), Queues: qs, DispatchedEnd: int64(len(l.data))}); !slices.Equal(found, want) {
 			t.Errorf("found %v", found)
 		}
 	})

@@ -128,7 +128,7 @@ func TestEmptyQueueFiles(t *testing.T) {
 	l, _, err = commitlog.Open(left, "/s", commitlog.Options{})
 	testkit.Must(t, err)
 	testkit.Must(t, l.Close(true))
-	if r, found := inspect(t, left, "/s"); r.Damages > 0 || r.Undispatched != 80 || len(found) != 2 { // the next start builds the queues
+	if r, found := inspect(t, left, "/s"); r.Damages > 0 || r.UndispatchedRecords != 80 || len(found) != 2 { // the next start builds the queues
 		t.Errorf("after a clean stop: %+v: %+v", r, found)
 	}
 }

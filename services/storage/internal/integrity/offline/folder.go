@@ -32,20 +32,20 @@ type Options struct {
 
 // Report sums up what Check has seen.
 type Report struct {
-	Files            int   `json:"files"` // files of the log
-	First            int64 `json:"first,string"`
-	End              int64 `json:"end,string"`
-	Records          int64 `json:"records"`
-	Queues           int   `json:"queues"`
-	Units            int64 `json:"units"`             // units that were compared
-	Undispatched     int64 `json:"undispatched"`      // records that have no unit yet, and need none
-	CleanStop        bool  `json:"clean"`             // the last stop was clean
-	HasSummary       bool  `json:"summary,omitempty"` // Tandem's summary of queues is there
-	SavedRanges      int   `json:"kept"`              // ranges saved by truncations and repairs
-	Damages          int64 `json:"damages"`
-	HarmlessFindings int64 `json:"notes"`
-	FileSize         int64 `json:"fileSize"`
-	Dispatched       int64 `json:"dispatched,string"`
+	LogFileCount        int   `json:"files"` // files of the log
+	FirstOffset         int64 `json:"first,string"`
+	End                 int64 `json:"end,string"`
+	Records             int64 `json:"records"`
+	Queues              int   `json:"queues"`
+	UnitsCompared       int64 `json:"units"`             // units that were compared
+	UndispatchedRecords int64 `json:"undispatched"`      // records that have no unit yet, and need none
+	CleanStop           bool  `json:"clean"`             // the last stop was clean
+	HasQueueSummary     bool  `json:"summary,omitempty"` // Tandem's summary of queues is there
+	SavedRanges         int   `json:"kept"`              // ranges saved by truncations and repairs
+	Damages             int64 `json:"damages"`
+	HarmlessFindings    int64 `json:"notes"`
+	FileSize            int64 `json:"fileSize"`
+	DispatchedEnd       int64 `json:"dispatched,string"`
 }
 
 // Check checks the store in a folder without changing a byte of it. It holds the folder's lock meanwhile, shared:
@@ -83,16 +83,16 @@ type folderChecker struct {
 	unitsBeyondEnd int64 // units that point after the end of a log whose file is short
 }
 
-func (f *folderChecker) emit(x check.Finding) error {
+func (f *folderChecker) reportFinding(x check.Finding) error {
 	if x.BeyondLog && f.log.hasShortFile {
 		f.unitsBeyondEnd++
 		return nil
 	}
-	if x.BeyondLog && (!f.report.CleanStop || f.state.summary == nil) {
+	if x.BeyondLog && (!f.report.CleanStop || f.state.queueSummary == nil) {
 		x.Harmless = true // the queues were ahead of a log that has lost its end: the next start truncates them
 	}
-	if x.Kind == check.BadRecord && !f.report.CleanStop && f.state.writtenByTandem && x.Offset >= f.state.flushed &&
-		!slices.Contains(f.log.unreadable, x) {
+	if x.Kind == check.BadRecord && !f.report.CleanStop && f.state.writtenByTandem && x.Offset >= f.state.flushedEnd &&
+		!slices.Contains(f.log.unreadableRanges, x) {
 		x.Harmless = !f.sameBoot
 		x.Detail += "; it was not durable yet: "
 		if f.sameBoot {
@@ -110,11 +110,11 @@ func (f *folderChecker) emit(x check.Finding) error {
 }
 
 func (f *folderChecker) reportDamage(file, format string, args ...any) error {
-	return f.emit(check.Finding{Kind: check.BadFile, File: file, Detail: fmt.Sprintf(format, args...)})
+	return f.reportFinding(check.Finding{Kind: check.BadFile, File: file, Detail: fmt.Sprintf(format, args...)})
 }
 
-func (f *folderChecker) reportNote(file, format string, args ...any) error {
-	return f.emit(check.Finding{Kind: check.BadFile, Harmless: true, File: file, Detail: fmt.Sprintf(format, args...)})
+func (f *folderChecker) reportHarmless(file, format string, args ...any) error {
+	return f.reportFinding(check.Finding{Kind: check.BadFile, Harmless: true, File: file, Detail: fmt.Sprintf(format, args...)})
 }
 
 func (f *folderChecker) check(ctx context.Context) (err error) {
@@ -126,12 +126,12 @@ func (f *folderChecker) check(ctx context.Context) (err error) {
 		return err
 	}
 	if left {
-		if err := f.reportNote("abort", "is there for RocketMQ, which has to build queues that lack messages; the log was closed in order"); err != nil {
+		if err := f.reportHarmless("abort", "is there for RocketMQ, which has to build queues that lack messages; the log was closed in order"); err != nil {
 			return err
 		}
 	}
 	if !f.report.CleanStop {
-		if err := f.reportNote("abort", "the last process did not stop cleanly: the next start recovers the log"); err != nil {
+		if err := f.reportHarmless("abort", "the last process did not stop cleanly: the next start recovers the log"); err != nil {
 			return err
 		}
 	}
@@ -152,10 +152,10 @@ func (f *folderChecker) check(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	f.report.End, f.report.Records, f.report.Units, f.report.Undispatched = res.End, res.Records, res.Units, res.Undispatched
+	f.report.End, f.report.Records, f.report.UnitsCompared, f.report.UndispatchedRecords = res.End, res.Records, res.UnitsCompared, res.UndispatchedRecords
 	for _, judge := range []func() error{
 		f.reportUnitsBeyondEnd, func() error { return f.checkLogEnd(res) }, f.checkSavedState,
-		func() error { return f.checkSummary(queues) }, f.listSavedRanges,
+		func() error { return f.checkQueueSummary(queues) }, f.reportSavedRanges,
 		func() error { return f.checkKeyIndex(ctx) },
 	} {
 		if err := judge(); err != nil {
@@ -166,37 +166,37 @@ func (f *folderChecker) check(ctx context.Context) (err error) {
 }
 
 func (f *folderChecker) checkRecords(ctx context.Context, queues *queueFiles) (check.Result, error) {
-	if f.state.summary != nil {
-		f.report.Dispatched = f.state.summary.Dispatched
+	if f.state.queueSummary != nil {
+		f.report.DispatchedEnd = f.state.queueSummary.Dispatched
 	} // Without a summary, the next start reads the entire log.
 	if f.log.fileCount == 0 {
 		return check.Result{}, nil
 	}
 	o := check.Options{
-		From: f.log.first, To: f.log.end, MayEndEarly: true, FromLogStart: true, Queues: queues,
-		DelayLevels: f.opts.DelayLevels, Dispatched: f.report.Dispatched, OnFinding: f.emit,
+		From: f.log.firstOffset, To: f.log.end, MayEndEarly: true, FromLogStart: true, Queues: queues,
+		DelayLevels: f.opts.DelayLevels, DispatchedEnd: f.report.DispatchedEnd, OnFinding: f.reportFinding,
 	}
 	if f.opts.Progress != nil {
-		o.Progress = func(offset int64) { f.opts.Progress(offset, f.log.first, f.log.end) }
+		o.Progress = func(offset int64) { f.opts.Progress(offset, f.log.firstOffset, f.log.end) }
 	}
 	res, err := check.WalkRecords(ctx, f.log, o)
-	f.report.Dispatched = min(f.report.Dispatched, res.End)
+	f.report.DispatchedEnd = min(f.report.DispatchedEnd, res.End)
 	switch {
 	case err != nil:
-	case f.state.summary == nil && res.Undispatched == 0:
-		f.report.Dispatched = res.End
-	case f.state.summary == nil && f.report.CleanStop:
-		err = f.reportNote("consumequeue", "%d messages are not in their queues: the next start adds them from the log",
-			res.Undispatched)
+	case f.state.queueSummary == nil && res.UndispatchedRecords == 0:
+		f.report.DispatchedEnd = res.End
+	case f.state.queueSummary == nil && f.report.CleanStop:
+		err = f.reportHarmless("consumequeue", "%d messages are not in their queues: the next start adds them from the log",
+			res.UndispatchedRecords)
 	}
 	if err == nil {
-		err = f.log.reportUnreadable(f.emit)
+		err = f.log.reportUnreadable(f.reportFinding)
 	}
 	return res, err
 }
 
-// readAll fills p from a position of a file, with zeros beyond the file's end.
-func readAll(file vfs.File, p []byte, pos int64) error {
+// readZeroPadded fills p from a position of a file, with zeros beyond the file's end.
+func readZeroPadded(file vfs.File, p []byte, pos int64) error {
 	n, err := file.ReadAt(p, pos)
 	if n == len(p) || errors.Is(err, io.EOF) {
 		clear(p[n:])

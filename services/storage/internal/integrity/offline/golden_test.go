@@ -53,7 +53,7 @@ func TestRocketMQsFoldersAreClean(t *testing.T) {
 						t.Logf("note: %+v", f)
 					}
 				}
-				if r.Records == 0 || r.Queues == 0 || r.CleanStop && r.Units == 0 {
+				if r.Records == 0 || r.Queues == 0 || r.CleanStop && r.UnitsCompared == 0 {
 					t.Error("nothing was checked")
 				}
 				if after := testkit.Tree(t, root); len(after) != len(before) {

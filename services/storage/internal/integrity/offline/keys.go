@@ -26,7 +26,7 @@ func (f *folderChecker) checkKeyIndex(ctx context.Context) error {
 		return f.reportDamage(x.File, "searches by key may miss messages from offset %d on: "+
 			"remove this file, and the next start builds it from the log", x.Offset)
 	}
-	return f.reportNote(x.File, "the key index does not match the log from offset %d on: the next start builds it from there",
+	return f.reportHarmless(x.File, "the key index does not match the log from offset %d on: the next start builds it from there",
 		x.Offset)
 }
 
@@ -37,7 +37,7 @@ type logViewer struct {
 	buf  []byte
 }
 
-func (l *logViewer) FirstOffset() int64 { return l.first }
+func (l *logViewer) FirstOffset() int64 { return l.firstOffset }
 
 func (l *logViewer) View(offset int64, limit int) ([]byte, func(), error) {
 	l.buf = slices.Grow(l.buf[:0], limit)[:limit]

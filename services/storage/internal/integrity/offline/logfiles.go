@@ -15,26 +15,26 @@ import (
 
 // logFiles reads the files of a log. Missing and unreadable bytes are reported, and read as zeros.
 type logFiles struct {
-	fsys         vfs.FS
-	dir          string
-	fileSize     int64
-	expectedSize int64 // the file size according to the files' names or the epoch history
-	first, end   int64
-	fileCount    int
+	fsys             vfs.FS
+	dir              string
+	fileSize         int64
+	expectedSize     int64 // the file size according to the files' names or the epoch history
+	firstOffset, end int64
+	fileCount        int
 
 	hasShortFile bool // a file is too short, which was reported
 
-	openFile  vfs.File // the file that was read last
-	openStart int64
+	openFile      vfs.File // the file that was read last
+	openFileStart int64
 
-	unreadable []check.Finding // pages that the disk cannot read
+	unreadableRanges []check.Finding // pages that the disk cannot read
 }
 
 const page = 4 << 10
 
 // openLog lists the files and reports what is wrong with their names and lengths.
 func (f *folderChecker) openLog() (*logFiles, error) {
-	l := &logFiles{fsys: f.fsys, dir: filepath.Join(f.root, "commitlog"), openStart: -1}
+	l := &logFiles{fsys: f.fsys, dir: filepath.Join(f.root, "commitlog"), openFileStart: -1}
 	infos, err := f.fsys.ReadDir(l.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("list log files: %w", err)
@@ -44,7 +44,7 @@ func (f *folderChecker) openLog() (*logFiles, error) {
 	for _, info := range infos {
 		start, ok := mappedfile.ParseName(info.Name)
 		if !ok || info.Dir {
-			if err := f.reportNote(filepath.Join("commitlog", info.Name), "is no file of the log: it is left alone"); err != nil {
+			if err := f.reportHarmless(filepath.Join("commitlog", info.Name), "is no file of the log: it is left alone"); err != nil {
 				return nil, err
 			}
 			continue
@@ -57,12 +57,12 @@ func (f *folderChecker) openLog() (*logFiles, error) {
 		name := filepath.Join("commitlog", mappedfile.Name(file.start))
 		switch {
 		case file.size == 0 && file == all[len(all)-1]:
-			err = f.reportNote(name, "is empty: the next start removes it")
+			err = f.reportHarmless(name, "is empty: the next start removes it")
 		case file.start%max(l.fileSize, 1) != 0:
 			err = f.reportDamage(name, "the name is no multiple of the file size %d", l.fileSize)
 		default:
 			if i == shortFile {
-				err = f.reportTruncated(name, file, l.expectedSize)
+				err = f.reportShortFile(name, file, l.expectedSize)
 			} else if file.size != l.fileSize {
 				err = f.reportDamage(name, "has %d bytes, the others have %d", file.size, l.fileSize)
 			}
@@ -71,7 +71,7 @@ func (f *folderChecker) openLog() (*logFiles, error) {
 					"is missing; the next file begins at %d", file.start))
 			}
 			if l.fileCount == 0 {
-				l.first = file.start
+				l.firstOffset = file.start
 			}
 			l.fileCount++
 			l.end = file.start + l.fileSize
@@ -80,7 +80,7 @@ func (f *folderChecker) openLog() (*logFiles, error) {
 			return nil, err
 		}
 	}
-	f.report.Files, f.report.First, f.report.FileSize = l.fileCount, l.first, l.fileSize
+	f.report.LogFileCount, f.report.FirstOffset, f.report.FileSize = l.fileCount, l.firstOffset, l.fileSize
 	return l, nil
 }
 
@@ -110,7 +110,7 @@ func (l *logFiles) ReadAt(ctx context.Context, p []byte, offset int64) error {
 		return err
 	}
 	start := offset - offset%l.fileSize
-	if start != l.openStart {
+	if start != l.openFileStart {
 		if err := l.Close(); err != nil {
 			return err
 		}
@@ -121,18 +121,18 @@ func (l *logFiles) ReadAt(ctx context.Context, p []byte, offset int64) error {
 		if err == nil {
 			l.openFile = f
 		}
-		l.openStart = start
+		l.openFileStart = start
 	}
 	if l.openFile == nil {
 		clear(p)
 		return nil
 	}
-	if readAll(l.openFile, p, offset-start) == nil {
+	if readZeroPadded(l.openFile, p, offset-start) == nil {
 		return nil
 	}
 	for len(p) > 0 {
 		n := min(int64(len(p)), page-offset%page)
-		if err := readAll(l.openFile, p[:n], offset-start); err != nil {
+		if err := readZeroPadded(l.openFile, p[:n], offset-start); err != nil {
 			clear(p[:n])
 			l.addUnreadable(offset, offset+n, err)
 		}
@@ -142,17 +142,17 @@ func (l *logFiles) ReadAt(ctx context.Context, p []byte, offset int64) error {
 }
 
 func (l *logFiles) addUnreadable(from, to int64, err error) {
-	if n := len(l.unreadable); n > 0 && from <= l.unreadable[n-1].End && to > l.unreadable[n-1].End {
-		l.unreadable[n-1].End = to
-	} else if n == 0 || from >= l.unreadable[n-1].End || to <= l.unreadable[n-1].Offset {
-		l.unreadable = append(l.unreadable, check.Finding{
+	if n := len(l.unreadableRanges); n > 0 && from <= l.unreadableRanges[n-1].End && to > l.unreadableRanges[n-1].End {
+		l.unreadableRanges[n-1].End = to
+	} else if n == 0 || from >= l.unreadableRanges[n-1].End || to <= l.unreadableRanges[n-1].Offset {
+		l.unreadableRanges = append(l.unreadableRanges, check.Finding{
 			Kind: check.BadRecord, Offset: from, End: to, Detail: fmt.Sprintf("the disk does not give these bytes: %v", err),
 		})
 	}
 }
 
 func (l *logFiles) reportUnreadable(emit func(check.Finding) error) error {
-	for _, f := range l.unreadable {
+	for _, f := range l.unreadableRanges {
 		if err := emit(f); err != nil {
 			return err
 		}

@@ -25,44 +25,44 @@ type queueFiles struct {
 	fsys       vfs.FS
 	dir        string
 	fileSize   int64
-	all        []*queueFile
-	byTopic    map[string]map[int32]*queueFile
-	openQueues []*queueFile // in the order in which they were opened
+	all        []*queueReader
+	byTopic    map[string]map[int32]*queueReader
+	openQueues []*queueReader // in the order in which they were opened
 
 	batchTopics map[string]bool // topics of type BatchCQ
 	packedFile  *queuefile.PackedFile
 }
 
-// queueFile reads one queue. Where there is no file the units are zeros.
-type queueFile struct {
+// queueReader reads one queue. Where there is no file the units are zeros.
+type queueReader struct {
 	owner      *queueFiles
 	topic      string
 	id         int32
 	fileStarts []int64 // the byte position of each file in the queue
 
-	recreatedAt int64                  // the log offset at which the queue has restarted
-	packed      *queuefile.PackedQueue // is nil unless the queue is packed, and has no files
+	recreatedAtLogOffset int64                  // the log offset at which the queue has restarted
+	packed               *queuefile.PackedQueue // is nil unless the queue is packed, and has no files
 
-	file      vfs.File // the file that was read last
-	openStart int64
+	file          vfs.File // the file that was read last
+	openFileStart int64
 }
 
 // openQueues lists the queue files and reports what is wrong with their names and lengths.
 func (f *folderChecker) openQueues() (*queueFiles, error) {
 	s := &queueFiles{fsys: f.fsys, dir: filepath.Join(f.root, "consumequeue")}
-	s.byTopic, s.batchTopics = map[string]map[int32]*queueFile{}, map[string]bool{}
+	s.byTopic, s.batchTopics = map[string]map[int32]*queueReader{}, map[string]bool{}
 	found, foreign, err := queuefile.Scan(f.fsys, s.dir, func(topic string) bool { return topic != "" })
 	if err != nil {
 		return nil, fmt.Errorf("list queues: %w", err)
 	}
 	if foreign > 0 {
-		if err := f.reportNote("consumequeue", "%d names are no queue files: they are left alone", foreign); err != nil {
+		if err := f.reportHarmless("consumequeue", "%d names are no queue files: they are left alone", foreign); err != nil {
 			return nil, err
 		}
 	}
-	if f.state.summary != nil {
-		s.fileSize = f.state.summary.FileSize
-		for _, topic := range f.state.summary.Batched {
+	if f.state.queueSummary != nil {
+		s.fileSize = f.state.queueSummary.FileSize
+		for _, topic := range f.state.queueSummary.Batched {
 			s.batchTopics[topic] = true
 		}
 	}
@@ -80,15 +80,15 @@ func (f *folderChecker) openQueues() (*queueFiles, error) {
 	}
 	s.fileSize = max(s.fileSize, queue.UnitSize) // a crash may leave nothing but empty files
 	for _, d := range found {
-		q := &queueFile{owner: s, topic: d.Topic, id: d.ID, openStart: -1}
+		q := &queueReader{owner: s, topic: d.Topic, id: d.ID, openFileStart: -1}
 		for _, file := range d.Files {
 			name := filepath.Join("consumequeue", d.Topic, strconv.Itoa(int(d.ID)), mappedfile.Name(file.Start))
 			var err error
 			switch {
 			case file.Start%s.fileSize != 0 || s.fileSize%queue.UnitSize != 0:
 				err = f.reportDamage(name, "the name or the length does not fit the queue file size %d", s.fileSize)
-			case file.Size < s.fileSize && f.report.CleanStop && f.state.summary == nil:
-				err = f.reportNote(name, "has %d bytes, the others have %d: the next start completes it from the log",
+			case file.Size < s.fileSize && f.report.CleanStop && f.state.queueSummary == nil:
+				err = f.reportHarmless(name, "has %d bytes, the others have %d: the next start completes it from the log",
 					file.Size, s.fileSize)
 			case file.Size < s.fileSize && f.report.CleanStop:
 				err = f.reportDamage(name, "has %d bytes, the others have %d", file.Size, s.fileSize)
@@ -102,17 +102,17 @@ func (f *folderChecker) openQueues() (*queueFiles, error) {
 		}
 		s.add(q)
 	}
-	if err := s.addPacked(f.root, f.state.summary); err != nil {
+	if err := s.addPacked(f.root, f.state.queueSummary); err != nil {
 		return nil, err
 	}
 	s.setRecreated(f.state.recreatedQueues)
 	return s, nil
 }
 
-func (s *queueFiles) add(q *queueFile) {
+func (s *queueFiles) add(q *queueReader) {
 	s.all = append(s.all, q)
 	if s.byTopic[q.topic] == nil {
-		s.byTopic[q.topic] = map[int32]*queueFile{}
+		s.byTopic[q.topic] = map[int32]*queueReader{}
 	}
 	s.byTopic[q.topic][q.id] = q
 }
@@ -126,7 +126,7 @@ func (s *queueFiles) addPacked(root string, u *summary.Summary) (err error) {
 	for _, x := range u.Queues {
 		if e := entries[queuefile.Key{Topic: x.Topic, ID: x.ID}]; e != nil && e.To == x.Max &&
 			s.byTopic[x.Topic][x.ID] == nil {
-			s.add(&queueFile{owner: s, topic: x.Topic, id: x.ID, fileStarts: []int64{e.From * queue.UnitSize}, packed: e})
+			s.add(&queueReader{owner: s, topic: x.Topic, id: x.ID, fileStarts: []int64{e.From * queue.UnitSize}, packed: e})
 		}
 	}
 	return nil
@@ -135,7 +135,7 @@ func (s *queueFiles) addPacked(root string, u *summary.Summary) (err error) {
 func (s *queueFiles) setRecreated(list []summary.Extent) {
 	for _, e := range list {
 		if q := s.byTopic[e.Topic][e.ID]; q != nil {
-			q.recreatedAt = e.Min
+			q.recreatedAtLogOffset = e.Min
 		}
 	}
 }
@@ -161,13 +161,13 @@ func (s *queueFiles) List() []check.Queue {
 func (s *queueFiles) Batched(topic string) bool { return s.batchTopics[topic] }
 
 // Topic implements Queue.
-func (q *queueFile) Topic() string { return q.topic }
+func (q *queueReader) Topic() string { return q.topic }
 
 // ID implements Queue.
-func (q *queueFile) ID() int32 { return q.id }
+func (q *queueReader) ID() int32 { return q.id }
 
 // Min implements Queue.
-func (q *queueFile) Min() int64 {
+func (q *queueReader) Min() int64 {
 	if len(q.fileStarts) == 0 {
 		return 0
 	}
@@ -175,10 +175,10 @@ func (q *queueFile) Min() int64 {
 }
 
 // Recreated implements Queue.
-func (q *queueFile) Recreated() int64 { return q.recreatedAt }
+func (q *queueReader) Recreated() int64 { return q.recreatedAtLogOffset }
 
 // Read implements Queue.
-func (q *queueFile) Read(from int64, dst []queue.Unit) (int, error) {
+func (q *queueReader) Read(from int64, dst []queue.Unit) (int, error) {
 	pos := from * queue.UnitSize
 	if e := q.packed; e != nil {
 		if from < e.From || from >= e.To {
@@ -194,7 +194,7 @@ func (q *queueFile) Read(from int64, dst []queue.Unit) (int, error) {
 		return 0, err
 	}
 	n := min(int64(len(dst)), (start+q.owner.fileSize-pos)/queue.UnitSize)
-	return readUnits(dst[:n], func(b []byte) error { return readAll(q.file, b, pos-start) })
+	return readUnits(dst[:n], func(b []byte) error { return readZeroPadded(q.file, b, pos-start) })
 }
 
 func readUnits(dst []queue.Unit, read func(b []byte) error) (int, error) {
@@ -208,8 +208,8 @@ func readUnits(dst []queue.Unit, read func(b []byte) error) (int, error) {
 	return len(dst), nil
 }
 
-func (q *queueFile) openFileAt(start int64) error {
-	if q.file != nil && q.openStart == start {
+func (q *queueReader) openFileAt(start int64) error {
+	if q.file != nil && q.openFileStart == start {
 		return nil
 	}
 	if err := q.Close(); err != nil {
@@ -222,7 +222,7 @@ func (q *queueFile) openFileAt(start int64) error {
 	if err != nil {
 		return fmt.Errorf("open queue file: %w", err)
 	}
-	q.file, q.openStart = f, start
+	q.file, q.openFileStart = f, start
 	q.owner.openQueues = append(q.owner.openQueues, q)
 	if len(q.owner.openQueues) > maxOpen {
 		return q.owner.openQueues[0].Close()
@@ -231,13 +231,13 @@ func (q *queueFile) openFileAt(start int64) error {
 }
 
 // Close closes the open file.
-func (q *queueFile) Close() error {
+func (q *queueReader) Close() error {
 	if q.file == nil {
 		return nil
 	}
 	err := q.file.Close()
 	q.file = nil
-	q.owner.openQueues = slices.DeleteFunc(q.owner.openQueues, func(o *queueFile) bool { return o == q })
+	q.owner.openQueues = slices.DeleteFunc(q.owner.openQueues, func(o *queueReader) bool { return o == q })
 	if err != nil {
 		return fmt.Errorf("close queue file: %w", err)
 	}

@@ -92,7 +92,7 @@ func TestAStoreWithARecreatedTopicIsSound(t *testing.T) {
 		testkit.Must(t, s.log.Close(true))
 		sound := func(whose string) {
 			r, found := inspect(t, s.fsys, "/s")
-			if r.Damages > 0 || r.Units != int64(count) || r.Undispatched > 0 || len(found) > 1 {
+			if r.Damages > 0 || r.UnitsCompared != int64(count) || r.UndispatchedRecords > 0 || len(found) > 1 {
 				t.Errorf("%d new messages, folder of %s: %+v: %+v", count, whose, r, found)
 			}
 		}

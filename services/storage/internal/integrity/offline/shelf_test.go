@@ -17,7 +17,7 @@ func TestAStoreWithADeletedTopicIsSound(t *testing.T) {
 		t.Errorf("scrub: %+v", found)
 	}
 	testkit.Must(t, errors.Join(s.queues.Close(), s.log.Close(true)))
-	if r, found := inspect(t, s.fsys, "/s"); r.Damages > 0 || r.Units != 100 || r.Undispatched > 0 {
+	if r, found := inspect(t, s.fsys, "/s"); r.Damages > 0 || r.UnitsCompared != 100 || r.UndispatchedRecords > 0 {
 		t.Errorf("%+v: %+v", r, found)
 	}
 	testkit.Must(t, s.fsys.Remove("/s/tandem/shelf"))

@@ -19,18 +19,18 @@ type logFile struct{ start, size int64 }
 // fileSizeAlignment divides the length of a log file, unless it was truncated or the config names an odd size.
 const fileSizeAlignment = 4 << 10
 
-// CheckSizes refuses a truncated log file, whose length a start would otherwise take for the size of all files.
-func CheckSizes(fsys vfs.FS, root string) error {
+// CheckLogFileSizes refuses a truncated log file, whose length a start would otherwise take for the size of all files.
+func CheckLogFileSizes(fsys vfs.FS, root string) error {
 	// What cannot be read is ignored here; the start reports it.
 	f := folderChecker{fsys: fsys, root: root}
 	if data, _, err := durable.ReadChecked(fsys, filepath.Join(root, filepath.FromSlash(lineageFile))); err == nil {
 		var l epoch.Lineage
 		if l.UnmarshalText(data) == nil {
-			f.state.epochState = &l
+			f.state.lineage = &l
 		}
 	}
 	if c, err := checkpoint.Load(fsys, filepath.Join(root, checkpointFile)); err == nil {
-		f.state.flushed, f.state.writtenByTandem = c.Flushed()
+		f.state.flushedEnd, f.state.writtenByTandem = c.Flushed()
 	}
 	infos, err := fsys.ReadDir(filepath.Join(root, "commitlog"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -56,10 +56,10 @@ func CheckSizes(fsys vfs.FS, root string) error {
 // knownEnd returns an offset that the log is known to have reached on the disk.
 func (s *savedState) knownEnd() (end int64) {
 	if s.writtenByTandem {
-		end = s.flushed
+		end = s.flushedEnd
 	}
-	if s.epochState != nil {
-		end = max(end, s.epochState.DurableEnd)
+	if s.lineage != nil {
+		end = max(end, s.lineage.DurableEnd)
 	}
 	return end
 }
@@ -69,8 +69,8 @@ func (s *savedState) findShortFile(files []logFile) (i int, want int64) {
 	if len(files) == 0 {
 		return -1, 0
 	}
-	if s.epochState != nil {
-		want = s.epochState.FileSize
+	if s.lineage != nil {
+		want = s.lineage.FileSize
 	}
 	if len(files) > 1 { // The names of two files show the length, if some file has it.
 		for _, f := range files {
@@ -90,8 +90,8 @@ func (s *savedState) findShortFile(files []logFile) (i int, want int64) {
 	return -1, want
 }
 
-// reportTruncated reports a log file that is too short.
-func (f *folderChecker) reportTruncated(name string, file logFile, want int64) error {
+// reportShortFile reports a log file that is too short.
+func (f *folderChecker) reportShortFile(name string, file logFile, want int64) error {
 	if want == 0 {
 		return f.reportDamage(name, "was truncated: it has %d bytes, and the log was held up to %d",
 			file.size, f.state.knownEnd())

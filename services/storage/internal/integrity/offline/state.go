@@ -27,18 +27,18 @@ const (
 
 // savedState has the contents of the folder's small files. A field is nil if its file is missing or unreadable.
 type savedState struct {
-	checkpoint       *checkpoint.File
-	flushed          int64
-	writtenByTandem  bool // Tandem has written the checkpoint, so flushed is valid
-	epochState       *epoch.Lineage
-	summary          *summary.Summary
-	recreatedQueues  []summary.Extent
-	hasPendingIntent bool // a truncation or a repair was interrupted
+	checkpoint           *checkpoint.File
+	flushedEnd           int64
+	writtenByTandem      bool // Tandem has written the checkpoint, so flushed is valid
+	lineage              *epoch.Lineage
+	queueSummary         *summary.Summary
+	recreatedQueues      []summary.Extent
+	hasInterruptedChange bool // a truncation or a repair was interrupted
 }
 
 func (f *folderChecker) readState() error {
 	for _, read := range []func() error{
-		f.readCheckpoint, f.readLineage, f.readSummary, f.readRecreatedQueues, f.readQueueStarts, f.readIntents,
+		f.readCheckpoint, f.readLineage, f.readQueueSummary, f.readRecreatedQueues, f.readQueueStarts, f.readInterruptedChanges,
 	} {
 		if err := read(); err != nil {
 			return err
@@ -56,7 +56,7 @@ func (f *folderChecker) readCheckpoint() error {
 		return f.reportDamage(checkpointFile, "%v", err)
 	}
 	f.state.checkpoint = c
-	f.state.flushed, f.state.writtenByTandem = c.Flushed()
+	f.state.flushedEnd, f.state.writtenByTandem = c.Flushed()
 	if c.Damaged() {
 		if err := f.reportDamage(checkpointFile, "Tandem's fields do not match the checksum behind them"); err != nil {
 			return err
@@ -106,7 +106,7 @@ func (f *folderChecker) readLineage() error {
 	if err := l.UnmarshalText(data); err != nil {
 		return f.reportDamage(lineageFile, "%v", err)
 	}
-	f.state.epochState = &l
+	f.state.lineage = &l
 	return nil
 }
 
@@ -120,11 +120,11 @@ func (f *folderChecker) reportMissingLineage() error {
 	if !f.state.writtenByTandem {
 		return nil
 	}
-	return f.reportNote(lineageFile, "is gone, and Tandem has used this folder: the next start knows neither this node's role nor what it has promised; "+
+	return f.reportHarmless(lineageFile, "is gone, and Tandem has used this folder: the next start knows neither this node's role nor what it has promised; "+
 		"as a slave it may truncate its log and fetch it again")
 }
 
-func (f *folderChecker) readSummary() error {
+func (f *folderChecker) readQueueSummary() error {
 	data, err := f.readChecksummed(summaryFile)
 	if err != nil || data == nil {
 		return err
@@ -133,24 +133,24 @@ func (f *folderChecker) readSummary() error {
 	if err != nil {
 		return f.reportDamage(summaryFile, "%v; the queues are built anew from the log", err)
 	}
-	f.state.summary, f.report.HasSummary = s, true
+	f.state.queueSummary, f.report.HasQueueSummary = s, true
 	return nil
 }
 
-// readRecreatedQueues runs after readSummary. Like a start, it drops a summary that lacks the recreated queues.
+// readRecreatedQueues runs after readQueueSummary. Like a start, it drops a summary that lacks the recreated queues.
 func (f *folderChecker) readRecreatedQueues() error {
 	list, err := summary.LoadRecreated(f.fsys, f.root)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
-	case err == nil && f.state.summary.Covers(list):
+	case err == nil && f.state.queueSummary.Covers(list):
 		f.state.recreatedQueues = list.Queues
 		return nil
 	case err != nil && !errors.Is(err, durable.ErrCorrupt) && !errors.Is(err, summary.ErrFormat):
 		return err
 	}
-	f.state.summary = nil
-	return f.reportNote(summary.RecreatedFile, "does not go with the summary: the next start builds the queues anew")
+	f.state.queueSummary = nil
+	return f.reportHarmless(summary.RecreatedFile, "does not go with the summary: the next start builds the queues anew")
 }
 
 func (f *folderChecker) readQueueStarts() error {
@@ -164,14 +164,14 @@ func (f *folderChecker) readQueueStarts() error {
 	return nil
 }
 
-func (f *folderChecker) readIntents() error {
+func (f *folderChecker) readInterruptedChanges() error {
 	c, err := truncation.ReadIntent(f.fsys, f.root)
 	if err != nil {
 		return f.reportDamage(truncationFile, "%v", err)
 	}
 	if c != nil {
-		f.state.hasPendingIntent = true
-		if err := f.reportNote(truncationFile, "a truncation to %d was interrupted: the next start finishes it",
+		f.state.hasInterruptedChange = true
+		if err := f.reportHarmless(truncationFile, "a truncation to %d was interrupted: the next start finishes it",
 			c.To); err != nil {
 			return err
 		}
@@ -181,8 +181,8 @@ func (f *folderChecker) readIntents() error {
 		return f.reportDamage(overwrite.IntentFile, "%v", err)
 	}
 	if p != nil {
-		f.state.hasPendingIntent = true
-		return f.reportNote(overwrite.IntentFile, "a repair of [%d, %d) was interrupted: the next start finishes it",
+		f.state.hasInterruptedChange = true
+		return f.reportHarmless(overwrite.IntentFile, "a repair of [%d, %d) was interrupted: the next start finishes it",
 			p.From, p.To)
 	}
 	return nil
@@ -190,68 +190,68 @@ func (f *folderChecker) readIntents() error {
 
 // checkLogEnd compares the log's end with the checkpoint, and reports lost bytes or a torn write.
 func (f *folderChecker) checkLogEnd(res check.Result) error {
-	if f.state.hasPendingIntent {
+	if f.state.hasInterruptedChange {
 		return nil
 	}
 	tail, tailSize := res.TailFinding, res.TailRecordSize
 	if f.log.fileCount == 0 {
-		if f.state.writtenByTandem && f.state.flushed > 0 {
-			return f.reportDamage("commitlog", "is empty, and was durable up to %d", f.state.flushed)
+		if f.state.writtenByTandem && f.state.flushedEnd > 0 {
+			return f.reportDamage("commitlog", "is empty, and was durable up to %d", f.state.flushedEnd)
 		}
 		return nil
 	}
-	lost := f.state.writtenByTandem && f.state.flushed > res.End
-	part := f.state.flushed - res.End
+	lost := f.state.writtenByTandem && f.state.flushedEnd > res.End
+	part := f.state.flushedEnd - res.End
 	if lost && (part < tailSize || part < 8) { // a slave may stop inside of a record
-		f.report.End, lost = f.state.flushed, false
-		if tail.End <= f.state.flushed {
+		f.report.End, lost = f.state.flushedEnd, false
+		if tail.End <= f.state.flushedEnd {
 			return nil
 		}
 	}
 	switch {
 	case lost:
-		x := check.Finding{Kind: check.BadRecord, Offset: res.End, End: f.state.flushed, Field: tail.Field, Detail: "the log was durable up to the end of this stretch, and is zeros from its start on"}
+		x := check.Finding{Kind: check.BadRecord, Offset: res.End, End: f.state.flushedEnd, FaultyField: tail.FaultyField, Detail: "the log was durable up to the end of this stretch, and is zeros from its start on"}
 		if tail.Kind != 0 && tail.End > tail.Offset {
 			x.Detail = fmt.Sprintf("the log was durable up to the end of this stretch: %s", tail.Detail)
 		}
-		return f.emit(x)
+		return f.reportFinding(x)
 	case tail.Kind == 0 || tail.End <= tail.Offset:
 		return nil
 	case f.report.CleanStop && !f.state.writtenByTandem:
-		return f.emit(tail)
+		return f.reportFinding(tail)
 	}
 	tail.Kind, tail.Harmless = check.TornEnd, true
 	tail.Detail = "what was being written when the process ended; the next start truncates it: " + tail.Detail
-	return f.emit(tail)
+	return f.reportFinding(tail)
 }
 
 // checkSavedState compares the checkpoint and the epoch history with the log.
 func (f *folderChecker) checkSavedState() error {
 	end := f.report.End
-	if f.state.hasPendingIntent {
+	if f.state.hasInterruptedChange {
 		return nil
 	}
 	if c := f.state.checkpoint; c != nil && f.state.writtenByTandem {
-		if v := c.Get(checkpoint.Confirm); v > max(end, f.state.flushed) {
+		if v := c.Get(checkpoint.Confirm); v > max(end, f.state.flushedEnd) {
 			// Slaves may have confirmed what an async flush has not saved when the machine goes down; a start lowers it.
 			x := check.Finding{
 				Kind: check.BadFile, File: checkpointFile, Harmless: !f.report.CleanStop,
 				Detail: fmt.Sprintf("confirmPhyOffset is %d, behind the end of the log at %d", v, end),
 			}
-			if err := f.emit(x); err != nil {
+			if err := f.reportFinding(x); err != nil {
 				return err
 			}
 		}
 	}
-	l := f.state.epochState
+	l := f.state.lineage
 	if l == nil {
 		return nil
 	}
-	if err := f.checkRecordedEnd(l.DurableEnd, end); err != nil {
+	if err := f.checkLineageDurableEnd(l.DurableEnd, end); err != nil {
 		return err
 	}
 	for _, e := range l.Epochs {
-		if l.Writable && e.Start > max(end, f.state.flushed) {
+		if l.Writable && e.Start > max(end, f.state.flushedEnd) {
 			if err := f.reportDamage(lineageFile, "this node began epoch %d at %d, behind the end of the log at %d",
 				e.Epoch, e.Start, end); err != nil {
 				return err
@@ -261,10 +261,10 @@ func (f *folderChecker) checkSavedState() error {
 	return nil
 }
 
-// checkRecordedEnd compares the end that the epoch history records with the log's end. A crash just after a truncation
+// checkLineageDurableEnd compares the end that the epoch history records with the log's end. A crash just after a truncation
 // leaves the recorded end ahead, by the range that the truncation has saved.
-func (f *folderChecker) checkRecordedEnd(held, end int64) error {
-	if held <= end || f.state.writtenByTandem && f.state.flushed >= held {
+func (f *folderChecker) checkLineageDurableEnd(held, end int64) error {
+	if held <= end || f.state.writtenByTandem && f.state.flushedEnd >= held {
 		return nil
 	}
 	kept, err := commitlog.ListRollbacks(f.fsys, f.root)
@@ -273,25 +273,25 @@ func (f *folderChecker) checkRecordedEnd(held, end int64) error {
 	}
 	for _, k := range kept {
 		if k.Complete && k.From == end && k.To >= held {
-			return f.reportNote(lineageFile,
+			return f.reportHarmless(lineageFile,
 				"the log was truncated from %d to %d, and the process ended before that was written down", held, end)
 		}
 	}
 	return f.reportDamage(lineageFile, "the log was held up to %d and ends at %d", held, end)
 }
 
-// checkSummary compares the summary of the queues with the log and the queues.
-func (f *folderChecker) checkSummary(queues *queueFiles) error {
-	s := f.state.summary
-	if s == nil || f.state.hasPendingIntent {
+// checkQueueSummary compares the summary of the queues with the log and the queues.
+func (f *folderChecker) checkQueueSummary(queues *queueFiles) error {
+	s := f.state.queueSummary
+	if s == nil || f.state.hasInterruptedChange {
 		return nil
 	}
-	if s.Dispatched > max(f.report.End, f.state.flushed) {
+	if s.Dispatched > max(f.report.End, f.state.flushedEnd) {
 		x := check.Finding{
 			Kind: check.BadFile, File: summaryFile, Harmless: !f.report.CleanStop,
 			Detail: fmt.Sprintf("the queues were built up to %d, behind the end of the log at %d", s.Dispatched, f.report.End),
 		}
-		if err := f.emit(x); err != nil {
+		if err := f.reportFinding(x); err != nil {
 			return err
 		}
 	}
@@ -319,15 +319,15 @@ func (f *folderChecker) checkSummary(queues *queueFiles) error {
 			Kind: check.BadFile, File: summaryFile,
 			Detail: fmt.Sprintf("queue %s/%d had units up to %d and is shorter; the next start builds it from the log", e.Topic, e.ID, e.Max),
 		}
-		if err := f.emit(x); err != nil {
+		if err := f.reportFinding(x); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// listSavedRanges reports the ranges that truncations and repairs have saved.
-func (f *folderChecker) listSavedRanges() error {
+// reportSavedRanges reports the ranges that truncations and repairs have saved.
+func (f *folderChecker) reportSavedRanges() error {
 	all, err := commitlog.ListRollbacks(f.fsys, f.root)
 	if err != nil {
 		return err
@@ -340,7 +340,7 @@ func (f *folderChecker) listSavedRanges() error {
 		if !k.Complete {
 			x.Detail = "a part of a range whose truncation a crash has prevented: the log has it"
 		}
-		if err := f.emit(x); err != nil {
+		if err := f.reportFinding(x); err != nil {
 			return err
 		}
 	}
@@ -353,7 +353,7 @@ func (f *folderChecker) listSavedRanges() error {
 			Kind: check.SavedRange, Harmless: true, Offset: k.From, End: k.To, File: filepath.Join("repair", k.Name),
 			Detail: fmt.Sprintf("%d bytes that a repair has replaced", k.Bytes),
 		}
-		if err := f.emit(x); err != nil {
+		if err := f.reportFinding(x); err != nil {
 			return err
 		}
 	}

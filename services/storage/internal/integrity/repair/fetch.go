@@ -44,16 +44,16 @@ func (j *job) repairRange(ctx context.Context, s logRange) RangeResult {
 
 // checkSameHistory fails unless the source's bytes in a range are those that this node had.
 func (j *job) checkSameHistory(ctx context.Context, s logRange) error {
-	if s.from < j.peer.First || s.to > j.peer.End {
-		return ErrSourceLacks.With("from", s.from).With("to", s.to).With("source_first", j.peer.First).
-			With("source_end", j.peer.End)
+	if s.from < j.sourceState.First || s.to > j.sourceState.End {
+		return ErrSourceLacks.With("from", s.from).With("to", s.to).With("source_first", j.sourceState.First).
+			With("source_end", j.sourceState.End)
 	}
 	if s.to > j.divergesAt {
 		return ErrHistoryDiffers.With("from", s.from).With("to", s.to).With("parted_at", j.divergesAt)
 	}
-	before := logRange{max(s.from-compareMargin, j.log.FirstOffset(), j.peer.First), s.from}
+	before := logRange{max(s.from-compareMargin, j.log.FirstOffset(), j.sourceState.First), s.from}
 	behind := logRange{s.to, min(s.to+compareMargin, j.log.Written().Load(), j.divergesAt)}
-	for _, o := range append(j.nearbyDamage, j.damaged...) {
+	for _, o := range append(j.nearbyDamage, j.damagedRanges...) {
 		if o.to <= s.from {
 			before.from = max(before.from, o.to)
 		}
@@ -81,7 +81,7 @@ func (j *job) checkSameHistory(ctx context.Context, s logRange) error {
 		}
 		equal += side.to - side.from
 	}
-	if equal == 0 && j.commonEpochs == 0 {
+	if equal == 0 && j.commonEpochCount == 0 {
 		return ErrHistoryDiffers.With("from", s.from).With("to", s.to).
 			WithMsg("neither epochs nor equal bytes say that the source has the same history")
 	}
@@ -111,7 +111,7 @@ func (j *job) compareChecksum(ctx context.Context, from int64, data []byte) erro
 	for off := int64(0); off < int64(len(data)); {
 		n := min(int64(len(data))-off, 64<<20)
 		cctx, cancel := context.WithTimeout(ctx, callTimeout)
-		sums, to, err := j.opts.PeerClient.RangeChecksum(cctx, j.Source, from+off, from+off+n, max(n, minChecksumRange))
+		sums, to, err := j.opts.PeerClient.RangeChecksum(cctx, j.SourceAddress, from+off, from+off+n, max(n, minChecksumRange))
 		cancel()
 		if err != nil {
 			return fmt.Errorf("ask for a checksum: %w", err)
@@ -131,7 +131,7 @@ func (j *job) fetch(ctx context.Context, at, to int64) ([]byte, error) {
 	for want := int64(fetchSize); ; want *= 2 {
 		upTo := min(at+want, to, end)
 		cctx, cancel := context.WithTimeout(ctx, callTimeout)
-		data, err := j.opts.PeerClient.Range(cctx, j.Source, at, upTo)
+		data, err := j.opts.PeerClient.Range(cctx, j.SourceAddress, at, upTo)
 		cancel()
 		if err != nil {
 			return nil, fmt.Errorf("fetch [%d, %d): %w", at, upTo, err)
@@ -188,13 +188,13 @@ func (j *job) replace(at int64, data []byte, r *RangeResult) error {
 		}
 		return err
 	}
-	did, err := j.log.Overwrite(at, data, j.opts.MaxSavedBytes)
+	did, err := j.log.Overwrite(at, data, j.opts.MaxBackupBytes)
 	if err != nil {
 		return fmt.Errorf("write [%d, %d): %w", at, at+int64(len(data)), err)
 	}
 	r.ChangedBytes += did.Changed
 	if did.Kept != "" {
-		r.SavedFiles = append(r.SavedFiles, did.Kept)
+		r.BackupFiles = append(r.BackupFiles, did.Kept)
 	}
 	if j.opts.OnReplaced != nil {
 		j.opts.OnReplaced(at, at+int64(len(data)))

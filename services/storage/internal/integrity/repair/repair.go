@@ -17,13 +17,13 @@ const maxFindings = 100_000
 
 // Request is one repair.
 type Request struct {
-	Source    string // gRPC address
-	From, To  int64  // both 0: everything that a scrub finds
-	DryRun    bool
-	Rate      int64                     // the scrub's bytes per second
-	OnFinding func(check.Finding) error // gets each finding of the scrub
-	Progress  func(offset, to int64)    // gets the scrub's progress; may be nil
-	OnRange   func(RangeResult) error
+	SourceAddress string // gRPC address
+	From, To      int64  // both 0: everything that a scrub finds
+	DryRun        bool
+	ScrubRate     int64                     // the scrub's bytes per second
+	OnFinding     func(check.Finding) error // gets each finding of the scrub
+	Progress      func(offset, to int64)    // gets the scrub's progress; may be nil
+	OnRange       func(RangeResult) error
 }
 
 // RangeResult says what was done with one range of the log.
@@ -31,14 +31,14 @@ type RangeResult struct {
 	From, To       int64
 	ChangedBytes   int64    // bytes that were, or with DryRun would be, replaced
 	RewrittenUnits int      // units that were written again
-	SavedFiles     []string // the files below repair/ that have the old bytes
+	BackupFiles    []string // the files below repair/ that have the old bytes
 	Err            error    // why the range, or the rest of it, was not repaired
 }
 
 // Summary adds up the RangeResults of a repair.
 type Summary struct {
-	Repaired, Unrepaired         int64
-	ChangedBytes, RewrittenUnits int64
+	RepairedRanges, UnrepairedRanges int64
+	ChangedBytes, RewrittenUnits     int64
 }
 
 // job is a Request under way.
@@ -46,13 +46,13 @@ type job struct {
 	*Repairer
 	Request
 
-	peer         epoch.PeerState
-	divergesAt   int64 // below this offset, both logs have the same history
-	commonEpochs int
-	damaged      []logRange // the ranges to be replaced, sorted
-	nearbyDamage []logRange // damaged ranges nearby, which are not replaced
-	damagedUnits []check.Finding
-	summary      Summary
+	sourceState      epoch.PeerState
+	divergesAt       int64 // below this offset, both logs have the same history
+	commonEpochCount int
+	damagedRanges    []logRange // the ranges to be replaced, sorted
+	nearbyDamage     []logRange // damaged ranges nearby, which are not replaced
+	damagedUnits     []check.Finding
+	summary          Summary
 }
 
 type logRange struct{ from, to int64 }
@@ -71,7 +71,7 @@ func (k *Repairer) Repair(ctx context.Context, r Request) (Summary, error) {
 	if err := j.findDamage(ctx); err != nil {
 		return j.summary, err
 	}
-	for _, s := range j.damaged {
+	for _, s := range j.damagedRanges {
 		if err := j.reportRange(ctx, j.repairRange(ctx, s)); err != nil {
 			return j.summary, err
 		}
@@ -89,13 +89,13 @@ func (j *job) compareEpochs(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var err error
-	if j.peer, err = j.opts.PeerClient.Promise(ctx, j.Source, j.opts.Identity); err != nil {
+	if j.sourceState, err = j.opts.PeerClient.Promise(ctx, j.SourceAddress, j.opts.Identity); err != nil {
 		return j.explainRefusal(err)
 	}
-	if size := j.log.FileSize(); j.peer.FileSize != size {
-		return ErrHistoryDiffers.With("file_size", size).With("source_file_size", j.peer.FileSize)
+	if size := j.log.FileSize(); j.sourceState.FileSize != size {
+		return ErrHistoryDiffers.With("file_size", size).With("source_file_size", j.sourceState.FileSize)
 	}
-	j.divergesAt, j.commonEpochs = epochs.Divergence(j.opts.Epochs(), j.log.Written().Load(), j.peer.Epochs, j.peer.End)
+	j.divergesAt, j.commonEpochCount = epochs.Divergence(j.opts.Epochs(), j.log.Written().Load(), j.sourceState.Epochs, j.sourceState.End)
 	return nil
 }
 
@@ -104,18 +104,18 @@ func (j *job) explainRefusal(err error) error {
 	switch e := errdefs.As(err); {
 	case e == nil:
 	case e.Reason == epoch.ReasonWrongCluster:
-		return ErrWrongCluster.With("source", j.Source).With("source_cluster", e.Meta["cluster"]).With("source_broker_name", e.Meta["broker_name"]).
+		return ErrWrongCluster.With("source", j.SourceAddress).With("source_cluster", e.Meta["cluster"]).With("source_broker_name", e.Meta["broker_name"]).
 			With("cluster", j.opts.Identity.Cluster).With("broker_name", j.opts.Identity.BrokerName)
 	case e.Field == "node_id":
-		return errdefs.Invalid("source", "the node at %s has the brokerId %d of this one: it is this node, or one of another group", j.Source, j.opts.Identity.NodeID).
+		return errdefs.Invalid("source", "the node at %s has the brokerId %d of this one: it is this node, or one of another group", j.SourceAddress, j.opts.Identity.NodeID).
 			WithRemedy("name another node of this one's group as the source")
 	}
-	return fmt.Errorf("ask the source at %s: %w", j.Source, err)
+	return fmt.Errorf("ask the source at %s: %w", j.SourceAddress, err)
 }
 
 // findDamage fills in the ranges and units that are to be repaired.
 func (j *job) findDamage(ctx context.Context) error {
-	s := check.ScrubOptions{From: j.From, To: j.To, Rate: j.Rate, Progress: j.Progress, OnFinding: j.addFinding}
+	s := check.ScrubOptions{From: j.From, To: j.To, BytesPerSecond: j.ScrubRate, Progress: j.Progress, OnFinding: j.addFinding}
 	if j.From == 0 && j.To == 0 {
 		_, err := j.scrub(ctx, s)
 		return err
@@ -128,29 +128,29 @@ func (j *job) findDamage(ctx context.Context) error {
 	s.From, s.To = max(a-compareMargin, j.log.FirstOffset()), min(b+compareMargin, j.log.Written().Load())
 	s.OnFinding = func(f check.Finding) error {
 		if f.Kind == check.BadRecord {
-			j.damaged = append(j.damaged, logRange{f.Offset, f.End})
+			j.damagedRanges = append(j.damagedRanges, logRange{f.Offset, f.End})
 		}
 		return nil
 	}
 	if _, err := j.opts.Scrubber.Run(ctx, s); err != nil {
 		return err
 	}
-	j.damaged = slices.DeleteFunc(j.damaged, func(s logRange) bool { return s.from < b && s.to > a })
-	j.nearbyDamage = append(j.nearbyDamage, j.damaged...)
-	j.damaged = []logRange{{a, b}}
+	j.damagedRanges = slices.DeleteFunc(j.damagedRanges, func(s logRange) bool { return s.from < b && s.to > a })
+	j.nearbyDamage = append(j.nearbyDamage, j.damagedRanges...)
+	j.damagedRanges = []logRange{{a, b}}
 	return nil
 }
 
 func (j *job) addFinding(f check.Finding) error {
-	if len(j.damaged)+len(j.damagedUnits) >= maxFindings {
+	if len(j.damagedRanges)+len(j.damagedUnits) >= maxFindings {
 		return errdefs.Newf(errdefs.ResourceExhausted, "TOO_DAMAGED", "there are more than %d damages", maxFindings).
 			WithRemedy("empty the folder and let the node follow anew")
 	}
 	if f.Kind == check.BadRecord {
-		if n := len(j.damaged); n > 0 && j.damaged[n-1].to == f.Offset {
-			j.damaged[n-1].to = f.End
+		if n := len(j.damagedRanges); n > 0 && j.damagedRanges[n-1].to == f.Offset {
+			j.damagedRanges[n-1].to = f.End
 		} else {
-			j.damaged = append(j.damaged, logRange{f.Offset, f.End})
+			j.damagedRanges = append(j.damagedRanges, logRange{f.Offset, f.End})
 		}
 	} else {
 		j.damagedUnits = append(j.damagedUnits, f)
@@ -169,13 +169,13 @@ func (j *job) reportRange(ctx context.Context, r RangeResult) error {
 	j.summary.ChangedBytes += r.ChangedBytes
 	j.summary.RewrittenUnits += int64(r.RewrittenUnits)
 	if r.Err == nil {
-		j.summary.Repaired++
+		j.summary.RepairedRanges++
 	} else {
-		j.summary.Unrepaired++
+		j.summary.UnrepairedRanges++
 	}
 	if !j.DryRun {
 		j.metrics.countRange(r.ChangedBytes, r.Err != nil)
-		log := j.opts.Log.With(slog.String("source", j.Source), slog.Int64("from", r.From), slog.Int64("to", r.To),
+		log := j.opts.Log.With(slog.String("source", j.SourceAddress), slog.Int64("from", r.From), slog.Int64("to", r.To),
 			slog.Int64("changed", r.ChangedBytes), slog.Int("units", r.RewrittenUnits))
 		if r.Err != nil {
 			log.WarnContext(ctx, "range left as it is", slog.String("reason", errdefs.ReasonOf(r.Err)), slog.Any("error", r.Err))

@@ -162,7 +162,7 @@ func (s *store) repairs(src *source, r repair.Request) (repair.Summary, []repair
 	testkit.Must(s.t, err)
 	k, err := repair.New(repair.Options{
 		Identity: epoch.PromiseRequest{Cluster: "here", BrokerName: "b", NodeID: 5}, Log: slog.New(slog.NewTextHandler(&s.said, nil)),
-		Epochs: func() epochs.History { return s.epochs }, MaxSavedBytes: 1 << 20, Scrubber: scrubs,
+		Epochs: func() epochs.History { return s.epochs }, MaxBackupBytes: 1 << 20, Scrubber: scrubs,
 		Queues: s, PeerClient: src, Damage: registry,
 		OnReplaced: func(_, _ int64) { s.replaced++ },
 	}, s.log)
@@ -172,7 +172,7 @@ func (s *store) repairs(src *source, r repair.Request) (repair.Summary, []repair
 	r.OnRange = func(x repair.RangeResult) error { all = append(all, x); return nil }
 	sum, err := k.Repair(s.t.Context(), r)
 	known := registry.Known()
-	if complete := r.From == 0 && r.To == 0 && !r.DryRun && err == nil; complete && (known.Records+known.Units == 0) != (sum.Unrepaired == 0) {
+	if complete := r.From == 0 && r.To == 0 && !r.DryRun && err == nil; complete && (known.RecordCount+known.UnitCount == 0) != (sum.UnrepairedRanges == 0) {
 		s.t.Errorf("the registry has %+v after %+v", known, sum)
 	}
 	return sum, all, err
@@ -182,7 +182,7 @@ func TestRepair(t *testing.T) {
 	well, ends := newStore(t)
 	sick := well.rotten(ends[20]+120, ends[21]+120, ends[60]+1, ends[150]+2)
 	sum, all, err := sick.repairs(&source{store: well}, repair.Request{})
-	if err != nil || sum.Repaired != 3 || sum.Unrepaired != 0 || sum.ChangedBytes != 4 || sick.replaced < 3 { // two are adjacent
+	if err != nil || sum.RepairedRanges != 3 || sum.UnrepairedRanges != 0 || sum.ChangedBytes != 4 || sick.replaced < 3 { // two are adjacent
 		t.Errorf("%+v, %+v, %v", sum, all, err)
 	}
 	if !bytes.Equal(sick.bytes(0, sick.log.End()), well.bytes(0, well.log.End())) {
@@ -217,7 +217,7 @@ func TestRepairRefuses(t *testing.T) {
 			src := &source{store: &store{t: t, log: well.log, epochs: well.epochs}}
 			c.change(src)
 			sum, all, err := sick.repairs(src, repair.Request{})
-			if err != nil || sum.Unrepaired != 1 || len(all) != 1 || errdefs.ReasonOf(all[0].Err) != c.reason ||
+			if err != nil || sum.UnrepairedRanges != 1 || len(all) != 1 || errdefs.ReasonOf(all[0].Err) != c.reason ||
 				sum.ChangedBytes != 0 {
 				t.Errorf("%+v, %+v, %v", sum, all, err)
 			}
@@ -237,7 +237,7 @@ func TestRepairRefuses(t *testing.T) {
 		sick := well.rotten(at + 120)
 		sick.epochs = nil
 		src := &source{store: &store{t: t, log: well.log}}
-		if sum, all, err := sick.repairs(src, repair.Request{}); err != nil || sum.Repaired != 1 {
+		if sum, all, err := sick.repairs(src, repair.Request{}); err != nil || sum.RepairedRanges != 1 {
 			t.Errorf("of the same bytes: %+v, %+v, %v", sum, all, err)
 		}
 		other, _ := newStore(t) // other store times, or the same: its bodies differ
@@ -251,7 +251,7 @@ func TestRepairRefuses(t *testing.T) {
 			_, err := other.log.Append(&commitlog.Batch{Records: [][]byte{rec}})
 			testkit.Must(t, err)
 		}
-		if sum, all, err := sick.repairs(src, repair.Request{}); err != nil || sum.Unrepaired != 1 || errdefs.ReasonOf(all[0].Err) != "HISTORY_DIFFERS" {
+		if sum, all, err := sick.repairs(src, repair.Request{}); err != nil || sum.UnrepairedRanges != 1 || errdefs.ReasonOf(all[0].Err) != "HISTORY_DIFFERS" {
 			t.Errorf("of others: %+v, %+v, %v", sum, all, err)
 		}
 	})
@@ -265,7 +265,7 @@ func TestRepairBesideAnUnseenDifference(t *testing.T) {
 	_, err := sick.log.Overwrite(ends[23], other(ends[23], int(ends[24]-ends[23])), 1<<20)
 	testkit.Must(t, err)
 	sum, all, err := sick.repairs(&source{store: well}, repair.Request{})
-	if err != nil || sum.Repaired != 0 || len(all) == 0 || errdefs.ReasonOf(all[0].Err) != "HISTORY_DIFFERS" {
+	if err != nil || sum.RepairedRanges != 0 || len(all) == 0 || errdefs.ReasonOf(all[0].Err) != "HISTORY_DIFFERS" {
 		t.Fatalf("%+v, %+v, %v", sum, all, err)
 	}
 	e := errdefs.As(all[0].Err)
@@ -277,7 +277,7 @@ func TestRepairBesideAnUnseenDifference(t *testing.T) {
 		t.Errorf("logged: %s", said)
 	}
 	sick.said.Reset()
-	if sum, all, err := sick.repairs(&source{store: well}, repair.Request{From: ends[20], To: ends[24]}); err != nil || sum.Repaired != 1 {
+	if sum, all, err := sick.repairs(&source{store: well}, repair.Request{From: ends[20], To: ends[24]}); err != nil || sum.RepairedRanges != 1 {
 		t.Errorf("of the range: %+v, %+v, %v", sum, all, err)
 	}
 	if said := sick.said.String(); !strings.Contains(said, `level=INFO msg="range repaired"`) || strings.Contains(said, "error=") {
@@ -328,7 +328,7 @@ func TestRepairOfARange(t *testing.T) {
 	}
 	src := &source{store: well}
 	sum, all, err := sick.repairs(src, repair.Request{From: ends[19] + 5, To: ends[20] - 5})
-	if err != nil || sum.Repaired != 1 || all[0].From != ends[19] || all[0].To != ends[20] || src.ranges != 1 {
+	if err != nil || sum.RepairedRanges != 1 || all[0].From != ends[19] || all[0].To != ends[20] || src.ranges != 1 {
 		t.Errorf("%+v, %+v, %v", sum, all, err)
 	}
 	if !bytes.Equal(sick.bytes(0, sick.log.End()), well.bytes(0, well.log.End())) {
@@ -340,7 +340,7 @@ func TestRepairOfARange(t *testing.T) {
 		}
 	}
 	// All of it, over the ends of files.
-	if sum, all, err := sick.repairs(src, repair.Request{From: 0, To: sick.log.End()}); err != nil || sum.Repaired != 1 || sum.ChangedBytes != 0 {
+	if sum, all, err := sick.repairs(src, repair.Request{From: 0, To: sick.log.End()}); err != nil || sum.RepairedRanges != 1 || sum.ChangedBytes != 0 {
 		t.Errorf("all: %+v, %+v, %v", sum, all, err)
 	}
 }
@@ -366,7 +366,7 @@ func TestRepairOfUnits(t *testing.T) {
 			t.Fatalf("%+v: %v, %v", w, did, err)
 		}
 		sum, all, err := sick.repairs(&source{store: well}, repair.Request{})
-		if err != nil || sum.RewrittenUnits != 1 || sum.Unrepaired != 0 || sick.replaced != 0 {
+		if err != nil || sum.RewrittenUnits != 1 || sum.UnrepairedRanges != 0 || sick.replaced != 0 {
 			t.Errorf("%+v: %+v, %+v, %v", w, sum, all, err)
 		}
 		if got := one(w.id, w.at); got != want {
@@ -378,7 +378,7 @@ func TestRepairOfUnits(t *testing.T) {
 		t.Fatal(did, err)
 	}
 	sum, all, err := sick.repairs(&source{store: well}, repair.Request{})
-	if err != nil || sum.Unrepaired != 1 || errdefs.ReasonOf(all[0].Err) != "UNIT_WITHOUT_RECORD" {
+	if err != nil || sum.UnrepairedRanges != 1 || errdefs.ReasonOf(all[0].Err) != "UNIT_WITHOUT_RECORD" {
 		t.Errorf("%+v, %+v, %v", sum, all, err)
 	}
 	if _, err := sick.queues.Repair([]byte("Topic"), 1, 500, one(1, 7), never); !errors.Is(err, queue.ErrQueueGap) {

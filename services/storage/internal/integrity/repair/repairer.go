@@ -71,15 +71,15 @@ type DamageList interface {
 
 // Options of a Repairer.
 type Options struct {
-	Identity      epoch.PromiseRequest  // identifies this node to the source
-	Epochs        func() epochs.History // returns this node's epoch history
-	MaxSavedBytes int64                 // bounds the saved copies of replaced bytes
-	Log           *slog.Logger
-	Meter         metric.Meter
-	Scrubber      *check.Scrubber
-	Queues        Queues
-	PeerClient    PeerClient
-	Damage        DamageList
+	Identity       epoch.PromiseRequest  // identifies this node to the source
+	Epochs         func() epochs.History // returns this node's epoch history
+	MaxBackupBytes int64                 // bounds the saved copies of replaced bytes
+	Log            *slog.Logger
+	Meter          metric.Meter
+	Scrubber       *check.Scrubber
+	Queues         Queues
+	PeerClient     PeerClient
+	Damage         DamageList
 	// OnReplaced, which may be nil, gets each range of complete records that now has the source's bytes.
 	OnReplaced func(from, to int64)
 }
@@ -124,7 +124,7 @@ func (k *Repairer) scrub(ctx context.Context, s check.ScrubOptions) (check.Scrub
 	if err == nil {
 		k.opts.Damage.RemoveStale(out.From, out.To, began)
 		k.opts.Log.InfoContext(ctx, "log scrubbed", slog.Int64("from", out.From), slog.Int64("to", out.To),
-			slog.Int64("records", out.Records), slog.Int64("damages", out.Damages))
+			slog.Int64("records", out.Records), slog.Int64("damages", out.DamageCount))
 	}
 	return out, err
 }

@@ -1,10 +1,10 @@
 // Package configlink watches the config sync node beside a storage. Consumer groups and changes of topics need the one
 // beside the master, and a process can die, freeze or fail to lead without its storage.
 //
-//	Run ─▶ Status of config sync ─▶ epoch.ConfigSyncWatch ─▶ ConfigSync: for elections and the handover
+//	Run ─▶ Status of config sync ─▶ epoch.ConfigSyncWatch ─▶ StateForElection: for elections and the handover
 //	                             └▶ Report: for the storage's Status
 //
-// A master's topic table may be old until its config sync node has led in the master's epoch. DeliveryQueue waits for
+// A master's topic table may be old until its config sync node has led in the master's epoch. QueueForDueMessage waits for
 // that before it chooses the queue of a delayed or transactional message.
 //
 // The link also keeps the committed versions of config sync's tables (storagev1.TablesNote). The master takes them from

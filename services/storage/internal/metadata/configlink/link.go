@@ -26,16 +26,16 @@ const (
 	roleGrace = 5 * time.Second
 )
 
-// Role is a snapshot of the storage's role in its broker group.
-type Role struct {
-	// Epoch is the epoch in which the storage accepts writes, or 0.
-	Epoch int64
+// StorageRole is a snapshot of the storage's role in its broker group.
+type StorageRole struct {
+	// WritableEpoch is the epoch in which the storage accepts writes, or 0.
+	WritableEpoch int64
 	// IsConnectedSlave says that the storage is a connected slave, in a broker group with ha.peers.
 	IsConnectedSlave bool
 	// LogID identifies the log. It is 0 while the log has no message.
 	LogID uint64
-	// Generation belongs to the highest epoch which the storage has followed or promised.
-	Generation int64
+	// SiteGeneration belongs to the highest epoch which the storage has followed or promised.
+	SiteGeneration int64
 }
 
 // TopicTable is the storage's view of the topic table.
@@ -48,20 +48,20 @@ type TopicTable interface {
 type Options struct {
 	Cluster, BrokerName string
 	NodeID              int64
-	// Address is configsync.address. If it is empty, Run is not called.
-	Address string
+	// ConfigSyncAddress is configsync.address. If it is empty, Run is not called.
+	ConfigSyncAddress string
 	// FetchStatus returns the status of the node at Address.
 	FetchStatus func(context.Context) (*configsyncv1.StatusResponse, error)
-	Role        func() Role
+	StorageRole func() StorageRole
 	TopicTable  TopicTable
 	// FS and Root are the storage's folder, which keeps the committed versions.
 	FS   vfs.FS
 	Root string
-	// Failover and Timeout are ha.failover and ha.configSyncTimeout.
-	Failover bool
-	Timeout  time.Duration
-	Log      *slog.Logger
-	Meter    metric.Meter
+	// AutoFailover and Timeout are ha.failover and ha.configSyncTimeout.
+	AutoFailover      bool
+	ConfigSyncTimeout time.Duration
+	Log               *slog.Logger
+	Meter             metric.Meter
 }
 
 // Link watches one config sync node. Its methods may be called concurrently.
@@ -71,18 +71,18 @@ type Link struct {
 
 	failureLog loglevel.Failure
 
-	saveLock    syncx.Lock    // guards the next three fields
-	file        *versionsFile // It is nil without an Address.
-	savedAt     time.Time
-	saveFailing bool
+	saveLock     syncx.Lock    // guards the next three fields
+	versionsFile *versionsFile // It is nil without an Address.
+	savedAt      time.Time
+	saveFailing  bool
 
 	mu           sync.Mutex // guards the following
-	syncWatch    *epoch.ConfigSyncWatch
+	healthWatch  *epoch.ConfigSyncWatch
 	versions     versionTracker
-	report       Report
+	health       HealthReport
 	actingMaster *configsyncv1.StandIn
 	failingSince time.Time // is zero unless the probes find something wrong
-	fixedRole    bool      // the node's role is configured, so its tables carry no epoch of the storage
+	hasFixedRole bool      // the node's role is configured, so its tables carry no epoch of the storage
 	epoch        int64     // the storage's epoch at the last check
 	epochBegan   time.Time
 }
@@ -90,39 +90,39 @@ type Link struct {
 // New makes a link.
 func New(o Options) (*Link, error) {
 	o.Log = o.Log.With("component", "configsync")
-	l := &Link{opts: o, probeNow: syncx.NewWakeup(), saveLock: syncx.NewLock(), syncWatch: epoch.NewConfigSyncWatch(o.Timeout)}
-	l.report.Address = o.Address
-	if o.Address == "" {
+	l := &Link{opts: o, probeNow: syncx.NewWakeup(), saveLock: syncx.NewLock(), healthWatch: epoch.NewConfigSyncWatch(o.ConfigSyncTimeout)}
+	l.health.Address = o.ConfigSyncAddress
+	if o.ConfigSyncAddress == "" {
 		return l, nil
 	}
-	l.file = openVersionsFile(o.FS, o.Root, o.Log)
-	l.versions.committed, l.versions.leaderTimeout = l.file.Saved, leaderTimeoutFactor*o.Timeout
+	l.versionsFile = openVersionsFile(o.FS, o.Root, o.Log)
+	l.versions.committed, l.versions.leaderlessTimeout = l.versionsFile.LastSaved, leaderlessTimeoutFactor*o.ConfigSyncTimeout
 	set := instrument.New(o.Meter)
 	set.Gauge("storage.configsync.up", "{node}", "1 while the config sync node beside this storage does its work.",
-		func() int64 { return instrument.OneIf(l.Report().Reason == "") })
+		func() int64 { return instrument.OneIf(l.Health().Reason == "") })
 	return l, set.Err()
 }
 
-// ConfigSync returns the state of the config sync node, for elections.
-func (l *Link) ConfigSync() epoch.ConfigSync {
-	if l.opts.Address == "" {
+// StateForElection returns the state of the config sync node, for elections.
+func (l *Link) StateForElection() epoch.ConfigSync {
+	if l.opts.ConfigSyncAddress == "" {
 		return epoch.ConfigSync{State: epoch.SyncNotConfigured}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s := l.syncWatch.State()
-	if l.fixedRole { // A node with a fixed role has no part in elections.
+	s := l.healthWatch.State()
+	if l.hasFixedRole { // A node with a fixed role has no part in elections.
 		s.State = epoch.SyncNotConfigured
 		return s
 	}
 	return l.versions.addVersionsTo(s)
 }
 
-// Report returns what Status shows; the zero value where no config sync node is known.
-func (l *Link) Report() Report {
+// Health returns what Status shows; the zero value where no config sync node is known.
+func (l *Link) Health() HealthReport {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.report
+	return l.health
 }
 
 // ActingMaster describes the config sync node while it coordinates in place of a lost master. Otherwise it is nil.
@@ -132,10 +132,10 @@ func (l *Link) ActingMaster() *configsyncv1.StandIn {
 	return l.actingMaster
 }
 
-// OnWatcherChange records that the config sync node at addr starts or stops taking its role from this storage.
-func (l *Link) OnWatcherChange(addr string) {
-	if l.opts.Address == "" {
-		l.publishReport(tableNotUsedReport(addr))
+// OnRoleWatcherChange records that the config sync node at addr starts or stops taking its role from this storage.
+func (l *Link) OnRoleWatcherChange(addr string) {
+	if l.opts.ConfigSyncAddress == "" {
+		l.publishHealth(tableNotUsedReport(addr))
 		return
 	}
 	l.probeNow.Send()
@@ -150,7 +150,7 @@ func (l *Link) Run(ctx context.Context) error {
 	saving.Go(func() { l.runSaver(ctx) })
 	soon := backoff.Backoff{Min: probeSoon, Max: probeEvery}
 	for {
-		call, cancel := context.WithTimeout(ctx, min(probeTimeout, l.opts.Timeout/2))
+		call, cancel := context.WithTimeout(ctx, min(probeTimeout, l.opts.ConfigSyncTimeout/2))
 		st, err := l.opts.FetchStatus(call)
 		cancel()
 		if ctx.Err() != nil {
@@ -174,29 +174,29 @@ func (l *Link) Run(ctx context.Context) error {
 
 // observeProbe takes the result of a probe, and reports whether all is well.
 func (l *Link) observeProbe(st *configsyncv1.StatusResponse, err error) bool {
-	role, now := l.opts.Role(), time.Now()
+	role, now := l.opts.StorageRole(), time.Now()
 	f := l.opts.interpretProbe(role, l.opts.TopicTable.State(), st, err)
 	l.mu.Lock()
-	l.setEpoch(role.Epoch)
-	l.syncWatch.Observe(now, role.Epoch, f.probe)
+	l.setEpoch(role.WritableEpoch)
+	l.healthWatch.Observe(now, role.WritableEpoch, f.probe)
 	l.versions.observe(now, role, f)
 	l.actingMaster = st.GetStandIn()
 	if f.probe.Answers {
-		l.fixedRole = f.fixedRole
+		l.hasFixedRole = f.hasFixedRole
 	}
-	if f.report.Reason == "" {
+	if f.health.Reason == "" {
 		l.failingSince = time.Time{}
 	} else if l.failingSince.IsZero() {
 		l.failingSince = now
 	}
-	shown := f.report
-	if f.probe.Answers && now.Sub(l.failingSince) < min(roleGrace, l.opts.Timeout) {
-		shown = Report{Address: l.opts.Address}
+	shown := f.health
+	if f.probe.Answers && now.Sub(l.failingSince) < min(roleGrace, l.opts.ConfigSyncTimeout) {
+		shown = HealthReport{Address: l.opts.ConfigSyncAddress}
 	}
-	isBehind := !l.fixedRole && l.versions.blocksLeading() // A committed version can arrive before its change.
+	isBehind := !l.hasFixedRole && l.versions.blocksLeading() // A committed version can arrive before its change.
 	l.mu.Unlock()
-	l.publishReport(shown)
-	return f.report.Reason == "" && !isBehind
+	l.publishHealth(shown)
+	return f.health.Reason == "" && !isBehind
 }
 
 // setEpoch records the storage's epoch. l.mu is held.
@@ -206,9 +206,9 @@ func (l *Link) setEpoch(number int64) {
 	}
 }
 
-func (l *Link) publishReport(r Report) {
+func (l *Link) publishHealth(r HealthReport) {
 	l.mu.Lock()
-	l.report = r
+	l.health = r
 	l.mu.Unlock()
 	if r.Reason == "" {
 		if l.failureLog.Worked() {
@@ -227,20 +227,20 @@ func (l *Link) publishReport(r Report) {
 // AwaitCoordinator returns when the config sync node has established its coordinator in an epoch of this storage, when
 // it is not going to do so, or when ctx ends.
 func (l *Link) AwaitCoordinator(ctx context.Context, number int64) {
-	for again := l.opts.Address != ""; again; again = backoff.Sleep(ctx, probeSoon) {
+	for again := l.opts.ConfigSyncAddress != ""; again; again = backoff.Sleep(ctx, probeSoon) {
 		st, err := l.opts.FetchStatus(tracing.Untraced(ctx))
-		probe := l.opts.interpretProbe(Role{Epoch: number}, l.opts.TopicTable.State(), st, err).probe
+		probe := l.opts.interpretProbe(StorageRole{WritableEpoch: number}, l.opts.TopicTable.State(), st, err).probe
 		if !probe.CanLead || probe.ServesConsumers && !st.GetCoordinatorStarting() {
 			return
 		}
 	}
 }
 
-// DeliveryQueue returns the queue for a delayed or transactional message that was sent to queueID. Early in an epoch it
+// QueueForDueMessage returns the queue for a delayed or transactional message that was sent to queueID. Early in an epoch it
 // waits for the topic table. Without the table it returns 0, which every topic has. It fails when ctx ends.
-func (l *Link) DeliveryQueue(ctx context.Context, topic string, queueID int32) (int32, error) {
+func (l *Link) QueueForDueMessage(ctx context.Context, topic string, queueID int32) (int32, error) {
 	for queueID > 0 {
-		current, waited := l.tableIsCurrent()
+		current, waited := l.topicTableIsCurrent()
 		switch {
 		case current:
 			return l.opts.TopicTable.ReadableQueue(topic, queueID), nil
@@ -253,18 +253,18 @@ func (l *Link) DeliveryQueue(ctx context.Context, topic string, queueID int32) (
 	return 0, nil
 }
 
-// tableIsCurrent reports whether the view has all changes of earlier epochs, and whether the wait for that is over.
+// topicTableIsCurrent reports whether the view has all changes of earlier epochs, and whether the wait for that is over.
 // Later changes are made by this node's config sync, so the view stays right while that is away.
-func (l *Link) tableIsCurrent() (current, waited bool) {
-	if l.opts.Address == "" {
+func (l *Link) topicTableIsCurrent() (current, waited bool) {
+	if l.opts.ConfigSyncAddress == "" {
 		return true, false
 	}
-	role, table := l.opts.Role(), l.opts.TopicTable.State()
+	role, table := l.opts.StorageRole(), l.opts.TopicTable.State()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if role.Epoch > 0 { // else puts are held back or refused, and so is the message
-		l.setEpoch(role.Epoch)
+	if role.WritableEpoch > 0 { // else puts are held back or refused, and so is the message
+		l.setEpoch(role.WritableEpoch)
 	}
-	current = table.HasTable && (l.fixedRole || role.Epoch > 0 && table.Version.State >= role.Epoch)
+	current = table.HasTable && (l.hasFixedRole || role.WritableEpoch > 0 && table.Version.State >= role.WritableEpoch)
 	return current, time.Since(l.epochBegan) >= roleGrace
 }

@@ -31,13 +31,13 @@ type rig struct {
 	mu     sync.Mutex
 	status *configsyncv1.StatusResponse // nil: dead
 	frozen bool
-	role   configlink.Role
+	role   configlink.StorageRole
 	table  topics.State
 }
 
 func start(t *testing.T, address string, change func(*rig)) *rig {
 	r := &rig{
-		t: t, disk: memfs.New(), role: configlink.Role{Epoch: 2},
+		t: t, disk: memfs.New(), role: configlink.StorageRole{WritableEpoch: 2},
 		table: topics.State{UpToDate: true, HasTable: true, Version: chunk.Version{State: 2}},
 		status: &configsyncv1.StatusResponse{
 			Cluster: "c", BrokerName: "a", NodeId: 1, StorageAddress: "s:1", Open: true, Epoch: 2,
@@ -49,9 +49,9 @@ func start(t *testing.T, address string, change func(*rig)) *rig {
 	change(r)
 	var err error
 	r.Link, err = configlink.New(configlink.Options{
-		Cluster: "c", BrokerName: "a", NodeID: 1, Address: address, FetchStatus: r.ask, TopicTable: r, Failover: true,
-		FS: r.disk, Root: "/", Timeout: 10 * time.Second, Log: slog.New(slog.DiscardHandler),
-		Role: func() (role configlink.Role) { r.with(func() { role = r.role }); return role },
+		Cluster: "c", BrokerName: "a", NodeID: 1, ConfigSyncAddress: address, FetchStatus: r.ask, TopicTable: r, AutoFailover: true,
+		FS: r.disk, Root: "/", ConfigSyncTimeout: 10 * time.Second, Log: slog.New(slog.DiscardHandler),
+		StorageRole: func() (role configlink.StorageRole) { r.with(func() { role = r.role }); return role },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -90,7 +90,7 @@ func (*rig) ReadableQueue(_ string, queueID int32) int32 { return queueID % 4 }
 func (r *rig) wait(d time.Duration) { backoff.Sleep(r.t.Context(), d) }
 
 func asSlave(r *rig) {
-	r.role, r.status.Open, r.status.Reason = configlink.Role{IsConnectedSlave: true}, false, "SLAVE"
+	r.role, r.status.Open, r.status.Reason = configlink.StorageRole{IsConnectedSlave: true}, false, "SLAVE"
 	for _, k := range r.status.GetKinds() {
 		k.State = configsyncv1.SyncState_SYNC_STATE_IN_SYNC
 	}
@@ -142,15 +142,15 @@ func TestWhatProbesShow(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r, overdue := start(t, "c:1", tc.change), never
 			for at := time.Duration(0); at < 30*time.Second; at += 100 * time.Millisecond {
-				if r.ConfigSync().OverdueEpoch == 2 {
+				if r.StateForElection().OverdueEpoch == 2 {
 					overdue = min(overdue, at)
 				}
-				if got := r.Report().Reason; at == 3*time.Second && (got != "") != (tc.reason == configlink.ReasonDown) {
+				if got := r.Health().Reason; at == 3*time.Second && (got != "") != (tc.reason == configlink.ReasonDown) {
 					t.Errorf("%s: the reason is %q while it may be about to lead", name, got)
 				}
 				r.wait(100 * time.Millisecond)
 			}
-			report, state := r.Report(), r.ConfigSync().State
+			report, state := r.Health(), r.StateForElection().State
 			if report.Reason != tc.reason || state != tc.state || overdue < tc.overdue || overdue > tc.overdue+3*time.Second {
 				t.Errorf("%s: %+v, state %d, overdue after %v", name, report, state, overdue)
 			}
@@ -160,11 +160,11 @@ func TestWhatProbesShow(t *testing.T) {
 
 func TestAStorageThatIgnoresItsConfigSyncNode(t *testing.T) {
 	r := start(t, "", func(*rig) {})
-	if queue, _ := r.DeliveryQueue(t.Context(), "t", 3); r.Report() != (configlink.Report{}) || queue != 3 {
-		t.Errorf("alone: %+v, queue %d", r.Report(), queue)
+	if queue, _ := r.QueueForDueMessage(t.Context(), "t", 3); r.Health() != (configlink.HealthReport{}) || queue != 3 {
+		t.Errorf("alone: %+v, queue %d", r.Health(), queue)
 	}
-	r.OnWatcherChange("c:1")
-	if got := r.Report(); got.Reason != configlink.ReasonTableNotUsed || !strings.Contains(got.Remedy, "address: c:1") {
+	r.OnRoleWatcherChange("c:1")
+	if got := r.Health(); got.Reason != configlink.ReasonTableNotUsed || !strings.Contains(got.Remedy, "address: c:1") {
 		t.Errorf("%+v", got)
 	}
 }
@@ -175,7 +175,7 @@ func TestANewMasterWaitsForTheTable(t *testing.T) {
 		expect := func(what string, want int32, after time.Duration) {
 			t.Helper()
 			began := time.Now()
-			queue, err := r.DeliveryQueue(t.Context(), "t", 7)
+			queue, err := r.QueueForDueMessage(t.Context(), "t", 7)
 			if took := time.Since(began); queue != want || err != nil || took < after || took > after+50*time.Millisecond {
 				t.Errorf("%s: queue %d, %v, after %v", what, queue, err, took)
 			}
@@ -184,10 +184,10 @@ func TestANewMasterWaitsForTheTable(t *testing.T) {
 		r.with(func() { r.status, r.table.UpToDate = nil, false })
 		r.wait(time.Minute)
 		expect("no other node can have changed it", 3, 0)
-		r.with(func() { r.role.Epoch = 3 })
+		r.with(func() { r.role.WritableEpoch = 3 })
 		time.AfterFunc(time.Second, func() { r.with(func() { r.table.Version.State = 3 }) })
 		expect("it comes", 3, time.Second)
-		r.with(func() { r.role.Epoch = 4 })
+		r.with(func() { r.role.WritableEpoch = 4 })
 		expect("it does not come", 0, 5*time.Second)
 		expect("the wait is over", 0, 0)
 	})

@@ -22,40 +22,40 @@ const (
 	ReasonTableNotUsed = "TOPIC_TABLE_NOT_USED"
 )
 
-// Report says what is wrong with the config sync node at Address, and what to do. Reason is empty when nothing is.
-type Report struct{ Address, Reason, Remedy string }
+// HealthReport says what is wrong with the config sync node at Address, and what to do. Reason is empty when nothing is.
+type HealthReport struct{ Address, Reason, Remedy string }
 
-func tableNotUsedReport(addr string) Report {
-	return Report{addr, ReasonTableNotUsed, "this storage ignores the queues and permissions of topics, so messages " +
+func tableNotUsedReport(addr string) HealthReport {
+	return HealthReport{addr, ReasonTableNotUsed, "this storage ignores the queues and permissions of topics, so messages " +
 		"can land where no group reads: set configsync.address: " + addr + " and restart it"}
 }
 
 // probeResult is what one probe has shown.
 type probeResult struct {
-	probe     epoch.ConfigSyncProbe
-	report    Report
-	fixedRole bool // the node takes its role from no storage
-	// versions are nil unless the node is this storage's own. leadsAlone says that it leads without a follower.
-	versions   *storagev1.TableVersions
-	leadsAlone bool
+	probe        epoch.ConfigSyncProbe
+	health       HealthReport
+	hasFixedRole bool // the node takes its role from no storage
+	// versions are nil unless the node is this storage's own. leadsWithoutFollower says that it leads without a follower.
+	versions             *storagev1.TableVersions
+	leadsWithoutFollower bool
 }
 
 // interpretProbe evaluates the answer to a probe, or its error.
-func (o Options) interpretProbe(role Role, table topics.State, st *configsyncv1.StatusResponse, err error) probeResult {
+func (o Options) interpretProbe(role StorageRole, table topics.State, st *configsyncv1.StatusResponse, err error) probeResult {
 	if err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // The table's state reports a wrong service.
 		remedy := "start it, or correct configsync.address" + o.impactText(role)
-		return probeResult{report: Report{o.Address, ReasonDown, remedy}}
+		return probeResult{health: HealthReport{o.ConfigSyncAddress, ReasonDown, remedy}}
 	}
 	ours := st.GetCluster() == o.Cluster && st.GetBrokerName() == o.BrokerName
-	f := probeResult{fixedRole: st.GetStorageAddress() == "" && (ours || st == nil), report: Report{Address: o.Address}}
+	f := probeResult{hasFixedRole: st.GetStorageAddress() == "" && (ours || st == nil), health: HealthReport{Address: o.ConfigSyncAddress}}
 	tables, follows, broken := summarizeTables(st)
-	own := !f.fixedRole && ours && st.GetNodeId() == o.NodeID // Storages may share a node, which leads with only one.
+	own := !f.hasFixedRole && ours && st.GetNodeId() == o.NodeID // Storages may share a node, which leads with only one.
 	if own {
-		f.versions, f.leadsAlone = tableversion.FromStatus(st), st.GetUnfollowed()
+		f.versions, f.leadsWithoutFollower = tableversion.FromStatus(st), st.GetUnfollowed()
 	}
 	unfit := ""
 	switch reason := st.GetReason(); {
-	case f.fixedRole:
+	case f.hasFixedRole:
 	case !ours:
 		unfit = fmt.Sprintf("it belongs to %s of cluster %s: correct configsync.address",
 			st.GetBrokerName(), st.GetCluster())
@@ -66,16 +66,16 @@ func (o Options) interpretProbe(role Role, table topics.State, st *configsyncv1.
 	}
 	f.probe = epoch.ConfigSyncProbe{
 		Answers: true, ProcessID: st.GetStartedAt().AsTime().UnixNano(), CanLead: own && unfit == "",
-		ServesConsumers: f.fixedRole || ours && st.GetOpen() && st.GetEpoch() == role.Epoch,
+		ServesConsumers: f.hasFixedRole || ours && st.GetOpen() && st.GetEpoch() == role.WritableEpoch,
 		FollowsLeader:   ours && follows, Tables: tables,
 	}
-	switch r := &f.report; {
+	switch r := &f.health; {
 	case unfit != "":
 		r.Reason, r.Remedy = ReasonUnfit, unfit+o.impactText(role)
-	case role.Epoch > 0 && !f.probe.ServesConsumers && !own:
+	case role.WritableEpoch > 0 && !f.probe.ServesConsumers && !own:
 		r.Reason, r.Remedy = ReasonNotLeading,
 			fmt.Sprintf("it is that of node %d: give each storage its own", st.GetNodeId())+o.impactText(role)
-	case role.Epoch > 0 && !f.probe.ServesConsumers:
+	case role.WritableEpoch > 0 && !f.probe.ServesConsumers:
 		r.Reason, r.Remedy = ReasonNotLeading, st.GetReason()+": "+st.GetRemedy()+o.impactText(role)
 	case role.IsConnectedSlave && own && !follows:
 		r.Reason, r.Remedy = ReasonNotFollowing, "`tandemctl config status` says why its tables are not in sync"
@@ -86,14 +86,14 @@ func (o Options) interpretProbe(role Role, table topics.State, st *configsyncv1.
 }
 
 // impactText ends a remedy with what follows from a config sync node that cannot lead.
-func (o Options) impactText(role Role) string {
+func (o Options) impactText(role StorageRole) string {
 	const stopped = ". Until then topics cannot be changed, and consumers wait or go on at a slave"
 	switch {
-	case role.Epoch == 0:
+	case role.WritableEpoch == 0:
 		return ". If this storage became master now, consumers would wait or go on at a slave"
-	case o.Failover:
+	case o.AutoFailover:
 		return fmt.Sprintf("%s. This master hands over by itself, after ha.configSyncTimeout (%v), to a slave whose "+
-			"config sync node has been up as long and has all changes of the tables", stopped, o.Timeout)
+			"config sync node has been up as long and has all changes of the tables", stopped, o.ConfigSyncTimeout)
 	}
 	return stopped + ". `tandemctl promote` of a slave that has its config sync node helps too"
 }

@@ -18,51 +18,51 @@ type versionTracker struct {
 	committed *storagev1.TablesNote    // is nil if no version is known
 	local     *storagev1.TableVersions // the local config sync node's versions; nil until it has answered
 	logID     uint64
-	// generation is Role.Generation. Versions of a later generation are of tables that this site may never get.
-	generation int64
+	// siteGeneration is Role.Generation. Versions of a later generation are of tables that this site may never get.
+	siteGeneration int64
 
 	// pendingCommit are the leader's versions at pendingSince. They count as committed once slaves have had the time to
 	// copy them: else the loss of a master just after a change would keep every slave from leading.
 	pendingCommit *storagev1.TableVersions
 	pendingSince  time.Time
-	// justCommitted has what commitNow has committed since the last probe. The probe under way may show older ones.
-	justCommitted *storagev1.TableVersions
+	// committedSinceProbe has what commitNow has committed since the last probe. The probe under way may show older ones.
+	committedSinceProbe *storagev1.TableVersions
 
-	// A master keeps the committed version of the offsets for leaderTimeout, from leaderlessSince on.
-	leaderTimeout   time.Duration
-	leaderlessSince time.Time
+	// A master keeps the committed version of the offsets for leaderlessTimeout, from leaderlessSince on.
+	leaderlessTimeout time.Duration
+	leaderlessSince   time.Time
 }
 
-// leaderTimeoutFactor is versionTracker.leaderTimeout as a multiple of ha.configSyncTimeout.
-const leaderTimeoutFactor = 6
+// leaderlessTimeoutFactor is versionTracker.leaderlessTimeout as a multiple of ha.configSyncTimeout.
+const leaderlessTimeoutFactor = 6
 
 // observe takes the result of a probe, and the storage's role at that time.
-func (n *versionTracker) observe(now time.Time, role Role, f probeResult) {
-	n.generation = role.Generation
+func (n *versionTracker) observe(now time.Time, role StorageRole, f probeResult) {
+	n.siteGeneration = role.SiteGeneration
 	if n.logID = role.LogID; !n.isOfThisLog(n.committed) {
 		n.committed = nil
 	}
 	if f.versions != nil {
-		f.versions = tableversion.Later(f.versions, n.justCommitted)
+		f.versions = tableversion.Later(f.versions, n.committedSinceProbe)
 		n.local = f.versions
 	}
-	n.justCommitted = nil
-	if role.Epoch == 0 || f.probe.ServesConsumers {
+	n.committedSinceProbe = nil
+	if role.WritableEpoch == 0 || f.probe.ServesConsumers {
 		n.leaderlessSince = time.Time{}
 	} else {
-		n.dropOffsetsIfLeaderless(now, role.Epoch)
+		n.dropOffsetsVersionIfLeaderless(now, role.WritableEpoch)
 	}
 	switch {
 	case f.versions == nil || !f.probe.ServesConsumers:
 		n.pendingCommit = nil
 		return
-	case f.leadsAlone:
-		n.commit(role.Epoch, f.versions, true)
+	case f.leadsWithoutFollower:
+		n.commit(role.WritableEpoch, f.versions, true)
 	case n.pendingCommit == nil:
 	case now.Sub(n.pendingSince) < epoch.SettleTime:
 		return
 	default:
-		n.commit(role.Epoch, n.pendingCommit, false)
+		n.commit(role.WritableEpoch, n.pendingCommit, false)
 	}
 	n.pendingCommit, n.pendingSince = f.versions, now
 }
@@ -73,7 +73,7 @@ func (n *versionTracker) commitNow(number int64, versions *storagev1.TableVersio
 	if n.committed.GetEpoch() > number {
 		return false
 	}
-	n.justCommitted, n.local = tableversion.Later(n.justCommitted, versions), tableversion.Later(n.local, versions)
+	n.committedSinceProbe, n.local = tableversion.Later(n.committedSinceProbe, versions), tableversion.Later(n.local, versions)
 	if n.pendingCommit != nil {
 		n.pendingCommit = tableversion.Later(n.pendingCommit, versions)
 	}
@@ -81,14 +81,14 @@ func (n *versionTracker) commitNow(number int64, versions *storagev1.TableVersio
 	return true
 }
 
-// dropOffsetsIfLeaderless drops the committed version of the consumer offsets once no config sync node has led for
-// leaderTimeout. The master may then hand over to a slave that lacks only offsets, or uncommitted changes. Losing those
+// dropOffsetsVersionIfLeaderless drops the committed version of the consumer offsets once no config sync node has led for
+// leaderlessTimeout. The master may then hand over to a slave that lacks only offsets, or uncommitted changes. Losing those
 // is better than letting consumers wait for ever.
-func (n *versionTracker) dropOffsetsIfLeaderless(now time.Time, number int64) {
+func (n *versionTracker) dropOffsetsVersionIfLeaderless(now time.Time, number int64) {
 	if n.leaderlessSince.IsZero() {
 		n.leaderlessSince = now
 	}
-	if v := n.committed.GetVersions(); v != nil && now.Sub(n.leaderlessSince) >= n.leaderTimeout {
+	if v := n.committed.GetVersions(); v != nil && now.Sub(n.leaderlessSince) >= n.leaderlessTimeout {
 		rest := &storagev1.TableVersions{Topics: v.GetTopics(), Groups: v.GetGroups(), Accounts: v.GetAccounts()}
 		n.commit(number, rest, false)
 	}
@@ -114,7 +114,7 @@ func (n *versionTracker) commit(number int64, versions *storagev1.TableVersions,
 func (n *versionTracker) adopt(committed *storagev1.TablesNote) bool {
 	later := cmp.Or(cmp.Compare(committed.GetEpoch(), n.committed.GetEpoch()),
 		cmp.Compare(committed.GetNumber(), n.committed.GetNumber()))
-	if later <= 0 || !n.isOfThisLog(committed) || epochs.GenerationOf(committed.GetEpoch()) > n.generation {
+	if later <= 0 || !n.isOfThisLog(committed) || epochs.GenerationOf(committed.GetEpoch()) > n.siteGeneration {
 		return false
 	}
 	n.committed = &storagev1.TablesNote{
@@ -152,15 +152,15 @@ func (n *versionTracker) addVersionsTo(s epoch.ConfigSync) epoch.ConfigSync {
 	return s
 }
 
-// Committed returns the committed versions of the tables, or nil. The caller must not change them.
-func (l *Link) Committed() *storagev1.TablesNote {
+// LatestCommittedVersions returns the committed versions of the tables, or nil. The caller must not change them.
+func (l *Link) LatestCommittedVersions() *storagev1.TablesNote {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.versions.committed
 }
 
-// Adopt takes a peer's committed versions, which may be nil, if they are newer.
-func (l *Link) Adopt(committed *storagev1.TablesNote) {
+// AdoptVersions takes a peer's committed versions, which may be nil, if they are newer.
+func (l *Link) AdoptVersions(committed *storagev1.TablesNote) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.versions.adopt(committed) && l.versions.isLocalBehind() {
@@ -168,20 +168,20 @@ func (l *Link) Adopt(committed *storagev1.TablesNote) {
 	}
 }
 
-// Raise commits the versions of an operator's change, as the master of an epoch. It reports false if a later master has
+// CommitVersions commits the versions of an operator's change, as the master of an epoch. It reports false if a later master has
 // committed versions. A storage without configsync.address commits none, as it could never correct them.
-func (l *Link) Raise(number int64, versions *storagev1.TableVersions) bool {
+func (l *Link) CommitVersions(number int64, versions *storagev1.TableVersions) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.opts.Address == "" || l.versions.commitNow(number, versions)
+	return l.opts.ConfigSyncAddress == "" || l.versions.commitNow(number, versions)
 }
 
-// GiveUpMissing lets the config sync node of the master of an epoch lead with the tables that it has. wasMaster says
+// GiveUpMissingChanges lets the config sync node of the master of an epoch lead with the tables that it has. wasMaster says
 // that the storage had this role before: it then gives up only what it knows to be missing.
-func (l *Link) GiveUpMissing(number int64, wasMaster bool) {
+func (l *Link) GiveUpMissingChanges(number int64, wasMaster bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.opts.Address == "" || l.fixedRole || !l.versions.isLocalBehind() || wasMaster && !l.versions.blocksLeading() {
+	if l.opts.ConfigSyncAddress == "" || l.hasFixedRole || !l.versions.isLocalBehind() || wasMaster && !l.versions.blocksLeading() {
 		return
 	}
 	l.versions.commit(number, nil, false)
@@ -189,12 +189,12 @@ func (l *Link) GiveUpMissing(number int64, wasMaster bool) {
 	l.opts.Log.Warn("changes of the tables that this master's config sync node lacks are given up, by force")
 }
 
-// Behind reports whether the config sync node lacks committed changes.
-func (l *Link) Behind() bool { return l.ConfigSync().TablesBehind }
+// TablesBehind reports whether the config sync node lacks committed changes.
+func (l *Link) TablesBehind() bool { return l.StateForElection().TablesBehind }
 
-// WaitsForPeer reports whether the config sync node would wait for a silent peer before it leads.
-func (l *Link) WaitsForPeer() bool {
+// NeedsPeerTablesToLead reports whether the config sync node would wait for a silent peer before it leads.
+func (l *Link) NeedsPeerTablesToLead() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return !l.fixedRole && l.versions.blocksLeading()
+	return !l.hasFixedRole && l.versions.blocksLeading()
 }

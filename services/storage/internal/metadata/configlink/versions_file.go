@@ -36,8 +36,8 @@ func openVersionsFile(fsys vfs.FS, root string, log *slog.Logger) *versionsFile 
 
 // isSaveDue reports whether the committed versions are to be saved now.
 func (l *Link) isSaveDue(now time.Time, committed *storagev1.TablesNote) bool {
-	is, was := committed.GetVersions(), l.file.Saved.GetVersions()
-	return now.Sub(l.savedAt) >= saveOffsetsEvery || committed.GetUnfollowed() != l.file.Saved.GetUnfollowed() ||
+	is, was := committed.GetVersions(), l.versionsFile.LastSaved.GetVersions()
+	return now.Sub(l.savedAt) >= saveOffsetsEvery || committed.GetUnfollowed() != l.versionsFile.LastSaved.GetUnfollowed() ||
 		!proto.Equal(is.GetTopics(), was.GetTopics()) || !proto.Equal(is.GetGroups(), was.GetGroups()) ||
 		!proto.Equal(is.GetAccounts(), was.GetAccounts()) ||
 		!proto.Equal(is.GetConfirmedOffsets(), was.GetConfirmedOffsets())
@@ -45,14 +45,14 @@ func (l *Link) isSaveDue(now time.Time, committed *storagev1.TablesNote) bool {
 
 // writeVersions saves versions that are new. After a failure, as on a full disk, they still hold in memory.
 func (l *Link) writeVersions(now time.Time, committed *storagev1.TablesNote) error {
-	if committed == nil || committed == l.file.Saved {
+	if committed == nil || committed == l.versionsFile.LastSaved {
 		return nil
 	}
-	err := l.file.Save(committed)
+	err := l.versionsFile.Save(committed)
 	if err == nil {
 		l.savedAt = now
 	} else if !l.saveFailing {
-		l.opts.Log.Warn("the note of the leader's tables is not saved", "file", l.file.Path, "error", err)
+		l.opts.Log.Warn("the note of the leader's tables is not saved", "file", l.versionsFile.Path, "error", err)
 	}
 	l.saveFailing = err != nil
 	return err
@@ -65,21 +65,21 @@ func (l *Link) runSaver(ctx context.Context) {
 	}
 	if l.saveLock.Acquire(context.WithoutCancel(ctx)) == nil {
 		defer l.saveLock.Release()
-		_ = l.writeVersions(time.Now(), l.Committed()) // The failure is logged.
+		_ = l.writeVersions(time.Now(), l.LatestCommittedVersions()) // The failure is logged.
 	}
 }
 
 // Save returns nil when the disk has the committed versions, apart from the version of the consumer offsets. Callers
 // that wait at the same time share one write.
 func (l *Link) Save(ctx context.Context) error {
-	if l.file == nil {
+	if l.versionsFile == nil {
 		return nil
 	}
 	if err := l.saveLock.Acquire(ctx); err != nil {
 		return err
 	}
 	defer l.saveLock.Release()
-	if now, committed := time.Now(), l.Committed(); l.isSaveDue(now, committed) {
+	if now, committed := time.Now(), l.LatestCommittedVersions(); l.isSaveDue(now, committed) {
 		return l.writeVersions(now, committed)
 	}
 	return nil

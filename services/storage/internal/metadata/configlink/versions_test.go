@@ -22,7 +22,7 @@ func topicsAt(counter int64) *storagev1.TableVersions {
 
 func leading(counter int64, unfollowed bool) probeResult {
 	probe := epoch.ConfigSyncProbe{ServesConsumers: true}
-	return probeResult{probe: probe, versions: topicsAt(counter), leadsAlone: unfollowed}
+	return probeResult{probe: probe, versions: topicsAt(counter), leadsWithoutFollower: unfollowed}
 }
 
 func TestAChangeIsNotedWhenSlavesCouldCopyIt(t *testing.T) {
@@ -41,7 +41,7 @@ func TestAChangeIsNotedWhenSlavesCouldCopyIt(t *testing.T) {
 		{11, leading(4, false), 3},
 		{11, leading(5, true), 5}, // no slave would copy it
 	} {
-		n.observe(began.Add(step.second*time.Second), Role{Epoch: 2}, step.probe)
+		n.observe(began.Add(step.second*time.Second), StorageRole{WritableEpoch: 2}, step.probe)
 		if got := n.committed.GetVersions().GetTopics().GetCounter(); got != step.noted || n.isLocalBehind() {
 			t.Errorf("second %d: %d is noted, want %d; behind: %t", step.second, got, step.noted, n.isLocalBehind())
 		}
@@ -51,7 +51,7 @@ func TestAChangeIsNotedWhenSlavesCouldCopyIt(t *testing.T) {
 func TestTheLaterNoteOfTheSameLogCounts(t *testing.T) {
 	var n versionTracker
 	n.adopt(&storagev1.TablesNote{LogId: 9, Epoch: 50, Number: 1, Versions: topicsAt(99)})
-	n.observe(time.Now(), Role{LogID: 7}, probeResult{versions: topicsAt(4)})
+	n.observe(time.Now(), StorageRole{LogID: 7}, probeResult{versions: topicsAt(4)})
 	for i, step := range []struct {
 		committed *storagev1.TablesNote
 		behind    bool
@@ -71,16 +71,16 @@ func TestTheLaterNoteOfTheSameLogCounts(t *testing.T) {
 func TestARestartedMasterKnowsItsLeadersTables(t *testing.T) {
 	disk, log, now := memfs.New(), slog.New(slog.DiscardHandler), time.Now()
 	var before versionTracker
-	before.observe(now, Role{Epoch: 2}, leading(7, true))
+	before.observe(now, StorageRole{WritableEpoch: 2}, leading(7, true))
 	if err := openVersionsFile(disk, "/", log).Save(before.committed); err != nil {
 		t.Fatal(err)
 	}
 
-	after := versionTracker{committed: openVersionsFile(disk, "/", log).Saved}
+	after := versionTracker{committed: openVersionsFile(disk, "/", log).LastSaved}
 	if s := after.addVersionsTo(epoch.ConfigSync{}); !s.TablesUnknown || s.SettledTables.Changes != 7 {
 		t.Errorf("before its config sync node has answered: %+v", s)
 	}
-	after.observe(now, Role{}, probeResult{versions: topicsAt(7)})
+	after.observe(now, StorageRole{}, probeResult{versions: topicsAt(7)})
 	if s := after.addVersionsTo(epoch.ConfigSync{}); s.TablesUnknown || s.TablesBehind {
 		t.Errorf("afterwards: %+v", s)
 	}
@@ -101,17 +101,17 @@ func TestTheExampleOfTheFormatIsRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := &storagev1.TablesNote{Epoch: 2, Number: 3, Versions: topicsAt(7)}
-	if got := openVersionsFile(disk, "/", slog.New(slog.DiscardHandler)).Saved; !proto.Equal(got, want) {
+	if got := openVersionsFile(disk, "/", slog.New(slog.DiscardHandler)).LastSaved; !proto.Equal(got, want) {
 		t.Errorf("read %v, want %v", got, want)
 	}
 }
 
 func TestOffsetsHoldUpAHandoverOnlyForAWhile(t *testing.T) {
-	n, began, probe := versionTracker{leaderTimeout: time.Minute}, time.Now(), leading(7, true)
+	n, began, probe := versionTracker{leaderlessTimeout: time.Minute}, time.Now(), leading(7, true)
 	probe.versions.Offsets = &storagev1.NotedVersion{Epoch: 2, Counter: 90}
-	n.observe(began, Role{Epoch: 2}, probe)
+	n.observe(began, StorageRole{WritableEpoch: 2}, probe)
 	for _, second := range []time.Duration{1, 60, 61} {
-		n.observe(began.Add(second*time.Second), Role{Epoch: 2}, probeResult{})
+		n.observe(began.Add(second*time.Second), StorageRole{WritableEpoch: 2}, probeResult{})
 		v, over := n.committed.GetVersions(), second == 61
 		if (v.GetOffsets() == nil) != over || n.committed.GetUnfollowed() == over || v.GetTopics() == nil {
 			t.Errorf("second %d: %v", second, v)
@@ -120,8 +120,8 @@ func TestOffsetsHoldUpAHandoverOnlyForAWhile(t *testing.T) {
 }
 
 func TestNoOlderProbeLowersAConfirmedChange(t *testing.T) {
-	n, now := versionTracker{leaderTimeout: time.Minute}, time.Now()
-	n.observe(now, Role{Epoch: 2}, leading(1, false))
+	n, now := versionTracker{leaderlessTimeout: time.Minute}, time.Now()
+	n.observe(now, StorageRole{WritableEpoch: 2}, leading(1, false))
 	change := topicsAt(5)
 	change.ConfirmedOffsets = &storagev1.NotedVersion{Epoch: 2, Counter: 9}
 	if !n.commitNow(2, change) || !n.commitNow(2, topicsAt(4)) || n.commitNow(1, topicsAt(6)) {
@@ -130,7 +130,7 @@ func TestNoOlderProbeLowersAConfirmedChange(t *testing.T) {
 	// The first probe was under way during the change. The last two find no leader.
 	for i, probe := range []probeResult{leading(1, false), leading(5, false), leading(5, true), {}, {}} {
 		now = now.Add(time.Minute)
-		n.observe(now, Role{Epoch: 2}, probe)
+		n.observe(now, StorageRole{WritableEpoch: 2}, probe)
 		if v := n.committed.GetVersions(); v.GetTopics().GetCounter() != 5 || v.GetConfirmedOffsets().GetCounter() != 9 {
 			t.Errorf("after probe %d the note is %v", i, n.committed)
 		}

@@ -14,8 +14,8 @@ import (
 type File[M proto.Message] struct {
 	FS   vfs.FS
 	Path string
-	// Saved is the message that was last loaded or saved, or nil. Nobody may change it.
-	Saved M
+	// LastSaved is the message that was last loaded or saved, or nil. Nobody may change it.
+	LastSaved M
 }
 
 // Load reads the file into an empty message. The error is fs.ErrNotExist, durable.ErrCorrupt, or the disk's.
@@ -27,7 +27,7 @@ func (f *File[M]) Load(m M) error {
 	if err := proto.Unmarshal(data, m); err != nil {
 		return fmt.Errorf("%w: %w", durable.ErrCorrupt, err)
 	}
-	f.Saved = m
+	f.LastSaved = m
 	return nil
 }
 
@@ -41,7 +41,7 @@ func (f *File[M]) Save(m M) error {
 		err = durable.WriteChecked(f.FS, f.Path, data)
 	}
 	if err == nil {
-		f.Saved = m
+		f.LastSaved = m
 	}
 	return err
 }

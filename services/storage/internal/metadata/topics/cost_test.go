@@ -40,7 +40,7 @@ func TestManyTopics(t *testing.T) {
 		r.fake.Set(ts...)
 		r.up()
 		testkit.Elapse(10 * time.Second)
-		if st := r.State(); !st.UpToDate || st.Topics != many {
+		if st := r.State(); !st.UpToDate || st.TopicCount != many {
 			t.Fatalf("%+v", st)
 		}
 		for i := range ts {

@@ -63,7 +63,7 @@ func (cs *creations) end(topic string, c *creation, err error, abandoned bool) {
 // create has config sync create a topic, and waits until the view has seen that. Without wait, it returns at once if
 // the topic is already being created.
 func (v *View) create(ctx context.Context, topic string, wait bool) error {
-	if err := v.opts.MayCreate(); err != nil {
+	if err := v.opts.CheckWritable(); err != nil {
 		return err
 	}
 	if !v.opts.AutoCreate {
@@ -83,12 +83,12 @@ func (v *View) create(ctx context.Context, topic string, wait bool) error {
 		return err
 	}
 	for { // repeats when the caller that began the creation goes away
-		c, mine, err := v.creations.joinOrBegin(topic, maxCreations+len(v.earlyCreations))
+		c, mine, err := v.creations.joinOrBegin(topic, maxCreations+len(v.earlyCreationSlots))
 		if err != nil || !mine && !wait {
 			return err
 		}
 		if mine {
-			err := v.tryCreate(bound, topic)
+			err := v.createWithRetries(bound, topic)
 			v.creations.end(topic, c, err, ctx.Err() != nil)
 			if ctx.Err() != nil {
 				return ctx.Err()
@@ -111,7 +111,7 @@ func (v *View) create(ctx context.Context, topic string, wait bool) error {
 func (v *View) checkCreateRight(ctx context.Context, topic string) (exists bool, err error) {
 	who := authz.From(ctx)
 	if !who.May(rights.Create, rights.Topic(topic)) {
-		err := v.checkInConfigSync(ctx, topic)
+		err := v.checkExistsInConfigSync(ctx, topic)
 		if err == nil {
 			return true, v.awaitTopic(ctx, topic, nil)
 		}
@@ -122,9 +122,9 @@ func (v *View) checkCreateRight(ctx context.Context, topic string) (exists bool,
 	return false, who.Check(rights.Create, rights.Topic(topic))
 }
 
-// checkInConfigSync returns nil if the local configsync has the topic, which the view may not have yet.
-func (v *View) checkInConfigSync(ctx context.Context, topic string) error {
-	conn, err := v.conns.Get(v.opts.Address)
+// checkExistsInConfigSync returns nil if the local configsync has the topic, which the view may not have yet.
+func (v *View) checkExistsInConfigSync(ctx context.Context, topic string) error {
+	conn, err := v.conns.Get(v.opts.ConfigSyncAddress)
 	if err == nil {
 		_, err = configsyncv1.NewTopicServiceClient(conn).GetTopic(ctx, &configsyncv1.GetTopicRequest{Name: topic})
 	}
@@ -137,7 +137,7 @@ func (v *View) awaitIfJustCreated(ctx context.Context, topic string) bool {
 	const timeout = time.Second // A config sync that hangs delays each put to a missing topic that long.
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return v.State().UpToDate && v.checkInConfigSync(ctx, topic) == nil && v.awaitTopic(ctx, topic, nil) == nil
+	return v.State().UpToDate && v.checkExistsInConfigSync(ctx, topic) == nil && v.awaitTopic(ctx, topic, nil) == nil
 }
 
 // Prepare returns a function that creates a missing topic ahead of its put, or nil if there is nothing to create.
@@ -151,18 +151,18 @@ func (v *View) Prepare(topic string) func(context.Context) {
 	}
 	return func(ctx context.Context) {
 		select {
-		case v.earlyCreations <- struct{}{}:
+		case v.earlyCreationSlots <- struct{}{}:
 			_ = v.create(ctx, topic, false) // the caller that puts gets the error
-			<-v.earlyCreations
+			<-v.earlyCreationSlots
 		case <-ctx.Done():
 		}
 	}
 }
 
-// tryCreate asks until the topic is there, is refused for good, or ctx ends. Right after a change of the master its
+// createWithRetries asks until the topic is there, is refused for good, or ctx ends. Right after a change of the master its
 // configsync leads some tenths of a second later.
-func (v *View) tryCreate(ctx context.Context, topic string) error {
-	addr, why := v.opts.Address, error(nil)
+func (v *View) createWithRetries(ctx context.Context, topic string) error {
+	addr, why := v.opts.ConfigSyncAddress, error(nil)
 	pause := backoff.Backoff{Min: minBackoff, Max: maxBackoff}
 	if _, ok := v.table.Load().get(topic); ok {
 		return nil // another put was faster
@@ -196,7 +196,7 @@ func (v *View) leaderAddress(err error) string {
 	if e := errdefs.As(err); e != nil && e.Reason == errdefs.ReasonNotMaster && e.Meta["master"] != "" {
 		return e.Meta["master"]
 	}
-	return v.opts.Address
+	return v.opts.ConfigSyncAddress
 }
 
 // isTransient reports whether a request that has failed is worth a retry.

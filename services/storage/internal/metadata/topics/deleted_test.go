@@ -9,11 +9,11 @@ import (
 
 func TestWhichTopicsAreDeleted(t *testing.T) {
 	v := NewStatic(4, nil)
-	if deleted, known := v.Deleted("orders"); deleted || known {
+	if deleted, known := v.IsDeleted("orders"); deleted || known {
 		t.Error("a topic is judged without a table")
 	}
 	for _, listed := range [][]chunk.Topic{{{Name: "orders"}}, nil} { // the last topic may be deleted too
-		s, err := (*snapshot)(nil).apply(&chunk.Delta{IsFullTable: true, Topics: listed})
+		s, err := (*snapshot)(nil).apply(&chunk.Delta{IsFullTable: true, ChangedTopics: listed})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -21,7 +21,7 @@ func TestWhichTopicsAreDeleted(t *testing.T) {
 		for topic, want := range map[string]bool{
 			"orders": listed == nil, "other": true, rocketmq.TopicSchedule: false, rocketmq.TopicTimer: false, "%LMQ%a": false,
 		} {
-			if deleted, known := v.Deleted(topic); deleted != want || !known {
+			if deleted, known := v.IsDeleted(topic); deleted != want || !known {
 				t.Errorf("table %v: %s is deleted: %t, known: %t", listed, topic, deleted, known)
 			}
 		}

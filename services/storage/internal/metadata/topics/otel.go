@@ -26,17 +26,17 @@ const (
 //	storage.topics.created     {topic}      topics that puts have created
 //	storage.topics.refused     {request}    puts and gets that the table refuses, by reason
 type metrics struct {
-	transfers, watchFailures, creations, refusals metric.Int64Counter
+	tableTransfers, watchFailures, creations, refusals metric.Int64Counter
 }
 
 func newMetrics(m metric.Meter, v *View) (*metrics, error) {
 	set := instrument.New(m)
 	set.Gauge("storage.topics.known", "{topic}", "Topics in the view of the topic table.",
-		func() int64 { return int64(v.State().Topics) })
+		func() int64 { return int64(v.State().TopicCount) })
 	set.Gauge("storage.topics.current", "{view}", "1 while the view follows the topic table, else 0.",
 		func() int64 { return instrument.OneIf(v.State().UpToDate) })
 	return &metrics{
-		transfers: set.Counter("storage.topics.transfers", "{transfer}",
+		tableTransfers: set.Counter("storage.topics.transfers", "{transfer}",
 			"Answers of the configsync that were taken, by result."),
 		watchFailures: set.Counter("storage.topics.breaks", "{break}",
 			"Ends of the watch stream and answers that were not taken, by reason."),
@@ -47,7 +47,7 @@ func newMetrics(m metric.Meter, v *View) (*metrics, error) {
 }
 
 func (m *metrics) countTransfer(ctx context.Context, result string) {
-	m.transfers.Add(ctx, 1, metric.WithAttributes(attribute.String("result", result)))
+	m.tableTransfers.Add(ctx, 1, metric.WithAttributes(attribute.String("result", result)))
 }
 
 func (m *metrics) countWatchFailure(reason string) {

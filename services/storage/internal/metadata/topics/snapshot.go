@@ -47,7 +47,7 @@ func (s *snapshot) apply(d *chunk.Delta) (*snapshot, error) {
 	var own [shardCount]bool // the shards that next does not share with s
 	switch {
 	case d.IsFullTable:
-		if err := s.checkReplaceable(d); err != nil {
+		if err := s.refuseUnexplainedEmptyTable(d); err != nil {
 			return nil, err
 		}
 	case s == nil || s.version != d.From:
@@ -65,13 +65,13 @@ func (s *snapshot) apply(d *chunk.Delta) (*snapshot, error) {
 		}
 		return next.topics[i]
 	}
-	for _, topic := range d.Deleted {
+	for _, topic := range d.DeletedTopics {
 		if _, ok := next.get(topic); ok {
 			delete(write(topic), topic)
 			next.topicCount--
 		}
 	}
-	for _, t := range d.Topics {
+	for _, t := range d.ChangedTopics {
 		m := write(t.Name)
 		before := len(m)
 		m[t.Name] = topicConfig{t.ReadQueues, t.WriteQueues, t.Perm, t.GraceQueues, t.GraceEnd}
@@ -92,10 +92,10 @@ func (s *snapshot) dedupWindowsAfter(d *chunk.Delta) *dedup.Windows {
 		delete(w.ByTopic, topic)
 		delete(w.EnabledAt, topic)
 	}
-	for _, topic := range d.Deleted {
+	for _, topic := range d.DeletedTopics {
 		remove(topic)
 	}
-	for _, t := range d.Topics {
+	for _, t := range d.ChangedTopics {
 		remove(t.Name)
 		if window := rocketmq.DedupWindow(t.Name, t.DedupWindow); window > 0 {
 			w.ByTopic[t.Name], w.EnabledAt[t.Name] = window, t.DedupSince
@@ -107,13 +107,13 @@ func (s *snapshot) dedupWindowsAfter(d *chunk.Delta) *dedup.Windows {
 	return w
 }
 
-// checkReplaceable refuses an empty table unless it lists each of the snapshot's topics as deleted.
-func (s *snapshot) checkReplaceable(d *chunk.Delta) error {
-	if s == nil || len(d.Topics) > 0 {
+// refuseUnexplainedEmptyTable refuses an empty table unless it lists each of the snapshot's topics as deleted.
+func (s *snapshot) refuseUnexplainedEmptyTable(d *chunk.Delta) error {
+	if s == nil || len(d.ChangedTopics) > 0 {
 		return nil
 	}
 	deleted := map[string]bool{}
-	for _, topic := range d.Deleted {
+	for _, topic := range d.DeletedTopics {
 		if _, ok := s.get(topic); ok {
 			deleted[topic] = true
 		}

@@ -26,19 +26,19 @@ import (
 type Options struct {
 	Cluster, BrokerName string
 	NodeID              int64
-	Address             string // is config sync's address; without one, the view is static
+	ConfigSyncAddress   string // is config sync's address; without one, the view is static
 	DefaultQueues       int    // is the queue count of a new topic, and of every topic while there is no table
 	AutoCreate          bool   // a put to an unknown topic creates it
 	SavedTopics         map[string]SavedTopic
-	// MayCreate returns nil on the writable master; else why this node creates nothing.
-	MayCreate func() error
+	// CheckWritable returns nil on the writable master; else why this node creates nothing.
+	CheckWritable func() error
 	// Dial connects to a configsync; the View closes it.
 	Dial func(addr string) (*grpc.ClientConn, error)
 
-	Timeout       time.Duration // longest silence in the middle of an answer (10 s)
-	CreateTimeout time.Duration // bounds a put's wait for its new topic (5 s)
-	Log           *slog.Logger
-	Meter         metric.Meter
+	StreamIdleTimeout time.Duration // longest silence in the middle of an answer (10 s)
+	CreateTimeout     time.Duration // bounds a put's wait for its new topic (5 s)
+	Log               *slog.Logger
+	Meter             metric.Meter
 }
 
 // SavedTopic is what config/topics.json in the storage's folder says of a topic. It counts while there is no table, so
@@ -60,17 +60,17 @@ const (
 
 // View answers what the topic table says. It is safe for concurrent use; Run is called once.
 type View struct {
-	opts         Options
-	metrics      *metrics
-	table        atomic.Pointer[snapshot] // is nil until the first table has arrived
-	savedWindows *dedup.Windows           // the windows in Options.SavedTopics
+	opts              Options
+	metrics           *metrics
+	table             atomic.Pointer[snapshot] // is nil until the first table has arrived
+	savedDedupWindows *dedup.Windows           // the windows in Options.SavedTopics
 	// snapshotCount grows with each snapshot.
 	snapshotCount *watermark.Mark
 	warnNoTable   sync.Once // logs that there is no table yet
 
-	failureLog     loglevel.Failure
-	creations      creations
-	earlyCreations chan struct{} // has an element for each creation that Prepare began
+	failureLog         loglevel.Failure
+	creations          creations
+	earlyCreationSlots chan struct{} // has an element for each creation that Prepare began
 
 	conns grpcx.Conns
 	mu    sync.Mutex // guards st
@@ -79,19 +79,19 @@ type View struct {
 
 // State is what Status shows.
 type State struct {
-	Address  string
-	UpToDate bool // the view follows the table; else Reason and Remedy say why not
-	HasTable bool // a table has arrived; the last one stays in use
-	Topics   int
-	Version  chunk.Version
-	Updated  time.Time // when the last valid answer arrived
-	Reason   string
-	Remedy   string
+	ConfigSyncAddress string
+	UpToDate          bool // the view follows the table; else Reason and Remedy say why not
+	HasTable          bool // a table has arrived; the last one stays in use
+	TopicCount        int
+	Version           chunk.Version
+	LastAnswerAt      time.Time // when the last valid answer arrived
+	Reason            string
+	Remedy            string
 }
 
 // NewStatic returns the view in which every topic has that many queues, save for those that were saved.
 func NewStatic(queues int, saved map[string]SavedTopic) *View {
-	return &View{opts: Options{DefaultQueues: queues, SavedTopics: saved}, savedWindows: dedupWindowsOf(saved, false)}
+	return &View{opts: Options{DefaultQueues: queues, SavedTopics: saved}, savedDedupWindows: dedupWindowsOf(saved, false)}
 }
 
 func dedupWindowsOf(saved map[string]SavedTopic, provisional bool) *dedup.Windows {
@@ -106,25 +106,25 @@ func dedupWindowsOf(saved map[string]SavedTopic, provisional bool) *dedup.Window
 	return w
 }
 
-// Windows returns the topics that have the attribute dedup.window.
-func (v *View) Windows() *dedup.Windows {
+// DedupWindows returns the topics that have the attribute dedup.window.
+func (v *View) DedupWindows() *dedup.Windows {
 	if s := v.table.Load(); s != nil {
 		return s.dedupWindows
 	}
-	return v.savedWindows
+	return v.savedDedupWindows
 }
 
 // New makes a view of the table at o.Address. Run follows it.
 func New(o Options) (*View, error) {
-	o.Timeout = cmp.Or(o.Timeout, 10*time.Second)
+	o.StreamIdleTimeout = cmp.Or(o.StreamIdleTimeout, 10*time.Second)
 	o.CreateTimeout = cmp.Or(o.CreateTimeout, 5*time.Second)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Log = o.Log.With("component", "topics")
 	v := &View{
 		opts: o, snapshotCount: watermark.New(0), conns: grpcx.Conns{Dial: o.Dial},
-		savedWindows: dedupWindowsOf(o.SavedTopics, o.Address != ""),
-		creations:    creations{running: map[string]*creation{}}, earlyCreations: make(chan struct{}, maxAhead),
-		state: State{Address: o.Address, Reason: errConnecting.Reason, Remedy: errConnecting.Remedy},
+		savedDedupWindows: dedupWindowsOf(o.SavedTopics, o.ConfigSyncAddress != ""),
+		creations:         creations{running: map[string]*creation{}}, earlyCreationSlots: make(chan struct{}, maxAhead),
+		state: State{ConfigSyncAddress: o.ConfigSyncAddress, Reason: errConnecting.Reason, Remedy: errConnecting.Remedy},
 	}
 	var err error
 	v.metrics, err = newMetrics(o.Meter, v)
@@ -133,7 +133,7 @@ func New(o Options) (*View, error) {
 
 // WriteQueues returns how many queues of the topic take puts, at least 1; they are numbered from 0. A topic that is not in the
 // table is created where that is allowed, which waits, CreateTimeout at most. Errors: ErrNoPermission, ErrNoQueues, ErrNotFound,
-// ErrNotCreated, ErrTooManyCreations, MayCreate's error, ctx's, or an errdefs.Invalid of field topic.
+// ErrNotCreated, ErrTooManyCreations, CheckWritable's error, ctx's, or an errdefs.Invalid of field topic.
 func (v *View) WriteQueues(ctx context.Context, topic string) (int, error) {
 	if v.opts.SavedTopics[topic].IsBatchCQ {
 		return 0, v.countRefusal(ErrBatch.With("topic", topic))
@@ -196,9 +196,9 @@ func (v *View) ReadQueues(topic string) int32 {
 	return v.opts.SavedTopics[topic].ReadQueues
 }
 
-// Deleted reports whether a topic that has had messages is deleted: the table lacks it, and it is none of the topics
+// IsDeleted reports whether a topic that has had messages is deleted: the table lacks it, and it is none of the topics
 // that need no entry. known is false while there is no table. The table of a slave may be behind its log.
-func (v *View) Deleted(topic string) (deleted, known bool) {
+func (v *View) IsDeleted(topic string) (deleted, known bool) {
 	s := v.table.Load()
 	if s == nil {
 		return false, false
@@ -223,7 +223,7 @@ func (v *View) ReadableQueue(topic string, queueID int32) int32 {
 
 // remedySuffix adds to a remedy that it needs a config sync service, if the storage has none.
 func (v *View) remedySuffix() string {
-	if v.opts.Address != "" {
+	if v.opts.ConfigSyncAddress != "" {
 		return ""
 	}
 	return ", which needs a config sync service on this folder; its table counts after a restart of this storage"
@@ -267,10 +267,10 @@ func (v *View) writeQueuesWithoutTable(topic string) (int, error) {
 		return 0, ErrNoQueues.With("topic", topic).With("queues", v.opts.DefaultQueues).
 			WithRemedy("set defaultTopicQueueNums to 1 or more")
 	}
-	if v.opts.Address != "" {
+	if v.opts.ConfigSyncAddress != "" {
 		v.warnNoTable.Do(func() {
 			v.opts.Log.Warn("the topic table is not known yet: every topic has the default number of queues until the configsync answers",
-				slog.String("configsync", v.opts.Address), slog.Int("queues", v.opts.DefaultQueues))
+				slog.String("configsync", v.opts.ConfigSyncAddress), slog.Int("queues", v.opts.DefaultQueues))
 		})
 	}
 	return v.opts.DefaultQueues, nil
@@ -282,7 +282,7 @@ func (v *View) State() State {
 	defer v.mu.Unlock()
 	st := v.state
 	if s := v.table.Load(); s != nil {
-		st.HasTable, st.Topics, st.Version = true, s.topicCount, s.version
+		st.HasTable, st.TopicCount, st.Version = true, s.topicCount, s.version
 	}
 	return st
 }

@@ -54,8 +54,8 @@ func newRig(t *testing.T, up bool, change func(*topics.Options)) *rig {
 		r.up()
 	}
 	o := topics.Options{
-		Cluster: "c", BrokerName: "b", NodeID: 3, Address: home, DefaultQueues: 5, AutoCreate: true,
-		MayCreate: func() error {
+		Cluster: "c", BrokerName: "b", NodeID: 3, ConfigSyncAddress: home, DefaultQueues: 5, AutoCreate: true,
+		CheckWritable: func() error {
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			return r.mayNot
@@ -211,7 +211,7 @@ func TestFollowsEveryChange(t *testing.T) {
 					t.Fatalf("%s has %d queues, want %d: %v", name, n, model[name], err)
 				}
 			}
-			if st := r.State(); st.Topics != len(model) || !st.UpToDate || !st.HasTable {
+			if st := r.State(); st.TopicCount != len(model) || !st.UpToDate || !st.HasTable {
 				t.Fatalf("%+v, want %d topics", st, len(model))
 			}
 		}
@@ -237,20 +237,20 @@ func TestShrinks(t *testing.T) {
 		}
 		r.fake.LoseTable()
 		testkit.Elapse(5 * time.Second)
-		if st := r.State(); st.UpToDate || st.Reason != "EMPTY_TABLE" || st.Remedy == "" || st.Topics != 1 {
+		if st := r.State(); st.UpToDate || st.Reason != "EMPTY_TABLE" || st.Remedy == "" || st.TopicCount != 1 {
 			t.Errorf("after an empty table: %+v", st)
 		}
 		r.wantQueues("B", 8)
 		r.fake.Set(topic("C", 3, 3, 6))
 		testkit.Elapse(5 * time.Second)
 		r.wantQueues("C", 3)
-		if st := r.State(); !st.UpToDate || st.Topics != 1 {
+		if st := r.State(); !st.UpToDate || st.TopicCount != 1 {
 			t.Errorf("%+v", st)
 		}
 		r.fake.EndStreams()
 		r.fake.Delete("C") // meanwhile
 		testkit.Elapse(5 * time.Second)
-		if st := r.State(); !st.UpToDate || st.Topics != 0 {
+		if st := r.State(); !st.UpToDate || st.TopicCount != 0 {
 			t.Errorf("after the last topic was deleted: %+v", st)
 		}
 	})
@@ -258,7 +258,7 @@ func TestShrinks(t *testing.T) {
 
 // TestBadAnswers: whatever a stream brings, or does not, the view stays as it was, says why, and goes on.
 func TestBadAnswers(t *testing.T) {
-	d := &chunk.Delta{IsFullTable: true, To: chunk.Version{State: 9, Counter: 9}, Topics: []chunk.Topic{topic("X", 1, 1, 6), topic("Y", 1, 1, 6)}}
+	d := &chunk.Delta{IsFullTable: true, To: chunk.Version{State: 9, Counter: 9}, ChangedTopics: []chunk.Topic{topic("X", 1, 1, 6), topic("Y", 1, 1, 6)}}
 	parts := topicstest.EncodeChunks(d, 1)
 	h := topicstest.TransferHeader(d)
 	type answers = []*configsyncv1.WatchResponse
@@ -309,7 +309,7 @@ func TestBadAnswers(t *testing.T) {
 					testkit.Elapse(3 * time.Second)
 				}
 				want, _, _ := strings.Cut(reason, " ")
-				if st := r.State(); st.UpToDate || !st.HasTable || st.Reason != want || st.Remedy == "" || st.Topics != 1 {
+				if st := r.State(); st.UpToDate || !st.HasTable || st.Reason != want || st.Remedy == "" || st.TopicCount != 1 {
 					t.Errorf("%+v", st)
 				}
 				r.wantQueues("T", 8)
@@ -336,7 +336,7 @@ func TestRestarts(t *testing.T) {
 		r.set(topic("T", 4, 8, 6), topic("mute", 1, 1, 4))
 		r.down()
 		testkit.Elapse(time.Minute)
-		if st := r.State(); st.UpToDate || !st.HasTable || st.Topics != 2 || st.Reason == "" || st.Remedy == "" {
+		if st := r.State(); st.UpToDate || !st.HasTable || st.TopicCount != 2 || st.Reason == "" || st.Remedy == "" {
 			t.Errorf("without the service: %+v", st)
 		}
 		r.wantQueues("T", 8)
@@ -384,7 +384,7 @@ func TestNoTableYet(t *testing.T) {
 		if n := strings.Count(r.log.String(), "is not known yet"); n != 1 {
 			t.Errorf("the log says %d times that there is no table:\n%s", n, r.log.String())
 		}
-		if st := r.State(); st.HasTable || st.UpToDate || st.Topics != 0 || st.Address != home || st.Reason == "" {
+		if st := r.State(); st.HasTable || st.UpToDate || st.TopicCount != 0 || st.ConfigSyncAddress != home || st.Reason == "" {
 			t.Errorf("%+v", st)
 		}
 		r.up()

@@ -42,14 +42,14 @@ func (v *View) Run(ctx context.Context) error {
 
 // watch takes one transfer after the other. The error says why there are no more.
 func (v *View) watch(ctx context.Context, complete bool) (err error) {
-	conn, err := v.conns.Get(v.opts.Address)
+	conn, err := v.conns.Get(v.opts.ConfigSyncAddress)
 	if err != nil {
 		return err
 	}
 	conn.ResetConnectBackoff() // Run has its own backoff, which is shorter.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silence := time.AfterFunc(v.opts.Timeout, func() { cancel(errStalled.With("after", v.opts.Timeout)) })
+	silence := time.AfterFunc(v.opts.StreamIdleTimeout, func() { cancel(errStalled.With("after", v.opts.StreamIdleTimeout)) })
 	defer silence.Stop()
 	defer func() {
 		if errors.Is(context.Cause(ctx), errStalled) {
@@ -104,7 +104,7 @@ func (v *View) receiveDelta(stream grpc.ServerStreamingClient[configsyncv1.Watch
 	}
 	var a chunk.Assembler
 	for {
-		silence.Reset(v.opts.Timeout)
+		silence.Reset(v.opts.StreamIdleTimeout)
 		if b := resp.GetChunk(); len(b) > 0 {
 			if err := a.Add(b); err != nil {
 				return nil, err
@@ -152,10 +152,10 @@ func (v *View) applyDelta(ctx context.Context, d *chunk.Delta) error {
 	}
 	v.metrics.countTransfer(ctx, result)
 	v.mu.Lock()
-	v.state.UpToDate, v.state.Updated, v.state.Reason, v.state.Remedy = true, time.Now(), "", ""
+	v.state.UpToDate, v.state.LastAnswerAt, v.state.Reason, v.state.Remedy = true, time.Now(), "", ""
 	v.mu.Unlock()
 	if v.failureLog.Worked() {
-		v.opts.Log.Info("follows the topic table", slog.String("configsync", v.opts.Address), slog.Int("topics", v.table.Load().topicCount))
+		v.opts.Log.Info("follows the topic table", slog.String("configsync", v.opts.ConfigSyncAddress), slog.Int("topics", v.table.Load().topicCount))
 	}
 	return nil
 }
@@ -176,7 +176,7 @@ func (v *View) reportWatchFailure(err error) {
 	}
 	v.opts.Log.Log(context.Background(), v.failureLog.FailedWithWarnDelay(timeout, reason),
 		"the topic table is not followed",
-		slog.String("configsync", v.opts.Address), slog.Bool("known", v.table.Load() != nil), slog.Any("error", err))
+		slog.String("configsync", v.opts.ConfigSyncAddress), slog.Bool("known", v.table.Load() != nil), slog.Any("error", err))
 }
 
 func versionFromProto(v *configsyncv1.DataVersion) chunk.Version {

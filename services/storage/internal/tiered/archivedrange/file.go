@@ -47,7 +47,7 @@ func Open(o Options) (*Tracker, error) {
 	case err != nil:
 		return nil, err
 	default:
-		k.Adopt(k.file.Saved)
+		k.Adopt(k.file.LastSaved)
 	}
 	return k, nil
 }
@@ -67,7 +67,7 @@ func (k *Tracker) adoptRestoredParents() {
 // Save makes the current state durable.
 func (k *Tracker) Save(ctx context.Context) error {
 	return k.saveLock.Do(ctx, func() error {
-		if state := k.current.Load().state; state != k.file.Saved {
+		if state := k.current.Load().state; state != k.file.LastSaved {
 			return k.file.Save(state)
 		}
 		return nil

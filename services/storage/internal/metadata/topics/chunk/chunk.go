@@ -48,11 +48,11 @@ func (v Version) Before(o Version) bool {
 
 // Delta has the changes between two versions of the table. With IsFullTable, it has the entire table, and no From.
 type Delta struct {
-	IsFullTable bool
-	From, To    Version
-	TableHash   uint64 // hash of the table at To
-	Deleted     []string
-	Topics      []Topic // a topic that is in both was deleted and came back
+	IsFullTable   bool
+	From, To      Version
+	TableHash     uint64 // hash of the table at To
+	DeletedTopics []string
+	ChangedTopics []Topic // a topic that is in both was deleted and came back
 }
 
 // Assembler puts the chunks of one sequence together. The zero value waits for the first one.
@@ -95,7 +95,7 @@ func (c *deltaBuilder) Begin(h tablechunk.Head) error {
 // ReadUnknown passes over the fields beside the table, which mean nothing to a storage.
 func (c *deltaBuilder) ReadUnknown(r *packed.Reader) { readPairs(r, func(_, _ []byte) {}) }
 
-func (c *deltaBuilder) Delete(key string, _ int64) { c.Deleted = append(c.Deleted, key) }
+func (c *deltaBuilder) Delete(key string, _ int64) { c.DeletedTopics = append(c.DeletedTopics, key) }
 
 func (c *deltaBuilder) ReadEntry(r *packed.Reader, _ int64, _ uint32) error {
 	t := Topic{Name: r.Text()}
@@ -104,7 +104,7 @@ func (c *deltaBuilder) ReadEntry(r *packed.Reader, _ int64, _ uint32) error {
 	r.Int32() // topicSysFlag
 	readPairs(r, t.parseAttribute)
 	readPairs(r, t.parseExtraField)
-	c.Topics = append(c.Topics, t)
+	c.ChangedTopics = append(c.ChangedTopics, t)
 	return nil
 }
 

@@ -67,8 +67,8 @@ func TestGolden(t *testing.T) {
 	}
 	want := &chunk.Delta{
 		From: chunk.Version{State: 1, Counter: 2, Timestamp: deltas[0].From.Timestamp}, TableHash: 0x0123456789abcdef,
-		To:      chunk.Version{State: 1, Counter: 3, Timestamp: deltas[0].To.Timestamp},
-		Deleted: []string{"gone"}, Topics: []chunk.Topic{{Name: "T", ReadQueues: 16, WriteQueues: 16, Perm: 6}},
+		To:            chunk.Version{State: 1, Counter: 3, Timestamp: deltas[0].To.Timestamp},
+		DeletedTopics: []string{"gone"}, ChangedTopics: []chunk.Topic{{Name: "T", ReadQueues: 16, WriteQueues: 16, Perm: 6}},
 	}
 	if len(deltas) != 1 || !reflect.DeepEqual(deltas[0], want) {
 		t.Errorf("%d examples of topics, the first is %+v, want %+v", len(deltas), deltas[0], want)
@@ -78,8 +78,8 @@ func TestGolden(t *testing.T) {
 func some() *chunk.Delta {
 	d := &chunk.Delta{To: chunk.Version{State: 2, Counter: 9, Timestamp: 1000}, From: chunk.Version{State: 2, Counter: 7}, TableHash: 77}
 	for i := range 7 {
-		d.Topics = append(d.Topics, chunk.Topic{Name: fmt.Sprint("topic", i), ReadQueues: int32(i), WriteQueues: 2 * int32(i), Perm: int32(i)})
-		d.Deleted = append(d.Deleted, fmt.Sprint("gone", i))
+		d.ChangedTopics = append(d.ChangedTopics, chunk.Topic{Name: fmt.Sprint("topic", i), ReadQueues: int32(i), WriteQueues: 2 * int32(i), Perm: int32(i)})
+		d.DeletedTopics = append(d.DeletedTopics, fmt.Sprint("gone", i))
 	}
 	return d
 }
@@ -162,7 +162,7 @@ func FuzzChunk(f *testing.F) {
 				t.Fatal(err)
 			}
 			again := topicstest.EncodeChunks(d, 1024)
-			if got, err := read(again...); err != nil || len(got.Topics) != len(d.Topics) {
+			if got, err := read(again...); err != nil || len(got.ChangedTopics) != len(d.ChangedTopics) {
 				t.Fatalf("%+v is read as %+v, %v", d, got, err)
 			}
 		}

@@ -13,7 +13,7 @@ import (
 // EncodeChunks encodes d as configsync's FORMAT.md of chunks says, with at most size entries and deletions in each.
 func EncodeChunks(d *chunk.Delta, size int) [][]byte {
 	var out [][]byte
-	topics, deleted := d.Topics, d.Deleted
+	topics, deleted := d.ChangedTopics, d.DeletedTopics
 	for seq := 0; ; seq++ {
 		n := min(len(deleted), size)
 		m := min(len(topics), size-n)
@@ -30,7 +30,7 @@ func encodeChunk(d *chunk.Delta, seq int, last bool, deleted []string, topics []
 	b := tablechunk.AppendHead(nil, tablechunk.Head{
 		Kind: tablechunk.Topics, Full: d.IsFullTable, SameUnknownFields: true,
 		From: tablechunk.Version(d.From), To: tablechunk.Version(d.To), TableHash: d.TableHash,
-		Entries: len(d.Topics), Deletions: len(d.Deleted),
+		Entries: len(d.ChangedTopics), Deletions: len(d.DeletedTopics),
 	}, seq)
 	b = tablechunk.AppendDeletionCount(b, len(deleted))
 	for _, name := range deleted {

@@ -251,7 +251,7 @@ func sendDelta(d *chunk.Delta, first bool, send func(*configsyncv1.WatchResponse
 		}
 		return send(&configsyncv1.WatchResponse{Header: h})
 	}
-	for _, b := range EncodeChunks(d, max(2, (len(d.Topics)+len(d.Deleted))/100)) {
+	for _, b := range EncodeChunks(d, max(2, (len(d.ChangedTopics)+len(d.DeletedTopics))/100)) {
 		if err := send(&configsyncv1.WatchResponse{Header: h, Chunk: b}); err != nil {
 			return err
 		}
@@ -290,9 +290,9 @@ func (f *Fake) deltaSince(have *chunk.Version) (*chunk.Delta, <-chan struct{}) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		if t, ok := f.table[name]; ok {
-			d.Topics = append(d.Topics, t)
+			d.ChangedTopics = append(d.ChangedTopics, t)
 		} else {
-			d.Deleted = append(d.Deleted, name)
+			d.DeletedTopics = append(d.DeletedTopics, name)
 		}
 	}
 	return d, f.changed.Next()
