@@ -45,7 +45,7 @@ type app struct {
 	registry    *registry.Registry
 	conns       *grpcx.Conns
 	source      roleSource
-	queues      *storageclient.Queues // nil without a storage
+	queues      *storageclient.Client // nil without a storage
 	logID       *epochfile.LogID      // nil without a storage
 	syncer      *syncer.Syncer
 	role        *role.Manager
@@ -54,8 +54,8 @@ type app struct {
 	deleter     *deletion.Deleter
 	groups      *coordinator.Coordinator
 	offsets     *offset.Service
-	sync        *rpc.Sync
-	upgradeGate *rpc.UpgradeGate
+	sync        *rpc.SyncService
+	upgradeGate *rpc.LiteUpgradeGate
 	rights      *authz.Guard
 	certs       *certwatch.Watcher
 	accounts    *accounts.Service
@@ -105,7 +105,7 @@ func (a *app) build() ([]service.Actor, error) {
 		{Name: "coordinator", Run: a.groups.Run}, // stops before the server, from which peers fetch its last snapshot
 		{Name: "upgrade gate", Run: a.upgradeGate.Run},
 		{Name: "offsets", Run: a.offsets.Run},
-		{Name: "deleted topics", Run: (&deletion.Cleaner{Deleter: a.deleter, Consumers: a.groups, Log: a.env.Logger}).Run},
+		{Name: "deleted topics", Run: (&deletion.Cleaner{Deleter: a.deleter, Coordinator: a.groups, Log: a.env.Logger}).Run},
 	}, a.remoting...), nil
 }
 
@@ -132,8 +132,8 @@ func (a *app) openTables() error {
 		return err
 	}
 	a.registry, err = registry.Open(a.fs, dir, registry.Options{
-		SaveInterval: a.cfg.FlushConsumerOffsetInterval, MaxQueues: int32(a.cfg.MaxTopicQueueNums),
-		ClosedQueueGrace: a.cfg.RouteGraceTime, WriteLMQCopy: a.cfg.EnableLmq, WasSlave: a.cfg.BrokerID != 0,
+		FileSaveInterval: a.cfg.FlushConsumerOffsetInterval, MaxQueuesPerTopic: int32(a.cfg.MaxTopicQueueNums),
+		ClosedQueueGrace: a.cfg.RouteGraceTime, WriteLMQCopy: a.cfg.EnableLmq, WasRocketMQSlave: a.cfg.BrokerID != 0,
 		Logger: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "registry"), Tracer: a.tracer(),
 	})
 	if err != nil {
@@ -173,12 +173,12 @@ func (a *app) openStorage() error {
 		return err
 	}
 	a.logID = epochfile.OpenLogID(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir), a.env.Logger)
-	a.source = storageclient.NewWatcher(storageclient.Options{
-		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise,
-		Interval: c.Storage.Interval, Timeout: c.Storage.Timeout, RunsDrill: c.Drill, LogID: a.logID, Log: a.env.Logger,
+	a.source = storageclient.NewRoleWatcher(storageclient.WatcherOptions{
+		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, OwnAddress: c.Advertise,
+		StatusInterval: c.Storage.Interval, SilenceTimeout: c.Storage.Timeout, RunsDrill: c.Drill, LogID: a.logID, Log: a.env.Logger,
 	}, conn)
-	a.queues = storageclient.NewQueues(conn)
-	a.queues.InProcess = groupnode.QueuesFinder(a.env.Machine.Network, c.Storage.Address)
+	a.queues = storageclient.New(conn)
+	a.queues.FindInProcess = groupnode.QueuesFinder(a.env.Machine.Network, c.Storage.Address)
 	return nil
 }
 
@@ -195,7 +195,7 @@ func (a *app) openRole() error {
 		LogID: a.logID, Tracer: a.tracer(), UpstreamSiteNodes: a.upstreamSite,
 	}
 	if a.queues != nil {
-		o.HasLog = a.queues.HasLog
+		o.HasLog = a.queues.HasMasterLogUpTo
 	}
 	o.IsReachable = a.isReachable
 	a.syncer = syncer.New(o, a.registry, a.client)
@@ -232,7 +232,7 @@ func (a *app) openCoordinator() (err error) {
 		StartedEmpty: a.registry.Snapshot(entry.Topics).Version().IsZero() && !c.Master.Legacy,
 	}
 	if a.queues != nil {
-		o.Storage, a.deleter.ListQueues, a.deleter.HasWaitingRetries = a.queues, a.queues.List,
+		o.Storage, a.deleter.ListQueues, a.deleter.HasWaitingRetries = a.queues, a.queues.ListBounds,
 			a.queues.HasWaitingRetries
 		o.LiteExpirer = &expiry.Expirer{
 			Tables: a.registry, Storage: a.queues, Deletions: a.deleter, MinuteLength: c.LiteExpiryMinute,
@@ -290,13 +290,13 @@ func (a *app) openServer() error {
 	if a.queues != nil {
 		queues = a.queues
 	}
-	a.sync = rpc.NewSync(rpc.NodeIdentity{
+	a.sync = rpc.NewSyncService(rpc.NodeIdentity{
 		Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID, Address: a.cfg.Advertise,
 		LogID: a.logID,
 	}, a.registry, a.role, a.role)
-	a.sync.AwaitsBegun = a.replica.AwaitsBegun()
+	a.sync.ConfirmationWaitsBegun = a.replica.AwaitsBegun()
 	if a.queues != nil {
-		a.sync.LogEnd = a.queues.LogEnd
+		a.sync.FetchLogEnd = a.queues.LogEnd
 	}
 	configsyncv1.RegisterConfigSyncServiceServer(a.server, a.sync)
 	discovery := rpc.NewDiscovery(a.describe)
@@ -304,8 +304,8 @@ func (a *app) openServer() error {
 	topics := rpc.NewTopicService(a.registry, a.deleter.DeleteTopic, a.role)
 	topics.TableSource, topics.CheckLiteAllowed, topics.CheckRetention = a.topicSource, a.upgradeGate.Check,
 		a.queues.CheckRetention
-	topics.OnDeleted, topics.FinishDeletion = a.groups.RemoveLiteTopicsOf, a.groups.RemoveLeftoverLiteTopics
-	topics.DropBacklog, topics.IsTopicDeleted, a.deleter.ApplyReset = a.deleter.DropBacklog, a.deleter.IsTopicDeleted, a.groups.ApplyReset
+	topics.OnDeleted, topics.FinishLiteDeletion = a.groups.RemoveLiteTopicsOf, a.groups.RemoveLeftoverLiteTopics
+	topics.DropBacklog, topics.IsTopicDeleted, a.deleter.NotifyGroupOfReset = a.deleter.DropBacklog, a.deleter.IsTopicDeleted, a.groups.ApplyReset
 	topics.Replica, topics.HasOlderProxy = a.replica, discovery.HasOlderProxy
 	configsyncv1.RegisterTopicServiceServer(a.server, topics)
 	groups := rpc.NewGroupService(a.registry, a.deleter.DeleteGroup, a.role)

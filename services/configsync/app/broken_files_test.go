@@ -65,7 +65,7 @@ func filled(t *testing.T) (*node, map[string]string) {
 		m.await("files", func(st *configsyncv1.StatusResponse) bool {
 			return !slices.ContainsFunc(entry.Kinds(), func(k entry.Kind) bool {
 				state := m.app.registry.State(k)
-				return state.SavedVersion != state.Version || st.GetUnsavedCommits() > 0
+				return state.VersionInFile != state.Version || st.GetUnsavedCommits() > 0
 			})
 		})
 	}

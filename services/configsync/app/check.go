@@ -69,7 +69,7 @@ func runCheck(fsys vfs.FS, dir string, args []string, out io.Writer) error {
 			return err
 		}
 		found, files = append(found, in), files+len(in.Files)
-		if in.Broken != nil {
+		if in.BrokenErr != nil {
 			damages++
 		}
 	}
@@ -118,14 +118,14 @@ type fileState struct {
 // report writes what was found of one table.
 func report(out io.Writer, asJSON bool, in *disk.Inspection) error {
 	l := checkLine{
-		Kind: in.Kind.String(), Complete: in.Broken == nil, Source: in.Source.String(), Entries: in.Entries, Version: in.Version.String(), Foreign: in.Foreign,
+		Kind: in.Kind.String(), Complete: in.BrokenErr == nil, Source: in.LoadedFrom.String(), Entries: in.EntryCount, Version: in.Version.String(), Foreign: in.WrittenExternally,
 	}
-	l.Note = in.LMQ.String()
-	if in.Broken != nil {
-		l.Why = in.Broken.Error()
+	l.Note = in.LMQOutcome.String()
+	if in.BrokenErr != nil {
+		l.Why = in.BrokenErr.Error()
 	}
 	for _, f := range in.Files {
-		state := fileState{File: f.File, Role: f.Role, Entries: f.Entries, Version: f.Version.String(), Torn: f.Torn}
+		state := fileState{File: f.RelativePath, Role: f.FileType, Entries: f.EntryCount, Version: f.Version.String(), Torn: f.HasTornTail}
 		if f.Err != nil {
 			state.Error = f.Err.Error()
 		}

@@ -40,12 +40,12 @@ func TestCheckBringsALittleDelta(t *testing.T) {
 		t.Errorf("no client asked for it: %v", c)
 	}
 	c := check(have.GetVersion(), true)
-	a := chunk.NewAssembly(entry.Topics)
+	a := chunk.NewDeltaAssembler(entry.Topics)
 	if err := a.Add(c.GetDelta()); err != nil {
 		t.Fatal(err)
 	}
 	d, err := a.Delta()
-	if err != nil || d.Full || len(d.Entries) != 1 || d.Entries[0].Key != "TopicB" || d.Sum != c.GetVersion().GetSum() ||
+	if err != nil || d.Full || len(d.Entries) != 1 || d.Entries[0].Key != "TopicB" || d.TableHash != c.GetVersion().GetSum() ||
 		d.To != syncer.VersionFromProto(c.GetVersion().GetDataVersion()) ||
 		d.From != syncer.VersionFromProto(have.GetVersion().GetDataVersion()) {
 		t.Errorf("%v brings %+v, %v", c, d, err)
@@ -70,7 +70,7 @@ func TestARoundTakesTheDeltaOfCheck(t *testing.T) {
 	has := func(want *table.Table) func(*configsyncv1.StatusResponse) bool {
 		return func(st *configsyncv1.StatusResponse) bool {
 			return slices.ContainsFunc(st.GetKinds(), func(k *configsyncv1.KindStatus) bool {
-				return k.GetKind() == syncer.KindToProto(want.Kind()) && k.GetVersion().GetSum() == want.Sum() &&
+				return k.GetKind() == syncer.KindToProto(want.Kind()) && k.GetVersion().GetSum() == want.ContentHash() &&
 					syncer.VersionFromProto(k.GetVersion().GetDataVersion()) == want.Version()
 			})
 		}
@@ -84,7 +84,7 @@ func TestARoundTakesTheDeltaOfCheck(t *testing.T) {
 		if err := e.Put(entry.NewTopic(name)); err != nil {
 			t.Fatal(err)
 		}
-		to, d := e.Done()
+		to, d := e.Finish()
 		c := &configsyncv1.KindCheck{
 			Kind: configsyncv1.Kind_KIND_TOPICS, Result: configsyncv1.CheckResult_CHECK_RESULT_CHANGED,
 			Version: syncer.TableVersionToProto(to),

@@ -23,7 +23,7 @@ var errDuplicate = errdefs.New(errdefs.FailedPrecondition, "DUPLICATE_NODE_ID",
 // watchStorage takes the node's role from its storage, unless another process answers at the node's address. On a copy
 // of a machine, storage.address may lead to the original's storage, so the copy would lead beside the original.
 func (a *app) watchStorage(ctx context.Context) error {
-	watcher, hasStorage := a.source.(*storageclient.Watcher)
+	watcher, hasStorage := a.source.(*storageclient.RoleWatcher)
 	first, cancel := context.WithTimeout(ctx, firstAnswerWait)
 	defer cancel()
 	var asking sync.WaitGroup
@@ -41,7 +41,7 @@ func (a *app) watchStorage(ctx context.Context) error {
 }
 
 // ownsItsAddress asks the advertised address once, and tells the watcher who has answered. Silence changes nothing.
-func (a *app) ownsItsAddress(ctx context.Context, watcher *storageclient.Watcher) bool {
+func (a *app) ownsItsAddress(ctx context.Context, watcher *storageclient.RoleWatcher) bool {
 	c := a.cfg
 	conn, err := a.conns.Get(c.Advertise)
 	if err != nil {
@@ -53,9 +53,9 @@ func (a *app) ownsItsAddress(ctx context.Context, watcher *storageclient.Watcher
 		return false
 	}
 	if !st.GetStartedAt().AsTime().Equal(a.env.Machine.Started) {
-		watcher.Refuse(errDuplicate.With("address", c.Advertise))
+		watcher.SetRoleRefusal(errDuplicate.With("address", c.Advertise))
 		return false
 	}
-	watcher.Refuse(nil)
+	watcher.SetRoleRefusal(nil)
 	return true
 }

@@ -73,11 +73,11 @@ func (w *world) promote(to int, dark bool) {
 	w.epoch++
 	w.lineage = append(slices.Clone(w.lineage), epochs.Entry{Epoch: w.epoch, Start: 100 * (w.epoch - 1), ID: 7})
 	for i, n := range w.nodes {
-		if i != to && (!dark || !n.role.Role().Master) {
+		if i != to && (!dark || !n.role.Role().IsWritableMaster) {
 			n.role.set(storageclient.Role{Epoch: w.epoch})
 		}
 	}
-	w.nodes[to].role.set(storageclient.Role{Master: true, Epoch: w.epoch, History: w.lineage, LogID: 7})
+	w.nodes[to].role.set(storageclient.Role{IsWritableMaster: true, Epoch: w.epoch, MasterHistory: w.lineage, LogID: 7})
 }
 
 // simNode is a node with its disk; its processes come and go.
@@ -94,7 +94,7 @@ type simParts struct {
 	registry *registry.Registry
 	syncer   *syncer.Syncer
 	role     *role.Manager
-	sync     *rpc.Sync
+	sync     *rpc.SyncService
 	topics   *rpc.TopicService
 	cancel   context.CancelFunc
 	done     sync.WaitGroup
@@ -134,7 +134,7 @@ func (n *simNode) start() {
 		Address: self.Address, Peers: peers, StartWait: 3 * time.Second, Histories: histories, Log: log,
 		ProbesPeers: true,
 	}, n.role, tables, p.syncer, p.syncer, epochs, simQueues{})
-	p.sync, p.topics = rpc.NewSync(self, tables, p.role, p.role), rpc.NewTopicService(tables, tables.DeleteTopic, p.role)
+	p.sync, p.topics = rpc.NewSyncService(self, tables, p.role, p.role), rpc.NewTopicService(tables, tables.DeleteTopic, p.role)
 	p.done.Go(func() { _ = tables.Run(ctx) }) // both fail when the node is killed
 	p.done.Go(func() { _ = p.role.Run(ctx) })
 	n.live.Store(p)
@@ -181,8 +181,8 @@ func (r *simRole) set(x storageclient.Role) {
 // simQueues are the queues of a log in which each byte is a message of Topic0.
 type simQueues struct{}
 
-func (simQueues) Forget() {}
+func (simQueues) ClearCache() {}
 
-func (simQueues) EndsBelow(_ context.Context, offset int64) (storageclient.Ends, bool, error) {
-	return storageclient.Ends{"Topic0": {0: {Max: offset}}}, true, nil
+func (simQueues) EndsAtLogOffset(_ context.Context, offset int64) (storageclient.BoundsByTopic, bool, error) {
+	return storageclient.BoundsByTopic{"Topic0": {0: {Max: offset}}}, true, nil
 }

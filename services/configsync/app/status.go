@@ -35,8 +35,8 @@ func (a *app) status() *configsyncv1.StatusResponse {
 	out := &configsyncv1.StatusResponse{
 		Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeId: a.cfg.BrokerID,
 		Master: st.Master, Open: st.Writable, Reason: st.Reason, Remedy: st.Remedy, Epoch: st.Epoch,
-		MasterAddress: st.MasterAddress, Address: a.cfg.Advertise, UnsavedCommits: int64(a.registry.UnsavedCommits()),
-		Watchers: a.sync.Watchers(), PeersUnheard: st.SilentPeers, StorageAddress: a.cfg.Storage.Address,
+		MasterAddress: st.MasterAddress, Address: a.cfg.Advertise, UnsavedCommits: int64(a.registry.UnsavedCommitCount()),
+		Watchers: a.sync.WatchStreamCount(), PeersUnheard: st.SilentPeers, StorageAddress: a.cfg.Storage.Address,
 		StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version, Rights: a.rights.Status(),
 		ExpiringCertificates: a.certs.Expiring(),
 		StandIn:              a.groups.ActingMasterStatus(), LogId: a.logID.Get(),
@@ -50,7 +50,7 @@ func (a *app) status() *configsyncv1.StatusResponse {
 	}
 	for _, k := range entry.Kinds() {
 		out.Kinds = append(out.Kinds, a.kindStatus(k, st.Writable))
-		if a.registry.State(k).Stalled(time.Now()) {
+		if a.registry.State(k).IsWriteStalled(time.Now()) {
 			out.Reason, out.Remedy = "DISK_STALLED", "check the disk of this node: a write of its tables does not end"
 		}
 	}
@@ -99,7 +99,7 @@ func (a *app) kindStatus(k entry.Kind, leads bool) *configsyncv1.KindStatus {
 	out := &configsyncv1.KindStatus{
 		Kind: syncer.KindToProto(k), Version: syncer.TableVersionToProto(a.registry.Snapshot(k)),
 		LastSuccess: timestampOf(sync.LastSuccess), LastFailure: timestampOf(sync.LastFailure), Refused: sync.RefusedByReason, Rounds: sync.RoundsByResult,
-		SavedAt: timestampOf(disk.LastSave),
+		SavedAt: timestampOf(disk.FileSavedAt),
 	}
 	err := sync.LastError
 	switch {

@@ -9,9 +9,9 @@ import (
 )
 
 // newGate returns what keeps lite topics out until the cluster is upgraded.
-func (a *app) newGate(self *rpc.Discovery) *rpc.UpgradeGate {
-	return &rpc.UpgradeGate{
-		Peers: a.cfg.otherPeers(), DescribeSelf: self.SelfAndProxies, Describe: a.describeOther,
+func (a *app) newGate(self *rpc.Discovery) *rpc.LiteUpgradeGate {
+	return &rpc.LiteUpgradeGate{
+		PeerAddrs: a.cfg.otherPeers(), DescribeSelf: self.SelfAndProxies, DescribeNode: a.describeOther,
 		HasLiteEntries: func() bool { return rpc.HasLiteEntries(a.registry.Snapshot) },
 	}
 }

@@ -26,8 +26,8 @@ type AdminTables interface {
 	CheckComplete(k entry.Kind) error
 	// Import saves the complete table or nothing of it.
 	Import(ctx context.Context, t *table.Table, o registry.ImportOptions) (registry.ImportResult, error)
-	// Flush saves the buffered commits.
-	Flush(ctx context.Context) error
+	// FlushCommits saves the buffered commits.
+	FlushCommits(ctx context.Context) error
 }
 
 // Peers has other nodes' tables.
@@ -58,7 +58,7 @@ type Admin struct {
 	Replica       *replica.Replica
 
 	tables AdminTables
-	role   Role
+	role   NodeRole
 	peers  Peers
 	status func() *configsyncv1.StatusResponse
 	// DropExpiredLiteOffsets takes the offsets of expired lite topics out of an imported table; may be nil.
@@ -68,7 +68,7 @@ type Admin struct {
 }
 
 // NewAdmin makes the service; status composes one Status answer.
-func NewAdmin(t AdminTables, r Role, p Peers, status func() *configsyncv1.StatusResponse) *Admin {
+func NewAdmin(t AdminTables, r NodeRole, p Peers, status func() *configsyncv1.StatusResponse) *Admin {
 	return &Admin{tables: t, role: r, peers: p, status: status}
 }
 
@@ -109,7 +109,7 @@ func (s *Admin) Export(req *configsyncv1.ExportRequest, stream grpc.ServerStream
 	if err != nil {
 		return err
 	}
-	if err := s.tables.Flush(stream.Context()); err != nil {
+	if err := s.tables.FlushCommits(stream.Context()); err != nil {
 		return err
 	}
 	for _, k := range kinds {
@@ -267,7 +267,7 @@ func readImport(stream grpc.ClientStreamingServer[configsyncv1.ImportRequest, co
 // decodeImport reads and checks an imported file. The tables of a RocketMQ master, and the files that a node starts on,
 // are checked less strictly.
 func decodeImport(k entry.Kind, data []byte) (*table.Table, error) {
-	t, err := jsonfile.DecodeFromBroker(k, data)
+	t, err := jsonfile.DecodeWithLMQOffsets(k, data)
 	if err == nil {
 		for e := range t.Ascend("") {
 			if err = entry.ValidateImported(e.Key, e.Value); err != nil {

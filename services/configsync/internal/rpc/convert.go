@@ -31,7 +31,7 @@ type listRequest interface {
 func listPage[M proto.Message](
 	t *table.Table, visible func(name string) bool, req listRequest, of func(table.Entry) M,
 ) ([]M, string, error) {
-	limit, err := PageSize(req.GetPageSize())
+	limit, err := EffectivePageSize(req.GetPageSize())
 	if err != nil {
 		return nil, "", err
 	}
@@ -64,20 +64,20 @@ func withParentField(field string, err error) error {
 }
 
 // preconditions returns the preconditions of a request.
-func preconditions(etag uint64, v *configsyncv1.DataVersion) registry.Condition {
-	var c registry.Condition
+func preconditions(etag uint64, v *configsyncv1.DataVersion) registry.Precondition {
+	var c registry.Precondition
 	if etag != 0 {
 		c.Etag = &etag
 	}
 	if v != nil {
 		version := syncer.VersionFromProto(v)
-		c.Version = &version
+		c.TableVersion = &version
 	}
 	return c
 }
 
 // unknownJSON is the JSON object of unknown fields.
-func unknownJSON(fields []entry.Field) string {
+func unknownJSON(fields []entry.RawJSONField) string {
 	if len(fields) == 0 {
 		return ""
 	}
@@ -110,10 +110,10 @@ func topicToProto(e table.Entry) *configsyncv1.Topic {
 	perm := int32(c.Perm)
 	t := &configsyncv1.Topic{
 		Name: c.Name, ReadQueues: c.ReadQueues, WriteQueues: c.WriteQueues, Perm: &perm, SysFlag: c.SysFlag, Order: c.Order,
-		Attributes: maps.Clone(c.Attributes), UnknownJson: unknownJSON(c.WithoutInternalFields().Unknown), Etag: e.Etag(),
+		Attributes: maps.Clone(c.Attributes), UnknownJson: unknownJSON(c.WithoutInternalFields().UnknownFields), Etag: e.Etag(),
 		FilterType: configsyncv1.TopicFilterType_TOPIC_FILTER_TYPE_SINGLE_TAG,
 	}
-	if queues, end := c.GracePeriod(); queues > 0 && time.Since(time.UnixMilli(end)) < graceSlack {
+	if queues, end := c.GraceQueuesAndEnd(); queues > 0 && time.Since(time.UnixMilli(end)) < graceSlack {
 		t.Grace = &configsyncv1.Grace{WriteQueues: queues, End: timestamppb.New(time.UnixMilli(end))}
 	}
 	for _, n := range c.RemoteQueues() {
@@ -140,7 +140,7 @@ func groupToProto(t *table.Table, e table.Entry) *configsyncv1.SubscriptionGroup
 		ConsumeBroadcastEnable: &c.ConsumeBroadcastEnable, NotifyConsumerIdsChangedEnable: &c.NotifyConsumerIDsChanged,
 		RetryQueues: &c.RetryQueues, RetryMaxTimes: &c.RetryMax, BrokerId: c.BrokerID, WhichBrokerWhenConsumeSlowly: &c.SlowBrokerID,
 		ConsumeMessageOrderly: c.ConsumeMessageOrderly, GroupSysFlag: c.SysFlag, ConsumeTimeoutMinutes: &c.ConsumeTimeoutMinutes,
-		Attributes: maps.Clone(c.Attributes), RetryPolicyJson: fastjson.Plain(c.RetryPolicy), UnknownJson: unknownJSON(c.Unknown),
+		Attributes: maps.Clone(c.Attributes), RetryPolicyJson: fastjson.Plain(c.RetryPolicy), UnknownJson: unknownJSON(c.UnknownFields),
 		ForbiddenTopics: t.ForbiddenTopics(c.Name), Etag: t.Etag(e),
 	}
 }

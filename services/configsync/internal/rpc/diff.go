@@ -39,7 +39,7 @@ func (s *Admin) Diff(req *configsyncv1.DiffRequest, stream grpc.ServerStreamingS
 	if req.GetLimit() > 0 {
 		d.remaining = int(req.GetLimit())
 	}
-	if err := s.tables.Flush(stream.Context()); err != nil {
+	if err := s.tables.FlushCommits(stream.Context()); err != nil {
 		return err
 	}
 	var summaries []*configsyncv1.DiffSummary

@@ -78,10 +78,10 @@ type entryService[C interface{ Clone() C }, M entryMessage] struct {
 	aclResource func(name string) rights.Resource
 	fields      []maskField[C, M]
 	newConfig   func(name string) C
-	role        Role
+	role        NodeRole
 	snapshot    func(entry.Kind) *table.Table
 	// save stores the config that the request m and its update mask have made.
-	save   func(_ context.Context, _ C, m M, paths []string, _ registry.Condition) (table.Entry, error)
+	save   func(_ context.Context, _ C, m M, paths []string, _ registry.Precondition) (table.Entry, error)
 	remove DeleteFunc
 	// changeKind is the kind of an operator's creations and updates in this table.
 	changeKind replica.Change
@@ -123,7 +123,7 @@ func (s *entryService[C, M]) isAutoCreation(creator configsyncv1.Creator) bool {
 }
 
 // put makes a config of a request, over the old one if there is one, and puts it in.
-func (s *entryService[C, M]) put(ctx context.Context, m M, old table.Entry, paths []string, c registry.Condition,
+func (s *entryService[C, M]) put(ctx context.Context, m M, old table.Entry, paths []string, c registry.Precondition,
 ) (table.Entry, error) {
 	if !m.ProtoReflect().IsValid() {
 		return table.Entry{}, errdefs.Invalid(s.fieldName, "is missing")
@@ -149,7 +149,7 @@ func (s *entryService[C, M]) put(ctx context.Context, m M, old table.Entry, path
 	return e, withParentField(s.fieldName, err)
 }
 
-func (s *entryService[C, M]) delete(ctx context.Context, name string, c registry.Condition) error {
+func (s *entryService[C, M]) delete(ctx context.Context, name string, c registry.Precondition) error {
 	if err := s.role.Enter(); err != nil {
 		return err
 	}
@@ -189,7 +189,7 @@ const maxUpdateAttempts = 16
 
 // update changes an entry, and waits until that is confirmed. asked has the caller's preconditions.
 func (s *entryService[C, M]) update(
-	ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Condition,
+	ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Precondition,
 ) (e table.Entry, err error) {
 	err = s.Replica.SaveAndAwait(ctx, s.changeKind, func() error {
 		e, err = s.readModifyWrite(ctx, m, paths, allowMissing, asked)
@@ -200,7 +200,7 @@ func (s *entryService[C, M]) update(
 
 // readModifyWrite reads an entry, changes it, and puts it back if it has not changed meanwhile. Otherwise it retries.
 func (s *entryService[C, M]) readModifyWrite(
-	ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Condition,
+	ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Precondition,
 ) (table.Entry, error) {
 	for try := 1; ; try++ {
 		t := s.snapshot(s.kind)
@@ -228,7 +228,7 @@ func (s *entryService[C, M]) readModifyWrite(
 		e, err := s.put(ctx, m, old, paths, c)
 		overtaken := errors.Is(err, registry.ErrPrecondition) || errors.Is(err, registry.ErrExists) ||
 			errors.Is(err, registry.ErrNotFound)
-		if !overtaken || asked.Etag != nil || asked.Version != nil || try == maxUpdateAttempts {
+		if !overtaken || asked.Etag != nil || asked.TableVersion != nil || try == maxUpdateAttempts {
 			return e, err
 		}
 	}

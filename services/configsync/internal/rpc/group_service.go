@@ -18,8 +18,8 @@ import (
 // Groups are the table of subscription groups. A change that returns nil is saved and published.
 type Groups interface {
 	Snapshot(k entry.Kind) *table.Table
-	PutGroup(ctx context.Context, g *entry.GroupConfig, c registry.Condition) (table.Entry, error)
-	PutGroupForbidding(_ context.Context, _ *entry.GroupConfig, topics []string, _ registry.Condition) (table.Entry, error)
+	PutGroup(ctx context.Context, g *entry.GroupConfig, c registry.Precondition) (table.Entry, error)
+	PutGroupAndForbiddenTopics(_ context.Context, _ *entry.GroupConfig, topics []string, _ registry.Precondition) (table.Entry, error)
 }
 
 // GroupService implements SubscriptionGroupService.
@@ -30,15 +30,15 @@ type GroupService struct {
 }
 
 // NewGroupService makes the service.
-func NewGroupService(t Groups, remove DeleteFunc, r Role) *GroupService {
+func NewGroupService(t Groups, remove DeleteFunc, r NodeRole) *GroupService {
 	return &GroupService{entryService: entryService[*groupConfig, *wireGroup]{
 		fieldName: "group", kind: entry.Groups, aclResource: rights.Group, fields: groupFields,
 		newConfig: entry.NewGroup, role: r, snapshot: t.Snapshot, remove: remove, changeKind: replica.GroupChange,
-		save: func(ctx context.Context, c *groupConfig, g *wireGroup, paths []string, asked registry.Condition) (table.Entry, error) {
+		save: func(ctx context.Context, c *groupConfig, g *wireGroup, paths []string, asked registry.Precondition) (table.Entry, error) {
 			// The mask "*" removes no forbidden topic: a client of an earlier release does not know the field.
 			if topics := g.GetForbiddenTopics(); slices.Contains(paths, forbiddenTopics) ||
 				len(topics) > 0 && (len(paths) == 0 || slices.Contains(paths, "*")) {
-				return t.PutGroupForbidding(ctx, c, topics, asked)
+				return t.PutGroupAndForbiddenTopics(ctx, c, topics, asked)
 			}
 			return t.PutGroup(ctx, c, asked)
 		},

@@ -16,8 +16,8 @@ const (
 	MaxPageBytes    = 2 << 20
 )
 
-// PageSize returns the size of a page that a request asks for.
-func PageSize(n int32) (int, error) {
+// EffectivePageSize returns the size of a page that a request asks for.
+func EffectivePageSize(n int32) (int, error) {
 	if n < 0 {
 		return 0, errdefs.Invalid("page_size", "%d is negative", n)
 	}

@@ -22,8 +22,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// Role says what this node may do.
-type Role interface {
+// NodeRole says what this node may do.
+type NodeRole interface {
 	// Enter returns nil when the node takes changes; until Leave its epoch does not end.
 	Enter() error
 	Leave()
@@ -50,7 +50,7 @@ type PeerEpochs interface {
 type SyncTables interface {
 	Snapshot(k entry.Kind) *table.Table
 	CheckComplete(k entry.Kind) error
-	Changes(k entry.Kind) *watermark.Mark
+	ChangeCount(k entry.Kind) *watermark.Mark
 	Fetch(k entry.Kind, have entry.Version, sum uint64) (registry.FetchResult, error)
 	SampledChanges(k entry.Kind, from, to entry.Version) []tabletrace.Change
 }
@@ -67,27 +67,27 @@ type NodeIdentity struct {
 // gets a change at once if a caller waits for its confirmation.
 const watchGap = 100 * time.Millisecond
 
-// Sync implements ConfigSyncService.
-type Sync struct {
+// SyncService implements ConfigSyncService.
+type SyncService struct {
 	configsyncv1.UnimplementedConfigSyncServiceServer
 
-	// AwaitsBegun grows whenever a change begins to wait for the peers. It may be replaced before the service is used.
-	AwaitsBegun *watermark.Mark
-	// LogEnd returns the end of the storage's log. It is set before the service is used, unless there is no storage.
-	LogEnd func(context.Context) (int64, error)
+	// ConfirmationWaitsBegun grows whenever a change begins to wait for the peers. It may be replaced before the service is used.
+	ConfirmationWaitsBegun *watermark.Mark
+	// FetchLogEnd returns the end of the storage's log. It is set before the service is used, unless there is no storage.
+	FetchLogEnd func(context.Context) (int64, error)
 
-	self         NodeIdentity
-	tables       SyncTables
-	role         Role
-	peers        PeerEpochs
-	watchStreams atomic.Int32
-	// followerStreams counts the watch streams of other config sync nodes. The storage beside this node has one too.
-	followerStreams atomic.Int32
+	self             NodeIdentity
+	tables           SyncTables
+	role             NodeRole
+	peers            PeerEpochs
+	watchStreamCount atomic.Int32
+	// followerStreamCount counts the watch streams of other config sync nodes. The storage beside this node has one too.
+	followerStreamCount atomic.Int32
 }
 
-// NewSync makes the service.
-func NewSync(self NodeIdentity, t SyncTables, r Role, n PeerEpochs) *Sync {
-	return &Sync{AwaitsBegun: watermark.New(0), self: self, tables: t, role: r, peers: n}
+// NewSyncService makes the service.
+func NewSyncService(self NodeIdentity, t SyncTables, r NodeRole, n PeerEpochs) *SyncService {
+	return &SyncService{ConfirmationWaitsBegun: watermark.New(0), self: self, tables: t, role: r, peers: n}
 }
 
 // Errors.
@@ -101,7 +101,7 @@ var (
 )
 
 // checkCaller admits a caller. over is closed when the node stops leading. It is nil for a caller that takes any role.
-func (s *Sync) checkCaller(c *configsyncv1.Caller) (epoch int64, over <-chan struct{}, err error) {
+func (s *SyncService) checkCaller(c *configsyncv1.Caller) (epoch int64, over <-chan struct{}, err error) {
 	if c.GetCluster() != s.self.Cluster || c.GetBrokerName() != s.self.BrokerName {
 		return 0, nil, errWrongGroup.With("cluster", s.self.Cluster).With("broker_name", s.self.BrokerName)
 	}
@@ -119,7 +119,7 @@ func (s *Sync) checkCaller(c *configsyncv1.Caller) (epoch int64, over <-chan str
 }
 
 // Check implements ConfigSyncService.
-func (s *Sync) Check(ctx context.Context, req *configsyncv1.CheckRequest) (*configsyncv1.CheckResponse, error) {
+func (s *SyncService) Check(ctx context.Context, req *configsyncv1.CheckRequest) (*configsyncv1.CheckResponse, error) {
 	c := req.GetCaller()
 	if _, _, err := s.checkCaller(c); err != nil {
 		return nil, err
@@ -146,13 +146,13 @@ func (s *Sync) Check(ctx context.Context, req *configsyncv1.CheckRequest) (*conf
 		check := s.compareVersion(k, v)
 		withDelta := req.GetDeltas() && !s.needsLogEnd(c, k) // Only the header of a transfer has that end.
 		if withDelta && check.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_CHANGED {
-			s.addDelta(k, v, check)
+			s.inlineSmallDelta(k, v, check)
 		}
-		if check.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_DIFFERENT && k.HasOffsets() && resp.GetLeading() {
+		if check.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_DIFFERENT && k.IsOffsetTable() && resp.GetLeading() {
 			s.peers.PollSoon(c.GetAddress())
 		}
 		resp.Kinds = append(resp.Kinds, check)
-		offsets = offsets || k.HasOffsets()
+		offsets = offsets || k.IsOffsetTable()
 	}
 	if offsets && c.GetAnyRole() { // This is read last, as a history is saved before a table gets its epoch.
 		resp.Lineages, resp.PollsCaller = syncer.HistoriesToProto(s.peers.Histories()), s.peers.IsPeer(c.GetAddress())
@@ -163,7 +163,7 @@ func (s *Sync) Check(ctx context.Context, req *configsyncv1.CheckRequest) (*conf
 	return resp, nil
 }
 
-func (s *Sync) compareVersion(k entry.Kind, v *configsyncv1.TableVersion) *configsyncv1.KindCheck {
+func (s *SyncService) compareVersion(k entry.Kind, v *configsyncv1.TableVersion) *configsyncv1.KindCheck {
 	out := &configsyncv1.KindCheck{Kind: v.GetKind()}
 	if s.tables.CheckComplete(k) != nil {
 		out.Result = configsyncv1.CheckResult_CHECK_RESULT_BROKEN
@@ -172,7 +172,7 @@ func (s *Sync) compareVersion(k entry.Kind, v *configsyncv1.TableVersion) *confi
 	t := s.tables.Snapshot(k)
 	same := t.Version().Equal(syncer.VersionFromProto(v.GetDataVersion()))
 	switch {
-	case same && t.Sum() == v.GetSum():
+	case same && t.ContentHash() == v.GetSum():
 		out.Result = configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED
 		return out
 	case same:
@@ -187,8 +187,8 @@ func (s *Sync) compareVersion(k entry.Kind, v *configsyncv1.TableVersion) *confi
 // maxInlineDelta bounds a delta that comes with the answer of Check.
 const maxInlineDelta = 64 << 10
 
-// addDelta puts what changed after version v into an answer, if the delta is small.
-func (s *Sync) addDelta(k entry.Kind, v *configsyncv1.TableVersion, out *configsyncv1.KindCheck) {
+// inlineSmallDelta puts what changed after version v into an answer, if the delta is small.
+func (s *SyncService) inlineSmallDelta(k entry.Kind, v *configsyncv1.TableVersion, out *configsyncv1.KindCheck) {
 	have := syncer.VersionFromProto(v.GetDataVersion())
 	r, err := s.tables.Fetch(k, have, v.GetSum())
 	if err != nil || r.Unchanged || r.Full {
@@ -198,7 +198,7 @@ func (s *Sync) addDelta(k entry.Kind, v *configsyncv1.TableVersion, out *configs
 		if chunk.IsLast(b) && len(b) <= maxInlineDelta {
 			out.Delta, out.Trace = b, syncer.ChangesToProto(s.tables.SampledChanges(k, have, r.Version), time.Now())
 			out.Version = &configsyncv1.TableVersion{
-				Kind: v.GetKind(), DataVersion: syncer.VersionToProto(r.Version), Sum: r.Sum,
+				Kind: v.GetKind(), DataVersion: syncer.VersionToProto(r.Version), Sum: r.TableHash,
 			}
 		}
 		return
@@ -206,7 +206,7 @@ func (s *Sync) addDelta(k entry.Kind, v *configsyncv1.TableVersion, out *configs
 }
 
 // Fetch implements ConfigSyncService.
-func (s *Sync) Fetch(req *configsyncv1.FetchRequest, stream grpc.ServerStreamingServer[configsyncv1.FetchResponse]) error {
+func (s *SyncService) Fetch(req *configsyncv1.FetchRequest, stream grpc.ServerStreamingServer[configsyncv1.FetchResponse]) error {
 	k, err := syncer.KindFromProto("kind", req.GetKind())
 	if err != nil {
 		return err
@@ -229,26 +229,26 @@ func (s *Sync) Fetch(req *configsyncv1.FetchRequest, stream grpc.ServerStreaming
 
 // needsLogEnd reports whether a caller must keep a table behind its copy of the log. A consumer offset passes a failed
 // message once its retry is stored, and neither confirmations nor held offsets cover a follower outside the peers.
-func (s *Sync) needsLogEnd(c *configsyncv1.Caller, k entry.Kind) bool {
-	return k == entry.ConsumerOffsets && s.LogEnd != nil && !c.GetAnyRole() && !s.peers.IsPeer(c.GetAddress())
+func (s *SyncService) needsLogEnd(c *configsyncv1.Caller, k entry.Kind) bool {
+	return k == entry.ConsumerOffsets && s.FetchLogEnd != nil && !c.GetAnyRole() && !s.peers.IsPeer(c.GetAddress())
 }
 
 // addLogEnd completes a header, if there is one. The table was read before, so its retries lie below that end.
-func (s *Sync) addLogEnd(
+func (s *SyncService) addLogEnd(
 	ctx context.Context, c *configsyncv1.Caller, k entry.Kind, h *configsyncv1.TransferHeader,
 ) (err error) {
 	if h != nil && !h.GetUnchanged() && s.needsLogEnd(c, k) {
-		h.LogEnd, err = s.LogEnd(ctx)
+		h.LogEnd, err = s.FetchLogEnd(ctx)
 	}
 	return err
 }
 
 // prepareTransfer returns the chunks that turn the caller's table into the node's.
-func (s *Sync) prepareTransfer(k entry.Kind, have *configsyncv1.TableVersion, epoch int64) (*configsyncv1.TransferHeader, iter.Seq[[]byte], error) {
+func (s *SyncService) prepareTransfer(k entry.Kind, have *configsyncv1.TableVersion, epoch int64) (*configsyncv1.TransferHeader, iter.Seq[[]byte], error) {
 	version, sum := syncer.VersionFromProto(have.GetDataVersion()), have.GetSum()
-	if t := s.tables.Snapshot(k); k.HasOffsets() && have != nil && t.Version().Equal(version) {
+	if t := s.tables.Snapshot(k); k.IsOffsetTable() && have != nil && t.Version().Equal(version) {
 		// The caller's offsets may be higher. Check finds that out; sending the complete table again would not help.
-		sum = t.Sum()
+		sum = t.ContentHash()
 	}
 	r, err := s.tables.Fetch(k, version, sum)
 	if err != nil {
@@ -259,7 +259,7 @@ func (s *Sync) prepareTransfer(k entry.Kind, have *configsyncv1.TableVersion, ep
 	}
 	h := &configsyncv1.TransferHeader{
 		Version: &configsyncv1.TableVersion{
-			Kind: syncer.KindToProto(k), DataVersion: syncer.VersionToProto(r.Version), Sum: r.Sum,
+			Kind: syncer.KindToProto(k), DataVersion: syncer.VersionToProto(r.Version), Sum: r.TableHash,
 		},
 		Full: r.Full, Unchanged: r.Unchanged, Epoch: epoch,
 		Trace: syncer.ChangesToProto(s.tables.SampledChanges(k, version, r.Version), time.Now()),
@@ -268,7 +268,7 @@ func (s *Sync) prepareTransfer(k entry.Kind, have *configsyncv1.TableVersion, ep
 }
 
 // sendTransfer sends a header and, with it and after it, chunks. It stops when over is closed.
-func (s *Sync) sendTransfer(over <-chan struct{}, h *configsyncv1.TransferHeader, chunks iter.Seq[[]byte], send func(*configsyncv1.TransferHeader, []byte) error) error {
+func (s *SyncService) sendTransfer(over <-chan struct{}, h *configsyncv1.TransferHeader, chunks iter.Seq[[]byte], send func(*configsyncv1.TransferHeader, []byte) error) error {
 	if over == nil { // The caller asks any role, so it is no slave and makes no spans of the transfer.
 		h.Trace = nil
 	}
@@ -288,7 +288,7 @@ func (s *Sync) sendTransfer(over <-chan struct{}, h *configsyncv1.TransferHeader
 }
 
 // Watch implements ConfigSyncService.
-func (s *Sync) Watch(req *configsyncv1.WatchRequest, stream grpc.ServerStreamingServer[configsyncv1.WatchResponse]) error {
+func (s *SyncService) Watch(req *configsyncv1.WatchRequest, stream grpc.ServerStreamingServer[configsyncv1.WatchResponse]) error {
 	k, err := syncer.KindFromProto("kind", req.GetKind())
 	if err != nil {
 		return err
@@ -306,13 +306,13 @@ func (s *Sync) Watch(req *configsyncv1.WatchRequest, stream grpc.ServerStreaming
 		case <-ctx.Done():
 		}
 	}()
-	s.watchStreams.Add(1)
-	defer s.watchStreams.Add(-1)
+	s.watchStreamCount.Add(1)
+	defer s.watchStreamCount.Add(-1)
 	if !req.GetCaller().GetAnyRole() {
-		s.followerStreams.Add(1)
-		defer s.followerStreams.Add(-1)
+		s.followerStreamCount.Add(1)
+		defer s.followerStreamCount.Add(-1)
 	}
-	err = s.watch(ctx, k, req.GetHave(), epoch, over, func(h *configsyncv1.TransferHeader, b []byte) error {
+	err = s.streamChanges(ctx, k, req.GetHave(), epoch, over, func(h *configsyncv1.TransferHeader, b []byte) error {
 		if err := s.addLogEnd(ctx, req.GetCaller(), k, h); err != nil {
 			return err
 		}
@@ -324,13 +324,13 @@ func (s *Sync) Watch(req *configsyncv1.WatchRequest, stream grpc.ServerStreaming
 	return err
 }
 
-func (s *Sync) watch(ctx context.Context, k entry.Kind, have *configsyncv1.TableVersion, epoch int64, over <-chan struct{}, send func(*configsyncv1.TransferHeader, []byte) error) error {
-	awaited, gapEnd := s.AwaitsBegun, time.Now()
+func (s *SyncService) streamChanges(ctx context.Context, k entry.Kind, have *configsyncv1.TableVersion, epoch int64, over <-chan struct{}, send func(*configsyncv1.TransferHeader, []byte) error) error {
+	awaited, gapEnd := s.ConfirmationWaitsBegun, time.Now()
 	if over == nil { // The caller is no slave, so no change waits for it.
 		awaited = watermark.New(0)
 	}
 	for first := true; ; first = false {
-		changes := s.tables.Changes(k)
+		changes := s.tables.ChangeCount(k)
 		seen, waits := changes.Load(), awaited.Load()
 		h, chunks, err := s.prepareTransfer(k, have, epoch)
 		if err != nil {
@@ -352,8 +352,8 @@ func (s *Sync) watch(ctx context.Context, k entry.Kind, have *configsyncv1.Table
 	}
 }
 
-// Watchers is the number of watch streams.
-func (s *Sync) Watchers() int32 { return s.watchStreams.Load() }
+// WatchStreamCount is the number of watch streams.
+func (s *SyncService) WatchStreamCount() int32 { return s.watchStreamCount.Load() }
 
 // HasFollowers reports whether another config sync node watches a table of this one.
-func (s *Sync) HasFollowers() bool { return s.followerStreams.Load() > 0 }
+func (s *SyncService) HasFollowers() bool { return s.followerStreamCount.Load() > 0 }

@@ -18,22 +18,22 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Topics are the table of topics. A change that returns nil is saved and published.
-type Topics interface {
+// TopicTable are the table of topics. A change that returns nil is saved and published.
+type TopicTable interface {
 	Snapshot(k entry.Kind) *table.Table
-	PutTopic(ctx context.Context, t *entry.TopicConfig, c registry.Condition) (table.Entry, error)
+	PutTopic(ctx context.Context, t *entry.TopicConfig, c registry.Precondition) (table.Entry, error)
 	SaveRemoteQueueData(ctx context.Context, name string, remote []entry.RemoteQueueData, displaced map[string]bool) error
 }
 
 // DeleteFunc deletes a topic or a group.
-type DeleteFunc func(ctx context.Context, name string, c registry.Condition) error
+type DeleteFunc func(ctx context.Context, name string, c registry.Precondition) error
 
 // TopicService implements TopicService.
 type TopicService struct {
 	configsyncv1.UnimplementedTopicServiceServer
 
 	entryService[*topicConfig, *wireTopic]
-	topics Topics
+	topics TopicTable
 	// TableSource says how far the node's table can be trusted; nil: answers do not say it.
 	TableSource func() configsyncv1.TableSource
 	// OnDeleted is called after a topic is deleted, before the answer; may be nil.
@@ -42,16 +42,16 @@ type TopicService struct {
 	DropBacklog func(ctx context.Context, name string) error
 	// IsTopicDeleted reports whether a topic was deleted and not created since. It is set together with DropBacklog.
 	IsTopicDeleted func(name string) bool
-	// FinishDeletion is called before a topic of the type LITE may be created; may be nil.
-	FinishDeletion func(ctx context.Context, name string) error
+	// FinishLiteDeletion is called before a topic of the type LITE may be created; may be nil.
+	FinishLiteDeletion func(ctx context.Context, name string) error
 }
 
 // NewTopicService makes the service.
-func NewTopicService(t Topics, remove DeleteFunc, r Role) *TopicService {
+func NewTopicService(t TopicTable, remove DeleteFunc, r NodeRole) *TopicService {
 	return &TopicService{topics: t, entryService: entryService[*topicConfig, *wireTopic]{
 		fieldName: "topic", kind: entry.Topics, aclResource: rights.Topic, fields: topicFields,
 		newConfig: entry.NewTopic, role: r, snapshot: t.Snapshot, remove: remove, changeKind: replica.TopicChange,
-		save: func(ctx context.Context, c *topicConfig, _ *wireTopic, _ []string, asked registry.Condition) (table.Entry, error) {
+		save: func(ctx context.Context, c *topicConfig, _ *wireTopic, _ []string, asked registry.Precondition) (table.Entry, error) {
 			return t.PutTopic(ctx, c, asked)
 		},
 	}}
@@ -82,16 +82,16 @@ var topicFields = []maskField[*topicConfig, *wireTopic]{
 	}},
 }
 
-func (s *TopicService) prepareCreation(ctx context.Context, t *wireTopic) error {
-	if s.FinishDeletion == nil || rocketmq.TopicType(t.GetAttributes()) != rocketmq.TypeLite {
+func (s *TopicService) finishDeletionIfLite(ctx context.Context, t *wireTopic) error {
+	if s.FinishLiteDeletion == nil || rocketmq.TopicType(t.GetAttributes()) != rocketmq.TypeLite {
 		return nil
 	}
-	return s.FinishDeletion(ctx, t.GetName())
+	return s.FinishLiteDeletion(ctx, t.GetName())
 }
 
 // CreateTopic implements TopicService.
 func (s *TopicService) CreateTopic(ctx context.Context, req *configsyncv1.CreateTopicRequest) (*configsyncv1.CreateTopicResponse, error) {
-	if err := s.prepareCreation(ctx, req.GetTopic()); err != nil {
+	if err := s.finishDeletionIfLite(ctx, req.GetTopic()); err != nil {
 		return nil, err
 	}
 	e, err := s.create(ctx, req.GetTopic(), req.GetIfTableVersion(), req.GetCreator())
@@ -103,7 +103,7 @@ func (s *TopicService) CreateTopic(ctx context.Context, req *configsyncv1.Create
 
 // UpdateTopic implements TopicService.
 func (s *TopicService) UpdateTopic(ctx context.Context, req *configsyncv1.UpdateTopicRequest) (*configsyncv1.UpdateTopicResponse, error) {
-	if err := s.prepareCreation(ctx, req.GetTopic()); err != nil {
+	if err := s.finishDeletionIfLite(ctx, req.GetTopic()); err != nil {
 		return nil, err
 	}
 	asked := preconditions(req.GetIfEtag(), req.GetIfTableVersion())

@@ -28,7 +28,7 @@ var ErrOldRelease = errdefs.New(errdefs.FailedPrecondition, "OLD_RELEASE", "a no
 
 type nodeDescription = clusterv1.DescribeResponse
 
-// UpgradeGate keeps lite topics and lite groups out of the tables while a known node or proxy is of release 4 or older,
+// LiteUpgradeGate keeps lite topics and lite groups out of the tables while a known node or proxy is of release 4 or older,
 // and so could not serve them. It does not keep an old program from joining later.
 //
 // When an entry is to become a lite one, the gate asks the storages and config sync nodes that this node knows, the
@@ -39,13 +39,13 @@ type nodeDescription = clusterv1.DescribeResponse
 // node may have no way to reach them.
 //
 // The exported fields must be set before the first use.
-type UpgradeGate struct {
+type LiteUpgradeGate struct {
 	// DescribeSelf describes this node and the proxies that it knows.
 	DescribeSelf func() *nodeDescription
-	// Describe asks the process at an address.
-	Describe func(ctx context.Context, addr string) (*nodeDescription, error)
-	// Peers are the other config sync nodes of the broker group.
-	Peers []string
+	// DescribeNode asks the process at an address.
+	DescribeNode func(ctx context.Context, addr string) (*nodeDescription, error)
+	// PeerAddrs are the other config sync nodes of the broker group.
+	PeerAddrs []string
 	// HasLiteEntries reports whether the tables have a lite topic or a lite group.
 	HasLiteEntries func() bool
 
@@ -54,31 +54,31 @@ type UpgradeGate struct {
 }
 
 // Run asks the peers until each has answered as an upgraded one, so that its later outage does not shut the gate.
-func (g *UpgradeGate) Run(ctx context.Context) error {
+func (g *LiteUpgradeGate) Run(ctx context.Context) error {
 	for pause := (backoff.Backoff{Min: time.Second, Max: time.Minute}); pause.Wait(ctx); {
 		round, cancel := context.WithTimeout(ctx, surveyTimeout)
 		s := g.newSurvey()
-		for _, addr := range g.Peers {
+		for _, addr := range g.PeerAddrs {
 			if !g.wasUpgraded(addr) {
-				s.pendingCalls.Go(func() { s.ask(round, addr) })
+				s.pendingCalls.Go(func() { s.askIfUpgraded(round, addr) })
 			}
 		}
 		s.pendingCalls.Wait()
 		cancel()
-		if !slices.ContainsFunc(g.Peers, func(addr string) bool { return !g.wasUpgraded(addr) }) {
+		if !slices.ContainsFunc(g.PeerAddrs, func(addr string) bool { return !g.wasUpgraded(addr) }) {
 			<-ctx.Done()
 		}
 	}
 	return nil
 }
 
-func (g *UpgradeGate) wasUpgraded(peer string) bool {
+func (g *LiteUpgradeGate) wasUpgraded(peer string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.upgradedPeers[peer]
 }
 
-func (g *UpgradeGate) recordPeer(addr string, upgraded bool) {
+func (g *LiteUpgradeGate) setPeerUpgraded(addr string, upgraded bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.upgradedPeers == nil {
@@ -88,7 +88,7 @@ func (g *UpgradeGate) recordPeer(addr string, upgraded bool) {
 }
 
 // Check returns ErrOldRelease, which names the processes, unless all known ones are upgraded.
-func (g *UpgradeGate) Check(ctx context.Context) error {
+func (g *LiteUpgradeGate) Check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	s, self := g.newSurvey(), g.DescribeSelf()
@@ -105,7 +105,7 @@ func (g *UpgradeGate) Check(ctx context.Context) error {
 		return ErrOldRelease.WithMsg("%s; not upgraded: %s", prefix, joinNames(slices.Collect(maps.Keys(s.notUpgraded)))).
 			WithRemedy("upgrade them first")
 	}
-	if silent := slices.DeleteFunc(slices.Clone(g.Peers), g.wasUpgraded); len(silent) > 0 && !g.HasLiteEntries() {
+	if silent := slices.DeleteFunc(slices.Clone(g.PeerAddrs), g.wasUpgraded); len(silent) > 0 && !g.HasLiteEntries() {
 		return ErrOldRelease.WithMsg("%s; the config sync at %s does not answer, and may not be upgraded",
 			prefix, joinNames(silent)).WithRemedy("start it with this release, or remove it from the configuration")
 	}
@@ -122,7 +122,7 @@ func joinNames(names []string) string {
 
 // upgradeSurvey is one round of questions.
 type upgradeSurvey struct {
-	gate         *UpgradeGate
+	gate         *LiteUpgradeGate
 	pendingCalls sync.WaitGroup
 
 	mu          sync.Mutex // guards the following
@@ -131,7 +131,7 @@ type upgradeSurvey struct {
 	proxies     map[string]*clusterv1.Proxy // the newest report of each proxy
 }
 
-func (g *UpgradeGate) newSurvey() *upgradeSurvey {
+func (g *LiteUpgradeGate) newSurvey() *upgradeSurvey {
 	return &upgradeSurvey{
 		gate: g, askedAddrs: map[string]bool{}, notUpgraded: map[string]bool{}, proxies: map[string]*clusterv1.Proxy{},
 	}
@@ -155,20 +155,20 @@ func (s *upgradeSurvey) askListedNodes(ctx context.Context, d *nodeDescription) 
 	for _, addr := range addrs {
 		if addr != "" && !s.askedAddrs[addr] && len(s.askedAddrs) < maxAsked {
 			s.askedAddrs[addr] = true
-			s.pendingCalls.Go(func() { s.askListedNodes(ctx, s.ask(ctx, addr)) })
+			s.pendingCalls.Go(func() { s.askListedNodes(ctx, s.askIfUpgraded(ctx, addr)) })
 		}
 	}
 }
 
-// ask records whether the node at an address is upgraded. It returns nil if the node does not describe itself.
-func (s *upgradeSurvey) ask(ctx context.Context, addr string) *nodeDescription {
-	d, err := s.gate.Describe(ctx, addr)
+// askIfUpgraded records whether the node at an address is upgraded. It returns nil if the node does not describe itself.
+func (s *upgradeSurvey) askIfUpgraded(ctx context.Context, addr string) *nodeDescription {
+	d, err := s.gate.DescribeNode(ctx, addr)
 	if err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // releases 1 and 2 lack the call
 		return nil
 	}
 	upgraded := d.GetNode().GetKnowsLiteTopics()
-	if slices.Contains(s.gate.Peers, addr) {
-		s.gate.recordPeer(addr, upgraded)
+	if slices.Contains(s.gate.PeerAddrs, addr) {
+		s.gate.setPeerUpgraded(addr, upgraded)
 	}
 	if !upgraded && d.GetKind() != clusterv1.NodeKind_NODE_KIND_PROXY {
 		s.mu.Lock()
@@ -189,8 +189,8 @@ func nodeKindName(kind clusterv1.NodeKind) string {
 	}
 }
 
-// isLite reports whether a config is a parent of lite topics, or a lite group.
-func isLite(config any) bool {
+// isLiteParentOrGroup reports whether a config is a parent of lite topics, or a lite group.
+func isLiteParentOrGroup(config any) bool {
 	switch c := config.(type) {
 	case *topicConfig:
 		return rocketmq.TopicType(c.Attributes) == rocketmq.TypeLite
@@ -204,7 +204,7 @@ func isLite(config any) bool {
 func HasLiteEntries(snapshot func(entry.Kind) *table.Table) bool {
 	for _, kind := range []entry.Kind{entry.Topics, entry.Groups} {
 		for e := range snapshot(kind).Ascend("") {
-			if isLite(e.Value) {
+			if isLiteParentOrGroup(e.Value) {
 				return true
 			}
 		}
@@ -214,7 +214,7 @@ func HasLiteEntries(snapshot func(entry.Kind) *table.Table) bool {
 
 // checkLiteGate asks the gate if a change makes an entry a lite one. An entry that is one already stays changeable.
 func (s *entryService[C, M]) checkLiteGate(ctx context.Context, old table.Entry, next C) error {
-	if s.CheckLiteAllowed == nil || !isLite(next) || isLite(old.Value) {
+	if s.CheckLiteAllowed == nil || !isLiteParentOrGroup(next) || isLiteParentOrGroup(old.Value) {
 		return nil
 	}
 	if _, _, err := s.role.LeadingEpoch(); err != nil { // the caller goes on to the leader
@@ -230,10 +230,10 @@ func (s *Admin) checkLiteGate(ctx context.Context, imported []*table.Table) erro
 	}
 	for _, t := range imported {
 		for e := range t.Ascend("") {
-			if !isLite(e.Value) {
+			if !isLiteParentOrGroup(e.Value) {
 				continue
 			}
-			if old, _ := s.tables.Snapshot(t.Kind()).Get(e.Key); !isLite(old.Value) {
+			if old, _ := s.tables.Snapshot(t.Kind()).Get(e.Key); !isLiteParentOrGroup(old.Value) {
 				return s.CheckLiteAllowed(ctx)
 			}
 		}

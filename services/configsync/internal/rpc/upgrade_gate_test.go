@@ -34,11 +34,11 @@ func upgradedCluster() cluster {
 	return c
 }
 
-func (c cluster) gate() *UpgradeGate {
-	return &UpgradeGate{
-		Peers: []string{"c1"}, DescribeSelf: func() *nodeDescription { return c["c0"] },
+func (c cluster) gate() *LiteUpgradeGate {
+	return &LiteUpgradeGate{
+		PeerAddrs: []string{"c1"}, DescribeSelf: func() *nodeDescription { return c["c0"] },
 		HasLiteEntries: func() bool { return false },
-		Describe: func(_ context.Context, addr string) (*nodeDescription, error) {
+		DescribeNode: func(_ context.Context, addr string) (*nodeDescription, error) {
 			switch d, known := c[addr]; {
 			case !known:
 				return nil, errdefs.New(errdefs.Unavailable, "DOWN", "no answer")
@@ -51,7 +51,7 @@ func (c cluster) gate() *UpgradeGate {
 	}
 }
 
-func expect(t *testing.T, g *UpgradeGate, refusal string) {
+func expect(t *testing.T, g *LiteUpgradeGate, refusal string) {
 	t.Helper()
 	err := g.Check(t.Context())
 	if refusal == "" && err != nil ||

@@ -25,31 +25,31 @@ func callInProcess[Q, R any](ctx context.Context, call func(context.Context, Q) 
 	return call(ctx, req)
 }
 
-func (q *Queues) inProcessStorage() node.Queues {
-	if q.InProcess == nil {
+func (q *Client) inProcessStorage() node.Queues {
+	if q.FindInProcess == nil {
 		return nil
 	}
-	return q.InProcess()
+	return q.FindInProcess()
 }
 
-func (q *Queues) get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
+func (q *Client) getMessages(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
 	if local := q.inProcessStorage(); local != nil {
 		return callInProcess(ctx, local.Get, req)
 	}
-	return q.client.Get(ctx, req, grpc.MaxCallRecvMsgSize(math.MaxInt32))
+	return q.messageClient.Get(ctx, req, grpc.MaxCallRecvMsgSize(math.MaxInt32))
 }
 
-func (q *Queues) listQueues(
+func (q *Client) listQueues(
 	ctx context.Context, req *storagev1.ListQueuesRequest,
 ) (*storagev1.ListQueuesResponse, error) {
 	if local := q.inProcessStorage(); local != nil {
 		return callInProcess(ctx, local.ListQueues, req)
 	}
-	return q.client.ListQueues(ctx, req)
+	return q.messageClient.ListQueues(ctx, req)
 }
 
 // watchQueues passes on the answers of WatchQueues until that fails. No call of arrived outlives it.
-func (q *Queues) watchQueues(ctx context.Context, arrived func(*storagev1.WatchQueuesResponse)) error {
+func (q *Client) watchQueues(ctx context.Context, arrived func(*storagev1.WatchQueuesResponse)) error {
 	req := &storagev1.WatchQueuesRequest{WithLite: true}
 	if local := q.inProcessStorage(); local != nil {
 		turn := make(chan struct{}, 1) // Each answer holds it, and the end of the watch takes it for good.
@@ -65,7 +65,7 @@ func (q *Queues) watchQueues(ctx context.Context, arrived func(*storagev1.WatchQ
 			}
 		})
 	}
-	stream, err := q.client.WatchQueues(ctx, req)
+	stream, err := q.messageClient.WatchQueues(ctx, req)
 	for err == nil {
 		var resp *storagev1.WatchQueuesResponse
 		if resp, err = stream.Recv(); err == nil {

@@ -35,8 +35,8 @@ func (s *hungStorage) WatchQueues(
 
 func TestAGoCallWithoutADeadlineEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := &Queues{InProcess: func() node.Queues { return &hungStorage{} }}
-		if _, err := q.List(t.Context(), "orders", 0); !errors.Is(err, context.DeadlineExceeded) {
+		q := &Client{FindInProcess: func() node.Queues { return &hungStorage{} }}
+		if _, err := q.ListBounds(t.Context(), "orders", 0); !errors.Is(err, context.DeadlineExceeded) {
 			t.Error(err)
 		}
 	})
@@ -45,10 +45,10 @@ func TestAGoCallWithoutADeadlineEnds(t *testing.T) {
 func TestNoAnswerOutlivesAWatchInTheProcess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		local, handled := &hungStorage{}, 0
-		q := &Queues{InProcess: func() node.Queues { return local }}
+		q := &Client{FindInProcess: func() node.Queues { return local }}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		err := q.Watch(ctx, 1, func(Ends, bool) {
+		err := q.WatchBounds(ctx, 1, func(BoundsByTopic, bool) {
 			<-time.After(time.Minute)
 			handled++
 		})

@@ -18,7 +18,7 @@ type LiteTopic struct {
 }
 
 // LiteTopics asks for the lite topics of a parent topic, by name. A name that is not empty restricts them to that one.
-func (q *Queues) LiteTopics(ctx context.Context, parent, name string) (map[string]LiteTopic, error) {
+func (q *Client) LiteTopics(ctx context.Context, parent, name string) (map[string]LiteTopic, error) {
 	req := &storagev1.ListQueuesRequest{LiteParent: parent, PageSize: 10000}
 	if name != "" {
 		req = &storagev1.ListQueuesRequest{Topic: rocketmq.LiteQueue(parent, name)}
@@ -49,7 +49,7 @@ func (q *Queues) LiteTopics(ctx context.Context, parent, name string) (map[strin
 
 // IdleLiteQueues returns a page of the queues of a topic's lite topics whose last message was stored before a time, in
 // ms since 1970, or of all for 0. It also returns the token of the next page, which is empty after the last one.
-func (q *Queues) IdleLiteQueues(
+func (q *Client) IdleLiteQueues(
 	ctx context.Context, parent string, before int64, size int32, token string,
 ) (idle []*storagev1.Queue, next string, _ error) {
 	resp, err := q.listQueues(ctx,
@@ -62,14 +62,14 @@ func (q *Queues) IdleLiteQueues(
 
 // ExpireLite has the storage remove these queues of lite topics, unless they have changed. expiries is how many
 // expiries the caller has applied, and the result is how many there are now.
-func (q *Queues) ExpireLite(ctx context.Context, queues []*storagev1.Queue, expiries int64) (int64, error) {
+func (q *Client) ExpireLite(ctx context.Context, queues []*storagev1.Queue, expiries int64) (int64, error) {
 	req := &storagev1.ExpireLiteQueuesRequest{Queues: queues, LiteExpiries: expiries}
-	resp, err := q.client.ExpireLiteQueues(ctx, req)
+	resp, err := q.messageClient.ExpireLiteQueues(ctx, req)
 	return resp.GetLiteExpiries(), grpcx.FromStatus(err)
 }
 
 // LiteQueues returns the queues of all lite topics by their names.
-func (q *Queues) LiteQueues(ctx context.Context) (map[string]*storagev1.Queue, error) {
+func (q *Client) LiteQueues(ctx context.Context) (map[string]*storagev1.Queue, error) {
 	all := map[string]*storagev1.Queue{}
 	for req := (&storagev1.ListQueuesRequest{WithLite: true, PageSize: 10000}); ; {
 		resp, err := q.listQueues(ctx, req)

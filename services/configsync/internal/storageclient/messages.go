@@ -14,8 +14,8 @@ import (
 var errNotStored = errdefs.New(errdefs.Unavailable, "COPY_NOT_CONFIRMED", "the storage has not confirmed a copy")
 
 // Get reads messages of a queue, of any size that the storage has taken.
-func (q *Queues) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
-	resp, err := q.get(ctx, req)
+func (q *Client) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
+	resp, err := q.getMessages(ctx, req)
 	return resp, grpcx.FromStatus(err)
 }
 
@@ -23,20 +23,20 @@ func (q *Queues) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1
 const DefaultAcks = -1
 
 // Put returns nil when the storage and so many of its slaves have a message.
-func (q *Queues) Put(ctx context.Context, m *storagev1.Message, acks int32) error {
+func (q *Client) Put(ctx context.Context, m *storagev1.Message, acks int32) error {
 	req := &storagev1.PutRequest{Message: m}
 	if acks != DefaultAcks {
 		req.Acks = &acks
 	}
-	resp, err := q.client.Put(ctx, req, grpc.MaxCallSendMsgSize(math.MaxInt32))
+	resp, err := q.messageClient.Put(ctx, req, grpc.MaxCallSendMsgSize(math.MaxInt32))
 	if r := resp.GetResult(); err == nil && r.GetStatus() != storagev1.PutStatus_PUT_STATUS_PUT_OK {
 		return errNotStored.With("status", r.GetStatus().String()).With("reason", r.GetReason())
 	}
 	return grpcx.FromStatus(err)
 }
 
-// Position names a message by its place in a queue.
-type Position struct {
+// QueuePosition names a message by its place in a queue.
+type QueuePosition struct {
 	Topic  string
 	Queue  int32
 	Offset int64
@@ -46,13 +46,13 @@ type Position struct {
 const MaxPositions = 1024
 
 // StoreTimes returns when messages were stored, in ms since 1970; 0 where the storage has none.
-func (q *Queues) StoreTimes(ctx context.Context, positions []Position) ([]int64, error) {
+func (q *Client) StoreTimes(ctx context.Context, positions []QueuePosition) ([]int64, error) {
 	req := &storagev1.GetHeadsRequest{}
 	for _, p := range positions {
 		req.Positions = append(req.Positions,
 			&storagev1.QueuePosition{Topic: p.Topic, QueueId: p.Queue, QueueOffset: p.Offset})
 	}
-	resp, err := q.client.GetHeads(ctx, req)
+	resp, err := q.messageClient.GetHeads(ctx, req)
 	times := make([]int64, len(positions))
 	for i, h := range resp.GetHeads()[:min(len(times), len(resp.GetHeads()))] {
 		times[i] = h.GetStoreTimestamp()
@@ -61,14 +61,14 @@ func (q *Queues) StoreTimes(ctx context.Context, positions []Position) ([]int64,
 }
 
 // HasWaitingRetries reports whether retries of a group's classic consumers wait for their delay.
-func (q *Queues) HasWaitingRetries(ctx context.Context, group string) (bool, error) {
+func (q *Client) HasWaitingRetries(ctx context.Context, group string) (bool, error) {
 	byGroup, err := q.WaitingRetries(ctx, group)
 	return byGroup[group].GetMessages() > 0, err
 }
 
 // WaitingRetries returns, by group, the retries of classic consumers that wait for their delay. It asks for one
 // group, or for all with "". A storage of release 3 does not count them, and has none.
-func (q *Queues) WaitingRetries(ctx context.Context, group string) (map[string]*storagev1.GroupRetries, error) {
+func (q *Client) WaitingRetries(ctx context.Context, group string) (map[string]*storagev1.GroupRetries, error) {
 	resp, err := q.deliveryClient.ListRetries(ctx, &storagev1.ListRetriesRequest{Group: group},
 		grpc.MaxCallRecvMsgSize(math.MaxInt32))
 	if err = grpcx.FromStatus(err); err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented {

@@ -44,21 +44,21 @@ func (b Bounds) isMaxUnknown() bool { return b.MinUnknown && b.ArchivedAfterMax 
 // LocalMin returns the first offset in the storage's log.
 func (b Bounds) LocalMin() int64 { return b.Min + b.ArchivedCount }
 
-// Ends are the bounds of queues, by topic, then by queue.
-type Ends map[string]map[int32]Bounds
+// BoundsByTopic are the bounds of queues, by topic, then by queue.
+type BoundsByTopic map[string]map[int32]Bounds
 
 // Max returns the next offset of a queue, 0 where the storage has no such queue.
-func (e Ends) Max(topic string, queue int32) int64 { return e[topic][queue].Max }
+func (e BoundsByTopic) Max(topic string, queue int32) int64 { return e[topic][queue].Max }
 
 // KnownMax is Max, and fails with ErrArchiveUnavailable while the storage cannot say it.
-func (e Ends) KnownMax(topic string, queue int32) (int64, error) {
+func (e BoundsByTopic) KnownMax(topic string, queue int32) (int64, error) {
 	if e[topic][queue].isMaxUnknown() {
 		return 0, ErrArchiveUnavailable
 	}
 	return e.Max(topic, queue), nil
 }
 
-func (e Ends) hasUnknownMax() bool {
+func (e BoundsByTopic) hasUnknownMax() bool {
 	for _, queues := range e {
 		for _, b := range queues {
 			if b.isMaxUnknown() {
@@ -69,25 +69,25 @@ func (e Ends) hasUnknownMax() bool {
 	return false
 }
 
-// Queues asks a storage for its queues and keeps their ends. Safe for concurrent use.
-type Queues struct {
-	// InProcess returns the storage while it runs in this process, else nil. It may be set before the first call.
-	InProcess func() node.Queues
+// Client asks a storage for its queues and keeps their ends. Safe for concurrent use.
+type Client struct {
+	// FindInProcess returns the storage while it runs in this process, else nil. It may be set before the first call.
+	FindInProcess func() node.Queues
 
-	client         storagev1.MessageServiceClient
-	admin          storagev1.StorageAdminServiceClient
+	messageClient  storagev1.MessageServiceClient
+	adminClient    storagev1.StorageAdminServiceClient
 	deliveryClient storagev1.DeliveryServiceClient
 
-	mu              sync.Mutex
-	cacheGeneration int64 // It grows with Forget, so that earlier answers are not cached.
-	cachedEnds      Ends
-	fetchedAt       map[string]time.Time // when the ends of each topic came
-	pendingLookups  map[string]*endsLookup
-	cachedEndsBelow map[endsBelowKey]Ends // the last answer of EndsBelow, if it is long
+	mu                    sync.Mutex
+	cacheGeneration       int64 // It grows with Forget, so that earlier answers are not cached.
+	cachedEnds            BoundsByTopic
+	endsFetchedAt         map[string]time.Time // when the ends of each topic came
+	pendingLookups        map[string]*endsLookup
+	cachedEndsAtLogOffset map[endsAtLogOffsetKey]BoundsByTopic // the last answer of EndsAtLogOffset, if it is long
 }
 
-// endsBelowKey has the offset of the log that EndsBelow was asked for, and the one up to which its answer is complete.
-type endsBelowKey struct{ logOffset, completeUpTo int64 }
+// endsAtLogOffsetKey has the offset of the log that EndsAtLogOffset was asked for, and the one up to which its answer is complete.
+type endsAtLogOffsetKey struct{ logOffset, completeUpTo int64 }
 
 // endsLookup is one call for the ends of a topic's queues, which concurrent callers share.
 type endsLookup struct {
@@ -96,33 +96,33 @@ type endsLookup struct {
 	err  error
 }
 
-// NewQueues returns a Queues that calls the storage over conn.
-func NewQueues(conn grpc.ClientConnInterface) *Queues {
-	return &Queues{
-		client: storagev1.NewMessageServiceClient(conn), admin: storagev1.NewStorageAdminServiceClient(conn),
+// New returns a Queues that calls the storage over conn.
+func New(conn grpc.ClientConnInterface) *Client {
+	return &Client{
+		messageClient: storagev1.NewMessageServiceClient(conn), adminClient: storagev1.NewStorageAdminServiceClient(conn),
 		deliveryClient: storagev1.NewDeliveryServiceClient(conn),
-		cachedEnds:     Ends{}, fetchedAt: map[string]time.Time{}, pendingLookups: map[string]*endsLookup{},
+		cachedEnds:     BoundsByTopic{}, endsFetchedAt: map[string]time.Time{}, pendingLookups: map[string]*endsLookup{},
 	}
 }
 
-// Forget empties the cache, as the log may have been truncated.
-func (q *Queues) Forget() {
+// ClearCache empties the cache, as the log may have been truncated.
+func (q *Client) ClearCache() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.cacheGeneration++
 	clear(q.cachedEnds)
-	clear(q.fetchedAt)
+	clear(q.endsFetchedAt)
 	clear(q.pendingLookups)
-	q.cachedEndsBelow = nil
+	q.cachedEndsAtLogOffset = nil
 }
 
-// CheckOffset returns nil when offset is at most the queue's end, and ErrBeyondEnd, with the end, when the storage says
+// CheckNotBeyondEnd returns nil when offset is at most the queue's end, and ErrBeyondEnd, with the end, when the storage says
 // that it is not.
-func (q *Queues) CheckOffset(ctx context.Context, topic string, queue int32, offset int64) error {
+func (q *Client) CheckNotBeyondEnd(ctx context.Context, topic string, queue int32, offset int64) error {
 	// A call that was under way already may have been answered before the queue grew: only a later one counts against
 	// offset.
 	for later := false; ; later = true {
-		l, mine, generation := q.joinLookup(topic, queue, offset)
+		l, mine, generation := q.getOrCreateLookup(topic, queue, offset)
 		if l == nil {
 			return nil
 		}
@@ -151,14 +151,14 @@ const boundsCacheTTL = 100 * time.Millisecond
 
 // Bounds returns the bounds of a queue as they were a moment ago, or the last known ones if the storage does not
 // answer.
-func (q *Queues) Bounds(ctx context.Context, topic string, queue int32) Bounds {
+func (q *Client) Bounds(ctx context.Context, topic string, queue int32) Bounds {
 	q.mu.Lock()
-	b, fresh := q.cachedEnds[topic][queue], time.Since(q.fetchedAt[topic]) < boundsCacheTTL
+	b, fresh := q.cachedEnds[topic][queue], time.Since(q.endsFetchedAt[topic]) < boundsCacheTTL
 	q.mu.Unlock()
 	if fresh {
 		return b
 	}
-	l, mine, generation := q.joinLookup(topic, queue, math.MaxInt64)
+	l, mine, generation := q.getOrCreateLookup(topic, queue, math.MaxInt64)
 	if mine {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
@@ -174,9 +174,9 @@ func (q *Queues) Bounds(ctx context.Context, topic string, queue int32) Bounds {
 	return b
 }
 
-// joinLookup returns the call for topic to wait for, and whether the caller shall make it. It returns nil if the cached
+// getOrCreateLookup returns the call for topic to wait for, and whether the caller shall make it. It returns nil if the cached
 // end already covers offset.
-func (q *Queues) joinLookup(topic string, queue int32, offset int64) (l *endsLookup, mine bool, generation int64) {
+func (q *Client) getOrCreateLookup(topic string, queue int32, offset int64) (l *endsLookup, mine bool, generation int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if offset <= q.cachedEnds.Max(topic, queue) {
@@ -189,9 +189,9 @@ func (q *Queues) joinLookup(topic string, queue int32, offset int64) (l *endsLoo
 	return l, mine, q.cacheGeneration
 }
 
-func (q *Queues) runLookup(ctx context.Context, topic string, l *endsLookup, generation int64) {
+func (q *Client) runLookup(ctx context.Context, topic string, l *endsLookup, generation int64) {
 	defer close(l.done)
-	ends, err := q.List(ctx, topic, 0)
+	ends, err := q.ListBounds(ctx, topic, 0)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	l.ends, l.err = ends[topic], err
@@ -201,18 +201,18 @@ func (q *Queues) runLookup(ctx context.Context, topic string, l *endsLookup, gen
 	delete(q.pendingLookups, topic)
 	// The end of a lite topic is not kept, as it falls when the lite topic expires.
 	if err == nil && !strings.HasPrefix(topic, rocketmq.LiteQueuePrefix) {
-		q.cachedEnds[topic], q.fetchedAt[topic] = l.ends, time.Now()
+		q.cachedEnds[topic], q.endsFetchedAt[topic] = l.ends, time.Now()
 	}
 }
 
-// List asks for the queues of a topic, or of all for "". below restricts it to messages below that offset of the log,
+// ListBounds asks for the queues of a topic, or of all for "". below restricts it to messages below that offset of the log,
 // unless it is 0. The queue of a lite topic is listed only by its name.
-func (q *Queues) List(ctx context.Context, topic string, below int64) (Ends, error) {
-	return q.list(ctx, &storagev1.ListQueuesRequest{Topic: topic, BelowOffset: below})
+func (q *Client) ListBounds(ctx context.Context, topic string, below int64) (BoundsByTopic, error) {
+	return q.listAllPages(ctx, &storagev1.ListQueuesRequest{Topic: topic, BelowOffset: below})
 }
 
-func (q *Queues) list(ctx context.Context, req *storagev1.ListQueuesRequest) (Ends, error) {
-	ends := Ends{}
+func (q *Client) listAllPages(ctx context.Context, req *storagev1.ListQueuesRequest) (BoundsByTopic, error) {
+	ends := BoundsByTopic{}
 	req.PageSize = 10000
 	for {
 		resp, err := q.listQueues(ctx, req)
@@ -227,34 +227,34 @@ func (q *Queues) list(ctx context.Context, req *storagev1.ListQueuesRequest) (En
 	}
 }
 
-// EndsBelow returns the ends that all queues have below an offset of the log. They are final when all messages below it
+// EndsAtLogOffset returns the ends that all queues have below an offset of the log. They are final when all messages below it
 // are readable and in their queues, or in the catalogue of the archive; until then they may be too low. The caller must
 // not change them.
-func (q *Queues) EndsBelow(ctx context.Context, offset int64) (ends Ends, final bool, err error) {
+func (q *Client) EndsAtLogOffset(ctx context.Context, offset int64) (ends BoundsByTopic, final bool, err error) {
 	if offset <= 0 { // to List, 0 means the complete log
-		return Ends{}, true, nil
+		return BoundsByTopic{}, true, nil
 	}
 	q.mu.Lock()
 	generation := q.cacheGeneration
 	q.mu.Unlock()
-	st, err := q.admin.Status(ctx, &storagev1.StatusRequest{})
+	st, err := q.adminClient.Status(ctx, &storagev1.StatusRequest{})
 	if err != nil {
 		return nil, false, err
 	}
 	marks := st.GetWatermarks()
 	complete := min(marks.GetReadableOffset(), marks.GetDispatchedOffset(), offset)
 	q.mu.Lock()
-	ends = q.cachedEndsBelow[endsBelowKey{offset, complete}]
+	ends = q.cachedEndsAtLogOffset[endsAtLogOffsetKey{offset, complete}]
 	q.mu.Unlock()
 	if ends != nil {
 		return ends, complete == offset, nil
 	}
-	ends, err = q.list(ctx, &storagev1.ListQueuesRequest{BelowOffset: offset, WithLite: true})
+	ends, err = q.listAllPages(ctx, &storagev1.ListQueuesRequest{BelowOffset: offset, WithLite: true})
 	if ends.hasUnknownMax() {
 		return ends, false, nil
 	}
 	if len(ends) > minCachedTopics {
-		q.cacheEndsBelow(endsBelowKey{offset, complete}, ends, generation)
+		q.cacheEndsAtLogOffset(endsAtLogOffsetKey{offset, complete}, ends, generation)
 	}
 	return ends, complete == offset, err
 }
@@ -263,29 +263,29 @@ func (q *Queues) EndsBelow(ctx context.Context, offset int64) (ends Ends, final 
 // list of more than minCachedTopics topics, as lite topics make it, is kept for endsCacheTTL.
 const minCachedTopics, endsCacheTTL = 10_000, 3 * time.Second
 
-func (q *Queues) cacheEndsBelow(r endsBelowKey, ends Ends, generation int64) {
+func (q *Client) cacheEndsAtLogOffset(r endsAtLogOffsetKey, ends BoundsByTopic, generation int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.cacheGeneration != generation {
 		return
 	}
-	q.cachedEndsBelow = map[endsBelowKey]Ends{r: ends}
+	q.cachedEndsAtLogOffset = map[endsAtLogOffsetKey]BoundsByTopic{r: ends}
 	time.AfterFunc(endsCacheTTL, func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		delete(q.cachedEndsBelow, r)
+		delete(q.cachedEndsAtLogOffset, r)
 	})
 }
 
-// Search returns the queue offset of the first message that was stored at or after a time, ms since 1970.
-func (q *Queues) Search(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error) {
-	resp, err := q.client.SearchOffset(ctx, &storagev1.SearchOffsetRequest{Topic: topic, QueueId: queue, StoreTimestamp: storeTime})
+// OffsetAtTime returns the queue offset of the first message that was stored at or after a time, ms since 1970.
+func (q *Client) OffsetAtTime(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error) {
+	resp, err := q.messageClient.SearchOffset(ctx, &storagev1.SearchOffsetRequest{Topic: topic, QueueId: queue, StoreTimestamp: storeTime})
 	return resp.GetQueueOffset(), err
 }
 
-// SearchLocal is Search without the archive, so it never waits for a bucket.
-func (q *Queues) SearchLocal(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error) {
-	resp, err := q.client.SearchOffset(ctx,
+// LocalOffsetAtTime is Search without the archive, so it never waits for a bucket.
+func (q *Client) LocalOffsetAtTime(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error) {
+	resp, err := q.messageClient.SearchOffset(ctx,
 		&storagev1.SearchOffsetRequest{Topic: topic, QueueId: queue, StoreTimestamp: storeTime, Local: true})
 	return resp.GetQueueOffset(), err
 }

@@ -29,14 +29,14 @@ func (listing) Status(context.Context, *storagev1.StatusRequest, ...grpc.CallOpt
 
 func TestAnEndBeforeTheLocalLogLeavesOutLaterArchivedMessages(t *testing.T) {
 	l := listing{queue: &storagev1.Queue{Topic: "T", MinQueueOffset: 8, MaxQueueOffset: 8, Archived: 6, ArchivedBeyond: 3}}
-	q := &Queues{client: l, admin: l}
-	ends, final, err := q.EndsBelow(t.Context(), 100)
+	q := &Client{messageClient: l, adminClient: l}
+	ends, final, err := q.EndsAtLogOffset(t.Context(), 100)
 	if got := ends["T"][0]; err != nil || !final ||
 		got != (Bounds{Min: 2, Max: 5, ArchivedCount: 3, ArchivedAfterMax: 3}) {
 		t.Errorf("%+v, final: %t, %v", got, final, err)
 	}
 	l.queue.Archived, l.queue.ArchivedBeyond, l.queue.ArchiveUnknown = 8, 8, true
-	ends, final, err = q.EndsBelow(t.Context(), 100)
+	ends, final, err = q.EndsAtLogOffset(t.Context(), 100)
 	_, unknown := ends.KnownMax("T", 0)
 	if err != nil || final || ends.Max("T", 0) != 0 || !errors.Is(unknown, ErrArchiveUnavailable) {
 		t.Errorf("without a catalogue: %+v, final: %t, %v, %v", ends, final, err, unknown)

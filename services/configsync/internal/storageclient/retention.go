@@ -15,12 +15,12 @@ var ErrRetentionNotKept = errdefs.New(errdefs.FailedPrecondition, "RETENTION_NOT
 
 // CheckRetention returns ErrRetentionNotKept unless the storage keeps messages for a time. It may be called on nil,
 // without a storage.
-func (q *Queues) CheckRetention(ctx context.Context, retention time.Duration) error {
+func (q *Client) CheckRetention(ctx context.Context, retention time.Duration) error {
 	if q == nil {
 		return ErrRetentionNotKept.WithMsg("this config sync node has no storage that could keep messages for a time").
 			WithRemedy("set storage.address")
 	}
-	st, err := q.admin.Status(ctx, &storagev1.StatusRequest{})
+	st, err := q.adminClient.Status(ctx, &storagev1.StatusRequest{})
 	if err != nil {
 		return grpcx.FromStatus(err)
 	}

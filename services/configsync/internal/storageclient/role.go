@@ -39,11 +39,11 @@ var errStarting = errdefs.New(errdefs.Unavailable, ReasonStarting, "the node's s
 
 // Role is the role and the state that the storage reports.
 type Role struct {
-	Master bool  // The storage is a master that accepts writes.
-	Epoch  int64 // a master's epoch, or else the highest known one
-	// History lists the epochs of a master's log, ending with Epoch; empty where there is no storage to ask.
-	History epochs.History
-	Err     error // why it is no master; nil for an ordinary slave
+	IsWritableMaster bool  // The storage is a master that accepts writes.
+	Epoch            int64 // a master's epoch, or else the highest known one
+	// MasterHistory lists the epochs of a master's log, ending with Epoch; empty where there is no storage to ask.
+	MasterHistory epochs.History
+	NotMasterErr  error // why it is no master; nil for an ordinary slave
 	// UpstreamAddr is the address of the storage that a slave has a link to.
 	UpstreamAddr string
 	// LogHistory is the epoch history of the storage's log in any role, and ReadableOffset how far readers see that
@@ -78,21 +78,21 @@ func (r Role) HasAllOfEpoch(epoch int64) bool {
 	return epoch == r.Epoch || r.Succession.GetComplete() && r.Succession.GetPreviousEpoch() == epoch
 }
 
-// Options of a Watcher. A zero duration gets the default in parentheses.
-type Options struct {
+// WatcherOptions of a Watcher. A zero duration gets the default in parentheses.
+type WatcherOptions struct {
 	Cluster, BrokerName string
 	NodeID              int64
-	Address             string           // this node's address, which is sent to the storage
-	Interval            time.Duration    // the pause between two answers of the storage (250 ms)
-	Timeout             time.Duration    // silence after which the role is gone (3 s)
+	OwnAddress          string           // this node's address, which is sent to the storage
+	StatusInterval      time.Duration    // the pause between two answers of the storage (250 ms)
+	SilenceTimeout      time.Duration    // silence after which the role is gone (3 s)
 	LogID               *epochfile.LogID // It is set to the id that the storage reports.
 	RunsDrill           bool             // This node runs a drill, so its storage must too.
 	Log                 *slog.Logger
 }
 
-// Watcher watches the role of one storage.
-type Watcher struct {
-	opts            Options
+// RoleWatcher watches the role of one storage.
+type RoleWatcher struct {
+	opts            WatcherOptions
 	client          storagev1.StorageAdminServiceClient
 	failureLogLevel loglevel.Failure
 
@@ -100,29 +100,29 @@ type Watcher struct {
 	roleRefusal error      // see Refuse
 	role        Role
 	streamErr   error // why the last stream ended; nil while one answers
-	changed     *watermark.Mark
+	changeCount *watermark.Mark
 }
 
-// NewWatcher makes a Watcher that asks over conn.
-func NewWatcher(o Options, conn grpc.ClientConnInterface) *Watcher {
-	o.Interval = cmp.Or(o.Interval, 250*time.Millisecond)
-	o.Timeout = cmp.Or(o.Timeout, 3*time.Second)
+// NewRoleWatcher makes a Watcher that asks over conn.
+func NewRoleWatcher(o WatcherOptions, conn grpc.ClientConnInterface) *RoleWatcher {
+	o.StatusInterval = cmp.Or(o.StatusInterval, 250*time.Millisecond)
+	o.SilenceTimeout = cmp.Or(o.SilenceTimeout, 3*time.Second)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	return &Watcher{
-		opts: o, client: storagev1.NewStorageAdminServiceClient(conn), changed: watermark.New(0),
-		role: Role{Err: errStarting},
+	return &RoleWatcher{
+		opts: o, client: storagev1.NewStorageAdminServiceClient(conn), changeCount: watermark.New(0),
+		role: Role{NotMasterErr: errStarting},
 	}
 }
 
 // Role returns what the storage said last.
-func (w *Watcher) Role() Role {
+func (w *RoleWatcher) Role() Role {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.role
 }
 
-// Refuse keeps this process from taking any role from the storage, until it is called with nil.
-func (w *Watcher) Refuse(reason error) {
+// SetRoleRefusal keeps this process from taking any role from the storage, until it is called with nil.
+func (w *RoleWatcher) SetRoleRefusal(reason error) {
 	w.mu.Lock()
 	w.roleRefusal = reason
 	w.mu.Unlock()
@@ -132,11 +132,11 @@ func (w *Watcher) Refuse(reason error) {
 }
 
 // Changed grows with each change of the role.
-func (w *Watcher) Changed() *watermark.Mark { return w.changed }
+func (w *RoleWatcher) Changed() *watermark.Mark { return w.changeCount }
 
 // Run watches until ctx ends; it returns nil.
-func (w *Watcher) Run(ctx context.Context) error {
-	silence := time.AfterFunc(w.opts.Timeout, w.onSilence)
+func (w *RoleWatcher) Run(ctx context.Context) error {
+	silence := time.AfterFunc(w.opts.SilenceTimeout, w.onSilence)
 	defer silence.Stop()
 	for ctx.Err() == nil {
 		err := w.watch(ctx, silence)
@@ -145,8 +145,8 @@ func (w *Watcher) Run(ctx context.Context) error {
 		}
 		w.opts.Log.Debug("the storage's status ended", slog.Any("error", err))
 		w.recordStreamError(err)
-		w.logRoleError(w.Role().Err)
-		pause := time.NewTimer(w.opts.Interval/2 + rand.N(w.opts.Interval))
+		w.logRoleError(w.Role().NotMasterErr)
+		pause := time.NewTimer(w.opts.StatusInterval/2 + rand.N(w.opts.StatusInterval))
 		select {
 		case <-pause.C:
 		case <-ctx.Done():
@@ -157,13 +157,13 @@ func (w *Watcher) Run(ctx context.Context) error {
 }
 
 // watch follows one stream. A stream that is silent for Timeout is given up.
-func (w *Watcher) watch(ctx context.Context, silence *time.Timer) error {
+func (w *RoleWatcher) watch(ctx context.Context, silence *time.Timer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stalled := time.AfterFunc(w.opts.Timeout, cancel)
+	stalled := time.AfterFunc(w.opts.SilenceTimeout, cancel)
 	defer stalled.Stop()
 	stream, err := w.client.WatchStatus(ctx, &storagev1.WatchStatusRequest{
-		Interval: durationpb.New(w.opts.Interval), ConfigSyncAddress: w.opts.Address,
+		Interval: durationpb.New(w.opts.StatusInterval), ConfigSyncAddress: w.opts.OwnAddress,
 	})
 	if err != nil {
 		return err
@@ -173,8 +173,8 @@ func (w *Watcher) watch(ctx context.Context, silence *time.Timer) error {
 		if err != nil {
 			return err
 		}
-		stalled.Reset(w.opts.Timeout)
-		silence.Reset(w.opts.Timeout)
+		stalled.Reset(w.opts.SilenceTimeout)
+		silence.Reset(w.opts.SilenceTimeout)
 		w.recordStreamError(nil)
 		r := w.roleOf(resp.GetStatus())
 		w.opts.LogID.Set(r.LogID)
@@ -183,33 +183,33 @@ func (w *Watcher) watch(ctx context.Context, silence *time.Timer) error {
 }
 
 // recordStreamError records why the storage does not answer, as the cause of ErrUnreachable.
-func (w *Watcher) recordStreamError(err error) {
+func (w *RoleWatcher) recordStreamError(err error) {
 	if errors.Is(err, context.Canceled) { // The stream was given up for its silence.
 		err = nil
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.streamErr = err
-	if err != nil && errors.Is(w.role.Err, ErrUnreachable) {
-		w.role.Err = ErrUnreachable.Wrap(err)
+	if err != nil && errors.Is(w.role.NotMasterErr, ErrUnreachable) {
+		w.role.NotMasterErr = ErrUnreachable.Wrap(err)
 	}
 }
 
 // onSilence is called when there was no answer for Timeout.
-func (w *Watcher) onSilence() {
+func (w *RoleWatcher) onSilence() {
 	w.mu.Lock()
 	err := ErrUnreachable.Wrap(w.streamErr)
 	w.mu.Unlock()
 	w.dropRole(err)
 }
 
-func (w *Watcher) roleOf(st *storagev1.StatusResponse) Role {
+func (w *RoleWatcher) roleOf(st *storagev1.StatusResponse) Role {
 	if st.GetCluster() != w.opts.Cluster || st.GetBrokerName() != w.opts.BrokerName || st.GetNodeId() != w.opts.NodeID {
-		return Role{Err: ErrWrongStorage.With("cluster", st.GetCluster()).With("broker_name", st.GetBrokerName()).
+		return Role{NotMasterErr: ErrWrongStorage.With("cluster", st.GetCluster()).With("broker_name", st.GetBrokerName()).
 			With("node_id", st.GetNodeId())}
 	}
 	if st.GetSite().GetDrill() != w.opts.RunsDrill {
-		return Role{Err: ErrWrongStorage.WithMsg("only one of this node and its storage runs a drill").
+		return Role{NotMasterErr: ErrWrongStorage.WithMsg("only one of this node and its storage runs a drill").
 			WithRemedy("set both drill here and ha.drill there, or neither")}
 	}
 	r := Role{
@@ -227,7 +227,7 @@ func (w *Watcher) roleOf(st *storagev1.StatusResponse) Role {
 	isMaster := st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER || st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER
 	switch {
 	case isMaster && st.GetOpen() && len(r.LogHistory) > 0:
-		r.Master, r.Epoch, r.History = true, r.LogHistory.Last().Epoch, r.LogHistory
+		r.IsWritableMaster, r.Epoch, r.MasterHistory = true, r.LogHistory.Last().Epoch, r.LogHistory
 		if st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER && !st.GetFailover().GetWitness().GetAlone() {
 			r.RequiredAcks = int(st.GetRequiredAcks())
 		}
@@ -236,9 +236,9 @@ func (w *Watcher) roleOf(st *storagev1.StatusResponse) Role {
 			return slave.GetState() == storagev1.LinkState_LINK_STATE_DISCONNECTED
 		})
 	case isMaster:
-		r.Err = ErrNotWritable.With("storage_reason", st.GetReason())
+		r.NotMasterErr = ErrNotWritable.With("storage_reason", st.GetReason())
 		if st.GetRemedy() != "" {
-			r.Err = ErrNotWritable.With("storage_reason", st.GetReason()).WithRemedy("%s", st.GetRemedy())
+			r.NotMasterErr = ErrNotWritable.With("storage_reason", st.GetReason()).WithRemedy("%s", st.GetRemedy())
 		}
 	}
 	return r
@@ -258,30 +258,30 @@ func isOtherSiteOffline(master *storagev1.StatusResponse) bool {
 }
 
 // dropRole makes the node a slave, and keeps what is known of epochs.
-func (w *Watcher) dropRole(err error) {
+func (w *RoleWatcher) dropRole(err error) {
 	r := w.Role()
-	w.setRole(Role{Epoch: r.Epoch, Err: err, CommittedVersions: r.CommittedVersions, Site: r.Site})
+	w.setRole(Role{Epoch: r.Epoch, NotMasterErr: err, CommittedVersions: r.CommittedVersions, Site: r.Site})
 }
 
-func (w *Watcher) setRole(r Role) {
+func (w *RoleWatcher) setRole(r Role) {
 	w.mu.Lock()
 	if w.roleRefusal != nil {
-		r = Role{Err: w.roleRefusal}
+		r = Role{NotMasterErr: w.roleRefusal}
 	}
 	old := w.role
-	r.CommitsTableVersions = r.CommitsTableVersions || r.Err != nil && old.CommitsTableVersions
+	r.CommitsTableVersions = r.CommitsTableVersions || r.NotMasterErr != nil && old.CommitsTableVersions
 	w.role = r
-	same := old.Master == r.Master && old.Epoch == r.Epoch && old.History.Last() == r.History.Last() &&
-		errdefs.ReasonOf(old.Err) == errdefs.ReasonOf(r.Err)
+	same := old.IsWritableMaster == r.IsWritableMaster && old.Epoch == r.Epoch && old.MasterHistory.Last() == r.MasterHistory.Last() &&
+		errdefs.ReasonOf(old.NotMasterErr) == errdefs.ReasonOf(r.NotMasterErr)
 	w.mu.Unlock()
-	w.logRoleError(r.Err)
+	w.logRoleError(r.NotMasterErr)
 	if !same {
-		w.changed.Advance(w.changed.Load() + 1)
+		w.changeCount.Advance(w.changeCount.Load() + 1)
 	}
 }
 
 // logRoleError logs why the storage gives this node no role; nil says that it does.
-func (w *Watcher) logRoleError(err error) {
+func (w *RoleWatcher) logRoleError(err error) {
 	if err == nil {
 		w.failureLogLevel.Worked()
 		return
@@ -292,20 +292,20 @@ func (w *Watcher) logRoleError(err error) {
 
 // StaticRole is the role of a node that runs without a storage.
 type StaticRole struct {
-	role    Role
-	changed *watermark.Mark
+	role        Role
+	changeCount *watermark.Mark
 }
 
 // NewStaticRole returns the role that the configuration names.
 func NewStaticRole(master bool, epoch int64) *StaticRole {
-	return &StaticRole{role: Role{Master: master, Epoch: epoch, RequiredAcks: 1}, changed: watermark.New(0)}
+	return &StaticRole{role: Role{IsWritableMaster: master, Epoch: epoch, RequiredAcks: 1}, changeCount: watermark.New(0)}
 }
 
 // Role returns the role.
 func (s *StaticRole) Role() Role { return s.role }
 
 // Changed never grows.
-func (s *StaticRole) Changed() *watermark.Mark { return s.changed }
+func (s *StaticRole) Changed() *watermark.Mark { return s.changeCount }
 
 // Run waits for the end of ctx.
 func (s *StaticRole) Run(ctx context.Context) error {

@@ -8,24 +8,26 @@ import (
 // manyTopics is the number of topics after which all queues are listed in one call.
 const manyTopics = 16
 
-// Lister lists queues, as Queues does.
-type Lister interface {
-	List(ctx context.Context, topic string, below int64) (Ends, error)
+// BoundsLister lists queues, as Queues does.
+type BoundsLister interface {
+	ListBounds(ctx context.Context, topic string, below int64) (BoundsByTopic, error)
 }
 
-// TopicEnds asks a storage for the bounds of queues, once for each topic. It serves one call or one scrape.
-type TopicEnds struct {
-	queues       Lister // nil without a storage
-	cached       Ends
+// BoundsCache asks a storage for the bounds of queues, once for each topic. It serves one call or one scrape.
+type BoundsCache struct {
+	lister       BoundsLister // nil without a storage
+	cached       BoundsByTopic
 	hasAllTopics bool
 }
 
-// NewTopicEnds returns an empty cache for queues, which may be nil.
-func NewTopicEnds(queues Lister) *TopicEnds { return &TopicEnds{queues: queues, cached: Ends{}} }
+// NewBoundsCache returns an empty cache for queues, which may be nil.
+func NewBoundsCache(queues BoundsLister) *BoundsCache {
+	return &BoundsCache{lister: queues, cached: BoundsByTopic{}}
+}
 
-// Of returns the bounds of a topic's queues, nil where no storage knows them.
-func (e *TopicEnds) Of(ctx context.Context, topic string) (map[int32]Bounds, error) {
-	if e.queues == nil {
+// ForTopic returns the bounds of a topic's queues, nil where no storage knows them.
+func (e *BoundsCache) ForTopic(ctx context.Context, topic string) (map[int32]Bounds, error) {
+	if e.lister == nil {
 		return nil, nil
 	}
 	if e.cached[topic] == nil && !e.hasAllTopics {
@@ -33,7 +35,7 @@ func (e *TopicEnds) Of(ctx context.Context, topic string) (map[int32]Bounds, err
 		if e.hasAllTopics = len(e.cached) == manyTopics; e.hasAllTopics {
 			ask = ""
 		}
-		some, err := e.queues.List(ctx, ask, 0)
+		some, err := e.lister.ListBounds(ctx, ask, 0)
 		if err != nil {
 			return nil, err
 		}

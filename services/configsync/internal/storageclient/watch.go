@@ -10,13 +10,13 @@ import (
 	"github.com/tandemlog/tandem/services/internal/lite/liteexpiry"
 )
 
-// Watch calls changed with the bounds of all queues, also of lite topics, and then with those that change, until the
+// WatchBounds calls changed with the bounds of all queues, also of lite topics, and then with those that change, until the
 // stream ends. With more, the next call continues the list. It leaves out what the storage shows after an epoch: this
 // node learns of the next one a moment late, and the next coordinator would hand out those messages again.
-func (q *Queues) Watch(ctx context.Context, epoch int64, changed func(ends Ends, more bool)) error {
+func (q *Client) WatchBounds(ctx context.Context, epoch int64, changed func(ends BoundsByTopic, more bool)) error {
 	err := q.watchQueues(ctx, func(resp *storagev1.WatchQueuesResponse) {
 		if resp.GetEpoch() <= epoch {
-			ends := Ends{}
+			ends := BoundsByTopic{}
 			ends.add(resp.GetQueues())
 			delete(ends, liteexpiry.Topic)
 			if n := resp.GetLiteExpiries(); n > 0 { // each answer says which expiries come before it
@@ -28,7 +28,7 @@ func (q *Queues) Watch(ctx context.Context, epoch int64, changed func(ends Ends,
 	return grpcx.FromStatus(err)
 }
 
-func (e Ends) add(queues []*storagev1.Queue) {
+func (e BoundsByTopic) add(queues []*storagev1.Queue) {
 	for _, x := range queues {
 		if e[x.GetTopic()] == nil {
 			e[x.GetTopic()] = map[int32]Bounds{}
@@ -41,11 +41,11 @@ func (e Ends) add(queues []*storagev1.Queue) {
 	}
 }
 
-// Log is the state of a master's log.
-type Log struct {
+// LogState is the state of a master's log.
+type LogState struct {
 	FirstOffset, ReadableOffset int64 // offsets of the log, in bytes
 	RequiredAcks, InSyncSlaves  int32 // numbers of slaves
-	Async                       bool  // Puts do not wait for the required slaves.
+	IsAsyncMaster               bool  // Puts do not wait for the required slaves.
 	// HasWitness says that the broker group is a pair with a witness. With ConfirmsAlone, puts wait for no slave.
 	HasWitness, ConfirmsAlone bool
 	// WrittenOffset is the log's end, and ConfirmedOffset is the highest offset at a slave that may become master. A witness lets no
@@ -55,14 +55,14 @@ type Log struct {
 	DispatchedOffset int64
 }
 
-// Log asks for the state of the log.
-func (q *Queues) Log(ctx context.Context) (Log, error) {
-	st, err := q.admin.Status(ctx, &storagev1.StatusRequest{})
+// LogState asks for the state of the log.
+func (q *Client) LogState(ctx context.Context) (LogState, error) {
+	st, err := q.adminClient.Status(ctx, &storagev1.StatusRequest{})
 	marks, witness := st.GetWatermarks(), st.GetFailover().GetWitness()
-	log := Log{
+	log := LogState{
 		FirstOffset: marks.GetFirstOffset(), ReadableOffset: marks.GetReadableOffset(),
 		WrittenOffset: marks.GetWrittenOffset(), RequiredAcks: st.GetRequiredAcks(), InSyncSlaves: st.GetInSyncSlaves(),
-		DispatchedOffset: marks.GetDispatchedOffset(), Async: st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER,
+		DispatchedOffset: marks.GetDispatchedOffset(), IsAsyncMaster: st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER,
 		HasWitness: witness != nil, ConfirmsAlone: witness.GetAlone(),
 	}
 	if log.HasWitness {
@@ -77,14 +77,14 @@ func (q *Queues) Log(ctx context.Context) (Log, error) {
 }
 
 // LogEnd returns the end of the log, in bytes.
-func (q *Queues) LogEnd(ctx context.Context) (int64, error) {
-	log, err := q.Log(tracing.Untraced(ctx))
+func (q *Client) LogEnd(ctx context.Context) (int64, error) {
+	log, err := q.LogState(tracing.Untraced(ctx))
 	return log.WrittenOffset, err
 }
 
-// HasLog reports whether the storage responds, and has the log of a master with this epoch history up to an end.
-func (q *Queues) HasLog(ctx context.Context, master epochs.History, end int64) bool {
-	st, err := q.admin.Status(tracing.Untraced(ctx), &storagev1.StatusRequest{})
+// HasMasterLogUpTo reports whether the storage responds, and has the log of a master with this epoch history up to an end.
+func (q *Client) HasMasterLogUpTo(ctx context.Context, master epochs.History, end int64) bool {
+	st, err := q.adminClient.Status(tracing.Untraced(ctx), &storagev1.StatusRequest{})
 	shared := epochs.FromProto(st.GetEpochs()).SharedPrefixEnd(master.Last().Epoch, []epochs.History{master})
 	return err == nil && min(shared, st.GetWatermarks().GetWrittenOffset()) >= end
 }

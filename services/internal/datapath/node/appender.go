@@ -38,7 +38,7 @@ const (
 type Appender struct {
 	storages        client.Carrier
 	network         *network.Network
-	shardCount      uint32
+	linksPerStorage uint32
 	largeBatchSlots *semaphore.Weighted // It bounds the memory of large batches.
 
 	mu         sync.Mutex
@@ -48,15 +48,15 @@ type Appender struct {
 }
 
 type linkKey struct {
-	addr         string
-	localStorage sendgroup.Storage // It is nil if the node is reached over gRPC.
-	shard        int
+	addr             string
+	inProcessStorage sendgroup.Storage // It is nil if the node is reached over gRPC.
+	shard            int
 }
 
 // NewAppender returns the Appender for the storages of a client, in the process that has the network.
 func NewAppender(n *network.Network, c *client.Client) *Appender {
 	return &Appender{
-		storages: c.Carrier(), network: n, shardCount: uint32(max(runtime.GOMAXPROCS(0)/coresPerShard, 1)),
+		storages: c.Carrier(), network: n, linksPerStorage: uint32(max(runtime.GOMAXPROCS(0)/coresPerShard, 1)),
 		largeBatchSlots: semaphore.NewWeighted(packedbatch.Room), links: map[linkKey]*link{},
 	}
 }
@@ -72,7 +72,7 @@ func (a *Appender) SetMaster(addr string) {
 		switch {
 		case key.addr == addr:
 			continue
-		case key.localStorage != nil:
+		case key.inProcessStorage != nil:
 			l.cancel(ErrReplaced)
 		default: // The stream ends after its last answer. While it is open, the client keeps asking for its node's status.
 			l.close(errNotQueued)
@@ -104,7 +104,7 @@ func (a *Appender) linkToMaster(shard int) (*link, error) {
 	}
 	key := linkKey{addr: addr, shard: shard}
 	if addr == a.masterAddr {
-		key.localStorage = storageAt(a.network, addr)
+		key.inProcessStorage = storageAt(a.network, addr)
 	}
 	if l := a.links[key]; l != nil {
 		at, err := l.closeReason()
@@ -113,8 +113,8 @@ func (a *Appender) linkToMaster(shard int) (*link, error) {
 		}
 	}
 	l := openLink(addr, func(ctx context.Context, l *link) error {
-		if key.localStorage != nil {
-			return l.runInProcess(ctx, key.localStorage)
+		if key.inProcessStorage != nil {
+			return l.runInProcess(ctx, key.inProcessStorage)
 		}
 		return l.runOverGRPC(ctx, a.storages)
 	})
@@ -122,13 +122,13 @@ func (a *Appender) linkToMaster(shard int) (*link, error) {
 	return l, nil
 }
 
-// Start begins the first tries of one sender's puts together, and never waits. The Sender learns of the end of each
+// StartFirstTries begins the first tries of one sender's puts together, and never waits. The Sender learns of the end of each
 // try, perhaps before Start returns. It then passes the try to Append, as Put.FirstTry. Start does not keep the slice.
-func (a *Appender) Start(shard uint32, from Sender, tries []*Try) {
+func (a *Appender) StartFirstTries(shard uint32, from Sender, tries []*Try) {
 	for _, t := range tries {
 		t.sender = from
 	}
-	if l, err := a.linkToMaster(int(shard % a.shardCount)); err == nil {
+	if l, err := a.linkToMaster(int(shard % a.linksPerStorage)); err == nil {
 		tries = l.enqueue(tries)
 	}
 	for _, t := range tries {
@@ -150,14 +150,14 @@ func (a *Appender) PrepareFirstTry(ctx context.Context, p *Put, t *Try) bool {
 
 // assignIDsAndSpan gives a put the ids and the span that all its tries share. The span is nil without a recorded trace.
 func (a *Appender) assignIDsAndSpan(ctx context.Context, p *Put) (_ context.Context, span trace.Span) {
-	if p.Retries == RetryEvenIfUnknown {
-		p.Begin()
+	if p.RetryPolicy == RetryEvenIfUnknown {
+		p.EnsurePutID()
 		p.addMissingIDs()
 	}
 	if trace.SpanFromContext(ctx).IsRecording() {
 		ctx, span = a.storages.StartSpan(ctx, p.Messages[0].Topic, len(p.Messages))
 		span.SetAttributes(attribute.String("messaging.system", "rocketmq")) // as in the other spans of a proxy
-		p.addTrace(ctx)
+		p.injectTraceContext(ctx)
 	}
 	return ctx, span
 }

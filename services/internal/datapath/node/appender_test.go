@@ -36,7 +36,7 @@ func startAppender(t *testing.T) (*Appender, *clienttest.Storage) {
 }
 
 func numberedPut(number int) Put {
-	return Put{Messages: []Message{{Topic: "orders", Body: []byte(strconv.Itoa(number))}}, Retries: RetryEvenIfUnknown}
+	return Put{Messages: []Message{{Topic: "orders", Body: []byte(strconv.Itoa(number))}}, RetryPolicy: RetryEvenIfUnknown}
 }
 
 // appendInLine makes concurrent puts in one line, and returns their results. Every second put is a batch.

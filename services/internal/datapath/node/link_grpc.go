@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 )
 
-type groupStream = storagev1.SendService_SendGroupsClient
+type sendGroupsStream = storagev1.SendService_SendGroupsClient
 
 var (
 	errStreamEnded = errdefs.New(errdefs.Unavailable, grpcx.ReasonUnreachable,
@@ -26,7 +26,7 @@ var (
 
 // runOverGRPC carries the groups on a stream, and returns why that has ended.
 func (l *link) runOverGRPC(ctx context.Context, storages client.Carrier) error {
-	stream, maxSize, err := openGroupStream(ctx, storages, l.addr)
+	stream, maxSize, err := openSendGroupsStream(ctx, storages, l.addr)
 	switch class := errdefs.ClassOf(err); {
 	case err == nil:
 		go l.sendGroups(stream, maxSize)
@@ -41,8 +41,8 @@ func (l *link) runOverGRPC(ctx context.Context, storages client.Carrier) error {
 	return err
 }
 
-// openGroupStream returns when the storage has said how large a request may be.
-func openGroupStream(ctx context.Context, storages client.Carrier, addr string) (groupStream, int, error) {
+// openSendGroupsStream returns when the storage has said how large a request may be.
+func openSendGroupsStream(ctx context.Context, storages client.Carrier, addr string) (sendGroupsStream, int, error) {
 	conn, err := storages.Connection(addr)
 	if err != nil {
 		return nil, 0, err
@@ -58,7 +58,7 @@ func openGroupStream(ctx context.Context, storages client.Carrier, addr string) 
 }
 
 // sendGroups writes to the stream until the link is closed. The reader of the stream learns of any failure.
-func (l *link) sendGroups(stream groupStream, maxSize int) {
+func (l *link) sendGroups(stream sendGroupsStream, maxSize int) {
 	_ = l.forEachSendGroup(func(group []*sendgroup.Send, size int) error {
 		frame := sendgroup.NewFrame(group, size)
 		if frame.Size() <= maxSize {
@@ -73,7 +73,7 @@ func (l *link) sendGroups(stream groupStream, maxSize int) {
 	_ = stream.CloseSend()
 }
 
-func (l *link) receiveOutcomes(stream groupStream) error {
+func (l *link) receiveOutcomes(stream sendGroupsStream) error {
 	for outcomes := []sendgroup.Outcome(nil); ; clear(outcomes) {
 		resp, err := stream.Recv()
 		if err != nil {

@@ -23,22 +23,22 @@ type Put struct {
 	// SentAsBatch says that the client has sent a batch, which may have a single message.
 	SentAsBatch bool
 	// Queue is the id of the queue. It comes from a client's route, which may be out of date.
-	Queue   int32
-	Retries RetryPolicy
+	Queue       int32
+	RetryPolicy RetryPolicy
 	// OrderTicket is the ordering ticket that keeps the put behind earlier ones of its sender. It may be nil.
 	OrderTicket *turn.Turn
 	// ShardKey is any number that is the same for the puts of one sender. It spreads senders over the cores.
 	ShardKey uint32
 	// FirstTry is the put's first try if Appender.Start has made it, and else nil. Only one Append takes it over.
 	FirstTry *Try
-	Tries
+	RetryState
 }
 
 // IsBatch reports whether the put is stored as a batch, which has no delayed or transactional messages.
 func (p *Put) IsBatch() bool { return p.SentAsBatch || len(p.Messages) > 1 }
 
-// size estimates the bytes of the put in a group.
-func (p *Put) size() int {
+// estimatedBytes estimates the bytes of the put in a group.
+func (p *Put) estimatedBytes() int {
 	const eachPut, eachMessage = 128, 24
 	size := eachPut + len(p.Messages[0].Topic)
 	for i := range p.Messages {
@@ -48,7 +48,9 @@ func (p *Put) size() int {
 }
 
 // isLarge reports whether the put exceeds the size of a group of sends.
-func (p *Put) isLarge() bool { return len(p.Messages) > sendgroup.MaxMessages || p.size() > groupBytes }
+func (p *Put) isLarge() bool {
+	return len(p.Messages) > sendgroup.MaxMessages || p.estimatedBytes() > groupBytes
+}
 
 // addMissingIDs sees that all copies of a message have the same UNIQ_KEY. The messages of a very large batch get theirs
 // from the storage, as a request has no room for them.
@@ -68,8 +70,8 @@ func (p *Put) addMissingIDs() {
 	}
 }
 
-// addTrace names the span of ctx in the messages, where slaves and consumers find it.
-func (p *Put) addTrace(ctx context.Context) {
+// injectTraceContext names the span of ctx in the messages, where slaves and consumers find it.
+func (p *Put) injectTraceContext(ctx context.Context) {
 	p.Messages = slices.Clone(p.Messages)
 	for i := range min(len(p.Messages), sendgroup.MaxMessages) {
 		if m := &p.Messages[i]; len(m.Properties) <= record.MaxTracedProperties {
@@ -80,26 +82,26 @@ func (p *Put) addTrace(ctx context.Context) {
 	}
 }
 
-// Tries is what all tries of a put have in common, so that a broker group stores it once. The zero value is for a put
+// RetryState is what all tries of a put have in common, so that a broker group stores it once. The zero value is for a put
 // that is not repeated.
-type Tries struct {
+type RetryState struct {
 	putID       uint64 // It is the put id of the first message; the other messages count on from it.
 	firstTryAt  time.Time
 	mayBeStored bool // An earlier try may be stored.
 }
 
-// Begin is called before each try. The first call gives the put its id.
-func (t *Tries) Begin() {
+// EnsurePutID is called before each try. The first call gives the put its id.
+func (t *RetryState) EnsurePutID() {
 	if t.putID == 0 {
 		t.putID, t.firstTryAt = record.NewPutID(), time.Now()
 	}
 }
 
-// Began returns when Begin was first called.
-func (t *Tries) Began() time.Time { return t.firstTryAt }
+// FirstTryAt returns when Begin was first called.
+func (t *RetryState) FirstTryAt() time.Time { return t.firstTryAt }
 
-// End is called with the outcome of a try that another one follows.
-func (t *Tries) End(results []*client.Result, err error) {
+// RecordOutcome is called with the outcome of a try that another one follows.
+func (t *RetryState) RecordOutcome(results []*client.Result, err error) {
 	if errors.Is(err, client.ErrOutcomeUnknown) || err == nil && client.Stored(results[0].GetStatus()) {
 		t.mayBeStored = t.putID != 0
 	}

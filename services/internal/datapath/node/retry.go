@@ -53,7 +53,7 @@ func (r *retrier) run(ctx context.Context, first *Try) ([]*client.Result, error)
 		}
 		defer r.largeBatchSlots.Release(packedbatch.Weight(count))
 	}
-	r.masterSearch = r.storages.Search(ctx, r.put.Retries != NoRetry)
+	r.masterSearch = r.storages.Search(ctx, r.put.RetryPolicy != NoRetry)
 	defer r.masterSearch.End(ctx)
 	results, err := r.tryUntilDone(ctx, first)
 	if err != nil && r.mayBeStored {
@@ -104,7 +104,7 @@ func (r *retrier) prepareRetry(ctx context.Context, t *Try) error {
 	r.lastErr = failure.Err
 	if t.answerLost || failure.MayBeStored {
 		r.mayBeStored, r.put.mayBeStored = true, r.put.putID != 0
-		failure.Passes = r.put.Retries == RetryEvenIfUnknown
+		failure.Passes = r.put.RetryPolicy == RetryEvenIfUnknown
 	}
 	switch {
 	case !failure.Passes:
@@ -137,7 +137,7 @@ func (r *retrier) try(ctx context.Context) (*Try, error) {
 
 // awaitEarlierPuts returns the link on which the put can follow the earlier puts of its sender.
 func (r *retrier) awaitEarlierPuts(ctx context.Context) (*link, error) {
-	shard := int(r.put.ShardKey % r.shardCount)
+	shard := int(r.put.ShardKey % r.linksPerStorage)
 	if r.put.isLarge() {
 		shard = largePutShard
 	}

@@ -60,7 +60,7 @@ func (t *Try) Confirmed() bool { return t.err == nil && t.results[0].GetStatus()
 func (t *Try) Unclaimed() bool { return t != nil && !t.claimedByAppend }
 
 func (t *Try) prepare(ctx context.Context, p *Put) {
-	t.ctx, t.orderTicket, t.size = ctx, p.OrderTicket, p.size()
+	t.ctx, t.orderTicket, t.size = ctx, p.OrderTicket, p.estimatedBytes()
 	t.send = sendgroup.Send{Messages: p.Messages, IsBatch: p.IsBatch(), Queue: p.Queue, PutID: p.putID}
 	t.send.Deadline, _ = ctx.Deadline()
 	if p.mayBeStored {

@@ -282,14 +282,14 @@ const oneWayTries = 3
 // goes to another broker group where the topic allows that; else it waits for b's next master.
 func (b *Broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, batch route.Batch, refusal error) error {
 	results, err := []*client.Result(nil), refusal
-	batch.Begin()
+	batch.EnsurePutID()
 	for try := 1; ; try++ {
 		spared := !batch.Half && t.CanSendElsewhere(b.Broker)
 		if batch.FirstTry.Unclaimed() || refusal == nil && (!spared || !b.Down()) {
 			if results, err = b.StoreBatch(ctx, queueID, batch, false); route.IsFinalOutcome(results, err) {
 				break
 			}
-			batch.End(results, err)
+			batch.RecordOutcome(results, err)
 			batch.OrderTicket.Repeat()
 		}
 		if spared {
@@ -386,7 +386,7 @@ func (s *Server) createTopic(ctx context.Context, b *Broker, t route.Topic, topi
 func (b *Broker) StoreBatch(
 	ctx context.Context, queueID int32, batch route.Batch, elsewhere bool,
 ) ([]*client.Result, error) {
-	began := batch.Began()
+	began := batch.FirstTryAt()
 	if !batch.FirstTry.Unclaimed() { // A send that the reader has started is counted already.
 		began = time.Now()
 		b.inFlight.count.Add(1)

@@ -103,7 +103,7 @@ func (c *conn) switchStagingBroker(b *Broker) {
 func (c *conn) startStagedSends() {
 	g := &c.stagedSends
 	if len(g.putAttempts) > 0 {
-		g.broker.DataPath.Start(c.id, c, g.putAttempts)
+		g.broker.DataPath.StartFirstTries(c.id, c, g.putAttempts)
 		g.putAttempts = slices.Delete(g.putAttempts, 0, len(g.putAttempts))
 	}
 	if g.hasQueuedRefusals {

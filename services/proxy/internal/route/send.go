@@ -43,13 +43,13 @@ type Batch struct {
 	// message is, but only to the same broker group, where both copies are one transaction.
 	Timed, Half bool
 	// Tries lets the storage recognise a duplicate if the caller puts the batch more than once.
-	node.Tries
+	node.RetryState
 }
 
 func (batch *Batch) toPut(retries node.RetryPolicy, queue int32) node.Put {
 	return node.Put{
-		Messages: batch.Messages, SentAsBatch: batch.SentAsBatch, Queue: queue, Retries: retries,
-		OrderTicket: batch.OrderTicket, ShardKey: batch.ShardKey, FirstTry: batch.FirstTry, Tries: batch.Tries,
+		Messages: batch.Messages, SentAsBatch: batch.SentAsBatch, Queue: queue, RetryPolicy: retries,
+		OrderTicket: batch.OrderTicket, ShardKey: batch.ShardKey, FirstTry: batch.FirstTry, RetryState: batch.RetryState,
 	}
 }
 
@@ -128,7 +128,7 @@ func (c *Cluster) sendToAnyGroup(
 ) (*Broker, []*client.Result, error) {
 	pause := backoff.Backoff{Min: 20 * time.Millisecond, Max: 200 * time.Millisecond}
 	hopeless := !slices.ContainsFunc(t.QueueDatas, func(s QueueData) bool { return s.sendQueues > 0 && !s.InLongOutage() })
-	batch.Begin()
+	batch.EnsurePutID()
 	for left := t.QueueDatas; ; {
 		groups := healthiest(left)
 		b, queue := batch.chooseQueue(groups, round)
@@ -136,7 +136,7 @@ func (c *Cluster) sendToAnyGroup(
 		if !again {
 			return b, results, err
 		}
-		batch.End(results, err)
+		batch.RecordOutcome(results, err)
 		left = slices.DeleteFunc(slices.Clone(left), func(s QueueData) bool { return s.Broker == b || !s.Up() })
 		if countSendQueues(left) > 0 {
 			c.reroutedSends.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", b.Name)))
@@ -195,7 +195,7 @@ func (b *Broker) tryPut(
 	results, err = b.put(part, node.NoRetry, queue, batch)
 	stored := errors.Is(err, client.ErrOutcomeUnknown)
 	if stored && !batch.Timed && part.Err() == nil { // Only this group can tell whether it has the batch.
-		batch.End(results, err)
+		batch.RecordOutcome(results, err)
 		repeated, failure := b.put(part, node.NoRetry, queue, batch)
 		if failure == nil && client.Stored(repeated[0].GetStatus()) {
 			results, err = repeated, nil

@@ -66,7 +66,7 @@ const lastTryTimeout = 250 * time.Millisecond
 // PreparePut fills in the first try of a put, and returns false if the batch is too large for that. The caller then
 // starts the try by DataPath.Start, and calls Put when it has ended.
 func (b *Broker) PreparePut(ctx context.Context, queue int32, batch *Batch, first *node.Try) bool {
-	batch.Begin()
+	batch.EnsurePutID()
 	if put := batch.toPut(batch.retryPolicy(), queue); b.DataPath.PrepareFirstTry(ctx, &put, first) {
 		batch.FirstTry = first
 	}

@@ -71,7 +71,7 @@ func (c *Coordinator) ActingMasterStatus() *configsyncv1.StandIn {
 		wait = actAfterWithElections
 	}
 	epoch := role.LogHistory.Last().Epoch
-	if role.Master || role.Site.GetFenced() || epoch == 0 || !c.savedOffsetsFitLog(role) ||
+	if role.IsWritableMaster || role.Site.GetFenced() || epoch == 0 || !c.savedOffsetsFitLog(role) ||
 		min(time.Since(*since), time.Since(c.opts.MasterLastSeen())) < wait {
 		return nil
 	}
@@ -158,7 +158,7 @@ func (am *actingMaster) takeOver(ctx context.Context) error {
 		return errStartingOrStopping
 	}
 	if applied := am.appliedLiteExpiries(); applied > 0 {
-		records, err := am.opts.Storage.List(ctx, liteexpiry.Topic, 0)
+		records, err := am.opts.Storage.ListBounds(ctx, liteexpiry.Topic, 0)
 		if err != nil {
 			return err
 		}
@@ -177,7 +177,7 @@ func (am *actingMaster) takeOver(ctx context.Context) error {
 // capOffsetsToSharedLog makes the session use cappedOffsetTables. Ends that are not final are too low, which only repeats messages.
 func (am *actingMaster) capOffsetsToSharedLog(ctx context.Context, saved *table.Table) error {
 	shared := am.epochHistory.SharedPrefixEnd(saved.Version().State, am.opts.EpochHistories())
-	ends, _, err := am.opts.Storage.EndsBelow(ctx, shared)
+	ends, _, err := am.opts.Storage.EndsAtLogOffset(ctx, shared)
 	if err != nil {
 		return err
 	}
@@ -210,7 +210,7 @@ func (am *actingMaster) lacksLogUpTo(end int64) bool {
 
 // commit always saves the offsets, and leaves the version of their table as it is.
 func (am *actingMaster) commit(ctx context.Context, cs []table.Commit, _ bool) error {
-	return am.opts.Tables.CommitAhead(ctx, am.epoch, am.liteExpiriesAtStart, cs)
+	return am.opts.Tables.CommitAsActingMaster(ctx, am.epoch, am.liteExpiriesAtStart, cs)
 }
 
 // stampSnapshot keeps the version, so that a later snapshot of the master counts for more than any of this slave.

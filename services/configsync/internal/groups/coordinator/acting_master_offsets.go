@@ -54,9 +54,9 @@ func (t *cappedOffsetTables) AllOffsets(from string) iter.Seq2[string, *entry.Of
 }
 
 // CommitAsActingMaster implements Tables.
-func (t *cappedOffsetTables) CommitAhead(ctx context.Context, _, expiries int64, cs []table.Commit) error {
+func (t *cappedOffsetTables) CommitAsActingMaster(ctx context.Context, _, expiries int64, cs []table.Commit) error {
 	if starts := t.firstCommitsToSave(cs); len(starts) > 0 {
-		if err := t.Tables.CommitAhead(ctx, t.savedEpoch, expiries, starts); err != nil {
+		if err := t.Tables.CommitAsActingMaster(ctx, t.savedEpoch, expiries, starts); err != nil {
 			return err
 		}
 	}
@@ -64,9 +64,9 @@ func (t *cappedOffsetTables) CommitAhead(ctx context.Context, _, expiries int64,
 	defer t.commitMu.Unlock()
 	edit := t.offsets.Load().Edit(t.savedEpoch, 0)
 	for _, c := range cs {
-		edit.Commit(c)
+		edit.CommitOffset(c)
 	}
-	next, _ := edit.Done()
+	next, _ := edit.Finish()
 	t.offsets.Store(next)
 	return nil
 }

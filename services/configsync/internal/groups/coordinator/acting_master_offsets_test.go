@@ -12,7 +12,7 @@ import (
 func (r *rig) takeOnlyOffsets(start int64) {
 	r.stop()
 	r.followed = epochs.History{r.lineage[0], {Epoch: 2, Start: start, ID: 102}}
-	_, err := r.tables.Adopt(r.t.Context(), entry.ConsumerOffsets, 2, table.OffsetSource{}, nil)
+	_, err := r.tables.AdoptOffsets(r.t.Context(), entry.ConsumerOffsets, 2, table.OffsetSource{}, nil)
 	r.must(err)
 }
 
@@ -36,7 +36,7 @@ func TestAStandInServesWithTheOffsetsOfAnotherEpoch(t *testing.T) {
 			simulate(t, func(r *rig) {
 				r.put("T", 0, 10)
 				r.commit(6)
-				r.must(r.tables.Flush(t.Context()))
+				r.must(r.tables.FlushCommits(t.Context()))
 				snapshot := r.snapshot()
 				c.take(r, c.start)
 				r.loseMaster(snapshot)

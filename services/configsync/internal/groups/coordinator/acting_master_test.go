@@ -140,7 +140,7 @@ func TestAMessageIsNotFinishedWithoutItsCopy(t *testing.T) {
 		"a slave without it":    {func(r *rig, s []byte) { r.restart(s, copyEnd-1) }, []int64{0}},
 		"a stand-in with it":    {(*rig).loseMaster, nil},
 		"a stand-in without it": {func(r *rig, s []byte) {
-			r.setLog(func(l *storageclient.Log) { l.ReadableOffset = copyEnd - 1 })
+			r.setLog(func(l *storageclient.LogState) { l.ReadableOffset = copyEnd - 1 })
 			r.loseMaster(s)
 		}, []int64{0}},
 	} {

@@ -20,7 +20,7 @@ func (r *rig) archive(first, local int64, known bool) {
 
 func (r *rig) removed() int64 {
 	at, _ := r.tables.Offset("T", "G", 0)
-	bounds, _ := r.List(r.t.Context(), "T", 0)
+	bounds, _ := r.ListBounds(r.t.Context(), "T", 0)
 	_, removed := r.c.LagAndLoss("G", "T", at, bounds["T"][0])
 	return removed
 }

@@ -179,11 +179,11 @@ func (s *timedStorage) store(n int) {
 	s.put("T", 0, n)
 }
 
-func (s *timedStorage) SearchLocal(ctx context.Context, topic string, id int32, storeTime int64) (int64, error) {
-	return s.Search(ctx, topic, id, storeTime)
+func (s *timedStorage) LocalOffsetAtTime(ctx context.Context, topic string, id int32, storeTime int64) (int64, error) {
+	return s.OffsetAtTime(ctx, topic, id, storeTime)
 }
 
-func (s *timedStorage) Search(_ context.Context, _ string, _ int32, storeTime int64) (offset int64, _ error) {
+func (s *timedStorage) OffsetAtTime(_ context.Context, _ string, _ int32, storeTime int64) (offset int64, _ error) {
 	for offset < int64(len(s.times)) && s.times[offset] < storeTime {
 		offset++
 	}

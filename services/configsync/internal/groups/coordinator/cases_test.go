@@ -285,7 +285,7 @@ func TestAnIdleGroupIsForgotten(t *testing.T) {
 		r.put("%RETRY%G+T", 0, 1)
 		r.ack(r.expect(&request{ClientId: "a"}, 0, 0)...)
 		pass(time.Second)
-		r.must(r.tables.Flush(r.t.Context()))
+		r.must(r.tables.FlushCommits(r.t.Context()))
 		pass(11 * time.Minute)
 		s := r.c.session.Load()
 		r.check(len(s.groups)+len(s.subsByTopic) == 0 && s.usage.subscriptions.Load() == 0,

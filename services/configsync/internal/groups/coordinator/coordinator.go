@@ -46,11 +46,11 @@ type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
 	Offsets(topic, group string) []entry.QueueOffset
 	AllOffsets(from string) iter.Seq2[string, *entry.Offsets]
-	CommitOffsets(ctx context.Context, cs []table.Commit, wait bool) (registry.CommitResult, error)
-	CommitAhead(ctx context.Context, epoch, expiries int64, cs []table.Commit) error
+	CommitOffsets(ctx context.Context, cs []table.Commit, wait bool) (registry.CommitCounts, error)
+	CommitAsActingMaster(ctx context.Context, epoch, expiries int64, cs []table.Commit) error
 	ResetOffsets(ctx context.Context, rs []table.Reset) (uint32, error)
 	CheckComplete(k entry.Kind) error
-	PutTopic(ctx context.Context, t *entry.TopicConfig, c registry.Condition) (table.Entry, error)
+	PutTopic(ctx context.Context, t *entry.TopicConfig, c registry.Precondition) (table.Entry, error)
 }
 
 // Deletions knows the deleted topics and groups, see package deletion.
@@ -59,18 +59,18 @@ type Deletions interface {
 	EndsAtDeletion(topic string) []entry.QueueOffset
 	// IsGroupDeleted reports whether a group was deleted, and neither created nor used since.
 	IsGroupDeleted(group string) bool
-	// UndeleteGroup records that a group is used.
-	UndeleteGroup(ctx context.Context, group string) error
+	// ClearGroupMarker records that a group is used.
+	ClearGroupMarker(ctx context.Context, group string) error
 }
 
 // Storage is the node's storage, see storageclient.Queues.
 type Storage interface {
-	List(ctx context.Context, topic string, below int64) (storageclient.Ends, error)
-	EndsBelow(ctx context.Context, offset int64) (ends storageclient.Ends, final bool, err error)
-	Watch(ctx context.Context, epoch int64, changed func(ends storageclient.Ends, more bool)) error
-	Log(ctx context.Context) (storageclient.Log, error)
-	Search(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
-	SearchLocal(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
+	ListBounds(ctx context.Context, topic string, below int64) (storageclient.BoundsByTopic, error)
+	EndsAtLogOffset(ctx context.Context, offset int64) (ends storageclient.BoundsByTopic, final bool, err error)
+	WatchBounds(ctx context.Context, epoch int64, changed func(ends storageclient.BoundsByTopic, more bool)) error
+	LogState(ctx context.Context) (storageclient.LogState, error)
+	OffsetAtTime(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
+	LocalOffsetAtTime(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
 	Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error)
 	Put(ctx context.Context, m *storagev1.Message, acks int32) error
 }

@@ -33,7 +33,7 @@ func (c *Coordinator) ListDeadLetterQueues(
 	if err != nil {
 		return nil, err
 	}
-	queues, err := s.deadLetterQueues(ctx, req.GetGroup(), storageclient.NewTopicEnds(s.opts.Storage))
+	queues, err := s.deadLetterQueues(ctx, req.GetGroup(), storageclient.NewBoundsCache(s.opts.Storage))
 	queues = slices.DeleteFunc(queues, func(q *configsyncv1.DeadLetterQueue) bool {
 		return !who.May(authz.See, rights.Group(q.GetGroup()))
 	})
@@ -42,7 +42,7 @@ func (c *Coordinator) ListDeadLetterQueues(
 
 // DeadLetterQueues is ListDeadLetterQueues for all groups, for a caller that has the ends of the queues.
 func (c *Coordinator) DeadLetterQueues(
-	ctx context.Context, ends *storageclient.TopicEnds,
+	ctx context.Context, ends *storageclient.BoundsCache,
 ) ([]*configsyncv1.DeadLetterQueue, error) {
 	ld, err := c.requireLeader()
 	if err != nil {
@@ -52,11 +52,11 @@ func (c *Coordinator) DeadLetterQueues(
 }
 
 func (s *session) deadLetterQueues(
-	ctx context.Context, only string, ends *storageclient.TopicEnds,
+	ctx context.Context, only string, ends *storageclient.BoundsCache,
 ) (all []*configsyncv1.DeadLetterQueue, _ error) {
 	for _, group := range s.groupsWithDeadLetters(only) {
 		topic, _ := deadLetterTopic(group)
-		bounds, err := ends.Of(ctx, topic)
+		bounds, err := ends.ForTopic(ctx, topic)
 		if err != nil {
 			return nil, storageError(err)
 		}

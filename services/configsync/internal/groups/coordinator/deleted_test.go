@@ -16,18 +16,18 @@ import (
 
 func (r *rig) marks() *deletion.Deleter {
 	waits := func(_ context.Context, group string) (bool, error) { return group == "waiting", nil }
-	return &deletion.Deleter{Tables: r.tables, Role: r, ListQueues: r.List, HasWaitingRetries: waits, ApplyReset: r.c.ApplyReset}
+	return &deletion.Deleter{Tables: r.tables, Role: r, ListQueues: r.ListBounds, HasWaitingRetries: waits, NotifyGroupOfReset: r.c.ApplyReset}
 }
 
 // clean runs a new cleaner for a while.
 func (r *rig) clean(d time.Duration) {
 	ctx, cancel := context.WithTimeout(r.t.Context(), d)
 	defer cancel()
-	r.must((&deletion.Cleaner{Deleter: r.marks(), Consumers: r.c, Log: slog.New(slog.DiscardHandler)}).Run(ctx))
+	r.must((&deletion.Cleaner{Deleter: r.marks(), Coordinator: r.c, Log: slog.New(slog.DiscardHandler)}).Run(ctx))
 }
 
 func (r *rig) deleteTopic(name string) {
-	r.must(r.marks().DeleteTopic(r.t.Context(), name, registry.Condition{}))
+	r.must(r.marks().DeleteTopic(r.t.Context(), name, registry.Precondition{}))
 }
 
 func (r *rig) commitOffset(topic, group string, offset int64) {
@@ -39,9 +39,9 @@ func (r *rig) commitOffset(topic, group string, offset int64) {
 func (r *rig) expectOffsets(want ...string) {
 	r.t.Helper()
 	var got []string
-	r.must(r.tables.Flush(r.ctx()))
+	r.must(r.tables.FlushCommits(r.ctx()))
 	for e := range r.tables.Snapshot(entry.ConsumerOffsets).Ascend("") {
-		if e.Value.(*entry.Offsets).Any() {
+		if e.Value.(*entry.Offsets).HasAnyOffset() {
 			got = append(got, e.Key)
 		}
 	}
@@ -60,7 +60,7 @@ const topicMark, goneMark = "@CID_RMQ_SYS_TANDEM_DELETED", "@CID_RMQ_SYS_TANDEM_
 
 func TestADeletedTopicLeavesNoOffsetAndNoState(t *testing.T) {
 	simulate(t, func(r *rig) {
-		_, err := r.tables.PutTopic(r.t.Context(), entry.NewTopic("%RETRY%G_T"), registry.Condition{})
+		_, err := r.tables.PutTopic(r.t.Context(), entry.NewTopic("%RETRY%G_T"), registry.Precondition{})
 		r.must(err)
 		r.put("T", 0, 6)
 		r.put("%RETRY%G_T", 0, 2)
@@ -127,7 +127,7 @@ func TestAnEarlierDeletionRemovesNoOffsetsWhenTheTableLacksTheTopic(t *testing.T
 		r.clean(time.Minute)
 		r.commitOffset("T", "stopped", 2)
 		r.put("T", 0, 1)
-		r.must(r.tables.DeleteTopic(r.t.Context(), "T", registry.Condition{})) // as an import does
+		r.must(r.tables.DeleteTopic(r.t.Context(), "T", registry.Precondition{})) // as an import does
 		r.clean(time.Minute)
 		r.expectOffsets("T"+topicMark, "T@stopped")
 	})
@@ -135,7 +135,7 @@ func TestAnEarlierDeletionRemovesNoOffsetsWhenTheTableLacksTheTopic(t *testing.T
 
 func TestARetryTopicThatAnotherGroupReadsIsNotDeleted(t *testing.T) {
 	simulate(t, func(r *rig) {
-		_, err := r.tables.PutTopic(r.t.Context(), entry.NewTopic("%RETRY%G_T"), registry.Condition{})
+		_, err := r.tables.PutTopic(r.t.Context(), entry.NewTopic("%RETRY%G_T"), registry.Precondition{})
 		r.must(err)
 		r.commitOffset("T", "G", 0)
 		r.commitOffset("%RETRY%G_T", "G_T", 0)
@@ -152,7 +152,7 @@ func TestADeletedGroupKeepsOnlyItsOffsets(t *testing.T) {
 		r.put("T", 0, 2)
 		r.settle(later, time.Hour, r.expect(&request{}, 0, 1)...)
 		marks := r.marks()
-		r.must(marks.DeleteGroup(r.t.Context(), "G", registry.Condition{}))
+		r.must(marks.DeleteGroup(r.t.Context(), "G", registry.Precondition{}))
 		pass(time.Minute)
 		r.check(r.c.session.Load().usage.subscriptions.Load() == 0, "the subscription stays")
 		r.expectOffsets("T@G", "rmq_sys_TANDEM_DELETED@G")
@@ -164,7 +164,7 @@ func TestADeletedGroupKeepsOnlyItsOffsets(t *testing.T) {
 		r.must(err)
 		r.c.OnOffsetsRemoved(resets)
 		r.setGroup(func(*entry.GroupConfig) {})
-		r.must(marks.DeleteGroup(r.t.Context(), "G", registry.Condition{}))
+		r.must(marks.DeleteGroup(r.t.Context(), "G", registry.Precondition{}))
 		pass(saveInterval)
 		r.expectOffsets()
 		r.expectNoState()
@@ -177,7 +177,7 @@ func TestADroppedBacklogDoesNotComeBack(t *testing.T) {
 		r.expect(&request{MaxMessages: 1}, 0)
 		r.put("T", 1, 2)
 		r.commitOffset("T", "deleted", 1)
-		r.must(r.marks().DeleteGroup(r.t.Context(), "deleted", registry.Condition{}))
+		r.must(r.marks().DeleteGroup(r.t.Context(), "deleted", registry.Precondition{}))
 		r.deleteTopic("T")
 		r.setTopic(func(*entry.TopicConfig) {}) // A producer is faster.
 		r.put("T", 0, 1)
@@ -204,16 +204,16 @@ func TestOnlyTheDrainedRetryTopicsOfDeletedGroupsGo(t *testing.T) {
 			{"%RETRY%dropped", "dropped", 1, false},
 		}
 		for _, c := range cases {
-			_, err := r.tables.PutTopic(r.t.Context(), entry.NewTopic(c.topic), registry.Condition{})
+			_, err := r.tables.PutTopic(r.t.Context(), entry.NewTopic(c.topic), registry.Precondition{})
 			r.must(err)
 			r.put(c.topic, 0, 2)
 			r.commitOffset(c.topic, c.group, c.offset)
 		}
 		for _, group := range []string{"a", "behind", "waiting", "dropped"} {
-			r.must(r.marks().DeleteGroup(r.t.Context(), group, registry.Condition{}))
+			r.must(r.marks().DeleteGroup(r.t.Context(), group, registry.Precondition{}))
 		}
-		r.must(r.marks().DropRetries(r.t.Context(), "dropped"))
-		r.must(r.marks().DropRetries(r.t.Context(), "a_b")) // It is not deleted.
+		r.must(r.marks().DeleteRetryTopics(r.t.Context(), "dropped"))
+		r.must(r.marks().DeleteRetryTopics(r.t.Context(), "a_b")) // It is not deleted.
 		r.clean(time.Minute)
 		for _, c := range cases {
 			stays := r.tables.Snapshot(entry.Topics).Topic(c.topic) != nil
@@ -223,7 +223,7 @@ func TestOnlyTheDrainedRetryTopicsOfDeletedGroupsGo(t *testing.T) {
 }
 
 // storedName returns the name that a mark has in the place of a group.
-func storedName(m table.InternalOffset) string {
+func storedName(m table.InternalOffsetKey) string {
 	_, name := m.TopicAndGroup()
 	return name
 }

@@ -27,7 +27,7 @@ func (s *session) markInheritedRangesLost(ctx context.Context, from *snapshot.Sn
 	}
 	logEnd := s.epochHistory.Last().Start
 	if from.Epochs.Last() == s.epochHistory.Last() {
-		log, err := s.opts.Storage.Log(ctx)
+		log, err := s.opts.Storage.LogState(ctx)
 		if err != nil {
 			return err
 		}
@@ -43,10 +43,10 @@ func (s *session) queueEndAt(ctx context.Context, q groupQueue, logEnd, wanted i
 	if logEnd <= 0 { // To List, 0 means the complete log.
 		return 0, nil
 	}
-	ends, err := s.opts.Storage.List(ctx, q.topic, logEnd)
+	ends, err := s.opts.Storage.ListBounds(ctx, q.topic, logEnd)
 	final, deadline := !s.owner.isSoleCoordinator(), time.Now().Add(readableWait)
 	for err == nil && !final && ends.Max(q.topic, q.id) < wanted && time.Now().Before(deadline) {
-		if ends, final, err = s.opts.Storage.EndsBelow(ctx, logEnd); !final && !backoff.Sleep(ctx, pollInterval) {
+		if ends, final, err = s.opts.Storage.EndsAtLogOffset(ctx, logEnd); !final && !backoff.Sleep(ctx, pollInterval) {
 			return 0, ctx.Err()
 		}
 	}

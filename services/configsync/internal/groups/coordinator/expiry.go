@@ -137,11 +137,11 @@ type deferredLiteBounds struct {
 // deferredBoundsUpdate has the bounds that lite topics had after a number of expiries.
 type deferredBoundsUpdate struct {
 	expiryCount int64
-	ends        storageclient.Ends
+	ends        storageclient.BoundsByTopic
 }
 
 // deferLiteUpdates takes the lite topics out of a storage's update if an expiry must be applied first.
-func (ld *leader) deferLiteUpdates(ends storageclient.Ends) {
+func (ld *leader) deferLiteUpdates(ends storageclient.BoundsByTopic) {
 	h, count := &ld.deferredLite, ends.Max(liteexpiry.Topic, 0)
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -150,7 +150,7 @@ func (ld *leader) deferLiteUpdates(ends storageclient.Ends) {
 		return
 	}
 	if n := len(h.updates); n == 0 || h.updates[n-1].expiryCount != count {
-		h.updates = append(h.updates, deferredBoundsUpdate{count, storageclient.Ends{}})
+		h.updates = append(h.updates, deferredBoundsUpdate{count, storageclient.BoundsByTopic{}})
 	}
 	for topic, queues := range ends {
 		if _, _, isLite := lite.SplitQueueName(topic); isLite {
@@ -162,7 +162,7 @@ func (ld *leader) deferLiteUpdates(ends storageclient.Ends) {
 }
 
 // deferLiteUpdates has nothing to do, as an acting master hands out no message of a lite topic.
-func (*actingMaster) deferLiteUpdates(storageclient.Ends) {}
+func (*actingMaster) deferLiteUpdates(storageclient.BoundsByTopic) {}
 
 // next takes the oldest update. The caller has passed all earlier updates on.
 func (h *deferredLiteBounds) next() (update deferredBoundsUpdate, ok bool) {
@@ -226,7 +226,7 @@ func (s *session) dropExpiredLite(ctx context.Context, st *snapshot.State, taken
 		return nil
 	}
 	if s.appliedLiteExpiries() == 0 { // followExpiries cannot name the lite topics of records that retention has removed
-		records, err := s.opts.Storage.List(ctx, liteexpiry.Topic, 0)
+		records, err := s.opts.Storage.ListBounds(ctx, liteexpiry.Topic, 0)
 		if err != nil || records[liteexpiry.Topic][0].Min == 0 {
 			return err
 		}
@@ -246,8 +246,8 @@ func (s *session) appliedLiteExpiries() int64 {
 }
 
 // withoutLite returns a copy of ends that keeps no memory for lite topics.
-func withoutLite(ends storageclient.Ends) storageclient.Ends {
-	others := storageclient.Ends{}
+func withoutLite(ends storageclient.BoundsByTopic) storageclient.BoundsByTopic {
+	others := storageclient.BoundsByTopic{}
 	for topic, queues := range ends {
 		if _, _, isLite := lite.SplitQueueName(topic); !isLite {
 			others[topic] = queues

@@ -464,7 +464,7 @@ func TestLagAndLosses(t *testing.T) {
 		r.check(strings.Contains(r.logged.Tail(), "group=G topic=T messages=11"), "%s", r.logged.Tail())
 
 		pass(2 * time.Second)
-		r.must(r.tables.Flush(t.Context()))
+		r.must(r.tables.FlushCommits(t.Context()))
 		pass(11 * time.Minute) // the group is forgotten
 		r.retain(30)
 		want(70, 22)
@@ -484,8 +484,8 @@ func TestANewGroupGetsAllOfATopicThatWasCreatedAgain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(r *rig) {
 				r.put("T", 0, 3)
-				marks := deletion.Deleter{Tables: r.tables, Role: r, ListQueues: r.List}
-				r.must(marks.DeleteTopic(r.t.Context(), "T", registry.Condition{}))
+				marks := deletion.Deleter{Tables: r.tables, Role: r, ListQueues: r.ListBounds}
+				r.must(marks.DeleteTopic(r.t.Context(), "T", registry.Precondition{}))
 				r.setTopic(func(*entry.TopicConfig) {})
 				r.put("T", 0, 2)
 				r.retain(c.firstKept)

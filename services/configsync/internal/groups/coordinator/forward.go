@@ -144,7 +144,7 @@ func (ld *leader) prepareTargetTopic(ctx context.Context, group, topic string) e
 	if err != nil || !strings.HasPrefix(topic, rocketmq.RetryPrefix) || ld.hasOffsets(group, topic) {
 		return err
 	}
-	ends, err := ld.opts.Storage.List(ctx, topic, 0)
+	ends, err := ld.opts.Storage.ListBounds(ctx, topic, 0)
 	if err != nil {
 		return storageError(err)
 	}

@@ -90,7 +90,7 @@ type rig struct {
 
 	mu        sync.Mutex
 	lineage   epochs.History
-	log       storageclient.Log
+	log       storageclient.LogState
 	positions map[place][]int64
 	begins    map[place]int64
 	archived  int64  // so many messages from the beginning of each queue on are only in the archive
@@ -99,7 +99,7 @@ type rig struct {
 
 	putting  sync.Mutex // put is for one goroutine at a time
 	watching sync.Mutex
-	watcher  func(storageclient.Ends, bool)
+	watcher  func(storageclient.BoundsByTopic, bool)
 
 	standbyAway bool
 }
@@ -170,7 +170,7 @@ func (r *rig) start() {
 // restart starts from a snapshot, after new epochs that begin at these offsets of the log.
 func (r *rig) restart(snapshot []byte, starts ...int64) {
 	r.stop()
-	r.must(r.tables.Flush(r.t.Context())) // no commit stays gathered over a restart
+	r.must(r.tables.FlushCommits(r.t.Context())) // no commit stays gathered over a restart
 	r.must(durable.WriteFile(r.fs, "/inflight", snapshot))
 	for _, start := range starts {
 		r.newEpoch(start)
@@ -194,8 +194,8 @@ func (r *rig) newEpoch(start int64) {
 	for at, all := range r.positions {
 		r.positions[at] = all[:ends.Max(at.topic, at.id)]
 	}
-	r.must(r.tables.Flush(r.t.Context()))
-	_, err := r.tables.Adopt(r.t.Context(), entry.ConsumerOffsets, epoch, table.OffsetSource{Limit: ends.Max}, nil)
+	r.must(r.tables.FlushCommits(r.t.Context()))
+	_, err := r.tables.AdoptOffsets(r.t.Context(), entry.ConsumerOffsets, epoch, table.OffsetSource{Limit: ends.Max}, nil)
 	r.must(cmp.Or(err, r.tables.BeginEpoch(r.t.Context(), epoch)))
 }
 
@@ -219,9 +219,9 @@ func (r *rig) ctx() context.Context {
 }
 
 func (r *rig) role() storageclient.Role {
-	log, _ := r.Log(r.t.Context())
+	log, _ := r.LogState(r.t.Context())
 	role := storageclient.Role{
-		Master: !r.slave, Epoch: r.lineage.Last().Epoch, History: r.lineage, LogHistory: r.lineage, ReadableOffset: log.ReadableOffset,
+		IsWritableMaster: !r.slave, Epoch: r.lineage.Last().Epoch, MasterHistory: r.lineage, LogHistory: r.lineage, ReadableOffset: log.ReadableOffset,
 		Succession: r.succession, OtherSiteOffline: r.standbyAway, FirstOffset: log.FirstOffset,
 		UpstreamAddr: r.upstream, Site: r.site,
 	}
@@ -232,7 +232,7 @@ func (r *rig) role() storageclient.Role {
 	return role
 }
 
-func (r *rig) setLog(change func(*storageclient.Log)) {
+func (r *rig) setLog(change func(*storageclient.LogState)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	change(&r.log)
@@ -253,16 +253,16 @@ func (r *rig) Enter() error {
 }
 func (*rig) Leave() {}
 
-func (r *rig) Log(context.Context) (storageclient.Log, error) {
+func (r *rig) LogState(context.Context) (storageclient.LogState, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.log, nil
 }
 
-func (r *rig) ends(below int64) storageclient.Ends {
+func (r *rig) ends(below int64) storageclient.BoundsByTopic {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	ends := storageclient.Ends{}
+	ends := storageclient.BoundsByTopic{}
 	for at, all := range r.positions {
 		if ends[at.topic] == nil {
 			ends[at.topic] = map[int32]storageclient.Bounds{}
@@ -284,27 +284,27 @@ func (r *rig) bounds(at place, end int64) storageclient.Bounds {
 	return storageclient.Bounds{Min: r.begins[at], Max: end, ArchivedCount: r.archived - beyond, ArchivedAfterMax: beyond}
 }
 
-func (r *rig) List(_ context.Context, _ string, below int64) (storageclient.Ends, error) {
+func (r *rig) ListBounds(_ context.Context, _ string, below int64) (storageclient.BoundsByTopic, error) {
 	return r.ends(cmp.Or(below, math.MaxInt64)), nil
 }
 
-func (r *rig) EndsBelow(_ context.Context, offset int64) (storageclient.Ends, bool, error) {
+func (r *rig) EndsAtLogOffset(_ context.Context, offset int64) (storageclient.BoundsByTopic, bool, error) {
 	if r.slow > 0 {
 		<-time.After(r.slow)
 	}
 	return r.ends(offset), true, nil
 }
 
-// Search takes the messages before firstRecent to be older than the test.
-func (r *rig) Search(_ context.Context, topic string, id int32, storeTime int64) (int64, error) {
+// OffsetAtTime takes the messages before firstRecent to be older than the test.
+func (r *rig) OffsetAtTime(_ context.Context, topic string, id int32, storeTime int64) (int64, error) {
 	if storeTime <= 0 {
 		return 0, nil
 	}
 	return cmp.Or(r.firstRecent, r.ends(math.MaxInt64).Max(topic, id)), nil
 }
 
-func (r *rig) SearchLocal(ctx context.Context, topic string, id int32, storeTime int64) (int64, error) {
-	offset, err := r.Search(ctx, topic, id, storeTime)
+func (r *rig) LocalOffsetAtTime(ctx context.Context, topic string, id int32, storeTime int64) (int64, error) {
+	offset, err := r.OffsetAtTime(ctx, topic, id, storeTime)
 	if r.archived > 0 {
 		offset = max(offset, r.ends(math.MaxInt64)[topic][id].LocalMin())
 	}
@@ -350,7 +350,7 @@ func (r *rig) Put(_ context.Context, m *storagev1.Message, _ int32) error {
 	return nil
 }
 
-func (r *rig) Watch(ctx context.Context, _ int64, changed func(storageclient.Ends, bool)) error {
+func (r *rig) WatchBounds(ctx context.Context, _ int64, changed func(storageclient.BoundsByTopic, bool)) error {
 	r.watching.Lock()
 	r.watcher = changed
 	changed(r.ends(math.MaxInt64), false)
@@ -373,7 +373,7 @@ func (r *rig) put(topic string, id int32, n int) {
 	r.watching.Lock()
 	defer r.watching.Unlock()
 	if r.watcher != nil {
-		r.watcher(storageclient.Ends{topic: {id: r.bounds(at, int64(len(r.positions[at])))}}, false)
+		r.watcher(storageclient.BoundsByTopic{topic: {id: r.bounds(at, int64(len(r.positions[at])))}}, false)
 	}
 }
 
@@ -393,14 +393,14 @@ func (r *rig) reset(to int64) {
 func (r *rig) setTopic(change func(*entry.TopicConfig)) {
 	config := entry.NewTopic("T")
 	change(config)
-	_, err := r.tables.PutTopic(r.t.Context(), config, registry.Condition{})
+	_, err := r.tables.PutTopic(r.t.Context(), config, registry.Precondition{})
 	r.must(err)
 }
 
 func (r *rig) setGroup(change func(*entry.GroupConfig)) {
 	config := entry.NewGroup("G")
 	change(config)
-	_, err := r.tables.PutGroup(r.t.Context(), config, registry.Condition{})
+	_, err := r.tables.PutGroup(r.t.Context(), config, registry.Precondition{})
 	r.must(err)
 }
 

@@ -56,7 +56,7 @@ func (ld *leader) holdOffsetsUnlessReplicated(
 		return false, nil
 	}
 	for deadline := time.Now().Add(wait); ; {
-		log, err := ld.opts.Storage.Log(ctx)
+		log, err := ld.opts.Storage.LogState(ctx)
 		end = min(end, log.WrittenOffset) // A higher end belongs to a lost log.
 		switch {
 		case err != nil:
@@ -94,7 +94,7 @@ func (ld *leader) missingOffsetHolds(group, topic string) (all []table.Reset) {
 			offsets[at.Queue] = max(at.Offset, 0)
 		}
 		for id, offset := range offsets {
-			hold := table.HeldOffset(topic, group).Reset(id, offset)
+			hold := table.HeldOffset(topic, group).NewReset(id, offset)
 			existing, ok := saved.InternalOffsets(table.HeldOffset(topic, group)).Get(id)
 			if (!ok || existing.Offset == entry.NoOffset) && hold.Validate() == nil {
 				all = append(all, hold)
@@ -111,7 +111,7 @@ func (ld *leader) releaseOffsetHolds(ctx context.Context, found bool) error {
 		if ld.offsetHolds.awaitedLogEnd == 0 && !found {
 			return nil
 		}
-		log, err := ld.opts.Storage.Log(ctx)
+		log, err := ld.opts.Storage.LogState(ctx)
 		if err != nil {
 			return err
 		}
@@ -141,7 +141,7 @@ func (c *Coordinator) OffsetsForRestore(ctx context.Context) *table.Table {
 	if until == 0 {
 		return offsets
 	}
-	if log, err := ld.opts.Storage.Log(ctx); err != nil || log.DispatchedOffset < until {
+	if log, err := ld.opts.Storage.LogState(ctx); err != nil || log.DispatchedOffset < until {
 		return offsets
 	}
 	return offsets.WithoutHeldOffsets()

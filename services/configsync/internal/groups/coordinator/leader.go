@@ -76,7 +76,7 @@ func (ld *leader) oldLeaderOverlap(failoverTimeout time.Duration, silent []strin
 // takeOver starts from the snapshots of all nodes.
 func (ld *leader) takeOver(ctx context.Context) error {
 	role := ld.opts.StorageRole()
-	ld.epochHistory = role.History
+	ld.epochHistory = role.MasterHistory
 	if ld.epochHistory.Last().Epoch != ld.epoch {
 		return errStartingOrStopping
 	}
@@ -171,7 +171,7 @@ func (ld *leader) whileLeading(f func() error) error {
 func (ld *leader) commit(ctx context.Context, cs []table.Commit, wait bool) error {
 	return ld.whileLeading(func() error {
 		result, err := ld.opts.Tables.CommitOffsets(ctx, cs, wait)
-		if err == nil && result.Stale > 0 {
+		if err == nil && result.OlderThanReset > 0 {
 			return errStartingOrStopping.WithMsg("an offset has just been reset")
 		}
 		return err
@@ -268,7 +268,7 @@ func (ld *leader) prepareRetryOrDLQ(
 // for. A caller that can leave this to the storage (mayDefault) gets storageclient.DefaultAcks. Clients up to release 3
 // always name a number, and need the slave.
 func (ld *leader) acksForRetryOrDLQ(ctx context.Context, mayDefault bool) (int32, error) {
-	log, err := ld.opts.Storage.Log(ctx)
+	log, err := ld.opts.Storage.LogState(ctx)
 	if err != nil {
 		return 0, storageError(err)
 	}
@@ -278,7 +278,7 @@ func (ld *leader) acksForRetryOrDLQ(ctx context.Context, mayDefault bool) (int32
 	acks := log.RequiredAcks
 	if len(ld.opts.Peers) > 0 || log.InSyncSlaves > 0 {
 		acks = max(acks, 1)
-	} else if log.Async { // a master by itself, which reports ha.required all the same
+	} else if log.IsAsyncMaster { // a master by itself, which reports ha.required all the same
 		acks = 0
 	}
 	if log.InSyncSlaves < acks {
@@ -294,7 +294,7 @@ func (ld *leader) ensureTopic(ctx context.Context, name string) error {
 	t := entry.NewTopic(name)
 	t.ReadQueues, t.WriteQueues = 1, 1
 	return ld.whileLeading(func() error {
-		_, err := ld.opts.Tables.PutTopic(ctx, t, registry.Condition{MustNotExist: true})
+		_, err := ld.opts.Tables.PutTopic(ctx, t, registry.Precondition{MustNotExist: true})
 		if !errors.Is(err, registry.ErrExists) {
 			return err
 		}

@@ -57,7 +57,7 @@ func (c *Coordinator) lease(
 	}
 	s, err := c.servingSession(ctx)
 	if err == nil {
-		err = cmp.Or(s.checkCallerReplayed(req.GetCaller()), s.opts.Deletions.UndeleteGroup(ctx, req.GetGroup()))
+		err = cmp.Or(s.checkCallerReplayed(req.GetCaller()), s.opts.Deletions.ClearGroupMarker(ctx, req.GetGroup()))
 	}
 	if err == nil {
 		err = s.awaitQueueEnds(ctx)

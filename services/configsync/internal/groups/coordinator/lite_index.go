@@ -105,7 +105,7 @@ type liteBoundsUpdate struct {
 }
 
 // updateLiteBounds takes the lite topics out of what a watch has reported, and serves their members.
-func (s *session) updateLiteBounds(ends storageclient.Ends) {
+func (s *session) updateLiteBounds(ends storageclient.BoundsByTopic) {
 	var byParent map[string][]liteBoundsUpdate
 	var gone []string
 	for topic, queues := range ends {

@@ -60,7 +60,7 @@ func TestANewLiteGroupHasNotMissedWhatAnotherGroupHasRead(t *testing.T) {
 			r.putLite("a", 6)
 			r.c.LagAndLoss("other", topic, entry.QueueOffset{Offset: readByOther}, bounds)
 			r.commitOffset(topic, "other", 6)
-			r.must(r.tables.Flush(r.t.Context()))
+			r.must(r.tables.FlushCommits(r.t.Context()))
 			r.subscribe("m", "a")
 			r.expectLite("m", "a5")
 			_, removed := r.c.LagAndLoss("G", topic, entry.QueueOffset{Offset: entry.NoOffset}, bounds)

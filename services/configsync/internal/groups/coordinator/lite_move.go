@@ -64,7 +64,7 @@ func (ld *leader) saveOffsetMoves(
 // resolveLiteStart returns the offset of a place in a lite topic. It asks the storage, as the watch may not show the
 // message that an application has sent just before it subscribed.
 func (ld *leader) resolveLiteStart(ctx context.Context, topic string, start *configsyncv1.LiteStart) (int64, error) {
-	ends, err := ld.opts.Storage.List(ctx, topic, 0)
+	ends, err := ld.opts.Storage.ListBounds(ctx, topic, 0)
 	b := ends[topic][0]
 	if err != nil || b.Max == 0 {
 		return 0, err
@@ -74,7 +74,7 @@ func (ld *leader) resolveLiteStart(ctx context.Context, topic string, start *con
 	case *configsyncv1.LiteStart_Tail:
 		offset = b.Max - start.GetTail()
 	case *configsyncv1.LiteStart_Timestamp:
-		offset, err = ld.opts.Storage.Search(ctx, topic, 0, start.GetTimestamp())
+		offset, err = ld.opts.Storage.OffsetAtTime(ctx, topic, 0, start.GetTimestamp())
 	}
 	return min(max(offset, b.Min), b.Max), err
 }

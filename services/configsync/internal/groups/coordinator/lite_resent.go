@@ -164,7 +164,7 @@ func (lg *liteGroup) releaseResent(r *configsyncv1.LeasedRun) {
 func (g *group) needsOnlyRetries(x snapshot.Subscription) bool {
 	hadOnlyRetries := len(x.Queues) > 0 && x.Queues[0].Source != receipt.Original
 	return (hadOnlyRetries || g.session.liteParentOf(g.name) == x.Topic) &&
-		!g.session.opts.Tables.Snapshot(entry.ConsumerOffsets).Offsets(x.Topic, g.name).Any()
+		!g.session.opts.Tables.Snapshot(entry.ConsumerOffsets).Offsets(x.Topic, g.name).HasAnyOffset()
 }
 
 // addOriginalQueues adds the queues of the topic itself to a subscription that had only retries.

@@ -41,7 +41,7 @@ func (c *Coordinator) SyncLite(
 ) (*configsyncv1.SyncLiteResponse, error) {
 	s, err := c.servingSession(ctx)
 	if err = cmp.Or(checkSyncLite(req), err); err == nil {
-		err = s.opts.Deletions.UndeleteGroup(ctx, req.GetGroup())
+		err = s.opts.Deletions.ClearGroupMarker(ctx, req.GetGroup())
 	}
 	if err != nil {
 		return nil, err

@@ -240,7 +240,7 @@ func TestAnOperatorsResetReachesAnIdleLiteTopic(t *testing.T) {
 		r.putLite("a", 1)
 		r.ack(r.expectLite("one", "a0")...)
 		pass(2 * time.Second)
-		r.must(r.tables.Flush(r.t.Context()))
+		r.must(r.tables.FlushCommits(r.t.Context()))
 		pass(10 * time.Second)
 		_, err := r.tables.ResetOffsets(r.t.Context(), []table.Reset{{Topic: rocketmq.LiteQueue("T", "a"), Group: "G"}})
 		r.must(err)
@@ -448,7 +448,7 @@ func TestRefusalsOfLiteSubscriptions(t *testing.T) {
 		_, err := r.trySync("two", &liteRequest{Add: []string{"a"}, Replace: true})
 		r.check(errors.Is(err, lite.ErrQuota), "beyond the limit of all groups: %v", err)
 
-		time.AfterFunc(time.Second/2, func() { r.must(r.tables.DeleteGroup(r.t.Context(), "G", registry.Condition{})) })
+		time.AfterFunc(time.Second/2, func() { r.must(r.tables.DeleteGroup(r.t.Context(), "G", registry.Precondition{})) })
 		_, err = r.tryLite("one", &request{Wait: seconds(20)})
 		r.check(errors.Is(err, errNoLiteGroup), "in a deleted group: %v", err)
 	})
@@ -471,7 +471,7 @@ func TestAnIdleLiteTopicIsOnlyANameAndAnExpiredOneIsNothing(t *testing.T) {
 			done += len(got.messages)
 		}
 		pass(2 * time.Second)
-		r.must(r.tables.Flush(r.t.Context()))
+		r.must(r.tables.FlushCommits(r.t.Context()))
 		pass(10 * time.Second)
 		s := r.c.session.Load()
 		var left, peak int

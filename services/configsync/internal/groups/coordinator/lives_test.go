@@ -77,14 +77,14 @@ func (m *mortal) look() storageclient.Bounds {
 	return b
 }
 
-func (m *mortal) List(ctx context.Context, topic string, below int64) (storageclient.Ends, error) {
+func (m *mortal) ListBounds(ctx context.Context, topic string, below int64) (storageclient.BoundsByTopic, error) {
 	if topic != inT("a") {
-		return m.rig.List(ctx, topic, below)
+		return m.rig.ListBounds(ctx, topic, below)
 	}
-	return storageclient.Ends{topic: {0: m.look()}}, nil
+	return storageclient.BoundsByTopic{topic: {0: m.look()}}, nil
 }
 
-func (m *mortal) CheckOffset(_ context.Context, topic string, _ int32, offset int64) error {
+func (m *mortal) CheckNotBeyondEnd(_ context.Context, topic string, _ int32, offset int64) error {
 	if topic == inT("a") && offset > m.look().Max {
 		return storageclient.ErrBeyondEnd
 	}
@@ -161,7 +161,7 @@ func TestAnOffsetThatIsCheckedBeforeAnExpiryHidesNothingOfTheNextLife(t *testing
 				pass(saveInterval)
 				m.afterLook = m.reuse
 				_, err := write(r, s)
-				r.must(cmp.Or(err, r.tables.Flush(r.ctx())))
+				r.must(cmp.Or(err, r.tables.FlushCommits(r.ctx())))
 				m.expectNextLife()
 			})
 		})

@@ -23,7 +23,7 @@ func TestAMessageWhoseDeadLetterIsLostIsDeliveredAgain(t *testing.T) {
 		}, []int64{0, 1}},
 		"a stand-in with it": {(*rig).loseMaster, []int64{0}},
 		"a stand-in without it": {func(r *rig, s []byte) {
-			r.setLog(func(l *storageclient.Log) { l.ReadableOffset = copyEnd - 1 })
+			r.setLog(func(l *storageclient.LogState) { l.ReadableOffset = copyEnd - 1 })
 			r.loseMaster(s)
 		}, []int64{0, 1}},
 	} {

@@ -24,13 +24,13 @@ func (s *session) hasMissedGeneration(from *snapshot.Snapshot) bool {
 // mayAwaitHandover reports whether the other site may have a last snapshot for this node. A master that has restarted
 // before it led in its generation no longer knows whether that began with a planned switch.
 func mayAwaitHandover(role storageclient.Role, own *snapshot.Snapshot) bool {
-	hasNotLed := epochs.GenerationOf(own.Epoch()) == epochs.GenerationOf(role.History.Last().Epoch)-1
+	hasNotLed := epochs.GenerationOf(own.Epoch()) == epochs.GenerationOf(role.MasterHistory.Last().Epoch)-1
 	return role.Site.GetSwitched() || hasNotLed && role.Succession.GetSameNode()
 }
 
 // followsOtherSite reports whether the node is a slave for which no retry waits, as its master is at the other site.
 func followsOtherSite(role storageclient.Role) bool {
-	return !role.Master && (role.Site.GetPassive() || role.Site.GetUndeclared())
+	return !role.IsWritableMaster && (role.Site.GetPassive() || role.Site.GetUndeclared())
 }
 
 // isOfLostSite reports whether a snapshot comes from the other site, and that site has not handed over.

@@ -27,7 +27,7 @@ type sessionOwner interface {
 	lacksLogUpTo(end int64) bool
 
 	// deferLiteUpdates removes from a storage's update the lite topics that must wait for an expiry.
-	deferLiteUpdates(ends storageclient.Ends)
+	deferLiteUpdates(ends storageclient.BoundsByTopic)
 
 	// commit commits offsets. With wait, they are saved when it returns.
 	commit(ctx context.Context, cs []table.Commit, wait bool) error

@@ -32,7 +32,7 @@ type truncations struct {
 	chain               position.TruncationChain // the truncations that have led to it
 	beganWithTruncation bool                     // the session has begun with a truncation
 
-	queueEndsAtLast atomic.Pointer[storageclient.Ends] // the queues at the last truncation; nil: they are not known yet
+	queueEndsAtLast atomic.Pointer[storageclient.BoundsByTopic] // the queues at the last truncation; nil: they are not known yet
 
 	peerReturnedAt atomic.Int64 // when the last silent peer responded, in ms since 1970; 0: none has
 }
@@ -99,7 +99,7 @@ func (s *session) recordSkippedBacklog(ctx context.Context, group, topic string)
 	firsts, starts, err := s.firstAndStartOffsets(ctx, group, topic)
 	var commits []table.Commit
 	for id, start := range starts {
-		skipped := table.SkippedBacklogEnd(topic, group).Commit(id, start)
+		skipped := table.SkippedBacklogEnd(topic, group).NewCommit(id, start)
 		if start > firsts[id] && !s.hasSkippedBacklog(groupQueue{group, topic, id}, firsts[id]) && skipped.Validate() == nil {
 			commits = append(commits, skipped)
 		}
@@ -292,14 +292,14 @@ func (s *session) loadConsumerState(
 }
 
 // queueEndsAt returns the queues of a topic as they were at an offset of the log.
-func (s *session) queueEndsAt(ctx context.Context, topic string, logOffset int64) (storageclient.Ends, error) {
+func (s *session) queueEndsAt(ctx context.Context, topic string, logOffset int64) (storageclient.BoundsByTopic, error) {
 	switch logOffset {
 	case 0: // To List, 0 means the complete log.
-		return storageclient.Ends{}, nil
+		return storageclient.BoundsByTopic{}, nil
 	case s.truncations.last.LogOffset:
 		return s.queueEndsAtTruncation(ctx)
 	}
-	ends, err := s.opts.Storage.List(ctx, topic, logOffset)
+	ends, err := s.opts.Storage.ListBounds(ctx, topic, logOffset)
 	if err != nil {
 		return nil, storageError(err)
 	}
@@ -330,7 +330,7 @@ func (s *session) describeTruncation(
 	if s.truncations.last.Time < since {
 		return t, nil
 	}
-	firstRecent, err := s.opts.Storage.SearchLocal(ctx, q.topic, q.id, since)
+	firstRecent, err := s.opts.Storage.LocalOffsetAtTime(ctx, q.topic, q.id, since)
 	if err != nil && !errors.Is(err, storageclient.ErrNoQueue) {
 		return t, storageError(err)
 	}
@@ -361,11 +361,11 @@ func (s *session) truncationAtTakeover(
 }
 
 // queueEndsAtTruncation returns the queues as of the last truncation. Ends that are too low only repeat messages.
-func (s *session) queueEndsAtTruncation(ctx context.Context) (storageclient.Ends, error) {
+func (s *session) queueEndsAtTruncation(ctx context.Context) (storageclient.BoundsByTopic, error) {
 	if ends := s.truncations.queueEndsAtLast.Load(); ends != nil {
 		return *ends, nil
 	}
-	ends, final, err := s.opts.Storage.EndsBelow(ctx, s.truncations.last.LogOffset)
+	ends, final, err := s.opts.Storage.EndsAtLogOffset(ctx, s.truncations.last.LogOffset)
 	if err != nil {
 		return nil, storageError(err)
 	}

@@ -190,7 +190,7 @@ func TestAnOffsetIsHeldUntilASlaveHasTheCopy(t *testing.T) {
 		r.put("T", 0, 10)
 		r.commit(3)
 		confirm := func(confirmed int64) bool {
-			r.setLog(func(l *storageclient.Log) { l.WrittenOffset, l.ConfirmedOffset = 20, confirmed })
+			r.setLog(func(l *storageclient.LogState) { l.WrittenOffset, l.ConfirmedOffset = 20, confirmed })
 			resp, err := r.c.ConfirmCopy(r.ctx(), &configsyncv1.ConfirmCopyRequest{Group: "G", Topic: "T", CopyEnd: 15})
 			r.must(err)
 			return resp.GetHeld()
@@ -212,11 +212,11 @@ func TestAnOffsetIsHeldUntilASlaveHasTheCopy(t *testing.T) {
 			at, _ := next.Offset("T", "G", 0)
 			r.check(err == nil && at.Offset == want, "it lacks the copy: %v; goes on at %v, %v", lacks, at, err)
 		}
-		r.setLog(func(l *storageclient.Log) { l.ConfirmedOffset = 20 })
+		r.setLog(func(l *storageclient.LogState) { l.ConfirmedOffset = 20 })
 		pass(2 * saveInterval)
 		r.check(r.offset(held) == entry.NoOffset && r.offset("G") == 8, "after the slave's return: %d", r.offset(held))
 
-		r.setLog(func(l *storageclient.Log) { l.ConfirmedOffset = 10 })
+		r.setLog(func(l *storageclient.LogState) { l.ConfirmedOffset = 10 })
 		older := &configsyncv1.FetchSnapshotRequest{BrokerName: "b", Format: 2, Epoch: math.MaxInt64}
 		r.must(r.c.FetchSnapshot(older, idleStream{ctx: r.ctx()}))
 		_, err := r.c.ConfirmCopy(r.ctx(), &configsyncv1.ConfirmCopyRequest{Group: "G", Topic: "T", CopyEnd: 15})

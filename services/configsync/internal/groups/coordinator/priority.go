@@ -61,10 +61,10 @@ func (s *session) prepareRetry(
 // ensureQueues creates a topic with the given number of queues, or adds the missing queues.
 func (ld *leader) ensureQueues(ctx context.Context, name string, queues int32) error {
 	topics := ld.opts.Tables.Snapshot(entry.Topics)
-	next, unchanged := entry.NewTopic(name), registry.Condition{MustNotExist: true}
+	next, unchanged := entry.NewTopic(name), registry.Precondition{MustNotExist: true}
 	next.ReadQueues, next.WriteQueues = queues, queues
 	if have, exists := topics.Get(name); exists {
-		next, unchanged = topics.Topic(name).Clone(), registry.Condition{Etag: new(topics.Etag(have))}
+		next, unchanged = topics.Topic(name).Clone(), registry.Precondition{Etag: new(topics.Etag(have))}
 		if min(next.ReadQueues, next.WriteQueues) >= queues {
 			return nil
 		}

@@ -65,7 +65,7 @@ func (c *Coordinator) GetProgress(
 		if topic != req.GetTopic() || only != "" && name != only {
 			break
 		}
-		if s.opts.Deletions.IsGroupDeleted(name) || !offsets.Any() {
+		if s.opts.Deletions.IsGroupDeleted(name) || !offsets.HasAnyOffset() {
 			continue
 		}
 		resp.More = len(resp.GetGroups()) == maxProgresses

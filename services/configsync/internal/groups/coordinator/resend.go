@@ -48,7 +48,7 @@ func (ld resender) CheckLeading() error {
 }
 
 func (ld resender) PrepareQueue(ctx context.Context, group string, m *storagev1.Message, queues int32) (int64, error) {
-	ends, err := ld.opts.Storage.List(ctx, m.GetTopic(), 0)
+	ends, err := ld.opts.Storage.ListBounds(ctx, m.GetTopic(), 0)
 	if err != nil {
 		return 0, storageError(err)
 	}
@@ -68,7 +68,7 @@ func (ld resender) Consumers(name string) *resend.Consumers {
 		TopicTable: ld.opts.Tables.Snapshot(entry.Topics), OffsetTable: ld.opts.Tables.Snapshot(entry.ConsumerOffsets),
 	}
 	for key, offsets := range ld.opts.Tables.AllOffsets("") {
-		if topic, group, _ := entry.SplitOffsetKey(key); group == name && offsets.Any() {
+		if topic, group, _ := entry.SplitOffsetKey(key); group == name && offsets.HasAnyOffset() {
 			r.HasOffsetsIn[topic] = true
 			if !strings.HasPrefix(topic, "%") && !rocketmq.IsInternalTopic(topic) {
 				r.Topics = append(r.Topics, topic)

@@ -60,7 +60,7 @@ func (ld *leader) recordResets(ctx context.Context, group, topic string) {
 		if len(unrecorded) == 0 {
 			return nil
 		}
-		ends, err := ld.opts.Storage.List(ctx, topic, 0)
+		ends, err := ld.opts.Storage.ListBounds(ctx, topic, 0)
 		if err != nil {
 			return err
 		}
@@ -68,8 +68,8 @@ func (ld *leader) recordResets(ctx context.Context, group, topic string) {
 		for _, at := range unrecorded {
 			end := ends.Max(topic, at.Queue)
 			all = append(all,
-				table.LastResetTarget(topic, group).Reset(at.Queue, at.Offset),
-				table.EndAtLastReset(topic, group).Reset(at.Queue, end))
+				table.LastResetTarget(topic, group).NewReset(at.Queue, at.Offset),
+				table.EndAtLastReset(topic, group).NewReset(at.Queue, end))
 		}
 		return ld.writeResets(ctx, all)
 	})
@@ -102,7 +102,7 @@ type changedOffsetScanner struct {
 // next returns the entries that have changed since its last call, or all of them, and the reset epoch of that call.
 func (sc *changedOffsetScanner) next(offsets *table.Table, now time.Time) (_ iter.Seq[table.Entry], seen uint32) {
 	before := *sc
-	sc.version, sc.resetEpoch = offsets.Version(), offsets.ResetEpoch()
+	sc.version, sc.resetEpoch = offsets.Version(), offsets.MaxResetEpoch()
 	if now.Sub(sc.lastFullScan) < rescanInterval {
 		if changes, known := offsets.DeltaSince(before.version); known {
 			return slices.Values(changes.Entries), before.resetEpoch

@@ -30,7 +30,7 @@ const (
 // and the second with the result of ExportProgress. Lite topics come and go too often to count.
 func (c *Coordinator) ProgressVersions() (starts uint64, progress int64) {
 	for key, offsets := range c.opts.Tables.Snapshot(entry.ConsumerOffsets).GroupOffsets("") {
-		if topic, _, _ := entry.SplitOffsetKey(key); !table.IsLiteTopic(topic) && offsets.Any() {
+		if topic, _, _ := entry.SplitOffsetKey(key); !table.IsLiteTopic(topic) && offsets.HasAnyOffset() {
 			starts += (xxhash.Sum64String(key) | 1) * (uint64(offsets.MaxResetEpoch()) + 1)
 		}
 	}
@@ -170,7 +170,7 @@ func (b groupStart) notAfter(since int64) groupStart {
 
 // firstOffsetSince returns the offset of the first local message that a queue has stored since a time.
 func (s *session) firstOffsetSince(ctx context.Context, q groupQueue, since int64) (int64, error) {
-	offset, err := s.opts.Storage.SearchLocal(ctx, q.topic, q.id, since)
+	offset, err := s.opts.Storage.LocalOffsetAtTime(ctx, q.topic, q.id, since)
 	if err != nil {
 		return 0, storageError(err)
 	}

@@ -16,7 +16,7 @@ func (r *rig) restorePeer() []byte {
 	r.ack(r.expect(&request{}, 0, 1, 2, 3, 4)[1:]...)
 	left := newfolder.Consumers{Time: time.Now().UnixMilli(), Progress: r.c.ExportProgress()}
 	r.stop()
-	r.must(r.tables.Flush(r.t.Context()))
+	r.must(r.tables.FlushCommits(r.t.Context()))
 	r.must(r.fs.Remove("/inflight"))
 	r.lineage = epochs.History{{Epoch: 1, ID: 77, Start: r.log.ReadableOffset}}
 	r.firstRecent, r.silent = 3, []string{"peer"}

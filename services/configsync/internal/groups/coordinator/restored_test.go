@@ -18,7 +18,7 @@ import (
 // restoreFolder starts a new log with the same messages and offsets, and with the file that a restore leaves.
 func (r *rig) restoreFolder(progress []byte) {
 	r.stop()
-	r.must(r.tables.Flush(r.t.Context()))
+	r.must(r.tables.FlushCommits(r.t.Context()))
 	r.must(r.fs.Remove("/inflight"))
 	left := newfolder.Consumers{Time: time.Now().UnixMilli(), Progress: progress}
 	r.must(durable.WriteFile(r.fs, "/"+newfolder.ConsumersName, left.Encode()))
@@ -124,7 +124,7 @@ func TestAGroupWhoseStartARestoreHasLostSkipsNothing(t *testing.T) {
 		r.check(r.position(0, nil).GetInsteadOfEnd() == 3, "a puller begins at %v", r.position(0, nil))
 		r.verdict(move, &report{Committed: 5, Next: 5, Chosen: true, Start: &configsyncv1.GroupStart{}})
 		r.expect(&request{Group: "sharing", Start: latest}, 3, 4)
-		r.setLog(func(l *storageclient.Log) { l.FirstOffset = l.ReadableOffset + 1 })
+		r.setLog(func(l *storageclient.LogState) { l.FirstOffset = l.ReadableOffset + 1 })
 		r.expect(&request{Group: "new", Start: latest})
 	})
 }
@@ -162,7 +162,7 @@ func TestTheVersionsThatMakeAPointDue(t *testing.T) {
 		var progress int64
 		changes := func(after string, wantStarts, wantProgress bool) {
 			r.snapshot()
-			r.must(r.tables.Flush(r.t.Context()))
+			r.must(r.tables.FlushCommits(r.t.Context()))
 			s, p := r.c.ProgressVersions()
 			r.check((s != starts) == wantStarts && (p != progress) == wantProgress, "after %s: %d, %d", after, s, p)
 			starts, progress = s, p
@@ -184,13 +184,13 @@ func TestARestoreGoesBackOnlyForARetryThatItMayLack(t *testing.T) {
 		r.restart(r.snapshot())
 		r.put("T", 0, 10)
 		r.commit(3)
-		r.setLog(func(l *storageclient.Log) { l.WrittenOffset, l.ConfirmedOffset = 20, 10 })
+		r.setLog(func(l *storageclient.LogState) { l.WrittenOffset, l.ConfirmedOffset = 20, 10 })
 		_, err := r.c.ConfirmCopy(r.ctx(), &configsyncv1.ConfirmCopyRequest{Group: "G", Topic: "T", CopyEnd: 15})
 		r.must(err)
 		r.commit(8)
-		r.must(r.tables.Flush(r.ctx()))
+		r.must(r.tables.FlushCommits(r.ctx()))
 		for dispatched, want := range map[int64]int64{14: 3, 20: 8} {
-			r.setLog(func(l *storageclient.Log) { l.DispatchedOffset = dispatched })
+			r.setLog(func(l *storageclient.LogState) { l.DispatchedOffset = dispatched })
 			restored, _, err := table.AdoptOffsets(table.OffsetSource{Table: r.c.OffsetsForRestore(r.ctx()), MayLackRetries: true}, nil, 2, 0)
 			at, _ := restored.Offset("T", "G", 0)
 			r.check(err == nil && at.Offset == want, "with %d bytes the group goes on at %v, %v", dispatched, at, err)

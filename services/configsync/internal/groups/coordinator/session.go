@@ -56,7 +56,7 @@ type session struct {
 
 	mu          sync.RWMutex // guards the following
 	groups      map[string]*group
-	queueEnds   storageclient.Ends
+	queueEnds   storageclient.BoundsByTopic
 	subsByTopic map[string][]*subscription // by stored topic; the slices are not changed in place
 }
 
@@ -68,7 +68,7 @@ func newSession(c *Coordinator, by sessionOwner, epoch int64, over, done <-chan 
 		endsWatch: queueEndsWatch{startRequested: syncx.NewEvent(), firstResult: syncx.NewEvent()},
 		resendLog: resend.NewLog(c.opts.Storage),
 
-		groups: map[string]*group{}, queueEnds: storageclient.Ends{}, subsByTopic: map[string][]*subscription{},
+		groups: map[string]*group{}, queueEnds: storageclient.BoundsByTopic{}, subsByTopic: map[string][]*subscription{},
 	}
 	s.receipts.lastDeliveryID.Store(rand.Uint64()>>2 + 1)
 	s.identity = &configsyncv1.Serving{Session: rand.Uint64() | 1, Epoch: epoch}
@@ -206,7 +206,7 @@ func (s *session) watchQueues(ctx context.Context) {
 		return
 	}
 	for pause := newBackoff(); ; {
-		err := s.opts.Storage.Watch(ctx, s.epoch, func(ends storageclient.Ends, more bool) {
+		err := s.opts.Storage.WatchBounds(ctx, s.epoch, func(ends storageclient.BoundsByTopic, more bool) {
 			s.owner.deferLiteUpdates(ends)
 			s.updateBounds(ends)
 			if !more {
@@ -251,7 +251,7 @@ func (s *session) awaitQueueEnds(ctx context.Context) error {
 	return nil
 }
 
-func (s *session) updateBounds(ends storageclient.Ends) {
+func (s *session) updateBounds(ends storageclient.BoundsByTopic) {
 	s.updateLiteBounds(ends)
 	for topic, queues := range ends {
 		s.mu.Lock()

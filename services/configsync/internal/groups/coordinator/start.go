@@ -173,17 +173,17 @@ func (s *session) startPosition(group string, asked configsyncv1.StartPosition) 
 func (s *session) startOffsets(
 	ctx context.Context, topic string, start configsyncv1.StartPosition,
 ) (map[int32]int64, error) {
-	ends, err := s.opts.Storage.List(ctx, topic, 0)
+	ends, err := s.opts.Storage.ListBounds(ctx, topic, 0)
 	if err != nil {
 		return nil, storageError(err)
 	}
 	if len(ends[topic]) == 0 && s.opts.Tables.Snapshot(entry.Topics).Topic(topic) == nil {
 		return nil, errNoTopic.With("topic", topic).WithRemedy("create it: `tandemctl topic create %s`", topic)
 	}
-	var old storageclient.Ends
-	log, err := s.opts.Storage.Log(ctx)
+	var old storageclient.BoundsByTopic
+	log, err := s.opts.Storage.LogState(ctx)
 	if err == nil && log.ReadableOffset > recentBytes {
-		old, err = s.opts.Storage.List(ctx, topic, log.ReadableOffset-recentBytes)
+		old, err = s.opts.Storage.ListBounds(ctx, topic, log.ReadableOffset-recentBytes)
 	}
 	if err != nil {
 		return nil, storageError(err)
@@ -226,7 +226,7 @@ func (s *session) exactStartOffsets(
 
 // isFirstOffsetUnknown reports whether one of these first offsets may lie before the first message of the archive.
 func (s *session) isFirstOffsetUnknown(ctx context.Context, topic string, firsts map[int32]int64) (bool, error) {
-	ends, err := s.opts.Storage.List(ctx, topic, 0)
+	ends, err := s.opts.Storage.ListBounds(ctx, topic, 0)
 	if err != nil {
 		return false, storageError(err)
 	}
@@ -242,9 +242,9 @@ func (s *session) isFirstOffsetUnknown(ctx context.Context, topic string, firsts
 func (s *session) rewindStarts(
 	ctx context.Context, topic string, starts map[int32]int64, since int64, local bool,
 ) error {
-	limit, search := earliest, s.opts.Storage.Search
+	limit, search := earliest, s.opts.Storage.OffsetAtTime
 	if local {
-		limit, search = localFirst, s.opts.Storage.SearchLocal
+		limit, search = localFirst, s.opts.Storage.LocalOffsetAtTime
 	}
 	firsts, err := s.startOffsets(ctx, topic, limit)
 	if err != nil {

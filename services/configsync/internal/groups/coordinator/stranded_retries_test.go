@@ -12,9 +12,9 @@ import (
 // The members of G read only U. A retry that names T as its origin must not reach the group G_T.
 func TestARetryIsNotForwardedToAnotherGroup(t *testing.T) {
 	simulate(t, func(r *rig) {
-		_, err := r.tables.PutTopic(r.t.Context(), entry.NewTopic("U"), registry.Condition{})
+		_, err := r.tables.PutTopic(r.t.Context(), entry.NewTopic("U"), registry.Precondition{})
 		r.must(err)
-		_, err = r.tables.PutGroup(r.t.Context(), entry.NewGroup("G_T"), registry.Condition{})
+		_, err = r.tables.PutGroup(r.t.Context(), entry.NewGroup("G_T"), registry.Precondition{})
 		r.must(err)
 		r.put("%RETRY%G", 0, 1)
 		r.expect(&request{Topic: "U", ClientId: "m"})

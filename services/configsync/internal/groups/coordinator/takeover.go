@@ -212,7 +212,7 @@ func (s *session) savedOffset(x snapshot.Subscription, q snapshot.Queue) int64 {
 
 // hasOffsets reports whether a group has an offset in any queue of a topic.
 func (s *session) hasOffsets(group, topic string) bool {
-	return entry.NewOffsets(s.opts.Tables.Offsets(topic, group)...).Any()
+	return entry.NewOffsets(s.opts.Tables.Offsets(topic, group)...).HasAnyOffset()
 }
 
 // maxUnlisted bounds the epochs without a message whose receipts still count.
@@ -274,7 +274,7 @@ func (s *session) truncateQueues(ctx context.Context, all []snapshot.Subscriptio
 	if offset == math.MaxInt64 || len(all) == 0 {
 		return nil
 	}
-	var ends storageclient.Ends
+	var ends storageclient.BoundsByTopic
 	end := func(x snapshot.Subscription, q snapshot.Queue) int64 {
 		return ends.Max(q.Source.Topic(x.Group, x.Topic), q.ID)
 	}
@@ -282,7 +282,7 @@ func (s *session) truncateQueues(ctx context.Context, all []snapshot.Subscriptio
 		return slices.ContainsFunc(x.Queues, func(q snapshot.Queue) bool { return q.Next() > end(x, q) })
 	}
 	for deadline := time.Now().Add(s.opts.ReadableTimeout); ; {
-		below, final, err := s.opts.Storage.EndsBelow(ctx, offset)
+		below, final, err := s.opts.Storage.EndsAtLogOffset(ctx, offset)
 		if err != nil {
 			return err
 		}

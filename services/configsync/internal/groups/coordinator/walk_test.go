@@ -100,7 +100,7 @@ func (w *walk) step() {
 		pass(time.Duration(w.IntN(3)) * time.Second)
 		w.snapshots = append(w.snapshots, kept{w.snapshot(), maps.Clone(w.pledges)})
 	case n < 93:
-		w.must(w.tables.Flush(w.t.Context()))
+		w.must(w.tables.FlushCommits(w.t.Context()))
 	case n < 95:
 		w.takeOver()
 	case n < 98:

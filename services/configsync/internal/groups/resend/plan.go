@@ -108,7 +108,7 @@ func (c Consumers) collidingGroup(origin string) string {
 		}
 		topic = origin
 	}
-	if !c.OffsetTable.Offsets(topic, other).Any() {
+	if !c.OffsetTable.Offsets(topic, other).HasAnyOffset() {
 		return ""
 	}
 	return other

@@ -23,7 +23,7 @@ import (
 // Tables are the local tables.
 type Tables interface {
 	// FollowJava merges, saves and publishes; an error has changed nothing.
-	FollowJava(ctx context.Context, java *table.Table, o table.JavaOptions) (table.Report, error)
+	FollowJava(ctx context.Context, java *table.Table, o table.FollowJavaOptions) (table.MergeReport, error)
 }
 
 // Options of a Follower. Zero times get the defaults that are named.
@@ -253,13 +253,13 @@ func (f *Follower) fetchTable(ctx context.Context, conn **remoting.Conn, k entry
 		}
 		return nil, 0, err
 	}
-	t, err := jsonfile.DecodeFromBroker(k, body)
+	t, err := jsonfile.DecodeWithLMQOffsets(k, body)
 	return t, len(body), err
 }
 
 // mergeTable takes the master's table by the rules of its kind.
 func (f *Follower) mergeTable(ctx context.Context, k entry.Kind, t *table.Table) (changed bool, _ error) {
-	report, err := f.tables.FollowJava(ctx, t, table.JavaOptions{TakeLowerOffsets: f.o.TakeLower})
+	report, err := f.tables.FollowJava(ctx, t, table.FollowJavaOptions{TakeLowerOffsets: f.o.TakeLower})
 	if err != nil {
 		return false, err
 	}

@@ -123,11 +123,11 @@ func newOwn() *own {
 	return o
 }
 
-func (o *own) FollowJava(_ context.Context, java *table.Table, opts table.JavaOptions) (table.Report, error) {
+func (o *own) FollowJava(_ context.Context, java *table.Table, opts table.FollowJavaOptions) (table.MergeReport, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.fails != nil {
-		return table.Report{}, o.fails
+		return table.MergeReport{}, o.fails
 	}
 	next, report, err := table.FollowJava(o.t[java.Kind()], java, opts, 1)
 	if err == nil {

@@ -47,5 +47,5 @@ func isWorthTracing(c tabletrace.Copy, before syncer.Progress, changed bool) boo
 	if c.Err != nil {
 		return before.LastError == nil
 	}
-	return !before.InSync || changed && !c.Kind.HasOffsets()
+	return !before.InSync || changed && !c.Kind.IsOffsetTable()
 }

@@ -35,13 +35,13 @@ func appendTopics(b []byte, broker string, v entry.Version, topics []*entry.Topi
 		t := entry.NewTopic(name)
 		t.ReadQueues, t.WriteQueues, t.Perm = 1, 1, entry.PermInherit
 		w.Key(name)
-		t.Write(w)
+		t.WriteJSON(w)
 	}
 	for _, t := range topics {
 		// With the template of new topics in its route, clients would send those here, where they may not be created.
 		if t.Name != broker && t.Name != memberTopic+broker && t.Name != rocketmq.TopicAutoCreate {
 			w.Key(t.Name)
-			t.Write(w)
+			t.WriteJSON(w)
 		}
 	}
 	w.End()

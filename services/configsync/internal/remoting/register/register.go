@@ -20,8 +20,8 @@ import (
 // Tables are the local tables.
 type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
-	// Changes grows with each change of a table.
-	Changes(k entry.Kind) *watermark.Mark
+	// ChangeCount grows with each change of a table.
+	ChangeCount(k entry.Kind) *watermark.Mark
 }
 
 // Role says whether the node leads.
@@ -145,7 +145,7 @@ func (r *Registrar) session(ctx context.Context, ns string) (registered bool, er
 	}
 	defer func() { r.close(ctx, conn) }()
 	for {
-		seen := r.tables.Changes(entry.Topics).Load()
+		seen := r.tables.ChangeCount(entry.Topics).Load()
 		if err := r.register(ctx, conn); err != nil {
 			return registered, err
 		}
@@ -168,7 +168,7 @@ func (r *Registrar) awaitRenewal(ctx context.Context, conn *remoting.Conn, seen 
 	}
 	for end := time.Now().Add(r.o.Interval); ; {
 		err := conn.Idle(ctx, changePause)
-		if err != nil || r.tables.Changes(entry.Topics).Load() != seen || !time.Now().Before(end) {
+		if err != nil || r.tables.ChangeCount(entry.Topics).Load() != seen || !time.Now().Before(end) {
 			return err
 		}
 	}

@@ -60,7 +60,7 @@ func (n *node) LeadingEpoch() (int64, <-chan struct{}, error) {
 
 func (n *node) LeadCount() *watermark.Mark { return n.leadCount }
 
-func (n *node) Changes(entry.Kind) *watermark.Mark { return n.changes }
+func (n *node) ChangeCount(entry.Kind) *watermark.Mark { return n.changes }
 
 func (n *node) Snapshot(entry.Kind) *table.Table {
 	n.mu.Lock()
@@ -234,7 +234,7 @@ func TestNoTopicOfClientsIsRegistered(t *testing.T) {
 		if err := e.Put(entry.NewTopic("TopicA")); err != nil {
 			t.Fatal(err)
 		}
-		n.topics, _ = e.Done()
+		n.topics, _ = e.Finish()
 		n.lead()
 		synctest.Wait()
 		if got := s.take(); len(got) != 1 || got[0].Code != 103 || strings.Contains(got[0].body, "TopicA") {
@@ -322,7 +322,7 @@ func TestRegistersAProxy(t *testing.T) {
 			}
 		}
 		n.mu.Lock()
-		n.topics, _ = edit.Done()
+		n.topics, _ = edit.Finish()
 		n.mu.Unlock()
 		n.changes.Advance(1)
 		<-time.After(time.Second)

@@ -133,7 +133,7 @@ func (b *bodyCache) of(t *table.Table) []byte {
 	one.mu.Lock()
 	defer one.mu.Unlock()
 	if one.from != t {
-		one.from, one.json = t, jsonfile.AppendWire(nil, t)
+		one.from, one.json = t, jsonfile.AppendRemotingBody(nil, t)
 	}
 	return one.json
 }

@@ -103,7 +103,7 @@ func (r *Replica) AwaitsBegun() *watermark.Mark { return r.awaitsBegun }
 // RequiredPeers returns how many peers must save a change now, so that it has as many copies as a confirmed send.
 // Only a master's storage knows that number, so all peers are required when the storage has just lost its role.
 func (r *Replica) RequiredPeers() (count int, isKnown bool) {
-	if role := r.opts.StorageRole(); role.Master {
+	if role := r.opts.StorageRole(); role.IsWritableMaster {
 		return min(role.RequiredAcks, len(r.opts.Peers)), true
 	}
 	return len(r.opts.Peers), false

@@ -33,7 +33,7 @@ type group struct {
 
 func newGroup(failover bool, acks int, peers map[string]Version) *group {
 	g := &group{epochEnded: make(chan struct{}), peers: peers}
-	g.role = storageclient.Role{Master: true, CommitsTableVersions: failover, RequiredAcks: acks}
+	g.role = storageclient.Role{IsWritableMaster: true, CommitsTableVersions: failover, RequiredAcks: acks}
 	g.Replica = New(Options{
 		Peers:        []string{"a", "b"},
 		LeadingEpoch: func() (int64, <-chan struct{}, error) { return 2, g.epochEnded, nil },

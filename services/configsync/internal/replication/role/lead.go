@@ -113,7 +113,7 @@ func (m *Manager) lowerForeignEpochs(
 		if was <= r.Epoch {
 			continue
 		}
-		if err := m.tables.LowerEpoch(ctx, k, state); err != nil {
+		if err := m.tables.CapForeignEpoch(ctx, k, state); err != nil {
 			return err
 		}
 		m.opts.Log.Info("a table's file has an epoch that is not of this group, as after RocketMQ's controller mode",
@@ -158,9 +158,9 @@ func (m *Manager) takeOver(ctx context.Context, r storageclient.Role, pulled []p
 func (m *Manager) adoptAllOffsets(
 	ctx context.Context, r storageclient.Role, pulled []peerOffsets, broken []entry.Kind,
 ) error {
-	conflicts := r.History.Conflicts(r.Epoch, m.Histories())
+	conflicts := r.MasterHistory.Conflicts(r.Epoch, m.Histories())
 	if !conflicts {
-		if err := m.opts.Histories.Save(r.History); err != nil {
+		if err := m.opts.Histories.Save(r.MasterHistory); err != nil {
 			if !m.hasEpochBegun(r.Epoch) {
 				return err
 			}
@@ -177,7 +177,7 @@ func (m *Manager) adoptAllOffsets(
 		}
 	}
 	if conflicts {
-		return m.opts.Histories.Save(r.History)
+		return m.opts.Histories.Save(r.MasterHistory)
 	}
 	return nil
 }

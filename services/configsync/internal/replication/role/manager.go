@@ -35,16 +35,16 @@ type Tables interface {
 	CheckComplete(k entry.Kind) error
 	// HasForeignEpoch reports whether a table's state version came with its file, and may be no epoch of this group.
 	HasForeignEpoch(k entry.Kind) bool
-	// LowerEpoch gives an inherited table a lower state version.
-	LowerEpoch(ctx context.Context, k entry.Kind, state int64) error
-	Join(ctx context.Context, peer *table.Table) (table.Report, error)
-	// Adopt joins and limits offsets, and stamps their table with the epoch. It returns how many it has lowered.
-	Adopt(_ context.Context, k entry.Kind, epoch int64, own table.OffsetSource, peers []table.OffsetSource) (int, error)
+	// CapForeignEpoch gives an inherited table a lower state version.
+	CapForeignEpoch(ctx context.Context, k entry.Kind, state int64) error
+	MergePeerTable(ctx context.Context, peer *table.Table) (table.MergeReport, error)
+	// AdoptOffsets joins and limits offsets, and stamps their table with the epoch. It returns how many it has lowered.
+	AdoptOffsets(_ context.Context, k entry.Kind, epoch int64, own table.OffsetSource, peers []table.OffsetSource) (int, error)
 	// BeginEpoch stamps all tables, topics first, and later changes; it fails if a table is broken. Resign ends it.
 	BeginEpoch(ctx context.Context, epoch int64) error
 	Resign()
-	// Flush saves the buffered commits.
-	Flush(ctx context.Context) error
+	// FlushCommits saves the buffered commits.
+	FlushCommits(ctx context.Context) error
 	// Fault returns why nothing can be saved any more, or nil.
 	Fault() error
 }
@@ -68,9 +68,9 @@ type Follower interface {
 
 // Queues gives access to the queues of the node's storage.
 type Queues interface {
-	// EndsBelow returns the queues' ends below an offset of the log. Ends that are not final may still grow.
-	EndsBelow(ctx context.Context, offset int64) (ends storageclient.Ends, final bool, err error)
-	Forget()
+	// EndsAtLogOffset returns the queues' ends below an offset of the log. Ends that are not final may still grow.
+	EndsAtLogOffset(ctx context.Context, offset int64) (ends storageclient.BoundsByTopic, final bool, err error)
+	ClearCache()
 }
 
 // EpochStore keeps the highest epoch that a peer reported, over restarts.
@@ -212,7 +212,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		seen := m.roleSource.Changed().Load()
 		rctx, cancel := context.WithCancel(ctx)
 		period := m.beginPeriod(cancel)
-		if !period.role.Master {
+		if !period.role.IsWritableMaster {
 			m.refuseAsSlave(period.role) // This comes first, as awaitRoleChange has newer reasons.
 		}
 		var watching sync.WaitGroup
@@ -248,9 +248,9 @@ func (m *Manager) role() storageclient.Role {
 // roleLocked returns the node's role. m.mu is held.
 func (m *Manager) roleLocked() storageclient.Role {
 	r := m.roleSource.Role()
-	if r.Master && r.Epoch < m.promisedEpoch {
+	if r.IsWritableMaster && r.Epoch < m.promisedEpoch {
 		return storageclient.Role{
-			Epoch: m.promisedEpoch, Err: ErrSuperseded.With("epoch", r.Epoch).With("next", m.promisedEpoch),
+			Epoch: m.promisedEpoch, NotMasterErr: ErrSuperseded.With("epoch", r.Epoch).With("next", m.promisedEpoch),
 		}
 	}
 	return r
@@ -261,10 +261,10 @@ func (m *Manager) awaitRoleChange(ctx context.Context, seen int64, r storageclie
 	for m.roleSource.Changed().Wait(ctx, seen+1) == nil {
 		seen = m.roleSource.Changed().Load()
 		now := m.role()
-		if now.Master != r.Master || r.Master && now.Epoch != r.Epoch {
+		if now.IsWritableMaster != r.IsWritableMaster || r.IsWritableMaster && now.Epoch != r.Epoch {
 			return
 		}
-		if !now.Master {
+		if !now.IsWritableMaster {
 			if followed := m.peers.FollowedEpoch(); followed > 0 && followed < now.Epoch {
 				return // a master that is silent or cut off does not end the session itself
 			}
@@ -276,9 +276,9 @@ func (m *Manager) awaitRoleChange(ctx context.Context, seen int64, r storageclie
 // runRole works in role r until that ends. An error stops the process.
 func (m *Manager) runRole(ctx context.Context, r storageclient.Role) error {
 	if m.queues != nil {
-		m.queues.Forget()
+		m.queues.ClearCache()
 	}
-	if r.Master {
+	if r.IsWritableMaster {
 		if err := m.lead(ctx, r); err != nil {
 			return err
 		}
@@ -288,8 +288,8 @@ func (m *Manager) runRole(ctx context.Context, r storageclient.Role) error {
 }
 
 func (m *Manager) refuseAsSlave(r storageclient.Role) {
-	if r.Err != nil {
-		m.refuseChanges(reasonOf(r.Err), remedyOf(r.Err))
+	if r.NotMasterErr != nil {
+		m.refuseChanges(reasonOf(r.NotMasterErr), remedyOf(r.NotMasterErr))
 		return
 	}
 	m.refuseChanges(reasonSlave, "ask the master")
@@ -318,7 +318,7 @@ func (m *Manager) Promise(ctx context.Context, peer string, epoch int64) error {
 	if err := m.promiseStore.Save(epoch); err != nil { // the peer needs this node's tables more than a promise that survives a restart
 		m.opts.Log.Warn("a peer's higher epoch cannot be saved, a restart forgets it", slog.Int64("epoch", epoch), slog.Any("error", err))
 	}
-	if period.minEpoch >= epoch || period.role.Master && period.role.Epoch >= epoch {
+	if period.minEpoch >= epoch || period.role.IsWritableMaster && period.role.Epoch >= epoch {
 		return nil
 	}
 	if !syncx.IsClosed(period.ended) {
@@ -340,7 +340,7 @@ func (m *Manager) State() State {
 	st, r := m.status, m.roleLocked()
 	// The node stops a moment after its storage, and refuses changes before those under way have ended.
 	st.Writable = m.writeRefusal.Load() == nil
-	st.Master, st.StorageErr = r.Master || st.Writable, r.Err
+	st.Master, st.StorageErr = r.IsWritableMaster || st.Writable, r.NotMasterErr
 	if !st.Writable {
 		st.Epoch, st.MasterAddress = epoch, master
 	}
@@ -453,7 +453,7 @@ func (m *Manager) stopWrites() {
 	m.mu.Lock()
 	epoch := m.status.Epoch
 	m.mu.Unlock()
-	if r := m.role(); r.Master && r.Epoch == epoch {
+	if r := m.role(); r.IsWritableMaster && r.Epoch == epoch {
 		m.refuseChanges(reasonStopping, "ask again when the node has started")
 	} else {
 		m.refuseAsSlave(r)
@@ -472,12 +472,12 @@ func (m *Manager) stopWrites() {
 // the disk has room, and nothing is stamped with the epoch any more. An error stops the process.
 func (m *Manager) resign(ctx context.Context) error {
 	ctx = context.WithoutCancel(ctx)
-	err := m.tables.Flush(ctx)
+	err := m.tables.FlushCommits(ctx)
 	m.tables.Resign()
 	if err != nil && m.tables.Fault() == nil {
 		// The registry goes on trying, and the next master asks for offsets that are ahead of its own.
 		m.opts.Log.Warn("gathered offset commits are not saved yet", slog.Any("error", err))
-		_ = m.tables.Flush(ctx) // waits for a save that is under way and still carries this epoch
+		_ = m.tables.FlushCommits(ctx) // waits for a save that is under way and still carries this epoch
 	}
 	return m.tables.Fault()
 }

@@ -32,14 +32,14 @@ type peerOffsets struct {
 // wasActingMaster reports whether the peer's higher offsets were committed while it was acting master, in the present
 // log. A peer that saves epoch histories takes the version of an epoch only when it has no higher offsets.
 func (p peerOffsets) wasActingMaster(r storageclient.Role) bool {
-	return p.table.Version().State == r.Epoch && len(r.History) > 0 &&
-		epochs.Find(p.histories, r.Epoch).Last() == r.History.Last()
+	return p.table.Version().State == r.Epoch && len(r.MasterHistory) > 0 &&
+		epochs.Find(p.histories, r.Epoch).Last() == r.MasterHistory.Last()
 }
 
 // lacksRetries reports whether the present log may lack retry messages that the master of t's epoch had not replicated.
 func lacksRetries(r storageclient.Role, t *table.Table, known []epochs.History) bool {
 	epoch := t.Version().State
-	return r.History.Conflicts(epoch, known) ||
+	return r.MasterHistory.Conflicts(epoch, known) ||
 		!r.HasAllOfEpoch(epoch) && (!r.Succession.GetSameNode() || r.Succession.GetPreviousEpoch() != epoch)
 }
 
@@ -49,8 +49,8 @@ func lacksRetries(r storageclient.Role, t *table.Table, known []epochs.History) 
 func (m *Manager) adoptOffsets(
 	ctx context.Context, r storageclient.Role, k entry.Kind, pulled []peerOffsets, imported bool,
 ) error {
-	own, start := m.tables.Snapshot(k), r.History.Last().Start
-	current := own.Version().State == r.Epoch && !r.History.Conflicts(r.Epoch, m.Histories())
+	own, start := m.tables.Snapshot(k), r.MasterHistory.Last().Start
+	current := own.Version().State == r.Epoch && !r.MasterHistory.Conflicts(r.Epoch, m.Histories())
 	var peers []table.OffsetSource
 	for _, p := range pulled {
 		if p.table.Kind() != k {
@@ -87,7 +87,7 @@ func (m *Manager) adoptOffsets(
 	source := table.OffsetSource{
 		Limit: limit, MayLackRetries: lacksRetries(r, own, m.Histories()), HasForeignEpoch: m.tables.HasForeignEpoch(k),
 	}
-	n, err := m.tables.Adopt(ctx, k, r.Epoch, source, peers)
+	n, err := m.tables.AdoptOffsets(ctx, k, r.Epoch, source, peers)
 	if n > 0 {
 		m.opts.Log.Warn("offsets beyond the end of the log have been reset",
 			slog.String("kind", k.String()), slog.Int("offsets", n), slog.Int64("epoch", r.Epoch))
@@ -98,9 +98,9 @@ func (m *Manager) adoptOffsets(
 // divergenceOffset returns the offset up to which the log that the offsets of t refer to equals the present log.
 func divergenceOffset(r storageclient.Role, t *table.Table, known []epochs.History) int64 {
 	epoch := t.Version().State
-	below := r.History.SharedPrefixEnd(epoch, known)
+	below := r.MasterHistory.SharedPrefixEnd(epoch, known)
 	if epoch == 0 && below == 0 { // RocketMQ wrote nothing of this log, so an operator brought the table
-		return r.History.Last().Start
+		return r.MasterHistory.Last().Start
 	}
 	return below
 }
@@ -115,7 +115,7 @@ func (m *Manager) offsetLimit(ctx context.Context, t *table.Table, below int64) 
 		return none, nil
 	}
 	for deadline := time.Now().Add(m.opts.StartWait); ; {
-		ends, final, err := m.queues.EndsBelow(tracing.Untraced(ctx), below)
+		ends, final, err := m.queues.EndsAtLogOffset(tracing.Untraced(ctx), below)
 		switch {
 		case err != nil:
 			return nil, err

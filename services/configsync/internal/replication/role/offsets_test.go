@@ -31,7 +31,7 @@ func (a *adopting) Snapshot(k entry.Kind) *table.Table {
 	return table.New(k)
 }
 
-func (a *adopting) Adopt(
+func (a *adopting) AdoptOffsets(
 	_ context.Context, _ entry.Kind, epoch int64, own table.OffsetSource, peers []table.OffsetSource,
 ) (lowered int, err error) {
 	own.Table = a.offsets
@@ -41,10 +41,10 @@ func (a *adopting) Adopt(
 
 type fixedQueues struct {
 	Queues
-	ends storageclient.Ends
+	ends storageclient.BoundsByTopic
 }
 
-func (q fixedQueues) EndsBelow(context.Context, int64) (storageclient.Ends, bool, error) {
+func (q fixedQueues) EndsAtLogOffset(context.Context, int64) (storageclient.BoundsByTopic, bool, error) {
 	return q.ends, true, nil
 }
 
@@ -52,14 +52,14 @@ func TestALiteOffsetOfControllerModeBeyondTheEndIsOfAnEarlierLife(t *testing.T) 
 	topic := rocketmq.LiteQueue("p", "a")
 	for inherited, want := range map[bool]int64{true: 0, false: 5} {
 		e := table.New(entry.ConsumerOffsets).Edit(3, 0)
-		e.Commit(table.Commit{Topic: topic, Group: "g", Offset: 6})
+		e.CommitOffset(table.Commit{Topic: topic, Group: "g", Offset: 6})
 		tables := &adopting{inherited: inherited}
-		tables.offsets, _ = e.Done()
+		tables.offsets, _ = e.Finish()
 		m := &Manager{
 			opts:   Options{Histories: noHistories{}, Log: slog.New(slog.DiscardHandler)},
-			tables: tables, queues: fixedQueues{ends: storageclient.Ends{topic: {0: {Max: 5}}}},
+			tables: tables, queues: fixedQueues{ends: storageclient.BoundsByTopic{topic: {0: {Max: 5}}}},
 		}
-		role := storageclient.Role{Epoch: 4, History: epochs.History{{Epoch: 4, Start: 100, ID: 1}}}
+		role := storageclient.Role{Epoch: 4, MasterHistory: epochs.History{{Epoch: 4, Start: 100, ID: 1}}}
 		err := m.adoptOffsets(t.Context(), role, entry.ConsumerOffsets, nil, false)
 		if at, _ := tables.offsets.Offset(topic, "g", 0); at.Offset != want || err != nil {
 			t.Errorf("inherited %v: the offset is %d, %v", inherited, at.Offset, err)
@@ -70,19 +70,19 @@ func TestALiteOffsetOfControllerModeBeyondTheEndIsOfAnEarlierLife(t *testing.T) 
 // oneQueue has a message of the topic t at each offset of the log.
 type oneQueue struct{ Queues }
 
-func (oneQueue) EndsBelow(_ context.Context, offset int64) (storageclient.Ends, bool, error) {
-	return storageclient.Ends{"t": {0: {Max: offset}}}, true, nil
+func (oneQueue) EndsAtLogOffset(_ context.Context, offset int64) (storageclient.BoundsByTopic, bool, error) {
+	return storageclient.BoundsByTopic{"t": {0: {Max: offset}}}, true, nil
 }
 
 func TestTheFirstMasterOfARestoredFolderGoesBackToHeldMarks(t *testing.T) {
 	e := table.New(entry.ConsumerOffsets).Edit(0, 0)
-	e.Commit(table.Commit{Topic: "t", Group: "g", Offset: 8})
-	e.Commit(table.HeldOffset("t", "g").Commit(0, 7))
+	e.CommitOffset(table.Commit{Topic: "t", Group: "g", Offset: 8})
+	e.CommitOffset(table.HeldOffset("t", "g").NewCommit(0, 7))
 	tables := new(adopting)
-	tables.offsets, _ = e.Done()
+	tables.offsets, _ = e.Finish()
 	o := Options{Histories: noHistories{}, Log: slog.New(slog.DiscardHandler)}
 	m := &Manager{opts: o, tables: tables, queues: oneQueue{}}
-	role := storageclient.Role{Epoch: 1, History: epochs.History{{Epoch: 1, Start: 100, ID: 1}}}
+	role := storageclient.Role{Epoch: 1, MasterHistory: epochs.History{{Epoch: 1, Start: 100, ID: 1}}}
 	err := m.adoptOffsets(t.Context(), role, entry.ConsumerOffsets, nil, false)
 	if at, _ := tables.offsets.Offset("t", "g", 0); at.Offset != 7 || err != nil {
 		t.Errorf("the offset is %d, %v", at.Offset, err)
@@ -91,21 +91,21 @@ func TestTheFirstMasterOfARestoredFolderGoesBackToHeldMarks(t *testing.T) {
 
 func TestOffsetsOfAnotherEpochWithTheSameNumberAreLowered(t *testing.T) {
 	e := table.New(entry.ConsumerOffsets).Edit(3, 0)
-	e.Commit(table.Commit{Topic: "t", Group: "g", Offset: 90})
+	e.CommitOffset(table.Commit{Topic: "t", Group: "g", Offset: 90})
 	tables, log := new(adopting), slog.New(slog.DiscardHandler)
-	tables.offsets, _ = e.Done()
+	tables.offsets, _ = e.Finish()
 	first := epochs.Entry{Epoch: 1, ID: 1}
 	lineages := epochfile.OpenHistories(memfs.New(), "/", func(int64) bool { return true }, log)
 	if err := lineages.Save(epochs.History{first, {Epoch: 3, Start: 20, ID: 2}}); err != nil {
 		t.Fatal(err)
 	}
 	m := &Manager{opts: Options{Histories: lineages, Log: log}, tables: tables, queues: oneQueue{}, peerPoll: replica.NewPoll(nil)}
-	role := storageclient.Role{Epoch: 3, History: epochs.History{first, {Epoch: 3, Start: 70, ID: 3}}}
+	role := storageclient.Role{Epoch: 3, MasterHistory: epochs.History{first, {Epoch: 3, Start: 70, ID: 3}}}
 	err := m.takeOver(t.Context(), role, nil, nil)
 	if at, _ := tables.offsets.Offset("t", "g", 0); at.Offset != 20 || err != nil {
 		t.Errorf("the offset is %d, %v", at.Offset, err)
 	}
-	if saved := epochs.Find(m.Histories(), 3); saved.Last() != role.History.Last() {
+	if saved := epochs.Find(m.Histories(), 3); saved.Last() != role.MasterHistory.Last() {
 		t.Errorf("the saved lineage is %v", saved)
 	}
 }

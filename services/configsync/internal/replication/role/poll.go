@@ -92,7 +92,7 @@ func (m *Manager) mergePeerTables(
 	var pulled []peerOffsets
 	for _, k := range entry.Kinds() {
 		said, differs := a.DifferingTables[k]
-		if !differs || writable && !k.HasOffsets() {
+		if !differs || writable && !k.IsOffsetTable() {
 			continue
 		}
 		t, err := m.peers.Pull(ctx, peer, k)
@@ -100,10 +100,10 @@ func (m *Manager) mergePeerTables(
 		case err != nil:
 		case t.Version().Compare(said) < 0, t.Version().State != said.State: // the answer holds for that epoch only
 			err = errOldAnswer.With("peer", peer).With("kind", k).With("said", said).With("got", t.Version())
-		case k.HasOffsets():
+		case k.IsOffsetTable():
 			pulled = append(pulled, peerOffsets{t, a.Histories})
 		default:
-			_, err = m.tables.Join(ctx, t)
+			_, err = m.tables.MergePeerTable(ctx, t)
 		}
 		if err != nil {
 			return nil, err
@@ -119,7 +119,7 @@ func (m *Manager) mergePeerTables(
 // do not list. The storage ignores the epochs of such nodes, so their tables must not count either. A standby that
 // release 5 has promoted has no generation of its own, and the old nodes may have overtaken its epoch.
 func isReplacedPeer(a syncer.PeerStatus, r storageclient.Role) bool {
-	omitsThisNode := !a.ListsUsAsPeer && len(a.Histories) > 0 && len(r.History) > 0
+	omitsThisNode := !a.ListsUsAsPeer && len(a.Histories) > 0 && len(r.MasterHistory) > 0
 	return omitsThisNode && !r.HasFailover && (epochs.GenerationOf(a.Epoch) < epochs.GenerationOf(r.Epoch) || a.Epoch > r.Epoch)
 }
 

@@ -63,18 +63,18 @@ func (fakeTables) Fault() error                            { return nil }
 func (t fakeTables) Resign()                               { t.n.resigned = true }
 func (fakeTables) BeginEpoch(context.Context, int64) error { return nil }
 
-func (fakeTables) HasForeignEpoch(entry.Kind) bool                     { return false }
-func (fakeTables) LowerEpoch(context.Context, entry.Kind, int64) error { return nil }
+func (fakeTables) HasForeignEpoch(entry.Kind) bool                          { return false }
+func (fakeTables) CapForeignEpoch(context.Context, entry.Kind, int64) error { return nil }
 
-func (fakeTables) Join(context.Context, *table.Table) (table.Report, error) {
-	return table.Report{}, nil
+func (fakeTables) MergePeerTable(context.Context, *table.Table) (table.MergeReport, error) {
+	return table.MergeReport{}, nil
 }
 
-func (fakeTables) Adopt(context.Context, entry.Kind, int64, table.OffsetSource, []table.OffsetSource) (int, error) {
+func (fakeTables) AdoptOffsets(context.Context, entry.Kind, int64, table.OffsetSource, []table.OffsetSource) (int, error) {
 	return 0, nil
 }
 
-func (t fakeTables) Flush(context.Context) error {
+func (t fakeTables) FlushCommits(context.Context) error {
 	if t.n.flush == nil {
 		return nil
 	}
@@ -170,7 +170,7 @@ func TestPromiseAwaitsTheMastersChanges(t *testing.T) {
 				}
 				return syncer.PeerStatus{}, errdefs.New(errdefs.Unavailable, "UNREACHABLE", "by the test")
 			}
-			n.run(t, storageclient.Role{Master: true, Epoch: 4})
+			n.run(t, storageclient.Role{IsWritableMaster: true, Epoch: 4})
 			if err := n.LeadCount().Wait(t.Context(), 1); err != nil {
 				t.Fatal(err)
 			}
@@ -245,7 +245,7 @@ func TestPromiseEndsWithItsCaller(t *testing.T) {
 // the peer cannot be asked.
 func TestPromiseHoldsAfterRestart(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
-		before := storageclient.Role{Master: true, Epoch: 4}
+		before := storageclient.Role{IsWritableMaster: true, Epoch: 4}
 		var n node
 		n.run(t, before)
 		<-time.After(2 * time.Second)
@@ -262,7 +262,7 @@ func TestPromiseHoldsAfterRestart(t *testing.T) {
 			again.MinEpoch() != 5 {
 			t.Errorf("a change after the restart: %v; it follows from epoch %d on", err, again.MinEpoch())
 		}
-		again.become(storageclient.Role{Master: true, Epoch: 6})
+		again.become(storageclient.Role{IsWritableMaster: true, Epoch: 6})
 		<-time.After(time.Minute)
 		if epoch, _, err := again.LeadingEpoch(); epoch != 6 || err != nil {
 			t.Errorf("leads in %d, %v", epoch, err)
@@ -274,7 +274,7 @@ func TestPromiseHoldsAfterRestart(t *testing.T) {
 func TestPromiseRefusesEpochOutOfRange(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		var n node
-		n.run(t, storageclient.Role{Master: true, Epoch: 4})
+		n.run(t, storageclient.Role{IsWritableMaster: true, Epoch: 4})
 		<-time.After(2 * time.Second)
 		for _, epoch := range []int64{math.MaxInt64, 4 + maxEpochJump + 1} {
 			if err := n.Promise(t.Context(), peer, epoch); !errors.Is(err, ErrEpochTooFar) {
@@ -297,7 +297,7 @@ func TestPromiseRefusesEpochOutOfRange(t *testing.T) {
 func TestPromiseOnAFullDisk(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		n := node{epochs: fakeEpochStore{err: errdefs.New(errdefs.ResourceExhausted, "DISK_FULL", "no room")}}
-		n.run(t, storageclient.Role{Master: true, Epoch: 4})
+		n.run(t, storageclient.Role{IsWritableMaster: true, Epoch: 4})
 		<-time.After(2 * time.Second)
 		if _, _, err := n.LeadingEpoch(); err != nil {
 			t.Fatal(err)
@@ -319,7 +319,7 @@ func TestPromiseKeepsAHigherEpoch(t *testing.T) {
 			<-time.After(500 * time.Millisecond)
 			return syncer.PeerStatus{}, nil
 		}
-		n.run(t, storageclient.Role{Master: true, Epoch: 5})
+		n.run(t, storageclient.Role{IsWritableMaster: true, Epoch: 5})
 		synctest.Wait()
 		<-n.promise(t, 4)
 		<-time.After(time.Second)
@@ -336,7 +336,7 @@ func TestAPeersFaultIsNotTheOwn(t *testing.T) {
 		n.ask = func(bool) (syncer.PeerStatus, error) {
 			return syncer.PeerStatus{}, errdefs.New(errdefs.Unavailable, "REGISTRY_FAULTED", "the disk failed, nothing is saved any more")
 		}
-		n.run(t, storageclient.Role{Master: true, Epoch: 5})
+		n.run(t, storageclient.Role{IsWritableMaster: true, Epoch: 5})
 		<-time.After(2 * time.Second)
 		select {
 		case err := <-n.ended:
@@ -353,7 +353,7 @@ func TestAPeersFaultIsNotTheOwn(t *testing.T) {
 func TestAFullDiskAtTheEndOfAnEpoch(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		n := node{flush: func() error { return errdefs.New(errdefs.ResourceExhausted, "DISK_FULL", "no room") }}
-		n.run(t, storageclient.Role{Master: true, Epoch: 4})
+		n.run(t, storageclient.Role{IsWritableMaster: true, Epoch: 4})
 		<-time.After(2 * time.Second)
 		if _, _, err := n.LeadingEpoch(); err != nil {
 			t.Fatal(err)

@@ -14,7 +14,7 @@ import (
 func TestAWritableNodeIsShownAsMaster(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		var n node
-		n.run(t, storageclient.Role{Master: true, Epoch: 4})
+		n.run(t, storageclient.Role{IsWritableMaster: true, Epoch: 4})
 		if err := n.LeadCount().Wait(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}
@@ -36,7 +36,7 @@ func TestAWritableNodeIsShownAsMaster(t *testing.T) {
 // The end of an epoch waits for the changes that are under way, and refuses new ones meanwhile.
 func TestANodeThatRefusesChangesIsNotShownAsWritable(t *testing.T) {
 	var n node
-	n.run(t, storageclient.Role{Master: true, Epoch: 4})
+	n.run(t, storageclient.Role{IsWritableMaster: true, Epoch: 4})
 	if err := n.LeadCount().Wait(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
@@ -59,13 +59,13 @@ type slowQueues struct {
 	goOn chan struct{}
 }
 
-func (q slowQueues) Forget() { <-q.goOn }
+func (q slowQueues) ClearCache() { <-q.goOn }
 
 func TestTheStoragesFirstAnswerIsNotOverwritten(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		goOn := make(chan struct{})
 		n := node{queues: slowQueues{goOn: goOn}}
-		n.run(t, storageclient.Role{Err: errdefs.New(errdefs.Unavailable, storageclient.ReasonStarting, "no answer yet")})
+		n.run(t, storageclient.Role{NotMasterErr: errdefs.New(errdefs.Unavailable, storageclient.ReasonStarting, "no answer yet")})
 		synctest.Wait()
 		n.become(storageclient.Role{Epoch: 5})
 		synctest.Wait()

@@ -33,7 +33,7 @@ func CheckMayFollowJava(r storageclient.Role) error {
 	if r.Epoch > 0 {
 		return follow.ErrHasEpochs.With("epoch", r.Epoch)
 	}
-	return r.Err
+	return r.NotMasterErr
 }
 
 // Follow keeps the tables of a slave until ctx ends or the registry fails for good.

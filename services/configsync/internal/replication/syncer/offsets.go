@@ -51,29 +51,29 @@ func (se *session) mustSkipOffsets(c *configsyncv1.KindCheck) bool {
 
 // merge applies a transfer. A table of offsets enters the master's epoch only when none of its offsets is ahead of the
 // master's: those may count truncated messages, and the table's version is what says in which log they count.
-func (se *session) merge(ctx context.Context, d *table.Delta) (table.Report, error) {
+func (se *session) merge(ctx context.Context, d *table.Delta) (table.MergeReport, error) {
 	tables := se.syncer.tables
 	own := tables.Snapshot(d.Kind).Version().State
-	if !d.Kind.HasOffsets() {
+	if !d.Kind.IsOffsetTable() {
 		// The table of a new generation replaces the local one even if it is empty. Only a storage's epochs have
 		// generations: a master without a storage may take its epoch from the clock.
 		isNewGeneration := se.epochHistory != nil && epochs.GenerationOf(d.To.State) > epochs.GenerationOf(own)
-		return tables.Follow(ctx, d, table.FollowOptions{Force: d.Full && isNewGeneration})
+		return tables.ApplyMasterDelta(ctx, d, table.FollowOptions{Force: d.Full && isNewGeneration})
 	}
 	if se.epochHistory == nil || d.To.State <= own {
-		return tables.Follow(ctx, d, table.FollowOptions{})
+		return tables.ApplyMasterDelta(ctx, d, table.FollowOptions{})
 	}
 	if d.To.State != se.epochHistory.Last().Epoch { // the same node leads in another epoch
-		return table.Report{}, errMasterGone
+		return table.MergeReport{}, errMasterGone
 	}
 	if err := se.syncer.opts.SaveHistory(se.epochHistory); err != nil {
-		return table.Report{}, err
+		return table.MergeReport{}, err
 	}
 	if !se.isMastersPeer {
 		return se.replaceOffsets(ctx, d)
 	}
 	broken := tables.CheckComplete(d.Kind) != nil // The master cannot pull a broken table.
-	report, err := tables.Follow(ctx, d, table.FollowOptions{RefuseIfAhead: true, Force: broken})
+	report, err := tables.ApplyMasterDelta(ctx, d, table.FollowOptions{RefuseIfAhead: true, Force: broken})
 	if errors.Is(err, table.ErrAhead) {
 		ctx, cancel := context.WithTimeout(ctx, se.syncer.opts.Timeout)
 		defer cancel()
@@ -87,8 +87,8 @@ func (se *session) merge(ctx context.Context, d *table.Delta) (table.Report, err
 
 // replaceOffsets lets a node of another site enter the master's epoch. No master takes or lowers the offsets that are
 // ahead here, so they are given up: after a promotion of this node they would skip messages.
-func (se *session) replaceOffsets(ctx context.Context, d *table.Delta) (table.Report, error) {
-	report, err := se.syncer.tables.Follow(ctx, d, table.FollowOptions{RefuseIfAhead: !d.Full, Force: d.Full})
+func (se *session) replaceOffsets(ctx context.Context, d *table.Delta) (table.MergeReport, error) {
+	report, err := se.syncer.tables.ApplyMasterDelta(ctx, d, table.FollowOptions{RefuseIfAhead: !d.Full, Force: d.Full})
 	if errors.Is(err, table.ErrAhead) {
 		err = table.ErrOtherContent.With("kind", d.Kind) // The caller then asks for the full table.
 	}

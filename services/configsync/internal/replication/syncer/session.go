@@ -195,9 +195,9 @@ func (se *session) syncTable(
 		}
 	case configsyncv1.CheckResult_CHECK_RESULT_DIFFERENT:
 		switch own := se.syncer.tables.Snapshot(k); {
-		case !k.HasOffsets():
+		case !k.IsOffsetTable():
 			err = table.ErrOtherContent.With("kind", k)
-		case st.recordMismatch(own.Version(), own.Sum()):
+		case st.recordMismatch(own.Version(), own.ContentHash()):
 			st.RecordSuccess(ResultUnchanged) // Local offsets are ahead, and the master fetches them.
 		default:
 			err = se.fetchAndMerge(ctx, k, nil)

@@ -26,8 +26,8 @@ type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
 	// CheckComplete returns nil unless both copies of the table are broken.
 	CheckComplete(k entry.Kind) error
-	// Follow merges, saves and publishes; an error of package table has changed nothing.
-	Follow(ctx context.Context, d *table.Delta, o table.FollowOptions) (table.Report, error)
+	// ApplyMasterDelta merges, saves and publishes; an error of package table has changed nothing.
+	ApplyMasterDelta(ctx context.Context, d *table.Delta, o table.FollowOptions) (table.MergeReport, error)
 	// Fault returns why nothing can be saved any more, or nil. Errors of calls do not say it: a peer's disk may have
 	// failed.
 	Fault() error

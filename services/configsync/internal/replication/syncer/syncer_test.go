@@ -36,8 +36,8 @@ func (t *ownTables) Fault() error {
 	return nil
 }
 
-func (*ownTables) Follow(context.Context, *table.Delta, table.FollowOptions) (table.Report, error) {
-	return table.Report{}, errors.New("no node sends anything")
+func (*ownTables) ApplyMasterDelta(context.Context, *table.Delta, table.FollowOptions) (table.MergeReport, error) {
+	return table.MergeReport{}, errors.New("no node sends anything")
 }
 
 // faultedPeer leads, and answers that its disk has failed.
@@ -171,9 +171,9 @@ type forcedTables struct {
 	forced bool
 }
 
-func (t *forcedTables) Follow(_ context.Context, _ *table.Delta, o table.FollowOptions) (table.Report, error) {
+func (t *forcedTables) ApplyMasterDelta(_ context.Context, _ *table.Delta, o table.FollowOptions) (table.MergeReport, error) {
 	t.forced = o.Force
-	return table.Report{}, nil
+	return table.MergeReport{}, nil
 }
 
 func TestOnlyTheGenerationOfAStorageForcesATable(t *testing.T) {

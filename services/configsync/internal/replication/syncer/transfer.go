@@ -49,7 +49,7 @@ func (se *session) applyTransfer(
 	defer st.mergeMu.Unlock()
 	own := s.tables.Snapshot(k)
 	m.From = own.Version()
-	if d == nil || s.tables.CheckComplete(k) == nil && own.Version().Equal(d.To) && own.Sum() == d.Sum {
+	if d == nil || s.tables.CheckComplete(k) == nil && own.Version().Equal(d.To) && own.ContentHash() == d.TableHash {
 		st.RecordSuccess(ResultUnchanged)
 		return nil
 	}
@@ -65,7 +65,7 @@ func (se *session) applyTransfer(
 	} else {
 		st.RecordSuccess(ResultDelta)
 	}
-	if report.OffsetsAhead > 0 || report.ContentDiffers {
+	if report.LocalOffsetsAhead > 0 || report.ContentDiffers {
 		se.roundWanted.Send() // The round lets the master notice the offsets that are ahead here.
 	}
 	return nil
@@ -87,7 +87,7 @@ func receiveTransfer(k entry.Kind, recv func() (transferPart, error), dog *watch
 	case h.GetUnchanged():
 		return h, nil, nil
 	}
-	a := chunk.NewAssembly(k)
+	a := chunk.NewDeltaAssembler(k)
 	for {
 		if b := p.GetChunk(); len(b) > 0 {
 			if err := a.Add(b); err != nil {
@@ -109,7 +109,7 @@ func receiveTransfer(k entry.Kind, recv func() (transferPart, error), dog *watch
 	if err != nil {
 		return nil, nil, err
 	}
-	if v := h.GetVersion(); d.Full != h.GetFull() || !d.To.Equal(VersionFromProto(v.GetDataVersion())) || d.Sum != v.GetSum() {
+	if v := h.GetVersion(); d.Full != h.GetFull() || !d.To.Equal(VersionFromProto(v.GetDataVersion())) || d.TableHash != v.GetSum() {
 		return nil, nil, errBadAnswer.WithMsg("header and content contradict each other")
 	}
 	return h, d, nil

@@ -13,7 +13,7 @@ import (
 type storeTimeCache struct {
 	mu         sync.Mutex
 	epoch      int64 // the epoch whose log the positions refer to
-	byPosition map[storageclient.Position]int64
+	byPosition map[storageclient.QueuePosition]int64
 }
 
 // fillOldestTimes sets the store time of the oldest message of each lag. It leaves out what the storage has not
@@ -24,8 +24,8 @@ func (t *storeTimeCache) fillOldestTimes(ctx context.Context, queues Queues, epo
 	if t.epoch != epoch {
 		t.epoch, t.byPosition = epoch, nil
 	}
-	times := map[storageclient.Position]int64{}
-	var missing []storageclient.Position
+	times := map[storageclient.QueuePosition]int64{}
+	var missing []storageclient.QueuePosition
 	for _, l := range lags {
 		for _, at := range l.oldestPositions {
 			if _, seen := times[at]; !seen {

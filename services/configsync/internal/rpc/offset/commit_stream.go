@@ -160,7 +160,7 @@ func (s *Service) commitValidOffsets(ctx context.Context, req *configsyncv1.Comm
 	}
 	defer s.role.Leave()
 	result, err := s.offsets.CommitOffsets(ctx, cs, false)
-	for err == nil && result.Stale > 0 { // A reset came in between, so the stale commits are dropped.
+	for err == nil && result.OlderThanReset > 0 { // A reset came in between, so the stale commits are dropped.
 		cs = slices.DeleteFunc(cs, func(c table.Commit) bool {
 			err := s.checkNotStale(c)
 			o := &configsyncv1.ConsumerOffset{Topic: c.Topic, Group: c.Group, QueueId: c.Queue, Offset: c.Offset, ResetEpoch: &c.ResetEpoch}

@@ -25,7 +25,7 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 	if err := s.role.CheckReadable(ctx); err != nil {
 		return nil, err
 	}
-	limit, err := rpc.PageSize(req.GetPageSize())
+	limit, err := rpc.EffectivePageSize(req.GetPageSize())
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +41,7 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 	resp := &configsyncv1.ListLagResponse{}
 	bytes := 0
 	rows := &lagRows{
-		service: s, queueEnds: storageclient.NewTopicEnds(s.queues), retries: &retryCounts{queues: s.queues, group: req.GetGroup()},
+		service: s, queueEnds: storageclient.NewBoundsCache(s.queues), retries: &retryCounts{queues: s.queues, group: req.GetGroup()},
 		lite: s.newLiteRows(req.GetLiteTopic(), req.GetFresh()), unreadOnly: req.GetIncludeUncommitted(),
 		subscribedKeys: s.classicSubscriptions(req),
 	}
@@ -121,7 +121,7 @@ func checkLagRequest(who *authz.Caller, req *configsyncv1.ListLagRequest) error 
 // lagRows makes the rows of the lag. It serves one call or one scrape.
 type lagRows struct {
 	service        *Service
-	queueEnds      *storageclient.TopicEnds
+	queueEnds      *storageclient.BoundsCache
 	retries        *retryCounts
 	lite           *liteLagRows
 	unreadOnly     bool            // Only what consumers still have to read is listed.
@@ -137,7 +137,7 @@ func (r *lagRows) build(ctx context.Context, topic, group string, offsets *entry
 		return nil, err
 	}
 	waiting := r.retries.waitingFor(ctx, topic, group)
-	bounds, err := r.queueEnds.Of(ctx, topic)
+	bounds, err := r.queueEnds.ForTopic(ctx, topic)
 	if err != nil {
 		return nil, err
 	}
@@ -162,7 +162,7 @@ func parseLagToken(token string) (key string, queue int32, err error) {
 
 // isDeleted reports whether the offsets are of a deleted group, or in a deleted topic.
 func (s *Service) isDeleted(group, topic string, offsets *entry.Offsets) bool {
-	return s.deletions.IsGroupDeleted(group) || s.deletions.IsInDeletedTopic(topic, offsets)
+	return s.deletions.IsGroupDeleted(group) || s.deletions.AreOffsetsOfDeletedTopic(topic, offsets)
 }
 
 // queueLags compares the offsets of a group in a topic with the bounds of the topic's queues, nil where no storage
@@ -176,8 +176,8 @@ func (r *lagRows) queueLags(
 	s, unreadOnly := r.service, r.unreadOnly
 	deleted, config := s.isDeleted(group, topic, offsets), s.tables.Snapshot(entry.Topics).Topic(topic)
 	hasRetries := isRetryTopic(topic, group) && (waiting != nil || len(bounds) > 0)
-	needsNoOffset := hasRetries || !offsets.Any() && len(bounds) > 0 && r.subscribedKeys[entry.OffsetKey(topic, group)]
-	if unreadOnly && (deleted || !offsets.Any() && !needsNoOffset) {
+	needsNoOffset := hasRetries || !offsets.HasAnyOffset() && len(bounds) > 0 && r.subscribedKeys[entry.OffsetKey(topic, group)]
+	if unreadOnly && (deleted || !offsets.HasAnyOffset() && !needsNoOffset) {
 		return nil
 	}
 	if needsNoOffset {
@@ -199,7 +199,7 @@ func (r *lagRows) queueLags(
 		if at.Queue == 0 && waiting != nil && !deleted {
 			l.Lag, l.Retries = l.GetLag()+waiting.GetMessages(), waiting
 		}
-		if l.GetLag() == 0 && l.GetRetries() == nil && !offsets.Any() {
+		if l.GetLag() == 0 && l.GetRetries() == nil && !offsets.HasAnyOffset() {
 			return
 		}
 		if !unreadOnly || config == nil || at.Queue < config.ReadQueues || l.GetLag() != 0 || l.GetRemoved() > 0 {

@@ -305,11 +305,11 @@ func (s *Service) liteGroupLag(
 // fillLiteStoreTimes reads the store times that the list of the lite topics has not given. They stay unknown if the
 // storage does not answer, as the lag is right without them.
 func (s *Service) fillLiteStoreTimes(ctx context.Context, parent string, all []laggingTopic) {
-	var positions []storageclient.Position
+	var positions []storageclient.QueuePosition
 	var asked []*laggingTopic
 	for i := range all {
 		if d := &all[i]; d.oldestStoredAt == 0 {
-			positions = append(positions, storageclient.Position{Topic: rocketmq.LiteQueue(parent, d.name), Offset: d.offset})
+			positions = append(positions, storageclient.QueuePosition{Topic: rocketmq.LiteQueue(parent, d.name), Offset: d.offset})
 			asked = append(asked, d)
 		}
 	}

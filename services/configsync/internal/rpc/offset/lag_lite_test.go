@@ -62,8 +62,8 @@ func newLiteWorld(t *testing.T, wildcard bool) (*liteWorld, *Service) {
 
 type liteDeletions struct{ noDeletions }
 
-func (liteDeletions) IsGroupDeleted(string) bool                   { return false }
-func (liteDeletions) IsInDeletedTopic(string, *entry.Offsets) bool { return false }
+func (liteDeletions) IsGroupDeleted(string) bool                           { return false }
+func (liteDeletions) AreOffsetsOfDeletedTopic(string, *entry.Offsets) bool { return false }
 
 func liteKey(name string) string { return entry.OffsetKey(rocketmq.LiteQueue("chat", name), "g") }
 
@@ -95,10 +95,12 @@ func (w *liteWorld) LiteTopics(context.Context, string, string) (map[string]stor
 	return maps.Clone(w.topics), w.failure
 }
 
-func (*liteWorld) List(context.Context, string, int64) (storageclient.Ends, error) { return nil, nil }
+func (*liteWorld) ListBounds(context.Context, string, int64) (storageclient.BoundsByTopic, error) {
+	return nil, nil
+}
 
 // StoreTimes says that each message which needs a read was stored at 5 ms.
-func (w *liteWorld) StoreTimes(_ context.Context, positions []storageclient.Position) ([]int64, error) {
+func (w *liteWorld) StoreTimes(_ context.Context, positions []storageclient.QueuePosition) ([]int64, error) {
 	w.heads += len(positions)
 	return slices.Repeat([]int64{5}, len(positions)), nil
 }
@@ -236,7 +238,7 @@ func TestOtherTopicsAreMeasuredWhenLiteTopicsCannotBeCounted(t *testing.T) {
 	if err := lite.computeAllLags(t.Context()); !errors.Is(err, w.failure) {
 		t.Errorf("the count ends with %v", err)
 	}
-	lags, err := s.topicLags(t.Context(), storageclient.NewTopicEnds(w), lite)
+	lags, err := s.topicLags(t.Context(), storageclient.NewBoundsCache(w), lite)
 	if err != nil || len(lags) != 1 || lags[0].topic != "orders" {
 		t.Errorf("the lags are %v (%v), want only the lag in orders", lags, err)
 	}

@@ -72,7 +72,7 @@ func (s *Service) boundsToRead(
 ) map[int32]storageclient.Bounds {
 	bounds := map[int32]storageclient.Bounds{0: {}}
 	maps.Copy(bounds, stored)
-	if offsets.Any() {
+	if offsets.HasAnyOffset() {
 		return bounds
 	}
 	for _, start := range s.deletions.EndsAtDeletion(topic) {

@@ -43,7 +43,7 @@ func (s *Service) RegisterMetrics(m metric.Meter) error {
 		uncounted := lite.computeAllLags(ctx)
 		ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 		defer cancel()
-		ends := storageclient.NewTopicEnds(s.queues)
+		ends := storageclient.NewBoundsCache(s.queues)
 		lags, err := s.topicLags(ctx, ends, lite)
 		if err != nil {
 			return fmt.Errorf("measure consumer lag: %w", err)
@@ -76,9 +76,9 @@ const (
 type topicLag struct {
 	group, topic    string
 	messages        [countKinds]int64
-	maxOffsetSum    int64                    // the sum of the queues' end offsets
-	oldestPositions []storageclient.Position // the oldest unfinished message of each queue with lag
-	oldestStoredAt  int64                    // the store time of the oldest message or waiting retry in ms, or 0
+	maxOffsetSum    int64                         // the sum of the queues' end offsets
+	oldestPositions []storageclient.QueuePosition // the oldest unfinished message of each queue with lag
+	oldestStoredAt  int64                         // the store time of the oldest message or waiting retry in ms, or 0
 }
 
 func (l topicLag) attributes() metric.MeasurementOption {
@@ -86,14 +86,14 @@ func (l topicLag) attributes() metric.MeasurementOption {
 }
 
 // topicLags returns the lags of all groups.
-func (s *Service) topicLags(ctx context.Context, ends *storageclient.TopicEnds, lite *liteLagRows) ([]topicLag, error) {
+func (s *Service) topicLags(ctx context.Context, ends *storageclient.BoundsCache, lite *liteLagRows) ([]topicLag, error) {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	var all []topicLag
 	rows := &lagRows{service: s, queueEnds: ends, retries: &retryCounts{queues: s.queues}, lite: lite, unreadOnly: true}
 	for at, offsets := range s.offsetsWithRetryTopics("", "", lite.offsetKeys("")) {
 		topic, group, _ := entry.SplitOffsetKey(at)
-		if !lite.isGroupBound(topic, group) && (!offsets.Any() && !isRetryTopic(topic, group) ||
+		if !lite.isGroupBound(topic, group) && (!offsets.HasAnyOffset() && !isRetryTopic(topic, group) ||
 			s.isDeleted(group, topic, offsets)) {
 			continue
 		}
@@ -101,7 +101,7 @@ func (s *Service) topicLags(ctx context.Context, ends *storageclient.TopicEnds, 
 		if err != nil {
 			return nil, err
 		}
-		if len(lags) > 0 || offsets.Any() {
+		if len(lags) > 0 || offsets.HasAnyOffset() {
 			all = append(all, sumLags(group, topic, lags))
 		}
 	}
@@ -122,7 +122,7 @@ func sumLags(group, topic string, lags []*configsyncv1.Lag) topicLag {
 			}
 		} else if l.GetLag() > l.GetRetries().GetMessages() {
 			sum.oldestPositions = append(sum.oldestPositions,
-				storageclient.Position{Topic: topic, Queue: l.GetQueueId(), Offset: max(l.GetOffset(), l.GetMinOffset())})
+				storageclient.QueuePosition{Topic: topic, Queue: l.GetQueueId(), Offset: max(l.GetOffset(), l.GetMinOffset())})
 		}
 		if stored := l.GetRetries().GetOldestStored(); stored != nil {
 			sum.oldestStoredAt = stored.AsTime().UnixMilli()
@@ -142,7 +142,7 @@ func (s *Service) Run(ctx context.Context) error {
 		if _, _, err := s.role.LeadingEpoch(); err != nil || s.queues == nil {
 			continue
 		}
-		if log, err := s.queues.Log(ctx); err == nil && log.FirstOffset != seen {
+		if log, err := s.queues.LogState(ctx); err == nil && log.FirstOffset != seen {
 			if s.logRetentionLosses(ctx) == nil { // else the next look tries again
 				seen = log.FirstOffset
 			}
@@ -154,6 +154,6 @@ func (s *Service) Run(ctx context.Context) error {
 func (s *Service) logRetentionLosses(ctx context.Context) error {
 	lite := s.newLiteRows("", true)
 	uncounted := lite.computeAllLags(ctx)
-	_, err := s.topicLags(ctx, storageclient.NewTopicEnds(s.queues), lite)
+	_, err := s.topicLags(ctx, storageclient.NewBoundsCache(s.queues), lite)
 	return cmp.Or(err, uncounted)
 }

@@ -76,7 +76,7 @@ type groupStats struct {
 
 // observeGroups reports zeros too: a counter's first step shows only where its series was there before.
 func (s *Service) observeGroups(
-	ctx context.Context, o metric.Observer, g *groupMeters, lags []topicLag, ends *storageclient.TopicEnds,
+	ctx context.Context, o metric.Observer, g *groupMeters, lags []topicLag, ends *storageclient.BoundsCache,
 ) {
 	groups := map[string]*groupStats{}
 	of := func(name string) *groupStats {

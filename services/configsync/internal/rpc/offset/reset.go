@@ -62,8 +62,8 @@ func (s *Service) resetTopic(ctx context.Context, req *configsyncv1.ResetRequest
 	if err := s.checkLiteReset(req); err != nil {
 		return nil, err
 	}
-	ends := storageclient.NewTopicEnds(s.queues)
-	bounds, err := ends.Of(ctx, req.GetTopic())
+	ends := storageclient.NewBoundsCache(s.queues)
+	bounds, err := ends.ForTopic(ctx, req.GetTopic())
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func (s *Service) resetTopic(ctx context.Context, req *configsyncv1.ResetRequest
 	case req.GetDryRun():
 		return out, nil
 	}
-	if err := s.deletions.UndeleteGroup(ctx, req.GetGroup()); err != nil {
+	if err := s.deletions.ClearGroupMarker(ctx, req.GetGroup()); err != nil {
 		return nil, err
 	}
 	out.resets = rs
@@ -136,7 +136,7 @@ func (s *Service) resetTarget(
 		if b == (storageclient.Bounds{}) {
 			return 0, nil // no such queue: it will begin at 0
 		}
-		return s.queues.Search(ctx, req.GetTopic(), queue, max(to.Time.AsTime().UnixMilli(), 0))
+		return s.queues.OffsetAtTime(ctx, req.GetTopic(), queue, max(to.Time.AsTime().UnixMilli(), 0))
 	case *configsyncv1.ResetRequest_Earliest:
 		if bounds == nil {
 			return 0, errNoStorage
@@ -196,7 +196,7 @@ func (s *Service) removeOffsets(ctx context.Context, group string) error {
 	if s.queues != nil {
 		s.Coordinator.DropIdleSubscriptions(group) // The coordinator would commit where the group stands.
 	}
-	if err := s.deletions.DropRetries(ctx, group); err != nil {
+	if err := s.deletions.DeleteRetryTopics(ctx, group); err != nil {
 		return err
 	}
 	rs, err := s.deletions.OffsetRemovals(ctx, group)

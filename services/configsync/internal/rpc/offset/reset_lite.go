@@ -127,7 +127,7 @@ func (s *Service) liteResetTargets(
 			WithRemedy("reset to the first message or to the end, or reset single lite topics")
 	}
 	for _, name := range around {
-		to, err := s.queues.Search(ctx, rocketmq.LiteQueue(req.GetTopic(), name), 0, at)
+		to, err := s.queues.OffsetAtTime(ctx, rocketmq.LiteQueue(req.GetTopic(), name), 0, at)
 		if err != nil {
 			return nil, err
 		}

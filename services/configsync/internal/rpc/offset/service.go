@@ -35,7 +35,7 @@ type Role interface {
 type ConsumerOffsets interface {
 	// CommitOffsets takes commits, or none if one is older than a reset; with wait they are saved when it returns, and
 	// otherwise within seconds.
-	CommitOffsets(ctx context.Context, cs []table.Commit, wait bool) (registry.CommitResult, error)
+	CommitOffsets(ctx context.Context, cs []table.Commit, wait bool) (registry.CommitCounts, error)
 	// Offset, Offsets and AllOffsets include buffered commits. AllOffsets is sorted by topic@group and begins at a key.
 	Offset(topic, group string, queue int32) (entry.QueueOffset, bool)
 	Offsets(topic, group string) []entry.QueueOffset
@@ -47,21 +47,21 @@ type ConsumerOffsets interface {
 // Tables are the offsets of delay levels.
 type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
-	// CommitDelays and ResetDelays save all offsets or none.
-	CommitDelays(ctx context.Context, offsets map[int32]int64) (lower int, err error)
-	ResetDelays(ctx context.Context, offsets map[int32]int64) (uint32, error)
+	// CommitDelayOffsets and ResetDelayOffsets save all offsets or none.
+	CommitDelayOffsets(ctx context.Context, offsets map[int32]int64) (lower int, err error)
+	ResetDelayOffsets(ctx context.Context, offsets map[int32]int64) (uint32, error)
 }
 
 // Queues gives access to the queues of the node's storage.
 type Queues interface {
-	// CheckOffset refuses an offset after the queue's end.
-	CheckOffset(ctx context.Context, topic string, queue int32, offset int64) error
+	// CheckNotBeyondEnd refuses an offset after the queue's end.
+	CheckNotBeyondEnd(ctx context.Context, topic string, queue int32, offset int64) error
 	Bounds(ctx context.Context, topic string, queue int32) storageclient.Bounds
-	Log(ctx context.Context) (storageclient.Log, error)
-	List(ctx context.Context, topic string, below int64) (storageclient.Ends, error)
+	LogState(ctx context.Context) (storageclient.LogState, error)
+	ListBounds(ctx context.Context, topic string, below int64) (storageclient.BoundsByTopic, error)
 	LiteTopics(ctx context.Context, parent, name string) (map[string]storageclient.LiteTopic, error)
-	Search(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
-	StoreTimes(ctx context.Context, positions []storageclient.Position) ([]int64, error)
+	OffsetAtTime(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
+	StoreTimes(ctx context.Context, positions []storageclient.QueuePosition) ([]int64, error)
 	WaitingRetries(ctx context.Context, group string) (map[string]*storagev1.GroupRetries, error)
 }
 
@@ -97,17 +97,17 @@ type Coordinator interface {
 	OnOffsetsRemoved(resets []table.Reset)
 	// GroupCounters returns a group's members, and the retries and filtered messages of those that share queues.
 	GroupCounters(group string) (members, retries, filtered int64)
-	DeadLetterQueues(ctx context.Context, ends *storageclient.TopicEnds) ([]*configsyncv1.DeadLetterQueue, error)
+	DeadLetterQueues(ctx context.Context, ends *storageclient.BoundsCache) ([]*configsyncv1.DeadLetterQueue, error)
 }
 
 // Deletions say what calls have deleted, see package deletion.
 type Deletions interface {
 	EndsAtDeletion(topic string) []entry.QueueOffset
 	IsGroupDeleted(group string) bool
-	IsInDeletedTopic(topic string, offsets *entry.Offsets) bool
-	DropRetries(ctx context.Context, group string) error
+	AreOffsetsOfDeletedTopic(topic string, offsets *entry.Offsets) bool
+	DeleteRetryTopics(ctx context.Context, group string) error
 	OffsetRemovals(ctx context.Context, group string) ([]table.Reset, error)
-	UndeleteGroup(ctx context.Context, group string) error
+	ClearGroupMarker(ctx context.Context, group string) error
 }
 
 // Service implements OffsetService.
@@ -216,7 +216,7 @@ func (s *Service) checkCommit(ctx context.Context, o *configsyncv1.ConsumerOffse
 	}
 	if s.queues != nil {
 		s.Coordinator.ObserveSelfCommit(c.Group)
-		if err := s.queues.CheckOffset(ctx, c.Topic, c.Queue, c.Offset); err != nil {
+		if err := s.queues.CheckNotBeyondEnd(ctx, c.Topic, c.Queue, c.Offset); err != nil {
 			return c, err
 		}
 		// This commit may pass over messages that retention has removed, and then nothing else would show them.
@@ -230,7 +230,7 @@ func (s *Service) checkCommit(ctx context.Context, o *configsyncv1.ConsumerOffse
 			}
 		}
 	}
-	return c, s.deletions.UndeleteGroup(ctx, c.Group)
+	return c, s.deletions.ClearGroupMarker(ctx, c.Group)
 }
 
 // applyCommits takes checked commits and returns the offsets that hold then. The caller has entered the role.
@@ -239,7 +239,7 @@ func (s *Service) applyCommits(ctx context.Context, cs []table.Commit, wait bool
 		return nil, err
 	}
 	result, err := s.offsets.CommitOffsets(ctx, cs, wait)
-	if err == nil && result.Stale > 0 { // a reset came in between
+	if err == nil && result.OlderThanReset > 0 { // a reset came in between
 		err = s.checkNoneStale(cs, field)
 	}
 	if err != nil {
@@ -289,7 +289,7 @@ func (s *Service) Query(ctx context.Context, req *configsyncv1.QueryRequest) (*c
 			resp.Offsets = append(resp.Offsets, &configsyncv1.QueryOffset{QueueId: q.Queue, Offset: q.Offset, ResetEpoch: q.ResetEpoch})
 		}
 	}
-	if !entry.NewOffsets(offsets...).Any() {
+	if !entry.NewOffsets(offsets...).HasAnyOffset() {
 		for _, q := range s.deletions.EndsAtDeletion(req.GetTopic()) {
 			resp.Starts = append(resp.Starts, &configsyncv1.QueryOffset{QueueId: q.Queue, Offset: q.Offset})
 		}
@@ -329,7 +329,7 @@ func (s *Service) CommitDelay(ctx context.Context, req *configsyncv1.CommitDelay
 		return nil, err
 	}
 	defer s.role.Leave()
-	if _, err := s.tables.CommitDelays(ctx, offsets); err != nil {
+	if _, err := s.tables.CommitDelayOffsets(ctx, offsets); err != nil {
 		return nil, err
 	}
 	resp := &configsyncv1.CommitDelayResponse{}
@@ -350,7 +350,7 @@ func (s *Service) checkDelayOffset(ctx context.Context, level int32, offset int6
 	case s.queues == nil:
 		return nil
 	}
-	return s.queues.CheckOffset(ctx, rocketmq.TopicSchedule, level-1, offset)
+	return s.queues.CheckNotBeyondEnd(ctx, rocketmq.TopicSchedule, level-1, offset)
 }
 
 // QueryDelay implements OffsetService.
@@ -388,7 +388,7 @@ func (s *Service) ResetDelay(ctx context.Context, req *configsyncv1.ResetDelayRe
 		if d, ok := s.tables.Snapshot(entry.DelayOffsets).DelayOffset(req.GetLevel()); ok {
 			resp.OldOffset = d.Offset
 		}
-		_, err := s.tables.ResetDelays(ctx, map[int32]int64{req.GetLevel(): req.GetOffset()})
+		_, err := s.tables.ResetDelayOffsets(ctx, map[int32]int64{req.GetLevel(): req.GetOffset()})
 		return err
 	})
 	if errors.Is(err, replica.ErrNotConfirmed) {

@@ -22,14 +22,14 @@ func (r *resetBetween) Offset(_, _ string, queue int32) (entry.QueueOffset, bool
 	return entry.QueueOffset{Queue: queue, Offset: 100}, true
 }
 
-func (r *resetBetween) CommitOffsets(_ context.Context, cs []table.Commit, _ bool) (registry.CommitResult, error) {
+func (r *resetBetween) CommitOffsets(_ context.Context, cs []table.Commit, _ bool) (registry.CommitCounts, error) {
 	r.reset = true
 	for _, c := range cs {
 		if c.Queue == 0 {
-			return registry.CommitResult{Stale: 1}, nil // and none is taken
+			return registry.CommitCounts{OlderThanReset: 1}, nil // and none is taken
 		}
 	}
-	return registry.CommitResult{Accepted: len(cs)}, nil
+	return registry.CommitCounts{Accepted: len(cs)}, nil
 }
 
 func (*resetBetween) Offsets(string, string) []entry.QueueOffset                  { return nil }
@@ -45,7 +45,7 @@ func (open) CheckReadable(context.Context) error           { return nil }
 
 type noDeletions struct{ Deletions }
 
-func (noDeletions) UndeleteGroup(context.Context, string) error { return nil }
+func (noDeletions) ClearGroupMarker(context.Context, string) error { return nil }
 
 // TestAResetBetweenLookAndCommit: the consumer learns of it, and no other offset of a batch is taken; a stream goes on without it.
 func TestAResetBetweenLookAndCommit(t *testing.T) {

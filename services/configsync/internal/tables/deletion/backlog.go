@@ -30,14 +30,14 @@ func (m *Deleter) DropBacklog(ctx context.Context, topic string) error {
 	}
 	for i, r := range resets {
 		if i == 0 || r.Group != resets[i-1].Group {
-			m.ApplyReset(r.Group, epoch)
+			m.NotifyGroupOfReset(r.Group, epoch)
 		}
 	}
 	return nil
 }
 
 func (m *Deleter) backlogResets(ctx context.Context, topic string) (all []table.Reset, _ error) {
-	if err := m.Tables.Flush(ctx); err != nil {
+	if err := m.Tables.FlushCommits(ctx); err != nil {
 		return nil, err
 	}
 	offsets, starts := m.Tables.Snapshot(entry.ConsumerOffsets), m.EndsAtDeletion(topic)
@@ -47,7 +47,7 @@ func (m *Deleter) backlogResets(ctx context.Context, topic string) (all []table.
 		}
 	}
 	for key, own := range offsets.GroupOffsets(entry.OffsetKey(topic, "")) {
-		if _, group, _ := entry.SplitOffsetKey(key); own.Any() {
+		if _, group, _ := entry.SplitOffsetKey(key); own.HasAnyOffset() {
 			for _, start := range starts {
 				forward(table.Reset{Topic: topic, Group: group, Queue: start.Queue, Offset: start.Offset})
 			}

@@ -21,8 +21,8 @@ const (
 	minUnusedTime = 10 * time.Second
 )
 
-// Consumers is the coordinator of the groups.
-type Consumers interface {
+// Coordinator is the coordinator of the groups.
+type Coordinator interface {
 	// MayBeReading reports whether a group may have a running consumer of a topic.
 	MayBeReading(group, topic string) bool
 	// OnOffsetsRemoved makes the coordinator forget the queues whose offsets these resets remove.
@@ -33,9 +33,9 @@ type Consumers interface {
 // messages, as its queues go on counting. The tables say all that is left to do, so another leader goes on where this
 // one has stopped. It also deletes the drained retry topics of deleted groups.
 type Cleaner struct {
-	Deleter   *Deleter
-	Consumers Consumers
-	Log       *slog.Logger
+	Deleter     *Deleter
+	Coordinator Coordinator
+	Log         *slog.Logger
 
 	offsetChanges, topicChanges changeTracker
 	// unusedSinceByTopic has the deleted topics that may have offsets, and for each group there since when it is idle.
@@ -58,7 +58,7 @@ func (c *Cleaner) Run(ctx context.Context) error {
 			continue
 		}
 		c.Deleter.Role.Leave()
-		if err := c.clean(ctx, time.Now()); err != nil { // the next round tries again
+		if err := c.removeUnusedOffsets(ctx, time.Now()); err != nil { // the next round tries again
 			c.Log.Debug("the offsets of deleted topics are not removed", slog.Any("error", err))
 		}
 		if time.Since(lookedAtGroups) < minUnusedTime {
@@ -71,11 +71,11 @@ func (c *Cleaner) Run(ctx context.Context) error {
 	}
 }
 
-// findDeletedTopics records the deleted topics in which anything has changed.
-func (c *Cleaner) findDeletedTopics() {
+// trackDeletedTopics records the deleted topics in which anything has changed.
+func (c *Cleaner) trackDeletedTopics() {
 	offsets := c.Deleter.Tables.Snapshot(entry.ConsumerOffsets)
 	record := func(topic, group string) {
-		if !offsets.InternalOffsets(table.TopicDeleted(topic)).Any() {
+		if !offsets.InternalOffsets(table.TopicDeletionMarker(topic)).HasAnyOffset() {
 			return
 		}
 		if c.unusedSinceByTopic == nil {
@@ -86,7 +86,7 @@ func (c *Cleaner) findDeletedTopics() {
 		}
 		delete(c.unusedSinceByTopic[topic], group)
 	}
-	topics, deleted, anew := c.topicChanges.changes(c.Deleter.Tables.Snapshot(entry.Topics))
+	topics, deleted, anew := c.topicChanges.changesSinceLastCall(c.Deleter.Tables.Snapshot(entry.Topics))
 	if anew {
 		c.offsetChanges = changeTracker{}
 	}
@@ -96,16 +96,16 @@ func (c *Cleaner) findDeletedTopics() {
 	for topic := range topics {
 		record(topic.Key, "")
 	}
-	changed, _, _ := c.offsetChanges.changes(offsets)
+	changed, _, _ := c.offsetChanges.changesSinceLastCall(offsets)
 	for e := range changed {
 		topic, group, _ := entry.SplitOffsetKey(e.Key)
 		record(topic, group)
 	}
 }
 
-// clean removes the offsets in deleted topics that are no longer used.
-func (c *Cleaner) clean(ctx context.Context, now time.Time) (err error) {
-	c.findDeletedTopics()
+// removeUnusedOffsets removes the offsets in deleted topics that are no longer used.
+func (c *Cleaner) removeUnusedOffsets(ctx context.Context, now time.Time) (err error) {
+	c.trackDeletedTopics()
 	var all []table.Reset
 	for _, topic := range slices.Sorted(maps.Keys(c.unusedSinceByTopic)) {
 		resets, failure := c.unusedOffsetRemovals(ctx, now, topic)
@@ -120,7 +120,7 @@ func (c *Cleaner) clean(ctx context.Context, now time.Time) (err error) {
 		return err
 	}
 	defer c.Deleter.Role.Leave()
-	c.Consumers.OnOffsetsRemoved(all) // Otherwise the coordinator would commit the offsets again.
+	c.Coordinator.OnOffsetsRemoved(all) // Otherwise the coordinator would commit the offsets again.
 	_, failure := c.Deleter.Tables.ResetOffsets(ctx, all)
 	return errors.Join(err, failure)
 }
@@ -134,7 +134,7 @@ func (c *Cleaner) unusedOffsetRemovals(ctx context.Context, now time.Time, topic
 			byGroup[group] = append(byGroup[group], resets...)
 		}
 	}
-	ends, gone := offsets.InternalRemovals(table.EndsAtDeletion(topic)), offsets.InternalRemovals(table.TopicDeleted(topic))
+	ends, gone := offsets.InternalOffsetRemovals(table.EndsAtDeletion(topic)), offsets.InternalOffsetRemovals(table.TopicDeletionMarker(topic))
 	unusedSince := c.unusedSinceByTopic[topic]
 	switch hadMessages := len(c.Deleter.EndsAtDeletion(topic)) > 0; {
 	case len(gone) == 0, len(byGroup) == 0 && hadMessages && c.Deleter.IsTopicDeleted(topic):
@@ -147,14 +147,14 @@ func (c *Cleaner) unusedOffsetRemovals(ctx context.Context, now time.Time, topic
 	}
 	for _, group := range slices.Sorted(maps.Keys(byGroup)) {
 		_, known := unusedSince[group]
-		if !known || c.Consumers.MayBeReading(group, topic) ||
-			!c.Deleter.IsInDeletedTopic(topic, offsets.Offsets(topic, group)) {
+		if !known || c.Coordinator.MayBeReading(group, topic) ||
+			!c.Deleter.AreOffsetsOfDeletedTopic(topic, offsets.Offsets(topic, group)) {
 			unusedSince[group] = now
 		}
 		if now.Sub(unusedSince[group]) < minUnusedTime {
 			continue
 		}
-		if err := c.deleteRetryTopics(ctx, group, topic); err != nil {
+		if err := c.deletePopRetryTopics(ctx, group, topic); err != nil {
 			return all, err
 		}
 		all = append(all, byGroup[group]...)
@@ -162,9 +162,9 @@ func (c *Cleaner) unusedOffsetRemovals(ctx context.Context, now time.Time, topic
 	return all, nil
 }
 
-// deleteRetryTopics deletes the topics in which a group's sharing members have their retries of a topic. Later rounds
+// deletePopRetryTopics deletes the topics in which a group's sharing members have their retries of a topic. Later rounds
 // remove the offsets in them.
-func (c *Cleaner) deleteRetryTopics(ctx context.Context, group, topic string) error {
+func (c *Cleaner) deletePopRetryTopics(ctx context.Context, group, topic string) error {
 	for _, separator := range [...]string{"_", "+"} {
 		name := rocketmq.RetryPrefix + group + separator + topic
 		if c.Deleter.Tables.Snapshot(entry.Topics).Topic(name) == nil || c.Deleter.mayBelongToOtherGroup(name, group) {
@@ -173,7 +173,7 @@ func (c *Cleaner) deleteRetryTopics(ctx context.Context, group, topic string) er
 		if err := c.Deleter.Role.Enter(); err != nil {
 			return err
 		}
-		err := c.Deleter.DeleteTopic(ctx, name, registry.Condition{})
+		err := c.Deleter.DeleteTopic(ctx, name, registry.Precondition{})
 		c.Deleter.Role.Leave()
 		if err != nil {
 			return err

@@ -15,16 +15,16 @@ import (
 // Tables are the node's tables.
 type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
-	// Flush saves the buffered commits, so that Snapshot has them.
-	Flush(ctx context.Context) error
-	DeleteTopic(ctx context.Context, name string, c registry.Condition) error
-	DeleteGroup(ctx context.Context, name string, c registry.Condition) error
-	CommitOffsets(ctx context.Context, cs []table.Commit, wait bool) (registry.CommitResult, error)
+	// FlushCommits saves the buffered commits, so that Snapshot has them.
+	FlushCommits(ctx context.Context) error
+	DeleteTopic(ctx context.Context, name string, c registry.Precondition) error
+	DeleteGroup(ctx context.Context, name string, c registry.Precondition) error
+	CommitOffsets(ctx context.Context, cs []table.Commit, wait bool) (registry.CommitCounts, error)
 	ResetOffsets(ctx context.Context, rs []table.Reset) (uint32, error)
 }
 
-// Role says whether the node takes changes.
-type Role interface {
+// LeaderGuard says whether the node takes changes.
+type LeaderGuard interface {
 	// Enter returns nil if the node takes changes, and keeps its epoch from ending until Leave.
 	Enter() error
 	Leave()
@@ -33,36 +33,36 @@ type Role interface {
 // Deleter deletes topics and groups, and reads their deletion markers. Its methods may be called concurrently.
 type Deleter struct {
 	Tables Tables
-	Role   Role
+	Role   LeaderGuard
 	// ListQueues returns the queues of a topic; nil where the node has no storage.
-	ListQueues func(ctx context.Context, topic string, below int64) (storageclient.Ends, error)
+	ListQueues func(ctx context.Context, topic string, below int64) (storageclient.BoundsByTopic, error)
 	// HasWaitingRetries reports whether retries of a group still wait for their delay. It is set with ListQueues.
 	HasWaitingRetries func(ctx context.Context, group string) (bool, error)
-	// ApplyReset lets the consumers of a group follow a reset. Only DropBacklog needs it.
-	ApplyReset func(group string, resetEpoch uint32)
+	// NotifyGroupOfReset lets the consumers of a group follow a reset. Only DropBacklog needs it.
+	NotifyGroupOfReset func(group string, resetEpoch uint32)
 
-	offsetsByGroup groupIndex
+	offsetsByGroup groupOffsetIndex
 }
 
 // DeleteTopic deletes a topic and records where its queues end. The caller holds Role.Enter.
-func (m *Deleter) DeleteTopic(ctx context.Context, name string, c registry.Condition) (err error) {
-	var ends storageclient.Ends
+func (m *Deleter) DeleteTopic(ctx context.Context, name string, c registry.Precondition) (err error) {
+	var ends storageclient.BoundsByTopic
 	// The ends are read first: afterwards they might count messages of a new topic.
 	if m.ListQueues != nil && m.Tables.Snapshot(entry.Topics).Topic(name) != nil {
 		if ends, err = m.ListQueues(ctx, name, 0); err != nil {
 			return storageclient.ErrUnreachable.Wrap(err)
 		}
 	}
-	return m.deleteAndMark(ctx, name, c, ends)
+	return m.deleteAndMarkTopic(ctx, name, c, ends)
 }
 
-func (m *Deleter) deleteAndMark(ctx context.Context, name string, c registry.Condition, ends storageclient.Ends) error {
+func (m *Deleter) deleteAndMarkTopic(ctx context.Context, name string, c registry.Precondition, ends storageclient.BoundsByTopic) error {
 	var markers []table.Commit
 	if m.ListQueues != nil && entry.ValidateTopicName(name) == nil {
-		markers = append(markers, table.TopicDeleted(name).Commit(0, 0))
+		markers = append(markers, table.TopicDeletionMarker(name).NewCommit(0, 0))
 	}
 	for id, b := range ends[name] {
-		if marker := table.EndsAtDeletion(name).Commit(id, b.Max); marker.Validate() == nil {
+		if marker := table.EndsAtDeletion(name).NewCommit(id, b.Max); marker.Validate() == nil {
 			markers = append(markers, marker)
 		}
 	}
@@ -74,18 +74,18 @@ func (m *Deleter) deleteAndMark(ctx context.Context, name string, c registry.Con
 
 // DeleteGroup deletes a group, and marks it if it has offsets or retry topics. Without an etag, a group that has only
 // offsets is deleted too. The caller holds Role.Enter.
-func (m *Deleter) DeleteGroup(ctx context.Context, name string, c registry.Condition) error {
+func (m *Deleter) DeleteGroup(ctx context.Context, name string, c registry.Precondition) error {
 	err := m.Tables.DeleteGroup(ctx, name, c)
 	if err != nil && !errors.Is(err, registry.ErrNotFound) {
 		return err
 	}
-	if err := m.Tables.Flush(context.WithoutCancel(ctx)); err != nil {
+	if err := m.Tables.FlushCommits(context.WithoutCancel(ctx)); err != nil {
 		return err
 	}
-	own := maps.Collect(table.GroupOffsetsIn(slices.Values(m.offsetsByGroup.entries(m.Tables, name))))
-	marker := table.GroupDeleted(name).Commit(0, 0)
+	own := maps.Collect(table.GroupOffsetsIn(slices.Values(m.offsetsByGroup.entriesOfGroup(m.Tables, name))))
+	marker := table.GroupDeletionMarker(name).NewCommit(0, 0)
 	switch hadEntry := err == nil; {
-	case marker.Validate() != nil, len(own) == 0 && (!hadEntry || len(m.retryTopics(name)) == 0):
+	case marker.Validate() != nil, len(own) == 0 && (!hadEntry || len(m.exclusiveRetryTopics(name)) == 0):
 		return err
 	case !hadEntry && m.hasGroupMarker(name):
 		return registry.NotFound(entry.Groups, name).With("key", name).With("offsets", "deleted")
@@ -97,10 +97,10 @@ func (m *Deleter) DeleteGroup(ctx context.Context, name string, c registry.Condi
 
 // OffsetRemovals returns the resets that remove all offsets of a group, and all internal offsets about it.
 func (m *Deleter) OffsetRemovals(ctx context.Context, group string) (all []table.Reset, _ error) {
-	if err := m.Tables.Flush(ctx); err != nil {
+	if err := m.Tables.FlushCommits(ctx); err != nil {
 		return nil, err
 	}
-	for _, e := range m.offsetsByGroup.entries(m.Tables, group) {
+	for _, e := range m.offsetsByGroup.entriesOfGroup(m.Tables, group) {
 		all = append(all, e.OffsetRemovals()...)
 	}
 	return all, nil
@@ -126,7 +126,7 @@ func (m *Deleter) EndsAtDeletion(topic string) []entry.QueueOffset {
 
 // IsTopicDeleted reports whether a topic was deleted and not created since. A missing entry alone does not count.
 func (m *Deleter) IsTopicDeleted(topic string) bool {
-	return m.Tables.Snapshot(entry.ConsumerOffsets).InternalOffsets(table.TopicDeleted(topic)).Any() &&
+	return m.Tables.Snapshot(entry.ConsumerOffsets).InternalOffsets(table.TopicDeletionMarker(topic)).HasAnyOffset() &&
 		m.Tables.Snapshot(entry.Topics).Topic(topic) == nil
 }
 
@@ -139,17 +139,17 @@ func (m *Deleter) clearTopicMarker(ctx context.Context, topic string, resets []t
 	if _, err := m.Tables.ResetOffsets(ctx, resets); err != nil || m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
 		return err
 	}
-	return m.saveMarkers(ctx, table.TopicDeleted(topic).Commit(0, 0)) // The topic was deleted again meanwhile.
+	return m.saveMarkers(ctx, table.TopicDeletionMarker(topic).NewCommit(0, 0)) // The topic was deleted again meanwhile.
 }
 
-// IsInDeletedTopic reports whether a group's offsets are in a deleted topic. They are not if the group has read
+// AreOffsetsOfDeletedTopic reports whether a group's offsets are in a deleted topic. They are not if the group has read
 // messages that came after the deletion, as a storage that does not follow the table of topics takes such messages.
-func (m *Deleter) IsInDeletedTopic(topic string, offsets *entry.Offsets) bool {
+func (m *Deleter) AreOffsetsOfDeletedTopic(topic string, offsets *entry.Offsets) bool {
 	if m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
 		return false
 	}
 	marker := m.Tables.Snapshot(entry.ConsumerOffsets).InternalOffsets(table.EndsAtDeletion(topic))
-	if !marker.Any() && !m.IsTopicDeleted(topic) { // release 4 sets only the first of these markers
+	if !marker.HasAnyOffset() && !m.IsTopicDeleted(topic) { // release 4 sets only the first of these markers
 		return false
 	}
 	if offsets == nil {
@@ -164,7 +164,7 @@ func (m *Deleter) IsInDeletedTopic(topic string, offsets *entry.Offsets) bool {
 }
 
 func (m *Deleter) hasGroupMarker(group string) bool {
-	marker, ok := m.Tables.Snapshot(entry.ConsumerOffsets).InternalOffsets(table.GroupDeleted(group)).Get(0)
+	marker, ok := m.Tables.Snapshot(entry.ConsumerOffsets).InternalOffsets(table.GroupDeletionMarker(group)).Get(0)
 	return ok && marker.Offset != entry.NoOffset
 }
 
@@ -173,8 +173,8 @@ func (m *Deleter) IsGroupDeleted(group string) bool {
 	return m.hasGroupMarker(group) && m.Tables.Snapshot(entry.Groups).Group(group) == nil
 }
 
-// UndeleteGroup removes the deletion marker of a group that is used again.
-func (m *Deleter) UndeleteGroup(ctx context.Context, group string) error {
+// ClearGroupMarker removes the deletion marker of a group that is used again.
+func (m *Deleter) ClearGroupMarker(ctx context.Context, group string) error {
 	if !m.hasGroupMarker(group) {
 		return nil
 	}
@@ -182,6 +182,6 @@ func (m *Deleter) UndeleteGroup(ctx context.Context, group string) error {
 		return err
 	}
 	defer m.Role.Leave()
-	_, err := m.Tables.ResetOffsets(ctx, []table.Reset{table.GroupDeleted(group).Reset(0, entry.NoOffset)})
+	_, err := m.Tables.ResetOffsets(ctx, []table.Reset{table.GroupDeletionMarker(group).NewReset(0, entry.NoOffset)})
 	return err
 }

@@ -13,9 +13,9 @@ import (
 // changeTracker finds what has changed in a leader's table. The zero value has seen nothing.
 type changeTracker struct{ seenVersion entry.Version }
 
-// changes returns the entries that have changed since its last call, and the keys that were deleted. If it cannot tell,
+// changesSinceLastCall returns the entries that have changed since its last call, and the keys that were deleted. If it cannot tell,
 // it returns all entries, and anew is set.
-func (f *changeTracker) changes(t *table.Table) (changed iter.Seq[table.Entry], deleted []table.Tombstone, anew bool) {
+func (f *changeTracker) changesSinceLastCall(t *table.Table) (changed iter.Seq[table.Entry], deleted []table.Tombstone, anew bool) {
 	seen := f.seenVersion
 	f.seenVersion = t.Version()
 	// Between two epochs the node may have been acting master, which changes offsets and keeps their version.
@@ -29,22 +29,22 @@ func (f *changeTracker) changes(t *table.Table) (changed iter.Seq[table.Entry], 
 	return slices.Values(d.Entries), d.Deleted, false
 }
 
-// groupIndex finds the entries of a group in the table of offsets, which is sorted by topic. Its first use reads the
+// groupOffsetIndex finds the entries of a group in the table of offsets, which is sorted by topic. Its first use reads the
 // whole table, and each later one only what has changed. The zero value is ready.
-type groupIndex struct {
-	mu      sync.Mutex
-	tracker changeTracker
-	keys    map[string]map[string]bool // the keys of the entries that have an offset, by consumer group
+type groupOffsetIndex struct {
+	mu          sync.Mutex
+	tracker     changeTracker
+	keysByGroup map[string]map[string]bool // the keys of the entries that have an offset, by consumer group
 }
 
-// entries returns the entries with a group's offsets and with the internal offsets about it.
-func (x *groupIndex) entries(tables Tables, group string) (all []table.Entry) {
+// entriesOfGroup returns the entries with a group's offsets and with the internal offsets about it.
+func (x *groupOffsetIndex) entriesOfGroup(tables Tables, group string) (all []table.Entry) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	t := tables.Snapshot(entry.ConsumerOffsets)
-	changed, deleted, anew := x.tracker.changes(t)
+	changed, deleted, anew := x.tracker.changesSinceLastCall(t)
 	if anew {
-		x.keys = map[string]map[string]bool{}
+		x.keysByGroup = map[string]map[string]bool{}
 	}
 	for _, expired := range deleted {
 		x.update(table.Entry{Key: expired.Key})
@@ -52,7 +52,7 @@ func (x *groupIndex) entries(tables Tables, group string) (all []table.Entry) {
 	for e := range changed {
 		x.update(e)
 	}
-	for _, key := range slices.Sorted(maps.Keys(x.keys[group])) {
+	for _, key := range slices.Sorted(maps.Keys(x.keysByGroup[group])) {
 		if e, ok := t.Get(key); ok {
 			all = append(all, e)
 		}
@@ -60,19 +60,19 @@ func (x *groupIndex) entries(tables Tables, group string) (all []table.Entry) {
 	return all
 }
 
-func (x *groupIndex) update(e table.Entry) {
+func (x *groupOffsetIndex) update(e table.Entry) {
 	group, ok := e.ConsumerGroup()
 	if !ok {
 		return
 	}
 	switch offsets, _ := e.Value.(*entry.Offsets); {
-	case !offsets.Any():
-		if delete(x.keys[group], e.Key); len(x.keys[group]) == 0 {
-			delete(x.keys, group)
+	case !offsets.HasAnyOffset():
+		if delete(x.keysByGroup[group], e.Key); len(x.keysByGroup[group]) == 0 {
+			delete(x.keysByGroup, group)
 		}
-	case x.keys[group] == nil:
-		x.keys[group] = map[string]bool{e.Key: true}
+	case x.keysByGroup[group] == nil:
+		x.keysByGroup[group] = map[string]bool{e.Key: true}
 	default:
-		x.keys[group][e.Key] = true
+		x.keysByGroup[group][e.Key] = true
 	}
 }

@@ -40,7 +40,7 @@ func TestFindingAGroupReadsOnlyWhatHasChanged(t *testing.T) {
 	expect(commits, first)
 	before := m.offsetsByGroup.tracker
 	expect([]table.Commit{{Topic: "U", Group: "g7"}}, first, table.Reset{Topic: "U", Group: "g7", Offset: entry.NoOffset})
-	changed, _, _ := before.changes(tables.Snapshot(entry.ConsumerOffsets))
+	changed, _, _ := before.changesSinceLastCall(tables.Snapshot(entry.ConsumerOffsets))
 	if n := len(slices.Collect(changed)); n != 1 {
 		t.Errorf("the second search has read %d entries", n)
 	}

@@ -14,8 +14,8 @@ import (
 // systemGroupPrefix begins the names of groups whose retry topics can hold a broker's own records.
 const systemGroupPrefix = "CID_RMQ_SYS_"
 
-// retryTopics returns the retry topics that belong only to this group.
-func (m *Deleter) retryTopics(group string) (all []string) {
+// exclusiveRetryTopics returns the retry topics that belong only to this group.
+func (m *Deleter) exclusiveRetryTopics(group string) (all []string) {
 	if strings.HasPrefix(group, systemGroupPrefix) {
 		return nil
 	}
@@ -32,7 +32,7 @@ func (m *Deleter) retryTopics(group string) (all []string) {
 func readsPopRetryTopic(offsets *table.Table, group, retryTopic string) bool {
 	rest, fits := strings.CutPrefix(retryTopic, rocketmq.RetryPrefix+group)
 	return fits && strings.IndexAny(rest, "_+") == 0 &&
-		(offsets.Offsets(retryTopic, group).Any() || offsets.Offsets(rest[1:], group).Any())
+		(offsets.Offsets(retryTopic, group).HasAnyOffset() || offsets.Offsets(rest[1:], group).HasAnyOffset())
 }
 
 // mayBelongToOtherGroup reports whether a retry topic may also belong to another group, as names can contain
@@ -40,16 +40,16 @@ func readsPopRetryTopic(offsets *table.Table, group, retryTopic string) bool {
 func (m *Deleter) mayBelongToOtherGroup(retryTopic, group string) bool {
 	saved := m.Tables.Snapshot(entry.ConsumerOffsets)
 	for key, offsets := range saved.GroupOffsets(entry.OffsetKey(retryTopic, "")) {
-		if _, other, _ := entry.SplitOffsetKey(key); offsets.Any() && other != group {
+		if _, other, _ := entry.SplitOffsetKey(key); offsets.HasAnyOffset() && other != group {
 			return true
 		}
 	}
 	return m.Tables.Snapshot(entry.Groups).Group(strings.TrimPrefix(retryTopic, rocketmq.RetryPrefix)) != nil
 }
 
-// DropRetries deletes the retry topics of a deleted group whose offsets are about to be removed. Otherwise a new group
+// DeleteRetryTopics deletes the retry topics of a deleted group whose offsets are about to be removed. Otherwise a new group
 // of that name would get all old retries. The caller must not hold Role.Enter.
-func (m *Deleter) DropRetries(ctx context.Context, group string) error {
+func (m *Deleter) DeleteRetryTopics(ctx context.Context, group string) error {
 	if !m.IsGroupDeleted(group) {
 		return nil
 	}
@@ -57,8 +57,8 @@ func (m *Deleter) DropRetries(ctx context.Context, group string) error {
 		return err
 	}
 	defer m.Role.Leave()
-	for _, topic := range m.retryTopics(group) {
-		if err := m.DeleteTopic(ctx, topic, registry.Condition{}); err != nil && !errors.Is(err, registry.ErrNotFound) {
+	for _, topic := range m.exclusiveRetryTopics(group) {
+		if err := m.DeleteTopic(ctx, topic, registry.Precondition{}); err != nil && !errors.Is(err, registry.ErrNotFound) {
 			return err
 		}
 	}
@@ -67,14 +67,14 @@ func (m *Deleter) DropRetries(ctx context.Context, group string) error {
 
 // deleteDrainedRetryTopics deletes the retry topics that deleted groups have drained.
 func (c *Cleaner) deleteDrainedRetryTopics(ctx context.Context) error {
-	markers, _ := table.GroupDeleted("").TopicAndGroup()
+	markers, _ := table.GroupDeletionMarker("").TopicAndGroup()
 	for e := range c.Deleter.Tables.Snapshot(entry.ConsumerOffsets).ScanPrefix(entry.OffsetKey(markers, ""), "") {
 		_, group, _ := entry.SplitOffsetKey(e.Key)
 		if !c.Deleter.IsGroupDeleted(group) {
 			continue
 		}
-		for _, topic := range c.Deleter.retryTopics(group) {
-			if c.Consumers.MayBeReading(group, topic) {
+		for _, topic := range c.Deleter.exclusiveRetryTopics(group) {
+			if c.Coordinator.MayBeReading(group, topic) {
 				continue
 			}
 			if err := c.Deleter.deleteIfDrained(ctx, group, topic); err != nil {
@@ -106,5 +106,5 @@ func (m *Deleter) deleteIfDrained(ctx context.Context, group, topic string) erro
 		return err
 	}
 	defer m.Role.Leave()
-	return m.deleteAndMark(ctx, topic, registry.Condition{}, ends) // A new retry lies after these ends.
+	return m.deleteAndMarkTopic(ctx, topic, registry.Precondition{}, ends) // A new retry lies after these ends.
 }

@@ -106,7 +106,7 @@ func BenchmarkSave(b *testing.B) {
 			r, err := Open(vfs.OS(), b.TempDir(), Options{})
 			must(b, err)
 			defer r.Close()
-			_, err = r.Join(b.Context(), consumers(b, n))
+			_, err = r.MergePeerTable(b.Context(), consumers(b, n))
 			must(b, err)
 			b.ResetTimer()
 			for i := range b.N {
@@ -136,7 +136,7 @@ func BenchmarkCommitOffsets(b *testing.B) {
 	r, err := Open(vfs.OS(), b.TempDir(), Options{})
 	must(b, err)
 	defer r.Close()
-	_, err = r.Join(b.Context(), consumers(b, 250_000))
+	_, err = r.MergePeerTable(b.Context(), consumers(b, 250_000))
 	must(b, err)
 	var n atomic.Int64
 	b.ReportAllocs()

@@ -9,19 +9,19 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Condition is what a change of an entry expects; the zero value expects nothing.
-type Condition struct {
+// Precondition is what a change of an entry expects; the zero value expects nothing.
+type Precondition struct {
 	MustNotExist bool           // The entry must not exist (ErrExists).
 	MustExist    bool           // The entry must exist (ErrNotFound).
 	Etag         *uint64        // The entry must have this Etag (ErrPrecondition).
-	Version      *entry.Version // The table must have this version (ErrPrecondition).
+	TableVersion *entry.Version // The table must have this version (ErrPrecondition).
 	// IgnoreRetirement lets a topic get the write permission although the broker group is being retired.
 	IgnoreRetirement bool
 }
 
-func (c Condition) check(t *table.Table, key string) error {
-	if c.Version != nil && *c.Version != t.Version() {
-		return ErrPrecondition.WithField("version").With("have", t.Version()).With("want", *c.Version)
+func (c Precondition) check(t *table.Table, key string) error {
+	if c.TableVersion != nil && *c.TableVersion != t.Version() {
+		return ErrPrecondition.WithField("version").With("have", t.Version()).With("want", *c.TableVersion)
 	}
 	e, exists := t.Get(key)
 	switch {
@@ -36,8 +36,8 @@ func (c Condition) check(t *table.Table, key string) error {
 }
 
 // PutTopic creates or replaces a topic. The config must not be changed any more.
-func (r *Registry) PutTopic(ctx context.Context, t *entry.TopicConfig, c Condition) (table.Entry, error) {
-	if err := t.Validate(r.opts.MaxQueues); err != nil {
+func (r *Registry) PutTopic(ctx context.Context, t *entry.TopicConfig, c Precondition) (table.Entry, error) {
+	if err := t.Validate(r.opts.MaxQueuesPerTopic); err != nil {
 		return table.Entry{}, err
 	}
 	return r.put(ctx, t.Name, t, nil, c)
@@ -58,7 +58,7 @@ func (r *Registry) withInternalFields(t *table.Table, key string, v entry.Value)
 func (r *Registry) SaveRemoteQueueData(
 	ctx context.Context, name string, queues []entry.RemoteQueueData, displaced map[string]bool,
 ) error {
-	return r.edit(ctx, entry.Topics, func(e *table.Edit) error {
+	return r.editAndSave(ctx, entry.Topics, func(e *table.Edit) error {
 		have, _ := e.Get(name)
 		old, ok := have.Value.(*entry.TopicConfig)
 		if !ok {
@@ -73,20 +73,20 @@ func (r *Registry) SaveRemoteQueueData(
 }
 
 // DeleteTopic removes a topic. Offsets in it stay, see package deletion.
-func (r *Registry) DeleteTopic(ctx context.Context, name string, c Condition) error {
+func (r *Registry) DeleteTopic(ctx context.Context, name string, c Precondition) error {
 	return r.remove(ctx, entry.Topics, name, c)
 }
 
 // PutGroup creates or replaces a group. The config must not be changed any more.
-func (r *Registry) PutGroup(ctx context.Context, g *entry.GroupConfig, c Condition) (table.Entry, error) {
+func (r *Registry) PutGroup(ctx context.Context, g *entry.GroupConfig, c Precondition) (table.Entry, error) {
 	if err := g.Validate(); err != nil {
 		return table.Entry{}, err
 	}
 	return r.put(ctx, g.Name, g, nil, c)
 }
 
-// PutGroupForbidding is PutGroup, and in the same change sets all topics that the group may not read.
-func (r *Registry) PutGroupForbidding(ctx context.Context, g *entry.GroupConfig, topics []string, c Condition,
+// PutGroupAndForbiddenTopics is PutGroup, and in the same change sets all topics that the group may not read.
+func (r *Registry) PutGroupAndForbiddenTopics(ctx context.Context, g *entry.GroupConfig, topics []string, c Precondition,
 ) (table.Entry, error) {
 	if err := g.Validate(); err != nil {
 		return table.Entry{}, err
@@ -101,15 +101,15 @@ func (r *Registry) PutGroupForbidding(ctx context.Context, g *entry.GroupConfig,
 }
 
 // DeleteGroup removes a group with its forbidden topics. Its offsets stay, see ResetOffsets.
-func (r *Registry) DeleteGroup(ctx context.Context, name string, c Condition) error {
+func (r *Registry) DeleteGroup(ctx context.Context, name string, c Precondition) error {
 	return r.remove(ctx, entry.Groups, name, c)
 }
 
 // put saves a topic or a group, and returns its new entry.
-func (r *Registry) put(ctx context.Context, key string, v entry.Value, forbid map[string][]string, c Condition,
+func (r *Registry) put(ctx context.Context, key string, v entry.Value, forbid map[string][]string, c Precondition,
 ) (table.Entry, error) {
 	var made table.Entry
-	err := r.stores[v.Kind()].applyAndSave(ctx, change{key: key, apply: func(t *table.Table) (*table.Table, error) {
+	err := r.stores[v.Kind()].applyAndSave(ctx, queuedChange{entryKey: key, apply: func(t *table.Table) (*table.Table, error) {
 		if err := c.check(t, key); err != nil {
 			return nil, err
 		}
@@ -121,16 +121,16 @@ func (r *Registry) put(ctx context.Context, key string, v entry.Value, forbid ma
 		if err := cmp.Or(e.Put(r.withInternalFields(t, key, value)), e.SetForbiddenTopics(forbid)); err != nil {
 			return nil, err
 		}
-		next, _ := e.Done()
+		next, _ := e.Finish()
 		made, _ = next.Get(key)
 		return next, nil
 	}})
 	return made, err
 }
 
-func (r *Registry) remove(ctx context.Context, kind entry.Kind, key string, c Condition) error {
+func (r *Registry) remove(ctx context.Context, kind entry.Kind, key string, c Precondition) error {
 	c.MustExist = true
-	return r.stores[kind].applyAndSave(ctx, change{key: key, apply: func(t *table.Table) (*table.Table, error) {
+	return r.stores[kind].applyAndSave(ctx, queuedChange{entryKey: key, apply: func(t *table.Table) (*table.Table, error) {
 		if err := c.check(t, key); err != nil {
 			return nil, err
 		}
@@ -139,17 +139,17 @@ func (r *Registry) remove(ctx context.Context, kind entry.Kind, key string, c Co
 		if err := e.SetForbiddenTopics(map[string][]string{key: nil}); err != nil {
 			return nil, err
 		}
-		next, _ := e.Done()
+		next, _ := e.Finish()
 		return next, nil
 	}})
 }
 
-// CommitDelays saves the progress of delay levels. It ignores offsets below the stored ones, and returns their number.
-func (r *Registry) CommitDelays(ctx context.Context, offsets map[int32]int64) (lower int, err error) {
-	err = r.edit(ctx, entry.DelayOffsets, func(e *table.Edit) error {
+// CommitDelayOffsets saves the progress of delay levels. It ignores offsets below the stored ones, and returns their number.
+func (r *Registry) CommitDelayOffsets(ctx context.Context, offsets map[int32]int64) (lower int, err error) {
+	err = r.editAndSave(ctx, entry.DelayOffsets, func(e *table.Edit) error {
 		lower = 0
 		for level, offset := range offsets {
-			outcome, err := e.CommitDelay(level, offset)
+			outcome, err := e.CommitDelayOffset(level, offset)
 			if err != nil {
 				return err
 			}
@@ -176,25 +176,25 @@ func (r *Registry) ResetOffsets(ctx context.Context, resets []table.Reset) (uint
 		}
 	}
 	var epoch uint32
-	err := r.edit(ctx, entry.ConsumerOffsets, func(e *table.Edit) (err error) {
+	err := r.editAndSave(ctx, entry.ConsumerOffsets, func(e *table.Edit) (err error) {
 		if epoch, err = e.NewResetEpoch(); err != nil {
 			return err
 		}
-		e.ResetAll(resets, epoch)
+		e.ResetOffsets(resets, epoch)
 		return nil
 	})
 	return epoch, err
 }
 
-// ResetDelays sets the offsets of delay levels whatever they were.
-func (r *Registry) ResetDelays(ctx context.Context, offsets map[int32]int64) (uint32, error) {
+// ResetDelayOffsets sets the offsets of delay levels whatever they were.
+func (r *Registry) ResetDelayOffsets(ctx context.Context, offsets map[int32]int64) (uint32, error) {
 	var epoch uint32
-	err := r.edit(ctx, entry.DelayOffsets, func(e *table.Edit) (err error) {
+	err := r.editAndSave(ctx, entry.DelayOffsets, func(e *table.Edit) (err error) {
 		if epoch, err = e.NewResetEpoch(); err != nil {
 			return err
 		}
 		for level, offset := range offsets {
-			if err := e.ResetDelay(level, offset, epoch); err != nil {
+			if err := e.ResetDelayOffset(level, offset, epoch); err != nil {
 				return err
 			}
 		}
@@ -206,10 +206,10 @@ func (r *Registry) ResetDelays(ctx context.Context, offsets map[int32]int64) (ui
 // ExpireLite removes the offsets in the queues of lite topics, also the buffered ones, and records in the same change
 // that count expiries are applied.
 func (r *Registry) ExpireLite(ctx context.Context, queues []string, count int64) error {
-	if err := r.Flush(ctx); err != nil {
+	if err := r.FlushCommits(ctx); err != nil {
 		return err
 	}
-	return r.edit(ctx, entry.ConsumerOffsets, func(e *table.Edit) error {
+	return r.editAndSave(ctx, entry.ConsumerOffsets, func(e *table.Edit) error {
 		e.ExpireLite(queues, count)
 		return nil
 	})

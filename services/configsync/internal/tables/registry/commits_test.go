@@ -24,7 +24,7 @@ func TestCommitsAreGathered(t *testing.T) {
 	r := open(t, newDisk(t))
 	ctx := t.Context()
 	result, err := r.CommitOffsets(ctx, []table.Commit{at(10), at(5), at(12)}, false)
-	if err != nil || result != (CommitResult{Accepted: 2, BelowStored: 1}) || offsetOf(r) != 12 {
+	if err != nil || result != (CommitCounts{Accepted: 2, BelowStored: 1}) || offsetOf(r) != 12 {
 		t.Fatalf("%+v, %v", result, err)
 	}
 	if r.Snapshot(entry.ConsumerOffsets).Len() != 0 || reopen(t, r, memfs.All).Snapshot(entry.ConsumerOffsets).Len() != 0 {
@@ -89,22 +89,22 @@ func TestCommitsSavedAfterTheirEpoch(t *testing.T) {
 	must(t, err)
 	disk.SetQuota(disk.Used())
 	own := r.Snapshot(entry.ConsumerOffsets)
-	if err := r.Flush(t.Context()); errdefs.ReasonOf(err) != "DISK_FULL" {
+	if err := r.FlushCommits(t.Context()); errdefs.ReasonOf(err) != "DISK_FULL" {
 		t.Fatalf("the disk is not full: %v", err)
 	}
 	r.Resign()
 	must(t, next.BeginEpoch(t.Context(), 5))
 	disk.SetQuota(0)
-	must(t, r.Flush(t.Context()))
+	must(t, r.FlushCommits(t.Context()))
 	if got := r.Snapshot(entry.ConsumerOffsets); got.Version() != own.Version() || offsetOf(r) != 150 ||
-		got.Len() != 301 || r.UnsavedCommits() != 0 {
+		got.Len() != 301 || r.UnsavedCommitCount() != 0 {
 		t.Errorf("at %v, before at %v, offset %d of %d", got.Version(), own.Version(), offsetOf(r), got.Len())
 	}
 	if saved := reopen(t, r, memfs.OnlySynced); offsetOf(saved) != 150 {
 		t.Errorf("after a crash: %d", offsetOf(saved))
 	}
 	report, err := pull(t, r, next, entry.ConsumerOffsets)
-	if got := r.Snapshot(entry.ConsumerOffsets); err != nil || report.OffsetsAhead == 0 && !report.ContentDiffers || got.Version() != next.Snapshot(entry.ConsumerOffsets).Version() || offsetOf(r) != 150 {
+	if got := r.Snapshot(entry.ConsumerOffsets); err != nil || report.LocalOffsetsAhead == 0 && !report.ContentDiffers || got.Version() != next.Snapshot(entry.ConsumerOffsets).Version() || offsetOf(r) != 150 {
 		t.Errorf("%+v, %v: at %v, offset %d", report, err, got.Version(), offsetOf(r))
 	}
 	r.SetEpoch(6)
@@ -125,12 +125,12 @@ func TestABatchWithACommitOfBeforeAReset(t *testing.T) {
 	late.RefuseIfReset = true
 	for _, batch := range [][]table.Commit{{other, late}, {late, other}, {late}} {
 		result, err := r.CommitOffsets(t.Context(), batch, true)
-		if got := r.Offsets("T", "G"); err != nil || result != (CommitResult{Stale: 1}) || len(got) != 1 || got[0].Offset != 20 {
+		if got := r.Offsets("T", "G"); err != nil || result != (CommitCounts{OlderThanReset: 1}) || len(got) != 1 || got[0].Offset != 20 {
 			t.Errorf("%+v, %v: %v", result, err, got)
 		}
 	}
 	late.ResetEpoch = 1
-	if result, err := r.CommitOffsets(t.Context(), []table.Commit{other, late}, true); err != nil || result != (CommitResult{Accepted: 2}) || offsetOf(r) != 150 {
+	if result, err := r.CommitOffsets(t.Context(), []table.Commit{other, late}, true); err != nil || result != (CommitCounts{Accepted: 2}) || offsetOf(r) != 150 {
 		t.Errorf("%+v, %v", result, err)
 	}
 }
@@ -164,7 +164,7 @@ func TestAllOffsetsIncludesGatheredCommits(t *testing.T) {
 			t.Errorf("from %q: %v, want %v", from, keys, want)
 		}
 	}
-	must(t, r.Flush(t.Context()))
+	must(t, r.FlushCommits(t.Context()))
 	for key, queues := range r.AllOffsets("") {
 		if got := slices.Collect(queues.All()); !slices.Equal(got, all[key]) {
 			t.Errorf("saved, %s: %v, want %v", key, got, all[key])
@@ -182,22 +182,22 @@ func TestAResetBeatsWhatWasGatheredBefore(t *testing.T) {
 	if epoch != 1 || err != nil || offsetOf(r) != 20 {
 		t.Fatalf("epoch %d, %v, at %d", epoch, err, offsetOf(r))
 	}
-	must(t, r.Flush(t.Context()))
+	must(t, r.FlushCommits(t.Context()))
 	if offsetOf(r) != 20 || offsetOf(reopen(t, r, memfs.OnlySynced)) != 20 {
 		t.Errorf("at %d", offsetOf(r))
 	}
 	guarded := at(160)
 	guarded.RefuseIfReset = true
-	if result, err := r.CommitOffsets(t.Context(), []table.Commit{guarded}, true); err != nil || result.Stale != 1 || offsetOf(r) != 20 {
+	if result, err := r.CommitOffsets(t.Context(), []table.Commit{guarded}, true); err != nil || result.OlderThanReset != 1 || offsetOf(r) != 20 {
 		t.Errorf("%+v, %v", result, err)
 	}
 	if _, err := r.ResetOffsets(t.Context(), []table.Reset{{Topic: "T", Group: "G", Offset: -2}}); !errors.Is(err, entry.ErrOffset) {
 		t.Errorf("%v", err)
 	}
-	if epoch, err := r.ResetDelays(t.Context(), map[int32]int64{4: 0}); epoch != 1 || err != nil {
+	if epoch, err := r.ResetDelayOffsets(t.Context(), map[int32]int64{4: 0}); epoch != 1 || err != nil {
 		t.Errorf("%d, %v", epoch, err)
 	}
-	if _, err := r.ResetDelays(t.Context(), map[int32]int64{0: 0}); !errors.Is(err, entry.ErrOffset) {
+	if _, err := r.ResetDelayOffsets(t.Context(), map[int32]int64{0: 0}); !errors.Is(err, entry.ErrOffset) {
 		t.Errorf("%v", err)
 	}
 }
@@ -207,7 +207,7 @@ func TestClampAfterTruncation(t *testing.T) {
 	commit(t, r, at(100))
 	_, err := r.CommitOffsets(t.Context(), []table.Commit{at(130), {Topic: "T", Group: "New", Offset: 200}}, false)
 	must(t, err)
-	_, err = r.CommitDelays(t.Context(), map[int32]int64{1: 90})
+	_, err = r.CommitDelayOffsets(t.Context(), map[int32]int64{1: 90})
 	must(t, err)
 	limit := func(topic string, queue int32) int64 {
 		if topic == "T" || topic == rocketmq.TopicSchedule && queue == 0 {
@@ -215,12 +215,12 @@ func TestClampAfterTruncation(t *testing.T) {
 		}
 		return 1000
 	}
-	n, err := r.Adopt(t.Context(), entry.ConsumerOffsets, 4, table.OffsetSource{Limit: limit}, nil)
+	n, err := r.AdoptOffsets(t.Context(), entry.ConsumerOffsets, 4, table.OffsetSource{Limit: limit}, nil)
 	must(t, err)
-	delays, err := r.Adopt(t.Context(), entry.DelayOffsets, 4, table.OffsetSource{Limit: limit}, nil)
+	delays, err := r.AdoptOffsets(t.Context(), entry.DelayOffsets, 4, table.OffsetSource{Limit: limit}, nil)
 	n += delays
 	d, _ := r.Snapshot(entry.DelayOffsets).DelayOffset(1)
-	must(t, r.Flush(t.Context()))
+	must(t, r.FlushCommits(t.Context()))
 	if q, _ := r.Offset("T", "New", 0); n != 3 || err != nil || offsetOf(r) != 70 || d.Offset != 70 || q.Offset != 70 {
 		t.Errorf("%d lowered, %v: %d, %+v", n, err, offsetOf(r), d)
 	}
@@ -235,9 +235,9 @@ func TestAdoptUnderTheOwnVersion(t *testing.T) {
 	r := open(t, newDisk(t))
 	commit(t, r, at(100))
 	own := r.Snapshot(entry.ConsumerOffsets)
-	peer, err := joinKeepingVersion(own, map[queueKey][]entry.QueueOffset{{topic: "T", group: "G"}: {{Offset: 120}}})
+	peer, err := joinKeepingVersion(own, map[groupQueueKey][]entry.QueueOffset{{topic: "T", group: "G"}: {{Offset: 120}}})
 	must(t, err)
-	_, err = r.Adopt(t.Context(), own.Kind(), own.Version().State,
+	_, err = r.AdoptOffsets(t.Context(), own.Kind(), own.Version().State,
 		table.OffsetSource{}, []table.OffsetSource{{Table: peer}})
 	must(t, err)
 	again := reopen(t, r, memfs.OnlySynced)
@@ -253,7 +253,7 @@ func TestCommitsHaveABound(t *testing.T) {
 	for i := range int32(100) {
 		_, err := r.CommitOffsets(t.Context(), []table.Commit{{Topic: "T", Group: "G", Queue: i, Offset: 1}}, false)
 		must(t, err)
-		if n := r.pendingCommits(); n > 10 {
+		if n := r.pendingCommitCount(); n > 10 {
 			t.Fatalf("%d are pending", n)
 		}
 	}
@@ -262,7 +262,7 @@ func TestCommitsHaveABound(t *testing.T) {
 	}
 }
 
-// TestRunSavesInTime: commits after commitInterval, files after SaveInterval, everything at the end; nothing is written when
+// TestRunSavesInTime: commits after commitInterval, files after FileSaveInterval, everything at the end; nothing is written when
 // nothing changes.
 func TestRunSavesInTime(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
@@ -284,7 +284,7 @@ func TestRunSavesInTime(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second) //nolint:forbidigo // synctest's clock
 		synctest.Wait()
-		if s := r.State(entry.ConsumerOffsets); s.SavedVersion != s.Version || s.LastSave.IsZero() {
+		if s := r.State(entry.ConsumerOffsets); s.VersionInFile != s.Version || s.FileSavedAt.IsZero() {
 			t.Errorf("after 5 s: %+v", s)
 		}
 		ops := f.Ops()
@@ -297,7 +297,7 @@ func TestRunSavesInTime(t *testing.T) {
 		must(t, err)
 		cancel()
 		must(t, <-done)
-		if s := r.State(entry.ConsumerOffsets); offsetOf(reopen(t, r, memfs.OnlySynced)) != 11 || s.SavedVersion != s.Version {
+		if s := r.State(entry.ConsumerOffsets); offsetOf(reopen(t, r, memfs.OnlySynced)) != 11 || s.VersionInFile != s.Version {
 			t.Errorf("at the end: %+v", s)
 		}
 		must(t, r.Close())

@@ -3,7 +3,7 @@
 //
 //	change ──▶ queue ──▶ next Table ──▶ journal record, synced ──▶ published ~> Changes(kind)
 //	commit ──▶ buffered ──(commitInterval, or who waits)──▶ one change for all
-//	Run: every SaveInterval  topics.json, consumerOffset.json, delayOffset.json, subscriptionGroup.json  where changed
+//	Run: every FileSaveInterval  topics.json, consumerOffset.json, delayOffset.json, subscriptionGroup.json  where changed
 //
 // Save, then publish: what Snapshot returns, and so what slaves and watchers get, survives a crash. A change is
 // answered after the sync; changes that wait at the same time share one. Offset commits are the exception: unless the

@@ -12,10 +12,10 @@ import (
 type FetchResult struct {
 	Unchanged bool
 	Full      bool
-	// SameVersion says that the caller has this version with another content, such as offsets that are ahead.
-	SameVersion bool
-	Version     entry.Version // the version to which the chunks lead
-	Sum         uint64
+	// SameVersionOtherHash says that the caller has this version with another content, such as offsets that are ahead.
+	SameVersionOtherHash bool
+	Version              entry.Version // the version to which the chunks lead
+	TableHash            uint64
 	// Chunks are for chunk.Assembly. They are made when they are asked for, and shared by all who ask: the caller must not
 	// change them.
 	Chunks iter.Seq[[]byte]
@@ -32,8 +32,8 @@ func (r *Registry) Fetch(kind entry.Kind, have entry.Version, sum uint64) (Fetch
 		return FetchResult{}, err
 	}
 	t := s.table.Load()
-	reply := FetchResult{Version: t.Version(), Sum: t.Sum()}
-	if have == t.Version() && (sum == 0 || sum == reply.Sum) {
+	reply := FetchResult{Version: t.Version(), TableHash: t.ContentHash()}
+	if have == t.Version() && (sum == 0 || sum == reply.TableHash) {
 		reply.Unchanged = true
 		reply.Chunks = func(func([]byte) bool) {}
 		return reply, nil
@@ -42,7 +42,7 @@ func (r *Registry) Fetch(kind entry.Kind, have entry.Version, sum uint64) (Fetch
 		reply.Chunks = chunk.Split(d)
 		return reply, nil
 	}
-	reply.Full, reply.SameVersion = true, have == t.Version()
-	reply.Chunks = s.fullChunks.Chunks(t)
+	reply.Full, reply.SameVersionOtherHash = true, have == t.Version()
+	reply.Chunks = s.fullTableChunks.Chunks(t)
 	return reply, nil
 }

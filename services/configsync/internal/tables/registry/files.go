@@ -15,28 +15,28 @@ import (
 
 // TableState describes a table and its files, for the status and the metrics.
 type TableState struct {
-	LoadedFrom      disk.Source // where Open has read the table from
-	ReplayedRecords int         // the journal records that Open has replayed
+	LoadedFrom      disk.LoadSource // where Open has read the table from
+	ReplayedRecords int             // the journal records that Open has replayed
 
-	Version      entry.Version
-	Entries      int
-	BrokenErr    error         // why the table is broken, or nil
-	SavedVersion entry.Version // the version in the JSON file
-	LastSave     time.Time     // when this process last wrote the JSON file
-	SaveError    error         // the result of the last attempt to write it
-	JournalBytes int64         // the size of the journal's current segment
+	Version             entry.Version
+	EntryCount          int
+	BrokenErr           error         // why the table is broken, or nil
+	VersionInFile       entry.Version // the version in the JSON file
+	FileSavedAt         time.Time     // when this process last wrote the JSON file
+	SaveError           error         // the result of the last attempt to write it
+	CurrentSegmentBytes int64         // the size of the journal's current segment
 
 	// These say when the current write of the journal, and of the JSON file, began. They are zero between writes.
-	JournalingSince, FlushingSince time.Time
+	JournalWriteBegan, FileWriteBegan time.Time
 }
 
 // A write that takes longer shows a disk that hangs. A JSON file may have a hundred megabytes.
 const journalStallTime, flushStallTime = 10 * time.Second, time.Minute
 
-// Stalled reports whether a write has been under way for too long.
-func (k TableState) Stalled(now time.Time) bool {
-	return !k.JournalingSince.IsZero() && now.Sub(k.JournalingSince) > journalStallTime ||
-		!k.FlushingSince.IsZero() && now.Sub(k.FlushingSince) > flushStallTime
+// IsWriteStalled reports whether a write has been under way for too long.
+func (k TableState) IsWriteStalled(now time.Time) bool {
+	return !k.JournalWriteBegan.IsZero() && now.Sub(k.JournalWriteBegan) > journalStallTime ||
+		!k.FileWriteBegan.IsZero() && now.Sub(k.FileWriteBegan) > flushStallTime
 }
 
 // State returns the state of a table and its files.
@@ -46,7 +46,7 @@ func (r *Registry) State(kind entry.Kind) TableState {
 	state := s.state
 	s.stateMu.Unlock()
 	t := s.table.Load()
-	state.Version, state.Entries, state.BrokenErr = t.Version(), t.Len(), s.checkComplete()
+	state.Version, state.EntryCount, state.BrokenErr = t.Version(), t.Len(), s.checkComplete()
 	return state
 }
 
@@ -56,8 +56,8 @@ func (s *tableStore) updateState(f func(*TableState)) {
 	f(&s.state)
 }
 
-// lockWriter takes the writer's lock, unless ctx ends first.
-func (s *tableStore) lockWriter(ctx context.Context) error {
+// lockDisk takes the writer's lock, unless ctx ends first.
+func (s *tableStore) lockDisk(ctx context.Context) error {
 	select {
 	case s.diskLock <- struct{}{}:
 		return nil
@@ -66,15 +66,15 @@ func (s *tableStore) lockWriter(ctx context.Context) error {
 	}
 }
 
-// flush writes the JSON file if the table has changed. It must not be called concurrently. Readers and changes go on
+// saveFileIfChanged writes the JSON file if the table has changed. It must not be called concurrently. Readers and changes go on
 // while the file is written.
-func (s *tableStore) flush(ctx context.Context) error {
-	if err := s.lockWriter(ctx); err != nil {
+func (s *tableStore) saveFileIfChanged(ctx context.Context) error {
+	if err := s.lockDisk(ctx); err != nil {
 		return err
 	}
-	s.updateState(func(k *TableState) { k.FlushingSince = time.Now() })
-	defer s.updateState(func(k *TableState) { k.FlushingSince = time.Time{} })
-	t, due, err := s.beginFlush()
+	s.updateState(func(k *TableState) { k.FileWriteBegan = time.Now() })
+	defer s.updateState(func(k *TableState) { k.FileWriteBegan = time.Time{} })
+	t, due, err := s.beginFileSave()
 	<-s.diskLock
 	if err == nil && !due {
 		return nil
@@ -91,13 +91,13 @@ func (s *tableStore) flush(ctx context.Context) error {
 	s.updateState(func(k *TableState) {
 		k.SaveError = err
 		if err == nil {
-			k.LastSave, k.SavedVersion = time.Now(), t.Version()
+			k.FileSavedAt, k.VersionInFile = time.Now(), t.Version()
 		}
 	})
 	return err
 }
 
-func (s *tableStore) beginFlush() (t *table.Table, due bool, err error) {
+func (s *tableStore) beginFileSave() (t *table.Table, due bool, err error) {
 	t = s.table.Load()
 	// The journal must not get an inherited state version, or the next start would take it for an epoch.
 	if s.brokenErr.Load() != nil || !s.disk.NeedsSave(t) || s.hasForeignEpoch(t) {

@@ -17,12 +17,12 @@ func fill(t testing.TB, r *Registry, n int) {
 	commits := make([]table.Commit, 0, n)
 	for i := range n {
 		putTopics(t, r, fmt.Sprintf("topic-%05d", i))
-		_, err := r.PutGroup(t.Context(), entry.NewGroup(fmt.Sprintf("group-%05d", i)), Condition{})
+		_, err := r.PutGroup(t.Context(), entry.NewGroup(fmt.Sprintf("group-%05d", i)), Precondition{})
 		must(t, err)
 		commits = append(commits, table.Commit{Topic: fmt.Sprintf("topic-%05d", i), Group: "G", Queue: int32(i % 4), Offset: int64(i)})
 	}
 	commit(t, r, commits...)
-	_, err := r.CommitDelays(t.Context(), map[int32]int64{1: 5, 2: 6})
+	_, err := r.CommitDelayOffsets(t.Context(), map[int32]int64{1: 5, 2: 6})
 	must(t, err)
 }
 
@@ -45,7 +45,7 @@ func TestRoundsCarryWhatChanged(t *testing.T) {
 	}
 	size := func(kind entry.Kind) (bytes int, full bool) {
 		own := slave.Snapshot(kind)
-		reply, err := master.Fetch(kind, own.Version(), own.Sum())
+		reply, err := master.Fetch(kind, own.Version(), own.ContentHash())
 		must(t, err)
 		for c := range reply.Chunks {
 			bytes += len(c)
@@ -58,7 +58,7 @@ func TestRoundsCarryWhatChanged(t *testing.T) {
 		}
 	}
 	putTopics(t, master, "one-more")
-	must(t, master.DeleteTopic(t.Context(), "topic-00007", Condition{}))
+	must(t, master.DeleteTopic(t.Context(), "topic-00007", Precondition{}))
 	commit(t, master, table.Commit{Topic: "topic-00001", Group: "G", Queue: 1, Offset: 1000})
 	for _, kind := range []entry.Kind{entry.Topics, entry.ConsumerOffsets} {
 		if n, full := size(kind); n == 0 || n > 1000 || full {
@@ -77,8 +77,8 @@ func TestRoundsCarryWhatChanged(t *testing.T) {
 		t.Error("the complete table is marshalled for each who asks")
 	}
 	putTopics(t, master, "another")
-	master.dropCaches()
-	if master.stores[entry.Topics].fullChunks.DropStale(nil) {
+	master.dropStaleChunks()
+	if master.stores[entry.Topics].fullTableChunks.DropStale(nil) {
 		t.Error("the chunks of an old version are kept")
 	}
 	// A slave that comes back with its old table after the master's restart still gets a delta or, at worst, everything.
@@ -102,7 +102,7 @@ func TestRoundRemovesNoEntries(t *testing.T) {
 	half := *full
 	half.Entries = half.Entries[:20]
 	other := *old
-	other.Sum++
+	other.TableHash++
 	before := content(slave)
 	for name, c := range map[string]struct {
 		d    *table.Delta
@@ -110,12 +110,12 @@ func TestRoundRemovesNoEntries(t *testing.T) {
 	}{
 		"empty": {empty, table.ErrEmpty}, "half": {&half, table.ErrIncomplete}, "other content": {&other, table.ErrIncomplete},
 	} {
-		if _, err := slave.Follow(t.Context(), c.d, table.FollowOptions{}); !errors.Is(err, c.want) {
+		if _, err := slave.ApplyMasterDelta(t.Context(), c.d, table.FollowOptions{}); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	pullAll(t, slave, master)
-	if _, err := slave.Follow(t.Context(), old, table.FollowOptions{}); !errors.Is(err, table.ErrOlder) {
+	if _, err := slave.ApplyMasterDelta(t.Context(), old, table.FollowOptions{}); !errors.Is(err, table.ErrOlder) {
 		t.Errorf("older: %v", err)
 	}
 	if content(slave) == before || slave.Snapshot(entry.Topics).Len() != 51 {
@@ -124,7 +124,7 @@ func TestRoundRemovesNoEntries(t *testing.T) {
 	if again := reopen(t, slave, memfs.OnlySynced); !same(t, again, slave) {
 		t.Error("after a crash the slave alone has something else")
 	}
-	must(t, master.DeleteTopic(t.Context(), "topic-00003", Condition{}))
+	must(t, master.DeleteTopic(t.Context(), "topic-00003", Precondition{}))
 	pullAll(t, slave, master)
 	if own := slave.Snapshot(entry.Topics); own.Len() != 50 || own.Topic("topic-00003") != nil {
 		t.Errorf("%d topics", own.Len())
@@ -136,7 +136,7 @@ func TestSwapsAndCrashes(t *testing.T) {
 	a, b := open(t, newDisk(t)), open(t, newDisk(t))
 	lead := func(r, peer *Registry, epoch int64) {
 		for _, kind := range entry.Kinds() {
-			_, err := r.Join(t.Context(), peer.Snapshot(kind))
+			_, err := r.MergePeerTable(t.Context(), peer.Snapshot(kind))
 			must(t, err)
 		}
 		must(t, r.BeginEpoch(t.Context(), epoch))
@@ -156,7 +156,7 @@ func TestSwapsAndCrashes(t *testing.T) {
 		a, b = b, a
 		lead(a, b, 4+i)
 		commit(t, a, at(160+10*i))
-		_, err := a.CommitDelays(t.Context(), map[int32]int64{1: i})
+		_, err := a.CommitDelayOffsets(t.Context(), map[int32]int64{1: i})
 		must(t, err)
 		pullAll(t, b, a)
 		if offsetOf(a) != 160+10*i || !same(t, a, b) {
@@ -185,19 +185,19 @@ func TestFollowJavaAndImport(t *testing.T) {
 		must(t, b.Add(table.Entry{Key: "T@G", Value: entry.NewOffsets(entry.QueueOffset{Offset: offset})}))
 		return b.Table(entry.Version{}, table.FormNoVersion, nil)
 	}
-	if report, err := r.FollowJava(t.Context(), java(40), table.JavaOptions{}); err != nil || report.LowerOffsetCount != 1 || offsetOf(r) != 100 {
+	if report, err := r.FollowJava(t.Context(), java(40), table.FollowJavaOptions{}); err != nil || report.LowerOffsetCount != 1 || offsetOf(r) != 100 {
 		t.Errorf("%+v, %v", report, err)
 	}
-	if report, err := r.FollowJava(t.Context(), java(120), table.JavaOptions{}); err != nil || !report.Changed || offsetOf(r) != 120 {
+	if report, err := r.FollowJava(t.Context(), java(120), table.FollowJavaOptions{}); err != nil || !report.Changed || offsetOf(r) != 120 {
 		t.Errorf("%+v, %v", report, err)
 	}
-	if report, err := r.FollowJava(t.Context(), java(40), table.JavaOptions{TakeLowerOffsets: true}); err != nil || !report.Changed || offsetOf(r) != 40 {
+	if report, err := r.FollowJava(t.Context(), java(40), table.FollowJavaOptions{TakeLowerOffsets: true}); err != nil || !report.Changed || offsetOf(r) != 40 {
 		t.Errorf("%+v, %v", report, err)
 	}
 	if again := reopen(t, r, memfs.OnlySynced); !same(t, r, again) {
 		t.Error("it is not durable")
 	}
-	if _, err := r.merge(t.Context(), 7, nil, nil); !errors.Is(err, table.ErrKind) {
+	if _, err := r.mergeAndSave(t.Context(), 7, nil, nil); !errors.Is(err, table.ErrKind) {
 		t.Errorf("kind 7: %v", err)
 	}
 }
@@ -249,12 +249,12 @@ func TestOffsetsOfAGroup(t *testing.T) {
 	_, err := r.CommitOffsets(t.Context(), []table.Commit{at(110), {Topic: "T", Group: "G", Queue: 1, Offset: 7}, {Topic: "T", Group: "H", Offset: 1}}, false)
 	must(t, err)
 	want := []entry.QueueOffset{{Offset: 110}, {Queue: 1, Offset: 7}, {Queue: 2, Offset: 3}}
-	if got := r.Offsets("T", "G"); !slices.Equal(got, want) || r.UnsavedCommits() != 3 {
-		t.Errorf("%+v, %d unsaved", got, r.UnsavedCommits())
+	if got := r.Offsets("T", "G"); !slices.Equal(got, want) || r.UnsavedCommitCount() != 3 {
+		t.Errorf("%+v, %d unsaved", got, r.UnsavedCommitCount())
 	}
-	must(t, r.Flush(t.Context()))
-	if got := r.Snapshot(entry.ConsumerOffsets).Offsets("T", "G"); r.UnsavedCommits() != 0 || !slices.Equal(slices.Collect(got.All()), want) {
-		t.Errorf("%+v, %d unsaved", got, r.UnsavedCommits())
+	must(t, r.FlushCommits(t.Context()))
+	if got := r.Snapshot(entry.ConsumerOffsets).Offsets("T", "G"); r.UnsavedCommitCount() != 0 || !slices.Equal(slices.Collect(got.All()), want) {
+		t.Errorf("%+v, %d unsaved", got, r.UnsavedCommitCount())
 	}
 }
 
@@ -267,8 +267,8 @@ func TestASlaveThatIsAhead(t *testing.T) {
 	commit(t, slave, at(150))
 	pullAll(t, slave, master)
 	own := slave.Snapshot(entry.ConsumerOffsets)
-	reply, err := master.Fetch(entry.ConsumerOffsets, own.Version(), own.Sum())
-	if err != nil || offsetOf(slave) != 150 || !reply.SameVersion || reply.Unchanged {
+	reply, err := master.Fetch(entry.ConsumerOffsets, own.Version(), own.ContentHash())
+	if err != nil || offsetOf(slave) != 150 || !reply.SameVersionOtherHash || reply.Unchanged {
 		t.Fatalf("%+v, %v, at %d", reply, err, offsetOf(slave))
 	}
 	if reply, err := master.Fetch(entry.ConsumerOffsets, own.Version(), 0); err != nil || !reply.Unchanged {
@@ -283,7 +283,7 @@ func TestASlaveThatIsAhead(t *testing.T) {
 	must(t, other.BeginEpoch(t.Context(), 2))
 	d := other.Snapshot(entry.ConsumerOffsets).FullDelta()
 	d.To = own.Version()
-	if _, err := slave.Follow(t.Context(), d, table.FollowOptions{}); err != nil || offsetOf(slave) != 160 || offsetOf(reopen(t, slave, memfs.OnlySynced)) != 160 {
+	if _, err := slave.ApplyMasterDelta(t.Context(), d, table.FollowOptions{}); err != nil || offsetOf(slave) != 160 || offsetOf(reopen(t, slave, memfs.OnlySynced)) != 160 {
 		t.Errorf("%v, at %d", err, offsetOf(slave))
 	}
 	own = slave.Snapshot(entry.ConsumerOffsets)
@@ -292,7 +292,7 @@ func TestASlaveThatIsAhead(t *testing.T) {
 	if master.Snapshot(entry.ConsumerOffsets).Version() != version {
 		t.Error("the same epoch begins twice")
 	}
-	_, err = master.Join(t.Context(), own)
+	_, err = master.MergePeerTable(t.Context(), own)
 	must(t, err)
 	pullAll(t, slave, master)
 	if offsetOf(master) != 160 || !same(t, master, slave) {
@@ -317,7 +317,7 @@ func TestRandomHistories(t *testing.T) {
 			case 2:
 				putTopics(t, m, fmt.Sprint("t", rnd.IntN(9)))
 			case 3:
-				if err := m.DeleteTopic(t.Context(), fmt.Sprint("t", rnd.IntN(9)), Condition{}); err != nil && !errors.Is(err, ErrNotFound) {
+				if err := m.DeleteTopic(t.Context(), fmt.Sprint("t", rnd.IntN(9)), Precondition{}); err != nil && !errors.Is(err, ErrNotFound) {
 					t.Fatal(err)
 				}
 			case 4:
@@ -335,7 +335,7 @@ func TestRandomHistories(t *testing.T) {
 			case 8:
 				for j := range nodes {
 					for _, kind := range entry.Kinds() {
-						_, err := nodes[i].Join(t.Context(), nodes[j].Snapshot(kind))
+						_, err := nodes[i].MergePeerTable(t.Context(), nodes[j].Snapshot(kind))
 						must(t, err)
 					}
 				}

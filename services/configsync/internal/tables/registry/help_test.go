@@ -66,7 +66,7 @@ func poke(t testing.TB, f *memfs.FS, name, data string) {
 func putTopics(t testing.TB, r *Registry, names ...string) {
 	t.Helper()
 	for _, name := range names {
-		_, err := r.PutTopic(t.Context(), entry.NewTopic(name), Condition{})
+		_, err := r.PutTopic(t.Context(), entry.NewTopic(name), Precondition{})
 		must(t, err)
 	}
 }
@@ -85,25 +85,25 @@ func offsetOf(r *Registry) int64 {
 }
 
 // pull is a slave's round: it asks, puts the chunks together, and takes them.
-func pull(t testing.TB, slave, master *Registry, kind entry.Kind) (table.Report, error) {
+func pull(t testing.TB, slave, master *Registry, kind entry.Kind) (table.MergeReport, error) {
 	t.Helper()
 	own := slave.Snapshot(kind)
-	reply, err := master.Fetch(kind, own.Version(), own.Sum())
+	reply, err := master.Fetch(kind, own.Version(), own.ContentHash())
 	if err != nil || reply.Unchanged {
-		return table.Report{}, err
+		return table.MergeReport{}, err
 	}
 	d, err := assemble(kind, slices.Collect(reply.Chunks))
 	if err != nil {
-		return table.Report{}, err
+		return table.MergeReport{}, err
 	}
-	if d.Full != reply.Full || d.To != reply.Version || d.Sum != reply.Sum {
+	if d.Full != reply.Full || d.To != reply.Version || d.TableHash != reply.TableHash {
 		t.Errorf("the reply says %+v, the delta %v %v", reply, d.Full, d.To)
 	}
-	return slave.Follow(t.Context(), d, table.FollowOptions{})
+	return slave.ApplyMasterDelta(t.Context(), d, table.FollowOptions{})
 }
 
 func assemble(kind entry.Kind, chunks [][]byte) (*table.Delta, error) {
-	a := chunk.NewAssembly(kind)
+	a := chunk.NewDeltaAssembler(kind)
 	for _, c := range chunks {
 		if err := a.Add(c); err != nil {
 			return nil, err
@@ -120,7 +120,7 @@ func same(t testing.TB, a, b *Registry) bool {
 			t.Logf("%v: %+v", kind, d)
 			return false
 		}
-		if x.Sum() != y.Sum() || x.Version() != y.Version() {
+		if x.ContentHash() != y.ContentHash() || x.Version() != y.Version() {
 			t.Logf("%v: %v and %v", kind, x.Version(), y.Version())
 			return false
 		}

@@ -25,9 +25,9 @@ type ImportResult struct {
 // Import takes a table that an operator brings, such as RocketMQ's file. With Replace it completes a table that was
 // broken.
 func (r *Registry) Import(ctx context.Context, in *table.Table, o ImportOptions) (ImportResult, error) {
-	var report table.Report
-	apply := func(own *table.Table) (next *table.Table, _ table.Report, err error) {
-		if o.Replace || in.Kind().HasOffsets() {
+	var report table.MergeReport
+	apply := func(own *table.Table) (next *table.Table, _ table.MergeReport, err error) {
+		if o.Replace || in.Kind().IsOffsetTable() {
 			// Without a version: an import is not a step of a Java master's history.
 			b := table.NewBuilder(in.Kind())
 			for e := range in.Ascend("") {
@@ -40,7 +40,7 @@ func (r *Registry) Import(ctx context.Context, in *table.Table, o ImportOptions)
 				return nil, report, err
 			}
 			next, report, err = table.FollowJava(own, b.Table(entry.Version{}, table.FormFull, in.UnknownFields()),
-				table.JavaOptions{TakeLowerOffsets: o.Replace}, r.nowMS())
+				table.FollowJavaOptions{TakeLowerOffsets: o.Replace}, r.nowMS())
 			return next, report, err
 		}
 		next, report, err = r.importEntries(own, in)
@@ -51,12 +51,12 @@ func (r *Registry) Import(ctx context.Context, in *table.Table, o ImportOptions)
 	case o.DryRun:
 		_, _, err = apply(r.Snapshot(in.Kind()))
 	case in.Kind() == entry.ConsumerOffsets:
-		if err := r.Flush(ctx); err != nil {
+		if err := r.FlushCommits(ctx); err != nil {
 			return ImportResult{}, err
 		}
 		fallthrough
 	default:
-		_, err = r.merge(ctx, in.Kind(), func(*table.Table) bool { return o.Replace && in.Len() > 0 }, apply)
+		_, err = r.mergeAndSave(ctx, in.Kind(), func(*table.Table) bool { return o.Replace && in.Len() > 0 }, apply)
 	}
 	if err != nil {
 		return ImportResult{}, err
@@ -70,11 +70,11 @@ func (r *Registry) Import(ctx context.Context, in *table.Table, o ImportOptions)
 
 // importEntries adds or overwrites each entry of an imported table of topics or groups. It adds forbidden topics, and
 // removes none.
-func (r *Registry) importEntries(own, in *table.Table) (*table.Table, table.Report, error) {
-	var report table.Report
+func (r *Registry) importEntries(own, in *table.Table) (*table.Table, table.MergeReport, error) {
+	var report table.MergeReport
 	e := own.Edit(r.epoch.Load(), r.nowMS())
 	forbid := map[string][]string{}
-	for _, group := range in.RestrictedGroups() {
+	for _, group := range in.GroupsWithForbiddenTopics() {
 		topics := slices.DeleteFunc(in.ForbiddenTopics(group), func(t string) bool { return own.Forbids(group, t) })
 		if len(topics) > 0 {
 			forbid[group] = append(topics, own.ForbiddenTopics(group)...)
@@ -96,6 +96,6 @@ func (r *Registry) importEntries(own, in *table.Table) (*table.Table, table.Repo
 			return nil, report, err
 		}
 	}
-	next, _ := e.Done()
+	next, _ := e.Finish()
 	return next, report, nil
 }

@@ -42,11 +42,11 @@ func (f folder) age(name string, ago time.Duration) {
 func (f folder) run(want map[string]int64, resets ...table.Reset) {
 	f.Helper()
 	found, err := disk.Inspect(vfs.OS(), f.dir, entry.ConsumerOffsets)
-	must(f, errors.Join(err, found.Broken))
+	must(f, errors.Join(err, found.BrokenErr))
 	r, err := Open(vfs.OS(), f.dir, Options{})
 	must(f, err)
-	if got := offsetsOf(r); fmt.Sprint(got) != fmt.Sprint(want) || found.Entries != r.Snapshot(entry.ConsumerOffsets).Len() {
-		f.Errorf("the offsets are %v, and the check counts %d; want %v", got, found.Entries, want)
+	if got := offsetsOf(r); fmt.Sprint(got) != fmt.Sprint(want) || found.EntryCount != r.Snapshot(entry.ConsumerOffsets).Len() {
+		f.Errorf("the offsets are %v, and the check counts %d; want %v", got, found.EntryCount, want)
 	}
 	if len(resets) > 0 {
 		_, err = r.ResetOffsets(f.Context(), resets)

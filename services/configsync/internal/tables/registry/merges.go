@@ -8,44 +8,44 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// merge saves the table that f makes of the local table and another node's.
-func (r *Registry) merge(
+// mergeAndSave saves the table that f makes of the local table and another node's.
+func (r *Registry) mergeAndSave(
 	ctx context.Context, kind entry.Kind, repairs func(own *table.Table) bool,
-	f func(own *table.Table) (*table.Table, table.Report, error),
-) (table.Report, error) {
+	f func(own *table.Table) (*table.Table, table.MergeReport, error),
+) (table.MergeReport, error) {
 	if !kind.Valid() {
-		return table.Report{}, table.ErrKind.With("kind", kind)
+		return table.MergeReport{}, table.ErrKind.With("kind", kind)
 	}
-	var report table.Report
-	err := r.stores[kind].applyAndSave(ctx, change{repairsTable: repairs, apply: func(own *table.Table) (*table.Table, error) {
+	var report table.MergeReport
+	err := r.stores[kind].applyAndSave(ctx, queuedChange{repairsTable: repairs, apply: func(own *table.Table) (*table.Table, error) {
 		next, rep, err := f(own)
 		report = rep
 		return next, err
 	}})
 	if err != nil {
-		return table.Report{}, err
+		return table.MergeReport{}, err
 	}
 	return report, nil
 }
 
-// Follow takes a Tandem master's delta, see table.Follow; it is saved on return. A full one repairs a broken table.
-func (r *Registry) Follow(ctx context.Context, d *table.Delta, o table.FollowOptions) (table.Report, error) {
+// ApplyMasterDelta takes a Tandem master's delta, see table.Follow; it is saved on return. A full one repairs a broken table.
+func (r *Registry) ApplyMasterDelta(ctx context.Context, d *table.Delta, o table.FollowOptions) (table.MergeReport, error) {
 	if o.RefuseIfAhead && d.Kind == entry.ConsumerOffsets { // buffered commits may be ahead too
-		if err := r.Flush(ctx); err != nil {
-			return table.Report{}, err
+		if err := r.FlushCommits(ctx); err != nil {
+			return table.MergeReport{}, err
 		}
 	}
-	return r.merge(ctx, d.Kind, func(*table.Table) bool { return d.Full }, func(own *table.Table) (*table.Table, table.Report, error) {
-		return table.Follow(own, d, o)
+	return r.mergeAndSave(ctx, d.Kind, func(*table.Table) bool { return d.Full }, func(own *table.Table) (*table.Table, table.MergeReport, error) {
+		return table.ApplyMasterDelta(own, d, o)
 	})
 }
 
-// Join takes the table of a peer before this node leads, see table.Join. It repairs a table that was broken, unless the
+// MergePeerTable takes the table of a peer before this node leads, see table.Join. It repairs a table that was broken, unless the
 // peer has nothing, or less than what is left here.
-func (r *Registry) Join(ctx context.Context, peer *table.Table) (table.Report, error) {
+func (r *Registry) MergePeerTable(ctx context.Context, peer *table.Table) (table.MergeReport, error) {
 	repairs := func(own *table.Table) bool { return canRepair(peer, own) }
-	return r.merge(ctx, peer.Kind(), repairs, func(own *table.Table) (*table.Table, table.Report, error) {
-		return table.Join(own, peer, r.epoch.Load(), r.nowMS())
+	return r.mergeAndSave(ctx, peer.Kind(), repairs, func(own *table.Table) (*table.Table, table.MergeReport, error) {
+		return table.MergePeerTable(own, peer, r.epoch.Load(), r.nowMS())
 	})
 }
 
@@ -54,23 +54,23 @@ func canRepair(peer, own *table.Table) bool {
 	return (peer.Len() > 0 || !peer.Version().IsZero()) && peer.Version().Compare(own.Version()) >= 0
 }
 
-// Adopt joins peers' offsets into the local ones, resets the offsets of truncated messages and gives the table a
+// AdoptOffsets joins peers' offsets into the local ones, resets the offsets of truncated messages and gives the table a
 // version of the epoch, all in one saved change; see table.AdoptOffsets. own has the limits of the local offsets,
 // buffered commits included. It repairs a broken table as Join does, and returns the number of offsets that were
 // lowered.
-func (r *Registry) Adopt(
+func (r *Registry) AdoptOffsets(
 	ctx context.Context, kind entry.Kind, epoch int64, own table.OffsetSource, peers []table.OffsetSource,
 ) (int, error) {
-	if err := r.Flush(ctx); err != nil {
+	if err := r.FlushCommits(ctx); err != nil {
 		return 0, err
 	}
 	repairs := func(own *table.Table) bool {
 		return slices.ContainsFunc(peers, func(p table.OffsetSource) bool { return canRepair(p.Table, own) })
 	}
-	report, err := r.merge(ctx, kind, repairs, func(t *table.Table) (*table.Table, table.Report, error) {
+	report, err := r.mergeAndSave(ctx, kind, repairs, func(t *table.Table) (*table.Table, table.MergeReport, error) {
 		own.Table = t
 		next, lowered, err := table.AdoptOffsets(own, peers, epoch, r.nowMS())
-		return next, table.Report{Updated: lowered}, err
+		return next, table.MergeReport{Updated: lowered}, err
 	})
 	return report.Updated, err
 }
@@ -83,8 +83,8 @@ func (r *Registry) HasOffsetsOfEpoch(epoch int64) bool {
 
 // FollowJava takes a Java master's table, see table.FollowJava. With TakeLowerOffsets it acts as an operator's import
 // does: lower offsets become resets.
-func (r *Registry) FollowJava(ctx context.Context, java *table.Table, o table.JavaOptions) (table.Report, error) {
-	return r.merge(ctx, java.Kind(), func(*table.Table) bool { return java.Len() > 0 }, func(own *table.Table) (*table.Table, table.Report, error) {
+func (r *Registry) FollowJava(ctx context.Context, java *table.Table, o table.FollowJavaOptions) (table.MergeReport, error) {
+	return r.mergeAndSave(ctx, java.Kind(), func(*table.Table) bool { return java.Len() > 0 }, func(own *table.Table) (*table.Table, table.MergeReport, error) {
 		return table.FollowJava(own, java, o, r.nowMS())
 	})
 }
@@ -97,7 +97,7 @@ func (r *Registry) MarkAsSlaveCopies(ctx context.Context) error {
 		if r.CheckComplete(kind) != nil {
 			continue
 		}
-		err := r.stores[kind].applyAndSave(ctx, change{apply: func(t *table.Table) (*table.Table, error) {
+		err := r.stores[kind].applyAndSave(ctx, queuedChange{apply: func(t *table.Table) (*table.Table, error) {
 			if controlled && r.stores[kind].hasForeignEpoch(t) {
 				t = t.WithStateVersion(0)
 			}
@@ -121,10 +121,10 @@ func (r *Registry) HasForeignEpoch(kind entry.Kind) bool {
 	return r.stores[kind].hasForeignEpoch(r.Snapshot(kind))
 }
 
-// LowerEpoch gives an inherited table this state, if it has a higher one. Any other table stays as it is.
-func (r *Registry) LowerEpoch(ctx context.Context, kind entry.Kind, state int64) error {
+// CapForeignEpoch gives an inherited table this state, if it has a higher one. Any other table stays as it is.
+func (r *Registry) CapForeignEpoch(ctx context.Context, kind entry.Kind, state int64) error {
 	s := r.stores[kind]
-	return s.applyAndSave(ctx, change{apply: func(t *table.Table) (*table.Table, error) {
+	return s.applyAndSave(ctx, queuedChange{apply: func(t *table.Table) (*table.Table, error) {
 		if !s.hasForeignEpoch(t) || t.Version().State <= state {
 			return t, nil
 		}

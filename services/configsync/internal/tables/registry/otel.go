@@ -34,12 +34,12 @@ func newMetrics(m metric.Meter, r *Registry) (*metrics, error) {
 		name, unit, about string
 		value             func(TableState) int64
 	}{
-		{"configsync.table.entries", "{entry}", "Entries of a table", func(s TableState) int64 { return int64(s.Entries) }},
+		{"configsync.table.entries", "{entry}", "Entries of a table", func(s TableState) int64 { return int64(s.EntryCount) }},
 		{"configsync.table.counter", "{change}", "Counter of a table's version", func(s TableState) int64 { return s.Version.Counter }},
 		{"configsync.table.whole", "{table}", "1, or 0 for a table that is incomplete and not served", func(s TableState) int64 {
 			return instrument.OneIf(s.BrokenErr == nil)
 		}},
-		{"configsync.journal.size", "By", "Size of the journal segment that is written", func(s TableState) int64 { return s.JournalBytes }},
+		{"configsync.journal.size", "By", "Size of the journal segment that is written", func(s TableState) int64 { return s.CurrentSegmentBytes }},
 	}
 	for _, v := range values {
 		set.Gauges(v.name, v.unit, v.about, func(observe instrument.Observe) {
@@ -55,8 +55,8 @@ func (m *metrics) saveFailed(kind entry.Kind) {
 	m.saveFailures.Add(context.Background(), 1, metric.WithAttributes(attribute.String("kind", kind.String())))
 }
 
-func (m *metrics) countCommits(r CommitResult) {
-	for outcome, n := range [...]int{table.Taken: r.Accepted, table.Lower: r.BelowStored, table.Stale: r.Stale} {
+func (m *metrics) countCommits(r CommitCounts) {
+	for outcome, n := range [...]int{table.Taken: r.Accepted, table.Lower: r.BelowStored, table.Stale: r.OlderThanReset} {
 		if n > 0 {
 			m.commits.Add(context.Background(), int64(n), m.outcomeAttrs[outcome]...)
 		}

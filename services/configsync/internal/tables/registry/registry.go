@@ -32,22 +32,22 @@ type Options struct {
 	Meter  metric.Meter
 	Tracer tabletrace.Tracer
 
-	SaveInterval      time.Duration // the pause between two writes of a JSON file (5 s)
-	MaxQueues         int32         // the most queues of a topic (65,535)
+	FileSaveInterval  time.Duration // the pause between two writes of a JSON file (5 s)
+	MaxQueuesPerTopic int32         // the most queues of a topic (65,535)
 	ClosedQueueGrace  time.Duration // how long a topic's closed write queues still take sends
 	MaxPendingCommits int           // queues with unsaved commits before a commit waits for the disk, 100,000
 
 	// WriteLMQCopy has the consumer offsets also written for a broker with enableLmq, even if no such broker had the
 	// folder.
 	WriteLMQCopy bool
-	// WasSlave says that a RocketMQ broker that had the folder was a slave, see disk.OpenSlaveFolder.
-	WasSlave bool
+	// WasRocketMQSlave says that a RocketMQ broker that had the folder was a slave, see disk.OpenSlaveFolder.
+	WasRocketMQSlave bool
 }
 
 func (o Options) withDefaults() Options {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	o.SaveInterval = cmp.Or(max(o.SaveInterval, 0), 5*time.Second)
-	o.MaxQueues = cmp.Or(max(o.MaxQueues, 0), entry.MaxQueues)
+	o.FileSaveInterval = cmp.Or(max(o.FileSaveInterval, 0), 5*time.Second)
+	o.MaxQueuesPerTopic = cmp.Or(max(o.MaxQueuesPerTopic, 0), entry.MaxQueues)
 	o.MaxPendingCommits = cmp.Or(max(o.MaxPendingCommits, 0), 100_000)
 	return o
 }
@@ -59,24 +59,24 @@ type Registry struct {
 	opts    Options
 	dirLock io.Closer
 
-	stores  [entry.Groups + 1]*tableStore // by kind
-	commits commitBuffer
-	metrics *metrics
-	epoch   atomic.Int64
+	stores       [entry.Groups + 1]*tableStore // by kind
+	commitBuffer commitBuffer
+	metrics      *metrics
+	epoch        atomic.Int64
 
 	resigned atomic.Bool // The node has stopped leading.
 
-	fault   atomic.Pointer[error]
-	faulted *syncx.Event // fires when a sync has failed
-	saveNow syncx.Wakeup // asks Run to write the JSON files now
-	closed  atomic.Bool
+	diskFault    atomic.Pointer[error]
+	faulted      *syncx.Event // fires when a sync has failed
+	saveFilesNow syncx.Wakeup // asks Run to write the JSON files now
+	closed       atomic.Bool
 }
 
 // Open loads the tables of dir, which it makes if it is not there. It fails where a file is of an unknown shape, where
 // the folder is in use, or where the disk cannot be read. A table that is broken is no error of Open: see
 // CheckComplete.
 func Open(fsys vfs.FS, dir string, o Options) (*Registry, error) {
-	r := &Registry{fsys: fsys, dir: dir, opts: o.withDefaults(), faulted: syncx.NewEvent(), saveNow: syncx.NewWakeup()}
+	r := &Registry{fsys: fsys, dir: dir, opts: o.withDefaults(), faulted: syncx.NewEvent(), saveFilesNow: syncx.NewWakeup()}
 	own := filepath.Join(dir, disk.OwnDir)
 	if err := durable.MkdirAll(fsys, own); err != nil {
 		return nil, fmt.Errorf("open registry: %w", err)
@@ -86,9 +86,9 @@ func Open(fsys vfs.FS, dir string, o Options) (*Registry, error) {
 		return nil, fmt.Errorf("open registry: %w", err)
 	}
 	r.dirLock = lock
-	r.commits.init()
+	r.commitBuffer.init()
 	for _, kind := range entry.Kinds() {
-		s, err := r.load(kind)
+		s, err := r.loadTable(kind)
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("open registry: %w", err), r.Close())
 		}
@@ -100,10 +100,10 @@ func Open(fsys vfs.FS, dir string, o Options) (*Registry, error) {
 	return r, nil
 }
 
-// load reads one table from the disk.
-func (r *Registry) load(kind entry.Kind) (*tableStore, error) {
+// loadTable reads one table from the disk.
+func (r *Registry) loadTable(kind entry.Kind) (*tableStore, error) {
 	open := disk.Open
-	if r.opts.WasSlave {
+	if r.opts.WasRocketMQSlave {
 		open = disk.OpenSlaveFolder
 	}
 	d, l, err := open(r.fsys, r.dir, kind)
@@ -126,14 +126,14 @@ func (r *Registry) load(kind entry.Kind) (*tableStore, error) {
 	switch {
 	case l.BrokenErr != nil:
 		log.Error("table is not complete, this node must not lead", "error", l.BrokenErr)
-	case l.LMQ != disk.NoLMQFile:
-		log.Warn("the folder has offsets of a broker with enableLmq", "outcome", l.LMQ.String())
+	case l.LMQOutcome != disk.NoLMQFile:
+		log.Warn("the folder has offsets of a broker with enableLmq", "outcome", l.LMQOutcome.String())
 	case l.Source == disk.FromBackup:
 		log.Warn("table file could not be read, its backup is used", "error", l.FileErr, "replayed", l.ReplayedRecords)
 	case l.WrittenExternally:
 		log.Warn("table file was written by another program, its content counts")
 	}
-	if groups := l.Table.RestrictedGroups(); len(groups) > 0 {
+	if groups := l.Table.GroupsWithForbiddenTopics(); len(groups) > 0 {
 		log.Info("some consumer groups are forbidden to read topics; `tandemctl group get` names these",
 			"count", len(groups), "groups", groups[:min(len(groups), 10)])
 	}
@@ -159,9 +159,9 @@ func (r *Registry) Close() error {
 // Snapshot returns the table as it is saved. It never changes; it is never nil.
 func (r *Registry) Snapshot(kind entry.Kind) *table.Table { return r.stores[kind].table.Load() }
 
-// Changes counts the publications of the table in this process. Read it, then Snapshot, then wait
+// ChangeCount counts the publications of the table in this process. Read it, then Snapshot, then wait
 // for one more: nothing is missed. It says nothing about versions, whose counter falls when a new master is followed.
-func (r *Registry) Changes(kind entry.Kind) *watermark.Mark { return r.stores[kind].publishCount }
+func (r *Registry) ChangeCount(kind entry.Kind) *watermark.Mark { return r.stores[kind].publishCount }
 
 // SetEpoch makes the storage's epoch the state version of later changes.
 func (r *Registry) SetEpoch(epoch int64) {
@@ -189,8 +189,8 @@ func (r *Registry) BeginEpoch(ctx context.Context, epoch int64) error {
 		if r.Snapshot(kind).Version().State == epoch {
 			continue // the same epoch goes on after a restart
 		}
-		err := r.edit(ctx, kind, func(e *table.Edit) error {
-			e.Touch()
+		err := r.editAndSave(ctx, kind, func(e *table.Edit) error {
+			e.ForceNewVersion()
 			return nil
 		})
 		if err != nil {
@@ -203,14 +203,14 @@ func (r *Registry) BeginEpoch(ctx context.Context, epoch int64) error {
 // nowMS returns the timestamp for a new version, in ms.
 func (r *Registry) nowMS() int64 { return time.Now().UnixMilli() }
 
-// edit runs f on the next version of a table and saves it.
-func (r *Registry) edit(ctx context.Context, kind entry.Kind, f func(*table.Edit) error) error {
-	return r.stores[kind].applyAndSave(ctx, change{apply: func(t *table.Table) (*table.Table, error) {
+// editAndSave runs f on the next version of a table and saves it.
+func (r *Registry) editAndSave(ctx context.Context, kind entry.Kind, f func(*table.Edit) error) error {
+	return r.stores[kind].applyAndSave(ctx, queuedChange{apply: func(t *table.Table) (*table.Table, error) {
 		e := t.Edit(r.epoch.Load(), r.nowMS())
 		if err := f(e); err != nil {
 			return nil, err
 		}
-		next, _ := e.Done()
+		next, _ := e.Finish()
 		return next, nil
 	}})
 }
@@ -218,14 +218,14 @@ func (r *Registry) edit(ctx context.Context, kind entry.Kind, f func(*table.Edit
 // fail records the first fault and ends Run.
 func (r *Registry) fail(cause error) error {
 	err := error(ErrFaulted.Wrap(cause))
-	r.fault.CompareAndSwap(nil, &err)
+	r.diskFault.CompareAndSwap(nil, &err)
 	r.faulted.Fire()
-	return *r.fault.Load()
+	return *r.diskFault.Load()
 }
 
 // Fault returns ErrFaulted once a sync has failed.
 func (r *Registry) Fault() error {
-	if err := r.fault.Load(); err != nil {
+	if err := r.diskFault.Load(); err != nil {
 		return *err
 	}
 	return nil

@@ -21,14 +21,14 @@ import (
 func TestChangesAreSavedThenPublished(t *testing.T) {
 	r := open(t, newDisk(t))
 	r.SetEpoch(3)
-	made, err := r.PutTopic(t.Context(), entry.NewTopic("T"), Condition{MustNotExist: true})
+	made, err := r.PutTopic(t.Context(), entry.NewTopic("T"), Precondition{MustNotExist: true})
 	if err != nil || made.Revision != 1 || r.Snapshot(entry.Topics).Version().State != 3 {
 		t.Fatalf("%+v, %v, %v", made, r.Snapshot(entry.Topics).Version(), err)
 	}
-	_, err = r.PutGroup(t.Context(), entry.NewGroup("G"), Condition{})
+	_, err = r.PutGroup(t.Context(), entry.NewGroup("G"), Precondition{})
 	must(t, err)
 	commit(t, r, at(45))
-	lower, err := r.CommitDelays(t.Context(), map[int32]int64{1: 7, 3: 9})
+	lower, err := r.CommitDelayOffsets(t.Context(), map[int32]int64{1: 7, 3: 9})
 	if lower != 0 || err != nil {
 		t.Fatal(lower, err)
 	}
@@ -39,22 +39,22 @@ func TestChangesAreSavedThenPublished(t *testing.T) {
 	stop(t, again)
 	f, _ := again.fsys.(*memfs.FS)
 	last := open(t, f)
-	if s := last.State(entry.ConsumerOffsets); !same(t, r, last) || s.LoadedFrom != disk.FromFile || s.ReplayedRecords != 0 || s.Entries != 1 {
+	if s := last.State(entry.ConsumerOffsets); !same(t, r, last) || s.LoadedFrom != disk.FromFile || s.ReplayedRecords != 0 || s.EntryCount != 1 {
 		t.Errorf("after a stop: %+v", s)
 	}
-	must(t, last.DeleteTopic(t.Context(), "T", Condition{}))
-	must(t, last.DeleteGroup(t.Context(), "G", Condition{}))
+	must(t, last.DeleteTopic(t.Context(), "T", Precondition{}))
+	must(t, last.DeleteGroup(t.Context(), "G", Precondition{}))
 	if last.Snapshot(entry.Topics).Len()+last.Snapshot(entry.Groups).Len() != 0 || last.Snapshot(entry.Topics).Version().Counter != 2 {
 		t.Error("not deleted")
 	}
-	if lower, err := last.CommitDelays(t.Context(), map[int32]int64{1: 6, 3: 10}); lower != 1 || err != nil {
+	if lower, err := last.CommitDelayOffsets(t.Context(), map[int32]int64{1: 6, 3: 10}); lower != 1 || err != nil {
 		t.Errorf("%d, %v", lower, err)
 	}
 }
 
 func TestConditions(t *testing.T) {
 	r := open(t, newDisk(t))
-	made, err := r.PutTopic(t.Context(), entry.NewTopic("T"), Condition{})
+	made, err := r.PutTopic(t.Context(), entry.NewTopic("T"), Precondition{})
 	must(t, err)
 	etag, wrong := made.Etag(), made.Etag()+1
 	now, old := r.Snapshot(entry.Topics).Version(), entry.Version{}
@@ -62,34 +62,34 @@ func TestConditions(t *testing.T) {
 	changed.Perm = entry.PermRead
 	for name, c := range map[string]struct {
 		topic *entry.TopicConfig
-		c     Condition
+		c     Precondition
 		want  error
 	}{
-		"create what is there":     {changed, Condition{MustNotExist: true}, ErrExists},
-		"update what is not there": {entry.NewTopic("U"), Condition{MustExist: true}, ErrNotFound},
-		"etag of what is not":      {entry.NewTopic("U"), Condition{Etag: &etag}, ErrNotFound},
-		"another etag":             {changed, Condition{Etag: &wrong}, ErrPrecondition},
-		"another version":          {changed, Condition{Version: &old}, ErrPrecondition},
-		"illegal name":             {entry.NewTopic("a b"), Condition{}, entry.ErrName},
-		"no queues":                {&entry.TopicConfig{Name: "T"}, Condition{}, entry.ErrField},
+		"create what is there":     {changed, Precondition{MustNotExist: true}, ErrExists},
+		"update what is not there": {entry.NewTopic("U"), Precondition{MustExist: true}, ErrNotFound},
+		"etag of what is not":      {entry.NewTopic("U"), Precondition{Etag: &etag}, ErrNotFound},
+		"another etag":             {changed, Precondition{Etag: &wrong}, ErrPrecondition},
+		"another version":          {changed, Precondition{TableVersion: &old}, ErrPrecondition},
+		"illegal name":             {entry.NewTopic("a b"), Precondition{}, entry.ErrName},
+		"no queues":                {&entry.TopicConfig{Name: "T"}, Precondition{}, entry.ErrField},
 	} {
 		if _, err := r.PutTopic(t.Context(), c.topic, c.c); !errors.Is(err, c.want) || errdefs.As(err).Remedy == "" && errdefs.As(err).Meta == nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if err := r.DeleteTopic(t.Context(), "U", Condition{}); !errors.Is(err, ErrNotFound) {
+	if err := r.DeleteTopic(t.Context(), "U", Precondition{}); !errors.Is(err, ErrNotFound) {
 		t.Errorf("delete of nothing: %v", err)
 	}
-	if _, err := r.PutGroup(t.Context(), entry.NewGroup(""), Condition{}); !errors.Is(err, entry.ErrName) {
+	if _, err := r.PutGroup(t.Context(), entry.NewGroup(""), Precondition{}); !errors.Is(err, entry.ErrName) {
 		t.Errorf("group: %v", err)
 	}
 	if r.Snapshot(entry.Topics).Version() != now {
 		t.Error("a refused change has changed something")
 	}
-	if made, err = r.PutTopic(t.Context(), changed, Condition{MustExist: true, Etag: &etag, Version: &now}); err != nil || !changed.Equal(made.Value) {
+	if made, err = r.PutTopic(t.Context(), changed, Precondition{MustExist: true, Etag: &etag, TableVersion: &now}); err != nil || !changed.Equal(made.Value) {
 		t.Errorf("%v", err)
 	}
-	if err := r.DeleteTopic(t.Context(), "T", Condition{Etag: &etag}); !errors.Is(err, ErrPrecondition) {
+	if err := r.DeleteTopic(t.Context(), "T", Precondition{Etag: &etag}); !errors.Is(err, ErrPrecondition) {
 		t.Errorf("the old etag: %v", err)
 	}
 }
@@ -101,12 +101,12 @@ func TestWatchersMissNothing(t *testing.T) {
 		defer close(seen)
 		last := int64(-1)
 		for last < 50 {
-			rev := r.Changes(entry.Topics).Load()
+			rev := r.ChangeCount(entry.Topics).Load()
 			if n := r.Snapshot(entry.Topics).Version().Counter; n > last {
 				last = n
 				seen <- n
 			}
-			if last < 50 && r.Changes(entry.Topics).Wait(t.Context(), rev+1) != nil {
+			if last < 50 && r.ChangeCount(entry.Topics).Wait(t.Context(), rev+1) != nil {
 				return
 			}
 		}
@@ -142,7 +142,7 @@ func TestManyCallersShareASync(t *testing.T) {
 	<-entered
 	for i := range 200 {
 		wg.Go(func() {
-			if _, err := r.PutTopic(t.Context(), entry.NewTopic(fmt.Sprint("t", i)), Condition{MustNotExist: true}); err != nil {
+			if _, err := r.PutTopic(t.Context(), entry.NewTopic(fmt.Sprint("t", i)), Precondition{MustNotExist: true}); err != nil {
 				t.Error(err)
 			}
 		})
@@ -152,7 +152,7 @@ func TestManyCallersShareASync(t *testing.T) {
 	}
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := r.PutTopic(gone, entry.NewTopic("late"), Condition{}); !errors.Is(err, context.Canceled) {
+	if _, err := r.PutTopic(gone, entry.NewTopic("late"), Precondition{}); !errors.Is(err, context.Canceled) {
 		t.Errorf("a caller that does not wait: %v", err)
 	}
 	close(leave)
@@ -177,8 +177,8 @@ func (s *tableStore) lenWaiting() int {
 func TestAQueueThatIsFull(t *testing.T) {
 	r := open(t, newDisk(t))
 	s := r.stores[entry.Topics]
-	s.queuedChanges = make([]*change, maxWaiting)
-	if _, err := r.PutTopic(t.Context(), entry.NewTopic("T"), Condition{}); !errors.Is(err, ErrBusy) || errdefs.As(err).RetryAfter == 0 {
+	s.queuedChanges = make([]*queuedChange, maxWaiting)
+	if _, err := r.PutTopic(t.Context(), entry.NewTopic("T"), Precondition{}); !errors.Is(err, ErrBusy) || errdefs.As(err).RetryAfter == 0 {
 		t.Errorf("%v", err)
 	}
 	s.queuedChanges = nil
@@ -217,7 +217,7 @@ func TestEveryCrashPoint(t *testing.T) {
 		func(r *Registry) { putTopics(t, r, "b") },
 		func(r *Registry) { commit(t, r, at(10), table.Commit{Topic: "b", Group: "H", Queue: 2, Offset: 3}) },
 		func(r *Registry) { must(t, r.saveFiles(t.Context())) },
-		func(r *Registry) { must(t, r.DeleteTopic(t.Context(), "a", Condition{})) },
+		func(r *Registry) { must(t, r.DeleteTopic(t.Context(), "a", Precondition{})) },
 		func(r *Registry) {
 			_, err := r.ResetOffsets(t.Context(), []table.Reset{{Topic: "T", Group: "G", Offset: 2}, {Topic: "b", Group: "H", Queue: 2, Offset: -1}})
 			must(t, err)
@@ -225,7 +225,7 @@ func TestEveryCrashPoint(t *testing.T) {
 		func(r *Registry) { must(t, r.saveFiles(t.Context())) },
 		func(r *Registry) { commit(t, r, at(5)) },
 		func(r *Registry) {
-			_, err := r.CommitDelays(t.Context(), map[int32]int64{2: 4})
+			_, err := r.CommitDelayOffsets(t.Context(), map[int32]int64{2: 4})
 			must(t, err)
 		},
 		func(r *Registry) { must(t, r.saveFiles(t.Context())) },
@@ -262,7 +262,7 @@ func content(r *Registry) string {
 func TestFailedSyncStopsSaving(t *testing.T) {
 	for name, act := range map[string]func(r *Registry) error{
 		"journal": func(r *Registry) error {
-			_, err := r.PutTopic(t.Context(), entry.NewTopic("b"), Condition{})
+			_, err := r.PutTopic(t.Context(), entry.NewTopic("b"), Precondition{})
 			return err
 		},
 		"file": func(r *Registry) error { return r.saveFiles(t.Context()) },
@@ -285,7 +285,7 @@ func TestFailedSyncStopsSaving(t *testing.T) {
 			t.Errorf("%s: Run ends with %v", name, err)
 		}
 		_, commitErr := r.CommitOffsets(t.Context(), []table.Commit{at(1)}, false)
-		_, putErr := r.PutTopic(t.Context(), entry.NewTopic("c"), Condition{})
+		_, putErr := r.PutTopic(t.Context(), entry.NewTopic("c"), Precondition{})
 		if !errors.Is(commitErr, ErrFaulted) || !errors.Is(putErr, ErrFaulted) || content(r) != before {
 			t.Errorf("%s: it goes on: %v, %v", name, commitErr, putErr)
 		}
@@ -300,14 +300,14 @@ func TestFullDiskChangesNothing(t *testing.T) {
 	big := entry.NewTopic("big")
 	big.Attributes = map[string]string{"a": strings.Repeat("x", 60_000)}
 	before := content(r)
-	if _, err := r.PutTopic(t.Context(), big, Condition{}); !errors.Is(err, vfs.ErrNoSpace) || content(r) != before {
+	if _, err := r.PutTopic(t.Context(), big, Precondition{}); !errors.Is(err, vfs.ErrNoSpace) || content(r) != before {
 		t.Errorf("%v", err)
 	}
 	result, err := r.CommitOffsets(t.Context(), []table.Commit{at(7)}, false)
 	if err != nil || result.Accepted != 1 {
 		t.Errorf("a commit is gathered all the same: %+v, %v", result, err)
 	}
-	if err := r.Flush(t.Context()); !errors.Is(err, vfs.ErrNoSpace) {
+	if err := r.FlushCommits(t.Context()); !errors.Is(err, vfs.ErrNoSpace) {
 		t.Errorf("%v", err)
 	}
 	if err := r.saveFiles(t.Context()); !errors.Is(err, vfs.ErrNoSpace) ||
@@ -318,9 +318,9 @@ func TestFullDiskChangesNothing(t *testing.T) {
 		t.Error("a commit is lost because of a full disk")
 	}
 	f.SetQuota(0)
-	must(t, r.Flush(t.Context()))
+	must(t, r.FlushCommits(t.Context()))
 	must(t, r.saveFiles(t.Context()))
-	_, err = r.PutTopic(t.Context(), big, Condition{})
+	_, err = r.PutTopic(t.Context(), big, Precondition{})
 	must(t, err)
 	if again := reopen(t, r, memfs.OnlySynced); !same(t, r, again) || offsetOf(again) != 7 || r.State(entry.Topics).SaveError != nil {
 		t.Error("with space again something is missing")
@@ -338,14 +338,14 @@ func TestBrokenTableHealsFromAPeer(t *testing.T) {
 	if err := r.CheckComplete(entry.Topics); !errors.Is(err, disk.ErrBroken) || !strings.Contains(err.Error(), "topics.json") || r.CheckComplete(entry.Groups) != nil {
 		t.Fatalf("%v", err)
 	}
-	_, putErr := r.PutTopic(t.Context(), entry.NewTopic("c"), Condition{})
+	_, putErr := r.PutTopic(t.Context(), entry.NewTopic("c"), Precondition{})
 	_, fetchErr := r.Fetch(entry.Topics, entry.Version{}, 0)
 	for name, err := range map[string]error{"put": putErr, "fetch": fetchErr, "lead": r.BeginEpoch(t.Context(), 5)} {
 		if !errors.Is(err, disk.ErrBroken) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := r.Join(t.Context(), table.New(entry.Topics)); !errors.Is(err, disk.ErrBroken) {
+	if _, err := r.MergePeerTable(t.Context(), table.New(entry.Topics)); !errors.Is(err, disk.ErrBroken) {
 		t.Errorf("a peer with nothing: %v", err)
 	}
 	must(t, r.saveFiles(t.Context()))
@@ -371,12 +371,12 @@ func TestDeletedTopicsStayDeleted(t *testing.T) {
 	f := newDisk(t)
 	r := open(t, f)
 	for i := range 1000 {
-		_, err := r.PutGroup(t.Context(), entry.NewGroup(fmt.Sprintf("g%04d", i)), Condition{})
+		_, err := r.PutGroup(t.Context(), entry.NewGroup(fmt.Sprintf("g%04d", i)), Precondition{})
 		must(t, err)
 	}
 	must(t, r.saveFiles(t.Context()))
 	for i := range 900 {
-		must(t, r.DeleteGroup(t.Context(), fmt.Sprintf("g%04d", i), Condition{}))
+		must(t, r.DeleteGroup(t.Context(), fmt.Sprintf("g%04d", i), Precondition{}))
 	}
 	before := reopen(t, r, memfs.OnlySynced)
 	stop(t, r)
@@ -394,11 +394,11 @@ func TestAPeerMustHaveAsMuchToHeal(t *testing.T) {
 	putTopics(t, peer, "a")
 	hole := error(disk.ErrBroken)
 	r.stores[entry.Topics].brokenErr.Store(&hole)
-	if _, err := r.Join(t.Context(), peer.Snapshot(entry.Topics)); !errors.Is(err, disk.ErrBroken) ||
+	if _, err := r.MergePeerTable(t.Context(), peer.Snapshot(entry.Topics)); !errors.Is(err, disk.ErrBroken) ||
 		errdefs.ReasonOf(r.CheckComplete(entry.Topics)) != "TABLE_BROKEN" {
 		t.Errorf("an older peer: %v", err)
 	}
-	if _, err := r.Join(t.Context(), r.Snapshot(entry.Topics)); err != nil || r.CheckComplete(entry.Topics) != nil {
+	if _, err := r.MergePeerTable(t.Context(), r.Snapshot(entry.Topics)); err != nil || r.CheckComplete(entry.Topics) != nil {
 		t.Errorf("a peer with the same: %v, %v", err, r.CheckComplete(entry.Topics))
 	}
 	if again := reopen(t, r, memfs.OnlySynced); !same(t, r, again) {
@@ -413,7 +413,7 @@ func TestOpenRefuses(t *testing.T) {
 		t.Errorf("a folder in use: %v", err)
 	}
 	stop(t, r)
-	if _, err := r.PutTopic(t.Context(), entry.NewTopic("T"), Condition{}); !errors.Is(err, ErrClosed) {
+	if _, err := r.PutTopic(t.Context(), entry.NewTopic("T"), Precondition{}); !errors.Is(err, ErrClosed) {
 		t.Errorf("closed: %v", err)
 	}
 	poke(t, f, "/c/delayOffset.json", `{"offsetTable":{1:"x"}}`)

@@ -9,10 +9,10 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Run saves the buffered commits every commitInterval and writes the JSON files every SaveInterval, until ctx ends:
+// Run saves the buffered commits every commitInterval and writes the JSON files every FileSaveInterval, until ctx ends:
 // then it saves and writes everything once more. It ends with ErrFaulted when a sync fails.
 func (r *Registry) Run(ctx context.Context) error {
-	commits := time.NewTicker(min(commitInterval, r.opts.SaveInterval))
+	commits := time.NewTicker(min(commitInterval, r.opts.FileSaveInterval))
 	defer commits.Stop()
 	saves := time.NewTimer(r.nextSaveDelay())
 	defer saves.Stop()
@@ -24,12 +24,12 @@ func (r *Registry) Run(ctx context.Context) error {
 		case <-r.faulted.Done():
 			return r.checkUsable()
 		case <-commits.C:
-			err = r.Flush(ctx)
+			err = r.FlushCommits(ctx)
 		case <-saves.C:
 			err = r.saveFiles(ctx)
-			r.dropCaches()
+			r.dropStaleChunks()
 			saves.Reset(r.nextSaveDelay())
-		case <-r.saveNow:
+		case <-r.saveFilesNow:
 			err = r.saveFiles(ctx)
 		}
 		// What failed is tried again at the next tick, and is in State meanwhile.
@@ -39,10 +39,10 @@ func (r *Registry) Run(ctx context.Context) error {
 	}
 }
 
-// nextSaveDelay returns a random pause of at most SaveInterval. Nodes that got the same change at the same time should
+// nextSaveDelay returns a random pause of at most FileSaveInterval. Nodes that got the same change at the same time should
 // not write large files together.
 func (r *Registry) nextSaveDelay() time.Duration {
-	d := r.opts.SaveInterval
+	d := r.opts.FileSaveInterval
 	return d - rand.N(d/4+1)
 }
 
@@ -51,14 +51,14 @@ func (r *Registry) saveAtStop(ctx context.Context) error {
 	if err := r.checkUsable(); err != nil {
 		return err
 	}
-	return errors.Join(r.Flush(ctx), r.saveFiles(ctx))
+	return errors.Join(r.FlushCommits(ctx), r.saveFiles(ctx))
 }
 
 // saveFiles writes the JSON files of the tables that have changed.
 func (r *Registry) saveFiles(ctx context.Context) error {
 	var errs []error
 	for _, kind := range entry.Kinds() {
-		if err := r.stores[kind].flush(ctx); err != nil {
+		if err := r.stores[kind].saveFileIfChanged(ctx); err != nil {
 			r.metrics.saveFailed(kind)
 			errs = append(errs, err)
 		}
@@ -66,8 +66,8 @@ func (r *Registry) saveFiles(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-func (r *Registry) dropCaches() {
+func (r *Registry) dropStaleChunks() {
 	for _, kind := range entry.Kinds() {
-		r.stores[kind].fullChunks.DropStale(r.Snapshot(kind))
+		r.stores[kind].fullTableChunks.DropStale(r.Snapshot(kind))
 	}
 }

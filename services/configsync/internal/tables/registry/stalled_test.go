@@ -12,12 +12,12 @@ func TestAWriteThatDoesNotEndIsStalled(t *testing.T) {
 		want  bool
 	}{
 		"idle":             {TableState{}, false},
-		"a slow change":    {TableState{JournalingSince: now.Add(-time.Second)}, false},
-		"a hanging change": {TableState{JournalingSince: now.Add(-20 * time.Second)}, true},
-		"a large file":     {TableState{FlushingSince: now.Add(-20 * time.Second)}, false},
-		"a hanging file":   {TableState{FlushingSince: now.Add(-2 * time.Minute)}, true},
+		"a slow change":    {TableState{JournalWriteBegan: now.Add(-time.Second)}, false},
+		"a hanging change": {TableState{JournalWriteBegan: now.Add(-20 * time.Second)}, true},
+		"a large file":     {TableState{FileWriteBegan: now.Add(-20 * time.Second)}, false},
+		"a hanging file":   {TableState{FileWriteBegan: now.Add(-2 * time.Minute)}, true},
 	} {
-		if got := tc.state.Stalled(now); got != tc.want {
+		if got := tc.state.IsWriteStalled(now); got != tc.want {
 			t.Errorf("%s: stalled is %v", name, got)
 		}
 	}

@@ -33,13 +33,13 @@ type tableStore struct {
 	foreignEpochVersion entry.Version // the version at Open, if its state is no known epoch
 
 	mu            sync.Mutex
-	queuedChanges []*change
+	queuedChanges []*queuedChange
 
 	diskLock chan struct{} // capacity 1: a lock on the following fields
-	disk     *disk.Disk
+	disk     *disk.TableFiles
 
-	fileSize   int        // the last size of the JSON file; only flush uses it
-	fullChunks chunkCache // the complete table as slaves fetch it
+	fileSize        int        // the last size of the JSON file; only flush uses it
+	fullTableChunks chunkCache // the complete table as slaves fetch it
 
 	sampledChanges tabletrace.RecentChanges
 
@@ -47,8 +47,8 @@ type tableStore struct {
 	state   TableState
 }
 
-// change is one caller's change of a table, which waits to be applied and saved.
-type change struct {
+// queuedChange is one caller's change of a table, which waits to be applied and saved.
+type queuedChange struct {
 	// apply returns the next table, or t itself.
 	apply func(t *table.Table) (*table.Table, error)
 	// repairsTable reports whether the change repairs a broken table. It may be nil.
@@ -56,7 +56,7 @@ type change struct {
 	done         chan struct{}
 	err          error
 
-	key           string // the name of the entry, if the change is about a single one
+	entryKey      string // the name of the entry, if the change is about a single one
 	tracedCallers []tracedCaller
 }
 
@@ -68,13 +68,13 @@ func (s *tableStore) checkComplete() error {
 }
 
 // applyAndSave applies and saves a change. If ctx ends while the change is still queued, nothing has happened.
-func (s *tableStore) applyAndSave(ctx context.Context, c change) error {
+func (s *tableStore) applyAndSave(ctx context.Context, c queuedChange) error {
 	c.recordCaller(ctx)
-	return s.submit(ctx, c)
+	return s.submitAndWait(ctx, c)
 }
 
-// submit is applyAndSave for a change whose sampled callers are recorded already.
-func (s *tableStore) submit(ctx context.Context, c change) error {
+// submitAndWait is applyAndSave for a change whose sampled callers are recorded already.
+func (s *tableStore) submitAndWait(ctx context.Context, c queuedChange) error {
 	c.done = make(chan struct{})
 	if err := s.enqueue(&c); err != nil {
 		return err
@@ -102,7 +102,7 @@ func (s *tableStore) submit(ctx context.Context, c change) error {
 	return c.err
 }
 
-func (s *tableStore) enqueue(c *change) error {
+func (s *tableStore) enqueue(c *queuedChange) error {
 	if err := s.registry.checkUsable(); err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (s *tableStore) enqueue(c *change) error {
 }
 
 // withdraw removes a change from the queue. It returns false if the change is already being written.
-func (s *tableStore) withdraw(c *change) bool {
+func (s *tableStore) withdraw(c *queuedChange) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, w := range s.queuedChanges {
@@ -134,15 +134,15 @@ func (s *tableStore) writeBatch(ctx context.Context) bool {
 	s.mu.Lock()
 	n := min(len(s.queuedChanges), maxBatch)
 	batch := s.queuedChanges[:n:n]
-	s.queuedChanges = append([]*change(nil), s.queuedChanges[n:]...)
+	s.queuedChanges = append([]*queuedChange(nil), s.queuedChanges[n:]...)
 	s.mu.Unlock()
 	if n == 0 {
 		return false
 	}
 	start, began := s.table.Load(), time.Now()
-	next, repaired := s.apply(start, batch)
+	next, repaired := s.applyBatch(start, batch)
 	s.startSpans(ctx, batch, began, next.Version())
-	err := s.save(start, next, repaired)
+	err := s.journalAndPublish(start, next, repaired)
 	s.endSpans(batch, err)
 	if err != nil {
 		for _, c := range batch {
@@ -157,7 +157,7 @@ func (s *tableStore) writeBatch(ctx context.Context) bool {
 	return true
 }
 
-func (s *tableStore) apply(t *table.Table, batch []*change) (next *table.Table, repaired bool) {
+func (s *tableStore) applyBatch(t *table.Table, batch []*queuedChange) (next *table.Table, repaired bool) {
 	for _, c := range batch {
 		repairs := false
 		if err := s.checkComplete(); err != nil && !repaired {
@@ -172,25 +172,25 @@ func (s *tableStore) apply(t *table.Table, batch []*change) (next *table.Table, 
 			c.err = err
 			continue
 		}
-		c.traceEffect(t, after)
+		c.updateTracedCallers(t, after)
 		t = after
 		repaired = repaired || repairs
 	}
 	return t, repaired
 }
 
-// save makes next durable and publishes it.
-func (s *tableStore) save(start, next *table.Table, repaired bool) error {
+// journalAndPublish makes next durable and publishes it.
+func (s *tableStore) journalAndPublish(start, next *table.Table, repaired bool) error {
 	if next == start && !repaired {
 		return nil
 	}
 	if err := s.registry.checkUsable(); err != nil {
 		return err
 	}
-	if next.Version() != start.Version() || next.Sum() != start.Sum() || repaired {
-		s.updateState(func(k *TableState) { k.JournalingSince = time.Now() })
+	if next.Version() != start.Version() || next.ContentHash() != start.ContentHash() || repaired {
+		s.updateState(func(k *TableState) { k.JournalWriteBegan = time.Now() })
 		err := s.appendToJournal(start, next, repaired)
-		s.updateState(func(k *TableState) { k.JournalingSince = time.Time{} })
+		s.updateState(func(k *TableState) { k.JournalWriteBegan = time.Time{} })
 		if err != nil {
 			if errors.Is(err, journal.ErrFault) {
 				return s.registry.fail(err)
@@ -198,12 +198,12 @@ func (s *tableStore) save(start, next *table.Table, repaired bool) error {
 			return err
 		}
 	}
-	size := s.disk.JournalSize()
-	s.updateState(func(k *TableState) { k.JournalBytes = size })
+	size := s.disk.CurrentSegmentSize()
+	s.updateState(func(k *TableState) { k.CurrentSegmentBytes = size })
 	s.table.Store(next)
 	if repaired {
 		s.brokenErr.Store(nil)
-		s.registry.saveNow.Send()
+		s.registry.saveFilesNow.Send()
 	}
 	s.publishCount.Advance(s.publishCount.Load() + 1)
 	return nil
@@ -214,8 +214,8 @@ func (s *tableStore) appendToJournal(start, next *table.Table, repaired bool) er
 	if err := s.disk.AppendToJournal(start, next, repaired); err != nil {
 		return err
 	}
-	if s.disk.JournalSize() > maxSegment {
-		s.registry.saveNow.Send()
+	if s.disk.CurrentSegmentSize() > maxSegment {
+		s.registry.saveFilesNow.Send()
 	}
 	return nil
 }

@@ -24,9 +24,9 @@ type tracedCaller struct {
 }
 
 // recordCaller records the caller of a change if its trace is recorded.
-func (c *change) recordCaller(ctx context.Context) {
+func (c *queuedChange) recordCaller(ctx context.Context) {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
-		c.tracedCallers = []tracedCaller{{parentSpan: span.SpanContext(), entryKey: c.key}}
+		c.tracedCallers = []tracedCaller{{parentSpan: span.SpanContext(), entryKey: c.entryKey}}
 	}
 }
 
@@ -39,8 +39,8 @@ func (c *commitBuffer) recordCaller(ctx context.Context, first table.Commit) {
 	}
 }
 
-// traceEffect records what a change has made of a table. A change without an effect has no save to show.
-func (c *change) traceEffect(before, after *table.Table) {
+// updateTracedCallers records what a change has made of a table. A change without an effect has no save to show.
+func (c *queuedChange) updateTracedCallers(before, after *table.Table) {
 	if after == before {
 		c.tracedCallers = nil
 	} else if len(c.tracedCallers) > 0 && c.tracedCallers[0].entryKey == "" {
@@ -66,7 +66,7 @@ func firstChangedKey(before, after *table.Table) string {
 
 // startSpans starts a span for each sampled caller of a batch that is about to be saved as a version. The spans are
 // remembered at once, because slaves fetch the version as soon as it is published.
-func (s *tableStore) startSpans(ctx context.Context, batch []*change, began time.Time, version entry.Version) {
+func (s *tableStore) startSpans(ctx context.Context, batch []*queuedChange, began time.Time, version entry.Version) {
 	for _, c := range batch {
 		if c.err != nil { // A refused change has no save to show.
 			c.tracedCallers = nil
@@ -86,7 +86,7 @@ func (s *tableStore) startSpans(ctx context.Context, batch []*change, began time
 }
 
 // endSpans ends the spans of a batch with the result of its save.
-func (s *tableStore) endSpans(batch []*change, err error) {
+func (s *tableStore) endSpans(batch []*queuedChange, err error) {
 	if err != nil {
 		s.sampledChanges.ForgetAfter(s.table.Load().Version())
 	}

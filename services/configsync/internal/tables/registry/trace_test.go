@@ -25,7 +25,7 @@ func TestOneSaveIsInTheTracesOfItsCommitsUpToABound(t *testing.T) {
 		must(t, err)
 		span.End()
 	}
-	must(t, r.Flush(t.Context()))
+	must(t, r.FlushCommits(t.Context()))
 	for i := range tabletrace.MaxChanges {
 		spans.AwaitTree(t, fmt.Sprintf("\ncommit %d\n  save table | tandem.config.entry=T@G%[1]d", i))
 	}

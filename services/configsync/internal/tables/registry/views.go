@@ -10,16 +10,16 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// UnsavedCommits is the number of queues with commits that are buffered and not saved yet.
-func (r *Registry) UnsavedCommits() int {
-	r.commits.mu.Lock()
-	defer r.commits.mu.Unlock()
-	return len(r.commits.pending) + len(r.commits.saving)
+// UnsavedCommitCount is the number of queues with commits that are buffered and not saved yet.
+func (r *Registry) UnsavedCommitCount() int {
+	r.commitBuffer.mu.Lock()
+	defer r.commitBuffer.mu.Unlock()
+	return len(r.commitBuffer.pending) + len(r.commitBuffer.saving)
 }
 
 // Offsets returns a group's offsets in a topic by queue, buffered commits included; removed ones are there as NoOffset.
 func (r *Registry) Offsets(topic, group string) []entry.QueueOffset {
-	c := &r.commits
+	c := &r.commitBuffer
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	queues := map[int32]entry.QueueOffset{}
@@ -29,10 +29,10 @@ func (r *Registry) Offsets(topic, group string) []entry.QueueOffset {
 			queues[q.Queue] = q
 		}
 	}
-	for _, m := range []map[queueKey]entry.QueueOffset{c.saving, c.pending} {
+	for _, m := range []map[groupQueueKey]entry.QueueOffset{c.saving, c.pending} {
 		for key := range m {
 			if key.topic == topic && key.group == group {
-				queues[key.queue], _ = c.offset(saved, key)
+				queues[key.queue], _ = c.latestOffset(saved, key)
 			}
 		}
 	}
@@ -74,11 +74,11 @@ func (r *Registry) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
 
 // savedAndBuffered returns the saved offsets and the buffered commits, from a key on.
 func (r *Registry) savedAndBuffered(from string) (*table.Table, map[string][]entry.QueueOffset) {
-	c := &r.commits
+	c := &r.commitBuffer
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	found := map[string][]entry.QueueOffset{}
-	for _, m := range []map[queueKey]entry.QueueOffset{c.saving, c.pending} {
+	for _, m := range []map[groupQueueKey]entry.QueueOffset{c.saving, c.pending} {
 		for at, q := range m {
 			if key := entry.OffsetKey(at.topic, at.group); key >= from {
 				found[key] = append(found[key], q)

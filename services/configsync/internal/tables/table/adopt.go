@@ -86,7 +86,7 @@ func asOffsets(v entry.Value) *entry.Offsets {
 func AdoptOffsets(own OffsetSource, peers []OffsetSource, epoch, nowMS int64) (next *Table, lowered int, err error) {
 	joined := own.Table
 	for _, p := range peers {
-		if joined, _, err = Join(joined, p.Table, epoch, nowMS); err != nil {
+		if joined, _, err = MergePeerTable(joined, p.Table, epoch, nowMS); err != nil {
 			return own.Table, 0, err
 		}
 	}
@@ -95,7 +95,7 @@ func AdoptOffsets(own OffsetSource, peers []OffsetSource, epoch, nowMS int64) (n
 		return own.Table, 0, err
 	}
 	if joined != own.Table || joined.version.State < epoch {
-		e.Touch()
+		e.ForceNewVersion()
 	}
 	next = e.buildTable()
 	if joined != own.Table && joined.version.Counter <= own.Table.version.Counter {

@@ -15,10 +15,10 @@ func entryTooLargeError(key string, size int) error {
 
 // Builder makes a table of entries that come from a file or another node. It is for one goroutine.
 type Builder struct {
-	table   Table
-	bulk    ptree.BulkLoader[entry.Value]
-	editor  *ptree.Editor[entry.Value] // It is used once a key has come out of order.
-	scratch []byte
+	table      Table
+	bulkLoader ptree.BulkLoader[entry.Value]
+	treeEditor *ptree.Editor[entry.Value] // It is used once a key has come out of order.
+	scratch    []byte
 }
 
 // NewBuilder begins an empty table.
@@ -46,10 +46,10 @@ func (b *Builder) Add(e Entry) error {
 }
 
 func (b *Builder) len() int {
-	if b.editor != nil {
-		return b.editor.Len()
+	if b.treeEditor != nil {
+		return b.treeEditor.Len()
 	}
-	return b.bulk.Len()
+	return b.bulkLoader.Len()
 }
 
 func (b *Builder) put(e Entry) {
@@ -57,15 +57,15 @@ func (b *Builder) put(e Entry) {
 		e.hash, b.scratch = entry.Hash(e.Key, e.Value, b.scratch)
 	}
 	b.table.entryHashSum += e.hash
-	b.table.resetEpoch = max(b.table.resetEpoch, resetEpochOf(e.Value))
+	b.table.maxResetEpoch = max(b.table.maxResetEpoch, resetEpochOf(e.Value))
 	item := ptree.Item[entry.Value]{Key: e.Key, Revision: e.Revision, Value: e.Value}
-	if b.editor == nil {
-		if b.bulk.Put(item) {
+	if b.treeEditor == nil {
+		if b.bulkLoader.Put(item) {
 			return
 		}
-		b.editor = b.bulk.Tree().Edit()
+		b.treeEditor = b.bulkLoader.Tree().Edit()
 	}
-	b.editor.Put(item)
+	b.treeEditor.Put(item)
 }
 
 func resetEpochOf(v entry.Value) uint32 {
@@ -79,14 +79,14 @@ func resetEpochOf(v entry.Value) uint32 {
 }
 
 func (b *Builder) tree() ptree.Tree[entry.Value] {
-	if b.editor != nil {
-		return b.editor.Tree()
+	if b.treeEditor != nil {
+		return b.treeEditor.Tree()
 	}
-	return b.bulk.Tree()
+	return b.bulkLoader.Tree()
 }
 
 // Table returns the table with a version. Deltas reach back to it and no further.
-func (b *Builder) Table(v entry.Version, form VersionForm, unknown []entry.Field) *Table {
+func (b *Builder) Table(v entry.Version, form VersionForm, unknown []entry.RawJSONField) *Table {
 	t := b.table
 	t.tree = b.tree()
 	t.version, t.versionForm = v, form

@@ -5,15 +5,15 @@ import "github.com/tandemlog/tandem/services/configsync/internal/tables/table/en
 // Delta leads from one version of a table to another: deletions first, then entries. A full one holds the complete
 // table and leads there from any version.
 type Delta struct {
-	Kind     entry.Kind
-	Full     bool
-	From, To entry.Version
-	Sum      uint64 // the hash of the complete table at To
-	Entries  []Entry
-	Deleted  []Tombstone
-	// UnknownFields are the table's unknown top-level JSON fields. SameUnknownFields says that they have not changed.
-	UnknownFields     []entry.Field
-	SameUnknownFields bool
+	Kind      entry.Kind
+	Full      bool
+	From, To  entry.Version
+	TableHash uint64 // the hash of the complete table at To
+	Entries   []Entry
+	Deleted   []Tombstone
+	// UnknownFields are the table's unknown top-level JSON fields. UnknownFieldsUnchanged says that they have not changed.
+	UnknownFields          []entry.RawJSONField
+	UnknownFieldsUnchanged bool
 
 	fullBuilder *Builder // the entries that were added to a full delta
 }
@@ -32,8 +32,8 @@ func (d *Delta) Add(e Entry) error {
 	return d.fullBuilder.Add(e)
 }
 
-// All returns Entries, or what was added to a full delta.
-func (d *Delta) All() []Entry {
+// AllEntries returns Entries, or what was added to a full delta.
+func (d *Delta) AllEntries() []Entry {
 	if d.fullBuilder == nil {
 		return d.Entries
 	}
@@ -69,7 +69,7 @@ func (t *Table) hasDeltaSince(v entry.Version) bool {
 }
 
 func (t *Table) deltaSince(v entry.Version) *Delta {
-	d := &Delta{Kind: t.kind, From: v, To: t.version, Sum: t.Sum()}
+	d := &Delta{Kind: t.kind, From: v, To: t.version, TableHash: t.ContentHash()}
 	for i := range t.tree.ChangedAfter(v.Counter) {
 		d.Entries = append(d.Entries, asEntry(i))
 	}
@@ -79,14 +79,14 @@ func (t *Table) deltaSince(v entry.Version) *Delta {
 	if t.unknownFieldsRevision > v.Counter {
 		d.UnknownFields = t.unknownFields
 	} else {
-		d.SameUnknownFields = true
+		d.UnknownFieldsUnchanged = true
 	}
 	return d
 }
 
 // FullDelta returns the complete table with the deletions that are known.
 func (t *Table) FullDelta() *Delta {
-	d := t.FullWithoutEntries()
+	d := t.FullDeltaWithoutEntries()
 	d.Entries = make([]Entry, 0, t.tree.Len())
 	for i := range t.tree.Ascend("") {
 		d.Entries = append(d.Entries, asEntry(i))
@@ -94,9 +94,9 @@ func (t *Table) FullDelta() *Delta {
 	return d
 }
 
-// FullWithoutEntries is FullDelta without the entries, for a caller that reads them from the table.
-func (t *Table) FullWithoutEntries() *Delta {
-	d := &Delta{Kind: t.kind, Full: true, To: t.version, Sum: t.Sum(), UnknownFields: t.unknownFields}
+// FullDeltaWithoutEntries is FullDelta without the entries, for a caller that reads them from the table.
+func (t *Table) FullDeltaWithoutEntries() *Delta {
+	d := &Delta{Kind: t.kind, Full: true, To: t.version, TableHash: t.ContentHash(), UnknownFields: t.unknownFields}
 	for g := t.tombstones; g != nil; g = g.older {
 		d.Deleted = append(d.Deleted, g.Tombstone)
 	}
@@ -115,7 +115,7 @@ func (d *Delta) build() (*Table, error) {
 		}
 	}
 	t := full.fullBuilder.Table(d.To, FormFull, d.UnknownFields)
-	if t.Sum() != d.Sum {
+	if t.ContentHash() != d.TableHash {
 		return nil, ErrIncomplete.With("kind", d.Kind).With("entries", t.Len()).WithMsg("the content is not the one announced")
 	}
 	for i := len(d.Deleted) - 1; i >= 0; i-- {

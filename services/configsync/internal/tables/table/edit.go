@@ -13,23 +13,23 @@ const GroupTopicMapField = "groupTopicMap"
 
 // Edit makes the next version of a table: all its changes get one counter. It is for one goroutine.
 type Edit struct {
-	next     Table
-	base     *Table
-	editor   *ptree.Editor[entry.Value]
-	revision int64
-	version  entry.Version
-	changed  bool
-	scratch  []byte
+	next        Table
+	base        *Table
+	treeEditor  *ptree.Editor[entry.Value]
+	revision    int64
+	nextVersion entry.Version
+	changed     bool
+	scratch     []byte
 }
 
 // Edit begins the next version. state is the master's epoch, and nowMS is the time.
 func (t *Table) Edit(state, nowMS int64) *Edit {
 	v := t.version.Next(state, nowMS)
-	return &Edit{next: *t, base: t, editor: t.tree.Edit(), version: v, revision: v.Counter}
+	return &Edit{next: *t, base: t, treeEditor: t.tree.Edit(), nextVersion: v, revision: v.Counter}
 }
 
-// Done returns the next version and what it changes; the old table and nil when nothing changed. It ends the Edit.
-func (e *Edit) Done() (*Table, *Delta) {
+// Finish returns the next version and what it changes; the old table and nil when nothing changed. It ends the Edit.
+func (e *Edit) Finish() (*Table, *Delta) {
 	t := e.buildTable()
 	if t == e.base {
 		return t, nil
@@ -43,17 +43,17 @@ func (e *Edit) buildTable() *Table {
 		return e.base
 	}
 	t := e.next
-	t.tree = e.editor.Tree()
-	t.advanceVersion(e.version)
+	t.tree = e.treeEditor.Tree()
+	t.advanceVersion(e.nextVersion)
 	return &t
 }
 
-// Touch makes a new version even if nothing else changes.
-func (e *Edit) Touch() { e.changed = true }
+// ForceNewVersion makes a new version even if nothing else changes.
+func (e *Edit) ForceNewVersion() { e.changed = true }
 
 // Get returns an entry, changes included.
 func (e *Edit) Get(key string) (Entry, bool) {
-	i, ok := e.editor.Get(key)
+	i, ok := e.treeEditor.Get(key)
 	return asEntry(i), ok
 }
 
@@ -65,17 +65,17 @@ func (e *Edit) Put(v entry.Value) error {
 	switch v := v.(type) {
 	case *entry.TopicConfig:
 		e.set(v.Name, v)
-		return e.checkSize(v.Name)
+		return e.checkEntrySize(v.Name)
 	case *entry.GroupConfig:
 		e.set(v.Name, v)
-		return e.checkSize(v.Name)
+		return e.checkEntrySize(v.Name)
 	default:
 		return ErrKind.With("kind", e.base.kind).WithMsg("offsets are committed or reset, not put")
 	}
 }
 
-// checkSize refuses the entry that was just set if it is too large.
-func (e *Edit) checkSize(key string) error {
+// checkEntrySize refuses the entry that was just set if it is too large.
+func (e *Edit) checkEntrySize(key string) error {
 	if len(e.scratch) > MaxEntryBytes {
 		return entryTooLargeError(key, len(e.scratch))
 	}
@@ -84,7 +84,7 @@ func (e *Edit) checkSize(key string) error {
 
 // set puts a value under a key, unless it is there already.
 func (e *Edit) set(key string, v entry.Value) {
-	old, had := e.editor.Get(key)
+	old, had := e.treeEditor.Get(key)
 	if !had || !old.Value.Equal(v) {
 		e.replace(key, old.Value, v)
 	}
@@ -98,8 +98,8 @@ func (e *Edit) replace(key string, old, v entry.Value) {
 		e.next.groupTopicMap = ""
 	}
 	e.next.entryHashSum += e.hash(key, v)
-	e.next.resetEpoch = max(e.next.resetEpoch, resetEpochOf(v))
-	e.editor.Put(ptree.Item[entry.Value]{Key: key, Revision: e.revision, Value: v})
+	e.next.maxResetEpoch = max(e.next.maxResetEpoch, resetEpochOf(v))
+	e.treeEditor.Put(ptree.Item[entry.Value]{Key: key, Revision: e.revision, Value: v})
 	e.changed = true
 }
 
@@ -108,7 +108,7 @@ func (e *Edit) hash(key string, v entry.Value) (h uint64) {
 	return h
 }
 
-func (e *Edit) setUnknownFields(fields []entry.Field) {
+func (e *Edit) setUnknownFields(fields []entry.RawJSONField) {
 	if !slices.Equal(fields, e.next.unknownFields) {
 		e.next.unknownFields, e.next.forbidden = fields, readForbidden(fields)
 		e.next.unknownFieldsRevision = e.revision
@@ -118,13 +118,13 @@ func (e *Edit) setUnknownFields(fields []entry.Field) {
 
 // Delete removes a topic, a group or the offsets in a lite topic, and reports whether it has done so.
 func (e *Edit) Delete(key string) bool {
-	old, ok := e.editor.Get(key)
-	if !ok || e.base.kind.HasOffsets() && !isLiteKey(key) {
+	old, ok := e.treeEditor.Get(key)
+	if !ok || e.base.kind.IsOffsetTable() && !isLightQueueKey(key) {
 		return false
 	}
 	e.next.groupTopicMap = ""
 	e.next.entryHashSum -= e.hash(key, old.Value)
-	e.editor.Delete(key)
+	e.treeEditor.Delete(key)
 	e.next.addTombstone(key, e.revision)
 	e.changed = true
 	return true

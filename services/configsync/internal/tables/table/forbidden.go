@@ -17,7 +17,7 @@ const forbiddenField = "forbiddenTable"
 type forbiddenTopics map[string]map[string]int64
 
 // readForbidden reads forbiddenField. What is of another shape forbids nothing.
-func readForbidden(unknown []entry.Field) forbiddenTopics {
+func readForbidden(unknown []entry.RawJSONField) forbiddenTopics {
 	raw := entry.GetField(unknown, forbiddenField)
 	if raw == "" {
 		return nil
@@ -45,7 +45,7 @@ func eachJSONMember(raw string, visit func(name, value string)) {
 	})
 }
 
-func (b forbiddenTopics) toJSONField() entry.Field {
+func (b forbiddenTopics) toJSONField() entry.RawJSONField {
 	w := fastjson.NewWriter(nil, false)
 	w.Begin()
 	for _, group := range slices.Sorted(maps.Keys(b)) {
@@ -58,7 +58,7 @@ func (b forbiddenTopics) toJSONField() entry.Field {
 		w.End()
 	}
 	w.End()
-	return entry.Field{Name: forbiddenField, Raw: string(w.Bytes())}
+	return entry.RawJSONField{Name: forbiddenField, Raw: string(w.Bytes())}
 }
 
 // Forbids reports whether a table of groups forbids a group to read a topic.
@@ -77,9 +77,9 @@ func (t *Table) ForbiddenTopics(group string) (topics []string) {
 	return topics
 }
 
-// RestrictedGroups returns the groups that may not read some topic, in the order of their names. They need not have an
+// GroupsWithForbiddenTopics returns the groups that may not read some topic, in the order of their names. They need not have an
 // entry.
-func (t *Table) RestrictedGroups() []string {
+func (t *Table) GroupsWithForbiddenTopics() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.forbidden)), func(group string) bool {
 		return len(t.ForbiddenTopics(group)) == 0
 	})
@@ -91,7 +91,7 @@ func (t *Table) Etag(e Entry) uint64 {
 	if len(topics) == 0 {
 		return e.Etag()
 	}
-	fields := make([]entry.Field, len(topics))
+	fields := make([]entry.RawJSONField, len(topics))
 	for i, topic := range topics {
 		fields[i].Name = topic
 	}

@@ -15,9 +15,9 @@ func edit(t testing.TB, own *Table, state, now int64, f func(*Edit)) *Table {
 	t.Helper()
 	e := own.Edit(state, now)
 	f(e)
-	next, d := e.Done()
+	next, d := e.Finish()
 	verify(t, next)
-	if d != nil && (d.From != own.Version() || d.To != next.Version() || d.Sum != next.Sum()) {
+	if d != nil && (d.From != own.Version() || d.To != next.Version() || d.TableHash != next.ContentHash()) {
 		t.Fatalf("delta %v to %v of %v to %v", d.From, d.To, own.Version(), next.Version())
 	}
 	return next
@@ -34,9 +34,9 @@ func verify(t testing.TB, own *Table) {
 		}
 	}
 	again := b.Table(own.version, own.versionForm, own.unknownFields)
-	if again.Sum() != own.Sum() || again.resetEpoch > own.resetEpoch || again.Len() != own.Len() {
+	if again.ContentHash() != own.ContentHash() || again.maxResetEpoch > own.maxResetEpoch || again.Len() != own.Len() {
 		t.Fatalf("sum %x, epoch %d, %d entries; want %x, %d, %d",
-			own.Sum(), own.resetEpoch, own.Len(), again.Sum(), again.resetEpoch, again.Len())
+			own.ContentHash(), own.maxResetEpoch, own.Len(), again.ContentHash(), again.maxResetEpoch, again.Len())
 	}
 }
 
@@ -44,7 +44,7 @@ func same(a, b *Table) bool {
 	for range Diff(a, b) {
 		return false
 	}
-	return a.Sum() == b.Sum()
+	return a.ContentHash() == b.ContentHash()
 }
 
 func topics(t testing.TB, n int) *Table {
@@ -60,7 +60,7 @@ func offsets(t testing.TB, commits ...Commit) *Table {
 	t.Helper()
 	return edit(t, New(entry.ConsumerOffsets), 1, 1, func(e *Edit) {
 		for _, c := range commits {
-			if e.Commit(c) != Taken {
+			if e.CommitOffset(c) != Taken {
 				t.Fatalf("%+v is not taken", c)
 			}
 		}
@@ -70,13 +70,13 @@ func offsets(t testing.TB, commits ...Commit) *Table {
 func at(offset int64) Commit { return Commit{Topic: "T", Group: "G", Offset: offset} }
 
 // follow lets a slave take what a master has, by delta where that goes.
-func follow(t testing.TB, own, master *Table) (*Table, Report) {
+func follow(t testing.TB, own, master *Table) (*Table, MergeReport) {
 	t.Helper()
 	d, ok := master.DeltaSince(own.Version())
 	if !ok {
 		d = master.FullDelta()
 	}
-	next, r, err := Follow(own, d, FollowOptions{})
+	next, r, err := ApplyMasterDelta(own, d, FollowOptions{})
 	testkit.Must(t, err)
 	verify(t, next)
 	return next, r
@@ -109,18 +109,18 @@ func mutate(t testing.TB, rnd *rand.Rand, own *Table, state int64, resets bool) 
 				epoch, err := e.NewResetEpoch()
 				testkit.Must(t, err)
 				if resets && rnd.IntN(4) == 0 {
-					e.ResetAll([]Reset{{Topic: name, Group: "G", Queue: rnd.Int32N(3), Offset: rnd.Int64N(10) - 1}}, epoch)
+					e.ResetOffsets([]Reset{{Topic: name, Group: "G", Queue: rnd.Int32N(3), Offset: rnd.Int64N(10) - 1}}, epoch)
 				} else {
-					e.Commit(Commit{Topic: name, Group: "G", Queue: rnd.Int32N(3), Offset: rnd.Int64N(50)})
+					e.CommitOffset(Commit{Topic: name, Group: "G", Queue: rnd.Int32N(3), Offset: rnd.Int64N(50)})
 				}
 			case entry.DelayOffsets:
 				epoch, err := e.NewResetEpoch()
 				testkit.Must(t, err)
 				level := rnd.Int32N(5) + 1
 				if resets && rnd.IntN(4) == 0 {
-					testkit.Must(t, e.ResetDelay(level, rnd.Int64N(10)-1, epoch))
+					testkit.Must(t, e.ResetDelayOffset(level, rnd.Int64N(10)-1, epoch))
 				} else {
-					_, err := e.CommitDelay(level, rnd.Int64N(50))
+					_, err := e.CommitDelayOffset(level, rnd.Int64N(50))
 					testkit.Must(t, err)
 				}
 			}

@@ -9,66 +9,68 @@ import (
 	"github.com/tandemlog/tandem/services/internal/metadata/internaloffset"
 )
 
-// InternalOffset names a position that config sync keeps for itself in the table of consumer offsets. It has an offset
+// InternalOffsetKey names a position that config sync keeps for itself in the table of consumer offsets. It has an offset
 // for each queue, as a consumer group has. So it is saved, replicated and lowered by a truncation together with the
 // offsets that it is about. FORMAT.md lists the internal offsets.
-type InternalOffset struct{ topic, group string }
+type InternalOffsetKey struct{ topic, group string }
 
 // HeldOffset is where a group goes on at another master, because a retry of a later message is on no slave yet.
-func HeldOffset(topic, group string) InternalOffset {
-	return InternalOffset{topic, internaloffset.Held + group}
+func HeldOffset(topic, group string) InternalOffsetKey {
+	return InternalOffsetKey{topic, internaloffset.Held + group}
 }
 
 // LastResetTarget is where the last reset has put a group. It is current if its reset epoch is above the offset's.
-func LastResetTarget(topic, group string) InternalOffset {
-	return InternalOffset{topic, internaloffset.ResetTo + group}
+func LastResetTarget(topic, group string) InternalOffsetKey {
+	return InternalOffsetKey{topic, internaloffset.ResetTo + group}
 }
 
 // EndAtLastReset is the end that a queue had at the reset of [LastResetTarget].
-func EndAtLastReset(topic, group string) InternalOffset {
-	return InternalOffset{topic, internaloffset.ResetEnd + group}
+func EndAtLastReset(topic, group string) InternalOffsetKey {
+	return InternalOffsetKey{topic, internaloffset.ResetEnd + group}
 }
 
 // SkippedBacklogEnd is the end of the messages that a queue had before the group's first commit in the topic, if a new
 // group would have passed over them.
-func SkippedBacklogEnd(topic, group string) InternalOffset {
-	return InternalOffset{topic, internaloffset.SkippedEnd + group}
+func SkippedBacklogEnd(topic, group string) InternalOffsetKey {
+	return InternalOffsetKey{topic, internaloffset.SkippedEnd + group}
 }
 
 // EndsAtDeletion is where the queues of a topic ended at its last deletion.
-func EndsAtDeletion(topic string) InternalOffset {
-	return InternalOffset{topic, internaloffset.EndsAtDeletion}
+func EndsAtDeletion(topic string) InternalOffsetKey {
+	return InternalOffsetKey{topic, internaloffset.EndsAtDeletion}
 }
 
-// TopicDeleted has the offset 0 in queue 0 from the deletion of a topic until the topic is created again.
-func TopicDeleted(topic string) InternalOffset {
-	return InternalOffset{topic, internaloffset.TopicGone}
+// TopicDeletionMarker has the offset 0 in queue 0 from the deletion of a topic until the topic is created again.
+func TopicDeletionMarker(topic string) InternalOffsetKey {
+	return InternalOffsetKey{topic, internaloffset.TopicGone}
 }
 
-// GroupDeleted has the offset 0 in queue 0 from the deletion of a group until the group is used again.
-func GroupDeleted(group string) InternalOffset {
-	return InternalOffset{internaloffset.GroupDeleted, group}
+// GroupDeletionMarker has the offset 0 in queue 0 from the deletion of a group until the group is used again.
+func GroupDeletionMarker(group string) InternalOffsetKey {
+	return InternalOffsetKey{internaloffset.GroupDeleted, group}
 }
 
-// Commit returns the change that raises the internal offset in a queue.
-func (m InternalOffset) Commit(queue int32, offset int64) Commit {
+// NewCommit returns the change that raises the internal offset in a queue.
+func (m InternalOffsetKey) NewCommit(queue int32, offset int64) Commit {
 	return Commit{Topic: m.topic, Group: m.group, Queue: queue, Offset: offset}
 }
 
-// Reset returns the change that sets the internal offset in a queue, or removes it with [entry.NoOffset].
-func (m InternalOffset) Reset(queue int32, offset int64) Reset {
+// NewReset returns the change that sets the internal offset in a queue, or removes it with [entry.NoOffset].
+func (m InternalOffsetKey) NewReset(queue int32, offset int64) Reset {
 	return Reset{Topic: m.topic, Group: m.group, Queue: queue, Offset: offset}
 }
 
 // TopicAndGroup returns the names under which the internal offset is committed, for a reader of commits that are not in
 // a table yet.
-func (m InternalOffset) TopicAndGroup() (topic, group string) { return m.topic, m.group }
+func (m InternalOffsetKey) TopicAndGroup() (topic, group string) { return m.topic, m.group }
 
 // InternalOffsets returns the values of an internal offset by queue, or nil.
-func (t *Table) InternalOffsets(m InternalOffset) *entry.Offsets { return t.Offsets(m.topic, m.group) }
+func (t *Table) InternalOffsets(m InternalOffsetKey) *entry.Offsets {
+	return t.Offsets(m.topic, m.group)
+}
 
-// InternalRemovals returns the resets that remove an internal offset from all queues.
-func (t *Table) InternalRemovals(m InternalOffset) []Reset {
+// InternalOffsetRemovals returns the resets that remove an internal offset from all queues.
+func (t *Table) InternalOffsetRemovals(m InternalOffsetKey) []Reset {
 	e, _ := t.Get(entry.OffsetKey(m.topic, m.group))
 	return e.OffsetRemovals()
 }
@@ -132,7 +134,7 @@ func (t *Table) WithInternalOffsetsOf(local *Table) (*Table, error) {
 // IsHeldOffset reports whether an entry is a held offset that has not been released.
 func (e Entry) IsHeldOffset() bool {
 	_, name, _ := entry.SplitOffsetKey(e.Key)
-	return strings.HasPrefix(name, internaloffset.Held) && asOffsets(e.Value).Any()
+	return strings.HasPrefix(name, internaloffset.Held) && asOffsets(e.Value).HasAnyOffset()
 }
 
 // HeldOffsetRemovals returns the resets that release all held offsets.

@@ -10,7 +10,7 @@ import (
 
 func TestMarksKeepTheirStoredKeysAndAreNoOffsetsOfGroups(t *testing.T) {
 	for _, c := range []struct {
-		hold       InternalOffset
+		hold       InternalOffsetKey
 		key, owner string
 	}{
 		{HeldOffset("T", "G"), "T@CID_RMQ_SYS_TANDEM_HELD_G", "G"},
@@ -18,12 +18,12 @@ func TestMarksKeepTheirStoredKeysAndAreNoOffsetsOfGroups(t *testing.T) {
 		{EndAtLastReset("T", "G"), "T@CID_RMQ_SYS_TANDEM_RESET_END_G", "G"},
 		{SkippedBacklogEnd("T", "G"), "T@CID_RMQ_SYS_TANDEM_HISTORY_G", "G"},
 		{EndsAtDeletion("T"), "T@CID_RMQ_SYS_TANDEM_DELETED", ""},
-		{TopicDeleted("T"), "T@CID_RMQ_SYS_TANDEM_GONE", ""},
-		{GroupDeleted("G"), "rmq_sys_TANDEM_DELETED@G", "G"},
+		{TopicDeletionMarker("T"), "T@CID_RMQ_SYS_TANDEM_GONE", ""},
+		{GroupDeletionMarker("G"), "rmq_sys_TANDEM_DELETED@G", "G"},
 	} {
 		edit := New(entry.ConsumerOffsets).Edit(1, 0)
-		edit.Commit(Commit{Topic: "T", Group: "G", Offset: 9})
-		edit.Commit(c.hold.Commit(1, 5))
+		edit.CommitOffset(Commit{Topic: "T", Group: "G", Offset: 9})
+		edit.CommitOffset(c.hold.NewCommit(1, 5))
 		offsets := edit.buildTable()
 		stored, found := offsets.Get(c.key)
 		if at, _ := offsets.InternalOffsets(c.hold).Get(1); !found || at.Offset != 5 {
@@ -35,8 +35,8 @@ func TestMarksKeepTheirStoredKeysAndAreNoOffsetsOfGroups(t *testing.T) {
 		if groups := maps.Collect(offsets.GroupOffsets("")); len(groups) != 1 || groups["T@G"] == nil {
 			t.Errorf("%s: the offsets of groups are %v", c.key, groups)
 		}
-		removals := []Reset{c.hold.Reset(1, entry.NoOffset)}
-		if got := offsets.InternalRemovals(c.hold); !slices.Equal(got, removals) {
+		removals := []Reset{c.hold.NewReset(1, entry.NoOffset)}
+		if got := offsets.InternalOffsetRemovals(c.hold); !slices.Equal(got, removals) {
 			t.Errorf("%s: the removals are %v", c.key, got)
 		}
 		if got := offsets.HeldOffsetRemovals(); slices.Equal(got, removals) != (c.hold == HeldOffset("T", "G")) {

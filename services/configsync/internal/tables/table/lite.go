@@ -13,9 +13,9 @@ import (
 // table. It is an offset in their queue, so a truncation of the log lowers it.
 const expiriesKey = liteexpiry.Topic + "@" + internaloffset.LiteExpiries
 
-func isLiteKey(key string) bool { return strings.HasPrefix(key, rocketmq.LiteQueuePrefix) }
+func isLightQueueKey(key string) bool { return strings.HasPrefix(key, rocketmq.LiteQueuePrefix) }
 
-// isLiteTopicKey is isLiteKey without the other light queues, which never expire.
+// isLiteTopicKey is isLightQueueKey without the other light queues, which never expire.
 func isLiteTopicKey(key string) bool {
 	queue, _, _ := entry.SplitOffsetKey(key)
 	return IsLiteTopic(queue)
@@ -43,7 +43,7 @@ func (e *Edit) ExpireLite(queues []string, count int64) {
 		}
 	}
 	// This entry keeps the highest reset epoch, which may have been in a removed entry.
-	e.mergeOffsets(expiriesKey, entry.QueueOffset{ResetEpoch: e.base.resetEpoch, Offset: count})
+	e.mergeOffsets(expiriesKey, entry.QueueOffset{ResetEpoch: e.base.maxResetEpoch, Offset: count})
 }
 
 // outdatedKeyFilter returns which entries of a table of offsets do not count in its join with another one. An offset
@@ -52,5 +52,5 @@ func (e *Edit) ExpireLite(queues []string, count int64) {
 func (t *Table) outdatedKeyFilter(other *Table) func(key string) bool {
 	older := t.kind == entry.ConsumerOffsets && t.version.Compare(other.version) < 0
 	missed := older && t.LiteExpiryCount() < other.LiteExpiryCount()
-	return func(key string) bool { return older && key == expiriesKey || missed && isLiteKey(key) }
+	return func(key string) bool { return older && key == expiriesKey || missed && isLightQueueKey(key) }
 }

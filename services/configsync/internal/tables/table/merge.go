@@ -5,12 +5,12 @@ import "github.com/tandemlog/tandem/services/configsync/internal/tables/table/en
 // maxListedLower bounds the lower offsets of a Java master that a Report lists.
 const maxListedLower = 1000
 
-// Report says what a merge did.
-type Report struct {
+// MergeReport says what a merge did.
+type MergeReport struct {
 	Changed                 bool
 	Added, Updated, Removed int
-	// OffsetsAhead counts the local offsets that are above the other node's. They are kept.
-	OffsetsAhead int
+	// LocalOffsetsAhead counts the local offsets that are above the other node's. They are kept.
+	LocalOffsetsAhead int
 	// ContentDiffers says that the other node has another content under this version. After a delta of offsets the full
 	// table is needed. After a full table it means that local offsets are ahead.
 	ContentDiffers bool
@@ -28,49 +28,49 @@ type FollowOptions struct {
 	RefuseIfAhead bool
 }
 
-// Follow applies the delta of a Tandem master to a slave's table, and returns the result. After an error the table is
+// ApplyMasterDelta applies the delta of a Tandem master to a slave's table, and returns the result. After an error the table is
 // unchanged.
-func Follow(own *Table, d *Delta, o FollowOptions) (*Table, Report, error) {
+func ApplyMasterDelta(own *Table, d *Delta, o FollowOptions) (*Table, MergeReport, error) {
 	next, r, err := applyTransfer(own, d, o.Force)
 	switch {
-	case o.RefuseIfAhead && r.OffsetsAhead > 0:
-		return own, Report{}, ErrAhead.With("kind", own.kind).With("offsets", r.OffsetsAhead)
+	case o.RefuseIfAhead && r.LocalOffsetsAhead > 0:
+		return own, MergeReport{}, ErrAhead.With("kind", own.kind).With("offsets", r.LocalOffsetsAhead)
 	case o.RefuseIfAhead && r.ContentDiffers && !d.Full:
-		return own, Report{}, ErrOtherContent.With("kind", own.kind).With("version", d.To)
+		return own, MergeReport{}, ErrOtherContent.With("kind", own.kind).With("version", d.To)
 	}
 	return next, r, err
 }
 
-func applyTransfer(own *Table, d *Delta, force bool) (*Table, Report, error) {
+func applyTransfer(own *Table, d *Delta, force bool) (*Table, MergeReport, error) {
 	if d.Kind != own.kind {
-		return own, Report{}, ErrKind.With("kind", own.kind).With("got", d.Kind)
+		return own, MergeReport{}, ErrKind.With("kind", own.kind).With("got", d.Kind)
 	}
 	if !d.Full && own.isSlaveCopy() {
-		return own, Report{}, ErrGap.With("kind", own.kind).With("have", own.version).With("from", d.From)
+		return own, MergeReport{}, ErrGap.With("kind", own.kind).With("have", own.version).With("from", d.From)
 	}
 	if !d.Full {
-		return followDelta(own, d)
+		return applyIncrementalDelta(own, d)
 	}
 	master, err := d.build()
 	if err != nil {
-		return own, Report{}, err
+		return own, MergeReport{}, err
 	}
-	if force || own.kind.HasOffsets() && own.losesAsSlaveCopyTo(master) {
+	if force || own.kind.IsOffsetTable() && own.losesAsSlaveCopyTo(master) {
 		return master, countChanges(own, master), nil
 	}
 	order := d.To.Compare(own.version)
 	switch {
 	case order < 0:
-		return own, Report{}, ErrOlder.With("kind", own.kind).With("have", own.version).With("got", d.To)
-	case own.kind.HasOffsets():
-		return followOffsets(own, master)
-	case order == 0 && own.Sum() == master.Sum():
-		return own, Report{}, nil
+		return own, MergeReport{}, ErrOlder.With("kind", own.kind).With("have", own.version).With("got", d.To)
+	case own.kind.IsOffsetTable():
+		return joinMasterOffsets(own, master)
+	case order == 0 && own.ContentHash() == master.ContentHash():
+		return own, MergeReport{}, nil
 	case order == 0:
-		return own, Report{}, ErrOtherContent.With("kind", own.kind).With("version", d.To)
+		return own, MergeReport{}, ErrOtherContent.With("kind", own.kind).With("version", d.To)
 	}
 	if err := checkReplaceable(own, master); err != nil {
-		return own, Report{}, err
+		return own, MergeReport{}, err
 	}
 	return master, countChanges(own, master), nil
 }
@@ -93,23 +93,23 @@ func checkReplaceable(own, other *Table) error {
 	return nil
 }
 
-func followDelta(own *Table, d *Delta) (*Table, Report, error) {
+func applyIncrementalDelta(own *Table, d *Delta) (*Table, MergeReport, error) {
 	if d.From != own.version {
-		return own, Report{}, ErrGap.With("kind", own.kind).With("have", own.version).With("from", d.From)
+		return own, MergeReport{}, ErrGap.With("kind", own.kind).With("have", own.version).With("from", d.From)
 	}
 	if d.To == own.version {
-		return own, Report{ContentDiffers: d.Sum != own.Sum()}, nil
+		return own, MergeReport{ContentDiffers: d.TableHash != own.ContentHash()}, nil
 	}
 	if d.To.Compare(own.version) < 0 || d.To.Counter < own.version.Counter {
-		return own, Report{}, ErrOlder.With("kind", own.kind).With("have", own.version).With("got", d.To)
+		return own, MergeReport{}, ErrOlder.With("kind", own.kind).With("have", own.version).With("got", d.To)
 	}
 	e := own.Edit(d.To.State, d.To.Timestamp)
-	e.version, e.revision = d.To, d.To.Counter
-	e.Touch()
-	if !d.SameUnknownFields {
+	e.nextVersion, e.revision = d.To, d.To.Counter
+	e.ForceNewVersion()
+	if !d.UnknownFieldsUnchanged {
 		e.setUnknownFields(d.UnknownFields)
 	}
-	var r Report
+	var r MergeReport
 	for i := len(d.Deleted) - 1; i >= 0; i-- { // the oldest first, as they were made
 		if e.Delete(d.Deleted[i].Key) {
 			r.Removed++
@@ -117,33 +117,33 @@ func followDelta(own *Table, d *Delta) (*Table, Report, error) {
 	}
 	for _, in := range d.Entries {
 		if err := e.mergeEntry(in, &r); err != nil {
-			return own, Report{}, err
+			return own, MergeReport{}, err
 		}
 	}
 	next := e.buildTable()
 	r.Changed = true
-	r.ContentDiffers = next.Sum() != d.Sum
+	r.ContentDiffers = next.ContentHash() != d.TableHash
 	// A delta of an expiry cannot name the offsets that only this node has. A join with the full table drops them.
-	if r.ContentDiffers && (!own.kind.HasOffsets() || next.LiteExpiryCount() > own.LiteExpiryCount()) {
-		return own, Report{}, ErrOtherContent.With("kind", own.kind).With("version", d.To)
+	if r.ContentDiffers && (!own.kind.IsOffsetTable() || next.LiteExpiryCount() > own.LiteExpiryCount()) {
+		return own, MergeReport{}, ErrOtherContent.With("kind", own.kind).With("version", d.To)
 	}
 	return next, r, nil
 }
 
 // mergeEntry stores an entry of another node, joined with the local one where both have offsets.
-func (e *Edit) mergeEntry(in Entry, r *Report) error {
+func (e *Edit) mergeEntry(in Entry, r *MergeReport) error {
 	if in.Value.Kind() != e.base.kind {
 		return ErrKind.With("kind", e.base.kind).With("got", in.Value.Kind())
 	}
 	if err := entry.ValidateKey(e.base.kind, in.Key); err != nil {
 		return err
 	}
-	old, had := e.editor.Get(in.Key)
+	old, had := e.treeEditor.Get(in.Key)
 	value := in.Value
 	if had {
 		var ahead int
 		value, ahead = joinValues(old.Value, in.Value)
-		r.OffsetsAhead += ahead
+		r.LocalOffsetsAhead += ahead
 	}
 	switch {
 	case !had:
@@ -162,7 +162,7 @@ func joinValues(own, other entry.Value) (entry.Value, int) {
 	switch own := own.(type) {
 	case *entry.Offsets:
 		if o, ok := other.(*entry.Offsets); ok {
-			return own.Join(o), countAhead(own, o)
+			return own.Join(o), countOffsetsAhead(own, o)
 		}
 	case *entry.DelayOffset:
 		if o, ok := other.(*entry.DelayOffset); ok {
@@ -176,7 +176,7 @@ func joinValues(own, other entry.Value) (entry.Value, int) {
 	return other, 0
 }
 
-func countAhead(own, other *entry.Offsets) int {
+func countOffsetsAhead(own, other *entry.Offsets) int {
 	n := 0
 	for q := range own.All() {
 		if o, ok := other.Get(q.Queue); !ok || o.Join(q) != o {
@@ -186,17 +186,17 @@ func countAhead(own, other *entry.Offsets) int {
 	return n
 }
 
-// followOffsets joins a master's complete table of offsets into the local one.
-func followOffsets(own, master *Table) (*Table, Report, error) {
-	if own.version == master.version && own.Sum() == master.Sum() {
-		return own, Report{}, nil
+// joinMasterOffsets joins a master's complete table of offsets into the local one.
+func joinMasterOffsets(own, master *Table) (*Table, MergeReport, error) {
+	if own.version == master.version && own.ContentHash() == master.ContentHash() {
+		return own, MergeReport{}, nil
 	}
 	next, r, err := joinOffsets(own, master, master.version)
 	if err != nil {
-		return own, Report{}, err
+		return own, MergeReport{}, err
 	}
-	r.ContentDiffers = next.Sum() != master.Sum()
-	if own.version == next.version && own.Sum() == next.Sum() {
+	r.ContentDiffers = next.ContentHash() != master.ContentHash()
+	if own.version == next.version && own.ContentHash() == next.ContentHash() {
 		return own, r, nil
 	}
 	return next, r, nil
@@ -204,8 +204,8 @@ func followOffsets(own, master *Table) (*Table, Report, error) {
 
 // joinOffsets merges two tables of offsets into one with version v. It has no deltas from earlier versions, as entries
 // may come from either table.
-func joinOffsets(own, other *Table, v entry.Version) (*Table, Report, error) {
-	var r Report
+func joinOffsets(own, other *Table, v entry.Version) (*Table, MergeReport, error) {
+	var r MergeReport
 	b := NewBuilder(own.kind)
 	ownOutdated, otherOutdated := own.outdatedKeyFilter(other), other.outdatedKeyFilter(own)
 	onlyTheirs := other.Len()
@@ -224,10 +224,10 @@ func joinOffsets(own, other *Table, v entry.Version) (*Table, Report, error) {
 				e.Value = theirs.Value
 			}
 		case !both || otherOutdated(e.Key):
-			r.OffsetsAhead += queueCount(e.Value)
+			r.LocalOffsetsAhead += queueCount(e.Value)
 		default:
 			joined, ahead := joinValues(e.Value, theirs.Value)
-			r.OffsetsAhead += ahead
+			r.LocalOffsetsAhead += ahead
 			if !joined.Equal(e.Value) {
 				r.Updated++
 				e.Value = joined
@@ -262,8 +262,8 @@ func queueCount(v entry.Value) int {
 }
 
 // countChanges counts what a replacement changes.
-func countChanges(own, next *Table) Report {
-	r := Report{Changed: true}
+func countChanges(own, next *Table) MergeReport {
+	r := MergeReport{Changed: true}
 	for e := range next.Ascend("") {
 		old, had := own.Get(e.Key)
 		switch {

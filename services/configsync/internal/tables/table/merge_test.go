@@ -19,13 +19,13 @@ func TestMergeRejectsBadMasterTables(t *testing.T) {
 	next := edit(t, master, 1, 2, func(e *Edit) { e.Delete("topic-007") })
 	half := next.FullDelta()
 	half.Entries = half.Entries[:25]
-	empty := edit(t, New(entry.Topics), 9, 9, (*Edit).Touch)
+	empty := edit(t, New(entry.Topics), 9, 9, (*Edit).ForceNewVersion)
 	other := edit(t, New(entry.Topics), 1, 1, func(e *Edit) { testkit.Must(t, e.Put(entry.NewTopic("foreign"))) })
 	wrong, _ := next.DeltaSince(master.Version())
 	wrong.Deleted = nil
 	gap, _ := next.DeltaSince(master.Version())
 	gap.From.Counter++
-	back := &Delta{Kind: entry.Topics, From: slave.Version(), To: entry.Version{State: 1}, Sum: 1, SameUnknownFields: true}
+	back := &Delta{Kind: entry.Topics, From: slave.Version(), To: entry.Version{State: 1}, TableHash: 1, UnknownFieldsUnchanged: true}
 	stray, _ := next.DeltaSince(master.Version())
 	stray.Entries = []Entry{{Key: "g", Value: entry.NewGroup("g")}}
 	for name, c := range map[string]struct {
@@ -42,7 +42,7 @@ func TestMergeRejectsBadMasterTables(t *testing.T) {
 		"another kind":       {New(entry.Groups).FullDelta(), ErrKind},
 		"another entry":      {stray, ErrKind},
 	} {
-		got, r, err := Follow(slave, c.d, FollowOptions{})
+		got, r, err := ApplyMasterDelta(slave, c.d, FollowOptions{})
 		if !errors.Is(err, c.want) || got != slave || r.Changed {
 			t.Errorf("%s: %v, %+v", name, err, r)
 		}
@@ -65,31 +65,31 @@ func TestAnEmptyTableMayFollowFromDeletions(t *testing.T) {
 		}
 	})
 	for _, d := range []*Delta{gone.FullDelta(), gone.deltaSince(master.Version())} {
-		if next, r, err := Follow(slave, d, FollowOptions{}); err != nil || next.Len() != 0 || r.Removed != 3 {
+		if next, r, err := ApplyMasterDelta(slave, d, FollowOptions{}); err != nil || next.Len() != 0 || r.Removed != 3 {
 			t.Errorf("full %v: %v, %+v", d.Full, err, r)
 		}
 	}
 	richer := edit(t, slave, 0, 0, func(e *Edit) { testkit.Must(t, e.Put(entry.NewTopic("own"))) })
-	gone = edit(t, gone, 2, 3, (*Edit).Touch)
-	if _, _, err := Follow(richer, gone.FullDelta(), FollowOptions{}); !errors.Is(err, ErrEmpty) {
+	gone = edit(t, gone, 2, 3, (*Edit).ForceNewVersion)
+	if _, _, err := ApplyMasterDelta(richer, gone.FullDelta(), FollowOptions{}); !errors.Is(err, ErrEmpty) {
 		t.Errorf("one entry is not among the deletions: %v", err)
 	}
 }
 
 func TestForceTakesWhatIsThere(t *testing.T) {
 	slave := offsets(t, at(100))
-	slave = edit(t, slave, 5, 5, (*Edit).Touch)
+	slave = edit(t, slave, 5, 5, (*Edit).ForceNewVersion)
 	master := offsets(t, at(40))
-	next, r, err := Follow(slave, master.FullDelta(), FollowOptions{Force: true})
+	next, r, err := ApplyMasterDelta(slave, master.FullDelta(), FollowOptions{Force: true})
 	if err != nil || !same(next, master) || next.Version() != master.Version() || r.Updated != 1 {
 		t.Errorf("%v, %+v", err, r)
 	}
-	if _, _, err := Follow(slave, master.FullDelta(), FollowOptions{}); !errors.Is(err, ErrOlder) {
+	if _, _, err := ApplyMasterDelta(slave, master.FullDelta(), FollowOptions{}); !errors.Is(err, ErrOlder) {
 		t.Errorf("unforced: %v", err)
 	}
 	half := topics(t, 9).FullDelta()
 	half.Entries = half.Entries[1:]
-	if _, _, err := Follow(topics(t, 9), half, FollowOptions{Force: true}); !errors.Is(err, ErrIncomplete) {
+	if _, _, err := ApplyMasterDelta(topics(t, 9), half, FollowOptions{Force: true}); !errors.Is(err, ErrIncomplete) {
 		t.Errorf("half a table, forced: %v", err)
 	}
 }
@@ -100,8 +100,8 @@ func TestOffsetsNeverGoBackwards(t *testing.T) {
 		commit := func(own *Table, state, offset int64) *Table {
 			return edit(t, own, state, state, func(e *Edit) {
 				if kind == entry.ConsumerOffsets {
-					e.Commit(at(offset))
-				} else if _, err := e.CommitDelay(3, offset); err != nil {
+					e.CommitOffset(at(offset))
+				} else if _, err := e.CommitDelayOffset(3, offset); err != nil {
 					t.Error(err)
 				}
 			})
@@ -111,9 +111,9 @@ func TestOffsetsNeverGoBackwards(t *testing.T) {
 			return queuesOf(e.Value)[0].Offset
 		}
 		lead := func(own, peer *Table, state int64) *Table {
-			joined, _, err := Join(own, peer, state, state)
+			joined, _, err := MergePeerTable(own, peer, state, state)
 			testkit.Must(t, err)
-			return edit(t, joined, state, state, (*Edit).Touch)
+			return edit(t, joined, state, state, (*Edit).ForceNewVersion)
 		}
 		a := commit(New(kind), 1, 100)
 		b, _ := follow(t, New(kind), a)
@@ -136,9 +136,9 @@ func TestOffsetsNeverGoBackwards(t *testing.T) {
 			epoch, err := e.NewResetEpoch()
 			testkit.Must(t, err)
 			if kind == entry.ConsumerOffsets {
-				e.ResetAll([]Reset{{"T", "G", 0, 20}}, epoch)
+				e.ResetOffsets([]Reset{{"T", "G", 0, 20}}, epoch)
 			} else {
-				testkit.Must(t, e.ResetDelay(3, 20, epoch))
+				testkit.Must(t, e.ResetDelayOffset(3, 20, epoch))
 			}
 		})
 		b, _ = follow(t, b, a)
@@ -153,8 +153,8 @@ func TestOffsetsNeverGoBackwards(t *testing.T) {
 // TestAJoinedTableHasNoPast: neither node had what both have together, so neither gets there by a delta.
 func TestAJoinedTableHasNoPast(t *testing.T) {
 	own := offsets(t, at(100), Commit{Topic: "U", Group: "G", Offset: 5})
-	peer := edit(t, offsets(t, at(150)), 1, 2, (*Edit).Touch)
-	joined, r, err := Join(own, peer, 2, 3)
+	peer := edit(t, offsets(t, at(150)), 1, 2, (*Edit).ForceNewVersion)
+	joined, r, err := MergePeerTable(own, peer, 2, 3)
 	if err != nil || !r.Changed || joined.Version().Compare(peer.Version()) <= 0 {
 		t.Fatalf("%+v, %v, %v", r, joined.Version(), err)
 	}
@@ -177,17 +177,17 @@ func TestOffsetsStayAhead(t *testing.T) {
 		testkit.Must(t, b.Add(e))
 	}
 	ahead := b.Table(slave.Version(), FormFull, nil)
-	next := edit(t, master, 1, 2, func(e *Edit) { e.Commit(at(120)) })
+	next := edit(t, master, 1, 2, func(e *Edit) { e.CommitOffset(at(120)) })
 	got, r := follow(t, ahead, next)
-	if q, _ := got.Offset("T", "G", 0); q.Offset != 150 || r.OffsetsAhead != 2 || !r.ContentDiffers || got.Version() != next.Version() {
+	if q, _ := got.Offset("T", "G", 0); q.Offset != 150 || r.LocalOffsetsAhead != 2 || !r.ContentDiffers || got.Version() != next.Version() {
 		t.Errorf("by delta: %+v, %+v", q, r)
 	}
-	got, r, err := Follow(ahead, next.FullDelta(), FollowOptions{})
-	if q, _ := got.Offset("T", "G", 1); err != nil || q.Offset != 7 || r.OffsetsAhead != 2 || !r.ContentDiffers || got.Version() != next.Version() {
+	got, r, err := ApplyMasterDelta(ahead, next.FullDelta(), FollowOptions{})
+	if q, _ := got.Offset("T", "G", 1); err != nil || q.Offset != 7 || r.LocalOffsetsAhead != 2 || !r.ContentDiffers || got.Version() != next.Version() {
 		t.Errorf("by full table: %+v, %+v, %v", q, r, err)
 	}
-	same, r, err := Follow(got, next.FullDelta(), FollowOptions{})
-	if same != got || r.OffsetsAhead != 2 || r.Changed || err != nil {
+	same, r, err := ApplyMasterDelta(got, next.FullDelta(), FollowOptions{})
+	if same != got || r.LocalOffsetsAhead != 2 || r.Changed || err != nil {
 		t.Errorf("again: %+v, %v", r, err)
 	}
 }
@@ -204,15 +204,15 @@ func TestMergesNeverLose(t *testing.T) {
 				i, j := rnd.IntN(3), rnd.IntN(3)
 				nodes[i] = mutate(t, rnd, nodes[i], step/4, true)
 				joinBoth(t, nodes[i], nodes[j])
-				next, _, err := Join(nodes[j], nodes[i], step, step)
+				next, _, err := MergePeerTable(nodes[j], nodes[i], step, step)
 				testkit.Must(t, err)
-				if kind.HasOffsets() {
+				if kind.IsOffsetTable() {
 					if lost := lost(nodes[j], next); lost != "" {
 						t.Fatal(lost)
 					}
 				}
-				followed, _, err := Follow(nodes[j], nodes[i].FullDelta(), FollowOptions{})
-				if err == nil && kind.HasOffsets() {
+				followed, _, err := ApplyMasterDelta(nodes[j], nodes[i].FullDelta(), FollowOptions{})
+				if err == nil && kind.IsOffsetTable() {
 					if lost := lost(nodes[j], followed); lost != "" {
 						t.Fatal(lost)
 					}
@@ -228,20 +228,20 @@ func TestMergesNeverLose(t *testing.T) {
 // joinBoth checks that a join is commutative in its content and idempotent.
 func joinBoth(t *testing.T, a, b *Table) {
 	t.Helper()
-	ab, _, err := Join(a, b, 9, 9)
+	ab, _, err := MergePeerTable(a, b, 9, 9)
 	testkit.Must(t, err)
-	ba, _, err := Join(b, a, 9, 9)
+	ba, _, err := MergePeerTable(b, a, 9, 9)
 	testkit.Must(t, err)
 	verify(t, ab)
 	if !same(ab, ba) {
 		t.Fatalf("%v joined: %v and %v", a.Kind(), slices.Collect(Diff(ab, ba)), ab.Version())
 	}
-	again, r, err := Join(ab, b, 9, 9)
+	again, r, err := MergePeerTable(ab, b, 9, 9)
 	testkit.Must(t, err)
 	if !same(again, ab) || r.Changed && again.Version().Compare(ab.Version()) < 0 {
 		t.Fatalf("%v joined again: %+v", a.Kind(), r)
 	}
-	if twice, r, err := Join(a, a, 9, 9); twice != a || r.Changed || err != nil {
+	if twice, r, err := MergePeerTable(a, a, 9, 9); twice != a || r.Changed || err != nil {
 		t.Fatalf("joined with itself: %+v, %v", r, err)
 	}
 	if a.Len() > 0 && ab.Len() == 0 && ba.Len() == 0 && b.tombstones == nil && a.tombstones == nil {
@@ -260,22 +260,22 @@ func java(t *testing.T, kind entry.Kind, counter int64, entries ...Entry) *Table
 
 func TestFollowJavaConfigs(t *testing.T) {
 	topic := func(name string) Entry { return Entry{Key: name, Value: entry.NewTopic(name)} }
-	own, r, err := FollowJava(New(entry.Topics), java(t, entry.Topics, 9, topic("A"), topic("B")), JavaOptions{}, 1)
-	if err != nil || own.Len() != 2 || r.Added != 2 || own.javaVersion.Counter != 9 {
+	own, r, err := FollowJava(New(entry.Topics), java(t, entry.Topics, 9, topic("A"), topic("B")), FollowJavaOptions{}, 1)
+	if err != nil || own.Len() != 2 || r.Added != 2 || own.javaMasterVersion.Counter != 9 {
 		t.Fatalf("%v, %+v", err, r)
 	}
 	version := own.Version()
-	own, r, err = FollowJava(own, java(t, entry.Topics, 2, topic("B"), topic("C")), JavaOptions{}, 2)
+	own, r, err = FollowJava(own, java(t, entry.Topics, 2, topic("B"), topic("C")), FollowJavaOptions{}, 2)
 	if err != nil || own.Topic("A") != nil || own.Topic("C") == nil || r.Removed != 1 || r.Added != 1 || own.Version().Compare(version) <= 0 {
 		t.Errorf("a version that went back is a new one: %v, %+v, %v", err, r, own.Version())
 	}
-	if same, r, err := FollowJava(own, java(t, entry.Topics, 2, topic("Z")), JavaOptions{}, 3); same != own || r.Changed || err != nil {
+	if same, r, err := FollowJava(own, java(t, entry.Topics, 2, topic("Z")), FollowJavaOptions{}, 3); same != own || r.Changed || err != nil {
 		t.Errorf("the same version: %+v, %v", r, err)
 	}
-	if same, _, err := FollowJava(own, java(t, entry.Topics, 3), JavaOptions{}, 3); same != own || !errors.Is(err, ErrEmpty) {
+	if same, _, err := FollowJava(own, java(t, entry.Topics, 3), FollowJavaOptions{}, 3); same != own || !errors.Is(err, ErrEmpty) {
 		t.Errorf("an empty table: %v", err)
 	}
-	if same, _, err := FollowJava(own, java(t, entry.Groups, 3), JavaOptions{}, 3); same != own || !errors.Is(err, ErrKind) {
+	if same, _, err := FollowJava(own, java(t, entry.Groups, 3), FollowJavaOptions{}, 3); same != own || !errors.Is(err, ErrKind) {
 		t.Errorf("another kind: %v", err)
 	}
 }
@@ -285,40 +285,40 @@ func TestFollowJavaOffsets(t *testing.T) {
 		return Entry{Key: key, Value: entry.NewOffsets(queues...)}
 	}
 	own := offsets(t, at(100), Commit{Topic: "T", Group: "G", Queue: 1, Offset: 10}, Commit{Topic: "T", Group: "H", Offset: 3})
-	own = edit(t, own, 1, 1, func(e *Edit) { e.ResetAll([]Reset{{"T", "G", 1, 5}}, 1) })
+	own = edit(t, own, 1, 1, func(e *Edit) { e.ResetOffsets([]Reset{{"T", "G", 1, 5}}, 1) })
 	in := java(t, entry.ConsumerOffsets, 0, offset("T@G", entry.QueueOffset{Offset: 80}, entry.QueueOffset{Queue: 1, Offset: 30}), offset("U@G"))
-	got, r, err := FollowJava(own, in, JavaOptions{}, 2)
+	got, r, err := FollowJava(own, in, FollowJavaOptions{}, 2)
 	q0, _ := got.Offset("T", "G", 0)
 	q1, _ := got.Offset("T", "G", 1)
 	if err != nil || q0.Offset != 100 || q1 != (entry.QueueOffset{Queue: 1, ResetEpoch: 1, Offset: 30}) ||
-		r.LowerOffsetCount != 1 || r.OffsetsAhead != 1 || got.Len() != 3 {
+		r.LowerOffsetCount != 1 || r.LocalOffsetsAhead != 1 || got.Len() != 3 {
 		t.Errorf("%+v %+v, %+v, %v", q0, q1, r, err)
 	}
 	if d := r.LowerOffsets[0]; d.Key != "T@G" || d.Field != "queue 0" || d.Left != "100" || d.Right != "80" {
 		t.Errorf("%+v", d)
 	}
-	if again, r, err := FollowJava(got, in, JavaOptions{}, 3); again != got || r.Changed || r.LowerOffsetCount != 1 || err != nil {
+	if again, r, err := FollowJava(got, in, FollowJavaOptions{}, 3); again != got || r.Changed || r.LowerOffsetCount != 1 || err != nil {
 		t.Errorf("again: %+v, %v", r, err)
 	}
-	got, r, err = FollowJava(got, in, JavaOptions{TakeLowerOffsets: true}, 4)
+	got, r, err = FollowJava(got, in, FollowJavaOptions{TakeLowerOffsets: true}, 4)
 	if q0, _ = got.Offset("T", "G", 0); err != nil || q0 != (entry.QueueOffset{ResetEpoch: 2, Offset: 80}) ||
-		r.LowerOffsetCount != 1 || r.OffsetsAhead != 0 {
+		r.LowerOffsetCount != 1 || r.LocalOffsetsAhead != 0 {
 		t.Errorf("asked to: %+v, %+v, %v", q0, r, err)
 	}
-	if again, r, err := FollowJava(got, in, JavaOptions{TakeLowerOffsets: true}, 5); again != got || r.Changed ||
+	if again, r, err := FollowJava(got, in, FollowJavaOptions{TakeLowerOffsets: true}, 5); again != got || r.Changed ||
 		err != nil {
 		t.Errorf("asked again: %+v, %v", r, err)
 	}
 	delays := edit(t, New(entry.DelayOffsets), 1, 1, func(e *Edit) {
-		_, err := e.CommitDelay(1, 50)
+		_, err := e.CommitDelayOffset(1, 50)
 		testkit.Must(t, err)
 	})
 	in = java(t, entry.DelayOffsets, 1, Entry{Key: "1", Value: &entry.DelayOffset{Offset: 40}}, Entry{Key: "2", Value: &entry.DelayOffset{Offset: 9}})
-	got, r, err = FollowJava(delays, in, JavaOptions{}, 2)
+	got, r, err = FollowJava(delays, in, FollowJavaOptions{}, 2)
 	if d, _ := got.DelayOffset(1); err != nil || d.Offset != 50 || r.Added != 1 || r.LowerOffsetCount != 1 || r.LowerOffsets[0].Left != "50" {
 		t.Errorf("%+v, %+v, %v", d, r, err)
 	}
-	got, _, err = FollowJava(got, in, JavaOptions{TakeLowerOffsets: true}, 2)
+	got, _, err = FollowJava(got, in, FollowJavaOptions{TakeLowerOffsets: true}, 2)
 	if d, _ := got.DelayOffset(1); err != nil || d != (entry.DelayOffset{Offset: 40, ResetEpoch: 1}) {
 		t.Errorf("%+v, %v", d, err)
 	}
@@ -343,7 +343,7 @@ func TestDiff(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 	a := offsets(t, at(1), Commit{Topic: "T", Group: "G", Queue: 3, Offset: 2})
-	b := edit(t, offsets(t, Commit{Topic: "T", Group: "G", Queue: 4, Offset: 2}), 1, 1, func(e *Edit) { e.ResetAll([]Reset{{"T", "G", 0, 1}}, 1) })
+	b := edit(t, offsets(t, Commit{Topic: "T", Group: "G", Queue: 4, Offset: 2}), 1, 1, func(e *Edit) { e.ResetOffsets([]Reset{{"T", "G", 0, 1}}, 1) })
 	got = nil
 	for d := range Diff(a, b) {
 		got = append(got, fmt.Sprintf("%s %s %s|%s", d.Key, d.Field, d.Left, d.Right))

@@ -13,7 +13,7 @@ type Commit struct {
 	Topic, Group string
 	Queue        int32
 	Offset       int64 // next offset to consume
-	// RefuseIfReset refuses the commit when the queue was reset since ResetEpoch: the consumer does not know of it yet.
+	// RefuseIfReset refuses the commit when the queue was reset since MaxResetEpoch: the consumer does not know of it yet.
 	RefuseIfReset bool
 	ResetEpoch    uint32
 }
@@ -29,7 +29,7 @@ type Reset struct {
 // older copy of the table brings the offsets back.
 func (e Entry) OffsetRemovals() (all []Reset) {
 	offsets := asOffsets(e.Value)
-	if !offsets.Any() {
+	if !offsets.HasAnyOffset() {
 		return nil
 	}
 	topic, group, _ := entry.SplitOffsetKey(e.Key)
@@ -70,10 +70,10 @@ func ValidateOffsetTopic(topic, group string) error {
 
 func validateOffset(topic, group string, queue int32, offset, lowest int64) error {
 	return cmp.Or(ValidateOffsetTopic(topic, group), entry.ValidateGroupName(group),
-		validateQueue(queue, offset, lowest))
+		validateQueueAndOffset(queue, offset, lowest))
 }
 
-func validateQueue(queue int32, offset, lowest int64) error {
+func validateQueueAndOffset(queue int32, offset, lowest int64) error {
 	if queue < 0 || queue >= entry.MaxQueues {
 		return entry.ErrOffset.WithField("queue_id").WithMsg("queue %d", queue).WithRemedy("queues are counted from 0 to %d", entry.MaxQueues-1)
 	}
@@ -104,8 +104,8 @@ func (c Commit) Evaluate(have entry.QueueOffset, exists bool) (entry.QueueOffset
 	return entry.QueueOffset{Queue: c.Queue, ResetEpoch: have.ResetEpoch, Offset: c.Offset}, Taken
 }
 
-// Commit takes a commit, which must be valid.
-func (e *Edit) Commit(c Commit) CommitOutcome {
+// CommitOffset takes a commit, which must be valid.
+func (e *Edit) CommitOffset(c Commit) CommitOutcome {
 	have, exists := e.lookupOffsets(entry.OffsetKey(c.Topic, c.Group)).Get(c.Queue)
 	q, outcome := c.Evaluate(have, exists)
 	if outcome == Taken {
@@ -114,8 +114,8 @@ func (e *Edit) Commit(c Commit) CommitOutcome {
 	return outcome
 }
 
-// CommitAll takes valid commits of one group in one topic, each of another queue, and makes its entry once.
-func (e *Edit) CommitAll(topic, group string, cs []Commit) {
+// CommitOffsets takes valid commits of one group in one topic, each of another queue, and makes its entry once.
+func (e *Edit) CommitOffsets(topic, group string, cs []Commit) {
 	key := entry.OffsetKey(topic, group)
 	have := e.lookupOffsets(key)
 	taken := make([]entry.QueueOffset, 0, len(cs))
@@ -130,9 +130,9 @@ func (e *Edit) CommitAll(topic, group string, cs []Commit) {
 	}
 }
 
-// CommitDelay takes the progress of a delay level; a lower offset than the one that is there is not taken.
-func (e *Edit) CommitDelay(level int32, offset int64) (CommitOutcome, error) {
-	if err := validateLevel(level, offset, 0); err != nil {
+// CommitDelayOffset takes the progress of a delay level; a lower offset than the one that is there is not taken.
+func (e *Edit) CommitDelayOffset(level int32, offset int64) (CommitOutcome, error) {
+	if err := validateDelayOffset(level, offset, 0); err != nil {
 		return Lower, err
 	}
 	have, exists := e.lookupDelayOffset(level)
@@ -143,21 +143,21 @@ func (e *Edit) CommitDelay(level int32, offset int64) (CommitOutcome, error) {
 	return Taken, nil
 }
 
-func validateLevel(level int32, offset, lowest int64) error {
+func validateDelayOffset(level int32, offset, lowest int64) error {
 	if level < 1 || level > entry.MaxDelayLevel {
 		return entry.ErrOffset.WithField("level").WithMsg("delay level %d", level).WithRemedy("levels are counted from 1")
 	}
-	return validateQueue(0, offset, lowest)
+	return validateQueueAndOffset(0, offset, lowest)
 }
 
 func (e *Edit) lookupOffsets(key string) *entry.Offsets {
-	i, _ := e.editor.Get(key)
+	i, _ := e.treeEditor.Get(key)
 	o, _ := i.Value.(*entry.Offsets)
 	return o
 }
 
 func (e *Edit) lookupDelayOffset(level int32) (entry.DelayOffset, bool) {
-	i, _ := e.editor.Get(entry.DelayKey(level))
+	i, _ := e.treeEditor.Get(entry.DelayKey(level))
 	if d, ok := i.Value.(*entry.DelayOffset); ok {
 		return *d, true
 	}
@@ -175,15 +175,15 @@ func (e *Edit) mergeOffsets(key string, queues ...entry.QueueOffset) {
 
 // NewResetEpoch returns the reset epoch for this edit, higher than all that are known.
 func (e *Edit) NewResetEpoch() (uint32, error) {
-	if e.base.resetEpoch == entry.MaxResetEpoch {
+	if e.base.maxResetEpoch == entry.MaxResetEpoch {
 		return 0, ErrResetsExhausted.With("kind", e.base.kind)
 	}
-	return e.base.resetEpoch + 1, nil
+	return e.base.maxResetEpoch + 1, nil
 }
 
-// ResetAll takes resets, which must be valid, with the reset epoch from NewResetEpoch. Of two for one queue the later
+// ResetOffsets takes resets, which must be valid, with the reset epoch from NewResetEpoch. Of two for one queue the later
 // one wins, even if it is lower. Each entry is made once.
-func (e *Edit) ResetAll(resets []Reset, epoch uint32) {
+func (e *Edit) ResetOffsets(resets []Reset, epoch uint32) {
 	type place struct{ topic, group string }
 	last := map[place]map[int32]int64{}
 	for _, r := range resets {
@@ -210,9 +210,9 @@ func (e *Edit) ResetAll(resets []Reset, epoch uint32) {
 	}
 }
 
-// ResetDelay sets the offset of a delay level whatever it was.
-func (e *Edit) ResetDelay(level int32, offset int64, epoch uint32) error {
-	if err := validateLevel(level, offset, entry.NoOffset); err != nil {
+// ResetDelayOffset sets the offset of a delay level whatever it was.
+func (e *Edit) ResetDelayOffset(level int32, offset int64, epoch uint32) error {
+	if err := validateDelayOffset(level, offset, entry.NoOffset); err != nil {
 		return err
 	}
 	e.set(entry.DelayKey(level), &entry.DelayOffset{Offset: offset, ResetEpoch: epoch})

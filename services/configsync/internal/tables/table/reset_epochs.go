@@ -12,7 +12,7 @@ func (t *Table) WithResetEpochs(entries []Entry) *Table {
 	e := t.Edit(0, 0)
 	e.revision = t.version.Counter
 	for _, in := range entries {
-		old, _ := e.editor.Get(in.Key)
+		old, _ := e.treeEditor.Get(in.Key)
 		switch v := in.Value.(type) {
 		case *entry.Offsets:
 			have, _ := old.Value.(*entry.Offsets)
@@ -42,13 +42,13 @@ func (t *Table) WithResetEpochs(entries []Entry) *Table {
 		return t
 	}
 	next := e.next
-	next.tree = e.editor.Tree()
+	next.tree = e.treeEditor.Tree()
 	next.groupTopicMap = t.groupTopicMap
 	return &next
 }
 
-// WithOffsetsOf returns a table of offsets with the offsets of other joined in. The version stays.
-func (t *Table) WithOffsetsOf(other *Table) *Table {
+// WithOffsetsJoined returns a table of offsets with the offsets of other joined in. The version stays.
+func (t *Table) WithOffsetsJoined(other *Table) *Table {
 	e := t.Edit(0, 0)
 	e.revision = t.version.Counter
 	for in := range other.Ascend("") {
@@ -60,6 +60,6 @@ func (t *Table) WithOffsetsOf(other *Table) *Table {
 		return t
 	}
 	next := e.next
-	next.tree = e.editor.Tree()
+	next.tree = e.treeEditor.Tree()
 	return &next
 }

@@ -17,20 +17,20 @@ const (
 
 // Table is one version of one table. It never changes.
 type Table struct {
-	kind         entry.Kind
-	versionForm  VersionForm
-	version      entry.Version
-	javaVersion  entry.Version
-	tree         ptree.Tree[entry.Value]
-	entryHashSum uint64 // the sum of the entries' hashes
-	resetEpoch   uint32 // the highest reset epoch of all offsets
+	kind              entry.Kind
+	versionForm       VersionForm
+	version           entry.Version
+	javaMasterVersion entry.Version
+	tree              ptree.Tree[entry.Value]
+	entryHashSum      uint64 // the sum of the entries' hashes
+	maxResetEpoch     uint32 // the highest reset epoch of all offsets
 
-	unknownFields         []entry.Field
+	unknownFields         []entry.RawJSONField
 	unknownFieldsRevision int64
 	groupTopicMap         string
 	forbidden             forbiddenTopics // the parsed forbiddenField
 
-	tombstones      *tombstones
+	tombstones      *tombstoneList
 	oldestDeltaBase int64       // deltas reach back to this counter
 	pastEpochs      []pastEpoch // the earlier epochs, the oldest first
 }
@@ -48,11 +48,11 @@ const (
 // pastEpoch is an earlier epoch, and the last version counter in it.
 type pastEpoch struct{ epoch, lastCounter int64 }
 
-// tombstones are deletions, the newest first.
-type tombstones struct {
+// tombstoneList are deletions, the newest first.
+type tombstoneList struct {
 	Tombstone
 	count int // the length of the list from here on
-	older *tombstones
+	older *tombstoneList
 }
 
 // Tombstone is a deletion.
@@ -100,17 +100,17 @@ func (t *Table) Version() entry.Version { return t.version }
 // VersionForm returns which fields of the version a file needs: all, unless the version was read from a file.
 func (t *Table) VersionForm() VersionForm { return t.versionForm }
 
-// Sum returns the hash of the content.
-func (t *Table) Sum() uint64 { return t.entryHashSum + entry.HashFields(t.unknownFields) }
+// ContentHash returns the hash of the content.
+func (t *Table) ContentHash() uint64 { return t.entryHashSum + entry.HashFields(t.unknownFields) }
 
 // Len returns the number of entries.
 func (t *Table) Len() int { return t.tree.Len() }
 
-// ResetEpoch returns the highest reset epoch of all offsets.
-func (t *Table) ResetEpoch() uint32 { return t.resetEpoch }
+// MaxResetEpoch returns the highest reset epoch of all offsets.
+func (t *Table) MaxResetEpoch() uint32 { return t.maxResetEpoch }
 
 // UnknownFields returns the table's unknown top-level JSON fields. The caller must not change them.
-func (t *Table) UnknownFields() []entry.Field { return t.unknownFields }
+func (t *Table) UnknownFields() []entry.RawJSONField { return t.unknownFields }
 
 // GroupTopicMap returns the value of GroupTopicMapField as it came from a file; empty once the keys have changed. It is
 // no content: it is in no delta and no sum.
@@ -192,7 +192,7 @@ func (t *Table) addTombstone(key string, revision int64) {
 	if t.tombstones != nil {
 		count += t.tombstones.count
 	}
-	t.tombstones = &tombstones{Tombstone: Tombstone{Key: key, Revision: revision}, count: count, older: t.tombstones}
+	t.tombstones = &tombstoneList{Tombstone: Tombstone{Key: key, Revision: revision}, count: count, older: t.tombstones}
 	if count < 2*maxTombstones {
 		return
 	}
@@ -204,7 +204,7 @@ func (t *Table) addTombstone(key string, revision int64) {
 	t.oldestDeltaBase = max(t.oldestDeltaBase, last.Revision)
 	t.tombstones = nil
 	for i := len(kept) - 1; i >= 0; i-- {
-		t.tombstones = &tombstones{Tombstone: kept[i], count: len(kept) - i, older: t.tombstones}
+		t.tombstones = &tombstoneList{Tombstone: kept[i], count: len(kept) - i, older: t.tombstones}
 	}
 }
 

@@ -21,7 +21,7 @@ func TestEditMakesOneVersion(t *testing.T) {
 	e := one.Edit(2, 9)
 	testkit.Must(t, e.Put(entry.NewTopic("topic-001")))
 	e.Delete("no such topic")
-	if next, d := e.Done(); next != one || d != nil {
+	if next, d := e.Finish(); next != one || d != nil {
 		t.Error("a version without a change")
 	}
 	e = one.Edit(2, 9)
@@ -29,7 +29,7 @@ func TestEditMakesOneVersion(t *testing.T) {
 	changed.Perm = entry.PermRead
 	testkit.Must(t, e.Put(changed))
 	e.Delete("topic-002")
-	two, d := e.Done()
+	two, d := e.Finish()
 	if two.Version() != (entry.Version{State: 2, Timestamp: 9, Counter: 2}) || len(d.Entries) != 1 || len(d.Deleted) != 1 || d.Full {
 		t.Fatalf("%v, %+v", two.Version(), d)
 	}
@@ -98,7 +98,7 @@ func TestDeltas(t *testing.T) {
 				deltas++
 			}
 			seen[old.Version()] = true
-			next, r, err := Follow(old, d, FollowOptions{})
+			next, r, err := ApplyMasterDelta(old, d, FollowOptions{})
 			if err != nil || !same(next, last) || next.Version() != last.Version() || r.ContentDiffers {
 				t.Fatalf("%v from %v to %v: %v, %+v", kind, old.Version(), last.Version(), err, r)
 			}
@@ -131,7 +131,7 @@ func TestTombstonesAreBounded(t *testing.T) {
 			testkit.Must(t, e.Put(entry.NewTopic(fmt.Sprintf("t%d-%d", i, j))))
 			e.Delete(fmt.Sprintf("t%d-%d", i, j))
 		}
-		own, _ = e.Done()
+		own, _ = e.Finish()
 		history = append(history, own)
 	}
 	if own.tombstones.count >= 2*maxTombstones || own.tombstones.count < maxTombstones {
@@ -152,10 +152,10 @@ func TestCommits(t *testing.T) {
 		t.Helper()
 		testkit.Must(t, c.Validate())
 		e := own.Edit(1, 1)
-		if got := e.Commit(c); got != want {
+		if got := e.CommitOffset(c); got != want {
 			t.Errorf("%+v: outcome %d, want %d", c, got, want)
 		}
-		own, _ = e.Done()
+		own, _ = e.Finish()
 		if q, ok := own.Offset("T", "G", 0); !ok || q.Offset != offset {
 			t.Errorf("%+v: now at %+v", c, q)
 		}
@@ -166,9 +166,9 @@ func TestCommits(t *testing.T) {
 	own = edit(t, own, 1, 1, func(e *Edit) {
 		epoch, err := e.NewResetEpoch()
 		testkit.Must(t, err)
-		e.ResetAll([]Reset{{"T", "G", 0, 60}, {"T", "G", 0, 20}}, epoch)
+		e.ResetOffsets([]Reset{{"T", "G", 0, 60}, {"T", "G", 0, 20}}, epoch)
 	})
-	if q, _ := own.Offset("T", "G", 0); q != (entry.QueueOffset{ResetEpoch: 1, Offset: 20}) || own.ResetEpoch() != 1 {
+	if q, _ := own.Offset("T", "G", 0); q != (entry.QueueOffset{ResetEpoch: 1, Offset: 20}) || own.MaxResetEpoch() != 1 {
 		t.Errorf("after the reset: %+v", q)
 	}
 	stale := at(170)
@@ -202,8 +202,8 @@ func TestManyResets(t *testing.T) {
 	own := offsets(t, have...)
 	made := testing.AllocsPerRun(1, func() {
 		e := own.Edit(1, 1)
-		e.ResetAll(resets, 1)
-		own, _ = e.Done()
+		e.ResetOffsets(resets, 1)
+		own, _ = e.Finish()
 	})
 	if made > queues/2 {
 		t.Errorf("%.0f allocations for %d queues", made, queues)
@@ -222,19 +222,19 @@ func TestManyResets(t *testing.T) {
 func TestDelays(t *testing.T) {
 	own := edit(t, New(entry.DelayOffsets), 1, 1, func(e *Edit) {
 		for level, offset := range map[int32]int64{1: 20, 2: 0} {
-			if o, err := e.CommitDelay(level, offset); o != Taken || err != nil {
+			if o, err := e.CommitDelayOffset(level, offset); o != Taken || err != nil {
 				t.Errorf("%v %v", o, err)
 			}
 		}
-		if o, err := e.CommitDelay(1, 19); o != Lower || err != nil {
+		if o, err := e.CommitDelayOffset(1, 19); o != Lower || err != nil {
 			t.Errorf("%v %v", o, err)
 		}
 		for level, offset := range map[int32]int64{0: 1, 70_000: 1, 3: -1} {
-			if _, err := e.CommitDelay(level, offset); !errors.Is(err, entry.ErrOffset) {
+			if _, err := e.CommitDelayOffset(level, offset); !errors.Is(err, entry.ErrOffset) {
 				t.Errorf("level %d at %d: %v", level, offset, err)
 			}
 		}
-		if err := e.ResetDelay(3, -2, 1); !errors.Is(err, entry.ErrOffset) {
+		if err := e.ResetDelayOffset(3, -2, 1); !errors.Is(err, entry.ErrOffset) {
 			t.Errorf("reset to -2: %v", err)
 		}
 	})
@@ -261,10 +261,10 @@ func TestClampAfterTruncation(t *testing.T) {
 	if n != 1 || err != nil || q != (entry.QueueOffset{ResetEpoch: 1, Offset: 70}) || u.Offset != 100 {
 		t.Fatalf("%d %v: %+v %+v", n, err, q, u)
 	}
-	for _, peer := range []*Table{slave, edit(t, slave, 1, 1, func(e *Edit) { e.Commit(at(120)) })} {
-		joined, _, err := Join(clamped, peer, 3, 9)
+	for _, peer := range []*Table{slave, edit(t, slave, 1, 1, func(e *Edit) { e.CommitOffset(at(120)) })} {
+		joined, _, err := MergePeerTable(clamped, peer, 3, 9)
 		testkit.Must(t, err)
-		back, _, err := Join(peer, clamped, 3, 9)
+		back, _, err := MergePeerTable(peer, clamped, 3, 9)
 		testkit.Must(t, err)
 		for _, j := range []*Table{joined, back} {
 			if q, _ := j.Offset("T", "G", 0); q.Offset != 70 {
@@ -273,9 +273,9 @@ func TestClampAfterTruncation(t *testing.T) {
 		}
 	}
 	delays := edit(t, New(entry.DelayOffsets), 1, 1, func(e *Edit) {
-		_, err := e.CommitDelay(1, 90)
+		_, err := e.CommitDelayOffset(1, 90)
 		testkit.Must(t, err)
-		_, err = e.CommitDelay(2, 90)
+		_, err = e.CommitDelayOffset(2, 90)
 		testkit.Must(t, err)
 	})
 	delays, n, err = AdoptOffsets(OffsetSource{Table: delays, Limit: limit}, nil, 1, 1)

@@ -25,8 +25,8 @@ const (
 // Tables are the node's tables.
 type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
-	// Flush saves the commits that are gathered, so that Snapshot has them.
-	Flush(ctx context.Context) error
+	// FlushCommits saves the commits that are gathered, so that Snapshot has them.
+	FlushCommits(ctx context.Context) error
 	ExpireLite(ctx context.Context, queues []string, count int64) error
 }
 
@@ -202,7 +202,7 @@ func (e *Expirer) expireBatch(
 	if err := c.AwaitExpiries(ctx, 0); err != nil {
 		return err
 	}
-	if err := e.Tables.Flush(ctx); err != nil {
+	if err := e.Tables.FlushCommits(ctx); err != nil {
 		return err
 	}
 	applied := e.AppliedCount()

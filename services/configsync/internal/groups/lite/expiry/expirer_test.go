@@ -42,7 +42,7 @@ func (n *node) Snapshot(entry.Kind) *table.Table { return n.offsets }
 func (n *node) ExpireLite(_ context.Context, queues []string, count int64) error {
 	e := n.offsets.Edit(1, 0)
 	e.ExpireLite(queues, count)
-	n.offsets, _ = e.Done()
+	n.offsets, _ = e.Finish()
 	return nil
 }
 
@@ -66,9 +66,9 @@ func tableOf(epoch, applied int64, offsets map[string]int64) *table.Table {
 		e.ExpireLite(nil, applied)
 	}
 	for topic, offset := range offsets {
-		e.Commit(table.Commit{Topic: topic, Group: "g", Offset: offset})
+		e.CommitOffset(table.Commit{Topic: topic, Group: "g", Offset: offset})
 	}
-	t, _ := e.Done()
+	t, _ := e.Finish()
 	return t
 }
 

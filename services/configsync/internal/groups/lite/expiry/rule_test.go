@@ -62,7 +62,7 @@ var walkQueue = rocketmq.LiteQueue("p", "a")
 func (w *walk) edit(change func(*table.Edit)) {
 	e := w.offsets.Edit(w.epoch, 0)
 	change(e)
-	w.offsets, _ = e.Done()
+	w.offsets, _ = e.Finish()
 }
 
 // follow is what comes before the coordinator sees the queue.
@@ -82,7 +82,9 @@ func (w *walk) consume(group string) {
 	}
 	if at.Offset < int64(len(w.queue)) {
 		w.got[group][w.queue[at.Offset]] = true
-		w.edit(func(e *table.Edit) { e.Commit(table.Commit{Topic: walkQueue, Group: group, Offset: at.Offset + 1}) })
+		w.edit(func(e *table.Edit) {
+			e.CommitOffset(table.Commit{Topic: walkQueue, Group: group, Offset: at.Offset + 1})
+		})
 	}
 }
 
@@ -149,16 +151,16 @@ func TestASlaveDropsTheOffsetsOfAnExpiredLiteTopic(t *testing.T) {
 	w := &walk{T: t, epoch: 1, offsets: table.New(entry.ConsumerOffsets), expiries: 1}
 	w.edit(func(e *table.Edit) {
 		for _, topic := range []string{walkQueue, walkQueue + "b", "orders"} {
-			e.Commit(table.Commit{Topic: topic, Group: "g", Offset: 5})
+			e.CommitOffset(table.Commit{Topic: topic, Group: "g", Offset: 5})
 		}
-		e.Commit(table.LastResetTarget(walkQueue, "g").Commit(0, 5))
+		e.CommitOffset(table.LastResetTarget(walkQueue, "g").NewCommit(0, 5))
 	})
 	slave := w.offsets
 	w.follow()
 	change, _ := w.offsets.DeltaSince(slave.Version())
 	for _, d := range []*table.Delta{change, w.offsets.FullDelta()} {
-		got, _, err := table.Follow(slave, d, table.FollowOptions{RefuseIfAhead: true})
-		if err != nil || got.Sum() != w.offsets.Sum() || got.Len() != 3 {
+		got, _, err := table.ApplyMasterDelta(slave, d, table.FollowOptions{RefuseIfAhead: true})
+		if err != nil || got.ContentHash() != w.offsets.ContentHash() || got.Len() != 3 {
 			t.Errorf("full: %v: the slave has %d entries, %v", d.Full, got.Len(), err)
 		}
 	}
@@ -166,21 +168,21 @@ func TestASlaveDropsTheOffsetsOfAnExpiredLiteTopic(t *testing.T) {
 
 func TestASlaveKeepsNoOffsetThatItHadAheadOverAnExpiry(t *testing.T) {
 	w := &walk{T: t, epoch: 1, offsets: table.New(entry.ConsumerOffsets), expiries: 1}
-	w.edit(func(e *table.Edit) { e.Commit(table.Commit{Topic: "orders", Group: "g", Offset: 5}) })
+	w.edit(func(e *table.Edit) { e.CommitOffset(table.Commit{Topic: "orders", Group: "g", Offset: 5}) })
 	e := w.offsets.Edit(w.epoch, 0)
-	e.Commit(table.Commit{Topic: walkQueue, Group: "g", Offset: 5})
-	ahead, _ := e.Done()
+	e.CommitOffset(table.Commit{Topic: walkQueue, Group: "g", Offset: 5})
+	ahead, _ := e.Finish()
 	full := ahead.FullDelta()
 	full.To = w.offsets.Version() // as an acting master saves it
-	slave, _, err := table.Follow(w.offsets, full, table.FollowOptions{})
+	slave, _, err := table.ApplyMasterDelta(w.offsets, full, table.FollowOptions{})
 	if err != nil || slave.Len() != 2 {
 		t.Fatalf("the slave has %d entries, %v", slave.Len(), err)
 	}
 	w.follow()
 	change, _ := w.offsets.DeltaSince(slave.Version())
-	got, _, err := table.Follow(slave, change, table.FollowOptions{})
+	got, _, err := table.ApplyMasterDelta(slave, change, table.FollowOptions{})
 	if errors.Is(err, table.ErrOtherContent) {
-		got, _, err = table.Follow(got, w.offsets.FullDelta(), table.FollowOptions{})
+		got, _, err = table.ApplyMasterDelta(got, w.offsets.FullDelta(), table.FollowOptions{})
 	}
 	if _, kept := got.Offset(walkQueue, "g", 0); err != nil || kept || got.LiteExpiryCount() != 1 {
 		t.Errorf("after %d expiries, the offset of the earlier life is kept: %v (%v)", got.LiteExpiryCount(), kept, err)

@@ -167,7 +167,7 @@ func TestBrokenFiles(t *testing.T) {
 				t.Fatalf("%v, %+v", err, l)
 			}
 			f.SetHook(nil)
-			again := &node{Disk: d, fs: f, table: l.Table, n: 100}
+			again := &node{TableFiles: d, fs: f, table: l.Table, n: 100}
 			again.save(t)
 			if name != "missing" && name != "unreadable" {
 				_, err := f.Stat("/c/topics.json.broken")
@@ -300,7 +300,7 @@ func TestAnotherProgramsFile(t *testing.T) {
 	for _, crashed := range []bool{false, true} {
 		f := newDir(t)
 		n := start(t, f, entry.ConsumerOffsets)
-		for n.table.ResetEpoch() < 1 {
+		for n.table.MaxResetEpoch() < 1 {
 			n.change(t)
 		}
 		n.save(t)
@@ -329,7 +329,7 @@ func TestAnotherProgramsFile(t *testing.T) {
 		if got := strings.Contains(fmt.Sprint(asides), ".aside"); got != crashed {
 			t.Errorf("crashed %v: %v", crashed, asides)
 		}
-		again := &node{Disk: d, fs: f, table: l.Table, n: 50}
+		again := &node{TableFiles: d, fs: f, table: l.Table, n: 50}
 		again.change(t)
 		testkit.Must(t, again.Close())
 		if last := start(t, f, entry.ConsumerOffsets); !is(last.table, again.table) {
@@ -387,14 +387,14 @@ func TestInspectChangesNothing(t *testing.T) {
 			if x.Err != nil {
 				got += "!"
 			}
-			got += x.Role + " "
+			got += x.FileType + " "
 			if x.Err == nil && x.Version.IsZero() {
 				t.Errorf("%+v", x)
 			}
 		}
-		if in.Broken != nil {
+		if in.BrokenErr != nil {
 			got += "broken"
-		} else if in.Version != n.table.Version() || in.Entries != n.table.Len() {
+		} else if in.Version != n.table.Version() || in.EntryCount != n.table.Len() {
 			t.Errorf("%+v", in)
 		}
 		if got != want || f.Ops() != before {
@@ -403,11 +403,11 @@ func TestInspectChangesNothing(t *testing.T) {
 		testkit.WriteFile(t, f, spoiled, []byte("{"))
 		spoiled = "/c/topics.json.bak"
 	}
-	if in, err := Inspect(f, "/nowhere", entry.Groups); err != nil || len(in.Files) != 0 || in.Source != Fresh || in.Broken != nil {
+	if in, err := Inspect(f, "/nowhere", entry.Groups); err != nil || len(in.Files) != 0 || in.LoadedFrom != Fresh || in.BrokenErr != nil {
 		t.Errorf("%+v, %v", in, err)
 	}
 	testkit.WriteFile(t, f, "/c/topics.json", []byte("{}"))
-	if in, err := Inspect(f, "/c", entry.Topics); err != nil || !errors.Is(in.Broken, ErrShape) {
+	if in, err := Inspect(f, "/c", entry.Topics); err != nil || !errors.Is(in.BrokenErr, ErrShape) {
 		t.Errorf("%+v, %v", in, err)
 	}
 }
@@ -423,7 +423,7 @@ func TestFullDisk(t *testing.T) {
 	big.Attributes = map[string]string{"a": strings.Repeat("x", 100_000)}
 	e := n.table.Edit(1, 1)
 	testkit.Must(t, e.Put(big))
-	next, _ := e.Done()
+	next, _ := e.Finish()
 	if err := n.AppendToJournal(n.table, next, false); !errors.Is(err, vfs.ErrNoSpace) ||
 		errors.Is(err, journal.ErrFault) {
 		t.Errorf("record: %v", err)

@@ -29,15 +29,15 @@ var (
 // OwnDir is the folder for the files that RocketMQ does not have. It lies in the folder of the JSON files.
 const OwnDir = "tandem"
 
-// Disk keeps the files of one table. Only WriteTemp and WriteLMQCopy may be called concurrently with other methods.
-type Disk struct {
+// TableFiles keeps the files of one table. Only WriteTemp and WriteLMQCopy may be called concurrently with other methods.
+type TableFiles struct {
 	fsys vfs.FS
 	dir  string
 	kind entry.Kind
 
-	writesLMQCopy atomic.Bool  // the table is also written for a broker with enableLmq
-	lmqCopySize   atomic.Int64 // the size of the last such file
-	wasSlave      bool         // a RocketMQ broker that had the folder was a slave
+	writesLMQCopy    atomic.Bool  // the table is also written for a broker with enableLmq
+	lmqCopySize      atomic.Int64 // the size of the last such file
+	wasRocketMQSlave bool         // a RocketMQ broker that had the folder was a slave
 
 	journal            *journal.Journal
 	tableInFile        *table.Table // the table in the JSON file, or nil if that is unknown
@@ -48,14 +48,14 @@ type Disk struct {
 	currentSegment     int64        // the number of the current segment
 }
 
-// JournalSize returns the bytes of the journal that lie after the file.
-func (d *Disk) JournalSize() int64 { return d.journal.Size() }
+// CurrentSegmentSize returns the bytes of the journal that lie after the file.
+func (d *TableFiles) CurrentSegmentSize() int64 { return d.journal.CurrentSegmentSize() }
 
 // Close closes the journal.
-func (d *Disk) Close() error { return d.journal.Close() }
+func (d *TableFiles) Close() error { return d.journal.Close() }
 
 // AppendToJournal writes the delta from start to next into the journal. If all is set, it writes the whole table.
-func (d *Disk) AppendToJournal(start, next *table.Table, all bool) error {
+func (d *TableFiles) AppendToJournal(start, next *table.Table, all bool) error {
 	delta, ok := next.DeltaSince(start.Version())
 	if !ok || all || next.Version() == start.Version() {
 		delta = next.FullDelta()
@@ -69,13 +69,13 @@ func (d *Disk) AppendToJournal(start, next *table.Table, all bool) error {
 }
 
 // NeedsSave reports whether t differs from the table in the JSON file.
-func (d *Disk) NeedsSave(t *table.Table) bool {
-	return d.tableInFile == nil || d.tableInFile.Version() != t.Version() || d.tableInFile.Sum() != t.Sum()
+func (d *TableFiles) NeedsSave(t *table.Table) bool {
+	return d.tableInFile == nil || d.tableInFile.Version() != t.Version() || d.tableInFile.ContentHash() != t.ContentHash()
 }
 
 // BeginSave starts the journal segment that follows a JSON file with t. Changes may be recorded until and after
 // FinishSave.
-func (d *Disk) BeginSave(t *table.Table) error {
+func (d *TableFiles) BeginSave(t *table.Table) error {
 	if d.segmentBaseTable == t {
 		return nil
 	}
@@ -89,7 +89,7 @@ func (d *Disk) BeginSave(t *table.Table) error {
 }
 
 // WriteTemp writes the file under its temporary name, durably.
-func (d *Disk) WriteTemp(data []byte) error {
+func (d *TableFiles) WriteTemp(data []byte) error {
 	tmp := d.path(".tmp")
 	f, err := d.fsys.OpenFile(tmp, os.O_RDWR|os.O_CREATE|os.O_TRUNC|vfs.Brief, 0o644)
 	if err != nil {
@@ -107,11 +107,13 @@ func (d *Disk) WriteTemp(data []byte) error {
 	return nil
 }
 
-func (d *Disk) path(suffix string) string { return filepath.Join(d.dir, d.kind.FileName()+suffix) }
+func (d *TableFiles) path(suffix string) string {
+	return filepath.Join(d.dir, d.kind.FileName()+suffix)
+}
 
 // FinishSave renames the JSON file to its backup, and the temporary file, which has t, to the JSON file. Between the
 // two renames only the backup exists, and the journal continues from it.
-func (d *Disk) FinishSave(t *table.Table) error {
+func (d *TableFiles) FinishSave(t *table.Table) error {
 	file := d.path("")
 	if d.fileReadable {
 		// A file that is gone was renamed by a try that was reported as failed.
@@ -135,5 +137,5 @@ func (d *Disk) FinishSave(t *table.Table) error {
 	if d.segmentAfterBackup > 0 {
 		keep = d.segmentAfterBackup
 	}
-	return d.journal.DropBelow(keep)
+	return d.journal.RemoveSegmentsBelow(keep)
 }

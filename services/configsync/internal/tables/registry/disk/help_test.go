@@ -26,7 +26,7 @@ func newDir(t testing.TB) *memfs.FS {
 
 // node is a disk with what it should hold.
 type node struct {
-	*Disk
+	*TableFiles
 	fs    *memfs.FS
 	table *table.Table
 	n     int64
@@ -37,7 +37,7 @@ func start(t testing.TB, f *memfs.FS, kind entry.Kind) *node {
 	d, l, err := Open(f, "/c", kind)
 	testkit.Must(t, err)
 	testkit.Must(t, l.BrokenErr)
-	return &node{Disk: d, fs: f, table: l.Table, n: l.Table.Version().Counter}
+	return &node{TableFiles: d, fs: f, table: l.Table, n: l.Table.Version().Counter}
 }
 
 // next is a table after a change of any sort.
@@ -54,16 +54,16 @@ func (n *node) next(t testing.TB) *table.Table {
 	case entry.ConsumerOffsets:
 		epoch, err := e.NewResetEpoch()
 		testkit.Must(t, err)
-		e.Commit(table.Commit{Topic: "T", Group: "G", Queue: int32(n.n % 3), Offset: n.n})
+		e.CommitOffset(table.Commit{Topic: "T", Group: "G", Queue: int32(n.n % 3), Offset: n.n})
 		if n.n%3 == 0 {
-			e.ResetAll([]table.Reset{{Topic: "T", Group: "H", Offset: n.n%2 - 1}}, epoch)
+			e.ResetOffsets([]table.Reset{{Topic: "T", Group: "H", Offset: n.n%2 - 1}}, epoch)
 		}
 	case entry.DelayOffsets:
-		_, err := e.CommitDelay(1, n.n)
+		_, err := e.CommitDelayOffset(1, n.n)
 		testkit.Must(t, err)
-		testkit.Must(t, e.ResetDelay(2, n.n%2-1, uint32(n.n)))
+		testkit.Must(t, e.ResetDelayOffset(2, n.n%2-1, uint32(n.n)))
 	}
-	next, d := e.Done()
+	next, d := e.Finish()
 	if d == nil {
 		t.Fatal("no change")
 	}
@@ -84,7 +84,9 @@ func (n *node) save(t testing.TB) {
 	testkit.Must(t, n.FinishSave(n.table))
 }
 
-func is(a, b *table.Table) bool { return a.Version() == b.Version() && a.Sum() == b.Sum() }
+func is(a, b *table.Table) bool {
+	return a.Version() == b.Version() && a.ContentHash() == b.ContentHash()
+}
 
 func TestFormatExample(t *testing.T) {
 	doc, err := os.ReadFile("FORMAT.md")
@@ -102,7 +104,7 @@ func TestFormatExample(t *testing.T) {
 		t.Errorf("the base is\n%s", hex.Dump(got))
 	}
 	parsed, err := parseSegmentBase(entry.ConsumerOffsets, want)
-	if err != nil || parsed.version != own.Version() || parsed.sum != own.Sum() || len(parsed.resetEpochs.Entries) != 1 {
+	if err != nil || parsed.version != own.Version() || parsed.tableHash != own.ContentHash() || len(parsed.resetEpochs.Entries) != 1 {
 		t.Errorf("%+v, %v", parsed, err)
 	}
 }

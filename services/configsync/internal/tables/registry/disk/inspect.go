@@ -15,43 +15,43 @@ import (
 
 // FileReport is the result of reading one file.
 type FileReport struct {
-	File string // the path below the folder
-	// Role is "file", "backup" or "journal".
-	Role    string
-	Entries int           // a table's entries, or a segment's records
-	Version entry.Version // a table's version, or the last one in a segment
-	Err     error         // why the file cannot be read, or nil
-	Torn    bool          // the segment ends with a write that a crash cut off, which is no damage
+	RelativePath string // the path below the folder
+	// FileType is "file", "backup" or "journal".
+	FileType    string
+	EntryCount  int           // a table's entries, or a segment's records
+	Version     entry.Version // a table's version, or the last one in a segment
+	Err         error         // why the file cannot be read, or nil
+	HasTornTail bool          // the segment ends with a write that a crash cut off, which is no damage
 }
 
 // Inspection describes the files of one table.
 type Inspection struct {
-	Kind    entry.Kind
-	Files   []FileReport
-	Entries int           // the size of the table that Open would return
-	Version entry.Version // the version of that table
-	Source  Source
-	Foreign bool
-	LMQ     LMQOutcome
-	Broken  error // why that table would not be complete
+	Kind              entry.Kind
+	Files             []FileReport
+	EntryCount        int           // the size of the table that Open would return
+	Version           entry.Version // the version of that table
+	LoadedFrom        LoadSource
+	WrittenExternally bool
+	LMQOutcome        LMQOutcome
+	BrokenErr         error // why that table would not be complete
 }
 
 // Inspect reads all files of a table, and changes nothing.
 func Inspect(fsys vfs.FS, dir string, kind entry.Kind) (Inspection, error) {
 	out := Inspection{Kind: kind}
-	d := &Disk{fsys: fsys, dir: dir, kind: kind}
-	files := []FileReport{{File: kind.FileName(), Role: "file"}, {File: kind.FileName() + backupSuffix, Role: "backup"}}
+	d := &TableFiles{fsys: fsys, dir: dir, kind: kind}
+	files := []FileReport{{RelativePath: kind.FileName(), FileType: "file"}, {RelativePath: kind.FileName() + backupSuffix, FileType: "backup"}}
 	if lmq := shape.LightOffsetsFile; kind == entry.ConsumerOffsets {
-		files = append(files, FileReport{File: lmq, Role: "file"}, FileReport{File: lmq + backupSuffix, Role: "backup"})
+		files = append(files, FileReport{RelativePath: lmq, FileType: "file"}, FileReport{RelativePath: lmq + backupSuffix, FileType: "backup"})
 	}
 	for _, f := range files {
-		t, err := d.readFile(f.File)
+		t, err := d.readFile(f.RelativePath)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		f.Err = err
 		if err == nil {
-			f.Entries, f.Version = t.Len(), t.Version()
+			f.EntryCount, f.Version = t.Len(), t.Version()
 		}
 		out.Files = append(out.Files, f)
 	}
@@ -64,15 +64,15 @@ func Inspect(fsys vfs.FS, dir string, kind entry.Kind) (Inspection, error) {
 	}
 	l, err := d.readWithLMQ(segments)
 	if err != nil {
-		l = Loaded{Table: table.New(kind), Source: NoUsableCopy, BrokenErr: err}
+		l = LoadResult{Table: table.New(kind), Source: NoUsableCopy, BrokenErr: err}
 	}
-	out.Entries, out.Version, out.Source, out.Foreign, out.Broken = l.Table.Len(), l.Table.Version(), l.Source, l.WrittenExternally, l.BrokenErr
-	out.LMQ = l.LMQ
+	out.EntryCount, out.Version, out.LoadedFrom, out.WrittenExternally, out.BrokenErr = l.Table.Len(), l.Table.Version(), l.Source, l.WrittenExternally, l.BrokenErr
+	out.LMQOutcome = l.LMQOutcome
 	return out, nil
 }
 
 func inspectSegment(kind entry.Kind, s journal.Segment) FileReport {
-	f := FileReport{File: filepath.Join(OwnDir, journal.FileName(kind.String(), s.Number)), Role: "journal", Entries: len(s.Records), Torn: s.HasTornTail}
+	f := FileReport{RelativePath: filepath.Join(OwnDir, journal.SegmentFileName(kind.String(), s.Number)), FileType: "journal", EntryCount: len(s.Records), HasTornTail: s.HasTornTail}
 	if s.Damaged {
 		f.Err = ErrBroken.WithMsg("a broken record is followed by complete ones")
 		return f

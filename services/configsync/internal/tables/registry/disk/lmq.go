@@ -38,8 +38,8 @@ func (l LMQOutcome) String() string {
 }
 
 // readWithLMQ is read, and also takes the consumer offsets of a broker with enableLmq. It writes nothing.
-func (d *Disk) readWithLMQ(segments []journal.Segment) (Loaded, error) {
-	l, err := d.read(segments)
+func (d *TableFiles) readWithLMQ(segments []journal.Segment) (LoadResult, error) {
+	l, err := d.readAndReplay(segments)
 	if err != nil || d.kind != entry.ConsumerOffsets {
 		return l, err
 	}
@@ -52,7 +52,7 @@ func (d *Disk) readWithLMQ(segments []journal.Segment) (Loaded, error) {
 }
 
 // mergeLMQOffsets decides between the loaded table and the offsets that a broker with enableLmq has left.
-func (d *Disk) mergeLMQOffsets(l Loaded, found shape.LightOffsets, segments []journal.Segment) Loaded {
+func (d *TableFiles) mergeLMQOffsets(l LoadResult, found shape.LightOffsets, segments []journal.Segment) LoadResult {
 	lmq, err := d.readLMQFile()
 	own := len(segments) > 0 && !l.WrittenExternally // Tandem was the last to write consumerOffset.json
 	current := found.Current
@@ -64,17 +64,17 @@ func (d *Disk) mergeLMQOffsets(l Loaded, found shape.LightOffsets, segments []jo
 	case current && err != nil:
 		l = brokenTable(d.kind, err)
 	case current:
-		l = Loaded{Table: withKnownResetEpochs(lmq, segments), Source: FromFile, LMQ: LMQTaken}
+		l = LoadResult{Table: withKnownResetEpochs(lmq, segments), Source: FromFile, LMQOutcome: LMQTaken}
 	case l.BrokenErr != nil:
-	case own && err == nil && !found.Abandoned && !d.wasSlave:
-		l.Table, l.LMQ = l.Table.WithOffsetsOf(lmq), LMQJoined
+	case own && err == nil && !found.Abandoned && !d.wasRocketMQSlave:
+		l.Table, l.LMQOutcome = l.Table.WithOffsetsJoined(lmq), LMQJoined
 	default:
-		l.LMQ = LMQIgnored
+		l.LMQOutcome = LMQIgnored
 	}
 	return l
 }
 
-func (d *Disk) readLMQFile() (*table.Table, error) {
+func (d *TableFiles) readLMQFile() (*table.Table, error) {
 	var errs []error
 	for _, name := range []string{shape.LightOffsetsFile, shape.LightOffsetsFile + backupSuffix} {
 		t, err := d.readFile(name)
@@ -86,14 +86,14 @@ func (d *Disk) readLMQFile() (*table.Table, error) {
 	return nil, errors.Join(errs...)
 }
 
-// load reads the table. Offsets of a broker with enableLmq are first written into consumerOffset.json, as the journal
+// loadAndMigrateLMQ reads the table. Offsets of a broker with enableLmq are first written into consumerOffset.json, as the journal
 // goes on from that file. The broker's file then becomes a copy, so that they are taken once.
-func (d *Disk) load(segments []journal.Segment) (Loaded, error) {
+func (d *TableFiles) loadAndMigrateLMQ(segments []journal.Segment) (LoadResult, error) {
 	l, err := d.readWithLMQ(segments)
-	if err != nil || l.LMQ == NoLMQFile {
+	if err != nil || l.LMQOutcome == NoLMQFile {
 		return l, err
 	}
-	lmq, loser := l.LMQ, shape.LightOffsetsFile
+	lmq, loser := l.LMQOutcome, shape.LightOffsetsFile
 	if lmq == LMQTaken {
 		loser = d.kind.FileName()
 	}
@@ -104,16 +104,16 @@ func (d *Disk) load(segments []journal.Segment) (Loaded, error) {
 		if err := durable.WriteFile(d.fsys, d.path(""), jsonfile.AppendFile(nil, l.Table)); err != nil {
 			return l, fmt.Errorf("take over %s: %w", shape.LightOffsetsFile, err)
 		}
-		if l, err = d.read(segments); err != nil {
+		if l, err = d.readAndReplay(segments); err != nil {
 			return l, err
 		}
-		l.LMQ = lmq
+		l.LMQOutcome = lmq
 	}
 	return l, d.WriteLMQCopy(l.Table)
 }
 
 // saveCopyAside keeps a file that is about to be overwritten, in case the operator knows better.
-func (d *Disk) saveCopyAside(name string) error {
+func (d *TableFiles) saveCopyAside(name string) error {
 	data, err := durable.ReadFile(d.fsys, filepath.Join(d.dir, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -129,7 +129,7 @@ func (d *Disk) saveCopyAside(name string) error {
 
 // EnableLMQCopy has consumer offsets also written for a broker with enableLmq, as they are in a folder that has its
 // file.
-func (d *Disk) EnableLMQCopy() {
+func (d *TableFiles) EnableLMQCopy() {
 	if d.kind == entry.ConsumerOffsets {
 		d.writesLMQCopy.Store(true)
 		d.tableInFile = nil
@@ -138,7 +138,7 @@ func (d *Disk) EnableLMQCopy() {
 
 // WriteLMQCopy writes t for a broker with enableLmq, if the folder keeps such a copy. It does from the first offset in
 // a lite topic on, as RocketMQ needs enableLmq for lite topics. WriteLMQCopy may run beside other methods.
-func (d *Disk) WriteLMQCopy(t *table.Table) error {
+func (d *TableFiles) WriteLMQCopy(t *table.Table) error {
 	if d.kind == entry.ConsumerOffsets && hasLiteOffsets(t) {
 		d.writesLMQCopy.Store(true)
 	}

@@ -20,15 +20,15 @@ import (
 
 const backupSuffix = ".bak"
 
-// Loaded is a table as it was read from the disk, with how that went.
-type Loaded struct {
+// LoadResult is a table as it was read from the disk, with how that went.
+type LoadResult struct {
 	Table             *table.Table
-	Source            Source
+	Source            LoadSource
 	ReplayedRecords   int        // the journal records that were applied to the file
 	WrittenExternally bool       // another program wrote the file since
 	BrokenErr         error      // why the table is not complete
 	FileErr           error      // why the file could not be read
-	LMQ               LMQOutcome // what has become of the offsets of a broker with enableLmq
+	LMQOutcome        LMQOutcome // what has become of the offsets of a broker with enableLmq
 
 	// HasForeignEpoch says that the journal has never had the table's state version. That state may be no epoch of this
 	// group: RocketMQ in controller mode writes its controller's epoch there.
@@ -38,20 +38,20 @@ type Loaded struct {
 	fileUpToDate bool // the file has all of the table
 }
 
-// Source says where a table came from.
-type Source uint8
+// LoadSource says where a table came from.
+type LoadSource uint8
 
 // Sources.
 const (
-	Fresh        Source = iota // there were no files
-	FromFile                   // the JSON file
-	FromBackup                 // the backup of the JSON file
-	FromJournal                // the journal alone
-	NoUsableCopy               // no copy could be used
+	Fresh        LoadSource = iota // there were no files
+	FromFile                       // the JSON file
+	FromBackup                     // the backup of the JSON file
+	FromJournal                    // the journal alone
+	NoUsableCopy                   // no copy could be used
 )
 
 // String returns the source in one word.
-func (s Source) String() string {
+func (s LoadSource) String() string {
 	names := [...]string{"fresh", "file", "backup", "journal", "nothing"}
 	if int(s) < len(names) {
 		return names[s]
@@ -60,32 +60,32 @@ func (s Source) String() string {
 }
 
 // Open reads one table. It fails if a file has an unknown shape, or if the disk cannot be read.
-func Open(fsys vfs.FS, dir string, kind entry.Kind) (*Disk, Loaded, error) {
-	return (&Disk{fsys: fsys, dir: dir, kind: kind}).open()
+func Open(fsys vfs.FS, dir string, kind entry.Kind) (*TableFiles, LoadResult, error) {
+	return (&TableFiles{fsys: fsys, dir: dir, kind: kind}).open()
 }
 
 // OpenSlaveFolder is Open for a folder in which a RocketMQ broker was a slave. It never gives LMQJoined, as such a
 // broker keeps offsets that its master has deleted.
-func OpenSlaveFolder(fsys vfs.FS, dir string, kind entry.Kind) (*Disk, Loaded, error) {
-	return (&Disk{fsys: fsys, dir: dir, kind: kind, wasSlave: true}).open()
+func OpenSlaveFolder(fsys vfs.FS, dir string, kind entry.Kind) (*TableFiles, LoadResult, error) {
+	return (&TableFiles{fsys: fsys, dir: dir, kind: kind, wasRocketMQSlave: true}).open()
 }
 
-func (d *Disk) open() (*Disk, Loaded, error) {
+func (d *TableFiles) open() (*TableFiles, LoadResult, error) {
 	j, segments, err := journal.Open(d.fsys, filepath.Join(d.dir, OwnDir), d.kind.String())
 	if err != nil {
-		return nil, Loaded{}, err
+		return nil, LoadResult{}, err
 	}
 	d.journal = j
-	l, err := d.load(segments)
+	l, err := d.loadAndMigrateLMQ(segments)
 	switch {
 	case err != nil:
 	case l.WrittenExternally && hasUnsavedRecords(segments):
-		err = j.SetAside()
+		err = j.SetSegmentsAside()
 	default:
 		err = j.RewriteAndSync() // Nothing is published that is not durable.
 	}
 	if err != nil {
-		return nil, Loaded{}, errors.Join(err, j.Close())
+		return nil, LoadResult{}, errors.Join(err, j.Close())
 	}
 	d.fileReadable = l.fileReadable
 	if numbers := j.SegmentNumbers(); len(numbers) > 0 {
@@ -99,7 +99,7 @@ func (d *Disk) open() (*Disk, Loaded, error) {
 
 // LeftInControllerMode reports whether a broker in controller mode was the last to write the tables of the folder.
 // It may run beside other methods.
-func (d *Disk) LeftInControllerMode() bool {
+func (d *TableFiles) LeftInControllerMode() bool {
 	return shape.LeftInControllerMode(d.fsys, filepath.Dir(d.dir))
 }
 
@@ -109,14 +109,14 @@ func hasUnsavedRecords(segments []journal.Segment) bool {
 }
 
 // readFile reads a JSON file. ErrShape is for the operator; any other error means that it cannot be used.
-func (d *Disk) readFile(name string) (*table.Table, error) {
+func (d *TableFiles) readFile(name string) (*table.Table, error) {
 	data, err := durable.ReadFile(d.fsys, filepath.Join(d.dir, name))
 	if err != nil {
 		return nil, err
 	}
 	decode := jsonfile.Decode
 	if strings.HasPrefix(name, shape.LightOffsetsFile) {
-		decode = jsonfile.DecodeFromBroker
+		decode = jsonfile.DecodeWithLMQOffsets
 	}
 	t, err := decode(d.kind, data)
 	switch {
@@ -128,22 +128,22 @@ func (d *Disk) readFile(name string) (*table.Table, error) {
 	return t, nil
 }
 
-func (d *Disk) read(segments []journal.Segment) (Loaded, error) {
+func (d *TableFiles) readAndReplay(segments []journal.Segment) (LoadResult, error) {
 	segments = slices.DeleteFunc(slices.Clone(segments), func(s journal.Segment) bool {
 		return s.BaseRecord == nil && !s.Damaged // A crash has interrupted its creation.
 	})
 	for _, s := range segments {
 		if _, err := parseSegmentBase(d.kind, s.BaseRecord); s.BaseRecord != nil && err != nil {
 			// Its checksum is good: another version wrote it.
-			return Loaded{}, journal.ErrFormat.With("journal", d.kind).With("segment", s.Number).Wrap(err)
+			return LoadResult{}, journal.ErrFormat.With("journal", d.kind).With("segment", s.Number).Wrap(err)
 		}
 	}
 	main, mainErr := d.readFile(d.kind.FileName())
 	if errors.Is(mainErr, ErrShape) {
-		return Loaded{}, mainErr
+		return LoadResult{}, mainErr
 	}
 	if mainErr == nil {
-		l := Loaded{Table: main, Source: FromFile, fileReadable: true}
+		l := LoadResult{Table: main, Source: FromFile, fileReadable: true}
 		l.replayJournal(segments)
 		if l.WrittenExternally {
 			l.Table = withKnownResetEpochs(main, segments)
@@ -154,9 +154,9 @@ func (d *Disk) read(segments []journal.Segment) (Loaded, error) {
 	}
 	backup, backupErr := d.readFile(d.kind.FileName() + backupSuffix)
 	if errors.Is(backupErr, ErrShape) {
-		return Loaded{}, backupErr
+		return LoadResult{}, backupErr
 	}
-	l := Loaded{Table: backup, Source: FromBackup, FileErr: mainErr}
+	l := LoadResult{Table: backup, Source: FromBackup, FileErr: mainErr}
 	if backupErr != nil {
 		l.Table, l.Source = table.New(d.kind), FromJournal
 	}
@@ -164,7 +164,7 @@ func (d *Disk) read(segments []journal.Segment) (Loaded, error) {
 	none := errors.Is(mainErr, fs.ErrNotExist) && errors.Is(backupErr, fs.ErrNotExist)
 	switch {
 	case none && len(segments) == 0:
-		return Loaded{Table: l.Table, Source: Fresh, fileUpToDate: true}, nil
+		return LoadResult{Table: l.Table, Source: Fresh, fileUpToDate: true}, nil
 	case l.WrittenExternally && backupErr == nil && l.isNewerThanJournal(segments):
 		l.WrittenExternally = false // RocketMQ's backup of RocketMQ's file
 	case l.WrittenExternally || backupErr != nil && l.ReplayedRecords == 0 && !none:
@@ -173,21 +173,21 @@ func (d *Disk) read(segments []journal.Segment) (Loaded, error) {
 	return l, nil
 }
 
-func brokenTable(kind entry.Kind, cause error) Loaded {
+func brokenTable(kind entry.Kind, cause error) LoadResult {
 	err := ErrBroken.With("file", kind.FileName()).Wrap(cause)
-	return Loaded{Table: table.New(kind), Source: NoUsableCopy, BrokenErr: err}
+	return LoadResult{Table: table.New(kind), Source: NoUsableCopy, BrokenErr: err}
 }
 
 // replayJournal finds the segment that continues the table, and replays it and the later ones. If there is none, it
 // sets WrittenExternally.
-func (l *Loaded) replayJournal(segments []journal.Segment) {
+func (l *LoadResult) replayJournal(segments []journal.Segment) {
 	for i := len(segments) - 1; i >= 0; i-- {
 		b, err := l.parseSegmentBase(segments[i])
 		if err != nil {
 			continue
 		}
 		t := l.Table.WithResetEpochs(b.resetEpochs.Entries)
-		if t.Version() == b.version && t.Sum() == b.sum {
+		if t.Version() == b.version && t.ContentHash() == b.tableHash {
 			l.Table = t
 			l.replay(segments[i:])
 			return
@@ -204,7 +204,7 @@ func (l *Loaded) replayJournal(segments []journal.Segment) {
 	l.HasForeignEpoch = l.Table.Version().State > known
 }
 
-func (l *Loaded) parseSegmentBase(s journal.Segment) (segmentBase, error) {
+func (l *LoadResult) parseSegmentBase(s journal.Segment) (segmentBase, error) {
 	if s.BaseRecord == nil {
 		return segmentBase{}, errors.New("no base")
 	}
@@ -212,10 +212,10 @@ func (l *Loaded) parseSegmentBase(s journal.Segment) (segmentBase, error) {
 }
 
 // replay applies the records of segments, of which the first continues the table. A gap in them makes the table broken.
-func (l *Loaded) replay(segments []journal.Segment) {
+func (l *LoadResult) replay(segments []journal.Segment) {
 	for _, s := range segments {
 		b, err := l.parseSegmentBase(s)
-		if err == nil && (l.Table.Version() != b.version || l.Table.Sum() != b.sum) {
+		if err == nil && (l.Table.Version() != b.version || l.Table.ContentHash() != b.tableHash) {
 			err = fmt.Errorf("it follows version %v, not %v", b.version, l.Table.Version())
 		}
 		for _, payload := range s.Records {
@@ -233,12 +233,12 @@ func (l *Loaded) replay(segments []journal.Segment) {
 	}
 }
 
-func (l *Loaded) applyRecord(payload []byte) error {
+func (l *LoadResult) applyRecord(payload []byte) error {
 	d, err := parseDelta(l.Table.Kind(), payload)
 	if err != nil {
 		return err
 	}
-	t, report, err := table.Follow(l.Table, d, table.FollowOptions{Force: d.Full})
+	t, report, err := table.ApplyMasterDelta(l.Table, d, table.FollowOptions{Force: d.Full})
 	if err != nil {
 		return err
 	}
@@ -251,7 +251,7 @@ func (l *Loaded) applyRecord(payload []byte) error {
 }
 
 // isNewerThanJournal reports whether a table that no segment fits is newer than the newest of them, or there is none.
-func (l *Loaded) isNewerThanJournal(segments []journal.Segment) bool {
+func (l *LoadResult) isNewerThanJournal(segments []journal.Segment) bool {
 	for i := len(segments) - 1; i >= 0; i-- {
 		if b, err := l.parseSegmentBase(segments[i]); err == nil {
 			return l.Table.Version().Compare(b.version) > 0
@@ -262,7 +262,7 @@ func (l *Loaded) isNewerThanJournal(segments []journal.Segment) bool {
 
 // withKnownResetEpochs gives the offsets of a file that another program wrote the reset epochs that the journal knows.
 func withKnownResetEpochs(t *table.Table, segments []journal.Segment) *table.Table {
-	if !t.Kind().HasOffsets() {
+	if !t.Kind().IsOffsetTable() {
 		return t
 	}
 	for _, s := range segments {
@@ -271,7 +271,7 @@ func withKnownResetEpochs(t *table.Table, segments []journal.Segment) *table.Tab
 		}
 		for _, payload := range s.Records {
 			if d, err := parseDelta(t.Kind(), payload); err == nil {
-				t = t.WithResetEpochs(d.All())
+				t = t.WithResetEpochs(d.AllEntries())
 			}
 		}
 	}

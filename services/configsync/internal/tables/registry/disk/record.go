@@ -18,7 +18,7 @@ func appendDelta(b []byte, d *table.Delta) []byte {
 }
 
 func parseDelta(kind entry.Kind, payload []byte) (*table.Delta, error) {
-	a := chunk.NewAssembly(kind)
+	a := chunk.NewDeltaAssembler(kind)
 	for len(payload) > 0 {
 		if len(payload) < 4 || int64(binary.BigEndian.Uint32(payload)) > int64(len(payload)-4) {
 			return nil, chunk.ErrChunk.WithMsg("a record that ends in the middle of a chunk")
@@ -35,13 +35,13 @@ func parseDelta(kind entry.Kind, payload []byte) (*table.Delta, error) {
 // segmentBase identifies the table that a segment begins with, and has the reset epochs, which a JSON file cannot hold.
 type segmentBase struct {
 	version     entry.Version
-	sum         uint64
+	tableHash   uint64
 	resetEpochs *table.Delta // the entries that have a reset epoch
 }
 
 func appendSegmentBase(b []byte, t *table.Table) []byte {
-	d := &table.Delta{Kind: t.Kind(), To: t.Version(), Sum: t.Sum(), SameUnknownFields: true}
-	if t.ResetEpoch() > 0 {
+	d := &table.Delta{Kind: t.Kind(), To: t.Version(), TableHash: t.ContentHash(), UnknownFieldsUnchanged: true}
+	if t.MaxResetEpoch() > 0 {
 		for e := range t.Ascend("") {
 			if hasResetEpoch(e.Value) {
 				d.Entries = append(d.Entries, e)
@@ -56,7 +56,7 @@ func parseSegmentBase(kind entry.Kind, payload []byte) (segmentBase, error) {
 	if err != nil {
 		return segmentBase{}, err
 	}
-	return segmentBase{version: d.To, sum: d.Sum, resetEpochs: d}, nil
+	return segmentBase{version: d.To, tableHash: d.TableHash, resetEpochs: d}, nil
 }
 
 func hasResetEpoch(v entry.Value) bool {

@@ -4,7 +4,7 @@
 // A journal is a sequence of segments, each in its own file. A segment begins with a base, which identifies the content
 // that its records follow. So the reader knows where to continue: after the current file, or after its backup.
 //
-//	file written ──▶ Rotate(base) ──▶ Append, Append, ... ──▶ file written again ──▶ Rotate ──▶ DropBelow
+//	file written ──▶ Rotate(base) ──▶ Append, Append, ... ──▶ file written again ──▶ Rotate ──▶ RemoveSegmentsBelow
 //
 // Open reads all segments. An incomplete record at the end of a segment is the rest of a write that a crash interrupted
 // before it was acknowledged: Open skips it (Torn), and leaves the file as it is. An incomplete record with a complete

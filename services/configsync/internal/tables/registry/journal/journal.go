@@ -45,20 +45,20 @@ type Segment struct {
 
 // Journal is open for writing.
 type Journal struct {
-	fsys vfs.FS
-	dir  string
-	name string
+	fsys       vfs.FS
+	dir        string
+	filePrefix string
 
-	segmentNumbers []int64 // the numbers of the segments on the disk, ascending
-	nextSegment    int64
-	file           vfs.File // the current segment, or nil
-	segmentSize    int64
-	fault          error
+	segmentNumbers     []int64 // the numbers of the segments on the disk, ascending
+	nextSegment        int64
+	file               vfs.File // the current segment, or nil
+	currentSegmentSize int64
+	fault              error
 }
 
 // Open reads the segments of the journal called name in dir, which exists. The next Rotate begins a new one.
 func Open(fsys vfs.FS, dir, name string) (*Journal, []Segment, error) {
-	j := &Journal{fsys: fsys, dir: dir, name: name, nextSegment: 1}
+	j := &Journal{fsys: fsys, dir: dir, filePrefix: name, nextSegment: 1}
 	infos, err := fsys.ReadDir(dir)
 	if err != nil {
 		return nil, nil, fmt.Errorf("open journal: %w", err)
@@ -111,13 +111,15 @@ func rewriteAndSync(fsys vfs.FS, name string) (err error) {
 	return f.Sync()
 }
 
-// FileName returns the file name of a segment of the journal called name.
-func FileName(name string, number int64) string { return fmt.Sprintf("%s.%d%s", name, number, suffix) }
+// SegmentFileName returns the file name of a segment of the journal called name.
+func SegmentFileName(name string, number int64) string {
+	return fmt.Sprintf("%s.%d%s", name, number, suffix)
+}
 
-func (j *Journal) path(n int64) string { return filepath.Join(j.dir, FileName(j.name, n)) }
+func (j *Journal) path(n int64) string { return filepath.Join(j.dir, SegmentFileName(j.filePrefix, n)) }
 
 func (j *Journal) parseFileName(name string) (int64, bool) {
-	rest, ok := strings.CutPrefix(name, j.name+".")
+	rest, ok := strings.CutPrefix(name, j.filePrefix+".")
 	digits, ok2 := strings.CutSuffix(rest, suffix)
 	n, err := strconv.ParseInt(digits, 10, 64)
 	return n, ok && ok2 && err == nil && n > 0 && strconv.FormatInt(n, 10) == digits
@@ -203,8 +205,8 @@ func containsRecord(data []byte) bool {
 // SegmentNumbers returns the segments on the disk, ascending.
 func (j *Journal) SegmentNumbers() []int64 { return slices.Clone(j.segmentNumbers) }
 
-// Size returns the bytes of the segment that is written.
-func (j *Journal) Size() int64 { return j.segmentSize }
+// CurrentSegmentSize returns the bytes of the segment that is written.
+func (j *Journal) CurrentSegmentSize() int64 { return j.currentSegmentSize }
 
 // Rotate begins the next segment and returns its number; it is durable with its base on return. At most one record is
 // ever unsynced, so a crash cannot leave a broken record before a complete one.
@@ -220,7 +222,7 @@ func (j *Journal) Rotate(base []byte) (int64, error) {
 		return 0, fmt.Errorf("begin segment: %w", err)
 	}
 	if _, err := f.WriteAt(data, 0); err != nil {
-		return 0, j.failUnlessUndone(fmt.Errorf("begin segment: %w", err), errors.Join(f.Close(), j.remove(number)))
+		return 0, j.failUnlessUndone(fmt.Errorf("begin segment: %w", err), errors.Join(f.Close(), j.removeSegment(number)))
 	}
 	if err := f.Sync(); err != nil {
 		return 0, j.fail(errors.Join(err, f.Close()))
@@ -233,7 +235,7 @@ func (j *Journal) Rotate(base []byte) (int64, error) {
 			return 0, j.fail(errors.Join(err, f.Close()))
 		}
 	}
-	j.file, j.segmentSize = f, int64(len(data))
+	j.file, j.currentSegmentSize = f, int64(len(data))
 	j.segmentNumbers = append(j.segmentNumbers, number)
 	return number, nil
 }
@@ -247,13 +249,13 @@ func (j *Journal) Append(payload []byte) error {
 		return j.fault
 	}
 	data := appendRecord(make([]byte, 0, len(payload)+headSize), payload)
-	if _, err := j.file.WriteAt(data, j.segmentSize); err != nil {
-		return j.failUnlessUndone(fmt.Errorf("append to journal: %w", err), j.file.Truncate(j.segmentSize))
+	if _, err := j.file.WriteAt(data, j.currentSegmentSize); err != nil {
+		return j.failUnlessUndone(fmt.Errorf("append to journal: %w", err), j.file.Truncate(j.currentSegmentSize))
 	}
 	if err := j.file.Sync(); err != nil {
 		return j.fail(err)
 	}
-	j.segmentSize += int64(len(data))
+	j.currentSegmentSize += int64(len(data))
 	return nil
 }
 
@@ -273,21 +275,21 @@ func (j *Journal) failUnlessUndone(err, undone error) error {
 }
 
 func (j *Journal) fail(err error) error {
-	j.fault = ErrFault.With("journal", j.name).Wrap(err)
+	j.fault = ErrFault.With("journal", j.filePrefix).Wrap(err)
 	return j.fault
 }
 
-func (j *Journal) remove(number int64) error {
+func (j *Journal) removeSegment(number int64) error {
 	if err := j.fsys.Remove(j.path(number)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove segment: %w", err)
 	}
 	return nil
 }
 
-// DropBelow removes the segments below number. One that stays after an error goes with the next call.
-func (j *Journal) DropBelow(number int64) error {
+// RemoveSegmentsBelow removes the segments below number. One that stays after an error goes with the next call.
+func (j *Journal) RemoveSegmentsBelow(number int64) error {
 	for len(j.segmentNumbers) > 0 && j.segmentNumbers[0] < number {
-		if err := j.remove(j.segmentNumbers[0]); err != nil {
+		if err := j.removeSegment(j.segmentNumbers[0]); err != nil {
 			return err
 		}
 		j.segmentNumbers = j.segmentNumbers[1:]
@@ -295,8 +297,8 @@ func (j *Journal) DropBelow(number int64) error {
 	return nil
 }
 
-// SetAside renames the segments that Open found, so that they are kept and not read again.
-func (j *Journal) SetAside() error {
+// SetSegmentsAside renames the segments that Open found, so that they are kept and not read again.
+func (j *Journal) SetSegmentsAside() error {
 	for _, n := range j.segmentNumbers {
 		if err := j.fsys.Rename(j.path(n), j.path(n)+".aside"); err != nil {
 			return fmt.Errorf("set segment aside: %w", err)

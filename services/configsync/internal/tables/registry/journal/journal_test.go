@@ -72,8 +72,8 @@ func TestLife(t *testing.T) {
 		testkit.Must(t, j.Append(nil))
 		testkit.Must(t, j.Append(bytes.Repeat([]byte("b"), n)))
 	}
-	testkit.Must(t, j.DropBelow(2))
-	if !slices.Equal(j.SegmentNumbers(), []int64{2, 3}) || j.Size() == 0 {
+	testkit.Must(t, j.RemoveSegmentsBelow(2))
+	if !slices.Equal(j.SegmentNumbers(), []int64{2, 3}) || j.CurrentSegmentSize() == 0 {
 		t.Errorf("%v", j.SegmentNumbers())
 	}
 	testkit.Must(t, j.Close())
@@ -84,7 +84,7 @@ func TestLife(t *testing.T) {
 	if got := text(segments); got != "2:base1,a,,b\n3:base2,a,,bb\n" {
 		t.Errorf("%s", got)
 	}
-	testkit.Must(t, j.SetAside())
+	testkit.Must(t, j.SetSegmentsAside())
 	number, err := j.Rotate([]byte("new"))
 	testkit.Must(t, err)
 	testkit.Must(t, j.Close())
@@ -157,7 +157,7 @@ func TestEveryCrashPoint(t *testing.T) {
 			testkit.Must(t, j.Append([]byte(record)))
 			done = under
 		}
-		testkit.Must(t, j.DropBelow(int64(n)))
+		testkit.Must(t, j.RemoveSegmentsBelow(int64(n)))
 	}
 	if points < 3*10 {
 		t.Errorf("only %d crash points", points)

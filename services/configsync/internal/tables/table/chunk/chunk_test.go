@@ -31,7 +31,7 @@ func build(t testing.TB, kind entry.Kind, entries ...table.Entry) *table.Table {
 }
 
 func together(kind entry.Kind, chunks ...[]byte) (*table.Delta, error) {
-	a := NewAssembly(kind)
+	a := NewDeltaAssembler(kind)
 	for _, c := range chunks {
 		if err := a.Add(c); err != nil {
 			return nil, err
@@ -41,9 +41,9 @@ func together(kind entry.Kind, chunks ...[]byte) (*table.Delta, error) {
 }
 
 func equal(a, b *table.Delta) bool {
-	return a.Kind == b.Kind && a.Full == b.Full && a.From == b.From && a.To == b.To && a.Sum == b.Sum && a.SameUnknownFields == b.SameUnknownFields &&
+	return a.Kind == b.Kind && a.Full == b.Full && a.From == b.From && a.To == b.To && a.TableHash == b.TableHash && a.UnknownFieldsUnchanged == b.UnknownFieldsUnchanged &&
 		slices.Equal(a.UnknownFields, b.UnknownFields) && slices.Equal(a.Deleted, b.Deleted) &&
-		slices.EqualFunc(sorted(a.All()), sorted(b.All()), func(x, y table.Entry) bool {
+		slices.EqualFunc(sorted(a.AllEntries()), sorted(b.AllEntries()), func(x, y table.Entry) bool {
 			return x.Key == y.Key && x.Revision == y.Revision && x.Value.Equal(y.Value)
 		})
 }
@@ -60,12 +60,12 @@ func examples(t testing.TB) []*table.Delta {
 		entry.QueueOffset{Offset: 45}, entry.QueueOffset{Queue: 1, ResetEpoch: 2, Offset: entry.NoOffset})})
 	delta := &table.Delta{
 		Kind: entry.Topics, From: entry.Version{State: 1, Counter: 2, Timestamp: 900}, To: entry.Version{State: 1, Counter: 3, Timestamp: 1000},
-		Sum: 0x0123456789abcdef, Deleted: []table.Tombstone{{Key: "gone", Revision: 3}},
-		Entries:           []table.Entry{{Key: "T", Revision: 3, Value: topic}},
-		SameUnknownFields: true,
+		TableHash: 0x0123456789abcdef, Deleted: []table.Tombstone{{Key: "gone", Revision: 3}},
+		Entries:                []table.Entry{{Key: "T", Revision: 3, Value: topic}},
+		UnknownFieldsUnchanged: true,
 	}
 	out := []*table.Delta{offsets.FullDelta(), delta}
-	out = append(out, &table.Delta{Kind: entry.Groups, Full: true, UnknownFields: []entry.Field{{Name: "forbiddenTable", Raw: `{"G":{"T":1}}`}}})
+	out = append(out, &table.Delta{Kind: entry.Groups, Full: true, UnknownFields: []entry.RawJSONField{{Name: "forbiddenTable", Raw: `{"G":{"T":1}}`}}})
 	out = append(out, build(t, entry.DelayOffsets, table.Entry{Key: "3", Value: &entry.DelayOffset{Offset: 140, ResetEpoch: 7}}).FullDelta())
 	many := &table.Delta{Kind: entry.Groups, Full: true, To: entry.Version{Counter: 9000}}
 	for i := range 5000 {
@@ -131,7 +131,7 @@ func TestSplitTable(t *testing.T) {
 		if n > 1 {
 			e := own.Edit(1, 2000)
 			e.Delete("G00000")
-			own, _ = e.Done()
+			own, _ = e.Finish()
 		}
 		s := SplitTable(own)
 		for want := range Split(own.FullDelta()) {
@@ -155,7 +155,7 @@ func TestNoChunkIsTooLarge(t *testing.T) {
 		topic.Attributes = map[string]string{"a": strings.Repeat("x", table.MaxEntryBytes-1000)}
 		d.Entries = append(d.Entries, table.Entry{Key: topic.Name, Value: topic})
 	}
-	d.UnknownFields = []entry.Field{{Name: "x", Raw: `"` + strings.Repeat("y", table.MaxEntryBytes-10) + `"`}}
+	d.UnknownFields = []entry.RawJSONField{{Name: "x", Raw: `"` + strings.Repeat("y", table.MaxEntryBytes-10) + `"`}}
 	const message = 4 << 20
 	chunks := slices.Collect(Split(d))
 	for _, c := range chunks {
@@ -173,7 +173,7 @@ func TestIncompleteChunksAreRefused(t *testing.T) {
 	d := examples(t)[4]
 	c := slices.Collect(Split(d))
 	other := *d
-	other.Sum++
+	other.TableHash++
 	foreign := slices.Collect(Split(&other))
 	swapped := slices.Clone(c)
 	swapped[3], swapped[4] = c[4], c[3]
@@ -189,7 +189,7 @@ func TestIncompleteChunksAreRefused(t *testing.T) {
 	if _, err := together(entry.Topics, c...); !errors.Is(err, table.ErrKind) {
 		t.Errorf("another kind: %v", err)
 	}
-	three := slices.Collect(Split(&table.Delta{Kind: entry.Groups, SameUnknownFields: true, Entries: d.Entries[:3]}))[0]
+	three := slices.Collect(Split(&table.Delta{Kind: entry.Groups, UnknownFieldsUnchanged: true, Entries: d.Entries[:3]}))[0]
 	entries := 3 + 1 + 6 + 8 // format, kind, flags; number; versions; sum
 	for _, n := range []byte{2, 4} {
 		lie := reseal(three, func(b []byte) { b[entries] = n })
@@ -251,14 +251,14 @@ func FuzzAdd(f *testing.F) {
 				continue
 			}
 			sum := entry.HashFields(d.UnknownFields)
-			for _, e := range d.All() {
+			for _, e := range d.AllEntries() {
 				h, _ := entry.Hash(e.Key, e.Value, nil)
 				sum += h
 				if !d.Full && e != e.WithHash(h) {
 					t.Fatalf("the hash of %s %+v is not %#x", e.Key, e.Value, h)
 				}
 			}
-			d.Sum = sum
+			d.TableHash = sum
 			if d.Full {
 				if _, err := d.Table(); err != nil {
 					t.Fatalf("%+v: %v", d, err)

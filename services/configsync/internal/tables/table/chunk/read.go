@@ -13,25 +13,27 @@ import (
 // ErrChunk says that the bytes are not a chunk. A chunk of a newer release gives fastjson.ErrShape.
 var ErrChunk = tablechunk.ErrBroken
 
-// Assembly puts the chunks of one delta together.
-type Assembly struct {
+// DeltaAssembler puts the chunks of one delta together.
+type DeltaAssembler struct {
 	sequence tablechunk.Sequence
 	builder  deltaBuilder
 }
 
-// NewAssembly waits for the chunks of a delta of a kind.
-func NewAssembly(kind entry.Kind) *Assembly {
-	return &Assembly{sequence: tablechunk.Sequence{ShareStringMemory: true}, builder: deltaBuilder{kind: kind}}
+// NewDeltaAssembler waits for the chunks of a delta of a kind.
+func NewDeltaAssembler(kind entry.Kind) *DeltaAssembler {
+	return &DeltaAssembler{sequence: tablechunk.Sequence{ShareStringMemory: true}, builder: deltaBuilder{kind: kind}}
 }
 
 // Add takes the next chunk. After an error the Assembly must be thrown away.
-func (a *Assembly) Add(data []byte) error { return a.addKindToError(a.sequence.Add(data, &a.builder)) }
+func (a *DeltaAssembler) Add(data []byte) error {
+	return a.addKindToError(a.sequence.Add(data, &a.builder))
+}
 
 // Done reports whether the last chunk has come.
-func (a *Assembly) Done() bool { return a.sequence.Done() }
+func (a *DeltaAssembler) Done() bool { return a.sequence.Done() }
 
 // Delta returns the delta, or table.ErrIncomplete when chunks are missing.
-func (a *Assembly) Delta() (*table.Delta, error) {
+func (a *DeltaAssembler) Delta() (*table.Delta, error) {
 	if err := a.sequence.CheckDone(); err != nil {
 		return nil, a.addKindToError(err)
 	}
@@ -39,7 +41,7 @@ func (a *Assembly) Delta() (*table.Delta, error) {
 }
 
 // addKindToError says in an error which table is incomplete.
-func (a *Assembly) addKindToError(err error) error {
+func (a *DeltaAssembler) addKindToError(err error) error {
 	if errors.Is(err, tablechunk.ErrIncomplete) {
 		return errdefs.As(err).With("kind", a.builder.kind)
 	}
@@ -59,8 +61,8 @@ func (c *deltaBuilder) Begin(h tablechunk.Head) error {
 	}
 	if c.delta == nil {
 		c.delta = &table.Delta{
-			Kind: c.kind, Full: h.Full, SameUnknownFields: h.SameUnknownFields,
-			From: entry.Version(h.From), To: entry.Version(h.To), Sum: h.TableHash,
+			Kind: c.kind, Full: h.Full, UnknownFieldsUnchanged: h.SameUnknownFields,
+			From: entry.Version(h.From), To: entry.Version(h.To), TableHash: h.TableHash,
 		}
 	}
 	return nil

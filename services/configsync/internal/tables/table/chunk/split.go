@@ -18,8 +18,8 @@ const (
 // Split returns the chunks of a delta, at least one. The caller owns them.
 func Split(d *table.Delta) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		entries := d.All()
-		s := &Splitter{delta: d, entries: entries, remaining: len(entries), total: len(entries), deleted: d.Deleted}
+		entries := d.AllEntries()
+		s := &Splitter{delta: d, entries: entries, remainingEntries: len(entries), totalEntries: len(entries), pendingTombstones: d.Deleted}
 		for b := s.Next(); b != nil && yield(b); b = s.Next() {
 		}
 	}
@@ -28,22 +28,22 @@ func Split(d *table.Delta) iter.Seq[[]byte] {
 // Splitter makes the chunks of a delta one after the other. It reads the entries of a complete table from that table,
 // so they need not be copied.
 type Splitter struct {
-	delta         *table.Delta // It supplies the head of each chunk.
-	total         int          // the number of all entries
-	remaining     int          // the number of entries that are not in a chunk yet
-	entries       []table.Entry
-	table         *table.Table
-	lastKey       string            // the last key of the table that is in a chunk
-	deleted       []table.Tombstone // the deletions that are not in a chunk yet
-	seq           int
-	lastChunkSize int // the size of the previous chunk
-	done          bool
+	delta             *table.Delta // It supplies the head of each chunk.
+	totalEntries      int          // the number of all entries
+	remainingEntries  int          // the number of entries that are not in a chunk yet
+	entries           []table.Entry
+	table             *table.Table
+	lastKey           string            // the last key of the table that is in a chunk
+	pendingTombstones []table.Tombstone // the deletions that are not in a chunk yet
+	nextChunkNumber   int
+	lastChunkSize     int // the size of the previous chunk
+	done              bool
 }
 
 // SplitTable begins the chunks of a complete table.
 func SplitTable(t *table.Table) *Splitter {
-	d := t.FullWithoutEntries()
-	return &Splitter{delta: d, table: t, remaining: t.Len(), total: t.Len(), deleted: d.Deleted}
+	d := t.FullDeltaWithoutEntries()
+	return &Splitter{delta: d, table: t, remainingEntries: t.Len(), totalEntries: t.Len(), pendingTombstones: d.Deleted}
 }
 
 // Next returns the next chunk, which the caller owns, or nil after the last one.
@@ -52,19 +52,19 @@ func (s *Splitter) Next() []byte {
 		return nil
 	}
 	if s.lastChunkSize == 0 {
-		s.lastChunkSize = 128 + typicalEntryBytes*min(s.remaining, MaxEntries)
+		s.lastChunkSize = 128 + typicalEntryBytes*min(s.remainingEntries, MaxEntries)
 	}
 	b := s.appendHead(make([]byte, 0, s.lastChunkSize+s.lastChunkSize/32))
-	n := min(len(s.deleted), MaxEntries)
+	n := min(len(s.pendingTombstones), MaxEntries)
 	b = tablechunk.AppendDeletionCount(b, n)
-	for _, t := range s.deleted[:n] {
+	for _, t := range s.pendingTombstones[:n] {
 		b = tablechunk.AppendDeletion(b, t.Key, t.Revision)
 	}
-	s.deleted = s.deleted[n:]
+	s.pendingTombstones = s.pendingTombstones[n:]
 	b = s.appendEntries(b, MaxEntries-n)
-	s.done = s.remaining+len(s.deleted) == 0
+	s.done = s.remainingEntries+len(s.pendingTombstones) == 0
 	b = tablechunk.AppendEnd(b, s.done)
-	s.seq, s.lastChunkSize = s.seq+1, len(b)
+	s.nextChunkNumber, s.lastChunkSize = s.nextChunkNumber+1, len(b)
 	return b
 }
 
@@ -74,12 +74,12 @@ func IsLast(chunk []byte) bool { return tablechunk.IsLast(chunk) }
 func (s *Splitter) appendHead(b []byte) []byte {
 	d := s.delta
 	h := tablechunk.Head{
-		Kind: tablechunk.Kind(d.Kind), Full: d.Full, SameUnknownFields: d.SameUnknownFields,
-		From: tablechunk.Version(d.From), To: tablechunk.Version(d.To), TableHash: d.Sum,
-		Entries: s.total, Deletions: len(d.Deleted),
+		Kind: tablechunk.Kind(d.Kind), Full: d.Full, SameUnknownFields: d.UnknownFieldsUnchanged,
+		From: tablechunk.Version(d.From), To: tablechunk.Version(d.To), TableHash: d.TableHash,
+		Entries: s.totalEntries, Deletions: len(d.Deleted),
 	}
-	b = tablechunk.AppendHead(b, h, s.seq)
-	if h.HasUnknownFields(s.seq) {
+	b = tablechunk.AppendHead(b, h, s.nextChunkNumber)
+	if h.HasUnknownFields(s.nextChunkNumber) {
 		b = entry.AppendFields(b, d.UnknownFields)
 	}
 	return b
@@ -91,7 +91,7 @@ func (s *Splitter) appendEntries(b []byte, most int) []byte {
 		for ; len(s.entries) > 0 && most > 0 && len(b) < tablechunk.SoftBytes; most-- {
 			b = appendEntry(b, s.entries[0])
 			s.entries = s.entries[1:]
-			s.remaining--
+			s.remainingEntries--
 		}
 		return b
 	}
@@ -104,13 +104,13 @@ func (s *Splitter) appendEntries(b []byte, most int) []byte {
 		}
 		b = appendEntry(b, e)
 		s.lastKey = e.Key
-		s.remaining--
+		s.remainingEntries--
 		most--
 	}
 	return b
 }
 
 func appendEntry(b []byte, e table.Entry) []byte {
-	b = tablechunk.AppendEntryStart(b, e.Revision, entry.AbsentFields(e.Value))
+	b = tablechunk.AppendEntryStart(b, e.Revision, entry.AbsentFieldBits(e.Value))
 	return entry.AppendPacked(b, e.Key, e.Value)
 }

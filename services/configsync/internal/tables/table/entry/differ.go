@@ -14,17 +14,17 @@ func Differences(left, right Value) []FieldDifference {
 	switch l := left.(type) {
 	case *TopicConfig:
 		if r, ok := right.(*TopicConfig); ok {
-			return differences(topicProperties, l, r, l.Unknown, r.Unknown)
+			return differences(topicProperties, l, r, l.UnknownFields, r.UnknownFields)
 		}
 	case *GroupConfig:
 		if r, ok := right.(*GroupConfig); ok {
-			return differences(groupProperties, l, r, l.Unknown, r.Unknown)
+			return differences(groupProperties, l, r, l.UnknownFields, r.UnknownFields)
 		}
 	}
 	return nil
 }
 
-func differences[T any](props []property[T], l, r *T, lu, ru []Field) []FieldDifference {
+func differences[T any](props []jsonProperty[T], l, r *T, lu, ru []RawJSONField) []FieldDifference {
 	var out []FieldDifference
 	add := func(name, left, right string) {
 		if left != right {
@@ -38,14 +38,14 @@ func differences[T any](props []property[T], l, r *T, lu, ru []Field) []FieldDif
 		add(f.Name, f.Raw, GetField(ru, f.Name))
 	}
 	for _, f := range ru {
-		if !slices.ContainsFunc(lu, func(o Field) bool { return o.Name == f.Name }) {
+		if !slices.ContainsFunc(lu, func(o RawJSONField) bool { return o.Name == f.Name }) {
 			add(f.Name, "", f.Raw)
 		}
 	}
 	return out
 }
 
-func propertyJSON[T any](p *property[T], v *T) string {
+func propertyJSON[T any](p *jsonProperty[T], v *T) string {
 	w := fastjson.NewWriter(nil, false)
 	p.write(w, v)
 	return string(w.Bytes())

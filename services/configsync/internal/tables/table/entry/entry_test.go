@@ -80,7 +80,7 @@ func TestValidate(t *testing.T) {
 		"filter_type":  func(c *TopicConfig) { c.FilterType = "NO_TAG" },
 		"sys_flag":     func(c *TopicConfig) { c.SysFlag = -1 },
 		"attributes":   func(c *TopicConfig) { c.Attributes = map[string]string{"a": "\xff"} },
-		"unknown":      func(c *TopicConfig) { c.Unknown = []Field{{"x", "{ }"}} },
+		"unknown":      func(c *TopicConfig) { c.UnknownFields = []RawJSONField{{"x", "{ }"}} },
 	} {
 		c := NewTopic("T")
 		if err := c.Validate(100); err != nil {
@@ -113,18 +113,18 @@ func TestValidate(t *testing.T) {
 }
 
 func TestUnknownFieldsOfAChange(t *testing.T) {
-	for name, fields := range map[string][]Field{
+	for name, fields := range map[string][]RawJSONField{
 		"known": {{"perm", "1"}}, "order": {{"b", "1"}, {"a", "1"}}, "twice": {{"a", "1"}, {"a", "1"}}, "empty": {{"", "1"}}, "no JSON": {{"a", "x"}},
 		"more": {{"a", "1,\"b\":2"}}, "large": {{"a", `"` + strings.Repeat("x", maxAttributeBytes) + `"`}}, "not UTF-8": {{"\xff", "1"}},
 	} {
 		c := NewTopic("T")
-		c.Unknown = fields
+		c.UnknownFields = fields
 		if err := c.Validate(100); !errors.Is(err, ErrField) || errdefs.As(err).Field != "unknown" {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	c := NewTopic("T")
-	c.Unknown = []Field{{"a", "{0:[1]}"}, {"b", "null"}}
+	c.UnknownFields = []RawJSONField{{"a", "{0:[1]}"}, {"b", "null"}}
 	c.Attributes = map[string]string{"a": strings.Repeat("x", maxAttributeBytes-1)}
 	if err := c.Validate(100); err != nil {
 		t.Error(err)
@@ -148,7 +148,7 @@ func TestJSON(t *testing.T) {
 		`"topicName":"T","topicSysFlag":1,"writeQueueNums":2,"zone":null}`
 	var values []*TopicConfig
 	for _, text := range []string{four, five, odd} {
-		c, err := ReadTopic(fastjson.NewReader([]byte(text)), "T")
+		c, err := ReadTopicJSON(fastjson.NewReader([]byte(text)), "T")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -171,7 +171,7 @@ func TestJSON(t *testing.T) {
 	group := `{"attributes":{},"brokerId":0,"consumeBroadcastEnable":true,"consumeEnable":false,"consumeFromMinEnable":true,` +
 		`"consumeMessageOrderly":true,"consumeTimeoutMinute":15,"groupName":"G","groupRetryPolicy":{"type":"CUSTOMIZED"},"groupSysFlag":0,` +
 		`"notifyConsumerIdsChangedEnable":true,"retryMaxTimes":3,"retryQueueNums":1,"subscriptionDataSet":[{"topic":"T"}],"whichBrokerWhenConsumeSlowly":1}`
-	g, err := ReadGroup(fastjson.NewReader([]byte(group)), "G")
+	g, err := ReadGroupJSON(fastjson.NewReader([]byte(group)), "G")
 	if err != nil || string(g.AppendJSON(nil)) != group {
 		t.Errorf("%s, %v", g.AppendJSON(nil), err)
 	}
@@ -185,16 +185,16 @@ func TestUnknownShapes(t *testing.T) {
 		`{"perm":"RW"}`: "perm", `{"topicFilterType":"NEW_KIND"}`: "topicFilterType", `{"readQueueNums":3000000000}`: "readQueueNums",
 		`{"order":1}`: "order", `{"attributes":{"a":1}}`: "attributes", `{"topicName":"U"}`: "", `[]`: "",
 	} {
-		_, err := ReadTopic(fastjson.NewReader([]byte(text)), "T")
+		_, err := ReadTopicJSON(fastjson.NewReader([]byte(text)), "T")
 		if !errors.Is(err, fastjson.ErrShape) || errdefs.As(err).Field != field {
 			t.Errorf("%s: %v", text, err)
 		}
 	}
-	if c, err := ReadTopic(fastjson.NewReader([]byte(`{"perm":null,"x":1,"x":2}`)), "T"); err != nil || c.Perm != 6 || GetField(c.Unknown, "x") != "2" {
+	if c, err := ReadTopicJSON(fastjson.NewReader([]byte(`{"perm":null,"x":1,"x":2}`)), "T"); err != nil || c.Perm != 6 || GetField(c.UnknownFields, "x") != "2" {
 		t.Errorf("%+v, %v", c, err)
 	}
 	for _, text := range []string{`{-1:0}`, `{x:0}`, `{0:-2}`, `{0:1,0:2}`, `{"a":1}`, `{3000000000:1}`, `{0:1.5}`, `[]`} {
-		if _, err := ReadOffsets(fastjson.NewReader([]byte(text))); errdefs.ClassOf(err) != errdefs.InvalidArgument {
+		if _, err := ReadOffsetsJSON(fastjson.NewReader([]byte(text))); errdefs.ClassOf(err) != errdefs.InvalidArgument {
 			t.Errorf("offsets %s are taken: %v", text, err)
 		}
 	}

@@ -12,8 +12,8 @@ import (
 )
 
 // SetField returns fields, which are in the order of their names, with f in its place.
-func SetField(fields []Field, f Field) []Field {
-	i, found := slices.BinarySearchFunc(fields, f.Name, func(a Field, name string) int { return strings.Compare(a.Name, name) })
+func SetField(fields []RawJSONField, f RawJSONField) []RawJSONField {
+	i, found := slices.BinarySearchFunc(fields, f.Name, func(a RawJSONField, name string) int { return strings.Compare(a.Name, name) })
 	if found {
 		fields[i] = f
 		return fields
@@ -22,7 +22,7 @@ func SetField(fields []Field, f Field) []Field {
 }
 
 // GetField returns the value of a field, or nothing.
-func GetField(fields []Field, name string) string {
+func GetField(fields []RawJSONField, name string) string {
 	for _, f := range fields {
 		if f.Name == name {
 			return f.Raw
@@ -31,8 +31,8 @@ func GetField(fields []Field, name string) string {
 	return ""
 }
 
-// withFieldName puts the name of a field on an error.
-func withFieldName(name string, err error) error {
+// addFieldToError puts the name of a field on an error.
+func addFieldToError(name string, err error) error {
 	if e := errdefs.As(err); e != nil && e.Field == "" {
 		return e.WithField(name)
 	}
@@ -57,7 +57,7 @@ func validateAttributes(m map[string]string) error {
 }
 
 // validateUnknownFields checks that unknown fields are well-formed, and that none has the name of a known property.
-func validateUnknownFields[T any](fields []Field, props []property[T]) error {
+func validateUnknownFields[T any](fields []RawJSONField, props []jsonProperty[T]) error {
 	total := 0
 	for i, f := range fields {
 		bad := ErrField.WithField("unknown").With("name", f.Name)
@@ -77,8 +77,8 @@ func validateUnknownFields[T any](fields []Field, props []property[T]) error {
 	return nil
 }
 
-func isKnownField[T any](props []property[T], name string) bool {
-	return slices.ContainsFunc(props, func(p property[T]) bool { return p.name == name })
+func isKnownField[T any](props []jsonProperty[T], name string) bool {
+	return slices.ContainsFunc(props, func(p jsonProperty[T]) bool { return p.name == name })
 }
 
 // ReadInt32 reads an integer of 32 bits.
@@ -93,8 +93,8 @@ func ReadInt64(r *fastjson.Reader) (int64, error) { return r.Int(math.MinInt64, 
 // scalarProp is a property of one number, truth value or text, whose default is def.
 func scalarProp[T any, V comparable](name string, def V, at func(*T) *V,
 	read func(*fastjson.Reader) (V, error), write func(*fastjson.Writer, V),
-) property[T] {
-	return property[T]{
+) jsonProperty[T] {
+	return jsonProperty[T]{
 		name: name,
 		read: func(r *fastjson.Reader, v *T) (err error) {
 			*at(v), err = read(r)
@@ -105,26 +105,26 @@ func scalarProp[T any, V comparable](name string, def V, at func(*T) *V,
 	}
 }
 
-func intProp[T any](name string, def int32, at func(*T) *int32) property[T] {
+func intProp[T any](name string, def int32, at func(*T) *int32) jsonProperty[T] {
 	return scalarProp(name, def, at, ReadInt32, func(w *fastjson.Writer, n int32) { w.Int(int64(n)) })
 }
 
-func longProp[T any](name string, def int64, at func(*T) *int64) property[T] {
+func longProp[T any](name string, def int64, at func(*T) *int64) jsonProperty[T] {
 	return scalarProp(name, def, at, ReadInt64, (*fastjson.Writer).Int)
 }
 
-func boolProp[T any](name string, def bool, at func(*T) *bool) property[T] {
+func boolProp[T any](name string, def bool, at func(*T) *bool) jsonProperty[T] {
 	return scalarProp(name, def, at, (*fastjson.Reader).Bool, (*fastjson.Writer).Bool)
 }
 
-func stringProp[T any](name string, at func(*T) *string) property[T] {
+func stringProp[T any](name string, at func(*T) *string) jsonProperty[T] {
 	p := scalarProp(name, "", at, (*fastjson.Reader).String, (*fastjson.Writer).String)
 	p.isDefault = func(*T) bool { return false } // a name has no default
 	return p
 }
 
-func mapProp[T any](name string, at func(*T) *map[string]string) property[T] {
-	return property[T]{
+func mapProp[T any](name string, at func(*T) *map[string]string) jsonProperty[T] {
+	return jsonProperty[T]{
 		name: name,
 		read: func(r *fastjson.Reader, v *T) error {
 			*at(v) = nil

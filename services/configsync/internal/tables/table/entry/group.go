@@ -25,9 +25,9 @@ type GroupConfig struct {
 	ConsumeTimeoutMinutes    int32             // since RocketMQ 5
 	RetryPolicy              string            // since RocketMQ 5: the JSON of groupRetryPolicy
 	Attributes               map[string]string // since RocketMQ 5
-	Unknown                  []Field           // unknown JSON fields, sorted by name
+	UnknownFields            []RawJSONField    // unknown JSON fields, sorted by name
 
-	absentFields uint32 // a bit for each property that its JSON lacked
+	absentFieldBits uint32 // a bit for each property that its JSON lacked
 }
 
 // DefaultRetryPolicy is what RocketMQ 5 writes for a group without one.
@@ -41,7 +41,7 @@ func NewGroup(name string) *GroupConfig {
 	}
 }
 
-var groupProperties = []property[GroupConfig]{
+var groupProperties = []jsonProperty[GroupConfig]{
 	mapProp("attributes", func(g *GroupConfig) *map[string]string { return &g.Attributes }),
 	longProp("brokerId", 0, func(g *GroupConfig) *int64 { return &g.BrokerID }),
 	boolProp("consumeBroadcastEnable", true, func(g *GroupConfig) *bool { return &g.ConsumeBroadcastEnable }),
@@ -69,10 +69,10 @@ var groupProperties = []property[GroupConfig]{
 	longProp("whichBrokerWhenConsumeSlowly", 1, func(g *GroupConfig) *int64 { return &g.SlowBrokerID }),
 }
 
-// ReadGroup reads the config stored under key.
-func ReadGroup(r *fastjson.Reader, key string) (*GroupConfig, error) {
+// ReadGroupJSON reads the config stored under key.
+func ReadGroupJSON(r *fastjson.Reader, key string) (*GroupConfig, error) {
 	g := NewGroup(key)
-	if err := readConfig(r, groupProperties, g, &g.absentFields, &g.Unknown); err != nil {
+	if err := readConfig(r, groupProperties, g, &g.absentFieldBits, &g.UnknownFields); err != nil {
 		return nil, err
 	}
 	if g.Name != key {
@@ -82,9 +82,9 @@ func ReadGroup(r *fastjson.Reader, key string) (*GroupConfig, error) {
 	return g, nil
 }
 
-// Write writes the config as RocketMQ does.
-func (g *GroupConfig) Write(w *fastjson.Writer) {
-	writeConfig(w, groupProperties, g, g.absentFields, g.Unknown)
+// WriteJSON writes the config as RocketMQ does.
+func (g *GroupConfig) WriteJSON(w *fastjson.Writer) {
+	writeConfig(w, groupProperties, g, g.absentFieldBits, g.UnknownFields)
 }
 
 // Kind is Groups.
@@ -93,14 +93,14 @@ func (g *GroupConfig) Kind() Kind { return Groups }
 // AppendJSON appends the compact form.
 func (g *GroupConfig) AppendJSON(b []byte) []byte {
 	w := fastjson.NewWriter(b, false)
-	g.Write(w)
+	g.WriteJSON(w)
 	return w.Bytes()
 }
 
 // Equal reports whether all fields are equal, unknown ones included.
 func (g *GroupConfig) Equal(v Value) bool {
 	o, ok := v.(*GroupConfig)
-	if !ok || !maps.Equal(g.Attributes, o.Attributes) || !slices.Equal(g.Unknown, o.Unknown) {
+	if !ok || !maps.Equal(g.Attributes, o.Attributes) || !slices.Equal(g.UnknownFields, o.UnknownFields) {
 		return false
 	}
 	return g.Name == o.Name && g.ConsumeEnable == o.ConsumeEnable && g.ConsumeFromMinEnable == o.ConsumeFromMinEnable &&
@@ -114,7 +114,7 @@ func (g *GroupConfig) Equal(v Value) bool {
 func (g *GroupConfig) Clone() *GroupConfig {
 	c := *g
 	c.Attributes = maps.Clone(g.Attributes)
-	c.Unknown = slices.Clone(g.Unknown)
+	c.UnknownFields = slices.Clone(g.UnknownFields)
 	return &c
 }
 
@@ -140,7 +140,7 @@ func (g *GroupConfig) validateFields() error {
 			return ErrField.WithField(n.field).WithMsg("%d", n.n).WithRemedy("use %d or more", n.low)
 		}
 	}
-	if err := cmp.Or(validateAttributes(g.Attributes), validateUnknownFields(g.Unknown, groupProperties)); err != nil {
+	if err := cmp.Or(validateAttributes(g.Attributes), validateUnknownFields(g.UnknownFields, groupProperties)); err != nil {
 		return err
 	}
 	if !fastjson.Compact(g.RetryPolicy) || len(g.RetryPolicy) > maxAttributeBytes {

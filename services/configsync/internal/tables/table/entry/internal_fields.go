@@ -14,37 +14,37 @@ import (
 // broker groups, and since when it has a window for duplicates. They are among the unknown fields, so every release and
 // every file carries them. A change or an import cannot set them.
 
-func isInternalField(f Field) bool {
+func isInternalField(f RawJSONField) bool {
 	return f.Name == rocketmq.FieldGraceQueues || f.Name == rocketmq.FieldGraceEnd ||
 		f.Name == rocketmq.FieldElsewhere || f.Name == rocketmq.FieldDedupSince
 }
 
 // WithoutInternalFields returns the topic's settings. The result must not be changed.
 func (t *TopicConfig) WithoutInternalFields() *TopicConfig {
-	if !slices.ContainsFunc(t.Unknown, isInternalField) {
+	if !slices.ContainsFunc(t.UnknownFields, isInternalField) {
 		return t
 	}
 	c := *t
-	c.Unknown = slices.DeleteFunc(slices.Clone(t.Unknown), isInternalField)
+	c.UnknownFields = slices.DeleteFunc(slices.Clone(t.UnknownFields), isInternalField)
 	return &c
 }
 
-// GracePeriod returns the write queues of the topic's old route, and until when they take sends (ms). Both are 0
+// GraceQueuesAndEnd returns the write queues of the topic's old route, and until when they take sends (ms). Both are 0
 // without a grace period.
-func (t *TopicConfig) GracePeriod() (queues int32, end int64) {
-	if len(t.Unknown) == 0 {
+func (t *TopicConfig) GraceQueuesAndEnd() (queues int32, end int64) {
+	if len(t.UnknownFields) == 0 {
 		return 0, 0
 	}
-	n, badQueues := strconv.ParseInt(GetField(t.Unknown, rocketmq.FieldGraceQueues), 10, 32)
-	end, badEnd := strconv.ParseInt(GetField(t.Unknown, rocketmq.FieldGraceEnd), 10, 64)
+	n, badQueues := strconv.ParseInt(GetField(t.UnknownFields, rocketmq.FieldGraceQueues), 10, 32)
+	end, badEnd := strconv.ParseInt(GetField(t.UnknownFields, rocketmq.FieldGraceEnd), 10, 64)
 	if badQueues != nil || badEnd != nil {
 		return 0, 0
 	}
 	return int32(n), end
 }
 
-// writableQueues counts the queues that a route lets producers write to.
-func (t *TopicConfig) writableQueues() int32 {
+// writableQueueCount counts the queues that a route lets producers write to.
+func (t *TopicConfig) writableQueueCount() int32 {
 	if t.Perm&PermWrite == 0 {
 		return 0
 	}
@@ -63,22 +63,22 @@ func (t *TopicConfig) InheritInternalFields(old *TopicConfig, now, grace int64) 
 	}
 	since := strconv.FormatInt(now, 10)
 	if old.hasDedupWindow() {
-		since = GetField(old.Unknown, rocketmq.FieldDedupSince)
+		since = GetField(old.UnknownFields, rocketmq.FieldDedupSince)
 	}
 	next := t.withDedupSince(since).Clone()
-	if raw := GetField(old.Unknown, rocketmq.FieldElsewhere); raw != "" {
-		next.Unknown = SetField(next.Unknown, Field{rocketmq.FieldElsewhere, raw})
+	if raw := GetField(old.UnknownFields, rocketmq.FieldElsewhere); raw != "" {
+		next.UnknownFields = SetField(next.UnknownFields, RawJSONField{rocketmq.FieldElsewhere, raw})
 	}
-	queues, end := old.GracePeriod()
+	queues, end := old.GraceQueuesAndEnd()
 	if end <= now {
 		queues = 0
 	}
-	if old.writableQueues() > t.writableQueues() {
-		queues, end = max(queues, old.writableQueues()), now+grace
+	if old.writableQueueCount() > t.writableQueueCount() {
+		queues, end = max(queues, old.writableQueueCount()), now+grace
 	}
-	if queues > t.writableQueues() && end > now {
-		next.Unknown = SetField(next.Unknown, Field{rocketmq.FieldGraceQueues, strconv.Itoa(int(queues))})
-		next.Unknown = SetField(next.Unknown, Field{rocketmq.FieldGraceEnd, strconv.FormatInt(end, 10)})
+	if queues > t.writableQueueCount() && end > now {
+		next.UnknownFields = SetField(next.UnknownFields, RawJSONField{rocketmq.FieldGraceQueues, strconv.Itoa(int(queues))})
+		next.UnknownFields = SetField(next.UnknownFields, RawJSONField{rocketmq.FieldGraceEnd, strconv.FormatInt(end, 10)})
 	}
 	return next
 }
@@ -94,7 +94,7 @@ func (t *TopicConfig) withDedupSince(since string) *TopicConfig {
 		return t
 	}
 	t = t.Clone()
-	t.Unknown = SetField(t.Unknown, Field{rocketmq.FieldDedupSince, since})
+	t.UnknownFields = SetField(t.UnknownFields, RawJSONField{rocketmq.FieldDedupSince, since})
 	return t
 }
 
@@ -110,7 +110,7 @@ type RemoteQueueData struct {
 
 // RemoteQueues returns the topic's queues in other broker groups, sorted by the groups' names.
 func (t *TopicConfig) RemoteQueues() (all []RemoteQueueData) {
-	if raw := GetField(t.Unknown, rocketmq.FieldElsewhere); raw == "" || json.Unmarshal([]byte(raw), &all) != nil {
+	if raw := GetField(t.UnknownFields, rocketmq.FieldElsewhere); raw == "" || json.Unmarshal([]byte(raw), &all) != nil {
 		return nil
 	}
 	return all
@@ -134,6 +134,6 @@ func (t *TopicConfig) WithRemoteQueues(updates []RemoteQueueData, displaced map[
 		return nil, err
 	}
 	next := t.Clone()
-	next.Unknown = SetField(next.Unknown, Field{rocketmq.FieldElsewhere, string(raw)})
-	return next, validateUnknownFields(next.Unknown, topicProperties)
+	next.UnknownFields = SetField(next.UnknownFields, RawJSONField{rocketmq.FieldElsewhere, string(raw)})
+	return next, validateUnknownFields(next.UnknownFields, topicProperties)
 }

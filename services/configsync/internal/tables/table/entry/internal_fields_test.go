@@ -26,7 +26,7 @@ func TestGraceCoversEveryRouteThatAClientMayHave(t *testing.T) {
 		next := topic.Clone() // a change that brings the old internal fields along cannot set them
 		next.WriteQueues, next.Perm = step.write, step.perm
 		topic = next.InheritInternalFields(topic, step.now, grace)
-		if queues, end := topic.GracePeriod(); queues != step.queues || end != step.end {
+		if queues, end := topic.GraceQueuesAndEnd(); queues != step.queues || end != step.end {
 			t.Errorf("%s: %d queues until %d", step.change, queues, end)
 		}
 	}
@@ -57,7 +57,7 @@ func TestATopicNotesSinceWhenItHasAWindow(t *testing.T) {
 	for i, step := range []struct{ window, since string }{{"2m", "0"}, {"2m", "0"}, {"1h", "0"}, {"0", ""}, {"1m", "4"}} {
 		next := &TopicConfig{Attributes: map[string]string{rocketmq.AttributeDedupWindow: step.window}}
 		topic = next.InheritInternalFields(topic, int64(i), 0)
-		since := GetField(topic.Unknown, rocketmq.FieldDedupSince)
+		since := GetField(topic.UnknownFields, rocketmq.FieldDedupSince)
 		if since != step.since || !topic.WithoutInternalFields().Equal(next) {
 			t.Errorf("step %d: %+v", i, topic)
 		}

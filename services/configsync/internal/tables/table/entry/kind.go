@@ -44,8 +44,8 @@ func (k Kind) FileName() string { return k.names().file }
 // Valid reports whether k is one of the four kinds.
 func (k Kind) Valid() bool { return k >= Topics && k <= Groups }
 
-// HasOffsets reports whether the entries are offsets, which only grow unless they are reset.
-func (k Kind) HasOffsets() bool { return k == ConsumerOffsets || k == DelayOffsets }
+// IsOffsetTable reports whether the entries are offsets, which only grow unless they are reset.
+func (k Kind) IsOffsetTable() bool { return k == ConsumerOffsets || k == DelayOffsets }
 
 // Version is RocketMQ's DataVersion.
 type Version struct {

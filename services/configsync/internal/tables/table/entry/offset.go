@@ -115,8 +115,8 @@ func (o *Offsets) Equal(v Value) bool {
 	return ok && slices.Equal(o.queues, other.queues)
 }
 
-// ReadOffsets reads a map from queue to offset. Its reset epochs are 0.
-func ReadOffsets(r *fastjson.Reader) (*Offsets, error) {
+// ReadOffsetsJSON reads a map from queue to offset. Its reset epochs are 0.
+func ReadOffsetsJSON(r *fastjson.Reader) (*Offsets, error) {
 	o := &Offsets{}
 	err := r.Object(func(key []byte) error {
 		queue, err := strconv.ParseInt(string(key), 10, 32)
@@ -142,8 +142,8 @@ func ReadOffsets(r *fastjson.Reader) (*Offsets, error) {
 // kept if it came from a file.
 func (q QueueOffset) AppearsInJSON() bool { return q.Offset != NoOffset || q.ResetEpoch == 0 }
 
-// Write writes the map from queue to offset.
-func (o *Offsets) Write(w *fastjson.Writer) {
+// WriteJSON writes the map from queue to offset.
+func (o *Offsets) WriteJSON(w *fastjson.Writer) {
 	w.Begin()
 	for _, q := range o.queues {
 		if q.AppearsInJSON() {
@@ -154,8 +154,8 @@ func (o *Offsets) Write(w *fastjson.Writer) {
 	w.End()
 }
 
-// Any reports whether a group has an offset in any queue. The receiver may be nil.
-func (o *Offsets) Any() bool {
+// HasAnyOffset reports whether a group has an offset in any queue. The receiver may be nil.
+func (o *Offsets) HasAnyOffset() bool {
 	return o != nil && slices.ContainsFunc(o.queues, func(q QueueOffset) bool { return q.Offset != NoOffset })
 }
 
@@ -168,7 +168,7 @@ func (o *Offsets) AppearsInJSON() bool {
 // AppendJSON appends the compact form, without reset epochs.
 func (o *Offsets) AppendJSON(b []byte) []byte {
 	w := fastjson.NewWriter(b, false)
-	o.Write(w)
+	o.WriteJSON(w)
 	return w.Bytes()
 }
 

@@ -16,19 +16,19 @@ func AppendPacked(b []byte, key string, v Value) []byte {
 	return v.appendPacked(packed.AppendText(b, key))
 }
 
-// AbsentFields returns a bit for each field, in the order of their names, that the config's JSON lacked and that still
+// AbsentFieldBits returns a bit for each field, in the order of their names, that the config's JSON lacked and that still
 // has its default. Such fields need not be written. The bits do not count for equality.
-func AbsentFields(v Value) uint32 {
+func AbsentFieldBits(v Value) uint32 {
 	switch v := v.(type) {
 	case *TopicConfig:
-		return absentBits(topicProperties, v, v.absentFields)
+		return absentBits(topicProperties, v, v.absentFieldBits)
 	case *GroupConfig:
-		return absentBits(groupProperties, v, v.absentFields)
+		return absentBits(groupProperties, v, v.absentFieldBits)
 	}
 	return 0
 }
 
-func absentBits[T any](props []property[T], v *T, missing uint32) uint32 {
+func absentBits[T any](props []jsonProperty[T], v *T, missing uint32) uint32 {
 	var bits uint32
 	for i := 0; i < len(props) && missing>>i != 0; i++ {
 		if missing&(1<<i) != 0 && props[i].isDefault(v) {
@@ -46,7 +46,7 @@ type Unpacker struct {
 // topicBlock is how many topics are allocated together where all or none of them are kept.
 const topicBlock = 16
 
-// Read reads a key and its value, and leaves any error in the reader. absent has the bits of AbsentFields. It accepts
+// Read reads a key and its value, and leaves any error in the reader. absent has the bits of AbsentFieldBits. It accepts
 // only the exact bytes that AppendPacked writes. With shared, topics are allocated in blocks.
 func (u *Unpacker) Read(r *packed.Reader, kind Kind, absent uint32, shared bool) (string, Value) {
 	key := r.Text()
@@ -61,7 +61,7 @@ func (u *Unpacker) Read(r *packed.Reader, kind Kind, absent uint32, shared bool)
 	default:
 		v = &DelayOffset{ResetEpoch: uint32(r.Uvarint(math.MaxUint32)), Offset: readOffset(r)}
 	}
-	if absent != 0 && AbsentFields(v) != absent {
+	if absent != 0 && AbsentFieldBits(v) != absent {
 		r.Failf("%.80q lacks fields that it needs: bits %#x", key, absent)
 	}
 	return key, v
@@ -94,7 +94,7 @@ func (t *TopicConfig) appendPacked(b []byte) []byte {
 	b = binary.AppendVarint(b, int64(t.Perm))
 	b = binary.AppendVarint(b, int64(t.SysFlag))
 	b = appendAttributes(b, t.Attributes)
-	return AppendFields(b, t.Unknown)
+	return AppendFields(b, t.UnknownFields)
 }
 
 func (u *Unpacker) readTopic(r *packed.Reader, key string, absent uint32, shared bool) *TopicConfig {
@@ -107,7 +107,7 @@ func (u *Unpacker) readTopic(r *packed.Reader, key string, absent uint32, shared
 	} else {
 		t = new(TopicConfig)
 	}
-	t.Name, t.FilterType, t.absentFields = key, SingleTag, absent
+	t.Name, t.FilterType, t.absentFieldBits = key, SingleTag, absent
 	flags := r.Byte()
 	if flags > topicOrder|topicMultiTag {
 		r.Fail(fastjson.ErrShape.WithMsg("flags %#x of topic %.80q", flags, key))
@@ -118,8 +118,8 @@ func (u *Unpacker) readTopic(r *packed.Reader, key string, absent uint32, shared
 	}
 	t.ReadQueues, t.WriteQueues, t.Perm, t.SysFlag = r.Int32(), r.Int32(), Perm(r.Int32()), r.Int32()
 	t.Attributes = readAttributes(r)
-	t.Unknown = ReadFields(r)
-	refuseKnownFields(r, topicProperties, t.Unknown)
+	t.UnknownFields = ReadFields(r)
+	refuseKnownFields(r, topicProperties, t.UnknownFields)
 	return t
 }
 
@@ -136,7 +136,7 @@ func (g *GroupConfig) appendPacked(b []byte) []byte {
 		b = packed.AppendText(b, g.RetryPolicy)
 	}
 	b = appendAttributes(b, g.Attributes)
-	return AppendFields(b, g.Unknown)
+	return AppendFields(b, g.UnknownFields)
 }
 
 func readGroup(r *packed.Reader, key string, absent uint32) *GroupConfig {
@@ -147,7 +147,7 @@ func readGroup(r *packed.Reader, key string, absent uint32) *GroupConfig {
 	g := &GroupConfig{
 		Name: key, ConsumeEnable: flags&groupConsume != 0, ConsumeFromMinEnable: flags&groupFromMin != 0,
 		ConsumeBroadcastEnable: flags&groupBroadcast != 0, ConsumeMessageOrderly: flags&groupOrderly != 0,
-		NotifyConsumerIDsChanged: flags&groupNotify != 0, RetryPolicy: DefaultRetryPolicy, absentFields: absent,
+		NotifyConsumerIDsChanged: flags&groupNotify != 0, RetryPolicy: DefaultRetryPolicy, absentFieldBits: absent,
 	}
 	g.RetryQueues, g.RetryMax, g.BrokerID, g.SlowBrokerID = r.Int32(), r.Int32(), r.Varint(), r.Varint()
 	g.SysFlag, g.ConsumeTimeoutMinutes = r.Int32(), r.Int32()
@@ -157,12 +157,12 @@ func readGroup(r *packed.Reader, key string, absent uint32) *GroupConfig {
 		}
 	}
 	g.Attributes = readAttributes(r)
-	g.Unknown = ReadFields(r)
-	refuseKnownFields(r, groupProperties, g.Unknown)
+	g.UnknownFields = ReadFields(r)
+	refuseKnownFields(r, groupProperties, g.UnknownFields)
 	return g
 }
 
-func refuseKnownFields[T any](r *packed.Reader, props []property[T], fields []Field) {
+func refuseKnownFields[T any](r *packed.Reader, props []jsonProperty[T], fields []RawJSONField) {
 	for _, f := range fields {
 		if isKnownField(props, f.Name) {
 			r.Failf("field %.80q among the unknown ones", f.Name)
@@ -201,7 +201,7 @@ func readAttributes(r *packed.Reader) map[string]string {
 }
 
 // AppendFields appends unknown fields, which are in the order of their names.
-func AppendFields(b []byte, fields []Field) []byte {
+func AppendFields(b []byte, fields []RawJSONField) []byte {
 	b = binary.AppendUvarint(b, uint64(len(fields)))
 	for _, f := range fields {
 		b = packed.AppendText(packed.AppendText(b, f.Name), f.Raw)
@@ -210,10 +210,10 @@ func AppendFields(b []byte, fields []Field) []byte {
 }
 
 // ReadFields reads what AppendFields has written.
-func ReadFields(r *packed.Reader) []Field {
-	var out []Field
+func ReadFields(r *packed.Reader) []RawJSONField {
+	var out []RawJSONField
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
-		f := Field{Name: r.Text(), Raw: r.Text()}
+		f := RawJSONField{Name: r.Text(), Raw: r.Text()}
 		if len(out) > 0 && f.Name <= out[len(out)-1].Name || !fastjson.Compact(f.Raw) {
 			r.Failf("field %.80q is not in its place, or not compact JSON", f.Name)
 		}

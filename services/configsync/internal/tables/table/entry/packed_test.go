@@ -33,7 +33,7 @@ func packedExamples(t testing.TB) (keys []string, values []Value) {
 			`"topicName":"T","topicSysFlag":-2147483648,"writeQueueNums":0,"zone":null}`,
 		`{"perm":6,"readQueueNums":4,"topicName":"T","writeQueueNums":4}`,
 	} {
-		v, err := ReadTopic(fastjson.NewReader([]byte(text)), "T")
+		v, err := ReadTopicJSON(fastjson.NewReader([]byte(text)), "T")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -43,7 +43,7 @@ func packedExamples(t testing.TB) (keys []string, values []Value) {
 		`{}`, `{"groupRetryPolicy":{"type":"EXPONENTIAL"},"brokerId":-9223372036854775808,"consumeEnable":false,"x":1,"y":{}}`,
 		`{"consumeMessageOrderly":true,"attributes":{"":""}}`,
 	} {
-		v, err := ReadGroup(fastjson.NewReader([]byte(text)), "G")
+		v, err := ReadGroupJSON(fastjson.NewReader([]byte(text)), "G")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -63,7 +63,7 @@ func TestPackedThereAndBack(t *testing.T) {
 		for _, shared := range []bool{false, true} {
 			var u Unpacker
 			r := packed.NewReader(b, shared)
-			key, got := u.Read(r, v.Kind(), AbsentFields(v), shared)
+			key, got := u.Read(r, v.Kind(), AbsentFieldBits(v), shared)
 			if r.Err() != nil || r.Left() != 0 || key != keys[i] || !got.Equal(v) {
 				t.Errorf("%d: %v, %d bytes left, %q", i, r.Err(), r.Left(), key)
 			}
@@ -86,7 +86,7 @@ func TestPackedHasOneForm(t *testing.T) {
 				b[at] = byte(c)
 				var u Unpacker
 				r := packed.NewReader(b, false)
-				key, got := u.Read(r, v.Kind(), AbsentFields(v), false)
+				key, got := u.Read(r, v.Kind(), AbsentFieldBits(v), false)
 				if r.Err() != nil || r.Left() > 0 {
 					continue
 				}
@@ -97,7 +97,7 @@ func TestPackedHasOneForm(t *testing.T) {
 			}
 			var u Unpacker
 			if r := packed.NewReader(good[:at], false); r.Err() == nil {
-				u.Read(r, v.Kind(), AbsentFields(v), false)
+				u.Read(r, v.Kind(), AbsentFieldBits(v), false)
 				if why := fmt.Sprint(r.Err()); !strings.Contains(why, "ends in the middle") &&
 					!strings.Contains(why, "a number that is not one") {
 					t.Fatalf("example %d: %d bytes of %d are taken", i, at, len(good))

@@ -27,17 +27,17 @@ const (
 
 // TopicConfig is RocketMQ's TopicConfig.
 type TopicConfig struct {
-	Name        string
-	ReadQueues  int32
-	WriteQueues int32
-	Perm        Perm
-	FilterType  string // SingleTag or MultiTag
-	SysFlag     int32  // 1: unit, 2: unit-sub
-	Order       bool
-	Attributes  map[string]string // since RocketMQ 5
-	Unknown     []Field           // unknown JSON fields, sorted by name
+	Name          string
+	ReadQueues    int32
+	WriteQueues   int32
+	Perm          Perm
+	FilterType    string // SingleTag or MultiTag
+	SysFlag       int32  // 1: unit, 2: unit-sub
+	Order         bool
+	Attributes    map[string]string // since RocketMQ 5
+	UnknownFields []RawJSONField    // unknown JSON fields, sorted by name
 
-	absentFields uint32 // a bit for each property that its JSON lacked
+	absentFieldBits uint32 // a bit for each property that its JSON lacked
 }
 
 // NewTopic returns a config with RocketMQ's defaults.
@@ -45,7 +45,7 @@ func NewTopic(name string) *TopicConfig {
 	return &TopicConfig{Name: name, ReadQueues: 16, WriteQueues: 16, Perm: PermRead | PermWrite, FilterType: SingleTag}
 }
 
-var topicProperties = []property[TopicConfig]{
+var topicProperties = []jsonProperty[TopicConfig]{
 	mapProp("attributes", func(t *TopicConfig) *map[string]string { return &t.Attributes }),
 	boolProp("order", false, func(t *TopicConfig) *bool { return &t.Order }),
 	intProp("perm", int32(PermRead|PermWrite), func(t *TopicConfig) *int32 { return (*int32)(&t.Perm) }),
@@ -73,10 +73,10 @@ var topicProperties = []property[TopicConfig]{
 	intProp("writeQueueNums", 16, func(t *TopicConfig) *int32 { return &t.WriteQueues }),
 }
 
-// ReadTopic reads the config stored under key.
-func ReadTopic(r *fastjson.Reader, key string) (*TopicConfig, error) {
+// ReadTopicJSON reads the config stored under key.
+func ReadTopicJSON(r *fastjson.Reader, key string) (*TopicConfig, error) {
 	t := NewTopic(key)
-	if err := readConfig(r, topicProperties, t, &t.absentFields, &t.Unknown); err != nil {
+	if err := readConfig(r, topicProperties, t, &t.absentFieldBits, &t.UnknownFields); err != nil {
 		return nil, err
 	}
 	if t.Name != key {
@@ -86,9 +86,9 @@ func ReadTopic(r *fastjson.Reader, key string) (*TopicConfig, error) {
 	return t, nil
 }
 
-// Write writes the config as RocketMQ does.
-func (t *TopicConfig) Write(w *fastjson.Writer) {
-	writeConfig(w, topicProperties, t, t.absentFields, t.Unknown)
+// WriteJSON writes the config as RocketMQ does.
+func (t *TopicConfig) WriteJSON(w *fastjson.Writer) {
+	writeConfig(w, topicProperties, t, t.absentFieldBits, t.UnknownFields)
 }
 
 // Kind is Topics.
@@ -97,7 +97,7 @@ func (t *TopicConfig) Kind() Kind { return Topics }
 // AppendJSON appends the compact form.
 func (t *TopicConfig) AppendJSON(b []byte) []byte {
 	w := fastjson.NewWriter(b, false)
-	t.Write(w)
+	t.WriteJSON(w)
 	return w.Bytes()
 }
 
@@ -106,14 +106,14 @@ func (t *TopicConfig) Equal(v Value) bool {
 	o, ok := v.(*TopicConfig)
 	return ok && t.Name == o.Name && t.ReadQueues == o.ReadQueues && t.WriteQueues == o.WriteQueues && t.Perm == o.Perm &&
 		t.FilterType == o.FilterType && t.SysFlag == o.SysFlag && t.Order == o.Order &&
-		maps.Equal(t.Attributes, o.Attributes) && slices.Equal(t.Unknown, o.Unknown)
+		maps.Equal(t.Attributes, o.Attributes) && slices.Equal(t.UnknownFields, o.UnknownFields)
 }
 
 // Clone returns a copy that may be changed.
 func (t *TopicConfig) Clone() *TopicConfig {
 	c := *t
 	c.Attributes = maps.Clone(t.Attributes)
-	c.Unknown = slices.Clone(t.Unknown)
+	c.UnknownFields = slices.Clone(t.UnknownFields)
 	return &c
 }
 
@@ -140,7 +140,7 @@ func (t *TopicConfig) validateFields(minQueues, maxQueues int32, noPerm Perm) er
 		return ErrField.WithField("filter_type").WithMsg("filter type %.40q", t.FilterType).
 			WithRemedy("use %s or %s", SingleTag, MultiTag)
 	}
-	if err := cmp.Or(validateAttributes(t.Attributes), validateUnknownFields(t.Unknown, topicProperties)); err != nil {
+	if err := cmp.Or(validateAttributes(t.Attributes), validateUnknownFields(t.UnknownFields, topicProperties)); err != nil {
 		return err
 	}
 	if t.SysFlag < 0 || t.SysFlag > 3 {

@@ -18,8 +18,8 @@ type Value interface {
 	appendPacked([]byte) []byte
 }
 
-// Field is an unknown JSON field.
-type Field struct {
+// RawJSONField is an unknown JSON field.
+type RawJSONField struct {
 	Name string
 	Raw  string // its value, compact
 }
@@ -32,15 +32,15 @@ func Hash(key string, v Value, scratch []byte) (uint64, []byte) {
 }
 
 // HashFields is Hash for the fields of a table.
-func HashFields(fields []Field) uint64 {
+func HashFields(fields []RawJSONField) uint64 {
 	if len(fields) == 0 {
 		return 0
 	}
 	return HashPacked(AppendFields(nil, fields))
 }
 
-// property describes one JSON field of a config T.
-type property[T any] struct {
+// jsonProperty describes one JSON field of a config T.
+type jsonProperty[T any] struct {
 	name string
 	// read parses the field's value into v.
 	read func(r *fastjson.Reader, v *T) error
@@ -50,7 +50,7 @@ type property[T any] struct {
 }
 
 // readConfig reads a config. missing gets a bit for each property that the text lacks.
-func readConfig[T any](r *fastjson.Reader, props []property[T], v *T, missing *uint32, unknown *[]Field) error {
+func readConfig[T any](r *fastjson.Reader, props []jsonProperty[T], v *T, missing *uint32, unknown *[]RawJSONField) error {
 	*missing = 1<<len(props) - 1
 	return r.Object(func(key []byte) error {
 		for i := range props {
@@ -61,19 +61,19 @@ func readConfig[T any](r *fastjson.Reader, props []property[T], v *T, missing *u
 				return nil
 			}
 			*missing &^= 1 << i
-			return withFieldName(props[i].name, props[i].read(r, v))
+			return addFieldToError(props[i].name, props[i].read(r, v))
 		}
 		name := string(key)
 		raw, err := r.Raw()
 		if err == nil {
-			*unknown = SetField(*unknown, Field{Name: name, Raw: raw})
+			*unknown = SetField(*unknown, RawJSONField{Name: name, Raw: raw})
 		}
 		return err
 	})
 }
 
 // writeConfig writes a config, the fields in the order of their names.
-func writeConfig[T any](w *fastjson.Writer, props []property[T], v *T, missing uint32, unknown []Field) {
+func writeConfig[T any](w *fastjson.Writer, props []jsonProperty[T], v *T, missing uint32, unknown []RawJSONField) {
 	w.Begin()
 	for i := range props {
 		for len(unknown) > 0 && unknown[0].Name < props[i].name {

@@ -12,8 +12,8 @@ import (
 
 const versionField = "dataVersion"
 
-// tableField returns the name of the field that has the entries.
-func tableField(kind entry.Kind) string {
+// entriesFieldName returns the name of the field that has the entries.
+func entriesFieldName(kind entry.Kind) string {
 	switch kind {
 	case entry.Topics:
 		return "topicConfigTable"
@@ -51,7 +51,7 @@ func decode(kind entry.Kind, data []byte, lmq *table.Builder) (*table.Table, err
 		case name == versionField:
 			_, err := d.reader.Raw()
 			return err
-		case name == tableField(kind):
+		case name == entriesFieldName(kind):
 			if seen {
 				return d.reader.Syntax("two tables")
 			}
@@ -69,7 +69,7 @@ func decode(kind entry.Kind, data []byte, lmq *table.Builder) (*table.Table, err
 		err = d.reader.End()
 	}
 	if err == nil && !seen {
-		err = d.reader.Shape("no %s", tableField(kind))
+		err = d.reader.Shape("no %s", entriesFieldName(kind))
 	}
 	if err != nil {
 		return nil, err
@@ -78,14 +78,14 @@ func decode(kind entry.Kind, data []byte, lmq *table.Builder) (*table.Table, err
 }
 
 type decoder struct {
-	kind          entry.Kind
-	reader        *fastjson.Reader
-	builder       *table.Builder
-	lmqOffsets    *table.Builder
-	version       entry.Version
-	versionForm   table.VersionForm
-	unknownFields []entry.Field
-	unknownBytes  int // the size of the unknown fields, in bytes
+	kind              entry.Kind
+	reader            *fastjson.Reader
+	builder           *table.Builder
+	lmqOffsets        *table.Builder
+	version           entry.Version
+	versionForm       table.VersionForm
+	unknownFields     []entry.RawJSONField
+	unknownFieldsSize int // the size of the unknown fields, in bytes
 }
 
 func (d *decoder) readUnknownField(name string) error {
@@ -95,12 +95,12 @@ func (d *decoder) readUnknownField(name string) error {
 		return err
 	}
 	if name != table.GroupTopicMapField {
-		d.unknownBytes += len(name) + len(raw)
+		d.unknownFieldsSize += len(name) + len(raw)
 	}
-	if d.unknownBytes > table.MaxEntryBytes {
+	if d.unknownFieldsSize > table.MaxEntryBytes {
 		return d.reader.Shape("more than %d bytes of fields that are not known", table.MaxEntryBytes)
 	}
-	d.unknownFields = entry.SetField(d.unknownFields, entry.Field{Name: name, Raw: raw})
+	d.unknownFields = entry.SetField(d.unknownFields, entry.RawJSONField{Name: name, Raw: raw})
 	return nil
 }
 
@@ -160,11 +160,11 @@ func (d *decoder) readEntries() error {
 func (d *decoder) readValue(key string) (entry.Value, error) {
 	switch d.kind {
 	case entry.Topics:
-		return entry.ReadTopic(d.reader, key)
+		return entry.ReadTopicJSON(d.reader, key)
 	case entry.Groups:
-		return entry.ReadGroup(d.reader, key)
+		return entry.ReadGroupJSON(d.reader, key)
 	case entry.ConsumerOffsets:
-		return entry.ReadOffsets(d.reader)
+		return entry.ReadOffsetsJSON(d.reader)
 	default:
 		offset, err := d.reader.Int(entry.NoOffset, math.MaxInt64)
 		return &entry.DelayOffset{Offset: offset}, err

@@ -20,29 +20,29 @@ func addKeyToError(key string, err error) error {
 // AppendFile appends the table as RocketMQ's file has it.
 func AppendFile(b []byte, t *table.Table) []byte { return appendTable(b, t, true, t.VersionForm()) }
 
-// AppendWire appends the table as RocketMQ's remoting answers have it. The version is always there: a slave of version
+// AppendRemotingBody appends the table as RocketMQ's remoting answers have it. The version is always there: a slave of version
 // 5 wants one.
-func AppendWire(b []byte, t *table.Table) []byte {
+func AppendRemotingBody(b []byte, t *table.Table) []byte {
 	return appendTable(b, t, false, min(t.VersionForm(), table.FormNoState))
 }
 
 func appendTable(b []byte, t *table.Table, pretty bool, form table.VersionForm) []byte {
 	w := fastjson.NewWriter(b, pretty)
 	w.Begin()
-	fields := append([]entry.Field{}, t.UnknownFields()...)
-	fields = entry.SetField(fields, entry.Field{Name: tableField(t.Kind())})
+	fields := append([]entry.RawJSONField{}, t.UnknownFields()...)
+	fields = entry.SetField(fields, entry.RawJSONField{Name: entriesFieldName(t.Kind())})
 	if t.GroupTopicMap() != "" {
-		fields = entry.SetField(fields, entry.Field{Name: table.GroupTopicMapField, Raw: t.GroupTopicMap()})
+		fields = entry.SetField(fields, entry.RawJSONField{Name: table.GroupTopicMapField, Raw: t.GroupTopicMap()})
 	}
 	if form != table.FormNoVersion {
-		fields = entry.SetField(fields, entry.Field{Name: versionField})
+		fields = entry.SetField(fields, entry.RawJSONField{Name: versionField})
 	}
 	for _, f := range fields {
 		w.Key(f.Name)
 		switch f.Name {
 		case versionField:
 			writeVersion(w, t.Version(), form)
-		case tableField(t.Kind()):
+		case entriesFieldName(t.Kind()):
 			writeEntries(w, t)
 		default:
 			w.Raw(f.Raw)
@@ -68,7 +68,7 @@ func writeVersion(w *fastjson.Writer, v entry.Version, form table.VersionForm) {
 func writeEntries(w *fastjson.Writer, t *table.Table) {
 	w.Begin()
 	if t.Kind() == entry.DelayOffsets {
-		writeDelays(w, t)
+		writeDelayOffsets(w, t)
 		w.End()
 		return
 	}
@@ -76,22 +76,22 @@ func writeEntries(w *fastjson.Writer, t *table.Table) {
 		switch v := e.Value.(type) {
 		case *entry.TopicConfig:
 			w.Key(e.Key)
-			v.Write(w)
+			v.WriteJSON(w)
 		case *entry.GroupConfig:
 			w.Key(e.Key)
-			v.Write(w)
+			v.WriteJSON(w)
 		case *entry.Offsets:
 			if v.AppearsInJSON() {
 				w.Key(e.Key)
-				v.Write(w)
+				v.WriteJSON(w)
 			}
 		}
 	}
 	w.End()
 }
 
-// writeDelays writes the levels in the order of their numbers.
-func writeDelays(w *fastjson.Writer, t *table.Table) {
+// writeDelayOffsets writes the levels in the order of their numbers.
+func writeDelayOffsets(w *fastjson.Writer, t *table.Table) {
 	levels := make([]int32, 0, t.Len())
 	for e := range t.Ascend("") {
 		level, _ := entry.ParseDelayKey(e.Key)

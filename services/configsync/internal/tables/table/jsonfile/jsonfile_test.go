@@ -69,20 +69,20 @@ func TestGoldenFilesComeBack(t *testing.T) {
 			t.Errorf("%s: %q became %q", name, a, b)
 		}
 		again, err := Decode(kind, saved)
-		if err != nil || again.Sum() != loaded.Sum() || again.Version() != loaded.Version() || again.VersionForm() != loaded.VersionForm() {
+		if err != nil || again.ContentHash() != loaded.ContentHash() || again.Version() != loaded.Version() || again.VersionForm() != loaded.VersionForm() {
 			t.Errorf("%s: read again: %v", name, err)
 		}
-		wire, err := Decode(kind, AppendWire(nil, loaded))
-		if err != nil || wire.Sum() != loaded.Sum() || wire.Version() != loaded.Version() || strings.ContainsAny(string(AppendWire(nil, loaded)), "\n\t ") {
-			t.Errorf("%s: on the wire %s, %v", name, AppendWire(nil, loaded), err)
+		wire, err := Decode(kind, AppendRemotingBody(nil, loaded))
+		if err != nil || wire.ContentHash() != loaded.ContentHash() || wire.Version() != loaded.Version() || strings.ContainsAny(string(AppendRemotingBody(nil, loaded)), "\n\t ") {
+			t.Errorf("%s: on the wire %s, %v", name, AppendRemotingBody(nil, loaded), err)
 		}
 		if loaded.Len() == 0 {
 			t.Errorf("%s: no entries", name)
 		}
 		e := loaded.Edit(7, 8)
-		e.Touch()
-		next, _ := e.Done()
-		if again, err = Decode(kind, AppendFile(nil, next)); err != nil || again.Version() != next.Version() || again.Sum() != next.Sum() {
+		e.ForceNewVersion()
+		next, _ := e.Finish()
+		if again, err = Decode(kind, AppendFile(nil, next)); err != nil || again.Version() != next.Version() || again.ContentHash() != next.ContentHash() {
 			t.Errorf("%s: after a change %v, %v", name, again.Version(), err)
 		}
 	})
@@ -94,12 +94,12 @@ func TestFormatExample(t *testing.T) {
 	_, want, _ := strings.Cut(string(doc), "```json\n")
 	want, _, _ = strings.Cut(want, "\n```")
 	e := table.New(entry.ConsumerOffsets).Edit(1, 999)
-	e.Commit(table.Commit{Topic: "TopicB", Group: "group-one", Offset: 0})
-	own, _ := e.Done()
+	e.CommitOffset(table.Commit{Topic: "TopicB", Group: "group-one", Offset: 0})
+	own, _ := e.Finish()
 	e = own.Edit(1, 1000)
-	e.Commit(table.Commit{Topic: "TopicA", Group: "group-one", Queue: 1, Offset: 46})
-	e.Commit(table.Commit{Topic: "TopicA", Group: "group-one", Offset: 45})
-	own, _ = e.Done()
+	e.CommitOffset(table.Commit{Topic: "TopicA", Group: "group-one", Queue: 1, Offset: 46})
+	e.CommitOffset(table.Commit{Topic: "TopicA", Group: "group-one", Offset: 45})
+	own, _ = e.Finish()
 	if got := string(AppendFile(nil, own)); got != want {
 		t.Errorf("%s\nwant\n%s", got, want)
 	}
@@ -142,20 +142,20 @@ func TestUnknownFieldsSurvive(t *testing.T) {
 	loaded, err := Decode(entry.ConsumerOffsets, []byte(text))
 	testkit.Must(t, err)
 	text = strings.Replace(text, `{0:{"x"`, `{"0":{"x"`, 1)
-	if got := string(AppendWire(nil, loaded)); got != text {
+	if got := string(AppendRemotingBody(nil, loaded)); got != text {
 		t.Errorf("%s", got)
 	}
 	commit := func(own *table.Table, group string) *table.Table {
 		e := own.Edit(2, 10)
-		e.Commit(table.Commit{Topic: "T", Group: group, Offset: 6})
-		next, _ := e.Done()
+		e.CommitOffset(table.Commit{Topic: "T", Group: group, Offset: 6})
+		next, _ := e.Finish()
 		return next
 	}
 	want := strings.Replace(strings.Replace(text, "{0:5}", "{0:6}", 1), `"counter":4,"stateVersion":2,"timestamp":9`, `"counter":5,"stateVersion":2,"timestamp":10`, 1)
-	if got := string(AppendWire(nil, commit(loaded, "G"))); got != want {
+	if got := string(AppendRemotingBody(nil, commit(loaded, "G"))); got != want {
 		t.Errorf("an old key: %s", got)
 	}
-	if got := string(AppendWire(nil, commit(loaded, "H"))); strings.Contains(got, "groupTopicMap") || !strings.Contains(got, `"zNull":null`) {
+	if got := string(AppendRemotingBody(nil, commit(loaded, "H"))); strings.Contains(got, "groupTopicMap") || !strings.Contains(got, `"zNull":null`) {
 		t.Errorf("a new key: %s", got)
 	}
 	answer := `{"dataVersion":{"counter":1},"mappingDataVersion":{},"topicConfigTable":{},"topicQueueMappingDetailMap":{},"topicQueueMappingInfoMap":{}}`
@@ -177,12 +177,12 @@ func TestOnlyOffsetsHaveBareKeys(t *testing.T) {
 		`"pullOffsetTable":{"T@G":{0:10,1:{2:[{3:4}]}}},"resetOffsetTable":{}}`
 	loaded, err := Decode(entry.ConsumerOffsets, []byte(text))
 	testkit.Must(t, err)
-	for name, got := range map[string][]byte{"wire": AppendWire(nil, loaded), "file": AppendFile(nil, loaded)} {
+	for name, got := range map[string][]byte{"wire": AppendRemotingBody(nil, loaded), "file": AppendFile(nil, loaded)} {
 		if plain := strings.Replace(string(got), "{0:5", `{"0":5`, 1); !json.Valid([]byte(plain)) {
 			t.Errorf("%s: %s", name, got)
 		}
 		again, err := Decode(entry.ConsumerOffsets, got)
-		if err != nil || again.Sum() != loaded.Sum() {
+		if err != nil || again.ContentHash() != loaded.ContentHash() {
 			t.Errorf("%s: read again it is another table: %v", name, err)
 		}
 	}
@@ -196,28 +196,28 @@ func TestAHugePullTableIsLeftOut(t *testing.T) {
 	}
 	loaded, err := Decode(entry.ConsumerOffsets, []byte(`{"offsetTable":{"T@G":{0:5}},"pullOffsetTable":{`+pulls.String()[1:]+`}}`))
 	testkit.Must(t, err)
-	if got := string(AppendWire(nil, loaded)); !strings.HasSuffix(got, `"offsetTable":{"T@G":{0:5}}}`) {
+	if got := string(AppendRemotingBody(nil, loaded)); !strings.HasSuffix(got, `"offsetTable":{"T@G":{0:5}}}`) {
 		t.Errorf("%.200s", got)
 	}
 }
 
 func TestRemovedOffsetsAreNotWritten(t *testing.T) {
 	e := table.New(entry.ConsumerOffsets).Edit(1, 1)
-	e.Commit(table.Commit{Topic: "T", Group: "G", Offset: 6})
-	e.ResetAll([]table.Reset{{Topic: "T", Group: "G", Queue: 1, Offset: entry.NoOffset}}, 1)
-	e.ResetAll([]table.Reset{{Topic: "T", Group: "H", Offset: entry.NoOffset}}, 1)
-	next, _ := e.Done()
-	if got := string(AppendWire(nil, next)); !strings.HasSuffix(got, `"offsetTable":{"T@G":{0:6}}}`) {
+	e.CommitOffset(table.Commit{Topic: "T", Group: "G", Offset: 6})
+	e.ResetOffsets([]table.Reset{{Topic: "T", Group: "G", Queue: 1, Offset: entry.NoOffset}}, 1)
+	e.ResetOffsets([]table.Reset{{Topic: "T", Group: "H", Offset: entry.NoOffset}}, 1)
+	next, _ := e.Finish()
+	if got := string(AppendRemotingBody(nil, next)); !strings.HasSuffix(got, `"offsetTable":{"T@G":{0:6}}}`) {
 		t.Error(got)
 	}
 	e = table.New(entry.DelayOffsets).Edit(1, 1)
 	for _, level := range []int32{10, 2, 1} {
-		_, err := e.CommitDelay(level, int64(level))
+		_, err := e.CommitDelayOffset(level, int64(level))
 		testkit.Must(t, err)
 	}
-	testkit.Must(t, e.ResetDelay(2, entry.NoOffset, 1))
-	next, _ = e.Done()
-	if got := string(AppendWire(nil, next)); !strings.HasSuffix(got, `"offsetTable":{1:1,10:10}}`) {
+	testkit.Must(t, e.ResetDelayOffset(2, entry.NoOffset, 1))
+	next, _ = e.Finish()
+	if got := string(AppendRemotingBody(nil, next)); !strings.HasSuffix(got, `"offsetTable":{1:1,10:10}}`) {
 		t.Error(got)
 	}
 }
@@ -269,9 +269,9 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			return
 		}
-		for _, saved := range [][]byte{AppendFile(nil, loaded), AppendWire(nil, loaded)} {
+		for _, saved := range [][]byte{AppendFile(nil, loaded), AppendRemotingBody(nil, loaded)} {
 			again, err := Decode(k, saved)
-			if err != nil || again.Sum() != loaded.Sum() || again.Version() != loaded.Version() ||
+			if err != nil || again.ContentHash() != loaded.ContentHash() || again.Version() != loaded.Version() ||
 				again.GroupTopicMap() != loaded.GroupTopicMap() {
 				t.Fatalf("%q became %q: %v", text, saved, err)
 			}
@@ -284,7 +284,7 @@ func TestGoldenFilesGoThroughChunks(t *testing.T) {
 	through := func(name string, kind entry.Kind, text []byte) {
 		loaded, err := Decode(kind, text)
 		testkit.Must(t, err)
-		a := chunk.NewAssembly(kind)
+		a := chunk.NewDeltaAssembler(kind)
 		for c := range chunk.Split(loaded.FullDelta()) {
 			testkit.Must(t, a.Add(c))
 		}
@@ -292,7 +292,7 @@ func TestGoldenFilesGoThroughChunks(t *testing.T) {
 		testkit.Must(t, err)
 		got, err := d.Table()
 		testkit.Must(t, err)
-		if got.Len() != loaded.Len() || got.Sum() != loaded.Sum() ||
+		if got.Len() != loaded.Len() || got.ContentHash() != loaded.ContentHash() ||
 			!slices.Equal(got.UnknownFields(), loaded.UnknownFields()) {
 			t.Errorf("%s: %d entries became %d, %v became %v",
 				name, loaded.Len(), got.Len(), loaded.UnknownFields(), got.UnknownFields())

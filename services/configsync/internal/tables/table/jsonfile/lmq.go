@@ -14,9 +14,9 @@ import (
 // for each topic@group, as a light queue is the only queue of its topic.
 const lmqOffsetsField = "lmqOffsetTable"
 
-// DecodeFromBroker reads a table that a broker has written or sent. The offsets of its light groups become ordinary
+// DecodeWithLMQOffsets reads a table that a broker has written or sent. The offsets of its light groups become ordinary
 // ones of queue 0. Decode leaves them an unknown field, as the journals of earlier releases expect of their files.
-func DecodeFromBroker(kind entry.Kind, data []byte) (*table.Table, error) {
+func DecodeWithLMQOffsets(kind entry.Kind, data []byte) (*table.Table, error) {
 	if kind != entry.ConsumerOffsets {
 		return Decode(kind, data)
 	}
@@ -25,7 +25,7 @@ func DecodeFromBroker(kind entry.Kind, data []byte) (*table.Table, error) {
 	if err != nil {
 		return nil, err
 	}
-	return t.WithOffsetsOf(lmq.Table(entry.Version{}, table.FormFull, nil)), nil
+	return t.WithOffsetsJoined(lmq.Table(entry.Version{}, table.FormFull, nil)), nil
 }
 
 func (d *decoder) readLMQOffsets() error {
@@ -58,13 +58,13 @@ func AppendLMQFile(b []byte, t *table.Table) []byte {
 		}
 	}
 	w.End()
-	w.Key(tableField(t.Kind()))
+	w.Key(entriesFieldName(t.Kind()))
 	w.Begin()
 	for e := range t.Ascend("") {
 		if offsets, ok := e.Value.(*entry.Offsets); ok && offsets.AppearsInJSON() {
 			if _, only := lmqOffset(e); !only {
 				w.Key(e.Key)
-				offsets.Write(w)
+				offsets.WriteJSON(w)
 			}
 		}
 	}

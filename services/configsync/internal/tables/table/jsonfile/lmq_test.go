@@ -11,11 +11,11 @@ func FuzzLightFile(f *testing.F) {
 	f.Add([]byte(`{"lmqOffsetTable":{"%LMQ%a@%LMQ%g":7,"t@%LMQ%g":1},"offsetTable":{"t@g":{0:1},"t@%LMQ%g":{1:2}}}`))
 	f.Add([]byte(`{"lmqOffsetTable":null,"offsetTable":{}}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		first, err := DecodeFromBroker(entry.ConsumerOffsets, data)
+		first, err := DecodeWithLMQOffsets(entry.ConsumerOffsets, data)
 		if err != nil {
 			return
 		}
-		again, err := DecodeFromBroker(entry.ConsumerOffsets, AppendLMQFile(nil, first))
+		again, err := DecodeWithLMQOffsets(entry.ConsumerOffsets, AppendLMQFile(nil, first))
 		if err != nil {
 			t.Fatal(err)
 		}

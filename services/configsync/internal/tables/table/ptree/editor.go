@@ -5,15 +5,15 @@ import "slices"
 // Editor makes a tree out of another one. It is for one goroutine.
 type Editor[V any] struct {
 	tree  Tree[V]
-	owner *editorToken
+	token *editorToken
 }
 
 // Edit returns an Editor that starts from t.
-func (t Tree[V]) Edit() *Editor[V] { return &Editor[V]{tree: t, owner: &editorToken{}} }
+func (t Tree[V]) Edit() *Editor[V] { return &Editor[V]{tree: t, token: &editorToken{}} }
 
 // Tree returns what the edit has made so far. Later changes do not touch it.
 func (e *Editor[V]) Tree() Tree[V] {
-	e.owner = &editorToken{}
+	e.token = &editorToken{}
 	return e.tree
 }
 
@@ -26,23 +26,23 @@ func (e *Editor[V]) Len() int { return e.tree.len }
 // Put adds an item, or replaces the one with the same key.
 func (e *Editor[V]) Put(item Item[V]) {
 	if e.tree.root == nil {
-		e.tree = Tree[V]{root: &node[V]{owner: e.owner, items: []Item[V]{item}}, len: 1}
+		e.tree = Tree[V]{root: &node[V]{owner: e.token, items: []Item[V]{item}}, len: 1}
 		return
 	}
 	root, right := e.put(e.tree.root, item)
 	if right != nil {
-		root = &node[V]{owner: e.owner, children: []child[V]{root.asChild(), right.asChild()}}
+		root = &node[V]{owner: e.token, children: []child[V]{root.asChild(), right.asChild()}}
 	}
 	e.tree.root = root
 }
 
 // copyOnWrite returns n, or a copy of it that the edit may change.
 func (e *Editor[V]) copyOnWrite(n *node[V]) *node[V] {
-	if n.owner == e.owner {
+	if n.owner == e.token {
 		return n
 	}
 	c := *n
-	c.owner = e.owner
+	c.owner = e.token
 	c.items = slices.Clone(n.items)
 	c.children = slices.Clone(n.children)
 	return &c
@@ -63,7 +63,7 @@ func (e *Editor[V]) put(n *node[V], item Item[V]) (*node[V], *node[V]) {
 			return n, nil
 		}
 		at := splitIndex(len(n.items), i)
-		right := &node[V]{owner: e.owner, items: slices.Clone(n.items[at:])}
+		right := &node[V]{owner: e.token, items: slices.Clone(n.items[at:])}
 		n.items = slices.Clone(n.items[:at])
 		return n, right
 	}
@@ -78,7 +78,7 @@ func (e *Editor[V]) put(n *node[V], item Item[V]) (*node[V], *node[V]) {
 		return n, nil
 	}
 	at := splitIndex(len(n.children), i+1)
-	right := &node[V]{owner: e.owner, children: slices.Clone(n.children[at:])}
+	right := &node[V]{owner: e.token, children: slices.Clone(n.children[at:])}
 	n.children = slices.Clone(n.children[:at])
 	return n, right
 }
