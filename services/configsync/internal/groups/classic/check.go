@@ -16,8 +16,8 @@ const maxCount = 100_000
 // shortIDBytes is the longest client id that counts only once, in bytes.
 const shortIDBytes = 255
 
-// clientQuotaWeight is how often a classic client counts against the bounds of members, locks and followers of resets. A long
-// id counts several times, so that these bounds also hold for memory.
+// clientQuotaWeight is how often a classic client counts against the bounds of members, locks and followers of resets.
+// A long id counts several times, so that these bounds also hold for memory.
 func clientQuotaWeight(id string) int { return 1 + len(id)/(shortIDBytes+1) }
 
 func quotaWeightOfReport(report *configsyncv1.PullerReport) (n int) {

@@ -49,8 +49,8 @@ func (fs *ResetFollowers) drop(q groupmeta.Queue) {
 	}
 }
 
-// HasFollowedOrReplacesFollower reports whether a client has followed a reset. A client with a new id replaces the entry of the
-// client that it succeeds, so each entry is inherited by only one new id.
+// HasFollowedOrReplacesFollower reports whether a client has followed a reset. A client with a new id replaces the
+// entry of the client that it succeeds, so each entry is inherited by only one new id.
 func (fs *ResetFollowers) HasFollowedOrReplacesFollower(
 	q groupmeta.Queue, resets uint32, client string, succeeds func(string) bool,
 ) bool {

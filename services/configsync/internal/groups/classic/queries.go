@@ -70,8 +70,8 @@ func (ps *Registry) FilterExpression(name, topic string) string {
 	return ""
 }
 
-// UpdateStallTimers records a group's offsets in the queues that a consumer has just locked. A consumer renews its locks
-// every 20 s, so this shows where it has stalled.
+// UpdateStallTimers records a group's offsets in the queues that a consumer has just locked. A consumer renews its
+// locks every 20 s, so this shows where it has stalled.
 func (ps *Registry) UpdateStallTimers(name string, queues []*configsyncv1.TopicQueue, offsets *table.Table, now int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()

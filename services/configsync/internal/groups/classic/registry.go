@@ -64,7 +64,8 @@ func New(hasMembers func(string) bool, log *slog.Logger) *Registry {
 	}
 }
 
-// IsClassicGroup reports whether a group belongs to its classic consumers, and not to sharing members. It takes no lock.
+// IsClassicGroup reports whether a group belongs to its classic consumers, and not to sharing members.
+// It takes no lock.
 func (ps *Registry) IsClassicGroup(group string) bool {
 	_, served := ps.classicGroups.Load(group)
 	return served
@@ -94,7 +95,8 @@ func (ps *Registry) ensureGroup(name string) (*group, error) {
 		ps.groups[name] = &group{
 			name: name, proxyReports: map[*proxyStream]*configsyncv1.PullerReport{},
 			lostProxyMembers: map[string]lostProxyMember{},
-			departed:         map[string]departure{}, locks: map[lockKey]*queueLock{}, reservedQueues: map[lockKey]string{},
+			departed:         map[string]departure{}, locks: map[lockKey]*queueLock{},
+			reservedQueues: map[lockKey]string{},
 		}
 	}
 	return ps.groups[name], nil

@@ -54,7 +54,8 @@ func (ps *Registry) ServeProxyStream(stream relayStream, s *CoordinatorSession) 
 	for err == nil {
 		select {
 		case <-r.wakeup:
-			views := ps.takePendingViews(r) // Rosters go first, as a client that acts on a view must find the roster at its proxy.
+			// Rosters go first, as a client that acts on a view must find the roster at its proxy.
+			views := ps.takePendingViews(r)
 			for _, roster := range ps.takePendingRosters(r, s.Now()) {
 				err = cmp.Or(err, stream.Send(&relayResponse{News: &configsyncv1.RelayPullersResponse_Roster{Roster: roster}}))
 			}

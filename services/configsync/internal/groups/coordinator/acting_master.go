@@ -174,7 +174,8 @@ func (am *actingMaster) takeOver(ctx context.Context) error {
 	return am.restore(ctx, role, found)
 }
 
-// capOffsetsToSharedLog makes the session use cappedOffsetTables. Ends that are not final are too low, which only repeats messages.
+// capOffsetsToSharedLog makes the session use cappedOffsetTables.
+// Ends that are not final are too low, which only repeats messages.
 func (am *actingMaster) capOffsetsToSharedLog(ctx context.Context, saved *table.Table) error {
 	shared := am.epochHistory.SharedPrefixEnd(saved.Version().State, am.opts.EpochHistories())
 	ends, _, err := am.opts.Storage.EndsAtLogOffset(ctx, shared)

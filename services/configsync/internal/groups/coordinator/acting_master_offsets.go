@@ -11,8 +11,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// cappedOffsetTables are the tables of an acting master whose saved offsets belong to another epoch than its log. A slave
-// takes the two separately, so a new master that is soon lost can leave either of them behind.
+// cappedOffsetTables are the tables of an acting master whose saved offsets belong to another epoch than its log. A
+// slave takes the two separately, so a new master that is soon lost can leave either of them behind.
 //
 // The saved offsets count only in the part of the log that both epochs share. The acting master therefore works on a
 // copy in memory that is lowered to the end of that part. Its commits stay in the copy, because they could name other

@@ -20,7 +20,8 @@ func (c *Coordinator) RelayPullers(stream configsyncv1.CoordinatorService_RelayP
 		return err
 	}
 	return s.classic.ServeProxyStream(stream, &classic.CoordinatorSession{
-		Identity: s.identity, Now: s.now, OnReadProgress: s.applyReadProgress, Done: s.done, ErrDone: errStartingOrStopping,
+		Identity: s.identity, Now: s.now, OnReadProgress: s.applyReadProgress, Done: s.done,
+		ErrDone: errStartingOrStopping,
 	})
 }
 

@@ -121,11 +121,12 @@ type Coordinator struct {
 	eventCounts  [eventKinds]atomic.Int64
 	// savedSnapshotVersion is the last snapshot that this node has saved as a follower, or nil.
 	savedSnapshotVersion atomic.Pointer[snapshotVersion]
-	// oldReleaseFetchedAt is when a peer that knows no internal offsets last fetched a snapshot, in milliseconds since 1970.
+	// oldReleaseFetchedAt is when a peer that knows no internal offsets last fetched a snapshot, in milliseconds since
+	// 1970.
 	oldReleaseFetchedAt atomic.Int64
 
-	// liteExpiryLock is held exclusively while expiries are applied, and shared by each caller of WithExpiriesPaused. It is
-	// taken before the role is entered, and before a group is locked.
+	// liteExpiryLock is held exclusively while expiries are applied, and shared by each caller of WithExpiriesPaused.
+	// It is taken before the role is entered, and before a group is locked.
 	liteExpiryLock *semaphore.Weighted
 
 	slaveSince        atomic.Pointer[time.Time] // nil while the node leads

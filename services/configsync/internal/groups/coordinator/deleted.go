@@ -36,8 +36,8 @@ func (c *Coordinator) MayBeReading(name, stored string) (reads bool) {
 	return reads
 }
 
-// OnOffsetsRemoved drops what the coordinator knows of the queues whose offsets these resets remove: the group metadata,
-// and the subscriptions in which no member waits.
+// OnOffsetsRemoved drops what the coordinator knows of the queues whose offsets these resets remove: the group
+// metadata, and the subscriptions in which no member waits.
 func (c *Coordinator) OnOffsetsRemoved(resets []table.Reset) {
 	s := c.session.Load()
 	if s == nil || len(resets) == 0 {

@@ -56,7 +56,8 @@ func (s *session) queueEndAt(ctx context.Context, q groupQueue, logEnd, wanted i
 // sweepDeliveredRanges marks the delivered ranges at disconnected proxies as lost.
 func (s *session) sweepDeliveredRanges() {
 	role := s.opts.StorageRole()
-	if s.owner.isSoleCoordinator() && s.meta.Delivered.MarkDisconnectedLost(s.classic.ConnectedProxies(), role.ReadableOffset) {
+	if s.owner.isSoleCoordinator() &&
+		s.meta.Delivered.MarkDisconnectedLost(s.classic.ConnectedProxies(), role.ReadableOffset) {
 		s.saver.markDirty()
 	}
 }

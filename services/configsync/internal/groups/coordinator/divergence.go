@@ -18,8 +18,8 @@ import (
 // has not prevailed. The present log was never truncated, but to the divergent master's consumers it is as if it had
 // been. Only the divergent master's snapshot shows that there was one.
 
-// isOfDivergentMaster reports whether a snapshot is of a log version that the session neither has nor has ended, and whose
-// epochs the log lacks.
+// isOfDivergentMaster reports whether a snapshot is of a log version that the session neither has nor has ended, and
+// whose epochs the log lacks.
 func (s *session) isOfDivergentMaster(other *snapshot.Snapshot) bool {
 	id := other.Truncation.ID
 	if id == 0 || id == s.truncations.last.ID || other.Epoch() > s.epoch {
@@ -49,7 +49,8 @@ func (s *session) recordDivergences(all []*snapshot.Snapshot) {
 	}
 }
 
-// mergeBroadcasterRewinds adds the rewinds of broadcasting consumers from the snapshots that are not of the last epoch of a log.
+// mergeBroadcasterRewinds adds the rewinds of broadcasting consumers from the snapshots that are not of the last epoch
+// of a log.
 func (s *session) mergeBroadcasterRewinds(all []*snapshot.Snapshot, log epochs.History) {
 	for _, other := range all {
 		if other.Data != nil && other.Epochs.Last() != log.Last() {

@@ -61,8 +61,8 @@ func (c *Coordinator) RemoveLiteTopicsOf(ctx context.Context, topic string) {
 	}
 }
 
-// RemoveLeftoverLiteTopics removes the lite topics that a crash has left of a deleted topic. It comes before the topic is created
-// again, as no round would remove them afterwards. The caller has not called Role.Enter.
+// RemoveLeftoverLiteTopics removes the lite topics that a crash has left of a deleted topic. It comes before the topic
+// is created again, as no round would remove them afterwards. The caller has not called Role.Enter.
 func (c *Coordinator) RemoveLeftoverLiteTopics(ctx context.Context, topic string) error {
 	if c.opts.LiteExpirer == nil || !c.opts.LiteExpirer.Deletions.IsTopicDeleted(topic) {
 		return nil
@@ -124,8 +124,8 @@ func (ld *leader) AwaitExpiries(ctx context.Context, count int64) error {
 	return ld.liteExpiryCount.WaitUntil(ctx, count, time.Now().Add(expiryTimeout))
 }
 
-// deferredLiteBounds has the new bounds of lite topics, which wait until the expiries before them are applied. Until then,
-// offsets of an earlier incarnation could hide their messages.
+// deferredLiteBounds has the new bounds of lite topics, which wait until the expiries before them are applied. Until
+// then, offsets of an earlier incarnation could hide their messages.
 type deferredLiteBounds struct {
 	wakeup syncx.Wakeup
 
@@ -145,7 +145,8 @@ func (ld *leader) deferLiteUpdates(ends storageclient.BoundsByTopic) {
 	h, count := &ld.deferredLite, ends.Max(liteexpiry.Topic, 0)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.isApplying && len(h.updates) == 0 && (count == 0 || ld.opts.LiteExpirer == nil || count <= ld.appliedLiteExpiries()) {
+	if !h.isApplying && len(h.updates) == 0 &&
+		(count == 0 || ld.opts.LiteExpirer == nil || count <= ld.appliedLiteExpiries()) {
 		ld.liteExpiryCount.Advance(count)
 		return
 	}

@@ -81,7 +81,8 @@ func (ld *leader) readRetryCopies(ctx context.Context, l *strandedRetries) (copi
 				return copies, nil
 			}
 			at := entry.QueueOffset{Queue: l.finalCommit.Queue, Offset: span.From, ResetEpoch: l.finalCommit.ResetEpoch}
-			ld.coordinator.LagAndLoss(l.finalCommit.Group, l.finalCommit.Topic, at, storageclient.Bounds{Min: first, Max: resp.GetMaxQueueOffset()})
+			ld.coordinator.LagAndLoss(l.finalCommit.Group, l.finalCommit.Topic, at,
+				storageclient.Bounds{Min: first, Max: resp.GetMaxQueueOffset()})
 		}
 		for _, m := range resp.GetMessages() {
 			count, bytes = count+1, bytes+int(m.GetSize())
@@ -108,8 +109,8 @@ func (l *strandedRetries) copyOf(stored *storagev1.StoredMessage, failures int32
 	return resend.RetryOf(stored, origin, l.targetTopic(origin), failures)
 }
 
-// putRetryCopies stores retries, and returns how many succeeded before the first failure. The first goes alone: if it fails
-// each time, the others are not repeated with it.
+// putRetryCopies stores retries, and returns how many succeeded before the first failure. The first goes alone: if it
+// fails each time, the others are not repeated with it.
 func (ld *leader) putRetryCopies(ctx context.Context, group string, copies []retryCopy) (stored int, _ error) {
 	if len(copies) == 0 {
 		return 0, nil

@@ -173,7 +173,8 @@ func (c *Coordinator) ObserveSelfCommit(name string) {
 	})
 }
 
-// DropIdleSubscriptions drops the subscriptions of a group in which no member waits. They begin again at the committed offsets.
+// DropIdleSubscriptions drops the subscriptions of a group in which no member waits.
+// They begin again at the committed offsets.
 func (c *Coordinator) DropIdleSubscriptions(name string) {
 	s := c.session.Load()
 	if s == nil {

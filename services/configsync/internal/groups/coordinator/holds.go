@@ -47,8 +47,8 @@ func (ld *leader) nextMasterHonorsHolds() bool {
 		time.Since(time.UnixMilli(ld.coordinator.oldReleaseFetchedAt.Load())) > 2*fetchTimeout
 }
 
-// holdOffsetsUnlessReplicated saves holds for a group's offsets in a topic and its retry topics, unless a slave has the log up
-// to an end within a time, or no other node can become master.
+// holdOffsetsUnlessReplicated saves holds for a group's offsets in a topic and its retry topics, unless a slave has the
+// log up to an end within a time, or no other node can become master.
 func (ld *leader) holdOffsetsUnlessReplicated(
 	ctx context.Context, group, topic string, end int64, wait time.Duration,
 ) (held bool, _ error) {
@@ -104,8 +104,8 @@ func (ld *leader) missingOffsetHolds(group, topic string) (all []table.Reset) {
 	return all
 }
 
-// releaseOffsetHolds removes the holds once a slave has every retry and dead letter that they wait for. found says that the
-// table has holds, which an earlier coordinator may have written.
+// releaseOffsetHolds removes the holds once a slave has every retry and dead letter that they wait for. found says that
+// the table has holds, which an earlier coordinator may have written.
 func (ld *leader) releaseOffsetHolds(ctx context.Context, found bool) error {
 	return ld.offsetHolds.lock.Do(ctx, func() error {
 		if ld.offsetHolds.awaitedLogEnd == 0 && !found {

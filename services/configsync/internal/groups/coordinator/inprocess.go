@@ -7,7 +7,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
-// InProcessClient is the coordinator as the proxy of the same process calls it. The proxy is a node, which has all rights.
+// InProcessClient is the coordinator as the proxy of the same process calls it.
+// The proxy is a node, which has all rights.
 type InProcessClient struct {
 	coordinator                        *Coordinator
 	leaseEntry, settleEntry, skipEntry *grpcx.Entry
@@ -34,7 +35,9 @@ func (p *InProcessClient) Lease(ctx context.Context, req *configsyncv1.LeaseRequ
 }
 
 // Settle is Coordinator.Settle.
-func (p *InProcessClient) Settle(ctx context.Context, req *configsyncv1.SettleRequest) (*configsyncv1.SettleResponse, error) {
+func (p *InProcessClient) Settle(
+	ctx context.Context, req *configsyncv1.SettleRequest,
+) (*configsyncv1.SettleResponse, error) {
 	return grpcx.Enter(ctx, p.settleEntry, func(ctx context.Context) (*configsyncv1.SettleResponse, error) {
 		return p.coordinator.Settle(ctx, req)
 	})

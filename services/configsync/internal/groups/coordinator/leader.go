@@ -49,7 +49,10 @@ func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{
 	starting := c.traceStart(ctx)
 	var failure loglevel.Failure
 	for pause := newBackoff(); ; {
-		ld := &leader{coordinator: c, offsetHolds: offsetHoldState{lock: syncx.NewLock()}, expiryRoundLock: syncx.NewLock(), liteExpiryCount: watermark.New(0)}
+		ld := &leader{
+			coordinator: c, offsetHolds: offsetHoldState{lock: syncx.NewLock()}, expiryRoundLock: syncx.NewLock(),
+			liteExpiryCount: watermark.New(0),
+		}
 		ld.deferredLite.wakeup = syncx.NewWakeup()
 		ld.session = newSession(c, ld, epoch, over, ctx.Done())
 		err := ld.takeOver(ctx)
@@ -190,7 +193,8 @@ func (ld *leader) stampSnapshot(next, previous *snapshot.Snapshot) {
 	}
 }
 
-// adjustGroupStart moves a new group's start back if a restore or a forced change of the site may have lost an earlier one.
+// adjustGroupStart moves a new group's start back if a restore or a forced change of the site may have lost an earlier
+// one.
 func (ld *leader) adjustGroupStart(_ context.Context, group, topic string, asked groupStart) (groupStart, error) {
 	if since, ok := ld.earliestLostStartTime(group, topic); ok {
 		return asked.notAfter(since), nil
@@ -207,8 +211,8 @@ func (ld *leader) maxSafeStartOffset(ctx context.Context, q groupQueue) (int64, 
 	return math.MaxInt64, nil
 }
 
-// saveStartOffsets commits a group's first offsets, and waits a moment for the peers: a master without them would choose later
-// ones.
+// saveStartOffsets commits a group's first offsets, and waits a moment for the peers: a master without them would
+// choose later ones.
 func (ld *leader) saveStartOffsets(ctx context.Context, cs []table.Commit) error {
 	if err := ld.commit(ctx, cs, true); err != nil {
 		return err
@@ -261,8 +265,8 @@ func (ld *leader) prepareRetryOrDLQ(
 	}, nil
 }
 
-// acksForRetryOrDLQ returns how many slaves must confirm a retry or dead letter. That is at least one wherever another node
-// may become master: its log could lack the copy while its snapshot has the message as finished.
+// acksForRetryOrDLQ returns how many slaves must confirm a retry or dead letter. That is at least one wherever another
+// node may become master: its log could lack the copy while its snapshot has the message as finished.
 //
 // A pair with a witness can change between one and two replicas until the put, so only its storage knows what to wait
 // for. A caller that can leave this to the storage (mayDefault) gets storageclient.DefaultAcks. Clients up to release 3

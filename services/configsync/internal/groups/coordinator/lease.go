@@ -185,7 +185,8 @@ func (in *waitQueue) newLease(
 	}
 	l.Member = m.Member
 	if req.GetRenew() {
-		l.RenewTimeout = max(int64(max(in.groupConfig.ConsumeTimeoutMinutes, 1))*minute, limits.Millis(req.GetMinConsumeTimeout()))
+		l.RenewTimeout = max(int64(max(in.groupConfig.ConsumeTimeoutMinutes, 1))*minute,
+			limits.Millis(req.GetMinConsumeTimeout()))
 	}
 	return l, m, nil
 }

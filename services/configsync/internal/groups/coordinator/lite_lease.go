@@ -21,7 +21,7 @@ const liteReserve, liteShare = 10_000, 1000
 var errRepeatLite = errdefs.New(errdefs.FailedPrecondition, "REPEAT_LITE_TOPICS",
 	"the coordinator may not know the lite topics of the member").WithRemedy("repeat them with SyncLite")
 
-// liteLeaseCall is the part of a waiter that asks for lite topics.
+// liteLeaseCall is the part of a leaseCall that asks for lite topics.
 type liteLeaseCall struct {
 	group      *liteGroup
 	member     *lite.Member

@@ -116,7 +116,8 @@ func (c *Coordinator) DescribeGroup(
 	if _, isActing := s.owner.(*actingMaster); isActing {
 		resp.StandIn = c.ActingMasterStatus()
 	}
-	resp.Tallies, resp.PullersServed = s.meta.FilterCounts.Describe(req.GetGroup()), s.classic.IsClassicGroup(req.GetGroup())
+	resp.Tallies, resp.PullersServed = s.meta.FilterCounts.Describe(req.GetGroup()),
+		s.classic.IsClassicGroup(req.GetGroup())
 	if at := s.selfCommitters.lastCommitOf(req.GetGroup()); at > 0 {
 		resp.SinceCommit = limits.Duration(s.now() - at)
 	}
@@ -186,8 +187,9 @@ func (g *group) describe(
 	return resp
 }
 
-// IsTopicUnsubscribed reports whether a group has members, and none of them subscribes to a stored topic. As in RocketMQ, what
-// is left in such a topic does not count as the group's lag. In doubt the result is false, and retries always count.
+// IsTopicUnsubscribed reports whether a group has members, and none of them subscribes to a stored topic. As in
+// RocketMQ, what is left in such a topic does not count as the group's lag.
+// In doubt the result is false, and retries always count.
 func (c *Coordinator) IsTopicUnsubscribed(name, topic string) bool {
 	s := c.session.Load()
 	if s == nil || isRetryTopic(topic) {

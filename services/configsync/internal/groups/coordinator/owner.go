@@ -19,7 +19,8 @@ import (
 // sessionOwner is the *leader or the *actingMaster that runs a session. Its methods are all that the two do differently
 // in the calls that both serve. What an acting master never does is a method of leader alone.
 type sessionOwner interface {
-	// isSoleCoordinator reports whether the node is the only one that serves, and so may give ordered messages and locks.
+	// isSoleCoordinator reports whether the node is the only one that serves, and so may give ordered messages and
+	// locks.
 	isSoleCoordinator() bool
 	// countsRetentionLosses reports whether a message that the node's storage has removed is gone for the broker group.
 	countsRetentionLosses() bool
@@ -36,8 +37,8 @@ type sessionOwner interface {
 
 	// adjustGroupStart returns where a group without offsets starts, or why it cannot start at this node.
 	adjustGroupStart(ctx context.Context, group, topic string, asked groupStart) (groupStart, error)
-	// newGroupNeedsMaster reports whether a new group's start may depend on settings that the node lacks. By the node's own
-	// table the group would begin at starts, in queues that begin at firsts.
+	// newGroupNeedsMaster reports whether a new group's start may depend on settings that the node lacks. By the node's
+	// own table the group would begin at starts, in queues that begin at firsts.
 	newGroupNeedsMaster(group string, firsts, starts map[int32]int64) bool
 	// maxSafeStartOffset returns the highest offset at which a group without offsets can start in a queue, and not skip
 	// what it would get by a start that another node has given it.

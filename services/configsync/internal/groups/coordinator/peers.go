@@ -96,8 +96,8 @@ func (s *session) awaitFinalSnapshot(ctx context.Context) {
 	}
 }
 
-// IsReadyForHandover reports whether this node coordinates as the leader, and a peer, if there is one, has a snapshot of
-// that session. Until then the next coordinator could not tell a planned change of the master from a crash.
+// IsReadyForHandover reports whether this node coordinates as the leader, and a peer, if there is one, has a snapshot
+// of that session. Until then the next coordinator could not tell a planned change of the master from a crash.
 func (c *Coordinator) IsReadyForHandover() bool {
 	ld, err := c.requireLeader()
 	return err == nil && (len(c.opts.Peers) == 0 || c.opts.Replica.FetchedSnapshot() > ld.takeover.snapshotStamp)

@@ -145,8 +145,8 @@ func (s *session) groupOffset(q groupQueue) (at entry.QueueOffset, started bool)
 	return at, started
 }
 
-// fillStartPosition completes the position of a group that has no offset in the queue. With started, it has an offset in
-// another queue.
+// fillStartPosition completes the position of a group that has no offset in the queue. With started, it has an offset
+// in another queue.
 func (s *session) fillStartPosition(ctx context.Context, q groupQueue, started bool, resp *positionResponse) error {
 	firsts, starts, err := s.firstAndStartOffsets(ctx, q.group, q.topic)
 	if err != nil && !errors.Is(err, errNoTopic) {
@@ -188,7 +188,9 @@ func (s *session) newGroupStartOffset(ctx context.Context, q groupQueue) (int64,
 func (s *session) checkPosition(
 	ctx context.Context, q groupQueue, group position.Group, report position.Report, resp *positionResponse,
 ) (err error) {
-	now := position.Situation{Group: group, AllBroadcast: s.classic.HasOnlyBroadcasters(q.group), OtherLog: s.otherLogSuspicion(q.group)}
+	now := position.Situation{
+		Group: group, AllBroadcast: s.classic.HasOnlyBroadcasters(q.group), OtherLog: s.otherLogSuspicion(q.group),
+	}
 	role := s.opts.StorageRole()
 	now.AllReplicasFollow = !role.HasOfflineSlave && !role.OtherSiteOffline
 	_, now.StartMayBeLost = s.earliestLostStartTime(q.group, q.topic)
@@ -342,8 +344,8 @@ func (s *session) describeTruncation(
 	return t, nil
 }
 
-// truncationAtTakeover returns the last truncation with which the session starts from a snapshot. To the classic consumers of
-// the other site, a lifted fence is a truncation even if this log has lost nothing.
+// truncationAtTakeover returns the last truncation with which the session starts from a snapshot. To the classic
+// consumers of the other site, a lifted fence is a truncation even if this log has lost nothing.
 func (s *session) truncationAtTakeover(
 	from *snapshot.Snapshot, role storageclient.Role, hasOffsets bool,
 ) position.LastTruncation {

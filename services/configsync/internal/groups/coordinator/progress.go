@@ -87,7 +87,8 @@ func (s *session) messageProgress(
 	}
 	p := &configsyncv1.GroupProgress{
 		Group: name, Progress: &configsyncv1.MessageProgress{QueueOffset: offset, State: configsyncv1.MessageState(state)},
-		Filter: cmp.Or(s.classic.FilterExpression(name, req.GetTopic()), s.meta.FilterCounts.LastFilter(name, req.GetTopic())),
+		Filter: cmp.Or(s.classic.FilterExpression(name, req.GetTopic()),
+			s.meta.FilterCounts.LastFilter(name, req.GetTopic())),
 	}
 	s.withGroup(name, func(g *group) {
 		if sub, q := g.findQueue(req.GetTopic(), req.GetQueueId()); q != nil && state == inflight.Waiting {
@@ -136,8 +137,8 @@ func (c *selfCommitters) sweep(now int64, mixed []string) {
 	maps.DeleteFunc(c.lastCommitAt, func(_ string, at int64) bool { return now-at > idleTimeout })
 }
 
-// GroupCounters returns how many members of all protocols a group has. It also returns the deliveries after the first and
-// the filtered messages of its sharing members; these two start at 0 with each coordinator, and after an idle time.
+// GroupCounters returns how many members of all protocols a group has. It also returns the deliveries after the first
+// and the filtered messages of its sharing members; these two start at 0 with each coordinator, and after an idle time.
 func (c *Coordinator) GroupCounters(name string) (members, retries, filtered int64) {
 	s := c.session.Load()
 	if s == nil {

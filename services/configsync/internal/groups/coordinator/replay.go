@@ -232,8 +232,8 @@ func (s *session) settlementsBeforeExpiry(ctx context.Context, all []*configsync
 	return stale
 }
 
-// logOffsetAtOrAfter returns the log offset of the first message at or after an offset in a topic's only queue. It returns
-// math.MaxInt64 if the storage shows none: a settlement that is ignored needlessly only causes a duplicate.
+// logOffsetAtOrAfter returns the log offset of the first message at or after an offset in a topic's only queue. It
+// returns math.MaxInt64 if the storage shows none: a settlement that is ignored needlessly only causes a duplicate.
 func (s *session) logOffsetAtOrAfter(ctx context.Context, topic string, offset int64) int64 {
 	for {
 		resp, err := s.opts.Storage.Get(ctx, &storagev1.GetRequest{Topic: topic, QueueOffset: offset, MaxMessages: 1})

@@ -137,7 +137,8 @@ func (ld *leader) endBroadcastResets(ctx context.Context) error {
 		q := groupQueue{key.Group, key.Topic, key.ID}
 		at, _ := ld.groupOffset(q)
 		group := ld.groupPosition(ctx, q, at)
-		if group.Resets == resets && group.IsAtReset() && !ld.classic.IsClassicGroup(q.group) && !ld.hasSharingMembers(q.group) {
+		if group.Resets == resets && group.IsAtReset() && !ld.classic.IsClassicGroup(q.group) &&
+			!ld.hasSharingMembers(q.group) {
 			all = append(all, table.Reset{Topic: q.topic, Group: q.group, Queue: q.id, Offset: entry.NoOffset})
 		}
 	}

@@ -22,7 +22,7 @@ import (
 const (
 	// startMargin allows for a start that was chosen before the offsets were read, and was saved afterwards.
 	startMargin = time.Second
-	// unknownTime is Restore.OffsetsReadAt at a leader that lacks the restore's file. It is before every message.
+	// unknownTime is RestoreInfo.OffsetsReadAt at a leader without the restore's file. It is before every message.
 	unknownTime = 0
 )
 
@@ -115,8 +115,8 @@ func (ld *leader) adoptRestore(ctx context.Context, from *snapshot.Snapshot) err
 	return nil
 }
 
-// mayLackRestoreFile reports whether this node may have copied the tables of a restored peer, and has lost that peer before
-// it got the restore's file or a snapshot. Only a restored or adopted log has messages before its first epoch.
+// mayLackRestoreFile reports whether this node may have copied the tables of a restored peer, and has lost that peer
+// before it got the restore's file or a snapshot. Only a restored or adopted log has messages before its first epoch.
 func (ld *leader) mayLackRestoreFile(from *snapshot.Snapshot) bool {
 	return ld.opts.StartedEmpty && ld.epochHistory[0].Start > 0 && !from.DerivesFromLeader() && ld.hasSilentPeers()
 }
@@ -144,10 +144,10 @@ func (ld *leader) recordRestore(readAt, logEnd int64) {
 	}
 }
 
-// earliestLostStartTime returns the time since which a group may have had a start that a restore has lost. The group's entry
-// proves nothing, as that may have been lost and created again. So this precaution ends only if an operator has chosen
-// the end of the queues since the restore, or when retention has removed messages that such a group would have been
-// owed. A start that was lost with the other site is known from that site's snapshot.
+// earliestLostStartTime returns the time since which a group may have had a start that a restore has lost. The group's
+// entry proves nothing, as that may have been lost and created again. So this precaution ends only if an operator has
+// chosen the end of the queues since the restore, or when retention has removed messages that such a group would have
+// been owed. A start that was lost with the other site is known from that site's snapshot.
 func (s *session) earliestLostStartTime(group, topic string) (_ int64, mayBeLost bool) {
 	if started, found := s.startTimeAtLostSite(group, topic); found {
 		return started, true

@@ -159,8 +159,8 @@ func (s *session) takeSnapshot(visit func(g *group, now int64, out *sweepResult)
 	})
 }
 
-// saveAwaitedSnapshot takes a snapshot for which calls wait. Then it rests for as long as that has taken, so that a steady
-// stream of changes shares snapshots, and leaves the groups' locks and the disk to others.
+// saveAwaitedSnapshot takes a snapshot for which calls wait. Then it rests for as long as that has taken, so that a
+// steady stream of changes shares snapshots, and leaves the groups' locks and the disk to others.
 func (s *session) saveAwaitedSnapshot(ctx context.Context) error {
 	// Each snapshot raises the version by a millisecond at least, and the version must not run ahead of the clock.
 	const shortestRest, longestRest = time.Millisecond, 100 * time.Millisecond

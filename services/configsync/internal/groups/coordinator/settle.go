@@ -37,7 +37,7 @@ func isDeliveryCancelled(err error) bool {
 	return e == errReset || e == errTruncated || e == errLostEpoch
 }
 
-// receiptSettler finds the queues of receipts in one subscription. It is valid only within withReceiptSettler.
+// receiptSettler settles the receipts of one subscription. It is valid only within withReceiptSettler.
 type receiptSettler struct {
 	session *session
 	sub     *subscription // nil: the session does not have the subscription
@@ -262,8 +262,8 @@ func (s *session) logLacksRetry(x *configsyncv1.Settlement) bool {
 	return end > 0 && (end > s.receipts.issuers[x.GetCopyEpoch()].SharedLogEnd || s.owner.lacksLogUpTo(end))
 }
 
-// blockForTruncatedMessage applies a settlement for a message that a truncation or a restore has removed. A restored node
-// cannot verify the receipt, but the caller has the right to hold the group's queue anyway.
+// blockForTruncatedMessage applies a settlement for a message that a truncation or a restore has removed. A restored
+// node cannot verify the receipt, but the caller has the right to hold the group's queue anyway.
 func (s *session) blockForTruncatedMessage(r receipt.Receipt) {
 	if r.Group == "" || s.now() >= recoveryTime { // A malformed handle has no group.
 		return
@@ -341,7 +341,8 @@ func (c *receiptSettler) skipFiltered(
 		}
 	default:
 		if first := min(req.GetMinQueueOffset(), q.End()); first > q.FirstUnfinished() { // The known bounds are stale.
-			c.sub.setBounds(c.sub.topicsBySource[r.Source], map[int32]storageclient.Bounds{r.QueueID: {Min: first, Max: q.End()}})
+			c.sub.setBounds(c.sub.topicsBySource[r.Source],
+				map[int32]storageclient.Bounds{r.QueueID: {Min: first, Max: q.End()}})
 		}
 		finished := q.Next() - int64(q.OpenCount())
 		begin, end := max(req.GetGapBegin(), r.QueueOffset), min(req.GetGapEnd(), req.GetEnd(), q.End())

@@ -131,7 +131,8 @@ func (g *group) initOffsets(ctx context.Context, topic string, from groupStart) 
 		err = s.rewindStarts(ctx, topic, starts, since, from.skipsArchive || since == 0) // 0 stands for a time that is not known
 	}
 	if errors.Is(err, errNoTopic) && !awaited {
-		g.awaitedMissingTopics = append(g.awaitedMissingTopics[max(0, len(g.awaitedMissingTopics)-limits.MaxSubscriptions+1):], topic)
+		g.awaitedMissingTopics = append(
+			g.awaitedMissingTopics[max(0, len(g.awaitedMissingTopics)-limits.MaxSubscriptions+1):], topic)
 	}
 	if err != nil {
 		return err

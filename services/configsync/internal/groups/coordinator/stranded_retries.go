@@ -65,7 +65,8 @@ func (ld *leader) forwardGroupRetries(ctx context.Context, name string, find fun
 				failure = err
 				ld.opts.Log.Warn("retries cannot follow their group to the other protocol yet",
 					slog.String("group", name),
-					slog.String("topic", l.finalCommit.Topic), slog.Int("queue_id", int(l.finalCommit.Queue)), slog.Any("error", err))
+					slog.String("topic", l.finalCommit.Topic), slog.Int("queue_id", int(l.finalCommit.Queue)),
+					slog.Any("error", err))
 			}
 		}
 		return failure
@@ -96,8 +97,10 @@ func (g *group) failedMessages(topic string, id int32) []strandedRetries {
 		return nil
 	}
 	return []strandedRetries{{
-		finalCommit: table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: next, RefuseIfReset: true, ResetEpoch: q.ResetEpoch()},
-		spans:       spans, originTopic: topic, inOriginTopic: true,
+		finalCommit: table.Commit{
+			Topic: topic, Group: g.name, Queue: id, Offset: next, RefuseIfReset: true, ResetEpoch: q.ResetEpoch(),
+		},
+		spans: spans, originTopic: topic, inOriginTopic: true,
 		targetTopic: func(string) string { return rocketmq.RetryPrefix + g.name },
 	}}
 }
@@ -166,8 +169,10 @@ func (ld *leader) unreadRetries(name, stored, origin string, target func(string)
 		ld.coordinator.LagAndLoss(name, stored, at, b) // the commit would hide what retention has taken
 		if spans := ld.unfinishedSpans(name, stored, at, b); len(spans) > 0 {
 			all = append(all, strandedRetries{
-				finalCommit: table.Commit{Topic: stored, Group: name, Queue: id, Offset: b.Max, RefuseIfReset: true, ResetEpoch: at.ResetEpoch},
-				spans:       spans, originTopic: origin, targetTopic: target,
+				finalCommit: table.Commit{
+					Topic: stored, Group: name, Queue: id, Offset: b.Max, RefuseIfReset: true, ResetEpoch: at.ResetEpoch,
+				},
+				spans: spans, originTopic: origin, targetTopic: target,
 			})
 		}
 	}

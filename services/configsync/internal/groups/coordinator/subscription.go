@@ -162,7 +162,8 @@ func (sub *subscription) setBounds(topic string, bounds map[int32]storageclient.
 			continue // no offset can be committed for it
 		}
 		q := sub.ensureQueue(source, id)
-		if !sub.group.session.owner.countsRetentionLosses() { // the master may have what this slave has removed: see refresh
+		// The master may have what this slave has removed: see applyTables.
+		if !sub.group.session.owner.countsRetentionLosses() {
 			if q.localMinOffset != b.Min {
 				clear(sub.appliedTables[:])
 			}

@@ -54,7 +54,7 @@ func (t *takeoverState) beginWith(from *snapshot.Snapshot, role storageclient.Ro
 	}
 }
 
-// restore starts the session from snapshots, as far as they count in the present log. s.epochs must be set.
+// restore starts the session from snapshots, as far as they count in the present log. s.epochHistory must be set.
 func (s *session) restore(ctx context.Context, role storageclient.Role, found foundSnapshots) error {
 	from := found.newest
 	hasOffsets := s.opts.Tables.Snapshot(entry.ConsumerOffsets).Len() > 0
@@ -187,8 +187,8 @@ func (s *session) decodeForLocalLog(from *snapshot.Snapshot, shared int64, role 
 	return st
 }
 
-// rewindForLostRetries takes subscriptions back to their saved offsets if this node's log lacks a retry or dead letter that
-// has finished one of their messages. Holds guard the offsets, but a snapshot can be newer than the table.
+// rewindForLostRetries takes subscriptions back to their saved offsets if this node's log lacks a retry or dead letter
+// that has finished one of their messages. Holds guard the offsets, but a snapshot can be newer than the table.
 func (s *session) rewindForLostRetries(st *snapshot.State, shared int64, role storageclient.Role) {
 	for i := range st.Subscriptions {
 		x := &st.Subscriptions[i]

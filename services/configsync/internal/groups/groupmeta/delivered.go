@@ -21,8 +21,8 @@ type DeliveredRanges struct {
 	// proxySeenAt has the last sign of life of each proxy at which a delivered range may be position.Reading. The lock of the
 	// map guards it.
 	proxySeenAt map[uint64]time.Time
-	// unknownLogSeenAt has the groups of which a member has come from an unknown log within position.MaxAbsence, and when it
-	// did. The same lock guards it. Each of these groups has a delivered range, which bounds their number.
+	// unknownLogSeenAt has the groups of which a member has come from an unknown log within position.MaxAbsence, and
+	// when it did. The same lock guards it. Each of these groups has a delivered range, which bounds their number.
 	unknownLogSeenAt map[string]time.Time
 }
 
@@ -85,7 +85,9 @@ func (rs *DeliveredRanges) RecordUnknownLog(group string) (isFirst bool) {
 	if rs.unknownLogSeenAt == nil {
 		rs.unknownLogSeenAt = map[string]time.Time{}
 	}
-	maps.DeleteFunc(rs.unknownLogSeenAt, func(_ string, at time.Time) bool { return time.Since(at) >= position.MaxAbsence })
+	maps.DeleteFunc(rs.unknownLogSeenAt, func(_ string, at time.Time) bool {
+		return time.Since(at) >= position.MaxAbsence
+	})
 	isFirst = rs.unknownLogSeenAt[group].IsZero()
 	rs.unknownLogSeenAt[group] = time.Now()
 	return isFirst

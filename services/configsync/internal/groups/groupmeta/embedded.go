@@ -21,7 +21,8 @@ const (
 	rangesPrefix = "#"
 )
 
-// setEmbeddedNumber stores a number that is not negative as its complement, so it is forgotten only after all start times.
+// setEmbeddedNumber stores a number that is not negative as its complement, so it is forgotten only after all start
+// times.
 func (n *Metadata) setEmbeddedNumber(group, key string, number int64) {
 	n.StartTimes.Set(group, key, ^number)
 }

@@ -31,8 +31,9 @@ func (t filterCount) append(b []byte) []byte {
 
 func (filterCount) read(r *packed.Reader) filterCount {
 	return filterCount{
-		lastFilter: r.Text(), totalDropped: int64(r.Uvarint(MaxCounted)), droppedByLastFilter: int64(r.Uvarint(MaxCounted)),
-		hasMatched: r.Uvarint(1) == 1,
+		lastFilter: r.Text(), totalDropped: int64(r.Uvarint(MaxCounted)),
+		droppedByLastFilter: int64(r.Uvarint(MaxCounted)),
+		hasMatched:          r.Uvarint(1) == 1,
 	}
 }
 

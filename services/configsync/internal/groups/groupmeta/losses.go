@@ -95,9 +95,11 @@ func (l *RetentionLosses) StartCounting(q Queue, resetEpoch uint32, offset int64
 	return !known
 }
 
-// ClearAfterReset drops a group's counts in the queues that a reset has moved. A higher reset epoch alone clears no count,
-// because a master also raises that epoch when it lowers an offset after a truncation.
-func (l *RetentionLosses) ClearAfterReset(group string, resetEpoch uint32, resetEpochOf func(Queue) uint32) (changed bool) {
+// ClearAfterReset drops a group's counts in the queues that a reset has moved. A higher reset epoch alone clears no
+// count, because a master also raises that epoch when it lowers an offset after a truncation.
+func (l *RetentionLosses) ClearAfterReset(
+	group string, resetEpoch uint32, resetEpochOf func(Queue) uint32,
+) (changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for q, x := range l.entries {

@@ -238,7 +238,8 @@ func (r *Reader) readLease() *Lease {
 		return l
 	}
 	l.AttemptID, l.InvisibleMs, l.RenewTimeout = r.Uvarint(math.MaxUint64), r.readInt(maxLeft), r.readInt(maxSaved)
-	l.MaxAttempts, l.poisonSuspicion, l.sentCount, l.ackCount = r.readInt32(), r.readSuspicion(), r.readInt32(), r.readInt32()
+	l.MaxAttempts, l.poisonSuspicion, l.sentCount, l.ackCount = r.readInt32(), r.readSuspicion(), r.readInt32(),
+		r.readInt32()
 	l.activeAt, l.arriveBy, l.acksUncertainSince = r.WrittenAt-r.readInt(maxLeft), 0, 0
 	if left := r.readInt(maxLeft); set(6) {
 		l.arriveBy = r.WrittenAt + left
@@ -290,7 +291,8 @@ func (r *Reader) Finish() {
 	for delivery, l := range r.leases {
 		if l.heldCount == 0 { // The settings of an empty lease may be outdated.
 			*l = Lease{
-				DeliveryID: delivery, Ordered: l.Ordered, hasSettlement: l.hasSettlement, isStarted: l.isStarted, couldNotSettle: l.couldNotSettle,
+				DeliveryID: delivery, Ordered: l.Ordered, hasSettlement: l.hasSettlement, isStarted: l.isStarted,
+				couldNotSettle: l.couldNotSettle,
 			}
 			delete(r.leases, delivery)
 		}

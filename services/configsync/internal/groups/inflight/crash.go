@@ -33,8 +33,9 @@ func (q *Queue) ShortenRecoveryWait(since int64) {
 	}
 }
 
-// ShortenSingleMessageWait is ShortenRecoveryWait for an ordered queue whose lease holds a single message. A larger batch
-// keeps its wait: its member may hang in an acknowledgement to a silent proxy, and go on with the rest afterwards.
+// ShortenSingleMessageWait is ShortenRecoveryWait for an ordered queue whose lease holds a single message. A larger
+// batch keeps its wait: its member may hang in an acknowledgement to a silent proxy, and go on with the rest
+// afterwards.
 func (q *Queue) ShortenSingleMessageWait(since int64) {
 	if !q.ordered || len(q.openEntries) != 1 || !q.openEntries[0].isHeld() {
 		return
@@ -86,8 +87,8 @@ func (q *Queue) AdoptLostDelivery(now int64, l *Lease, offset int64, trusted boo
 	q.hasLeased = false
 }
 
-// AcknowledgeLostDelivery finishes a message of an ordered queue by a delivery that the snapshot lacks. It reports whether it
-// has: then the member may hold more of that delivery.
+// AcknowledgeLostDelivery finishes a message of an ordered queue by a delivery that the snapshot lacks. It reports
+// whether it has: then the member may hold more of that delivery.
 func (q *Queue) AcknowledgeLostDelivery(offset int64, delivery uint64) bool {
 	if !q.ordered {
 		return false

@@ -43,7 +43,8 @@ func (e *entry) postponedAfter(earlier *entry, now int64) bool {
 // withoutLease returns an entry that no member holds, and that is due when e is.
 func (e *entry) withoutLease() entry {
 	free := entry{
-		offset: e.offset, attempts: e.attempts, excusedTries: e.excusedTries, poisonSuspicion: e.poisonSuspicion, phase: postponed,
+		offset: e.offset, attempts: e.attempts, excusedTries: e.excusedTries, poisonSuspicion: e.poisonSuspicion,
+		phase: postponed,
 	}
 	if e.phase != due {
 		free.dueAt = e.deadline()

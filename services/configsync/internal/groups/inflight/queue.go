@@ -179,7 +179,9 @@ func (q *Queue) SetBounds(begin, end int64) {
 // message, because the next batch must not run beside it.
 func (q *Queue) dropRemoved() {
 	removed, _ := q.search(q.minOffset)
-	q.holdsRemovedMessage = q.ordered && slices.ContainsFunc(q.openEntries[:removed], func(e entry) bool { return e.phase == sent })
+	q.holdsRemovedMessage = q.ordered && slices.ContainsFunc(q.openEntries[:removed], func(e entry) bool {
+		return e.phase == sent
+	})
 	if !q.holdsRemovedMessage {
 		q.finishBelow(q.minOffset)
 	}
@@ -203,8 +205,8 @@ func (q *Queue) BlockForLostBatch(now int64) { q.awaitsLostBatchUntil = now + wa
 // The bounds of a pause, in milliseconds.
 const shortestPause, longestPause = 10, 500
 
-// PauseForArchive makes the queue lease nothing for a moment, because its messages wait for the archive. Receives then wait for
-// the other queues. A pause that follows closely on another is twice as long.
+// PauseForArchive makes the queue lease nothing for a moment, because its messages wait for the archive. Receives then
+// wait for the other queues. A pause that follows closely on another is twice as long.
 func (q *Queue) PauseForArchive(now int64) {
 	switch {
 	case now < q.pausedUntil:

@@ -73,8 +73,8 @@ type Coordinator interface {
 	ReplicateReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string
 	// ApplyReset lets the consumers of a group follow a reset.
 	ApplyReset(group string, resetEpoch uint32)
-	// CheckSession returns an error unless the coordinator with this number serves. CommitAsActingMaster commits at an acting
-	// master.
+	// CheckSession returns an error unless the coordinator with this number serves. CommitAsActingMaster commits at an
+	// acting master.
 	CheckSession(id uint64) (isActingMaster bool, _ error)
 	CommitAsActingMaster(ctx context.Context, id uint64, cs []table.Commit) error
 	// WithExpiriesPaused calls f while the offsets of no lite topic expire. The caller has not entered the role.
@@ -83,7 +83,8 @@ type Coordinator interface {
 	LagAndLoss(group, topic string, at entry.QueueOffset, b storageclient.Bounds) (lag, removed int64)
 	// IsTopicUnsubscribed reports whether a group has members, and none of them subscribes to a topic.
 	IsTopicUnsubscribed(group, topic string) bool
-	// ClassicTopicsByGroup returns the topics that classic members subscribe to, for each group that does not broadcast.
+	// ClassicTopicsByGroup returns the topics that classic members subscribe to, for each group that does not
+	// broadcast.
 	ClassicTopicsByGroup() map[string][]string
 	// LiteSubscriptions returns the lite topics of a parent that the members of a group have subscribed to.
 	LiteSubscriptions(group, parent string) []string
