@@ -52,7 +52,7 @@ func mutantsOfDisasters() []mutant {
 		// The old site returns with a higher epoch, and deposes the promoted standby.
 		name: "disaster: epochs have no generation", run: run{5, "standby", "broker", "site-split", time.Second},
 		checks: []judge.Check{judge.GroupStalls},
-		file:   storage + "failover/epoch/site.go", after: "Floor() int64 {", code: "return 0",
+		file:   storage + "failover/epoch/site.go", after: "EpochFloor() int64 {", code: "return 0",
 		// Otherwise a promoted standby would take its own epoch for outdated, and would never serve.
 		alsoAfter: "Outdates(l epochs.History) bool {", alsoCode: "return false",
 	}, {

@@ -123,7 +123,7 @@ func (r *Request) Broker() *Broker {
 
 // ReachableBrokers returns the broker groups whose config sync has a leader, or all if none has one.
 func (s *Server) ReachableBrokers() []*Broker {
-	if led := slices.DeleteFunc(slices.Clone(s.brokers), (*Broker).Leaderless); len(led) > 0 {
+	if led := slices.DeleteFunc(slices.Clone(s.brokers), (*Broker).LacksConfigLeader); len(led) > 0 {
 		return led
 	}
 	return s.brokers

@@ -160,7 +160,7 @@ func (s *Server) createGroups(c *conn, groups []string) {
 	defer cancel()
 	route.DoAll(s.brokers, func(b *Broker) error {
 		for _, name := range groups {
-			if !b.Leaderless() && name != toolsGroup && ctx.Err() == nil {
+			if !b.LacksConfigLeader() && name != toolsGroup && ctx.Err() == nil {
 				_, _, err := s.ensureRetryTopic(ctx, b, name)
 				s.logFailure("CreateGroup", c, err) // A later pull or retry creates what is missing.
 			}

@@ -287,7 +287,7 @@ func (p *pull) awaitQuota(until time.Time) bool {
 func (s *Server) checkPull(ctx context.Context, p *pull) error {
 	b, name := p.broker, p.group
 	if name != toolsGroup {
-		group, err := s.core.GroupAt(ctx, b.Broker, name)
+		group, err := s.core.EnsureGroupAt(ctx, b.Broker, name)
 		if err != nil {
 			return err
 		}
@@ -299,7 +299,7 @@ func (s *Server) checkPull(ctx context.Context, p *pull) error {
 	_, data, err := b.QueueData(ctx, topic, func(_ route.Topic, q route.QueueData) bool { return id < q.ReadQueues })
 	switch {
 	case errors.Is(err, route.ErrNoTopic) && topic == rocketmq.RetryPrefix+name && id == 0: // see topicForRoute
-		if b.Leaderless() {
+		if b.LacksConfigLeader() {
 			return nil // the pull waits at an empty queue
 		}
 		_, _, err = s.ensureRetryTopic(ctx, b, name)

@@ -102,6 +102,6 @@ func (s *Server) recheckReadPermission(p *pull) error {
 	if p.group == toolsGroup || p.subscription != nil {
 		return nil
 	}
-	group, _ := s.core.GroupAt(ctx, p.broker.Broker, p.group)
+	group, _ := s.core.EnsureGroupAt(ctx, p.broker.Broker, p.group)
 	return checkForbiddenTopic(group, p)
 }

@@ -268,7 +268,7 @@ func (b *Broker) storeAtOtherBroker(
 	batch.OrderTicket.End()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
 	defer cancel()
-	results, err := b.server.core.Divert(ctx, t, b.Broker, queueID, batch)
+	results, err := b.server.core.DivertBatch(ctx, t, b.Broker, queueID, batch)
 	if err == nil {
 		b.server.countSent(results)
 	}
@@ -336,7 +336,7 @@ func sendOptionsOf(m *node.Message) (w sendOptions) {
 func (s *Server) sendDestination(
 	ctx context.Context, who access.Caller, b *Broker, topic string, queueID int32, queues int64,
 ) (route.Topic, int32, error) {
-	fits := func(t route.Topic, data route.QueueData) bool { return max(queueID, 0) < t.AcceptingQueues(data) }
+	fits := func(t route.Topic, data route.QueueData) bool { return max(queueID, 0) < t.AcceptingQueueCount(data) }
 	t, data, err := b.QueueData(ctx, topic, fits)
 	if errors.Is(err, route.ErrNoTopic) && (s.opts.AutoCreateTopics || topic == b.Name) {
 		if err = who.AutoCreateTopic(topic, func() error { return s.createTopic(ctx, b, t, topic, queues) }); err == nil {
@@ -347,12 +347,12 @@ func (s *Server) sendDestination(
 	case err != nil:
 	case data.RefusesSends():
 		err = route.ErrBrokerPermission.With("broker", b.Name)
-	case t.AcceptingQueues(data) == 0:
+	case t.AcceptingQueueCount(data) == 0:
 		err = Refuse(NoPermission, "the topic may not be written; `tandemctl topic update %s --perm rw`", topic)
 	case !fits(t, data):
 		err = Refuse(notAvailable, "the topic %s has no write queue %d", topic, queueID)
 	case queueID < 0:
-		queueID = rand.Int32N(min(cmp.Or(data.WriteQueues, t.AcceptingQueues(data)),
+		queueID = rand.Int32N(min(cmp.Or(data.WriteQueues, t.AcceptingQueueCount(data)),
 			max(data.Config.GetReadQueues(), 1)))
 	}
 	return t, queueID, err

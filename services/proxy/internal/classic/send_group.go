@@ -79,7 +79,7 @@ func (c *conn) tryFindDestination(x *pendingSend) bool {
 		}
 	}
 	data, there := g.lastTopic.QueuesAt(x.broker.Broker)
-	if !there || x.queueID < 0 || x.queueID >= g.lastTopic.AcceptingQueues(data) ||
+	if !there || x.queueID < 0 || x.queueID >= g.lastTopic.AcceptingQueueCount(data) ||
 		needsTopicTypeLookup(g.lastTopic, x.messages) {
 		return false
 	}

@@ -121,7 +121,7 @@ func (x *pendingSend) takeHomeOrderTicket(home route.QueueData, t *turn.Turn) {
 // queueAtHome returns the parent's queue at a home. The sends to one queue of the client stay together there.
 func (x *pendingSend) queueAtHome(home route.QueueData) int32 {
 	queueID := max(x.queueID, 0)
-	if home.Broker == x.broker.Broker && queueID < x.topic.AcceptingQueues(home) {
+	if home.Broker == x.broker.Broker && queueID < x.topic.AcceptingQueueCount(home) {
 		return queueID
 	}
 	return queueID % max(home.UsableWriteQueues(), 1)

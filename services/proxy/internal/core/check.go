@@ -97,7 +97,7 @@ func (c *Core) Accepts(t route.Topic, kind string) bool {
 func (c *Core) TopicFor(ctx context.Context, name, kind string) (route.Topic, error) {
 	t, err := c.TopicForSend(ctx, name)
 	if err == nil && !c.Accepts(t, kind) {
-		t, err = c.Route(ctx, name)
+		t, err = c.TopicForRoute(ctx, name)
 	}
 	if err != nil || c.Accepts(t, kind) {
 		return t, err
@@ -110,7 +110,7 @@ func (c *Core) TopicFor(ctx context.Context, name, kind string) (route.Topic, er
 // Readable returns a topic with only the shares that may be read, at least one.
 func (c *Core) Readable(ctx context.Context, name string) (route.Topic, error) {
 	t, err := c.Topic(ctx, name)
-	permitted := slices.ContainsFunc(t.QueueDatas, func(s route.QueueData) bool { return s.SearchQueues > 0 })
+	permitted := slices.ContainsFunc(t.QueueDatas, func(s route.QueueData) bool { return s.AdminReadQueues > 0 })
 	t.QueueDatas = slices.DeleteFunc(t.QueueDatas, func(s route.QueueData) bool { return s.ReadQueues == 0 })
 	if err == nil && len(t.QueueDatas) == 0 && permitted {
 		err = route.ErrBrokerPermission.With("topic", name)

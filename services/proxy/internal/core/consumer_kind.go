@@ -24,9 +24,9 @@ var ErrKindUnknown = errdefs.New(errdefs.FailedPrecondition, "CONSUMER_KIND_UNKN
 func (r *receive) groupAt(ctx context.Context, b *route.Broker) (*config.Group, error) {
 	inDoubt := r.terms.MayBeLite && r.topic.Type == rocketmq.TypeLite
 	if r.terms.Lite == nil && !inDoubt {
-		return r.c.GroupAt(ctx, b, r.terms.Group)
+		return r.c.EnsureGroupAt(ctx, b, r.terms.Group)
 	}
-	switch group, err := r.c.ExistingGroupAt(ctx, b, r.terms.Group); {
+	switch group, err := r.c.GetOrCopyGroupAt(ctx, b, r.terms.Group); {
 	case err != nil:
 		return nil, err
 	case inDoubt && !r.terms.IsLite(group):

@@ -43,7 +43,7 @@ func (c *Core) CheckRetry(ctx context.Context, who access.Caller, group string) 
 // any group that shares would take it for its own.
 func (c *Core) sharing(ctx context.Context, hasOrigin bool) func(group, topic string) rights.Sharing {
 	return func(group, topic string) rights.Sharing {
-		if _, err := c.Topic(ctx, topic); errors.Is(err, route.ErrNoTopic) || !c.HasGroup(ctx, group, topic) {
+		if _, err := c.Topic(ctx, topic); errors.Is(err, route.ErrNoTopic) || !c.MayKnowGroup(ctx, group, topic) {
 			return rights.NotSharing
 		}
 		if _, err := c.Topic(ctx, rocketmq.RetryPrefix+group); err == nil && hasOrigin { // it has had classic members

@@ -66,7 +66,7 @@ func (r *rig) addTopic(broker, name, kind string, perm int32) {
 	topic := &config.Topic{
 		Name: name, ReadQueues: 1, WriteQueues: 1, Perm: &perm, Attributes: map[string]string{"message.type": kind},
 	}
-	if _, err := r.Broker(broker).Tables().Topics().Create(r.t.Context(), topic, nil); err != nil {
+	if _, err := r.Broker(broker).ConfigClient().Topics().Create(r.t.Context(), topic, nil); err != nil {
 		r.t.Fatal(err)
 	}
 }

@@ -133,7 +133,7 @@ func (c *Core) syncAt(
 		ctx, cancel = context.WithTimeout(ctx, memberTimeout)
 		defer cancel()
 	}
-	if _, err := c.ExistingGroupAt(ctx, b, change.GetGroup()); err != nil {
+	if _, err := c.GetOrCopyGroupAt(ctx, b, change.GetGroup()); err != nil {
 		return nil, err
 	}
 	if change.GetReplace() {
@@ -148,7 +148,7 @@ func (c *Core) missesRewind(ctx context.Context, name string, shares []route.Que
 	if answered < 0 || errors.Join(errs...) == nil {
 		return false
 	}
-	group, err := c.ExistingGroupAt(ctx, shares[answered].Broker, name)
+	group, err := c.GetOrCopyGroupAt(ctx, shares[answered].Broker, name)
 	terms := rocketmq.LiteGroupOf(group.GetAttributes())
 	return err != nil || terms.ResetOnTakeover || terms.ResetOnUnsubscribe
 }

@@ -51,9 +51,9 @@ func (c *Core) Join(ctx context.Context, m *coordinator.Member, group *config.Gr
 			c.warnOfLostOrder(ctx, Subscription{m.GetGroup(), t.Name}, t, group)
 		}
 	}
-	groupAt := c.GroupAt
+	groupAt := c.EnsureGroupAt
 	if group != nil { // A group that has just been deleted must not return with the default settings.
-		groupAt = c.ExistingGroupAt
+		groupAt = c.GetOrCopyGroupAt
 	}
 	return c.Everywhere(ctx, func(ctx context.Context, b *route.Broker) error {
 		if at[b] == nil {

@@ -25,7 +25,7 @@ func (s *Server) QueryRoute(ctx context.Context, req *v2.QueryRouteRequest) (*v2
 		if err != nil {
 			return err
 		}
-		t, err := s.core.Route(ctx, req.GetTopic().GetName())
+		t, err := s.core.TopicForRoute(ctx, req.GetTopic().GetName())
 		for id := range int32(maxListed) { // the broker groups alternate, as a simple consumer takes the queues in turn
 			for _, share := range t.QueueDatas {
 				if id < max(share.ReadQueues, share.WriteQueues, 1) {

@@ -155,7 +155,7 @@ func (a *Announcer) Run(ctx context.Context) error {
 }
 
 func (a *Announcer) keepReportingTo(ctx context.Context, b *route.Broker, addr string) {
-	node, err := b.Tables().Admin(addr)
+	node, err := b.ConfigClient().Admin(addr)
 	if err != nil {
 		return
 	}

@@ -96,7 +96,7 @@ func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, re
 	return nil
 }
 
-func lacksMaster(b *route.Broker) bool { return b.Down() || b.Leaderless() }
+func lacksMaster(b *route.Broker) bool { return b.Down() || b.LacksConfigLeader() }
 
 func reachesMaster(p *clusterv1.Proxy, broker string) bool {
 	return isRunning(p) && slices.ContainsFunc(p.GetRoutes(), func(r *clusterv1.Route) bool {

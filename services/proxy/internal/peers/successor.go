@@ -27,7 +27,7 @@ func (a *Announcer) WatchSuccessor(ctx context.Context, handOver func(map[string
 func (a *Announcer) reportsFromAnyNode(ctx context.Context) ([]*clusterv1.Proxy, bool) {
 	for _, b := range a.Cluster.Brokers() {
 		for _, addr := range b.Addresses.ConfigSyncs {
-			node, err := b.Tables().Admin(addr)
+			node, err := b.ConfigClient().Admin(addr)
 			if err != nil || !b.IsGroupMember(addr) {
 				continue
 			}

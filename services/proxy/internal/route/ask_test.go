@@ -43,7 +43,7 @@ func TestBrokerGroupsAreAskedSideBySide(t *testing.T) {
 		"send":     {func(ctx context.Context, c *Cluster) { c.Topic(ctx, "t") }, 2 * groups},
 		"template": {func(ctx context.Context, c *Cluster) { c.AutoCreateTemplate(ctx, &config.Topic{}) }, groups},
 		"group":    {func(ctx context.Context, c *Cluster) { c.Group(ctx, "g") }, groups},
-		"copy":     {func(ctx context.Context, c *Cluster) { c.HasGroup(ctx, "g", "t") }, groups},
+		"copy":     {func(ctx context.Context, c *Cluster) { c.MayKnowGroup(ctx, "g", "t") }, groups},
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
 			c, asked, answer := heldCluster(t, groups)

@@ -44,7 +44,7 @@ func (k cachedStartTime) isCurrent() bool { return time.Since(k.askedAt) < stale
 // consumeStartTime returns when a consumer group started in a topic at b. The last answer counts until b gives another.
 func (b *Broker) consumeStartTime(ctx context.Context, key groupTopic) (_ time.Time, started bool, _ error) {
 	kept, known := b.cachedStartTime(key)
-	if known && (kept.isCurrent() || b.Leaderless()) {
+	if known && (kept.isCurrent() || b.LacksConfigLeader()) {
 		return kept.startedAt, true, nil
 	}
 	at, started, err := b.Coordinator.StartTime(ctx, key.group, key.topic)
@@ -85,10 +85,10 @@ func (c *Cluster) RecordBacklogForNewGroup(ctx context.Context, b *Broker, topic
 		return err
 	}
 	return errors.Join(DoAll(t.QueueDatas, func(other QueueData) error {
-		if other.Broker == b || other.Leaderless() {
+		if other.Broker == b || other.LacksConfigLeader() {
 			return nil
 		}
-		if _, err := c.GroupAt(ctx, other.Broker, group); err != nil { // The group's consume.from says what is old.
+		if _, err := c.EnsureGroupAt(ctx, other.Broker, group); err != nil { // The group's consume.from says what is old.
 			return err
 		}
 		// A coordinator records the old messages when it checks the first position of a group.
@@ -107,7 +107,7 @@ func (c *Cluster) earliestStartElsewhere(
 		var started bool
 		switch _, hasTopic := t.QueuesAt(other); {
 		case other == b:
-		case other.Leaderless():
+		case other.LacksConfigLeader():
 			kept, known := other.cachedStartTime(groupTopic{group, t.Name})
 			at, started = kept.startedAt, known
 		case hasTopic || t.incompleteErr != nil:

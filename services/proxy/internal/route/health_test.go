@@ -124,7 +124,7 @@ func TestALostMasterIsNoticedWithinOnePoll(t *testing.T) {
 				m.frozen.Store(frozen)
 				m.demoted.Store(!frozen)
 				<-time.After(limit + time.Millisecond)
-				leaderless, silent := b.Leaderless(), b.CountAbsent() == 1
+				leaderless, silent := b.LacksConfigLeader(), b.CountAbsent() == 1
 				if !b.Down() || b.InLongOutage() || !leaderless || silent != frozen {
 					t.Errorf("frozen %v at %v: down %v, gone %v, leaderless %v, silent %v",
 						frozen, phase, b.Down(), b.InLongOutage(), leaderless, silent)

@@ -193,7 +193,7 @@ func (b *Broker) saveDisplacedFlag(ctx context.Context, t Topic, displaced bool)
 		if s.Broker == b || config.NotesDisplaced(s.Config, b.Name) == displaced {
 			continue
 		}
-		if s.Leaderless() {
+		if s.LacksConfigLeader() {
 			agreed = false
 			continue
 		}

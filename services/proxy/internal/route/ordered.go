@@ -84,7 +84,7 @@ func (c *Cluster) CompleteOrderedTopic(ctx context.Context, t Topic) (Topic, err
 		return Topic{}, errdefs.As(t.incompleteErr).
 			WithMsg("the ordered topic %s has no route while it is not known which queues a broker group has", t.Name)
 	}
-	if t.unwritable = len(t.staleBrokers) > 0; t.unwritable || len(c.brokers) == 1 {
+	if t.showsReadOnly = len(t.staleBrokers) > 0; t.showsReadOnly || len(c.brokers) == 1 {
 		return t, nil
 	}
 	entries := map[string]*config.Topic{}

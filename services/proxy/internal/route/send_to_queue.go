@@ -19,14 +19,14 @@ import (
 
 // This file is for clients that choose the broker group and the queue themselves.
 
-// Tables returns the client of the group's config sync nodes.
-func (b *Broker) Tables() *config.Client { return b.configClient }
+// ConfigClient returns the client of the group's config sync nodes.
+func (b *Broker) ConfigClient() *config.Client { return b.configClient }
 
 // Storage returns the client of the group's storages.
 func (b *Broker) Storage() *client.Client { return b.storage }
 
-// Leaderless reports whether no config sync node led when the group was last polled.
-func (b *Broker) Leaderless() bool { return b.health.leaderless.Load() }
+// LacksConfigLeader reports whether no config sync node led when the group was last polled.
+func (b *Broker) LacksConfigLeader() bool { return b.health.leaderless.Load() }
 
 // QueuesAt returns the topic's queues in a broker group, and whether that group has the topic.
 func (t Topic) QueuesAt(b *Broker) (QueueData, bool) {
@@ -110,9 +110,9 @@ func IsQueueRefusal(err error) bool {
 	return e != nil && e.Class == errdefs.InvalidArgument && strings.HasSuffix(e.Field, "queue_id")
 }
 
-// Divert stores a batch in another broker group than the one that the client has chosen. It is for a client that would
+// DivertBatch stores a batch in another broker group than the one that the client has chosen. It is for a client that would
 // not learn of a failure. The batches for one queue stay together, as the client may have chosen it by a key.
-func (c *Cluster) Divert(
+func (c *Cluster) DivertBatch(
 	ctx context.Context, t Topic, from *Broker, queue int32, batch Batch,
 ) ([]*client.Result, error) {
 	t.QueueDatas = slices.DeleteFunc(slices.Clone(t.QueueDatas), func(s QueueData) bool { return s.Broker == from })

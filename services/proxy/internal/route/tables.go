@@ -37,8 +37,8 @@ type QueueData struct {
 	// ReadQueues and WriteQueues count the queues, from 0 on, that may be read and written. After wipeWritePerm,
 	// WriteQueues is 0.
 	ReadQueues, WriteQueues int32
-	// SearchQueues is ReadQueues for the queries of tools, which brokerPermission does not forbid.
-	SearchQueues int32
+	// AdminReadQueues is ReadQueues for the queries of tools, which brokerPermission does not forbid.
+	AdminReadQueues int32
 	// Config is the topic's entry in the table. It must not be changed.
 	Config *config.Topic
 
@@ -50,10 +50,10 @@ type QueueData struct {
 func queueDataOf(b *Broker, e *config.Topic, closed restriction) QueueData {
 	s := QueueData{Broker: b, Config: e, deniedPerm: closed.deniedPerm}
 	if e.GetPerm()&permRead != 0 {
-		s.SearchQueues = e.GetReadQueues()
+		s.AdminReadQueues = e.GetReadQueues()
 	}
 	if closed.deniedPerm&permRead == 0 {
-		s.ReadQueues = s.SearchQueues
+		s.ReadQueues = s.AdminReadQueues
 	}
 	if e.GetPerm()&permWrite != 0 && !closed.writeWiped {
 		s.WriteQueues, s.sendQueues = e.GetWriteQueues(), s.UsableWriteQueues()
@@ -71,12 +71,12 @@ type Topic struct {
 	incompleteErr     error     // It says why it is unknown whether another broker group has the topic.
 	unansweredBrokers []*Broker // The config sync leaders of these groups have not just answered.
 	staleBrokers      []*Broker // The queues of these groups are known only from a slave that has been away.
-	unwritable        bool      // Routes show no permission to write.
+	showsReadOnly     bool      // Routes show no permission to write.
 }
 
-// AcceptingQueues counts a broker group's queues, from 0 on, that take sends: also those which only an old route still
+// AcceptingQueueCount counts a broker group's queues, from 0 on, that take sends: also those which only an old route still
 // has. A topic that no broker group lets producers write to takes none, as no new route would help them.
-func (t Topic) AcceptingQueues(s QueueData) int32 {
+func (t Topic) AcceptingQueueCount(s QueueData) int32 {
 	permits := func(s QueueData) bool { return s.Config.GetPerm()&permWrite != 0 }
 	switch old := s.Config.GetGrace().GetWriteQueues(); {
 	case s.RefusesSends():
@@ -100,14 +100,14 @@ func (c *Cluster) TopicAt(ctx context.Context, b *Broker, name string) (Topic, e
 	return c.findTopicFor(ctx, name, recentlyCached, b)
 }
 
-// Route returns a topic as CompleteOrderedTopic does, and creates it where the options say so and the caller in ctx may.
-func (c *Cluster) Route(ctx context.Context, name string) (Topic, error) {
+// TopicForRoute returns a topic as CompleteOrderedTopic does, and creates it where the options say so and the caller in ctx may.
+func (c *Cluster) TopicForRoute(ctx context.Context, name string) (Topic, error) {
 	t, err := c.findOrCreateTopic(ctx, name, freshIfQuick)
 	if err != nil {
 		return t, err
 	}
 	t, err = c.CompleteOrderedTopic(ctx, t)
-	t.unwritable = false // Here the proxy chooses the queue of a key, so Send refuses instead.
+	t.showsReadOnly = false // Here the proxy chooses the queue of a key, so Send refuses instead.
 	return t, err
 }
 
@@ -210,7 +210,7 @@ func (c *Cluster) CachedTopicAt(only *Broker, name string) (Topic, bool) {
 
 // addBrokerGroup adds what a broker group has of the topic. If the group has not just answered, it appends to unknown.
 func (t *Topic) addBrokerGroup(b *Broker, e brokerTopic, unknown []error) []error {
-	if !e.fresh() || b.Leaderless() {
+	if !e.fresh() || b.LacksConfigLeader() {
 		t.unansweredBrokers, unknown = append(t.unansweredBrokers, b), append(unknown, e.errIfNeverFetched())
 	}
 	if e.fromStaleSlave {
@@ -268,9 +268,9 @@ func (c *Cluster) Group(ctx context.Context, name string) (*config.Group, error)
 		WithRemedy("create it: `tandemctl group create %s`; or set autoCreateSubscriptionGroup of the proxy", name)
 }
 
-// HasGroup reports whether a broker group that is up may know a consumer group: by its entry, or by its offsets in a
+// MayKnowGroup reports whether a broker group that is up may know a consumer group: by its entry, or by its offsets in a
 // topic, as Go consumers make no entry.
-func (c *Cluster) HasGroup(ctx context.Context, name, topic string) bool {
+func (c *Cluster) MayKnowGroup(ctx context.Context, name, topic string) bool {
 	has, _ := AskAll(c.brokers, func(b *Broker) (bool, error) { return b.mayKnowGroup(ctx, name, topic), nil })
 	return slices.Contains(has, true)
 }
@@ -287,19 +287,19 @@ func (b *Broker) mayKnowGroup(ctx context.Context, group, topic string) bool {
 		errdefs.ClassOf(err) != errdefs.InvalidArgument
 }
 
-// GroupAt returns a consumer group as one broker group has it. One that is missing there is created, with the settings
+// EnsureGroupAt returns a consumer group as one broker group has it. One that is missing there is created, with the settings
 // that it has in another broker group, so that it is ordered in all of them or in none.
-func (c *Cluster) GroupAt(ctx context.Context, b *Broker, name string) (*config.Group, error) {
-	return c.groupAt(ctx, b, name, true)
+func (c *Cluster) EnsureGroupAt(ctx context.Context, b *Broker, name string) (*config.Group, error) {
+	return c.ensureGroupAt(ctx, b, name, true)
 }
 
-// ExistingGroupAt is GroupAt for a consumer that cannot use a group with the default settings. It returns nil if no
+// GetOrCopyGroupAt is EnsureGroupAt for a consumer that cannot use a group with the default settings. It returns nil if no
 // broker group has the consumer group.
-func (c *Cluster) ExistingGroupAt(ctx context.Context, b *Broker, name string) (*config.Group, error) {
-	return c.groupAt(ctx, b, name, false)
+func (c *Cluster) GetOrCopyGroupAt(ctx context.Context, b *Broker, name string) (*config.Group, error) {
+	return c.ensureGroupAt(ctx, b, name, false)
 }
 
-func (c *Cluster) groupAt(ctx context.Context, b *Broker, name string, mayBeNew bool) (*config.Group, error) {
+func (c *Cluster) ensureGroupAt(ctx context.Context, b *Broker, name string, mayBeNew bool) (*config.Group, error) {
 	g, err := b.groups.get(ctx, name, recentlyCached)
 	if g == nil {
 		g, err = b.groups.get(ctx, name, alwaysFresh)

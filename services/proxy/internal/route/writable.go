@@ -19,7 +19,7 @@ func (t Topic) Ordered() bool {
 // permission, unless keys would move to other queues, or producers would see only "no route" in place of the reason.
 func (t Topic) ShowsWritable(s QueueData) bool {
 	spare := func(other QueueData) bool { return other.WriteQueues > 0 && !other.InLongOutage() }
-	return s.WriteQueues > 0 && !t.unwritable &&
+	return s.WriteQueues > 0 && !t.showsReadOnly &&
 		(!s.InLongOutage() || t.Ordered() || !slices.ContainsFunc(t.QueueDatas, spare))
 }
 

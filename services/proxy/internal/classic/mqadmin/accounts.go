@@ -182,7 +182,7 @@ func (h *Handlers) changeAccounts(ctx context.Context, r *request, changes ...*c
 	ctx, span := r.StartAdminChangeSpan(ctx)
 	defer func() { classic.EndSpan(span, answer{}, err) }()
 	for _, b := range h.server.ReachableBrokers() { // Any of them forwards it to the one that owns the accounts.
-		resp, err = b.Tables().Rights().Change(ctx, req)
+		resp, err = b.ConfigClient().Rights().Change(ctx, req)
 		if !core.Outage(err) && !errors.Is(err, config.ErrRightsOff) || ctx.Err() != nil {
 			break
 		}

@@ -100,12 +100,12 @@ func (h *Handlers) updateTopic(ctx context.Context, r *request) (answer, error) 
 	}
 	fields := []string{"read_queues", "write_queues", "perm", "filter_type", "sys_flag", "order", "attributes"}
 	return changeEachBroker(r, func(b *broker) error {
-		before, err := b.Tables().Topics().Get(ctx, t.GetName())
+		before, err := b.ConfigClient().Topics().Get(ctx, t.GetName())
 		if err = checkCreateOrUpdate(r, err, rights.Topic(t.GetName())); err == nil {
 			t.Attributes, err = changeAttributes(before.GetAttributes(), changes, rocketmq.TopicAttributes())
 		}
 		if err == nil {
-			_, err = b.Tables().Topics().Update(ctx, t, fields, true, config.Condition{Etag: before.GetEtag()})
+			_, err = b.ConfigClient().Topics().Update(ctx, t, fields, true, config.Condition{Etag: before.GetEtag()})
 		}
 		return err
 	})
@@ -114,7 +114,7 @@ func (h *Handlers) updateTopic(ctx context.Context, r *request) (answer, error) 
 func (h *Handlers) deleteTopic(ctx context.Context, r *request) (answer, error) {
 	name := r.Topic("topic")
 	return changeEachBroker(r, func(b *broker) error {
-		return ignoreNotFound(b.Tables().DeleteTopicWithBacklog(ctx, name, config.Condition{}))
+		return ignoreNotFound(b.ConfigClient().DeleteTopicWithBacklog(ctx, name, config.Condition{}))
 	})
 }
 
@@ -125,7 +125,7 @@ func (h *Handlers) deleteRoute(ctx context.Context, r *request) (answer, error) 
 		return answer{}, r.Err
 	}
 	return answer{}, cmp.Or(route.DoAll(h.brokers, func(b *broker) error {
-		_, err := b.Tables().Topics().Get(ctx, name)
+		_, err := b.ConfigClient().Topics().Get(ctx, name)
 		if err == nil {
 			return classic.Refuse(classic.SystemError,
 				"the topic %s keeps its route while %s has it; delete it there", name, b.Name)
@@ -197,12 +197,12 @@ func (h *Handlers) updateGroup(ctx context.Context, r *request) (answer, error) 
 	r.RecordErr(core.CheckGroup(data.GroupName))
 	g, fields := data.toConfig()
 	return changeEachBroker(r, func(b *broker) error {
-		before, err := b.Tables().Groups().Get(ctx, g.GetName())
+		before, err := b.ConfigClient().Groups().Get(ctx, g.GetName())
 		if err = checkCreateOrUpdate(r, err, rights.Group(g.GetName())); err == nil {
 			g.Attributes, err = changeAttributes(before.GetAttributes(), data.Attributes, rocketmq.GroupAttributes())
 		}
 		if err = cmp.Or(err, data.refuseUnsupported(before)); err == nil {
-			_, err = b.Tables().Groups().Update(ctx, g, fields, true, config.Condition{Etag: before.GetEtag()})
+			_, err = b.ConfigClient().Groups().Update(ctx, g, fields, true, config.Condition{Etag: before.GetEtag()})
 		}
 		return err
 	})
@@ -211,10 +211,10 @@ func (h *Handlers) updateGroup(ctx context.Context, r *request) (answer, error) 
 func (h *Handlers) deleteGroup(ctx context.Context, r *request) (answer, error) {
 	name, withOffsets := r.Group("groupName"), r.Fields["cleanOffset"] == "true" || r.Fields["removeOffset"] == "true"
 	return changeEachBroker(r, func(b *broker) error {
-		if err := ignoreNotFound(b.Tables().Groups().Delete(ctx, name, config.Condition{})); err != nil || !withOffsets {
+		if err := ignoreNotFound(b.ConfigClient().Groups().Delete(ctx, name, config.Condition{})); err != nil || !withOffsets {
 			return err
 		}
-		err := b.Tables().Offsets().Remove(ctx, name)
+		err := b.ConfigClient().Offsets().Remove(ctx, name)
 		if errdefs.ClassOf(err) == errdefs.Unimplemented {
 			return classic.Refuse(classic.NotSupported,
 				"config sync of %s cannot remove offsets; upgrade it, or keep them", b.Name)
@@ -264,7 +264,7 @@ func resetAtBroker(
 	ctx context.Context, b *broker, req *config.ResetRequest, force bool,
 ) ([]*config.ResetOffset, error) {
 	req.DryRun = !force
-	offsets, err := b.Tables().Offsets().Reset(ctx, req)
+	offsets, err := b.ConfigClient().Offsets().Reset(ctx, req)
 	if errdefs.ClassOf(err) == errdefs.NotFound { // The topic has neither messages nor offsets here.
 		return nil, nil
 	}
@@ -274,7 +274,7 @@ func resetAtBroker(
 		case 0 <= o.GetOldOffset() && o.GetOldOffset() <= o.GetNewOffset():
 			o.NewOffset = o.GetOldOffset()
 		default:
-			_, err = b.Tables().Offsets().Reset(ctx, &config.ResetRequest{
+			_, err = b.ConfigClient().Offsets().Reset(ctx, &config.ResetRequest{
 				Group: req.GetGroup(), Topic: req.GetTopic(), QueueId: new(o.GetQueueId()),
 				To: &configsyncv1.ResetRequest_Offset{Offset: o.GetNewOffset()},
 			})
@@ -297,7 +297,7 @@ func (h *Handlers) updateGroupForbidden(ctx context.Context, r *request) (answer
 		r.RecordErr(errdefs.Invalid("readable", "%.64q is neither true nor false", wish))
 	}
 	_, err := changeEachBroker(r, func(b *broker) error {
-		before, err := b.Tables().Groups().Get(ctx, state.Group)
+		before, err := b.ConfigClient().Groups().Get(ctx, state.Group)
 		topics := slices.Clone(before.GetForbiddenTopics())
 		if wish == "" {
 			state.Readable = state.Readable && !slices.Contains(topics, state.Topic)
@@ -310,7 +310,7 @@ func (h *Handlers) updateGroupForbidden(ctx context.Context, r *request) (answer
 		if state.Readable = wish == "true"; !state.Readable {
 			topics = append(topics, state.Topic)
 		}
-		_, err = b.Tables().Groups().Update(ctx, &config.Group{Name: state.Group, ForbiddenTopics: topics},
+		_, err = b.ConfigClient().Groups().Update(ctx, &config.Group{Name: state.Group, ForbiddenTopics: topics},
 			[]string{"forbidden_topics"}, true, config.Condition{Etag: before.GetEtag()})
 		return err
 	})

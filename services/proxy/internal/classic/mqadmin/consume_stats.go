@@ -69,7 +69,7 @@ func lagsByTopic(ctx context.Context, b *broker, group string, topics []string) 
 	if len(topics) == 1 {
 		prefix = topics[0]
 	}
-	err := b.Tables().Offsets().LagOfAllQueues(ctx, group, prefix, func(lag *config.Lag) error {
+	err := b.ConfigClient().Offsets().LagOfAllQueues(ctx, group, prefix, func(lag *config.Lag) error {
 		if lags, named := byTopic[lag.GetTopic()]; named || len(topics) == 0 {
 			byTopic[lag.GetTopic()] = append(lags, lag)
 		}
@@ -131,9 +131,9 @@ func withMissingQueueLags(
 
 // groupStartOffsets returns the offsets that a deleted group has left behind, or else the ends of a deleted topic.
 func groupStartOffsets(ctx context.Context, b *broker, group, topic string) (map[int32]int64, error) {
-	held, err := b.Tables().Offsets().Query(ctx, group, topic)
+	held, err := b.ConfigClient().Offsets().Query(ctx, group, topic)
 	if err == nil && len(held) == 0 {
-		held, err = b.Tables().Offsets().Starts(ctx, group, topic)
+		held, err = b.ConfigClient().Offsets().Starts(ctx, group, topic)
 	}
 	offsets := map[int32]int64{}
 	for _, at := range held {
@@ -319,14 +319,14 @@ func (h *Handlers) brokerConsumeStats(ctx context.Context, r *request) (answer, 
 func lagsByGroup(ctx context.Context, b *broker, onlyOrdered bool) (map[string]topicLags, error) {
 	byGroup, ordered := map[string]topicLags{}, map[string]bool{}
 	if onlyOrdered {
-		if err := b.Tables().Topics().List(ctx, "", func(t *config.Topic) error {
+		if err := b.ConfigClient().Topics().List(ctx, "", func(t *config.Topic) error {
 			ordered[t.GetName()] = t.GetOrder()
 			return nil
 		}); err != nil {
 			return nil, err
 		}
 	}
-	err := b.Tables().Offsets().LagOfAllQueues(ctx, "", "", func(lag *config.Lag) error {
+	err := b.ConfigClient().Offsets().LagOfAllQueues(ctx, "", "", func(lag *config.Lag) error {
 		group, topic := lag.GetGroup(), lag.GetTopic()
 		if lag.GetUnsubscribed() || onlyOrdered && !ordered[topic] {
 			return nil

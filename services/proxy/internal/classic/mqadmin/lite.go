@@ -49,7 +49,7 @@ func (h *Handlers) liteRequests() []classic.RequestType {
 
 // parentTopic returns the entry of a topic of the type LITE.
 func parentTopic(ctx context.Context, b *broker, name string) (*config.Topic, error) {
-	t, err := b.Tables().Topics().Get(ctx, name)
+	t, err := b.ConfigClient().Topics().Get(ctx, name)
 	switch kind := rocketmq.TopicType(t.GetAttributes()); {
 	case errdefs.ClassOf(err) == errdefs.NotFound:
 		return nil, classic.Refuse(classic.TopicNotExist, "the topic %s does not exist on %s", name, b.Name)
@@ -62,7 +62,7 @@ func parentTopic(ctx context.Context, b *broker, name string) (*config.Topic, er
 
 // parentTopicOfGroup returns the topic that a lite group is bound to.
 func parentTopicOfGroup(ctx context.Context, b *broker, group string) (string, error) {
-	g, err := b.Tables().Groups().Get(ctx, group)
+	g, err := b.ConfigClient().Groups().Get(ctx, group)
 	parent := rocketmq.LiteGroupOf(g.GetAttributes()).Parent
 	switch {
 	case errdefs.ClassOf(err) == errdefs.NotFound:
@@ -77,7 +77,7 @@ func parentTopicOfGroup(ctx context.Context, b *broker, group string) (string, e
 // liteGroupsByParent returns the lite groups that the caller may see, by parent topic.
 func liteGroupsByParent(ctx context.Context, r *request, b *broker) (map[string][]string, error) {
 	all := map[string][]string{}
-	return all, b.Tables().Groups().List(ctx, "", func(g *config.Group) error {
+	return all, b.ConfigClient().Groups().List(ctx, "", func(g *config.Group) error {
 		parent := rocketmq.LiteGroupOf(g.GetAttributes()).Parent
 		if parent != "" && maySee(r, rights.Group(g.GetName())) && maySee(r, rights.Topic(parent)) {
 			all[parent] = append(all[parent], g.GetName())
@@ -109,7 +109,7 @@ func (h *Handlers) brokerLiteInfo(ctx context.Context, r *request) (answer, erro
 		return answer{}, r.Err
 	}
 	expiries := map[string]int64{}
-	err := b.Tables().Topics().List(ctx, "", func(t *config.Topic) error {
+	err := b.ConfigClient().Topics().List(ctx, "", func(t *config.Topic) error {
 		if rocketmq.TopicType(t.GetAttributes()) == rocketmq.TypeLite && maySee(r, rights.Topic(t.GetName())) {
 			expiries[t.GetName()] = liteExpiryMinutes(t)
 		}
@@ -245,7 +245,7 @@ func (h *Handlers) liteGroupInfo(ctx context.Context, r *request) (answer, error
 	}
 	var row *config.Lag
 	req := &config.LagRequest{Group: group, TopicPrefix: parent, LiteTopic: name}
-	if err := b.Tables().Offsets().ListLag(ctx, req, func(l *config.Lag) error {
+	if err := b.ConfigClient().Offsets().ListLag(ctx, req, func(l *config.Lag) error {
 		if l.GetLite() != nil {
 			row = l
 		}

@@ -108,7 +108,7 @@ func (q *messageQuery) find(ctx context.Context, r *request, b *broker) ([]*clie
 		err = best.searchIndex(ctx, b)
 		return best.messages, err
 	}
-	for id := int32(0); id < data.SearchQueues && err == nil; id++ {
+	for id := int32(0); id < data.AdminReadQueues && err == nil; id++ {
 		err = best.searchTag(ctx, b, id)
 	}
 	if err != nil && ctx.Err() != nil {

@@ -165,10 +165,10 @@ func (h *Handlers) deleteOrderConfig(ctx context.Context, r *request) (answer, e
 func awaitOrderFlagReplicated(ctx context.Context, t route.Topic) error {
 	for _, data := range t.QueueDatas {
 		unchanged := config.Condition{Etag: data.Config.GetEtag()}
-		if _, err := data.Tables().FindMaster(ctx); err != nil || unchanged.Etag == 0 {
+		if _, err := data.ConfigClient().FindMaster(ctx); err != nil || unchanged.Etag == 0 {
 			continue
 		}
-		_, err := data.Tables().Topics().Update(ctx, data.Config, []string{"order"}, false, unchanged)
+		_, err := data.ConfigClient().Topics().Update(ctx, data.Config, []string{"order"}, false, unchanged)
 		if errors.Is(err, config.ErrChangeNotConfirmed) {
 			return err
 		}
@@ -182,7 +182,7 @@ func setOrderFlag(ctx context.Context, r *request, t route.Topic, order bool) er
 	for _, data := range t.QueueDatas {
 		if err == nil {
 			e := &config.Topic{Name: t.Name, Order: order}
-			_, err = data.Tables().Topics().Update(ctx, e, []string{"order"}, false, config.Condition{})
+			_, err = data.ConfigClient().Topics().Update(ctx, e, []string{"order"}, false, config.Condition{})
 		}
 	}
 	return err

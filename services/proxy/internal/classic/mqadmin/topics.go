@@ -37,7 +37,7 @@ func (h *Handlers) clusterInfo(ctx context.Context, r *request) (answer, error) 
 // topicList leaves out the broker groups that do not answer, as a name server does, unless none does.
 func (h *Handlers) topicList(ctx context.Context, r *request) (answer, error) {
 	lists, errs := route.AskAll(h.server.ReachableBrokers(), func(b *broker) (names []string, _ error) {
-		err := b.Tables().Topics().List(ctx, "", func(t *config.Topic) error {
+		err := b.ConfigClient().Topics().List(ctx, "", func(t *config.Topic) error {
 			if maySee(r, rights.Topic(t.GetName())) {
 				names = append(names, t.GetName())
 			}
@@ -68,7 +68,7 @@ func (h *Handlers) groupTable(ctx context.Context, r *request) (answer, error) {
 func (h *Handlers) exportTable(
 	ctx context.Context, r *request, kind config.Kind, resource func(string) rights.Resource,
 ) (answer, error) {
-	tables := r.Broker().Tables()
+	tables := r.Broker().ConfigClient()
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
@@ -205,7 +205,7 @@ func (h *Handlers) groupsOfTopic(ctx context.Context, r *request) (answer, error
 		return answer{}, r.Err
 	}
 	for _, b := range h.server.ReachableBrokers() { // tools ask only one address
-		err := b.Tables().Offsets().Lag(ctx, "", topic, func(lag *config.Lag) error {
+		err := b.ConfigClient().Offsets().Lag(ctx, "", topic, func(lag *config.Lag) error {
 			if lag.GetTopic() == topic && maySee(r, rights.Group(lag.GetGroup())) {
 				names = append(names, lag.GetGroup())
 			}
