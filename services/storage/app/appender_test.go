@@ -193,7 +193,7 @@ func TestAnAppenderAnswersDespiteAHungDisk(t *testing.T) {
 		ended := make(chan error)
 		go func() {
 			p := putOf("hung")
-			p.Retries, p.Messages[0].Properties = groupnode.RetryEvenIfUnknown, []byte("UNIQ_KEY\x01id\x02")
+			p.RetryPolicy, p.Messages[0].Properties = groupnode.RetryEvenIfUnknown, []byte("UNIQ_KEY\x01id\x02")
 			_, err := r.Append(ctx, p)
 			ended <- err
 		}()
@@ -289,7 +289,7 @@ func TestAnUnconfirmedPutGoesToTheNextMasterFirst(t *testing.T) {
 			ended := make(chan error, 2)
 			send := func(body string) {
 				p := putOf(body)
-				p.OrderTicket, p.Retries = new(turn.Turn), groupnode.RetryEvenIfUnknown
+				p.OrderTicket, p.RetryPolicy = new(turn.Turn), groupnode.RetryEvenIfUnknown
 				p.Messages[0].Properties = []byte("UNIQ_KEY\x01id\x02")
 				lines.Take(turn.Queue{}, p.OrderTicket)
 				go func() {

@@ -416,7 +416,7 @@ func TestResendStoresOnceThoughAnswersAreLost(t *testing.T) {
 		},
 		"proxy": func(body string) error {
 			put := putOf(body)
-			put.Retries = groupnode.RetryEvenIfUnknown
+			put.RetryPolicy = groupnode.RetryEvenIfUnknown
 			_, err := proxy.Append(t.Context(), put)
 			return err
 		},

@@ -34,7 +34,7 @@ func TestTheLargestBatchOfRocketMQIsStored(t *testing.T) {
 		n.cfg.MappedFileSizeCommitLog = max(n.cfg.MappedFileSizeCommitLog, 2<<20)
 		r, topic, most := start(n), strings.Repeat("t", 127), int(n.cfg.MaxMessageSize)/22
 		p := batchOf(topic, most, noProperties)
-		p.Retries = groupnode.RetryEvenIfUnknown
+		p.RetryPolicy = groupnode.RetryEvenIfUnknown
 		for i, result := range r.mustAppend(p) {
 			if result.GetQueueOffset() != int64(i) {
 				t.Fatalf("message %d: %v", i, result)
@@ -57,9 +57,9 @@ func TestABatchThatIsTooLargeAsAListIsStored(t *testing.T) {
 			p.Messages[i].Body = body
 			p.Messages[i].BornHost = host
 		}
-		p.Retries = groupnode.RetryEvenIfUnknown // with an id, and as a repeat, each message takes most
-		p.Begin()
-		p.End(nil, client.ErrOutcomeUnknown)
+		p.RetryPolicy = groupnode.RetryEvenIfUnknown // with an id, and as a repeat, each message takes most
+		p.EnsurePutID()
+		p.RecordOutcome(nil, client.ErrOutcomeUnknown)
 		start(alone(t, defaultSizes)).mustAppend(p)
 	})
 }

@@ -24,7 +24,7 @@ func (r *appenderRig) batchesInLine(count int) (bodies []string, wait func()) {
 		for j := range p.Messages {
 			p.Messages[j].Properties = fmt.Appendf(nil, "UNIQ_KEY\x01%s\x02", p.Messages[j].Body)
 		}
-		p.OrderTicket, p.Retries = new(turn.Turn), groupnode.RetryEvenIfUnknown
+		p.OrderTicket, p.RetryPolicy = new(turn.Turn), groupnode.RetryEvenIfUnknown
 		lines.Take(turn.Queue{}, p.OrderTicket)
 		all.Go(func() {
 			defer p.OrderTicket.End()

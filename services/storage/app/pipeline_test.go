@@ -20,7 +20,7 @@ func (r *appenderRig) pipeline(count int) (bodies []string, wait func()) {
 	var all sync.WaitGroup
 	for i := range count {
 		p := putOf(fmt.Sprint(i))
-		p.OrderTicket, p.Retries = new(turn.Turn), groupnode.RetryEvenIfUnknown
+		p.OrderTicket, p.RetryPolicy = new(turn.Turn), groupnode.RetryEvenIfUnknown
 		p.Messages[0].Properties = fmt.Appendf(nil, "UNIQ_KEY\x01%d\x02", i)
 		lines.Take(turn.Queue{}, p.OrderTicket)
 		bodies = append(bodies, fmt.Sprint(i))

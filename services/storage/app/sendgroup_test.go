@@ -63,7 +63,7 @@ func TestTheSendsOfAGroupKeepTheirResultsAndDeadlines(t *testing.T) {
 			patient = r.prepare(putOf("patient"), 2*testkit.Patience)
 			refused, unflushed := r.prepare(beyond, testkit.Patience), r.prepare(noWait, testkit.Patience)
 			hurried := r.prepare(putOf("hurried"), 400*time.Millisecond)
-			r.Start(0, r, []*groupnode.Try{&patient.Try, &refused.Try, &hurried.Try, &unflushed.Try})
+			r.StartFirstTries(0, r, []*groupnode.Try{&patient.Try, &refused.Try, &hurried.Try, &unflushed.Try})
 			if _, err := refused.outcome(); errdefs.ClassOf(err) != errdefs.InvalidArgument {
 				t.Errorf("the send to a wrong queue: %v", err)
 			}
