@@ -49,7 +49,7 @@ type app struct {
 	logID       *epochfile.LogID      // nil without a storage
 	syncer      *syncer.Syncer
 	role        *role.Manager
-	replica     *replica.Replica
+	replica     *replica.Confirmer
 	upstream    *role.Upstream
 	deleter     *deletion.Deleter
 	groups      *coordinator.Coordinator
@@ -104,7 +104,7 @@ func (a *app) build() ([]service.Actor, error) {
 		{Name: "accounts leader", Run: a.accounts.Run},
 		{Name: "coordinator", Run: a.groups.Run}, // stops before the server, from which peers fetch its last snapshot
 		{Name: "upgrade gate", Run: a.upgradeGate.Run},
-		{Name: "offsets", Run: a.offsets.Run},
+		{Name: "offsets", Run: a.offsets.WatchRetentionLosses},
 		{Name: "deleted topics", Run: (&deletion.Cleaner{Deleter: a.deleter, Coordinator: a.groups, Log: a.env.Logger}).Run},
 	}, a.remoting...), nil
 }
@@ -187,27 +187,27 @@ func (a *app) openRole() error {
 	dir := filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir) // the registry has it locked
 	histories := epochfile.OpenHistories(a.fs, dir, a.registry.HasOffsetsOfEpoch, a.env.Logger)
 	o := syncer.Options{
-		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise,
-		Peers:    c.otherPeers(),
-		Interval: c.SyncInterval, Timeout: c.SyncTimeout, MinEpoch: func() int64 { return a.role.MinEpoch() },
+		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, OwnAddress: c.Advertise,
+		Peers:         c.otherPeers(),
+		RoundInterval: c.SyncInterval, SilenceTimeout: c.SyncTimeout, MinEpochToFollow: func() int64 { return a.role.MinEpochToFollow() },
 		SaveHistory: histories.SaveUnlessConflict, Log: a.env.Logger,
 		Meter: a.env.MeterProvider.Meter(scope + "syncer"),
 		LogID: a.logID, Tracer: a.tracer(), UpstreamSiteNodes: a.upstreamSite,
 	}
 	if a.queues != nil {
-		o.HasLog = a.queues.HasMasterLogUpTo
+		o.StorageHasLogUpTo = a.queues.HasMasterLogUpTo
 	}
 	o.IsReachable = a.isReachable
 	a.syncer = syncer.New(o, a.registry, a.client)
 	if err := a.openUpstream(); err != nil {
 		return err
 	}
-	epochs, err := epochfile.OpenPromised(a.fs, dir)
+	epochs, err := epochfile.OpenPromisedEpoch(a.fs, dir)
 	if err != nil {
 		return err
 	}
 	a.role = role.New(role.Options{
-		Address: c.Advertise, Peers: c.otherPeers(), StartWait: c.StartWait, Histories: histories, Log: a.env.Logger,
+		OwnAddress: c.Advertise, Peers: c.otherPeers(), TakeoverWait: c.StartWait, Histories: histories, Log: a.env.Logger,
 		ProbesPeers:    a.queues != nil, // without a storage a node becomes master only at its start
 		MissingChanges: a.missingChanges, Tracer: a.tracer(), OtherSiteNodes: c.siteKeys().OtherSiteAddrs(),
 	}, a.source, a.registry, a.syncer, a.upstream, epochs, a.roleQueues())
@@ -225,7 +225,7 @@ func (a *app) openCoordinator() (err error) {
 	o := coordinator.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, Role: a.role, Tables: a.registry,
 		StorageRole: a.source.Role, Peers: c.otherPeers(), MasterAddr: a.syncer.MasterIfInSync, Dial: a.conns.Get,
-		SilentPeers: a.role.SilentPeers, Deletions: a.deleter, Replica: a.replica,
+		SilentPeers: a.role.SilentPeers, Deletions: a.deleter, Confirmer: a.replica,
 		NodeID: c.BrokerID, MasterLastSeen: a.syncer.LastMasterContact, LogID: a.logID, EpochHistories: a.role.Histories,
 		ReadableTimeout: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
 		Tracer: a.tracer(), TakeoverTraceParent: a.role.ClaimTakeoverSpan, OtherSitePeers: c.siteKeys().OtherSiteAddrs(),
@@ -244,7 +244,7 @@ func (a *app) openCoordinator() (err error) {
 }
 
 // roleQueues is a nil interface where there is no storage.
-func (a *app) roleQueues() role.Queues {
+func (a *app) roleQueues() role.StorageQueues {
 	if a.queues == nil {
 		return nil
 	}
@@ -286,7 +286,7 @@ func (a *app) openServer() error {
 	}
 	a.env.Defer("local address", func(error) error { a.server.Withdraw(); return nil })
 	a.rights.Register(a.server)
-	var queues offset.Queues
+	var queues offset.StorageQueues
 	if a.queues != nil {
 		queues = a.queues
 	}
@@ -306,18 +306,18 @@ func (a *app) openServer() error {
 		a.queues.CheckRetention
 	topics.OnDeleted, topics.FinishLiteDeletion = a.groups.RemoveLiteTopicsOf, a.groups.RemoveLeftoverLiteTopics
 	topics.DropBacklog, topics.IsTopicDeleted, a.deleter.NotifyGroupOfReset = a.deleter.DropBacklog, a.deleter.IsTopicDeleted, a.groups.ApplyReset
-	topics.Replica, topics.HasOlderProxy = a.replica, discovery.HasOlderProxy
+	topics.Confirmer, topics.HasOlderProxy = a.replica, discovery.HasOlderProxy
 	configsyncv1.RegisterTopicServiceServer(a.server, topics)
 	groups := rpc.NewGroupService(a.registry, a.deleter.DeleteGroup, a.role)
-	groups.CheckLiteAllowed, groups.Replica, groups.HasOlderProxy = a.upgradeGate.Check, a.replica,
+	groups.CheckLiteAllowed, groups.Confirmer, groups.HasOlderProxy = a.upgradeGate.Check, a.replica,
 		discovery.HasOlderProxy
 	configsyncv1.RegisterSubscriptionGroupServiceServer(a.server, groups)
 	a.offsets = offset.New(a.registry, a.registry, a.deleter, a.role, queues)
-	a.offsets.Coordinator, a.offsets.Replica = a.groups, a.replica
+	a.offsets.Coordinator, a.offsets.Confirmer = a.groups, a.replica
 	configsyncv1.RegisterCoordinatorServiceServer(a.server, a.groups)
 	configsyncv1.RegisterOffsetServiceServer(a.server, a.offsets)
 	admin := rpc.NewAdmin(a.registry, a.role, a.upstream, a.status)
-	admin.CheckLiteAllowed, admin.GroupProgress, admin.Replica = a.upgradeGate.Check, a.groups, a.replica
+	admin.CheckLiteAllowed, admin.GroupProgress, admin.Confirmer = a.upgradeGate.Check, a.groups, a.replica
 	admin.DropExpiredLiteOffsets, admin.WithExpiriesPaused = a.groups.WithoutExpiredLiteOffsets,
 		a.groups.WithExpiriesPaused
 	configsyncv1.RegisterConfigAdminServiceServer(a.server, admin)

@@ -84,7 +84,7 @@ func runCheck(fsys vfs.FS, dir string, args []string, out io.Writer) error {
 	if damages > 0 {
 		return errDamaged.With("tables", damages)
 	}
-	if _, err = epochfile.OpenPromised(fsys, filepath.Join(dir, disk.OwnDir)); err != nil { // the node does not start on a broken one
+	if _, err = epochfile.OpenPromisedEpoch(fsys, filepath.Join(dir, disk.OwnDir)); err != nil { // the node does not start on a broken one
 		return err
 	}
 	if v := folder.Form().Verdict(); v != "" && !asJSON {

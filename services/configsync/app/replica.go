@@ -17,10 +17,10 @@ func (a *app) openReplica() error {
 		Peers: a.cfg.otherPeers(), LeadingEpoch: a.role.LeadingEpoch, StorageRole: a.source.Role, Tracer: a.tracer(),
 		CommitVersions: a.commitVersions,
 	})
-	a.replica.SetSource(replica.Topics, a.syncer.VersionSource(entry.Topics))
-	a.replica.SetSource(replica.Groups, a.syncer.VersionSource(entry.Groups))
-	a.replica.SetSource(replica.Offsets, a.syncer.VersionSource(entry.ConsumerOffsets))
-	a.replica.SetSource(replica.DelayOffsets, a.syncer.VersionSource(entry.DelayOffsets))
+	a.replica.SetVersionSource(replica.Topics, a.syncer.VersionSource(entry.Topics))
+	a.replica.SetVersionSource(replica.Groups, a.syncer.VersionSource(entry.Groups))
+	a.replica.SetVersionSource(replica.Offsets, a.syncer.VersionSource(entry.ConsumerOffsets))
+	a.replica.SetVersionSource(replica.DelayOffsets, a.syncer.VersionSource(entry.DelayOffsets))
 	return nil
 }
 

@@ -113,7 +113,7 @@ func (n *simNode) start() {
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
-	epochs, err := epochfile.OpenPromised(n.fs, "/config/tandem")
+	epochs, err := epochfile.OpenPromisedEpoch(n.fs, "/config/tandem")
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
@@ -127,11 +127,11 @@ func (n *simNode) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &simParts{registry: tables, cancel: cancel}
 	p.syncer = syncer.New(syncer.Options{
-		Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, Address: self.Address, Peers: peers,
-		MinEpoch: func() int64 { return p.role.MinEpoch() }, SaveHistory: histories.SaveUnlessConflict, Log: log,
+		Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, OwnAddress: self.Address, Peers: peers,
+		MinEpochToFollow: func() int64 { return p.role.MinEpochToFollow() }, SaveHistory: histories.SaveUnlessConflict, Log: log,
 	}, tables, dial)
 	p.role = role.New(role.Options{
-		Address: self.Address, Peers: peers, StartWait: 3 * time.Second, Histories: histories, Log: log,
+		OwnAddress: self.Address, Peers: peers, TakeoverWait: 3 * time.Second, Histories: histories, Log: log,
 		ProbesPeers: true,
 	}, n.role, tables, p.syncer, p.syncer, epochs, simQueues{})
 	p.sync, p.topics = rpc.NewSyncService(self, tables, p.role, p.role), rpc.NewTopicService(tables, tables.DeleteTopic, p.role)

@@ -26,7 +26,7 @@ func (a *app) ready(context.Context) error {
 	if st.Writable || st.MasterAddress != "" {
 		return nil
 	}
-	return errNotReady.With("reason", st.Reason).WithRemedy("%s", st.Remedy)
+	return errNotReady.With("reason", st.RefusalReason).WithRemedy("%s", st.Remedy)
 }
 
 // status composes the answer of Status.
@@ -34,7 +34,7 @@ func (a *app) status() *configsyncv1.StatusResponse {
 	st := a.role.State()
 	out := &configsyncv1.StatusResponse{
 		Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeId: a.cfg.BrokerID,
-		Master: st.Master, Open: st.Writable, Reason: st.Reason, Remedy: st.Remedy, Epoch: st.Epoch,
+		Master: st.IsMaster, Open: st.Writable, Reason: st.RefusalReason, Remedy: st.Remedy, Epoch: st.Epoch,
 		MasterAddress: st.MasterAddress, Address: a.cfg.Advertise, UnsavedCommits: int64(a.registry.UnsavedCommitCount()),
 		Watchers: a.sync.WatchStreamCount(), PeersUnheard: st.SilentPeers, StorageAddress: a.cfg.Storage.Address,
 		StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version, Rights: a.rights.Status(),

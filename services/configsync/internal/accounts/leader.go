@@ -117,7 +117,7 @@ func idOf(d *rights.Document) string {
 
 // takeOver returns nil when this node has every confirmed change.
 func (t *leaderTx) takeOver(ctx context.Context) (pollResult, error) {
-	acks, isKnown := t.o.Replica.RequiredPeers()
+	acks, isKnown := t.o.Replica.RequiredPeerCount()
 	if !isKnown {
 		return pollResult{}, ErrNoLeader
 	}

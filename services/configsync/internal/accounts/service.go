@@ -42,7 +42,7 @@ type Options struct {
 	UpstreamSite, PreviousSite func() []string
 	// Drill keeps the node from changing accounts, which the processes of the live cluster might take from it.
 	Drill   bool
-	Replica *replica.Replica
+	Replica *replica.Confirmer
 	Dial    func(addr string) (*grpc.ClientConn, error)
 }
 
@@ -84,7 +84,7 @@ func Open(o Options) *Service {
 	}
 	f.OnlyListed, f.Role = k.isHome, k
 	k.local = follow.Open(f)
-	o.Replica.SetSource(replica.Accounts, replica.VersionSource{LocalVersion: k.ownVersion, PeerVersion: k.savedAt})
+	o.Replica.SetVersionSource(replica.Accounts, replica.VersionSource{LocalVersion: k.ownVersion, PeerVersion: k.savedAt})
 	return k
 }
 

@@ -55,12 +55,12 @@ type Admin struct {
 	CheckLiteAllowed func(context.Context) error
 	// GroupProgress and Replica may be nil.
 	GroupProgress GroupProgress
-	Replica       *replica.Replica
+	Confirmer     *replica.Confirmer
 
-	tables AdminTables
-	role   NodeRole
-	peers  Peers
-	status func() *configsyncv1.StatusResponse
+	tables      AdminTables
+	role        NodeRole
+	peers       Peers
+	buildStatus func() *configsyncv1.StatusResponse
 	// DropExpiredLiteOffsets takes the offsets of expired lite topics out of an imported table; may be nil.
 	DropExpiredLiteOffsets func(ctx context.Context, imported *table.Table) (*table.Table, error)
 	// WithExpiriesPaused calls f while the offsets of no lite topic expire; may be nil.
@@ -69,7 +69,7 @@ type Admin struct {
 
 // NewAdmin makes the service; status composes one Status answer.
 func NewAdmin(t AdminTables, r NodeRole, p Peers, status func() *configsyncv1.StatusResponse) *Admin {
-	return &Admin{tables: t, role: r, peers: p, status: status}
+	return &Admin{tables: t, role: r, peers: p, buildStatus: status}
 }
 
 // exportChunkBytes is the size of one piece of a file, and maxImportBytes is the largest size of a file.
@@ -80,7 +80,7 @@ const (
 
 // Status implements ConfigAdminService.
 func (s *Admin) Status(ctx context.Context, req *configsyncv1.StatusRequest) (*configsyncv1.StatusResponse, error) {
-	who, status := authz.From(ctx), s.status()
+	who, status := authz.From(ctx), s.buildStatus()
 	status.MixedGroups = slices.DeleteFunc(slices.Clone(status.GetMixedGroups()), func(group string) bool {
 		return !who.May(authz.See, rights.Group(group))
 	})
@@ -100,7 +100,7 @@ func (s *Admin) Sync(ctx context.Context, _ *configsyncv1.SyncRequest) (*configs
 	if err := s.peers.SyncNow(ctx); err != nil {
 		return nil, err
 	}
-	return &configsyncv1.SyncResponse{Kinds: s.status().GetKinds()}, nil
+	return &configsyncv1.SyncResponse{Kinds: s.buildStatus().GetKinds()}, nil
 }
 
 // Export implements ConfigAdminService.
@@ -140,10 +140,10 @@ func (s *Admin) Export(req *configsyncv1.ExportRequest, stream grpc.ServerStream
 
 // Import implements ConfigAdminService.
 func (s *Admin) Import(stream grpc.ClientStreamingServer[configsyncv1.ImportRequest, configsyncv1.ImportResponse]) error {
-	if err := s.role.Enter(); err != nil && !s.needsRepair() {
+	if err := s.role.BeginWrite(); err != nil && !s.isMasterWithBrokenTable() {
 		return err
 	} else if err == nil {
-		s.role.Leave() // This check only refuses the call before its files are sent.
+		s.role.EndWrite() // This check only refuses the call before its files are sent.
 	}
 	tables, o, err := readImport(stream)
 	if err != nil {
@@ -160,10 +160,10 @@ func (s *Admin) Import(stream grpc.ClientStreamingServer[configsyncv1.ImportRequ
 		}
 		return s.WithExpiriesPaused(stream.Context(), importAll) // An expiry would miss the imported offsets.
 	}
-	if o.DryRun || s.needsRepair() { // A node with a broken table does not lead yet, so no peer could copy its repair.
+	if o.DryRun || s.isMasterWithBrokenTable() { // A node with a broken table does not lead yet, so no peer could copy its repair.
 		err = save()
 	} else {
-		err = s.Replica.SaveAndAwait(stream.Context(), replica.Import, save)
+		err = s.Confirmer.SaveAndAwait(stream.Context(), replica.Import, save)
 	}
 	if err != nil {
 		return err
@@ -175,9 +175,9 @@ func (s *Admin) Import(stream grpc.ClientStreamingServer[configsyncv1.ImportRequ
 func (s *Admin) importAll(
 	ctx context.Context, tables []*table.Table, o registry.ImportOptions, resp *configsyncv1.ImportResponse,
 ) (err error) {
-	if err := s.role.Enter(); err == nil {
-		defer s.role.Leave()
-	} else if !s.needsRepair() || !o.Replace {
+	if err := s.role.BeginWrite(); err == nil {
+		defer s.role.EndWrite()
+	} else if !s.isMasterWithBrokenTable() || !o.Replace {
 		return err
 	}
 	for _, t := range tables {
@@ -208,14 +208,14 @@ func (s *Admin) offsetsToImport(ctx context.Context, t *table.Table) (_ *table.T
 	return t.WithInternalOffsetsOf(s.tables.Snapshot(t.Kind()))
 }
 
-// needsRepair reports whether the node does not accept changes because a table is broken: an import may repair it.
-func (s *Admin) needsRepair() bool {
+// isMasterWithBrokenTable reports whether the node does not accept changes because a table is broken: an import may repair it.
+func (s *Admin) isMasterWithBrokenTable() bool {
 	if _, _, err := s.role.LeadingEpoch(); err == nil {
 		return false
 	}
 	for _, k := range entry.Kinds() {
 		if s.tables.CheckComplete(k) != nil {
-			return s.status().GetMaster()
+			return s.buildStatus().GetMaster()
 		}
 	}
 	return false

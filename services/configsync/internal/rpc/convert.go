@@ -76,8 +76,8 @@ func preconditions(etag uint64, v *configsyncv1.DataVersion) registry.Preconditi
 	return c
 }
 
-// unknownJSON is the JSON object of unknown fields.
-func unknownJSON(fields []entry.RawJSONField) string {
+// unknownFieldsJSON is the JSON object of unknown fields.
+func unknownFieldsJSON(fields []entry.RawJSONField) string {
 	if len(fields) == 0 {
 		return ""
 	}
@@ -110,7 +110,7 @@ func topicToProto(e table.Entry) *configsyncv1.Topic {
 	perm := int32(c.Perm)
 	t := &configsyncv1.Topic{
 		Name: c.Name, ReadQueues: c.ReadQueues, WriteQueues: c.WriteQueues, Perm: &perm, SysFlag: c.SysFlag, Order: c.Order,
-		Attributes: maps.Clone(c.Attributes), UnknownJson: unknownJSON(c.WithoutInternalFields().UnknownFields), Etag: e.Etag(),
+		Attributes: maps.Clone(c.Attributes), UnknownJson: unknownFieldsJSON(c.WithoutInternalFields().UnknownFields), Etag: e.Etag(),
 		FilterType: configsyncv1.TopicFilterType_TOPIC_FILTER_TYPE_SINGLE_TAG,
 	}
 	if queues, end := c.GraceQueuesAndEnd(); queues > 0 && time.Since(time.UnixMilli(end)) < graceSlack {
@@ -140,7 +140,7 @@ func groupToProto(t *table.Table, e table.Entry) *configsyncv1.SubscriptionGroup
 		ConsumeBroadcastEnable: &c.ConsumeBroadcastEnable, NotifyConsumerIdsChangedEnable: &c.NotifyConsumerIDsChanged,
 		RetryQueues: &c.RetryQueues, RetryMaxTimes: &c.RetryMax, BrokerId: c.BrokerID, WhichBrokerWhenConsumeSlowly: &c.SlowBrokerID,
 		ConsumeMessageOrderly: c.ConsumeMessageOrderly, GroupSysFlag: c.SysFlag, ConsumeTimeoutMinutes: &c.ConsumeTimeoutMinutes,
-		Attributes: maps.Clone(c.Attributes), RetryPolicyJson: fastjson.Plain(c.RetryPolicy), UnknownJson: unknownJSON(c.UnknownFields),
+		Attributes: maps.Clone(c.Attributes), RetryPolicyJson: fastjson.Plain(c.RetryPolicy), UnknownJson: unknownFieldsJSON(c.UnknownFields),
 		ForbiddenTopics: t.ForbiddenTopics(c.Name), Etag: t.Etag(e),
 	}
 }
@@ -154,8 +154,8 @@ func quoted(s string) string {
 	return string(b)
 }
 
-// compactObject returns a JSON object as tables keep it.
-func compactObject(s string) (string, error) {
+// compactJSONObject returns a JSON object as tables keep it.
+func compactJSONObject(s string) (string, error) {
 	var object map[string]json.RawMessage
 	if err := json.Unmarshal([]byte(s), &object); err != nil {
 		return "", err

@@ -35,9 +35,9 @@ func (s *Admin) Diff(req *configsyncv1.DiffRequest, stream grpc.ServerStreamingS
 	case req.GetLimit() < 0:
 		return errdefs.Invalid("limit", "%d is negative", req.GetLimit())
 	}
-	d := &differ{stream: stream, remaining: defaultDiffs}
+	d := &differ{stream: stream, remainingLimit: defaultDiffs}
 	if req.GetLimit() > 0 {
-		d.remaining = int(req.GetLimit())
+		d.remainingLimit = int(req.GetLimit())
 	}
 	if err := s.tables.FlushCommits(stream.Context()); err != nil {
 		return err
@@ -62,10 +62,10 @@ func (s *Admin) Diff(req *configsyncv1.DiffRequest, stream grpc.ServerStreamingS
 
 // differ lists differences in answers of some size and counts the rest.
 type differ struct {
-	stream       grpc.ServerStreamingServer[configsyncv1.DiffResponse]
-	remaining    int // how many differences may still be listed
-	pending      []*configsyncv1.Difference
-	pendingBytes int // the size of the next answer
+	stream         grpc.ServerStreamingServer[configsyncv1.DiffResponse]
+	remainingLimit int // how many differences may still be listed
+	pending        []*configsyncv1.Difference
+	pendingBytes   int // the size of the next answer
 }
 
 func (d *differ) diffTable(here, there *table.Table) (*configsyncv1.DiffSummary, error) {
@@ -88,10 +88,10 @@ func (d *differ) diffTable(here, there *table.Table) (*configsyncv1.DiffSummary,
 				sum.Different++
 			}
 		}
-		if d.remaining == 0 {
+		if d.remainingLimit == 0 {
 			continue
 		}
-		d.remaining--
+		d.remainingLimit--
 		d.pending = append(d.pending, differenceOf(x))
 		d.pendingBytes += len(x.Key) + len(x.Left) + len(x.Right)
 		if len(d.pending) == maxDiffsPerAnswer || d.pendingBytes >= maxDiffAnswerBytes {

@@ -73,20 +73,20 @@ func applyMask[C any, M entryMessage](fields []maskField[C, M], c C, m M, paths 
 
 // entryService is what the services of topics and of groups have alike: a table of configs C, which are M on the wire.
 type entryService[C interface{ Clone() C }, M entryMessage] struct {
-	fieldName   string // the entry's field in requests
-	kind        entry.Kind
-	aclResource func(name string) rights.Resource
-	fields      []maskField[C, M]
-	newConfig   func(name string) C
-	role        NodeRole
-	snapshot    func(entry.Kind) *table.Table
+	requestField string // the entry's field in requests
+	kind         entry.Kind
+	aclResource  func(name string) rights.Resource
+	maskFields   []maskField[C, M]
+	newConfig    func(name string) C
+	role         NodeRole
+	snapshot     func(entry.Kind) *table.Table
 	// save stores the config that the request m and its update mask have made.
 	save   func(_ context.Context, _ C, m M, paths []string, _ registry.Precondition) (table.Entry, error)
 	remove DeleteFunc
 	// changeKind is the kind of an operator's creations and updates in this table.
-	changeKind replica.Change
-	// Replica confirms the changes, and HasOlderProxy is the method of Discovery. Both may be nil.
-	Replica       *replica.Replica
+	changeKind replica.ChangeKind
+	// Confirmer confirms the changes, and HasOlderProxy is the method of Discovery. Both may be nil.
+	Confirmer     *replica.Confirmer
 	HasOlderProxy func() bool
 	// CheckLiteAllowed refuses to make an entry a lite one while that is not safe. It may be nil.
 	CheckLiteAllowed func(context.Context) error
@@ -106,7 +106,7 @@ func (s *entryService[C, M]) create(
 	if s.isAutoCreation(creator) {
 		change = replica.Automatic
 	}
-	err = s.Replica.SaveAndAwait(ctx, change, func() error {
+	err = s.Confirmer.SaveAndAwait(ctx, change, func() error {
 		e, err = s.put(ctx, m, table.Entry{}, nil, c)
 		return err
 	})
@@ -126,14 +126,14 @@ func (s *entryService[C, M]) isAutoCreation(creator configsyncv1.Creator) bool {
 func (s *entryService[C, M]) put(ctx context.Context, m M, old table.Entry, paths []string, c registry.Precondition,
 ) (table.Entry, error) {
 	if !m.ProtoReflect().IsValid() {
-		return table.Entry{}, errdefs.Invalid(s.fieldName, "is missing")
+		return table.Entry{}, errdefs.Invalid(s.requestField, "is missing")
 	}
 	next := s.newConfig(m.GetName())
 	if have, ok := old.Value.(C); ok {
 		next = have.Clone()
 	}
-	if err := applyMask(s.fields, next, m, paths); err != nil {
-		return table.Entry{}, withParentField(s.fieldName, err)
+	if err := applyMask(s.maskFields, next, m, paths); err != nil {
+		return table.Entry{}, withParentField(s.requestField, err)
 	}
 	if err := s.checkLiteGate(ctx, old, next); err != nil {
 		return table.Entry{}, err
@@ -141,19 +141,19 @@ func (s *entryService[C, M]) put(ctx context.Context, m M, old table.Entry, path
 	if err := s.checkRetention(ctx, m.GetName(), old, next); err != nil {
 		return table.Entry{}, err
 	}
-	if err := s.role.Enter(); err != nil {
+	if err := s.role.BeginWrite(); err != nil {
 		return table.Entry{}, err
 	}
-	defer s.role.Leave()
+	defer s.role.EndWrite()
 	e, err := s.save(ctx, next, m, paths, c)
-	return e, withParentField(s.fieldName, err)
+	return e, withParentField(s.requestField, err)
 }
 
 func (s *entryService[C, M]) delete(ctx context.Context, name string, c registry.Precondition) error {
-	if err := s.role.Enter(); err != nil {
+	if err := s.role.BeginWrite(); err != nil {
 		return err
 	}
-	defer s.role.Leave()
+	defer s.role.EndWrite()
 	return s.remove(ctx, name, c)
 }
 
@@ -168,11 +168,11 @@ func (s *entryService[C, M]) get(ctx context.Context, name string) (table.Entry,
 	e, ok := t.Get(name)
 	if !ok && t.Version().IsZero() {
 		if _, _, follows := s.role.LeadingEpoch(); follows != nil {
-			return e, nil, errNotCopied.With(s.fieldName, name)
+			return e, nil, errNotCopied.With(s.requestField, name)
 		}
 	}
 	if !ok {
-		return e, nil, registry.NotFound(s.kind, name).With(s.fieldName, name).WithField("name")
+		return e, nil, registry.NotFound(s.kind, name).With(s.requestField, name).WithField("name")
 	}
 	return e, syncer.VersionToProto(t.Version()), nil
 }
@@ -191,7 +191,7 @@ const maxUpdateAttempts = 16
 func (s *entryService[C, M]) update(
 	ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Precondition,
 ) (e table.Entry, err error) {
-	err = s.Replica.SaveAndAwait(ctx, s.changeKind, func() error {
+	err = s.Confirmer.SaveAndAwait(ctx, s.changeKind, func() error {
 		e, err = s.readModifyWrite(ctx, m, paths, allowMissing, asked)
 		return err
 	})
@@ -206,8 +206,8 @@ func (s *entryService[C, M]) readModifyWrite(
 		t := s.snapshot(s.kind)
 		old, exists := t.Get(m.GetName())
 		if !exists && !allowMissing {
-			return table.Entry{}, registry.NotFound(s.kind, m.GetName()).With(s.fieldName, m.GetName()).
-				WithField(s.fieldName + ".name")
+			return table.Entry{}, registry.NotFound(s.kind, m.GetName()).With(s.requestField, m.GetName()).
+				WithField(s.requestField + ".name")
 		}
 		c := asked
 		if exists {

@@ -15,8 +15,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Groups are the table of subscription groups. A change that returns nil is saved and published.
-type Groups interface {
+// GroupTable are the table of subscription groups. A change that returns nil is saved and published.
+type GroupTable interface {
 	Snapshot(k entry.Kind) *table.Table
 	PutGroup(ctx context.Context, g *entry.GroupConfig, c registry.Precondition) (table.Entry, error)
 	PutGroupAndForbiddenTopics(_ context.Context, _ *entry.GroupConfig, topics []string, _ registry.Precondition) (table.Entry, error)
@@ -30,9 +30,9 @@ type GroupService struct {
 }
 
 // NewGroupService makes the service.
-func NewGroupService(t Groups, remove DeleteFunc, r NodeRole) *GroupService {
+func NewGroupService(t GroupTable, remove DeleteFunc, r NodeRole) *GroupService {
 	return &GroupService{entryService: entryService[*groupConfig, *wireGroup]{
-		fieldName: "group", kind: entry.Groups, aclResource: rights.Group, fields: groupFields,
+		requestField: "group", kind: entry.Groups, aclResource: rights.Group, maskFields: groupFields,
 		newConfig: entry.NewGroup, role: r, snapshot: t.Snapshot, remove: remove, changeKind: replica.GroupChange,
 		save: func(ctx context.Context, c *groupConfig, g *wireGroup, paths []string, asked registry.Precondition) (table.Entry, error) {
 			// The mask "*" removes no forbidden topic: a client of an earlier release does not know the field.
@@ -81,7 +81,7 @@ var groupFields = []maskField[*groupConfig, *wireGroup]{
 		return setAttributes(&c.Attributes, g.GetAttributes(), rocketmq.GroupAttributes())
 	}},
 	{"retry_policy_json", func(c *groupConfig, g *wireGroup) error {
-		policy, err := compactObject(g.GetRetryPolicyJson())
+		policy, err := compactJSONObject(g.GetRetryPolicyJson())
 		if err != nil {
 			return errdefs.Invalid("retry_policy_json", "is no JSON object: %v", err)
 		}
@@ -129,7 +129,7 @@ func (s *GroupService) UpdateSubscriptionGroup(
 func (s *GroupService) DeleteSubscriptionGroup(
 	ctx context.Context, req *configsyncv1.DeleteSubscriptionGroupRequest,
 ) (*configsyncv1.DeleteSubscriptionGroupResponse, error) {
-	err := s.Replica.SaveAndAwait(ctx, replica.GroupDeletion, func() error {
+	err := s.Confirmer.SaveAndAwait(ctx, replica.GroupDeletion, func() error {
 		return s.delete(ctx, req.GetName(), preconditions(req.GetIfEtag(), req.GetIfTableVersion()))
 	})
 	if err != nil {

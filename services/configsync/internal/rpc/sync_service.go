@@ -24,9 +24,9 @@ import (
 
 // NodeRole says what this node may do.
 type NodeRole interface {
-	// Enter returns nil when the node takes changes; until Leave its epoch does not end.
-	Enter() error
-	Leave()
+	// BeginWrite returns nil when the node takes changes; until Leave its epoch does not end.
+	BeginWrite() error
+	EndWrite()
 	// LeadingEpoch returns the epoch that the node leads in and a channel that is closed at its end; else the error of Enter.
 	LeadingEpoch() (int64, <-chan struct{}, error)
 	// CheckReadable returns nil when the node may answer the read that has ctx.
@@ -52,7 +52,7 @@ type SyncTables interface {
 	CheckComplete(k entry.Kind) error
 	ChangeCount(k entry.Kind) *watermark.Mark
 	Fetch(k entry.Kind, have entry.Version, sum uint64) (registry.FetchResult, error)
-	SampledChanges(k entry.Kind, from, to entry.Version) []tabletrace.Change
+	SampledChanges(k entry.Kind, from, to entry.Version) []tabletrace.SampledChange
 }
 
 // NodeIdentity is who this node is.

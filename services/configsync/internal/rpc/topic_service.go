@@ -49,7 +49,7 @@ type TopicService struct {
 // NewTopicService makes the service.
 func NewTopicService(t TopicTable, remove DeleteFunc, r NodeRole) *TopicService {
 	return &TopicService{topics: t, entryService: entryService[*topicConfig, *wireTopic]{
-		fieldName: "topic", kind: entry.Topics, aclResource: rights.Topic, fields: topicFields,
+		requestField: "topic", kind: entry.Topics, aclResource: rights.Topic, maskFields: topicFields,
 		newConfig: entry.NewTopic, role: r, snapshot: t.Snapshot, remove: remove, changeKind: replica.TopicChange,
 		save: func(ctx context.Context, c *topicConfig, _ *wireTopic, _ []string, asked registry.Precondition) (table.Entry, error) {
 			return t.PutTopic(ctx, c, asked)
@@ -120,7 +120,7 @@ func (s *TopicService) UpdateTopic(ctx context.Context, req *configsyncv1.Update
 
 // DeleteTopic implements TopicService.
 func (s *TopicService) DeleteTopic(ctx context.Context, req *configsyncv1.DeleteTopicRequest) (*configsyncv1.DeleteTopicResponse, error) {
-	err := s.Replica.SaveAndAwait(ctx, replica.TopicDeletion, func() error {
+	err := s.Confirmer.SaveAndAwait(ctx, replica.TopicDeletion, func() error {
 		err := s.delete(ctx, req.GetName(), preconditions(req.GetIfEtag(), req.GetIfTableVersion()))
 		var dropErr error
 		if req.GetDropBacklog() &&
@@ -189,10 +189,10 @@ func (s *TopicService) NoteElsewhere(
 			Broker: e.GetBroker(), ReadQueues: read, WriteQueues: write, Perm: e.GetPerm(), Ordered: e.GetOrdered(),
 		})
 	}
-	if err := s.role.Enter(); err != nil {
+	if err := s.role.BeginWrite(); err != nil {
 		return nil, err
 	}
-	defer s.role.Leave()
+	defer s.role.EndWrite()
 	if err := s.topics.SaveRemoteQueueData(ctx, req.GetName(), remote, req.GetDisplacedLiteTopics()); err != nil {
 		return nil, err
 	}

@@ -225,7 +225,7 @@ func (s *entryService[C, M]) checkLiteGate(ctx context.Context, old table.Entry,
 
 // checkLiteGate asks the gate if an import makes an entry a lite one. An import that repairs a table is not held up.
 func (s *Admin) checkLiteGate(ctx context.Context, imported []*table.Table) error {
-	if s.CheckLiteAllowed == nil || s.needsRepair() {
+	if s.CheckLiteAllowed == nil || s.isMasterWithBrokenTable() {
 		return nil
 	}
 	for _, t := range imported {

@@ -41,8 +41,8 @@ type queueLock struct {
 	owner        string // empty: the queue is known to be free
 	ownerAddress string // the address of the owner's connection
 	expiresAt    int64
-	isContended  bool              // another consumer has asked for the queue
-	stallTimer   limits.StallTimer // watches the group's offset
+	isContended  bool                    // another consumer has asked for the queue
+	stallTimer   limits.OffsetStallTimer // watches the group's offset
 }
 
 // ownedBy reports whether the sender of a request has the lock. Two processes can have one client id, and one process
@@ -207,13 +207,13 @@ func (g *group) lockOwners() (list []*configsyncv1.QueueLock) {
 func (ps *Registry) LocksForSnapshot(now int64) *snapshot.Locks {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	saved := &snapshot.Locks{RecoveryLeftMs: min(max(0, ps.locksUnknownUntil-now), snapshot.MaxLockRecovery)}
+	saved := &snapshot.Locks{UnknownLocksLeftMs: min(max(0, ps.locksUnknownUntil-now), snapshot.MaxLockRecovery)}
 	for name, g := range ps.groups {
 		for key, l := range g.locks {
 			if now < l.expiresAt { // A queue known to be free is saved too, or it would wait for the lock recovery.
 				saved.Held = append(saved.Held, snapshot.Lock{
 					Group: name, Topic: key.topic, QueueID: key.queueID,
-					ClientID: l.owner, Address: l.ownerAddress, Age: now + lockTimeout - l.expiresAt,
+					ClientID: l.owner, Address: l.ownerAddress, SinceRenewalMs: now + lockTimeout - l.expiresAt,
 				})
 			}
 		}
@@ -237,11 +237,11 @@ func (ps *Registry) RestoreLocks(saved *snapshot.Locks, exact bool, age int64) {
 	case !exact:
 		ps.locksUnknownUntil = lockRecoveryTime
 	case saved != nil && age < lockTimeout:
-		ps.locksUnknownUntil = saved.RecoveryLeftMs
+		ps.locksUnknownUntil = saved.UnknownLocksLeftMs
 		for _, l := range saved.Held {
 			if g, err := ps.ensureGroup(l.Group); err == nil {
 				ps.inheritLock(g, &configsyncv1.QueueLock{
-					ClientId: l.ClientID, Address: l.Address, Age: limits.Duration(l.Age + max(0, age)),
+					ClientId: l.ClientID, Address: l.Address, Age: limits.Duration(l.SinceRenewalMs + max(0, age)),
 					Queue: &configsyncv1.TopicQueue{Topic: l.Topic, QueueId: l.QueueID},
 				}, 1)
 			}

@@ -118,7 +118,7 @@ func TestTheDoubtOutlastsAMasterThatWasTakenForDead(t *testing.T) {
 	r := newPullRig(t)
 	r.RestoreLocks(nil, false, 0)
 	r.ExtendLockRecovery(timeout)
-	if saved := r.LocksForSnapshot(0).RecoveryLeftMs; saved != lockRecoveryTime {
+	if saved := r.LocksForSnapshot(0).UnknownLocksLeftMs; saved != lockRecoveryTime {
 		t.Errorf("the saved doubt is %d, want the most that all releases read", saved)
 	}
 	if _, err := r.LockQueues(lockRequest("b", false), timeout+trusted); !errors.Is(err, ErrLocksUnknown) {

@@ -28,7 +28,7 @@ func (r *rig) withPeerThatHas(file string, data []byte, f func()) {
 	fsys := memfs.New()
 	r.must(durable.WriteFile(fsys, "/"+file, data))
 	peer, err := Open(fsys, "/", Options{
-		BrokerName: "b", Log: slog.New(slog.DiscardHandler), Replica: replica.New(replica.Options{}),
+		BrokerName: "b", Log: slog.New(slog.DiscardHandler), Confirmer: replica.New(replica.Options{}),
 		Role: new(rig), // The peer leads, and has no session yet.
 	})
 	r.must(err)

@@ -35,7 +35,7 @@ func (r *rig) checkRebuilt() {
 		g.mu.Lock() // else nothing orders these reads before the next sweep
 		defer g.mu.Unlock()
 		for _, sub := range g.topics {
-			x := snapshot.Subscription{Group: g.name, Topic: sub.topic(), Callers: sub.callers.list()}
+			x := snapshot.Subscription{Group: g.name, Topic: sub.topic(), ProxyAndClientIDs: sub.callers.list()}
 			for _, q := range sub.queues {
 				x.Queues = append(x.Queues, q.forSnapshot())
 			}

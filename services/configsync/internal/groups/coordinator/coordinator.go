@@ -36,9 +36,9 @@ type Role interface {
 	// LeadingEpoch returns the epoch and a channel that is closed at its end, or why the node does not lead.
 	LeadingEpoch() (int64, <-chan struct{}, error)
 	LeadCount() *watermark.Mark
-	// Enter returns nil when the node takes changes; until Leave its epoch does not end.
-	Enter() error
-	Leave()
+	// BeginWrite returns nil when the node takes changes; until Leave its epoch does not end.
+	BeginWrite() error
+	EndWrite()
 }
 
 // Tables are the node's tables.
@@ -81,7 +81,7 @@ type Options struct {
 	NodeID              int64
 	LogID               *epochfile.LogID
 	Role                Role
-	Replica             *replica.Replica
+	Confirmer           *replica.Confirmer
 	Tables              Tables
 	Deletions           Deletions
 	Storage             Storage         // nil: none, and every call is refused
@@ -141,7 +141,7 @@ func Open(fsys vfs.FS, dir string, o Options) (*Coordinator, error) {
 		opts: o, snapshotFile: snapshot.OpenFile(fsys, dir, o.Log), actAsMasterWakeup: syncx.NewWakeup(),
 		liteExpiryLock: semaphore.NewWeighted(exclusiveWeight),
 	}
-	o.Replica.SetSource(replica.Snapshots,
+	o.Confirmer.SetVersionSource(replica.Snapshots,
 		replica.VersionSource{LocalVersion: c.localVersion, PeerVersion: c.peerSavedVersion})
 	return c, c.registerMetrics()
 }

@@ -21,7 +21,7 @@ import (
 // isOfDivergentMaster reports whether a snapshot is of a log version that the session neither has nor has ended, and
 // whose epochs the log lacks.
 func (s *session) isOfDivergentMaster(other *snapshot.Snapshot) bool {
-	id := other.Truncation.ID
+	id := other.LastTruncation.ID
 	if id == 0 || id == s.truncations.last.ID || other.Epoch() > s.epoch {
 		return false
 	}
@@ -43,7 +43,7 @@ func (s *session) recordDivergences(all []*snapshot.Snapshot) {
 		s.opts.Log.Warn("another master has served consumers from a log that is given up; classic consumers go back",
 			slog.Int64("epoch", other.Epoch()), slog.Int64("offset", at))
 		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: s.truncations.last.ID, LogOffset: at})
-		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: other.Truncation.ID, LogOffset: at})
+		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: other.LastTruncation.ID, LogOffset: at})
 		// The id of the epoch may name the log version that ends here.
 		s.truncations.last = position.LastTruncation{ID: rand.Uint64() | 1, LogOffset: at, Time: time.Now().UnixMilli()}
 	}

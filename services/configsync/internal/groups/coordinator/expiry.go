@@ -54,7 +54,7 @@ func (c *Coordinator) RemoveLiteTopicsOf(ctx context.Context, topic string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removalTimeout)
 	defer cancel()
 	deleted := time.Now().UnixMilli()
-	err = ld.expiryRoundLock.Do(ctx, func() error { return c.opts.LiteExpirer.RemoveAll(ctx, ld, topic, deleted) })
+	err = ld.expiryRoundLock.Do(ctx, func() error { return c.opts.LiteExpirer.ExpireAllOfParent(ctx, ld, topic, deleted) })
 	if err != nil {
 		c.opts.Log.Warn("the next round of the expiry removes the lite topics of a deleted topic",
 			slog.String("topic", topic), slog.Any("error", err))
@@ -71,18 +71,18 @@ func (c *Coordinator) RemoveLeftoverLiteTopics(ctx context.Context, topic string
 	if err != nil {
 		return err
 	}
-	if err := ld.expiryRoundLock.Do(ctx, func() error { return c.opts.LiteExpirer.RemoveAll(ctx, ld, topic, 0) }); err != nil {
+	if err := ld.expiryRoundLock.Do(ctx, func() error { return c.opts.LiteExpirer.ExpireAllOfParent(ctx, ld, topic, 0) }); err != nil {
 		return storageError(err)
 	}
 	return nil
 }
 
-// WithoutExpiredLiteOffsets returns a table of consumer offsets as it may be imported, see expiry.Expirer.FilterImport.
+// WithoutExpiredLiteOffsets returns a table of consumer offsets as it may be imported, see expiry.Expirer.WithoutExpiredOffsets.
 func (c *Coordinator) WithoutExpiredLiteOffsets(ctx context.Context, imported *table.Table) (*table.Table, error) {
 	if c.opts.LiteExpirer == nil {
 		return imported, nil
 	}
-	t, err := c.opts.LiteExpirer.FilterImport(ctx, imported)
+	t, err := c.opts.LiteExpirer.WithoutExpiredOffsets(ctx, imported)
 	if err != nil {
 		return nil, storageError(err)
 	}

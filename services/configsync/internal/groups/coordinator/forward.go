@@ -106,7 +106,7 @@ func (l *strandedRetries) copyOf(stored *storagev1.StoredMessage, failures int32
 		origin = cmp.Or(stored.GetMessage().GetProperties()[rocketmq.PropertyRetryTopic], origin)
 		failures += min(max(stored.GetReconsumeTimes(), 0), most)
 	}
-	return resend.RetryOf(stored, origin, l.targetTopic(origin), failures)
+	return resend.NewRetryMessage(stored, origin, l.targetTopic(origin), failures)
 }
 
 // putRetryCopies stores retries, and returns how many succeeded before the first failure. The first goes alone: if it

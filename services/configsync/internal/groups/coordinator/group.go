@@ -143,7 +143,7 @@ func (g *group) sweepTopics(now int64, out *sweepResult) int64 {
 func (g *group) addToSnapshot(now int64, out *sweepResult) {
 	if !out.isFullSnapshot {
 		for _, topic := range g.droppedTopics {
-			out.subscriptionBytes = snapshot.AppendDropped(out.subscriptionBytes, g.name, topic)
+			out.subscriptionBytes = snapshot.AppendSubscriptionEnd(out.subscriptionBytes, g.name, topic)
 		}
 	}
 	g.droppedTopics = nil

@@ -139,12 +139,12 @@ func (r *rig) check(ok bool, format string, args ...any) {
 func (r *rig) start() {
 	var err error
 	copies := replica.New(replica.Options{Peers: r.silent, LeadingEpoch: r.LeadingEpoch, StorageRole: r.role})
-	copies.SetSource(replica.Offsets, replica.VersionSource{
+	copies.SetVersionSource(replica.Offsets, replica.VersionSource{
 		LocalVersion: func() replica.Version { return replica.Version{} },
 		PeerVersion:  func(context.Context, string, int64) (replica.Version, error) { return replica.Version{}, nil },
 	})
 	r.c, err = Open(r.fs, "/", Options{
-		Replica: copies, StartedEmpty: r.wasEmpty,
+		Confirmer: copies, StartedEmpty: r.wasEmpty,
 		BrokerName: "b", Role: r, Tables: r.tables, Storage: cmp.Or[Storage](r.storage, r),
 		Log:         slog.New(slog.NewTextHandler(&r.logged, nil)),
 		Deletions:   &deletion.Deleter{Tables: r.tables, Role: r},
@@ -245,13 +245,13 @@ func (r *rig) LeadingEpoch() (int64, <-chan struct{}, error) {
 	return r.lineage.Last().Epoch, r.over, nil
 }
 func (*rig) LeadCount() *watermark.Mark { return watermark.New(1) }
-func (r *rig) Enter() error {
+func (r *rig) BeginWrite() error {
 	if s := r.c.session.Load(); s == nil || s.saver.closed.Load() { // a stop commits nothing, like a crash
 		return errStartingOrStopping
 	}
 	return nil
 }
-func (*rig) Leave() {}
+func (*rig) EndWrite() {}
 
 func (r *rig) LogState(context.Context) (storageclient.LogState, error) {
 	r.mu.Lock()

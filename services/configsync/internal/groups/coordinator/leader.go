@@ -118,7 +118,7 @@ func (ld *leader) mergeActingMasters(ctx context.Context) {
 
 func (ld *leader) mergeSubscription(x snapshot.Subscription) {
 	ld.withSubscription(x.Group, x.Topic, ld.hasOffsets(x.Group, x.Topic), func(sub *subscription) {
-		sub.retryLogEnd = max(sub.retryLogEnd, x.RetryLogEnd)
+		sub.retryLogEnd = max(sub.retryLogEnd, x.LastRetryLogEnd)
 		for _, other := range x.Queues {
 			sub.ensureQueue(other.Source, other.ID).Merge(ld.now(), other.Queue)
 		}
@@ -151,7 +151,7 @@ func (ld *leader) serve(ctx context.Context, end context.CancelFunc, starting tr
 		return err
 	}
 	// The process may be ending. If no peer gets the last snapshot, the change of the master is like a crash.
-	_ = ld.opts.Replica.Await(context.WithoutCancel(ctx), replica.Handover)
+	_ = ld.opts.Confirmer.Await(context.WithoutCancel(ctx), replica.Handover)
 	return nil
 }
 
@@ -161,10 +161,10 @@ func (*leader) lacksLogUpTo(int64) bool     { return false }
 
 // whileLeading runs f while the node leads in this epoch.
 func (ld *leader) whileLeading(f func() error) error {
-	if err := ld.opts.Role.Enter(); err != nil {
+	if err := ld.opts.Role.BeginWrite(); err != nil {
 		return err
 	}
-	defer ld.opts.Role.Leave()
+	defer ld.opts.Role.EndWrite()
 	if syncx.IsClosed(ld.epochEnded) {
 		return errStartingOrStopping
 	}
@@ -217,7 +217,7 @@ func (ld *leader) saveStartOffsets(ctx context.Context, cs []table.Commit) error
 	if err := ld.commit(ctx, cs, true); err != nil {
 		return err
 	}
-	_ = ld.opts.Replica.Await(ctx, replica.GroupStart) // A slow peer must not stop the group.
+	_ = ld.opts.Confirmer.Await(ctx, replica.GroupStart) // A slow peer must not stop the group.
 	return nil
 }
 

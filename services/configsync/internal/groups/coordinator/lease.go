@@ -74,7 +74,7 @@ func (c *Coordinator) lease(
 	}
 	if err = cmp.Or(err, context.Cause(ctx)); err == nil {
 		err = send(&configsyncv1.LeaseResponse{
-			Runs: w.leasedRuns, BrokerName: c.opts.BrokerName, Epoch: s.epoch, Key: s.receipts.issuers[s.epoch].Key,
+			Runs: w.leasedRuns, BrokerName: c.opts.BrokerName, Epoch: s.epoch, Key: s.receipts.issuers[s.epoch].SigningKey,
 			MaxAttempts: w.lease.MaxAttempts, Ordered: w.lease.Ordered, Waited: durationpb.New(max(0, w.leasedAt.Sub(began))),
 			Repeated: w.isRepeat, KnowsTransit: true, StandIn: s.identity.StandIn, EpochId: s.identity.GetEpochId(),
 			Lite: req.GetLite(), LostLiteTopics: w.lite.lostTopics,
@@ -114,10 +114,10 @@ func (sub *subscription) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) 
 	if other := sub.byAttemptID[w.lease.AttemptID]; other != nil {
 		other.wake()
 	}
-	if w.lease.MayRepeatAttempt() {
+	if w.lease.MayRepeatReceive() {
 		for _, q := range sub.queues {
 			if w.readsQueue(q) {
-				w.addRuns(q, q.RepeatAttempt(now, w.lease))
+				w.addRuns(q, q.RepeatReceive(now, w.lease))
 			}
 		}
 	}
@@ -243,7 +243,7 @@ func (w *leaseCall) takeRoundRobin(now int64, alone bool) {
 	}
 	for i, first := 0, *turn; i < len(queues) && room > 0; i++ {
 		at := (first + i) % len(queues)
-		var runs []inflight.Run
+		var runs []inflight.LeasedRange
 		switch q := queues[at]; {
 		case !w.readsQueue(q):
 		case alone:
@@ -257,15 +257,15 @@ func (w *leaseCall) takeRoundRobin(now int64, alone bool) {
 	}
 }
 
-func (w *leaseCall) addRuns(q *queue, runs []inflight.Run) (count int) {
+func (w *leaseCall) addRuns(q *queue, runs []inflight.LeasedRange) (count int) {
 	for _, r := range runs {
 		count, w.leasedAt = count+int(r.Count), time.Now()
 		w.waitQueue.group.session.saver.markDirty()
 		w.waitQueue.group.countLeased(r)
 		w.leasedRuns = append(w.leasedRuns, &configsyncv1.LeasedRun{
-			Source: uint32(q.source), QueueId: q.id, QueueOffset: r.Offset, Count: r.Count, Attempts: r.Attempts,
+			Source: uint32(q.source), QueueId: q.id, QueueOffset: r.Offset, Count: r.Count, Attempts: r.PriorAttempts,
 			Action: configsyncv1.LeaseAction(r.Action), ResetEpoch: q.ResetEpoch(),
-			Delivery: r.Delivery, ScanEnd: r.ScanEnd, Excused: r.Excused,
+			Delivery: r.Delivery, ScanEnd: r.FilterScanEnd, Excused: r.ExcusedAttempts,
 		})
 	}
 	return count
@@ -324,7 +324,7 @@ func (w *leaseCall) releaseLeases() {
 	for _, r := range w.leasedRuns {
 		at, _ := sub.queueIndex(receipt.Source(r.GetSource()), r.GetQueueId())
 		for i := range int64(r.GetCount()) {
-			sub.queues[at].Return(r.GetQueueOffset()+i, r.GetDelivery(), false)
+			sub.queues[at].ReturnUnsent(r.GetQueueOffset()+i, r.GetDelivery(), false)
 		}
 	}
 	sub.serveWaiters(sub.group.session.now())

@@ -29,7 +29,7 @@ type liteGroup struct {
 
 	parent           string
 	state            *lite.Group
-	resentIndex      *resend.LiteIndex             // nil: the group has no resent dead letters
+	resentIndex      *resend.LiteRetryIndex        // nil: the group has no resent dead letters
 	waitersOf        map[*lite.Member][]*leaseCall // the waiters by member, the oldest first
 	lostTopicWatches map[*lite.Member]lostTopicWatch
 	appliedTables    [2]*table.Table // the tables from which the settings were taken
@@ -107,8 +107,8 @@ func (g *group) bindLite(parent string, callers []uint64) {
 		waitersOf: map[*lite.Member][]*leaseCall{}, lostTopicWatches: map[*lite.Member]lostTopicWatch{},
 	}
 	g.lite.state = lite.NewGroup(lite.Options{
-		GroupName: g.name, Origin: s.lite.snapshotOrigin, TotalSubscriptions: &s.lite.subscriptionCount,
-		Random: rand.Uint32, HasMessages: func(name string) bool { return s.lite.bounds(parent, name).Max > 0 },
+		GroupName: g.name, SnapshotOrigin: s.lite.snapshotOrigin, TotalSubscriptions: &s.lite.subscriptionCount,
+		NewIncarnationID: rand.Uint32, HasMessages: func(name string) bool { return s.lite.bounds(parent, name).Max > 0 },
 	})
 	for _, id := range callers {
 		g.lite.addCaller(s.now(), id)
@@ -162,7 +162,7 @@ func (lg *liteGroup) sweep(now int64) {
 	for m := range lg.waitersOf {
 		m.Touch(now)
 	}
-	lg.state.Expire(now)
+	lg.state.ExpireMembersAndLosses(now)
 	lg.endWatches(func(m *lite.Member, w lostTopicWatch) bool { return lg.state.FindMember(w.clientID) != m })
 	lg.saveIfChanged()
 	lg.serveWaiters(now)

@@ -43,7 +43,7 @@ func (lg *liteGroup) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*le
 		return nil, err
 	}
 	w.lite, w.lease.Ordered = liteLeaseCall{group: lg, member: lg.state.Join(req.GetClientId(), now)}, true
-	if !w.lite.member.AcceptsToken(req.GetLiteToken(), now) {
+	if !w.lite.member.AcceptsSyncToken(req.GetLiteToken(), now) {
 		return nil, errRepeatLite
 	}
 	lg.addCaller(now, req.GetCaller())
@@ -61,15 +61,15 @@ func (lg *liteGroup) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*le
 // calls are spared. The attempt ids of the members are not in a snapshot, so a new session searches once for each.
 func (lg *liteGroup) repeatAttempt(now int64, w *leaseCall) {
 	m := w.lite.member
-	if !w.lease.MayRepeatAttempt() || !w.req.GetRenew() && !m.MayHaveAttempt(w.lease.AttemptID, now) {
+	if !w.lease.MayRepeatReceive() || !w.req.GetRenew() && !m.MayHaveUsedAttemptID(w.lease.AttemptID, now) {
 		return
 	}
-	m.MarkLeasesSearched()
+	m.MarkOldLeasesSearched()
 	lg.repeatResent(now, w)
 	for _, sub := range lg.group.topics {
 		if of, name := sub.liteTopic(); of == lg && lg.state.DeliversTo(m, name) {
 			sub.applyTables()
-			w.addLiteRuns(sub, sub.queues[0].RepeatAttempt(now, w.lease))
+			w.addLiteRuns(sub, sub.queues[0].RepeatReceive(now, w.lease))
 		}
 	}
 }
@@ -116,7 +116,7 @@ func (lg *liteGroup) tryLease(now int64, w *leaseCall) bool {
 	}
 	lg.requeue(now, m, refused)
 	if len(w.leasedRuns) > 0 && w.lease.AttemptID != 0 {
-		m.RecordAttempt(w.lease.AttemptID)
+		m.RecordAttemptID(w.lease.AttemptID)
 	}
 	return len(w.leasedRuns)+len(w.lite.lostTopics) > 0
 }
@@ -124,7 +124,7 @@ func (lg *liteGroup) tryLease(now int64, w *leaseCall) bool {
 // requeue returns lite topics to a ready list, as too many are in flight. The sweeps try them again.
 func (lg *liteGroup) requeue(now int64, m *lite.Member, names []string) {
 	for _, name := range names {
-		lg.state.Requeue(m, name)
+		lg.state.RequeueTopic(m, name)
 	}
 	if len(names) > 0 && now >= lg.nextWarningAt {
 		lg.nextWarningAt = now + 10*minute
@@ -151,7 +151,7 @@ func (w *leaseCall) takeLite(now int64, sub *subscription, room int) (_ int, isL
 	return room - taken, taken == 0 && isDue && !isFirst
 }
 
-func (w *leaseCall) addLiteRuns(sub *subscription, runs []inflight.Run) (count int) {
+func (w *leaseCall) addLiteRuns(sub *subscription, runs []inflight.LeasedRange) (count int) {
 	first := len(w.leasedRuns)
 	count = w.addRuns(sub.queues[0], runs)
 	for _, r := range w.leasedRuns[first:] {
@@ -202,7 +202,7 @@ func (lg *liteGroup) serveWaiters(now int64) {
 }
 
 func (lg *liteGroup) serveMember(now int64, m *lite.Member) {
-	for len(lg.waitersOf[m]) > 0 && m.HasPending() && lg.tryLease(now, lg.waitersOf[m][0]) {
+	for len(lg.waitersOf[m]) > 0 && m.HasReadyOrLostTopics() && lg.tryLease(now, lg.waitersOf[m][0]) {
 		lg.waitersOf[m][0].wake()
 	}
 }
@@ -216,7 +216,7 @@ func (w *leaseCall) releaseLiteLeases() {
 			w.lite.group.releaseResent(r)
 		} else if sub := g.topics[rocketmq.LiteQueue(w.lite.group.parent, r.GetLiteTopic())]; sub != nil {
 			for i := range int64(r.GetCount()) {
-				sub.queues[0].Return(r.GetQueueOffset()+i, r.GetDelivery(), false)
+				sub.queues[0].ReturnUnsent(r.GetQueueOffset()+i, r.GetDelivery(), false)
 			}
 			sub.serveWaiters(g.session.now())
 		}

@@ -25,7 +25,7 @@ func (c *Coordinator) moveLiteOffsets(
 		return err
 	})
 	if err == nil && last.Topic != "" {
-		_ = c.opts.Replica.Await(ctx, replica.GroupStart) // A slow peer must not stop the member.
+		_ = c.opts.Confirmer.Await(ctx, replica.GroupStart) // A slow peer must not stop the member.
 	}
 	return err
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// The resent dead letters of a lite group lie in the retry topic of its parent topic, see resend.LiteIndex. The group's
+// The resent dead letters of a lite group lie in the retry topic of its parent topic, see resend.LiteRetryIndex. The group's
 // subscription to the parent topic holds them, so they are settled and saved like any retries. A member that gets a
 // lite topic gets its resent messages in order, one at a time.
 
@@ -36,11 +36,11 @@ func (ld *leader) indexResent(ctx context.Context) {
 
 // indexResentOf indexes a group's resent messages. It leaves a large backlog to later rounds, for other groups' sake.
 func (ld *leader) indexResentOf(ctx context.Context, g *group) error {
-	var index *resend.LiteIndex
+	var index *resend.LiteRetryIndex
 	var next *storagev1.GetRequest
 	g.withLockIfLive(func(g *group) {
 		if g.lite != nil && g.lite.subscribeToResent() {
-			index, next = g.lite.resentIndex, g.lite.resentIndex.NextRead()
+			index, next = g.lite.resentIndex, g.lite.resentIndex.NextReadRequest()
 		}
 	})
 	if index == nil {
@@ -56,7 +56,7 @@ func (ld *leader) indexResentOf(ctx context.Context, g *group) error {
 		}
 		g.mu.Lock()
 		index.Add(resp)
-		next = index.NextRead()
+		next = index.NextReadRequest()
 		g.mu.Unlock()
 	}
 	return nil
@@ -83,7 +83,7 @@ func (lg *liteGroup) subscribeToResent() bool {
 	sub.usedAt = max(sub.usedAt, lg.usedAt)
 	q := sub.ensureQueue(receipt.Retry, 0)
 	if sub.applyTables(); !lg.resentIndex.IsValidFor(&q.Queue) {
-		lg.resentIndex = resend.NewLiteIndex(g.name, lg.parent, &q.Queue)
+		lg.resentIndex = resend.NewLiteRetryIndex(g.name, lg.parent, &q.Queue)
 	}
 	return true
 }
@@ -137,7 +137,7 @@ func (lg *liteGroup) takeResent(now int64, w *leaseCall, name string, room int) 
 	if taken > 0 && (goesAlone || taken == room) {
 		// The lite topic may have more to give, but a backlog of copies must not keep the other lite topics waiting.
 		lg.state.DropFirstReady(w.lite.member)
-		lg.state.Requeue(w.lite.member, name)
+		lg.state.RequeueTopic(w.lite.member, name)
 		return 0
 	}
 	return room - taken
@@ -146,7 +146,7 @@ func (lg *liteGroup) takeResent(now int64, w *leaseCall, name string, room int) 
 // repeatResent gives a call the resent messages that an earlier request with its attempt id still holds.
 func (lg *liteGroup) repeatResent(now int64, w *leaseCall) {
 	if q := lg.resentQueue(); q != nil {
-		w.addRuns(q, slices.DeleteFunc(q.RepeatAttempt(now, w.lease), func(r inflight.Run) bool {
+		w.addRuns(q, slices.DeleteFunc(q.RepeatReceive(now, w.lease), func(r inflight.LeasedRange) bool {
 			return !lg.state.DeliversTo(w.lite.member, lg.resentIndex.LiteTopicAt(r.Offset))
 		}))
 	}
@@ -155,7 +155,7 @@ func (lg *liteGroup) repeatResent(now int64, w *leaseCall) {
 // releaseResent ends the lease of a resent message whose response was not sent.
 func (lg *liteGroup) releaseResent(r *configsyncv1.LeasedRun) {
 	if q := lg.resentQueue(); q != nil {
-		q.Return(r.GetQueueOffset(), r.GetDelivery(), false)
+		q.ReturnUnsent(r.GetQueueOffset(), r.GetDelivery(), false)
 	}
 }
 

@@ -47,7 +47,7 @@ func (s *session) awaitReplicated(ctx context.Context, after int64) bool {
 		wait = min(wait, time.Until(deadline)/2)
 	}
 	if s.saver.writtenStamp.WaitUntil(ctx, after+1, time.Now().Add(wait)) != nil || s.saver.file.IsUnsaved() ||
-		s.opts.Replica.Await(ctx, replica.LiteSubscription) != nil {
+		s.opts.Confirmer.Await(ctx, replica.LiteSubscription) != nil {
 		return false
 	}
 	s.lite.replicatedStamp.Store(after) // If concurrent calls lower it, the next one only asks the peers again.

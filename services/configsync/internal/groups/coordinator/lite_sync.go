@@ -110,15 +110,15 @@ func isUnsubscription(req *configsyncv1.SyncLiteRequest) bool {
 	return req.GetAsked() && len(req.GetRemove()) > 0
 }
 
-func liteChangeOf(req *configsyncv1.SyncLiteRequest) lite.Change {
-	c := lite.Change{
+func liteChangeOf(req *configsyncv1.SyncLiteRequest) lite.SubscriptionChange {
+	c := lite.SubscriptionChange{
 		Source: lite.ClientList, Add: req.GetAdd(), Remove: req.GetRemove(), ReplacesAll: req.GetReplace(),
 		ProxyCopyID: req.GetCopyId(),
 	}
 	if req.GetAsked() {
 		c.Source = lite.Application
 	} else if req.GetFromCopy() {
-		c.Source, c.BacklogAges = lite.ProxyCopy, req.GetAges()
+		c.Source, c.LateChangeAges = lite.ProxyCopy, req.GetAges()
 	}
 	return c
 }

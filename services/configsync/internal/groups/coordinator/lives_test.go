@@ -33,7 +33,7 @@ type otherCalls struct {
 	expiry.Storage
 }
 
-type otherQueues struct{ offset.Queues }
+type otherQueues struct{ offset.StorageQueues }
 
 // withMortal restarts the coordinator with such a storage, and subscribes the member one to a and b.
 func (r *rig) withMortal() *mortal {

@@ -27,13 +27,13 @@ const (
 	eventKinds
 )
 
-func (g *group) countLeased(r inflight.Run) {
+func (g *group) countLeased(r inflight.LeasedRange) {
 	switch c := g.session; {
 	case r.Action == inflight.DeadLetter:
 		c.eventCounts[eventExhausted].Add(int64(r.Count))
 	case r.Action == inflight.Retry:
 		c.eventCounts[eventSpilled].Add(int64(r.Count))
-	case r.Attempts > 0:
+	case r.PriorAttempts > 0:
 		c.eventCounts[eventRedelivered].Add(int64(r.Count))
 		g.redeliveryCount += int64(r.Count)
 	}

@@ -63,12 +63,12 @@ func (c *Coordinator) FetchSnapshot(
 			ld.mergeActingMasters(stream.Context())
 		}
 	}
-	c.opts.Replica.RecordSnapshotFetch(0)
+	c.opts.Confirmer.RecordSnapshotFetch(0)
 	if req.GetFormat() < snapshot.InternalOffsetsFormat {
 		c.oldReleaseFetchedAt.Store(time.Now().UnixMilli())
 	}
 	if own := c.snapshotFile.Latest(); !own.IsNewerThan(req.GetEpoch(), req.GetVersion()) {
-		c.opts.Replica.RecordSnapshotFetch(own.Version)
+		c.opts.Confirmer.RecordSnapshotFetch(own.Version)
 	}
 	seen := c.snapshotFile.ChangeCount().Load()
 	if req.GetWait() && !c.snapshotFile.Latest().IsNewerThan(req.GetEpoch(), req.GetVersion()) {
@@ -79,7 +79,7 @@ func (c *Coordinator) FetchSnapshot(
 			return err
 		}
 		if !req.GetWait() { // the caller is the next coordinator
-			c.opts.Replica.RecordSnapshotFetch(s.Version)
+			c.opts.Confirmer.RecordSnapshotFetch(s.Version)
 		}
 	}
 	return context.Cause(stream.Context())
@@ -100,7 +100,7 @@ func (s *session) awaitFinalSnapshot(ctx context.Context) {
 // of that session. Until then the next coordinator could not tell a planned change of the master from a crash.
 func (c *Coordinator) IsReadyForHandover() bool {
 	ld, err := c.requireLeader()
-	return err == nil && (len(c.opts.Peers) == 0 || c.opts.Replica.FetchedSnapshot() > ld.takeover.snapshotStamp)
+	return err == nil && (len(c.opts.Peers) == 0 || c.opts.Confirmer.PeerSnapshotVersion() > ld.takeover.snapshotStamp)
 }
 
 // fetchSnapshot returns a peer's snapshot if that is later than an epoch and a version, else nil. It gives up if the
@@ -140,7 +140,7 @@ func (c *Coordinator) fetchSnapshot(
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
-	c.snapshotFile.OfferRestoreFile(restored)
+	c.snapshotFile.AcceptPeerRestoreFile(restored)
 	if len(data) == 0 {
 		return nil, nil
 	}
@@ -267,7 +267,7 @@ func (c *Coordinator) ReplicateReset(ctx context.Context, r table.Reset, resetEp
 	if s := c.session.Load(); s != nil {
 		s.recordUntimedStart(r.Group, r.Topic)
 	}
-	missing := replica.UnconfirmedPeers(c.opts.Replica.Await(ctx, replica.Reset))
+	missing := replica.UnconfirmedPeers(c.opts.Confirmer.Await(ctx, replica.Reset))
 	if len(missing) > 0 {
 		c.opts.Log.Warn("peers have not saved a reset yet; if one of them becomes master first, reset again",
 			slog.String("group", r.Group), slog.String("topic", r.Topic), slog.Any("peers", missing))

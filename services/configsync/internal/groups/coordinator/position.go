@@ -355,7 +355,7 @@ func (s *session) truncationAtTakeover(
 		LogIsComplete: role.Succession.GetComplete(), EpochIsOld: role.Succession == nil, HasOffsets: hasOffsets,
 	}
 	if from.Data != nil {
-		t.SavedTruncation = &from.Truncation
+		t.SavedTruncation = &from.LastTruncation
 		t.ContinuesSnapshot = from.Epochs.Last() == last ||
 			role.HasAllOfEpoch(from.Epoch()) && from.IsOfEarlierEpochIn(s.epochHistory) && !s.hasMissedGeneration(from)
 	}

@@ -22,7 +22,7 @@ const maxProgresses = 4096
 
 func (q *queue) observeStall(now int64) {
 	if q.OpenCount() == 0 {
-		q.stallTimer = limits.StallTimer{}
+		q.stallTimer = limits.OffsetStallTimer{}
 		return
 	}
 	q.stallTimer.Observe(q.FirstUnfinished(), now)

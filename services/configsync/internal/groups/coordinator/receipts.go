@@ -26,7 +26,7 @@ func (rs *receiptVerifier) verify(handle string) (receipt.Receipt, error) {
 		return r, err
 	case !known:
 		return r, errLostEpoch
-	case !r.SealedBy(by.Key) || !isValidLiteReceipt(&r):
+	case !r.SealedBy(by.SigningKey) || !isValidLiteReceipt(&r):
 		return r, errForeign
 	}
 	return r, nil

@@ -63,7 +63,7 @@ func (c *Coordinator) ExportProgress() []byte {
 
 func (sub *subscription) appendProgress(b []byte, now int64) []byte {
 	sub.applyTables() // A reset may have ended the progress.
-	x := snapshot.Subscription{Group: sub.group.name, Topic: sub.topic(), RetryLogEnd: sub.retryLogEnd}
+	x := snapshot.Subscription{Group: sub.group.name, Topic: sub.topic(), LastRetryLogEnd: sub.retryLogEnd}
 	for _, q := range sub.queues {
 		if q.Next() > max(q.committed, 0) {
 			x.Queues = append(x.Queues, q.forSnapshot())
@@ -88,7 +88,7 @@ func (ld *leader) adoptRestore(ctx context.Context, from *snapshot.Snapshot) err
 		}
 		return err
 	}
-	before := new(snapshot.Progress)
+	before := new(snapshot.BackupProgress)
 	left, err := newfolder.ParseConsumers(data)
 	if err == nil {
 		before, err = snapshot.ParseProgress(left.Progress, ld.now(), ld.resetEpochOf)
@@ -103,12 +103,12 @@ func (ld *leader) adoptRestore(ctx context.Context, from *snapshot.Snapshot) err
 	if from.DerivesFromLeader() { // That leader lacked the file, and may have reset groups since.
 		return nil
 	}
-	ld.meta.Losses.AdoptRestored(&before.Losses, ld.resetEpochOf)
+	ld.meta.Losses.AdoptRestored(&before.RetentionLosses, ld.resetEpochOf)
 	if err := ld.truncateQueues(ctx, before.Subscriptions, end); err != nil {
 		return err
 	}
 	for _, x := range before.Subscriptions {
-		if x.RetryLogEnd <= end { // Otherwise the log lacks a retry or a dead letter that has finished a message.
+		if x.LastRetryLogEnd <= end { // Otherwise the log lacks a retry or a dead letter that has finished a message.
 			ld.mergeSubscription(x)
 		}
 	}
@@ -122,7 +122,7 @@ func (ld *leader) mayLackRestoreFile(from *snapshot.Snapshot) bool {
 }
 
 // adoptTruncations puts the truncations of the restored log, which ends at logEnd, before the session's own.
-func (ld *leader) adoptTruncations(before *snapshot.Progress, logEnd int64) {
+func (ld *leader) adoptTruncations(before *snapshot.BackupProgress, logEnd int64) {
 	if len(before.TruncationChain) == 0 {
 		return
 	}

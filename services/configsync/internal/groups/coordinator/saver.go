@@ -63,6 +63,6 @@ func (s *snapshotSaver) save(next *snapshot.Snapshot, record snapshot.Record) er
 	if err := s.file.Save(next); err != nil {
 		return err
 	}
-	s.writtenStamp.Advance(next.Stamp())
+	s.writtenStamp.Advance(next.SettlementStamp())
 	return nil
 }

@@ -51,7 +51,7 @@ type session struct {
 	meta           groupmeta.Metadata
 	classic        *classic.Registry
 	selfCommitters selfCommitters
-	resendLog      *resend.Log
+	resendLog      *resend.Journal
 	lite           liteIndex
 
 	mu          sync.RWMutex // guards the following
@@ -66,7 +66,7 @@ func newSession(c *Coordinator, by sessionOwner, epoch int64, over, done <-chan 
 		startedAt: time.Now(), receipts: receiptVerifier{issuers: map[int64]snapshot.ReceiptIssuer{}},
 		saver:     newSaver(c.snapshotFile),
 		endsWatch: queueEndsWatch{startRequested: syncx.NewEvent(), firstResult: syncx.NewEvent()},
-		resendLog: resend.NewLog(c.opts.Storage),
+		resendLog: resend.NewJournal(c.opts.Storage),
 
 		groups: map[string]*group{}, queueEnds: storageclient.BoundsByTopic{}, subsByTopic: map[string][]*subscription{},
 	}
@@ -133,16 +133,16 @@ func (s *session) sweep(ctx context.Context) error {
 func (s *session) takeSnapshot(visit func(g *group, now int64, out *sweepResult)) (*sweepResult, error) {
 	out := &sweepResult{}
 	next := &snapshot.Snapshot{
-		Epochs: s.epochHistory.Tail(), UnlistedEpochs: s.receipts.issuersNotInHistory,
-		LastDelivery: s.receipts.lastDeliveryID.Load(),
-		Truncation:   s.truncations.last, TruncationChain: s.truncations.chain,
+		Epochs: s.epochHistory.Tail(), EmptyEpochIssuers: s.receipts.issuersNotInHistory,
+		LastDelivery:   s.receipts.lastDeliveryID.Load(),
+		LastTruncation: s.truncations.last, TruncationChain: s.truncations.chain,
 	}
 	s.owner.stampSnapshot(next, s.saver.file.Latest())
 	if next.IsFinal {
 		next.Locks = s.classic.LocksForSnapshot(s.now())
 	}
 	if s.saver.dirty.Swap(false) {
-		s.saver.latestStamp.Store(next.Stamp())
+		s.saver.latestStamp.Store(next.SettlementStamp())
 		out.takesSnapshot, out.isFullSnapshot = true, s.lite.hasShrunk() || s.saver.lastSnapshot.NeedsBase()
 	}
 	for _, g := range s.allGroups() {

@@ -289,16 +289,16 @@ func applyOutcome(
 	case outcome == configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED:
 		return q.Acknowledge(now, r.QueueOffset, r.Delivery), eventAcknowledged
 	case outcome == configsyncv1.Outcome_OUTCOME_POSTPONED && x.GetSuspend() && maySuspend:
-		return q.Suspend(now, r.QueueOffset, r.Delivery, now+limits.Millis(x.GetInvisible())), eventPostponed
+		return q.PostponeWithoutFailure(now, r.QueueOffset, r.Delivery, now+limits.Millis(x.GetInvisible())), eventPostponed
 	case outcome == configsyncv1.Outcome_OUTCOME_POSTPONED:
 		return q.Postpone(now, r.QueueOffset, r.Delivery, now+limits.Millis(x.GetInvisible())), eventPostponed
 	case outcome == configsyncv1.Outcome_OUTCOME_RETURNED:
 		if x.GetArchivePending() {
 			q.PauseForArchive(now)
 		}
-		return q.Return(r.QueueOffset, r.Delivery, transit == configsyncv1.Transit_TRANSIT_LEFT_OUT), eventReturned
+		return q.ReturnUnsent(r.QueueOffset, r.Delivery, transit == configsyncv1.Transit_TRANSIT_LEFT_OUT), eventReturned
 	case transit == configsyncv1.Transit_TRANSIT_UNDER_WAY:
-		q.ProlongLease(now, r.QueueOffset, r.Delivery)
+		q.ProlongWhileSending(now, r.QueueOffset, r.Delivery)
 	case transit == configsyncv1.Transit_TRANSIT_ARRIVED:
 		q.MarkArrived(r.QueueOffset, r.Delivery)
 	default:
@@ -337,7 +337,7 @@ func (c *receiptSettler) skipFiltered(
 	case r.Epoch != s.epoch, // The caller may have read other messages at these offsets.
 		!s.owner.countsRetentionLosses() && req.GetMinQueueOffset() > 0: // this slave may have what the master had removed
 		for offset := r.QueueOffset; offset < min(req.GetEnd(), r.QueueOffset+maxBatch); offset++ {
-			q.Return(offset, r.Delivery, false)
+			q.ReturnUnsent(offset, r.Delivery, false)
 		}
 	default:
 		if first := min(req.GetMinQueueOffset(), q.End()); first > q.FirstUnfinished() { // The known bounds are stale.

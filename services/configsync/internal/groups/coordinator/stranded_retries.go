@@ -27,7 +27,7 @@ import (
 // strandedRetries are the retries in one queue that the group's present kind of consumers would not read.
 type strandedRetries struct {
 	finalCommit table.Commit // commits the offset after the retries
-	spans       []inflight.Span
+	spans       []inflight.UnfinishedRange
 	// targetTopic returns the topic for the copy of a retry of origin; "": it belongs to another group.
 	targetTopic   func(origin string) string
 	originTopic   string // the original topic, for a message that names none
@@ -92,7 +92,7 @@ func (g *group) failedMessages(topic string, id int32) []strandedRetries {
 		return nil
 	}
 	sub.applyTables()
-	spans, next := q.FailedSpans()
+	spans, next := q.FailedRanges()
 	if q.Ordered() || len(spans) == 0 {
 		return nil
 	}
@@ -179,8 +179,8 @@ func (ld *leader) unreadRetries(name, stored, origin string, target func(string)
 	return all
 }
 
-func (ld *leader) unfinishedSpans(name, stored string, at entry.QueueOffset, b storageclient.Bounds) []inflight.Span {
-	spans := []inflight.Span{{From: max(at.Offset, b.Min), To: b.Max}}
+func (ld *leader) unfinishedSpans(name, stored string, at entry.QueueOffset, b storageclient.Bounds) []inflight.UnfinishedRange {
+	spans := []inflight.UnfinishedRange{{From: max(at.Offset, b.Min), To: b.Max}}
 	ld.withGroup(name, func(g *group) {
 		switch sub, q := g.findQueue(stored, at.Queue); {
 		case q == nil:
@@ -188,7 +188,7 @@ func (ld *leader) unfinishedSpans(name, stored string, at entry.QueueOffset, b s
 			spans = nil
 		default:
 			sub.applyTables()
-			spans = q.UnfinishedSpans(b.Max)
+			spans = q.UnfinishedRanges(b.Max)
 		}
 	})
 	return spans

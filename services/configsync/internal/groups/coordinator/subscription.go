@@ -53,9 +53,9 @@ type queue struct {
 	source         receipt.Source
 	id             int32
 	isReadable     bool
-	committed      int64             // the group's offset in the saved table
-	localMinOffset int64             // at an acting master: the first offset that its storage has
-	stallTimer     limits.StallTimer // for how long the lowest unfinished offset has not moved
+	committed      int64                   // the group's offset in the saved table
+	localMinOffset int64                   // at an acting master: the first offset that its storage has
+	stallTimer     limits.OffsetStallTimer // for how long the lowest unfinished offset has not moved
 }
 
 // forSnapshot returns the queue as a snapshot lists it.
@@ -85,14 +85,14 @@ func (g *group) subscribe(x snapshot.Subscription) (*subscription, error) {
 func (g *group) addSubscription(x snapshot.Subscription) *subscription {
 	s, topic := g.session, x.Topic
 	sub := &subscription{
-		waitQueue: waitQueue{group: g, usedAt: s.now()}, queues: queuesOf(x), retryLogEnd: x.RetryLogEnd,
+		waitQueue: waitQueue{group: g, usedAt: s.now()}, queues: queuesOf(x), retryLogEnd: x.LastRetryLogEnd,
 	}
 	g.topics[topic], sub.topicsBySource[receipt.Original] = sub, topic
 	if sub.isLite() {
-		sub.startLite(x.Callers)
+		sub.startLite(x.ProxyAndClientIDs)
 		return sub
 	}
-	sub.awaitCallers(x.Callers)
+	sub.awaitCallers(x.ProxyAndClientIDs)
 	sub.onlyRetries = g.needsOnlyRetries(x)
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -48,7 +48,7 @@ type takeoverState struct {
 // beginWith records the snapshot of a session. If the last master may have gone on without this node, an acting
 // master's snapshot lacks the settlements that this master has applied meanwhile, however new its stamp is.
 func (t *takeoverState) beginWith(from *snapshot.Snapshot, role storageclient.Role) {
-	t.snapshotStamp, t.replayFromVersion = from.Stamp(), from.Stamp()
+	t.snapshotStamp, t.replayFromVersion = from.SettlementStamp(), from.SettlementStamp()
 	if !role.HasAllOfEpoch(from.Epoch()) {
 		t.replayFromVersion = from.Version
 	}
@@ -64,7 +64,7 @@ func (s *session) restore(ctx context.Context, role storageclient.Role, found fo
 	shared := s.sharedLogEnd(from)
 	for _, e := range s.epochHistory {
 		s.receipts.issuers[e.Epoch] = snapshot.ReceiptIssuer{
-			Key: s.receiptKey(e), SharedLogEnd: s.epochHistory.SharedPrefixEnd(e.Epoch, nil),
+			SigningKey: s.receiptKey(e), SharedLogEnd: s.epochHistory.SharedPrefixEnd(e.Epoch, nil),
 		}
 	}
 	if from.Data == nil {
@@ -100,7 +100,7 @@ func (s *session) restore(ctx context.Context, role storageclient.Role, found fo
 	}
 	s.startedAt = time.Now() // the grace of restored leases counts from when acknowledgements are taken
 	s.takeover.beginWith(from, role)
-	s.saver.latestStamp.Store(from.Stamp())
+	s.saver.latestStamp.Store(from.SettlementStamp())
 	s.restoreLocks(from.Locks, !s.takeover.afterCrash && from.Locks != nil, time.Now().UnixMilli()-from.TakenAt)
 	if s.hasMissedOtherSite(from) {
 		s.classic.IgnoreRosters()
@@ -124,7 +124,7 @@ func (s *session) restoreLocks(saved *snapshot.Locks, exact bool, age int64) {
 func (s *session) resumeSubscriptions(from *snapshot.State, missedGeneration bool) {
 	for _, x := range from.Subscriptions {
 		if missedGeneration { // The members of the other site may still work in ordered queues.
-			x.Callers = append(x.Callers, otherSiteCaller)
+			x.ProxyAndClientIDs = append(x.ProxyAndClientIDs, otherSiteCaller)
 		}
 		s.resumeSubscription(x, from.Members[x.Group])
 	}
@@ -162,9 +162,9 @@ func (s *session) sharedLogEnd(other *snapshot.Snapshot) int64 {
 // That one may lie before the last epoch, if no snapshot has come from the epochs in between.
 func (s *session) inheritTruncations(from *snapshot.Snapshot, shared int64) {
 	s.truncations.chain = from.TruncationChain
-	if s.truncations.beganWithTruncation = s.truncations.last != from.Truncation; s.truncations.beganWithTruncation {
+	if s.truncations.beganWithTruncation = s.truncations.last != from.LastTruncation; s.truncations.beganWithTruncation {
 		at := min(s.truncations.last.LogOffset, shared)
-		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: from.Truncation.ID, LogOffset: at})
+		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: from.LastTruncation.ID, LogOffset: at})
 	}
 }
 
@@ -193,11 +193,11 @@ func (s *session) rewindForLostRetries(st *snapshot.State, shared int64, role st
 	for i := range st.Subscriptions {
 		x := &st.Subscriptions[i]
 		// With elections a quorum has each retry, so the next master has it even if this acting master does not.
-		if x.RetryLogEnd <= shared &&
-			(role.HasFailover && !followsOtherSite(role) || !s.owner.lacksLogUpTo(x.RetryLogEnd)) {
+		if x.LastRetryLogEnd <= shared &&
+			(role.HasFailover && !followsOtherSite(role) || !s.owner.lacksLogUpTo(x.LastRetryLogEnd)) {
 			continue
 		}
-		x.RetryLogEnd = 0
+		x.LastRetryLogEnd = 0
 		for _, q := range x.Queues {
 			q.RewindTo(s.savedOffset(*x, q))
 		}
@@ -224,12 +224,12 @@ func (s *session) inheritReceiptIssuers(from *snapshot.Snapshot, shared int64) {
 	s.receipts.issuersNotInHistory = map[int64]snapshot.ReceiptIssuer{}
 	if _, listed := s.receipts.issuers[from.Epoch()]; !listed {
 		s.receipts.issuersNotInHistory[from.Epoch()] = snapshot.ReceiptIssuer{
-			Key: s.receiptKey(from.Epochs.Last()), SharedLogEnd: shared,
+			SigningKey: s.receiptKey(from.Epochs.Last()), SharedLogEnd: shared,
 		}
 	}
-	for epoch, by := range from.UnlistedEpochs {
+	for epoch, by := range from.EmptyEpochIssuers {
 		if _, listed := s.receipts.issuers[epoch]; !listed {
-			s.receipts.issuersNotInHistory[epoch] = snapshot.ReceiptIssuer{Key: by.Key, SharedLogEnd: min(by.SharedLogEnd, shared)}
+			s.receipts.issuersNotInHistory[epoch] = snapshot.ReceiptIssuer{SigningKey: by.SigningKey, SharedLogEnd: min(by.SharedLogEnd, shared)}
 		}
 	}
 	epochs := slices.Sorted(maps.Keys(s.receipts.issuersNotInHistory))
@@ -256,7 +256,7 @@ func (s *session) resumeSubscription(x snapshot.Subscription, members map[string
 	}
 	s.quotaOf(x.Topic).Add(1)
 	if parent, name, isLite := lite.SplitQueueName(x.Topic); isLite && name == "" {
-		g.bindLite(parent, x.Callers)
+		g.bindLite(parent, x.ProxyAndClientIDs)
 	} else {
 		g.addSubscription(x)
 	}

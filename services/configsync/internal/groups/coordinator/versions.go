@@ -59,7 +59,7 @@ func (c *Coordinator) peerSavedVersion(ctx context.Context, peer string, _ int64
 	resp, err := configsyncv1.NewCoordinatorServiceClient(conn).
 		GetSavedSnapshot(ctx, &configsyncv1.GetSavedSnapshotRequest{})
 	if errdefs.ClassOf(err) == errdefs.Unimplemented {
-		return snapshotVersion{c.latestVersion().epochID, c.opts.Replica.FetchedSnapshot()}.forReplica(), nil
+		return snapshotVersion{c.latestVersion().epochID, c.opts.Confirmer.PeerSnapshotVersion()}.forReplica(), nil
 	}
 	return snapshotVersion{resp.GetEpochId(), resp.GetVersion()}.forReplica(), err
 }

@@ -55,7 +55,7 @@ func (w *changeWalk) step() {
 	case n < 62:
 		q.Postpone(w.now, offset, delivery, w.now+w.Int64N(invisible))
 	case n < 65:
-		q.Return(offset, delivery, w.IntN(2) == 0)
+		q.ReturnUnsent(offset, delivery, w.IntN(2) == 0)
 	case n < 75:
 		w.now += w.Int64N(invisible / 2)
 	default:
@@ -66,11 +66,11 @@ func (w *changeWalk) step() {
 func (w *changeWalk) rareStep(q *Queue, offset int64, delivery uint64) {
 	switch m := &w.members[w.IntN(2)]; w.IntN(14) {
 	case 0:
-		q.ProlongLease(w.now, offset, delivery)
+		q.ProlongWhileSending(w.now, offset, delivery)
 	case 1:
 		q.MarkArrived(offset, delivery)
 	case 2:
-		q.RepeatAttempt(w.now, w.newLease())
+		q.RepeatReceive(w.now, w.newLease())
 	case 3:
 		q.SkipFiltered(w.now, delivery, offset, offset+8, []int64{offset + 1, offset + 6})
 	case 4:

@@ -51,7 +51,7 @@ func (q *Queue) openLostOffset(offset int64) *entry {
 	if q.hasLeased || offset-q.next > maxGap {
 		return nil
 	}
-	q.openThrough(offset)
+	q.markNewDueThrough(offset)
 	if i, open := q.search(offset); open {
 		return &q.openEntries[i]
 	}

@@ -38,7 +38,7 @@ func (r *Reader) ReadFormat1() Queue {
 	var lease *Lease
 	for n, from := r.Count(), int64(0); n > 0 && r.Err() == nil; n-- {
 		e := entry{offset: from + r.readInt(maxSaved), attempts: r.readInt32(), phase: postponed, attemptCounted: true}
-		from, e.dueAt = e.offset+1, r.deadlineAfter(r.readInt(maxLeft))
+		from, e.dueAt = e.offset+1, r.rebasedDeadline(r.readInt(maxLeft))
 		flags := r.readInt(2*graceOnly - 1)
 		if flags&graceOnly != 0 {
 			e.dueAt, e.excusedTries = r.Now+GracePeriod, min(e.attempts, 1)

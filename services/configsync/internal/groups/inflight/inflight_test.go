@@ -39,7 +39,7 @@ func (r *rig) newLease() *Lease {
 }
 
 // take leases as a coordinator does: a suspect message alone, or else a batch.
-func (r *rig) take(room int) []Run {
+func (r *rig) take(room int) []LeasedRange {
 	l := r.newLease()
 	if l.IsBlockedBySuspect(r.now) {
 		return nil
@@ -50,7 +50,7 @@ func (r *rig) take(room int) []Run {
 	return r.Take(r.now, l, room, false)
 }
 
-func offsetsOf(runs []Run) (offsets []int64) {
+func offsetsOf(runs []LeasedRange) (offsets []int64) {
 	for _, run := range runs {
 		for i := range int64(run.Count) {
 			offsets = append(offsets, run.Offset+i)
@@ -63,7 +63,7 @@ func offsetsOf(runs []Run) (offsets []int64) {
 func (r *rig) deliver(room int, offsets ...int64) uint64 {
 	r.t.Helper()
 	runs := r.take(room)
-	moved := slices.ContainsFunc(runs, func(run Run) bool { return run.Action != Deliver })
+	moved := slices.ContainsFunc(runs, func(run LeasedRange) bool { return run.Action != Deliver })
 	if moved || !slices.Equal(offsetsOf(runs), offsets) {
 		r.t.Fatalf("leased %+v; want a delivery of %v", runs, offsets)
 	}
@@ -103,7 +103,7 @@ func TestTakeIsBoundedByRoomEndAndOpenOffsets(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, tc.end, Lease{MaxOpenPerQueue: tc.maxOpen})
-			want(t, r.take(tc.room), []Run{{Count: tc.want, Action: Deliver, Delivery: 1, ScanEnd: tc.end}})
+			want(t, r.take(tc.room), []LeasedRange{{Count: tc.want, Action: Deliver, Delivery: 1, FilterScanEnd: tc.end}})
 			want(t, r.Next(), int64(tc.want))
 			want(t, r.CountUnfinished(0, tc.end), tc.end)
 		})
@@ -131,7 +131,7 @@ func TestWhenAMessageIsDueAgain(t *testing.T) {
 		attempts, failures int32
 	}{
 		"never sent": {func(*rig) {}, UnsentTimeout, Held, 0, 0},
-		"prolonged":  {func(r *rig) { r.ProlongLease(r.now+5, 0, 1) }, UnsentTimeout + 5, Held, 0, 0},
+		"prolonged":  {func(r *rig) { r.ProlongWhileSending(r.now+5, 0, 1) }, UnsentTimeout + 5, Held, 0, 0},
 		"sent":       {func(r *rig) { r.MarkSent(r.now, 0, 1, true) }, invisible, Held, 1, 1},
 		"sent twice": {func(r *rig) {
 			r.MarkSent(r.now, 0, 1, true)
@@ -165,11 +165,11 @@ func TestWhenAMessageIsDueAgain(t *testing.T) {
 func TestAReturnedMessageIsDueAtOnceWithoutAnAttempt(t *testing.T) {
 	r := newRig(t, 2, Lease{})
 	r.take(2)
-	want(t, r.Return(0, 1, false), Applied)
+	want(t, r.ReturnUnsent(0, 1, false), Applied)
 	r.MarkSent(r.now, 1, 1, true)
-	want(t, r.Return(1, 1, false), Unchanged)
-	want(t, r.Return(1, 1, true), Applied)
-	want(t, r.take(2), []Run{{Count: 2, Action: Deliver, Delivery: 2}})
+	want(t, r.ReturnUnsent(1, 1, false), Unchanged)
+	want(t, r.ReturnUnsent(1, 1, true), Applied)
+	want(t, r.take(2), []LeasedRange{{Count: 2, Action: Deliver, Delivery: 2}})
 }
 
 func TestAnOldDeliveryFinishesAMessageOnlyWithoutOrder(t *testing.T) {
@@ -193,7 +193,7 @@ func TestOnlyItsOwnFailuresMakeADeadLetter(t *testing.T) {
 	r.wantAttempts(0, 3, 0)
 	want(t, r.Acknowledge(r.now, 1, r.deliver(2, 1)), Applied)
 	r.now += invisible
-	want(t, r.take(2), []Run{{Count: 1, Attempts: 3, Excused: 2, Action: DeadLetter, Delivery: r.lastDelivery}})
+	want(t, r.take(2), []LeasedRange{{Count: 1, PriorAttempts: 3, ExcusedAttempts: 2, Action: DeadLetter, Delivery: r.lastDelivery}})
 	want(t, r.Progress(r.now, 0).State, Moving)
 	want(t, r.Acknowledge(r.now, 0, r.lastDelivery), Applied)
 	want(t, r.FirstUnfinished(), 2)
@@ -211,10 +211,10 @@ func TestFailingMessagesLeaveHalfOfABatchToNewOnes(t *testing.T) {
 func TestACrowdedQueueSpillsFailedMessagesOnce(t *testing.T) {
 	r := newRig(t, 3, Lease{MaxOpenPerQueue: 4})
 	r.Postpone(r.now, 0, r.deliver(3, 0, 1, 2), r.now)
-	for _, action := range []Action{Retry, Deliver} { // the first copy fails
+	for _, action := range []LeaseAction{Retry, Deliver} { // the first copy fails
 		l := r.newLease()
-		want(t, r.Take(r.now, l, 1, true), []Run{{Count: 1, Attempts: 1, Action: action, Delivery: l.DeliveryID}})
-		want(t, r.Return(0, l.DeliveryID, false), Applied)
+		want(t, r.Take(r.now, l, 1, true), []LeasedRange{{Count: 1, PriorAttempts: 1, Action: action, Delivery: l.DeliveryID}})
+		want(t, r.ReturnUnsent(0, l.DeliveryID, false), Applied)
 	}
 }
 
@@ -238,9 +238,9 @@ func TestARepeatedRequestGetsWhatItHolds(t *testing.T) {
 	r := newRig(t, 3, Lease{AttemptID: 7})
 	d := r.deliver(2, 0, 1)
 	r.Acknowledge(r.now, 0, d)
-	want(t, r.RepeatAttempt(r.now, r.newLease()), []Run{{Offset: 1, Count: 1, Action: Deliver, Delivery: d}})
-	want(t, r.RepeatAttempt(r.now, &Lease{AttemptID: 8}), nil)
-	want(t, r.RepeatAttempt(r.now+invisible, r.newLease()), nil)
+	want(t, r.RepeatReceive(r.now, r.newLease()), []LeasedRange{{Offset: 1, Count: 1, Action: Deliver, Delivery: d}})
+	want(t, r.RepeatReceive(r.now, &Lease{AttemptID: 8}), nil)
+	want(t, r.RepeatReceive(r.now+invisible, r.newLease()), nil)
 }
 
 func TestARenewedLeaseFollowsItsMember(t *testing.T) {
@@ -273,7 +273,7 @@ func TestSkipFinishesWhatAFilterRefuses(t *testing.T) {
 	r.take(2)
 	want(t, r.SkipFiltered(r.now, 9, 0, 10, nil), nil) // another delivery
 	want(t, r.SkipFiltered(r.now, 1, 0, 10, []int64{1, 4, 6, 8}), []int64{1, 4, 6})
-	want(t, r.UnfinishedSpans(10), []Span{{From: 1, To: 2}, {From: 4, To: 5}, {From: 6, To: 7}, {From: 8, To: 10}})
+	want(t, r.UnfinishedRanges(10), []UnfinishedRange{{From: 1, To: 2}, {From: 4, To: 5}, {From: 6, To: 7}, {From: 8, To: 10}})
 }
 
 func TestChangesFromOutside(t *testing.T) {

@@ -124,9 +124,9 @@ func (l *Lease) idleSince() int64 {
 	return max(l.activeAt, l.Member.lastSettledAt)
 }
 
-// MayRepeatAttempt reports whether RepeatAttempt can find anything for the lease. It spares most requests of a renewing
+// MayRepeatReceive reports whether RepeatReceive can find anything for the lease. It spares most requests of a renewing
 // member a scan of all open offsets.
-func (l *Lease) MayRepeatAttempt() bool {
+func (l *Lease) MayRepeatReceive() bool {
 	if !l.autoRenews() {
 		return l.AttemptID != 0
 	}

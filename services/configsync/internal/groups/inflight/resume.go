@@ -5,14 +5,14 @@ import (
 	"slices"
 )
 
-// deadlineAfter converts the time that was left at the snapshot to a deadline on the new clock.
-func (r *Reader) deadlineAfter(left int64) int64 { return r.Now + max(0, left-max(r.SnapshotAge, 0)) }
+// rebasedDeadline converts the time that was left at the snapshot to a deadline on the new clock.
+func (r *Reader) rebasedDeadline(left int64) int64 { return r.Now + max(0, left-max(r.SnapshotAge, 0)) }
 
 // Resume is called after Finish. It moves the times of the queues from the writer's clock, which showed WrittenAt at
 // the snapshot, to the clock that shows Now. The leases go to their members, the oldest first.
 func (r *Reader) Resume() {
 	for q := range r.queues {
-		q.blockedUntil = r.deadlineAfter(q.blockedUntil - r.WrittenAt)
+		q.blockedUntil = r.rebasedDeadline(q.blockedUntil - r.WrittenAt)
 		for i := range q.openEntries {
 			r.resumeEntry(&q.openEntries[i])
 		}
@@ -22,7 +22,7 @@ func (r *Reader) Resume() {
 		l := r.leases[delivery]
 		l.activeAt = r.Now - max(0, r.WrittenAt-l.idleSince()) - max(r.SnapshotAge, 0)
 		if l.arriveBy > 0 {
-			l.arriveBy = max(r.deadlineAfter(l.arriveBy-r.WrittenAt), r.Now+UnsentTimeout)
+			l.arriveBy = max(r.rebasedDeadline(l.arriveBy-r.WrittenAt), r.Now+UnsentTimeout)
 		}
 		if l.spansEarlierCrash = l.acksUncertainSince > 0; l.spansEarlierCrash || r.AfterCrash {
 			l.acksUncertainSince = r.Now
@@ -44,7 +44,7 @@ func (r *Reader) resumeEntry(e *entry) {
 		e.dueAt = r.Now
 		return
 	}
-	e.dueAt = r.deadlineAfter(e.dueAt - r.WrittenAt)
+	e.dueAt = r.rebasedDeadline(e.dueAt - r.WrittenAt)
 	if l := e.lease; e.isHeld() {
 		l.couldNotSettle = l.couldNotSettle || e.phase == sent && !l.autoRenews() && e.dueAt == r.Now
 		e.dueAt = max(e.dueAt, r.Now+GracePeriod)

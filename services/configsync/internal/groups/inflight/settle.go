@@ -12,8 +12,8 @@ const (
 	Superseded              // the message was handed out again since
 )
 
-// currentEntry returns the entry of an offset if this delivery has it. The caller may change the entry and its lease.
-func (q *Queue) currentEntry(offset int64, delivery uint64) (*entry, SettleResult) {
+// entryOfDelivery returns the entry of an offset if this delivery has it. The caller may change the entry and its lease.
+func (q *Queue) entryOfDelivery(offset int64, delivery uint64) (*entry, SettleResult) {
 	switch i, open := q.search(offset); {
 	case !open:
 		return nil, Unchanged
@@ -36,9 +36,9 @@ func (e *entry) countAttempt() bool {
 	return true
 }
 
-// ProlongLease keeps a message leased that is still being sent.
-func (q *Queue) ProlongLease(now, offset int64, delivery uint64) {
-	switch e, _ := q.currentEntry(offset, delivery); {
+// ProlongWhileSending keeps a message leased that is still being sent.
+func (q *Queue) ProlongWhileSending(now, offset int64, delivery uint64) {
+	switch e, _ := q.entryOfDelivery(offset, delivery); {
 	case e == nil:
 	case e.phase < sent:
 		e.dueAt = now + UnsentTimeout
@@ -50,7 +50,7 @@ func (q *Queue) ProlongLease(now, offset int64, delivery uint64) {
 // MarkSent counts the attempt and begins the invisible time. Unless arrived, the lease ends after ArrivalTimeout, if
 // neither MarkArrived nor a report by its member comes first.
 func (q *Queue) MarkSent(now, offset int64, delivery uint64, arrived bool) SettleResult {
-	e, result := q.currentEntry(offset, delivery)
+	e, result := q.entryOfDelivery(offset, delivery)
 	if e == nil {
 		return result
 	}
@@ -69,15 +69,15 @@ func (q *Queue) MarkSent(now, offset int64, delivery uint64, arrived bool) Settl
 
 // MarkArrived records that the member has got a delivery.
 func (q *Queue) MarkArrived(offset int64, delivery uint64) {
-	if e, _ := q.currentEntry(offset, delivery); e != nil {
+	if e, _ := q.entryOfDelivery(offset, delivery); e != nil {
 		e.lease.arriveBy = 0
 	}
 }
 
-// Return ends the lease of a message that was not sent. With leftOut its member is known to lack it, even if an
+// ReturnUnsent ends the lease of a message that was not sent. With leftOut its member is known to lack it, even if an
 // earlier answer to the same request had it.
-func (q *Queue) Return(offset int64, delivery uint64, leftOut bool) SettleResult {
-	switch e, _ := q.currentEntry(offset, delivery); {
+func (q *Queue) ReturnUnsent(offset int64, delivery uint64, leftOut bool) SettleResult {
+	switch e, _ := q.entryOfDelivery(offset, delivery); {
 	case e == nil:
 	case e.phase == leased, e.phase == moving, leftOut && e.isHeld():
 		if e.phase == sent {
@@ -94,7 +94,7 @@ func (q *Queue) Return(offset int64, delivery uint64, leftOut bool) SettleResult
 
 // Postpone sets the time at which a message is due again. It may overtake MarkSent.
 func (q *Queue) Postpone(now, offset int64, delivery uint64, until int64) SettleResult {
-	e, result := q.currentEntry(offset, delivery)
+	e, result := q.entryOfDelivery(offset, delivery)
 	if e == nil {
 		return result
 	}
@@ -124,7 +124,7 @@ func (q *Queue) Postpone(now, offset int64, delivery uint64, until int64) Settle
 
 // PredictAcknowledge predicts Acknowledge's result. In an ordered queue only the current delivery may finish a message.
 func (q *Queue) PredictAcknowledge(offset int64, delivery uint64) SettleResult {
-	if _, result := q.currentEntry(offset, delivery); result != Superseded || q.ordered {
+	if _, result := q.entryOfDelivery(offset, delivery); result != Superseded || q.ordered {
 		return result
 	}
 	return Applied
@@ -153,10 +153,10 @@ func (q *Queue) Acknowledge(now, offset int64, delivery uint64) SettleResult {
 // SetOrdered makes a queue ordered before its first lease.
 func (q *Queue) SetOrdered() { q.ordered = true }
 
-// Suspend postpones all messages that a delivery holds, given one of its offsets. That is no failure of these messages,
+// PostponeWithoutFailure postpones all messages that a delivery holds, given one of its offsets. That is no failure of these messages,
 // so no attempt counts, and they come again together. It may overtake MarkSent.
-func (q *Queue) Suspend(now, offset int64, delivery uint64, until int64) SettleResult {
-	named, result := q.currentEntry(offset, delivery)
+func (q *Queue) PostponeWithoutFailure(now, offset int64, delivery uint64, until int64) SettleResult {
+	named, result := q.entryOfDelivery(offset, delivery)
 	if named == nil {
 		return result
 	}

@@ -1,40 +1,40 @@
 package inflight
 
-// Span is the unfinished offsets in [From, To), which all have the same number of failures.
-type Span struct {
+// UnfinishedRange is the unfinished offsets in [From, To), which all have the same number of failures.
+type UnfinishedRange struct {
 	From, To int64
 	Failures int32
 }
 
-// FailedSpans returns the open offsets before the first that was never sent, for consumers that know only a committed
+// FailedRanges returns the open offsets before the first that was never sent, for consumers that know only a committed
 // offset. These go on at next. A message that was never sent may not have passed the group's filter yet.
-func (q *Queue) FailedSpans() (spans []Span, next int64) {
+func (q *Queue) FailedRanges() (spans []UnfinishedRange, next int64) {
 	for i := range q.openEntries {
 		e := &q.openEntries[i]
 		if e.attempts == 0 {
 			return spans, e.offset
 		}
-		spans = append(spans, e.span())
+		spans = append(spans, e.toRange())
 	}
 	return spans, q.next
 }
 
-// UnfinishedSpans returns all unfinished offsets below end.
-func (q *Queue) UnfinishedSpans(end int64) (spans []Span) {
+// UnfinishedRanges returns all unfinished offsets below end.
+func (q *Queue) UnfinishedRanges(end int64) (spans []UnfinishedRange) {
 	last, _ := q.search(end)
 	for i := range last {
-		spans = append(spans, q.openEntries[i].span())
+		spans = append(spans, q.openEntries[i].toRange())
 	}
 	if q.next < end {
-		spans = append(spans, Span{From: q.next, To: end})
+		spans = append(spans, UnfinishedRange{From: q.next, To: end})
 	}
 	return spans
 }
 
-func (e *entry) span() Span {
+func (e *entry) toRange() UnfinishedRange {
 	failures := e.attempts - e.excusedTries
 	if e.phase == sent && e.lease != nil && e.lease.autoRenews() { // it may have only waited in the member's cache
 		failures--
 	}
-	return Span{e.offset, e.offset + 1, max(failures, 0)}
+	return UnfinishedRange{e.offset, e.offset + 1, max(failures, 0)}
 }

@@ -2,36 +2,36 @@ package inflight
 
 import "slices"
 
-// Action says what to do with leased messages. The numbers match the proto's LeaseAction.
-type Action uint8
+// LeaseAction says what to do with leased messages. The numbers match the proto's LeaseAction.
+type LeaseAction uint8
 
 // The actions for leased messages.
 const (
-	Deliver Action = iota + 1
+	Deliver LeaseAction = iota + 1
 	DeadLetter
 	Retry
 )
 
-// Run is a range of consecutive leased offsets.
-type Run struct {
-	Offset   int64
-	Count    int32
-	Attempts int32 // earlier deliveries
-	Excused  int32 // the earlier deliveries that do not count toward the limit
-	Action   Action
-	Delivery uint64
-	ScanEnd  int64 // up to where SkipFiltered may extend it; 0: not at all
+// LeasedRange is a range of consecutive leased offsets.
+type LeasedRange struct {
+	Offset          int64
+	Count           int32
+	PriorAttempts   int32 // earlier deliveries
+	ExcusedAttempts int32 // the earlier deliveries that do not count toward the limit
+	Action          LeaseAction
+	Delivery        uint64
+	FilterScanEnd   int64 // up to where SkipFiltered may extend it; 0: not at all
 }
 
 // spillThreshold is the number of open offsets from which failed messages go to the retry topic.
 const spillThreshold = 5000
 
-// appendRun adds an offset to the last run where it fits.
-func appendRun(runs []Run, e *entry, action Action) []Run {
-	r := Run{Offset: e.offset, Attempts: e.attempts, Excused: e.excusedTries, Action: action}
+// appendToRanges adds an offset to the last run where it fits.
+func appendToRanges(runs []LeasedRange, e *entry, action LeaseAction) []LeasedRange {
+	r := LeasedRange{Offset: e.offset, PriorAttempts: e.attempts, ExcusedAttempts: e.excusedTries, Action: action}
 	r.Delivery = e.lease.DeliveryID
 	if e.phase == sent {
-		r.Attempts--
+		r.PriorAttempts--
 	}
 	if n := len(runs) - 1; n >= 0 {
 		after := runs[n]
@@ -45,9 +45,9 @@ func appendRun(runs []Run, e *entry, action Action) []Run {
 	return append(runs, r)
 }
 
-// RepeatAttempt returns what an earlier request with the same attempt id still holds, with the same delivery and count.
+// RepeatReceive returns what an earlier request with the same attempt id still holds, with the same delivery and count.
 // In an ordered queue that ends at the first message which it does not hold.
-func (q *Queue) RepeatAttempt(now int64, l *Lease) (runs []Run) {
+func (q *Queue) RepeatReceive(now int64, l *Lease) (runs []LeasedRange) {
 	isOfAttempt := func(e entry) bool { return l.AttemptID != 0 && e.isHeld() && e.lease.AttemptID == l.AttemptID }
 	if q.holdsRemovedMessage && slices.ContainsFunc(q.openEntries, isOfAttempt) {
 		q.finishBelow(q.minOffset) // The member has never got the removed messages, and they cannot be read again.
@@ -68,15 +68,17 @@ func (q *Queue) RepeatAttempt(now int64, l *Lease) (runs []Run) {
 			continue
 		}
 		q.markChanged(e)
-		runs = appendRun(runs, e, Deliver)
+		runs = appendToRanges(runs, e, Deliver)
 	}
 	return runs
 }
 
 // NextDue returns a time before which Take and TakeSuspect lease nothing, unless the queue is changed.
-func (q *Queue) NextDue(maxOpen int32) int64 { return max(q.nextDue(maxOpen), q.pausedUntil) }
+func (q *Queue) NextDue(maxOpen int32) int64 {
+	return max(q.nextDueIgnoringPause(maxOpen), q.pausedUntil)
+}
 
-func (q *Queue) nextDue(maxOpen int32) int64 {
+func (q *Queue) nextDueIgnoringPause(maxOpen int32) int64 {
 	waiting := q.dueIndex[0].count + q.dueIndex[alone].count
 	switch {
 	case len(q.openEntries) == 0 && q.leasableNewCount(maxOpen) == 0:
@@ -110,7 +112,7 @@ func (q *Queue) prepareToLease(now int64, l *Lease) bool {
 
 // Take leases up to room offsets that may share a response: those that are due again, and new ones. With spill, failed
 // messages of a crowded queue go to the retry topic.
-func (q *Queue) Take(now int64, l *Lease, room int, spill bool) (runs []Run) {
+func (q *Queue) Take(now int64, l *Lease, room int, spill bool) (runs []LeasedRange) {
 	if !q.prepareToLease(now, l) {
 		return nil
 	}
@@ -119,8 +121,8 @@ func (q *Queue) Take(now int64, l *Lease, room int, spill bool) (runs []Run) {
 	}
 	runs, room = q.redeliver(now, l, room, spill && len(q.openEntries) > min(spillThreshold, int(l.MaxOpenPerQueue/2)))
 	if n := min(room, q.leasableNewCount(l.MaxOpenPerQueue)); n > 0 {
-		runs = append(runs, Run{
-			Offset: q.next, Count: int32(n), Action: Deliver, Delivery: l.DeliveryID, ScanEnd: q.end,
+		runs = append(runs, LeasedRange{
+			Offset: q.next, Count: int32(n), Action: Deliver, Delivery: l.DeliveryID, FilterScanEnd: q.end,
 		})
 		q.openEntries = slices.Grow(q.openEntries, n)
 		for range n {
@@ -131,7 +133,7 @@ func (q *Queue) Take(now int64, l *Lease, room int, spill bool) (runs []Run) {
 }
 
 // TakeSuspect leases a suspect message, if one is due. The lease is empty, and must get nothing else after it.
-func (q *Queue) TakeSuspect(now int64, l *Lease) []Run {
+func (q *Queue) TakeSuspect(now int64, l *Lease) []LeasedRange {
 	b := &q.dueIndex[alone]
 	if !q.prepareToLease(now, l) || b.count == 0 {
 		return nil
@@ -154,7 +156,7 @@ func (q *Queue) TakeSuspect(now int64, l *Lease) []Run {
 }
 
 // leaseAlone gives a due entry to an empty lease, unless the member is still trying another suspect message.
-func (q *Queue) leaseAlone(now int64, l *Lease, e *entry) []Run {
+func (q *Queue) leaseAlone(now int64, l *Lease, e *entry) []LeasedRange {
 	switch {
 	case l.exhaustsAttempts(e):
 		return q.leaseEntry(now, l, nil, e, DeadLetter)
@@ -183,18 +185,18 @@ func (q *Queue) IsDueAt(now, offset int64) (isDue, goesAlone bool) {
 
 // TakeOffset gives one offset to an empty lease, in a queue whose messages are meant for different members. The offsets
 // that it passes over become open, so the caller must bound their number. The caller also keeps the order.
-func (q *Queue) TakeOffset(now int64, l *Lease, offset int64) []Run {
+func (q *Queue) TakeOffset(now int64, l *Lease, offset int64) []LeasedRange {
 	if isDue, _ := q.IsDueAt(now, offset); !isDue {
 		return nil
 	}
 	q.ordered = false
-	q.openThrough(offset)
+	q.markNewDueThrough(offset)
 	i, _ := q.search(offset)
 	return q.leaseAlone(now, l, &q.openEntries[i])
 }
 
-// openThrough makes the offsets due that were never handed out, up to and including this one.
-func (q *Queue) openThrough(offset int64) {
+// markNewDueThrough makes the offsets due that were never handed out, up to and including this one.
+func (q *Queue) markNewDueThrough(offset int64) {
 	for ; q.next <= offset; q.next++ {
 		q.openEntries = append(q.openEntries, entry{offset: q.next, phase: due})
 		q.countEntry(&q.openEntries[len(q.openEntries)-1])
@@ -218,7 +220,7 @@ func (l *Lease) exhaustsAttempts(e *entry) bool {
 }
 
 // leaseEntry leases an entry that is due.
-func (q *Queue) leaseEntry(now int64, l *Lease, runs []Run, e *entry, action Action) []Run {
+func (q *Queue) leaseEntry(now int64, l *Lease, runs []LeasedRange, e *entry, action LeaseAction) []LeasedRange {
 	if q.ordered && q.lastDeliveryID != l.DeliveryID {
 		for i := range q.openEntries {
 			if other := &q.openEntries[i]; other.lease != nil { // a new delivery ends all older ones
@@ -238,11 +240,11 @@ func (q *Queue) leaseEntry(now int64, l *Lease, runs []Run, e *entry, action Act
 	e.lease, e.dueAt, e.attemptCounted = l, now+UnsentTimeout, false
 	q.setPhase(e, to)
 	q.recordDelivery(now, l)
-	return appendRun(runs, e, action)
+	return appendToRanges(runs, e, action)
 }
 
 // redeliver leases what is due. It leaves half of the room to new messages, which failing ones must not keep out.
-func (q *Queue) redeliver(now int64, l *Lease, room int, spill bool) (runs []Run, left int) {
+func (q *Queue) redeliver(now int64, l *Lease, room int, spill bool) (runs []LeasedRange, left int) {
 	b := &q.dueIndex[0]
 	if b.count == 0 {
 		return nil, room
@@ -271,7 +273,7 @@ func (q *Queue) redeliver(now int64, l *Lease, room int, spill bool) (runs []Run
 
 // redeliverInOrder leases from the first unfinished offset on; all are due. Nothing passes a message that goes alone or
 // to the dead letters, and nothing new is handed out before all of these are finished.
-func (q *Queue) redeliverInOrder(now int64, l *Lease, room int) (runs []Run) {
+func (q *Queue) redeliverInOrder(now int64, l *Lease, room int) (runs []LeasedRange) {
 	for i := 0; i < min(room, len(q.openEntries)) && q.openEntries[i].poisonSuspicion == 0; i++ {
 		switch e := &q.openEntries[i]; {
 		case !l.exhaustsAttempts(e):

@@ -71,7 +71,7 @@ func (w *walk) step() {
 	case n < 15:
 		w.Postpone(w.now, h.offset, h.delivery, w.now+w.Int64N(invisible))
 	case n < 16:
-		w.Return(h.offset, h.delivery, false)
+		w.ReturnUnsent(h.offset, h.delivery, false)
 	case n < 19:
 		w.now += w.Int64N(invisible)
 	default:
@@ -174,7 +174,7 @@ func TestFormat1KeepsOpenOffsetsAndFailures(t *testing.T) {
 	reader := &Reader{Reader: packed.NewReader((&Writer{Now: r.now}).AppendFormat1(nil, &r.Queue), false), Now: r.now}
 	q := reader.ReadFormat1()
 	want(t, reader.Err(), nil)
-	want(t, q.UnfinishedSpans(5), []Span{{0, 1, 1}, {2, 3, 1}, {3, 5, 0}})
+	want(t, q.UnfinishedRanges(5), []UnfinishedRange{{0, 1, 1}, {2, 3, 1}, {3, 5, 0}})
 	want(t, q.Progress(r.now, 0).DueIn, 5)
 	want(t, q.Progress(r.now, 2).DueIn, invisible)
 	want(t, q.Postpone(r.now, 2, d, r.now), Applied)

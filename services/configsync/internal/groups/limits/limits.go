@@ -51,18 +51,18 @@ func Duration(ms int64) *durationpb.Duration {
 	return durationpb.New(time.Duration(ms) * time.Millisecond)
 }
 
-// StallTimer measures for how long an offset has not moved. Its times are milliseconds above 0.
-type StallTimer struct{ offset, since int64 }
+// OffsetStallTimer measures for how long an offset has not moved. Its times are milliseconds above 0.
+type OffsetStallTimer struct{ offset, since int64 }
 
 // Observe records the offset at a time.
-func (s *StallTimer) Observe(offset, now int64) {
+func (s *OffsetStallTimer) Observe(offset, now int64) {
 	if s.since == 0 || s.offset != offset {
-		*s = StallTimer{offset, now}
+		*s = OffsetStallTimer{offset, now}
 	}
 }
 
 // Elapsed returns for how long Observe has seen this offset.
-func (s *StallTimer) Elapsed(offset, now int64) *durationpb.Duration {
+func (s *OffsetStallTimer) Elapsed(offset, now int64) *durationpb.Duration {
 	if s.since == 0 || s.offset != offset {
 		return Duration(0)
 	}

@@ -35,22 +35,22 @@ const (
 	ProxyCopy
 )
 
-// Change is a call that changes or repeats the subscriptions of a member. It takes two steps, BeginChange and
+// SubscriptionChange is a call that changes or repeats the subscriptions of a member. It takes two steps, BeginChange and
 // FinishChange, so that the coordinator can move offsets while neither the old nor the new holder gets the lite topic.
-type Change struct {
+type SubscriptionChange struct {
 	Source      ChangeSource
 	Add, Remove []string
 	// ReplacesAll also removes every lite topic that Add lacks.
 	ReplacesAll bool
 	// ProxyCopyID names the proxy's copy through which the change comes; 0: there is none.
 	ProxyCopyID uint64
-	// BacklogAges has the names of a ProxyCopy that are from the proxy's backlog, with the time since their change.
-	BacklogAges map[string]int64
+	// LateChangeAges has the names of a ProxyCopy that are from the proxy's backlog, with the time since their change.
+	LateChangeAges map[string]int64
 }
 
 // BeginChange ends the subscriptions that a change ends, also for other members. It returns the lite topics that the
 // group's settings now rewind to their first message. After an error nothing has changed.
-func (g *Group) BeginChange(m *Member, c Change, now int64) (rewound []string, _ error) {
+func (g *Group) BeginChange(m *Member, c SubscriptionChange, now int64) (rewound []string, _ error) {
 	added := make(map[string]bool, len(c.Add))
 	for _, name := range c.Add {
 		added[name] = true
@@ -64,7 +64,7 @@ func (g *Group) BeginChange(m *Member, c Change, now int64) (rewound []string, _
 		if c.Source == Application && g.settings.ResetOnUnsubscribe && mayRewind {
 			rewound = append(rewound, name)
 		}
-		if age, isLate := c.BacklogAges[name]; !isLate || m.topics.All[name].since <= now-age {
+		if age, isLate := c.LateChangeAges[name]; !isLate || m.topics.All[name].since <= now-age {
 			g.removeSubscription(m, name, now)
 		}
 	}
@@ -85,7 +85,7 @@ func (g *Group) BeginChange(m *Member, c Change, now int64) (rewound []string, _
 }
 
 // FinishChange adds the lite topics of a change.
-func (g *Group) FinishChange(m *Member, c Change, now int64) {
+func (g *Group) FinishChange(m *Member, c SubscriptionChange, now int64) {
 	if c.Source == Application {
 		m.changeCount++
 	}
@@ -93,16 +93,16 @@ func (g *Group) FinishChange(m *Member, c Change, now int64) {
 		return
 	}
 	for _, name := range c.Add {
-		switch age, isLate := c.BacklogAges[name]; {
+		switch age, isLate := c.LateChangeAges[name]; {
 		case c.Source == Application:
 			g.subscribe(m, name, now, now)
 		case c.Source == ClientList:
-			g.repeatSubscription(m, name, now)
+			g.reassertSubscription(m, name, now)
 			g.resolveRivalClaims(m, name, now)
 		case isLate && (m.trustsProxyCopy(c.ProxyCopyID) || now-age > m.unsubscribedAt):
-			g.subscribeFromBacklog(m, name, now-age, now)
+			g.applyLateSubscription(m, name, now-age, now)
 		case m.trustsProxyCopy(c.ProxyCopyID):
-			g.repeatSubscription(m, name, now)
+			g.reassertSubscription(m, name, now)
 		}
 	}
 }
@@ -117,8 +117,8 @@ func (g *Group) subscribe(m *Member, name string, since, now int64) {
 	m.topics.Put(name, sub)
 }
 
-// subscribeFromBacklog applies a subscription that this coordinator has missed. Of two subscribers, the later one wins.
-func (g *Group) subscribeFromBacklog(m *Member, name string, since, now int64) {
+// applyLateSubscription applies a subscription that this coordinator has missed. Of two subscribers, the later one wins.
+func (g *Group) applyLateSubscription(m *Member, name string, since, now int64) {
 	takenAt := int64(unknownTime)
 	if holders := g.holders(name); g.settings.Exclusive && len(holders) > 0 && holders[0] != m {
 		takenAt = holders[0].topics.All[name].since
@@ -133,9 +133,9 @@ func (g *Group) subscribeFromBacklog(m *Member, name string, since, now int64) {
 	}
 }
 
-// repeatSubscription applies a subscription that a client or proxy repeats. It may be from before a takeover, so it
+// reassertSubscription applies a subscription that a client or proxy repeats. It may be from before a takeover, so it
 // takes nothing from the holder.
-func (g *Group) repeatSubscription(m *Member, name string, now int64) {
+func (g *Group) reassertSubscription(m *Member, name string, now int64) {
 	if m.hasLost(name) {
 		g.announceLoss(m, name, m.lostTopics.All[name], now)
 	} else {
@@ -147,14 +147,14 @@ func (g *Group) repeatSubscription(m *Member, name string, now int64) {
 // it is the holder, and gets it if the holder's client has stopped.
 func (g *Group) resolveRivalClaims(m *Member, name string, now int64) {
 	all := g.subscribers.All[name]
-	if len(all) > 1 && m.subscribes(name) && !g.opts.Origin.IsActingMaster &&
+	if len(all) > 1 && m.subscribes(name) && !g.opts.SnapshotOrigin.IsActingMaster &&
 		(all[0] == m || now-all[0].lastSeen > listInterval) {
 		g.evictOthers(m, name, m.topics.All[name].since, now)
 	}
 }
 
 // checkChange returns why a member may not make a change, or nil.
-func (g *Group) checkChange(m *Member, c Change, added map[string]bool) error {
+func (g *Group) checkChange(m *Member, c SubscriptionChange, added map[string]bool) error {
 	if g.settings.Wildcard && c.Source == Application {
 		return ErrWildcard.With("group", g.opts.GroupName)
 	}

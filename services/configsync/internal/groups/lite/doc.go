@@ -45,7 +45,7 @@
 //
 //   - A record is intact if it has inherited all safe changes from the previous coordinator. It needs no copy.
 //   - A record is exact if it has inherited all changes, as after a planned change of the master. At first, a proxy may
-//     then receive with the previous coordinator's token ([Member.AcceptsToken]).
+//     then receive with the previous coordinator's token ([Member.AcceptsSyncToken]).
 //   - A member is changing for [QuietTime] after it has given a lite topic up. Some copies may still have that name.
 //   - A copy is trusted if it may add lite topics. A copy that has missed a recent unsubscription is not trusted.
 //

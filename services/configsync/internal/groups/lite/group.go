@@ -13,13 +13,13 @@ import (
 // MemberTimeout is how long a member keeps its lite topics after its last call, and how long a loss is remembered.
 const MemberTimeout = 180_000
 
-// State is the relation between one member and one lite topic. The package's comment has the transitions.
-type State int
+// SubscriptionState is the relation between one member and one lite topic. The package's comment has the transitions.
+type SubscriptionState int
 
 // The states.
 const (
 	// Absent means that the member has no subscription.
-	Absent State = iota
+	Absent SubscriptionState = iota
 	// Holding means that the member gets the messages.
 	Holding
 	// Waiting means that the member claims a lite topic that another member of an exclusive group holds.
@@ -28,19 +28,21 @@ const (
 	Lost
 )
 
-func (s State) String() string { return [...]string{"Absent", "Holding", "Waiting", "Lost"}[s] }
+func (s SubscriptionState) String() string {
+	return [...]string{"Absent", "Holding", "Waiting", "Lost"}[s]
+}
 
 // Options are what a Group needs from its coordinator.
 type Options struct {
 	// GroupName is the name of the consumer group.
-	GroupName string
-	Origin    SnapshotOrigin
+	GroupName      string
+	SnapshotOrigin SnapshotOrigin
 	// TotalSubscriptions counts the subscriptions of all groups.
 	TotalSubscriptions *atomic.Int64
 	// HasMessages reports whether a lite topic has ever had a message.
 	HasMessages func(name string) bool
-	// Random provides the numbers that tell the records of members apart.
-	Random func() uint32
+	// NewIncarnationID provides the numbers that tell the records of members apart.
+	NewIncarnationID func() uint32
 }
 
 // Group is the members of a lite group with their subscriptions. Its methods must not be called concurrently.
@@ -52,7 +54,7 @@ type Group struct {
 	// subscribers are listed by lite topic. In an exclusive group the first one is Holding, and the others are Waiting.
 	subscribers ShrinkingMap[[]*Member]
 
-	offers    offers
+	ready     readyState
 	changeLog changeLog
 }
 
@@ -64,7 +66,7 @@ func NewGroup(o Options) *Group { return &Group{opts: o} }
 func (g *Group) Configure(settings rocketmq.LiteGroup) (isRearranged bool) {
 	isRearranged = settings.Wildcard != g.settings.Wildcard || settings.Exclusive != g.settings.Exclusive
 	if g.settings = settings; isRearranged {
-		g.offers.wildcardMember = Member{}
+		g.ready.wildcardMember = Member{}
 	}
 	return isRearranged
 }
@@ -86,9 +88,9 @@ func (g *Group) FindMember(id string) *Member { return g.members.All[id] }
 func (g *Group) Join(id string, now int64) *Member {
 	m := g.FindMember(id)
 	if m == nil {
-		m = &Member{id: id, recordID: g.opts.Random() | 1, unsubscribedAt: unknownTime}
+		m = &Member{id: id, incarnationID: g.opts.NewIncarnationID() | 1, unsubscribedAt: unknownTime}
 		g.members.Put(id, m)
-		if g.opts.Origin.MayLackChanges && now < QuietTime { // The copy of any proxy may lack removals too.
+		if g.opts.SnapshotOrigin.MayLackChanges && now < QuietTime { // The copy of any proxy may lack removals too.
 			g.markRecentRemoval(m, noCopy, now)
 			m.unsubscribedAt = 0
 		}
@@ -107,8 +109,8 @@ func (g *Group) Leave(m *Member) {
 	g.changeLog.record(m, rowLeft, "")
 }
 
-// Expire forgets silent members and old losses, and repeats the notices that may have come too early.
-func (g *Group) Expire(now int64) {
+// ExpireMembersAndLosses forgets silent members and old losses, and repeats the notices that may have come too early.
+func (g *Group) ExpireMembersAndLosses(now int64) {
 	for _, m := range g.members.All {
 		if now-m.lastSeen > MemberTimeout {
 			g.Leave(m)
@@ -120,18 +122,18 @@ func (g *Group) Expire(now int64) {
 				g.changeLog.record(m, rowRemoved, name)
 			} else if l.needsReminder && now-l.announcedAt >= reminderDelay {
 				l.needsReminder = false
-				g.notifyWatches(m, name, l)
+				g.notifyWatchesOfLoss(m, name, l)
 			}
 		}
 		if m.lastRemovalAt > 0 && now-m.lastRemovalAt > QuietTime {
-			m.lastRemovalAt, m.trustedCopyID = 0, anyCopy
+			m.lastRemovalAt, m.trustedProxyCopy = 0, anyCopy
 			g.changeLog.record(m, rowQuiet, "")
 		}
 	}
 }
 
 // State returns the relation between a member, which may be nil, and a lite topic.
-func (g *Group) State(m *Member, name string) State {
+func (g *Group) State(m *Member, name string) SubscriptionState {
 	switch {
 	case m == nil:
 		return Absent
@@ -208,7 +210,7 @@ func (g *Group) removeSubscription(m *Member, name string, now int64) {
 	m.topics.Remove(name)
 	g.removeSubscriber(m, name)
 	g.opts.TotalSubscriptions.Add(-1)
-	g.markRecentRemoval(m, m.trustedCopyID, now)
+	g.markRecentRemoval(m, m.trustedProxyCopy, now)
 	g.changeLog.record(m, rowRemoved, name)
 	m.trimReady()
 }

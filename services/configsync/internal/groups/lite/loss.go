@@ -44,24 +44,26 @@ func (g *Group) announceLoss(m *Member, name string, l eviction, now int64) {
 		m.unreportedLosses = append(m.unreportedLosses, name)
 	}
 	l.announcedAt = now
-	g.notifyWatches(m, name, l)
+	g.notifyWatchesOfLoss(m, name, l)
 }
 
-// notifyWatches gives a loss to the member's watches.
-func (g *Group) notifyWatches(m *Member, name string, l eviction) {
-	m.lastNoticeSeq++
-	l.noticeSeq = m.lastNoticeSeq
+// notifyWatchesOfLoss gives a loss to the member's watches.
+func (g *Group) notifyWatchesOfLoss(m *Member, name string, l eviction) {
+	m.lastLossNoticeSeq++
+	l.noticeSeq = m.lastLossNoticeSeq
 	m.lostTopics.Put(name, l)
-	g.wake(m)
+	g.queueToServe(m)
 }
 
 // LossCursor stands for all notices so far. It differs from every cursor of another coordinator.
-func (m *Member) LossCursor() uint64 { return uint64(m.recordID)<<32 | uint64(m.lastNoticeSeq) }
+func (m *Member) LossCursor() uint64 {
+	return uint64(m.incarnationID)<<32 | uint64(m.lastLossNoticeSeq)
+}
 
 // LostSince returns the lite topics in which the member is Lost, and about which there is a notice after a cursor. A
 // cursor that is not from this record is before all notices.
 func (m *Member) LostSince(cursor uint64) (names []string) {
-	if uint32(cursor>>32) != m.recordID {
+	if uint32(cursor>>32) != m.incarnationID {
 		cursor = 0
 	}
 	for name, l := range m.lostTopics.All {

@@ -10,7 +10,7 @@ import (
 // Member is a coordinator's record of one consumer in a lite group.
 type Member struct {
 	id                   string
-	recordID             uint32 // a random number for this record
+	incarnationID        uint32 // a random number for this record
 	changeCount          uint32 // counts the changes that the application has asked for
 	inheritedAllChanges  bool   // the record has inherited all changes
 	inheritedSafeChanges bool   // the record has inherited all safe changes (see doc.go)
@@ -20,16 +20,16 @@ type Member struct {
 	readyTopics     []string                   // the oldest first; it may have names that the member has given up
 	isQueuedToServe bool                       // it is among offers.members
 
-	lostTopics       ShrinkingMap[eviction] // the lite topics in which it is Lost
-	unreportedLosses []string               // the losses that no answer to its own calls has named yet
-	lastNoticeSeq    uint32                 // the number of its last notice
+	lostTopics        ShrinkingMap[eviction] // the lite topics in which it is Lost
+	unreportedLosses  []string               // the losses that no answer to its own calls has named yet
+	lastLossNoticeSeq uint32                 // the number of its last notice
 
-	lastRemovalAt  int64  // when it last gave a lite topic up; 0: not within QuietTime
-	trustedCopyID  uint64 // the id of the only proxy's copy that knows all removals, or anyCopy or noCopy
-	unsubscribedAt int64  // the latest time at which its client may have given a lite topic up
+	lastRemovalAt    int64  // when it last gave a lite topic up; 0: not within QuietTime
+	trustedProxyCopy uint64 // the id of the only proxy's copy that knows all removals, or anyCopy or noCopy
+	unsubscribedAt   int64  // the latest time at which its client may have given a lite topic up
 
-	recentAttemptIDs [8]uint64 // the attempt ids of its last answers
-	leasesSearched   bool      // the leases from before this coordinator were searched for an attempt id
+	recentAttemptIDs  [8]uint64 // the attempt ids of its last answers
+	oldLeasesSearched bool      // the leases from before this coordinator were searched for an attempt id
 }
 
 // subscription is kept for each pair of member and lite topic, so it has to stay small.
@@ -60,26 +60,26 @@ func (m *Member) subscribes(name string) bool {
 
 // SyncToken names this record in its upper half, and counts the application's changes in its lower half. By it a proxy
 // sees that the coordinator is new, or that a change has come through another proxy.
-func (m *Member) SyncToken() uint64 { return uint64(m.recordID)<<32 | uint64(m.changeCount) }
+func (m *Member) SyncToken() uint64 { return uint64(m.incarnationID)<<32 | uint64(m.changeCount) }
 
-// AcceptsToken reports whether a proxy with this token may receive without first repeating the member's topics.
-func (m *Member) AcceptsToken(token uint64, now int64) bool {
+// AcceptsSyncToken reports whether a proxy with this token may receive without first repeating the member's topics.
+func (m *Member) AcceptsSyncToken(token uint64, now int64) bool {
 	const exactTime = 120_000
 	return token == 0 || token == m.SyncToken() || m.inheritedAllChanges && now < exactTime
 }
 
-// RecordAttempt remembers the attempt id of a receive that has got messages.
-func (m *Member) RecordAttempt(id uint64) {
+// RecordAttemptID remembers the attempt id of a receive that has got messages.
+func (m *Member) RecordAttemptID(id uint64) {
 	copy(m.recentAttemptIDs[1:], m.recentAttemptIDs[:])
 	m.recentAttemptIDs[0] = id
 }
 
-// MayHaveAttempt reports whether an earlier receive with this attempt id may hold messages. Snapshots lack these ids,
-// so in a coordinator's first minute the answer is yes until MarkLeasesSearched is called.
-func (m *Member) MayHaveAttempt(id uint64, now int64) bool {
+// MayHaveUsedAttemptID reports whether an earlier receive with this attempt id may hold messages. Snapshots lack these ids,
+// so in a coordinator's first minute the answer is yes until MarkOldLeasesSearched is called.
+func (m *Member) MayHaveUsedAttemptID(id uint64, now int64) bool {
 	const firstMinute = 60_000
-	return !m.leasesSearched && now <= firstMinute || slices.Contains(m.recentAttemptIDs[:], id)
+	return !m.oldLeasesSearched && now <= firstMinute || slices.Contains(m.recentAttemptIDs[:], id)
 }
 
-// MarkLeasesSearched records that the leases were searched for an attempt id of the member.
-func (m *Member) MarkLeasesSearched() { m.leasesSearched = true }
+// MarkOldLeasesSearched records that the leases were searched for an attempt id of the member.
+func (m *Member) MarkOldLeasesSearched() { m.oldLeasesSearched = true }

@@ -13,11 +13,11 @@ type javaClient struct {
 	id  string
 	set map[string]bool
 
-	call    *Change // the application's call that has not returned
+	call    *SubscriptionChange // the application's call that has not returned
 	stage   stage
-	list    *Change  // a list on its way to the coordinator
-	cursor  uint64   // of the proxy's watch
-	notices []string // on their way to the client
+	list    *SubscriptionChange // a list on its way to the coordinator
+	cursor  uint64              // of the proxy's watch
+	notices []string            // on their way to the client
 }
 
 type stage int
@@ -38,13 +38,13 @@ type model struct {
 
 func (c *javaClient) subscribeLite(name string) {
 	if c.call == nil && !c.set[name] {
-		c.call, c.stage = &Change{Add: []string{name}}, sent
+		c.call, c.stage = &SubscriptionChange{Add: []string{name}}, sent
 	}
 }
 
 func (c *javaClient) unsubscribeLite(name string) {
 	if c.call == nil && c.set[name] {
-		c.call, c.stage = &Change{Remove: []string{name}}, sent
+		c.call, c.stage = &SubscriptionChange{Remove: []string{name}}, sent
 	}
 }
 
@@ -99,7 +99,7 @@ func (m *model) advanceList(c *javaClient) {
 		m.apply(c.id, *c.list)
 		c.list = nil
 	} else if c.call == nil {
-		c.list = &Change{Source: ClientList, Add: slices.Sorted(maps.Keys(c.set)), ReplacesAll: true}
+		c.list = &SubscriptionChange{Source: ClientList, Add: slices.Sorted(maps.Keys(c.set)), ReplacesAll: true}
 	}
 }
 

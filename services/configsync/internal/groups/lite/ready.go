@@ -3,59 +3,59 @@ package lite
 // A lite topic that may have a message to deliver is put on the ready lists of its holders. A receive looks at nothing
 // else, so idle lite topics cost it no time.
 
-// offers is what a group keeps beside the ready lists of its members.
-type offers struct {
+// readyState is what a group keeps beside the ready lists of its members.
+type readyState struct {
 	// wildcardMember has the ready list of a wildcard group. It is not a real member.
-	wildcardMember Member
-	members        []*Member // the members that have got a ready lite topic or a loss
-	nextMember     int       // how many of them NextMemberToServe has returned
-	nextHolder     int       // rotates the holder that an offer begins with
+	wildcardMember  Member
+	membersToServe  []*Member // the members that have got a ready lite topic or a loss
+	nextMemberIndex int       // how many of them NextMemberToServe has returned
+	holderRotation  int       // rotates the holder that an offer begins with
 }
 
 // Offer puts a lite topic on the ready lists of the members that get it.
 func (g *Group) Offer(name string) {
 	if g.settings.Wildcard {
-		g.offers.wildcardMember.pushReady(name)
+		g.ready.wildcardMember.pushReady(name)
 		return
 	}
 	holders := g.holders(name)
 	for i := range holders {
-		g.offerTo(holders[(g.offers.nextHolder+i)%len(holders)], name)
+		g.offerTo(holders[(g.ready.holderRotation+i)%len(holders)], name)
 	}
-	g.offers.nextHolder++
+	g.ready.holderRotation++
 }
 
 func (g *Group) offerTo(m *Member, name string) {
 	if m.pushReady(name) {
-		g.wake(m)
+		g.queueToServe(m)
 	}
 }
 
-func (g *Group) wake(m *Member) {
+func (g *Group) queueToServe(m *Member) {
 	if !m.isQueuedToServe {
-		m.isQueuedToServe, g.offers.members = true, append(g.offers.members, m)
+		m.isQueuedToServe, g.ready.membersToServe = true, append(g.ready.membersToServe, m)
 	}
 }
 
 // NextMemberToServe returns a member whose waiting calls may have an answer now, or nil.
 func (g *Group) NextMemberToServe() *Member {
-	o := &g.offers
-	if o.nextMember == len(o.members) {
-		clear(o.members)
-		o.members, o.nextMember = o.members[:0], 0
+	o := &g.ready
+	if o.nextMemberIndex == len(o.membersToServe) {
+		clear(o.membersToServe)
+		o.membersToServe, o.nextMemberIndex = o.membersToServe[:0], 0
 		return nil
 	}
-	m := o.members[o.nextMember]
+	m := o.membersToServe[o.nextMemberIndex]
 	m.isQueuedToServe = false
-	o.nextMember++
+	o.nextMemberIndex++
 	return m
 }
 
-// HasPending reports whether the member's own ready list has a lite topic, or TakeLostTopics has one.
-func (m *Member) HasPending() bool { return len(m.readyTopics)+len(m.unreportedLosses) > 0 }
+// HasReadyOrLostTopics reports whether the member's own ready list has a lite topic, or TakeLostTopics has one.
+func (m *Member) HasReadyOrLostTopics() bool { return len(m.readyTopics)+len(m.unreportedLosses) > 0 }
 
 // HasWildcardReady reports whether the common ready list of a wildcard group has a lite topic.
-func (g *Group) HasWildcardReady() bool { return g.offers.wildcardMember.HasPending() }
+func (g *Group) HasWildcardReady() bool { return g.ready.wildcardMember.HasReadyOrLostTopics() }
 
 // FirstReady returns the first ready lite topic that a member gets. It stays the first one until DropFirstReady.
 func (g *Group) FirstReady(m *Member) (name string, found bool) {
@@ -82,13 +82,13 @@ func (g *Group) DropFirstReady(m *Member) {
 	}
 }
 
-// Requeue returns a dropped lite topic to the end of the ready list, and wakes no call.
-func (g *Group) Requeue(m *Member, name string) { g.readyListOwner(m).pushReady(name) }
+// RequeueTopic returns a dropped lite topic to the end of the ready list, and wakes no call.
+func (g *Group) RequeueTopic(m *Member, name string) { g.readyListOwner(m).pushReady(name) }
 
 // readyListOwner returns whose ready list a member takes from.
 func (g *Group) readyListOwner(m *Member) *Member {
 	if g.settings.Wildcard {
-		return &g.offers.wildcardMember
+		return &g.ready.wildcardMember
 	}
 	return m
 }

@@ -30,7 +30,7 @@ func (o SnapshotOrigin) HasAllChanges() bool {
 
 // Resume gives a new, configured group the members that a snapshot has of it.
 func (g *Group) Resume(from *SavedGroups, now int64) {
-	if g.opts.Origin.MayLackChanges {
+	if g.opts.SnapshotOrigin.MayLackChanges {
 		return
 	}
 	members := from.groups[g.opts.GroupName]
@@ -42,26 +42,26 @@ func (g *Group) Resume(from *SavedGroups, now int64) {
 	}
 	for name, all := range g.subscribers.All {
 		slices.SortFunc(all, func(a, b *Member) int {
-			return cmp.Compare(members[a.id].rowByTopic[name], members[b.id].rowByTopic[name])
+			return cmp.Compare(members[a.id].subscribeSeqByTopic[name], members[b.id].subscribeSeqByTopic[name])
 		})
 	}
 }
 
 func (g *Group) resumeMember(m *Member, saved *savedMember, now int64) {
-	origin := g.opts.Origin
-	mayLackRemovals := origin.HasCrashed && saved.hasRecentRemoval && (origin.MostPeersSilent || !saved.hasAllRemovals)
+	origin := g.opts.SnapshotOrigin
+	mayLackRemovals := origin.HasCrashed && saved.hasRecentRemoval && (origin.MostPeersSilent || !saved.removalsWereSaved)
 	m.inheritedAllChanges = origin.HasAllChanges()
 	m.inheritedSafeChanges = origin.WasSoleCoordinator && !origin.MostPeersSilent && !mayLackRemovals
-	m.trustedCopyID, m.unsubscribedAt = saved.trustedCopyID, origin.TakenAt
-	if m.trustedCopyID != anyCopy {
+	m.trustedProxyCopy, m.unsubscribedAt = saved.trustedProxyCopy, origin.TakenAt
+	if m.trustedProxyCopy != anyCopy {
 		m.lastRemovalAt = now
 	}
-	for name, row := range saved.rowByTopic {
+	for name, row := range saved.subscribeSeqByTopic {
 		switch inherited := (eviction{takenAt: unknownTime, announcedAt: now}); {
 		case row == 0 && (origin.IsActingMaster || origin.MostPeersSilent): // The member may have resubscribed.
 			m.lostTopics.Put(name, inherited)
 		case row == 0:
-			g.notifyWatches(m, name, inherited)
+			g.notifyWatchesOfLoss(m, name, inherited)
 		case !mayLackRemovals:
 			g.addSubscription(m, name)
 		}

@@ -38,14 +38,14 @@ func encodeTrustedCopy(trusted uint64) string { return "0" + strconv.FormatUint(
 
 // changeLog is what has changed in a group since the last snapshot.
 type changeLog struct {
-	rows          []byte
-	lastRowMember *Member // the member that the last row is about
-	isInSnapshot  bool    // a snapshot has the group
-	count         uint64  // the number of all changes
+	rows              []byte
+	lastRowMember     *Member // the member that the last row is about
+	isGroupInSnapshot bool    // a snapshot has the group
+	count             uint64  // the number of all changes
 }
 
 func (l *changeLog) record(m *Member, kind rowKind, text string) {
-	if l.count++; !l.isInSnapshot {
+	if l.count++; !l.isGroupInSnapshot {
 		return
 	}
 	if l.lastRowMember != m {
@@ -59,8 +59,8 @@ func (g *Group) ChangeCount() uint64 { return g.changeLog.count }
 
 // AppendRows appends the changes since its last call, or the whole group for the base of a snapshot.
 func (g *Group) AppendRows(b []byte, isBase bool) []byte {
-	rows, needsAll := g.changeLog.rows, isBase || !g.changeLog.isInSnapshot
-	g.changeLog.rows, g.changeLog.lastRowMember, g.changeLog.isInSnapshot = nil, nil, true
+	rows, needsAll := g.changeLog.rows, isBase || !g.changeLog.isGroupInSnapshot
+	g.changeLog.rows, g.changeLog.lastRowMember, g.changeLog.isGroupInSnapshot = nil, nil, true
 	switch {
 	case needsAll:
 		return g.appendAll(b)
@@ -75,7 +75,7 @@ func (g *Group) appendAll(b []byte) []byte {
 	for id, m := range g.members.All {
 		b = appendRow(b, rowMember, id)
 		if m.lastRemovalAt > 0 {
-			b = appendRow(b, rowChanging, encodeTrustedCopy(m.trustedCopyID))
+			b = appendRow(b, rowChanging, encodeTrustedCopy(m.trustedProxyCopy))
 		}
 		for name := range m.topics.All {
 			b = appendRow(b, rowAdded, name)
@@ -97,15 +97,15 @@ func (g *Group) appendAll(b []byte) []byte {
 
 // SavedGroups is the subscriptions of all groups in a snapshot. The zero value is empty.
 type SavedGroups struct {
-	groups        map[string]map[string]*savedMember // by group and client id
-	addedRowCount int                                // counts the rows of the kind rowAdded
+	groups           map[string]map[string]*savedMember // by group and client id
+	lastSubscribeSeq int                                // counts the rows of the kind rowAdded
 }
 
 type savedMember struct {
-	rowByTopic       map[string]int // the number of each lite topic's last rowAdded; 0 for one that the member has lost
-	hasRecentRemoval bool
-	hasAllRemovals   bool // its confirmed unsubscriptions have waited for a snapshot
-	trustedCopyID    uint64
+	subscribeSeqByTopic map[string]int // the number of each lite topic's last rowAdded; 0 for one that the member has lost
+	hasRecentRemoval    bool
+	removalsWereSaved   bool // its confirmed unsubscriptions have waited for a snapshot
+	trustedProxyCopy    uint64
 }
 
 // Read applies all rows that r has left. takeForeign reports whether a text is from AppendOpaqueRow.
@@ -127,25 +127,25 @@ func (s *SavedGroups) Read(r *packed.Reader, takeForeign func(text string) bool)
 			r.Failf("the lite topics of the group %.255q change before they begin", group)
 		case kind == rowMember:
 			if id = text; members[id] == nil {
-				members[id] = &savedMember{rowByTopic: map[string]int{}}
+				members[id] = &savedMember{subscribeSeqByTopic: map[string]int{}}
 			}
 		case members[id] == nil:
 			r.Failf("the lite topics of the group %.255q change without a member", group)
 		case kind == rowChanging, kind == rowQuiet:
 			members[id].hasRecentRemoval = kind == rowChanging
-			members[id].hasAllRemovals = len(text) > 1 && text[0] == '0'
-			members[id].trustedCopyID, _ = strconv.ParseUint(text, 16, 64) // An empty text gives anyCopy.
+			members[id].removalsWereSaved = len(text) > 1 && text[0] == '0'
+			members[id].trustedProxyCopy, _ = strconv.ParseUint(text, 16, 64) // An empty text gives anyCopy.
 		case kind == rowLeft:
 			delete(members, id)
 		case kind == rowRemoved:
-			delete(members[id].rowByTopic, text)
+			delete(members[id].subscribeSeqByTopic, text)
 		case rocketmq.CheckLiteTopic(text) != nil:
 			r.Failf("%.255q is not the name of a lite topic", text)
 		case kind == rowLost:
-			members[id].rowByTopic[text] = 0
+			members[id].subscribeSeqByTopic[text] = 0
 		default:
-			s.addedRowCount++
-			members[id].rowByTopic[text] = s.addedRowCount
+			s.lastSubscribeSeq++
+			members[id].subscribeSeqByTopic[text] = s.lastSubscribeSeq
 		}
 	}
 }

@@ -42,7 +42,7 @@ func (s *server) restart(origin SnapshotOrigin) {
 	}
 	s.now, s.snapshot = 1, nil
 	s.Group = NewGroup(Options{
-		GroupName: "g", Origin: origin, TotalSubscriptions: new(atomic.Int64), Random: s.random.Uint32,
+		GroupName: "g", SnapshotOrigin: origin, TotalSubscriptions: new(atomic.Int64), NewIncarnationID: s.random.Uint32,
 		HasMessages: func(string) bool { return true },
 	})
 	s.Configure(rocketmq.LiteGroup{Exclusive: true, Quota: 100})
@@ -50,7 +50,7 @@ func (s *server) restart(origin SnapshotOrigin) {
 	s.save()
 }
 
-func (s *server) apply(id string, c Change) {
+func (s *server) apply(id string, c SubscriptionChange) {
 	s.now++
 	m := s.Join(id, s.now)
 	if _, err := s.BeginChange(m, c, s.now); err != nil {
@@ -61,18 +61,18 @@ func (s *server) apply(id string, c Change) {
 
 func (s *server) pass(ms int64) {
 	s.now += ms
-	s.Expire(s.now)
+	s.ExpireMembersAndLosses(s.now)
 }
 
 // states returns the states of all clients in the lite topic x.
-func (s *server) states() (all []State) {
+func (s *server) states() (all []SubscriptionState) {
 	for _, id := range clientIDs {
 		all = append(all, s.State(s.FindMember(id), "x"))
 	}
 	return all
 }
 
-func (s *server) expect(want ...State) {
+func (s *server) expect(want ...SubscriptionState) {
 	s.t.Helper()
 	if got := s.states()[:len(want)]; !slices.Equal(got, want) {
 		s.t.Fatalf("the states are %v, want %v", got, want)
@@ -86,16 +86,16 @@ func (s *server) play(event, id string) (isCall bool) {
 	x, ages := liteTopics[:1], map[string]int64{"x": s.random.Int64N(10)}
 	switch event {
 	case "subscribe":
-		s.apply(id, Change{Add: x, ProxyCopyID: 1})
+		s.apply(id, SubscriptionChange{Add: x, ProxyCopyID: 1})
 	case "unsubscribe":
-		s.apply(id, Change{Remove: x, ProxyCopyID: 1})
+		s.apply(id, SubscriptionChange{Remove: x, ProxyCopyID: 1})
 	case "list":
-		s.apply(id, Change{Source: ClientList, Add: pick(s.random, x, x, nil), ReplacesAll: true, ProxyCopyID: 1})
+		s.apply(id, SubscriptionChange{Source: ClientList, Add: pick(s.random, x, x, nil), ReplacesAll: true, ProxyCopyID: 1})
 	case "copy":
-		s.apply(id, Change{Source: ProxyCopy, Add: pick(s.random, x, x, nil), ReplacesAll: true, ProxyCopyID: 1})
+		s.apply(id, SubscriptionChange{Source: ProxyCopy, Add: pick(s.random, x, x, nil), ReplacesAll: true, ProxyCopyID: 1})
 	case "backlog":
-		s.apply(id, pick(s.random, Change{Source: ProxyCopy, Add: x, BacklogAges: ages},
-			Change{Source: ProxyCopy, Remove: x, BacklogAges: ages}))
+		s.apply(id, pick(s.random, SubscriptionChange{Source: ProxyCopy, Add: x, LateChangeAges: ages},
+			SubscriptionChange{Source: ProxyCopy, Remove: x, LateChangeAges: ages}))
 	case "leave":
 		s.Leave(s.Join(id, s.now))
 	case "time":
@@ -163,7 +163,7 @@ func TestMissedTakeoversCountInTheOrderInWhichTheyWereMade(t *testing.T) {
 		s.play("subscribe", "a")
 		s.play("failover", "")
 		for _, id := range order {
-			s.apply(id, Change{Source: ProxyCopy, Add: []string{"x"}, BacklogAges: map[string]int64{"x": ages[id]}})
+			s.apply(id, SubscriptionChange{Source: ProxyCopy, Add: []string{"x"}, LateChangeAges: map[string]int64{"x": ages[id]}})
 		}
 		s.expect(Holding, Lost)
 	}
@@ -172,15 +172,15 @@ func TestMissedTakeoversCountInTheOrderInWhichTheyWereMade(t *testing.T) {
 func TestABacklogUndoesNoLaterChangeAtAnotherProxy(t *testing.T) {
 	s, x, ages := newServer(t, 1), []string{"x"}, map[string]int64{"x": 1000}
 	s.play("subscribe", "a")
-	s.apply("a", Change{Source: ProxyCopy, Remove: x, BacklogAges: ages, ProxyCopyID: 2})
+	s.apply("a", SubscriptionChange{Source: ProxyCopy, Remove: x, LateChangeAges: ages, ProxyCopyID: 2})
 	s.expect(Holding)
 	s.play("unsubscribe", "a")
-	s.apply("a", Change{Source: ProxyCopy, Add: x, BacklogAges: ages, ProxyCopyID: 2})
+	s.apply("a", SubscriptionChange{Source: ProxyCopy, Add: x, LateChangeAges: ages, ProxyCopyID: 2})
 	s.expect(Absent)
 }
 
 func TestAChangingMemberOfRelease5LosesItsLiteTopicsInACrash(t *testing.T) {
-	for mark, want := range map[string]State{"\x010": Absent, "\x02a0": Absent, "\x0200": Holding, "\x030a0": Holding} {
+	for mark, want := range map[string]SubscriptionState{"\x010": Absent, "\x02a0": Absent, "\x0200": Holding, "\x030a0": Holding} {
 		s := newServer(t, 1)
 		s.snapshot = []byte("\x00\x01g\x01\x00\x02\x01a\x03\x01x\x05" + mark)
 		s.restart(afterCrash)

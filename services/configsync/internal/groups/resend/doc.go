@@ -1,5 +1,5 @@
 // Package resend gives dead letters back to their consumer group. It copies each one to the retry topic that the group
-// reads, and refuses it if another group would get the copy too (plan.go). A LiteIndex says for which lite
+// reads, and refuses it if another group would get the copy too (plan.go). A LiteRetryIndex says for which lite
 // topic each copy of a lite group is meant (lite.go).
 //
 // A journal in the storage's log says which dead letters were resent (log.go, FORMAT.md). So a repeated call sends no

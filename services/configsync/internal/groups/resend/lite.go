@@ -12,12 +12,12 @@ import (
 // A copy in a lite topic would reach every group that reads there, and would expire with the lite topic. So the copies
 // for a lite group share one retry queue, and each of them names its lite topic in a property.
 
-// maxIndexed bounds the unfinished messages that a LiteIndex covers. Later copies wait for room.
+// maxIndexed bounds the unfinished messages that a LiteRetryIndex covers. Later copies wait for room.
 const maxIndexed = 100_000
 
-// LiteIndex knows the lite topic of each unfinished copy in a lite group's retry queue. It is not saved, because the
+// LiteRetryIndex knows the lite topic of each unfinished copy in a lite group's retry queue. It is not saved, because the
 // next coordinator reads the queue again. The lock that guards the queue also guards the index.
-type LiteIndex struct {
+type LiteRetryIndex struct {
 	group, parent string
 	queue         *inflight.Queue
 	resetEpoch    uint32
@@ -27,21 +27,21 @@ type LiteIndex struct {
 	topicByOffset  map[int64]string   // by offset
 }
 
-// NewLiteIndex returns an empty index for a group's state in the retry queue of a parent topic.
-func NewLiteIndex(group, parent string, queue *inflight.Queue) *LiteIndex {
-	return &LiteIndex{
+// NewLiteRetryIndex returns an empty index for a group's state in the retry queue of a parent topic.
+func NewLiteRetryIndex(group, parent string, queue *inflight.Queue) *LiteRetryIndex {
+	return &LiteRetryIndex{
 		group: group, parent: parent, queue: queue, resetEpoch: queue.ResetEpoch(),
 		offsetsByTopic: map[string][]int64{}, topicByOffset: map[int64]string{},
 	}
 }
 
 // IsValidFor reports whether the index is valid for a queue. A reset can bring back copies that the index has dropped.
-func (x *LiteIndex) IsValidFor(queue *inflight.Queue) bool {
+func (x *LiteRetryIndex) IsValidFor(queue *inflight.Queue) bool {
 	return x != nil && x.queue == queue && x.resetEpoch == queue.ResetEpoch()
 }
 
-// NextRead returns the read whose response Add needs next, or nil if the index is complete or full.
-func (x *LiteIndex) NextRead() *storagev1.GetRequest {
+// NextReadRequest returns the read whose response Add needs next, or nil if the index is complete or full.
+func (x *LiteRetryIndex) NextReadRequest() *storagev1.GetRequest {
 	x.nextOffset = max(x.nextOffset, x.queue.FirstUnfinished())
 	count := min(x.queue.End()-x.nextOffset, maxIndexed-x.queue.CountUnfinished(0, x.nextOffset), readMessages)
 	if count <= 0 {
@@ -53,7 +53,7 @@ func (x *LiteIndex) NextRead() *storagev1.GetRequest {
 }
 
 // Add enters the copies of a response. It leaves out the retries of another group whose retry topic has the same name.
-func (x *LiteIndex) Add(resp *storagev1.GetResponse) {
+func (x *LiteRetryIndex) Add(resp *storagev1.GetResponse) {
 	for _, m := range resp.GetMessages() {
 		offset, props := m.GetQueueOffset(), m.GetMessage().GetProperties()
 		name := props[rocketmq.PropertyLiteTopic]
@@ -65,12 +65,12 @@ func (x *LiteIndex) Add(resp *storagev1.GetResponse) {
 	x.nextOffset = max(x.nextOffset, resp.GetNextQueueOffset())
 }
 
-func (x *LiteIndex) isUnfinished(offset int64) bool {
+func (x *LiteRetryIndex) isUnfinished(offset int64) bool {
 	return x.queue.CountUnfinished(offset, offset+1) > 0
 }
 
 // FirstUnfinished returns the offset of the first unfinished copy for a lite topic. It forgets the earlier copies.
-func (x *LiteIndex) FirstUnfinished(name string) (offset int64, found bool) {
+func (x *LiteRetryIndex) FirstUnfinished(name string) (offset int64, found bool) {
 	for i, offset := range x.offsetsByTopic[name] {
 		if x.isUnfinished(offset) {
 			x.offsetsByTopic[name] = x.offsetsByTopic[name][i:]
@@ -83,10 +83,10 @@ func (x *LiteIndex) FirstUnfinished(name string) (offset int64, found bool) {
 }
 
 // LiteTopicAt returns the lite topic of the copy at an offset, or "" if the index lacks it.
-func (x *LiteIndex) LiteTopicAt(offset int64) string { return x.topicByOffset[offset] }
+func (x *LiteRetryIndex) LiteTopicAt(offset int64) string { return x.topicByOffset[offset] }
 
 // OfferDue calls offer with each lite topic whose first copy can be handed out.
-func (x *LiteIndex) OfferDue(now int64, offer func(name string)) {
+func (x *LiteRetryIndex) OfferDue(now int64, offer func(name string)) {
 	for name := range x.offsetsByTopic {
 		if offset, found := x.FirstUnfinished(name); found {
 			if isDue, _ := x.queue.IsDueAt(now, offset); isDue {

@@ -32,12 +32,12 @@ const (
 
 // journalEntry is a message of Topic: the begin or the end of a call.
 type journalEntry struct {
-	ID    string `json:"id"` // the same in a begin and its end
-	Group string `json:"group"`
-	// SearchFrom has, by retryQueueKey, a queue offset before which a queue has none of the copies. An end lacks it.
-	SearchFrom map[string]int64 `json:"begin,omitempty"`
-	Queue      int32            `json:"queue"`
-	Resent     offsetSet        `json:"sent,omitempty"`
+	CallID string `json:"id"` // the same in a begin and its end
+	Group  string `json:"group"`
+	// CopySearchStarts has, by retryQueueKey, a queue offset before which a queue has none of the copies. An end lacks it.
+	CopySearchStarts map[string]int64 `json:"begin,omitempty"`
+	DLQQueueID       int32            `json:"queue"`
+	ResentOffsets    offsetSet        `json:"sent,omitempty"`
 
 	storedAt int64 // ms since 1970
 }
@@ -57,19 +57,19 @@ func splitRetryQueueKey(key string) (topic string, queue int32) {
 }
 
 type dlqKey struct {
-	group string
-	id    int32
+	group   string
+	queueID int32
 }
 
-// Log knows which dead letters were resent. It is valid for one session of a coordinator, and its methods may be
+// Journal knows which dead letters were resent. It is valid for one session of a coordinator, and its methods may be
 // called concurrently.
-type Log struct {
+type Journal struct {
 	storage Storage
 
 	lock            syncx.Lock // guards the following fields, also during I/O
 	nextOffset      int64      // the queue offset of the first unread journal entry
 	resent          map[dlqKey]offsetSet
-	unfinishedCalls map[string]*journalEntry // the begins without an end, by id; the search goes on at SearchFrom
+	unfinishedCalls map[string]*journalEntry // the begins without an end, by id; the search goes on at CopySearchStarts
 }
 
 // Storage reads messages from the node's log.
@@ -77,16 +77,16 @@ type Storage interface {
 	Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error)
 }
 
-// NewLog returns a Log that has read nothing yet.
-func NewLog(storage Storage) *Log {
-	return &Log{
+// NewJournal returns a Log that has read nothing yet.
+func NewJournal(storage Storage) *Journal {
+	return &Journal{
 		storage: storage, lock: syncx.NewLock(), resent: map[dlqKey]offsetSet{}, unfinishedCalls: map[string]*journalEntry{},
 	}
 }
 
-// Describe adds to each queue how many of its dead letters were not resent. If the queues are of only one group, and
+// FillResendStatus adds to each queue how many of its dead letters were not resent. If the queues are of only one group, and
 // that group is named, it also lists the resent dead letters.
-func (l *Log) Describe(ctx context.Context, group string, queues []*configsyncv1.DeadLetterQueue) error {
+func (l *Journal) FillResendStatus(ctx context.Context, group string, queues []*configsyncv1.DeadLetterQueue) error {
 	return l.lock.Do(ctx, func() error {
 		err := l.catchUp(ctx, group)
 		for _, q := range queues {
@@ -103,40 +103,42 @@ func (l *Log) Describe(ctx context.Context, group string, queues []*configsyncv1
 }
 
 // applyMessage applies a message of Topic. It ignores a message that is not a journal entry.
-func (l *Log) applyMessage(body []byte, stored int64) {
+func (l *Journal) applyMessage(body []byte, stored int64) {
 	n := &journalEntry{storedAt: stored}
 	if json.Unmarshal(body, n) == nil {
 		l.apply(n)
 	}
 }
 
-func (l *Log) apply(n *journalEntry) {
-	if len(n.SearchFrom) > 0 {
-		l.unfinishedCalls[n.ID] = n
+func (l *Journal) apply(n *journalEntry) {
+	if len(n.CopySearchStarts) > 0 {
+		l.unfinishedCalls[n.CallID] = n
 		return
 	}
-	delete(l.unfinishedCalls, n.ID)
-	for _, r := range n.Resent {
-		l.markResent(dlqKey{n.Group, n.Queue}, r[0], r[1])
+	delete(l.unfinishedCalls, n.CallID)
+	for _, r := range n.ResentOffsets {
+		l.markResent(dlqKey{n.Group, n.DLQQueueID}, r[0], r[1])
 	}
 }
 
-func (l *Log) markResent(at dlqKey, begin, end int64) { l.resent[at] = l.resent[at].add(begin, end) }
+func (l *Journal) markResent(at dlqKey, begin, end int64) {
+	l.resent[at] = l.resent[at].add(begin, end)
+}
 
 // resentFormat is the value of rocketmq.PropertyResent.
 const resentFormat = "%d:%d"
 
 // catchUp reads the new journal entries, and looks for the copies of a group's unfinished calls. An empty name stands
 // for all groups. The caller holds the lock.
-func (l *Log) catchUp(ctx context.Context, group string) error {
+func (l *Journal) catchUp(ctx context.Context, group string) error {
 	err := l.scanQueue(ctx, Topic, 0, &l.nextOffset, func(m *storagev1.StoredMessage) bool {
 		l.applyMessage(m.GetMessage().GetBody(), m.GetStoreTimestamp())
 		return true
 	})
 	for id, n := range l.unfinishedCalls {
 		if err == nil && (group == "" || n.Group == group) {
-			err = l.findCopies(ctx, n)
-			if len(n.SearchFrom) == 0 {
+			err = l.recoverUnfinishedCall(ctx, n)
+			if len(n.CopySearchStarts) == 0 {
 				delete(l.unfinishedCalls, id)
 			}
 		}
@@ -144,10 +146,10 @@ func (l *Log) catchUp(ctx context.Context, group string) error {
 	return err
 }
 
-// findCopies searches the retry queues of a begin entry. It removes from the entry each queue that can get no further
+// recoverUnfinishedCall searches the retry queues of a begin entry. It removes from the entry each queue that can get no further
 // copy.
-func (l *Log) findCopies(ctx context.Context, n *journalEntry) error {
-	for key, next := range n.SearchFrom {
+func (l *Journal) recoverUnfinishedCall(ctx context.Context, n *journalEntry) error {
+	for key, next := range n.CopySearchStarts {
 		topic, queue := splitRetryQueueKey(key)
 		over := false
 		err := l.scanQueue(ctx, topic, queue, &next, func(m *storagev1.StoredMessage) bool {
@@ -161,9 +163,9 @@ func (l *Log) findCopies(ctx context.Context, n *journalEntry) error {
 			over = m.GetStoreTimestamp() > n.storedAt+copyWindow.Milliseconds()
 			return !over
 		})
-		n.SearchFrom[key] = next
+		n.CopySearchStarts[key] = next
 		if over {
-			delete(n.SearchFrom, key)
+			delete(n.CopySearchStarts, key)
 		}
 		if err != nil {
 			return err
@@ -173,7 +175,7 @@ func (l *Log) findCopies(ctx context.Context, n *journalEntry) error {
 }
 
 // scanQueue calls f with the messages of a queue from the offset *next on, until f returns false. It advances *next.
-func (l *Log) scanQueue(
+func (l *Journal) scanQueue(
 	ctx context.Context, topic string, queue int32, next *int64, f func(*storagev1.StoredMessage) bool,
 ) error {
 	for {

@@ -31,7 +31,7 @@ func FuzzResendNote(f *testing.F) {
 	f.Add([]byte(`{"id":"a","group":"G","begin":{"%RETRY%G":7},"queue":0}`))
 	f.Add([]byte(`{"id":"a","group":"G","queue":0,"sent":[[5,9],[0,2],[2,5],[12,11]]}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		l := NewLog(nil)
+		l := NewJournal(nil)
 		l.applyMessage(body, 1)
 		for _, s := range l.resent {
 			for i, r := range s {

@@ -27,7 +27,7 @@ type Consumers struct {
 	HasOffsetsIn  map[string]bool // the topics in which the group has an offset
 	Topics        []string        // the same topics without the retry topics
 	AreClassic    bool            // the group reads %RETRY%group
-	AreSharing    bool            // the group reads %RETRY%group_topic
+	ShareQueues   bool            // the group reads %RETRY%group_topic
 	NoRetryReason string          // why the group reads neither topic
 	// LiteParent is the topic whose lite topics the group reads, or "".
 	LiteParent string
@@ -49,7 +49,7 @@ func (c Consumers) planCopy(who *authz.Caller, r *deadLetter, m *storagev1.Store
 	if c.NoRetryReason != "" {
 		return errNoRetryTopic.WithMsg("the group %s reads no retry topic: %s", c.Group, c.NoRetryReason)
 	}
-	if !c.AreClassic && !c.AreSharing { // No member is known. Only sharing members' dead letters have this property.
+	if !c.AreClassic && !c.ShareQueues { // No member is known. Only sharing members' dead letters have this property.
 		c.AreClassic = props[rocketmq.PropertyDeadTopic] == ""
 	}
 	r.Topic = receipt.Retry.Topic(c.Group, origin)
@@ -57,7 +57,7 @@ func (c Consumers) planCopy(who *authz.Caller, r *deadLetter, m *storagev1.Store
 		r.Topic = rocketmq.RetryPrefix + c.Group
 	}
 	isLite := origin == c.LiteParent && props[rocketmq.PropertyLiteTopic] != ""
-	switch other := c.collidingGroup(origin); {
+	switch other := c.groupWithSameRetryTopic(origin); {
 	case entry.ValidateTopicName(origin) != nil:
 		r.refuse("it does not name the topic that it is from")
 	case !who.May(authz.See, rights.Topic(origin)):
@@ -75,7 +75,7 @@ func (c Consumers) planCopy(who *authz.Caller, r *deadLetter, m *storagev1.Store
 	case other != "":
 		r.refuse("the group %s reads %s too, and would get it", other, r.GetTopic())
 	default:
-		r.retryCopy = RetryOf(m, origin, r.GetTopic(), 0)
+		r.retryCopy = NewRetryMessage(m, origin, r.GetTopic(), 0)
 		for _, name := range [...]string{
 			rocketmq.PropertyDeadTopic, rocketmq.PropertyDeadID, "RECONSUME_TIME", "MAX_RECONSUME_TIMES",
 		} {
@@ -97,9 +97,9 @@ func (c Consumers) keepPriority(r *deadLetter, origin string) {
 	}
 }
 
-// collidingGroup returns another group that would get a retry of a topic, or "". The classic consumers of the group a_b
+// groupWithSameRetryTopic returns another group that would get a retry of a topic, or "". The classic consumers of the group a_b
 // have the same retry topic as the sharing members of the group a in the topic b.
-func (c Consumers) collidingGroup(origin string) string {
+func (c Consumers) groupWithSameRetryTopic(origin string) string {
 	other, topic := c.Group+"_"+origin, receipt.Retry.Topic(c.Group, origin)
 	if c.AreClassic {
 		var fits bool
@@ -120,9 +120,9 @@ func isUnreadable(t *entry.TopicConfig) bool {
 
 const propertyOriginID = "ORIGIN_MESSAGE_ID"
 
-// RetryOf returns a copy of a message for the topic target. The copy is a retry of the topic origin, has the given
+// NewRetryMessage returns a copy of a message for the topic target. The copy is a retry of the topic origin, has the given
 // number of failed deliveries, and is due at once.
-func RetryOf(stored *storagev1.StoredMessage, origin, target string, failures int32) *storagev1.Message {
+func NewRetryMessage(stored *storagev1.StoredMessage, origin, target string, failures int32) *storagev1.Message {
 	const bodyFlags = 0x703
 	m, props := stored.GetMessage(), map[string]string{}
 	maps.Copy(props, m.GetProperties())

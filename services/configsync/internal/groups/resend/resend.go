@@ -44,8 +44,8 @@ func (r *deadLetter) refuse(format string, args ...any) {
 	r.Outcome, r.Topic, r.Reason, r.retryCopy = notResent, "", fmt.Sprintf(format, args...), nil
 }
 
-// Master is the coordinator that leads.
-type Master interface {
+// Coordinator is the coordinator that leads.
+type Coordinator interface {
 	// Consumers says which retry topic a group reads.
 	Consumers(group string) *Consumers
 	// QueueEndAtDeletion returns the end that a queue had when its topic was last deleted.
@@ -65,14 +65,14 @@ type Master interface {
 
 // sender carries out one call while it holds the lock of the log.
 type sender struct {
-	log    *Log
-	master Master
+	journal     *Journal
+	coordinator Coordinator
 }
 
 // Resend copies dead letters to the retry topic that their group reads. It may stop before the last offset of the
 // request if the messages are large.
-func (l *Log) Resend(
-	ctx context.Context, master Master, req *configsyncv1.ResendDeadLettersRequest,
+func (l *Journal) Resend(
+	ctx context.Context, master Coordinator, req *configsyncv1.ResendDeadLettersRequest,
 ) (*configsyncv1.ResendDeadLettersResponse, error) {
 	s := &sender{l, master}
 	err := cmp.Or(entry.ValidateGroupName(req.GetGroup()),
@@ -106,11 +106,11 @@ func (l *Log) Resend(
 func (s *sender) planCopies(
 	ctx context.Context, req *configsyncv1.ResendDeadLettersRequest,
 ) (all []*deadLetter, _ error) {
-	if err := s.log.catchUp(ctx, req.GetGroup()); err != nil {
+	if err := s.journal.catchUp(ctx, req.GetGroup()); err != nil {
 		return nil, err
 	}
 	topic := rocketmq.DeadLetterPrefix + req.GetGroup()
-	readers, bytes, deleted := s.master.Consumers(req.GetGroup()), 0, s.master.QueueEndAtDeletion(topic, req.GetQueueId())
+	readers, bytes, deleted := s.coordinator.Consumers(req.GetGroup()), 0, s.coordinator.QueueEndAtDeletion(topic, req.GetQueueId())
 	for _, offset := range req.GetQueueOffsets() {
 		if bytes >= maxResendBytes {
 			break
@@ -120,7 +120,7 @@ func (s *sender) planCopies(
 		if s.skipIfResent(req, r) {
 			continue
 		}
-		resp, err := s.log.storage.Get(ctx, &storagev1.GetRequest{
+		resp, err := s.journal.storage.Get(ctx, &storagev1.GetRequest{
 			Topic: topic, QueueId: req.GetQueueId(), QueueOffset: offset, MaxMessages: 1,
 		})
 		switch found := resp.GetMessages(); {
@@ -142,7 +142,7 @@ func (s *sender) planCopies(
 
 // skipIfResent reports whether a dead letter is left out because it was resent before.
 func (s *sender) skipIfResent(req *configsyncv1.ResendDeadLettersRequest, r *deadLetter) bool {
-	if req.GetAgain() || !s.log.resent[dlqKey{req.GetGroup(), req.GetQueueId()}].has(r.offset) {
+	if req.GetAgain() || !s.journal.resent[dlqKey{req.GetGroup(), req.GetQueueId()}].has(r.offset) {
 		return false
 	}
 	r.Outcome, r.Topic, r.retryCopy = resentBefore, "", nil
@@ -151,73 +151,73 @@ func (s *sender) skipIfResent(req *configsyncv1.ResendDeadLettersRequest, r *dea
 
 // putCopies stores the copies in order. Slaves confirm only the journal entries, which covers all earlier messages.
 func (s *sender) putCopies(ctx context.Context, req *configsyncv1.ResendDeadLettersRequest, all []*deadLetter) error {
-	n := &journalEntry{ID: rand.Text(), Group: req.GetGroup(), Queue: req.GetQueueId(), SearchFrom: map[string]int64{}}
+	n := &journalEntry{CallID: rand.Text(), Group: req.GetGroup(), DLQQueueID: req.GetQueueId(), CopySearchStarts: map[string]int64{}}
 	if !slices.ContainsFunc(all, func(r *deadLetter) bool { return r.retryCopy != nil }) {
 		return nil
 	}
-	acks, err := s.master.Acks(ctx)
+	acks, err := s.coordinator.Acks(ctx)
 	if err != nil {
 		return err
 	}
 	for _, r := range all {
-		if err := s.prepareQueue(ctx, n, r); err != nil {
+		if err := s.prepareRetryQueue(ctx, n, r); err != nil {
 			return err
 		}
 	}
 	if err := s.putBeginEntry(ctx, n, acks); err != nil {
 		return err
 	}
-	n.SearchFrom = nil
+	n.CopySearchStarts = nil
 	for _, r := range all {
 		if r.retryCopy == nil || s.skipIfResent(req, r) {
 			continue
 		}
-		switch err := s.master.Put(ctx, r.retryCopy, 0); {
+		switch err := s.coordinator.Put(ctx, r.retryCopy, 0); {
 		case errdefs.ClassOf(err) == errdefs.InvalidArgument:
 			r.refuse("the storage does not take its copy: %v", err)
 		case err != nil:
 			return err
 		default:
-			n.Resent = n.Resent.add(r.offset, r.offset+1)
+			n.ResentOffsets = n.ResentOffsets.add(r.offset, r.offset+1)
 		}
 	}
-	if err := s.putEntry(ctx, n, acks); err != nil {
+	if err := s.putJournalEntry(ctx, n, acks); err != nil {
 		return err
 	}
-	s.log.apply(n)
+	s.journal.apply(n)
 	return nil
 }
 
-// prepareQueue makes the queue of a copy ready, and enters the end of that queue in the begin entry.
-func (s *sender) prepareQueue(ctx context.Context, n *journalEntry, r *deadLetter) (err error) {
+// prepareRetryQueue makes the queue of a copy ready, and enters the end of that queue in the begin entry.
+func (s *sender) prepareRetryQueue(ctx context.Context, n *journalEntry, r *deadLetter) (err error) {
 	key := retryQueueKey(r.GetTopic(), r.retryCopy.GetQueueId())
-	if _, prepared := n.SearchFrom[key]; !prepared && r.retryCopy != nil {
-		n.SearchFrom[key], err = s.master.PrepareQueue(ctx, n.Group, r.retryCopy, r.priorityLevels)
+	if _, prepared := n.CopySearchStarts[key]; !prepared && r.retryCopy != nil {
+		n.CopySearchStarts[key], err = s.coordinator.PrepareQueue(ctx, n.Group, r.retryCopy, r.priorityLevels)
 	}
 	return err
 }
 
-func (s *sender) putEntry(ctx context.Context, n *journalEntry, acks int32) error {
+func (s *sender) putJournalEntry(ctx context.Context, n *journalEntry, acks int32) error {
 	body, err := json.Marshal(n)
 	if err != nil {
 		return err
 	}
-	if err := s.master.CheckLeading(); err != nil { // The log may have lost the copies that the entry is about.
+	if err := s.coordinator.CheckLeading(); err != nil { // The log may have lost the copies that the entry is about.
 		return err
 	}
-	return s.master.Put(ctx, &storagev1.Message{Topic: Topic, QueueId: new(int32(0)), Body: body}, acks)
+	return s.coordinator.Put(ctx, &storagev1.Message{Topic: Topic, QueueId: new(int32(0)), Body: body}, acks)
 }
 
 // putBeginEntry stores the begin entry of a call, and reads the journal up to it. After that, all earlier copies are
 // known, including the copies that slaves had not confirmed or that were not in their queue yet.
 func (s *sender) putBeginEntry(ctx context.Context, n *journalEntry, acks int32) error {
-	err := s.master.EnsureTopic(ctx, Topic)
+	err := s.coordinator.EnsureTopic(ctx, Topic)
 	if err == nil {
-		err = s.putEntry(ctx, n, acks)
+		err = s.putJournalEntry(ctx, n, acks)
 	}
 	for pause := (backoff.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond}); err == nil; {
-		err = s.log.catchUp(ctx, n.Group)
-		if s.log.unfinishedCalls[n.ID] != nil {
+		err = s.journal.catchUp(ctx, n.Group)
+		if s.journal.unfinishedCalls[n.CallID] != nil {
 			break
 		}
 		if !pause.Wait(ctx) {

@@ -21,27 +21,27 @@ func (s *Snapshot) appendHead(b []byte, format byte) []byte {
 	if format == 1 {
 		return b
 	}
-	b = binary.AppendUvarint(binary.AppendUvarint(b, s.LastDelivery), uint64(len(s.UnlistedEpochs)))
-	for _, epoch := range slices.Sorted(maps.Keys(s.UnlistedEpochs)) {
-		by := s.UnlistedEpochs[epoch]
-		b = binary.AppendUvarint(binary.AppendVarint(binary.AppendVarint(b, epoch), by.SharedLogEnd), by.Key)
+	b = binary.AppendUvarint(binary.AppendUvarint(b, s.LastDelivery), uint64(len(s.EmptyEpochIssuers)))
+	for _, epoch := range slices.Sorted(maps.Keys(s.EmptyEpochIssuers)) {
+		by := s.EmptyEpochIssuers[epoch]
+		b = binary.AppendUvarint(binary.AppendVarint(binary.AppendVarint(b, epoch), by.SharedLogEnd), by.SigningKey)
 	}
 	b = append(b, byte(instrument.OneIf(s.IsFinal)))
 	if format == 2 {
 		return b
 	}
-	b = binary.AppendVarint(binary.AppendVarint(binary.AppendUvarint(b, s.Truncation.ID), s.Truncation.LogOffset),
-		s.Truncation.Time)
+	b = binary.AppendVarint(binary.AppendVarint(binary.AppendUvarint(b, s.LastTruncation.ID), s.LastTruncation.LogOffset),
+		s.LastTruncation.Time)
 	if s.IsFinal {
 		b = s.Locks.append(b)
 	}
 	if format == 3 {
 		return b
 	}
-	return binary.AppendUvarint(appendChain(b, s.TruncationChain), uint64(s.UptimeMs))
+	return binary.AppendUvarint(appendTruncationChain(b, s.TruncationChain), uint64(s.UptimeMs))
 }
 
-func appendChain(b []byte, chain position.TruncationChain) []byte {
+func appendTruncationChain(b []byte, chain position.TruncationChain) []byte {
 	b = binary.AppendUvarint(b, uint64(len(chain)))
 	for _, link := range chain {
 		b = binary.AppendVarint(binary.AppendUvarint(b, link.PreviousID), link.LogOffset)
@@ -49,7 +49,7 @@ func appendChain(b []byte, chain position.TruncationChain) []byte {
 	return b
 }
 
-func readChain(r *packed.Reader) (chain position.TruncationChain) {
+func readTruncationChain(r *packed.Reader) (chain position.TruncationChain) {
 	for range r.Uvarint(position.MaxTruncations) {
 		chain = append(chain, position.ChainLink{PreviousID: r.Uvarint(math.MaxUint64), LogOffset: r.Varint()})
 	}
@@ -67,42 +67,42 @@ func readHead(r *packed.Reader, format byte) *Snapshot {
 			epochs.Entry{Epoch: r.Varint(), Start: r.Varint(), ID: r.Uvarint(math.MaxUint64)})
 	}
 	if format > 1 {
-		s.LastDelivery, s.UnlistedEpochs = r.Uvarint(math.MaxUint64), map[int64]ReceiptIssuer{}
+		s.LastDelivery, s.EmptyEpochIssuers = r.Uvarint(math.MaxUint64), map[int64]ReceiptIssuer{}
 		for range r.Count() {
 			epoch := r.Varint()
-			s.UnlistedEpochs[epoch] = ReceiptIssuer{SharedLogEnd: r.Varint(), Key: r.Uvarint(math.MaxUint64)}
+			s.EmptyEpochIssuers[epoch] = ReceiptIssuer{SharedLogEnd: r.Varint(), SigningKey: r.Uvarint(math.MaxUint64)}
 		}
 		s.IsFinal = r.Uvarint(1) == 1
 	}
 	if format > 2 {
-		s.Truncation = position.LastTruncation{ID: r.Uvarint(math.MaxUint64), LogOffset: r.Varint(), Time: r.Varint()}
+		s.LastTruncation = position.LastTruncation{ID: r.Uvarint(math.MaxUint64), LogOffset: r.Varint(), Time: r.Varint()}
 		if s.IsFinal {
 			s.Locks = readLocks(r)
 		}
 	}
 	if format > 3 {
-		s.TruncationChain = readChain(r)
+		s.TruncationChain = readTruncationChain(r)
 		s.UptimeMs = int64(r.Uvarint(maxClock))
 	}
 	return s
 }
 
 func (s *Locks) append(b []byte) []byte {
-	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(s.RecoveryLeftMs)), uint64(len(s.Held)))
+	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(s.UnknownLocksLeftMs)), uint64(len(s.Held)))
 	for _, l := range s.Held {
 		b = binary.AppendUvarint(appendNames(b, l.Group, l.Topic), uint64(l.QueueID))
 		b = packed.AppendText(packed.AppendText(b, l.ClientID), l.Address)
-		b = binary.AppendUvarint(b, uint64(l.Age))
+		b = binary.AppendUvarint(b, uint64(l.SinceRenewalMs))
 	}
 	return b
 }
 
 func readLocks(r *packed.Reader) *Locks {
-	s := &Locks{RecoveryLeftMs: int64(r.Uvarint(MaxLockRecovery))}
+	s := &Locks{UnknownLocksLeftMs: int64(r.Uvarint(MaxLockRecovery))}
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
 		s.Held = append(s.Held, Lock{
 			Group: r.Text(), Topic: r.Text(), QueueID: int32(r.Uvarint(math.MaxInt32)),
-			ClientID: r.Text(), Address: r.Text(), Age: int64(r.Uvarint(MaxLockAge)),
+			ClientID: r.Text(), Address: r.Text(), SinceRenewalMs: int64(r.Uvarint(MaxLockAge)),
 		})
 	}
 	return s

@@ -46,8 +46,8 @@ func (s *Snapshot) NeedsBase() bool {
 	return s.Data == nil || len(s.Data)-s.baseSize > changesPerBase*s.baseSize+spareBytes
 }
 
-// checksum returns the last checksum in the first size bytes of a snapshot, or 0 if there is none.
-func checksum(data []byte, size int) uint32 {
+// storedChecksum returns the last checksum in the first size bytes of a snapshot, or 0 if there is none.
+func storedChecksum(data []byte, size int) uint32 {
 	if size < crc32.Size {
 		return 0
 	}
@@ -55,18 +55,18 @@ func checksum(data []byte, size int) uint32 {
 }
 
 // Checksum returns the checksum of the last record, which covers all records.
-func (s *Snapshot) Checksum() uint32 { return checksum(s.Data, len(s.Data)) }
+func (s *Snapshot) Checksum() uint32 { return storedChecksum(s.Data, len(s.Data)) }
 
 // HasPrefix reports whether s begins with the snapshot that has this size and this checksum.
 func (s *Snapshot) HasPrefix(size int64, sum uint32) bool {
 	return s.format() == Format && size >= int64(s.baseSize) && size <= int64(len(s.Data)) &&
-		checksum(s.Data, int(size)) == sum
+		storedChecksum(s.Data, int(size)) == sum
 }
 
 // Record is what has changed since the previous snapshot, or the complete state if it is a base.
 type Record struct {
 	IsBase        bool
-	Subscriptions []byte // from Subscription.Append and AppendDropped
+	Subscriptions []byte // from Subscription.Append and AppendSubscriptionEnd
 	LiteRows      []byte // from lite.Group.AppendRows
 	Meta          *groupmeta.Metadata
 }
@@ -104,7 +104,7 @@ func nextRecord(data []byte, size int) (record []byte, end int) {
 		}
 		to = from + int(binary.BigEndian.Uint32(data[from-lengthSize:]))
 	}
-	if from > to || crc32.Update(checksum(data, size), castagnoli, data[size:to]) != binary.BigEndian.Uint32(data[to:]) {
+	if from > to || crc32.Update(storedChecksum(data, size), castagnoli, data[size:to]) != binary.BigEndian.Uint32(data[to:]) {
 		return nil, 0
 	}
 	return data[from:to], to + crc32.Size

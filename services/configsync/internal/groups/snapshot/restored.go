@@ -58,8 +58,8 @@ func (f *File) SendRestoreFile(
 	return len(data) > 0, err
 }
 
-// OfferRestoreFile keeps a peer's file of a restore in memory, if the node wants one.
-func (f *File) OfferRestoreFile(data []byte) {
+// AcceptPeerRestoreFile keeps a peer's file of a restore in memory, if the node wants one.
+func (f *File) AcceptPeerRestoreFile(data []byte) {
 	if len(data) > 0 && f.WantsRestoreFile() {
 		f.peerRestoreFile.Store(&data)
 	}

@@ -22,11 +22,11 @@ type Snapshot struct {
 	IsFinal bool
 	// LastDelivery is the last delivery number that the coordinator had used.
 	LastDelivery uint64
-	// UnlistedEpochs has the epochs whose receipts count although the epoch history lacks them, because they wrote no
+	// EmptyEpochIssuers has the epochs whose receipts count although the epoch history lacks them, because they wrote no
 	// message.
-	UnlistedEpochs map[int64]ReceiptIssuer
-	// Truncation and TruncationChain describe the last truncation of the log, and the earlier truncations.
-	Truncation      position.LastTruncation
+	EmptyEpochIssuers map[int64]ReceiptIssuer
+	// LastTruncation and TruncationChain describe the last truncation of the log, and the earlier truncations.
+	LastTruncation  position.LastTruncation
 	TruncationChain position.TruncationChain
 	// Locks has the locks of classic consumers. Only a final snapshot has them.
 	Locks *Locks
@@ -41,15 +41,15 @@ type Snapshot struct {
 
 // ReceiptIssuer is an epoch whose receipts may count.
 type ReceiptIssuer struct {
-	Key          uint64 // seals the receipts
+	SigningKey   uint64 // seals the receipts
 	SharedLogEnd int64  // below this offset, the epoch's log is the present log
 }
 
 // Locks are the queues that classic consumers have locked.
 type Locks struct {
-	// RecoveryLeftMs is for how many ms a client may still hold a lock that is not listed, because of an earlier crash.
-	RecoveryLeftMs int64
-	Held           []Lock
+	// UnknownLocksLeftMs is for how many ms a client may still hold a lock that is not listed, because of an earlier crash.
+	UnknownLocksLeftMs int64
+	Held               []Lock
 }
 
 // Lock is a client's lock on a queue. Without a client id, it says that the queue is known to be free.
@@ -57,10 +57,10 @@ type Lock struct {
 	Group, Topic      string
 	QueueID           int32
 	ClientID, Address string
-	Age               int64 // ms since the last renewal
+	SinceRenewalMs    int64 // ms since the last renewal
 }
 
-// The highest values of Locks.RecoveryLeftMs and Lock.Age that the nodes of all releases read.
+// The highest values of Locks.UnknownLocksLeftMs and Lock.Age that the nodes of all releases read.
 const (
 	MaxLockRecovery = 35_000
 	MaxLockAge      = 60_000
@@ -84,14 +84,14 @@ func (s *Snapshot) Compare(other *Snapshot) int {
 // IsFromActingMaster reports whether an acting master has taken the snapshot.
 func (s *Snapshot) IsFromActingMaster() bool { return s.TakenAt > s.Version }
 
-// Stamp returns the number by which callers know which of their settlements the snapshot contains. It grows with each
+// SettlementStamp returns the number by which callers know which of their settlements the snapshot contains. It grows with each
 // snapshot of a leader or an acting master.
-func (s *Snapshot) Stamp() int64 { return max(s.Version, s.TakenAt) }
+func (s *Snapshot) SettlementStamp() int64 { return max(s.Version, s.TakenAt) }
 
 // IsOfEarlierEpochIn reports whether the snapshot is from an earlier epoch of a log, and not from a divergent master's
 // epoch with the same number. An epoch history drops an epoch without messages. Such an epoch looks like a divergent
 // master's if it has begun with a truncation.
 func (s *Snapshot) IsOfEarlierEpochIn(log epochs.History) bool {
 	own, last := s.Epochs.Last(), log.Last()
-	return own.Epoch < last.Epoch && (slices.Contains(log, own) || own.Start == last.Start && own.ID != s.Truncation.ID)
+	return own.Epoch < last.Epoch && (slices.Contains(log, own) || own.Start == last.Start && own.ID != s.LastTruncation.ID)
 }

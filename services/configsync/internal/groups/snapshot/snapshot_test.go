@@ -30,7 +30,7 @@ func example(version int64) (base, changed *Snapshot) {
 	q.Acknowledge(1, 11, 9)
 	base = &Snapshot{
 		Version: version, TakenAt: 1000, LastDelivery: 9, Epochs: epochs.History{{Epoch: 2, Start: 0, ID: 7}},
-		UptimeMs: 1, Truncation: position.LastTruncation{ID: 7, LogOffset: 0, Time: 900},
+		UptimeMs: 1, LastTruncation: position.LastTruncation{ID: 7, LogOffset: 0, Time: 900},
 		TruncationChain: position.TruncationChain{{PreviousID: 0, LogOffset: 0}},
 	}
 	// No names are known that have the short hashes of the example, so the notes are read from their bytes.
@@ -73,7 +73,7 @@ func TestClockJumps(t *testing.T) {
 			t.Fatal(err)
 		}
 		q := st.Subscriptions[0].Queues[0]
-		q.Return(12, 9, false)
+		q.ReturnUnsent(12, 9, false)
 		if held := map[string]int32{}; q.Summarize(left, held).DueCount != 1 || q.Summarize(left+1, held).DueCount != 2 {
 			t.Errorf("at %d the lease has not %d ms left", wall, left)
 		}
@@ -91,7 +91,7 @@ func framed(format byte, records ...[]byte) []byte {
 			data = binary.BigEndian.AppendUint32(data, uint32(len(record)))
 		}
 		data = append(data, record...)
-		data = binary.BigEndian.AppendUint32(data, crc32.Update(checksum(data, size), castagnoli, data[size:]))
+		data = binary.BigEndian.AppendUint32(data, crc32.Update(storedChecksum(data, size), castagnoli, data[size:]))
 		size = len(data)
 	}
 	return data
@@ -106,7 +106,7 @@ func FuzzSnapshot(f *testing.F) {
 		record, _ := nextRecord(changed.BytesInFormat(int32(older+1)), 0)
 		f.Add(older+1, record, changed.Data)
 	}
-	base.IsFinal, base.Locks = true, &Locks{RecoveryLeftMs: 5, Held: []Lock{{Group: "G", Topic: "T", ClientID: "a", Age: 7}}}
+	base.IsFinal, base.Locks = true, &Locks{UnknownLocksLeftMs: 5, Held: []Lock{{Group: "G", Topic: "T", ClientID: "a", SinceRenewalMs: 7}}}
 	f.Add(byte(Format), first, base.appendHead(nil, Format))
 	f.Fuzz(func(t *testing.T, format byte, first, second []byte) {
 		if s, err := Parse(second); err == nil && !bytes.HasPrefix(second, s.Data) {

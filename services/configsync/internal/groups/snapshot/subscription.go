@@ -18,10 +18,10 @@ const UnknownCaller = 0
 // Subscription is a group's state in a topic and its retry topics.
 type Subscription struct {
 	Group, Topic string
-	// Callers are the proxies and Go clients that serve its ordered queues.
-	Callers []uint64
-	// RetryLogEnd is where the last retry or dead letter that has finished one of its messages ends in the log.
-	RetryLogEnd int64
+	// ProxyAndClientIDs are the proxies and Go clients that serve its ordered queues.
+	ProxyAndClientIDs []uint64
+	// LastRetryLogEnd is where the last retry or dead letter that has finished one of its messages ends in the log.
+	LastRetryLogEnd int64
 	// Queues are sorted by source and id.
 	Queues []Queue
 
@@ -35,8 +35,8 @@ type Queue struct {
 	ID     int32
 }
 
-// queue returns a queue, which it adds if necessary.
-func (s *Subscription) queue(source receipt.Source, id int32) Queue {
+// getOrAddQueue returns a queue, which it adds if necessary.
+func (s *Subscription) getOrAddQueue(source receipt.Source, id int32) Queue {
 	i, found := slices.BinarySearchFunc(s.Queues, id, func(q Queue, id int32) int {
 		return cmp.Or(cmp.Compare(q.Source, source), cmp.Compare(q.ID, id))
 	})
@@ -50,8 +50,8 @@ func appendNames(b []byte, group, topic string) []byte {
 	return packed.AppendText(packed.AppendText(b, group), topic)
 }
 
-// AppendDropped appends to a record that a subscription has ended.
-func AppendDropped(b []byte, group, topic string) []byte {
+// AppendSubscriptionEnd appends to a record that a subscription has ended.
+func AppendSubscriptionEnd(b []byte, group, topic string) []byte {
 	return append(appendNames(b, group, topic), 0)
 }
 
@@ -63,11 +63,11 @@ func (s Subscription) append(b []byte, w *inflight.Writer, format byte) []byte {
 	appendQueue := w.AppendFormat1
 	b = appendNames(b, s.Group, s.Topic)
 	if format > 3 {
-		b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(w.Now)), uint64(max(s.RetryLogEnd, 0)))
+		b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(w.Now)), uint64(max(s.LastRetryLogEnd, 0)))
 	}
 	if format > 1 {
-		b, appendQueue = binary.AppendUvarint(b, uint64(len(s.Callers))), w.Append
-		for _, id := range s.Callers {
+		b, appendQueue = binary.AppendUvarint(b, uint64(len(s.ProxyAndClientIDs))), w.Append
+		for _, id := range s.ProxyAndClientIDs {
 			b = binary.AppendUvarint(b, id)
 		}
 	}
@@ -85,17 +85,17 @@ func (s Subscription) append(b []byte, w *inflight.Writer, format byte) []byte {
 func (s *Subscription) read(format byte) {
 	r := s.reader
 	if format > 3 {
-		s.RetryLogEnd = int64(r.Uvarint(math.MaxInt64))
+		s.LastRetryLogEnd = int64(r.Uvarint(math.MaxInt64))
 	}
-	s.Callers = []uint64{UnknownCaller}
+	s.ProxyAndClientIDs = []uint64{UnknownCaller}
 	if format > 1 {
-		s.Callers = make([]uint64, r.Count())
-		for i := range s.Callers {
-			s.Callers[i] = r.Uvarint(math.MaxUint64)
+		s.ProxyAndClientIDs = make([]uint64, r.Count())
+		for i := range s.ProxyAndClientIDs {
+			s.ProxyAndClientIDs[i] = r.Uvarint(math.MaxUint64)
 		}
 	}
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
-		q := s.queue(receipt.Source(r.Uvarint(uint64(receipt.Sources-1))), int32(r.Uvarint(entry.MaxQueues-1)))
+		q := s.getOrAddQueue(receipt.Source(r.Uvarint(uint64(receipt.Sources-1))), int32(r.Uvarint(entry.MaxQueues-1)))
 		if format > 1 {
 			r.Read(q.Queue)
 		} else {
@@ -108,8 +108,8 @@ func (s *Subscription) read(format byte) {
 }
 
 func (s *Subscription) merge(other Subscription) {
-	s.RetryLogEnd = max(s.RetryLogEnd, other.RetryLogEnd)
+	s.LastRetryLogEnd = max(s.LastRetryLogEnd, other.LastRetryLogEnd)
 	for _, q := range other.Queues {
-		s.queue(q.Source, q.ID).Merge(1, q.Queue)
+		s.getOrAddQueue(q.Source, q.ID).Merge(1, q.Queue)
 	}
 }

@@ -182,12 +182,12 @@ func (f *Follower) round(ctx context.Context) error {
 	var errs []error
 	var events []tabletrace.Copy
 	for _, k := range entry.Kinds() {
-		c := tabletrace.Copy{Kind: k, Master: f.o.Address, FullCopyReason: tabletrace.RocketMQMaster, Began: time.Now()}
+		c := tabletrace.Copy{Kind: k, MasterAddr: f.o.Address, FullCopyReason: tabletrace.RocketMQMaster, Began: time.Now()}
 		before, changed := f.State(k), false
 		t, size, err := f.fetchTable(ctx, &conn, k)
 		answered = answered || err == nil
 		if err == nil {
-			c.FetchedAt, c.To = time.Now(), t.Version()
+			c.FetchedAt, c.ToVersion = time.Now(), t.Version()
 			changed, err = f.mergeTable(ctx, k, t)
 		}
 		if ctx.Err() != nil {

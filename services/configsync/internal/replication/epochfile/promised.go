@@ -21,8 +21,8 @@ const promisedFileName = "reign"
 var ErrBroken = errdefs.New(errdefs.DataLoss, "REIGN_BROKEN", "the file with the highest epoch that a peer reported cannot be read").
 	WithRemedy("while this node's peers run: remove it and its .bak and start, the master reports its epoch again; else restore it")
 
-// Promised keeps the highest epoch that a peer has reported. All methods may be called concurrently.
-type Promised struct {
+// PromisedEpoch keeps the highest epoch that a peer has reported. All methods may be called concurrently.
+type PromisedEpoch struct {
 	fsys vfs.FS
 	path string
 
@@ -30,10 +30,10 @@ type Promised struct {
 	epoch int64      // the saved epoch
 }
 
-// OpenPromised reads the file in dir, which exists and is locked by this process. Without a file, no peer has reported
+// OpenPromisedEpoch reads the file in dir, which exists and is locked by this process. Without a file, no peer has reported
 // an epoch.
-func OpenPromised(fsys vfs.FS, dir string) (*Promised, error) {
-	f := &Promised{fsys: fsys, path: filepath.Join(dir, promisedFileName)}
+func OpenPromisedEpoch(fsys vfs.FS, dir string) (*PromisedEpoch, error) {
+	f := &PromisedEpoch{fsys: fsys, path: filepath.Join(dir, promisedFileName)}
 	data, source, err := durable.ReadChecked(fsys, f.path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -56,14 +56,14 @@ func OpenPromised(fsys vfs.FS, dir string) (*Promised, error) {
 }
 
 // Epoch returns the highest epoch that is saved, or 0.
-func (f *Promised) Epoch() int64 {
+func (f *PromisedEpoch) Epoch() int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.epoch
 }
 
 // Save returns nil once this epoch or a higher one is saved. After an error the file holds the old or the new one.
-func (f *Promised) Save(epoch int64) error {
+func (f *PromisedEpoch) Save(epoch int64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if epoch <= f.epoch {

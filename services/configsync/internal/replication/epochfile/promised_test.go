@@ -12,9 +12,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
-func open(t *testing.T, fsys *memfs.FS) *Promised {
+func open(t *testing.T, fsys *memfs.FS) *PromisedEpoch {
 	t.Helper()
-	f, err := OpenPromised(fsys, "d")
+	f, err := OpenPromisedEpoch(fsys, "d")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func newFS(t *testing.T) *memfs.FS {
 	return fsys
 }
 
-func save(t *testing.T, f *Promised, epoch int64) {
+func save(t *testing.T, f *PromisedEpoch, epoch int64) {
 	t.Helper()
 	if err := f.Save(epoch); err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestBrokenFile(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := OpenPromised(fsys, "d"); !errors.Is(err, ErrBroken) {
+		if _, err := OpenPromisedEpoch(fsys, "d"); !errors.Is(err, ErrBroken) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -77,7 +77,7 @@ func TestBrokenFile(t *testing.T) {
 		if err := durable.WriteChecked(fsys, "d/reign", []byte(text)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := OpenPromised(fsys, "d"); !errors.Is(err, ErrBroken) {
+		if _, err := OpenPromisedEpoch(fsys, "d"); !errors.Is(err, ErrBroken) {
 			t.Errorf("%q: %v", text, err)
 		}
 	}

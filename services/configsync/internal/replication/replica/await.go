@@ -19,7 +19,7 @@ const firstPause, longestPause = 500 * time.Microsecond, 50 * time.Millisecond
 // awaitTarget is what one call of Await waits for.
 type awaitTarget struct {
 	quorum   quorum
-	versions map[Subject]Version
+	versions map[Dataset]Version
 	// epoch is the epoch in which the node leads, and epochEnded is closed at its end.
 	epoch      int64
 	epochEnded <-chan struct{}
@@ -28,29 +28,29 @@ type awaitTarget struct {
 // Await waits until the nodes that the rule of a change names have saved all that this node now has of the change's
 // subjects. Otherwise it returns ErrNotConfirmed. The caller has saved the change. It must not hold the lock that
 // role.Manager.Enter takes, because the wait would then delay the end of the epoch.
-func (r *Replica) Await(ctx context.Context, change Change) error {
+func (r *Confirmer) Await(ctx context.Context, change ChangeKind) error {
 	w := r.waitRuleOf(change)
 	if w.quorum == noPeer {
 		return nil
 	}
 	epoch, epochEnded, err := r.opts.LeadingEpoch()
 	if err != nil && change != Handover || change == LiteSubscription && r.lacksFollowers() {
-		return notConfirmedBy(r.opts.Peers)
+		return notConfirmedError(r.opts.Peers)
 	}
-	t := awaitTarget{quorum: w.quorum, versions: map[Subject]Version{}, epoch: epoch, epochEnded: epochEnded}
-	for _, subject := range rules[change].subjects {
-		t.versions[subject] = r.sources[subject].LocalVersion()
+	t := awaitTarget{quorum: w.quorum, versions: map[Dataset]Version{}, epoch: epoch, epochEnded: epochEnded}
+	for _, dataset := range rules[change].datasets {
+		t.versions[dataset] = r.versionSources[dataset].LocalVersion()
 	}
-	r.awaitsBegun.Advance(r.awaitCalls.Add(1))
+	r.awaitsBegun.Advance(r.awaitCallCount.Add(1))
 	_, span := r.opts.Tracer.StartStep(ctx, "wait for peers")
 	defer span.End()
 	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), w.timeoutWithin(ctx))
 	defer cancel()
 	switch w.quorum {
 	case committedQuorum:
-		err = r.awaitCommitted(ctx, t)
+		err = r.awaitStorageCommit(ctx, t)
 	case anyFollower:
-		err = r.awaitFollower(ctx, t)
+		err = r.awaitSnapshotFetch(ctx, t)
 	default:
 		_, err = r.awaitQuorum(ctx, t)
 	}
@@ -73,7 +73,7 @@ func (w waitRule) timeoutWithin(ctx context.Context) time.Duration {
 }
 
 // awaitQuorum waits until enough peers have saved the versions, and returns how many have.
-func (r *Replica) awaitQuorum(ctx context.Context, t awaitTarget) (int, error) {
+func (r *Confirmer) awaitQuorum(ctx context.Context, t awaitTarget) (int, error) {
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -90,7 +90,7 @@ func (r *Replica) awaitQuorum(ctx context.Context, t awaitTarget) (int, error) {
 	for lacking := slices.Clone(r.opts.Peers); ; {
 		saved, required := len(r.opts.Peers)-len(lacking), len(r.opts.Peers)
 		if t.quorum != allPeers && t.quorum != reachablePeers {
-			required, _ = r.RequiredPeers()
+			required, _ = r.RequiredPeerCount()
 		}
 		if saved >= required {
 			return saved, nil
@@ -105,16 +105,16 @@ func (r *Replica) awaitQuorum(ctx context.Context, t awaitTarget) (int, error) {
 			continue
 		case <-t.epochEnded:
 		}
-		return saved, notConfirmedBy(lacking).With("saved", saved).With("required", required)
+		return saved, notConfirmedError(lacking).With("saved", saved).With("required", required)
 	}
 }
 
 // askUntilSaved reports whether a peer saves all versions before ctx ends.
-func (r *Replica) askUntilSaved(ctx context.Context, peer string, t awaitTarget) bool {
+func (r *Confirmer) askUntilSaved(ctx context.Context, peer string, t awaitTarget) bool {
 	pause := backoff.Backoff{Min: firstPause, Max: longestPause}
-	for subject, version := range t.versions {
+	for dataset, version := range t.versions {
 		for {
-			saved, err := r.peerHasSaved(ctx, peerSubject{peer, subject}, version, t.epoch)
+			saved, err := r.peerHasSaved(ctx, peerDataset{peer, dataset}, version, t.epoch)
 			if saved {
 				break
 			}
@@ -126,18 +126,18 @@ func (r *Replica) askUntilSaved(ctx context.Context, peer string, t awaitTarget)
 	return true
 }
 
-// awaitFollower waits until a node that follows this one has fetched the snapshot. A node without peers gives its
+// awaitSnapshotFetch waits until a node that follows this one has fetched the snapshot. A node without peers gives its
 // standby the time for that, but does not depend on it.
-func (r *Replica) awaitFollower(ctx context.Context, t awaitTarget) error {
-	if r.hasFollower() && r.fetchedSnapshot.Wait(ctx, t.versions[Snapshots].Counter) == nil || len(r.opts.Peers) == 0 {
+func (r *Confirmer) awaitSnapshotFetch(ctx context.Context, t awaitTarget) error {
+	if r.hasFollower() && r.peerSnapshotVersion.Wait(ctx, t.versions[Snapshots].Counter) == nil || len(r.opts.Peers) == 0 {
 		return nil
 	}
-	return notConfirmedBy(r.opts.Peers)
+	return notConfirmedError(r.opts.Peers)
 }
 
 // lacksFollowers reports whether a send needs a slave while no node fetches snapshots. A consumer would wait in vain.
-func (r *Replica) lacksFollowers() bool {
-	required, _ := r.RequiredPeers()
+func (r *Confirmer) lacksFollowers() bool {
+	required, _ := r.RequiredPeerCount()
 	return required > 0 && !r.hasFollower()
 }
 
@@ -147,7 +147,7 @@ var ErrNotConfirmed = errdefs.New(errdefs.Unavailable, "CHANGE_NOT_CONFIRMED",
 	"the change is in effect, but too few nodes have saved it, so a failover may undo it").
 	WithRemedy("start the nodes that `tandemctl status` shows as down, and repeat the change")
 
-func notConfirmedBy(peers []string) *errdefs.Error {
+func notConfirmedError(peers []string) *errdefs.Error {
 	return ErrNotConfirmed.With("lacking", strings.Join(peers, ","))
 }
 
@@ -164,7 +164,7 @@ func UnconfirmedPeers(err error) []string {
 //
 // ErrNotConfirmed gets two further metadata, by which a client completes the change at the next leader. "made" says
 // whether this call has made the change, and "leads" says whether this node still leads.
-func (r *Replica) SaveAndAwait(ctx context.Context, change Change, save func() error) error {
+func (r *Confirmer) SaveAndAwait(ctx context.Context, change ChangeKind, save func() error) error {
 	if r == nil {
 		return save()
 	}
@@ -175,7 +175,7 @@ func (r *Replica) SaveAndAwait(ctx context.Context, change Change, save func() e
 	}
 	unconfirmed := errdefs.As(r.Await(ctx, change))
 	if unconfirmed == nil && syncx.IsClosed(epochEnded) { // Await may have confirmed the tables of a later epoch.
-		unconfirmed = notConfirmedBy(r.opts.Peers)
+		unconfirmed = notConfirmedError(r.opts.Peers)
 	}
 	if unconfirmed == nil {
 		return err

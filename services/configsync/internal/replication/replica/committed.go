@@ -8,10 +8,10 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// awaitCommitted waits for the peers' copies, and then for the storages to commit the versions. The storage has the
+// awaitStorageCommit waits for the peers' copies, and then for the storages to commit the versions. The storage has the
 // last word on whether it is alone, and what this node knows of that may be a moment old. So both steps are repeated
 // after a refusal.
-func (r *Replica) awaitCommitted(ctx context.Context, t awaitTarget) error {
+func (r *Confirmer) awaitStorageCommit(ctx context.Context, t awaitTarget) error {
 	for {
 		copies, err := r.awaitQuorum(ctx, t)
 		if err != nil {
@@ -23,16 +23,16 @@ func (r *Replica) awaitCommitted(ctx context.Context, t awaitTarget) error {
 			return nil
 		}
 		if syncx.IsClosed(t.epochEnded) || !backoff.Sleep(ctx, longestPause) {
-			return notConfirmedBy(r.opts.Peers).With("storage", err.Error())
+			return notConfirmedError(r.opts.Peers).With("storage", err.Error())
 		}
 	}
 }
 
 // versionsToCommit returns the versions that the storages must commit.
 func (t awaitTarget) versionsToCommit() *storagev1.TableVersions {
-	of := func(subject Subject) *storagev1.NotedVersion {
-		if v, touched := t.versions[subject]; touched {
-			return &storagev1.NotedVersion{Epoch: v.Epoch, Counter: v.Counter, Sum: v.Sum}
+	of := func(dataset Dataset) *storagev1.NotedVersion {
+		if v, touched := t.versions[dataset]; touched {
+			return &storagev1.NotedVersion{Epoch: v.Epoch, Counter: v.Counter, Sum: v.Checksum}
 		}
 		return nil
 	}

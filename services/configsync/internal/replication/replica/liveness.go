@@ -80,7 +80,7 @@ func (l *Liveness) RetryWhileAlive(
 		watching.Go(func() { l.keepProbing(ctx, peer, takeOverProbeInterval) })
 		watching.Go(func() {
 			defer cancel()
-			for wait := l.minWait(peer); backoff.Sleep(ctx, wait) && !l.isDead(peer); {
+			for wait := l.minWaitForPeer(peer); backoff.Sleep(ctx, wait) && !l.isDead(peer); {
 				wait = takeOverProbeInterval
 			}
 		})
@@ -92,9 +92,9 @@ func (l *Liveness) RetryWhileAlive(
 	}
 }
 
-// minWait returns how long a new leader waits for a peer even if that peer is dead. Consumers would wait in vain
+// minWaitForPeer returns how long a new leader waits for a peer even if that peer is dead. Consumers would wait in vain
 // for the leader that has just crashed.
-func (l *Liveness) minWait(peer string) time.Duration {
+func (l *Liveness) minWaitForPeer(peer string) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if st := l.peers[peer]; st.lastResponse.Leading && time.Since(st.respondedAt) < 2*probeInterval {

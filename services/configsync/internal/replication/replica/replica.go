@@ -12,18 +12,18 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 )
 
-// Subject is something of which each node keeps a copy with a version.
-type Subject int
+// Dataset is something of which each node keeps a copy with a version.
+type Dataset int
 
 // The subjects are the four tables, the accounts, and the coordinator's snapshots.
 const (
-	Topics Subject = iota
+	Topics Dataset = iota
 	Groups
 	Offsets
 	DelayOffsets
 	Accounts
 	Snapshots
-	subjectCount
+	datasetCount
 )
 
 // Version identifies a state of a subject.
@@ -31,8 +31,8 @@ type Version struct {
 	// DocumentID distinguishes histories that may have the same epochs, such as two documents of accounts.
 	DocumentID     string
 	Epoch, Counter int64
-	// Sum is equal for equal content. It is 0 for a subject that has no sum.
-	Sum uint64
+	// Checksum is equal for equal content. It is 0 for a subject that has no sum.
+	Checksum uint64
 }
 
 // includes reports whether a copy of version v has all changes up to other. A later epoch proves nothing, because its
@@ -63,46 +63,48 @@ type Options struct {
 	Tracer         tabletrace.Tracer
 }
 
-// Replica knows what the peers of this node have saved. All methods except SetSource may be called concurrently.
-type Replica struct {
-	opts    Options
-	sources [subjectCount]VersionSource
+// Confirmer knows what the peers of this node have saved. All methods except SetVersionSource may be called concurrently.
+type Confirmer struct {
+	opts           Options
+	versionSources [datasetCount]VersionSource
 
-	awaitCalls  atomic.Int64
-	awaitsBegun *watermark.Mark // It follows awaitCalls.
+	awaitCallCount atomic.Int64
+	awaitsBegun    *watermark.Mark // It follows awaitCallCount.
 
-	// A fetch of snapshots does not name its caller. fetchedSnapshot is the highest version that any caller has, and
+	// A fetch of snapshots does not name its caller. peerSnapshotVersion is the highest version that any caller has, and
 	// lastSnapshotFetchMS is the time of the last fetch in milliseconds since 1970.
-	fetchedSnapshot     *watermark.Mark
+	peerSnapshotVersion *watermark.Mark
 	lastSnapshotFetchMS atomic.Int64
 
 	mu           sync.Mutex
-	peerVersions map[peerSubject]Version // the last answers of the peers
+	peerVersions map[peerDataset]Version // the last answers of the peers
 }
 
-// peerSubject names one peer's copy of one subject.
-type peerSubject struct {
+// peerDataset names one peer's copy of one subject.
+type peerDataset struct {
 	peer    string
-	subject Subject
+	dataset Dataset
 }
 
 // New returns a Replica that has no sources yet.
-func New(o Options) *Replica {
-	return &Replica{
-		opts: o, awaitsBegun: watermark.New(0), fetchedSnapshot: watermark.New(0),
-		peerVersions: map[peerSubject]Version{},
+func New(o Options) *Confirmer {
+	return &Confirmer{
+		opts: o, awaitsBegun: watermark.New(0), peerSnapshotVersion: watermark.New(0),
+		peerVersions: map[peerDataset]Version{},
 	}
 }
 
-// SetSource sets the source of a subject. It must be called before the node serves.
-func (r *Replica) SetSource(subject Subject, source VersionSource) { r.sources[subject] = source }
+// SetVersionSource sets the source of a subject. It must be called before the node serves.
+func (r *Confirmer) SetVersionSource(dataset Dataset, source VersionSource) {
+	r.versionSources[dataset] = source
+}
 
 // AwaitsBegun grows whenever a change begins to wait. The leader then sends its tables at once.
-func (r *Replica) AwaitsBegun() *watermark.Mark { return r.awaitsBegun }
+func (r *Confirmer) AwaitsBegun() *watermark.Mark { return r.awaitsBegun }
 
-// RequiredPeers returns how many peers must save a change now, so that it has as many copies as a confirmed send.
+// RequiredPeerCount returns how many peers must save a change now, so that it has as many copies as a confirmed send.
 // Only a master's storage knows that number, so all peers are required when the storage has just lost its role.
-func (r *Replica) RequiredPeers() (count int, isKnown bool) {
+func (r *Confirmer) RequiredPeerCount() (count int, isKnown bool) {
 	if role := r.opts.StorageRole(); role.IsWritableMaster {
 		return min(role.RequiredAcks, len(r.opts.Peers)), true
 	}
@@ -110,14 +112,14 @@ func (r *Replica) RequiredPeers() (count int, isKnown bool) {
 }
 
 // peerHasSaved reports whether a peer has saved a version. It asks the peer unless an earlier answer has shown that.
-func (r *Replica) peerHasSaved(ctx context.Context, at peerSubject, want Version, epoch int64) (bool, error) {
+func (r *Confirmer) peerHasSaved(ctx context.Context, at peerDataset, want Version, epoch int64) (bool, error) {
 	r.mu.Lock()
 	has, known := r.peerVersions[at]
 	r.mu.Unlock()
 	if known && has.includes(want) {
 		return true, nil
 	}
-	has, err := r.sources[at.subject].PeerVersion(ctx, at.peer, epoch)
+	has, err := r.versionSources[at.dataset].PeerVersion(ctx, at.peer, epoch)
 	if err != nil {
 		return false, err
 	}
@@ -131,14 +133,14 @@ func (r *Replica) peerHasSaved(ctx context.Context, at peerSubject, want Version
 const FollowerSilence = 3 * time.Second
 
 // RecordSnapshotFetch records that a node fetches snapshots. version is the snapshot of this node that it has, or 0.
-func (r *Replica) RecordSnapshotFetch(version int64) {
+func (r *Confirmer) RecordSnapshotFetch(version int64) {
 	r.lastSnapshotFetchMS.Store(time.Now().UnixMilli())
-	r.fetchedSnapshot.Advance(version)
+	r.peerSnapshotVersion.Advance(version)
 }
 
-// FetchedSnapshot returns the highest version of this node's snapshots that another node has fetched.
-func (r *Replica) FetchedSnapshot() int64 { return r.fetchedSnapshot.Load() }
+// PeerSnapshotVersion returns the highest version of this node's snapshots that another node has fetched.
+func (r *Confirmer) PeerSnapshotVersion() int64 { return r.peerSnapshotVersion.Load() }
 
-func (r *Replica) hasFollower() bool {
+func (r *Confirmer) hasFollower() bool {
 	return time.Since(time.UnixMilli(r.lastSnapshotFetchMS.Load())) < FollowerSilence
 }

@@ -21,7 +21,7 @@ var current, older = Version{Epoch: 2, Counter: 7}, Version{Epoch: 2, Counter: 6
 
 // group is a leader with the peers a and b. A peer that has no version is down.
 type group struct {
-	*Replica
+	*Confirmer
 	epochEnded chan struct{}
 
 	mu      sync.Mutex
@@ -34,7 +34,7 @@ type group struct {
 func newGroup(failover bool, acks int, peers map[string]Version) *group {
 	g := &group{epochEnded: make(chan struct{}), peers: peers}
 	g.role = storageclient.Role{IsWritableMaster: true, CommitsTableVersions: failover, RequiredAcks: acks}
-	g.Replica = New(Options{
+	g.Confirmer = New(Options{
 		Peers:        []string{"a", "b"},
 		LeadingEpoch: func() (int64, <-chan struct{}, error) { return 2, g.epochEnded, nil },
 		StorageRole: func() storageclient.Role {
@@ -47,8 +47,8 @@ func newGroup(failover bool, acks int, peers map[string]Version) *group {
 			return g.refusal
 		},
 	})
-	for subject := range subjectCount {
-		g.SetSource(subject, VersionSource{LocalVersion: func() Version { return current }, PeerVersion: g.savedAt})
+	for dataset := range datasetCount {
+		g.SetVersionSource(dataset, VersionSource{LocalVersion: func() Version { return current }, PeerVersion: g.savedAt})
 	}
 	return g
 }
@@ -74,7 +74,7 @@ func TestWhatAChangeWaitsFor(t *testing.T) {
 	onlyA := map[string]Version{"a": current}
 	others := map[string]Version{"a": {Epoch: 3, Counter: 9}, "b": {DocumentID: "x", Epoch: 2, Counter: 9}}
 	for name, tc := range map[string]struct {
-		change   Change
+		change   ChangeKind
 		failover bool
 		acks     int
 		peers    map[string]Version

@@ -6,13 +6,13 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// Change is a kind of change that may have to wait for peers.
-type Change int
+// ChangeKind is a kind of change that may have to wait for peers.
+type ChangeKind int
 
 // The kinds of changes.
 const (
 	// TopicChange and GroupChange are an operator's creation or update of a topic or a consumer group.
-	TopicChange Change = iota
+	TopicChange ChangeKind = iota
 	GroupChange
 	// TopicDeletion and GroupDeletion also leave a deletion marker among the offsets.
 	TopicDeletion
@@ -65,7 +65,7 @@ type waitRule struct {
 
 // changeRule is what a kind of change touches, and what it waits for with and without automatic failover.
 type changeRule struct {
-	subjects                      []Subject
+	datasets                      []Dataset
 	withFailover, withoutFailover waitRule
 }
 
@@ -83,26 +83,26 @@ var noWait = waitRule{quorum: noPeer}
 
 // rules says what each change waits for. The manual has the same table in concepts/replication.md.
 var rules = [...]changeRule{
-	TopicChange:   {[]Subject{Topics}, waitRule{committedQuorum, confirmTimeout}, noWait},
-	GroupChange:   {[]Subject{Groups}, waitRule{committedQuorum, confirmTimeout}, noWait},
-	TopicDeletion: {[]Subject{Topics, Offsets}, waitRule{committedQuorum, confirmTimeout}, noWait},
-	GroupDeletion: {[]Subject{Groups, Offsets}, waitRule{committedQuorum, confirmTimeout}, noWait},
-	OffsetRemoval: {[]Subject{Offsets}, waitRule{committedQuorum, confirmTimeout}, noWait},
-	Import:        {[]Subject{Topics, Groups, Offsets, DelayOffsets}, waitRule{committedQuorum, confirmTimeout}, noWait},
-	AccountChange: {[]Subject{Accounts}, waitRule{committedQuorum, confirmTimeout}, waitRule{sendQuorum, shortTimeout}},
-	Reset:         {[]Subject{Offsets}, waitRule{committedQuorum, shortTimeout}, waitRule{allPeers, shortTimeout}},
-	DelayReset:    {[]Subject{DelayOffsets}, waitRule{sendQuorum, shortTimeout}, noWait},
+	TopicChange:   {[]Dataset{Topics}, waitRule{committedQuorum, confirmTimeout}, noWait},
+	GroupChange:   {[]Dataset{Groups}, waitRule{committedQuorum, confirmTimeout}, noWait},
+	TopicDeletion: {[]Dataset{Topics, Offsets}, waitRule{committedQuorum, confirmTimeout}, noWait},
+	GroupDeletion: {[]Dataset{Groups, Offsets}, waitRule{committedQuorum, confirmTimeout}, noWait},
+	OffsetRemoval: {[]Dataset{Offsets}, waitRule{committedQuorum, confirmTimeout}, noWait},
+	Import:        {[]Dataset{Topics, Groups, Offsets, DelayOffsets}, waitRule{committedQuorum, confirmTimeout}, noWait},
+	AccountChange: {[]Dataset{Accounts}, waitRule{committedQuorum, confirmTimeout}, waitRule{sendQuorum, shortTimeout}},
+	Reset:         {[]Dataset{Offsets}, waitRule{committedQuorum, shortTimeout}, waitRule{allPeers, shortTimeout}},
+	DelayReset:    {[]Dataset{DelayOffsets}, waitRule{sendQuorum, shortTimeout}, noWait},
 
-	ExistingAccount: {[]Subject{Accounts}, waitRule{committedQuorum, confirmTimeout}, noWait},
+	ExistingAccount: {[]Dataset{Accounts}, waitRule{committedQuorum, confirmTimeout}, noWait},
 
 	Automatic:        {nil, noWait, noWait},
-	GroupStart:       {[]Subject{Offsets}, waitRule{reachablePeers, startTimeout}, waitRule{reachablePeers, startTimeout}},
-	LiteSubscription: {[]Subject{Snapshots}, waitRule{sendQuorum, subscribeTimeout}, waitRule{anyFollower, startTimeout}},
-	Handover:         {[]Subject{Snapshots}, waitRule{anyFollower, time.Second}, waitRule{anyFollower, time.Second}},
+	GroupStart:       {[]Dataset{Offsets}, waitRule{reachablePeers, startTimeout}, waitRule{reachablePeers, startTimeout}},
+	LiteSubscription: {[]Dataset{Snapshots}, waitRule{sendQuorum, subscribeTimeout}, waitRule{anyFollower, startTimeout}},
+	Handover:         {[]Dataset{Snapshots}, waitRule{anyFollower, time.Second}, waitRule{anyFollower, time.Second}},
 }
 
 // waitRuleOf returns what a change waits for in this broker group.
-func (r *Replica) waitRuleOf(change Change) waitRule {
+func (r *Confirmer) waitRuleOf(change ChangeKind) waitRule {
 	if r.opts.StorageRole().CommitsTableVersions && len(r.opts.Peers) > 0 {
 		return rules[change].withFailover
 	}
@@ -111,7 +111,7 @@ func (r *Replica) waitRuleOf(change Change) waitRule {
 
 // isAlreadyDone reports whether an error says that the table already is as the change wants it. Callers rely on that
 // answer, and it may stem from their own unconfirmed attempt, so it needs a confirmation too.
-func (c Change) isAlreadyDone(err error) bool {
+func (c ChangeKind) isAlreadyDone(err error) bool {
 	if c == TopicDeletion || c == GroupDeletion {
 		return errdefs.ClassOf(err) == errdefs.NotFound
 	}

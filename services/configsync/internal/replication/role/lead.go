@@ -36,7 +36,7 @@ func (m *Manager) lead(ctx context.Context, r storageclient.Role) error {
 		err = m.checkSuperseded(r, false)
 		if err == nil {
 			var more []peerOffsets
-			more, err = m.takePeersTables(attempt, r)
+			more, err = m.pullPeerTables(attempt, r)
 			pulled = append(pulled, more...)
 		}
 		if err == nil && ctx.Err() == nil {

@@ -66,15 +66,15 @@ type Follower interface {
 	Epoch() int64
 }
 
-// Queues gives access to the queues of the node's storage.
-type Queues interface {
+// StorageQueues gives access to the queues of the node's storage.
+type StorageQueues interface {
 	// EndsAtLogOffset returns the queues' ends below an offset of the log. Ends that are not final may still grow.
 	EndsAtLogOffset(ctx context.Context, offset int64) (ends storageclient.BoundsByTopic, final bool, err error)
 	ClearCache()
 }
 
-// EpochStore keeps the highest epoch that a peer reported, over restarts.
-type EpochStore interface {
+// PromiseStore keeps the highest epoch that a peer reported, over restarts.
+type PromiseStore interface {
 	Epoch() int64
 	// Save returns nil once this epoch or a higher one is saved.
 	Save(epoch int64) error
@@ -88,13 +88,13 @@ type HistoryStore interface {
 
 // Options of a Manager.
 type Options struct {
-	Address string   // this node's address
-	Peers   []string // the other nodes
+	OwnAddress string   // this node's address
+	Peers      []string // the other nodes
 	// OtherSiteNodes has the nodes of the other site. A new master polls them only after a planned switch.
 	OtherSiteNodes []string
-	StartWait      time.Duration
+	TakeoverWait   time.Duration
 	Histories      HistoryStore
-	// ProbesPeers has the peers probed all the time, so that a new master does not wait StartWait for a dead one.
+	// ProbesPeers has the peers probed all the time, so that a new master does not wait TakeoverWait for a dead one.
 	ProbesPeers bool
 	// MissingChanges returns which committed changes of the tables this node lacks. It may be nil.
 	MissingChanges func() tableversion.Missing
@@ -136,12 +136,12 @@ const (
 
 // State is the node's role, as the Status call reports it.
 type State struct {
-	Master, Writable bool
-	Epoch            int64 // the epoch in which it leads, or else the highest known one
-	Reason, Remedy   string
-	MasterAddress    string // the master that it follows, or its own address
-	SilentPeers      []string
-	StorageErr       error
+	IsMaster, Writable    bool
+	Epoch                 int64 // the epoch in which it leads, or else the highest known one
+	RefusalReason, Remedy string
+	MasterAddress         string // the master that it follows, or its own address
+	SilentPeers           []string
+	StorageErr            error
 }
 
 // Manager holds the role. Run is called once.
@@ -151,8 +151,8 @@ type Manager struct {
 	tables       Tables
 	peers        Peers
 	follower     Follower
-	promiseStore EpochStore
-	queues       Queues // nil without a storage
+	promiseStore PromiseStore
+	queues       StorageQueues // nil without a storage
 
 	writeRefusal atomic.Pointer[errdefs.Error] // nil while writable
 	writeGate    sync.RWMutex                  // Each change under way holds it for reading.
@@ -168,25 +168,25 @@ type Manager struct {
 	peerPoll  *replica.Poll // It has no silent peers unless the node leads or is about to.
 	liveness  *replica.Liveness
 
-	takeoverSpan atomic.Pointer[string] // See ClaimTakeoverSpan.
+	takeoverTraceParent atomic.Pointer[string] // See ClaimTakeoverSpan.
 }
 
 // rolePeriod is one period in which the node is the master of an epoch, or a slave.
 type rolePeriod struct {
-	role     storageclient.Role
-	minEpoch int64 // a slave follows no epoch below this one
-	cancel   context.CancelFunc
-	ended    chan struct{} // closed when the period can change nothing any more
+	role             storageclient.Role
+	minEpochToFollow int64 // a slave follows no epoch below this one
+	cancel           context.CancelFunc
+	ended            chan struct{} // closed when the period can change nothing any more
 }
 
 // New makes a manager; queues may be nil.
-func New(o Options, s Source, t Tables, p Peers, f Follower, epochs EpochStore, q Queues) *Manager {
+func New(o Options, s Source, t Tables, p Peers, f Follower, epochs PromiseStore, q StorageQueues) *Manager {
 	o.MinBackoff = cmp.Or(o.MinBackoff, 200*time.Millisecond)
 	o.MaxBackoff = cmp.Or(o.MaxBackoff, 30*time.Second)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	m := &Manager{
 		opts: o, roleSource: s, tables: t, peers: p, follower: f, promiseStore: epochs, queues: q,
-		promisedEpoch: epochs.Epoch(), status: State{Reason: reasonStarting},
+		promisedEpoch: epochs.Epoch(), status: State{RefusalReason: reasonStarting},
 		peerPoll:  replica.NewPoll(slices.Concat(o.Peers, o.OtherSiteNodes)),
 		leadCount: watermark.New(0), period: &rolePeriod{ended: make(chan struct{})},
 	}
@@ -195,7 +195,7 @@ func New(o Options, s Source, t Tables, p Peers, f Follower, epochs EpochStore, 
 	if !o.ProbesPeers {
 		probe = nil
 	}
-	m.liveness = replica.NewLiveness(o.StartWait, probe)
+	m.liveness = replica.NewLiveness(o.TakeoverWait, probe)
 	close(m.period.ended) // No period has begun yet.
 	m.refuseChanges(reasonStarting, "try again in a moment")
 	return m
@@ -234,7 +234,7 @@ func (m *Manager) Run(ctx context.Context) error {
 func (m *Manager) beginPeriod(end context.CancelFunc) *rolePeriod {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.period = &rolePeriod{role: m.roleLocked(), minEpoch: m.promisedEpoch, cancel: end, ended: make(chan struct{})}
+	m.period = &rolePeriod{role: m.roleLocked(), minEpochToFollow: m.promisedEpoch, cancel: end, ended: make(chan struct{})}
 	return m.period
 }
 
@@ -309,7 +309,7 @@ func (m *Manager) Promise(ctx context.Context, peer string, epoch int64) error {
 	}
 	m.mu.Lock()
 	period := m.period
-	if known := max(m.promisedEpoch, period.minEpoch, period.role.Epoch); epoch-known > maxEpochJump {
+	if known := max(m.promisedEpoch, period.minEpochToFollow, period.role.Epoch); epoch-known > maxEpochJump {
 		m.mu.Unlock()
 		return ErrEpochTooFar.With("epoch", epoch).With("known", known).With("peer", peer)
 	}
@@ -318,7 +318,7 @@ func (m *Manager) Promise(ctx context.Context, peer string, epoch int64) error {
 	if err := m.promiseStore.Save(epoch); err != nil { // the peer needs this node's tables more than a promise that survives a restart
 		m.opts.Log.Warn("a peer's higher epoch cannot be saved, a restart forgets it", slog.Int64("epoch", epoch), slog.Any("error", err))
 	}
-	if period.minEpoch >= epoch || period.role.IsWritableMaster && period.role.Epoch >= epoch {
+	if period.minEpochToFollow >= epoch || period.role.IsWritableMaster && period.role.Epoch >= epoch {
 		return nil
 	}
 	if !syncx.IsClosed(period.ended) {
@@ -340,7 +340,7 @@ func (m *Manager) State() State {
 	st, r := m.status, m.roleLocked()
 	// The node stops a moment after its storage, and refuses changes before those under way have ended.
 	st.Writable = m.writeRefusal.Load() == nil
-	st.Master, st.StorageErr = r.IsWritableMaster || st.Writable, r.NotMasterErr
+	st.IsMaster, st.StorageErr = r.IsWritableMaster || st.Writable, r.NotMasterErr
 	if !st.Writable {
 		st.Epoch, st.MasterAddress = epoch, master
 	}
@@ -358,11 +358,11 @@ func (m *Manager) hasEpochBegun(epoch int64) bool {
 func (m *Manager) tableEpoch(k entry.Kind) int64 { return m.tables.Snapshot(k).Version().State }
 
 // Epoch is the highest epoch that this node knows.
-func (m *Manager) Epoch() int64 { return max(m.MinEpoch(), m.follower.Epoch()) }
+func (m *Manager) Epoch() int64 { return max(m.MinEpochToFollow(), m.follower.Epoch()) }
 
-// MinEpoch is the lowest epoch that this node may follow. Its storage has promised it, or this node has promised it to
+// MinEpochToFollow is the lowest epoch that this node may follow. Its storage has promised it, or this node has promised it to
 // a peer that is about to lead.
-func (m *Manager) MinEpoch() int64 {
+func (m *Manager) MinEpochToFollow() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return max(m.roleSource.Role().Epoch, m.promisedEpoch)
@@ -374,8 +374,8 @@ func (m *Manager) CheckReadable(ctx context.Context) error {
 	forMaster := grpcx.IsForMaster(ctx)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.status.Writable && (m.status.Reason == reasonStarting || m.takingOver) {
-		return ErrTakingOver.With("reason", m.status.Reason)
+	if !m.status.Writable && (m.status.RefusalReason == reasonStarting || m.takingOver) {
+		return ErrTakingOver.With("reason", m.status.RefusalReason)
 	}
 	if e := m.writeRefusal.Load(); e != nil && forMaster {
 		return e
@@ -383,9 +383,9 @@ func (m *Manager) CheckReadable(ctx context.Context) error {
 	return nil
 }
 
-// Enter returns nil when this node takes changes, and keeps the epoch from ending until Leave. Otherwise it returns
+// BeginWrite returns nil when this node takes changes, and keeps the epoch from ending until Leave. Otherwise it returns
 // ErrNotMaster with the reason, the remedy and, if known, the master's address.
-func (m *Manager) Enter() error {
+func (m *Manager) BeginWrite() error {
 	m.writeGate.RLock()
 	if e := m.writeRefusal.Load(); e != nil {
 		m.writeGate.RUnlock()
@@ -394,8 +394,8 @@ func (m *Manager) Enter() error {
 	return nil
 }
 
-// Leave ends an Enter that returned nil.
-func (m *Manager) Leave() { m.writeGate.RUnlock() }
+// EndWrite ends an Enter that returned nil.
+func (m *Manager) EndWrite() { m.writeGate.RUnlock() }
 
 func (m *Manager) withMasterAddress(e *errdefs.Error) error {
 	if master := m.follower.Master(); master != "" {
@@ -418,8 +418,8 @@ func (m *Manager) LeadingEpoch() (int64, <-chan struct{}, error) {
 // refuseChanges makes the node refuse changes, with this reason and remedy.
 func (m *Manager) refuseChanges(reason, remedy string) {
 	m.mu.Lock()
-	changed := m.status.Reason != reason
-	m.status.Reason, m.status.Remedy = reason, remedy
+	changed := m.status.RefusalReason != reason
+	m.status.RefusalReason, m.status.Remedy = reason, remedy
 	m.writeRefusal.Store(ErrNotMaster.With("reason", reason).WithRemedy("%s", remedy))
 	m.mu.Unlock()
 	if changed && reason != reasonPolling && reason != storageclient.ErrNotWritable.Reason { // These two are routine.
@@ -435,8 +435,8 @@ func (m *Manager) acceptWrites(epoch int64) bool {
 		return false
 	}
 	m.takingOver = false
-	m.status.Writable, m.status.Epoch, m.status.MasterAddress = true, epoch, m.opts.Address
-	m.status.Reason, m.status.Remedy = "", ""
+	m.status.Writable, m.status.Epoch, m.status.MasterAddress = true, epoch, m.opts.OwnAddress
+	m.status.RefusalReason, m.status.Remedy = "", ""
 	m.epochEnded = make(chan struct{})
 	m.writeRefusal.Store(nil)
 	m.liveness.RecordLeading()

@@ -36,8 +36,8 @@ func (p peerOffsets) wasActingMaster(r storageclient.Role) bool {
 		epochs.Find(p.histories, r.Epoch).Last() == r.MasterHistory.Last()
 }
 
-// lacksRetries reports whether the present log may lack retry messages that the master of t's epoch had not replicated.
-func lacksRetries(r storageclient.Role, t *table.Table, known []epochs.History) bool {
+// mayLackRetryMessages reports whether the present log may lack retry messages that the master of t's epoch had not replicated.
+func mayLackRetryMessages(r storageclient.Role, t *table.Table, known []epochs.History) bool {
 	epoch := t.Version().State
 	return r.MasterHistory.Conflicts(epoch, known) ||
 		!r.HasAllOfEpoch(epoch) && (!r.Succession.GetSameNode() || r.Succession.GetPreviousEpoch() != epoch)
@@ -61,12 +61,12 @@ func (m *Manager) adoptOffsets(
 			// This node has all offsets of its epoch. Higher ones are older, whatever the version of the peer's table.
 			below = min(below, start)
 		}
-		limit, err := m.offsetLimit(ctx, p.table, below)
+		limit, err := m.queueEndsAsLimit(ctx, p.table, below)
 		if err != nil {
 			return err
 		}
 		peers = append(peers,
-			table.OffsetSource{Table: p.table, Limit: limit, MayLackRetries: lacksRetries(r, p.table, p.histories)})
+			table.OffsetSource{Table: p.table, Limit: limit, MayLackRetries: mayLackRetryMessages(r, p.table, p.histories)})
 	}
 	below := divergenceOffset(r, own, m.Histories())
 	// A RocketMQ broker that had the folder writes the table without an epoch, and its offsets refer to this node's
@@ -80,12 +80,12 @@ func (m *Manager) adoptOffsets(
 	if current && below == unlimited && len(peers) == 0 {
 		return nil // Nothing is written, so the epoch goes on even on a full disk.
 	}
-	limit, err := m.offsetLimit(ctx, own, below)
+	limit, err := m.queueEndsAsLimit(ctx, own, below)
 	if err != nil {
 		return err
 	}
 	source := table.OffsetSource{
-		Limit: limit, MayLackRetries: lacksRetries(r, own, m.Histories()), HasForeignEpoch: m.tables.HasForeignEpoch(k),
+		Limit: limit, MayLackRetries: mayLackRetryMessages(r, own, m.Histories()), HasForeignEpoch: m.tables.HasForeignEpoch(k),
 	}
 	n, err := m.tables.AdoptOffsets(ctx, k, r.Epoch, source, peers)
 	if n > 0 {
@@ -105,16 +105,16 @@ func divergenceOffset(r storageclient.Role, t *table.Table, known []epochs.Histo
 	return below
 }
 
-// offsetLimit returns the ends that the queues have below an offset of the log, as the limit of t.
+// queueEndsAsLimit returns the ends that the queues have below an offset of the log, as the limit of t.
 //
 // A new master's queues show the last messages of its log only when slaves have confirmed them. Where that would lower
-// an offset of t, it waits for them, for StartWait at most.
-func (m *Manager) offsetLimit(ctx context.Context, t *table.Table, below int64) (table.OffsetLimit, error) {
+// an offset of t, it waits for them, for TakeoverWait at most.
+func (m *Manager) queueEndsAsLimit(ctx context.Context, t *table.Table, below int64) (table.OffsetLimit, error) {
 	var none table.OffsetLimit
 	if m.queues == nil || below == unlimited {
 		return none, nil
 	}
-	for deadline := time.Now().Add(m.opts.StartWait); ; {
+	for deadline := time.Now().Add(m.opts.TakeoverWait); ; {
 		ends, final, err := m.queues.EndsAtLogOffset(tracing.Untraced(ctx), below)
 		switch {
 		case err != nil:

@@ -40,7 +40,7 @@ func (a *adopting) AdoptOffsets(
 }
 
 type fixedQueues struct {
-	Queues
+	StorageQueues
 	ends storageclient.BoundsByTopic
 }
 
@@ -68,7 +68,7 @@ func TestALiteOffsetOfControllerModeBeyondTheEndIsOfAnEarlierLife(t *testing.T) 
 }
 
 // oneQueue has a message of the topic t at each offset of the log.
-type oneQueue struct{ Queues }
+type oneQueue struct{ StorageQueues }
 
 func (oneQueue) EndsAtLogOffset(_ context.Context, offset int64) (storageclient.BoundsByTopic, bool, error) {
 	return storageclient.BoundsByTopic{"t": {0: {Max: offset}}}, true, nil

@@ -19,10 +19,10 @@ import (
 
 var errOldAnswer = errdefs.New(errdefs.DataLoss, "OLD_ANSWER", "the table is not the one that the peer reported")
 
-// takePeersTables takes the tables of all peers that have not responded yet, and returns their offsets, also with an
+// pullPeerTables takes the tables of all peers that have not responded yet, and returns their offsets, also with an
 // error. After an error this node must not lead.
-func (m *Manager) takePeersTables(ctx context.Context, r storageclient.Role) (pulled []peerOffsets, err error) {
-	take := func(ctx context.Context, peer string) ([]peerOffsets, error) { return m.takeTablesOf(ctx, peer, r) }
+func (m *Manager) pullPeerTables(ctx context.Context, r storageclient.Role) (pulled []peerOffsets, err error) {
+	take := func(ctx context.Context, peer string) ([]peerOffsets, error) { return m.fenceAndPullPeer(ctx, peer, r) }
 	for _, answer := range replica.AskSilentPeers(ctx, m.peerPoll, take) {
 		pulled = append(pulled, answer.Value...)
 		if m.forbidsLeading(answer.Err) {
@@ -37,8 +37,8 @@ func (m *Manager) forbidsLeading(err error) bool {
 	return err != nil && (m.tables.Fault() != nil || errors.Is(err, ErrAnotherMaster) || errors.Is(err, ErrSuperseded))
 }
 
-// takeTablesOf has a peer promise the epoch, and takes its tables. It gives up on a dead peer, and after StartWait.
-func (m *Manager) takeTablesOf(
+// fenceAndPullPeer has a peer promise the epoch, and takes its tables. It gives up on a dead peer, and after TakeoverWait.
+func (m *Manager) fenceAndPullPeer(
 	ctx context.Context, peer string, r storageclient.Role,
 ) (pulled []peerOffsets, err error) {
 	ctx, span := m.opts.Tracer.StartStep(ctx, "poll peer", tracing.Server(peer)...)

@@ -33,7 +33,7 @@ type node struct {
 	flush    func() error                                     // of the tables
 	ask      func(takingOver bool) (syncer.PeerStatus, error) // the peer
 	epochs   fakeEpochStore
-	queues   Queues
+	queues   StorageQueues
 	followed chan struct{} // what a slave still does at its end
 	ended    chan error    // Run's
 	resigned bool
@@ -116,7 +116,7 @@ type noHistories struct{}
 func (noHistories) All() []epochs.History     { return nil }
 func (noHistories) Save(epochs.History) error { return nil }
 
-// fakeEpochStore is an EpochStore in memory.
+// fakeEpochStore is an PromiseStore in memory.
 type fakeEpochStore struct {
 	epoch int64
 	err   error
@@ -135,7 +135,7 @@ func (f *fakeEpochStore) Save(epoch int64) error {
 func (n *node) run(t *testing.T, r storageclient.Role) {
 	t.Helper()
 	n.role, n.changed, n.ended = r, watermark.New(0), make(chan error, 1)
-	o := Options{Address: "own:1", Peers: []string{peer}, StartWait: time.Second, MinBackoff: 10 * time.Millisecond, MaxBackoff: 100 * time.Millisecond}
+	o := Options{OwnAddress: "own:1", Peers: []string{peer}, TakeoverWait: time.Second, MinBackoff: 10 * time.Millisecond, MaxBackoff: 100 * time.Millisecond}
 	o.Histories = noHistories{}
 	n.Manager = New(o, n, fakeTables{n}, fakePeers{n}, fakeFollower{n}, &n.epochs, n.queues)
 	go func() { n.ended <- n.Run(t.Context()) }()
@@ -174,7 +174,7 @@ func TestPromiseAwaitsTheMastersChanges(t *testing.T) {
 			if err := n.LeadCount().Wait(t.Context(), 1); err != nil {
 				t.Fatal(err)
 			}
-			if err := n.Enter(); err != nil { // a change is on its way
+			if err := n.BeginWrite(); err != nil { // a change is on its way
 				t.Fatal(err)
 			}
 			late.Store(known)
@@ -188,11 +188,11 @@ func TestPromiseAwaitsTheMastersChanges(t *testing.T) {
 					t.Errorf("the peer is answered while a change is on its way: %v", err)
 				}
 			}
-			n.Leave()
+			n.EndWrite()
 			if err := n.Promise(t.Context(), peer, 5); err != nil {
 				t.Errorf("the peer is not answered: %v", err)
 			}
-			if err := n.Enter(); !errors.Is(err, ErrNotMaster) {
+			if err := n.BeginWrite(); !errors.Is(err, ErrNotMaster) {
 				t.Errorf("a change after the answer: %v", err)
 			}
 		})
@@ -215,8 +215,8 @@ func TestPromiseAwaitsTheSlavesTransfer(t *testing.T) {
 		if !syncx.IsClosed(first) || !syncx.IsClosed(again) {
 			t.Error("the peer is not answered")
 		}
-		if n.MinEpoch() != 5 {
-			t.Errorf("follows epoch %d", n.MinEpoch())
+		if n.MinEpochToFollow() != 5 {
+			t.Errorf("follows epoch %d", n.MinEpochToFollow())
 		}
 	})
 }
@@ -259,8 +259,8 @@ func TestPromiseHoldsAfterRestart(t *testing.T) {
 		again.run(t, before)
 		<-time.After(time.Minute)
 		if _, _, err := again.LeadingEpoch(); !errors.Is(err, ErrNotMaster) || errdefs.As(err).Meta["reason"] != "OUTLIVED" ||
-			again.MinEpoch() != 5 {
-			t.Errorf("a change after the restart: %v; it follows from epoch %d on", err, again.MinEpoch())
+			again.MinEpochToFollow() != 5 {
+			t.Errorf("a change after the restart: %v; it follows from epoch %d on", err, again.MinEpochToFollow())
 		}
 		again.become(storageclient.Role{IsWritableMaster: true, Epoch: 6})
 		<-time.After(time.Minute)
@@ -281,14 +281,14 @@ func TestPromiseRefusesEpochOutOfRange(t *testing.T) {
 				t.Errorf("%d: %v", epoch, err)
 			}
 		}
-		if err := n.Enter(); err != nil || n.epochs.Epoch() != 0 {
+		if err := n.BeginWrite(); err != nil || n.epochs.Epoch() != 0 {
 			t.Errorf("saved epoch %d; a change: %v", n.epochs.Epoch(), err)
 		} else {
-			n.Leave()
+			n.EndWrite()
 		}
 		<-n.promise(t, 4+maxEpochJump)
-		if n.MinEpoch() != 4+maxEpochJump {
-			t.Errorf("follows from epoch %d on", n.MinEpoch())
+		if n.MinEpochToFollow() != 4+maxEpochJump {
+			t.Errorf("follows from epoch %d on", n.MinEpochToFollow())
 		}
 	})
 }
@@ -303,7 +303,7 @@ func TestPromiseOnAFullDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-n.promise(t, 5)
-		if err := n.Enter(); !errors.Is(err, ErrNotMaster) {
+		if err := n.BeginWrite(); !errors.Is(err, ErrNotMaster) {
 			t.Errorf("a change: %v", err)
 		}
 	})
@@ -365,7 +365,7 @@ func TestAFullDiskAtTheEndOfAnEpoch(t *testing.T) {
 			t.Fatalf("the node ends: %v", err)
 		default:
 		}
-		if err := n.Enter(); !errors.Is(err, ErrNotMaster) || !n.resigned {
+		if err := n.BeginWrite(); !errors.Is(err, ErrNotMaster) || !n.resigned {
 			t.Errorf("a change: %v; resigned: %v", err, n.resigned)
 		}
 	})

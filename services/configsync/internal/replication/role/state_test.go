@@ -22,12 +22,12 @@ func TestAWritableNodeIsShownAsMaster(t *testing.T) {
 		n.mu.Lock()
 		n.role = storageclient.Role{Epoch: 5}
 		n.mu.Unlock()
-		if st := n.State(); !st.Writable || !st.Master || st.Epoch != 4 {
+		if st := n.State(); !st.Writable || !st.IsMaster || st.Epoch != 4 {
 			t.Errorf("before the node has learned of it: %+v", st)
 		}
 		n.become(storageclient.Role{Epoch: 5})
 		synctest.Wait()
-		if st := n.State(); st.Writable || st.Master || st.Epoch != 5 {
+		if st := n.State(); st.Writable || st.IsMaster || st.Epoch != 5 {
 			t.Errorf("afterwards: %+v", st)
 		}
 	})
@@ -40,22 +40,22 @@ func TestANodeThatRefusesChangesIsNotShownAsWritable(t *testing.T) {
 	if err := n.LeadCount().Wait(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.Enter(); err != nil {
+	if err := n.BeginWrite(); err != nil {
 		t.Fatal(err)
 	}
-	defer n.Leave()
+	defer n.EndWrite()
 	n.become(storageclient.Role{Epoch: 5})
 	for n.writeRefusal.Load() == nil {
 		<-time.After(time.Millisecond)
 	}
-	if st := n.State(); st.Writable || st.Reason != reasonSlave || st.MasterAddress != "" {
+	if st := n.State(); st.Writable || st.RefusalReason != reasonSlave || st.MasterAddress != "" {
 		t.Errorf("%+v", st)
 	}
 }
 
 // slowQueues hold up the beginning of a role until the channel is closed.
 type slowQueues struct {
-	Queues
+	StorageQueues
 	goOn chan struct{}
 }
 
@@ -71,8 +71,8 @@ func TestTheStoragesFirstAnswerIsNotOverwritten(t *testing.T) {
 		synctest.Wait()
 		close(goOn)
 		synctest.Wait()
-		if st, err := n.State(), n.CheckReadable(t.Context()); st.Reason != reasonSlave || err != nil {
-			t.Errorf("the reason is %s, and reads get %v", st.Reason, err)
+		if st, err := n.State(), n.CheckReadable(t.Context()); st.RefusalReason != reasonSlave || err != nil {
+			t.Errorf("the reason is %s, and reads get %v", st.RefusalReason, err)
 		}
 	})
 }

@@ -30,13 +30,13 @@ func (m *Manager) traceTakeover(ctx context.Context, r storageclient.Role) *take
 	t := &takeoverTrace{tracer: m.opts.Tracer, began: time.Now()}
 	ctx, t.span = t.tracer.StartEventAt(tracing.WithParent(ctx, r.Succession.GetTraceParent()), t.began,
 		"config sync takeover", attribute.Int64("tandem.epoch", r.Epoch))
-	m.takeoverSpan.Store(new(tracing.Parent(ctx)))
+	m.takeoverTraceParent.Store(new(tracing.Parent(ctx)))
 	return t
 }
 
 // ClaimTakeoverSpan returns the span of the last takeover as a W3C traceparent. Further calls return "".
 func (m *Manager) ClaimTakeoverSpan() string {
-	if parent := m.takeoverSpan.Swap(nil); parent != nil {
+	if parent := m.takeoverTraceParent.Swap(nil); parent != nil {
 		return *parent
 	}
 	return ""

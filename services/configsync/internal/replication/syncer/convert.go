@@ -86,7 +86,7 @@ func historiesFromProto(lists []*configsyncv1.Lineage) []epochs.History {
 }
 
 // ChangesToProto returns the wire form of the sampled changes in a transfer, or nil if there are none.
-func ChangesToProto(changes []tabletrace.Change, sent time.Time) *configsyncv1.TransferTrace {
+func ChangesToProto(changes []tabletrace.SampledChange, sent time.Time) *configsyncv1.TransferTrace {
 	if len(changes) == 0 {
 		return nil
 	}
@@ -99,10 +99,10 @@ func ChangesToProto(changes []tabletrace.Change, sent time.Time) *configsyncv1.T
 }
 
 // changesFromProto returns the sampled changes in a transfer, up to their bound.
-func changesFromProto(t *configsyncv1.TransferTrace) []tabletrace.Change {
-	out := make([]tabletrace.Change, min(len(t.GetChanges()), tabletrace.MaxChanges))
+func changesFromProto(t *configsyncv1.TransferTrace) []tabletrace.SampledChange {
+	out := make([]tabletrace.SampledChange, min(len(t.GetChanges()), tabletrace.MaxChanges))
 	for i, c := range t.GetChanges()[:len(out)] {
-		out[i] = tabletrace.Change{
+		out[i] = tabletrace.SampledChange{
 			TraceParent: c.GetTraceParent(), Version: VersionFromProto(c.GetVersion()), EntryKey: c.GetEntry(),
 		}
 	}

@@ -123,7 +123,7 @@ type ProbeResult struct {
 
 // Probe asks a peer for the versions of its topics and groups, whatever its role. It changes nothing there.
 func (s *Syncer) Probe(ctx context.Context, addr string) ProbeResult {
-	s.recordProbe(addr)
+	s.recordProbeStart(addr)
 	client, err := s.dial(addr)
 	if err != nil {
 		return ProbeResult{Unreachable: true}
@@ -131,14 +131,14 @@ func (s *Syncer) Probe(ctx context.Context, addr string) ProbeResult {
 	if s.opts.IsReachable != nil && !s.opts.IsReachable(ctx, addr) {
 		return ProbeResult{Unreachable: true}
 	}
-	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), s.opts.Timeout)
+	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), s.opts.SilenceTimeout)
 	defer cancel()
 	versions := s.localVersions([]entry.Kind{entry.Topics, entry.Groups})
 	resp, err := client.Check(ctx, &configsyncv1.CheckRequest{Caller: s.identity(true), Versions: versions})
 	if err != nil {
 		return ProbeResult{Unreachable: errdefs.ReasonOf(err) == grpcx.ReasonUnreachable}
 	}
-	s.recordResponse(addr)
+	s.recordProbeResponse(addr)
 	p := ProbeResult{Responded: true, Leading: resp.GetLeading(), Versions: map[entry.Kind]entry.Version{}}
 	for _, c := range resp.GetKinds() {
 		if k, err := KindFromProto("kind", c.GetKind()); err == nil {

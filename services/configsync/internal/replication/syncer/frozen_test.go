@@ -38,7 +38,7 @@ func (p *freezingPeer) Check(
 func TestAFrozenMasterIsLostFromItsFirstUnansweredProbe(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		peer := &freezingPeer{}
-		s := New(Options{Peers: []string{"peer:1"}, Timeout: time.Hour}, &ownTables{},
+		s := New(Options{Peers: []string{"peer:1"}, SilenceTimeout: time.Hour}, &ownTables{},
 			func(string) (configsyncv1.ConfigSyncServiceClient, error) { return peer, nil })
 		ctx, end := context.WithCancel(t.Context())
 		defer end()

@@ -24,18 +24,18 @@ const firstLogPause, longestLogPause = 2 * time.Millisecond, 100 * time.Millisec
 // forced promotion all groups would count as new, and could skip their entire backlog.
 func (se *session) awaitStorageCatchUp(ctx context.Context, ownEpoch int64, h *configsyncv1.TransferHeader) error {
 	isOutdated := ownEpoch <= 0 || epochs.GenerationOf(ownEpoch) < epochs.GenerationOf(h.GetEpoch())
-	if h.GetLogEnd() == 0 || se.syncer.opts.HasLog == nil || se.epochHistory == nil || isOutdated {
+	if h.GetLogEnd() == 0 || se.syncer.opts.StorageHasLogUpTo == nil || se.epochHistory == nil || isOutdated {
 		return nil
 	}
 	if h.GetEpoch() != se.epochHistory.Last().Epoch { // The same node leads in another epoch.
 		return errMasterGone
 	}
-	se.offsetsWaitForLog.Store(true)
+	se.offsetsMayWaitForLog.Store(true)
 	defer se.waitsForStorage.Store(false)
 	pause := backoff.Backoff{Min: firstLogPause, Max: longestLogPause}
-	for !se.syncer.opts.HasLog(ctx, se.epochHistory, h.GetLogEnd()) {
+	for !se.syncer.opts.StorageHasLogUpTo(ctx, se.epochHistory, h.GetLogEnd()) {
 		se.waitsForStorage.Store(true)
-		se.syncer.tableStates[entry.ConsumerOffsets].RecordWaiting()
+		se.syncer.tableStates[entry.ConsumerOffsets].RecordWaitForStorage()
 		if !pause.Wait(ctx) {
 			return ctx.Err()
 		}
@@ -46,7 +46,7 @@ func (se *session) awaitStorageCatchUp(ctx context.Context, ownEpoch int64, h *c
 // mustSkipOffsets reports whether a round must not fetch the consumer offsets. The newest offsets would wait the
 // longest for the log, and would hold up both the earlier transfers and the rounds.
 func (se *session) mustSkipOffsets(c *configsyncv1.KindCheck) bool {
-	return se.waitsForStorage.Load() || se.offsetsWaitForLog.Load() && c.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_CHANGED
+	return se.waitsForStorage.Load() || se.offsetsMayWaitForLog.Load() && c.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_CHANGED
 }
 
 // merge applies a transfer. A table of offsets enters the master's epoch only when none of its offsets is ahead of the
@@ -69,13 +69,13 @@ func (se *session) merge(ctx context.Context, d *table.Delta) (table.MergeReport
 	if err := se.syncer.opts.SaveHistory(se.epochHistory); err != nil {
 		return table.MergeReport{}, err
 	}
-	if !se.isMastersPeer {
+	if !se.isListedByMaster {
 		return se.replaceOffsets(ctx, d)
 	}
 	broken := tables.CheckComplete(d.Kind) != nil // The master cannot pull a broken table.
 	report, err := tables.ApplyMasterDelta(ctx, d, table.FollowOptions{RefuseIfAhead: true, Force: broken})
 	if errors.Is(err, table.ErrAhead) {
-		ctx, cancel := context.WithTimeout(ctx, se.syncer.opts.Timeout)
+		ctx, cancel := context.WithTimeout(ctx, se.syncer.opts.SilenceTimeout)
 		defer cancel()
 		req := &configsyncv1.CheckRequest{Caller: se.syncer.identity(false), OffsetsAhead: true}
 		if _, err := se.client.Check(ctx, req); err != nil {

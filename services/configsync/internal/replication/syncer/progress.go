@@ -67,8 +67,8 @@ func (t *ProgressTracker) RecordMasterLost() {
 	t.progress.InSync = false
 }
 
-// RecordWaiting records an answer that has come, and cannot be taken yet. An earlier failure is over.
-func (t *ProgressTracker) RecordWaiting() {
+// RecordWaitForStorage records an answer that has come, and cannot be taken yet. An earlier failure is over.
+func (t *ProgressTracker) RecordWaitForStorage() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.progress.InSync, t.progress.LastError = false, nil
@@ -122,8 +122,8 @@ type tableState struct {
 	mu sync.Mutex // guards the following
 	// The local offsets had this version and sum when they last differed from the master's, whose full table was then
 	// fetched.
-	mismatchVersion entry.Version
-	mismatchSum     uint64
+	versionAtMismatch  entry.Version
+	checksumAtMismatch uint64
 }
 
 // recordMismatch records that the offsets differ from the master's, and reports whether that was known for this version
@@ -131,8 +131,8 @@ type tableState struct {
 func (k *tableState) recordMismatch(v entry.Version, sum uint64) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	known := k.mismatchVersion == v && k.mismatchSum == sum
-	k.mismatchVersion, k.mismatchSum = v, sum
+	known := k.versionAtMismatch == v && k.checksumAtMismatch == sum
+	k.versionAtMismatch, k.checksumAtMismatch = v, sum
 	return known
 }
 

@@ -21,22 +21,22 @@ import (
 // session is the period in which a slave follows one master.
 type session struct {
 	syncer      *Syncer
-	master      string // the master's address
+	masterAddr  string // the master's address
 	client      configsyncv1.ConfigSyncServiceClient
 	roundWanted syncx.Wakeup // a round is wanted soon
 	cancel      context.CancelCauseFunc
 	// epochHistory is the epoch history of the master's log. It is nil if the master has no storage.
 	epochHistory epochs.History
-	// isMastersPeer says that the master has this node among its peers, and takes the offsets that are ahead here.
-	isMastersPeer bool
+	// isListedByMaster says that the master has this node among its peers, and takes the offsets that are ahead here.
+	isListedByMaster bool
 	// waitsForStorage says that a transfer of consumer offsets is waiting for the storage.
 	waitsForStorage atomic.Bool
-	// offsetsWaitForLog says that such transfers may have to wait. Only the watch brings their changes then, in order.
-	offsetsWaitForLog atomic.Bool
+	// offsetsMayWaitForLog says that such transfers may have to wait. Only the watch brings their changes then, in order.
+	offsetsMayWaitForLog atomic.Bool
 }
 
 func newSession(s *Syncer, master string, c configsyncv1.ConfigSyncServiceClient) *session {
-	return &session{syncer: s, master: master, client: c, roundWanted: syncx.NewWakeup()}
+	return &session{syncer: s, masterAddr: master, client: c, roundWanted: syncx.NewWakeup()}
 }
 
 // run follows the master until that stops leading or answering, or ctx ends. It always returns an error.
@@ -62,7 +62,7 @@ func endsSession(err error) bool {
 
 // keepWatching watches one table, and starts again with backoff after each failure.
 func (se *session) keepWatching(ctx context.Context, k entry.Kind) {
-	st, pause := se.syncer.tableStates[k], backoff.Backoff{Min: firstPause, Max: se.syncer.opts.Interval}
+	st, pause := se.syncer.tableStates[k], backoff.Backoff{Min: firstPause, Max: se.syncer.opts.RoundInterval}
 	full := false
 	for ctx.Err() == nil {
 		took, err := se.watch(ctx, k, full)
@@ -91,7 +91,7 @@ func (se *session) keepWatching(ctx context.Context, k entry.Kind) {
 
 // watch applies one transfer after the other until the stream ends, and reports whether it has applied any.
 func (se *session) watch(ctx context.Context, k entry.Kind, full bool) (took bool, err error) {
-	ctx, dog := newWatchdog(ctx, se.syncer.opts.Timeout)
+	ctx, dog := newWatchdog(ctx, se.syncer.opts.SilenceTimeout)
 	defer dog.end()
 	req := &configsyncv1.WatchRequest{Caller: se.syncer.identity(false), Kind: KindToProto(k)}
 	if !full {
@@ -101,12 +101,12 @@ func (se *session) watch(ctx context.Context, k entry.Kind, full bool) (took boo
 	m := se.newTransferStats(k, full)
 	stream, err := se.client.Watch(ctx, req)
 	if err != nil {
-		return false, dog.cause(err)
+		return false, dog.stallErrorOr(err)
 	}
 	recv := func() (transferPart, error) { return stream.Recv() }
 	for {
 		if err := se.applyTransfer(ctx, m, recv, dog); err != nil {
-			return took, dog.cause(err)
+			return took, dog.stallErrorOr(err)
 		}
 		took = true
 		dog.pause() // until the next change there is nothing to receive
@@ -118,7 +118,7 @@ func (se *session) watch(ctx context.Context, k entry.Kind, full bool) (took boo
 // runRounds runs a round at every interval, and when one is wanted.
 func (se *session) runRounds(ctx context.Context) {
 	for {
-		d := se.syncer.opts.Interval
+		d := se.syncer.opts.RoundInterval
 		t := time.NewTimer(d - d/10 + rand.N(d/5+1))
 		select {
 		case <-t.C:
@@ -138,7 +138,7 @@ func (se *session) runRounds(ctx context.Context) {
 // runRound fetches the tables that differ. It returns an error about the master, and records a table's error in its
 // progress.
 func (se *session) runRound(ctx context.Context) error {
-	cctx, cancel := context.WithTimeout(ctx, se.syncer.opts.Timeout)
+	cctx, cancel := context.WithTimeout(ctx, se.syncer.opts.SilenceTimeout)
 	defer cancel()
 	asked := time.Now()
 	resp, err := se.client.Check(cctx, &configsyncv1.CheckRequest{

@@ -36,5 +36,5 @@ func (s *Syncer) VersionSource(k entry.Kind) replica.VersionSource {
 
 func replicaVersion(v *configsyncv1.TableVersion) replica.Version {
 	data := v.GetDataVersion()
-	return replica.Version{Epoch: data.GetStateVersion(), Counter: data.GetCounter(), Sum: v.GetSum()}
+	return replica.Version{Epoch: data.GetStateVersion(), Counter: data.GetCounter(), Checksum: v.GetSum()}
 }

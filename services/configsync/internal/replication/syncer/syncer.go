@@ -43,17 +43,17 @@ type Options struct {
 
 	Cluster, BrokerName string
 	NodeID              int64
-	Address             string        // where peers reach this node
+	OwnAddress          string        // where peers reach this node
 	Peers               []string      // the other nodes
-	Interval            time.Duration // the pause between two rounds (60 s)
-	Timeout             time.Duration // longest silence of a node that is asked (10 s)
+	RoundInterval       time.Duration // the pause between two rounds (60 s)
+	SilenceTimeout      time.Duration // longest silence of a node that is asked (10 s)
 	LogID               *epochfile.LogID
 	// UpstreamSiteNodes returns the nodes of the other site while one of them may be followed. It may be nil.
 	UpstreamSiteNodes func() []string
-	// HasLog reports whether the node's storage has a master's log up to an end. It is nil without a storage.
-	HasLog func(ctx context.Context, master epochs.History, end int64) bool
-	// MinEpoch is the lowest epoch that may be followed.
-	MinEpoch func() int64
+	// StorageHasLogUpTo reports whether the node's storage has a master's log up to an end. It is nil without a storage.
+	StorageHasLogUpTo func(ctx context.Context, master epochs.History, end int64) bool
+	// MinEpochToFollow is the lowest epoch that may be followed.
+	MinEpochToFollow func() int64
 	// SaveHistory saves the history of a master's epoch. After epochfile.ErrConflict that master is not followed.
 	SaveHistory func(epochs.History) error
 	Log         *slog.Logger
@@ -81,11 +81,11 @@ type Syncer struct {
 
 // New makes a syncer.
 func New(o Options, t Tables, dial Dial) *Syncer {
-	o.Interval = cmp.Or(o.Interval, time.Minute)
-	o.Timeout = cmp.Or(o.Timeout, 10*time.Second)
+	o.RoundInterval = cmp.Or(o.RoundInterval, time.Minute)
+	o.SilenceTimeout = cmp.Or(o.SilenceTimeout, 10*time.Second)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	if o.MinEpoch == nil {
-		o.MinEpoch = func() int64 { return 0 }
+	if o.MinEpochToFollow == nil {
+		o.MinEpochToFollow = func() int64 { return 0 }
 	}
 	if o.UpstreamSiteNodes == nil {
 		o.UpstreamSiteNodes = func() []string { return nil }
@@ -138,8 +138,8 @@ func (s *Syncer) followMaster(ctx context.Context, addr string, a PeerStatus) er
 		return err
 	}
 	se := newSession(s, addr, client)
-	se.epochHistory, se.isMastersPeer = epochs.Find(a.Histories, a.Epoch), a.ListsUsAsPeer
-	if se.isMastersPeer {
+	se.epochHistory, se.isListedByMaster = epochs.Find(a.Histories, a.Epoch), a.ListsUsAsPeer
+	if se.isListedByMaster {
 		if err := s.opts.SaveHistory(se.epochHistory); errors.Is(err, epochfile.ErrConflict) {
 			return err
 		} else if err != nil { // merge tries again before it needs the history.
@@ -186,8 +186,8 @@ func (s *Syncer) lastContact() time.Time {
 	return time.Now()
 }
 
-// recordProbe records that a probe of a peer begins.
-func (s *Syncer) recordProbe(addr string) {
+// recordProbeStart records that a probe of a peer begins.
+func (s *Syncer) recordProbeStart(addr string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, silent := s.silentSince[addr]; !silent {
@@ -195,9 +195,9 @@ func (s *Syncer) recordProbe(addr string) {
 	}
 }
 
-// recordResponse records that a peer has responded to a probe. After a long silence of the master the tables are
+// recordProbeResponse records that a peer has responded to a probe. After a long silence of the master the tables are
 // compared, as this node may have taken commits in its place.
-func (s *Syncer) recordResponse(addr string) {
+func (s *Syncer) recordProbeResponse(addr string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if addr == s.masterAddr && time.Since(s.lastContact()) >= longSilence {
@@ -264,7 +264,7 @@ func (s *Syncer) AskStatus(ctx context.Context, addr string, takingOver bool) (P
 	if err != nil {
 		return PeerStatus{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.opts.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, s.opts.SilenceTimeout)
 	defer cancel()
 	caller := s.identity(true)
 	caller.Opening = takingOver
@@ -287,7 +287,7 @@ func (s *Syncer) AskStatus(ctx context.Context, addr string, takingOver bool) (P
 }
 
 // Epoch is the highest epoch that this node knows of.
-func (s *Syncer) Epoch() int64 { return max(s.opts.MinEpoch(), s.followedEpoch.Load()) }
+func (s *Syncer) Epoch() int64 { return max(s.opts.MinEpochToFollow(), s.followedEpoch.Load()) }
 
 // checkEpoch refuses the answers of an epoch that is over.
 func (s *Syncer) checkEpoch(epoch int64) error {
@@ -300,7 +300,7 @@ func (s *Syncer) checkEpoch(epoch int64) error {
 // identity returns how this node identifies itself in a request.
 func (s *Syncer) identity(anyRole bool) *configsyncv1.Caller {
 	return &configsyncv1.Caller{
-		Cluster: s.opts.Cluster, BrokerName: s.opts.BrokerName, NodeId: s.opts.NodeID, Epoch: s.Epoch(), AnyRole: anyRole, Address: s.opts.Address,
+		Cluster: s.opts.Cluster, BrokerName: s.opts.BrokerName, NodeId: s.opts.NodeID, Epoch: s.Epoch(), AnyRole: anyRole, Address: s.opts.OwnAddress,
 		LogId: s.opts.LogID.Get(),
 	}
 }

@@ -25,13 +25,13 @@ type transferStats struct {
 func (se *session) newTransferStats(k entry.Kind, askedFull bool) *transferStats {
 	tables := se.syncer.tables
 	return &transferStats{
-		Copy:      tabletrace.Copy{Kind: k, Master: se.master, From: tables.Snapshot(k).Version(), Began: time.Now()},
+		Copy:      tabletrace.Copy{Kind: k, MasterAddr: se.masterAddr, FromVersion: tables.Snapshot(k).Version(), Began: time.Now()},
 		askedFull: askedFull, localWasBroken: tables.CheckComplete(k) != nil,
 	}
 }
 
-// wrapRecv returns a function that receives like recv, and measures what arrives.
-func (m *transferStats) wrapRecv(recv func() (transferPart, error)) func() (transferPart, error) {
+// measuringRecv returns a function that receives like recv, and measures what arrives.
+func (m *transferStats) measuringRecv(recv func() (transferPart, error)) func() (transferPart, error) {
 	return func() (transferPart, error) {
 		p, err := recv()
 		if err != nil {
@@ -39,19 +39,19 @@ func (m *transferStats) wrapRecv(recv func() (transferPart, error)) func() (tran
 		}
 		m.Bytes += len(p.GetChunk())
 		if m.header == nil {
-			m.header, m.To = p.GetHeader(), VersionFromProto(p.GetHeader().GetVersion().GetDataVersion())
+			m.header, m.ToVersion = p.GetHeader(), VersionFromProto(p.GetHeader().GetVersion().GetDataVersion())
 			if m.pushedByMaster {
-				m.Began = startOfPush(m.header.GetTrace(), m.Began, time.Now())
+				m.Began = pushStartTime(m.header.GetTrace(), m.Began, time.Now())
 			}
 		}
 		return p, nil
 	}
 }
 
-// startOfPush returns when the fetch of a pushed transfer began. The master's time of sending makes a slow link
+// pushStartTime returns when the fetch of a pushed transfer began. The master's time of sending makes a slow link
 // visible. It counts only within this node's wait, as clocks differ, and as a slow save before is no slow link.
 // That wait says nothing if this node's clock was set back meanwhile.
-func startOfPush(t *configsyncv1.TransferTrace, waitedSince, arrived time.Time) time.Time {
+func pushStartTime(t *configsyncv1.TransferTrace, waitedSince, arrived time.Time) time.Time {
 	switch sent := t.GetSendTime().AsTime(); {
 	case t.GetSendTime() == nil || sent.After(arrived) || waitedSince.UnixNano() > arrived.UnixNano():
 		return arrived
@@ -69,9 +69,9 @@ func (m *transferStats) fullCopyReason() tabletrace.FullCopyReason {
 		return ""
 	case m.localWasBroken:
 		return tabletrace.BrokenTable
-	case m.From.IsZero():
+	case m.FromVersion.IsZero():
 		return tabletrace.NoTable
-	case m.From == m.To:
+	case m.FromVersion == m.ToVersion:
 		return tabletrace.OtherContent
 	case m.askedFull:
 		return tabletrace.DeltaRefused
@@ -83,9 +83,9 @@ func (m *transferStats) fullCopyReason() tabletrace.FullCopyReason {
 type transferSpans struct {
 	tracer tabletrace.Tracer
 
-	mu         sync.Mutex
-	byTable    [entry.Groups + 1]tableTraceState
-	fullCopies []tabletrace.Copy // the copies of complete tables that are not recorded yet
+	mu                   sync.Mutex
+	byTable              [entry.Groups + 1]tableTraceState
+	unrecordedFullCopies []tabletrace.Copy // the copies of complete tables that are not recorded yet
 }
 
 // tableTraceState keeps the retries of a failed transfer from getting spans until one succeeds.
@@ -105,17 +105,17 @@ func (t *transferSpans) record(ctx context.Context, m *transferStats, err error)
 	defer t.mu.Unlock()
 	kind := &t.byTable[m.Kind]
 	for _, c := range changesFromProto(m.header.GetTrace()) {
-		if c.Version.Compare(m.From) > 0 && (err == nil || c.Version.Compare(kind.lastFailedVersion) > 0) {
+		if c.Version.Compare(m.FromVersion) > 0 && (err == nil || c.Version.Compare(kind.lastFailedVersion) > 0) {
 			t.tracer.RecordChange(ctx, m.Copy, c)
 		}
 	}
 	if m.FullCopyReason != "" && (err == nil || !kind.fullCopyFailed) {
-		t.fullCopies = append(t.fullCopies, m.Copy)
+		t.unrecordedFullCopies = append(t.unrecordedFullCopies, m.Copy)
 	}
 	if err == nil {
 		*kind = tableTraceState{}
 	} else if m.header != nil {
-		kind.lastFailedVersion, kind.fullCopyFailed = m.To, kind.fullCopyFailed || m.FullCopyReason != ""
+		kind.lastFailedVersion, kind.fullCopyFailed = m.ToVersion, kind.fullCopyFailed || m.FullCopyReason != ""
 	}
 	kind.hadTransfer = true
 	if !t.expectsMoreFullCopies() {
@@ -128,7 +128,7 @@ func (t *transferSpans) record(ctx context.Context, m *transferStats, err error)
 func (t *transferSpans) expectsMoreFullCopies() bool {
 	for _, k := range entry.Kinds() {
 		if !t.byTable[k].hadTransfer {
-			return len(t.fullCopies) < len(entry.Kinds())
+			return len(t.unrecordedFullCopies) < len(entry.Kinds())
 		}
 	}
 	return false
@@ -136,8 +136,8 @@ func (t *transferSpans) expectsMoreFullCopies() bool {
 
 // recordFullSync records the copies of complete tables. t.mu is held.
 func (t *transferSpans) recordFullSync(ctx context.Context) {
-	t.tracer.RecordFullSync(ctx, t.fullCopies)
-	t.fullCopies = nil
+	t.tracer.RecordFullSync(ctx, t.unrecordedFullCopies)
+	t.unrecordedFullCopies = nil
 }
 
 // endSession records the spans of the full copies that were waiting for other tables.

@@ -17,7 +17,7 @@ import (
 func TestFetchBeginsWithinTheWaitWhateverTheMastersClockSays(t *testing.T) {
 	for sent, want := range map[int64]int64{5: 10, 15: 15, 25: 20} {
 		trace := &configsyncv1.TransferTrace{SendTime: &timestamppb.Timestamp{Seconds: sent}}
-		if got := startOfPush(trace, time.Unix(10, 0), time.Unix(20, 0)).Unix(); got != want {
+		if got := pushStartTime(trace, time.Unix(10, 0), time.Unix(20, 0)).Unix(); got != want {
 			t.Errorf("a transfer that was sent at %d begins at %d, want %d", sent, got, want)
 		}
 	}
@@ -25,7 +25,7 @@ func TestFetchBeginsWithinTheWaitWhateverTheMastersClockSays(t *testing.T) {
 
 func TestFetchBeginsWithItsArrivalAfterTheClockWasSetBack(t *testing.T) {
 	trace := &configsyncv1.TransferTrace{SendTime: &timestamppb.Timestamp{Seconds: 15}}
-	if got := startOfPush(trace, time.Unix(1000, 0), time.Unix(20, 0)).Unix(); got != 20 {
+	if got := pushStartTime(trace, time.Unix(1000, 0), time.Unix(20, 0)).Unix(); got != 20 {
 		t.Errorf("the transfer begins at %d, want 20", got)
 	}
 }
@@ -35,7 +35,7 @@ func TestFetchThatKeepsFailingIsTracedOnce(t *testing.T) {
 	s := New(Options{Tracer: tabletrace.NewTracer(spans.Provider("slave").Tracer("test"), 1)}, nil, nil)
 	header := &configsyncv1.TransferHeader{
 		Full: true, Version: &configsyncv1.TableVersion{Kind: KindToProto(entry.Topics)},
-		Trace: ChangesToProto([]tabletrace.Change{{TraceParent: "malformed", Version: entry.Version{Counter: 1}}}, time.Now()),
+		Trace: ChangesToProto([]tabletrace.SampledChange{{TraceParent: "malformed", Version: entry.Version{Counter: 1}}}, time.Now()),
 	}
 	ctx, dog := newWatchdog(t.Context(), time.Hour)
 	defer dog.end()

@@ -35,8 +35,8 @@ func (se *session) applyTransfer(
 	ctx context.Context, m *transferStats, recv func() (transferPart, error), dog *watchdog,
 ) (err error) {
 	s, k, st := se.syncer, m.Kind, se.syncer.tableStates[m.Kind]
-	defer func() { s.spans.record(ctx, m, dog.cause(err)) }()
-	h, d, err := receiveTransfer(k, m.wrapRecv(recv), dog)
+	defer func() { s.spans.record(ctx, m, dog.stallErrorOr(err)) }()
+	h, d, err := receiveTransfer(k, m.measuringRecv(recv), dog)
 	if err == nil {
 		err = s.checkEpoch(h.GetEpoch())
 	}
@@ -48,7 +48,7 @@ func (se *session) applyTransfer(
 	st.mergeMu.Lock() // A round and the watch stream may bring the same transfer.
 	defer st.mergeMu.Unlock()
 	own := s.tables.Snapshot(k)
-	m.From = own.Version()
+	m.FromVersion = own.Version()
 	if d == nil || s.tables.CheckComplete(k) == nil && own.Version().Equal(d.To) && own.ContentHash() == d.TableHash {
 		st.RecordSuccess(ResultUnchanged)
 		return nil
@@ -75,7 +75,7 @@ func (se *session) applyTransfer(
 func receiveTransfer(k entry.Kind, recv func() (transferPart, error), dog *watchdog) (*configsyncv1.TransferHeader, *table.Delta, error) {
 	p, err := recv()
 	if err != nil {
-		return nil, nil, unexpectedEnd(err)
+		return nil, nil, eofAsIncomplete(err)
 	}
 	dog.start()
 	h := p.GetHeader()
@@ -98,7 +98,7 @@ func receiveTransfer(k entry.Kind, recv func() (transferPart, error), dog *watch
 			break
 		}
 		if p, err = recv(); err != nil {
-			return nil, nil, unexpectedEnd(err)
+			return nil, nil, eofAsIncomplete(err)
 		}
 		dog.start()
 		if p.GetHeader() != nil {
@@ -115,7 +115,7 @@ func receiveTransfer(k entry.Kind, recv func() (transferPart, error), dog *watch
 	return h, d, nil
 }
 
-func unexpectedEnd(err error) error {
+func eofAsIncomplete(err error) error {
 	if errors.Is(err, io.EOF) {
 		return errStopped
 	}
@@ -124,16 +124,16 @@ func unexpectedEnd(err error) error {
 
 // fetchAndMerge asks for one table and merges it.
 func (se *session) fetchAndMerge(ctx context.Context, k entry.Kind, have *configsyncv1.TableVersion) error {
-	ctx, dog := newWatchdog(ctx, se.syncer.opts.Timeout)
+	ctx, dog := newWatchdog(ctx, se.syncer.opts.SilenceTimeout)
 	defer dog.end()
 	dog.start()
 	req := &configsyncv1.FetchRequest{Caller: se.syncer.identity(false), Kind: KindToProto(k), Have: have}
 	m := se.newTransferStats(k, have == nil)
 	stream, err := se.client.Fetch(tracing.Untraced(ctx), req)
 	if err != nil {
-		return dog.cause(err)
+		return dog.stallErrorOr(err)
 	}
-	return dog.cause(se.applyTransfer(ctx, m, func() (transferPart, error) { return stream.Recv() }, dog))
+	return dog.stallErrorOr(se.applyTransfer(ctx, m, func() (transferPart, error) { return stream.Recv() }, dog))
 }
 
 // applyInlineDelta merges the delta that came with the answer of Check. It returns ErrGap if there is none, or if it
@@ -144,13 +144,13 @@ func (se *session) applyInlineDelta(
 	if len(c.GetDelta()) == 0 {
 		return table.ErrGap
 	}
-	ctx, dog := newWatchdog(ctx, se.syncer.opts.Timeout)
+	ctx, dog := newWatchdog(ctx, se.syncer.opts.SilenceTimeout)
 	defer dog.end()
 	m := se.newTransferStats(k, false)
 	m.Began = asked
 	h := &configsyncv1.TransferHeader{Version: c.GetVersion(), Epoch: epoch, Trace: c.GetTrace()}
 	p := &configsyncv1.FetchResponse{Header: h, Chunk: c.GetDelta()}
-	return dog.cause(se.applyTransfer(ctx, m, func() (transferPart, error) { return p, nil }, dog))
+	return dog.stallErrorOr(se.applyTransfer(ctx, m, func() (transferPart, error) { return p, nil }, dog))
 }
 
 // Pull returns a peer's table, whatever the peer's role.
@@ -159,7 +159,7 @@ func (s *Syncer) Pull(ctx context.Context, addr string, k entry.Kind) (*table.Ta
 		append(tracing.Server(addr), tabletrace.TableAttr(k))...)
 	var m transferStats
 	t, err := s.pull(tracing.Untraced(ctx), addr, k, &m)
-	span.SetAttributes(tabletrace.VersionAttr(m.To), tabletrace.BytesKey.Int(m.Bytes))
+	span.SetAttributes(tabletrace.VersionAttr(m.ToVersion), tabletrace.BytesKey.Int(m.Bytes))
 	tracing.End(span, err)
 	return t, err
 }
@@ -169,17 +169,17 @@ func (s *Syncer) pull(ctx context.Context, addr string, k entry.Kind, m *transfe
 	if err != nil {
 		return nil, err
 	}
-	ctx, dog := newWatchdog(ctx, s.opts.Timeout)
+	ctx, dog := newWatchdog(ctx, s.opts.SilenceTimeout)
 	defer dog.end()
 	dog.start()
 	stream, err := client.Fetch(ctx, &configsyncv1.FetchRequest{Caller: s.identity(true), Kind: KindToProto(k)})
 	if err != nil {
-		return nil, dog.cause(err)
+		return nil, dog.stallErrorOr(err)
 	}
-	_, d, err := receiveTransfer(k, m.wrapRecv(func() (transferPart, error) { return stream.Recv() }), dog)
+	_, d, err := receiveTransfer(k, m.measuringRecv(func() (transferPart, error) { return stream.Recv() }), dog)
 	switch {
 	case err != nil:
-		return nil, dog.cause(err)
+		return nil, dog.stallErrorOr(err)
 	case d == nil || !d.Full:
 		return nil, errBadAnswer.WithMsg("the complete table was asked for")
 	}
@@ -232,8 +232,8 @@ func (w *watchdog) end() {
 	w.cancel(nil)
 }
 
-// cause returns errStalled if the watchdog has ended the call, and otherwise err.
-func (w *watchdog) cause(err error) error {
+// stallErrorOr returns errStalled if the watchdog has ended the call, and otherwise err.
+func (w *watchdog) stallErrorOr(err error) error {
 	if cause := context.Cause(w.ctx); err != nil && errors.Is(cause, errStalled) {
 		return cause
 	}

@@ -27,11 +27,11 @@ const (
 
 // Copy describes one transfer of a table to a slave.
 type Copy struct {
-	Kind           entry.Kind
-	Master         string // the master's address
-	From, To       entry.Version
-	Bytes          int
-	FullCopyReason FullCopyReason // It is empty for a delta.
+	Kind                   entry.Kind
+	MasterAddr             string // the master's address
+	FromVersion, ToVersion entry.Version
+	Bytes                  int
+	FullCopyReason         FullCopyReason // It is empty for a delta.
 
 	Began, Ended time.Time
 	FetchedAt    time.Time // It is zero if the fetch has failed.
@@ -39,7 +39,7 @@ type Copy struct {
 }
 
 // RecordChange adds the spans of a copy to the trace of a change that it has brought.
-func (t Tracer) RecordChange(ctx context.Context, c Copy, change Change) {
+func (t Tracer) RecordChange(ctx context.Context, c Copy, change SampledChange) {
 	var about []attribute.KeyValue
 	if change.EntryKey != "" {
 		about = append(about, EntryKey.String(change.EntryKey))
@@ -54,7 +54,7 @@ func (t Tracer) RecordFullSync(ctx context.Context, copies []Copy) {
 	}
 	first := slices.MinFunc(copies, func(a, b Copy) int { return a.Began.Compare(b.Began) })
 	last := slices.MaxFunc(copies, func(a, b Copy) int { return a.Ended.Compare(b.Ended) })
-	ctx, span := t.StartEventAt(ctx, first.Began, "full config sync", tracing.Server(first.Master)...)
+	ctx, span := t.StartEventAt(ctx, first.Began, "full config sync", tracing.Server(first.MasterAddr)...)
 	var bytes int
 	var err error
 	for _, c := range copies {
@@ -66,16 +66,16 @@ func (t Tracer) RecordFullSync(ctx context.Context, copies []Copy) {
 }
 
 func (t Tracer) recordCopy(ctx context.Context, c Copy, about ...attribute.KeyValue) {
-	about = append(about, TableAttr(c.Kind), VersionAttr(c.To))
+	about = append(about, TableAttr(c.Kind), VersionAttr(c.ToVersion))
 	ctx, span := t.StartStepAt(ctx, c.Began, "copy table", about...)
-	if !c.From.IsZero() {
-		span.SetAttributes(attribute.Stringer("tandem.config.previous_version", c.From))
+	if !c.FromVersion.IsZero() {
+		span.SetAttributes(attribute.Stringer("tandem.config.previous_version", c.FromVersion))
 	}
 	if c.FullCopyReason != "" {
 		span.SetAttributes(attribute.String("tandem.config.reason", string(c.FullCopyReason)))
 	}
 	_, step := t.StartStepAt(ctx, c.Began, FetchSpan, about...)
-	step.SetAttributes(append(tracing.Server(c.Master), BytesKey.Int(c.Bytes))...)
+	step.SetAttributes(append(tracing.Server(c.MasterAddr), BytesKey.Int(c.Bytes))...)
 	if !c.FetchedAt.IsZero() {
 		step.End(tracing.EndTime(step, c.FetchedAt))
 		_, step = t.StartStepAt(ctx, c.FetchedAt, SaveSpan, about...)

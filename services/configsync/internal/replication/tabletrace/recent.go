@@ -15,8 +15,8 @@ const (
 	maxAge = time.Minute
 )
 
-// Change is a saved change whose trace is recorded.
-type Change struct {
+// SampledChange is a saved change whose trace is recorded.
+type SampledChange struct {
 	TraceParent string        // the span of the master's save, as a W3C traceparent
 	Version     entry.Version // the version with which it was saved
 	EntryKey    string        // the first entry that it has changed, if there is one
@@ -30,12 +30,12 @@ type RecentChanges struct {
 }
 
 type datedChange struct {
-	Change
+	SampledChange
 	addedAt time.Time
 }
 
 // Add remembers a change, and forgets the oldest one if there are too many.
-func (r *RecentChanges) Add(c Change) {
+func (r *RecentChanges) Add(c SampledChange) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.changes) == MaxChanges {
@@ -52,13 +52,13 @@ func (r *RecentChanges) ForgetAfter(v entry.Version) {
 }
 
 // Between returns the changes that a transfer from one version to another contains.
-func (r *RecentChanges) Between(from, to entry.Version) []Change {
+func (r *RecentChanges) Between(from, to entry.Version) []SampledChange {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var found []Change
+	var found []SampledChange
 	for _, c := range r.changes {
 		if c.Version.Compare(from) > 0 && c.Version.Compare(to) <= 0 && time.Since(c.addedAt) < maxAge {
-			found = append(found, c.Change)
+			found = append(found, c.SampledChange)
 		}
 	}
 	return found

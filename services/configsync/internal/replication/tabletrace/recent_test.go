@@ -13,7 +13,7 @@ func TestRecentIsBoundedInSizeAndAge(t *testing.T) {
 		var r RecentChanges
 		version := func(counter int64) entry.Version { return entry.Version{Counter: counter} }
 		for counter := range int64(1000) {
-			r.Add(Change{Version: version(counter + 1)})
+			r.Add(SampledChange{Version: version(counter + 1)})
 		}
 		if got := r.Between(version(0), version(1000)); len(got) != MaxChanges {
 			t.Errorf("%d changes are remembered", len(got))

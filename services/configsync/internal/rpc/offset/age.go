@@ -18,7 +18,7 @@ type storeTimeCache struct {
 
 // fillOldestTimes sets the store time of the oldest message of each lag. It leaves out what the storage has not
 // answered in time, and the next call goes on there.
-func (t *storeTimeCache) fillOldestTimes(ctx context.Context, queues Queues, epoch int64, lags []topicLag) {
+func (t *storeTimeCache) fillOldestTimes(ctx context.Context, queues StorageQueues, epoch int64, lags []topicLag) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.epoch != epoch {

@@ -9,8 +9,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 )
 
-// checkSession checks the coordinator that a batch names, if any.
-func (s *Service) checkSession(id uint64) (isActingMaster bool, _ error) {
+// checkCoordinatorSession checks the coordinator that a batch names, if any.
+func (s *Service) checkCoordinatorSession(id uint64) (isActingMaster bool, _ error) {
 	if id == 0 {
 		return false, nil
 	}
@@ -25,11 +25,11 @@ func (s *Service) commitBatch(
 	if err != nil {
 		return nil, err
 	}
-	if err := s.role.Enter(); err != nil {
+	if err := s.role.BeginWrite(); err != nil {
 		return nil, err
 	}
-	defer s.role.Leave()
-	if _, err := s.checkSession(req.GetSession()); err != nil { // the epoch may have changed during the checks
+	defer s.role.EndWrite()
+	if _, err := s.checkCoordinatorSession(req.GetSession()); err != nil { // the epoch may have changed during the checks
 		return nil, err
 	}
 	held, err := s.applyCommits(ctx, cs, req.GetDurable(), "offsets")

@@ -35,7 +35,7 @@ type finishedRequest struct {
 func (s *Service) CommitStream(stream grpc.BidiStreamingServer[configsyncv1.CommitStreamRequest, configsyncv1.CommitStreamResponse]) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
-	authz.From(ctx).Checks() // checkAllowed checks each commit.
+	authz.From(ctx).Checks() // checkRightsAndCommit checks each commit.
 	finished := make(chan finishedRequest, streamWindow)
 	var readErr error
 	go func() {
@@ -109,8 +109,8 @@ func withTruncatedNames(o *configsyncv1.ConsumerOffset) *configsyncv1.ConsumerOf
 	return short
 }
 
-// checkAllowed checks the caller's rights, and then the commit. A denial names a field, so that the stream goes on.
-func (s *Service) checkAllowed(ctx context.Context, o *configsyncv1.ConsumerOffset) (table.Commit, error) {
+// checkRightsAndCommit checks the caller's rights, and then the commit. A denial names a field, so that the stream goes on.
+func (s *Service) checkRightsAndCommit(ctx context.Context, o *configsyncv1.ConsumerOffset) (table.Commit, error) {
 	who := authz.From(ctx)
 	err := cmp.Or(who.Check(rights.Sub, rights.Group(o.GetGroup())), who.Check(rights.Sub, rights.Topic(o.GetTopic())))
 	if err == nil {
@@ -141,9 +141,9 @@ func (s *Service) commitValidOffsets(ctx context.Context, req *configsyncv1.Comm
 	}
 	cs := make([]table.Commit, 0, len(req.GetOffsets()))
 	for _, o := range req.GetOffsets() {
-		c, err := s.checkAllowed(ctx, o)
+		c, err := s.checkRightsAndCommit(ctx, o)
 		if err == nil {
-			err = s.checkNotStale(c)
+			err = s.checkNotBeforeReset(c)
 		}
 		switch {
 		case err == nil:
@@ -155,14 +155,14 @@ func (s *Service) commitValidOffsets(ctx context.Context, req *configsyncv1.Comm
 	if len(cs) == 0 {
 		return failures, nil
 	}
-	if err := s.role.Enter(); err != nil {
+	if err := s.role.BeginWrite(); err != nil {
 		return nil, err
 	}
-	defer s.role.Leave()
+	defer s.role.EndWrite()
 	result, err := s.offsets.CommitOffsets(ctx, cs, false)
 	for err == nil && result.OlderThanReset > 0 { // A reset came in between, so the stale commits are dropped.
 		cs = slices.DeleteFunc(cs, func(c table.Commit) bool {
-			err := s.checkNotStale(c)
+			err := s.checkNotBeforeReset(c)
 			o := &configsyncv1.ConsumerOffset{Topic: c.Topic, Group: c.Group, QueueId: c.Queue, Offset: c.Offset, ResetEpoch: &c.ResetEpoch}
 			return err != nil && failed(o, err)
 		})

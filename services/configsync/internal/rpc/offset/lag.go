@@ -40,12 +40,12 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 	}
 	resp := &configsyncv1.ListLagResponse{}
 	bytes := 0
-	rows := &lagRows{
-		service: s, queueEnds: storageclient.NewBoundsCache(s.queues), retries: &retryCounts{queues: s.queues, group: req.GetGroup()},
-		lite: s.newLiteRows(req.GetLiteTopic(), req.GetFresh()), unreadOnly: req.GetIncludeUncommitted(),
-		subscribedKeys: s.classicSubscriptions(req),
+	rows := &lagRowBuilder{
+		service: s, queueEnds: storageclient.NewBoundsCache(s.queues), retries: &waitingRetryCache{storage: s.queues, group: req.GetGroup()},
+		lite: s.newLiteRowBuilder(req.GetLiteTopic(), req.GetFresh()), unreadOnly: req.GetIncludeUncommitted(),
+		classicSubscriptions: s.classicSubscriptions(req),
 	}
-	added := slices.AppendSeq(rows.lite.offsetKeys(req.GetGroup()), maps.Keys(rows.subscribedKeys))
+	added := slices.AppendSeq(rows.lite.offsetKeys(req.GetGroup()), maps.Keys(rows.classicSubscriptions))
 	for at, queues := range s.offsetsWithRetryTopics(max(key, firstLagKey(req)), req.GetGroup(), added) {
 		topic, group, _ := entry.SplitOffsetKey(at)
 		if !strings.HasPrefix(topic, req.GetTopicPrefix()) {
@@ -118,25 +118,25 @@ func checkLagRequest(who *authz.Caller, req *configsyncv1.ListLagRequest) error 
 	return rocketmq.CheckLiteTopic(req.GetLiteTopic())
 }
 
-// lagRows makes the rows of the lag. It serves one call or one scrape.
-type lagRows struct {
-	service        *Service
-	queueEnds      *storageclient.BoundsCache
-	retries        *retryCounts
-	lite           *liteLagRows
-	unreadOnly     bool            // Only what consumers still have to read is listed.
-	subscribedKeys map[string]bool // see classicSubscriptions
+// lagRowBuilder makes the rows of the lag. It serves one call or one scrape.
+type lagRowBuilder struct {
+	service              *Service
+	queueEnds            *storageclient.BoundsCache
+	retries              *waitingRetryCache
+	lite                 *liteRowBuilder
+	unreadOnly           bool            // Only what consumers still have to read is listed.
+	classicSubscriptions map[string]bool // see classicSubscriptions
 }
 
 // build returns the rows of a group that has these offsets in a topic.
-func (r *lagRows) build(ctx context.Context, topic, group string, offsets *entry.Offsets) ([]*configsyncv1.Lag, error) {
+func (r *lagRowBuilder) build(ctx context.Context, topic, group string, offsets *entry.Offsets) ([]*configsyncv1.Lag, error) {
 	switch row, err := r.lite.rowFor(ctx, topic, group); {
 	case row != nil:
 		return []*configsyncv1.Lag{proto.CloneOf(row)}, nil // later calls may get the same row
 	case err != nil || r.lite.onlyLiteTopic != "":
 		return nil, err
 	}
-	waiting := r.retries.waitingFor(ctx, topic, group)
+	waiting := r.retries.retriesOf(ctx, topic, group)
 	bounds, err := r.queueEnds.ForTopic(ctx, topic)
 	if err != nil {
 		return nil, err
@@ -160,8 +160,8 @@ func parseLagToken(token string) (key string, queue int32, err error) {
 	return key, int32(n), nil
 }
 
-// isDeleted reports whether the offsets are of a deleted group, or in a deleted topic.
-func (s *Service) isDeleted(group, topic string, offsets *entry.Offsets) bool {
+// isGroupOrTopicDeleted reports whether the offsets are of a deleted group, or in a deleted topic.
+func (s *Service) isGroupOrTopicDeleted(group, topic string, offsets *entry.Offsets) bool {
 	return s.deletions.IsGroupDeleted(group) || s.deletions.AreOffsetsOfDeletedTopic(topic, offsets)
 }
 
@@ -169,19 +169,19 @@ func (s *Service) isDeleted(group, topic string, offsets *entry.Offsets) bool {
 // knows them. A queue that the storage does not have yet is an empty one. With unreadOnly the list is what consumers
 // have before them: it also has the queues without an offset, and lacks what is deleted and hidden queues that are of
 // no concern. The retries that wait for the topic, which may be nil, count for its queue 0.
-func (r *lagRows) queueLags(
+func (r *lagRowBuilder) queueLags(
 	group, topic string, offsets *entry.Offsets, bounds map[int32]storageclient.Bounds,
 	waiting *configsyncv1.WaitingRetries,
 ) (all []*configsyncv1.Lag) {
 	s, unreadOnly := r.service, r.unreadOnly
-	deleted, config := s.isDeleted(group, topic, offsets), s.tables.Snapshot(entry.Topics).Topic(topic)
+	deleted, config := s.isGroupOrTopicDeleted(group, topic, offsets), s.tables.Snapshot(entry.Topics).Topic(topic)
 	hasRetries := isRetryTopic(topic, group) && (waiting != nil || len(bounds) > 0)
-	needsNoOffset := hasRetries || !offsets.HasAnyOffset() && len(bounds) > 0 && r.subscribedKeys[entry.OffsetKey(topic, group)]
+	needsNoOffset := hasRetries || !offsets.HasAnyOffset() && len(bounds) > 0 && r.classicSubscriptions[entry.OffsetKey(topic, group)]
 	if unreadOnly && (deleted || !offsets.HasAnyOffset() && !needsNoOffset) {
 		return nil
 	}
 	if needsNoOffset {
-		bounds = s.boundsToRead(topic, offsets, bounds)
+		bounds = s.consumableBounds(topic, offsets, bounds)
 	}
 	unsubscribed := s.Coordinator.IsTopicUnsubscribed(group, topic)
 	add := func(at entry.QueueOffset) {

@@ -48,8 +48,8 @@ type parentTopicLag struct {
 	groupsVersion entry.Version
 }
 
-// liteGroupOf returns what a group's settings say about lite topics.
-func (s *Service) liteGroupOf(group string) rocketmq.LiteGroup {
+// liteSettingsOf returns what a group's settings say about lite topics.
+func (s *Service) liteSettingsOf(group string) rocketmq.LiteGroup {
 	if config := s.tables.Snapshot(entry.Groups).Group(group); config != nil {
 		return rocketmq.LiteGroupOf(config.Attributes)
 	}
@@ -88,8 +88,8 @@ func (s *Service) nonLiteOffsets(from string) iter.Seq2[string, *entry.Offsets] 
 	}
 }
 
-// liteLagRows gives the rows of lite groups. It serves one call or one scrape, and counts each parent once at most.
-type liteLagRows struct {
+// liteRowBuilder gives the rows of lite groups. It serves one call or one scrape, and counts each parent once at most.
+type liteRowBuilder struct {
 	service        *Service
 	groupsByParent map[string][]string // by parent
 	lagByParent    map[string]*parentTopicLag
@@ -97,15 +97,15 @@ type liteLagRows struct {
 	skipCache      bool
 }
 
-func (s *Service) newLiteRows(name string, fresh bool) *liteLagRows {
-	return &liteLagRows{
+func (s *Service) newLiteRowBuilder(name string, fresh bool) *liteRowBuilder {
+	return &liteRowBuilder{
 		service: s, groupsByParent: s.liteGroups(), lagByParent: map[string]*parentTopicLag{},
 		onlyLiteTopic: name, skipCache: fresh,
 	}
 }
 
 // offsetKeys returns the keys under which the rows of a group, or of all groups for "", stand among the offsets.
-func (r *liteLagRows) offsetKeys(only string) (keys []string) {
+func (r *liteRowBuilder) offsetKeys(only string) (keys []string) {
 	for parent, groups := range r.groupsByParent {
 		for _, group := range groups {
 			if only == "" || group == only {
@@ -117,12 +117,12 @@ func (r *liteLagRows) offsetKeys(only string) (keys []string) {
 }
 
 // isGroupBound reports whether a group is bound to a topic.
-func (r *liteLagRows) isGroupBound(topic, group string) bool {
-	return r.groupsByParent[topic] != nil && r.service.liteGroupOf(group).Parent == topic
+func (r *liteRowBuilder) isGroupBound(topic, group string) bool {
+	return r.groupsByParent[topic] != nil && r.service.liteSettingsOf(group).Parent == topic
 }
 
 // rowFor returns the row of a group in a topic, or nil unless the group is bound to that topic.
-func (r *liteLagRows) rowFor(ctx context.Context, topic, group string) (*configsyncv1.Lag, error) {
+func (r *liteRowBuilder) rowFor(ctx context.Context, topic, group string) (*configsyncv1.Lag, error) {
 	if !r.isGroupBound(topic, group) {
 		return nil, nil
 	}
@@ -135,7 +135,7 @@ func (r *liteLagRows) rowFor(ctx context.Context, topic, group string) (*configs
 
 // computeAllLags counts all parents now, so that their time is not taken from the other topics of a scrape. A parent
 // whose count fails has no rows afterwards, so that the other topics are still measured.
-func (r *liteLagRows) computeAllLags(ctx context.Context) (failed error) {
+func (r *liteRowBuilder) computeAllLags(ctx context.Context) (failed error) {
 	ctx, cancel := context.WithTimeout(ctx, liteTimeout)
 	defer cancel()
 	for parent := range r.groupsByParent {
@@ -146,7 +146,7 @@ func (r *liteLagRows) computeAllLags(ctx context.Context) (failed error) {
 	return failed
 }
 
-func (r *liteLagRows) lagOfParent(ctx context.Context, parent string) (_ *parentTopicLag, err error) {
+func (r *liteRowBuilder) lagOfParent(ctx context.Context, parent string) (_ *parentTopicLag, err error) {
 	switch {
 	case r.lagByParent[parent] != nil:
 	case r.onlyLiteTopic != "":
@@ -213,16 +213,16 @@ func (s *Service) computeLiteLag(ctx context.Context, parent, only string) (*par
 		count.byGroup[group] = row
 		count.itemsScanned += int(row.GetLite().GetTopics())
 	}
-	unclaimed := unclaimedMessages(topics, offsets)
+	unclaimed := countMessagesWithoutReader(topics, offsets)
 	for _, row := range count.byGroup {
 		row.Lite.UnclaimedMessages = unclaimed
 	}
 	return count, nil
 }
 
-// unclaimedMessages counts the messages of the lite topics that no group reads. read is by group and lite topic.
+// countMessagesWithoutReader counts the messages of the lite topics that no group reads. read is by group and lite topic.
 // Only the tools of release 5 use this count.
-func unclaimedMessages(
+func countMessagesWithoutReader(
 	topics map[string]storageclient.LiteTopic, read map[string]map[string]entry.QueueOffset,
 ) (n int64) {
 	claimed := map[string]bool{}
@@ -274,7 +274,7 @@ func (s *Service) liteGroupLag(
 			offsets[name] = none
 		}
 	}
-	if s.liteGroupOf(group).Wildcard {
+	if s.liteSettingsOf(group).Wildcard {
 		for name := range topics {
 			subscribe(name)
 		}

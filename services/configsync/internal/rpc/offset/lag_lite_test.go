@@ -24,7 +24,7 @@ import (
 type liteWorld struct {
 	ConsumerOffsets
 	Tables
-	Queues
+	StorageQueues
 	Coordinator
 
 	tables     map[entry.Kind]*table.Table
@@ -234,7 +234,7 @@ func TestAResetReachesALiteTopicBeforeItsFirstCommit(t *testing.T) {
 func TestOtherTopicsAreMeasuredWhenLiteTopicsCannotBeCounted(t *testing.T) {
 	w, s := newLiteWorld(t, true)
 	w.offsets["orders@g"], w.failure = 0, context.DeadlineExceeded
-	lite := s.newLiteRows("", false)
+	lite := s.newLiteRowBuilder("", false)
 	if err := lite.computeAllLags(t.Context()); !errors.Is(err, w.failure) {
 		t.Errorf("the count ends with %v", err)
 	}

@@ -65,9 +65,9 @@ func (s *Service) offsetsWithRetryTopics(from, group string, keys []string) iter
 	}
 }
 
-// boundsToRead returns the queues of a topic that its group has to read. Queue 0 is always among them, and a group
+// consumableBounds returns the queues of a topic that its group has to read. Queue 0 is always among them, and a group
 // without offsets begins after the messages that the topic had when it was deleted.
-func (s *Service) boundsToRead(
+func (s *Service) consumableBounds(
 	topic string, offsets *entry.Offsets, stored map[int32]storageclient.Bounds,
 ) map[int32]storageclient.Bounds {
 	bounds := map[int32]storageclient.Bounds{0: {}}
@@ -83,25 +83,25 @@ func (s *Service) boundsToRead(
 	return bounds
 }
 
-// retryCounts asks the storage for the waiting retries, once at most. It serves one call or one scrape.
-type retryCounts struct {
-	queues   Queues // nil without a storage
-	group    string // "" for all groups
+// waitingRetryCache asks the storage for the waiting retries, once at most. It serves one call or one scrape.
+type waitingRetryCache struct {
+	storage  StorageQueues // nil without a storage
+	group    string        // "" for all groups
 	isLoaded bool
 	byGroup  map[string]*storagev1.GroupRetries
 	err      error
 }
 
-// waitingFor returns the retries that wait for a topic of a group; nil if there are none. It is called before the ends
+// retriesOf returns the retries that wait for a topic of a group; nil if there are none. It is called before the ends
 // of the topic are read: a retry that becomes due meanwhile is then counted twice, and not left out.
-func (c *retryCounts) waitingFor(ctx context.Context, topic, group string) *configsyncv1.WaitingRetries {
-	if c.queues == nil || !isRetryTopic(topic, group) {
+func (c *waitingRetryCache) retriesOf(ctx context.Context, topic, group string) *configsyncv1.WaitingRetries {
+	if c.storage == nil || !isRetryTopic(topic, group) {
 		return nil
 	}
 	if !c.isLoaded {
 		ctx, cancel := context.WithTimeout(ctx, countTimeout)
 		defer cancel()
-		c.byGroup, c.err = c.queues.WaitingRetries(ctx, c.group)
+		c.byGroup, c.err = c.storage.WaitingRetries(ctx, c.group)
 		c.isLoaded = true
 	}
 	if c.err != nil {

@@ -39,7 +39,7 @@ func (s *Service) RegisterMetrics(m metric.Meter) error {
 		if err != nil {
 			return nil // another node measures
 		}
-		lite := s.newLiteRows("", false)
+		lite := s.newLiteRowBuilder("", false)
 		uncounted := lite.computeAllLags(ctx)
 		ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 		defer cancel()
@@ -52,10 +52,10 @@ func (s *Service) RegisterMetrics(m metric.Meter) error {
 		s.storeTimes.fillOldestTimes(ctx, s.queues, epoch, lags)
 		groups.observeAges(o, lags)
 		for i, g := range groups.lagGauges {
-			slices.SortFunc(lags, func(a, b topicLag) int { return cmp.Compare(b.messages[i], a.messages[i]) })
+			slices.SortFunc(lags, func(a, b topicLag) int { return cmp.Compare(b.countsByKind[i], a.countsByKind[i]) })
 			for _, l := range lags[:min(len(lags), maxMetricSeries)] {
-				if i == lagCount || l.messages[i] > 0 {
-					o.ObserveInt64(g, l.messages[i], l.attributes())
+				if i == lagCount || l.countsByKind[i] > 0 {
+					o.ObserveInt64(g, l.countsByKind[i], l.attributes())
 				}
 			}
 		}
@@ -75,7 +75,7 @@ const (
 // topicLag is where a consumer group stands in a topic.
 type topicLag struct {
 	group, topic    string
-	messages        [countKinds]int64
+	countsByKind    [countKinds]int64
 	maxOffsetSum    int64                         // the sum of the queues' end offsets
 	oldestPositions []storageclient.QueuePosition // the oldest unfinished message of each queue with lag
 	oldestStoredAt  int64                         // the store time of the oldest message or waiting retry in ms, or 0
@@ -86,15 +86,15 @@ func (l topicLag) attributes() metric.MeasurementOption {
 }
 
 // topicLags returns the lags of all groups.
-func (s *Service) topicLags(ctx context.Context, ends *storageclient.BoundsCache, lite *liteLagRows) ([]topicLag, error) {
+func (s *Service) topicLags(ctx context.Context, ends *storageclient.BoundsCache, lite *liteRowBuilder) ([]topicLag, error) {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	var all []topicLag
-	rows := &lagRows{service: s, queueEnds: ends, retries: &retryCounts{queues: s.queues}, lite: lite, unreadOnly: true}
+	rows := &lagRowBuilder{service: s, queueEnds: ends, retries: &waitingRetryCache{storage: s.queues}, lite: lite, unreadOnly: true}
 	for at, offsets := range s.offsetsWithRetryTopics("", "", lite.offsetKeys("")) {
 		topic, group, _ := entry.SplitOffsetKey(at)
 		if !lite.isGroupBound(topic, group) && (!offsets.HasAnyOffset() && !isRetryTopic(topic, group) ||
-			s.isDeleted(group, topic, offsets)) {
+			s.isGroupOrTopicDeleted(group, topic, offsets)) {
 			continue
 		}
 		lags, err := rows.build(ctx, topic, group, offsets)
@@ -115,7 +115,7 @@ func sumLags(group, topic string, lags []*configsyncv1.Lag) topicLag {
 		if l.GetUnsubscribed() { // no alert is to fire for a topic that the group has dropped
 			continue
 		}
-		sum.messages[lagCount] += l.GetLag()
+		sum.countsByKind[lagCount] += l.GetLag()
 		if delayed := l.GetLite().GetMostDelayed(); len(delayed) > 0 {
 			if stored := delayed[0].GetOldestStored(); stored != nil {
 				sum.oldestStoredAt = stored.AsTime().UnixMilli()
@@ -127,17 +127,17 @@ func sumLags(group, topic string, lags []*configsyncv1.Lag) topicLag {
 		if stored := l.GetRetries().GetOldestStored(); stored != nil {
 			sum.oldestStoredAt = stored.AsTime().UnixMilli()
 		}
-		sum.messages[removedCount] += l.GetRemoved()
+		sum.countsByKind[removedCount] += l.GetRemoved()
 		if l.GetHidden() {
-			sum.messages[hiddenCount] += l.GetLag()
+			sum.countsByKind[hiddenCount] += l.GetLag()
 		}
 	}
 	return sum
 }
 
-// Run looks at all groups after retention has removed messages, so that their losses are logged without a call or a
+// WatchRetentionLosses looks at all groups after retention has removed messages, so that their losses are logged without a call or a
 // scrape. It returns nil when ctx ends.
-func (s *Service) Run(ctx context.Context) error {
+func (s *Service) WatchRetentionLosses(ctx context.Context) error {
 	for seen := int64(0); backoff.Sleep(ctx, lossCheckInterval); {
 		if _, _, err := s.role.LeadingEpoch(); err != nil || s.queues == nil {
 			continue
@@ -152,7 +152,7 @@ func (s *Service) Run(ctx context.Context) error {
 }
 
 func (s *Service) logRetentionLosses(ctx context.Context) error {
-	lite := s.newLiteRows("", true)
+	lite := s.newLiteRowBuilder("", true)
 	uncounted := lite.computeAllLags(ctx)
 	_, err := s.topicLags(ctx, storageclient.NewBoundsCache(s.queues), lite)
 	return cmp.Or(err, uncounted)

@@ -30,7 +30,7 @@ func (s *Service) Reset(ctx context.Context, req *configsyncv1.ResetRequest) (*c
 	if _, _, err := s.role.LeadingEpoch(); err != nil {
 		return nil, err
 	}
-	parent := s.liteGroupOf(req.GetGroup()).Parent
+	parent := s.liteSettingsOf(req.GetGroup()).Parent
 	if parent != "" && !req.GetDryRun() {
 		defer s.liteLags.resetCount.Add(1)
 	}
@@ -83,7 +83,7 @@ func (s *Service) resetTopic(ctx context.Context, req *configsyncv1.ResetRequest
 	}
 	switch {
 	case len(rs) == 0:
-		return nil, nothingToReset(req)
+		return nil, nothingToResetError(req)
 	case req.GetDryRun():
 		return out, nil
 	}
@@ -91,15 +91,15 @@ func (s *Service) resetTopic(ctx context.Context, req *configsyncv1.ResetRequest
 		return nil, err
 	}
 	out.resets = rs
-	out.resetEpoch, err = s.reset(ctx, rs)
+	out.resetEpoch, err = s.saveResets(ctx, rs)
 	return out, err
 }
 
-func (s *Service) reset(ctx context.Context, rs []table.Reset) (uint32, error) {
-	if err := s.role.Enter(); err != nil {
+func (s *Service) saveResets(ctx context.Context, rs []table.Reset) (uint32, error) {
+	if err := s.role.BeginWrite(); err != nil {
 		return 0, err
 	}
-	defer s.role.Leave()
+	defer s.role.EndWrite()
 	return s.offsets.ResetOffsets(ctx, rs)
 }
 
@@ -171,7 +171,7 @@ func requireTrue(field string, value bool) error {
 	return nil
 }
 
-func sortDelays(ds []*configsyncv1.DelayOffset) {
+func sortByDelayLevel(ds []*configsyncv1.DelayOffset) {
 	slices.SortFunc(ds, func(a, b *configsyncv1.DelayOffset) int { return cmp.Compare(a.GetLevel(), b.GetLevel()) })
 }
 
@@ -186,7 +186,7 @@ func (s *Service) RemoveOffsets(
 		return nil, err
 	}
 	remove := func() error { return s.removeOffsets(ctx, req.GetGroup()) }
-	if err := s.Replica.SaveAndAwait(ctx, replica.OffsetRemoval, remove); err != nil {
+	if err := s.Confirmer.SaveAndAwait(ctx, replica.OffsetRemoval, remove); err != nil {
 		return nil, err
 	}
 	return &configsyncv1.RemoveOffsetsResponse{}, nil
@@ -201,7 +201,7 @@ func (s *Service) removeOffsets(ctx context.Context, group string) error {
 	}
 	rs, err := s.deletions.OffsetRemovals(ctx, group)
 	if err == nil && len(rs) > 0 {
-		_, err = s.reset(ctx, rs)
+		_, err = s.saveResets(ctx, rs)
 	}
 	if err == nil && s.queues != nil {
 		s.Coordinator.OnOffsetsRemoved(rs)

@@ -27,15 +27,15 @@ var (
 // checkLiteReset refuses the reset of one lite topic for a group that would not read it.
 func (s *Service) checkLiteReset(req *configsyncv1.ResetRequest) error {
 	parent, _, isLite := rocketmq.SplitLiteQueue(req.GetTopic())
-	if !isLite || s.liteGroupOf(req.GetGroup()).Parent == parent {
+	if !isLite || s.liteSettingsOf(req.GetGroup()).Parent == parent {
 		return nil
 	}
 	return errLiteReset.WithMsg("the group %s is not bound to the lite topics of %s", req.GetGroup(), parent).
 		WithRemedy("check both names: `tandemctl group get %s` shows its %s", req.GetGroup(), rocketmq.AttributeLiteParent)
 }
 
-// nothingToReset is the error for a reset in a topic, or a lite topic, that has neither queues nor offsets.
-func nothingToReset(req *configsyncv1.ResetRequest) error {
+// nothingToResetError is the error for a reset in a topic, or a lite topic, that has neither queues nor offsets.
+func nothingToResetError(req *configsyncv1.ResetRequest) error {
 	if parent, name, isLite := rocketmq.SplitLiteQueue(req.GetTopic()); isLite {
 		return errNothingToReset.WithMsg("there is no lite topic %s of %s: it has had no message, or has expired",
 			name, parent).
@@ -65,7 +65,7 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 	if err != nil {
 		return nil, err
 	}
-	if !req.GetLatest() && !s.liteGroupOf(group).Wildcard {
+	if !req.GetLatest() && !s.liteSettingsOf(group).Wildcard {
 		subscribed := s.Coordinator.LiteSubscriptions(group, parent)
 		topics = consumedLiteTopics(topics, offsets, slices.AppendSeq(subscribed, maps.Keys(inUse)))
 	}
@@ -88,7 +88,7 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 		return out, nil
 	}
 	out.resets = rs
-	out.resetEpoch, err = s.reset(ctx, rs)
+	out.resetEpoch, err = s.saveResets(ctx, rs)
 	return out, err
 }
 

@@ -22,9 +22,9 @@ import (
 
 // Role says what this node may do.
 type Role interface {
-	// Enter returns nil when the node takes changes; until Leave its epoch does not end.
-	Enter() error
-	Leave()
+	// BeginWrite returns nil when the node takes changes; until Leave its epoch does not end.
+	BeginWrite() error
+	EndWrite()
 	// LeadingEpoch returns the same error as Enter unless the node leads.
 	LeadingEpoch() (int64, <-chan struct{}, error)
 	// CheckReadable returns nil when what the node has may be shown.
@@ -52,8 +52,8 @@ type Tables interface {
 	ResetDelayOffsets(ctx context.Context, offsets map[int32]int64) (uint32, error)
 }
 
-// Queues gives access to the queues of the node's storage.
-type Queues interface {
+// StorageQueues gives access to the queues of the node's storage.
+type StorageQueues interface {
 	// CheckNotBeyondEnd refuses an offset after the queue's end.
 	CheckNotBeyondEnd(ctx context.Context, topic string, queue int32, offset int64) error
 	Bounds(ctx context.Context, topic string, queue int32) storageclient.Bounds
@@ -117,20 +117,20 @@ type Service struct {
 
 	// Coordinator is set before a service with queues is used.
 	Coordinator Coordinator
-	// Replica confirms an operator's changes. It may be nil.
-	Replica *replica.Replica
+	// Confirmer confirms an operator's changes. It may be nil.
+	Confirmer *replica.Confirmer
 
 	offsets    ConsumerOffsets
 	tables     Tables
 	deletions  Deletions
 	role       Role
-	queues     Queues // nil without a storage
+	queues     StorageQueues // nil without a storage
 	storeTimes storeTimeCache
 	liteLags   liteLagCache
 }
 
 // New makes the service; queues may be nil: then no offset is beyond an end, and Reset takes only offsets.
-func New(t ConsumerOffsets, d Tables, deletions Deletions, r Role, q Queues) *Service {
+func New(t ConsumerOffsets, d Tables, deletions Deletions, r Role, q StorageQueues) *Service {
 	return &Service{
 		offsets: t, tables: d, deletions: deletions, role: r, queues: q,
 		liteLags: liteLagCache{lock: syncx.NewLock(), byParent: map[string]*parentTopicLag{}},
@@ -157,10 +157,10 @@ func (s *Service) commitOne(
 	if err != nil {
 		return nil, err
 	}
-	if err := s.role.Enter(); err != nil {
+	if err := s.role.BeginWrite(); err != nil {
 		return nil, err
 	}
-	defer s.role.Leave()
+	defer s.role.EndWrite()
 	held, err := s.applyCommits(ctx, cs, req.GetDurable(), "offset")
 	if err != nil {
 		return nil, err
@@ -173,7 +173,7 @@ func (s *Service) CommitBatch(ctx context.Context, req *configsyncv1.CommitBatch
 	if n := len(req.GetOffsets()); n == 0 || n > maxBatch {
 		return nil, errdefs.Invalid("offsets", "%d offsets, not 1 to %d", n, maxBatch)
 	}
-	switch isActingMaster, err := s.checkSession(req.GetSession()); {
+	switch isActingMaster, err := s.checkCoordinatorSession(req.GetSession()); {
 	case err != nil:
 		return nil, err
 	case isActingMaster && !req.GetLower():
@@ -236,12 +236,12 @@ func (s *Service) checkCommit(ctx context.Context, o *configsyncv1.ConsumerOffse
 
 // applyCommits takes checked commits and returns the offsets that hold then. The caller has entered the role.
 func (s *Service) applyCommits(ctx context.Context, cs []table.Commit, wait bool, field string) ([]int64, error) {
-	if err := s.checkNoneStale(cs, field); err != nil {
+	if err := s.checkNoneBeforeReset(cs, field); err != nil {
 		return nil, err
 	}
 	result, err := s.offsets.CommitOffsets(ctx, cs, wait)
 	if err == nil && result.OlderThanReset > 0 { // a reset came in between
-		err = s.checkNoneStale(cs, field)
+		err = s.checkNoneBeforeReset(cs, field)
 	}
 	if err != nil {
 		return nil, err
@@ -254,18 +254,18 @@ func (s *Service) applyCommits(ctx context.Context, cs []table.Commit, wait bool
 	return held, nil
 }
 
-// checkNoneStale refuses commits if one of them is older than a reset.
-func (s *Service) checkNoneStale(cs []table.Commit, field string) error {
+// checkNoneBeforeReset refuses commits if one of them is older than a reset.
+func (s *Service) checkNoneBeforeReset(cs []table.Commit, field string) error {
 	for i, c := range cs {
-		if err := s.checkNotStale(c); err != nil {
+		if err := s.checkNotBeforeReset(c); err != nil {
 			return withFieldPath(field, i, err)
 		}
 	}
 	return nil
 }
 
-// checkNotStale refuses a commit that is older than a reset.
-func (s *Service) checkNotStale(c table.Commit) error {
+// checkNotBeforeReset refuses a commit that is older than a reset.
+func (s *Service) checkNotBeforeReset(c table.Commit) error {
 	if !c.RefuseIfReset {
 		return nil
 	}
@@ -326,10 +326,10 @@ func (s *Service) CommitDelay(ctx context.Context, req *configsyncv1.CommitDelay
 		}
 		offsets[o.GetLevel()] = o.GetOffset()
 	}
-	if err := s.role.Enter(); err != nil {
+	if err := s.role.BeginWrite(); err != nil {
 		return nil, err
 	}
-	defer s.role.Leave()
+	defer s.role.EndWrite()
 	if _, err := s.tables.CommitDelayOffsets(ctx, offsets); err != nil {
 		return nil, err
 	}
@@ -368,7 +368,7 @@ func (s *Service) QueryDelay(
 			resp.Offsets = append(resp.Offsets, &configsyncv1.DelayOffset{Level: level, Offset: d.Offset, ResetEpoch: d.ResetEpoch})
 		}
 	}
-	sortDelays(resp.GetOffsets())
+	sortByDelayLevel(resp.GetOffsets())
 	return resp, nil
 }
 
@@ -381,11 +381,11 @@ func (s *Service) ResetDelay(ctx context.Context, req *configsyncv1.ResetDelayRe
 		return nil, err
 	}
 	resp := &configsyncv1.ResetDelayResponse{OldOffset: entry.NoOffset}
-	err := s.Replica.SaveAndAwait(ctx, replica.DelayReset, func() error {
-		if err := s.role.Enter(); err != nil {
+	err := s.Confirmer.SaveAndAwait(ctx, replica.DelayReset, func() error {
+		if err := s.role.BeginWrite(); err != nil {
 			return err
 		}
-		defer s.role.Leave()
+		defer s.role.EndWrite()
 		if d, ok := s.tables.Snapshot(entry.DelayOffsets).DelayOffset(req.GetLevel()); ok {
 			resp.OldOffset = d.Offset
 		}

@@ -38,8 +38,8 @@ func (*resetBetween) ResetOffsets(context.Context, []table.Reset) (uint32, error
 
 type open struct{}
 
-func (open) Enter() error                                  { return nil }
-func (open) Leave()                                        {}
+func (open) BeginWrite() error                             { return nil }
+func (open) EndWrite()                                     {}
 func (open) LeadingEpoch() (int64, <-chan struct{}, error) { return 1, nil, nil }
 func (open) CheckReadable(context.Context) error           { return nil }
 

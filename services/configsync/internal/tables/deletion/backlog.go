@@ -20,11 +20,11 @@ func (m *Deleter) DropBacklog(ctx context.Context, topic string) error {
 	if err != nil || len(resets) == 0 {
 		return err
 	}
-	if err := m.Role.Enter(); err != nil {
+	if err := m.Role.BeginWrite(); err != nil {
 		return err
 	}
 	epoch, err := m.Tables.ResetOffsets(ctx, resets)
-	m.Role.Leave()
+	m.Role.EndWrite()
 	if err != nil {
 		return err
 	}

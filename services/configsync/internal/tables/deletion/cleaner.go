@@ -52,12 +52,12 @@ func (c *Cleaner) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if c.Deleter.ListQueues == nil || c.Deleter.Role.Enter() != nil {
+		if c.Deleter.ListQueues == nil || c.Deleter.Role.BeginWrite() != nil {
 			c.offsetChanges, c.topicChanges, c.unusedSinceByTopic = changeTracker{}, changeTracker{}, nil
 			lookedAtGroups = time.Now()
 			continue
 		}
-		c.Deleter.Role.Leave()
+		c.Deleter.Role.EndWrite()
 		if err := c.removeUnusedOffsets(ctx, time.Now()); err != nil { // the next round tries again
 			c.Log.Debug("the offsets of deleted topics are not removed", slog.Any("error", err))
 		}
@@ -116,10 +116,10 @@ func (c *Cleaner) removeUnusedOffsets(ctx context.Context, now time.Time) (err e
 	if len(all) == 0 {
 		return err
 	}
-	if err := c.Deleter.Role.Enter(); err != nil {
+	if err := c.Deleter.Role.BeginWrite(); err != nil {
 		return err
 	}
-	defer c.Deleter.Role.Leave()
+	defer c.Deleter.Role.EndWrite()
 	c.Coordinator.OnOffsetsRemoved(all) // Otherwise the coordinator would commit the offsets again.
 	_, failure := c.Deleter.Tables.ResetOffsets(ctx, all)
 	return errors.Join(err, failure)
@@ -170,11 +170,11 @@ func (c *Cleaner) deletePopRetryTopics(ctx context.Context, group, topic string)
 		if c.Deleter.Tables.Snapshot(entry.Topics).Topic(name) == nil || c.Deleter.mayBelongToOtherGroup(name, group) {
 			continue
 		}
-		if err := c.Deleter.Role.Enter(); err != nil {
+		if err := c.Deleter.Role.BeginWrite(); err != nil {
 			return err
 		}
 		err := c.Deleter.DeleteTopic(ctx, name, registry.Precondition{})
-		c.Deleter.Role.Leave()
+		c.Deleter.Role.EndWrite()
 		if err != nil {
 			return err
 		}

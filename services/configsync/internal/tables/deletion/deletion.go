@@ -25,9 +25,9 @@ type Tables interface {
 
 // LeaderGuard says whether the node takes changes.
 type LeaderGuard interface {
-	// Enter returns nil if the node takes changes, and keeps its epoch from ending until Leave.
-	Enter() error
-	Leave()
+	// BeginWrite returns nil if the node takes changes, and keeps its epoch from ending until Leave.
+	BeginWrite() error
+	EndWrite()
 }
 
 // Deleter deletes topics and groups, and reads their deletion markers. Its methods may be called concurrently.
@@ -132,10 +132,10 @@ func (m *Deleter) IsTopicDeleted(topic string) bool {
 
 // clearTopicMarker applies the resets that remove the deletion marker of a topic which has been created again.
 func (m *Deleter) clearTopicMarker(ctx context.Context, topic string, resets []table.Reset) error {
-	if err := m.Role.Enter(); err != nil {
+	if err := m.Role.BeginWrite(); err != nil {
 		return err
 	}
-	defer m.Role.Leave()
+	defer m.Role.EndWrite()
 	if _, err := m.Tables.ResetOffsets(ctx, resets); err != nil || m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
 		return err
 	}
@@ -178,10 +178,10 @@ func (m *Deleter) ClearGroupMarker(ctx context.Context, group string) error {
 	if !m.hasGroupMarker(group) {
 		return nil
 	}
-	if err := m.Role.Enter(); err != nil {
+	if err := m.Role.BeginWrite(); err != nil {
 		return err
 	}
-	defer m.Role.Leave()
+	defer m.Role.EndWrite()
 	_, err := m.Tables.ResetOffsets(ctx, []table.Reset{table.GroupDeletionMarker(group).NewReset(0, entry.NoOffset)})
 	return err
 }

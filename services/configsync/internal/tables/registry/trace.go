@@ -80,7 +80,7 @@ func (s *tableStore) startSpans(ctx context.Context, batch []*queuedChange, bega
 			if name != "" {
 				span.SetAttributes(tabletrace.EntryKey.String(name))
 			}
-			s.sampledChanges.Add(tabletrace.Change{TraceParent: tracing.Parent(ctx), Version: version, EntryKey: name})
+			s.sampledChanges.Add(tabletrace.SampledChange{TraceParent: tracing.Parent(ctx), Version: version, EntryKey: name})
 		}
 	}
 }
@@ -98,6 +98,6 @@ func (s *tableStore) endSpans(batch []*queuedChange, err error) {
 }
 
 // SampledChanges returns the recent changes between two versions of a table whose traces are recorded.
-func (r *Registry) SampledChanges(kind entry.Kind, from, to entry.Version) []tabletrace.Change {
+func (r *Registry) SampledChanges(kind entry.Kind, from, to entry.Version) []tabletrace.SampledChange {
 	return r.stores[kind].sampledChanges.Between(from, to)
 }

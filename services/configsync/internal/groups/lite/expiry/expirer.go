@@ -57,7 +57,7 @@ type Coordinator interface {
 	AwaitExpiries(ctx context.Context, count int64) error
 }
 
-// Expirer carries expiries out. Its methods may be called concurrently, but only one of RunRound and RemoveAll at a
+// Expirer carries expiries out. Its methods may be called concurrently, but only one of RunRound and ExpireAllOfParent at a
 // time.
 type Expirer struct {
 	Tables    Tables
@@ -82,7 +82,7 @@ func (e *Expirer) ApplyUpTo(
 	ctx context.Context, count int64, apply func(queues []string, remove func() error) error,
 ) error {
 	for from := e.AppliedCount(); from < count; from = e.AppliedCount() {
-		queues, next, removed, err := e.readBatch(ctx, from, count)
+		queues, next, removed, err := e.readExpiryRecords(ctx, from, count)
 		if err != nil {
 			return err
 		}
@@ -102,9 +102,9 @@ func (e *Expirer) ApplyUpTo(
 	return nil
 }
 
-// readBatch returns the queues that some of the expiries [from, count) name, and the number of the next expiry.
+// readExpiryRecords returns the queues that some of the expiries [from, count) name, and the number of the next expiry.
 // removed says that retention has removed the records before that one.
-func (e *Expirer) readBatch(
+func (e *Expirer) readExpiryRecords(
 	ctx context.Context, from, count int64,
 ) (queues []string, next int64, removed bool, _ error) {
 	resp, err := e.Storage.Get(ctx, &storagev1.GetRequest{
@@ -150,15 +150,15 @@ func (e *Expirer) RunRound(ctx context.Context, c Coordinator, thorough bool) (e
 	}
 	for _, parent := range c.LiteParents() {
 		if e.Deletions.IsTopicDeleted(parent) {
-			err = errors.Join(err, e.RemoveAll(ctx, c, parent, 0))
+			err = errors.Join(err, e.ExpireAllOfParent(ctx, c, parent, 0))
 		}
 	}
 	return err
 }
 
-// RemoveAll expires all lite topics of a topic that has been deleted. If it is created again meanwhile, a lite topic
+// ExpireAllOfParent expires all lite topics of a topic that has been deleted. If it is created again meanwhile, a lite topic
 // stays if it has had a message since the time deleted, in ms since 1970.
-func (e *Expirer) RemoveAll(ctx context.Context, c Coordinator, parent string, deleted int64) error {
+func (e *Expirer) ExpireAllOfParent(ctx context.Context, c Coordinator, parent string, deleted int64) error {
 	return e.expire(ctx, c, parent, 0, true, func(q *storagev1.Queue) bool {
 		return q.GetLastStoreTimestamp() < deleted || e.Deletions.IsTopicDeleted(parent)
 	})
@@ -183,7 +183,7 @@ func (e *Expirer) expire(
 	if !thorough {
 		return nil
 	}
-	orphans, err := e.orphanedTopics(ctx, c, parent)
+	orphans, err := e.topicsWithoutQueue(ctx, c, parent)
 	for some := range slices.Chunk(orphans, batchSize) {
 		if err == nil {
 			err = e.expireBatch(ctx, c, some, isExpired)
@@ -216,8 +216,8 @@ func (e *Expirer) expireBatch(
 	return c.AwaitExpiries(ctx, count)
 }
 
-// orphanedTopics returns the lite topics of a parent that have offsets and no queue.
-func (e *Expirer) orphanedTopics(ctx context.Context, c Coordinator, parent string) (all []*storagev1.Queue, _ error) {
+// topicsWithoutQueue returns the lite topics of a parent that have offsets and no queue.
+func (e *Expirer) topicsWithoutQueue(ctx context.Context, c Coordinator, parent string) (all []*storagev1.Queue, _ error) {
 	last := ""
 	for row := range e.offsets().ScanPrefix(rocketmq.LiteQueue(parent, ""), "") {
 		if last == "" {
@@ -259,19 +259,19 @@ func (w *wildcardGroups) of(groups *table.Table, parent string) []string {
 // wildcard group subscribes to every lite topic that has a queue, also while it has no member.
 func (e *Expirer) topicState(c Coordinator, q *storagev1.Queue, wildcards []string) TopicState {
 	l := TopicState{
-		Min: q.GetMinQueueOffset(), Max: q.GetMaxQueueOffset(), Offsets: map[string]int64{},
-		Idle: time.Since(time.UnixMilli(q.GetLastStoreTimestamp())),
+		MinOffset: q.GetMinQueueOffset(), MaxOffset: q.GetMaxQueueOffset(), GroupOffsets: map[string]int64{},
+		IdleTime: time.Since(time.UnixMilli(q.GetLastStoreTimestamp())),
 	}
 	parent, name, _ := rocketmq.SplitLiteQueue(q.GetTopic())
-	_, l.Subscribers = c.DescribeLite(parent, name)
-	if l.Max > 0 {
-		l.Subscribers = append(l.Subscribers, wildcards...)
+	_, l.SubscribedGroups = c.DescribeLite(parent, name)
+	if l.MaxOffset > 0 {
+		l.SubscribedGroups = append(l.SubscribedGroups, wildcards...)
 	}
 	for key, offsets := range e.offsets().GroupOffsets(entry.OffsetKey(q.GetTopic(), "")) {
 		_, group, _ := entry.SplitOffsetKey(key)
 		at, ok := offsets.Get(0)
 		if ok && at.Offset != entry.NoOffset && !e.Deletions.IsGroupDeleted(group) {
-			l.Offsets[group] = at.Offset
+			l.GroupOffsets[group] = at.Offset
 		}
 	}
 	return l

@@ -91,7 +91,7 @@ func TestAnImportLeavesOutOffsetsOfEarlierLives(t *testing.T) {
 	})
 	for first, want := range [][]string{{queueOf("a"), "orders"}, {queueOf("a"), "orders"}, {"orders"}} {
 		n := &node{offsets: tableOf(1, 3, nil), expired: []string{"a", "x", "b"}, first: int64(first)}
-		got, err := n.expirer().FilterImport(t.Context(), file)
+		got, err := n.expirer().WithoutExpiredOffsets(t.Context(), file)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,9 +8,9 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// FilterImport returns a table of consumer offsets without the offsets that may be of an earlier incarnation of a lite
+// WithoutExpiredOffsets returns a table of consumer offsets without the offsets that may be of an earlier incarnation of a lite
 // topic, as they would hide its messages. An expiry that the local table has not applied yet is left to ApplyUpTo.
-func (e *Expirer) FilterImport(ctx context.Context, imported *table.Table) (*table.Table, error) {
+func (e *Expirer) WithoutExpiredOffsets(ctx context.Context, imported *table.Table) (*table.Table, error) {
 	queues := liteQueuesOf(imported)
 	if len(queues) == 0 {
 		return imported, nil
@@ -24,7 +24,7 @@ func (e *Expirer) FilterImport(ctx context.Context, imported *table.Table) (*tab
 		ends[queue] = lives[queue].GetMaxQueueOffset()
 	}
 	for from := imported.LiteExpiryCount(); from < e.AppliedCount(); {
-		expired, next, removed, err := e.readBatch(ctx, from, e.AppliedCount())
+		expired, next, removed, err := e.readExpiryRecords(ctx, from, e.AppliedCount())
 		if err != nil {
 			return nil, err
 		}

@@ -23,31 +23,31 @@ func TimeToLive(attribute, minute time.Duration) time.Duration {
 
 // TopicState has the facts that decide whether a lite topic expires.
 type TopicState struct {
-	Min, Max int64         // the bounds of its queue; both are 0 if it has none
-	Idle     time.Duration // the time since its last message
-	// Offsets has the offset of each group that has one, and Subscribers the groups that subscribe to it.
-	Offsets     map[string]int64
-	Subscribers []string
+	MinOffset, MaxOffset int64         // the bounds of its queue; both are 0 if it has none
+	IdleTime             time.Duration // the time since its last message
+	// GroupOffsets has the offset of each group that has one, and Subscribers the groups that subscribe to it.
+	GroupOffsets     map[string]int64
+	SubscribedGroups []string
 }
 
 // ShouldExpire reports whether the lite topic has been idle for its time to live, and no group that has an offset or a
 // subscriber in it has unread messages. Offsets without a queue go as well, unless a subscriber waits for the first
 // message and they would hide none.
 func (l TopicState) ShouldExpire(life time.Duration) bool {
-	if life <= 0 || l.Idle < life {
+	if life <= 0 || l.IdleTime < life {
 		return false
 	}
-	if l.Max == 0 && len(l.Subscribers) > 0 {
-		offsets := slices.Collect(maps.Values(l.Offsets))
+	if l.MaxOffset == 0 && len(l.SubscribedGroups) > 0 {
+		offsets := slices.Collect(maps.Values(l.GroupOffsets))
 		return slices.ContainsFunc(offsets, func(offset int64) bool { return offset > 0 })
 	}
-	for _, offset := range l.Offsets {
-		if max(offset, l.Min) < l.Max {
+	for _, offset := range l.GroupOffsets {
+		if max(offset, l.MinOffset) < l.MaxOffset {
 			return false
 		}
 	}
-	for _, group := range l.Subscribers {
-		if max(l.Offsets[group], l.Min) < l.Max {
+	for _, group := range l.SubscribedGroups {
+		if max(l.GroupOffsets[group], l.MinOffset) < l.MaxOffset {
 			return false
 		}
 	}

@@ -28,16 +28,16 @@ func TestExpires(t *testing.T) {
 		TopicState
 		want bool
 	}{
-		"read":                 {TopicState{Max: 3, Idle: time.Hour, Offsets: read, Subscribers: subscribed}, true},
-		"known to no group":    {TopicState{Max: 3, Idle: time.Hour}, true},
-		"emptied by retention": {TopicState{Min: 3, Max: 3, Idle: time.Hour, Offsets: unread}, true},
-		"offsets alone":        {TopicState{Idle: time.Hour, Offsets: read}, true},
-		"stale offsets":        {TopicState{Idle: time.Hour, Offsets: read, Subscribers: subscribed}, true},
-		"young":                {TopicState{Max: 3, Idle: time.Hour - 1, Offsets: read}, false},
-		"unread":               {TopicState{Max: 3, Idle: time.Hour, Offsets: unread}, false},
-		"subscribed":           {TopicState{Max: 3, Idle: time.Hour, Subscribers: subscribed}, false},
-		"read by another":      {TopicState{Max: 3, Idle: time.Hour, Offsets: read, Subscribers: []string{"h"}}, false},
-		"awaited":              {TopicState{Idle: time.Hour, Subscribers: subscribed}, false},
+		"read":                 {TopicState{MaxOffset: 3, IdleTime: time.Hour, GroupOffsets: read, SubscribedGroups: subscribed}, true},
+		"known to no group":    {TopicState{MaxOffset: 3, IdleTime: time.Hour}, true},
+		"emptied by retention": {TopicState{MinOffset: 3, MaxOffset: 3, IdleTime: time.Hour, GroupOffsets: unread}, true},
+		"offsets alone":        {TopicState{IdleTime: time.Hour, GroupOffsets: read}, true},
+		"stale offsets":        {TopicState{IdleTime: time.Hour, GroupOffsets: read, SubscribedGroups: subscribed}, true},
+		"young":                {TopicState{MaxOffset: 3, IdleTime: time.Hour - 1, GroupOffsets: read}, false},
+		"unread":               {TopicState{MaxOffset: 3, IdleTime: time.Hour, GroupOffsets: unread}, false},
+		"subscribed":           {TopicState{MaxOffset: 3, IdleTime: time.Hour, SubscribedGroups: subscribed}, false},
+		"read by another":      {TopicState{MaxOffset: 3, IdleTime: time.Hour, GroupOffsets: read, SubscribedGroups: []string{"h"}}, false},
+		"awaited":              {TopicState{IdleTime: time.Hour, SubscribedGroups: subscribed}, false},
 	} {
 		if c.ShouldExpire(time.Hour) != c.want || c.ShouldExpire(0) {
 			t.Errorf("%s: want %v", name, c.want)
@@ -91,17 +91,17 @@ func (w *walk) consume(group string) {
 // expire leaves the table as it is, so that any other step can come before follow.
 func (w *walk) expire(subscribers []string) {
 	w.follow()
-	l := TopicState{Max: int64(len(w.queue)), Idle: time.Hour, Offsets: map[string]int64{}, Subscribers: subscribers}
+	l := TopicState{MaxOffset: int64(len(w.queue)), IdleTime: time.Hour, GroupOffsets: map[string]int64{}, SubscribedGroups: subscribers}
 	for group := range w.got {
 		if at, ok := w.offsets.Offset(walkQueue, group, 0); ok {
-			l.Offsets[group] = at.Offset
+			l.GroupOffsets[group] = at.Offset
 		}
 	}
 	if !l.ShouldExpire(time.Hour) {
 		return
 	}
 	for group, got := range w.got {
-		_, hasOffset := l.Offsets[group]
+		_, hasOffset := l.GroupOffsets[group]
 		unread := slices.ContainsFunc(w.queue, func(message int) bool { return !got[message] })
 		if unread && (hasOffset || slices.Contains(subscribers, group)) {
 			w.Fatalf("the lite topic expires with messages that %s has not read", group)
