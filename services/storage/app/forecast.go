@@ -14,20 +14,20 @@ import (
 
 // forecastDisk keeps the forecast of the disk current until ctx ends.
 func (a *app) forecastDisk(ctx context.Context) {
-	var trend retention.Trend
+	var trend retention.UsageTrend
 	for backoff.Sleep(ctx, retention.SampleInterval) {
 		own, used, free, err := a.log.Space()
 		if err != nil || a.catchesUp() {
-			trend = retention.Trend{}
+			trend = retention.UsageTrend{}
 			a.stalls.forecast.Store(nil)
 			continue
 		}
 		first, end := a.log.FirstOffset(), a.log.End()
 		trend.Add(end, used-own)
 		if a.cleaner != nil {
-			trend.RecordHold(a.cleaner.State().Reason)
+			trend.RecordHold(a.cleaner.State().HoldReason)
 		}
-		in, rate := trend.Forecast(a.workingPolicy(), retention.Disk{
+		in, rate := trend.Forecast(a.workingPolicy(), retention.DiskUsage{
 			Free: free, Preallocated: max(own-(end-first), 0), LogLength: end - first, FileSize: a.log.FileSize(),
 			BytesOlderThan: func(age time.Duration) int64 { return a.bytesBefore(time.Now().Add(-age), first, end) },
 		})
@@ -51,7 +51,7 @@ func (a *app) workingPolicy() retention.Policy {
 		return retention.Policy{}
 	}
 	p, _ := a.cfg.policy() // the start has checked it
-	reason := a.cleaner.State().Reason
+	reason := a.cleaner.State().HoldReason
 	if reason == retention.ReasonFailed || reason == retention.ReasonMessagesWait && p.ForcePercent == 0 {
 		return retention.Policy{}
 	}

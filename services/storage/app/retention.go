@@ -37,7 +37,7 @@ func (a *app) openRetention() error {
 	}
 	a.env.Logger.Info("retention is on: old files of the log are removed", "policy", a.cfg.describe())
 	a.cleaner, err = retention.New(retention.Options{
-		Policy: p, Interval: a.cfg.CleanResourceInterval, PeerClocks: a.retentionGroup,
+		Policy: p, Interval: a.cfg.CleanResourceInterval, AgeEvidence: a.retentionGroup,
 		ArchivedUpTo: a.archived, ArchiveGrace: 3 * a.cfg.Archive.Interval,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "retention"),
 	}, a.log, retained{a}, retained{a})
@@ -45,18 +45,18 @@ func (a *app) openRetention() error {
 }
 
 // retentionGroup returns what the other nodes say about the age of files.
-func (a *app) retentionGroup() retention.PeerClocks {
+func (a *app) retentionGroup() retention.AgeEvidence {
 	return a.cfg.retentionGroupOf(a.role.State(), a.role.PeerTime())
 }
 
 // retentionGroupOf is retentionGroup for a state of the node, and the time by another node's clock or the zero time.
-func (c *Config) retentionGroupOf(st mastership.State, now time.Time) retention.PeerClocks {
+func (c *Config) retentionGroupOf(st mastership.State, now time.Time) retention.AgeEvidence {
 	if st.Role.Master() {
 		hasOthers := len(c.HA.Peers) > 1 || len(c.HA.Standby) > 0
-		return retention.PeerClocks{PeerTime: now, RoleUnknown: now.IsZero() && !st.Writable && hasOthers}
+		return retention.AgeEvidence{PeerTime: now, RoleUnknown: now.IsZero() && !st.Writable && hasOthers}
 	}
 	follows := st.Upstream.ConnectCount > 0
-	return retention.PeerClocks{PeerTime: now, RoleUnknown: !follows, HasUpstream: follows, UpstreamFirst: st.Upstream.FirstOffset}
+	return retention.AgeEvidence{PeerTime: now, RoleUnknown: !follows, HasUpstream: follows, UpstreamFirst: st.Upstream.FirstOffset}
 }
 
 // retained is a node whose log may begin above 0: retention.Indexes, retention.Holds, mastership.Seeder and
@@ -227,7 +227,7 @@ func (a *app) retentionStatus() *storagev1.RetentionStatus {
 	return &storagev1.RetentionStatus{
 		Policy: a.cfg.describe(), OldestStoredAt: stamp(s.OldestStoreTime),
 		RemovedBytes: s.RemovedBytes, ForcedBytes: s.ForcedBytes,
-		HeldBytes: s.HeldBytes, Reason: s.Reason, Remedy: s.Remedy, Overridden: s.OverriddenHold,
+		HeldBytes: s.HeldBytes, Reason: s.HoldReason, Remedy: s.Remedy, Overridden: s.OverriddenHold,
 		MaxAge: durationpb.New(time.Duration(a.cfg.FileReservedTime)),
 	}
 }

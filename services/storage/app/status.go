@@ -75,7 +75,7 @@ func (a *app) status() *storagev1.StatusResponse {
 		Role: rpc.Role(st.Role), Open: st.Writable, Reason: st.Reason, Remedy: st.Remedy,
 		Epochs: rpc.Epochs(st.Lineage.Epochs), PromisedEpoch: st.Lineage.Promised.Number, Whole: st.Lineage.Complete(),
 		LogId: a.shownLogID(st), Site: a.siteStatus(st),
-		RequiredInForce: rpc.RequiredInForce(st.Lineage.Required),
+		RequiredInForce: rpc.RequiredInForce(st.Lineage.GroupAcks),
 		FileSize:        a.log.FileSize(), StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version,
 	}
 	out.Failover, out.ConfirmsTables = a.failover(), a.cfg.HA.Failover
@@ -114,7 +114,7 @@ func (a *app) status() *storagev1.StatusResponse {
 	out.UnreachedPeers = st.UnreachedPeers
 	if s := st.Succession; st.Writable && s != nil {
 		out.Succession = &storagev1.Succession{
-			PreviousEpoch: s.Previous, Complete: s.Lossless, SameNode: s.SameNode, TraceParent: st.MasterChangeTraceParent(),
+			PreviousEpoch: s.PreviousEpoch, Complete: s.Lossless, SameNode: s.SameNode, TraceParent: st.MasterChangeTraceParent(),
 		}
 	}
 	out.WitnessedPairs = a.witnessedPairs()
@@ -181,7 +181,7 @@ func (a *app) failover() *storagev1.FailoverStatus {
 	}
 	return &storagev1.FailoverStatus{
 		GroupReady: r.NotReadyReason == "", GroupReason: r.NotReadyReason, GroupRemedy: r.NotReadyRemedy,
-		Obstacle: r.Obstacle, ObstacleRemedy: r.ObstacleRemedy, CandidateEpoch: r.Candidate,
+		Obstacle: r.TakeoverObstacle, ObstacleRemedy: r.ObstacleRemedy, CandidateEpoch: r.CandidateEpoch,
 		Silence: durationpb.New(r.MasterSilence), Timeout: durationpb.New(a.cfg.HA.FailoverTimeout),
 		Priority: int32(a.cfg.HA.Priority), PeersWithoutConfigSync: r.PeersWithoutConfigSync,
 		Witness: a.witnessStatus(), MasterServes: r.MasterServes,

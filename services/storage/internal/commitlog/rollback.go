@@ -38,7 +38,7 @@ func (l *Log) Rollback(to, epoch, keep int64) (Kept, error) {
 	if err != nil || to == end {
 		return k, err
 	}
-	if err := truncation.CheckSpace(l.fsys, l.root, k, keep); err != nil {
+	if err := truncation.CheckRollbackLimit(l.fsys, l.root, k, keep); err != nil {
 		return Kept{}, err
 	}
 	if err := l.flush(); err != nil {

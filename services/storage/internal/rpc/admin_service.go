@@ -148,7 +148,7 @@ func (s *Admin) Checksum(ctx context.Context, req *storagev1.ChecksumRequest) (*
 		return nil, err
 	}
 	stretch := cmp.Or(req.GetStretchSize(), defaultStretch)
-	all, to, err := mastership.NewChecksums(s.Log).Range(ctx, from, to, stretch)
+	all, to, err := mastership.NewChecksummer(s.Log).SumBlocks(ctx, from, to, stretch)
 	if err != nil {
 		return nil, err
 	}

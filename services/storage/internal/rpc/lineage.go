@@ -27,8 +27,8 @@ func epochsFromWire(es []*storagev1.Epoch) (epochs.History, error) {
 func stateToWire(h epoch.PeerState) *storagev1.PromiseResponse {
 	return &storagev1.PromiseResponse{
 		NodeId: h.NodeID, Epochs: Epochs(h.Epochs), PromisedEpoch: h.Promised.Number, PromisedId: h.Promised.ID,
-		EndOffset: h.End, FirstOffset: h.First, Whole: h.Complete, Promised: h.Accepted, OpenMaster: h.WritableMaster,
-		HaAddress: h.HAAddress, FileSize: h.FileSize, Empty: h.Empty, Required: int32(h.Required),
+		EndOffset: h.End, FirstOffset: h.First, Whole: h.Complete, Promised: h.HasPromised, OpenMaster: h.WritableMaster,
+		HaAddress: h.HAAddress, FileSize: h.FileSize, Empty: h.Empty, Required: int32(h.RequiredSlaves),
 		RequiredInForce: RequiredInForce(h.GroupAcks), Ballot: ballotToWire(h.Ballot),
 		ProcessId: h.ProcessID, WitnessProcessId: h.WitnessProcessID, Clock: h.ClockMillis,
 		SiteNote: siteNoteToWire(h.Site), WithoutPeers: h.WithoutPeers, CallerUnlisted: h.CallerUnlisted,
@@ -41,20 +41,20 @@ func RequiredInForce(r epoch.RequiredAcks) *storagev1.RequiredInForce {
 	if r == (epoch.RequiredAcks{}) {
 		return nil
 	}
-	return &storagev1.RequiredInForce{Least: int32(r.Min), Most: int32(r.Max), Witness: r.WitnessID}
+	return &storagev1.RequiredInForce{Least: int32(r.Min), Most: int32(r.Max), Witness: r.WitnessRecordID}
 }
 
 func requiredFromWire(r *storagev1.RequiredInForce) epoch.RequiredAcks {
-	return epoch.RequiredAcks{Min: int(r.GetLeast()), Max: int(r.GetMost()), WitnessID: r.GetWitness()}
+	return epoch.RequiredAcks{Min: int(r.GetLeast()), Max: int(r.GetMost()), WitnessRecordID: r.GetWitness()}
 }
 
 func stateFromWire(r *storagev1.PromiseResponse) (epoch.PeerState, error) {
 	l, err := epochsFromWire(r.GetEpochs())
 	return epoch.PeerState{
 		NodeID: r.GetNodeId(), Epochs: l, Promised: epochs.Key{Number: r.GetPromisedEpoch(), ID: r.GetPromisedId()},
-		End: r.GetEndOffset(), First: r.GetFirstOffset(), Complete: r.GetWhole(), Accepted: r.GetPromised(),
+		End: r.GetEndOffset(), First: r.GetFirstOffset(), Complete: r.GetWhole(), HasPromised: r.GetPromised(),
 		WritableMaster: r.GetOpenMaster(), HAAddress: r.GetHaAddress(), FileSize: r.GetFileSize(), Empty: r.GetEmpty(),
-		Required: int(r.GetRequired()), GroupAcks: requiredFromWire(r.GetRequiredInForce()),
+		RequiredSlaves: int(r.GetRequired()), GroupAcks: requiredFromWire(r.GetRequiredInForce()),
 		ProcessID: r.GetProcessId(), WitnessProcessID: r.GetWitnessProcessId(), ClockMillis: r.GetClock(),
 		Ballot: ballotFromWire(r.GetBallot()),
 		Site:   siteNoteFromWire(r.GetSiteNote()), WithoutPeers: r.GetWithoutPeers(),
@@ -64,24 +64,24 @@ func stateFromWire(r *storagev1.PromiseResponse) (epoch.PeerState, error) {
 }
 
 func ballotToWire(b epoch.Ballot) *storagev1.Ballot {
-	if !b.Enabled {
+	if !b.HasFailover {
 		return nil
 	}
 	return &storagev1.Ballot{
-		Members: b.Members, Agreed: b.Agreed, Votes: b.Votes, CannotServe: b.CannotServe,
-		FollowsCaller: b.FollowsCaller, Priority: int32(b.Priority), CandidateEpoch: b.Candidate, Obstacle: b.Obstacle,
-		ConfigSync: storagev1.ConfigSyncState(b.ConfigSync), TablesSum: b.Tables.Sum, TablesChanges: b.Tables.Changes,
+		Members: b.Members, Agreed: b.MembersAgreed, Votes: b.GrantsVote, CannotServe: b.CannotServeReason,
+		FollowsCaller: b.FollowsCaller, Priority: int32(b.Priority), CandidateEpoch: b.CandidateEpoch, Obstacle: b.TakeoverObstacle,
+		ConfigSync: storagev1.ConfigSyncState(b.ConfigSync), TablesSum: b.Tables.Sum, TablesChanges: b.Tables.ChangeCount,
 		TablesBehind: b.TablesBehind, Alone: b.ConfirmsAlone, SaveTime: durationpb.New(b.SlowestSave),
 	}
 }
 
 func ballotFromWire(b *storagev1.Ballot) epoch.Ballot {
 	return epoch.Ballot{
-		Enabled: b != nil, Members: b.GetMembers(), Agreed: b.GetAgreed(), Votes: b.GetVotes(),
-		CannotServe: b.GetCannotServe(), FollowsCaller: b.GetFollowsCaller(), Priority: int(b.GetPriority()),
-		Candidate: b.GetCandidateEpoch(), Obstacle: b.GetObstacle(), ConfirmsAlone: b.GetAlone(),
+		HasFailover: b != nil, Members: b.GetMembers(), MembersAgreed: b.GetAgreed(), GrantsVote: b.GetVotes(),
+		CannotServeReason: b.GetCannotServe(), FollowsCaller: b.GetFollowsCaller(), Priority: int(b.GetPriority()),
+		CandidateEpoch: b.GetCandidateEpoch(), TakeoverObstacle: b.GetObstacle(), ConfirmsAlone: b.GetAlone(),
 		ConfigSync: epoch.ConfigSyncState(b.GetConfigSync()), SlowestSave: b.GetSaveTime().AsDuration(),
-		Tables:       epoch.TablesDigest{Sum: b.GetTablesSum(), Changes: b.GetTablesChanges()},
+		Tables:       epoch.TablesDigest{Sum: b.GetTablesSum(), ChangeCount: b.GetTablesChanges()},
 		TablesBehind: b.GetTablesBehind(),
 	}
 }
@@ -89,7 +89,7 @@ func ballotFromWire(b *storagev1.Ballot) epoch.Ballot {
 func promiseToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
 	return &storagev1.PromiseRequest{
 		Cluster: p.Cluster, BrokerName: p.BrokerName, NodeId: p.NodeID, Epoch: p.Epoch.Number, Id: p.Epoch.ID,
-		Required: int32(p.Required), ProcessId: p.ProcessID, Address: p.Address, Identify: p.IdentifyOnly,
+		Required: int32(p.RequiredSlaves), ProcessId: p.ProcessID, Address: p.Address, Identify: p.IdentifyOnly,
 		Automatic: p.IsElection, KnownEpoch: p.KnownEpoch, WasMaster: p.WasMaster, WritableMaster: p.WritableMaster,
 		SiteNote: siteNoteToWire(p.Site),
 		Members:  p.Members, FirstEpoch: Epochs(epochs.History{p.FirstEpoch})[0], Stopping: p.Stopping,
@@ -100,7 +100,7 @@ func promiseToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
 func promiseFromWire(r *storagev1.PromiseRequest) epoch.PromiseRequest {
 	return epoch.PromiseRequest{
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(),
-		Epoch: epochs.Key{Number: r.GetEpoch(), ID: r.GetId()}, Required: int(r.GetRequired()),
+		Epoch: epochs.Key{Number: r.GetEpoch(), ID: r.GetId()}, RequiredSlaves: int(r.GetRequired()),
 		ProcessID: r.GetProcessId(), Address: r.GetAddress(), IdentifyOnly: r.GetIdentify(),
 		Site:       siteNoteFromWire(r.GetSiteNote()),
 		IsElection: r.GetAutomatic(), KnownEpoch: r.GetKnownEpoch(), WasMaster: r.GetWasMaster(),
@@ -147,9 +147,9 @@ func followFromWire(r *storagev1.FollowRequest) (epoch.FollowRequest, error) {
 func answerToWire(a epoch.FollowAnswer) *storagev1.FollowResponse {
 	return &storagev1.FollowResponse{
 		Action: storagev1.FollowAction(a.Action), Offset: a.Offset, Reason: a.Reason, Remedy: a.Remedy,
-		Epochs: Epochs(a.Epochs), FileSize: a.FileSize, FrameSize: a.FrameSize, Token: a.Token[:], HaAddress: a.HAAddress,
+		Epochs: Epochs(a.Epochs), FileSize: a.FileSize, FrameSize: a.FrameSize, Token: a.LinkToken[:], HaAddress: a.HAAddress,
 		ReadableOffset: a.ReadableEnd, EndOffset: a.End, OpenMaster: a.WritableMaster, Upstream: a.PathToMaster, FirstOffset: a.FirstOffset,
-		Elected: a.Elected, RequiredInForce: RequiredInForce(a.Required), Tls: a.RequiresTLS,
+		Elected: a.EpochHasMajority, RequiredInForce: RequiredInForce(a.GroupAcks), Tls: a.RequiresTLS,
 	}
 }
 
@@ -162,11 +162,11 @@ func answerFromWire(r *storagev1.FollowResponse) (epoch.FollowAnswer, error) {
 		Action: epoch.Action(r.GetAction()), Offset: r.GetOffset(), Reason: r.GetReason(), Remedy: r.GetRemedy(),
 		Epochs: l, FileSize: r.GetFileSize(), FrameSize: r.GetFrameSize(), HAAddress: r.GetHaAddress(),
 		ReadableEnd: r.GetReadableOffset(), End: r.GetEndOffset(), WritableMaster: r.GetOpenMaster(), PathToMaster: r.GetUpstream(), FirstOffset: r.GetFirstOffset(),
-		Elected: r.GetElected(), Required: requiredFromWire(r.GetRequiredInForce()), RequiresTLS: r.GetTls(),
+		EpochHasMajority: r.GetElected(), GroupAcks: requiredFromWire(r.GetRequiredInForce()), RequiresTLS: r.GetTls(),
 	}
-	if t := r.GetToken(); len(t) != 0 && len(t) != len(a.Token) {
-		return a, errdefs.Invalid("token", "has %d bytes, want %d", len(t), len(a.Token))
+	if t := r.GetToken(); len(t) != 0 && len(t) != len(a.LinkToken) {
+		return a, errdefs.Invalid("token", "has %d bytes, want %d", len(t), len(a.LinkToken))
 	}
-	copy(a.Token[:], r.GetToken())
+	copy(a.LinkToken[:], r.GetToken())
 	return a, nil
 }

@@ -22,30 +22,30 @@ func TestPeersLoseNothing(t *testing.T) {
 	list := epochs.History{{Epoch: 1, Start: 0, ID: 11}, {Epoch: 3, Start: 500, ID: 1 << 63}}
 	site := epoch.SiteReport{
 		Site: epoch.Site{Generation: 1, Elsewhere: true, Joined: true}, Address: "s:1", LogID: 2, CrossSite: true,
-		CopyObstacle: "O", HasArchive: true, SwitchEpoch: 3, SwitchEnd: 4,
+		CopyObstacle: "O", HasArchive: true, SwitchEpochID: 3, SwitchEnd: 4,
 	}
 	l := &fakeLineage{
 		state: epoch.PeerState{
 			NodeID: 2, Epochs: list, Promised: epochs.Key{Number: 4, ID: 9}, End: 1000, First: 100, Complete: true,
-			Accepted: true, WritableMaster: true, HAAddress: "h:1", FileSize: 4096, Empty: true, DurableEnd: 1100,
-			Required: 2, GroupAcks: epoch.RequiredAcks{Min: 1, Max: 2, WitnessID: 8},
+			HasPromised: true, WritableMaster: true, HAAddress: "h:1", FileSize: 4096, Empty: true, DurableEnd: 1100,
+			RequiredSlaves: 2, GroupAcks: epoch.RequiredAcks{Min: 1, Max: 2, WitnessRecordID: 8},
 			CallerUnlisted: true, DivergentMaster: "r:1", PromotionSurvivors: []int64{1, 2},
 			ProcessID: 5, WitnessProcessID: 6, ClockMillis: 7, Site: site, WithoutPeers: true,
 			Ballot: epoch.Ballot{
-				Enabled: true, Members: []int64{1, 2}, Agreed: true, Votes: true, FollowsCaller: true, CannotServe: "C", Priority: 3,
-				Candidate: 5, Obstacle: "O", ConfigSync: epoch.SyncSteady,
-				Tables:       epoch.TablesDigest{Sum: 6, Changes: 7},
+				HasFailover: true, Members: []int64{1, 2}, MembersAgreed: true, GrantsVote: true, FollowsCaller: true, CannotServeReason: "C", Priority: 3,
+				CandidateEpoch: 5, TakeoverObstacle: "O", ConfigSync: epoch.SyncSteady,
+				Tables:       epoch.TablesDigest{Sum: 6, ChangeCount: 7},
 				TablesBehind: true, ConfirmsAlone: true, SlowestSave: 8,
 			},
 		},
 		answer: epoch.FollowAnswer{
 			Action: epoch.ActionTruncate, Offset: 7, Reason: "R", Remedy: "do", Epochs: list, FileSize: 4096, FrameSize: 32768,
-			Token: [16]byte{1, 2}, HAAddress: "h:1", ReadableEnd: 5, End: 9, FirstOffset: 1, WritableMaster: true, PathToMaster: []int64{0, 3},
-			Required: epoch.RequiredAcks{Min: 1, Max: 2, WitnessID: 8}, Elected: true, RequiresTLS: true,
+			LinkToken: [16]byte{1, 2}, HAAddress: "h:1", ReadableEnd: 5, End: 9, FirstOffset: 1, WritableMaster: true, PathToMaster: []int64{0, 3},
+			GroupAcks: epoch.RequiredAcks{Min: 1, Max: 2, WitnessRecordID: 8}, EpochHasMajority: true, RequiresTLS: true,
 		},
 	}
 	promise := epoch.PromiseRequest{
-		Cluster: "c", BrokerName: "b", NodeID: 1, Epoch: epochs.Key{Number: 4, ID: 9}, Required: 2,
+		Cluster: "c", BrokerName: "b", NodeID: 1, Epoch: epochs.Key{Number: 4, ID: 9}, RequiredSlaves: 2,
 		IsElection: true, KnownEpoch: 3, WasMaster: true, WritableMaster: true, Members: []int64{1, 2},
 		FirstEpoch: list[0], Stopping: true,
 		Claim:     epoch.MasterClaim{Address: "a:1", Epoch: epochs.Key{Number: 3, ID: 8}, ConfirmsPuts: true},

@@ -40,7 +40,7 @@ func siteNoteToWire(n epoch.SiteReport) *storagev1.SiteNote {
 	return &storagev1.SiteNote{
 		Address: n.Address, LogId: n.LogID, Crosses: n.CrossSite, Obstacle: n.CopyObstacle, Archives: n.HasArchive,
 		Generation: n.Generation, Elsewhere: n.Elsewhere, Joined: n.Joined,
-		SwitchEpochId: n.SwitchEpoch, SwitchOffset: n.SwitchEnd,
+		SwitchEpochId: n.SwitchEpochID, SwitchOffset: n.SwitchEnd,
 	}
 }
 
@@ -49,6 +49,6 @@ func siteNoteFromWire(n *storagev1.SiteNote) epoch.SiteReport {
 		Site:    epoch.Site{Generation: n.GetGeneration(), Elsewhere: n.GetElsewhere(), Joined: n.GetJoined()},
 		Address: n.GetAddress(), LogID: n.GetLogId(), CrossSite: n.GetCrosses(),
 		CopyObstacle: n.GetObstacle(), HasArchive: n.GetArchives(),
-		SwitchEpoch: n.GetSwitchEpochId(), SwitchEnd: n.GetSwitchOffset(),
+		SwitchEpochID: n.GetSwitchEpochId(), SwitchEnd: n.GetSwitchOffset(),
 	}
 }

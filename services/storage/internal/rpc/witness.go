@@ -35,7 +35,7 @@ func (s *Witness) Consult(ctx context.Context, r *storagev1.ConsultRequest) (*st
 		return nil, err
 	}
 	return &storagev1.ConsultResponse{
-		Record: recordToWire(a.Record), Votes: a.GrantsVote, Machine: a.Machine, ExpiringCertificates: s.Certificates(),
+		Record: recordToWire(a.Record), Votes: a.GrantsVote, Machine: a.MachineID, ExpiringCertificates: s.Certificates(),
 		ProcessId: a.ProcessID,
 	}, nil
 }
@@ -55,7 +55,7 @@ func (p *Peers) Consult(ctx context.Context, addr string, r epoch.WitnessRequest
 		p.lastConsult.Store(a)
 	}
 	return epoch.WitnessAnswer{
-		Record: recordFromWire(a.GetRecord()), GrantsVote: a.GetVotes(), Machine: a.GetMachine(),
+		Record: recordFromWire(a.GetRecord()), GrantsVote: a.GetVotes(), MachineID: a.GetMachine(),
 		ProcessID: a.GetProcessId(),
 	}, err
 }

@@ -7,8 +7,8 @@ import "time"
 // clockTolerance is by how much another node's clock may be behind without holding a file.
 const clockTolerance = time.Minute
 
-// PeerClocks is what the other nodes say about the age of files. The zero value leaves it to this node's clock.
-type PeerClocks struct {
+// AgeEvidence is what the other nodes say about the age of files. The zero value leaves it to this node's clock.
+type AgeEvidence struct {
 	// PeerTime is the time by another node's clock; zero: none is known.
 	PeerTime time.Time
 	// RoleUnknown says that the node has neither led nor followed yet, so it knows no other clock.
@@ -46,19 +46,19 @@ func (c *Cleaner) expiredEndAt(now time.Time, known *expiredFiles, f Facts) int6
 // findExpired fills in the facts about the age of files.
 func (c *Cleaner) findExpired(f *Facts, now time.Time) {
 	f.ExpiredEnd = c.expiredEndAt(now, &c.expired, *f)
-	if c.opts.PeerClocks == nil || f.ExpiredEnd <= f.First {
+	if c.opts.AgeEvidence == nil || f.ExpiredEnd <= f.First {
 		return
 	}
-	g, agreed := c.opts.PeerClocks(), f.ExpiredEnd
+	g, agreed := c.opts.AgeEvidence(), f.ExpiredEnd
 	switch {
 	case g.RoleUnknown:
 		agreed = f.First
 	case !g.PeerTime.IsZero():
-		agreed, f.ClockAhead = c.expiredEndAt(g.PeerTime.Add(clockTolerance), &c.expiredByPeer, *f), now.Sub(g.PeerTime)
+		agreed, f.ClockAhead = c.expiredEndAt(g.PeerTime.Add(clockTolerance), &c.expiredByPeerClock, *f), now.Sub(g.PeerTime)
 	case g.HasUpstream: // The store times in the log are readings of the master's clock.
 		agreed = f.First
 		if stored, ok := c.log.FileStartTime(f.fileStart(f.Dispatched - 1)); ok {
-			agreed = c.expiredEndAt(stored.Add(clockTolerance), &c.expiredByPeer, *f)
+			agreed = c.expiredEndAt(stored.Add(clockTolerance), &c.expiredByPeerClock, *f)
 		}
 	}
 	f.UnconfirmedAgeBytes = max(0, f.ExpiredEnd-max(agreed, g.UpstreamFirst, f.First))

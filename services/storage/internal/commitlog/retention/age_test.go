@@ -8,10 +8,10 @@ import (
 
 func TestAClockThatIsAheadRemovesNothing(t *testing.T) {
 	inWorld(t, Policy{MaxAge: 72 * time.Hour}, func(t *testing.T, w *world) {
-		group := PeerClocks{RoleUnknown: true}
-		w.opts.PeerClocks = func() PeerClocks { return group }
+		group := AgeEvidence{RoleUnknown: true}
+		w.opts.AgeEvidence = func() AgeEvidence { return group }
 		w.after(t, 100*time.Hour, 0, "")
-		group = PeerClocks{PeerTime: time.Now().Add(-90 * time.Hour)}
+		group = AgeEvidence{PeerTime: time.Now().Add(-90 * time.Hour)}
 		w.after(t, 0, 0, ReasonClocksDiffer)
 		if s := w.State(); s.HeldBytes != 900 || !strings.Contains(s.Remedy, "90h") {
 			t.Errorf("%+v", s)
@@ -25,8 +25,8 @@ func TestAClockThatIsAheadRemovesNothing(t *testing.T) {
 
 func TestASlaveWithoutItsMastersClockGoesByTheLog(t *testing.T) {
 	inWorld(t, Policy{MaxAge: 7 * time.Hour}, func(t *testing.T, w *world) {
-		group := PeerClocks{HasUpstream: true}
-		w.opts.PeerClocks = func() PeerClocks { return group }
+		group := AgeEvidence{HasUpstream: true}
+		w.opts.AgeEvidence = func() AgeEvidence { return group }
 		w.after(t, 100*time.Hour, 200, "") // The last file was begun in the hour 9.
 		group.UpstreamFirst = 500
 		w.after(t, 0, 500, "")
@@ -35,8 +35,8 @@ func TestASlaveWithoutItsMastersClockGoesByTheLog(t *testing.T) {
 
 func TestAnUpstreamWhoseClockIsAheadRemovesNothingHere(t *testing.T) {
 	inWorld(t, Policy{MaxAge: 72 * time.Hour}, func(t *testing.T, w *world) {
-		w.opts.PeerClocks = func() PeerClocks {
-			return PeerClocks{PeerTime: time.Now().Add(100 * time.Hour), HasUpstream: true, UpstreamFirst: 900}
+		w.opts.AgeEvidence = func() AgeEvidence {
+			return AgeEvidence{PeerTime: time.Now().Add(100 * time.Hour), HasUpstream: true, UpstreamFirst: 900}
 		}
 		w.after(t, 73*time.Hour, 100, "")
 	})

@@ -44,7 +44,7 @@ type Indexes interface {
 
 // Holds tell which parts of the log must not be removed yet.
 type Holds interface {
-	// PeerNeeds returns the first offset that a peer in sync lacks, or None, and the id of that peer.
+	// PeerNeedsFrom returns the first offset that a peer in sync lacks, or None, and the id of that peer.
 	PeerNeeds() (offset, nodeID int64)
 	// FirstUndelivered copies the undelivered messages before the offset due to the log's end if it can, and returns
 	// the offset before which there is none. The messages before expired have not been copied for Policy.MaxAge.
@@ -55,8 +55,8 @@ type Holds interface {
 type Options struct {
 	Policy   Policy
 	Interval time.Duration // is the time between two rounds
-	// PeerClocks returns what the other nodes say about the age of files. It may be nil.
-	PeerClocks func() PeerClocks
+	// AgeEvidence returns what the other nodes say about the age of files. It may be nil.
+	AgeEvidence func() AgeEvidence
 	// ArchivedUpTo returns the first offset that the archive lacks, or None, and waits for a second at most. It is
 	// called while the files before the offset due are to go. It is nil without an archive.
 	ArchivedUpTo func(due int64) int64
@@ -73,8 +73,8 @@ type State struct {
 	RemovedBytes, ForcedBytes int64
 	OverriddenHold            string
 	// HeldBytes is the size of the files that are due for removal, but stay for Reason.
-	HeldBytes      int64
-	Reason, Remedy string
+	HeldBytes          int64
+	HoldReason, Remedy string
 }
 
 // Cleaner carries out a Policy. Only State and Pause may be called concurrently.
@@ -85,12 +85,12 @@ type Cleaner struct {
 	holds          Holds
 	removedCounter metric.Int64Counter
 
-	written        *watermark.Mark // the Written watermark for which the next three fields are valid
-	expired        expiredFiles    // by this node's clock
-	expiredByPeer  expiredFiles    // by the second clock
-	indexesFirst   int64           // first offset of the indexes
-	otherFilesSize cachedValue     // bytes of other files on the disk, before a removal
-	heldSince      time.Time       // since when files wait for the archive; zero: they do not
+	writtenMark        *watermark.Mark // the Written watermark for which the next three fields are valid
+	expired            expiredFiles    // by this node's clock
+	expiredByPeerClock expiredFiles    // by the second clock
+	indexesFirst       int64           // first offset of the indexes
+	otherFilesSize     cachedValue     // bytes of other files on the disk, before a removal
+	archiveWaitSince   time.Time       // since when files wait for the archive; zero: they do not
 
 	removalMu sync.Mutex // held during a removal, and during a pause
 
@@ -136,22 +136,22 @@ func (c *Cleaner) Run(ctx context.Context) error {
 
 // RunRound removes what is due now.
 func (c *Cleaner) RunRound(ctx context.Context) {
-	if written := c.log.Written(); written != c.written {
-		c.written, c.expired, c.expiredByPeer, c.indexesFirst = written, expiredFiles{}, expiredFiles{}, 0
+	if written := c.log.Written(); written != c.writtenMark {
+		c.writtenMark, c.expired, c.expiredByPeerClock, c.indexesFirst = written, expiredFiles{}, expiredFiles{}, 0
 	}
 	s := c.State()
-	was := s.Reason
-	s.HeldBytes, s.Reason, s.Remedy, s.OldestStoreTime = 0, "", "", time.Time{}
+	was := s.HoldReason
+	s.HeldBytes, s.HoldReason, s.Remedy, s.OldestStoreTime = 0, "", "", time.Time{}
 	if err := c.clean(ctx, &s); err != nil {
-		s.Reason, s.Remedy = ReasonFailed, fmt.Sprintf("it is tried again; remove the cause: %v", err)
+		s.HoldReason, s.Remedy = ReasonFailed, fmt.Sprintf("it is tried again; remove the cause: %v", err)
 	}
-	if s.Reason != ReasonArchiveLacks {
-		c.heldSince = time.Time{}
-	} else if c.heldSince = cmp.Or(c.heldSince, time.Now()); time.Since(c.heldSince) < c.opts.ArchiveGrace {
-		s.HeldBytes, s.Reason, s.Remedy = 0, "", ""
+	if s.HoldReason != ReasonArchiveLacks {
+		c.archiveWaitSince = time.Time{}
+	} else if c.archiveWaitSince = cmp.Or(c.archiveWaitSince, time.Now()); time.Since(c.archiveWaitSince) < c.opts.ArchiveGrace {
+		s.HeldBytes, s.HoldReason, s.Remedy = 0, "", ""
 	}
-	if s.Reason != "" && s.Reason != was {
-		c.opts.Log.WarnContext(ctx, "files that are due stay", "reason", s.Reason, "bytes", s.HeldBytes, "remedy", s.Remedy)
+	if s.HoldReason != "" && s.HoldReason != was {
+		c.opts.Log.WarnContext(ctx, "files that are due stay", "reason", s.HoldReason, "bytes", s.HeldBytes, "remedy", s.Remedy)
 	}
 	if first := c.log.FirstOffset(); first < c.indexes.Dispatched() {
 		if at, ok := c.log.FileStartTime(first); ok {
@@ -176,7 +176,7 @@ func (c *Cleaner) clean(ctx context.Context, s *State) error {
 	s.HeldBytes = d.NewFirst + d.HeldBytes - f.First
 	c.removalMu.Lock()
 	defer c.removalMu.Unlock()
-	if err != nil || c.written.Err() != nil {
+	if err != nil || c.writtenMark.Err() != nil {
 		return err
 	}
 	first, err := c.log.DropBefore(d.NewFirst)
@@ -191,7 +191,7 @@ func (c *Cleaner) clean(ctx context.Context, s *State) error {
 			c.otherFilesSize = cachedValue{others, time.Now().Add(releaseTime)}
 		}
 	}
-	s.Reason, s.Remedy = d.Reason, remedy(d.Reason, f, peer)
+	s.HoldReason, s.Remedy = d.HoldReason, remedy(d.HoldReason, f, peer)
 	if first > c.indexesFirst {
 		if err := c.indexes.DropRemoved(); err != nil {
 			return err
@@ -205,10 +205,10 @@ func (c *Cleaner) clean(ctx context.Context, s *State) error {
 func (c *Cleaner) collectFacts() (f Facts, peer int64) {
 	now := time.Now()
 	f = Facts{
-		First: c.log.FirstOffset(), End: c.written.Load(), FileSize: c.log.FileSize(), Hour: now.Hour(),
-		Dispatched: min(c.indexes.Dispatched(), c.log.Flushed().Load()), FirstWaiting: None, ArchiveNeeds: None,
+		First: c.log.FirstOffset(), End: c.writtenMark.Load(), FileSize: c.log.FileSize(), Hour: now.Hour(),
+		Dispatched: min(c.indexes.Dispatched(), c.log.Flushed().Load()), FirstWaiting: None, ArchiveNeedsFrom: None,
 	}
-	f.PeerNeeds, peer = c.holds.PeerNeeds()
+	f.PeerNeedsFrom, peer = c.holds.PeerNeeds()
 	if c.opts.Policy.MaxAge > 0 {
 		c.findExpired(&f, now)
 	}
@@ -224,7 +224,7 @@ func (c *Cleaner) measureSpace(f *Facts) (others int64, err error) {
 	if c.otherFilesSize.valid() {
 		pending = max(others-c.otherFilesSize.value, 0)
 	}
-	f.Used, f.Free = used-pending, free+pending
+	f.DiskUsed, f.DiskFree = used-pending, free+pending
 	return others, err
 }
 
@@ -237,7 +237,7 @@ func (c *Cleaner) decide(ctx context.Context, f *Facts) (d Decision, err error) 
 	// only the master can move what waits in them.
 	due := d.NewFirst
 	if c.opts.ArchivedUpTo != nil {
-		f.ArchiveNeeds = c.opts.ArchivedUpTo(due)
+		f.ArchiveNeedsFrom = c.opts.ArchivedUpTo(due)
 		d = Decide(c.opts.Policy, *f)
 	}
 	if err = c.indexes.FlushUpTo(d.NewFirst + d.HeldBytes); err != nil {
@@ -253,7 +253,7 @@ func (c *Cleaner) decide(ctx context.Context, f *Facts) (d Decision, err error) 
 func (c *Cleaner) reportRemoval(ctx context.Context, s *State, d Decision, f Facts, n int64) {
 	c.removedCounter.Add(ctx, n, byCause(d.Cause))
 	s.RemovedBytes += n
-	log := c.opts.Log.With("cause", d.Cause, "files", n/f.FileSize, "first", f.First+n, "disk_free", f.Free)
+	log := c.opts.Log.With("cause", d.Cause, "files", n/f.FileSize, "first", f.First+n, "disk_free", f.DiskFree)
 	switch {
 	case d.OverriddenHold != "":
 		s.ForcedBytes, s.OverriddenHold = s.ForcedBytes+n, d.OverriddenHold
@@ -270,13 +270,13 @@ func (c *Cleaner) reportRemoval(ctx context.Context, s *State, d Decision, f Fac
 func remedy(reason string, f Facts, peer int64) string {
 	switch reason {
 	case ReasonPeerLacks:
-		return fmt.Sprintf("wait: node %d is in sync and lacks the log from %d on", peer, f.PeerNeeds)
+		return fmt.Sprintf("wait: node %d is in sync and lacks the log from %d on", peer, f.PeerNeedsFrom)
 	case ReasonMessagesWait:
 		return fmt.Sprintf("a message may wait from offset %d on: give the master its slaves, the same retention keys, "+
 			"and room for twice what waits", f.FirstWaiting)
 	case ReasonArchiveLacks:
 		return fmt.Sprintf("wait: this node has not seen the log from %d on in the archive. If that lasts, give all nodes "+
-			"the same archive.url, and see what `tandemctl status` says about the archive", f.ArchiveNeeds)
+			"the same archive.url, and see what `tandemctl status` says about the archive", f.ArchiveNeedsFrom)
 	case ReasonClocksDiffer:
 		return fmt.Sprintf("this node's clock is %s ahead of the clock that it was last compared with: correct the "+
 			"clocks of the broker group. If the node with the wrong clock is gone, restart this node",

@@ -22,8 +22,8 @@ const (
 	steps = 60
 )
 
-// Trend is how the use of a disk has grown. Its zero value has no samples.
-type Trend struct {
+// UsageTrend is how the use of a disk has grown. Its zero value has no samples.
+type UsageTrend struct {
 	samples []usageSample
 	// archiveWaitSamples counts the newest samples in a row at which files have waited for the archive.
 	archiveWaitSamples int
@@ -33,19 +33,19 @@ type Trend struct {
 type usageSample struct{ logEnd, otherBytes int64 }
 
 // Add takes a sample; the caller adds one each SampleInterval.
-func (t *Trend) Add(end, others int64) {
+func (t *UsageTrend) Add(end, others int64) {
 	t.samples = append(t.samples[max(0, len(t.samples)+1-maxSamples):], usageSample{end, others})
 }
 
 // RecordHold records why due files have stayed at the newest sample, or "" if none has.
-func (t *Trend) RecordHold(reason string) {
+func (t *UsageTrend) RecordHold(reason string) {
 	if t.archiveWaitSamples++; reason != ReasonArchiveLacks {
 		t.archiveWaitSamples = 0
 	}
 }
 
 // growthRates returns the least growth of the log and of the other files in the last periods, in bytes a second.
-func (t *Trend) growthRates(period int) (log, others float64) {
+func (t *UsageTrend) growthRates(period int) (log, others float64) {
 	last := len(t.samples) - 1
 	if last < periods*period {
 		return 0, 0
@@ -59,8 +59,8 @@ func (t *Trend) growthRates(period int) (log, others float64) {
 	return float64(max(leastLog, 0)) / seconds, float64(max(leastOthers, 0)) / seconds
 }
 
-// Disk is what a forecast starts from. Sizes are in bytes.
-type Disk struct {
+// DiskUsage is what a forecast starts from. Sizes are in bytes.
+type DiskUsage struct {
 	// Free is the free space of the disk, and Preallocated the rest of the log's files that has no messages yet.
 	Free, Preallocated int64
 	// LogLength is the log from its first offset to its end.
@@ -72,7 +72,7 @@ type Disk struct {
 // Forecast returns when the disk will be full in spite of a policy, and at which rate in bytes a second it fills. The
 // rate is 0 if that is not within the hour. The policy does not count while files wait for the archive: only a nearly
 // full disk removes them, and their messages are then lost to a restore.
-func (t *Trend) Forecast(p Policy, d Disk) (in time.Duration, rate int64) {
+func (t *UsageTrend) Forecast(p Policy, d DiskUsage) (in time.Duration, rate int64) {
 	if t.archiveWaitSamples > 1 { // a single sample may have met a node that was just looking into the archive
 		p = Policy{}
 	}
@@ -91,7 +91,7 @@ func (t *Trend) Forecast(p Policy, d Disk) (in time.Duration, rate int64) {
 }
 
 // removableBytes returns how many bytes the policy can remove within a time in which the log grows by written bytes.
-func (p Policy) removableBytes(d Disk, after time.Duration, written int64) (n int64) {
+func (p Policy) removableBytes(d DiskUsage, after time.Duration, written int64) (n int64) {
 	removable := max(d.LogLength+written-d.FileSize, 0) // the last file stays
 	switch {
 	case p.ForcePercent > 0:

@@ -60,15 +60,15 @@ type Facts struct {
 	UnconfirmedAgeBytes int64
 	ClockAhead          time.Duration
 	Hour                int
-	// Used and Free space of the disk; both 0: not known.
-	Used, Free int64
+	// DiskUsed and Free space of the disk; both 0: not known.
+	DiskUsed, DiskFree int64
 	// Dispatched is the offset up to which the log is durable and in the indexes.
 	Dispatched int64
-	// PeerNeeds is the first offset that an in-sync peer lacks. FirstWaiting is the offset of the first undelivered
+	// PeerNeedsFrom is the first offset that an in-sync peer lacks. FirstWaiting is the offset of the first undelivered
 	// message. Both may be None.
-	PeerNeeds, FirstWaiting int64
-	// ArchiveNeeds is the first offset that the archive lacks, or None.
-	ArchiveNeeds int64
+	PeerNeedsFrom, FirstWaiting int64
+	// ArchiveNeedsFrom is the first offset that the archive lacks, or None.
+	ArchiveNeedsFrom int64
 }
 
 // Decision says what to remove.
@@ -77,8 +77,8 @@ type Decision struct {
 	NewFirst int64
 	Cause    string
 	// HeldBytes is the size of the files that are also due, but stay for Reason.
-	HeldBytes int64
-	Reason    string
+	HeldBytes  int64
+	HoldReason string
 	// OverriddenHold is the reason of a hold that gives way to a full disk.
 	OverriddenHold string
 }
@@ -86,8 +86,8 @@ type Decision struct {
 // Decide applies the policy. The file with the last message always stays.
 func Decide(p Policy, f Facts) Decision {
 	room := f.First // the files below this offset must be removed, or the disk is full
-	if f.Used+f.Free > 0 {
-		room = f.firstAfterFreeing(spareFiles*f.FileSize - f.Free)
+	if f.DiskUsed+f.DiskFree > 0 {
+		room = f.firstAfterFreeing(spareFiles*f.FileSize - f.DiskFree)
 	}
 	age, size, disk := p.dueOffsets(f, room)
 	due := min(max(age, size, disk), f.fileStart(f.End-1))
@@ -98,7 +98,7 @@ func Decide(p Policy, f Facts) Decision {
 		due = min(due, agreed)
 		d.NewFirst = due
 	}
-	peer, waiting, archive := f.fileStart(f.PeerNeeds), f.fileStart(f.FirstWaiting), f.fileStart(f.ArchiveNeeds)
+	peer, waiting, archive := f.fileStart(f.PeerNeedsFrom), f.fileStart(f.FirstWaiting), f.fileStart(f.ArchiveNeedsFrom)
 	if p.ForcePercent > 0 {
 		d.hold(max(waiting, room), ReasonMessagesWait)
 	} else {
@@ -107,8 +107,8 @@ func Decide(p Policy, f Facts) Decision {
 	d.hold(max(archive, room), ReasonArchiveLacks)
 	d.hold(max(peer, room), ReasonPeerLacks)
 	d.hold(f.fileStart(f.Dispatched-1), ReasonNotDispatched)
-	if d.Reason == "" && p.MaxSize > 0 && p.MaxSize < MinFiles*f.FileSize {
-		d.Reason = ReasonSizeTooSmall
+	if d.HoldReason == "" && p.MaxSize > 0 && p.MaxSize < MinFiles*f.FileSize {
+		d.HoldReason = ReasonSizeTooSmall
 		due = max(due, min(f.firstAfterFreeing(f.End-f.First-p.MaxSize), f.fileStart(f.End-1)))
 	}
 	d.HeldBytes = due - d.NewFirst
@@ -148,7 +148,7 @@ func (p Policy) dueOffsets(f Facts, room int64) (age, size, disk int64) {
 
 func (d *Decision) hold(from int64, reason string) {
 	if from < d.NewFirst {
-		d.NewFirst, d.Reason = from, reason
+		d.NewFirst, d.HoldReason = from, reason
 	}
 }
 
@@ -159,4 +159,6 @@ func (f Facts) fileStart(offset int64) int64 { return max(offset-offset%f.FileSi
 func (f Facts) firstAfterFreeing(n int64) int64 { return f.fileStart(f.First + n + f.FileSize - 1) }
 
 // bytesAbove returns by how many bytes the use of the disk exceeds percent.
-func (f Facts) bytesAbove(percent int) int64 { return f.Used - (f.Used/100+f.Free/100)*int64(percent) }
+func (f Facts) bytesAbove(percent int) int64 {
+	return f.DiskUsed - (f.DiskUsed/100+f.DiskFree/100)*int64(percent)
+}

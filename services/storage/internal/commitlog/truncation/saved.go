@@ -119,8 +119,8 @@ func sameBytes(in io.ReaderAt, f *mappedfile.File, from, n int64) (bool, error) 
 var ErrFull = errdefs.New(errdefs.ResourceExhausted, "ROLLBACK_FULL", "the bytes to be truncated do not fit into the rollback folder").
 	WithRemedy("look at the kept ranges and remove old ones, or raise ha.rollbackKeep")
 
-// CheckSpace returns ErrFull if k and all other saved ranges together take more than limit bytes.
-func CheckSpace(fsys vfs.FS, root string, k SavedRange, limit int64) error {
+// CheckRollbackLimit returns ErrFull if k and all other saved ranges together take more than limit bytes.
+func CheckRollbackLimit(fsys vfs.FS, root string, k SavedRange, limit int64) error {
 	all, err := List(fsys, root)
 	if err != nil {
 		return err

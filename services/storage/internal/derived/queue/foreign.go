@@ -20,8 +20,8 @@ func (q *Queue) mayBeForeign() bool { return q.foreign || !q.known && q.files.Ha
 // them.
 func (q *Queue) rangeOnDisk() (lo, hi int64, err error) {
 	q.files.SelectLastRange()
-	lo = q.files.Files.Lo / UnitSize
-	for at := q.files.Files.Hi / UnitSize; at > lo; {
+	lo = q.files.Range.Lo / UnitSize
+	for at := q.files.Range.Hi / UnitSize; at > lo; {
 		from := at - q.set.fileSize/UnitSize
 		good, err := q.firstInvalid(from, at)
 		if err != nil || good > from {
@@ -87,7 +87,7 @@ func (q *Queue) classify() error {
 		}
 		return err
 	}
-	if err := q.files.KeepRangeAt(lo * UnitSize); err != nil {
+	if err := q.files.KeepOnlyRangeAt(lo * UnitSize); err != nil {
 		return err
 	}
 	return q.shorten(hi)
@@ -187,7 +187,7 @@ func (q *Queue) truncateForeign(offset int64) error {
 		err = q.files.Clear()
 	default:
 		if _, err = q.files.Truncate(at * UnitSize); err == nil {
-			err = q.files.Sync(q.files.Files, at*UnitSize, at*UnitSize)
+			err = q.files.Sync(q.files.Range, at*UnitSize, at*UnitSize)
 		}
 	}
 	if err != nil || !q.foreign {

@@ -89,7 +89,7 @@ func (s *Set) load(u *summary.Summary) error {
 	}
 	s.fileSize = cmp.Or(s.fileSize, DefaultFileSize)
 	for _, d := range found {
-		q := s.add(d.Topic, d.ID)
+		q := s.add(d.Topic, d.QueueID)
 		q.existedAtOpen = true
 		for _, f := range d.Files {
 			if f.Size < s.fileSize {
@@ -204,14 +204,14 @@ func (s *Set) usesLight() bool {
 // lastEnd is where the log has to be read from.
 func (q *Queue) restore(e summary.Extent) (bool, error) {
 	if e.Min == e.Max {
-		if err := q.files.KeepRangeAt(q.files.FileStart(e.Max * UnitSize)); err != nil {
+		if err := q.files.KeepOnlyRangeAt(q.files.FileStart(e.Max * UnitSize)); err != nil {
 			return false, err
 		}
 		q.initBounds(e.Min, e.Max)
 		if err := q.files.Prefetch((e.Max-1)*UnitSize, e.Max*UnitSize); err != nil {
 			return false, err
 		}
-		end, err := q.endBefore(min(e.Max, q.files.Files.Hi/UnitSize))
+		end, err := q.endBefore(min(e.Max, q.files.Range.Hi/UnitSize))
 		q.endAt(end)
 		return true, err
 	}
@@ -222,10 +222,10 @@ func (q *Queue) restore(e summary.Extent) (bool, error) {
 	if !held { // Its first files are gone, so it counts as empty.
 		return false, nil
 	}
-	if err := q.files.KeepRangeAt(q.files.FileStart(e.Min * UnitSize)); err != nil {
+	if err := q.files.KeepOnlyRangeAt(q.files.FileStart(e.Min * UnitSize)); err != nil {
 		return false, err
 	}
-	at := min(e.Max, q.files.Files.Hi/UnitSize)
+	at := min(e.Max, q.files.Range.Hi/UnitSize)
 	from := at - 1
 	if !q.set.o.Clean || at < e.Max {
 		from = max(e.Min, q.files.FileStart((at-1)*UnitSize)/UnitSize)

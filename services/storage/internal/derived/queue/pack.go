@@ -121,7 +121,7 @@ func (s *Set) planTidy(verdicts map[string]topicStatus) (gone []*Queue, items []
 		case shelved != nil && !deleted:
 			back, work = append(back, q), work+shelved.Size()+queueCost
 		case shelved == nil && deleted && idle && q.isPackable():
-			item := queuefile.QueueToPack{Extent: q.extent(q.files.Files.Lo / UnitSize), Read: q.readBytes}
+			item := queuefile.QueueToPack{UnitRange: q.extent(q.files.Range.Lo / UnitSize), Read: q.readBytes}
 			gone, items, work = append(gone, q), append(items, item), work+item.Size()+queueCost
 		}
 	}
@@ -144,8 +144,8 @@ func (q *Queue) rebuildable() bool {
 
 // extent returns what the packed file needs of the units from lo on. The one before Min says where an empty queue has
 // ended in the log.
-func (q *Queue) extent(lo int64) queuefile.Extent {
-	return queuefile.Extent{Key: queuefile.Key{Topic: q.topic, ID: q.id}, From: max(q.min-1, lo), To: q.max}
+func (q *Queue) extent(lo int64) queuefile.UnitRange {
+	return queuefile.UnitRange{Key: queuefile.Key{Topic: q.topic, ID: q.id}, From: max(q.min-1, lo), To: q.max}
 }
 
 // readBytes reads units of any files of the queue.
@@ -185,7 +185,7 @@ func (s *Set) packedQueues() (
 			return nil, nil, nil, -1
 		}
 		if e := q.files.Packed(); e != nil {
-			item := queuefile.QueueToPack{Extent: e.Extent, Read: e.ReadAt}
+			item := queuefile.QueueToPack{UnitRange: e.UnitRange, Read: e.ReadAt}
 			item.From = min(q.extent(e.From).From, e.To-1)
 			queues, entries, items, size = append(queues, q), append(entries, e), append(items, item), size+item.Size()
 		}

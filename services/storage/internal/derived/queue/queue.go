@@ -213,7 +213,7 @@ func (q *Queue) search(lo, hi, offset int64) (int64, error) {
 
 // endBefore returns the log offset after the last message below the queue offset at; 0 when the files hold none.
 func (q *Queue) endBefore(at int64) (int64, error) {
-	for at--; at >= q.files.Files.Lo/UnitSize && at*UnitSize < q.files.Files.Hi; at-- {
+	for at--; at >= q.files.Range.Lo/UnitSize && at*UnitSize < q.files.Range.Hi; at-- {
 		u, err := q.unit(at)
 		if err != nil {
 			return 0, err

@@ -19,7 +19,7 @@ func (s *Set) Repair(topic []byte, queueID int32, queueOffset int64, u Unit, kee
 	if err := q.spill(); err != nil { // A repair works on the files.
 		return false, fmt.Errorf("mend queue %s/%d: %w", q.topic, q.id, err)
 	}
-	lo := q.files.Files.Lo / UnitSize
+	lo := q.files.Range.Lo / UnitSize
 	switch {
 	case u.Offset < q.recreated:
 		return false, nil // a message of the deleted topic

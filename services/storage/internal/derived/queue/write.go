@@ -104,7 +104,7 @@ func (q *Queue) begin(at int64) error {
 		return err
 	}
 	start := q.files.FileStart(at * UnitSize)
-	if err := q.files.KeepRangeAt(start); err != nil {
+	if err := q.files.KeepOnlyRangeAt(start); err != nil {
 		return err
 	}
 	if err := q.fillFront(start, at); err != nil {

@@ -24,8 +24,8 @@ const (
 
 // Options configures a Registry.
 type Options struct {
-	// Identify asks the process at an address for its state.
-	Identify func(ctx context.Context, address string) (epoch.PeerState, error)
+	// Probe asks the process at an address for its state.
+	Probe func(ctx context.Context, address string) (epoch.PeerState, error)
 	// RequireProbeAnswer says that no caller counts before it has answered at its address.
 	RequireProbeAnswer bool
 	// CallerTTL is for how long after its last call a process is taken to be running.
@@ -38,14 +38,14 @@ type Registry struct {
 	opts Options
 
 	mu               sync.Mutex // guards the following fields and each history; never held during a call
-	sequence         Sequence
+	logicalClock     LogicalTime
 	answersByAddress map[string]probeAnswer
 	calls            map[Caller]*callHistory
 }
 
 // callHistory is what is known of the calls of one process.
 type callHistory struct {
-	firstCallSeq  Sequence
+	firstCallSeq  LogicalTime
 	lastCall      time.Time
 	addressProbed bool // The address was probed because of this caller.
 	refusals      int  // how often the caller was refused since it was last admitted
@@ -63,16 +63,16 @@ func New(o Options) *Registry {
 	return &Registry{opts: o, answersByAddress: map[string]probeAnswer{}, calls: map[Caller]*callHistory{}}
 }
 
-// NextSequence numbers a probe of an address before it is sent. Observe needs that number.
-func (r *Registry) NextSequence() Sequence {
+// NextProbeSeq numbers a probe of an address before it is sent. Observe needs that number.
+func (r *Registry) NextProbeSeq() LogicalTime {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.sequence++
-	return r.sequence
+	r.logicalClock++
+	return r.logicalClock
 }
 
-// Observe records which process has answered a probe of an address.
-func (r *Registry) Observe(address string, asked Sequence, h epoch.PeerState, err error) {
+// ObserveProbe records which process has answered a probe of an address.
+func (r *Registry) ObserveProbe(address string, asked LogicalTime, h epoch.PeerState, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	last, known := r.answersByAddress[address]
@@ -112,16 +112,16 @@ func (r *Registry) recordCall(c Caller) *callHistory {
 	h := r.calls[c]
 	if h == nil {
 		evictOldest(r.calls, func(a, b *callHistory) int { return a.lastCall.Compare(b.lastCall) })
-		r.sequence++
-		h = &callHistory{firstCallSeq: r.sequence}
+		r.logicalClock++
+		h = &callHistory{firstCallSeq: r.logicalClock}
 		r.calls[c] = h
 	}
 	h.lastCall = time.Now()
 	return h
 }
 
-// CachedVerdict records a call, and judges it by the answers so far.
-func (r *Registry) CachedVerdict(c Caller) Verdict {
+// CheckWithoutProbe records a call, and judges it by the answers so far.
+func (r *Registry) CheckWithoutProbe(c Caller) Verdict {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return judge(c, r.recordCall(c).firstCallSeq, r.answersByAddress[c.Address], r.opts.RequireProbeAnswer)
@@ -139,19 +139,19 @@ func (r *Registry) CheckDuplicate(ctx context.Context, c Caller, timeout time.Du
 }
 
 func (r *Registry) checkAndProbeIf(ctx context.Context, c Caller, timeout time.Duration, doubtful ...Verdict) Verdict {
-	verdict := r.CachedVerdict(c)
+	verdict := r.CheckWithoutProbe(c)
 	if verdict == Listed || c.ProcessID == 0 || !slices.Contains(doubtful, verdict) && !r.needsFirstProbe(c) {
 		return verdict
 	}
 	call, cancel := context.WithTimeout(tracing.Untraced(ctx), timeout)
 	defer cancel()
-	asked := r.NextSequence()
-	h, err := r.opts.Identify(call, c.Address)
-	r.Observe(c.Address, asked, h, err)
+	asked := r.NextProbeSeq()
+	h, err := r.opts.Probe(call, c.Address)
+	r.ObserveProbe(c.Address, asked, h, err)
 	r.mu.Lock()
 	r.recordCall(c).addressProbed = ctx.Err() == nil
 	r.mu.Unlock()
-	return r.CachedVerdict(c)
+	return r.CheckWithoutProbe(c)
 }
 
 // needsFirstProbe reports whether the address of a caller has yet to be asked. An address that is in no list is
@@ -163,14 +163,16 @@ func (r *Registry) needsFirstProbe(c Caller) bool {
 		return false
 	}
 	for other, h := range r.calls {
-		if other.NodeID == c.NodeID && other.Address == c.Address && other.ProcessID != c.ProcessID && r.isRunning(h) {
+		if other.NodeID == c.NodeID && other.Address == c.Address && other.ProcessID != c.ProcessID && r.hasCalledRecently(h) {
 			return true
 		}
 	}
 	return !c.Unlisted
 }
 
-func (r *Registry) isRunning(h *callHistory) bool { return time.Since(h.lastCall) <= r.opts.CallerTTL }
+func (r *Registry) hasCalledRecently(h *callHistory) bool {
+	return time.Since(h.lastCall) <= r.opts.CallerTTL
+}
 
 // RecordRefusal records that a caller was refused as a duplicate.
 func (r *Registry) RecordRefusal(c Caller, remedy string) {
@@ -210,7 +212,7 @@ func (r *Registry) Duplicates() (all []DuplicateReport) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for c, h := range r.calls {
-		if h.refusals >= reportAfter && r.isRunning(h) {
+		if h.refusals >= reportAfter && r.hasCalledRecently(h) {
 			all = append(all, DuplicateReport{c, h.remedy})
 		}
 	}

@@ -44,7 +44,7 @@ func TestOnlyAnAnswerChangesAVerdict(t *testing.T) {
 		there, failure := original, error(nil)
 		r := New(Options{
 			CallerTTL: time.Second, Log: slog.New(slog.DiscardHandler),
-			Identify: func(context.Context, string) (epoch.PeerState, error) {
+			Probe: func(context.Context, string) (epoch.PeerState, error) {
 				return epoch.PeerState{ProcessID: there.ProcessID}, failure
 			},
 		})
@@ -72,8 +72,8 @@ func TestOnlyAnAnswerChangesAVerdict(t *testing.T) {
 func TestARegisterIsBounded(t *testing.T) {
 	r := New(Options{})
 	for i := range 2 * maxEntries {
-		r.CachedVerdict(Caller{NodeID: int64(i)})
-		r.Observe(strconv.Itoa(i), r.NextSequence(), epoch.PeerState{}, nil)
+		r.CheckWithoutProbe(Caller{NodeID: int64(i)})
+		r.ObserveProbe(strconv.Itoa(i), r.NextProbeSeq(), epoch.PeerState{}, nil)
 	}
 	if len(r.calls) != maxEntries || len(r.answersByAddress) != maxEntries {
 		t.Errorf("%d callers and %d addresses", len(r.calls), len(r.answersByAddress))

@@ -34,12 +34,12 @@ const (
 	Duplicate
 )
 
-// Sequence orders the first calls of processes, and the probes of addresses. Zero stands for never.
-type Sequence uint64
+// LogicalTime orders the first calls of processes, and the probes of addresses. Zero stands for never.
+type LogicalTime uint64
 
 // probeAnswer is the last answer from an address.
 type probeAnswer struct {
-	probeSeq  Sequence
+	probeSeq  LogicalTime
 	nodeID    int64
 	processID uint64
 }
@@ -47,7 +47,7 @@ type probeAnswer struct {
 // judge compares a caller with the last answer from its address. An address that has never answered may lie behind a
 // firewall that lets calls pass in one direction only. That excuses its caller, unless mustAnswer says that the group
 // could not work behind such a firewall anyway.
-func judge(c Caller, firstCall Sequence, last probeAnswer, mustAnswer bool) Verdict {
+func judge(c Caller, firstCall LogicalTime, last probeAnswer, mustAnswer bool) Verdict {
 	switch {
 	case c.ProcessID == 0:
 		return Unchecked

@@ -15,8 +15,8 @@ type soloState struct {
 	// lastWitnessRequest is the last request. Each heartbeat repeats it until the witness has saved it.
 	lastWitnessRequest WitnessRecord
 	alone              bool
-	// confirmedAlone is the highest log offset that the master may have confirmed without its slave.
-	confirmedAlone int64
+	// confirmedAloneEnd is the highest log offset that the master may have confirmed without its slave.
+	confirmedAloneEnd int64
 	// tablesConfirmedAloneAt is when the master last confirmed a change of the tables without this slave.
 	tablesConfirmedAloneAt time.Time
 	// replicatedEnd is the last end of this log that the slave has confirmed, in bytes. It is the end of a record.
@@ -29,10 +29,10 @@ type soloState struct {
 // initSoloState begins the epoch of a master. One that the witness has elected is alone from the start, and one whose
 // slave is far behind asks for that at once.
 func (e *Elector) initSoloState(s LocalState) {
-	e.solo = soloState{confirmedAlone: s.End, replicatedEnd: e.initialSharedEnd(s), sampledEnd: s.End, sampledAt: s.Now}
+	e.solo = soloState{confirmedAloneEnd: s.End, replicatedEnd: e.initialSharedEnd(s), sampledEnd: s.End, sampledAt: s.Now}
 	if r := e.witnessRecord(s); r.Epoch == s.Lineage.Epochs.Last().Key() {
 		e.solo.lastWitnessRequest = WitnessRecord{ID: r.ID, Epoch: r.Epoch, InSync: []int64{e.NodeID}}
-	} else if slave := &e.peers[0]; e.Responds(s, 0) && slave.End >= slave.localEnd-maxLagForPriority {
+	} else if slave := &e.peers[0]; e.PeerResponds(s, 0) && slave.End >= slave.localEnd-maxLagForPriority {
 		e.solo.slaveCaughtUpAt = s.Now
 	}
 }
@@ -53,7 +53,7 @@ func (e *Elector) sampleSlaveLag(s LocalState) {
 // slaveAway is true one heartbeat before the master would count as silent, which leaves the witness time to answer.
 func (e *Elector) slaveAway(s LocalState) bool {
 	timeout := e.Timeout - e.HeartbeatInterval()
-	return !e.peers[0].stopAnnounced.IsZero() && e.rules.enabled(ruleSlaveStops) || e.isDead(s, 0) && s.TooFewInSync ||
+	return !e.peers[0].stopAnnouncedAt.IsZero() && e.rules.enabled(ruleSlaveStops) || e.isDead(s, 0) && s.TooFewInSync ||
 		!s.within(timeout, e.solo.slaveCaughtUpAt) || !s.within(timeout, e.peers[0].askedAt)
 }
 
@@ -85,8 +85,8 @@ func (e *Elector) UpdateSoloMode(s LocalState) (asks bool) {
 	case e.slaveKeepsUp(s):
 		c.alone = c.alone && !e.rules.enabled(ruleWaitFirst)
 		// Once the witness's record lists nodes, both nodes must use that record and no other.
-		knows := e.peers[0].GroupAcks.WitnessID == e.witnessRecord(s).ID || !e.rules.enabled(ruleBothKnow)
-		caughtUp := s.AckedEnd >= c.confirmedAlone && !e.awaitsSlaveTables(s) || !e.rules.enabled(ruleCaughtUp)
+		knows := e.peers[0].GroupAcks.WitnessRecordID == e.witnessRecord(s).ID || !e.rules.enabled(ruleBothKnow)
+		caughtUp := s.AckedEnd >= c.confirmedAloneEnd && !e.awaitsSlaveTables(s) || !e.rules.enabled(ruleCaughtUp)
 		if e.usesWitness(s) && knows && caughtUp {
 			asks = e.requestInSyncNodes(s, e.members(s))
 		}
@@ -100,7 +100,7 @@ func (e *Elector) UpdateSoloMode(s LocalState) (asks bool) {
 func (e *Elector) awaitsSlaveTables(s LocalState) bool {
 	b := e.peers[0].Ballot
 	return len(e.witnessRecord(s).InSync) < 2 && b.ConfigSync > SyncNotConfigured &&
-		(e.absent(s, 0) || e.peers[0].askedAt.Before(e.solo.tablesConfirmedAloneAt) || b.ConfigSync < SyncUp ||
+		(e.peerAbsent(s, 0) || e.peers[0].askedAt.Before(e.solo.tablesConfirmedAloneAt) || b.ConfigSync < SyncUp ||
 			lacksTables(b, s.ConfigSync))
 }
 
@@ -131,7 +131,7 @@ func (e *Elector) ConfirmAlone(s LocalState, flushed int64) bool {
 	if !e.IsSolo(s) {
 		return false
 	}
-	e.solo.confirmedAlone = max(e.solo.confirmedAlone, flushed)
+	e.solo.confirmedAloneEnd = max(e.solo.confirmedAloneEnd, flushed)
 	return true
 }
 
@@ -163,21 +163,21 @@ func (e *Elector) WitnessRequest(s LocalState) WitnessRequest {
 	return r
 }
 
-// DecideWitnessRecordID returns the id of the record that a master must save as Required.WitnessID. It is one that the
+// DecideWitnessRecordID returns the id of the record that a master must save as Required.WitnessRecordID. It is one that the
 // witness has made for this epoch: an older record says nothing about what was confirmed since.
 func (e *Elector) DecideWitnessRecordID(s LocalState) (id uint64, changed bool) {
 	r := e.witness.Record
 	fresh := r.Epoch == s.Lineage.Epochs.Last().Key() && len(r.InSync) == 0 || !e.rules.enabled(ruleFreshRecord)
-	return r.ID, s.Writable && fresh && r.ID != 0 && r.ID != s.Lineage.Required.WitnessID
+	return r.ID, s.Writable && fresh && r.ID != 0 && r.ID != s.Lineage.GroupAcks.WitnessRecordID
 }
 
 // AfterWitnessRemoval returns the lineage of a master without ha.witness that has polled its peers in a group of n
 // nodes. The group's quorums follow ha.required again once all nodes have what was confirmed alone, and no witness can
 // elect one of them.
 func AfterWitnessRemoval(l Lineage, n int, peers []PeerState, everywhere bool) Lineage {
-	paired := func(h PeerState) bool { return h.Ballot.Agreed && len(h.Ballot.Members) == 2 }
+	paired := func(h PeerState) bool { return h.Ballot.MembersAgreed && len(h.Ballot.Members) == 2 }
 	if everywhere && len(peers) == n-1 && !slices.ContainsFunc(peers, paired) {
-		l.Required.WitnessID = 0
+		l.GroupAcks.WitnessRecordID = 0
 	}
 	return l
 }

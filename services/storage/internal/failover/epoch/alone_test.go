@@ -9,7 +9,7 @@ import (
 func pairView(writable bool) *view {
 	v := newView()
 	v.master, v.slave, v.Writable, v.UpstreamID = nil, nil, writable, None
-	v.Lineage.Membership.Members, v.Lineage.Required.WitnessID = []int64{0, 1}, 7
+	v.Lineage.Membership.Members, v.Lineage.GroupAcks.WitnessRecordID = []int64{0, 1}, 7
 	f := v.e.ElectorConfig
 	f.Peers, f.WitnessAddress, f.StallTimeout = f.Peers[:1], "witness", 2*f.Timeout
 	v.e = NewElector(f, v.LocalState)

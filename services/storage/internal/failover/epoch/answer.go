@@ -12,12 +12,12 @@ type SlaveState struct {
 	End, FirstOffset int64
 	FileSize         int64 // It is 0 if the log has no files.
 	EqualUpTo        int64
-	// Copying says that the node is a starting master that fetches the rest of a better-ranked log.
-	Copying bool
+	// CopiesToLead says that the node is a starting master that fetches the rest of a better-ranked log.
+	CopiesToLead bool
 	// CopySource is the state that the upstream has reported with its promise. Only an elected candidate sets it.
 	CopySource *PeerState
-	// Path has the node ids from the previous upstream to the master. A change disconnects this node's own slaves.
-	Path []int64
+	// PathToMaster has the node ids from the previous upstream to the master. A change disconnects this node's own slaves.
+	PathToMaster []int64
 	// FullResync says that the slave gives up its log, because it needs older bytes that only the upstream has.
 	FullResync bool
 }
@@ -39,8 +39,8 @@ type FollowPlan struct {
 	Reason, Remedy       string
 	CompareFrom          int64
 	CompareTo            int64
-	// DropLinks disconnects this node's own slaves before anything is changed.
-	DropLinks bool
+	// DropSlaveLinks disconnects this node's own slaves before anything is changed.
+	DropSlaveLinks bool
 	// SaveRollback asks for a durable copy of [RollbackFrom, end) first, as no other node may have those bytes.
 	SaveRollback bool
 	RollbackFrom int64
@@ -49,8 +49,8 @@ type FollowPlan struct {
 	NewEnd          int64
 	// FileSize is the new size of the log's files, or 0 if the size stays.
 	FileSize int64
-	// Next is saved before the first byte is appended.
-	Next Lineage
+	// NextLineage is saved before the first byte is appended.
+	NextLineage Lineage
 	// CatchUpEnd is the offset at which the slave has caught up, or -1 if the upstream is no writable master.
 	CatchUpEnd int64
 }
@@ -59,7 +59,7 @@ type FollowPlan struct {
 // epochs and the node's promises, which do not matter for a copy that only extends the log.
 func LineageForCopying(l Lineage, end int64) Lineage {
 	l.Epochs = l.Epochs.StartedBelow(end)
-	l.Promised, l.Candidate = epochs.Key{}, epochs.Key{}
+	l.Promised, l.CandidateEpoch = epochs.Key{}, epochs.Key{}
 	return l
 }
 
@@ -71,7 +71,7 @@ func DecideFollowPlan(o SlaveState, a FollowAnswer) FollowPlan {
 
 func (w disabledRules) decideFollowPlan(o SlaveState, a FollowAnswer) FollowPlan {
 	l := o.Lineage
-	if o.Copying {
+	if o.CopiesToLead {
 		l = LineageForCopying(l, o.End)
 	}
 	if p, bad := w.checkFollowAnswer(l, o, a); bad {
@@ -91,7 +91,7 @@ func (w disabledRules) decideFollowPlan(o SlaveState, a FollowAnswer) FollowPlan
 		p.RollbackFrom = max(at, o.FirstOffset)
 		p.SaveRollback = p.RollbackFrom < o.End
 	}
-	if o.Copying && p.SaveRollback && (o.CopySource == nil || !w.enabled(ruleAdopt)) {
+	if o.CopiesToLead && p.SaveRollback && (o.CopySource == nil || !w.enabled(ruleAdopt)) {
 		return FollowPlan{Refused: true, Reason: ReasonLogDiverges, Remedy: "promote the node whose log is to be kept"}
 	}
 	if p.SaveRollback && o.isRestoredPastUpstream(a) {
@@ -103,17 +103,17 @@ func (w disabledRules) decideFollowPlan(o SlaveState, a FollowAnswer) FollowPlan
 	if o.FileSize != a.FileSize {
 		p.FileSize = a.FileSize
 	}
-	p.Next = o.Lineage
+	p.NextLineage = o.Lineage
 	if a.Epochs.IsForeignTo(a.End, o.Lineage.Epochs.First()) {
-		p.Next = AfterLogReset(p.Next) // The node's log belonged to another group.
+		p.NextLineage = AfterLogReset(p.NextLineage) // The node's log belonged to another group.
 	}
-	p.DropLinks = p.Truncate || p.Reset || !slices.Equal(o.Lineage.Epochs, a.Epochs) ||
-		!slices.Equal(o.Path, a.PathToMaster)
-	p.Next.Epochs, p.Next.Writable = slices.Clone(a.Epochs), false // another node is master of the last epoch
-	p.Next.DurableEnd = o.durableEndAfter(a, p)
-	p.Next.Promised = higherEpoch(a.Epochs.Last().Key(), p.Next.Promised)
-	p.Next.Required = o.Lineage.Required.WithUpstream(a.Required, a.WritableMaster && !o.Copying)
-	p.Next.Elected = a.Elected
+	p.DropSlaveLinks = p.Truncate || p.Reset || !slices.Equal(o.Lineage.Epochs, a.Epochs) ||
+		!slices.Equal(o.PathToMaster, a.PathToMaster)
+	p.NextLineage.Epochs, p.NextLineage.Writable = slices.Clone(a.Epochs), false // another node is master of the last epoch
+	p.NextLineage.DurableEnd = o.durableEndAfter(a, p)
+	p.NextLineage.Promised = higherEpoch(a.Epochs.Last().Key(), p.NextLineage.Promised)
+	p.NextLineage.GroupAcks = o.Lineage.GroupAcks.WithUpstream(a.GroupAcks, a.WritableMaster && !o.CopiesToLead)
+	p.NextLineage.HasMajority = a.EpochHasMajority
 	return p
 }
 
@@ -123,7 +123,7 @@ func (o SlaveState) durableEndAfter(a FollowAnswer, p FollowPlan) int64 {
 	if p.Truncate || p.Reset {
 		held = min(held, p.NewEnd)
 	}
-	if o.Copying {
+	if o.CopiesToLead {
 		return held
 	}
 	if a.WritableMaster { // the group has gone on without what this node has lost
@@ -160,7 +160,7 @@ func (w disabledRules) checkFollowAnswer(l Lineage, o SlaveState, a FollowAnswer
 		return refusedPlan(ReasonFileSize, "the upstream's log files have another size: rebuild this slave in an empty folder"), true
 	}
 	if known, last := l.HighestEpoch(), a.Epochs.Last().Key(); w.enabled(rulePromise) && w.enabled(ruleStaleEpoch) &&
-		(known.Number > last.Number || known.Number == last.Number && known.ID != last.ID && !w.isConflictOutvoted(a.Elected, a.Epochs, l.Epochs)) {
+		(known.Number > last.Number || known.Number == last.Number && known.ID != last.ID && !w.isConflictOutvoted(a.EpochHasMajority, a.Epochs, l.Epochs)) {
 		return refusedPlan(ReasonStaleEpoch, "this node has promised a newer epoch than the upstream serves: follow the newer master, or promote again"), true
 	}
 	if h := o.CopySource; h != nil && (!slices.Equal(h.Epochs, a.Epochs) || a.End < h.End) && w.enabled(ruleSource) {

@@ -16,9 +16,9 @@ func epochOutOfRange(e, known int64) bool { return e > maxEpoch || e-known > Max
 
 // HighestKnownEpoch returns the highest epoch number that the node or one of its peers knows of or has tried.
 func HighestKnownEpoch(l Lineage, peers []PeerState) int64 {
-	top := max(l.HighestEpoch().Number, l.Candidate.Number)
+	top := max(l.HighestEpoch().Number, l.CandidateEpoch.Number)
 	for _, h := range peers {
-		top = max(top, h.HighestEpoch().Number, h.Ballot.Candidate)
+		top = max(top, h.HighestEpoch().Number, h.Ballot.CandidateEpoch)
 	}
 	return top
 }

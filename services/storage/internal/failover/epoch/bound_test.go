@@ -11,7 +11,7 @@ import (
 
 func TestAnEpochTooFar(t *testing.T) {
 	slave := Lineage{Role: RoleSlave, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: keyOf(4, 4)}
-	starting := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), Candidate: keyOf(5, 50)}
+	starting := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), CandidateEpoch: keyOf(5, 50)}
 	knows := []PeerState{{NodeID: 1, Promised: keyOf(4+MaxEpochJump, 9)}}
 	for _, tc := range []struct {
 		name  string
@@ -54,15 +54,15 @@ func TestNoNumberIsTheLast(t *testing.T) {
 		{Promised: keyOf(-1, 1)},
 		{Epochs: epochs.History{entryOf(math.MaxInt64, 0, 1)}},
 	} {
-		if err := h.Check(); !errors.Is(err, ErrBadHistory) {
+		if err := h.ValidateEpochs(); !errors.Is(err, ErrBadHistory) {
 			t.Errorf("%+v: %v", h, err)
 		}
 	}
 	h := PeerState{NodeID: 1, Epochs: epochs.History{entryOf(maxEpoch, 0, 1)}, Promised: keyOf(maxEpoch, 1), Complete: true}
-	if err := h.Check(); err != nil {
+	if err := h.ValidateEpochs(); err != nil {
 		t.Fatal(err)
 	}
-	d := DecideLead(LeadState{Lineage: Lineage{Role: RoleSlave}, Promote: true, Force: true, SyncMaster: true, NumNodes: 2, Peers: []PeerState{h}})
+	d := DecideLead(LeadState{Lineage: Lineage{Role: RoleSlave}, IsPromotion: true, Force: true, SyncMaster: true, NumNodes: 2, Peers: []PeerState{h}})
 	if d.Action != LeadAsk || d.Epoch.Number <= maxEpoch {
 		t.Errorf("%+v", d)
 	}
@@ -91,10 +91,10 @@ func TestThePromotionAfterAJump(t *testing.T) {
 			if !d.Accepted {
 				t.Fatalf("seed %d: %+v", seed, d)
 			}
-			nodes[i] = d.Next
+			nodes[i] = d.NextLineage
 		}
 		c := rng.IntN(len(nodes))
-		d := DecideLead(LeadState{Lineage: nodes[c], Promote: true, SyncMaster: true, NumNodes: len(nodes), Required: 1, Peers: peers(c)})
+		d := DecideLead(LeadState{Lineage: nodes[c], IsPromotion: true, SyncMaster: true, NumNodes: len(nodes), RequiredSlaves: 1, Peers: peers(c)})
 		if d.Action != LeadAsk {
 			t.Fatalf("seed %d: %+v", seed, d)
 		}

@@ -24,23 +24,23 @@ var keyCountByVersion = map[string]int{
 // MarshalText returns l in the format of FORMAT.md.
 func (l Lineage) MarshalText() ([]byte, error) {
 	b := []byte(lineageVersion + "\n")
-	if l.Required.WitnessID != 0 {
+	if l.GroupAcks.WitnessRecordID != 0 {
 		b = []byte(witnessVersion + "\n")
 	}
 	b = fmt.Appendf(b, "role %s\n", l.Role)
 	b = fmt.Appendf(b, "promise %d %016x\n", l.Promised.Number, l.Promised.ID)
-	b = fmt.Appendf(b, "candidate %d %016x\n", l.Candidate.Number, l.Candidate.ID)
+	b = fmt.Appendf(b, "candidate %d %016x\n", l.CandidateEpoch.Number, l.CandidateEpoch.ID)
 	b = fmt.Appendf(b, "empty %t\nunclean %t\nopen %t\nsync-flush %t\n", l.Empty, l.Unclean, l.Writable, l.SyncFlush)
 	b = fmt.Appendf(b, "boot %q\nheld %d\n", l.BootID, l.DurableEnd)
 	b = fmt.Appendf(b, "cluster %q\nbroker %q\nfile-size %d\n", l.Cluster, l.BrokerName, l.FileSize)
-	b = fmt.Appendf(b, "required %d %d\nelected %t\n", l.Required.Min, l.Required.Max, l.Elected)
+	b = fmt.Appendf(b, "required %d %d\nelected %t\n", l.GroupAcks.Min, l.GroupAcks.Max, l.HasMajority)
 	b = fmt.Appendf(b, "group %016x", l.Membership.PeersHash)
 	for _, id := range l.Membership.Members {
 		b = fmt.Appendf(b, " %d", id)
 	}
 	b = append(b, '\n')
-	if l.Required.WitnessID != 0 {
-		b = fmt.Appendf(b, "witness %016x\n", l.Required.WitnessID)
+	if l.GroupAcks.WitnessRecordID != 0 {
+		b = fmt.Appendf(b, "witness %016x\n", l.GroupAcks.WitnessRecordID)
 	}
 	for _, e := range l.Epochs {
 		b = fmt.Appendf(b, "epoch %d %d %016x\n", e.Epoch, e.Start, e.ID)
@@ -119,7 +119,7 @@ func (p *lineageParser) parseField(key, rest string) (err error) {
 	case "promise":
 		return scanWords(rest, &l.Promised.Number, &l.Promised.ID)
 	case "candidate":
-		return scanWords(rest, &l.Candidate.Number, &l.Candidate.ID)
+		return scanWords(rest, &l.CandidateEpoch.Number, &l.CandidateEpoch.ID)
 	case "empty":
 		return scanWords(rest, &l.Empty)
 	case "unclean":
@@ -137,11 +137,11 @@ func (p *lineageParser) parseField(key, rest string) (err error) {
 	case "file-size":
 		return scanWords(rest, &l.FileSize)
 	case "required":
-		return scanWords(rest, &l.Required.Min, &l.Required.Max)
+		return scanWords(rest, &l.GroupAcks.Min, &l.GroupAcks.Max)
 	case "elected":
-		return scanWords(rest, &l.Elected)
+		return scanWords(rest, &l.HasMajority)
 	case "witness":
-		return scanWords(rest, &l.Required.WitnessID)
+		return scanWords(rest, &l.GroupAcks.WitnessRecordID)
 	case "group":
 		words := []any{&l.Membership.PeersHash}
 		l.Membership.Members = append(l.Membership.Members, make([]int64, strings.Count(rest, " "))...)
@@ -160,8 +160,8 @@ func (p *lineageParser) finish() error {
 	switch {
 	case !p.done:
 		return fmt.Errorf("it has no last line")
-	case p.lineage.Promised.Number < 0 || p.lineage.Candidate.Number < 0 || p.lineage.DurableEnd < 0 ||
-		p.lineage.FileSize < 0 || p.lineage.Required.Min < 0:
+	case p.lineage.Promised.Number < 0 || p.lineage.CandidateEpoch.Number < 0 || p.lineage.DurableEnd < 0 ||
+		p.lineage.FileSize < 0 || p.lineage.GroupAcks.Min < 0:
 		return fmt.Errorf("a number is negative")
 	}
 	return CheckHistory(p.lineage.Epochs)

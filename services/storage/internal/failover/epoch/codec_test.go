@@ -14,9 +14,9 @@ import (
 
 func golden() Lineage {
 	return Lineage{
-		Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 0xa1), entryOf(4, 900, 0xc4)}, Promised: keyOf(4, 0xc4), Candidate: keyOf(5, 0xd5),
+		Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 0xa1), entryOf(4, 900, 0xc4)}, Promised: keyOf(4, 0xc4), CandidateEpoch: keyOf(5, 0xd5),
 		Unclean: true, Writable: true, SyncFlush: true, BootID: `9f2c-"1"`, DurableEnd: 4096,
-		Cluster: "c", BrokerName: "broker-a", FileSize: 1024, Required: RequiredAcks{1, 2, 0}, Elected: true,
+		Cluster: "c", BrokerName: "broker-a", FileSize: 1024, GroupAcks: RequiredAcks{1, 2, 0}, HasMajority: true,
 		Membership: Membership{0xe6, []int64{0, 1, 2}},
 	}
 }
@@ -64,7 +64,7 @@ func TestFormatExample(t *testing.T) {
 // TestAWitnessNeedsVersion5: release 3 must refuse the folder of a node that may have confirmed messages alone.
 func TestAWitnessNeedsVersion5(t *testing.T) {
 	want := golden()
-	want.Required.WitnessID = 0xf7
+	want.GroupAcks.WitnessRecordID = 0xf7
 	text, err := want.MarshalText()
 	if err != nil || !strings.HasPrefix(string(text), "lineage 5\n") ||
 		!strings.Contains(string(text), " 0 1 2\nwitness 00000000000000f7\nepoch 1 ") {
@@ -140,7 +140,7 @@ func TestOlderVersionsAreRead(t *testing.T) {
 		if err := l.UnmarshalText([]byte(text)); err != nil || !reflect.DeepEqual(l, want) {
 			t.Errorf("read %+v, %v", l, err)
 		}
-		want.Required, want.Elected = (RequiredAcks{}), false
+		want.GroupAcks, want.HasMajority = (RequiredAcks{}), false
 		if text == second {
 			want.Cluster, want.BrokerName, want.FileSize = "", "", 0
 		}
@@ -177,7 +177,7 @@ func TestCompareFindsTheByte(t *testing.T) {
 	} {
 		c := NewLogComparison(from, to)
 		calls := 0
-		for a, b, blockSize, more := c.Next(); more; a, b, blockSize, more = c.Next() {
+		for a, b, blockSize, more := c.NextRange(); more; a, b, blockSize, more = c.NextRange() {
 			calls++
 			if calls > 40 {
 				t.Fatalf("difference at %d: no end", at)
@@ -193,7 +193,7 @@ func TestCompareFindsTheByte(t *testing.T) {
 					theirs[len(theirs)-1] = 8
 				}
 			}
-			if err := c.Step(mine, theirs, b); err != nil {
+			if err := c.CompareSums(mine, theirs, b); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -209,11 +209,11 @@ func TestCompareRefusesOtherSums(t *testing.T) {
 		mine, theirs []uint32
 		to           int64
 	}{{[]uint32{1}, nil, 10}, {[]uint32{1}, []uint32{1, 2}, 10}, {[]uint32{1}, []uint32{1}, 9}, {nil, []uint32{1}, 10}} {
-		if err := c.Step(bad.mine, bad.theirs, bad.to); !errors.Is(err, ErrBadSums) {
+		if err := c.CompareSums(bad.mine, bad.theirs, bad.to); !errors.Is(err, ErrBadSums) {
 			t.Errorf("%+v: %v", bad, err)
 		}
 	}
-	if err := NewLogComparison(5, 5).Step(nil, nil, 5); !errors.Is(err, ErrBadSums) ||
+	if err := NewLogComparison(5, 5).CompareSums(nil, nil, 5); !errors.Is(err, ErrBadSums) ||
 		NewLogComparison(5, 5).EqualUpTo() != 5 {
 		t.Errorf("nothing to compare: %v", err)
 	}

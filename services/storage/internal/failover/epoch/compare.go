@@ -32,8 +32,8 @@ func NewLogComparison(from, to int64) *LogComparison {
 	return &LogComparison{equalUpTo: from, to: max(from, to), blockSize: compareBlock}
 }
 
-// Next returns the range to sum and the length of a block; more is false when EqualUpTo is final.
-func (c *LogComparison) Next() (from, to, blockSize int64, more bool) {
+// NextRange returns the range to sum and the length of a block; more is false when EqualUpTo is final.
+func (c *LogComparison) NextRange() (from, to, blockSize int64, more bool) {
 	if c.equalUpTo >= c.to || c.foundDifference && c.to-c.equalUpTo == 1 {
 		return 0, 0, 0, false
 	}
@@ -43,9 +43,9 @@ func (c *LogComparison) Next() (from, to, blockSize int64, more bool) {
 	return c.equalUpTo, min(c.to, c.equalUpTo+compareRound), c.blockSize, true
 }
 
-// Step takes both sides' checksums of the range that Next has named. The peer's checksums end at theirsTo.
-func (c *LogComparison) Step(mine, theirs []uint32, theirsTo int64) error {
-	from, to, blockSize, more := c.Next()
+// CompareSums takes both sides' checksums of the range that Next has named. The peer's checksums end at theirsTo.
+func (c *LogComparison) CompareSums(mine, theirs []uint32, theirsTo int64) error {
+	from, to, blockSize, more := c.NextRange()
 	n := int64(0)
 	if more {
 		n = (to - from + blockSize - 1) / blockSize

@@ -21,15 +21,17 @@ const (
 // TablesDigest identifies the topics and groups of a config sync node.
 type TablesDigest struct {
 	// Sum is equal for equal content. Changes grows with each change, and with each epoch.
-	Sum     uint64
-	Changes int64
+	Sum         uint64
+	ChangeCount int64
 }
 
 // covers reports whether t has all changes of o.
-func (t TablesDigest) covers(o TablesDigest) bool { return t.Sum == o.Sum || t.Changes >= o.Changes }
+func (t TablesDigest) covers(o TablesDigest) bool {
+	return t.Sum == o.Sum || t.ChangeCount >= o.ChangeCount
+}
 
-// ConfigSync is what elections need to know of the config sync node beside a storage.
-type ConfigSync struct {
+// ConfigSyncStatus is what elections need to know of the config sync node beside a storage.
+type ConfigSyncStatus struct {
 	State ConfigSyncState
 	// Tables come from the node's last answer. SettledTables are from a moment before, so slaves could copy them.
 	Tables, SettledTables TablesDigest
@@ -43,13 +45,13 @@ type ConfigSync struct {
 }
 
 // lacksTables reports whether the config sync node of a slave may lack changes that the master's has had.
-func lacksTables(slave Ballot, own ConfigSync) bool {
+func lacksTables(slave Ballot, own ConfigSyncStatus) bool {
 	return slave.TablesBehind || own.TablesUnknown || !slave.Tables.covers(own.SettledTables)
 }
 
 // ConfigSyncProbe is the result of asking a config sync node for its status. The zero value is no answer.
 type ConfigSyncProbe struct {
-	Answers bool
+	Answered bool
 	// ProcessID differs after each restart.
 	ProcessID int64
 	// CanLead says that the config sync node takes its role from this storage, and its tables are complete.
@@ -69,17 +71,17 @@ const (
 	maxDoublings = 6
 )
 
-// ConfigSyncWatch turns the probes of a config sync node into a ConfigSync. Times count from the first probe that saw a
+// ConfigSyncWatch turns the probes of a config sync node into a ConfigSyncStatus. Times count from the first probe that saw a
 // condition, so a paused storage does not blame its config sync node. It is not safe for concurrent use.
 type ConfigSyncWatch struct {
 	timeout time.Duration
 	rules   disabledRules
-	state   ConfigSync
+	state   ConfigSyncStatus
 
-	epoch                                      int64
+	writableEpoch                              int64
 	canLeadSince, silentSince, notLeadingSince time.Time // Each is zero while its condition does not hold.
 	processID                                  int64
-	overdueEpochs                              int  // epochs in which it was overdue, since the group last had a leader
+	overdueEpochCount                          int  // epochs in which it was overdue, since the group last had a leader
 	failedToLead                               bool // this process has answered for the timeout and has not led
 
 	settlingTables TablesDigest
@@ -88,35 +90,35 @@ type ConfigSyncWatch struct {
 
 // NewConfigSyncWatch makes a watch; timeout is ha.configSyncTimeout.
 func NewConfigSyncWatch(timeout time.Duration) *ConfigSyncWatch {
-	return &ConfigSyncWatch{timeout: timeout, state: ConfigSync{State: SyncDown}}
+	return &ConfigSyncWatch{timeout: timeout, state: ConfigSyncStatus{State: SyncDown}}
 }
 
 // State returns the result of the probes so far.
-func (w *ConfigSyncWatch) State() ConfigSync { return w.state }
+func (w *ConfigSyncWatch) State() ConfigSyncStatus { return w.state }
 
 // Observe records a probe. epoch is the epoch in which the storage takes puts, or 0.
 func (w *ConfigSyncWatch) Observe(now time.Time, epoch int64, p ConfigSyncProbe) {
-	if epoch != w.epoch {
-		w.epoch, w.silentSince, w.notLeadingSince, w.state.OverdueEpoch = epoch, time.Time{}, time.Time{}, 0
+	if epoch != w.writableEpoch {
+		w.writableEpoch, w.silentSince, w.notLeadingSince, w.state.OverdueEpoch = epoch, time.Time{}, time.Time{}, 0
 	}
-	if p.Answers {
+	if p.Answered {
 		w.recordAnswer(now, p)
 	}
-	steadyAfter := w.timeout << min(max(w.overdueEpochs-1, 0), maxDoublings)
+	steadyAfter := w.timeout << min(max(w.overdueEpochCount-1, 0), maxDoublings)
 	steady := hasHeldFor(&w.canLeadSince, p.CanLead, now, steadyAfter) || !w.rules.enabled(ruleSyncSteady)
 	// A node that has restarted needs some more seconds to lead: it polls its peers first.
-	silent := hasHeldFor(&w.silentSince, epoch > 0 && !p.Answers, now, w.timeout)
+	silent := hasHeldFor(&w.silentSince, epoch > 0 && !p.Answered, now, w.timeout)
 	idle := hasHeldFor(&w.notLeadingSince, epoch > 0 && !p.ServesConsumers, now, 2*w.timeout)
 	switch {
 	case p.ServesConsumers:
 		w.state.OverdueEpoch = 0
-	case w.state.OverdueEpoch != 0 && p.Answers && !idle: // The node is back in time after all.
+	case w.state.OverdueEpoch != 0 && p.Answered && !idle: // The node is back in time after all.
 		w.state.OverdueEpoch = 0
 	case w.state.OverdueEpoch == 0 && (silent || idle):
 		w.state.OverdueEpoch = epoch
-		w.overdueEpochs++
+		w.overdueEpochCount++
 	}
-	w.failedToLead = w.failedToLead || idle && p.Answers && (!p.CanLead || now.Sub(w.canLeadSince) >= w.timeout)
+	w.failedToLead = w.failedToLead || idle && p.Answered && (!p.CanLead || now.Sub(w.canLeadSince) >= w.timeout)
 	switch {
 	case !p.CanLead || w.failedToLead && w.rules.enabled(ruleSyncFutile):
 		w.state.State = SyncDown
@@ -133,7 +135,7 @@ func (w *ConfigSyncWatch) recordAnswer(now time.Time, p ConfigSyncProbe) {
 		w.processID, w.canLeadSince, w.failedToLead = p.ProcessID, time.Time{}, false
 	}
 	if p.ServesConsumers || p.FollowsLeader {
-		w.overdueEpochs, w.failedToLead = 0, false
+		w.overdueEpochCount, w.failedToLead = 0, false
 	}
 	w.state.Tables = p.Tables
 	if now.Sub(w.settlingSince) >= SettleTime {
@@ -152,12 +154,12 @@ func hasHeldFor(since *time.Time, holds bool, now time.Time, d time.Duration) bo
 	return holds && now.Sub(*since) >= d
 }
 
-// DecideHandover returns the peers that a master asks to take over because its config sync node is overdue, the
+// DecideConfigSyncHandover returns the peers that a master asks to take over because its config sync node is overdue, the
 // preferred one first. Each has a steady config sync node that lacks no change of the tables.
-func (e *Elector) DecideHandover(s LocalState) (peers []int) {
+func (e *Elector) DecideConfigSyncHandover(s LocalState) (peers []int) {
 	own := s.ConfigSync
 	if own.OverdueEpoch == 0 || own.OverdueEpoch != s.Lineage.Epochs.Last().Epoch || !e.serves(s) || s.Stopping ||
-		s.Now.Before(e.nextHandover) {
+		s.Now.Before(e.nextHandoverAt) {
 		return nil
 	}
 	for _, i := range e.Successors(s) {
@@ -173,7 +175,7 @@ func (e *Elector) DecideHandover(s LocalState) (peers []int) {
 
 // OnHandoverAttempt records that the master has asked these peers. A handover that fails may have held puts back, so
 // the next one waits.
-func (e *Elector) OnHandoverAttempt(s LocalState) { e.nextHandover = s.Now.Add(3 * e.Timeout) }
+func (e *Elector) OnHandoverAttempt(s LocalState) { e.nextHandoverAt = s.Now.Add(3 * e.Timeout) }
 
 // slaveHasStaleTables reports whether a master that stops would leave its slave without current tables. That slave is
 // not in the record, so the witness does not elect it either, and the pair waits for its master. Where both config sync

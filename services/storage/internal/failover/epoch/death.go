@@ -13,7 +13,7 @@ import (
 // then given the connection up by itself.
 func (e *Elector) ShouldProbeForDeath(s LocalState, peer int, closed time.Time) bool {
 	c := &e.peers[peer]
-	return e.Responds(s, peer) && c.stopAnnounced.IsZero() && !c.askedAt.After(closed)
+	return e.PeerResponds(s, peer) && c.stopAnnouncedAt.IsZero() && !c.askedAt.After(closed)
 }
 
 // ObserveDeath records that the address of a peer has taken no connection in a probe that began at the time looked.
@@ -28,9 +28,9 @@ func (e *Elector) ObservePeerHeartbeat(s LocalState, r PromiseRequest) {
 			continue
 		}
 		if r.Stopping {
-			c.stopAnnounced = s.Now
-		} else if !s.within(e.HeartbeatInterval(), c.stopAnnounced) {
-			c.stopAnnounced = time.Time{}
+			c.stopAnnouncedAt = s.Now
+		} else if !s.within(e.HeartbeatInterval(), c.stopAnnouncedAt) {
+			c.stopAnnouncedAt = time.Time{}
 		}
 		if !s.within(e.HeartbeatInterval(), c.diedAt) {
 			c.diedAt = time.Time{}
@@ -39,14 +39,14 @@ func (e *Elector) ObservePeerHeartbeat(s LocalState, r PromiseRequest) {
 }
 
 // HasAnnouncedStop reports whether the last heartbeats of a peer have said that it stops.
-func (e *Elector) HasAnnouncedStop(peer int) bool { return !e.peers[peer].stopAnnounced.IsZero() }
+func (e *Elector) HasAnnouncedStop(peer int) bool { return !e.peers[peer].stopAnnouncedAt.IsZero() }
 
 // isDead reports whether the sign of a peer's death counts. Another voter must have answered since the probe began, or
 // this node may be the one that has lost its network. The link must have ended, so that the voters order the candidates
 // by logs that no longer grow.
 func (e *Elector) isDead(s LocalState, peer int) bool {
 	c := &e.peers[peer]
-	return c.diedAt.After(c.askedAt) && e.lastResponse.After(c.diedAt) && s.UpstreamID != c.NodeID
+	return c.diedAt.After(c.askedAt) && e.lastResponseAt.After(c.diedAt) && s.UpstreamID != c.NodeID
 }
 
 // masterDiedAt returns when a master that has served within Timeout was found dead, or the zero time.
@@ -66,7 +66,7 @@ func (e *Elector) campaignsAtOnce(s LocalState, place int) bool {
 	if died.IsZero() || place > 0 {
 		return false
 	}
-	withholds := func(h PeerState) bool { return !h.Ballot.Votes }
+	withholds := func(h PeerState) bool { return !h.Ballot.GrantsVote }
 	return !s.within(2*e.HeartbeatInterval(), died) || !slices.ContainsFunc(e.RespondingPeers(s), withholds)
 }
 

@@ -73,7 +73,7 @@ func TestAppendEpoch(t *testing.T) {
 func TestDecidePromise(t *testing.T) {
 	slave := Lineage{Role: RoleSlave, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: keyOf(4, 4)}
 	master := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), Writable: true}
-	starting := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), Candidate: keyOf(5, 50)}
+	starting := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), CandidateEpoch: keyOf(5, 50)}
 	for _, tc := range []struct {
 		name           string
 		l              Lineage
@@ -97,10 +97,10 @@ func TestDecidePromise(t *testing.T) {
 			t.Errorf("%s: %+v", tc.name, d)
 		}
 		switch {
-		case d.NeedsSave && (d.Next.Promised != tc.p || d.Next.Role != RoleSlave || d.Next.Writable || d.Next.Candidate != epochs.Key{}):
-			t.Errorf("%s: saves %+v", tc.name, d.Next)
-		case !d.NeedsSave && !reflect.DeepEqual(d.Next, tc.l):
-			t.Errorf("%s: changed to %+v", tc.name, d.Next)
+		case d.NeedsSave && (d.NextLineage.Promised != tc.p || d.NextLineage.Role != RoleSlave || d.NextLineage.Writable || d.NextLineage.CandidateEpoch != epochs.Key{}):
+			t.Errorf("%s: saves %+v", tc.name, d.NextLineage)
+		case !d.NeedsSave && !reflect.DeepEqual(d.NextLineage, tc.l):
+			t.Errorf("%s: changed to %+v", tc.name, d.NextLineage)
 		}
 	}
 }
@@ -114,9 +114,9 @@ func TestDecideLead(t *testing.T) {
 		}
 		return h
 	}
-	promised := func(h *PeerState) { h.Accepted, h.Promised = true, keyOf(2, 20) }
+	promised := func(h *PeerState) { h.HasPromised, h.Promised = true, keyOf(2, 20) }
 	base := LeadState{
-		Lineage: Lineage{Role: RoleSyncMaster, Epochs: list, Promised: list.Last().Key()}, End: 100, SyncMaster: true, NumNodes: 3, Required: 1,
+		Lineage: Lineage{Role: RoleSyncMaster, Epochs: list, Promised: list.Last().Key()}, End: 100, SyncMaster: true, NumNodes: 3, RequiredSlaves: 1,
 	}
 	for _, tc := range []struct {
 		name   string
@@ -137,12 +137,12 @@ func TestDecideLead(t *testing.T) {
 		}, LeadAsk, "", keyOf(2, 0)},
 		{"async, and a peer is silent", func(s *LeadState) {
 			s.SyncMaster, s.StartWaitOver, s.AskedEpoch = false, true, keyOf(2, 20)
-			s.Lineage.Candidate = s.AskedEpoch
+			s.Lineage.CandidateEpoch = s.AskedEpoch
 			s.Peers = []PeerState{peer(1, 100, promised)}
 		}, LeadNow, "", keyOf(2, 20)},
 		{"async, and a peer is a candidate too", func(s *LeadState) {
 			s.SyncMaster, s.StartWaitOver, s.AskedEpoch = false, true, keyOf(2, 20)
-			s.Lineage.Candidate = s.AskedEpoch
+			s.Lineage.CandidateEpoch = s.AskedEpoch
 			s.Peers = []PeerState{peer(1, 100, promised), peer(2, 100, nil)}
 		}, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
 		{"incomplete itself", func(s *LeadState) { s.Lineage.Unclean = true; s.Peers = []PeerState{peer(1, 100, nil)} }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
@@ -156,19 +156,19 @@ func TestDecideLead(t *testing.T) {
 		{"async, bytes are gone, all responses", func(s *LeadState) {
 			s.SyncMaster, s.StartWaitOver, s.Lineage.DurableEnd, s.Peers = false, true, 101, []PeerState{peer(1, 100, nil), peer(2, 100, nil)}
 		}, LeadAsk, "", keyOf(2, 0)},
-		{"required 2: itself", func(s *LeadState) { s.Required = 2 }, LeadAsk, "", keyOf(2, 0)},
-		{"required above n", func(s *LeadState) { s.Required = 9; s.Lineage.Empty = true }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
-		{"clean stop", func(s *LeadState) { s.Clean, s.Lineage.Writable = true, true }, LeadContinue, "", keyOf(1, 1)},
-		{"clean stop, was not writable", func(s *LeadState) { s.Clean = true }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
-		{"clean stop, incomplete", func(s *LeadState) { s.Clean, s.Lineage.Writable, s.Lineage.Unclean = true, true, true }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
+		{"required 2: itself", func(s *LeadState) { s.RequiredSlaves = 2 }, LeadAsk, "", keyOf(2, 0)},
+		{"required above n", func(s *LeadState) { s.RequiredSlaves = 9; s.Lineage.Empty = true }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
+		{"clean stop", func(s *LeadState) { s.CleanStop, s.Lineage.Writable = true, true }, LeadContinue, "", keyOf(1, 1)},
+		{"clean stop, was not writable", func(s *LeadState) { s.CleanStop = true }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
+		{"clean stop, incomplete", func(s *LeadState) { s.CleanStop, s.Lineage.Writable, s.Lineage.Unclean = true, true, true }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
 		{"clean stop, newer promise", func(s *LeadState) {
-			s.Clean, s.Lineage.Writable, s.Lineage.Promised = true, true, keyOf(7, 7)
+			s.CleanStop, s.Lineage.Writable, s.Lineage.Promised = true, true, keyOf(7, 7)
 		}, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
 		{"a newer epoch", func(s *LeadState) {
 			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Promised = keyOf(5, 5) })}
 		}, LeadStepDown, "", keyOf(5, 5)},
 		{"its own candidacy", func(s *LeadState) {
-			s.Lineage.Candidate = keyOf(5, 5)
+			s.Lineage.CandidateEpoch = keyOf(5, 5)
 			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Promised = keyOf(4, 5) })}
 		}, LeadAsk, "", keyOf(6, 5)},
 		{"another epoch of the number", func(s *LeadState) {
@@ -187,34 +187,34 @@ func TestDecideLead(t *testing.T) {
 			})}
 		}, LeadWait, ReasonLogDiverges, epochs.Key{}},
 		{"promotion of a worse log", func(s *LeadState) {
-			s.Promote, s.Lineage.Role, s.Peers = true, RoleSlave, []PeerState{peer(1, 101, nil)}
+			s.IsPromotion, s.Lineage.Role, s.Peers = true, RoleSlave, []PeerState{peer(1, 101, nil)}
 		}, LeadWait, ReasonNotBest, epochs.Key{}},
-		{"promotion that has begun, a longer log", func(s *LeadState) { s.Promote, s.Peers = true, []PeerState{peer(1, 101, nil)} }, LeadCopy, "", epochs.Key{}},
+		{"promotion that has begun, a longer log", func(s *LeadState) { s.IsPromotion, s.Peers = true, []PeerState{peer(1, 101, nil)} }, LeadCopy, "", epochs.Key{}},
 		{"promotion that has asked, a longer log", func(s *LeadState) {
-			s.Promote, s.AskedEpoch, s.Peers = true, keyOf(2, 20), []PeerState{peer(1, 101, promised)}
+			s.IsPromotion, s.AskedEpoch, s.Peers = true, keyOf(2, 20), []PeerState{peer(1, 101, promised)}
 		}, LeadCopy, "", epochs.Key{}},
 		{"promotion that has begun, a better log that parts", func(s *LeadState) {
-			s.Promote, s.Peers = true, []PeerState{peer(1, 50, func(h *PeerState) { h.Epochs = epochs.History{entryOf(1, 0, 1), entryOf(2, 40, 2)} })}
+			s.IsPromotion, s.Peers = true, []PeerState{peer(1, 50, func(h *PeerState) { h.Epochs = epochs.History{entryOf(1, 0, 1), entryOf(2, 40, 2)} })}
 		}, LeadWait, ReasonLogDiverges, epochs.Key{}},
 		{"promotion after a clean stop", func(s *LeadState) {
-			s.Promote, s.Clean, s.Lineage.Writable, s.Peers = true, true, true, []PeerState{peer(1, 100, nil)}
+			s.IsPromotion, s.CleanStop, s.Lineage.Writable, s.Peers = true, true, true, []PeerState{peer(1, 100, nil)}
 		}, LeadAsk, "", keyOf(2, 0)},
-		{"promotion with too few", func(s *LeadState) { s.Promote, s.Lineage.Role = true, RoleSlave }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
-		{"forced promotion with too few", func(s *LeadState) { s.Promote, s.Force, s.Lineage.Role = true, true, RoleSlave }, LeadAsk, "", keyOf(2, 0)},
+		{"promotion with too few", func(s *LeadState) { s.IsPromotion, s.Lineage.Role = true, RoleSlave }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
+		{"forced promotion with too few", func(s *LeadState) { s.IsPromotion, s.Force, s.Lineage.Role = true, true, RoleSlave }, LeadAsk, "", keyOf(2, 0)},
 		{"forced promotion that no node promises", func(s *LeadState) {
-			s.Promote, s.Force, s.AskedEpoch, s.Peers = true, true, keyOf(2, 20), []PeerState{peer(1, 100, nil)}
+			s.IsPromotion, s.Force, s.AskedEpoch, s.Peers = true, true, keyOf(2, 20), []PeerState{peer(1, 100, nil)}
 		}, LeadNow, "", keyOf(2, 20)},
 		{"promotion above a newer promise", func(s *LeadState) {
-			s.Promote, s.Peers = true, []PeerState{peer(1, 100, func(h *PeerState) { h.Promised = keyOf(5, 5) })}
+			s.IsPromotion, s.Peers = true, []PeerState{peer(1, 100, func(h *PeerState) { h.Promised = keyOf(5, 5) })}
 		}, LeadAsk, "", keyOf(6, 0)},
-		{"forced promotion", func(s *LeadState) { s.Promote, s.Force, s.Peers = true, true, []PeerState{peer(1, 101, nil)} }, LeadAsk, "", keyOf(2, 0)},
+		{"forced promotion", func(s *LeadState) { s.IsPromotion, s.Force, s.Peers = true, true, []PeerState{peer(1, 101, nil)} }, LeadAsk, "", keyOf(2, 0)},
 		{"promised", func(s *LeadState) {
 			s.AskedEpoch, s.Peers = keyOf(2, 20), []PeerState{peer(1, 100, promised)}
-			s.Lineage.Candidate = s.AskedEpoch
+			s.Lineage.CandidateEpoch = s.AskedEpoch
 		}, LeadNow, "", keyOf(2, 20)},
 		{"not promised", func(s *LeadState) {
 			s.AskedEpoch, s.Peers = keyOf(2, 20), []PeerState{peer(1, 100, nil)}
-			s.Lineage.Candidate = s.AskedEpoch
+			s.Lineage.CandidateEpoch = s.AskedEpoch
 		}, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
 		{"async, early", func(s *LeadState) { s.SyncMaster = false; s.Peers = []PeerState{peer(1, 100, nil)} }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
 		{"async, waited", func(s *LeadState) { s.SyncMaster, s.StartWaitOver = false, true }, LeadAsk, "", keyOf(2, 0)},
@@ -249,28 +249,28 @@ func TestDecideEmptyFollow(t *testing.T) {
 		{epochs.Key{}, peers[:1], 5, 0, true, keyOf(3, 3)},
 	} {
 		d := DecideFollowWithoutPromise(Lineage{Role: RoleSlave, Promised: tc.promise}, tc.peers, tc.n, tc.required)
-		if d.Granted != tc.follow || d.Next.Promised != tc.want || d.Granted != (d.MissingPeers == 0) || d.NeedsSave != (tc.want != tc.promise) {
+		if d.Granted != tc.follow || d.NextLineage.Promised != tc.want || d.Granted != (d.MissingPeerCount == 0) || d.NeedsSave != (tc.want != tc.promise) {
 			t.Errorf("%+v: %+v", tc, d)
 		}
 	}
 }
 
 func TestReadable(t *testing.T) {
-	base := Progress{Written: 100, Flushed: 80, Acked: 60, InSync: 1, Required: 1, EpochStart: 50, Sync: true}
+	base := MasterProgress{Written: 100, Flushed: 80, Acked: 60, InSync: 1, RequiredSlaves: 1, EpochStart: 50, SyncMaster: true}
 	for _, tc := range []struct {
 		name   string
-		change func(p *Progress)
+		change func(p *MasterProgress)
 		want   int64
 		by     ReadableLimit
 	}{
-		{"acked", func(*Progress) {}, 60, LimitAcked},
-		{"async", func(p *Progress) { p.Sync = false }, 100, LimitWritten},
-		{"async, sync flush", func(p *Progress) { p.Sync, p.SyncFlush = false, true }, 80, LimitFlushed},
-		{"sync flush behind the acks", func(p *Progress) { p.SyncFlush, p.Acked = true, 90 }, 80, LimitFlushed},
-		{"acks of an older epoch", func(p *Progress) { p.Acked = 49 }, 0, LimitAcked},
-		{"too few in sync", func(p *Progress) { p.InSync = 0 }, 100, LimitWritten},
-		{"too few in sync, sync flush", func(p *Progress) { p.InSync, p.SyncFlush = 0, true }, 80, LimitFlushed},
-		{"too few in sync, refused", func(p *Progress) { p.InSync, p.NeedsReplicas = 0, true }, 0, LimitInSync},
+		{"acked", func(*MasterProgress) {}, 60, LimitAcked},
+		{"async", func(p *MasterProgress) { p.SyncMaster = false }, 100, LimitWritten},
+		{"async, sync flush", func(p *MasterProgress) { p.SyncMaster, p.SyncFlush = false, true }, 80, LimitFlushed},
+		{"sync flush behind the acks", func(p *MasterProgress) { p.SyncFlush, p.Acked = true, 90 }, 80, LimitFlushed},
+		{"acks of an older epoch", func(p *MasterProgress) { p.Acked = 49 }, 0, LimitAcked},
+		{"too few in sync", func(p *MasterProgress) { p.InSync = 0 }, 100, LimitWritten},
+		{"too few in sync, sync flush", func(p *MasterProgress) { p.InSync, p.SyncFlush = 0, true }, 80, LimitFlushed},
+		{"too few in sync, refused", func(p *MasterProgress) { p.InSync, p.NeedsReplicas = 0, true }, 0, LimitInSync},
 	} {
 		p := base
 		tc.change(&p)
@@ -284,41 +284,41 @@ func TestBooted(t *testing.T) {
 	l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Writable: true, BootID: "x", DurableEnd: 50}
 	for _, tc := range []struct {
 		name              string
-		b                 Boot
+		b                 StartupFacts
 		sync              bool
 		unclean, writable bool
 		wantRole          Role
 		wantForgetting    bool
 	}{
-		{"clean", Boot{Role: RoleSyncMaster, Clean: true, ID: "y", End: 50}, false, false, true, RoleSyncMaster, false},
-		{"killed", Boot{Role: RoleSyncMaster, ID: "x", End: 50}, false, false, false, RoleSyncMaster, false},
-		{"machine down", Boot{Role: RoleSyncMaster, ID: "y", End: 50}, false, true, false, RoleSyncMaster, false},
-		{"machine down, sync flush", Boot{Role: RoleSyncMaster, ID: "y", End: 50}, true, false, false, RoleSyncMaster, false},
-		{"the log is shorter", Boot{Role: RoleSyncMaster, Clean: true, ID: "x", End: 49}, true, true, false, RoleSyncMaster, false},
-		{"the log has lost", Boot{Role: RoleSyncMaster, Clean: true, ID: "x", End: 60, LostData: true}, true, true, false, RoleSyncMaster, false},
-		{"config says slave", Boot{Role: RoleSlave, Clean: true, ID: "x", End: 50}, false, false, true, RoleSyncMaster, false},
-		{"config says async", Boot{Role: RoleAsyncMaster, Clean: true, ID: "x", End: 50}, false, false, true, RoleAsyncMaster, false},
-		{"from the backup", Boot{Role: RoleSyncMaster, Clean: true, ID: "x", End: 50, FromBackup: true}, false, false, false, RoleSyncMaster, true},
+		{"clean", StartupFacts{Role: RoleSyncMaster, CleanStop: true, BootID: "y", End: 50}, false, false, true, RoleSyncMaster, false},
+		{"killed", StartupFacts{Role: RoleSyncMaster, BootID: "x", End: 50}, false, false, false, RoleSyncMaster, false},
+		{"machine down", StartupFacts{Role: RoleSyncMaster, BootID: "y", End: 50}, false, true, false, RoleSyncMaster, false},
+		{"machine down, sync flush", StartupFacts{Role: RoleSyncMaster, BootID: "y", End: 50}, true, false, false, RoleSyncMaster, false},
+		{"the log is shorter", StartupFacts{Role: RoleSyncMaster, CleanStop: true, BootID: "x", End: 49}, true, true, false, RoleSyncMaster, false},
+		{"the log has lost", StartupFacts{Role: RoleSyncMaster, CleanStop: true, BootID: "x", End: 60, LostData: true}, true, true, false, RoleSyncMaster, false},
+		{"config says slave", StartupFacts{Role: RoleSlave, CleanStop: true, BootID: "x", End: 50}, false, false, true, RoleSyncMaster, false},
+		{"config says async", StartupFacts{Role: RoleAsyncMaster, CleanStop: true, BootID: "x", End: 50}, false, false, true, RoleAsyncMaster, false},
+		{"from the backup", StartupFacts{Role: RoleSyncMaster, CleanStop: true, BootID: "x", End: 50, LineageFromBackup: true}, false, false, false, RoleSyncMaster, true},
 	} {
 		l.SyncFlush = tc.sync
 		got := AfterBoot(l, tc.b)
-		if got.Unclean != tc.unclean || got.Writable != tc.writable || got.Role != tc.wantRole || got.BootID != tc.b.ID || got.Empty != tc.wantForgetting ||
+		if got.Unclean != tc.unclean || got.Writable != tc.writable || got.Role != tc.wantRole || got.BootID != tc.b.BootID || got.Empty != tc.wantForgetting ||
 			(got.Promised == epochs.Key{}) != tc.wantForgetting {
 			t.Errorf("%s: %+v", tc.name, got)
 		}
 	}
 	l.SyncFlush, l.BootID = false, ""
-	if got := AfterBoot(l, Boot{Role: RoleSyncMaster, End: 50}); !got.Unclean {
+	if got := AfterBoot(l, StartupFacts{Role: RoleSyncMaster, End: 50}); !got.Unclean {
 		t.Error("without boot ids a crash counts as one of the process alone")
 	}
 	slave := Lineage{Role: RoleSlave, Promised: keyOf(2, 2)}
-	if got := AfterBoot(slave, Boot{Role: RoleSyncMaster, Clean: true}); got.Role != RoleSlave {
+	if got := AfterBoot(slave, StartupFacts{Role: RoleSyncMaster, CleanStop: true}); got.Role != RoleSlave {
 		t.Errorf("the config made a slave %v", got.Role)
 	}
 	for _, tc := range []struct {
-		b        Boot
+		b        StartupFacts
 		complete bool
-	}{{Boot{Clean: true}, false}, {Boot{Clean: true, End: 5}, true}, {Boot{End: 5}, false}} {
+	}{{StartupFacts{CleanStop: true}, false}, {StartupFacts{CleanStop: true, End: 5}, true}, {StartupFacts{End: 5}, false}} {
 		if got := NewLineage(tc.b); got.Complete() != tc.complete {
 			t.Errorf("%+v: %+v", tc.b, got)
 		}

@@ -52,11 +52,11 @@
 //
 // A vote (Ballot) binds no node and raises no epoch, so a node that was isolated deposes no master. A peer checks its
 // vote again when it is asked to promise (PromiseRefusal). A master that cannot confirm puts counts as silent
-// (CannotServe). One that stops asks its Successors, which need no votes (DecideTakeOver). Readiness tells an operator
+// (CannotServeReason). One that stops asks its Successors, which need no votes (DecideTakeOver). Readiness tells an operator
 // whether the group would survive the loss of its master.
 //
 // Consumers need the config sync node beside the master. A ConfigSyncWatch judges it from probes. Slaves that have one
-// come first among candidates and successors, and a master without one asks them to take over (DecideHandover).
+// come first among candidates and successors, and a master without one asks them to take over (DecideConfigSyncHandover).
 //
 // A quorum is N - required complete nodes that have the same agreed members (Membership). After a change of ha.peers or
 // ha.failover an election takes all nodes, until a master has agreed the members again. A node that leaves ha.peers
@@ -71,7 +71,7 @@
 //
 // A Witness keeps a WitnessRecord of the nodes that have every confirmed message. It lets a master confirm alone once
 // it has saved that (alone.go), and replaces the peer's promise to a candidate that is in the record (pair.go). Both
-// nodes save the id of the record (RequiredAcks.WitnessID), so that a lost or replaced witness elects no node.
+// nodes save the id of the record (RequiredAcks.WitnessRecordID), so that a lost or replaced witness elects no node.
 //
 // # A standby
 //

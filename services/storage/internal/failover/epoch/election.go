@@ -81,7 +81,7 @@ func (e *Elector) priority(s LocalState) int {
 		return e.Priority
 	}
 	for i := range e.peers {
-		if !e.Responds(s, i) || !e.peers[i].Ballot.Votes || !e.rules.enabled(ruleAllVote) {
+		if !e.PeerResponds(s, i) || !e.peers[i].Ballot.GrantsVote || !e.rules.enabled(ruleAllVote) {
 			return 0
 		}
 	}
@@ -100,7 +100,7 @@ type candidateRank struct {
 func (e *Elector) candidates(s LocalState) []candidateRank {
 	all := []candidateRank{{e.rules.rankLog(s.Lineage.Epochs, s.End), e.NodeID, e.priority(s), s.ConfigSync.State}}
 	for i := range e.peers {
-		if c := &e.peers[i]; e.Responds(s, i) {
+		if c := &e.peers[i]; e.PeerResponds(s, i) {
 			all = append(all, candidateRank{e.rules.rankLog(c.Epochs, c.End), c.NodeID, c.Ballot.Priority, c.Ballot.ConfigSync})
 		}
 	}
@@ -175,8 +175,8 @@ func (e *Elector) Successors(s LocalState) (peers []int) {
 // LeadState returns what DecideElected needs, except for AskedEpoch and Peers.
 func (e *Elector) LeadState(s LocalState) LeadState {
 	return LeadState{
-		Lineage: s.Lineage, End: s.End, SyncMaster: true, NumNodes: len(e.peers) + 1, Required: e.Required,
-		Failover: true, Agreed: e.MembersAgreed(s),
+		Lineage: s.Lineage, End: s.End, SyncMaster: true, NumNodes: len(e.peers) + 1, RequiredSlaves: e.RequiredSlaves,
+		HasFailover: true, MembersAgreed: e.MembersAgreed(s),
 	}
 }
 
@@ -191,8 +191,8 @@ func (e *Elector) hasQuorum(s LocalState, voters []PeerState) bool {
 // Candidacy is the decision to be a candidate: end all links, save the epoch as Lineage.Candidate, with a new id where
 // it has none, call Elector.OnCandidacy, and ask the peers for promises. Votes and Position are only logged.
 type Candidacy struct {
-	Epoch           epochs.Key
-	Votes, Position int
+	Epoch               epochs.Key
+	VoteCount, Position int
 }
 
 // DecideCandidacy decides whether a slave becomes a candidate now.
@@ -222,8 +222,8 @@ func (e *Elector) DecideCandidacy(s LocalState) (Candidacy, bool) {
 	if !first && s.within(e.Timeout+time.Duration(3*place)*e.HeartbeatInterval()+e.jitter, since) {
 		return Candidacy{}, false
 	}
-	voters := slices.DeleteFunc(e.RespondingPeers(s), func(h PeerState) bool { return !h.Ballot.Votes })
-	stand := Candidacy{Epoch: e.nextCandidacyEpoch(s), Votes: len(voters) + 1, Position: place}
+	voters := slices.DeleteFunc(e.RespondingPeers(s), func(h PeerState) bool { return !h.Ballot.GrantsVote })
+	stand := Candidacy{Epoch: e.nextCandidacyEpoch(s), VoteCount: len(voters) + 1, Position: place}
 	return stand, e.hasQuorum(s, voters) || e.witnessElects(s, epochs.Key{}) || !e.rules.enabled(rulePrevote)
 }
 
@@ -237,7 +237,7 @@ func (e *Elector) awaitsRestoredPeer(s LocalState) bool {
 // highestEpoch returns the highest epoch number that this node, a peer, the witness or a refused slave knows of.
 func (e *Elector) highestEpoch(s LocalState) int64 {
 	known := HighestKnownEpoch(s.Lineage, e.RespondingPeers(s))
-	return max(known, e.witnessRecord(s).Epoch.Number, s.Site.Floor(), s.UnlistedSlaveEpoch)
+	return max(known, e.witnessRecord(s).Epoch.Number, s.Site.EpochFloor(), s.UnlistedSlaveEpoch)
 }
 
 // DecideTakeOver decides whether a slave becomes a candidate at the request of the master of epoch. It needs no votes.
@@ -258,7 +258,7 @@ func (w disabledRules) decideElected(s LeadState) LeadDecision {
 	}
 	best, from := w.rankLog(s.Lineage.Epochs, s.End), None
 	for i, h := range s.Peers {
-		if r := w.rankLog(h.Epochs, h.End); h.Accepted && RanksBelow(best, r) {
+		if r := w.rankLog(h.Epochs, h.End); h.HasPromised && RanksBelow(best, r) {
 			best, from = r, i
 		}
 	}
@@ -274,7 +274,9 @@ func (e *Elector) PromiseTimeout(s LocalState) time.Duration {
 }
 
 // OnCandidacy records that the node has saved its candidacy.
-func (e *Elector) OnCandidacy(s LocalState) { e.isCandidate, e.triedEpoch = true, s.Lineage.Candidate }
+func (e *Elector) OnCandidacy(s LocalState) {
+	e.isCandidate, e.triedEpoch = true, s.Lineage.CandidateEpoch
+}
 
 // OnElectionLost records the end of a candidacy without an epoch, and returns the pause before the next one.
 func (e *Elector) OnElectionLost(s LocalState) time.Duration {

@@ -22,13 +22,13 @@ const viewEnd = 10 * maxLagForPriority
 func agreedPeer(id int64) *PeerState {
 	return &PeerState{
 		NodeID: id, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), End: viewEnd, Complete: true,
-		Ballot: Ballot{Enabled: true, Members: []int64{0, 1, 2}, Agreed: true, Votes: true, Priority: 1},
+		Ballot: Ballot{HasFailover: true, Members: []int64{0, 1, 2}, MembersAgreed: true, GrantsVote: true, Priority: 1},
 	}
 }
 
 func newView() *view {
 	v := &view{LocalState: LocalState{Now: time.Unix(1, 0), End: viewEnd}, master: agreedPeer(0), slave: agreedPeer(2)}
-	v.master.WritableMaster, v.master.Ballot.Priority, v.master.Ballot.Votes = true, 0, false
+	v.master.WritableMaster, v.master.Ballot.Priority, v.master.Ballot.GrantsVote = true, 0, false
 	v.Lineage = AfterStepDown(startingMaster().Lineage)
 	v.restart()
 	v.Lineage.Membership = Membership{PeersHash: PeersHash(v.e.Peers), Members: []int64{0, 1, 2}}
@@ -38,7 +38,7 @@ func newView() *view {
 
 func (v *view) restart() {
 	v.e = NewElector(ElectorConfig{
-		NodeID: 1, Peers: []string{"node0", "node2"}, Required: 1, Priority: 1, Timeout: 8 * time.Second,
+		NodeID: 1, Peers: []string{"node0", "node2"}, RequiredSlaves: 1, Priority: 1, Timeout: 8 * time.Second,
 		StallTimeout: 4 * time.Second, Jitter: func(time.Duration) time.Duration { return 0 },
 	}, v.LocalState)
 }
@@ -82,13 +82,13 @@ func TestTheQuorumOfAnElection(t *testing.T) {
 	} {
 		v := newView()
 		s := v.e.LeadState(v.LocalState)
-		s.NumNodes, s.Required, s.AskedEpoch = tc.n, tc.required, keyOf(2, 2)
-		s.Lineage.Required = RequiredAcks{tc.required, tc.required, 0}
+		s.NumNodes, s.RequiredSlaves, s.AskedEpoch = tc.n, tc.required, keyOf(2, 2)
+		s.Lineage.GroupAcks = RequiredAcks{tc.required, tc.required, 0}
 		for _, kind := range tc.peers {
-			v.slave.Accepted, v.slave.Complete = kind != 'r', kind != 'i'
+			v.slave.HasPromised, v.slave.Complete = kind != 'r', kind != 'i'
 			s.Peers = append(s.Peers, *v.slave)
 		}
-		if d := DecideElected(s); d.Action != tc.want || d.Elected != (tc.want == LeadNow) {
+		if d := DecideElected(s); d.Action != tc.want || d.HasMajority != (tc.want == LeadNow) {
 			t.Errorf("%+v: %+v", tc, d)
 		}
 	}
@@ -98,7 +98,7 @@ func TestANewMasterGetsTheTimeToFindItsSlaves(t *testing.T) {
 	v := newView()
 	v.master = agreedPeer(0)
 	v.master.Ballot.Priority = 0
-	v.slave.WritableMaster, v.slave.Ballot.CannotServe, v.slave.Ballot.Priority = true, ReasonTooFewSlaves, 0
+	v.slave.WritableMaster, v.slave.Ballot.CannotServeReason, v.slave.Ballot.Priority = true, ReasonTooFewSlaves, 0
 	v.slave.Epochs, v.slave.Promised = epochs.History{entryOf(1, 0, 1), entryOf(3, viewEnd, 3)}, keyOf(3, 3)
 	v.Lineage.Epochs, v.Lineage.Promised = v.slave.Epochs, v.slave.Promised
 	for tick := range 10 {
@@ -152,7 +152,7 @@ func TestVotes(t *testing.T) {
 		"promised to the caller":    {func() { v.e.OnPromised(v.LocalState, 2) }, ""},
 		"it is a candidate":         {func() { v.e.OnCandidacy(v.LocalState) }, voteOtherCandidate},
 		"with a shorter log":        {func() { v.e.OnCandidacy(v.LocalState); v.End-- }, ""},
-		"but a higher number":       {func() { v.e.OnCandidacy(v.LocalState); v.End--; v.Lineage.Candidate.Number = 4 }, voteOtherCandidate},
+		"but a higher number":       {func() { v.e.OnCandidacy(v.LocalState); v.End--; v.Lineage.CandidateEpoch.Number = 4 }, voteOtherCandidate},
 	} {
 		v, r = newView(), PromiseRequest{
 			NodeID: 2, Epoch: keyOf(3, 3), IsElection: true, KnownEpoch: 1, Members: []int64{0, 1, 2},
@@ -183,7 +183,7 @@ func TestWhenASlaveIsACandidate(t *testing.T) {
 		"a full disk":              {func(v *view) { v.disk.Full = true }, not},
 		"not complete":             {func(v *view) { v.Lineage.Unclean = true }, not},
 		"stopping":                 {func(v *view) { v.Stopping = true }, not},
-		"no vote":                  {func(v *view) { v.slave.Ballot.Votes = false }, not},
+		"no vote":                  {func(v *view) { v.slave.Ballot.GrantsVote = false }, not},
 		"not agreed":               {func(v *view) { v.Lineage.Membership = Membership{} }, not},
 		"demoted":                  {func(v *view) { v.e.OnDemoted(v.LocalState) }, 24},
 		"the last master": {
@@ -213,16 +213,16 @@ func TestACandidateTakesTheBestLog(t *testing.T) {
 		"the newest epoch":  {func(a, b *PeerState) { a.Epochs, a.End = epochs.History{entryOf(2, 5, 2)}, 5; b.End++ }, 0},
 		"which it reached":  {func(a, _ *PeerState) { a.Epochs, a.End = epochs.History{entryOf(2, 5, 2)}, 4 }, None},
 		"an incomplete one": {func(a, _ *PeerState) { a.End++; a.Complete = false }, 0},
-		"without a promise": {func(a, _ *PeerState) { a.End++; a.Accepted = false }, None},
+		"without a promise": {func(a, _ *PeerState) { a.End++; a.HasPromised = false }, None},
 	} {
 		v := newView()
 		s := v.e.LeadState(v.LocalState)
-		v.slave.Accepted = true
+		v.slave.HasPromised = true
 		s.AskedEpoch, s.Peers = keyOf(3, 3), []PeerState{*v.slave, *v.slave}
 		tc.change(&s.Peers[0], &s.Peers[1])
 		want := LeadDecision{Action: LeadCopy, CopyFromPeer: tc.from}
 		if tc.from == None {
-			want = LeadDecision{Action: LeadNow, Epoch: s.AskedEpoch, Required: RequiredAcks{1, 1, 0}, Elected: true, HasAllConfirmed: true}
+			want = LeadDecision{Action: LeadNow, Epoch: s.AskedEpoch, GroupAcks: RequiredAcks{1, 1, 0}, HasMajority: true, HasAllConfirmed: true}
 		}
 		if d := DecideElected(s); d != want {
 			t.Errorf("%s: %+v", name, d)
@@ -242,7 +242,7 @@ func TestACandidateTruncatesOnlyForThePromisedLog(t *testing.T) {
 		"other epochs": {&PeerState{Epochs: list[:1], End: 50}, ReasonSourceChanged},
 		"no election":  {nil, ReasonLogDiverges},
 	} {
-		p := DecideFollowPlan(SlaveState{Lineage: newView().Lineage, End: 100, Copying: true, CopySource: tc.source}, a)
+		p := DecideFollowPlan(SlaveState{Lineage: newView().Lineage, End: 100, CopiesToLead: true, CopySource: tc.source}, a)
 		if p.Reason != tc.reason || (p.Truncate && p.SaveRollback && p.RollbackFrom == 40) != (tc.reason == "") {
 			t.Errorf("%s: %+v", name, p)
 		}
@@ -277,7 +277,7 @@ func TestEquallyFullDisksCauseNoElection(t *testing.T) {
 		"the master is lost":   {true, true, true},
 	} {
 		v := newView()
-		v.master.Ballot.CannotServe, v.disk.NearlyFull = ReasonDiskFull, tc.nearlyFull
+		v.master.Ballot.CannotServeReason, v.disk.NearlyFull = ReasonDiskFull, tc.nearlyFull
 		v.pass(10)
 		if tc.masterLost {
 			v.master = nil

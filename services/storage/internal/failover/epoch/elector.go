@@ -21,8 +21,8 @@ const None = -1
 type ElectorConfig struct {
 	NodeID int64
 	// Peers are the addresses of the other nodes. The methods of Elector name a peer by its index here.
-	Peers              []string
-	Required, Priority int
+	Peers                    []string
+	RequiredSlaves, Priority int
 	// WitnessAddress is the address of a pair's witness, or "". NeverAlone is ha.refuseWithoutReplicas.
 	WitnessAddress string
 	NeverAlone     bool
@@ -63,8 +63,8 @@ type LocalState struct {
 	UnlistedSlaveEpoch int64
 	// Stopping says that the process is about to end.
 	Stopping bool
-	// ConfigSync is the state of the config sync node beside this storage.
-	ConfigSync ConfigSync
+	// ConfigSyncStatus is the state of the config sync node beside this storage.
+	ConfigSync ConfigSyncStatus
 }
 
 // DiskHealth says whether the appends to a log succeed and make progress.
@@ -79,25 +79,25 @@ type DiskHealth struct {
 
 // Ballot is what a node with ha.failover adds to its answers.
 type Ballot struct {
-	// Enabled is false, and so is all the rest, for a node without ha.failover.
-	Enabled bool
+	// HasFailover is false, and so is all the rest, for a node without ha.failover.
+	HasFailover bool
 	// Members are the node ids of the sender's ha.peers, or nil if it does not know all. Agreed is MembersAgreed.
-	Members []int64
-	Agreed  bool
-	// Votes says that the sender would promise an epoch to the caller now. FollowsCaller says that the caller is its upstream.
-	Votes, FollowsCaller bool
-	// CannotServe says why a writable master cannot confirm puts. Its peers then treat it as silent.
-	CannotServe string
+	Members       []int64
+	MembersAgreed bool
+	// GrantsVote says that the sender would promise an epoch to the caller now. FollowsCaller says that the caller is its upstream.
+	GrantsVote, FollowsCaller bool
+	// CannotServeReason says why a writable master cannot confirm puts. Its peers then treat it as silent.
+	CannotServeReason string
 	// Priority is 0 if the sender would not be a candidate now.
 	Priority int
-	// Candidate is the number of the epoch that the sender is a candidate for.
-	Candidate int64
-	// Obstacle is why the sender could not take over if the master were lost now.
-	Obstacle string
-	// ConfigSync and Tables describe the sender's config sync node.
+	// CandidateEpoch is the number of the epoch that the sender is a candidate for.
+	CandidateEpoch int64
+	// TakeoverObstacle is why the sender could not take over if the master were lost now.
+	TakeoverObstacle string
+	// ConfigSyncStatus and Tables describe the sender's config sync node.
 	ConfigSync ConfigSyncState
 	Tables     TablesDigest
-	// TablesBehind is ConfigSync.TablesBehind.
+	// TablesBehind is ConfigSyncStatus.TablesBehind.
 	TablesBehind bool
 	// ConfirmsAlone says that the sender is the master of a pair, and confirms puts without its slave.
 	ConfirmsAlone bool
@@ -108,16 +108,16 @@ type Ballot struct {
 // peerContact is the last answer of a peer. Its times are those at which a heartbeat was sent; zero is never.
 type peerContact struct {
 	PeerState
-	askedAt       time.Time
-	localEnd      int64     // the end of this node's log when the answer came
-	upstream      int64     // this node's upstream when the answer came
-	missed        bool      // a later heartbeat got no answer
-	unrelatedLog  bool      // A later answer came from a node with another group's log.
-	followedAt    time.Time // when the peer last followed this node and kept up
-	servedAt      time.Time // when the peer last served as master
-	servedEpoch   int64     // the peer's epoch at servedAt
-	stopAnnounced time.Time // when the peer announced its stop
-	diedAt        time.Time // when the peer's address took no connection
+	askedAt         time.Time
+	localEnd        int64     // the end of this node's log when the answer came
+	localUpstreamID int64     // this node's upstream when the answer came
+	missedHeartbeat bool      // a later heartbeat got no answer
+	unrelatedLog    bool      // A later answer came from a node with another group's log.
+	followedAt      time.Time // when the peer last followed this node and kept up
+	servedAt        time.Time // when the peer last served as master
+	servedEpoch     int64     // the peer's epoch at servedAt
+	stopAnnouncedAt time.Time // when the peer announced its stop
+	diedAt          time.Time // when the peer's address took no connection
 }
 
 // Elector decides when a node is a candidate, whom it votes for, and when it cannot serve as master. It only starts
@@ -129,7 +129,7 @@ type Elector struct {
 	peers []peerContact
 
 	startedAt, lastTick time.Time
-	lastResponse        time.Time // the last answer of any peer
+	lastResponseAt      time.Time // the last answer of any peer
 	connectedSince      time.Time // since when the node has run and reached peers without a break
 	writableAt          time.Time // when this node last became a writable master
 	servedAt            time.Time // the last tick at which this node served as master
@@ -140,16 +140,16 @@ type Elector struct {
 	saveFailure                  string    // why the node could not save a vote now, or ""
 	hadSpaceAt, diskProgressedAt time.Time // the last ticks at which the disk was not full, and not stalled
 
-	promisedTo    int64
-	promisedAt    time.Time // when the node last promised or stepped down; the election timeout counts from then
-	wasMaster     bool
-	isCandidate   bool       // The node is a candidate in an election.
-	lostElections int        // how many elections the node has lost in a row
-	triedEpoch    epochs.Key // the epoch of its last candidacy
-	slowestSave   slowSave
-	backoffEnd    time.Time
-	jitter        time.Duration
-	nextHandover  time.Time
+	promisedTo     int64
+	promisedAt     time.Time // when the node last promised or stepped down; the election timeout counts from then
+	wasMaster      bool
+	isCandidate    bool       // The node is a candidate in an election.
+	lostElections  int        // how many elections the node has lost in a row
+	triedEpoch     epochs.Key // the epoch of its last candidacy
+	slowestSave    slowSave
+	backoffEnd     time.Time
+	jitter         time.Duration
+	nextHandoverAt time.Time
 
 	// Only a pair with a witness uses the following.
 	witness witnessContact
@@ -194,7 +194,7 @@ func (e *Elector) Tick(s LocalState, d DiskHealth) {
 	if e.serves(s) {
 		e.servedAt = s.Now
 	}
-	if (e.lacksSlaves(s) || e.isDiskAsFullAsMaster(s)) && e.rules.enabled(ruleFutile) {
+	if (e.groupLacksSlaves(s) || e.isDiskAsFullAsMaster(s)) && e.rules.enabled(ruleFutile) {
 		e.groupLackedSlavesAt = s.Now
 	}
 }
@@ -203,70 +203,70 @@ func (e *Elector) Tick(s LocalState, d DiskHealth) {
 // show that, as it gets only what the master has stored.
 func (e *Elector) isDiskAsFullAsMaster(s LocalState) bool {
 	_, master := e.Master(s)
-	return e.disk.NearlyFull && master.Ballot.CannotServe == ReasonDiskFull
+	return e.disk.NearlyFull && master.Ballot.CannotServeReason == ReasonDiskFull
 }
 
-// lacksSlaves reports whether a master responds and too few other nodes can append. No other master would serve either.
-func (e *Elector) lacksSlaves(s LocalState) bool {
+// groupLacksSlaves reports whether a master responds and too few other nodes can append. No other master would serve either.
+func (e *Elector) groupLacksSlaves(s LocalState) bool {
 	master, slaves := false, 0
 	if e.diskFault() == "" {
 		slaves++
 	}
 	for i := range e.peers {
 		switch c := &e.peers[i]; {
-		case !e.Responds(s, i):
+		case !e.PeerResponds(s, i):
 		case c.WritableMaster && !master:
 			master = true
 		case !diskFails(c.PeerState):
 			slaves++
 		}
 	}
-	return master && slaves < e.Required
+	return master && slaves < e.RequiredSlaves
 }
 
 func (e *Elector) wasProcessPaused(s LocalState) bool { return !s.within(e.RoundTimeout(), e.lastTick) }
 
 // isolated reports whether no peer has responded for so long that the silence of the master says nothing about it. That
 // is less than Timeout, as links that were down together do not come back at the same moment.
-func (e *Elector) isolated(s LocalState) bool { return !s.within(e.Timeout*3/4, e.lastResponse) }
+func (e *Elector) isolated(s LocalState) bool { return !s.within(e.Timeout*3/4, e.lastResponseAt) }
 
 // recordResponse records an answer of a peer or of the witness.
 func (e *Elector) recordResponse(s LocalState) {
 	if e.isolated(s) {
 		e.connectedSince = s.Now
 	}
-	e.lastResponse = s.Now
+	e.lastResponseAt = s.Now
 }
 
 // ObservePeerAnswer takes the answer of a peer to a heartbeat that was sent at sent.
 func (e *Elector) ObservePeerAnswer(s LocalState, peer int, sent time.Time, h PeerState) {
 	c := &e.peers[peer]
 	e.recordResponse(s)
-	if h.WritableMaster && h.Ballot.CannotServe == "" {
+	if h.WritableMaster && h.Ballot.CannotServeReason == "" {
 		c.servedAt, c.servedEpoch = sent, h.HighestEpoch().Number
 		if c.servedEpoch >= s.Lineage.HighestEpoch().Number {
 			e.wasMaster, e.lostElections = false, 0
 		}
 	}
 	// A node that was promoted by force during a partition has no slaves yet, so they get time to connect.
-	if h.Ballot.CannotServe == ReasonTooFewSlaves && !c.askedAt.IsZero() && h.HighestEpoch().Number > c.HighestEpoch().Number {
+	if h.Ballot.CannotServeReason == ReasonTooFewSlaves && !c.askedAt.IsZero() && h.HighestEpoch().Number > c.HighestEpoch().Number {
 		e.backoffEnd = latest(e.backoffEnd, s.Now.Add(e.Timeout))
 	}
 	// A connected slave may still make no progress: bytes may be lost on the way, or its disk may be full.
-	linked := h.Ballot.FollowsCaller || !h.Ballot.Enabled && h.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key()
+	linked := h.Ballot.FollowsCaller || !h.Ballot.HasFailover && h.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key()
 	if linked && (h.End > c.End || h.End >= c.localEnd && !s.TooFewInSync) {
 		c.followedAt = sent
 	}
-	copying := h.Ballot.Candidate == s.Lineage.Promised.Number && h.End != c.End
+	copying := h.Ballot.CandidateEpoch == s.Lineage.Promised.Number && h.End != c.End
 	if h.NodeID == e.promisedTo && copying && e.rules.enabled(ruleCopying) {
 		e.promisedAt = latest(e.promisedAt, sent)
 	}
-	c.PeerState, c.askedAt, c.localEnd, c.upstream = h, sent, s.End, s.UpstreamID
-	c.missed, c.unrelatedLog = false, false
+	c.PeerState, c.askedAt, c.localEnd, c.localUpstreamID = h, sent, s.End, s.UpstreamID
+	c.missedHeartbeat, c.unrelatedLog = false, false
 }
 
-// Responds reports whether the last answer of the peer is current.
-func (e *Elector) Responds(s LocalState, peer int) bool {
+// PeerResponds reports whether the last answer of the peer is current.
+func (e *Elector) PeerResponds(s LocalState, peer int) bool {
 	return s.within(e.RoundTimeout(), e.peers[peer].askedAt) && !e.isDead(s, peer)
 }
 
@@ -274,7 +274,7 @@ func (e *Elector) Responds(s LocalState, peer int) bool {
 func (e *Elector) RespondingPeers(s LocalState) []PeerState {
 	states := make([]PeerState, 0, len(e.peers))
 	for i := range e.peers {
-		if e.Responds(s, i) {
+		if e.PeerResponds(s, i) {
 			states = append(states, e.peers[i].PeerState)
 		}
 	}
@@ -306,8 +306,8 @@ func (e *Elector) diskFault() string {
 	return ""
 }
 
-// CannotServe returns why a writable master has not been able to confirm puts for Timeout; "" for every other node.
-func (e *Elector) CannotServe(s LocalState) string {
+// CannotServeReason returns why a writable master has not been able to confirm puts for Timeout; "" for every other node.
+func (e *Elector) CannotServeReason(s LocalState) string {
 	if !s.Writable || !e.rules.enabled(ruleCannotServe) {
 		return ""
 	}
@@ -318,13 +318,13 @@ func (e *Elector) CannotServe(s LocalState) string {
 			slaves++
 		}
 	}
-	if slaves < e.Required && !e.solo.alone && !s.within(e.Timeout, e.streamProgress.confirmedAt) {
+	if slaves < e.RequiredSlaves && !e.solo.alone && !s.within(e.Timeout, e.streamProgress.confirmedAt) {
 		return ReasonTooFewSlaves
 	}
 	return e.diskFault()
 }
 
-func (e *Elector) serves(s LocalState) bool { return s.Writable && e.CannotServe(s) == "" }
+func (e *Elector) serves(s LocalState) bool { return s.Writable && e.CannotServeReason(s) == "" }
 
 // lastServedAt returns when a master other than node except was last known to serve an epoch that this node may follow.
 // A dead master does not count.
@@ -354,16 +354,16 @@ func (e *Elector) WithElectionFields(s LocalState, r PromiseRequest) PromiseRequ
 // Ballot returns what the node adds to its answer to r.
 func (e *Elector) Ballot(s LocalState, r PromiseRequest) Ballot {
 	b := e.baseBallot(s, r)
-	b.Obstacle = e.takeoverObstacle(s)
+	b.TakeoverObstacle = e.takeoverObstacle(s)
 	return b
 }
 
 // baseBallot returns the part of a Ballot that elections depend on.
 func (e *Elector) baseBallot(s LocalState, r PromiseRequest) Ballot {
 	return Ballot{
-		Enabled: true, Members: e.members(s), Agreed: e.MembersAgreed(s), Votes: e.voteRefusal(s, r) == "",
-		FollowsCaller: s.UpstreamID == r.NodeID, CannotServe: e.CannotServe(s), Priority: e.priority(s),
-		Candidate: e.candidateEpoch(s), Obstacle: e.diskFault(), ConfigSync: s.ConfigSync.State, Tables: s.ConfigSync.Tables,
+		HasFailover: true, Members: e.members(s), MembersAgreed: e.MembersAgreed(s), GrantsVote: e.voteRefusal(s, r) == "",
+		FollowsCaller: s.UpstreamID == r.NodeID, CannotServeReason: e.CannotServeReason(s), Priority: e.priority(s),
+		CandidateEpoch: e.candidateEpoch(s), TakeoverObstacle: e.diskFault(), ConfigSync: s.ConfigSync.State, Tables: s.ConfigSync.Tables,
 		TablesBehind: s.ConfigSync.TablesBehind, ConfirmsAlone: e.IsSolo(s), SlowestSave: e.slowestSaveDuration(s),
 	}
 }
@@ -371,7 +371,7 @@ func (e *Elector) baseBallot(s LocalState, r PromiseRequest) Ballot {
 // candidateEpoch returns the number of the epoch that the node tries to begin, by an election or a promotion, or 0.
 func (e *Elector) candidateEpoch(s LocalState) int64 {
 	if e.isCandidate || s.Lineage.Role.Master() {
-		return s.Lineage.Candidate.Number
+		return s.Lineage.CandidateEpoch.Number
 	}
 	return 0
 }

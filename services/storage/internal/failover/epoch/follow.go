@@ -85,16 +85,16 @@ type FollowAnswer struct {
 	Epochs           epochs.History
 	FileSize         int64
 	FrameSize        int32
-	Token            [16]byte
+	LinkToken        [16]byte
 	HAAddress        string // raw listener, host:port
 	RequiresTLS      bool   // The token is valid only on a TLS connection.
 	ReadableEnd, End int64
 	FirstOffset      int64
 	WritableMaster   bool
 	PathToMaster     []int64 // node ids from the upstream to the master, itself included
-	// Required and Elected come from the upstream's lineage.
-	Required RequiredAcks
-	Elected  bool
+	// GroupAcks and Elected come from the upstream's lineage.
+	GroupAcks        RequiredAcks
+	EpochHasMajority bool
 }
 
 // TailComparison says whether the last bytes of the slave's log are the same in the upstream's log.
@@ -107,8 +107,8 @@ const (
 	TailDiffers
 )
 
-// Upstream is the state of the node that receives a FollowRequest.
-type Upstream struct {
+// UpstreamState is the state of the node that receives a FollowRequest.
+type UpstreamState struct {
 	Cluster, BrokerName string
 	NodeID              int64
 	Lineage             Lineage
@@ -117,22 +117,22 @@ type Upstream struct {
 	FileSize            int64
 	MaxFrame            int32
 	PathToMaster        []int64
-	Tail                TailComparison
+	TailComparison      TailComparison
 }
 
 // DecideFollow answers a FollowRequest, but does not grant the link. stepDown says that the slave knows of a newer
 // epoch, so this master must save AfterStepDown and end its waiting puts before it answers.
-func DecideFollow(u Upstream, r FollowRequest) (a FollowAnswer, stepDown bool) {
+func DecideFollow(u UpstreamState, r FollowRequest) (a FollowAnswer, stepDown bool) {
 	return disabledRules(0).decideFollow(u, r)
 }
 
-func (w disabledRules) decideFollow(u Upstream, r FollowRequest) (FollowAnswer, bool) {
+func (w disabledRules) decideFollow(u UpstreamState, r FollowRequest) (FollowAnswer, bool) {
 	if a, bad := checkRequest(u, r); bad {
 		return a, false
 	}
 	a, down, no := w.checkEpochs(u, r)
 	if !no {
-		a = w.resumeOffset(u, r)
+		a = w.decideResume(u, r)
 	}
 	return a, down
 }
@@ -142,7 +142,7 @@ func refuse(reason, format string, args ...any) FollowAnswer {
 }
 
 // checkRequest refuses a slave that cannot follow this node.
-func checkRequest(u Upstream, r FollowRequest) (FollowAnswer, bool) {
+func checkRequest(u UpstreamState, r FollowRequest) (FollowAnswer, bool) {
 	switch {
 	case r.Cluster != u.Cluster || r.BrokerName != u.BrokerName:
 		return refuse(ReasonWrongCluster, "the upstream, node %d, has brokerClusterName %s and brokerName %s, the slave %s and %s: give the slave the upstream's, or the address of its own group's node",
@@ -167,20 +167,20 @@ func checkRequest(u Upstream, r FollowRequest) (FollowAnswer, bool) {
 
 // checkEpochs refuses a slave that has promised a newer epoch than this node serves, and every slave while this master
 // does not accept writes. down says that the slave knows of a newer epoch than this master.
-func (w disabledRules) checkEpochs(u Upstream, r FollowRequest) (a FollowAnswer, down, refused bool) {
+func (w disabledRules) checkEpochs(u UpstreamState, r FollowRequest) (a FollowAnswer, down, refused bool) {
 	theirs, mine := r.HighestEpoch(), u.Lineage.Epochs.Last().Key()
 	if !w.enabled(rulePromise) {
 		theirs = r.Epochs.Last().Key()
 	}
 	master := u.Lineage.Role.Master()
 	if theirs.Number > mine.Number {
-		down = master && theirs.Number > higherEpoch(u.Lineage.HighestEpoch(), u.Lineage.Candidate).Number
+		down = master && theirs.Number > higherEpoch(u.Lineage.HighestEpoch(), u.Lineage.CandidateEpoch).Number
 		if w.enabled(ruleStaleEpoch) || down && w.enabled(ruleNotWritable) {
 			return refuse(ReasonStaleEpoch, "the slave has promised epoch %d, this node serves epoch %d: follow the newer master, or promote again",
 				theirs.Number, mine.Number), down, true
 		}
 	}
-	if theirs.Number == mine.Number && theirs.ID != mine.ID && w.enabled(ruleStaleEpoch) && !w.isConflictOutvoted(u.Lineage.Elected, u.Lineage.Epochs, r.Epochs) {
+	if theirs.Number == mine.Number && theirs.ID != mine.ID && w.enabled(ruleStaleEpoch) && !w.isConflictOutvoted(u.Lineage.HasMajority, u.Lineage.Epochs, r.Epochs) {
 		return refuse(ReasonEpochConflict, "the slave knows another epoch %d: %s", mine.Number, RemedyEpochConflict), down, true
 	}
 	if master && !down && !u.Writable && w.enabled(ruleNotWritable) {
@@ -195,14 +195,14 @@ func (w disabledRules) isConflictOutvoted(elected bool, list, theirs epochs.Hist
 	return elected && theirs.Last().Epoch < list.Last().Epoch && w.enabled(ruleElected)
 }
 
-// resumeOffset finds the offset from which the slave can go on.
-func (w disabledRules) resumeOffset(u Upstream, r FollowRequest) FollowAnswer {
+// decideResume finds the offset from which the slave can go on.
+func (w disabledRules) decideResume(u UpstreamState, r FollowRequest) FollowAnswer {
 	a := FollowAnswer{
 		Epochs: u.Lineage.Epochs, FileSize: u.FileSize, FrameSize: min(u.MaxFrame, r.MaxFrame), End: u.End, FirstOffset: u.First,
 		WritableMaster: u.Lineage.Role.Master() && u.Writable, PathToMaster: u.PathToMaster,
-		Required: u.Lineage.Required, Elected: u.Lineage.Elected,
+		GroupAcks: u.Lineage.GroupAcks, EpochHasMajority: u.Lineage.HasMajority,
 	}
-	m := findDivergence(u.Lineage.Epochs, u.First, u.End, r.Epochs, r.First, r.End, u.Tail, r.EqualUpTo)
+	m := findDivergence(u.Lineage.Epochs, u.First, u.End, r.Epochs, r.First, r.End, u.TailComparison, r.EqualUpTo)
 	if m.needsChecksums {
 		a.Action, a.Offset = ActionCompare, m.at
 		return a

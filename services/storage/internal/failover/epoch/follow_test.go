@@ -11,9 +11,9 @@ import (
 const testSize = 100
 
 // testUpstream is a writable master with (1, 0, #1)(2, 500, #2), its log [200, 1000).
-func testUpstream() Upstream {
+func testUpstream() UpstreamState {
 	l := epochs.History{entryOf(1, 0, 1), entryOf(2, 500, 2)}
-	return Upstream{
+	return UpstreamState{
 		NodeID: 1, Lineage: Lineage{Role: RoleSyncMaster, Epochs: l, Promised: l.Last().Key(), Writable: true}, Writable: true,
 		First: 200, End: 1000, FileSize: testSize, MaxFrame: 64, PathToMaster: []int64{1},
 	}
@@ -24,77 +24,81 @@ func testRequest() FollowRequest {
 	return FollowRequest{NodeID: 2, Epochs: l, Promised: l.Last().Key(), First: 200, End: 800, FileSize: testSize, MaxFrame: 32, DownstreamIDs: []int64{2}}
 }
 
-func slaveOf(u *Upstream) { u.Lineage.Role, u.Lineage.Writable, u.Writable = RoleSlave, false, false }
+func slaveOf(u *UpstreamState) {
+	u.Lineage.Role, u.Lineage.Writable, u.Writable = RoleSlave, false, false
+}
 
 func TestDecideFollow(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
-		change func(u *Upstream, r *FollowRequest)
+		change func(u *UpstreamState, r *FollowRequest)
 		action Action
 		offset int64
 		reason string
 		down   bool
 	}{
-		{"behind", func(*Upstream, *FollowRequest) {}, ActionStream, 800, "", false},
-		{"equal", func(_ *Upstream, r *FollowRequest) { r.End = 1000 }, ActionStream, 1000, "", false},
-		{"ahead of the master", func(_ *Upstream, r *FollowRequest) { r.End = 1100 }, ActionTruncate, 1000, "", false},
-		{"ahead of a slave", func(u *Upstream, r *FollowRequest) { slaveOf(u); r.End = 1100 }, ActionRefuse, 0, ReasonAhead, false},
-		{"parted", func(_ *Upstream, r *FollowRequest) { r.Epochs, r.Promised = r.Epochs[:1], keyOf(1, 1) }, ActionTruncate, 500, "", false},
-		{"parted from a slave's", func(u *Upstream, r *FollowRequest) {
+		{"behind", func(*UpstreamState, *FollowRequest) {}, ActionStream, 800, "", false},
+		{"equal", func(_ *UpstreamState, r *FollowRequest) { r.End = 1000 }, ActionStream, 1000, "", false},
+		{"ahead of the master", func(_ *UpstreamState, r *FollowRequest) { r.End = 1100 }, ActionTruncate, 1000, "", false},
+		{"ahead of a slave", func(u *UpstreamState, r *FollowRequest) { slaveOf(u); r.End = 1100 }, ActionRefuse, 0, ReasonAhead, false},
+		{"parted", func(_ *UpstreamState, r *FollowRequest) { r.Epochs, r.Promised = r.Epochs[:1], keyOf(1, 1) }, ActionTruncate, 500, "", false},
+		{"parted from a slave's", func(u *UpstreamState, r *FollowRequest) {
 			slaveOf(u)
 			r.Epochs, r.Promised = r.Epochs[:1], keyOf(1, 1)
 		}, ActionTruncate, 500, "", false},
-		{"empty", func(_ *Upstream, r *FollowRequest) {
+		{"empty", func(_ *UpstreamState, r *FollowRequest) {
 			*r = FollowRequest{NodeID: 2, MaxFrame: 32}
 		}, ActionReset, 200, "", false},
-		{"empty, all is there", func(u *Upstream, r *FollowRequest) {
+		{"empty, all is there", func(u *UpstreamState, r *FollowRequest) {
 			u.First = 0
 			*r = FollowRequest{NodeID: 2, MaxFrame: 32}
 		}, ActionStream, 0, "", false},
-		{"before the first", func(_ *Upstream, r *FollowRequest) { r.First, r.End = 0, 150 }, ActionReset, 200, "", false},
-		{"parted before the first", func(u *Upstream, r *FollowRequest) {
+		{"before the first", func(_ *UpstreamState, r *FollowRequest) { r.First, r.End = 0, 150 }, ActionReset, 200, "", false},
+		{"parted before the first", func(u *UpstreamState, r *FollowRequest) {
 			u.First, u.Lineage.Epochs = 600, epochs.History{entryOf(1, 0, 1), entryOf(2, 500, 2)}
 			r.Epochs, r.Promised, r.End = r.Epochs[:1], keyOf(1, 1), 900
 		}, ActionReset, 600, "", false},
-		{"parted before the slave's first", func(_ *Upstream, r *FollowRequest) {
+		{"parted before the slave's first", func(_ *UpstreamState, r *FollowRequest) {
 			r.Epochs, r.Promised, r.First = r.Epochs[:1], keyOf(1, 1), 600
 		}, ActionReset, 200, "", false},
-		{"nothing common", func(_ *Upstream, r *FollowRequest) {
+		{"nothing common", func(_ *UpstreamState, r *FollowRequest) {
 			r.Epochs, r.Promised = epochs.History{entryOf(1, 0, 9)}, keyOf(1, 9)
 		}, ActionRefuse, 0, ReasonUnrelated, false},
-		{"tail differs", func(u *Upstream, _ *FollowRequest) { u.Tail = TailDiffers }, ActionCompare, 800, "", false},
-		{"tail differs, compared", func(u *Upstream, r *FollowRequest) { u.Tail, r.EqualUpTo = TailDiffers, 650 }, ActionTruncate, 650, "", false},
-		{"tail differs, nothing equal", func(u *Upstream, r *FollowRequest) { u.Tail, r.EqualUpTo = TailDiffers, NothingEqual }, ActionReset, 200, "", false},
-		{"tail equal", func(u *Upstream, _ *FollowRequest) { u.Tail = TailEqual }, ActionStream, 800, "", false},
-		{"RocketMQ's history", func(u *Upstream, r *FollowRequest) {
+		{"tail differs", func(u *UpstreamState, _ *FollowRequest) { u.TailComparison = TailDiffers }, ActionCompare, 800, "", false},
+		{"tail differs, compared", func(u *UpstreamState, r *FollowRequest) { u.TailComparison, r.EqualUpTo = TailDiffers, 650 }, ActionTruncate, 650, "", false},
+		{"tail differs, nothing equal", func(u *UpstreamState, r *FollowRequest) { u.TailComparison, r.EqualUpTo = TailDiffers, NothingEqual }, ActionReset, 200, "", false},
+		{"tail equal", func(u *UpstreamState, _ *FollowRequest) { u.TailComparison = TailEqual }, ActionStream, 800, "", false},
+		{"RocketMQ's history", func(u *UpstreamState, r *FollowRequest) {
 			u.Lineage.Epochs = epochs.History{entryOf(1, 700, 1)}
 			r.Epochs, r.Promised = nil, epochs.Key{}
 		}, ActionCompare, 700, "", false},
-		{"RocketMQ's, compared", func(u *Upstream, r *FollowRequest) {
+		{"RocketMQ's, compared", func(u *UpstreamState, r *FollowRequest) {
 			u.Lineage.Epochs = epochs.History{entryOf(1, 900, 1)}
 			r.Epochs, r.Promised, r.EqualUpTo = nil, epochs.Key{}, 800
 		}, ActionStream, 800, "", false},
-		{"RocketMQ's, parted", func(u *Upstream, r *FollowRequest) {
+		{"RocketMQ's, parted", func(u *UpstreamState, r *FollowRequest) {
 			u.Lineage.Epochs = epochs.History{entryOf(1, 700, 1)}
 			r.Epochs, r.Promised, r.EqualUpTo = nil, epochs.Key{}, 700
 		}, ActionTruncate, 700, "", false},
-		{"RocketMQ's, no bytes in both", func(u *Upstream, r *FollowRequest) {
+		{"RocketMQ's, no bytes in both", func(u *UpstreamState, r *FollowRequest) {
 			u.Lineage.Epochs = epochs.History{entryOf(1, 700, 1)}
 			*r = FollowRequest{NodeID: 2, End: 150, FileSize: testSize}
 		}, ActionReset, 200, "", false},
-		{"other file size", func(_ *Upstream, r *FollowRequest) { r.FileSize = 1 }, ActionRefuse, 0, ReasonFileSize, false},
-		{"other cluster", func(_ *Upstream, r *FollowRequest) { r.Cluster = "x" }, ActionRefuse, 0, ReasonWrongCluster, false},
-		{"own id", func(_ *Upstream, r *FollowRequest) { r.NodeID = 1 }, ActionRefuse, 0, ReasonSameNode, false},
-		{"cycle below", func(_ *Upstream, r *FollowRequest) { r.DownstreamIDs = []int64{1, 2} }, ActionRefuse, 0, ReasonCycle, false},
-		{"cycle above", func(u *Upstream, _ *FollowRequest) { u.PathToMaster = []int64{1, 2, 5} }, ActionRefuse, 0, ReasonCycle, false},
-		{"bad list", func(_ *Upstream, r *FollowRequest) { r.Epochs = epochs.History{entryOf(2, 0, 1), entryOf(1, 0, 1)} }, ActionRefuse, 0, ReasonBadRequest, false},
-		{"not writable", func(u *Upstream, _ *FollowRequest) { u.Writable = false }, ActionRefuse, 0, ReasonNotWritable, false},
-		{"the slave knows of a newer one", func(_ *Upstream, r *FollowRequest) { r.Promised = keyOf(3, 3) }, ActionRefuse, 0, ReasonStaleEpoch, true},
-		{"the slave knows of its candidacy", func(u *Upstream, r *FollowRequest) {
-			u.Writable, u.Lineage.Candidate, r.Promised = false, keyOf(3, 3), keyOf(3, 3)
+		{"other file size", func(_ *UpstreamState, r *FollowRequest) { r.FileSize = 1 }, ActionRefuse, 0, ReasonFileSize, false},
+		{"other cluster", func(_ *UpstreamState, r *FollowRequest) { r.Cluster = "x" }, ActionRefuse, 0, ReasonWrongCluster, false},
+		{"own id", func(_ *UpstreamState, r *FollowRequest) { r.NodeID = 1 }, ActionRefuse, 0, ReasonSameNode, false},
+		{"cycle below", func(_ *UpstreamState, r *FollowRequest) { r.DownstreamIDs = []int64{1, 2} }, ActionRefuse, 0, ReasonCycle, false},
+		{"cycle above", func(u *UpstreamState, _ *FollowRequest) { u.PathToMaster = []int64{1, 2, 5} }, ActionRefuse, 0, ReasonCycle, false},
+		{"bad list", func(_ *UpstreamState, r *FollowRequest) {
+			r.Epochs = epochs.History{entryOf(2, 0, 1), entryOf(1, 0, 1)}
+		}, ActionRefuse, 0, ReasonBadRequest, false},
+		{"not writable", func(u *UpstreamState, _ *FollowRequest) { u.Writable = false }, ActionRefuse, 0, ReasonNotWritable, false},
+		{"the slave knows of a newer one", func(_ *UpstreamState, r *FollowRequest) { r.Promised = keyOf(3, 3) }, ActionRefuse, 0, ReasonStaleEpoch, true},
+		{"the slave knows of its candidacy", func(u *UpstreamState, r *FollowRequest) {
+			u.Writable, u.Lineage.CandidateEpoch, r.Promised = false, keyOf(3, 3), keyOf(3, 3)
 		}, ActionRefuse, 0, ReasonStaleEpoch, false},
-		{"a slave below the promise", func(u *Upstream, r *FollowRequest) { slaveOf(u); r.Promised = keyOf(3, 3) }, ActionRefuse, 0, ReasonStaleEpoch, false},
-		{"equal promise, other id", func(_ *Upstream, r *FollowRequest) { r.Promised = keyOf(2, 9); r.Epochs = r.Epochs[:1] }, ActionRefuse, 0, ReasonEpochConflict, false},
+		{"a slave below the promise", func(u *UpstreamState, r *FollowRequest) { slaveOf(u); r.Promised = keyOf(3, 3) }, ActionRefuse, 0, ReasonStaleEpoch, false},
+		{"equal promise, other id", func(_ *UpstreamState, r *FollowRequest) { r.Promised = keyOf(2, 9); r.Epochs = r.Epochs[:1] }, ActionRefuse, 0, ReasonEpochConflict, false},
 	} {
 		u, r := testUpstream(), testRequest()
 		tc.change(&u, &r)
@@ -111,7 +115,7 @@ func TestDecideFollow(t *testing.T) {
 }
 
 // agreeing lets the slave check the answer: what a sound upstream says it takes as it is.
-func agreeing(t *testing.T, name string, u Upstream, r FollowRequest, a FollowAnswer) {
+func agreeing(t *testing.T, name string, u UpstreamState, r FollowRequest, a FollowAnswer) {
 	t.Helper()
 	own := SlaveState{
 		Lineage: Lineage{Role: RoleSlave, Epochs: r.Epochs, Promised: r.Promised}, FirstOffset: r.First, End: r.End, FileSize: r.FileSize,
@@ -133,8 +137,8 @@ func agreeing(t *testing.T, name string, u Upstream, r FollowRequest, a FollowAn
 	if p.Refused || p.CompareLogs || p.Truncate != (a.Action == ActionTruncate) || p.Reset != (a.Action == ActionReset) || (p.Truncate || p.Reset) && p.NewEnd != a.Offset {
 		t.Errorf("%s: plan %+v", name, p)
 	}
-	if !slices.Equal(p.Next.Epochs, u.Lineage.Epochs) || p.Next.Promised.Number < u.Lineage.Epochs.Last().Epoch {
-		t.Errorf("%s: saves %+v", name, p.Next)
+	if !slices.Equal(p.NextLineage.Epochs, u.Lineage.Epochs) || p.NextLineage.Promised.Number < u.Lineage.Epochs.Last().Epoch {
+		t.Errorf("%s: saves %+v", name, p.NextLineage)
 	}
 	if p.SaveRollback && (p.RollbackFrom < r.First || p.RollbackFrom >= r.End) || !p.SaveRollback && p.Truncate {
 		t.Errorf("%s: keeps %t from %d of [%d, %d)", name, p.SaveRollback, p.RollbackFrom, r.First, r.End)
@@ -167,7 +171,7 @@ func TestDecideAnswer(t *testing.T) {
 			o.End, a.WritableMaster, a.Action, a.Offset = 1100, false, ActionTruncate, 1000
 		}, ReasonAhead},
 		{"a copy that truncates", func(o *SlaveState, a *FollowAnswer) {
-			o.Copying, o.End, a.Action, a.Offset = true, 1100, ActionTruncate, 1000
+			o.CopiesToLead, o.End, a.Action, a.Offset = true, 1100, ActionTruncate, 1000
 		}, ReasonLogDiverges},
 		{"revoked at once", func(_ *SlaveState, a *FollowAnswer) { *a = FollowAnswer{Action: ActionRevoke, Reason: "STOPPED"} }, "STOPPED"},
 	} {
@@ -184,15 +188,15 @@ func TestDecideAnswer(t *testing.T) {
 func TestPlanOfANewHistory(t *testing.T) {
 	u, r := testUpstream(), testRequest()
 	a, _ := DecideFollow(u, r)
-	o := SlaveState{Lineage: Lineage{Role: RoleSlave, Epochs: r.Epochs, Promised: r.Promised}, FirstOffset: r.First, End: r.End, FileSize: r.FileSize, Path: []int64{1}}
-	if p := DecideFollowPlan(o, a); p.DropLinks {
+	o := SlaveState{Lineage: Lineage{Role: RoleSlave, Epochs: r.Epochs, Promised: r.Promised}, FirstOffset: r.First, End: r.End, FileSize: r.FileSize, PathToMaster: []int64{1}}
+	if p := DecideFollowPlan(o, a); p.DropSlaveLinks {
 		t.Error("links below are dropped though nothing changes")
 	}
-	o.Path = []int64{1, 7}
-	if p := DecideFollowPlan(o, a); !p.DropLinks {
+	o.PathToMaster = []int64{1, 7}
+	if p := DecideFollowPlan(o, a); !p.DropSlaveLinks {
 		t.Error("another path keeps the links below")
 	}
-	o.Path, o.FileSize = []int64{1}, 0
+	o.PathToMaster, o.FileSize = []int64{1}, 0
 	if p := DecideFollowPlan(o, a); p.FileSize != testSize {
 		t.Errorf("adopts the file size %d", p.FileSize)
 	}
@@ -202,15 +206,15 @@ func TestPlanOfANewHistory(t *testing.T) {
 func TestCopyIgnoresEmptyEpochs(t *testing.T) {
 	u := testUpstream()
 	slaveOf(&u)
-	own := Lineage{Role: RoleSyncMaster, Epochs: append(slices.Clone(u.Lineage.Epochs), entryOf(3, 900, 3)), Promised: keyOf(3, 3), Candidate: keyOf(4, 4)}
+	own := Lineage{Role: RoleSyncMaster, Epochs: append(slices.Clone(u.Lineage.Epochs), entryOf(3, 900, 3)), Promised: keyOf(3, 3), CandidateEpoch: keyOf(4, 4)}
 	l := LineageForCopying(own, 800)
 	a, down := DecideFollow(u, FollowRequest{NodeID: 2, Epochs: l.Epochs, Promised: l.Promised, First: 200, End: 800, FileSize: testSize})
 	if a.Action != ActionStream || down {
 		t.Fatalf("%+v", a)
 	}
-	p := DecideFollowPlan(SlaveState{Lineage: own, FirstOffset: 200, End: 800, FileSize: testSize, Copying: true}, a)
-	if p.Refused || p.Next.Promised != keyOf(3, 3) || p.Next.Candidate != keyOf(4, 4) || p.Next.Role != RoleSyncMaster ||
-		!slices.Equal(p.Next.Epochs, u.Lineage.Epochs) {
+	p := DecideFollowPlan(SlaveState{Lineage: own, FirstOffset: 200, End: 800, FileSize: testSize, CopiesToLead: true}, a)
+	if p.Refused || p.NextLineage.Promised != keyOf(3, 3) || p.NextLineage.CandidateEpoch != keyOf(4, 4) || p.NextLineage.Role != RoleSyncMaster ||
+		!slices.Equal(p.NextLineage.Epochs, u.Lineage.Epochs) {
 		t.Errorf("%+v", p)
 	}
 }

@@ -17,7 +17,7 @@ type ForcedPromotion struct {
 
 // NewForcedPromotion returns the record of a promotion that is about to begin its epoch.
 func NewForcedPromotion(s LeadState) ForcedPromotion {
-	if !s.Promote || !s.Force {
+	if !s.IsPromotion || !s.Force {
 		return ForcedPromotion{}
 	}
 	f := ForcedPromotion{Epoch: s.AskedEpoch}.WithSurvivor(s.NodeID, s.NumNodes)
@@ -44,7 +44,7 @@ func (f ForcedPromotion) WithSurvivor(id int64, n int) ForcedPromotion {
 func DecideReplacementFollow(l Lineage, id int64, peers []PeerState) FollowPermission {
 	cannotVouch := func(survivor int64) bool {
 		return !slices.ContainsFunc(peers, func(h PeerState) bool {
-			return h.NodeID == survivor && h.Promised.Number > 0 && h.Ballot.Candidate == 0
+			return h.NodeID == survivor && h.Promised.Number > 0 && h.Ballot.CandidateEpoch == 0
 		})
 	}
 	hasGivenUp := func(h PeerState) bool {
@@ -52,7 +52,7 @@ func DecideReplacementFollow(l Lineage, id int64, peers []PeerState) FollowPermi
 			!slices.ContainsFunc(h.PromotionSurvivors, cannotVouch)
 	}
 	if !slices.ContainsFunc(peers, hasGivenUp) {
-		return FollowPermission{Next: l}
+		return FollowPermission{NextLineage: l}
 	}
 	return DecideFollowWithoutPromise(l, peers, len(peers)+1, len(peers)) // The group consists of the nodes that respond.
 }

@@ -11,7 +11,7 @@ func TestWhoMayReplaceANodeThatWasGivenUp(t *testing.T) {
 	master := func(survivors ...int64) PeerState {
 		return PeerState{Promised: forced, WritableMaster: true, PromotionSurvivors: survivors}
 	}
-	candidate := PeerState{NodeID: 1, Promised: forced, Ballot: Ballot{Candidate: 3}}
+	candidate := PeerState{NodeID: 1, Promised: forced, Ballot: Ballot{CandidateEpoch: 3}}
 	for name, tc := range map[string]struct {
 		peers []PeerState
 		want  epochs.Key // The zero value means that node 4 waits.
@@ -27,7 +27,7 @@ func TestWhoMayReplaceANodeThatWasGivenUp(t *testing.T) {
 		"a survivor is a candidate":      {[]PeerState{master(0, 1), candidate}, epochs.Key{}},
 	} {
 		d := DecideReplacementFollow(Lineage{Role: RoleSlave, Empty: true}, 4, tc.peers)
-		if d.Granted != (tc.want != epochs.Key{}) || d.Next.Promised != tc.want {
+		if d.Granted != (tc.want != epochs.Key{}) || d.NextLineage.Promised != tc.want {
 			t.Errorf("%s: %+v", name, d)
 		}
 	}

@@ -28,7 +28,7 @@ func TestEmptiedNodesDoNotVouchForEachOther(t *testing.T) {
 	} {
 		d := DecideFollowWithoutPromise(Lineage{Role: RoleSlave, Empty: true}, tc.peers, 5, 2)
 		waits := tc.want == epochs.Key{}
-		if d.Granted == waits || d.Next.Promised != tc.want || waits && d.MissingPeers != 1 {
+		if d.Granted == waits || d.NextLineage.Promised != tc.want || waits && d.MissingPeerCount != 1 {
 			t.Errorf("%s: %+v", name, d)
 		}
 	}

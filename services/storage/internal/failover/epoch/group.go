@@ -74,7 +74,7 @@ func (e *Elector) DecideMembership(s LocalState, everywhere bool) (g Membership,
 			members = e.members(s)
 		}
 	case peer == None || master.Epochs.Last().Key() != s.Lineage.HighestEpoch():
-	case master.Ballot.Agreed && e.matchesMembers(master.Ballot.Members):
+	case master.Ballot.MembersAgreed && e.matchesMembers(master.Ballot.Members):
 		members = master.Ballot.Members
 	case !slices.Equal(master.Ballot.Members, members):
 		members = nil
@@ -92,7 +92,7 @@ func (e *Elector) DecideMembership(s LocalState, everywhere bool) (g Membership,
 func (e *Elector) allPeersFollow(s LocalState) bool {
 	for i := range e.peers {
 		c := &e.peers[i]
-		if !e.Responds(s, i) || !c.Complete || !c.Ballot.FollowsCaller || !sameMembers(c.Ballot.Members, e.members(s)) {
+		if !e.PeerResponds(s, i) || !c.Complete || !c.Ballot.FollowsCaller || !sameMembers(c.Ballot.Members, e.members(s)) {
 			return false
 		}
 	}
@@ -102,18 +102,18 @@ func (e *Elector) allPeersFollow(s LocalState) bool {
 // hasAgreedQuorum reports whether the nodes that have this node's agreed members are a quorum by themselves. A peer
 // that has ended the agreement may have promised a master with other members, whose slaves this node does not count.
 func (w disabledRules) hasAgreedQuorum(s LeadState) bool {
-	s.Lineage.Required = s.groupAcks()
+	s.Lineage.GroupAcks = s.groupAcks()
 	s.Peers = slices.DeleteFunc(slices.Clone(s.Peers), func(h PeerState) bool {
-		return !h.Ballot.Agreed || !sameMembers(h.Ballot.Members, s.Lineage.Membership.Members)
+		return !h.Ballot.MembersAgreed || !sameMembers(h.Ballot.Members, s.Lineage.Membership.Members)
 	})
 	_, waits := w.waitForNodes(s)
-	return s.Agreed && (!waits || !w.enabled(ruleAgreedPeers))
+	return s.MembersAgreed && (!waits || !w.enabled(ruleAgreedPeers))
 }
 
 // waitForMembers lets a node without an agreed quorum wait for all others, unless an operator promotes it.
 func (w disabledRules) waitForMembers(s LeadState) (LeadDecision, bool) {
-	nodes := s.countNodes()
-	if !s.Failover || s.Promote || nodes >= s.NumNodes || w.hasAgreedQuorum(s) || !w.enabled(ruleAgree) {
+	nodes := s.countParticipants()
+	if !s.HasFailover || s.IsPromotion || nodes >= s.NumNodes || w.hasAgreedQuorum(s) || !w.enabled(ruleAgree) {
 		return LeadDecision{}, false
 	}
 	return LeadDecision{

@@ -20,7 +20,7 @@ func TestDecideGroup(t *testing.T) {
 		"master, one changes later":  {func(v *view) { v.leads(); v.slave.Ballot = Ballot{} }, true, true},
 		"slave of an agreed master":  {func(*view) {}, false, true},
 		"of an outdated one":         {func(v *view) { v.Lineage.Promised = keyOf(2, 2) }, false, false},
-		"of one that has not agreed": {func(v *view) { v.master.Ballot.Agreed = false }, false, false},
+		"of one that has not agreed": {func(v *view) { v.master.Ballot.MembersAgreed = false }, false, false},
 		"of one with others":         {func(v *view) { v.master.Ballot.Members = others }, true, false},
 		"of one without failover":    {func(v *view) { v.master.Ballot = Ballot{} }, true, false},
 		"of none":                    {func(v *view) { v.master = nil }, true, true},
@@ -42,16 +42,16 @@ func TestDecideGroup(t *testing.T) {
 func TestWhatEndsAnAgreement(t *testing.T) {
 	l := newView().Lineage
 	promised := func(members ...int64) Lineage {
-		return DecidePromise(l, PromiseRequest{Epoch: keyOf(2, 2), Members: members}, nil).Next
+		return DecidePromise(l, PromiseRequest{Epoch: keyOf(2, 2), Members: members}, nil).NextLineage
 	}
 	for name, tc := range map[string]struct {
 		next Lineage
 		ends bool
 	}{
-		"peers in another order":     {AfterBoot(l, Boot{PeersHash: PeersHash([]string{"node2", "node0"})}), false},
-		"other peers":                {AfterBoot(l, Boot{PeersHash: PeersHash([]string{"node0", "node3"})}), true},
-		"failover is off":            {AfterBoot(l, Boot{}), true},
-		"a restored lineage":         {AfterBoot(l, Boot{PeersHash: l.Membership.PeersHash, FromBackup: true}), true},
+		"peers in another order":     {AfterBoot(l, StartupFacts{PeersHash: PeersHash([]string{"node2", "node0"})}), false},
+		"other peers":                {AfterBoot(l, StartupFacts{PeersHash: PeersHash([]string{"node0", "node3"})}), true},
+		"failover is off":            {AfterBoot(l, StartupFacts{}), true},
+		"a restored lineage":         {AfterBoot(l, StartupFacts{PeersHash: l.Membership.PeersHash, LineageFromBackup: true}), true},
 		"a promise":                  {promised(0, 1, 2), false},
 		"to a node with others":      {promised(0, 1, 3), true},
 		"to a node without failover": {promised(), true},
@@ -71,12 +71,12 @@ func TestReadiness(t *testing.T) {
 	}{
 		"ready":           {func(*view) {}, "", "", false},
 		"master silent":   {func(v *view) { v.master = nil }, ReasonNoMaster, "no answer from node0", false},
-		"master unable":   {func(v *view) { v.master.Ballot.CannotServe = ReasonDiskFull }, ReasonNoMaster, "wait", false},
+		"master unable":   {func(v *view) { v.master.Ballot.CannotServeReason = ReasonDiskFull }, ReasonNoMaster, "wait", false},
 		"peer silent":     {func(v *view) { v.slave = nil }, ReasonNoQuorum, "no answer from node2", true},
 		"peer incomplete": {func(v *view) { v.slave.Complete = false }, ReasonNoQuorum, "node2 is not complete", true},
 		"peer off":        {func(v *view) { v.slave.Ballot = Ballot{} }, ReasonConfigDiffers, "node2 has no", true},
 		"peer differs":    {func(v *view) { v.slave.Ballot.Members[0] = 3 }, ReasonConfigDiffers, "[3 1 2]", true},
-		"peer not agreed": {func(v *view) { v.slave.Ballot.Agreed = false }, ReasonNotAgreed, "is new", true},
+		"peer not agreed": {func(v *view) { v.slave.Ballot.MembersAgreed = false }, ReasonNotAgreed, "is new", true},
 		"not agreed":      {func(v *view) { v.Lineage.Membership = Membership{} }, ReasonNotAgreed, "is new", true},
 		"incomplete":      {func(v *view) { v.Lineage.Unclean = true }, ReasonNotComplete, "caught up", true},
 		"priority 0":      {func(v *view) { v.e.Priority = 0 }, ReasonPriorityZero, "ha.priority", true},
@@ -85,40 +85,40 @@ func TestReadiness(t *testing.T) {
 		"disk stalled":    {func(v *view) { v.disk.Busy = true }, ReasonDiskStalled, "does not end", true},
 		"as master":       {(*view).leads, "", "", false},
 		"no slave has tables": {func(v *view) {
-			v.ConfigSync.State, v.master.Ballot.ConfigSync, v.master.Ballot.Tables.Changes = SyncUp, SyncUp, 1
+			v.ConfigSync.State, v.master.Ballot.ConfigSync, v.master.Ballot.Tables.ChangeCount = SyncUp, SyncUp, 1
 		}, ReasonNoTables, "config status", false},
 		"the other slave has tables": {func(v *view) {
-			v.ConfigSync.State, v.slave.Ballot.ConfigSync, v.slave.Ballot.Tables.Changes = SyncUp, SyncUp, 1
+			v.ConfigSync.State, v.slave.Ballot.ConfigSync, v.slave.Ballot.Tables.ChangeCount = SyncUp, SyncUp, 1
 		}, "", "", false},
 		"the other slave had tables, and is down": {func(v *view) {
-			v.ConfigSync.State, v.slave.Ballot.ConfigSync, v.slave.Ballot.Tables.Changes = SyncUp, SyncDown, 1
+			v.ConfigSync.State, v.slave.Ballot.ConfigSync, v.slave.Ballot.Tables.ChangeCount = SyncUp, SyncDown, 1
 		}, ReasonNoTables, "config status", false},
 		"as master, no slave has tables": {func(v *view) {
 			v.leads()
-			v.ConfigSync.Tables.Changes, v.slave.Ballot.ConfigSync = 1, SyncSteady
+			v.ConfigSync.Tables.ChangeCount, v.slave.Ballot.ConfigSync = 1, SyncSteady
 		}, ReasonNoTables, "config status", false},
 		"as master, a ballot from before its election": {func(v *view) {
 			v.leads()
-			v.master.Ballot.Agreed = false
+			v.master.Ballot.MembersAgreed = false
 		}, ReasonNotAgreed, "is new", false},
 		"as master, a slave's disk full": {func(v *view) {
 			v.leads()
-			v.master.Ballot.Obstacle = ReasonDiskFull
+			v.master.Ballot.TakeoverObstacle = ReasonDiskFull
 		}, ReasonDiskFull, "node0 reports DISK_FULL", false},
 	} {
 		v := newView()
-		v.slave.Ballot.Obstacle = ReasonPriorityZero
+		v.slave.Ballot.TakeoverObstacle = ReasonPriorityZero
 		tc.change(v)
 		v.pass(9)
 		r, obstacle := v.e.Readiness(v.LocalState), ""
 		if tc.own {
 			obstacle = tc.reason
 		}
-		if r.NotReadyReason != tc.reason || r.Obstacle != obstacle || !strings.Contains(r.NotReadyRemedy, tc.remedy) ||
+		if r.NotReadyReason != tc.reason || r.TakeoverObstacle != obstacle || !strings.Contains(r.NotReadyRemedy, tc.remedy) ||
 			(r.MasterSilence > 0) != (tc.reason == ReasonNoMaster) {
 			t.Errorf("%s: %+v", name, r)
 		}
-		if b := v.e.Ballot(v.LocalState, PromiseRequest{}); b.Obstacle != obstacle {
+		if b := v.e.Ballot(v.LocalState, PromiseRequest{}); b.TakeoverObstacle != obstacle {
 			t.Errorf("%s: its ballot is %+v", name, b)
 		}
 	}

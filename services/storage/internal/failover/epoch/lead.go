@@ -24,14 +24,14 @@ type LeadState struct {
 	// End and First are the bounds of the log, and FileSize is the length of its files, in bytes.
 	End, First, FileSize int64
 	// SyncMaster is true for a sync master. NumNodes counts all nodes, and Required the slaves that confirm a put.
-	SyncMaster         bool
-	NumNodes, Required int
-	// Clean says that the last stop was clean and nothing has happened since.
-	Clean bool
+	SyncMaster               bool
+	NumNodes, RequiredSlaves int
+	// CleanStop says that the last stop was clean and nothing has happened since.
+	CleanStop bool
 	// AlwaysNewEpoch says that the node begins a new epoch also after a clean stop.
 	AlwaysNewEpoch bool
-	// Promote is true for an operator's promotion, and false for a master's start. Force allows a loss of data.
-	Promote, Force bool
+	// IsPromotion is true for an operator's promotion, and false for a master's start. Force allows a loss of data.
+	IsPromotion, Force bool
 	// EpochFloor is the number that a new epoch must exceed to be of the right generation, and for a standby to follow it.
 	EpochFloor int64
 	// AskedEpoch is the epoch that Peers have been asked to promise; the zero value before that.
@@ -41,8 +41,8 @@ type LeadState struct {
 	Diverged bool
 	// StartWaitOver says that ha.startWait is over. Only an async master begins an epoch with fewer nodes after it.
 	StartWaitOver bool
-	// Failover is ha.failover. Agreed is the result of Elector.MembersAgreed.
-	Failover, Agreed bool
+	// HasFailover is ha.failover. Agreed is the result of Elector.MembersAgreed.
+	HasFailover, MembersAgreed bool
 	// WitnessElects says that the witness of a pair has elected the node for AskedEpoch, or would before that. WitnessEpoch is
 	// the number of the epoch in its record.
 	WitnessElects bool
@@ -77,8 +77,8 @@ type LeadDecision struct {
 	Action         LeadAction
 	CopyFromPeer   int
 	Epoch          epochs.Key   // the epoch to ask for, begin or resume; with LeadStepDown, a peer's newer epoch
-	Required       RequiredAcks // With LeadNow, the lineage gets this value.
-	Elected        bool         // With LeadNow, it says that a majority has promised Epoch.
+	GroupAcks      RequiredAcks // With LeadNow, the lineage gets this value.
+	HasMajority    bool         // With LeadNow, it says that a majority has promised Epoch.
 	Reason, Remedy string
 	// With LeadNow, these say that the log has every confirmed message, and that the witness has voted.
 	HasAllConfirmed, ElectedByWitness bool
@@ -89,7 +89,7 @@ type LeadDecision struct {
 func DecideLead(s LeadState) LeadDecision { return disabledRules(0).decideLead(s) }
 
 func (w disabledRules) decideLead(s LeadState) LeadDecision {
-	if s.Failover && s.Agreed && !s.Promote {
+	if s.HasFailover && s.MembersAgreed && !s.IsPromotion {
 		return LeadDecision{Action: LeadStepDown} // A restarted master needs votes, like any other candidate.
 	}
 	if d, done := w.promotionOvertaken(s); done {
@@ -98,15 +98,15 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 	if w.canResumeEpoch(s) && !s.AlwaysNewEpoch {
 		return LeadDecision{Action: LeadContinue, Epoch: s.Lineage.Promised}
 	}
-	if !s.Promote {
-		if d, done := w.compareEpochs(s); done {
+	if !s.IsPromotion {
+		if d, done := w.decideByPeerEpochs(s); done {
 			return d
 		}
 	}
 	if d, done := waitForMissingLog(s); done { // This comes first, as a copy would take the place of the missing files.
 		return d
 	}
-	if d, done := w.compareLogs(s); done {
+	if d, done := w.decideByPeerLogs(s); done {
 		return d
 	}
 	if d, done := waitForLostLog(s); done {
@@ -116,7 +116,7 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 		return d
 	}
 	if s.AskedEpoch.Number > 0 {
-		return s.leadNow(2*s.countNodes() > s.NumNodes)
+		return s.leadNow(2*s.countParticipants() > s.NumNodes)
 	}
 	return LeadDecision{Action: LeadAsk, Epoch: w.nextEpoch(s)}
 }
@@ -124,7 +124,7 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 // leadNow is the decision to begin the epoch that the peers were asked for.
 func (s LeadState) leadNow(elected bool) LeadDecision {
 	return LeadDecision{
-		Action: LeadNow, Epoch: s.AskedEpoch, Required: s.newRequiredAcks(), Elected: elected,
+		Action: LeadNow, Epoch: s.AskedEpoch, GroupAcks: s.newRequiredAcks(), HasMajority: elected,
 		HasAllConfirmed: s.hasAllConfirmed(), ElectedByWitness: s.WitnessElects,
 	}
 }
@@ -132,21 +132,21 @@ func (s LeadState) leadNow(elected bool) LeadDecision {
 // promotionOvertaken ends a promotion if the group has elected another master since it began, or a master has taken
 // more puts. The node would copy that master's growing log forever, or depose it long after the operator's command.
 func (w disabledRules) promotionOvertaken(s LeadState) (LeadDecision, bool) {
-	begun := s.Failover && s.Promote && !s.Force && s.Lineage.Role.Master()
+	begun := s.HasFailover && s.IsPromotion && !s.Force && s.Lineage.Role.Master()
 	for _, h := range s.Peers {
 		behind := RanksBelow(w.rankLog(s.Lineage.Epochs, s.End), w.rankLog(h.Epochs, h.End))
-		if k := h.HighestEpoch(); begun && h.WritableMaster && (behind || k.Number >= s.Lineage.Candidate.Number) {
+		if k := h.HighestEpoch(); begun && h.WritableMaster && (behind || k.Number >= s.Lineage.CandidateEpoch.Number) {
 			return LeadDecision{Action: LeadStepDown, Epoch: k}, true
 		}
 	}
 	return LeadDecision{}, false
 }
 
-// countNodes counts this node and the peers that have responded, or have promised once they were asked to.
-func (s LeadState) countNodes() int {
+// countParticipants counts this node and the peers that have responded, or have promised once they were asked to.
+func (s LeadState) countParticipants() int {
 	nodes := 1
 	for _, h := range s.Peers {
-		if s.AskedEpoch.Number == 0 || h.Accepted {
+		if s.AskedEpoch.Number == 0 || h.HasPromised {
 			nodes++
 		}
 	}
@@ -157,9 +157,9 @@ func (s LeadState) countNodes() int {
 // knows of a master that was promoted meanwhile.
 func (w disabledRules) canResumeEpoch(s LeadState) bool {
 	l := s.Lineage
-	unchanged := s.Clean && l.Writable && l.Complete() && len(l.Epochs) > 0 && l.Promised == l.Epochs.Last().Key()
+	unchanged := s.CleanStop && l.Writable && l.Complete() && len(l.Epochs) > 0 && l.Promised == l.Epochs.Last().Key()
 	replaced := Outranked(l, s.Peers) || HasEpochConflict(l, s.Peers)
-	return unchanged && !replaced && !s.Promote && !s.Failover && w.acksAllowResume(s)
+	return unchanged && !replaced && !s.IsPromotion && !s.HasFailover && w.acksAllowResume(s)
 }
 
 // waitForQuorum lets the node wait until enough peers have responded, or have promised once they were asked to.
@@ -176,7 +176,7 @@ func (w disabledRules) waitForQuorum(s LeadState) (LeadDecision, bool) {
 	if d, done := w.waitForNodes(s); done {
 		return d, true
 	}
-	if d, done := w.waitForLoweredAcks(s); done {
+	if d, done := w.waitForLoweredAcksQuorum(s); done {
 		return d, true
 	}
 	return w.waitForMembers(s)
@@ -184,8 +184,8 @@ func (w disabledRules) waitForQuorum(s LeadState) (LeadDecision, bool) {
 
 // waitForPair lets a node wait for all others where a master confirms alone, or may have done so.
 func (w disabledRules) waitForPair(s LeadState) (LeadDecision, bool) {
-	witnessed := s.Failover && s.NumNodes == 2 || s.groupAcks().WitnessID != 0 && w.enabled(ruleBothNodes)
-	if !witnessed || s.Force || s.countNodes() >= s.NumNodes {
+	witnessed := s.HasFailover && s.NumNodes == 2 || s.groupAcks().WitnessRecordID != 0 && w.enabled(ruleBothNodes)
+	if !witnessed || s.Force || s.countParticipants() >= s.NumNodes {
 		return LeadDecision{}, false
 	}
 	return LeadDecision{
@@ -194,18 +194,18 @@ func (w disabledRules) waitForPair(s LeadState) (LeadDecision, bool) {
 	}, true
 }
 
-// compareEpochs looks for a newer epoch, or for another one with the same number, among the peers.
-func (w disabledRules) compareEpochs(s LeadState) (LeadDecision, bool) {
+// decideByPeerEpochs looks for a newer epoch, or for another one with the same number, among the peers.
+func (w disabledRules) decideByPeerEpochs(s LeadState) (LeadDecision, bool) {
 	own := s.Lineage.HighestEpoch()
 	for _, h := range s.Peers {
-		if k := h.HighestEpoch(); k.Number > own.Number && k.ID != s.Lineage.Candidate.ID {
+		if k := h.HighestEpoch(); k.Number > own.Number && k.ID != s.Lineage.CandidateEpoch.ID {
 			return LeadDecision{Action: LeadStepDown, Epoch: k}, true
 		}
 	}
 	if s.Force {
 		return LeadDecision{}, false
 	}
-	elected := s.Lineage.Elected && own == s.Lineage.Epochs.Last().Key()
+	elected := s.Lineage.HasMajority && own == s.Lineage.Epochs.Last().Key()
 	for _, h := range s.Peers {
 		if k := h.HighestEpoch(); k.Number > 0 && k.Number == own.Number && k.ID != own.ID && !w.isConflictOutvoted(elected, s.Lineage.Epochs, h.Epochs) {
 			return LeadDecision{
@@ -217,22 +217,22 @@ func (w disabledRules) compareEpochs(s LeadState) (LeadDecision, bool) {
 	return LeadDecision{}, false
 }
 
-// compareLogs looks for a log that ranks above the local one. If there is one, a slave is not promoted, and a master
+// decideByPeerLogs looks for a log that ranks above the local one. If there is one, a slave is not promoted, and a master
 // that does not accept writes yet copies that log.
-func (w disabledRules) compareLogs(s LeadState) (LeadDecision, bool) {
+func (w disabledRules) decideByPeerLogs(s LeadState) (LeadDecision, bool) {
 	own := w.rankLog(s.Lineage.Epochs, s.End)
 	best, from := own, -1
 	for i, h := range s.Peers {
 		r := w.rankLog(h.Epochs, h.End)
-		if RanksBelow(best, r) && (s.Promote || w.enabled(ruleStartOrder) || w.sameLastEpoch(s, h)) {
+		if RanksBelow(best, r) && (s.IsPromotion || w.enabled(ruleStartOrder) || w.sameLastEpoch(s, h)) {
 			best, from = r, i
 		}
 	}
-	if from < 0 || s.Promote && s.Force {
+	if from < 0 || s.IsPromotion && s.Force {
 		return LeadDecision{}, false
 	}
 	h := s.Peers[from]
-	if s.Promote && !s.Lineage.Role.Master() {
+	if s.IsPromotion && !s.Lineage.Role.Master() {
 		return LeadDecision{
 			Action: LeadWait, Reason: ReasonNotBest,
 			Remedy: fmt.Sprintf("promote node %d, whose log has reached epoch %d and offset %d, or force it", h.NodeID, best.Epoch, best.End),
@@ -245,7 +245,7 @@ func (w disabledRules) compareLogs(s LeadState) (LeadDecision, bool) {
 	if s.Force {
 		return LeadDecision{}, false
 	}
-	if s.Failover {
+	if s.HasFailover {
 		return LeadDecision{Action: LeadStepDown, Epoch: h.HighestEpoch()}, true // the group may need it as a slave
 	}
 	return WaitOnDivergence(h.NodeID), true
@@ -286,7 +286,7 @@ func waitForLostLog(s LeadState) (LeadDecision, bool) {
 func (w disabledRules) waitForNodes(s LeadState) (LeadDecision, bool) {
 	peers, complete, remember := 0, 0, 0
 	for _, h := range s.Peers {
-		if s.AskedEpoch.Number > 0 && !h.Accepted {
+		if s.AskedEpoch.Number > 0 && !h.HasPromised {
 			continue
 		}
 		peers++
@@ -300,7 +300,7 @@ func (w disabledRules) waitForNodes(s LeadState) (LeadDecision, bool) {
 	if w.complete(s.Lineage) {
 		complete++
 	}
-	required := s.Required
+	required := s.RequiredSlaves
 	if w.enabled(ruleMinAcks) {
 		required = s.groupAcks().Min
 	}
@@ -316,14 +316,14 @@ func (w disabledRules) waitForNodes(s LeadState) (LeadDecision, bool) {
 		need = s.NumNodes
 	case complete >= need:
 		return LeadDecision{}, false
-	case s.AlwaysNewEpoch && w.canResumeEpoch(s) && remember >= s.Required:
+	case s.AlwaysNewEpoch && w.canResumeEpoch(s) && remember >= s.RequiredSlaves:
 		// Any promotion would have asked one of these peers, so this log still has every confirmed record.
 		return LeadDecision{}, false
-	case s.Promote && !w.enabled(ruleQuorum), !s.Promote && !w.enabled(ruleStartQuorum) && w.complete(s.Lineage):
+	case s.IsPromotion && !w.enabled(ruleQuorum), !s.IsPromotion && !w.enabled(ruleStartQuorum) && w.complete(s.Lineage):
 		return LeadDecision{}, false
 	}
 	reason, why := ReasonNotEnoughNodes, ""
-	if s.SyncMaster && complete >= max(1, s.NumNodes-s.Required) {
+	if s.SyncMaster && complete >= max(1, s.NumNodes-s.RequiredSlaves) {
 		reason, why = ReasonRequiredChanged, fmt.Sprintf("ha.required was %d, and not all nodes have what was confirmed by it: ", required)
 	}
 	return LeadDecision{
@@ -337,7 +337,7 @@ func (w disabledRules) waitForNodes(s LeadState) (LeadDecision, bool) {
 // nextEpoch returns a number above all that the peers know of and that the node has tried. The id of a candidacy stays,
 // so that the node recognises the promises made to it; 0 means that it needs one.
 func (w disabledRules) nextEpoch(s LeadState) epochs.Key {
-	c := s.Lineage.Candidate
+	c := s.Lineage.CandidateEpoch
 	top := max(s.Lineage.HighestEpoch().Number, c.Number, s.WitnessEpoch, s.EpochFloor)
 	for _, h := range s.Peers {
 		if w.enabled(ruleNewNumber) {

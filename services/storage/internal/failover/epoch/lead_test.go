@@ -8,15 +8,15 @@ import (
 
 // startingMaster is node 0 of three, which was master of epoch 1.
 func startingMaster(peers ...PeerState) LeadState {
-	l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Required: RequiredAcks{1, 1, 0}}
-	return LeadState{Lineage: l, End: 100, SyncMaster: true, NumNodes: 3, Required: 1, Peers: peers}
+	l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), GroupAcks: RequiredAcks{1, 1, 0}}
+	return LeadState{Lineage: l, End: 100, SyncMaster: true, NumNodes: 3, RequiredSlaves: 1, Peers: peers}
 }
 
 func TestAPromotionByMostNodesIsElected(t *testing.T) {
 	for n, want := range map[int]bool{2: true, 3: true, 4: false, 5: false} {
-		s := startingMaster(PeerState{Accepted: true}, PeerState{})
-		s.NumNodes, s.Promote, s.Force, s.AskedEpoch = n, true, true, keyOf(2, 2)
-		if d := DecideLead(s); d.Action != LeadNow || d.Elected != want {
+		s := startingMaster(PeerState{HasPromised: true}, PeerState{})
+		s.NumNodes, s.IsPromotion, s.Force, s.AskedEpoch = n, true, true, keyOf(2, 2)
+		if d := DecideLead(s); d.Action != LeadNow || d.HasMajority != want {
 			t.Errorf("two of %d nodes: %+v", n, d)
 		}
 	}
@@ -25,7 +25,7 @@ func TestAPromotionByMostNodesIsElected(t *testing.T) {
 func TestWithFailoverADivergedMasterStepsDown(t *testing.T) {
 	for failover, want := range map[bool]LeadAction{false: LeadWait, true: LeadStepDown} {
 		s := startingMaster(PeerState{Epochs: epochs.History{entryOf(1, 0, 1), entryOf(2, 40, 2)}, End: 50, Complete: true})
-		s.Promote, s.Failover = true, failover
+		s.IsPromotion, s.HasFailover = true, failover
 		if d := DecideLead(s); d.Action != want {
 			t.Errorf("failover %t: %+v", failover, d)
 		}
@@ -38,13 +38,13 @@ func TestOnlyAgreedPeersMakeAQuorum(t *testing.T) {
 		ballot Ballot
 		reason string
 	}{
-		"agreed":           {Ballot{Enabled: true, Agreed: true, Members: members}, ""},
-		"no longer agreed": {Ballot{Enabled: true, Members: members}, ReasonNotAgreed},
-		"other members":    {Ballot{Enabled: true, Agreed: true, Members: []int64{0, 1, 3}}, ReasonNotAgreed},
+		"agreed":           {Ballot{HasFailover: true, MembersAgreed: true, Members: members}, ""},
+		"no longer agreed": {Ballot{HasFailover: true, Members: members}, ReasonNotAgreed},
+		"other members":    {Ballot{HasFailover: true, MembersAgreed: true, Members: []int64{0, 1, 3}}, ReasonNotAgreed},
 		"no failover":      {Ballot{}, ReasonNotAgreed},
 	} {
-		s := startingMaster(PeerState{Accepted: true, Complete: true, Ballot: tc.ballot})
-		s.Failover, s.Agreed, s.Lineage.Membership.Members, s.AskedEpoch = true, true, members, keyOf(2, 2)
+		s := startingMaster(PeerState{HasPromised: true, Complete: true, Ballot: tc.ballot})
+		s.HasFailover, s.MembersAgreed, s.Lineage.Membership.Members, s.AskedEpoch = true, true, members, keyOf(2, 2)
 		if d := DecideElected(s); d.Reason != tc.reason {
 			t.Errorf("%s: %+v", name, d)
 		}
@@ -58,7 +58,7 @@ func TestAnElectionOvertakesAPromotion(t *testing.T) {
 		want                 LeadAction
 	}{{2, 100, LeadStepDown}, {3, 100, LeadStepDown}, {4, 100, LeadAsk}, {4, 101, LeadStepDown}} {
 		s := startingMaster(PeerState{Epochs: list, End: tc.masterEnd, Complete: true, WritableMaster: true})
-		s.Promote, s.Failover, s.Lineage.Epochs, s.Lineage.Candidate = true, true, list, keyOf(tc.candidate, 9)
+		s.IsPromotion, s.HasFailover, s.Lineage.Epochs, s.Lineage.CandidateEpoch = true, true, list, keyOf(tc.candidate, 9)
 		if d := DecideLead(s); d.Action != tc.want {
 			t.Errorf("%+v: %+v", tc, d)
 		}
@@ -78,15 +78,15 @@ func TestResumes(t *testing.T) {
 		"a promise to a loser":   {peer(PeerState{Promised: keyOf(1, 9)}), LeadContinue},
 		"a newer promise":        {peer(PeerState{Promised: keyOf(2, 2)}), LeadStepDown},
 		"a master of its number": {peer(PeerState{Epochs: epochs.History{entryOf(1, 0, 9)}, WritableMaster: true}), LeadWait},
-		"a crash":                {func(s *LeadState) { s.Clean = false }, LeadAsk},
-		"a lower ha.required":    {func(s *LeadState) { s.Lineage.Required = RequiredAcks{2, 2, 0} }, LeadWait},
-		"failover is new":        {func(s *LeadState) { s.Failover = true }, LeadWait},
-		"and all respond":        {func(s *LeadState) { s.Failover, s.Peers = true, []PeerState{same, same} }, LeadAsk},
-		"and it is promoted":     {func(s *LeadState) { s.Failover, s.Promote = true, true }, LeadAsk},
-		"failover is agreed":     {func(s *LeadState) { s.Failover, s.Agreed = true, true }, LeadStepDown},
+		"a crash":                {func(s *LeadState) { s.CleanStop = false }, LeadAsk},
+		"a lower ha.required":    {func(s *LeadState) { s.Lineage.GroupAcks = RequiredAcks{2, 2, 0} }, LeadWait},
+		"failover is new":        {func(s *LeadState) { s.HasFailover = true }, LeadWait},
+		"and all respond":        {func(s *LeadState) { s.HasFailover, s.Peers = true, []PeerState{same, same} }, LeadAsk},
+		"and it is promoted":     {func(s *LeadState) { s.HasFailover, s.IsPromotion = true, true }, LeadAsk},
+		"failover is agreed":     {func(s *LeadState) { s.HasFailover, s.MembersAgreed = true, true }, LeadStepDown},
 	} {
 		s := startingMaster(same)
-		s.Clean, s.Lineage.Writable = true, true
+		s.CleanStop, s.Lineage.Writable = true, true
 		tc.change(&s)
 		if d := DecideLead(s); d.Action != tc.want {
 			t.Errorf("%s: %+v, want action %d", name, d, tc.want)
@@ -95,7 +95,7 @@ func TestResumes(t *testing.T) {
 }
 
 func TestAMasterThatNeverResumesNeedsOnlyTheSlavesThatConfirm(t *testing.T) {
-	unclean := PeerState{Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), End: 100, Accepted: true}
+	unclean := PeerState{Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), End: 100, HasPromised: true}
 	for name, tc := range map[string]struct {
 		change func(*LeadState)
 		leads  bool
@@ -103,12 +103,12 @@ func TestAMasterThatNeverResumesNeedsOnlyTheSlavesThatConfirm(t *testing.T) {
 		"one is down, one has lost power": {func(*LeadState) {}, true},
 		"three of five are down":          {func(s *LeadState) { s.NumNodes, s.Peers[0].Complete = 5, true }, true},
 		"both slaves are down":            {func(s *LeadState) { s.Peers = nil }, false},
-		"the slave has lost its folder":   {func(s *LeadState) { s.Peers[0] = PeerState{Accepted: true} }, false},
-		"the slave does not promise":      {func(s *LeadState) { s.Peers[0].Accepted = false }, false},
-		"a crash":                         {func(s *LeadState) { s.Clean = false }, false},
+		"the slave has lost its folder":   {func(s *LeadState) { s.Peers[0] = PeerState{HasPromised: true} }, false},
+		"the slave does not promise":      {func(s *LeadState) { s.Peers[0].HasPromised = false }, false},
+		"a crash":                         {func(s *LeadState) { s.CleanStop = false }, false},
 	} {
 		s := startingMaster(unclean)
-		s.Clean, s.Lineage.Writable, s.AlwaysNewEpoch = true, true, true
+		s.CleanStop, s.Lineage.Writable, s.AlwaysNewEpoch = true, true, true
 		tc.change(&s)
 		d := DecideLead(s)
 		if d.Action == LeadAsk {

@@ -41,8 +41,8 @@ type Lineage struct {
 	// Promised is the newest epoch that the node has promised to a candidate, followed, or been master of. The node
 	// follows no lower epoch, and none of the same number with another id.
 	Promised epochs.Key
-	// Candidate is the epoch that the node has asked others to promise and has not begun yet.
-	Candidate epochs.Key
+	// CandidateEpoch is the epoch that the node has asked others to promise and has not begun yet.
+	CandidateEpoch epochs.Key
 	// Empty and Unclean say why the node may lack something that it once confirmed. Empty says that it has no history yet
 	// or has lost its lineage. Unclean says that its machine went down under an async flush, or it has emptied its log.
 	// Both end when it has caught up with a master that accepts writes.
@@ -56,10 +56,10 @@ type Lineage struct {
 	// DurableEnd is an offset up to which the log was flushed. A shorter log at a start has lost data. The value stays
 	// until the log is truncated on purpose, follows a master, or begins a new epoch as it is.
 	DurableEnd int64
-	// Required is what the node knows of the values of ha.required that the group uses.
-	Required RequiredAcks
-	// Elected says that a majority has promised the last epoch, so no other epoch of its number can confirm a put.
-	Elected bool
+	// GroupAcks is what the node knows of the values of ha.required that the group uses.
+	GroupAcks RequiredAcks
+	// HasMajority says that a majority has promised the last epoch, so no other epoch of its number can confirm a put.
+	HasMajority bool
 	// Membership is zero unless the members of a group with ha.failover are agreed.
 	Membership Membership
 	// Cluster, BrokerName and FileSize describe the store when this was saved, and are zero if unknown. Package statefile
@@ -84,20 +84,20 @@ func (l Lineage) Clone() Lineage {
 	return l
 }
 
-// Boot describes the configuration and the recovered log of a starting node.
-type Boot struct {
+// StartupFacts describes the configuration and the recovered log of a starting node.
+type StartupFacts struct {
 	// Role is the configured role.
 	Role Role
-	// Clean says that the last stop left no abort file.
-	Clean bool
+	// CleanStop says that the last stop left no abort file.
+	CleanStop bool
 	// RequiredSlaves is ha.required.
 	RequiredSlaves int
 	// PeersHash is PeersHash of ha.peers; 0 without ha.failover.
 	PeersHash uint64
 	// HasWitness says that ha.witness is set.
 	HasWitness bool
-	// ID is the machine's boot id, or "". SyncFlush is the flush mode from now on.
-	ID        string
+	// BootID is the machine's boot id, or "". SyncFlush is the flush mode from now on.
+	BootID    string
 	SyncFlush bool
 	// FirstOffset and End are the bounds of the recovered log.
 	FirstOffset, End int64
@@ -105,24 +105,24 @@ type Boot struct {
 	LostData bool
 	// PartialRecordEnd bounds the end of the record that recovery has truncated at End. A slave may stop mid-record.
 	PartialRecordEnd int64
-	// FromBackup says that the lineage is an older copy, as the newest could not be read; what was promised since is
+	// LineageFromBackup says that the lineage is an older copy, as the newest could not be read; what was promised since is
 	// forgotten.
-	FromBackup bool
+	LineageFromBackup bool
 }
 
 // NewLineage returns the lineage of a node that has none on disk: new, or a folder that RocketMQ wrote.
-func NewLineage(b Boot) Lineage {
-	l := Lineage{Role: b.Role, BootID: b.ID, SyncFlush: b.SyncFlush, DurableEnd: b.End}
+func NewLineage(b StartupFacts) Lineage {
+	l := Lineage{Role: b.Role, BootID: b.BootID, SyncFlush: b.SyncFlush, DurableEnd: b.End}
 	l.Empty = b.End <= b.FirstOffset
-	l.Unclean = !l.Empty && !b.Clean || b.LostData
+	l.Unclean = !l.Empty && !b.CleanStop || b.LostData
 	return l.withDefaultAcks(b.RequiredSlaves)
 }
 
 // withDefaultAcks assumes that the group uses this node's ha.required if nothing else is known. That happens if the
 // lineage or the upstream is of release 1 or of RocketMQ.
 func (l Lineage) withDefaultAcks(required int) Lineage {
-	if !l.Required.known() && !l.Empty {
-		l.Required = RequiredAcks{Min: required, Max: required}
+	if !l.GroupAcks.known() && !l.Empty {
+		l.GroupAcks = RequiredAcks{Min: required, Max: required}
 	}
 	return l
 }
@@ -130,10 +130,10 @@ func (l Lineage) withDefaultAcks(required int) Lineage {
 // AfterBoot returns the lineage after a start. A killed process loses nothing that was written; a machine that went
 // down loses, under async flush, what was not flushed. The saved role decides whether the node is a master, and the
 // configuration only whether it is sync or async.
-func AfterBoot(l Lineage, b Boot) Lineage {
-	if !b.Clean {
+func AfterBoot(l Lineage, b StartupFacts) Lineage {
+	if !b.CleanStop {
 		l.Writable = false
-		if !identity.SameRun(l.BootID, b.ID) && !l.SyncFlush {
+		if !identity.SameRun(l.BootID, b.BootID) && !l.SyncFlush {
 			l.Unclean = true
 		}
 	}
@@ -143,24 +143,24 @@ func AfterBoot(l Lineage, b Boot) Lineage {
 	if l.DurableEnd < b.PartialRecordEnd && !b.LostData { // The group need not wait for a partial record.
 		l.DurableEnd = min(l.DurableEnd, b.End)
 	}
-	if b.FromBackup {
+	if b.LineageFromBackup {
 		l.Empty, l.Writable = true, false
-		l.Promised, l.Candidate, l.Required = epochs.Key{}, epochs.Key{}, RequiredAcks{}
+		l.Promised, l.CandidateEpoch, l.GroupAcks = epochs.Key{}, epochs.Key{}, RequiredAcks{}
 	}
-	if b.HasWitness && l.Required.WitnessID != 0 && len(l.Membership.Members) == 2 {
+	if b.HasWitness && l.GroupAcks.WitnessRecordID != 0 && len(l.Membership.Members) == 2 {
 		l.Membership.PeersHash = b.PeersHash // The witness names nodes by id, so a new address keeps the membership.
 	}
-	if b.FromBackup || l.Membership.PeersHash != b.PeersHash {
+	if b.LineageFromBackup || l.Membership.PeersHash != b.PeersHash {
 		l.Membership = Membership{}
 	}
 	if l.Role.Master() && b.Role.Master() {
 		l.Role = b.Role
 	}
-	if b.Clean {
+	if b.CleanStop {
 		l.DurableEnd = max(l.DurableEnd, b.End)
 	}
 	// A master that was alone stays safe from a loss of power until it follows or leads again.
-	l.BootID, l.SyncFlush = b.ID, b.SyncFlush || l.SyncFlush && b.HasWitness
+	l.BootID, l.SyncFlush = b.BootID, b.SyncFlush || l.SyncFlush && b.HasWitness
 	return l.withDefaultAcks(b.RequiredSlaves)
 }
 
@@ -171,10 +171,10 @@ func CanSkipSave(saved, next Lineage) bool {
 		return false
 	}
 	saved.DurableEnd, saved.BootID, saved.SyncFlush = next.DurableEnd, next.BootID, next.SyncFlush
-	if !saved.Required.known() && next.Required.Min == next.Required.Max && next.Required.WitnessID == 0 {
-		saved.Required = next.Required // the next start takes it from the config again
+	if !saved.GroupAcks.known() && next.GroupAcks.Min == next.GroupAcks.Max && next.GroupAcks.WitnessRecordID == 0 {
+		saved.GroupAcks = next.GroupAcks // the next start takes it from the config again
 	}
-	if !next.Membership.agreed() && saved.Required.WitnessID == 0 {
+	if !next.Membership.agreed() && saved.GroupAcks.WitnessRecordID == 0 {
 		saved.Membership = next.Membership // the next start ends the agreement again
 	}
 	saved.Cluster, saved.BrokerName, saved.FileSize = next.Cluster, next.BrokerName, next.FileSize
@@ -188,10 +188,10 @@ func AfterEpochStart(l Lineage, end int64, d LeadDecision, r Role) Lineage {
 
 func (w disabledRules) afterEpochStart(l Lineage, end int64, d LeadDecision, r Role) Lineage {
 	p := d.Epoch
-	l.Required, l.Elected = d.Required, d.Elected
+	l.GroupAcks, l.HasMajority = d.GroupAcks, d.HasMajority
 	l.Role, l.Writable = r, true
 	l.Epochs = w.appendEpoch(l.Epochs, end, p)
-	l.Promised, l.Candidate = p, epochs.Key{}
+	l.Promised, l.CandidateEpoch = p, epochs.Key{}
 	l.Empty, l.Unclean = false, false
 	l.DurableEnd = end
 	return l
@@ -200,7 +200,7 @@ func (w disabledRules) afterEpochStart(l Lineage, end int64, d LeadDecision, r R
 // AfterStepDown returns the lineage of a node that is a slave from now on. It ends a candidacy: no other node could
 // have begun that epoch.
 func AfterStepDown(l Lineage) Lineage {
-	l.Role, l.Writable, l.Candidate = RoleSlave, false, epochs.Key{}
+	l.Role, l.Writable, l.CandidateEpoch = RoleSlave, false, epochs.Key{}
 	return l
 }
 

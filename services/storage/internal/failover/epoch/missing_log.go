@@ -26,7 +26,7 @@ func (l Lineage) asPeerState(end int64) PeerState {
 // nodeStates returns the states of this node and of its peers, this node's first.
 func (s LeadState) nodeStates() []PeerState {
 	own := s.Lineage.asPeerState(s.End)
-	own.NodeID, own.Accepted = s.NodeID, true
+	own.NodeID, own.HasPromised = s.NodeID, true
 	return append([]PeerState{own}, s.Peers...)
 }
 
@@ -38,7 +38,7 @@ func (r WitnessRecord) isUpToDate(h PeerState) bool {
 // hasAllConfirmed reports whether the best log of the nodes that take part surely has every confirmed message. All
 // nodes together also elect a master where that is not sure, as after a loss of power everywhere.
 func (s LeadState) hasAllConfirmed() bool {
-	logs := slices.DeleteFunc(s.nodeStates(), func(h PeerState) bool { return s.AskedEpoch.Number > 0 && !h.Accepted })
+	logs := slices.DeleteFunc(s.nodeStates(), func(h PeerState) bool { return s.AskedEpoch.Number > 0 && !h.HasPromised })
 	complete := slices.DeleteFunc(slices.Clone(logs), func(h PeerState) bool { return !h.Complete })
 	switch r := s.groupAcks(); {
 	// The logs were restored from a backup.
@@ -48,7 +48,7 @@ func (s LeadState) hasAllConfirmed() bool {
 		return true
 	case !s.SyncMaster || len(complete) < max(1, s.NumNodes-r.Min):
 		return false
-	case r.WitnessID == 0:
+	case r.WitnessRecordID == 0:
 		return true
 	}
 	// What a master has confirmed alone was on its disk. An empty candidate has copied its peer's epochs by now.
@@ -90,7 +90,7 @@ const remedyMissingLog = ". If its log is lost for good, `tandemctl promote NODE
 
 // pairMissingLogReason says why a pair with a witness waits for the log of h, or returns "".
 func (s LeadState) pairMissingLogReason(h PeerState, others []PeerState) string {
-	if s.NumNodes != 2 || s.groupAcks().WitnessID == 0 {
+	if s.NumNodes != 2 || s.groupAcks().WitnessRecordID == 0 {
 		return ""
 	}
 	state := "is now empty"
@@ -121,9 +121,9 @@ func (s LeadState) missingBytesReason(h PeerState, logs []PeerState) string {
 		return ""
 	}
 	// Without ha.failover a master takes puts also while it has no slave, and its readers see them.
-	starts := !s.Failover && !s.Promote && h.NodeID == s.NodeID
+	starts := !s.HasFailover && !s.IsPromotion && h.NodeID == s.NodeID
 	// After a crash DurableEnd lags behind what an async master has confirmed, so no log is sure to replace its own.
-	unsure := starts && !s.SyncMaster && !s.Clean && s.End <= s.First
+	unsure := starts && !s.SyncMaster && !s.CleanStop && s.End <= s.First
 	had := disabledRules(0).rankLog(h.Epochs.StartedBelow(h.DurableEnd), h.DurableEnd)
 	replaced := slices.ContainsFunc(logs, func(o PeerState) bool { return !RanksBelow(o.rank(), had) })
 	if replaced && !unsure || s.hasAllConfirmed() && !starts {

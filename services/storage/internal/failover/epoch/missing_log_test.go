@@ -15,15 +15,15 @@ func TestAMasterWaitsForTheLogThatOnlyItHad(t *testing.T) {
 		"its slave has all":        {func(*LeadState) {}, LeadCopy},
 		"its slave is behind":      {func(s *LeadState) { s.Peers[0].End = 99 }, LeadWait},
 		"and has lost its log too": {func(s *LeadState) { s.Peers[0] = PeerState{NodeID: 1, Empty: true} }, LeadWait},
-		"it is forced":             {func(s *LeadState) { s.Peers[0].End, s.Promote, s.Force = 99, true, true }, LeadAsk},
+		"it is forced":             {func(s *LeadState) { s.Peers[0].End, s.IsPromotion, s.Force = 99, true, true }, LeadAsk},
 		"its last epoch is empty": {
 			func(s *LeadState) { s.Lineage.Epochs = epochs.History{entryOf(1, 0, 1), entryOf(2, 100, 2)} }, LeadCopy,
 		},
 		"its slave has another tail": {
 			func(s *LeadState) { s.Lineage.Epochs = epochs.History{entryOf(1, 0, 1), entryOf(2, 50, 2)} }, LeadWait,
 		},
-		"async, its slave has all":   {func(s *LeadState) { s.SyncMaster, s.Clean = false, true }, LeadCopy},
-		"async, its slave is behind": {func(s *LeadState) { s.SyncMaster, s.Clean, s.Peers[0].End = false, true, 99 }, LeadWait},
+		"async, its slave has all":   {func(s *LeadState) { s.SyncMaster, s.CleanStop = false, true }, LeadCopy},
+		"async, its slave is behind": {func(s *LeadState) { s.SyncMaster, s.CleanStop, s.Peers[0].End = false, true, 99 }, LeadWait},
 		"async, killed":              {func(s *LeadState) { s.SyncMaster = false }, LeadWait},
 	} {
 		s := startingMaster(PeerState{NodeID: 1, Epochs: epochs.History{entryOf(1, 0, 1)}, End: 100, Complete: true})
@@ -37,7 +37,7 @@ func TestAMasterWaitsForTheLogThatOnlyItHad(t *testing.T) {
 
 func TestOnlyAnUnfinishedRecordIsNotMissed(t *testing.T) {
 	for held, missed := range map[int64]bool{100: false, 149: false, 150: true} {
-		l := AfterBoot(Lineage{Epochs: epochs.History{entryOf(1, 0, 1)}, DurableEnd: held}, Boot{Clean: true, End: 100, PartialRecordEnd: 150})
+		l := AfterBoot(Lineage{Epochs: epochs.History{entryOf(1, 0, 1)}, DurableEnd: held}, StartupFacts{CleanStop: true, End: 100, PartialRecordEnd: 150})
 		if l.asPeerState(100).hasLostBytes() != missed || l.Complete() != (held == 100) {
 			t.Errorf("a log that was durable up to %d: %+v", held, l)
 		}

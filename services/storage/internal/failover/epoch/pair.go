@@ -20,8 +20,8 @@ const (
 // witnessContact is the last answer of the witness to a node of a pair.
 type witnessContact struct {
 	WitnessAnswer
-	at, answeredAt time.Time // when the request was sent, and when the answer came
-	reason, remedy string    // why a later request has failed
+	askedAt, answeredAt   time.Time // when the request was sent, and when the answer came
+	failureReason, remedy string    // why a later request has failed
 }
 
 // ObserveWitness takes the answer of the witness to a request that was sent at sent.
@@ -37,19 +37,21 @@ func (e *Elector) ObserveWitness(s LocalState, sent time.Time, a WitnessAnswer) 
 	if known := e.witness.Record; known.ID == a.Record.ID && known.isNewerThan(a.Record) && !rolledBack {
 		a.Record = known
 	}
-	e.witness = witnessContact{WitnessAnswer: a, at: latest(sent, e.witness.at), answeredAt: s.Now}
+	e.witness = witnessContact{WitnessAnswer: a, askedAt: latest(sent, e.witness.askedAt), answeredAt: s.Now}
 }
 
 // OnWitnessFailure records why a request to the witness has failed.
 func (e *Elector) OnWitnessFailure(reason, remedy string) {
-	e.witness.reason, e.witness.remedy = reason, remedy
+	e.witness.failureReason, e.witness.remedy = reason, remedy
 }
 
-func (e *Elector) witnessResponds(s LocalState) bool { return s.within(e.RoundTimeout(), e.witness.at) }
+func (e *Elector) witnessResponds(s LocalState) bool {
+	return s.within(e.RoundTimeout(), e.witness.askedAt)
+}
 
 // witnessRecord returns the witness's last known record if this node has saved its id, or else the zero value.
 func (e *Elector) witnessRecord(s LocalState) WitnessRecord {
-	if r := e.witness.Record; r.ID == s.Lineage.Required.WitnessID || !e.rules.enabled(ruleOwnRecord) {
+	if r := e.witness.Record; r.ID == s.Lineage.GroupAcks.WitnessRecordID || !e.rules.enabled(ruleOwnRecord) {
 		return r
 	}
 	return WitnessRecord{}
@@ -60,8 +62,8 @@ func (e *Elector) witnessFault(s LocalState) string {
 	switch {
 	case e.WitnessAddress == "":
 		return ""
-	case e.witness.reason != "":
-		return e.witness.reason
+	case e.witness.failureReason != "":
+		return e.witness.failureReason
 	case !e.witnessResponds(s):
 		return ReasonNoWitness
 	case len(e.witnessRecord(s).InSync) == 0:
@@ -94,7 +96,7 @@ func (e *Elector) witnessElects(s LocalState, asked epochs.Key) bool {
 func (e *Elector) LeadStateWithWitness(s LocalState, state LeadState) LeadState {
 	state.WitnessElects, state.WitnessEpoch = e.witnessElects(s, state.AskedEpoch), e.witnessRecord(s).Epoch.Number
 	state.NodeID, state.WitnessSilent = e.NodeID, e.WitnessAddress != "" && !e.witnessResponds(s)
-	if r := e.witness.Record; r.ID == state.groupAcks().WitnessID { // An empty node learns this id from its peer.
+	if r := e.witness.Record; r.ID == state.groupAcks().WitnessRecordID { // An empty node learns this id from its peer.
 		state.WitnessRecord = r
 	}
 	return state
@@ -128,24 +130,24 @@ func (e *Elector) WitnessOutranks(s LocalState) bool {
 
 // PairStatus is what a node of a pair knows of its witness, for an operator.
 type PairStatus struct {
-	// Reason is "" while the witness responds and has the pair's record.
-	Reason, Remedy string
+	// WitnessFault is "" while the witness responds and has the pair's record.
+	WitnessFault, Remedy string
 	// The nodes in InSync have every confirmed message. With ConfirmsAlone, this master does not wait for its slave.
 	InSync        []int64
 	ConfirmsAlone bool
-	// Machine identifies the machine of the witness.
-	Machine string
+	// WitnessMachine identifies the machine of the witness.
+	WitnessMachine string
 }
 
 // PairStatus returns the zero value without a witness.
 func (e *Elector) PairStatus(s LocalState) PairStatus {
 	reason := e.witnessFault(s)
-	return PairStatus{reason, e.witnessRemedy(reason), e.witnessRecord(s).InSync, e.IsSolo(s), e.witness.Machine}
+	return PairStatus{reason, e.witnessRemedy(reason), e.witnessRecord(s).InSync, e.IsSolo(s), e.witness.MachineID}
 }
 
 // witnessRemedy returns what to do about a reason of witnessFault, which may be a peer's.
 func (e *Elector) witnessRemedy(reason string) string {
-	if reason != "" && reason == e.witness.reason {
+	if reason != "" && reason == e.witness.failureReason {
 		return "the witness " + e.WitnessAddress + ": " + e.witness.remedy
 	}
 	return obstacleRemedies[reason]
@@ -158,7 +160,7 @@ const remedyOtherNode = "start the other node. If that is lost for good, `tandem
 func (e *Elector) pairRemedy(s LocalState, reason string) string {
 	fault := e.witnessFault(s)
 	switch {
-	case !e.absent(s, 0) || e.IsSolo(s):
+	case !e.peerAbsent(s, 0) || e.IsSolo(s):
 	case s.Writable && fault != "":
 		return "start the other node, also on an empty folder; or " + e.witnessRemedy(fault)
 	case reason == ReasonNotComplete:

@@ -12,8 +12,8 @@ type PromiseRequest struct {
 	Cluster, BrokerName string
 	NodeID              int64
 	Epoch               epochs.Key
-	// Required is the caller's ha.required. It is 0 if the caller is no sync master, or is of release 1.
-	Required int
+	// RequiredSlaves is the caller's ha.required. It is 0 if the caller is no sync master, or is of release 1.
+	RequiredSlaves int
 	// ProcessID is the random number of the caller's process, or 0 in release 5. Address is the gRPC address that it
 	// advertises, and SourceIP the IP address that the call came from.
 	ProcessID         uint64
@@ -55,15 +55,15 @@ type PeerState struct {
 	Complete   bool
 	// DurableEnd is the peer's Lineage.DurableEnd, or 0 in release 4.
 	DurableEnd int64
-	// Accepted says that the peer has saved the promise for which this call has asked.
-	Accepted       bool
+	// HasPromised says that the peer has saved the promise for which this call has asked.
+	HasPromised    bool
 	WritableMaster bool
 	HAAddress      string
 	FileSize       int64
 	Empty          bool
-	// Required is the peer's ha.required, and GroupAcks what it knows of the group's values. Release 1 sends zeros.
-	Required  int
-	GroupAcks RequiredAcks
+	// RequiredSlaves is the peer's ha.required, and GroupAcks what it knows of the group's values. Release 1 sends zeros.
+	RequiredSlaves int
+	GroupAcks      RequiredAcks
 	// ProcessID is the random number of the peer's process, and WitnessProcessID the number of its witness's process.
 	// ClockMillis is its time in ms since 1970. Each is 0 where it is not known.
 	ProcessID, WitnessProcessID uint64
@@ -84,26 +84,26 @@ type PeerState struct {
 // HighestEpoch returns the newest epoch that the peer has in its log or has promised.
 func (h PeerState) HighestEpoch() epochs.Key { return higherEpoch(h.Epochs.Last().Key(), h.Promised) }
 
-// Check returns ErrBadHistory when the epochs contradict themselves or are beyond all bounds.
-func (h PeerState) Check() error {
+// ValidateEpochs returns ErrBadHistory when the epochs contradict themselves or are beyond all bounds.
+func (h PeerState) ValidateEpochs() error {
 	if h.Promised.Number < 0 || h.Promised.Number > maxEpoch {
 		return ErrBadHistory.With("promise", h.Promised.Number)
 	}
-	if h.Ballot.Candidate < 0 || h.Ballot.Candidate > maxEpoch {
-		return ErrBadHistory.With("candidate", h.Ballot.Candidate)
+	if h.Ballot.CandidateEpoch < 0 || h.Ballot.CandidateEpoch > maxEpoch {
+		return ErrBadHistory.With("candidate", h.Ballot.CandidateEpoch)
 	}
 	return CheckHistory(h.Epochs)
 }
 
 // PromiseDecision is what a node does about a PromiseRequest: save Next, then step down or drop the links, then answer.
 type PromiseDecision struct {
-	Accepted bool
-	Next     Lineage
+	Accepted    bool
+	NextLineage Lineage
 	// NeedsSave says that Next has to be saved.
 	NeedsSave bool
 	// StepDown says that the node was a master, writable or not; its waiting puts end.
 	StepDown bool
-	// DropLinks says that the node disconnects from its upstream and from its slaves.
+	// DropSlaveLinks says that the node disconnects from its upstream and from its slaves.
 	DropLinks bool
 	// EpochTooFar says that nothing was promised, as no peer knows of an epoch near this one.
 	EpochTooFar bool
@@ -117,7 +117,7 @@ func DecidePromise(l Lineage, r PromiseRequest, peers []PeerState) PromiseDecisi
 }
 
 func (w disabledRules) decidePromise(l Lineage, r PromiseRequest, peers []PeerState) PromiseDecision {
-	d, p := PromiseDecision{Next: l}, r.Epoch
+	d, p := PromiseDecision{NextLineage: l}, r.Epoch
 	if p.Number <= 0 || p.ID == 0 {
 		return d
 	}
@@ -130,33 +130,33 @@ func (w disabledRules) decidePromise(l Lineage, r PromiseRequest, peers []PeerSt
 			return d
 		}
 		// A slave's candidacy is an automatic one, and ends with the promise.
-		if p.Number <= l.HighestEpoch().Number || l.Role.Master() && p.Number <= l.Candidate.Number {
+		if p.Number <= l.HighestEpoch().Number || l.Role.Master() && p.Number <= l.CandidateEpoch.Number {
 			return d
 		}
 	}
 	d.Accepted, d.NeedsSave, d.StepDown = true, true, l.Role.Master()
 	if d.StepDown {
-		d.Next = AfterStepDown(d.Next)
+		d.NextLineage = AfterStepDown(d.NextLineage)
 	}
 	if w.enabled(rulePromise) {
-		d.Next.Promised, d.Next.Candidate = p, epochs.Key{}
-		d.Next.Required = l.Required.lowered(r.Required)
+		d.NextLineage.Promised, d.NextLineage.CandidateEpoch = p, epochs.Key{}
+		d.NextLineage.GroupAcks = l.GroupAcks.lowered(r.RequiredSlaves)
 		d.DropLinks = true
 	}
 	if !slices.Equal(r.Members, l.Membership.Members) {
-		d.Next.Membership = Membership{} // nodes that this one does not count may confirm the new master's puts
+		d.NextLineage.Membership = Membership{} // nodes that this one does not count may confirm the new master's puts
 	}
 	return d
 }
 
 // FollowPermission says whether a node that has promised nothing may follow, and what it promises before it does.
 type FollowPermission struct {
-	Granted bool
-	Next    Lineage
+	Granted     bool
+	NextLineage Lineage
 	// NeedsSave says that Next has to be saved first.
 	NeedsSave bool
-	// MissingPeers is how many more peers have to respond.
-	MissingPeers int
+	// MissingPeerCount is how many more peers have to respond.
+	MissingPeerCount int
 }
 
 // DecideFollowWithoutPromise decides whether a node without a promise may follow. It may have lost its disk and with it
@@ -167,14 +167,14 @@ func DecideFollowWithoutPromise(l Lineage, peers []PeerState, n, required int) F
 }
 
 func (w disabledRules) decideFollowWithoutPromise(l Lineage, peers []PeerState, n, required int) FollowPermission {
-	d := FollowPermission{Granted: true, Next: l}
+	d := FollowPermission{Granted: true, NextLineage: l}
 	if l.Promised.Number > 0 || !w.enabled(ruleEmpty) {
 		return d
 	}
 	counted, forgetful := 0, 0
 	for _, h := range peers {
 		required = max(required, h.GroupAcks.Max)
-		if h.Ballot.Candidate == 0 || !w.enabled(ruleUndecided) { // a candidate may count on the forgotten promise
+		if h.Ballot.CandidateEpoch == 0 || !w.enabled(ruleUndecided) { // a candidate may count on the forgotten promise
 			counted++
 			if h.Empty && h.Promised.Number == 0 {
 				forgetful++
@@ -185,12 +185,12 @@ func (w disabledRules) decideFollowWithoutPromise(l Lineage, peers []PeerState, 
 		counted -= forgetful
 	}
 	if need := min(required+1, n-1); counted < need {
-		d.Granted, d.MissingPeers = false, min(need-counted, n-1-counted-forgetful)
+		d.Granted, d.MissingPeerCount = false, min(need-counted, n-1-counted-forgetful)
 		return d
 	}
 	for _, h := range peers {
-		d.Next.Promised = higherEpoch(d.Next.Promised, h.HighestEpoch())
+		d.NextLineage.Promised = higherEpoch(d.NextLineage.Promised, h.HighestEpoch())
 	}
-	d.NeedsSave = d.Next.Promised != l.Promised
+	d.NeedsSave = d.NextLineage.Promised != l.Promised
 	return d
 }

@@ -1,15 +1,15 @@
 package epoch
 
-// Progress is what a writable master knows about its log. Offsets are in bytes.
-type Progress struct {
+// MasterProgress is what a writable master knows about its log. Offsets are in bytes.
+type MasterProgress struct {
 	// Written and Flushed are ends of the log. Acked is the offset that Required slaves have confirmed.
 	Written, Flushed, Acked int64
 	// InSync counts the slaves in sync, Required those that a put needs.
-	InSync, Required int
+	InSync, RequiredSlaves int
 	// EpochStart is where the master's own epoch begins.
 	EpochStart int64
-	// Sync is true on a sync master, and SyncFlush if every put is flushed. NeedsReplicas is ha.refuseWithoutReplicas.
-	Sync, SyncFlush, NeedsReplicas bool
+	// SyncMaster is true on a sync master, and SyncFlush if every put is flushed. NeedsReplicas is ha.refuseWithoutReplicas.
+	SyncMaster, SyncFlush, NeedsReplicas bool
 }
 
 // ReadableLimit says which of a node's watermarks holds Readable back.
@@ -26,13 +26,13 @@ const (
 
 // ReadableEnd returns how far readers may see on a writable master, and which watermark limits that. The caller only
 // raises its own watermark: when the result is lower, as after slaves have returned, it does not move.
-func ReadableEnd(p Progress) (int64, ReadableLimit) { return disabledRules(0).readableEnd(p) }
+func ReadableEnd(p MasterProgress) (int64, ReadableLimit) { return disabledRules(0).readableEnd(p) }
 
-func (w disabledRules) readableEnd(p Progress) (int64, ReadableLimit) {
+func (w disabledRules) readableEnd(p MasterProgress) (int64, ReadableLimit) {
 	n, by := p.Written, LimitWritten
 	switch {
-	case !p.Sync:
-	case p.InSync >= p.Required:
+	case !p.SyncMaster:
+	case p.InSync >= p.RequiredSlaves:
 		n, by = p.Acked, LimitAcked
 		if n < p.EpochStart && w.enabled(ruleOwnStart) {
 			n = 0

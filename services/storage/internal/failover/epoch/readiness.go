@@ -51,33 +51,33 @@ var obstacleRemedies = map[string]string{
 type Readiness struct {
 	// NotReadyReason is "" when a master serves and another node would take over if it were lost now.
 	NotReadyReason, NotReadyRemedy string
-	// Obstacle is why this slave could not take over. On a master it is ReasonCannotSave or "".
-	Obstacle, ObstacleRemedy string
+	// TakeoverObstacle is why this slave could not take over. On a master it is ReasonCannotSave or "".
+	TakeoverObstacle, ObstacleRemedy string
 	// MasterSilence is the time since a master was last known to serve, or since the start.
 	MasterSilence time.Duration
 	// MasterServes says that a master has served within the timeout and is not dead, as this node or its witness has seen.
 	MasterServes bool
-	// Candidate is the epoch that the node is a candidate for.
-	Candidate int64
+	// CandidateEpoch is the epoch that the node is a candidate for.
+	CandidateEpoch int64
 	// PeersWithoutConfigSync are the addresses of the peers that respond, and whose config sync node is down.
 	PeersWithoutConfigSync []string
 }
 
 // configDiffers reports whether the peer has no ha.failover, or other members.
 func (e *Elector) configDiffers(h PeerState) bool {
-	return !h.Ballot.Enabled || len(h.Ballot.Members) > 0 && !e.matchesMembers(h.Ballot.Members)
+	return !h.Ballot.HasFailover || len(h.Ballot.Members) > 0 && !e.matchesMembers(h.Ballot.Members)
 }
 
 // diskFails reports whether the peer could confirm nothing to a new master.
 func diskFails(h PeerState) bool {
-	return h.Ballot.Obstacle == ReasonDiskFull || h.Ballot.Obstacle == ReasonDiskStalled
+	return h.Ballot.TakeoverObstacle == ReasonDiskFull || h.Ballot.TakeoverObstacle == ReasonDiskStalled
 }
 
 // lacksMasterLink reports whether a master responds that this slave does not follow. What keeps it from that, such as a
 // full rollback folder, would keep it from following the next one too.
 func (e *Elector) lacksMasterLink(s LocalState) bool {
 	peer, _ := e.Master(s)
-	return peer != None && e.Responds(s, peer) && e.peers[peer].upstream == None && s.UpstreamID == None
+	return peer != None && e.PeerResponds(s, peer) && e.peers[peer].localUpstreamID == None && s.UpstreamID == None
 }
 
 // takeoverObstacle returns why this slave could not take over if the master were lost now.
@@ -102,7 +102,7 @@ func (e *Elector) takeoverObstacle(s LocalState) string {
 	differs := slices.ContainsFunc(peers, e.configDiffers)
 	voters := slices.DeleteFunc(peers, func(h PeerState) bool {
 		return h.WritableMaster || !sameMembers(h.Ballot.Members, members) || diskFails(h) ||
-			h.Ballot.Obstacle == ReasonNotFollowing
+			h.Ballot.TakeoverObstacle == ReasonNotFollowing
 	})
 	switch {
 	case e.hasQuorum(s, voters) && (s.Lineage.Complete() || len(voters) == len(e.peers)):
@@ -110,7 +110,7 @@ func (e *Elector) takeoverObstacle(s LocalState) string {
 	case differs:
 		return ReasonConfigDiffers
 	case !e.MembersAgreed(s),
-		slices.ContainsFunc(voters, func(h PeerState) bool { return h.Complete && !h.Ballot.Agreed }):
+		slices.ContainsFunc(voters, func(h PeerState) bool { return h.Complete && !h.Ballot.MembersAgreed }):
 		return ReasonNotAgreed
 	case !s.Lineage.Complete():
 		return ReasonNotComplete
@@ -124,7 +124,7 @@ func (e *Elector) takeoverObstacle(s LocalState) string {
 
 // OnMissedHeartbeat records a heartbeat without a valid answer. Readiness shows that at once, while elections wait.
 func (e *Elector) OnMissedHeartbeat(peer int, unrelated bool) {
-	e.peers[peer].missed, e.peers[peer].unrelatedLog = true, unrelated
+	e.peers[peer].missedHeartbeat, e.peers[peer].unrelatedLog = true, unrelated
 }
 
 // OnSaveProbe records why this node could not save a vote now, or "" if it could. Only Readiness depends on it.
@@ -134,8 +134,8 @@ func (e *Elector) OnSaveProbe(failure string) { e.saveFailure = failure }
 func (e *Elector) voteSaveFault(s LocalState) string {
 	obstacles := []string{e.takeoverObstacle(s)}
 	for i := range e.peers {
-		if !e.absent(s, i) {
-			obstacles = append(obstacles, e.peers[i].Ballot.Obstacle)
+		if !e.peerAbsent(s, i) {
+			obstacles = append(obstacles, e.peers[i].Ballot.TakeoverObstacle)
 		}
 	}
 	for _, reason := range []string{ReasonCannotSave, ReasonDiskFull, ReasonDiskStalled} {
@@ -146,17 +146,17 @@ func (e *Elector) voteSaveFault(s LocalState) string {
 	return ""
 }
 
-func (e *Elector) absent(s LocalState, peer int) bool {
-	return !e.Responds(s, peer) || e.peers[peer].missed
+func (e *Elector) peerAbsent(s LocalState, peer int) bool {
+	return !e.PeerResponds(s, peer) || e.peers[peer].missedHeartbeat
 }
 
 // Readiness says whether the group would survive the loss of its master, and if not, why.
 func (e *Elector) Readiness(s LocalState) Readiness {
-	r := Readiness{Obstacle: e.takeoverObstacle(s), Candidate: e.candidateEpoch(s)}
+	r := Readiness{TakeoverObstacle: e.takeoverObstacle(s), CandidateEpoch: e.candidateEpoch(s)}
 	served := latest(e.startedAt, e.servedAt, e.lastServedAt(s, None))
 	for i := range e.peers {
 		served = latest(served, e.peers[i].servedAt)
-		if !e.absent(s, i) && e.peers[i].Ballot.ConfigSync == SyncDown {
+		if !e.peerAbsent(s, i) && e.peers[i].Ballot.ConfigSync == SyncDown {
 			r.PeersWithoutConfigSync = append(r.PeersWithoutConfigSync, e.Peers[i])
 		}
 	}
@@ -165,18 +165,18 @@ func (e *Elector) Readiness(s LocalState) Readiness {
 	master, _ := e.Master(s)
 	var obstacles []string // why each slave that responds could not take over
 	if !s.Writable {
-		obstacles = append(obstacles, r.Obstacle)
+		obstacles = append(obstacles, r.TakeoverObstacle)
 	}
 	for i := range e.peers {
 		switch c := &e.peers[i]; {
-		case e.absent(s, i):
+		case e.peerAbsent(s, i):
 		case e.configDiffers(c.PeerState):
 			obstacles = append(obstacles, ReasonConfigDiffers)
 		case c.WritableMaster:
-		case c.Ballot.Obstacle == "" && !c.Ballot.Agreed && (s.Writable || master != None):
+		case c.Ballot.TakeoverObstacle == "" && !c.Ballot.MembersAgreed && (s.Writable || master != None):
 			obstacles = append(obstacles, ReasonNotAgreed) // The peer has counted on the vote of the present master.
 		default:
-			obstacles = append(obstacles, c.Ballot.Obstacle)
+			obstacles = append(obstacles, c.Ballot.TakeoverObstacle)
 		}
 	}
 	r.NotReadyReason = cmp.Or(e.voteSaveFault(s), rootCause(obstacles))
@@ -188,15 +188,15 @@ func (e *Elector) Readiness(s LocalState) Readiness {
 		r.NotReadyReason = ReasonOneCopy
 	case e.missingLogRemedy(s) != "":
 		r.NotReadyReason = ReasonLogLost
-	case len(obstacles) < len(e.peers)+1-e.Required: // the others may not have noticed yet
+	case len(obstacles) < len(e.peers)+1-e.RequiredSlaves: // the others may not have noticed yet
 		r.NotReadyReason = ReasonNoQuorum
 	case r.NotReadyReason != "":
-	case !s.within(e.RoundTimeout(), e.lastServedAt(s, None)), !s.Writable && (master == None || e.absent(s, master)):
+	case !s.within(e.RoundTimeout(), e.lastServedAt(s, None)), !s.Writable && (master == None || e.peerAbsent(s, master)):
 		r.NotReadyReason = ReasonNoMaster
 	case e.slavesLackTables(s):
 		r.NotReadyReason = ReasonNoTables
 	}
-	r.NotReadyRemedy, r.ObstacleRemedy = e.remedy(s, r.NotReadyReason), e.remedy(s, r.Obstacle)
+	r.NotReadyRemedy, r.ObstacleRemedy = e.remedy(s, r.NotReadyReason), e.remedy(s, r.TakeoverObstacle)
 	return r
 }
 
@@ -216,12 +216,12 @@ func (e *Elector) pairNotReadyReason(s LocalState, obstacle string) string {
 // a node does not lead while the lost master may have the only ones.
 func (e *Elector) slavesLackTables(s LocalState) bool {
 	up := !s.Writable && s.ConfigSync.State >= SyncUp
-	copied := up && s.ConfigSync.Tables.Changes > 0
+	copied := up && s.ConfigSync.Tables.ChangeCount > 0
 	for i := range e.peers {
-		if c := &e.peers[i]; !e.absent(s, i) && !c.WritableMaster && c.Ballot.ConfigSync >= SyncUp {
+		if c := &e.peers[i]; !e.peerAbsent(s, i) && !c.WritableMaster && c.Ballot.ConfigSync >= SyncUp {
 			// Missing consumer offsets do not count: a busy slave may lag, and a later leader merges them.
 			lacks := c.Ballot.TablesBehind && !c.Ballot.Tables.covers(s.ConfigSync.SettledTables)
-			up, copied = true, copied || c.Ballot.Tables.Changes > 0 && !lacks
+			up, copied = true, copied || c.Ballot.Tables.ChangeCount > 0 && !lacks
 		}
 	}
 	return up && !copied
@@ -263,14 +263,14 @@ func (e *Elector) remedy(s LocalState, reason string) string {
 		switch c := &e.peers[i]; {
 		case c.unrelatedLog:
 			parts = append(parts, addr+" has the log of another group ("+ReasonUnrelated+"): "+RemedyUnrelated)
-		case e.absent(s, i):
+		case e.peerAbsent(s, i):
 			parts = append(parts, "no answer from "+addr)
-		case !c.Ballot.Enabled:
+		case !c.Ballot.HasFailover:
 			parts = append(parts, addr+" has no ha.failover")
 		case e.configDiffers(c.PeerState):
 			parts = append(parts, fmt.Sprintf("ha.peers of %s are the nodes %v", addr, c.Ballot.Members))
-		case diskFails(c.PeerState), c.Ballot.Obstacle == ReasonNotFollowing, c.Ballot.Obstacle == ReasonCannotSave:
-			parts = append(parts, addr+" reports "+c.Ballot.Obstacle)
+		case diskFails(c.PeerState), c.Ballot.TakeoverObstacle == ReasonNotFollowing, c.Ballot.TakeoverObstacle == ReasonCannotSave:
+			parts = append(parts, addr+" reports "+c.Ballot.TakeoverObstacle)
 		case !c.Complete:
 			parts = append(parts, addr+" is not complete")
 		}

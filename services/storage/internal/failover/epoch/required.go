@@ -19,9 +19,9 @@ type RequiredAcks struct {
 	Min int
 	// Max says that no node of the group has a higher Min.
 	Max int
-	// WitnessID is the id of the pair's record at its witness, or 0. With one, a master may have confirmed messages alone,
+	// WitnessRecordID is the id of the pair's record at its witness, or 0. With one, a master may have confirmed messages alone,
 	// whatever Min says.
-	WitnessID uint64
+	WitnessRecordID uint64
 }
 
 func (r RequiredAcks) known() bool { return r.Min > 0 }
@@ -34,7 +34,7 @@ func (r RequiredAcks) merge(o RequiredAcks) RequiredAcks {
 	case !r.known():
 		return o
 	}
-	return RequiredAcks{Min: min(r.Min, o.Min), Max: max(r.Max, o.Max), WitnessID: cmp.Or(r.WitnessID, o.WitnessID)}
+	return RequiredAcks{Min: min(r.Min, o.Min), Max: max(r.Max, o.Max), WitnessRecordID: cmp.Or(r.WitnessRecordID, o.WitnessRecordID)}
 }
 
 // lowered returns the range after a promise to a master whose ha.required is n. n is 0 if it is unknown.
@@ -56,43 +56,43 @@ func (r RequiredAcks) WithUpstream(o RequiredAcks, master bool) RequiredAcks {
 
 // groupAcks merges the RequiredAcks of the node and of the peers that have responded.
 func (s LeadState) groupAcks() RequiredAcks {
-	r := s.Lineage.Required
+	r := s.Lineage.GroupAcks
 	for _, h := range s.Peers {
 		r = r.merge(h.GroupAcks)
 	}
-	return r.merge(RequiredAcks{Min: s.Required, Max: s.Required})
+	return r.merge(RequiredAcks{Min: s.RequiredSlaves, Max: s.RequiredSlaves})
 }
 
 // acksAllowResume reports whether a master may confirm puts in its old epoch by its ha.required. Where another node
 // assumes a higher value, that node could become master without what this one confirms.
 func (w disabledRules) acksAllowResume(s LeadState) bool {
-	return !s.SyncMaster || s.NumNodes == 1 || s.Required >= s.Lineage.Required.Max || !w.enabled(ruleLowered)
+	return !s.SyncMaster || s.NumNodes == 1 || s.RequiredSlaves >= s.Lineage.GroupAcks.Max || !w.enabled(ruleLowered)
 }
 
 // newRequiredAcks returns the RequiredAcks of a new master. After a forced promotion no other node counts.
 func (s LeadState) newRequiredAcks() RequiredAcks {
 	r := s.groupAcks()
 	if s.Force || s.NumNodes == 1 {
-		r.Max = max(r.Min, s.Required)
-		if !s.Failover {
-			r.WitnessID = 0
+		r.Max = max(r.Min, s.RequiredSlaves)
+		if !s.HasFailover {
+			r.WitnessRecordID = 0
 		}
 	}
 	return r
 }
 
-// waitForLoweredAcks makes a master whose ha.required is lower than the group's value wait until so many nodes know the
+// waitForLoweredAcksQuorum makes a master whose ha.required is lower than the group's value wait until so many nodes know the
 // lower value that the others are too few to become master by the higher one. A node that is not complete has to follow
 // a master first, and learns the value then.
-func (w disabledRules) waitForLoweredAcks(s LeadState) (LeadDecision, bool) {
+func (w disabledRules) waitForLoweredAcksQuorum(s LeadState) (LeadDecision, bool) {
 	most := min(s.groupAcks().Max, s.NumNodes-1)
-	if !s.SyncMaster || s.Force || s.NumNodes == 1 || s.Required >= most || !w.enabled(ruleInformed) {
+	if !s.SyncMaster || s.Force || s.NumNodes == 1 || s.RequiredSlaves >= most || !w.enabled(ruleInformed) {
 		return LeadDecision{}, false
 	}
 	informed, old := 1, ""
 	for _, h := range s.Peers {
 		switch {
-		case s.AskedEpoch.Number > 0 && !h.Accepted:
+		case s.AskedEpoch.Number > 0 && !h.HasPromised:
 		case h.GroupAcks.known() || !h.Complete:
 			informed++
 		default:
@@ -105,7 +105,7 @@ func (w disabledRules) waitForLoweredAcks(s LeadState) (LeadDecision, bool) {
 	return LeadDecision{
 		Action: LeadWait, Reason: ReasonRequiredChanged,
 		Remedy: fmt.Sprintf("ha.required is %d here and was %d in the group: start more nodes, as %d have to know of the lower one, and %d can now; "+
-			"or set it to %d again on this node%s. Only where the others are lost for good: `tandemctl promote NODE --force`", s.Required, most, most+1, informed, most, old),
+			"or set it to %d again on this node%s. Only where the others are lost for good: `tandemctl promote NODE --force`", s.RequiredSlaves, most, most+1, informed, most, old),
 	}, true
 }
 
@@ -116,7 +116,7 @@ func AfterPeerPoll(l Lineage, required, n int, peers []PeerState, everywhere boo
 }
 
 func (w disabledRules) afterPeerPoll(l Lineage, required, n int, peers []PeerState, everywhere bool) Lineage {
-	r, last := l.Required, l.Epochs.Last().Key()
+	r, last := l.GroupAcks, l.Epochs.Last().Key()
 	least, most := r.Min, r.Max // the highest Min and the lowest Max of all nodes
 	promised, informed := 1, 1
 	for _, h := range peers {
@@ -129,15 +129,15 @@ func (w disabledRules) afterPeerPoll(l Lineage, required, n int, peers []PeerSta
 			least, most = max(least, h.GroupAcks.Min), min(most, h.GroupAcks.Max)
 		}
 	}
-	l.Elected = l.Elected || 2*promised > n
+	l.HasMajority = l.HasMajority || 2*promised > n
 	switch {
 	case l.Role != RoleSyncMaster || informed < n:
 	case r.Max < required:
-		l.Required.Max = required
+		l.GroupAcks.Max = required
 	case r.Min < required && (everywhere || !w.enabled(ruleEverywhere)) && (most >= required || !w.enabled(ruleMaxFirst)):
-		l.Required.Min = required
+		l.GroupAcks.Min = required
 	case r.Max > required && least <= required:
-		l.Required.Max = required
+		l.GroupAcks.Max = required
 	}
 	return l
 }

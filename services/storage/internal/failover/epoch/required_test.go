@@ -26,31 +26,31 @@ func TestLeadingWithAnotherRequired(t *testing.T) {
 		{"a peer knows of a lower one", 2, 2, func(s *LeadState) { s.Peers[1].GroupAcks.Min = 1 }, LeadWait, ReasonRequiredChanged, "ha.required was 1"},
 		{"lowered", 1, 3, nil, LeadAsk, "", ""},
 		{"lowered, one too few", 1, 2, nil, LeadWait, ReasonNotEnoughNodes, ""},
-		{"lowered from 4, four know", 1, 3, func(s *LeadState) { s.Lineage.Required = RequiredAcks{4, 4, 0} }, LeadWait, ReasonRequiredChanged, "5 have to know"},
-		{"lowered from 4, all know", 1, 4, func(s *LeadState) { s.Lineage.Required = RequiredAcks{4, 4, 0} }, LeadAsk, "", ""},
+		{"lowered from 4, four know", 1, 3, func(s *LeadState) { s.Lineage.GroupAcks = RequiredAcks{4, 4, 0} }, LeadWait, ReasonRequiredChanged, "5 have to know"},
+		{"lowered from 4, all know", 1, 4, func(s *LeadState) { s.Lineage.GroupAcks = RequiredAcks{4, 4, 0} }, LeadAsk, "", ""},
 		{"lowered from more than there are", 1, 4, func(s *LeadState) { s.Peers[0].GroupAcks.Max = 1 << 30 }, LeadAsk, "", ""},
 		{"lowered, and one of all is of release 1", 1, 4, func(s *LeadState) {
-			s.Lineage.Required, s.Peers[0].GroupAcks = RequiredAcks{4, 4, 0}, RequiredAcks{}
+			s.Lineage.GroupAcks, s.Peers[0].GroupAcks = RequiredAcks{4, 4, 0}, RequiredAcks{}
 		}, LeadWait, ReasonRequiredChanged, "node 1 runs an older version"},
 		{"lowered, and a new disk has nothing yet", 1, 4, func(s *LeadState) {
-			s.Lineage.Required, s.Peers[0].GroupAcks, s.Peers[0].Complete = RequiredAcks{4, 4, 0}, RequiredAcks{}, false
+			s.Lineage.GroupAcks, s.Peers[0].GroupAcks, s.Peers[0].Complete = RequiredAcks{4, 4, 0}, RequiredAcks{}, false
 		}, LeadAsk, "", ""},
 		{"lowered by force", 1, 0, func(s *LeadState) { s.Force = true }, LeadAsk, "", ""},
 		{"an async master", 1, 0, func(s *LeadState) { s.SyncMaster, s.StartWaitOver = false, true }, LeadAsk, "", ""},
 		{"others of release 1", 2, 2, func(s *LeadState) { s.Peers[0].GroupAcks, s.Peers[1].GroupAcks = RequiredAcks{}, RequiredAcks{} }, LeadAsk, "", ""},
-		{"clean stop, the same", 2, 0, func(s *LeadState) { s.Clean = true }, LeadContinue, "", ""},
-		{"clean stop, raised", 3, 0, func(s *LeadState) { s.Clean = true }, LeadContinue, "", ""},
-		{"clean stop, lowered", 1, 3, func(s *LeadState) { s.Clean = true }, LeadAsk, "", ""},
-		{"clean stop, lowered, async", 1, 0, func(s *LeadState) { s.Clean, s.SyncMaster = true, false }, LeadContinue, "", ""},
-		{"clean stop, lowered, solo", 1, 0, func(s *LeadState) { s.Clean, s.NumNodes = true, 1 }, LeadContinue, "", ""},
+		{"clean stop, the same", 2, 0, func(s *LeadState) { s.CleanStop = true }, LeadContinue, "", ""},
+		{"clean stop, raised", 3, 0, func(s *LeadState) { s.CleanStop = true }, LeadContinue, "", ""},
+		{"clean stop, lowered", 1, 3, func(s *LeadState) { s.CleanStop = true }, LeadAsk, "", ""},
+		{"clean stop, lowered, async", 1, 0, func(s *LeadState) { s.CleanStop, s.SyncMaster = true, false }, LeadContinue, "", ""},
+		{"clean stop, lowered, solo", 1, 0, func(s *LeadState) { s.CleanStop, s.NumNodes = true, 1 }, LeadContinue, "", ""},
 	} {
 		s := LeadState{
-			Lineage: Lineage{Role: RoleSyncMaster, Epochs: list, Promised: list.Last().Key(), Writable: true, Required: RequiredAcks{2, 2, 0}},
-			End:     100, SyncMaster: true, NumNodes: 5, Required: tc.required,
+			Lineage: Lineage{Role: RoleSyncMaster, Epochs: list, Promised: list.Last().Key(), Writable: true, GroupAcks: RequiredAcks{2, 2, 0}},
+			End:     100, SyncMaster: true, NumNodes: 5, RequiredSlaves: tc.required,
 		}
 		for i := range tc.peers {
 			s.Peers = append(s.Peers, PeerState{
-				NodeID: int64(i + 1), Epochs: list, Promised: list.Last().Key(), End: 100, Complete: true, Required: 2, GroupAcks: RequiredAcks{2, 2, 0},
+				NodeID: int64(i + 1), Epochs: list, Promised: list.Last().Key(), End: 100, Complete: true, RequiredSlaves: 2, GroupAcks: RequiredAcks{2, 2, 0},
 			})
 		}
 		if tc.change != nil {
@@ -64,21 +64,21 @@ func TestLeadingWithAnotherRequired(t *testing.T) {
 
 // TestWhatANewMasterGoesBy: the lowest of all that its peers report; by force, no other node counts.
 func TestWhatANewMasterGoesBy(t *testing.T) {
-	peer := PeerState{NodeID: 1, Complete: true, Accepted: true, GroupAcks: RequiredAcks{2, 4, 0}}
+	peer := PeerState{NodeID: 1, Complete: true, HasPromised: true, GroupAcks: RequiredAcks{2, 4, 0}}
 	for _, tc := range []struct {
 		s    LeadState
 		want RequiredAcks
 	}{
-		{LeadState{NumNodes: 3, Required: 3, Lineage: Lineage{Required: RequiredAcks{3, 3, 0}}}, RequiredAcks{2, 4, 0}},
-		{LeadState{NumNodes: 3, Required: 1, Lineage: Lineage{Required: RequiredAcks{3, 3, 0}}, Force: true}, RequiredAcks{1, 1, 0}},
-		{LeadState{NumNodes: 3, Required: 3, Force: true}, RequiredAcks{2, 3, 0}},
+		{LeadState{NumNodes: 3, RequiredSlaves: 3, Lineage: Lineage{GroupAcks: RequiredAcks{3, 3, 0}}}, RequiredAcks{2, 4, 0}},
+		{LeadState{NumNodes: 3, RequiredSlaves: 1, Lineage: Lineage{GroupAcks: RequiredAcks{3, 3, 0}}, Force: true}, RequiredAcks{1, 1, 0}},
+		{LeadState{NumNodes: 3, RequiredSlaves: 3, Force: true}, RequiredAcks{2, 3, 0}},
 	} {
 		tc.s.AskedEpoch, tc.s.SyncMaster = keyOf(2, 2), true
-		tc.s.Peers = []PeerState{peer, {NodeID: 2, Complete: true, Accepted: true}}
+		tc.s.Peers = []PeerState{peer, {NodeID: 2, Complete: true, HasPromised: true}}
 		tc.s.Peers[1].GroupAcks = RequiredAcks{4, 4, 0}
 		d := DecideLead(tc.s)
-		if l := AfterEpochStart(tc.s.Lineage, 0, d, RoleSyncMaster); d.Action != LeadNow || l.Required != tc.want {
-			t.Errorf("%+v: %+v saves %v", tc.s, d, l.Required)
+		if l := AfterEpochStart(tc.s.Lineage, 0, d, RoleSyncMaster); d.Action != LeadNow || l.GroupAcks != tc.want {
+			t.Errorf("%+v: %+v saves %v", tc.s, d, l.GroupAcks)
 		}
 	}
 }
@@ -103,19 +103,19 @@ func TestWatched(t *testing.T) {
 		{"lowered: it holds", 1, RequiredAcks{1, 2, 0}, RequiredAcks{1, 2, 0}, RequiredAcks{1, 2, 0}, false, RequiredAcks{1, 1, 0}},
 		{"one is of release 1", 2, RequiredAcks{1, 2, 0}, RequiredAcks{1, 2, 0}, RequiredAcks{}, true, RequiredAcks{1, 2, 0}},
 	} {
-		l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: last, Required: tc.own}
+		l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: last, GroupAcks: tc.own}
 		peers := []PeerState{
 			{NodeID: 1, Epochs: l.Epochs, Promised: last, GroupAcks: tc.a}, {NodeID: 2, Epochs: l.Epochs, Promised: last, GroupAcks: tc.b},
 		}
-		if got := AfterPeerPoll(l, tc.required, 3, peers, tc.everywhere); got.Required != tc.want || !got.Elected {
+		if got := AfterPeerPoll(l, tc.required, 3, peers, tc.everywhere); got.GroupAcks != tc.want || !got.HasMajority {
 			t.Errorf("%s: %+v", tc.name, got)
 		}
 		peers[1].Promised = keyOf(4, 4)
-		if got := AfterPeerPoll(l, tc.required, 3, peers, true); got.Required != tc.own {
+		if got := AfterPeerPoll(l, tc.required, 3, peers, true); got.GroupAcks != tc.own {
 			t.Errorf("%s, one has promised another: %+v", tc.name, got)
 		}
 		peers[0].Promised = keyOf(3, 9)
-		if got := AfterPeerPoll(l, tc.required, 3, peers, true); got.Elected {
+		if got := AfterPeerPoll(l, tc.required, 3, peers, true); got.HasMajority {
 			t.Errorf("%s: elected by itself", tc.name)
 		}
 	}
@@ -138,10 +138,10 @@ func TestWhatASlaveLearns(t *testing.T) {
 			t.Errorf("%+v: %v", tc, got)
 		}
 	}
-	l := Lineage{Role: RoleSlave, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Required: RequiredAcks{3, 3, 0}}
+	l := Lineage{Role: RoleSlave, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), GroupAcks: RequiredAcks{3, 3, 0}}
 	for required, want := range map[int]RequiredAcks{0: {3, 3, 0}, 2: {2, 3, 0}, 4: {3, 3, 0}} {
-		if d := DecidePromise(l, PromiseRequest{Epoch: keyOf(2, 2), Required: required}, nil); d.Next.Required != want {
-			t.Errorf("promised a master that requires %d: %v", required, d.Next.Required)
+		if d := DecidePromise(l, PromiseRequest{Epoch: keyOf(2, 2), RequiredSlaves: required}, nil); d.NextLineage.GroupAcks != want {
+			t.Errorf("promised a master that requires %d: %v", required, d.NextLineage.GroupAcks)
 		}
 	}
 }
@@ -149,17 +149,17 @@ func TestWhatASlaveLearns(t *testing.T) {
 // TestRequiredOfAnOlderLineage is what the config says, from the first start on.
 func TestRequiredOfAnOlderLineage(t *testing.T) {
 	old := Lineage{Role: RoleSlave, Epochs: epochs.History{entryOf(1, 0, 1)}}
-	l := AfterBoot(old, Boot{Clean: true, RequiredSlaves: 1})
-	if l = AfterBoot(l, Boot{Clean: true, RequiredSlaves: 2}); l.Required != (RequiredAcks{1, 1, 0}) {
-		t.Errorf("after a change: %v", l.Required)
+	l := AfterBoot(old, StartupFacts{CleanStop: true, RequiredSlaves: 1})
+	if l = AfterBoot(l, StartupFacts{CleanStop: true, RequiredSlaves: 2}); l.GroupAcks != (RequiredAcks{1, 1, 0}) {
+		t.Errorf("after a change: %v", l.GroupAcks)
 	}
-	if !CanSkipSave(old, AfterBoot(old, Boot{Clean: true, RequiredSlaves: 1})) {
+	if !CanSkipSave(old, AfterBoot(old, StartupFacts{CleanStop: true, RequiredSlaves: 1})) {
 		t.Error("a full disk keeps an older lineage from starting")
 	}
-	if l = AfterBoot(l, Boot{Clean: true, FromBackup: true, RequiredSlaves: 2}); l.Required != (RequiredAcks{}) {
-		t.Errorf("an older copy of the lineage: %v", l.Required)
+	if l = AfterBoot(l, StartupFacts{CleanStop: true, LineageFromBackup: true, RequiredSlaves: 2}); l.GroupAcks != (RequiredAcks{}) {
+		t.Errorf("an older copy of the lineage: %v", l.GroupAcks)
 	}
-	if l = AfterCatchUp(l, 0, 2); l.Required != (RequiredAcks{2, 2, 0}) {
-		t.Errorf("after following a master of release 1: %v", l.Required)
+	if l = AfterCatchUp(l, 0, 2); l.GroupAcks != (RequiredAcks{2, 2, 0}) {
+		t.Errorf("after following a master of release 1: %v", l.GroupAcks)
 	}
 }

@@ -99,7 +99,7 @@ func (s *simState) small(a simAct) bool {
 		n.ck = n.r
 	case "degraded":
 		p := s.progress(a.a)
-		if !n.up || !n.writable || p.InSync >= p.Required {
+		if !n.up || !n.writable || p.InSync >= p.RequiredSlaves {
 			return false
 		}
 		r, _ := s.w.readableEnd(p)
@@ -169,11 +169,11 @@ func (s *simState) overLink(a simAct) bool {
 		}
 		s.report(a.a, v)
 	case "readable":
-		v, reported := min(u.r, n.end), n.lin.Required.WithUpstream(u.lin.Required, u.writable)
-		if v <= n.r && reported == n.lin.Required {
+		v, reported := min(u.r, n.end), n.lin.GroupAcks.WithUpstream(u.lin.GroupAcks, u.writable)
+		if v <= n.r && reported == n.lin.GroupAcks {
 			return false
 		}
-		n.r, n.lin.Required = max(n.r, v), reported
+		n.r, n.lin.GroupAcks = max(n.r, v), reported
 	}
 	return true
 }
@@ -241,7 +241,7 @@ func (s *simState) watch(m int) bool {
 		return false
 	}
 	next := s.w.afterPeerPoll(n.lin, n.required, s.c.nodes, s.poll(m), s.confirmed(m, s.c.nodes-1) >= n.begun)
-	changed := next.Required != n.lin.Required || next.Elected != n.lin.Elected
+	changed := next.GroupAcks != n.lin.GroupAcks || next.HasMajority != n.lin.HasMajority
 	n.lin = next
 	return changed
 }
@@ -273,7 +273,7 @@ func (s *simState) configure(a simAct) bool {
 
 func (s *simState) restart(i int) {
 	n := &s.n[i]
-	b := Boot{Role: RoleSlave, Clean: n.clean, ID: strconv.Itoa(n.boot), SyncFlush: n.sync, RequiredSlaves: n.required, FirstOffset: n.first, End: n.end}
+	b := StartupFacts{Role: RoleSlave, CleanStop: n.clean, BootID: strconv.Itoa(n.boot), SyncFlush: n.sync, RequiredSlaves: n.required, FirstOffset: n.first, End: n.end}
 	if n.lin.Role.Master() {
 		b.Role = RoleSyncMaster
 	}
@@ -444,7 +444,7 @@ func (s *simState) settled(m int) {
 		all = all && same // else its rollback folder is too small
 	}
 	for i := range s.n {
-		if got := s.n[i].lin.Required; all && got != (RequiredAcks{p.required, p.required, 0}) {
+		if got := s.n[i].lin.GroupAcks; all && got != (RequiredAcks{p.required, p.required, 0}) {
 			s.viol = fmt.Sprintf("P5: settled, but node %d goes by %v, the master's ha.required is %d", i, got, p.required)
 		}
 	}

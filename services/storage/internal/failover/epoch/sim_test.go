@@ -33,8 +33,8 @@ const (
 
 // Rules of the neighbours, which only the simulation can switch off: they sit in commitlog.
 const (
-	ruleClipCheckpoint rule = 1 << (iota + 60) // the checkpoint is lowered at a truncation and a start
-	ruleNewReadable                            // a restart begins a new Readable
+	ruleClipCheckpoint protocolRule = 1 << (iota + 60) // the checkpoint is lowered at a truncation and a start
+	ruleNewReadable                                    // a restart begins a new Readable
 )
 
 type simStatus int8
@@ -133,8 +133,8 @@ func newSim(w disabledRules, c simConfig) *simState {
 		n.sync, n.required = c.syncMask&(1<<i) != 0, c.required
 		n.up, n.link, n.acked, n.want = true, -1, -1, -1
 		n.acks = n.newTracker()
-		n.lin = Lineage{Role: RoleSlave, Epochs: list, Promised: list.Last().Key(), SyncFlush: n.sync, BootID: "0", Elected: true}
-		n.lin.Required = RequiredAcks{c.required, c.required, 0}
+		n.lin = Lineage{Role: RoleSlave, Epochs: list, Promised: list.Last().Key(), SyncFlush: n.sync, BootID: "0", HasMajority: true}
+		n.lin.GroupAcks = RequiredAcks{c.required, c.required, 0}
 		if i > 0 {
 			n.link = 0
 			s.report(i, 0)
@@ -204,13 +204,13 @@ func (s *simState) ownState(j int) PeerState {
 	n := &s.n[j]
 	return PeerState{
 		NodeID: int64(j), Epochs: n.lin.Epochs, Promised: n.lin.Promised, First: n.first, End: n.end, Complete: s.w.complete(n.lin),
-		WritableMaster: n.writable, FileSize: 1 << 20, Empty: n.lin.Empty, Required: n.required, GroupAcks: n.lin.Required,
+		WritableMaster: n.writable, FileSize: 1 << 20, Empty: n.lin.Empty, RequiredSlaves: n.required, GroupAcks: n.lin.GroupAcks,
 	}
 }
 
 // related reports whether the answers of two nodes count for each other.
 func (s *simState) related(a, b int) bool {
-	return !Unrelated(s.n[a].lin.Epochs, s.n[a].end, s.n[b].lin.Epochs, s.n[b].end)
+	return !AreLogsUnrelated(s.n[a].lin.Epochs, s.n[a].end, s.n[b].lin.Epochs, s.n[b].end)
 }
 
 // poll asks all peers that m reaches.
@@ -227,8 +227,8 @@ func (s *simState) poll(m int) []PeerState {
 func (s *simState) leadState(m int) LeadState {
 	n := &s.n[m]
 	return LeadState{
-		Lineage: n.lin, First: n.first, End: n.end, SyncMaster: true, NumNodes: s.c.nodes, Required: n.required,
-		Clean: n.clean, AlwaysNewEpoch: s.c.archive,
+		Lineage: n.lin, First: n.first, End: n.end, SyncMaster: true, NumNodes: s.c.nodes, RequiredSlaves: n.required,
+		CleanStop: n.clean, AlwaysNewEpoch: s.c.archive,
 	}
 }
 
@@ -282,9 +282,9 @@ func (s *simState) round(m int, st LeadState, p epochs.Key, mask, half int) (Lea
 		p.ID = s.ids
 	}
 	if s.w.enabled(rulePromise) {
-		s.n[m].lin.Candidate = p
+		s.n[m].lin.CandidateEpoch = p
 	}
-	if st.Promote && !s.n[m].writable { // the order is durable before anybody is asked
+	if st.IsPromotion && !s.n[m].writable { // the order is durable before anybody is asked
 		s.n[m].lin.Role, s.n[m].clean = RoleSyncMaster, false
 		s.unlink(m)
 	}
@@ -301,19 +301,19 @@ func (s *simState) round(m int, st LeadState, p epochs.Key, mask, half int) (Lea
 		if s.n[j].lin.Epochs.IsForeignTo(s.n[j].end, s.n[m].lin.Epochs.First()) {
 			continue
 		}
-		d := s.w.decidePromise(s.n[j].lin, PromiseRequest{Epoch: p, Required: s.n[m].required}, nil)
-		if d.StepDown && (s.w.enabled(rulePromise) || st.Promote) {
+		d := s.w.decidePromise(s.n[j].lin, PromiseRequest{Epoch: p, RequiredSlaves: s.n[m].required}, nil)
+		if d.StepDown && (s.w.enabled(rulePromise) || st.IsPromotion) {
 			s.stepDown(j)
 		}
 		if d.Accepted && s.w.enabled(rulePromise) {
-			s.n[j].lin = d.Next
+			s.n[j].lin = d.NextLineage
 		}
 		if d.DropLinks {
 			s.unlink(j)
 			s.dropSlaves(j)
 		}
 		h := s.ownState(j)
-		h.Accepted = d.Accepted
+		h.HasPromised = d.Accepted
 		if s.related(m, j) {
 			s.polled = append(s.polled, h)
 		}
@@ -345,11 +345,11 @@ func (s *simState) copyLog(m, b int) bool {
 	l := LineageForCopying(n.lin, n.end)
 	r := s.request(m, l)
 	a, _ := s.w.decideFollow(s.upstream(b), r)
-	plan := s.w.decideFollowPlan(SlaveState{Lineage: n.lin, FirstOffset: n.first, End: n.end, FileSize: 1 << 20, Copying: true}, a)
+	plan := s.w.decideFollowPlan(SlaveState{Lineage: n.lin, FirstOffset: n.first, End: n.end, FileSize: 1 << 20, CopiesToLead: true}, a)
 	if plan.Refused || plan.Truncate || plan.Reset && !s.truncateTo(m, b, plan) {
 		return false
 	}
-	n.lin = plan.Next
+	n.lin = plan.NextLineage
 	to := p.end
 	if s.stop >= 0 {
 		to = min(to, n.end+int64(s.stop))
@@ -370,7 +370,7 @@ func (s *simState) promote(t, mask, half int, force bool) bool {
 		return false
 	}
 	st := s.leadState(t)
-	st.Promote, st.Force = true, force
+	st.IsPromotion, st.Force = true, force
 	for j := range s.n {
 		if j != t && mask&(1<<j) != 0 {
 			if !s.reach(t, j) {
@@ -405,9 +405,9 @@ func (s *simState) path(u int) (ids []int64) {
 	return ids
 }
 
-func (s *simState) upstream(u int) Upstream {
+func (s *simState) upstream(u int) UpstreamState {
 	p := &s.n[u]
-	return Upstream{NodeID: int64(u), Lineage: p.lin, Writable: p.writable, First: p.first, End: p.end, FileSize: 1 << 20, MaxFrame: 1, PathToMaster: s.path(u)}
+	return UpstreamState{NodeID: int64(u), Lineage: p.lin, Writable: p.writable, First: p.first, End: p.end, FileSize: 1 << 20, MaxFrame: 1, PathToMaster: s.path(u)}
 }
 
 func (s *simState) request(i int, l Lineage) FollowRequest {
@@ -434,7 +434,7 @@ func (s *simState) follow(i, u, stop int) bool {
 	if !e.Granted {
 		return false
 	}
-	n.lin = e.Next
+	n.lin = e.NextLineage
 	a, down := s.w.decideFollow(s.upstream(u), s.request(i, n.lin))
 	if down {
 		s.stepDown(u)
@@ -456,8 +456,8 @@ func (s *simState) follow(i, u, stop int) bool {
 		s.stopped(i, stop)
 		return true
 	}
-	n.lin = plan.Next
-	if plan.DropLinks {
+	n.lin = plan.NextLineage
+	if plan.DropSlaveLinks {
 		s.dropSlaves(i)
 	}
 	if at == stopList {
@@ -533,12 +533,12 @@ func (s *simState) inSync(m int) int {
 	return k
 }
 
-func (s *simState) progress(m int) Progress {
+func (s *simState) progress(m int) MasterProgress {
 	n := &s.n[m]
-	p := Progress{
-		Written: n.end, Flushed: n.synced, InSync: s.inSync(m), Required: n.required, EpochStart: s.ownStart(m),
-		Acked: s.confirmed(m, n.required),
-		Sync:  true, SyncFlush: n.sync, NeedsReplicas: s.c.refuse,
+	p := MasterProgress{
+		Written: n.end, Flushed: n.synced, InSync: s.inSync(m), RequiredSlaves: n.required, EpochStart: s.ownStart(m),
+		Acked:      s.confirmed(m, n.required),
+		SyncMaster: true, SyncFlush: n.sync, NeedsReplicas: s.c.refuse,
 	}
 	return p
 }
@@ -547,7 +547,7 @@ func (s *simState) progress(m int) Progress {
 func (s *simState) eager() {
 	for m := range s.n {
 		if n := &s.n[m]; n.up && n.writable {
-			if p := s.progress(m); p.InSync >= p.Required {
+			if p := s.progress(m); p.InSync >= p.RequiredSlaves {
 				r, _ := s.w.readableEnd(p)
 				for k := max(n.r, n.first); k < r; k++ {
 					x := &s.rec[n.log[k]]

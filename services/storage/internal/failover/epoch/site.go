@@ -32,13 +32,13 @@ type SiteReport struct {
 	// CopyObstacle is why the sender does not copy the other site, and HasArchive says that it has an archive.
 	CopyObstacle string
 	HasArchive   bool
-	// SwitchEpoch and SwitchEnd ask the master of that epoch for the next generation, if its log ends there.
-	SwitchEpoch uint64
-	SwitchEnd   int64
+	// SwitchEpochID and SwitchEnd ask the master of that epoch for the next generation, if its log ends there.
+	SwitchEpochID uint64
+	SwitchEnd     int64
 }
 
-// Floor returns the number that each new epoch must exceed.
-func (s Site) Floor() int64 { return epochs.GenerationFloor(s.Generation) }
+// EpochFloor returns the number that each new epoch must exceed.
+func (s Site) EpochFloor() int64 { return epochs.GenerationFloor(s.Generation) }
 
 // Outdates reports whether a log has no epoch of this generation.
 func (s Site) Outdates(l epochs.History) bool {
@@ -85,15 +85,15 @@ func (s Site) AfterReport(l Lineage, end int64, n SiteReport, listed bool) Site 
 
 // FencedNodesNeeded returns how many of a site's n nodes must be fenced so that the others cannot elect a master.
 func FencedNodesNeeded(master PeerState, n int) int {
-	if !master.Ballot.Enabled {
+	if !master.Ballot.HasFailover {
 		return 1
 	}
-	return min(n, max(master.Required, master.GroupAcks.Max)+1)
+	return min(n, max(master.RequiredSlaves, master.GroupAcks.Max)+1)
 }
 
-// CopiesNeeded returns how many peers must have the entire log before their site gets the generation. They suffice to
+// CopiesNeededForSwitch returns how many peers must have the entire log before their site gets the generation. They suffice to
 // promote the node and to confirm its puts, and each election without that node includes one of them.
-func CopiesNeeded(n, confirmedBy int) int {
+func CopiesNeededForSwitch(n, confirmedBy int) int {
 	if confirmedBy == 0 {
 		return 0
 	}

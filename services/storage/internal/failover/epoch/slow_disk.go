@@ -41,7 +41,7 @@ func (e *Elector) slowestSaveDuration(s LocalState) time.Duration {
 // None. Only finished saves of responding peers count, so a stalled or lost node adds no delay.
 func (e *Elector) slowDiskDelay(s LocalState, id int64) (most time.Duration) {
 	for i := range e.peers {
-		if c := &e.peers[i]; e.Responds(s, i) && (id == None || c.NodeID == id) {
+		if c := &e.peers[i]; e.PeerResponds(s, i) && (id == None || c.NodeID == id) {
 			most = max(most, c.Ballot.SlowestSave)
 		}
 	}
@@ -62,7 +62,7 @@ func (e *Elector) candidateWaitStart(s LocalState) time.Time {
 func (e *Elector) nextCandidacyEpoch(s LocalState) epochs.Key {
 	other := func(k epochs.Key) bool { return k.Number >= e.triedEpoch.Number && k != e.triedEpoch }
 	contested := slices.ContainsFunc(e.RespondingPeers(s), func(h PeerState) bool {
-		return other(h.HighestEpoch()) || h.Ballot.Candidate >= e.triedEpoch.Number
+		return other(h.HighestEpoch()) || h.Ballot.CandidateEpoch >= e.triedEpoch.Number
 	})
 	if e.triedEpoch.Number > max(s.Lineage.HighestEpoch().Number, s.UnlistedSlaveEpoch) && !contested &&
 		!other(e.witnessRecord(s).Epoch) {

@@ -34,11 +34,11 @@ func TestAMasterServesWhileItsSilentSlavesConfirm(t *testing.T) {
 		v.ReadableEnd++
 		v.pass(1)
 	}
-	if reason := v.e.CannotServe(v.LocalState); reason != "" {
+	if reason := v.e.CannotServeReason(v.LocalState); reason != "" {
 		t.Errorf("with confirmations, the master cannot serve: %s", reason)
 	}
 	v.pass(8)
-	if reason := v.e.CannotServe(v.LocalState); reason != ReasonTooFewSlaves {
+	if reason := v.e.CannotServeReason(v.LocalState); reason != ReasonTooFewSlaves {
 		t.Errorf("a timeout after the last confirmation, the reason is %q", reason)
 	}
 }

@@ -5,7 +5,7 @@ import "github.com/tandemlog/tandem/services/internal/epochs"
 // Succession says how the log of a new epoch relates to the log before it. Consumers that have read messages which the
 // new log lacks must be moved back, but only if the new log may really lack some.
 type Succession struct {
-	Previous int64 // the number of the previous epoch, or 0
+	PreviousEpoch int64 // the number of the previous epoch, or 0
 	// Lossless says that the log has every message that was readable in Previous. SameNode says that this node was its
 	// master.
 	Lossless, SameNode bool
@@ -18,8 +18,8 @@ type Takeover struct {
 	// Forced says that no rule has checked the node's log, and HandedOver that it has all of the old master's log. With
 	// Failover, only confirmed messages are readable. AllComplete is the result of the function of that name.
 	Forced, HandedOver, Failover, AllComplete bool
-	// AllConfirmed is LeadDecision.HasAllConfirmed.
-	AllConfirmed bool
+	// HasAllConfirmed is LeadDecision.HasAllConfirmed.
+	HasAllConfirmed bool
 }
 
 // AllComplete reports whether all nodes have responded, and each has all that it ever confirmed.
@@ -38,6 +38,6 @@ func SuccessionOf(t Takeover) Succession {
 		return Succession{}
 	}
 	same := t.LastLedEpoch == last && !t.Lineage.Empty
-	ranksBest := !t.Forced && (t.Failover && t.AllConfirmed || t.AllComplete)
+	ranksBest := !t.Forced && (t.Failover && t.HasAllConfirmed || t.AllComplete)
 	return Succession{last.Number, same && t.Lineage.Complete() || t.HandedOver || ranksBest, same}
 }

@@ -22,9 +22,9 @@ func TestSucceeds(t *testing.T) {
 		"a slave without its master":  {Takeover{Lineage: intact}, false, false},
 		"a slave that all have seen":  {Takeover{Lineage: intact, AllComplete: true}, true, false},
 		"a planned change":            {Takeover{Lineage: intact, HandedOver: true}, true, false},
-		"an election":                 {Takeover{Lineage: intact, Failover: true, AllConfirmed: true}, true, false},
+		"an election":                 {Takeover{Lineage: intact, Failover: true, HasAllConfirmed: true}, true, false},
 		"all have lost power":         {Takeover{Lineage: unclean, LastLedEpoch: last, Failover: true}, false, true},
-		"a promotion by force":        {Takeover{Lineage: intact, Failover: true, AllConfirmed: true, Forced: true}, false, false},
+		"a promotion by force":        {Takeover{Lineage: intact, Failover: true, HasAllConfirmed: true, Forced: true}, false, false},
 	} {
 		if got, want := SuccessionOf(c.Takeover), (Succession{3, c.complete, c.sameNode}); got != want {
 			t.Errorf("%s: %+v, want %+v", name, got, want)

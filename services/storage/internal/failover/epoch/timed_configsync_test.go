@@ -39,7 +39,7 @@ func (c timedConfig) withConfigSync(oldNodes nodeSet) timedConfig {
 }
 
 func (s *timedSync) tables() TablesDigest {
-	t := TablesDigest{Changes: 1 + int64(len(s.changes))} // all nodes begin with the tables of a first leader
+	t := TablesDigest{ChangeCount: 1 + int64(len(s.changes))} // all nodes begin with the tables of a first leader
 	for _, step := range s.changes {
 		t.Sum += uint64(step) * 0x9E3779B97F4A7C15
 	}
@@ -47,7 +47,7 @@ func (s *timedSync) tables() TablesDigest {
 }
 
 func (n *timedNode) takesPuts() bool {
-	return n.runs() && n.writable && n.clock >= n.drainEnd && n.e.CannotServe(n.self()) == ""
+	return n.runs() && n.writable && n.clock >= n.drainEnd && n.e.CannotServeReason(n.self()) == ""
 }
 
 func (n *timedNode) syncLeads() bool {
@@ -60,7 +60,7 @@ func (n *timedNode) runConfigSync() {
 	if !n.takesPuts() || s.down {
 		s.opening = w.step
 	}
-	p := ConfigSyncProbe{Answers: true, ProcessID: s.process, CanLead: true, ServesConsumers: n.syncLeads()}
+	p := ConfigSyncProbe{Answered: true, ProcessID: s.process, CanLead: true, ServesConsumers: n.syncLeads()}
 	if m := w.nodes[w.master]; p.ServesConsumers {
 		s.led = w.step
 	} else if p.FollowsLeader = !s.down && m.syncLeads() && n.reaches(m); p.FollowsLeader {
@@ -78,7 +78,7 @@ func (n *timedNode) runConfigSync() {
 		epoch = n.lin.Epochs.Last().Epoch
 	}
 	n.watch.Observe(n.now(), epoch, p)
-	if peers := n.e.DecideHandover(n.self()); n.failover && len(peers) > 0 {
+	if peers := n.e.DecideConfigSyncHandover(n.self()); n.failover && len(peers) > 0 {
 		n.e.OnHandoverAttempt(n.self())
 		n.relieve(peers)
 	}
@@ -177,7 +177,7 @@ func TestConfigSyncScenes(t *testing.T) {
 func TestConfigSyncScenesFindMissingRules(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
-		rule          rule
+		rule          protocolRule
 		scene, breaks string
 	}{
 		{ruleSyncFirst, "master killed", "master changes"},
@@ -218,7 +218,7 @@ func (w *world) keepConfigSync() {
 	m, changes := w.nodes[w.master], w.count["change"]
 	can := func(n *timedNode) bool {
 		s := n.sync
-		return n.watch != nil && n.watch.overdueEpochs < 2 && !n.watch.failedToLead && !s.down && !s.stuck &&
+		return n.watch != nil && n.watch.overdueEpochCount < 2 && !n.watch.failedToLead && !s.down && !s.stuck &&
 			w.priority[n.id] > 0 && len(s.changes) >= len(m.sync.changes) &&
 			s.tables().covers(m.watch.State().SettledTables)
 	}
@@ -262,23 +262,23 @@ func TestConfigSyncWalks(t *testing.T) {
 func TestSyncWatchWaitsLongerAfterEachFailure(t *testing.T) {
 	t.Parallel()
 	w, now := NewConfigSyncWatch(10*time.Second), time.Now()
-	until := func(epoch int64, p ConfigSyncProbe, done func(ConfigSync) bool) time.Duration {
+	until := func(epoch int64, p ConfigSyncProbe, done func(ConfigSyncStatus) bool) time.Duration {
 		began := now
 		for w.Observe(now, epoch, p); !done(w.State()); w.Observe(now, epoch, p) {
 			now = now.Add(time.Second)
 		}
 		return now.Sub(began)
 	}
-	steady := func(s ConfigSync) bool { return s.State == SyncSteady }
+	steady := func(s ConfigSyncStatus) bool { return s.State == SyncSteady }
 	for i, want := range []time.Duration{10, 20, 40, 80} {
 		epoch := int64(i + 1)
-		until(epoch, ConfigSyncProbe{}, func(s ConfigSync) bool { return s.OverdueEpoch == epoch })
-		restarted := ConfigSyncProbe{Answers: true, CanLead: true, ProcessID: epoch}
+		until(epoch, ConfigSyncProbe{}, func(s ConfigSyncStatus) bool { return s.OverdueEpoch == epoch })
+		restarted := ConfigSyncProbe{Answered: true, CanLead: true, ProcessID: epoch}
 		if got := until(0, restarted, steady); got != want*time.Second {
 			t.Errorf("steady %v after failure %d, want %v", got, epoch, want*time.Second)
 		}
 	}
-	following := ConfigSyncProbe{Answers: true, CanLead: true, FollowsLeader: true}
+	following := ConfigSyncProbe{Answered: true, CanLead: true, FollowsLeader: true}
 	if got := until(0, following, steady); got != 10*time.Second {
 		t.Errorf("steady after %v with a leader to follow", got)
 	}

@@ -54,7 +54,7 @@ func (n *timedNode) reject(others int) {
 
 // look takes a master for dead that has ended, or that is cut off from the witness.
 func (t *timedWitness) look(r WitnessRequest) {
-	if t.AddressToProbe(t.now(), r) != "" && (!t.w.nodes[t.master].up || t.w.nodes[t.master].cutOff) {
+	if t.AddressToProbe(t.now(), r) != "" && (!t.w.nodes[t.masterID].up || t.w.nodes[t.masterID].cutOff) {
 		t.ObserveDeath(t.now())
 	}
 }

@@ -197,7 +197,7 @@ func (w *world) keepQuorum() {
 func (w *world) canElect(quorum nodeSet, s settings) (can bool) {
 	absent := bits.OnesCount(uint(s.members &^ quorum))
 	for _, n := range w.nodes {
-		if s.members.has(n.id) && (n.settings != s || n.lin.Required.known() && n.lin.Required.Min < absent) {
+		if s.members.has(n.id) && (n.settings != s || n.lin.GroupAcks.known() && n.lin.GroupAcks.Min < absent) {
 			return false
 		}
 		if quorum.has(n.id) {
@@ -242,10 +242,10 @@ func (w *world) settled() bool {
 	m := w.nodes[w.master]
 	want := RequiredAcks{Min: m.required, Max: m.required}
 	if m.witness != 0 {
-		want.WitnessID = w.witnesses[m.witness].Record.ID
+		want.WitnessRecordID = w.witnesses[m.witness].Record.ID
 	}
 	for _, n := range m.peers {
-		if n.link != m.id || len(n.log) < m.readable || n.lin.Required != want {
+		if n.link != m.id || len(n.log) < m.readable || n.lin.GroupAcks != want {
 			return false
 		}
 		if obstacle := n.e.takeoverObstacle(n.self()); m.failover && obstacle != "" && obstacle != ReasonPriorityZero {

@@ -28,7 +28,7 @@ func (n *timedNode) follow(s LocalState) {
 		return
 	}
 	d := n.w.rules.decideFollowWithoutPromise(n.lin, n.e.RespondingPeers(s), len(n.peers)+1, n.required)
-	n.lin = d.Next
+	n.lin = d.NextLineage
 	if d.Granted && n.connect(n.peers[peer], SlaveState{}) {
 		n.note("follows")
 	}
@@ -37,7 +37,7 @@ func (n *timedNode) follow(s LocalState) {
 func (n *timedNode) copyFrom(id int64, source *PeerState) {
 	u := n.w.nodes[id]
 	n.unlink()
-	if !n.reaches(u) || !n.connect(u, SlaveState{Copying: true, CopySource: source}) {
+	if !n.reaches(u) || !n.connect(u, SlaveState{CopiesToLead: true, CopySource: source}) {
 		n.lose()
 		return
 	}
@@ -48,10 +48,10 @@ func (n *timedNode) copyFrom(id int64, source *PeerState) {
 // connect is a Follow call and what the node does about its first answer.
 func (n *timedNode) connect(u *timedNode, o SlaveState) bool {
 	w, l := n.w, n.lin
-	if o.Copying {
+	if o.CopiesToLead {
 		l = LineageForCopying(l, n.end())
 	}
-	up := Upstream{NodeID: int64(u.id), Lineage: u.lin, Writable: u.writable, End: u.end(), FileSize: timedFile}
+	up := UpstreamState{NodeID: int64(u.id), Lineage: u.lin, Writable: u.writable, End: u.end(), FileSize: timedFile}
 	for p := u; p.link != None; p = w.nodes[p.link] {
 		up.PathToMaster = append(up.PathToMaster, int64(p.link))
 	}
@@ -68,14 +68,14 @@ func (n *timedNode) connect(u *timedNode, o SlaveState) bool {
 	if p.Truncate || p.Reset {
 		n.truncate(p)
 	}
-	if p.DropLinks {
+	if p.DropSlaveLinks {
 		n.dropLinks()
 	}
 	if len(n.log) > len(u.log) || !slices.Equal(n.log, u.log[:len(n.log)]) {
 		w.fail("P1: node %d streams from node %d, whose log differs", n.id, u.id)
 		return false
 	}
-	n.lin, n.link, n.want, n.linked = p.Next, u.id, p.CatchUpEnd, w.step
+	n.lin, n.link, n.want, n.linked = p.NextLineage, u.id, p.CatchUpEnd, w.step
 	n.flushFirst(false)
 	n.giveUpAside()
 	return true
@@ -146,7 +146,7 @@ func (n *timedNode) receive(u *timedNode) {
 		return
 	}
 	n.readable = max(n.readable, min(u.readable, len(n.log)))
-	n.lin.Required = n.lin.Required.WithUpstream(u.lin.Required, u.writable)
+	n.lin.GroupAcks = n.lin.GroupAcks.WithUpstream(u.lin.GroupAcks, u.writable)
 	if (n.lin.Empty || n.lin.Unclean) && n.want >= 0 && n.end() >= n.want {
 		n.lin, n.synced = AfterCatchUp(n.lin, n.end(), n.required), len(n.log)
 		n.note("complete")
@@ -173,10 +173,10 @@ func (n *timedNode) put() {
 // serve takes a put at each tick, and confirms and shows what Readable allows.
 func (n *timedNode) serve() {
 	w, acked := n.w, n.confirmed(n.required)
-	p := Progress{
-		Written: n.end(), Flushed: int64(n.synced) * recordBytes, Acked: int64(acked) * recordBytes, Required: n.required,
+	p := MasterProgress{
+		Written: n.end(), Flushed: int64(n.synced) * recordBytes, Acked: int64(acked) * recordBytes, RequiredSlaves: n.required,
 		EpochStart: n.lin.Epochs[len(n.lin.Epochs)-1].Start,
-		Sync:       true, SyncFlush: w.syncFlush.has(n.id), NeedsReplicas: w.rules.enabled(ruleRefuse),
+		SyncMaster: true, SyncFlush: w.syncFlush.has(n.id), NeedsReplicas: w.rules.enabled(ruleRefuse),
 	}
 	if n.witness != 0 {
 		acked = n.confirmedInPair()
@@ -189,7 +189,7 @@ func (n *timedNode) serve() {
 		n.show(n.log[n.readable], n.readable >= n.begun && n.readable < acked)
 	}
 	takes := w.step%tickSteps == 0 && n.appends() && n.clock >= n.drainEnd && (acked != None || !p.NeedsReplicas)
-	if takes && (!n.failover || n.e.CannotServe(n.self()) == "") {
+	if takes && (!n.failover || n.e.CannotServeReason(n.self()) == "") {
 		n.put()
 	}
 }

@@ -55,14 +55,14 @@ func (n *timedNode) limited(acked int) int {
 
 // checkSuccession checks P10 for the epoch that the node is about to begin.
 func (n *timedNode) checkSuccession(d LeadDecision) {
-	s := SuccessionOf(Takeover{Lineage: n.lin, Failover: n.failover, AllConfirmed: d.HasAllConfirmed})
+	s := SuccessionOf(Takeover{Lineage: n.lin, Failover: n.failover, HasAllConfirmed: d.HasAllConfirmed})
 	if !s.Lossless {
 		n.note("in doubt")
 		return
 	}
 	checked := n.w.rules == 0 && n.w.before == n.w.after
 	for id, r := range n.w.records {
-		if r.epoch == s.Previous && checked && (r.at >= len(n.log) || n.log[r.at] != id) {
+		if r.epoch == s.PreviousEpoch && checked && (r.at >= len(n.log) || n.log[r.at] != id) {
 			n.w.fail("P10: node %d calls a log complete that lacks record %d", n.id, r.at)
 		}
 	}

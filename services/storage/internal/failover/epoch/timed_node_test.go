@@ -103,7 +103,7 @@ func (n *timedNode) start() {
 	}
 	w := n.w
 	f := ElectorConfig{
-		NodeID: int64(n.id), Required: n.required, Priority: w.priority[n.id], Timeout: timedTimeout,
+		NodeID: int64(n.id), RequiredSlaves: n.required, Priority: w.priority[n.id], Timeout: timedTimeout,
 		StallTimeout: timedTimeout, Jitter: func(d time.Duration) time.Duration { return d * time.Duration(w.intN(64)) / 64 },
 	}
 	if n.witness != 0 {
@@ -114,8 +114,8 @@ func (n *timedNode) start() {
 			n.peers, f.Peers = append(n.peers, p), append(f.Peers, strconv.Itoa(p.id+simMost*p.moves))
 		}
 	}
-	b := Boot{
-		Role: RoleSlave, Clean: n.clean, RequiredSlaves: n.required, ID: strconv.Itoa(n.boots), SyncFlush: w.syncFlush.has(n.id),
+	b := StartupFacts{
+		Role: RoleSlave, CleanStop: n.clean, RequiredSlaves: n.required, BootID: strconv.Itoa(n.boots), SyncFlush: w.syncFlush.has(n.id),
 		End: n.end(),
 	}
 	if n.id == 0 {
@@ -204,7 +204,7 @@ func (n *timedNode) heartbeats(tick bool) (observed bool) {
 }
 
 func (n *timedNode) request() PromiseRequest {
-	r := PromiseRequest{NodeID: int64(n.id), Required: n.required}
+	r := PromiseRequest{NodeID: int64(n.id), RequiredSlaves: n.required}
 	if n.failover {
 		return n.e.WithElectionFields(n.self(), r)
 	}
@@ -214,9 +214,9 @@ func (n *timedNode) request() PromiseRequest {
 func (n *timedNode) answer(r PromiseRequest) PeerState {
 	accepted := r.Epoch.Number > 0 && n.promise(r)
 	h := PeerState{
-		NodeID: int64(n.id), Epochs: n.lin.Epochs, Promised: n.lin.Promised, End: n.end(), Accepted: accepted,
-		Complete: n.w.rules.complete(n.lin), WritableMaster: n.writable, Empty: n.lin.Empty, Required: n.required,
-		GroupAcks: n.lin.Required, DurableEnd: n.lin.DurableEnd,
+		NodeID: int64(n.id), Epochs: n.lin.Epochs, Promised: n.lin.Promised, End: n.end(), HasPromised: accepted,
+		Complete: n.w.rules.complete(n.lin), WritableMaster: n.writable, Empty: n.lin.Empty, RequiredSlaves: n.required,
+		GroupAcks: n.lin.GroupAcks, DurableEnd: n.lin.DurableEnd,
 	}
 	if n.failover {
 		n.e.ObservePeerHeartbeat(n.self(), r)
@@ -239,10 +239,10 @@ func (n *timedNode) promise(r PromiseRequest) bool {
 	}
 	if d.DropLinks {
 		n.dropLinks()
-		n.phase, d.Next.Candidate = idle, epochs.Key{}
+		n.phase, d.NextLineage.CandidateEpoch = idle, epochs.Key{}
 		n.e.OnPromised(n.self(), r.NodeID)
 	}
-	n.lin = d.Next
+	n.lin = d.NextLineage
 	n.note("promises")
 	return true
 }
@@ -269,7 +269,7 @@ func (n *timedNode) decide(tick bool) {
 		n.note("members")
 	}
 	if id, changed := n.e.DecideWitnessRecordID(s); changed && !n.full {
-		n.lin.Required.WitnessID, s.Lineage.Required.WitnessID = id, id
+		n.lin.GroupAcks.WitnessRecordID, s.Lineage.GroupAcks.WitnessRecordID = id, id
 		n.note("new record")
 	}
 	switch peers := n.e.RespondingPeers(s); {
@@ -306,7 +306,7 @@ func (n *timedNode) poll() (peers []PeerState) {
 func (n *timedNode) leadState(asked epochs.Key, peers []PeerState) LeadState {
 	s := n.e.LeadState(n.self())
 	s.AskedEpoch, s.Peers, s.FileSize = asked, peers, timedFile
-	s.Failover, s.Clean, s.Promote = n.failover, n.clean, n.promoted
+	s.HasFailover, s.CleanStop, s.IsPromotion = n.failover, n.clean, n.promoted
 	return n.e.LeadStateWithWitness(n.self(), s)
 }
 
@@ -341,7 +341,7 @@ func (n *timedNode) ask(epoch epochs.Key) {
 		w.ids++
 		epoch.ID = w.ids
 	}
-	n.lin.Candidate, n.phase, n.deadline, n.promises = epoch, asking, n.clock+n.e.RoundTimeout(), nil
+	n.lin.CandidateEpoch, n.phase, n.deadline, n.promises = epoch, asking, n.clock+n.e.RoundTimeout(), nil
 	n.attempt = w.step
 	r := n.request()
 	r.Epoch, r.IsElection, n.pending = epoch, n.automatic, 0
@@ -351,7 +351,7 @@ func (n *timedNode) ask(epoch epochs.Key) {
 			n.pending++
 		}
 	}
-	if n.witness != 0 && !n.e.Responds(n.self(), 0) {
+	if n.witness != 0 && !n.e.PeerResponds(n.self(), 0) {
 		n.deadline = n.clock + n.e.HeartbeatInterval()/2
 	}
 	n.note("candidate")
@@ -375,13 +375,13 @@ func (n *timedNode) campaign() {
 		n.unlink()
 		n.phase = idle
 	case late || n.pending == 0:
-		n.lead(n.lin.Candidate, n.promises)
+		n.lead(n.lin.CandidateEpoch, n.promises)
 	}
 }
 
 // elect decides on the promises so far. final: no more will come.
 func (n *timedNode) elect(final bool) {
-	switch d := n.w.rules.decideElected(n.leadState(n.lin.Candidate, n.promises)); {
+	switch d := n.w.rules.decideElected(n.leadState(n.lin.CandidateEpoch, n.promises)); {
 	case d.Action == LeadWait:
 		if final {
 			n.lose()
@@ -400,11 +400,11 @@ func (n *timedNode) lose() {
 	switch n.phase = idle; {
 	case n.lin.Role.Master():
 	case n.w.rules.enabled(ruleRelease):
-		n.lin.Candidate = epochs.Key{}
+		n.lin.CandidateEpoch = epochs.Key{}
 		n.e.OnElectionLost(n.self())
 		n.note("loses")
 	default:
-		n.stand(epochs.Key{Number: n.lin.Candidate.Number + 1}, n.automatic)
+		n.stand(epochs.Key{Number: n.lin.CandidateEpoch.Number + 1}, n.automatic)
 	}
 }
 
@@ -464,7 +464,7 @@ func (n *timedNode) promote() {
 		return
 	}
 	s := n.leadState(epochs.Key{}, n.poll())
-	s.Promote = true
+	s.IsPromotion = true
 	if n.w.rules.decideLead(s).Action != LeadWait {
 		n.unlink()
 		if n.e.isCandidate {

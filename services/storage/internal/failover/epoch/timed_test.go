@@ -37,10 +37,10 @@ const (
 
 // Rules that the caller of this package applies. They share their bits with the rules of the other simulation.
 const (
-	ruleRelease    rule = 1 << (iota + 60) // a candidacy that fails ends
-	ruleNewest                             // a slave leaves its upstream for the master of a newer epoch
-	ruleRefuse                             // ha.failover implies ha.refuseWithoutReplicas
-	ruleFlushAlone                         // a master flushes what it confirms alone
+	ruleRelease    protocolRule = 1 << (iota + 60) // a candidacy that fails ends
+	ruleNewest                                     // a slave leaves its upstream for the master of a newer epoch
+	ruleRefuse                                     // ha.failover implies ha.refuseWithoutReplicas
+	ruleFlushAlone                                 // a master flushes what it confirms alone
 )
 
 // nodeSet has one bit for each node.
@@ -137,8 +137,8 @@ func newWorld(rules disabledRules, c timedConfig) *world {
 // establish makes the node one of a group that has run for long.
 func (n *timedNode) establish() {
 	list := epochs.History{entryOf(1, 0, 1)}
-	n.lin.Epochs, n.lin.Promised, n.lin.Elected, n.lin.Empty = list, list.Last().Key(), true, false
-	n.lin.Required = RequiredAcks{n.required, n.required, 0}
+	n.lin.Epochs, n.lin.Promised, n.lin.HasMajority, n.lin.Empty = list, list.Last().Key(), true, false
+	n.lin.GroupAcks = RequiredAcks{n.required, n.required, 0}
 	if n.failover {
 		n.lin.Membership.PeersHash = PeersHash(n.e.Peers)
 		for i := range simMost {
@@ -150,7 +150,7 @@ func (n *timedNode) establish() {
 	if n.witness != 0 {
 		n.establishPair()
 	}
-	n.e.connectedSince, n.e.lastResponse = n.now().Add(-2*timedTimeout), n.now()
+	n.e.connectedSince, n.e.lastResponseAt = n.now().Add(-2*timedTimeout), n.now()
 	if n.id == 0 {
 		n.lin.Writable, n.w.newest = true, 1
 		n.acceptWrites()
@@ -175,8 +175,8 @@ func (n *timedNode) note(what string) {
 	if n.w.trace != nil {
 		l := n.lin
 		fmt.Fprintf(n.w.trace, "%6.2f %d %-12s %s end=%d last=%v promised=%v candidate=%v complete=%t %v %v link=%d\n",
-			float64(n.w.step)/tickSteps, n.id, what, l.Role, len(n.log), l.Epochs.Last().Key(), l.Promised, l.Candidate,
-			l.Complete(), l.Required, l.Membership.Members, n.link)
+			float64(n.w.step)/tickSteps, n.id, what, l.Role, len(n.log), l.Epochs.Last().Key(), l.Promised, l.CandidateEpoch,
+			l.Complete(), l.GroupAcks, l.Membership.Members, n.link)
 	}
 }
 
@@ -302,7 +302,7 @@ func (w *world) carryAsk(c *call) bool {
 	if !w.carry(c) {
 		return c.due == never
 	}
-	if n := c.from; n.phase == asking && n.lin.Candidate == c.request.Epoch && n.attempt == c.attempt {
+	if n := c.from; n.phase == asking && n.lin.CandidateEpoch == c.request.Epoch && n.attempt == c.attempt {
 		n.promises = append(n.promises, c.answer)
 		n.pending--
 	}

@@ -82,7 +82,7 @@ func (n *timedNode) establishPair() {
 	t := n.ownWitness()
 	history := n.lin.Epochs
 	t.Record = WitnessRecord{ID: 1, FirstEpoch: history.First(), Epoch: history.Last().Key(), InSync: []int64{0, 1}}
-	n.lin.Required.WitnessID = 1
+	n.lin.GroupAcks.WitnessRecordID = 1
 	if n.id == 0 {
 		n.e.peers[0].NodeID, n.e.peers[0].askedAt = 1, n.now()
 	}
@@ -156,8 +156,8 @@ func (w *world) carryConsult(c *consult) bool {
 
 // askWitness has a candidate ask the witness where the peer has not promised.
 func (n *timedNode) askWitness() bool {
-	r, would := n.e.WitnessElectRequest(n.self(), n.lin.Candidate)
-	if !would || slices.ContainsFunc(n.promises, func(h PeerState) bool { return h.Accepted }) {
+	r, would := n.e.WitnessElectRequest(n.self(), n.lin.CandidateEpoch)
+	if !would || slices.ContainsFunc(n.promises, func(h PeerState) bool { return h.HasPromised }) {
 		return false
 	}
 	n.send(r)
@@ -228,7 +228,7 @@ func (w *world) keepPair() {
 	w.loss = 0
 	serves := func() bool {
 		r := n.ownWitness().Record
-		return r.ID == n.lin.Required.WitnessID && slices.Contains(r.InSync, int64(n.id)) && n.lin.Complete() &&
+		return r.ID == n.lin.GroupAcks.WitnessRecordID && slices.Contains(r.InSync, int64(n.id)) && n.lin.Complete() &&
 			n.lin.Membership.agreed() && w.priority[n.id] > 0
 	}
 	for from := w.step; w.violation == "" && serves(); w.run(1) {

@@ -9,9 +9,9 @@ const ReasonUnrelated = "UNRELATED_LOG"
 const RemedyUnrelated = "if it is a node of another cluster, correct DNS, ha.peers or master.address; " +
 	"else start the node whose log is to go on an empty folder, and its config sync node too"
 
-// Unrelated reports whether two nodes must not count for each other: their logs are of different groups, and the one
+// AreLogsUnrelated reports whether two nodes must not count for each other: their logs are of different groups, and the one
 // that would give way is not empty.
-func Unrelated(a epochs.History, aEnd int64, b epochs.History, bEnd int64) bool {
+func AreLogsUnrelated(a epochs.History, aEnd int64, b epochs.History, bEnd int64) bool {
 	if RanksBelow(Rank{a.Last().Epoch, aEnd}, Rank{b.Last().Epoch, bEnd}) {
 		return a.IsForeignTo(aEnd, b.First())
 	}
@@ -19,11 +19,11 @@ func Unrelated(a epochs.History, aEnd int64, b epochs.History, bEnd int64) bool 
 }
 
 // hasUnrelatedLog reports whether the slave has the log of another group, and has not given it up by allowDataLoss.
-func (r FollowRequest) hasUnrelatedLog(u Upstream) bool {
+func (r FollowRequest) hasUnrelatedLog(u UpstreamState) bool {
 	if r.EqualUpTo == NothingEqual {
 		r.End = 0
 	}
-	return Unrelated(u.Lineage.Epochs, u.End, r.Epochs, r.End)
+	return AreLogsUnrelated(u.Lineage.Epochs, u.End, r.Epochs, r.End)
 }
 
 func refuseUnrelated(upstream, slave epochs.History) FollowAnswer {
@@ -38,5 +38,5 @@ const remedyRestoredSlave = "this folder has messages that the upstream has neve
 // isRestoredPastUpstream reports whether a slave's log has no epochs, and begins where the upstream's log ends or
 // later. Neither epochs nor checksums can compare the two, but the slave cannot have copied its bytes from that log.
 func (o SlaveState) isRestoredPastUpstream(a FollowAnswer) bool {
-	return !o.Copying && o.EqualUpTo != NothingEqual && len(o.Lineage.Epochs) == 0 && a.End <= o.FirstOffset
+	return !o.CopiesToLead && o.EqualUpTo != NothingEqual && len(o.Lineage.Epochs) == 0 && a.End <= o.FirstOffset
 }

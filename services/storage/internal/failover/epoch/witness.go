@@ -66,8 +66,8 @@ type WitnessAnswer struct {
 	Record WitnessRecord
 	// GrantsVote says that no other master has served for the caller's timeout, or that master is dead.
 	GrantsVote bool
-	// Machine identifies the machine of the witness, if that is known.
-	Machine string
+	// MachineID identifies the machine of the witness, if that is known.
+	MachineID string
 	// ProcessID is the random number of the witness's process, or 0.
 	ProcessID uint64
 }
@@ -78,7 +78,7 @@ type Witness struct {
 	Record WitnessRecord
 
 	rules         disabledRules
-	master        int64
+	masterID      int64
 	masterAddress string // the master's address
 	// The master has last served, has last called, and was last found dead at these times.
 	masterServedAt, masterCalledAt, masterDiedAt time.Time
@@ -86,7 +86,7 @@ type Witness struct {
 
 // NewWitness makes the Witness of a process that has run since started. It counts a master's silence from then on.
 func NewWitness(saved WitnessRecord, started time.Time) *Witness {
-	return &Witness{Record: saved, master: None, masterServedAt: started}
+	return &Witness{Record: saved, masterID: None, masterServedAt: started}
 }
 
 // ServesOtherPair reports whether the record belongs to another pair than the caller's, which has the same name.
@@ -98,9 +98,9 @@ func (w *Witness) ServesOtherPair(r WitnessRequest) bool {
 func (w *Witness) Decide(now time.Time, r WitnessRequest, newID uint64) (next WitnessRecord, changed bool) {
 	old, next := w.Record, r.Record
 	if r.IsServingMaster && next.Epoch.Number >= old.Epoch.Number {
-		w.master, w.masterAddress, w.masterServedAt = r.NodeID, r.Address, now
+		w.masterID, w.masterAddress, w.masterServedAt = r.NodeID, r.Address, now
 	}
-	if r.NodeID == w.master {
+	if r.NodeID == w.masterID {
 		w.masterCalledAt = now
 	}
 	if next.ID != old.ID && w.rules.enabled(ruleRecordID) {
@@ -138,7 +138,7 @@ func (w disabledRules) isNewerRecord(next, old WitnessRecord) bool {
 
 func (w *Witness) grantsVote(now time.Time, r WitnessRequest) bool {
 	isDead := r.MasterDead && w.masterDiedAt.After(w.masterCalledAt)
-	return w.master == r.NodeID || now.Sub(w.masterServedAt) > r.Timeout || isDead || !w.rules.enabled(ruleWitnessWaits)
+	return w.masterID == r.NodeID || now.Sub(w.masterServedAt) > r.Timeout || isDead || !w.rules.enabled(ruleWitnessWaits)
 }
 
 // Answer returns the answer to r.

@@ -17,8 +17,8 @@ type envelope struct {
 	done  chan error
 }
 
-// task is a goroutine that does the slow work of the current role for the actor. One task runs at a time.
-type task struct {
+// roleTask is a goroutine that does the slow work of the current role for the actor. One task runs at a time.
+type roleTask struct {
 	cancel    context.CancelCauseFunc
 	done      chan struct{}
 	startedAt time.Time
@@ -33,7 +33,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	heartbeats.Go(func() { m.sites.watchOtherSite(ctx) })
 	if m.opts.AutoFailover {
 		heartbeats.Go(func() { m.runHeartbeats(ctx) })
-		heartbeats.Go(func() { m.watchConfigSync(ctx) })
+		heartbeats.Go(func() { m.runConfigSyncHandovers(ctx) })
 	}
 	if m.opts.AutoFailover || m.opts.Sites.hasStandby() {
 		heartbeats.Go(func() { m.runDiskWriteProbes(ctx) })
@@ -58,8 +58,8 @@ func (m *Manager) Run(ctx context.Context) error {
 	return m.shutDown()
 }
 
-// send passes an input to the actor, and waits for the result. After an error of ctx, the input was not handled.
-func (m *Manager) send(ctx context.Context, in actorMessage) error {
+// callActor passes an input to the actor, and waits for the result. After an error of ctx, the input was not handled.
+func (m *Manager) callActor(ctx context.Context, in actorMessage) error {
 	e := envelope{input: in, done: make(chan error, 1)}
 	select {
 	case m.inbox <- e:
@@ -73,7 +73,7 @@ func (m *Manager) send(ctx context.Context, in actorMessage) error {
 
 // notifyActor sends an input that cannot fail, even after ctx ends. Tasks do not use it: the actor may wait for them.
 func (m *Manager) notifyActor(ctx context.Context, in actorMessage) {
-	_ = m.send(context.WithoutCancel(ctx), in) // an actor that has ended has undone everything
+	_ = m.callActor(context.WithoutCancel(ctx), in) // an actor that has ended has undone everything
 }
 
 // handle carries out the calls of peers and operators, which may stop the task, and passes on the rest.
@@ -88,7 +88,7 @@ func (m *Manager) handle(in actorMessage) (err error) {
 	case *holdPutsCall:
 		in.hold, err = m.holdPuts(in.request)
 	case holdEnded:
-		m.endHold(in.hold)
+		m.endPutHold(in.hold)
 	case promoteCall:
 		err = m.beginPromotion(in)
 	case promoteCallerLeft:
@@ -118,7 +118,7 @@ func (m *Manager) handleTaskReport(in actorMessage) error {
 		if m.lineage.Promised != in.expectedPromise || !m.lineage.Role.Master() {
 			return errCandidacy
 		}
-		next.Candidate = in.epochKey // a restart recognises the promises made to it
+		next.CandidateEpoch = in.epochKey // a restart recognises the promises made to it
 		return m.saveLineage(next)
 	case leadershipWon:
 		return m.becomeWritable(in)
@@ -154,7 +154,7 @@ func (m *Manager) handleTaskReport(in actorMessage) error {
 	case caughtUp:
 		return m.saveLineage(epoch.AfterCatchUp(m.lineage, in.flushed, m.opts.RequiredSlaves))
 	case requiredAcksLearned:
-		next.Required = next.Required.WithUpstream(in.answer.Required, in.answer.WritableMaster)
+		next.GroupAcks = next.GroupAcks.WithUpstream(in.answer.GroupAcks, in.answer.WritableMaster)
 		return m.saveLineage(next)
 	default:
 		return fmt.Errorf("unknown input %T", in)
@@ -177,7 +177,7 @@ func (m *Manager) startTask(ctx context.Context) {
 		run = func(ctx context.Context) { el.failure = m.runElection(ctx, el) }
 	}
 	ctx, cancel := context.WithCancelCause(m.withChangeSpan(ctx))
-	t := &task{cancel: cancel, done: make(chan struct{}), startedAt: time.Now()}
+	t := &roleTask{cancel: cancel, done: make(chan struct{}), startedAt: time.Now()}
 	m.roleTask = t
 	go func() {
 		defer close(t.done)

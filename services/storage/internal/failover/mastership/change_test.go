@@ -34,7 +34,7 @@ func (n *node) refusedPromote(force bool, reason string) {
 	if e == nil || e.Meta["reason"] != reason && e.Reason != reason || e.Remedy == "" {
 		n.c.t.Errorf("promote node %d: %v, want %s", n.o.NodeID, err, reason)
 	}
-	if after := n.m.State().Lineage; after.Role != before.Role || after.Promised != before.Promised || after.Candidate != before.Candidate {
+	if after := n.m.State().Lineage; after.Role != before.Role || after.Promised != before.Promised || after.CandidateEpoch != before.CandidateEpoch {
 		n.c.t.Errorf("a refused promotion changed %+v to %+v", before, after)
 	}
 }
@@ -373,7 +373,7 @@ func TestAPromotionIsGivenUp(t *testing.T) {
 			t.Errorf("the promotion ended with %v", e)
 		}
 		l := lineageOf(t, young.fs.CrashClone(memfs.OnlySynced))
-		if l.Role != epoch.RoleSlave || l.Candidate.Number != 0 {
+		if l.Role != epoch.RoleSlave || l.CandidateEpoch.Number != 0 {
 			t.Errorf("on the disk: %+v", l)
 		}
 		m.isolated.Store(false)

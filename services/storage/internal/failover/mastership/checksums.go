@@ -30,14 +30,14 @@ type LogReader interface {
 	View(offset int64, limit int) (b []byte, release func(), err error)
 }
 
-// Checksums computes checksums of a log, to compare it with a peer's log.
-type Checksums struct{ log LogReader }
+// Checksummer computes checksums of a log, to compare it with a peer's log.
+type Checksummer struct{ log LogReader }
 
-// NewChecksums returns the Checksums of a log.
-func NewChecksums(log LogReader) Checksums { return Checksums{log} }
+// NewChecksummer returns the Checksums of a log.
+func NewChecksummer(log LogReader) Checksummer { return Checksummer{log} }
 
-// Range returns the CRC-32C of each block of [from, to), at most 65,536 of them, and how far they go.
-func (s Checksums) Range(ctx context.Context, from, to, blockSize int64) ([]uint32, int64, error) {
+// SumBlocks returns the CRC-32C of each block of [from, to), at most 65,536 of them, and how far they go.
+func (s Checksummer) SumBlocks(ctx context.Context, from, to, blockSize int64) ([]uint32, int64, error) {
 	if blockSize < minBlockSize || blockSize > maxBlockSize {
 		return nil, 0, errdefs.Invalid("stretch_size", "%d is not within %d and %d", blockSize, minBlockSize, maxBlockSize)
 	}
@@ -58,7 +58,7 @@ func (s Checksums) Range(ctx context.Context, from, to, blockSize int64) ([]uint
 }
 
 // sum returns the CRC-32C of [from, to).
-func (s Checksums) sum(ctx context.Context, from, to int64) (uint32, error) {
+func (s Checksummer) sum(ctx context.Context, from, to int64) (uint32, error) {
 	sum := uint32(0)
 	for from < to {
 		if ctx.Err() != nil {
@@ -79,15 +79,15 @@ func (s Checksums) sum(ctx context.Context, from, to int64) (uint32, error) {
 	return sum, nil
 }
 
-// ofTail returns the checksum of the last block of [first, end), and its size in bytes, for a FollowRequest.
-func (s Checksums) ofTail(ctx context.Context, first, end int64) (sum uint32, size int64, err error) {
+// sumTail returns the checksum of the last block of [first, end), and its size in bytes, for a FollowRequest.
+func (s Checksummer) sumTail(ctx context.Context, first, end int64) (sum uint32, size int64, err error) {
 	size = min(tailSize, end-first)
 	sum, err = s.sum(ctx, end-size, end)
 	return sum, size, err
 }
 
 // compareTail compares the last block of a slave with the same bytes here.
-func (s Checksums) compareTail(ctx context.Context, r epoch.FollowRequest) (epoch.TailComparison, error) {
+func (s Checksummer) compareTail(ctx context.Context, r epoch.FollowRequest) (epoch.TailComparison, error) {
 	from := r.End - r.TailSize
 	if r.TailSize <= 0 || r.TailSize > maxBlockSize || from < s.log.FirstOffset() || r.End > s.log.End() {
 		return epoch.TailUnknown, nil
@@ -105,14 +105,14 @@ func (s Checksums) compareTail(ctx context.Context, r epoch.FollowRequest) (epoc
 type checksumSource func(ctx context.Context, from, to, blockSize int64) (sums []uint32, upTo int64, err error)
 
 // findDivergence returns the offset below which [from, to) is the same in both logs.
-func (s Checksums) findDivergence(ctx context.Context, from, to int64, ask checksumSource) (int64, error) {
+func (s Checksummer) findDivergence(ctx context.Context, from, to int64, ask checksumSource) (int64, error) {
 	c := epoch.NewLogComparison(from, to)
 	for {
-		from, to, blockSize, more := c.Next()
+		from, to, blockSize, more := c.NextRange()
 		if !more {
 			return c.EqualUpTo(), nil
 		}
-		mine, _, err := s.Range(ctx, from, to, blockSize)
+		mine, _, err := s.SumBlocks(ctx, from, to, blockSize)
 		if err != nil {
 			return 0, err
 		}
@@ -120,7 +120,7 @@ func (s Checksums) findDivergence(ctx context.Context, from, to int64, ask check
 		if err != nil {
 			return 0, fmt.Errorf("ask for checksums: %w", err)
 		}
-		if err := c.Step(mine, theirs, upTo); err != nil {
+		if err := c.CompareSums(mine, theirs, upTo); err != nil {
 			return 0, err
 		}
 	}

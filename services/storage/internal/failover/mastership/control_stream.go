@@ -40,9 +40,9 @@ func streamProgress(ctx context.Context, log Log, required func() epoch.Required
 		}
 		now := epoch.FollowAnswer{
 			Action: epoch.ActionProgress, ReadableEnd: log.Readable().Load(), End: log.End(),
-			FirstOffset: log.FirstOffset(), WritableMaster: last.WritableMaster, Required: required(),
+			FirstOffset: log.FirstOffset(), WritableMaster: last.WritableMaster, GroupAcks: required(),
 		}
-		if now.ReadableEnd == last.ReadableEnd && now.End == last.End && now.FirstOffset == last.FirstOffset && now.Required == last.Required {
+		if now.ReadableEnd == last.ReadableEnd && now.End == last.End && now.FirstOffset == last.FirstOffset && now.GroupAcks == last.GroupAcks {
 			continue
 		}
 		if err := send(now); err != nil {

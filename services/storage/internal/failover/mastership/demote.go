@@ -21,7 +21,7 @@ func (m *Manager) Demote(ctx context.Context) (DemoteResult, error) {
 	}
 	m.awaitCoordinator(ctx)
 	held := &holdPutsCall{}
-	if err := m.send(ctx, held); err != nil {
+	if err := m.callActor(ctx, held); err != nil {
 		return DemoteResult{}, err
 	}
 	if held.hold != nil {
@@ -29,7 +29,7 @@ func (m *Manager) Demote(ctx context.Context) (DemoteResult, error) {
 		m.awaitPendingPuts(ctx)
 	}
 	call := &demoteCall{}
-	err := m.send(ctx, call)
+	err := m.callActor(ctx, call)
 	return call.result, err
 }
 

@@ -50,8 +50,8 @@ func (m *Manager) holdPuts(r *epoch.DrainRequest) (*putHold, error) {
 	return m.putHold, nil
 }
 
-// endHold takes puts again, unless the epoch has ended.
-func (m *Manager) endHold(h *putHold) {
+// endPutHold takes puts again, unless the epoch has ended.
+func (m *Manager) endPutHold(h *putHold) {
 	if m.putHold == h {
 		m.setWritable(true, "", "")
 		m.slog.Info("takes puts again")
@@ -78,7 +78,7 @@ func (m *Manager) OnDrain(ctx context.Context, r epoch.DrainRequest, send func(e
 		m.awaitCoordinator(ctx)
 	}
 	call := &holdPutsCall{request: &r}
-	if err := m.send(ctx, call); err != nil {
+	if err := m.callActor(ctx, call); err != nil {
 		return err
 	}
 	defer m.notifyActor(ctx, holdEnded{call.hold})

@@ -31,10 +31,10 @@ type election struct {
 	epochKey epochs.Key
 	// isHandover says that the master has asked for the election, which therefore needs no votes.
 	isHandover    bool
-	begun         time.Time
+	startedAt     time.Time
 	masterSilence time.Duration // how long the master had been silent when the election began
 	failure       error         // set by the task before it returns
-	done          chan error    // gets the outcome
+	outcome       chan error    // gets the outcome
 }
 
 // knownMaster is the writable master that the heartbeats have found; the zero value is none.
@@ -104,19 +104,19 @@ func (m *Manager) becomeCandidate(d epoch.Candidacy, planned bool, caller trace.
 	r, _ := m.Readiness()
 	el := &election{
 		epochKey: m.withEpochID(d.Epoch), isHandover: planned,
-		begun: time.Now(), masterSilence: r.MasterSilence, done: make(chan error, 1),
+		startedAt: time.Now(), masterSilence: r.MasterSilence, outcome: make(chan error, 1),
 	}
 	m.election = el
 	m.traceElection(caller, el)
 	next := m.lineage
-	next.Candidate = el.epochKey
+	next.CandidateEpoch = el.epochKey
 	if err := m.saveLineage(next); err != nil {
 		m.endElection(err)
 		return el
 	}
 	m.withElector((*epoch.Elector).OnCandidacy)
 	m.updateState(func(s *State) { s.Reason, s.Remedy, s.MasterAddress = errCandidate.Reason, errCandidate.Remedy, "" })
-	m.slog.Info("candidate for master", "epoch", el.epochKey.Number, "planned", planned, "votes", d.Votes, "place", d.Position)
+	m.slog.Info("candidate for master", "epoch", el.epochKey.Number, "planned", planned, "votes", d.VoteCount, "place", d.Position)
 	return el
 }
 
@@ -124,14 +124,14 @@ func (m *Manager) becomeCandidate(d epoch.Candidacy, planned bool, caller trace.
 func (m *Manager) endElection(err error) {
 	el := m.election
 	m.election = nil
-	el.done <- err
+	el.outcome <- err
 	if err != nil {
 		m.failChangeSpan(err)
 	}
 	switch {
 	case err == nil:
 		m.metrics.elections.add("elected")
-		m.slog.Info("elected", "epoch", el.epochKey.Number, "silence", el.masterSilence, "took", time.Since(el.begun))
+		m.slog.Info("elected", "epoch", el.epochKey.Number, "silence", el.masterSilence, "took", time.Since(el.startedAt))
 	case errors.Is(err, ErrPromised):
 		m.metrics.elections.add("yielded")
 		m.slog.Info("yielded to another candidate", "epoch", el.epochKey.Number)
@@ -141,7 +141,7 @@ func (m *Manager) endElection(err error) {
 		m.metrics.elections.add("lost")
 		m.slog.Warn("election lost", "epoch", el.epochKey.Number, "error", err, "next_try", pause)
 	}
-	if m.lineage.Candidate == el.epochKey {
+	if m.lineage.CandidateEpoch == el.epochKey {
 		_ = m.saveLineage(epoch.AfterStepDown(m.lineage)) // a candidacy that stays on the disk of a slave binds no node
 	}
 }
@@ -192,7 +192,7 @@ func (m *Manager) collectPromises(
 	var alive []string
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
 		for peer, addr := range m.opts.Peers {
-			if e.Responds(s, peer) {
+			if e.PeerResponds(s, peer) {
 				alive = append(alive, addr)
 			}
 		}

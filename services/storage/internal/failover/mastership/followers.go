@@ -41,7 +41,7 @@ func (m *Manager) duplicateRemedy(old, next *follower) string {
 	case old.address != next.address:
 		return "another node with this brokerId follows already from " + old.address +
 			": give each node its own, or wait until that link has ended"
-	case next.cloneVerdict == clonecheck.Absent && m.cloneChecker.CachedVerdict(old.identity) == clonecheck.Listed:
+	case next.cloneVerdict == clonecheck.Absent && m.cloneChecker.CheckWithoutProbe(old.identity) == clonecheck.Listed:
 		return next.cloneVerdict.Refusal(next.identity).Remedy
 	case next.processID != 0 && slices.Contains(old.replacedProcesses, next.processID):
 		return fmt.Sprintf("two processes follow as brokerId %d at %s, from %s and from %s: one is a copy of the other. "+
@@ -86,7 +86,7 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 	}
 	f.identity, f.cloneVerdict = m.identifyFollower(ctx, r)
 	call := &followCall{request: r, tail: tail, follower: f}
-	if err := m.send(ctx, call); err != nil {
+	if err := m.callActor(ctx, call); err != nil {
 		return err
 	}
 	a := call.answer
@@ -110,17 +110,17 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 		}
 	})
 	wg.Go(func() { m.watchFollowerIdentity(ctx, f) })
-	err = streamProgress(ctx, m.log, m.ackRequirement, a, send)
+	err = streamProgress(ctx, m.log, m.groupAcks, a, send)
 	cancel(nil)
 	wg.Wait()
 	return err
 }
 
-// ackRequirement is what this node knows of the values of ha.required that the group uses.
-func (m *Manager) ackRequirement() epoch.RequiredAcks {
+// groupAcks is what this node knows of the values of ha.required that the group uses.
+func (m *Manager) groupAcks() epoch.RequiredAcks {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.state.Lineage.Required
+	return m.state.Lineage.GroupAcks
 }
 
 // admitFollower answers a slave's handshake, and grants the link if the slave may replicate.
@@ -130,18 +130,18 @@ func (m *Manager) admitFollower(
 	if f.cloneVerdict == clonecheck.Duplicate {
 		return m.refuseDuplicate(f, f.cloneVerdict.Refusal(f.identity).Remedy), nil
 	}
-	a, down := epoch.DecideFollow(epoch.Upstream{
+	a, down := epoch.DecideFollow(epoch.UpstreamState{
 		Cluster: m.opts.Cluster, BrokerName: m.opts.BrokerName, NodeID: m.opts.NodeID, Lineage: m.lineage,
 		Writable: m.writable, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(),
-		MaxFrame: m.opts.MaxFrame, PathToMaster: m.pathToMaster, Tail: tail,
+		MaxFrame: m.opts.MaxFrame, PathToMaster: m.pathToMaster, TailComparison: tail,
 	}, r)
 	if m.needsHigherEpoch(f, r, a) {
 		m.updateState(func(s *State) { s.unlistedSlaveEpoch = max(s.unlistedSlaveEpoch, r.HighestEpoch().Number) })
 		// Most nodes have promised this epoch, so the standby's epoch of the same number can confirm nothing.
 		down = down ||
-			m.writable && m.opts.AutoFailover && m.lineage.Elected && m.opts.Pair == nil && m.sites.isConfiguredRemote(r.Address)
+			m.writable && m.opts.AutoFailover && m.lineage.HasMajority && m.opts.Pair == nil && m.sites.isConfiguredRemote(r.Address)
 	}
-	if down && f.cloneVerdict != clonecheck.Absent && !m.hasLeftGroup(f, r) {
+	if down && f.cloneVerdict != clonecheck.Absent && !m.isDemotedStandby(f, r) {
 		if err := m.stepDownToSlave(); err != nil {
 			return a, err
 		}
@@ -164,7 +164,7 @@ func (m *Manager) admitFollower(
 func (m *Manager) needsHigherEpoch(f *follower, r epoch.FollowRequest, a epoch.FollowAnswer) bool {
 	refusedForEpoch := a.Reason == epoch.ReasonStaleEpoch || a.Reason == epoch.ReasonEpochConflict
 	sameLog := r.Epochs.First() == m.lineage.Epochs.First() // An emptied or restored group must not overrule its standby.
-	return refusedForEpoch && sameLog && f.unlisted && f.cloneVerdict != clonecheck.Absent && !m.hasLeftGroup(f, r)
+	return refusedForEpoch && sameLog && f.unlisted && f.cloneVerdict != clonecheck.Absent && !m.isDemotedStandby(f, r)
 }
 
 // grantLink gives a slave its link in place of the node's earlier one, and completes the answer a.
@@ -195,7 +195,7 @@ func (m *Manager) grantLink(r epoch.FollowRequest, a epoch.FollowAnswer, f *foll
 	if f.cloneVerdict == clonecheck.Absent {
 		a.Reason = epoch.ReasonNotAtAddress
 	}
-	a.Token, f.disconnected = token, gone
+	a.LinkToken, f.disconnected = token, gone
 	m.followers[r.NodeID] = f
 	m.markPeersReached(r.Address)
 	m.cloneChecker.RecordAdmission(f.identity)
@@ -214,7 +214,7 @@ func (m *Manager) removeFollower(f *follower) {
 
 // OnRangeChecksum returns the CRC-32C of each block of [from, to), at most 65,536 of them, and how far they go.
 func (m *Manager) OnRangeChecksum(ctx context.Context, from, to, blockSize int64) ([]uint32, int64, error) {
-	return m.checksums.Range(ctx, from, to, blockSize)
+	return m.checksums.SumBlocks(ctx, from, to, blockSize)
 }
 
 // dropFollowers ends all links to slaves and all puts that wait for them.
@@ -227,9 +227,9 @@ func (m *Manager) dropFollowers(reason error) {
 	m.links.Shut(reason)
 }
 
-// hasLeftGroup reports whether a slave is a standby that was promoted and then demoted. No election would ever outbid
+// isDemotedStandby reports whether a slave is a standby that was promoted and then demoted. No election would ever outbid
 // its epoch, so a master that stepped down for it would do so again and again.
-func (m *Manager) hasLeftGroup(f *follower, r epoch.FollowRequest) bool {
+func (m *Manager) isDemotedStandby(f *follower, r epoch.FollowRequest) bool {
 	return f.unlisted &&
 		epochs.GenerationOf(r.HighestEpoch().Number) > epochs.GenerationOf(m.lineage.HighestEpoch().Number)
 }

@@ -39,11 +39,11 @@ func (m *Manager) PrepareStop(ctx context.Context) {
 	}
 }
 
-// watchConfigSync hands over whenever this node is a master whose config sync node stays away, until ctx ends.
-func (m *Manager) watchConfigSync(ctx context.Context) {
+// runConfigSyncHandovers hands over whenever this node is a master whose config sync node stays away, until ctx ends.
+func (m *Manager) runConfigSyncHandovers(ctx context.Context) {
 	for backoff.Sleep(ctx, min(m.elector.HeartbeatInterval(), time.Second)) {
 		var successors []int
-		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { successors = e.DecideHandover(s) })
+		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { successors = e.DecideConfigSyncHandover(s) })
 		if len(successors) == 0 {
 			continue
 		}
@@ -152,11 +152,11 @@ func (m *Manager) OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, 
 	}
 	defer release()
 	call := &takeOverCall{masterEpoch: r.Epoch, caller: trace.SpanContextFromContext(ctx)}
-	if err := m.send(ctx, call); err != nil {
+	if err := m.callActor(ctx, call); err != nil {
 		return 0, err
 	}
 	select {
-	case err := <-call.election.done:
+	case err := <-call.election.outcome:
 		return call.election.epochKey.Number, err
 	case <-ctx.Done():
 		return 0, context.Cause(ctx)

@@ -192,7 +192,7 @@ func (m *Manager) refreshServing() {
 		if m.opts.Pair != nil {
 			m.updateSoloMode(e, s)
 		}
-		was, is, leads = m.state.cannotServeReason, e.CannotServe(s), s.Writable
+		was, is, leads = m.state.cannotServeReason, e.CannotServeReason(s), s.Writable
 		if was != is {
 			m.state.cannotServeReason = is
 			m.publishPutRefusal()

@@ -16,8 +16,8 @@ import (
 
 // This file keeps a copy of a machine from acting as the node. Package clonecheck has the rule.
 
-// cloneStatus records whether peers take this process for a clone. The zero value is ready for use.
-type cloneStatus struct {
+// ownCloneStatus records whether peers take this process for a clone. The zero value is ready for use.
+type ownCloneStatus struct {
 	calledByPeer atomic.Bool // a peer has called this process, so the listed address leads here
 
 	mu       sync.Mutex
@@ -25,7 +25,7 @@ type cloneStatus struct {
 }
 
 // observe takes the outcome of a call between this process and a peer. A refusal outlasts the peer's silence.
-func (id *cloneStatus) observe(peer string, err error) {
+func (id *ownCloneStatus) observe(peer string, err error) {
 	id.mu.Lock()
 	defer id.mu.Unlock()
 	if err == nil {
@@ -39,7 +39,7 @@ func (id *cloneStatus) observe(peer string, err error) {
 }
 
 // refusal returns why a peer takes this process for a duplicate, or nil.
-func (id *cloneStatus) refusal() *errdefs.Error {
+func (id *ownCloneStatus) refusal() *errdefs.Error {
 	id.mu.Lock()
 	defer id.mu.Unlock()
 	if len(id.refusals) == 0 {
@@ -49,7 +49,7 @@ func (id *cloneStatus) refusal() *errdefs.Error {
 }
 
 // forgetRefusals lets an operator overrule peers that have fallen silent.
-func (id *cloneStatus) forgetRefusals() {
+func (id *ownCloneStatus) forgetRefusals() {
 	id.mu.Lock()
 	defer id.mu.Unlock()
 	clear(id.refusals)
@@ -64,9 +64,9 @@ type cloneCheckingPeers struct {
 func (p cloneCheckingPeers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest) (epoch.PeerState, error) {
 	m := p.manager
 	r.ProcessID, r.Address = m.processID, m.opts.OwnAddress
-	asked := m.cloneChecker.NextSequence()
+	asked := m.cloneChecker.NextProbeSeq()
 	h, err := p.Peers.Promise(ctx, addr, r)
-	m.cloneChecker.Observe(addr, asked, h, err)
+	m.cloneChecker.ObserveProbe(addr, asked, h, err)
 	if slices.Contains(m.opts.Peers, addr) {
 		m.cloneStatus.observe(addr, err)
 		m.witnessCloneCheck.observePeersWitness(h.WitnessProcessID, m.opts.FailoverTimeout)
@@ -84,7 +84,7 @@ func (p cloneCheckingPeers) Promise(ctx context.Context, addr string, r epoch.Pr
 func (m *Manager) setUpCloneCheck(calls Peers) {
 	question := epoch.PromiseRequest{Cluster: m.opts.Cluster, BrokerName: m.opts.BrokerName, NodeID: m.opts.NodeID, IdentifyOnly: true}
 	m.cloneChecker = clonecheck.New(clonecheck.Options{
-		Identify: func(ctx context.Context, address string) (epoch.PeerState, error) {
+		Probe: func(ctx context.Context, address string) (epoch.PeerState, error) {
 			return calls.Promise(ctx, address, question)
 		},
 		RequireProbeAnswer: m.opts.AutoFailover, CallerTTL: m.opts.backoff().Max + 2*m.peers.Timeout, Log: m.slog,
@@ -120,7 +120,7 @@ func (m *Manager) checkNotClone(ctx context.Context, r epoch.PromiseRequest) err
 	case r.Epoch.Number > 0:
 		verdict = m.cloneChecker.Check(ctx, c, m.peers.identifyTimeout())
 	case m.opts.AutoFailover: // This node's own heartbeats ask the address.
-		verdict = m.cloneChecker.CachedVerdict(c)
+		verdict = m.cloneChecker.CheckWithoutProbe(c)
 	default:
 		verdict = m.cloneChecker.CheckDuplicate(ctx, c, m.peers.identifyTimeout())
 	}

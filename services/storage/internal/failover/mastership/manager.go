@@ -28,7 +28,7 @@ type Manager struct {
 	peers      peerSet
 	replicator Replicator
 	stateFiles *statefile.Files
-	checksums  Checksums
+	checksums  Checksummer
 	slog       *slog.Logger
 	metrics    instruments
 	sites      *SiteController
@@ -36,7 +36,7 @@ type Manager struct {
 	// processID is a random number. It distinguishes this node from one started on a copy of its folder and settings.
 	processID         uint64
 	cloneChecker      *clonecheck.Registry
-	cloneStatus       cloneStatus
+	cloneStatus       ownCloneStatus
 	witnessCloneCheck witnessCloneCheck
 	peerClocks        peerClocks
 	promoting         atomic.Bool
@@ -70,7 +70,7 @@ type Manager struct {
 	writable           bool
 	writableFromOffset int64 // end of the log when this process last began to accept writes
 	cleanStop          bool  // the last stop was clean, and nothing has happened since
-	roleTask           *task
+	roleTask           *roleTask
 	pathToMaster       []int64 // node ids from this node to the master, while there is a link
 	lastPathToMaster   []int64 // node ids from the last upstream to the master
 	followers          map[int64]*follower
@@ -92,7 +92,7 @@ func Open(o Options, log Log, links SlaveLinks, replicator Replicator, calls Pee
 		return nil, err
 	}
 	m := &Manager{
-		opts: o, log: log, links: links, peers: o.newPeerSet(calls), checksums: NewChecksums(log),
+		opts: o, log: log, links: links, peers: o.newPeerSet(calls), checksums: NewChecksummer(log),
 		stateFiles: statefile.New(o.FS, o.Root), slog: o.Log.With("component", "role"),
 		inbox: make(chan envelope), runDone: make(chan struct{}), followers: map[int64]*follower{}, cleanStop: o.Recovery.CleanStop,
 		replicator: replicator, processID: randomID(), tickDue: syncx.NewWakeup(), state: State{upstreamID: epoch.None},
@@ -124,7 +124,7 @@ func Open(o Options, log Log, links SlaveLinks, replicator Replicator, calls Pee
 	if o.mayBeStandby() {
 		m.sites.loadPromotionEpoch()
 	}
-	if next.Role.Master() && next.Candidate.Number == 0 { // else a promotion was under way
+	if next.Role.Master() && next.CandidateEpoch.Number == 0 { // else a promotion was under way
 		m.lastLedEpoch = next.Epochs.Last().Key()
 	}
 	m.updateState(func(s *State) { s.Reason, s.Remedy = reasonStarting, "wait, or look at Status again" })
@@ -143,8 +143,8 @@ func (m *Manager) Sites() *SiteController { return m.sites }
 
 // loadLineage reads the lineage as it is after this start.
 func (m *Manager) loadLineage() (epoch.Lineage, error) {
-	boot := epoch.Boot{
-		Role: m.opts.ConfiguredRole, Clean: m.opts.Recovery.CleanStop, ID: m.opts.BootID, SyncFlush: m.opts.SyncFlush,
+	boot := epoch.StartupFacts{
+		Role: m.opts.ConfiguredRole, CleanStop: m.opts.Recovery.CleanStop, BootID: m.opts.BootID, SyncFlush: m.opts.SyncFlush,
 		FirstOffset: m.log.FirstOffset(), End: m.log.End(), LostData: m.opts.Recovery.LostBytes > 0,
 		RequiredSlaves: m.opts.RequiredSlaves, PartialRecordEnd: m.opts.Recovery.PartialRecordEnd,
 	}
@@ -158,7 +158,7 @@ func (m *Manager) loadLineage() (epoch.Lineage, error) {
 	if !found {
 		return epoch.NewLineage(boot), nil
 	}
-	boot.FromBackup = backup
+	boot.LineageFromBackup = backup
 	if backup {
 		m.slog.Warn("lineage restored from its backup", "promise_epoch", l.Promised.Number)
 	}

@@ -18,9 +18,9 @@ func (m *Manager) runMaster(ctx context.Context, begun int64) {
 	var wg sync.WaitGroup
 	wg.Go(func() { m.finishChangeSpan(traced, begun) })
 	wg.Go(func() {
-		advanceReadable(ctx, m.log, m.acks, epoch.Progress{
-			Required: m.opts.RequiredSlaves, EpochStart: l.Epochs[len(l.Epochs)-1].Start, SyncFlush: m.opts.SyncFlush,
-			Sync: l.Role == epoch.RoleSyncMaster && m.opts.RequiredSlaves > 0, NeedsReplicas: m.opts.RefuseWithoutReplicas,
+		advanceReadable(ctx, m.log, m.acks, epoch.MasterProgress{
+			RequiredSlaves: m.opts.RequiredSlaves, EpochStart: l.Epochs[len(l.Epochs)-1].Start, SyncFlush: m.opts.SyncFlush,
+			SyncMaster: l.Role == epoch.RoleSyncMaster && m.opts.RequiredSlaves > 0, NeedsReplicas: m.opts.RefuseWithoutReplicas,
 		})
 	})
 	if m.opts.Pair != nil {
@@ -39,7 +39,7 @@ func (m *Manager) watchPeers(ctx context.Context) {
 	t := time.NewTicker(peerPollInterval)
 	defer t.Stop()
 	for ctx.Err() == nil {
-		_ = m.send(ctx, peersPolled{m.sites.peerSetSendingClaim().Poll(ctx)}) // After a failure, the next poll tries again.
+		_ = m.callActor(ctx, peersPolled{m.sites.peerSetSendingClaim().Poll(ctx)}) // After a failure, the next poll tries again.
 		if !m.State().isLeader {
 			return
 		}
@@ -70,20 +70,20 @@ func (m *Manager) applyPeerStates(states []epoch.PeerState) error {
 	}
 	other := map[int64]int{}
 	for _, h := range states {
-		if h.Required > 0 && h.Required != m.opts.RequiredSlaves {
-			other[h.NodeID] = h.Required
+		if h.RequiredSlaves > 0 && h.RequiredSlaves != m.opts.RequiredSlaves {
+			other[h.NodeID] = h.RequiredSlaves
 		}
 	}
 	m.updateState(func(s *State) { s.DifferingRequiredByPeer = other })
-	if next.Required == m.lineage.Required && next.Elected == m.lineage.Elected {
+	if next.GroupAcks == m.lineage.GroupAcks && next.HasMajority == m.lineage.HasMajority {
 		return nil
 	}
-	was := m.lineage.Required
+	was := m.lineage.GroupAcks
 	if err := m.saveLineage(next); err != nil {
 		return err
 	}
-	if next.Required.Min != was.Min || next.Required.Max != was.Max {
-		m.slog.Info("ha.required in force", "least", next.Required.Min, "most", next.Required.Max, "configured", m.opts.RequiredSlaves)
+	if next.GroupAcks.Min != was.Min || next.GroupAcks.Max != was.Max {
+		m.slog.Info("ha.required in force", "least", next.GroupAcks.Min, "most", next.GroupAcks.Max, "configured", m.opts.RequiredSlaves)
 	}
 	return nil
 }

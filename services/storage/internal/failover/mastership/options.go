@@ -85,7 +85,7 @@ type Options struct {
 	// Pair is nil unless the group is a pair with a witness. It needs Failover.
 	Pair *PairOptions
 	// ConfigSyncState returns the state of the config sync node beside this one, without waiting. It may be nil.
-	ConfigSyncState func() epoch.ConfigSync
+	ConfigSyncState func() epoch.ConfigSyncStatus
 	// AwaitCoordinator waits until that node coordinates consumers in an epoch, or until ctx ends. It may be nil.
 	AwaitCoordinator func(ctx context.Context, epoch int64)
 	// Stopping reports, without waiting, whether the process is about to end. It may be nil.
@@ -119,7 +119,7 @@ func (o Options) withDefaults() Options {
 		o.MasterRole = o.defaultMasterRole()
 	}
 	if o.ConfigSyncState == nil {
-		o.ConfigSyncState = func() epoch.ConfigSync { return epoch.ConfigSync{State: epoch.SyncNotConfigured} }
+		o.ConfigSyncState = func() epoch.ConfigSyncStatus { return epoch.ConfigSyncStatus{State: epoch.SyncNotConfigured} }
 	}
 	if o.Stopping == nil {
 		o.Stopping = func() bool { return false }
@@ -165,7 +165,7 @@ func (o Options) newPeerSet(p Peers) peerSet {
 	return peerSet{
 		Peers: p, Addresses: o.Peers, Timeout: timeout, SeenNodeIDs: new(sync.Map),
 		BaseRequest: epoch.PromiseRequest{
-			Cluster: o.Cluster, BrokerName: o.BrokerName, NodeID: o.NodeID, Required: o.requiredAcks(),
+			Cluster: o.Cluster, BrokerName: o.BrokerName, NodeID: o.NodeID, RequiredSlaves: o.requiredAcks(),
 		},
 	}
 }
@@ -188,7 +188,7 @@ func (o Options) backoff() backoff.Backoff {
 
 func (o Options) electorConfig() epoch.ElectorConfig {
 	f := epoch.ElectorConfig{
-		NodeID: o.NodeID, Peers: o.Peers, Required: o.RequiredSlaves, Priority: o.ElectionPriority,
+		NodeID: o.NodeID, Peers: o.Peers, RequiredSlaves: o.RequiredSlaves, Priority: o.ElectionPriority,
 		Timeout: o.FailoverTimeout, StallTimeout: o.FlushTimeout, Jitter: rand.N[time.Duration],
 	}
 	if o.Pair != nil {

@@ -69,7 +69,7 @@ func newInstruments(meter metric.Meter, m *Manager) (instruments, error) {
 		func() int64 { r, _ := m.Readiness(); return instrument.OneIf(r.NotReadyReason == "") })
 	if m.opts.Pair != nil {
 		set.Gauge("storage.witness.usable", "{witness}", "1 while the witness responds and has the pair's record, else 0.",
-			func() int64 { p, _ := m.PairStatus(); return instrument.OneIf(p.Reason == "") })
+			func() int64 { p, _ := m.PairStatus(); return instrument.OneIf(p.WitnessFault == "") })
 		set.Gauge("storage.one_copy", "{master}", "1 while this master confirms puts without its slave, else 0.",
 			func() int64 { p, _ := m.PairStatus(); return instrument.OneIf(p.ConfirmsAlone) })
 	}

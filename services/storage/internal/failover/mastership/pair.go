@@ -139,7 +139,7 @@ func (m *Manager) logSoloChanges() {
 func (m *Manager) saveWitnessRecordID() {
 	next, changed := m.lineage, false
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
-		next.Required.WitnessID, changed = e.DecideWitnessRecordID(s)
+		next.GroupAcks.WitnessRecordID, changed = e.DecideWitnessRecordID(s)
 	})
 	if changed && m.saveLineage(next) == nil {
 		m.slog.Info("the witness has a new record of this pair", "witness", m.opts.Pair.WitnessAddress)
@@ -187,8 +187,8 @@ func (m *Manager) confirmFlushedWhileSolo(ctx context.Context, confirmed *waterm
 		case alone:
 			confirmed.Advance(flushed)
 			// Until this is saved, a loss of power only makes the node wait for its peer.
-			saved = saved || m.send(ctx, syncFlushChange{true}) == nil && flushed > 0
-		case m.send(ctx, syncFlushChange{false}) == nil:
+			saved = saved || m.callActor(ctx, syncFlushChange{true}) == nil && flushed > 0
+		case m.callActor(ctx, syncFlushChange{false}) == nil:
 			acks.Limit(watermark.Max)
 			return
 		}

@@ -103,7 +103,7 @@ func (s peerSet) classifyAnswers(req epoch.PromiseRequest, states []epoch.PeerSt
 
 // validateAnswer returns why an answer is invalid, or nil.
 func (s peerSet) validateAnswer(h epoch.PeerState) error {
-	if err := h.Check(); err != nil || s.CheckSameLog == nil {
+	if err := h.ValidateEpochs(); err != nil || s.CheckSameLog == nil {
 		return err
 	}
 	return s.CheckSameLog(h)

@@ -30,7 +30,7 @@ func unrelatedLogsError(a, b epochs.Entry) error {
 func (m *Manager) checkSameLog(h epoch.PeerState) error {
 	own := m.State().Lineage
 	yields := m.opts.AllowDataLoss && !own.Role.Master() && h.WritableMaster
-	if !yields && epoch.Unrelated(own.Epochs, m.log.End(), h.Epochs, h.End) {
+	if !yields && epoch.AreLogsUnrelated(own.Epochs, m.log.End(), h.Epochs, h.End) {
 		return unrelatedLogsError(own.Epochs.First(), h.Epochs.First())
 	}
 	return nil
@@ -88,11 +88,11 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 		m.lastPromiseTrace.Store(&promiseTrace{epoch: r.Epoch.Number, span: span})
 	}
 	call := &promiseCall{request: r}
-	if err = m.send(ctx, call); errors.Is(err, ErrEpochTooFar) && m.peers.GroupSize() > 1 {
+	if err = m.callActor(ctx, call); errors.Is(err, ErrEpochTooFar) && m.peers.GroupSize() > 1 {
 		set := m.peers
 		set.Timeout /= 3 // The caller waits for the answer meanwhile.
 		call.peers = set.Poll(ctx).Peers
-		err = m.send(ctx, call)
+		err = m.callActor(ctx, call)
 	}
 	call.state.CallerUnlisted = unlisted
 	return call.state, err
@@ -108,7 +108,7 @@ func (m *Manager) promise(r epoch.PromiseRequest, peers []epoch.PeerState) (h ep
 		refused = "ha.failover is off"
 		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { refused = e.PromiseRefusal(s, r) })
 	}
-	if site := m.State().site; r.Epoch.Number > 0 && (site.Elsewhere || r.Epoch.Number < site.Floor()) {
+	if site := m.State().site; r.Epoch.Number > 0 && (site.Elsewhere || r.Epoch.Number < site.EpochFloor()) {
 		refused = "the candidate's site does not have the newest generation"
 	}
 	if refused != "" {
@@ -128,7 +128,7 @@ func (m *Manager) promise(r epoch.PromiseRequest, peers []epoch.PeerState) (h ep
 		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { e.OnPromised(s, r.NodeID) })
 	}
 	h = m.ownPeerState(r)
-	h.Accepted = d.Accepted
+	h.HasPromised = d.Accepted
 	return h, nil
 }
 
@@ -136,11 +136,11 @@ func (m *Manager) promise(r epoch.PromiseRequest, peers []epoch.PeerState) (h ep
 func (m *Manager) applyPromise(d epoch.PromiseDecision) error {
 	switch {
 	case d.StepDown:
-		if err := m.stepDown(d.Next, ErrSteppedDown); err != nil {
+		if err := m.stepDown(d.NextLineage, ErrSteppedDown); err != nil {
 			return err
 		}
 	case d.NeedsSave:
-		if err := m.saveLineage(d.Next); err != nil {
+		if err := m.saveLineage(d.NextLineage); err != nil {
 			return err
 		}
 	}
@@ -162,7 +162,7 @@ func (m *Manager) ownPeerState(r epoch.PromiseRequest) epoch.PeerState {
 	h := epoch.PeerState{
 		NodeID: m.opts.NodeID, Epochs: l.Epochs, Promised: l.Promised, End: s.End, First: m.log.FirstOffset(),
 		Complete: l.Complete(), WritableMaster: s.Writable, HAAddress: m.opts.HAAddress, FileSize: m.log.FileSize(),
-		Empty: l.Empty, Required: m.opts.RequiredSlaves, GroupAcks: l.Required, DurableEnd: l.DurableEnd,
+		Empty: l.Empty, RequiredSlaves: m.opts.RequiredSlaves, GroupAcks: l.GroupAcks, DurableEnd: l.DurableEnd,
 		ProcessID: m.processID, WitnessProcessID: m.witnessCloneCheck.answeringProcessID(), ClockMillis: s.Now.UnixMilli(),
 	}
 	if h.WithoutPeers = m.peers.GroupSize() == 1; m.sites.agreesOnSites(r.Site) {

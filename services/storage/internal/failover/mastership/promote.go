@@ -128,9 +128,9 @@ func (m *Manager) pollForPromotion(ctx context.Context, force bool) (epoch.LeadS
 		return epoch.LeadState{}, r, ErrNotPromoted.With("reason", refusal.Reason).WithRemedy("%s", refusal.Remedy)
 	}
 	q := &leadStateQuery{}
-	err := m.send(ctx, q)
+	err := m.callActor(ctx, q)
 	s := q.state
-	s.Promote, s.Force, s.StartWaitOver, s.Peers = true, force, true, r.Peers
+	s.IsPromotion, s.Force, s.StartWaitOver, s.Peers = true, force, true, r.Peers
 	return s, r, err
 }
 
@@ -207,7 +207,7 @@ func (m *Manager) runPromotion(ctx context.Context, s epoch.LeadState, r pollRes
 	}
 	o := &promotion{force: s.Force, isHandover: planned, done: make(chan error, 1)}
 	call := promoteCall{seenLineage: s.Lineage, decision: d, promotion: o, caller: trace.SpanContextFromContext(ctx)}
-	if err := m.send(ctx, call); err != nil {
+	if err := m.callActor(ctx, call); err != nil {
 		return err
 	}
 	most := promoteWait
@@ -240,12 +240,12 @@ func (m *Manager) beginPromotion(c promoteCall) error {
 	next := m.lineage
 	next.Role, next.Writable = m.opts.MasterRole, false
 	if c.decision.Action == epoch.LeadAsk {
-		next.Candidate = m.withEpochID(c.decision.Epoch)
+		next.CandidateEpoch = m.withEpochID(c.decision.Epoch)
 	}
 	if err := m.saveLineage(next); err != nil {
 		return err
 	}
-	m.slog.Info("promotion begins", "force", c.promotion.force, "candidate_epoch", next.Candidate.Number)
+	m.slog.Info("promotion begins", "force", c.promotion.force, "candidate_epoch", next.CandidateEpoch.Number)
 	m.cleanStop, m.promotion = false, c.promotion
 	m.stopTask(ErrPromoting)
 	m.beginChangeSpan(c.caller, "operator", time.Now())

@@ -16,14 +16,14 @@ type Acks interface {
 }
 
 // advanceReadable raises a writable master's Readable by the rule in p as the log is written and confirmed.
-func advanceReadable(ctx context.Context, log Log, acks Acks, p epoch.Progress) {
+func advanceReadable(ctx context.Context, log Log, acks Acks, p epoch.MasterProgress) {
 	changes := acks.InSyncChanged()
 	for ctx.Err() == nil {
 		// advanceByWatermarks waits on one watermark; a change of the slaves in sync may make it the wrong one.
 		wctx, cancel := context.WithCancel(ctx)
 		seen := changes.Load()
 		var wg sync.WaitGroup
-		if p.Sync {
+		if p.SyncMaster {
 			wg.Go(func() {
 				if changes.Wait(wctx, seen+1) == nil {
 					cancel()
@@ -37,11 +37,11 @@ func advanceReadable(ctx context.Context, log Log, acks Acks, p epoch.Progress) 
 }
 
 // advanceByWatermarks raises Readable until ctx ends. Each pass waits for the watermark that holds it back.
-func advanceByWatermarks(ctx context.Context, log Log, acks Acks, p epoch.Progress) {
+func advanceByWatermarks(ctx context.Context, log Log, acks Acks, p epoch.MasterProgress) {
 	written, flushed := log.Written(), log.Flushed()
 	acked := written
-	if p.Sync {
-		acked = acks.Acked(p.Required)
+	if p.SyncMaster {
+		acked = acks.Acked(p.RequiredSlaves)
 		p.InSync = acks.InSync()
 	}
 	for {

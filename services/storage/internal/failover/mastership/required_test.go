@@ -123,21 +123,21 @@ func (n *node) old(addr string) bool { return n.release1.Load() || n.c.at(addr).
 
 func (n *node) promiseTo(addr string, p epoch.PromiseRequest) epoch.PromiseRequest {
 	if n.old(addr) {
-		p.Required = 0
+		p.RequiredSlaves = 0
 	}
 	return p
 }
 
 func (n *node) stateFrom(addr string, h epoch.PeerState) epoch.PeerState {
 	if n.old(addr) {
-		h.Required, h.GroupAcks = 0, epoch.RequiredAcks{}
+		h.RequiredSlaves, h.GroupAcks = 0, epoch.RequiredAcks{}
 	}
 	return h
 }
 
 func (n *node) answerFrom(addr string, a epoch.FollowAnswer) epoch.FollowAnswer {
 	if n.old(addr) {
-		a.Required, a.Elected = epoch.RequiredAcks{}, false
+		a.GroupAcks, a.EpochHasMajority = epoch.RequiredAcks{}, false
 	}
 	return a
 }
@@ -147,7 +147,7 @@ func (c *cluster) goesBy(required int) {
 	c.t.Helper()
 	c.until("all nodes go by it", func() bool {
 		for _, n := range c.nodes {
-			if n.m.State().Lineage.Required != (epoch.RequiredAcks{Min: required, Max: required}) {
+			if n.m.State().Lineage.GroupAcks != (epoch.RequiredAcks{Min: required, Max: required}) {
 				return false
 			}
 		}

@@ -48,12 +48,12 @@ func (m *Manager) runFollowSession(ctx context.Context, addr string, why followP
 	compared, fullResync := int64(0), false
 	for {
 		st := &handshakeStateQuery{}
-		if err := m.send(ctx, st); err != nil {
+		if err := m.callActor(ctx, st); err != nil {
 			return err
 		}
 		own := epoch.SlaveState{
 			Lineage: st.lineage, End: m.log.End(), FirstOffset: m.log.FirstOffset(), FileSize: m.fileSizeOrZero(), EqualUpTo: compared,
-			Copying: why.copiesBestLog, CopySource: why.copySource, Path: st.pathToMaster, FullResync: fullResync,
+			CopiesToLead: why.copiesBestLog, CopySource: why.copySource, PathToMaster: st.pathToMaster, FullResync: fullResync,
 		}
 		steps.beginStep("handshake")
 		fs, a, err := m.sendFollow(ctx, addr, own, st.downstreamIDs)
@@ -101,7 +101,7 @@ func (m *Manager) applyPlanAndStream(
 	steps *linkTrace,
 ) error {
 	if p.Reset {
-		p.Next = epoch.AfterLogReset(p.Next)
+		p.NextLineage = epoch.AfterLogReset(p.NextLineage)
 	}
 	steps.beginPlanStep(own, p)
 	err := m.applyPlan(ctx, own, a, p)
@@ -112,9 +112,9 @@ func (m *Manager) applyPlanAndStream(
 		fs.Close()
 		return err
 	}
-	err = m.receiveStream(ctx, addr, fs, a, p, own.Copying, steps)
+	err = m.receiveStream(ctx, addr, fs, a, p, own.CopiesToLead, steps)
 	if errors.Is(err, errCopied) && own.Lineage.Complete() { // The node has exchanged its log for a better-ranked one.
-		m.awaitCatchUpAndSave(ctx, p.Next, a.End)
+		m.awaitCatchUpAndSave(ctx, p.NextLineage, a.End)
 	}
 	return err
 }
@@ -130,7 +130,7 @@ func (m *Manager) fileSizeOrZero() int64 {
 // sendFollow sends the Follow and takes the first answer.
 func (m *Manager) sendFollow(ctx context.Context, addr string, own epoch.SlaveState, below []int64) (FollowStream, epoch.FollowAnswer, error) {
 	l := own.Lineage
-	if own.Copying {
+	if own.CopiesToLead {
 		l = epoch.LineageForCopying(l, own.End)
 	}
 	self := m.peers.BaseRequest
@@ -141,7 +141,7 @@ func (m *Manager) sendFollow(ctx context.Context, addr string, own epoch.SlaveSt
 		MaxFrame:             m.opts.MaxFrame, AcksAfterFlush: m.opts.SyncFlush, EqualUpTo: own.EqualUpTo, ProcessID: m.processID, SupportsTLS: m.opts.EncryptLinksIfPossible,
 	}
 	var err error
-	if req.TailChecksum, req.TailSize, err = m.checksums.ofTail(ctx, req.First, own.End); err != nil {
+	if req.TailChecksum, req.TailSize, err = m.checksums.sumTail(ctx, req.First, own.End); err != nil {
 		return nil, epoch.FollowAnswer{}, err
 	}
 	m.updateUpstream(func(up *Upstream) { up.Address, up.State = addr, replication.LinkConnecting }, "")
@@ -171,8 +171,8 @@ func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.F
 			return err
 		}
 	}
-	if p.DropLinks {
-		if err := m.send(ctx, historyWillChange{}); err != nil {
+	if p.DropSlaveLinks {
+		if err := m.callActor(ctx, historyWillChange{}); err != nil {
 			return err
 		}
 	}
@@ -191,7 +191,7 @@ func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.F
 		}
 	}
 	if p.Reset {
-		if err := m.send(ctx, historyWillChange{resetsLog: true}); err != nil {
+		if err := m.callActor(ctx, historyWillChange{resetsLog: true}); err != nil {
 			return err
 		}
 	}
@@ -207,7 +207,7 @@ func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.F
 		m.slog.Warn("log truncated", "from", own.End, "to", p.NewEnd, "reset", p.Reset, "dropped_bytes", dropped, "upstream_epoch", a.Epochs.Last().Epoch)
 		m.updateUpstream(func(up *Upstream) { up.DiscardedLogBytes += dropped }, "")
 	}
-	return m.send(ctx, linkStarted{p.Next, a.PathToMaster})
+	return m.callActor(ctx, linkStarted{p.NextLineage, a.PathToMaster})
 }
 
 // checkTruncationKeepsDelayed returns errFullResync if a truncation would make a message wait again that this node has
@@ -296,10 +296,10 @@ func (m *Manager) receiveStream(
 	learned := watermark.New(a.ReadableEnd)
 	progress := func(epoch.FollowAnswer) {}
 	if !copying {
-		progress = m.requiredAcksSaver(ctx, a.Required)
+		progress = m.requiredAcksSaver(ctx, a.GroupAcks)
 	}
 	wg.Go(func() { cancel(m.readControlStream(fs, learned, progress)) })
-	args := replication.StreamArgs{Addr: a.HAAddress, Token: &a.Token, Frame: int(a.FrameSize), TLS: a.RequiresTLS}
+	args := replication.StreamArgs{Addr: a.HAAddress, Token: &a.LinkToken, Frame: int(a.FrameSize), TLS: a.RequiresTLS}
 	traceCatchUp := steps.catchUpWatcher(&args, a.End)
 	if copying {
 		return m.pullStreamWith(ctx, args, traceCatchUp, func(ctx context.Context) {
@@ -310,7 +310,7 @@ func (m *Manager) receiveStream(
 	}
 	return m.pullStreamWith(ctx, args,
 		func(ctx context.Context) { followReadable(ctx, m.log, learned) },
-		func(ctx context.Context) { m.awaitCatchUpAndSave(ctx, p.Next, p.CatchUpEnd) },
+		func(ctx context.Context) { m.awaitCatchUpAndSave(ctx, p.NextLineage, p.CatchUpEnd) },
 		m.watchLinkStall, traceCatchUp)
 }
 
@@ -358,14 +358,14 @@ func (m *Manager) readControlStream(fs FollowStream, learned *watermark.Mark, pr
 func (m *Manager) requiredAcksSaver(ctx context.Context, known epoch.RequiredAcks) func(epoch.FollowAnswer) {
 	var failed time.Time
 	return func(a epoch.FollowAnswer) {
-		if a.Required == known || time.Since(failed) < time.Second {
+		if a.GroupAcks == known || time.Since(failed) < time.Second {
 			return
 		}
-		if m.send(ctx, requiredAcksLearned{a}) != nil {
+		if m.callActor(ctx, requiredAcksLearned{a}) != nil {
 			failed = time.Now()
 			return
 		}
-		known = a.Required
+		known = a.GroupAcks
 	}
 }
 

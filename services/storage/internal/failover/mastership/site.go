@@ -30,7 +30,7 @@ type SiteController struct {
 	stateFiles   *statefile.Files
 	slog         *slog.Logger
 	cloneChecker *clonecheck.Registry
-	cloneStatus  *cloneStatus
+	cloneStatus  *ownCloneStatus
 	promoting    *atomic.Bool // It is true while a promotion or a change of the site runs.
 
 	// The node's lock and State are shared, so that a generation is compared with the epochs and published in one step.
@@ -51,7 +51,7 @@ type SiteController struct {
 type localNode interface {
 	State() State
 	updateState(func(*State))
-	send(context.Context, actorMessage) error
+	callActor(context.Context, actorMessage) error
 	drainAndCatchUp(ctx context.Context, addr string, end int64) (release func(), err error)
 	runPromotion(ctx context.Context, s epoch.LeadState, r pollResult, planned bool) error
 
@@ -219,7 +219,7 @@ func (c *SiteController) handleCall(call siteCall, isDrained bool) error {
 		site.Joined = true
 		return c.commitGeneration(site)
 	case isDrained && !site.Elsewhere &&
-		asked.SwitchEpoch == st.Lineage.Epochs.Last().ID && asked.SwitchEnd == c.log.End():
+		asked.SwitchEpochID == st.Lineage.Epochs.Last().ID && asked.SwitchEnd == c.log.End():
 		return c.commitGeneration(site.NextGeneration(st.Lineage, true))
 	}
 	return c.reconcile()

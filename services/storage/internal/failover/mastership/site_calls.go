@@ -96,7 +96,7 @@ func (p siteReportingPeers) Promise(ctx context.Context, addr string, r epoch.Pr
 	r.Site = c.reportFor(addr)
 	hasLeft := c.state.site.Unlisted && slices.Contains(c.state.site.Replaced, addr)
 	c.mu.Unlock()
-	r.Site.SwitchEpoch, r.Site.SwitchEnd, r.ToOtherSite = asked.SwitchEpoch, asked.SwitchEnd, hasLeft || r.Site.CrossSite
+	r.Site.SwitchEpochID, r.Site.SwitchEnd, r.ToOtherSite = asked.SwitchEpochID, asked.SwitchEnd, hasLeft || r.Site.CrossSite
 	if hasLeft && r.Epoch.Number > 0 { // Nodes that promised this epoch would hold their elections in its generation.
 		if h, err := p.Promise(ctx, addr, c.listedCheckRequest()); err != nil || h.DoesNotList(c.opts.NodeID) {
 			return epoch.PeerState{}, cmp.Or(err, errNotListed)
@@ -161,10 +161,10 @@ func (c *SiteController) receiveReport(ctx context.Context, r epoch.PromiseReque
 		return err
 	}
 	c.applyReport(n, c.isPeerOrRemote(n.Address))
-	if n.SwitchEpoch == 0 && r.Epoch.Number == 0 && (!n.CrossSite || n.Elsewhere || c.opts.Sites.IsStandby) {
+	if n.SwitchEpochID == 0 && r.Epoch.Number == 0 && (!n.CrossSite || n.Elsewhere || c.opts.Sites.IsStandby) {
 		return nil
 	}
-	if err := c.node.send(ctx, siteCall{report: n}); n.CrossSite {
+	if err := c.node.callActor(ctx, siteCall{report: n}); n.CrossSite {
 		return err
 	}
 	return nil // A node with a full disk still votes.
@@ -228,7 +228,7 @@ func (c *SiteController) askRemote(ctx context.Context, r *remoteNode) (epoch.Pe
 	call, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
 	h, err := c.peers.Promise(call, r.address, req)
-	err = cmp.Or(err, h.Check())
+	err = cmp.Or(err, h.ValidateEpochs())
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if ctx.Err() != nil || sent.Before(r.answeredAt) {

@@ -61,7 +61,9 @@ func withCause(e *errdefs.Error, cause error) error {
 	return e.With("reason", reason).WithRemedy("%s", remedyOf(cause))
 }
 
-func isServingMaster(h epoch.PeerState) bool { return h.WritableMaster && h.Ballot.CannotServe == "" }
+func isServingMaster(h epoch.PeerState) bool {
+	return h.WritableMaster && h.Ballot.CannotServeReason == ""
+}
 
 func masterServesError(e *errdefs.Error, addr string) error {
 	return e.With("reason", "MASTER_SERVES").WithRemedy("the master %s responds and takes sends. "+
@@ -81,7 +83,7 @@ func (c *SiteController) forceGeneration(ctx context.Context, refusal *errdefs.E
 	if ctx.Err() != nil { // The other site had no time to answer.
 		return context.Cause(ctx)
 	}
-	return c.node.send(ctx, siteCall{forceGeneration: true})
+	return c.node.callActor(ctx, siteCall{forceGeneration: true})
 }
 
 // remedyNoCopy is also for a standby on a restored folder, whose new log could not fence the old nodes.
@@ -224,7 +226,7 @@ func (c *SiteController) joinOtherSite(ctx context.Context) (pollResult, error) 
 		}
 		return r, siteNotChangedError(reason, "%s", c.silentSiteRemedy())
 	}
-	if err := c.node.send(ctx, siteCall{joinOtherSite: true}); err != nil {
+	if err := c.node.callActor(ctx, siteCall{joinOtherSite: true}); err != nil {
 		return r, err
 	}
 	st := c.node.State()
@@ -265,7 +267,7 @@ func (c *SiteController) prepareSwitch(ctx context.Context) (pollResult, error) 
 
 // awaitPeersCaughtUp waits briefly until enough peers have this node's log up to end, and returns their states.
 func (c *SiteController) awaitPeersCaughtUp(ctx context.Context, end int64) (r pollResult, err error) {
-	needed := epoch.CopiesNeeded(c.peers.GroupSize(), c.opts.requiredAcks())
+	needed := epoch.CopiesNeededForSwitch(c.peers.GroupSize(), c.opts.requiredAcks())
 	last := c.node.State().Lineage.Epochs.Last().Key()
 	if needed == 0 {
 		return r, nil
@@ -320,11 +322,11 @@ func (c *SiteController) fenceOtherSite(
 	ctx, span := c.opts.startStepSpan(ctx, "fence other site", trace.WithAttributes(tracing.Server(addr)...))
 	defer func() { tracing.End(span, err) }()
 	c.node.updateState(func(s *State) { s.site.Asked = s.site.NextGeneration(s.Lineage, true).Generation })
-	if err := c.node.send(ctx, siteCall{}); err != nil {
+	if err := c.node.callActor(ctx, siteCall{}); err != nil {
 		return err
 	}
 	req := c.peers.BaseRequest
-	req.Site.SwitchEpoch, req.Site.SwitchEnd = last.ID, end
+	req.Site.SwitchEpochID, req.Site.SwitchEnd = last.ID, end
 	call, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
 	_, refusal := c.peers.Promise(call, addr, req) // If the answer is lost, the next calls still bring the generation.
@@ -369,10 +371,10 @@ func (c *SiteController) ensureMaster(ctx context.Context) (SiteChangeResult, er
 // promoteWithinSite promotes this node among its peers, whose states r has.
 func (c *SiteController) promoteWithinSite(ctx context.Context, r pollResult, planned bool) error {
 	q := &leadStateQuery{}
-	err := cmp.Or(c.node.send(ctx, siteCall{}), c.node.send(ctx, q))
+	err := cmp.Or(c.node.callActor(ctx, siteCall{}), c.node.callActor(ctx, q))
 	if err == nil {
 		s := q.state
-		s.Promote, s.Force, s.StartWaitOver, s.Peers = true, false, true, r.Peers
+		s.IsPromotion, s.Force, s.StartWaitOver, s.Peers = true, false, true, r.Peers
 		s.Lineage.Role = c.opts.MasterRole // A master copies a better log, where a slave would be refused.
 		err = c.node.runPromotion(ctx, s, r, planned)
 	}
@@ -403,7 +405,7 @@ func (c *SiteController) maxPutHoldTime(id int64) time.Duration {
 }
 
 // awaitTablesCaughtUp returns the state of the config sync node, after a short wait if it lacks committed changes.
-func (c *SiteController) awaitTablesCaughtUp(ctx context.Context) epoch.ConfigSync {
+func (c *SiteController) awaitTablesCaughtUp(ctx context.Context) epoch.ConfigSyncStatus {
 	for deadline := time.Now().Add(tablesWait); ; {
 		s := c.opts.ConfigSyncState()
 		if !s.TablesBehind || time.Now().After(deadline) || !backoff.Sleep(ctx, versionPollPause) {

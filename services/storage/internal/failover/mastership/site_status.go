@@ -73,7 +73,7 @@ func (c *SiteController) diagnoseRemote(r *remoteNode, lag time.Duration) (reaso
 	case !r.responds():
 		return "STANDBY_MISSING", "let this master reach it, and then start it if it is down (" +
 			summarizeError(cmp.Or(r.err, error(ErrSilent))) + ")"
-	case epoch.Unrelated(own, c.log.End(), h.Epochs, h.End):
+	case epoch.AreLogsUnrelated(own, c.log.End(), h.Epochs, h.End):
 		return epoch.ReasonUnrelated, "it has another log than this master, as after a restore. Check that DNS " +
 			"leads to the right machine. If you no longer need that log, stop the node, empty its data directory, " +
 			"and start it"

@@ -86,7 +86,7 @@ func (c *SiteController) promoteUnlistedStandby(
 	}
 	replaced := without(append(slices.Clone(c.opts.Peers), c.opts.MasterAddress), "")
 	c.node.updateState(func(st *State) { st.site.Unlisted, st.site.Replaced = true, replaced })
-	if err := c.node.send(ctx, siteCall{}); err != nil {
+	if err := c.node.callActor(ctx, siteCall{}); err != nil {
 		return PromoteResult{}, err
 	}
 	s.EpochFloor = epochs.GenerationFloor(epochs.GenerationOf(epoch.HighestKnownEpoch(s.Lineage, r.Peers)) + 1)

@@ -31,7 +31,7 @@ func (m *Manager) runSlave(ctx context.Context, master string) {
 			return
 		}
 		m.recordLinkDown(err)
-		if m.send(ctx, linkEnded{}) != nil {
+		if m.callActor(ctx, linkEnded{}) != nil {
 			return
 		}
 		// A link that comes up and ends for the same reason again and again has not worked.
@@ -112,7 +112,7 @@ func (m *Manager) follow(ctx context.Context, addr string, why followPurpose) er
 func (m *Manager) learnPromiseFromPeers(ctx context.Context, l epoch.Lineage) error {
 	r := m.peers.Poll(ctx)
 	d := epoch.DecideFollowWithoutPromise(l, r.Peers, m.peers.GroupSize(), m.opts.RequiredSlaves)
-	missing := d.MissingPeers
+	missing := d.MissingPeerCount
 	if !d.Granted {
 		d = epoch.DecideReplacementFollow(l, m.opts.NodeID, r.Peers)
 	}
@@ -122,7 +122,7 @@ func (m *Manager) learnPromiseFromPeers(ctx context.Context, l epoch.Lineage) er
 	if !d.NeedsSave {
 		return nil
 	}
-	return m.send(ctx, promiseLearned{d.Next.Promised})
+	return m.callActor(ctx, promiseLearned{d.NextLineage.Promised})
 }
 
 // copyRestOfBetterLog fetches the rest of the better-ranked log of node nodeID and its epoch history, as a slave would. It fails
@@ -153,7 +153,7 @@ func (m *Manager) awaitCatchUpAndSave(ctx context.Context, l epoch.Lineage, want
 			err = m.log.MarkComplete()
 		}
 		if err == nil {
-			err = m.send(ctx, caughtUp{flushed})
+			err = m.callActor(ctx, caughtUp{flushed})
 		}
 		if err == nil {
 			m.slog.Info("node is complete", "end", flushed)

@@ -41,7 +41,7 @@ func (m *Manager) runStartingMaster(ctx context.Context) {
 		case ctx.Err() != nil || done:
 			return
 		case err != nil:
-			_ = m.send(ctx, writesBlocked{reasonOf(err), remedyOf(err)}) // fails only when the task ends
+			_ = m.callActor(ctx, writesBlocked{reasonOf(err), remedyOf(err)}) // fails only when the task ends
 			if time.Since(begun) >= loglevel.WarnAfter && once.ShouldLog(err.Error(), time.Now()) {
 				m.slog.Warn("this master cannot accept writes yet", "error", err)
 			}
@@ -61,7 +61,7 @@ func (m *Manager) tryToLead(
 	ctx context.Context, waited, diverged bool, timeout *time.Duration,
 ) (done, again bool, err error) {
 	q := &leadStateQuery{}
-	if err := m.send(ctx, q); err != nil {
+	if err := m.callActor(ctx, q); err != nil {
 		return false, false, err
 	}
 	s := q.state
@@ -72,14 +72,14 @@ func (m *Manager) tryToLead(
 			return false, false, refusal
 		}
 	}
-	s.Peers, s.StartWaitOver, s.Diverged = r.Peers, waited || s.Promote, diverged
+	s.Peers, s.StartWaitOver, s.Diverged = r.Peers, waited || s.IsPromotion, diverged
 	d := epoch.DecideLead(s)
 	if d.Action == epoch.LeadAsk {
 		s.AskedEpoch = m.withEpochID(d.Epoch)
-		if err := m.send(ctx, candidacy{expectedPromise: s.Lineage.Promised, epochKey: s.AskedEpoch}); err != nil {
+		if err := m.callActor(ctx, candidacy{expectedPromise: s.Lineage.Promised, epochKey: s.AskedEpoch}); err != nil {
 			return false, false, err
 		}
-		s.Lineage.Candidate = s.AskedEpoch
+		s.Lineage.CandidateEpoch = s.AskedEpoch
 		decide := func(r pollResult) epoch.LeadDecision {
 			s.Peers = r.Peers
 			return epoch.DecideLead(m.leadStateWithWitness(s))
@@ -94,7 +94,7 @@ func (m *Manager) tryToLead(
 	switch d.Action {
 	case epoch.LeadContinue:
 		if err = m.links.Prepare(ctx); err == nil {
-			err = m.send(ctx, leadershipWon{decision: d, end: s.End, unreached: without(m.opts.Peers, r.Addresses...)})
+			err = m.callActor(ctx, leadershipWon{decision: d, end: s.End, unreached: without(m.opts.Peers, r.Addresses...)})
 		}
 		return err == nil, false, err
 	case epoch.LeadNow:
@@ -110,10 +110,10 @@ func (m *Manager) tryToLead(
 		err := m.copyRestOfBetterLog(ctx, r.Addresses[d.CopyFromPeer], r.Peers[d.CopyFromPeer].NodeID)
 		return false, err == nil, err
 	case epoch.LeadStepDown:
-		err := m.send(ctx, stepDownDecided{})
+		err := m.callActor(ctx, stepDownDecided{})
 		return err == nil, false, err
 	default:
-		return false, false, m.send(ctx, writesBlocked{d.Reason, d.Remedy + r.SilentPeersText()})
+		return false, false, m.callActor(ctx, writesBlocked{d.Reason, d.Remedy + r.SilentPeersText()})
 	}
 }
 
@@ -140,7 +140,7 @@ func (m *Manager) beginEpoch(ctx context.Context, w leadershipWon) (err error) {
 	if err != nil {
 		return err
 	}
-	return m.send(ctx, w)
+	return m.callActor(ctx, w)
 }
 
 // withEpochID gives a new candidacy its id.
@@ -155,15 +155,17 @@ func (m *Manager) withEpochID(key epochs.Key) epochs.Key {
 func (m *Manager) leadDecisionInput() epoch.LeadState {
 	s := epoch.LeadState{
 		Lineage: m.lineage, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(),
-		SyncMaster: m.opts.MasterRole == epoch.RoleSyncMaster, NumNodes: m.peers.GroupSize(), Required: m.opts.RequiredSlaves,
-		Clean: m.cleanStop, Force: m.opts.AllowDataLoss && !m.opts.AutoFailover, NodeID: m.opts.NodeID,
+		SyncMaster: m.opts.MasterRole == epoch.RoleSyncMaster, NumNodes: m.peers.GroupSize(), RequiredSlaves: m.opts.RequiredSlaves,
+		CleanStop: m.cleanStop, Force: m.opts.AllowDataLoss && !m.opts.AutoFailover, NodeID: m.opts.NodeID,
 		AlwaysNewEpoch: m.opts.AlwaysNewEpoch,
 	}
 	site := m.State().site
-	s.EpochFloor, s.Clean = max(site.Floor(), m.State().unlistedSlaveEpoch), s.Clean && !site.Outdates(m.lineage.Epochs)
-	m.withElector(func(e *epoch.Elector, self epoch.LocalState) { s.Failover, s.Agreed = true, e.MembersAgreed(self) })
+	s.EpochFloor, s.CleanStop = max(site.EpochFloor(), m.State().unlistedSlaveEpoch), s.CleanStop && !site.Outdates(m.lineage.Epochs)
+	m.withElector(func(e *epoch.Elector, self epoch.LocalState) {
+		s.HasFailover, s.MembersAgreed = true, e.MembersAgreed(self)
+	})
 	if m.promotion != nil {
-		s.Promote, s.Force = true, m.promotion.force
+		s.IsPromotion, s.Force = true, m.promotion.force
 	}
 	return m.leadStateWithWitness(s)
 }
@@ -180,13 +182,13 @@ func (m *Manager) reportWritesBlocked(reason, remedy string) {
 func (m *Manager) becomeWritable(w leadershipWon) error {
 	d, end, next := w.decision, w.end, m.lineage
 	site := m.State().site
-	if site.Elsewhere || d.Epoch.Number < site.Floor() {
+	if site.Elsewhere || d.Epoch.Number < site.EpochFloor() {
 		return errCandidacy
 	}
 	w.forced = w.forced || site.Outdates(m.lineage.Epochs) && !site.Joined // The other site may have had more.
 	var succession *epoch.Succession
 	if d.Action == epoch.LeadNow {
-		if m.lineage.Candidate != d.Epoch || m.log.End() != end {
+		if m.lineage.CandidateEpoch != d.Epoch || m.log.End() != end {
 			return errCandidacy
 		}
 		restarts := m.promotion == nil && m.lastLedEpoch == m.lineage.Epochs.Last().Key()
@@ -198,7 +200,7 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 		succession = new(epoch.SuccessionOf(epoch.Takeover{
 			Lineage: m.lineage, LastLedEpoch: m.lastLedEpoch, Forced: w.forced,
 			HandedOver: m.promotion != nil && m.promotion.isHandover,
-			Failover:   m.opts.AutoFailover, AllComplete: w.allComplete, AllConfirmed: d.HasAllConfirmed,
+			Failover:   m.opts.AutoFailover, AllComplete: w.allComplete, HasAllConfirmed: d.HasAllConfirmed,
 		}))
 	}
 	next.SyncFlush = m.opts.SyncFlush || d.ElectedByWitness

@@ -50,9 +50,9 @@ func (m *Manager) beginChangeSpan(parent trace.SpanContext, cause string, began 
 // traceElection starts the span of an election. A master that hands over is its parent.
 func (m *Manager) traceElection(parent trace.SpanContext, el *election) {
 	if el.isHandover {
-		m.beginChangeSpan(parent, "planned", el.begun)
+		m.beginChangeSpan(parent, "planned", el.startedAt)
 	} else {
-		lastServed := el.begun.Add(-el.masterSilence)
+		lastServed := el.startedAt.Add(-el.masterSilence)
 		_, span := m.opts.startStepSpan(m.beginChangeSpan(parent, "failover", lastServed), "detect silent master", trace.WithTimestamp(lastServed))
 		span.End()
 	}

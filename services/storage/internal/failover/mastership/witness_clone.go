@@ -70,7 +70,7 @@ func (m *Manager) callWitness(ctx context.Context, r epoch.WitnessRequest) (epoc
 	r.ProcessID, r.Address, r.ReachedByPeer = m.processID, m.opts.OwnAddress, m.cloneStatus.calledByPeer.Load()
 	a, err := m.opts.Pair.ConsultWitness(ctx, m.opts.Pair.WitnessAddress, r)
 	process := a.ProcessID
-	if a.Record.ID == 0 || a.Record.ID != m.State().Lineage.Required.WitnessID {
+	if a.Record.ID == 0 || a.Record.ID != m.State().Lineage.GroupAcks.WitnessRecordID {
 		process = 0 // While a witness is being replaced there are two, but only one has the pair's record.
 	}
 	if m.witnessCloneCheck.observeOwnWitness(process) {

@@ -24,12 +24,12 @@ func TestANodeWithAFullDiskPromisesAndIsNoCandidate(t *testing.T) {
 			t.Fatalf("promise %d: %v", next.Promised.Number, err)
 		}
 	}
-	next.Candidate = epochs.Key{Number: 13, ID: 13}
+	next.CandidateEpoch = epochs.Key{Number: 13, ID: 13}
 	if err := f.WriteLineage(next); !vfs.IsScarce(err) {
 		t.Errorf("a candidacy: %v", err)
 	}
 	l, _, backup, err := New(disk.CrashClone(memfs.OnlySynced), "root").ReadLineage()
-	if err != nil || backup || l.Role != epoch.RoleSlave || l.Promised.Number != 12 || l.Candidate.Number != 0 {
+	if err != nil || backup || l.Role != epoch.RoleSlave || l.Promised.Number != 12 || l.CandidateEpoch.Number != 0 {
 		t.Errorf("the disk has %+v, from the backup: %t, %v", l, backup, err)
 	}
 }

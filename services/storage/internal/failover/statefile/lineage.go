@@ -86,7 +86,7 @@ func (f *Files) writeLineage(next epoch.Lineage) error {
 	err = durable.WriteChecked(f.fsys, f.lineagePath, data)
 	// A node with a full disk still has to step down and to promise, or its peers could not take its log over. It is no
 	// candidate, as it could not begin an epoch.
-	if f.CanStartUnsaved(err) && next.Candidate.Number == 0 && !epoch.CanSkipSave(f.lastSaved, next) {
+	if f.CanStartUnsaved(err) && next.CandidateEpoch.Number == 0 && !epoch.CanSkipSave(f.lastSaved, next) {
 		err = durable.OverwriteChecked(f.fsys, f.lineagePath, data)
 	}
 	if err == nil {

@@ -92,7 +92,7 @@ func TestAFullDiskTakesNothingAway(t *testing.T) {
 		"sync flush from now on": {func(l *epoch.Lineage) { l.SyncFlush = true }, true},
 		"a lower end":            {func(l *epoch.Lineage) { l.DurableEnd = 50 }, false},
 		"a promise":              {func(l *epoch.Lineage) { l.Promised.Number = 2 }, false},
-		"a candidacy":            {func(l *epoch.Lineage) { l.Candidate = epochs.Key{Number: 2, ID: 2} }, false},
+		"a candidacy":            {func(l *epoch.Lineage) { l.CandidateEpoch = epochs.Key{Number: 2, ID: 2} }, false},
 		"an epoch":               {func(l *epoch.Lineage) { l.Epochs = append(l.Epochs, epochs.Entry{Epoch: 2, Start: 50, ID: 2}) }, false},
 		"incomplete":             {func(l *epoch.Lineage) { l.Unclean = true }, false},
 		"not open":               {func(l *epoch.Lineage) { l.Writable = false }, false},

@@ -16,7 +16,7 @@ const locateEvery = 10 * time.Second
 // new container did not resolve yet. A later probe needs the IP address.
 func (k *Service) locateMaster(ctx context.Context, p *servedPair, r epoch.WitnessRequest) {
 	if !r.IsServingMaster || r.Action != epoch.WitnessRead || r.ProcessID == 0 ||
-		p.cloneChecker.CachedVerdict(callerOf(r)) == clonecheck.Listed {
+		p.cloneChecker.CheckWithoutProbe(callerOf(r)) == clonecheck.Listed {
 		return
 	}
 	k.mu.Lock()

@@ -188,13 +188,13 @@ func (k *Service) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.
 		return a, err
 	}
 	a = p.decider.Answer(time.Now(), r)
-	a.Machine, a.ProcessID = k.opts.MachineID, k.processID
+	a.MachineID, a.ProcessID = k.opts.MachineID, k.processID
 	return a, nil
 }
 
 func (k *Service) newCloneChecker(brokerName string) *clonecheck.Registry {
 	return clonecheck.New(clonecheck.Options{
-		Identify: func(ctx context.Context, address string) (epoch.PeerState, error) {
+		Probe: func(ctx context.Context, address string) (epoch.PeerState, error) {
 			return k.identifyNodeAt(ctx, brokerName, address)
 		},
 		Log: k.opts.Log.With("pair", brokerName),

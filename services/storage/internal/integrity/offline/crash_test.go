@@ -94,7 +94,7 @@ func TestATruncationThatTheLineageDoesNotKnow(t *testing.T) {
 	for _, keep := range []bool{true, false} {
 		fsys, l := slave(t, all)
 		end := l.End()
-		lin := epoch.NewLineage(epoch.Boot{Role: epoch.RoleSlave, End: end})
+		lin := epoch.NewLineage(epoch.StartupFacts{Role: epoch.RoleSlave, End: end})
 		lin.DurableEnd = end
 		data, err := lin.MarshalText()
 		testkit.Must(t, err)

@@ -80,9 +80,9 @@ func (f *folderChecker) openQueues() (*queueFiles, error) {
 	}
 	s.fileSize = max(s.fileSize, queue.UnitSize) // a crash may leave nothing but empty files
 	for _, d := range found {
-		q := &queueReader{owner: s, topic: d.Topic, id: d.ID, openFileStart: -1}
+		q := &queueReader{owner: s, topic: d.Topic, id: d.QueueID, openFileStart: -1}
 		for _, file := range d.Files {
-			name := filepath.Join("consumequeue", d.Topic, strconv.Itoa(int(d.ID)), mappedfile.Name(file.Start))
+			name := filepath.Join("consumequeue", d.Topic, strconv.Itoa(int(d.QueueID)), mappedfile.Name(file.Start))
 			var err error
 			switch {
 			case file.Start%s.fileSize != 0 || s.fileSize%queue.UnitSize != 0:

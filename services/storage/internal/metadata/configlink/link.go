@@ -104,9 +104,9 @@ func New(o Options) (*Link, error) {
 }
 
 // StateForElection returns the state of the config sync node, for elections.
-func (l *Link) StateForElection() epoch.ConfigSync {
+func (l *Link) StateForElection() epoch.ConfigSyncStatus {
 	if l.opts.ConfigSyncAddress == "" {
-		return epoch.ConfigSync{State: epoch.SyncNotConfigured}
+		return epoch.ConfigSyncStatus{State: epoch.SyncNotConfigured}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -181,7 +181,7 @@ func (l *Link) observeProbe(st *configsyncv1.StatusResponse, err error) bool {
 	l.healthWatch.Observe(now, role.WritableEpoch, f.probe)
 	l.versions.observe(now, role, f)
 	l.actingMaster = st.GetStandIn()
-	if f.probe.Answers {
+	if f.probe.Answered {
 		l.hasFixedRole = f.hasFixedRole
 	}
 	if f.health.Reason == "" {
@@ -190,7 +190,7 @@ func (l *Link) observeProbe(st *configsyncv1.StatusResponse, err error) bool {
 		l.failingSince = now
 	}
 	shown := f.health
-	if f.probe.Answers && now.Sub(l.failingSince) < min(roleGrace, l.opts.ConfigSyncTimeout) {
+	if f.probe.Answered && now.Sub(l.failingSince) < min(roleGrace, l.opts.ConfigSyncTimeout) {
 		shown = HealthReport{Address: l.opts.ConfigSyncAddress}
 	}
 	isBehind := !l.hasFixedRole && l.versions.blocksLeading() // A committed version can arrive before its change.

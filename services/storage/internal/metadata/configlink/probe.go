@@ -65,7 +65,7 @@ func (o Options) interpretProbe(role StorageRole, table topics.State, st *config
 		unfit = broken
 	}
 	f.probe = epoch.ConfigSyncProbe{
-		Answers: true, ProcessID: st.GetStartedAt().AsTime().UnixNano(), CanLead: own && unfit == "",
+		Answered: true, ProcessID: st.GetStartedAt().AsTime().UnixNano(), CanLead: own && unfit == "",
 		ServesConsumers: f.hasFixedRole || ours && st.GetOpen() && st.GetEpoch() == role.WritableEpoch,
 		FollowsLeader:   ours && follows, Tables: tables,
 	}
@@ -106,7 +106,7 @@ func summarizeTables(st *configsyncv1.StatusResponse) (t epoch.TablesDigest, fol
 			continue
 		}
 		t.Sum += k.GetVersion().GetSum()
-		t.Changes += k.GetVersion().GetDataVersion().GetCounter()
+		t.ChangeCount += k.GetVersion().GetDataVersion().GetCounter()
 		if k.GetState() == configsyncv1.SyncState_SYNC_STATE_IN_SYNC {
 			inSync++
 		}

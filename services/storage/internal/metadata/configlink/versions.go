@@ -141,13 +141,13 @@ func (n *versionTracker) blocksLeading() bool {
 }
 
 // addVersionsTo adds the committed versions to what elections know of the config sync node.
-func (n *versionTracker) addVersionsTo(s epoch.ConfigSync) epoch.ConfigSync {
+func (n *versionTracker) addVersionsTo(s epoch.ConfigSyncStatus) epoch.ConfigSyncStatus {
 	s.TablesBehind = n.isLocalBehind()
 	// The last changes before the storage stopped may not have been recorded, and no other node has them.
 	s.TablesUnknown = n.local == nil && n.committed.GetUnfollowed()
 	if v := n.committed.GetVersions(); s.SettledTables == (epoch.TablesDigest{}) { // Release 4 compares only sums.
 		s.SettledTables.Sum = v.GetTopics().GetSum() + v.GetGroups().GetSum()
-		s.SettledTables.Changes = v.GetTopics().GetCounter() + v.GetGroups().GetCounter()
+		s.SettledTables.ChangeCount = v.GetTopics().GetCounter() + v.GetGroups().GetCounter()
 	}
 	return s
 }

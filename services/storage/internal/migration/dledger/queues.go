@@ -42,7 +42,7 @@ type queue struct {
 	maxOffsetInLog           int64 // the queue offset after its last record; 0: the log has none
 }
 
-func (q *queue) dir() string { return filepath.Join(queuesDir, q.Topic, strconv.Itoa(int(q.ID))) }
+func (q *queue) dir() string { return filepath.Join(queuesDir, q.Topic, strconv.Itoa(int(q.QueueID))) }
 
 // queues compares the queues of a member with its log. Memory grows with their number only.
 type queues struct {
@@ -82,7 +82,7 @@ func (m *Member) readQueues(ctx context.Context) (*queues, error) {
 		if qs.byTopic[q.Topic] == nil {
 			qs.byTopic[q.Topic] = map[int32]*queue{}
 		}
-		qs.all, qs.byTopic[q.Topic][q.ID] = append(qs.all, q), q
+		qs.all, qs.byTopic[q.Topic][q.QueueID] = append(qs.all, q), q
 	}
 	return qs, nil
 }

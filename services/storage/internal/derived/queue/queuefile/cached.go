@@ -3,7 +3,7 @@ package queuefile
 // ReadCached is ReadAt for a caller that must not wait for the disk. It returns false unless the file is open and the
 // bytes are in memory. Anybody may call it.
 func (r *FileList) ReadCached(b []byte, pos int64) bool {
-	moves, start := r.packCount.Load(), r.FileStart(pos)
+	moves, start := r.timesPacked.Load(), r.FileStart(pos)
 	if r.Packed() != nil {
 		return false
 	}
@@ -14,7 +14,7 @@ func (r *FileList) ReadCached(b []byte, pos int64) bool {
 		return false
 	}
 	defer r.pool.releaseNoWait(h)
-	return h.file.ReadCached(b, pos-start) && moves == r.packCount.Load()
+	return h.file.ReadCached(b, pos-start) && moves == r.timesPacked.Load()
 }
 
 // releaseNoWait is release, but leaves it to a goroutine to close a removed file, which may wait for the disk. The next

@@ -24,16 +24,16 @@ type FileList struct {
 	dir      string
 	fileSize int64
 
-	Files FileRange
-	// FoundRanges has the ranges of files that existed at the start. KeepRangeAt makes one of them Files.
+	Range FileRange
+	// FoundRanges has the ranges of files that existed at the start. KeepOnlyRangeAt makes one of them Files.
 	FoundRanges []FileRange
 	// DirChanged says that files were made or removed since the caller cleared it.
 	DirChanged bool
 	// WasUnpacked says that the files were restored from the packed file since the caller cleared it.
 	WasUnpacked bool
 
-	packed    atomic.Pointer[PackedQueue]
-	packCount atomic.Int64 // counts the calls of Pack
+	packed      atomic.Pointer[PackedQueue]
+	timesPacked atomic.Int64 // counts the calls of Pack
 
 	shortFiles []int64 // starts of found files that a crash has left without their length
 }
@@ -46,8 +46,8 @@ func NewFileList(p *Pool, dir string, size int64) FileList {
 // Dir returns the folder.
 func (r *FileList) Dir() string { return r.dir }
 
-// name is topic/queueId.
-func (r *FileList) name() string {
+// queueName is topic/queueId.
+func (r *FileList) queueName() string {
 	return filepath.Join(filepath.Base(filepath.Dir(r.dir)), filepath.Base(r.dir))
 }
 
@@ -55,7 +55,7 @@ func (r *FileList) name() string {
 func (r *FileList) FileStart(pos int64) int64 { return pos - pos%r.fileSize }
 
 // AddFound registers a file that was found on disk; the calls come in ascending order. A file that a crash has left
-// short reads as if zeros followed, until KeepRangeAt extends it.
+// short reads as if zeros followed, until KeepOnlyRangeAt extends it.
 func (r *FileList) AddFound(start, length int64) {
 	if length < r.fileSize {
 		r.shortFiles = append(r.shortFiles, start)
@@ -71,7 +71,7 @@ func (r *FileList) AddFound(start, length int64) {
 func (r *FileList) extendShortFiles() error {
 	for i := len(r.shortFiles) - 1; i >= 0; i-- {
 		start := r.shortFiles[i]
-		if start < r.Files.Lo || start >= r.Files.Hi {
+		if start < r.Range.Lo || start >= r.Range.Hi {
 			continue
 		}
 		f, err := r.pool.fsys.OpenFile(fileKey{r, start}.path(), os.O_RDWR, 0)
@@ -90,13 +90,13 @@ func (r *FileList) extendShortFiles() error {
 // ReadAt reads bytes that lie inside one file.
 func (r *FileList) ReadAt(b []byte, pos int64) (err error) {
 	for {
-		moves, e := r.packCount.Load(), r.Packed()
+		moves, e := r.timesPacked.Load(), r.Packed()
 		if e != nil {
 			err = e.ReadAt(b, pos)
 		} else {
 			err = r.readFile(b, pos)
 		}
-		if e == r.Packed() && moves == r.packCount.Load() { // else the bytes have moved meanwhile
+		if e == r.Packed() && moves == r.timesPacked.Load() { // else the bytes have moved meanwhile
 			return err
 		}
 	}
@@ -162,42 +162,42 @@ func (r *FileList) EnsureFile(start int64) error {
 	if err := r.pool.release(h); err != nil {
 		return err
 	}
-	if r.Files.Empty() {
-		r.Files.Lo = start
+	if r.Range.Empty() {
+		r.Range.Lo = start
 	}
-	r.Files.Hi = start + r.fileSize
+	r.Range.Hi = start + r.fileSize
 	return nil
 }
 
-// KeepRangeAt keeps the found range that has the file at start, or ends there, and removes all other files.
-func (r *FileList) KeepRangeAt(start int64) error {
+// KeepOnlyRangeAt keeps the found range that has the file at start, or ends there, and removes all other files.
+func (r *FileList) KeepOnlyRangeAt(start int64) error {
 	runs := r.allRanges()
-	r.FoundRanges, r.Files = nil, FileRange{start, start}
+	r.FoundRanges, r.Range = nil, FileRange{start, start}
 	for _, run := range runs {
 		if start >= run.Lo && start <= run.Hi {
-			r.Files = run
+			r.Range = run
 			continue
 		}
 		if err := r.remove(run); err != nil {
 			return err
 		}
 	}
-	if r.Files.Empty() {
+	if r.Range.Empty() {
 		r.packed.Store(nil)
 	}
 	return r.extendShortFiles()
 }
 
 // HasFileAt reports whether there is a file for byte pos.
-func (r *FileList) HasFileAt(pos int64) bool { return pos >= r.Files.Lo && pos < r.Files.Hi }
+func (r *FileList) HasFileAt(pos int64) bool { return pos >= r.Range.Lo && pos < r.Range.Hi }
 
 // HasFiles reports whether there are files.
-func (r *FileList) HasFiles() bool { return len(r.FoundRanges) > 0 || !r.Files.Empty() }
+func (r *FileList) HasFiles() bool { return len(r.FoundRanges) > 0 || !r.Range.Empty() }
 
 // SelectLastRange makes the last found range the list's files, and changes nothing on the disk. There must be files.
 func (r *FileList) SelectLastRange() {
 	runs := r.allRanges()
-	r.FoundRanges, r.Files = runs[:len(runs)-1], runs[len(runs)-1]
+	r.FoundRanges, r.Range = runs[:len(runs)-1], runs[len(runs)-1]
 }
 
 // IsAllZeros reports whether the files contain only zeros.
@@ -205,7 +205,7 @@ func (r *FileList) IsAllZeros() (bool, error) {
 	if r.Packed() != nil {
 		return false, nil
 	}
-	for start := r.Files.Lo; start < r.Files.Hi; start += r.fileSize {
+	for start := r.Range.Lo; start < r.Range.Hi; start += r.fileSize {
 		h, err := r.pool.acquire(fileKey{r, start})
 		if err != nil {
 			return false, err
@@ -224,7 +224,7 @@ func (r *FileList) EndsAt(pos int64) (bool, error) {
 		return pos == e.To*UnitSize, nil
 	}
 	start := r.FileStart(pos)
-	if !r.HasFileAt(pos) || start+r.fileSize != r.Files.Hi || pos == start {
+	if !r.HasFileAt(pos) || start+r.fileSize != r.Range.Hi || pos == start {
 		return false, nil
 	}
 	h, err := r.pool.acquire(fileKey{r, start})
@@ -253,12 +253,12 @@ func (r *FileList) Prefetch(from, to int64) error {
 }
 
 // DeselectRange moves Files back to FoundRanges.
-func (r *FileList) DeselectRange() { r.FoundRanges, r.Files = r.allRanges(), FileRange{} }
+func (r *FileList) DeselectRange() { r.FoundRanges, r.Range = r.allRanges(), FileRange{} }
 
 // Clear removes all files, and the folder and the one above it where they are empty then.
 func (r *FileList) Clear() error {
 	err := r.removeAll()
-	r.FoundRanges, r.Files = nil, FileRange{}
+	r.FoundRanges, r.Range = nil, FileRange{}
 	r.packed.Store(nil)
 	return err
 }
@@ -282,10 +282,10 @@ func (r *FileList) removeFolders() {
 }
 
 func (r *FileList) allRanges() []FileRange {
-	if r.Files.Empty() {
+	if r.Range.Empty() {
 		return r.FoundRanges
 	}
-	return append(r.FoundRanges, r.Files)
+	return append(r.FoundRanges, r.Range)
 }
 
 // remove removes a range of files, the last one first. A reader that has one open can go on reading it.
@@ -307,11 +307,11 @@ func (r *FileList) remove(run FileRange) error {
 
 // DropBefore removes the files that end at or before pos, the first one first, and never the last one.
 func (r *FileList) DropBefore(pos int64) error {
-	for next := r.Files.Lo + r.fileSize; next <= pos && next < r.Files.Hi; next += r.fileSize {
-		if err := r.remove(FileRange{r.Files.Lo, next}); err != nil {
+	for next := r.Range.Lo + r.fileSize; next <= pos && next < r.Range.Hi; next += r.fileSize {
+		if err := r.remove(FileRange{r.Range.Lo, next}); err != nil {
 			return err
 		}
-		r.Files.Lo = next
+		r.Range.Lo = next
 	}
 	return nil
 }
@@ -319,23 +319,23 @@ func (r *FileList) DropBefore(pos int64) error {
 // Truncate removes the files after pos, which is above 0, and zeroes the rest of its file. If the first file begins at
 // pos, it stays, as only its name still shows the queue's offset. changed says that bytes were zeroed.
 func (r *FileList) Truncate(pos int64) (changed bool, err error) {
-	if r.Files.Empty() {
+	if r.Range.Empty() {
 		return false, nil
 	}
 	if err := r.Unpack(); err != nil {
 		return false, err
 	}
-	end := r.Files.Hi
-	keep := r.Files.Lo
-	if pos == r.Files.Lo {
+	end := r.Range.Hi
+	keep := r.Range.Lo
+	if pos == r.Range.Lo {
 		keep += r.fileSize
-	} else if pos > r.Files.Lo {
+	} else if pos > r.Range.Lo {
 		keep = min(r.FileStart(pos-1)+r.fileSize, end)
 	}
 	if err := r.remove(FileRange{keep, end}); err != nil {
 		return false, err
 	}
-	r.Files.Hi = keep
+	r.Range.Hi = keep
 	if pos >= keep {
 		return false, nil
 	}
@@ -360,7 +360,7 @@ func (r *FileList) Sync(files FileRange, from, to int64) error {
 			return err
 		}
 		if err := h.file.Sync(); err != nil {
-			return ErrSync.With("queue", r.name()).With("file", mappedfile.Name(start)).Wrap(errors.Join(err, r.pool.release(h)))
+			return ErrSync.With("queue", r.queueName()).With("file", mappedfile.Name(start)).Wrap(errors.Join(err, r.pool.release(h)))
 		}
 		if err := r.pool.release(h); err != nil {
 			return err

@@ -21,7 +21,7 @@ func (r *FileList) AddPacked(e *PackedQueue) {
 // Pack removes the queue's files and folders. The entry e has their units, and is read in their place.
 func (r *FileList) Pack(e *PackedQueue) error {
 	r.packed.Store(e)
-	r.packCount.Add(1)
+	r.timesPacked.Add(1)
 	return r.removeAll()
 }
 
@@ -67,7 +67,7 @@ func (r *FileList) unpackFile(start int64, buf []byte) error {
 		err = fmt.Errorf("write queue file: %w", err)
 	} else if start+r.fileSize < end {
 		if err = h.file.Sync(); err != nil {
-			err = ErrSync.With("queue", r.name()).Wrap(err)
+			err = ErrSync.With("queue", r.queueName()).Wrap(err)
 		}
 	}
 	return errors.Join(err, r.pool.release(h))

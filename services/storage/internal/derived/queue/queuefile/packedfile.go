@@ -35,18 +35,18 @@ type Key struct {
 	ID    int32
 }
 
-// Extent is the units [From, To) of a queue.
-type Extent struct {
+// UnitRange is the units [From, To) of a queue.
+type UnitRange struct {
 	Key
 	From, To int64
 }
 
 // Size returns the bytes that the extent takes in the file.
-func (e Extent) Size() int64 {
+func (e UnitRange) Size() int64 {
 	return packedHeaderSize + int64(len(e.Topic)) + (e.To-e.From)*UnitSize
 }
 
-func (e Extent) header() []byte {
+func (e UnitRange) header() []byte {
 	b := binary.BigEndian.AppendUint32(nil, packedMagic)
 	b = binary.BigEndian.AppendUint32(b, 0)
 	b = binary.BigEndian.AppendUint64(b, uint64(e.From))
@@ -58,13 +58,13 @@ func (e Extent) header() []byte {
 }
 
 // parseHeader reads the header that b begins with; false when there is none.
-func parseHeader(b []byte) (Extent, bool) {
+func parseHeader(b []byte) (UnitRange, bool) {
 	if len(b) < packedHeaderSize || len(b) < packedHeaderSize+int(b[packedHeaderSize-1]) ||
 		binary.BigEndian.Uint32(b) != packedMagic {
-		return Extent{}, false
+		return UnitRange{}, false
 	}
 	b = b[:packedHeaderSize+int(b[packedHeaderSize-1])]
-	e := Extent{
+	e := UnitRange{
 		Key:  Key{Topic: string(b[packedHeaderSize:]), ID: int32(binary.BigEndian.Uint32(b[24:]))},
 		From: int64(binary.BigEndian.Uint64(b[8:])), To: int64(binary.BigEndian.Uint64(b[16:])),
 	}
@@ -74,7 +74,7 @@ func parseHeader(b []byte) (Extent, bool) {
 
 // PackedQueue is an extent in the file.
 type PackedQueue struct {
-	Extent
+	UnitRange
 
 	file    vfs.File
 	filePos int64 // the position of its first unit in the file
@@ -99,7 +99,7 @@ func (e *PackedQueue) ReadAt(b []byte, pos int64) error {
 
 // QueueToPack is an extent to be written, and the function that reads its units by their byte position in the queue.
 type QueueToPack struct {
-	Extent
+	UnitRange
 	Read func(b []byte, pos int64) error
 }
 
@@ -155,8 +155,8 @@ func (s *PackedFile) scan() (map[Key]*PackedQueue, error) {
 	}
 }
 
-func entryAt(f vfs.File, at int64, e Extent) *PackedQueue {
-	return &PackedQueue{Extent: e, file: f, filePos: at + packedHeaderSize + int64(len(e.Topic))}
+func entryAt(f vfs.File, at int64, e UnitRange) *PackedQueue {
+	return &PackedQueue{UnitRange: e, file: f, filePos: at + packedHeaderSize + int64(len(e.Topic))}
 }
 
 // Size returns the bytes of all entries, also the replaced ones.
@@ -199,7 +199,7 @@ func writePacked(f vfs.File, at int64, items []QueueToPack) (entries []*PackedQu
 		if err != nil {
 			break
 		}
-		entries, at = append(entries, entryAt(f, at, item.Extent)), at+item.Size()
+		entries, at = append(entries, entryAt(f, at, item.UnitRange)), at+item.Size()
 	}
 	if err == nil {
 		err = w.Flush()

@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
-var example = Extent{Key{"T", 1}, 4, 5}
+var example = UnitRange{Key{"T", 1}, 4, 5}
 
 func TestShelfExample(t *testing.T) {
 	check := func(err error) {
@@ -44,7 +44,7 @@ func TestShelfExample(t *testing.T) {
 func FuzzHeader(f *testing.F) {
 	f.Add(example.header())
 	f.Add(example.header()[:packedHeaderSize])
-	f.Add(Extent{Key{"T", 1}, 5, 4}.header())
+	f.Add(UnitRange{Key{"T", 1}, 5, 4}.header())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if e, ok := parseHeader(b); ok && (!bytes.HasPrefix(b, e.header()) || e.Size() <= packedHeaderSize) {
 			t.Errorf("%x was read as %+v", b, e)

@@ -59,10 +59,10 @@ func TestShorten(t *testing.T) {
 		if changed != (pos%100 != 0 && pos < 250) {
 			t.Errorf("at %d: changed %v", pos, changed)
 		}
-		if want := (pos + 99) / 100 * 100; r.Files != (FileRange{0, want}) {
-			t.Errorf("at %d: files %v", pos, r.Files)
+		if want := (pos + 99) / 100 * 100; r.Range != (FileRange{0, want}) {
+			t.Errorf("at %d: files %v", pos, r.Range)
 		}
-		for at := int64(0); at < r.Files.Hi; at += 10 {
+		for at := int64(0); at < r.Range.Hi; at += 10 {
 			b := make([]byte, 10)
 			testkit.Must(t, r.ReadAt(b, at))
 			if (b[0] == 7) != (at < pos) {
@@ -71,7 +71,7 @@ func TestShorten(t *testing.T) {
 		}
 		infos, err := fsys.ReadDir("/q/T/0")
 		testkit.Must(t, err)
-		if int64(len(infos)) != r.Files.Hi/100 {
+		if int64(len(infos)) != r.Range.Hi/100 {
 			t.Errorf("at %d: %d files", pos, len(infos))
 		}
 		testkit.Must(t, p.Close())
@@ -84,8 +84,8 @@ func TestTheFirstFileStaysWhenItIsTruncatedAtItsStart(t *testing.T) {
 	testkit.Must(t, r.WriteAt(bytes.Repeat([]byte{7}, 250), 300))
 	changed, err := r.Truncate(300)
 	testkit.Must(t, err)
-	if !changed || r.Files != (FileRange{300, 400}) {
-		t.Errorf("changed %v, files %v", changed, r.Files)
+	if !changed || r.Range != (FileRange{300, 400}) {
+		t.Errorf("changed %v, files %v", changed, r.Range)
 	}
 	testkit.Must(t, p.Close())
 }
@@ -102,11 +102,11 @@ func TestAdoptKeepsTheRunThatLeadsThere(t *testing.T) {
 			testkit.Must(t, f.Close())
 			r.AddFound(at, 0)
 		}
-		testkit.Must(t, r.KeepRangeAt(start))
+		testkit.Must(t, r.KeepOnlyRangeAt(start))
 		infos, err := fsys.ReadDir("/q/T/0")
 		testkit.Must(t, err)
-		if r.Files != want || int64(len(infos)) != (want.Hi-want.Lo)/100 {
-			t.Errorf("from %d: files %v, want %v; %d on disk", start, r.Files, want, len(infos))
+		if r.Range != want || int64(len(infos)) != (want.Hi-want.Lo)/100 {
+			t.Errorf("from %d: files %v, want %v; %d on disk", start, r.Range, want, len(infos))
 		}
 		for _, i := range infos {
 			if i.Size != 100 {

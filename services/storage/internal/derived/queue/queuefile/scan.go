@@ -15,16 +15,16 @@ import (
 
 // Folder is one queue's folder as found on disk.
 type Folder struct {
-	Topic string
-	ID    int32
-	Files []FileInfo
+	Topic   string
+	QueueID int32
+	Files   []FileInfo
 }
 
 // FileInfo is the byte offset and the size of a queue's file.
 type FileInfo struct{ Start, Size int64 }
 
 func (d *Folder) path(f FileInfo) string {
-	return filepath.Join(d.Topic, strconv.Itoa(int(d.ID)), mappedfile.Name(f.Start))
+	return filepath.Join(d.Topic, strconv.Itoa(int(d.QueueID)), mappedfile.Name(f.Start))
 }
 
 // Scan lists all queue files below dir, which need not exist. foreign counts other names and illegal topics.
@@ -46,7 +46,7 @@ func Scan(fsys vfs.FS, dir string, legal func(topic string) bool) (found []Folde
 				others.Add(1)
 				continue
 			}
-			ofTopic[i] = append(ofTopic[i], Folder{Topic: topics[i].Name, ID: int32(id)})
+			ofTopic[i] = append(ofTopic[i], Folder{Topic: topics[i].Name, QueueID: int32(id)})
 		}
 		return err
 	})
@@ -56,7 +56,7 @@ func Scan(fsys vfs.FS, dir string, legal func(topic string) bool) (found []Folde
 	found = slices.Concat(ofTopic...)
 	err = ForEachParallel(len(found), func(i int) error {
 		d := &found[i]
-		n, err := d.scan(fsys, filepath.Join(dir, d.Topic, strconv.Itoa(int(d.ID))))
+		n, err := d.scan(fsys, filepath.Join(dir, d.Topic, strconv.Itoa(int(d.QueueID))))
 		others.Add(int64(n))
 		return err
 	})

@@ -16,7 +16,7 @@ func firstNonZeroBlock(f vfs.File, from, size int64) (int64, error) {
 	fd, holes := f.Fd()
 	for from < size {
 		if holes {
-			at, more := nextData(fd, from)
+			at, more := nextDataOffset(fd, from)
 			if !more || at >= size {
 				return size, nil
 			}

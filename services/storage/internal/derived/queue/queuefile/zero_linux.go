@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// nextData returns the first offset at or after off that is not in a hole of the file; false when there is none.
-func nextData(fd uintptr, off int64) (int64, bool) {
+// nextDataOffset returns the first offset at or after off that is not in a hole of the file; false when there is none.
+func nextDataOffset(fd uintptr, off int64) (int64, bool) {
 	at, err := unix.Seek(int(fd), off, unix.SEEK_DATA)
 	switch {
 	case errors.Is(err, unix.ENXIO):
