@@ -50,7 +50,8 @@ func newBroker(s *Server, routed *route.Broker) *Broker {
 		Broker: routed, server: s, firstUse: syncx.NewEvent(),
 		reportsDue: syncx.NewWakeup(), toOtherProxies: make(chan *configsyncv1.ClientNote),
 	}
-	b.committer, b.queueEnds.firstUseEvent, b.queueEnds.queues = newCommitter(b), syncx.NewEvent(), map[queue]*queueEnd{}
+	b.committer, b.queueEnds.firstUseEvent, b.queueEnds.queues =
+		newCommitter(b), syncx.NewEvent(), map[queue]*queueEnd{}
 	b.addedProperties = addedProperties(s.opts.ClusterName)
 	b.lastCoordinator.Store(&coordinator.Serving{})
 	b.setAddress(s.opts)

@@ -255,7 +255,8 @@ func (s *Server) forwardReply(ctx context.Context, r *Request) (Answer, error) {
 	host := r.conn.storeHost(r.TargetBrokers()[0])
 	fields := map[string]string{
 		"producerGroup": r.RequiredField(n.producerGroup), "topic": r.RequiredField(n.topic), "defaultTopic": "TBW102",
-		"defaultTopicQueueNums": "1", "queueId": "0", "sysFlag": itoa(r.Int32Field(n.sysFlag)), "flag": itoa(r.Int32Field(n.flag)),
+		"defaultTopicQueueNums": "1", "queueId": "0", "sysFlag": itoa(r.Int32Field(n.sysFlag)),
+		"flag":          itoa(r.Int32Field(n.flag)),
 		"bornTimestamp": itoa(r.IntFieldOr(n.bornTime, 0)), "bornHost": r.conn.remoteText, "reconsumeTimes": "0",
 		"storeTimestamp": now, "storeHost": host.String(), "unitMode": "false", "properties": r.Fields[n.properties],
 	}

@@ -83,7 +83,7 @@ type conn struct {
 	parkedBytes     int64      // taken from the memory budget of parked pulls
 	runningRequests int        // counts the requests in progress
 	draining        drainState
-	routing         clientRouteState
+	routing         clientRoutes
 	currentChunk    writeChunk   // frames that the writer has taken and not written yet
 	queuedChunks    []writeChunk // frames that are written before the frames in openChunk
 	openChunk       *[]byte      // frames that the writer has not taken yet

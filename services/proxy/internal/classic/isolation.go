@@ -41,7 +41,8 @@ func (s *Server) ReconnectProducers() {
 	}
 	for _, c := range s.connections() {
 		c.mu.Lock()
-		if c.routing.hasSentMessages && !c.routing.hasPulled && c.runningRequests == 0 && !c.writing && !c.isOnInternalPort() {
+		if c.routing.hasSentMessages && !c.routing.hasPulled && c.runningRequests == 0 && !c.writing &&
+			!c.isOnInternalPort() {
 			go c.close() // Closing a TLS connection may block.
 		}
 		c.mu.Unlock()
@@ -191,18 +192,18 @@ func (c *conn) isNeededForJavaRoute(now isolationState) bool {
 }
 
 // javaHasBetterRoute is true for a producer whose route from before the isolation names another proxy.
-func (r *clientRouteState) javaHasBetterRoute(now isolationState) bool {
+func (r *clientRoutes) javaHasBetterRoute(now isolationState) bool {
 	routedHere := r.routeUsed || now.checkedAt.Sub(r.lastRoutedByProxy[""]) < routeLifetime
 	return now.recentlyIsolated && r.javaHistory.predatesIsolation && !r.javaHistory.isConsumer && !routedHere
 }
 
 // javaNeedsOtherProxy reports whether the client works at a proxy that is alone, and so should try another name server.
-func (r *clientRouteState) javaNeedsOtherProxy() bool {
+func (r *clientRoutes) javaNeedsOtherProxy() bool {
 	return r.javaHistory.proxyWasAlone && (r.hasSentMessages || r.hasPulled)
 }
 
 // javaOnlyFetchedRoutes is true at a proxy that is alone, for a connection that has only fetched routes to this proxy.
-func (r *clientRouteState) javaOnlyFetchedRoutes(now isolationState) bool {
+func (r *clientRoutes) javaOnlyFetchedRoutes(now isolationState) bool {
 	return now.reachesNoProxy && r.javaHistory.hasSecondTopic && !r.hasSentMessages && !r.hasPulled &&
 		now.checkedAt.Sub(r.lastRoutedByProxy[""]) < routeLifetime
 }

@@ -97,18 +97,22 @@ func TestWhichJavaClientsGetTheRouteOfAnIsolatedProxy(t *testing.T) {
 	early, late := isolationState{at, true, true}, isolationState{at, false, true}
 	for name, tc := range map[string]struct {
 		askedBefore      string
-		routing          clientRouteState
+		routing          clientRoutes
 		now              isolationState
 		withheld, closed bool
 	}{
-		"a producer at the master":        {"orders", clientRouteState{}, early, true, false},
-		"a producer that once sent here":  {"orders", clientRouteState{hasSentMessages: true}, early, true, false},
-		"a producer after two minutes":    {"orders", clientRouteState{}, late, false, false},
-		"a producer that sends here":      {"orders", clientRouteState{routeUsed: true, hasSentMessages: true}, early, true, true},
-		"a client that starts":            {"", clientRouteState{routeUsed: true}, early, false, false},
-		"a consumer at a silent master":   {"%RETRY%billing", clientRouteState{}, early, false, false},
-		"a consumer that pulls here":      {"", clientRouteState{routeUsed: true, hasPulled: true}, late, true, true},
-		"a consumer of a healthy cluster": {"orders", clientRouteState{routeUsed: true, hasPulled: true}, healthy, false, false},
+		"a producer at the master":       {"orders", clientRoutes{}, early, true, false},
+		"a producer that once sent here": {"orders", clientRoutes{hasSentMessages: true}, early, true, false},
+		"a producer after two minutes":   {"orders", clientRoutes{}, late, false, false},
+		"a producer that sends here": {
+			"orders", clientRoutes{routeUsed: true, hasSentMessages: true}, early, true, true,
+		},
+		"a client that starts":          {"", clientRoutes{routeUsed: true}, early, false, false},
+		"a consumer at a silent master": {"%RETRY%billing", clientRoutes{}, early, false, false},
+		"a consumer that pulls here":    {"", clientRoutes{routeUsed: true, hasPulled: true}, late, true, true},
+		"a consumer of a healthy cluster": {
+			"orders", clientRoutes{routeUsed: true, hasPulled: true}, healthy, false, false,
+		},
 	} {
 		closed := false
 		c := &conn{routing: tc.routing, close: func() { closed = true }}

@@ -85,8 +85,8 @@ func (s *Server) queryOffset(ctx context.Context, r *Request) (Answer, error) {
 	return offsetAnswer(offset), nil
 }
 
-// fetchGroupPosition returns a consumer group's position in a queue. If a member asks, and the consumer group is new only in
-// this broker group, its start is first aligned with the other broker groups.
+// fetchGroupPosition returns a consumer group's position in a queue. If a member asks, and the consumer group is new
+// only in this broker group, its start is first aligned with the other broker groups.
 func (s *Server) fetchGroupPosition(
 	ctx context.Context, q groupQueue, forMember bool,
 ) (*configsyncv1.QueryPositionResponse, error) {

@@ -187,7 +187,7 @@ type inFlightSends struct {
 	waitQueue                  readerWaitQueue
 }
 
-// slowSendThresholdNs is only a third of maxSendDelay, as in a growing backlog each send waits longer than the last one.
+// slowSendThresholdNs is only a third of maxSendDelay, as in a growing backlog each send waits longer than the last.
 func (s *Server) slowSendThresholdNs() int64 { return int64(s.maxSendDelay() / 3) }
 
 // recordSendEnd records the end of a send that was in flight. The latency of a failure says nothing about the load, and

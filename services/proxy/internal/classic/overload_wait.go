@@ -72,11 +72,12 @@ func (b *Broker) isStalled() bool {
 	return b.Down() || time.Now().UnixNano()-b.inFlight.lastStoredAt.Load() >= int64(b.server.admissionTimeout())
 }
 
-// hasRoomForSends reports whether no more sends are in flight than were lately stored within slowSendThresholdNs. The time
-// that a send has taken would tell too late, when thousands have joined behind it.
+// hasRoomForSends reports whether no more sends are in flight than were lately stored within slowSendThresholdNs. The
+// time that a send has taken would tell too late, when thousands have joined behind it.
 func (b *Broker) hasRoomForSends() bool {
 	length := b.inFlight.count.Load()
-	return length <= minInFlightLimit || length <= min(b.inFlight.waitQueue.recentlyStoredSends.sum(), b.server.maxInFlightSends())
+	return length <= minInFlightLimit ||
+		length <= min(b.inFlight.waitQueue.recentlyStoredSends.sum(), b.server.maxInFlightSends())
 }
 
 // awaitRoomForSends joins the wait queue, and reports whether there was room for more sends in time.

@@ -98,7 +98,7 @@ func (p *pull) stopWaiting() {
 	c.server.core.Waiting.Give(int64(p.chargedBytes))
 }
 
-// prepareParking prepares the pull to be parked for at most d, and returns errParked unless there is no memory for that.
+// prepareParking prepares the pull to wait for at most d, and returns errParked unless there is no memory for that.
 func (p *pull) prepareParking(d time.Duration) error {
 	if p.timer != nil {
 		p.timer.Reset(d)
@@ -131,8 +131,8 @@ func (c *conn) chargeParkedMemory(n int) bool {
 	return true
 }
 
-// parkOrHandOff passes on a pull that has no answer yet. One that waits for messages gives back the memory that it has held as a
-// running request. Nothing of the pull may be used afterwards.
+// parkOrHandOff passes on a pull that has no answer yet. One that waits for messages gives back the memory that it has
+// held as a running request. Nothing of the pull may be used afterwards.
 func (c *conn) parkOrHandOff(p *pull, cost int) {
 	if p.handoff == errMustWait || p.handoff == errMustUnpack {
 		p.mustNotBlock, p.wakeRound = false, nil

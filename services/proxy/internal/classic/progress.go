@@ -47,8 +47,9 @@ func (c *conn) connectionID() position.ConnectionID {
 	return position.ConnectionID{Proxy: c.server.groups.proxyID, Connection: uint64(c.id)}
 }
 
-// connectionForReport returns the Conn of a position report. It is zero for a commit after a lookup, as an application may
-// commit an offset that it has looked up without ever pulling there. A plain pull consumer may do that with any offset.
+// connectionForReport returns the Conn of a position report. It is zero for a commit after a lookup, as an application
+// may commit an offset that it has looked up without ever pulling there. A plain pull consumer may do that with any
+// offset.
 func (c *cursor) connectionForReport(report position.Report) (v position.Connection) {
 	if c.pendingPulls.Load() == 0 && c.conn.server.groups.membersOnConn(c.conn)[c.group].isPlainPullConsumer(c.topic) {
 		return v
@@ -71,7 +72,7 @@ func (m *member) isPlainPullConsumer(topic string) bool {
 		m.subscriptions[topic] != nil && m.subscriptions[topic].version == 0
 }
 
-// takeProgressReports returns the cursor's report, or nil if nothing has changed.
+// takeProgressReport returns the cursor's report, or nil if nothing has changed.
 func (c *cursor) takeProgressReport(now time.Time) *configsyncv1.QueueProgress {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -116,8 +117,8 @@ func sendProgress(stream coordinator.PullerStream, all []*configsyncv1.QueueProg
 	return nil
 }
 
-// takeVIPOffsetLookup is takeLookup for a Java client up to 4.5.0, which looks offsets up on a second connection. Without it,
-// a broadcasting consumer that starts at the end of a queue would seem to come from another log.
+// takeVIPOffsetLookup is takeLookup for a Java client up to 4.5.0, which looks offsets up on a second connection.
+// Without it, a broadcasting consumer that starts at the end of a queue would seem to come from another log.
 func (c *conn) takeVIPOffsetLookup(b *Broker, q queue, offset int64) (lookup position.Lookup) {
 	c.mu.Lock()
 	usesVIP := firstVIPVersion <= c.draining.javaVersion && c.draining.javaVersion < firstNonVIPVersion

@@ -125,8 +125,8 @@ func (r *Request) parsePull() *pull {
 	return p
 }
 
-// handlePull answers with messages, and waits for them if the client lets it. Clients ask again at once after any answer
-// but an error.
+// handlePull answers with messages, and waits for them if the client lets it. Clients ask again at once after any
+// answer but an error.
 func (s *Server) handlePull(_ context.Context, r *Request) (Answer, error) {
 	p := r.parsePull()
 	if r.Err != nil {

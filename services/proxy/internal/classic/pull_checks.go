@@ -87,7 +87,7 @@ func checkForbiddenTopic(group *config.Group, p *pull) error {
 		"see `tandemctl group get %[1]s`, and `tandemctl group update %[1]s --forbidden-topics`", p.group, p.topic)
 }
 
-// recheckReadPermission refuses a pull that was forbidden while it waited. Where the tables do not answer, the pull goes on.
+// recheckReadPermission refuses a pull that was forbidden while it waited. If the tables do not answer, it goes on.
 func (s *Server) recheckReadPermission(p *pull) error {
 	if p.isPermittedByCache() {
 		return nil

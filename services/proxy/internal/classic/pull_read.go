@@ -109,7 +109,9 @@ type readKey struct {
 
 func (p *pull) readKey(sub *subscription, by *coordinator.Serving) readKey {
 	maxBytes := min(p.maxBytes, int32(p.reservedBytes))
-	return readKey{p.cursor.queueEnd, by.GetEpochId(), by.GetEpoch(), p.nextOffset, sub.storageTagFilter, p.maxMessages, maxBytes}
+	return readKey{
+		p.cursor.queueEnd, by.GetEpochId(), by.GetEpoch(), p.nextOffset, sub.storageTagFilter, p.maxMessages, maxBytes,
+	}
 }
 
 func (p *pull) storageRequest(key readKey) *storagev1.GetRequest {
@@ -191,7 +193,7 @@ var alreadyClosed = func() <-chan struct{} {
 	return ch
 }()
 
-// tryTakeReadSlot takes a read slot of the connection if one is free. With it, the pull may keep memory beyond this step.
+// tryTakeReadSlot takes a connection's read slot if one is free. With it, the pull may keep memory beyond this step.
 func (p *pull) tryTakeReadSlot() bool {
 	if !p.hasReadSlot {
 		select {

@@ -43,7 +43,7 @@ func resumeAll(pulls []*pull) {
 	}
 }
 
-// joinSharedRead adds a pull to the read for its key. It returns false if that would be one read too many for its connection.
+// joinSharedRead adds a pull to the read for its key. It returns false if that is one read too many for its connection.
 func (r *wakeRound) joinSharedRead(p *pull, key readKey, by *coordinator.Serving) bool {
 	for _, j := range r.reads {
 		if j.key != key {

@@ -56,7 +56,7 @@ func (e *queueEnds) bounds(x *queueEnd) (_ bounds, live bool) {
 	return x.bounds, e.areCurrent
 }
 
-// addWaitingPull has a pull woken at each change of its queue, until unwatch.
+// addWaitingPull has a pull woken at each change of its queue, until removeWaitingPull.
 func (e *queueEnds) addWaitingPull(p *pull) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -111,7 +111,9 @@ type queueWatcher struct {
 func (e *queueEnds) newWatcher(resume func([]*pull)) *queueWatcher {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.watcher = &queueWatcher{ends: e, resumePulls: resume, pendingMutes: map[queue]bool{}, muteSenderWakeup: syncx.NewWakeup()}
+	e.watcher = &queueWatcher{
+		ends: e, resumePulls: resume, pendingMutes: map[queue]bool{}, muteSenderWakeup: syncx.NewWakeup(),
+	}
 	return e.watcher
 }
 

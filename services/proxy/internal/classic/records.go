@@ -111,13 +111,13 @@ func mayNeedGunzip(resp *storagev1.GetResponse) bool {
 	return len(resp.GetMessages()) > 0
 }
 
-// canPatchInPlace reports whether record.AppendPatched gives a client the same message as appendRecord, which encodes it anew.
+// canPatchInPlace reports whether record.AppendPatched gives a client the same message as appendRecord.
 func (e *recordEncoder) canPatchInPlace(v *record.View) bool {
 	return record.Patchable(v, e.storeHost, len(e.addedProperties)) && !isGzip(v.Body, v.SysFlag) &&
 		(!e.onlyIPv4 || v.BornHost.Addr().Is4()) && !mayHavePrefixedProperties(v)
 }
 
-// mayHavePrefixedProperties reports whether a record is a retry or dead letter whose properties may have record.KeptPrefix.
+// mayHavePrefixedProperties reports whether a record is a retry or dead letter that may contain record.KeptPrefix.
 func mayHavePrefixedProperties(v *record.View) bool {
 	return bytes.HasPrefix(v.Topic, []byte("%")) && bytes.Contains(v.Properties, []byte(record.KeptPrefix))
 }
@@ -200,8 +200,8 @@ func (b *Broker) MessageAtOffset(ctx context.Context, offset int64) (*client.Sto
 	return resp.GetMessage(), err
 }
 
-// AuthorizedMessageAt returns the message at an offset of the log, if its topic is readable and the caller has one of the rights
-// on it. For a delayed or a half message, the topic to which it was sent is checked.
+// AuthorizedMessageAt returns the message at an offset of the log, if its topic is readable and the caller has one of
+// the rights on it. For a delayed or a half message, the topic to which it was sent is checked.
 func (r *Request) AuthorizedMessageAt(
 	ctx context.Context, b *Broker, offset int64, anyOf rights.Action,
 ) (*client.StoredMessage, error) {

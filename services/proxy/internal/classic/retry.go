@@ -236,7 +236,7 @@ func (s *Server) sendBack(ctx context.Context, r *Request) (Answer, error) {
 	return Answer{}, err
 }
 
-// idMatchesMessage reports whether an id can belong to a message: it is empty, the message's own, or made of its offset.
+// idMatchesMessage reports whether an id can name a message: it is empty, the message's own, or made of its offset.
 func idMatchesMessage(id string, m *client.StoredMessage) bool {
 	const offsetDigits = 16
 	byOffset := m.GetOffsetMessageId()

@@ -147,7 +147,7 @@ func (r *Request) RequireRight(anyOf rights.Action, on rights.Resource) error {
 	return r.Caller.Check(anyOf, on)
 }
 
-// AuthorizeTopic is Require for a topic.
+// AuthorizeTopic is RequireRight for a topic.
 func (r *Request) AuthorizeTopic(anyOf rights.Action, name string) error {
 	if err := r.RequireRight(access.RightForTopic(anyOf, name)); err != nil {
 		return access.InvalidNameOrDenial(err, checkReadTopic(name))
@@ -155,7 +155,7 @@ func (r *Request) AuthorizeTopic(anyOf rights.Action, name string) error {
 	return nil
 }
 
-// AuthorizeGroup is Require for a consumer group.
+// AuthorizeGroup is RequireRight for a consumer group.
 func (r *Request) AuthorizeGroup(anyOf rights.Action, name string) error {
 	if err := r.RequireRight(anyOf, rights.Group(name)); err != nil {
 		return access.InvalidNameOrDenial(err, core.CheckGroup(name))
@@ -163,7 +163,7 @@ func (r *Request) AuthorizeGroup(anyOf rights.Action, name string) error {
 	return nil
 }
 
-// AuthorizeGroupAndTopic is Require for a consumer group and a topic.
+// AuthorizeGroupAndTopic is RequireRight for a consumer group and a topic.
 func (r *Request) AuthorizeGroupAndTopic(anyOf rights.Action, group, topic string) error {
 	if err := r.AuthorizeGroup(anyOf, group); err != nil {
 		return err

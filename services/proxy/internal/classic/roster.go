@@ -22,7 +22,7 @@ type groupRoster struct {
 	*configsyncv1.PullerRoster
 	receivedAt        time.Time
 	streamEndedAt     time.Time                // when its stream ended; zero while that is open
-	commonFilterCache map[string]*subscription // the results of filter, by topic
+	commonFilterCache map[string]*subscription // the results of commonFilter, by topic
 }
 
 // commonFilter returns the filter that all members have for a topic, or nil if there is no such filter.
@@ -90,7 +90,9 @@ func (gs *groups) applyRoster(b *Broker, news *configsyncv1.PullerRoster) {
 		delete(gs.rosters[b], name)
 		return
 	}
-	gs.rosters[b][name] = &groupRoster{PullerRoster: news, receivedAt: time.Now(), commonFilterCache: map[string]*subscription{}}
+	gs.rosters[b][name] = &groupRoster{
+		PullerRoster: news, receivedAt: time.Now(), commonFilterCache: map[string]*subscription{},
+	}
 	if g := gs.byName[name]; g != nil {
 		for c, p := range g.memberships {
 			if gs.matchMovedMember(p) || p.awaitsFilter {
@@ -101,12 +103,13 @@ func (gs *groups) applyRoster(b *Broker, news *configsyncv1.PullerRoster) {
 	}
 }
 
-// rostersOfEndedStreams returns the rosters from earlier streams, for a coordinator to which the proxy has just connected.
+// rostersOfEndedStreams returns the rosters from earlier streams, for a newly connected coordinator.
 func (gs *groups) rostersOfEndedStreams(b *Broker) (kept []*configsyncv1.PullerRoster) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(gs.rosters[b], func(_ string, r *groupRoster) bool { return now.Sub(r.streamEndedAt) >= rosterLifetime })
+	maps.DeleteFunc(gs.rosters[b],
+		func(_ string, r *groupRoster) bool { return now.Sub(r.streamEndedAt) >= rosterLifetime })
 	for _, r := range gs.rosters[b] {
 		kept = append(kept, r.withAbsenceTimes(now))
 	}

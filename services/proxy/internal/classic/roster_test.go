@@ -27,8 +27,10 @@ func movedPull() (*pull, *groupRoster) {
 
 func TestAPullWaitsIfTheRosterMayLackItsFilter(t *testing.T) {
 	for name, change := range map[string]func(*pull, *groupRoster){
-		"a member is missing":  func(_ *pull, r *groupRoster) { r.Complete = false },
-		"topics are missing":   func(_ *pull, r *groupRoster) { r.Topics = append(r.Topics, &configsyncv1.PulledTopic{}) },
+		"a member is missing": func(_ *pull, r *groupRoster) { r.Complete = false },
+		"topics are missing": func(_ *pull, r *groupRoster) {
+			r.Topics = append(r.Topics, &configsyncv1.PulledTopic{})
+		},
 		"the stream has ended": func(_ *pull, r *groupRoster) { r.streamEndedAt = time.Now() },
 		"the pull is newer":    func(p *pull, _ *groupRoster) { p.subVersion = 11 },
 	} {

@@ -17,11 +17,11 @@ import (
 // routeLifetime is how long a client may use a route. Clients ask for a new one every 30 s, and may need a second try.
 const routeLifetime = 33 * time.Second
 
-// clientRouteState is what is known of the routes of a connection's client. The connection's lock guards it.
-type clientRouteState struct {
+// clientRoutes is what is known of the routes of a connection's client. The connection's lock guards it.
+type clientRoutes struct {
 	// lastRoutedByProxy says when the client last got or used a route to each proxy. The key "" stands for this proxy.
 	lastRoutedByProxy map[string]time.Time
-	// routeUsed says that the client has used its route here since lastRoutedByProxy was updated. It saves reading the clock.
+	// routeUsed says that the route was used here since lastRoutedByProxy was updated. It saves reading the clock.
 	routeUsed      bool
 	usesVIPChannel bool
 	// hasSentMessages and hasPulled hold for the connection's lifetime.
@@ -32,7 +32,7 @@ type clientRouteState struct {
 
 // observeRequest records the requests that clients make only at the proxy that their route names. Heartbeats count, as
 // a producer that rarely sends shows its route in no other way.
-func (r *clientRouteState) observeRequest(req *Request) {
+func (r *clientRoutes) observeRequest(req *Request) {
 	switch {
 	case req.isSend():
 		r.routeUsed, r.hasSentMessages = true, true
@@ -77,7 +77,8 @@ func (r *Request) routeAddress(ctx context.Context, b *Broker) string {
 	c.mu.Unlock()
 	view := c.server.opts.ProxyView(ctx)
 	chosen := c.chooseProxy(view, b)
-	if master, found := view.ProxyOfSilentMaster(c.clientForProxyChoice(b), b.Name); found && c.goRoutes.wantsSilentMaster() {
+	if master, found := view.ProxyOfSilentMaster(c.clientForProxyChoice(b), b.Name); found &&
+		c.goRoutes.wantsSilentMaster() {
 		chosen = master
 	}
 	if other := c.server.redirectAddresses.Load(); chosen.ProxyID == "" && other != nil && (*other)[b.Name] != "" {
@@ -89,7 +90,7 @@ func (r *Request) routeAddress(ctx context.Context, b *Broker) string {
 	return chosen.Address
 }
 
-func (r *clientRouteState) recordRoute(proxy string) {
+func (r *clientRoutes) recordRoute(proxy string) {
 	if r.lastRoutedByProxy == nil {
 		r.lastRoutedByProxy = map[string]time.Time{}
 	}

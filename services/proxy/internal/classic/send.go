@@ -31,7 +31,8 @@ const propGoShardingKey = "SHARDING_KEY"
 
 // sendFieldNames are the names of a send's header fields, which have a long and a short form.
 type sendFieldNames struct {
-	producerGroup, topic, defaultQueues, queueID, sysFlag, bornTime, flag, properties, attempts, maxAttempts, batch string
+	producerGroup, topic, defaultQueues, queueID, sysFlag, bornTime, flag, properties,
+	attempts, maxAttempts, batch string
 }
 
 var (
@@ -187,7 +188,8 @@ func (x *pendingSend) findDestination() error {
 		return err
 	}
 	name := x.messages[0].Topic
-	x.topic, x.queueID, x.chosenBrokerErr = s.sendDestination(x.ctx, x.Caller, x.broker, name, x.queueID, x.newTopicQueues)
+	x.topic, x.queueID, x.chosenBrokerErr =
+		s.sendDestination(x.ctx, x.Caller, x.broker, name, x.queueID, x.newTopicQueues)
 	if x.chosenBrokerErr == nil || x.OneWay() || x.mayBeOneWay() && isOutage(x.chosenBrokerErr) {
 		return x.routeToHome()
 	}
@@ -423,7 +425,8 @@ func (s *Server) recallMessage(ctx context.Context, r *Request) (Answer, error) 
 	text, err := base64.URLEncoding.DecodeString(r.RequiredField("recallHandle"))
 	words := strings.Split(string(text), " ")
 	if err != nil || len(words) != 5 || s.broker(words[2]) == nil {
-		r.RecordErr(errdefs.Invalid("recallHandle", "is of no broker group of this proxy").WithRemedy("pass it on unchanged"))
+		r.RecordErr(errdefs.Invalid("recallHandle", "is of no broker group of this proxy").
+			WithRemedy("pass it on unchanged"))
 	}
 	if r.Err != nil {
 		return Answer{}, r.Err

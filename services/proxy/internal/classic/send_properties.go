@@ -60,8 +60,8 @@ func needsTopicTypeLookup(t route.Topic, messages []node.Message) bool {
 	return false
 }
 
-// setLiteQueueProperty names the light queue in each message that has a lite topic. In a topic of another type than LITE,
-// the lite topic is a property like any other.
+// setLiteQueueProperty names the light queue in each message that has a lite topic. In a topic of another type than
+// LITE, the lite topic is a property like any other.
 func (s *Server) setLiteQueueProperty(ctx context.Context, t route.Topic, messages []node.Message) error {
 	for i := range messages {
 		m := &messages[i]
@@ -101,8 +101,8 @@ func applyPriority(t route.Topic, batch *route.Batch) {
 // storagePropertiesRoom is left in a record for the properties that the storage adds, in bytes.
 const storagePropertiesRoom = 256
 
-// markForwardedForDedup names the producer group in each consumed message that is forwarded to a topic with deduplication. Two
-// applications can forward equal messages, and only the group tells their sends from a duplicate.
+// markForwardedForDedup names the producer group in each consumed message that is forwarded to a topic with
+// deduplication. Two applications can forward equal messages, and only the group tells their sends from a duplicate.
 func (r *Request) markForwardedForDedup(t route.Topic, b *Broker, messages []node.Message) {
 	if data, _ := t.QueuesAt(b.Broker); data.Config.GetAttributes()[rocketmq.AttributeDedupWindow] == "" {
 		return

@@ -33,7 +33,7 @@ type Options struct {
 	ClusterName string
 	// Advertise has the host:port at which clients reach a broker group, by its name; "" stands for all other groups.
 	Advertise map[string]string
-	// PortsWithoutAdvertise are the ports whose clients reach the proxy directly, so that Advertise does not apply to them.
+	// PortsWithoutAdvertise are the ports whose clients reach the proxy directly, so Advertise does not apply to them.
 	PortsWithoutAdvertise []int
 	// PortByBroker has the port that serves only one broker group, by its name.
 	PortByBroker map[string]uint16
@@ -155,7 +155,9 @@ func (s *Server) serveConnOnPort(nc net.Conn, port Port) {
 }
 
 // ServeListener serves a further port until ctx ends. secure makes the handshake of a connection.
-func (s *Server) ServeListener(ctx context.Context, ln net.Listener, port Port, secure func(net.Conn) (net.Conn, error)) {
+func (s *Server) ServeListener(
+	ctx context.Context, ln net.Listener, port Port, secure func(net.Conn) (net.Conn, error),
+) {
 	var handshakes sync.WaitGroup
 	defer handshakes.Wait()
 	defer context.AfterFunc(ctx, func() { _ = ln.Close() })()

@@ -16,7 +16,7 @@ import (
 // socket writes to a plain TCP connection without waiting. Only the connection's writer calls tryWrite.
 type socket struct {
 	raw syscall.RawConn
-	// rawWriteFunc writes toWrite and sets written. It is made once, because a closure for each write would be allocated.
+	// rawWriteFunc writes toWrite and sets written. It is made once, as a closure for each write would be allocated.
 	rawWriteFunc func(fd uintptr) bool
 	toWrite      []byte
 	written      int
@@ -89,7 +89,7 @@ type socketReader struct {
 	conn             *conn
 	readTimeoutTimer *time.Timer // closes the connection.
 	inFrame          bool        // A part of the current frame has arrived.
-	frameTimerSet    bool        // The watchdog has been set for that frame.
+	frameTimerSet    bool        // The timer has been set for that frame.
 	lastReadFull     bool        // The last read has got all that it asked for.
 	readAheadBuffer  *[]byte     // holds readAhead; it is nil if that is empty.
 	readAhead        []byte
@@ -119,7 +119,7 @@ func (s *socketReader) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// beforeWait starts the sends that the reader has checked, and sets the watchdog. Each frame gets its own time, however
+// beforeWait starts the sends that the reader has checked, and sets the timer. Each frame gets its own time, however
 // long the frames of the same read have waited.
 func (s *socketReader) beforeWait() {
 	s.conn.startStagedSends()

@@ -96,15 +96,17 @@ func (s *Server) ProducerRequests() []RequestType {
 // ConsumerRequests lists the requests of consumers.
 func (s *Server) ConsumerRequests() []RequestType {
 	return []RequestType{
-		{Code: pullMessage, Name: "PULL_MESSAGE", Handler: s.handlePull, About: "pull, with long polling", Right: pullRight},
+		{
+			Code: pullMessage, Name: "PULL_MESSAGE", Handler: s.handlePull,
+			About: "pull, with long polling", Right: pullRight,
+		},
 		{
 			Code: litePull, Name: "LITE_PULL_MESSAGE", Handler: s.handlePull,
 			Right: pullRight, About: "pull, with long polling",
 		},
 		{
 			Code: 14, Name: "QUERY_CONSUMER_OFFSET", Handler: s.queryOffset, codeForError: successWithoutOffset,
-			Right: OnGroupAndTopic(SubOrGet, "consumerGroup"),
-			About: "get a consumer group's offset",
+			Right: OnGroupAndTopic(SubOrGet, "consumerGroup"), About: "get a consumer group's offset",
 		},
 		{
 			Code: updateOffset, Name: "UPDATE_CONSUMER_OFFSET", Handler: s.commitOffset, runsOnReader: true,

@@ -62,8 +62,8 @@ func IsProducerGroup(group string) bool {
 	return at < 0 && group != "" && len(group) <= rocketmq.MaxGroup && group != innerProducerGroup
 }
 
-// markHalfMessageSender marks a half message, so that its checks go to this connection first. A message that was consumed
-// and is forwarded still names the group of its first producer, and only that group can answer for it.
+// markHalfMessageSender marks a half message, so that its checks go to this connection first. A message that was
+// consumed and is forwarded still names the group of its first producer, and only that group can answer for it.
 func (s *Server) markHalfMessageSender(c *conn, m *node.Message, own string) {
 	own = strings.Clone(own) // The stored name must not keep the whole header alive.
 	if group := cmp.Or(m.Property(propProducerGroup), own); group == own && IsProducerGroup(own) {

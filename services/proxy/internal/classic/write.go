@@ -70,8 +70,8 @@ func (c *conn) queueAnswer(r *Request, a Answer) (mustWrite bool) {
 	}, a.Body)
 }
 
-// queueAnswerWithoutCopy queues an answer whose body lies behind headerRoom in the request's buffer, without copying it. The
-// writer takes the buffer over.
+// queueAnswerWithoutCopy queues an answer whose body lies behind headerRoom in the request's buffer, without copying
+// it. The writer takes the buffer over.
 func (c *conn) queueAnswerWithoutCopy(r *Request, a Answer) (mustWrite bool) {
 	all := (*r.answerBuffer)[:headerRoom+len(a.Body)]
 	header := r.pull.appendHeader(all[:0:headerRoom], a)

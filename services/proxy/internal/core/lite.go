@@ -351,7 +351,8 @@ func (m *LiteMember) receive(
 		}
 		m.lose(b, m.withoutRegained(b, batch.LostLiteTopics))
 		// A call that has begun during an outage ends at the returning coordinator, whatever others have done there.
-		isInformed := request.LiteToken != 0 && m.token(b) != 0 && (len(t.QueueDatas) == 1 || asked.After(b.LongOutageEndedAt()))
+		isInformed := request.LiteToken != 0 && m.token(b) != 0 &&
+			(len(t.QueueDatas) == 1 || asked.After(b.LongOutageEndedAt()))
 		if len(batch.Messages) == 0 || isInformed {
 			return batch, nil
 		}

@@ -209,7 +209,8 @@ func (m *LiteMember) backlogOf(t route.Topic, b *route.Broker) (*coordinator.Lit
 	l, change := m.link(b), m.emptyRepetition()
 	for name, c := range l.backlog {
 		switch {
-		case time.Since(c.at) > copyTime, len(t.QueueDatas) > 1 && c.kind != owedRemoval && c.at.Before(b.LongOutageEndedAt()):
+		case time.Since(c.at) > copyTime,
+			len(t.QueueDatas) > 1 && c.kind != owedRemoval && c.at.Before(b.LongOutageEndedAt()):
 			delete(l.backlog, name)
 			continue
 		case c.kind == owedRemoval:

@@ -177,7 +177,7 @@ func sameProxy(a, b *clusterv1.Proxy) bool {
 }
 
 // askOtherProxies returns the latest reports of the other proxies. It directly asks those that no config sync node
-// hears from, as this proxy may reach no such node. remembered are the reports from before the outage. The directory
+// hears from, as this proxy may reach no such node. remembered are the reports from before the outage. peerReports
 // cannot replace them: it is empty with local routes, and forgets a proxy after two minutes of a partition.
 func (a *Announcer) askOtherProxies(ctx context.Context, remembered []*clusterv1.Proxy) []*clusterv1.Proxy {
 	reports, _ := a.fetchOtherReports(ctx)

@@ -97,7 +97,7 @@ func (a *Announcer) askOverdueProxies(ctx context.Context) {
 	}
 }
 
-// refreshReportDirectly renews the report p. A proxy whose machine refuses the connection counts as stopped until it reports.
+// refreshReportDirectly renews p. A proxy whose machine refuses the connection counts as stopped until it reports.
 func (a *Announcer) refreshReportDirectly(ctx context.Context, p *clusterv1.Proxy, addr string) {
 	asked := time.Now()
 	if now := a.describeProxy(ctx, addr); now != nil && proxyID(now) == proxyID(p) {

@@ -20,7 +20,7 @@ const (
 	roundPause, longestRoundPause = 30 * time.Second, 5 * time.Minute
 )
 
-// isolationTracker decides when an isolated proxy makes its clients reconnect. The zero value is a proxy that is not isolated.
+// isolationTracker decides when an isolated proxy makes its clients reconnect. The zero value is not isolated.
 type isolationTracker struct {
 	since, lastReconnectRound, lastDelivery time.Time
 	lastDeliveredCount, reconnectRounds     int64

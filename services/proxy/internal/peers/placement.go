@@ -52,8 +52,8 @@ func (v *View) ChooseProxy(c Client, broker, own string) ChosenProxy {
 	return best
 }
 
-// ProxyOfSilentMaster returns the node that was the master of a broker group when all other proxies fell silent, if there is
-// one that the client may be sent to.
+// ProxyOfSilentMaster returns the node that was the master of a broker group when all other proxies fell silent, if
+// there is one that the client may be sent to.
 func (v *View) ProxyOfSilentMaster(c Client, broker string) (_ ChosenProxy, found bool) {
 	var last *proxy
 	for _, p := range v.silentProxies {
@@ -136,8 +136,8 @@ func (v *View) acceptsHandshake(p *proxy, c Client) bool {
 		(here.GetRequiresClientCertificate() || !there.GetRequiresClientCertificate())
 }
 
-// matchingPorts returns the ports of p that correspond to the port which this proxy would name: the broker group's own, the
-// main port, or a further port with the same number.
+// matchingPorts returns the ports of p that correspond to the port which this proxy would name: the broker group's own,
+// the main port, or a further port with the same number.
 func (v *View) matchingPorts(p *proxy, c Client, broker string) (ports []port) {
 	isOfGroup := func(at port) bool { return at.broker == broker }
 	switch {

@@ -42,8 +42,8 @@ func (a *Announcer) reportsFromAnyNode(ctx context.Context) ([]*clusterv1.Proxy,
 	return nil, false
 }
 
-// successorAddresses returns the classic addresses of a proxy that can take this proxy's clients, or nil. The random number draw
-// chooses among several proxies.
+// successorAddresses returns the classic addresses of a proxy that can take this proxy's clients, or nil. The random
+// number draw chooses among several proxies.
 func successorAddresses(own *clusterv1.Proxy, reports []*clusterv1.Proxy, draw int) map[string]string {
 	reports = slices.DeleteFunc(slices.Clone(reports), func(p *clusterv1.Proxy) bool { return !canTakeOver(p, own) })
 	if len(reports) == 0 {

@@ -69,7 +69,8 @@ func (c *cache[E]) peekAndStartRefresh(name string, now time.Time, maxAge time.D
 	if !there {
 		c.insertCount++
 		if c.insertCount%sweepEvery == 0 {
-			maps.DeleteFunc(c.entries, func(_ string, e cached[E]) bool { return e.value == nil && e.runningLookup == nil })
+			maps.DeleteFunc(c.entries,
+				func(_ string, e cached[E]) bool { return e.value == nil && e.runningLookup == nil })
 		}
 	}
 	e.runningLookup = &lookup{began: now, done: make(chan struct{})}
@@ -129,7 +130,7 @@ type requiredFreshness uint8
 
 const (
 	recentlyCached      requiredFreshness = iota // The cached entry serves, unless it is older than staleAge.
-	freshIfQuick                                 // The caller awaits a new lookup, unless that is slow or has just failed.
+	freshIfQuick                                 // The caller awaits a new lookup, unless it is slow or just failed.
 	alwaysFresh                                  // The caller awaits a new lookup, however long it takes.
 	cachedOnly                                   // The cached entry serves, however old it is.
 	cachedOrFirstLookup                          // Any cached entry serves, but the first lookup of a name is awaited.

@@ -43,7 +43,7 @@ type Options struct {
 	TLS             grpcx.TLS
 	Credentials     grpcx.Credentials // They identify this proxy at the nodes, and may be nil.
 	MaxMessageBytes int               // It is the largest size of a gRPC message in bytes.
-	// AutoCreateTopics and AutoCreateGroups add unknown names to the tables; a topic gets NewTopicQueues in each broker group.
+	// AutoCreateTopics and AutoCreateGroups create unknown names; a topic gets NewTopicQueues per broker group.
 	AutoCreateTopics, AutoCreateGroups bool
 	NewTopicQueues                     int32
 	// Network makes the connections of this process.
@@ -65,14 +65,14 @@ type Broker struct {
 	Coordinator *coordinator.Client
 
 	storage           *client.Client
-	configClient      *config.Client
+	configSync        *config.Client
 	topics            cache[config.Topic]
 	topicsVersion     atomic.Pointer[config.Version] // It is the topic table's version in the master's last answer.
 	groups            cache[config.Group]
-	consumeStartTimes sync.Map // It has a cachedStartTime for each subscription that has started here.
+	consumeStartTimes sync.Map // It has a cachedStartTime for each groupTopic that has started here.
 
 	Addresses            Addresses
-	nodeRoster           *roster.Roster // It knows which listed nodes really belong to the broker group.
+	nodes                *roster.Roster // It knows which listed nodes really belong to the broker group.
 	health               health
 	sendFailedAt         atomic.Pointer[time.Time] // It is when a send last failed.
 	receiveFailedAt      atomic.Pointer[time.Time] // It is when a receive last met an outage.
@@ -210,7 +210,7 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 		return nil, errors.Join(err, storage.Close(), tables.Close())
 	}
 	b := &Broker{
-		Name: a.Name, Coordinator: groups, storage: storage, configClient: tables, Addresses: a, nodeRoster: r,
+		Name: a.Name, Coordinator: groups, storage: storage, configSync: tables, Addresses: a, nodes: r,
 		Producer: storage.Producer(client.ProducerOptions{}),
 		DataPath: node.Node{
 			Appender: node.NewAppender(c.opts.Network, storage), Consumer: node.NewConsumer(c.opts.Network, groups),
@@ -227,7 +227,7 @@ func (c *Cluster) Close() (err error) {
 	c.stopLookups()
 	for _, b := range c.brokers {
 		b.DataPath.Close()
-		err = errors.Join(err, b.Coordinator.Close(), b.storage.Close(), b.configClient.Close())
+		err = errors.Join(err, b.Coordinator.Close(), b.storage.Close(), b.configSync.Close())
 	}
 	return errors.Join(err, c.configSyncConns.Close())
 }
@@ -248,7 +248,7 @@ func (c *Cluster) Broker(name string) *Broker {
 // ClusterNames returns the brokerClusterName of the broker groups that have answered, each name once.
 func (c *Cluster) ClusterNames() (names []string) {
 	for _, b := range c.brokers {
-		if name := b.nodeRoster.Chosen().Cluster; name != "" && !slices.Contains(names, name) {
+		if name := b.nodes.Chosen().Cluster; name != "" && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}

@@ -46,7 +46,7 @@ func TestOnlyReadsHaveASecondConnection(t *testing.T) {
 		b := c.Broker("a")
 		var calls sync.WaitGroup
 		calls.Go(func() { _, _ = b.storage.FindMaster(ctx) })
-		calls.Go(func() { _, _ = b.configClient.FindMaster(ctx) })
+		calls.Go(func() { _, _ = b.configSync.FindMaster(ctx) })
 		calls.Go(func() { _, _ = b.Coordinator.Describe(ctx, "group") })
 		calls.Go(func() { _ = b.Coordinator.AtStorage(ctx, 1, func(storagev1.MessageServiceClient) error { return nil }) })
 		calls.Wait()

@@ -85,7 +85,7 @@ func (b *Broker) poll(
 	onResult func(context.Context, string, error), onChange func(string, error),
 ) {
 	pause := backoff.Backoff{Min: 20 * time.Millisecond, Max: PollInterval}
-	for last, confirmed := "?", false; b.nodeRoster.Survey(ctx) == nil; {
+	for last, confirmed := "?", false; b.nodes.Survey(ctx) == nil; {
 		probe, cancel := context.WithTimeout(ctx, PollTimeout)
 		addr, err := last, error(nil)
 		if !confirmed {
@@ -149,7 +149,7 @@ func (c *Cluster) pollConfigLeader(ctx context.Context, b *Broker, log *slog.Log
 		}
 	}
 	var failure loglevel.Failure
-	b.poll(ctx, b.health.configSyncBeats, b.configClient.FindMaster, each, func(leader string, err error) {
+	b.poll(ctx, b.health.configSyncBeats, b.configSync.FindMaster, each, func(leader string, err error) {
 		b.health.leaderless.Store(err != nil)
 		b.health.hasConfigLeader.Store(err == nil)
 		if err != nil {
@@ -225,11 +225,11 @@ func (b *Broker) watchStorage(ctx context.Context, addr string, log *slog.Logger
 
 // logForeignNodes logs each listed node that is not used, as it belongs to another broker group or may.
 func (b *Broker) logForeignNodes(ctx context.Context, log *slog.Logger) {
-	for logged := map[string]string{}; b.nodeRoster.Survey(ctx) == nil && ctx.Err() == nil; backoff.Sleep(ctx, PollInterval) {
+	for seen := map[string]string{}; b.nodes.Survey(ctx) == nil && ctx.Err() == nil; backoff.Sleep(ctx, PollInterval) {
 		for _, addr := range slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs) {
-			err := b.nodeRoster.Refusal(addr)
-			if reason := errdefs.ReasonOf(err); reason != logged[addr] {
-				logged[addr] = reason
+			err := b.nodes.Refusal(addr)
+			if reason := errdefs.ReasonOf(err); reason != seen[addr] {
+				seen[addr] = reason
 				if err != nil {
 					log.Warn("a listed node is not used", slog.String("address", addr), slog.Any("error", err))
 				}

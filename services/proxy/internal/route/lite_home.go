@@ -100,7 +100,8 @@ func (c *Cluster) searchHome(ctx context.Context, t Topic, name string) (QueueDa
 	began, queue := time.Now(), rocketmq.LiteQueue(t.Name, name)
 	hashed := t.hashedHome(name)
 	isSettled := c.liteParents.observeLayoutAge(t, began) >= minLayoutAge
-	parts, errs := AskAll(t.QueueDatas, func(s QueueData) (*litehome.Part, error) { return s.FetchLiteQueue(ctx, queue) })
+	parts, errs := AskAll(t.QueueDatas,
+		func(s QueueData) (*litehome.Part, error) { return s.FetchLiteQueue(ctx, queue) })
 	var candidates []litehome.Candidate
 	for i, s := range t.QueueDatas {
 		if !s.keepsLiteTopics() {
@@ -141,8 +142,8 @@ func (c *Cluster) searchHome(ctx context.Context, t Topic, name string) (QueueDa
 	return home, homeFound
 }
 
-// FetchLiteQueue returns what the broker group has of a lite topic's queue, or nil. While the master does not answer, a slave
-// can show that there is a part, but not that there is none.
+// FetchLiteQueue returns what the broker group has of a lite topic's queue, or nil. While the master does not answer, a
+// slave can show that there is a part, but not that there is none.
 func (b *Broker) FetchLiteQueue(ctx context.Context, queue string) (*litehome.Part, error) {
 	master, err := b.storage.Carrier().Master()
 	if err == nil && b.Up() {

@@ -67,9 +67,9 @@ func (t *Topic) useCopiedCountsOf(b *Broker, unknown bool) bool {
 	return true
 }
 
-// CompleteOrderedTopic prepares a result of CurrentTopic for a client's route. For an ordered topic it returns all queues or
-// an error, after which clients keep the route that they have. The queue counts are first copied to all broker groups,
-// so any proxy can repeat that route. If some counts may be out of date, only consumers get the route.
+// CompleteOrderedTopic prepares a result of CurrentTopic for a client's route. For an ordered topic it returns all
+// queues or an error, after which clients keep the route that they have. The queue counts are first copied to all
+// broker groups, so any proxy can repeat that route. If some counts may be out of date, only consumers get the route.
 func (c *Cluster) CompleteOrderedTopic(ctx context.Context, t Topic) (Topic, error) {
 	if !t.Ordered() {
 		return t, nil
@@ -115,7 +115,7 @@ func (c *Cluster) copyQueueCounts(ctx context.Context, entries map[string]*confi
 		if entries[b.Name] == nil || len(entries) == 1 {
 			return nil
 		}
-		if err := b.configClient.Topics().NoteElsewhere(ctx, b.Name, entries); errdefs.ClassOf(err) != errdefs.NotFound {
+		if err := b.configSync.Topics().NoteElsewhere(ctx, b.Name, entries); errdefs.ClassOf(err) != errdefs.NotFound {
 			return err
 		}
 		return nil
@@ -153,7 +153,7 @@ func (c *Cluster) topicTableVersions(ctx context.Context) []*config.Version {
 		if !b.health.hasConfigLeader.Load() {
 			return nil, nil
 		}
-		return b.configClient.Topics().Version(ctx)
+		return b.configSync.Topics().Version(ctx)
 	})
 	return all
 }
@@ -167,7 +167,7 @@ func (c *Cluster) copyAllQueueCounts(ctx context.Context, versions []*config.Ver
 			continue
 		}
 		tables[b.Name] = map[string]*config.Topic{}
-		err := b.configClient.Topics().List(ctx, "", func(e *config.Topic) error {
+		err := b.configSync.Topics().List(ctx, "", func(e *config.Topic) error {
 			tables[b.Name][e.GetName()] = e
 			if messageTypeOf(e) == rocketmq.TypeLite {
 				c.liteParents.add(e.GetName())

@@ -60,10 +60,10 @@ func (b *Broker) saveRestriction(ctx context.Context, r restriction) (err error)
 		marker.Perm = new(int32(0))
 	}
 	if r == (restriction{}) {
-		err = b.configClient.Topics().Delete(ctx, rocketmq.TopicWiped, config.Condition{})
+		err = b.configSync.Topics().Delete(ctx, rocketmq.TopicWiped, config.Condition{})
 	} else {
 		fields := []string{"read_queues", "write_queues", "perm", "sys_flag"}
-		_, err = b.configClient.Topics().Update(ctx, marker, fields, true, config.Condition{})
+		_, err = b.configSync.Topics().Update(ctx, marker, fields, true, config.Condition{})
 	}
 	if err != nil && errdefs.ClassOf(err) != errdefs.NotFound {
 		return err

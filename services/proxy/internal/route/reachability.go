@@ -73,8 +73,8 @@ func (s *sinceByAddress) startOrClear(addr string, holds bool, now time.Time) {
 	}
 }
 
-// isNoAnswerError reports whether a call got no answer, as in a partition. It is false if the process is known to be down. It
-// has to read the error's text, as isUnreachableError does: gRPC reports why a dial has failed only as text.
+// isNoAnswerError reports whether a call got no answer, as in a partition. It is false if the process is known to be
+// down. It has to read the error's text, as isUnreachableError does: gRPC reports why a dial has failed only as text.
 func isNoAnswerError(err error) bool {
 	if errdefs.ReasonOf(err) == client.ErrUnreachable.Reason {
 		return !strings.Contains(err.Error(), "connection refused") && !strings.Contains(err.Error(), "no such host")
@@ -82,7 +82,7 @@ func isNoAnswerError(err error) bool {
 	return err != nil && errdefs.ClassOf(err) == errdefs.DeadlineExceeded
 }
 
-// isUnreachableError reports whether no connection was made or no answer came. It is false if a process has rejected the call.
+// isUnreachableError reports whether no connection was made or no answer came. A rejected call does not count.
 func isUnreachableError(err error) bool {
 	return err != nil && (errdefs.ClassOf(err) == errdefs.DeadlineExceeded ||
 		slices.ContainsFunc([]string{"dial tcp", "no such host", "produced zero addresses", "deadline exceeded"},

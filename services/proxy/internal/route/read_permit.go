@@ -15,8 +15,8 @@ type ReadPermit struct {
 	validUntil       time.Time // It is when one of the cached entries is due for a lookup.
 }
 
-// ReadPermitFromCache returns a permit from the caches, and the settings of the consumer group, which may still forbid the read.
-// These are nil if the answer needs a lookup, or may be a refusal.
+// ReadPermitFromCache returns a permit from the caches, and the settings of the consumer group, which may still forbid
+// the read. These are nil if the answer needs a lookup, or may be a refusal.
 func (b *Broker) ReadPermitFromCache(group, topic string, queueID int32) (ReadPermit, *config.Group) {
 	changes := b.tableChangeCount()
 	g, hasGroup := b.groups.loadCached(group, recentlyCached)

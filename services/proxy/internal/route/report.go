@@ -42,19 +42,20 @@ func (b *Broker) refreshMasterInfo(ctx context.Context, addr string) {
 }
 
 // IsGroupMember is false for a listed node that belongs, or may belong, to another broker group.
-func (b *Broker) IsGroupMember(addr string) bool { return b.nodeRoster.Refusal(addr) == nil }
+func (b *Broker) IsGroupMember(addr string) bool { return b.nodes.Refusal(addr) == nil }
 
 // Report describes the broker group as this proxy sees it. The caller may change the result.
 func (b *Broker) Report() *clusterv1.Route {
 	return &clusterv1.Route{
-		Name: b.Name, Unnamed: b.Addresses.HasDefaultName, HasMaster: b.Up(), HasLeader: b.health.hasConfigLeader.Load(),
-		Storages: slices.Clone(b.Addresses.Storages), ConfigSyncs: slices.Clone(b.Addresses.ConfigSyncs),
+		Name: b.Name, Unnamed: b.Addresses.HasDefaultName, HasMaster: b.Up(),
+		HasLeader: b.health.hasConfigLeader.Load(),
+		Storages:  slices.Clone(b.Addresses.Storages), ConfigSyncs: slices.Clone(b.Addresses.ConfigSyncs),
 		Refused: slices.DeleteFunc(slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs), b.IsGroupMember),
 	}
 }
 
-// FetchProxyReports returns the proxies' reports from a config sync node of b, whose answer also counts as its heartbeat.
-// It returns nil after a failure, since the polls log a node that is away.
+// FetchProxyReports returns the proxies' reports from a config sync node of b, whose answer also counts as its
+// heartbeat. It returns nil after a failure, since the polls log a node that is away.
 func (c *Cluster) FetchProxyReports(ctx context.Context, b *Broker, addr string) []*clusterv1.Proxy {
 	conn, err := c.configSyncConns.Get(addr)
 	if err != nil {
@@ -76,8 +77,8 @@ func (b *Broker) SetReachedByOtherProxies(reached bool) {
 	b.health.reachedByOtherProxies.Store(reached)
 }
 
-// StorageReportsMaster returns whether a storage has just reported that a master serves, and for how long that storage would
-// go on reporting so after the master's loss.
+// StorageReportsMaster returns whether a storage has just reported that a master serves, and for how long that storage
+// would go on reporting so after the master's loss.
 func (b *Broker) StorageReportsMaster() (timeout time.Duration, reported bool) {
 	if last := b.health.masterSighting.Load(); last != nil && time.Since(last.at) < 3*PollInterval {
 		return last.failoverTimeout, true

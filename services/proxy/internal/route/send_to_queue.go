@@ -20,7 +20,7 @@ import (
 // This file is for clients that choose the broker group and the queue themselves.
 
 // ConfigClient returns the client of the group's config sync nodes.
-func (b *Broker) ConfigClient() *config.Client { return b.configClient }
+func (b *Broker) ConfigClient() *config.Client { return b.configSync }
 
 // Storage returns the client of the group's storages.
 func (b *Broker) Storage() *client.Client { return b.storage }
@@ -53,7 +53,7 @@ func (b *Broker) EnsureTopic(ctx context.Context, name string, queues int32) err
 	if !isRetryOrDLQ(name) {
 		topic.Attributes = map[string]string{typeAttribute: Mixed}
 	}
-	if _, err := b.configClient.Topics().CreateForClient(ctx, topic); !createdOrExists(err) {
+	if _, err := b.configSync.Topics().CreateForClient(ctx, topic); !createdOrExists(err) {
 		return err
 	}
 	_, err := b.topics.get(ctx, name, alwaysFresh)

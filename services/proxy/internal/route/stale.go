@@ -16,7 +16,7 @@ var errStale = errdefs.New(errdefs.Unavailable, "TABLES_STALE",
 // fetchTopic looks a topic up for the cache. It remembers the master's version of the table, as a slave that was cut
 // off does not know what it has missed.
 func (b *Broker) fetchTopic(ctx context.Context, name string) (*config.Topic, error) {
-	found, err := b.configClient.Topics().Lookup(ctx, name)
+	found, err := b.configSync.Topics().Lookup(ctx, name)
 	switch {
 	case err != nil:
 		return nil, err

@@ -100,7 +100,7 @@ func (c *Cluster) TopicAt(ctx context.Context, b *Broker, name string) (Topic, e
 	return c.findTopicFor(ctx, name, recentlyCached, b)
 }
 
-// TopicForRoute returns a topic as CompleteOrderedTopic does, and creates it where the options say so and the caller in ctx may.
+// TopicForRoute returns a topic as CompleteOrderedTopic does, and creates it if the options say so and the caller in ctx may.
 func (c *Cluster) TopicForRoute(ctx context.Context, name string) (Topic, error) {
 	t, err := c.findOrCreateTopic(ctx, name, freshIfQuick)
 	if err != nil {
@@ -131,7 +131,9 @@ func (c *Cluster) findOrCreateTopic(ctx context.Context, name string, f required
 				return nil
 			}
 			// It goes on if the client gives up, as no later call would complete it.
-			if _, err := b.configClient.Topics().CreateForClient(context.WithoutCancel(ctx), topic); !createdOrExists(err) {
+			if _, err := b.configSync.Topics().CreateForClient(
+				context.WithoutCancel(ctx), topic,
+			); !createdOrExists(err) {
 				return err
 			}
 			return nil
@@ -261,7 +263,8 @@ func (c *Cluster) Group(ctx context.Context, name string) (*config.Group, error)
 			}
 		}
 	}
-	if unknown != nil || c.opts.AutoCreateGroups || strings.HasPrefix(name, rocketmq.SystemGroupPrefix) { // as in RocketMQ
+	if unknown != nil || c.opts.AutoCreateGroups ||
+		strings.HasPrefix(name, rocketmq.SystemGroupPrefix) { // as in RocketMQ
 		return nil, unknown
 	}
 	return nil, ErrNoGroup.With("group", name).
@@ -282,7 +285,7 @@ func (b *Broker) mayKnowGroup(ctx context.Context, group, topic string) bool {
 	if g, err := b.groups.get(ctx, group, freshIfQuick); g != nil || err != nil {
 		return true
 	}
-	offsets, err := b.configClient.Offsets().Query(ctx, group, topic)
+	offsets, err := b.configSync.Offsets().Query(ctx, group, topic)
 	return len(offsets) > 0 || err != nil && errdefs.ClassOf(err) != errdefs.NotFound &&
 		errdefs.ClassOf(err) != errdefs.InvalidArgument
 }
@@ -311,9 +314,9 @@ func (c *Cluster) ensureGroupAt(ctx context.Context, b *Broker, name string, may
 	if err != nil || g == nil && !mayBeNew || b.health.hasActingMaster.Load() { // An acting master creates nothing.
 		return g, err
 	}
-	_, err = b.configClient.Groups().CreateForClient(ctx, cmp.Or(g, &config.Group{Name: name}))
+	_, err = b.configSync.Groups().CreateForClient(ctx, cmp.Or(g, &config.Group{Name: name}))
 	if e := errdefs.As(err); g != nil && e != nil && e.Class == errdefs.InvalidArgument {
-		_, err = b.configClient.Groups().CreateForClient(ctx, withoutInvalidSettings(g, e.Field))
+		_, err = b.configSync.Groups().CreateForClient(ctx, withoutInvalidSettings(g, e.Field))
 	}
 	if !createdOrExists(err) {
 		return nil, err

@@ -89,7 +89,8 @@ func (h *Handlers) updateTopic(ctx context.Context, r *request) (answer, error) 
 	filterType := configsyncv1.TopicFilterType_value[filterTypePrefix+r.RequiredField("topicFilterType")]
 	t := &config.Topic{
 		Name: r.Topic("topic"), ReadQueues: r.Int32Field("readQueueNums"), WriteQueues: r.Int32Field("writeQueueNums"),
-		Perm: new(r.Int32Field("perm")), SysFlag: int32(r.IntFieldOr("topicSysFlag", 0)), Order: r.Fields["order"] == "true",
+		Perm: new(r.Int32Field("perm")), SysFlag: int32(r.IntFieldOr("topicSysFlag", 0)),
+		Order:      r.Fields["order"] == "true",
 		FilterType: configsyncv1.TopicFilterType(filterType),
 	}
 	changes := map[string]string{}

@@ -104,7 +104,9 @@ func grpcConsumersJSON(members []*configsyncv1.GroupMember, sees func(topic stri
 }
 
 // forwardToConsumer forwards a request to the consumer that it names, and returns that consumer's answer.
-func (h *Handlers) forwardToConsumer(ctx context.Context, r *request, fields map[string]string, body []byte) (answer, error) {
+func (h *Handlers) forwardToConsumer(
+	ctx context.Context, r *request, fields map[string]string, body []byte,
+) (answer, error) {
 	id, group := r.RequiredField("clientId"), r.Group("consumerGroup")
 	r.RecordErr(classic.CheckClientID(id))
 	if r.Err != nil {

@@ -102,7 +102,7 @@ func (h *Handlers) queueLags(
 	return all, nil
 }
 
-// withMissingQueueLags adds the read queues of a topic that lags lacks, at the offsets from which the group would read them.
+// withMissingQueueLags adds the read queues that lags lacks, at the offsets from which the group would read them.
 func withMissingQueueLags(
 	ctx context.Context, b *broker, group string, t *config.Topic, lags []*config.Lag,
 ) (_ []*config.Lag, err error) {
@@ -169,7 +169,7 @@ func consumeStatsBody(rows []queueProgress, tps float64) []byte {
 	return table.Answer(fmt.Sprintf(`"consumeTps":%.2f,`, tps)).Body
 }
 
-// pulledOffsetsFunc returns how far a group has pulled. The other proxies are asked only if they are needed, and only once.
+// pulledOffsetsFunc returns how far a group has pulled. The other proxies are asked only if needed, and only once.
 type pulledOffsetsFunc func() map[classic.MessageQueue]int64
 
 func (h *Handlers) lazyPulledOffsets(ctx context.Context, group string) pulledOffsetsFunc {
@@ -213,8 +213,8 @@ func inFlightCount(lag *config.Lag, leased map[queue]int64, pulled int64) int64 
 // allLiteTopics is the key in the result of leasedCountsByQueue for all that the members of a lite group hold.
 var allLiteTopics = queue{id: -1}
 
-// leasedCountsByQueue returns how many unfinished messages of each queue a group's gRPC members have been given, or nil if the
-// coordinator does not say so in time.
+// leasedCountsByQueue returns how many unfinished messages of each queue a group's gRPC members have been given, or nil
+// if the coordinator does not say so in time.
 func leasedCountsByQueue(ctx context.Context, b *broker, group string) map[queue]int64 {
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()

@@ -56,7 +56,8 @@ func parseQuery(r *request, room int) *messageQuery {
 		topic: r.Topic("topic"), key: r.RequiredField("key"), indexType: r.Fields["indexType"],
 		beginTime:    max(0, r.IntFieldOr("beginTimestamp", 0)),
 		endTime:      cmp.Or(max(0, r.IntFieldOr("endTimestamp", 0)), math.MaxInt64),
-		maxPerBroker: int(min(r.IntField("maxNum", 1, math.MaxInt32), maxMessages)), bytesLeft: min(room, maxAnswerBytes),
+		maxPerBroker: int(min(r.IntField("maxNum", 1, math.MaxInt32), maxMessages)),
+		bytesLeft:    min(room, maxAnswerBytes),
 	}
 	if r.Fields["_UNIQUE_KEY_QUERY"] == "true" {
 		q.indexType, q.maxPerBroker = indexOfIDs, max(q.maxPerBroker, minMessagesByID)
@@ -183,8 +184,10 @@ func (n *newestMessages) searchTag(ctx context.Context, b *broker, id int32) err
 	return err
 }
 
-// scanRangeForTag adds the messages with the tag from start up to end, and reports whether the first was too old to be kept.
-func (n *newestMessages) scanRangeForTag(ctx context.Context, b *broker, q queue, start, end int64) (enough bool, _ error) {
+// scanRangeForTag adds the messages with the tag from start up to end, and reports whether the first was too old.
+func (n *newestMessages) scanRangeForTag(
+	ctx context.Context, b *broker, q queue, start, end int64,
+) (enough bool, _ error) {
 	oldest, tags := int64(math.MaxInt64), classic.StorageTagFilter(n.key)
 	for start < end {
 		resp, err := b.GetMessages(ctx, &storagev1.GetRequest{
@@ -247,8 +250,8 @@ func (h *Handlers) recordAt(ctx context.Context, r *request, offset int64) (at *
 	return at, record, nil
 }
 
-// awaitReceiveQuota waits for the account's quota as a storage does, and returns how many bytes a lookup should take. An
-// account that is still over it gets one message: an empty answer would say that there is none.
+// awaitReceiveQuota waits for the account's quota as a storage does, and returns how many bytes a lookup should take.
+// An account that is still over it gets one message: an empty answer would say that there is none.
 func awaitReceiveQuota(ctx context.Context, r *request) (int, error) {
 	room, err := r.Caller.AwaitReceive(ctx, authz.Patience(ctx))
 	return max(room, 1), err

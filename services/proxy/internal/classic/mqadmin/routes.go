@@ -78,7 +78,8 @@ func (h *Handlers) namedBroker(r *request) *route.Broker {
 	name := r.RequiredField("brokerName")
 	b := h.core.Broker(name)
 	if b == nil {
-		r.RecordErr(classic.Refuse(classic.SystemError, "this proxy has no broker group %.64q; `clusterList` shows them", name))
+		r.RecordErr(classic.Refuse(classic.SystemError,
+			"this proxy has no broker group %.64q; `clusterList` shows them", name))
 		return nil
 	}
 	r.AuditedResources = append(r.AuditedResources, name)
@@ -92,8 +93,10 @@ const orderNamespace = "ORDER_TOPIC_CONFIG"
 // topicOfOrderConfig returns the topic of a request about orderNamespace, as all broker groups have it.
 func (h *Handlers) topicOfOrderConfig(ctx context.Context, r *request) (route.Topic, error) {
 	if namespace := r.RequiredField("namespace"); namespace != orderNamespace {
-		r.RecordErr(classic.Refuse(classic.NotSupported, "the proxy keeps no entries of the namespace %.64q; keep them in your "+
-			"application's configuration, and mark ordered topics with `tandemctl topic update --order`", namespace))
+		r.RecordErr(classic.Refuse(classic.NotSupported,
+			"the proxy keeps no entries of the namespace %.64q; keep them in your "+
+				"application's configuration, and mark ordered topics with `tandemctl topic update --order`",
+			namespace))
 	}
 	name := r.Topic("key")
 	if r.Err != nil {
@@ -160,8 +163,8 @@ func (h *Handlers) deleteOrderConfig(ctx context.Context, r *request) (answer, e
 	return answer{}, setOrderFlag(ctx, r, t, false)
 }
 
-// awaitOrderFlagReplicated handles a request that finds `order` as it wants it, and so may repeat an unconfirmed change. It
-// sends each master an update that changes nothing, and fails only if that is not confirmed either.
+// awaitOrderFlagReplicated handles a request that finds `order` as it wants it, and so may repeat an unconfirmed
+// change. It sends each master an update that changes nothing, and fails only if that is not confirmed either.
 func awaitOrderFlagReplicated(ctx context.Context, t route.Topic) error {
 	for _, data := range t.QueueDatas {
 		unchanged := config.Condition{Etag: data.Config.GetEtag()}

@@ -122,8 +122,10 @@ func keepVisibleEntries(file []byte, shown func(name string) bool) ([]byte, erro
 	return out.Bytes(), err
 }
 
-// queueDataByBroker returns a topic's queue data in the request's broker groups. It fails if none of them has the topic.
-func (h *Handlers) queueDataByBroker(ctx context.Context, r *request, topic string) (map[*broker]route.QueueData, error) {
+// queueDataByBroker returns a topic's queue data in the request's broker groups. It fails if none has the topic.
+func (h *Handlers) queueDataByBroker(
+	ctx context.Context, r *request, topic string,
+) (map[*broker]route.QueueData, error) {
 	brokers := r.TargetBrokers()
 	if r.Err != nil {
 		return nil, r.Err

@@ -90,8 +90,8 @@ func (h *Handlers) brokerStatsData(ctx context.Context, r *request) (answer, err
 	})
 }
 
-// meanMessageRate returns the messages per second in the last minute. At a port of several broker groups it is their mean, as
-// tools ask once for each and add up.
+// meanMessageRate returns the messages per second in the last minute. At a port of several broker groups it is their
+// mean, as tools ask once for each and add up.
 func meanMessageRate(
 	ctx context.Context, brokers []*broker, kind storagev1.TrafficKind, topic, group string,
 ) (float64, error) {

@@ -16,7 +16,9 @@ const (
 )
 
 func unsupported(code int32, name, about, replacement string) classic.RequestType {
-	return classic.RequestType{Code: code, Name: name, About: about, UnsupportedAdvice: replacement, Right: classic.AnyAccount}
+	return classic.RequestType{
+		Code: code, Name: name, About: about, UnsupportedAdvice: replacement, Right: classic.AnyAccount,
+	}
 }
 
 func unsupportedRequests() []classic.RequestType {
