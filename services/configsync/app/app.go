@@ -175,7 +175,8 @@ func (a *app) openStorage() error {
 	a.logID = epochfile.OpenLogID(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir), a.env.Logger)
 	a.source = storageclient.NewRoleWatcher(storageclient.WatcherOptions{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, OwnAddress: c.Advertise,
-		StatusInterval: c.Storage.Interval, SilenceTimeout: c.Storage.Timeout, RunsDrill: c.Drill, LogID: a.logID, Log: a.env.Logger,
+		StatusInterval: c.Storage.Interval, SilenceTimeout: c.Storage.Timeout, RunsDrill: c.Drill,
+		LogID: a.logID, Log: a.env.Logger,
 	}, conn)
 	a.queues = storageclient.New(conn)
 	a.queues.FindInProcess = groupnode.QueuesFinder(a.env.Machine.Network, c.Storage.Address)

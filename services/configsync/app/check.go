@@ -125,7 +125,10 @@ func report(out io.Writer, asJSON bool, in *disk.Inspection) error {
 		l.Why = in.BrokenErr.Error()
 	}
 	for _, f := range in.Files {
-		state := fileState{File: f.RelativePath, Role: f.FileType, Entries: f.EntryCount, Version: f.Version.String(), Torn: f.HasTornTail}
+		state := fileState{
+			File: f.RelativePath, Role: f.FileType, Entries: f.EntryCount, Version: f.Version.String(),
+			Torn: f.HasTornTail,
+		}
 		if f.Err != nil {
 			state.Error = f.Err.Error()
 		}

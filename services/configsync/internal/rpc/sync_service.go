@@ -71,9 +71,11 @@ const watchGap = 100 * time.Millisecond
 type SyncService struct {
 	configsyncv1.UnimplementedConfigSyncServiceServer
 
-	// ConfirmationWaitsBegun grows whenever a change begins to wait for the peers. It may be replaced before the service is used.
+	// ConfirmationWaitsBegun grows whenever a change begins to wait for the peers. It may be replaced before the
+	// service is used.
 	ConfirmationWaitsBegun *watermark.Mark
-	// FetchLogEnd returns the end of the storage's log. It is set before the service is used, unless there is no storage.
+	// FetchLogEnd returns the end of the storage's log. It is set before the service is used, unless there is no
+	// storage.
 	FetchLogEnd func(context.Context) (int64, error)
 
 	self             NodeIdentity
@@ -81,7 +83,8 @@ type SyncService struct {
 	role             NodeRole
 	peers            PeerEpochs
 	watchStreamCount atomic.Int32
-	// followerStreamCount counts the watch streams of other config sync nodes. The storage beside this node has one too.
+	// followerStreamCount counts the watch streams of other config sync nodes. The storage beside this node has one
+	// too.
 	followerStreamCount atomic.Int32
 }
 
@@ -148,7 +151,8 @@ func (s *SyncService) Check(ctx context.Context, req *configsyncv1.CheckRequest)
 		if withDelta && check.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_CHANGED {
 			s.inlineSmallDelta(k, v, check)
 		}
-		if check.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_DIFFERENT && k.IsOffsetTable() && resp.GetLeading() {
+		if check.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_DIFFERENT && k.IsOffsetTable() &&
+			resp.GetLeading() {
 			s.peers.PollSoon(c.GetAddress())
 		}
 		resp.Kinds = append(resp.Kinds, check)

@@ -28,8 +28,8 @@ var ErrOldRelease = errdefs.New(errdefs.FailedPrecondition, "OLD_RELEASE", "a no
 
 type nodeDescription = clusterv1.DescribeResponse
 
-// LiteUpgradeGate keeps lite topics and lite groups out of the tables while a known node or proxy is of release 4 or older,
-// and so could not serve them. It does not keep an old program from joining later.
+// LiteUpgradeGate keeps lite topics and lite groups out of the tables while a known node or proxy is of release 4 or
+// older, and so could not serve them. It does not keep an old program from joining later.
 //
 // When an entry is to become a lite one, the gate asks the storages and config sync nodes that this node knows, the
 // nodes that they know, and the nodes in the proxies' routes. Proxies are known by their announcements.
@@ -160,7 +160,8 @@ func (s *upgradeSurvey) askListedNodes(ctx context.Context, d *nodeDescription) 
 	}
 }
 
-// askIfUpgraded records whether the node at an address is upgraded. It returns nil if the node does not describe itself.
+// askIfUpgraded records whether the node at an address is upgraded. It returns nil if the node does not describe
+// itself.
 func (s *upgradeSurvey) askIfUpgraded(ctx context.Context, addr string) *nodeDescription {
 	d, err := s.gate.DescribeNode(ctx, addr)
 	if err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // releases 1 and 2 lack the call

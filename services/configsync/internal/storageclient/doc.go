@@ -1,16 +1,16 @@
-// Package storageclient asks the node's storage whether it is master and in which epoch (Watcher), where its queues
-// begin and end, and which message of a queue was stored when (Queues). Queues also reads and puts the coordinator's
+// Package storageclient asks the node's storage whether it is master and in which epoch (RoleWatcher), where its queues
+// begin and end, and which message of a queue was stored when (Client). Client also reads and puts the coordinator's
 // retries.
 //
 // Only the storage is promoted: the tables' master is where the log's master is. The storage's role counts until it has
 // been silent for a while, so that a restart of the storage is no change of role.
 //
-//	answer: a master that accepts writes ─▶ Master, epoch, epoch history
+//	answer: a master that accepts writes ─▶ master, epoch, epoch history
 //	answer: anything else ────────────────▶ slave, with the reason
-//	no answer for Timeout ────────────────▶ slave, STORAGE_UNREACHABLE
+//	no answer for SilenceTimeout ─────────▶ slave, STORAGE_UNREACHABLE
 //
-// Queues caches the ends of queues, so that a commit at or below a known end costs no call. Ends only grow within an
-// epoch. Forget drops them at its end.
+// Client caches the ends of queues, so that a commit at or below a known end costs no call. The ends only grow within
+// an epoch. ClearCache drops them at its end.
 //
 // RocketMQ has broker and config in one process; this is the seam that replaces it.
 //

@@ -79,14 +79,15 @@ type Client struct {
 	deliveryClient storagev1.DeliveryServiceClient
 
 	mu                    sync.Mutex
-	cacheGeneration       int64 // It grows with Forget, so that earlier answers are not cached.
+	cacheGeneration       int64 // It grows with ClearCache, so that earlier answers are not cached.
 	cachedEnds            BoundsByTopic
 	endsFetchedAt         map[string]time.Time // when the ends of each topic came
 	pendingLookups        map[string]*endsLookup
 	cachedEndsAtLogOffset map[endsAtLogOffsetKey]BoundsByTopic // the last answer of EndsAtLogOffset, if it is long
 }
 
-// endsAtLogOffsetKey has the offset of the log that EndsAtLogOffset was asked for, and the one up to which its answer is complete.
+// endsAtLogOffsetKey has the offset of the log that EndsAtLogOffset was asked for, and the one up to which its answer
+// is complete.
 type endsAtLogOffsetKey struct{ logOffset, completeUpTo int64 }
 
 // endsLookup is one call for the ends of a topic's queues, which concurrent callers share.
@@ -96,12 +97,14 @@ type endsLookup struct {
 	err  error
 }
 
-// New returns a Queues that calls the storage over conn.
+// New returns a Client that calls the storage over conn.
 func New(conn grpc.ClientConnInterface) *Client {
 	return &Client{
-		messageClient: storagev1.NewMessageServiceClient(conn), adminClient: storagev1.NewStorageAdminServiceClient(conn),
+		messageClient:  storagev1.NewMessageServiceClient(conn),
+		adminClient:    storagev1.NewStorageAdminServiceClient(conn),
 		deliveryClient: storagev1.NewDeliveryServiceClient(conn),
-		cachedEnds:     BoundsByTopic{}, endsFetchedAt: map[string]time.Time{}, pendingLookups: map[string]*endsLookup{},
+		cachedEnds:     BoundsByTopic{}, endsFetchedAt: map[string]time.Time{},
+		pendingLookups: map[string]*endsLookup{},
 	}
 }
 
@@ -116,8 +119,8 @@ func (q *Client) ClearCache() {
 	q.cachedEndsAtLogOffset = nil
 }
 
-// CheckNotBeyondEnd returns nil when offset is at most the queue's end, and ErrBeyondEnd, with the end, when the storage says
-// that it is not.
+// CheckNotBeyondEnd returns nil when offset is at most the queue's end, and ErrBeyondEnd, with the end, when the
+// storage says that it is not.
 func (q *Client) CheckNotBeyondEnd(ctx context.Context, topic string, queue int32, offset int64) error {
 	// A call that was under way already may have been answered before the queue grew: only a later one counts against
 	// offset.
@@ -174,9 +177,11 @@ func (q *Client) Bounds(ctx context.Context, topic string, queue int32) Bounds {
 	return b
 }
 
-// getOrCreateLookup returns the call for topic to wait for, and whether the caller shall make it. It returns nil if the cached
-// end already covers offset.
-func (q *Client) getOrCreateLookup(topic string, queue int32, offset int64) (l *endsLookup, mine bool, generation int64) {
+// getOrCreateLookup returns the call for topic to wait for, and whether the caller shall make it. It returns nil if the
+// cached end already covers offset.
+func (q *Client) getOrCreateLookup(
+	topic string, queue int32, offset int64,
+) (l *endsLookup, mine bool, generation int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if offset <= q.cachedEnds.Max(topic, queue) {
@@ -205,8 +210,8 @@ func (q *Client) runLookup(ctx context.Context, topic string, l *endsLookup, gen
 	}
 }
 
-// ListBounds asks for the queues of a topic, or of all for "". below restricts it to messages below that offset of the log,
-// unless it is 0. The queue of a lite topic is listed only by its name.
+// ListBounds asks for the queues of a topic, or of all for "". below restricts it to messages below that offset of the
+// log, unless it is 0. The queue of a lite topic is listed only by its name.
 func (q *Client) ListBounds(ctx context.Context, topic string, below int64) (BoundsByTopic, error) {
 	return q.listAllPages(ctx, &storagev1.ListQueuesRequest{Topic: topic, BelowOffset: below})
 }
@@ -227,11 +232,11 @@ func (q *Client) listAllPages(ctx context.Context, req *storagev1.ListQueuesRequ
 	}
 }
 
-// EndsAtLogOffset returns the ends that all queues have below an offset of the log. They are final when all messages below it
-// are readable and in their queues, or in the catalogue of the archive; until then they may be too low. The caller must
-// not change them.
+// EndsAtLogOffset returns the ends that all queues have below an offset of the log. They are final when all messages
+// below it are readable and in their queues, or in the catalogue of the archive; until then they may be too low. The
+// caller must not change them.
 func (q *Client) EndsAtLogOffset(ctx context.Context, offset int64) (ends BoundsByTopic, final bool, err error) {
-	if offset <= 0 { // to List, 0 means the complete log
+	if offset <= 0 { // to ListBounds, 0 means the complete log
 		return BoundsByTopic{}, true, nil
 	}
 	q.mu.Lock()
@@ -283,7 +288,7 @@ func (q *Client) OffsetAtTime(ctx context.Context, topic string, queue int32, st
 	return resp.GetQueueOffset(), err
 }
 
-// LocalOffsetAtTime is Search without the archive, so it never waits for a bucket.
+// LocalOffsetAtTime is OffsetAtTime without the archive, so it never waits for a bucket.
 func (q *Client) LocalOffsetAtTime(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error) {
 	resp, err := q.messageClient.SearchOffset(ctx,
 		&storagev1.SearchOffsetRequest{Topic: topic, QueueId: queue, StoreTimestamp: storeTime, Local: true})

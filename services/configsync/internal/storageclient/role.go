@@ -22,7 +22,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 )
 
-// Errors of a Watcher.
+// Errors of a RoleWatcher.
 var (
 	ErrUnreachable = errdefs.New(errdefs.Unavailable, "STORAGE_UNREACHABLE", "the node's storage does not answer").
 			WithRemedy("start it, or correct storage.address")
@@ -78,7 +78,7 @@ func (r Role) HasAllOfEpoch(epoch int64) bool {
 	return epoch == r.Epoch || r.Succession.GetComplete() && r.Succession.GetPreviousEpoch() == epoch
 }
 
-// WatcherOptions of a Watcher. A zero duration gets the default in parentheses.
+// WatcherOptions configure a RoleWatcher. A zero duration gets the default in parentheses.
 type WatcherOptions struct {
 	Cluster, BrokerName string
 	NodeID              int64
@@ -97,13 +97,13 @@ type RoleWatcher struct {
 	failureLogLevel loglevel.Failure
 
 	mu          sync.Mutex // guards refusal, role and streamErr
-	roleRefusal error      // see Refuse
+	roleRefusal error      // see SetRoleRefusal
 	role        Role
 	streamErr   error // why the last stream ended; nil while one answers
 	changeCount *watermark.Mark
 }
 
-// NewRoleWatcher makes a Watcher that asks over conn.
+// NewRoleWatcher makes a RoleWatcher that asks over conn.
 func NewRoleWatcher(o WatcherOptions, conn grpc.ClientConnInterface) *RoleWatcher {
 	o.StatusInterval = cmp.Or(o.StatusInterval, 250*time.Millisecond)
 	o.SilenceTimeout = cmp.Or(o.SilenceTimeout, 3*time.Second)
@@ -156,7 +156,7 @@ func (w *RoleWatcher) Run(ctx context.Context) error {
 	return nil
 }
 
-// watch follows one stream. A stream that is silent for Timeout is given up.
+// watch follows one stream. A stream that is silent for SilenceTimeout is given up.
 func (w *RoleWatcher) watch(ctx context.Context, silence *time.Timer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -195,7 +195,7 @@ func (w *RoleWatcher) recordStreamError(err error) {
 	}
 }
 
-// onSilence is called when there was no answer for Timeout.
+// onSilence is called when there was no answer for SilenceTimeout.
 func (w *RoleWatcher) onSilence() {
 	w.mu.Lock()
 	err := ErrUnreachable.Wrap(w.streamErr)
@@ -271,7 +271,8 @@ func (w *RoleWatcher) setRole(r Role) {
 	old := w.role
 	r.CommitsTableVersions = r.CommitsTableVersions || r.NotMasterErr != nil && old.CommitsTableVersions
 	w.role = r
-	same := old.IsWritableMaster == r.IsWritableMaster && old.Epoch == r.Epoch && old.MasterHistory.Last() == r.MasterHistory.Last() &&
+	same := old.IsWritableMaster == r.IsWritableMaster && old.Epoch == r.Epoch &&
+		old.MasterHistory.Last() == r.MasterHistory.Last() &&
 		errdefs.ReasonOf(old.NotMasterErr) == errdefs.ReasonOf(r.NotMasterErr)
 	w.mu.Unlock()
 	w.logRoleError(r.NotMasterErr)

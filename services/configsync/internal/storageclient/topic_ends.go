@@ -8,7 +8,7 @@ import (
 // manyTopics is the number of topics after which all queues are listed in one call.
 const manyTopics = 16
 
-// BoundsLister lists queues, as Queues does.
+// BoundsLister lists queues, as Client does.
 type BoundsLister interface {
 	ListBounds(ctx context.Context, topic string, below int64) (BoundsByTopic, error)
 }

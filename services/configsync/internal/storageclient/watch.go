@@ -10,9 +10,9 @@ import (
 	"github.com/tandemlog/tandem/services/internal/lite/liteexpiry"
 )
 
-// WatchBounds calls changed with the bounds of all queues, also of lite topics, and then with those that change, until the
-// stream ends. With more, the next call continues the list. It leaves out what the storage shows after an epoch: this
-// node learns of the next one a moment late, and the next coordinator would hand out those messages again.
+// WatchBounds calls changed with the bounds of all queues, also of lite topics, and then with those that change, until
+// the stream ends. With more, the next call continues the list. It leaves out what the storage shows after an epoch:
+// this node learns of the next one a moment late, and the next coordinator would hand out those messages again.
 func (q *Client) WatchBounds(ctx context.Context, epoch int64, changed func(ends BoundsByTopic, more bool)) error {
 	err := q.watchQueues(ctx, func(resp *storagev1.WatchQueuesResponse) {
 		if resp.GetEpoch() <= epoch {
@@ -82,7 +82,8 @@ func (q *Client) LogEnd(ctx context.Context) (int64, error) {
 	return log.WrittenOffset, err
 }
 
-// HasMasterLogUpTo reports whether the storage responds, and has the log of a master with this epoch history up to an end.
+// HasMasterLogUpTo reports whether the storage responds, and has the log of a master with this epoch history up to an
+// end.
 func (q *Client) HasMasterLogUpTo(ctx context.Context, master epochs.History, end int64) bool {
 	st, err := q.adminClient.Status(tracing.Untraced(ctx), &storagev1.StatusRequest{})
 	shared := epochs.FromProto(st.GetEpochs()).SharedPrefixEnd(master.Last().Epoch, []epochs.History{master})

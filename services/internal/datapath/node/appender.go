@@ -122,8 +122,9 @@ func (a *Appender) linkToMaster(shard int) (*link, error) {
 	return l, nil
 }
 
-// StartFirstTries begins the first tries of one sender's puts together, and never waits. The Sender learns of the end of each
-// try, perhaps before Start returns. It then passes the try to Append, as Put.FirstTry. Start does not keep the slice.
+// StartFirstTries begins the first tries of one sender's puts together, and never waits. The Sender learns of the end
+// of each try, perhaps before this call returns. It then passes the try to Append, as Put.FirstTry. The call does not
+// keep the slice.
 func (a *Appender) StartFirstTries(shard uint32, from Sender, tries []*Try) {
 	for _, t := range tries {
 		t.sender = from
@@ -137,8 +138,8 @@ func (a *Appender) StartFirstTries(shard uint32, from Sender, tries []*Try) {
 	notifySenders(tries)
 }
 
-// PrepareFirstTry makes t the first try of a put, for Start. It reports false for a large put, which only Append takes.
-// The context must have a deadline.
+// PrepareFirstTry makes t the first try of a put, for StartFirstTries. It reports false for a large put, which only
+// Append takes. The context must have a deadline.
 func (a *Appender) PrepareFirstTry(ctx context.Context, p *Put, t *Try) bool {
 	if p.isLarge() {
 		return false

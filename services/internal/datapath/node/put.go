@@ -29,7 +29,7 @@ type Put struct {
 	OrderTicket *turn.Turn
 	// ShardKey is any number that is the same for the puts of one sender. It spreads senders over the cores.
 	ShardKey uint32
-	// FirstTry is the put's first try if Appender.Start has made it, and else nil. Only one Append takes it over.
+	// FirstTry is the put's first try if StartFirstTries has made it, and else nil. Only one Append takes it over.
 	FirstTry *Try
 	RetryState
 }
@@ -82,8 +82,8 @@ func (p *Put) injectTraceContext(ctx context.Context) {
 	}
 }
 
-// RetryState is what all tries of a put have in common, so that a broker group stores it once. The zero value is for a put
-// that is not repeated.
+// RetryState is what all tries of a put have in common, so that a broker group stores it once. The zero value is for a
+// put that is not repeated.
 type RetryState struct {
 	putID       uint64 // It is the put id of the first message; the other messages count on from it.
 	firstTryAt  time.Time
@@ -97,7 +97,7 @@ func (t *RetryState) EnsurePutID() {
 	}
 }
 
-// FirstTryAt returns when Begin was first called.
+// FirstTryAt returns when EnsurePutID was first called.
 func (t *RetryState) FirstTryAt() time.Time { return t.firstTryAt }
 
 // RecordOutcome is called with the outcome of a try that another one follows.

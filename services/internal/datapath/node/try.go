@@ -23,7 +23,7 @@ var (
 
 // Try is one try of a put at one node. It belongs to its link until the Sender gets it back.
 type Try struct {
-	// CallerData is any value by which the caller of Start finds its request again.
+	// CallerData is any value by which the caller of StartFirstTries finds its request again.
 	CallerData any
 
 	ctx         context.Context //nolint:containedctx // No goroutine waits for a try.

@@ -42,7 +42,7 @@ type Batch struct {
 	// A Timed message that may be stored is not sent again: at a master of release 3 a recall would miss one copy. A Half
 	// message is, but only to the same broker group, where both copies are one transaction.
 	Timed, Half bool
-	// Tries lets the storage recognise a duplicate if the caller puts the batch more than once.
+	// RetryState lets the storage recognise a duplicate if the caller puts the batch more than once.
 	node.RetryState
 }
 

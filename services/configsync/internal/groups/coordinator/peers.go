@@ -239,7 +239,7 @@ func (c *Coordinator) fetchAnySnapshot(ctx context.Context, peer string) (*snaps
 	return c.fetchSnapshot(ctx, peer, 0, 0, silence)
 }
 
-// NotifyGroupOfReset lets the members and the classic consumers of a group follow a reset.
+// ApplyReset lets the members and the classic consumers of a group follow a reset.
 func (c *Coordinator) ApplyReset(name string, resetEpoch uint32) {
 	s := c.session.Load()
 	if s == nil {
@@ -258,7 +258,7 @@ func (c *Coordinator) ApplyReset(name string, resetEpoch uint32) {
 	})
 }
 
-// ReplicateReset is NotifyGroupOfReset that also waits for the peers to save the reset. It returns the peers that have not.
+// ReplicateReset is ApplyReset that also waits for the peers to save the reset. It returns the peers that have not.
 func (c *Coordinator) ReplicateReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string {
 	if c.opts.Storage == nil {
 		return nil

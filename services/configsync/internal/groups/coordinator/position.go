@@ -32,7 +32,7 @@ type truncations struct {
 	chain               position.TruncationChain // the truncations that have led to it
 	beganWithTruncation bool                     // the session has begun with a truncation
 
-	queueEndsAtLast atomic.Pointer[storageclient.BoundsByTopic] // the queues at the last truncation; nil: they are not known yet
+	queueEndsAtLast atomic.Pointer[storageclient.BoundsByTopic] // the queues at the last truncation; nil: not known yet
 
 	peerReturnedAt atomic.Int64 // when the last silent peer responded, in ms since 1970; 0: none has
 }

@@ -68,7 +68,8 @@ func newSession(c *Coordinator, by sessionOwner, epoch int64, over, done <-chan 
 		endsWatch: queueEndsWatch{startRequested: syncx.NewEvent(), firstResult: syncx.NewEvent()},
 		resendLog: resend.NewJournal(c.opts.Storage),
 
-		groups: map[string]*group{}, queueEnds: storageclient.BoundsByTopic{}, subsByTopic: map[string][]*subscription{},
+		groups: map[string]*group{}, queueEnds: storageclient.BoundsByTopic{},
+		subsByTopic: map[string][]*subscription{},
 	}
 	s.receipts.lastDeliveryID.Store(rand.Uint64()>>2 + 1)
 	s.identity = &configsyncv1.Serving{Session: rand.Uint64() | 1, Epoch: epoch}

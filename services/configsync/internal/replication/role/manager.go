@@ -39,7 +39,9 @@ type Tables interface {
 	CapForeignEpoch(ctx context.Context, k entry.Kind, state int64) error
 	MergePeerTable(ctx context.Context, peer *table.Table) (table.MergeReport, error)
 	// AdoptOffsets joins and limits offsets, and stamps their table with the epoch. It returns how many it has lowered.
-	AdoptOffsets(_ context.Context, k entry.Kind, epoch int64, own table.OffsetSource, peers []table.OffsetSource) (int, error)
+	AdoptOffsets(
+		_ context.Context, k entry.Kind, epoch int64, own table.OffsetSource, peers []table.OffsetSource,
+	) (int, error)
 	// BeginEpoch stamps all tables, topics first, and later changes; it fails if a table is broken. Resign ends it.
 	BeginEpoch(ctx context.Context, epoch int64) error
 	Resign()

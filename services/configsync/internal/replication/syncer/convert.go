@@ -59,7 +59,8 @@ func VersionFromProto(v *configsyncv1.DataVersion) entry.Version {
 // TableVersionToProto describes the version of t.
 func TableVersionToProto(t *table.Table) *configsyncv1.TableVersion {
 	return &configsyncv1.TableVersion{
-		Kind: KindToProto(t.Kind()), DataVersion: VersionToProto(t.Version()), Sum: t.ContentHash(), Entries: int64(t.Len()),
+		Kind: KindToProto(t.Kind()), DataVersion: VersionToProto(t.Version()), Sum: t.ContentHash(),
+		Entries: int64(t.Len()),
 	}
 }
 

@@ -6,9 +6,9 @@
 //	   └── backoff with jitter ◀── NOT_MASTER, a lower epoch, no answer
 //
 // The four tables are independent: a failure of one does not delay another. A transfer is accepted if it is complete,
-// newer than the local table, and of no lower epoch than known. table.Follow merges it by the kind's rule, the registry
-// saves and publishes it. Any other transfer is refused, counted by its reason, and leaves the table unchanged. A
-// refused table is requested again with backoff; if a delta did not fit, the complete table is requested.
+// newer than the local table, and of no lower epoch than known. table.ApplyMasterDelta merges it by the kind's rule,
+// the registry saves and publishes it. Any other transfer is refused, counted by its reason, and leaves the table
+// unchanged. A refused table is requested again with backoff; if a delta did not fit, the complete table is requested.
 //
 // Offsets of a new epoch are also refused while local ones are ahead of them. The master then polls this node, and
 // resets those that count truncated messages. A standby takes consumer offsets only when its storage has the log that

@@ -162,8 +162,8 @@ func (c *Cleaner) unusedOffsetRemovals(ctx context.Context, now time.Time, topic
 	return all, nil
 }
 
-// deletePopRetryTopics deletes the topics in which a group's sharing members have their retries of a topic. Later rounds
-// remove the offsets in them.
+// deletePopRetryTopics deletes the topics in which a group's sharing members have their retries of a topic. Later
+// rounds remove the offsets in them.
 func (c *Cleaner) deletePopRetryTopics(ctx context.Context, group, topic string) error {
 	for _, separator := range [...]string{"_", "+"} {
 		name := rocketmq.RetryPrefix + group + separator + topic

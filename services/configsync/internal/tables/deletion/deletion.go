@@ -56,7 +56,9 @@ func (m *Deleter) DeleteTopic(ctx context.Context, name string, c registry.Preco
 	return m.deleteAndMarkTopic(ctx, name, c, ends)
 }
 
-func (m *Deleter) deleteAndMarkTopic(ctx context.Context, name string, c registry.Precondition, ends storageclient.BoundsByTopic) error {
+func (m *Deleter) deleteAndMarkTopic(
+	ctx context.Context, name string, c registry.Precondition, ends storageclient.BoundsByTopic,
+) error {
 	var markers []table.Commit
 	if m.ListQueues != nil && entry.ValidateTopicName(name) == nil {
 		markers = append(markers, table.TopicDeletionMarker(name).NewCommit(0, 0))
@@ -139,7 +141,7 @@ func (m *Deleter) clearTopicMarker(ctx context.Context, topic string, resets []t
 	if _, err := m.Tables.ResetOffsets(ctx, resets); err != nil || m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
 		return err
 	}
-	return m.saveMarkers(ctx, table.TopicDeletionMarker(topic).NewCommit(0, 0)) // The topic was deleted again meanwhile.
+	return m.saveMarkers(ctx, table.TopicDeletionMarker(topic).NewCommit(0, 0)) // It was deleted again meanwhile.
 }
 
 // AreOffsetsOfDeletedTopic reports whether a group's offsets are in a deleted topic. They are not if the group has read

@@ -13,9 +13,11 @@ import (
 // changeTracker finds what has changed in a leader's table. The zero value has seen nothing.
 type changeTracker struct{ seenVersion entry.Version }
 
-// changesSinceLastCall returns the entries that have changed since its last call, and the keys that were deleted. If it cannot tell,
-// it returns all entries, and anew is set.
-func (f *changeTracker) changesSinceLastCall(t *table.Table) (changed iter.Seq[table.Entry], deleted []table.Tombstone, anew bool) {
+// changesSinceLastCall returns the entries that have changed since its last call, and the keys that were deleted. If it
+// cannot tell, it returns all entries, and anew is set.
+func (f *changeTracker) changesSinceLastCall(
+	t *table.Table,
+) (changed iter.Seq[table.Entry], deleted []table.Tombstone, anew bool) {
 	seen := f.seenVersion
 	f.seenVersion = t.Version()
 	// Between two epochs the node may have been acting master, which changes offsets and keeps their version.
@@ -29,8 +31,8 @@ func (f *changeTracker) changesSinceLastCall(t *table.Table) (changed iter.Seq[t
 	return slices.Values(d.Entries), d.Deleted, false
 }
 
-// groupOffsetIndex finds the entries of a group in the table of offsets, which is sorted by topic. Its first use reads the
-// whole table, and each later one only what has changed. The zero value is ready.
+// groupOffsetIndex finds the entries of a group in the table of offsets, which is sorted by topic. Its first use reads
+// the whole table, and each later one only what has changed. The zero value is ready.
 type groupOffsetIndex struct {
 	mu          sync.Mutex
 	tracker     changeTracker

@@ -47,8 +47,8 @@ func (m *Deleter) mayBelongToOtherGroup(retryTopic, group string) bool {
 	return m.Tables.Snapshot(entry.Groups).Group(strings.TrimPrefix(retryTopic, rocketmq.RetryPrefix)) != nil
 }
 
-// DeleteRetryTopics deletes the retry topics of a deleted group whose offsets are about to be removed. Otherwise a new group
-// of that name would get all old retries. The caller must not hold Role.Enter.
+// DeleteRetryTopics deletes the retry topics of a deleted group whose offsets are about to be removed. Otherwise a new
+// group of that name would get all old retries. The caller must not hold Role.Enter.
 func (m *Deleter) DeleteRetryTopics(ctx context.Context, group string) error {
 	if !m.IsGroupDeleted(group) {
 		return nil
@@ -58,7 +58,8 @@ func (m *Deleter) DeleteRetryTopics(ctx context.Context, group string) error {
 	}
 	defer m.Role.EndWrite()
 	for _, topic := range m.exclusiveRetryTopics(group) {
-		if err := m.DeleteTopic(ctx, topic, registry.Precondition{}); err != nil && !errors.Is(err, registry.ErrNotFound) {
+		if err := m.DeleteTopic(ctx, topic, registry.Precondition{}); err != nil &&
+			!errors.Is(err, registry.ErrNotFound) {
 			return err
 		}
 	}

@@ -144,7 +144,8 @@ func (r *Registry) remove(ctx context.Context, kind entry.Kind, key string, c Pr
 	}})
 }
 
-// CommitDelayOffsets saves the progress of delay levels. It ignores offsets below the stored ones, and returns their number.
+// CommitDelayOffsets saves the progress of delay levels. It ignores offsets below the stored ones, and returns their
+// number.
 func (r *Registry) CommitDelayOffsets(ctx context.Context, offsets map[int32]int64) (lower int, err error) {
 	err = r.editAndSave(ctx, entry.DelayOffsets, func(e *table.Edit) error {
 		lower = 0

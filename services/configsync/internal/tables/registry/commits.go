@@ -120,8 +120,8 @@ func (r *Registry) bufferCommits(ctx context.Context, batch []table.Commit) (res
 
 func keyOf(c table.Commit) groupQueueKey { return groupQueueKey{c.Topic, c.Group, c.Queue} }
 
-// latestOffset returns the newest known offset of a queue. A commit that was buffered before a reset does not hide the reset.
-// c.mu is held.
+// latestOffset returns the newest known offset of a queue. A commit that was buffered before a reset does not hide the
+// reset. c.mu is held.
 func (c *commitBuffer) latestOffset(saved *table.Table, key groupQueueKey) (entry.QueueOffset, bool) {
 	have, exists := saved.Offset(key.topic, key.group, key.queue)
 	for _, m := range []map[groupQueueKey]entry.QueueOffset{c.saving, c.pending} {
@@ -174,7 +174,8 @@ func (r *Registry) saveUpToRound(ctx context.Context, round int64) error {
 	c.mu.Unlock()
 	var err error
 	if len(c.saving) > 0 {
-		err = r.stores[entry.ConsumerOffsets].submitAndWait(ctx, queuedChange{apply: r.applyBufferedCommits, tracedCallers: sampled})
+		err = r.stores[entry.ConsumerOffsets].submitAndWait(ctx,
+			queuedChange{apply: r.applyBufferedCommits, tracedCallers: sampled})
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -225,9 +226,9 @@ func joinKeepingVersion(own *table.Table, byGroup map[groupQueueKey][]entry.Queu
 	return next, err
 }
 
-// CommitAsActingMaster saves commits that a slave has taken as acting master, and which refer to the log of an epoch. The table
-// keeps its version, so the next master finds them ahead of its own offsets. Commits from before a reset are left out.
-// So are commits in lite topics, unless the table has applied exactly as many expiries as the caller knows.
+// CommitAsActingMaster saves commits that a slave has taken as acting master, and which refer to the log of an epoch.
+// The table keeps its version, so the next master finds them ahead of its own offsets. Commits from before a reset are
+// left out. So are commits in lite topics, unless the table has applied exactly as many expiries as the caller knows.
 func (r *Registry) CommitAsActingMaster(ctx context.Context, epoch, expiries int64, batch []table.Commit) error {
 	return r.stores[entry.ConsumerOffsets].applyAndSave(ctx, queuedChange{apply: func(own *table.Table) (*table.Table, error) {
 		if own.Version().State != epoch {

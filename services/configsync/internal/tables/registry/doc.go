@@ -1,9 +1,9 @@
 // Package registry owns the current tables: RocketMQ's ConfigManager and its four children, in one folder with the same
 // files.
 //
-//	change ──▶ queue ──▶ next Table ──▶ journal record, synced ──▶ published ~> Changes(kind)
+//	change ──▶ queue ──▶ next Table ──▶ journal record, synced ──▶ published ~> ChangeCount(kind)
 //	commit ──▶ buffered ──(commitInterval, or who waits)──▶ one change for all
-//	Run: every FileSaveInterval  topics.json, consumerOffset.json, delayOffset.json, subscriptionGroup.json  where changed
+//	Run: every FileSaveInterval  topics.json, consumerOffset.json, delayOffset.json, subscriptionGroup.json  if stale
 //
 // Save, then publish: what Snapshot returns, and so what slaves and watchers get, survives a crash. A change is
 // answered after the sync; changes that wait at the same time share one. Offset commits are the exception: unless the

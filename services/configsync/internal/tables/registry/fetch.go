@@ -16,8 +16,8 @@ type FetchResult struct {
 	SameVersionOtherHash bool
 	Version              entry.Version // the version to which the chunks lead
 	TableHash            uint64
-	// Chunks are for chunk.Assembly. They are made when they are asked for, and shared by all who ask: the caller must not
-	// change them.
+	// Chunks are for chunk.DeltaAssembler. They are made when they are asked for, and shared by all who ask: the caller
+	// must not change them.
 	Chunks iter.Seq[[]byte]
 }
 

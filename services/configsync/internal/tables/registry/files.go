@@ -66,8 +66,8 @@ func (s *tableStore) lockDisk(ctx context.Context) error {
 	}
 }
 
-// saveFileIfChanged writes the JSON file if the table has changed. It must not be called concurrently. Readers and changes go on
-// while the file is written.
+// saveFileIfChanged writes the JSON file if the table has changed. It must not be called concurrently. Readers and
+// changes go on while the file is written.
 func (s *tableStore) saveFileIfChanged(ctx context.Context) error {
 	if err := s.lockDisk(ctx); err != nil {
 		return err

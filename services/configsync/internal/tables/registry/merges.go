@@ -28,8 +28,11 @@ func (r *Registry) mergeAndSave(
 	return report, nil
 }
 
-// ApplyMasterDelta takes a Tandem master's delta, see table.Follow; it is saved on return. A full one repairs a broken table.
-func (r *Registry) ApplyMasterDelta(ctx context.Context, d *table.Delta, o table.FollowOptions) (table.MergeReport, error) {
+// ApplyMasterDelta takes a Tandem master's delta, see table.ApplyMasterDelta; it is saved on return. A full one repairs
+// a broken table.
+func (r *Registry) ApplyMasterDelta(
+	ctx context.Context, d *table.Delta, o table.FollowOptions,
+) (table.MergeReport, error) {
 	if o.RefuseIfAhead && d.Kind == entry.ConsumerOffsets { // buffered commits may be ahead too
 		if err := r.FlushCommits(ctx); err != nil {
 			return table.MergeReport{}, err
@@ -40,8 +43,8 @@ func (r *Registry) ApplyMasterDelta(ctx context.Context, d *table.Delta, o table
 	})
 }
 
-// MergePeerTable takes the table of a peer before this node leads, see table.Join. It repairs a table that was broken, unless the
-// peer has nothing, or less than what is left here.
+// MergePeerTable takes the table of a peer before this node leads, see table.MergePeerTable. It repairs a table that
+// was broken, unless the peer has nothing, or less than what is left here.
 func (r *Registry) MergePeerTable(ctx context.Context, peer *table.Table) (table.MergeReport, error) {
 	repairs := func(own *table.Table) bool { return canRepair(peer, own) }
 	return r.mergeAndSave(ctx, peer.Kind(), repairs, func(own *table.Table) (*table.Table, table.MergeReport, error) {
@@ -56,8 +59,8 @@ func canRepair(peer, own *table.Table) bool {
 
 // AdoptOffsets joins peers' offsets into the local ones, resets the offsets of truncated messages and gives the table a
 // version of the epoch, all in one saved change; see table.AdoptOffsets. own has the limits of the local offsets,
-// buffered commits included. It repairs a broken table as Join does, and returns the number of offsets that were
-// lowered.
+// buffered commits included. It repairs a broken table as MergePeerTable does, and returns the number of offsets that
+// were lowered.
 func (r *Registry) AdoptOffsets(
 	ctx context.Context, kind entry.Kind, epoch int64, own table.OffsetSource, peers []table.OffsetSource,
 ) (int, error) {
@@ -83,7 +86,9 @@ func (r *Registry) HasOffsetsOfEpoch(epoch int64) bool {
 
 // FollowJava takes a Java master's table, see table.FollowJava. With TakeLowerOffsets it acts as an operator's import
 // does: lower offsets become resets.
-func (r *Registry) FollowJava(ctx context.Context, java *table.Table, o table.FollowJavaOptions) (table.MergeReport, error) {
+func (r *Registry) FollowJava(
+	ctx context.Context, java *table.Table, o table.FollowJavaOptions,
+) (table.MergeReport, error) {
 	return r.mergeAndSave(ctx, java.Kind(), func(*table.Table) bool { return java.Len() > 0 }, func(own *table.Table) (*table.Table, table.MergeReport, error) {
 		return table.FollowJava(own, java, o, r.nowMS())
 	})

@@ -39,8 +39,8 @@ func (r *Registry) Run(ctx context.Context) error {
 	}
 }
 
-// nextSaveDelay returns a random pause of at most FileSaveInterval. Nodes that got the same change at the same time should
-// not write large files together.
+// nextSaveDelay returns a random pause of at most FileSaveInterval. Nodes that got the same change at the same time
+// should not write large files together.
 func (r *Registry) nextSaveDelay() time.Duration {
 	d := r.opts.FileSaveInterval
 	return d - rand.N(d/4+1)

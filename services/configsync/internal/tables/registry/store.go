@@ -38,7 +38,7 @@ type tableStore struct {
 	diskLock chan struct{} // capacity 1: a lock on the following fields
 	disk     *disk.TableFiles
 
-	fileSize        int        // the last size of the JSON file; only flush uses it
+	fileSize        int        // the last size of the JSON file; only saveFileIfChanged uses it
 	fullTableChunks chunkCache // the complete table as slaves fetch it
 
 	sampledChanges tabletrace.RecentChanges

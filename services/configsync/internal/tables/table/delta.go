@@ -11,7 +11,8 @@ type Delta struct {
 	TableHash uint64 // the hash of the complete table at To
 	Entries   []Entry
 	Deleted   []Tombstone
-	// UnknownFields are the table's unknown top-level JSON fields. UnknownFieldsUnchanged says that they have not changed.
+	// UnknownFields are the table's unknown top-level JSON fields. UnknownFieldsUnchanged says that they have not
+	// changed.
 	UnknownFields          []entry.RawJSONField
 	UnknownFieldsUnchanged bool
 

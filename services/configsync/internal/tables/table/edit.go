@@ -37,7 +37,7 @@ func (e *Edit) Finish() (*Table, *Delta) {
 	return t, t.deltaSince(e.base.version)
 }
 
-// buildTable is Done without the delta.
+// buildTable is Finish without the delta.
 func (e *Edit) buildTable() *Table {
 	if !e.changed {
 		return e.base

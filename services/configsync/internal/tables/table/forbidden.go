@@ -77,8 +77,8 @@ func (t *Table) ForbiddenTopics(group string) (topics []string) {
 	return topics
 }
 
-// GroupsWithForbiddenTopics returns the groups that may not read some topic, in the order of their names. They need not have an
-// entry.
+// GroupsWithForbiddenTopics returns the groups that may not read some topic, in the order of their names. They need not
+// have an entry.
 func (t *Table) GroupsWithForbiddenTopics() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.forbidden)), func(group string) bool {
 		return len(t.ForbiddenTopics(group)) == 0

@@ -9,9 +9,9 @@ import (
 	"github.com/tandemlog/tandem/services/internal/metadata/internaloffset"
 )
 
-// InternalOffsetKey names a position that config sync keeps for itself in the table of consumer offsets. It has an offset
-// for each queue, as a consumer group has. So it is saved, replicated and lowered by a truncation together with the
-// offsets that it is about. FORMAT.md lists the internal offsets.
+// InternalOffsetKey names a position that config sync keeps for itself in the table of consumer offsets. It has an
+// offset for each queue, as a consumer group has. So it is saved, replicated and lowered by a truncation together with
+// the offsets that it is about. FORMAT.md lists the internal offsets.
 type InternalOffsetKey struct{ topic, group string }
 
 // HeldOffset is where a group goes on at another master, because a retry of a later message is on no slave yet.

@@ -2,9 +2,9 @@ package table
 
 import "github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 
-// MergePeerTable merges a peer's table into the local one before the node leads. Either order gives the same content. For topics
-// and groups the newer table wins, unless it is empty. Offsets are joined one by one. If the result is neither table,
-// it gets a new version, made of state and nowMS.
+// MergePeerTable merges a peer's table into the local one before the node leads. Either order gives the same content.
+// For topics and groups the newer table wins, unless it is empty. Offsets are joined one by one. If the result is
+// neither table, it gets a new version, made of state and nowMS.
 func MergePeerTable(own, peer *Table, state, nowMS int64) (*Table, MergeReport, error) {
 	if own.kind != peer.kind {
 		return own, MergeReport{}, ErrKind.With("kind", own.kind).With("got", peer.kind)

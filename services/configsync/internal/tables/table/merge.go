@@ -2,7 +2,7 @@ package table
 
 import "github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 
-// maxListedLower bounds the lower offsets of a Java master that a Report lists.
+// maxListedLower bounds the lower offsets of a Java master that a MergeReport lists.
 const maxListedLower = 1000
 
 // MergeReport says what a merge did.
@@ -19,7 +19,7 @@ type MergeReport struct {
 	LowerOffsetCount int
 }
 
-// FollowOptions change what Follow accepts.
+// FollowOptions change what ApplyMasterDelta accepts.
 type FollowOptions struct {
 	// Force takes the full table of the master as it is: be it older, empty, or with lower offsets.
 	Force bool
@@ -28,8 +28,8 @@ type FollowOptions struct {
 	RefuseIfAhead bool
 }
 
-// ApplyMasterDelta applies the delta of a Tandem master to a slave's table, and returns the result. After an error the table is
-// unchanged.
+// ApplyMasterDelta applies the delta of a Tandem master to a slave's table, and returns the result. After an error the
+// table is unchanged.
 func ApplyMasterDelta(own *Table, d *Delta, o FollowOptions) (*Table, MergeReport, error) {
 	next, r, err := applyTransfer(own, d, o.Force)
 	switch {

@@ -13,7 +13,7 @@ type Commit struct {
 	Topic, Group string
 	Queue        int32
 	Offset       int64 // next offset to consume
-	// RefuseIfReset refuses the commit when the queue was reset since MaxResetEpoch: the consumer does not know of it yet.
+	// RefuseIfReset refuses the commit when the queue was reset since ResetEpoch: the consumer does not know of it yet.
 	RefuseIfReset bool
 	ResetEpoch    uint32
 }
@@ -181,8 +181,8 @@ func (e *Edit) NewResetEpoch() (uint32, error) {
 	return e.base.maxResetEpoch + 1, nil
 }
 
-// ResetOffsets takes resets, which must be valid, with the reset epoch from NewResetEpoch. Of two for one queue the later
-// one wins, even if it is lower. Each entry is made once.
+// ResetOffsets takes resets, which must be valid, with the reset epoch from NewResetEpoch. Of two for one queue the
+// later one wins, even if it is lower. Each entry is made once.
 func (e *Edit) ResetOffsets(resets []Reset, epoch uint32) {
 	type place struct{ topic, group string }
 	last := map[place]map[int32]int64{}

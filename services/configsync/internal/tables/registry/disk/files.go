@@ -29,7 +29,8 @@ var (
 // OwnDir is the folder for the files that RocketMQ does not have. It lies in the folder of the JSON files.
 const OwnDir = "tandem"
 
-// TableFiles keeps the files of one table. Only WriteTemp and WriteLMQCopy may be called concurrently with other methods.
+// TableFiles keeps the files of one table. Only WriteTemp and WriteLMQCopy may be called concurrently with other
+// methods.
 type TableFiles struct {
 	fsys vfs.FS
 	dir  string
@@ -70,7 +71,8 @@ func (d *TableFiles) AppendToJournal(start, next *table.Table, all bool) error {
 
 // NeedsSave reports whether t differs from the table in the JSON file.
 func (d *TableFiles) NeedsSave(t *table.Table) bool {
-	return d.tableInFile == nil || d.tableInFile.Version() != t.Version() || d.tableInFile.ContentHash() != t.ContentHash()
+	return d.tableInFile == nil || d.tableInFile.Version() != t.Version() ||
+		d.tableInFile.ContentHash() != t.ContentHash()
 }
 
 // BeginSave starts the journal segment that follows a JSON file with t. Changes may be recorded until and after

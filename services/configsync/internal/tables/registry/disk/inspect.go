@@ -40,9 +40,13 @@ type Inspection struct {
 func Inspect(fsys vfs.FS, dir string, kind entry.Kind) (Inspection, error) {
 	out := Inspection{Kind: kind}
 	d := &TableFiles{fsys: fsys, dir: dir, kind: kind}
-	files := []FileReport{{RelativePath: kind.FileName(), FileType: "file"}, {RelativePath: kind.FileName() + backupSuffix, FileType: "backup"}}
+	files := []FileReport{
+		{RelativePath: kind.FileName(), FileType: "file"},
+		{RelativePath: kind.FileName() + backupSuffix, FileType: "backup"},
+	}
 	if lmq := shape.LightOffsetsFile; kind == entry.ConsumerOffsets {
-		files = append(files, FileReport{RelativePath: lmq, FileType: "file"}, FileReport{RelativePath: lmq + backupSuffix, FileType: "backup"})
+		files = append(files, FileReport{RelativePath: lmq, FileType: "file"},
+			FileReport{RelativePath: lmq + backupSuffix, FileType: "backup"})
 	}
 	for _, f := range files {
 		t, err := d.readFile(f.RelativePath)

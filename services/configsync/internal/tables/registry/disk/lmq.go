@@ -37,7 +37,7 @@ func (l LMQOutcome) String() string {
 	}[l]
 }
 
-// readWithLMQ is read, and also takes the consumer offsets of a broker with enableLmq. It writes nothing.
+// readWithLMQ is readAndReplay, and also takes the consumer offsets of a broker with enableLmq. It writes nothing.
 func (d *TableFiles) readWithLMQ(segments []journal.Segment) (LoadResult, error) {
 	l, err := d.readAndReplay(segments)
 	if err != nil || d.kind != entry.ConsumerOffsets {
@@ -86,8 +86,8 @@ func (d *TableFiles) readLMQFile() (*table.Table, error) {
 	return nil, errors.Join(errs...)
 }
 
-// loadAndMigrateLMQ reads the table. Offsets of a broker with enableLmq are first written into consumerOffset.json, as the journal
-// goes on from that file. The broker's file then becomes a copy, so that they are taken once.
+// loadAndMigrateLMQ reads the table. Offsets of a broker with enableLmq are first written into consumerOffset.json, as
+// the journal goes on from that file. The broker's file then becomes a copy, so that they are taken once.
 func (d *TableFiles) loadAndMigrateLMQ(segments []journal.Segment) (LoadResult, error) {
 	l, err := d.readWithLMQ(segments)
 	if err != nil || l.LMQOutcome == NoLMQFile {

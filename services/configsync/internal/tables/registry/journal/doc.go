@@ -7,8 +7,8 @@
 //	file written ──▶ Rotate(base) ──▶ Append, Append, ... ──▶ file written again ──▶ Rotate ──▶ RemoveSegmentsBelow
 //
 // Open reads all segments. An incomplete record at the end of a segment is the rest of a write that a crash interrupted
-// before it was acknowledged: Open skips it (Torn), and leaves the file as it is. An incomplete record with a complete
-// one behind it is damage (Damaged).
+// before it was acknowledged: Open skips it (HasTornTail), and leaves the file as it is. An incomplete record with a
+// complete one behind it is damage (Damaged).
 //
 // An Append or Rotate that fails leaves the journal unchanged. If that cannot be ensured, and after a failed sync, the
 // error is ErrFault and the journal accepts no more records.

@@ -222,7 +222,8 @@ func (j *Journal) Rotate(base []byte) (int64, error) {
 		return 0, fmt.Errorf("begin segment: %w", err)
 	}
 	if _, err := f.WriteAt(data, 0); err != nil {
-		return 0, j.failUnlessUndone(fmt.Errorf("begin segment: %w", err), errors.Join(f.Close(), j.removeSegment(number)))
+		return 0, j.failUnlessUndone(fmt.Errorf("begin segment: %w", err),
+			errors.Join(f.Close(), j.removeSegment(number)))
 	}
 	if err := f.Sync(); err != nil {
 		return 0, j.fail(errors.Join(err, f.Close()))

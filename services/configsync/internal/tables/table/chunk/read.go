@@ -24,7 +24,7 @@ func NewDeltaAssembler(kind entry.Kind) *DeltaAssembler {
 	return &DeltaAssembler{sequence: tablechunk.Sequence{ShareStringMemory: true}, builder: deltaBuilder{kind: kind}}
 }
 
-// Add takes the next chunk. After an error the Assembly must be thrown away.
+// Add takes the next chunk. After an error the DeltaAssembler must be thrown away.
 func (a *DeltaAssembler) Add(data []byte) error {
 	return a.addKindToError(a.sequence.Add(data, &a.builder))
 }

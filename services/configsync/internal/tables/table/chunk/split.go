@@ -19,7 +19,10 @@ const (
 func Split(d *table.Delta) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		entries := d.AllEntries()
-		s := &Splitter{delta: d, entries: entries, remainingEntries: len(entries), totalEntries: len(entries), pendingTombstones: d.Deleted}
+		s := &Splitter{
+			delta: d, entries: entries, remainingEntries: len(entries), totalEntries: len(entries),
+			pendingTombstones: d.Deleted,
+		}
 		for b := s.Next(); b != nil && yield(b); b = s.Next() {
 		}
 	}

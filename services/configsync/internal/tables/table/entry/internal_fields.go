@@ -77,8 +77,10 @@ func (t *TopicConfig) InheritInternalFields(old *TopicConfig, now, grace int64) 
 		queues, end = max(queues, old.writableQueueCount()), now+grace
 	}
 	if queues > t.writableQueueCount() && end > now {
-		next.UnknownFields = SetField(next.UnknownFields, RawJSONField{rocketmq.FieldGraceQueues, strconv.Itoa(int(queues))})
-		next.UnknownFields = SetField(next.UnknownFields, RawJSONField{rocketmq.FieldGraceEnd, strconv.FormatInt(end, 10)})
+		next.UnknownFields = SetField(next.UnknownFields,
+			RawJSONField{rocketmq.FieldGraceQueues, strconv.Itoa(int(queues))})
+		next.UnknownFields = SetField(next.UnknownFields,
+			RawJSONField{rocketmq.FieldGraceEnd, strconv.FormatInt(end, 10)})
 	}
 	return next
 }

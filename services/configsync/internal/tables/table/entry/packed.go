@@ -16,8 +16,8 @@ func AppendPacked(b []byte, key string, v Value) []byte {
 	return v.appendPacked(packed.AppendText(b, key))
 }
 
-// AbsentFieldBits returns a bit for each field, in the order of their names, that the config's JSON lacked and that still
-// has its default. Such fields need not be written. The bits do not count for equality.
+// AbsentFieldBits returns a bit for each field, in the order of their names, that the config's JSON lacked and that
+// still has its default. Such fields need not be written. The bits do not count for equality.
 func AbsentFieldBits(v Value) uint32 {
 	switch v := v.(type) {
 	case *TopicConfig:
@@ -46,8 +46,8 @@ type Unpacker struct {
 // topicBlock is how many topics are allocated together where all or none of them are kept.
 const topicBlock = 16
 
-// Read reads a key and its value, and leaves any error in the reader. absent has the bits of AbsentFieldBits. It accepts
-// only the exact bytes that AppendPacked writes. With shared, topics are allocated in blocks.
+// Read reads a key and its value, and leaves any error in the reader. absent has the bits of AbsentFieldBits. It
+// accepts only the exact bytes that AppendPacked writes. With shared, topics are allocated in blocks.
 func (u *Unpacker) Read(r *packed.Reader, kind Kind, absent uint32, shared bool) (string, Value) {
 	key := r.Text()
 	var v Value

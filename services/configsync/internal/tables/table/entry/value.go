@@ -50,7 +50,9 @@ type jsonProperty[T any] struct {
 }
 
 // readConfig reads a config. missing gets a bit for each property that the text lacks.
-func readConfig[T any](r *fastjson.Reader, props []jsonProperty[T], v *T, missing *uint32, unknown *[]RawJSONField) error {
+func readConfig[T any](
+	r *fastjson.Reader, props []jsonProperty[T], v *T, missing *uint32, unknown *[]RawJSONField,
+) error {
 	*missing = 1<<len(props) - 1
 	return r.Object(func(key []byte) error {
 		for i := range props {

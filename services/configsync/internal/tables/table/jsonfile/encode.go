@@ -20,8 +20,8 @@ func addKeyToError(key string, err error) error {
 // AppendFile appends the table as RocketMQ's file has it.
 func AppendFile(b []byte, t *table.Table) []byte { return appendTable(b, t, true, t.VersionForm()) }
 
-// AppendRemotingBody appends the table as RocketMQ's remoting answers have it. The version is always there: a slave of version
-// 5 wants one.
+// AppendRemotingBody appends the table as RocketMQ's remoting answers have it. The version is always there: a slave of
+// version 5 wants one.
 func AppendRemotingBody(b []byte, t *table.Table) []byte {
 	return appendTable(b, t, false, min(t.VersionForm(), table.FormNoState))
 }
