@@ -328,8 +328,9 @@ func (a *app) openTopics() (err error) {
 		return nil
 	}
 	a.topics, err = topics.New(topics.Options{
-		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, ConfigSyncAddress: c.ConfigSync.Address,
-		DefaultQueues: c.DefaultTopicQueueNums, AutoCreate: c.AutoCreateTopicEnable, SavedTopics: saved,
+		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID,
+		ConfigSyncAddress: c.ConfigSync.Address,
+		DefaultQueues:     c.DefaultTopicQueueNums, AutoCreate: c.AutoCreateTopicEnable, SavedTopics: saved,
 		Dial: a.dialer.Dial, CheckWritable: func() error { return a.role.CheckWritable() },
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "topics"),
 	})
@@ -454,7 +455,8 @@ func (a *app) openServer() error {
 		Operator: a.role, Sites: a.role.Sites(),
 		Rollbacks: truncation.NewReader(a.fs, a.cfg.StorePathRootDir), Compose: a.status,
 		Watched:      a.configLink.OnRoleWatcherChange,
-		GiveUpTables: a.configLink.GiveUpMissingChanges, GiveUpArchive: a.giveUpArchive, NextRole: a.role.NextRoleChange,
+		GiveUpTables: a.configLink.GiveUpMissingChanges, GiveUpArchive: a.giveUpArchive,
+		NextRole: a.role.NextRoleChange,
 	})
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery{a: a})
 	storagev1.RegisterReplicationServiceServer(a.server,

@@ -130,7 +130,7 @@ type Upstream struct {
 	FirstOffset int64  `yaml:"firstOffset"`
 }
 
-// StateForElection is the config sync service of this node.
+// ConfigSync is the config sync service of this node.
 type ConfigSync struct {
 	Address string `yaml:"address"`
 }

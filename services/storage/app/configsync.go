@@ -20,8 +20,9 @@ func (a *app) openConfigLink() (err error) {
 		a.env.Defer("config sync connection", func(error) error { return a.syncConn.Close() })
 	}
 	a.configLink, err = configlink.New(configlink.Options{
-		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, ConfigSyncAddress: c.ConfigSync.Address,
-		FetchStatus: a.askConfigSync, StorageRole: a.linkRole, TopicTable: a.topics, FS: a.fs, Root: c.StorePathRootDir,
+		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID,
+		ConfigSyncAddress: c.ConfigSync.Address, FetchStatus: a.askConfigSync,
+		StorageRole: a.linkRole, TopicTable: a.topics, FS: a.fs, Root: c.StorePathRootDir,
 		AutoFailover: c.HA.Failover, ConfigSyncTimeout: c.HA.ConfigSyncTimeout,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "configlink"),
 	})
@@ -35,7 +36,9 @@ func (a *app) askConfigSync(ctx context.Context) (*configsyncv1.StatusResponse, 
 
 func (a *app) linkRole() configlink.StorageRole {
 	st := a.role.State()
-	r := configlink.StorageRole{LogID: a.shownLogID(st), SiteGeneration: epochs.GenerationOf(st.Lineage.HighestEpoch().Number)}
+	r := configlink.StorageRole{
+		LogID: a.shownLogID(st), SiteGeneration: epochs.GenerationOf(st.Lineage.HighestEpoch().Number),
+	}
 	if st.Writable {
 		r.WritableEpoch = st.Lineage.Epochs.Last().Epoch
 	} else {

@@ -86,7 +86,8 @@ func (s *Admin) Repair(req *storagev1.RepairRequest, stream grpc.ServerStreaming
 		return err
 	}
 	return stream.Send(&storagev1.RepairResponse{News: &storagev1.RepairResponse_Summary{Summary: &storagev1.RepairSummary{
-		Repaired: sum.RepairedRanges, Left: sum.UnrepairedRanges, ChangedBytes: sum.ChangedBytes, Units: sum.RewrittenUnits,
+		Repaired: sum.RepairedRanges, Left: sum.UnrepairedRanges, ChangedBytes: sum.ChangedBytes,
+		Units: sum.RewrittenUnits,
 	}}})
 }
 

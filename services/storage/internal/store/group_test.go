@@ -42,8 +42,8 @@ func newGroupRig(t *testing.T) *rig {
 		"W": {ReadQueues: 4, WriteQueues: 4, Perm: 6, DedupWindow: time.Hour},
 	})
 	filter, err := dedup.Open(r.fs, "data", r.log, dedup.Options{
-		Windows: table.DedupWindows, MaxMemory: 1 << 20, DispatchedOffset: r.log.End, Now: groupTime, TicketRules: rules,
-		IsInConsumeQueue: func(*record.View) bool { return true },
+		Windows: table.DedupWindows, MaxMemory: 1 << 20, DispatchedOffset: r.log.End, Now: groupTime,
+		TicketRules: rules, IsInConsumeQueue: func(*record.View) bool { return true },
 	})
 	if err != nil {
 		t.Fatal(err)

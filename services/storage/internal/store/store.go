@@ -86,8 +86,8 @@ type Topics interface {
 	CheckRead(topic string, queueID int32) error
 }
 
-// WriteGate says whether this node takes puts. Between an Enter that returned nil and its Leave that stays true: the
-// end of an epoch waits. The error of Enter names the reason, the remedy and, where known, the master.
+// WriteGate says whether this node takes puts. Between a BeginAppend that returned nil and its EndAppend that stays
+// true: the end of an epoch waits. The error of BeginAppend names the reason, the remedy and, where known, the master.
 type WriteGate interface {
 	CheckWritable() error
 	BeginAppend() error

@@ -258,8 +258,8 @@ func (k *memLink) end(reason error) {
 
 func newLinks(l *memLog) *memLinks {
 	return &memLinks{
-		log: l, tokens: map[mastership.LinkToken]*memLink{}, live: map[int64]*memLink{}, acked: map[int]*watermark.Mark{},
-		changes: watermark.New(0),
+		log: l, tokens: map[mastership.LinkToken]*memLink{}, live: map[int64]*memLink{},
+		acked: map[int]*watermark.Mark{}, changes: watermark.New(0),
 	}
 }
 

@@ -463,7 +463,8 @@ func TestLegacyMaster(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		n := c.nodes[0]
-		n.o.ConfiguredRole, n.o.MasterIsRocketMQ, n.o.MasterAddress, n.o.RequiredSlaves = epoch.RoleSlave, true, "java:10912", 0
+		n.o.ConfiguredRole, n.o.MasterIsRocketMQ, n.o.MasterAddress, n.o.RequiredSlaves = epoch.RoleSlave, true,
+			"java:10912", 0
 		n.start()
 		wait(0)
 		if len(n.args) != 1 || n.args[0].Token != nil || n.args[0].EmptyReport != 1 || n.args[0].Addr != "java:10912" {

@@ -99,7 +99,8 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 		return err
 	}
 	var wg sync.WaitGroup
-	joined := m.peers.NotifyWhenMember(ctx, !f.unlisted || m.sites.isConfiguredRemote(r.Address), r.Address, r.NodeID, peerPollInterval)
+	joined := m.peers.NotifyWhenMember(ctx, !f.unlisted || m.sites.isConfiguredRemote(r.Address), r.Address, r.NodeID,
+		peerPollInterval)
 	wg.Go(func() {
 		select {
 		case <-f.disconnected:

@@ -11,7 +11,7 @@ import (
 type Upstream struct {
 	Address string
 	State   replication.LinkState
-	// FirstOffset, End and Readable are the offsets that the upstream has last reported.
+	// FirstOffset, End and ReadableEnd are the offsets that the upstream has last reported.
 	FirstOffset, End, ReadableEnd int64
 	// LastAnswerAt is the time of the last answer on the control stream.
 	LastAnswerAt time.Time
@@ -27,7 +27,7 @@ type Upstream struct {
 	MissedRange MissedLogRange
 }
 
-// MissedLogRange is a range of the log that the upstream had removed before this node got it, so that it started anew at To.
+// MissedLogRange is a range that the upstream had removed before this node got it, so it restarted at To.
 type MissedLogRange struct {
 	From, To   int64
 	DetectedAt time.Time

@@ -96,7 +96,8 @@ func Open(o Options, log Log, links SlaveLinks, replicator Replicator, calls Pee
 		stateFiles: statefile.New(o.FS, o.Root), slog: o.Log.With("component", "role"),
 		inbox: make(chan envelope), runDone: make(chan struct{}), followers: map[int64]*follower{}, cleanStop: o.Recovery.CleanStop,
 		replicator: replicator, processID: randomID(), tickDue: syncx.NewWakeup(), state: State{upstreamID: epoch.None},
-		acks: links, witnessHeartbeatDue: syncx.NewWakeup(), soloStarted: syncx.NewWakeup(), tracedLinkFailures: map[string]bool{},
+		acks: links, witnessHeartbeatDue: syncx.NewWakeup(), soloStarted: syncx.NewWakeup(),
+		tracedLinkFailures: map[string]bool{},
 	}
 	if o.Pair != nil {
 		m.acks = o.Pair.Acks

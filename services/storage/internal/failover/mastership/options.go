@@ -49,12 +49,12 @@ type Options struct {
 
 	// ConfiguredRole is the configured role. The saved lineage decides whether the node is a slave or a master now.
 	ConfiguredRole epoch.Role
-	// MasterRole is the kind of master that the group has. It is Role where that is a master's role; else it is a sync
-	// master, or an async master where there are no Peers.
+	// MasterRole is the kind of master that the group has. It is ConfiguredRole where that is a master's role; else it
+	// is a sync master, or an async master where there are no Peers.
 	MasterRole epoch.Role
 	// Peers are the gRPC addresses of the other nodes of the set.
 	Peers []string
-	// RequiredSlaves slaves confirm a put on a sync master. RefuseWithoutReplicas stops puts and Readable with fewer.
+	// RequiredSlaves confirm a put on a sync master. RefuseWithoutReplicas stops puts and Readable with fewer.
 	RequiredSlaves         int
 	RefuseWithoutReplicas  bool
 	SyncFlush              bool
@@ -73,8 +73,8 @@ type Options struct {
 	RocketMQFirstOffset int64
 
 	// AutoFailover says that the nodes elect a master after FailoverTimeout (3 s) without one. It implies
-	// RefuseWithoutReplicas. Priority 0 is never elected. A disk that ends no write for FlushTimeout (5 s) counts as
-	// stalled.
+	// RefuseWithoutReplicas. ElectionPriority 0 is never elected. A disk that ends no write for FlushTimeout (5 s)
+	// counts as stalled.
 	AutoFailover                  bool
 	ElectionPriority              int
 	FailoverTimeout, FlushTimeout time.Duration
@@ -82,7 +82,7 @@ type Options struct {
 	DeathDetector DeathDetector
 	// Sites is zero unless the group knows its standby.
 	Sites SiteOptions
-	// Pair is nil unless the group is a pair with a witness. It needs Failover.
+	// Pair is nil unless the group is a pair with a witness. It needs AutoFailover.
 	Pair *PairOptions
 	// ConfigSyncState returns the state of the config sync node beside this one, without waiting. It may be nil.
 	ConfigSyncState func() epoch.ConfigSyncStatus

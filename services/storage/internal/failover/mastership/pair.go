@@ -21,7 +21,7 @@ const (
 
 // PairOptions configures a node of a pair that has a witness.
 type PairOptions struct {
-	// WitnessAddress is the witness's gRPC address, and Consult calls it.
+	// WitnessAddress is the witness's gRPC address, and ConsultWitness calls it.
 	WitnessAddress string
 	ConsultWitness func(ctx context.Context, addr string, r epoch.WitnessRequest) (epoch.WitnessAnswer, error)
 	Acks           PairAcks
@@ -168,9 +168,9 @@ func (m *Manager) runSoloConfirmer(ctx context.Context, confirmed *watermark.Mar
 	}
 }
 
-// confirmFlushedWhileSolo confirms only what is flushed, also where a returning slave is faster, until the master waits for its
-// slave again. The lineage says so meanwhile, so that the node is complete after a loss of power. One flush serves all
-// puts that wait.
+// confirmFlushedWhileSolo confirms only what is flushed, also where a returning slave is faster, until the master waits
+// for its slave again. The lineage says so meanwhile, so that the node is complete after a loss of power. One flush
+// serves all puts that wait.
 func (m *Manager) confirmFlushedWhileSolo(ctx context.Context, confirmed *watermark.Mark) {
 	acks, l := m.opts.Pair.Acks, m.State().Lineage
 	acks.Limit(m.log.Flushed().Load())

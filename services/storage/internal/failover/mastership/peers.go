@@ -109,9 +109,9 @@ func (s peerSet) validateAnswer(h epoch.PeerState) error {
 	return s.CheckSameLog(h)
 }
 
-// IsMember reports whether the node with this address and id is a member of the set. A member that uses another address is
-// recognised by its id once it has responded. Has polls the peers for a third of Timeout, as the node waits for an
-// answer meanwhile.
+// IsMember reports whether the node with this address and id is a member of the set. A member that uses another address
+// is recognised by its id once it has responded. IsMember polls the peers for a third of Timeout, as the node waits for
+// an answer meanwhile.
 func (s peerSet) IsMember(ctx context.Context, addr string, id int64) bool {
 	if len(s.Addresses) == 0 || slices.Contains(s.Addresses, addr) {
 		return true
@@ -125,8 +125,11 @@ func (s peerSet) IsMember(ctx context.Context, addr string, id int64) bool {
 	return seen
 }
 
-// NotifyWhenMember returns a channel that closes once Has is true, which it polls until ctx ends. With has, it returns nil.
-func (s peerSet) NotifyWhenMember(ctx context.Context, has bool, addr string, id int64, every time.Duration) <-chan struct{} {
+// NotifyWhenMember returns a channel that closes once IsMember is true, which it polls until ctx ends. With has, it
+// returns nil.
+func (s peerSet) NotifyWhenMember(
+	ctx context.Context, has bool, addr string, id int64, every time.Duration,
+) <-chan struct{} {
 	if has {
 		return nil
 	}

@@ -156,8 +156,8 @@ func (m *Manager) drainAndCatchUp(ctx context.Context, addr string, end int64) (
 	return release, nil
 }
 
-// requestDrain asks the writable master to hold its puts back. A node that does not follow its epoch yet, as after a change
-// just now, gets a while to do so.
+// requestDrain asks the writable master to hold its puts back. A node that does not follow its epoch yet, as after a
+// change just now, gets a while to do so.
 func (m *Manager) requestDrain(ctx context.Context, addr string) (end int64, release func(), err error) {
 	pause := m.opts.backoff()
 	until := time.Now().Add(catchUpWait)

@@ -22,7 +22,7 @@ type linkRefusal struct{ err *errdefs.Error }
 func (r *linkRefusal) Error() string { return r.err.Error() }
 func (r *linkRefusal) Unwrap() error { return r.err }
 
-func newLinkRefusal(reason, remedy string) error {
+func refuseLink(reason, remedy string) error {
 	return &linkRefusal{errdefs.New(errdefs.FailedPrecondition, reason, "the link was refused").WithRemedy("%s", remedy)}
 }
 
@@ -78,7 +78,7 @@ func (m *Manager) runFollowSession(ctx context.Context, addr string, why followP
 			if why.requiresMaster && p.Reason == epoch.ReasonStaleEpoch {
 				steps.discard() // In an ordinary change, a slave that has just promised asks the old master once more.
 			}
-			return newLinkRefusal(p.Reason, p.Remedy)
+			return refuseLink(p.Reason, p.Remedy)
 		case gone:
 			return ErrNoUpstream
 		case p.CompareLogs:
@@ -95,7 +95,7 @@ func (m *Manager) runFollowSession(ctx context.Context, addr string, why followP
 	}
 }
 
-// applyPlanAndStream carries out the plan and streams. A node that empties its log is incomplete until it has caught up.
+// applyPlanAndStream applies the plan and streams. A node that empties its log is incomplete until it has caught up.
 func (m *Manager) applyPlanAndStream(
 	ctx context.Context, addr string, fs FollowStream, own epoch.SlaveState, a epoch.FollowAnswer, p epoch.FollowPlan,
 	steps *linkTrace,
@@ -181,7 +181,7 @@ func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.F
 		err := m.log.Rollback(p.RollbackFrom, a.Epochs.Last().Epoch, m.opts.MaxRollbackBytes)
 		switch full := errdefs.ReasonOf(err) == epoch.ReasonRollbackFull; {
 		case full && !m.opts.AllowDataLoss:
-			return newLinkRefusal(epoch.ReasonRollbackFull, fmt.Sprintf("[%d, %d) has to be truncated and does not fit: "+
+			return refuseLink(epoch.ReasonRollbackFull, fmt.Sprintf("[%d, %d) has to be truncated and does not fit: "+
 				"raise ha.rollbackKeep, or make room in rollback/. Only where these bytes may be lost: allowDataLoss",
 				p.RollbackFrom, own.End))
 		case full:
@@ -260,7 +260,7 @@ func (m *Manager) compareLogs(ctx context.Context, addr string, p epoch.FollowPl
 		return equal, nil
 	}
 	if !m.opts.AllowDataLoss {
-		return 0, newLinkRefusal(epoch.ReasonUnrelated, "not one record is the same: this folder belongs to another log. "+
+		return 0, refuseLink(epoch.ReasonUnrelated, "not one record is the same: this folder belongs to another log. "+
 			"Start in an empty folder; only where what is here may go, set allowDataLoss")
 	}
 	return epoch.NothingEqual, nil
@@ -314,7 +314,7 @@ func (m *Manager) receiveStream(
 		m.watchLinkStall, traceCatchUp)
 }
 
-// pullStreamWith receives the replication stream, and runs the functions of beside meanwhile, until the stream or ctx ends.
+// pullStreamWith receives the stream, and runs the functions of beside meanwhile, until the stream or ctx ends.
 func (m *Manager) pullStreamWith(ctx context.Context, args replication.StreamArgs, beside ...func(context.Context)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -346,9 +346,9 @@ func (m *Manager) readControlStream(fs FollowStream, learned *watermark.Mark, pr
 			}, "")
 			progress(a)
 		case epoch.ActionRevoke, epoch.ActionRefuse:
-			return newLinkRefusal(a.Reason, a.Remedy)
+			return refuseLink(a.Reason, a.Remedy)
 		default:
-			return newLinkRefusal(epoch.ReasonBadAnswer, "run the same version on both nodes")
+			return refuseLink(epoch.ReasonBadAnswer, "run the same version on both nodes")
 		}
 	}
 }

@@ -285,9 +285,9 @@ func (c *SiteController) findUpstream(ctx context.Context) (address string, err 
 	case st.site.Drill:
 		return "", errDrill.WithRemedy("rehearse the promotion with `tandemctl promote %s --force`", c.opts.OwnAddress)
 	case !c.opts.Sites.hasStandby():
-		return "", newLinkRefusal(epoch.ReasonFenced, remedyUnknownStandby)
+		return "", refuseLink(epoch.ReasonFenced, remedyUnknownStandby)
 	case !st.site.FollowsOtherSite(st.Lineage.Epochs, st.site.Standby):
-		return "", newLinkRefusal(epoch.ReasonFenced, fencedRemedy(c.opts.OwnAddress, st.site.Standby))
+		return "", refuseLink(epoch.ReasonFenced, fencedRemedy(c.opts.OwnAddress, st.site.Standby))
 	case source.addr == "" || st.Role.Master():
 		return "", ErrNoUpstream.WithRemedy("%s", c.silentSiteRemedy())
 	}

@@ -48,7 +48,7 @@ type SiteChangeResult struct {
 	Unchanged  bool  // There was nothing to do.
 }
 
-func siteNotChangedError(reason, remedy string, args ...any) error {
+func siteRefusal(reason, remedy string, args ...any) error {
 	return ErrSiteNotChanged.With("reason", reason).WithRemedy(remedy, args...)
 }
 
@@ -123,9 +123,9 @@ func (c *SiteController) runSiteCommand(
 		return done, ErrNoStandby
 	case !c.opts.Sites.hasStandby() &&
 		(c.node.State().site.Unlisted || c.peers.GroupSize() == 1 && c.opts.MasterAddress != ""):
-		return done, siteNotChangedError(epoch.ReasonNotListed, "the broker group does not list this slave: name one of its nodes")
+		return done, siteRefusal(epoch.ReasonNotListed, "the broker group does not list this slave: name one of its nodes")
 	case !c.promoting.CompareAndSwap(false, true):
-		return done, siteNotChangedError("PROMOTION_RUNNING", "wait until the change that runs has ended, and repeat the command")
+		return done, siteRefusal("PROMOTION_RUNNING", "wait until the change that runs has ended, and repeat the command")
 	}
 	defer c.reconcileDue.Send() // An unused generation goes back to the other site.
 	defer c.promoting.Store(false)
@@ -140,7 +140,7 @@ func (c *SiteController) Unfence(ctx context.Context, depose bool) (SiteChangeRe
 	return c.runSiteCommand(ctx, "lift fence", func(ctx context.Context) (SiteChangeResult, error) {
 		fenced := c.node.State().site.Elsewhere
 		if c.opts.Sites.IsStandby {
-			return SiteChangeResult{}, siteNotChangedError("OTHER_SITE", "this node is the standby: name one of the group's nodes")
+			return SiteChangeResult{}, siteRefusal("OTHER_SITE", "this node is the standby: name one of the group's nodes")
 		}
 		if fenced {
 			if err := c.forceGeneration(ctx, ErrSiteNotChanged, depose); err != nil {
@@ -158,7 +158,7 @@ func (c *SiteController) Rejoin(ctx context.Context) (SiteChangeResult, error) {
 	return c.runSiteCommand(ctx, "rejoin", func(ctx context.Context) (SiteChangeResult, error) {
 		st := c.node.State()
 		if !st.site.Elsewhere {
-			return SiteChangeResult{}, siteNotChangedError("NOT_FENCED", "this node's site may serve: name a node of the fenced site")
+			return SiteChangeResult{}, siteRefusal("NOT_FENCED", "this node's site may serve: name a node of the fenced site")
 		}
 		var source pollResult
 		err := retryUntil(ctx, preparationDeadline(ctx), func() (err error) {
@@ -185,7 +185,7 @@ func (c *SiteController) Switch(ctx context.Context) (SiteChangeResult, error) {
 		case len(source.Addresses) > 0:
 			return SiteChangeResult{Master: c.opts.OwnAddress}, c.takeOverFrom(ctx, source.Addresses[0], source.Peers[0])
 		case st.site.Standby && st.site.IsSwitchPending(st.Lineage):
-			return SiteChangeResult{}, siteNotChangedError(errSiteChanged.Reason, "an earlier switch is unfinished: repeat the command. "+
+			return SiteChangeResult{}, siteRefusal(errSiteChanged.Reason, "an earlier switch is unfinished: repeat the command. "+
 				"If this standby runs on an older copy of its folder, use `tandemctl standby unfence` on a node")
 		}
 		return c.ensureMaster(ctx)
@@ -224,14 +224,14 @@ func (c *SiteController) joinOtherSite(ctx context.Context) (pollResult, error) 
 		if c.standbyHasLostData() {
 			reason = reasonLostData
 		}
-		return r, siteNotChangedError(reason, "%s", c.silentSiteRemedy())
+		return r, siteRefusal(reason, "%s", c.silentSiteRemedy())
 	}
 	if err := c.node.callActor(ctx, siteCall{joinOtherSite: true}); err != nil {
 		return r, err
 	}
 	st := c.node.State()
 	if st.upstreamID == epoch.None || st.Lineage.Epochs.Last().Key() != r.Peers[0].Epochs.Last().Key() {
-		return r, siteNotChangedError(cmp.Or(st.Upstream.Reason, epoch.ReasonNotFollowing), "this node does not follow %s yet: %s",
+		return r, siteRefusal(cmp.Or(st.Upstream.Reason, epoch.ReasonNotFollowing), "this node does not follow %s yet: %s",
 			r.Addresses[0], cmp.Or(st.Upstream.Remedy, "repeat the command"))
 	}
 	return r, nil
@@ -249,16 +249,16 @@ func (c *SiteController) prepareSwitch(ctx context.Context) (pollResult, error) 
 	knowsStandby := func(h epoch.PeerState) bool { return h.Site.Address != "" }
 	switch {
 	case !knowsStandby(source):
-		return r, siteNotChangedError(reasonKeyMissing, "%s: %s", r.Addresses[0], remedyKeyMissing)
+		return r, siteRefusal(reasonKeyMissing, "%s: %s", r.Addresses[0], remedyKeyMissing)
 	case source.Site.HasArchive && !c.opts.Sites.HasArchive:
-		return r, siteNotChangedError(reasonArchiveDiffers, remedyArchiveDiffers)
+		return r, siteRefusal(reasonArchiveDiffers, remedyArchiveDiffers)
 	case !st.Lineage.Complete() || time.Since(st.site.CurrentAt) > maxSwitchLag:
-		return r, siteNotChangedError(ErrBehind.Reason, "this node lacks %d bytes: repeat the command when it has caught up",
+		return r, siteRefusal(ErrBehind.Reason, "this node lacks %d bytes: repeat the command when it has caught up",
 			max(0, source.End-c.log.End()))
 	case tables.State == epoch.SyncDown || tables.TablesBehind:
-		return r, siteNotChangedError(epoch.ReasonNoTables, "start the config sync nodes of both sites, and let them catch up")
+		return r, siteRefusal(epoch.ReasonNoTables, "start the config sync nodes of both sites, and let them catch up")
 	case len(c.askOtherSite(ctx, needed, knowsStandby).Addresses) < needed:
-		return r, siteNotChangedError(epoch.ReasonNotEnoughNodes, "%d nodes of the other site must respond and know the standby",
+		return r, siteRefusal(epoch.ReasonNotEnoughNodes, "%d nodes of the other site must respond and know the standby",
 			needed)
 	}
 	_, err = c.awaitPeersCaughtUp(ctx, source.End)
@@ -287,7 +287,7 @@ func (c *SiteController) awaitPeersCaughtUp(ctx context.Context, end int64) (r p
 		if enough(r) {
 			return nil
 		}
-		return siteNotChangedError(epoch.ReasonNotEnoughNodes, "%d nodes of this site must have caught up with the standby%s",
+		return siteRefusal(epoch.ReasonNotEnoughNodes, "%d nodes of this site must have caught up with the standby%s",
 			needed+1, r.SilentPeersText())
 	})
 	return r, err
@@ -297,7 +297,7 @@ func (c *SiteController) awaitPeersCaughtUp(ctx context.Context, end int64) (r p
 func (c *SiteController) takeOverFrom(ctx context.Context, addr string, source epoch.PeerState) error {
 	release, err := c.node.drainAndCatchUp(ctx, addr, source.End)
 	if err != nil {
-		return siteNotChangedError(reasonOf(err), "%s has not handed over: repeat the command when this node is in sync", addr)
+		return siteRefusal(reasonOf(err), "%s has not handed over: repeat the command when this node is in sync", addr)
 	}
 	defer release()
 	last, end := c.node.State().Lineage.Epochs.Last().Key(), c.log.End()
@@ -339,14 +339,14 @@ func (c *SiteController) fenceOtherSite(
 		if !site.Standby {
 			remedy += ". Or stop the standby, and give up what only it has: `tandemctl standby unfence " + c.opts.OwnAddress + "`"
 		}
-		return siteNotChangedError(e.Reason, "%s", remedy)
+		return siteRefusal(e.Reason, "%s", remedy)
 	}
 	isFenced := func(h epoch.PeerState) bool {
 		hasNoMore := h.Promised.Number > 0 && h.HighestEpoch().Number <= last.Number
 		return h.Site.Elsewhere && h.Site.Generation == site.Generation && hasNoMore
 	}
 	if site.Elsewhere || needed > 1 && len(c.askOtherSite(ctx, needed, isFenced).Addresses) < needed {
-		return siteNotChangedError("FENCE_NOT_CONFIRMED", "the other site has not confirmed the switch. One site serves as soon "+
+		return siteRefusal("FENCE_NOT_CONFIRMED", "the other site has not confirmed the switch. One site serves as soon "+
 			"as the sites reach each other: see `tandemctl status`, and repeat the command")
 	}
 	return nil
@@ -362,7 +362,7 @@ func (c *SiteController) ensureMaster(ctx context.Context) (SiteChangeResult, er
 		return SiteChangeResult{Master: r.Addresses[i], Unchanged: true}, nil
 	case c.opts.requiredAcks() == 0 && c.peers.GroupSize() > 1 && !st.Role.Master() && !st.site.Outdates(st.Lineage.Epochs):
 		// An asynchronous master that is only cut off would go on beside this node.
-		return SiteChangeResult{}, siteNotChangedError(ErrNoUpstream.Reason, "this site serves already, but its master does not "+
+		return SiteChangeResult{}, siteRefusal(ErrNoUpstream.Reason, "this site serves already, but its master does not "+
 			"respond to this node: see `tandemctl status`%s", r.SilentPeersText())
 	}
 	return SiteChangeResult{Master: c.opts.OwnAddress}, c.promoteWithinSite(ctx, r, false)

@@ -77,7 +77,7 @@ func (c *SiteController) savePromotionEpoch(next epochs.Key, restarts bool) erro
 	return nil
 }
 
-// peerSetSendingClaim returns the peer set, with this node's MasterClaim in its requests if it may be a promoted standby.
+// peerSetSendingClaim returns the set, with this node's MasterClaim in its requests if it may be a promoted standby.
 func (c *SiteController) peerSetSendingClaim() peerSet {
 	set := c.peers
 	if st := c.node.State(); c.opts.mayBeStandby() && st.Role.Master() {

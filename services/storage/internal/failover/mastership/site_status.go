@@ -43,8 +43,8 @@ type RemoteStatus struct {
 // Site returns what the node knows of the two sites of its group.
 func (s State) Site() statefile.SiteRecord { return s.site }
 
-// RemoteStatuses describes the nodes of the other site. A replaced node that is no longer configured is left out, unless it
-// is a second master.
+// RemoteStatuses describes the nodes of the other site. A replaced node that is no longer configured is left out,
+// unless it is a second master.
 func (c *SiteController) RemoteStatuses() (all []RemoteStatus) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

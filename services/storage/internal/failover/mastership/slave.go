@@ -108,7 +108,7 @@ func (m *Manager) follow(ctx context.Context, addr string, why followPurpose) er
 	return m.runFollowSession(ctx, addr, why)
 }
 
-// learnPromiseFromPeers asks the peers which epoch a node without a saved promise may have promised, and saves that epoch.
+// learnPromiseFromPeers asks the peers which epoch a node without a saved promise may have promised, and saves it.
 func (m *Manager) learnPromiseFromPeers(ctx context.Context, l epoch.Lineage) error {
 	r := m.peers.Poll(ctx)
 	d := epoch.DecideFollowWithoutPromise(l, r.Peers, m.peers.GroupSize(), m.opts.RequiredSlaves)
@@ -125,8 +125,8 @@ func (m *Manager) learnPromiseFromPeers(ctx context.Context, l epoch.Lineage) er
 	return m.callActor(ctx, promiseLearned{d.NextLineage.Promised})
 }
 
-// copyRestOfBetterLog fetches the rest of the better-ranked log of node nodeID and its epoch history, as a slave would. It fails
-// with LOG_DIVERGES if that log does not extend this one.
+// copyRestOfBetterLog fetches the rest of the better-ranked log of node nodeID and its epoch history, as a slave would.
+// It fails with LOG_DIVERGES if that log does not extend this one.
 func (m *Manager) copyRestOfBetterLog(ctx context.Context, addr string, nodeID int64) error {
 	err := m.runFollowSession(ctx, addr, followPurpose{copiesBestLog: true})
 	m.recordLinkDown(err)

@@ -17,8 +17,8 @@ import (
 // errCandidacy says that the node's state has changed since it decided to become master.
 var errCandidacy = errdefs.New(errdefs.Aborted, "CANDIDACY_ENDED", "another candidate or a put came in between")
 
-// runStartingMaster is the task of a master that does not accept writes yet, after a start or a promotion. It returns when the
-// node accepts writes or has stepped down.
+// runStartingMaster is the task of a master that does not accept writes yet, after a start or a promotion. It returns
+// when the node accepts writes or has stepped down.
 func (m *Manager) runStartingMaster(ctx context.Context) {
 	begun := time.Now()
 	select {

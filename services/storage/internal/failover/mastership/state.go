@@ -103,7 +103,7 @@ func (m *Manager) updateState(f func(s *State)) {
 	}
 }
 
-// NextRoleChange returns a channel that is closed when the node begins or ceases to be master, or promises another epoch.
+// NextRoleChange returns a channel that closes when the node begins or ceases to be master, or promises another epoch.
 func (m *Manager) NextRoleChange() <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -184,8 +184,8 @@ func (m *Manager) CheckWritable() error {
 	return nil
 }
 
-// BeginAppend is CheckWritable for a caller that is about to append: until Leave, a step-down waits, so that nothing is
-// appended after it. Leave is called only after a nil.
+// BeginAppend is CheckWritable for a caller that is about to append: until EndAppend, a step-down waits, so that
+// nothing is appended after it. EndAppend is called only after a nil.
 func (m *Manager) BeginAppend() error {
 	e := m.putRefusal.Load() // This comes before appendGate, which an append on a stalled disk may block.
 	if e == nil && m.opts.AutoFailover && m.acks.InSync() < m.opts.RequiredSlaves {
@@ -211,7 +211,7 @@ func (m *Manager) ExpectsSlavesSoon() bool {
 	return at != nil && time.Since(*at) < slaveConnectTime
 }
 
-// EndAppend ends an Enter.
+// EndAppend ends a BeginAppend.
 func (m *Manager) EndAppend() { m.appendGate.RUnlock() }
 
 // setWritable lets puts in or refuses them; before it refuses them it waits for the appends under way.

@@ -66,7 +66,7 @@ func (m *Manager) ReplicateTableVersion(ctx context.Context, number int64, onlyA
 	return ErrVersionNotReplicated
 }
 
-// saveTableVersionOnPeer sends the table version to a peer, and reports whether the peer has saved it within this epoch.
+// saveTableVersionOnPeer sends the version to a peer, and reports whether the peer has saved it within this epoch.
 func (m *Manager) saveTableVersionOnPeer(ctx context.Context, addr string, number int64) (nodeID int64, saved bool) {
 	r := m.promiseRequest(epochs.Key{})
 	r.SaveTableVersion = true

@@ -53,8 +53,8 @@ func (t *linkTrace) addStepAttributes(attributes ...attribute.KeyValue) {
 // recordAnswer describes the upstream's answer to the handshake.
 func (t *linkTrace) recordAnswer(own epoch.SlaveState, a epoch.FollowAnswer) {
 	t.epoch = a.Epochs.Last().Epoch
-	t.addStepAttributes(attribute.String("tandem.link.action", a.Action.String()), attribute.Int64("tandem.log.end", own.End),
-		attribute.Int64("tandem.peer.log.end", a.End))
+	t.addStepAttributes(attribute.String("tandem.link.action", a.Action.String()),
+		attribute.Int64("tandem.log.end", own.End), attribute.Int64("tandem.peer.log.end", a.End))
 }
 
 // beginPlanStep begins the step in which the node carries out what the upstream's answer asks for.
@@ -95,7 +95,8 @@ func (t *linkTrace) catchUpWatcher(args *replication.StreamArgs, target int64) f
 		}
 		if target > from {
 			_ = t.manager.log.Written().Wait(ctx, target) // If the link ends first, its reason ends the trace.
-			t.steps = append(t.steps, linkStep{"catch up", began, logRangeAttributes(from, min(t.manager.log.End(), target))})
+			t.steps = append(t.steps,
+				linkStep{"catch up", began, logRangeAttributes(from, min(t.manager.log.End(), target))})
 			if ms := time.Duration(held.Load()).Milliseconds(); ms > 0 {
 				t.addStepAttributes(attribute.Int64("tandem.quota.held_ms", ms))
 			}

@@ -16,7 +16,7 @@ import (
 // name is the path of the lineage file below the folder of a storage.
 const name = "tandem/lineage"
 
-// Files is the lineage file.
+// Files are the lineage file and the state files beside it.
 type Files struct {
 	fsys        vfs.FS
 	lineagePath string
@@ -29,13 +29,13 @@ type Files struct {
 	matchesDisk    bool
 }
 
-// New makes a File of the storage in the folder root.
+// New makes the Files of the storage in the folder root.
 func New(fsys vfs.FS, root string) *Files {
 	return &Files{fsys: fsys, lineagePath: filepath.Join(root, filepath.FromSlash(name))}
 }
 
-// ReadLineage returns the lineage on the disk, and makes its folder. found says that there is one. backup says that it is the
-// older copy, as the newest cannot be read.
+// ReadLineage returns the lineage on the disk, and makes its folder. found says that there is one. backup says that it
+// is the older copy, as the newest cannot be read.
 func (f *Files) ReadLineage() (l epoch.Lineage, found, backup bool, err error) {
 	if err := durable.MkdirAll(f.fsys, filepath.Dir(f.lineagePath)); err != nil {
 		return l, false, false, fmt.Errorf("make folder of the lineage: %w", err)
@@ -65,8 +65,8 @@ func (f *Files) readLineage() (l epoch.Lineage, found, backup bool, err error) {
 	return l, true, f.fromBackup, nil
 }
 
-// WriteLineage makes next durable; it writes nothing when the file has the same content. When the disk is full, Write also
-// succeeds if the old content makes the next start only more careful.
+// WriteLineage makes next durable; it writes nothing when the file has the same content. When the disk is full,
+// WriteLineage also succeeds if the old content makes the next start only more careful.
 func (f *Files) WriteLineage(next epoch.Lineage) error {
 	err := f.writeLineage(next)
 	if vfs.IsScarce(err) && f.lineageExists && !f.fromBackup && epoch.CanSkipSave(f.lastSaved, next) {
@@ -98,8 +98,8 @@ func (f *Files) writeLineage(next epoch.Lineage) error {
 	return fmt.Errorf("save lineage: %w", err)
 }
 
-// CanStartUnsaved reports whether the start may go on though Write has failed with err: the disk is full, the old file
-// is intact, and the next start would compute the same lineage from it.
+// CanStartUnsaved reports whether the start may go on though WriteLineage has failed with err: the disk is full, the
+// old file is intact, and the next start would compute the same lineage from it.
 func (f *Files) CanStartUnsaved(err error) bool {
 	return vfs.IsScarce(err) && f.lineageExists && !f.fromBackup
 }

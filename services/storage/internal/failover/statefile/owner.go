@@ -20,7 +20,7 @@ type BrokerGroup struct{ Cluster, Name string }
 func (b BrokerGroup) String() string { return b.Name + " of " + b.Cluster }
 
 // owner returns the broker of the folder: none when it is new, when RocketMQ wrote it, and when the lineage is lost.
-// The backup does not count, as it may be older than an Adopt.
+// The backup does not count, as it may be older than a ReassignFolder.
 func (f *Files) owner() BrokerGroup {
 	l, _, backup, err := f.readLineage()
 	if err != nil || backup {
@@ -40,8 +40,8 @@ func (f *Files) CheckOwner(b BrokerGroup) error {
 	return nil
 }
 
-// ReassignFolder assigns the folder root to b and returns its broker before. A folder without a broker stays so. It fails while
-// a process uses the folder.
+// ReassignFolder assigns the folder root to b and returns its broker before. A folder without a broker stays so. It
+// fails while a process uses the folder.
 func ReassignFolder(fsys vfs.FS, root string, b BrokerGroup) (was BrokerGroup, err error) {
 	if _, err := fsys.Stat(root); err != nil {
 		return was, err

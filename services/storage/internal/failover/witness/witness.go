@@ -118,7 +118,9 @@ func (k *Service) getOrAddPair(name string, add bool) *servedPair {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if add && k.pairs[name] == nil && len(k.pairs) < maxPairs {
-		k.pairs[name] = &servedPair{Pair: Pair{BrokerName: name}, cloneChecker: k.newCloneChecker(name), lock: syncx.NewLock()}
+		k.pairs[name] = &servedPair{
+			Pair: Pair{BrokerName: name}, cloneChecker: k.newCloneChecker(name), lock: syncx.NewLock(),
+		}
 	}
 	return k.pairs[name]
 }

@@ -76,7 +76,8 @@ type DamageList struct {
 	mu             sync.Mutex // guards what follows
 	places         map[placeKey]DamagedPlace
 	overflowCounts KnownDamage // counts the places beyond maxPlaces
-	// removalCount counts the repairs, scrubs and truncations, each of which may outdate an inspection that is under way.
+	// removalCount counts the repairs, scrubs and truncations, each of which may outdate an inspection that is under
+	// way.
 	removalCount      int64
 	activeTruncations int // truncations that the queues have not followed yet
 }

@@ -53,7 +53,7 @@ type Result struct {
 
 	Records             int64
 	UnitsCompared       int64 // how many units were compared
-	UndispatchedRecords int64 // records after Dispatched: they need no unit yet
+	UndispatchedRecords int64 // records after DispatchedEnd: they need no unit yet
 }
 
 // WalkRecords checks every record of [From, To), and its unit.

@@ -114,7 +114,9 @@ func (f *folderChecker) reportDamage(file, format string, args ...any) error {
 }
 
 func (f *folderChecker) reportHarmless(file, format string, args ...any) error {
-	return f.reportFinding(check.Finding{Kind: check.BadFile, Harmless: true, File: file, Detail: fmt.Sprintf(format, args...)})
+	return f.reportFinding(check.Finding{
+		Kind: check.BadFile, Harmless: true, File: file, Detail: fmt.Sprintf(format, args...),
+	})
 }
 
 func (f *folderChecker) check(ctx context.Context) (err error) {
@@ -186,8 +188,8 @@ func (f *folderChecker) checkRecords(ctx context.Context, queues *queueFiles) (c
 	case f.state.queueSummary == nil && res.UndispatchedRecords == 0:
 		f.report.DispatchedEnd = res.End
 	case f.state.queueSummary == nil && f.report.CleanStop:
-		err = f.reportHarmless("consumequeue", "%d messages are not in their queues: the next start adds them from the log",
-			res.UndispatchedRecords)
+		err = f.reportHarmless("consumequeue",
+			"%d messages are not in their queues: the next start adds them from the log", res.UndispatchedRecords)
 	}
 	if err == nil {
 		err = f.log.reportUnreadable(f.reportFinding)

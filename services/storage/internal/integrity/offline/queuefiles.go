@@ -88,8 +88,8 @@ func (f *folderChecker) openQueues() (*queueFiles, error) {
 			case file.Start%s.fileSize != 0 || s.fileSize%queue.UnitSize != 0:
 				err = f.reportDamage(name, "the name or the length does not fit the queue file size %d", s.fileSize)
 			case file.Size < s.fileSize && f.report.CleanStop && f.state.queueSummary == nil:
-				err = f.reportHarmless(name, "has %d bytes, the others have %d: the next start completes it from the log",
-					file.Size, s.fileSize)
+				err = f.reportHarmless(name,
+					"has %d bytes, the others have %d: the next start completes it from the log", file.Size, s.fileSize)
 			case file.Size < s.fileSize && f.report.CleanStop:
 				err = f.reportDamage(name, "has %d bytes, the others have %d", file.Size, s.fileSize)
 			}

@@ -38,7 +38,8 @@ type savedState struct {
 
 func (f *folderChecker) readState() error {
 	for _, read := range []func() error{
-		f.readCheckpoint, f.readLineage, f.readQueueSummary, f.readRecreatedQueues, f.readQueueStarts, f.readInterruptedChanges,
+		f.readCheckpoint, f.readLineage, f.readQueueSummary, f.readRecreatedQueues, f.readQueueStarts,
+		f.readInterruptedChanges,
 	} {
 		if err := read(); err != nil {
 			return err
@@ -182,8 +183,8 @@ func (f *folderChecker) readInterruptedChanges() error {
 	}
 	if p != nil {
 		f.state.hasInterruptedChange = true
-		return f.reportHarmless(overwrite.IntentFile, "a repair of [%d, %d) was interrupted: the next start finishes it",
-			p.From, p.To)
+		return f.reportHarmless(overwrite.IntentFile,
+			"a repair of [%d, %d) was interrupted: the next start finishes it", p.From, p.To)
 	}
 	return nil
 }
@@ -261,8 +262,8 @@ func (f *folderChecker) checkSavedState() error {
 	return nil
 }
 
-// checkLineageDurableEnd compares the end that the epoch history records with the log's end. A crash just after a truncation
-// leaves the recorded end ahead, by the range that the truncation has saved.
+// checkLineageDurableEnd compares the end that the epoch history records with the log's end. A crash just after a
+// truncation leaves the recorded end ahead, by the range that the truncation has saved.
 func (f *folderChecker) checkLineageDurableEnd(held, end int64) error {
 	if held <= end || f.state.writtenByTandem && f.state.flushedEnd >= held {
 		return nil

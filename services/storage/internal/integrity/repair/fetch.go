@@ -111,7 +111,8 @@ func (j *job) compareChecksum(ctx context.Context, from int64, data []byte) erro
 	for off := int64(0); off < int64(len(data)); {
 		n := min(int64(len(data))-off, 64<<20)
 		cctx, cancel := context.WithTimeout(ctx, callTimeout)
-		sums, to, err := j.opts.PeerClient.RangeChecksum(cctx, j.SourceAddress, from+off, from+off+n, max(n, minChecksumRange))
+		sums, to, err := j.opts.PeerClient.RangeChecksum(cctx, j.SourceAddress, from+off, from+off+n,
+			max(n, minChecksumRange))
 		cancel()
 		if err != nil {
 			return fmt.Errorf("ask for a checksum: %w", err)

@@ -95,7 +95,8 @@ func (j *job) compareEpochs(ctx context.Context) error {
 	if size := j.log.FileSize(); j.sourceState.FileSize != size {
 		return ErrHistoryDiffers.With("file_size", size).With("source_file_size", j.sourceState.FileSize)
 	}
-	j.divergesAt, j.commonEpochCount = epochs.Divergence(j.opts.Epochs(), j.log.Written().Load(), j.sourceState.Epochs, j.sourceState.End)
+	j.divergesAt, j.commonEpochCount = epochs.Divergence(j.opts.Epochs(), j.log.Written().Load(), j.sourceState.Epochs,
+		j.sourceState.End)
 	return nil
 }
 
@@ -115,7 +116,9 @@ func (j *job) explainRefusal(err error) error {
 
 // findDamage fills in the ranges and units that are to be repaired.
 func (j *job) findDamage(ctx context.Context) error {
-	s := check.ScrubOptions{From: j.From, To: j.To, BytesPerSecond: j.ScrubRate, Progress: j.Progress, OnFinding: j.addFinding}
+	s := check.ScrubOptions{
+		From: j.From, To: j.To, BytesPerSecond: j.ScrubRate, Progress: j.Progress, OnFinding: j.addFinding,
+	}
 	if j.From == 0 && j.To == 0 {
 		_, err := j.scrub(ctx, s)
 		return err
@@ -175,8 +178,8 @@ func (j *job) reportRange(ctx context.Context, r RangeResult) error {
 	}
 	if !j.DryRun {
 		j.metrics.countRange(r.ChangedBytes, r.Err != nil)
-		log := j.opts.Log.With(slog.String("source", j.SourceAddress), slog.Int64("from", r.From), slog.Int64("to", r.To),
-			slog.Int64("changed", r.ChangedBytes), slog.Int("units", r.RewrittenUnits))
+		log := j.opts.Log.With(slog.String("source", j.SourceAddress), slog.Int64("from", r.From),
+			slog.Int64("to", r.To), slog.Int64("changed", r.ChangedBytes), slog.Int("units", r.RewrittenUnits))
 		if r.Err != nil {
 			log.WarnContext(ctx, "range left as it is", slog.String("reason", errdefs.ReasonOf(r.Err)), slog.Any("error", r.Err))
 		} else {

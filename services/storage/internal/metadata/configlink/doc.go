@@ -2,10 +2,10 @@
 // beside the master, and a process can die, freeze or fail to lead without its storage.
 //
 //	Run ─▶ Status of config sync ─▶ epoch.ConfigSyncWatch ─▶ StateForElection: for elections and the handover
-//	                             └▶ Report: for the storage's Status
+//	                             └▶ Health: for the storage's Status
 //
-// A master's topic table may be old until its config sync node has led in the master's epoch. QueueForDueMessage waits for
-// that before it chooses the queue of a delayed or transactional message.
+// A master's topic table may be old until its config sync node has led in the master's epoch. QueueForDueMessage waits
+// for that before it chooses the queue of a delayed or transactional message.
 //
 // The link also keeps the committed versions of config sync's tables (storagev1.TablesNote). The master takes them from
 // its probes, and each Promise between two storages carries them. A config sync node with older versions is behind: the

@@ -50,14 +50,14 @@ type Options struct {
 	NodeID              int64
 	// ConfigSyncAddress is configsync.address. If it is empty, Run is not called.
 	ConfigSyncAddress string
-	// FetchStatus returns the status of the node at Address.
+	// FetchStatus returns the status of the node at ConfigSyncAddress.
 	FetchStatus func(context.Context) (*configsyncv1.StatusResponse, error)
 	StorageRole func() StorageRole
 	TopicTable  TopicTable
 	// FS and Root are the storage's folder, which keeps the committed versions.
 	FS   vfs.FS
 	Root string
-	// AutoFailover and Timeout are ha.failover and ha.configSyncTimeout.
+	// AutoFailover and ConfigSyncTimeout are ha.failover and ha.configSyncTimeout.
 	AutoFailover      bool
 	ConfigSyncTimeout time.Duration
 	Log               *slog.Logger
@@ -72,7 +72,7 @@ type Link struct {
 	failureLog loglevel.Failure
 
 	saveLock     syncx.Lock    // guards the next three fields
-	versionsFile *versionsFile // It is nil without an Address.
+	versionsFile *versionsFile // It is nil without a ConfigSyncAddress.
 	savedAt      time.Time
 	saveFailing  bool
 
@@ -96,7 +96,8 @@ func New(o Options) (*Link, error) {
 		return l, nil
 	}
 	l.versionsFile = openVersionsFile(o.FS, o.Root, o.Log)
-	l.versions.committed, l.versions.leaderlessTimeout = l.versionsFile.LastSaved, leaderlessTimeoutFactor*o.ConfigSyncTimeout
+	l.versions.committed, l.versions.leaderlessTimeout = l.versionsFile.LastSaved,
+		leaderlessTimeoutFactor*o.ConfigSyncTimeout
 	set := instrument.New(o.Meter)
 	set.Gauge("storage.configsync.up", "{node}", "1 while the config sync node beside this storage does its work.",
 		func() int64 { return instrument.OneIf(l.Health().Reason == "") })
@@ -236,8 +237,8 @@ func (l *Link) AwaitCoordinator(ctx context.Context, number int64) {
 	}
 }
 
-// QueueForDueMessage returns the queue for a delayed or transactional message that was sent to queueID. Early in an epoch it
-// waits for the topic table. Without the table it returns 0, which every topic has. It fails when ctx ends.
+// QueueForDueMessage returns the queue for a delayed or transactional message that was sent to queueID. Early in an
+// epoch it waits for the topic table. Without the table it returns 0, which every topic has. It fails when ctx ends.
 func (l *Link) QueueForDueMessage(ctx context.Context, topic string, queueID int32) (int32, error) {
 	for queueID > 0 {
 		current, waited := l.topicTableIsCurrent()
@@ -253,8 +254,8 @@ func (l *Link) QueueForDueMessage(ctx context.Context, topic string, queueID int
 	return 0, nil
 }
 
-// topicTableIsCurrent reports whether the view has all changes of earlier epochs, and whether the wait for that is over.
-// Later changes are made by this node's config sync, so the view stays right while that is away.
+// topicTableIsCurrent reports whether the view has all changes of earlier epochs, and whether the wait for that is
+// over. Later changes are made by this node's config sync, so the view stays right while that is away.
 func (l *Link) topicTableIsCurrent() (current, waited bool) {
 	if l.opts.ConfigSyncAddress == "" {
 		return true, false

@@ -49,8 +49,9 @@ func start(t *testing.T, address string, change func(*rig)) *rig {
 	change(r)
 	var err error
 	r.Link, err = configlink.New(configlink.Options{
-		Cluster: "c", BrokerName: "a", NodeID: 1, ConfigSyncAddress: address, FetchStatus: r.ask, TopicTable: r, AutoFailover: true,
-		FS: r.disk, Root: "/", ConfigSyncTimeout: 10 * time.Second, Log: slog.New(slog.DiscardHandler),
+		Cluster: "c", BrokerName: "a", NodeID: 1, ConfigSyncAddress: address, FetchStatus: r.ask, TopicTable: r,
+		AutoFailover: true,
+		FS:           r.disk, Root: "/", ConfigSyncTimeout: 10 * time.Second, Log: slog.New(slog.DiscardHandler),
 		StorageRole: func() (role configlink.StorageRole) { r.with(func() { role = r.role }); return role },
 	})
 	if err != nil {

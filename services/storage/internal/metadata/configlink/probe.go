@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 )
 
-// Reasons of a Report.
+// Reasons of a HealthReport.
 const (
 	ReasonDown         = "CONFIG_SYNC_DOWN"
 	ReasonUnfit        = "CONFIG_SYNC_UNFIT"
@@ -22,7 +22,7 @@ const (
 	ReasonTableNotUsed = "TOPIC_TABLE_NOT_USED"
 )
 
-// HealthReport says what is wrong with the config sync node at Address, and what to do. Reason is empty when nothing is.
+// HealthReport says what is wrong with the config sync node at Address, and what to do. Reason is empty if nothing is.
 type HealthReport struct{ Address, Reason, Remedy string }
 
 func tableNotUsedReport(addr string) HealthReport {
@@ -35,19 +35,24 @@ type probeResult struct {
 	probe        epoch.ConfigSyncProbe
 	health       HealthReport
 	hasFixedRole bool // the node takes its role from no storage
-	// versions are nil unless the node is this storage's own. leadsWithoutFollower says that it leads without a follower.
+	// versions are nil unless the node is this storage's own.
 	versions             *storagev1.TableVersions
 	leadsWithoutFollower bool
 }
 
 // interpretProbe evaluates the answer to a probe, or its error.
-func (o Options) interpretProbe(role StorageRole, table topics.State, st *configsyncv1.StatusResponse, err error) probeResult {
+func (o Options) interpretProbe(
+	role StorageRole, table topics.State, st *configsyncv1.StatusResponse, err error,
+) probeResult {
 	if err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // The table's state reports a wrong service.
 		remedy := "start it, or correct configsync.address" + o.impactText(role)
 		return probeResult{health: HealthReport{o.ConfigSyncAddress, ReasonDown, remedy}}
 	}
 	ours := st.GetCluster() == o.Cluster && st.GetBrokerName() == o.BrokerName
-	f := probeResult{hasFixedRole: st.GetStorageAddress() == "" && (ours || st == nil), health: HealthReport{Address: o.ConfigSyncAddress}}
+	f := probeResult{
+		hasFixedRole: st.GetStorageAddress() == "" && (ours || st == nil),
+		health:       HealthReport{Address: o.ConfigSyncAddress},
+	}
 	tables, follows, broken := summarizeTables(st)
 	own := !f.hasFixedRole && ours && st.GetNodeId() == o.NodeID // Storages may share a node, which leads with only one.
 	if own {

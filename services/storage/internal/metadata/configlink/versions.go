@@ -18,14 +18,15 @@ type versionTracker struct {
 	committed *storagev1.TablesNote    // is nil if no version is known
 	local     *storagev1.TableVersions // the local config sync node's versions; nil until it has answered
 	logID     uint64
-	// siteGeneration is Role.Generation. Versions of a later generation are of tables that this site may never get.
+	// siteGeneration is StorageRole.SiteGeneration. Versions of a later generation are of tables that this site may
+	// never get.
 	siteGeneration int64
 
 	// pendingCommit are the leader's versions at pendingSince. They count as committed once slaves have had the time to
 	// copy them: else the loss of a master just after a change would keep every slave from leading.
 	pendingCommit *storagev1.TableVersions
 	pendingSince  time.Time
-	// committedSinceProbe has what commitNow has committed since the last probe. The probe under way may show older ones.
+	// committedSinceProbe has what commitNow has committed since the last probe. A running probe may show older ones.
 	committedSinceProbe *storagev1.TableVersions
 
 	// A master keeps the committed version of the offsets for leaderlessTimeout, from leaderlessSince on.
@@ -73,7 +74,8 @@ func (n *versionTracker) commitNow(number int64, versions *storagev1.TableVersio
 	if n.committed.GetEpoch() > number {
 		return false
 	}
-	n.committedSinceProbe, n.local = tableversion.Later(n.committedSinceProbe, versions), tableversion.Later(n.local, versions)
+	n.committedSinceProbe, n.local = tableversion.Later(n.committedSinceProbe, versions),
+		tableversion.Later(n.local, versions)
 	if n.pendingCommit != nil {
 		n.pendingCommit = tableversion.Later(n.pendingCommit, versions)
 	}
@@ -81,9 +83,9 @@ func (n *versionTracker) commitNow(number int64, versions *storagev1.TableVersio
 	return true
 }
 
-// dropOffsetsVersionIfLeaderless drops the committed version of the consumer offsets once no config sync node has led for
-// leaderlessTimeout. The master may then hand over to a slave that lacks only offsets, or uncommitted changes. Losing those
-// is better than letting consumers wait for ever.
+// dropOffsetsVersionIfLeaderless drops the committed version of the consumer offsets once no config sync node has led
+// for leaderlessTimeout. The master may then hand over to a slave that lacks only offsets, or uncommitted changes.
+// Losing those is better than letting consumers wait for ever.
 func (n *versionTracker) dropOffsetsVersionIfLeaderless(now time.Time, number int64) {
 	if n.leaderlessSince.IsZero() {
 		n.leaderlessSince = now
@@ -168,20 +170,21 @@ func (l *Link) AdoptVersions(committed *storagev1.TablesNote) {
 	}
 }
 
-// CommitVersions commits the versions of an operator's change, as the master of an epoch. It reports false if a later master has
-// committed versions. A storage without configsync.address commits none, as it could never correct them.
+// CommitVersions commits the versions of an operator's change, as the master of an epoch. It reports false if a later
+// master has committed versions. A storage without configsync.address commits none, as it could never correct them.
 func (l *Link) CommitVersions(number int64, versions *storagev1.TableVersions) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.opts.ConfigSyncAddress == "" || l.versions.commitNow(number, versions)
 }
 
-// GiveUpMissingChanges lets the config sync node of the master of an epoch lead with the tables that it has. wasMaster says
-// that the storage had this role before: it then gives up only what it knows to be missing.
+// GiveUpMissingChanges lets the config sync node of the master of an epoch lead with the tables that it has. wasMaster
+// says that the storage had this role before: it then gives up only what it knows to be missing.
 func (l *Link) GiveUpMissingChanges(number int64, wasMaster bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.opts.ConfigSyncAddress == "" || l.hasFixedRole || !l.versions.isLocalBehind() || wasMaster && !l.versions.blocksLeading() {
+	if l.opts.ConfigSyncAddress == "" || l.hasFixedRole || !l.versions.isLocalBehind() || wasMaster &&
+		!l.versions.blocksLeading() {
 		return
 	}
 	l.versions.commit(number, nil, false)

@@ -37,7 +37,8 @@ func openVersionsFile(fsys vfs.FS, root string, log *slog.Logger) *versionsFile 
 // isSaveDue reports whether the committed versions are to be saved now.
 func (l *Link) isSaveDue(now time.Time, committed *storagev1.TablesNote) bool {
 	is, was := committed.GetVersions(), l.versionsFile.LastSaved.GetVersions()
-	return now.Sub(l.savedAt) >= saveOffsetsEvery || committed.GetUnfollowed() != l.versionsFile.LastSaved.GetUnfollowed() ||
+	return now.Sub(l.savedAt) >= saveOffsetsEvery ||
+		committed.GetUnfollowed() != l.versionsFile.LastSaved.GetUnfollowed() ||
 		!proto.Equal(is.GetTopics(), was.GetTopics()) || !proto.Equal(is.GetGroups(), was.GetGroups()) ||
 		!proto.Equal(is.GetAccounts(), was.GetAccounts()) ||
 		!proto.Equal(is.GetConfirmedOffsets(), was.GetConfirmedOffsets())

@@ -159,8 +159,8 @@ func (v *View) Prepare(topic string) func(context.Context) {
 	}
 }
 
-// createWithRetries asks until the topic is there, is refused for good, or ctx ends. Right after a change of the master its
-// configsync leads some tenths of a second later.
+// createWithRetries asks until the topic is there, is refused for good, or ctx ends. Right after a change of the master
+// its configsync leads some tenths of a second later.
 func (v *View) createWithRetries(ctx context.Context, topic string) error {
 	addr, why := v.opts.ConfigSyncAddress, error(nil)
 	pause := backoff.Backoff{Min: minBackoff, Max: maxBackoff}

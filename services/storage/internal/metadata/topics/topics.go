@@ -114,7 +114,7 @@ func (v *View) DedupWindows() *dedup.Windows {
 	return v.savedDedupWindows
 }
 
-// New makes a view of the table at o.Address. Run follows it.
+// New makes a view of the table at o.ConfigSyncAddress. Run follows it.
 func New(o Options) (*View, error) {
 	o.StreamIdleTimeout = cmp.Or(o.StreamIdleTimeout, 10*time.Second)
 	o.CreateTimeout = cmp.Or(o.CreateTimeout, 5*time.Second)

@@ -384,7 +384,8 @@ func TestNoTableYet(t *testing.T) {
 		if n := strings.Count(r.log.String(), "is not known yet"); n != 1 {
 			t.Errorf("the log says %d times that there is no table:\n%s", n, r.log.String())
 		}
-		if st := r.State(); st.HasTable || st.UpToDate || st.TopicCount != 0 || st.ConfigSyncAddress != home || st.Reason == "" {
+		if st := r.State(); st.HasTable || st.UpToDate || st.TopicCount != 0 || st.ConfigSyncAddress != home ||
+			st.Reason == "" {
 			t.Errorf("%+v", st)
 		}
 		r.up()

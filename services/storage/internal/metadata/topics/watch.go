@@ -49,7 +49,8 @@ func (v *View) watch(ctx context.Context, complete bool) (err error) {
 	conn.ResetConnectBackoff() // Run has its own backoff, which is shorter.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silence := time.AfterFunc(v.opts.StreamIdleTimeout, func() { cancel(errStalled.With("after", v.opts.StreamIdleTimeout)) })
+	silence := time.AfterFunc(v.opts.StreamIdleTimeout,
+		func() { cancel(errStalled.With("after", v.opts.StreamIdleTimeout)) })
 	defer silence.Stop()
 	defer func() {
 		if errors.Is(context.Cause(ctx), errStalled) {
@@ -176,7 +177,8 @@ func (v *View) reportWatchFailure(err error) {
 	}
 	v.opts.Log.Log(context.Background(), v.failureLog.FailedWithWarnDelay(timeout, reason),
 		"the topic table is not followed",
-		slog.String("configsync", v.opts.ConfigSyncAddress), slog.Bool("known", v.table.Load() != nil), slog.Any("error", err))
+		slog.String("configsync", v.opts.ConfigSyncAddress), slog.Bool("known", v.table.Load() != nil),
+		slog.Any("error", err))
 }
 
 func versionFromProto(v *configsyncv1.DataVersion) chunk.Version {

@@ -68,7 +68,8 @@ func TestGolden(t *testing.T) {
 	want := &chunk.Delta{
 		From: chunk.Version{State: 1, Counter: 2, Timestamp: deltas[0].From.Timestamp}, TableHash: 0x0123456789abcdef,
 		To:            chunk.Version{State: 1, Counter: 3, Timestamp: deltas[0].To.Timestamp},
-		DeletedTopics: []string{"gone"}, ChangedTopics: []chunk.Topic{{Name: "T", ReadQueues: 16, WriteQueues: 16, Perm: 6}},
+		DeletedTopics: []string{"gone"},
+		ChangedTopics: []chunk.Topic{{Name: "T", ReadQueues: 16, WriteQueues: 16, Perm: 6}},
 	}
 	if len(deltas) != 1 || !reflect.DeepEqual(deltas[0], want) {
 		t.Errorf("%d examples of topics, the first is %+v, want %+v", len(deltas), deltas[0], want)
