@@ -88,7 +88,8 @@ func (a *app) siteStatus(st mastership.State) *storagev1.SiteStatus {
 		Passive:    site.Elsewhere, Fenced: site.Fences(history), Copies: site.FollowsOtherSite(history, site.Standby),
 	}
 	if s := st.Succession; st.Writable && s != nil {
-		out.Switched = site.Joined && s.Lossless && !s.SameNode && epochs.GenerationOf(s.PreviousEpoch) == site.Generation-1
+		out.Switched = site.Joined && s.Lossless && !s.SameNode &&
+			epochs.GenerationOf(s.PreviousEpoch) == site.Generation-1
 	}
 	if (site.Elsewhere || out.GetStandby()) && !st.Role.Master() && !site.CurrentAt.IsZero() {
 		out.CopyAge = durationpb.New(max(0, time.Since(site.CurrentAt)))

@@ -218,7 +218,9 @@ func (r *Request) AuthorizedMessageAt(
 			return nil, err
 		}
 	}
-	_, data, err := b.QueueData(ctx, topic, func(_ route.Topic, q route.QueueData) bool { return q.AdminReadQueues > 0 })
+	_, data, err := b.QueueData(ctx, topic, func(_ route.Topic, q route.QueueData) bool {
+		return q.AdminReadQueues > 0
+	})
 	if err == nil && data.AdminReadQueues == 0 {
 		err = Refuse(NoPermission, "the topic %s may not be read", topic)
 	}

@@ -88,7 +88,8 @@ func (c *Cluster) RecordBacklogForNewGroup(ctx context.Context, b *Broker, topic
 		if other.Broker == b || other.LacksConfigLeader() {
 			return nil
 		}
-		if _, err := c.EnsureGroupAt(ctx, other.Broker, group); err != nil { // The group's consume.from says what is old.
+		// The group's consume.from says what is old.
+		if _, err := c.EnsureGroupAt(ctx, other.Broker, group); err != nil {
 			return err
 		}
 		// A coordinator records the old messages when it checks the first position of a group.

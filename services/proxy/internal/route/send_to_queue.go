@@ -110,8 +110,8 @@ func IsQueueRefusal(err error) bool {
 	return e != nil && e.Class == errdefs.InvalidArgument && strings.HasSuffix(e.Field, "queue_id")
 }
 
-// DivertBatch stores a batch in another broker group than the one that the client has chosen. It is for a client that would
-// not learn of a failure. The batches for one queue stay together, as the client may have chosen it by a key.
+// DivertBatch stores a batch in another broker group than the one that the client has chosen. It is for a client that
+// would not learn of a failure. The batches for one queue stay together, as the client may have chosen it by a key.
 func (c *Cluster) DivertBatch(
 	ctx context.Context, t Topic, from *Broker, queue int32, batch Batch,
 ) ([]*client.Result, error) {

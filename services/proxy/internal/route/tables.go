@@ -74,8 +74,8 @@ type Topic struct {
 	showsReadOnly     bool      // Routes show no permission to write.
 }
 
-// AcceptingQueueCount counts a broker group's queues, from 0 on, that take sends: also those which only an old route still
-// has. A topic that no broker group lets producers write to takes none, as no new route would help them.
+// AcceptingQueueCount counts a broker group's queues, from 0 on, that take sends: also those which only an old route
+// still has. A topic that no broker group lets producers write to takes none, as no new route would help them.
 func (t Topic) AcceptingQueueCount(s QueueData) int32 {
 	permits := func(s QueueData) bool { return s.Config.GetPerm()&permWrite != 0 }
 	switch old := s.Config.GetGrace().GetWriteQueues(); {
@@ -271,8 +271,8 @@ func (c *Cluster) Group(ctx context.Context, name string) (*config.Group, error)
 		WithRemedy("create it: `tandemctl group create %s`; or set autoCreateSubscriptionGroup of the proxy", name)
 }
 
-// MayKnowGroup reports whether a broker group that is up may know a consumer group: by its entry, or by its offsets in a
-// topic, as Go consumers make no entry.
+// MayKnowGroup reports whether a broker group that is up may know a consumer group: by its entry, or by its offsets in
+// a topic, as Go consumers make no entry.
 func (c *Cluster) MayKnowGroup(ctx context.Context, name, topic string) bool {
 	has, _ := AskAll(c.brokers, func(b *Broker) (bool, error) { return b.mayKnowGroup(ctx, name, topic), nil })
 	return slices.Contains(has, true)
@@ -290,14 +290,14 @@ func (b *Broker) mayKnowGroup(ctx context.Context, group, topic string) bool {
 		errdefs.ClassOf(err) != errdefs.InvalidArgument
 }
 
-// EnsureGroupAt returns a consumer group as one broker group has it. One that is missing there is created, with the settings
-// that it has in another broker group, so that it is ordered in all of them or in none.
+// EnsureGroupAt returns a consumer group as one broker group has it. One that is missing there is created, with the
+// settings that it has in another broker group, so that it is ordered in all of them or in none.
 func (c *Cluster) EnsureGroupAt(ctx context.Context, b *Broker, name string) (*config.Group, error) {
 	return c.ensureGroupAt(ctx, b, name, true)
 }
 
-// GetOrCopyGroupAt is EnsureGroupAt for a consumer that cannot use a group with the default settings. It returns nil if no
-// broker group has the consumer group.
+// GetOrCopyGroupAt is EnsureGroupAt for a consumer that cannot use a group with the default settings. It returns nil if
+// no broker group has the consumer group.
 func (c *Cluster) GetOrCopyGroupAt(ctx context.Context, b *Broker, name string) (*config.Group, error) {
 	return c.ensureGroupAt(ctx, b, name, false)
 }

@@ -27,8 +27,9 @@ func epochsFromWire(es []*storagev1.Epoch) (epochs.History, error) {
 func stateToWire(h epoch.PeerState) *storagev1.PromiseResponse {
 	return &storagev1.PromiseResponse{
 		NodeId: h.NodeID, Epochs: Epochs(h.Epochs), PromisedEpoch: h.Promised.Number, PromisedId: h.Promised.ID,
-		EndOffset: h.End, FirstOffset: h.First, Whole: h.Complete, Promised: h.HasPromised, OpenMaster: h.WritableMaster,
-		HaAddress: h.HAAddress, FileSize: h.FileSize, Empty: h.Empty, Required: int32(h.RequiredSlaves),
+		EndOffset: h.End, FirstOffset: h.First, Whole: h.Complete, Promised: h.HasPromised,
+		OpenMaster: h.WritableMaster,
+		HaAddress:  h.HAAddress, FileSize: h.FileSize, Empty: h.Empty, Required: int32(h.RequiredSlaves),
 		RequiredInForce: RequiredInForce(h.GroupAcks), Ballot: ballotToWire(h.Ballot),
 		ProcessId: h.ProcessID, WitnessProcessId: h.WitnessProcessID, Clock: h.ClockMillis,
 		SiteNote: siteNoteToWire(h.Site), WithoutPeers: h.WithoutPeers, CallerUnlisted: h.CallerUnlisted,
@@ -69,9 +70,10 @@ func ballotToWire(b epoch.Ballot) *storagev1.Ballot {
 	}
 	return &storagev1.Ballot{
 		Members: b.Members, Agreed: b.MembersAgreed, Votes: b.GrantsVote, CannotServe: b.CannotServeReason,
-		FollowsCaller: b.FollowsCaller, Priority: int32(b.Priority), CandidateEpoch: b.CandidateEpoch, Obstacle: b.TakeoverObstacle,
-		ConfigSync: storagev1.ConfigSyncState(b.ConfigSync), TablesSum: b.Tables.Sum, TablesChanges: b.Tables.ChangeCount,
-		TablesBehind: b.TablesBehind, Alone: b.ConfirmsAlone, SaveTime: durationpb.New(b.SlowestSave),
+		FollowsCaller: b.FollowsCaller, Priority: int32(b.Priority), CandidateEpoch: b.CandidateEpoch,
+		Obstacle: b.TakeoverObstacle, ConfigSync: storagev1.ConfigSyncState(b.ConfigSync), TablesSum: b.Tables.Sum,
+		TablesChanges: b.Tables.ChangeCount,
+		TablesBehind:  b.TablesBehind, Alone: b.ConfirmsAlone, SaveTime: durationpb.New(b.SlowestSave),
 	}
 }
 

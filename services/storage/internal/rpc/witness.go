@@ -35,8 +35,8 @@ func (s *Witness) Consult(ctx context.Context, r *storagev1.ConsultRequest) (*st
 		return nil, err
 	}
 	return &storagev1.ConsultResponse{
-		Record: recordToWire(a.Record), Votes: a.GrantsVote, Machine: a.MachineID, ExpiringCertificates: s.Certificates(),
-		ProcessId: a.ProcessID,
+		Record: recordToWire(a.Record), Votes: a.GrantsVote, Machine: a.MachineID,
+		ExpiringCertificates: s.Certificates(), ProcessId: a.ProcessID,
 	}, nil
 }
 

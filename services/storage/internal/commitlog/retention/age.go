@@ -54,7 +54,8 @@ func (c *Cleaner) findExpired(f *Facts, now time.Time) {
 	case g.RoleUnknown:
 		agreed = f.First
 	case !g.PeerTime.IsZero():
-		agreed, f.ClockAhead = c.expiredEndAt(g.PeerTime.Add(clockTolerance), &c.expiredByPeerClock, *f), now.Sub(g.PeerTime)
+		agreed, f.ClockAhead = c.expiredEndAt(g.PeerTime.Add(clockTolerance), &c.expiredByPeerClock, *f),
+			now.Sub(g.PeerTime)
 	case g.HasUpstream: // The store times in the log are readings of the master's clock.
 		agreed = f.First
 		if stored, ok := c.log.FileStartTime(f.fileStart(f.Dispatched - 1)); ok {

@@ -44,7 +44,7 @@ type Indexes interface {
 
 // Holds tell which parts of the log must not be removed yet.
 type Holds interface {
-	// PeerNeedsFrom returns the first offset that a peer in sync lacks, or None, and the id of that peer.
+	// PeerNeeds returns the first offset that a peer in sync lacks, or None, and the id of that peer.
 	PeerNeeds() (offset, nodeID int64)
 	// FirstUndelivered copies the undelivered messages before the offset due to the log's end if it can, and returns
 	// the offset before which there is none. The messages before expired have not been copied for Policy.MaxAge.
@@ -72,7 +72,7 @@ type State struct {
 	// ForcedBytes is the part of RemovedBytes that a full disk has caused. OverriddenHold is from a Decision.
 	RemovedBytes, ForcedBytes int64
 	OverriddenHold            string
-	// HeldBytes is the size of the files that are due for removal, but stay for Reason.
+	// HeldBytes is the size of the files that are due for removal, but stay for HoldReason.
 	HeldBytes          int64
 	HoldReason, Remedy string
 }
@@ -90,7 +90,7 @@ type Cleaner struct {
 	expiredByPeerClock expiredFiles    // by the second clock
 	indexesFirst       int64           // first offset of the indexes
 	otherFilesSize     cachedValue     // bytes of other files on the disk, before a removal
-	archiveWaitSince   time.Time       // since when files wait for the archive; zero: they do not
+	heldSince          time.Time       // since when files wait for the archive; zero: they do not
 
 	removalMu sync.Mutex // held during a removal, and during a pause
 
@@ -146,8 +146,8 @@ func (c *Cleaner) RunRound(ctx context.Context) {
 		s.HoldReason, s.Remedy = ReasonFailed, fmt.Sprintf("it is tried again; remove the cause: %v", err)
 	}
 	if s.HoldReason != ReasonArchiveLacks {
-		c.archiveWaitSince = time.Time{}
-	} else if c.archiveWaitSince = cmp.Or(c.archiveWaitSince, time.Now()); time.Since(c.archiveWaitSince) < c.opts.ArchiveGrace {
+		c.heldSince = time.Time{}
+	} else if c.heldSince = cmp.Or(c.heldSince, time.Now()); time.Since(c.heldSince) < c.opts.ArchiveGrace {
 		s.HeldBytes, s.HoldReason, s.Remedy = 0, "", ""
 	}
 	if s.HoldReason != "" && s.HoldReason != was {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// SampleInterval is the time between two samples of a Trend.
+// SampleInterval is the time between two samples of a UsageTrend.
 const SampleInterval = 10 * time.Second
 
 // forecastWindows pair the length of a period, in samples, with how far ahead its rate may be trusted. A rate counts

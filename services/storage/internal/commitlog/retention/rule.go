@@ -60,7 +60,7 @@ type Facts struct {
 	UnconfirmedAgeBytes int64
 	ClockAhead          time.Duration
 	Hour                int
-	// DiskUsed and Free space of the disk; both 0: not known.
+	// DiskUsed and DiskFree are the space of the disk; both 0: not known.
 	DiskUsed, DiskFree int64
 	// Dispatched is the offset up to which the log is durable and in the indexes.
 	Dispatched int64
@@ -76,7 +76,7 @@ type Decision struct {
 	// NewFirst is the log's new first offset. Cause is the first of ByAge, BySize and ByDisk that asks for as much.
 	NewFirst int64
 	Cause    string
-	// HeldBytes is the size of the files that are also due, but stay for Reason.
+	// HeldBytes is the size of the files that are also due, but stay for HoldReason.
 	HeldBytes  int64
 	HoldReason string
 	// OverriddenHold is the reason of a hold that gives way to a full disk.

@@ -63,7 +63,7 @@ func New(o Options) *Registry {
 	return &Registry{opts: o, answersByAddress: map[string]probeAnswer{}, calls: map[Caller]*callHistory{}}
 }
 
-// NextProbeSeq numbers a probe of an address before it is sent. Observe needs that number.
+// NextProbeSeq numbers a probe of an address before it is sent. ObserveProbe needs that number.
 func (r *Registry) NextProbeSeq() LogicalTime {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -163,7 +163,8 @@ func (r *Registry) needsFirstProbe(c Caller) bool {
 		return false
 	}
 	for other, h := range r.calls {
-		if other.NodeID == c.NodeID && other.Address == c.Address && other.ProcessID != c.ProcessID && r.hasCalledRecently(h) {
+		if other.NodeID == c.NodeID && other.Address == c.Address && other.ProcessID != c.ProcessID &&
+			r.hasCalledRecently(h) {
 			return true
 		}
 	}

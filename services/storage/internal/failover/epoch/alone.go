@@ -29,7 +29,9 @@ type soloState struct {
 // initSoloState begins the epoch of a master. One that the witness has elected is alone from the start, and one whose
 // slave is far behind asks for that at once.
 func (e *Elector) initSoloState(s LocalState) {
-	e.solo = soloState{confirmedAloneEnd: s.End, replicatedEnd: e.initialSharedEnd(s), sampledEnd: s.End, sampledAt: s.Now}
+	e.solo = soloState{
+		confirmedAloneEnd: s.End, replicatedEnd: e.initialSharedEnd(s), sampledEnd: s.End, sampledAt: s.Now,
+	}
 	if r := e.witnessRecord(s); r.Epoch == s.Lineage.Epochs.Last().Key() {
 		e.solo.lastWitnessRequest = WitnessRecord{ID: r.ID, Epoch: r.Epoch, InSync: []int64{e.NodeID}}
 	} else if slave := &e.peers[0]; e.PeerResponds(s, 0) && slave.End >= slave.localEnd-maxLagForPriority {
@@ -53,7 +55,8 @@ func (e *Elector) sampleSlaveLag(s LocalState) {
 // slaveAway is true one heartbeat before the master would count as silent, which leaves the witness time to answer.
 func (e *Elector) slaveAway(s LocalState) bool {
 	timeout := e.Timeout - e.HeartbeatInterval()
-	return !e.peers[0].stopAnnouncedAt.IsZero() && e.rules.enabled(ruleSlaveStops) || e.isDead(s, 0) && s.TooFewInSync ||
+	return !e.peers[0].stopAnnouncedAt.IsZero() && e.rules.enabled(ruleSlaveStops) ||
+		e.isDead(s, 0) && s.TooFewInSync ||
 		!s.within(timeout, e.solo.slaveCaughtUpAt) || !s.within(timeout, e.peers[0].askedAt)
 }
 
@@ -163,8 +166,8 @@ func (e *Elector) WitnessRequest(s LocalState) WitnessRequest {
 	return r
 }
 
-// DecideWitnessRecordID returns the id of the record that a master must save as Required.WitnessRecordID. It is one that the
-// witness has made for this epoch: an older record says nothing about what was confirmed since.
+// DecideWitnessRecordID returns the id of the record that a master must save as GroupAcks.WitnessRecordID. It is one
+// that the witness has made for this epoch: an older record says nothing about what was confirmed since.
 func (e *Elector) DecideWitnessRecordID(s LocalState) (id uint64, changed bool) {
 	r := e.witness.Record
 	fresh := r.Epoch == s.Lineage.Epochs.Last().Key() && len(r.InSync) == 0 || !e.rules.enabled(ruleFreshRecord)

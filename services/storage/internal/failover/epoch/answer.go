@@ -16,7 +16,8 @@ type SlaveState struct {
 	CopiesToLead bool
 	// CopySource is the state that the upstream has reported with its promise. Only an elected candidate sets it.
 	CopySource *PeerState
-	// PathToMaster has the node ids from the previous upstream to the master. A change disconnects this node's own slaves.
+	// PathToMaster has the node ids from the previous upstream to the master. A change disconnects this node's own
+	// slaves.
 	PathToMaster []int64
 	// FullResync says that the slave gives up its log, because it needs older bytes that only the upstream has.
 	FullResync bool
@@ -109,7 +110,8 @@ func (w disabledRules) decideFollowPlan(o SlaveState, a FollowAnswer) FollowPlan
 	}
 	p.DropSlaveLinks = p.Truncate || p.Reset || !slices.Equal(o.Lineage.Epochs, a.Epochs) ||
 		!slices.Equal(o.PathToMaster, a.PathToMaster)
-	p.NextLineage.Epochs, p.NextLineage.Writable = slices.Clone(a.Epochs), false // another node is master of the last epoch
+	// Another node is master of the last epoch.
+	p.NextLineage.Epochs, p.NextLineage.Writable = slices.Clone(a.Epochs), false
 	p.NextLineage.DurableEnd = o.durableEndAfter(a, p)
 	p.NextLineage.Promised = higherEpoch(a.Epochs.Last().Key(), p.NextLineage.Promised)
 	p.NextLineage.GroupAcks = o.Lineage.GroupAcks.WithUpstream(a.GroupAcks, a.WritableMaster && !o.CopiesToLead)

@@ -14,7 +14,7 @@ const (
 )
 
 // LogComparison finds the first byte at which two logs differ, from checksums of blocks alone. It is a step machine:
-// ask both sides for what Next names, give the answers to Step, until Next has no more.
+// ask both sides for what NextRange names, give the answers to CompareSums, until NextRange has no more.
 //
 //	[from ........................................ to)      rounds of 256 MiB, blocks of 1 MiB
 //	              equal | differs | not looked at
@@ -43,7 +43,7 @@ func (c *LogComparison) NextRange() (from, to, blockSize int64, more bool) {
 	return c.equalUpTo, min(c.to, c.equalUpTo+compareRound), c.blockSize, true
 }
 
-// CompareSums takes both sides' checksums of the range that Next has named. The peer's checksums end at theirsTo.
+// CompareSums takes both sides' checksums of the range that NextRange has named. The peer's checksums end at theirsTo.
 func (c *LogComparison) CompareSums(mine, theirs []uint32, theirsTo int64) error {
 	from, to, blockSize, more := c.NextRange()
 	n := int64(0)

@@ -20,7 +20,7 @@ const (
 
 // TablesDigest identifies the topics and groups of a config sync node.
 type TablesDigest struct {
-	// Sum is equal for equal content. Changes grows with each change, and with each epoch.
+	// Sum is equal for equal content. ChangeCount grows with each change, and with each epoch.
 	Sum         uint64
 	ChangeCount int64
 }
@@ -71,8 +71,8 @@ const (
 	maxDoublings = 6
 )
 
-// ConfigSyncWatch turns the probes of a config sync node into a ConfigSyncStatus. Times count from the first probe that saw a
-// condition, so a paused storage does not blame its config sync node. It is not safe for concurrent use.
+// ConfigSyncWatch turns the probes of a config sync node into a ConfigSyncStatus. Times count from the first probe that
+// saw a condition, so a paused storage does not blame its config sync node. It is not safe for concurrent use.
 type ConfigSyncWatch struct {
 	timeout time.Duration
 	rules   disabledRules
@@ -154,8 +154,8 @@ func hasHeldFor(since *time.Time, holds bool, now time.Time, d time.Duration) bo
 	return holds && now.Sub(*since) >= d
 }
 
-// DecideConfigSyncHandover returns the peers that a master asks to take over because its config sync node is overdue, the
-// preferred one first. Each has a steady config sync node that lacks no change of the tables.
+// DecideConfigSyncHandover returns the peers that a master asks to take over because its config sync node is overdue,
+// the preferred one first. Each has a steady config sync node that lacks no change of the tables.
 func (e *Elector) DecideConfigSyncHandover(s LocalState) (peers []int) {
 	own := s.ConfigSync
 	if own.OverdueEpoch == 0 || own.OverdueEpoch != s.Lineage.Epochs.Last().Epoch || !e.serves(s) || s.Stopping ||

@@ -52,11 +52,12 @@
 //
 // A vote (Ballot) binds no node and raises no epoch, so a node that was isolated deposes no master. A peer checks its
 // vote again when it is asked to promise (PromiseRefusal). A master that cannot confirm puts counts as silent
-// (CannotServeReason). One that stops asks its Successors, which need no votes (DecideTakeOver). Readiness tells an operator
-// whether the group would survive the loss of its master.
+// (CannotServeReason). One that stops asks its Successors, which need no votes (DecideTakeOver). Readiness tells an
+// operator whether the group would survive the loss of its master.
 //
 // Consumers need the config sync node beside the master. A ConfigSyncWatch judges it from probes. Slaves that have one
-// come first among candidates and successors, and a master without one asks them to take over (DecideConfigSyncHandover).
+// come first among candidates and successors, and a master without one asks them to take over
+// (DecideConfigSyncHandover).
 //
 // A quorum is N - required complete nodes that have the same agreed members (Membership). After a change of ha.peers or
 // ha.failover an election takes all nodes, until a master has agreed the members again. A node that leaves ha.peers

@@ -188,8 +188,8 @@ func (e *Elector) hasQuorum(s LocalState, voters []PeerState) bool {
 	return !waits
 }
 
-// Candidacy is the decision to be a candidate: end all links, save the epoch as Lineage.Candidate, with a new id where
-// it has none, call Elector.OnCandidacy, and ask the peers for promises. Votes and Position are only logged.
+// Candidacy is the decision to be a candidate: end all links, save the epoch as Lineage.CandidateEpoch, with a new id
+// where it has none, call Elector.OnCandidacy, and ask the peers for promises. VoteCount and Position are only logged.
 type Candidacy struct {
 	Epoch               epochs.Key
 	VoteCount, Position int

@@ -63,7 +63,7 @@ type LocalState struct {
 	UnlistedSlaveEpoch int64
 	// Stopping says that the process is about to end.
 	Stopping bool
-	// ConfigSyncStatus is the state of the config sync node beside this storage.
+	// ConfigSync is the state of the config sync node beside this storage.
 	ConfigSync ConfigSyncStatus
 }
 
@@ -81,7 +81,7 @@ type DiskHealth struct {
 type Ballot struct {
 	// HasFailover is false, and so is all the rest, for a node without ha.failover.
 	HasFailover bool
-	// Members are the node ids of the sender's ha.peers, or nil if it does not know all. Agreed is MembersAgreed.
+	// Members are the node ids of the sender's ha.peers, or nil if it does not know all.
 	Members       []int64
 	MembersAgreed bool
 	// GrantsVote says that the sender would promise an epoch to the caller now. FollowsCaller says that the caller is its upstream.
@@ -94,7 +94,7 @@ type Ballot struct {
 	CandidateEpoch int64
 	// TakeoverObstacle is why the sender could not take over if the master were lost now.
 	TakeoverObstacle string
-	// ConfigSyncStatus and Tables describe the sender's config sync node.
+	// ConfigSync and Tables describe the sender's config sync node.
 	ConfigSync ConfigSyncState
 	Tables     TablesDigest
 	// TablesBehind is ConfigSyncStatus.TablesBehind.
@@ -206,7 +206,8 @@ func (e *Elector) isDiskAsFullAsMaster(s LocalState) bool {
 	return e.disk.NearlyFull && master.Ballot.CannotServeReason == ReasonDiskFull
 }
 
-// groupLacksSlaves reports whether a master responds and too few other nodes can append. No other master would serve either.
+// groupLacksSlaves reports whether a master responds and too few other nodes can append. No other master would serve
+// either.
 func (e *Elector) groupLacksSlaves(s LocalState) bool {
 	master, slaves := false, 0
 	if e.diskFault() == "" {
@@ -306,7 +307,7 @@ func (e *Elector) diskFault() string {
 	return ""
 }
 
-// CannotServeReason returns why a writable master has not been able to confirm puts for Timeout; "" for every other node.
+// CannotServeReason returns why a writable master has not been able to confirm puts for Timeout, or else "".
 func (e *Elector) CannotServeReason(s LocalState) string {
 	if !s.Writable || !e.rules.enabled(ruleCannotServe) {
 		return ""
@@ -361,7 +362,8 @@ func (e *Elector) Ballot(s LocalState, r PromiseRequest) Ballot {
 // baseBallot returns the part of a Ballot that elections depend on.
 func (e *Elector) baseBallot(s LocalState, r PromiseRequest) Ballot {
 	return Ballot{
-		HasFailover: true, Members: e.members(s), MembersAgreed: e.MembersAgreed(s), GrantsVote: e.voteRefusal(s, r) == "",
+		HasFailover: true, Members: e.members(s), MembersAgreed: e.MembersAgreed(s),
+		GrantsVote:    e.voteRefusal(s, r) == "",
 		FollowsCaller: s.UpstreamID == r.NodeID, CannotServeReason: e.CannotServeReason(s), Priority: e.priority(s),
 		CandidateEpoch: e.candidateEpoch(s), TakeoverObstacle: e.diskFault(), ConfigSync: s.ConfigSync.State, Tables: s.ConfigSync.Tables,
 		TablesBehind: s.ConfigSync.TablesBehind, ConfirmsAlone: e.IsSolo(s), SlowestSave: e.slowestSaveDuration(s),

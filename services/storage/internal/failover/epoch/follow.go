@@ -92,7 +92,7 @@ type FollowAnswer struct {
 	FirstOffset      int64
 	WritableMaster   bool
 	PathToMaster     []int64 // node ids from the upstream to the master, itself included
-	// GroupAcks and Elected come from the upstream's lineage.
+	// GroupAcks and EpochHasMajority come from the upstream's lineage.
 	GroupAcks        RequiredAcks
 	EpochHasMajority bool
 }

@@ -92,7 +92,8 @@ func (e *Elector) DecideMembership(s LocalState, everywhere bool) (g Membership,
 func (e *Elector) allPeersFollow(s LocalState) bool {
 	for i := range e.peers {
 		c := &e.peers[i]
-		if !e.PeerResponds(s, i) || !c.Complete || !c.Ballot.FollowsCaller || !sameMembers(c.Ballot.Members, e.members(s)) {
+		if !e.PeerResponds(s, i) || !c.Complete || !c.Ballot.FollowsCaller ||
+			!sameMembers(c.Ballot.Members, e.members(s)) {
 			return false
 		}
 	}

@@ -114,7 +114,8 @@ func TestReadiness(t *testing.T) {
 		if tc.own {
 			obstacle = tc.reason
 		}
-		if r.NotReadyReason != tc.reason || r.TakeoverObstacle != obstacle || !strings.Contains(r.NotReadyRemedy, tc.remedy) ||
+		if r.NotReadyReason != tc.reason || r.TakeoverObstacle != obstacle ||
+			!strings.Contains(r.NotReadyRemedy, tc.remedy) ||
 			(r.MasterSilence > 0) != (tc.reason == ReasonNoMaster) {
 			t.Errorf("%s: %+v", name, r)
 		}

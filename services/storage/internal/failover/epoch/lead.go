@@ -23,7 +23,7 @@ type LeadState struct {
 	Lineage Lineage
 	// End and First are the bounds of the log, and FileSize is the length of its files, in bytes.
 	End, First, FileSize int64
-	// SyncMaster is true for a sync master. NumNodes counts all nodes, and Required the slaves that confirm a put.
+	// SyncMaster is true for a sync master. NumNodes counts all nodes, RequiredSlaves those that confirm a put.
 	SyncMaster               bool
 	NumNodes, RequiredSlaves int
 	// CleanStop says that the last stop was clean and nothing has happened since.
@@ -41,7 +41,7 @@ type LeadState struct {
 	Diverged bool
 	// StartWaitOver says that ha.startWait is over. Only an async master begins an epoch with fewer nodes after it.
 	StartWaitOver bool
-	// HasFailover is ha.failover. Agreed is the result of Elector.MembersAgreed.
+	// HasFailover is ha.failover. MembersAgreed is the result of Elector.MembersAgreed.
 	HasFailover, MembersAgreed bool
 	// WitnessElects says that the witness of a pair has elected the node for AskedEpoch, or would before that. WitnessEpoch is
 	// the number of the epoch in its record.
@@ -217,8 +217,8 @@ func (w disabledRules) decideByPeerEpochs(s LeadState) (LeadDecision, bool) {
 	return LeadDecision{}, false
 }
 
-// decideByPeerLogs looks for a log that ranks above the local one. If there is one, a slave is not promoted, and a master
-// that does not accept writes yet copies that log.
+// decideByPeerLogs looks for a log that ranks above the local one. If there is one, a slave is not promoted, and a
+// master that does not accept writes yet copies that log.
 func (w disabledRules) decideByPeerLogs(s LeadState) (LeadDecision, bool) {
 	own := w.rankLog(s.Lineage.Epochs, s.End)
 	best, from := own, -1
@@ -319,7 +319,8 @@ func (w disabledRules) waitForNodes(s LeadState) (LeadDecision, bool) {
 	case s.AlwaysNewEpoch && w.canResumeEpoch(s) && remember >= s.RequiredSlaves:
 		// Any promotion would have asked one of these peers, so this log still has every confirmed record.
 		return LeadDecision{}, false
-	case s.IsPromotion && !w.enabled(ruleQuorum), !s.IsPromotion && !w.enabled(ruleStartQuorum) && w.complete(s.Lineage):
+	case s.IsPromotion && !w.enabled(ruleQuorum),
+		!s.IsPromotion && !w.enabled(ruleStartQuorum) && w.complete(s.Lineage):
 		return LeadDecision{}, false
 	}
 	reason, why := ReasonNotEnoughNodes, ""

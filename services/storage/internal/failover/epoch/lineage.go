@@ -105,8 +105,8 @@ type StartupFacts struct {
 	LostData bool
 	// PartialRecordEnd bounds the end of the record that recovery has truncated at End. A slave may stop mid-record.
 	PartialRecordEnd int64
-	// LineageFromBackup says that the lineage is an older copy, as the newest could not be read; what was promised since is
-	// forgotten.
+	// LineageFromBackup says that the lineage is an older copy, as the newest could not be read; what was promised
+	// since is forgotten.
 	LineageFromBackup bool
 }
 

@@ -38,7 +38,9 @@ func (r WitnessRecord) isUpToDate(h PeerState) bool {
 // hasAllConfirmed reports whether the best log of the nodes that take part surely has every confirmed message. All
 // nodes together also elect a master where that is not sure, as after a loss of power everywhere.
 func (s LeadState) hasAllConfirmed() bool {
-	logs := slices.DeleteFunc(s.nodeStates(), func(h PeerState) bool { return s.AskedEpoch.Number > 0 && !h.HasPromised })
+	logs := slices.DeleteFunc(s.nodeStates(), func(h PeerState) bool {
+		return s.AskedEpoch.Number > 0 && !h.HasPromised
+	})
 	complete := slices.DeleteFunc(slices.Clone(logs), func(h PeerState) bool { return !h.Complete })
 	switch r := s.groupAcks(); {
 	// The logs were restored from a backup.

@@ -61,7 +61,8 @@ type PeerState struct {
 	HAAddress      string
 	FileSize       int64
 	Empty          bool
-	// RequiredSlaves is the peer's ha.required, and GroupAcks what it knows of the group's values. Release 1 sends zeros.
+	// RequiredSlaves is the peer's ha.required, and GroupAcks what it knows of the group's values. Release 1 sends
+	// zeros.
 	RequiredSlaves int
 	GroupAcks      RequiredAcks
 	// ProcessID is the random number of the peer's process, and WitnessProcessID the number of its witness's process.
@@ -95,15 +96,16 @@ func (h PeerState) ValidateEpochs() error {
 	return CheckHistory(h.Epochs)
 }
 
-// PromiseDecision is what a node does about a PromiseRequest: save Next, then step down or drop the links, then answer.
+// PromiseDecision is what a node does about a PromiseRequest: save NextLineage, then step down or drop the links, then
+// answer.
 type PromiseDecision struct {
 	Accepted    bool
 	NextLineage Lineage
-	// NeedsSave says that Next has to be saved.
+	// NeedsSave says that NextLineage has to be saved.
 	NeedsSave bool
 	// StepDown says that the node was a master, writable or not; its waiting puts end.
 	StepDown bool
-	// DropSlaveLinks says that the node disconnects from its upstream and from its slaves.
+	// DropLinks says that the node disconnects from its upstream and from its slaves.
 	DropLinks bool
 	// EpochTooFar says that nothing was promised, as no peer knows of an epoch near this one.
 	EpochTooFar bool
@@ -153,7 +155,7 @@ func (w disabledRules) decidePromise(l Lineage, r PromiseRequest, peers []PeerSt
 type FollowPermission struct {
 	Granted     bool
 	NextLineage Lineage
-	// NeedsSave says that Next has to be saved first.
+	// NeedsSave says that NextLineage has to be saved first.
 	NeedsSave bool
 	// MissingPeerCount is how many more peers have to respond.
 	MissingPeerCount int

@@ -2,13 +2,14 @@ package epoch
 
 // MasterProgress is what a writable master knows about its log. Offsets are in bytes.
 type MasterProgress struct {
-	// Written and Flushed are ends of the log. Acked is the offset that Required slaves have confirmed.
+	// Written and Flushed are ends of the log. Acked is the offset that RequiredSlaves have confirmed.
 	Written, Flushed, Acked int64
-	// InSync counts the slaves in sync, Required those that a put needs.
+	// InSync counts the slaves in sync, RequiredSlaves those that a put needs.
 	InSync, RequiredSlaves int
 	// EpochStart is where the master's own epoch begins.
 	EpochStart int64
-	// SyncMaster is true on a sync master, and SyncFlush if every put is flushed. NeedsReplicas is ha.refuseWithoutReplicas.
+	// SyncMaster is true on a sync master, and SyncFlush if every put is flushed. NeedsReplicas is
+	// ha.refuseWithoutReplicas.
 	SyncMaster, SyncFlush, NeedsReplicas bool
 }
 

@@ -191,7 +191,8 @@ func (e *Elector) Readiness(s LocalState) Readiness {
 	case len(obstacles) < len(e.peers)+1-e.RequiredSlaves: // the others may not have noticed yet
 		r.NotReadyReason = ReasonNoQuorum
 	case r.NotReadyReason != "":
-	case !s.within(e.RoundTimeout(), e.lastServedAt(s, None)), !s.Writable && (master == None || e.peerAbsent(s, master)):
+	case !s.within(e.RoundTimeout(), e.lastServedAt(s, None)),
+		!s.Writable && (master == None || e.peerAbsent(s, master)):
 		r.NotReadyReason = ReasonNoMaster
 	case e.slavesLackTables(s):
 		r.NotReadyReason = ReasonNoTables
@@ -269,7 +270,8 @@ func (e *Elector) remedy(s LocalState, reason string) string {
 			parts = append(parts, addr+" has no ha.failover")
 		case e.configDiffers(c.PeerState):
 			parts = append(parts, fmt.Sprintf("ha.peers of %s are the nodes %v", addr, c.Ballot.Members))
-		case diskFails(c.PeerState), c.Ballot.TakeoverObstacle == ReasonNotFollowing, c.Ballot.TakeoverObstacle == ReasonCannotSave:
+		case diskFails(c.PeerState), c.Ballot.TakeoverObstacle == ReasonNotFollowing,
+			c.Ballot.TakeoverObstacle == ReasonCannotSave:
 			parts = append(parts, addr+" reports "+c.Ballot.TakeoverObstacle)
 		case !c.Complete:
 			parts = append(parts, addr+" is not complete")

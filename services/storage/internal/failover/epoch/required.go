@@ -34,7 +34,9 @@ func (r RequiredAcks) merge(o RequiredAcks) RequiredAcks {
 	case !r.known():
 		return o
 	}
-	return RequiredAcks{Min: min(r.Min, o.Min), Max: max(r.Max, o.Max), WitnessRecordID: cmp.Or(r.WitnessRecordID, o.WitnessRecordID)}
+	return RequiredAcks{
+		Min: min(r.Min, o.Min), Max: max(r.Max, o.Max), WitnessRecordID: cmp.Or(r.WitnessRecordID, o.WitnessRecordID),
+	}
 }
 
 // lowered returns the range after a promise to a master whose ha.required is n. n is 0 if it is unknown.
@@ -81,9 +83,9 @@ func (s LeadState) newRequiredAcks() RequiredAcks {
 	return r
 }
 
-// waitForLoweredAcksQuorum makes a master whose ha.required is lower than the group's value wait until so many nodes know the
-// lower value that the others are too few to become master by the higher one. A node that is not complete has to follow
-// a master first, and learns the value then.
+// waitForLoweredAcksQuorum makes a master whose ha.required is lower than the group's value wait until so many nodes
+// know the lower value that the others are too few to become master by the higher one. A node that is not complete has
+// to follow a master first, and learns the value then.
 func (w disabledRules) waitForLoweredAcksQuorum(s LeadState) (LeadDecision, bool) {
 	most := min(s.groupAcks().Max, s.NumNodes-1)
 	if !s.SyncMaster || s.Force || s.NumNodes == 1 || s.RequiredSlaves >= most || !w.enabled(ruleInformed) {

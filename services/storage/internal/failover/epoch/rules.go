@@ -1,33 +1,33 @@
 package epoch
 
-// protocolRule names one of the rules without which data can be lost. The code that applies a rule names it; only the
+// rule names one of the rules without which data can be lost. The code that applies a rule names it; only the
 // simulation disables one.
-type protocolRule uint64
+type rule uint64
 
 const (
-	rulePromise     protocolRule = 1 << iota // a peer that responds has promised, and follows nothing lower
-	ruleStaleEpoch                           // an upstream refuses a slave that has promised a higher epoch
-	ruleReached                              // logs rank by the highest epoch whose start they have reached
-	ruleQuorum                               // a promotion needs responses of N - required complete nodes
-	ruleComplete                             // nodes that may lack something do not count
-	ruleStartOrder                           // a starting master copies the best-ranked log among its peers
-	ruleNotWritable                          // a master that does not accept writes refuses slaves
-	ruleChainAhead                           // a slave never truncates a node that is merely ahead of it
-	ruleOwnStart                             // reports below the start of the local epoch confirm nothing
-	ruleFlushed                              // Readable never passes Flushed with sync flush
-	ruleDropLinks                            // a new epoch closes the links
-	ruleDropEmpty                            // a new epoch drops every entry at or past the end
-	ruleKeep                                 // bytes that do not fit into rollback/ are not truncated
-	ruleNewNumber                            // a new number is above every peer's numbers
-	ruleStartQuorum                          // a starting master needs the quorum as well
-	ruleEmpty                                // a node that has forgotten its promises polls its peers and promises first
-	ruleEndPuts                              // a step-down ends the waiting puts
-	ruleMinAcks                              // a quorum counts by the lowest ha.required that messages were confirmed by
-	ruleLowered                              // a lower ha.required needs a new epoch
-	ruleInformed                             // the nodes that do not know of a lower ha.required must be too few for a quorum
-	ruleEverywhere                           // a higher ha.required counts only when all nodes have the earlier messages
-	ruleMaxFirst                             // all nodes learn of a higher ha.required before a quorum relies on it
-	ruleElected                              // of two epochs with one number, nodes follow the one that a majority has promised
+	rulePromise     rule = 1 << iota // a peer that responds has promised, and follows nothing lower
+	ruleStaleEpoch                   // an upstream refuses a slave that has promised a higher epoch
+	ruleReached                      // logs rank by the highest epoch whose start they have reached
+	ruleQuorum                       // a promotion needs responses of N - required complete nodes
+	ruleComplete                     // nodes that may lack something do not count
+	ruleStartOrder                   // a starting master copies the best-ranked log among its peers
+	ruleNotWritable                  // a master that does not accept writes refuses slaves
+	ruleChainAhead                   // a slave never truncates a node that is merely ahead of it
+	ruleOwnStart                     // reports below the start of the local epoch confirm nothing
+	ruleFlushed                      // Readable never passes Flushed with sync flush
+	ruleDropLinks                    // a new epoch closes the links
+	ruleDropEmpty                    // a new epoch drops every entry at or past the end
+	ruleKeep                         // bytes that do not fit into rollback/ are not truncated
+	ruleNewNumber                    // a new number is above every peer's numbers
+	ruleStartQuorum                  // a starting master needs the quorum as well
+	ruleEmpty                        // a node that has forgotten its promises polls its peers and promises first
+	ruleEndPuts                      // a step-down ends the waiting puts
+	ruleMinAcks                      // a quorum counts by the lowest ha.required that messages were confirmed by
+	ruleLowered                      // a lower ha.required needs a new epoch
+	ruleInformed                     // the nodes that do not know of a lower ha.required must be too few for a quorum
+	ruleEverywhere                   // a higher ha.required counts only when all nodes have the earlier messages
+	ruleMaxFirst                     // all nodes learn of a higher ha.required before a quorum relies on it
+	ruleElected                      // of two epochs with one number, nodes follow the one that a majority has promised
 
 	// Rules of automatic failover. Without most of them no data is lost, but a master is replaced needlessly or late.
 
@@ -74,6 +74,6 @@ const (
 )
 
 // disabledRules is a set of rules. Production code uses the zero value: every rule is enabled.
-type disabledRules protocolRule
+type disabledRules rule
 
-func (w disabledRules) enabled(r protocolRule) bool { return protocolRule(w)&r == 0 }
+func (w disabledRules) enabled(r rule) bool { return rule(w)&r == 0 }

@@ -9,7 +9,7 @@ import (
 // common, how many seeds the walks need at most to find one; the rarer ones are looked for in a soak.
 type ruleCase struct {
 	name   string
-	rule   protocolRule
+	rule   rule
 	breaks string
 	c      simConfig
 	trace  string

@@ -91,8 +91,8 @@ func FencedNodesNeeded(master PeerState, n int) int {
 	return min(n, max(master.RequiredSlaves, master.GroupAcks.Max)+1)
 }
 
-// CopiesNeededForSwitch returns how many peers must have the entire log before their site gets the generation. They suffice to
-// promote the node and to confirm its puts, and each election without that node includes one of them.
+// CopiesNeededForSwitch returns how many peers must have the entire log before their site gets the generation. They
+// suffice to promote the node and to confirm its puts, and each election without that node includes one of them.
 func CopiesNeededForSwitch(n, confirmedBy int) int {
 	if confirmedBy == 0 {
 		return 0

@@ -29,7 +29,8 @@ func (e *Elector) observeStream(s LocalState) {
 	}
 	for i := range e.peers {
 		c := &e.peers[i]
-		hasServed := c.WritableMaster && c.Ballot.CannotServeReason == "" && s.within(streamTimeouts*e.Timeout, c.askedAt)
+		hasServed := c.WritableMaster && c.Ballot.CannotServeReason == "" &&
+			s.within(streamTimeouts*e.Timeout, c.askedAt)
 		if hasServed && s.UpstreamID == c.NodeID {
 			c.servedAt = latest(c.servedAt, e.lastTick)
 		}

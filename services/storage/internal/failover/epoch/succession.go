@@ -6,8 +6,8 @@ import "github.com/tandemlog/tandem/services/internal/epochs"
 // new log lacks must be moved back, but only if the new log may really lack some.
 type Succession struct {
 	PreviousEpoch int64 // the number of the previous epoch, or 0
-	// Lossless says that the log has every message that was readable in Previous. SameNode says that this node was its
-	// master.
+	// Lossless says that the log has every message that was readable in PreviousEpoch. SameNode says that this node was
+	// its master.
 	Lossless, SameNode bool
 }
 

@@ -177,7 +177,7 @@ func TestConfigSyncScenes(t *testing.T) {
 func TestConfigSyncScenesFindMissingRules(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
-		rule          protocolRule
+		rule          rule
 		scene, breaks string
 	}{
 		{ruleSyncFirst, "master killed", "master changes"},

@@ -194,7 +194,7 @@ func TestPairScenesFindMissingRules(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		name          string
-		rule          protocolRule
+		rule          rule
 		scene, breaks string
 	}{
 		{"CAUGHTUP", ruleCaughtUp, "master lost as the slave returns", "P2"},
@@ -213,7 +213,7 @@ func TestPairWalksFindMissingRules(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		name string
-		rule protocolRule
+		rule rule
 		seed uint64
 	}{
 		{"SAVED", ruleSaved, 5},

@@ -10,7 +10,7 @@ func TestScenesFindMissingRules(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		name          string
-		rule          protocolRule
+		rule          rule
 		scene, breaks string
 	}{
 		{"PREVOTE", rulePrevote, "two slaves split off", "changes gap"},
@@ -47,7 +47,7 @@ func TestTimedWalksFindMissingRules(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		name   string
-		rule   protocolRule
+		rule   rule
 		breaks string
 		seed   uint64
 	}{

@@ -37,10 +37,10 @@ const (
 
 // Rules that the caller of this package applies. They share their bits with the rules of the other simulation.
 const (
-	ruleRelease    protocolRule = 1 << (iota + 60) // a candidacy that fails ends
-	ruleNewest                                     // a slave leaves its upstream for the master of a newer epoch
-	ruleRefuse                                     // ha.failover implies ha.refuseWithoutReplicas
-	ruleFlushAlone                                 // a master flushes what it confirms alone
+	ruleRelease    rule = 1 << (iota + 60) // a candidacy that fails ends
+	ruleNewest                             // a slave leaves its upstream for the master of a newer epoch
+	ruleRefuse                             // ha.failover implies ha.refuseWithoutReplicas
+	ruleFlushAlone                         // a master flushes what it confirms alone
 )
 
 // nodeSet has one bit for each node.
@@ -175,7 +175,8 @@ func (n *timedNode) note(what string) {
 	if n.w.trace != nil {
 		l := n.lin
 		fmt.Fprintf(n.w.trace, "%6.2f %d %-12s %s end=%d last=%v promised=%v candidate=%v complete=%t %v %v link=%d\n",
-			float64(n.w.step)/tickSteps, n.id, what, l.Role, len(n.log), l.Epochs.Last().Key(), l.Promised, l.CandidateEpoch,
+			float64(n.w.step)/tickSteps, n.id, what, l.Role, len(n.log), l.Epochs.Last().Key(), l.Promised,
+			l.CandidateEpoch,
 			l.Complete(), l.GroupAcks, l.Membership.Members, n.link)
 	}
 }

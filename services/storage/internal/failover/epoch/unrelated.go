@@ -9,8 +9,8 @@ const ReasonUnrelated = "UNRELATED_LOG"
 const RemedyUnrelated = "if it is a node of another cluster, correct DNS, ha.peers or master.address; " +
 	"else start the node whose log is to go on an empty folder, and its config sync node too"
 
-// AreLogsUnrelated reports whether two nodes must not count for each other: their logs are of different groups, and the one
-// that would give way is not empty.
+// AreLogsUnrelated reports whether two nodes must not count for each other: their logs are of different groups, and the
+// one that would give way is not empty.
 func AreLogsUnrelated(a epochs.History, aEnd int64, b epochs.History, bEnd int64) bool {
 	if RanksBelow(Rank{a.Last().Epoch, aEnd}, Rank{b.Last().Epoch, bEnd}) {
 		return a.IsForeignTo(aEnd, b.First())

@@ -22,7 +22,8 @@ func TestUnrelated(t *testing.T) {
 		"two backups":                  {epochs.History{entryOf(1, 40, 2)}, epochs.History{entryOf(1, 30, 3)}, 40, 30, true},
 		"promoted within what it kept": {epochs.History{entryOf(1, 40, 2)}, epochs.History{entryOf(2, 30, 3)}, 45, 35, false},
 	} {
-		if AreLogsUnrelated(tc.a, tc.aEnd, tc.b, tc.bEnd) != tc.want || AreLogsUnrelated(tc.b, tc.bEnd, tc.a, tc.aEnd) != tc.want {
+		if AreLogsUnrelated(tc.a, tc.aEnd, tc.b, tc.bEnd) != tc.want ||
+			AreLogsUnrelated(tc.b, tc.bEnd, tc.a, tc.aEnd) != tc.want {
 			t.Errorf("%s: want %t", name, tc.want)
 		}
 	}

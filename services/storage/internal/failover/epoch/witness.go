@@ -138,7 +138,8 @@ func (w disabledRules) isNewerRecord(next, old WitnessRecord) bool {
 
 func (w *Witness) grantsVote(now time.Time, r WitnessRequest) bool {
 	isDead := r.MasterDead && w.masterDiedAt.After(w.masterCalledAt)
-	return w.masterID == r.NodeID || now.Sub(w.masterServedAt) > r.Timeout || isDead || !w.rules.enabled(ruleWitnessWaits)
+	return w.masterID == r.NodeID || now.Sub(w.masterServedAt) > r.Timeout || isDead ||
+		!w.rules.enabled(ruleWitnessWaits)
 }
 
 // Answer returns the answer to r.

@@ -33,7 +33,7 @@ type LogReader interface {
 // Checksummer computes checksums of a log, to compare it with a peer's log.
 type Checksummer struct{ log LogReader }
 
-// NewChecksummer returns the Checksums of a log.
+// NewChecksummer returns the Checksummer of a log.
 func NewChecksummer(log LogReader) Checksummer { return Checksummer{log} }
 
 // SumBlocks returns the CRC-32C of each block of [from, to), at most 65,536 of them, and how far they go.

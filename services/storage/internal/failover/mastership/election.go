@@ -131,7 +131,8 @@ func (m *Manager) endElection(err error) {
 	switch {
 	case err == nil:
 		m.metrics.elections.add("elected")
-		m.slog.Info("elected", "epoch", el.epochKey.Number, "silence", el.masterSilence, "took", time.Since(el.startedAt))
+		m.slog.Info("elected", "epoch", el.epochKey.Number, "silence", el.masterSilence,
+			"took", time.Since(el.startedAt))
 	case errors.Is(err, ErrPromised):
 		m.metrics.elections.add("yielded")
 		m.slog.Info("yielded to another candidate", "epoch", el.epochKey.Number)

@@ -228,8 +228,8 @@ func (m *Manager) dropFollowers(reason error) {
 	m.links.Shut(reason)
 }
 
-// isDemotedStandby reports whether a slave is a standby that was promoted and then demoted. No election would ever outbid
-// its epoch, so a master that stepped down for it would do so again and again.
+// isDemotedStandby reports whether a slave is a standby that was promoted and then demoted. No election would ever
+// outbid its epoch, so a master that stepped down for it would do so again and again.
 func (m *Manager) isDemotedStandby(f *follower, r epoch.FollowRequest) bool {
 	return f.unlisted &&
 		epochs.GenerationOf(r.HighestEpoch().Number) > epochs.GenerationOf(m.lineage.HighestEpoch().Number)

@@ -145,7 +145,8 @@ func (m *Manager) Sites() *SiteController { return m.sites }
 // loadLineage reads the lineage as it is after this start.
 func (m *Manager) loadLineage() (epoch.Lineage, error) {
 	boot := epoch.StartupFacts{
-		Role: m.opts.ConfiguredRole, CleanStop: m.opts.Recovery.CleanStop, BootID: m.opts.BootID, SyncFlush: m.opts.SyncFlush,
+		Role: m.opts.ConfiguredRole, CleanStop: m.opts.Recovery.CleanStop, BootID: m.opts.BootID,
+		SyncFlush:   m.opts.SyncFlush,
 		FirstOffset: m.log.FirstOffset(), End: m.log.End(), LostData: m.opts.Recovery.LostBytes > 0,
 		RequiredSlaves: m.opts.RequiredSlaves, PartialRecordEnd: m.opts.Recovery.PartialRecordEnd,
 	}

@@ -19,7 +19,8 @@ func (m *Manager) runMaster(ctx context.Context, begun int64) {
 	wg.Go(func() { m.finishChangeSpan(traced, begun) })
 	wg.Go(func() {
 		advanceReadable(ctx, m.log, m.acks, epoch.MasterProgress{
-			RequiredSlaves: m.opts.RequiredSlaves, EpochStart: l.Epochs[len(l.Epochs)-1].Start, SyncFlush: m.opts.SyncFlush,
+			RequiredSlaves: m.opts.RequiredSlaves, EpochStart: l.Epochs[len(l.Epochs)-1].Start,
+			SyncFlush:  m.opts.SyncFlush,
 			SyncMaster: l.Role == epoch.RoleSyncMaster && m.opts.RequiredSlaves > 0, NeedsReplicas: m.opts.RefuseWithoutReplicas,
 		})
 	})

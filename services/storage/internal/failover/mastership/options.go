@@ -119,7 +119,9 @@ func (o Options) withDefaults() Options {
 		o.MasterRole = o.defaultMasterRole()
 	}
 	if o.ConfigSyncState == nil {
-		o.ConfigSyncState = func() epoch.ConfigSyncStatus { return epoch.ConfigSyncStatus{State: epoch.SyncNotConfigured} }
+		o.ConfigSyncState = func() epoch.ConfigSyncStatus {
+			return epoch.ConfigSyncStatus{State: epoch.SyncNotConfigured}
+		}
 	}
 	if o.Stopping == nil {
 		o.Stopping = func() bool { return false }

@@ -53,7 +53,8 @@ func (m *Manager) runFollowSession(ctx context.Context, addr string, why followP
 		}
 		own := epoch.SlaveState{
 			Lineage: st.lineage, End: m.log.End(), FirstOffset: m.log.FirstOffset(), FileSize: m.fileSizeOrZero(), EqualUpTo: compared,
-			CopiesToLead: why.copiesBestLog, CopySource: why.copySource, PathToMaster: st.pathToMaster, FullResync: fullResync,
+			CopiesToLead: why.copiesBestLog, CopySource: why.copySource, PathToMaster: st.pathToMaster,
+			FullResync: fullResync,
 		}
 		steps.beginStep("handshake")
 		fs, a, err := m.sendFollow(ctx, addr, own, st.downstreamIDs)

@@ -94,7 +94,8 @@ func (m *Manager) tryToLead(
 	switch d.Action {
 	case epoch.LeadContinue:
 		if err = m.links.Prepare(ctx); err == nil {
-			err = m.callActor(ctx, leadershipWon{decision: d, end: s.End, unreached: without(m.opts.Peers, r.Addresses...)})
+			err = m.callActor(ctx,
+				leadershipWon{decision: d, end: s.End, unreached: without(m.opts.Peers, r.Addresses...)})
 		}
 		return err == nil, false, err
 	case epoch.LeadNow:
@@ -160,7 +161,8 @@ func (m *Manager) leadDecisionInput() epoch.LeadState {
 		AlwaysNewEpoch: m.opts.AlwaysNewEpoch,
 	}
 	site := m.State().site
-	s.EpochFloor, s.CleanStop = max(site.EpochFloor(), m.State().unlistedSlaveEpoch), s.CleanStop && !site.Outdates(m.lineage.Epochs)
+	s.EpochFloor, s.CleanStop = max(site.EpochFloor(), m.State().unlistedSlaveEpoch),
+		s.CleanStop && !site.Outdates(m.lineage.Epochs)
 	m.withElector(func(e *epoch.Elector, self epoch.LocalState) {
 		s.HasFailover, s.MembersAgreed = true, e.MembersAgreed(self)
 	})

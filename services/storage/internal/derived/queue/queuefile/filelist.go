@@ -25,7 +25,7 @@ type FileList struct {
 	fileSize int64
 
 	Range FileRange
-	// FoundRanges has the ranges of files that existed at the start. KeepOnlyRangeAt makes one of them Files.
+	// FoundRanges has the ranges of files that existed at the start. KeepOnlyRangeAt makes one of them Range.
 	FoundRanges []FileRange
 	// DirChanged says that files were made or removed since the caller cleared it.
 	DirChanged bool
@@ -252,7 +252,7 @@ func (r *FileList) Prefetch(from, to int64) error {
 	return r.pool.release(h)
 }
 
-// DeselectRange moves Files back to FoundRanges.
+// DeselectRange moves Range back to FoundRanges.
 func (r *FileList) DeselectRange() { r.FoundRanges, r.Range = r.allRanges(), FileRange{} }
 
 // Clear removes all files, and the folder and the one above it where they are empty then.
@@ -348,7 +348,7 @@ func (r *FileList) Truncate(pos int64) (changed bool, err error) {
 	return changed, errors.Join(err, r.pool.release(h))
 }
 
-// Sync makes the bytes [from, to] durable in files, which is an earlier copy of Files. It skips removed files.
+// Sync makes the bytes [from, to] durable in files, which is an earlier copy of Range. It skips removed files.
 func (r *FileList) Sync(files FileRange, from, to int64) error {
 	last := min(r.FileStart(to), files.Hi-r.fileSize)
 	for start := max(r.FileStart(from), files.Lo); start <= last; start += r.fileSize {
