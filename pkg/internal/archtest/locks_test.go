@@ -53,8 +53,8 @@ func lockedReturns(t *testing.T, name, text string) []string {
 	for node := range ast.Preorder(file) {
 		switch f := node.(type) {
 		case *ast.FuncDecl:
-			// The role is itself a lock, with Enter and Leave as its two methods.
-			if file.Name.Name != "role" || f.Name.Name != "Enter" {
+			// The role is itself a lock, with BeginWrite and EndWrite as its two methods.
+			if file.Name.Name != "role" || f.Name.Name != "BeginWrite" {
 				w.leave(f.End(), w.follow(f.Body, heldLocks{}))
 			}
 		case *ast.FuncLit:

@@ -190,8 +190,9 @@ func (a *app) openRole() error {
 	o := syncer.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, OwnAddress: c.Advertise,
 		Peers:         c.otherPeers(),
-		RoundInterval: c.SyncInterval, SilenceTimeout: c.SyncTimeout, MinEpochToFollow: func() int64 { return a.role.MinEpochToFollow() },
-		SaveHistory: histories.SaveUnlessConflict, Log: a.env.Logger,
+		RoundInterval: c.SyncInterval, SilenceTimeout: c.SyncTimeout,
+		MinEpochToFollow: func() int64 { return a.role.MinEpochToFollow() },
+		SaveHistory:      histories.SaveUnlessConflict, Log: a.env.Logger,
 		Meter: a.env.MeterProvider.Meter(scope + "syncer"),
 		LogID: a.logID, Tracer: a.tracer(), UpstreamSiteNodes: a.upstreamSite,
 	}
@@ -208,7 +209,8 @@ func (a *app) openRole() error {
 		return err
 	}
 	a.role = role.New(role.Options{
-		OwnAddress: c.Advertise, Peers: c.otherPeers(), TakeoverWait: c.StartWait, Histories: histories, Log: a.env.Logger,
+		OwnAddress: c.Advertise, Peers: c.otherPeers(), TakeoverWait: c.StartWait,
+		Histories: histories, Log: a.env.Logger,
 		ProbesPeers:    a.queues != nil, // without a storage a node becomes master only at its start
 		MissingChanges: a.missingChanges, Tracer: a.tracer(), OtherSiteNodes: c.siteKeys().OtherSiteAddrs(),
 	}, a.source, a.registry, a.syncer, a.upstream, epochs, a.roleQueues())

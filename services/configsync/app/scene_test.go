@@ -128,7 +128,8 @@ func (n *simNode) start() {
 	p := &simParts{registry: tables, cancel: cancel}
 	p.syncer = syncer.New(syncer.Options{
 		Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, OwnAddress: self.Address, Peers: peers,
-		MinEpochToFollow: func() int64 { return p.role.MinEpochToFollow() }, SaveHistory: histories.SaveUnlessConflict, Log: log,
+		MinEpochToFollow: func() int64 { return p.role.MinEpochToFollow() },
+		SaveHistory:      histories.SaveUnlessConflict, Log: log,
 	}, tables, dial)
 	p.role = role.New(role.Options{
 		OwnAddress: self.Address, Peers: peers, TakeoverWait: 3 * time.Second, Histories: histories, Log: log,

@@ -84,7 +84,8 @@ func Open(o Options) *Service {
 	}
 	f.OnlyListed, f.Role = k.isHome, k
 	k.local = follow.Open(f)
-	o.Replica.SetVersionSource(replica.Accounts, replica.VersionSource{LocalVersion: k.ownVersion, PeerVersion: k.savedAt})
+	o.Replica.SetVersionSource(replica.Accounts,
+		replica.VersionSource{LocalVersion: k.ownVersion, PeerVersion: k.savedAt})
 	return k
 }
 

@@ -53,7 +53,7 @@ type Admin struct {
 
 	// CheckLiteAllowed refuses to import lite entries while that is not safe. It may be nil.
 	CheckLiteAllowed func(context.Context) error
-	// GroupProgress and Replica may be nil.
+	// GroupProgress and Confirmer may be nil.
 	GroupProgress GroupProgress
 	Confirmer     *replica.Confirmer
 
@@ -160,7 +160,7 @@ func (s *Admin) Import(stream grpc.ClientStreamingServer[configsyncv1.ImportRequ
 		}
 		return s.WithExpiriesPaused(stream.Context(), importAll) // An expiry would miss the imported offsets.
 	}
-	if o.DryRun || s.isMasterWithBrokenTable() { // A node with a broken table does not lead yet, so no peer could copy its repair.
+	if o.DryRun || s.isMasterWithBrokenTable() { // Such a node does not lead yet, so no peer could copy its repair.
 		err = save()
 	} else {
 		err = s.Confirmer.SaveAndAwait(stream.Context(), replica.Import, save)
@@ -208,7 +208,7 @@ func (s *Admin) offsetsToImport(ctx context.Context, t *table.Table) (_ *table.T
 	return t.WithInternalOffsetsOf(s.tables.Snapshot(t.Kind()))
 }
 
-// isMasterWithBrokenTable reports whether the node does not accept changes because a table is broken: an import may repair it.
+// isMasterWithBrokenTable reports whether the node refuses changes as a table is broken. An import may repair it.
 func (s *Admin) isMasterWithBrokenTable() bool {
 	if _, _, err := s.role.LeadingEpoch(); err == nil {
 		return false

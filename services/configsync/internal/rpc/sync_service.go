@@ -24,10 +24,10 @@ import (
 
 // NodeRole says what this node may do.
 type NodeRole interface {
-	// BeginWrite returns nil when the node takes changes; until Leave its epoch does not end.
+	// BeginWrite returns nil when the node takes changes; until EndWrite its epoch does not end.
 	BeginWrite() error
 	EndWrite()
-	// LeadingEpoch returns the epoch that the node leads in and a channel that is closed at its end; else the error of Enter.
+	// LeadingEpoch returns the epoch that the node leads in and a channel that is closed at its end; else the error of BeginWrite.
 	LeadingEpoch() (int64, <-chan struct{}, error)
 	// CheckReadable returns nil when the node may answer the read that has ctx.
 	CheckReadable(ctx context.Context) error

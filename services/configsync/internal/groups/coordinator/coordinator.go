@@ -36,7 +36,7 @@ type Role interface {
 	// LeadingEpoch returns the epoch and a channel that is closed at its end, or why the node does not lead.
 	LeadingEpoch() (int64, <-chan struct{}, error)
 	LeadCount() *watermark.Mark
-	// BeginWrite returns nil when the node takes changes; until Leave its epoch does not end.
+	// BeginWrite returns nil when the node takes changes; until EndWrite its epoch does not end.
 	BeginWrite() error
 	EndWrite()
 }

@@ -44,7 +44,7 @@ func (ld *leader) expireLite(ctx context.Context) {
 	}
 }
 
-// RemoveLiteTopicsOf removes the lite topics of a topic that has just been deleted. The caller has called Role.Leave.
+// RemoveLiteTopicsOf removes the lite topics of a topic that was just deleted. The caller has called Role.EndWrite.
 func (c *Coordinator) RemoveLiteTopicsOf(ctx context.Context, topic string) {
 	ld, err := c.requireLeader()
 	if err != nil || c.opts.LiteExpirer == nil {
@@ -54,7 +54,8 @@ func (c *Coordinator) RemoveLiteTopicsOf(ctx context.Context, topic string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removalTimeout)
 	defer cancel()
 	deleted := time.Now().UnixMilli()
-	err = ld.expiryRoundLock.Do(ctx, func() error { return c.opts.LiteExpirer.ExpireAllOfParent(ctx, ld, topic, deleted) })
+	err = ld.expiryRoundLock.Do(ctx,
+		func() error { return c.opts.LiteExpirer.ExpireAllOfParent(ctx, ld, topic, deleted) })
 	if err != nil {
 		c.opts.Log.Warn("the next round of the expiry removes the lite topics of a deleted topic",
 			slog.String("topic", topic), slog.Any("error", err))
@@ -62,7 +63,7 @@ func (c *Coordinator) RemoveLiteTopicsOf(ctx context.Context, topic string) {
 }
 
 // RemoveLeftoverLiteTopics removes the lite topics that a crash has left of a deleted topic. It comes before the topic
-// is created again, as no round would remove them afterwards. The caller has not called Role.Enter.
+// is created again, as no round would remove them afterwards. The caller has not called Role.BeginWrite.
 func (c *Coordinator) RemoveLeftoverLiteTopics(ctx context.Context, topic string) error {
 	if c.opts.LiteExpirer == nil || !c.opts.LiteExpirer.Deletions.IsTopicDeleted(topic) {
 		return nil
@@ -77,7 +78,7 @@ func (c *Coordinator) RemoveLeftoverLiteTopics(ctx context.Context, topic string
 	return nil
 }
 
-// WithoutExpiredLiteOffsets returns a table of consumer offsets as it may be imported, see expiry.Expirer.WithoutExpiredOffsets.
+// WithoutExpiredLiteOffsets returns the offsets that may be imported, see expiry.Expirer.WithoutExpiredOffsets.
 func (c *Coordinator) WithoutExpiredLiteOffsets(ctx context.Context, imported *table.Table) (*table.Table, error) {
 	if c.opts.LiteExpirer == nil {
 		return imported, nil
@@ -91,7 +92,7 @@ func (c *Coordinator) WithoutExpiredLiteOffsets(ctx context.Context, imported *t
 
 // WithExpiriesPaused calls f while no expiry is applied, so that a later one removes the offsets that f has written. f
 // must both ask the storage about a lite topic and write its offset. Calls run concurrently, but must not be nested.
-// The caller has not called Role.Enter.
+// The caller has not called Role.BeginWrite.
 func (c *Coordinator) WithExpiriesPaused(ctx context.Context, f func() error) error {
 	return c.withExpiryLock(ctx, 1, f)
 }

@@ -74,7 +74,8 @@ func (c *Coordinator) lease(
 	}
 	if err = cmp.Or(err, context.Cause(ctx)); err == nil {
 		err = send(&configsyncv1.LeaseResponse{
-			Runs: w.leasedRuns, BrokerName: c.opts.BrokerName, Epoch: s.epoch, Key: s.receipts.issuers[s.epoch].SigningKey,
+			Runs: w.leasedRuns, BrokerName: c.opts.BrokerName, Epoch: s.epoch,
+			Key:         s.receipts.issuers[s.epoch].SigningKey,
 			MaxAttempts: w.lease.MaxAttempts, Ordered: w.lease.Ordered, Waited: durationpb.New(max(0, w.leasedAt.Sub(began))),
 			Repeated: w.isRepeat, KnowsTransit: true, StandIn: s.identity.StandIn, EpochId: s.identity.GetEpochId(),
 			Lite: req.GetLite(), LostLiteTopics: w.lite.lostTopics,

@@ -108,7 +108,8 @@ func (g *group) bindLite(parent string, callers []uint64) {
 	}
 	g.lite.state = lite.NewGroup(lite.Options{
 		GroupName: g.name, SnapshotOrigin: s.lite.snapshotOrigin, TotalSubscriptions: &s.lite.subscriptionCount,
-		NewIncarnationID: rand.Uint32, HasMessages: func(name string) bool { return s.lite.bounds(parent, name).Max > 0 },
+		NewIncarnationID: rand.Uint32,
+		HasMessages:      func(name string) bool { return s.lite.bounds(parent, name).Max > 0 },
 	})
 	for _, id := range callers {
 		g.lite.addCaller(s.now(), id)

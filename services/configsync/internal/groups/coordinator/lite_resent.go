@@ -16,9 +16,9 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// The resent dead letters of a lite group lie in the retry topic of its parent topic, see resend.LiteRetryIndex. The group's
-// subscription to the parent topic holds them, so they are settled and saved like any retries. A member that gets a
-// lite topic gets its resent messages in order, one at a time.
+// The resent dead letters of a lite group lie in the retry topic of its parent topic, see resend.LiteRetryIndex. The
+// group's subscription to the parent topic holds them, so they are settled and saved like any retries. A member that
+// gets a lite topic gets its resent messages in order, one at a time.
 
 // indexResent reads the newly resent dead letters of all lite groups once a second, until ctx ends.
 func (ld *leader) indexResent(ctx context.Context) {

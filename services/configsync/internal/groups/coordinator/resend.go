@@ -23,7 +23,7 @@ func (c *Coordinator) ResendDeadLetters(
 	return ld.resendLog.Resend(ctx, resender{ld}, req)
 }
 
-// resender implements resend.Master.
+// resender implements resend.Coordinator.
 type resender struct{ *leader }
 
 func (ld resender) QueueEndAtDeletion(topic string, queue int32) int64 {

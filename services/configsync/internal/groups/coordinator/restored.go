@@ -40,7 +40,7 @@ func (c *Coordinator) ProgressVersions() (starts uint64, progress int64) {
 	return starts, progress
 }
 
-// ExportProgress returns a snapshot.Progress with the queues in which groups are ahead of their saved offsets.
+// ExportProgress returns a snapshot.BackupProgress with the queues in which groups are ahead of their saved offsets.
 // It returns nil if there is no such queue, no truncation and no loss to retention, or if the node does not lead.
 func (c *Coordinator) ExportProgress() []byte {
 	ld, leads := c.currentSessionOwner().(*leader)

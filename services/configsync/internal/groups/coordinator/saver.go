@@ -16,7 +16,7 @@ type snapshotSaver struct {
 	lastSnapshot *snapshot.Snapshot // the session's latest snapshot; only the session's own goroutine uses it
 
 	dirty       atomic.Bool  // something has changed since the latest snapshot was begun
-	latestStamp atomic.Int64 // Snapshot.Stamp of the latest snapshot
+	latestStamp atomic.Int64 // Snapshot.SettlementStamp of the latest snapshot
 	sweepWanted syncx.Wakeup // asks for a snapshot before the next tick
 	closed      atomic.Bool  // the session's last snapshot was begun, so a change may be lost
 	finalSaved  *syncx.Event // the session's last snapshot is complete

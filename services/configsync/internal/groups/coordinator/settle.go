@@ -289,14 +289,16 @@ func applyOutcome(
 	case outcome == configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED:
 		return q.Acknowledge(now, r.QueueOffset, r.Delivery), eventAcknowledged
 	case outcome == configsyncv1.Outcome_OUTCOME_POSTPONED && x.GetSuspend() && maySuspend:
-		return q.PostponeWithoutFailure(now, r.QueueOffset, r.Delivery, now+limits.Millis(x.GetInvisible())), eventPostponed
+		return q.PostponeWithoutFailure(now, r.QueueOffset, r.Delivery,
+			now+limits.Millis(x.GetInvisible())), eventPostponed
 	case outcome == configsyncv1.Outcome_OUTCOME_POSTPONED:
 		return q.Postpone(now, r.QueueOffset, r.Delivery, now+limits.Millis(x.GetInvisible())), eventPostponed
 	case outcome == configsyncv1.Outcome_OUTCOME_RETURNED:
 		if x.GetArchivePending() {
 			q.PauseForArchive(now)
 		}
-		return q.ReturnUnsent(r.QueueOffset, r.Delivery, transit == configsyncv1.Transit_TRANSIT_LEFT_OUT), eventReturned
+		return q.ReturnUnsent(r.QueueOffset, r.Delivery,
+			transit == configsyncv1.Transit_TRANSIT_LEFT_OUT), eventReturned
 	case transit == configsyncv1.Transit_TRANSIT_UNDER_WAY:
 		q.ProlongWhileSending(now, r.QueueOffset, r.Delivery)
 	case transit == configsyncv1.Transit_TRANSIT_ARRIVED:

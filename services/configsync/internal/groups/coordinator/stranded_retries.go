@@ -179,7 +179,9 @@ func (ld *leader) unreadRetries(name, stored, origin string, target func(string)
 	return all
 }
 
-func (ld *leader) unfinishedSpans(name, stored string, at entry.QueueOffset, b storageclient.Bounds) []inflight.UnfinishedRange {
+func (ld *leader) unfinishedSpans(
+	name, stored string, at entry.QueueOffset, b storageclient.Bounds,
+) []inflight.UnfinishedRange {
 	spans := []inflight.UnfinishedRange{{From: max(at.Offset, b.Min), To: b.Max}}
 	ld.withGroup(name, func(g *group) {
 		switch sub, q := g.findQueue(stored, at.Queue); {

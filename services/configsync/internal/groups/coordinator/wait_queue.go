@@ -62,7 +62,9 @@ func (in *waitQueue) wakeAll(which func(*leaseCall) bool) {
 
 // saveQueues adds to a snapshot what has changed in the callers and in the queues of a topic, or all of that.
 func (in *waitQueue) saveQueues(now int64, topic string, queues []*queue, retryLogEnd int64, out *sweepResult) {
-	x := snapshot.Subscription{Group: in.group.name, Topic: topic, ProxyAndClientIDs: in.callers.list(), LastRetryLogEnd: retryLogEnd}
+	x := snapshot.Subscription{
+		Group: in.group.name, Topic: topic, ProxyAndClientIDs: in.callers.list(), LastRetryLogEnd: retryLogEnd,
+	}
 	isBase := out.isFullSnapshot || in.snapshotWriter == nil
 	if isBase {
 		in.snapshotWriter = new(inflight.Writer)
@@ -75,7 +77,8 @@ func (in *waitQueue) saveQueues(now int64, topic string, queues []*queue, retryL
 			x.Queues = append(x.Queues, q.forSnapshot())
 		}
 	}
-	if isBase || len(x.Queues) > 0 || in.snapshotWriter.HasChanges() || !slices.Equal(x.ProxyAndClientIDs, in.savedCallers) {
+	if isBase || len(x.Queues) > 0 || in.snapshotWriter.HasChanges() ||
+		!slices.Equal(x.ProxyAndClientIDs, in.savedCallers) {
 		in.snapshotWriter.Now, in.savedCallers = now, x.ProxyAndClientIDs
 		out.subscriptionBytes = x.Append(out.subscriptionBytes, in.snapshotWriter)
 	}

@@ -141,7 +141,7 @@ func (n *changeTrackingMap[K, V]) readRow(r *packed.Reader) {
 	n.entries[key] = value.read(r)
 }
 
-// AppendAll appends the number of entries and each entry, for the older formats and for snapshot.Progress.
+// AppendAll appends the number of entries and each entry, for the older formats and for snapshot.BackupProgress.
 func (n *changeTrackingMap[K, V]) AppendAll(b []byte) []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()

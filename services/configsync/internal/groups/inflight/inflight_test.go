@@ -103,7 +103,8 @@ func TestTakeIsBoundedByRoomEndAndOpenOffsets(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, tc.end, Lease{MaxOpenPerQueue: tc.maxOpen})
-			want(t, r.take(tc.room), []LeasedRange{{Count: tc.want, Action: Deliver, Delivery: 1, FilterScanEnd: tc.end}})
+			want(t, r.take(tc.room),
+				[]LeasedRange{{Count: tc.want, Action: Deliver, Delivery: 1, FilterScanEnd: tc.end}})
 			want(t, r.Next(), int64(tc.want))
 			want(t, r.CountUnfinished(0, tc.end), tc.end)
 		})
@@ -193,7 +194,8 @@ func TestOnlyItsOwnFailuresMakeADeadLetter(t *testing.T) {
 	r.wantAttempts(0, 3, 0)
 	want(t, r.Acknowledge(r.now, 1, r.deliver(2, 1)), Applied)
 	r.now += invisible
-	want(t, r.take(2), []LeasedRange{{Count: 1, PriorAttempts: 3, ExcusedAttempts: 2, Action: DeadLetter, Delivery: r.lastDelivery}})
+	want(t, r.take(2),
+		[]LeasedRange{{Count: 1, PriorAttempts: 3, ExcusedAttempts: 2, Action: DeadLetter, Delivery: r.lastDelivery}})
 	want(t, r.Progress(r.now, 0).State, Moving)
 	want(t, r.Acknowledge(r.now, 0, r.lastDelivery), Applied)
 	want(t, r.FirstUnfinished(), 2)
@@ -213,7 +215,8 @@ func TestACrowdedQueueSpillsFailedMessagesOnce(t *testing.T) {
 	r.Postpone(r.now, 0, r.deliver(3, 0, 1, 2), r.now)
 	for _, action := range []LeaseAction{Retry, Deliver} { // the first copy fails
 		l := r.newLease()
-		want(t, r.Take(r.now, l, 1, true), []LeasedRange{{Count: 1, PriorAttempts: 1, Action: action, Delivery: l.DeliveryID}})
+		want(t, r.Take(r.now, l, 1, true),
+			[]LeasedRange{{Count: 1, PriorAttempts: 1, Action: action, Delivery: l.DeliveryID}})
 		want(t, r.ReturnUnsent(0, l.DeliveryID, false), Applied)
 	}
 }
@@ -273,7 +276,8 @@ func TestSkipFinishesWhatAFilterRefuses(t *testing.T) {
 	r.take(2)
 	want(t, r.SkipFiltered(r.now, 9, 0, 10, nil), nil) // another delivery
 	want(t, r.SkipFiltered(r.now, 1, 0, 10, []int64{1, 4, 6, 8}), []int64{1, 4, 6})
-	want(t, r.UnfinishedRanges(10), []UnfinishedRange{{From: 1, To: 2}, {From: 4, To: 5}, {From: 6, To: 7}, {From: 8, To: 10}})
+	want(t, r.UnfinishedRanges(10),
+		[]UnfinishedRange{{From: 1, To: 2}, {From: 4, To: 5}, {From: 6, To: 7}, {From: 8, To: 10}})
 }
 
 func TestChangesFromOutside(t *testing.T) {

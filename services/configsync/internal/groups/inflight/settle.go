@@ -12,7 +12,7 @@ const (
 	Superseded              // the message was handed out again since
 )
 
-// entryOfDelivery returns the entry of an offset if this delivery has it. The caller may change the entry and its lease.
+// entryOfDelivery returns the entry of an offset if this delivery has it. The caller may change it and its lease.
 func (q *Queue) entryOfDelivery(offset int64, delivery uint64) (*entry, SettleResult) {
 	switch i, open := q.search(offset); {
 	case !open:
@@ -153,8 +153,8 @@ func (q *Queue) Acknowledge(now, offset int64, delivery uint64) SettleResult {
 // SetOrdered makes a queue ordered before its first lease.
 func (q *Queue) SetOrdered() { q.ordered = true }
 
-// PostponeWithoutFailure postpones all messages that a delivery holds, given one of its offsets. That is no failure of these messages,
-// so no attempt counts, and they come again together. It may overtake MarkSent.
+// PostponeWithoutFailure postpones all messages that a delivery holds, given one of its offsets. That is no failure of
+// these messages, so no attempt counts, and they come again together. It may overtake MarkSent.
 func (q *Queue) PostponeWithoutFailure(now, offset int64, delivery uint64, until int64) SettleResult {
 	named, result := q.entryOfDelivery(offset, delivery)
 	if named == nil {

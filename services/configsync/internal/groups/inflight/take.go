@@ -26,7 +26,7 @@ type LeasedRange struct {
 // spillThreshold is the number of open offsets from which failed messages go to the retry topic.
 const spillThreshold = 5000
 
-// appendToRanges adds an offset to the last run where it fits.
+// appendToRanges adds an offset to the last range where it fits.
 func appendToRanges(runs []LeasedRange, e *entry, action LeaseAction) []LeasedRange {
 	r := LeasedRange{Offset: e.offset, PriorAttempts: e.attempts, ExcusedAttempts: e.excusedTries, Action: action}
 	r.Delivery = e.lease.DeliveryID

@@ -35,8 +35,9 @@ const (
 	ProxyCopy
 )
 
-// SubscriptionChange is a call that changes or repeats the subscriptions of a member. It takes two steps, BeginChange and
-// FinishChange, so that the coordinator can move offsets while neither the old nor the new holder gets the lite topic.
+// SubscriptionChange is a call that changes or repeats the subscriptions of a member. It takes two steps, BeginChange
+// and FinishChange, so that the coordinator can move offsets while neither the old nor the new holder gets the lite
+// topic.
 type SubscriptionChange struct {
 	Source      ChangeSource
 	Add, Remove []string
@@ -117,7 +118,7 @@ func (g *Group) subscribe(m *Member, name string, since, now int64) {
 	m.topics.Put(name, sub)
 }
 
-// applyLateSubscription applies a subscription that this coordinator has missed. Of two subscribers, the later one wins.
+// applyLateSubscription applies a subscription that this coordinator has missed. Of two subscribers, the later wins.
 func (g *Group) applyLateSubscription(m *Member, name string, since, now int64) {
 	takenAt := int64(unknownTime)
 	if holders := g.holders(name); g.settings.Exclusive && len(holders) > 0 && holders[0] != m {

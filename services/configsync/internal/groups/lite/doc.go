@@ -23,8 +23,9 @@
 // messages.
 //
 // A change is safe when the master and as many slaves as a send needs have a snapshot with it. The coordinator waits
-// for that before it answers a [Change]. These are steps 1 and 2 of package replica. The storages do not record the
-// versions of snapshots, so there is no step 3, and the next coordinator may miss a safe change (see Limits).
+// for that before it answers a [SubscriptionChange]. These are steps 1 and 2 of package replica. The storages do not
+// record the versions of snapshots, so there is no step 3, and the next coordinator may miss a safe change (see
+// Limits).
 //
 // If a change does not become safe in time, it is in effect all the same, and the answer depends on its kind:
 //
@@ -51,7 +52,7 @@
 //
 // # States
 //
-// Each pair of member and lite topic has a [State]. Waiting and Lost arise only in an exclusive group.
+// Each pair of member and lite topic has a [SubscriptionState]. Waiting and Lost arise only in an exclusive group.
 //
 //	state    the member gets  its list or copy with the name
 //	Absent   nothing          counts as a claim

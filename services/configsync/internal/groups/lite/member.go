@@ -18,7 +18,7 @@ type Member struct {
 
 	topics          ShrinkingMap[subscription] // the lite topics in which it is Holding or Waiting
 	readyTopics     []string                   // the oldest first; it may have names that the member has given up
-	isQueuedToServe bool                       // it is among offers.members
+	isQueuedToServe bool                       // it is among readyState.membersToServe
 
 	lostTopics        ShrinkingMap[eviction] // the lite topics in which it is Lost
 	unreportedLosses  []string               // the losses that no answer to its own calls has named yet
@@ -74,8 +74,8 @@ func (m *Member) RecordAttemptID(id uint64) {
 	m.recentAttemptIDs[0] = id
 }
 
-// MayHaveUsedAttemptID reports whether an earlier receive with this attempt id may hold messages. Snapshots lack these ids,
-// so in a coordinator's first minute the answer is yes until MarkOldLeasesSearched is called.
+// MayHaveUsedAttemptID reports whether an earlier receive with this attempt id may hold messages. Snapshots lack these
+// ids, so in a coordinator's first minute the answer is yes until MarkOldLeasesSearched is called.
 func (m *Member) MayHaveUsedAttemptID(id uint64, now int64) bool {
 	const firstMinute = 60_000
 	return !m.oldLeasesSearched && now <= firstMinute || slices.Contains(m.recentAttemptIDs[:], id)

@@ -49,7 +49,8 @@ func (g *Group) Resume(from *SavedGroups, now int64) {
 
 func (g *Group) resumeMember(m *Member, saved *savedMember, now int64) {
 	origin := g.opts.SnapshotOrigin
-	mayLackRemovals := origin.HasCrashed && saved.hasRecentRemoval && (origin.MostPeersSilent || !saved.removalsWereSaved)
+	mayLackRemovals := origin.HasCrashed && saved.hasRecentRemoval &&
+		(origin.MostPeersSilent || !saved.removalsWereSaved)
 	m.inheritedAllChanges = origin.HasAllChanges()
 	m.inheritedSafeChanges = origin.WasSoleCoordinator && !origin.MostPeersSilent && !mayLackRemovals
 	m.trustedProxyCopy, m.unsubscribedAt = saved.trustedProxyCopy, origin.TakenAt

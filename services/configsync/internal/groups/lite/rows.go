@@ -102,7 +102,7 @@ type SavedGroups struct {
 }
 
 type savedMember struct {
-	subscribeSeqByTopic map[string]int // the number of each lite topic's last rowAdded; 0 for one that the member has lost
+	subscribeSeqByTopic map[string]int // the number of each lite topic's last rowAdded; 0 for a lost one
 	hasRecentRemoval    bool
 	removalsWereSaved   bool // its confirmed unsubscriptions have waited for a snapshot
 	trustedProxyCopy    uint64

@@ -42,8 +42,9 @@ func (s *server) restart(origin SnapshotOrigin) {
 	}
 	s.now, s.snapshot = 1, nil
 	s.Group = NewGroup(Options{
-		GroupName: "g", SnapshotOrigin: origin, TotalSubscriptions: new(atomic.Int64), NewIncarnationID: s.random.Uint32,
-		HasMessages: func(string) bool { return true },
+		GroupName: "g", SnapshotOrigin: origin, TotalSubscriptions: new(atomic.Int64),
+		NewIncarnationID: s.random.Uint32,
+		HasMessages:      func(string) bool { return true },
 	})
 	s.Configure(rocketmq.LiteGroup{Exclusive: true, Quota: 100})
 	s.Resume(&saved, s.now)
@@ -90,9 +91,11 @@ func (s *server) play(event, id string) (isCall bool) {
 	case "unsubscribe":
 		s.apply(id, SubscriptionChange{Remove: x, ProxyCopyID: 1})
 	case "list":
-		s.apply(id, SubscriptionChange{Source: ClientList, Add: pick(s.random, x, x, nil), ReplacesAll: true, ProxyCopyID: 1})
+		s.apply(id,
+			SubscriptionChange{Source: ClientList, Add: pick(s.random, x, x, nil), ReplacesAll: true, ProxyCopyID: 1})
 	case "copy":
-		s.apply(id, SubscriptionChange{Source: ProxyCopy, Add: pick(s.random, x, x, nil), ReplacesAll: true, ProxyCopyID: 1})
+		s.apply(id,
+			SubscriptionChange{Source: ProxyCopy, Add: pick(s.random, x, x, nil), ReplacesAll: true, ProxyCopyID: 1})
 	case "backlog":
 		s.apply(id, pick(s.random, SubscriptionChange{Source: ProxyCopy, Add: x, LateChangeAges: ages},
 			SubscriptionChange{Source: ProxyCopy, Remove: x, LateChangeAges: ages}))
@@ -163,7 +166,8 @@ func TestMissedTakeoversCountInTheOrderInWhichTheyWereMade(t *testing.T) {
 		s.play("subscribe", "a")
 		s.play("failover", "")
 		for _, id := range order {
-			s.apply(id, SubscriptionChange{Source: ProxyCopy, Add: []string{"x"}, LateChangeAges: map[string]int64{"x": ages[id]}})
+			s.apply(id,
+				SubscriptionChange{Source: ProxyCopy, Add: []string{"x"}, LateChangeAges: map[string]int64{"x": ages[id]}})
 		}
 		s.expect(Holding, Lost)
 	}

@@ -5,5 +5,5 @@
 // A journal in the storage's log says which dead letters were resent (log.go, FORMAT.md). So a repeated call sends no
 // dead letter twice, even after a crash in the middle of a call or a change of the master.
 //
-// What this package does not do: it hands out no message, and it writes only through the Master that it is given.
+// What this package does not do: it hands out no message, and it writes only through the Coordinator that it is given.
 package resend

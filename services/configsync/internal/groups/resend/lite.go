@@ -15,8 +15,8 @@ import (
 // maxIndexed bounds the unfinished messages that a LiteRetryIndex covers. Later copies wait for room.
 const maxIndexed = 100_000
 
-// LiteRetryIndex knows the lite topic of each unfinished copy in a lite group's retry queue. It is not saved, because the
-// next coordinator reads the queue again. The lock that guards the queue also guards the index.
+// LiteRetryIndex knows the lite topic of each unfinished copy in a lite group's retry queue. It is not saved, because
+// the next coordinator reads the queue again. The lock that guards the queue also guards the index.
 type LiteRetryIndex struct {
 	group, parent string
 	queue         *inflight.Queue

@@ -30,7 +30,8 @@ func TestTheIndexOfLiteCopies(t *testing.T) {
 	}
 	if _, found := x.FirstUnfinished("a"); found || len(x.topicByOffset)+len(x.offsetsByTopic) > 0 ||
 		x.NextReadRequest().GetMaxMessages() != 2 {
-		t.Errorf("finished copies left %v and %v; the next read is %v", x.topicByOffset, x.offsetsByTopic, x.NextReadRequest())
+		t.Errorf("finished copies left %v and %v; the next read is %v",
+			x.topicByOffset, x.offsetsByTopic, x.NextReadRequest())
 	}
 	if q.SyncCommitted(1, 1, 0); x.IsValidFor(&q) {
 		t.Error("the index outlasts a reset")

@@ -34,7 +34,7 @@ const (
 type journalEntry struct {
 	CallID string `json:"id"` // the same in a begin and its end
 	Group  string `json:"group"`
-	// CopySearchStarts has, by retryQueueKey, a queue offset before which a queue has none of the copies. An end lacks it.
+	// CopySearchStarts has, by retryQueueKey, a queue offset before which a queue has no copy. An end lacks it.
 	CopySearchStarts map[string]int64 `json:"begin,omitempty"`
 	DLQQueueID       int32            `json:"queue"`
 	ResentOffsets    offsetSet        `json:"sent,omitempty"`
@@ -77,15 +77,15 @@ type Storage interface {
 	Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error)
 }
 
-// NewJournal returns a Log that has read nothing yet.
+// NewJournal returns a Journal that has read nothing yet.
 func NewJournal(storage Storage) *Journal {
 	return &Journal{
 		storage: storage, lock: syncx.NewLock(), resent: map[dlqKey]offsetSet{}, unfinishedCalls: map[string]*journalEntry{},
 	}
 }
 
-// FillResendStatus adds to each queue how many of its dead letters were not resent. If the queues are of only one group, and
-// that group is named, it also lists the resent dead letters.
+// FillResendStatus adds to each queue how many of its dead letters were not resent. If the queues are of only one
+// group, and that group is named, it also lists the resent dead letters.
 func (l *Journal) FillResendStatus(ctx context.Context, group string, queues []*configsyncv1.DeadLetterQueue) error {
 	return l.lock.Do(ctx, func() error {
 		err := l.catchUp(ctx, group)
@@ -146,8 +146,8 @@ func (l *Journal) catchUp(ctx context.Context, group string) error {
 	return err
 }
 
-// recoverUnfinishedCall searches the retry queues of a begin entry. It removes from the entry each queue that can get no further
-// copy.
+// recoverUnfinishedCall searches the retry queues of a begin entry. It removes from the entry each queue that can get
+// no further copy.
 func (l *Journal) recoverUnfinishedCall(ctx context.Context, n *journalEntry) error {
 	for key, next := range n.CopySearchStarts {
 		topic, queue := splitRetryQueueKey(key)

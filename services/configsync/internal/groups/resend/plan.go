@@ -97,8 +97,8 @@ func (c Consumers) keepPriority(r *deadLetter, origin string) {
 	}
 }
 
-// groupWithSameRetryTopic returns another group that would get a retry of a topic, or "". The classic consumers of the group a_b
-// have the same retry topic as the sharing members of the group a in the topic b.
+// groupWithSameRetryTopic returns another group that would get a retry of a topic, or "". The classic consumers of the
+// group a_b have the same retry topic as the sharing members of the group a in the topic b.
 func (c Consumers) groupWithSameRetryTopic(origin string) string {
 	other, topic := c.Group+"_"+origin, receipt.Retry.Topic(c.Group, origin)
 	if c.AreClassic {
@@ -120,8 +120,8 @@ func isUnreadable(t *entry.TopicConfig) bool {
 
 const propertyOriginID = "ORIGIN_MESSAGE_ID"
 
-// NewRetryMessage returns a copy of a message for the topic target. The copy is a retry of the topic origin, has the given
-// number of failed deliveries, and is due at once.
+// NewRetryMessage returns a copy of a message for the topic target. The copy is a retry of the topic origin, has the
+// given number of failed deliveries, and is due at once.
 func NewRetryMessage(stored *storagev1.StoredMessage, origin, target string, failures int32) *storagev1.Message {
 	const bodyFlags = 0x703
 	m, props := stored.GetMessage(), map[string]string{}

@@ -63,7 +63,7 @@ type Coordinator interface {
 	CheckLeading() error
 }
 
-// sender carries out one call while it holds the lock of the log.
+// sender carries out one call while it holds the lock of the journal.
 type sender struct {
 	journal     *Journal
 	coordinator Coordinator
@@ -151,7 +151,9 @@ func (s *sender) skipIfResent(req *configsyncv1.ResendDeadLettersRequest, r *dea
 
 // putCopies stores the copies in order. Slaves confirm only the journal entries, which covers all earlier messages.
 func (s *sender) putCopies(ctx context.Context, req *configsyncv1.ResendDeadLettersRequest, all []*deadLetter) error {
-	n := &journalEntry{CallID: rand.Text(), Group: req.GetGroup(), DLQQueueID: req.GetQueueId(), CopySearchStarts: map[string]int64{}}
+	n := &journalEntry{
+		CallID: rand.Text(), Group: req.GetGroup(), DLQQueueID: req.GetQueueId(), CopySearchStarts: map[string]int64{},
+	}
 	if !slices.ContainsFunc(all, func(r *deadLetter) bool { return r.retryCopy != nil }) {
 		return nil
 	}

@@ -30,8 +30,8 @@ func (s *Snapshot) appendHead(b []byte, format byte) []byte {
 	if format == 2 {
 		return b
 	}
-	b = binary.AppendVarint(binary.AppendVarint(binary.AppendUvarint(b, s.LastTruncation.ID), s.LastTruncation.LogOffset),
-		s.LastTruncation.Time)
+	b = binary.AppendVarint(binary.AppendVarint(binary.AppendUvarint(b, s.LastTruncation.ID),
+		s.LastTruncation.LogOffset), s.LastTruncation.Time)
 	if s.IsFinal {
 		b = s.Locks.append(b)
 	}
@@ -75,7 +75,9 @@ func readHead(r *packed.Reader, format byte) *Snapshot {
 		s.IsFinal = r.Uvarint(1) == 1
 	}
 	if format > 2 {
-		s.LastTruncation = position.LastTruncation{ID: r.Uvarint(math.MaxUint64), LogOffset: r.Varint(), Time: r.Varint()}
+		s.LastTruncation = position.LastTruncation{
+			ID: r.Uvarint(math.MaxUint64), LogOffset: r.Varint(), Time: r.Varint(),
+		}
 		if s.IsFinal {
 			s.Locks = readLocks(r)
 		}

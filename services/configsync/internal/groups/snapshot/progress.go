@@ -25,7 +25,7 @@ type BackupProgress struct {
 	Subscriptions []Subscription
 }
 
-// EncodeProgress returns the bytes of a Progress, or nil if it would be empty. The queues come from AppendProgress.
+// EncodeProgress returns the bytes of a BackupProgress, or nil if it is empty. The queues come from AppendProgress.
 func EncodeProgress(chain position.TruncationChain, truncationID uint64, n *groupmeta.Metadata, queues []byte) []byte {
 	if len(queues) == 0 && len(chain) == 0 && n.Losses.Len() == 0 {
 		return nil
@@ -46,8 +46,8 @@ func (s Subscription) AppendProgress(b []byte, now int64) []byte {
 	return b
 }
 
-// ParseProgress reads the result of EncodeProgress, or returns an empty Progress and an error. The coordinator's clock
-// shows now, and resets returns the reset epoch of a restored offset.
+// ParseProgress reads the result of EncodeProgress, or returns an empty BackupProgress and an error. The coordinator's
+// clock shows now, and resets returns the reset epoch of a restored offset.
 func ParseProgress(data []byte, now int64, resets func(groupmeta.Queue) uint32) (*BackupProgress, error) {
 	e := new(BackupProgress)
 	if len(data) == 0 {

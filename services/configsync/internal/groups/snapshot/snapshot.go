@@ -22,8 +22,8 @@ type Snapshot struct {
 	IsFinal bool
 	// LastDelivery is the last delivery number that the coordinator had used.
 	LastDelivery uint64
-	// EmptyEpochIssuers has the epochs whose receipts count although the epoch history lacks them, because they wrote no
-	// message.
+	// EmptyEpochIssuers has the epochs whose receipts count although the epoch history lacks them, because they wrote
+	// no message.
 	EmptyEpochIssuers map[int64]ReceiptIssuer
 	// LastTruncation and TruncationChain describe the last truncation of the log, and the earlier truncations.
 	LastTruncation  position.LastTruncation
@@ -47,7 +47,7 @@ type ReceiptIssuer struct {
 
 // Locks are the queues that classic consumers have locked.
 type Locks struct {
-	// UnknownLocksLeftMs is for how many ms a client may still hold a lock that is not listed, because of an earlier crash.
+	// UnknownLocksLeftMs is for how many ms a client may still hold a lock that is not listed, after a crash.
 	UnknownLocksLeftMs int64
 	Held               []Lock
 }
@@ -60,7 +60,7 @@ type Lock struct {
 	SinceRenewalMs    int64 // ms since the last renewal
 }
 
-// The highest values of Locks.UnknownLocksLeftMs and Lock.Age that the nodes of all releases read.
+// The highest values of Locks.UnknownLocksLeftMs and Lock.SinceRenewalMs that the nodes of all releases read.
 const (
 	MaxLockRecovery = 35_000
 	MaxLockAge      = 60_000
@@ -84,8 +84,8 @@ func (s *Snapshot) Compare(other *Snapshot) int {
 // IsFromActingMaster reports whether an acting master has taken the snapshot.
 func (s *Snapshot) IsFromActingMaster() bool { return s.TakenAt > s.Version }
 
-// SettlementStamp returns the number by which callers know which of their settlements the snapshot contains. It grows with each
-// snapshot of a leader or an acting master.
+// SettlementStamp returns the number by which callers know which of their settlements the snapshot contains. It grows
+// with each snapshot of a leader or an acting master.
 func (s *Snapshot) SettlementStamp() int64 { return max(s.Version, s.TakenAt) }
 
 // IsOfEarlierEpochIn reports whether the snapshot is from an earlier epoch of a log, and not from a divergent master's
@@ -93,5 +93,6 @@ func (s *Snapshot) SettlementStamp() int64 { return max(s.Version, s.TakenAt) }
 // master's if it has begun with a truncation.
 func (s *Snapshot) IsOfEarlierEpochIn(log epochs.History) bool {
 	own, last := s.Epochs.Last(), log.Last()
-	return own.Epoch < last.Epoch && (slices.Contains(log, own) || own.Start == last.Start && own.ID != s.LastTruncation.ID)
+	return own.Epoch < last.Epoch &&
+		(slices.Contains(log, own) || own.Start == last.Start && own.ID != s.LastTruncation.ID)
 }

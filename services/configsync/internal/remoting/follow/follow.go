@@ -182,7 +182,9 @@ func (f *Follower) round(ctx context.Context) error {
 	var errs []error
 	var events []tabletrace.Copy
 	for _, k := range entry.Kinds() {
-		c := tabletrace.Copy{Kind: k, MasterAddr: f.o.Address, FullCopyReason: tabletrace.RocketMQMaster, Began: time.Now()}
+		c := tabletrace.Copy{
+			Kind: k, MasterAddr: f.o.Address, FullCopyReason: tabletrace.RocketMQMaster, Began: time.Now(),
+		}
 		before, changed := f.State(k), false
 		t, size, err := f.fetchTable(ctx, &conn, k)
 		answered = answered || err == nil

@@ -30,8 +30,8 @@ type PromisedEpoch struct {
 	epoch int64      // the saved epoch
 }
 
-// OpenPromisedEpoch reads the file in dir, which exists and is locked by this process. Without a file, no peer has reported
-// an epoch.
+// OpenPromisedEpoch reads the file in dir, which exists and is locked by this process. Without a file, no peer has
+// reported an epoch.
 func OpenPromisedEpoch(fsys vfs.FS, dir string) (*PromisedEpoch, error) {
 	f := &PromisedEpoch{fsys: fsys, path: filepath.Join(dir, promisedFileName)}
 	data, source, err := durable.ReadChecked(fsys, f.path)

@@ -26,8 +26,8 @@ type awaitTarget struct {
 }
 
 // Await waits until the nodes that the rule of a change names have saved all that this node now has of the change's
-// subjects. Otherwise it returns ErrNotConfirmed. The caller has saved the change. It must not hold the lock that
-// role.Manager.Enter takes, because the wait would then delay the end of the epoch.
+// datasets. Otherwise it returns ErrNotConfirmed. The caller has saved the change. It must not hold the lock that
+// role.Manager.BeginWrite takes, because the wait would then delay the end of the epoch.
 func (r *Confirmer) Await(ctx context.Context, change ChangeKind) error {
 	w := r.waitRuleOf(change)
 	if w.quorum == noPeer {
@@ -129,7 +129,8 @@ func (r *Confirmer) askUntilSaved(ctx context.Context, peer string, t awaitTarge
 // awaitSnapshotFetch waits until a node that follows this one has fetched the snapshot. A node without peers gives its
 // standby the time for that, but does not depend on it.
 func (r *Confirmer) awaitSnapshotFetch(ctx context.Context, t awaitTarget) error {
-	if r.hasFollower() && r.peerSnapshotVersion.Wait(ctx, t.versions[Snapshots].Counter) == nil || len(r.opts.Peers) == 0 {
+	if r.hasFollower() && r.peerSnapshotVersion.Wait(ctx, t.versions[Snapshots].Counter) == nil ||
+		len(r.opts.Peers) == 0 {
 		return nil
 	}
 	return notConfirmedError(r.opts.Peers)
@@ -160,7 +161,7 @@ func UnconfirmedPeers(err error) []string {
 }
 
 // SaveAndAwait calls save, which makes an operator's change, and then Await. It also waits if save finds the change
-// done already, and returns that error of save only once the table is confirmed. A nil Replica only calls save.
+// done already, and returns that error of save only once the table is confirmed. A nil Confirmer only calls save.
 //
 // ErrNotConfirmed gets two further metadata, by which a client completes the change at the next leader. "made" says
 // whether this call has made the change, and "leads" says whether this node still leads.

@@ -1,5 +1,5 @@
 // Package replica decides when a change of config sync is safe. It polls the peers for a new leader, knows what each
-// peer has saved, and has the only wait for peers, Replica.Await. rules.go lists what each change waits for.
+// peer has saved, and has the only wait for peers, Confirmer.Await. rules.go lists what each change waits for.
 //
 // # When a change is safe
 //

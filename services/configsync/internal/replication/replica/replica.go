@@ -15,7 +15,7 @@ import (
 // Dataset is something of which each node keeps a copy with a version.
 type Dataset int
 
-// The subjects are the four tables, the accounts, and the coordinator's snapshots.
+// The datasets are the four tables, the accounts, and the coordinator's snapshots.
 const (
 	Topics Dataset = iota
 	Groups
@@ -26,12 +26,12 @@ const (
 	datasetCount
 )
 
-// Version identifies a state of a subject.
+// Version identifies a state of a dataset.
 type Version struct {
 	// DocumentID distinguishes histories that may have the same epochs, such as two documents of accounts.
 	DocumentID     string
 	Epoch, Counter int64
-	// Checksum is equal for equal content. It is 0 for a subject that has no sum.
+	// Checksum is equal for equal content. It is 0 for a dataset that has no checksum.
 	Checksum uint64
 }
 
@@ -41,7 +41,7 @@ func (v Version) includes(other Version) bool {
 	return v.DocumentID == other.DocumentID && v.Epoch == other.Epoch && v.Counter >= other.Counter
 }
 
-// VersionSource reads the versions of one subject, at this node and at its peers.
+// VersionSource reads the versions of one dataset, at this node and at its peers.
 type VersionSource struct {
 	// LocalVersion returns the version that this node has saved.
 	LocalVersion func() Version
@@ -49,7 +49,7 @@ type VersionSource struct {
 	PeerVersion func(ctx context.Context, peer string, epoch int64) (Version, error)
 }
 
-// Options of a Replica.
+// Options of a Confirmer.
 type Options struct {
 	// Peers are the other config sync nodes of this site. A standby confirms no send, so it is not among them.
 	Peers []string
@@ -63,7 +63,7 @@ type Options struct {
 	Tracer         tabletrace.Tracer
 }
 
-// Confirmer knows what the peers of this node have saved. All methods except SetVersionSource may be called concurrently.
+// Confirmer knows what this node's peers have saved. All methods except SetVersionSource may be called concurrently.
 type Confirmer struct {
 	opts           Options
 	versionSources [datasetCount]VersionSource
@@ -71,8 +71,8 @@ type Confirmer struct {
 	awaitCallCount atomic.Int64
 	awaitsBegun    *watermark.Mark // It follows awaitCallCount.
 
-	// A fetch of snapshots does not name its caller. peerSnapshotVersion is the highest version that any caller has, and
-	// lastSnapshotFetchMS is the time of the last fetch in milliseconds since 1970.
+	// A fetch of snapshots does not name its caller. peerSnapshotVersion is the highest version that any caller has,
+	// and lastSnapshotFetchMS is the time of the last fetch in milliseconds since 1970.
 	peerSnapshotVersion *watermark.Mark
 	lastSnapshotFetchMS atomic.Int64
 
@@ -80,13 +80,13 @@ type Confirmer struct {
 	peerVersions map[peerDataset]Version // the last answers of the peers
 }
 
-// peerDataset names one peer's copy of one subject.
+// peerDataset names one peer's copy of one dataset.
 type peerDataset struct {
 	peer    string
 	dataset Dataset
 }
 
-// New returns a Replica that has no sources yet.
+// New returns a Confirmer that has no sources yet.
 func New(o Options) *Confirmer {
 	return &Confirmer{
 		opts: o, awaitsBegun: watermark.New(0), peerSnapshotVersion: watermark.New(0),
@@ -94,7 +94,7 @@ func New(o Options) *Confirmer {
 	}
 }
 
-// SetVersionSource sets the source of a subject. It must be called before the node serves.
+// SetVersionSource sets the source of a dataset. It must be called before the node serves.
 func (r *Confirmer) SetVersionSource(dataset Dataset, source VersionSource) {
 	r.versionSources[dataset] = source
 }

@@ -48,7 +48,8 @@ func newGroup(failover bool, acks int, peers map[string]Version) *group {
 		},
 	})
 	for dataset := range datasetCount {
-		g.SetVersionSource(dataset, VersionSource{LocalVersion: func() Version { return current }, PeerVersion: g.savedAt})
+		g.SetVersionSource(dataset,
+			VersionSource{LocalVersion: func() Version { return current }, PeerVersion: g.savedAt})
 	}
 	return g
 }

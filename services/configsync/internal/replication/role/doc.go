@@ -11,9 +11,9 @@
 // A new master takes no change before it has done this, in this order:
 //
 //  1. It polls each peer, takes the newer table of topics and of groups, and pulls offsets that differ. It waits for
-//     peers up to TakeoverWait, and only briefly for those that probes have shown to be dead. If both copies of one of its
-//     own tables are broken, it waits for a complete one. If it has no tables beside a log with messages, it waits for
-//     a peer that has some, or for all peers. It does the same if it lacks committed changes of an
+//     peers up to TakeoverWait, and only briefly for those that probes have shown to be dead. If both copies of one of
+//     its own tables are broken, it waits for a complete one. If it has no tables beside a log with messages, it waits
+//     for a peer that has some, or for all peers. It does the same if it lacks committed changes of an
 //     earlier leader (behind.go). Package replica explains why that keeps every confirmed change.
 //  2. It adopts its own offsets and the pulled ones. Each table counts up to where the log of its epoch and the present
 //     log diverge (package epochs). The messages after that point are other ones now, so consumers must read them.

@@ -236,7 +236,9 @@ func (m *Manager) Run(ctx context.Context) error {
 func (m *Manager) beginPeriod(end context.CancelFunc) *rolePeriod {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.period = &rolePeriod{role: m.roleLocked(), minEpochToFollow: m.promisedEpoch, cancel: end, ended: make(chan struct{})}
+	m.period = &rolePeriod{
+		role: m.roleLocked(), minEpochToFollow: m.promisedEpoch, cancel: end, ended: make(chan struct{}),
+	}
 	return m.period
 }
 
@@ -362,8 +364,8 @@ func (m *Manager) tableEpoch(k entry.Kind) int64 { return m.tables.Snapshot(k).V
 // Epoch is the highest epoch that this node knows.
 func (m *Manager) Epoch() int64 { return max(m.MinEpochToFollow(), m.follower.Epoch()) }
 
-// MinEpochToFollow is the lowest epoch that this node may follow. Its storage has promised it, or this node has promised it to
-// a peer that is about to lead.
+// MinEpochToFollow is the lowest epoch that this node may follow. Its storage has promised it, or this node has
+// promised it to a peer that is about to lead.
 func (m *Manager) MinEpochToFollow() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -385,8 +387,8 @@ func (m *Manager) CheckReadable(ctx context.Context) error {
 	return nil
 }
 
-// BeginWrite returns nil when this node takes changes, and keeps the epoch from ending until Leave. Otherwise it returns
-// ErrNotMaster with the reason, the remedy and, if known, the master's address.
+// BeginWrite returns nil when this node takes changes, and keeps the epoch from ending until EndWrite. Otherwise it
+// returns ErrNotMaster with the reason, the remedy and, if known, the master's address.
 func (m *Manager) BeginWrite() error {
 	m.writeGate.RLock()
 	if e := m.writeRefusal.Load(); e != nil {
@@ -396,7 +398,7 @@ func (m *Manager) BeginWrite() error {
 	return nil
 }
 
-// EndWrite ends an Enter that returned nil.
+// EndWrite ends an BeginWrite that returned nil.
 func (m *Manager) EndWrite() { m.writeGate.RUnlock() }
 
 func (m *Manager) withMasterAddress(e *errdefs.Error) error {
@@ -407,7 +409,7 @@ func (m *Manager) withMasterAddress(e *errdefs.Error) error {
 }
 
 // LeadingEpoch returns the epoch that this node leads in and a channel that is closed at its end; else the error of
-// Enter.
+// BeginWrite.
 func (m *Manager) LeadingEpoch() (int64, <-chan struct{}, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

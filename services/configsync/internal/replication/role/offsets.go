@@ -36,7 +36,7 @@ func (p peerOffsets) wasActingMaster(r storageclient.Role) bool {
 		epochs.Find(p.histories, r.Epoch).Last() == r.MasterHistory.Last()
 }
 
-// mayLackRetryMessages reports whether the present log may lack retry messages that the master of t's epoch had not replicated.
+// mayLackRetryMessages reports whether the present log may lack unreplicated retries of t's epoch.
 func mayLackRetryMessages(r storageclient.Role, t *table.Table, known []epochs.History) bool {
 	epoch := t.Version().State
 	return r.MasterHistory.Conflicts(epoch, known) ||
@@ -65,8 +65,9 @@ func (m *Manager) adoptOffsets(
 		if err != nil {
 			return err
 		}
-		peers = append(peers,
-			table.OffsetSource{Table: p.table, Limit: limit, MayLackRetries: mayLackRetryMessages(r, p.table, p.histories)})
+		peers = append(peers, table.OffsetSource{
+			Table: p.table, Limit: limit, MayLackRetries: mayLackRetryMessages(r, p.table, p.histories),
+		})
 	}
 	below := divergenceOffset(r, own, m.Histories())
 	// A RocketMQ broker that had the folder writes the table without an epoch, and its offsets refer to this node's
@@ -85,7 +86,8 @@ func (m *Manager) adoptOffsets(
 		return err
 	}
 	source := table.OffsetSource{
-		Limit: limit, MayLackRetries: mayLackRetryMessages(r, own, m.Histories()), HasForeignEpoch: m.tables.HasForeignEpoch(k),
+		Limit: limit, MayLackRetries: mayLackRetryMessages(r, own, m.Histories()),
+		HasForeignEpoch: m.tables.HasForeignEpoch(k),
 	}
 	n, err := m.tables.AdoptOffsets(ctx, k, r.Epoch, source, peers)
 	if n > 0 {

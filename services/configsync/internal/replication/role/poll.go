@@ -37,7 +37,7 @@ func (m *Manager) forbidsLeading(err error) bool {
 	return err != nil && (m.tables.Fault() != nil || errors.Is(err, ErrAnotherMaster) || errors.Is(err, ErrSuperseded))
 }
 
-// fenceAndPullPeer has a peer promise the epoch, and takes its tables. It gives up on a dead peer, and after TakeoverWait.
+// fenceAndPullPeer has a peer promise the epoch, and takes its tables. A live peer gets up to TakeoverWait.
 func (m *Manager) fenceAndPullPeer(
 	ctx context.Context, peer string, r storageclient.Role,
 ) (pulled []peerOffsets, err error) {

@@ -31,7 +31,7 @@ type session struct {
 	isListedByMaster bool
 	// waitsForStorage says that a transfer of consumer offsets is waiting for the storage.
 	waitsForStorage atomic.Bool
-	// offsetsMayWaitForLog says that such transfers may have to wait. Only the watch brings their changes then, in order.
+	// offsetsMayWaitForLog says that such transfers may wait. Only the watch brings their changes then, in order.
 	offsetsMayWaitForLog atomic.Bool
 }
 

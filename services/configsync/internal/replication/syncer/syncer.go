@@ -50,7 +50,7 @@ type Options struct {
 	LogID               *epochfile.LogID
 	// UpstreamSiteNodes returns the nodes of the other site while one of them may be followed. It may be nil.
 	UpstreamSiteNodes func() []string
-	// StorageHasLogUpTo reports whether the node's storage has a master's log up to an end. It is nil without a storage.
+	// StorageHasLogUpTo reports whether the storage has a master's log up to an end. It is nil without a storage.
 	StorageHasLogUpTo func(ctx context.Context, master epochs.History, end int64) bool
 	// MinEpochToFollow is the lowest epoch that may be followed.
 	MinEpochToFollow func() int64

@@ -25,7 +25,9 @@ type transferStats struct {
 func (se *session) newTransferStats(k entry.Kind, askedFull bool) *transferStats {
 	tables := se.syncer.tables
 	return &transferStats{
-		Copy:      tabletrace.Copy{Kind: k, MasterAddr: se.masterAddr, FromVersion: tables.Snapshot(k).Version(), Began: time.Now()},
+		Copy: tabletrace.Copy{
+			Kind: k, MasterAddr: se.masterAddr, FromVersion: tables.Snapshot(k).Version(), Began: time.Now(),
+		},
 		askedFull: askedFull, localWasBroken: tables.CheckComplete(k) != nil,
 	}
 }

@@ -29,7 +29,7 @@ func (s *Service) commitBatch(
 		return nil, err
 	}
 	defer s.role.EndWrite()
-	if _, err := s.checkCoordinatorSession(req.GetSession()); err != nil { // the epoch may have changed during the checks
+	if _, err := s.checkCoordinatorSession(req.GetSession()); err != nil { // the epoch may have changed meanwhile
 		return nil, err
 	}
 	held, err := s.applyCommits(ctx, cs, req.GetDurable(), "offsets")

@@ -109,7 +109,7 @@ func withTruncatedNames(o *configsyncv1.ConsumerOffset) *configsyncv1.ConsumerOf
 	return short
 }
 
-// checkRightsAndCommit checks the caller's rights, and then the commit. A denial names a field, so that the stream goes on.
+// checkRightsAndCommit checks the caller's rights, then the commit. A denial names a field, so the stream goes on.
 func (s *Service) checkRightsAndCommit(ctx context.Context, o *configsyncv1.ConsumerOffset) (table.Commit, error) {
 	who := authz.From(ctx)
 	err := cmp.Or(who.Check(rights.Sub, rights.Group(o.GetGroup())), who.Check(rights.Sub, rights.Topic(o.GetTopic())))

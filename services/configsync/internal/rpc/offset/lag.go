@@ -129,7 +129,9 @@ type lagRowBuilder struct {
 }
 
 // build returns the rows of a group that has these offsets in a topic.
-func (r *lagRowBuilder) build(ctx context.Context, topic, group string, offsets *entry.Offsets) ([]*configsyncv1.Lag, error) {
+func (r *lagRowBuilder) build(
+	ctx context.Context, topic, group string, offsets *entry.Offsets,
+) ([]*configsyncv1.Lag, error) {
 	switch row, err := r.lite.rowFor(ctx, topic, group); {
 	case row != nil:
 		return []*configsyncv1.Lag{proto.CloneOf(row)}, nil // later calls may get the same row

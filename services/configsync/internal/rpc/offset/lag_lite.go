@@ -220,7 +220,7 @@ func (s *Service) computeLiteLag(ctx context.Context, parent, only string) (*par
 	return count, nil
 }
 
-// countMessagesWithoutReader counts the messages of the lite topics that no group reads. read is by group and lite topic.
+// countMessagesWithoutReader counts the messages of lite topics that no group reads. read is by group and lite topic.
 // Only the tools of release 5 use this count.
 func countMessagesWithoutReader(
 	topics map[string]storageclient.LiteTopic, read map[string]map[string]entry.QueueOffset,

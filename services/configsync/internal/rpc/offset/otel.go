@@ -90,7 +90,9 @@ func (s *Service) topicLags(ctx context.Context, ends *storageclient.BoundsCache
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	var all []topicLag
-	rows := &lagRowBuilder{service: s, queueEnds: ends, retries: &waitingRetryCache{storage: s.queues}, lite: lite, unreadOnly: true}
+	rows := &lagRowBuilder{
+		service: s, queueEnds: ends, retries: &waitingRetryCache{storage: s.queues}, lite: lite, unreadOnly: true,
+	}
 	for at, offsets := range s.offsetsWithRetryTopics("", "", lite.offsetKeys("")) {
 		topic, group, _ := entry.SplitOffsetKey(at)
 		if !lite.isGroupBound(topic, group) && (!offsets.HasAnyOffset() && !isRetryTopic(topic, group) ||
@@ -135,8 +137,8 @@ func sumLags(group, topic string, lags []*configsyncv1.Lag) topicLag {
 	return sum
 }
 
-// WatchRetentionLosses looks at all groups after retention has removed messages, so that their losses are logged without a call or a
-// scrape. It returns nil when ctx ends.
+// WatchRetentionLosses looks at all groups after retention has removed messages, so that their losses are logged
+// without a call or a scrape. It returns nil when ctx ends.
 func (s *Service) WatchRetentionLosses(ctx context.Context) error {
 	for seen := int64(0); backoff.Sleep(ctx, lossCheckInterval); {
 		if _, _, err := s.role.LeadingEpoch(); err != nil || s.queues == nil {

@@ -22,10 +22,10 @@ import (
 
 // Role says what this node may do.
 type Role interface {
-	// BeginWrite returns nil when the node takes changes; until Leave its epoch does not end.
+	// BeginWrite returns nil when the node takes changes; until EndWrite its epoch does not end.
 	BeginWrite() error
 	EndWrite()
-	// LeadingEpoch returns the same error as Enter unless the node leads.
+	// LeadingEpoch returns the same error as BeginWrite unless the node leads.
 	LeadingEpoch() (int64, <-chan struct{}, error)
 	// CheckReadable returns nil when what the node has may be shown.
 	CheckReadable(ctx context.Context) error
@@ -77,7 +77,7 @@ type Coordinator interface {
 	// acting master.
 	CheckSession(id uint64) (isActingMaster bool, _ error)
 	CommitAsActingMaster(ctx context.Context, id uint64, cs []table.Commit) error
-	// WithExpiriesPaused calls f while the offsets of no lite topic expire. The caller has not entered the role.
+	// WithExpiriesPaused calls f while the offsets of no lite topic expire. The caller has not called BeginWrite.
 	WithExpiriesPaused(ctx context.Context, f func() error) error
 	// LagAndLoss returns the messages that a group has left in a queue, and those that retention has taken from it.
 	LagAndLoss(group, topic string, at entry.QueueOffset, b storageclient.Bounds) (lag, removed int64)
@@ -234,7 +234,7 @@ func (s *Service) checkCommit(ctx context.Context, o *configsyncv1.ConsumerOffse
 	return c, s.deletions.ClearGroupMarker(ctx, c.Group)
 }
 
-// applyCommits takes checked commits and returns the offsets that hold then. The caller has entered the role.
+// applyCommits takes checked commits and returns the offsets that hold then. The caller has called BeginWrite.
 func (s *Service) applyCommits(ctx context.Context, cs []table.Commit, wait bool, field string) ([]int64, error) {
 	if err := s.checkNoneBeforeReset(cs, field); err != nil {
 		return nil, err

@@ -11,7 +11,7 @@ import (
 )
 
 // DropBacklog moves all groups past the messages that a topic had at its last deletion, and past their retries. It is
-// a reset, so that running consumers follow it. The caller must not hold Role.Enter.
+// a reset, so that running consumers follow it. The caller must not hold Role.BeginWrite.
 func (m *Deleter) DropBacklog(ctx context.Context, topic string) error {
 	if m.ListQueues == nil {
 		return nil

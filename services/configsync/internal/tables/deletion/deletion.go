@@ -25,7 +25,7 @@ type Tables interface {
 
 // LeaderGuard says whether the node takes changes.
 type LeaderGuard interface {
-	// BeginWrite returns nil if the node takes changes, and keeps its epoch from ending until Leave.
+	// BeginWrite returns nil if the node takes changes, and keeps its epoch from ending until EndWrite.
 	BeginWrite() error
 	EndWrite()
 }
@@ -44,7 +44,7 @@ type Deleter struct {
 	offsetsByGroup groupOffsetIndex
 }
 
-// DeleteTopic deletes a topic and records where its queues end. The caller holds Role.Enter.
+// DeleteTopic deletes a topic and records where its queues end. The caller holds Role.BeginWrite.
 func (m *Deleter) DeleteTopic(ctx context.Context, name string, c registry.Precondition) (err error) {
 	var ends storageclient.BoundsByTopic
 	// The ends are read first: afterwards they might count messages of a new topic.
@@ -75,7 +75,7 @@ func (m *Deleter) deleteAndMarkTopic(
 }
 
 // DeleteGroup deletes a group, and marks it if it has offsets or retry topics. Without an etag, a group that has only
-// offsets is deleted too. The caller holds Role.Enter.
+// offsets is deleted too. The caller holds Role.BeginWrite.
 func (m *Deleter) DeleteGroup(ctx context.Context, name string, c registry.Precondition) error {
 	err := m.Tables.DeleteGroup(ctx, name, c)
 	if err != nil && !errors.Is(err, registry.ErrNotFound) {

@@ -48,7 +48,7 @@ func (m *Deleter) mayBelongToOtherGroup(retryTopic, group string) bool {
 }
 
 // DeleteRetryTopics deletes the retry topics of a deleted group whose offsets are about to be removed. Otherwise a new
-// group of that name would get all old retries. The caller must not hold Role.Enter.
+// group of that name would get all old retries. The caller must not hold Role.BeginWrite.
 func (m *Deleter) DeleteRetryTopics(ctx context.Context, group string) error {
 	if !m.IsGroupDeleted(group) {
 		return nil

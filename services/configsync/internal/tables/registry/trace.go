@@ -80,7 +80,9 @@ func (s *tableStore) startSpans(ctx context.Context, batch []*queuedChange, bega
 			if name != "" {
 				span.SetAttributes(tabletrace.EntryKey.String(name))
 			}
-			s.sampledChanges.Add(tabletrace.SampledChange{TraceParent: tracing.Parent(ctx), Version: version, EntryKey: name})
+			s.sampledChanges.Add(tabletrace.SampledChange{
+				TraceParent: tracing.Parent(ctx), Version: version, EntryKey: name,
+			})
 		}
 	}
 }

@@ -57,8 +57,8 @@ type Coordinator interface {
 	AwaitExpiries(ctx context.Context, count int64) error
 }
 
-// Expirer carries expiries out. Its methods may be called concurrently, but only one of RunRound and ExpireAllOfParent at a
-// time.
+// Expirer carries expiries out. Its methods may be called concurrently, but only one of RunRound and ExpireAllOfParent
+// at a time.
 type Expirer struct {
 	Tables    Tables
 	Storage   Storage
@@ -156,8 +156,8 @@ func (e *Expirer) RunRound(ctx context.Context, c Coordinator, thorough bool) (e
 	return err
 }
 
-// ExpireAllOfParent expires all lite topics of a topic that has been deleted. If it is created again meanwhile, a lite topic
-// stays if it has had a message since the time deleted, in ms since 1970.
+// ExpireAllOfParent expires all lite topics of a topic that has been deleted. If it is created again meanwhile, a lite
+// topic stays if it has had a message since the time deleted, in ms since 1970.
 func (e *Expirer) ExpireAllOfParent(ctx context.Context, c Coordinator, parent string, deleted int64) error {
 	return e.expire(ctx, c, parent, 0, true, func(q *storagev1.Queue) bool {
 		return q.GetLastStoreTimestamp() < deleted || e.Deletions.IsTopicDeleted(parent)
@@ -217,7 +217,9 @@ func (e *Expirer) expireBatch(
 }
 
 // topicsWithoutQueue returns the lite topics of a parent that have offsets and no queue.
-func (e *Expirer) topicsWithoutQueue(ctx context.Context, c Coordinator, parent string) (all []*storagev1.Queue, _ error) {
+func (e *Expirer) topicsWithoutQueue(
+	ctx context.Context, c Coordinator, parent string,
+) (all []*storagev1.Queue, _ error) {
 	last := ""
 	for row := range e.offsets().ScanPrefix(rocketmq.LiteQueue(parent, ""), "") {
 		if last == "" {

@@ -8,8 +8,9 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// WithoutExpiredOffsets returns a table of consumer offsets without the offsets that may be of an earlier incarnation of a lite
-// topic, as they would hide its messages. An expiry that the local table has not applied yet is left to ApplyUpTo.
+// WithoutExpiredOffsets returns a table of consumer offsets without the offsets that may be of an earlier incarnation
+// of a lite topic, as they would hide its messages. An expiry that the local table has not applied yet is left to
+// ApplyUpTo.
 func (e *Expirer) WithoutExpiredOffsets(ctx context.Context, imported *table.Table) (*table.Table, error) {
 	queues := liteQueuesOf(imported)
 	if len(queues) == 0 {

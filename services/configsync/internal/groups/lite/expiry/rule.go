@@ -25,7 +25,7 @@ func TimeToLive(attribute, minute time.Duration) time.Duration {
 type TopicState struct {
 	MinOffset, MaxOffset int64         // the bounds of its queue; both are 0 if it has none
 	IdleTime             time.Duration // the time since its last message
-	// GroupOffsets has the offset of each group that has one, and Subscribers the groups that subscribe to it.
+	// GroupOffsets has the offset of each group that has one, and SubscribedGroups the groups that subscribe to it.
 	GroupOffsets     map[string]int64
 	SubscribedGroups []string
 }
