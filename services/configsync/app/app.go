@@ -179,7 +179,7 @@ func (a *app) openStorage() error {
 		LogID: a.logID, Log: a.env.Logger,
 	}, conn)
 	a.queues = storageclient.New(conn)
-	a.queues.FindInProcess = groupnode.QueuesFinder(a.env.Machine.Network, c.Storage.Address)
+	a.queues.FindInProcess = groupnode.QueueReaderFinder(a.env.Machine.Network, c.Storage.Address)
 	return nil
 }
 

@@ -105,7 +105,7 @@ func (a *app) openAccounts() error {
 
 func (a *app) openCertificates() error {
 	a.certs = certwatch.Open(certwatch.FilesOf(a.cfg.TLS.TLS()),
-		certwatch.Files{CA: a.cfg.Master.TLSCAFile, ReadOnce: true})
+		certwatch.Files{CA: a.cfg.Master.TLSCAFile, NeverReloaded: true})
 	return a.certs.RegisterGauge(a.env.MeterProvider)
 }
 

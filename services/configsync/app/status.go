@@ -58,7 +58,7 @@ func (a *app) status() *configsyncv1.StatusResponse {
 }
 
 // missingChanges returns which committed changes of the tables this node lacks.
-func (a *app) missingChanges() tableversion.Missing {
+func (a *app) missingChanges() tableversion.OutdatedTables {
 	own := &configsyncv1.StatusResponse{Rights: a.rights.Status(), KeepsAccounts: a.accounts.OwnsAccounts()}
 	for _, k := range entry.Kinds() {
 		own.Kinds = append(own.Kinds,
@@ -66,7 +66,7 @@ func (a *app) missingChanges() tableversion.Missing {
 				Kind: syncer.KindToProto(k), Version: syncer.TableVersionToProto(a.registry.Snapshot(k)),
 			})
 	}
-	return tableversion.Compare(tableversion.FromStatus(own), a.source.Role().CommittedVersions)
+	return tableversion.FindOutdated(tableversion.FromStatus(own), a.source.Role().CommittedVersions)
 }
 
 // topicSource says how far the node's topics can be trusted. A storage that is linked to a master has the latest

@@ -21,7 +21,7 @@ func Divergence(a History, aEnd int64, b History, bEnd int64) (offset int64, com
 // The known histories may include that epoch's history, or its tail. Otherwise the epoch is taken to have ended where
 // the next higher epoch of l began. That is exact for an epoch of l, and for an epoch that was dropped from l as empty.
 func (l History) SharedPrefixEnd(epoch int64, known []History) int64 {
-	other := Find(known, epoch)
+	other := HistoryEndingWith(known, epoch)
 	if other == nil {
 		return l.startOffset(slices.IndexFunc(l, func(e Entry) bool { return e.Epoch > epoch }))
 	}
@@ -41,10 +41,10 @@ func (l History) startOffset(i int) int64 {
 	return l[i].Start
 }
 
-// Conflicts reports whether the history of an epoch is known, and l has another epoch with that number. Two masters
+// HasConflictingEpoch reports whether the history of an epoch is known, and l has another epoch with that number. Two masters
 // that do not reach each other can choose the same number. Two first epochs do not conflict, as their logs' ids differ.
-func (l History) Conflicts(epoch int64, known []History) bool {
-	other := Find(known, epoch)
+func (l History) HasConflictingEpoch(epoch int64, known []History) bool {
+	other := HistoryEndingWith(known, epoch)
 	return len(other) > 1 && slices.ContainsFunc(l, func(e Entry) bool { return e.Epoch == epoch && e != other.Last() })
 }
 

@@ -86,8 +86,8 @@ func (l History) LogID(end int64) uint64 {
 	return l.First().ID
 }
 
-// Find returns the history that ends with an epoch, or nil.
-func Find(histories []History, epoch int64) History {
+// HistoryEndingWith returns the history that ends with an epoch, or nil.
+func HistoryEndingWith(histories []History, epoch int64) History {
 	for _, l := range histories {
 		if len(l) > 0 && l.Last().Epoch == epoch {
 			return l

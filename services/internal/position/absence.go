@@ -9,44 +9,44 @@ import "time"
 // shorter than the 30 s after which clients give a pull up or ask for a new route.
 const pauseTime = 27 * second
 
-// Absence says how certain it is that a consumer has read elsewhere. The numbers are the same as on the wire.
-type Absence int32
+// AbsenceCertainty says how certain it is that a consumer has read elsewhere. The numbers are the same as on the wire.
+type AbsenceCertainty int32
 
 // The degrees of an Absence.
 const (
 	// NotAbsent says that nothing points to an absence.
-	NotAbsent Absence = iota
+	NotAbsent AbsenceCertainty = iota
 	// MaybeAbsent says that a slow consumer, or one whose application seeks, could have sent the same requests.
 	MaybeAbsent
 	// SurelyAbsent says that the consumer names an offset that it can have got only on another connection.
 	SurelyAbsent
 )
 
-// presence is what a connection knows about whether its consumer has stayed with it.
-type presence struct {
+// absenceTracker is what a connection knows about whether its consumer has stayed with it.
+type absenceTracker struct {
 	lastRequestAt time.Time // the time of the last pull or commit, or of a query before the first pull
-	paused        bool      // the consumer was silent for pauseTime, and has not pulled since
+	wasSilent     bool      // the consumer was silent for pauseTime, and has not pulled since
 	// highestOffset is the highest offset that the consumer has been accepted at or led to. After a seek backwards, a
 	// client still commits offsets up to there.
 	highestOffset int64
 	// commitsByTimer says that the client's library commits every 5 s, however slow its application is.
 	commitsByTimer bool
-	// rewoundInTruncation is the log version in which the consumer has last got a correction after a mere pause.
-	rewoundInTruncation uint64
+	// rewoundInLogVersion is the log version in which the consumer has last got a correction after a mere pause.
+	rewoundInLogVersion uint64
 
 	// absence and leftAtOffset are for position reports, until the position is accepted or the consumer begins anew.
-	absence      Absence
+	absence      AbsenceCertainty
 	leftAtOffset int64
 }
 
 // observeRequest records the time of a pull or a commit.
-func (p *presence) observeRequest(now time.Time) {
-	p.paused = p.paused || !p.lastRequestAt.IsZero() && now.Sub(p.lastRequestAt) >= pauseTime
+func (p *absenceTracker) observeRequest(now time.Time) {
+	p.wasSilent = p.wasSilent || !p.lastRequestAt.IsZero() && now.Sub(p.lastRequestAt) >= pauseTime
 	p.lastRequestAt = now
 }
 
 // absenceBeforePull says what a pull shows that follows neither an offered offset nor a lookup.
-func (p *Position) absenceBeforePull(offset int64) Absence {
+func (p *Position) absenceBeforePull(offset int64) AbsenceCertainty {
 	switch {
 	case !p.location.hasPulled:
 		return NotAbsent
@@ -54,15 +54,15 @@ func (p *Position) absenceBeforePull(offset int64) Absence {
 		return p.absenceByPause()
 	case p.client.Kind != Plain:
 		return SurelyAbsent
-	case p.presence.paused:
+	case p.presence.wasSilent:
 		return MaybeAbsent
 	}
 	return NotAbsent
 }
 
 // absenceBeforeCommit says what a commit shows that comes as a request of its own.
-func (p *Position) absenceBeforeCommit(offset int64) Absence {
-	switch kind, paused := p.client.Kind, p.presence.paused; {
+func (p *Position) absenceBeforeCommit(offset int64) AbsenceCertainty {
+	switch kind, paused := p.client.Kind, p.presence.wasSilent; {
 	case !p.location.hasPulled || offset <= p.location.nextOffset:
 		return p.absenceByPause()
 	case kind == Push, kind == MaySeek && paused:
@@ -76,9 +76,9 @@ func (p *Position) absenceBeforeCommit(offset int64) Absence {
 // absenceByPause judges a request whose offset fits this connection. The consumer may still have missed the last
 // answer, and have got other messages with those offsets. A consumer that may only be slow goes back for that once in
 // each log version, because it would otherwise never advance.
-func (p *Position) absenceByPause() Absence {
-	if p.presence.paused &&
-		(p.presence.commitsByTimer || p.presence.rewoundInTruncation != p.origin.epoch.TruncationID) {
+func (p *Position) absenceByPause() AbsenceCertainty {
+	if p.presence.wasSilent &&
+		(p.presence.commitsByTimer || p.presence.rewoundInLogVersion != p.origin.epoch.TruncationID) {
 		return MaybeAbsent
 	}
 	return NotAbsent
@@ -86,13 +86,13 @@ func (p *Position) absenceByPause() Absence {
 
 // recordAbsence has the position checked if a request passes messages that the consumer may lack. It is called before
 // the request changes the place.
-func (p *Position) recordAbsence(absence Absence, offset int64) {
+func (p *Position) recordAbsence(absence AbsenceCertainty, offset int64) {
 	if absence == NotAbsent {
 		return
 	}
 	if p.presence.absence == NotAbsent {
 		p.presence.leftAtOffset = p.location.lastPullOffset // the answer to that pull may not have arrived
-		if p.commits.hasCommitted || !p.location.hasPulled {
+		if p.commitState.hasCommitted || !p.location.hasPulled {
 			// The consumer may have dropped the messages that it held.
 			p.presence.leftAtOffset = min(p.location.firstUnfinished, p.location.nextOffset)
 		}
@@ -108,12 +108,12 @@ func (p *Position) settleAbsence(verdict Verdict, truncationID uint64) {
 	switch {
 	case verdict == Stay:
 		if p.presence.absence != NotAbsent && !p.location.hasPulled { // no pull may ever come to end the pause
-			p.presence.paused = false
+			p.presence.wasSilent = false
 		}
 		p.presence.absence = NotAbsent
 		p.presence.highestOffset = max(p.presence.highestOffset, p.location.firstUnfinished, p.location.nextOffset)
 	case verdict.isCorrection() && p.presence.absence == MaybeAbsent:
-		p.presence.rewoundInTruncation = truncationID
+		p.presence.rewoundInLogVersion = truncationID
 	}
 }
 
@@ -134,9 +134,9 @@ func (s Situation) commitsProgress(c Report) bool {
 func (s Situation) rewindForAbsence(c Report) int64 {
 	switch {
 	case !s.returnsFromOtherLog(c) || s.commitsProgress(c):
-		return c.Next
+		return c.NextOffset
 	case c.keepsOwnOffsets(): // Its last commit may be of any age.
-		return min(max(c.LeftAtOffset, s.Saved.QueueEnds[s.Saved.Chain.last().LogOffset]), c.Next)
+		return min(max(c.LeftAtOffset, s.Saved.QueueEndAt[s.Saved.Truncations.last().LogOffset]), c.NextOffset)
 	}
-	return min(c.LeftAtOffset, c.Next)
+	return min(c.LeftAtOffset, c.NextOffset)
 }

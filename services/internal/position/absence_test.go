@@ -6,7 +6,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
-var broadcaster = position.Client{Kind: position.Push, Broadcaster: "a"}
+var broadcaster = position.Client{Kind: position.Push, BroadcasterID: "a"}
 
 // besideDeposedMaster returns the situation after a forced promotion, with the group's offset at 70.
 func besideDeposedMaster() position.Situation {
@@ -19,7 +19,7 @@ func besideDeposedMaster() position.Situation {
 func answeredUpTo75(t *testing.T, client position.Client, s position.Situation) *position.Position {
 	t.Helper()
 	p := position.New()
-	p.ObservePull(client, 70, position.Lookup{}, start)
+	p.ObservePull(client, 70, position.OffsetLookup{}, start)
 	expect(t, position.Accepted, s, &p)
 	p.ObserveRead(75)
 	return &p
@@ -31,7 +31,7 @@ func TestAJumpShowsEvenAShortVisitToADeposedMaster(t *testing.T) {
 	} {
 		for _, offset := range []int64{72, 80} {
 			p := answeredUpTo75(t, client, besideDeposedMaster())
-			p.ObservePull(client, offset, position.Lookup{}, start)
+			p.ObservePull(client, offset, position.OffsetLookup{}, start)
 			expect(t, want, besideDeposedMaster(), p)
 			if to := p.DeliverCorrection(start); to != 70 {
 				t.Errorf("%+v is sent from %d to %d", client, offset, to)
@@ -42,7 +42,7 @@ func TestAJumpShowsEvenAShortVisitToADeposedMaster(t *testing.T) {
 
 func TestASeekStandsBesideADeposedMaster(t *testing.T) {
 	s := besideDeposedMaster()
-	var seek position.Lookup
+	var seek position.OffsetLookup
 	seek.ObserveMinOffset()
 	for _, to := range []int64{10, 90} {
 		p := answeredUpTo75(t, lite, s)
@@ -52,7 +52,7 @@ func TestASeekStandsBesideADeposedMaster(t *testing.T) {
 		expect(t, position.Accepted, s, p)
 
 		p = answeredUpTo75(t, plain, s)
-		p.ObservePull(plain, to, position.Lookup{}, start)
+		p.ObservePull(plain, to, position.OffsetLookup{}, start)
 		expect(t, position.Accepted, s, p)
 	}
 }
@@ -62,7 +62,7 @@ func TestAPeerThatIsOnlySilentUndoesNoSeekAndMovesNoSlowConsumer(t *testing.T) {
 	s.OtherLog = position.SuspectedLog
 	for client, offset := range map[position.Client]int64{push: 75, lite: 75, broadcaster: 75, plain: 90} {
 		p := answeredUpTo75(t, client, s)
-		p.ObservePull(client, offset, position.Lookup{}, start.Add(routeTime))
+		p.ObservePull(client, offset, position.OffsetLookup{}, start.Add(routeTime))
 		expect(t, position.Accepted, s, p)
 	}
 }
@@ -71,11 +71,11 @@ func TestASlowConsumerGoesBackOnlyOnce(t *testing.T) {
 	for _, client := range []position.Client{plain, lite, broadcaster} {
 		s, now := besideDeposedMaster(), start.Add(routeTime)
 		p := answeredUpTo75(t, client, s)
-		p.ObservePull(client, 75, position.Lookup{}, now)
+		p.ObservePull(client, 75, position.OffsetLookup{}, now)
 		expect(t, position.Rewinding, s, p)
 		for offset := p.DeliverCorrection(now); offset < 90; offset += 5 {
 			now = now.Add(routeTime)
-			p.ObservePull(client, offset, position.Lookup{}, now)
+			p.ObservePull(client, offset, position.OffsetLookup{}, now)
 			expect(t, position.Accepted, s, p)
 			p.ObserveRead(offset + 5)
 		}
@@ -87,7 +87,7 @@ func TestATrailExplainsAnAbsence(t *testing.T) {
 		s, now := besideDeposedMaster(), start.Add(routeTime)
 		here, there := answeredUpTo75(t, client, s), answeredUpTo75(t, client, s)
 		there.ObserveRead(80)
-		here.ObservePull(client, 80, position.Lookup{}, now)
+		here.ObservePull(client, 80, position.OffsetLookup{}, now)
 		report, checkID := here.Report()
 		if !here.AdoptHandoff(there.Handoff(now), answerTo(s, report), checkID) {
 			t.Fatalf("%+v does not follow its trail", client)

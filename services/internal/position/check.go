@@ -28,9 +28,9 @@ type ValidatedEpoch struct {
 	Resets       uint32 // Group.Resets
 }
 
-// Start says where a consumer has begun whose group had no offset. If the group is new to the topic, the coordinator
+// NewGroupStart says where a consumer has begun whose group had no offset. If the group is new to the topic, the coordinator
 // starts it in the same way in all queues.
-type Start struct {
+type NewGroupStart struct {
 	// Timestamp is the time that the consumer has looked up, in ms since 1970. It is nil for the end of the queue.
 	Timestamp *int64
 }
@@ -38,20 +38,20 @@ type Start struct {
 // Report is the proxy's question: where a consumer is in a queue, and how it got there.
 type Report struct {
 	FirstUnfinished int64 // the offset that the consumer commits ("committed" on the wire)
-	Next            int64 // the highest offset at which it may read next, or that it has committed
+	NextOffset      int64 // the highest offset at which it may read next, or that it has committed
 	Validated       ValidatedEpoch
 	// FromLookup says that the consumer has just looked this offset up in the present log, as it does for a seek.
-	FromLookup   bool
-	Start        *Start // nil unless a consumer of a group without an offset begins here
-	Kind         ConsumerKind
-	Broadcaster  string // the client id of a consumer that broadcasts; otherwise empty
-	HasCommitted bool   // it has sent a commit, which shows even before its heartbeat that it does not broadcast
+	FromLookup    bool
+	NewGroupStart *NewGroupStart // nil unless a consumer of a group without an offset begins here
+	Kind          ConsumerKind
+	BroadcasterID string // the client id of a consumer that broadcasts; otherwise empty
+	HasCommitted  bool   // it has sent a commit, which shows even before its heartbeat that it does not broadcast
 	// RetryLogEnd is where the client's last retry that no slave has confirmed ends in the log, in bytes; 0: there is
 	// none. It belongs to the connection, so the caller of Position.Report fills it in.
 	RetryLogEnd int64
 	// Absence says whether the consumer has read elsewhere since this connection last served it. If so, it may lack the
 	// messages of the present log from LeftAtOffset on.
-	Absence      Absence
+	Absence      AbsenceCertainty
 	LeftAtOffset int64
 	// Conn belongs to the connection too; see Position.Connection.
 	Conn Connection
@@ -59,7 +59,7 @@ type Report struct {
 	Newcomer bool
 }
 
-func (c Report) broadcasts() bool { return c.Broadcaster != "" }
+func (c Report) broadcasts() bool { return c.BroadcasterID != "" }
 
 // keepsOwnOffsets reports whether the group's offset may say nothing about the consumer, because its application can
 // keep offsets elsewhere. One that has stored a retry relies on its group, and so may one that does not pull.
@@ -87,9 +87,9 @@ func (v Verdict) isCorrection() bool { return v == Move || v == Rewind }
 // Answer is what a coordinator says to a Report, or to a query for the group's offset.
 type Answer struct {
 	Verdict      Verdict // Stay for a query
-	Offset       int64   // Group.Offset, at which a consumer continues after Move
+	GroupOffset  int64   // Group.Offset, at which a consumer continues after Move
 	RewindTo     int64   // the offset at which a consumer goes on after Rewind
-	Resets       uint32  // Group.Resets
+	ResetEpoch   uint32  // Group.Resets
 	TruncationID uint64  // LastTruncation.ID
 	// FromRelease3 marks the answer of an old coordinator, which judges nothing and sets only Offset and Resets.
 	FromRelease3 bool
@@ -100,5 +100,5 @@ func (a Answer) validatedEpoch() ValidatedEpoch {
 	if a.FromRelease3 {
 		return ValidatedEpoch{}
 	}
-	return ValidatedEpoch{Known: true, TruncationID: a.TruncationID, Resets: a.Resets}
+	return ValidatedEpoch{Known: true, TruncationID: a.TruncationID, Resets: a.ResetEpoch}
 }

@@ -47,9 +47,9 @@ func (p *Position) ObserveCommit(from Client, offset int64, now time.Time) bool 
 	}
 	p.recordAbsence(p.absenceBeforeCommit(offset), offset)
 	if p.showsSeekBackwards(offset) {
-		p.commits.mayLowerOffset = true
+		p.commitState.mayLowerOffset = true
 	}
-	p.commits.lastExplicitOffset = offset
+	p.commitState.lastExplicitOffset = offset
 	p.acceptCommit(offset)
 	return true
 }
@@ -60,15 +60,15 @@ func (p *Position) ObserveCommitInPull(offset int64) bool {
 	if p.isStaleCommit(offset) {
 		return false
 	}
-	p.acceptCommit(max(offset, p.commits.pendingOffset))
+	p.acceptCommit(max(offset, p.commitState.pendingOffset))
 	return true
 }
 
 // isStaleCommit reports whether a commit belongs to the place that a correction has sent the consumer away from. After
 // the correction, such a commit lies beyond the messages that the consumer has been given since.
 func (p *Position) isStaleCommit(offset int64) bool {
-	rewound := p.client.Kind == Push && p.commits.rewoundTo < offset && offset <= p.commits.rewoundFrom
-	return p.hasCorrection() || rewound || p.commits.mayBeStale && offset > p.location.nextOffset
+	rewound := p.client.Kind == Push && p.commitState.rewoundTo < offset && offset <= p.commitState.rewoundFrom
+	return p.hasCorrection() || rewound || p.commitState.mayBeStale && offset > p.location.nextOffset
 }
 
 // showsSeekBackwards reports whether a commit for ObserveCommit may lower the group's offset. Clients only raise their
@@ -77,16 +77,16 @@ func (p *Position) showsSeekBackwards(offset int64) bool {
 	switch {
 	case p.client.Kind == Push:
 		return false
-	case p.commits.lastExplicitOffset != NoOffset:
-		return offset < p.commits.lastExplicitOffset
+	case p.commitState.lastExplicitOffset != NoOffset:
+		return offset < p.commitState.lastExplicitOffset
 	}
 	// This is the first commit, so a seek may have come before it. The consumer is believed, unless a low commit may also
 	// be a late one: from before a correction, or from a queue that another member has taken over.
-	return !p.commits.mayBeStale && p.client.IsOnlyMember
+	return !p.commitState.mayBeStale && p.client.IsOnlyMember
 }
 
 func (p *Position) acceptCommit(offset int64) {
-	p.commits.pendingOffset, p.commits.hasCommitted, p.location.firstUnfinished = offset, true, offset
+	p.commitState.pendingOffset, p.commitState.hasCommitted, p.location.firstUnfinished = offset, true, offset
 	if p.location.hasPulled {
 		if offset > p.location.nextOffset {
 			p.observeReadElsewhere()
@@ -102,8 +102,8 @@ func (p *Position) acceptCommit(offset int64) {
 // Commit is an offset that is to be saved as the group's.
 type Commit struct {
 	Offset int64
-	// Resets is Group.Resets at the last check. The coordinator refuses the commit if the group has been reset since.
-	Resets uint32
+	// ResetEpoch is Group.Resets at the last check. The coordinator refuses the commit if the group has been reset since.
+	ResetEpoch uint32
 	// MayLowerOffset lets the commit lower the group's offset. That is then a reset, which moves the other consumers.
 	MayLowerOffset bool
 }
@@ -111,30 +111,30 @@ type Commit struct {
 // PendingCommit returns the commit that is to be saved. There is one only in the state Accepted. It must go to the
 // coordinator that has made the last check, and a refusal is a reason for Invalidate.
 func (p *Position) PendingCommit() (_ Commit, ok bool) {
-	if !p.HasCommit() || p.State() != Accepted {
+	if !p.HasPendingCommit() || p.State() != Accepted {
 		return Commit{}, false
 	}
 	return Commit{
-		Offset: p.commits.pendingOffset, Resets: p.checks.groupResets, MayLowerOffset: p.commits.mayLowerOffset,
+		Offset: p.commitState.pendingOffset, ResetEpoch: p.checkState.resetEpoch, MayLowerOffset: p.commitState.mayLowerOffset,
 	}, true
 }
 
-// HasCommit reports whether a commit is pending, in whatever state.
-func (p *Position) HasCommit() bool { return p.commits.pendingOffset != NoOffset }
+// HasPendingCommit reports whether a commit is pending, in whatever state.
+func (p *Position) HasPendingCommit() bool { return p.commitState.pendingOffset != NoOffset }
 
-// DropCommit drops the pending commit, as the proxy does if the coordinator refuses to check the position.
-func (p *Position) DropCommit() { p.commits.pendingOffset = NoOffset }
+// DropPendingCommit drops the pending commit, as the proxy does if the coordinator refuses to check the position.
+func (p *Position) DropPendingCommit() { p.commitState.pendingOffset = NoOffset }
 
 // ObserveLoweredOffset records that a commit with MayLowerOffset has been saved. resets is the new Group.Resets, or 0
 // if the commit has lowered nothing. The consumer has made this reset itself, so it must not be moved by it.
 func (p *Position) ObserveLoweredOffset(offset int64, resets uint32) {
-	if p.commits.pendingOffset >= offset { // otherwise the application has meanwhile sought further back
-		p.commits.mayLowerOffset = false
+	if p.commitState.pendingOffset >= offset { // otherwise the application has meanwhile sought further back
+		p.commitState.mayLowerOffset = false
 	}
 	if resets == 0 {
 		return
 	}
-	p.checks.groupResets = resets
+	p.checkState.resetEpoch = resets
 	if p.origin.epoch.Known {
 		p.origin.epoch.Resets = resets
 		p.origin.lastUsedEpoch = p.origin.epoch
@@ -144,6 +144,6 @@ func (p *Position) ObserveLoweredOffset(offset int64, resets uint32) {
 // ObserveOffsetSet records that the client has set the group's offset and awaited the result, as tools and connectors
 // do. resets is as for ObserveLoweredOffset.
 func (p *Position) ObserveOffsetSet(offset int64, resets uint32) {
-	p.commits.pendingOffset, p.commits.lastExplicitOffset = NoOffset, offset
+	p.commitState.pendingOffset, p.commitState.lastExplicitOffset = NoOffset, offset
 	p.ObserveLoweredOffset(offset, resets)
 }

@@ -19,14 +19,14 @@ type Connection struct {
 
 // Progress is how far a connection has read in a queue.
 type Progress struct {
-	Conn         Connection
-	Broadcaster  string // a client id, or AllPlain; empty for the delivered range of the group
-	TruncationID uint64
-	Next         int64 // the offset after the messages that the consumer has been given
+	Conn          Connection
+	BroadcasterID string // a client id, or AllPlain; empty for the delivered range of the group
+	TruncationID  uint64
+	NextOffset    int64 // the offset after the messages that the consumer has been given
 }
 
-// progress is the state from which TakeProgress makes a Progress.
-type progress struct {
+// progressState is the state from which TakeProgress makes a Progress.
+type progressState struct {
 	broadcasterID string
 	truncationID  uint64
 	nextOffset    int64
@@ -43,12 +43,12 @@ func (p *Position) Connection(by ConnectionID, isOpen bool, now time.Time) Conne
 
 // recordAccepted records that a check has accepted the place of a consumer that has pulled.
 func (p *Position) recordAccepted(id uint64) {
-	p.progress = progress{
+	p.progress = progressState{
 		broadcasterID: p.progress.broadcasterID, truncationID: id, nextOffset: p.location.nextOffset,
 		pullAccepted: true,
 	}
-	if p.client.Broadcaster != "" { // A consumer that stops may pull once more after it has given up its name.
-		p.progress.broadcasterID = p.client.Broadcaster
+	if p.client.BroadcasterID != "" { // A consumer that stops may pull once more after it has given up its name.
+		p.progress.broadcasterID = p.client.BroadcasterID
 	}
 }
 
@@ -67,7 +67,7 @@ func (p *Position) TakeProgress(by ConnectionID, isOpen bool, now time.Time) (_ 
 		known.broadcasterID = AllPlain
 	}
 	return Progress{
-		Conn: conn, Broadcaster: known.broadcasterID, TruncationID: known.truncationID, Next: known.nextOffset,
+		Conn: conn, BroadcasterID: known.broadcasterID, TruncationID: known.truncationID, NextOffset: known.nextOffset,
 	}, true
 }
 
@@ -92,11 +92,11 @@ type DeliveredRange struct {
 	TruncationID uint64
 	// From is where the consumer has begun to read without a gap. Next is the last offset that was reported.
 	From, Next int64
-	Reader     ConnectionID // the connection that is Reading; snapshots keep neither it nor Contested
+	ReaderConn ConnectionID // the connection that is Reading; snapshots keep neither it nor Contested
 	// Contested says that Reader has not read on since it took over from a connection without a final offset.
 	Contested bool
-	// LostAt is the end that the log had when the range became Lost, in bytes.
-	LostAt int64
+	// LogEndWhenLost is the end that the log had when the range became Lost, in bytes.
+	LogEndWhenLost int64
 }
 
 // Advance returns the range after a connection's progress; logEnd is the present end of the log. Progress from a
@@ -104,21 +104,21 @@ type DeliveredRange struct {
 func (r DeliveredRange) Advance(p Progress, logEnd int64) DeliveredRange {
 	switch {
 	case r.State == Untracked || r.TruncationID != p.TruncationID:
-		r = DeliveredRange{TruncationID: p.TruncationID, From: p.Conn.ArrivalOffset, Reader: p.Conn.ID}
-	case r.Reader != p.Conn.ID && p.Conn.IsReading && (r.State != Reading || p.Next > r.Next):
-		r.Reader, r.Contested = p.Conn.ID, r.State != Left
-	case r.Reader == p.Conn.ID && p.Next > r.Next:
+		r = DeliveredRange{TruncationID: p.TruncationID, From: p.Conn.ArrivalOffset, ReaderConn: p.Conn.ID}
+	case r.ReaderConn != p.Conn.ID && p.Conn.IsReading && (r.State != Reading || p.NextOffset > r.Next):
+		r.ReaderConn, r.Contested = p.Conn.ID, r.State != Left
+	case r.ReaderConn == p.Conn.ID && p.NextOffset > r.Next:
 		r.Contested = false
 	}
-	r.From, r.Next = min(r.From, p.Conn.ArrivalOffset), max(r.Next, p.Next)
+	r.From, r.Next = min(r.From, p.Conn.ArrivalOffset), max(r.Next, p.NextOffset)
 	switch {
-	case r.Reader != p.Conn.ID:
+	case r.ReaderConn != p.Conn.ID:
 	case p.Conn.IsReading:
-		r.State, r.LostAt = Reading, 0
+		r.State, r.LogEndWhenLost = Reading, 0
 	case r.Contested: // The previous connection may have read further.
 		return r.MarkLost(logEnd)
 	default:
-		r.State, r.LostAt = Left, 0
+		r.State, r.LogEndWhenLost = Left, 0
 	}
 	return r
 }
@@ -126,7 +126,7 @@ func (r DeliveredRange) Advance(p Progress, logEnd int64) DeliveredRange {
 // MarkLost returns the delivered range after its progress reports have stopped; logEnd is the end of the log.
 func (r DeliveredRange) MarkLost(logEnd int64) DeliveredRange {
 	if r.State == Reading {
-		r.State, r.Reader, r.LostAt = Lost, ConnectionID{}, logEnd
+		r.State, r.ReaderConn, r.LogEndWhenLost = Lost, ConnectionID{}, logEnd
 	}
 	return r
 }
@@ -151,9 +151,9 @@ func (s Situation) DeliveredRangeAfter(c Report, verdict Verdict) DeliveredRange
 		return old
 	}
 	next := DeliveredRange{
-		State: Reading, TruncationID: s.Truncation.ID, From: s.rangeStart(old, c), Next: c.Next, Reader: c.Conn.ID,
+		State: Reading, TruncationID: s.Truncation.ID, From: s.rangeStart(old, c), Next: c.NextOffset, ReaderConn: c.Conn.ID,
 	}
-	next.Contested = old.Contested || old.State == Lost || old.State == Reading && old.Reader != next.Reader
+	next.Contested = old.Contested || old.State == Lost || old.State == Reading && old.ReaderConn != next.ReaderConn
 	if old.TruncationID == next.TruncationID {
 		next.Next = max(next.Next, old.Next)
 	}
@@ -163,19 +163,19 @@ func (s Situation) DeliveredRangeAfter(c Report, verdict Verdict) DeliveredRange
 // rangeStart returns where a consumer has begun to read without a gap, perhaps on the earlier connection of r.
 func (s Situation) rangeStart(r DeliveredRange, c Report) int64 {
 	at := c.Conn.ArrivalOffset
-	mayBeUnreported := r.State == Reading || r.State == Lost && at <= s.Saved.QueueEnds[r.LostAt]
-	continues := r.Reader == c.Conn.ID || at <= r.Next || mayBeUnreported && s.OtherLog != DeposedLog
+	mayBeUnreported := r.State == Reading || r.State == Lost && at <= s.Saved.QueueEndAt[r.LogEndWhenLost]
+	continues := r.ReaderConn == c.Conn.ID || at <= r.Next || mayBeUnreported && s.OtherLog != DeposedLog
 	if r.State != Untracked && continues {
 		return min(at, r.From)
 	}
 	return at
 }
 
-// LostLogOffsets returns the offsets of the log that SavedState.QueueEnds must have for the Lost ranges.
-func (s Situation) LostLogOffsets(c Report) (offsets []int64) {
+// LogEndsOfLostRanges returns the offsets of the log that SavedState.QueueEndAt must have for the Lost ranges.
+func (s Situation) LogEndsOfLostRanges(c Report) (offsets []int64) {
 	for _, r := range [...]DeliveredRange{s.Saved.Delivered, s.Saved.UnnamedDelivered, s.Saved.SharedDelivered} {
-		if r.State == Lost && c.Next > r.Next && s.hasForeignOffset(c) {
-			offsets = append(offsets, r.LostAt)
+		if r.State == Lost && c.NextOffset > r.Next && s.hasForeignOffset(c) {
+			offsets = append(offsets, r.LogEndWhenLost)
 		}
 	}
 	return offsets
@@ -198,8 +198,8 @@ func (s Situation) arrivalOffset(c Report) int64 {
 	unnamed := s.Saved.UnnamedDelivered
 	switch {
 	case !c.broadcasts() || c.Validated.Known && c.Absence != SurelyAbsent:
-		return c.Next
-	case unnamed.Reader != c.Conn.ID && unnamed.Next < s.deliveredRange(c).Next: // The unnamed range is older.
+		return c.NextOffset
+	case unnamed.ReaderConn != c.Conn.ID && unnamed.Next < s.deliveredRange(c).Next: // The unnamed range is older.
 		return c.Conn.ArrivalOffset
 	}
 	return s.rangeStart(unnamed, c) // It may have read on here before its heartbeat.
@@ -217,16 +217,16 @@ func (s Situation) exceedsDelivered(c Report) bool {
 func (s Situation) comesFromUnknownLog(c Report) bool {
 	r := s.deliveredRange(c)
 	// After a truncation, the rules for truncations decide where a consumer with a Lost range has to go.
-	exceedsLoss := r.State == Lost && r.TruncationID == s.Truncation.ID && s.arrivalOffset(c) > s.Saved.QueueEnds[r.LostAt]
+	exceedsLoss := r.State == Lost && r.TruncationID == s.Truncation.ID && s.arrivalOffset(c) > s.Saved.QueueEndAt[r.LogEndWhenLost]
 	// Another connection to this log would have taken the delivered range over.
-	jumps := r.Reader == c.Conn.ID && !r.Contested && c.Kind == Push && c.Absence == SurelyAbsent && !s.AllReplicasFollow
+	jumps := r.ReaderConn == c.Conn.ID && !r.Contested && c.Kind == Push && c.Absence == SurelyAbsent && !s.AllReplicasFollow
 	return s.exceedsDelivered(c) && (r.State == Left || exceedsLoss || jumps)
 }
 
 // RevealsOtherLog reports whether a position report shows that its group has read in an unknown log. The group's other
 // members may follow when this one reads again, and the delivered range then says nothing about them.
 func (s Situation) RevealsOtherLog(c Report) bool {
-	return s.commitsProgress(c) && c.Next > s.Group.Offset && s.comesFromUnknownLog(c)
+	return s.commitsProgress(c) && c.NextOffset > s.Group.Offset && s.comesFromUnknownLog(c)
 }
 
 // needsMasterToVerify reports whether an acting master lacks the part of the log needed to judge a foreign offset.
@@ -238,9 +238,9 @@ func (s Situation) needsMasterToVerify(c Report) bool {
 func (s Situation) rewindForUnknownLog(c Report) int64 {
 	switch {
 	case !s.comesFromUnknownLog(c):
-		return c.Next
+		return c.NextOffset
 	case s.usesGroupOffset(c):
-		return min(c.Next, max(s.Saved.Delivered.Next, s.Group.Offset))
+		return min(c.NextOffset, max(s.Saved.Delivered.Next, s.Group.Offset))
 	}
 	return s.deliveredRange(c).Next
 }

@@ -7,14 +7,14 @@ func TestAnAbandonedConnectionDoesNotSayHowFarAConsumerHasRead(t *testing.T) {
 	const logEnd, queueEnd = 5000, 34
 	report := func(connection uint64, offset int64) Report {
 		conn := Connection{ID: ConnectionID{Proxy: 1, Connection: connection}, IsReading: true, ArrivalOffset: offset}
-		return Report{FirstUnfinished: offset, Next: offset, Kind: Push, Broadcaster: "a", Conn: conn}
+		return Report{FirstUnfinished: offset, NextOffset: offset, Kind: Push, BroadcasterID: "a", Conn: conn}
 	}
-	s := Situation{Group: Group{Offset: NoOffset}, Saved: SavedState{
-		Broadcaster: BroadcasterState{Accepted: true}, Delivered: DeliveredRange{State: Reading, Next: 33},
-		QueueEnds: map[int64]int64{logEnd: queueEnd},
+	s := Situation{Group: GroupPosition{Offset: NoOffset}, Saved: SavedState{
+		Broadcaster: BroadcasterState{PositionAccepted: true}, Delivered: DeliveredRange{State: Reading, Next: 33},
+		QueueEndAt: map[int64]int64{logEnd: queueEnd},
 	}}
 	abandoned := report(1, 33)
-	paused := Progress{Conn: Connection{ID: abandoned.Conn.ID}, Next: abandoned.Next}
+	paused := Progress{Conn: Connection{ID: abandoned.Conn.ID}, NextOffset: abandoned.NextOffset}
 	s.Saved.Delivered = s.DeliveredRangeAfter(abandoned, Stay).Advance(paused, logEnd)
 
 	for offset, want := range map[int64]Verdict{queueEnd: Stay, queueEnd + 1: Rewind} {

@@ -16,23 +16,23 @@ func checkIn(s position.Situation, p *position.Position) position.State {
 
 func answerTo(s position.Situation, report position.Report) position.Answer {
 	return position.Answer{
-		Verdict: s.Judge(report), Offset: s.Group.Offset, Resets: s.Group.Resets,
+		Verdict: s.Judge(report), GroupOffset: s.Group.Offset, ResetEpoch: s.Group.ResetEpoch,
 		RewindTo: s.RewindTo(report), TruncationID: s.Truncation.ID,
 	}
 }
 
 func Example_reset() {
 	now, client, p := time.Unix(1e9, 0), position.Client{Kind: position.Push}, position.New()
-	s := position.Situation{Group: position.Group{Offset: 90}}
-	p.ObservePull(client, 100, position.Lookup{}, now)
+	s := position.Situation{Group: position.GroupPosition{Offset: 90}}
+	p.ObservePull(client, 100, position.OffsetLookup{}, now)
 	fmt.Println("at 100:", checkIn(s, &p))
 
-	s.Group = position.Group{Offset: 10, Resets: 1}
+	s.Group = position.GroupPosition{Offset: 10, ResetEpoch: 1}
 	p.Invalidate()
 	fmt.Println("after the reset:", checkIn(s, &p), "to", p.DeliverCorrection(now))
 	fmt.Println("its commit of 100 counts:", p.ObserveCommit(client, 100, now))
 
-	p.ObservePull(client, 10, position.Lookup{}, now)
+	p.ObservePull(client, 10, position.OffsetLookup{}, now)
 	fmt.Println("at 10:", checkIn(s, &p))
 	p.ObserveRead(42)
 	fmt.Println("a late commit of 100 counts:", p.ObserveCommit(client, 100, now))
@@ -49,9 +49,9 @@ func Example_reset() {
 func Example_truncation() {
 	now := time.Unix(1e9, 0)
 	for _, broadcaster := range []string{"", "a client"} {
-		client, p := position.Client{Kind: position.Push, Broadcaster: broadcaster}, position.New()
-		s := position.Situation{Group: position.Group{Offset: 15}}
-		p.ObservePull(client, 70, position.Lookup{}, now)
+		client, p := position.Client{Kind: position.Push, BroadcasterID: broadcaster}, position.New()
+		s := position.Situation{Group: position.GroupPosition{Offset: 15}}
+		p.ObservePull(client, 70, position.OffsetLookup{}, now)
 		checkIn(s, &p)
 
 		s.Truncation = position.QueueTruncation{ID: 7, QueueEnd: 20, Recent: true}

@@ -8,7 +8,7 @@ import "time"
 // Proxies exchange it as JSON.
 type Handoff struct {
 	FirstUnfinished int64 `json:"unfinished"`
-	Next            int64 `json:"next"` // the offset after the messages that the consumer has been given
+	NextOffset      int64 `json:"next"` // the offset after the messages that the consumer has been given
 	// Validated is the validated epoch of that place. It is not known unless the consumer has pulled there, and has no
 	// correction.
 	Validated ValidatedEpoch `json:"basis"`
@@ -18,11 +18,11 @@ type Handoff struct {
 
 // Handoff returns what other connections may learn from this position.
 func (p *Position) Handoff(now time.Time) Handoff {
-	t := Handoff{FirstUnfinished: p.location.firstUnfinished, Next: p.location.nextOffset}
+	t := Handoff{FirstUnfinished: p.location.firstUnfinished, NextOffset: p.location.nextOffset}
 	switch {
 	case p.offer.isCorrection() && now.Sub(p.offer.deliveredAt) < correctionTimeout:
 		t.CorrectionEpoch = p.offer.deliveredEpoch
-	case p.location.hasPulled && p.checks.verdict == Stay && p.presence.absence == NotAbsent:
+	case p.location.hasPulled && p.checkState.verdict == Stay && p.presence.absence == NotAbsent:
 		t.Validated = p.origin.epoch
 	}
 	return t
@@ -38,15 +38,15 @@ func (p *Position) MayAdoptHandoff(a Answer) bool {
 // handoff has missed no reset and no truncation. The position then gets the handoff's validated epoch, and a check is
 // due again. The caller passes only handoffs at which no pull waits, as a consumer has one pull for each queue.
 func (p *Position) AdoptHandoff(t Handoff, a Answer, checkID CheckID) bool {
-	if checkID != p.checks.invalidations || !p.MayAdoptHandoff(a) || t.Validated != a.validatedEpoch() ||
-		t.Next != p.location.nextOffset {
+	if checkID != p.checkState.invalidations || !p.MayAdoptHandoff(a) || t.Validated != a.validatedEpoch() ||
+		t.NextOffset != p.location.nextOffset {
 		return false
 	}
-	p.restartAt(min(t.FirstUnfinished, t.Next), t.Validated)
+	p.restartAt(min(t.FirstUnfinished, t.NextOffset), t.Validated)
 	p.origin.fromOtherConn = true
 	// The commits on this connection may be older than the correction that the consumer has followed elsewhere.
-	p.commits.restart(NoOffset)
-	p.commits.mayBeStale = true
+	p.commitState.restart(NoOffset)
+	p.commitState.mayBeStale = true
 	return true
 }
 

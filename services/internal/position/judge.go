@@ -4,12 +4,12 @@ package position
 // whether it has missed the event.
 const MaxAbsence = 10 * 60 * second
 
-// Group is where a consumer group is in a queue.
-type Group struct {
+// GroupPosition is where a consumer group is in a queue.
+type GroupPosition struct {
 	Offset int64 // the next offset to consume, or NoOffset
-	// Resets is how many resets the table of all offsets had seen at the last reset of this one; 0: there was none. So
+	// ResetEpoch is how many resets the table of all offsets had seen at the last reset of this one; 0: there was none. So
 	// it grows with each reset of this offset, though not by one. A commit keeps it. On the wire it is "reset_epoch".
-	Resets uint32
+	ResetEpoch uint32
 	// LastReset is nil if the coordinator has not yet been able to record the last reset. The group then counts as not
 	// having moved since.
 	LastReset *ResetRecord
@@ -17,30 +17,30 @@ type Group struct {
 
 // ResetRecord is what the coordinator records about a reset, before any commit can follow it.
 type ResetRecord struct {
-	To  int64 // where the reset put the group
-	End int64 // the end that the queue had then
+	To       int64 // where the reset put the group
+	QueueEnd int64 // the end that the queue had then
 }
 
 // WasReset reports whether the group has an offset that has ever been reset.
-func (g Group) WasReset() bool { return g.Resets != 0 && g.Offset != NoOffset }
+func (g GroupPosition) WasReset() bool { return g.ResetEpoch != 0 && g.Offset != NoOffset }
 
 // IsAtReset reports whether the group is still where its last reset put it.
-func (g Group) IsAtReset() bool {
+func (g GroupPosition) IsAtReset() bool {
 	return g.WasReset() && (g.LastReset == nil || g.Offset == g.LastReset.To)
 }
 
 // ResetID names the last reset. Its number alone would not, as a new master may have lost resets along with messages.
-func (g Group) ResetID() uint64 {
+func (g GroupPosition) ResetID() uint64 {
 	to := g.Offset
 	if g.LastReset != nil {
 		to = g.LastReset.To
 	}
-	return uint64(g.Resets)<<32 ^ uint64(to)
+	return uint64(g.ResetEpoch)<<32 ^ uint64(to)
 }
 
-// isCatchingUp reports whether the group has not yet reached the end that the queue had at its last reset.
-func (g Group) isCatchingUp() bool {
-	return g.WasReset() && (g.LastReset == nil || g.Offset < g.LastReset.End)
+// isCatchingUpAfterReset reports whether the group has not yet reached the end that the queue had at its last reset.
+func (g GroupPosition) isCatchingUpAfterReset() bool {
+	return g.WasReset() && (g.LastReset == nil || g.Offset < g.LastReset.QueueEnd)
 }
 
 // QueueTruncation is the last truncation of the log, as it concerns one queue.
@@ -75,13 +75,13 @@ type ActingMaster struct {
 	AtOtherSite bool
 }
 
-// OtherLog says what is known of a second log in which consumers may lately have read.
-type OtherLog uint8
+// OtherLogEvidence says what is known of a second log in which consumers may lately have read.
+type OtherLogEvidence uint8
 
-// The degrees of an OtherLog.
+// The degrees of an OtherLogEvidence.
 const (
 	// NoOtherLog says that nothing points to a second log.
-	NoOtherLog OtherLog = iota
+	NoOtherLog OtherLogEvidence = iota
 	// SuspectedLog says that a second log may exist. A consumer then repeats at most what it has read since its last
 	// commit.
 	SuspectedLog
@@ -91,10 +91,10 @@ const (
 
 // Situation is all that the coordinator judges a position report by.
 type Situation struct {
-	Group        Group
+	Group        GroupPosition
 	Truncation   QueueTruncation
 	Saved        SavedState
-	OtherLog     OtherLog
+	OtherLog     OtherLogEvidence
 	ActingMaster *ActingMaster // nil at a master
 
 	// AllBroadcast says that all members of the group broadcast, as far as their heartbeats have shown.
@@ -143,20 +143,20 @@ func (s Situation) FollowsReset(c Report, verdict Verdict) bool {
 func (s Situation) startsTooLate(c Report) bool {
 	refusedBefore := !c.FromLookup // by an acting master, so the correction holds at the next master too
 	uncertain := s.ActingMaster != nil || s.StartMayBeLost || refusedBefore
-	return c.Start != nil && uncertain && s.usesGroupOffset(c) && c.Next > s.Group.Offset
+	return c.NewGroupStart != nil && uncertain && s.usesGroupOffset(c) && c.NextOffset > s.Group.Offset
 }
 
 // missedReset reports whether the consumer's position is from before the group's last reset.
 func (s Situation) missedReset(c Report) bool {
 	g := s.Group
-	isAtOffset := c.FirstUnfinished == g.Offset && c.Next == g.Offset // a move would change nothing
-	isOthersOffset := c.broadcasts() && !g.IsAtReset()                // it has advanced, so committing consumers use it
+	isAtOffset := c.FirstUnfinished == g.Offset && c.NextOffset == g.Offset // a move would change nothing
+	isOthersOffset := c.broadcasts() && !g.IsAtReset()                      // it has advanced, so committing consumers use it
 	if !g.WasReset() || isAtOffset || isOthersOffset {
 		return false
 	}
 	// A new master may have lost resets along with messages, so their numbers compare only within one log version.
 	if s.Truncation.precedesValidation(c) {
-		return c.Validated.Resets < g.Resets
+		return c.Validated.Resets < g.ResetEpoch
 	}
 	return s.seemsToHaveMissedReset(c)
 }
@@ -172,7 +172,7 @@ func (s Situation) seemsToHaveMissedReset(c Report) bool {
 		return false
 	}
 	if c.FirstUnfinished >= g.Offset { // the consumer is ahead; it may have been there since before a reset backwards
-		return g.isCatchingUp()
+		return g.isCatchingUpAfterReset()
 	}
 	// The consumer is behind the group. It has missed a reset forwards, or its application has sought backwards.
 	switch c.Kind {
@@ -201,12 +201,12 @@ func (s Situation) movesToGroupOffset(c Report) bool {
 func (s Situation) mustMoveToGroupOffset(c Report) bool {
 	fromOtherLog := s.OtherLog != NoOtherLog && !c.Validated.Known ||
 		(s.returnsFromOtherLog(c) || s.comesFromUnknownLog(c)) && s.commitsProgress(c)
-	return s.movesToGroupOffset(c) && c.Next > s.Group.Offset &&
+	return s.movesToGroupOffset(c) && c.NextOffset > s.Group.Offset &&
 		(s.missedTruncation(c) || fromOtherLog || s.mayLackRetry(c))
 }
 
 // mustRewind reports whether a consumer that does not return to its group's offset may have read in another log.
-func (s Situation) mustRewind(c Report) bool { return s.RewindTo(c) < c.Next }
+func (s Situation) mustRewind(c Report) bool { return s.RewindTo(c) < c.NextOffset }
 
 // missedTruncation reports whether the consumer's position may be from before the last truncation.
 func (s Situation) missedTruncation(c Report) bool {
@@ -234,5 +234,5 @@ func (s Situation) awaitsHeartbeat(c Report) bool {
 // isAheadOfActingMaster reports whether the consumer has read messages that the acting master lacks. If the master
 // comes back with them, the consumer need not move at all.
 func (s Situation) isAheadOfActingMaster(c Report) bool {
-	return s.ActingMaster != nil && c.Next > s.ActingMaster.QueueEnd
+	return s.ActingMaster != nil && c.NextOffset > s.ActingMaster.QueueEnd
 }

@@ -8,18 +8,20 @@ import (
 
 func TestJudgeWithoutABasis(t *testing.T) {
 	reset := func(offset int64) Situation { // to 50, when the queue ended at 100
-		return Situation{Group: Group{Offset: offset, Resets: 1, LastReset: &ResetRecord{To: 50, End: 100}}}
+		return Situation{Group: GroupPosition{Offset: offset, ResetEpoch: 1, LastReset: &ResetRecord{To: 50, QueueEnd: 100}}}
 	}
 	truncated := func(offset int64, recent bool) Situation { // at 20
-		return Situation{Group: Group{Offset: offset}, Truncation: QueueTruncation{ID: 7, QueueEnd: 20, Recent: recent}}
+		return Situation{Group: GroupPosition{Offset: offset}, Truncation: QueueTruncation{ID: 7, QueueEnd: 20, Recent: recent}}
 	}
 	at := func(offset int64, kind ConsumerKind) Report {
-		return Report{FirstUnfinished: offset, Next: offset, Kind: kind}
+		return Report{FirstUnfinished: offset, NextOffset: offset, Kind: kind}
 	}
-	broadcaster := func(offset int64) Report { return Report{FirstUnfinished: offset, Next: offset, Broadcaster: "a"} }
+	broadcaster := func(offset int64) Report {
+		return Report{FirstUnfinished: offset, NextOffset: offset, BroadcasterID: "a"}
+	}
 	followed, unnamed := reset(50), reset(50)
 	followed.HasFollowedReset, unnamed.AllBroadcast = true, true
-	standIn := Situation{Group: Group{Offset: 5}, ActingMaster: &ActingMaster{QueueEnd: 10, AfterCrash: true}}
+	standIn := Situation{Group: GroupPosition{Offset: 5}, ActingMaster: &ActingMaster{QueueEnd: 10, AfterCrash: true}}
 
 	for name, tc := range map[string]struct {
 		s    Situation
@@ -27,7 +29,7 @@ func TestJudgeWithoutABasis(t *testing.T) {
 		want Verdict
 	}{
 		"at the reset":                      {reset(50), at(50, Push), Stay},
-		"chosen":                            {reset(50), Report{FirstUnfinished: 90, Next: 90, FromLookup: true}, Stay},
+		"chosen":                            {reset(50), Report{FirstUnfinished: 90, NextOffset: 90, FromLookup: true}, Stay},
 		"ahead of a group that catches up":  {reset(99), at(120, Push), Move},
 		"ahead of a group that caught up":   {reset(100), at(120, Push), Stay},
 		"behind, push":                      {reset(60), at(0, Push), Move},
@@ -78,11 +80,11 @@ func TestATakeoverWithoutProofIsATruncation(t *testing.T) {
 func TestClaimsAndVerdictsKeepTheirMeaningOnTheWire(t *testing.T) {
 	for _, c := range []Report{
 		{},
-		{Validated: ValidatedEpoch{Known: true}, Start: &Start{}},
+		{Validated: ValidatedEpoch{Known: true}, NewGroupStart: &NewGroupStart{}},
 		{
 			1, 2,
 			ValidatedEpoch{true, 3, 4},
-			true, &Start{Timestamp: new(int64(5))}, Plain, "a", true, 6, MaybeAbsent, 7,
+			true, &NewGroupStart{Timestamp: new(int64(5))}, Plain, "a", true, 6, MaybeAbsent, 7,
 			Connection{ConnectionID{8, 9}, true, 10},
 			true,
 		},

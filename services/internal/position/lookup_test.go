@@ -6,19 +6,19 @@ import (
 )
 
 func TestEachLookupExplainsTheStartOfOneBroadcaster(t *testing.T) {
-	var lookup Lookup
+	var lookup OffsetLookup
 	for _, end := range []int64{70, 70, 72} {
 		lookup.ObserveMaxOffset(end)
 	}
 	for i, offset := range []int64{70, 72, 70, 70} {
 		p := New()
-		p.ObservePull(Client{Kind: Push, Broadcaster: "a"}, offset, lookup, time.Time{})
+		p.ObservePull(Client{Kind: Push, BroadcasterID: "a"}, offset, lookup, time.Time{})
 		if report, _ := p.Report(); report.FromLookup != (i < 3) {
 			t.Errorf("pull %d at %d: %+v", i, offset, report)
 		}
 		lookup = lookup.AfterJump(offset)
 	}
-	if lookup != (Lookup{}) {
+	if lookup != (OffsetLookup{}) {
 		t.Errorf("%+v is left", lookup)
 	}
 }

@@ -18,7 +18,7 @@ type message struct {
 // broker is the log, the group's offset, and the coordinator that serves.
 type broker struct {
 	log     []*message
-	group   position.Group
+	group   position.GroupPosition
 	history position.LastTruncation
 	// truncatedEnd is the end that the queue had at the last truncation.
 	truncatedEnd int64
@@ -55,7 +55,7 @@ func (w *world) put() {
 
 // setOffset is a reset of any origin.
 func (w *world) setOffset(to int64) {
-	w.group = position.Group{Offset: to, Resets: w.group.Resets + 1}
+	w.group = position.GroupPosition{Offset: to, ResetEpoch: w.group.ResetEpoch + 1}
 	w.conn.unannounced, w.left.unannounced = true, true
 }
 
@@ -81,7 +81,7 @@ func (w *world) reset() {
 // Limits.
 func (w *world) mayMissResetTo(offset int64) bool {
 	report, _ := w.conn.position.Report()
-	atPlace := offset == w.next || offset == report.Next
+	atPlace := offset == w.next || offset == report.NextOffset
 	return (w.broadcasts || w.kind != position.Push) && atPlace && !report.Validated.Known
 }
 
@@ -124,7 +124,7 @@ func (w *world) truncate() {
 	}
 	w.note("truncation at %d", end)
 	w.beginSession(nil)
-	w.chain = w.chain.Extend(position.ChainLink{PreviousID: w.history.ID, LogOffset: end})
+	w.chain = w.chain.Extend(position.TruncationLink{PreviousID: w.history.ID, LogOffset: end})
 	w.history = position.Takeover{EpochID: uint64(w.session), SavedTruncation: &w.history}.LastTruncation(w.now)
 	w.log, w.truncatedEnd, w.floor = w.log[:end], end, min(w.floor, end)
 	if w.group.Offset > end {
@@ -135,9 +135,9 @@ func (w *world) truncate() {
 // describe answers a query.
 func (w *world) describe() position.Answer {
 	if w.group.WasReset() && w.group.LastReset == nil && w.standIn == nil {
-		w.group.LastReset = &position.ResetRecord{To: w.group.Offset, End: w.end()}
+		w.group.LastReset = &position.ResetRecord{To: w.group.Offset, QueueEnd: w.end()}
 	}
-	return position.Answer{Offset: w.group.Offset, Resets: w.group.Resets, TruncationID: w.history.ID}
+	return position.Answer{GroupOffset: w.group.Offset, ResetEpoch: w.group.ResetEpoch, TruncationID: w.history.ID}
 }
 
 // judge answers a position report.
@@ -145,7 +145,7 @@ func (w *world) judge(c position.Report) position.Answer {
 	a := w.describe()
 	s := position.Situation{
 		Group: w.group, Truncation: position.QueueTruncation{ID: w.history.ID}, ActingMaster: w.standIn,
-		AllBroadcast: w.broadcasts, HasFollowedReset: w.hasFollowed(c.Broadcaster),
+		AllBroadcast: w.broadcasts, HasFollowedReset: w.hasFollowed(c.BroadcasterID),
 	}
 	if w.hasDeposed {
 		s.OtherLog = position.DeposedLog
@@ -168,7 +168,7 @@ func (w *world) judge(c position.Report) position.Answer {
 
 // save takes a commit that a coordinator has checked. It returns the number of the reset that the commit has made.
 func (w *world) save(c position.Commit, session int) (resets uint32, refused bool) {
-	if session != w.session || c.Resets < w.group.Resets {
+	if session != w.session || c.ResetEpoch < w.group.ResetEpoch {
 		return 0, true
 	}
 	w.note("saves %+v", c)
@@ -180,7 +180,7 @@ func (w *world) save(c position.Commit, session int) (resets uint32, refused boo
 		w.group.Offset = c.Offset
 	case c.MayLowerOffset:
 		w.setOffset(c.Offset)
-		return w.group.Resets, false
+		return w.group.ResetEpoch, false
 	}
 	return 0, false
 }

@@ -45,7 +45,7 @@ func (w *world) client(guess position.ConsumerKind) position.Client {
 		c.Kind = position.Push
 	}
 	if w.broadcasts {
-		c.Broadcaster = w.id
+		c.BroadcasterID = w.id
 	}
 	return c
 }
@@ -58,7 +58,7 @@ func (w *world) reconnect() {
 		return
 	}
 	w.note("connects anew")
-	if w.conn.position.HasCommit() {
+	if w.conn.position.HasPendingCommit() {
 		w.closed = w.conn
 	}
 	w.hangUp(w.conn)
@@ -119,9 +119,9 @@ func (w *world) takeQueue() {
 func (w *world) query() int64 {
 	a := w.describe()
 	w.conn.queried = true
-	w.note("queries: %d", a.Offset)
-	w.event(w.conn, "query", func(p *position.Position) { p.ObserveQuery(a, a.Offset, w.now) })
-	return a.Offset
+	w.note("queries: %d", a.GroupOffset)
+	w.event(w.conn, "query", func(p *position.Position) { p.ObserveQuery(a, a.GroupOffset, w.now) })
+	return a.GroupOffset
 }
 
 // pull sends a pull. One that is held may have timed out.
@@ -137,7 +137,7 @@ func (w *world) pull() {
 			p.ObserveCommitInPull(w.stored)
 		}
 	})
-	c.holdsPull, c.lookup = true, position.Lookup{}
+	c.holdsPull, c.lookup = true, position.OffsetLookup{}
 }
 
 // sendCommit sends request 15. A consumer that waits after a correction to move still commits its old offset.
@@ -191,7 +191,7 @@ func (w *world) finish() {
 // once, and still consume and commit what they have cached.
 func (w *world) obeyMove(to int64) {
 	w.note("is moved to %d", to)
-	if (w.keepsOffsets || w.broadcasts) && w.group.Resets == 0 {
+	if (w.keepsOffsets || w.broadcasts) && w.group.ResetEpoch == 0 {
 		w.fail("the consumer is moved to an offset that it does not use")
 	}
 	w.orders++

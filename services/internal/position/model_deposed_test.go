@@ -83,7 +83,7 @@ func TestNothingIsSkippedAfterAVisitToADeposedMaster(t *testing.T) {
 func TestPausesAndMovesBringNoOrderWithOneMaster(t *testing.T) {
 	pause := []step{{3, func(w *world) { w.now, w.conn.holdsPull = w.now.Add(routeTime), false }}}
 	walks(t, slices.Concat(ordinarySteps, moveSteps, pause), func(w *world) {
-		if w.orders > 0 && w.group.Resets == 0 {
+		if w.orders > 0 && w.group.ResetEpoch == 0 {
 			w.fail("the consumer got %d orders", w.orders)
 		}
 	})

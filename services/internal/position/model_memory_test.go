@@ -28,7 +28,7 @@ func (w *world) report(c *connection) {
 		return
 	}
 	w.note("reports %+v", p)
-	w.reaches[p.Broadcaster] = w.reaches[p.Broadcaster].Advance(p, w.end())
+	w.reaches[p.BroadcasterID] = w.reaches[p.BroadcasterID].Advance(p, w.end())
 	if p.Broadcasts() {
 		w.reaches[position.AllBroadcasters] = w.reaches[position.AllBroadcasters].Advance(p, w.end())
 	}
@@ -46,32 +46,32 @@ func (w *world) hasFollowed(client string) bool {
 
 func (w *world) recall(s *position.Situation, c position.Report) {
 	s.Saved = position.SavedState{
-		Chain: w.chain, QueueEnds: map[int64]int64{},
-		Broadcaster: w.readers[c.Broadcaster], UnnamedBroadcaster: w.readers[""],
+		Truncations: w.chain, QueueEndAt: map[int64]int64{},
+		Broadcaster: w.readers[c.BroadcasterID], UnnamedBroadcaster: w.readers[""],
 		SharedRewinds: w.readers[c.SharedStateKey()],
-		Delivered:     w.reaches[c.Broadcaster], UnnamedDelivered: w.reaches[""],
+		Delivered:     w.reaches[c.BroadcasterID], UnnamedDelivered: w.reaches[""],
 		SharedDelivered: w.reaches[c.SharedStateKey()],
 	}
-	for _, point := range s.LostLogOffsets(c) {
-		s.Saved.QueueEnds[point] = point
+	for _, point := range s.LogEndsOfLostRanges(c) {
+		s.Saved.QueueEndAt[point] = point
 	}
 	for _, point := range s.NeededLogOffsets(c) {
-		s.Saved.QueueEnds[point] = point
+		s.Saved.QueueEndAt[point] = point
 	}
 	s.HasFollowedReset = s.HasFollowedReset || w.hasFollowed(w.follower) && s.ReplacesBroadcaster(c, w.reaches[w.follower])
 }
 
 func (w *world) remember(s position.Situation, c position.Report, a position.Answer) {
-	w.readers[c.Broadcaster] = s.BroadcasterStateAfter(c, a.Verdict)
-	if a.Verdict == position.Rewind && c.Broadcaster != "" {
-		w.readers[c.SharedStateKey()] = s.Saved.SharedRewinds.AfterRewind(c.Next, a.RewindTo)
+	w.readers[c.BroadcasterID] = s.BroadcasterStateAfter(c, a.Verdict)
+	if a.Verdict == position.Rewind && c.BroadcasterID != "" {
+		w.readers[c.SharedStateKey()] = s.Saved.SharedRewinds.AfterRewind(c.NextOffset, a.RewindTo)
 	}
 	if s.FollowsReset(c, a.Verdict) {
-		w.followed[c.Broadcaster], w.follower = w.group.ResetID(), c.Broadcaster
+		w.followed[c.BroadcasterID], w.follower = w.group.ResetID(), c.BroadcasterID
 	}
-	w.reaches[c.Broadcaster] = s.DeliveredRangeAfter(c, a.Verdict)
+	w.reaches[c.BroadcasterID] = s.DeliveredRangeAfter(c, a.Verdict)
 	w.reaches[c.SharedStateKey()] = s.SharedDeliveredAfter(c, a.Verdict)
-	if c.Broadcaster != "" && a.Verdict == position.Stay && c.Conn.IsReading && w.reaches[""].Reader == c.Conn.ID {
+	if c.BroadcasterID != "" && a.Verdict == position.Stay && c.Conn.IsReading && w.reaches[""].ReaderConn == c.Conn.ID {
 		delete(w.reaches, "")
 	}
 }
@@ -89,7 +89,7 @@ func (w *world) expectOnlyFrom(offset int64) {
 
 func TestAnUnknownLogCostsNeitherASkipNorARepeat(t *testing.T) {
 	walks(t, ordinarySteps, func(w *world) {
-		if w.kind == position.Plain || w.group.Resets > 0 { // See Limits.
+		if w.kind == position.Plain || w.group.ResetEpoch > 0 { // See Limits.
 			return
 		}
 		w.expectOnlyFrom(w.end())

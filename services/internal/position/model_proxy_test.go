@@ -15,7 +15,7 @@ type connection struct {
 	queried     bool // the client has asked for the group's offset
 	named       bool // the client has sent a heartbeat
 	unannounced bool // the proxy has yet to learn of a reset or of another coordinator
-	lookup      position.Lookup
+	lookup      position.OffsetLookup
 	holdsPull   bool
 	hasBeenLeft bool // for a deposed master
 

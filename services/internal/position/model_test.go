@@ -71,7 +71,9 @@ func (w *world) checkRewind(to int64) {
 }
 
 // boundsRewinds reports whether only truncations can have made the consumer's offset wrong.
-func (w *world) boundsRewinds() bool { return !w.hasDeposed && !w.hasUnknownLog && w.group.Resets == 0 }
+func (w *world) boundsRewinds() bool {
+	return !w.hasDeposed && !w.hasUnknownLog && w.group.ResetEpoch == 0
+}
 
 // settle lets the consumer work without faults until it has nothing left to do. Every message must then have come.
 func (w *world) settle() {
@@ -233,7 +235,7 @@ func TestNothingIsSkippedWhileAConsumerMovesBetweenProxies(t *testing.T) {
 
 func TestNoOrderWithoutAResetOrATruncation(t *testing.T) {
 	walks(t, ordinarySteps, func(w *world) {
-		if w.orders > 0 && w.group.Resets == 0 { // a late commit of a pull consumer can be a reset
+		if w.orders > 0 && w.group.ResetEpoch == 0 { // a late commit of a pull consumer can be a reset
 			w.fail("the consumer got %d orders", w.orders)
 		}
 	})

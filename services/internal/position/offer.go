@@ -56,7 +56,7 @@ func (p *Position) setCorrection(kind offerKind, offset int64, validated Validat
 	}
 	p.offer.offset, p.offer.epoch = offset, validated
 	p.origin.fromLookup = false // the choice has been refused, and must not hide later events from the next checks
-	p.commits.restart(NoOffset)
+	p.commitState.restart(NoOffset)
 }
 
 // DeliverCorrection returns the offset at which the consumer must go on, and records that the caller passes it on: in
@@ -78,7 +78,7 @@ func (p *Position) DeliverCorrection(now time.Time) int64 {
 func (p *Position) recordMove(to int64) {
 	p.location.movedTo = max(p.location.movedTo, to)
 	if p.location.hasPulled { // otherwise it asks for the group's offset before it reads anything
-		p.commits.mayBeStale = true
+		p.commitState.mayBeStale = true
 		// Without a validated epoch, a pull consumer that is behind its group passes for one that has sought backwards.
 		if p.origin.epoch.Known || p.client.Kind == Push {
 			p.location.firstUnfinished = min(p.location.firstUnfinished, to)

@@ -30,8 +30,8 @@ func (s State) String() string {
 
 // Client is what a request and the last heartbeat show of a consumer.
 type Client struct {
-	Kind        ConsumerKind
-	Broadcaster string // its client id if it broadcasts; otherwise empty
+	Kind          ConsumerKind
+	BroadcasterID string // its client id if it broadcasts; otherwise empty
 	// IsOnlyMember says that the group has no other member, so no commit can come from an earlier owner of the queue.
 	IsOnlyMember bool
 	// Newcomer says that its first heartbeat on this connection is still due, and that it is not a member that has just
@@ -41,15 +41,15 @@ type Client struct {
 
 // Position is what the proxy knows of one connection's consumer in one queue. It is not safe for concurrent use.
 type Position struct {
-	client   Client
-	location location      // where the consumer is
-	origin   origin        // how it got there
-	checks   checkState    // what the coordinator has said about that
-	offer    offeredOffset // where it has been sent, or is to be sent (offer.go)
-	commits  commitState   // what it wants the group's offset to be (commit.go)
+	client      Client
+	location    location      // where the consumer is
+	origin      origin        // how it got there
+	checkState  checkState    // what the coordinator has said about that
+	offer       offeredOffset // where it has been sent, or is to be sent (offer.go)
+	commitState commitState   // what it wants the group's offset to be (commit.go)
 
-	presence presence // whether it has been elsewhere in between (absence.go)
-	progress progress // what this log has delivered to it (delivered.go)
+	presence absenceTracker // whether it has been elsewhere in between (absence.go)
+	progress progressState  // what this log has delivered to it (delivered.go)
 
 	activeAt time.Time // the time of the last pull or commit; zero after an unlock
 	movedAt  time.Time // when it last got a correction to move
@@ -71,7 +71,7 @@ type origin struct {
 	// lastUsedEpoch is the validated epoch that the position had when the consumer last showed that it was there.
 	lastUsedEpoch ValidatedEpoch
 	fromLookup    bool
-	newGroupStart *Start
+	newGroupStart *NewGroupStart
 	// fromOtherConn says that the consumer has come with its position from another connection, and has not been moved
 	// since.
 	fromOtherConn bool
@@ -83,10 +83,10 @@ type checkState struct {
 	// A count is needed because the position can be invalidated while a check is under way.
 	invalidations, lastAnswered CheckID
 	verdict                     Verdict
-	// groupResets is Group.Resets as a coordinator has last reported it. knowsGroupResets is false if none has, or if
+	// resetEpoch is Group.Resets as a coordinator has last reported it. knowsResetEpoch is false if none has, or if
 	// the consumer has since gone to a place without a validated epoch.
-	groupResets      uint32
-	knowsGroupResets bool
+	resetEpoch      uint32
+	knowsResetEpoch bool
 }
 
 // CheckID ties an Answer to the Report that it answers.
@@ -95,14 +95,14 @@ type CheckID int
 // New returns the position of a consumer of which nothing is known yet. It is Unchecked.
 func New() Position {
 	return Position{
-		checks:  checkState{invalidations: 1},
-		commits: commitState{pendingOffset: NoOffset, lastExplicitOffset: NoOffset},
+		checkState:  checkState{invalidations: 1},
+		commitState: commitState{pendingOffset: NoOffset, lastExplicitOffset: NoOffset},
 	}
 }
 
 // State returns the present state. It follows from the last verdict and any later invalidation.
 func (p *Position) State() State {
-	switch verdict := p.checks.verdict; {
+	switch verdict := p.checkState.verdict; {
 	case p.NeedsCheck() && verdict.isCorrection():
 		return Rechecking
 	case p.NeedsCheck():
@@ -118,49 +118,49 @@ func (p *Position) State() State {
 }
 
 // NeedsCheck reports whether the state is Unchecked or Rechecking.
-func (p *Position) NeedsCheck() bool { return p.checks.invalidations != p.checks.lastAnswered }
+func (p *Position) NeedsCheck() bool { return p.checkState.invalidations != p.checkState.lastAnswered }
 
 // hasCorrection reports whether the state is Moving, Rewinding or Rechecking.
-func (p *Position) hasCorrection() bool { return p.checks.verdict.isCorrection() }
+func (p *Position) hasCorrection() bool { return p.checkState.verdict.isCorrection() }
 
 // Invalidate makes a check due, and voids the answer to a check that is under way.
-func (p *Position) Invalidate() { p.checks.invalidations++ }
+func (p *Position) Invalidate() { p.checkState.invalidations++ }
 
 // Report returns the question for the coordinator, and the id that ApplyAnswer needs.
 func (p *Position) Report() (Report, CheckID) {
 	// The position report covers all that the verdict Stay would let through: the pending commit, even if the consumer
 	// has gone back since, and the offset of a correction that the consumer may be about to follow.
-	next := max(p.location.firstUnfinished, p.location.nextOffset, p.commits.pendingOffset, p.location.movedTo)
+	next := max(p.location.firstUnfinished, p.location.nextOffset, p.commitState.pendingOffset, p.location.movedTo)
 	unfinished := p.location.firstUnfinished
-	if p.client.Kind == Push && p.commits.pendingOffset == 0 { // Its pulls carry every commit except this one.
+	if p.client.Kind == Push && p.commitState.pendingOffset == 0 { // Its pulls carry every commit except this one.
 		unfinished = 0
 	}
 	return Report{
-		FirstUnfinished: unfinished, Next: next,
-		Validated: p.origin.epoch, FromLookup: p.origin.fromLookup, Start: p.origin.newGroupStart,
-		Kind: p.client.Kind, Broadcaster: p.client.Broadcaster, HasCommitted: p.commits.hasCommitted,
+		FirstUnfinished: unfinished, NextOffset: next,
+		Validated: p.origin.epoch, FromLookup: p.origin.fromLookup, NewGroupStart: p.origin.newGroupStart,
+		Kind: p.client.Kind, BroadcasterID: p.client.BroadcasterID, HasCommitted: p.commitState.hasCommitted,
 		Absence: p.presence.absence, LeftAtOffset: p.presence.leftAtOffset, Newcomer: p.client.Newcomer,
-	}, p.checks.invalidations
+	}, p.checkState.invalidations
 }
 
 // ApplyAnswer ends a check. It changes nothing and returns false if the position was invalidated meanwhile.
 func (p *Position) ApplyAnswer(a Answer, checkID CheckID) bool {
-	if checkID != p.checks.invalidations {
+	if checkID != p.checkState.invalidations {
 		return false
 	}
 	verdict := a.Verdict
 	if a.FromRelease3 && p.missedResetAtRelease3(a) {
 		verdict = Move
 	}
-	p.checks = checkState{
-		invalidations: checkID, lastAnswered: checkID, verdict: verdict, groupResets: a.Resets, knowsGroupResets: true,
+	p.checkState = checkState{
+		invalidations: checkID, lastAnswered: checkID, verdict: verdict, resetEpoch: a.ResetEpoch, knowsResetEpoch: true,
 	}
 	p.settleAbsence(verdict, a.TruncationID)
 	switch verdict {
 	case Stay:
 		p.applyStayVerdict(a)
 	case Move:
-		p.setCorrection(moveCorrection, a.Offset, a.validatedEpoch())
+		p.setCorrection(moveCorrection, a.GroupOffset, a.validatedEpoch())
 	case Rewind:
 		p.setCorrection(rewindCorrection, a.RewindTo, a.validatedEpoch())
 	case Wait: // the pending commit is kept for the next verdict
@@ -171,8 +171,8 @@ func (p *Position) ApplyAnswer(a Answer, checkID CheckID) bool {
 // missedResetAtRelease3 is the proxy's own judgement where the coordinator gives none: the group has been reset since
 // the last answer, or the consumer has not followed the correction for an earlier reset.
 func (p *Position) missedResetAtRelease3(a Answer) bool {
-	wasReset := p.checks.knowsGroupResets && p.checks.groupResets != a.Resets
-	return a.Offset != NoOffset && (wasReset || p.hasCorrection())
+	wasReset := p.checkState.knowsResetEpoch && p.checkState.resetEpoch != a.ResetEpoch
+	return a.GroupOffset != NoOffset && (wasReset || p.hasCorrection())
 }
 
 // applyStayVerdict applies the verdict Stay.
@@ -182,7 +182,7 @@ func (p *Position) applyStayVerdict(a Answer) {
 	if !wasValidated && p.location.hasPulled && choseItsPlace {
 		// An application that begins below the group's offset, such as a job that is restored, has in effect sought
 		// backwards. So its commits may lower that offset.
-		p.commits.lastExplicitOffset = max(p.commits.lastExplicitOffset, a.Offset)
+		p.commitState.lastExplicitOffset = max(p.commitState.lastExplicitOffset, a.GroupOffset)
 	}
 	// A consumer that has only committed may hold any messages beyond its commit, and no check has covered those. So it
 	// gets its first validated epoch only when it has pulled.
@@ -207,7 +207,7 @@ func (p *Position) IsActive(now time.Time) bool { return now.Sub(p.activeAt) < a
 // MayHoldQueue reports whether the consumer may be using the queue, so that a check or a correction must not wait for
 // its next request. A broadcasting consumer with a full cache neither pulls nor commits, so it always counts.
 func (p *Position) MayHoldQueue(now time.Time) bool {
-	return p.IsActive(now) || p.client.Broadcaster != ""
+	return p.IsActive(now) || p.client.BroadcasterID != ""
 }
 
 // ObserveUnlock records that an orderly consumer has given the queue up.

@@ -21,7 +21,7 @@ var (
 
 // groupAt returns a situation without a truncation.
 func groupAt(offset int64, resets uint32) position.Situation {
-	return position.Situation{Group: position.Group{Offset: offset, Resets: resets}}
+	return position.Situation{Group: position.GroupPosition{Offset: offset, ResetEpoch: resets}}
 }
 
 // expect makes a check, and expects a state after it.
@@ -37,7 +37,7 @@ func expect(t *testing.T, want position.State, s position.Situation, p *position
 func acceptedAt(t *testing.T, client position.Client, offset int64) *position.Position {
 	t.Helper()
 	p := position.New()
-	p.ObservePull(client, offset, position.Lookup{}, start)
+	p.ObservePull(client, offset, position.OffsetLookup{}, start)
 	expect(t, position.Accepted, groupAt(offset, 0), &p)
 	return &p
 }
@@ -63,16 +63,16 @@ func documentedTransitions(t *testing.T) map[transition]bool {
 
 // anyEvent gives a position an event, whether or not a real client would cause it, and returns the event's name.
 func anyEvent(r *rand.Rand, p *position.Position) string {
-	offset, client := r.Int64N(3), position.Client{Kind: position.ConsumerKind(r.IntN(3)), Broadcaster: "a"[:r.IntN(2)]}
+	offset, client := r.Int64N(3), position.Client{Kind: position.ConsumerKind(r.IntN(3)), BroadcasterID: "a"[:r.IntN(2)]}
 	switch r.IntN(8) {
 	case 0:
 		p.Invalidate()
 		return "invalidate"
 	case 1:
-		p.ObserveQuery(position.Answer{Offset: offset}, offset, start)
+		p.ObserveQuery(position.Answer{GroupOffset: offset}, offset, start)
 		return "query"
 	case 2:
-		var lookup position.Lookup
+		var lookup position.OffsetLookup
 		if r.IntN(4) == 0 {
 			lookup.ObserveMinOffset()
 		}
@@ -89,7 +89,7 @@ func anyEvent(r *rand.Rand, p *position.Position) string {
 		return "delivery of an order"
 	}
 	if _, checkID := p.Report(); p.NeedsCheck() {
-		p.ApplyAnswer(position.Answer{Verdict: position.Verdict(r.IntN(4)), Offset: offset, RewindTo: offset}, checkID)
+		p.ApplyAnswer(position.Answer{Verdict: position.Verdict(r.IntN(4)), GroupOffset: offset, RewindTo: offset}, checkID)
 	}
 	return "answer"
 }
@@ -165,11 +165,11 @@ func TestAPushConsumerThatDoesNotPullGetsANotice(t *testing.T) {
 
 func TestTheProxyFindsAResetAtACoordinatorOfRelease3(t *testing.T) {
 	p := position.New()
-	p.ObservePull(push, 100, position.Lookup{}, start)
+	p.ObservePull(push, 100, position.OffsetLookup{}, start)
 	for i, want := range []position.State{position.Accepted, position.Moving} {
 		p.Invalidate()
 		_, checkID := p.Report()
-		p.ApplyAnswer(position.Answer{Offset: 10, Resets: uint32(1 + i), FromRelease3: true}, checkID)
+		p.ApplyAnswer(position.Answer{GroupOffset: 10, ResetEpoch: uint32(1 + i), FromRelease3: true}, checkID)
 		if p.State() != want {
 			t.Fatalf("answer %d: %v, want %v", i, p.State(), want)
 		}
@@ -179,7 +179,7 @@ func TestTheProxyFindsAResetAtACoordinatorOfRelease3(t *testing.T) {
 func TestAPullAllocatesNothing(t *testing.T) {
 	p, offset := acceptedAt(t, push, 0), int64(0)
 	allocations := testing.AllocsPerRun(100, func() {
-		p.ObservePull(push, offset, position.Lookup{}, start)
+		p.ObservePull(push, offset, position.OffsetLookup{}, start)
 		p.ObserveCommitInPull(offset)
 		offset++
 		p.ObserveRead(offset)
@@ -197,7 +197,7 @@ func TestAClaimShowsACommitThatAnOrderHasDropped(t *testing.T) {
 	p.ObserveCommit(position.Client{}, 20, time.Time{})
 	_, checkID := p.Report()
 	p.ApplyAnswer(position.Answer{Verdict: position.Rewind}, checkID)
-	if report, _ := p.Report(); !report.HasCommitted || p.HasCommit() {
+	if report, _ := p.Report(); !report.HasCommitted || p.HasPendingCommit() {
 		t.Errorf("after the order: %+v", report)
 	}
 }

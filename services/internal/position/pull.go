@@ -5,44 +5,44 @@ import (
 	"time"
 )
 
-// Lookup is what a connection has looked up in a queue since its last jump there. No request says "seek", so a lookup
+// OffsetLookup is what a connection has looked up in a queue since its last jump there. No request says "seek", so a lookup
 // is the only sign that an application has chosen an offset on purpose. The zero value is no lookup.
-type Lookup struct {
-	start          *Start // the last lookup of the queue's end or of a time; nil: there was none
-	offset         int64  // the offset that this lookup has returned
-	askedMinOffset bool   // it has asked for the queue's first offset, as clients do to validate a seek
+type OffsetLookup struct {
+	start          *NewGroupStart // the last lookup of the queue's end or of a time; nil: there was none
+	offset         int64          // the offset that this lookup has returned
+	askedMinOffset bool           // it has asked for the queue's first offset, as clients do to validate a seek
 	// unusedOffsets has earlier answers that no pull has taken up, the newest first, each plus 1. The consumers of one
 	// process share a connection, and may all look their starts up before the first of them pulls.
 	unusedOffsets [8]int64
 }
 
 // ObserveMaxOffset records that the client was given the end of the queue.
-func (l *Lookup) ObserveMaxOffset(offset int64) {
+func (l *OffsetLookup) ObserveMaxOffset(offset int64) {
 	l.keepAsUnused()
-	l.start, l.offset = &Start{}, offset
+	l.start, l.offset = &NewGroupStart{}, offset
 }
 
 // ObserveTimeSearch records that the client was given the offset for a time, in ms since 1970.
-func (l *Lookup) ObserveTimeSearch(timestamp, offset int64) {
+func (l *OffsetLookup) ObserveTimeSearch(timestamp, offset int64) {
 	l.keepAsUnused()
-	l.start, l.offset = &Start{Timestamp: &timestamp}, offset
+	l.start, l.offset = &NewGroupStart{Timestamp: &timestamp}, offset
 }
 
 // ObserveMinOffset records that the client was given the first offset of the queue.
-func (l *Lookup) ObserveMinOffset() { l.askedMinOffset = true }
+func (l *OffsetLookup) ObserveMinOffset() { l.askedMinOffset = true }
 
 // ExplainsJump reports whether the lookup accounts for a jump to an offset.
-func (l Lookup) ExplainsJump(offset int64) bool {
+func (l OffsetLookup) ExplainsJump(offset int64) bool {
 	return l.askedMinOffset || l.start != nil && l.offset == offset
 }
 
 // ExplainsStart is ExplainsJump for the first pull of a broadcasting consumer.
-func (l Lookup) ExplainsStart(offset int64) bool {
+func (l OffsetLookup) ExplainsStart(offset int64) bool {
 	return l.ExplainsJump(offset) || slices.Contains(l.unusedOffsets[:], offset+1)
 }
 
 // keepAsUnused adds the offset of the last lookup to those that no pull has used yet.
-func (l *Lookup) keepAsUnused() {
+func (l *OffsetLookup) keepAsUnused() {
 	if l.start != nil {
 		copy(l.unusedOffsets[1:], l.unusedOffsets[:])
 		l.unusedOffsets[0] = l.offset + 1
@@ -50,12 +50,12 @@ func (l *Lookup) keepAsUnused() {
 }
 
 // AfterJump returns what is left of the lookup after a jump to an offset.
-func (l Lookup) AfterJump(offset int64) Lookup {
+func (l OffsetLookup) AfterJump(offset int64) OffsetLookup {
 	l.keepAsUnused()
 	if i := slices.Index(l.unusedOffsets[:], offset+1); i >= 0 {
 		l.unusedOffsets[i] = 0
 	}
-	return Lookup{unusedOffsets: l.unusedOffsets}
+	return OffsetLookup{unusedOffsets: l.unusedOffsets}
 }
 
 // ObserveQuery records that the consumer has asked for the group's offset (request 14), and was given an offset or
@@ -63,15 +63,15 @@ func (l Lookup) AfterJump(offset int64) Lookup {
 // there.
 func (p *Position) ObserveQuery(a Answer, given int64, now time.Time) {
 	p.offer = offeredOffset{kind: queriedOffset, offset: given, epoch: a.validatedEpoch()}
-	p.commits.restart(given)
+	p.commitState.restart(given)
 	if p.location.hasPulled {
 		return
 	}
 	// Java clients up to 4.4 pull on another connection, so on this one no pull may ever follow.
 	p.location = location{firstUnfinished: max(given, 0), nextOffset: max(given, 0)}
 	p.origin.epoch, p.presence.absence = a.validatedEpoch(), NotAbsent
-	p.presence.lastRequestAt, p.presence.paused = now, false
-	p.checks.verdict, p.checks.groupResets, p.checks.knowsGroupResets = Stay, a.Resets, true
+	p.presence.lastRequestAt, p.presence.wasSilent = now, false
+	p.checkState.verdict, p.checkState.resetEpoch, p.checkState.knowsResetEpoch = Stay, a.ResetEpoch, true
 	p.Invalidate()
 }
 
@@ -83,9 +83,9 @@ func (p *Position) IsOffsetJump(offset int64) bool {
 // ObservePull records a pull at an offset. The lookup counts only if IsOffsetJump is true.
 //
 // The cases below are the ways in which a consumer begins anew for a known reason, the strongest reason first.
-func (p *Position) ObservePull(from Client, offset int64, lookup Lookup, now time.Time) {
+func (p *Position) ObservePull(from Client, offset int64, lookup OffsetLookup, now time.Time) {
 	p.presence.observeRequest(now)
-	if p.presence.paused { // The coordinator regards the delivered range as Left, even after a check during the pause.
+	if p.presence.wasSilent { // The coordinator regards the delivered range as Left, even after a check during the pause.
 		p.Invalidate()
 	}
 	if p.IsOffsetJump(offset) {
@@ -97,13 +97,13 @@ func (p *Position) ObservePull(from Client, offset int64, lookup Lookup, now tim
 	case p.offer.seenByApplication && from.Kind == Plain: // its application is free to go on elsewhere
 		p.restartAt(offset, p.offer.seenEpoch)
 	case p.IsOffsetJump(offset) && lookup.ExplainsJump(offset), // The application has sought.
-		!p.location.hasPulled && from.Broadcaster != "" && lookup.ExplainsStart(offset):
+		!p.location.hasPulled && from.BroadcasterID != "" && lookup.ExplainsStart(offset):
 		p.restartAtLookup(from, offset, lookup)
 	default:
 		p.continueAt(offset)
 	}
 	p.ObserveClient(from)
-	p.activeAt, p.origin.lastUsedEpoch, p.presence.paused = now, p.origin.epoch, false
+	p.activeAt, p.origin.lastUsedEpoch, p.presence.wasSilent = now, p.origin.epoch, false
 	p.location.hasPulled, p.location.lastPullOffset, p.location.nextOffset = true, offset, offset
 }
 
@@ -127,7 +127,7 @@ func (p *Position) continueAt(offset int64) {
 
 // ObserveClient records what has become known of the consumer, also while its pull is held.
 func (p *Position) ObserveClient(from Client) {
-	if from.Broadcaster != p.client.Broadcaster {
+	if from.BroadcasterID != p.client.BroadcasterID {
 		p.observeBroadcasterID()
 	}
 	p.setClient(from)
@@ -135,7 +135,7 @@ func (p *Position) ObserveClient(from Client) {
 
 // setClient ends the wait of a consumer that is no longer a newcomer, even if the verdict Wait is still on its way.
 func (p *Position) setClient(from Client) {
-	if p.client.Newcomer && !from.Newcomer && (p.checks.verdict == Wait || p.NeedsCheck()) {
+	if p.client.Newcomer && !from.Newcomer && (p.checkState.verdict == Wait || p.NeedsCheck()) {
 		p.Invalidate()
 	}
 	p.client = from
@@ -145,14 +145,14 @@ func (p *Position) setClient(from Client) {
 // by that name can the coordinator know what the consumer has missed on earlier connections, so an earlier validation
 // of a position from another connection does not count.
 func (p *Position) observeBroadcasterID() {
-	if p.origin.fromOtherConn && p.client.Broadcaster == "" {
+	if p.origin.fromOtherConn && p.client.BroadcasterID == "" {
 		p.origin.epoch, p.origin.lastUsedEpoch = ValidatedEpoch{}, ValidatedEpoch{}
 	}
 	p.Invalidate()
 }
 
 // restartAtLookup records that the consumer begins anew at an offset that it has looked up.
-func (p *Position) restartAtLookup(from Client, offset int64, lookup Lookup) {
+func (p *Position) restartAtLookup(from Client, offset int64, lookup OffsetLookup) {
 	beginsGroup := p.startsNewGroup(from, lookup)
 	p.restartAt(offset, ValidatedEpoch{})
 	p.origin.fromLookup, p.origin.fromOtherConn = true, false
@@ -160,37 +160,37 @@ func (p *Position) restartAtLookup(from Client, offset int64, lookup Lookup) {
 		p.origin.newGroupStart = lookup.start
 	}
 	// The next check accepts the choice whatever has happened, so it must not let a commit from the old location through.
-	if p.commits.pendingOffset > offset {
-		p.DropCommit()
+	if p.commitState.pendingOffset > offset {
+		p.DropPendingCommit()
 	}
 }
 
 // startsNewGroup reports whether a consumer has made its lookup because its group had no offset. It then follows its
 // consumeFromWhere, which is meant for the whole group.
-func (p *Position) startsNewGroup(from Client, lookup Lookup) bool {
+func (p *Position) startsNewGroup(from Client, lookup OffsetLookup) bool {
 	foundNoOffset := p.offer.kind != noOffer && p.offer.offset == NoOffset
-	return foundNoOffset && !lookup.askedMinOffset && from.Kind != Plain && from.Broadcaster == ""
+	return foundNoOffset && !lookup.askedMinOffset && from.Kind != Plain && from.BroadcasterID == ""
 }
 
 // restartAt records that the consumer begins anew at an offset. That ends its correction, if it has one.
 func (p *Position) restartAt(offset int64, validated ValidatedEpoch) {
 	if p.hasCorrection() {
-		p.commits.mayBeStale, p.origin.newGroupStart = true, nil
+		p.commitState.mayBeStale, p.origin.newGroupStart = true, nil
 	}
 	if p.offer.kind == rewindCorrection {
-		p.commits.recordRewind(p.location.nextOffset, offset)
+		p.commitState.recordRewind(p.location.nextOffset, offset)
 	} else { // The consumer has dropped its old offset.
-		p.commits.rewoundFrom = 0
+		p.commitState.rewoundFrom = 0
 	}
 	p.location.firstUnfinished, p.location.movedTo, p.origin.epoch = offset, 0, validated
-	if p.presence.absence != NotAbsent && p.commits.pendingOffset > offset { // The commit may be from another log.
-		p.DropCommit()
+	if p.presence.absence != NotAbsent && p.commitState.pendingOffset > offset { // The commit may be from another log.
+		p.DropPendingCommit()
 	}
 	p.origin.lastUsedEpoch, p.presence.absence = validated, NotAbsent
 	p.origin.fromOtherConn = p.origin.fromOtherConn && p.offer.kind == rewindCorrection
-	p.offer, p.checks.verdict = offeredOffset{}, Stay
+	p.offer, p.checkState.verdict = offeredOffset{}, Stay
 	if !validated.Known { // at a coordinator of release 3, a reset from before this arrival must not move the consumer
-		p.checks.knowsGroupResets = false
+		p.checkState.knowsResetEpoch = false
 	}
 	p.Invalidate()
 }

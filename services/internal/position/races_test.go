@@ -24,11 +24,11 @@ func TestANoticeDoesNotCountForAPlainConsumer(t *testing.T) {
 		t.Fatal("no notice is sent")
 	}
 	p.DeliverCorrection(start)
-	p.ObservePull(plain, 70, position.Lookup{}, start)
+	p.ObservePull(plain, 70, position.OffsetLookup{}, start)
 	expect(t, position.Moving, truncatedAt(20), &p)
 
 	p.DeliverCorrection(start) // in the answer to that pull
-	p.ObservePull(plain, 25, position.Lookup{}, start)
+	p.ObservePull(plain, 25, position.OffsetLookup{}, start)
 	expect(t, position.Accepted, truncatedAt(20), &p)
 }
 
@@ -39,16 +39,16 @@ func TestAPlainConsumerThatFollowsOneResetGetsTheNextToo(t *testing.T) {
 	to := p.DeliverCorrection(start)
 	p.Invalidate()
 	expect(t, position.Moving, groupAt(10, 2), p)
-	p.ObservePull(plain, to, position.Lookup{}, start)
+	p.ObservePull(plain, to, position.OffsetLookup{}, start)
 	expect(t, position.Moving, groupAt(10, 2), p)
 }
 
 func TestAHeartbeatDuringACheckEndsTheWaitForIt(t *testing.T) {
 	s, p := groupAt(10, 1), position.New()
 	s.AllBroadcast = true
-	p.ObservePull(push, 100, position.Lookup{}, start)
+	p.ObservePull(push, 100, position.OffsetLookup{}, start)
 	report, checkID := p.Report()
-	p.ObservePull(position.Client{Kind: position.Push, Broadcaster: "a"}, 100, position.Lookup{}, start)
+	p.ObservePull(position.Client{Kind: position.Push, BroadcasterID: "a"}, 100, position.OffsetLookup{}, start)
 	p.ApplyAnswer(answerTo(s, report), checkID)
 	if !p.NeedsCheck() {
 		t.Fatalf("the state is %v, and no check is due", p.State())
@@ -58,16 +58,16 @@ func TestAHeartbeatDuringACheckEndsTheWaitForIt(t *testing.T) {
 func TestEachWayToBecomeKnownEndsTheWaitOfANewcomer(t *testing.T) {
 	s := groupAt(position.NoOffset, 0)
 	s.Truncation = position.QueueTruncation{ID: 7, QueueEnd: 200}
-	s.Saved = position.SavedState{Chain: position.TruncationChain{{LogOffset: 20}}, QueueEnds: map[int64]int64{20: 20}}
+	s.Saved = position.SavedState{Truncations: position.TruncationChain{{LogOffset: 20}}, QueueEndAt: map[int64]int64{20: 20}}
 	for name, becomeKnown := range map[string]func(*position.Position){
 		"a heartbeat":          func(p *position.Position) { p.ObserveClient(push) },
 		"a commit after one":   func(p *position.Position) { p.ObserveCommit(push, 0, start) },
-		"an overdue heartbeat": func(p *position.Position) { p.ObservePull(push, 100, position.Lookup{}, start) },
+		"an overdue heartbeat": func(p *position.Position) { p.ObservePull(push, 100, position.OffsetLookup{}, start) },
 	} {
 		for _, duringCheck := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
 				p := position.New()
-				p.ObservePull(position.Client{Kind: position.Push, Newcomer: true}, 100, position.Lookup{}, start)
+				p.ObservePull(position.Client{Kind: position.Push, Newcomer: true}, 100, position.OffsetLookup{}, start)
 				report, checkID := p.Report()
 				if !duringCheck {
 					expect(t, position.Waiting, s, &p)
@@ -83,9 +83,9 @@ func TestEachWayToBecomeKnownEndsTheWaitOfANewcomer(t *testing.T) {
 }
 
 func TestACommitFromBeforeAJumpBackDoesNotCrossATruncation(t *testing.T) {
-	var seek position.Lookup
+	var seek position.OffsetLookup
 	seek.ObserveMinOffset()
-	for _, lookup := range []position.Lookup{{}, seek} {
+	for _, lookup := range []position.OffsetLookup{{}, seek} {
 		p := acceptedAt(t, plain, 70)
 		p.ObserveCommit(plain, 70, start)
 		p.Invalidate()
@@ -115,34 +115,34 @@ func TestAResetBackToTheOldPlaceMovesAConsumerThatHasLeftIt(t *testing.T) {
 func TestAStartThatAStandInHasRefusedStaysRefusedAtTheMaster(t *testing.T) {
 	p, standIn := position.New(), groupAt(10, 0)
 	standIn.ActingMaster = &position.ActingMaster{QueueEnd: 100}
-	p.ObserveQuery(position.Answer{Offset: position.NoOffset}, position.NoOffset, start)
-	var end position.Lookup
+	p.ObserveQuery(position.Answer{GroupOffset: position.NoOffset}, position.NoOffset, start)
+	var end position.OffsetLookup
 	end.ObserveMaxOffset(100)
 	p.ObservePull(push, 100, end, start)
 	expect(t, position.Moving, standIn, &p)
 	p.Invalidate()
 	expect(t, position.Moving, groupAt(10, 0), &p)
 
-	p.ObservePull(push, p.DeliverCorrection(start), position.Lookup{}, start)
+	p.ObservePull(push, p.DeliverCorrection(start), position.OffsetLookup{}, start)
 	p.ObserveRead(20)
 	expect(t, position.Accepted, groupAt(10, 0), &p)
 }
 
 func TestAnOrderWhoseAnswerIsLostIsRepeated(t *testing.T) {
 	p, s := position.New(), groupAt(10, 1)
-	s.Group.LastReset = &position.ResetRecord{To: 10, End: 100}
-	p.ObservePull(lite, 100, position.Lookup{}, start)
+	s.Group.LastReset = &position.ResetRecord{To: 10, QueueEnd: 100}
+	p.ObservePull(lite, 100, position.OffsetLookup{}, start)
 	expect(t, position.Moving, s, &p)
 	p.DeliverCorrection(start)
 	s.Group.Offset = 20 // by another member
-	p.ObservePull(lite, 100, position.Lookup{}, start)
+	p.ObservePull(lite, 100, position.OffsetLookup{}, start)
 	expect(t, position.Moving, s, &p)
 }
 
 // The consumer has left a pull behind, which the new master answers. Meanwhile it reads on at the deposed master.
 func TestAConsumerThatReturnsFromADeposedMasterIsMovedBack(t *testing.T) {
 	for name, comeBack := range map[string]func(*position.Position){
-		"pull":   func(p *position.Position) { p.ObservePull(push, 77, position.Lookup{}, start) },
+		"pull":   func(p *position.Position) { p.ObservePull(push, 77, position.OffsetLookup{}, start) },
 		"commit": func(p *position.Position) { p.ObserveCommit(push, 77, start) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -163,11 +163,11 @@ func TestAConsumerThatReturnsFromAnotherProxyOfTheSameMasterStays(t *testing.T) 
 	s := truncatedAt(74)
 	here, there := position.New(), position.New()
 	for _, p := range []*position.Position{&here, &there} {
-		p.ObservePull(push, 74, position.Lookup{}, start)
+		p.ObservePull(push, 74, position.OffsetLookup{}, start)
 		expect(t, position.Accepted, s, p)
 	}
 	there.ObserveRead(77)
-	here.ObservePull(push, 77, position.Lookup{}, start)
+	here.ObservePull(push, 77, position.OffsetLookup{}, start)
 	report, checkID := here.Report()
 	if !here.AdoptHandoff(there.Handoff(start), answerTo(s, report), checkID) {
 		t.Fatal("the trail is not followed")
@@ -180,8 +180,8 @@ func TestARewoundPushConsumerDoesNotCommitItsOldOffset(t *testing.T) {
 	p := acceptedAt(t, push, 6)
 	p.Invalidate()
 	_, checkID := p.Report()
-	p.ApplyAnswer(position.Answer{Verdict: position.Rewind, RewindTo: 1, Offset: position.NoOffset}, checkID)
-	p.ObservePull(push, p.DeliverCorrection(start), position.Lookup{}, start)
+	p.ApplyAnswer(position.Answer{Verdict: position.Rewind, RewindTo: 1, GroupOffset: position.NoOffset}, checkID)
+	p.ObservePull(push, p.DeliverCorrection(start), position.OffsetLookup{}, start)
 	expect(t, position.Accepted, groupAt(position.NoOffset, 0), p)
 	p.ObserveRead(8)
 	if p.ObserveCommit(push, 6, start) || p.ObserveCommitInPull(6) {

@@ -8,18 +8,18 @@ import "slices"
 // MaxTruncations bounds the truncations that a coordinator remembers.
 const MaxTruncations = 64
 
-// ChainLink is a truncation that has ended a log version.
-type ChainLink struct {
+// TruncationLink is a truncation that has ended a log version.
+type TruncationLink struct {
 	PreviousID uint64 // the ID of the LastTruncation that it has ended
 	LogOffset  int64  // the offset of the log, in bytes, up to which the present log is the same as in that log version
 }
 
 // TruncationChain lists the last truncations, the oldest first. It is immutable, and is saved in snapshots.
-type TruncationChain []ChainLink
+type TruncationChain []TruncationLink
 
 // Extend returns the chain after a further truncation, which may reach back beyond earlier ones. A full chain keeps
 // its oldest link, as a consumer whose link is missing goes back to that one.
-func (c TruncationChain) Extend(last ChainLink) TruncationChain {
+func (c TruncationChain) Extend(last TruncationLink) TruncationChain {
 	longer := append(slices.Clone(c), last)
 	if len(longer) > MaxTruncations {
 		longer = slices.Delete(longer, 1, 2)
@@ -31,9 +31,9 @@ func (c TruncationChain) Extend(last ChainLink) TruncationChain {
 }
 
 // last returns the newest link, or the zero value.
-func (c TruncationChain) last() ChainLink {
+func (c TruncationChain) last() TruncationLink {
 	if len(c) == 0 {
-		return ChainLink{}
+		return TruncationLink{}
 	}
 	return c[len(c)-1]
 }
@@ -41,10 +41,10 @@ func (c TruncationChain) last() ChainLink {
 // BroadcasterState is what a coordinator remembers of a broadcasting consumer in a queue, so that it outlasts the
 // consumer's connection. The zero value says that nothing is known.
 type BroadcasterState struct {
-	// Accepted says that a position of the consumer has been accepted, and TruncationID in which log version that last
+	// PositionAccepted says that a position of the consumer has been accepted, and TruncationID in which log version that last
 	// happened.
-	Accepted     bool
-	TruncationID uint64
+	PositionAccepted bool
+	TruncationID     uint64
 	// RewoundFrom and RewoundTo are the offsets of its last rewind. A client never lowers the offset in its file, so it
 	// can return to any offset between them until it has passed RewoundFrom.
 	RewoundFrom, RewoundTo int64
@@ -66,7 +66,7 @@ func (r BroadcasterState) AfterRewind(from, to int64) BroadcasterState {
 
 // SavedState is what a coordinator remembers of truncations and of the consumers that have followed them.
 type SavedState struct {
-	Chain TruncationChain
+	Truncations TruncationChain
 	// Broadcaster is the state of the consumer that is checked. UnnamedBroadcaster has the rewinds of the group's
 	// consumers that no heartbeat had named yet; it is the BroadcasterState of the empty client id.
 	Broadcaster, UnnamedBroadcaster BroadcasterState
@@ -77,16 +77,16 @@ type SavedState struct {
 	// SharedStateKey.
 	SharedRewinds   BroadcasterState
 	SharedDelivered DeliveredRange
-	// QueueEnds has the end that the queue had at each of the offsets that Situation.NeededLogOffsets returns.
-	QueueEnds map[int64]int64
+	// QueueEndAt has the end that the queue had at each of the offsets that Situation.NeededLogOffsets returns.
+	QueueEndAt map[int64]int64
 }
 
-// NeededLogOffsets returns the offsets of the log to which a consumer may have to go back. SavedState.QueueEnds must
-// have them all, and must have the LostLogOffsets before this call.
+// NeededLogOffsets returns the offsets of the log to which a consumer may have to go back. SavedState.QueueEndAt must
+// have them all, and must have the LogEndsOfLostRanges before this call.
 func (s Situation) NeededLogOffsets(c Report) []int64 {
 	offsets := append(s.rewindLogOffsets(c), s.newcomerLogOffsets(c)...)
 	if c.keepsOwnOffsets() && s.returnsFromOtherLog(c) {
-		offsets = append(offsets, s.Saved.Chain.last().LogOffset)
+		offsets = append(offsets, s.Saved.Truncations.last().LogOffset)
 	}
 	return offsets
 }
@@ -94,34 +94,34 @@ func (s Situation) NeededLogOffsets(c Report) []int64 {
 // newcomerLogOffsets returns the log offsets that may count for a newcomer once its heartbeat has shown that it
 // broadcasts. Only a push consumer waits for that, as RocketMQ serves all other consumers without a heartbeat.
 func (s Situation) newcomerLogOffsets(c Report) []int64 {
-	if !c.Newcomer || c.Kind != Push || c.HasCommitted || c.Validated.Known || c.FromLookup || len(s.Saved.Chain) == 0 {
+	if !c.Newcomer || c.Kind != Push || c.HasCommitted || c.Validated.Known || c.FromLookup || len(s.Saved.Truncations) == 0 {
 		return nil
 	}
-	return []int64{s.Saved.Chain[0].LogOffset}
+	return []int64{s.Saved.Truncations[0].LogOffset}
 }
 
 // awaitsClientID reports whether a newcomer may have to go further back than can be known before its heartbeat. If it
 // read on until then, it would get later messages before earlier ones.
 func (s Situation) awaitsClientID(c Report) bool {
 	return slices.ContainsFunc(s.newcomerLogOffsets(c), func(logOffset int64) bool {
-		return s.Saved.QueueEnds[logOffset] < s.RewindTo(c)
+		return s.Saved.QueueEndAt[logOffset] < s.RewindTo(c)
 	})
 }
 
 // rewindLogOffsets returns the log offsets of the truncations that the consumer may have missed.
 func (s Situation) rewindLogOffsets(c Report) []int64 {
 	link, found := s.firstMissedTruncation(c)
-	_, isKnown := s.lastTruncationID(c)
+	_, isKnown := s.acceptedLogVersion(c)
 	switch {
-	case c.FromLookup || s.movesToGroupOffset(c) || len(s.Saved.Chain) == 0:
+	case c.FromLookup || s.movesToGroupOffset(c) || len(s.Saved.Truncations) == 0:
 	case s.knowsPresentLog(c):
 		if s.hasNewClientID(c) && !s.wasDelivered(c) { // Only other members of its group know the present log.
-			return []int64{s.Saved.Chain.last().LogOffset}
+			return []int64{s.Saved.Truncations.last().LogOffset}
 		}
 	case found:
 		return []int64{link.LogOffset}
 	case isKnown, c.broadcasts(), s.beganInLostLog(c), s.usesGroupOffset(c) && s.missedTruncation(c):
-		return []int64{s.Saved.Chain[0].LogOffset} // No later link lies before it.
+		return []int64{s.Saved.Truncations[0].LogOffset} // No later link lies before it.
 	}
 	return nil
 }
@@ -153,13 +153,13 @@ func (s Situation) RewindTo(c Report) int64 {
 		to = min(to, s.NewGroupOffset)
 	}
 	for _, logOffset := range s.rewindLogOffsets(c) {
-		to = min(to, s.Saved.QueueEnds[logOffset])
+		to = min(to, s.Saved.QueueEndAt[logOffset])
 	}
 	if s.Truncation.Recent && s.missedTruncation(c) && !s.wasDelivered(c) {
 		to = min(to, s.Truncation.QueueEnd)
 	}
 	if s.usesGroupOffset(c) {
-		return min(c.Next, max(to, s.Group.Offset))
+		return min(c.NextOffset, max(to, s.Group.Offset))
 	}
 	for _, r := range [...]BroadcasterState{s.broadcasterState(c), s.Saved.UnnamedBroadcaster} {
 		if c.broadcasts() && !c.Validated.Known && r.mayPredateRewind(c.FirstUnfinished) {
@@ -184,36 +184,36 @@ func (s Situation) BroadcasterStateAfter(c Report, verdict Verdict) BroadcasterS
 	r := s.Saved.Broadcaster
 	switch {
 	case verdict == Rewind:
-		r = r.AfterRewind(c.Next, s.RewindTo(c))
+		r = r.AfterRewind(c.NextOffset, s.RewindTo(c))
 	case verdict == Stay && c.broadcasts():
-		r.Accepted, r.TruncationID = true, s.Truncation.ID
+		r.PositionAccepted, r.TruncationID = true, s.Truncation.ID
 	}
 	return r
 }
 
-// lastTruncationID returns the log version in which the consumer's position was last accepted, if that is known.
-func (s Situation) lastTruncationID(c Report) (_ uint64, known bool) {
+// acceptedLogVersion returns the log version in which the consumer's position was last accepted, if that is known.
+func (s Situation) acceptedLogVersion(c Report) (_ uint64, known bool) {
 	if c.Validated.Known {
 		return c.Validated.TruncationID, true
 	}
 	if r := s.deliveredRange(c); s.hasNewClientID(c) || c.keepsOwnOffsets() {
 		return r.TruncationID, r.State != Untracked
 	}
-	return s.Saved.Broadcaster.TruncationID, s.Saved.Broadcaster.Accepted
+	return s.Saved.Broadcaster.TruncationID, s.Saved.Broadcaster.PositionAccepted
 }
 
 // knowsPresentLog reports whether the consumer's position has been accepted since the last truncation.
 func (s Situation) knowsPresentLog(c Report) bool {
-	id, known := s.lastTruncationID(c)
+	id, known := s.acceptedLogVersion(c)
 	return known && id == s.Truncation.ID
 }
 
 // firstMissedTruncation returns the first truncation after the consumer's position was last accepted, if that is known.
-func (s Situation) firstMissedTruncation(c Report) (_ ChainLink, found bool) {
-	id, known := s.lastTruncationID(c)
-	i := slices.IndexFunc(s.Saved.Chain, func(link ChainLink) bool { return link.PreviousID == id })
+func (s Situation) firstMissedTruncation(c Report) (_ TruncationLink, found bool) {
+	id, known := s.acceptedLogVersion(c)
+	i := slices.IndexFunc(s.Saved.Truncations, func(link TruncationLink) bool { return link.PreviousID == id })
 	if !known || i < 0 {
-		return ChainLink{}, false
+		return TruncationLink{}, false
 	}
-	return s.Saved.Chain[i], true
+	return s.Saved.Truncations[i], true
 }

@@ -18,7 +18,7 @@ func (c Report) SharedStateKey() string {
 }
 
 // Broadcasts reports whether the progress also counts for AllBroadcasters.
-func (p Progress) Broadcasts() bool { return p.Broadcaster != "" && p.Broadcaster != AllPlain }
+func (p Progress) Broadcasts() bool { return p.BroadcasterID != "" && p.BroadcasterID != AllPlain }
 
 // SharedDeliveredAfter returns SavedState.SharedDelivered after a verdict.
 func (s Situation) SharedDeliveredAfter(c Report, verdict Verdict) DeliveredRange {
@@ -27,7 +27,7 @@ func (s Situation) SharedDeliveredAfter(c Report, verdict Verdict) DeliveredRang
 	}
 	c.Conn.ArrivalOffset = min(c.Conn.ArrivalOffset, s.arrivalOffset(c))
 	const noLogEnd = 0 // The log's end matters only for a connection that stops reading.
-	return s.Saved.SharedDelivered.Advance(Progress{Conn: c.Conn, TruncationID: s.Truncation.ID, Next: c.Next}, noLogEnd)
+	return s.Saved.SharedDelivered.Advance(Progress{Conn: c.Conn, TruncationID: s.Truncation.ID, NextOffset: c.NextOffset}, noLogEnd)
 }
 
 // ReplacesBroadcaster reports whether a new client id may belong to the broadcasting consumer of an earlier range.
@@ -37,7 +37,7 @@ func (s Situation) ReplacesBroadcaster(c Report, earlier DeliveredRange) bool {
 
 // hasNewClientID reports whether a broadcasting consumer brings its position under an id that has never been accepted.
 func (s Situation) hasNewClientID(c Report) bool {
-	return c.broadcasts() && !c.Validated.Known && !c.FromLookup && !s.Saved.Broadcaster.Accepted
+	return c.broadcasts() && !c.Validated.Known && !c.FromLookup && !s.Saved.Broadcaster.PositionAccepted
 }
 
 // broadcasterState returns the BroadcasterState whose rewinds may have left an old offset in the consumer's file.

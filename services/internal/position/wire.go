@@ -7,15 +7,15 @@ import configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 // Proto returns the position report as the proxy sends it.
 func (c Report) Proto() *configsyncv1.PositionClaim {
 	m := &configsyncv1.PositionClaim{
-		Committed: c.FirstUnfinished, Next: c.Next, Chosen: c.FromLookup, Kind: configsyncv1.PullerKind(c.Kind),
-		Broadcaster: c.Broadcaster, CopyEnd: c.RetryLogEnd, Commits: c.HasCommitted, Newcomer: c.Newcomer,
+		Committed: c.FirstUnfinished, Next: c.NextOffset, Chosen: c.FromLookup, Kind: configsyncv1.PullerKind(c.Kind),
+		Broadcaster: c.BroadcasterID, CopyEnd: c.RetryLogEnd, Commits: c.HasCommitted, Newcomer: c.Newcomer,
 		Absence: configsyncv1.PullerAbsence(c.Absence), LeftAt: c.LeftAtOffset, Visit: c.Conn.proto(),
 	}
 	if c.Validated.Known {
 		m.Basis = &configsyncv1.PositionBasis{History: c.Validated.TruncationID, ResetEpoch: c.Validated.Resets}
 	}
-	if c.Start != nil {
-		m.Start = &configsyncv1.GroupStart{Timestamp: c.Start.Timestamp}
+	if c.NewGroupStart != nil {
+		m.Start = &configsyncv1.GroupStart{Timestamp: c.NewGroupStart.Timestamp}
 	}
 	return m
 }
@@ -23,17 +23,17 @@ func (c Report) Proto() *configsyncv1.PositionClaim {
 // ReportFromProto returns the position report that the coordinator has received.
 func ReportFromProto(m *configsyncv1.PositionClaim) Report {
 	c := Report{
-		FirstUnfinished: m.GetCommitted(), Next: m.GetNext(), FromLookup: m.GetChosen(),
-		Kind:        ConsumerKind(m.GetKind()),
-		Broadcaster: m.GetBroadcaster(), RetryLogEnd: m.GetCopyEnd(), HasCommitted: m.GetCommits(),
+		FirstUnfinished: m.GetCommitted(), NextOffset: m.GetNext(), FromLookup: m.GetChosen(),
+		Kind:          ConsumerKind(m.GetKind()),
+		BroadcasterID: m.GetBroadcaster(), RetryLogEnd: m.GetCopyEnd(), HasCommitted: m.GetCommits(),
 		Newcomer: m.GetNewcomer(),
-		Absence:  Absence(m.GetAbsence()), LeftAtOffset: m.GetLeftAt(), Conn: connectionFromProto(m.GetVisit()),
+		Absence:  AbsenceCertainty(m.GetAbsence()), LeftAtOffset: m.GetLeftAt(), Conn: connectionFromProto(m.GetVisit()),
 	}
 	if validated := m.GetBasis(); validated != nil {
 		c.Validated = ValidatedEpoch{Known: true, TruncationID: validated.GetHistory(), Resets: validated.GetResetEpoch()}
 	}
 	if start := m.GetStart(); start != nil {
-		c.Start = &Start{Timestamp: start.Timestamp}
+		c.NewGroupStart = &NewGroupStart{Timestamp: start.Timestamp}
 	}
 	return c
 }
@@ -44,11 +44,11 @@ func (v Verdict) Proto() configsyncv1.Verdict { return configsyncv1.Verdict(v) }
 // AnswerFromProto returns the answer that the proxy has received.
 func AnswerFromProto(m *configsyncv1.QueryPositionResponse) Answer {
 	a := Answer{
-		Verdict: Verdict(m.GetVerdict()), Offset: NoOffset, RewindTo: m.GetRewindTo(), Resets: m.GetResetEpoch(),
+		Verdict: Verdict(m.GetVerdict()), GroupOffset: NoOffset, RewindTo: m.GetRewindTo(), ResetEpoch: m.GetResetEpoch(),
 		TruncationID: m.GetHistory(), FromRelease3: m.GetServing() == nil,
 	}
 	if m.Offset != nil {
-		a.Offset = m.GetOffset()
+		a.GroupOffset = m.GetOffset()
 	}
 	return a
 }
@@ -72,14 +72,14 @@ func connectionFromProto(m *configsyncv1.PullerVisit) Connection {
 func (p Progress) Proto(group, topic string, queueID int32) *configsyncv1.QueueProgress {
 	return &configsyncv1.QueueProgress{
 		Group: group, Queue: &configsyncv1.TopicQueue{Topic: topic, QueueId: queueID},
-		Broadcaster: p.Broadcaster, Visit: p.Conn.proto(), Next: p.Next, History: p.TruncationID,
+		Broadcaster: p.BroadcasterID, Visit: p.Conn.proto(), Next: p.NextOffset, History: p.TruncationID,
 	}
 }
 
 // ProgressFromProto returns the progress that the coordinator has received.
 func ProgressFromProto(m *configsyncv1.QueueProgress) Progress {
 	return Progress{
-		Conn: connectionFromProto(m.GetVisit()), Broadcaster: m.GetBroadcaster(), TruncationID: m.GetHistory(),
-		Next: m.GetNext(),
+		Conn: connectionFromProto(m.GetVisit()), BroadcasterID: m.GetBroadcaster(), TruncationID: m.GetHistory(),
+		NextOffset: m.GetNext(),
 	}
 }

@@ -74,7 +74,7 @@ func adminRegistrar(
 		env.Logger.Warn("adminAPI is on and ACLs are not enforced: every client of this proxy may administer the cluster",
 			slog.String("risk", risk), slog.String("remedy", "set rights.mode to enforce"))
 	}
-	return access.AdminRegistrar{Server: server, Refusal: c.adminRefusal(risk)}
+	return access.AdminRegistrar{Server: server, RefuseAllWith: c.adminRefusal(risk)}
 }
 
 // serveAdminAPI registers the admin API, which has its own connections to the nodes. The actor's end ends its calls.

@@ -17,7 +17,7 @@ import (
 
 func (c *Config) siteKeys() standby.Settings {
 	return standby.Settings{
-		KeyPrefix: "ha.", Self: cmp.Or(c.Advertise, c.Listen), Peers: c.HA.Peers, Standby: c.HA.Standby,
+		ConfigKeyPrefix: "ha.", OwnAddress: cmp.Or(c.Advertise, c.Listen), Peers: c.HA.Peers, Standby: c.HA.Standby,
 		Drill: c.HA.Drill,
 	}
 }
@@ -61,7 +61,7 @@ func (a *app) shownPeers(st mastership.State) []string {
 	return a.cfg.ownSite()
 }
 
-// drillBits turn the id of a log into the id of its drill. They spare the mark of epochs.WithSharedRoutes.
+// drillBits turn the id of a log into the id of its drill. They spare the mark of epochs.WithSharedRoutesTag.
 const drillBits = 0xd1 << 56
 
 // shownLogID returns the id by which clients and config sync nodes tell this log from others. The epoch history of a

@@ -25,7 +25,7 @@ func callInProcess[Q, R any](ctx context.Context, call func(context.Context, Q) 
 	return call(ctx, req)
 }
 
-func (q *Client) inProcessStorage() node.Queues {
+func (q *Client) inProcessStorage() node.InProcessQueueReader {
 	if q.FindInProcess == nil {
 		return nil
 	}

@@ -72,7 +72,7 @@ func (e BoundsByTopic) hasUnknownMax() bool {
 // Client asks a storage for its queues and keeps their ends. Safe for concurrent use.
 type Client struct {
 	// FindInProcess returns the storage while it runs in this process, else nil. It may be set before the first call.
-	FindInProcess func() node.Queues
+	FindInProcess func() node.InProcessQueueReader
 
 	messageClient  storagev1.MessageServiceClient
 	adminClient    storagev1.StorageAdminServiceClient

@@ -94,7 +94,7 @@ type WatcherOptions struct {
 type RoleWatcher struct {
 	opts            WatcherOptions
 	client          storagev1.StorageAdminServiceClient
-	failureLogLevel loglevel.Failure
+	failureLogLevel loglevel.FailureTracker
 
 	mu          sync.Mutex // guards refusal, role and streamErr
 	roleRefusal error      // see SetRoleRefusal

@@ -49,7 +49,7 @@ type Appender struct {
 
 type linkKey struct {
 	addr             string
-	inProcessStorage sendgroup.Storage // It is nil if the node is reached over gRPC.
+	inProcessStorage sendgroup.SessionOpener // It is nil if the node is reached over gRPC.
 	shard            int
 }
 
@@ -125,9 +125,9 @@ func (a *Appender) linkToMaster(shard int) (*link, error) {
 // StartFirstTries begins the first tries of one sender's puts together, and never waits. The Sender learns of the end
 // of each try, perhaps before this call returns. It then passes the try to Append, as Put.FirstTry. The call does not
 // keep the slice.
-func (a *Appender) StartFirstTries(shard uint32, from Sender, tries []*Try) {
+func (a *Appender) StartFirstTries(shard uint32, from TryListener, tries []*Try) {
 	for _, t := range tries {
-		t.sender = from
+		t.listener = from
 	}
 	if l, err := a.linkToMaster(int(shard % a.linksPerStorage)); err == nil {
 		tries = l.enqueue(tries)
@@ -135,7 +135,7 @@ func (a *Appender) StartFirstTries(shard uint32, from Sender, tries []*Try) {
 	for _, t := range tries {
 		t.err = errNotQueued
 	}
-	notifySenders(tries)
+	notifyListeners(tries)
 }
 
 // PrepareFirstTry makes t the first try of a put, for StartFirstTries. It reports false for a large put, which only
@@ -169,7 +169,7 @@ func (a *Appender) assignIDsAndSpan(ctx context.Context, p *Put) (_ context.Cont
 func (a *Appender) Append(ctx context.Context, p Put) (results []*client.Result, err error) {
 	var span trace.Span
 	first := p.FirstTry
-	if first.Unclaimed() {
+	if first.AwaitsAppend() {
 		first.claimedByAppend, span, p.Messages = true, first.putSpan, first.send.Messages
 		if span != nil {
 			ctx = trace.ContextWithSpan(ctx, span)
@@ -181,7 +181,7 @@ func (a *Appender) Append(ctx context.Context, p Put) (results []*client.Result,
 	if first != nil && first.Confirmed() {
 		results = first.results
 	} else {
-		results, err = (&retrier{Appender: a, put: p}).run(ctx, first)
+		results, err = (&putRetrier{Appender: a, put: p}).run(ctx, first)
 	}
 	if span != nil {
 		a.storages.EndSpan(span, p.Messages[0].Proto(), results, err)

@@ -82,7 +82,7 @@ type sessionStorage struct {
 	sends  []sendgroup.Send
 }
 
-func (s *sessionStorage) OpenSession(_ context.Context, answer func([]sendgroup.Outcome)) sendgroup.Session {
+func (s *sessionStorage) OpenSession(_ context.Context, answer func([]sendgroup.Outcome)) sendgroup.AppendSession {
 	s.answer = answer
 	return s
 }
@@ -91,7 +91,7 @@ func (s *sessionStorage) Append(group []*sendgroup.Send) {
 	time.Sleep(time.Millisecond) //nolint:forbidigo // This delay stands for the network.
 	for _, send := range group {
 		s.sends = append(s.sends, *send)
-		o := sendgroup.Outcome{Number: send.Number, Err: sendgroup.ErrNotNext}
+		o := sendgroup.Outcome{SendNumber: send.Number, Err: sendgroup.ErrNotNext}
 		if send.Predecessor == 0 {
 			o.Results, o.Err = []*client.Result{{Status: client.StatusDiskFull}}, nil
 		}
@@ -142,7 +142,7 @@ func TestTheLinkToAFormerMasterClosesAndStillTakesAnswers(t *testing.T) {
 	defer l.cancel(nil)
 	a.links[linkKey{addr: l.addr}] = l
 	queue := func() *Try {
-		try := &Try{sender: make(tryWaiter)}
+		try := &Try{listener: make(tryWaiter)}
 		try.prepare(t.Context(), new(numberedPut(0)))
 		l.enqueue([]*Try{try})
 		return try
@@ -151,7 +151,7 @@ func TestTheLinkToAFormerMasterClosesAndStillTakesAnswers(t *testing.T) {
 	l.takeSendGroup(nil)
 	queued := queue()
 	a.SetMaster(master.Addr())
-	l.deliverOutcomes([]sendgroup.Outcome{{Number: 1, Results: []*client.Result{{Status: client.StatusOK}}}})
+	l.deliverOutcomes([]sendgroup.Outcome{{SendNumber: 1, Results: []*client.Result{{Status: client.StatusOK}}}})
 	if !sent.Confirmed() || !errors.Is(queued.err, errNotQueued) || len(a.links) != 0 {
 		t.Errorf("the sent try has %v, the queued one has %v, and %d links are left", sent.err, queued.err, len(a.links))
 	}

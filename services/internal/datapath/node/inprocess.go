@@ -9,10 +9,10 @@ import (
 
 // Storage is what a storage offers to the other services of its process.
 type Storage interface {
-	sendgroup.Storage
+	sendgroup.SessionOpener
 	client.InProcess
-	Reader
-	Queues
+	InProcessReader
+	InProcessQueueReader
 }
 
 // RegisterStorage lets the proxy of a process call a storage without gRPC, until withdraw is called. An empty address

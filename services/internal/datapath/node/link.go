@@ -107,21 +107,21 @@ func (l *link) takeSendGroup(group []*sendgroup.Send) (_ []*sendgroup.Send, size
 	messages := 0
 	l.mu.Lock()
 	for _, t := range l.queuedTries {
-		if t.expire() {
+		if t.failIfContextEnded() {
 			expired = append(expired, t)
 			continue
 		}
 		messages += len(t.send.Messages)
-		if len(group) > 0 && (size+t.size > groupBytes || messages > sendgroup.MaxMessages) {
+		if len(group) > 0 && (size+t.estimatedBytes > groupBytes || messages > sendgroup.MaxMessages) {
 			l.wake.Send()
 			break
 		}
 		t.wasSent, l.sentTries[t.send.Number] = true, t
-		group, size = append(group, &t.send), size+t.size
+		group, size = append(group, &t.send), size+t.estimatedBytes
 	}
 	l.queuedTries = slices.Delete(l.queuedTries, 0, len(group)+len(expired))
 	l.mu.Unlock()
-	notifySenders(expired)
+	notifyListeners(expired)
 	return group, size
 }
 
@@ -130,18 +130,18 @@ func (l *link) deliverOutcomes(outcomes []sendgroup.Outcome) {
 	ended := make([]*Try, 0, len(outcomes))
 	l.mu.Lock()
 	for _, o := range outcomes {
-		t := l.sentTries[o.Number]
+		t := l.sentTries[o.SendNumber]
 		if t == nil {
 			continue
 		}
-		delete(l.sentTries, o.Number)
+		delete(l.sentTries, o.SendNumber)
 		if t.results, t.err = o.Results, o.Err; o.Err == nil && len(o.Results) != len(t.send.Messages) {
 			t.err = errWrongAnswer
 		}
 		ended = append(ended, t)
 	}
 	l.mu.Unlock()
-	notifySenders(ended)
+	notifyListeners(ended)
 }
 
 // scheduleExpiry schedules a search for expired tries just after a deadline. The caller holds the lock.
@@ -177,7 +177,7 @@ func (l *link) awaitTry(ctx context.Context, done tryWaiter) {
 func (l *link) expireTries() {
 	var ended []*Try
 	expires := func(t *Try) bool {
-		if !t.expire() {
+		if !t.failIfContextEnded() {
 			l.scheduleExpiry(t.send.Deadline)
 			return false
 		}
@@ -189,7 +189,7 @@ func (l *link) expireTries() {
 	maps.DeleteFunc(l.sentTries, func(_ uint64, t *Try) bool { return expires(t) })
 	l.queuedTries = slices.DeleteFunc(l.queuedTries, expires)
 	l.mu.Unlock()
-	notifySenders(ended)
+	notifyListeners(ended)
 }
 
 // closeReason returns since when and why the link takes no tries, or nil.
@@ -209,7 +209,7 @@ func (l *link) close(cause error) {
 	for _, t := range ended {
 		t.err = cause
 	}
-	notifySenders(ended)
+	notifyListeners(ended)
 }
 
 // fail closes the link and fails all its tries. The outcome of the sent ones is unknown, whatever the cause says.
@@ -222,11 +222,11 @@ func (l *link) fail(cause error) {
 	for _, t := range ended {
 		t.err, t.answerLost = cause, true
 	}
-	notifySenders(ended)
+	notifyListeners(ended)
 }
 
 // runInProcess hands the groups to the storage of this process.
-func (l *link) runInProcess(ctx context.Context, storage sendgroup.Storage) error {
+func (l *link) runInProcess(ctx context.Context, storage sendgroup.SessionOpener) error {
 	session := storage.OpenSession(ctx, func(outcomes []sendgroup.Outcome) {
 		if ctx.Err() == nil { // Otherwise the cause says more than the waits that it has ended.
 			l.deliverOutcomes(outcomes)

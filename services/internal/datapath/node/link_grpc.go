@@ -66,7 +66,7 @@ func (l *link) sendGroups(stream sendGroupsStream, maxSize int) {
 		}
 		frame.Release() // It would end the stream for all sends.
 		for _, s := range group {
-			l.deliverOutcomes([]sendgroup.Outcome{{Number: s.Number, Err: errTooLarge.With("max", maxSize)}})
+			l.deliverOutcomes([]sendgroup.Outcome{{SendNumber: s.Number, Err: errTooLarge.With("max", maxSize)}})
 		}
 		return nil
 	})

@@ -7,9 +7,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/network"
 )
 
-// Queues is what a storage offers to the config sync node of its process: the gRPC methods that this node calls for
+// InProcessQueueReader is what a storage offers to the config sync node of its process: the gRPC methods that this node calls for
 // each message or commit. Each method returns when ctx ends, even if the storage hangs in its disk.
-type Queues interface {
+type InProcessQueueReader interface {
 	Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error)
 	ListQueues(ctx context.Context, req *storagev1.ListQueuesRequest) (*storagev1.ListQueuesResponse, error)
 	// WatchQueues calls answer in another goroutine, and the last such call may outlive it.
@@ -18,8 +18,8 @@ type Queues interface {
 	) error
 }
 
-// QueuesFinder returns the function that finds the storage with an address. It returns nil unless that storage serves
+// QueueReaderFinder returns the function that finds the storage with an address. It returns nil unless that storage serves
 // in the process just then.
-func QueuesFinder(n *network.Network, addr string) func() Queues {
-	return func() Queues { return storageAt(n, addr) }
+func QueueReaderFinder(n *network.Network, addr string) func() InProcessQueueReader {
+	return func() InProcessQueueReader { return storageAt(n, addr) }
 }

@@ -37,8 +37,8 @@ type Consumer interface {
 	DeadLetter(ctx context.Context, group, topic, handle string) error
 }
 
-// Reader has the reads that a storage offers to the proxy of its process.
-type Reader interface {
+// InProcessReader has the reads that a storage offers to the proxy of its process.
+type InProcessReader interface {
 	coordinator.InProcessStorage
 	// Read is one try of Consumer.Read.
 	Read(ctx context.Context, req *storagev1.GetRequest, room Padding) (Records, error)
@@ -61,8 +61,8 @@ func NewConsumer(n *network.Network, c *coordinator.Client) Consumer {
 // consumer leaves the search for nodes, the choice among them and the retries to its client.
 type consumer struct {
 	*coordinator.Client
-	network *network.Network
-	cache   *readAhead
+	network   *network.Network
+	readAhead *readAhead
 }
 
 // Padding is the number of bytes that a reader wants left free in the buffer of its records.
@@ -92,7 +92,7 @@ func (c consumer) ReadAtOnce(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (Records, bool) {
 	req.Raw = true
-	got, ok := c.cache.readBuffered(by, req, room)
+	got, ok := c.readAhead.readBuffered(by, req, room)
 	if ok {
 		return got, true
 	}
@@ -110,7 +110,7 @@ func (c consumer) Read(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (Records, error) {
 	req.Raw = true
-	return c.cache.read(ctx, by, req, room, func(req *storagev1.GetRequest, opts ...grpc.CallOption) (Records, error) {
+	return c.readAhead.read(ctx, by, req, room, func(req *storagev1.GetRequest, opts ...grpc.CallOption) (Records, error) {
 		return c.fetch(ctx, by, req, room, opts...)
 	})
 }

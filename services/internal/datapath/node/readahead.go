@@ -90,11 +90,11 @@ func (a *readAhead) read(
 	// A read ahead may have failed at a damaged record that lies beyond this request.
 	if r.bufferSlots == 0 || err != nil && ctx.Err() == nil && !errors.Is(err, coordinator.ErrOtherLog) {
 		var inProcess bool
-		if got, inProcess, err = readExactly(req, room, from); inProcess { // Reading ahead would save no call.
+		if got, inProcess, err = readWithoutReadAhead(req, room, from); inProcess { // Reading ahead would save no call.
 			a.returnSeries(nil, r.bufferSlots)
 			return got, err
 		}
-		if sizeOf(got) > shortReadBytes/2 {
+		if recordBytes(got) > shortReadBytes/2 {
 			r.longReadsUntil = began.Add(longReadTimePerSlot)
 		}
 	}
@@ -106,8 +106,8 @@ func (a *readAhead) read(
 	return got, nil
 }
 
-// readExactly reads no more than a request asks for. Many records pass only pooled buffers, as in a read ahead.
-func readExactly(req *storagev1.GetRequest, room Padding, from fetchFunc) (got Records, inProcess bool, err error) {
+// readWithoutReadAhead reads no more than a request asks for. Many records pass only pooled buffers, as in a read ahead.
+func readWithoutReadAhead(req *storagev1.GetRequest, room Padding, from fetchFunc) (got Records, inProcess bool, err error) {
 	if req.GetMaxMessages() <= defaultPullSize {
 		got, err = from(req)
 		return got, got.Buffer != nil, err
@@ -150,7 +150,7 @@ func (a *readAhead) keepForNextPull(r pullSeries, by *coordinator.Serving, req *
 	}
 	r.key, r.pulledAt = nextPullKeyOf(by, req, got.GetNextQueueOffset()), time.Now()
 	if r.buffered == nil {
-		r.expires, r.bufferSlots, r.needsLongRead = r.pulledAt.Add(maxPullGap), 0, sizeOf(got) > shortReadBytes/2
+		r.expires, r.bufferSlots, r.needsLongRead = r.pulledAt.Add(maxPullGap), 0, recordBytes(got) > shortReadBytes/2
 	}
 	a.returnSeries(new(r), held)
 }
@@ -256,11 +256,11 @@ func isWorthReadingAhead(req *storagev1.GetRequest, got Records) bool {
 		return false
 	}
 	count, left := len(got.GetRecords()), got.GetMaxQueueOffset()-got.GetNextQueueOffset()
-	return count > 0 && left > int64(count) && sizeOf(got) <= min(longReadBytes/2, int(req.GetMaxBytes()))
+	return count > 0 && left > int64(count) && recordBytes(got) <= min(longReadBytes/2, int(req.GetMaxBytes()))
 }
 
-// sizeOf returns the bytes of all records.
-func sizeOf(got Records) (size int) {
+// recordBytes returns the bytes of all records.
+func recordBytes(got Records) (size int) {
 	for _, raw := range got.GetRecords() {
 		size += len(raw)
 	}

@@ -26,8 +26,8 @@ const (
 	maxRequeues = 3
 )
 
-// retrier tries one put until it has an outcome, in the goroutine of its caller.
-type retrier struct {
+// putRetrier tries one put until it has an outcome, in the goroutine of its caller.
+type putRetrier struct {
 	*Appender
 	put          Put
 	masterSearch client.Search
@@ -39,7 +39,7 @@ type retrier struct {
 }
 
 // run tries the put until it has an outcome. first is a try that has already ended, or nil.
-func (r *retrier) run(ctx context.Context, first *Try) ([]*client.Result, error) {
+func (r *putRetrier) run(ctx context.Context, first *Try) ([]*client.Result, error) {
 	if _, bounded := ctx.Deadline(); !bounded {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, defaultTimeout)
@@ -62,7 +62,7 @@ func (r *retrier) run(ctx context.Context, first *Try) ([]*client.Result, error)
 	return results, err
 }
 
-func (r *retrier) tryUntilDone(ctx context.Context, t *Try) (_ []*client.Result, err error) {
+func (r *putRetrier) tryUntilDone(ctx context.Context, t *Try) (_ []*client.Result, err error) {
 	for ; ; t = nil {
 		if t == nil {
 			if t, err = r.try(ctx); err != nil {
@@ -87,7 +87,7 @@ func (r *retrier) tryUntilDone(ctx context.Context, t *Try) (_ []*client.Result,
 }
 
 // countRequeue records that a node has not stored the put, for no fault of the put's own.
-func (r *retrier) countRequeue(addr string) {
+func (r *putRetrier) countRequeue(addr string) {
 	r.put.OrderTicket.TurnBack()
 	if r.requeuedBy != addr {
 		r.requeuedBy, r.requeues = addr, 0
@@ -98,7 +98,7 @@ func (r *retrier) countRequeue(addr string) {
 }
 
 // prepareRetry returns nil when the next try may begin, and else the error of the put.
-func (r *retrier) prepareRetry(ctx context.Context, t *Try) error {
+func (r *putRetrier) prepareRetry(ctx context.Context, t *Try) error {
 	r.put.OrderTicket.Repeat()
 	failure := r.storages.Judge(t.addr, t.err, t.wasSent)
 	r.lastErr = failure.Err
@@ -116,7 +116,7 @@ func (r *retrier) prepareRetry(ctx context.Context, t *Try) error {
 }
 
 // try makes one try at the node that is taken for the master. An error says that none could begin.
-func (r *retrier) try(ctx context.Context) (*Try, error) {
+func (r *putRetrier) try(ctx context.Context) (*Try, error) {
 	l, err := r.awaitEarlierPuts(ctx)
 	if err != nil {
 		return nil, err
@@ -125,7 +125,7 @@ func (r *retrier) try(ctx context.Context) (*Try, error) {
 		return r.tryUnary(ctx, l.addr)
 	}
 	done := make(tryWaiter)
-	t := &Try{sender: done, addr: l.addr}
+	t := &Try{listener: done, addr: l.addr}
 	t.prepare(ctx, &r.put)
 	if len(l.enqueue([]*Try{t})) == 0 {
 		l.awaitTry(ctx, done)
@@ -136,7 +136,7 @@ func (r *retrier) try(ctx context.Context) (*Try, error) {
 }
 
 // awaitEarlierPuts returns the link on which the put can follow the earlier puts of its sender.
-func (r *retrier) awaitEarlierPuts(ctx context.Context) (*link, error) {
+func (r *putRetrier) awaitEarlierPuts(ctx context.Context) (*link, error) {
 	shard := int(r.put.ShardKey % r.linksPerStorage)
 	if r.put.isLarge() {
 		shard = largePutShard
@@ -165,7 +165,7 @@ func (r *retrier) awaitEarlierPuts(ctx context.Context) (*link, error) {
 }
 
 // tryUnary makes one try by a call of Put or PutBatch, for a storage that refuses SendGroups.
-func (r *retrier) tryUnary(ctx context.Context, addr string) (*Try, error) {
+func (r *putRetrier) tryUnary(ctx context.Context, addr string) (*Try, error) {
 	r.put.OrderTicket.To(addr)
 	if err := r.put.OrderTicket.Await(ctx, nil); err != nil {
 		return nil, asCallError(err)

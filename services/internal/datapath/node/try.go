@@ -26,11 +26,11 @@ type Try struct {
 	// CallerData is any value by which the caller of StartFirstTries finds its request again.
 	CallerData any
 
-	ctx         context.Context //nolint:containedctx // No goroutine waits for a try.
-	send        sendgroup.Send
-	size        int // It estimates the bytes of the try in a group.
-	orderTicket *turn.Turn
-	sender      Sender
+	ctx            context.Context //nolint:containedctx // No goroutine waits for a try.
+	send           sendgroup.Send
+	estimatedBytes int // It estimates the bytes of the try in a group.
+	orderTicket    *turn.Turn
+	listener       TryListener
 	// The spans are nil unless the trace is recorded.
 	span, putSpan   trace.Span
 	claimedByAppend bool // Append has taken it over.
@@ -42,8 +42,8 @@ type Try struct {
 	err        error
 }
 
-// Sender gets the outcomes of the tries that it has started. It must be comparable.
-type Sender interface {
+// TryListener gets the outcomes of the tries that it has started. It must be comparable.
+type TryListener interface {
 	// Tried takes tries that have ended. It must not wait, or keep the list.
 	Tried(tries []*Try)
 }
@@ -56,11 +56,11 @@ func (w tryWaiter) Tried([]*Try) { close(w) }
 // Confirmed reports whether a try has ended with PUT_OK. The storage then no longer reads its messages.
 func (t *Try) Confirmed() bool { return t.err == nil && t.results[0].GetStatus() == client.StatusOK }
 
-// Unclaimed reports whether t is a started try that has not been passed to Append yet. It may be nil.
-func (t *Try) Unclaimed() bool { return t != nil && !t.claimedByAppend }
+// AwaitsAppend reports whether t is a started try that has not been passed to Append yet. It may be nil.
+func (t *Try) AwaitsAppend() bool { return t != nil && !t.claimedByAppend }
 
 func (t *Try) prepare(ctx context.Context, p *Put) {
-	t.ctx, t.orderTicket, t.size = ctx, p.OrderTicket, p.estimatedBytes()
+	t.ctx, t.orderTicket, t.estimatedBytes = ctx, p.OrderTicket, p.estimatedBytes()
 	t.send = sendgroup.Send{Messages: p.Messages, IsBatch: p.IsBatch(), Queue: p.Queue, PutID: p.putID}
 	t.send.Deadline, _ = ctx.Deadline()
 	if p.mayBeStored {
@@ -78,8 +78,8 @@ func (t *Try) setQueued(addr string, number, after uint64) {
 	}
 }
 
-// expire fails the try if its context has ended, and reports that.
-func (t *Try) expire() bool {
+// failIfContextEnded fails the try if its context has ended, and reports that.
+func (t *Try) failIfContextEnded() bool {
 	err := t.ctx.Err()
 	if err != nil {
 		t.err = asCallError(err)
@@ -90,15 +90,15 @@ func (t *Try) expire() bool {
 // asCallError returns the error of a context as a gRPC call would.
 func asCallError(err error) error { return grpcx.FromStatus(status.FromContextError(err).Err()) }
 
-// notifySenders gives ended tries back to their senders, with one call for adjacent tries of a sender.
-func notifySenders(tries []*Try) {
+// notifyListeners gives ended tries back to their senders, with one call for adjacent tries of a sender.
+func notifyListeners(tries []*Try) {
 	from := 0
 	for i, t := range tries {
 		if t.span != nil {
 			tracing.End(t.span, t.err)
 		}
-		if i+1 == len(tries) || tries[i+1].sender != t.sender {
-			t.sender.Tried(tries[from : i+1])
+		if i+1 == len(tries) || tries[i+1].listener != t.listener {
+			t.listener.Tried(tries[from : i+1])
 			from = i + 1
 		}
 	}

@@ -53,7 +53,7 @@ func decodeInPlace(frames mem.BufferSlice, resp *storagev1.GetResponse) error {
 	var others []byte
 	records := make([][]byte, 0, min(longReadMessages, frames.Len()/smallestRecord))
 	for in := (fieldReader{laterFrames: frames, unreadBytes: frames.Len()}); in.unreadBytes > 0; {
-		field := in.take(in.nextSize())
+		field := in.take(in.nextFieldSize())
 		number, kind, tag := protowire.ConsumeTag(field)
 		if number == recordsField && kind == protowire.BytesType {
 			if raw, size := protowire.ConsumeBytes(field[tag:]); size > 0 {
@@ -75,8 +75,8 @@ type fieldReader struct {
 	unreadBytes int // It counts the unread bytes of all frames.
 }
 
-// nextSize returns the size of the next field. At an unusual or broken field, it returns all that is left.
-func (r *fieldReader) nextSize() int {
+// nextFieldSize returns the size of the next field. At an unusual or broken field, it returns all that is left.
+func (r *fieldReader) nextFieldSize() int {
 	var start [2 * binary.MaxVarintLen64]byte
 	head, ahead := start[:min(len(start), r.unreadBytes)], *r
 	ahead.copyTo(head)

@@ -38,12 +38,12 @@ func exampleGroup() []*Send {
 
 func exampleOutcomes() []Outcome {
 	return []Outcome{
-		{Number: 2, Results: []*storagev1.PutResult{{Status: 1, Offset: 9, QueueId: 3, MessageId: "A"}}},
-		{Number: 1, Results: []*storagev1.PutResult{{
+		{SendNumber: 2, Results: []*storagev1.PutResult{{Status: 1, Offset: 9, QueueId: 3, MessageId: "A"}}},
+		{SendNumber: 1, Results: []*storagev1.PutResult{{
 			Status: 3, Size: 4, QueueOffset: -1, AckedSlaves: 2, FlushedSlaves: 1, Repeat: new(true), Reason: "r",
 			TransactionId: "t", RecallHandle: "h",
 		}}},
-		{Number: 3, Err: ErrNotNext},
+		{SendNumber: 3, Err: ErrNotNext},
 	}
 }
 
@@ -78,7 +78,7 @@ func TestOutcomesKeepAllFields(t *testing.T) {
 		t.Fatal(got, err)
 	}
 	for i, o := range want {
-		if got[i].Number != o.Number || !errors.Is(got[i].Err, o.Err) ||
+		if got[i].SendNumber != o.SendNumber || !errors.Is(got[i].Err, o.Err) ||
 			o.Err == nil && !proto.Equal(got[i].Results[0], o.Results[0]) {
 			t.Errorf("got %v, want %v", got[i], o)
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-func appendNumbers(b []byte, numbers ...int64) []byte {
+func appendVarints(b []byte, numbers ...int64) []byte {
 	for _, n := range numbers {
 		b = binary.AppendVarint(b, n)
 	}
@@ -42,7 +42,7 @@ func (r *fieldReader) fail(field string) {
 	r.offset = len(r.data)
 }
 
-func (r *fieldReader) number(field string, least, most int64) int64 {
+func (r *fieldReader) varintInRange(field string, least, most int64) int64 {
 	n, size := binary.Varint(r.data[r.offset:])
 	if size <= 0 || n < least || n > most {
 		r.fail(field)
@@ -53,13 +53,15 @@ func (r *fieldReader) number(field string, least, most int64) int64 {
 }
 
 func (r *fieldReader) int32(field string) int32 {
-	return int32(r.number(field, math.MinInt32, math.MaxInt32))
+	return int32(r.varintInRange(field, math.MinInt32, math.MaxInt32))
 }
 
-func (r *fieldReader) int64(field string) int64 { return r.number(field, math.MinInt64, math.MaxInt64) }
+func (r *fieldReader) int64(field string) int64 {
+	return r.varintInRange(field, math.MinInt64, math.MaxInt64)
+}
 
 func (r *fieldReader) bytes(field string) []byte {
-	size := int(r.number(field, 0, math.MaxInt32))
+	size := int(r.varintInRange(field, 0, math.MaxInt32))
 	if size > len(r.data)-r.offset {
 		r.fail(field)
 		return nil

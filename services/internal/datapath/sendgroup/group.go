@@ -45,23 +45,23 @@ type Send struct {
 
 // Outcome is the answer to a Send: a result for each message, or an error.
 type Outcome struct {
-	Number uint64
+	SendNumber uint64
 	// Results lack the store time, the offset message id and the trace id, which no proxy needs.
 	Results []*storagev1.PutResult
 	Err     error
 }
 
-// Session takes the groups of one caller, in their order.
-type Session interface {
+// AppendSession takes the groups of one caller, in their order.
+type AppendSession interface {
 	// Append writes a group to the log, and waits for neither a flush nor slaves. It hangs as long as the disk does, and
 	// keeps nothing of the group. Only one goroutine calls it.
 	Append(group []*Send)
 }
 
-// Storage is the side that has the log.
-type Storage interface {
+// SessionOpener is the side that has the log.
+type SessionOpener interface {
 	// OpenSession begins a session, whose waits end with ctx. Any goroutine may call answer, which must not keep its list.
-	OpenSession(ctx context.Context, answer func([]Outcome)) Session
+	OpenSession(ctx context.Context, answer func([]Outcome)) AppendSession
 }
 
 // NewResults returns empty results that lie in one piece of memory.

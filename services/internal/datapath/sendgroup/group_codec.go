@@ -22,20 +22,20 @@ func AppendGroup(b []byte, group []*Send, now time.Time) []byte {
 	for _, s := range group {
 		count += len(s.Messages)
 	}
-	b = appendNumbers(b, int64(count))
+	b = appendVarints(b, int64(count))
 	for _, s := range group {
 		left := min(max(s.Deadline.Sub(now), 0), maxTimeLeft)
-		b = appendNumbers(b, int64(s.Number), int64(s.Predecessor), boolToInt(s.IsBatch), int64(s.Queue),
+		b = appendVarints(b, int64(s.Number), int64(s.Predecessor), boolToInt(s.IsBatch), int64(s.Queue),
 			int64(s.PutID),
 			s.FirstTryMillis, s.AgeMillis, left.Milliseconds())
 		var room [18]byte
 		host, _ := s.Messages[0].BornHost.AppendBinary(room[:0]) // It never fails.
 		b = appendBytes(appendBytes(appendBytes(b, s.TraceParent), s.Messages[0].Topic), host)
-		b = appendNumbers(b, int64(len(s.Messages)))
+		b = appendVarints(b, int64(len(s.Messages)))
 		born := int64(0)
 		for i := range s.Messages {
 			m := &s.Messages[i]
-			b = appendNumbers(b, int64(m.Flag), int64(m.SysFlag), int64(m.ReconsumeTimes), m.BornTimestamp-born)
+			b = appendVarints(b, int64(m.Flag), int64(m.SysFlag), int64(m.ReconsumeTimes), m.BornTimestamp-born)
 			b, born = appendBytes(appendBytes(b, m.Properties), m.Body), m.BornTimestamp
 		}
 	}
@@ -46,11 +46,11 @@ func AppendGroup(b []byte, group []*Send, now time.Time) []byte {
 // memory for no more messages.
 func PeekHeader(encoded []byte) (messages int, first uint64) {
 	r := &fieldReader{data: encoded}
-	return r.messageCount(), uint64(r.number("number", 1, math.MaxInt64))
+	return r.messageCount(), uint64(r.varintInRange("number", 1, math.MaxInt64))
 }
 
 func (r *fieldReader) messageCount() int {
-	return int(r.number("messages", 1, int64(len(r.data)/minMessageSize)))
+	return int(r.varintInRange("messages", 1, int64(len(r.data)/minMessageSize)))
 }
 
 // Decoder reads the groups of one session. The zero value is ready.
@@ -58,7 +58,7 @@ type Decoder struct {
 	lastSendNumber uint64 // It is the number of the last send.
 	lastTopic      string // It is the topic of the last send.
 	sends          []Send
-	group          []*Send
+	sendPointers   []*Send
 	messages       []Message
 }
 
@@ -80,9 +80,9 @@ func (d *Decoder) Decode(encoded []byte, now time.Time) ([]*Send, error) {
 		return nil, r.err
 	}
 	for i := range d.sends {
-		d.group = append(d.group, &d.sends[i])
+		d.sendPointers = append(d.sendPointers, &d.sends[i])
 	}
-	return d.group, nil
+	return d.sendPointers, nil
 }
 
 // Release forgets the last group, so that an idle session does not keep its bytes.
@@ -92,20 +92,20 @@ func (d *Decoder) Release() {
 	if cap(d.messages) > 2*MaxMessages {
 		d.messages = nil
 	}
-	d.sends, d.group, d.messages = d.sends[:0], d.group[:0], d.messages[:0]
+	d.sends, d.sendPointers, d.messages = d.sends[:0], d.sendPointers[:0], d.messages[:0]
 }
 
 // readSend reads a send, whose messages become the first ones of free.
 func (d *Decoder) readSend(r *fieldReader, free []Message, now time.Time) (s Send) {
-	s.Number = uint64(r.number("number", int64(d.lastSendNumber)+1, math.MaxInt64-1))
-	s.Predecessor, d.lastSendNumber = uint64(r.number("after", 0, int64(s.Number)-1)), s.Number
-	s.IsBatch, s.Queue = r.number("batch", 0, 1) == 1, r.int32("queue_id")
-	s.PutID = uint64(r.number("put_id", 0, record.MaxPutID-int64(len(free))))
-	s.FirstTryMillis, s.AgeMillis = r.number("first_try", 0, math.MaxInt64), r.int64("age")
+	s.Number = uint64(r.varintInRange("number", int64(d.lastSendNumber)+1, math.MaxInt64-1))
+	s.Predecessor, d.lastSendNumber = uint64(r.varintInRange("after", 0, int64(s.Number)-1)), s.Number
+	s.IsBatch, s.Queue = r.varintInRange("batch", 0, 1) == 1, r.int32("queue_id")
+	s.PutID = uint64(r.varintInRange("put_id", 0, record.MaxPutID-int64(len(free))))
+	s.FirstTryMillis, s.AgeMillis = r.varintInRange("first_try", 0, math.MaxInt64), r.int64("age")
 	if s.FirstTryMillis != 0 && s.PutID == 0 {
 		r.fail("put_id")
 	}
-	s.Deadline = now.Add(time.Duration(r.number("time_left", 0, maxTimeLeft.Milliseconds())) * time.Millisecond)
+	s.Deadline = now.Add(time.Duration(r.varintInRange("time_left", 0, maxTimeLeft.Milliseconds())) * time.Millisecond)
 	s.TraceParent = string(r.bytes("traceparent"))
 	if topic := r.bytes("topic"); string(topic) != d.lastTopic {
 		d.lastTopic = string(topic)
@@ -117,7 +117,7 @@ func (d *Decoder) readSend(r *fieldReader, free []Message, now time.Time) (s Sen
 	if !s.IsBatch {
 		free = free[:1]
 	}
-	s.Messages = free[:r.number("messages", 1, int64(len(free)))]
+	s.Messages = free[:r.varintInRange("messages", 1, int64(len(free)))]
 	born := int64(0)
 	for i := range s.Messages {
 		m := &s.Messages[i]

@@ -63,8 +63,8 @@ func (m *Message) Proto() *storagev1.Message {
 	return out
 }
 
-// MessageOf undoes Proto.
-func MessageOf(m *storagev1.Message) Message {
+// MessageFromProto undoes Proto.
+func MessageFromProto(m *storagev1.Message) Message {
 	born, _ := netip.ParseAddrPort(m.GetBornHost()) // a message need not have one
 	return Message{
 		Topic: m.GetTopic(), Body: m.GetBody(), Properties: EncodeProperties(m.GetProperties()), Flag: m.GetFlag(),

@@ -20,15 +20,15 @@ func EncodeOutcomes(outcomes []Outcome) []byte {
 	for _, o := range outcomes {
 		count += len(o.Results)
 	}
-	b := appendNumbers(make([]byte, 0, count*usualResultSize), int64(count))
+	b := appendVarints(make([]byte, 0, count*usualResultSize), int64(count))
 	for _, o := range outcomes {
-		b = appendNumbers(b, int64(o.Number), int64(len(o.Results)))
+		b = appendVarints(b, int64(o.SendNumber), int64(len(o.Results)))
 		if o.Err != nil {
 			encoded, _ := proto.Marshal(status.Convert(grpcx.ToStatus(o.Err)).Proto()) // ToStatus makes valid texts.
 			b = appendBytes(b, encoded)
 		}
 		for _, r := range o.Results {
-			b = appendNumbers(b, int64(r.GetStatus()), r.GetOffset(), int64(r.GetSize()), int64(r.GetQueueId()),
+			b = appendVarints(b, int64(r.GetStatus()), r.GetOffset(), int64(r.GetSize()), int64(r.GetQueueId()),
 				r.GetQueueOffset(), int64(r.GetAckedSlaves()), int64(r.GetFlushedSlaves()), boolToInt(r.GetRepeat()))
 			b = appendBytes(appendBytes(b, r.GetMessageId()), r.GetReason())
 			b = appendBytes(appendBytes(b, r.GetTransactionId()), r.GetRecallHandle())
@@ -44,10 +44,10 @@ func DecodeOutcomes(list []Outcome, encoded []byte) ([]Outcome, error) {
 		size := len(r.bytes(field))
 		return all[r.offset-size : r.offset]
 	}
-	free := NewResults(int(r.number("results", 0, int64(len(encoded)/minResultSize))))
+	free := NewResults(int(r.varintInRange("results", 0, int64(len(encoded)/minResultSize))))
 	for r.more() {
-		o := Outcome{Number: uint64(r.number("number", 1, math.MaxInt64))}
-		if count := r.number("results", 0, int64(len(free))); count > 0 {
+		o := Outcome{SendNumber: uint64(r.varintInRange("number", 1, math.MaxInt64))}
+		if count := r.varintInRange("results", 0, int64(len(free))); count > 0 {
 			o.Results, free = free[:count:count], free[count:]
 		} else {
 			o.Err = r.statusError()
@@ -56,7 +56,7 @@ func DecodeOutcomes(list []Outcome, encoded []byte) ([]Outcome, error) {
 			result.Status, result.Offset = storagev1.PutStatus(r.int32("status")), r.int64("offset")
 			result.Size, result.QueueId, result.QueueOffset = r.int32("size"), r.int32("queue_id"), r.int64("queue_offset")
 			result.AckedSlaves, result.FlushedSlaves = r.int32("acked_slaves"), r.int32("flushed_slaves")
-			if r.number("repeat", 0, 1) == 1 {
+			if r.varintInRange("repeat", 0, 1) == 1 {
 				result.Repeat = new(true)
 			}
 			result.MessageId, result.Reason = text("message_id"), text("reason")

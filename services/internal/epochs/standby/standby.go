@@ -15,16 +15,16 @@ const ReasonNotListed = "STANDBY_NOT_LISTED"
 
 // Settings are a service's settings about the two sites of its group.
 type Settings struct {
-	// KeyPrefix stands before the names peers, standby and drill in the service's configuration.
-	KeyPrefix string
-	// Self is the address that the process advertises.
-	Self           string
+	// ConfigKeyPrefix stands before the names peers, standby and drill in the service's configuration.
+	ConfigKeyPrefix string
+	// OwnAddress is the address that the process advertises.
+	OwnAddress     string
 	Peers, Standby []string
 	Drill          bool
 }
 
 // IsStandby reports whether the process is the standby.
-func (k Settings) IsStandby() bool { return slices.Contains(k.Standby, k.Self) }
+func (k Settings) IsStandby() bool { return slices.Contains(k.Standby, k.OwnAddress) }
 
 // OtherSiteAddrs returns the addresses at the other site that the process may call.
 func (k Settings) OtherSiteAddrs() []string {
@@ -39,26 +39,26 @@ func (k Settings) OtherSiteAddrs() []string {
 
 // Check returns an error that names the key if the settings cannot work.
 func (k Settings) Check() error {
-	key := k.KeyPrefix + "standby"
+	key := k.ConfigKeyPrefix + "standby"
 	switch {
 	case k.Drill && !k.IsStandby():
-		return errdefs.Invalid(k.KeyPrefix+"drill", "is only for the standby, and %s does not name %s", key, k.Self)
+		return errdefs.Invalid(k.ConfigKeyPrefix+"drill", "is only for the standby, and %s does not name %s", key, k.OwnAddress)
 	case len(k.Standby) == 0:
 		return nil
 	case len(k.Standby) > 1:
 		return errdefs.Invalid(key, "has %d entries, and a broker group has one standby", len(k.Standby))
 	case len(k.Peers) == 0:
-		return errdefs.Invalid(key, "needs the group's nodes in %speers, also if there is only one", k.KeyPrefix)
+		return errdefs.Invalid(key, "needs the group's nodes in %speers, also if there is only one", k.ConfigKeyPrefix)
 	}
 	if err := identity.CheckAddress(key, k.Standby[0]); err != nil {
 		return err
 	}
-	if err := identity.CheckPeers(k.KeyPrefix+"peers", k.Peers, k.Peers[0], nil); err != nil {
+	if err := identity.CheckPeers(k.ConfigKeyPrefix+"peers", k.Peers, k.Peers[0], nil); err != nil {
 		return err
 	}
 	for _, peer := range k.Peers {
 		if identity.Is(k.Standby[0], []identity.Own{{Key: key, Address: peer}}) != "" {
-			return errdefs.Invalid(key, "%s is also one of %speers", k.Standby[0], k.KeyPrefix).
+			return errdefs.Invalid(key, "%s is also one of %speers", k.Standby[0], k.ConfigKeyPrefix).
 				WithRemedy("list the standby only in %s", key)
 		}
 	}

@@ -3,26 +3,26 @@ package litehome
 // Candidate is what is known of a lite topic in a broker group that takes sends for its parent.
 type Candidate struct {
 	Broker string
-	// Part is nil if no part was found there.
-	Part *Part
-	// MayHavePart says that the broker group has not answered, and that there is reason to expect a part there.
-	MayHavePart bool
+	// Queue is nil if no part was found there.
+	Queue *LiteQueue
+	// MayHaveQueue says that the broker group has not answered, and that there is reason to expect a part there.
+	MayHaveQueue bool
 }
 
 // Choose returns the home of a lite topic. hashed is the broker group to which the hash of its name leads. If decided
 // is false, the returned broker group has to answer first, as it may have the latest part.
 func Choose(candidates []Candidate, hashed string) (home string, decided bool) {
-	var latest *Part
+	var latest *LiteQueue
 	suspect := ""
 	for _, c := range candidates {
 		switch {
-		case c.Part == nil:
-			if c.MayHavePart && (suspect == "" || suspect == hashed) {
+		case c.Queue == nil:
+			if c.MayHaveQueue && (suspect == "" || suspect == hashed) {
 				suspect = c.Broker
 			}
-		case latest == nil, c.Part.LastSentAt > latest.LastSentAt, c.Part.LastSentAt == latest.LastSentAt &&
+		case latest == nil, c.Queue.LastSentAt > latest.LastSentAt, c.Queue.LastSentAt == latest.LastSentAt &&
 			c.Broker == hashed:
-			home, latest = c.Broker, c.Part
+			home, latest = c.Broker, c.Queue
 		}
 	}
 	switch {

@@ -12,17 +12,17 @@ import (
 
 // Inventory is the lite topics that a parent had in one broker group at some time. It takes eight bytes for each.
 type Inventory struct {
-	// HasDisplaced says that the hash of some of the names leads to another broker group.
-	HasDisplaced bool
+	// SomeHashElsewhere says that the hash of some of the names leads to another broker group.
+	SomeHashElsewhere bool
 
 	nameHashes []uint64 // They are sorted.
 }
 
-// TakeInventory lists the lite topics of a parent at a storage.
-func TakeInventory(
+// FetchInventory lists the lite topics of a parent at a storage.
+func FetchInventory(
 	ctx context.Context, storages *client.Client, address, parent string, isDisplaced func(queue string) bool,
 ) (Inventory, error) {
-	node, err := storageAt(storages, address)
+	node, err := storageClientAt(storages, address)
 	if err != nil {
 		return Inventory{}, err
 	}

@@ -12,8 +12,8 @@ import (
 )
 
 func TestChoose(t *testing.T) {
-	none, suspected := Candidate{}, Candidate{MayHavePart: true}
-	older, newer := Candidate{Part: &Part{LastSentAt: 1}}, Candidate{Part: &Part{LastSentAt: 2}}
+	none, suspected := Candidate{}, Candidate{MayHaveQueue: true}
+	older, newer := Candidate{Queue: &LiteQueue{LastSentAt: 1}}, Candidate{Queue: &LiteQueue{LastSentAt: 2}}
 	for name, c := range map[string]struct {
 		other, hashed Candidate
 		home          string
@@ -56,12 +56,12 @@ func (q fakeQueue) Get(
 	return &storagev1.GetResponse{Messages: []*storagev1.StoredMessage{m}}, nil
 }
 
-func partWith(times ...int64) *Part {
-	return &Part{MaxOffset: int64(len(times)), LastStoredAt: slices.Max(times), storage: fakeQueue{times: times}}
+func partWith(times ...int64) *LiteQueue {
+	return &LiteQueue{MaxOffset: int64(len(times)), LastStoredAt: slices.Max(times), storage: fakeQueue{times: times}}
 }
 
 func TestOffsetOptionsSpanTheParts(t *testing.T) {
-	parts := []*Part{partWith(10, 20, 20, 40), partWith(30, 50, 50)}
+	parts := []*LiteQueue{partWith(10, 20, 20, 40), partWith(30, 50, 50)}
 	for n, want := range map[int64][]int64{
 		0: {4, 3}, 1: {4, 2}, 2: {4, 1}, 3: {3, 1}, 4: {3, 0}, 5: {2, 0}, 7: {0, 0}, math.MaxInt64: {0, 0},
 	} {
@@ -70,7 +70,7 @@ func TestOffsetOptionsSpanTheParts(t *testing.T) {
 		}
 	}
 	for offset, want := range map[int64][]int64{0: {0, 0}, 2: {2, 0}, 4: {4, 1}, 9: {9, 9}} {
-		if got, err := OffsetsFrom(t.Context(), parts, offset); err != nil || !slices.Equal(got, want) {
+		if got, err := StartOffsetsForOffset(t.Context(), parts, offset); err != nil || !slices.Equal(got, want) {
 			t.Errorf("the offset %d begins at %v, %v; want %v", offset, got, err, want)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 // 0, so only the store times relate the parts to each other.
 
 // OffsetsOfLastMessages returns the offset in each part from which the last n messages of all parts together are read.
-func OffsetsOfLastMessages(ctx context.Context, parts []*Part, n int64) ([]int64, error) {
+func OffsetsOfLastMessages(ctx context.Context, parts []*LiteQueue, n int64) ([]int64, error) {
 	// Bisection finds the millisecond in which the tail begins: at most n messages were stored at late or after it.
 	var early, late, taken int64
 	var earlier, starts []int64
@@ -36,9 +36,9 @@ func OffsetsOfLastMessages(ctx context.Context, parts []*Part, n int64) ([]int64
 	return starts, nil
 }
 
-// OffsetsFrom returns the offset in each part from which a subscriber reads who names one offset. Several parts can
+// StartOffsetsForOffset returns the offset in each part from which a subscriber reads who names one offset. Several parts can
 // have reached that offset. The part that has reached it first counts, so that no message is skipped.
-func OffsetsFrom(ctx context.Context, parts []*Part, offset int64) ([]int64, error) {
+func StartOffsetsForOffset(ctx context.Context, parts []*LiteQueue, offset int64) ([]int64, error) {
 	named, since := -1, int64(0)
 	starts := make([]int64, len(parts))
 	for i, p := range parts {
@@ -64,10 +64,10 @@ func OffsetsFrom(ctx context.Context, parts []*Part, offset int64) ([]int64, err
 }
 
 // offsetsAtTime returns where the messages begin that were stored at or after a time, and how many they are.
-func offsetsAtTime(ctx context.Context, parts []*Part, millis int64) (starts []int64, count int64, _ error) {
+func offsetsAtTime(ctx context.Context, parts []*LiteQueue, millis int64) (starts []int64, count int64, _ error) {
 	for _, p := range parts {
 		resp, err := p.storage.SearchOffset(ctx,
-			&storagev1.SearchOffsetRequest{Topic: p.queue, StoreTimestamp: millis, Local: true})
+			&storagev1.SearchOffsetRequest{Topic: p.name, StoreTimestamp: millis, Local: true})
 		if err != nil {
 			return nil, 0, err
 		}

@@ -28,7 +28,7 @@ func (n *notes) ReadEntry(r *packed.Reader, change int64, absent uint32) error {
 	return nil
 }
 
-var head = Head{Kind: Groups, From: Version{1, 2, 3}, To: Version{4, 5, 6}, TableHash: 7, Entries: 2, Deletions: 2}
+var head = Head{Kind: Groups, From: Version{1, 2, 3}, To: Version{4, 5, 6}, TableHash: 7, TotalEntries: 2, TotalDeletions: 2}
 
 // write returns a chunk with one deletion and one entry.
 func write(h Head, number int, last bool) []byte {
@@ -41,7 +41,7 @@ func write(h Head, number int, last bool) []byte {
 }
 
 func read(chunks ...[]byte) (*notes, error) {
-	var s Sequence
+	var s SequenceReader
 	n := &notes{}
 	for _, c := range chunks {
 		if err := s.Add(c, n); err != nil {
@@ -67,7 +67,7 @@ func TestARowIsReadAsItWasWritten(t *testing.T) {
 func TestWhatIsNoCompleteRowIsRefused(t *testing.T) {
 	first, last := write(head, 0, false), write(head, 1, true)
 	other, short := head, head
-	other.TableHash, short.Entries = 8, 1
+	other.TableHash, short.TotalEntries = 8, 1
 	changed := func(at int, to byte) []byte {
 		body := slices.Clone(first[:len(first)-checksumSize])
 		body[at] = to
@@ -98,14 +98,14 @@ func TestWhatIsNoCompleteRowIsRefused(t *testing.T) {
 }
 
 func FuzzAdd(f *testing.F) {
-	c := write(Head{Kind: Topics, Entries: 1, Deletions: 1}, 0, true)
+	c := write(Head{Kind: Topics, TotalEntries: 1, TotalDeletions: 1}, 0, true)
 	f.Add(c[:len(c)-checksumSize])
 	f.Fuzz(func(t *testing.T, body []byte) {
 		got, err := read(seal(body))
 		if err != nil {
 			return
 		}
-		want := got.head.Entries + got.head.Deletions
+		want := got.head.TotalEntries + got.head.TotalDeletions
 		if got.head.HasUnknownFields(0) {
 			want++
 		}

@@ -21,9 +21,9 @@ var (
 	ErrIncomplete = errdefs.New(errdefs.DataLoss, "TABLE_NOT_WHOLE", "the table is not complete")
 )
 
-// Receiver receives the entries and deletions of a sequence. Its methods report bytes that they cannot read by failing
+// EntryReceiver receives the entries and deletions of a sequence. Its methods report bytes that they cannot read by failing
 // the reader.
-type Receiver interface {
+type EntryReceiver interface {
 	// Begin gets the head of each chunk before anything else, and may refuse it.
 	Begin(h Head) error
 	// ReadUnknown reads the top-level JSON fields of the table that Tandem does not know.
@@ -34,21 +34,21 @@ type Receiver interface {
 	ReadEntry(r *packed.Reader, change int64, absent uint32) error
 }
 
-// Sequence reads the chunks of one change in order. The zero value waits for the first chunk.
-type Sequence struct {
+// SequenceReader reads the chunks of one change in order. The zero value waits for the first chunk.
+type SequenceReader struct {
 	// ShareStringMemory lets the short texts of a complete table share their memory. It is for a caller that keeps all
 	// entries of such a table or none; see packed.NewReader.
 	ShareStringMemory bool
 
-	head               Head
-	chunksRead         int
-	entries, deletions int // These count what has been read so far.
-	done               bool
+	head                       Head
+	chunksRead                 int
+	entriesRead, deletionsRead int // These count what has been read so far.
+	done                       bool
 }
 
 // Add takes the next chunk, and gives what it holds to c. After an error, the sequence and what c has got must be
 // thrown away.
-func (s *Sequence) Add(data []byte, c Receiver) error {
+func (s *SequenceReader) Add(data []byte, c EntryReceiver) error {
 	r, err := s.verifyChunk(data)
 	if err != nil {
 		return err
@@ -74,10 +74,10 @@ func (s *Sequence) Add(data []byte, c Receiver) error {
 }
 
 // Done reports whether the last chunk has come.
-func (s *Sequence) Done() bool { return s.done }
+func (s *SequenceReader) Done() bool { return s.done }
 
 // CheckDone returns ErrIncomplete unless the last chunk has come.
-func (s *Sequence) CheckDone() error {
+func (s *SequenceReader) CheckDone() error {
 	if !s.done {
 		return ErrIncomplete.With("chunks", s.chunksRead).WithMsg("the last chunk is missing")
 	}
@@ -85,7 +85,7 @@ func (s *Sequence) CheckDone() error {
 }
 
 // verifyChunk checks the size and the checksum of a chunk, and returns a reader of the rest.
-func (s *Sequence) verifyChunk(data []byte) (*packed.Reader, error) {
+func (s *SequenceReader) verifyChunk(data []byte) (*packed.Reader, error) {
 	if len(data) < checksumSize || len(data) > MaxBytes {
 		return nil, ErrBroken.WithMsg("a chunk of %d bytes", len(data))
 	}
@@ -101,7 +101,7 @@ func readHead(r *packed.Reader) (h Head, number int, last bool, _ error) {
 	if got := r.Byte(); got != format && r.Err() == nil {
 		return h, 0, false, ErrNewer.WithMsg("a chunk of format %d, want %d", got, format)
 	}
-	kind, flags := Kind(r.Byte()), r.Byte()
+	kind, flags := TableKind(r.Byte()), r.Byte()
 	known := kind >= Topics && kind <= Groups && flags&^(flagFull|flagLast|flagSameUnknown) == 0
 	if !known && r.Err() == nil {
 		return h, 0, false, ErrNewer.WithMsg("a chunk of kind %d, with the flags %#x", kind, flags)
@@ -112,7 +112,7 @@ func readHead(r *packed.Reader) (h Head, number int, last bool, _ error) {
 	if sum := r.Take(8); sum != nil {
 		h.TableHash = binary.BigEndian.Uint64(sum)
 	}
-	h.Entries, h.Deletions = int(r.Uvarint(math.MaxInt32)), int(r.Uvarint(math.MaxInt32))
+	h.TotalEntries, h.TotalDeletions = int(r.Uvarint(math.MaxInt32)), int(r.Uvarint(math.MaxInt32))
 	return h, number, flags&flagLast != 0, readerError(r)
 }
 
@@ -121,7 +121,7 @@ func readVersion(r *packed.Reader) Version {
 }
 
 // checkOrder refuses a chunk that is not the next one of this sequence.
-func (s *Sequence) checkOrder(h Head, number int) error {
+func (s *SequenceReader) checkOrder(h Head, number int) error {
 	if s.done || number != s.chunksRead {
 		return ErrIncomplete.With("chunk", number).With("want", s.chunksRead)
 	}
@@ -133,10 +133,10 @@ func (s *Sequence) checkOrder(h Head, number int) error {
 }
 
 // readBody reads the deletions and the entries of a chunk.
-func (s *Sequence) readBody(r *packed.Reader, c Receiver) error {
+func (s *SequenceReader) readBody(r *packed.Reader, c EntryReceiver) error {
 	for n := r.Uvarint(MaxEntries); n > 0 && r.Err() == nil; n-- {
 		c.Delete(r.Text(), r.Varint())
-		s.deletions++
+		s.deletionsRead++
 	}
 	for next := r.Byte(); next != entriesEnd; next = r.Byte() { // a reader that has failed returns 0
 		if next != entryFollows {
@@ -147,7 +147,7 @@ func (s *Sequence) readBody(r *packed.Reader, c Receiver) error {
 		if err := c.ReadEntry(r, change, absent); err != nil {
 			return err
 		}
-		s.entries++
+		s.entriesRead++
 	}
 	if r.Left() > 0 {
 		r.Failf("%d bytes behind the end of a chunk", r.Left())
@@ -156,13 +156,13 @@ func (s *Sequence) readBody(r *packed.Reader, c Receiver) error {
 }
 
 // checkCounts compares the entries and deletions that have come with the numbers in the head.
-func (s *Sequence) checkCounts() error {
+func (s *SequenceReader) checkCounts() error {
 	h := s.head
-	tooMany := s.entries > h.Entries || s.deletions > h.Deletions
-	tooFew := s.done && (s.entries < h.Entries || s.deletions < h.Deletions)
+	tooMany := s.entriesRead > h.TotalEntries || s.deletionsRead > h.TotalDeletions
+	tooFew := s.done && (s.entriesRead < h.TotalEntries || s.deletionsRead < h.TotalDeletions)
 	if tooMany || tooFew {
-		return ErrIncomplete.With("entries", s.entries).With("want", h.Entries).
-			With("deleted", s.deletions).With("want_deleted", h.Deletions)
+		return ErrIncomplete.With("entries", s.entriesRead).With("want", h.TotalEntries).
+			With("deleted", s.deletionsRead).With("want_deleted", h.TotalDeletions)
 	}
 	return nil
 }

@@ -34,12 +34,12 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Kind says which table a sequence of chunks belongs to.
-type Kind uint8
+// TableKind says which table a sequence of chunks belongs to.
+type TableKind uint8
 
 // The tables.
 const (
-	Topics Kind = 1 + iota
+	Topics TableKind = 1 + iota
 	ConsumerOffsets
 	DelayOffsets
 	Groups
@@ -54,14 +54,14 @@ type Version struct {
 
 // Head describes a sequence. Each of its chunks repeats it.
 type Head struct {
-	Kind Kind
+	Kind TableKind
 	// Full says that the sequence has the complete table. From means nothing then.
 	Full bool
 	// SameUnknownFields says that the table's top-level JSON fields, which Tandem does not know, have not changed.
-	SameUnknownFields  bool
-	From, To           Version
-	TableHash          uint64 // the hash of the table at To
-	Entries, Deletions int    // of all chunks together
+	SameUnknownFields            bool
+	From, To                     Version
+	TableHash                    uint64 // the hash of the table at To
+	TotalEntries, TotalDeletions int    // of all chunks together
 }
 
 // HasUnknownFields reports whether the chunk with a number has the table's unknown top-level fields.
@@ -86,8 +86,8 @@ func AppendHead(b []byte, h Head, number int) []byte {
 	b = appendVersion(b, h.From)
 	b = appendVersion(b, h.To)
 	b = binary.BigEndian.AppendUint64(b, h.TableHash)
-	b = binary.AppendUvarint(b, uint64(h.Entries))
-	return binary.AppendUvarint(b, uint64(h.Deletions))
+	b = binary.AppendUvarint(b, uint64(h.TotalEntries))
+	return binary.AppendUvarint(b, uint64(h.TotalDeletions))
 }
 
 func appendVersion(b []byte, v Version) []byte {

@@ -7,16 +7,16 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
 
-// Missing names the tables in which a node lacks changes. ConfirmedOffsets says that it lacks a change of offsets that
+// OutdatedTables names the tables in which a node lacks changes. ConfirmedOffsets says that it lacks a change of offsets that
 // was confirmed to an operator, and not only commits.
-type Missing struct{ Topics, Groups, Offsets, Accounts, ConfirmedOffsets bool }
+type OutdatedTables struct{ Topics, Groups, Offsets, Accounts, ConfirmedOffsets bool }
 
 // Any reports whether the node lacks a change of any table.
-func (l Missing) Any() bool { return l != Missing{} }
+func (l OutdatedTables) Any() bool { return l != OutdatedTables{} }
 
-// Compare returns which committed changes a node with the versions own lacks. Either argument may be nil.
-func Compare(own, committed *storagev1.TableVersions) Missing {
-	return Missing{
+// FindOutdated returns which committed changes a node with the versions own lacks. Either argument may be nil.
+func FindOutdated(own, committed *storagev1.TableVersions) OutdatedTables {
+	return OutdatedTables{
 		Topics:   isBehind(own.GetTopics(), committed.GetTopics()),
 		Groups:   isBehind(own.GetGroups(), committed.GetGroups()),
 		Offsets:  isBehind(own.GetOffsets(), committed.GetOffsets()),
@@ -26,8 +26,8 @@ func Compare(own, committed *storagev1.TableVersions) Missing {
 	}
 }
 
-// Later returns the later version of each table. Either argument may be nil.
-func Later(a, b *storagev1.TableVersions) *storagev1.TableVersions {
+// LatestPerTable returns the later version of each table. Either argument may be nil.
+func LatestPerTable(a, b *storagev1.TableVersions) *storagev1.TableVersions {
 	later := func(x, y *storagev1.NotedVersion) *storagev1.NotedVersion {
 		if x == nil || precedes(x, y) {
 			return y

@@ -14,8 +14,8 @@ import (
 // Files are the PEM files of one end of a TLS connection. Each name may be empty.
 type Files struct {
 	Cert, Key, CA string
-	// ReadOnce says that the process reads these files only when it starts.
-	ReadOnce bool
+	// NeverReloaded says that the process reads these files only when it starts.
+	NeverReloaded bool
 }
 
 // FilesOf returns the files of a gRPC server or client.
@@ -31,7 +31,7 @@ type watchedFiles struct {
 
 // reload reads the files again. The port that uses them reports if they are not usable.
 func (w *watchedFiles) reload() {
-	if w.ReadOnce && w.contents != nil {
+	if w.NeverReloaded && w.contents != nil {
 		return
 	}
 	cert, key, ca := contentOf(w.Cert), contentOf(w.Key), contentOf(w.CA)

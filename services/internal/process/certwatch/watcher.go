@@ -49,7 +49,7 @@ func (w *Watcher) reload() {
 			if other := byFile[file]; other == nil || c.NotAfter.Before(other.GetExpiresAt().AsTime()) {
 				byFile[file] = &clusterv1.ExpiringCertificate{
 					File: file, Subject: c.Subject.String(), ExpiresAt: timestamppb.New(c.NotAfter),
-					NeedsRestart: set.ReadOnce,
+					NeedsRestart: set.NeverReloaded,
 				}
 			}
 		}
@@ -87,8 +87,8 @@ func (w *Watcher) RegisterGauge(meters metric.MeterProvider) error {
 	return set.Err()
 }
 
-// warning is what was last logged about a file.
-type warning struct{ expiresAt, loggedAt time.Time }
+// loggedWarning is what was last logged about a file.
+type loggedWarning struct{ expiresAt, loggedAt time.Time }
 
 // Run follows the files until ctx ends. It logs an expiring certificate at once, then daily, and when it has expired.
 func (w *Watcher) Run(ctx context.Context, log *slog.Logger) error {
@@ -96,7 +96,7 @@ func (w *Watcher) Run(ctx context.Context, log *slog.Logger) error {
 		<-ctx.Done()
 		return nil
 	}
-	warned := map[string]warning{}
+	warned := map[string]loggedWarning{}
 	for {
 		w.warn(log, warned)
 		if !backoff.Sleep(ctx, readEvery) {
@@ -106,7 +106,7 @@ func (w *Watcher) Run(ctx context.Context, log *slog.Logger) error {
 	}
 }
 
-func (w *Watcher) warn(log *slog.Logger, warned map[string]warning) {
+func (w *Watcher) warn(log *slog.Logger, warned map[string]loggedWarning) {
 	now := time.Now()
 	for _, c := range w.Expiring() {
 		last, end := warned[c.GetFile()], c.GetExpiresAt().AsTime()
@@ -114,7 +114,7 @@ func (w *Watcher) warn(log *slog.Logger, warned map[string]warning) {
 			last.loggedAt.After(end) == now.After(end) {
 			continue
 		}
-		warned[c.GetFile()] = warning{expiresAt: end, loggedAt: now}
+		warned[c.GetFile()] = loggedWarning{expiresAt: end, loggedAt: now}
 		log := log.With(slog.String("file", c.GetFile()), slog.String("subject", c.GetSubject()),
 			slog.Time("not_after", end), slog.Bool("needs_restart", c.GetNeedsRestart()))
 		if now.After(end) {

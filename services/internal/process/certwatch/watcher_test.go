@@ -53,7 +53,7 @@ func TestTheReportFollowsTheUsableFiles(t *testing.T) {
 	ca, _ := issue(t, "ca", 29*day)
 	renewedCA, _ := issue(t, "ca", 900*day)
 	f := Files{Cert: write(t, dir+"/crt", old), Key: write(t, dir+"/key", oldKey), CA: write(t, dir+"/ca", fresh, ca)}
-	w, once := Open(f, f), Open(Files{CA: f.CA, ReadOnce: true})
+	w, once := Open(f, f), Open(Files{CA: f.CA, NeverReloaded: true})
 	expect := func(w *Watcher, when, want string) {
 		t.Helper()
 		w.reload()
@@ -80,7 +80,7 @@ func TestTheReportFollowsTheUsableFiles(t *testing.T) {
 func TestTheLogWarnsDailyAndAtTheExpiry(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		ca, _ := issue(t, "ca", 40*day-time.Minute)
-		w, warned := Open(Files{CA: write(t, t.TempDir()+"/ca", ca)}), map[string]warning{}
+		w, warned := Open(Files{CA: write(t, t.TempDir()+"/ca", ca)}), map[string]loggedWarning{}
 		var out bytes.Buffer
 		for range 40*24 + 2 {
 			w.warn(slog.New(slog.NewTextHandler(&out, nil)), warned)

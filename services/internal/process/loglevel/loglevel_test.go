@@ -9,7 +9,7 @@ import (
 
 func TestOnlyALastingFailureIsAWarning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var f Failure
+		var f FailureTracker
 		expect := func(after time.Duration, reason string, want slog.Level) {
 			t.Helper()
 			<-time.After(after)

@@ -39,7 +39,7 @@ type remote struct {
 	dropped atomic.Int64
 	failure atomic.Pointer[failure]
 	down    atomic.Bool // the last thing tried has failed
-	absence loglevel.Failure
+	absence loglevel.FailureTracker
 }
 
 // failure is the last thing that went wrong with a peer.

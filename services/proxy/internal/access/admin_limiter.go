@@ -33,14 +33,14 @@ const callersPerLimit = 4
 
 // AdminLimiter admits calls. Its methods may be called concurrently.
 type AdminLimiter struct {
-	unary, streams *callPool
-	stopped        context.Context //nolint:containedctx // Its end is a state of the limiter.
-	stop           context.CancelFunc
+	unaryPool, streamPool *callPool
+	stopped               context.Context //nolint:containedctx // Its end is a state of the limiter.
+	stop                  context.CancelFunc
 }
 
 // NewAdminLimiter returns a limiter without calls.
 func NewAdminLimiter() *AdminLimiter {
-	l := &AdminLimiter{unary: newPool(unaryLimits), streams: newPool(streamLimits)}
+	l := &AdminLimiter{unaryPool: newPool(unaryLimits), streamPool: newPool(streamLimits)}
 	l.stopped, l.stop = context.WithCancel(context.Background())
 	return l
 }
@@ -54,9 +54,9 @@ func (l *AdminLimiter) Run(ctx context.Context) error {
 
 // Admit waits for the turn of a call. It returns the call's context, and a function to call at its end.
 func (l *AdminLimiter) Admit(ctx context.Context, caller string, stream bool) (context.Context, func(), error) {
-	p := l.unary
+	p := l.unaryPool
 	if stream {
-		p = l.streams
+		p = l.streamPool
 	}
 	own := p.enter(caller)
 	if own == nil {
@@ -87,28 +87,28 @@ type callPool struct {
 	callLimits
 
 	mu       sync.Mutex // guards the map and all counts
-	total    usage
-	byCaller map[string]*usage // It has only the callers with open calls.
+	total    callUsage
+	byCaller map[string]*callUsage // It has only the callers with open calls.
 }
 
-type usage struct {
+type callUsage struct {
 	openCalls int64
 	runSlots  *semaphore.Weighted
 }
 
 func newPool(b callLimits) *callPool {
 	return &callPool{
-		callLimits: b, total: usage{runSlots: semaphore.NewWeighted(b.maxRunning)}, byCaller: map[string]*usage{},
+		callLimits: b, total: callUsage{runSlots: semaphore.NewWeighted(b.maxRunning)}, byCaller: map[string]*callUsage{},
 	}
 }
 
 // enter counts an open call, and returns its caller's usage. It returns nil if there is no room.
-func (p *callPool) enter(caller string) *usage {
+func (p *callPool) enter(caller string) *callUsage {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	own := p.byCaller[caller]
 	if own == nil {
-		own = &usage{runSlots: semaphore.NewWeighted(p.maxRunning / callersPerLimit)}
+		own = &callUsage{runSlots: semaphore.NewWeighted(p.maxRunning / callersPerLimit)}
 	}
 	if p.total.openCalls == p.maxOpen || own.openCalls == p.maxOpen/callersPerLimit {
 		return nil

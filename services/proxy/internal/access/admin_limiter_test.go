@@ -51,8 +51,8 @@ func TestEachCallerGetsItsShareUntilTheStop(t *testing.T) {
 		l.stop()
 		synctest.Wait()
 		if calls.stopped.Load() != 256 || streams.stopped.Load() != 64 ||
-			len(l.unary.byCaller)+len(l.streams.byCaller) > 0 {
-			t.Fatal(calls.stopped.Load(), streams.stopped.Load(), l.unary.byCaller, l.streams.byCaller)
+			len(l.unaryPool.byCaller)+len(l.streamPool.byCaller) > 0 {
+			t.Fatal(calls.stopped.Load(), streams.stopped.Load(), l.unaryPool.byCaller, l.streamPool.byCaller)
 		}
 	})
 }

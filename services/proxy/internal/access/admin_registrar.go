@@ -19,8 +19,8 @@ var errTooLarge = errdefs.Newf(errdefs.ResourceExhausted, grpcx.ReasonMessageToo
 // AdminRegistrar adds services to a server so that no handler sees a request that is refused or too large.
 type AdminRegistrar struct {
 	Server grpc.ServiceRegistrar
-	// Refusal is the answer to every call, unless it is nil.
-	Refusal error
+	// RefuseAllWith is the answer to every call, unless it is nil.
+	RefuseAllWith error
 }
 
 // RegisterService implements grpc.ServiceRegistrar.
@@ -43,8 +43,8 @@ func (r AdminRegistrar) RegisterService(d *grpc.ServiceDesc, impl any) {
 }
 
 func (r AdminRegistrar) receiveChecked(read func(any) error, request any) error {
-	if r.Refusal != nil {
-		return grpcx.ToStatus(r.Refusal)
+	if r.RefuseAllWith != nil {
+		return grpcx.ToStatus(r.RefuseAllWith)
 	}
 	if err := read(request); err != nil {
 		return err

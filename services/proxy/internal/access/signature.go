@@ -120,10 +120,10 @@ func (v *signatureVerifier) Verify(s *signedRequest, secrets [][]byte) (secret [
 		w = new(verifyBuffers)
 	}
 	if len(secrets) == 0 {
-		w.matches(s, w.hashOf(0, nil))
+		w.matches(s, w.hmacForSecret(0, nil))
 	}
 	for i := 0; i < len(secrets) && secret == nil; i++ {
-		if w.matches(s, w.hashOf(i, secrets[i])) {
+		if w.matches(s, w.hmacForSecret(i, secrets[i])) {
 			secret = secrets[i]
 		}
 	}
@@ -134,7 +134,7 @@ func (v *signatureVerifier) Verify(s *signedRequest, secrets [][]byte) (secret [
 	return secret
 }
 
-func (w *verifyBuffers) hashOf(i int, secret []byte) hash.Hash {
+func (w *verifyBuffers) hmacForSecret(i int, secret []byte) hash.Hash {
 	k := &w.hmacs[i%len(w.hmacs)]
 	if k.Hash == nil || subtle.ConstantTimeCompare(k.secret, secret) == 0 {
 		k.Hash, k.secret = hmac.New(sha1.New, secret), secret

@@ -32,7 +32,7 @@ func (s *Server) BrokerAddresses(listen net.Addr) map[string]string {
 	for _, b := range s.brokers {
 		all[b.Name] = b.advertisedAddr
 		if b.advertisedAddr == "" && local.IsValid() && !local.Addr().IsUnspecified() {
-			all[b.Name] = netip.AddrPortFrom(local.Addr(), cmp.Or(b.port, local.Port())).String()
+			all[b.Name] = netip.AddrPortFrom(local.Addr(), cmp.Or(b.advertisedPort, local.Port())).String()
 		}
 	}
 	return all
@@ -49,10 +49,10 @@ func (c *conn) storeHost(b *Broker) netip.AddrPort {
 	if c.isOnInternalPort() {
 		return netip.AddrPortFrom(ip, cmp.Or(c.server.opts.PortByBroker[b.Name], c.localAddr.Port()))
 	}
-	if found, ok := c.server.resolvedHosts.Load(b.host); ok {
+	if found, ok := c.server.resolvedHosts.Load(b.advertisedHost); ok {
 		ip, _ = found.(netip.Addr)
 	}
-	return netip.AddrPortFrom(ip, cmp.Or(b.port, c.localAddr.Port()))
+	return netip.AddrPortFrom(ip, cmp.Or(b.advertisedPort, c.localAddr.Port()))
 }
 
 // setAddress sets where clients reach the broker group. A port of its own overrides the common address's port.
@@ -60,12 +60,12 @@ func (b *Broker) setAddress(o Options) {
 	addr, own := o.Advertise[b.Name]
 	host, port, _ := net.SplitHostPort(cmp.Or(addr, o.Advertise[""])) // The address is valid or empty.
 	number, _ := strconv.ParseUint(port, 10, 16)
-	b.host, b.port = host, uint16(number)
+	b.advertisedHost, b.advertisedPort = host, uint16(number)
 	if !own {
-		b.port = cmp.Or(o.PortByBroker[b.Name], b.port)
+		b.advertisedPort = cmp.Or(o.PortByBroker[b.Name], b.advertisedPort)
 	}
 	if host != "" {
-		b.advertisedAddr = net.JoinHostPort(host, itoa(int(b.port)))
+		b.advertisedAddr = net.JoinHostPort(host, itoa(int(b.advertisedPort)))
 	}
 	if ip, err := netip.ParseAddr(host); err == nil {
 		b.server.resolvedHosts.Store(host, ip)
@@ -77,8 +77,8 @@ func (b *Broker) setAddress(o Options) {
 func (s *Server) resolveHosts(ctx context.Context) {
 	for ctx.Err() == nil && len(s.opts.Advertise) > 0 {
 		for _, b := range s.brokers {
-			if ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", b.host); err == nil && len(ips) > 0 {
-				s.resolvedHosts.Store(b.host, ips[0].Unmap())
+			if ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", b.advertisedHost); err == nil && len(ips) > 0 {
+				s.resolvedHosts.Store(b.advertisedHost, ips[0].Unmap())
 			}
 		}
 		backoff.Sleep(ctx, time.Minute)

@@ -23,36 +23,36 @@ import (
 // Broker is a broker group, with this proxy's streams to it and the commits and sends that are under way.
 type Broker struct {
 	*route.Broker
-	server          *Server
-	advertisedAddr  string // host:port; empty: the address that the client has connected to
-	host            string
-	port            uint16 // 0: the port that the client has connected to
-	addedProperties []byte // the properties that records get on their way to a client
+	server                *Server
+	advertisedAddr        string // host:port; empty: the address that the client has connected to
+	advertisedHost        string
+	advertisedPort        uint16 // 0: the port that the client has connected to
+	addedRecordProperties []byte // the properties that records get on their way to a client
 
 	lastCoordinator atomic.Pointer[coordinator.Serving] // the coordinator that has last served the broker group
-	// needsShortIDs says that the coordinator ended the last stream because of a long client id, as release 4 does.
-	needsShortIDs atomic.Bool
+	// needsShortClientIDs says that the coordinator ended the last stream because of a long client id, as release 4 does.
+	needsShortClientIDs atomic.Bool
 	// coordinatorStopAt is when the last coordinator said that it stops; nil: it has not.
 	coordinatorStopAt atomic.Pointer[time.Time]
-	committer         *committer
+	committer         *offsetCommitter
 	queueEnds         queueEnds
 	closedConnReports closedConnReports
 
-	firstUse       *syncx.Event
-	reportsDue     syncx.Wakeup // wakes reportToCoordinator when there is something to report
-	toOtherProxies chan *configsyncv1.ClientNote
+	firstUse            *syncx.Event
+	reportsDue          syncx.Wakeup // wakes reportToCoordinator when there is something to report
+	notesToOtherProxies chan *configsyncv1.ClientNote
 
-	inFlight inFlightSends
+	inFlightSends inFlightSends
 }
 
 func newBroker(s *Server, routed *route.Broker) *Broker {
 	b := &Broker{
 		Broker: routed, server: s, firstUse: syncx.NewEvent(),
-		reportsDue: syncx.NewWakeup(), toOtherProxies: make(chan *configsyncv1.ClientNote),
+		reportsDue: syncx.NewWakeup(), notesToOtherProxies: make(chan *configsyncv1.ClientNote),
 	}
 	b.committer, b.queueEnds.firstUseEvent, b.queueEnds.queues =
 		newCommitter(b), syncx.NewEvent(), map[queue]*queueEnd{}
-	b.addedProperties = addedProperties(s.opts.ClusterName)
+	b.addedRecordProperties = addedProperties(s.opts.ClusterName)
 	b.lastCoordinator.Store(&coordinator.Serving{})
 	b.setAddress(s.opts)
 	return b
@@ -111,7 +111,7 @@ func (b *Broker) relayMembers(ctx context.Context) {
 				news, err := stream.Recv()
 				switch {
 				case err != nil:
-					b.needsShortIDs.Store(isClientIDRefusal(err))
+					b.needsShortClientIDs.Store(isClientIDRefusal(err))
 					if errdefs.ReasonOf(grpcx.FromStatus(err)) == "COORDINATOR_CHANGING" {
 						b.coordinatorStopAt.Store(new(time.Now()))
 					}
@@ -170,7 +170,7 @@ func isClientIDRefusal(err error) bool {
 
 // mayReportClient reports whether the coordinator accepts a client's id. Other clients are left out, and wait.
 func (b *Broker) mayReportClient(id string) bool {
-	return len(id) <= maxIDLength || !b.needsShortIDs.Load()
+	return len(id) <= maxIDLength || !b.needsShortClientIDs.Load()
 }
 
 type relayRequest = configsyncv1.RelayPullersRequest
@@ -196,7 +196,7 @@ func (b *Broker) reportToCoordinator(
 			err = sendProgress(stream, b.takeProgressReports())
 		case <-b.reportsDue:
 			err = b.sendReports(stream)
-		case relayed := <-b.toOtherProxies:
+		case relayed := <-b.notesToOtherProxies:
 			err = stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Note{Note: relayed}})
 		case <-ended:
 			return

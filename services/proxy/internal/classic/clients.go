@@ -38,7 +38,7 @@ type clientRegistry struct {
 	mu             sync.Mutex
 	byID           connsByName
 	byReplyID      connsByName // by the id under which a client gets replies (Caller.ScopedClientID)
-	ids            map[*conn]clientIDs
+	idsByConn      map[*conn]clientIDs
 	pendingAnswers map[string]chan relayedFrame // for answers from other proxies, by the request's random token
 }
 
@@ -53,9 +53,9 @@ func (n connsByName) remove(name string, c *conn) {
 	}
 }
 
-func newClients() *clientRegistry {
+func newClientRegistry() *clientRegistry {
 	return &clientRegistry{
-		byID: connsByName{}, byReplyID: connsByName{}, ids: map[*conn]clientIDs{},
+		byID: connsByName{}, byReplyID: connsByName{}, idsByConn: map[*conn]clientIDs{},
 		pendingAnswers: map[string]chan relayedFrame{},
 	}
 }
@@ -66,22 +66,22 @@ func (s *Server) registerClient(r *Request, id string) (own string) {
 	cs, c, own := s.clients, r.conn, r.Caller.ScopedClientID(id)
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	if _, known := cs.ids[c]; !known {
-		cs.ids[c], cs.byID[id], cs.byReplyID[own] = clientIDs{id, own}, append(cs.byID[id], c), append(cs.byReplyID[own], c)
+	if _, known := cs.idsByConn[c]; !known {
+		cs.idsByConn[c], cs.byID[id], cs.byReplyID[own] = clientIDs{id, own}, append(cs.byID[id], c), append(cs.byReplyID[own], c)
 		s.connectCoordinators()
 	}
-	if cs.ids[c].clientID != id { // The client forwards the request of another client.
+	if cs.idsByConn[c].clientID != id { // The client forwards the request of another client.
 		return id
 	}
-	return cs.ids[c].replyID
+	return cs.idsByConn[c].replyID
 }
 
 func (cs *clientRegistry) remove(c *conn) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	cs.byID.remove(cs.ids[c].clientID, c)
-	cs.byReplyID.remove(cs.ids[c].replyID, c)
-	delete(cs.ids, c)
+	cs.byID.remove(cs.idsByConn[c].clientID, c)
+	cs.byReplyID.remove(cs.idsByConn[c].replyID, c)
+	delete(cs.idsByConn, c)
 }
 
 // recipientConn returns the newest connection of the client that a request is for, or nil. Any account can claim any
@@ -119,10 +119,10 @@ func (cs *clientRegistry) connsByReplyID(id string) []*conn {
 func (cs *clientRegistry) all() map[*conn]clientIDs {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	return maps.Clone(cs.ids)
+	return maps.Clone(cs.idsByConn)
 }
 
-func errUnreachable(id string) error {
+func errClientUnreachable(id string) error {
 	return Refuse(SystemError, "the client %.255q is not connected, or has not answered", id)
 }
 
@@ -165,7 +165,7 @@ func (s *Server) forwardToClient(ctx context.Context, id string, question relaye
 	case a := <-answers:
 		return a, nil
 	case <-ctx.Done():
-		return relayedFrame{}, errUnreachable(id)
+		return relayedFrame{}, errClientUnreachable(id)
 	}
 }
 
@@ -180,7 +180,7 @@ func (c *conn) askClient(ctx context.Context, id string, question relayedFrame) 
 		case <-ctx.Done():
 		}
 	}
-	return relayedFrame{}, errUnreachable(id)
+	return relayedFrame{}, errClientUnreachable(id)
 }
 
 // deliverAnswer passes a client's answer to the goroutine that waits for it.
@@ -201,10 +201,10 @@ func (b *Broker) sendToOtherProxies(ctx context.Context, to string, p relayedFra
 	}
 	b.server.connectCoordinators()
 	select {
-	case b.toOtherProxies <- &configsyncv1.ClientNote{ClientId: to, Content: content}:
+	case b.notesToOtherProxies <- &configsyncv1.ClientNote{ClientId: to, Content: content}:
 		return nil
 	case <-ctx.Done():
-		return errUnreachable(to)
+		return errClientUnreachable(to)
 	}
 }
 
@@ -257,7 +257,7 @@ func (s *Server) forwardReply(ctx context.Context, r *Request) (Answer, error) {
 		"producerGroup": r.RequiredField(n.producerGroup), "topic": r.RequiredField(n.topic), "defaultTopic": "TBW102",
 		"defaultTopicQueueNums": "1", "queueId": "0", "sysFlag": itoa(r.Int32Field(n.sysFlag)),
 		"flag":          itoa(r.Int32Field(n.flag)),
-		"bornTimestamp": itoa(r.IntFieldOr(n.bornTime, 0)), "bornHost": r.conn.remoteText, "reconsumeTimes": "0",
+		"bornTimestamp": itoa(r.IntFieldOr(n.bornTime, 0)), "bornHost": r.conn.remoteAddrText, "reconsumeTimes": "0",
 		"storeTimestamp": now, "storeHost": host.String(), "unitMode": "false", "properties": r.Fields[n.properties],
 	}
 	if r.Err != nil {
@@ -295,7 +295,7 @@ func (s *Server) localProducers(group string) (found []ProducerInfo) {
 		for _, name := range p.groups {
 			if group == "" || name == group {
 				found = append(found,
-					ProducerInfo{name, id.clientID, c.remoteText, cmp.Or(p.language, "OTHER"), p.version})
+					ProducerInfo{name, id.clientID, c.remoteAddrText, cmp.Or(p.language, "OTHER"), p.version})
 			}
 		}
 		c.mu.Unlock()

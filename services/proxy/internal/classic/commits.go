@@ -32,8 +32,8 @@ const (
 // errUnchecked says that the positions of some commits have to be checked again first.
 var errUnchecked = errors.New("the positions have changed")
 
-// committer sends consumer offsets to the coordinator of a broker group, in batches.
-type committer struct {
+// offsetCommitter sends consumer offsets to the coordinator of a broker group, in batches.
+type offsetCommitter struct {
 	broker    *Broker
 	flushDue  syncx.Wakeup
 	flushLock syncx.Lock // held during a flush
@@ -42,12 +42,12 @@ type committer struct {
 	pending map[*cursor]bool
 }
 
-func newCommitter(b *Broker) *committer {
-	return &committer{broker: b, flushDue: syncx.NewWakeup(), flushLock: syncx.NewLock(), pending: map[*cursor]bool{}}
+func newCommitter(b *Broker) *offsetCommitter {
+	return &offsetCommitter{broker: b, flushDue: syncx.NewWakeup(), flushLock: syncx.NewLock(), pending: map[*cursor]bool{}}
 }
 
 // add schedules the check and the commit of cursors. An unchanged offset is sent too, as a crash may have lost it.
-func (cs *committer) add(cursors ...*cursor) {
+func (cs *offsetCommitter) add(cursors ...*cursor) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	for _, c := range cursors[:min(len(cursors), maxPendingCommits-len(cs.pending))] {
@@ -56,7 +56,7 @@ func (cs *committer) add(cursors ...*cursor) {
 	cs.flushDue.Send()
 }
 
-func (cs *committer) run(ctx context.Context) {
+func (cs *offsetCommitter) run(ctx context.Context) {
 	for {
 		select {
 		case <-cs.flushDue:
@@ -73,7 +73,7 @@ func (cs *committer) run(ctx context.Context) {
 }
 
 // flush sends the pending commits. It returns nil only if all that were added before the call are done.
-func (cs *committer) flush(ctx context.Context) error {
+func (cs *offsetCommitter) flush(ctx context.Context) error {
 	if err := cs.flushLock.Acquire(ctx); err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (cs *committer) flush(ctx context.Context) error {
 }
 
 // commit checks cursors and makes their commits. It returns an error only where another try may help.
-func (cs *committer) commit(ctx context.Context, cursors []*cursor, durable bool) error {
+func (cs *offsetCommitter) commit(ctx context.Context, cursors []*cursor, durable bool) error {
 	for part := range slices.Chunk(cursors, config.MaxCommits) {
 		err := errUnchecked
 		for pause := (backoff.Backoff{Min: time.Millisecond, Max: commitInterval}); errors.Is(err, errUnchecked); {
@@ -108,7 +108,7 @@ func (cs *committer) commit(ctx context.Context, cursors []*cursor, durable bool
 	return nil
 }
 
-func (cs *committer) checkPositions(ctx context.Context, cursors []*cursor) error {
+func (cs *offsetCommitter) checkPositions(ctx context.Context, cursors []*cursor) error {
 	var checks errgroup.Group
 	checks.SetLimit(parallelChecks)
 	for _, c := range cursors {
@@ -121,7 +121,7 @@ func (cs *committer) checkPositions(ctx context.Context, cursors []*cursor) erro
 			err := c.checkPosition(ctx)
 			if err != nil && !isTransient(ctx, err) { // One cursor must not hold up the others.
 				cs.broker.server.logFailure("Commit", c.conn, err)
-				c.withPosition((*position.Position).DropCommit)
+				c.withPosition((*position.Position).DropPendingCommit)
 				return nil
 			}
 			return err
@@ -155,16 +155,16 @@ func (c *cursor) pendingCommit() (_ *pendingCommit, needsCheck bool) {
 	defer c.mu.Unlock()
 	commit, ok := c.position.PendingCommit()
 	if !ok {
-		return nil, c.position.HasCommit() && c.position.NeedsCheck()
+		return nil, c.position.HasPendingCommit() && c.position.NeedsCheck()
 	}
 	offset := &config.Offset{
-		Group: c.group, Topic: c.topic, QueueId: c.id, Offset: commit.Offset, ResetEpoch: new(commit.Resets),
+		Group: c.group, Topic: c.topic, QueueId: c.id, Offset: commit.Offset, ResetEpoch: new(commit.ResetEpoch),
 	}
 	lower := commit.MayLowerOffset && c.checkedBy.StandIn == nil // a seek waits for a master
 	return &pendingCommit{c, offset, c.checkedBy, lower}, false
 }
 
-func (cs *committer) commitChecked(ctx context.Context, cursors []*cursor, durable bool) (failure error) {
+func (cs *offsetCommitter) commitChecked(ctx context.Context, cursors []*cursor, durable bool) (failure error) {
 	bySession := map[uint64][]*pendingCommit{}
 	for _, c := range cursors {
 		switch p, needsCheck := c.pendingCommit(); {
@@ -193,7 +193,7 @@ func worseError(a, b error) error {
 }
 
 // send commits offsets that one coordinator has checked. One refused offset fails the call, so each half is retried.
-func (cs *committer) send(ctx context.Context, all []*pendingCommit, durable bool) error {
+func (cs *offsetCommitter) send(ctx context.Context, all []*pendingCommit, durable bool) error {
 	first := all[0]
 	req := &configsyncv1.CommitBatchRequest{
 		Durable: durable, Session: first.checkedBy.GetSession(), Lower: first.lowersOffset,
@@ -229,7 +229,7 @@ func (s *Server) saveOffsets(ctx context.Context, c *conn, group string) {
 	defer all.Wait()
 	for _, b := range s.brokers {
 		cursors := slices.DeleteFunc(c.cursorsOf(b, group), func(c *cursor) (idle bool) {
-			c.withPosition(func(p *position.Position) { idle = !p.HasCommit() })
+			c.withPosition(func(p *position.Position) { idle = !p.HasPendingCommit() })
 			return idle
 		})
 		if len(cursors) > 0 {

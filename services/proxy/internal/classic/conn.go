@@ -47,53 +47,53 @@ const parallelReads = 8
 
 // conn is the connection of a client. Its reader is the goroutine that calls run.
 type conn struct {
-	server         *Server
-	netConn        net.Conn
-	socket         *socket // nil unless netConn is plain TCP
-	portBroker     *Broker // the broker group of its port; nil: any
-	onVIPPort      bool    // says that the client has connected to a VIP port
-	localAddr      netip.AddrPort
-	remoteAddr     netip.AddrPort
-	remoteText     string           // the client's address as text, or empty
-	parser         frame.Parser     // used only by the reader
-	socketReader   socketReader     // used only by the reader
-	stagedSends    stagedSends      // used only by the reader
-	id             uint32           // numbers the connection, and chooses the link for its sends
-	pendingUnlocks []*pendingUnlock // appended to by the reader; requests share the list, so no entry is changed
-	backlog        sendBacklog
-	authPeer       *access.Authenticator
-	readSlots      chan struct{}
-	closed         chan struct{}
-	close          func()
-	writeTimer     *time.Timer // closes the connection if a write stalls
+	server           *Server
+	netConn          net.Conn
+	socket           *socket // nil unless netConn is plain TCP
+	portBroker       *Broker // the broker group of its port; nil: any
+	onVIPPort        bool    // says that the client has connected to a VIP port
+	localAddr        netip.AddrPort
+	remoteAddr       netip.AddrPort
+	remoteAddrText   string           // the client's address as text, or empty
+	parser           frame.Parser     // used only by the reader
+	socketReader     socketReader     // used only by the reader
+	stagedSends      stagedSends      // used only by the reader
+	id               uint32           // numbers the connection, and chooses the link for its sends
+	pendingUnlocks   []*pendingUnlock // appended to by the reader; requests share the list, so no entry is changed
+	sendBacklog      sendBacklog
+	authenticator    *access.Authenticator
+	storageReadSlots chan struct{}
+	closed           chan struct{}
+	close            func()
+	writeStallTimer  *time.Timer // closes the connection if a write stalls
 
 	routeDeniedAt, routeUnknownAt atomic.Int64 // when a route request last failed in that way, in Unix ns
-	goRoutes                      goRouteHistory
+	goRouteHistory                goRouteHistory
 
 	sendOrder turn.Lines // keeps the sends to each queue in their order of arrival
 	// abandonSends cancels the sends whose answers the client awaits. One-way sends outlive the connection.
-	awaitedSends, oneWaySends sharedContexts
-	abandonSends              context.CancelFunc
+	awaitedSendContexts, oneWaySendContexts sharedContexts
+	abandonSends                            context.CancelFunc
 
 	memberships map[string]*membership // by consumer group; groups.mu guards it and heartbeatAt
 	heartbeatAt time.Time              // when the last heartbeat came
 
-	mu              sync.Mutex // guards the following
-	requestBytes    int64      // taken from the memory budget of requests
-	parkedBytes     int64      // taken from the memory budget of parked pulls
-	runningRequests int        // counts the requests in progress
-	draining        drainState
-	routing         clientRoutes
-	currentChunk    writeChunk   // frames that the writer has taken and not written yet
-	queuedChunks    []writeChunk // frames that are written before the frames in openChunk
-	openChunk       *[]byte      // frames that the writer has not taken yet
-	unsentBytes     int          // counts the bytes of all unwritten frames
-	writing         bool
-	stateChanged    syncx.Broadcast    // fires when a request ends, or bytes are written
-	waitingPulls    map[*pull]struct{} // the pulls that may be parked
-	encoding        frame.Encoding
-	lastOpaque      int32                       // the number of the last request to the client
-	pendingAnswers  map[int32]chan relayedFrame // for the client's answers, by the request's number
+	mu                sync.Mutex // guards the following
+	requestBytes      int64      // taken from the memory budget of requests
+	parkedBytes       int64      // taken from the memory budget of parked pulls
+	runningRequests   int        // counts the requests in progress
+	drainState        drainState
+	routeState        clientRoutes
+	chunkBeingWritten writeChunk   // frames that the writer has taken and not written yet
+	queuedChunks      []writeChunk // frames that are written before the frames in chunkBeingFilled
+	chunkBeingFilled  *[]byte      // frames that the writer has not taken yet
+	unsentBytes       int          // counts the bytes of all unwritten frames
+	writing           bool
+	stateChanged      syncx.Broadcast    // fires when a request ends, or bytes are written
+	waitingPulls      map[*pull]struct{} // the pulls that may be parked
+	encoding          frame.Encoding
+	lastOpaque        int32                       // the number of the last request to the client
+	pendingAnswers    map[int32]chan relayedFrame // for the client's answers, by the request's number
 	consumeState
 	producer   connProducerState
 	lastCaller access.Caller // the account of the client, as rememberCaller has recorded it
@@ -103,28 +103,28 @@ func newConn(s *Server, nc net.Conn, port Port) *conn {
 	c := &conn{
 		server: s, netConn: nc, socket: socketOf(nc), portBroker: s.broker(port.Broker), onVIPPort: port.VIP,
 		id: s.acceptedConnCount.Add(1), localAddr: addrOf(nc.LocalAddr()), remoteAddr: addrOf(nc.RemoteAddr()),
-		readSlots: make(chan struct{}, parallelReads), closed: make(chan struct{}), backlog: newBacklog(),
+		storageReadSlots: make(chan struct{}, parallelReads), closed: make(chan struct{}), sendBacklog: newBacklog(),
 	}
 	untraced := tracing.Untraced(context.Background())
 	awaited, abandon := context.WithCancel(untraced)
-	c.awaitedSends, c.oneWaySends = sharedContexts{parent: awaited}, sharedContexts{parent: untraced}
+	c.awaitedSendContexts, c.oneWaySendContexts = sharedContexts{parent: awaited}, sharedContexts{parent: untraced}
 	c.abandonSends = abandon
 	if c.remoteAddr.IsValid() {
-		c.remoteText = c.remoteAddr.String()
+		c.remoteAddrText = c.remoteAddr.String()
 	}
 	var state *tls.ConnectionState
 	if secured, ok := nc.(*tls.Conn); ok {
 		state = new(secured.ConnectionState())
 	}
-	c.authPeer = s.core.Gate.NewAuthenticator(nc.RemoteAddr(), state)
+	c.authenticator = s.core.Gate.NewAuthenticator(nc.RemoteAddr(), state)
 	setTCPResetOnClose(nc, true)
 	c.close = sync.OnceFunc(func() {
 		setTCPResetOnClose(nc, false) // a reset would drop the answers that the kernel has not delivered yet
 		close(c.closed)
 		_ = nc.Close() // The client gets no further answer.
 	})
-	c.writeTimer = time.AfterFunc(stallTimeout, c.close)
-	c.writeTimer.Stop()
+	c.writeStallTimer = time.AfterFunc(stallTimeout, c.close)
+	c.writeStallTimer.Stop()
 	return c
 }
 
@@ -147,9 +147,9 @@ func addrOf(a net.Addr) netip.AddrPort {
 	return netip.AddrPortFrom(p.Addr().Unmap().WithZone(""), p.Port())
 }
 
-// chargeMemory takes n bytes from the memory budget if it can, or gives them back if n is negative. One connection gets
+// tryChargeMemory takes n bytes from the memory budget if it can, or gives them back if n is negative. One connection gets
 // a quarter of the budget, or room for one frame where that is more.
-func (c *conn) chargeMemory(n int) bool {
+func (c *conn) tryChargeMemory(n int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	most := c.server.opts.MaxMemory
@@ -217,7 +217,7 @@ func (c *conn) serveFrame(in *bufio.Reader) error {
 	header := r.Command
 	if header.Response() {
 		c.deliverAnswer(relayedFrame{header, r.Body})
-		c.chargeMemory(-cost)
+		c.tryChargeMemory(-cost)
 		return nil
 	}
 	k := c.server.requestType(header.Code)
@@ -233,7 +233,7 @@ func (c *conn) serveFrame(in *bufio.Reader) error {
 	}
 	c.encoding = header.Encoding
 	c.runningRequests++
-	c.routing.observeRequest(r)
+	c.routeState.observeRequest(r)
 	admitted := c.admitRequest(k, r)
 	c.mu.Unlock()
 	if !admitted {
@@ -250,7 +250,7 @@ func (c *conn) serveFrame(in *bufio.Reader) error {
 		return nil
 	}
 	if r.Code == lockQueues || r.Code == unlockQueues {
-		c.orderLocks(r)
+		c.assignLockOrder(r)
 	}
 	r.commitsForTool = r.isToolCommit()
 	if k.runsOnReader && !r.commitsForTool || k.Handler == nil || r.refusal != nil {
@@ -286,7 +286,7 @@ func (r *Request) release() {
 	r.lockOrder.finishUnlock()
 	releaseBuffer(r.answerBuffer)
 	if r.reservedBytes > 0 {
-		r.conn.chargeMemory(-r.reservedBytes)
+		r.conn.tryChargeMemory(-r.reservedBytes)
 	}
 	if r.pull != nil {
 		r.pull.stopWaiting()
@@ -310,7 +310,7 @@ func (c *conn) finishRequest(cost int, r *Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if r != nil && !r.OneWay() {
-		c.draining.unansweredRequests--
+		c.drainState.unansweredRequests--
 		c.endIfBetweenSends(r)
 	}
 	c.countMemory(-cost)

@@ -38,7 +38,7 @@ type groupQueue struct {
 type cursor struct {
 	groupQueue
 	conn            *conn
-	queueEnd        *queueEnd // is nil until findQueueEnd is called
+	queueEnd        *queueEnd // is nil until attachQueueEnd is called
 	queueEndOnce    sync.Once
 	rebalanceDue    atomic.Bool
 	lastReadHadGzip atomic.Bool  // its last read had bodies to unpack
@@ -57,19 +57,19 @@ type cursor struct {
 // consumeState is what a connection knows of its client's queues. The connection's lock guards it.
 type consumeState struct {
 	cursors       map[groupQueue]*cursor
-	offsetLookups map[groupQueue]position.Lookup // the keys have no group
+	offsetLookups map[groupQueue]position.OffsetLookup // the keys have no group
 	// retryLogEnds has the log offset after each group's last retry message that no slave had. Its keys have no queue.
 	retryLogEnds   map[groupQueue]int64
 	resetNoticeDue bool
 }
 
-func (c *conn) cursor(q groupQueue) (*cursor, error) {
+func (c *conn) getOrCreateCursor(q groupQueue) (*cursor, error) {
 	if found := c.findCursor(q); found != nil {
 		return found, nil
 	}
 	// If parked pulls have used up their budget, the cursor uses the budget of requests while half of that is free.
 	waiting := c.chargeParkedMemory(cursorCost)
-	if !waiting && (c.server.usedMemory.Load() > c.server.opts.MaxMemory/2 || !c.chargeMemory(cursorCost)) {
+	if !waiting && (c.server.usedMemory.Load() > c.server.opts.MaxMemory/2 || !c.tryChargeMemory(cursorCost)) {
 		c.server.core.Limits.Reach(core.LimitWaiting)
 		return nil, errBusy
 	}
@@ -109,9 +109,9 @@ func (c *conn) cursorsOf(b *Broker, group string) (all []*cursor) {
 	return all
 }
 
-// findQueueEnd links the cursor to its queueEnd. Only a permitted pull calls it, because a commit may name any queue,
+// attachQueueEnd links the cursor to its queueEnd. Only a permitted pull calls it, because a commit may name any queue,
 // and a queueEnd is kept for as long as the proxy runs.
-func (c *cursor) findQueueEnd() {
+func (c *cursor) attachQueueEnd() {
 	c.queueEndOnce.Do(func() { c.queueEnd = c.broker.queueEnds.getOrCreate(c.queue) })
 }
 
@@ -124,8 +124,8 @@ func (c *cursor) withPosition(f func(*position.Position)) {
 
 // recordLookup records an offset that the client has looked up in a queue. Without memory for that, the client is
 // checked as if it had looked nothing up.
-func (c *conn) recordLookup(b *Broker, q queue, change func(*position.Lookup)) {
-	if !c.chargeMemory(lookupCost) {
+func (c *conn) recordLookup(b *Broker, q queue, change func(*position.OffsetLookup)) {
+	if !c.tryChargeMemory(lookupCost) {
 		return
 	}
 	c.mu.Lock()
@@ -136,19 +136,19 @@ func (c *conn) recordLookup(b *Broker, q queue, change func(*position.Lookup)) {
 		c.countMemory(-lookupCost)
 	}
 	if c.offsetLookups == nil {
-		c.offsetLookups = map[groupQueue]position.Lookup{}
+		c.offsetLookups = map[groupQueue]position.OffsetLookup{}
 	}
 	change(&lookup)
 	c.offsetLookups[key] = lookup
 }
 
 // takeLookup returns what a connection has looked up in a queue. Each lookup counts for one pull at its offset.
-func (c *conn) takeLookup(b *Broker, q queue, offset int64) position.Lookup {
+func (c *conn) takeLookup(b *Broker, q queue, offset int64) position.OffsetLookup {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	key := groupQueue{broker: b, queue: q}
 	lookup, known := c.offsetLookups[key]
-	if rest := lookup.AfterJump(offset); rest != (position.Lookup{}) {
+	if rest := lookup.AfterJump(offset); rest != (position.OffsetLookup{}) {
 		c.offsetLookups[key] = rest
 	} else if known {
 		delete(c.offsetLookups, key)
@@ -175,7 +175,7 @@ func (r *Request) consumerInfo(st memberState, guess position.ConsumerKind) cons
 		from.Kind = position.Plain
 	}
 	if st.member.GetBroadcasting() {
-		from.Broadcaster = st.member.GetClientId()
+		from.BroadcasterID = st.member.GetClientId()
 	}
 	from.IsOnlyMember = st.isSoleMember
 	return from
@@ -183,13 +183,13 @@ func (r *Request) consumerInfo(st memberState, guess position.ConsumerKind) cons
 
 // observePull gives a pull to the position, with the offset that the pull commits unless that is negative.
 func (c *cursor) observePull(from consumerInfo, offset, commit int64) {
-	var lookup position.Lookup
+	var lookup position.OffsetLookup
 	now := time.Now()
 	c.mu.Lock()
 	if c.position.IsOffsetJump(offset) {
 		c.mu.Unlock()
 		lookup = c.conn.takeLookup(c.broker, c.queue, offset)
-		if from.Broadcaster != "" && lookup == (position.Lookup{}) {
+		if from.BroadcasterID != "" && lookup == (position.OffsetLookup{}) {
 			lookup = c.conn.takeVIPOffsetLookup(c.broker, c.queue, offset)
 		}
 		c.mu.Lock()
@@ -239,7 +239,7 @@ func (c *cursor) checkPosition(ctx context.Context) error {
 
 // submitPositionReport has the coordinator judge a position report, and gives its answer to the position.
 func (c *cursor) submitPositionReport(ctx context.Context, report position.Report, checkID position.CheckID) error {
-	if s := c.conn.server; len(s.brokers) > 1 && !isRetryTopic(c.topic) && report.Broadcaster == "" {
+	if s := c.conn.server; len(s.brokers) > 1 && !isRetryTopic(c.topic) && report.BroadcasterID == "" {
 		s.logFailure("MarkHistory", c.conn, s.core.RecordBacklogForNewGroup(ctx, c.broker.Broker, c.topic, c.group))
 	}
 	report.RetryLogEnd, report.Conn = c.conn.retryLogEnd(c.broker, c.group), c.connectionForReport(report)

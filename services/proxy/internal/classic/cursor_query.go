@@ -44,7 +44,7 @@ type cursorQuery struct {
 // snapshot describes the cursor. m is its client as the last heartbeat showed it, or nil.
 func (c *cursor) snapshot(m *member, now time.Time) cursorSnapshot {
 	t := cursorSnapshot{
-		Queue: c.messageQueue(), Address: c.conn.remoteText, Host: c.conn.remoteAddr.Addr().String(), IdleMs: -1,
+		Queue: c.messageQueue(), Address: c.conn.remoteAddrText, Host: c.conn.remoteAddr.Addr().String(), IdleMs: -1,
 		Pulling: c.pendingPulls.Load() > 0, RetryLogEnd: c.conn.retryLogEnd(c.broker, c.group),
 	}
 	if m != nil {
@@ -211,10 +211,10 @@ func pulledOffset(cursors []cursorSnapshot) int64 {
 		return 0
 	}
 	last := slices.MinFunc(cursors, func(a, b cursorSnapshot) int {
-		return cmp.Or(cmp.Compare(a.IdleMs, b.IdleMs), cmp.Compare(b.Next, a.Next))
+		return cmp.Or(cmp.Compare(a.IdleMs, b.IdleMs), cmp.Compare(b.NextOffset, a.NextOffset))
 	})
 	if !last.Validated.Known { // the consumer is being moved, and drops what it holds
 		return 0
 	}
-	return last.Next
+	return last.NextOffset
 }

@@ -13,29 +13,29 @@ import (
 // sendDeadlines keeps the work on a send within the time of its client. All tries of a Java client's send share that
 // time, and only the message's id shows that a request is a further try, which may come on another connection.
 type sendDeadlines struct {
-	timeout time.Duration // the clients' sendMsgTimeout
+	clientTimeout time.Duration // the clients' sendMsgTimeout
 
-	mu            sync.Mutex
-	firstTries    map[string]time.Time // by message id; kept until the client's timeout has passed
-	firstTryCount atomic.Int64         // is len(firstTries), and can be read without the lock
+	mu              sync.Mutex
+	firstTryTimes   map[string]time.Time // by message id; kept until the client's timeout has passed
+	trackedMessages atomic.Int64         // is len(firstTryTimes), and can be read without the lock
 }
 
 // deadline returns when a try that has come now must be answered, and when the first try of its message came.
 func (s *sendDeadlines) deadline(r *Request, now time.Time) (deadline, first time.Time) {
 	first = now
-	if s.firstTryCount.Load() > 0 {
+	if s.trackedMessages.Load() > 0 {
 		s.mu.Lock()
-		if at, ok := s.firstTries[r.javaMessageID()]; ok && now.Sub(at) < s.timeout {
+		if at, ok := s.firstTryTimes[r.javaMessageID()]; ok && now.Sub(at) < s.clientTimeout {
 			first = at
 		}
 		s.mu.Unlock()
 	}
 	// The first try leaves time to try another broker group. A later try leaves half of the rest for its answer.
-	left := first.Add(s.timeout).Sub(now)
+	left := first.Add(s.clientTimeout).Sub(now)
 	return now.Add(max(left-s.margin(), left/2)), first
 }
 
-func (s *sendDeadlines) margin() time.Duration { return min(s.timeout/6, 500*time.Millisecond) }
+func (s *sendDeadlines) margin() time.Duration { return min(s.clientTimeout/6, 500*time.Millisecond) }
 
 // recordFailure remembers when the first try of a failed send came. A quick failure leaves the next try its full time
 // and is not recorded, so no more ids are kept than requests have waited.
@@ -47,20 +47,20 @@ func (s *sendDeadlines) recordFailure(r *Request, first time.Time) {
 	id = strings.Clone(id) // The map must not keep the whole header alive.
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.firstTries[id].Equal(first) {
+	if s.firstTryTimes[id].Equal(first) {
 		return
 	}
-	if s.firstTries == nil {
-		s.firstTries = map[string]time.Time{}
+	if s.firstTryTimes == nil {
+		s.firstTryTimes = map[string]time.Time{}
 	}
-	s.firstTries[id] = first
-	s.firstTryCount.Store(int64(len(s.firstTries)))
-	time.AfterFunc(s.timeout-took, func() {
+	s.firstTryTimes[id] = first
+	s.trackedMessages.Store(int64(len(s.firstTryTimes)))
+	time.AfterFunc(s.clientTimeout-took, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.firstTries[id].Equal(first) {
-			delete(s.firstTries, id)
-			s.firstTryCount.Store(int64(len(s.firstTries)))
+		if s.firstTryTimes[id].Equal(first) {
+			delete(s.firstTryTimes, id)
+			s.trackedMessages.Store(int64(len(s.firstTryTimes)))
 		}
 	})
 }
@@ -85,11 +85,11 @@ func (s *Server) contextFor(r *Request) (context.Context, context.CancelFunc) {
 func (s *Server) sendContext(r *Request) context.Context {
 	now := r.startedAt
 	if r.OneWay() {
-		return r.conn.oneWaySends.withTimeout(now, max(requestTimeout, s.sendDeadlines.timeout-s.sendDeadlines.margin()))
+		return r.conn.oneWaySendContexts.withTimeout(now, max(requestTimeout, s.sendDeadlines.clientTimeout-s.sendDeadlines.margin()))
 	}
-	contexts := &r.conn.awaitedSends
+	contexts := &r.conn.awaitedSendContexts
 	if r.mayBeOneWay() { // its client may close the connection at once
-		contexts = &r.conn.oneWaySends
+		contexts = &r.conn.oneWaySendContexts
 	}
 	var deadline time.Time
 	deadline, r.firstTryAt = s.sendDeadlines.deadline(r, now)

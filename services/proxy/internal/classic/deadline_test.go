@@ -29,11 +29,11 @@ func TestSendsOfAMomentShareAContext(t *testing.T) {
 
 func TestAllTriesOfASendAreAnsweredWithinItsTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		times, began := &sendDeadlines{timeout: 3 * time.Second}, time.Now()
+		times, began := &sendDeadlines{clientTimeout: 3 * time.Second}, time.Now()
 		r := &Request{Command: &frame.Command{Code: sendWithShortNames, Fields: map[string]string{"i": "UNIQ_KEY\x01id"}}}
 		for try := range 3 {
 			deadline, first := times.deadline(r, time.Now())
-			if !deadline.After(time.Now()) || deadline.Sub(began) >= times.timeout {
+			if !deadline.After(time.Now()) || deadline.Sub(began) >= times.clientTimeout {
 				t.Errorf("try %d ends after %v", try, deadline.Sub(began))
 			}
 			pass(time.Until(deadline))
@@ -41,8 +41,8 @@ func TestAllTriesOfASendAreAnsweredWithinItsTime(t *testing.T) {
 		}
 		pass(time.Second)
 		deadline, _ := times.deadline(r, time.Now())
-		if time.Until(deadline) != 2500*time.Millisecond || len(times.firstTries) > 0 {
-			t.Errorf("a later send of the message gets %v, and %d are kept", time.Until(deadline), len(times.firstTries))
+		if time.Until(deadline) != 2500*time.Millisecond || len(times.firstTryTimes) > 0 {
+			t.Errorf("a later send of the message gets %v, and %d are kept", time.Until(deadline), len(times.firstTryTimes))
 		}
 	})
 }

@@ -31,7 +31,7 @@ func (s *Server) announceDeparture(relayed *configsyncv1.ClientNote) {
 	defer cancel()
 	route.DoAll(s.brokers, func(b *Broker) error {
 		select {
-		case b.toOtherProxies <- relayed:
+		case b.notesToOtherProxies <- relayed:
 		case <-s.stopping:
 		case <-ctx.Done():
 		}
@@ -41,7 +41,7 @@ func (s *Server) announceDeparture(relayed *configsyncv1.ClientNote) {
 
 // announceDepartureAsync calls announceDeparture without delaying the answer to a request.
 func (c *conn) announceDepartureAsync(relayed *configsyncv1.ClientNote) {
-	if id := relayed.GetClientId(); CheckClientID(id) == nil && utf8.ValidString(id) && c.chargeMemory(requestCost) {
+	if id := relayed.GetClientId(); CheckClientID(id) == nil && utf8.ValidString(id) && c.tryChargeMemory(requestCost) {
 		c.runInBackground(requestCost, func() { c.server.announceDeparture(relayed) })
 	}
 }
@@ -73,7 +73,7 @@ func (s *Server) leaveProducerGroup(c *conn, group string) {
 
 // suspendMember stops reporting a client id as a member of a group. Another process with that id is notified of the
 // change, and its request for the list makes it a member again.
-func (gs *groups) suspendMember(name, id string) {
+func (gs *groupRegistry) suspendMember(name, id string) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	if g := gs.byName[name]; g != nil {
@@ -81,29 +81,29 @@ func (gs *groups) suspendMember(name, id string) {
 			if p.member != nil && p.member.GetClientId() == id {
 				p.suspended = true
 				p.dropCachedState()
-				gs.markDirty(name)
+				gs.markUnreported(name)
 			}
 		}
 	}
 }
 
 // recordActivity records that a client has acted as a member of its group. It needs the lock.
-func (gs *groups) recordActivity(p *membership, now time.Time) {
+func (gs *groupRegistry) recordActivity(p *membership, now time.Time) {
 	if p.suspended {
-		gs.markDirty(p.name)
+		gs.markUnreported(p.name)
 	}
 	p.activeAt, p.suspended = now, false
 }
 
 // watchSilentMembers suspends the members that do not use their connections any more, until ctx ends.
-func (gs *groups) watchSilentMembers(ctx context.Context) {
+func (gs *groupRegistry) watchSilentMembers(ctx context.Context) {
 	for ctx.Err() == nil {
 		backoff.Sleep(ctx, memberCheckInterval)
 		gs.suspendSilent(time.Now())
 	}
 }
 
-func (gs *groups) suspendSilent(now time.Time) {
+func (gs *groupRegistry) suspendSilent(now time.Time) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	for name, g := range gs.byName {
@@ -111,7 +111,7 @@ func (gs *groups) suspendSilent(now time.Time) {
 			if p.member != nil && !p.suspended && now.Sub(p.activeAt) >= memberTimeout {
 				p.suspended = true
 				p.dropCachedState()
-				gs.markDirty(name)
+				gs.markUnreported(name)
 			}
 		}
 	}

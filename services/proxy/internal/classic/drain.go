@@ -42,7 +42,7 @@ var errGoAway = errors.New("the proxy is stopping; connect again")
 type drainState struct {
 	javaVersion        int32 // is 0 for other clients
 	hasSentMessages    bool  // the client has sent messages
-	awaitsAnswers      bool  // some of its sends were not one-way
+	hasTwoWaySends     bool  // some of its sends were not one-way
 	unansweredRequests int   // requests that are running and will be answered
 	gotGoAway          bool  // the client has been answered with GO_AWAY
 	endAfterSend       bool  // dropsRequests is set after a send that leaves no request unanswered
@@ -52,7 +52,7 @@ type drainState struct {
 
 // admitRequest reports whether a request is served at all. A stopping proxy may mark it as refused. It needs the lock.
 func (c *conn) admitRequest(k *RequestType, r *Request) bool {
-	l := &c.draining
+	l := &c.drainState
 	l.hasSentMessages = l.hasSentMessages || r.isSend()
 	if r.Language == frame.Java {
 		l.javaVersion = r.Version
@@ -70,14 +70,14 @@ func (c *conn) admitRequest(k *RequestType, r *Request) bool {
 		c.endIfBetweenSends(r)
 	} else {
 		l.unansweredRequests++
-		l.awaitsAnswers = l.awaitsAnswers || r.isSend()
+		l.hasTwoWaySends = l.hasTwoWaySends || r.isSend()
 	}
 	return true
 }
 
 // endIfBetweenSends lets drain end the connection if r is a send and no answer is outstanding. It needs the lock.
 func (c *conn) endIfBetweenSends(r *Request) {
-	if l := &c.draining; l.endAfterSend && l.unansweredRequests == 0 && r.isSend() {
+	if l := &c.drainState; l.endAfterSend && l.unansweredRequests == 0 && r.isSend() {
 		l.dropsRequests = true
 		c.stateChanged.Fire()
 	}
@@ -89,31 +89,31 @@ func (c *conn) drain() {
 	defer c.abandonSends()
 	c.wakePulls()
 	c.mu.Lock()
-	was := c.draining
+	was := c.drainState
 	c.mu.Unlock()
 	if was.hasSentMessages && was.javaVersion >= firstGoAwayVersion {
-		c.awaitFor(goAwayGrace, func() bool { return false })
+		c.awaitConditionFor(goAwayGrace, func() bool { return false })
 	}
-	c.awaitFor(goAwayGrace, func() bool {
-		c.draining.endAfterSend, was = true, c.draining
-		return c.draining.dropsRequests || c.draining.gotGoAway || !c.draining.hasSentMessages
+	c.awaitConditionFor(goAwayGrace, func() bool {
+		c.drainState.endAfterSend, was = true, c.drainState
+		return c.drainState.dropsRequests || c.drainState.gotGoAway || !c.drainState.hasSentMessages
 	})
 	if was.hasSentMessages && was.gotGoAway { // a client fails its request if it sees the end before acting on GO_AWAY
-		c.awaitFor(goAwayGrace, func() bool { return false })
+		c.awaitConditionFor(goAwayGrace, func() bool { return false })
 	}
-	c.awaitFor(requestTimeout, func() bool {
-		c.draining.dropsRequests = true
-		return c.draining.unansweredRequests == 0
+	c.awaitConditionFor(requestTimeout, func() bool {
+		c.drainState.dropsRequests = true
+		return c.drainState.unansweredRequests == 0
 	})
 	defer time.AfterFunc(lastWriteTimeout, c.close).Stop()
 	written := c.awaitCondition(c.closed, func() bool {
-		c.draining.writesClosed, was = !c.writing, c.draining
-		return c.draining.writesClosed
+		c.drainState.writesClosed, was = !c.writing, c.drainState
+		return c.drainState.writesClosed
 	})
 	if !written || !was.hasSentMessages {
 		return
 	}
-	if was.awaitsAnswers && firstJava4Version <= was.javaVersion && was.javaVersion < firstGoAwayVersion {
+	if was.hasTwoWaySends && firstJava4Version <= was.javaVersion && was.javaVersion < firstGoAwayVersion {
 		_, _ = c.netConn.Write([]byte(brokenFrame)) // a failure ends the reader too
 	}
 	if grpcx.CloseWrite(c.netConn) == nil {
@@ -121,8 +121,8 @@ func (c *conn) drain() {
 	}
 }
 
-// awaitFor is like awaitCondition, but gives up after limit, or when the connection is closed.
-func (c *conn) awaitFor(limit time.Duration, done func() bool) {
+// awaitConditionFor is like awaitCondition, but gives up after limit, or when the connection is closed.
+func (c *conn) awaitConditionFor(limit time.Duration, done func() bool) {
 	over := false
 	defer time.AfterFunc(limit, func() {
 		c.mu.Lock()

@@ -11,12 +11,12 @@ func TestAConnectionOutlastsALateGoAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &conn{server: new(Server), closed: make(chan struct{}), abandonSends: func() {}}
 		c.close = sync.OnceFunc(func() { close(c.closed) })
-		c.draining = drainState{javaVersion: firstGoAwayVersion, hasSentMessages: true}
+		c.drainState = drainState{javaVersion: firstGoAwayVersion, hasSentMessages: true}
 		const late = goAwayGrace * 3 / 2
 		time.AfterFunc(late, func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			c.draining.gotGoAway = true
+			c.drainState.gotGoAway = true
 			c.stateChanged.Fire()
 		})
 		began := time.Now()

@@ -21,8 +21,8 @@ const (
 	membershipCost = 2 << 10
 )
 
-// groups are the consumer groups that have a client at this proxy. Its lock is taken before a connection's lock.
-type groups struct {
+// groupRegistry are the consumer groups that have a client at this proxy. Its lock is taken before a connection's lock.
+type groupRegistry struct {
 	brokers []*Broker
 	proxyID uint64 // the number by which the coordinators know this proxy
 
@@ -50,13 +50,13 @@ type groupView struct {
 // membership is the state of one connection in one consumer group.
 type membership struct {
 	*group
-	member         *member                        // nil: no heartbeat has named the group
-	heartbeats     *configsyncv1.PullerHeartbeats // sums up the member's heartbeats; never changed in place
-	activeAt       time.Time                      // when the client last acted as a member on this connection
-	suspended      bool                           // the member is not reported until it is active again
-	unidentified   unidentifiedClient
-	awaitsFilter   bool      // a pull waits for a roster
-	cachingCursors []*cursor // the cursors that cache the memberState
+	member           *member                        // nil: no heartbeat has named the group
+	heartbeatSummary *configsyncv1.PullerHeartbeats // sums up the member's heartbeats; never changed in place
+	activeAt         time.Time                      // when the client last acted as a member on this connection
+	suspended        bool                           // the member is not reported until it is active again
+	unidentified     unidentifiedClient
+	awaitsFilter     bool      // a pull waits for a roster
+	cachingCursors   []*cursor // the cursors that cache the memberState
 }
 
 // unidentifiedClient describes a client that pulls or commits before a heartbeat on its connection has named the group.
@@ -66,8 +66,8 @@ type unidentifiedClient struct {
 	mayBeMovedMember  bool      // the client may be a member that has come from another connection
 }
 
-func newGroups(brokers []*Broker) *groups {
-	gs := &groups{
+func newGroupRegistry(brokers []*Broker) *groupRegistry {
+	gs := &groupRegistry{
 		brokers: brokers, proxyID: rand.Uint64() | 1, byName: map[string]*group{},
 		unreported: map[*Broker]map[string]bool{}, rosters: map[*Broker]map[string]*groupRoster{},
 	}
@@ -78,21 +78,21 @@ func newGroups(brokers []*Broker) *groups {
 }
 
 // ensureMembership returns a connection's membership in a group, and creates it if need be. It needs the lock.
-func (gs *groups) ensureMembership(c *conn, name string) (*membership, error) {
+func (gs *groupRegistry) ensureMembership(c *conn, name string) (*membership, error) {
 	if p := c.memberships[name]; p != nil {
 		return p, nil
 	}
 	if syncx.IsClosed(c.closed) {
 		return nil, errConnClosed
 	}
-	if !c.chargeMemory(membershipCost) {
+	if !c.tryChargeMemory(membershipCost) {
 		return nil, errBusy
 	}
 	g := gs.byName[name]
 	if g == nil {
 		g = &group{name: name, memberships: map[*conn]*membership{}, coordinatorViews: map[*Broker]*groupView{}}
 		gs.byName[name] = g
-		gs.markDirty(name)
+		gs.markUnreported(name)
 		c.server.connectCoordinators()
 	}
 	if c.memberships == nil {
@@ -103,8 +103,8 @@ func (gs *groups) ensureMembership(c *conn, name string) (*membership, error) {
 	return p, nil
 }
 
-// markDirty schedules a report of a consumer group to all coordinators. It needs the lock.
-func (gs *groups) markDirty(name string) {
+// markUnreported schedules a report of a consumer group to all coordinators. It needs the lock.
+func (gs *groupRegistry) markUnreported(name string) {
 	for b, names := range gs.unreported {
 		names[name] = true
 		b.reportsDue.Send()
@@ -113,7 +113,7 @@ func (gs *groups) markDirty(name string) {
 
 // applyHeartbeat replaces the members of a connection. It returns the groups that the client has joined and that commit
 // offsets, and the groups that it has left. request is the number of the heartbeat.
-func (gs *groups) applyHeartbeat(c *conn, request int32, members map[string]*member) (joined, left []string, _ error) {
+func (gs *groupRegistry) applyHeartbeat(c *conn, request int32, members map[string]*member) (joined, left []string, _ error) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	growth := 0
@@ -126,7 +126,7 @@ func (gs *groups) applyHeartbeat(c *conn, request int32, members map[string]*mem
 	for _, p := range c.memberships {
 		growth -= p.member.memorySize()
 	}
-	if !c.chargeMemory(growth) {
+	if !c.tryChargeMemory(growth) {
 		return nil, nil, errBusy
 	}
 	now := time.Now()
@@ -136,7 +136,7 @@ func (gs *groups) applyHeartbeat(c *conn, request int32, members map[string]*mem
 			left = append(left, name)
 		}
 		if gs.setMember(p, m, request, now) || !c.hasRecentHeartbeat(now) {
-			gs.markDirty(name)
+			gs.markUnreported(name)
 		}
 		if before != nil || m == nil {
 			continue
@@ -153,19 +153,19 @@ func (gs *groups) applyHeartbeat(c *conn, request int32, members map[string]*mem
 }
 
 // setMember stores a heartbeat's member, or nil, and reports whether anything has changed. It needs the lock.
-func (gs *groups) setMember(p *membership, m *member, request int32, now time.Time) bool {
+func (gs *groupRegistry) setMember(p *membership, m *member, request int32, now time.Time) bool {
 	p.dropCachedState()
-	before, earlier := p.member, p.heartbeats
+	before, earlier := p.member, p.heartbeatSummary
 	p.member, p.unidentified = m, unidentifiedClient{}
 	if m == nil {
-		p.heartbeats = nil
+		p.heartbeatSummary = nil
 		return before != nil
 	}
 	gs.recordActivity(p, now)
-	p.heartbeats = gs.summarizeHeartbeats(p, m, request)
+	p.heartbeatSummary = gs.summarizeHeartbeats(p, m, request)
 	return before == nil || !proto.Equal(before.Puller, m.Puller) ||
 		len(before.subscriptions) != len(m.subscriptions) ||
-		earlier.GetVersion() != p.heartbeats.GetVersion() || earlier.GetOutdated() != p.heartbeats.GetOutdated()
+		earlier.GetVersion() != p.heartbeatSummary.GetVersion() || earlier.GetOutdated() != p.heartbeatSummary.GetOutdated()
 }
 
 // hasRecentHeartbeat reports whether the client's heartbeats come on this connection. It needs the lock of groups.
@@ -179,7 +179,7 @@ func (c *conn) notifyRebalance(group string) {
 }
 
 // membersOnConn returns the members that use a connection, by group.
-func (gs *groups) membersOnConn(c *conn) map[string]*member {
+func (gs *groupRegistry) membersOnConn(c *conn) map[string]*member {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	found := map[string]*member{}
@@ -192,7 +192,7 @@ func (gs *groups) membersOnConn(c *conn) map[string]*member {
 }
 
 // connectionsOf returns the connections that use a consumer group, each with its member or nil.
-func (gs *groups) connectionsOf(name string) map[*conn]*member {
+func (gs *groupRegistry) connectionsOf(name string) map[*conn]*member {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	found := map[*conn]*member{}
@@ -204,47 +204,47 @@ func (gs *groups) connectionsOf(name string) map[*conn]*member {
 	return found
 }
 
-func (gs *groups) leave(c *conn, name string) {
+func (gs *groupRegistry) leave(c *conn, name string) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	if p := c.memberships[name]; p != nil {
-		c.chargeMemory(-membershipCost - p.member.memorySize())
-		gs.remove(c, p)
+		c.tryChargeMemory(-membershipCost - p.member.memorySize())
+		gs.removeMembership(c, p)
 	}
 }
 
-func (gs *groups) removeConn(c *conn) {
+func (gs *groupRegistry) removeConn(c *conn) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	for _, p := range c.memberships {
-		gs.remove(c, p)
+		gs.removeMembership(c, p)
 	}
 }
 
-func (gs *groups) remove(c *conn, p *membership) {
+func (gs *groupRegistry) removeMembership(c *conn, p *membership) {
 	p.dropCachedState()
 	delete(c.memberships, p.name)
 	delete(p.memberships, c)
 	if len(p.memberships) == 0 {
 		delete(gs.byName, p.name)
 	}
-	gs.markDirty(p.name)
+	gs.markUnreported(p.name)
 }
 
 // memberState is what a request needs to know about its client's place in a consumer group.
 type memberState struct {
 	*group
-	member        *member // is nil before the first heartbeat
-	heartbeats    *configsyncv1.PullerHeartbeats
-	hasHeartbeat  bool
-	blockedByGRPC bool // gRPC consumers are using the group
-	isNewcomer    bool // the client has sent no heartbeat yet, and matches no known member
-	isSoleMember  bool
-	subscription  *subscription // is set only in a cursor's cache, for the cursor's topic
+	member           *member // is nil before the first heartbeat
+	heartbeatSummary *configsyncv1.PullerHeartbeats
+	hasHeartbeat     bool
+	blockedByGRPC    bool // gRPC consumers are using the group
+	isNewcomer       bool // the client has sent no heartbeat yet, and matches no known member
+	isSoleMember     bool
+	subscription     *subscription // is set only in a cursor's cache, for the cursor's topic
 }
 
 // memberState returns the state of a request's client in a group. consumes says that the client acts as a member.
-func (gs *groups) memberState(r *Request, name string, consumes bool) (memberState, error) {
+func (gs *groupRegistry) memberState(r *Request, name string, consumes bool) (memberState, error) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	p, err := gs.ensureMembership(r.conn, name)
@@ -261,7 +261,7 @@ func (gs *groups) memberState(r *Request, name string, consumes bool) (memberSta
 	excluded := p.isBlockedByGRPC() && (p.member == nil || !p.member.GetBroadcasting())
 	alone := p.member != nil && p.isOnlyMember(p.member.GetClientId())
 	newcomer := r.startedAt.Before(p.unidentified.heartbeatDeadline) && !p.unidentified.mayBeMovedMember
-	st := memberState{p.group, p.member, p.heartbeats, hasHeartbeat, excluded, newcomer, alone, nil}
+	st := memberState{p.group, p.member, p.heartbeatSummary, hasHeartbeat, excluded, newcomer, alone, nil}
 	if consumes && hasHeartbeat && p.member != nil && r.pull != nil && r.pull.cursor != nil {
 		p.cacheState(r.pull.cursor, st, r.startedAt)
 	}
@@ -269,16 +269,16 @@ func (gs *groups) memberState(r *Request, name string, consumes bool) (memberSta
 }
 
 // expectHeartbeat has a client reported as unidentified until its heartbeat is overdue. It needs the lock.
-func (gs *groups) expectHeartbeat(p *membership, request int32) {
+func (gs *groupRegistry) expectHeartbeat(p *membership, request int32) {
 	name := p.name
 	p.unidentified = unidentifiedClient{heartbeatDeadline: time.Now().Add(heartbeatTimeout), firstOpaque: request}
 	gs.matchMovedMember(p)
-	gs.markDirty(name)
+	gs.markUnreported(name)
 	time.AfterFunc(heartbeatTimeout, func() {
 		gs.mu.Lock()
 		defer gs.mu.Unlock()
 		if gs.byName[name] != nil {
-			gs.markDirty(name)
+			gs.markUnreported(name)
 		}
 	})
 }
@@ -311,10 +311,10 @@ func (g *group) isBlockedByGRPC() bool {
 	return false
 }
 
-// members returns the ids of a group's members, and a channel that is closed when they may have changed. It returns
+// memberIDs returns the ids of a group's members, and a channel that is closed when they may have changed. It returns
 // none while the list may be incomplete, lacks the member that asks, or must not be used. All proxies ask the first
 // broker group that has a coordinator.
-func (gs *groups) members(c *conn, name string) (ids []string, changed <-chan struct{}, _ error) {
+func (gs *groupRegistry) memberIDs(c *conn, name string) (ids []string, changed <-chan struct{}, _ error) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	p, err := gs.ensureMembership(c, name)
@@ -338,7 +338,7 @@ func (gs *groups) members(c *conn, name string) (ids []string, changed <-chan st
 }
 
 // applyView takes a coordinator's view of a group, and returns the connections that an offset reset may affect.
-func (gs *groups) applyView(b *Broker, news *configsyncv1.PullerView) (moved []*conn) {
+func (gs *groupRegistry) applyView(b *Broker, news *configsyncv1.PullerView) (moved []*conn) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	g := gs.byName[news.GetGroup()]

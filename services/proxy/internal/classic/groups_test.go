@@ -22,7 +22,7 @@ func TestALongIDIsLeftOutAfterACoordinatorHasRefusedIt(t *testing.T) {
 		g.locks[lockedQueue{b, queue{"T", int32(i)}}] = heldLock{owner: id, renewedAt: now}
 	}
 	for field, want := range map[string]int{"client_id": 1, "group": 2} {
-		b.needsShortIDs.Store(isClientIDRefusal(grpcx.ToStatus(errdefs.Invalid(field, "is too long"))))
+		b.needsShortClientIDs.Store(isClientIDRefusal(grpcx.ToStatus(errdefs.Invalid(field, "is too long"))))
 		if r := g.buildMemberReport(b, now); len(r.GetPullers()) != want || len(r.GetLocks()) != want {
 			t.Errorf("after a refusal of %s the report is %v", field, r)
 		}
@@ -31,7 +31,7 @@ func TestALongIDIsLeftOutAfterACoordinatorHasRefusedIt(t *testing.T) {
 
 func TestAConnectionThatAMemberHasLeftDoesNotKeepItForEver(t *testing.T) {
 	b, now := new(Broker), time.Now()
-	gs, g := newGroups(nil), &group{name: "G"}
+	gs, g := newGroupRegistry(nil), &group{name: "G"}
 	p := &membership{group: g, member: &member{Puller: &configsyncv1.Puller{ClientId: "a"}}, activeAt: now}
 	gs.byName["G"], g.memberships = g, map[*conn]*membership{{portBroker: b}: p}
 	isReportedAfter := func(silence time.Duration) bool {
@@ -60,7 +60,7 @@ func TestOnlyAFreshLockIsRenewedDuringAHandover(t *testing.T) {
 		"another owner":      {heldLock{"b", "here", now}, &now, false},
 		"another connection": {heldLock{"a", "there", now}, &now, false},
 	} {
-		b, gs := new(Broker), newGroups(nil)
+		b, gs := new(Broker), newGroupRegistry(nil)
 		b.coordinatorStopAt.Store(c.changing)
 		gs.byName["G"] = &group{locks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: c.held}}
 		req := &configsyncv1.LockQueuesRequest{
@@ -75,7 +75,7 @@ func TestOnlyAFreshLockIsRenewedDuringAHandover(t *testing.T) {
 func TestALockThatHasPassedOnElsewhereIsNotReported(t *testing.T) {
 	for owner, want := range map[string]int{"a": 1, "b": 0} {
 		b := new(Broker)
-		gs := newGroups([]*Broker{b})
+		gs := newGroupRegistry([]*Broker{b})
 		gs.byName["G"] = &group{
 			name: "G", coordinatorViews: map[*Broker]*groupView{b: {}},
 			locks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: {"a", "here", time.Now()}},

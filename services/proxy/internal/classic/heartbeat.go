@@ -79,7 +79,7 @@ func (r *Request) parseHeartbeat() (data heartbeatData, members map[string]*memb
 
 func (r *Request) newMember(id string, c consumerData) *member {
 	m := &member{caller: r.Caller, subscriptions: map[string]*subscription{}, Puller: &configsyncv1.Puller{
-		ClientId: id, Address: r.conn.remoteText, Language: r.Language.String(), Version: r.Version,
+		ClientId: id, Address: r.conn.remoteAddrText, Language: r.Language.String(), Version: r.Version,
 		Broadcasting: c.MessageModel == "BROADCASTING" || c.MessageModel == "0",
 		ConsumeType:  "CONSUME_PASSIVELY", ConsumeFrom: fromLast,
 	}}
@@ -148,7 +148,7 @@ func (s *Server) heartbeat(_ context.Context, r *Request) (Answer, error) {
 	for _, group := range left {
 		r.leaveAtOtherProxies(data.ClientID, group)
 	}
-	if len(joined) > 0 && c.chargeMemory(requestCost) {
+	if len(joined) > 0 && c.tryChargeMemory(requestCost) {
 		c.runInBackground(requestCost, func() { s.createGroups(c, joined) })
 	}
 	return Answer{}, nil

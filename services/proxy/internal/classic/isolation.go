@@ -27,7 +27,7 @@ func (s *Server) SetRefusingConns(on bool) {
 func (s *Server) ReconnectClients() {
 	now := s.isolationNow()
 	for _, c := range s.connections() {
-		if !c.goRoutes.shouldKeepConn(now) && !c.isNeededForJavaRoute(now) {
+		if !c.goRouteHistory.shouldKeepConn(now) && !c.isNeededForJavaRoute(now) {
 			go c.close() // Closing a TLS connection may block.
 		}
 	}
@@ -41,7 +41,7 @@ func (s *Server) ReconnectProducers() {
 	}
 	for _, c := range s.connections() {
 		c.mu.Lock()
-		if c.routing.hasSentMessages && !c.routing.hasPulled && c.runningRequests == 0 && !c.writing &&
+		if c.routeState.hasSentMessages && !c.routeState.hasPulled && c.runningRequests == 0 && !c.writing &&
 			!c.isOnInternalPort() {
 			go c.close() // Closing a TLS connection may block.
 		}
@@ -146,7 +146,7 @@ const firstJava5Version = 413
 // routeRoundGap is the time after which a repeated route request is a periodic refresh, and not part of a start.
 const routeRoundGap = 20 * time.Second
 
-func (r *Request) staysWithNameServer() bool {
+func (r *Request) fromJava5Client() bool {
 	return r.Language == frame.Java && r.Version >= firstJava5Version
 }
 
@@ -167,7 +167,7 @@ type javaRouteHistory struct {
 // that it has. If it works at this proxy, its connection ends, so that it asks its next name server for its next topic.
 func (c *conn) withholdJavaRoute(topic string, now isolationState) bool {
 	c.mu.Lock()
-	r := &c.routing
+	r := &c.routeState
 	r.javaHistory.predatesIsolation = r.javaHistory.predatesIsolation || !now.recentlyIsolated
 	r.javaHistory.isConsumer = r.javaHistory.isConsumer || isRetryTopic(topic)
 	r.javaHistory.proxyWasAlone = now.reachesNoProxy
@@ -188,7 +188,7 @@ func (c *conn) withholdJavaRoute(topic string, now isolationState) bool {
 func (c *conn) isNeededForJavaRoute(now isolationState) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.routing.javaHasBetterRoute(now) || c.routing.javaNeedsOtherProxy() || c.routing.javaOnlyFetchedRoutes(now)
+	return c.routeState.javaHasBetterRoute(now) || c.routeState.javaNeedsOtherProxy() || c.routeState.javaOnlyFetchedRoutes(now)
 }
 
 // javaHasBetterRoute is true for a producer whose route from before the isolation names another proxy.

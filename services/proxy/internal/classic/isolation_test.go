@@ -81,7 +81,7 @@ func TestOnlyProducersBehindABalancerAreMadeToReconnect(t *testing.T) {
 			c := &conn{server: s, runningRequests: tc.running, close: func() { closed = true }}
 			s.conns = map[*conn]bool{c: true}
 			for _, code := range tc.codes {
-				c.routing.observeRequest(&Request{Command: &frame.Command{Code: code}})
+				c.routeState.observeRequest(&Request{Command: &frame.Command{Code: code}})
 			}
 			s.ReconnectProducers()
 			if synctest.Wait(); closed != tc.closed {
@@ -115,7 +115,7 @@ func TestWhichJavaClientsGetTheRouteOfAnIsolatedProxy(t *testing.T) {
 		},
 	} {
 		closed := false
-		c := &conn{routing: tc.routing, close: func() { closed = true }}
+		c := &conn{routeState: tc.routing, close: func() { closed = true }}
 		if tc.askedBefore != "" {
 			c.withholdJavaRoute(tc.askedBefore, healthy)
 		}
@@ -134,7 +134,7 @@ func TestAJavaClientThatKnowsItsNameServerByNameMovesOn(t *testing.T) {
 		if c.withholdJavaRoute(topic, now) {
 			t.Fatalf("a client that starts gets no route of %s", topic)
 		}
-		c.routing.recordRoute("")
+		c.routeState.recordRoute("")
 	}
 	if !c.isNeededForJavaRoute(now) {
 		t.Error("Reconnect would forget that the client has its routes")

@@ -64,7 +64,7 @@ func (s *Server) changeLocks(ctx context.Context, r *Request, unlock bool) ([]Me
 	}
 	name := body.MQSet[0].BrokerName
 	req := &configsyncv1.LockQueuesRequest{
-		Group: body.ConsumerGroup, ClientId: body.ClientID, Unlock: unlock, Address: r.conn.remoteText,
+		Group: body.ConsumerGroup, ClientId: body.ClientID, Unlock: unlock, Address: r.conn.remoteAddrText,
 	}
 	for _, q := range body.MQSet {
 		if q.BrokerName != name || s.broker(name) == nil {
@@ -83,7 +83,7 @@ func (s *Server) changeLocks(ctx context.Context, r *Request, unlock bool) ([]Me
 	b := s.broker(name)
 	req.Renewal = r.conn.isLockRenewal(b, req)
 	if st, err := s.groups.memberState(r, body.ConsumerGroup, false); err == nil { // an unlock outlives its connection
-		req.Heartbeats, req.Moved = st.heartbeats, st.member == nil
+		req.Heartbeats, req.Moved = st.heartbeatSummary, st.member == nil
 	}
 	if unlock { // the next owner begins at the offsets of this one
 		if err := b.committer.flush(ctx); err != nil {
@@ -126,7 +126,7 @@ func (c *conn) isLockRenewal(b *Broker, req *configsyncv1.LockQueuesRequest) boo
 }
 
 // recordLocks records which of the queues that a member has asked about it holds now.
-func (gs *groups) recordLocks(b *Broker, req *configsyncv1.LockQueuesRequest, held []*configsyncv1.TopicQueue) {
+func (gs *groupRegistry) recordLocks(b *Broker, req *configsyncv1.LockQueuesRequest, held []*configsyncv1.TopicQueue) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	g, now := gs.byName[req.GetGroup()], time.Now()
@@ -148,7 +148,7 @@ func (gs *groups) recordLocks(b *Broker, req *configsyncv1.LockQueuesRequest, he
 }
 
 // isOrderly reports whether members of a group hold locks through this proxy.
-func (gs *groups) isOrderly(name string) bool {
+func (gs *groupRegistry) isOrderly(name string) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	if g := gs.byName[name]; g != nil {
@@ -163,7 +163,7 @@ func (gs *groups) isOrderly(name string) bool {
 
 // mayRenewLocally reports whether the proxy may renew locks while one coordinator hands over to the next. After a
 // failed renewal the Go client would stop its queue for 3 s.
-func (gs *groups) mayRenewLocally(b *Broker, req *configsyncv1.LockQueuesRequest, now time.Time) bool {
+func (gs *groupRegistry) mayRenewLocally(b *Broker, req *configsyncv1.LockQueuesRequest, now time.Time) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	g, since := gs.byName[req.GetGroup()], b.coordinatorStopAt.Load()
@@ -196,8 +196,8 @@ type lockOrder struct {
 	ownUnlock      *pendingUnlock // is nil for a lock.
 }
 
-// orderLocks gives a lock or unlock request its lockOrder. The connection's reader calls it.
-func (c *conn) orderLocks(r *Request) {
+// assignLockOrder gives a lock or unlock request its lockOrder. The connection's reader calls it.
+func (c *conn) assignLockOrder(r *Request) {
 	for len(c.pendingUnlocks) > 0 && syncx.IsClosed(c.pendingUnlocks[0].ended) {
 		c.pendingUnlocks = c.pendingUnlocks[1:]
 	}

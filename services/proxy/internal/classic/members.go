@@ -20,11 +20,11 @@ const memberListTimeout = time.Second
 
 var errMembersUnknown = fmt.Errorf("the members of the group are not all known yet: %w", errNotLogged)
 
-func (s *Server) memberIDs(c *conn, group string) ([]string, error) {
+func (s *Server) awaitMemberIDs(c *conn, group string) ([]string, error) {
 	late := time.NewTimer(memberListTimeout)
 	defer late.Stop()
 	for {
-		ids, changed, err := s.groups.members(c, group)
+		ids, changed, err := s.groups.memberIDs(c, group)
 		if err != nil || len(ids) > 0 {
 			return ids, err
 		}
@@ -42,7 +42,7 @@ func (s *Server) listMembers(_ context.Context, r *Request) (Answer, error) {
 	if r.Err != nil {
 		return Answer{}, r.Err
 	}
-	ids, err := s.memberIDs(r.conn, group)
+	ids, err := s.awaitMemberIDs(r.conn, group)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -68,7 +68,7 @@ func (s *Server) queryAssignment(ctx context.Context, r *Request) (Answer, error
 	}
 	ids := []string{body.ClientID}
 	if err == nil && body.MessageModel != "BROADCASTING" {
-		ids, err = s.memberIDs(r.conn, body.ConsumerGroup)
+		ids, err = s.awaitMemberIDs(r.conn, body.ConsumerGroup)
 	}
 	if err != nil {
 		return Answer{}, err

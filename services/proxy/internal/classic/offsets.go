@@ -45,7 +45,7 @@ func (s *Server) queryOffset(ctx context.Context, r *Request) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
-	cursor, err := r.conn.cursor(q)
+	cursor, err := r.conn.getOrCreateCursor(q)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -137,7 +137,7 @@ func (s *Server) commitOffset(ctx context.Context, r *Request) (Answer, error) {
 	if r.commitsForTool {
 		return Answer{}, s.commitForTool(ctx, r.conn, q, offset)
 	}
-	cursor, err := r.conn.cursor(q)
+	cursor, err := r.conn.getOrCreateCursor(q)
 	if err == nil {
 		cursor.observeCommit(r.consumerInfo(st, position.MaySeek), offset)
 	}
@@ -190,7 +190,7 @@ func (s *Server) searchOffset(ctx context.Context, r *Request) (Answer, error) {
 	if !strings.EqualFold(r.Fields["boundaryType"], "upper") {
 		resp, err := r.searchOffset(ctx, at)
 		if err == nil {
-			r.conn.recordLookup(r.Broker(), r.queue(), func(l *position.Lookup) {
+			r.conn.recordLookup(r.Broker(), r.queue(), func(l *position.OffsetLookup) {
 				l.ObserveTimeSearch(at, resp.GetQueueOffset())
 			})
 		}
@@ -203,7 +203,7 @@ func (s *Server) searchOffset(ctx context.Context, r *Request) (Answer, error) {
 func (s *Server) maxOffset(ctx context.Context, r *Request) (Answer, error) {
 	resp, err := r.searchOffset(ctx, math.MaxInt64)
 	if err == nil {
-		r.conn.recordLookup(r.Broker(), r.queue(), func(l *position.Lookup) {
+		r.conn.recordLookup(r.Broker(), r.queue(), func(l *position.OffsetLookup) {
 			l.ObserveMaxOffset(resp.GetMaxQueueOffset())
 		})
 	}
@@ -213,7 +213,7 @@ func (s *Server) maxOffset(ctx context.Context, r *Request) (Answer, error) {
 func (s *Server) minOffset(ctx context.Context, r *Request) (Answer, error) {
 	resp, err := r.searchOffset(ctx, math.MaxInt64)
 	if err == nil {
-		r.conn.recordLookup(r.Broker(), r.queue(), (*position.Lookup).ObserveMinOffset)
+		r.conn.recordLookup(r.Broker(), r.queue(), (*position.OffsetLookup).ObserveMinOffset)
 	}
 	return offsetAnswer(resp.GetMinQueueOffset()), err
 }

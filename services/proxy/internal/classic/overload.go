@@ -77,7 +77,7 @@ func (b *sendBacklog) subtractIdleTime(d time.Duration) {
 
 // awaitFrame waits for the first byte of a frame, and then until the CPU pacer lets the connection go on.
 func (c *conn) awaitFrame(in *bufio.Reader) error {
-	b, waits := &c.backlog, in.Buffered()+len(c.socketReader.readAhead) == 0
+	b, waits := &c.sendBacklog, in.Buffered()+len(c.socketReader.readAhead) == 0
 	var began time.Time
 	if waits && (b.readDelay > 0 || b.lastAdmission.framesLeft > 0) {
 		began = time.Now()
@@ -118,12 +118,12 @@ func (c *conn) admitSend(r *Request, size int) error {
 	s := c.server
 	born, _ := strconv.ParseInt(r.Field(r.sendFields().bornTime), 10, 64) // parseSend reports a malformed field.
 	now := time.Now()
-	left := s.maxSendDelay() - c.backlog.sendDelay(born, now)
+	left := s.maxSendDelay() - c.sendBacklog.sendDelay(born, now)
 	if r.mayBeOneWay() {
-		left, c.backlog.waitQueue = stallTimeout/2, nil
+		left, c.sendBacklog.waitQueue = stallTimeout/2, nil
 	} else if b := s.overloadedBroker(r); left > 0 && b != nil {
 		admitted := c.awaitAdmission(b, left)
-		now, left = time.Now(), s.maxSendDelay()-c.backlog.readDelay
+		now, left = time.Now(), s.maxSendDelay()-c.sendBacklog.readDelay
 		if !admitted {
 			left = 0
 		}
@@ -131,7 +131,7 @@ func (c *conn) admitSend(r *Request, size int) error {
 	if left > 0 && size > ioChunkSize {
 		c.startStagedSends()
 		r.bodyReservation = r.brokerOfSend().reserveBody(min(int64(size), s.bodyBudgetSize()), left)
-		c.backlog.readDelay += time.Since(now)
+		c.sendBacklog.readDelay += time.Since(now)
 		if r.bodyReservation == nil && !r.mayBeOneWay() {
 			left = 0
 		}
@@ -154,13 +154,13 @@ var overloadedHeader = frame.NewTemplate(frame.Command{
 func (c *conn) answerOverloaded(r *Request) (mustWrite bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if syncx.IsClosed(c.closed) || c.draining.writesClosed {
+	if syncx.IsClosed(c.closed) || c.drainState.writesClosed {
 		return false
 	}
-	c.openChunk = growBuffer(c.openChunk, headerRoom)
-	before := len(*c.openChunk)
-	*c.openChunk = overloadedHeader.Append(*c.openChunk, r.Encoding, r.Opaque, 0)
-	return c.accountQueuedBytes(len(*c.openChunk) - before)
+	c.chunkBeingFilled = growBuffer(c.chunkBeingFilled, headerRoom)
+	before := len(*c.chunkBeingFilled)
+	*c.chunkBeingFilled = overloadedHeader.Append(*c.chunkBeingFilled, r.Encoding, r.Opaque, 0)
+	return c.accountQueuedBytes(len(*c.chunkBeingFilled) - before)
 }
 
 // refuseOverloaded answers a send that admitSend has refused, and reports whether the caller must start write. It has
@@ -193,7 +193,7 @@ func (s *Server) slowSendThresholdNs() int64 { return int64(s.maxSendDelay() / 3
 // recordSendEnd records the end of a send that was in flight. The latency of a failure says nothing about the load, and
 // neither does a time in which nothing was stored, as during a failover.
 func (b *Broker) recordSendEnd(began time.Time, stored bool) {
-	q := &b.inFlight
+	q := &b.inFlightSends
 	q.count.Add(-1)
 	defer b.wakeFirstSendWaiter()
 	if !stored {
@@ -211,7 +211,7 @@ func (b *Broker) recordSendEnd(began time.Time, stored bool) {
 // hasTooManySends reports whether many sends wait although some were stored a moment ago, and either one of those has
 // waited long, or they hold the memory that pulls and heartbeats need.
 func (b *Broker) hasTooManySends() bool {
-	q, long := &b.inFlight, b.server.slowSendThresholdNs()
+	q, long := &b.inFlightSends, b.server.slowSendThresholdNs()
 	return q.count.Load() > minInFlightLimit && time.Now().UnixNano()-q.lastStoredAt.Load() <= long &&
 		(q.lastLatency.Load() > long || q.count.Load() > b.server.maxInFlightSends())
 }
@@ -243,8 +243,8 @@ func (r *Request) brokerOfSend() *Broker {
 // initSendLimits gives each broker group its own byte budget and wait queue, so that a slow group delays no other.
 func (s *Server) initSendLimits() {
 	for _, b := range s.brokers {
-		b.inFlight.largeBodyBudget = semaphore.NewWeighted(s.bodyBudgetSize())
-		b.inFlight.waitQueue.headLock, b.inFlight.waitQueue.roomFreed = make(chan struct{}, 1), syncx.NewWakeup()
+		b.inFlightSends.largeBodyBudget = semaphore.NewWeighted(s.bodyBudgetSize())
+		b.inFlightSends.waitQueue.headLock, b.inFlightSends.waitQueue.roomFreed = make(chan struct{}, 1), syncx.NewWakeup()
 	}
 }
 
@@ -263,7 +263,7 @@ type bodyReservation struct {
 func (b *Broker) reserveBody(size int64, timeout time.Duration) *bodyReservation {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	budget := b.inFlight.largeBodyBudget
+	budget := b.inFlightSends.largeBodyBudget
 	if budget.Acquire(ctx, size) != nil {
 		return nil
 	}

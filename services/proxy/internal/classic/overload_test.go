@@ -26,7 +26,7 @@ func overloadServer() *Server {
 // largeSend returns a send for a broker group on a new connection, after its wait for the byte budget.
 func largeSend(s *Server, group string, size int) (*Request, error) {
 	r := sendBornAt(time.Now(), 0)
-	r.conn, r.Fields["n"] = &conn{server: s, backlog: newBacklog()}, group
+	r.conn, r.Fields["n"] = &conn{server: s, sendBacklog: newBacklog()}, group
 	return r, r.conn.admitSend(r, size)
 }
 
@@ -50,9 +50,9 @@ func TestOnlyASendThatTheProxyHasHeldBackForLongIsRefused(t *testing.T) {
 		"its client would not know that": {long, long, frame.FlagOneWay, nil},
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
-			conn, clientTime := &conn{server: overloadServer(), backlog: newBacklog()}, time.Now().Add(-time.Minute)
+			conn, clientTime := &conn{server: overloadServer(), sendBacklog: newBacklog()}, time.Now().Add(-time.Minute)
 			first := conn.admitSend(sendBornAt(clientTime, 0), 1)
-			conn.backlog.readDelay = c.heldBack
+			conn.sendBacklog.readDelay = c.heldBack
 			err := conn.admitSend(sendBornAt(clientTime.Add(-c.age), c.flag), 1)
 			if reported := conn.server.core.Limits.Report() != nil; first != nil || !errors.Is(err, c.want) ||
 				reported != (c.want != nil) {
@@ -127,7 +127,7 @@ func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {
 		testkit.Bubble(t, func(t *testing.T) {
 			s, r := overloadServer(), sendBornAt(time.Now(), 0)
 			b := s.brokers[0]
-			r.conn, r.Fields["n"] = &conn{server: s, backlog: newBacklog()}, "a" // This connection joins no wait queue.
+			r.conn, r.Fields["n"] = &conn{server: s, sendBacklog: newBacklog()}, "a" // This connection joins no wait queue.
 			began := time.Now()
 			for range 10 {
 				if c.othersPass {
@@ -135,7 +135,7 @@ func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {
 				}
 				<-time.After(c.took / 10)
 			}
-			b.inFlight.count.Store(c.length)
+			b.inFlightSends.count.Store(c.length)
 			b.recordSendEnd(began, c.stored)
 			b.recordSendEnd(began, c.stored)
 			<-time.After(c.since)
@@ -149,9 +149,9 @@ func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {
 func TestSendsThatPileUpLeaveMemoryToPulls(t *testing.T) {
 	const fitting = 4 * minInFlightLimit
 	b := &Broker{server: &Server{opts: Options{SendTimeout: time.Hour, MaxMemory: fitting * requestCost}}}
-	b.inFlight.lastStoredAt.Store(time.Now().UnixNano())
+	b.inFlightSends.lastStoredAt.Store(time.Now().UnixNano())
 	for length, want := range map[int64]bool{fitting / 2: false, fitting/2 + 1: true} {
-		if b.inFlight.count.Store(length); b.hasTooManySends() != want {
+		if b.inFlightSends.count.Store(length); b.hasTooManySends() != want {
 			t.Errorf("with %d sends the queue is full: %v", length, !want)
 		}
 	}
@@ -167,8 +167,8 @@ func (c steadyClient) Read([]byte) (int, error) {
 
 func TestRefusalsEndWhenTheProxyWaitsForItsClient(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
-		c := &conn{server: overloadServer(), backlog: newBacklog()}
-		c.backlog.readDelay = c.server.maxSendDelay() + 2*idleThreshold
+		c := &conn{server: overloadServer(), sendBacklog: newBacklog()}
+		c.sendBacklog.readDelay = c.server.maxSendDelay() + 2*idleThreshold
 		in := bufio.NewReader(steadyClient{idleThreshold / 2})
 		var err error
 		for range 10 {

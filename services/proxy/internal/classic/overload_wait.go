@@ -45,16 +45,16 @@ type admissionDecision struct {
 // awaitAdmission waits if need be, and reports whether a send may go to an overloaded broker group.
 func (c *conn) awaitAdmission(b *Broker, left time.Duration) bool {
 	if c.portBroker == nil && len(c.server.brokers) > 1 { // A wait would hold up the sends to other broker groups.
-		return !b.hasTooManySends() && (b.inFlight.waitQueue.length.Load() == 0 || b.hasRoomForSends())
+		return !b.hasTooManySends() && (b.inFlightSends.waitQueue.length.Load() == 0 || b.hasRoomForSends())
 	}
-	outcome := &c.backlog.lastAdmission
+	outcome := &c.sendBacklog.lastAdmission
 	if outcome.framesLeft == 0 {
 		c.startStagedSends()
 		began := time.Now()
 		admitted := b.awaitRoomForSends(min(left, c.server.admissionTimeout())) || b.isStalled()
 		*outcome = admissionDecision{framesLeft: framesPerAdmission, refused: !admitted}
-		c.backlog.readDelay += time.Since(began)
-		c.backlog.waitQueue = &b.inFlight.waitQueue
+		c.sendBacklog.readDelay += time.Since(began)
+		c.sendBacklog.waitQueue = &b.inFlightSends.waitQueue
 	}
 	return !outcome.refused
 }
@@ -64,25 +64,25 @@ func (s *Server) admissionTimeout() time.Duration { return s.maxSendDelay() * 2 
 
 // isOverloaded reports whether new sends must go through the wait queue.
 func (b *Broker) isOverloaded() bool {
-	return b.hasTooManySends() || (b.inFlight.waitQueue.length.Load() > 0 || !b.hasRoomForSends()) && !b.isStalled()
+	return b.hasTooManySends() || (b.inFlightSends.waitQueue.length.Load() > 0 || !b.hasRoomForSends()) && !b.isStalled()
 }
 
 // isStalled reports whether sends wait for a master or for a disk that hangs, which is no overload.
 func (b *Broker) isStalled() bool {
-	return b.Down() || time.Now().UnixNano()-b.inFlight.lastStoredAt.Load() >= int64(b.server.admissionTimeout())
+	return b.Down() || time.Now().UnixNano()-b.inFlightSends.lastStoredAt.Load() >= int64(b.server.admissionTimeout())
 }
 
 // hasRoomForSends reports whether no more sends are in flight than were lately stored within slowSendThresholdNs. The
 // time that a send has taken would tell too late, when thousands have joined behind it.
 func (b *Broker) hasRoomForSends() bool {
-	length := b.inFlight.count.Load()
+	length := b.inFlightSends.count.Load()
 	return length <= minInFlightLimit ||
-		length <= min(b.inFlight.waitQueue.recentlyStoredSends.sum(), b.server.maxInFlightSends())
+		length <= min(b.inFlightSends.waitQueue.recentlyStoredSends.sum(), b.server.maxInFlightSends())
 }
 
 // awaitRoomForSends joins the wait queue, and reports whether there was room for more sends in time.
 func (b *Broker) awaitRoomForSends(timeout time.Duration) bool {
-	waiters, timer := &b.inFlight.waitQueue, time.NewTimer(timeout)
+	waiters, timer := &b.inFlightSends.waitQueue, time.NewTimer(timeout)
 	defer timer.Stop()
 	waiters.length.Add(1)
 	defer waiters.length.Add(-1)
@@ -108,7 +108,7 @@ func (b *Broker) awaitRoomForSends(timeout time.Duration) bool {
 
 // wakeFirstSendWaiter wakes the first reader of the wait queue, if there is room for more sends.
 func (b *Broker) wakeFirstSendWaiter() {
-	if waiters := &b.inFlight.waitQueue; waiters.length.Load() > 0 && b.hasRoomForSends() {
+	if waiters := &b.inFlightSends.waitQueue; waiters.length.Load() > 0 && b.hasRoomForSends() {
 		waiters.roomFreed.Send()
 	}
 }

@@ -17,9 +17,9 @@ import (
 // fullBroker returns a broker group whose queue has one send too many.
 func fullBroker() *Broker {
 	b := overloadServer().brokers[0]
-	b.inFlight.count.Store(minInFlightLimit + 1)
-	b.inFlight.lastLatency.Store(int64(time.Second))
-	b.inFlight.lastStoredAt.Store(time.Now().UnixNano())
+	b.inFlightSends.count.Store(minInFlightLimit + 1)
+	b.inFlightSends.lastLatency.Store(int64(time.Second))
+	b.inFlightSends.lastStoredAt.Store(time.Now().UnixNano())
 	return b
 }
 
@@ -35,23 +35,23 @@ func TestOneWaitForAFullQueueAdmitsTheSendsBehindIt(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		const wait = 100 * time.Millisecond
 		b := fullBroker()
-		c := &conn{server: b.server, portBroker: b, backlog: newBacklog()}
+		c := &conn{server: b.server, portBroker: b, sendBacklog: newBacklog()}
 		time.AfterFunc(wait, func() { b.recordSendEnd(time.Now().Add(-time.Second), true) })
 		for _, want := range []time.Duration{wait, 0, 0} {
 			if took, err := offer(c); took != want || err != nil {
 				t.Fatalf("%v after %v, want room after %v", err, took, want)
 			}
 			synctest.Wait()
-			b.inFlight.count.Add(1)
+			b.inFlightSends.count.Add(1)
 		}
-		c.backlog.subtractIdleTime(2 * idleThreshold)
+		c.sendBacklog.subtractIdleTime(2 * idleThreshold)
 		time.AfterFunc(wait, func() { b.recordSendEnd(time.Now(), true) })
 		for _, want := range []time.Duration{b.server.opts.SendTimeout * 2 / 5, 0, 0} {
 			if took, err := offer(c); took != want || !errors.Is(err, grpcx.ErrOverloaded) {
 				t.Fatalf("%v after %v, want a refusal after %v", err, took, want)
 			}
 		}
-		b.inFlight.count.Store(0)
+		b.inFlightSends.count.Store(0)
 		if took, err := offer(c); took != 0 || err != nil {
 			t.Errorf("after the overload: %v after %v", err, took)
 		}
@@ -60,7 +60,7 @@ func TestOneWaitForAFullQueueAdmitsTheSendsBehindIt(t *testing.T) {
 
 func TestAConnectionForSeveralBrokerGroupsJoinsNoWaitQueue(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
-		took, err := offer(&conn{server: fullBroker().server, backlog: newBacklog()})
+		took, err := offer(&conn{server: fullBroker().server, sendBacklog: newBacklog()})
 		if took != 0 || !errors.Is(err, grpcx.ErrOverloaded) {
 			t.Errorf("%v after %v", err, took)
 		}
@@ -106,7 +106,7 @@ func TestTheQueueHasRoomForWhatWasStoredLately(t *testing.T) {
 				b.recordSendEnd(time.Now(), true)
 			}
 			for _, length := range []int64{step.room, step.room + 1} {
-				if b.inFlight.count.Store(length); b.hasRoomForSends() != (length == step.room) {
+				if b.inFlightSends.count.Store(length); b.hasRoomForSends() != (length == step.room) {
 					t.Errorf("%+v: room beside %d sends: %v", step, length, b.hasRoomForSends())
 				}
 			}
@@ -119,7 +119,7 @@ func TestNoSendIsRefusedWhileTheStorageStandsStill(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		b := fullBroker()
 		for _, want := range []time.Duration{b.server.admissionTimeout(), 0} {
-			if took, err := offer(&conn{server: b.server, portBroker: b, backlog: newBacklog()}); took != want || err != nil {
+			if took, err := offer(&conn{server: b.server, portBroker: b, sendBacklog: newBacklog()}); took != want || err != nil {
 				t.Errorf("%v after %v, want an admission after %v", err, took, want)
 			}
 		}

@@ -144,7 +144,7 @@ func (c *conn) parkOrHandOff(p *pull, cost int) {
 		return
 	}
 	if held := cost + p.request.reservedBytes; held > 0 {
-		c.chargeMemory(-held)
+		c.tryChargeMemory(-held)
 		p.request.reservedBytes = 0
 	}
 	if p.handoff != errSharesRead && !p.wakeState.CompareAndSwap(stateRunning, stateParked) {

@@ -55,7 +55,7 @@ func (c *cursor) connectionForReport(report position.Report) (v position.Connect
 		return v
 	}
 	c.conn.mu.Lock()
-	lookedUp := c.conn.offsetLookups[groupQueue{broker: c.broker, queue: c.queue}].ExplainsJump(report.Next)
+	lookedUp := c.conn.offsetLookups[groupQueue{broker: c.broker, queue: c.queue}].ExplainsJump(report.NextOffset)
 	c.conn.mu.Unlock()
 	isKnownPlace := report.Validated.Known && report.Absence == position.NotAbsent
 	if !lookedUp || isKnownPlace || c.pendingPulls.Load() > 0 {
@@ -119,9 +119,9 @@ func sendProgress(stream coordinator.PullerStream, all []*configsyncv1.QueueProg
 
 // takeVIPOffsetLookup is takeLookup for a Java client up to 4.5.0, which looks offsets up on a second connection.
 // Without it, a broadcasting consumer that starts at the end of a queue would seem to come from another log.
-func (c *conn) takeVIPOffsetLookup(b *Broker, q queue, offset int64) (lookup position.Lookup) {
+func (c *conn) takeVIPOffsetLookup(b *Broker, q queue, offset int64) (lookup position.OffsetLookup) {
 	c.mu.Lock()
-	usesVIP := firstVIPVersion <= c.draining.javaVersion && c.draining.javaVersion < firstNonVIPVersion
+	usesVIP := firstVIPVersion <= c.drainState.javaVersion && c.drainState.javaVersion < firstNonVIPVersion
 	c.mu.Unlock()
 	if !usesVIP {
 		return lookup

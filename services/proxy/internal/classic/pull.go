@@ -156,12 +156,12 @@ func (s *Server) admitPull(p *pull) (Answer, error) {
 	}
 	st, err := p.memberState(p.holdTime > 0)
 	if err == nil && p.cursor == nil {
-		p.cursor, err = p.conn.cursor(p.groupQueue)
+		p.cursor, err = p.conn.getOrCreateCursor(p.groupQueue)
 	}
 	if err != nil {
 		return Answer{}, err
 	}
-	p.cursor.findQueueEnd()
+	p.cursor.attachQueueEnd()
 	p.cursor.pendingPulls.Add(1)
 	p.cursor.observePull(p.request.consumerInfo(st, p.consumerKind), p.nextOffset, p.commitOffset)
 	p.passedChecks, p.lacksHeartbeat, p.deadline = true, st.member == nil, p.stepStartedAt.Add(p.holdTime)

@@ -9,15 +9,15 @@ import (
 )
 
 func TestEachChangeOfAMemberStateReachesTheCursor(t *testing.T) {
-	for name, change := range map[string]func(*groups, *pull){
-		"nothing":     func(*groups, *pull) {},
-		"a heartbeat": func(gs *groups, p *pull) { _, _, _ = gs.applyHeartbeat(p.conn, 0, nil) },
-		"a departure": func(gs *groups, p *pull) { gs.removeConn(p.conn) },
-		"a move":      func(gs *groups, _ *pull) { gs.suspendMember("G", "a") },
-		"a view":      func(gs *groups, _ *pull) { gs.applyView(nil, &configsyncv1.PullerView{Group: "G"}) },
-		"time":        func(_ *groups, p *pull) { p.request.startedAt = p.request.startedAt.Add(memberCheckInterval) },
+	for name, change := range map[string]func(*groupRegistry, *pull){
+		"nothing":     func(*groupRegistry, *pull) {},
+		"a heartbeat": func(gs *groupRegistry, p *pull) { _, _, _ = gs.applyHeartbeat(p.conn, 0, nil) },
+		"a departure": func(gs *groupRegistry, p *pull) { gs.removeConn(p.conn) },
+		"a move":      func(gs *groupRegistry, _ *pull) { gs.suspendMember("G", "a") },
+		"a view":      func(gs *groupRegistry, _ *pull) { gs.applyView(nil, &configsyncv1.PullerView{Group: "G"}) },
+		"time":        func(_ *groupRegistry, p *pull) { p.request.startedAt = p.request.startedAt.Add(memberCheckInterval) },
 	} {
-		gs, now := newGroups(nil), time.Now()
+		gs, now := newGroupRegistry(nil), time.Now()
 		c := &conn{server: &Server{groups: gs, opts: Options{MaxMemory: 1 << 20}}, heartbeatAt: now}
 		at, err := gs.ensureMembership(c, "G")
 		if err != nil {

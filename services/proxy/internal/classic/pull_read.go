@@ -167,7 +167,7 @@ func (p *pull) reserveMemory(ctx context.Context) error {
 	c, giveUp, failure := p.conn, alreadyClosed, error(errMustWait)
 	if !p.mustNotBlock {
 		select {
-		case c.readSlots <- struct{}{}:
+		case c.storageReadSlots <- struct{}{}:
 			p.hasReadSlot, giveUp, failure = true, ctx.Done(), errBusy
 		case <-ctx.Done():
 			return errBusy.WithMsg("the pulls of this connection are not answered in time")
@@ -176,9 +176,9 @@ func (p *pull) reserveMemory(ctx context.Context) error {
 	switch {
 	case !c.awaitCondition(giveUp, func() bool { return c.unsentBytes < maxUnsentForPulls }):
 		return failure
-	case p.maxBytes > minPullBytes && c.chargeMemory(int(p.maxBytes)):
+	case p.maxBytes > minPullBytes && c.tryChargeMemory(int(p.maxBytes)):
 		p.reservedBytes = int(p.maxBytes)
-	case c.chargeMemory(minPullBytes):
+	case c.tryChargeMemory(minPullBytes):
 		p.reservedBytes = minPullBytes
 	default:
 		return failure
@@ -197,7 +197,7 @@ var alreadyClosed = func() <-chan struct{} {
 func (p *pull) tryTakeReadSlot() bool {
 	if !p.hasReadSlot {
 		select {
-		case p.conn.readSlots <- struct{}{}:
+		case p.conn.storageReadSlots <- struct{}{}:
 			p.hasReadSlot = true
 		default:
 		}
@@ -208,10 +208,10 @@ func (p *pull) tryTakeReadSlot() bool {
 // releaseReadResources gives back what the pull has held for a read.
 func (p *pull) releaseReadResources() {
 	if p.reservedBytes > 0 {
-		p.conn.chargeMemory(-p.reservedBytes)
+		p.conn.tryChargeMemory(-p.reservedBytes)
 	}
 	if p.hasReadSlot {
-		<-p.conn.readSlots
+		<-p.conn.storageReadSlots
 	}
 	p.readState = readState{}
 }

@@ -19,7 +19,7 @@ func TestOnlyEqualPullsShareARead(t *testing.T) {
 		"bytes":    func(p *pull, _ *subscription, _ *coordinator.Serving) { p.maxBytes++ },
 	} {
 		r, at := new(wakeRound), new(queueEnd)
-		c := &conn{server: new(Server), readSlots: make(chan struct{}, parallelReads)}
+		c := &conn{server: new(Server), storageReadSlots: make(chan struct{}, parallelReads)}
 		for _, group := range []string{"first", "second"} {
 			p, sub, by := &pull{conn: c}, new(subscription), new(coordinator.Serving)
 			p.group, p.cursor, p.reservedBytes = group, &cursor{queueEnd: at}, minPullBytes
@@ -29,8 +29,8 @@ func TestOnlyEqualPullsShareARead(t *testing.T) {
 			r.joinSharedRead(p, p.readKey(sub, by), by)
 		}
 		shared := len(r.reads) == 1 && slices.Equal(r.reads[0].req.GetFurtherGroups(), []string{"second"})
-		if shared != (name == "group") || len(c.readSlots) != len(r.reads) {
-			t.Errorf("with another %s there are %d reads in %d slots", name, len(r.reads), len(c.readSlots))
+		if shared != (name == "group") || len(c.storageReadSlots) != len(r.reads) {
+			t.Errorf("with another %s there are %d reads in %d slots", name, len(r.reads), len(c.storageReadSlots))
 		}
 	}
 }

@@ -35,7 +35,7 @@ func TestAQueueIsMutedOnlyWhileNoPullWaitsThere(t *testing.T) {
 func TestACursorWithoutAPullLeavesNoEnd(t *testing.T) {
 	b := &Broker{queueEnds: queueEnds{queues: map[queue]*queueEnd{}}}
 	c := &conn{server: &Server{core: new(core.Core), opts: Options{MaxMemory: 1 << 20}}}
-	if _, err := c.cursor(groupQueue{b, "G", queue{"unknown", 0}}); err != nil || len(b.queueEnds.queues) > 0 {
+	if _, err := c.getOrCreateCursor(groupQueue{b, "G", queue{"unknown", 0}}); err != nil || len(b.queueEnds.queues) > 0 {
 		t.Errorf("the broker group keeps %d ends, and the error is %v", len(b.queueEnds.queues), err)
 	}
 }

@@ -40,9 +40,9 @@ func (c *conn) readFrame(in *bufio.Reader, r *Request) (cost int, _ error) {
 			r.Command, err = c.parseHeader(r, p.Encoding, start[frame.PrefixSize:])
 			_, _ = in.Discard(size) // they are in the buffer
 		}
-	case c.chargeMemory(2 * p.Header):
+	case c.tryChargeMemory(2 * p.Header):
 		r.Command, _, err = remoting.ReadHeader(in, max(maxFrame, maxSkippedFrame))
-		c.chargeMemory(-2 * p.Header)
+		c.tryChargeMemory(-2 * p.Header)
 	default:
 		r.refusal = errBusy
 	}
@@ -105,7 +105,7 @@ func (c *conn) readBody(in *bufio.Reader, r *Request, size int) (cost int, err e
 			n = size - len(r.Body)
 		}
 		need += n
-		if !c.chargeMemory(need) {
+		if !c.tryChargeMemory(need) {
 			err = c.skipBody(in, size-len(r.Body))
 			r.Body, r.refusal = nil, errBusy
 			return cost, err

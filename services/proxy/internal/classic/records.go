@@ -37,7 +37,7 @@ func addedProperties(cluster string) []byte {
 }
 
 func (c *conn) encoder(b *Broker) *recordEncoder {
-	return &recordEncoder{storeHost: c.storeHost(b), addedProperties: b.addedProperties}
+	return &recordEncoder{storeHost: c.storeHost(b), addedProperties: b.addedRecordProperties}
 }
 
 // EncodeRecords returns stored messages as records for the request's client.

@@ -19,7 +19,7 @@ const (
 	maxTopicBytes = 256 << 10
 )
 
-func (gs *groups) coordinatorStreamOpened(b *Broker) {
+func (gs *groupRegistry) coordinatorStreamOpened(b *Broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	gs.unreported[b] = map[string]bool{}
@@ -29,7 +29,7 @@ func (gs *groups) coordinatorStreamOpened(b *Broker) {
 	b.reportsDue.Send()
 }
 
-func (gs *groups) coordinatorStreamClosed(b *Broker) {
+func (gs *groupRegistry) coordinatorStreamClosed(b *Broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	delete(gs.unreported, b)
@@ -46,7 +46,7 @@ func (gs *groups) coordinatorStreamClosed(b *Broker) {
 }
 
 // takeMemberReports returns the reports that are due at a coordinator.
-func (gs *groups) takeMemberReports(b *Broker) (reports []*configsyncv1.PullerReport) {
+func (gs *groupRegistry) takeMemberReports(b *Broker) (reports []*configsyncv1.PullerReport) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	defer clear(gs.unreported[b])
@@ -89,7 +89,7 @@ func (g *group) buildMemberReport(b *Broker, now time.Time) *configsyncv1.Puller
 			continue
 		}
 		consumer := proto.CloneOf(p.member.Puller)
-		consumer.Elsewhere, consumer.Heartbeats = !c.servesBroker(b), p.heartbeats
+		consumer.Elsewhere, consumer.Heartbeats = !c.servesBroker(b), p.heartbeatSummary
 		if len(report.GetPullers()) >= maxDetailedMembers {
 			consumer.Subscriptions = nil
 		}

@@ -126,7 +126,7 @@ func (r *Request) queue() queue {
 
 // ReserveMemory takes bytes from the memory budget until the request is answered.
 func (r *Request) ReserveMemory(size int) error {
-	if !r.conn.chargeMemory(size) {
+	if !r.conn.tryChargeMemory(size) {
 		return errBusy
 	}
 	r.reservedBytes += size

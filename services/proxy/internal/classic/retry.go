@@ -176,7 +176,7 @@ func (b *Broker) putRetry(
 	// The copy keeps its message's trace context.
 	put, cancel := context.WithTimeout(tracing.Untraced(ctx), retryPutTimeout)
 	defer cancel()
-	results, err := b.StoreBatch(put, queueID, route.Batch{Messages: []node.Message{sendgroup.MessageOf(m)}},
+	results, err := b.StoreBatch(put, queueID, route.Batch{Messages: []node.Message{sendgroup.MessageFromProto(m)}},
 		b.lastCoordinator.Load().StandIn != nil)
 	if err != nil {
 		return nil, err

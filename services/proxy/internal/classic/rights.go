@@ -244,7 +244,7 @@ func (r *Request) authorizeRoute() error {
 		s.broker(name) != nil {
 		return r.Caller.Authenticate()
 	}
-	err := r.Caller.CheckRoute(name)
+	err := r.Caller.CheckMaySeeRoute(name)
 	if errdefs.ClassOf(err) == errdefs.PermissionDenied {
 		r.conn.recordDeniedRoute()
 	}

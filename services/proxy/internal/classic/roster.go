@@ -82,7 +82,7 @@ func (r *groupRoster) withAbsenceTimes(now time.Time) *configsyncv1.PullerRoster
 }
 
 // applyRoster keeps a coordinator's roster of a group.
-func (gs *groups) applyRoster(b *Broker, news *configsyncv1.PullerRoster) {
+func (gs *groupRegistry) applyRoster(b *Broker, news *configsyncv1.PullerRoster) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	name := news.GetGroup()
@@ -104,7 +104,7 @@ func (gs *groups) applyRoster(b *Broker, news *configsyncv1.PullerRoster) {
 }
 
 // rostersOfEndedStreams returns the rosters from earlier streams, for a newly connected coordinator.
-func (gs *groups) rostersOfEndedStreams(b *Broker) (kept []*configsyncv1.PullerRoster) {
+func (gs *groupRegistry) rostersOfEndedStreams(b *Broker) (kept []*configsyncv1.PullerRoster) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	now := time.Now()
@@ -118,7 +118,7 @@ func (gs *groups) rostersOfEndedStreams(b *Broker) (kept []*configsyncv1.PullerR
 
 // rosterOf returns a group's roster, from an open stream if there is one, with its broker group. Without any it returns
 // an empty roster and nil. It needs the lock.
-func (gs *groups) rosterOf(name string) (found *groupRoster, from *Broker) {
+func (gs *groupRegistry) rosterOf(name string) (found *groupRoster, from *Broker) {
 	found = noRoster
 	for _, b := range gs.brokers {
 		switch r := gs.rosters[b][name]; {
@@ -137,7 +137,7 @@ var noRoster = &groupRoster{}
 // commonFilter returns the filter that all members of a pull's group have for its topic. Without one it returns nil,
 // and the next roster wakes the pulls of the connection. An SQL92 filter must certainly be the client's own, as
 // another one would skip its messages.
-func (gs *groups) commonFilter(p *pull, mustBeSQL bool) *subscription {
+func (gs *groupRegistry) commonFilter(p *pull, mustBeSQL bool) *subscription {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	r, _ := gs.rosterOf(p.group)
@@ -153,7 +153,7 @@ func (gs *groups) commonFilter(p *pull, mustBeSQL bool) *subscription {
 
 // matchMovedMember looks for a member that an unidentified client can be. A process numbers the requests on all its
 // connections with one counter, so that member's last heartbeat has a lower number. It needs the lock.
-func (gs *groups) matchMovedMember(p *membership) (newlyFound bool) {
+func (gs *groupRegistry) matchMovedMember(p *membership) (newlyFound bool) {
 	if p.unidentified.mayBeMovedMember || !time.Now().Before(p.unidentified.heartbeatDeadline) {
 		return false
 	}
@@ -162,19 +162,19 @@ func (gs *groups) matchMovedMember(p *membership) (newlyFound bool) {
 		return p.unidentified.firstOpaque-m.GetPuller().GetHeartbeats().GetLastRequest() > 0
 	}) {
 		p.unidentified.mayBeMovedMember = true
-		gs.markDirty(p.name)
+		gs.markUnreported(p.name)
 	}
 	return p.unidentified.mayBeMovedMember
 }
 
 // summarizeHeartbeats returns the summary of a member's heartbeats after a further heartbeat. It needs the lock.
-func (gs *groups) summarizeHeartbeats(p *membership, m *member, request int32) *configsyncv1.PullerHeartbeats {
+func (gs *groupRegistry) summarizeHeartbeats(p *membership, m *member, request int32) *configsyncv1.PullerHeartbeats {
 	next := &configsyncv1.PullerHeartbeats{Proxy: gs.proxyID, FirstRequest: request, LastRequest: request}
 	for _, sub := range m.subscriptions {
 		next.Version = max(next.GetVersion(), sub.version)
 	}
-	if p.heartbeats != nil && p.heartbeats.GetVersion() == next.GetVersion() {
-		next.FirstRequest = p.heartbeats.GetFirstRequest()
+	if p.heartbeatSummary != nil && p.heartbeatSummary.GetVersion() == next.GetVersion() {
+		next.FirstRequest = p.heartbeatSummary.GetFirstRequest()
 	}
 	r, _ := gs.rosterOf(p.name)
 	next.Outdated = r.hasLaterSubVersion(m, next.GetVersion())
@@ -182,15 +182,15 @@ func (gs *groups) summarizeHeartbeats(p *membership, m *member, request int32) *
 }
 
 // mayHaveStaleFilters reports whether a member may have changed its filters since this connection's last heartbeat.
-func (gs *groups) mayHaveStaleFilters(st memberState) bool {
+func (gs *groupRegistry) mayHaveStaleFilters(st memberState) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	r, _ := gs.rosterOf(st.name)
-	return r.hasLaterSubVersion(st.member, st.heartbeats.GetVersion())
+	return r.hasLaterSubVersion(st.member, st.heartbeatSummary.GetVersion())
 }
 
 // countOtherProxies returns how many other proxies have a client of a group, and the broker group that relays to them.
-func (gs *groups) countOtherProxies(name string) (n int, through *Broker) {
+func (gs *groupRegistry) countOtherProxies(name string) (n int, through *Broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	r, through := gs.rosterOf(name)

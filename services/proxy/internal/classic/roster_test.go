@@ -11,7 +11,7 @@ import (
 // movedPull returns the pull of a Go client whose heartbeat with the filter "n > 1" has gone to another proxy.
 func movedPull() (*pull, *groupRoster) {
 	b := new(Broker)
-	gs := newGroups([]*Broker{b})
+	gs := newGroupRegistry([]*Broker{b})
 	consumer := &configsyncv1.Puller{
 		ClientId: "a", Address: "there", Heartbeats: &configsyncv1.PullerHeartbeats{Version: 10},
 	}
@@ -51,7 +51,7 @@ func TestAClientThatReturnsDoesNotGetTheFilterThatItHasReplaced(t *testing.T) {
 		subscriptions: map[string]*subscription{"T": newSubscription("n > 5", "SQL92")},
 	}
 	for version, want := range map[int64]string{9: "n > 1", 11: "n > 5"} {
-		st := memberState{group: &group{name: "G"}, member: m, heartbeats: &configsyncv1.PullerHeartbeats{Version: version}}
+		st := memberState{group: &group{name: "G"}, member: m, heartbeatSummary: &configsyncv1.PullerHeartbeats{Version: version}}
 		if got := p.effectiveFilter(st); got == nil || got.expression != want {
 			t.Errorf("after a heartbeat with version %d the filter is %+v, want %q", version, got, want)
 		}

@@ -64,7 +64,7 @@ func (c *conn) clientForProxyChoice(b *Broker) peers.Client {
 		client.LocalAddr = netip.AddrPortFrom(c.localAddr.Addr(), c.localAddr.Port()+peers.VIPDistance)
 	}
 	c.mu.Lock()
-	client.NeedsVIPChannel = c.onVIPPort || c.routing.usesVIPChannel
+	client.NeedsVIPChannel = c.onVIPPort || c.routeState.usesVIPChannel
 	c.mu.Unlock()
 	return client
 }
@@ -73,12 +73,12 @@ func (c *conn) clientForProxyChoice(b *Broker) peers.Client {
 func (r *Request) routeAddress(ctx context.Context, b *Broker) string {
 	c := r.conn
 	c.mu.Lock()
-	c.routing.usesVIPChannel = r.usesVIPChannel()
+	c.routeState.usesVIPChannel = r.usesVIPChannel()
 	c.mu.Unlock()
 	view := c.server.opts.ProxyView(ctx)
 	chosen := c.chooseProxy(view, b)
 	if master, found := view.ProxyOfSilentMaster(c.clientForProxyChoice(b), b.Name); found &&
-		c.goRoutes.wantsSilentMaster() {
+		c.goRouteHistory.wantsSilentMaster() {
 		chosen = master
 	}
 	if other := c.server.redirectAddresses.Load(); chosen.ProxyID == "" && other != nil && (*other)[b.Name] != "" {
@@ -86,7 +86,7 @@ func (r *Request) routeAddress(ctx context.Context, b *Broker) string {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.routing.recordRoute(chosen.ProxyID)
+	c.routeState.recordRoute(chosen.ProxyID)
 	return chosen.Address
 }
 
@@ -101,15 +101,15 @@ func (r *clientRoutes) recordRoute(proxy string) {
 func (c *conn) collectProxiesInRoutes(proxies map[string]bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.routing.routeUsed {
-		c.routing.routeUsed = false
-		c.routing.recordRoute("")
+	if c.routeState.routeUsed {
+		c.routeState.routeUsed = false
+		c.routeState.recordRoute("")
 	}
-	for proxy, at := range c.routing.lastRoutedByProxy {
+	for proxy, at := range c.routeState.lastRoutedByProxy {
 		if time.Since(at) < routeLifetime {
 			proxies[proxy] = true
 		} else {
-			delete(c.routing.lastRoutedByProxy, proxy)
+			delete(c.routeState.lastRoutedByProxy, proxy)
 		}
 	}
 }

@@ -33,10 +33,10 @@ func (s *Server) queryRoute(ctx context.Context, r *Request) (Answer, error) {
 	if r.usesVIPChannel() && s.opts.OpenVIPPorts != nil {
 		s.opts.OpenVIPPorts()
 	}
-	if r.fromGoClient() && r.conn.goRoutes.withholdsRoute(name, r.Opaque, s.isolationNow()) {
+	if r.fromGoClient() && r.conn.goRouteHistory.withholdsRoute(name, r.Opaque, s.isolationNow()) {
 		return Answer{}, r.conn.awaitGoClientTimeout()
 	}
-	if r.staysWithNameServer() && r.conn.withholdJavaRoute(name, s.isolationNow()) {
+	if r.fromJava5Client() && r.conn.withholdJavaRoute(name, s.isolationNow()) {
 		r.conn.routeUnknownAt.Store(time.Now().UnixNano())
 		return Answer{}, errRouteWithheld
 	}

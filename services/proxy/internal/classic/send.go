@@ -287,7 +287,7 @@ func (b *Broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, ba
 	batch.EnsurePutID()
 	for try := 1; ; try++ {
 		spared := !batch.Half && t.CanSendElsewhere(b.Broker)
-		if batch.FirstTry.Unclaimed() || refusal == nil && (!spared || !b.Down()) {
+		if batch.FirstTry.AwaitsAppend() || refusal == nil && (!spared || !b.Down()) {
 			if results, err = b.StoreBatch(ctx, queueID, batch, false); route.IsFinalOutcome(results, err) {
 				break
 			}
@@ -389,9 +389,9 @@ func (b *Broker) StoreBatch(
 	ctx context.Context, queueID int32, batch route.Batch, elsewhere bool,
 ) ([]*client.Result, error) {
 	began := batch.FirstTryAt()
-	if !batch.FirstTry.Unclaimed() { // A send that the reader has started is counted already.
+	if !batch.FirstTry.AwaitsAppend() { // A send that the reader has started is counted already.
 		began = time.Now()
-		b.inFlight.count.Add(1)
+		b.inFlightSends.count.Add(1)
 	}
 	results, err := b.Put(ctx, queueID, batch, elsewhere)
 	b.recordSendEnd(began, err == nil && results[0].GetStatus() == client.StatusOK)

@@ -75,15 +75,15 @@ func (x *pendingSend) answerStored(a Answer) (mustWrite bool) {
 	handle := x.recallHandle()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if syncx.IsClosed(c.closed) || c.draining.writesClosed {
+	if syncx.IsClosed(c.closed) || c.drainState.writesClosed {
 		return false
 	}
-	c.openChunk = growBuffer(c.openChunk, headerRoom+len(ids))
-	before := len(*c.openChunk)
-	*c.openChunk = template.Append(*c.openChunk, x.Encoding, x.Opaque, 0, frame.Bytes(ids[:len(ids)-1]),
+	c.chunkBeingFilled = growBuffer(c.chunkBeingFilled, headerRoom+len(ids))
+	before := len(*c.chunkBeingFilled)
+	*c.chunkBeingFilled = template.Append(*c.chunkBeingFilled, x.Encoding, x.Opaque, 0, frame.Bytes(ids[:len(ids)-1]),
 		frame.Number(int64(first.GetQueueId())), frame.Number(max(0, first.GetQueueOffset())),
 		textUnlessEmpty(id), textUnlessEmpty(handle))
-	return c.accountQueuedBytes(len(*c.openChunk) - before)
+	return c.accountQueuedBytes(len(*c.chunkBeingFilled) - before)
 }
 
 func textUnlessEmpty(text string) frame.Value {

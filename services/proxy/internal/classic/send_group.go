@@ -58,7 +58,7 @@ func (c *conn) beginSend(k *RequestType, r *Request, cost int) {
 		}
 	case x.broker.PreparePut(x.ctx, x.queueID, &x.batch, &x.firstAttempt):
 		x.firstAttempt.CallerData = x
-		x.broker.inFlight.count.Add(1)
+		x.broker.inFlightSends.count.Add(1)
 		c.stagedSends.putAttempts = append(c.stagedSends.putAttempts, &x.firstAttempt)
 	default:
 		c.server.workers.run(func() { x.runSteps(x.store) })

@@ -77,7 +77,7 @@ type Server struct {
 	core             *core.Core
 	requestTypes     map[int32]*RequestType
 	brokers          []*Broker
-	groups           *groups
+	groups           *groupRegistry
 	clients          *clientRegistry
 	usedMemory       atomic.Int64 // the bytes that all connections hold
 	resumedPullBytes atomic.Int64 // bytes of the pulls that run after a wait
@@ -103,14 +103,14 @@ type Server struct {
 // New makes a server for the requests of producers and consumers. It fails if a request declares no right.
 func New(o Options, c *core.Core) (*Server, error) {
 	s := &Server{opts: o, core: c, stopping: make(chan struct{}), conns: map[*conn]bool{}}
-	s.sendDeadlines.timeout = o.SendTimeout
+	s.sendDeadlines.clientTimeout = o.SendTimeout
 	s.wokenPulls.setUp(s)
 	for _, b := range c.Brokers() {
 		s.brokers = append(s.brokers, newBroker(s, b))
 	}
 	s.initSendLimits()
 	s.pullContexts = sharedContexts{parent: tracing.Untraced(context.Background())}
-	s.groups, s.clients = newGroups(s.brokers), newClients()
+	s.groups, s.clients = newGroupRegistry(s.brokers), newClientRegistry()
 	set := instrument.New(o.Meter)
 	set.Gauge("proxy.classic.connections", "{connection}", "Connections of classic clients", func() int64 {
 		s.mu.Lock()
@@ -257,7 +257,7 @@ func (s *Server) dispatchNewRequest(k *RequestType, r *Request) (Answer, error) 
 func (s *Server) dispatch(ctx context.Context, k *RequestType, r *Request) (a Answer, _ error) {
 	err := r.refusal
 	if err == nil {
-		r.requestType, r.Caller = k, r.conn.authPeer.ClassicCaller(k.Name, r.Command, r.Body)
+		r.requestType, r.Caller = k, r.conn.authenticator.ClassicCaller(k.Name, r.Command, r.Body)
 		err = r.authorize()
 	}
 	switch {
@@ -312,7 +312,7 @@ func (s *Server) logThrottled(o core.Outcome, c *conn, err error, level slog.Lev
 	}
 	client := ""
 	if c != nil {
-		client = c.remoteText
+		client = c.remoteAddrText
 	}
 	s.opts.Log.LogAttrs(context.Background(), level, "request of a classic client failed",
 		slog.String("method", o.Method), slog.String("code", o.Code), slog.String("client", client),

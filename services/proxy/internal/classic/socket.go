@@ -115,7 +115,7 @@ func (s *socketReader) Read(p []byte) (n int, err error) {
 	}
 	releaseBodyBuffer(s.readAheadBuffer)
 	s.readAheadBuffer, s.readAhead = nil, nil
-	s.conn.chargeMemory(-readAheadSize)
+	s.conn.tryChargeMemory(-readAheadSize)
 	return n, err
 }
 
@@ -132,9 +132,9 @@ func (s *socketReader) beforeWait() {
 	}
 }
 
-// chargeSpareMemory is chargeMemory for an optional buffer. It leaves most of the budget to requests.
+// chargeSpareMemory is tryChargeMemory for an optional buffer. It leaves most of the budget to requests.
 func (c *conn) chargeSpareMemory(n int) bool {
-	return c.server.usedMemory.Load()+int64(n) <= c.server.opts.MaxMemory/4 && c.chargeMemory(n)
+	return c.server.usedMemory.Load()+int64(n) <= c.server.opts.MaxMemory/4 && c.tryChargeMemory(n)
 }
 
 // bodyPools has the unused buffers of each size. They are not cleared, as a read overwrites all that is used of them.

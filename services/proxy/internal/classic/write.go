@@ -79,7 +79,7 @@ func (c *conn) queueAnswerWithoutCopy(r *Request, a Answer) (mustWrite bool) {
 	copy(frames, header)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if syncx.IsClosed(c.closed) || c.draining.writesClosed {
+	if syncx.IsClosed(c.closed) || c.drainState.writesClosed {
 		return false
 	}
 	c.sealOpenChunk()
@@ -115,25 +115,25 @@ func (c *conn) pushRequest(
 
 // queueFrame queues a frame for writing. It needs the lock, and reports whether the caller must start write.
 func (c *conn) queueFrame(header *frame.Command, body []byte) (mustWrite bool) {
-	if syncx.IsClosed(c.closed) || c.draining.writesClosed {
+	if syncx.IsClosed(c.closed) || c.drainState.writesClosed {
 		return false
 	}
 	header.Language, header.Version = frame.Java, remoting.Version // clients judge a broker's abilities by it
-	c.openChunk = growBuffer(c.openChunk, headerRoom+len(body))
-	before := len(*c.openChunk)
-	*c.openChunk = append(frame.Append(*c.openChunk, header, len(body)), body...)
-	return c.accountQueuedBytes(len(*c.openChunk) - before)
+	c.chunkBeingFilled = growBuffer(c.chunkBeingFilled, headerRoom+len(body))
+	before := len(*c.chunkBeingFilled)
+	*c.chunkBeingFilled = append(frame.Append(*c.chunkBeingFilled, header, len(body)), body...)
+	return c.accountQueuedBytes(len(*c.chunkBeingFilled) - before)
 }
 
 // queuePullAnswer is queueFrame for the answer to a pull.
 func (c *conn) queuePullAnswer(r *Request, a Answer) (mustWrite bool) {
-	if syncx.IsClosed(c.closed) || c.draining.writesClosed {
+	if syncx.IsClosed(c.closed) || c.drainState.writesClosed {
 		return false
 	}
-	c.openChunk = growBuffer(c.openChunk, headerRoom+len(a.Body))
-	before := len(*c.openChunk)
-	*c.openChunk = append(r.pull.appendHeader(*c.openChunk, a), a.Body...)
-	return c.accountQueuedBytes(len(*c.openChunk) - before)
+	c.chunkBeingFilled = growBuffer(c.chunkBeingFilled, headerRoom+len(a.Body))
+	before := len(*c.chunkBeingFilled)
+	*c.chunkBeingFilled = append(r.pull.appendHeader(*c.chunkBeingFilled, a), a.Body...)
+	return c.accountQueuedBytes(len(*c.chunkBeingFilled) - before)
 }
 
 // accountQueuedBytes counts the bytes of a frame. It needs the lock, and reports whether the caller must start write.
@@ -144,10 +144,10 @@ func (c *conn) accountQueuedBytes(n int) (mustWrite bool) {
 	return mustWrite
 }
 
-// sealOpenChunk lets no further frame join the ones in openChunk. It needs the lock.
+// sealOpenChunk lets no further frame join the ones in chunkBeingFilled. It needs the lock.
 func (c *conn) sealOpenChunk() {
-	if c.openChunk != nil {
-		c.queuedChunks, c.openChunk = append(c.queuedChunks, writeChunk{*c.openChunk, c.openChunk}), nil
+	if c.chunkBeingFilled != nil {
+		c.queuedChunks, c.chunkBeingFilled = append(c.queuedChunks, writeChunk{*c.chunkBeingFilled, c.chunkBeingFilled}), nil
 	}
 }
 
@@ -203,11 +203,11 @@ func (c *conn) flushNonBlocking() {
 // write sends what is queued, until there is no more.
 func (c *conn) write() {
 	for out := c.advanceWrite(0); len(out) > 0; out = c.advanceWrite(len(out)) {
-		c.writeTimer.Reset(stallTimeout)
+		c.writeStallTimer.Reset(stallTimeout)
 		if _, err := c.netConn.Write(out); err != nil {
 			c.close()
 		}
-		c.writeTimer.Stop()
+		c.writeStallTimer.Stop()
 	}
 }
 
@@ -218,11 +218,11 @@ func (c *conn) advanceWrite(n int) []byte {
 	defer c.mu.Unlock()
 	c.countMemory(-n)
 	c.unsentBytes -= n
-	if c.currentChunk.frames = c.currentChunk.frames[n:]; len(c.currentChunk.frames) == 0 {
-		releaseBuffer(c.currentChunk.buffer)
-		c.currentChunk = c.nextChunk()
+	if c.chunkBeingWritten.frames = c.chunkBeingWritten.frames[n:]; len(c.chunkBeingWritten.frames) == 0 {
+		releaseBuffer(c.chunkBeingWritten.buffer)
+		c.chunkBeingWritten = c.nextChunk()
 	}
-	c.writing = len(c.currentChunk.frames) > 0
+	c.writing = len(c.chunkBeingWritten.frames) > 0
 	c.stateChanged.Fire()
-	return c.currentChunk.frames[:min(len(c.currentChunk.frames), ioChunkSize)]
+	return c.chunkBeingWritten.frames[:min(len(c.chunkBeingWritten.frames), ioChunkSize)]
 }

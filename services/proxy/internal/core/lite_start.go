@@ -25,10 +25,10 @@ func findSplitStarts(ctx context.Context, t route.Topic, change *coordinator.Lit
 	}
 	queue := rocketmq.LiteQueue(t.Name, change.GetAdd()[0])
 	// The change itself fails at a broker group that is down.
-	found, _ := route.AskAll(t.QueueDatas, func(s route.QueueData) (*litehome.Part, error) {
+	found, _ := route.AskAll(t.QueueDatas, func(s route.QueueData) (*litehome.LiteQueue, error) {
 		return s.FetchLiteQueue(ctx, queue)
 	})
-	parts := slices.DeleteFunc(slices.Clone(found), func(p *litehome.Part) bool { return p == nil })
+	parts := slices.DeleteFunc(slices.Clone(found), func(p *litehome.LiteQueue) bool { return p == nil })
 	if len(parts) < 2 {
 		return nil, nil
 	}
@@ -37,7 +37,7 @@ func findSplitStarts(ctx context.Context, t route.Topic, change *coordinator.Lit
 	if tail > 0 {
 		offsets, err = litehome.OffsetsOfLastMessages(ctx, parts, tail)
 	} else {
-		offsets, err = litehome.OffsetsFrom(ctx, parts, offset)
+		offsets, err = litehome.StartOffsetsForOffset(ctx, parts, offset)
 	}
 	starts := splitStarts{}
 	for i, start := range offsets {

@@ -122,7 +122,7 @@ func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 			b.refreshMasterInfo(ctx, master)
 		}
 	}
-	var failure loglevel.Failure
+	var failure loglevel.FailureTracker
 	b.poll(ctx, b.health.storageBeats, b.storage.FindMaster, each, func(master string, err error) {
 		b.health.down.Store(err != nil)
 		b.health.up.Store(err == nil)
@@ -148,7 +148,7 @@ func (c *Cluster) pollConfigLeader(ctx context.Context, b *Broker, log *slog.Log
 			c.everReachedMaster.Store(true)
 		}
 	}
-	var failure loglevel.Failure
+	var failure loglevel.FailureTracker
 	b.poll(ctx, b.health.configSyncBeats, b.configSync.FindMaster, each, func(leader string, err error) {
 		b.health.leaderless.Store(err != nil)
 		b.health.hasConfigLeader.Store(err == nil)

@@ -65,9 +65,9 @@ func (c *homeCache) forget(parent, name string) {
 
 // mayCacheHome reports whether a home may be cached. It may not if the lite topic could expire meanwhile and begin
 // again elsewhere, or if another proxy may still be sending to another part. An expiry of 0 is none.
-func mayCacheHome(home *litehome.Part, candidates []litehome.Candidate, expiry time.Duration, now time.Time) bool {
+func mayCacheHome(home *litehome.LiteQueue, candidates []litehome.Candidate, expiry time.Duration, now time.Time) bool {
 	const span = homeCacheTime + clockMargin
-	idle := func(p *litehome.Part) time.Duration { return now.Sub(time.UnixMilli(p.LastStoredAt)) }
-	isBusy := func(c litehome.Candidate) bool { return c.Part != nil && c.Part != home && idle(c.Part) < span }
+	idle := func(p *litehome.LiteQueue) time.Duration { return now.Sub(time.UnixMilli(p.LastStoredAt)) }
+	isBusy := func(c litehome.Candidate) bool { return c.Queue != nil && c.Queue != home && idle(c.Queue) < span }
 	return (expiry == 0 || idle(home)+span < expiry) && !slices.ContainsFunc(candidates, isBusy)
 }

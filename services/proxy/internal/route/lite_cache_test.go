@@ -34,9 +34,9 @@ func TestAHomeThatMayChangeIsNotCached(t *testing.T) {
 		"a near expiry":          {time.Minute - homeCacheTime, time.Hour, time.Minute, false},
 		"another part is in use": {0, homeCacheTime, 0, false},
 	} {
-		home := &litehome.Part{LastStoredAt: now.Add(-c.idle).UnixMilli()}
-		other := &litehome.Part{LastStoredAt: now.Add(-c.otherIdle).UnixMilli()}
-		if got := mayCacheHome(home, []litehome.Candidate{{Part: home}, {Part: other}, {}}, c.expiry, now); got != c.want {
+		home := &litehome.LiteQueue{LastStoredAt: now.Add(-c.idle).UnixMilli()}
+		other := &litehome.LiteQueue{LastStoredAt: now.Add(-c.otherIdle).UnixMilli()}
+		if got := mayCacheHome(home, []litehome.Candidate{{Queue: home}, {Queue: other}, {}}, c.expiry, now); got != c.want {
 			t.Errorf("%s: isLasting returns %v", name, got)
 		}
 	}

@@ -101,7 +101,7 @@ func (c *Cluster) searchHome(ctx context.Context, t Topic, name string) (QueueDa
 	hashed := t.hashedHome(name)
 	isSettled := c.liteParents.observeLayoutAge(t, began) >= minLayoutAge
 	parts, errs := AskAll(t.QueueDatas,
-		func(s QueueData) (*litehome.Part, error) { return s.FetchLiteQueue(ctx, queue) })
+		func(s QueueData) (*litehome.LiteQueue, error) { return s.FetchLiteQueue(ctx, queue) })
 	var candidates []litehome.Candidate
 	for i, s := range t.QueueDatas {
 		if !s.keepsLiteTopics() {
@@ -110,23 +110,23 @@ func (c *Cluster) searchHome(ctx context.Context, t Topic, name string) (QueueDa
 			}
 			continue
 		}
-		candidate := litehome.Candidate{Broker: s.Name, Part: parts[i]}
+		candidate := litehome.Candidate{Broker: s.Name, Queue: parts[i]}
 		if errs[i] != nil {
 			switch known, hasInventory := c.liteParents.inventory(t.Name, s.Broker); {
 			case ctx.Err() != nil: // A search that was cut short must not fill the cache.
 				return s, homeUndecided
 			case hasInventory:
 				seemsNew := cmp.Or(parts...) == nil
-				candidate.MayHavePart = known.Has(queue) || seemsNew && known.mayLackLiteTopic(s.Broker, t, name)
+				candidate.MayHaveQueue = known.Has(queue) || seemsNew && known.mayLackLiteTopic(s.Broker, t, name)
 			case s.Down():
-				candidate.MayHavePart = s.Broker == hashed.Broker || t.hasDisplacedLiteTopics(s.Broker)
+				candidate.MayHaveQueue = s.Broker == hashed.Broker || t.hasDisplacedLiteTopics(s.Broker)
 			default: // The next poll shows whether it is only slow.
 				return s, homeUndecided
 			}
 		}
 		candidates = append(candidates, candidate)
 	}
-	litehome.LoadSendTimes(ctx, candidates)
+	litehome.FetchLastSendTimes(ctx, candidates)
 	broker, decided := litehome.Choose(candidates, hashed.Name)
 	at := slices.IndexFunc(t.QueueDatas, func(s QueueData) bool { return s.Name == broker })
 	home := t.QueueDatas[at]
@@ -144,14 +144,14 @@ func (c *Cluster) searchHome(ctx context.Context, t Topic, name string) (QueueDa
 
 // FetchLiteQueue returns what the broker group has of a lite topic's queue, or nil. While the master does not answer, a
 // slave can show that there is a part, but not that there is none.
-func (b *Broker) FetchLiteQueue(ctx context.Context, queue string) (*litehome.Part, error) {
+func (b *Broker) FetchLiteQueue(ctx context.Context, queue string) (*litehome.LiteQueue, error) {
 	master, err := b.storage.Carrier().Master()
 	if err == nil && b.Up() {
 		if part, err := b.fetchLiteQueueAt(ctx, master, queue); err == nil {
 			return part, nil
 		}
 	}
-	parts, _ := AskAll(b.Addresses.Storages, func(address string) (*litehome.Part, error) {
+	parts, _ := AskAll(b.Addresses.Storages, func(address string) (*litehome.LiteQueue, error) {
 		return b.fetchLiteQueueAt(ctx, address, queue)
 	})
 	if part := cmp.Or(parts...); part != nil {
@@ -162,7 +162,7 @@ func (b *Broker) FetchLiteQueue(ctx context.Context, queue string) (*litehome.Pa
 
 // fetchLiteQueueAt asks one storage. A storage that hangs would hold up the sends to all broker groups, so it is left
 // out for a while, or until a poll finds a master.
-func (b *Broker) fetchLiteQueueAt(ctx context.Context, address, queue string) (*litehome.Part, error) {
+func (b *Broker) fetchLiteQueueAt(ctx context.Context, address, queue string) (*litehome.LiteQueue, error) {
 	saved, _ := b.liteLookupTimedOutAt.Load(address)
 	at, hung := saved.(time.Time)
 	if hung && time.Since(at) < avoidAfterFailure && (!b.Up() || b.health.lastUpAt.Load().Before(at)) {
@@ -171,7 +171,7 @@ func (b *Broker) fetchLiteQueueAt(ctx context.Context, address, queue string) (*
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, ShortTimeout)
 	defer cancel()
-	part, err := litehome.FindPart(ctx, b.storage, address, queue)
+	part, err := litehome.FetchLiteQueue(ctx, b.storage, address, queue)
 	if err != nil && time.Since(began) >= ShortTimeout {
 		b.liteLookupTimedOutAt.Store(address, time.Now())
 	}

@@ -56,7 +56,7 @@ type liteInventory struct {
 	litehome.Inventory
 	began  time.Time
 	parent Topic // It has the queue counts at the time of the inventory.
-	// displacedFlagSaved says that the other broker groups have once saved HasDisplaced. Another proxy may change it.
+	// displacedFlagSaved says that the other broker groups have once saved SomeHashElsewhere. Another proxy may change it.
 	displacedFlagSaved bool
 }
 
@@ -153,8 +153,8 @@ func (c *Cluster) refreshInventory(ctx context.Context, b *Broker, name string) 
 	case !b.Up() && !taken:
 		return nil
 	case !b.Up():
-		if !last.HasDisplaced && queueLayoutOf(last.parent) != queueLayoutOf(t) { // The hashes may lead elsewhere.
-			last.HasDisplaced, last.displacedFlagSaved = true, false
+		if !last.SomeHashElsewhere && queueLayoutOf(last.parent) != queueLayoutOf(t) { // The hashes may lead elsewhere.
+			last.SomeHashElsewhere, last.displacedFlagSaved = true, false
 		}
 	case last.needsRefresh(layoutAge, now):
 		last = liteInventory{began: now, parent: t}
@@ -164,7 +164,7 @@ func (c *Cluster) refreshInventory(ctx context.Context, b *Broker, name string) 
 		c.liteParents.setInventory(name, b, last)
 	}
 	if !last.displacedFlagSaved {
-		last.displacedFlagSaved, err = b.saveDisplacedFlag(ctx, t, last.HasDisplaced)
+		last.displacedFlagSaved, err = b.saveDisplacedFlag(ctx, t, last.SomeHashElsewhere)
 		c.liteParents.setInventory(name, b, last)
 	}
 	return err
@@ -177,7 +177,7 @@ func (b *Broker) fetchLiteInventory(ctx context.Context, t Topic) (litehome.Inve
 	if err != nil {
 		return litehome.Inventory{}, err
 	}
-	return litehome.TakeInventory(ctx, b.storage, master, t.Name, func(queue string) bool {
+	return litehome.FetchInventory(ctx, b.storage, master, t.Name, func(queue string) bool {
 		_, name, _ := rocketmq.SplitLiteQueue(queue)
 		return t.hashedHome(name).Broker != b
 	})

@@ -128,7 +128,7 @@ func (c *Cluster) keepQueueCountsCopied(ctx context.Context) {
 	// Large tables that change all the time are read during a tenth of the time at most.
 	const idleFactor = 10
 	var saved []*config.Version
-	var failure loglevel.Failure
+	var failure loglevel.FailureTracker
 	for pause := PollInterval / 16; backoff.Sleep(ctx, pause); {
 		versions := c.topicTableVersions(ctx)
 		began := time.Now()

@@ -96,7 +96,7 @@ func (s *Service) Run(ctx context.Context) error {
 
 // loop runs a round whenever a record is due. Unless it is behind, it lets records gather for that long.
 func (s *Service) loop(ctx context.Context, task waiting.Task, gather time.Duration, round roundFunc) {
-	var failure loglevel.Failure
+	var failure loglevel.FailureTracker
 	for ctx.Err() == nil {
 		now := time.Now().UnixMilli()
 		if next := s.index.Table().Next(task); next > now {

@@ -69,7 +69,7 @@ func (s *Sends) conclude(a *activeSend) {
 
 // outcome ends a concluded send. It fills in the empty results, unless the send has an error.
 func (a *activeSend) outcome(results []*storagev1.PutResult) sendgroup.Outcome {
-	o := sendgroup.Outcome{Number: a.number}
+	o := sendgroup.Outcome{SendNumber: a.number}
 	switch {
 	case a.Err == nil && a.IsBatch:
 		for i, result := range results {

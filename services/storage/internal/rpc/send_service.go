@@ -65,7 +65,7 @@ func (s *Sends) Run(ctx context.Context) error {
 }
 
 // OpenSession implements sendgroup.Storage.
-func (s *Sends) OpenSession(ctx context.Context, answer func([]sendgroup.Outcome)) sendgroup.Session {
+func (s *Sends) OpenSession(ctx context.Context, answer func([]sendgroup.Outcome)) sendgroup.AppendSession {
 	return s.newSession(ctx, answer)
 }
 
@@ -120,7 +120,7 @@ func (s *sendSession) appendFrame(frame *sendgroup.Frame, decoder *sendgroup.Dec
 	if count, number := sendgroup.PeekHeader(encoded); count > sendgroup.MaxMessages {
 		if count > s.service.MaxBatch { // It is not decoded, as that would take the memory that the limit saves.
 			err = errdefs.Invalid("messages", "%d messages, a batch has 1 to %d", count, s.service.MaxBatch)
-			s.answer([]sendgroup.Outcome{{Number: number, Err: err}})
+			s.answer([]sendgroup.Outcome{{SendNumber: number, Err: err}})
 			return nil
 		}
 		if err := s.service.unpacking.Acquire(s.ctx, packedbatch.Weight(count)); err != nil {

@@ -110,7 +110,7 @@ func (c *groupCall) outcomes() map[uint64]sendgroup.Outcome {
 			c.t.Fatal(err)
 		}
 		for _, o := range list {
-			all[o.Number] = o
+			all[o.SendNumber] = o
 		}
 	}
 	return all

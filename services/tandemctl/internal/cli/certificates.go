@@ -26,7 +26,7 @@ func (a *app) warnOfOwnCertificates() {
 
 // watchConsoleCertificates logs the expiring certificates of the console until ctx ends.
 func (a *app) watchConsoleCertificates(ctx context.Context, f consoleFlags) error {
-	https := certwatch.Files{Cert: f.cert, Key: f.key, ReadOnce: true}
+	https := certwatch.Files{Cert: f.cert, Key: f.key, NeverReloaded: true}
 	log := slog.New(slog.NewTextHandler(a.errOut, nil))
 	return certwatch.Open(https, certwatch.FilesOf(a.clusterOptions().TLS)).Run(ctx, log)
 }

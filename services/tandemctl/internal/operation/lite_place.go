@@ -62,9 +62,9 @@ func FindLitePlace(ctx context.Context, c *admin.Cluster, parent, name string) (
 		part, err := findPart(ctx, c, broker, rocketmq.LiteQueue(parent, name))
 		notes := func(t admin.In[*config.Topic]) bool { return config.NotesDisplaced(t.Value, broker) }
 		suspected := err != nil && (broker == hashed.Broker || slices.ContainsFunc(found, notes))
-		candidates = append(candidates, litehome.Candidate{Broker: broker, Part: part, MayHavePart: suspected})
+		candidates = append(candidates, litehome.Candidate{Broker: broker, Queue: part, MayHaveQueue: suspected})
 	}
-	litehome.LoadSendTimes(ctx, candidates)
+	litehome.FetchLastSendTimes(ctx, candidates)
 	switch home, decided := litehome.Choose(candidates, hashed.Broker); {
 	case !decided:
 		return nil, client.ErrNoMaster.WithMsg("%s may have the lite topic %s, and was not reached", home, name).
@@ -76,7 +76,7 @@ func FindLitePlace(ctx context.Context, c *admin.Cluster, parent, name string) (
 }
 
 // findPart asks the master of a broker group for a lite topic. Without a master, a slave can show that it is there.
-func findPart(ctx context.Context, c *admin.Cluster, broker, queue string) (*litehome.Part, error) {
+func findPart(ctx context.Context, c *admin.Cluster, broker, queue string) (*litehome.LiteQueue, error) {
 	b, err := c.Broker(broker)
 	if err != nil {
 		return nil, err
@@ -89,11 +89,11 @@ func findPart(ctx context.Context, c *admin.Cluster, broker, queue string) (*lit
 	defer cancel()
 	master, err := storages.FindMaster(brief)
 	if err == nil {
-		return litehome.FindPart(ctx, storages, master, queue)
+		return litehome.FetchLiteQueue(ctx, storages, master, queue)
 	}
 	for _, address := range storages.Addresses() {
 		brief, cancel := context.WithTimeout(ctx, searchTime)
-		part, _ := litehome.FindPart(brief, storages, address, queue)
+		part, _ := litehome.FetchLiteQueue(brief, storages, address, queue)
 		if cancel(); part != nil {
 			return part, nil
 		}

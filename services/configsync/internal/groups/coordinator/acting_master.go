@@ -95,11 +95,11 @@ func (c *Coordinator) savedOffsetsFitLog(role storageclient.Role) bool {
 	saved, epoch := c.opts.Tables.Snapshot(entry.ConsumerOffsets).Version().State, role.LogHistory.Last().Epoch
 	switch {
 	case saved == epoch:
-		return !role.LogHistory.Conflicts(epoch, c.opts.EpochHistories())
+		return !role.LogHistory.HasConflictingEpoch(epoch, c.opts.EpochHistories())
 	case role.UpstreamAddr != "" && c.epochMismatchAge(epoch) < offsetsWait:
 		return false
 	}
-	return epochs.Find(c.opts.EpochHistories(), saved) != nil
+	return epochs.HistoryEndingWith(c.opts.EpochHistories(), saved) != nil
 }
 
 // epochMismatch says since when a slave has a log of an epoch, and offsets of another one.

@@ -77,7 +77,7 @@ func (s *session) applyReadProgress(report *configsyncv1.PullerProgress) {
 		if p := position.ProgressFromProto(m); p.TruncationID == s.truncations.last.ID {
 			q := groupQueue{m.GetGroup(), m.GetQueue().GetTopic(), m.GetQueue().GetQueueId()}
 			advance := func(r position.DeliveredRange) position.DeliveredRange { return r.Advance(p, logEnd) }
-			s.updateDeliveredRange(q, p.Broadcaster, advance)
+			s.updateDeliveredRange(q, p.BroadcasterID, advance)
 			if p.Broadcasts() {
 				s.updateDeliveredRange(q, position.AllBroadcasters, advance)
 			}
@@ -92,9 +92,9 @@ func (s *session) recordDeliveredRange(
 	if now.RevealsOtherLog(report) && s.meta.Delivered.RecordUnknownLog(q.group) {
 		s.opts.Log.Info(
 			"a consumer brings an offset that this log has not given it, and goes back to its group's offset",
-			slog.String("group", q.group), slog.String("topic", q.topic), slog.Int64("offset", report.Next))
+			slog.String("group", q.group), slog.String("topic", q.topic), slog.Int64("offset", report.NextOffset))
 	}
-	s.updateDeliveredRange(q, report.Broadcaster, func(r position.DeliveredRange) position.DeliveredRange {
+	s.updateDeliveredRange(q, report.BroadcasterID, func(r position.DeliveredRange) position.DeliveredRange {
 		now.Saved.Delivered = r // Progress may have come during the check.
 		return now.DeliveredRangeAfter(report, verdict)
 	})
@@ -102,12 +102,12 @@ func (s *session) recordDeliveredRange(
 		now.Saved.SharedDelivered = r
 		return now.SharedDeliveredAfter(report, verdict)
 	})
-	if report.Broadcaster == "" || verdict != position.Stay || !report.Conn.IsReading {
+	if report.BroadcasterID == "" || verdict != position.Stay || !report.Conn.IsReading {
 		return
 	}
 	// What the classic consumer has read before its heartbeat now counts under its name.
 	s.updateDeliveredRange(q, "", func(unnamed position.DeliveredRange) position.DeliveredRange {
-		if unnamed.Reader == report.Conn.ID {
+		if unnamed.ReaderConn == report.Conn.ID {
 			return position.DeliveredRange{}
 		}
 		return unnamed

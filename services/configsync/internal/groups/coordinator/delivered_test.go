@@ -22,12 +22,12 @@ func pullAt(connection uint64, name string, offset int64) *report {
 func (r *rig) readTo(c *report, next int64, readsOn bool) {
 	r.t.Helper()
 	p := position.Progress{
-		Conn: position.ReportFromProto(c).Conn, Broadcaster: c.GetBroadcaster(), Next: next,
+		Conn: position.ReportFromProto(c).Conn, BroadcasterID: c.GetBroadcaster(), NextOffset: next,
 		TruncationID: r.verdict(stay, c).GetHistory(),
 	}
 	p.Conn.IsReading = readsOn
 	if c.GetKind() == plainKind {
-		p.Broadcaster = position.AllPlain
+		p.BroadcasterID = position.AllPlain
 	}
 	report := &configsyncv1.PullerProgress{Queues: []*configsyncv1.QueueProgress{p.Proto("G", "T", 0)}}
 	r.c.session.Load().applyReadProgress(report)

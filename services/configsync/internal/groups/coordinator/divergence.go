@@ -30,7 +30,7 @@ func (s *session) isOfDivergentMaster(other *snapshot.Snapshot) bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(s.truncations.chain, func(link position.ChainLink) bool { return link.PreviousID == id })
+	return !slices.ContainsFunc(s.truncations.chain, func(link position.TruncationLink) bool { return link.PreviousID == id })
 }
 
 // recordDivergences begins a new log version for each divergent master among the snapshots, where the logs diverge.
@@ -42,8 +42,8 @@ func (s *session) recordDivergences(all []*snapshot.Snapshot) {
 		at := s.sharedLogEnd(other)
 		s.opts.Log.Warn("another master has served consumers from a log that is given up; classic consumers go back",
 			slog.Int64("epoch", other.Epoch()), slog.Int64("offset", at))
-		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: s.truncations.last.ID, LogOffset: at})
-		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: other.LastTruncation.ID, LogOffset: at})
+		s.truncations.chain = s.truncations.chain.Extend(position.TruncationLink{PreviousID: s.truncations.last.ID, LogOffset: at})
+		s.truncations.chain = s.truncations.chain.Extend(position.TruncationLink{PreviousID: other.LastTruncation.ID, LogOffset: at})
 		// The id of the epoch may name the log version that ends here.
 		s.truncations.last = position.LastTruncation{ID: rand.Uint64() | 1, LogOffset: at, Time: time.Now().UnixMilli()}
 	}
@@ -63,7 +63,7 @@ func (s *session) mergeBroadcasterRewinds(all []*snapshot.Snapshot, log epochs.H
 // otherLogSuspicion says whether the classic consumers of a group may lately have read in another log. A master that
 // this session has replaced can serve for as long as it is silent, and its classic consumers come over afterwards.
 // Where masters are elected, a peer is silent after every election, and cannot serve.
-func (s *session) otherLogSuspicion(group string) position.OtherLog {
+func (s *session) otherLogSuspicion(group string) position.OtherLogEvidence {
 	isRecent := func(ms int64) bool { return time.Since(time.UnixMilli(ms)) < position.MaxAbsence }
 	byHand, silent := !s.opts.StorageRole().HasFailover, s.owner.hasSilentPeers()
 	switch t := &s.truncations; {

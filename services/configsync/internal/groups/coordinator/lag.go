@@ -33,7 +33,7 @@ func (s *session) resetEpochOf(q groupmeta.Queue) uint32 {
 // recordFirstRead records where a push consumer begins in a queue in which its group has no offset. If that consumer is
 // lost before its first commit, nothing else shows which of the removed messages the group was meant to get.
 func (s *session) recordFirstRead(ctx context.Context, q groupQueue, at entry.QueueOffset, report position.Report) {
-	if at.Offset != entry.NoOffset || report.Kind != position.Push || report.Broadcaster != "" ||
+	if at.Offset != entry.NoOffset || report.Kind != position.Push || report.BroadcasterID != "" ||
 		!s.owner.countsRetentionLosses() || s.meta.Losses.KnowsStartOffset(q.key(), at.Offset != entry.NoOffset) {
 		return
 	}

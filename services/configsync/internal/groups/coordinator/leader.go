@@ -47,7 +47,7 @@ func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	starting := c.traceStart(ctx)
-	var failure loglevel.Failure
+	var failure loglevel.FailureTracker
 	for pause := newBackoff(); ; {
 		ld := &leader{
 			coordinator: c, offsetHolds: offsetHoldState{lock: syncx.NewLock()}, expiryRoundLock: syncx.NewLock(),

@@ -186,7 +186,7 @@ func (s *session) newGroupStartOffset(ctx context.Context, q groupQueue) (int64,
 
 // checkPosition completes a response with the verdict on a position report.
 func (s *session) checkPosition(
-	ctx context.Context, q groupQueue, group position.Group, report position.Report, resp *positionResponse,
+	ctx context.Context, q groupQueue, group position.GroupPosition, report position.Report, resp *positionResponse,
 ) (err error) {
 	now := position.Situation{
 		Group: group, AllBroadcast: s.classic.HasOnlyBroadcasters(q.group), OtherLog: s.otherLogSuspicion(q.group),
@@ -210,7 +210,7 @@ func (s *session) checkPosition(
 		}
 	}
 	if offset, needed := now.InitialGroupOffset(report); needed {
-		first := table.Commit{Topic: q.topic, Group: q.group, Queue: q.id, Offset: offset, RefuseIfReset: true, ResetEpoch: group.Resets}
+		first := table.Commit{Topic: q.topic, Group: q.group, Queue: q.id, Offset: offset, RefuseIfReset: true, ResetEpoch: group.ResetEpoch}
 		if err := s.owner.commit(ctx, []table.Commit{first}, true); err != nil {
 			return err
 		}
@@ -228,15 +228,15 @@ func (s *session) recordVerdict(
 	q groupQueue, now position.Situation, report position.Report, verdict position.Verdict,
 ) {
 	broadcasters, reset := &s.meta.Broadcasters, now.Group.ResetID()
-	changed := broadcasters.Set(q.key(), report.Broadcaster, now.BroadcasterStateAfter(report, verdict))
-	if verdict == position.Rewind && report.Broadcaster != "" {
-		changed = broadcasters.AddRewind(q.key(), report.SharedStateKey(), report.Next, now.RewindTo(report)) || changed
+	changed := broadcasters.Set(q.key(), report.BroadcasterID, now.BroadcasterStateAfter(report, verdict))
+	if verdict == position.Rewind && report.BroadcasterID != "" {
+		changed = broadcasters.AddRewind(q.key(), report.SharedStateKey(), report.NextOffset, now.RewindTo(report)) || changed
 	}
 	if now.FollowsReset(report, verdict) {
-		changed = broadcasters.SetFollowedReset(q.key(), report.Broadcaster, reset) || changed
-		if report.Broadcaster != "" {
+		changed = broadcasters.SetFollowedReset(q.key(), report.BroadcasterID, reset) || changed
+		if report.BroadcasterID != "" {
 			changed = broadcasters.SetFollowedReset(q.key(), position.AllBroadcasters, reset) || changed
-			s.classic.ResetFollowers.Add(q.key(), now.Group.Resets, report.Broadcaster, s.now())
+			s.classic.ResetFollowers.Add(q.key(), now.Group.ResetEpoch, report.BroadcasterID, s.now())
 		}
 	}
 	if changed {
@@ -255,8 +255,8 @@ func (s *session) loadFollowedReset(q groupQueue, report position.Report, now *p
 	succeeds := func(client string) bool {
 		return now.ReplacesBroadcaster(report, s.meta.Delivered.Get(q.key(), client))
 	}
-	now.HasFollowedReset = followed(report.Broadcaster) || !report.Validated.Known &&
-		s.classic.ResetFollowers.HasFollowedOrReplacesFollower(q.key(), now.Group.Resets, report.Broadcaster, succeeds)
+	now.HasFollowedReset = followed(report.BroadcasterID) || !report.Validated.Known &&
+		s.classic.ResetFollowers.HasFollowedOrReplacesFollower(q.key(), now.Group.ResetEpoch, report.BroadcasterID, succeeds)
 	// After a restart of the servers, no heartbeat has shown yet that the group broadcasts.
 	now.AllBroadcast = now.AllBroadcast || report.Newcomer && followed(position.AllBroadcasters)
 }
@@ -266,27 +266,27 @@ func (s *session) loadConsumerState(
 	ctx context.Context, q groupQueue, report position.Report, now *position.Situation,
 ) error {
 	now.Saved = position.SavedState{
-		Chain: s.truncations.chain, QueueEnds: map[int64]int64{},
-		Broadcaster:        s.meta.Broadcasters.Get(q.key(), report.Broadcaster),
+		Truncations: s.truncations.chain, QueueEndAt: map[int64]int64{},
+		Broadcaster:        s.meta.Broadcasters.Get(q.key(), report.BroadcasterID),
 		UnnamedBroadcaster: s.meta.Broadcasters.Get(q.key(), ""),
-		Delivered:          s.meta.Delivered.Get(q.key(), report.Broadcaster),
+		Delivered:          s.meta.Delivered.Get(q.key(), report.BroadcasterID),
 		UnnamedDelivered:   s.meta.Delivered.Get(q.key(), ""),
 		SharedRewinds:      s.meta.Broadcasters.Get(q.key(), report.SharedStateKey()),
 		SharedDelivered:    s.meta.Delivered.Get(q.key(), report.SharedStateKey()),
 	}
-	for _, logOffset := range now.LostLogOffsets(report) {
-		end, err := s.queueEndAt(ctx, q, logOffset, report.Next)
+	for _, logOffset := range now.LogEndsOfLostRanges(report) {
+		end, err := s.queueEndAt(ctx, q, logOffset, report.NextOffset)
 		if err != nil {
 			return storageError(err)
 		}
-		now.Saved.QueueEnds[logOffset] = end
+		now.Saved.QueueEndAt[logOffset] = end
 	}
 	for _, logOffset := range now.NeededLogOffsets(report) {
 		ends, err := s.queueEndsAt(ctx, q.topic, logOffset)
 		if err != nil {
 			return err
 		}
-		if now.Saved.QueueEnds[logOffset], err = ends.KnownMax(q.topic, q.id); err != nil {
+		if now.Saved.QueueEndAt[logOffset], err = ends.KnownMax(q.topic, q.id); err != nil {
 			return storageError(err)
 		}
 	}
@@ -311,7 +311,7 @@ func (s *session) queueEndsAt(ctx context.Context, topic string, logOffset int64
 // describeTruncation says what the last truncation has done to a queue. It asks the storage only where the verdict on
 // the position report can depend on the answer.
 func (s *session) describeTruncation(
-	ctx context.Context, q groupQueue, group position.Group, report position.Report,
+	ctx context.Context, q groupQueue, group position.GroupPosition, report position.Report,
 ) (position.QueueTruncation, error) {
 	t := position.QueueTruncation{ID: s.truncations.last.ID}
 	if !t.Affects(report) {
@@ -338,7 +338,7 @@ func (s *session) describeTruncation(
 	}
 	// Archived messages count as recent if all local ones are.
 	t.Recent = firstRecent <= bounds.Max+bounds.ArchivedAfterMax
-	if unknownEnd != nil && t.Recent && (group.Offset == position.NoOffset || report.Broadcaster != "") {
+	if unknownEnd != nil && t.Recent && (group.Offset == position.NoOffset || report.BroadcasterID != "") {
 		return t, storageError(unknownEnd)
 	}
 	return t, nil
@@ -379,11 +379,11 @@ func (s *session) queueEndsAtTruncation(ctx context.Context) (storageclient.Boun
 }
 
 // groupPosition returns a group's offset in a queue with the record of its last reset.
-func (s *session) groupPosition(ctx context.Context, q groupQueue, at entry.QueueOffset) position.Group {
-	group := position.Group{Offset: at.Offset, Resets: at.ResetEpoch}
+func (s *session) groupPosition(ctx context.Context, q groupQueue, at entry.QueueOffset) position.GroupPosition {
+	group := position.GroupPosition{Offset: at.Offset, ResetEpoch: at.ResetEpoch}
 	if !group.WasReset() {
 		return group
 	}
-	group.LastReset = s.owner.lastResetRecord(ctx, q, group.Resets)
+	group.LastReset = s.owner.lastResetRecord(ctx, q, group.ResetEpoch)
 	return group
 }

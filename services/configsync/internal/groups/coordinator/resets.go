@@ -46,7 +46,7 @@ func (s *session) resetRecord(q groupQueue, resets uint32) *position.ResetRecord
 		return nil
 	}
 	end, _ := offsets.InternalOffsets(table.EndAtLastReset(q.topic, q.group)).Get(q.id)
-	return &position.ResetRecord{To: to.Offset, End: end.Offset}
+	return &position.ResetRecord{To: to.Offset, QueueEnd: end.Offset}
 }
 
 // recordResets records the resets of a group in a topic that have no record yet. That is before the first commit of a
@@ -137,7 +137,7 @@ func (ld *leader) endBroadcastResets(ctx context.Context) error {
 		q := groupQueue{key.Group, key.Topic, key.ID}
 		at, _ := ld.groupOffset(q)
 		group := ld.groupPosition(ctx, q, at)
-		if group.Resets == resets && group.IsAtReset() && !ld.classic.IsClassicGroup(q.group) &&
+		if group.ResetEpoch == resets && group.IsAtReset() && !ld.classic.IsClassicGroup(q.group) &&
 			!ld.hasSharingMembers(q.group) {
 			all = append(all, table.Reset{Topic: q.topic, Group: q.group, Queue: q.id, Offset: entry.NoOffset})
 		}

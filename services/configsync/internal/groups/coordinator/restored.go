@@ -126,7 +126,7 @@ func (ld *leader) adoptTruncations(before *snapshot.BackupProgress, logEnd int64
 	if len(before.TruncationChain) == 0 {
 		return
 	}
-	chain := before.TruncationChain.Extend(position.ChainLink{PreviousID: before.TruncationID, LogOffset: logEnd})
+	chain := before.TruncationChain.Extend(position.TruncationLink{PreviousID: before.TruncationID, LogOffset: logEnd})
 	for _, link := range ld.truncations.chain {
 		chain = chain.Extend(link)
 	}

@@ -27,14 +27,14 @@ type broadcasterEntry struct {
 func today() int64 { return time.Now().Unix() / (24 * 60 * 60) }
 
 func (x broadcasterEntry) append(b []byte) []byte {
-	b = binary.AppendUvarint(append(binary.AppendVarint(b, x.checkedDay), byte(instrument.OneIf(x.Accepted))),
+	b = binary.AppendUvarint(append(binary.AppendVarint(b, x.checkedDay), byte(instrument.OneIf(x.PositionAccepted))),
 		x.TruncationID)
 	return binary.AppendVarint(binary.AppendVarint(b, x.RewoundFrom), x.RewoundTo)
 }
 
 func (broadcasterEntry) read(r *packed.Reader) broadcasterEntry {
 	return broadcasterEntry{checkedDay: r.Varint(), BroadcasterState: position.BroadcasterState{
-		Accepted: r.Uvarint(1) == 1, TruncationID: r.Uvarint(math.MaxUint64), RewoundFrom: r.Varint(), RewoundTo: r.Varint(),
+		PositionAccepted: r.Uvarint(1) == 1, TruncationID: r.Uvarint(math.MaxUint64), RewoundFrom: r.Varint(), RewoundTo: r.Varint(),
 	}}
 }
 

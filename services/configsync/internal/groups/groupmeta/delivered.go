@@ -33,13 +33,13 @@ type rangeEntry struct {
 
 func (x rangeEntry) append(b []byte) []byte {
 	b = binary.AppendUvarint(append(binary.AppendVarint(b, x.changedDay), byte(x.State)), x.TruncationID)
-	return binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(b, x.From), x.Next), x.LostAt)
+	return binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(b, x.From), x.Next), x.LogEndWhenLost)
 }
 
 func (rangeEntry) read(r *packed.Reader) rangeEntry {
 	return rangeEntry{changedDay: r.Varint(), DeliveredRange: position.DeliveredRange{
 		State: position.RangeState(r.Uvarint(uint64(position.Lost))), TruncationID: r.Uvarint(math.MaxUint64),
-		From: r.Varint(), Next: r.Varint(), LostAt: r.Varint(),
+		From: r.Varint(), Next: r.Varint(), LogEndWhenLost: r.Varint(),
 	}}
 }
 
@@ -74,7 +74,7 @@ func (rs *DeliveredRanges) update(key hashedKey, next func(position.DeliveredRan
 	if rs.proxySeenAt == nil {
 		rs.proxySeenAt = map[uint64]time.Time{}
 	}
-	rs.proxySeenAt[r.Reader.Proxy] = time.Now()
+	rs.proxySeenAt[r.ReaderConn.Proxy] = time.Now()
 	return true
 }
 
@@ -125,7 +125,7 @@ func (rs *DeliveredRanges) MarkDisconnectedLost(connected map[uint64]bool, logEn
 func (rs *DeliveredRanges) markLost(proxy uint64, logEnd int64) (changed bool) {
 	delete(rs.proxySeenAt, proxy)
 	for key, x := range rs.entries {
-		if x.State == position.Reading && x.Reader.Proxy == proxy {
+		if x.State == position.Reading && x.ReaderConn.Proxy == proxy {
 			rs.put(key, rangeEntry{x.MarkLost(logEnd), x.changedDay})
 			changed = true
 		}
@@ -145,7 +145,7 @@ func (rs *DeliveredRanges) FinalizeAll() {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for key, x := range rs.entries {
-		x.State, x.Reader, x.LostAt = position.Left, position.ConnectionID{}, 0
+		x.State, x.ReaderConn, x.LogEndWhenLost = position.Left, position.ConnectionID{}, 0
 		rs.put(key, x)
 	}
 }

@@ -83,12 +83,12 @@ func (n *Metadata) HasUntimedStart(group, topic string) bool {
 
 // SetFollowedReset records that a consumer has followed a reset. An empty client id means all pull consumers.
 func (rs *Broadcasters) SetFollowedReset(q Queue, client string, reset uint64) (changed bool) {
-	return rs.Set(q, resetPrefix+client, position.BroadcasterState{Accepted: true, TruncationID: reset})
+	return rs.Set(q, resetPrefix+client, position.BroadcasterState{PositionAccepted: true, TruncationID: reset})
 }
 
 // HasFollowedReset reports whether SetFollowedReset has last recorded this reset.
 func (rs *Broadcasters) HasFollowedReset(q Queue, client string, reset uint64) bool {
-	return rs.Get(q, resetPrefix+client) == position.BroadcasterState{Accepted: true, TruncationID: reset}
+	return rs.Get(q, resetPrefix+client) == position.BroadcasterState{PositionAccepted: true, TruncationID: reset}
 }
 
 // IsEncodedRanges reports whether the name of a lite group in a snapshot is a result of EncodeAsText.

@@ -11,7 +11,7 @@ import (
 )
 
 func TestReadersAreBounded(t *testing.T) {
-	accepted, q := position.BroadcasterState{Accepted: true}, Queue{"G", "T", 0}
+	accepted, q := position.BroadcasterState{PositionAccepted: true}, Queue{"G", "T", 0}
 	rs := new(Broadcasters)
 	for key := range hashedKey(maxConsumers - 1) {
 		rs.put(key, broadcasterEntry{accepted, 1})

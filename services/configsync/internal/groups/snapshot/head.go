@@ -51,7 +51,7 @@ func appendTruncationChain(b []byte, chain position.TruncationChain) []byte {
 
 func readTruncationChain(r *packed.Reader) (chain position.TruncationChain) {
 	for range r.Uvarint(position.MaxTruncations) {
-		chain = append(chain, position.ChainLink{PreviousID: r.Uvarint(math.MaxUint64), LogOffset: r.Varint()})
+		chain = append(chain, position.TruncationLink{PreviousID: r.Uvarint(math.MaxUint64), LogOffset: r.Varint()})
 	}
 	return chain
 }

@@ -57,7 +57,7 @@ var ErrConflict = errdefs.New(errdefs.FailedPrecondition, "EPOCH_CONFLICT",
 // SaveUnlessConflict is Save for the history of another node. It fails with ErrConflict, and saves nothing, where that
 // would make the local offsets pass for offsets of that node's log.
 func (f *Histories) SaveUnlessConflict(l epochs.History) error {
-	if epoch := l.Last().Epoch; l.Conflicts(epoch, f.All()) && f.hasOffsetsOfEpoch(epoch) {
+	if epoch := l.Last().Epoch; l.HasConflictingEpoch(epoch, f.All()) && f.hasOffsetsOfEpoch(epoch) {
 		return ErrConflict.With("epoch", epoch)
 	}
 	return f.Save(l)
@@ -68,7 +68,7 @@ func (f *Histories) Save(l epochs.History) error {
 	f.saveMu.Lock()
 	defer f.saveMu.Unlock()
 	epoch := l.Last().Epoch
-	if slices.Equal(epochs.Find(f.All(), epoch), l.Tail()) {
+	if slices.Equal(epochs.HistoryEndingWith(f.All(), epoch), l.Tail()) {
 		return nil
 	}
 	lists := slices.DeleteFunc(slices.Clone(f.All()), func(old epochs.History) bool {

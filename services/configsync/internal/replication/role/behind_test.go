@@ -14,21 +14,21 @@ import (
 
 func TestWhatKeepsANodeFromLeading(t *testing.T) {
 	for name, tc := range map[string]struct {
-		lacks  tableversion.Missing
+		lacks  tableversion.OutdatedTables
 		silent []string
 		waits  bool
 	}{
-		"topics":                         {tableversion.Missing{Topics: true}, []string{"a"}, true},
-		"groups":                         {tableversion.Missing{Groups: true}, []string{"b"}, true},
-		"accounts":                       {tableversion.Missing{Accounts: true}, []string{"a", "b"}, true},
-		"accounts, and a peer responds":  {tableversion.Missing{Accounts: true}, []string{"a"}, false},
-		"accounts, no standby":           {tableversion.Missing{Accounts: true}, []string{"a", "b", "dr"}, true},
-		"accounts, a peer, no standby":   {tableversion.Missing{Accounts: true}, []string{"a", "dr"}, false},
-		"offsets":                        {tableversion.Missing{Offsets: true}, []string{"a", "b"}, false},
-		"topics that no peer has either": {tableversion.Missing{Topics: true}, nil, false},
+		"topics":                         {tableversion.OutdatedTables{Topics: true}, []string{"a"}, true},
+		"groups":                         {tableversion.OutdatedTables{Groups: true}, []string{"b"}, true},
+		"accounts":                       {tableversion.OutdatedTables{Accounts: true}, []string{"a", "b"}, true},
+		"accounts, and a peer responds":  {tableversion.OutdatedTables{Accounts: true}, []string{"a"}, false},
+		"accounts, no standby":           {tableversion.OutdatedTables{Accounts: true}, []string{"a", "b", "dr"}, true},
+		"accounts, a peer, no standby":   {tableversion.OutdatedTables{Accounts: true}, []string{"a", "dr"}, false},
+		"offsets":                        {tableversion.OutdatedTables{Offsets: true}, []string{"a", "b"}, false},
+		"topics that no peer has either": {tableversion.OutdatedTables{Topics: true}, nil, false},
 	} {
 		m := &Manager{peerPoll: replica.NewPoll(tc.silent)}
-		m.opts.Peers, m.opts.MissingChanges = []string{"a", "b"}, func() tableversion.Missing { return tc.lacks }
+		m.opts.Peers, m.opts.MissingChanges = []string{"a", "b"}, func() tableversion.OutdatedTables { return tc.lacks }
 		m.opts.OtherSiteNodes = []string{"dr"}
 		if err := m.checkNotBehind(nil); errors.Is(err, ErrBehind) != tc.waits {
 			t.Errorf("%s: %v", name, err)
@@ -38,7 +38,7 @@ func TestWhatKeepsANodeFromLeading(t *testing.T) {
 
 func TestAConfirmedResetMustComeFromAPeer(t *testing.T) {
 	m := &Manager{peerPoll: replica.NewPoll([]string{"a"})}
-	m.opts.MissingChanges = func() tableversion.Missing { return tableversion.Missing{ConfirmedOffsets: true} }
+	m.opts.MissingChanges = func() tableversion.OutdatedTables { return tableversion.OutdatedTables{ConfirmedOffsets: true} }
 	r := storageclient.Role{
 		CommittedVersions: &storagev1.TableVersions{ConfirmedOffsets: &storagev1.NotedVersion{Epoch: 2, Counter: 7}},
 	}

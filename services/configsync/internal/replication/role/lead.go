@@ -158,7 +158,7 @@ func (m *Manager) takeOver(ctx context.Context, r storageclient.Role, pulled []p
 func (m *Manager) adoptAllOffsets(
 	ctx context.Context, r storageclient.Role, pulled []peerOffsets, broken []entry.Kind,
 ) error {
-	conflicts := r.MasterHistory.Conflicts(r.Epoch, m.Histories())
+	conflicts := r.MasterHistory.HasConflictingEpoch(r.Epoch, m.Histories())
 	if !conflicts {
 		if err := m.opts.Histories.Save(r.MasterHistory); err != nil {
 			if !m.hasEpochBegun(r.Epoch) {

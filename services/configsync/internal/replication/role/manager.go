@@ -99,7 +99,7 @@ type Options struct {
 	// ProbesPeers has the peers probed all the time, so that a new master does not wait TakeoverWait for a dead one.
 	ProbesPeers bool
 	// MissingChanges returns which committed changes of the tables this node lacks. It may be nil.
-	MissingChanges func() tableversion.Missing
+	MissingChanges func() tableversion.OutdatedTables
 	// MinBackoff and MaxBackoff bound the pause before a peer is asked again (200 ms, 30 s).
 	MinBackoff, MaxBackoff time.Duration
 	Log                    *slog.Logger

@@ -33,13 +33,13 @@ type peerOffsets struct {
 // log. A peer that saves epoch histories takes the version of an epoch only when it has no higher offsets.
 func (p peerOffsets) wasActingMaster(r storageclient.Role) bool {
 	return p.table.Version().State == r.Epoch && len(r.MasterHistory) > 0 &&
-		epochs.Find(p.histories, r.Epoch).Last() == r.MasterHistory.Last()
+		epochs.HistoryEndingWith(p.histories, r.Epoch).Last() == r.MasterHistory.Last()
 }
 
 // mayLackRetryMessages reports whether the present log may lack unreplicated retries of t's epoch.
 func mayLackRetryMessages(r storageclient.Role, t *table.Table, known []epochs.History) bool {
 	epoch := t.Version().State
-	return r.MasterHistory.Conflicts(epoch, known) ||
+	return r.MasterHistory.HasConflictingEpoch(epoch, known) ||
 		!r.HasAllOfEpoch(epoch) && (!r.Succession.GetSameNode() || r.Succession.GetPreviousEpoch() != epoch)
 }
 
@@ -50,7 +50,7 @@ func (m *Manager) adoptOffsets(
 	ctx context.Context, r storageclient.Role, k entry.Kind, pulled []peerOffsets, imported bool,
 ) error {
 	own, start := m.tables.Snapshot(k), r.MasterHistory.Last().Start
-	current := own.Version().State == r.Epoch && !r.MasterHistory.Conflicts(r.Epoch, m.Histories())
+	current := own.Version().State == r.Epoch && !r.MasterHistory.HasConflictingEpoch(r.Epoch, m.Histories())
 	var peers []table.OffsetSource
 	for _, p := range pulled {
 		if p.table.Kind() != k {

@@ -105,7 +105,7 @@ func TestOffsetsOfAnotherEpochWithTheSameNumberAreLowered(t *testing.T) {
 	if at, _ := tables.offsets.Offset("t", "g", 0); at.Offset != 20 || err != nil {
 		t.Errorf("the offset is %d, %v", at.Offset, err)
 	}
-	if saved := epochs.Find(m.Histories(), 3); saved.Last() != role.MasterHistory.Last() {
+	if saved := epochs.HistoryEndingWith(m.Histories(), 3); saved.Last() != role.MasterHistory.Last() {
 		t.Errorf("the saved lineage is %v", saved)
 	}
 }

@@ -138,7 +138,7 @@ func (s *Syncer) followMaster(ctx context.Context, addr string, a PeerStatus) er
 		return err
 	}
 	se := newSession(s, addr, client)
-	se.epochHistory, se.isListedByMaster = epochs.Find(a.Histories, a.Epoch), a.ListsUsAsPeer
+	se.epochHistory, se.isListedByMaster = epochs.HistoryEndingWith(a.Histories, a.Epoch), a.ListsUsAsPeer
 	if se.isListedByMaster {
 		if err := s.opts.SaveHistory(se.epochHistory); errors.Is(err, epochfile.ErrConflict) {
 			return err

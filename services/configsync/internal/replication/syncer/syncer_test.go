@@ -157,7 +157,7 @@ func TestAnotherEpochWithTheNumberOfTheOffsetsIsNotFollowed(t *testing.T) {
 			})
 			go func() { _ = s.Follow(t.Context()) }()
 			<-time.After(time.Second)
-			if saved := epochs.Find(lineages.All(), 3); (s.Master() != "") != follows || saved.Last() != own {
+			if saved := epochs.HistoryEndingWith(lineages.All(), 3); (s.Master() != "") != follows || saved.Last() != own {
 				t.Errorf("at the master of %v it follows %q, and its offsets count in %v", masters, s.Master(), saved)
 			}
 		})

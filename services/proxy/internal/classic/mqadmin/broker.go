@@ -121,8 +121,8 @@ func addTrafficStats(ctx context.Context, b *broker, table map[string]string) er
 	return nil
 }
 
-// brokerAndStatus returns the broker group that a request means, and the status of its master.
-func brokerAndStatus(ctx context.Context, r *request) (*broker, *client.NodeStatus, error) {
+// brokerAndMasterStatus returns the broker group that a request means, and the status of its master.
+func brokerAndMasterStatus(ctx context.Context, r *request) (*broker, *client.NodeStatus, error) {
 	b := r.Broker()
 	if r.Err != nil {
 		return nil, nil, r.Err
@@ -133,7 +133,7 @@ func brokerAndStatus(ctx context.Context, r *request) (*broker, *client.NodeStat
 
 // haStatus lists the slaves that are connected to the master.
 func (h *Handlers) haStatus(ctx context.Context, r *request) (answer, error) {
-	_, st, err := brokerAndStatus(ctx, r)
+	_, st, err := brokerAndMasterStatus(ctx, r)
 	if err != nil {
 		return answer{}, err
 	}

@@ -43,8 +43,8 @@ func ignoreNotFound(err error) error {
 	return err
 }
 
-// checkCreateOrUpdate takes the error of a lookup, and requires Update if the resource exists, or else Create.
-func checkCreateOrUpdate(r *request, err error, on rights.Resource) error {
+// checkMayCreateOrUpdate takes the error of a lookup, and requires Update if the resource exists, or else Create.
+func checkMayCreateOrUpdate(r *request, err error, on rights.Resource) error {
 	if err == nil {
 		return r.Caller.Check(rights.Update, on)
 	}
@@ -102,7 +102,7 @@ func (h *Handlers) updateTopic(ctx context.Context, r *request) (answer, error) 
 	fields := []string{"read_queues", "write_queues", "perm", "filter_type", "sys_flag", "order", "attributes"}
 	return changeEachBroker(r, func(b *broker) error {
 		before, err := b.ConfigClient().Topics().Get(ctx, t.GetName())
-		if err = checkCreateOrUpdate(r, err, rights.Topic(t.GetName())); err == nil {
+		if err = checkMayCreateOrUpdate(r, err, rights.Topic(t.GetName())); err == nil {
 			t.Attributes, err = changeAttributes(before.GetAttributes(), changes, rocketmq.TopicAttributes())
 		}
 		if err == nil {
@@ -119,8 +119,8 @@ func (h *Handlers) deleteTopic(ctx context.Context, r *request) (answer, error) 
 	})
 }
 
-// deleteRoute succeeds once no broker group has the topic: routes follow the tables.
-func (h *Handlers) deleteRoute(ctx context.Context, r *request) (answer, error) {
+// confirmRouteDeleted succeeds once no broker group has the topic: routes follow the tables.
+func (h *Handlers) confirmRouteDeleted(ctx context.Context, r *request) (answer, error) {
 	name := r.Topic("topic")
 	if r.Err != nil {
 		return answer{}, r.Err
@@ -199,7 +199,7 @@ func (h *Handlers) updateGroup(ctx context.Context, r *request) (answer, error) 
 	g, fields := data.toConfig()
 	return changeEachBroker(r, func(b *broker) error {
 		before, err := b.ConfigClient().Groups().Get(ctx, g.GetName())
-		if err = checkCreateOrUpdate(r, err, rights.Group(g.GetName())); err == nil {
+		if err = checkMayCreateOrUpdate(r, err, rights.Group(g.GetName())); err == nil {
 			g.Attributes, err = changeAttributes(before.GetAttributes(), data.Attributes, rocketmq.GroupAttributes())
 		}
 		if err = cmp.Or(err, data.refuseUnsupported(before)); err == nil {
@@ -304,7 +304,7 @@ func (h *Handlers) updateGroupForbidden(ctx context.Context, r *request) (answer
 			state.Readable = state.Readable && !slices.Contains(topics, state.Topic)
 			return ignoreNotFound(err)
 		}
-		if err = checkCreateOrUpdate(r, err, rights.Group(state.Group)); err != nil {
+		if err = checkMayCreateOrUpdate(r, err, rights.Group(state.Group)); err != nil {
 			return err
 		}
 		topics = slices.DeleteFunc(topics, func(topic string) bool { return topic == state.Topic })

@@ -290,7 +290,7 @@ func (h *Handlers) resumeHalfMessageCheck(ctx context.Context, r *request) (answ
 	if err != nil {
 		return answer{}, err
 	}
-	half := sendgroup.MessageOf(&client.Message{
+	half := sendgroup.MessageFromProto(&client.Message{
 		Topic: topic, Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & classic.BodyFlags,
 		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(),
 	})

@@ -164,7 +164,7 @@ func (h *Handlers) changeRequests() []classic.RequestType {
 			About: "`deleteTopic`", CtlCommand: "topic delete",
 		},
 		{
-			Code: 216, Name: "DELETE_TOPIC_IN_NAMESRV", Handler: h.deleteRoute, IsAdminChange: true,
+			Code: 216, Name: "DELETE_TOPIC_IN_NAMESRV", Handler: h.confirmRouteDeleted, IsAdminChange: true,
 			Right: classic.OnTopic(rights.Delete),
 			About: "`deleteTopic`; refused while a broker group still has the topic", CtlCommand: "topic delete",
 		},

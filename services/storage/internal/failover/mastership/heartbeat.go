@@ -129,7 +129,7 @@ func (m *Manager) heartbeatNow() {
 // heartbeatPeer sends the heartbeats to one peer.
 func (m *Manager) heartbeatPeer(ctx context.Context, peer int) {
 	addr := m.opts.Peers[peer]
-	var failure loglevel.Failure
+	var failure loglevel.FailureTracker
 	for {
 		select {
 		case <-m.heartbeatDue[peer]:

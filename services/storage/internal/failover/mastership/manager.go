@@ -60,7 +60,7 @@ type Manager struct {
 	roleChanged syncx.Broadcast // It fires when the role or the promise changes.
 	elector     *epoch.Elector  // nil without ha.failover
 
-	startFailureLog    loglevel.Failure // how long a starting master has failed to accept writes
+	startFailureLog    loglevel.FailureTracker // how long a starting master has failed to accept writes
 	lastPromiseTrace   atomic.Pointer[promiseTrace]
 	tracedLinkFailures map[string]bool // owned by the task; see isNewLinkOutcome
 
@@ -80,7 +80,7 @@ type Manager struct {
 	changeSpan         trace.Span // the span of the running election or promotion, or nil
 	knownMaster        knownMaster
 	voteRefusalLog     repeatLogLimiter
-	soloWarning        loglevel.Failure
+	soloWarning        loglevel.FailureTracker
 	lastPairStatus     epoch.PairStatus // the pair's status at the last tick
 }
 

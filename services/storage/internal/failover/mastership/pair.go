@@ -46,7 +46,7 @@ func (m *Manager) PairStatus() (p epoch.PairStatus, on bool) {
 
 // heartbeatWitness sends the heartbeats to the witness, which carry a master's requests.
 func (m *Manager) heartbeatWitness(ctx context.Context) {
-	var failure loglevel.Failure
+	var failure loglevel.FailureTracker
 	for {
 		select {
 		case <-m.witnessHeartbeatDue:

@@ -22,7 +22,7 @@ func (m *Manager) runSlave(ctx context.Context, master string) {
 	m.updateState(func(s *State) { s.Reason, s.Remedy = ReasonSlave, "send to the master" })
 	pause := m.opts.backoff()
 	last := ""
-	var failure loglevel.Failure
+	var failure loglevel.FailureTracker
 	for {
 		begun, connects := time.Now(), m.State().Upstream.ConnectCount
 		err := m.followOnce(ctx, master)

@@ -69,7 +69,7 @@ type Link struct {
 	opts     Options
 	probeNow syncx.Wakeup
 
-	failureLog loglevel.Failure
+	failureLog loglevel.FailureTracker
 
 	saveLock     syncx.Lock    // guards the next three fields
 	versionsFile *versionsFile // It is nil without a ConfigSyncAddress.

@@ -44,7 +44,7 @@ func (n *versionTracker) observe(now time.Time, role StorageRole, f probeResult)
 		n.committed = nil
 	}
 	if f.versions != nil {
-		f.versions = tableversion.Later(f.versions, n.committedSinceProbe)
+		f.versions = tableversion.LatestPerTable(f.versions, n.committedSinceProbe)
 		n.local = f.versions
 	}
 	n.committedSinceProbe = nil
@@ -74,12 +74,12 @@ func (n *versionTracker) commitNow(number int64, versions *storagev1.TableVersio
 	if n.committed.GetEpoch() > number {
 		return false
 	}
-	n.committedSinceProbe, n.local = tableversion.Later(n.committedSinceProbe, versions),
-		tableversion.Later(n.local, versions)
+	n.committedSinceProbe, n.local = tableversion.LatestPerTable(n.committedSinceProbe, versions),
+		tableversion.LatestPerTable(n.local, versions)
 	if n.pendingCommit != nil {
-		n.pendingCommit = tableversion.Later(n.pendingCommit, versions)
+		n.pendingCommit = tableversion.LatestPerTable(n.pendingCommit, versions)
 	}
-	n.commit(number, tableversion.Later(n.committed.GetVersions(), versions), n.committed.GetUnfollowed())
+	n.commit(number, tableversion.LatestPerTable(n.committed.GetVersions(), versions), n.committed.GetUnfollowed())
 	return true
 }
 
@@ -101,7 +101,7 @@ func (n *versionTracker) commit(number int64, versions *storagev1.TableVersions,
 	old := n.committed
 	if versions != nil { // No probe shows which offsets were confirmed, so that version is inherited.
 		inherited := &storagev1.TableVersions{ConfirmedOffsets: old.GetVersions().GetConfirmedOffsets()}
-		versions = tableversion.Later(versions, inherited)
+		versions = tableversion.LatestPerTable(versions, inherited)
 	}
 	same := old.GetEpoch() == number && old.GetLogId() == n.logID && old.GetUnfollowed() == unfollowed &&
 		proto.Equal(old.GetVersions(), versions)
@@ -133,12 +133,12 @@ func (n *versionTracker) isOfThisLog(committed *storagev1.TablesNote) bool {
 
 // isLocalBehind reports whether the local config sync node lacks changes that a leader has had.
 func (n *versionTracker) isLocalBehind() bool {
-	return tableversion.Compare(n.local, n.committed.GetVersions()).Any()
+	return tableversion.FindOutdated(n.local, n.committed.GetVersions()).Any()
 }
 
 // blocksLeading reports whether the local config sync node has shown that it lacks changes which keep it from leading.
 func (n *versionTracker) blocksLeading() bool {
-	lacks := tableversion.Compare(n.local, n.committed.GetVersions())
+	lacks := tableversion.FindOutdated(n.local, n.committed.GetVersions())
 	return n.local != nil && (lacks.Topics || lacks.Groups || lacks.Accounts || lacks.ConfirmedOffsets)
 }
 

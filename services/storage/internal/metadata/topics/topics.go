@@ -68,7 +68,7 @@ type View struct {
 	snapshotCount *watermark.Mark
 	warnNoTable   sync.Once // logs that there is no table yet
 
-	failureLog         loglevel.Failure
+	failureLog         loglevel.FailureTracker
 	creations          creations
 	earlyCreationSlots chan struct{} // has an element for each creation that Prepare began
 

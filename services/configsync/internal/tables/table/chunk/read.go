@@ -15,13 +15,13 @@ var ErrChunk = tablechunk.ErrBroken
 
 // DeltaAssembler puts the chunks of one delta together.
 type DeltaAssembler struct {
-	sequence tablechunk.Sequence
+	sequence tablechunk.SequenceReader
 	builder  deltaBuilder
 }
 
 // NewDeltaAssembler waits for the chunks of a delta of a kind.
 func NewDeltaAssembler(kind entry.Kind) *DeltaAssembler {
-	return &DeltaAssembler{sequence: tablechunk.Sequence{ShareStringMemory: true}, builder: deltaBuilder{kind: kind}}
+	return &DeltaAssembler{sequence: tablechunk.SequenceReader{ShareStringMemory: true}, builder: deltaBuilder{kind: kind}}
 }
 
 // Add takes the next chunk. After an error the DeltaAssembler must be thrown away.

@@ -77,9 +77,9 @@ func IsLast(chunk []byte) bool { return tablechunk.IsLast(chunk) }
 func (s *Splitter) appendHead(b []byte) []byte {
 	d := s.delta
 	h := tablechunk.Head{
-		Kind: tablechunk.Kind(d.Kind), Full: d.Full, SameUnknownFields: d.UnknownFieldsUnchanged,
+		Kind: tablechunk.TableKind(d.Kind), Full: d.Full, SameUnknownFields: d.UnknownFieldsUnchanged,
 		From: tablechunk.Version(d.From), To: tablechunk.Version(d.To), TableHash: d.TableHash,
-		Entries: s.totalEntries, Deletions: len(d.Deleted),
+		TotalEntries: s.totalEntries, TotalDeletions: len(d.Deleted),
 	}
 	b = tablechunk.AppendHead(b, h, s.nextChunkNumber)
 	if h.HasUnknownFields(s.nextChunkNumber) {

@@ -57,7 +57,7 @@ type Delta struct {
 
 // Assembler puts the chunks of one sequence together. The zero value waits for the first one.
 type Assembler struct {
-	sequence tablechunk.Sequence
+	sequence tablechunk.SequenceReader
 	content  deltaBuilder
 }
 

@@ -30,7 +30,7 @@ func encodeChunk(d *chunk.Delta, seq int, last bool, deleted []string, topics []
 	b := tablechunk.AppendHead(nil, tablechunk.Head{
 		Kind: tablechunk.Topics, Full: d.IsFullTable, SameUnknownFields: true,
 		From: tablechunk.Version(d.From), To: tablechunk.Version(d.To), TableHash: d.TableHash,
-		Entries: len(d.ChangedTopics), Deletions: len(d.DeletedTopics),
+		TotalEntries: len(d.ChangedTopics), TotalDeletions: len(d.DeletedTopics),
 	}, seq)
 	b = tablechunk.AppendDeletionCount(b, len(deleted))
 	for _, name := range deleted {
