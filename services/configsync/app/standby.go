@@ -19,7 +19,9 @@ var errFolderOfDrill = errdefs.New(errdefs.FailedPrecondition, "STANDBY_IN_DRILL
 		"the data directories of the standby's config sync node and of its storage")
 
 func (c *Config) siteKeys() standby.Settings {
-	return standby.Settings{OwnAddress: cmp.Or(c.Advertise, c.Listen), Peers: c.Peers, Standby: c.Standby, Drill: c.Drill}
+	return standby.Settings{
+		OwnAddress: cmp.Or(c.Advertise, c.Listen), Peers: c.Peers, Standby: c.Standby, Drill: c.Drill,
+	}
 }
 
 // checkStandby comes first among the checks, as it gives the standby its id.

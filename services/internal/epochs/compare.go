@@ -41,8 +41,9 @@ func (l History) startOffset(i int) int64 {
 	return l[i].Start
 }
 
-// HasConflictingEpoch reports whether the history of an epoch is known, and l has another epoch with that number. Two masters
-// that do not reach each other can choose the same number. Two first epochs do not conflict, as their logs' ids differ.
+// HasConflictingEpoch reports whether the history of an epoch is known, and l has another epoch with that number. Two
+// masters that do not reach each other can choose the same number. Two first epochs do not conflict, as their logs' ids
+// differ.
 func (l History) HasConflictingEpoch(epoch int64, known []History) bool {
 	other := HistoryEndingWith(known, epoch)
 	return len(other) > 1 && slices.ContainsFunc(l, func(e Entry) bool { return e.Epoch == epoch && e != other.Last() })

@@ -12,7 +12,7 @@ const pauseTime = 27 * second
 // AbsenceCertainty says how certain it is that a consumer has read elsewhere. The numbers are the same as on the wire.
 type AbsenceCertainty int32
 
-// The degrees of an Absence.
+// The degrees of an AbsenceCertainty.
 const (
 	// NotAbsent says that nothing points to an absence.
 	NotAbsent AbsenceCertainty = iota
@@ -130,7 +130,7 @@ func (s Situation) commitsProgress(c Report) bool {
 	return s.movesToGroupOffset(c) && (c.HasCommitted || c.Kind == Push)
 }
 
-// rewindForAbsence returns the offset to which an absence rewinds a consumer, or c.Next if it does not.
+// rewindForAbsence returns the offset to which an absence rewinds a consumer, or c.NextOffset if it does not.
 func (s Situation) rewindForAbsence(c Report) int64 {
 	switch {
 	case !s.returnsFromOtherLog(c) || s.commitsProgress(c):

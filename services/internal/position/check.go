@@ -25,11 +25,11 @@ type ValidatedEpoch struct {
 	// Known is false if the consumer has brought its position along, as from another connection.
 	Known        bool
 	TruncationID uint64 `json:"History"` // LastTruncation.ID
-	Resets       uint32 // Group.Resets
+	Resets       uint32 // GroupPosition.ResetEpoch
 }
 
-// NewGroupStart says where a consumer has begun whose group had no offset. If the group is new to the topic, the coordinator
-// starts it in the same way in all queues.
+// NewGroupStart says where a consumer has begun whose group had no offset. If the group is new to the topic, the
+// coordinator starts it in the same way in all queues.
 type NewGroupStart struct {
 	// Timestamp is the time that the consumer has looked up, in ms since 1970. It is nil for the end of the queue.
 	Timestamp *int64
@@ -87,11 +87,12 @@ func (v Verdict) isCorrection() bool { return v == Move || v == Rewind }
 // Answer is what a coordinator says to a Report, or to a query for the group's offset.
 type Answer struct {
 	Verdict      Verdict // Stay for a query
-	GroupOffset  int64   // Group.Offset, at which a consumer continues after Move
+	GroupOffset  int64   // GroupPosition.Offset, at which a consumer continues after Move
 	RewindTo     int64   // the offset at which a consumer goes on after Rewind
-	ResetEpoch   uint32  // Group.Resets
+	ResetEpoch   uint32  // GroupPosition.ResetEpoch
 	TruncationID uint64  // LastTruncation.ID
-	// FromRelease3 marks the answer of an old coordinator, which judges nothing and sets only Offset and Resets.
+	// FromRelease3 marks the answer of an old coordinator, which judges nothing and sets only GroupOffset and
+	// ResetEpoch.
 	FromRelease3 bool
 }
 

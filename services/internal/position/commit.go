@@ -102,7 +102,8 @@ func (p *Position) acceptCommit(offset int64) {
 // Commit is an offset that is to be saved as the group's.
 type Commit struct {
 	Offset int64
-	// ResetEpoch is Group.Resets at the last check. The coordinator refuses the commit if the group has been reset since.
+	// ResetEpoch is GroupPosition.ResetEpoch at the last check. The coordinator refuses the commit if the group has
+	// been reset since.
 	ResetEpoch uint32
 	// MayLowerOffset lets the commit lower the group's offset. That is then a reset, which moves the other consumers.
 	MayLowerOffset bool
@@ -115,7 +116,8 @@ func (p *Position) PendingCommit() (_ Commit, ok bool) {
 		return Commit{}, false
 	}
 	return Commit{
-		Offset: p.commitState.pendingOffset, ResetEpoch: p.checkState.resetEpoch, MayLowerOffset: p.commitState.mayLowerOffset,
+		Offset: p.commitState.pendingOffset, ResetEpoch: p.checkState.resetEpoch,
+		MayLowerOffset: p.commitState.mayLowerOffset,
 	}, true
 }
 
@@ -125,8 +127,9 @@ func (p *Position) HasPendingCommit() bool { return p.commitState.pendingOffset 
 // DropPendingCommit drops the pending commit, as the proxy does if the coordinator refuses to check the position.
 func (p *Position) DropPendingCommit() { p.commitState.pendingOffset = NoOffset }
 
-// ObserveLoweredOffset records that a commit with MayLowerOffset has been saved. resets is the new Group.Resets, or 0
-// if the commit has lowered nothing. The consumer has made this reset itself, so it must not be moved by it.
+// ObserveLoweredOffset records that a commit with MayLowerOffset has been saved. resets is the new
+// GroupPosition.ResetEpoch, or 0 if the commit has lowered nothing. The consumer has made this reset itself, so it must
+// not be moved by it.
 func (p *Position) ObserveLoweredOffset(offset int64, resets uint32) {
 	if p.commitState.pendingOffset >= offset { // otherwise the application has meanwhile sought further back
 		p.commitState.mayLowerOffset = false

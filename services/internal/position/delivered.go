@@ -93,7 +93,7 @@ type DeliveredRange struct {
 	// From is where the consumer has begun to read without a gap. Next is the last offset that was reported.
 	From, Next int64
 	ReaderConn ConnectionID // the connection that is Reading; snapshots keep neither it nor Contested
-	// Contested says that Reader has not read on since it took over from a connection without a final offset.
+	// Contested says that ReaderConn has not read on since it took over from a connection without a final offset.
 	Contested bool
 	// LogEndWhenLost is the end that the log had when the range became Lost, in bytes.
 	LogEndWhenLost int64
@@ -151,7 +151,8 @@ func (s Situation) DeliveredRangeAfter(c Report, verdict Verdict) DeliveredRange
 		return old
 	}
 	next := DeliveredRange{
-		State: Reading, TruncationID: s.Truncation.ID, From: s.rangeStart(old, c), Next: c.NextOffset, ReaderConn: c.Conn.ID,
+		State: Reading, TruncationID: s.Truncation.ID, From: s.rangeStart(old, c), Next: c.NextOffset,
+		ReaderConn: c.Conn.ID,
 	}
 	next.Contested = old.Contested || old.State == Lost || old.State == Reading && old.ReaderConn != next.ReaderConn
 	if old.TruncationID == next.TruncationID {
@@ -217,9 +218,11 @@ func (s Situation) exceedsDelivered(c Report) bool {
 func (s Situation) comesFromUnknownLog(c Report) bool {
 	r := s.deliveredRange(c)
 	// After a truncation, the rules for truncations decide where a consumer with a Lost range has to go.
-	exceedsLoss := r.State == Lost && r.TruncationID == s.Truncation.ID && s.arrivalOffset(c) > s.Saved.QueueEndAt[r.LogEndWhenLost]
+	exceedsLoss := r.State == Lost && r.TruncationID == s.Truncation.ID &&
+		s.arrivalOffset(c) > s.Saved.QueueEndAt[r.LogEndWhenLost]
 	// Another connection to this log would have taken the delivered range over.
-	jumps := r.ReaderConn == c.Conn.ID && !r.Contested && c.Kind == Push && c.Absence == SurelyAbsent && !s.AllReplicasFollow
+	jumps := r.ReaderConn == c.Conn.ID && !r.Contested && c.Kind == Push && c.Absence == SurelyAbsent &&
+		!s.AllReplicasFollow
 	return s.exceedsDelivered(c) && (r.State == Left || exceedsLoss || jumps)
 }
 
@@ -234,7 +237,7 @@ func (s Situation) needsMasterToVerify(c Report) bool {
 	return s.ActingMaster != nil && s.exceedsDelivered(c) && s.arrivalOffset(c) > s.ActingMaster.QueueEnd
 }
 
-// rewindForUnknownLog returns the offset to which an unknown log rewinds a consumer, or c.Next if it does not.
+// rewindForUnknownLog returns the offset to which an unknown log rewinds a consumer, or c.NextOffset if it does not.
 func (s Situation) rewindForUnknownLog(c Report) int64 {
 	switch {
 	case !s.comesFromUnknownLog(c):

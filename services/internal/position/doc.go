@@ -74,9 +74,9 @@
 //	Moving, Rewinding, Rechecking  query       Unchecked   the connection has not pulled yet
 //	Accepted, Waiting              commit      Unchecked   the connection has neither pulled nor a validated epoch
 //
-// A query asks for the group's offset, as a client does when it starts on a queue. A [Lookup] asks for the queue's
-// first offset, its end, or the offset of a time, as a client does for a seek. An answer is ignored if the position was
-// invalidated since its position report was made.
+// A query asks for the group's offset, as a client does when it starts on a queue. An [OffsetLookup] asks for the
+// queue's first offset, its end, or the offset of a time, as a client does for a seek. An answer is ignored if the
+// position was invalidated since its position report was made.
 //
 // The proxy calls [Position.Invalidate] when the coordinator announces a reset, when the proxy connects to a
 // coordinator, when a read finds the log of another epoch, and when a commit is refused. A commit is refused if the
@@ -87,7 +87,7 @@
 //
 // A consumer has read up to 100, and an operator resets its group to 10.
 //
-//  1. The group's offset becomes 10, with a higher [Group.Resets]. Commits from before are refused from now on.
+//  1. The group's offset becomes 10, with a higher [GroupPosition.ResetEpoch]. Earlier commits are now refused.
 //  2. The position is invalidated and checked. Its validated epoch has the older number, so the verdict is Move:
 //     Moving.
 //  3. The next pull is answered with "the offset has moved to 10". A push consumer that does not pull, because its
@@ -208,7 +208,7 @@
 // # A return from a deposed master
 //
 // After a forced promotion the old master may go on serving. A consumer can read there, and return to a connection at
-// the winner whose validated epoch is still the present one. So the connection watches for an [Absence]. A pause is a
+// the winner whose validated epoch is still the present one. So the connection watches for an absence. A pause is a
 // silence of 27 s; clients keep a route for 30 s, and wait as long for an answer.
 //
 //	the request                                                                   the absence is

@@ -7,8 +7,9 @@ const MaxAbsence = 10 * 60 * second
 // GroupPosition is where a consumer group is in a queue.
 type GroupPosition struct {
 	Offset int64 // the next offset to consume, or NoOffset
-	// ResetEpoch is how many resets the table of all offsets had seen at the last reset of this one; 0: there was none. So
-	// it grows with each reset of this offset, though not by one. A commit keeps it. On the wire it is "reset_epoch".
+	// ResetEpoch is how many resets the table of all offsets had seen at the last reset of this one; 0: there was none.
+	// So it grows with each reset of this offset, though not by one. A commit keeps it. On the wire it is
+	// "reset_epoch".
 	ResetEpoch uint32
 	// LastReset is nil if the coordinator has not yet been able to record the last reset. The group then counts as not
 	// having moved since.
@@ -150,7 +151,7 @@ func (s Situation) startsTooLate(c Report) bool {
 func (s Situation) missedReset(c Report) bool {
 	g := s.Group
 	isAtOffset := c.FirstUnfinished == g.Offset && c.NextOffset == g.Offset // a move would change nothing
-	isOthersOffset := c.broadcasts() && !g.IsAtReset()                      // it has advanced, so committing consumers use it
+	isOthersOffset := c.broadcasts() && !g.IsAtReset()                      // committing consumers have advanced it
 	if !g.WasReset() || isAtOffset || isOthersOffset {
 		return false
 	}

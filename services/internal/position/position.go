@@ -83,8 +83,8 @@ type checkState struct {
 	// A count is needed because the position can be invalidated while a check is under way.
 	invalidations, lastAnswered CheckID
 	verdict                     Verdict
-	// resetEpoch is Group.Resets as a coordinator has last reported it. knowsResetEpoch is false if none has, or if
-	// the consumer has since gone to a place without a validated epoch.
+	// resetEpoch is GroupPosition.ResetEpoch as a coordinator has last reported it. knowsResetEpoch is false if none
+	// has, or if the consumer has since gone to a place without a validated epoch.
 	resetEpoch      uint32
 	knowsResetEpoch bool
 }
@@ -153,7 +153,8 @@ func (p *Position) ApplyAnswer(a Answer, checkID CheckID) bool {
 		verdict = Move
 	}
 	p.checkState = checkState{
-		invalidations: checkID, lastAnswered: checkID, verdict: verdict, resetEpoch: a.ResetEpoch, knowsResetEpoch: true,
+		invalidations: checkID, lastAnswered: checkID, verdict: verdict,
+		resetEpoch: a.ResetEpoch, knowsResetEpoch: true,
 	}
 	p.settleAbsence(verdict, a.TruncationID)
 	switch verdict {

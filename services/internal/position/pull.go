@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// OffsetLookup is what a connection has looked up in a queue since its last jump there. No request says "seek", so a lookup
-// is the only sign that an application has chosen an offset on purpose. The zero value is no lookup.
+// OffsetLookup is what a connection has looked up in a queue since its last jump there. No request says "seek", so a
+// lookup is the only sign that an application has chosen an offset on purpose. The zero value is no lookup.
 type OffsetLookup struct {
 	start          *NewGroupStart // the last lookup of the queue's end or of a time; nil: there was none
 	offset         int64          // the offset that this lookup has returned
@@ -85,7 +85,7 @@ func (p *Position) IsOffsetJump(offset int64) bool {
 // The cases below are the ways in which a consumer begins anew for a known reason, the strongest reason first.
 func (p *Position) ObservePull(from Client, offset int64, lookup OffsetLookup, now time.Time) {
 	p.presence.observeRequest(now)
-	if p.presence.wasSilent { // The coordinator regards the delivered range as Left, even after a check during the pause.
+	if p.presence.wasSilent { // The coordinator regards the delivered range as Left, even after a check in the pause.
 		p.Invalidate()
 	}
 	if p.IsOffsetJump(offset) {

@@ -41,8 +41,8 @@ func (c TruncationChain) last() TruncationLink {
 // BroadcasterState is what a coordinator remembers of a broadcasting consumer in a queue, so that it outlasts the
 // consumer's connection. The zero value says that nothing is known.
 type BroadcasterState struct {
-	// PositionAccepted says that a position of the consumer has been accepted, and TruncationID in which log version that last
-	// happened.
+	// PositionAccepted says that a position of the consumer has been accepted, and TruncationID in which log version
+	// that last happened.
 	PositionAccepted bool
 	TruncationID     uint64
 	// RewoundFrom and RewoundTo are the offsets of its last rewind. A client never lowers the offset in its file, so it
@@ -94,7 +94,8 @@ func (s Situation) NeededLogOffsets(c Report) []int64 {
 // newcomerLogOffsets returns the log offsets that may count for a newcomer once its heartbeat has shown that it
 // broadcasts. Only a push consumer waits for that, as RocketMQ serves all other consumers without a heartbeat.
 func (s Situation) newcomerLogOffsets(c Report) []int64 {
-	if !c.Newcomer || c.Kind != Push || c.HasCommitted || c.Validated.Known || c.FromLookup || len(s.Saved.Truncations) == 0 {
+	if !c.Newcomer || c.Kind != Push || c.HasCommitted || c.Validated.Known || c.FromLookup ||
+		len(s.Saved.Truncations) == 0 {
 		return nil
 	}
 	return []int64{s.Saved.Truncations[0].LogOffset}
@@ -142,8 +143,8 @@ func (s Situation) beganInLostLog(c Report) bool {
 		s.Saved.Delivered.TruncationID != s.Truncation.ID
 }
 
-// RewindTo returns where a consumer that cannot return to its group's offset reads on. That is c.Next if it has read
-// nothing that a truncation may have removed.
+// RewindTo returns where a consumer that cannot return to its group's offset reads on. That is c.NextOffset if it has
+// read nothing that a truncation may have removed.
 func (s Situation) RewindTo(c Report) int64 {
 	to := min(s.rewindForAbsence(c), s.rewindForUnknownLog(c))
 	if s.movesToGroupOffset(c) {

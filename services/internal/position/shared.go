@@ -27,7 +27,9 @@ func (s Situation) SharedDeliveredAfter(c Report, verdict Verdict) DeliveredRang
 	}
 	c.Conn.ArrivalOffset = min(c.Conn.ArrivalOffset, s.arrivalOffset(c))
 	const noLogEnd = 0 // The log's end matters only for a connection that stops reading.
-	return s.Saved.SharedDelivered.Advance(Progress{Conn: c.Conn, TruncationID: s.Truncation.ID, NextOffset: c.NextOffset}, noLogEnd)
+	return s.Saved.SharedDelivered.Advance(Progress{
+		Conn: c.Conn, TruncationID: s.Truncation.ID, NextOffset: c.NextOffset,
+	}, noLogEnd)
 }
 
 // ReplacesBroadcaster reports whether a new client id may belong to the broadcasting consumer of an earlier range.

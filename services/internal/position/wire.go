@@ -27,7 +27,8 @@ func ReportFromProto(m *configsyncv1.PositionClaim) Report {
 		Kind:          ConsumerKind(m.GetKind()),
 		BroadcasterID: m.GetBroadcaster(), RetryLogEnd: m.GetCopyEnd(), HasCommitted: m.GetCommits(),
 		Newcomer: m.GetNewcomer(),
-		Absence:  AbsenceCertainty(m.GetAbsence()), LeftAtOffset: m.GetLeftAt(), Conn: connectionFromProto(m.GetVisit()),
+		Absence:  AbsenceCertainty(m.GetAbsence()), LeftAtOffset: m.GetLeftAt(),
+		Conn: connectionFromProto(m.GetVisit()),
 	}
 	if validated := m.GetBasis(); validated != nil {
 		c.Validated = ValidatedEpoch{Known: true, TruncationID: validated.GetHistory(), Resets: validated.GetResetEpoch()}
@@ -44,7 +45,8 @@ func (v Verdict) Proto() configsyncv1.Verdict { return configsyncv1.Verdict(v) }
 // AnswerFromProto returns the answer that the proxy has received.
 func AnswerFromProto(m *configsyncv1.QueryPositionResponse) Answer {
 	a := Answer{
-		Verdict: Verdict(m.GetVerdict()), GroupOffset: NoOffset, RewindTo: m.GetRewindTo(), ResetEpoch: m.GetResetEpoch(),
+		Verdict: Verdict(m.GetVerdict()), GroupOffset: NoOffset, RewindTo: m.GetRewindTo(),
+		ResetEpoch:   m.GetResetEpoch(),
 		TruncationID: m.GetHistory(), FromRelease3: m.GetServing() == nil,
 	}
 	if m.Offset != nil {

@@ -38,7 +38,7 @@ func (r *appenderRig) prepare(p groupnode.Put, limit time.Duration) *startedPut 
 	return s
 }
 
-// Tried implements groupnode.Sender.
+// Tried implements groupnode.TryListener.
 func (*appenderRig) Tried(tries []*groupnode.Try) {
 	for _, try := range tries {
 		s, _ := try.CallerData.(*startedPut)

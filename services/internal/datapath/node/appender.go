@@ -122,9 +122,9 @@ func (a *Appender) linkToMaster(shard int) (*link, error) {
 	return l, nil
 }
 
-// StartFirstTries begins the first tries of one sender's puts together, and never waits. The Sender learns of the end
-// of each try, perhaps before this call returns. It then passes the try to Append, as Put.FirstTry. The call does not
-// keep the slice.
+// StartFirstTries begins the first tries of one sender's puts together, and never waits. The TryListener learns of the
+// end of each try, perhaps before this call returns. It then passes the try to Append, as Put.FirstTry. The call does
+// not keep the slice.
 func (a *Appender) StartFirstTries(shard uint32, from TryListener, tries []*Try) {
 	for _, t := range tries {
 		t.listener = from

@@ -1,6 +1,6 @@
 // Package node is the interface from a proxy to one broker group: append, read, lease and settle, with records and
 // properties as bytes. Both protocols move messages through Node. A config sync node reaches the storage
-// of its own process through Queues.
+// of its own process through InProcessQueueReader.
 //
 // Each call goes to the node that serves just then: as a Go call if that node has registered itself in this process, as
 // in `broker`, else over gRPC. Either way a caller can leave a disk that hangs, and gets the same results and errors.

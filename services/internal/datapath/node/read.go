@@ -110,9 +110,10 @@ func (c consumer) Read(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (Records, error) {
 	req.Raw = true
-	return c.readAhead.read(ctx, by, req, room, func(req *storagev1.GetRequest, opts ...grpc.CallOption) (Records, error) {
-		return c.fetch(ctx, by, req, room, opts...)
-	})
+	return c.readAhead.read(ctx, by, req, room,
+		func(req *storagev1.GetRequest, opts ...grpc.CallOption) (Records, error) {
+			return c.fetch(ctx, by, req, room, opts...)
+		})
 }
 
 // Scan implements Consumer.

@@ -106,8 +106,10 @@ func (a *readAhead) read(
 	return got, nil
 }
 
-// readWithoutReadAhead reads no more than a request asks for. Many records pass only pooled buffers, as in a read ahead.
-func readWithoutReadAhead(req *storagev1.GetRequest, room Padding, from fetchFunc) (got Records, inProcess bool, err error) {
+// readWithoutReadAhead reads only what a request asks for. Many records pass only pooled buffers, as in a read ahead.
+func readWithoutReadAhead(
+	req *storagev1.GetRequest, room Padding, from fetchFunc,
+) (got Records, inProcess bool, err error) {
 	if req.GetMaxMessages() <= defaultPullSize {
 		got, err = from(req)
 		return got, got.Buffer != nil, err

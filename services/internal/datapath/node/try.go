@@ -21,7 +21,7 @@ var (
 	errNoSendGroups = errors.New("the storage takes no groups from this proxy")
 )
 
-// Try is one try of a put at one node. It belongs to its link until the Sender gets it back.
+// Try is one try of a put at one node. It belongs to its link until the TryListener gets it back.
 type Try struct {
 	// CallerData is any value by which the caller of StartFirstTries finds its request again.
 	CallerData any
@@ -48,7 +48,7 @@ type TryListener interface {
 	Tried(tries []*Try)
 }
 
-// tryWaiter is the Sender of a single try.
+// tryWaiter is the TryListener of a single try.
 type tryWaiter chan struct{}
 
 func (w tryWaiter) Tried([]*Try) { close(w) }

@@ -42,7 +42,8 @@ func (k Settings) Check() error {
 	key := k.ConfigKeyPrefix + "standby"
 	switch {
 	case k.Drill && !k.IsStandby():
-		return errdefs.Invalid(k.ConfigKeyPrefix+"drill", "is only for the standby, and %s does not name %s", key, k.OwnAddress)
+		return errdefs.Invalid(k.ConfigKeyPrefix+"drill", "is only for the standby, and %s does not name %s",
+			key, k.OwnAddress)
 	case len(k.Standby) == 0:
 		return nil
 	case len(k.Standby) > 1:

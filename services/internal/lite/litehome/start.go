@@ -36,8 +36,8 @@ func OffsetsOfLastMessages(ctx context.Context, parts []*LiteQueue, n int64) ([]
 	return starts, nil
 }
 
-// StartOffsetsForOffset returns the offset in each part from which a subscriber reads who names one offset. Several parts can
-// have reached that offset. The part that has reached it first counts, so that no message is skipped.
+// StartOffsetsForOffset returns the offset in each part from which a subscriber reads who names one offset. Several
+// parts can have reached that offset. The part that has reached it first counts, so that no message is skipped.
 func StartOffsetsForOffset(ctx context.Context, parts []*LiteQueue, offset int64) ([]int64, error) {
 	named, since := -1, int64(0)
 	starts := make([]int64, len(parts))

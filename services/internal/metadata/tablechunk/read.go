@@ -21,8 +21,8 @@ var (
 	ErrIncomplete = errdefs.New(errdefs.DataLoss, "TABLE_NOT_WHOLE", "the table is not complete")
 )
 
-// EntryReceiver receives the entries and deletions of a sequence. Its methods report bytes that they cannot read by failing
-// the reader.
+// EntryReceiver receives the entries and deletions of a sequence. Its methods report bytes that they cannot read by
+// failing the reader.
 type EntryReceiver interface {
 	// Begin gets the head of each chunk before anything else, and may refuse it.
 	Begin(h Head) error
@@ -167,8 +167,8 @@ func (s *SequenceReader) checkCounts() error {
 	return nil
 }
 
-// readerError returns the error of a reader as ErrBroken, unless a Receiver has found a flag of a newer version in a
-// value.
+// readerError returns the error of a reader as ErrBroken, unless an EntryReceiver has found a flag of a newer version
+// in a value.
 func readerError(r *packed.Reader) error {
 	err := r.Err()
 	if err == nil || errors.Is(err, ErrNewer) {

@@ -7,8 +7,8 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
 
-// OutdatedTables names the tables in which a node lacks changes. ConfirmedOffsets says that it lacks a change of offsets that
-// was confirmed to an operator, and not only commits.
+// OutdatedTables names the tables in which a node lacks changes. ConfirmedOffsets says that it lacks a change of
+// offsets that was confirmed to an operator, and not only commits.
 type OutdatedTables struct{ Topics, Groups, Offsets, Accounts, ConfirmedOffsets bool }
 
 // Any reports whether the node lacks a change of any table.

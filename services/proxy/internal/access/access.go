@@ -201,8 +201,8 @@ func (c Caller) IsRevoked() bool {
 	return c.Caller != nil && c.Identity() == nil && !c.May(authz.See, rights.Resource{})
 }
 
-// CheckMaySeeRoute checks that the caller may see a topic's route, for which any right on the topic is enough. The request
-// does not say whether a producer or a consumer asks, so the denial names both grants.
+// CheckMaySeeRoute checks that the caller may see a topic's route, for which any right on the topic is enough. The
+// request does not say whether a producer or a consumer asks, so the denial names both grants.
 func (c Caller) CheckMaySeeRoute(topic string) error {
 	on := rights.Topic(topic)
 	if c.Caller == nil || c.Strict().May(authz.See, on) {

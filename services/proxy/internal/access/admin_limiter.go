@@ -98,7 +98,8 @@ type callUsage struct {
 
 func newPool(b callLimits) *callPool {
 	return &callPool{
-		callLimits: b, total: callUsage{runSlots: semaphore.NewWeighted(b.maxRunning)}, byCaller: map[string]*callUsage{},
+		callLimits: b, total: callUsage{runSlots: semaphore.NewWeighted(b.maxRunning)},
+		byCaller: map[string]*callUsage{},
 	}
 }
 

@@ -30,7 +30,7 @@ type Broker struct {
 	addedRecordProperties []byte // the properties that records get on their way to a client
 
 	lastCoordinator atomic.Pointer[coordinator.Serving] // the coordinator that has last served the broker group
-	// needsShortClientIDs says that the coordinator ended the last stream because of a long client id, as release 4 does.
+	// needsShortClientIDs says that the coordinator ended the last stream because of a long id, as release 4 does.
 	needsShortClientIDs atomic.Bool
 	// coordinatorStopAt is when the last coordinator said that it stops; nil: it has not.
 	coordinatorStopAt atomic.Pointer[time.Time]

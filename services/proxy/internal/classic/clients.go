@@ -67,7 +67,8 @@ func (s *Server) registerClient(r *Request, id string) (own string) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if _, known := cs.idsByConn[c]; !known {
-		cs.idsByConn[c], cs.byID[id], cs.byReplyID[own] = clientIDs{id, own}, append(cs.byID[id], c), append(cs.byReplyID[own], c)
+		cs.idsByConn[c], cs.byID[id], cs.byReplyID[own] = clientIDs{id, own},
+			append(cs.byID[id], c), append(cs.byReplyID[own], c)
 		s.connectCoordinators()
 	}
 	if cs.idsByConn[c].clientID != id { // The client forwards the request of another client.

@@ -43,7 +43,9 @@ type offsetCommitter struct {
 }
 
 func newCommitter(b *Broker) *offsetCommitter {
-	return &offsetCommitter{broker: b, flushDue: syncx.NewWakeup(), flushLock: syncx.NewLock(), pending: map[*cursor]bool{}}
+	return &offsetCommitter{
+		broker: b, flushDue: syncx.NewWakeup(), flushLock: syncx.NewLock(), pending: map[*cursor]bool{},
+	}
 }
 
 // add schedules the check and the commit of cursors. An unchanged offset is sent too, as a crash may have lost it.

@@ -147,8 +147,8 @@ func addrOf(a net.Addr) netip.AddrPort {
 	return netip.AddrPortFrom(p.Addr().Unmap().WithZone(""), p.Port())
 }
 
-// tryChargeMemory takes n bytes from the memory budget if it can, or gives them back if n is negative. One connection gets
-// a quarter of the budget, or room for one frame where that is more.
+// tryChargeMemory takes n bytes from the memory budget if it can, or gives them back if n is negative. One connection
+// gets a quarter of the budget, or room for one frame where that is more.
 func (c *conn) tryChargeMemory(n int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

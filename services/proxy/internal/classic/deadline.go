@@ -85,7 +85,8 @@ func (s *Server) contextFor(r *Request) (context.Context, context.CancelFunc) {
 func (s *Server) sendContext(r *Request) context.Context {
 	now := r.startedAt
 	if r.OneWay() {
-		return r.conn.oneWaySendContexts.withTimeout(now, max(requestTimeout, s.sendDeadlines.clientTimeout-s.sendDeadlines.margin()))
+		return r.conn.oneWaySendContexts.withTimeout(now,
+			max(requestTimeout, s.sendDeadlines.clientTimeout-s.sendDeadlines.margin()))
 	}
 	contexts := &r.conn.awaitedSendContexts
 	if r.mayBeOneWay() { // its client may close the connection at once

@@ -21,7 +21,7 @@ const (
 	membershipCost = 2 << 10
 )
 
-// groupRegistry are the consumer groups that have a client at this proxy. Its lock is taken before a connection's lock.
+// groupRegistry has the consumer groups that have a client at this proxy. Its lock is taken before a connection's lock.
 type groupRegistry struct {
 	brokers []*Broker
 	proxyID uint64 // the number by which the coordinators know this proxy
@@ -113,7 +113,9 @@ func (gs *groupRegistry) markUnreported(name string) {
 
 // applyHeartbeat replaces the members of a connection. It returns the groups that the client has joined and that commit
 // offsets, and the groups that it has left. request is the number of the heartbeat.
-func (gs *groupRegistry) applyHeartbeat(c *conn, request int32, members map[string]*member) (joined, left []string, _ error) {
+func (gs *groupRegistry) applyHeartbeat(
+	c *conn, request int32, members map[string]*member,
+) (joined, left []string, _ error) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	growth := 0
@@ -165,10 +167,11 @@ func (gs *groupRegistry) setMember(p *membership, m *member, request int32, now 
 	p.heartbeatSummary = gs.summarizeHeartbeats(p, m, request)
 	return before == nil || !proto.Equal(before.Puller, m.Puller) ||
 		len(before.subscriptions) != len(m.subscriptions) ||
-		earlier.GetVersion() != p.heartbeatSummary.GetVersion() || earlier.GetOutdated() != p.heartbeatSummary.GetOutdated()
+		earlier.GetVersion() != p.heartbeatSummary.GetVersion() ||
+		earlier.GetOutdated() != p.heartbeatSummary.GetOutdated()
 }
 
-// hasRecentHeartbeat reports whether the client's heartbeats come on this connection. It needs the lock of groups.
+// hasRecentHeartbeat reports whether the client's heartbeats come on this connection. It needs groupRegistry.mu.
 func (c *conn) hasRecentHeartbeat(now time.Time) bool {
 	return now.Sub(c.heartbeatAt) < heartbeatTimeout
 }

@@ -188,7 +188,8 @@ func (c *conn) withholdJavaRoute(topic string, now isolationState) bool {
 func (c *conn) isNeededForJavaRoute(now isolationState) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.routeState.javaHasBetterRoute(now) || c.routeState.javaNeedsOtherProxy() || c.routeState.javaOnlyFetchedRoutes(now)
+	return c.routeState.javaHasBetterRoute(now) || c.routeState.javaNeedsOtherProxy() ||
+		c.routeState.javaOnlyFetchedRoutes(now)
 }
 
 // javaHasBetterRoute is true for a producer whose route from before the isolation names another proxy.

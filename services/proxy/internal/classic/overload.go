@@ -244,7 +244,8 @@ func (r *Request) brokerOfSend() *Broker {
 func (s *Server) initSendLimits() {
 	for _, b := range s.brokers {
 		b.inFlightSends.largeBodyBudget = semaphore.NewWeighted(s.bodyBudgetSize())
-		b.inFlightSends.waitQueue.headLock, b.inFlightSends.waitQueue.roomFreed = make(chan struct{}, 1), syncx.NewWakeup()
+		b.inFlightSends.waitQueue.headLock, b.inFlightSends.waitQueue.roomFreed = make(chan struct{}, 1),
+			syncx.NewWakeup()
 	}
 }
 

@@ -64,7 +64,8 @@ func (s *Server) admissionTimeout() time.Duration { return s.maxSendDelay() * 2 
 
 // isOverloaded reports whether new sends must go through the wait queue.
 func (b *Broker) isOverloaded() bool {
-	return b.hasTooManySends() || (b.inFlightSends.waitQueue.length.Load() > 0 || !b.hasRoomForSends()) && !b.isStalled()
+	return b.hasTooManySends() ||
+		(b.inFlightSends.waitQueue.length.Load() > 0 || !b.hasRoomForSends()) && !b.isStalled()
 }
 
 // isStalled reports whether sends wait for a master or for a disk that hangs, which is no overload.

@@ -55,7 +55,7 @@ func (p *pull) memberState(consumes bool) (memberState, error) {
 }
 
 // cacheState lets a cursor cache a memberState until the member's activity has to be recorded again, or its heartbeat
-// is overdue. It needs the lock of groups.
+// is overdue. It needs the lock of groupRegistry.
 func (p *membership) cacheState(c *cursor, st memberState, now time.Time) {
 	st.subscription = st.member.subscriptions[c.topic]
 	left := min(memberCheckInterval, heartbeatTimeout-now.Sub(c.conn.heartbeatAt))
@@ -67,7 +67,7 @@ func (p *membership) cacheState(c *cursor, st memberState, now time.Time) {
 	c.memberCache = cachedMemberState{st, now.Add(left)}
 }
 
-// dropCachedState clears the cursors' caches. It must precede the waking of pulls, and needs the lock of groups.
+// dropCachedState clears the cursors' caches. It must precede the waking of pulls, and needs the lock of groupRegistry.
 func (p *membership) dropCachedState() {
 	for _, c := range p.cachingCursors {
 		c.mu.Lock()

@@ -17,7 +17,7 @@ import (
 // rosterLifetime is how long a roster outlives its stream. No coordinator keeps an absent member for longer.
 const rosterLifetime = 70 * time.Second
 
-// groupRoster is a coordinator's latest list of a group's members, filters and proxies. The lock of groups guards it.
+// groupRoster is a coordinator's latest list of a group's members, filters and proxies. groupRegistry.mu guards it.
 type groupRoster struct {
 	*configsyncv1.PullerRoster
 	receivedAt        time.Time

@@ -112,7 +112,7 @@ func (c *conn) startStagedSends() {
 	g.lastTopic, g.hasQueuedRefusals = route.Topic{}, false
 }
 
-// Tried implements node.Sender.
+// Tried implements node.TryListener.
 func (c *conn) Tried(tries []*node.Try) {
 	mustWrite := false
 	for _, try := range tries {

@@ -147,7 +147,8 @@ func (c *conn) accountQueuedBytes(n int) (mustWrite bool) {
 // sealOpenChunk lets no further frame join the ones in chunkBeingFilled. It needs the lock.
 func (c *conn) sealOpenChunk() {
 	if c.chunkBeingFilled != nil {
-		c.queuedChunks, c.chunkBeingFilled = append(c.queuedChunks, writeChunk{*c.chunkBeingFilled, c.chunkBeingFilled}), nil
+		c.queuedChunks, c.chunkBeingFilled = append(c.queuedChunks,
+			writeChunk{*c.chunkBeingFilled, c.chunkBeingFilled}), nil
 	}
 }
 

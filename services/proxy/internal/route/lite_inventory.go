@@ -56,7 +56,8 @@ type liteInventory struct {
 	litehome.Inventory
 	began  time.Time
 	parent Topic // It has the queue counts at the time of the inventory.
-	// displacedFlagSaved says that the other broker groups have once saved SomeHashElsewhere. Another proxy may change it.
+	// displacedFlagSaved says that the other broker groups have once saved SomeHashElsewhere. Another proxy may change
+	// it.
 	displacedFlagSaved bool
 }
 

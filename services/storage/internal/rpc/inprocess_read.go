@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
-// inProcessReads is the part of InProcess that implements node.Reader.
+// inProcessReads is the part of InProcess that implements node.InProcessReader.
 type inProcessReads struct {
 	reader *MessageServer
 	// Its calls count as calls of these methods.
@@ -28,14 +28,14 @@ func newInProcessReads(service *MessageServer, server *grpcx.Server) inProcessRe
 	}
 }
 
-// Get implements node.Reader.
+// Get implements node.InProcessReader.
 func (s *inProcessReads) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
 	return grpcx.Enter(ctx, s.get, func(ctx context.Context) (*storagev1.GetResponse, error) {
 		return s.reader.getOne(ctx, nil, rights.Sub, req, math.MaxInt, store.Layout{})
 	})
 }
 
-// GetMany implements node.Reader.
+// GetMany implements node.InProcessReader.
 func (s *inProcessReads) GetMany(
 	ctx context.Context, req *storagev1.GetManyRequest,
 ) (*storagev1.GetManyResponse, error) {
@@ -44,7 +44,7 @@ func (s *inProcessReads) GetMany(
 	})
 }
 
-// Read implements node.Reader.
+// Read implements node.InProcessReader.
 func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, room node.Padding) (node.Records, error) {
 	return grpcx.Enter(ctx, s.get, func(ctx context.Context) (got node.Records, err error) {
 		list := takeList()
@@ -57,8 +57,8 @@ func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, ro
 	})
 }
 
-// ReadAtOnce implements node.Reader. It is measured from when its records are known to be in memory, so that a read
-// that is repeated by Read counts as one call.
+// ReadAtOnce implements node.InProcessReader. It is measured from when its records are known to be in memory, so that a
+// read that is repeated by Read counts as one call.
 func (s *inProcessReads) ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room node.Padding) node.Records {
 	list := takeList()
 	defer releaseList(list)
@@ -77,7 +77,7 @@ func (s *inProcessReads) ReadAtOnce(ctx context.Context, req *storagev1.GetReque
 	return got
 }
 
-// Follow implements node.Reader.
+// Follow implements node.InProcessReader.
 func (s *inProcessReads) Follow(ctx context.Context, f node.QueueWatcher) error {
 	_, err := grpcx.Enter(ctx, s.follow, func(ctx context.Context) (struct{}, error) {
 		receive := func() (*storagev1.FollowQueuesRequest, error) { return f.NextMuting(ctx) }
@@ -89,7 +89,7 @@ func (s *inProcessReads) Follow(ctx context.Context, f node.QueueWatcher) error 
 	return err
 }
 
-// WatchQueues implements node.Reader.
+// WatchQueues implements node.InProcessReader.
 func (s *inProcessReads) WatchQueues(
 	ctx context.Context, req *storagev1.WatchQueuesRequest, answer func(*storagev1.WatchQueuesResponse) error,
 ) error {

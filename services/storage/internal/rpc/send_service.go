@@ -34,8 +34,8 @@ type SendOptions struct {
 	Log *slog.Logger
 }
 
-// Sends takes the sends of proxies: it implements SendService, and sendgroup.Storage for the proxy of this process. A
-// proxy is a node, with all rights and no quota, as it checks its clients itself.
+// Sends takes the sends of proxies: it implements SendService, and sendgroup.SessionOpener for the proxy of this
+// process. A proxy is a node, with all rights and no quota, as it checks its clients itself.
 type Sends struct {
 	storagev1.UnimplementedSendServiceServer
 
@@ -64,7 +64,7 @@ func (s *Sends) Run(ctx context.Context) error {
 	return s.appending.Acquire(context.WithoutCancel(ctx), math.MaxInt64)
 }
 
-// OpenSession implements sendgroup.Storage.
+// OpenSession implements sendgroup.SessionOpener.
 func (s *Sends) OpenSession(ctx context.Context, answer func([]sendgroup.Outcome)) sendgroup.AppendSession {
 	return s.newSession(ctx, answer)
 }

@@ -21,7 +21,7 @@ const (
 	rememberedSends = sendgroup.MaxMessages
 )
 
-// sendSession is a sendgroup.Session. The caller of Append owns all of its fields that change.
+// sendSession is a sendgroup.AppendSession. The caller of Append owns all of its fields that change.
 type sendSession struct {
 	*Sends
 	ctx    context.Context //nolint:containedctx // The waits of all groups end with the session.
@@ -58,7 +58,7 @@ func (s *sendSession) state(number uint64) sendState {
 	return sendState{}
 }
 
-// Append implements sendgroup.Session.
+// Append implements sendgroup.AppendSession.
 func (s *sendSession) Append(group []*sendgroup.Send) {
 	count := 0
 	for _, send := range group {

@@ -30,7 +30,9 @@ func (s *session) isOfDivergentMaster(other *snapshot.Snapshot) bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(s.truncations.chain, func(link position.TruncationLink) bool { return link.PreviousID == id })
+	return !slices.ContainsFunc(s.truncations.chain, func(link position.TruncationLink) bool {
+		return link.PreviousID == id
+	})
 }
 
 // recordDivergences begins a new log version for each divergent master among the snapshots, where the logs diverge.
@@ -42,8 +44,12 @@ func (s *session) recordDivergences(all []*snapshot.Snapshot) {
 		at := s.sharedLogEnd(other)
 		s.opts.Log.Warn("another master has served consumers from a log that is given up; classic consumers go back",
 			slog.Int64("epoch", other.Epoch()), slog.Int64("offset", at))
-		s.truncations.chain = s.truncations.chain.Extend(position.TruncationLink{PreviousID: s.truncations.last.ID, LogOffset: at})
-		s.truncations.chain = s.truncations.chain.Extend(position.TruncationLink{PreviousID: other.LastTruncation.ID, LogOffset: at})
+		s.truncations.chain = s.truncations.chain.Extend(position.TruncationLink{
+			PreviousID: s.truncations.last.ID, LogOffset: at,
+		})
+		s.truncations.chain = s.truncations.chain.Extend(position.TruncationLink{
+			PreviousID: other.LastTruncation.ID, LogOffset: at,
+		})
 		// The id of the epoch may name the log version that ends here.
 		s.truncations.last = position.LastTruncation{ID: rand.Uint64() | 1, LogOffset: at, Time: time.Now().UnixMilli()}
 	}

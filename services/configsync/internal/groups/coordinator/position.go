@@ -210,7 +210,10 @@ func (s *session) checkPosition(
 		}
 	}
 	if offset, needed := now.InitialGroupOffset(report); needed {
-		first := table.Commit{Topic: q.topic, Group: q.group, Queue: q.id, Offset: offset, RefuseIfReset: true, ResetEpoch: group.ResetEpoch}
+		first := table.Commit{
+			Topic: q.topic, Group: q.group, Queue: q.id, Offset: offset,
+			RefuseIfReset: true, ResetEpoch: group.ResetEpoch,
+		}
 		if err := s.owner.commit(ctx, []table.Commit{first}, true); err != nil {
 			return err
 		}
@@ -230,7 +233,8 @@ func (s *session) recordVerdict(
 	broadcasters, reset := &s.meta.Broadcasters, now.Group.ResetID()
 	changed := broadcasters.Set(q.key(), report.BroadcasterID, now.BroadcasterStateAfter(report, verdict))
 	if verdict == position.Rewind && report.BroadcasterID != "" {
-		changed = broadcasters.AddRewind(q.key(), report.SharedStateKey(), report.NextOffset, now.RewindTo(report)) || changed
+		changed = broadcasters.AddRewind(q.key(), report.SharedStateKey(),
+			report.NextOffset, now.RewindTo(report)) || changed
 	}
 	if now.FollowsReset(report, verdict) {
 		changed = broadcasters.SetFollowedReset(q.key(), report.BroadcasterID, reset) || changed
@@ -256,7 +260,8 @@ func (s *session) loadFollowedReset(q groupQueue, report position.Report, now *p
 		return now.ReplacesBroadcaster(report, s.meta.Delivered.Get(q.key(), client))
 	}
 	now.HasFollowedReset = followed(report.BroadcasterID) || !report.Validated.Known &&
-		s.classic.ResetFollowers.HasFollowedOrReplacesFollower(q.key(), now.Group.ResetEpoch, report.BroadcasterID, succeeds)
+		s.classic.ResetFollowers.HasFollowedOrReplacesFollower(q.key(), now.Group.ResetEpoch,
+			report.BroadcasterID, succeeds)
 	// After a restart of the servers, no heartbeat has shown yet that the group broadcasts.
 	now.AllBroadcast = now.AllBroadcast || report.Newcomer && followed(position.AllBroadcasters)
 }

@@ -164,7 +164,9 @@ func (s *session) inheritTruncations(from *snapshot.Snapshot, shared int64) {
 	s.truncations.chain = from.TruncationChain
 	if s.truncations.beganWithTruncation = s.truncations.last != from.LastTruncation; s.truncations.beganWithTruncation {
 		at := min(s.truncations.last.LogOffset, shared)
-		s.truncations.chain = s.truncations.chain.Extend(position.TruncationLink{PreviousID: from.LastTruncation.ID, LogOffset: at})
+		s.truncations.chain = s.truncations.chain.Extend(position.TruncationLink{
+			PreviousID: from.LastTruncation.ID, LogOffset: at,
+		})
 	}
 }
 

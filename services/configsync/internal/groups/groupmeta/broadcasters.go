@@ -34,7 +34,8 @@ func (x broadcasterEntry) append(b []byte) []byte {
 
 func (broadcasterEntry) read(r *packed.Reader) broadcasterEntry {
 	return broadcasterEntry{checkedDay: r.Varint(), BroadcasterState: position.BroadcasterState{
-		PositionAccepted: r.Uvarint(1) == 1, TruncationID: r.Uvarint(math.MaxUint64), RewoundFrom: r.Varint(), RewoundTo: r.Varint(),
+		PositionAccepted: r.Uvarint(1) == 1, TruncationID: r.Uvarint(math.MaxUint64),
+		RewoundFrom: r.Varint(), RewoundTo: r.Varint(),
 	}}
 }
 

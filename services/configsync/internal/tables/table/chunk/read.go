@@ -21,7 +21,9 @@ type DeltaAssembler struct {
 
 // NewDeltaAssembler waits for the chunks of a delta of a kind.
 func NewDeltaAssembler(kind entry.Kind) *DeltaAssembler {
-	return &DeltaAssembler{sequence: tablechunk.SequenceReader{ShareStringMemory: true}, builder: deltaBuilder{kind: kind}}
+	return &DeltaAssembler{
+		sequence: tablechunk.SequenceReader{ShareStringMemory: true}, builder: deltaBuilder{kind: kind},
+	}
 }
 
 // Add takes the next chunk. After an error the DeltaAssembler must be thrown away.
@@ -48,7 +50,7 @@ func (a *DeltaAssembler) addKindToError(err error) error {
 	return err
 }
 
-// deltaBuilder makes a delta of what the chunks hold. It implements tablechunk.Receiver.
+// deltaBuilder makes a delta of what the chunks hold. It implements tablechunk.EntryReceiver.
 type deltaBuilder struct {
 	kind     entry.Kind
 	delta    *table.Delta // nil before the first chunk

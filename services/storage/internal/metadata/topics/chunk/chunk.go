@@ -81,7 +81,7 @@ func (a *Assembler) Delta() (*Delta, error) {
 	return (*Delta)(&a.content), nil
 }
 
-// deltaBuilder makes a Delta of what the chunks hold. It implements tablechunk.Receiver.
+// deltaBuilder makes a Delta of what the chunks hold. It implements tablechunk.EntryReceiver.
 type deltaBuilder Delta
 
 func (c *deltaBuilder) Begin(h tablechunk.Head) error {
