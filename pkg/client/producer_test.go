@@ -282,9 +282,7 @@ func TestClosedClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Close(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, c.Close())
 	if _, err := c.Producer(client.ProducerOptions{}).Put(t.Context(), message(1)); !errors.Is(err, client.ErrClosed) {
 		t.Errorf("got %v", err)
 	}

@@ -201,9 +201,7 @@ func serveDescribing(t *testing.T, out io.Writer) *strings.Replacer {
 	file := filepath.Join(t.TempDir(), "collector.pem")
 	both := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: secure.Certificate().Raw}),
 		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...)
-	if err := cmp.Or(err, os.WriteFile(file, both, 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, cmp.Or(err, os.WriteFile(file, both, 0o600)))
 	return strings.NewReplacer(
 		"{plain}", plain.Listener.Addr().String(), "{tls}", secure.Listener.Addr().String(), "{pem}", file)
 }

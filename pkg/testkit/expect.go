@@ -8,8 +8,8 @@ import (
 
 // Must ends the test if err is not nil.
 func Must(t testing.TB, err error) {
-	t.Helper()
 	if err != nil {
+		t.Helper()
 		t.Fatal(err)
 	}
 }

@@ -42,9 +42,7 @@ func both(t *testing.T, test func(t *testing.T, d disk)) {
 	t.Run("os", func(t *testing.T) { test(t, disk{vfs.OS(), t.TempDir()}) })
 	t.Run("memfs", func(t *testing.T) {
 		m := memfs.New()
-		if err := m.MkdirAll("/d", 0o755); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, m.MkdirAll("/d", 0o755))
 		test(t, disk{m, "/d"})
 	})
 }
@@ -428,9 +426,7 @@ func TestFreeSpace(t *testing.T) {
 
 func TestUsedSpace(t *testing.T) {
 	both(t, func(t *testing.T, d disk) {
-		if err := d.open(t, "a", create).Allocate(1 << 20); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, d.open(t, "a", create).Allocate(1<<20))
 		if n, err := d.UsedSpace(d.dir); n < 1<<20 || err != nil {
 			t.Errorf("%d %v", n, err)
 		}

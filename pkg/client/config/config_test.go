@@ -348,9 +348,7 @@ func TestBadInput(t *testing.T) {
 	if _, err := c.Topics().Create(t.Context(), &config.Topic{}, nil); errdefs.ClassOf(err) != errdefs.InvalidArgument {
 		t.Errorf("got %v", err)
 	}
-	if err := c.Close(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, c.Close())
 	if _, err := c.Topics().Get(t.Context(), "t"); !errors.Is(err, config.ErrClosed) {
 		t.Errorf("got %v", err)
 	}

@@ -264,9 +264,7 @@ func TestDenialsAreBounded(t *testing.T) {
 		if len(p.lines()) != 1 {
 			t.Errorf("within 10 s: %v", p.lines())
 		}
-		if err := os.Rename(p.auditFile, p.auditFile+".1"); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, os.Rename(p.auditFile, p.auditFile+".1"))
 		testkit.Elapse(2 * time.Second)
 		if len(p.lines()) != 1 || p.lines()[0]["count"] != 99.0 {
 			t.Errorf("after 10 s, in a new file: %v", p.lines())
@@ -294,9 +292,7 @@ func TestKeysFollowTheirFile(t *testing.T) {
 		ctx, stop := p.NewCaller("/m", netip.AddrPort{}, "", authz.ByToken(p.Cluster.Keys.RootToken())).Watch(t.Context())
 		defer stop()
 		write := func(text string) {
-			if err := os.WriteFile(p.KeyFile, []byte(text), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, os.WriteFile(p.KeyFile, []byte(text), 0o600))
 			testkit.Elapse(1500 * time.Millisecond)
 		}
 		write(next.Key + "\r\n" + p.Key)
@@ -333,9 +329,7 @@ func certificate(t *testing.T, name string) string {
 	file := filepath.Join(t.TempDir(), "both.pem")
 	both := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}),
 		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...)
-	if err := errors.Join(errCert, errKey, os.WriteFile(file, both, 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, errors.Join(errCert, errKey, os.WriteFile(file, both, 0o600)))
 	return file
 }
 

@@ -71,9 +71,7 @@ func readDump(t testing.TB, data []byte) (lines []dumped) {
 	t.Helper()
 	for d := json.NewDecoder(bytes.NewReader(data)); d.More(); {
 		var l dumped
-		if err := d.Decode(&l); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, d.Decode(&l))
 		lines = append(lines, l)
 	}
 	return lines

@@ -57,9 +57,7 @@ func (o *operator) change(changes ...*config.RightsChange) error {
 
 func (o *operator) must(changes ...*config.RightsChange) {
 	o.t.Helper()
-	if err := o.change(changes...); err != nil {
-		o.t.Fatal(err)
-	}
+	testkit.Must(o.t, o.change(changes...))
 }
 
 // agree waits until so many processes have one version of the accounts, and none has a problem.

@@ -103,18 +103,14 @@ func TestAStoppingMasterClosesItsFolderAndServesItsClassicClients(t *testing.T) 
 	eventually(t, "a confirmed send", sends)
 	mustRun(t, old.cmd.Dir, ctl, "status", "--wait", "--addr", nodes, "--context", "none")
 
-	if err := old.cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, old.cmd.Process.Signal(syscall.SIGTERM))
 	eventually(t, "the early stop", func() bool { return strings.Contains(old.log.String(), "data folder is closed") })
 	if _, err := os.Stat(filepath.Join(old.cmd.Dir, "data", "abort")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a kill would now be an unclean stop: %v", err)
 	}
 	next := brokers[agreedMaster(t, brokers)]
 	eventually(t, "a confirmed send by the old route", sends)
-	if err := errors.Join(producer.Close(), old.cmd.Wait()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, errors.Join(producer.Close(), old.cmd.Wait()))
 
 	// A client that only asks a slave for routes does not hold it.
 	slave := brokers[slices.IndexFunc(brokers, func(b *child) bool { return b != old && b != next })]

@@ -53,9 +53,7 @@ func TestCheckOfNoTables(t *testing.T) {
 	if !errors.As(err, &exit) || exit.ExitCode() != service.ExitConfig || !strings.Contains(out, "holds no tables") || strings.Contains(out, "SOUND") {
 		t.Errorf("%v: %s", err, out)
 	}
-	if err := os.Mkdir(filepath.Join(dir, configDir), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Mkdir(filepath.Join(dir, configDir), 0o755))
 	if out, err = runMain(t, "check", dir); err == nil || !strings.Contains(out, "holds no tables") {
 		t.Errorf("with an empty config/: %v: %s", err, out)
 	}
@@ -151,9 +149,7 @@ func remotingAt(listen, ha string, more ...string) Remoting {
 
 func TestAnUnknownKeyIsAnError(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "c.yaml")
-	if err := os.WriteFile(name, []byte("brokerName: a\nsyncIntervall: 3s\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.WriteFile(name, []byte("brokerName: a\nsyncIntervall: 3s\n"), 0o600))
 	out, err := runMain(t, "-check-config", "-config", name)
 	if err == nil || !strings.Contains(out, "syncInterval") || !strings.Contains(out, ":2") {
 		t.Errorf("%v: %s", err, out)

@@ -163,16 +163,12 @@ func TestStopsOneAfterAnother(t *testing.T) {
 	newClient(t).put(g, "x")
 	l := leader(t, g)
 	for _, s := range others(g, l) {
-		if err := s.halt(); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, s.halt())
 	}
 	l.await("no node", func(st *ledgerv1.StatusResponse) bool {
 		return !st.GetFollowers()[0].GetConnected() && !st.GetFollowers()[1].GetConnected()
 	})
-	if err := l.halt(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.halt())
 	if log := l.log.String(); strings.Contains(log, "was not handed over") || strings.Contains(log, "leadership handed over") {
 		t.Error("the last node tried to hand over")
 	}

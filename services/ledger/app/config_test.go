@@ -156,9 +156,7 @@ func TestCheckCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	data[0] = 7
-	if err := os.WriteFile(name, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.WriteFile(name, data, 0o600))
 	if err := check(dir); errdefs.ReasonOf(err) != "DAMAGED" || !strings.Contains(out.String(), "at offset 131072") {
 		t.Errorf("%v\n%s", err, out.String())
 	}

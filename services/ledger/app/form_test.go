@@ -30,21 +30,15 @@ func TestCheckSaysWhatTheNextStartDoes(t *testing.T) {
 			return filepath.Join(testkit.Folder(t, "dledger-mode"), "dledger-n0")
 		}, "LOG_OF_A_BROKER", "LOG_OF_A_BROKER"},
 		"entries elsewhere": {golden(func(dir string) string {
-			if err := os.RemoveAll(filepath.Join(dir, "data")); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, os.RemoveAll(filepath.Join(dir, "data")))
 			return dir
 		}), "DATA_ELSEWHERE", "DATA_ELSEWHERE"},
 		"a file between is elsewhere": {golden(func(dir string) string {
-			if err := os.Remove(filepath.Join(dir, "data", mappedfile.Name(64<<10))); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, os.Remove(filepath.Join(dir, "data", mappedfile.Name(64<<10))))
 			return dir
 		}), "FILE_MISSING", "FILE_MISSING"},
 		"the last file is gone": {golden(func(dir string) string { // it has no vote until it has caught up
-			if err := os.Remove(filepath.Join(dir, "data", mappedfile.Name(7*64<<10))); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, os.Remove(filepath.Join(dir, "data", mappedfile.Name(7*64<<10))))
 			return dir
 		}), "DAMAGED", ""},
 		"around the node": {golden(filepath.Dir), "NO_LEDGER", "WRONG_FOLDER"},

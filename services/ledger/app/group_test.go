@@ -93,13 +93,9 @@ func appendInAllWays(t *testing.T, g []*testNode, l *testNode) int64 {
 	}
 	for i := range 20 {
 		bodies := [][]byte{[]byte(fmt.Sprint(4 + 2*i)), []byte(fmt.Sprint(5 + 2*i))}
-		if err := stream.Send(&ledgerv1.AppendStreamRequest{Sequence: uint64(100 + 2*i), Bodies: bodies}); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, stream.Send(&ledgerv1.AppendStreamRequest{Sequence: uint64(100 + 2*i), Bodies: bodies}))
 	}
-	if err := stream.CloseSend(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, stream.CloseSend())
 	var indexes []int64
 	var sequence uint64
 	for {
@@ -259,9 +255,7 @@ func TestWipedNode(t *testing.T) {
 		last = c.put(g, fmt.Sprint(i)).GetIndex()
 	}
 	w := others(g, leader(t, g))[0]
-	if err := w.halt(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, w.halt())
 	w.wipe()
 	w.start()
 	w.await("a vote", func(st *ledgerv1.StatusResponse) bool {
@@ -283,9 +277,7 @@ func TestTwoWipedNodesFormNoGroup(t *testing.T) {
 	last := newClient(t).put(g, "x").GetIndex()
 	g[2].await("the entry", func(st *ledgerv1.StatusResponse) bool { return st.GetLastIndex() >= last })
 	for _, s := range g {
-		if err := s.halt(); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, s.halt())
 	}
 	g[0].wipe()
 	g[1].wipe()

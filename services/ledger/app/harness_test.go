@@ -99,9 +99,7 @@ func (s *testNode) onDisk() *testNode {
 // bootstrap makes the node a voter, as `ledger bootstrap` does.
 func (s *testNode) bootstrap() *testNode {
 	s.t.Helper()
-	if err := s.tryBootstrap(); err != nil {
-		s.t.Fatal(err)
-	}
+	testkit.Must(s.t, s.tryBootstrap())
 	return s
 }
 

@@ -336,9 +336,7 @@ func TestAPutWaitsForOneInTheLogOfAnotherMaster(t *testing.T) {
 			}()
 		}
 		hang.Await()
-		if err := puts[2].OrderTicket.AwaitFront(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, puts[2].OrderTicket.AwaitFront(t.Context()))
 
 		soon, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()
@@ -346,9 +344,7 @@ func TestAPutWaitsForOneInTheLogOfAnotherMaster(t *testing.T) {
 			t.Errorf("the third put has not waited: %v, %v", r, err)
 		}
 		hang.End()
-		if err := errors.Join(<-ended, <-ended); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, errors.Join(<-ended, <-ended))
 		(&appenderRig{Appender: next, t: t}).mustAppend(puts[2])
 		other.wantBodies(appendedTopic, "third")
 	})

@@ -170,17 +170,11 @@ func TestFoldersThatCannotBeServed(t *testing.T) {
 		}},
 		"a checkpoint that is a folder": {"", "checkpoint", func(t *testing.T, n *node) {
 			remove(t, n, "checkpoint")
-			if err := os.Mkdir(filepath.Join(n.cfg.StorePathRootDir, "checkpoint"), 0o755); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, os.Mkdir(filepath.Join(n.cfg.StorePathRootDir, "checkpoint"), 0o755))
 		}},
 		"a root that is a file": {"", "store", func(t *testing.T, n *node) {
-			if err := os.RemoveAll(n.cfg.StorePathRootDir); err != nil {
-				t.Fatal(err)
-			}
-			if err := os.WriteFile(n.cfg.StorePathRootDir, []byte("x"), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, os.RemoveAll(n.cfg.StorePathRootDir))
+			testkit.Must(t, os.WriteFile(n.cfg.StorePathRootDir, []byte("x"), 0o600))
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -207,27 +201,19 @@ func TestFoldersThatCannotBeServed(t *testing.T) {
 
 func remove(t *testing.T, n *node, name string) {
 	t.Helper()
-	if err := os.Remove(filepath.Join(n.cfg.StorePathRootDir, name)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Remove(filepath.Join(n.cfg.StorePathRootDir, name)))
 }
 
 func truncate(t *testing.T, n *node, name string, size int64) {
 	t.Helper()
-	if err := os.Truncate(filepath.Join(n.cfg.StorePathRootDir, name), size); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Truncate(filepath.Join(n.cfg.StorePathRootDir, name), size))
 }
 
 func write(t *testing.T, n *node, name, content string) {
 	t.Helper()
 	name = filepath.Join(n.cfg.StorePathRootDir, name)
-	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.MkdirAll(filepath.Dir(name), 0o755))
+	testkit.Must(t, os.WriteFile(name, []byte(content), 0o600))
 }
 
 // TestTwoStoragesOnOneFolder: the second is turned away, in this process and in another, and the first does not notice.
@@ -314,9 +300,7 @@ func TestStartsThatFail(t *testing.T) {
 				n.cfg.StorePathRootDir = "/proc/store"
 				return nil
 			}
-			if err := os.Chmod(dir, 0o555); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, os.Chmod(dir, 0o555))
 			t.Cleanup(func() { _ = os.Chmod(dir, 0o755) })
 			return nil
 		}},
@@ -343,9 +327,7 @@ func TestStartsThatFail(t *testing.T) {
 func configFile(t *testing.T, text string) string {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "storage.yaml")
-	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.WriteFile(name, []byte(text), 0o600))
 	return name
 }
 

@@ -28,9 +28,7 @@ func (n *node) onBtrfs(t *testing.T, size int64) *btrfs {
 	if _, err := exec.LookPath("mkfs.btrfs"); err != nil || os.Getuid() != 0 {
 		t.Skipf("a btrfs of its own needs root and btrfs-progs; TestAFileTruncatedUnderItsMap needs neither: %v", err)
 	}
-	if err := errors.Join(os.WriteFile(d.image, nil, 0o600), os.Truncate(d.image, size<<20), os.Mkdir(d.dir, 0o755)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, errors.Join(os.WriteFile(d.image, nil, 0o600), os.Truncate(d.image, size<<20), os.Mkdir(d.dir, 0o755)))
 	d.run("mkfs.btrfs", "-q", "--mixed", "-d", "single", "-m", "single", d.image) // so that what is freed is free for all
 	if out, err := exec.CommandContext(t.Context(), "mount", "-o", "loop", d.image, d.dir).CombinedOutput(); err != nil {
 		t.Skipf("this machine mounts no btrfs from a file: %v %s", err, out)
@@ -189,9 +187,7 @@ func TestAFileTruncatedUnderItsMap(t *testing.T) {
 	if all[299].GetOffset() < size {
 		t.Fatal("the log has one file only")
 	}
-	if err := os.Truncate(filepath.Join(s.cfg.StorePathRootDir, "commitlog", mappedfile.Name(0)), all[20].GetOffset()/page*page); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Truncate(filepath.Join(s.cfg.StorePathRootDir, "commitlog", mappedfile.Name(0)), all[20].GetOffset()/page*page))
 	repairsUnreadable(t, master, s, all, 20)
 }
 

@@ -168,9 +168,7 @@ func TestCrashAcrossAFile(t *testing.T) {
 		"nothing is missing": func(*testing.T, *node) {},
 		"all queues are gone": func(t *testing.T, n *node) {
 			for _, x := range []string{"consumequeue", "tandem/queues", "tandem/queues.bak"} {
-				if err := os.RemoveAll(filepath.Join(n.cfg.StorePathRootDir, x)); err != nil {
-					t.Fatal(err)
-				}
+				testkit.Must(t, os.RemoveAll(filepath.Join(n.cfg.StorePathRootDir, x)))
 			}
 		},
 		"the newest queue files are gone": func(t *testing.T, n *node) {

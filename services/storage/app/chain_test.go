@@ -224,9 +224,7 @@ func spoil(t *testing.T, root string, at int64) []byte {
 		t.Fatal(err)
 	}
 	b[at%fileSize] ^= 0x55
-	if err := os.WriteFile(name, b, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.WriteFile(name, b, 0o600))
 	return joined(files(t, root, "commitlog"), "commitlog")
 }
 

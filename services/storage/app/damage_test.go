@@ -57,9 +57,7 @@ func flip(t testing.TB, fsys vfs.FS, name string, pos int64) {
 	}
 	b[0] ^= 4
 	_, err = f.WriteAt(b[:], pos)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, errors.Join(err, f.Sync(), f.Close()))
 }
 
 // flipLog flips a bit of the log at an offset.
@@ -111,9 +109,7 @@ func (n *node) check(args ...string) (string, error) {
 	n.t.Helper()
 	var out strings.Builder
 	cfg := *n.cfg
-	if err := cfg.Validate(); err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, cfg.Validate())
 	err := runCheck(n.t.Context(), n.fs, &cfg, append(args, n.cfg.StorePathRootDir), &out, nil)
 	return out.String(), err
 }
@@ -328,9 +324,7 @@ func TestRotThatWasFollowedByARebuild(t *testing.T) {
 	s.halt()
 	s.flipLog(all[50].GetOffset() + 200)
 	for _, name := range []string{"consumequeue", "tandem/queues", "tandem/queues.bak"} {
-		if err := os.RemoveAll(filepath.Join(s.cfg.StorePathRootDir, name)); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, os.RemoveAll(filepath.Join(s.cfg.StorePathRootDir, name)))
 	}
 	s.start()
 	s.awaitEnd(nodes[0].end64())
@@ -457,15 +451,11 @@ func TestCheckOfContradictions(t *testing.T) {
 		}, "DAMAGE  file    tandem/lineage: "},
 		"summary": {func(n *node) {
 			for _, f := range []string{"tandem/queues", "tandem/queues.bak"} {
-				if err := durable.WriteFile(n.fs, filepath.Join(n.cfg.StorePathRootDir, f), []byte("x")); err != nil {
-					t.Fatal(err)
-				}
+				testkit.Must(t, durable.WriteFile(n.fs, filepath.Join(n.cfg.StorePathRootDir, f), []byte("x")))
 			}
 		}, "DAMAGE  file    tandem/queues: "},
 		"queue gone": {func(n *node) {
-			if err := os.RemoveAll(filepath.Join(n.cfg.StorePathRootDir, "consumequeue/TopicTest/2")); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, os.RemoveAll(filepath.Join(n.cfg.StorePathRootDir, "consumequeue/TopicTest/2")))
 		}, "queue TopicTest/2 had units up to 75 and is shorter"},
 		"last record": {func(n *node) { n.flipLog(last.GetOffset() + 150) }, fmt.Sprintf("DAMAGE  record  %d..", last.GetOffset())},
 		"unit behind the log": {func(n *node) {
@@ -475,19 +465,13 @@ func TestCheckOfContradictions(t *testing.T) {
 			}
 			u := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(nil, 1<<40), 100)
 			_, err = f.WriteAt(append(u, make([]byte, 8)...), 75*20)
-			if err := errors.Join(err, f.Close()); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, errors.Join(err, f.Close()))
 		}, "TopicTest/1 unit 75: it points behind the end of the log"},
 		"file of the middle gone": {func(n *node) {
-			if err := os.Remove(filepath.Join(n.cfg.StorePathRootDir, "commitlog", mappedfile.Name(256<<10))); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, os.Remove(filepath.Join(n.cfg.StorePathRootDir, "commitlog", mappedfile.Name(256<<10))))
 		}, "DAMAGE  file    commitlog/00000000000000262144: is missing; the next file begins at 524288"},
 		"no clean stop": {func(n *node) {
-			if err := os.WriteFile(filepath.Join(n.cfg.StorePathRootDir, "abort"), []byte("x"), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, os.WriteFile(filepath.Join(n.cfg.StorePathRootDir, "abort"), []byte("x"), 0o600))
 		}, "note    file    abort: "},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -241,9 +241,7 @@ func TestARepairBringsBackAMessageThatTheIndexHasPassedOver(t *testing.T) {
 
 func (n *node) removeIndex() {
 	n.t.Helper()
-	if err := n.fs.RemoveAll(filepath.Join(n.cfg.StorePathRootDir, waiting.Dir)); err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, n.fs.RemoveAll(filepath.Join(n.cfg.StorePathRootDir, waiting.Dir)))
 }
 
 // copies counts the records of each message: those that wait, and all others.
@@ -282,9 +280,7 @@ func TestWhatRocketMQLeftWaitingIsDeliveredOnce(t *testing.T) {
 			t.Parallel()
 			n := alone(t, asOnDisk).takeOver(from)
 			offsets := filepath.Join(n.cfg.StorePathRootDir, "config", "delayOffset.json")
-			if err := os.WriteFile(offsets, []byte(`{"offsetTable":{1:0,5:9999}}`), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, os.WriteFile(offsets, []byte(`{"offsetTable":{1:0,5:9999}}`), 0o600))
 			for range 2 {
 				n.start().awaitWritable().awaitWaiting(0, 0, map[string]int64{"timers": 4}[name])
 				waited, others := n.copies()

@@ -33,9 +33,7 @@ func TestPutOnAHungDisk(t *testing.T) {
 				_, err := c.Producer(client.ProducerOptions{}).Put(ctx, m)
 				return err
 			}
-			if err := put(t.Context(), "before"); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, put(t.Context(), "before"))
 
 			hang := testkit.HangOn(t, disk, func(op memfs.Op) bool {
 				return op.Kind == memfs.KindWritev && strings.Contains(op.Name, "commitlog")
@@ -50,9 +48,7 @@ func TestPutOnAHungDisk(t *testing.T) {
 			})
 			hang.Await()
 			hang.End()
-			if err := put(t.Context(), "after"); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, put(t.Context(), "after"))
 			n.awaitQueued("hung", 3)
 			n.wantBodies("hung", "before", "hung", "after")
 		})

@@ -68,9 +68,7 @@ func TestPowerLoss(t *testing.T) {
 		after := disk.CrashClone(memfs.OnlySynced)
 		wg.Wait()
 		n.halt()
-		if err := durable.WriteFile(after, filepath.Join(n.cfg.StorePathRootDir, "abort"), []byte("another boot\n")); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, durable.WriteFile(after, filepath.Join(n.cfg.StorePathRootDir, "abort"), []byte("another boot\n")))
 		n.fs = after
 		n.start().awaitWritable()
 		n.awaitEnd(n.end64())

@@ -35,9 +35,7 @@ func TestAFolderThatIsTakenAway(t *testing.T) {
 		}, []string{"lock"}},
 	} {
 		id, dir := c.n.cfg.BrokerID, c.n.cfg.StorePathRootDir
-		if err := c.take(dir); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, c.take(dir))
 		cmd := c.n.cmd
 		c.n.cmd = nil
 		c.n.hangUp()

@@ -35,9 +35,7 @@ func TestCheckSaysWhatTheNextStartDoes(t *testing.T) {
 	changed := func(name string, change func(dir string) error) func(*testing.T) string {
 		return func(t *testing.T) string {
 			dir := testkit.Folder(t, name)
-			if err := change(dir); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, change(dir))
 			return dir
 		}
 	}

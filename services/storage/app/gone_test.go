@@ -30,9 +30,7 @@ func TestTheMastersDiskIsGone(t *testing.T) {
 			l := putting(t, g)
 			l.more(100)
 			g[0].kill()
-			if err := os.RemoveAll(g[0].cfg.StorePathRootDir); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, os.RemoveAll(g[0].cfg.StorePathRootDir))
 			best := g[1]
 			for _, n := range g[1:] {
 				n.await("the end of the link", func(st *storagev1.StatusResponse) bool {

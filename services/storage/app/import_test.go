@@ -20,9 +20,7 @@ import (
 func TestAGroupStartsOnAnImportedFolder(t *testing.T) {
 	t.Parallel()
 	old, dir := testkit.Folder(t, "dledger-mode"), filepath.Join(t.TempDir(), "new", "store")
-	if err := os.CopyFS(old+"/consumequeue/Gone/0", os.DirFS(old+"/consumequeue/TopicD/0")); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.CopyFS(old+"/consumequeue/Gone/0", os.DirFS(old+"/consumequeue/TopicD/0")))
 	before := testkit.Tree(t, old)
 	var out bytes.Buffer
 	err := runImport(t.Context(), vfs.OS(), []string{old, dir, "-dry-run"}, &out, nil)
@@ -56,9 +54,7 @@ func TestAGroupStartsOnAnImportedFolder(t *testing.T) {
 func TestTheArgumentsOfAnImport(t *testing.T) {
 	t.Parallel()
 	old, link := testkit.Folder(t, "dledger-mode"), filepath.Join(t.TempDir(), "link")
-	if err := os.Symlink(old, link); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Symlink(old, link))
 	for text, args := range map[string][]string{
 		"takes the old folders": {old},
 		"not defined: -force":   {old, "-force", t.TempDir()},

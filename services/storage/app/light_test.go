@@ -44,9 +44,7 @@ func TestLightQueuesAreRebuiltAsRocketMQsAndGoOn(t *testing.T) {
 	t.Parallel()
 	root := testkit.Folder(t, "light-queues")
 	want := files(t, root, "consumequeue")
-	if err := os.RemoveAll(filepath.Join(root, "consumequeue", "%LMQ%a")); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.RemoveAll(filepath.Join(root, "consumequeue", "%LMQ%a")))
 	n := alone(t, lightQueues).at(root)
 	n.start().awaitWritable().halt()
 	if !maps.EqualFunc(files(t, root, "consumequeue"), want, bytes.Equal) {
@@ -118,9 +116,7 @@ func TestAnEmptiedLightQueueGoesOnAfterARebuildAndANewStart(t *testing.T) {
 	master.awaitRetention(master.end64())
 	master.halt()
 	for _, name := range []string{"tandem/queues", "tandem/queues.bak"} {
-		if err := os.RemoveAll(filepath.Join(master.cfg.StorePathRootDir, name)); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, os.RemoveAll(filepath.Join(master.cfg.StorePathRootDir, name)))
 	}
 	end := master.start().awaitWritable().end64()
 	other.awaitEnd(end)

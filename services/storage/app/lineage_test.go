@@ -33,13 +33,9 @@ func (n *node) loseTail(offset int64) {
 			n.t.Fatal(err)
 		}
 		clear(b[keep:])
-		if err := os.WriteFile(name, b, 0o600); err != nil {
-			n.t.Fatal(err)
-		}
+		testkit.Must(n.t, os.WriteFile(name, b, 0o600))
 	}
-	if err := os.WriteFile(filepath.Join(n.cfg.StorePathRootDir, "abort"), []byte("another boot\n"), 0o600); err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, os.WriteFile(filepath.Join(n.cfg.StorePathRootDir, "abort"), []byte("another boot\n"), 0o600))
 }
 
 // TestSlaveAheadOfACrashedMaster: the master loses its tail, writes other messages there, and the slave comes back with what

@@ -52,9 +52,7 @@ func TestAPairWaitsForTheLogOfItsLoneMaster(t *testing.T) {
 	m, s, end := loneMaster(t, nil)
 	m.halt()
 	log, aside := filepath.Join(m.cfg.StorePathRootDir, "commitlog"), filepath.Join(t.TempDir(), "disk")
-	if err := os.Rename(log, aside); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Rename(log, aside))
 	for _, n := range []*node{m.start(), s.start()} {
 		n.await("the missing log", func(s *storagev1.StatusResponse) bool {
 			return strings.Contains(s.GetFailover().GetGroupRemedy(), "node 0 has confirmed messages alone, and now lacks")
@@ -64,9 +62,7 @@ func TestAPairWaitsForTheLogOfItsLoneMaster(t *testing.T) {
 	if err := os.Remove(log); err != nil && !os.IsNotExist(err) {
 		t.Fatal(err)
 	}
-	if err := os.Rename(aside, log); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Rename(aside, log))
 	m.start().awaitGroupReason("")
 	s.awaitEnd(end)
 }
@@ -97,9 +93,7 @@ func TestAMasterWithoutItsLogNamesItself(t *testing.T) {
 	m.start().awaitWritable()
 	m.fill(10)
 	m.halt()
-	if err := os.RemoveAll(filepath.Join(m.cfg.StorePathRootDir, "commitlog")); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.RemoveAll(filepath.Join(m.cfg.StorePathRootDir, "commitlog")))
 	s.start()
 	m.start().await("the missing log", func(s *storagev1.StatusResponse) bool {
 		return s.GetReason() == "LOG_LOST" && strings.Contains(s.GetRemedy(), "the log of node 1 ends at 0")

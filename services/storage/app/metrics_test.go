@@ -132,9 +132,7 @@ func TestEveryInstrumentIsDescribed(t *testing.T) {
 		return err
 	}
 	for _, dir := range []string{"pkg", "services"} {
-		if err := filepath.WalkDir(filepath.Join(root, dir), walk); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, filepath.WalkDir(filepath.Join(root, dir), walk))
 	}
 	if found < 20 {
 		t.Errorf("found only %d", found)

@@ -69,9 +69,7 @@ func TestLightQueuesWhileTheLogIsAway(t *testing.T) {
 	root := n.cfg.StorePathRootDir
 	log, away := filepath.Join(root, "commitlog"), filepath.Join(t.TempDir(), "away")
 	want := files(t, root, "consumequeue")
-	if err := os.Rename(log, away); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Rename(log, away))
 	before := testkit.Tree(t, root)
 	if err := n.tryStart(); !errors.Is(err, shape.ErrLogElsewhere) {
 		t.Errorf("start: %v", err)
@@ -79,9 +77,7 @@ func TestLightQueuesWhileTheLogIsAway(t *testing.T) {
 	if !maps.Equal(before, testkit.Tree(t, root)) {
 		t.Error("the refused start has changed the folder")
 	}
-	if err := os.Rename(away, log); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Rename(away, log))
 	n.start().awaitWritable().halt()
 	if !maps.EqualFunc(files(t, root, "consumequeue"), want, bytes.Equal) {
 		t.Error("the queues have changed")

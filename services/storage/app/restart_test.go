@@ -57,9 +57,7 @@ func TestALostLogIsNotOpened(t *testing.T) {
 	n.start().awaitWritable()
 	n.fill(50)
 	n.halt()
-	if err := os.RemoveAll(filepath.Join(n.cfg.StorePathRootDir, "commitlog")); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.RemoveAll(filepath.Join(n.cfg.StorePathRootDir, "commitlog")))
 	for range 2 { // it does not forget by being started again
 		n.start().await("LOG_LOST", func(st *storagev1.StatusResponse) bool { return st.GetReason() == "LOG_LOST" && !st.GetOpen() })
 		n.halt()
@@ -114,9 +112,7 @@ func TestTornAndRotten(t *testing.T) {
 	n := alone(t)
 	again := func(t *testing.T, at int64, b []byte) *node {
 		t.Helper()
-		if err := os.RemoveAll(n.cfg.StorePathRootDir); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, os.RemoveAll(n.cfg.StorePathRootDir))
 		n.takeOver(made.cfg.StorePathRootDir)
 		n.log = &servicetest.Record{}
 		name := filepath.Join(n.cfg.StorePathRootDir, "commitlog", fmt.Sprintf("%020d", 0))
@@ -127,9 +123,7 @@ func TestTornAndRotten(t *testing.T) {
 		if _, err := f.WriteAt(b, at); err != nil {
 			t.Fatal(err)
 		}
-		if err := f.Close(); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, f.Close())
 		write(t, n, "abort", "a crash")
 		return n.start().awaitWritable()
 	}

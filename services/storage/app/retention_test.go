@@ -108,9 +108,7 @@ func TestAnEmptiedQueueKeepsItsNextOffset(t *testing.T) {
 	n.change(keeps(0))
 	for _, lost := range []string{"", "tandem/queues tandem/queues.bak", "consumequeue", "consumequeue tandem/queues tandem/queues.bak"} {
 		for name := range strings.FieldsSeq(lost) {
-			if err := os.RemoveAll(filepath.Join(root, name)); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, os.RemoveAll(filepath.Join(root, name)))
 		}
 		n.start().awaitWritable()
 		for _, topic := range []string{"Quiet", "%LMQ%a"} {
@@ -133,9 +131,7 @@ func TestAnEmptiedQueueKeepsItsNextOffset(t *testing.T) {
 		t.Errorf("% x, %v", b, err)
 	}
 	for _, name := range []string{"tandem/starts", "tandem/starts.bak"} {
-		if err := os.WriteFile(filepath.Join(root, name), []byte("rot"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, os.WriteFile(filepath.Join(root, name), []byte("rot"), 0o600))
 	}
 	if out, err := n.check(); err == nil || !strings.Contains(out, "tandem/starts") {
 		t.Errorf("check of a damaged file: %v\n%s", err, out)

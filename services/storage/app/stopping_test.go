@@ -22,9 +22,7 @@ import (
 func (n *node) startBehindProxy() (running *servicetest.Running, stopping <-chan struct{}) {
 	n.t.Helper()
 	cfg := *n.cfg
-	if err := cfg.Validate(); err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, cfg.Validate())
 	cfg.Telemetry.LogWriter = n.log
 	n.app = &app{cfg: &cfg, fs: n.fs}
 	begun := make(chan struct{})

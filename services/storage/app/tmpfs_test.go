@@ -40,9 +40,7 @@ func (n *node) onTmpfs(size, filler int) (free func()) {
 	})
 	n.cfg.StorePathRootDir = filepath.Join(dir, "store")
 	name := filepath.Join(dir, "filler")
-	if err := os.WriteFile(name, make([]byte, filler<<20), 0o600); err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, os.WriteFile(name, make([]byte, filler<<20), 0o600))
 	return func() {
 		n.t.Helper()
 		if err := os.Remove(name); err != nil {

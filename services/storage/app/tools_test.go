@@ -69,12 +69,8 @@ func (n *node) awaitMetric(want float64, name string, labels ...string) {
 // copyTree copies a folder.
 func copyTree(t testing.TB, from, to string) {
 	t.Helper()
-	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.MkdirAll(filepath.Dir(to), 0o755))
+	testkit.Must(t, os.CopyFS(to, os.DirFS(from)))
 }
 
 // files returns the content of all files below the named folders of root, by path.

@@ -152,9 +152,7 @@ func TestNewTopicsOfAStream(t *testing.T) {
 	}
 	for i := range 2 * count {
 		m := &storagev1.Message{Topic: fmt.Sprint("new-", i%count), QueueId: new(int32), Body: []byte("x")}
-		if err := stream.Send(&storagev1.PutStreamRequest{Sequence: uint64(i + 1), Messages: []*storagev1.Message{m}}); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, stream.Send(&storagev1.PutStreamRequest{Sequence: uint64(i + 1), Messages: []*storagev1.Message{m}}))
 	}
 	last := int64(-1)
 	for i := 0; i < 2*count; {
@@ -179,9 +177,7 @@ func wantStatuses(t *testing.T, n *node, ms []*storagev1.Message, want ...storag
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(stream.Send(&storagev1.PutStreamRequest{Sequence: 1, Messages: ms}), stream.CloseSend()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, errors.Join(stream.Send(&storagev1.PutStreamRequest{Sequence: 1, Messages: ms}), stream.CloseSend()))
 	var got []*storagev1.PutResult
 	for len(got) < len(want) {
 		resp, err := stream.Recv()

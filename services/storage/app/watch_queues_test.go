@@ -71,9 +71,7 @@ func TestGetMany(t *testing.T) {
 	n.start().awaitWritable()
 	n.put([]byte("zero"), to("T", 0))
 	last := n.put([]byte("one"), to("T", 1))
-	if err := n.app.dispatch.Dispatched().Wait(t.Context(), last.GetOffset()+1); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, n.app.dispatch.Dispatched().Wait(t.Context(), last.GetOffset()+1))
 	reads := []*storagev1.GetRequest{{Topic: "T"}, {Topic: "T", QueueId: 1, Raw: true}, {QueueId: -1}, {Topic: "T"}}
 	resp, err := n.message().GetMany(t.Context(), &storagev1.GetManyRequest{Reads: reads})
 	got := resp.GetResults()

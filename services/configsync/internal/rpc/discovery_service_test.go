@@ -19,9 +19,7 @@ func TestReportsOfProxiesAreBoundedAndExpire(t *testing.T) {
 			return err
 		}
 		for i := range maxReportBytes / minReportBytes {
-			if err := announce(i, false); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, announce(i, false))
 		}
 		if err := announce("one more", false); !errors.Is(err, errTooManyProxies) {
 			t.Errorf("one more: %v", err)

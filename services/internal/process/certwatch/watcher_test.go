@@ -31,18 +31,14 @@ func issue(t *testing.T, name string, life time.Duration) (cert, key []byte) {
 	}
 	cert, errCert := x509.CreateCertificate(rand.Reader, c, c, private.Public(), private)
 	key, errKey := x509.MarshalPKCS8PrivateKey(private)
-	if err := errors.Join(errCert, errKey); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, errors.Join(errCert, errKey))
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}),
 		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})
 }
 
 func write(t *testing.T, file string, parts ...[]byte) string {
 	t.Helper()
-	if err := os.WriteFile(file, slices.Concat(parts...), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.WriteFile(file, slices.Concat(parts...), 0o600))
 	return file
 }
 

@@ -149,9 +149,7 @@ func TestDamages(t *testing.T) {
 func remove(t *testing.T, fsys vfs.FS, names ...string) {
 	t.Helper()
 	for _, name := range names {
-		if err := fsys.Remove(root + "/" + name); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, fsys.Remove(root+"/"+name))
 	}
 }
 

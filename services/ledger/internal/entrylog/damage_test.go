@@ -31,9 +31,7 @@ func patch(t testing.TB, fsys vfs.FS, name string, off int64, b []byte) {
 	if _, err := f.WriteAt(b, off); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(f.Sync(), f.Close()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, errors.Join(f.Sync(), f.Close()))
 }
 
 func dataFile(pos int64) string { return root + "/data/" + mappedfile.Name(pos-pos%dataSize) }
@@ -62,9 +60,7 @@ func synced(t *testing.T) (*memfs.FS, []entry.Header) {
 	t.Helper()
 	fsys := memfs.New()
 	l, _ := open(t, fsys, options())
-	if err := l.SaveHard(raft.HardState{Term: 1, Vote: "n0", Voter: true}); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.SaveHard(raft.HardState{Term: 1, Vote: "n0", Voter: true}))
 	for i := range 6 {
 		appendTo(t, l, made(raft.Index(10*i), 10, 1))
 		sync(t, l)
@@ -183,9 +179,7 @@ func TestBrokenVoteFileStopsTheNode(t *testing.T) {
 			}
 		}
 		left := killed(fsys) // only the backup is left
-		if err := left.Remove(path); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, left.Remove(path))
 		_, _, err := entrylog.Open(left, root, options())
 		testkit.WantError(t, err, durable.ErrCorrupt)
 		left.SetHook(func(op memfs.Op) memfs.Action {
@@ -200,9 +194,7 @@ func TestBrokenVoteFileStopsTheNode(t *testing.T) {
 	}
 	// Gone for good: the entries stay, the vote does not.
 	for _, name := range []string{"hard", "hard.bak"} {
-		if err := fsys.Remove(root + "/tandem/" + name); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, fsys.Remove(root+"/tandem/"+name))
 	}
 	l, r := open(t, fsys, options())
 	if r.Voter || r.Vote != "" || r.Term != 1 || r.Last != 59 || r.NoVote == "" {
@@ -226,9 +218,7 @@ func TestIndexIsMadeAgain(t *testing.T) {
 	closeLog(t, l)
 	index := func(n int64) string { return root + "/index/" + mappedfile.Name(n*idxSize) }
 	remove := func(f *memfs.FS, n int64) {
-		if err := errors.Join(f.Remove(index(n)), f.SyncDir(root+"/index")); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, errors.Join(f.Remove(index(n)), f.SyncDir(root+"/index")))
 	}
 	for name, harm := range map[string]func(*memfs.FS){
 		"first file gone":  func(f *memfs.FS) { remove(f, 0) },
@@ -271,9 +261,7 @@ func rewrite(t *testing.T, name string, change func([]byte) []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(name, change(b), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.WriteFile(name, change(b), 0o600))
 }
 
 // TestStoresThatJavaMisreads are cases in which DLedger discards, resurrects or misreads entries.

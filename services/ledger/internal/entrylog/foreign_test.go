@@ -34,12 +34,8 @@ func dledger(t *testing.T, start int64, entries int) *memfs.FS {
 
 func write(t *testing.T, fsys *memfs.FS, name string, b []byte) {
 	t.Helper()
-	if err := durable.MkdirAll(fsys, path.Dir(root+name)); err != nil {
-		t.Fatal(err)
-	}
-	if err := durable.WriteFile(fsys, root+name, b); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, durable.MkdirAll(fsys, path.Dir(root+name)))
+	testkit.Must(t, durable.WriteFile(fsys, root+name, b))
 }
 
 // TestEntriesInOtherFolders: an index that goes on behind the last file of entries is refused, and stays.
@@ -67,9 +63,7 @@ func TestFirstEntryAtAHighOffset(t *testing.T) {
 			t.Fatalf("%d entries from %d on", len(got), l.First())
 		}
 		appendTo(t, l, made(10, 1, 1))
-		if err := l.Truncate(truncateTo(9, 1)); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, l.Truncate(truncateTo(9, 1)))
 		closeLog(t, l)
 		l, _ = open(t, fsys, options())
 	}

@@ -40,9 +40,7 @@ func dump(t *testing.T, dir string) []line {
 	var all []line
 	for s := bufio.NewScanner(f); s.Scan(); {
 		var l line
-		if err := json.Unmarshal(s.Bytes(), &l); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, json.Unmarshal(s.Bytes(), &l))
 		all = append(all, l)
 	}
 	return all
@@ -145,17 +143,13 @@ func TestGoldenStoreGoesOn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := l.SaveHard(raft.HardState{Term: 3, Vote: "n1", Voter: true}); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.SaveHard(raft.HardState{Term: 3, Vote: "n1", Voter: true}))
 	appendTo(t, l, noOp(600, 3))
 	for i := range 60 {
 		appendTo(t, l, made(raft.Index(601+10*i), 10, 3))
 	}
 	sync(t, l)
-	if err := l.Checkpoint(1100); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.Checkpoint(1100))
 	closeLog(t, l)
 	after := files(t, root)
 	if after["currterm"] != "voteLeader=n1\ncurrTerm=3\n" || after["checkpoint"] != "committedIndex=1100\nendIndex=1200\n" {

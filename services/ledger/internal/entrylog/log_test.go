@@ -29,24 +29,16 @@ func TestWhatIsWrittenIsRead(t *testing.T) {
 				sync(t, l)
 			}
 		}
-		if err := l.SaveHard(raft.HardState{Term: 9, Vote: "n1", Voter: true}); err != nil {
-			t.Fatal(err)
-		}
-		if err := l.Checkpoint(raft.Index(len(all) - 3)); err != nil {
-			t.Fatal(err)
-		}
-		if err := same(contents(t, l), all); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, l.SaveHard(raft.HardState{Term: 9, Vote: "n1", Voter: true}))
+		testkit.Must(t, l.Checkpoint(raft.Index(len(all)-3)))
+		testkit.Must(t, same(contents(t, l), all))
 		if clean {
 			closeLog(t, l)
 		} else {
 			fsys = powerLoss(fsys)
 		}
 		l, r = open(t, fsys, options())
-		if err := same(contents(t, l), all); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, same(contents(t, l), all))
 		checkStart(t, l, r)
 		want := raft.HardState{Term: 9, Vote: "n1", Voter: true}
 		if r.HardState != want || r.Committed != raft.Index(len(all)-3) || r.Clean != clean || r.Java || r.TailCleared {
@@ -87,9 +79,7 @@ func TestResetAndPurge(t *testing.T) {
 	fsys := memfs.New()
 	l, _ := open(t, fsys, options())
 	appendTo(t, l, made(0, 50, 1))
-	if err := l.Truncate(consensus.Truncation{Last: 499, Term: 7, Reset: true}); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.Truncate(consensus.Truncation{Last: 499, Term: 7, Reset: true}))
 	if l.First() != 500 || l.Last() != 499 {
 		t.Fatalf("%d to %d after a reset", l.First(), l.Last())
 	}
@@ -106,21 +96,13 @@ func TestResetAndPurge(t *testing.T) {
 		all = append(all, batch...)
 	}
 	sync(t, l)
-	if err := same(contents(t, l), all); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.Checkpoint(700); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.Purge(612, 0); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, same(contents(t, l), all))
+	testkit.Must(t, l.Checkpoint(700))
+	testkit.Must(t, l.Purge(612, 0))
 	for _, fsys := range []*memfs.FS{powerLoss(fsys), killed(fsys)} {
 		l, r := open(t, fsys, options())
 		checkStart(t, l, r)
-		if err := same(contents(t, l), all[113:]); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, same(contents(t, l), all[113:]))
 		if r.Base != (raft.Mark{Index: 612, Term: 8}) {
 			t.Fatalf("base %v", r.Base)
 		}
@@ -128,9 +110,7 @@ func TestResetAndPurge(t *testing.T) {
 		l, r = open(t, fsys, options())
 		checkStart(t, l, r)
 		testkit.WantError(t, l.Truncate(truncateTo(600, 7)), entrylog.ErrCommitted)
-		if err := l.Truncate(truncateTo(750, 9)); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, l.Truncate(truncateTo(750, 9)))
 		closeLog(t, l)
 	}
 	closeLog(t, l)

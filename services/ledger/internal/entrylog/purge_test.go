@@ -45,9 +45,7 @@ func TestPurgeEntryByEntry(t *testing.T) {
 		if h.Pos == file {
 			opens[file] = h.Index
 		}
-		if err := l.Purge(raft.Index(i)-1, 0); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, l.Purge(raft.Index(i)-1, 0))
 		unit := int64(opens[file]) * entry.UnitSize
 		if data, index := firstFile(t, fsys, "data"), firstFile(t, fsys, "index"); data != file || index != unit-unit%idxSize {
 			t.Fatalf("from entry %d on: files %d and %d, want those of the offsets %d and %d", i, data, index, file, unit)
@@ -62,15 +60,11 @@ func TestPurgeEntryByEntry(t *testing.T) {
 func TestPurgeAndTruncateToNothing(t *testing.T) {
 	l, fsys := filled(t)
 	last := l.Excess(3 * dataSize)
-	if err := l.Purge(last, last+1); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.Purge(last, last+1))
 	if size := l.Size(); size > 3*dataSize || size <= 2*dataSize || l.Excess(3*dataSize) != raft.NoIndex {
 		t.Errorf("%d bytes are left", size)
 	}
-	if err := l.Truncate(truncateTo(last, 1)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.Truncate(truncateTo(last, 1)))
 	closeLog(t, l)
 	o := options()
 	o.DataFileSize = 0

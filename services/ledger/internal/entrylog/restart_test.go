@@ -18,9 +18,7 @@ func TestALostVoteStaysLost(t *testing.T) {
 	o.Async = true
 	fsys := memfs.New()
 	l, _ := open(t, fsys, o)
-	if err := l.SaveHard(raft.HardState{Term: 4, Vote: "n1", Voter: true}); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.SaveHard(raft.HardState{Term: 4, Vote: "n1", Voter: true}))
 	appendTo(t, l, made(0, 10, 4))
 	down := powerLoss(fsys)
 	closeLog(t, l)
@@ -52,9 +50,7 @@ func TestALostVoteStaysLost(t *testing.T) {
 func TestAPromiseThatAFailedSyncLeft(t *testing.T) {
 	fsys := memfs.New()
 	l, _ := open(t, fsys, options())
-	if err := l.SaveHard(raft.HardState{Term: 4, Voter: true}); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.SaveHard(raft.HardState{Term: 4, Voter: true}))
 	fsys.SetHook(func(op memfs.Op) memfs.Action {
 		if op.Kind == memfs.KindSyncDir {
 			return memfs.FailBefore(nil)
@@ -80,9 +76,7 @@ func TestAsyncLosesItsVoteWithTheDisk(t *testing.T) {
 		o.Async = async
 		fsys := memfs.New()
 		l, _ := open(t, fsys, o)
-		if err := l.SaveHard(raft.HardState{Term: 4, Voter: true}); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, l.SaveHard(raft.HardState{Term: 4, Voter: true}))
 		appendTo(t, l, made(0, 10, 4))
 		fsys.SetHook(func(op memfs.Op) memfs.Action {
 			if op.Kind == memfs.KindSync {
@@ -121,9 +115,7 @@ func TestWhatAFailedSyncLeft(t *testing.T) {
 
 	l, r := open(t, fsys, options())
 	promised := r.Last
-	if err := l.Checkpoint(promised); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.Checkpoint(promised))
 	l2, r := open(t, powerLoss(fsys), options())
 	if r.Last != promised {
 		t.Errorf("the start found entries up to %d, after a loss of power they end at %d", promised, r.Last)
@@ -140,9 +132,7 @@ func TestCommitIndexSurvivesAKill(t *testing.T) {
 	l, _ := open(t, fsys, options())
 	appendTo(t, l, made(0, 100, 1))
 	sync(t, l)
-	if err := l.Checkpoint(50); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.Checkpoint(50))
 	l.NoteCommitted(99)
 	left := killed(fsys)
 	next, r := open(t, left, options())
@@ -152,9 +142,7 @@ func TestCommitIndexSurvivesAKill(t *testing.T) {
 	testkit.WantError(t, next.Truncate(truncateTo(98, 1)), entrylog.ErrCommitted)
 	closeLog(t, next)
 
-	if err := l.Truncate(truncateTo(59, 1)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.Truncate(truncateTo(59, 1)))
 	if _, r := open(t, killed(fsys), options()); r.Committed != 50 {
 		t.Errorf("without the entry: committed up to %d", r.Committed)
 	}

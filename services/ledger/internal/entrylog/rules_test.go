@@ -23,9 +23,7 @@ import (
 func TestDiskFullAndBack(t *testing.T) {
 	fsys := memfs.New()
 	l, _ := open(t, fsys, options())
-	if err := l.SaveHard(raft.HardState{Term: 1, Vote: "n0", Voter: true}); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.SaveHard(raft.HardState{Term: 1, Vote: "n0", Voter: true}))
 	appendTo(t, l, made(0, 10, 1))
 	fsys.SetQuota(fsys.Used() + 2*dataSize)
 	var full error
@@ -38,9 +36,7 @@ func TestDiskFullAndBack(t *testing.T) {
 	}
 	testkit.WantError(t, full, vfs.ErrNoSpace)
 	testkit.WantError(t, l.Reserve(1000, 3*dataSize), vfs.ErrNoSpace)
-	if err := errors.Join(l.Sync(), l.Err()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, errors.Join(l.Sync(), l.Err()))
 	want := contents(t, l)
 	fsys.SetQuota(1) // nothing more at all
 	left := killed(fsys)
@@ -53,14 +49,10 @@ func TestDiskFullAndBack(t *testing.T) {
 	appendTo(t, l2, made(l2.Last()+1, 30, 1))
 	closeLog(t, l2)
 	fsys.SetQuota(0)
-	if err := l.Reserve(1000, 3*dataSize); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.Reserve(1000, 3*dataSize))
 	more := made(l.Last()+1, 60, 1)
 	appendTo(t, l, more)
-	if err := same(contents(t, l), append(want, more...)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, same(contents(t, l), append(want, more...)))
 	closeLog(t, l)
 	l, r = open(t, fsys, options())
 	if r.TailCleared || r.Last != raft.Index(len(want)+59) {
@@ -107,9 +99,7 @@ func TestReservedSpaceIsEnough(t *testing.T) {
 				p := entry.New(0, bytes.Repeat([]byte("x"), size-entry.HeaderSize))
 				batch = append(batch, raft.Entry{Index: raft.Index(12 + i), Term: 1, Size: size, Payload: p})
 			}
-			if err := l.Reserve(n, int64(n*size)); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, l.Reserve(n, int64(n*size)))
 			fsys.SetQuota(fsys.Used())
 			if err := l.Append(batch); err != nil {
 				t.Fatalf("%d entries of %d bytes: %v", n, size, err)
@@ -170,9 +160,7 @@ func TestWhatDoesNotFollowIsRefused(t *testing.T) {
 			t.Errorf("%s: %v, last %d", name, err, l.Last())
 		}
 	}
-	if err := l.Checkpoint(7); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.Checkpoint(7))
 	testkit.WantError(t, l.Truncate(truncateTo(6, 3)), entrylog.ErrCommitted)
 	testkit.WantError(t, l.Truncate(truncateTo(10, 3)), entrylog.ErrOutOfRange)
 	testkit.WantError(t, l.Purge(9, 0), entrylog.ErrOutOfRange) // not durable
@@ -203,9 +191,7 @@ func TestTruncatedEntriesStayTruncated(t *testing.T) {
 	l, _ := open(t, fsys, options())
 	appendTo(t, l, made(0, 100, 1))
 	sync(t, l)
-	if err := errors.Join(l.Checkpoint(40), l.SaveHard(raft.HardState{Term: 2, Voter: true}), l.Truncate(truncateTo(41, 1))); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, errors.Join(l.Checkpoint(40), l.SaveHard(raft.HardState{Term: 2, Voter: true}), l.Truncate(truncateTo(41, 1))))
 	for _, left := range []*memfs.FS{powerLoss(fsys), killed(fsys)} {
 		l, r := open(t, left, options())
 		if r.Last != 41 || r.Committed != 40 {
@@ -236,9 +222,7 @@ func TestAsyncLosesItsVoteWithTheMachine(t *testing.T) {
 		o.Async = !c.sync
 		fsys := memfs.New()
 		l, _ := open(t, fsys, o)
-		if err := l.SaveHard(hard); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, l.SaveHard(hard))
 		appendTo(t, l, made(0, 10, 4))
 		left := killed(fsys)
 		closeLog(t, l)
@@ -366,15 +350,11 @@ func TestReadersBesideTheWriter(t *testing.T) {
 		sync(t, l)
 		if round%3 == 1 {
 			last := l.Last() - 30
-			if err := l.Truncate(truncateTo(last, term)); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, l.Truncate(truncateTo(last, term)))
 			term++
 		}
 		if round%10 == 9 {
-			if err := l.Purge(l.First()+200, 0); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, l.Purge(l.First()+200, 0))
 		}
 	}
 	stop.Store(true)

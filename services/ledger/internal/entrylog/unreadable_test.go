@@ -25,9 +25,7 @@ func TestAnEntryThatCannotBeRead(t *testing.T) {
 	}
 	appendTo(t, l, made(0, 100, 1))
 	sync(t, l)
-	if err := os.Truncate(filepath.Join(dir, "data", mappedfile.Name(0)), int64(os.Getpagesize())); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Truncate(filepath.Join(dir, "data", mappedfile.Name(0)), int64(os.Getpagesize())))
 	if _, n, release, err := l.View(0, 2, 1<<10); err != nil || n == 0 {
 		t.Errorf("the first entries: %d, %v", n, err)
 	} else {

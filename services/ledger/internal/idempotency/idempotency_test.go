@@ -105,9 +105,7 @@ func TestWindowAgainstAList(t *testing.T) {
 			if rng.IntN(10) == 0 {
 				saved := w.encode()
 				w = newWindow(size)
-				if err := w.decode(saved); err != nil {
-					t.Fatal(err)
-				}
+				testkit.Must(t, w.decode(saved))
 			}
 			if most := max(raft.NoIndex, raft.Index(len(all)-1-size)); w.start > most {
 				t.Fatalf("start %d, at most %d", w.start, most)
@@ -168,9 +166,7 @@ func TestKeysOfRelease1(t *testing.T) {
 		b = binary.BigEndian.AppendUint64(b, 6+i)
 	}
 	w := newWindow(10)
-	if err := w.decode(b); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, w.decode(b))
 	at, ok := w.find(&Key{Sequence: 102})
 	if !ok || at != 8 || w.start != 4 || w.applied != (raft.Mark{Index: 9, Term: 3}) || len(w.live()) != 1 {
 		t.Errorf("%d, %t; %+v", at, ok, w)
@@ -245,9 +241,7 @@ func testTurns(t *testing.T) {
 	join := func(s *Stream, entries int) {
 		p := request(entries)
 		owner[p] = s
-		if err := a.queue.join(s, p); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, a.queue.join(s, p))
 	}
 	fast := make([]*Stream, 40)
 	for i := range fast {
@@ -258,9 +252,7 @@ func testTurns(t *testing.T) {
 	}
 	slow, call := a.Stream(), request(1)
 	join(slow, 1)
-	if err := a.queue.put(call); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, a.queue.put(call))
 	batch := a.queue.take()
 	got, entries := map[*Stream]int{}, 0
 	for _, p := range batch {

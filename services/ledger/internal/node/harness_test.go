@@ -82,9 +82,7 @@ func (c *cluster) start(id raft.NodeID, fsys *memfs.FS, bootstrap bool) *member 
 		c.t.Fatal(err)
 	}
 	if bootstrap {
-		if err := log.Bootstrap(); err != nil {
-			c.t.Fatal(err)
-		}
+		testkit.Must(c.t, log.Bootstrap())
 		r.HardState = raft.Bootstrap()
 	}
 	c.starts++

@@ -161,9 +161,7 @@ func TestWipedNodeComesBack(t *testing.T) {
 			last = c.put(fmt.Sprint(i))
 		}
 		c.settle(last)
-		if err := c.leader().log.Purge(100, 0); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, c.leader().log.Purge(100, 0))
 		wiped := c.follower()
 		wiped.crash()
 		m := c.start(wiped.id, memfs.New(), false)
@@ -182,9 +180,7 @@ func TestTransfer(t *testing.T) {
 	bubble(t, 3, nil, func(t *testing.T, c *cluster) {
 		c.settle(c.put("x")) // only who has appended can take over
 		old, to := c.leader(), c.follower()
-		if err := old.node.Transfer(t.Context(), to.id); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, old.node.Transfer(t.Context(), to.id))
 		if s := old.node.Soft(); s.Role == consensus.Leader {
 			t.Errorf("%+v", s)
 		}
@@ -328,9 +324,7 @@ func TestStopAndGoOn(t *testing.T) {
 		bubble(t, 3, nil, func(t *testing.T, c *cluster) {
 			c.async = async
 			for _, m := range c.all() { // once more, in this mode
-				if err := errors.Join(m.end(), m.log.Close()); err != nil {
-					t.Fatal(err)
-				}
+				testkit.Must(t, errors.Join(m.end(), m.log.Close()))
 				c.start(m.id, m.fsys, false)
 			}
 			at := c.put("x", "y")

@@ -18,13 +18,9 @@ func TestProposeInATerm(t *testing.T) {
 		if _, err := first.node.ProposeIn(t.Context(), term, batchOf("y")); err != nil {
 			t.Fatal(err)
 		}
-		if err := first.node.Transfer(t.Context(), to.id); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, first.node.Transfer(t.Context(), to.id))
 		c.settle(c.put("z"))
-		if err := to.node.Transfer(t.Context(), first.id); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, to.node.Transfer(t.Context(), first.id))
 		last := c.put("again")
 		if c.leader() != first {
 			t.Fatalf("%s leads", c.leader().id)

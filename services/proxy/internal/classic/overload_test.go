@@ -172,9 +172,7 @@ func TestRefusalsEndWhenTheProxyWaitsForItsClient(t *testing.T) {
 		in := bufio.NewReader(steadyClient{idleThreshold / 2})
 		var err error
 		for range 10 {
-			if err := c.awaitFrame(in); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, c.awaitFrame(in))
 			in.Discard(1)
 			err = c.admitSend(sendBornAt(time.UnixMilli(0), 0), 1) // it has no time of birth
 		}

@@ -234,9 +234,7 @@ func TestAReceiveAtABrokerGroupThatIsGoneLeavesTheCopyToTheOthers(t *testing.T) 
 
 // sync passes a change of the client on.
 func (w *liteWorld) sync(change *coordinator.LiteChange) {
-	if err := w.core.SyncLite(w.t.Context(), w.member, change); err != nil {
-		w.t.Fatal(err)
-	}
+	testkit.Must(w.t, w.core.SyncLite(w.t.Context(), w.member, change))
 }
 
 func TestAListUndoesNoUnsubscriptionThatHasOvertakenItAtANewCopy(t *testing.T) {

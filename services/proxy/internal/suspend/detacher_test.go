@@ -121,9 +121,7 @@ func TestSuspendedCallsHaveNoGoroutines(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		c := suspendCalls(t.Context(), t, calls, workers, nil)
 		var stacks bytes.Buffer
-		if err := pprof.Lookup("goroutine").WriteTo(&stacks, 2); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, pprof.Lookup("goroutine").WriteTo(&stacks, 2))
 		if got := bytes.Count(stacks.Bytes(), []byte("grpcx.(*Suspension).await(")); got != workers {
 			t.Errorf("%d calls wait in a goroutine, want only the calls on the %d workers", got, workers)
 		}

@@ -278,9 +278,7 @@ func TestAhead(t *testing.T) {
 			if c := <-created; c != "00000000000000016384" {
 				t.Errorf("then %s", c)
 			}
-			if err := stop(); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, stop())
 			left := killed(fsys)
 			closeLog(t, l, true)
 			if n := len(logFiles(t, fsys, root)); n != 2 {
@@ -312,9 +310,7 @@ func TestOpenAndCloseMakesNothing(t *testing.T) {
 		t.Errorf("%+v", *r)
 	}
 	stop := run(t, l)
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, stop())
 	closeLog(t, l, true)
 	if _, err := fsys.Stat(root + "/commitlog"); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a commitlog folder was made: %v", err)

@@ -158,9 +158,7 @@ func TestConcurrent(t *testing.T) {
 		for range 4 {
 			<-done
 		}
-		if err := stop(); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, stop())
 		want := l.End()
 		closeLog(t, l, false)
 		l, r := open(t, fsys, o)

@@ -67,9 +67,7 @@ func openGolden(t *testing.T, root string, ahead bool, end int64) *commitlog.Rec
 	if complete, err := l.CompleteEnd(); err != nil || complete != end {
 		t.Errorf("complete end %d, %v", complete, err)
 	}
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, stop())
 	closeLog(t, l, true)
 	return r
 }
@@ -109,13 +107,9 @@ func TestGoldenGoesOn(t *testing.T) {
 	for i := range 1000 {
 		last = put(t, l, sized(i, 700))
 	}
-	if err := l.Flushed().WaitUntil(t.Context(), last.Next, time.Now().Add(10*time.Second)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.Flushed().WaitUntil(t.Context(), last.Next, time.Now().Add(10*time.Second)))
 	want := read(t, l, r.End, l.End())
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, stop())
 	closeLog(t, l, false)
 	l, r2, err := commitlog.Open(vfs.OS(), root, o)
 	if err != nil {

@@ -46,9 +46,7 @@ func open(t testing.TB, fsys vfs.FS, o commitlog.Options) (*commitlog.Log, *comm
 
 func closeLog(t testing.TB, l *commitlog.Log, clean bool) {
 	t.Helper()
-	if err := l.Close(clean); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.Close(clean))
 }
 
 // numbered makes an encoded record whose body has the given size; its bytes depend on i.

@@ -234,9 +234,7 @@ func TestRepairNotes(t *testing.T) {
 	closeLog(t, l, true)
 
 	// What somebody else has written since is left alone.
-	if err := overwrite.WriteIntent(fsys, root, overwrite.Repair{From: 200, To: 205, Kept: "200-205-0", Data: []byte("hello")}); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, overwrite.WriteIntent(fsys, root, overwrite.Repair{From: 200, To: 205, Kept: "200-205-0", Data: []byte("hello")}))
 	text, err := os.ReadFile(filepath.Join(testkit.ModuleRoot(t), "services/storage/internal/commitlog/FORMAT.md"))
 	if err != nil {
 		t.Fatal(err)

@@ -135,9 +135,7 @@ func TestFileEnds(t *testing.T) {
 func TestRot(t *testing.T) {
 	fsys, ends := stopped(t, 100, false)
 	// Without Tandem's own checkpoint the entire log is read.
-	if err := fsys.Remove(root + "/checkpoint"); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, fsys.Remove(root+"/checkpoint"))
 	l, _ := open(t, fsys, options())
 	full := contents(t, l)
 	closeLog(t, l, false)
@@ -165,9 +163,7 @@ func TestRot(t *testing.T) {
 		{"blank record", ends[lastInFile-1] + 5, fileSize},
 	} {
 		f := fsys.CrashClone(memfs.All)
-		if err := f.Remove(root + "/checkpoint"); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, f.Remove(root+"/checkpoint"))
 		patch(t, f, tc.offset, []byte{full[tc.offset] ^ 0x40})
 		for round := range 2 {
 			l, r := open(t, f, options())
@@ -187,9 +183,7 @@ func TestRot(t *testing.T) {
 	}
 	// Lost pages in front of an entire file are rot too.
 	f := fsys.CrashClone(memfs.All)
-	if err := f.Remove(root + "/checkpoint"); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, f.Remove(root+"/checkpoint"))
 	patch(t, f, 4096, make([]byte, 4096))
 	_, r := open(t, f, options())
 	if r.End != int64(len(full)) || len(r.Rot) != 1 || r.Rot[0].Next != fileSize {

@@ -58,9 +58,7 @@ func TestRollbackBounds(t *testing.T) {
 	if k, err = l.Rollback(to, 1, 2*size+300); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Truncate(to); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.Truncate(to))
 	put(t, l, sized(2, 300))
 	_, err = l.Rollback(to, 2, 2*size+300)
 	testkit.WantError(t, err, truncation.ErrFull) // the two ranges kept before count
@@ -126,9 +124,7 @@ func TestTruncateWaitsForReaders(t *testing.T) {
 			r()
 		}
 		release()
-		if err := <-done; err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, <-done)
 		_, r, err := l.View(fileSize+100, 10)
 		r()
 		testkit.WantError(t, err, commitlog.ErrOutOfRange)
@@ -189,15 +185,9 @@ func TestAdopt(t *testing.T) {
 	if err := l.Adopt(fileSize); err != nil {
 		t.Error(err)
 	}
-	if err := l.Reset(5 * fileSize); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.Adopt(3 * fileSize); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.Reset(6 * fileSize); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.Reset(5*fileSize))
+	testkit.Must(t, l.Adopt(3*fileSize))
+	testkit.Must(t, l.Reset(6*fileSize))
 	if n, err := l.AppendRaw(6*fileSize, [][]byte{make([]byte, 2*fileSize)}); err != nil || n != 2*fileSize {
 		t.Errorf("%d, %v", n, err)
 	}
@@ -218,9 +208,7 @@ func TestFlushedFollowsATruncation(t *testing.T) {
 	fsys, l, _, ends := prepared(t)
 	o := syncOptions()
 	to := ends[3]
-	if err := l.Truncate(to); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.Truncate(to))
 	a := put(t, l, sized(7, 444))
 	if f := l.Flushed().Load(); f != to {
 		t.Errorf("flushed %d before the flush", f)
@@ -353,9 +341,7 @@ func TestAKeepGoesOn(t *testing.T) {
 		fsys, l := b.open(t)
 		dir := filepath.Join(root, commitlog.RollbackDir, fmt.Sprintf("%d-%d-7", to, len(b.full)))
 		file := filepath.Join(dir, mappedfile.Name(to))
-		if err := durable.MkdirAll(fsys, dir); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, durable.MkdirAll(fsys, dir))
 		if left != nil {
 			f, err := fsys.OpenFile(file, os.O_RDWR|os.O_CREATE, 0o600)
 			if err == nil {
@@ -375,9 +361,7 @@ func TestAKeepGoesOn(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := l.Truncate(to); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, l.Truncate(to))
 		all, err := commitlog.ListRollbacks(fsys, root)
 		last := keptBytes(t, fsys)[all[len(all)-1].Name+"/"+mappedfile.Name(to)]
 		if err != nil || len(all) != want || last != string(b.full[to:]) ||

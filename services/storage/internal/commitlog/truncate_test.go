@@ -69,9 +69,7 @@ func newTruncationBase(t *testing.T) truncationBase {
 	load(t, l, false, full)
 	flushNow(t, l)
 	<-made
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, stop())
 	if n := int64(len(logFiles(t, fsys, root))); n != l.End()/fileSize+2 {
 		t.Fatalf("%d files, none ahead", n)
 	}
@@ -132,9 +130,7 @@ func TestTruncationSurvivesACrash(t *testing.T) {
 				return memfs.Proceed
 			})
 			marks := []*watermark.Mark{l.Written(), l.Flushed(), l.Readable()}
-			if err := c.do(l, to); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, c.do(l, to))
 			fsys.SetHook(nil)
 			for i, old := range marks {
 				testkit.WantError(t, old.Err(), watermark.ErrTruncated)

@@ -260,9 +260,7 @@ func TestMetrics(t *testing.T) {
 func collect(t *testing.T, reader metric.Reader) map[string]int64 {
 	t.Helper()
 	var all metricdata.ResourceMetrics
-	if err := reader.Collect(t.Context(), &all); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, reader.Collect(t.Context(), &all))
 	got := map[string]int64{}
 	put := func(name string, points []metricdata.DataPoint[int64]) {
 		for _, p := range points {

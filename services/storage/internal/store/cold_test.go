@@ -182,9 +182,7 @@ func TestAColdReadLetsASendFinishFirst(t *testing.T) {
 		if n, err := r.read(t.Context(), 0, 0, 1); n != 1 || err != nil {
 			t.Fatal(n, err)
 		}
-		if err := r.BeginEpoch(r.log.End(), r.log.End()); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, r.BeginEpoch(r.log.End(), r.log.End()))
 		if _, err := r.Put(t.Context(), msg("live"), byStore); err != nil {
 			t.Fatal(err)
 		}

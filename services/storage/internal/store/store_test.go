@@ -103,18 +103,14 @@ func (r *rig) open(t *testing.T, o store.Options) {
 	if r.Store, err = store.New(o, r.log, r.slaves, r.queues, topics.NewStatic(4, nil), r.guard); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.BeginEpoch(0, r.log.End()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, r.BeginEpoch(0, r.log.End()))
 }
 
 // show makes everything readable and builds the queues.
 func (r *rig) show(t *testing.T) {
 	t.Helper()
 	r.log.SetReadable(r.log.End())
-	if err := r.disp.CatchUp(t.Context(), r.log.Readable().Load()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, r.disp.CatchUp(t.Context(), r.log.Readable().Load()))
 }
 
 func msg(body string) *store.Message {
@@ -225,9 +221,7 @@ func TestANewMasterSendsNoConsumerBack(t *testing.T) {
 				r.show(t)
 			}
 		}
-		if err := r.BeginEpoch(0, r.log.End()); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, r.BeginEpoch(0, r.log.End()))
 		if got, err := r.Get(t.Context(), get(3)); err != nil || got.Next != 3 {
 			t.Errorf("%d of 3 messages are shown: %+v, %v", shown, got, err)
 		}
@@ -382,9 +376,7 @@ func TestTheEndOfAnEpochEndsItsPuts(t *testing.T) {
 			t.Errorf("a put between two epochs: %v", err)
 		}
 		r.guard.err = nil
-		if err := r.BeginEpoch(0, r.log.End()); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, r.BeginEpoch(0, r.log.End()))
 		r.slaves.marks[1].Advance(1 << 40)
 		if res, err := r.Finish(t.Context(), &waiting); err != nil || res.Status != store.FlushSlaveTimeout {
 			t.Errorf("the old epoch's put: %+v, %v", res, err)
@@ -414,16 +406,10 @@ func TestQueueOffsetsGoOn(t *testing.T) {
 	r.show(t)
 	put(300) // beyond one file, not dispatched
 	dispatched := r.disp.Dispatched().Load()
-	if err := r.BeginEpoch(dispatched, r.log.End()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, r.BeginEpoch(dispatched, r.log.End()))
 	put(100)
-	if err := r.queues.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err := r.log.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, r.queues.Close())
+	testkit.Must(t, r.log.Close(true))
 	r.open(t, store.Options{AppendPropCRC: true})
 	put(10)
 }

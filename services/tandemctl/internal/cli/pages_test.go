@@ -48,9 +48,7 @@ func TestCommandsInPagesAndRemedies(t *testing.T) {
 		}
 		return nil
 	}
-	if err := filepath.WalkDir(root, walk); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, filepath.WalkDir(root, walk))
 	if checked < 100 {
 		t.Errorf("only %d commands found", checked)
 	}

@@ -62,9 +62,7 @@ func TestPlayground(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, syscall.Kill(pid, syscall.SIGKILL))
 	config := filepath.Join(dir, "slave-2", "storage.yaml")
 	out.waitFor(t, "has ended: signal: killed\n  start it again:  "+self(t)+" -config "+config)
 	if code := stop(); code != exitOK {
@@ -112,12 +110,8 @@ func store(t *testing.T, dir string) (log []byte) {
 		"abort": nil, "lock": []byte("lock"), "tandem/lineage": []byte("x"), "rollback/0-1-1/0": []byte("x"),
 	} {
 		path := filepath.Join(dir, name)
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, b, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, os.MkdirAll(filepath.Dir(path), 0o755))
+		testkit.Must(t, os.WriteFile(path, b, 0o600))
 	}
 	return log
 }
@@ -207,9 +201,7 @@ func TestPlaygroundInAHurry(t *testing.T) {
 func TestPlaygroundTakesNoFolderOfOthers(t *testing.T) {
 	t.Setenv(fakeVar, "run")
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "passwd"), []byte("mine"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "passwd"), []byte("mine"), 0o600))
 	args := []string{"playground", "--no-configsync", "--storage-bin", self(t), "--slaves", "0", "--for", "1ms", "--dir"}
 	r := ctl(t, "", "", append(args, dir)...)
 	if r.code != exitUsage || !strings.Contains(r.err, "has files and is no playground's") || strings.Contains(r.out, "rm ") {

@@ -144,9 +144,7 @@ func TestCommandsAboutAccountsSendTheirChange(t *testing.T) {
 		"rights revoke a --all":                            `revoke{rules{}}`,
 	} {
 		want := &config.RightsChange{}
-		if err := prototext.Unmarshal([]byte(`account:"a" `+text), want); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, prototext.Unmarshal([]byte(`account:"a" `+text), want))
 		if r, got := n.ctl("\ufeff007\r\n", line); r.code != exitOK || !proto.Equal(got, want) ||
 			strings.Contains(r.out+r.err, "007") {
 			t.Errorf("%s sends %v: %+v", line, got, r)

@@ -27,9 +27,7 @@ func keepCurrent(t *testing.T, name, text string) {
 	t.Helper()
 	path := filepath.Join(testkit.ModuleRoot(t), name)
 	if *update {
-		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, os.WriteFile(path, []byte(text), 0o644))
 	}
 	if have, err := os.ReadFile(path); err != nil || string(have) != text {
 		t.Errorf("%s does not match the code (%v): run make reference and commit", name, err)

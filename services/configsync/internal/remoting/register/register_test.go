@@ -231,9 +231,7 @@ func TestRegistersOnlyWhileLeading(t *testing.T) {
 func TestNoTopicOfClientsIsRegistered(t *testing.T) {
 	run(t, func(t *testing.T, n *node, s *nameServer, _ *Registrar, _ func()) {
 		e := n.topics.Edit(1, 1)
-		if err := e.Put(entry.NewTopic("TopicA")); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, e.Put(entry.NewTopic("TopicA")))
 		n.topics, _ = e.Finish()
 		n.lead()
 		synctest.Wait()
@@ -317,9 +315,7 @@ func TestRegistersAProxy(t *testing.T) {
 		<-time.After(time.Second)
 		edit := n.Snapshot(entry.Topics).Edit(1, 1)
 		for _, name := range []string{"orders", "TBW102", "broker-a"} {
-			if err := edit.Put(entry.NewTopic(name)); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, edit.Put(entry.NewTopic(name)))
 		}
 		n.mu.Lock()
 		n.topics, _ = edit.Finish()

@@ -116,9 +116,7 @@ func start(t testing.TB, f *tables, o Options) (*Server, string, *metric.ManualR
 func counted(t testing.TB, r *metric.ManualReader, name, value string) (n int64) {
 	t.Helper()
 	var all metricdata.ResourceMetrics
-	if err := r.Collect(t.Context(), &all); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, r.Collect(t.Context(), &all))
 	for _, scope := range all.ScopeMetrics {
 		for _, m := range scope.Metrics {
 			sum, ok := m.Data.(metricdata.Sum[int64])
@@ -144,9 +142,7 @@ func dial(t testing.TB, addr string) net.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	if err := conn.SetDeadline(time.Now().Add(testkit.Patience)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, conn.SetDeadline(time.Now().Add(testkit.Patience)))
 	return conn
 }
 
@@ -292,9 +288,7 @@ func TestBadFrames(t *testing.T) {
 			t.Fatal(err)
 		}
 		if x.reason == "CUT" {
-			if err := conn.CloseWrite(); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, conn.CloseWrite())
 		}
 		if b, err := io.ReadAll(conn); len(b) > 0 || err != nil && !strings.Contains(err.Error(), "reset") {
 			t.Errorf("%s: answered with %q, %v", name, b, err)

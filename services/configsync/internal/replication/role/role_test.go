@@ -171,9 +171,7 @@ func TestPromiseAwaitsTheMastersChanges(t *testing.T) {
 				return syncer.PeerStatus{}, errdefs.New(errdefs.Unavailable, "UNREACHABLE", "by the test")
 			}
 			n.run(t, storageclient.Role{IsWritableMaster: true, Epoch: 4})
-			if err := n.LeadCount().Wait(t.Context(), 1); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, n.LeadCount().Wait(t.Context(), 1))
 			if err := n.BeginWrite(); err != nil { // a change is on its way
 				t.Fatal(err)
 			}

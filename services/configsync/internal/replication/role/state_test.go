@@ -15,9 +15,7 @@ func TestAWritableNodeIsShownAsMaster(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		var n node
 		n.run(t, storageclient.Role{IsWritableMaster: true, Epoch: 4})
-		if err := n.LeadCount().Wait(t.Context(), 1); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, n.LeadCount().Wait(t.Context(), 1))
 		synctest.Wait()
 		n.mu.Lock()
 		n.role = storageclient.Role{Epoch: 5}
@@ -37,12 +35,8 @@ func TestAWritableNodeIsShownAsMaster(t *testing.T) {
 func TestANodeThatRefusesChangesIsNotShownAsWritable(t *testing.T) {
 	var n node
 	n.run(t, storageclient.Role{IsWritableMaster: true, Epoch: 4})
-	if err := n.LeadCount().Wait(t.Context(), 1); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.BeginWrite(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, n.LeadCount().Wait(t.Context(), 1))
+	testkit.Must(t, n.BeginWrite())
 	defer n.EndWrite()
 	n.become(storageclient.Role{Epoch: 5})
 	for n.writeRefusal.Load() == nil {

@@ -115,9 +115,7 @@ func TestInSyncEndsWithTheSession(t *testing.T) {
 			t.Fatalf("with a master: %+v, %v", s.State(entry.Topics), err)
 		}
 		end()
-		if err := <-ended; err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, <-ended)
 		for _, k := range entry.Kinds() {
 			if st := s.State(k); st.InSync || st.LastError != nil {
 				t.Errorf("%v without a master: %+v", k, st)
@@ -148,9 +146,7 @@ func TestAnotherEpochWithTheNumberOfTheOffsetsIsNotFollowed(t *testing.T) {
 		testkit.Bubble(t, func(t *testing.T) {
 			lineages := epochfile.OpenHistories(memfs.New(), "/", func(int64) bool { return true },
 				slog.New(slog.DiscardHandler))
-			if err := lineages.Save(epochs.History{first, own}); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, lineages.Save(epochs.History{first, own}))
 			o := Options{Peers: []string{"peer:1"}, SaveHistory: lineages.SaveUnlessConflict}
 			s := New(o, new(ownTables), func(string) (configsyncv1.ConfigSyncServiceClient, error) {
 				return leaderOf{log: epochs.History{first, masters}}, nil

@@ -50,9 +50,7 @@ func newLiteWorld(t *testing.T, wildcard bool) (*liteWorld, *Service) {
 		entry.Groups: {Key: "g", Value: &entry.GroupConfig{Name: "g", Attributes: attributes}},
 	} {
 		b := table.NewBuilder(kind)
-		if err := b.Add(e); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, b.Add(e))
 		w.tables[kind] = b.Table(entry.Version{}, table.New(kind).VersionForm(), nil)
 	}
 	s := New(w, w, liteDeletions{}, open{}, w)
@@ -156,9 +154,7 @@ func TestOnlyTheLiteTopicsThatNoGroupReadsAreUnclaimed(t *testing.T) {
 	groups := table.NewBuilder(entry.Groups)
 	for _, name := range []string{"g", "h"} {
 		config := &entry.GroupConfig{Name: name, Attributes: map[string]string{rocketmq.AttributeLiteParent: "chat"}}
-		if err := groups.Add(table.Entry{Key: name, Value: config}); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, groups.Add(table.Entry{Key: name, Value: config}))
 		w.offsets[entry.OffsetKey(rocketmq.LiteQueue("chat", "of-"+name), name)] = 1
 	}
 	w.tables[entry.Groups] = groups.Table(entry.Version{}, table.New(entry.Groups).VersionForm(), nil)

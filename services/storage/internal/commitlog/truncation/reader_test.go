@@ -41,9 +41,7 @@ func blankOf(n int64) []byte {
 func keep(t *testing.T, fs *memfs.FS, name string, parts map[int64][]byte) {
 	t.Helper()
 	dir := filepath.Join("root", "rollback", name)
-	if err := durable.MkdirAll(fs, dir); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, durable.MkdirAll(fs, dir))
 	for start, b := range parts {
 		testkit.WriteFile(t, fs, filepath.Join(dir, mappedfile.Name(start)), b)
 	}
@@ -100,9 +98,7 @@ func TestRecords(t *testing.T) {
 			keep(t, fs, id, tc.parts)
 			r := truncation.NewReader(fs, "root")
 			v := &visits{}
-			if err := r.WalkRecords(t.Context(), id, v); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, r.WalkRecords(t.Context(), id, v))
 			if !slices.Equal(v.said, tc.want) {
 				t.Errorf("got  %q\nwant %q", v.said, tc.want)
 			}

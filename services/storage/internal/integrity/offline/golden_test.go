@@ -73,9 +73,7 @@ func TestRocketMQsFoldersAreClean(t *testing.T) {
 // A queue that the log does not explain is left alone by the next start: that is no damage.
 func TestAQueueOfOthers(t *testing.T) {
 	root := testkit.Folder(t, "light-queues")
-	if err := os.CopyFS(filepath.Join(root, "consumequeue/Odd"), os.DirFS(filepath.Join(root, "consumequeue/%LMQ%a"))); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.CopyFS(filepath.Join(root, "consumequeue/Odd"), os.DirFS(filepath.Join(root, "consumequeue/%LMQ%a"))))
 	r, found := inspect(t, vfs.OS(), root)
 	if r.Damages > 0 || len(found) != 1 || !found[0].Harmless || found[0].Topic != "Odd" {
 		t.Errorf("%+v: %+v", r, found)

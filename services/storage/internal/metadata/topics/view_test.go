@@ -373,9 +373,7 @@ func TestNoTableYet(t *testing.T) {
 		for range 100 {
 			r.wantQueues("T", 5)
 			r.wantQueues("mute", 5)
-			if err := r.CheckRead("T", 4); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, r.CheckRead("T", 4))
 		}
 		if n, err := r.WriteQueues(t.Context(), ""); !strings.Contains(fmt.Sprint(err), "topic: is empty") {
 			t.Errorf("a topic without a name: %d: %v", n, err)
