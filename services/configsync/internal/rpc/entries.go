@@ -82,7 +82,7 @@ type entryService[C interface{ Clone() C }, M entryMessage] struct {
 	snapshot     func(entry.Kind) *table.Table
 	// save stores the config that the request m and its update mask have made.
 	save   func(_ context.Context, _ C, m M, paths []string, _ registry.Precondition) (table.Entry, error)
-	remove DeleteFunc
+	remove DeleteEntryFunc
 	// changeKind is the kind of an operator's creations and updates in this table.
 	changeKind replica.ChangeKind
 	// Confirmer confirms the changes, and HasOlderProxy is the method of Discovery. Both may be nil.

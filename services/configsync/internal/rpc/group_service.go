@@ -30,7 +30,7 @@ type GroupService struct {
 }
 
 // NewGroupService makes the service.
-func NewGroupService(t GroupTable, remove DeleteFunc, r NodeRole) *GroupService {
+func NewGroupService(t GroupTable, remove DeleteEntryFunc, r NodeRole) *GroupService {
 	return &GroupService{entryService: entryService[*groupConfig, *wireGroup]{
 		requestField: "group", kind: entry.Groups, aclResource: rights.Group, maskFields: groupFields,
 		newConfig: entry.NewGroup, role: r, snapshot: t.Snapshot, remove: remove, changeKind: replica.GroupChange,

@@ -25,8 +25,8 @@ type TopicTable interface {
 	SaveRemoteQueueData(ctx context.Context, name string, remote []entry.RemoteQueueData, displaced map[string]bool) error
 }
 
-// DeleteFunc deletes a topic or a group.
-type DeleteFunc func(ctx context.Context, name string, c registry.Precondition) error
+// DeleteEntryFunc deletes a topic or a group.
+type DeleteEntryFunc func(ctx context.Context, name string, c registry.Precondition) error
 
 // TopicService implements TopicService.
 type TopicService struct {
@@ -47,7 +47,7 @@ type TopicService struct {
 }
 
 // NewTopicService makes the service.
-func NewTopicService(t TopicTable, remove DeleteFunc, r NodeRole) *TopicService {
+func NewTopicService(t TopicTable, remove DeleteEntryFunc, r NodeRole) *TopicService {
 	return &TopicService{topics: t, entryService: entryService[*topicConfig, *wireTopic]{
 		requestField: "topic", kind: entry.Topics, aclResource: rights.Topic, maskFields: topicFields,
 		newConfig: entry.NewTopic, role: r, snapshot: t.Snapshot, remove: remove, changeKind: replica.TopicChange,

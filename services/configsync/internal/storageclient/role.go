@@ -97,7 +97,7 @@ type RoleWatcher struct {
 	failureLogLevel loglevel.FailureTracker
 
 	mu          sync.Mutex // guards refusal, role and streamErr
-	roleRefusal error      // see SetRoleRefusal
+	roleRefusal error      // see BlockRoles
 	role        Role
 	streamErr   error // why the last stream ended; nil while one answers
 	changeCount *watermark.Mark
@@ -121,8 +121,8 @@ func (w *RoleWatcher) Role() Role {
 	return w.role
 }
 
-// SetRoleRefusal keeps this process from taking any role from the storage, until it is called with nil.
-func (w *RoleWatcher) SetRoleRefusal(reason error) {
+// BlockRoles keeps this process from taking any role from the storage, until it is called with nil.
+func (w *RoleWatcher) BlockRoles(reason error) {
 	w.mu.Lock()
 	w.roleRefusal = reason
 	w.mu.Unlock()

@@ -60,7 +60,7 @@ func (c *Cluster) LiteHome(ctx context.Context, t Topic, name string) (QueueData
 		return home, nil
 	}
 	c.liteHomes.forget(t.Name, name) // A home that is read-only now must not count again when it is reopened.
-	t, err := c.resolveForSend(ctx, t, true)
+	t, err := c.writableRoute(ctx, t, true)
 	if err != nil {
 		return QueueData{}, err
 	}
@@ -75,7 +75,7 @@ func (c *Cluster) LiteHome(ctx context.Context, t Topic, name string) (QueueData
 		// Only the present layout may place a lite topic, as another proxy may have placed it by that layout already.
 		searched := queueLayoutOf(t)
 		if t, err = c.CurrentTopic(ctx, t.Name); err == nil {
-			t, err = c.resolveForSend(ctx, t, true)
+			t, err = c.writableRoute(ctx, t, true)
 		}
 		if err != nil {
 			return QueueData{}, err

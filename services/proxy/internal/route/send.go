@@ -63,7 +63,7 @@ func (batch *Batch) retryPolicy() node.RetryPolicy {
 
 // Send stores a batch and returns the broker group that answered last, with a result for each message.
 func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*client.Result, error) {
-	t, err := c.resolveForSend(ctx, t, batch.OrderingKey != "")
+	t, err := c.writableRoute(ctx, t, batch.OrderingKey != "")
 	if err != nil {
 		return nil, nil, err
 	}
@@ -92,9 +92,9 @@ func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*c
 	return c.sendToAnyGroup(ctx, t, round, batch)
 }
 
-// resolveForSend returns a topic with the broker groups among which a send may choose. At least one of them takes
+// writableRoute returns a topic with the broker groups among which a send may choose. At least one of them takes
 // sends.
-func (c *Cluster) resolveForSend(ctx context.Context, t Topic, hasKey bool) (Topic, error) {
+func (c *Cluster) writableRoute(ctx context.Context, t Topic, hasKey bool) (Topic, error) {
 	// The queue of a key depends on all queues, and so does a refusal.
 	if t.incompleteErr != nil && (hasKey || countSendQueues(t.QueueDatas) == 0) || len(t.staleBrokers) > 0 && hasKey {
 		var err error

@@ -128,7 +128,7 @@ func (lg *liteGroup) close() {
 	lg.wakeAll(func(*leaseCall) bool { return true })
 	lg.endWatches(func(*lite.Member, lostTopicWatch) bool { return true })
 	lg.state.Close()
-	lg.recordDropped(lg.snapshotTopicName())
+	lg.recordDropped(lg.bindingSnapshotKey())
 	g.lite = nil
 	g.session.lite.updateParent(lg.parent, func(p *liteParent) {
 		p.groups = slices.DeleteFunc(slices.Clone(p.groups), func(other *group) bool { return other == g })

@@ -12,12 +12,12 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// snapshotTopicName is the topic name under which a snapshot keeps the lite group's parent topic and callers.
-func (lg *liteGroup) snapshotTopicName() string { return rocketmq.LiteQueue(lg.parent, "") }
+// bindingSnapshotKey is the topic name under which a snapshot keeps the lite group's parent topic and callers.
+func (lg *liteGroup) bindingSnapshotKey() string { return rocketmq.LiteQueue(lg.parent, "") }
 
 // addToSnapshot adds to a snapshot what has changed in the lite group, or all of it.
 func (lg *liteGroup) addToSnapshot(now int64, out *sweepResult) {
-	lg.saveQueues(now, lg.snapshotTopicName(), nil, 0, out)
+	lg.saveQueues(now, lg.bindingSnapshotKey(), nil, 0, out)
 	out.liteRows = lg.state.AppendRows(out.liteRows, out.isFullSnapshot)
 }
 

@@ -19,7 +19,7 @@ var ErrVersionNotReplicated = errdefs.New(errdefs.Unavailable, "NOTE_NOT_SAFE",
 const (
 	// versionPollPause is the pause between two checks whether a table version has arrived.
 	versionPollPause = 20 * time.Millisecond
-	// tablesWait is how long a switch gives the local config sync node to get the latest committed changes.
+	// tablesWait is how long a site switch gives the local config sync node to get the latest committed changes.
 	tablesWait = time.Second
 )
 

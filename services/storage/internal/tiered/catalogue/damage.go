@@ -93,7 +93,7 @@ func (k *indexer) damagedBlocks(ctx context.Context) (found []object.Block, _ er
 // otherDamagedBlocks checks the rest of a damaged block's pack, so that one `archive give-up` covers all its queues.
 func (k *indexer) otherDamagedBlocks(ctx context.Context, met blockRef) ([]object.Block, error) {
 	segments, err := k.readSegments(k.currentView.pages[k.currentView.pageIndexAt(met.Log.From)])
-	i := slices.IndexFunc(segments, func(s segment) bool { return segmentName(s.Object) == segmentName(met.pack) })
+	i := slices.IndexFunc(segments, func(s segment) bool { return segmentKeyOf(s.Object) == segmentKeyOf(met.pack) })
 	if err != nil || i < 0 {
 		return nil, err
 	}

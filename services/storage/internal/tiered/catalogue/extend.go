@@ -230,12 +230,12 @@ func fetchOnce[T any](ctx context.Context, request func() (T, error)) func() (T,
 	}
 }
 
-func segmentName(n archive.Name) archive.Name {
+func segmentKeyOf(n archive.Name) archive.Name {
 	n.Kind, n.Sum = "", [16]byte{}
 	return n
 }
 
-// newChecker lists the packs of segments that are in the order of the log.
+// newChecker returns a checker that knows which packs the archive has of segments, which must be sorted by offset.
 func (k *indexer) newChecker(ctx context.Context, source SourceArchive, segments []segment) (*segmentChecker, error) {
 	c := &segmentChecker{indexer: k, source: source, listedPacks: map[archive.Name][]uint64{}}
 	c.fetchMarkedIDs = fetchOnce(ctx, func() (map[uint64]bool, error) { return k.markedIDs(ctx) })
@@ -251,7 +251,7 @@ func (k *indexer) newChecker(ctx context.Context, source SourceArchive, segments
 		last = max(last, s.Object.To)
 	}
 	return c, source.Archive.List(ctx, archive.KindPack, segments[0].From, func(n archive.Name, _ int64) bool {
-		c.listedPacks[segmentName(n)] = append(c.listedPacks[segmentName(n)], objectID(n))
+		c.listedPacks[segmentKeyOf(n)] = append(c.listedPacks[segmentKeyOf(n)], objectID(n))
 		return n.To <= last
 	})
 }
@@ -272,7 +272,7 @@ func (c *segmentChecker) buildBlockRuns(ctx context.Context, s *segment) error {
 		return nil
 	}
 	objects, next := c.source.Archive, *s
-	next.packCount = int64(len(c.listedPacks[segmentName(s.Object)]))
+	next.packCount = int64(len(c.listedPacks[segmentKeyOf(s.Object)]))
 	next.faultyObject, next.faultCause = archive.Name{}, causeMissing
 	failed := s.Object
 	index, err := retryIfDamaged(func() (object.Index, error) { return objects.ReadIndex(ctx, s.Object) })
@@ -316,7 +316,7 @@ func (c *segmentChecker) classifyMissingPacks(s *segment, index object.Index) er
 	for _, part := range index {
 		for _, p := range part.Packs {
 			id := objectID(p.Name)
-			if !part.Overlaps(s.Range) || slices.Contains(c.listedPacks[segmentName(p.Name)], id) {
+			if !part.Overlaps(s.Range) || slices.Contains(c.listedPacks[segmentKeyOf(p.Name)], id) {
 				continue
 			}
 			if slices.Contains(before, id) {

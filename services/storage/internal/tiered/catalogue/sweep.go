@@ -154,7 +154,7 @@ func (k *indexer) sweepPage(
 			return err
 		}
 		some = slices.DeleteFunc(some, func(s segment) bool {
-			return s.faultyObject.Kind == "" && !missed[s.Object.Range] && s.packCount == int64(len(c.listedPacks[segmentName(s.Object)]))
+			return s.faultyObject.Kind == "" && !missed[s.Object.Range] && s.packCount == int64(len(c.listedPacks[segmentKeyOf(s.Object)]))
 		})
 		if err := c.buildAllBlockRuns(ctx, some); err != nil {
 			return err
