@@ -17,6 +17,8 @@ const (
 	PullWait        = 15 * time.Second // for which the broker may park a pull
 	pauseAfterError = 3 * time.Second
 	heartbeatEvery  = 30 * time.Second
+	// offsetQueries is how often a consumer asks for its first offset in a queue.
+	offsetQueries = 10
 )
 
 var errBrokenRecord = errors.New("the answer to a pull has a broken record")
@@ -98,7 +100,7 @@ func (c *Consumer) Join() error {
 	}
 	c.offsets = make([]int64, c.Queues)
 	for q := range c.offsets {
-		code, text, err := c.Conn.call(codeQueryOffset, c.fields(q), nil, "offset")
+		code, text, err := c.queryOffset(q)
 		if err == nil {
 			c.offsets[q], err = strconv.ParseInt(text, 10, 64)
 		}
@@ -107,6 +109,17 @@ func (c *Consumer) Join() error {
 		}
 	}
 	return nil
+}
+
+// queryOffset asks again after a success without an offset, as RocketMQ's clients do. A busy proxy answers that way.
+func (c *Consumer) queryOffset(queue int) (code int32, offset string, err error) {
+	for range offsetQueries {
+		code, offset, err = c.Conn.call(codeQueryOffset, c.fields(queue), nil, "offset")
+		if err != nil || offset != "" || !backoff.Sleep(c.Conn.ctx, time.Second) {
+			break
+		}
+	}
+	return code, offset, err
 }
 
 // Start begins the pulls and the heartbeats of a consumer that has joined.
