@@ -39,6 +39,7 @@ type trial struct {
 	ctx   context.Context //nolint:containedctx // the trial is one call
 	abort context.CancelCauseFunc
 	log   *log.Logger // what was done when, beside the logs of the nodes
+	slack time.Duration
 
 	neighbour *trial // the other pair of the layout mutual
 
@@ -72,7 +73,7 @@ type outcome struct {
 func newTrial(c *group, o *outcome, l *log.Logger) *trial {
 	return &trial{
 		group: c, outcome: o, log: l, puts: &rig.Puts{Topic: topic, Queues: queues},
-		hit: map[int]bool{}, disturbed: map[*faults.Link]int{}, masters: []int{0},
+		hit: map[int]bool{}, disturbed: map[*faults.Link]int{}, masters: []int{0}, slack: rig.Flags.Slack,
 	}
 }
 
@@ -315,7 +316,7 @@ func (t *trial) judge(b bounds, changes int) {
 }
 
 func (t *trial) within(what string, took, bound time.Duration) {
-	bound += rig.Flags.Slack
+	bound += t.slack
 	if took > bound {
 		t.bad.Add("%s is %v, at most %v are allowed", what, took.Round(time.Millisecond), bound)
 	}
