@@ -188,8 +188,8 @@ func (x *pendingSend) findDestination() error {
 		return err
 	}
 	name := x.messages[0].Topic
-	x.topic, x.queueID, x.chosenBrokerErr =
-		s.sendDestination(x.ctx, x.Caller, x.broker, name, x.queueID, x.newTopicQueues)
+	x.topic, x.queueID, x.chosenBrokerErr = s.sendDestination(x.ctx, x.Caller, x.broker, name,
+		x.queueID, x.newTopicQueues)
 	if x.chosenBrokerErr == nil || x.OneWay() || x.mayBeOneWay() && isOutage(x.chosenBrokerErr) {
 		return x.routeToHome()
 	}

@@ -65,8 +65,8 @@ func (p *putIDIndex) scanMore(from, now int64) (more bool) {
 		i++
 	}
 	end := p.log.End()
-	next, ok := p.log.scan(logRange{p.unscannedRanges[i].pos,
-		min(p.unscannedRanges[i].end, end)}, func(v *record.View) {
+	written := logRange{p.unscannedRanges[i].pos, min(p.unscannedRanges[i].end, end)}
+	next, ok := p.log.scan(written, func(v *record.View) {
 		if id, _ := v.PutID(); id != 0 {
 			p.scannedPuts.add(newEntry(p.hash(id), now+2*scanTTL, v.PhysicalOffset), now)
 		}
