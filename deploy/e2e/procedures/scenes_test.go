@@ -133,7 +133,7 @@ func unpackReleases(bin, earlier string) string {
 func playIsolated(ctx context.Context, t trial) (o outcome) {
 	must.Do(os.Mkdir(t.Dir, 0o755))
 	log := must.Get(os.Create(filepath.Join(t.Dir, "operator.log")))
-	defer log.Close() //nolint:errcheck // only the child writes
+	defer log.Close()
 	cmd := machines.Again(ctx, string(must.Get(json.Marshal(t))))
 	cmd.Stdout, cmd.Stderr = log, log
 	must.Dof(cmd.Run(), "play in new namespaces")

@@ -62,7 +62,7 @@ func Main(m *testing.M) {
 		Flags.Seed = uint64(rand.Uint32())
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	suiteCtx = ctx
+	suiteCtx = ctx //nolint:fatcontext // It is set once, so it does not grow.
 	code := 0
 	err := must.Try(func() {
 		must.Do(os.Chdir(filepath.Dir(must.Get(cluster.Output(ctx, "", "go", "env", "GOMOD")))))

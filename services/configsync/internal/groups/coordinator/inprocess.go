@@ -14,7 +14,7 @@ type InProcessClient struct {
 	leaseEntry, settleEntry, skipEntry *grpcx.Entry
 }
 
-// InProcessClient returns direct calls of the coordinator, which the server s accounts for like its own.
+// InProcess returns direct calls of the coordinator, which the server s accounts for like its own.
 func (c *Coordinator) InProcess(s *grpcx.Server) *InProcessClient {
 	return &InProcessClient{
 		coordinator: c, leaseEntry: s.Entry(configsyncv1.CoordinatorService_Lease_FullMethodName),

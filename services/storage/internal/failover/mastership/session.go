@@ -16,14 +16,14 @@ import (
 // errFullResync makes a session ask again, for the entire log of its upstream.
 var errFullResync = errors.New("a truncation would lose waiting messages")
 
-// linkRefusal is an upstream's REFUSE or REVOKE, or a slave's rejection of an answer.
-type linkRefusal struct{ err *errdefs.Error }
+// refusalError is an upstream's REFUSE or REVOKE, or a slave's rejection of an answer.
+type refusalError struct{ err *errdefs.Error }
 
-func (r *linkRefusal) Error() string { return r.err.Error() }
-func (r *linkRefusal) Unwrap() error { return r.err }
+func (r *refusalError) Error() string { return r.err.Error() }
+func (r *refusalError) Unwrap() error { return r.err }
 
 func refuseLink(reason, remedy string) error {
-	return &linkRefusal{errdefs.New(errdefs.FailedPrecondition, reason, "the link was refused").WithRemedy("%s", remedy)}
+	return &refusalError{errdefs.New(errdefs.FailedPrecondition, reason, "the link was refused").WithRemedy("%s", remedy)}
 }
 
 // followPurpose is why a node is followed. The zero value is for the configured upstream, master or not.

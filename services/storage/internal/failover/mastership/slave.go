@@ -191,7 +191,7 @@ func (m *Manager) followRocketMQ(ctx context.Context) error {
 	err := m.pullStreamWith(ctx, args, traceConnect, func(ctx context.Context) { followReadable(ctx, m.log, learned) })
 	steps.end(ctx, err)
 	if e := errdefs.As(err); e != nil && e.Class == errdefs.FailedPrecondition { // Trying again would not help.
-		return &linkRefusal{e}
+		return &refusalError{e}
 	}
 	return err
 }
@@ -213,7 +213,7 @@ func (m *Manager) recordLinkUp(addr string, a epoch.FollowAnswer) {
 // recordLinkDown records why the link ended.
 func (m *Manager) recordLinkDown(err error) {
 	state := replication.LinkDisconnected
-	if r := (*linkRefusal)(nil); errors.As(err, &r) {
+	if r := (*refusalError)(nil); errors.As(err, &r) {
 		state = replication.LinkRefused
 	}
 	m.updateUpstream(func(up *Upstream) { up.State, up.Reason, up.Remedy = state, reasonOf(err), remedyOf(err) }, "")
