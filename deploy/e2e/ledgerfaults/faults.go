@@ -141,6 +141,7 @@ func (c *group) disturb(f fault, id int) []*faults.Link {
 			p.Hold(back)
 		case slow:
 			p.Slow(time.Duration(f.Amount) * time.Millisecond)
+		default: // The other faults do not touch links.
 		}
 	}
 	return all
