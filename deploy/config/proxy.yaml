@@ -52,7 +52,7 @@ storages: ["127.0.0.1:10911"]
 # The gRPC addresses of all config sync nodes, written like the entries of `storages`.
 configsyncs: ["127.0.0.1:10921"]
 # If true, a topic is created in every broker group when a client asks for it. The topic has the
-# type MIXED, so it accepts messages of every type.
+# type MIXED, so it accepts all messages except those with a priority or a lite topic.
 autoCreateTopicEnable: false
 # The number of queues that an automatically created topic gets in each broker group.
 defaultTopicQueueNums: 8

@@ -12,7 +12,7 @@ var docs = authz.WithDocs(map[string]string{
 		"NAME/host:port, where NAME is the name of the broker group. Use the same list on all proxies.",
 	"configsyncs": "The gRPC addresses of all config sync nodes, written like the entries of `storages`.",
 	"autoCreateTopicEnable": "If true, a topic is created in every broker group when a client asks for it. The " +
-		"topic has the type MIXED, so it accepts messages of every type.",
+		"topic has the type MIXED, so it accepts all messages except those with a priority or a lite topic.",
 	"defaultTopicQueueNums": "The number of queues that an automatically created topic gets in each broker group.",
 	"autoCreateSubscriptionGroup": "If true, a consumer group is created when its first consumer asks for " +
 		"messages.",
