@@ -71,7 +71,7 @@ func (t *trial) loseSyncs(h harm, ids ...int) (heal func()) {
 // expectMaster ends a change of the master that only this node may win.
 func (t *trial) expectMaster(old, want int) {
 	t.awaitSuccessor(old)
-	if got := t.role(0); got != want && t.ctx.Err() == nil && !noisy() {
+	if got := t.role(0); got != want && t.ctx.Err() == nil && !t.noisy() {
 		t.bad.Add("n%d has become master, and only n%d has a config sync node", got, want)
 	}
 }

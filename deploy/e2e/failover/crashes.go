@@ -66,7 +66,7 @@ func (t *trial) crashUnderSends() time.Duration {
 	enough := confirmed.Progress().Events + 10
 	t.await("further sends at the proxy", func() bool { return confirmed.Progress().Events >= enough })
 	sends.Stop()
-	if failure != nil && !noisy() {
+	if failure != nil && !t.noisy() {
 		t.bad.Add("a send has failed at a healthy proxy: %v", failure)
 	}
 	t.log.Printf("sends at the proxy have paused for %v", confirmed.Progress().Pause)

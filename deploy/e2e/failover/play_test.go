@@ -62,7 +62,7 @@ func playOn(t *testing.T, s scene, form cluster.Form, y layout) {
 			r.Form, s.configSync = cluster.Services, true
 		}
 		share := int64(1)
-		if s.configSync && !noisy() { // it has at least twice the processes
+		if s.configSync && rig.Flags.Slack == 0 { // it has at least twice the processes
 			share = 2
 		}
 		must.Do(cpu.Acquire(ctx, share))

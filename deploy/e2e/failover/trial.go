@@ -264,7 +264,7 @@ func (t *trial) step(b bounds, do func()) {
 		epoch := t.promised()
 		do()
 		t.awaitGroup()
-		if now := t.promised(); b.sameEpoch && now > epoch && !noisy() {
+		if now := t.promised(); b.sameEpoch && now > epoch && !t.noisy() {
 			t.bad.Add("step %d: epoch %d became %d", len(t.pauses)+1, epoch, now)
 		}
 	})
@@ -301,7 +301,7 @@ func (t *trial) judge(b bounds, changes int) {
 	t.producers, t.readers = max(t.producers, producers), max(t.readers, readers)
 	step := fmt.Sprintf("step %d", len(t.pauses))
 	t.log.Printf("%s: %d changes; pauses: group %v, producers %v, readers %v", step, changes, group, producers, readers)
-	if noisy() {
+	if t.noisy() {
 		b.changes++
 	}
 	if changes > b.changes {
@@ -323,4 +323,4 @@ func (t *trial) within(what string, took, bound time.Duration) {
 }
 
 // noisy reports whether -slack has declared the machine busy. A stalled master may then be replaced without a fault.
-func noisy() bool { return rig.Flags.Slack > 0 }
+func (t *trial) noisy() bool { return t.slack > 0 }
