@@ -35,153 +35,101 @@ RELEASER := $(TOOLS)/goreleaser-2.11.2
 # The tests of whole services take longest, so they start first.
 PKGS     := ./services/*/app ./services/... ./pkg/...
 
+comma := ,
+# The items of a list with commas.
+items = $(subst $(comma), ,$(1))
+# Words as the alternatives of a regular expression.
+either = $(subst $() ,|,$(strip $(1)))
+# The -run for a list of scenes. With tests, kill-all means TestKillAll; with subtests,Name it means TestName/kill-all.
+tests    = $(call either,$(foreach s,$(call items,$(1)),$(if $(filter all,$(s)),.,(?i)^Test$(subst -,,$(s))$$)))
+subtests = $(call either,$(foreach s,$(call items,$(2)),^Test$(1)$$$(if $(filter all,$(s)),,/^$(s)$$)))
+
+# $(call play,SUITE,RUN,FLAGS,PREFIX) plays scenes of deploy/e2e/SUITE; PREFIX is put before go test. The scenes are
+# listed first, which fails at once if a name matches none. With DRY=1 they are only listed.
+suite = go test -C deploy/e2e/$(1) -vet=off -count=1 -timeout 0 -run '$(or $(strip $(2)),$(error SCENES is empty))' -bin $(BIN) $(3) $(TESTFLAGS)
+play  = $(suite) -dry $(if $(filter 1,$(DRY)),,&& $(4) $(suite) -v)
+
+##@ Every day
+
 .PHONY: help
 help: ## Show this list.
-	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", groups++ ? "\n" : "", substr($$0, 5) } \
+	  /^[a-z][a-z-]*:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: build
 build: ## Build the static binaries into bin/.
 	@mkdir -p $(BIN)
 	@go build -ldflags '$(LDFLAGS)' -o $(BIN)/ $(addprefix ./services/,$(SERVICES))
 
-# A snapshot needs no tag and publishes nothing.
-.PHONY: dist
-dist: $(RELEASER) ## Archives for Linux on amd64 and arm64, and their checksums, in dist/ (needs git and micromamba).
-	@TANDEM_RELEASE=$(RELEASE) TANDEM_LDFLAGS='$(LDFLAGS)' \
-	  $(RELEASER)/bin/goreleaser release --snapshot --clean --parallelism 1 --timeout 1h
-	@rm -rf dist/*_linux_* dist/*.json dist/config.yaml $(BIN)/licenses
-	@ls dist/*
-
 .PHONY: demo
 demo: build ## The main job, start to end: a RocketMQ store replicated through kills, a consumer on both sides, a ledger's elections, all verified.
 	@go run ./deploy/e2e/demo -bin $(BIN)
-
-.PHONY: interop
-interop: build ## Tandem beside the real RocketMQ 4.9.7 to 5.5.0, in both directions, all versions (Java 17, Maven; about 20 minutes).
-	@go run ./deploy/e2e/interop -bin $(BIN) -all
-
-# How nodes run: as separate services, as brokers, or mixed.
-FORM ?= services
-
-.PHONY: clients
-clients: build ## RocketMQ's official Java, Python, Node, Go and Rust clients, the classic ones (also C++), Spring and mqadmin against the proxy (CLIENTS=java ONLY=push,lite,priority LAYOUTS=one FORM=broker RIGHTS=1; Java 17, Maven, pip, npm, Cargo).
-	@go run ./deploy/e2e/clients/run -bin $(BIN) -form $(FORM) -clients "$(CLIENTS)" -only "$(ONLY)" -layouts "$(LAYOUTS)" $(if $(filter-out 0,$(RIGHTS)),-rights)
-
-.PHONY: parity
-parity: build ## Generated applications on RocketMQ 5.5 and on Tandem; what they see is compared (COUNT=1000 SEED=n ONLY=17,40 FORM=broker REF=commit TRACES=1; Java 17, Maven; 10 to 15 minutes).
-	@go run ./deploy/e2e/parity -bin $(BIN) -form $(FORM) -count $(or $(COUNT),1000) -seed $(or $(SEED),0) -only "$(ONLY)" -ref "$(REF)" $(if $(filter-out 0,$(TRACES)),-traces)
-
-.PHONY: quotas
-quotas: build ## An account sends ten times its quota through the proxy, and another's p99 stays within 1.5 times (FORM=broker; 3 minutes on a quiet machine).
-	@go run ./deploy/e2e/scale -bin $(BIN) -scenes quotas -form $(FORM)
-
-.PHONY: admin-api
-admin-api: build $(PYGRPC) $(GRPCURL) ## A Python program calls every method of the admin API, in both forms and through a failover; the guide's commands and programs run (pip, openssl).
-	@TANDEM_TEST_BIN=$(abspath $(BIN)) TANDEM_TEST_PYTHON=$(abspath $(PYGRPC))/bin/python TANDEM_TEST_GRPCURL=$(abspath $(GRPCURL)) \
-	  go test -vet=off -count=1 -v -timeout 6m -run 'TestPythonCallsEveryMethod|TestAdminAPIPages' ./deploy/e2e/adminapi ./deploy/e2e/pages
-
-CHROMIUM ?= chromium
-
-.PHONY: console
-console: build ## The web console in headless Chromium: each page, a failover, a resend, a login, 10,000 topics; screenshots in bin/screenshots (CHROMIUM=path).
-	go test -C deploy/e2e/console -count=1 -v -timeout 10m -chromium $(CHROMIUM) -bin $(abspath $(BIN)) -shots $(abspath $(BIN))/screenshots
-
-DURATION ?= 10m
-
-REPLAY ?= $(if $(filter 1,$(ORDINARY)),0,1)
-
-# The changed runtime has all packages compiled anew, which takes less time without debugging information.
-.PHONY: simulate
-simulate: ## Whole clusters under faults on a simulated network, disks and clock; the same command resumes (SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async,standby FORM=broker,services DURATION=10m FAULTS=kill,hang ORDINARY=1 FORCED=1 TWICE=1 REPLAY=0).
-	@echo 'Building $(BIN)/sim.test; the first time takes about three minutes of CPU.'
-	@overlay=$(if $(filter 0,$(REPLAY)),,$$(go run ./deploy/e2e/sim/replay/overlay $(BIN)/overlay)); \
-	  go test -c -vet=off $${overlay:+-gcflags=all=-dwarf=false} -ldflags=-w $$overlay -o $(BIN)/sim.test ./deploy/e2e/sim
-	@go run ./deploy/e2e/sim/run -program $(BIN)/sim.test -out $(BIN)/simulate -seeds $(or $(SEEDS),1) -layout $(or $(LAYOUT),all) \
-	  -form $(if $(filter file,$(origin FORM)),all,$(FORM)) -duration $(DURATION) -faults "$(FAULTS)" -forced $(or $(FORCED),0) $(if $(filter-out 0,$(TWICE)),-twice) \
-	  $(if $(filter 1,$(ORDINARY)),-ordinary)
-
-.PHONY: simulate-mutants
-simulate-mutants: ## Leaves out each rule of the archive, of disaster recovery and of confirmed changes in turn, and shows the check of the simulation that then fails (RULE=7, RULE=disaster or RULE=change).
-	@go run ./deploy/e2e/sim/mutants -out $(BIN)/mutants -only "$(RULE)" $$(go run ./deploy/e2e/sim/replay/overlay $(BIN)/overlay)
-
-SCENES ?= all
-
-.PHONY: failover-scenes
-failover-scenes: build ## Automatic failover of three and five storages and of pairs with a witness, one kind of fault at a time (SCENES=kill,pause/5 FORM=broker LAYOUT=3,5,witness,mutual; all: 9 minutes).
-	@go run ./deploy/e2e/torture -bin $(BIN) -form $(FORM) -layout $(or $(LAYOUT),all) -scenes $(SCENES)
-
-.PHONY: pauses
-pauses: build ## Failed sends and pauses of 36 Java and Go clients in a rolling restart and in faults (SCENES=rolling,crashes,storage-crash,quick-restart,frozen-slave,silent-slave,silent-master SETUPS=broker,services,broker-balanced,services-balanced,release5,rocketmq; Java 17, Maven, haproxy; 2 to 6 minutes for each scene).
-	@go run ./deploy/e2e/pauses -bin $(BIN) -scenes $(SCENES) $(if $(SETUPS),-setups $(SETUPS))
-
-.PHONY: procedures
-procedures: build ## The manual's procedures, with the commands of its pages, on machines in namespaces (SCENES=upgrade,add-node; OMIT=1: each must fail without any one needed step; RELEASE5=folder RELEASE6=folder; Java 17, Maven, iproute2).
-	@go run ./deploy/e2e/procedures -bin $(BIN) -scenes $(SCENES) -release5 '$(RELEASE5)' -release6 '$(RELEASE6)' $(if $(filter-out 0,$(OMIT)),-omit)
-
-.PHONY: torture-ledger
-torture-ledger: build ## Whole ledgers killed, frozen, cut off, wiped, with a full disk and with nodes of another group, under load; histories checked (DURATION=10m SEED=n).
-	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration $(DURATION) -seed $(or $(SEED),0)
-
-.PHONY: ledger-scenes
-ledger-scenes: build ## A ledger under load is upgraded from releases 1 to 5, and takes 20 million entries into 1 GiB (SCENES=upgrade1,upgrade2,upgrade3,upgrade4,upgrade5,purge).
-	@go run ./deploy/e2e/tortureledger -bin $(BIN) -scenes $(SCENES)
-
-.PHONY: torture-proxy
-torture-proxy: build ## A full account of messages while RocketMQ's gRPC and classic clients work through faults, dropped answers, restarts, an upgrade, the way to rights and TLS, and pairs without failover (DURATION=10m SCENES=faults,once,rolling,upgrade,secure,pairs,standin,slaveread FORM=broker SEED=n; LAYOUT=witness: faults and rolling on a pair with a witness).
-	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -form $(FORM) -layout $(or $(LAYOUT),3) -duration $(DURATION) -scenes $(SCENES) -seed $(or $(SEED),0)
-
-.PHONY: retention
-retention: build ## 200 MB/s into a log of 4 GiB on small disks, with a reading group and a stopped slave (DURATION=10m RATE=200; root, 15 GiB of memory).
-	@go run ./deploy/e2e/scale -bin $(BIN) -scenes retention -duration $(DURATION) -rate $(or $(RATE),200)
-
-.PHONY: scale
-scale: build ## 200,000 parked pulls, 100,000 idle receives, twice the load that nodes can carry, 100,000 lite topics, their expiry, and an urgent message behind a million (SCENES=pulls,receives,clients,large,lite,waves,urgent FORM=broker DURATION=10m ROCKETMQ=1 PROFILE=folder; root, cgroups v1).
-	@go run ./deploy/e2e/scale -bin $(BIN) -form $(FORM) -scenes $(SCENES:all=pulls,receives,clients,large,lite,waves,urgent) \
-	  -duration $(DURATION) -profile "$(PROFILE)" $(if $(filter-out 0,$(ROCKETMQ)),-rocketmq)
-
-.PHONY: delivery
-delivery: build ## 1 million delayed messages and 100,000 transactions through changes of the master, 10 million waiting (SCENES=delayed,waiting,transactions).
-	@go run ./deploy/e2e/scale -bin $(BIN) -scenes $(SCENES:all=delayed,waiting,transactions) -duration $(DURATION)
-
-# Nodes get small disks in memory, which others than root may mount only in a namespace of their own.
-.PHONY: monitoring
-monitoring: build $(PROM) ## The alerts and dashboards in a real Prometheus: silent when healthy and in a rolling restart, each alert for its fault (SCENES=healthy,outage; micromamba).
-	@$$([ $$(id -u) = 0 ] || echo unshare -Urm) go run ./deploy/e2e/monitoring -bin $(BIN) -prometheus $(PROM)/bin/prometheus -scenes $(SCENES)
-
-S3 ?= minio
-S3_minio     := $(MINIO)/bin/minio
-S3_seaweedfs := $(SEAWEED)/bin/weed
-
-.PHONY: archive
-archive: build $(if $(filter seaweedfs,$(S3)),$(SEAWEED),$(MINIO)) ## All nodes are destroyed under load from RocketMQ's Java clients, and restored from a real MinIO or SeaweedFS; 5 GB of old messages are read from it; its cost for sends and starts (FORM=broker SCENES=refused,loss,history,cost,year SHORT=1 S3=seaweedfs; FAILING=2: that percentage of requests fail; Java 17, Maven, micromamba; 25 minutes).
-	@go run ./deploy/e2e/archive -bin $(BIN) -server $(abspath $(or $(S3_$(S3)),$(error S3 must be minio or seaweedfs))) \
-	  -failing $(or $(FAILING),0) -form $(FORM) -scenes $(SCENES) $(if $(filter-out 0,$(SHORT)),-short)
-
-KILLS ?= 100
-
-.PHONY: failover
-failover: build ## How soon the next leader acknowledges after a kill -9, and what the return of a cut-off follower does (KILLS=100).
-	@go run ./deploy/e2e/tortureledger -bin $(BIN) -kills $(KILLS)
-	@go run ./deploy/e2e/tortureledger -bin $(BIN) -isolate 1m
 
 # Lint has vet. Tests wait for much of their time, so more of them run at once than a small machine has cores.
 GOTEST := go test -vet=off -shuffle=on
 
 # A regular expression that matches any word of a list.
-any = ($(subst $() ,|,$(1)))
+any = ($(call either,$(1)))
 
 # Tests mark themselves as heavy or as sequential with pkg/testkit/testmark.
 .PHONY: test
 test: ## Unit and service tests, with a sample of each sweep and without the heaviest; builds no program.
 	@TANDEM_TEST_SKIP=heavy $(GOTEST) -short -p 4 -parallel 4 -timeout 9m $(PKGS)
 
+.PHONY: lint
+lint: $(BUF) $(LINT) $(APIDIFF) $(PYTOOLS) $(WEBTOOLS) ## Lint protos and code; check that the protos and pkg/ keep what the releases had, and that gen/ and go.mod are up to date.
+	$(BUF) lint
+	$(BUF) format --diff --exit-code
+	for image in proto/release*.binpb; do $(BUF) breaking --against $$image; done
+	.ci/exports $(APIDIFF)
+	@rm -rf .gen-check && $(BUF) generate -o .gen-check && diff -r gen .gen-check/gen >/dev/null || \
+	  { rm -rf .gen-check; echo 'gen/ does not match proto/: run make generate and commit'; exit 1; }
+	@$(MAKE) api-reference API_PAGES=.gen-check && diff -q --to-file $(API_PAGES) .gen-check/*.md || \
+	  { rm -rf .gen-check; echo 'the API reference does not match proto/: run make generate and commit'; exit 1; }
+	@rm -rf .gen-check
+	$(LINT) fmt --diff
+	$(LINT) run ./...
+	cd deploy/e2e/clients/programs/golang && $(abspath $(LINT)) run ./... && go mod tidy -diff
+	cd deploy/e2e/clients/programs/classicgo && $(abspath $(LINT)) run ./... && go mod tidy -diff && go mod tidy -diff -modfile next.mod
+	cd deploy/e2e/console && $(abspath $(LINT)) run ./... && go mod tidy -diff
+	cd services/tandemctl/internal/console && $(abspath $(WEBTOOLS))/node_modules/.bin/biome ci --error-on-warnings static
+	$(WEBTOOLS)/node_modules/.bin/tsc --noEmit --allowJs --checkJs --strict --target es2024 --moduleDetection force \
+	  services/tandemctl/internal/console/static/console.js
+	$(PYTOOLS)/bin/ruff check -q --no-cache --line-length 120 --select E,F,W,B,I .ci/exports deploy/e2e/clients/steady deploy/e2e/clients/programs/classic deploy/e2e/adminapi
+	$(PYTOOLS)/bin/mypy --strict --ignore-missing-imports --cache-dir /dev/null .ci/exports deploy/e2e/clients/steady/steady.py deploy/e2e/clients/programs/classic/cpp_client.py deploy/e2e/adminapi/*.py
+	go mod tidy -diff
+
+.PHONY: generate
+generate: $(BUF) ## Generate gen/ from proto/, and then the reference pages.
+	$(BUF) generate
+	@$(MAKE) api-reference reference
+
+API_PAGES := deploy/docs/reference
+api-page   = $(BUF) generate -o $(API_PAGES) --template \
+  '{"version": "v2", "plugins": [{"local": "$(PROTODOC)", "out": ".", "strategy": "all", "opt": "proto/reference.tmpl,$(1)"}]}'
+
+.PHONY: api-reference
+api-reference: $(BUF) $(PROTODOC)
+	@$(call api-page,admin-api.md) --path proto/tandem/admin
+	@$(call api-page,node-api.md) --path proto/tandem
+
+.PHONY: reference
+reference: ## Generate the reference pages for keys and commands, and the examples with every key, from the code.
+	@go test -vet=off -count=1 ./services/tandemctl/internal/reference -update
+
+.PHONY: clean
+clean: ## Remove what was built.
+	rm -rf $(BIN) $(TOOLS) dist .gen-check
+
+##@ More tests, and benchmarks
+
 .PHONY: test-long
 test-long: ## What make test shortens or skips: whole sweeps, planted faults, large files, installed programs.
 	@args=$$(.ci/long-tests); $(GOTEST) -timeout 15m $$args
 
 # One goroutine runs each test of these packages, so the race detector would only make them ten times as long.
-NO_RACE := archtest inflight epoch consensus(/.*)? table(/.*)? archive archive/object check/folder \
-  filter aclimport position reference rocketmq/record rocketmq/fastjson testkit/release
+NO_RACE := archtest groups/inflight failover/epoch consensus(/.*)? tables/table(/.*)? archive archive/object \
+  integrity/offline filter aclimport position reference rocketmq/record rocketmq/fastjson testkit/release
 
 # By default the detector maps its own memory anew for each allocation above 64 KiB, which costs page faults.
 RACE_OPTIONS := atexit_sleep_ms=0 clear_shadow_mmap_threshold=8388608
@@ -212,52 +160,135 @@ bench: ## Speed beside RocketMQ, NATS and hashicorp/raft, or with REF=commit bes
 	@go run ./deploy/e2e/bench -rows "$(ROWS)" -ref "$(REF)" -loads "$(LOADS)" -servers "$(SERVERS)" -profile "$(PROFILE)" \
 	  $(if $(WARM),-warm $(WARM)) $(if $(SUSTAIN),-sustain $(SUSTAIN)) $(if $(ROUNDS),-rounds $(ROUNDS))
 
-.PHONY: generate
-generate: $(BUF) ## Generate gen/ from proto/, and then the reference pages.
-	$(BUF) generate
-	@$(MAKE) api-reference reference
-
-API_PAGES := deploy/docs/reference
-api-page   = $(BUF) generate -o $(API_PAGES) --template \
-  '{"version": "v2", "plugins": [{"local": "$(PROTODOC)", "out": ".", "strategy": "all", "opt": "proto/reference.tmpl,$(1)"}]}'
-
-.PHONY: api-reference
-api-reference: $(BUF) $(PROTODOC)
-	@$(call api-page,admin-api.md) --path proto/tandem/admin
-	@$(call api-page,node-api.md) --path proto/tandem
-
-.PHONY: reference
-reference: ## Generate the reference pages for keys and commands, and the examples with every key, from the code.
-	@go test -vet=off -count=1 ./services/tandemctl/internal/reference -update
-
-.PHONY: lint
-lint: $(BUF) $(LINT) $(APIDIFF) $(PYTOOLS) $(WEBTOOLS) ## Lint protos and code; check that the protos and pkg/ keep what the releases had, and that gen/ and go.mod are up to date.
-	$(BUF) lint
-	$(BUF) format --diff --exit-code
-	for image in proto/release*.binpb; do $(BUF) breaking --against $$image; done
-	.ci/exports $(APIDIFF)
-	@rm -rf .gen-check && $(BUF) generate -o .gen-check && diff -r gen .gen-check/gen >/dev/null || \
-	  { rm -rf .gen-check; echo 'gen/ does not match proto/: run make generate and commit'; exit 1; }
-	@$(MAKE) api-reference API_PAGES=.gen-check && diff -q --to-file $(API_PAGES) .gen-check/*.md || \
-	  { rm -rf .gen-check; echo 'the API reference does not match proto/: run make generate and commit'; exit 1; }
-	@rm -rf .gen-check
-	$(LINT) fmt --diff
-	$(LINT) run ./...
-	cd deploy/e2e/clients/programs/golang && $(abspath $(LINT)) run ./... && go mod tidy -diff
-	cd deploy/e2e/clients/programs/classicgo && $(abspath $(LINT)) run ./... && go mod tidy -diff && go mod tidy -diff -modfile next.mod
-	cd deploy/e2e/console && $(abspath $(LINT)) run ./... && go mod tidy -diff
-	cd services/tandemctl/internal/console && $(abspath $(WEBTOOLS))/node_modules/.bin/biome ci --error-on-warnings static
-	$(WEBTOOLS)/node_modules/.bin/tsc --noEmit --allowJs --checkJs --strict --target es2024 --moduleDetection force \
-	  services/tandemctl/internal/console/static/console.js
-	$(PYTOOLS)/bin/ruff check -q --no-cache --line-length 120 --select E,F,W,B,I .ci/exports deploy/e2e/clients/steady deploy/e2e/clients/programs/classic deploy/e2e/adminapi
-	$(PYTOOLS)/bin/mypy --strict --ignore-missing-imports --cache-dir /dev/null .ci/exports deploy/e2e/clients/steady/steady.py deploy/e2e/clients/programs/classic/cpp_client.py deploy/e2e/adminapi/*.py
-	go mod tidy -diff
-
 .PHONY: lint-deploy
 lint-deploy: build $(CHARTS) $(ACTIONS) ## Lint and render the Helm chart, have the programs check what it configures, and lint the shell scripts and the workflow (needs micromamba).
 	$(CHARTS)/bin/shellcheck .ci/run .ci/stage .ci/long-tests .ci/licenses $$(find deploy -name '*.sh')
 	$(ACTIONS)/bin/actionlint -shellcheck $(CHARTS)/bin/shellcheck .github/workflows/*.yaml
 	go test -count=1 ./deploy/e2e/kubernetes -run Chart -helm $(abspath $(CHARTS))/bin/helm -bin $(abspath $(BIN))
+
+DURATION ?= 10m
+
+REPLAY ?= $(if $(filter 1,$(ORDINARY)),0,1)
+
+# The changed runtime has all packages compiled anew, which takes less time without debugging information.
+.PHONY: simulate
+simulate: ## Whole clusters under faults on a simulated network, disks and clock; the same command resumes (SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async,standby FORM=broker,services DURATION=10m FAULTS=kill,hang ORDINARY=1 FORCED=1 TWICE=1 REPLAY=0).
+	@echo 'Building $(BIN)/sim.test; the first time takes about three minutes of CPU.'
+	@overlay=$(if $(filter 0,$(REPLAY)),,$$(go run ./deploy/e2e/sim/replay/overlay $(BIN)/overlay)); \
+	  go test -c -vet=off $${overlay:+-gcflags=all=-dwarf=false} -ldflags=-w $$overlay -o $(BIN)/sim.test ./deploy/e2e/sim
+	@go run ./deploy/e2e/sim/run -program $(BIN)/sim.test -out $(BIN)/simulate -seeds $(or $(SEEDS),1) -layout $(or $(LAYOUT),all) \
+	  -form $(if $(filter file,$(origin FORM)),all,$(FORM)) -duration $(DURATION) -faults "$(FAULTS)" -forced $(or $(FORCED),0) $(if $(filter-out 0,$(TWICE)),-twice) \
+	  $(if $(filter 1,$(ORDINARY)),-ordinary)
+
+.PHONY: simulate-mutants
+simulate-mutants: ## Leaves out each rule of the archive, of disaster recovery and of confirmed changes in turn, and shows the check of the simulation that then fails (RULE=7, RULE=disaster or RULE=change).
+	@go run ./deploy/e2e/sim/mutants -out $(BIN)/mutants -only "$(RULE)" $$(go run ./deploy/e2e/sim/replay/overlay $(BIN)/overlay)
+
+##@ End-to-end scenes (DRY=1 only lists them; TESTFLAGS=-keep passes flags to go test)
+
+.PHONY: interop
+interop: build ## Tandem beside the real RocketMQ 4.9.7 to 5.5.0, in both directions, all versions (Java 17, Maven; about 20 minutes).
+	@$(call play,interop,$(call subtests,Scenario,$(SCENES)),-parallel 2)
+
+# How nodes run: as separate services, as brokers, or mixed.
+FORM ?= services
+
+.PHONY: clients
+clients: build ## RocketMQ's official Java, Python, Node, Go and Rust clients, the classic ones (also C++), Spring and mqadmin against the proxy (CLIENTS=java ONLY=push,lite,priority LAYOUTS=one FORM=broker RIGHTS=1; Java 17, Maven, pip, npm, Cargo).
+	@$(call play,clients/run,$(call tests,protos)|$(call subtests,Layout,$(or $(LAYOUTS),all)),-form $(FORM) \
+	  -clients='$(CLIENTS)' -only='$(ONLY)' $(if $(filter-out 0,$(RIGHTS)),-rights))
+
+.PHONY: parity
+parity: build ## Generated applications on RocketMQ 5.5 and on Tandem; what they see is compared (COUNT=1000 SEED=n ONLY=17,40 FORM=broker REF=commit TRACES=1; Java 17, Maven; 10 to 15 minutes).
+	@$(if $(ONLY),$(if $(filter-out 0,$(SEED)),,$(error ONLY needs the SEED of the run that has printed those numbers)))
+	@$(call play,parity,$(call tests,parity),-form $(FORM) -seed $(or $(SEED),0) -scenarios $(or $(COUNT),1000) \
+	  -only='$(ONLY)' -ref='$(REF)' $(if $(filter-out 0,$(TRACES)),-traces))
+
+.PHONY: quotas
+quotas: build ## An account sends ten times its quota through the proxy, and another's p99 stays within 1.5 times (FORM=broker; 3 minutes on a quiet machine).
+	@$(call play,scale,$(call subtests,Scale,quotas),-form $(FORM))
+
+.PHONY: admin-api
+admin-api: build $(PYGRPC) $(GRPCURL) ## A Python program calls every method of the admin API, in both forms and through a failover; the guide's commands and programs run (pip, openssl).
+	@TANDEM_TEST_BIN=$(abspath $(BIN)) TANDEM_TEST_PYTHON=$(abspath $(PYGRPC))/bin/python TANDEM_TEST_GRPCURL=$(abspath $(GRPCURL)) \
+	  go test -vet=off -count=1 -v -timeout 6m -run 'TestPythonCallsEveryMethod|TestAdminAPIPages' ./deploy/e2e/adminapi ./deploy/e2e/pages
+
+CHROMIUM ?= chromium
+
+.PHONY: console
+console: build ## The web console in headless Chromium: each page, a failover, a resend, a login, 10,000 topics; screenshots in bin/screenshots (CHROMIUM=path).
+	go test -C deploy/e2e/console -count=1 -v -timeout 10m -chromium $(CHROMIUM) -bin $(abspath $(BIN)) -shots $(abspath $(BIN))/screenshots
+
+SCENES ?= all
+
+# In pause/5, the layout is the third level of the test's name, after the form.
+.PHONY: failover-scenes
+failover-scenes: build ## Automatic failover of three and five storages and of pairs with a witness, one kind of fault at a time (SCENES=kill,pause/5 FORM=broker LAYOUT=3,5,witness,mutual; all: 9 minutes).
+	@$(call play,failover,$(subst /,$$//^,$(call tests,$(SCENES))),-parallel 8 -form $(FORM) $(addprefix -layout=,$(filter-out all,$(LAYOUT))))
+
+.PHONY: pauses
+pauses: build ## Failed sends and pauses of 36 Java and Go clients in a rolling restart and in faults (SCENES=rolling,crashes,storage-crash,quick-restart,frozen-slave,silent-slave,silent-master SETUPS=broker,services,broker-balanced,services-balanced,release5,rocketmq; Java 17, Maven, haproxy; 2 to 6 minutes for each scene).
+	@$(call play,pauses,$(call subtests,Pause,$(SCENES)),-parallel 2 $(if $(SETUPS),-setups $(SETUPS)))
+
+.PHONY: procedures
+procedures: build ## The manual's procedures, with the commands of its pages, on machines in namespaces (SCENES=upgrade,add-node; OMIT=1: each must fail without any one needed step; RELEASE5=folder RELEASE6=folder; Java 17, Maven, iproute2).
+	@$(call play,procedures,$(call subtests,$(if $(filter-out 0,$(OMIT)),Omit,Procedure),$(SCENES)), \
+	  -parallel 3 -release5='$(RELEASE5)' -release6='$(RELEASE6)')
+
+.PHONY: torture-ledger
+torture-ledger: build ## Whole ledgers killed, frozen, cut off, wiped, with a full disk and with nodes of another group, under load; histories checked (DURATION=10m SEED=n).
+	@$(call play,ledgerfaults,$(call tests,faults),-duration $(DURATION) -seed $(or $(SEED),0))
+
+.PHONY: ledger-scenes
+ledger-scenes: build ## A ledger under load is upgraded from releases 1 to 5, and takes 20 million entries into 1 GiB (SCENES=upgrade1,upgrade2,upgrade3,upgrade4,upgrade5,purge).
+	@$(call play,ledgerfaults,$(call tests,$(SCENES:all=upgrade1 upgrade2 upgrade3 upgrade4 upgrade5 purge)))
+
+.PHONY: torture-proxy
+torture-proxy: build ## A full account of messages while RocketMQ's gRPC and classic clients work through faults, dropped answers, restarts, an upgrade, the way to rights and TLS, and pairs without failover (DURATION=10m SCENES=faults,once,rolling,upgrade,secure,pairs,standin,slaveread FORM=broker SEED=n; LAYOUT=witness: faults and rolling on a pair with a witness).
+	@$(call play,proxyfaults,$(call tests,$(SCENES)),-form $(FORM) -layout $(or $(LAYOUT),3) -duration $(DURATION) -seed $(or $(SEED),0))
+
+.PHONY: retention
+retention: build ## 200 MB/s into a log of 4 GiB on small disks, with a reading group and a stopped slave (DURATION=10m RATE=200; root, 15 GiB of memory).
+	@$(call play,scale,$(call subtests,Scale,retention),-form services -duration $(DURATION) -rate $(or $(RATE),200))
+
+.PHONY: scale
+scale: build ## 200,000 parked pulls, 100,000 idle receives, twice the load that nodes can carry, 100,000 lite topics, their expiry, and an urgent message behind a million (SCENES=pulls,receives,clients,large,lite,waves,urgent FORM=broker DURATION=10m ROCKETMQ=1 PROFILE=folder; root, cgroups v1).
+	@$(call play,scale,$(call subtests,Scale,$(SCENES:all=pulls receives clients large lite waves urgent)), \
+	  -form $(FORM) -duration $(DURATION) -profile='$(PROFILE)' $(if $(filter-out 0,$(ROCKETMQ)),-rocketmq))
+
+.PHONY: delivery
+delivery: build ## 1 million delayed messages and 100,000 transactions through changes of the master, 10 million waiting (SCENES=delayed,waiting,transactions).
+	@$(call play,scale,$(call subtests,Scale,$(SCENES:all=delayed waiting transactions)), \
+	  -form services -duration $(DURATION))
+
+# Nodes get small disks in memory, which others than root may mount only in a namespace of their own.
+.PHONY: monitoring
+monitoring: build $(PROM) ## The alerts and dashboards in a real Prometheus: silent when healthy and in a rolling restart, each alert for its fault (SCENES=healthy,outage; micromamba).
+	@$(call play,monitoring,$(call subtests,Scene,$(SCENES)),-parallel 20 -prometheus $(PROM)/bin/prometheus, \
+	  $$([ $$(id -u) = 0 ] || echo unshare -Urm))
+
+S3 ?= minio
+S3_minio     := $(MINIO)/bin/minio
+S3_seaweedfs := $(SEAWEED)/bin/weed
+short        := $(if $(filter-out 0,$(SHORT)),-short)
+
+.PHONY: archive
+archive: build $(if $(filter seaweedfs,$(S3)),$(SEAWEED),$(MINIO)) ## All nodes are destroyed under load from RocketMQ's Java clients, and restored from a real MinIO or SeaweedFS; 5 GB of old messages are read from it; its cost for sends and starts (FORM=broker SCENES=refused,loss,history,cost,year SHORT=1 S3=seaweedfs; FAILING=2: that percentage of requests fail; Java 17, Maven, micromamba; 25 minutes).
+	@$(call play,archive,$(call tests,$(if $(short),$(SCENES:all=refused loss),$(SCENES))),-form $(FORM) $(short) \
+	  -server $(abspath $(or $(S3_$(S3)),$(error S3 must be minio or seaweedfs))) -failing $(or $(FAILING),0))
+
+KILLS ?= 100
+
+.PHONY: failover
+failover: build ## How soon the next leader acknowledges after a kill -9, and what the return of a cut-off follower does (KILLS=100).
+	@$(call play,ledgerfaults,$(call tests,kill-leader isolate-follower),-kills $(KILLS) -duration 1m)
+
+##@ Continuous integration
+
+NIGHTLY := nightly-simulate nightly-procedures nightly-compose nightly-pauses
+
+# A scene that lacks a tool fails here, where it would else be skipped.
+ci-code ci-system ci-processes $(NIGHTLY): export TANDEM_TEST_STRICT := 1
 
 # The stages run one after the other: on two cores, a busy neighbour makes a harness miss its bounds on time.
 .PHONY: ci
@@ -287,21 +318,46 @@ ci-processes:
 	@TANDEM_TEST_BIN=$(abspath $(BIN)) .ci/stage e2e go test -vet=off -count=1 -timeout 5m ./deploy/e2e/...
 	@.ci/stage admin-api $(MAKE) -o build admin-api
 	@.ci/stage console $(MAKE) -o build console
-	@.ci/stage failover go run ./deploy/e2e/torture -bin $(BIN) -form mixed -short -noisy -parallel 5
-	@.ci/stage delivery go run ./deploy/e2e/scale -bin $(BIN) -scenes delayed,waiting,transactions \
-	  -delayed 20000 -duration 15s -waiting 200000 -transactions 6000 -slack 20s
-	@.ci/stage torture-ledger go run ./deploy/e2e/tortureledger -bin $(BIN) -duration 60s
-	@.ci/stage torture-proxy-witness go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -back 15s \
-	  -layout witness -scenes faults
-	@.ci/stage torture-proxy-once go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -scenes once
-	@.ci/stage torture-proxy go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -back 15s \
-	  -scenes rolling,pairs -steps sync-master-down,async-forced,reset-back
+	@.ci/stage failover $(MAKE) -o build failover-scenes FORM=mixed TESTFLAGS='-short -slack 20s -parallel 5'
+	@.ci/stage delivery $(MAKE) -o build delivery DURATION=15s TESTFLAGS='-short -slack 20s'
+	@.ci/stage torture-ledger $(MAKE) -o build torture-ledger DURATION=60s
+	@.ci/stage torture-proxy-witness $(MAKE) -o build torture-proxy FORM=mixed DURATION=60s SCENES=faults LAYOUT=witness \
+	  TESTFLAGS='-slack 9s'
+	@.ci/stage torture-proxy-once $(MAKE) -o build torture-proxy FORM=mixed DURATION=60s SCENES=once
+	@.ci/stage torture-proxy $(MAKE) -o build torture-proxy FORM=mixed DURATION=60s SCENES=rolling,pairs \
+	  TESTFLAGS='-slack 9s -steps sync-master-down,async-forced,reset-back'
 	@.ci/stage procedures $(MAKE) -o build procedures \
 	  SCENES=upgrade-standby,upgrade-old-settings,upgrade-services,force-last-node,install-pair,upgrade-ledger,recover-ledger
 	@.ci/stage archive $(MAKE) -o build archive SHORT=1 FORM=mixed FAILING=2
-	@.ci/stage interop go run ./deploy/e2e/interop -bin $(BIN)
-	@.ci/stage clients go run ./deploy/e2e/clients/run -bin $(BIN) -form mixed -quick -rights
-	@.ci/stage parity go run ./deploy/e2e/parity -bin $(BIN) -form broker -quick -seed 2 -count 24
+	@.ci/stage interop $(MAKE) -o build interop TESTFLAGS=-short
+	@.ci/stage clients $(MAKE) -o build clients FORM=mixed RIGHTS=1 LAYOUTS=two \
+	  CLIENTS=java-5.2.0,python,node,go,classic-5.3.3,classic-go-2.1.2,mqadmin \
+	  ONLY=send-receive,push,sql-filter,fifo-retry,three-topics,recall,tx-check,err,request-reply,admin,priority-order,lite-push
+	@.ci/stage parity $(MAKE) -o build parity FORM=broker SEED=2 COUNT=24 TESTFLAGS=-short
+
+.PHONY: nightly $(NIGHTLY)
+nightly: ## What takes too long for ci: the four targets below, each also after another one has failed.
+	@code=0; for part in $(NIGHTLY); do .ci/stage $$part $(MAKE) $$part || code=1; done; exit $$code
+
+nightly-simulate: ## The simulation with three seeds that are made from today's date (SEEDS=1-20).
+	@today=$$(date -u +%y%m%d); $(MAKE) simulate SEEDS=$(or $(SEEDS),$${today}1-$${today}3)
+
+nightly-procedures: procedures ## All procedures.
+
+nightly-compose: images ## The images, and the demo in their containers.
+	@$(MAKE) compose-demo
+
+nightly-pauses: pauses ## All scenes of pauses, with brokers and with separate services.
+
+##@ Releases, deployments and tools
+
+# A snapshot needs no tag and publishes nothing.
+.PHONY: dist
+dist: $(RELEASER) ## Archives for Linux on amd64 and arm64, and their checksums, in dist/ (needs git and micromamba).
+	@TANDEM_RELEASE=$(RELEASE) TANDEM_LDFLAGS='$(LDFLAGS)' \
+	  $(RELEASER)/bin/goreleaser release --snapshot --clean --parallelism 1 --timeout 1h
+	@rm -rf dist/*_linux_* dist/*.json dist/config.yaml $(BIN)/licenses
+	@ls dist/*
 
 .PHONY: images
 images: ## Build the container images from bin/ (needs a Docker engine).
@@ -317,7 +373,8 @@ compose-demo: ## The demo's story across ten containers (needs make images and a
 
 .PHONY: kubernetes
 kubernetes: build $(CHARTS) $(KUBE) ## The Helm chart on a single-node cluster of its own, under RocketMQ's clients (FORM=services SCENES=brokers,pair,ledger; root, micromamba, Docker, Java 17, Maven, pip).
-	@PATH="$(abspath $(CHARTS))/bin:$(abspath $(KUBE))/bin:$$PATH" go run ./deploy/e2e/kubernetes -scenes $(SCENES) $(if $(filter file,$(origin FORM)),,-form $(FORM))
+	@$(call play,kubernetes,$(call tests,$(SCENES:all=ledger brokers)),-form $(if $(filter file,$(origin FORM)),broker,$(FORM)), \
+	  PATH="$(abspath $(CHARTS))/bin:$(abspath $(KUBE))/bin:$$PATH")
 
 .PHONY: tools
 tools: $(BUF) $(LINT) $(APIDIFF) $(GRPCURL) $(PROTODOC) ## Install the pinned tools into .bin/.
@@ -369,7 +426,3 @@ $(RELEASER):
 
 $(GRPCURL):
 	@GOBIN=$(CURDIR)/$(TOOLS) go install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.3 && mv $(TOOLS)/grpcurl $@
-
-.PHONY: clean
-clean: ## Remove what was built.
-	rm -rf $(BIN) $(TOOLS) dist .gen-check

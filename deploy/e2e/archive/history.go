@@ -1,4 +1,4 @@
-package main
+package archive
 
 import (
 	"context"
@@ -10,12 +10,12 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/light"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
+	"github.com/tandemlog/tandem/deploy/e2e/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -46,14 +46,15 @@ type history struct {
 	seen   *progress
 }
 
-func (s *history) play(ctx context.Context, l *cluster.Launcher) {
+func (r *run) playHistory(ctx context.Context, l *cluster.Launcher) {
+	s := &history{apps: r.installApps(ctx, l)}
 	s.gate = s.s3.newGate(ctx, historyBucket)
 	defer s.gate.close()
 	// With 128 MiB, a queue's blocks are as short as in a file of the usual size.
-	file := min(128<<20, s.megabytes/16<<20)
+	file := 128 << 20
 	s.Cluster = must.Get(l.Start(ctx, 3, append(s.gate.settings, "archive.backlogRate=0",
 		fmt.Sprint("mappedFileSizeCommitLog=", file), fmt.Sprint("maxLogSize=", 2*file), "maxMessageSize=256KiB")...))
-	s.length = (s.megabytes*1e6-1)/(bulkQueues*bulkBody) + 1
+	s.length = (historyMegabytes*1_000_000-1)/(bulkQueues*bulkBody) + 1
 	s.createTables(ctx)
 	s.fill(ctx, int64(file))
 	for _, n := range s.Nodes {
@@ -100,7 +101,7 @@ func (s *history) put(ctx context.Context, producer *client.Producer, m message,
 		sent.Properties = map[string]string{"__SHARDINGKEY": m.Stream}
 	}
 	result, err := producer.Put(ctx, sent)
-	err = harness.Confirmed(result, err)
+	err = rig.Confirmed(result, err)
 	if err == nil && m.Topic() == "fifo" && result.GetQueueOffset() != int64(m.Number) {
 		return fmt.Errorf("%v is stored at the queue offset %d", m, result.GetQueueOffset())
 	}

@@ -1,4 +1,4 @@
-package main
+package archive
 
 import (
 	"context"
@@ -10,12 +10,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
+	"github.com/tandemlog/tandem/deploy/e2e/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/faults"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -61,7 +61,8 @@ func throughput(bytes int64, took time.Duration) string {
 	return fmt.Sprintf("%.1f MB in %.1f s: %.0f MB/s", mb, took.Seconds(), mb/took.Seconds())
 }
 
-func (s *loss) play(ctx context.Context, l *cluster.Launcher) {
+func (r *run) playLoss(ctx context.Context, l *cluster.Launcher) {
+	s := &loss{apps: r.installApps(ctx, l)}
 	s.before, s.after = steady.NewLoad(s.home, "before"), steady.NewLoad(s.home, "after")
 	defer s.before.Stop()
 	defer s.after.Stop()
@@ -72,8 +73,7 @@ func (s *loss) play(ctx context.Context, l *cluster.Launcher) {
 	objects := s.s3.objects(ctx, bucket)
 	first := s.restore(ctx, "second/n0")
 	s.Note(fmt.Sprintf("restored from %d objects", len(objects)), "%v", first)
-	s.restore(ctx, "rocketmq/store")
-	s.peer.startBroker(ctx, filepath.Join(s.Root, "rocketmq/store"))
+	s.peer.startBroker(ctx)
 	var all map[message]int
 	s.Stage("second", func(l *cluster.Launcher) { all = s.goOn(ctx, l) })
 	s.peer.startReader(ctx)
@@ -121,15 +121,15 @@ func (s *loss) loadAndDestroy(ctx context.Context, l *cluster.Launcher) {
 	must.Do(c.AddTopic(ctx, doomed, "NORMAL"))
 	for n := range doomedMessages {
 		m := &client.Message{Topic: doomed, Body: []byte(bodyOf(judge.Nth(doomed, n)))}
-		must.Do(harness.Confirmed(c.Client.Producer(client.ProducerOptions{}).Put(ctx, m)))
+		must.Do(rig.Confirmed(c.Client.Producer(client.ProducerOptions{}).Put(ctx, m)))
 	}
 	s.startApps(ctx, c, s.before)
 	running := s.before.Clients
-	pause, length := orderPause, s.duration
+	pause, length := orderPause, rig.Flags.Duration
 	if s.short {
 		pause, length = shortOrderPause, shortLoad
 	}
-	var load harness.Load
+	var load rig.Load
 	defer load.Cancel()
 	load.Repeat(ctx, pause, func(context.Context) { s.order(running) })
 	s.Say("the clients send for %v", length)
@@ -138,7 +138,7 @@ func (s *loss) loadAndDestroy(ctx context.Context, l *cluster.Launcher) {
 	must.Sleep(ctx, time.Millisecond) // times in the archive have no finer steps
 	must.Do(c.Config.Topics().Delete(ctx, doomed, config.Condition{}))
 	deleted := time.Now()
-	s.peer.startNameServer()
+	s.peer.startNameServer(ctx)
 	if !s.short {
 		s.Say("the master is killed")
 		must.Do(c.KillMaster(ctx, must.Get(c.Ready(ctx))))

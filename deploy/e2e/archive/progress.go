@@ -1,14 +1,14 @@
-package main
+package archive
 
 import (
 	"context"
 	"fmt"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 )
 
 var protocols = map[string]string{grpcClient: "gRPC", classicClient: "the classic protocol"}

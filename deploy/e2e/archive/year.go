@@ -1,4 +1,4 @@
-package main
+package archive
 
 import (
 	"context"
@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
@@ -26,7 +26,7 @@ type start struct {
 func (r *run) playYear(ctx context.Context, l *cluster.Launcher) {
 	beside := r.Launcher("year", "empty")
 	defer beside.Close() //nolint:errcheck // after a failure
-	y := newYear(r.segments)
+	y := newYear(yearSegments)
 	empty, full := y.prepare(ctx, beside), y.prepare(ctx, l)
 	objects := y.write(archiveOf(full))
 	syscall.Sync()
@@ -68,7 +68,7 @@ func confirmSend(ctx context.Context, c *cluster.Cluster) {
 	must.Get(patiently(ctx, "a confirmed send", func(ctx context.Context) (*client.Result, error) {
 		m := &client.Message{Topic: yearTopic, Body: []byte("new")}
 		result, err := c.Client.Producer(client.ProducerOptions{}).Put(ctx, m)
-		return result, harness.Confirmed(result, err)
+		return result, rig.Confirmed(result, err)
 	}))
 }
 

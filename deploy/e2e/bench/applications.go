@@ -12,7 +12,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/rocketmq"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
@@ -81,11 +81,11 @@ const (
 	toServices = "services"
 	toBroker   = "broker"
 	toSlave    = "slave" // the same brokers, with the client at the slave's node
-	toStub     = "stub"
 	toRocketMQ = "rocketmq"
+	toScratch  = "scratch" // brokers that only warm the clients, and are never measured
 )
 
-var servers = []string{toServices, toBroker, toSlave, toStub, toRocketMQ}
+var servers = []string{toServices, toBroker, toSlave, toRocketMQ}
 
 // at names the probe of a load on a server.
 func (l load) at(server string) string {
@@ -100,9 +100,7 @@ func (l load) servers() []string {
 	if l.client.rows == rightsID {
 		return []string{toBroker, toGuarded}
 	}
-	return slices.DeleteFunc(slices.Clone(servers), func(s string) bool {
-		return s == toSlave && l != live || s == toStub && l == tagged
-	})
+	return slices.DeleteFunc(slices.Clone(servers), func(s string) bool { return s == toSlave && l != live })
 }
 
 func (l load) probe(server string) probe {
@@ -284,7 +282,7 @@ func (l load) run(ctx context.Context, j javaProgram, endpoint, fresh string) (w
 }
 
 // java returns the one JVM that is this client of all servers of the part.
-func (r *rig) java(ctx context.Context, client javaClient) javaProgram {
+func (r *testbed) java(ctx context.Context, client javaClient) javaProgram {
 	return shared(&r.inPart, fmt.Sprint(client), func() javaProgram {
 		if err := rocketmq.Installed(); err != nil {
 			must.Do(absent{err})

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
@@ -23,7 +23,7 @@ const (
 
 // revision is the product as it is built from one source tree.
 type revision struct {
-	*rig
+	*testbed
 
 	name      string
 	tree, bin string // folders

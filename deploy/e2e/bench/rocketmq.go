@@ -6,11 +6,10 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/rocketmq"
 	"github.com/tandemlog/tandem/pkg/spawn"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
@@ -27,7 +26,7 @@ type javaProgram struct {
 	program *rocketmq.Program
 }
 
-func (r *rig) startProgram(ctx context.Context, name string, cmd *exec.Cmd) (j javaProgram) {
+func (r *testbed) startProgram(ctx context.Context, name string, cmd *exec.Cmd) (j javaProgram) {
 	j.program = must.Get(rocketmq.Connect(ctx, cmd, func() error {
 		return must.Try(func() { j.process = r.start(name, cmd) })
 	}))
@@ -70,41 +69,35 @@ func (j javaProgram) awaitSlave(ctx context.Context, send func() error) {
 
 // startRocketMQ starts a name server, a sync master and a slave, which finds the master at once only in this order.
 // With proxy, the master has the proxy in its process, and the tables of the loads.
-func (r *rig) startRocketMQ(
+func (r *testbed) startRocketMQ(
 	ctx context.Context, q *rocketmq.RocketMQ, flags []string, proxy bool, settings ...string,
 ) *site {
-	port := must.Get(r.ports.Take(1 + rocketmq.ProxyPorts + rocketmq.BrokerPorts))
-	s, dir := newSite(), r.folder(&r.inPart)
-	s.endpoint, s.nameServer = rocketmq.Endpoint(port+1), spawn.Loopback(port)
+	r.say("starting RocketMQ %s", q.Version)
+	s, servers := newSite(), q.Servers(r.folder(&r.inPart))
+	r.inPart.atEnd(func() error { return must.Try(servers.Close) })
 	// RocketMQ's defaults, but for what a busy machine would make it refuse. Consumers of the proxy need the timer.
 	both := strings.Join(append([]string{
-		"namesrvAddr=" + s.nameServer, fmt.Sprint("mappedFileSizeCommitLog=", putFile),
-		fmt.Sprint("timerWheelEnable=", proxy),
+		fmt.Sprint("mappedFileSizeCommitLog=", putFile), fmt.Sprint("timerWheelEnable=", proxy),
 		"osPageCacheBusyTimeOutMills=20000", "waitTimeMillsInSendQueue=15000", "diskMaxUsedSpaceRatio=95",
 		"cleanFileForciblyEnable=false",
 	}, settings...), "\n")
+	servers.StartNameServer(ctx, []string{"-Xmx128m"})
+	startMaster := servers.StartBroker
+	if proxy {
+		r.writeTables(servers.Store("master") + "/config")
+		startMaster = servers.StartBrokerWithProxy
+	}
 	// In 5.x a sync master waits for no slave unless its configuration says that the master and one more are required.
-	leads := []string{both, "brokerId=0", "brokerRole=SYNC_MASTER", "inSyncReplicas=2"}
-	start := func(cmd *exec.Cmd, ready string) {
-		p := r.start(filepath.Base(cmd.Dir), cmd)
-		patient, cancel := withPatience(ctx)
-		defer cancel()
-		must.Do(p.Printed(patient, ready))
-		s.processes[p.Name] = unprofiled(p.PID())
+	master := startMaster(ctx, "master", flags, both, "brokerId=0", "brokerRole=SYNC_MASTER", "inSyncReplicas=2")
+	servers.StartBroker(ctx, "slave", flags, both, "brokerId=1", "brokerRole=SLAVE")
+	servers.Await(ctx)
+	for _, server := range servers.All {
+		s.processes[server.Name] = unprofiled(server.PID())
 	}
-	start(q.NameServer(dir+"/names", port, []string{"-Xmx128m"}, "bindAddress=127.0.0.1"), rocketmq.Ready)
-	if master := dir + "/master"; proxy {
-		r.writeTables(master + "/store/config")
-		start(q.Proxy(master, master+"/store", port+1, s.nameServer, flags, leads...), "startup successfully")
-	} else {
-		start(q.Broker(master, master+"/store", port+1, flags, leads...), rocketmq.Ready)
-	}
-	start(q.Broker(dir+"/slave", dir+"/slave/store", port+1+rocketmq.ProxyPorts, flags,
-		both, "brokerId=1", "brokerRole=SLAVE"), rocketmq.Ready)
-	s.broker, _ = rocketmq.Addresses(port + 1)
-	s.log, s.store = dir+"/master/store/commitlog", s.processes["master"]
+	s.nameServer, s.broker, s.endpoint = servers.NameServer, master.Addr, master.Endpoint
+	s.log, s.store = servers.Store("master")+"/commitlog", s.processes["master"]
 	for _, name := range []string{"master", "slave"} {
-		s.nodes = append(s.nodes, siteNode{filepath.Join(dir, name, "store"), processes{name: s.processes[name]}})
+		s.nodes = append(s.nodes, siteNode{servers.Store(name), processes{name: s.processes[name]}})
 	}
 	return s
 }
@@ -116,7 +109,7 @@ type rocket struct {
 }
 
 // rocket returns this part's RocketMQ.
-func (r *rig) rocket(ctx context.Context) rocket {
+func (r *testbed) rocket(ctx context.Context) rocket {
 	return shared(&r.inPart, "RocketMQ", func() (q rocket) {
 		home := r.folder(&r.inPart)
 		must.Do(errors.Join(rocketmq.Installed(), os.Mkdir(home, 0o755)))

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/rocketmq"
 )
 
 func TestRowsUseProbesThatExist(t *testing.T) {
@@ -59,10 +59,10 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-// fakeRig has one revision, and neither folders nor processes.
-func fakeRig(s settings) *rig {
-	r := &rig{settings: s, began: time.Now()}
-	r.revisions = []*revision{{rig: r, name: "this"}}
+// fakeTestbed has one revision, and neither folders nor processes.
+func fakeTestbed(s settings) *testbed {
+	r := &testbed{settings: s, began: time.Now()}
+	r.revisions = []*revision{{testbed: r, name: "this"}}
 	return r
 }
 
@@ -78,7 +78,7 @@ func TestAPeerThatFailsIsLeftOut(t *testing.T) {
 	work := func(context.Context, *revision, string) figures {
 		return figures{perSecond: 1}
 	}
-	r := fakeRig(settings{rounds: 2})
+	r := fakeTestbed(settings{rounds: 2})
 	got, err := r.measure(t.Context(), []probe{
 		{"r", fail, besideLedger}, {"s", fail, besideLedger}, {"p", work, withClients},
 	})
@@ -196,7 +196,7 @@ func TestNarrow(t *testing.T) {
 		{"applications", "live,send1", "broker", "send1, broker; live, broker"},
 		{"applications", "tag", "", "tag, services; tag, broker; tag, rocketmq"},
 		{"applications,6", "live", "slave,rocketmq", putStream512 + "; " + putStreamAsync + "; live, slave; live, rocketmq"},
-		{"classic", "live", "broker,stub", "classic live, broker; classic live, stub"},
+		{"classic", "live", "broker,services", "classic live, services; classic live, broker"},
 		{"idle", "send1", "broker", "8 idle queues, broker; 100000 idle queues, broker"},
 		{"applications", "sned", "", `-loads: "sned" is none of send1, send64, backlog, tag, fifo, live, wide, ` +
 			"single, batch, connections, sustained, flush1, flush64, catchup, fanout, crowd, indexed, " +
@@ -223,14 +223,20 @@ func TestNarrow(t *testing.T) {
 	}
 }
 
-// TestLoadsOnTheStub compiles the Java programs, and runs each of their commands.
-func TestLoadsOnTheStub(t *testing.T) {
+// TestJavaLoads compiles the Java programs, and runs each of their commands.
+func TestJavaLoads(t *testing.T) {
 	if err := rocketmq.Installed(); err != nil {
 		t.Skip(err)
 	}
-	r := &rig{settings: settings{disk: t.TempDir()}, began: time.Now()}
+	r := &testbed{settings: settings{disk: t.TempDir()}, began: time.Now()}
 	defer r.inRun.close()
 	defer r.inPart.close()
+	defer r.inRound.close()
+	defer maps.Copy(fills, maps.Clone(fills))
+	for topic, fill := range fills {
+		fill.count = 500
+		fills[topic] = fill
+	}
 	if err := must.Try(func() { r.open(t.Context()) }); err != nil {
 		t.Fatal(err)
 	}
@@ -240,9 +246,9 @@ func TestLoadsOnTheStub(t *testing.T) {
 	} {
 		l.count = 100
 		var got figures
-		err := must.Try(func() { got = l.measure(toStub)(t.Context(), r.revisions[0], l.name) })
+		err := must.Try(func() { got = l.measure(toScratch)(t.Context(), r.revisions[0], l.name) })
 		if err != nil || got[want] <= 0 {
-			t.Errorf("%s: %v, %v", l.at(toStub), got, err)
+			t.Errorf("%s: %v, %v", l.at(toScratch), got, err)
 		}
 	}
 }

@@ -11,11 +11,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/cgroup"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/light"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cgroup"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 )
 
 // Version 1 of cgroups limits what a process flushes, but not what the kernel writes in the background. So the sender

@@ -1,16 +1,15 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/rig"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 )
@@ -21,7 +20,7 @@ type story struct {
 	golden  string // what RocketMQ wrote, never changed
 	taken   int64  // end of RocketMQ's part of the log
 	end     int64  // end of the log at the end
-	sent    *harness.Puts
+	sent    *rig.Puts
 	leads   string // the master: a storage's name
 	reader  *consumer
 	writer  *client.Producer
@@ -153,17 +152,14 @@ func (s *story) verify(ctx context.Context) {
 	for _, n := range s.cluster.names {
 		must.Get(s.cluster.admin(n).FlushNow(ctx, &storagev1.FlushNowRequest{}))
 	}
-	rmq := logBytes(filepath.Join(s.golden, "master"), s.taken)
-	first := logBytes(s.cluster.folder("master"), s.end)
 	for _, n := range s.cluster.names[1:] {
-		b := logBytes(s.cluster.folder(n), s.end)
-		must.Hold(bytes.Equal(b, first), "the files of %s differ from the master's", n)
+		sameLogs(s.cluster.folder("master"), s.cluster.folder(n), s.end)
 	}
-	must.Hold(bytes.Equal(first[:s.taken], rmq), "the first %d bytes are no longer what RocketMQ wrote", s.taken)
+	sameLogs(filepath.Join(s.golden, "master"), s.cluster.folder("master"), s.taken)
 	say("files of all three logs: the same %d bytes; the first %d are RocketMQ's own", s.end, s.taken)
-	built := harness.QueueUnits(filepath.Join(s.golden, "slave"), 0)
+	built := rig.QueueUnits(filepath.Join(s.golden, "slave"), 0)
 	for _, n := range s.cluster.names[1:] {
-		must.In(n, func() { beginWith(harness.QueueUnits(s.cluster.folder(n), 0), built) })
+		must.In(n, func() { beginWith(rig.QueueUnits(s.cluster.folder(n), 0), built) })
 	}
 	say("%d queues of both slaves begin with what RocketMQ's own slave had built", len(built))
 }

@@ -1,4 +1,4 @@
-package main
+package interop
 
 import (
 	"context"
@@ -12,9 +12,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
+	"github.com/tandemlog/tandem/deploy/e2e/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/rocketmq"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 )
@@ -40,7 +40,7 @@ const (
 )
 
 func lead(ctx context.Context, s *stage, version string) string {
-	newer := s.rocketmq(ctx, "5.3.3")
+	newer := resolve("5.3.3")
 	l := &leading{stage: s, newer: newer, store: filepath.Join(s.dir, "master", "store"), origin: filepath.Join(s.dir, "origin")}
 	steps(ctx, l.write, l.takeOver, l.put, l.compare, l.decode)
 	received := l.promote(ctx, l.q, "the slave's", l.slave.store)
@@ -157,7 +157,7 @@ func message(i int, topic string) *client.Message {
 
 // note checks a put's outcome and keeps what RocketMQ should show of it.
 func (l *leading) note(m *client.Message, r *client.Result, err error) {
-	must.Dof(harness.Confirmed(r, err), "put %s", m.GetKeys()[0])
+	must.Dof(rig.Confirmed(r, err), "put %s", m.GetKeys()[0])
 	l.puts = append(l.puts, lineOf(m, r))
 }
 

@@ -1,12 +1,12 @@
-package main
+package kubernetes
 
 import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
+	"github.com/tandemlog/tandem/deploy/e2e/rig"
 )
 
 // confirmAndConsume stands for a steady client. Its name is $0, and it takes the arguments of a real client.
@@ -21,7 +21,7 @@ done >>"$history"`
 
 // The load is tested here because CI has no cluster of Kubernetes.
 func TestEachClientServesAllTopicsAndGroups(t *testing.T) {
-	s := &story{Run: &harness.Run{}, load: steady.NewLoad(t.TempDir(), "history"), endpoint: "endpoint"}
+	s := &story{Run: &rig.Run{}, load: steady.NewLoad(t.TempDir(), "history"), endpoint: "endpoint"}
 	defer s.load.Stop()
 	s.startClients(t.Context(), map[string][]string{
 		"java": {"sh", "-c", confirmAndConsume, "java"}, "python": {"sh", "-c", confirmAndConsume, "python"},

@@ -1,4 +1,4 @@
-package main
+package monitoring
 
 import (
 	"context"
@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/faults"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -29,13 +29,13 @@ type fault struct {
 // scene starts a healthy site and returns its faults, which are caused one after the other.
 type scene func(s *site, ctx context.Context) []fault
 
-// scenes have a small site each.
+// scenes are the scenes with faults. Each has a small site of its own, except for outage.
 func scenes() map[string]scene {
 	return map[string]scene{
 		"slave": (*site).slave, "masters": (*site).masters, "configsync": (*site).configSync, "tables": (*site).tables,
 		"disk": (*site).disk, "retention": (*site).retention, "damage": (*site).damage, "consumers": (*site).consumers,
 		"ledger": (*site).ledger, "witness": (*site).witness, "dedup": (*site).dedup, "archive": (*site).archive,
-		"certificate": (*site).certificate, "standby": (*site).standby,
+		"certificate": (*site).certificate, "standby": (*site).standby, "outage": (*site).outage,
 	}
 }
 
@@ -274,7 +274,7 @@ func (s *site) dedup(ctx context.Context) []fault {
 				key := map[string]string{rocketmq.PropertyDedupKey: strconv.Itoa(first + i)}
 				batch[i] = &client.Message{Topic: windowed, QueueId: new(int32(0)), Body: []byte("m"), Properties: key}
 			}
-			must.Do(harness.Confirmed(must.Get(producer.PutBatch(ctx, batch))[0], nil))
+			must.Do(rig.Confirmed(must.Get(producer.PutBatch(ctx, batch))[0], nil))
 		}
 	}, []string{"TandemDedupWindowShortened"}}}
 }

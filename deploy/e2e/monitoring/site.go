@@ -1,4 +1,4 @@
-package main
+package monitoring
 
 import (
 	"context"
@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/faults"
 )
 
 // Small files and disks: a node's disk is in memory, and how full it is does not depend on the machine.
@@ -22,15 +22,16 @@ const (
 
 // site is the processes and loads of one namespace. One goroutine directs it.
 type site struct {
-	*run
-	namespace string
+	*rig.Run
+	prometheus *prometheus
+	namespace  string
 
 	launchers []*cluster.Launcher
 	groups    []*cluster.Cluster
 	witnesses []*faults.Process
 	members   cluster.Ledger
 	disks     []*faults.Disk // of the nodes, in their order
-	loads     harness.Load
+	loads     rig.Load
 }
 
 func (s *site) launcher(form cluster.Form) *cluster.Launcher {

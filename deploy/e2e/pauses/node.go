@@ -1,12 +1,12 @@
-package main
+package pauses
 
 import (
 	"context"
 	"os"
 	"path/filepath"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/machines"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/machines"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 

@@ -1,4 +1,4 @@
-package main
+package pauses
 
 import (
 	"context"
@@ -8,8 +8,8 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 )
 
 const (

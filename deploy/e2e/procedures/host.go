@@ -1,4 +1,4 @@
-package main
+package procedures
 
 import (
 	"context"
@@ -13,8 +13,8 @@ import (
 
 	"github.com/goccy/go-yaml"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/machines"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/machines"
 )
 
 //go:embed machine.sh

@@ -1,4 +1,4 @@
-package main
+package procedures
 
 import (
 	"context"
@@ -8,11 +8,20 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/machines"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
+	"github.com/tandemlog/tandem/deploy/e2e/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/machines"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
+)
+
+const (
+	// The folders of the unpacked releases have these names. An earlier release is named by its commit.
+	thisRelease, release5, release6 = "this", "aca3a0a5", "032b49d9"
+
+	// patience covers a classic client that needs two new routes. A trial without a needed step often fails by a
+	// command that never ends, so such trials have less.
+	patience, patienceWithOmissions = 2 * time.Minute, 20 * time.Second
 )
 
 // greeting is the message or entry with which each install guide ends. It must outlast every procedure.
@@ -22,10 +31,10 @@ const greeting = "hello"
 type trial struct {
 	Procedure string
 	// Omit is the place of the step that is left out, if any.
-	Omit                string
-	Docs, Releases, Dir string
-	Patience            time.Duration
-	WithApplications    bool
+	Omit             string
+	Releases, Dir    string
+	Patience         time.Duration
+	WithApplications bool
 	// Clients are the commands that start RocketMQ's clients in the folder ClientsDir.
 	Clients    map[string][]string
 	ClientsDir string
@@ -145,7 +154,7 @@ func (s *site) playSections(ctx context.Context, sections ...section) {
 func (s *site) followSection(ctx context.Context, section section) {
 	s.printed = ""
 	midway := section.midway
-	for _, in := range section.instructions(s.Docs, s.form) {
+	for _, in := range section.instructions(s.form) {
 		if midway != nil && strings.HasPrefix(in.steps[0].text, section.midwayAt) {
 			midway(ctx, s)
 			midway = nil
@@ -158,7 +167,7 @@ func (s *site) followSection(ctx context.Context, section section) {
 // playUnderLedgerLoad plays sections under one client, which is given only the addresses of the present members.
 func (s *site) playUnderLedgerLoad(ctx context.Context, sections []section) {
 	client := must.Get(ledger.Dial(ledger.Options{Addresses: withPort(s.running(ledgerUnit), "20911")}))
-	load := harness.LedgerLoad{
+	load := rig.LedgerLoad{
 		Client: client, Await: s.limit.Until, PerStep: 50, Pause: 20 * time.Millisecond, Foreign: greeting,
 	}
 	if slices.ContainsFunc(sections, func(s section) bool { return s.event != nil }) {

@@ -1,4 +1,4 @@
-package main
+package scale
 
 import (
 	"context"
@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -28,20 +28,20 @@ const longestPause = 5 * time.Second
 // retentionRun is the settings and the measurements of the scene retention.
 type retentionRun struct {
 	*cluster.Cluster
-	*harness.Run
+	*rig.Run
 
 	size          int64 // maxLogSize
 	duration      time.Duration
 	rate, reached float64 // MB a second
-	put, read     harness.Meter
+	put, read     rig.Meter
 	peak          int64 // bytes on the fullest disk
 }
 
 func (r *run) playRetention(ctx context.Context, l *cluster.Launcher) {
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // the heap is small, and the nodes need the CPUs
-	s := &retentionRun{Run: r.Run, size: r.logMiB << 20, duration: r.duration, rate: r.bulkRate}
+	s := &retentionRun{Run: r.Run, size: retentionLogSize, duration: rig.Flags.Duration, rate: r.bulkRate}
 	must.Hold(s.rate*1e6*s.duration.Seconds() >= 1.25*float64(s.size),
-		"-duration at -rate has to fill more than a disk, which is a quarter larger than -size")
+		"-duration at -rate has to fill more than a disk, which is a quarter larger than the log")
 	l.Form = cluster.Services // the slaves are storages without a config sync node
 	s.start(ctx, l)
 	s.measure(ctx)

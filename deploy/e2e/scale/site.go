@@ -1,4 +1,4 @@
-package main
+package scale
 
 import (
 	"context"
@@ -12,11 +12,11 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/cgroup"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cgroup"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/faults"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/config"
 )
@@ -73,12 +73,6 @@ func (s *site) start(ctx context.Context, l *cluster.Launcher, nodes int, cores 
 	s.AddSyncs()
 	s.Nodes[0].Add(cluster.Proxy)
 	for _, n := range s.Nodes {
-		for _, setting := range s.run.settings {
-			service, rest, _ := strings.Cut(setting, ".")
-			must.Hold(slices.Contains([]string{cluster.Storage, cluster.ConfigSync, cluster.Proxy}, service),
-				"-set %s: begin the key with storage., configsync. or proxy.", setting)
-			n.Set(service, rest)
-		}
 		var cpu []string
 		if cores > 0 {
 			cpu = s.limit(cgroup.CPU(cores))
@@ -186,7 +180,7 @@ func (s *site) profiled(ctx context.Context, length time.Duration, load func()) 
 }
 
 func (s *site) saveProfile(ctx context.Context, p *faults.Process, kind, page string) {
-	profile, err := harness.Fetch(ctx, "http://"+p.Debug+"/debug/pprof/"+page)
+	profile, err := rig.Fetch(ctx, "http://"+p.Debug+"/debug/pprof/"+page)
 	if err == nil {
 		err = os.WriteFile(filepath.Join(s.run.profile, s.scene+"-"+p.Name+"."+kind), []byte(profile), 0o644)
 	}

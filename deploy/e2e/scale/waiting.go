@@ -1,14 +1,14 @@
-package main
+package scale
 
 import (
 	"context"
 	"fmt"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/light"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 )
 
 const (

@@ -4,7 +4,6 @@
 // The lists in testdata/releaseN have the names that release N added, and do not change. Tests compare them with what
 // the code has now: more is fine, a line that is gone is an error.
 //
-//	api        exported API of pkg/client and of the packages below it, and what their callers need of others
 //	chart      values of the Helm chart: defaults, types and choices
 //	metrics    names of all metrics that the sources make, also of rare ones; the test is in deploy/e2e/monitoring
 //	reasons    reasons of errors
@@ -23,7 +22,7 @@
 //     export its tables to services/configsync/app/testdata/releaseN. A ledger whose members change keeps their
 //     addresses, which the test's nodes dial: give it the ports 1 to 5 of loopback, in a network namespace. A standby
 //     likewise keeps calling the nodes that it has replaced: give those ports that no test uses, such as 2900.
-//  5. Let deploy/e2e/procedures upgrade from it, and give the release before it a scene in deploy/e2e/tortureledger.
+//  5. Let deploy/e2e/procedures upgrade from it, and give the release before it a scene in deploy/e2e/ledgerfaults.
 //     CI builds only the last release, so a procedure that needs an earlier one gets a scene of its own.
 //     Add the release to CONTRIBUTING.md, and to the table in UPGRADE.md.
 //  6. In the next commit, raise the number in pkg/version and in the chart, and give it a row in UPGRADE.md.

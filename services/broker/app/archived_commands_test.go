@@ -9,12 +9,12 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/client"
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
 
 func TestCommandsNameWhatOnlyTheArchiveHas(t *testing.T) {
 	t.Parallel()
-	ctl := filepath.Join(programtest.Folder(t, "tandemctl"), "tandemctl")
+	ctl := filepath.Join(programtest.BinDir(t, "tandemctl"), "tandemctl")
 	r, mount := startArchived(t)
 	mount()
 	says := func(line, want string) {

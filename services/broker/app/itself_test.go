@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
-	groupnode "github.com/tandemlog/tandem/services/internal/node"
+	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
 // Behind a port mapping, nothing on the broker's own machine listens at the addresses that it advertises.
@@ -33,7 +33,7 @@ func TestATransactionEndsAlikeInBothWays(t *testing.T) {
 	withBothConsumers(t, func(t *testing.T, c consuming) {
 		c.store(1)
 		nodes, err := client.Dial(c.bounded(), client.Options{
-			Addresses: []string{c.cfg.Storage.Advertise}, InProcess: groupnode.Transactions(nil),
+			Addresses: []string{c.cfg.Storage.Advertise}, InProcess: groupnode.TransactionStorageFinder(nil),
 		})
 		c.must(err)
 		defer nodes.Close()

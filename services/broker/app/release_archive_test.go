@@ -7,7 +7,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/testkit/release"
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
 
 // unpackArchived returns a second broker of the release, and the URL of its archive. The broker has the accounts of
@@ -32,7 +32,7 @@ func TestReleasedFolderWithLiteTopicsAndAnArchive(t *testing.T) {
 
 func TestReleasedArchiveIsRestored(t *testing.T) {
 	t.Parallel()
-	ctl := filepath.Join(programtest.Folder(t, "tandemctl"), "tandemctl")
+	ctl := filepath.Join(programtest.BinDir(t, "tandemctl"), "tandemctl")
 	release.Each(t, 5, func(t *testing.T, from release.Release) {
 		r, url := unpackArchived(t, from)
 		mustRun(t, r.dir, ctl, "archive", "verify", "--archive", url)

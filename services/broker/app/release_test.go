@@ -20,7 +20,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/release"
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
 
 // TestReleasedNames: commands, flags, keys, variables and exit codes of all releases are there, and the keys that are
@@ -77,7 +77,7 @@ func TestReleasedFolder(t *testing.T) {
 // TestReleasedBackupAndExport makes the same broker of a release's backup and export, by the commands in the manual.
 func TestReleasedBackupAndExport(t *testing.T) {
 	t.Parallel()
-	ctl := filepath.Join(programtest.Folder(t, "tandemctl"), "tandemctl")
+	ctl := filepath.Join(programtest.BinDir(t, "tandemctl"), "tandemctl")
 	release.Each(t, 3, func(t *testing.T, from release.Release) {
 		r := unpackReleased(t, from)
 		mustRun(t, r.dir, ctl, "restore", "backup.tar", "restored")

@@ -17,26 +17,23 @@ import (
 	"github.com/tandemlog/tandem/pkg/telemetry"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/accounts"
-	"github.com/tandemlog/tandem/services/configsync/internal/coordinator"
-	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
-	"github.com/tandemlog/tandem/services/configsync/internal/expiry"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
-	"github.com/tandemlog/tandem/services/configsync/internal/registry"
-	"github.com/tandemlog/tandem/services/configsync/internal/registry/disk"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/coordinator"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite/expiry"
 	"github.com/tandemlog/tandem/services/configsync/internal/remoting/register"
-	"github.com/tandemlog/tandem/services/configsync/internal/replica"
-	"github.com/tandemlog/tandem/services/configsync/internal/role"
-	"github.com/tandemlog/tandem/services/configsync/internal/role/epochfile"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/epochfile"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/role"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc"
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc/offset"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
-	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
-	"github.com/tandemlog/tandem/services/configsync/internal/upgrade"
-	"github.com/tandemlog/tandem/services/configsync/internal/upstream"
-	"github.com/tandemlog/tandem/services/internal/certwatch"
-	groupnode "github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/deletion"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/disk"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/process/certwatch"
 )
 
 // app is one config sync node: the parts in the order in which they are built and started.
@@ -45,31 +42,31 @@ type app struct {
 	env *service.Env
 	fs  vfs.FS
 
-	registry *registry.Registry
-	conns    *grpcx.Conns
-	source   source
-	queues   *storage.Queues    // nil: no storage
-	logID    *lineagefile.LogID // the same
-	syncer   *syncer.Syncer
-	role     *role.Manager
-	replica  *replica.Replica
-	masters  *upstream.Masters
-	marks    *deletion.Marks
-	groups   *coordinator.Coordinator
-	offsets  *offset.Service
-	sync     *rpc.Sync
-	gate     *upgrade.Gate
-	rights   *authz.Guard
-	certs    *certwatch.Watcher
-	accounts *accounts.Keeper
-	server   *grpcx.Server
+	registry    *registry.Registry
+	conns       *grpcx.Conns
+	source      roleSource
+	queues      *storageclient.Client // nil without a storage
+	logID       *epochfile.LogID      // nil without a storage
+	syncer      *syncer.Syncer
+	role        *role.Manager
+	replica     *replica.Confirmer
+	upstream    *role.Upstream
+	deleter     *deletion.Deleter
+	groups      *coordinator.Coordinator
+	offsets     *offset.Service
+	sync        *rpc.SyncService
+	upgradeGate *rpc.LiteUpgradeGate
+	rights      *authz.Guard
+	certs       *certwatch.Watcher
+	accounts    *accounts.Service
+	server      *grpcx.Server
 
-	registrar *register.Registrar // nil: none
+	registrar *register.Registrar // nil without name servers
 	remoting  []service.Actor     // what RocketMQ's slaves and name servers need
 }
 
-// source says the node's role: its storage, or the configuration.
-type source interface {
+// roleSource says the node's role: its storage, or the configuration.
+type roleSource interface {
 	role.Source
 	Run(ctx context.Context) error
 }
@@ -106,9 +103,9 @@ func (a *app) build() ([]service.Actor, error) {
 		{Name: "accounts", Run: a.accounts.Follow},
 		{Name: "accounts leader", Run: a.accounts.Run},
 		{Name: "coordinator", Run: a.groups.Run}, // stops before the server, from which peers fetch its last snapshot
-		{Name: "upgrade gate", Run: a.gate.Run},
-		{Name: "offsets", Run: a.offsets.Run},
-		{Name: "deleted topics", Run: (&deletion.Cleaner{Marks: a.marks, Consumers: a.groups, Log: a.env.Logger}).Run},
+		{Name: "upgrade gate", Run: a.upgradeGate.Run},
+		{Name: "offsets", Run: a.offsets.WatchRetentionLosses},
+		{Name: "deleted topics", Run: (&deletion.Cleaner{Deleter: a.deleter, Coordinator: a.groups, Log: a.env.Logger}).Run},
 	}, a.remoting...), nil
 }
 
@@ -135,8 +132,8 @@ func (a *app) openTables() error {
 		return err
 	}
 	a.registry, err = registry.Open(a.fs, dir, registry.Options{
-		SaveInterval: a.cfg.FlushConsumerOffsetInterval, MaxQueues: int32(a.cfg.MaxTopicQueueNums),
-		RouteGrace: a.cfg.RouteGraceTime, LightCopy: a.cfg.EnableLmq, OfSlave: a.cfg.BrokerID != 0,
+		FileSaveInterval: a.cfg.FlushConsumerOffsetInterval, MaxQueuesPerTopic: int32(a.cfg.MaxTopicQueueNums),
+		ClosedQueueGrace: a.cfg.RouteGraceTime, WriteLMQCopy: a.cfg.EnableLmq, WasRocketMQSlave: a.cfg.BrokerID != 0,
 		Logger: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "registry"), Tracer: a.tracer(),
 	})
 	if err != nil {
@@ -146,7 +143,7 @@ func (a *app) openTables() error {
 	if a.cfg.BrokerID == 0 || a.cfg.Master.Legacy { // 0 is the id of RocketMQ's master
 		return nil
 	}
-	if err := a.registry.YieldToMaster(context.Background()); err != nil {
+	if err := a.registry.MarkAsSlaveCopies(context.Background()); err != nil {
 		return fmt.Errorf("take over the tables of a slave in %s: %w", dir, err)
 	}
 	return nil
@@ -155,7 +152,7 @@ func (a *app) openTables() error {
 func (a *app) openConns() error {
 	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
 		Credentials: a.rights.Credentials(), Network: a.env.Machine.Network,
-		TLS: a.cfg.TLS.TLS(), MaxBackoff: replica.Reconnect, Log: a.env.Logger, Providers: a.providers(),
+		TLS: a.cfg.TLS.TLS(), MaxBackoff: replica.MaxReconnectPause, Log: a.env.Logger, Providers: a.providers(),
 	})
 	if err != nil {
 		return err
@@ -168,50 +165,55 @@ func (a *app) openConns() error {
 func (a *app) openStorage() error {
 	c := a.cfg
 	if c.Storage.Address == "" {
-		a.source = storage.NewStatic(c.BrokerRole != slave, c.Epoch)
+		a.source = storageclient.NewStaticRole(c.BrokerRole != slave, c.Epoch)
 		return nil
 	}
 	conn, err := a.conns.Get(c.Storage.Address)
 	if err != nil {
 		return err
 	}
-	a.logID = lineagefile.OpenLogID(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir), a.env.Logger)
-	a.source = storage.NewWatcher(storage.Options{
-		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise,
-		Interval: c.Storage.Interval, Timeout: c.Storage.Timeout, Drill: c.Drill, LogID: a.logID, Log: a.env.Logger,
+	a.logID = epochfile.OpenLogID(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir), a.env.Logger)
+	a.source = storageclient.NewRoleWatcher(storageclient.WatcherOptions{
+		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, OwnAddress: c.Advertise,
+		StatusInterval: c.Storage.Interval, SilenceTimeout: c.Storage.Timeout, RunsDrill: c.Drill,
+		LogID: a.logID, Log: a.env.Logger,
 	}, conn)
-	a.queues = storage.NewQueues(conn)
-	a.queues.InProcess = groupnode.QueuesAt(a.env.Machine.Network, c.Storage.Address)
+	a.queues = storageclient.New(conn)
+	a.queues.FindInProcess = groupnode.QueueReaderFinder(a.env.Machine.Network, c.Storage.Address)
 	return nil
 }
 
 func (a *app) openRole() error {
 	c := a.cfg
 	dir := filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir) // the registry has it locked
-	lineages := lineagefile.Open(a.fs, dir, a.registry.HasOffsetsOf, a.env.Logger)
+	histories := epochfile.OpenHistories(a.fs, dir, a.registry.HasOffsetsOfEpoch, a.env.Logger)
 	o := syncer.Options{
-		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise, Peers: c.others(),
-		Interval: c.SyncInterval, Timeout: c.SyncTimeout, Epoch: func() int64 { return a.role.Floor() },
-		SaveLineage: lineages.Follow, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "syncer"),
-		LogID: a.logID, Tracer: a.tracer(), CopiedSite: a.copiedSite,
+		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, OwnAddress: c.Advertise,
+		Peers:         c.otherPeers(),
+		RoundInterval: c.SyncInterval, SilenceTimeout: c.SyncTimeout,
+		MinEpochToFollow: func() int64 { return a.role.MinEpochToFollow() },
+		SaveHistory:      histories.SaveUnlessConflict, Log: a.env.Logger,
+		Meter: a.env.MeterProvider.Meter(scope + "syncer"),
+		LogID: a.logID, Tracer: a.tracer(), UpstreamSiteNodes: a.upstreamSite,
 	}
 	if a.queues != nil {
-		o.HasLog = a.queues.HasLog
+		o.StorageHasLogUpTo = a.queues.HasMasterLogUpTo
 	}
-	o.Connects = a.connects
+	o.IsReachable = a.isReachable
 	a.syncer = syncer.New(o, a.registry, a.client)
-	if err := a.newMasters(); err != nil {
+	if err := a.openUpstream(); err != nil {
 		return err
 	}
-	epochs, err := epochfile.Open(a.fs, dir)
+	epochs, err := epochfile.OpenPromisedEpoch(a.fs, dir)
 	if err != nil {
 		return err
 	}
 	a.role = role.New(role.Options{
-		Address: c.Advertise, Peers: c.others(), StartWait: c.StartWait, Lineages: lineages, Log: a.env.Logger,
-		Probe: a.queues != nil, // without a storage a node becomes master only at its start
-		Lacks: a.lacks, Tracer: a.tracer(), OtherSite: c.siteKeys().OtherSite(),
-	}, a.source, a.registry, a.syncer, a.masters, epochs, a.roleQueues())
+		OwnAddress: c.Advertise, Peers: c.otherPeers(), TakeoverWait: c.StartWait,
+		Histories: histories, Log: a.env.Logger,
+		ProbesPeers:    a.queues != nil, // without a storage a node becomes master only at its start
+		MissingChanges: a.missingChanges, Tracer: a.tracer(), OtherSiteNodes: c.siteKeys().OtherSiteAddrs(),
+	}, a.source, a.registry, a.syncer, a.upstream, epochs, a.roleQueues())
 	set := instrument.New(a.env.MeterProvider.Meter(scope + "role"))
 	set.Gauge("configsync.leading", "{node}", "1 on the node that leads its broker group, else 0", func() int64 {
 		_, _, err := a.role.LeadingEpoch()
@@ -222,20 +224,22 @@ func (a *app) openRole() error {
 
 func (a *app) openCoordinator() (err error) {
 	c := a.cfg
-	a.marks = &deletion.Marks{Tables: a.registry, Role: a.role}
+	a.deleter = &deletion.Deleter{Tables: a.registry, Role: a.role}
 	o := coordinator.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, Role: a.role, Tables: a.registry,
-		StorageRole: a.source.Role, Peers: c.others(), Master: a.syncer.CurrentMaster, Dial: a.conns.Get,
-		Unpolled: a.role.Silent, Deletions: a.marks, Replica: a.replica,
-		NodeID: c.BrokerID, MasterLost: a.syncer.Lost, LogID: a.logID, Lineages: a.role.Lineages,
-		StartWait: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
-		Tracer: a.tracer(), TakeoverSpan: a.role.ClaimTakeoverSpan, OtherSite: c.siteKeys().OtherSite(),
+		StorageRole: a.source.Role, Peers: c.otherPeers(), MasterAddr: a.syncer.MasterIfInSync, Dial: a.conns.Get,
+		SilentPeers: a.role.SilentPeers, Deletions: a.deleter, Confirmer: a.replica,
+		NodeID: c.BrokerID, MasterLastSeen: a.syncer.LastMasterContact, LogID: a.logID, EpochHistories: a.role.Histories,
+		ReadableTimeout: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
+		Tracer: a.tracer(), TakeoverTraceParent: a.role.ClaimTakeoverSpan, OtherSitePeers: c.siteKeys().OtherSiteAddrs(),
 		StartedEmpty: a.registry.Snapshot(entry.Topics).Version().IsZero() && !c.Master.Legacy,
 	}
 	if a.queues != nil {
-		o.Storage, a.marks.List, a.marks.HasWaitingRetries = a.queues, a.queues.List, a.queues.HasWaitingRetries
-		o.Expiry = &expiry.Expirer{
-			Tables: a.registry, Storage: a.queues, Deletions: a.marks, Minute: c.LiteExpiryMinute, Log: a.env.Logger,
+		o.Storage, a.deleter.ListQueues, a.deleter.HasWaitingRetries = a.queues, a.queues.ListBounds,
+			a.queues.HasWaitingRetries
+		o.LiteExpirer = &expiry.Expirer{
+			Tables: a.registry, Storage: a.queues, Deletions: a.deleter, MinuteLength: c.LiteExpiryMinute,
+			Log: a.env.Logger,
 		}
 	}
 	a.groups, err = coordinator.Open(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir), o)
@@ -243,7 +247,7 @@ func (a *app) openCoordinator() (err error) {
 }
 
 // roleQueues is a nil interface where there is no storage.
-func (a *app) roleQueues() role.Queues {
+func (a *app) roleQueues() role.StorageQueues {
 	if a.queues == nil {
 		return nil
 	}
@@ -269,7 +273,7 @@ func (a *app) providers() grpcx.Providers {
 // serve answers calls until ctx ends: over gRPC, and from the proxy of this process.
 func (a *app) serve(ctx context.Context, ln net.Listener) error {
 	addr := a.env.Direct(a.cfg.Advertise)
-	defer groupnode.OfferCoordinator(a.env.Machine.Network, addr, a.groups.InProcess(a.server))()
+	defer groupnode.RegisterCoordinator(a.env.Machine.Network, addr, a.groups.InProcess(a.server))()
 	return a.server.Serve(ctx, ln)
 }
 
@@ -285,39 +289,42 @@ func (a *app) openServer() error {
 	}
 	a.env.Defer("local address", func(error) error { a.server.Withdraw(); return nil })
 	a.rights.Register(a.server)
-	var queues offset.Queues
+	var queues offset.StorageQueues
 	if a.queues != nil {
 		queues = a.queues
 	}
-	a.sync = rpc.NewSync(rpc.Self{
+	a.sync = rpc.NewSyncService(rpc.NodeIdentity{
 		Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID, Address: a.cfg.Advertise,
 		LogID: a.logID,
 	}, a.registry, a.role, a.role)
-	a.sync.Awaited = a.replica.Awaited()
+	a.sync.ConfirmationWaitsBegun = a.replica.AwaitsBegun()
 	if a.queues != nil {
-		a.sync.LogEnd = a.queues.LogEnd
+		a.sync.FetchLogEnd = a.queues.LogEnd
 	}
 	configsyncv1.RegisterConfigSyncServiceServer(a.server, a.sync)
 	discovery := rpc.NewDiscovery(a.describe)
-	a.gate = a.newGate(discovery)
-	topics := rpc.NewTopic(a.registry, a.marks.DeleteTopic, a.role)
-	topics.Source, topics.LiteGate, topics.Keeps = a.topicSource, a.gate.Check, a.queues.Keeps
-	topics.Deleted, topics.FinishDeletion = a.groups.TopicDeleted, a.groups.FinishDeletion
-	topics.DropBacklog, topics.IsGone, a.marks.Moved = a.marks.DropBacklog, a.marks.IsGone, a.groups.Moved
-	topics.Replica, topics.HasOlderProxy = a.replica, discovery.HasOlderProxy
+	a.upgradeGate = a.newGate(discovery)
+	topics := rpc.NewTopicService(a.registry, a.deleter.DeleteTopic, a.role)
+	topics.TableSource, topics.CheckLiteAllowed, topics.CheckRetention = a.topicSource, a.upgradeGate.Check,
+		a.queues.CheckRetention
+	topics.OnDeleted, topics.FinishLiteDeletion = a.groups.RemoveLiteTopicsOf, a.groups.RemoveLeftoverLiteTopics
+	topics.DropBacklog, topics.IsTopicDeleted, a.deleter.NotifyGroupOfReset = a.deleter.DropBacklog, a.deleter.IsTopicDeleted, a.groups.ApplyReset
+	topics.Confirmer, topics.HasOlderProxy = a.replica, discovery.HasOlderProxy
 	configsyncv1.RegisterTopicServiceServer(a.server, topics)
-	groups := rpc.NewGroup(a.registry, a.marks.DeleteGroup, a.role)
-	groups.LiteGate, groups.Replica, groups.HasOlderProxy = a.gate.Check, a.replica, discovery.HasOlderProxy
+	groups := rpc.NewGroupService(a.registry, a.deleter.DeleteGroup, a.role)
+	groups.CheckLiteAllowed, groups.Confirmer, groups.HasOlderProxy = a.upgradeGate.Check, a.replica,
+		discovery.HasOlderProxy
 	configsyncv1.RegisterSubscriptionGroupServiceServer(a.server, groups)
-	a.offsets = offset.New(a.registry, a.registry, a.marks, a.role, queues)
-	a.offsets.Coordinator, a.offsets.Replica = a.groups, a.replica
+	a.offsets = offset.New(a.registry, a.registry, a.deleter, a.role, queues)
+	a.offsets.Coordinator, a.offsets.Confirmer = a.groups, a.replica
 	configsyncv1.RegisterCoordinatorServiceServer(a.server, a.groups)
 	configsyncv1.RegisterOffsetServiceServer(a.server, a.offsets)
-	admin := rpc.NewAdmin(a.registry, a.role, a.masters, a.status)
-	admin.LiteGate, admin.Progress, admin.Replica = a.gate.Check, a.groups, a.replica
-	admin.WithoutExpired, admin.BetweenExpiries = a.groups.WithoutExpired, a.groups.BetweenExpiries
+	admin := rpc.NewAdmin(a.registry, a.role, a.upstream, a.status)
+	admin.CheckLiteAllowed, admin.GroupProgress, admin.Confirmer = a.upgradeGate.Check, a.groups, a.replica
+	admin.DropExpiredLiteOffsets, admin.WithExpiriesPaused = a.groups.WithoutExpiredLiteOffsets,
+		a.groups.WithExpiriesPaused
 	configsyncv1.RegisterConfigAdminServiceServer(a.server, admin)
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery)
 	clusterv1.RegisterProxyRegistryServiceServer(a.server, discovery)
-	return a.offsets.Measure(a.env.MeterProvider.Meter(scope + "offset"))
+	return a.offsets.RegisterMetrics(a.env.MeterProvider.Meter(scope + "offset"))
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/service/checkargs"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/configsync/internal/registry/disk"
-	"github.com/tandemlog/tandem/services/configsync/internal/role/epochfile"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/epochfile"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/disk"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // checkCommand is `configsync check`: exit code 0 when the tables are complete, 1 when not, 2 when the command line is wrong or there is
@@ -69,7 +69,7 @@ func runCheck(fsys vfs.FS, dir string, args []string, out io.Writer) error {
 			return err
 		}
 		found, files = append(found, in), files+len(in.Files)
-		if in.Broken != nil {
+		if in.BrokenErr != nil {
 			damages++
 		}
 	}
@@ -84,7 +84,7 @@ func runCheck(fsys vfs.FS, dir string, args []string, out io.Writer) error {
 	if damages > 0 {
 		return errDamaged.With("tables", damages)
 	}
-	if _, err = epochfile.Open(fsys, filepath.Join(dir, disk.OwnDir)); err != nil { // the node does not start on a broken one
+	if _, err = epochfile.OpenPromisedEpoch(fsys, filepath.Join(dir, disk.OwnDir)); err != nil { // the node does not start on a broken one
 		return err
 	}
 	if v := folder.Form().Verdict(); v != "" && !asJSON {
@@ -93,7 +93,7 @@ func runCheck(fsys vfs.FS, dir string, args []string, out io.Writer) error {
 	return err
 }
 
-// checkLine is a line of JSON, for a kind.
+// checkLine is the line of JSON about one table.
 type checkLine struct {
 	Kind     string      `json:"kind"`
 	Complete bool        `json:"whole"`
@@ -115,17 +115,20 @@ type fileState struct {
 	Error   string `json:"error,omitempty"`
 }
 
-// report writes what was found of a kind.
+// report writes what was found of one table.
 func report(out io.Writer, asJSON bool, in *disk.Inspection) error {
 	l := checkLine{
-		Kind: in.Kind.String(), Complete: in.Broken == nil, Source: in.Source.String(), Entries: in.Entries, Version: in.Version.String(), Foreign: in.Foreign,
+		Kind: in.Kind.String(), Complete: in.BrokenErr == nil, Source: in.LoadedFrom.String(), Entries: in.EntryCount, Version: in.Version.String(), Foreign: in.WrittenExternally,
 	}
-	l.Note = in.Light.String()
-	if in.Broken != nil {
-		l.Why = in.Broken.Error()
+	l.Note = in.LMQOutcome.String()
+	if in.BrokenErr != nil {
+		l.Why = in.BrokenErr.Error()
 	}
 	for _, f := range in.Files {
-		state := fileState{File: f.File, Role: f.Role, Entries: f.Entries, Version: f.Version.String(), Torn: f.Torn}
+		state := fileState{
+			File: f.RelativePath, Role: f.FileType, Entries: f.EntryCount, Version: f.Version.String(),
+			Torn: f.HasTornTail,
+		}
 		if f.Err != nil {
 			state.Error = f.Err.Error()
 		}

@@ -14,9 +14,9 @@ import (
 
 // Master is a RocketMQ broker whose tables a slave keeps. Masters of Tandem are found among the peers.
 type Master struct {
-	// Until the log has its first Tandem master.
+	// Legacy makes the node follow that broker until the log has its first Tandem master.
 	Legacy bool `yaml:"legacy"`
-	// It is asked every syncInterval, and each answer must be there within syncTimeout.
+	// The broker at Address is asked every syncInterval, and each answer must be there within syncTimeout.
 	Address          string `yaml:"address"`
 	TakeLowerOffsets bool   `yaml:"takeLowerOffsets"`
 	CredentialsFile  string `yaml:"credentialsFile"`
@@ -85,7 +85,7 @@ func (c *Config) checkRemoting() error {
 		if err := identity.CheckAddress(a.key, a.addr); err != nil {
 			return err
 		}
-		if _, err := vip(a.addr); err != nil {
+		if _, err := vipChannelAddress(a.addr); err != nil {
 			return errdefs.Invalid(a.key, "%v", err)
 		}
 	}
@@ -108,7 +108,7 @@ func (c *Config) checkNameServers() error {
 	if r.HAServerAddr == "" {
 		return errdefs.Invalid("remoting.haServerAddr", "is empty; slaves that find this node need the raw address of its storage")
 	}
-	return r.checkList()
+	return r.checkNameServerList()
 }
 
 func (r *Remoting) checkProxy() error {
@@ -119,10 +119,10 @@ func (r *Remoting) checkProxy() error {
 	case len(r.NameServers) == 0:
 		return errdefs.Invalid("remoting.nameServers", "is empty; remoting.proxyAddr is registered there")
 	}
-	return cmp.Or(checkReachable("remoting.proxyAddr", r.ProxyAddr), r.checkList())
+	return cmp.Or(checkReachable("remoting.proxyAddr", r.ProxyAddr), r.checkNameServerList())
 }
 
-func (r *Remoting) checkList() error {
+func (r *Remoting) checkNameServerList() error {
 	seen := map[string]bool{}
 	for i, ns := range r.NameServers {
 		field := fmt.Sprintf("remoting.nameServers[%d]", i)
@@ -142,7 +142,7 @@ func checkReachable(key, addr string) error {
 	if err := identity.CheckAddress(key, addr); err != nil {
 		return err
 	}
-	host, port, _ := net.SplitHostPort(addr) // checked
+	host, port, _ := net.SplitHostPort(addr) // CheckAddress has parsed it.
 	ip, err := netip.ParseAddr(host)
 	if host == "" || port == "0" || err == nil && ip.IsUnspecified() {
 		return errdefs.Invalid(key, "%s is no address that others could reach", addr)
@@ -150,8 +150,8 @@ func checkReachable(key, addr string) error {
 	return nil
 }
 
-// vip returns the address two ports below: RocketMQ's slaves ask for topics there.
-func vip(addr string) (string, error) {
+// vipChannelAddress returns the address two ports below: RocketMQ's slaves ask for topics there.
+func vipChannelAddress(addr string) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return "", err

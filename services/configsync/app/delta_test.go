@@ -7,10 +7,10 @@ import (
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/chunk"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/chunk"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // TestCheckBringsALittleDelta: only where it is asked for, and is neither large nor the complete table.
@@ -40,13 +40,14 @@ func TestCheckBringsALittleDelta(t *testing.T) {
 		t.Errorf("no client asked for it: %v", c)
 	}
 	c := check(have.GetVersion(), true)
-	a := chunk.NewAssembly(entry.Topics)
+	a := chunk.NewDeltaAssembler(entry.Topics)
 	if err := a.Add(c.GetDelta()); err != nil {
 		t.Fatal(err)
 	}
 	d, err := a.Delta()
-	if err != nil || d.Full || len(d.Entries) != 1 || d.Entries[0].Key != "TopicB" || d.Sum != c.GetVersion().GetSum() ||
-		d.To != wire.VersionOf(c.GetVersion().GetDataVersion()) || d.From != wire.VersionOf(have.GetVersion().GetDataVersion()) {
+	if err != nil || d.Full || len(d.Entries) != 1 || d.Entries[0].Key != "TopicB" || d.TableHash != c.GetVersion().GetSum() ||
+		d.To != syncer.VersionFromProto(c.GetVersion().GetDataVersion()) ||
+		d.From != syncer.VersionFromProto(have.GetVersion().GetDataVersion()) {
 		t.Errorf("%v brings %+v, %v", c, d, err)
 	}
 	if c := check(c.GetVersion(), true); c.GetResult() != configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED || len(c.GetDelta()) > 0 {
@@ -69,8 +70,8 @@ func TestARoundTakesTheDeltaOfCheck(t *testing.T) {
 	has := func(want *table.Table) func(*configsyncv1.StatusResponse) bool {
 		return func(st *configsyncv1.StatusResponse) bool {
 			return slices.ContainsFunc(st.GetKinds(), func(k *configsyncv1.KindStatus) bool {
-				return k.GetKind() == wire.Kind(want.Kind()) && k.GetVersion().GetSum() == want.Sum() &&
-					wire.VersionOf(k.GetVersion().GetDataVersion()) == want.Version()
+				return k.GetKind() == syncer.KindToProto(want.Kind()) && k.GetVersion().GetSum() == want.ContentHash() &&
+					syncer.VersionFromProto(k.GetVersion().GetDataVersion()) == want.Version()
 			})
 		}
 	}
@@ -83,8 +84,11 @@ func TestARoundTakesTheDeltaOfCheck(t *testing.T) {
 		if err := e.Put(entry.NewTopic(name)); err != nil {
 			t.Fatal(err)
 		}
-		to, d := e.Done()
-		c := &configsyncv1.KindCheck{Kind: configsyncv1.Kind_KIND_TOPICS, Result: configsyncv1.CheckResult_CHECK_RESULT_CHANGED, Version: wire.TableVersion(to)}
+		to, d := e.Finish()
+		c := &configsyncv1.KindCheck{
+			Kind: configsyncv1.Kind_KIND_TOPICS, Result: configsyncv1.CheckResult_CHECK_RESULT_CHANGED,
+			Version: syncer.TableVersionToProto(to),
+		}
 		for b := range chunk.Split(d) {
 			c.Delta = b
 		}
@@ -97,7 +101,9 @@ func TestARoundTakesTheDeltaOfCheck(t *testing.T) {
 			if k == entry.Topics && deltas {
 				return topics
 			}
-			return &configsyncv1.KindCheck{Kind: wire.Kind(k), Result: configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED}
+			return &configsyncv1.KindCheck{
+				Kind: syncer.KindToProto(k), Result: configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED,
+			}
 		}
 	}
 	silent := func(ctx context.Context, _ entry.Kind, _ *table.Table, _ sender) error {

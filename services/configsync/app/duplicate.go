@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 )
 
 // firstAnswerWait is how long a start waits for an answer from this node's own address.
@@ -23,15 +23,15 @@ var errDuplicate = errdefs.New(errdefs.FailedPrecondition, "DUPLICATE_NODE_ID",
 // watchStorage takes the node's role from its storage, unless another process answers at the node's address. On a copy
 // of a machine, storage.address may lead to the original's storage, so the copy would lead beside the original.
 func (a *app) watchStorage(ctx context.Context) error {
-	watcher, hasStorage := a.source.(*storage.Watcher)
+	watcher, hasStorage := a.source.(*storageclient.RoleWatcher)
 	first, cancel := context.WithTimeout(ctx, firstAnswerWait)
 	defer cancel()
 	var asking sync.WaitGroup
 	defer asking.Wait()
-	if hasStorage && !a.answersItself(first, watcher) {
+	if hasStorage && !a.ownsItsAddress(first, watcher) {
 		asking.Go(func() {
 			for pause := (backoff.Backoff{Min: firstAnswerWait, Max: 2 * time.Second}); pause.Wait(ctx); {
-				if a.answersItself(ctx, watcher) {
+				if a.ownsItsAddress(ctx, watcher) {
 					return
 				}
 			}
@@ -40,8 +40,8 @@ func (a *app) watchStorage(ctx context.Context) error {
 	return a.source.Run(ctx)
 }
 
-// answersItself asks the advertised address once, and notes who has answered. Silence changes nothing.
-func (a *app) answersItself(ctx context.Context, watcher *storage.Watcher) bool {
+// ownsItsAddress asks the advertised address once, and tells the watcher who has answered. Silence changes nothing.
+func (a *app) ownsItsAddress(ctx context.Context, watcher *storageclient.RoleWatcher) bool {
 	c := a.cfg
 	conn, err := a.conns.Get(c.Advertise)
 	if err != nil {
@@ -53,9 +53,9 @@ func (a *app) answersItself(ctx context.Context, watcher *storage.Watcher) bool 
 		return false
 	}
 	if !st.GetStartedAt().AsTime().Equal(a.env.Machine.Started) {
-		watcher.Refuse(errDuplicate.With("address", c.Advertise))
+		watcher.BlockRoles(errDuplicate.With("address", c.Advertise))
 		return false
 	}
-	watcher.Refuse(nil)
+	watcher.BlockRoles(nil)
 	return true
 }

@@ -4,10 +4,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // followTime is a second less the interval at which a node learns its storage's role.
@@ -30,7 +30,7 @@ func (w *world) elect() {
 	if epoch, _, err := w.nodes[1].parts().role.LeadingEpoch(); epoch != w.epoch {
 		w.t.Errorf("node 1 does not lead in epoch %d after %v: %v", w.epoch, followTime, err)
 	}
-	if epoch := w.nodes[2].parts().syncer.Following(); epoch != w.epoch {
+	if epoch := w.nodes[2].parts().syncer.FollowedEpoch(); epoch != w.epoch {
 		w.t.Errorf("node 2 follows epoch %d after %v, not %d", epoch, followTime, w.epoch)
 	}
 }
@@ -50,13 +50,13 @@ func TestFollowsTheStorageWithinASecond(t *testing.T) {
 	scene(t, "the master's storage restarts while a peer is dead", func(w *world) {
 		w.nodes[0].kill()
 		w.elect()
-		w.nodes[1].role.set(storage.Role{Epoch: w.epoch})
+		w.nodes[1].role.set(storageclient.Role{Epoch: w.epoch})
 		<-time.After(10 * time.Second)
 		w.elect()
 	})
 	scene(t, "a slave that was not polled leaves a silent master", func(w *world) {
 		w.silence(0, 1, 2)
-		w.nodes[2].role.set(storage.Role{Epoch: 2})
+		w.nodes[2].role.set(storageclient.Role{Epoch: 2})
 		<-time.After(followTime)
 		if master := w.nodes[2].parts().syncer.Master(); master != "" {
 			w.t.Errorf("it follows %s", master)
@@ -124,13 +124,13 @@ func TestSlaveAwaitsThePoll(t *testing.T) {
 			w.t.Fatal(err)
 		}
 		w.net.deaf[0].Store(true)
-		w.nodes[0].role.set(storage.Role{Epoch: 2})
-		l := lineage.List{w.lineage.Last(), {Epoch: 2, Start: 150, ID: 7}}
-		w.nodes[1].role.set(storage.Role{Master: true, Epoch: 2, Lineage: l})
+		w.nodes[0].role.set(storageclient.Role{Epoch: 2})
+		l := epochs.History{w.lineage.Last(), {Epoch: 2, Start: 150, ID: 7}}
+		w.nodes[1].role.set(storageclient.Role{IsWritableMaster: true, Epoch: 2, MasterHistory: l})
 		w.nodes[1].start()
 		<-time.After(5 * time.Second)
-		if v := old.registry.Snapshot(entry.ConsumerOffsets).Version(); old.syncer.Following() != 2 || v.State != 1 {
-			w.t.Errorf("it follows epoch %d, with offsets at %v", old.syncer.Following(), v)
+		if v := old.registry.Snapshot(entry.ConsumerOffsets).Version(); old.syncer.FollowedEpoch() != 2 || v.State != 1 {
+			w.t.Errorf("it follows epoch %d, with offsets at %v", old.syncer.FollowedEpoch(), v)
 		}
 		w.net.deaf[0].Store(false)
 		<-time.After(20 * time.Second)

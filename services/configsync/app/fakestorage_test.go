@@ -54,7 +54,7 @@ type fakeStorage struct {
 	upstream *storagev1.UpstreamStatus
 	watcher  string // the address that the last watch has named
 
-	// With a lineage, each message is one byte of the log, and the last `hidden` ones are not readable yet.
+	// With an epoch history, each message is one byte of the log, and the last `hidden` ones are not readable yet.
 	lineage     []*storagev1.Epoch
 	end, hidden int64
 

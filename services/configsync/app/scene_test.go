@@ -15,14 +15,13 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
-	"github.com/tandemlog/tandem/services/configsync/internal/registry"
-	"github.com/tandemlog/tandem/services/configsync/internal/role"
-	"github.com/tandemlog/tandem/services/configsync/internal/role/epochfile"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/epochfile"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/role"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
-	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // world is three nodes on virtual time, without sockets and storages, for scenes that depend on exact times.
@@ -30,8 +29,8 @@ type world struct {
 	t       *testing.T
 	net     *simNet
 	nodes   [3]*simNode
-	epoch   int64        // the last one that was given out
-	lineage lineage.List // of that epoch
+	epoch   int64          // the last one that was given out
+	lineage epochs.History // of that epoch
 	log     servicetest.Record
 }
 
@@ -72,13 +71,13 @@ func (w *world) createOnMaster(name string) {
 // promote gives the next epoch to a node. With dark, a former master does not learn of it.
 func (w *world) promote(to int, dark bool) {
 	w.epoch++
-	w.lineage = append(slices.Clone(w.lineage), lineage.Entry{Epoch: w.epoch, Start: 100 * (w.epoch - 1), ID: 7})
+	w.lineage = append(slices.Clone(w.lineage), epochs.Entry{Epoch: w.epoch, Start: 100 * (w.epoch - 1), ID: 7})
 	for i, n := range w.nodes {
-		if i != to && (!dark || !n.role.Role().Master) {
-			n.role.set(storage.Role{Epoch: w.epoch})
+		if i != to && (!dark || !n.role.Role().IsWritableMaster) {
+			n.role.set(storageclient.Role{Epoch: w.epoch})
 		}
 	}
-	w.nodes[to].role.set(storage.Role{Master: true, Epoch: w.epoch, Lineage: w.lineage, LogID: 7})
+	w.nodes[to].role.set(storageclient.Role{IsWritableMaster: true, Epoch: w.epoch, MasterHistory: w.lineage, LogID: 7})
 }
 
 // simNode is a node with its disk; its processes come and go.
@@ -95,8 +94,8 @@ type simParts struct {
 	registry *registry.Registry
 	syncer   *syncer.Syncer
 	role     *role.Manager
-	sync     *rpc.Sync
-	topics   *rpc.Topic
+	sync     *rpc.SyncService
+	topics   *rpc.TopicService
 	cancel   context.CancelFunc
 	done     sync.WaitGroup
 }
@@ -107,18 +106,18 @@ func (n *simNode) parts() *simParts { return n.live.Load() }
 // start starts the node's process on what its disk has.
 func (n *simNode) start() {
 	addrs := []string{"node0:1", "node1:1", "node2:1"}
-	self := rpc.Self{Cluster: "c", BrokerName: "b", NodeID: int64(n.id), Address: addrs[n.id]}
+	self := rpc.NodeIdentity{Cluster: "c", BrokerName: "b", NodeID: int64(n.id), Address: addrs[n.id]}
 	peers := slices.Delete(slices.Clone(addrs), n.id, n.id+1)
 	log := slog.New(slog.NewTextHandler(&n.w.log, &slog.HandlerOptions{Level: slog.LevelDebug})).With("node", n.id)
 	tables, err := registry.Open(n.fs, "/config", registry.Options{})
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
-	epochs, err := epochfile.Open(n.fs, "/config/tandem")
+	epochs, err := epochfile.OpenPromisedEpoch(n.fs, "/config/tandem")
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
-	lineages := lineagefile.Open(n.fs, "/config/tandem", tables.HasOffsetsOf, log)
+	histories := epochfile.OpenHistories(n.fs, "/config/tandem", tables.HasOffsetsOfEpoch, log)
 	dial := func(addr string) (configsyncv1.ConfigSyncServiceClient, error) {
 		if i := slices.Index(addrs, addr); i >= 0 {
 			return &simClient{n.w.net, n.id, i}, nil
@@ -128,13 +127,15 @@ func (n *simNode) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &simParts{registry: tables, cancel: cancel}
 	p.syncer = syncer.New(syncer.Options{
-		Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, Address: self.Address, Peers: peers,
-		Epoch: func() int64 { return p.role.Floor() }, SaveLineage: lineages.Follow, Log: log,
+		Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, OwnAddress: self.Address, Peers: peers,
+		MinEpochToFollow: func() int64 { return p.role.MinEpochToFollow() },
+		SaveHistory:      histories.SaveUnlessConflict, Log: log,
 	}, tables, dial)
 	p.role = role.New(role.Options{
-		Address: self.Address, Peers: peers, StartWait: 3 * time.Second, Lineages: lineages, Log: log, Probe: true,
+		OwnAddress: self.Address, Peers: peers, TakeoverWait: 3 * time.Second, Histories: histories, Log: log,
+		ProbesPeers: true,
 	}, n.role, tables, p.syncer, p.syncer, epochs, simQueues{})
-	p.sync, p.topics = rpc.NewSync(self, tables, p.role, p.role), rpc.NewTopic(tables, tables.DeleteTopic, p.role)
+	p.sync, p.topics = rpc.NewSyncService(self, tables, p.role, p.role), rpc.NewTopicService(tables, tables.DeleteTopic, p.role)
 	p.done.Go(func() { _ = tables.Run(ctx) }) // both fail when the node is killed
 	p.done.Go(func() { _ = p.role.Run(ctx) })
 	n.live.Store(p)
@@ -159,11 +160,11 @@ func (n *simNode) kill() {
 // simRole is what a node's storage says.
 type simRole struct {
 	mu      sync.Mutex
-	role    storage.Role
+	role    storageclient.Role
 	changed *watermark.Mark
 }
 
-func (r *simRole) Role() storage.Role {
+func (r *simRole) Role() storageclient.Role {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.role
@@ -171,7 +172,7 @@ func (r *simRole) Role() storage.Role {
 
 func (r *simRole) Changed() *watermark.Mark { return r.changed }
 
-func (r *simRole) set(x storage.Role) {
+func (r *simRole) set(x storageclient.Role) {
 	r.mu.Lock()
 	r.role = x
 	r.mu.Unlock()
@@ -181,8 +182,8 @@ func (r *simRole) set(x storage.Role) {
 // simQueues are the queues of a log in which each byte is a message of Topic0.
 type simQueues struct{}
 
-func (simQueues) Forget() {}
+func (simQueues) ClearCache() {}
 
-func (simQueues) Below(_ context.Context, offset int64) (storage.Ends, bool, error) {
-	return storage.Ends{"Topic0": {0: {Max: offset}}}, true, nil
+func (simQueues) EndsAtLogOffset(_ context.Context, offset int64) (storageclient.BoundsByTopic, bool, error) {
+	return storageclient.BoundsByTopic{"Topic0": {0: {Max: offset}}}, true, nil
 }

@@ -10,11 +10,11 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/configsync/internal/registry/disk"
-	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/generation"
-	"github.com/tandemlog/tandem/services/internal/standby"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/disk"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/epochs/standby"
 )
 
 // withStandby starts a broker group and its standby, whose logs have two messages.
@@ -83,7 +83,7 @@ func TestAForcedStandbyIsNotPastAMessageWhoseRetryItLacks(t *testing.T) {
 				home.nodes[0].awaitOffset("T", "G", 2)
 				remote.awaitTransfer(2)
 
-				f, epoch := remote.storages[0], generation.Floor(1)+1
+				f, epoch := remote.storages[0], epochs.GenerationFloor(1)+1
 				f.locked(func() {
 					f.site = &storagev1.SiteStatus{Standby: true, Generation: 1}
 					f.lineage = append(f.lineage, &storagev1.Epoch{Epoch: epoch, StartOffset: 2, Id: 8})

@@ -10,10 +10,9 @@ import (
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
-	"github.com/tandemlog/tandem/services/internal/tablenote"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/internal/metadata/tableversion"
 )
 
 // maxMixedGroups bounds the list in Status.
@@ -27,7 +26,7 @@ func (a *app) ready(context.Context) error {
 	if st.Writable || st.MasterAddress != "" {
 		return nil
 	}
-	return errNotReady.With("reason", st.Reason).WithRemedy("%s", st.Remedy)
+	return errNotReady.With("reason", st.RefusalReason).WithRemedy("%s", st.Remedy)
 }
 
 // status composes the answer of Status.
@@ -35,47 +34,50 @@ func (a *app) status() *configsyncv1.StatusResponse {
 	st := a.role.State()
 	out := &configsyncv1.StatusResponse{
 		Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeId: a.cfg.BrokerID,
-		Master: st.Master, Open: st.Writable, Reason: st.Reason, Remedy: st.Remedy, Epoch: st.Epoch,
-		MasterAddress: st.MasterAddress, Address: a.cfg.Advertise, UnsavedCommits: int64(a.registry.Unsaved()),
-		Watchers: a.sync.Watchers(), PeersUnheard: st.Unpolled, StorageAddress: a.cfg.Storage.Address,
+		Master: st.IsMaster, Open: st.Writable, Reason: st.RefusalReason, Remedy: st.Remedy, Epoch: st.Epoch,
+		MasterAddress: st.MasterAddress, Address: a.cfg.Advertise, UnsavedCommits: int64(a.registry.UnsavedCommitCount()),
+		Watchers: a.sync.WatchStreamCount(), PeersUnheard: st.SilentPeers, StorageAddress: a.cfg.Storage.Address,
 		StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version, Rights: a.rights.Status(),
 		ExpiringCertificates: a.certs.Expiring(),
-		StandIn:              a.groups.StandIn(), LogId: a.logID.Get(),
-		Unfollowed: st.Writable && !a.sync.Followed(), KeepsAccounts: a.accounts.Keeps(),
-		CoordinatorStarting: st.Writable && !a.groups.IsEstablished(), Drill: a.cfg.Drill,
+		StandIn:              a.groups.ActingMasterStatus(), LogId: a.logID.Get(),
+		Unfollowed: st.Writable && !a.sync.HasFollowers(), KeepsAccounts: a.accounts.OwnsAccounts(),
+		CoordinatorStarting: st.Writable && !a.groups.IsReadyForHandover(), Drill: a.cfg.Drill,
 	}
-	mixed := a.groups.Mixed()
+	mixed := a.groups.MixedGroups()
 	out.MixedGroups = mixed[:min(len(mixed), maxMixedGroups)]
 	if st.StorageErr != nil {
 		out.StorageError = st.StorageErr.Error()
 	}
 	for _, k := range entry.Kinds() {
 		out.Kinds = append(out.Kinds, a.kindStatus(k, st.Writable))
-		if a.registry.State(k).Stalled(time.Now()) {
+		if a.registry.State(k).IsWriteStalled(time.Now()) {
 			out.Reason, out.Remedy = "DISK_STALLED", "check the disk of this node: a write of its tables does not end"
 		}
 	}
 	return out
 }
 
-// lacks returns what this node lacks of the tables that its storage has noted.
-func (a *app) lacks() tablenote.Lacks {
-	own := &configsyncv1.StatusResponse{Rights: a.rights.Status(), KeepsAccounts: a.accounts.Keeps()}
+// missingChanges returns which committed changes of the tables this node lacks.
+func (a *app) missingChanges() tableversion.OutdatedTables {
+	own := &configsyncv1.StatusResponse{Rights: a.rights.Status(), KeepsAccounts: a.accounts.OwnsAccounts()}
 	for _, k := range entry.Kinds() {
 		own.Kinds = append(own.Kinds,
-			&configsyncv1.KindStatus{Kind: wire.Kind(k), Version: wire.TableVersion(a.registry.Snapshot(k))})
+			&configsyncv1.KindStatus{
+				Kind: syncer.KindToProto(k), Version: syncer.TableVersionToProto(a.registry.Snapshot(k)),
+			})
 	}
-	return tablenote.Compare(tablenote.Versions(own), a.source.Role().Noted)
+	return tableversion.FindOutdated(tableversion.FromStatus(own), a.source.Role().CommittedVersions)
 }
 
-// topicSource says how far the node's topics can be trusted. A storage that is linked to a master has the latest note.
+// topicSource says how far the node's topics can be trusted. A storage that is linked to a master has the latest
+// committed versions.
 func (a *app) topicSource() configsyncv1.TableSource {
 	if _, _, err := a.role.LeadingEpoch(); err == nil {
 		return configsyncv1.TableSource_TABLE_SOURCE_MASTER
 	}
-	inTouch := a.role.LeadCount().Load() > 0 || !a.masters.State(entry.Topics).LastSuccess.IsZero() ||
-		a.source.Role().Upstream != ""
-	if !inTouch || a.lacks().Topics {
+	inTouch := a.role.LeadCount().Load() > 0 || !a.upstream.State(entry.Topics).LastSuccess.IsZero() ||
+		a.source.Role().UpstreamAddr != ""
+	if !inTouch || a.missingChanges().Topics {
 		return configsyncv1.TableSource_TABLE_SOURCE_STALE_COPY
 	}
 	return configsyncv1.TableSource_TABLE_SOURCE_COPY
@@ -93,16 +95,16 @@ func (a *app) describe() *clusterv1.Node {
 }
 
 func (a *app) kindStatus(k entry.Kind, leads bool) *configsyncv1.KindStatus {
-	sync, disk := a.masters.State(k), a.registry.State(k)
+	sync, disk := a.upstream.State(k), a.registry.State(k)
 	out := &configsyncv1.KindStatus{
-		Kind: wire.Kind(k), Version: wire.TableVersion(a.registry.Snapshot(k)),
-		LastSuccess: stamp(sync.LastSuccess), LastFailure: stamp(sync.LastFailure), Refused: sync.Refused, Rounds: sync.Rounds,
-		SavedAt: stamp(disk.LastSave),
+		Kind: syncer.KindToProto(k), Version: syncer.TableVersionToProto(a.registry.Snapshot(k)),
+		LastSuccess: timestampOf(sync.LastSuccess), LastFailure: timestampOf(sync.LastFailure), Refused: sync.RefusedByReason, Rounds: sync.RoundsByResult,
+		SavedAt: timestampOf(disk.FileSavedAt),
 	}
 	err := sync.LastError
 	switch {
-	case disk.Incomplete != nil:
-		out.State, err = configsyncv1.SyncState_SYNC_STATE_BROKEN, disk.Incomplete
+	case disk.BrokenErr != nil:
+		out.State, err = configsyncv1.SyncState_SYNC_STATE_BROKEN, disk.BrokenErr
 	case leads:
 		out.State, err = configsyncv1.SyncState_SYNC_STATE_LEADING, nil
 	case sync.LastError != nil:
@@ -115,7 +117,7 @@ func (a *app) kindStatus(k entry.Kind, leads bool) *configsyncv1.KindStatus {
 	if disk.SaveError != nil && err == nil {
 		err = disk.SaveError
 	}
-	if up := a.source.Role().Upstream; up != "" && errors.Is(err, syncer.ErrNoMaster) {
+	if up := a.source.Role().UpstreamAddr; up != "" && errors.Is(err, syncer.ErrNoMaster) {
 		err = errdefs.As(err).WithRemedy("the storage %s runs, and no config sync node leads beside the master: start "+
 			"that one, or look at its status. With ha.failover the master hands over by itself; else "+
 			"`tandemctl promote` a storage that has its config sync node", up)
@@ -129,8 +131,8 @@ func (a *app) kindStatus(k entry.Kind, leads bool) *configsyncv1.KindStatus {
 	return out
 }
 
-// stamp is nil for the zero time.
-func stamp(t time.Time) *timestamppb.Timestamp {
+// timestampOf converts a time, and returns nil for the zero time.
+func timestampOf(t time.Time) *timestamppb.Timestamp {
 	if t.IsZero() {
 		return nil
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/configsync/internal/progress"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // exporting makes the nodes export their spans as the processes node0, node1 and so on.
@@ -199,7 +199,7 @@ func fillDisk(disk *memfs.FS) {
 // awaitRounds waits until a slave has had some more answers about its topics with a result.
 func (n *node) awaitRounds(result string) {
 	n.t.Helper()
-	count := func() int64 { return n.app.syncer.State(entry.Topics).Rounds[result] }
+	count := func() int64 { return n.app.syncer.State(entry.Topics).RoundsByResult[result] }
 	want := count() + 3
 	until(n.t, "more rounds", func(context.Context) (bool, string) { return count() >= want, result })
 }
@@ -337,12 +337,12 @@ func TestTracesLeaveOutRoutineWork(t *testing.T) {
 	startInSync(t, nodes)
 	spans.AwaitTree(t, "\nstart coordinator")
 	nodes[2].halt()
-	nodes[1].awaitRounds(progress.Unchanged)
+	nodes[1].awaitRounds(syncer.ResultUnchanged)
 
 	idleSince := time.Now()
 	nodes[0].commit("T", "G", 5)
 	nodes[1].awaitOffset("T", "G", 5)
-	nodes[1].awaitRounds(progress.Unchanged)
+	nodes[1].awaitRounds(syncer.ResultUnchanged)
 	nodes[0].halt()
 	nodes[1].halt()
 	all := spans.Spans()

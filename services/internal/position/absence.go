@@ -3,71 +3,71 @@ package position
 import "time"
 
 // This file has the rules for a consumer that returns to a connection, and may meanwhile have read in the log of a
-// second master. Its basis cannot show that, because nothing has happened to the present log.
+// second master. Its validated epoch cannot show that, because nothing has happened to the present log.
 
 // pauseTime is the silence after which a consumer may have been elsewhere. It is longer than a proxy holds a pull, and
 // shorter than the 30 s after which clients give a pull up or ask for a new route.
 const pauseTime = 27 * second
 
-// Absence says how certain it is that a consumer has read elsewhere. The numbers are the same as on the wire.
-type Absence int32
+// AbsenceCertainty says how certain it is that a consumer has read elsewhere. The numbers are the same as on the wire.
+type AbsenceCertainty int32
 
-// The degrees of an Absence.
+// The degrees of an AbsenceCertainty.
 const (
 	// NotAbsent says that nothing points to an absence.
-	NotAbsent Absence = iota
+	NotAbsent AbsenceCertainty = iota
 	// MaybeAbsent says that a slow consumer, or one whose application seeks, could have sent the same requests.
 	MaybeAbsent
 	// SurelyAbsent says that the consumer names an offset that it can have got only on another connection.
 	SurelyAbsent
 )
 
-// presence is what a connection knows about whether its consumer has stayed with it.
-type presence struct {
-	requestAt time.Time // of the last pull or commit, or of a query before the first pull
-	paused    bool      // the consumer was silent for pauseTime, and has not pulled since
-	// highest is the highest offset that the consumer has been accepted at or led to. After a seek backwards, a client
-	// still commits offsets up to there.
-	highest int64
+// absenceTracker is what a connection knows about whether its consumer has stayed with it.
+type absenceTracker struct {
+	lastRequestAt time.Time // the time of the last pull or commit, or of a query before the first pull
+	wasSilent     bool      // the consumer was silent for pauseTime, and has not pulled since
+	// highestOffset is the highest offset that the consumer has been accepted at or led to. After a seek backwards, a
+	// client still commits offsets up to there.
+	highestOffset int64
 	// commitsByTimer says that the client's library commits every 5 s, however slow its application is.
 	commitsByTimer bool
-	// repeatedIn is the history in which the consumer has last got an order after a mere pause.
-	repeatedIn uint64
+	// rewoundInLogVersion is the log version in which the consumer has last got a correction after a mere pause.
+	rewoundInLogVersion uint64
 
-	// absence and leftAt are for the claims, until the position is accepted or the consumer begins anew.
-	absence Absence
-	leftAt  int64
+	// absence and leftAtOffset are for position reports, until the position is accepted or the consumer begins anew.
+	absence      AbsenceCertainty
+	leftAtOffset int64
 }
 
-// noteRequest notes the time of a pull or a commit.
-func (p *presence) noteRequest(now time.Time) {
-	p.paused = p.paused || !p.requestAt.IsZero() && now.Sub(p.requestAt) >= pauseTime
-	p.requestAt = now
+// observeRequest records the time of a pull or a commit.
+func (p *absenceTracker) observeRequest(now time.Time) {
+	p.wasSilent = p.wasSilent || !p.lastRequestAt.IsZero() && now.Sub(p.lastRequestAt) >= pauseTime
+	p.lastRequestAt = now
 }
 
-// absenceBeforePull says what a pull shows that follows neither an offer nor a lookup.
-func (p *Position) absenceBeforePull(offset int64) Absence {
+// absenceBeforePull says what a pull shows that follows neither an offered offset nor a lookup.
+func (p *Position) absenceBeforePull(offset int64) AbsenceCertainty {
 	switch {
-	case !p.place.hasPulled:
+	case !p.location.hasPulled:
 		return NotAbsent
-	case !p.Jumps(offset):
+	case !p.IsOffsetJump(offset):
 		return p.absenceByPause()
 	case p.client.Kind != Plain:
 		return SurelyAbsent
-	case p.presence.paused:
+	case p.presence.wasSilent:
 		return MaybeAbsent
 	}
 	return NotAbsent
 }
 
 // absenceBeforeCommit says what a commit shows that comes as a request of its own.
-func (p *Position) absenceBeforeCommit(offset int64) Absence {
-	switch kind, paused := p.client.Kind, p.presence.paused; {
-	case !p.place.hasPulled || offset <= p.place.next:
+func (p *Position) absenceBeforeCommit(offset int64) AbsenceCertainty {
+	switch kind, paused := p.client.Kind, p.presence.wasSilent; {
+	case !p.location.hasPulled || offset <= p.location.nextOffset:
 		return p.absenceByPause()
 	case kind == Push, kind == MaySeek && paused:
 		return SurelyAbsent
-	case paused, kind == MaySeek && offset > p.presence.highest:
+	case paused, kind == MaySeek && offset > p.presence.highestOffset:
 		return MaybeAbsent
 	}
 	return NotAbsent
@@ -75,66 +75,68 @@ func (p *Position) absenceBeforeCommit(offset int64) Absence {
 
 // absenceByPause judges a request whose offset fits this connection. The consumer may still have missed the last
 // answer, and have got other messages with those offsets. A consumer that may only be slow goes back for that once in
-// each history, because it would otherwise never advance.
-func (p *Position) absenceByPause() Absence {
-	if p.presence.paused && (p.presence.commitsByTimer || p.presence.repeatedIn != p.origin.basis.History) {
+// each log version, because it would otherwise never advance.
+func (p *Position) absenceByPause() AbsenceCertainty {
+	if p.presence.wasSilent &&
+		(p.presence.commitsByTimer || p.presence.rewoundInLogVersion != p.origin.epoch.TruncationID) {
 		return MaybeAbsent
 	}
 	return NotAbsent
 }
 
-// noteAbsence has the position checked if a request passes messages that the consumer may lack. It is called before
+// recordAbsence has the position checked if a request passes messages that the consumer may lack. It is called before
 // the request changes the place.
-func (p *Position) noteAbsence(absence Absence, offset int64) {
+func (p *Position) recordAbsence(absence AbsenceCertainty, offset int64) {
 	if absence == NotAbsent {
 		return
 	}
 	if p.presence.absence == NotAbsent {
-		p.presence.leftAt = p.place.asked // the answer to that pull may not have arrived
-		if p.commits.seen || !p.place.hasPulled {
-			p.presence.leftAt = min(p.place.unfinished, p.place.next) // it may have dropped what it held
+		p.presence.leftAtOffset = p.location.lastPullOffset // the answer to that pull may not have arrived
+		if p.commitState.hasCommitted || !p.location.hasPulled {
+			// The consumer may have dropped the messages that it held.
+			p.presence.leftAtOffset = min(p.location.firstUnfinished, p.location.nextOffset)
 		}
 	}
-	if offset > p.presence.leftAt {
+	if offset > p.presence.leftAtOffset {
 		p.presence.absence = max(p.presence.absence, absence)
-		p.Doubt()
+		p.Invalidate()
 	}
 }
 
-// judgeAbsence notes what a verdict means for an absence. After an order, the absence ends when the consumer follows.
-func (p *Position) judgeAbsence(verdict Verdict, history uint64) {
+// settleAbsence records what a verdict means for an absence. After a correction, only restartAt ends it.
+func (p *Position) settleAbsence(verdict Verdict, truncationID uint64) {
 	switch {
 	case verdict == Stay:
-		if p.presence.absence != NotAbsent && !p.place.hasPulled { // no pull may ever come to end the pause
-			p.presence.paused = false
+		if p.presence.absence != NotAbsent && !p.location.hasPulled { // no pull may ever come to end the pause
+			p.presence.wasSilent = false
 		}
 		p.presence.absence = NotAbsent
-		p.presence.highest = max(p.presence.highest, p.place.unfinished, p.place.next)
-	case verdict.isOrder() && p.presence.absence == MaybeAbsent:
-		p.presence.repeatedIn = history
+		p.presence.highestOffset = max(p.presence.highestOffset, p.location.firstUnfinished, p.location.nextOffset)
+	case verdict.isCorrection() && p.presence.absence == MaybeAbsent:
+		p.presence.rewoundInLogVersion = truncationID
 	}
 }
 
 // returnsFromOtherLog reports whether an absent consumer has to go back. A peer can also be silent during planned work,
 // so that alone counts only where a new connection of the consumer would be moved too.
-func (s Situation) returnsFromOtherLog(c Claim) bool {
+func (s Situation) returnsFromOtherLog(c Report) bool {
 	return s.OtherLog == DeposedLog && c.Absence != NotAbsent ||
-		s.OtherLog == SuspectedLog && c.Absence == SurelyAbsent && s.tracksProgress(c)
+		s.OtherLog == SuspectedLog && c.Absence == SurelyAbsent && s.commitsProgress(c)
 }
 
-// tracksProgress reports whether the group's offset follows the consumer. An application that commits nothing may read
+// commitsProgress reports whether the group's offset follows the consumer. An application that commits nothing may read
 // far from that offset.
-func (s Situation) tracksProgress(c Claim) bool {
-	return s.returnsToGroup(c) && (c.Commits || c.Kind == Push)
+func (s Situation) commitsProgress(c Report) bool {
+	return s.movesToGroupOffset(c) && (c.HasCommitted || c.Kind == Push)
 }
 
-// returnPoint returns the offset to which an absence rewinds a consumer, or c.Next if it does not.
-func (s Situation) returnPoint(c Claim) int64 {
+// rewindForAbsence returns the offset to which an absence rewinds a consumer, or c.NextOffset if it does not.
+func (s Situation) rewindForAbsence(c Report) int64 {
 	switch {
-	case !s.returnsFromOtherLog(c) || s.tracksProgress(c):
-		return c.Next
+	case !s.returnsFromOtherLog(c) || s.commitsProgress(c):
+		return c.NextOffset
 	case c.keepsOwnOffsets(): // Its last commit may be of any age.
-		return min(max(c.LeftAt, s.Memory.Ends[s.Memory.Chain.last().At]), c.Next)
+		return min(max(c.LeftAtOffset, s.Saved.QueueEndAt[s.Saved.Truncations.last().LogOffset]), c.NextOffset)
 	}
-	return min(c.LeftAt, c.Next)
+	return min(c.LeftAtOffset, c.NextOffset)
 }

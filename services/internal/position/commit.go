@@ -2,144 +2,151 @@ package position
 
 import "time"
 
-// commits is what the proxy knows of a consumer's commits.
-type commits struct {
-	// pending is the last commit that counts, or NoOffset. It is kept when it has been saved, as a crash may lose it.
-	pending int64
-	// lowers says that pending follows a seek backwards, and so may lower the group's offset.
-	lowers bool
-	// stated is the offset below which a commit shows a seek backwards, or NoOffset if none is known. It is the last
-	// commit that came as a request of its own, or before that the group's offset when the consumer began.
-	stated int64
-	// mayBeStale says that the consumer has been sent elsewhere on this connection, so commits from its old place may
+// commitState is what the proxy knows of a consumer's commits.
+type commitState struct {
+	// pendingOffset is the last commit that counts, or NoOffset. It is kept after it is saved, as a crash may lose it.
+	pendingOffset int64
+	// mayLowerOffset says that pendingOffset follows a seek backwards, and so may lower the group's offset.
+	mayLowerOffset bool
+	// lastExplicitOffset is the offset below which a commit shows a seek backwards, or NoOffset if none is known. It is
+	// the last commit that came as a request of its own, or before that the group's offset when the consumer began.
+	lastExplicitOffset int64
+	// mayBeStale says that the consumer has been sent elsewhere on this connection, so commits from its old location may
 	// still come. Nothing shows when the last of them has come, so it stays set.
 	mayBeStale bool
 	// A rewind has taken the consumer from rewoundFrom back to rewoundTo. A push consumer never lowers its offset, so
 	// its commits in between may stem from the lost log, even when it has been given those offsets again.
 	rewoundTo, rewoundFrom int64
-	seen                   bool // a commit has counted, even if it was dropped since
+	hasCommitted           bool // a commit has counted, even if it was dropped since
 }
 
 // restart drops the pending commit, because the consumer is given an offset to go on from.
-func (c *commits) restart(stated int64) { c.pending, c.lowers, c.stated = NoOffset, false, stated }
+func (c *commitState) restart(offset int64) {
+	c.pendingOffset, c.mayLowerOffset, c.lastExplicitOffset = NoOffset, false, offset
+}
 
-// noteRewind widens the range of the offsets that may stem from a lost log.
-func (c *commits) noteRewind(from, to int64) {
+// recordRewind widens the range of the offsets that may stem from a lost log.
+func (c *commitState) recordRewind(from, to int64) {
 	if c.rewoundFrom > 0 {
 		to = min(to, c.rewoundTo)
 	}
 	c.rewoundTo, c.rewoundFrom = to, max(from, c.rewoundFrom)
 }
 
-// NoteCommit notes a commit that comes as a request of its own (request 15), and reports whether it counts.
-func (p *Position) NoteCommit(from Client, offset int64, now time.Time) bool {
-	if p.place.hasPulled {
+// ObserveCommit records a commit that comes as a request of its own (request 15), and reports whether it counts.
+func (p *Position) ObserveCommit(from Client, offset int64, now time.Time) bool {
+	if p.location.hasPulled {
 		from.Kind = p.client.Kind // a pull shows the kind better than a commit does
 	}
 	p.setClient(from)
 	p.activeAt = now
-	p.presence.noteRequest(now)
+	p.presence.observeRequest(now)
 	p.presence.commitsByTimer = from.Kind != Plain
-	if p.isFromOldPlace(offset) {
+	if p.isStaleCommit(offset) {
 		return false
 	}
-	p.noteAbsence(p.absenceBeforeCommit(offset), offset)
+	p.recordAbsence(p.absenceBeforeCommit(offset), offset)
 	if p.showsSeekBackwards(offset) {
-		p.commits.lowers = true
+		p.commitState.mayLowerOffset = true
 	}
-	p.commits.stated = offset
-	p.takeCommit(offset)
+	p.commitState.lastExplicitOffset = offset
+	p.acceptCommit(offset)
 	return true
 }
 
-// NoteCommitInPull notes the commit that a pull carries, after NotePull, and reports whether it counts. Pulls can
-// overtake each other and the commits of NoteCommit, so such a commit never lowers an earlier one.
-func (p *Position) NoteCommitInPull(offset int64) bool {
-	if p.isFromOldPlace(offset) {
+// ObserveCommitInPull records the commit that a pull carries, after ObservePull, and reports whether it counts. Pulls
+// can overtake each other and the commits of ObserveCommit, so such a commit never lowers an earlier one.
+func (p *Position) ObserveCommitInPull(offset int64) bool {
+	if p.isStaleCommit(offset) {
 		return false
 	}
-	p.takeCommit(max(offset, p.commits.pending))
+	p.acceptCommit(max(offset, p.commitState.pendingOffset))
 	return true
 }
 
-// isFromOldPlace reports whether a commit belongs to the place that an order has sent the consumer away from. When the
-// consumer has followed the order, such a commit shows itself by passing messages that it has not been given since.
-func (p *Position) isFromOldPlace(offset int64) bool {
-	rewound := p.client.Kind == Push && p.commits.rewoundTo < offset && offset <= p.commits.rewoundFrom
-	return p.hasOrder() || rewound || p.commits.mayBeStale && offset > p.place.next
+// isStaleCommit reports whether a commit belongs to the place that a correction has sent the consumer away from. After
+// the correction, such a commit lies beyond the messages that the consumer has been given since.
+func (p *Position) isStaleCommit(offset int64) bool {
+	rewound := p.client.Kind == Push && p.commitState.rewoundTo < offset && offset <= p.commitState.rewoundFrom
+	return p.hasCorrection() || rewound || p.commitState.mayBeStale && offset > p.location.nextOffset
 }
 
-// showsSeekBackwards reports whether a commit for NoteCommit may lower the group's offset. Clients only raise their
+// showsSeekBackwards reports whether a commit for ObserveCommit may lower the group's offset. Clients only raise their
 // offset, unless the application seeks.
 func (p *Position) showsSeekBackwards(offset int64) bool {
 	switch {
 	case p.client.Kind == Push:
 		return false
-	case p.commits.stated != NoOffset:
-		return offset < p.commits.stated
+	case p.commitState.lastExplicitOffset != NoOffset:
+		return offset < p.commitState.lastExplicitOffset
 	}
-	// This is the first commit, so a seek may have come before it. The consumer is believed, unless a low commit may
-	// also be a late one: from before an order, or from a queue that another member has taken over.
-	return !p.commits.mayBeStale && p.client.Alone
+	// This is the first commit, so a seek may have come before it. The consumer is believed, unless a low commit may also
+	// be a late one: from before a correction, or from a queue that another member has taken over.
+	return !p.commitState.mayBeStale && p.client.IsOnlyMember
 }
 
-func (p *Position) takeCommit(offset int64) {
-	p.commits.pending, p.commits.seen, p.place.unfinished = offset, true, offset
-	if p.place.hasPulled {
-		if offset > p.place.next {
-			p.noteReadElsewhere()
+func (p *Position) acceptCommit(offset int64) {
+	p.commitState.pendingOffset, p.commitState.hasCommitted, p.location.firstUnfinished = offset, true, offset
+	if p.location.hasPulled {
+		if offset > p.location.nextOffset {
+			p.observeReadElsewhere()
 		}
 		return
 	}
-	p.place.next = offset
-	if !p.origin.basis.Known { // what the consumer holds beyond this offset is not known, so each commit is checked
-		p.Doubt()
+	p.location.nextOffset = offset
+	if !p.origin.epoch.Known { // what the consumer holds beyond this offset is not known, so each commit is checked
+		p.Invalidate()
 	}
 }
 
 // Commit is an offset that is to be saved as the group's.
 type Commit struct {
 	Offset int64
-	// Resets is Group.Resets at the last check. The coordinator refuses the commit if the group has been reset since.
-	Resets uint32
-	// Lowers lets the commit lower the group's offset. If it does, that is a reset, which moves the other consumers.
-	Lowers bool
+	// ResetEpoch is GroupPosition.ResetEpoch at the last check. The coordinator refuses the commit if the group has
+	// been reset since.
+	ResetEpoch uint32
+	// MayLowerOffset lets the commit lower the group's offset. That is then a reset, which moves the other consumers.
+	MayLowerOffset bool
 }
 
-// Commit returns the commit that is to be saved. There is one only in the state Accepted. It must go to the
-// coordinator that has made the last check, and a refusal is a reason for Doubt.
-func (p *Position) Commit() (_ Commit, ok bool) {
-	if !p.HasCommit() || p.State() != Accepted {
+// PendingCommit returns the commit that is to be saved. There is one only in the state Accepted. It must go to the
+// coordinator that has made the last check, and a refusal is a reason for Invalidate.
+func (p *Position) PendingCommit() (_ Commit, ok bool) {
+	if !p.HasPendingCommit() || p.State() != Accepted {
 		return Commit{}, false
 	}
-	return Commit{Offset: p.commits.pending, Resets: p.checks.resets, Lowers: p.commits.lowers}, true
+	return Commit{
+		Offset: p.commitState.pendingOffset, ResetEpoch: p.checkState.resetEpoch,
+		MayLowerOffset: p.commitState.mayLowerOffset,
+	}, true
 }
 
-// HasCommit reports whether a commit is pending, in whatever state.
-func (p *Position) HasCommit() bool { return p.commits.pending != NoOffset }
+// HasPendingCommit reports whether a commit is pending, in whatever state.
+func (p *Position) HasPendingCommit() bool { return p.commitState.pendingOffset != NoOffset }
 
-// DropCommit drops the pending commit, as the proxy does if the coordinator refuses to check the position.
-func (p *Position) DropCommit() { p.commits.pending = NoOffset }
+// DropPendingCommit drops the pending commit, as the proxy does if the coordinator refuses to check the position.
+func (p *Position) DropPendingCommit() { p.commitState.pendingOffset = NoOffset }
 
-// NoteLowered notes that a commit with Lowers has been saved. resets is the new Group.Resets, or 0 if the commit has
-// lowered nothing. The consumer has made this reset itself, so the reset joins its basis and does not move it.
-func (p *Position) NoteLowered(offset int64, resets uint32) {
-	if p.commits.pending >= offset { // otherwise the application has meanwhile sought further back
-		p.commits.lowers = false
+// ObserveLoweredOffset records that a commit with MayLowerOffset has been saved. resets is the new
+// GroupPosition.ResetEpoch, or 0 if the commit has lowered nothing. The consumer has made this reset itself, so it must
+// not be moved by it.
+func (p *Position) ObserveLoweredOffset(offset int64, resets uint32) {
+	if p.commitState.pendingOffset >= offset { // otherwise the application has meanwhile sought further back
+		p.commitState.mayLowerOffset = false
 	}
 	if resets == 0 {
 		return
 	}
-	p.checks.resets = resets
-	if p.origin.basis.Known {
-		p.origin.basis.Resets = resets
-		p.origin.used = p.origin.basis
+	p.checkState.resetEpoch = resets
+	if p.origin.epoch.Known {
+		p.origin.epoch.Resets = resets
+		p.origin.lastUsedEpoch = p.origin.epoch
 	}
 }
 
-// NoteOffsetSet notes that the client has set the group's offset and awaited the result, as tools and connectors do.
-// resets is as for NoteLowered.
-func (p *Position) NoteOffsetSet(offset int64, resets uint32) {
-	p.commits.pending, p.commits.stated = NoOffset, offset
-	p.NoteLowered(offset, resets)
+// ObserveOffsetSet records that the client has set the group's offset and awaited the result, as tools and connectors
+// do. resets is as for ObserveLoweredOffset.
+func (p *Position) ObserveOffsetSet(offset int64, resets uint32) {
+	p.commitState.pendingOffset, p.commitState.lastExplicitOffset = NoOffset, offset
+	p.ObserveLoweredOffset(offset, resets)
 }

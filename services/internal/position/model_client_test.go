@@ -10,7 +10,7 @@ import (
 
 // consumer is the client. It knows only offsets; the messages and their rounds are for the account.
 type consumer struct {
-	kind         position.Kind
+	kind         position.ConsumerKind
 	broadcasts   bool
 	renames      bool // it gets a new client id at each start
 	keepsOffsets bool // its application stores the offset, and never commits
@@ -21,9 +21,9 @@ type consumer struct {
 	next     int64 // where it pulls
 	stored   int64 // what it commits
 	held     []delivery
-	// movedTo is where a push consumer goes on when it has waited after an order to move; NoOffset: it does not wait.
+	// movedTo is where a push consumer goes on when it has waited after a correction to move; NoOffset: it does not wait.
 	movedTo int64
-	orders  int // that it has obeyed
+	orders  int // the resets that the consumer has followed
 	// storedIsOld says that a pull consumer has been moved, and has finished no message at its new place yet.
 	storedIsOld bool
 }
@@ -32,20 +32,20 @@ type delivery struct {
 	*message
 	offset int64
 	round  int
-	orders int // that the consumer had obeyed before
+	orders int // that the consumer had followed before
 }
 
 // client returns what a request shows of the consumer. guess is its kind as far as the request alone shows it.
-func (w *world) client(guess position.Kind) position.Client {
+func (w *world) client(guess position.ConsumerKind) position.Client {
 	if !w.conn.named {
 		return position.Client{Kind: guess, Newcomer: w.session%2 == 0}
 	}
-	c := position.Client{Kind: guess, Alone: true}
+	c := position.Client{Kind: guess, IsOnlyMember: true}
 	if w.kind == position.Push {
 		c.Kind = position.Push
 	}
 	if w.broadcasts {
-		c.Broadcaster = w.id
+		c.BroadcasterID = w.id
 	}
 	return c
 }
@@ -58,7 +58,7 @@ func (w *world) reconnect() {
 		return
 	}
 	w.note("connects anew")
-	if w.conn.position.HasCommit() {
+	if w.conn.position.HasPendingCommit() {
 		w.closed = w.conn
 	}
 	w.hangUp(w.conn)
@@ -92,11 +92,11 @@ func (w *world) restart() {
 	w.hasQueue, w.held, w.movedTo = false, nil, position.NoOffset
 }
 
-// stayAway stops the consumer for longer than AwayTime.
+// stayAway stops the consumer for longer than MaxAbsence.
 func (w *world) stayAway() {
 	w.restart()
 	w.note("stays away")
-	w.now = w.now.Add(position.AwayTime)
+	w.now = w.now.Add(position.MaxAbsence)
 }
 
 // takeQueue begins to work on the queue, as a rebalance does.
@@ -119,9 +119,9 @@ func (w *world) takeQueue() {
 func (w *world) query() int64 {
 	a := w.describe()
 	w.conn.queried = true
-	w.note("queries: %d", a.Offset)
-	w.event(w.conn, "query", func(p *position.Position) { p.NoteQuery(a, a.Offset, w.now) })
-	return a.Offset
+	w.note("queries: %d", a.GroupOffset)
+	w.event(w.conn, "query", func(p *position.Position) { p.ObserveQuery(a, a.GroupOffset, w.now) })
+	return a.GroupOffset
 }
 
 // pull sends a pull. One that is held may have timed out.
@@ -132,21 +132,21 @@ func (w *world) pull() {
 	c := w.conn
 	w.note("pulls at %d, with %d stored", w.next, w.stored)
 	w.event(c, "pull", func(p *position.Position) {
-		p.NotePull(w.client(w.kind), w.next, c.lookup, w.now)
+		p.ObservePull(w.client(w.kind), w.next, c.lookup, w.now)
 		if w.kind == position.Push && !w.broadcasts && w.stored > 0 {
-			p.NoteCommitInPull(w.stored)
+			p.ObserveCommitInPull(w.stored)
 		}
 	})
-	c.holdsPull, c.lookup = true, position.Lookup{}
+	c.holdsPull, c.lookup = true, position.OffsetLookup{}
 }
 
-// sendCommit sends request 15. A consumer that waits after an order to move still commits its old offset.
+// sendCommit sends request 15. A consumer that waits after a correction to move still commits its old offset.
 func (w *world) sendCommit() {
 	if w.broadcasts || w.keepsOffsets || !w.hasQueue && w.movedTo == position.NoOffset {
 		return
 	}
 	w.note("commits %d", w.stored)
-	w.event(w.conn, "commit", func(p *position.Position) { p.NoteCommit(w.client(position.MaySeek), w.stored, w.now) })
+	w.event(w.conn, "commit", func(p *position.Position) { p.ObserveCommit(w.client(position.MaySeek), w.stored, w.now) })
 }
 
 // receive takes the messages up to an offset.
@@ -187,11 +187,11 @@ func (w *world) finish() {
 	}
 }
 
-// obeyMove follows an order to move. A push consumer drops the queue and takes it up later. The others go on at once,
-// and still consume and commit what they have cached.
+// obeyMove follows a correction to move. A push consumer drops the queue and takes it up later. The others go on at
+// once, and still consume and commit what they have cached.
 func (w *world) obeyMove(to int64) {
 	w.note("is moved to %d", to)
-	if (w.keepsOffsets || w.broadcasts) && w.group.Resets == 0 {
+	if (w.keepsOffsets || w.broadcasts) && w.group.ResetEpoch == 0 {
 		w.fail("the consumer is moved to an offset that it does not use")
 	}
 	w.orders++
@@ -212,7 +212,7 @@ func (w *world) obeyRewind(to int64) {
 	}
 }
 
-// goOnAt lets a pull consumer follow an order. An application with its own offsets stores the new one at once.
+// continueAt lets a pull consumer follow a correction. An application with its own offsets stores the new one at once.
 func (w *world) goOnAt(offset int64) {
 	w.next, w.storedIsOld = offset, !w.keepsOffsets
 	for w.keepsOffsets && len(w.held) > 0 {
@@ -234,7 +234,7 @@ func (w *world) seek() {
 		m.given, m.finished = true, true
 	}
 	w.next, w.stored, w.held, w.storedIsOld, w.floor = to, to, nil, false, 0
-	w.conn.lookup.NoteFirst()
+	w.conn.lookup.ObserveMinOffset()
 	w.pull()
 	w.finishCheck(w.conn)
 }

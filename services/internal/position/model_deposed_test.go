@@ -28,7 +28,7 @@ func (w *world) abandonPull() {
 	if w.conn.position.State() == position.Accepted && w.conn.checkedBy == w.session && w.next < w.end() {
 		next := min(w.next+1+w.rand.Int64N(3), w.end())
 		w.note("misses the messages up to %d", next-1)
-		w.conn.position.NoteRead(next)
+		w.conn.position.ObserveRead(next)
 		for _, m := range w.log[w.next:next] {
 			m.fetched = true
 		}
@@ -37,7 +37,7 @@ func (w *world) abandonPull() {
 
 // visitDeposedMaster lets the consumer read messages that the winner does not have.
 func (w *world) visitDeposedMaster() {
-	// See Limits: the application of a plain consumer may go anywhere after an order.
+	// See Limits: the application of a plain consumer may go anywhere after a correction.
 	state := w.conn.position.State()
 	mayChoose := w.kind == position.Plain && state != position.Accepted && state != position.Unchecked
 	if !w.hasDeposed || !w.hasQueue || w.next < w.truncatedEnd || mayChoose { // below that end, both logs agree
@@ -64,9 +64,10 @@ func (w *world) visitDeposedMaster() {
 	w.note("returns from the deposed master at %d, with %d stored", w.next, w.stored)
 }
 
-// waiveShadowed follows Limits: on a new connection, an offset within the reach looks like an ordinary restart.
-func (w *world) waiveShadowed(c position.Claim) {
-	if c.Basis.Known || w.kind == position.Push && !w.broadcasts {
+// waiveShadowed follows Limits: on a new connection, an offset within the delivered range looks like an ordinary
+// restart.
+func (w *world) waiveShadowed(c position.Report) {
+	if c.Validated.Known || w.kind == position.Push && !w.broadcasts {
 		return
 	}
 	for _, m := range w.log {
@@ -82,7 +83,7 @@ func TestNothingIsSkippedAfterAVisitToADeposedMaster(t *testing.T) {
 func TestPausesAndMovesBringNoOrderWithOneMaster(t *testing.T) {
 	pause := []step{{3, func(w *world) { w.now, w.conn.holdsPull = w.now.Add(routeTime), false }}}
 	walks(t, slices.Concat(ordinarySteps, moveSteps, pause), func(w *world) {
-		if w.orders > 0 && w.group.Resets == 0 {
+		if w.orders > 0 && w.group.ResetEpoch == 0 {
 			w.fail("the consumer got %d orders", w.orders)
 		}
 	})

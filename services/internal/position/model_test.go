@@ -49,7 +49,7 @@ func (w *world) checkOffset() {
 		w.fail("the group's offset %d is back below the reset to %d", w.group.Offset, w.floor)
 	}
 	for offset, m := range w.log[:w.group.Offset] {
-		// A consumer that keeps its cache after an order may commit a message that it has been given and not finished.
+		// A consumer that keeps its cache after a correction may commit a message that it has been given and not finished.
 		if !m.given || w.kind == position.Push && !m.finished {
 			w.fail("the group's offset %d has passed the message %d, which is owed", w.group.Offset, offset)
 		}
@@ -65,13 +65,15 @@ func (w *world) checkDelivery(offset int64) {
 
 // checkRewind holds for every rewind: it goes back no further than a truncation can have changed the queue.
 func (w *world) checkRewind(to int64) {
-	if w.boundsRewinds() && (len(w.chain) == 0 || to < w.chain[0].At) {
+	if w.boundsRewinds() && (len(w.chain) == 0 || to < w.chain[0].LogOffset) {
 		w.fail("the consumer is rewound to %d after the truncations %v", to, w.chain)
 	}
 }
 
 // boundsRewinds reports whether only truncations can have made the consumer's offset wrong.
-func (w *world) boundsRewinds() bool { return !w.hasDeposed && !w.hasUnknownLog && w.group.Resets == 0 }
+func (w *world) boundsRewinds() bool {
+	return !w.hasDeposed && !w.hasUnknownLog && w.group.ResetEpoch == 0
+}
 
 // settle lets the consumer work without faults until it has nothing left to do. Every message must then have come.
 func (w *world) settle() {
@@ -167,8 +169,8 @@ func walk(t *testing.T, seed uint64, c consumer, steps []step) *world {
 	t.Helper()
 	w := &world{consumer: c, t: t, seed: seed, rand: rand.New(rand.NewPCG(seed, 0)), now: start}
 	w.id, w.conn, w.closed, w.left = "client", w.connect(), w.connect(), w.connect()
-	w.reaches, w.followed = map[string]position.Reach{}, map[string]uint64{}
-	w.movedTo, w.readers = position.NoOffset, map[string]position.Reader{}
+	w.reaches, w.followed = map[string]position.DeliveredRange{}, map[string]uint64{}
+	w.movedTo, w.readers = position.NoOffset, map[string]position.BroadcasterState{}
 	if c.broadcasts {
 		w.group.Offset = position.NoOffset
 	}
@@ -233,7 +235,7 @@ func TestNothingIsSkippedWhileAConsumerMovesBetweenProxies(t *testing.T) {
 
 func TestNoOrderWithoutAResetOrATruncation(t *testing.T) {
 	walks(t, ordinarySteps, func(w *world) {
-		if w.orders > 0 && w.group.Resets == 0 { // a late commit of a pull consumer can be a reset
+		if w.orders > 0 && w.group.ResetEpoch == 0 { // a late commit of a pull consumer can be a reset
 			w.fail("the consumer got %d orders", w.orders)
 		}
 	})

@@ -5,8 +5,9 @@ import "time"
 // second is time.Second. A pure package takes only the types of package time.
 const second = time.Duration(1e9)
 
-// activeTime is how long after a pull or a commit a consumer counts as working on its queue. Clients commit every 5 s.
-const activeTime = 12 * second
+// activityTimeout is how long after a pull or a commit a consumer counts as working on its queue. Clients commit every
+// 5 s.
+const activityTimeout = 12 * second
 
 // State says what the proxy does with the pulls and commits of a consumer. The package's documentation has a table of
 // the states, and one of the transitions.
@@ -19,7 +20,7 @@ const (
 	Waiting                 // the last verdict is Wait
 	Moving                  // the last verdict is Move, and the consumer has not followed it yet
 	Rewinding               // the last verdict is Rewind, and the consumer has not followed it yet
-	Rechecking              // a check is due, and the consumer has still not followed its last order
+	Rechecking              // a check is due, and the consumer has still not followed its last correction
 )
 
 // String returns the name of the state.
@@ -29,76 +30,80 @@ func (s State) String() string {
 
 // Client is what a request and the last heartbeat show of a consumer.
 type Client struct {
-	Kind        Kind
-	Broadcaster string // its client id if it broadcasts; otherwise empty
-	// Alone says that the group has no other member, so no commit can come from an earlier owner of the queue.
-	Alone bool
-	// Newcomer says that its first heartbeat on this connection is still due, and that it is no member that has just
+	Kind          ConsumerKind
+	BroadcasterID string // its client id if it broadcasts; otherwise empty
+	// IsOnlyMember says that the group has no other member, so no commit can come from an earlier owner of the queue.
+	IsOnlyMember bool
+	// Newcomer says that its first heartbeat on this connection is still due, and that it is not a member that has just
 	// come from another connection. So it may have been away for any time.
 	Newcomer bool
 }
 
 // Position is what the proxy knows of one connection's consumer in one queue. It is not safe for concurrent use.
 type Position struct {
-	client  Client
-	place   place   // where the consumer is
-	origin  origin  // how it got there
-	checks  checks  // what the coordinator has said about that
-	offer   offer   // where it has been sent, or is to be sent (offer.go)
-	commits commits // what it wants the group's offset to be (commit.go)
+	client      Client
+	location    location      // where the consumer is
+	origin      origin        // how it got there
+	checkState  checkState    // what the coordinator has said about that
+	offer       offeredOffset // where it has been sent, or is to be sent (offer.go)
+	commitState commitState   // what it wants the group's offset to be (commit.go)
 
-	presence presence // whether it has been elsewhere in between (absence.go)
-	progress progress // how far this log has led it (reach.go)
+	presence absenceTracker // whether it has been elsewhere in between (absence.go)
+	progress progressState  // what this log has delivered to it (delivered.go)
 
-	activeAt     time.Time // of its last pull or commit; zero after it has unlocked the queue
-	orderedOffAt time.Time // when it last got an order to move
+	activeAt time.Time // the time of the last pull or commit; zero after an unlock
+	movedAt  time.Time // when it last got a correction to move
 }
 
-// place is where a consumer is in its queue.
-type place struct {
-	hasPulled  bool  // on this connection
-	unfinished int64 // the lowest offset that it has not finished
-	arrivedAt  int64 // Visit.ArrivedAt
-	asked      int64 // the offset of its last pull
-	next       int64 // the offset after the messages that it has been given
-	sentTo     int64 // the highest offset that an order has sent it to, until it shows up at a new place; otherwise 0
+// location is where a consumer is in its queue.
+type location struct {
+	hasPulled       bool  // the consumer has pulled on this connection
+	firstUnfinished int64 // the lowest offset that it has not finished
+	arrivalOffset   int64 // Connection.ArrivalOffset
+	lastPullOffset  int64 // the offset of its last pull
+	nextOffset      int64 // the offset after the messages that it has been given
+	movedTo         int64 // the highest target of a correction, until the consumer shows up at a new place; or 0
 }
 
-// origin is what the next Claim says about how a consumer got to its place.
+// origin is what the next Report says about how a consumer got to its place.
 type origin struct {
-	basis Basis
-	// used is the basis that the position had when the consumer last showed that it was there.
-	used   Basis
-	chosen bool
-	start  *Start
-	// brought says that the consumer has come with its position from another connection, and has not been moved since.
-	brought bool
+	epoch ValidatedEpoch
+	// lastUsedEpoch is the validated epoch that the position had when the consumer last showed that it was there.
+	lastUsedEpoch ValidatedEpoch
+	fromLookup    bool
+	newGroupStart *NewGroupStart
+	// fromOtherConn says that the consumer has come with its position from another connection, and has not been moved
+	// since.
+	fromOtherConn bool
 }
 
-// checks has the result of the last check, and says whether it still holds.
-type checks struct {
-	// doubts counts the reasons for a check, and answered is the count for which the last answer was given. A count is
-	// needed because a doubt can arise while a check is under way.
-	doubts, answered Ticket
-	verdict          Verdict
-	// resets is Group.Resets as a coordinator has last reported it. hasResets is false if none has, or if the consumer
-	// has since gone to a place without a basis.
-	resets    uint32
-	hasResets bool
+// checkState has the result of the last check, and says whether it still holds.
+type checkState struct {
+	// invalidations counts the reasons for a check, and lastAnswered is the count for which the last answer was given.
+	// A count is needed because the position can be invalidated while a check is under way.
+	invalidations, lastAnswered CheckID
+	verdict                     Verdict
+	// resetEpoch is GroupPosition.ResetEpoch as a coordinator has last reported it. knowsResetEpoch is false if none
+	// has, or if the consumer has since gone to a place without a validated epoch.
+	resetEpoch      uint32
+	knowsResetEpoch bool
 }
 
-// Ticket ties an Answer to the Claim that it answers.
-type Ticket int
+// CheckID ties an Answer to the Report that it answers.
+type CheckID int
 
 // New returns the position of a consumer of which nothing is known yet. It is Unchecked.
 func New() Position {
-	return Position{checks: checks{doubts: 1}, commits: commits{pending: NoOffset, stated: NoOffset}}
+	return Position{
+		checkState:  checkState{invalidations: 1},
+		commitState: commitState{pendingOffset: NoOffset, lastExplicitOffset: NoOffset},
+	}
 }
 
-// State returns the present state. It follows from the last verdict, and from whether a doubt has arisen since.
+// State returns the present state. It follows from the last verdict and any later invalidation.
 func (p *Position) State() State {
-	switch verdict := p.checks.verdict; {
-	case p.NeedsCheck() && verdict.isOrder():
+	switch verdict := p.checkState.verdict; {
+	case p.NeedsCheck() && verdict.isCorrection():
 		return Rechecking
 	case p.NeedsCheck():
 		return Unchecked
@@ -113,95 +118,98 @@ func (p *Position) State() State {
 }
 
 // NeedsCheck reports whether the state is Unchecked or Rechecking.
-func (p *Position) NeedsCheck() bool { return p.checks.doubts != p.checks.answered }
+func (p *Position) NeedsCheck() bool { return p.checkState.invalidations != p.checkState.lastAnswered }
 
-// hasOrder reports whether the state is Moving, Rewinding or Rechecking.
-func (p *Position) hasOrder() bool { return p.checks.verdict.isOrder() }
+// hasCorrection reports whether the state is Moving, Rewinding or Rechecking.
+func (p *Position) hasCorrection() bool { return p.checkState.verdict.isCorrection() }
 
-// Doubt makes a check due, and voids the answer to a check that is under way.
-func (p *Position) Doubt() { p.checks.doubts++ }
+// Invalidate makes a check due, and voids the answer to a check that is under way.
+func (p *Position) Invalidate() { p.checkState.invalidations++ }
 
-// Claim returns the question for the coordinator, and the ticket that TakeAnswer needs.
-func (p *Position) Claim() (Claim, Ticket) {
-	// The claim covers all that the verdict Stay would let through: the pending commit, even if the consumer has gone
-	// back since, and the offset of an order that the consumer may be about to follow.
-	next := max(p.place.unfinished, p.place.next, p.commits.pending, p.place.sentTo)
-	unfinished := p.place.unfinished
-	if p.client.Kind == Push && p.commits.pending == 0 { // Its pulls carry every commit except this one.
+// Report returns the question for the coordinator, and the id that ApplyAnswer needs.
+func (p *Position) Report() (Report, CheckID) {
+	// The position report covers all that the verdict Stay would let through: the pending commit, even if the consumer
+	// has gone back since, and the offset of a correction that the consumer may be about to follow.
+	next := max(p.location.firstUnfinished, p.location.nextOffset, p.commitState.pendingOffset, p.location.movedTo)
+	unfinished := p.location.firstUnfinished
+	if p.client.Kind == Push && p.commitState.pendingOffset == 0 { // Its pulls carry every commit except this one.
 		unfinished = 0
 	}
-	return Claim{
-		Unfinished: unfinished, Next: next,
-		Basis: p.origin.basis, Chosen: p.origin.chosen, Start: p.origin.start,
-		Kind: p.client.Kind, Broadcaster: p.client.Broadcaster, Commits: p.commits.seen,
-		Absence: p.presence.absence, LeftAt: p.presence.leftAt, Newcomer: p.client.Newcomer,
-	}, p.checks.doubts
+	return Report{
+		FirstUnfinished: unfinished, NextOffset: next,
+		Validated: p.origin.epoch, FromLookup: p.origin.fromLookup, NewGroupStart: p.origin.newGroupStart,
+		Kind: p.client.Kind, BroadcasterID: p.client.BroadcasterID, HasCommitted: p.commitState.hasCommitted,
+		Absence: p.presence.absence, LeftAtOffset: p.presence.leftAtOffset, Newcomer: p.client.Newcomer,
+	}, p.checkState.invalidations
 }
 
-// TakeAnswer ends a check. It changes nothing and returns false if a doubt has arisen since the claim was made.
-func (p *Position) TakeAnswer(a Answer, ticket Ticket) bool {
-	if ticket != p.checks.doubts {
+// ApplyAnswer ends a check. It changes nothing and returns false if the position was invalidated meanwhile.
+func (p *Position) ApplyAnswer(a Answer, checkID CheckID) bool {
+	if checkID != p.checkState.invalidations {
 		return false
 	}
 	verdict := a.Verdict
 	if a.FromRelease3 && p.missedResetAtRelease3(a) {
 		verdict = Move
 	}
-	p.checks = checks{doubts: ticket, answered: ticket, verdict: verdict, resets: a.Resets, hasResets: true}
-	p.judgeAbsence(verdict, a.History)
+	p.checkState = checkState{
+		invalidations: checkID, lastAnswered: checkID, verdict: verdict,
+		resetEpoch: a.ResetEpoch, knowsResetEpoch: true,
+	}
+	p.settleAbsence(verdict, a.TruncationID)
 	switch verdict {
 	case Stay:
-		p.accept(a)
+		p.applyStayVerdict(a)
 	case Move:
-		p.order(moveOrder, a.Offset, a.basis())
+		p.setCorrection(moveCorrection, a.GroupOffset, a.validatedEpoch())
 	case Rewind:
-		p.order(rewindOrder, a.RewindTo, a.basis())
+		p.setCorrection(rewindCorrection, a.RewindTo, a.validatedEpoch())
 	case Wait: // the pending commit is kept for the next verdict
 	}
 	return true
 }
 
 // missedResetAtRelease3 is the proxy's own judgement where the coordinator gives none: the group has been reset since
-// the last answer, or the consumer has not followed the order for an earlier reset.
+// the last answer, or the consumer has not followed the correction for an earlier reset.
 func (p *Position) missedResetAtRelease3(a Answer) bool {
-	wasReset := p.checks.hasResets && p.checks.resets != a.Resets
-	return a.Offset != NoOffset && (wasReset || p.hasOrder())
+	wasReset := p.checkState.knowsResetEpoch && p.checkState.resetEpoch != a.ResetEpoch
+	return a.GroupOffset != NoOffset && (wasReset || p.hasCorrection())
 }
 
-// accept takes the verdict Stay.
-func (p *Position) accept(a Answer) {
-	hadBasis := p.origin.basis.Known
-	choseItsPlace := p.origin.chosen || p.client.Kind == Plain
-	if !hadBasis && p.place.hasPulled && choseItsPlace {
+// applyStayVerdict applies the verdict Stay.
+func (p *Position) applyStayVerdict(a Answer) {
+	wasValidated := p.origin.epoch.Known
+	choseItsPlace := p.origin.fromLookup || p.client.Kind == Plain
+	if !wasValidated && p.location.hasPulled && choseItsPlace {
 		// An application that begins below the group's offset, such as a job that is restored, has in effect sought
 		// backwards. So its commits may lower that offset.
-		p.commits.stated = max(p.commits.stated, a.Offset)
+		p.commitState.lastExplicitOffset = max(p.commitState.lastExplicitOffset, a.GroupOffset)
 	}
 	// A consumer that has only committed may hold any messages beyond its commit, and no check has covered those. So it
-	// gets its first basis only when it has pulled.
-	if hadBasis || p.place.hasPulled {
-		p.origin.basis = a.basis()
+	// gets its first validated epoch only when it has pulled.
+	if wasValidated || p.location.hasPulled {
+		p.origin.epoch = a.validatedEpoch()
 	}
-	if p.place.hasPulled {
-		p.noteAccepted(a.History)
+	if p.location.hasPulled {
+		p.recordAccepted(a.TruncationID)
 	}
-	if !hadBasis {
-		p.origin.used = p.origin.basis
+	if !wasValidated {
+		p.origin.lastUsedEpoch = p.origin.epoch
 	}
-	p.origin.chosen, p.origin.start, p.place.sentTo = false, nil, 0
-	if p.offer.isOrder() {
-		p.offer = offer{}
+	p.origin.fromLookup, p.origin.newGroupStart, p.location.movedTo = false, nil, 0
+	if p.offer.isCorrection() {
+		p.offer = offeredOffset{}
 	}
 }
 
-// IsWorking reports whether the consumer has lately pulled or committed, and has not unlocked the queue since.
-func (p *Position) IsWorking(now time.Time) bool { return now.Sub(p.activeAt) < activeTime }
+// IsActive reports whether the consumer has lately pulled or committed, and has not unlocked the queue since.
+func (p *Position) IsActive(now time.Time) bool { return now.Sub(p.activeAt) < activityTimeout }
 
-// MayHoldQueue reports whether the consumer may be using the queue, so that a check or an order must not wait for its
-// next request. A broadcasting consumer with a full cache neither pulls nor commits, so it always counts.
+// MayHoldQueue reports whether the consumer may be using the queue, so that a check or a correction must not wait for
+// its next request. A broadcasting consumer with a full cache neither pulls nor commits, so it always counts.
 func (p *Position) MayHoldQueue(now time.Time) bool {
-	return p.IsWorking(now) || p.client.Broadcaster != ""
+	return p.IsActive(now) || p.client.BroadcasterID != ""
 }
 
-// NoteUnlock notes that an orderly consumer has given the queue up.
-func (p *Position) NoteUnlock() { p.activeAt = time.Time{} }
+// ObserveUnlock records that an orderly consumer has given the queue up.
+func (p *Position) ObserveUnlock() { p.activeAt = time.Time{} }

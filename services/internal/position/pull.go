@@ -5,196 +5,199 @@ import (
 	"time"
 )
 
-// Lookup is what a connection has looked up in a queue since its last jump there. No request says "seek", so a lookup
-// is the only sign that an application has chosen an offset on purpose. The zero value is no lookup.
-type Lookup struct {
-	start  *Start // the end or a time, whichever it has looked up last; nil: neither
-	offset int64  // the answer to that
-	seeks  bool   // it has asked for the queue's first offset, as clients do to validate a seek
-	// unused has earlier answers that no pull has taken up, the newest first, each plus 1. The consumers of one process
-	// share a connection, and may all look their starts up before the first of them pulls.
-	unused [8]int64
+// OffsetLookup is what a connection has looked up in a queue since its last jump there. No request says "seek", so a
+// lookup is the only sign that an application has chosen an offset on purpose. The zero value is no lookup.
+type OffsetLookup struct {
+	start          *NewGroupStart // the last lookup of the queue's end or of a time; nil: there was none
+	offset         int64          // the offset that this lookup has returned
+	askedMinOffset bool           // it has asked for the queue's first offset, as clients do to validate a seek
+	// unusedOffsets has earlier answers that no pull has taken up, the newest first, each plus 1. The consumers of one
+	// process share a connection, and may all look their starts up before the first of them pulls.
+	unusedOffsets [8]int64
 }
 
-// NoteEnd notes that the client was given the end of the queue.
-func (l *Lookup) NoteEnd(offset int64) {
-	l.setAside()
-	l.start, l.offset = &Start{}, offset
+// ObserveMaxOffset records that the client was given the end of the queue.
+func (l *OffsetLookup) ObserveMaxOffset(offset int64) {
+	l.keepAsUnused()
+	l.start, l.offset = &NewGroupStart{}, offset
 }
 
-// NoteTime notes that the client was given the offset for a time, in ms since 1970.
-func (l *Lookup) NoteTime(timestamp, offset int64) {
-	l.setAside()
-	l.start, l.offset = &Start{Timestamp: &timestamp}, offset
+// ObserveTimeSearch records that the client was given the offset for a time, in ms since 1970.
+func (l *OffsetLookup) ObserveTimeSearch(timestamp, offset int64) {
+	l.keepAsUnused()
+	l.start, l.offset = &NewGroupStart{Timestamp: &timestamp}, offset
 }
 
-// NoteFirst notes that the client was given the first offset of the queue.
-func (l *Lookup) NoteFirst() { l.seeks = true }
+// ObserveMinOffset records that the client was given the first offset of the queue.
+func (l *OffsetLookup) ObserveMinOffset() { l.askedMinOffset = true }
 
-// Explains reports whether the lookup accounts for a jump to an offset.
-func (l Lookup) Explains(offset int64) bool { return l.seeks || l.start != nil && l.offset == offset }
-
-// ExplainsStart is Explains for the first pull of a broadcasting consumer.
-func (l Lookup) ExplainsStart(offset int64) bool {
-	return l.Explains(offset) || slices.Contains(l.unused[:], offset+1)
+// ExplainsJump reports whether the lookup accounts for a jump to an offset.
+func (l OffsetLookup) ExplainsJump(offset int64) bool {
+	return l.askedMinOffset || l.start != nil && l.offset == offset
 }
 
-// setAside makes the last answer an unused one.
-func (l *Lookup) setAside() {
+// ExplainsStart is ExplainsJump for the first pull of a broadcasting consumer.
+func (l OffsetLookup) ExplainsStart(offset int64) bool {
+	return l.ExplainsJump(offset) || slices.Contains(l.unusedOffsets[:], offset+1)
+}
+
+// keepAsUnused adds the offset of the last lookup to those that no pull has used yet.
+func (l *OffsetLookup) keepAsUnused() {
 	if l.start != nil {
-		copy(l.unused[1:], l.unused[:])
-		l.unused[0] = l.offset + 1
+		copy(l.unusedOffsets[1:], l.unusedOffsets[:])
+		l.unusedOffsets[0] = l.offset + 1
 	}
 }
 
-// After returns what is left of the lookup after a jump to an offset.
-func (l Lookup) After(offset int64) Lookup {
-	l.setAside()
-	if i := slices.Index(l.unused[:], offset+1); i >= 0 {
-		l.unused[i] = 0
+// AfterJump returns what is left of the lookup after a jump to an offset.
+func (l OffsetLookup) AfterJump(offset int64) OffsetLookup {
+	l.keepAsUnused()
+	if i := slices.Index(l.unusedOffsets[:], offset+1); i >= 0 {
+		l.unusedOffsets[i] = 0
 	}
-	return Lookup{unused: l.unused}
+	return OffsetLookup{unusedOffsets: l.unusedOffsets}
 }
 
-// NoteQuery notes that the consumer has asked for the group's offset (request 14), and was given an offset or NoOffset.
-// A consumer that has pulled before may only be looking, so it counts as being there only when it pulls there.
-func (p *Position) NoteQuery(a Answer, given int64, now time.Time) {
-	p.offer = offer{kind: queriedOffset, offset: given, basis: a.basis()}
-	p.commits.restart(given)
-	if p.place.hasPulled {
+// ObserveQuery records that the consumer has asked for the group's offset (request 14), and was given an offset or
+// NoOffset. A consumer that has pulled before may only be looking, so it counts as being there only when it pulls
+// there.
+func (p *Position) ObserveQuery(a Answer, given int64, now time.Time) {
+	p.offer = offeredOffset{kind: queriedOffset, offset: given, epoch: a.validatedEpoch()}
+	p.commitState.restart(given)
+	if p.location.hasPulled {
 		return
 	}
 	// Java clients up to 4.4 pull on another connection, so on this one no pull may ever follow.
-	p.place = place{unfinished: max(given, 0), next: max(given, 0)}
-	p.origin.basis, p.presence.absence = a.basis(), NotAbsent
-	p.presence.requestAt, p.presence.paused = now, false
-	p.checks.verdict, p.checks.resets, p.checks.hasResets = Stay, a.Resets, true
-	p.Doubt()
+	p.location = location{firstUnfinished: max(given, 0), nextOffset: max(given, 0)}
+	p.origin.epoch, p.presence.absence = a.validatedEpoch(), NotAbsent
+	p.presence.lastRequestAt, p.presence.wasSilent = now, false
+	p.checkState.verdict, p.checkState.resetEpoch, p.checkState.knowsResetEpoch = Stay, a.ResetEpoch, true
+	p.Invalidate()
 }
 
-// Jumps reports whether a pull at an offset neither continues nor repeats the pull before it.
-func (p *Position) Jumps(offset int64) bool {
-	return !p.place.hasPulled || offset != p.place.next && offset != p.place.asked
+// IsOffsetJump reports whether a pull at an offset neither continues nor repeats the pull before it.
+func (p *Position) IsOffsetJump(offset int64) bool {
+	return !p.location.hasPulled || offset != p.location.nextOffset && offset != p.location.lastPullOffset
 }
 
-// NotePull notes a pull at an offset. The lookup counts only if the pull Jumps.
+// ObservePull records a pull at an offset. The lookup counts only if IsOffsetJump is true.
 //
 // The cases below are the ways in which a consumer begins anew for a known reason, the strongest reason first.
-func (p *Position) NotePull(from Client, offset int64, lookup Lookup, now time.Time) {
-	p.presence.noteRequest(now)
-	if p.presence.paused { // The coordinator takes its reach for Left, even after a check during the pause.
-		p.Doubt()
+func (p *Position) ObservePull(from Client, offset int64, lookup OffsetLookup, now time.Time) {
+	p.presence.observeRequest(now)
+	if p.presence.wasSilent { // The coordinator regards the delivered range as Left, even after a check in the pause.
+		p.Invalidate()
 	}
-	if p.Jumps(offset) {
-		p.place.arrivedAt = offset
+	if p.IsOffsetJump(offset) {
+		p.location.arrivalOffset = offset
 	}
 	switch {
-	case p.offer.isTakenBy(offset): // it goes where a query or an order has sent it
-		p.arrive(offset, p.offer.basis)
-	case p.offer.seen && from.Kind == Plain: // its application knows of the order, and is free to go on elsewhere
-		p.arrive(offset, p.offer.seenBasis)
-	case p.Jumps(offset) && lookup.Explains(offset), // it has sought
-		!p.place.hasPulled && from.Broadcaster != "" && lookup.ExplainsStart(offset):
-		p.arriveByChoice(from, offset, lookup)
+	case p.offer.isTakenBy(offset): // it goes where a query or a correction has sent it
+		p.restartAt(offset, p.offer.epoch)
+	case p.offer.seenByApplication && from.Kind == Plain: // its application is free to go on elsewhere
+		p.restartAt(offset, p.offer.seenEpoch)
+	case p.IsOffsetJump(offset) && lookup.ExplainsJump(offset), // The application has sought.
+		!p.location.hasPulled && from.BroadcasterID != "" && lookup.ExplainsStart(offset):
+		p.restartAtLookup(from, offset, lookup)
 	default:
-		p.goOnAt(offset)
+		p.continueAt(offset)
 	}
-	p.NoteClient(from)
-	p.activeAt, p.origin.used, p.presence.paused = now, p.origin.basis, false
-	p.place.hasPulled, p.place.asked, p.place.next = true, offset, offset
+	p.ObserveClient(from)
+	p.activeAt, p.origin.lastUsedEpoch, p.presence.wasSilent = now, p.origin.epoch, false
+	p.location.hasPulled, p.location.lastPullOffset, p.location.nextOffset = true, offset, offset
 }
 
-// goOnAt notes a pull that follows neither an offer nor a lookup. An ordinary pull, which continues the last one,
-// matches no case.
-func (p *Position) goOnAt(offset int64) {
-	p.noteAbsence(p.absenceBeforePull(offset), offset)
-	switch jumps := p.Jumps(offset); {
-	case !p.place.hasPulled: // the consumer brings its position from another connection
-		p.place.unfinished, p.origin.basis, p.origin.brought = offset, Basis{}, true
-		p.Doubt()
-	case p.hasOrder(): // the order is to be repeated, and the group's offset may have changed since it was given
-		p.Doubt()
-	case jumps && offset > p.place.next: // it has returned from another connection, or its application skips messages
-		p.place.unfinished = offset
-		p.noteReadElsewhere()
+// continueAt records a pull that follows neither an offered offset nor a lookup. An ordinary pull, which continues the
+// last one, matches no case.
+func (p *Position) continueAt(offset int64) {
+	p.recordAbsence(p.absenceBeforePull(offset), offset)
+	switch jumps := p.IsOffsetJump(offset); {
+	case !p.location.hasPulled: // the consumer brings its position from another connection
+		p.location.firstUnfinished, p.origin.epoch, p.origin.fromOtherConn = offset, ValidatedEpoch{}, true
+		p.Invalidate()
+	case p.hasCorrection(): // the correction is to be repeated, and the group's offset may have changed since it was given
+		p.Invalidate()
+	case jumps && offset > p.location.nextOffset: // it has read elsewhere, or its application skips messages
+		p.location.firstUnfinished = offset
+		p.observeReadElsewhere()
 	case jumps: // the application has gone elsewhere, after the check that has accepted its position in this log
-		p.place.unfinished = offset
+		p.location.firstUnfinished = offset
 	}
 }
 
-// NoteClient notes what has become known of the consumer, also while its pull is held.
-func (p *Position) NoteClient(from Client) {
-	if from.Broadcaster != p.client.Broadcaster {
-		p.noteName()
+// ObserveClient records what has become known of the consumer, also while its pull is held.
+func (p *Position) ObserveClient(from Client) {
+	if from.BroadcasterID != p.client.BroadcasterID {
+		p.observeBroadcasterID()
 	}
 	p.setClient(from)
 }
 
-// setClient ends the wait of a consumer that is no newcomer any more. That verdict may also be still on its way.
+// setClient ends the wait of a consumer that is no longer a newcomer, even if the verdict Wait is still on its way.
 func (p *Position) setClient(from Client) {
-	if p.client.Newcomer && !from.Newcomer && (p.checks.verdict == Wait || p.NeedsCheck()) {
-		p.Doubt()
+	if p.client.Newcomer && !from.Newcomer && (p.checkState.verdict == Wait || p.NeedsCheck()) {
+		p.Invalidate()
 	}
 	p.client = from
 }
 
-// noteName has the position checked again, as a heartbeat has shown who the broadcasting consumer is. Only by that name
-// can the coordinator know what the consumer has missed on earlier connections, so a basis that it has given to a
-// position from there does not count.
-func (p *Position) noteName() {
-	if p.origin.brought && p.client.Broadcaster == "" {
-		p.origin.basis, p.origin.used = Basis{}, Basis{}
+// observeBroadcasterID has the position checked again, as a heartbeat has shown who the broadcasting consumer is. Only
+// by that name can the coordinator know what the consumer has missed on earlier connections, so an earlier validation
+// of a position from another connection does not count.
+func (p *Position) observeBroadcasterID() {
+	if p.origin.fromOtherConn && p.client.BroadcasterID == "" {
+		p.origin.epoch, p.origin.lastUsedEpoch = ValidatedEpoch{}, ValidatedEpoch{}
 	}
-	p.Doubt()
+	p.Invalidate()
 }
 
-// arriveByChoice notes that the consumer begins anew at an offset that it has looked up.
-func (p *Position) arriveByChoice(from Client, offset int64, lookup Lookup) {
-	beginsGroup := p.beginsGroup(from, lookup)
-	p.arrive(offset, Basis{})
-	p.origin.chosen, p.origin.brought = true, false
+// restartAtLookup records that the consumer begins anew at an offset that it has looked up.
+func (p *Position) restartAtLookup(from Client, offset int64, lookup OffsetLookup) {
+	beginsGroup := p.startsNewGroup(from, lookup)
+	p.restartAt(offset, ValidatedEpoch{})
+	p.origin.fromLookup, p.origin.fromOtherConn = true, false
 	if beginsGroup {
-		p.origin.start = lookup.start
+		p.origin.newGroupStart = lookup.start
 	}
-	// The next check accepts the choice whatever has happened, so it must not let a commit from the old place through.
-	if p.commits.pending > offset {
-		p.DropCommit()
+	// The next check accepts the choice whatever has happened, so it must not let a commit from the old location through.
+	if p.commitState.pendingOffset > offset {
+		p.DropPendingCommit()
 	}
 }
 
-// beginsGroup reports whether a consumer has made its lookup because its group had no offset. It then follows its
+// startsNewGroup reports whether a consumer has made its lookup because its group had no offset. It then follows its
 // consumeFromWhere, which is meant for the whole group.
-func (p *Position) beginsGroup(from Client, lookup Lookup) bool {
+func (p *Position) startsNewGroup(from Client, lookup OffsetLookup) bool {
 	foundNoOffset := p.offer.kind != noOffer && p.offer.offset == NoOffset
-	return foundNoOffset && !lookup.seeks && from.Kind != Plain && from.Broadcaster == ""
+	return foundNoOffset && !lookup.askedMinOffset && from.Kind != Plain && from.BroadcasterID == ""
 }
 
-// arrive notes that the consumer begins anew at an offset. That ends its order, if it has one.
-func (p *Position) arrive(offset int64, basis Basis) {
-	if p.hasOrder() {
-		p.commits.mayBeStale, p.origin.start = true, nil
+// restartAt records that the consumer begins anew at an offset. That ends its correction, if it has one.
+func (p *Position) restartAt(offset int64, validated ValidatedEpoch) {
+	if p.hasCorrection() {
+		p.commitState.mayBeStale, p.origin.newGroupStart = true, nil
 	}
-	if p.offer.kind == rewindOrder {
-		p.commits.noteRewind(p.place.next, offset)
+	if p.offer.kind == rewindCorrection {
+		p.commitState.recordRewind(p.location.nextOffset, offset)
 	} else { // The consumer has dropped its old offset.
-		p.commits.rewoundFrom = 0
+		p.commitState.rewoundFrom = 0
 	}
-	p.place.unfinished, p.place.sentTo, p.origin.basis = offset, 0, basis
-	if p.presence.absence != NotAbsent && p.commits.pending > offset { // it may count in another log
-		p.DropCommit()
+	p.location.firstUnfinished, p.location.movedTo, p.origin.epoch = offset, 0, validated
+	if p.presence.absence != NotAbsent && p.commitState.pendingOffset > offset { // The commit may be from another log.
+		p.DropPendingCommit()
 	}
-	p.origin.used, p.presence.absence = basis, NotAbsent
-	p.origin.brought = p.origin.brought && p.offer.kind == rewindOrder
-	p.offer, p.checks.verdict = offer{}, Stay
-	if !basis.Known { // at a coordinator of release 3, a reset from before this arrival must not move the consumer
-		p.checks.hasResets = false
+	p.origin.lastUsedEpoch, p.presence.absence = validated, NotAbsent
+	p.origin.fromOtherConn = p.origin.fromOtherConn && p.offer.kind == rewindCorrection
+	p.offer, p.checkState.verdict = offeredOffset{}, Stay
+	if !validated.Known { // at a coordinator of release 3, a reset from before this arrival must not move the consumer
+		p.checkState.knowsResetEpoch = false
 	}
-	p.Doubt()
+	p.Invalidate()
 }
 
-// NoteRead notes that the answer to a pull lets the consumer go on at an offset.
-func (p *Position) NoteRead(next int64) {
-	p.place.next, p.origin.used = next, p.origin.basis
-	p.progress.next, p.progress.reported = next, p.progress.reported && next == p.progress.next
-	p.presence.highest = max(p.presence.highest, next)
+// ObserveRead records that the answer to a pull lets the consumer go on at an offset.
+func (p *Position) ObserveRead(next int64) {
+	p.location.nextOffset, p.origin.lastUsedEpoch = next, p.origin.epoch
+	p.progress.nextOffset, p.progress.reported = next, p.progress.reported && next == p.progress.nextOffset
+	p.presence.highestOffset = max(p.presence.highestOffset, next)
 }

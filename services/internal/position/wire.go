@@ -2,36 +2,39 @@ package position
 
 import configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 
-// This file translates claims, answers and progress to and from their gRPC messages. It has no rules.
+// This file translates position reports, answers and progress to and from their gRPC messages. It has no rules.
 
-// Proto returns the claim as the proxy sends it.
-func (c Claim) Proto() *configsyncv1.PositionClaim {
+// Proto returns the position report as the proxy sends it.
+func (c Report) Proto() *configsyncv1.PositionClaim {
 	m := &configsyncv1.PositionClaim{
-		Committed: c.Unfinished, Next: c.Next, Chosen: c.Chosen, Kind: configsyncv1.PullerKind(c.Kind),
-		Broadcaster: c.Broadcaster, CopyEnd: c.CopyEnd, Commits: c.Commits, Newcomer: c.Newcomer,
-		Absence: configsyncv1.PullerAbsence(c.Absence), LeftAt: c.LeftAt, Visit: c.Visit.proto(),
+		Committed: c.FirstUnfinished, Next: c.NextOffset, Chosen: c.FromLookup, Kind: configsyncv1.PullerKind(c.Kind),
+		Broadcaster: c.BroadcasterID, CopyEnd: c.RetryLogEnd, Commits: c.HasCommitted, Newcomer: c.Newcomer,
+		Absence: configsyncv1.PullerAbsence(c.Absence), LeftAt: c.LeftAtOffset, Visit: c.Conn.proto(),
 	}
-	if c.Basis.Known {
-		m.Basis = &configsyncv1.PositionBasis{History: c.Basis.History, ResetEpoch: c.Basis.Resets}
+	if c.Validated.Known {
+		m.Basis = &configsyncv1.PositionBasis{History: c.Validated.TruncationID, ResetEpoch: c.Validated.Resets}
 	}
-	if c.Start != nil {
-		m.Start = &configsyncv1.GroupStart{Timestamp: c.Start.Timestamp}
+	if c.NewGroupStart != nil {
+		m.Start = &configsyncv1.GroupStart{Timestamp: c.NewGroupStart.Timestamp}
 	}
 	return m
 }
 
-// ClaimOf returns the claim that the coordinator has received.
-func ClaimOf(m *configsyncv1.PositionClaim) Claim {
-	c := Claim{
-		Unfinished: m.GetCommitted(), Next: m.GetNext(), Chosen: m.GetChosen(), Kind: Kind(m.GetKind()),
-		Broadcaster: m.GetBroadcaster(), CopyEnd: m.GetCopyEnd(), Commits: m.GetCommits(), Newcomer: m.GetNewcomer(),
-		Absence: Absence(m.GetAbsence()), LeftAt: m.GetLeftAt(), Visit: visitOf(m.GetVisit()),
+// ReportFromProto returns the position report that the coordinator has received.
+func ReportFromProto(m *configsyncv1.PositionClaim) Report {
+	c := Report{
+		FirstUnfinished: m.GetCommitted(), NextOffset: m.GetNext(), FromLookup: m.GetChosen(),
+		Kind:          ConsumerKind(m.GetKind()),
+		BroadcasterID: m.GetBroadcaster(), RetryLogEnd: m.GetCopyEnd(), HasCommitted: m.GetCommits(),
+		Newcomer: m.GetNewcomer(),
+		Absence:  AbsenceCertainty(m.GetAbsence()), LeftAtOffset: m.GetLeftAt(),
+		Conn: connectionFromProto(m.GetVisit()),
 	}
-	if basis := m.GetBasis(); basis != nil {
-		c.Basis = Basis{Known: true, History: basis.GetHistory(), Resets: basis.GetResetEpoch()}
+	if validated := m.GetBasis(); validated != nil {
+		c.Validated = ValidatedEpoch{Known: true, TruncationID: validated.GetHistory(), Resets: validated.GetResetEpoch()}
 	}
 	if start := m.GetStart(); start != nil {
-		c.Start = &Start{Timestamp: start.Timestamp}
+		c.NewGroupStart = &NewGroupStart{Timestamp: start.Timestamp}
 	}
 	return c
 }
@@ -39,42 +42,46 @@ func ClaimOf(m *configsyncv1.PositionClaim) Claim {
 // Proto returns the verdict as the coordinator sends it.
 func (v Verdict) Proto() configsyncv1.Verdict { return configsyncv1.Verdict(v) }
 
-// AnswerOf returns the answer that the proxy has received.
-func AnswerOf(m *configsyncv1.QueryPositionResponse) Answer {
+// AnswerFromProto returns the answer that the proxy has received.
+func AnswerFromProto(m *configsyncv1.QueryPositionResponse) Answer {
 	a := Answer{
-		Verdict: Verdict(m.GetVerdict()), Offset: NoOffset, RewindTo: m.GetRewindTo(), Resets: m.GetResetEpoch(),
-		History: m.GetHistory(), FromRelease3: m.GetServing() == nil,
+		Verdict: Verdict(m.GetVerdict()), GroupOffset: NoOffset, RewindTo: m.GetRewindTo(),
+		ResetEpoch:   m.GetResetEpoch(),
+		TruncationID: m.GetHistory(), FromRelease3: m.GetServing() == nil,
 	}
 	if m.Offset != nil {
-		a.Offset = m.GetOffset()
+		a.GroupOffset = m.GetOffset()
 	}
 	return a
 }
 
-func (v Visit) proto() *configsyncv1.PullerVisit {
-	if v == (Visit{}) {
+func (v Connection) proto() *configsyncv1.PullerVisit {
+	if v == (Connection{}) {
 		return nil
 	}
 	return &configsyncv1.PullerVisit{
-		Proxy: v.By.Proxy, Connection: v.By.Connection, Reading: v.Reading, ArrivedAt: v.ArrivedAt,
+		Proxy: v.ID.Proxy, Connection: v.ID.Connection, Reading: v.IsReading, ArrivedAt: v.ArrivalOffset,
 	}
 }
 
-func visitOf(m *configsyncv1.PullerVisit) Visit {
-	return Visit{By: Visitor{m.GetProxy(), m.GetConnection()}, Reading: m.GetReading(), ArrivedAt: m.GetArrivedAt()}
+func connectionFromProto(m *configsyncv1.PullerVisit) Connection {
+	return Connection{
+		ID: ConnectionID{m.GetProxy(), m.GetConnection()}, IsReading: m.GetReading(), ArrivalOffset: m.GetArrivedAt(),
+	}
 }
 
 // Proto returns the progress of a group in a queue as the proxy sends it.
 func (p Progress) Proto(group, topic string, queueID int32) *configsyncv1.QueueProgress {
 	return &configsyncv1.QueueProgress{
 		Group: group, Queue: &configsyncv1.TopicQueue{Topic: topic, QueueId: queueID},
-		Broadcaster: p.Broadcaster, Visit: p.Visit.proto(), Next: p.Next, History: p.History,
+		Broadcaster: p.BroadcasterID, Visit: p.Conn.proto(), Next: p.NextOffset, History: p.TruncationID,
 	}
 }
 
-// ProgressOf returns the progress that the coordinator has received.
-func ProgressOf(m *configsyncv1.QueueProgress) Progress {
+// ProgressFromProto returns the progress that the coordinator has received.
+func ProgressFromProto(m *configsyncv1.QueueProgress) Progress {
 	return Progress{
-		Visit: visitOf(m.GetVisit()), Broadcaster: m.GetBroadcaster(), History: m.GetHistory(), Next: m.GetNext(),
+		Conn: connectionFromProto(m.GetVisit()), BroadcasterID: m.GetBroadcaster(), TruncationID: m.GetHistory(),
+		NextOffset: m.GetNext(),
 	}
 }

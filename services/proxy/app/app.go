@@ -22,6 +22,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/grpcv2"
+	"github.com/tandemlog/tandem/services/proxy/internal/peers"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 	"github.com/tandemlog/tandem/services/proxy/internal/suspend"
 )
@@ -56,14 +57,11 @@ func buildBeside(ctx context.Context, c *Config, env *service.Env, node *Node) (
 	}
 	warnIfOpen(c, env, listeners, front.ports)
 	accounts := followAccounts(c, env, gate.Guard, ln)
-	ready := func(ctx context.Context) error { return cmp.Or(cluster.Ready(ctx), accounts.Ready(ctx)) }
+	ready := func(ctx context.Context) error {
+		return cmp.Or(announcer.CheckCutOff(), cluster.Ready(ctx), accounts.Ready(ctx))
+	}
 	front.reportTo(announcer, c, env, listeners, ready)
-	server, err := newServer(c, env, node, shared, front.Serve, func(ctx context.Context) error {
-		if announcer.Stopping() {
-			return grpcx.ErrDraining
-		}
-		return ready(ctx)
-	})
+	server, err := newServer(c, env, node, shared, front.ServeConn, announcer.CheckServing)
 	if err != nil {
 		return nil, err
 	}
@@ -84,9 +82,9 @@ func buildBeside(ctx context.Context, c *Config, env *service.Env, node *Node) (
 	}
 	behind = append(behind, service.Actor{Name: "guard", Run: gate.Run}, service.Actor{Name: "accounts", Run: accounts.Run},
 		service.Actor{Name: "reach", Run: func(ctx context.Context) error {
-			return announcer.WatchMasters(ctx, shared.Delivered.Load, func(l route.Leave) {
-				leave(l, server, front)
-				node.noteIfLast(cluster)
+			return announcer.WatchMasters(ctx, shared.Delivered.Load, func(l peers.RedirectDecision) {
+				redirectClients(l, server, front)
+				node.recordIfLast(cluster)
 			})
 		}},
 		service.Actor{Name: "announce", Run: announcer.Run}, service.Actor{Name: "renewals", Run: messaging.RenewForSilent})
@@ -97,40 +95,42 @@ func buildBeside(ctx context.Context, c *Config, env *service.Env, node *Node) (
 }
 
 // ErrCutOff is why a proxy is not ready while it cannot reach a master that serves.
-var ErrCutOff = route.ErrCutOff
+var ErrCutOff = peers.ErrCutOff
 
-func (n *Node) noteIfLast(cluster *route.Cluster) {
+func (n *Node) recordIfLast(cluster *route.Cluster) {
 	if n != nil {
-		n.SetLast(cluster.ServesAsLast(n.BrokerName))
+		n.SetLast(cluster.IsLastServingNode(n.BrokerName))
 	}
 }
 
-// leave sends clients to other proxies, or takes that back. Classic clients stay connected if routes can name another
-// proxy, as this one may be their only name server.
-func leave(l route.Leave, server *grpcx.Server, front *classicFront) {
-	server.TurnAway(l.Left || l.Reconnect)
-	if l.Reconnect {
-		front.Reconnect()
+// redirectClients sends clients to other proxies, or takes that back. Classic clients stay connected if routes can name
+// another proxy, as this one may be their only name server.
+func redirectClients(l peers.RedirectDecision, server *grpcx.Server, front *classicFront) {
+	server.TurnAway(l.CutOff || l.ForceReconnect)
+	if l.ForceReconnect {
+		front.ReconnectClients()
 	}
 	if l.Isolated {
 		front.ReconnectProducers()
 	}
-	front.HandOver(l.Successor)
-	front.TurnAway(l.Left && l.Successor == nil)
+	front.RedirectRoutes(l.SuccessorAddrs)
+	front.SetRefusingConns(l.CutOff && l.SuccessorAddrs == nil)
 }
 
 func newCore(ctx context.Context, c *Config, env *service.Env, gate *access.Gate) (*core.Core, error) {
 	cluster, err := route.New(ctx, route.Options{
-		Brokers: c.brokers, TLS: c.BrokerTLS.tls(), Credentials: gate.Credentials(), MaxMessage: c.maxBrokerMessage(),
-		CreateTopics: c.AutoCreateTopicEnable, CreateGroups: c.AutoCreateSubscriptionGroup, Queues: c.DefaultTopicQueueNums,
-		Log: env.Logger, Tracer: env.TracerProvider, Meter: env.MeterProvider.Meter(scope + "route"),
+		Brokers: c.brokers, TLS: c.BrokerTLS.tls(), Credentials: gate.Credentials(),
+		MaxMessageBytes:  c.maxBrokerMessage(),
+		AutoCreateTopics: c.AutoCreateTopicEnable, AutoCreateGroups: c.AutoCreateSubscriptionGroup,
+		NewTopicQueues: c.DefaultTopicQueueNums,
+		Log:            env.Logger, Tracer: env.TracerProvider, Meter: env.MeterProvider.Meter(scope + "route"),
 		Network: env.Machine.Network,
 	})
 	if err != nil {
 		return nil, err
 	}
 	env.Defer("brokers", func(error) error { return cluster.Close() })
-	gate.NodeClusters = cluster.ClusterNames
+	gate.NodeClusterNames = cluster.ClusterNames
 	return core.New(core.Options{
 		CheckTypes: c.EnableTopicMessageTypeCheck, MaxReceives: c.MaxReceives, MaxHeld: min(512<<20, env.MemoryLimit()/4),
 		MaxWaiting: maxWaiting(),

@@ -16,7 +16,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/mqadmin"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/peers"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -137,22 +139,23 @@ func allPorts(main []net.Listener, further []classicPort) (all []classicPort) {
 }
 
 func newClassicFront(
-	c *Config, env *service.Env, shared *core.Core, main []net.Listener, announcer *route.Announcer,
+	c *Config, env *service.Env, shared *core.Core, main []net.Listener, announcer *peers.Announcer,
 ) (*classicFront, error) {
 	o := classic.Options{
-		ClusterName: c.Classic.ClusterName, AllowAdmin: c.Classic.AllowAdmin, View: announcer.View,
-		Advertise: map[string]string{}, Ports: map[string]uint16{}, MaxPulled: c.Classic.MaxPullMessages,
-		CreateTopics: c.AutoCreateTopicEnable, Queues: c.DefaultTopicQueueNums, MaxBody: int(c.MaxMessageSize),
+		ClusterName: c.Classic.ClusterName, AllowAdmin: c.Classic.AllowAdmin, MaxBody: int(c.MaxMessageSize),
+		ProxyView: announcer.View, IsIsolatedFromPeers: announcer.IsIsolatedFromPeers,
+		Advertise: map[string]string{}, PortByBroker: map[string]uint16{}, MaxPullMessages: c.Classic.MaxPullMessages,
+		AutoCreateTopics: c.AutoCreateTopicEnable, DefaultQueues: c.DefaultTopicQueueNums,
 		MaxMemory: max(min(512<<20, env.MemoryLimit()/4), 4*int64(c.MaxMessageSize)),
 		Log:       env.Logger, Meter: env.MeterProvider.Meter(scope + "classic"), Tracer: tracer(c, env, "classic"),
-		SendTimeout: c.Classic.SendMsgTimeout, MaxPulledBytes: int32(c.Classic.MaxPullBytes),
+		SendTimeout: c.Classic.SendMsgTimeout, MaxPullBytes: int32(c.Classic.MaxPullBytes),
 	}
 	for _, entry := range c.Classic.Advertise {
 		broker, addr := splitEntry(entry)
 		o.Advertise[broker] = addr
 	}
 	if c.ExternalListen != "" {
-		o.InternalPorts = []int{portOf(main[0]), portOf(main[0]) - vipDistance}
+		o.PortsWithoutAdvertise = []int{portOf(main[0]), portOf(main[0]) - vipDistance}
 	}
 	front := &classicFront{}
 	for i, entry := range c.Classic.Listen {
@@ -162,15 +165,17 @@ func newClassicFront(
 			return nil, err
 		}
 		if a, ok := ln.Addr().(*net.TCPAddr); ok && broker != "" {
-			o.Ports[broker] = cmp.Or(o.Ports[broker], a.AddrPort().Port())
+			o.PortByBroker[broker] = cmp.Or(o.PortByBroker[broker], a.AddrPort().Port())
 		}
 		front.ports = append(front.ports, classicPort{ln, classic.Port{Broker: broker}})
 	}
 	front.vip = newVIPPorts(c, env, main, front.ports)
-	o.OldClient = front.vip.open
+	o.OpenVIPPorts = front.vip.open
 	var err error
-	front.Server, err = classic.New(o, shared)
-	return front, err
+	if front.Server, err = classic.New(o, shared); err != nil {
+		return nil, err
+	}
+	return front, front.AddRequestTypes(mqadmin.New(o, shared, front.Server).RequestTypes())
 }
 
 // actors stop in reverse: the ports close first.
@@ -178,12 +183,12 @@ func (f *classicFront) actors(server *grpcx.Server) []service.Actor {
 	actors := []service.Actor{{Name: "classic", Run: f.Run}}
 	for _, port := range f.ports {
 		actors = append(actors, service.Actor{Name: "classic " + port.Addr().String(), Run: func(ctx context.Context) error {
-			f.Accept(ctx, port, port.Port, server.Secure)
+			f.ServeListener(ctx, port, port.Port, server.Secure)
 			return nil
 		}})
 	}
 	return append(actors, service.Actor{Name: "classic VIP ports", Run: func(ctx context.Context) error {
-		f.vip.run(ctx, func(port classicPort) { f.Accept(ctx, port, port.Port, server.Secure) })
+		f.vip.run(ctx, func(port classicPort) { f.ServeListener(ctx, port, port.Port, server.Secure) })
 		return nil
 	}})
 }

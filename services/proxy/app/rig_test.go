@@ -21,13 +21,13 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	configsyncapp "github.com/tandemlog/tandem/services/configsync/app"
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 	storageapp "github.com/tandemlog/tandem/services/storage/app"
 )
 
@@ -86,7 +86,7 @@ func linkBackends() error {
 	self, err := os.Executable()
 	for name := range backends {
 		program := self
-		if built := programtest.Built(); built != "" {
+		if built := programtest.PrebuiltDir(); built != "" {
 			program = filepath.Join(built, name)
 		}
 		err = errors.Join(err, os.Symlink(program, filepath.Join(scratch, name)))

@@ -12,13 +12,13 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic"
-	"github.com/tandemlog/tandem/services/proxy/internal/grpcv2"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/mqadmin"
 )
 
 // result is the code and the text of an answer.
@@ -60,14 +60,16 @@ func TestEveryRequestNeedsItsRight(t *testing.T) {
 			d := v2.File_apache_rocketmq_v2_service_proto.Services().ByName("MessagingService").Methods()
 			for i := range d.Len() {
 				name := string(d.Get(i).Name())
-				tb.try(name, grpcv2.Rights()[name], calls[name], true)
+				tb.try(name, calls[name], true)
 			}
 			requests := classicRows(tb.may("Super").classic())
-			for _, k := range append(classic.Requests(), classic.Request{Code: 9999, Name: "(unknown)", Right: "an account"}) {
-				if !k.Supported {
+			server, tools := new(classic.Server), new(mqadmin.Handlers).RequestTypes()
+			unknown := []classic.RequestType{{Code: 9999, Name: "(unknown)", Right: classic.AnyAccount}}
+			for _, k := range slices.Concat(server.ProducerRequests(), server.ConsumerRequests(), tools, unknown) {
+				if k.Handler == nil {
 					requests[k.Code] = classicRow(k.Code, 3, nil, "")
 				}
-				tb.try(fmt.Sprint(k.Code, " ", k.Name), k.Right, requests[k.Code], false)
+				tb.try(fmt.Sprint(k.Code, " ", k.Name), requests[k.Code], false)
 			}
 			tb.out.Flush()
 			t.Logf("codes of the answers:\n%s", &page)
@@ -77,7 +79,7 @@ func TestEveryRequestNeedsItsRight(t *testing.T) {
 
 // brokerRig is newSecuredRig for the proxy inside a broker.
 func brokerRig(t *testing.T) *rig {
-	group, err := startSecured(programtest.Folder(t, "broker"), t.TempDir(), cluster.Broker)
+	group, err := startSecured(programtest.BinDir(t, "broker"), t.TempDir(), cluster.Broker)
 	if group != nil {
 		t.Cleanup(func() { _ = group.Close() })
 	}
@@ -112,7 +114,7 @@ func (tb *table) lacking(needs []string, i int) *rig {
 	return tb.having(append(slices.Delete(slices.Clone(needs), i, i+1), "All Topic:other*", "All Group:other*")...)
 }
 
-func (tb *table) try(name, right string, row *row, takesTokens bool) {
+func (tb *table) try(name string, row *row, takesTokens bool) {
 	if row == nil {
 		tb.t.Errorf("%s has no row in this test", name)
 		return
@@ -146,7 +148,8 @@ func (tb *table) try(name, right string, row *row, takesTokens bool) {
 	} else { // nodes do not speak the classic protocol to a proxy
 		node = expect("a node", tb.node(), row.unknown, "secret is wrong")
 	}
-	fmt.Fprintf(tb.out, "%s\t%d\t%d\t%s\t%d\t%d\t%s\n", name, none.code, wrong.code, without, served.code, node.code, right)
+	needs := strings.Join(row.needs, ", ")
+	fmt.Fprintf(tb.out, "%s\t%d\t%d\t%s\t%d\t%d\t%s\n", name, none.code, wrong.code, without, served.code, node.code, needs)
 }
 
 func grpcRows(setup *rig) map[string]*row {

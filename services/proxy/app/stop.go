@@ -8,7 +8,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/service"
-	"github.com/tandemlog/tandem/services/proxy/internal/route"
+	"github.com/tandemlog/tandem/services/proxy/internal/peers"
 )
 
 const (
@@ -79,12 +79,12 @@ type holders struct {
 const shortenAfter = 2 * time.Second
 
 // drainer returns the actor that stops first. It sends the clients elsewhere while the proxy still serves.
-func drainer(c *Config, env *service.Env, node *Node, announcer *route.Announcer, front *classicFront) service.Actor {
+func drainer(c *Config, env *service.Env, node *Node, announcer *peers.Announcer, front *classicFront) service.Actor {
 	d := departure{log: env.Logger, limit: c.longestWait(node), look: func(ctx context.Context) holders {
 		view := announcer.View(ctx)
 		return holders{
-			connections: front.Moving(view), elsewhere: view.IsNamedElsewhere(), mayBeChosen: view.MayBeChosen(),
-			groupIsDown: announcer.OwnGroupIsDown(),
+			connections: front.CountClientsToReroute(view), elsewhere: view.IsInOthersRoutes(),
+			mayBeChosen: view.MayBeChosenByOthers(), groupIsDown: announcer.OwnGroupIsDown(),
 		}
 	}}
 	if node != nil {
@@ -97,14 +97,14 @@ func drainer(c *Config, env *service.Env, node *Node, announcer *route.Announcer
 		defer cancel()
 		announcer.BeginStop(ctx)
 		if max(d.limit, c.DrainDelay) > 2*shortenAfter {
-			defer time.AfterFunc(shortenAfter, front.ShortenPulls).Stop()
+			defer time.AfterFunc(shortenAfter, front.ShortenLongPolls).Stop()
 		}
 		// A master that cannot hand over would only prolong the time in which its group takes no sends.
-		if node == nil || node.FailsOver || !announcer.IsBesideMaster(ctx) {
+		if node == nil || node.FailsOver || !announcer.LocalNodeIsMaster(ctx) {
 			d.await(ctx)
 		}
-		if !announcer.Shares() {
-			announcer.Drain(delay, front.HandOver)
+		if !announcer.SharesRoutes() {
+			announcer.WatchSuccessor(delay, front.RedirectRoutes)
 		}
 		<-delay.Done()
 		return nil

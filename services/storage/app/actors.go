@@ -20,13 +20,13 @@ func (a *app) actors(grpcLn, haLn net.Listener) []service.Actor {
 		{Name: "dispatch", Run: a.runDispatch},
 		{Name: "damage", Run: a.runInspector},
 		{Name: "dedup", Run: a.runRepeats},
-		{Name: "past", Run: a.past.Run},
+		{Name: "past", Run: a.archivedRange.Run},
 		{Name: "replication", Run: func(ctx context.Context) error { return a.master.Run(ctx, haLn) }},
 		{Name: "role", Run: a.role.Run},
 		{Name: "stalls", Run: a.watchStalls},
 		{Name: "appends", Run: a.inProcess.Run},
 		{Name: "grpc", Run: func(ctx context.Context) error { return a.serve(ctx, grpcLn) }},
-		{Name: "puts", Run: a.lastPuts},
+		{Name: "puts", Run: a.drainPuts},
 	}
 	if a.cfg.ConfigSync.Address != "" {
 		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "topics", Run: a.topics.Run}) // puts need it to the end

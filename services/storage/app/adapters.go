@@ -7,14 +7,14 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/damage"
-	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
+	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
 )
 
-// The types of this file let packages that do not know each other meet: each turns one package's values into another's.
+// The types in this file adapt one package's values to another package's interfaces.
 
 // sink is the log that a slave appends to.
 type sink struct {
@@ -56,8 +56,8 @@ func (a *app) logIsNearlyFull() bool { return !a.log.HasRoom(int64(a.maxMessage(
 type roleLog struct {
 	commitlog.Intact
 	dispatch *derived.Dispatcher
-	damage   *damage.Registry
-	repeats  *dedup.Filter
+	damage   *check.DamageList
+	dedup    *dedup.Filter
 	queues   *queue.Set
 }
 
@@ -85,8 +85,8 @@ func (l roleLog) Truncate(to int64) error {
 	if err := l.Log.Truncate(to); err != nil {
 		return err
 	}
-	l.damage.Truncated(to)
-	defer l.repeats.Truncated(to)
+	l.damage.RemoveFrom(to)
+	defer l.dedup.Truncated(to)
 	return l.dispatch.Truncated(to)
 }
 
@@ -95,8 +95,8 @@ func (l roleLog) Reset(start int64) error {
 	if err := l.Log.Reset(start); err != nil {
 		return err
 	}
-	l.damage.Truncated(0)
-	defer l.repeats.Truncated(0)
+	l.damage.RemoveFrom(0)
+	defer l.dedup.Truncated(0)
 	return l.dispatch.Reset(start)
 }
 

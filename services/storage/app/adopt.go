@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/lineagefile"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
 )
 
 // adoptCommand is `storage adopt`. It is no key of the configuration: one that stays there would let every wrong folder pass.
@@ -32,12 +32,12 @@ func runAdopt(fsys vfs.FS, c *Config, args []string, out io.Writer) error {
 	if len(args) > 0 {
 		return errdefs.Invalid("adopt", "takes no arguments; usage: storage [-config FILE] adopt")
 	}
-	dir, now := c.StorePathRootDir, lineagefile.Broker{Cluster: c.BrokerClusterName, Name: c.BrokerName}
-	was, err := lineagefile.Adopt(fsys, dir, now)
+	dir, now := c.StorePathRootDir, statefile.BrokerGroup{Cluster: c.BrokerClusterName, Name: c.BrokerName}
+	was, err := statefile.ReassignFolder(fsys, dir, now)
 	switch {
 	case err != nil:
 		return fmt.Errorf("storePathRootDir %s: %w", dir, err)
-	case was == lineagefile.Broker{}:
+	case was == statefile.BrokerGroup{}:
 		passed, err := adoptForm(fsys, dir)
 		if err != nil {
 			return fmt.Errorf("storePathRootDir %s: %w", dir, err)
@@ -56,7 +56,7 @@ func runAdopt(fsys vfs.FS, c *Config, args []string, out io.Writer) error {
 	return err
 }
 
-// adoptForm notes in the folder that an operator lets its form pass, and returns the reason that it was refused for; "": for none.
+// adoptForm records that an operator accepts the folder's form. It returns why that form was refused before, or "".
 func adoptForm(fsys vfs.FS, dir string) (reason string, err error) {
 	found, err := shape.Store(fsys, dir)
 	if err != nil {

@@ -26,33 +26,31 @@ import (
 	"github.com/tandemlog/tandem/pkg/telemetry"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
-	"github.com/tandemlog/tandem/services/internal/certwatch"
-	groupnode "github.com/tandemlog/tandem/services/internal/node"
-	"github.com/tandemlog/tandem/services/storage/internal/archiver"
-	"github.com/tandemlog/tandem/services/storage/internal/arrival"
-	"github.com/tandemlog/tandem/services/storage/internal/catalogue"
-	"github.com/tandemlog/tandem/services/storage/internal/check"
-	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
+	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/process/certwatch"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/configlink"
-	"github.com/tandemlog/tandem/services/storage/internal/damage"
-	"github.com/tandemlog/tandem/services/storage/internal/dedup"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog/retention"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog/truncation"
 	"github.com/tandemlog/tandem/services/storage/internal/delivery"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
-	"github.com/tandemlog/tandem/services/storage/internal/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/guard"
-	"github.com/tandemlog/tandem/services/storage/internal/lineagefile"
-	"github.com/tandemlog/tandem/services/storage/internal/mastership"
-	"github.com/tandemlog/tandem/services/storage/internal/past"
-	"github.com/tandemlog/tandem/services/storage/internal/repair"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/witness"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/offline"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/repair"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/configlink"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
-	"github.com/tandemlog/tandem/services/storage/internal/retention"
-	"github.com/tandemlog/tandem/services/storage/internal/rollback"
+	"github.com/tandemlog/tandem/services/storage/internal/replication/slavetrace"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
-	"github.com/tandemlog/tandem/services/storage/internal/topics"
-	"github.com/tandemlog/tandem/services/storage/internal/witness"
+	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
+	"github.com/tandemlog/tandem/services/storage/internal/tiered/archivedrange"
+	"github.com/tandemlog/tandem/services/storage/internal/tiered/archiver"
+	"github.com/tandemlog/tandem/services/storage/internal/tiered/catalogue"
 )
 
 // app is one storage: the parts in the order in which they are built and started.
@@ -61,14 +59,14 @@ type app struct {
 	env *service.Env
 	fs  vfs.FS
 
-	arrivals  *arrival.Tracer // nil: no spans are exported
-	slaveLogs slaveLogs
-	stalls    stalls
+	slaveTracer *slavetrace.Tracer // nil: no spans are exported
+	slaveLogs   slaveLogs
+	stalls      stalls
 
-	folder    *guard.Guard
-	damage    *damage.Registry
+	folder    *check.FolderWatch
+	damage    *check.DamageList
 	scrubs    *check.Scrubber
-	inspector *damage.Inspector
+	inspector *check.Inspector
 	repairer  *repair.Repairer
 	log       *commitlog.Log
 	recovery  *commitlog.Recovery
@@ -81,26 +79,26 @@ type app struct {
 	peers     *rpc.Peers
 	role      *mastership.Manager
 	store     *store.Store
-	repeats   *dedup.Filter
+	dedup     *dedup.Filter
 	delivery  *delivery.Service
 	waiting   *derived.Feed
 	handback  *delivery.Handback
 	syncConn  *grpc.ClientConn   // to the config sync node; nil: there is none
 	cleaner   *retention.Cleaner // nil: retention is off
 	archiver  *archiver.Archiver // nil: there is no archive
-	parents   *parents.Finder    // the same
+	parents   *parents.Finder    // is nil without an archive
 	rights    *authz.Guard
 	certs     *certwatch.Watcher
-	witness   *witness.Keeper
+	witness   *witness.Service
 	server    *grpcx.Server
 	inProcess *rpc.InProcess
 	built     bool
 
-	configLink *configlink.Link
-	past       *past.Keeper
-	catalogue  *catalogue.Catalogue // nil: there is no archive
+	configLink    *configlink.Link
+	archivedRange *archivedrange.Tracker
+	catalogue     *catalogue.Catalogue // nil: there is no archive
 
-	unconfirmed  unconfirmed               // of the goroutine of retention
+	unconfirmed  unconfirmed               // belongs to retention's goroutine
 	queuesBehind bool                      // the queues could not follow a truncation of the log
 	stopped      atomic.Pointer[time.Time] // when the stop began
 }
@@ -112,7 +110,7 @@ func build(_ context.Context, cfg *Config, env *service.Env) ([]service.Actor, e
 
 // build opens the folder and the listeners and wires the parts.
 func (a *app) build() ([]service.Actor, error) {
-	a.folder = guard.New(a.fs, a.cfg.StorePathRootDir)
+	a.folder = check.NewFolderWatch(a.fs, a.cfg.StorePathRootDir)
 	a.fs = a.folder
 	if a.cfg.WitnessOnly() {
 		return a.buildWitness()
@@ -129,7 +127,7 @@ func (a *app) build() ([]service.Actor, error) {
 		a.openGuard, a.openCertificates,
 		a.openArrivals, a.openLog, a.openQueues, a.openReplication, a.openDialer, a.openTopics, a.openRepeats,
 		a.openConfigLink, a.openRole, a.openDelivery,
-		a.openPast, a.openArchive, a.openRetention, a.openWitness, a.openServer,
+		a.openArchivedRange, a.openArchive, a.openRetention, a.openWitness, a.openServer,
 	} {
 		if err := open(); err != nil {
 			return nil, err
@@ -137,13 +135,13 @@ func (a *app) build() ([]service.Actor, error) {
 	}
 	a.env.SetReady(a.ready)
 	a.built = true
-	a.introduce()
+	a.logIdentity()
 	a.rights.WarnIfOpen(grpcLn.Addr())
 	return a.actors(grpcLn, haLn), nil
 }
 
-// introduce logs which node this is.
-func (a *app) introduce() {
+// logIdentity logs which node this is.
+func (a *app) logIdentity() {
 	c := a.cfg
 	a.env.Logger.Info("this node", slog.String("cluster", c.BrokerClusterName), slog.String("broker", c.BrokerName), slog.Int64("node", c.BrokerID),
 		slog.String("role", a.role.State().Role.String()), slog.String("configured_role", c.BrokerRole), slog.String("folder", c.StorePathRootDir),
@@ -154,16 +152,16 @@ func (a *app) introduce() {
 // lastWait is how long a stop waits for slaves to confirm what was put.
 const lastWait = time.Second
 
-// lastPuts ends the puts before the links end that they wait for. It stops first: with ha.failover a master hands over;
-// then no put is taken any more, the slaves in sync get a moment to confirm the last ones, and what still waits gets its
-// status.
-func (a *app) lastPuts(ctx context.Context) error {
+// drainPuts ends the puts before the links end that they wait for. It stops first: with ha.failover a master hands
+// over; then no put is taken any more, the slaves in sync get a moment to confirm the last ones, and what still waits
+// gets its status.
+func (a *app) drainPuts(ctx context.Context) error {
 	<-ctx.Done()
 	now := time.Now()
 	a.stopped.Store(&now)
 	handOver, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.env.ActorBudget()/2)
 	defer cancel()
-	a.role.Retire(handOver)
+	a.role.PrepareStop(handOver)
 	a.store.Stop()
 	if k := min(a.confirming().InSync(), a.cfg.HA.Required); k > 0 {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(lastWait, a.env.StopTimeLeft()/3))
@@ -180,25 +178,25 @@ func (a *app) openLog() error {
 	if err != nil {
 		return err
 	}
-	found, err := lookAt(a.fs, c.StorePathRootDir)
+	found, err := inspectFolder(a.fs, c.StorePathRootDir)
 	if err != nil {
 		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)
 	}
-	owner := lineagefile.Broker{Cluster: c.BrokerClusterName, Name: c.BrokerName}
-	if err := errors.Join(lineagefile.New(a.fs, c.StorePathRootDir).CheckOwner(owner), folder.CheckSizes(a.fs, c.StorePathRootDir)); err != nil { // before the recovery, which changes the folder
+	owner := statefile.BrokerGroup{Cluster: c.BrokerClusterName, Name: c.BrokerName}
+	if err := errors.Join(statefile.New(a.fs, c.StorePathRootDir).CheckOwner(owner), offline.CheckLogFileSizes(a.fs, c.StorePathRootDir)); err != nil { // before the recovery, which changes the folder
 		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)
 	}
 	if err := telemetry.MeasureDisk(a.env.MeterProvider, a.fs, c.StorePathRootDir); err != nil {
 		return err
 	}
-	if a.damage, err = damage.NewRegistry(a.env.MeterProvider.Meter(scope + "damage")); err != nil {
+	if a.damage, err = check.NewDamageList(a.env.MeterProvider.Meter(scope + "damage")); err != nil {
 		return err
 	}
 	a.log, a.recovery, err = commitlog.Open(a.fs, c.StorePathRootDir, commitlog.Options{
 		FileSize: int64(c.MappedFileSizeCommitLog), SyncFlush: c.FlushDiskType == syncFlush,
 		FlushInterval: c.FlushIntervalCommitLog, FlushLeastPages: int64(c.FlushCommitLogLeastPages),
 		FlushThoroughInterval: c.FlushCommitLogThoroughInterval, BootID: a.bootID(), Synced: a.synced,
-		Unreadable: func(from, to int64) { a.damage.Record(damage.ByDisk, from, to) },
+		Unreadable: func(from, to int64) { a.damage.AddRange(check.ByDisk, from, to) },
 		Log:        a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "commitlog"),
 	})
 	if err != nil {
@@ -209,19 +207,19 @@ func (a *app) openLog() error {
 		// A start that fails has written nothing: a folder that was closed cleanly stays so.
 		return a.log.Close(cause == nil && !a.queuesBehind || !a.built && a.recovery.Clean)
 	})
-	if err := a.folder.Hold(); err != nil {
+	if err := a.folder.Start(); err != nil {
 		return err
 	}
 	for _, bad := range a.recovery.Rot {
-		a.damage.Record(damage.ByRecovery, bad.Offset, bad.Next)
+		a.damage.AddRange(check.ByRecovery, bad.Offset, bad.Next)
 	}
 	return a.checkLog()
 }
 
 func (a *app) bootID() string { return a.env.Machine.BootID(a.cfg.StorePathRootDir) }
 
-// lookAt refuses a folder of a form that Tandem cannot keep, before anything is changed in it.
-func lookAt(fsys vfs.FS, root string) (*shape.Folder, error) {
+// inspectFolder refuses a folder of a form that Tandem cannot keep, before anything is changed in it.
+func inspectFolder(fsys vfs.FS, root string) (*shape.Folder, error) {
 	found, err := shape.Store(fsys, root)
 	if err != nil {
 		return nil, err
@@ -259,7 +257,8 @@ func (a *app) openQueues() error {
 	c := a.cfg
 	var err error
 	a.queues, err = queue.Open(a.fs, c.StorePathRootDir, queue.Options{
-		FileSize: int64(c.MappedFileSizeConsumeQueue), Clean: a.recovery.Clean, Taken: a.recovery.Taken, Checkpoint: a.log.Checkpoint(),
+		FileSize: int64(c.MappedFileSizeConsumeQueue), Clean: a.recovery.Clean,
+		FromRocketMQ: a.recovery.Taken, Checkpoint: a.log.Checkpoint(),
 		Light: c.EnableLmq, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "consumequeue"),
 		Deleted: a.newDeletions().deleted, MaxUnwritten: maxUnwrittenUnits,
 	})
@@ -272,7 +271,7 @@ func (a *app) openQueues() error {
 	}
 	a.dispatch, err = derived.New(derived.Options{
 		DelayLevels: c.levels, ForeignFiles: c.Master.Legacy, Observe: a.observe,
-		Bad: a.passedOver, Suspect: a.inspector.Suspect,
+		OnDamage: a.recordSkippedDamage, OnSuspect: a.inspector.InspectLater,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "dispatch"),
 	}, a.log, a.queues)
 	return err
@@ -329,10 +328,11 @@ func (a *app) openTopics() (err error) {
 		return nil
 	}
 	a.topics, err = topics.New(topics.Options{
-		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.ConfigSync.Address,
-		Queues: c.DefaultTopicQueueNums, AutoCreate: c.AutoCreateTopicEnable, Saved: saved, Dial: a.dialer.Dial,
-		MayCreate: func() error { return a.role.CheckWritable() },
-		Log:       a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "topics"),
+		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID,
+		ConfigSyncAddress: c.ConfigSync.Address,
+		DefaultQueues:     c.DefaultTopicQueueNums, AutoCreate: c.AutoCreateTopicEnable, SavedTopics: saved,
+		Dial: a.dialer.Dial, CheckWritable: func() error { return a.role.CheckWritable() },
+		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "topics"),
 	})
 	if err != nil {
 		return err
@@ -342,16 +342,16 @@ func (a *app) openTopics() (err error) {
 }
 
 // savedTopics are those that a broker, or a config sync service, has left in the folder.
-func (a *app) savedTopics() map[string]topics.Saved {
+func (a *app) savedTopics() map[string]topics.SavedTopic {
 	all, err := shape.Topics(a.fs, a.cfg.StorePathRootDir)
 	if err != nil {
 		a.env.Logger.Warn("config/topics.json cannot be read: its topics have the default number of queues until a config sync service answers",
 			slog.Int("queues", a.cfg.DefaultTopicQueueNums), slog.Any("error", err))
 	}
-	saved := make(map[string]topics.Saved, len(all))
+	saved := make(map[string]topics.SavedTopic, len(all))
 	for name, t := range all {
-		saved[name] = topics.Saved{
-			ReadQueues: t.ReadQueues, WriteQueues: t.WriteQueues, Perm: t.Perm, Batch: t.Batch,
+		saved[name] = topics.SavedTopic{
+			ReadQueues: t.ReadQueues, WriteQueues: t.WriteQueues, Perm: t.Perm, IsBatchCQ: t.Batch,
 			GraceQueues: t.GraceQueues, GraceEnd: t.GraceEnd, DedupWindow: t.DedupWindow, DedupSince: t.DedupSince,
 		}
 	}
@@ -366,27 +366,27 @@ func (a *app) openRole() error {
 	c := a.cfg
 	var err error
 	a.peers = rpc.NewPeers(a.env.Machine.Network, a.dialer.Dial)
-	a.peers.Notes = a.configLink
+	a.peers.Versions = a.configLink
 	a.env.Defer("peers", func(error) error { return a.peers.Close() })
 	others := slices.DeleteFunc(slices.Clone(c.ownSite()), func(p string) bool { return p == c.Advertise })
 	a.role, err = mastership.Open(mastership.Options{
 		FS: a.fs, Root: c.StorePathRootDir, Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID,
-		Address: c.Advertise, HAAddress: c.HAAdvertise, Role: roles[c.BrokerRole], MasterRole: roles[c.HA.MasterRole], Peers: others,
-		Required: c.HA.Required, RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, SyncFlush: c.FlushDiskType == syncFlush,
-		AllowDataLoss: c.AllowDataLoss, StartWait: c.HA.StartWait, RollbackKeep: int64(c.HA.RollbackKeep),
-		MaxFrame: int32(c.HA.FrameSize), FileSize: int64(c.MappedFileSizeCommitLog), MasterAddress: c.Master.Address, Legacy: c.Master.Legacy, LegacyFirst: c.Master.FirstOffset,
-		Failover: c.HA.Failover, FailoverTimeout: c.HA.FailoverTimeout, Priority: c.HA.Priority, FlushTimeout: c.SyncFlushTimeout,
-		ConfigSync: a.configLink.ConfigSync, AwaitCoordinator: a.configLink.AwaitCoordinator,
-		TLS: c.HA.TLS != tlsOff, Pair: a.pair(), Sites: a.sites(), Lookout: a.peers,
-		Recovery: mastership.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost, Unfinished: a.recovery.Unfinished},
+		OwnAddress: c.Advertise, HAAddress: c.HAAdvertise, ConfiguredRole: roles[c.BrokerRole], MasterRole: roles[c.HA.MasterRole], Peers: others,
+		RequiredSlaves: c.HA.Required, RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, SyncFlush: c.FlushDiskType == syncFlush,
+		AllowDataLoss: c.AllowDataLoss, StartPeerWait: c.HA.StartWait, MaxRollbackBytes: int64(c.HA.RollbackKeep),
+		MaxFrame: int32(c.HA.FrameSize), FileSize: int64(c.MappedFileSizeCommitLog), MasterAddress: c.Master.Address, MasterIsRocketMQ: c.Master.Legacy, RocketMQFirstOffset: c.Master.FirstOffset,
+		AutoFailover: c.HA.Failover, FailoverTimeout: c.HA.FailoverTimeout, ElectionPriority: c.HA.Priority, FlushTimeout: c.SyncFlushTimeout,
+		ConfigSyncState: a.configLink.StateForElection, AwaitCoordinator: a.configLink.AwaitCoordinator,
+		EncryptLinksIfPossible: c.HA.TLS != tlsOff, Pair: a.pair(), Sites: a.sites(), DeathDetector: a.peers,
+		Recovery: mastership.Recovery{CleanStop: a.recovery.Clean, LostBytes: a.recovery.Lost, PartialRecordEnd: a.recovery.Unfinished},
 		Stopping: func() bool { return a.env.Stopping() || a.log.Err() != nil }, // a failed log ends the process
 		BootID:   a.bootID(), NewID: a.newEpochID,
 		// Else a copy of this folder could archive other bytes in the same epoch.
-		NeverResume: c.Archive.URL != "",
-		Log:         a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},
+		AlwaysNewEpoch: c.Archive.URL != "",
+		Log:            a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},
 		Tracer: a.tracer("role"), Retention: retained{a},
-		NearlyFull: a.logIsNearlyFull,
-	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage, a.repeats, a.queues},
+		DiskNearlyFull: a.logIsNearlyFull,
+	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage, a.dedup, a.queues},
 		links{a.master, a}, a.slave, a.peers)
 	if err != nil {
 		return err
@@ -397,9 +397,9 @@ func (a *app) openRole() error {
 		RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, AppendPropCRC: c.AppendPropCRC, SlaveReads: a.slaveReads(),
 		Limits: record.Limits{MaxBody: int(c.MaxMessageSize)}, Confirming: a.confirming(),
 		Keys: a.addKeyIndex(), LightQueues: c.EnableLmq, MaxLiteTopics: c.MaxLiteTopics, Waiting: c.waitingRules(),
-		Repeats: a.repeats, Withdrawn: a.withdrawn, Inspector: a.inspector,
+		Dedup: a.dedup, Withdrawn: a.withdrawn, Inspector: a.inspector,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "store"), Tracer: a.tracer("store"),
-		Deleted: a.deleted, SlavesAt: a.master.SlavesAt, ExpectsSlaves: a.role.ExpectsSlaves,
+		Deleted: a.deleted, SlavesAt: a.master.SlavesAt, ExpectsSlaves: a.role.ExpectsSlavesSoon,
 	}, storeLog{a.log, a.queuesLackSpace}, replication.ExplicitAcks{Master: a.master}, a.queues, a.topics, a.role)
 	return err
 }
@@ -434,7 +434,7 @@ func (a *app) openServer() error {
 	}
 	a.env.Defer("local address", func(error) error { a.server.Withdraw(); return nil })
 	a.rights.Register(a.server)
-	messages := rpc.NewMessage(a.store, a.dispatch.Dispatched, a.cfg.maxReply())
+	messages := rpc.NewMessageServer(a.store, a.dispatch.Dispatched, a.cfg.maxReply())
 	messages.Traffic, messages.FlushTimeout = a.store.Traffic(), a.store.FlushTimeout()
 	messages.Epoch = func() int64 { return a.role.State().Lineage.Epochs.Last().Epoch }
 	messages.EpochID, messages.MaxBatch = a.role.EpochID, record.MaxBatch(int(a.cfg.MaxMessageSize))
@@ -451,21 +451,26 @@ func (a *app) openServer() error {
 	}
 	a.repairer = repairer
 	storagev1.RegisterStorageAdminServiceServer(a.server, &rpc.Admin{
-		Log: commitlog.Intact{Log: a.log}, Flusher: flusher{a.log, a.queues}, Operator: a.role, Repairer: repairer,
-		Rollbacks: rollback.New(a.fs, a.cfg.StorePathRootDir), Compose: a.status, Watched: a.configLink.Watched,
-		GiveUpTables: a.configLink.GiveUp, GiveUpPast: a.giveUpPast, NextRole: a.role.NextRole,
+		Log: commitlog.Intact{Log: a.log}, Flusher: flusher{a.log, a.queues}, Repairer: repairer,
+		Operator: a.role, Sites: a.role.Sites(),
+		Rollbacks: truncation.NewReader(a.fs, a.cfg.StorePathRootDir), Compose: a.status,
+		Watched:      a.configLink.OnRoleWatcherChange,
+		GiveUpTables: a.configLink.GiveUpMissingChanges, GiveUpArchive: a.giveUpArchive,
+		NextRole: a.role.NextRoleChange,
 	})
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery{a: a})
 	storagev1.RegisterReplicationServiceServer(a.server,
-		&rpc.Replication{Lineage: a.role, Starts: a.queueStarts, Notes: a.configLink, Master: a.role, Past: a.peers.Past})
+		&rpc.Replication{
+			Handler: a.role, Starts: a.queueStarts, Versions: a.configLink, Master: a.role, ArchivedRange: a.peers.ArchivedRange,
+		})
 	storagev1.RegisterWitnessServiceServer(a.server, &rpc.Witness{Keeper: a.witness, Certificates: a.certs.Expiring})
 	return nil
 }
 
 // serve answers calls until ctx ends: over gRPC, and from the other services of this process.
 func (a *app) serve(ctx context.Context, ln net.Listener) error {
-	offered := rpc.NewOffered(a.inProcess, &rpc.Delivery{Service: a.delivery}, a.server)
-	withdraw := groupnode.Offer(a.env.Machine.Network, a.env.Direct(a.cfg.Advertise), offered)
+	offered := rpc.NewLocalStorage(a.inProcess, &rpc.Delivery{Service: a.delivery}, a.server)
+	withdraw := groupnode.RegisterStorage(a.env.Machine.Network, a.env.Direct(a.cfg.Advertise), offered)
 	defer withdraw()
 	defer context.AfterFunc(ctx, withdraw)()
 	return a.server.Serve(ctx, ln)

@@ -16,8 +16,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	groupnode "github.com/tandemlog/tandem/services/internal/node"
-	"github.com/tandemlog/tandem/services/internal/sendgroup"
+	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 )
 
 // appenderRig is a proxy's Appender before a broker group.
@@ -141,15 +141,15 @@ func TestAnAppenderKeepsTheTurns(t *testing.T) {
 		var want []string
 		for i := range 30 {
 			p, refused := putOf(fmt.Sprint(i)), i%7 == 6
-			p.Turn = new(turn.Turn)
-			lines.Take(turn.Queue{}, p.Turn)
+			p.OrderTicket = new(turn.Turn)
+			lines.Take(turn.Queue{}, p.OrderTicket)
 			if refused {
 				p.Queue = 1000
 			} else {
 				want = append(want, fmt.Sprint(i))
 			}
 			all.Go(func() {
-				defer p.Turn.End()
+				defer p.OrderTicket.End()
 				if _, err := r.Append(t.Context(), p); refused != (errdefs.ClassOf(err) == errdefs.InvalidArgument) {
 					t.Errorf("put %d: %v", i, err)
 				}
@@ -193,7 +193,7 @@ func TestAnAppenderAnswersDespiteAHungDisk(t *testing.T) {
 		ended := make(chan error)
 		go func() {
 			p := putOf("hung")
-			p.Retries, p.Messages[0].Properties = groupnode.EvenIfUnknown, []byte("UNIQ_KEY\x01id\x02")
+			p.RetryPolicy, p.Messages[0].Properties = groupnode.RetryEvenIfUnknown, []byte("UNIQ_KEY\x01id\x02")
 			_, err := r.Append(ctx, p)
 			ended <- err
 		}()
@@ -289,10 +289,11 @@ func TestAnUnconfirmedPutGoesToTheNextMasterFirst(t *testing.T) {
 			ended := make(chan error, 2)
 			send := func(body string) {
 				p := putOf(body)
-				p.Turn, p.Retries, p.Messages[0].Properties = new(turn.Turn), groupnode.EvenIfUnknown, []byte("UNIQ_KEY\x01id\x02")
-				lines.Take(turn.Queue{}, p.Turn)
+				p.OrderTicket, p.RetryPolicy = new(turn.Turn), groupnode.RetryEvenIfUnknown
+				p.Messages[0].Properties = []byte("UNIQ_KEY\x01id\x02")
+				lines.Take(turn.Queue{}, p.OrderTicket)
 				go func() {
-					defer p.Turn.End()
+					defer p.OrderTicket.End()
 					_, err := a.Append(t.Context(), p)
 					ended <- err
 				}()
@@ -323,21 +324,19 @@ func TestAPutWaitsForOneInTheLogOfAnotherMaster(t *testing.T) {
 		var lines turn.Lines
 		puts := []groupnode.Put{putOf("first"), putOf("second"), putOf("third")}
 		for i := range puts {
-			puts[i].Turn = new(turn.Turn)
-			lines.Take(turn.Queue{}, puts[i].Turn)
+			puts[i].OrderTicket = new(turn.Turn)
+			lines.Take(turn.Queue{}, puts[i].OrderTicket)
 		}
 		ended := make(chan error, 2)
 		for _, p := range puts[:2] {
 			go func() {
-				defer p.Turn.End()
+				defer p.OrderTicket.End()
 				_, err := old.Append(t.Context(), p)
 				ended <- err
 			}()
 		}
 		hang.Await()
-		if err := puts[2].Turn.AwaitFront(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, puts[2].OrderTicket.AwaitFront(t.Context()))
 
 		soon, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()
@@ -345,9 +344,7 @@ func TestAPutWaitsForOneInTheLogOfAnotherMaster(t *testing.T) {
 			t.Errorf("the third put has not waited: %v, %v", r, err)
 		}
 		hang.End()
-		if err := errors.Join(<-ended, <-ended); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, errors.Join(<-ended, <-ended))
 		(&appenderRig{Appender: next, t: t}).mustAppend(puts[2])
 		other.wantBodies(appendedTopic, "third")
 	})
@@ -364,9 +361,9 @@ func TestARefusedPutDoesNotCountAsInTheLog(t *testing.T) {
 		g[0].awaitSlaves(0)
 		var lines turn.Lines
 		first, second := putOf("first"), putOf("second")
-		first.Turn, second.Turn = new(turn.Turn), new(turn.Turn)
-		lines.Take(turn.Queue{}, first.Turn)
-		lines.Take(turn.Queue{}, second.Turn)
+		first.OrderTicket, second.OrderTicket = new(turn.Turn), new(turn.Turn)
+		lines.Take(turn.Queue{}, first.OrderTicket)
+		lines.Take(turn.Queue{}, second.OrderTicket)
 		if results, err := r.Append(t.Context(), first); err != nil || client.Stored(results[0].GetStatus()) {
 			t.Fatalf("%v, %v", results, err)
 		}

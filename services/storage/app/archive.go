@@ -17,14 +17,14 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
-	"github.com/tandemlog/tandem/services/storage/internal/archiver"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/past"
-	"github.com/tandemlog/tandem/services/storage/internal/retention"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog/retention"
+	"github.com/tandemlog/tandem/services/storage/internal/tiered/archivedrange"
+	"github.com/tandemlog/tandem/services/storage/internal/tiered/archiver"
 )
 
-// archiveNote has the address at which this node has found its archive. An empty folder there is not mounted.
-const archiveNote = "tandem/archive.url"
+// archiveURLFile has the address at which this node has found its archive. An empty folder there is not mounted.
+const archiveURLFile = "tandem/archive.url"
 
 // lastUpload is the longest that a stop waits for the archive.
 const lastUpload = 2 * time.Second
@@ -32,10 +32,11 @@ const lastUpload = 2 * time.Second
 var errArchiveNeeded = errdefs.New(errdefs.FailedPrecondition, "ARCHIVE_NEEDED",
 	"this folder was restored, only an archive has its older messages, and consumers would skip those")
 
-// checkParents refuses a restored folder without the archive that has its older messages. A folder that has a note
-// of its past has been in use, so its node starts, and only the readers of those messages wait.
+// checkParents refuses a restored folder without the archive that has its older messages. A folder that has an archived
+// range has been in use, so its node starts, and only the readers of those messages wait.
 func (a *app) checkParents() error {
-	if _, err := a.fs.Stat(filepath.Join(a.cfg.StorePathRootDir, past.File)); err == nil || a.cfg.Archive.URL != "" {
+	_, err := a.fs.Stat(filepath.Join(a.cfg.StorePathRootDir, archivedrange.File))
+	if err == nil || a.cfg.Archive.URL != "" {
 		return nil
 	}
 	file := filepath.Join(a.cfg.StorePathRootDir, parents.File)
@@ -54,7 +55,7 @@ func (a *app) openArchive() error {
 	if c.Archive.URL == "" {
 		return nil
 	}
-	note := filepath.Join(c.StorePathRootDir, archiveNote)
+	note := filepath.Join(c.StorePathRootDir, archiveURLFile)
 	saved, _ := durable.ReadFile(a.fs, note) // Without it, an empty folder counts as a new archive.
 	var noted atomic.Bool
 	noted.Store(string(saved) == c.Archive.URL)
@@ -69,28 +70,30 @@ func (a *app) openArchive() error {
 		return err
 	}
 	a.parents = parents.NewFinder(b, config, a.fs, c.StorePathRootDir)
-	a.parents.Memory = a.past
+	a.parents.Memory = a.archivedRange
 	a.env.Defer("archive", func(error) error { a.parents.Close(); b.Close(); return nil })
 	o := archiver.Options{
 		Cluster: c.BrokerClusterName, Broker: c.BrokerName, URL: c.Archive.URL, Bucket: b, Node: archivedNode{a},
-		Tables: archiver.Saved{FS: a.fs, Root: c.StorePathRootDir}, Parents: a.parents, Suspect: a.inspector.Suspect,
-		Interval: c.Archive.Interval, Keep: time.Duration(cmp.Or(c.Archive.Keep, c.FileReservedTime)),
-		Window: time.Duration(c.Archive.RestoreWindow), Hour: c.Archive.Hour, BacklogRate: int64(c.Archive.BacklogRate),
-		Found: func() {
+		Tables: archiver.FileTables{FS: a.fs, Root: c.StorePathRootDir}, ParentFinder: a.parents,
+		OnLocalLogDamage: a.inspector.InspectLater,
+		UploadInterval:   c.Archive.Interval, Retention: time.Duration(cmp.Or(c.Archive.Keep, c.FileReservedTime)),
+		RestoreWindow: time.Duration(c.Archive.RestoreWindow), ExpiryHourLength: c.Archive.Hour,
+		BacklogRate: int64(c.Archive.BacklogRate),
+		OnArchiveFound: func() {
 			if !noted.Load() { // After a failure, as on a full disk, the next listing tries again.
 				noted.Store(durable.WriteFile(a.fs, note, []byte(c.Archive.URL)) == nil)
 			}
 		},
-		Copies: a.copiesAtPeers, PeerTime: func() time.Time { return a.role.PeerTime() },
+		ReadFromPeers: a.copiesAtPeers, LatestPeerClock: func() time.Time { return a.role.PeerTime() },
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "archive"),
 	}
 	if a.syncConn != nil {
-		o.Tables = archiver.ConfigSync{Conn: a.syncConn, Cluster: c.BrokerClusterName, Broker: c.BrokerName}
+		o.Tables = archiver.ConfigSyncTables{Conn: a.syncConn, Cluster: c.BrokerClusterName, Broker: c.BrokerName}
 	}
 	if err := a.openCatalogue(b, string(saved)); err != nil {
 		return err
 	}
-	o.ReadFailure, o.Past = a.catalogue.Failure, doubtedPast{a.past, a.catalogue}
+	o.CatalogueFailure, o.ArchivedRange = a.catalogue.Failure, rangeAndCatalogue{a.archivedRange, a.catalogue}
 	a.env.Logger.Info("the archive is on", "url", c.Archive.URL)
 	a.archiver, err = archiver.New(o)
 	return err
@@ -105,7 +108,7 @@ func (a *app) runArchive(ctx context.Context) error {
 	if a.role.State().Writable && !a.cfg.HA.Drill && a.log.Err() == nil {
 		// The queues do not get there if no slave has confirmed the last puts.
 		_ = a.dispatch.Dispatched().WaitUntil(ctx, a.log.End(), time.Now().Add(timeout/3))
-		a.archiver.Finish(ctx)
+		a.archiver.UploadAtShutdown(ctx)
 	}
 	return err
 }
@@ -115,7 +118,7 @@ func (a *app) archived(due int64) int64 {
 	if a.archiver == nil || a.followsRocketMQ() {
 		return retention.None
 	}
-	return a.catalogue.Reach(a.archiver.Archived(due))
+	return a.catalogue.AwaitIndexed(a.archiver.RemovableUpTo(due))
 }
 
 func (a *app) followsRocketMQ() bool { return a.cfg.Master.Legacy && !a.role.State().Role.Master() }
@@ -126,7 +129,7 @@ func (a *app) archiveStatus() *storagev1.ArchiveStatus {
 		return nil
 	}
 	status := a.archiver.Status()
-	status.FollowersWithoutUrl = a.peers.Past.FollowersWithoutArchive()
+	status.FollowersWithoutUrl = a.peers.ArchivedRange.FollowersWithoutArchive()
 	return status
 }
 
@@ -134,13 +137,13 @@ func (a *app) archiveStatus() *storagev1.ArchiveStatus {
 type archivedNode struct{ *app }
 
 // State takes the end of the queues for Readable, which itself may lie within a record.
-func (n archivedNode) State() archiver.State {
-	out := archiver.State{Written: n.log.Written()}
+func (n archivedNode) State() archiver.NodeState {
+	out := archiver.NodeState{Written: n.log.Written()}
 	out.Log = archive.Log{First: n.log.FirstOffset(), FileSize: n.log.FileSize()}
 	out.Log.Readable = max(n.dispatch.Dispatched().Load(), out.Log.First)
 	st := n.role.State()
 	if !n.cfg.HA.Drill { // A drill only reads the archive, as a slave does.
-		out.Master, out.Writable = st.Role.Master(), st.Writable
+		out.IsMaster, out.Writable = st.Role.Master(), st.Writable
 	}
 	out.Log.History = st.Lineage.Epochs
 	return out
@@ -166,7 +169,7 @@ func (n archivedNode) ReadAt(ctx context.Context, b []byte, offset int64) error 
 	return n.log.Unreadable(offset, len(b)) // The disk may have failed during the copy.
 }
 
-func (n archivedNode) Starts(first int64) ([]object.Start, error) {
+func (n archivedNode) QueueStarts(first int64) ([]object.Start, error) {
 	local := n.log.FirstOffset()
 	queues, err := n.queueStarts(min(first, local))
 	if err == nil && first > local {

@@ -11,6 +11,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // btrfs is a file system in a file: one that takes a new block for each write, and reads none that is not what was written.
@@ -27,9 +28,7 @@ func (n *node) onBtrfs(t *testing.T, size int64) *btrfs {
 	if _, err := exec.LookPath("mkfs.btrfs"); err != nil || os.Getuid() != 0 {
 		t.Skipf("a btrfs of its own needs root and btrfs-progs; TestAFileTruncatedUnderItsMap needs neither: %v", err)
 	}
-	if err := errors.Join(os.WriteFile(d.image, nil, 0o600), os.Truncate(d.image, size<<20), os.Mkdir(d.dir, 0o755)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, errors.Join(os.WriteFile(d.image, nil, 0o600), os.Truncate(d.image, size<<20), os.Mkdir(d.dir, 0o755)))
 	d.run("mkfs.btrfs", "-q", "--mixed", "-d", "single", "-m", "single", d.image) // so that what is freed is free for all
 	if out, err := exec.CommandContext(t.Context(), "mount", "-o", "loop", d.image, d.dir).CombinedOutput(); err != nil {
 		t.Skipf("this machine mounts no btrfs from a file: %v %s", err, out)
@@ -115,7 +114,7 @@ func TestAFullCopyOnWriteDisk(t *testing.T) {
 				n.put(noise(size), func(r *storagev1.PutRequest) { r.Message.QueueId = new(int32) })
 			}
 			n.awaitDispatched(n.end64())
-			eventually(t, "queues on the disk: their folders could not be made on a full one", func() bool {
+			testkit.Eventually(t, "queues on the disk: their folders could not be made on a full one", func() bool {
 				_, err := os.Stat(filepath.Join(n.cfg.StorePathRootDir, "consumequeue", "TopicTest", "0"))
 				return err == nil
 			})
@@ -130,7 +129,7 @@ func TestAFullCopyOnWriteDisk(t *testing.T) {
 			pid := n.cmd.Process.Pid
 			free()
 			n.awaitWritable()
-			eventually(t, "puts with space again", func() bool {
+			testkit.Eventually(t, "puts with space again", func() bool {
 				return n.put(noise(size)).GetStatus() == storagev1.PutStatus_PUT_STATUS_PUT_OK
 			})
 			for range 300 {
@@ -188,9 +187,7 @@ func TestAFileTruncatedUnderItsMap(t *testing.T) {
 	if all[299].GetOffset() < size {
 		t.Fatal("the log has one file only")
 	}
-	if err := os.Truncate(filepath.Join(s.cfg.StorePathRootDir, "commitlog", mappedfile.Name(0)), all[20].GetOffset()/page*page); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Truncate(filepath.Join(s.cfg.StorePathRootDir, "commitlog", mappedfile.Name(0)), all[20].GetOffset()/page*page))
 	repairsUnreadable(t, master, s, all, 20)
 }
 

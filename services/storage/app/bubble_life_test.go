@@ -10,9 +10,9 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/storage/internal/check"
-	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/offline"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -75,7 +75,7 @@ func (l *life) master() *process {
 		if p := l.open(); p != nil {
 			return p
 		}
-		pass(50 * time.Millisecond)
+		testkit.Elapse(50 * time.Millisecond)
 		if i%10 == 9 {
 			l.heal()
 		}
@@ -131,7 +131,7 @@ func (l *life) put(n int) {
 			n--
 			continue
 		}
-		pass(20 * time.Millisecond)
+		testkit.Elapse(20 * time.Millisecond)
 		l.heal()
 	}
 	l.read()
@@ -168,7 +168,7 @@ func (l *life) read() {
 			next := int64(0)
 			for {
 				r, err := p.store.Get(context.Background(), &store.Get{
-					Topic: bubbleTopic, QueueID: queue, QueueOffset: next, MaxMessages: 100, MaxBytes: 1 << 20, HardBytes: 1 << 20,
+					Topic: bubbleTopic, QueueID: queue, QueueOffset: next, MaxMessages: 100, MaxBytes: 1 << 20, MaxFirstBytes: 1 << 20,
 				})
 				if p.dead.Load() || err != nil && p.log.Err() != nil {
 					break // it dies
@@ -201,7 +201,7 @@ func (l *life) lead() {
 	l.heal()
 	l.put(4)
 	l.put(12)
-	pass(11 * time.Second) // the queues are flushed
+	testkit.Elapse(11 * time.Second) // the queues are flushed
 	if old := l.master(); old != nil {
 		other := l.cells[(old.c.id+1)%len(l.cells)]
 		if p := other.proc.Load(); p != nil {
@@ -233,7 +233,7 @@ func (l *life) forced() {
 		if i%10 == 0 {
 			l.promoteBest()
 		}
-		pass(100 * time.Millisecond)
+		testkit.Elapse(100 * time.Millisecond)
 		l.heal()
 	}
 	old.c.isolated.Store(false) // where the other one lacks something, without a change
@@ -243,7 +243,7 @@ func (l *life) forced() {
 		if l.together() {
 			break
 		}
-		pass(100 * time.Millisecond)
+		testkit.Elapse(100 * time.Millisecond)
 	}
 	if kept, err := commitlog.ListRollbacks(old.c.fs, bubbleRoot); l.calm && (err != nil || len(kept) != 1) {
 		l.errorf("the old master has kept %v, %v", kept, err)
@@ -332,7 +332,7 @@ func (l *life) comeTogether() {
 			}
 			l.t.Fatalf("%s: the nodes do not come together", l.name)
 		}
-		pass(100 * time.Millisecond)
+		testkit.Elapse(100 * time.Millisecond)
 		l.heal()
 	}
 }
@@ -344,7 +344,7 @@ func (l *life) count() {
 		m := l.master()
 		for next := int64(0); ; {
 			r, err := m.store.Get(context.Background(), &store.Get{
-				Topic: bubbleTopic, QueueID: queue, QueueOffset: next, MaxMessages: 100, MaxBytes: 1 << 20, HardBytes: 1 << 20,
+				Topic: bubbleTopic, QueueID: queue, QueueOffset: next, MaxMessages: 100, MaxBytes: 1 << 20, MaxFirstBytes: 1 << 20,
 			})
 			if err != nil || len(r.Records) == 0 {
 				break
@@ -381,7 +381,7 @@ func (l *life) compare() {
 	for _, c := range l.cells {
 		c.fs.SetHook(nil)
 		for _, f := range findings(l.t, c.fs) {
-			l.errorf("node %d: %s: %s", c.id, f.Place(), f.Detail)
+			l.errorf("node %d: %s: %s", c.id, f.Location(), f.Detail)
 		}
 	}
 	for _, c := range l.cells[1:] {
@@ -394,13 +394,13 @@ func (l *life) compare() {
 // findings is what the operator's check calls damage.
 func findings(t testingT, fs *memfs.FS) (bad []check.Finding) {
 	t.Helper()
-	_, err := folder.Check(context.Background(), fs, bubbleRoot, folder.Options{Now: time.Now(), Emit: func(f check.Finding) error {
-		if !f.Note {
+	_, err := offline.Check(context.Background(), fs, bubbleRoot, offline.Options{Now: time.Now(), OnFinding: func(f check.Finding) error {
+		if !f.Harmless {
 			bad = append(bad, f)
 		}
 		return nil
 	}})
-	if err != nil && !errors.Is(err, folder.ErrNoStore) {
+	if err != nil && !errors.Is(err, offline.ErrNoStore) {
 		t.Errorf("check: %v", err)
 	}
 	return bad

@@ -9,24 +9,25 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
-	"github.com/tandemlog/tandem/services/storage/internal/catalogue"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/storage/internal/tiered/catalogue"
 )
 
-// catalogueFolder has what the node has noted of the archive's indexes.
+// catalogueFolder has the node's catalogue of the archive.
 const catalogueFolder = "tandem/archive"
 
 // openCatalogue lets the store read old messages from a bucket. It loads nothing, so a start does not wait for it.
 func (a *app) openCatalogue(b bucket.Bucket, formerURL string) (err error) {
 	c := a.cfg
 	a.catalogue, err = catalogue.New(catalogue.Options{
-		FS: a.fs, Folder: filepath.Join(c.StorePathRootDir, catalogueFolder), URL: c.Archive.URL, Node: readingNode{a},
-		FormerURL: formerURL, Hour: c.Archive.Hour,
-		Sources: func(ctx context.Context, logID uint64) ([]catalogue.Source, error) {
+		FS: a.fs, PageFolder: filepath.Join(c.StorePathRootDir, catalogueFolder), URL: c.Archive.URL,
+		Node:      readingNode{a},
+		FormerURL: formerURL, ExpiryHourLength: c.Archive.Hour,
+		Sources: func(ctx context.Context, logID uint64) ([]catalogue.SourceArchive, error) {
 			return a.archiveSources(ctx, b, remote.Log{Cluster: c.BrokerClusterName, Broker: c.BrokerName, ID: logID})
 		},
-		Archived: a.past.Archived,
-		Log:      a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "archive"),
+		ArchivedRange: a.archivedRange.Archived,
+		Log:           a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "archive"),
 	})
 	if err == nil {
 		a.store.SetArchive(a.catalogue)
@@ -35,19 +36,21 @@ func (a *app) openCatalogue(b bucket.Bucket, formerURL string) (err error) {
 }
 
 // archiveSources returns the archives of a log's parents, and then its own.
-func (a *app) archiveSources(ctx context.Context, b bucket.Bucket, log remote.Log) ([]catalogue.Source, error) {
+func (a *app) archiveSources(ctx context.Context, b bucket.Bucket, log remote.Log) ([]catalogue.SourceArchive, error) {
 	found, err := a.parents.Find(ctx, log)
 	if errors.Is(err, parents.ErrUnknown) {
 		return nil, catalogue.ErrBehind
 	} else if err != nil {
 		return nil, err
 	}
-	var sources []catalogue.Source
-	own := catalogue.Source{Range: archive.Range{To: archive.End}, Log: log, Archive: remote.New(b, log)}
+	var sources []catalogue.SourceArchive
+	own := catalogue.SourceArchive{Range: archive.Range{To: archive.End}, LogIdentity: log, Archive: remote.New(b, log)}
 	for _, p := range found {
-		source := catalogue.Source{Range: p.Range, Log: p.Log, Archive: p.Archive, History: p.History, GivenUp: p.GivenUp}
-		if a.archiver.HasExpired(p.Time) { // A log without a master expires only by an operator's deletion.
-			source.GivenUp = append([]archive.Range{p.Range}, p.GivenUp...)
+		source := catalogue.SourceArchive{
+			Range: p.Range, LogIdentity: p.Log, Archive: p.Archive, History: p.History, AssumedGaps: p.GivenUp,
+		}
+		if a.archiver.IsPastAllRetentions(p.Time) { // A log without a master expires only by an operator's deletion.
+			source.AssumedGaps = append([]archive.Range{p.Range}, p.GivenUp...)
 		}
 		sources = append(sources, source)
 		own.From = p.To
@@ -66,9 +69,9 @@ func (n readingNode) First() int64 {
 	return n.log.FirstOffset()
 }
 
-func (n readingNode) FileSize() int64       { return n.log.FileSize() }
-func (n readingNode) History() lineage.List { return archivedNode(n).State().Log.History }
-func (n readingNode) EpochID() uint64       { return n.role.EpochID() }
+func (n readingNode) FileSize() int64         { return n.log.FileSize() }
+func (n readingNode) History() epochs.History { return archivedNode(n).State().Log.History }
+func (n readingNode) EpochID() uint64         { return n.role.EpochID() }
 
 func (n readingNode) QueueFirst(topic string, queueID int32, offset int64) (int64, error) {
 	if q := n.queues.Lookup(topic, queueID); q != nil {

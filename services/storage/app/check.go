@@ -19,9 +19,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/service/checkargs"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/check"
-	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
-	"github.com/tandemlog/tandem/services/storage/internal/lineagefile"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/offline"
 )
 
 // checkCommand is `storage check`.
@@ -55,13 +55,14 @@ func runCheck(ctx context.Context, fsys vfs.FS, c *Config, args []string, out, t
 	if err := checkFolder(fsys, "check", dir); err != nil {
 		return err
 	}
-	form, err := checkForm(fsys, dir, lineagefile.Broker{Cluster: c.BrokerClusterName, Name: c.BrokerName}, out, asJSON)
+	form, err := checkForm(fsys, dir, statefile.BrokerGroup{Cluster: c.BrokerClusterName, Name: c.BrokerName}, out, asJSON)
 	if err != nil {
 		return err
 	}
 	p := &printer{out: out, term: term, json: asJSON, form: form}
 	began := time.Now()
-	r, err := folder.Check(ctx, fsys, dir, folder.Options{Levels: c.levels, Run: vfs.Run(dir), Now: began, Emit: p.finding, Progress: p.progress})
+	r, err := offline.Check(ctx, fsys, dir,
+		offline.Options{DelayLevels: c.levels, BootID: vfs.Run(dir), Now: began, OnFinding: p.finding, Progress: p.progress})
 	p.clear()
 	if err != nil {
 		return err
@@ -76,20 +77,20 @@ func runCheck(ctx context.Context, fsys vfs.FS, c *Config, args []string, out, t
 }
 
 // checkForm says whether a start opens the folder, and returns why not.
-func checkForm(fsys vfs.FS, dir string, owner lineagefile.Broker, out io.Writer, asJSON bool) (shape.Form, error) {
+func checkForm(fsys vfs.FS, dir string, owner statefile.BrokerGroup, out io.Writer, asJSON bool) (shape.Form, error) {
 	found, err := shape.Store(fsys, dir)
 	if err != nil {
 		return shape.Form{}, err
 	}
 	if err := found.Err(); errors.Is(err, shape.ErrOtherLevel) {
 		e := errdefs.As(err)
-		return shape.Form{}, folder.ErrNoStore.With("folder", dir).WithRemedy("%s: %s", e.Msg, e.Remedy)
+		return shape.Form{}, offline.ErrNoStore.With("folder", dir).WithRemedy("%s: %s", e.Msg, e.Remedy)
 	}
 	if found.Err() == nil {
 		found.NoteBack(fsys, dir)
 		found.WarnOfConfig(fsys, dir)
 	}
-	if err := lineagefile.New(fsys, dir).CheckOwner(owner); errors.Is(err, lineagefile.ErrOtherBroker) {
+	if err := statefile.New(fsys, dir).CheckOwner(owner); errors.Is(err, statefile.ErrOtherBroker) {
 		found.Notes = append(found.Notes, fmt.Sprintf("a start with this configuration is refused: %v", err))
 	}
 	return found.Form(), errors.Join(found.Write(out, dir, asJSON), found.Err())
@@ -109,16 +110,17 @@ type printer struct {
 	json      bool
 	form      shape.Form
 	drawn     time.Time
-	printed   map[alike]int
+	printed   map[findingGroup]int
 }
 
-// alike is a group of findings of which only some are printed: all notes of a kind, and all damages of a kind in a topic.
-type alike struct {
+// findingGroup is a group of findings of which only some are printed: all notes of a kind, and all damages of a kind in
+// a topic.
+type findingGroup struct {
 	word, kind, topic string
 }
 
-// mostAlike is how many of them are written one by one.
-const mostAlike = 10
+// maxPerGroup is how many findings of a findingGroup are printed one by one.
+const maxPerGroup = 10
 
 // findingLine is a line of JSON; numbers that may exceed 2^53 are strings.
 type findingLine struct {
@@ -137,33 +139,33 @@ type findingLine struct {
 func (p *printer) finding(f check.Finding) error {
 	p.clear()
 	if p.json {
-		l := findingLine{!f.Note, f.Kind.String(), f.Offset, f.End, f.Field, f.Detail, f.Topic, nil, nil, f.File}
+		l := findingLine{!f.Harmless, f.Kind.String(), f.Offset, f.End, f.FaultyField, f.Detail, f.Topic, nil, nil, f.File}
 		if f.Topic != "" {
 			l.Queue, l.QueueOffset = &f.QueueID, &f.QueueOffset
 		}
 		return json.NewEncoder(p.out).Encode(l)
 	}
-	key := alike{"DAMAGE", f.Kind.String(), f.Topic}
-	if f.Note {
-		key = alike{word: "note", kind: f.Kind.String()}
+	key := findingGroup{"DAMAGE", f.Kind.String(), f.Topic}
+	if f.Harmless {
+		key = findingGroup{word: "note", kind: f.Kind.String()}
 	}
 	if p.printed == nil {
-		p.printed = map[alike]int{}
+		p.printed = map[findingGroup]int{}
 	}
 	p.printed[key]++
-	if p.printed[key] > mostAlike {
+	if p.printed[key] > maxPerGroup {
 		return nil
 	}
-	_, err := fmt.Fprintf(p.out, "%-6s  %-6s  %s: %s\n", key.word, f.Kind, f.Place(), f.Detail)
+	_, err := fmt.Fprintf(p.out, "%-6s  %-6s  %s: %s\n", key.word, f.Kind, f.Location(), f.Detail)
 	return err
 }
 
-// others counts the findings that were not written.
-func (p *printer) others() error {
-	for _, key := range slices.SortedFunc(maps.Keys(p.printed), func(a, b alike) int {
+// printOmitted counts the findings that were not written.
+func (p *printer) printOmitted() error {
+	for _, key := range slices.SortedFunc(maps.Keys(p.printed), func(a, b findingGroup) int {
 		return cmp.Or(cmp.Compare(a.word, b.word), cmp.Compare(a.kind, b.kind), cmp.Compare(a.topic, b.topic))
 	}) {
-		more := p.printed[key] - mostAlike
+		more := p.printed[key] - maxPerGroup
 		if more <= 0 {
 			continue
 		}
@@ -178,15 +180,15 @@ func (p *printer) others() error {
 	return nil
 }
 
-func (p *printer) report(dir string, r folder.Report, took time.Duration) error {
+func (p *printer) report(dir string, r offline.Report, took time.Duration) error {
 	if p.json {
 		return json.NewEncoder(p.out).Encode(struct {
-			Folder string        `json:"folder"`
-			Report folder.Report `json:"report"`
-			Form   shape.Form    `json:"form"`
+			Folder string         `json:"folder"`
+			Report offline.Report `json:"report"`
+			Form   shape.Form     `json:"form"`
 		}{dir, r, p.form})
 	}
-	if err := p.others(); err != nil {
+	if err := p.printOmitted(); err != nil {
 		return err
 	}
 	word, verdict := "SOUND", p.form.Verdict()
@@ -194,7 +196,7 @@ func (p *printer) report(dir string, r folder.Report, took time.Duration) error 
 		word, verdict = "DAMAGED", ""
 	}
 	_, err := fmt.Fprintf(p.out, "%s: %s: log %d to %d in %d files, %d records; %d queues, %d units compared, %d records not dispatched yet; %d kept ranges; %d damages, %d notes (%v)%s\n",
-		word, dir, r.First, r.End, r.Files, r.Records, r.Queues, r.Units, r.Undone, r.Kept, r.Damages, r.Notes, took.Round(time.Millisecond), verdict)
+		word, dir, r.FirstOffset, r.End, r.LogFileCount, r.Records, r.Queues, r.UnitsCompared, r.UndispatchedRecords, r.SavedRanges, r.Damages, r.HarmlessFindings, took.Round(time.Millisecond), verdict)
 	return err
 }
 

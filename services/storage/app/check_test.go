@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandemlog/tandem/services/storage/internal/check"
-	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/offline"
 )
 
 // TestCheckCountsWhatIsAlike: people get some of each kind and the number of others, programs get all.
@@ -15,15 +15,15 @@ func TestCheckCountsWhatIsAlike(t *testing.T) {
 		var out strings.Builder
 		p := printer{out: &out, json: json}
 		for i := range 93217 {
-			f := check.Finding{Kind: check.UnitStray, Note: i%2 == 0, Topic: "T", QueueOffset: int64(i), Detail: "it points behind the end of the log"}
+			f := check.Finding{Kind: check.UnitStray, Harmless: i%2 == 0, Topic: "T", QueueOffset: int64(i), Detail: "it points behind the end of the log"}
 			if err := p.finding(f); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := p.report("/s", folder.Report{}, 0); err != nil {
+		if err := p.report("/s", offline.Report{}, 0); err != nil {
 			t.Fatal(err)
 		}
-		want := 2*(mostAlike+1) + 1
+		want := 2*(maxPerGroup+1) + 1
 		if json {
 			want = 93217 + 1
 		}

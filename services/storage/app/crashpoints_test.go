@@ -20,7 +20,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
-	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
 // crashKind is what happens at one step of a node's disk.
@@ -55,7 +55,7 @@ func (c crashPoint) String() string {
 // and whether the crash point came.
 func liveThrough(t *testing.T, at crashPoint) (steps [2]int, came bool) {
 	testkit.Bubble(t, func(t *testing.T) {
-		pass(26 * 365 * 24 * time.Hour) // a time at which there are brokers
+		testkit.Elapse(26 * 365 * 24 * time.Hour) // a time at which there are brokers
 		b := newBubble(t, 2, at.sync)
 		var made [2]atomic.Int64
 		var reached atomic.Bool
@@ -152,7 +152,7 @@ func (l *life) inspect(p *process, r remains) {
 		}
 	}
 	for _, f := range findings(l.t, left.CrashClone(memfs.All)) {
-		l.errorf("node %d (%v): %s: %s", c.id, r.why, f.Place(), f.Detail)
+		l.errorf("node %d (%v): %s: %s", c.id, r.why, f.Location(), f.Detail)
 	}
 	l.promises(c, left)
 	before := rawLog(l.t, left)

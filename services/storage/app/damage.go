@@ -7,8 +7,7 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/services/storage/internal/check"
-	"github.com/tandemlog/tandem/services/storage/internal/damage"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 )
 
 // peerReadTimeout is how long another node may take to read a record that is damaged here.
@@ -18,16 +17,16 @@ const peerReadTimeout = 2 * time.Second
 func (a *app) openInspector() (err error) {
 	dispatched := func() int64 { return a.dispatch.Dispatched().Load() }
 	a.scrubs, err = check.NewScrubber(a.log, a.queues, dispatched, a.cfg.levels, a.env.MeterProvider.Meter(scope+"check"))
-	a.inspector = damage.NewInspector(a.damage, a.scrubs, a.env.Logger)
+	a.inspector = check.NewInspector(a.damage, a.scrubs, a.env.Logger)
 	return err
 }
 
 func (a *app) runInspector(ctx context.Context) error { return a.inspector.Run(ctx, a.readAtPeers) }
 
-// passedOver notes a damaged stretch that the dispatcher has met, such as one that a slave has just copied.
-func (a *app) passedOver(from, to int64) {
-	a.damage.Record(damage.ByDispatch, from, to)
-	a.inspector.Suspect(from)
+// recordSkippedDamage lists a damaged range that the dispatcher has met, such as one that a slave has just copied.
+func (a *app) recordSkippedDamage(from, to int64) {
+	a.damage.AddRange(check.ByDispatch, from, to)
+	a.inspector.InspectLater(from)
 }
 
 // readAtPeers has the other nodes read a record that is damaged here, so that each reports its own copy if that is
@@ -64,7 +63,7 @@ func (a *app) copiesAtPeers(ctx context.Context, from, to int64) [][]byte {
 	var reads sync.WaitGroup
 	for i, addr := range peers {
 		reads.Go(func() {
-			copies[i], _ = a.repairer.Copy(ctx, addr, from, to) // The archiver asks again while damage is left.
+			copies[i], _ = a.repairer.ReadFromPeer(ctx, addr, from, to) // The archiver asks again while damage is left.
 		})
 	}
 	reads.Wait()

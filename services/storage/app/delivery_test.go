@@ -19,9 +19,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog/retention"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
-	"github.com/tandemlog/tandem/services/storage/internal/retention"
 )
 
 const laterTopic = "Later"
@@ -233,7 +233,7 @@ func TestARepairBringsBackAMessageThatTheIndexHasPassedOver(t *testing.T) {
 	n.app.waiting.Rewind(0)
 	n.awaitWaiting(1, 0, 0)
 	setMagic(byte(record.MagicV1 >> 24))
-	if _, err := (mender{n.app}).Mend(r.GetOffset(), r.GetOffset()+int64(r.GetSize())); err != nil {
+	if _, err := (unitRepairer{n.app}).Repair(r.GetOffset(), r.GetOffset()+int64(r.GetSize())); err != nil {
 		t.Fatal(err)
 	}
 	n.awaitWaiting(2, 0, 0)
@@ -241,9 +241,7 @@ func TestARepairBringsBackAMessageThatTheIndexHasPassedOver(t *testing.T) {
 
 func (n *node) removeIndex() {
 	n.t.Helper()
-	if err := n.fs.RemoveAll(filepath.Join(n.cfg.StorePathRootDir, waiting.Dir)); err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, n.fs.RemoveAll(filepath.Join(n.cfg.StorePathRootDir, waiting.Dir)))
 }
 
 // copies counts the records of each message: those that wait, and all others.
@@ -282,9 +280,7 @@ func TestWhatRocketMQLeftWaitingIsDeliveredOnce(t *testing.T) {
 			t.Parallel()
 			n := alone(t, asOnDisk).takeOver(from)
 			offsets := filepath.Join(n.cfg.StorePathRootDir, "config", "delayOffset.json")
-			if err := os.WriteFile(offsets, []byte(`{"offsetTable":{1:0,5:9999}}`), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, os.WriteFile(offsets, []byte(`{"offsetTable":{1:0,5:9999}}`), 0o600))
 			for range 2 {
 				n.start().awaitWritable().awaitWaiting(0, 0, map[string]int64{"timers": 4}[name])
 				waited, others := n.copies()
@@ -357,7 +353,7 @@ func TestAKillInTheMiddleOfADeliveryRepeatsNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "a delivery", func() bool {
+	testkit.Eventually(t, "a delivery", func() bool {
 		r, _ := n.message().Get(t.Context(), &storagev1.GetRequest{Topic: laterTopic})
 		return len(r.GetMessages()) > 0
 	})
@@ -389,7 +385,9 @@ func TestDeliveriesWaitOutAFullDisk(t *testing.T) {
 	n.change(levels("0s"))
 	full.Store(true)
 	n.start()
-	eventually(t, "the warning", func() bool { return strings.Contains(n.log.String(), "messages that are due have to wait") })
+	testkit.Eventually(t, "the warning", func() bool {
+		return strings.Contains(n.log.String(), "messages that are due have to wait")
+	})
 	full.Store(false)
 	n.awaitWaiting(0, 0, 0)
 	n.wantBodies(laterTopic, want...)

@@ -9,27 +9,27 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
-	"github.com/tandemlog/tandem/services/storage/internal/retention"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog/retention"
 )
 
 // forecastDisk keeps the forecast of the disk current until ctx ends.
 func (a *app) forecastDisk(ctx context.Context) {
-	var trend retention.Trend
+	var trend retention.UsageTrend
 	for backoff.Sleep(ctx, retention.SampleInterval) {
 		own, used, free, err := a.log.Space()
 		if err != nil || a.catchesUp() {
-			trend = retention.Trend{}
+			trend = retention.UsageTrend{}
 			a.stalls.forecast.Store(nil)
 			continue
 		}
 		first, end := a.log.FirstOffset(), a.log.End()
 		trend.Add(end, used-own)
 		if a.cleaner != nil {
-			trend.Held(a.cleaner.State().Reason)
+			trend.RecordHold(a.cleaner.State().HoldReason)
 		}
-		in, rate := trend.Forecast(a.workingPolicy(), retention.Disk{
-			Free: free, Unused: max(own-(end-first), 0), Length: end - first, FileSize: a.log.FileSize(),
-			Older: func(age time.Duration) int64 { return a.bytesBefore(time.Now().Add(-age), first, end) },
+		in, rate := trend.Forecast(a.workingPolicy(), retention.DiskUsage{
+			Free: free, Preallocated: max(own-(end-first), 0), LogLength: end - first, FileSize: a.log.FileSize(),
+			BytesOlderThan: func(age time.Duration) int64 { return a.bytesBefore(time.Now().Add(-age), first, end) },
 		})
 		var forecast *storagev1.DiskForecast
 		if rate > 0 {
@@ -51,8 +51,8 @@ func (a *app) workingPolicy() retention.Policy {
 		return retention.Policy{}
 	}
 	p, _ := a.cfg.policy() // the start has checked it
-	reason := a.cleaner.State().Reason
-	if reason == retention.ReasonFailed || reason == retention.ReasonMessagesWait && p.ForceAbove == 0 {
+	reason := a.cleaner.State().HoldReason
+	if reason == retention.ReasonFailed || reason == retention.ReasonMessagesWait && p.ForcePercent == 0 {
 		return retention.Policy{}
 	}
 	return p
@@ -62,7 +62,7 @@ func (a *app) workingPolicy() retention.Policy {
 func (a *app) bytesBefore(at time.Time, first, end int64) int64 {
 	size := a.log.FileSize()
 	return size * int64(sort.Search(int((end-1-first)/size), func(i int) bool {
-		begun, ok := a.log.Begun(first + int64(i+1)*size) // a file is as old as the first record after it
+		begun, ok := a.log.FileStartTime(first + int64(i+1)*size) // a file is as old as the first record after it
 		return !ok || begun.After(at)
 	}))
 }

@@ -10,6 +10,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
@@ -29,9 +30,7 @@ func TestTheMastersDiskIsGone(t *testing.T) {
 			l := putting(t, g)
 			l.more(100)
 			g[0].kill()
-			if err := os.RemoveAll(g[0].cfg.StorePathRootDir); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, os.RemoveAll(g[0].cfg.StorePathRootDir))
 			best := g[1]
 			for _, n := range g[1:] {
 				n.await("the end of the link", func(st *storagev1.StatusResponse) bool {
@@ -117,7 +116,7 @@ func putting(t *testing.T, g []*node) *putter {
 func (l *putter) more(n int64) {
 	l.t.Helper()
 	from := l.n.Load()
-	eventually(l.t, fmt.Sprintf("%d more puts that are PUT_OK", n), func() bool { return l.n.Load() >= from+n })
+	testkit.Eventually(l.t, fmt.Sprintf("%d more puts that are PUT_OK", n), func() bool { return l.n.Load() >= from+n })
 }
 
 // allOn checks that every PUT_OK message is stored on each node exactly once, at its offset.

@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	groupnode "github.com/tandemlog/tandem/services/internal/node"
+	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
 // pipeline begins puts in one line. It returns their bodies, and what waits until all are confirmed.
@@ -20,12 +20,12 @@ func (r *appenderRig) pipeline(count int) (bodies []string, wait func()) {
 	var all sync.WaitGroup
 	for i := range count {
 		p := putOf(fmt.Sprint(i))
-		p.Turn, p.Retries = new(turn.Turn), groupnode.EvenIfUnknown
+		p.OrderTicket, p.RetryPolicy = new(turn.Turn), groupnode.RetryEvenIfUnknown
 		p.Messages[0].Properties = fmt.Appendf(nil, "UNIQ_KEY\x01%d\x02", i)
-		lines.Take(turn.Queue{}, p.Turn)
+		lines.Take(turn.Queue{}, p.OrderTicket)
 		bodies = append(bodies, fmt.Sprint(i))
 		all.Go(func() {
-			defer p.Turn.End()
+			defer p.OrderTicket.End()
 			// Puts that a new master has refused are repeated one by one, which can exceed the default timeout.
 			ctx, cancel := context.WithTimeout(r.t.Context(), 2*testkit.Patience)
 			defer cancel()
@@ -55,7 +55,7 @@ func TestPutsReachANewMasterWithoutWaitingForEachOther(t *testing.T) {
 			return op.Kind == memfs.KindSync && strings.Contains(op.Name, "commitlog")
 		})
 		bodies, wait := r.pipeline(len(before))
-		eventually(t, "the last put in the log", func() bool { return g[1].end64() >= 2*size })
+		testkit.Eventually(t, "the last put in the log", func() bool { return g[1].end64() >= 2*size })
 		hang.End()
 		wait()
 		g[1].awaitQueued(appendedTopic, 2*len(bodies))

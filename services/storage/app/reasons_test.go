@@ -12,13 +12,13 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/storage/internal/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
 )
 
 // shown are the packages whose errors Status may show as a reason.
 var shown = []string{
-	"services/storage/internal/lineagefile", "services/storage/internal/rangehash", "services/storage/internal/controlstream",
-	"services/storage/internal/mastership", "services/storage/internal/replication", "services/storage/internal/epoch",
+	"services/storage/internal/failover/statefile",
+	"services/storage/internal/failover/mastership", "services/storage/internal/replication", "services/storage/internal/failover/epoch",
 	"services/storage/internal/commitlog", "pkg/vfs", "pkg/mappedfile", "pkg/durable",
 	"pkg/errdefs", // for the reasons that it names
 }
@@ -32,7 +32,9 @@ type reasons struct {
 }
 
 // takes are functions with a reason and a remedy as their last arguments.
-var takes = map[string]bool{"refused": true, "refuse": true, "refusalOf": true, "waits": true, "notWritable": true, "setWritable": true}
+var takes = map[string]bool{
+	"refused": true, "refuse": true, "refusalOf": true, "showNotWritable": true, "notWritable": true, "setWritable": true,
+}
 
 func (r *reasons) text(e ast.Expr) string {
 	switch e := e.(type) {
@@ -99,7 +101,7 @@ func TestEveryReasonHasARemedy(t *testing.T) {
 		t.Fatalf("found only %v", r.all)
 	}
 	for reason, own := range r.all {
-		if reason != "" && !own && mastership.Remedy(reason) == "" { // "": passed on, with the remedy
+		if reason != "" && !own && mastership.DefaultRemedy(reason) == "" { // "": passed on, with the remedy
 			t.Errorf("reason %q has no remedy", reason)
 		}
 	}

@@ -4,20 +4,22 @@ import (
 	"cmp"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
-	"github.com/tandemlog/tandem/services/storage/internal/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/repair"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/repair"
 )
 
 // newRepairer wires scrub and repair.
 func (a *app) newRepairer() (*repair.Repairer, error) {
 	return repair.New(repair.Options{
-		Self:   epoch.PromiseRequest{Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID},
-		Epochs: func() lineage.List { return a.role.State().Lineage.Epochs },
-		Keep:   int64(a.cfg.HA.RollbackKeep),
-		Scrubs: a.scrubs, Queues: mender{a}, Sources: a.peers, Registry: a.damage, Replaced: a.archiveRepair,
+		Identity: epoch.PromiseRequest{
+			Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID,
+		},
+		Epochs:         func() epochs.History { return a.role.State().Lineage.Epochs },
+		MaxBackupBytes: int64(a.cfg.HA.RollbackKeep),
+		Scrubber:       a.scrubs, Queues: unitRepairer{a}, PeerClient: a.peers, Damage: a.damage, OnReplaced: a.archiveRepair,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "repair"),
 	}, a.log)
 }
@@ -29,19 +31,19 @@ func (a *app) archiveRepair(from, to int64) {
 	}
 }
 
-// mender writes units anew, durably.
-type mender struct{ *app }
+// unitRepairer writes units again, durably.
+type unitRepairer struct{ *app }
 
-func (m mender) Mend(from, to int64) (int, error) {
-	n, err := m.dispatch.Mend(m.queues, from, to)
+func (m unitRepairer) Repair(from, to int64) (int, error) {
+	n, err := m.dispatch.Repair(m.queues, from, to)
 	if n > 0 && err == nil {
 		err = m.queues.Flush()
 	}
-	return n, cmp.Or(err, m.mendWaiting(from, to))
+	return n, cmp.Or(err, m.reindexWaiting(from, to))
 }
 
-// mendWaiting has the index of waiting messages read what it may have passed over, or misread, in a repaired range.
-func (m mender) mendWaiting(from, to int64) error {
+// reindexWaiting has the index of waiting messages read what it may have passed over, or misread, in a repaired range.
+func (m unitRepairer) reindexWaiting(from, to int64) error {
 	at, err := m.dispatch.RecordStart(from)
 	records, start, found := derived.Records{Viewer: m.log, End: m.log.End}, at, false
 	for before := int64(-1); err == nil && !found && before < at && at < to; {

@@ -57,9 +57,7 @@ func TestALostLogIsNotOpened(t *testing.T) {
 	n.start().awaitWritable()
 	n.fill(50)
 	n.halt()
-	if err := os.RemoveAll(filepath.Join(n.cfg.StorePathRootDir, "commitlog")); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.RemoveAll(filepath.Join(n.cfg.StorePathRootDir, "commitlog")))
 	for range 2 { // it does not forget by being started again
 		n.start().await("LOG_LOST", func(st *storagev1.StatusResponse) bool { return st.GetReason() == "LOG_LOST" && !st.GetOpen() })
 		n.halt()
@@ -114,9 +112,7 @@ func TestTornAndRotten(t *testing.T) {
 	n := alone(t)
 	again := func(t *testing.T, at int64, b []byte) *node {
 		t.Helper()
-		if err := os.RemoveAll(n.cfg.StorePathRootDir); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, os.RemoveAll(n.cfg.StorePathRootDir))
 		n.takeOver(made.cfg.StorePathRootDir)
 		n.log = &servicetest.Record{}
 		name := filepath.Join(n.cfg.StorePathRootDir, "commitlog", fmt.Sprintf("%020d", 0))
@@ -127,9 +123,7 @@ func TestTornAndRotten(t *testing.T) {
 		if _, err := f.WriteAt(b, at); err != nil {
 			t.Fatal(err)
 		}
-		if err := f.Close(); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, f.Close())
 		write(t, n, "abort", "a crash")
 		return n.start().awaitWritable()
 	}
@@ -217,7 +211,7 @@ func TestAStopUnderLoad(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, "a thousand confirmed puts", func() bool {
+	testkit.Eventually(t, "a thousand confirmed puts", func() bool {
 		mu.Lock()
 		defer mu.Unlock()
 		return len(confirmed) >= scaled(200, 1000)
@@ -329,7 +323,7 @@ func TestConfirmedMessagesSurviveKills(t *testing.T) {
 	more := func() {
 		t.Helper()
 		from := count.Load()
-		eventually(t, "more confirmed puts", func() bool { return count.Load() >= from+50 })
+		testkit.Eventually(t, "more confirmed puts", func() bool { return count.Load() >= from+50 })
 	}
 	for _, n := range []*node{g[1], g[0], g[2], g[0]} {
 		more()

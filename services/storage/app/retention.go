@@ -13,13 +13,13 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog/retention"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
-	"github.com/tandemlog/tandem/services/storage/internal/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/replication/link"
-	"github.com/tandemlog/tandem/services/storage/internal/retention"
 )
 
 // upstreamTimeout bounds the calls of this file. The token of a link is valid for twice as long.
@@ -27,7 +27,7 @@ const upstreamTimeout = 5 * time.Second
 
 func (a *app) openRetention() error {
 	p, err := a.cfg.policy()
-	if err != nil || !p.On() {
+	if err != nil || !p.Enabled() {
 		return err
 	}
 	if a.log.End() > 0 || a.role.State().Role.Master() { // an empty slave takes the file size of its master
@@ -37,26 +37,26 @@ func (a *app) openRetention() error {
 	}
 	a.env.Logger.Info("retention is on: old files of the log are removed", "policy", a.cfg.describe())
 	a.cleaner, err = retention.New(retention.Options{
-		Policy: p, Interval: a.cfg.CleanResourceInterval, Group: a.retentionGroup,
-		Archived: a.archived, ArchiveGrace: 3 * a.cfg.Archive.Interval,
+		Policy: p, Interval: a.cfg.CleanResourceInterval, AgeEvidence: a.retentionGroup,
+		ArchivedUpTo: a.archived, ArchiveGrace: 3 * a.cfg.Archive.Interval,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "retention"),
 	}, a.log, retained{a}, retained{a})
 	return err
 }
 
 // retentionGroup returns what the other nodes say about the age of files.
-func (a *app) retentionGroup() retention.Group {
+func (a *app) retentionGroup() retention.AgeEvidence {
 	return a.cfg.retentionGroupOf(a.role.State(), a.role.PeerTime())
 }
 
 // retentionGroupOf is retentionGroup for a state of the node, and the time by another node's clock or the zero time.
-func (c *Config) retentionGroupOf(st mastership.State, now time.Time) retention.Group {
+func (c *Config) retentionGroupOf(st mastership.State, now time.Time) retention.AgeEvidence {
 	if st.Role.Master() {
 		hasOthers := len(c.HA.Peers) > 1 || len(c.HA.Standby) > 0
-		return retention.Group{Now: now, Undecided: now.IsZero() && !st.Writable && hasOthers}
+		return retention.AgeEvidence{PeerTime: now, RoleUnknown: now.IsZero() && !st.Writable && hasOthers}
 	}
-	follows := st.Upstream.Connects > 0
-	return retention.Group{Now: now, Undecided: !follows, Follows: follows, UpstreamFirst: st.Upstream.First}
+	follows := st.Upstream.ConnectCount > 0
+	return retention.AgeEvidence{PeerTime: now, RoleUnknown: !follows, HasUpstream: follows, UpstreamFirst: st.Upstream.FirstOffset}
 }
 
 // retained is a node whose log may begin above 0: retention.Indexes, retention.Holds, mastership.Seeder and
@@ -65,17 +65,17 @@ type retained struct{ *app }
 
 func (r retained) Dispatched() int64 { return r.dispatch.Dispatched().Load() }
 
-// Secure does not fail on a full disk: only the removal makes room, and Follow flushes right after it.
-func (r retained) Secure(offset int64) error {
-	if err := r.queues.Secure(min(offset, r.Dispatched())); !errors.Is(err, vfs.ErrNoSpace) {
+// FlushUpTo does not fail on a full disk: only the removal makes room, and DropRemoved flushes right after it.
+func (r retained) FlushUpTo(offset int64) error {
+	if err := r.queues.FlushUpTo(min(offset, r.Dispatched())); !errors.Is(err, vfs.ErrNoSpace) {
 		return err
 	}
 	return nil
 }
 
-func (r retained) Follow() error {
+func (r retained) DropRemoved() error {
 	first := r.log.FirstOffset()
-	r.damage.Repaired(0, first)
+	r.damage.RemoveRepaired(0, first)
 	r.dispatch.DropBefore(first)
 	if err := r.queues.DropBefore(r.log.FirstOffset); err != nil {
 		return err
@@ -83,7 +83,7 @@ func (r retained) Follow() error {
 	return r.queues.Flush()
 }
 
-func (r retained) Peer() (offset, nodeID int64) {
+func (r retained) PeerNeeds() (offset, nodeID int64) {
 	offset = retention.None
 	for _, s := range r.master.Slaves() {
 		if s.InSync && s.Acked < offset {
@@ -93,9 +93,9 @@ func (r retained) Peer() (offset, nodeID int64) {
 	return offset, nodeID
 }
 
-// Waiting has a master move what waits before the offset due. A slave holds nothing that its upstream has removed, and
-// nothing at all for a RocketMQ master, which removes files whatever waits in them.
-func (r retained) Waiting(ctx context.Context, due, expired int64) (int64, error) {
+// FirstUndelivered has a master move what waits before the offset due. A slave holds nothing that its upstream has
+// removed, and nothing at all for a RocketMQ master, which removes files whatever waits in them.
+func (r retained) FirstUndelivered(ctx context.Context, due, expired int64) (int64, error) {
 	c, st := r.cfg, r.role.State()
 	if c.Master.Legacy && !st.Role.Master() {
 		return retention.None, nil
@@ -225,16 +225,17 @@ func (a *app) retentionStatus() *storagev1.RetentionStatus {
 	}
 	s := a.cleaner.State()
 	return &storagev1.RetentionStatus{
-		Policy: a.cfg.describe(), OldestStoredAt: stamp(s.Oldest), RemovedBytes: s.Removed, ForcedBytes: s.Forced,
-		HeldBytes: s.Held, Reason: s.Reason, Remedy: s.Remedy, Overridden: s.Overridden,
+		Policy: a.cfg.describe(), OldestStoredAt: stamp(s.OldestStoreTime),
+		RemovedBytes: s.RemovedBytes, ForcedBytes: s.ForcedBytes,
+		HeldBytes: s.HeldBytes, Reason: s.HoldReason, Remedy: s.Remedy, Overridden: s.OverriddenHold,
 		MaxAge: durationpb.New(time.Duration(a.cfg.FileReservedTime)),
 	}
 }
 
 // startedAnew is nil without a gap.
-func startedAnew(g mastership.Gap) *storagev1.StartedAnew {
-	if g.At.IsZero() {
+func startedAnew(g mastership.MissedLogRange) *storagev1.StartedAnew {
+	if g.DetectedAt.IsZero() {
 		return nil
 	}
-	return &storagev1.StartedAnew{FromOffset: g.From, ToOffset: g.To, Time: stamp(g.At)}
+	return &storagev1.StartedAnew{FromOffset: g.From, ToOffset: g.To, Time: stamp(g.DetectedAt)}
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/storage/internal/check"
-	"github.com/tandemlog/tandem/services/storage/internal/mastership"
-	"github.com/tandemlog/tandem/services/storage/internal/retention"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog/retention"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 )
 
 // keeps has a node keep that many files of the log.
@@ -74,7 +74,7 @@ func TestBadRetentionSettings(t *testing.T) {
 			t.Errorf("%s: %v, %v", text, h, err)
 		}
 	}
-	if p, err := defaultConfig().policy(); err != nil || p.On() {
+	if p, err := defaultConfig().policy(); err != nil || p.Enabled() {
 		t.Errorf("the defaults remove files: %+v, %v", p, err)
 	}
 }
@@ -108,9 +108,7 @@ func TestAnEmptiedQueueKeepsItsNextOffset(t *testing.T) {
 	n.change(keeps(0))
 	for _, lost := range []string{"", "tandem/queues tandem/queues.bak", "consumequeue", "consumequeue tandem/queues tandem/queues.bak"} {
 		for name := range strings.FieldsSeq(lost) {
-			if err := os.RemoveAll(filepath.Join(root, name)); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, os.RemoveAll(filepath.Join(root, name)))
 		}
 		n.start().awaitWritable()
 		for _, topic := range []string{"Quiet", "%LMQ%a"} {
@@ -133,9 +131,7 @@ func TestAnEmptiedQueueKeepsItsNextOffset(t *testing.T) {
 		t.Errorf("% x, %v", b, err)
 	}
 	for _, name := range []string{"tandem/starts", "tandem/starts.bak"} {
-		if err := os.WriteFile(filepath.Join(root, name), []byte("rot"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, os.WriteFile(filepath.Join(root, name), []byte("rot"), 0o600))
 	}
 	if out, err := n.check(); err == nil || !strings.Contains(out, "tandem/starts") {
 		t.Errorf("check of a damaged file: %v\n%s", err, out)
@@ -289,8 +285,8 @@ func TestAScrubAndAGetThatRetentionOvertakes(t *testing.T) {
 		t.Fatal(err)
 	}
 	first := 3 * n.app.log.FileSize()
-	out, err := repairer.Scrub(t.Context(), check.Scrub{
-		Emit: func(f check.Finding) error { return errors.New(f.Detail) },
+	out, err := repairer.Scrub(t.Context(), check.ScrubOptions{
+		OnFinding: func(f check.Finding) error { return errors.New(f.Detail) },
 		Progress: func(int64, int64) {
 			if _, err := n.app.log.DropBefore(first); err != nil {
 				t.Error(err)
@@ -322,21 +318,21 @@ func TestTheKeyIndexFollowsRetention(t *testing.T) {
 	before := count()
 	n.change(keeps(2))
 	n.start()
-	eventually(t, "fewer index files", func() bool { return count() < before })
+	testkit.Eventually(t, "fewer index files", func() bool { return count() < before })
 }
 
 func TestAStartingMasterAwaitsTheClockOfItsStandby(t *testing.T) {
 	t.Parallel()
 	var c Config
 	st := mastership.State{Role: roles[asyncMaster]}
-	if c.retentionGroupOf(st, time.Time{}).Undecided {
+	if c.retentionGroupOf(st, time.Time{}).RoleUnknown {
 		t.Error("a single node waits for a second clock")
 	}
 	c.HA.Peers, c.HA.Standby = []string{"mq-0:10911"}, []string{"dr-0:10911"}
-	if !c.retentionGroupOf(st, time.Time{}).Undecided {
+	if !c.retentionGroupOf(st, time.Time{}).RoleUnknown {
 		t.Error("the master goes by its own clock before it has asked its standby")
 	}
-	if st.Writable = true; c.retentionGroupOf(st, time.Time{}).Undecided {
+	if st.Writable = true; c.retentionGroupOf(st, time.Time{}).RoleUnknown {
 		t.Error("a silent standby stops retention")
 	}
 }

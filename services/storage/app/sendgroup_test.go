@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	groupnode "github.com/tandemlog/tandem/services/internal/node"
+	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
 // startedPut is a put whose first try a test starts together with others.
@@ -25,8 +25,8 @@ func (r *appenderRig) prepare(p groupnode.Put, limit time.Duration) *startedPut 
 	ctx, cancel := context.WithTimeout(r.t.Context(), limit)
 	r.t.Cleanup(cancel)
 	s := &startedPut{tried: make(chan struct{})}
-	r.Prepare(ctx, &p, &s.Try)
-	s.Owner, p.Started = s, &s.Try
+	r.PrepareFirstTry(ctx, &p, &s.Try)
+	s.CallerData, p.FirstTry = s, &s.Try
 	s.outcome = func() (client.Status, error) {
 		<-s.tried
 		results, err := r.Append(ctx, p)
@@ -38,10 +38,10 @@ func (r *appenderRig) prepare(p groupnode.Put, limit time.Duration) *startedPut 
 	return s
 }
 
-// Tried implements groupnode.Sender.
+// Tried implements groupnode.TryListener.
 func (*appenderRig) Tried(tries []*groupnode.Try) {
 	for _, try := range tries {
-		s, _ := try.Owner.(*startedPut)
+		s, _ := try.CallerData.(*startedPut)
 		close(s.tried)
 	}
 }
@@ -59,11 +59,11 @@ func TestTheSendsOfAGroupKeepTheirResultsAndDeadlines(t *testing.T) {
 		beyond.Queue, noWait.Messages[0].Properties = 1000, []byte("WAIT\x01false\x02")
 		var patient *startedPut
 		// On a busy machine, the storage's answer may miss the short deadline.
-		eventually(t, "the storage's answer to the send with little time", func() bool {
+		testkit.Eventually(t, "the storage's answer to the send with little time", func() bool {
 			patient = r.prepare(putOf("patient"), 2*testkit.Patience)
 			refused, unflushed := r.prepare(beyond, testkit.Patience), r.prepare(noWait, testkit.Patience)
 			hurried := r.prepare(putOf("hurried"), 400*time.Millisecond)
-			r.Start(0, r, []*groupnode.Try{&patient.Try, &refused.Try, &hurried.Try, &unflushed.Try})
+			r.StartFirstTries(0, r, []*groupnode.Try{&patient.Try, &refused.Try, &hurried.Try, &unflushed.Try})
 			if _, err := refused.outcome(); errdefs.ClassOf(err) != errdefs.InvalidArgument {
 				t.Errorf("the send to a wrong queue: %v", err)
 			}

@@ -11,8 +11,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
@@ -80,7 +80,7 @@ func (a *app) diskReason(writable bool) (reason, remedy string) {
 	case full, a.queuesLackSpace():
 		reason = epoch.ReasonDiskFull
 	}
-	return reason, mastership.Remedy(reason)
+	return reason, mastership.DefaultRemedy(reason)
 }
 
 // noteStall gives a reason to a slave for which puts wait in vain. Its link may look healthy for 15 s more.

@@ -9,15 +9,16 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/generation"
-	"github.com/tandemlog/tandem/services/internal/standby"
-	"github.com/tandemlog/tandem/services/storage/internal/mastership"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/epochs/standby"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
-func (c *Config) siteKeys() standby.Keys {
-	return standby.Keys{
-		Prefix: "ha.", Self: cmp.Or(c.Advertise, c.Listen), Peers: c.HA.Peers, Standby: c.HA.Standby, Drill: c.HA.Drill,
+func (c *Config) siteKeys() standby.Settings {
+	return standby.Settings{
+		ConfigKeyPrefix: "ha.", OwnAddress: cmp.Or(c.Advertise, c.Listen), Peers: c.HA.Peers, Standby: c.HA.Standby,
+		Drill: c.HA.Drill,
 	}
 }
 
@@ -43,11 +44,11 @@ func (c *Config) ownSite() []string {
 	return c.HA.Peers
 }
 
-func (a *app) sites() mastership.Sites {
+func (a *app) sites() mastership.SiteOptions {
 	keys := a.cfg.siteKeys()
-	return mastership.Sites{
-		Other: keys.OtherSite(), Standby: keys.IsStandby(), Drill: keys.Drill, Archives: a.cfg.Archive.URL != "",
-		TablesObstacle: func() string { return a.configLink.Report().Reason },
+	return mastership.SiteOptions{
+		Remotes: keys.OtherSiteAddrs(), IsStandby: keys.IsStandby(), Drill: keys.Drill,
+		HasArchive: a.cfg.Archive.URL != "", ConfigSyncProblem: func() string { return a.configLink.Health().Reason },
 	}
 }
 
@@ -60,11 +61,11 @@ func (a *app) shownPeers(st mastership.State) []string {
 	return a.cfg.ownSite()
 }
 
-// drillBits turn the id of a log into the id of its drill. They spare the mark of package founding.
+// drillBits turn the id of a log into the id of its drill. They spare the mark of epochs.WithSharedRoutesTag.
 const drillBits = 0xd1 << 56
 
-// shownLogID returns the id by which clients and config sync nodes tell this log from others. The lineage of a drill
-// keeps the original id, under which the archive has the older messages.
+// shownLogID returns the id by which clients and config sync nodes tell this log from others. The epoch history of a
+// drill keeps the original id, under which the archive has the older messages.
 func (a *app) shownLogID(st mastership.State) uint64 {
 	if a.cfg.HA.Drill {
 		return st.Lineage.Epochs.First().ID ^ drillBits
@@ -74,7 +75,7 @@ func (a *app) shownLogID(st mastership.State) uint64 {
 
 // siteStatus is nil on a node that knows of no standby.
 func (a *app) siteStatus(st mastership.State) *storagev1.SiteStatus {
-	site, epochs := st.Site(), st.Lineage.Epochs
+	site, history := st.Site(), st.Lineage.Epochs
 	replaced := slices.DeleteFunc(slices.Clone(site.Replaced), func(address string) bool {
 		return !site.Unlisted && slices.Contains(a.cfg.ownSite(), address) // It has been added as a node since.
 	})
@@ -83,16 +84,17 @@ func (a *app) siteStatus(st mastership.State) *storagev1.SiteStatus {
 	}
 	out := &storagev1.SiteStatus{
 		Standby: site.Standby || site.Unlisted, Undeclared: site.Unlisted, Drill: site.Drill, Replaced: replaced,
-		Generation: max(site.Generation, generation.Of(epochs.Last().Epoch)),
-		Passive:    site.Elsewhere, Fenced: site.Fences(epochs), Copies: site.Copies(epochs, site.Standby),
+		Generation: max(site.Generation, epochs.GenerationOf(history.Last().Epoch)),
+		Passive:    site.Elsewhere, Fenced: site.Fences(history), Copies: site.FollowsOtherSite(history, site.Standby),
 	}
 	if s := st.Succession; st.Writable && s != nil {
-		out.Switched = site.Joined && s.Complete && !s.SameNode && generation.Of(s.Previous) == site.Generation-1
+		out.Switched = site.Joined && s.Lossless && !s.SameNode &&
+			epochs.GenerationOf(s.PreviousEpoch) == site.Generation-1
 	}
 	if (site.Elsewhere || out.GetStandby()) && !st.Role.Master() && !site.CurrentAt.IsZero() {
 		out.CopyAge = durationpb.New(max(0, time.Since(site.CurrentAt)))
 	}
-	for _, r := range a.role.Remotes() {
+	for _, r := range a.role.Sites().RemoteStatuses() {
 		out.OtherSite = append(out.OtherSite, &storagev1.RemoteNode{
 			Address: r.Address, Responds: r.Responds, Master: r.Master, LagBytes: r.LagBytes, Lag: durationpb.New(r.Lag),
 			Reason: r.Reason, Remedy: r.Remedy,

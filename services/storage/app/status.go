@@ -14,12 +14,12 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/damage"
-	"github.com/tandemlog/tandem/services/storage/internal/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
-	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
 
 var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "this node neither takes sends nor follows a master")
@@ -44,7 +44,7 @@ func (a *app) ready(context.Context) error {
 		return nil
 	}
 	if up := st.Upstream; replicates(up) && !st.Role.Master() { // a master has a link while it copies a better log
-		if a.cfg.ReadyOnlyInSync && up.NotReached {
+		if a.cfg.ReadyOnlyInSync && up.CannotReachSlave {
 			return errNotReady.WithMsg("the master has not reached this slave at %s", a.cfg.Advertise).
 				With("reason", epoch.ReasonNotAtAddress).WithRemedy("wait for DNS, or let the master call that address")
 		}
@@ -75,7 +75,7 @@ func (a *app) status() *storagev1.StatusResponse {
 		Role: rpc.Role(st.Role), Open: st.Writable, Reason: st.Reason, Remedy: st.Remedy,
 		Epochs: rpc.Epochs(st.Lineage.Epochs), PromisedEpoch: st.Lineage.Promised.Number, Whole: st.Lineage.Complete(),
 		LogId: a.shownLogID(st), Site: a.siteStatus(st),
-		RequiredInForce: rpc.RequiredInForce(st.Lineage.Required),
+		RequiredInForce: rpc.RequiredInForce(st.Lineage.GroupAcks),
 		FileSize:        a.log.FileSize(), StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version,
 	}
 	out.Failover, out.ConfirmsTables = a.failover(), a.cfg.HA.Failover
@@ -93,8 +93,8 @@ func (a *app) status() *storagev1.StatusResponse {
 	}
 	if st.Role.Master() {
 		out.RequiredAcks = int32(a.cfg.HA.Required)
-		out.OtherRequired = make(map[int64]int32, len(st.OtherRequired))
-		for id, n := range st.OtherRequired {
+		out.OtherRequired = make(map[int64]int32, len(st.DifferingRequiredByPeer))
+		for id, n := range st.DifferingRequiredByPeer {
 			out.OtherRequired[id] = int32(n)
 		}
 	}
@@ -105,16 +105,16 @@ func (a *app) status() *storagev1.StatusResponse {
 	}
 	out.Rollbacks = rpc.RollbacksOf(kept)
 	out.Damage = knownDamage(a.damage.Known())
-	out.Retention, out.StartedAnew = a.retentionStatus(), startedAnew(st.Upstream.Gap)
+	out.Retention, out.StartedAnew = a.retentionStatus(), startedAnew(st.Upstream.MissedRange)
 	out.Indexes, out.Delivery, out.Dedup = a.indexes(), a.deliveryStatus(), a.dedupStatus()
 	out.TopicTable, out.ConfigSync = topicTable(a.topics.State()), a.configSyncStatus(st.Role.Master())
-	out.TablesNote, out.Archive = a.configLink.Note(), a.archiveStatus()
+	out.TablesNote, out.Archive = a.configLink.LatestCommittedVersions(), a.archiveStatus()
 	out.GroupSize, out.Peers = int32(len(a.cfg.ownSite())), a.cfg.ownSite()
-	out.ArchivedPast, out.PastFailure = a.past.Note(), a.pastFailure()
-	out.UnreachedPeers = st.Unreached
+	out.ArchivedPast, out.PastFailure = a.archivedRange.Current(), a.missingArchiveFailure()
+	out.UnreachedPeers = st.UnreachedPeers
 	if s := st.Succession; st.Writable && s != nil {
 		out.Succession = &storagev1.Succession{
-			PreviousEpoch: s.Previous, Complete: s.Complete, SameNode: s.SameNode, TraceParent: st.ChangeTrace(),
+			PreviousEpoch: s.PreviousEpoch, Complete: s.Lossless, SameNode: s.SameNode, TraceParent: st.MasterChangeTraceParent(),
 		}
 	}
 	out.WitnessedPairs = a.witnessedPairs()
@@ -141,18 +141,18 @@ func (a *app) progress(out *storagev1.StatusResponse, st *mastership.State) {
 		w.AckedOffset = a.master.Acked(a.cfg.HA.Required).Load()
 		out.InSyncSlaves = int32(a.master.InSync())
 	}
-	for _, d := range a.role.Duplicates() {
+	for _, d := range a.role.DuplicateNodes() {
 		out.DuplicateNodes = append(out.DuplicateNodes,
-			&storagev1.DuplicateNode{NodeId: d.NodeID, Address: d.Address, Source: d.Source, Remedy: d.Remedy})
+			&storagev1.DuplicateNode{NodeId: d.NodeID, Address: d.Address, Source: d.SourceIP, Remedy: d.Remedy})
 	}
 	for _, s := range a.master.Slaves() {
 		if !st.Role.Master() && s.State == replication.LinkDisconnected {
 			continue // it was this node's slave when that was a master; a slave of a slave reports itself that it has no upstream
 		}
-		if s.State == replication.LinkDisconnected && slices.Contains(a.cfg.siteKeys().OtherSite(), s.Address) {
+		if s.State == replication.LinkDisconnected && slices.Contains(a.cfg.siteKeys().OtherSiteAddrs(), s.Address) {
 			continue // The status of the sites reports it.
 		}
-		if remedy := st.Absent[s.NodeID]; remedy != "" {
+		if remedy := st.UnreachableSlaves[s.NodeID]; remedy != "" {
 			s.Reason, s.Remedy = epoch.ReasonNotAtAddress, remedy
 		}
 		for _, d := range out.GetDuplicateNodes() {
@@ -180,23 +180,23 @@ func (a *app) failover() *storagev1.FailoverStatus {
 		return nil
 	}
 	return &storagev1.FailoverStatus{
-		GroupReady: r.GroupReason == "", GroupReason: r.GroupReason, GroupRemedy: r.GroupRemedy,
-		Obstacle: r.Obstacle, ObstacleRemedy: r.ObstacleRemedy, CandidateEpoch: r.Candidate,
-		Silence: durationpb.New(r.Silence), Timeout: durationpb.New(a.cfg.HA.FailoverTimeout),
-		Priority: int32(a.cfg.HA.Priority), PeersWithoutConfigSync: r.WithoutConfigSync, Witness: a.witnessStatus(),
-		MasterServes: r.MasterServes,
+		GroupReady: r.NotReadyReason == "", GroupReason: r.NotReadyReason, GroupRemedy: r.NotReadyRemedy,
+		Obstacle: r.TakeoverObstacle, ObstacleRemedy: r.ObstacleRemedy, CandidateEpoch: r.CandidateEpoch,
+		Silence: durationpb.New(r.MasterSilence), Timeout: durationpb.New(a.cfg.HA.FailoverTimeout),
+		Priority: int32(a.cfg.HA.Priority), PeersWithoutConfigSync: r.PeersWithoutConfigSync,
+		Witness: a.witnessStatus(), MasterServes: r.MasterServes,
 	}
 }
 
 func (a *app) upstream(u mastership.Upstream) *storagev1.UpstreamStatus {
 	raw := a.slave.Status()
 	out := &storagev1.UpstreamStatus{
-		Address: u.Address, State: storagev1.LinkState(u.State), EndOffset: u.End, ReadableOffset: u.Readable,
-		LagBytes: max(u.End-a.log.End(), 0), Reason: u.Reason, Remedy: u.Remedy, Connects: u.Connects, DroppedBytes: u.Dropped,
+		Address: u.Address, State: storagev1.LinkState(u.State), EndOffset: u.End, ReadableOffset: u.ReadableEnd,
+		LagBytes: max(u.End-a.log.End(), 0), Reason: u.Reason, Remedy: u.Remedy, Connects: u.ConnectCount, DroppedBytes: u.DiscardedLogBytes,
 		LastReceive: stamp(raw.LastReceive), ConnectedAt: stamp(raw.ConnectedAt),
 	}
 	if out.Reason == "" && raw.Reason != "" && !raw.Connected {
-		out.Reason, out.Remedy = raw.Reason, cmp.Or(raw.Remedy, mastership.Remedy(raw.Reason))
+		out.Reason, out.Remedy = raw.Reason, cmp.Or(raw.Remedy, mastership.DefaultRemedy(raw.Reason))
 	}
 	return out
 }
@@ -205,29 +205,30 @@ func slaveStatus(s replication.SlaveStatus) *storagev1.SlaveStatus {
 	return &storagev1.SlaveStatus{
 		NodeId: s.NodeID, Address: s.Address, State: storagev1.LinkState(s.State), AckedOffset: s.Acked, SentOffset: s.Sent,
 		LagBytes: s.LagBytes, Lag: durationpb.New(s.Lag), LastReport: stamp(s.LastReport), ConnectedAt: stamp(s.Connected),
-		InSync: s.InSync, Legacy: s.Legacy, Tls: s.TLS, Reason: s.Reason, Remedy: cmp.Or(s.Remedy, mastership.Remedy(s.Reason)),
+		InSync: s.InSync, Legacy: s.Legacy, Tls: s.TLS, Reason: s.Reason, Remedy: cmp.Or(s.Remedy, mastership.DefaultRemedy(s.Reason)),
 	}
 }
 
 // topicTable is nil without a configsync.
 func topicTable(st topics.State) *storagev1.TopicTableStatus {
-	if st.Address == "" {
+	if st.ConfigSyncAddress == "" {
 		return nil
 	}
 	return &storagev1.TopicTableStatus{
-		Address: st.Address, Current: st.Current, Known: st.Known, Topics: int64(st.Topics), UpdatedAt: stamp(st.Updated),
+		Address: st.ConfigSyncAddress, Current: st.UpToDate, Known: st.HasTable, Topics: int64(st.TopicCount), UpdatedAt: stamp(st.LastAnswerAt),
 		Reason: st.Reason, Remedy: st.Remedy,
 	}
 }
 
 // knownDamage is nil when there is none.
-func knownDamage(k damage.Known) *storagev1.KnownDamage {
-	if k.Records+k.Units == 0 {
+func knownDamage(k check.KnownDamage) *storagev1.KnownDamage {
+	if k.RecordCount+k.UnitCount == 0 {
 		return nil
 	}
-	out := &storagev1.KnownDamage{Records: k.Records, Units: k.Units}
+	out := &storagev1.KnownDamage{Records: k.RecordCount, Units: k.UnitCount}
 	for _, p := range k.Places {
-		out.Places = append(out.Places, &storagev1.DamagedPlace{FromOffset: p.From, ToOffset: p.To, Unit: p.Unit, FoundBy: p.By})
+		out.Places = append(out.Places,
+			&storagev1.DamagedPlace{FromOffset: p.From, ToOffset: p.To, Unit: p.UnitName, FoundBy: p.FoundBy})
 	}
 	return out
 }

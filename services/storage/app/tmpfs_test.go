@@ -16,6 +16,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
@@ -39,9 +40,7 @@ func (n *node) onTmpfs(size, filler int) (free func()) {
 	})
 	n.cfg.StorePathRootDir = filepath.Join(dir, "store")
 	name := filepath.Join(dir, "filler")
-	if err := os.WriteFile(name, make([]byte, filler<<20), 0o600); err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, os.WriteFile(name, make([]byte, filler<<20), 0o600))
 	return func() {
 		n.t.Helper()
 		if err := os.Remove(name); err != nil {
@@ -111,7 +110,7 @@ func TestMasterOnAFullDisk(t *testing.T) {
 		t.Errorf("puts were taken on a full disk, up to %d", more)
 	}
 	free()
-	eventually(t, "puts with space again", func() bool {
+	testkit.Eventually(t, "puts with space again", func() bool {
 		return master.put(noise(size)).GetStatus() == storagev1.PutStatus_PUT_STATUS_PUT_OK
 	})
 	for range 100 {

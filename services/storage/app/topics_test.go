@@ -17,8 +17,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
-	"github.com/tandemlog/tandem/services/storage/internal/topics/topicstest"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/topicstest"
 )
 
 // configsyncAt serves a fake at addr.
@@ -75,7 +75,7 @@ func TestTopicTable(t *testing.T) {
 	t.Parallel()
 	n, f := withTable(t, func(c *Config) { c.DefaultTopicQueueNums = 3 })
 	n.put([]byte("first"), to("orders", 2))
-	if c, ok := f.Topic("orders"); !ok || c.WriteQueues != 3 || c.ReadQueues != 3 || f.Creates("orders") != 1 {
+	if c, ok := f.Topic("orders"); !ok || c.WriteQueues != 3 || c.ReadQueues != 3 || f.CreateCallCount("orders") != 1 {
 		t.Errorf("created as %+v", c)
 	}
 	_, err := n.tryPut([]byte("x"), to("orders", 3))
@@ -122,7 +122,7 @@ func TestTopicTable(t *testing.T) {
 		t.Errorf("a stream: %v", err)
 	}
 	f.Delete("orders")
-	eventually(t, "what a deleted topic has", func() bool {
+	testkit.Eventually(t, "what a deleted topic has", func() bool {
 		r, err := n.message().Get(t.Context(), &storagev1.GetRequest{Topic: "orders", QueueId: 8})
 		return err == nil && len(r.GetMessages()) == 1
 	})
@@ -152,9 +152,7 @@ func TestNewTopicsOfAStream(t *testing.T) {
 	}
 	for i := range 2 * count {
 		m := &storagev1.Message{Topic: fmt.Sprint("new-", i%count), QueueId: new(int32), Body: []byte("x")}
-		if err := stream.Send(&storagev1.PutStreamRequest{Sequence: uint64(i + 1), Messages: []*storagev1.Message{m}}); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, stream.Send(&storagev1.PutStreamRequest{Sequence: uint64(i + 1), Messages: []*storagev1.Message{m}}))
 	}
 	last := int64(-1)
 	for i := 0; i < 2*count; {
@@ -179,9 +177,7 @@ func wantStatuses(t *testing.T, n *node, ms []*storagev1.Message, want ...storag
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(stream.Send(&storagev1.PutStreamRequest{Sequence: 1, Messages: ms}), stream.CloseSend()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, errors.Join(stream.Send(&storagev1.PutStreamRequest{Sequence: 1, Messages: ms}), stream.CloseSend()))
 	var got []*storagev1.PutResult
 	for len(got) < len(want) {
 		resp, err := stream.Recv()
@@ -258,7 +254,7 @@ func TestNoTopicIsCreatedUnasked(t *testing.T) {
 	if _, err := s.tryPut([]byte("x"), to("another", 0)); errdefs.ReasonOf(err) != "NOT_MASTER" {
 		t.Errorf("a slave: %v", err)
 	}
-	if c := f.Creates("new") + f.Creates("another"); c != 0 {
+	if c := f.CreateCallCount("new") + f.CreateCallCount("another"); c != 0 {
 		t.Errorf("%d creations", c)
 	}
 }

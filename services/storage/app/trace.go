@@ -6,8 +6,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/storage/internal/arrival"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
+	"github.com/tandemlog/tandem/services/storage/internal/replication/slavetrace"
 )
 
 // tracer returns the tracer of a part of the service, or nil if no spans are exported.
@@ -22,39 +22,39 @@ func (a *app) tracer(part string) trace.Tracer {
 func (a *app) openArrivals() error {
 	if tracer := a.tracer("store"); tracer != nil {
 		connected := func() time.Time { return a.slave.Status().ConnectedAt }
-		a.arrivals = arrival.New(tracer, a.cfg.BrokerID, a.cfg.FlushDiskType == syncFlush, connected)
+		a.slaveTracer = slavetrace.New(tracer, a.cfg.BrokerID, a.cfg.FlushDiskType == syncFlush, connected)
 	}
 	return nil
 }
 
 // synced is called after each flush of the log.
 func (a *app) synced(to int64) {
-	if a.arrivals != nil {
-		a.arrivals.Flushed(to)
+	if a.slaveTracer != nil {
+		a.slaveTracer.Flushed(to)
 	}
 }
 
 // observe is called with each record that is dispatched.
 func (a *app) observe(offset int64, v *record.View) {
-	a.repeats.Observe(v)
-	if a.arrivals != nil && offset < a.log.OwnFrom() {
-		a.arrivals.Observe(offset, v)
+	a.dedup.ObserveDispatched(v)
+	if a.slaveTracer != nil && offset < a.log.OwnFrom() {
+		a.slaveTracer.TraceRecord(offset, v)
 	}
 }
 
 // slaveSink returns the log as a slave appends to it.
 func (a *app) slaveSink() replication.Sink {
 	plain := sink{Log: a.log, sync: a.cfg.FlushDiskType == syncFlush}
-	if a.arrivals == nil {
+	if a.slaveTracer == nil {
 		return plain
 	}
-	return timedSink{plain, a.arrivals}
+	return timedSink{plain, a.slaveTracer}
 }
 
-// timedSink notes the times of a slave's appends.
+// timedSink records the times of a slave's appends.
 type timedSink struct {
 	sink
-	arrivals *arrival.Tracer
+	arrivals *slavetrace.Tracer
 }
 
 // AppendRaw implements replication.Sink.

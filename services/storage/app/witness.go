@@ -16,10 +16,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/telemetry"
-	"github.com/tandemlog/tandem/services/storage/internal/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/witness"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
-	"github.com/tandemlog/tandem/services/storage/internal/witness"
 )
 
 // WitnessOnly reports whether the process is a witness without a log.
@@ -51,7 +51,7 @@ func (c *Config) checkWitness() error {
 	if err := identity.CheckAddress("ha.witness", ha.Witness); err != nil {
 		return err
 	}
-	pair := append(c.own(), identity.Own{Key: "ha.peers", Address: ha.Peers[0]},
+	pair := append(c.ownAddresses(), identity.Own{Key: "ha.peers", Address: ha.Peers[0]},
 		identity.Own{Key: "ha.peers", Address: ha.Peers[1]})
 	if identity.Is(ha.Witness, pair) != "" {
 		return errdefs.Invalid("ha.witness", "%s is a node of this pair", ha.Witness).
@@ -70,8 +70,8 @@ func (a *app) machine() string {
 func (a *app) openWitness() (err error) {
 	nodes := rpc.NewPeers(a.env.Machine.Network, a.dialer.Dial)
 	o := witness.Options{
-		FS: a.fs, Root: a.cfg.StorePathRootDir, Cluster: a.cfg.BrokerClusterName, Machine: a.machine(),
-		Log: a.env.Logger.With("component", "witness"), Ask: nodes.AskOnce, IsGone: nodes.IsGone,
+		FS: a.fs, Root: a.cfg.StorePathRootDir, Cluster: a.cfg.BrokerClusterName, MachineID: a.machine(),
+		Log: a.env.Logger.With("component", "witness"), QueryNode: nodes.AskOnce, IsNodeGone: nodes.IsGone,
 	}
 	if !a.cfg.WitnessOnly() {
 		o.BrokerName = a.cfg.BrokerName
@@ -123,7 +123,7 @@ func (a *app) lockFolder() error {
 	if err := telemetry.MeasureDisk(a.env.MeterProvider, a.fs, root); err != nil {
 		return err
 	}
-	return a.folder.Hold()
+	return a.folder.Start()
 }
 
 func (a *app) openWitnessServer() (err error) {
@@ -170,18 +170,18 @@ func (a *app) witnessOnlyStatus() *storagev1.StatusResponse {
 func (a *app) witnessedPairs() (all []*storagev1.WitnessedPair) {
 	for _, p := range a.witness.Pairs() {
 		all = append(all, &storagev1.WitnessedPair{
-			BrokerName: p.BrokerName, Epoch: p.Record.Epoch.Number, Nodes: p.Record.Nodes, LastCall: stamp(p.LastCall),
+			BrokerName: p.BrokerName, Epoch: p.Record.Epoch.Number, Nodes: p.Record.InSync, LastCall: stamp(p.LastCall),
 		})
 	}
 	return all
 }
 
 // pair is nil without ha.witness.
-func (a *app) pair() *mastership.Pair {
+func (a *app) pair() *mastership.PairOptions {
 	if a.cfg.HA.Witness == "" {
 		return nil
 	}
-	return &mastership.Pair{Address: a.cfg.HA.Witness, Consult: a.peers.Consult, Acks: a.master.Pair()}
+	return &mastership.PairOptions{WitnessAddress: a.cfg.HA.Witness, ConsultWitness: a.peers.Consult, Acks: a.master.Pair()}
 }
 
 // confirming returns what confirms a put that names no acks.
@@ -199,7 +199,8 @@ func (a *app) witnessStatus() *storagev1.WitnessStatus {
 		return nil
 	}
 	return &storagev1.WitnessStatus{
-		Address: a.cfg.HA.Witness, Reason: p.Reason, Remedy: p.Remedy, Nodes: p.Nodes, Alone: p.Alone,
-		SameMachine: p.Machine != "" && p.Machine == a.machine(), ExpiringCertificates: a.peers.WitnessCertificates(),
+		Address: a.cfg.HA.Witness, Reason: p.WitnessFault, Remedy: p.Remedy, Nodes: p.InSync, Alone: p.ConfirmsAlone,
+		SameMachine:          p.WitnessMachine != "" && p.WitnessMachine == a.machine(),
+		ExpiringCertificates: a.peers.WitnessCertificates(),
 	}
 }

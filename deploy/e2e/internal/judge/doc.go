@@ -13,11 +13,11 @@
 //
 //   - the clients' history (all that use `internal/steady`, such as `kubernetes` and `archive`): skipped, reordered;
 //     the failed sends and the longest pause of each client.
-//   - that history and the stored messages (`tortureproxy`): also lost, repeated, stored twice, uncommitted,
+//   - that history and the stored messages (`proxyfaults`): also lost, repeated, stored twice, uncommitted,
 //     overlapping listeners, moved keys, retries, dead letters, resets and the reported lag.
-//   - the answers to numbered puts or appends (`torture`, `tortureledger`, `demo`): lost, stored twice, misplaced,
+//   - the answers to numbered puts or appends (`failover`, `ledgerfaults`, `demo`): lost, stored twice, misplaced,
 //     stored although refused; readers that skip or repeat.
-//   - delayed and transactional messages (`scale`, `torture`, `interop`): lost, early, stored twice, uncommitted.
+//   - delayed and transactional messages (`scale`, `failover`, `interop`): lost, early, stored twice, uncommitted.
 //   - all events of a cluster (sim): the checks that package sim lists.
 //
 // The loads that measure speed only count their messages. `parity` and the scenarios of `clients` compare what an
@@ -75,7 +75,7 @@
 //   - priorities for 10 s after a silent leader has returned. Reason: it leases messages to requests that the proxies
 //     have given up.
 //   - the priority of a message while a promoted master lacks it. Reason: only a later promotion brings it back.
-//   - priorities across two answers while a slave stands in, or two nodes lead. Reason: the node may lack the
+//   - priorities across two answers while a slave acts as master, or two nodes lead. Reason: the node may lack the
 //     message.
 //   - the count of messages that were removed before a reset. Reason: a reset clears the count.
 //   - the delivery and the count of messages that the loser of such a promotion removed first by retention, unless
@@ -106,7 +106,7 @@
 //   - a pause below 3 s for consumers of delayed or transactional messages. Reason: the judge counts from the send.
 //   - messages and changes that are newer than the restored folder on which a group starts. Reason: the manual allows
 //     that loss.
-//   - service for consumers while the master cannot reach the archived past, and for a minute afterwards; one
+//   - service for consumers while the master cannot reach the archived range, and for a minute afterwards; one
 //     consumer of the newest messages must be served. Reason: their next message may be in the archive.
 //   - service at the main site during a `site-split`, and anywhere after a fault in the middle of a switch, until
 //     that is healed. Reason: a site may be fenced, or may have handed the master over.

@@ -40,7 +40,7 @@ func mutantsOfChanges() []mutant {
 	return []mutant{{
 		name: "change: a topic waits for no peer", run: run{1, "3", "broker", "last-change", time.Second},
 		checks: []judge.Check{judge.TableUndone},
-		file:   "services/configsync/internal/replica/await.go", after: "w := r.waitOf(change)",
+		file:   "services/configsync/internal/replication/replica/await.go", after: "w := r.waitRuleOf(change)",
 		code: "if change == TopicChange { return nil }",
 	}}
 }
@@ -52,27 +52,27 @@ func mutantsOfDisasters() []mutant {
 		// The old site returns with a higher epoch, and deposes the promoted standby.
 		name: "disaster: epochs have no generation", run: run{5, "standby", "broker", "site-split", time.Second},
 		checks: []judge.Check{judge.GroupStalls},
-		file:   storage + "epoch/site.go", after: "Floor() int64 {", code: "return 0",
+		file:   storage + "failover/epoch/site.go", after: "EpochFloor() int64 {", code: "return 0",
 		// Otherwise a promoted standby would take its own epoch for outdated, and would never serve.
-		alsoAfter: "Outdates(l lineage.List) bool {", alsoCode: "return false",
+		alsoAfter: "Outdates(l epochs.History) bool {", alsoCode: "return false",
 	}, {
 		name: "disaster: the fence is not saved", run: playing("site-split"), checks: []judge.Check{judge.FenceFails},
-		file: storage + "lineagefile/site.go", after: "WriteSite(r SiteRecord) error {",
+		file: storage + "failover/statefile/site.go", after: "WriteSite(r SiteRecord) error {",
 		code: "if !r.Standby && r.Elsewhere { return nil }",
 	}, {
 		name: "disaster: no offset is held for a retry", run: run{1, "async", "services", "lost-retries", time.Second},
 		checks: []judge.Check{judge.Skipped},
-		file:   "services/configsync/internal/coordinator/holds.go", after: ") (held bool, _ error) {",
+		file:   "services/configsync/internal/groups/coordinator/holds.go", after: ") (held bool, _ error) {",
 		code: "return false, nil",
 	}, {
 		name: "disaster: the address is not checked", run: playing("clone"), checks: []judge.Check{judge.Lost},
-		file: storage + "callers/verdict.go", after: "mustAnswer bool) Verdict {",
+		file: storage + "failover/clonecheck/verdict.go", after: "mustAnswer bool) Verdict {",
 		code: "return Unchecked",
 	}, {
 		name:   "disaster: the archived past is not noted",
 		run:    run{1, "standby", "broker", "no-archive", 70 * time.Second},
 		checks: []judge.Check{judge.Skipped},
-		file:   storage + "past/keeper.go", after: "h lineage.List) bool {",
+		file:   storage + "tiered/archivedrange/tracker.go", after: "h epochs.History) bool {",
 		code: "return false",
 	}}
 }
@@ -96,7 +96,7 @@ func mutantsOfHistories() []mutant {
 		file: rules + "restore.go", after: "cover := CoverOf(h, c.committed(c.Names), KindIndex, KindTail)",
 		code: `cover = nil
 			for _, e := range h {
-				cover = append(cover, CoverOf(lineage.List{e}, c.committed(c.Names), KindIndex, KindTail)...)
+				cover = append(cover, CoverOf(epochs.History{e}, c.committed(c.Names), KindIndex, KindTail)...)
 			}
 			slices.SortStableFunc(cover, func(a, b Piece) int { return int(a.From - b.From) })`,
 	}, {
@@ -135,7 +135,7 @@ func mutantsOfRemovals() []mutant {
 	}, {
 		name: "7 a deposed master deletes", run: run{4, "async", "broker", "force", 5 * time.Minute},
 		checks: []judge.Check{judge.DeposedDeletes},
-		file:   rules + "contents.go", after: "Leads(e lineage.Key) bool {",
+		file:   rules + "contents.go", after: "Leads(e epochs.Key) bool {",
 		code: "return c.announced(e)",
 	}, {
 		name: "7 expiry does not mark first", run: expiry(4), checks: []judge.Check{judge.ExpiredEarly},

@@ -12,80 +12,80 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
-	"github.com/tandemlog/tandem/services/configsync/internal/registry"
-	"github.com/tandemlog/tandem/services/configsync/internal/replica"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/jsonfile"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/jsonfile"
 )
 
 // AdminTables are the node's tables.
 type AdminTables interface {
 	Snapshot(k entry.Kind) *table.Table
 	CheckComplete(k entry.Kind) error
-	// Import has saved the complete table or nothing of it.
+	// Import saves the complete table or nothing of it.
 	Import(ctx context.Context, t *table.Table, o registry.ImportOptions) (registry.ImportResult, error)
-	// Flush saves what was gathered.
-	Flush(ctx context.Context) error
+	// FlushCommits saves the buffered commits.
+	FlushCommits(ctx context.Context) error
 }
 
 // Peers has other nodes' tables.
 type Peers interface {
 	Pull(ctx context.Context, addr string, k entry.Kind) (*table.Table, error)
-	// Round runs a round of the sync now.
-	Round(ctx context.Context) error
+	// SyncNow runs a round of the sync now.
+	SyncNow(ctx context.Context) error
 }
 
-// Progress is what consumer groups have done beyond their offsets, see package coordinator.
-type Progress interface {
+// GroupProgress is what consumer groups have done beyond their offsets, see package coordinator.
+type GroupProgress interface {
 	ProgressVersions() (starts uint64, progress int64)
 	ExportProgress() []byte
 	OffsetsForRestore(ctx context.Context) *table.Table
 }
 
-// progressFile is the name under which an export has the Progress.
+// progressFile is the name under which an export has the GroupProgress.
 const progressFile = "progress"
 
 // Admin implements ConfigAdminService.
 type Admin struct {
 	configsyncv1.UnimplementedConfigAdminServiceServer
 
-	// LiteGate refuses to import lite entries while that is not safe; nil: it always is.
-	LiteGate func(context.Context) error
-	// Progress and Replica may be nil.
-	Progress Progress
-	Replica  *replica.Replica
+	// CheckLiteAllowed refuses to import lite entries while that is not safe. It may be nil.
+	CheckLiteAllowed func(context.Context) error
+	// GroupProgress and Confirmer may be nil.
+	GroupProgress GroupProgress
+	Confirmer     *replica.Confirmer
 
-	tables AdminTables
-	role   Role
-	peers  Peers
-	status func() *configsyncv1.StatusResponse
-	// WithoutExpired takes the offsets of expired lite topics out of an imported table; may be nil.
-	WithoutExpired func(ctx context.Context, imported *table.Table) (*table.Table, error)
-	// BetweenExpiries calls f while the offsets of no lite topic expire; may be nil.
-	BetweenExpiries func(ctx context.Context, f func() error) error
+	tables      AdminTables
+	role        NodeRole
+	peers       Peers
+	buildStatus func() *configsyncv1.StatusResponse
+	// DropExpiredLiteOffsets takes the offsets of expired lite topics out of an imported table; may be nil.
+	DropExpiredLiteOffsets func(ctx context.Context, imported *table.Table) (*table.Table, error)
+	// WithExpiriesPaused calls f while the offsets of no lite topic expire; may be nil.
+	WithExpiriesPaused func(ctx context.Context, f func() error) error
 }
 
 // NewAdmin makes the service; status composes one Status answer.
-func NewAdmin(t AdminTables, r Role, p Peers, status func() *configsyncv1.StatusResponse) *Admin {
-	return &Admin{tables: t, role: r, peers: p, status: status}
+func NewAdmin(t AdminTables, r NodeRole, p Peers, status func() *configsyncv1.StatusResponse) *Admin {
+	return &Admin{tables: t, role: r, peers: p, buildStatus: status}
 }
 
-// piece is the size of one piece of a file, and maxFile is the largest size of a file.
+// exportChunkBytes is the size of one piece of a file, and maxImportBytes is the largest size of a file.
 const (
-	piece   = 1 << 20
-	maxFile = 128 << 20
+	exportChunkBytes = 1 << 20
+	maxImportBytes   = 128 << 20
 )
 
 // Status implements ConfigAdminService.
 func (s *Admin) Status(ctx context.Context, req *configsyncv1.StatusRequest) (*configsyncv1.StatusResponse, error) {
-	who, status := authz.From(ctx), s.status()
+	who, status := authz.From(ctx), s.buildStatus()
 	status.MixedGroups = slices.DeleteFunc(slices.Clone(status.GetMixedGroups()), func(group string) bool {
 		return !who.May(authz.See, rights.Group(group))
 	})
-	if req.GetWithProgress() && s.Progress != nil {
-		status.StartsSum, status.ProgressVersion = s.Progress.ProgressVersions()
+	if req.GetWithProgress() && s.GroupProgress != nil {
+		status.StartsSum, status.ProgressVersion = s.GroupProgress.ProgressVersions()
 	}
 	return status, nil
 }
@@ -97,19 +97,19 @@ func (s *Admin) Sync(ctx context.Context, _ *configsyncv1.SyncRequest) (*configs
 	if _, _, err := s.role.LeadingEpoch(); err == nil {
 		return nil, errLeads
 	}
-	if err := s.peers.Round(ctx); err != nil {
+	if err := s.peers.SyncNow(ctx); err != nil {
 		return nil, err
 	}
-	return &configsyncv1.SyncResponse{Kinds: s.status().GetKinds()}, nil
+	return &configsyncv1.SyncResponse{Kinds: s.buildStatus().GetKinds()}, nil
 }
 
 // Export implements ConfigAdminService.
 func (s *Admin) Export(req *configsyncv1.ExportRequest, stream grpc.ServerStreamingServer[configsyncv1.ExportResponse]) error {
-	kinds, err := wire.KindsOf("kinds", req.GetKinds())
+	kinds, err := syncer.KindsFromProto("kinds", req.GetKinds())
 	if err != nil {
 		return err
 	}
-	if err := s.tables.Flush(stream.Context()); err != nil {
+	if err := s.tables.FlushCommits(stream.Context()); err != nil {
 		return err
 	}
 	for _, k := range kinds {
@@ -117,20 +117,20 @@ func (s *Admin) Export(req *configsyncv1.ExportRequest, stream grpc.ServerStream
 			return err
 		}
 		exported := s.tables.Snapshot(k)
-		if k == entry.ConsumerOffsets && req.GetWithProgress() && s.Progress != nil {
-			exported = s.Progress.OffsetsForRestore(stream.Context())
+		if k == entry.ConsumerOffsets && req.GetWithProgress() && s.GroupProgress != nil {
+			exported = s.GroupProgress.OffsetsForRestore(stream.Context())
 		}
-		for data := range slices.Chunk(jsonfile.AppendFile(nil, exported), piece) {
-			if err := stream.Send(&configsyncv1.ExportResponse{Kind: wire.Kind(k), FileName: k.File(), Data: data}); err != nil {
+		for data := range slices.Chunk(jsonfile.AppendFile(nil, exported), exportChunkBytes) {
+			if err := stream.Send(&configsyncv1.ExportResponse{Kind: syncer.KindToProto(k), FileName: k.FileName(), Data: data}); err != nil {
 				return err
 			}
 		}
 	}
-	if !req.GetWithProgress() || s.Progress == nil {
+	if !req.GetWithProgress() || s.GroupProgress == nil {
 		return nil
 	}
 	// The progress is read after the offsets, so that it is not from before a reset that they have.
-	for data := range slices.Chunk(s.Progress.ExportProgress(), piece) {
+	for data := range slices.Chunk(s.GroupProgress.ExportProgress(), exportChunkBytes) {
 		if err := stream.Send(&configsyncv1.ExportResponse{FileName: progressFile, Data: data}); err != nil {
 			return err
 		}
@@ -140,30 +140,30 @@ func (s *Admin) Export(req *configsyncv1.ExportRequest, stream grpc.ServerStream
 
 // Import implements ConfigAdminService.
 func (s *Admin) Import(stream grpc.ClientStreamingServer[configsyncv1.ImportRequest, configsyncv1.ImportResponse]) error {
-	if err := s.role.Enter(); err != nil && !s.mayHeal() {
+	if err := s.role.BeginWrite(); err != nil && !s.isMasterWithBrokenTable() {
 		return err
 	} else if err == nil {
-		s.role.Leave() // only to say so before the files come
+		s.role.EndWrite() // This check only refuses the call before its files are sent.
 	}
 	tables, o, err := readImport(stream)
 	if err != nil {
 		return err
 	}
-	if err := s.passGate(stream.Context(), tables); err != nil {
+	if err := s.checkLiteGate(stream.Context(), tables); err != nil {
 		return err
 	}
 	resp := &configsyncv1.ImportResponse{}
 	save := func() error {
 		importAll := func() error { return s.importAll(stream.Context(), tables, o, resp) }
-		if s.BetweenExpiries == nil {
+		if s.WithExpiriesPaused == nil {
 			return importAll()
 		}
-		return s.BetweenExpiries(stream.Context(), importAll) // An expiry would miss the imported offsets.
+		return s.WithExpiriesPaused(stream.Context(), importAll) // An expiry would miss the imported offsets.
 	}
-	if o.DryRun || s.mayHeal() { // A node with a broken table does not lead yet, so no peer could copy its repair.
+	if o.DryRun || s.isMasterWithBrokenTable() { // Such a node does not lead yet, so no peer could copy its repair.
 		err = save()
 	} else {
-		err = s.Replica.Apply(stream.Context(), replica.Import, save)
+		err = s.Confirmer.SaveAndAwait(stream.Context(), replica.Import, save)
 	}
 	if err != nil {
 		return err
@@ -175,9 +175,9 @@ func (s *Admin) Import(stream grpc.ClientStreamingServer[configsyncv1.ImportRequ
 func (s *Admin) importAll(
 	ctx context.Context, tables []*table.Table, o registry.ImportOptions, resp *configsyncv1.ImportResponse,
 ) (err error) {
-	if err := s.role.Enter(); err == nil {
-		defer s.role.Leave()
-	} else if !s.mayHeal() || !o.Replace {
+	if err := s.role.BeginWrite(); err == nil {
+		defer s.role.EndWrite()
+	} else if !s.isMasterWithBrokenTable() || !o.Replace {
 		return err
 	}
 	for _, t := range tables {
@@ -191,31 +191,31 @@ func (s *Admin) importAll(
 			return err
 		}
 		resp.Results = append(resp.Results, &configsyncv1.ImportResult{
-			Kind: wire.Kind(t.Kind()), Added: int64(r.Added), Changed: int64(r.Updated), Deleted: int64(r.Removed),
-			Unchanged: int64(r.Same), Kept: int64(r.Kept),
+			Kind: syncer.KindToProto(t.Kind()), Added: int64(r.Added), Changed: int64(r.Updated), Deleted: int64(r.Removed),
+			Unchanged: int64(r.Unchanged), Kept: int64(r.KeptHigherOffsets),
 		})
 	}
 	return nil
 }
 
-// offsetsToImport leaves out what would hide messages here.
+// offsetsToImport leaves out the imported offsets that would hide messages here.
 func (s *Admin) offsetsToImport(ctx context.Context, t *table.Table) (_ *table.Table, err error) {
-	if s.WithoutExpired != nil {
-		if t, err = s.WithoutExpired(ctx, t); err != nil {
+	if s.DropExpiredLiteOffsets != nil {
+		if t, err = s.DropExpiredLiteOffsets(ctx, t); err != nil {
 			return nil, err
 		}
 	}
-	return t.WithMarksOf(s.tables.Snapshot(t.Kind()))
+	return t.WithInternalOffsetsOf(s.tables.Snapshot(t.Kind()))
 }
 
-// mayHeal reports whether the node does not accept changes because a table is broken: an import may repair it.
-func (s *Admin) mayHeal() bool {
+// isMasterWithBrokenTable reports whether the node refuses changes as a table is broken. An import may repair it.
+func (s *Admin) isMasterWithBrokenTable() bool {
 	if _, _, err := s.role.LeadingEpoch(); err == nil {
 		return false
 	}
 	for _, k := range entry.Kinds() {
 		if s.tables.CheckComplete(k) != nil {
-			return s.status().GetMaster()
+			return s.buildStatus().GetMaster()
 		}
 	}
 	return false
@@ -238,12 +238,12 @@ func readImport(stream grpc.ClientStreamingServer[configsyncv1.ImportRequest, co
 				return nil, o, err
 			}
 		}
-		k, err := wire.KindOf("kind", req.GetKind())
+		k, err := syncer.KindFromProto("kind", req.GetKind())
 		if err != nil {
 			return nil, o, err
 		}
-		if files[k] = append(files[k], req.GetData()...); len(files[k]) > maxFile {
-			return nil, o, errdefs.Invalid("data", "%s is larger than %d MiB", k.File(), maxFile>>20)
+		if files[k] = append(files[k], req.GetData()...); len(files[k]) > maxImportBytes {
+			return nil, o, errdefs.Invalid("data", "%s is larger than %d MiB", k.FileName(), maxImportBytes>>20)
 		}
 	}
 	if len(files) == 0 {
@@ -255,7 +255,7 @@ func readImport(stream grpc.ClientStreamingServer[configsyncv1.ImportRequest, co
 		if !ok {
 			continue
 		}
-		t, err := imported(k, data)
+		t, err := decodeImport(k, data)
 		if err != nil {
 			return nil, o, err
 		}
@@ -264,10 +264,10 @@ func readImport(stream grpc.ClientStreamingServer[configsyncv1.ImportRequest, co
 	return tables, o, nil
 }
 
-// imported reads a file as an operator may bring it. What a RocketMQ master sends, and what a node finds at its start, is not held
-// against all of this.
-func imported(k entry.Kind, data []byte) (*table.Table, error) {
-	t, err := jsonfile.DecodeForeign(k, data)
+// decodeImport reads and checks an imported file. The tables of a RocketMQ master, and the files that a node starts on,
+// are checked less strictly.
+func decodeImport(k entry.Kind, data []byte) (*table.Table, error) {
+	t, err := jsonfile.DecodeWithLMQOffsets(k, data)
 	if err == nil {
 		for e := range t.Ascend("") {
 			if err = entry.ValidateImported(e.Key, e.Value); err != nil {
@@ -276,7 +276,7 @@ func imported(k entry.Kind, data []byte) (*table.Table, error) {
 		}
 	}
 	if e := errdefs.As(err); e != nil {
-		return nil, e.WithMsg("%s: %s", k.File(), e.Msg).WithField("data").With("file", k.File())
+		return nil, e.WithMsg("%s: %s", k.FileName(), e.Msg).WithField("data").With("file", k.FileName())
 	}
 	return t, err
 }

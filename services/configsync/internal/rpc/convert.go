@@ -1,6 +1,8 @@
 package rpc
 
 import (
+	"encoding/json"
+	"errors"
 	"maps"
 	"strings"
 	"time"
@@ -11,11 +13,10 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
-	"github.com/tandemlog/tandem/services/configsync/internal/registry"
-	"github.com/tandemlog/tandem/services/configsync/internal/rpc/paging"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // listRequest asks for a page of topics or groups.
@@ -26,26 +27,26 @@ type listRequest interface {
 	GetPageSize() int32
 }
 
-// page returns the entries of a list after a token in their wire form, and the token of the next page.
-func page[M proto.Message](
+// listPage returns the entries of a list after a token in their wire form, and the token of the next page.
+func listPage[M proto.Message](
 	t *table.Table, visible func(name string) bool, req listRequest, of func(table.Entry) M,
 ) ([]M, string, error) {
-	limit, err := paging.Size(req.GetPageSize())
+	limit, err := EffectivePageSize(req.GetPageSize())
 	if err != nil {
 		return nil, "", err
 	}
-	after, err := paging.Parse(req.GetPageToken())
+	after, err := ParsePageToken(req.GetPageToken())
 	if err != nil {
 		return nil, "", err
 	}
 	var out []M
 	bytes := 0
-	for e := range t.Prefix(req.GetPrefix(), max(after, req.GetStartAfter())) {
+	for e := range t.ScanPrefix(req.GetPrefix(), max(after, req.GetStartAfter())) {
 		if !visible(e.Key) {
 			continue
 		}
-		if len(out) == limit || bytes >= paging.MaxBytes {
-			return out, paging.Token(after), nil
+		if len(out) == limit || bytes >= MaxPageBytes {
+			return out, PageToken(after), nil
 		}
 		m := of(e)
 		out, bytes, after = append(out, m), bytes+proto.Size(m), e.Key
@@ -53,8 +54,8 @@ func page[M proto.Message](
 	return out, "", nil
 }
 
-// underField prefixes the field of an error with the field of the request that it lies in.
-func underField(field string, err error) error {
+// withParentField prefixes the field of an error with the field of the request that it lies in.
+func withParentField(field string, err error) error {
 	e := errdefs.As(err)
 	if e == nil || e.Field == "" || e.Class != errdefs.InvalidArgument || strings.HasPrefix(e.Field, field) || e.Field == "update_mask" {
 		return err
@@ -62,21 +63,21 @@ func underField(field string, err error) error {
 	return e.WithField(field + "." + e.Field)
 }
 
-// condition is what a request says must hold.
-func condition(etag uint64, v *configsyncv1.DataVersion) registry.Condition {
-	var c registry.Condition
+// preconditions returns the preconditions of a request.
+func preconditions(etag uint64, v *configsyncv1.DataVersion) registry.Precondition {
+	var c registry.Precondition
 	if etag != 0 {
 		c.Etag = &etag
 	}
 	if v != nil {
-		version := wire.VersionOf(v)
-		c.Version = &version
+		version := syncer.VersionFromProto(v)
+		c.TableVersion = &version
 	}
 	return c
 }
 
-// unknownJSON is the JSON object of unknown fields.
-func unknownJSON(fields []entry.Field) string {
+// unknownFieldsJSON is the JSON object of unknown fields.
+func unknownFieldsJSON(fields []entry.RawJSONField) string {
 	if len(fields) == 0 {
 		return ""
 	}
@@ -96,12 +97,12 @@ var filterTypes = map[configsyncv1.TopicFilterType]string{
 	configsyncv1.TopicFilterType_TOPIC_FILTER_TYPE_MULTI_TAG:  entry.MultiTag,
 }
 
-// graceSlack is how long a grace is still shown after its end. When it is gone, the storage's last put in it is
+// graceSlack is how long a topic's grace period is still shown after its end. By then, the last put of that period is
 // readable.
 const graceSlack = time.Second
 
-// topicOf is the wire form of a topic.
-func topicOf(e table.Entry) *configsyncv1.Topic {
+// topicToProto is the wire form of a topic.
+func topicToProto(e table.Entry) *configsyncv1.Topic {
 	c, ok := e.Value.(*entry.TopicConfig)
 	if !ok {
 		return nil
@@ -109,16 +110,16 @@ func topicOf(e table.Entry) *configsyncv1.Topic {
 	perm := int32(c.Perm)
 	t := &configsyncv1.Topic{
 		Name: c.Name, ReadQueues: c.ReadQueues, WriteQueues: c.WriteQueues, Perm: &perm, SysFlag: c.SysFlag, Order: c.Order,
-		Attributes: maps.Clone(c.Attributes), UnknownJson: unknownJSON(c.WithoutNotes().Unknown), Etag: e.Etag(),
+		Attributes: maps.Clone(c.Attributes), UnknownJson: unknownFieldsJSON(c.WithoutInternalFields().UnknownFields), Etag: e.Etag(),
 		FilterType: configsyncv1.TopicFilterType_TOPIC_FILTER_TYPE_SINGLE_TAG,
 	}
-	if queues, end := c.Grace(); queues > 0 && time.Since(time.UnixMilli(end)) < graceSlack {
+	if queues, end := c.GraceQueuesAndEnd(); queues > 0 && time.Since(time.UnixMilli(end)) < graceSlack {
 		t.Grace = &configsyncv1.Grace{WriteQueues: queues, End: timestamppb.New(time.UnixMilli(end))}
 	}
-	for _, n := range c.Elsewhere() {
+	for _, n := range c.RemoteQueues() {
 		t.Elsewhere = append(t.Elsewhere, &configsyncv1.Elsewhere{
 			Broker: n.Broker, ReadQueues: n.ReadQueues, WriteQueues: n.WriteQueues, Perm: n.Perm, Ordered: n.Ordered,
-			DisplacedLiteTopics: n.Displaced,
+			DisplacedLiteTopics: n.HasDisplacedLiteTopics,
 		})
 	}
 	if c.FilterType == entry.MultiTag {
@@ -127,8 +128,8 @@ func topicOf(e table.Entry) *configsyncv1.Topic {
 	return t
 }
 
-// groupOf is the wire form of a group of the table t.
-func groupOf(t *table.Table, e table.Entry) *configsyncv1.SubscriptionGroup {
+// groupToProto is the wire form of a group of the table t.
+func groupToProto(t *table.Table, e table.Entry) *configsyncv1.SubscriptionGroup {
 	g, ok := e.Value.(*entry.GroupConfig)
 	if !ok {
 		return nil
@@ -139,7 +140,28 @@ func groupOf(t *table.Table, e table.Entry) *configsyncv1.SubscriptionGroup {
 		ConsumeBroadcastEnable: &c.ConsumeBroadcastEnable, NotifyConsumerIdsChangedEnable: &c.NotifyConsumerIDsChanged,
 		RetryQueues: &c.RetryQueues, RetryMaxTimes: &c.RetryMax, BrokerId: c.BrokerID, WhichBrokerWhenConsumeSlowly: &c.SlowBrokerID,
 		ConsumeMessageOrderly: c.ConsumeMessageOrderly, GroupSysFlag: c.SysFlag, ConsumeTimeoutMinutes: &c.ConsumeTimeoutMinutes,
-		Attributes: maps.Clone(c.Attributes), RetryPolicyJson: fastjson.Plain(c.RetryPolicy), UnknownJson: unknownJSON(c.Unknown),
-		ForbiddenTopics: t.Forbidden(c.Name), Etag: t.Etag(e),
+		Attributes: maps.Clone(c.Attributes), RetryPolicyJson: fastjson.Plain(c.RetryPolicy), UnknownJson: unknownFieldsJSON(c.UnknownFields),
+		ForbiddenTopics: t.ForbiddenTopics(c.Name), Etag: t.Etag(e),
 	}
+}
+
+// quoted is s as a JSON string.
+func quoted(s string) string {
+	b, err := json.Marshal(s)
+	if err != nil {
+		return `""`
+	}
+	return string(b)
+}
+
+// compactJSONObject returns a JSON object as tables keep it.
+func compactJSONObject(s string) (string, error) {
+	var object map[string]json.RawMessage
+	if err := json.Unmarshal([]byte(s), &object); err != nil {
+		return "", err
+	}
+	if object == nil {
+		return "", errors.New("null")
+	}
+	return fastjson.NewReader([]byte(s)).Raw()
 }

@@ -9,24 +9,24 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 const (
-	defaultDiffs = 1000
-	diffsAnswer  = 256     // differences of one answer
-	bytesAnswer  = 1 << 20 // after which it ends earlier
+	defaultDiffs       = 1000
+	maxDiffsPerAnswer  = 256     // the most differences in one answer
+	maxDiffAnswerBytes = 1 << 20 // the size after which an answer ends earlier
 )
 
 // Diff implements ConfigAdminService.
 func (s *Admin) Diff(req *configsyncv1.DiffRequest, stream grpc.ServerStreamingServer[configsyncv1.DiffResponse]) error {
-	// Also in mode audit: the address gets this node's token.
+	// This also holds in mode audit, because the given address gets this node's token.
 	if err := authz.From(stream.Context()).Strict().CheckSuper(); err != nil {
 		return err
 	}
-	kinds, err := wire.KindsOf("kinds", req.GetKinds())
+	kinds, err := syncer.KindsFromProto("kinds", req.GetKinds())
 	switch {
 	case err != nil:
 		return err
@@ -35,11 +35,11 @@ func (s *Admin) Diff(req *configsyncv1.DiffRequest, stream grpc.ServerStreamingS
 	case req.GetLimit() < 0:
 		return errdefs.Invalid("limit", "%d is negative", req.GetLimit())
 	}
-	d := &differ{stream: stream, left: defaultDiffs}
+	d := &differ{stream: stream, remainingLimit: defaultDiffs}
 	if req.GetLimit() > 0 {
-		d.left = int(req.GetLimit())
+		d.remainingLimit = int(req.GetLimit())
 	}
-	if err := s.tables.Flush(stream.Context()); err != nil {
+	if err := s.tables.FlushCommits(stream.Context()); err != nil {
 		return err
 	}
 	var summaries []*configsyncv1.DiffSummary
@@ -51,25 +51,28 @@ func (s *Admin) Diff(req *configsyncv1.DiffRequest, stream grpc.ServerStreamingS
 		if err != nil {
 			return err
 		}
-		sum, err := d.kind(s.tables.Snapshot(k), there)
+		sum, err := d.diffTable(s.tables.Snapshot(k), there)
 		if err != nil {
 			return err
 		}
 		summaries = append(summaries, sum)
 	}
-	return stream.Send(&configsyncv1.DiffResponse{Differences: d.next, Summaries: summaries})
+	return stream.Send(&configsyncv1.DiffResponse{Differences: d.pending, Summaries: summaries})
 }
 
 // differ lists differences in answers of some size and counts the rest.
 type differ struct {
-	stream grpc.ServerStreamingServer[configsyncv1.DiffResponse]
-	left   int // that may still be listed
-	next   []*configsyncv1.Difference
-	bytes  int // of next
+	stream         grpc.ServerStreamingServer[configsyncv1.DiffResponse]
+	remainingLimit int // how many differences may still be listed
+	pending        []*configsyncv1.Difference
+	pendingBytes   int // the size of the next answer
 }
 
-func (d *differ) kind(here, there *table.Table) (*configsyncv1.DiffSummary, error) {
-	sum := &configsyncv1.DiffSummary{Kind: wire.Kind(here.Kind()), Here: wire.TableVersion(here), There: wire.TableVersion(there)}
+func (d *differ) diffTable(here, there *table.Table) (*configsyncv1.DiffSummary, error) {
+	sum := &configsyncv1.DiffSummary{
+		Kind: syncer.KindToProto(here.Kind()),
+		Here: syncer.TableVersionToProto(here), There: syncer.TableVersionToProto(there),
+	}
 	differing := map[string]bool{}
 	for x := range table.Diff(here, there) {
 		if !differing[x.Key] {
@@ -85,17 +88,17 @@ func (d *differ) kind(here, there *table.Table) (*configsyncv1.DiffSummary, erro
 				sum.Different++
 			}
 		}
-		if d.left == 0 {
+		if d.remainingLimit == 0 {
 			continue
 		}
-		d.left--
-		d.next = append(d.next, differenceOf(x))
-		d.bytes += len(x.Key) + len(x.Left) + len(x.Right)
-		if len(d.next) == diffsAnswer || d.bytes >= bytesAnswer {
-			if err := d.stream.Send(&configsyncv1.DiffResponse{Differences: d.next}); err != nil {
+		d.remainingLimit--
+		d.pending = append(d.pending, differenceOf(x))
+		d.pendingBytes += len(x.Key) + len(x.Left) + len(x.Right)
+		if len(d.pending) == maxDiffsPerAnswer || d.pendingBytes >= maxDiffAnswerBytes {
+			if err := d.stream.Send(&configsyncv1.DiffResponse{Differences: d.pending}); err != nil {
 				return nil, err
 			}
-			d.next, d.bytes = nil, 0
+			d.pending, d.pendingBytes = nil, 0
 		}
 	}
 	sum.Same = int64(here.Len()) - sum.GetOnlyHere() - sum.GetDifferent()
@@ -103,7 +106,7 @@ func (d *differ) kind(here, there *table.Table) (*configsyncv1.DiffSummary, erro
 }
 
 func differenceOf(x table.Difference) *configsyncv1.Difference {
-	out := &configsyncv1.Difference{Kind: wire.Kind(x.Kind), Key: x.Key, Field: x.Field, Here: x.Left, There: x.Right, QueueId: -1}
+	out := &configsyncv1.Difference{Kind: syncer.KindToProto(x.Kind), Key: x.Key, Field: x.Field, Here: x.Left, There: x.Right, QueueId: -1}
 	if n, err := strconv.ParseInt(strings.TrimPrefix(x.Field, "queue "), 10, 32); err == nil && x.Kind == entry.ConsumerOffsets {
 		out.QueueId = int32(n)
 	}

@@ -8,37 +8,37 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/configsync/internal/registry"
-	"github.com/tandemlog/tandem/services/configsync/internal/replica"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Groups are the table of subscription groups. What is answered with nil is saved and published.
-type Groups interface {
+// GroupTable are the table of subscription groups. A change that returns nil is saved and published.
+type GroupTable interface {
 	Snapshot(k entry.Kind) *table.Table
-	PutGroup(ctx context.Context, g *entry.GroupConfig, c registry.Condition) (table.Entry, error)
-	PutGroupForbidding(_ context.Context, _ *entry.GroupConfig, topics []string, _ registry.Condition) (table.Entry, error)
+	PutGroup(ctx context.Context, g *entry.GroupConfig, c registry.Precondition) (table.Entry, error)
+	PutGroupAndForbiddenTopics(_ context.Context, _ *entry.GroupConfig, topics []string, _ registry.Precondition) (table.Entry, error)
 }
 
-// Group implements SubscriptionGroupService.
-type Group struct {
+// GroupService implements SubscriptionGroupService.
+type GroupService struct {
 	configsyncv1.UnimplementedSubscriptionGroupServiceServer
 
-	entries[*groupConfig, *wireGroup]
+	entryService[*groupConfig, *wireGroup]
 }
 
-// NewGroup makes the service.
-func NewGroup(t Groups, remove Remove, r Role) *Group {
-	return &Group{entries: entries[*groupConfig, *wireGroup]{
-		what: "group", kind: entry.Groups, resource: rights.Group, fields: groupFields, fresh: entry.NewGroup,
-		role: r, snapshot: t.Snapshot, remove: remove, change: replica.GroupChange,
-		save: func(ctx context.Context, c *groupConfig, g *wireGroup, paths []string, asked registry.Condition) (table.Entry, error) {
-			// The mask "*" lifts nothing: a client of an earlier release does not know the field.
+// NewGroupService makes the service.
+func NewGroupService(t GroupTable, remove DeleteEntryFunc, r NodeRole) *GroupService {
+	return &GroupService{entryService: entryService[*groupConfig, *wireGroup]{
+		requestField: "group", kind: entry.Groups, aclResource: rights.Group, maskFields: groupFields,
+		newConfig: entry.NewGroup, role: r, snapshot: t.Snapshot, remove: remove, changeKind: replica.GroupChange,
+		save: func(ctx context.Context, c *groupConfig, g *wireGroup, paths []string, asked registry.Precondition) (table.Entry, error) {
+			// The mask "*" removes no forbidden topic: a client of an earlier release does not know the field.
 			if topics := g.GetForbiddenTopics(); slices.Contains(paths, forbiddenTopics) ||
 				len(topics) > 0 && (len(paths) == 0 || slices.Contains(paths, "*")) {
-				return t.PutGroupForbidding(ctx, c, topics, asked)
+				return t.PutGroupAndForbiddenTopics(ctx, c, topics, asked)
 			}
 			return t.PutGroup(ctx, c, asked)
 		},
@@ -52,26 +52,26 @@ type (
 
 const forbiddenTopics = "forbidden_topics"
 
-// groupFields as topicFields.
-var groupFields = []field[*groupConfig, *wireGroup]{
-	plain("consume_enable", func(c *groupConfig, g *wireGroup) { c.ConsumeEnable = g.GetConsumeEnable() }),
-	plain("consume_from_min_enable",
+// groupFields copy the fields of a request to a group's config, under the names of an update mask.
+var groupFields = []maskField[*groupConfig, *wireGroup]{
+	uncheckedField("consume_enable", func(c *groupConfig, g *wireGroup) { c.ConsumeEnable = g.GetConsumeEnable() }),
+	uncheckedField("consume_from_min_enable",
 		func(c *groupConfig, g *wireGroup) { c.ConsumeFromMinEnable = g.GetConsumeFromMinEnable() }),
-	plain("consume_broadcast_enable",
+	uncheckedField("consume_broadcast_enable",
 		func(c *groupConfig, g *wireGroup) { c.ConsumeBroadcastEnable = g.GetConsumeBroadcastEnable() }),
-	plain("notify_consumer_ids_changed_enable",
+	uncheckedField("notify_consumer_ids_changed_enable",
 		func(c *groupConfig, g *wireGroup) { c.NotifyConsumerIDsChanged = g.GetNotifyConsumerIdsChangedEnable() }),
-	plain("retry_queues", func(c *groupConfig, g *wireGroup) { c.RetryQueues = g.GetRetryQueues() }),
-	plain("retry_max_times", func(c *groupConfig, g *wireGroup) { c.RetryMax = g.GetRetryMaxTimes() }),
-	plain("broker_id", func(c *groupConfig, g *wireGroup) { c.BrokerID = g.GetBrokerId() }),
-	plain("which_broker_when_consume_slowly",
+	uncheckedField("retry_queues", func(c *groupConfig, g *wireGroup) { c.RetryQueues = g.GetRetryQueues() }),
+	uncheckedField("retry_max_times", func(c *groupConfig, g *wireGroup) { c.RetryMax = g.GetRetryMaxTimes() }),
+	uncheckedField("broker_id", func(c *groupConfig, g *wireGroup) { c.BrokerID = g.GetBrokerId() }),
+	uncheckedField("which_broker_when_consume_slowly",
 		func(c *groupConfig, g *wireGroup) { c.SlowBrokerID = g.GetWhichBrokerWhenConsumeSlowly() }),
-	plain("consume_message_orderly",
+	uncheckedField("consume_message_orderly",
 		func(c *groupConfig, g *wireGroup) { c.ConsumeMessageOrderly = g.GetConsumeMessageOrderly() }),
-	plain("group_sys_flag", func(c *groupConfig, g *wireGroup) { c.SysFlag = g.GetGroupSysFlag() }),
-	plain("consume_timeout_minutes",
+	uncheckedField("group_sys_flag", func(c *groupConfig, g *wireGroup) { c.SysFlag = g.GetGroupSysFlag() }),
+	uncheckedField("consume_timeout_minutes",
 		func(c *groupConfig, g *wireGroup) { c.ConsumeTimeoutMinutes = g.GetConsumeTimeoutMinutes() }),
-	plain(forbiddenTopics, func(*groupConfig, *wireGroup) {}), // they stand beside the entries, and save sets them
+	uncheckedField(forbiddenTopics, func(*groupConfig, *wireGroup) {}), // They are outside the entry; save sets them.
 	{"attributes", func(c *groupConfig, g *wireGroup) error {
 		if isLiteFromLatest(g.GetAttributes()) && !isLiteFromLatest(c.Attributes) { // an imported group stays changeable
 			return errdefs.Invalid("attributes", "consume.from=latest would have no effect, as a lite group "+
@@ -81,7 +81,7 @@ var groupFields = []field[*groupConfig, *wireGroup]{
 		return setAttributes(&c.Attributes, g.GetAttributes(), rocketmq.GroupAttributes())
 	}},
 	{"retry_policy_json", func(c *groupConfig, g *wireGroup) error {
-		policy, err := compactObject(g.GetRetryPolicyJson())
+		policy, err := compactJSONObject(g.GetRetryPolicyJson())
 		if err != nil {
 			return errdefs.Invalid("retry_policy_json", "is no JSON object: %v", err)
 		}
@@ -97,58 +97,72 @@ func isLiteFromLatest(attributes map[string]string) bool {
 	return attributes[rocketmq.AttributeLiteParent] != "" && attributes["consume.from"] == "latest"
 }
 
-// wire returns a group with the topics that are forbidden to it now.
-func (s *Group) wire(e table.Entry) *wireGroup { return groupOf(s.snapshot(entry.Groups), e) }
+// toProto returns a group with the topics that are forbidden to it now.
+func (s *GroupService) toProto(e table.Entry) *wireGroup {
+	return groupToProto(s.snapshot(entry.Groups), e)
+}
 
 // CreateSubscriptionGroup implements SubscriptionGroupService.
-func (s *Group) CreateSubscriptionGroup(ctx context.Context, req *configsyncv1.CreateSubscriptionGroupRequest) (*configsyncv1.CreateSubscriptionGroupResponse, error) {
+func (s *GroupService) CreateSubscriptionGroup(
+	ctx context.Context, req *configsyncv1.CreateSubscriptionGroupRequest,
+) (*configsyncv1.CreateSubscriptionGroupResponse, error) {
 	e, err := s.create(ctx, req.GetGroup(), req.GetIfTableVersion(), req.GetCreator())
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.CreateSubscriptionGroupResponse{Group: s.wire(e), TableVersion: s.version()}, nil
+	return &configsyncv1.CreateSubscriptionGroupResponse{Group: s.toProto(e), TableVersion: s.tableVersion()}, nil
 }
 
 // UpdateSubscriptionGroup implements SubscriptionGroupService.
-func (s *Group) UpdateSubscriptionGroup(ctx context.Context, req *configsyncv1.UpdateSubscriptionGroupRequest) (*configsyncv1.UpdateSubscriptionGroupResponse, error) {
-	asked := condition(req.GetIfEtag(), req.GetIfTableVersion())
+func (s *GroupService) UpdateSubscriptionGroup(
+	ctx context.Context, req *configsyncv1.UpdateSubscriptionGroupRequest,
+) (*configsyncv1.UpdateSubscriptionGroupResponse, error) {
+	asked := preconditions(req.GetIfEtag(), req.GetIfTableVersion())
 	e, err := s.update(ctx, req.GetGroup(), req.GetUpdateMask().GetPaths(), req.GetAllowMissing(), asked)
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.UpdateSubscriptionGroupResponse{Group: s.wire(e), TableVersion: s.version()}, nil
+	return &configsyncv1.UpdateSubscriptionGroupResponse{Group: s.toProto(e), TableVersion: s.tableVersion()}, nil
 }
 
 // DeleteSubscriptionGroup implements SubscriptionGroupService.
-func (s *Group) DeleteSubscriptionGroup(ctx context.Context, req *configsyncv1.DeleteSubscriptionGroupRequest) (*configsyncv1.DeleteSubscriptionGroupResponse, error) {
-	err := s.Replica.Apply(ctx, replica.GroupDeletion, func() error {
-		return s.delete(ctx, req.GetName(), condition(req.GetIfEtag(), req.GetIfTableVersion()))
+func (s *GroupService) DeleteSubscriptionGroup(
+	ctx context.Context, req *configsyncv1.DeleteSubscriptionGroupRequest,
+) (*configsyncv1.DeleteSubscriptionGroupResponse, error) {
+	err := s.Confirmer.SaveAndAwait(ctx, replica.GroupDeletion, func() error {
+		return s.delete(ctx, req.GetName(), preconditions(req.GetIfEtag(), req.GetIfTableVersion()))
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.DeleteSubscriptionGroupResponse{TableVersion: s.version()}, nil
+	return &configsyncv1.DeleteSubscriptionGroupResponse{TableVersion: s.tableVersion()}, nil
 }
 
 // GetSubscriptionGroup implements SubscriptionGroupService.
-func (s *Group) GetSubscriptionGroup(ctx context.Context, req *configsyncv1.GetSubscriptionGroupRequest) (*configsyncv1.GetSubscriptionGroupResponse, error) {
+func (s *GroupService) GetSubscriptionGroup(
+	ctx context.Context, req *configsyncv1.GetSubscriptionGroupRequest,
+) (*configsyncv1.GetSubscriptionGroupResponse, error) {
 	e, version, err := s.get(ctx, req.GetName())
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.GetSubscriptionGroupResponse{Group: s.wire(e), TableVersion: version}, nil
+	return &configsyncv1.GetSubscriptionGroupResponse{Group: s.toProto(e), TableVersion: version}, nil
 }
 
 // ListSubscriptionGroups implements SubscriptionGroupService.
-func (s *Group) ListSubscriptionGroups(ctx context.Context, req *configsyncv1.ListSubscriptionGroupsRequest) (*configsyncv1.ListSubscriptionGroupsResponse, error) {
-	if err := s.role.Serves(ctx); err != nil {
+func (s *GroupService) ListSubscriptionGroups(
+	ctx context.Context, req *configsyncv1.ListSubscriptionGroupsRequest,
+) (*configsyncv1.ListSubscriptionGroupsResponse, error) {
+	if err := s.role.CheckReadable(ctx); err != nil {
 		return nil, err
 	}
 	t := s.snapshot(entry.Groups)
-	groups, next, err := page(t, s.visible(ctx), req,
-		func(e table.Entry) *wireGroup { return groupOf(t, e) })
+	groups, next, err := listPage(t, s.visibilityFilter(ctx), req,
+		func(e table.Entry) *wireGroup { return groupToProto(t, e) })
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.ListSubscriptionGroupsResponse{Groups: groups, NextPageToken: next, TableVersion: wire.Version(t.Version())}, nil
+	return &configsyncv1.ListSubscriptionGroupsResponse{
+		Groups: groups, NextPageToken: next, TableVersion: syncer.VersionToProto(t.Version()),
+	}, nil
 }

@@ -11,47 +11,47 @@ import (
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/configsync/internal/registry"
-	"github.com/tandemlog/tandem/services/configsync/internal/replica"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Topics are the table of topics. What is answered with nil is saved and published.
-type Topics interface {
+// TopicTable are the table of topics. A change that returns nil is saved and published.
+type TopicTable interface {
 	Snapshot(k entry.Kind) *table.Table
-	PutTopic(ctx context.Context, t *entry.TopicConfig, c registry.Condition) (table.Entry, error)
-	NoteElsewhere(ctx context.Context, name string, notes []entry.Elsewhere, displaced map[string]bool) error
+	PutTopic(ctx context.Context, t *entry.TopicConfig, c registry.Precondition) (table.Entry, error)
+	SaveRemoteQueueData(ctx context.Context, name string, remote []entry.RemoteQueueData, displaced map[string]bool) error
 }
 
-// Remove deletes a topic or a group.
-type Remove func(ctx context.Context, name string, c registry.Condition) error
+// DeleteEntryFunc deletes a topic or a group.
+type DeleteEntryFunc func(ctx context.Context, name string, c registry.Precondition) error
 
-// Topic implements TopicService.
-type Topic struct {
+// TopicService implements TopicService.
+type TopicService struct {
 	configsyncv1.UnimplementedTopicServiceServer
 
-	entries[*topicConfig, *wireTopic]
-	topics Topics
-	// Source says how far the node's table can be trusted; nil: answers do not say it.
-	Source func() configsyncv1.TableSource
-	// Deleted is called after a topic is deleted, before the answer; may be nil.
-	Deleted func(ctx context.Context, name string)
+	entryService[*topicConfig, *wireTopic]
+	topics TopicTable
+	// TableSource says how far the node's table can be trusted; nil: answers do not say it.
+	TableSource func() configsyncv1.TableSource
+	// OnDeleted is called after a topic is deleted, before the answer; may be nil.
+	OnDeleted func(ctx context.Context, name string)
 	// DropBacklog moves the consumer groups past the messages of a deleted topic.
 	DropBacklog func(ctx context.Context, name string) error
-	// IsGone reports whether a topic was deleted and not created since. It is set together with DropBacklog.
-	IsGone func(name string) bool
-	// FinishDeletion is called before a topic of the type LITE may be created; may be nil.
-	FinishDeletion func(ctx context.Context, name string) error
+	// IsTopicDeleted reports whether a topic was deleted and not created since. It is set together with DropBacklog.
+	IsTopicDeleted func(name string) bool
+	// FinishLiteDeletion is called before a topic of the type LITE may be created; may be nil.
+	FinishLiteDeletion func(ctx context.Context, name string) error
 }
 
-// NewTopic makes the service.
-func NewTopic(t Topics, remove Remove, r Role) *Topic {
-	return &Topic{topics: t, entries: entries[*topicConfig, *wireTopic]{
-		what: "topic", kind: entry.Topics, resource: rights.Topic, fields: topicFields, fresh: entry.NewTopic,
-		role: r, snapshot: t.Snapshot, remove: remove, change: replica.TopicChange,
-		save: func(ctx context.Context, c *topicConfig, _ *wireTopic, _ []string, asked registry.Condition) (table.Entry, error) {
+// NewTopicService makes the service.
+func NewTopicService(t TopicTable, remove DeleteEntryFunc, r NodeRole) *TopicService {
+	return &TopicService{topics: t, entryService: entryService[*topicConfig, *wireTopic]{
+		requestField: "topic", kind: entry.Topics, aclResource: rights.Topic, maskFields: topicFields,
+		newConfig: entry.NewTopic, role: r, snapshot: t.Snapshot, remove: remove, changeKind: replica.TopicChange,
+		save: func(ctx context.Context, c *topicConfig, _ *wireTopic, _ []string, asked registry.Precondition) (table.Entry, error) {
 			return t.PutTopic(ctx, c, asked)
 		},
 	}}
@@ -63,10 +63,10 @@ type (
 )
 
 // topicFields set a field of a config from a request, under the names of an update mask.
-var topicFields = []field[*topicConfig, *wireTopic]{
-	plain("read_queues", func(c *topicConfig, t *wireTopic) { c.ReadQueues = t.GetReadQueues() }),
-	plain("write_queues", func(c *topicConfig, t *wireTopic) { c.WriteQueues = t.GetWriteQueues() }),
-	plain("perm", func(c *topicConfig, t *wireTopic) { c.Perm = entry.Perm(t.GetPerm()) }),
+var topicFields = []maskField[*topicConfig, *wireTopic]{
+	uncheckedField("read_queues", func(c *topicConfig, t *wireTopic) { c.ReadQueues = t.GetReadQueues() }),
+	uncheckedField("write_queues", func(c *topicConfig, t *wireTopic) { c.WriteQueues = t.GetWriteQueues() }),
+	uncheckedField("perm", func(c *topicConfig, t *wireTopic) { c.Perm = entry.Perm(t.GetPerm()) }),
 	{"filter_type", func(c *topicConfig, t *wireTopic) error {
 		name, ok := filterTypes[t.GetFilterType()]
 		if !ok {
@@ -75,74 +75,76 @@ var topicFields = []field[*topicConfig, *wireTopic]{
 		c.FilterType = name
 		return nil
 	}},
-	plain("sys_flag", func(c *topicConfig, t *wireTopic) { c.SysFlag = t.GetSysFlag() }),
-	plain("order", func(c *topicConfig, t *wireTopic) { c.Order = t.GetOrder() }),
+	uncheckedField("sys_flag", func(c *topicConfig, t *wireTopic) { c.SysFlag = t.GetSysFlag() }),
+	uncheckedField("order", func(c *topicConfig, t *wireTopic) { c.Order = t.GetOrder() }),
 	{"attributes", func(c *topicConfig, t *wireTopic) error {
-		return setAttributes(&c.Attributes, t.GetAttributes(), attributesOf(t.GetName()))
+		return setAttributes(&c.Attributes, t.GetAttributes(), allowedAttributes(t.GetName()))
 	}},
 }
 
-func (s *Topic) prepareCreation(ctx context.Context, t *wireTopic) error {
-	if s.FinishDeletion == nil || rocketmq.TopicType(t.GetAttributes()) != rocketmq.TypeLite {
+func (s *TopicService) finishDeletionIfLite(ctx context.Context, t *wireTopic) error {
+	if s.FinishLiteDeletion == nil || rocketmq.TopicType(t.GetAttributes()) != rocketmq.TypeLite {
 		return nil
 	}
-	return s.FinishDeletion(ctx, t.GetName())
+	return s.FinishLiteDeletion(ctx, t.GetName())
 }
 
 // CreateTopic implements TopicService.
-func (s *Topic) CreateTopic(ctx context.Context, req *configsyncv1.CreateTopicRequest) (*configsyncv1.CreateTopicResponse, error) {
-	if err := s.prepareCreation(ctx, req.GetTopic()); err != nil {
+func (s *TopicService) CreateTopic(ctx context.Context, req *configsyncv1.CreateTopicRequest) (*configsyncv1.CreateTopicResponse, error) {
+	if err := s.finishDeletionIfLite(ctx, req.GetTopic()); err != nil {
 		return nil, err
 	}
 	e, err := s.create(ctx, req.GetTopic(), req.GetIfTableVersion(), req.GetCreator())
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.CreateTopicResponse{Topic: topicOf(e), TableVersion: s.version()}, nil
+	return &configsyncv1.CreateTopicResponse{Topic: topicToProto(e), TableVersion: s.tableVersion()}, nil
 }
 
 // UpdateTopic implements TopicService.
-func (s *Topic) UpdateTopic(ctx context.Context, req *configsyncv1.UpdateTopicRequest) (*configsyncv1.UpdateTopicResponse, error) {
-	if err := s.prepareCreation(ctx, req.GetTopic()); err != nil {
+func (s *TopicService) UpdateTopic(ctx context.Context, req *configsyncv1.UpdateTopicRequest) (*configsyncv1.UpdateTopicResponse, error) {
+	if err := s.finishDeletionIfLite(ctx, req.GetTopic()); err != nil {
 		return nil, err
 	}
-	asked := condition(req.GetIfEtag(), req.GetIfTableVersion())
-	// This is how the tools of all releases reinstate a broker group, topic by topic, before they delete its mark.
-	asked.Reinstate = asked.Etag != nil && !req.GetAllowMissing() &&
+	asked := preconditions(req.GetIfEtag(), req.GetIfTableVersion())
+	// This is how the tools of all releases reinstate a broker group, topic by topic, before they delete its retirement
+	// marker.
+	asked.IgnoreRetirement = asked.Etag != nil && !req.GetAllowMissing() &&
 		slices.Equal(req.GetUpdateMask().GetPaths(), []string{"perm"})
 	e, err := s.update(ctx, req.GetTopic(), req.GetUpdateMask().GetPaths(), req.GetAllowMissing(), asked)
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.UpdateTopicResponse{Topic: topicOf(e), TableVersion: s.version()}, nil
+	return &configsyncv1.UpdateTopicResponse{Topic: topicToProto(e), TableVersion: s.tableVersion()}, nil
 }
 
 // DeleteTopic implements TopicService.
-func (s *Topic) DeleteTopic(ctx context.Context, req *configsyncv1.DeleteTopicRequest) (*configsyncv1.DeleteTopicResponse, error) {
-	err := s.Replica.Apply(ctx, replica.TopicDeletion, func() error {
-		err := s.delete(ctx, req.GetName(), condition(req.GetIfEtag(), req.GetIfTableVersion()))
+func (s *TopicService) DeleteTopic(ctx context.Context, req *configsyncv1.DeleteTopicRequest) (*configsyncv1.DeleteTopicResponse, error) {
+	err := s.Confirmer.SaveAndAwait(ctx, replica.TopicDeletion, func() error {
+		err := s.delete(ctx, req.GetName(), preconditions(req.GetIfEtag(), req.GetIfTableVersion()))
 		var dropErr error
-		if req.GetDropBacklog() && (err == nil || errors.Is(err, registry.ErrNotFound) && s.IsGone(req.GetName())) {
+		if req.GetDropBacklog() &&
+			(err == nil || errors.Is(err, registry.ErrNotFound) && s.IsTopicDeleted(req.GetName())) {
 			dropErr = s.DropBacklog(ctx, req.GetName())
 		}
-		if err == nil && s.Deleted != nil {
-			s.Deleted(ctx, req.GetName())
+		if err == nil && s.OnDeleted != nil {
+			s.OnDeleted(ctx, req.GetName())
 		}
 		return cmp.Or(dropErr, err)
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.DeleteTopicResponse{TableVersion: s.version(), BacklogDropped: req.GetDropBacklog()}, nil
+	return &configsyncv1.DeleteTopicResponse{TableVersion: s.tableVersion(), BacklogDropped: req.GetDropBacklog()}, nil
 }
 
 // GetTopic implements TopicService.
-func (s *Topic) GetTopic(
+func (s *TopicService) GetTopic(
 	ctx context.Context, req *configsyncv1.GetTopicRequest,
 ) (*configsyncv1.GetTopicResponse, error) {
 	var source configsyncv1.TableSource
-	if s.Source != nil {
-		source = s.Source() // before the table is read, which only gets newer
+	if s.TableSource != nil {
+		source = s.TableSource() // before the table is read, which only gets newer
 	}
 	e, version, err := s.get(ctx, req.GetName())
 	if errdefs.ClassOf(err) == errdefs.NotFound && source != configsyncv1.TableSource_TABLE_SOURCE_MASTER {
@@ -151,30 +153,30 @@ func (s *Topic) GetTopic(
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.GetTopicResponse{Topic: topicOf(e), TableVersion: version, Source: source}, nil
+	return &configsyncv1.GetTopicResponse{Topic: topicToProto(e), TableVersion: version, Source: source}, nil
 }
 
 // ListTopics implements TopicService.
-func (s *Topic) ListTopics(ctx context.Context, req *configsyncv1.ListTopicsRequest) (*configsyncv1.ListTopicsResponse, error) {
-	if err := s.role.Serves(ctx); err != nil {
+func (s *TopicService) ListTopics(ctx context.Context, req *configsyncv1.ListTopicsRequest) (*configsyncv1.ListTopicsResponse, error) {
+	if err := s.role.CheckReadable(ctx); err != nil {
 		return nil, err
 	}
 	t := s.snapshot(entry.Topics)
-	topics, next, err := page(t, s.visible(ctx), req, topicOf)
+	topics, next, err := listPage(t, s.visibilityFilter(ctx), req, topicToProto)
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.ListTopicsResponse{Topics: topics, NextPageToken: next, TableVersion: wire.Version(t.Version())}, nil
+	return &configsyncv1.ListTopicsResponse{Topics: topics, NextPageToken: next, TableVersion: syncer.VersionToProto(t.Version())}, nil
 }
 
 // NoteElsewhere implements TopicService.
-func (s *Topic) NoteElsewhere(
+func (s *TopicService) NoteElsewhere(
 	ctx context.Context, req *configsyncv1.NoteElsewhereRequest,
 ) (*configsyncv1.NoteElsewhereResponse, error) {
 	if req.GetName() == "" || len(req.GetElsewhere())+len(req.GetDisplacedLiteTopics()) == 0 {
 		return nil, errdefs.Invalid("name", "or elsewhere is empty")
 	}
-	var notes []entry.Elsewhere
+	var remote []entry.RemoteQueueData
 	for _, e := range req.GetElsewhere() {
 		if err := identity.CheckName("elsewhere.broker", e.GetBroker()); err != nil {
 			return nil, err
@@ -183,15 +185,15 @@ func (s *Topic) NoteElsewhere(
 		if min(read, write, e.GetPerm()) < 0 || max(read, write) > entry.MaxQueues {
 			return nil, errdefs.Invalid("elsewhere", "has a negative number, or more than %d queues", entry.MaxQueues)
 		}
-		notes = append(notes, entry.Elsewhere{
+		remote = append(remote, entry.RemoteQueueData{
 			Broker: e.GetBroker(), ReadQueues: read, WriteQueues: write, Perm: e.GetPerm(), Ordered: e.GetOrdered(),
 		})
 	}
-	if err := s.role.Enter(); err != nil {
+	if err := s.role.BeginWrite(); err != nil {
 		return nil, err
 	}
-	defer s.role.Leave()
-	if err := s.topics.NoteElsewhere(ctx, req.GetName(), notes, req.GetDisplacedLiteTopics()); err != nil {
+	defer s.role.EndWrite()
+	if err := s.topics.SaveRemoteQueueData(ctx, req.GetName(), remote, req.GetDisplacedLiteTopics()); err != nil {
 		return nil, err
 	}
 	return &configsyncv1.NoteElsewhereResponse{}, nil

@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/services/internal/archive"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // ErrDamaged is an object that is not what was written.
@@ -33,10 +33,7 @@ func header(n archive.Name) []byte {
 // it, and SHA-256 can take two fifths of the CPU of an upload.
 func sumOf(data []byte) [16]byte { return xxh3.Hash128(data).Bytes() }
 
-// Seal makes an object of a copy of body. A tail's body is its range of the log, and a gap and a pin have none.
-func Seal(n archive.Name, body []byte) Object { return new(Buffers).Seal(n, body) }
-
-// Body checks an object against its name, and returns what [Seal] was given.
+// Body checks an object against its name, and returns what [Buffers.Seal] was given.
 func (o Object) Body() ([]byte, error) {
 	body, ok := bytes.CutPrefix(o.Data, header(o.Name))
 	if !ok || sumOf(o.Data) != o.Name.Sum ||
@@ -47,7 +44,7 @@ func (o Object) Body() ([]byte, error) {
 }
 
 // EncodeHistory returns the body of an epoch object.
-func EncodeHistory(h lineage.List) []byte {
+func EncodeHistory(h epochs.History) []byte {
 	b := appendNumbers(nil, int64(len(h)))
 	for _, e := range h {
 		b = appendNumbers(binary.BigEndian.AppendUint64(b, e.ID), e.Epoch, e.Start)
@@ -56,11 +53,11 @@ func EncodeHistory(h lineage.List) []byte {
 }
 
 // ParseHistory is the inverse of [EncodeHistory].
-func ParseHistory(body []byte) (lineage.List, error) {
+func ParseHistory(body []byte) (epochs.History, error) {
 	r := packed.NewReader(body, false)
-	var h lineage.List
+	var h epochs.History
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
-		var e lineage.Entry
+		var e epochs.Entry
 		e.ID, e.Epoch, e.Start = binary.BigEndian.Uint64(fixed(r, 8)), number(r), number(r)
 		if !e.MayFollow(h.Last()) {
 			r.Failf("the epochs are not in order")

@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // renewAfter is the age in milliseconds from which a pin is replaced.
@@ -48,9 +48,9 @@ func (p Parent) failure(err error) error {
 
 // Memory keeps the list that a node has last seen. It travels with the node's log.
 type Memory interface {
-	// Parents returns the encoded list, or nothing.
-	Parents() []byte
-	SetParents(logID uint64, list []byte)
+	// ParentArchives returns the encoded list, or nothing.
+	ParentArchives() []byte
+	SetParentArchives(logID uint64, list []byte)
 }
 
 // Finder finds the parents of a node's log. All methods may be called concurrently.
@@ -127,18 +127,18 @@ func (f *Finder) Find(ctx context.Context, own remote.Log) ([]Found, error) {
 }
 
 // remembers reports whether the node remembers a list, which may be an empty one.
-func (f *Finder) remembers() bool { return f.Memory != nil && len(f.Memory.Parents()) > 0 }
+func (f *Finder) remembers() bool { return f.Memory != nil && len(f.Memory.ParentArchives()) > 0 }
 
 func (f *Finder) remember(own remote.Log, list []Parent) {
 	if f.Memory != nil {
-		f.Memory.SetParents(own.ID, Encode(list))
+		f.Memory.SetParentArchives(own.ID, Encode(list))
 	}
 }
 
 // local returns the list that the node remembers, or else the one that a restore has left in its folder, or nil.
 func (f *Finder) local(own remote.Log) ([]Parent, error) {
 	if f.Memory != nil {
-		if remembered := f.Memory.Parents(); len(remembered) > 0 {
+		if remembered := f.Memory.ParentArchives(); len(remembered) > 0 {
 			if list, err := Parse(remembered); !names(list, own) {
 				return list, err
 			}
@@ -180,7 +180,7 @@ func (f *Finder) open(ctx context.Context, p Parent) (*remote.Archive, error) {
 
 // Publish copies the node's list into the archive of its log, unless that has one. For a folder with an [Origin],
 // it first searches the bucket for the parents. With neither, it makes no request. The epoch is the log's first.
-func (f *Finder) Publish(ctx context.Context, own remote.Log, first lineage.Key, now int64) error {
+func (f *Finder) Publish(ctx context.Context, own remote.Log, first epochs.Key, now int64) error {
 	list, unread := f.local(own)
 	var origin Origin
 	if givenUp := list == nil && f.remembers(); unread == nil && !givenUp {
@@ -228,7 +228,7 @@ func (f *Finder) GiveUp(ctx context.Context, own remote.Log, missing []archive.R
 
 // Pin makes sure that a parent has a recent pin of the log with a first epoch, and removes that log's older pins. A
 // parent whose objects have been deleted gets none. It returns [ErrFails] or [ErrReadOnly].
-func (p Found) Pin(ctx context.Context, first lineage.Key, now int64) error {
+func (p Found) Pin(ctx context.Context, first epochs.Key, now int64) error {
 	if exists, err := Exists(ctx, p.Archive); err != nil || !exists {
 		return p.failure(err)
 	}

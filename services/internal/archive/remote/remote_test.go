@@ -14,12 +14,12 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 var (
-	epoch   = lineage.Key{Number: 1, ID: 7}
-	history = lineage.List{epoch.At(0)}
+	epoch   = epochs.Key{Number: 1, ID: 7}
+	history = epochs.History{epoch.EntryAt(0)}
 )
 
 type rig struct {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
@@ -14,15 +15,14 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/generation"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // verifies checks that verify finds a problem with a text, or none if the text is empty.
 func (m *master) verifies(want string) {
 	m.t.Helper()
 	all, err := Verify(m.t.Context(), Source{Bucket: m.bucket}, func(_, _ int64) {})
-	must(m.t, err)
+	testkit.Must(m.t, err)
 	got := errors.Join(all[0].Problems...)
 	if (got == nil) != (want == "") || got != nil && !strings.Contains(got.Error(), want) {
 		m.t.Errorf("verify says %v, want %q", got, want)
@@ -34,7 +34,7 @@ func withOldSegment(t *testing.T, notes object.Notes) *master {
 	m := newMaster(t, buckettest.New(), "a", 1)
 	_, err := m.archive.WriteSegment(t.Context(), m.name(archive.KindIndex, 0, 4), bytes.NewReader(m.log),
 		func(string) int64 { return archive.End }, new(object.Buffers))
-	must(t, err)
+	testkit.Must(t, err)
 	m.notes = notes
 	m.tail(4, 8)
 	m.point(4, 8)
@@ -124,7 +124,7 @@ func TestADeletedParentIsALossOnlyWithinTheRetention(t *testing.T) {
 		m := withOldSegment(t, object.Notes{Keep: keep})
 		m.write(m.name(archive.KindParents, 0, 0), parents.Encode([]parents.Parent{{
 			Log: remote.Log{Cluster: "c", Broker: "a", ID: 7}, Range: archive.Range{To: offsetOf(4)}, Time: 40,
-			History: lineage.List{{Epoch: 1, ID: 7}},
+			History: epochs.History{{Epoch: 1, ID: 7}},
 		}}))
 		m.verifies(want)
 	}
@@ -156,9 +156,9 @@ func TestARecordThatWasDamagedBeforeItsUpload(t *testing.T) {
 }
 
 func TestTwoHistoriesDemandAChoice(t *testing.T) {
-	for _, number := range []int64{2, generation.Floor(1) + 1} {
+	for _, number := range []int64{2, epochs.GenerationFloor(1) + 1} {
 		m := usual(t)
-		m.announce(lineage.List{m.epoch.At(0), {Epoch: number, ID: 9, Start: offsetOf(6)}})
+		m.announce(epochs.History{m.epoch.EntryAt(0), {Epoch: number, ID: 9, Start: offsetOf(6)}})
 		m.tail(6, 7)
 		m.point(0, 7)
 		o := m.options(memfs.New(), 0)
@@ -192,13 +192,13 @@ func TestVerifyLooksForAParentAtItsOwnAddress(t *testing.T) {
 	m, other := withOldSegment(t, object.Notes{Keep: archive.End}), buckettest.New()
 	m.write(m.name(archive.KindParents, 0, 0), parents.Encode([]parents.Parent{{
 		URL: "/old", Log: remote.Log{Cluster: "c", Broker: "a", ID: 7}, Range: archive.Range{To: offsetOf(4)},
-		History: lineage.List{{Epoch: 1, ID: 7}}, GivenUp: []archive.Range{{To: 1}},
+		History: epochs.History{{Epoch: 1, ID: 7}}, GivenUp: []archive.Range{{To: 1}},
 	}}))
 	source := Source{Bucket: m.bucket, OpenOther: func(string) (bucket.Bucket, error) { return other, nil }}
 	verifies := func(want error, others ...string) {
 		t.Helper()
 		all, err := Verify(t.Context(), source, func(_, _ int64) {})
-		must(t, err)
+		testkit.Must(t, err)
 		if !errors.Is(errors.Join(all[0].Problems...), want) || !slices.Equal(all[0].OtherArchives, others) {
 			t.Errorf("verify says %+v, want %v and %v", all[0], want, others)
 		}

@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 func TestARestoredFolderNamesAllItsAncestors(t *testing.T) {
@@ -22,11 +23,11 @@ func TestARestoredFolderNamesAllItsAncestors(t *testing.T) {
 		o := m.options(fsys, 0)
 		o.Log, o.URL = log, url
 		_, err := Run(t.Context(), o)
-		must(t, err)
+		testkit.Must(t, err)
 		data, _, err := durable.ReadChecked(fsys.CrashClone(memfs.OnlySynced), dir+"/"+parents.File)
-		must(t, err)
+		testkit.Must(t, err)
 		list, err := parents.Parse(data)
-		if must(t, err); len(m.bucket.Objects()) != objects {
+		if testkit.Must(t, err); len(m.bucket.Objects()) != objects {
 			t.Error("a restore has written to the bucket")
 		}
 		return list
@@ -34,7 +35,7 @@ func TestARestoredFolderNamesAllItsAncestors(t *testing.T) {
 	parent := func(id uint64, url string, from, to int) parents.Parent {
 		return parents.Parent{
 			URL: url, Log: remote.Log{Cluster: "c", Broker: "a", ID: id}, Time: 120,
-			History: lineage.List{{Epoch: 1, ID: id}},
+			History: epochs.History{{Epoch: 1, ID: id}},
 			Range:   archive.Range{From: offsetOf(from), To: offsetOf(to)},
 		}
 	}
@@ -55,9 +56,9 @@ func TestARestoredFolderNamesAllItsAncestors(t *testing.T) {
 	}
 
 	first.write(archive.Pin(second.epoch, offsetOf(4), time.Now().UnixMilli()), nil)
-	first.write(archive.Pin(lineage.Key{Number: 1, ID: 3}, offsetOf(4), 0), nil)
+	first.write(archive.Pin(epochs.Key{Number: 1, ID: 3}, offsetOf(4), 0), nil)
 	all, err := List(t.Context(), Source{Bucket: first.bucket})
-	if must(t, err); len(all[0].Pins) != 1 || all[0].Pins[0].Log != log || len(all[1].Parents) != 1 {
+	if testkit.Must(t, err); len(all[0].Pins) != 1 || all[0].Pins[0].Log != log || len(all[1].Parents) != 1 {
 		t.Errorf("the list is %+v", all)
 	}
 
@@ -68,7 +69,7 @@ func TestARestoredFolderNamesAllItsAncestors(t *testing.T) {
 		t.Errorf("with a damaged list: %v", err)
 	}
 	_, err = parents.Unpin(t.Context(), second.bucket, 2, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	if _, err := Run(t.Context(), o); err != nil {
 		t.Errorf("after the parents are given up: %v", err)
 	}

@@ -20,8 +20,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/founding"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // readers is how many parts or tails are in memory at a time.
@@ -69,7 +68,7 @@ type run struct {
 	log     remote.Log
 	archive *remote.Archive
 	listing remote.Listing
-	history lineage.List
+	history epochs.History
 	time    int64
 	// bad has the objects that could not be read, and cause is the error of the last one.
 	bad   map[archive.Name]error
@@ -153,8 +152,8 @@ func (r *run) restore(ctx context.Context, id Identity) (_ Result, err error) {
 		r.bad[plan.Point] = err
 		return Result{}, err
 	}
-	if log, err := strconv.ParseUint(id.Log, 16, 64); err == nil && founding.IsMarked(log) {
-		files[founding.File] = nil
+	if log, err := strconv.ParseUint(id.Log, 16, 64); err == nil && epochs.HasSharedRoutesTag(log) {
+		files[epochs.SharedRoutesFile] = nil
 	}
 	older, err := r.parentsOf(ctx, plan.Point)
 	if err != nil {
@@ -384,7 +383,7 @@ func damagedAt(l remote.Listing, offset string) error {
 }
 
 func withLastGood(
-	e *errdefs.Error, c archive.Contents, h lineage.List, at int64, bad map[archive.Name]error,
+	e *errdefs.Error, c archive.Contents, h epochs.History, at int64, bad map[archive.Name]error,
 ) *errdefs.Error {
 	good, ok := lastGood(c, h, at, bad)
 	switch {

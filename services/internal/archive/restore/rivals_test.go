@@ -8,15 +8,14 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/internal/archive"
-	"github.com/tandemlog/tandem/services/internal/generation"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // continued is the usual archive, in which the epoch with the id 9 has later gone on from a record.
 func continued(t *testing.T, number int64, from int) *master {
 	m := usual(t)
 	m.began = 145
-	m.announce(lineage.List{m.epoch.At(0), {Epoch: number, ID: 9, Start: offsetOf(from)}})
+	m.announce(epochs.History{m.epoch.EntryAt(0), {Epoch: number, ID: 9, Start: offsetOf(from)}})
 	m.tail(from, 15)
 	m.point(4, 15)
 	return m
@@ -38,7 +37,7 @@ func TestAnEarlierEpochOfAHistoryIsNoChoice(t *testing.T) {
 }
 
 func TestAnAbandonedBranchIsNamed(t *testing.T) {
-	promoted := generation.Floor(1) + 1
+	promoted := epochs.GenerationFloor(1) + 1
 	forced, switched, failedOver := continued(t, promoted, 12), continued(t, promoted, 14), continued(t, 2, 12)
 	for m, want := range map[*master][]string{forced: {"0000000000000001"}, switched: nil, failedOver: nil} {
 		all, err := List(t.Context(), Source{Bucket: m.bucket})

@@ -31,9 +31,7 @@ func patch(t testing.TB, fsys vfs.FS, name string, off int64, b []byte) {
 	if _, err := f.WriteAt(b, off); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(f.Sync(), f.Close()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, errors.Join(f.Sync(), f.Close()))
 }
 
 func dataFile(pos int64) string { return root + "/data/" + mappedfile.Name(pos-pos%dataSize) }
@@ -62,9 +60,7 @@ func synced(t *testing.T) (*memfs.FS, []entry.Header) {
 	t.Helper()
 	fsys := memfs.New()
 	l, _ := open(t, fsys, options())
-	if err := l.SaveHard(raft.HardState{Term: 1, Vote: "n0", Voter: true}); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.SaveHard(raft.HardState{Term: 1, Vote: "n0", Voter: true}))
 	for i := range 6 {
 		appendTo(t, l, made(raft.Index(10*i), 10, 1))
 		sync(t, l)
@@ -125,11 +121,11 @@ func TestRotBehindTheCheckpointIsDamage(t *testing.T) {
 		o := options()
 		o.Verify = true
 		_, _, err := entrylog.Open(left, root, o)
-		wantErr(t, err, entrylog.ErrDamaged)
+		testkit.WantError(t, err, entrylog.ErrDamaged)
 		// Without Verify it is found when it is read.
 		l, _ := open(t, left, options())
 		_, _, _, err = l.View(raft.Index(index), 1, 1)
-		wantErr(t, err, entrylog.ErrDamaged)
+		testkit.WantError(t, err, entrylog.ErrDamaged)
 		if index > 0 {
 			if _, n, release, err := l.View(0, 1, 1); err != nil || n != 1 {
 				t.Fatal(n, err)
@@ -141,14 +137,14 @@ func TestRotBehindTheCheckpointIsDamage(t *testing.T) {
 	}
 	patch(t, fsys, dataFile(last.Pos+int64(last.Size)), (last.Pos+int64(last.Size))%dataSize, make([]byte, 48))
 	_, _, err := entrylog.Open(fsys, root, options())
-	wantErr(t, err, entrylog.ErrDamaged)
+	testkit.WantError(t, err, entrylog.ErrDamaged)
 }
 
 // TestLeftOversAreNotEntries copies an older entry after the end, and bytes that look like one.
 func TestLeftOversAreNotEntries(t *testing.T) {
 	fsys, at := synced(t)
 	end := at[59].Pos + int64(at[59].Size)
-	file := readFile(t, fsys, dataFile(at[10].Pos))
+	file := testkit.ReadFile(t, fsys, dataFile(at[10].Pos))
 	old := file[at[10].Pos%dataSize:][:at[10].Size]
 	stale := entry.New(0, []byte("stale"))
 	entry.Stamp(stale, 60, 0, end, true) // of a term that is over
@@ -173,7 +169,7 @@ func TestBrokenVoteFileStopsTheNode(t *testing.T) {
 	fsys, _ := synced(t)
 	for _, name := range []string{"hard", "log"} {
 		path := root + "/tandem/" + name
-		full := readFile(t, fsys, path)
+		full := testkit.ReadFile(t, fsys, path)
 		for i := range full {
 			left := killed(fsys)
 			patch(t, left, path, int64(i), []byte{full[i] ^ 4})
@@ -183,11 +179,9 @@ func TestBrokenVoteFileStopsTheNode(t *testing.T) {
 			}
 		}
 		left := killed(fsys) // only the backup is left
-		if err := left.Remove(path); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, left.Remove(path))
 		_, _, err := entrylog.Open(left, root, options())
-		wantErr(t, err, durable.ErrCorrupt)
+		testkit.WantError(t, err, durable.ErrCorrupt)
 		left.SetHook(func(op memfs.Op) memfs.Action {
 			if op.Kind == memfs.KindOpen && op.Name == path {
 				return memfs.FailBefore(nil)
@@ -200,15 +194,13 @@ func TestBrokenVoteFileStopsTheNode(t *testing.T) {
 	}
 	// Gone for good: the entries stay, the vote does not.
 	for _, name := range []string{"hard", "hard.bak"} {
-		if err := fsys.Remove(root + "/tandem/" + name); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, fsys.Remove(root+"/tandem/"+name))
 	}
 	l, r := open(t, fsys, options())
 	if r.Voter || r.Vote != "" || r.Term != 1 || r.Last != 59 || r.NoVote == "" {
 		t.Errorf("without its vote file: %+v", r)
 	}
-	wantErr(t, l.Bootstrap(), entrylog.ErrNotEmpty)
+	testkit.WantError(t, l.Bootstrap(), entrylog.ErrNotEmpty)
 	closeLog(t, l)
 }
 
@@ -226,9 +218,7 @@ func TestIndexIsMadeAgain(t *testing.T) {
 	closeLog(t, l)
 	index := func(n int64) string { return root + "/index/" + mappedfile.Name(n*idxSize) }
 	remove := func(f *memfs.FS, n int64) {
-		if err := errors.Join(f.Remove(index(n)), f.SyncDir(root+"/index")); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, errors.Join(f.Remove(index(n)), f.SyncDir(root+"/index")))
 	}
 	for name, harm := range map[string]func(*memfs.FS){
 		"first file gone":  func(f *memfs.FS) { remove(f, 0) },
@@ -250,7 +240,7 @@ func TestIndexIsMadeAgain(t *testing.T) {
 		checkStart(t, l, r)
 		closeLog(t, l)
 		for n := range int64(3) {
-			if string(readFile(t, left, index(n))) != string(readFile(t, fsys, index(n))) {
+			if string(testkit.ReadFile(t, left, index(n))) != string(testkit.ReadFile(t, fsys, index(n))) {
 				t.Errorf("%s: index file %d differs", name, n)
 			}
 		}
@@ -271,9 +261,7 @@ func rewrite(t *testing.T, name string, change func([]byte) []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(name, change(b), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.WriteFile(name, change(b), 0o600))
 }
 
 // TestStoresThatJavaMisreads are cases in which DLedger discards, resurrects or misreads entries.

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
@@ -44,9 +45,7 @@ func TestPurgeEntryByEntry(t *testing.T) {
 		if h.Pos == file {
 			opens[file] = h.Index
 		}
-		if err := l.Purge(raft.Index(i)-1, 0); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, l.Purge(raft.Index(i)-1, 0))
 		unit := int64(opens[file]) * entry.UnitSize
 		if data, index := firstFile(t, fsys, "data"), firstFile(t, fsys, "index"); data != file || index != unit-unit%idxSize {
 			t.Fatalf("from entry %d on: files %d and %d, want those of the offsets %d and %d", i, data, index, file, unit)
@@ -61,15 +60,11 @@ func TestPurgeEntryByEntry(t *testing.T) {
 func TestPurgeAndTruncateToNothing(t *testing.T) {
 	l, fsys := filled(t)
 	last := l.Excess(3 * dataSize)
-	if err := l.Purge(last, last+1); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.Purge(last, last+1))
 	if size := l.Size(); size > 3*dataSize || size <= 2*dataSize || l.Excess(3*dataSize) != raft.NoIndex {
 		t.Errorf("%d bytes are left", size)
 	}
-	if err := l.Truncate(truncateTo(last, 1)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.Truncate(truncateTo(last, 1)))
 	closeLog(t, l)
 	o := options()
 	o.DataFileSize = 0
@@ -96,7 +91,7 @@ func TestFullToTheLastByte(t *testing.T) {
 			l, fsys := filled(t)
 			defer closeLog(t, l)
 			fsys.SetQuota(fsys.Used())
-			wantErr(t, do(l), vfs.ErrNoSpace)
+			testkit.WantError(t, do(l), vfs.ErrNoSpace)
 			fsys.SetQuota(0)
 			l.KeepSpare()
 			fsys.SetQuota(fsys.Used())
@@ -123,7 +118,7 @@ func TestPurgeBesideAReader(t *testing.T) {
 		t.Errorf("%+v, %v", h, err)
 	}
 	_, _, _, err = l.View(0, 1, 1)
-	wantErr(t, err, entrylog.ErrOutOfRange)
+	testkit.WantError(t, err, entrylog.ErrOutOfRange)
 	release()
 	before := fsys.Used()
 	if err := l.Purge(raft.NoIndex, 0); err != nil || fsys.Used() != before-dataSize {

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog"
@@ -17,9 +18,7 @@ func TestALostVoteStaysLost(t *testing.T) {
 	o.Async = true
 	fsys := memfs.New()
 	l, _ := open(t, fsys, o)
-	if err := l.SaveHard(raft.HardState{Term: 4, Vote: "n1", Voter: true}); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.SaveHard(raft.HardState{Term: 4, Vote: "n1", Voter: true}))
 	appendTo(t, l, made(0, 10, 4))
 	down := powerLoss(fsys)
 	closeLog(t, l)
@@ -51,16 +50,14 @@ func TestALostVoteStaysLost(t *testing.T) {
 func TestAPromiseThatAFailedSyncLeft(t *testing.T) {
 	fsys := memfs.New()
 	l, _ := open(t, fsys, options())
-	if err := l.SaveHard(raft.HardState{Term: 4, Voter: true}); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.SaveHard(raft.HardState{Term: 4, Voter: true}))
 	fsys.SetHook(func(op memfs.Op) memfs.Action {
 		if op.Kind == memfs.KindSyncDir {
 			return memfs.FailBefore(nil)
 		}
 		return memfs.Proceed
 	})
-	wantErr(t, l.SaveHard(raft.HardState{Term: 5, Vote: "n1", Voter: true}), entrylog.ErrFaulted)
+	testkit.WantError(t, l.SaveHard(raft.HardState{Term: 5, Vote: "n1", Voter: true}), entrylog.ErrFaulted)
 	fsys.SetHook(nil)
 	closeLog(t, l)
 	l, found := open(t, fsys, options())
@@ -79,9 +76,7 @@ func TestAsyncLosesItsVoteWithTheDisk(t *testing.T) {
 		o.Async = async
 		fsys := memfs.New()
 		l, _ := open(t, fsys, o)
-		if err := l.SaveHard(raft.HardState{Term: 4, Voter: true}); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, l.SaveHard(raft.HardState{Term: 4, Voter: true}))
 		appendTo(t, l, made(0, 10, 4))
 		fsys.SetHook(func(op memfs.Op) memfs.Action {
 			if op.Kind == memfs.KindSync {
@@ -90,7 +85,7 @@ func TestAsyncLosesItsVoteWithTheDisk(t *testing.T) {
 			}
 			return memfs.Proceed
 		})
-		wantErr(t, l.Sync(), entrylog.ErrFaulted)
+		testkit.WantError(t, l.Sync(), entrylog.ErrFaulted)
 		closeLog(t, l)
 		l, r := open(t, fsys, o)
 		if r.Voter == async || r.Term != 4 || r.Clean {
@@ -114,15 +109,13 @@ func TestWhatAFailedSyncLeft(t *testing.T) {
 		}
 		return memfs.Proceed
 	})
-	wantErr(t, l.Sync(), entrylog.ErrFaulted)
+	testkit.WantError(t, l.Sync(), entrylog.ErrFaulted)
 	fsys.SetHook(nil)
 	closeLog(t, l)
 
 	l, r := open(t, fsys, options())
 	promised := r.Last
-	if err := l.Checkpoint(promised); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.Checkpoint(promised))
 	l2, r := open(t, powerLoss(fsys), options())
 	if r.Last != promised {
 		t.Errorf("the start found entries up to %d, after a loss of power they end at %d", promised, r.Last)
@@ -139,21 +132,17 @@ func TestCommitIndexSurvivesAKill(t *testing.T) {
 	l, _ := open(t, fsys, options())
 	appendTo(t, l, made(0, 100, 1))
 	sync(t, l)
-	if err := l.Checkpoint(50); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.Checkpoint(50))
 	l.NoteCommitted(99)
 	left := killed(fsys)
 	next, r := open(t, left, options())
 	if r.Committed != 99 {
 		t.Errorf("committed up to %d", r.Committed)
 	}
-	wantErr(t, next.Truncate(truncateTo(98, 1)), entrylog.ErrCommitted)
+	testkit.WantError(t, next.Truncate(truncateTo(98, 1)), entrylog.ErrCommitted)
 	closeLog(t, next)
 
-	if err := l.Truncate(truncateTo(59, 1)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.Truncate(truncateTo(59, 1)))
 	if _, r := open(t, killed(fsys), options()); r.Committed != 50 {
 		t.Errorf("without the entry: committed up to %d", r.Committed)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
@@ -22,9 +23,7 @@ import (
 func TestDiskFullAndBack(t *testing.T) {
 	fsys := memfs.New()
 	l, _ := open(t, fsys, options())
-	if err := l.SaveHard(raft.HardState{Term: 1, Vote: "n0", Voter: true}); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.SaveHard(raft.HardState{Term: 1, Vote: "n0", Voter: true}))
 	appendTo(t, l, made(0, 10, 1))
 	fsys.SetQuota(fsys.Used() + 2*dataSize)
 	var full error
@@ -35,11 +34,9 @@ func TestDiskFullAndBack(t *testing.T) {
 			t.Fatalf("refused, but the log goes to %d", l.Last())
 		}
 	}
-	wantErr(t, full, vfs.ErrNoSpace)
-	wantErr(t, l.Reserve(1000, 3*dataSize), vfs.ErrNoSpace)
-	if err := errors.Join(l.Sync(), l.Err()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.WantError(t, full, vfs.ErrNoSpace)
+	testkit.WantError(t, l.Reserve(1000, 3*dataSize), vfs.ErrNoSpace)
+	testkit.Must(t, errors.Join(l.Sync(), l.Err()))
 	want := contents(t, l)
 	fsys.SetQuota(1) // nothing more at all
 	left := killed(fsys)
@@ -47,19 +44,15 @@ func TestDiskFullAndBack(t *testing.T) {
 	if err := same(contents(t, l2), want); err != nil || !r.Voter {
 		t.Fatalf("restarted on a full disk: %v, %+v", err, r)
 	}
-	wantErr(t, l2.Append(made(l2.Last()+1, 30, 1)), vfs.ErrNoSpace)
+	testkit.WantError(t, l2.Append(made(l2.Last()+1, 30, 1)), vfs.ErrNoSpace)
 	left.SetQuota(0)
 	appendTo(t, l2, made(l2.Last()+1, 30, 1))
 	closeLog(t, l2)
 	fsys.SetQuota(0)
-	if err := l.Reserve(1000, 3*dataSize); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, l.Reserve(1000, 3*dataSize))
 	more := made(l.Last()+1, 60, 1)
 	appendTo(t, l, more)
-	if err := same(contents(t, l), append(want, more...)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, same(contents(t, l), append(want, more...)))
 	closeLog(t, l)
 	l, r = open(t, fsys, options())
 	if r.TailCleared || r.Last != raft.Index(len(want)+59) {
@@ -84,7 +77,7 @@ func TestARefusedBatchIsGoneAfterAStop(t *testing.T) {
 		}
 		return memfs.Proceed
 	})
-	wantErr(t, l.Append(made(3, 3, 1)), vfs.ErrNoSpace)
+	testkit.WantError(t, l.Append(made(3, 3, 1)), vfs.ErrNoSpace)
 	fsys.SetHook(nil)
 	closeLog(t, l)
 	l, r := open(t, fsys, options())
@@ -106,9 +99,7 @@ func TestReservedSpaceIsEnough(t *testing.T) {
 				p := entry.New(0, bytes.Repeat([]byte("x"), size-entry.HeaderSize))
 				batch = append(batch, raft.Entry{Index: raft.Index(12 + i), Term: 1, Size: size, Payload: p})
 			}
-			if err := l.Reserve(n, int64(n*size)); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, l.Reserve(n, int64(n*size)))
 			fsys.SetQuota(fsys.Used())
 			if err := l.Append(batch); err != nil {
 				t.Fatalf("%d entries of %d bytes: %v", n, size, err)
@@ -137,7 +128,7 @@ func TestReserveNotesHowFarIsWritten(t *testing.T) {
 			appendTo(t, l, []raft.Entry{{Index: l.Last() + 1, Term: 1, Size: len(large), Payload: large}})
 		}
 	}
-	wantErr(t, err, vfs.ErrNoSpace)
+	testkit.WantError(t, err, vfs.ErrNoSpace)
 	fsys.SetQuota(0)
 	if err := l.Reserve(1, int64(len(large))); err != nil {
 		t.Error(err)
@@ -169,26 +160,24 @@ func TestWhatDoesNotFollowIsRefused(t *testing.T) {
 			t.Errorf("%s: %v, last %d", name, err, l.Last())
 		}
 	}
-	if err := l.Checkpoint(7); err != nil {
-		t.Fatal(err)
-	}
-	wantErr(t, l.Truncate(truncateTo(6, 3)), entrylog.ErrCommitted)
-	wantErr(t, l.Truncate(truncateTo(10, 3)), entrylog.ErrOutOfRange)
-	wantErr(t, l.Purge(9, 0), entrylog.ErrOutOfRange) // not durable
-	wantErr(t, l.Purge(raft.NoIndex, 10), entrylog.ErrOutOfRange)
+	testkit.Must(t, l.Checkpoint(7))
+	testkit.WantError(t, l.Truncate(truncateTo(6, 3)), entrylog.ErrCommitted)
+	testkit.WantError(t, l.Truncate(truncateTo(10, 3)), entrylog.ErrOutOfRange)
+	testkit.WantError(t, l.Purge(9, 0), entrylog.ErrOutOfRange) // not durable
+	testkit.WantError(t, l.Purge(raft.NoIndex, 10), entrylog.ErrOutOfRange)
 	sync(t, l)
 	for _, i := range []raft.Index{-1, 10} {
 		_, _, _, err := l.View(i, 1, 1)
-		wantErr(t, err, entrylog.ErrOutOfRange)
+		testkit.WantError(t, err, entrylog.ErrOutOfRange)
 	}
 	if l.Err() != nil || l.Last() != 9 {
 		t.Fatal(l.Err())
 	}
 	appendTo(t, l, made(10, 1, 3))
 	closeLog(t, l)
-	wantErr(t, l.Append(made(11, 1, 3)), entrylog.ErrClosed)
+	testkit.WantError(t, l.Append(made(11, 1, 3)), entrylog.ErrClosed)
 	_, _, _, err := l.View(1, 1, 1)
-	wantErr(t, err, entrylog.ErrClosed)
+	testkit.WantError(t, err, entrylog.ErrClosed)
 	for _, o := range []entrylog.Options{{DataFileSize: 100}, {IndexFileSize: 4097}, {MaxEntry: 48}, {MaxEntry: 4<<20 + 1}} {
 		if _, _, err := entrylog.Open(memfs.New(), root, o); errdefs.ReasonOf(err) != "INVALID_FIELD" {
 			t.Errorf("%+v is taken: %v", o, err)
@@ -202,9 +191,7 @@ func TestTruncatedEntriesStayTruncated(t *testing.T) {
 	l, _ := open(t, fsys, options())
 	appendTo(t, l, made(0, 100, 1))
 	sync(t, l)
-	if err := errors.Join(l.Checkpoint(40), l.SaveHard(raft.HardState{Term: 2, Voter: true}), l.Truncate(truncateTo(41, 1))); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, errors.Join(l.Checkpoint(40), l.SaveHard(raft.HardState{Term: 2, Voter: true}), l.Truncate(truncateTo(41, 1))))
 	for _, left := range []*memfs.FS{powerLoss(fsys), killed(fsys)} {
 		l, r := open(t, left, options())
 		if r.Last != 41 || r.Committed != 40 {
@@ -235,9 +222,7 @@ func TestAsyncLosesItsVoteWithTheMachine(t *testing.T) {
 		o.Async = !c.sync
 		fsys := memfs.New()
 		l, _ := open(t, fsys, o)
-		if err := l.SaveHard(hard); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, l.SaveHard(hard))
 		appendTo(t, l, made(0, 10, 4))
 		left := killed(fsys)
 		closeLog(t, l)
@@ -267,7 +252,7 @@ func TestOpenMakesDurableWhatItFound(t *testing.T) {
 		}
 		return memfs.Proceed
 	})
-	wantErr(t, l.Append(made(30, 2, 1)), entrylog.ErrFaulted)
+	testkit.WantError(t, l.Append(made(30, 2, 1)), entrylog.ErrFaulted)
 	fsys.SetHook(nil)
 	closeLog(t, l) // as a process that ends: nothing is synced
 	l, _ = open(t, fsys, options())
@@ -310,9 +295,9 @@ func TestFailedSyncIsTheEnd(t *testing.T) {
 		}
 		return memfs.Proceed
 	})
-	wantErr(t, l.Sync(), entrylog.ErrFaulted)
+	testkit.WantError(t, l.Sync(), entrylog.ErrFaulted)
 	for _, err := range []error{l.Sync(), l.Append(made(5, 1, 1)), l.Checkpoint(1), l.Truncate(truncateTo(2, 1)), l.SaveHard(raft.HardState{Term: 2})} {
-		wantErr(t, err, entrylog.ErrFaulted)
+		testkit.WantError(t, err, entrylog.ErrFaulted)
 	}
 	if syncs != 1 || len(contents(t, l)) != 5 || l.Synced() != raft.NoIndex {
 		t.Errorf("%d syncs, %d entries, synced %d", syncs, len(contents(t, l)), l.Synced())
@@ -365,15 +350,11 @@ func TestReadersBesideTheWriter(t *testing.T) {
 		sync(t, l)
 		if round%3 == 1 {
 			last := l.Last() - 30
-			if err := l.Truncate(truncateTo(last, term)); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, l.Truncate(truncateTo(last, term)))
 			term++
 		}
 		if round%10 == 9 {
-			if err := l.Purge(l.First()+200, 0); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, l.Purge(l.First()+200, 0))
 		}
 	}
 	stop.Store(true)

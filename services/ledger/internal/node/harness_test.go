@@ -3,7 +3,6 @@ package node_test
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -83,9 +82,7 @@ func (c *cluster) start(id raft.NodeID, fsys *memfs.FS, bootstrap bool) *member 
 		c.t.Fatal(err)
 	}
 	if bootstrap {
-		if err := log.Bootstrap(); err != nil {
-			c.t.Fatal(err)
-		}
+		testkit.Must(c.t, log.Bootstrap())
 		r.HardState = raft.Bootstrap()
 	}
 	c.starts++
@@ -338,11 +335,4 @@ func bubble(t *testing.T, n int, tune func(*node.Options), test func(*testing.T,
 		}()
 		test(t, c)
 	})
-}
-
-func wantErr(t testing.TB, err, want error) {
-	t.Helper()
-	if !errors.Is(err, want) {
-		t.Fatalf("%v, want %v", err, want)
-	}
 }

@@ -3,6 +3,7 @@ package node_test
 import (
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/node"
@@ -17,20 +18,16 @@ func TestProposeInATerm(t *testing.T) {
 		if _, err := first.node.ProposeIn(t.Context(), term, batchOf("y")); err != nil {
 			t.Fatal(err)
 		}
-		if err := first.node.Transfer(t.Context(), to.id); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, first.node.Transfer(t.Context(), to.id))
 		c.settle(c.put("z"))
-		if err := to.node.Transfer(t.Context(), first.id); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, to.node.Transfer(t.Context(), first.id))
 		last := c.put("again")
 		if c.leader() != first {
 			t.Fatalf("%s leads", c.leader().id)
 		}
 		for _, old := range []raft.Term{term, term + 1, first.node.Soft().Term + 1} {
 			_, err := first.node.ProposeIn(t.Context(), old, batchOf("no"))
-			wantErr(t, err, node.ErrNotLeader)
+			testkit.WantError(t, err, node.ErrNotLeader)
 		}
 		if _, err := first.node.ProposeIn(t.Context(), first.node.Soft().Term, batchOf("yes")); err != nil {
 			t.Error(err)
@@ -57,6 +54,6 @@ func TestBootstrap(t *testing.T) {
 			t.Errorf("the id is %#v", got)
 		}
 		_, err := m.node.Bootstrap(t.Context(), 7)
-		wantErr(t, err, node.ErrBootstrapRace)
+		testkit.WantError(t, err, node.ErrBootstrapRace)
 	})
 }

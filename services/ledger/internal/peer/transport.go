@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
-	"github.com/tandemlog/tandem/services/ledger/internal/refusal"
 )
 
 // Inbox is the node. Deliver says whether it took the message, whose entries belong to it from then on.
@@ -44,7 +44,7 @@ type Options struct {
 	// Admit returns the error for a sender that the node would not take, so that the sender learns why. It gets the
 	// fields of the envelope. The node checks them again; nil: only the node does.
 	Admit   func(raft.Message) error
-	Refused *refusal.Tally
+	Refused *Refusals
 	Log     *slog.Logger
 	Meter   metric.Meter
 }
@@ -74,7 +74,7 @@ type Transport struct {
 func New(o Options, log Log, inbox Inbox) (*Transport, error) {
 	o = o.withDefaults()
 	t := &Transport{o: o, log: log, inbox: inbox}
-	t.remotes.changed = make(chan struct{}, 1)
+	t.remotes.changed = syncx.NewWakeup()
 	t.answers.calls, t.answers.streams = map[uint64]*waiting{}, map[raft.NodeID]*pushStream{}
 	t.decoder = decoder{group: o.Group, self: o.Self, maxEntry: o.MaxEntry, known: t.remotes.knows, admit: o.Admit}
 	if err := t.SetMembers(o.Members, false); err != nil {

@@ -19,59 +19,59 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
-	"github.com/tandemlog/tandem/services/proxy/internal/signature"
 )
 
-// Gate is the guard of a proxy.
+// Gate authenticates the clients of a proxy, and checks their rights.
 type Gate struct {
 	*authz.Guard
-	// Cluster is the resource of requests about brokers.
-	Cluster rights.Resource
-	// Balancers are trusted to name a client's address by the PROXY protocol.
-	Balancers []netip.Prefix
-	// NodeClusters returns the cluster names that the nodes have reported. It is set before the first call arrives.
-	NodeClusters func() []string
+	// ClusterResource is the resource of requests about brokers.
+	ClusterResource rights.Resource
+	// TrustedBalancers are trusted to name a client's address by the PROXY protocol.
+	TrustedBalancers []netip.Prefix
+	// NodeClusterNames returns the cluster names that the nodes have reported. It is set before the first call arrives.
+	NodeClusterNames func() []string
 }
 
 // Enforces reports whether denied requests fail.
 func (g *Gate) Enforces() bool { return g.Mode() == authz.Enforce }
 
-// Peer is one connection. It is nil where rights are off. Its methods may be called concurrently.
-type Peer struct {
-	gate     *Gate
-	from     netip.AddrPort
-	unsigned authz.Proof
-	verifier signature.Verifier
+// Authenticator authenticates the requests of one client connection. It is nil where rights are off. Its methods may be
+// called concurrently.
+type Authenticator struct {
+	gate            *Gate
+	clientAddr      netip.AddrPort
+	proofIfUnsigned authz.Proof
+	verifier        signatureVerifier
 }
 
-// Peer returns the peer of a connection. The state is nil without TLS.
-func (g *Gate) Peer(remote net.Addr, state *tls.ConnectionState) *Peer {
+// NewAuthenticator returns the authenticator for a new connection. The state is nil without TLS.
+func (g *Gate) NewAuthenticator(remote net.Addr, state *tls.ConnectionState) *Authenticator {
 	if !g.On() {
 		return nil
 	}
-	return &Peer{gate: g, from: g.Source(remote), unsigned: authz.ByConnection(state)}
+	return &Authenticator{gate: g, clientAddr: g.ClientAddr(remote), proofIfUnsigned: authz.ByConnection(state)}
 }
 
-// Source returns the address of a connection's client. A PROXY header counts only if a trusted balancer has sent it.
-func (g *Gate) Source(remote net.Addr) netip.AddrPort {
+// ClientAddr returns the address of a connection's client. A PROXY header counts only if a trusted balancer sent it.
+func (g *Gate) ClientAddr(remote net.Addr) netip.AddrPort {
 	from := addressOf(grpcx.TCPPeer(remote))
-	if slices.ContainsFunc(g.Balancers, func(p netip.Prefix) bool { return p.Contains(from.Addr()) }) {
+	if slices.ContainsFunc(g.TrustedBalancers, func(p netip.Prefix) bool { return p.Contains(from.Addr()) }) {
 		from = addressOf(remote)
 	}
 	return from
 }
 
-// AccountOrHost tells the callers of Tandem's own gRPC apart: by their account, and without one by their IP address.
+// AccountOrHost identifies a caller of Tandem's own gRPC by its account, or else by its IP address.
 func (g *Gate) AccountOrHost(ctx context.Context) string {
 	name := authz.From(ctx).Name()
 	if p, ok := peer.FromContext(ctx); ok && (name == "" || name == rights.Anonymous) {
-		return "/" + g.Source(p.Addr).Addr().String() // No account has a slash.
+		return "/" + g.ClientAddr(p.Addr).Addr().String() // No account has a slash.
 	}
 	return name
 }
 
-// AwaitVersion waits until this proxy decides by a version of the accounts or a later one, or until ctx ends.
-func (g *Gate) AwaitVersion(ctx context.Context, v rights.Version) {
+// AwaitAccountsVersion waits until this proxy decides by a version of the accounts or a later one, or until ctx ends.
+func (g *Gate) AwaitAccountsVersion(ctx context.Context, v rights.Version) {
 	for {
 		changed := g.Changed()
 		if d := g.Document(); d != nil && d.Version.Compare(v) >= 0 {
@@ -85,7 +85,7 @@ func (g *Gate) AwaitVersion(ctx context.Context, v rights.Version) {
 	}
 }
 
-// addressOf gives an address without IP one that no rule for loopback matches.
+// addressOf returns the IP address and port of a. Without one it returns 0.0.0.0, which no rule for loopback matches.
 func addressOf(a net.Addr) netip.AddrPort {
 	p, err := netip.ParseAddrPort(a.String())
 	if err != nil {
@@ -94,39 +94,40 @@ func addressOf(a net.Addr) netip.AddrPort {
 	return netip.AddrPortFrom(p.Addr().Unmap().WithZone(""), p.Port())
 }
 
-// ByHeader returns who makes a gRPC call. Besides RocketMQ's signature it takes the tokens of Tandem's own clients.
-func (p *Peer) ByHeader(method, authorization, dateTime string) Caller {
+// GRPCCaller returns who makes a gRPC call. Besides RocketMQ's signature it takes the tokens of Tandem's own clients.
+func (p *Authenticator) GRPCCaller(method, authorization, dateTime string) Caller {
 	if p == nil {
 		return Caller{}
 	}
 	if token, ok := strings.CutPrefix(authorization, grpcx.BearerPrefix); ok {
 		name, _, found := strings.Cut(token, ":")
-		if !found { // all of it may be a secret
+		if !found { // The whole token may be a secret.
 			name = ""
 		}
 		return p.caller(method, name, authz.ByToken(token))
 	}
-	signed, err := signature.ParseHeader(authorization, dateTime)
-	return p.bySignature(method, &signed, err)
+	signed, err := parseGRPCSignature(authorization, dateTime)
+	return p.callerBySignature(method, &signed, err)
 }
 
-// ByFields returns who sends a classic request. Each is verified, as a signature covers only its own body.
-func (p *Peer) ByFields(method string, header *frame.Command, body []byte) Caller {
+// ClassicCaller returns who sends a classic request. Each is verified, as a signature covers only its own body.
+func (p *Authenticator) ClassicCaller(method string, header *frame.Command, body []byte) Caller {
 	if p == nil {
 		return Caller{}
 	}
-	signed, err := signature.ParseFields(header, body)
-	return p.bySignature(method, &signed, err)
+	signed, err := parseClassicSignature(header, body)
+	return p.callerBySignature(method, &signed, err)
 }
 
-// bySignature keeps nothing of the request. After a change the caller stays known while its secret is the account's.
-func (p *Peer) bySignature(method string, signed *signature.Signed, malformed error) Caller {
+// callerBySignature returns who has signed a request, and keeps nothing of that request. After a change of the
+// accounts, the caller stays authenticated as long as its account has the same secret.
+func (p *Authenticator) callerBySignature(method string, signed *signedRequest, malformed error) Caller {
 	name := signed.AccessKey
 	switch {
 	case malformed != nil:
 		return p.caller(method, name, func(*rights.Snapshot) (*rights.Identity, error) { return nil, malformed })
 	case name == "":
-		return p.caller(method, "", p.unsigned)
+		return p.caller(method, "", p.proofIfUnsigned)
 	}
 	var secrets [][]byte
 	if id, err := p.gate.Snapshot().ByName(name); err == nil {
@@ -147,15 +148,15 @@ func (p *Peer) bySignature(method string, signed *signature.Signed, malformed er
 	})
 }
 
-func (p *Peer) caller(method, claimed string, proof authz.Proof) Caller {
-	return Caller{p.gate.NewCaller(method, p.from, claimed, proof), p.gate, claimed}
+func (p *Authenticator) caller(method, claimed string, proof authz.Proof) Caller {
+	return Caller{p.gate.NewCaller(method, p.clientAddr, claimed, proof), p.gate, claimed}
 }
 
 // Caller is who makes a request. The zero value serves a proxy whose rights are off, and may do everything.
 type Caller struct {
 	*authz.Caller
-	gate    *Gate
-	claimed string
+	gate      *Gate
+	accessKey string
 }
 
 type callerKey struct{}
@@ -174,35 +175,35 @@ func From(ctx context.Context) Caller {
 	return c
 }
 
-// maxID is the longest id of a client, bytes.
-const maxID = 255
+// maxClientIDLength is the longest id of a client, in bytes.
+const maxClientIDLength = 255
 
-// Own returns a name for a client id that no other account can have. Clients choose their ids, and others see them.
-// In mode audit it does not change when the account is created.
-func (c Caller) Own(clientID string) string {
+// ScopedClientID returns a name for a client id that no other account can have. Clients choose their ids, and others
+// see them. In mode audit it does not change when the account is created.
+func (c Caller) ScopedClientID(clientID string) string {
 	if c.Caller == nil {
 		return clientID
 	}
 	name := c.Name()
-	if name == "" && !c.gate.Snapshot().IsSecret(c.claimed) { // mode audit serves a client that swaps key and secret
-		name = c.claimed
+	if name == "" && !c.gate.Snapshot().IsSecret(c.accessKey) { // mode audit serves a client that swaps key and secret
+		name = c.accessKey
 	}
 	id := cmp.Or(name, rights.Anonymous) + "/" + clientID // no account has a slash
-	if len(id) > maxID {
+	if len(id) > maxClientIDLength {
 		sum := sha256.Sum256([]byte(id))
 		return "/" + hex.EncodeToString(sum[:])
 	}
 	return id
 }
 
-// Gone reports whether the caller's requests are refused now, whatever they are.
-func (c Caller) Gone() bool {
+// IsRevoked reports whether the caller's requests are refused now, whatever they are.
+func (c Caller) IsRevoked() bool {
 	return c.Caller != nil && c.Identity() == nil && !c.May(authz.See, rights.Resource{})
 }
 
-// CheckRoute is Check for the queues of a topic, which any right on it shows. The request does not say whether a
-// producer or a consumer asks, so the denial names both grants.
-func (c Caller) CheckRoute(topic string) error {
+// CheckMaySeeRoute checks that the caller may see a topic's route, for which any right on the topic is enough. The
+// request does not say whether a producer or a consumer asks, so the denial names both grants.
+func (c Caller) CheckMaySeeRoute(topic string) error {
 	on := rights.Topic(topic)
 	if c.Caller == nil || c.Strict().May(authz.See, on) {
 		return nil
@@ -214,8 +215,8 @@ func (c Caller) CheckRoute(topic string) error {
 	return err
 }
 
-// Creating calls create for a topic that a request creates on its way, if the caller may.
-func (c Caller) Creating(topic string, create func() error) error {
+// AutoCreateTopic checks that the caller may create a topic automatically, calls create, and audits the result.
+func (c Caller) AutoCreateTopic(topic string, create func() error) error {
 	on := rights.Topic(topic)
 	err := c.Check(rights.Create, on)
 	if err == nil {
@@ -225,8 +226,8 @@ func (c Caller) Creating(topic string, create func() error) error {
 	return err
 }
 
-// OrInvalid returns what is wrong with a name in place of its denial, as no grant would help. invalid may be nil.
-func OrInvalid(denial, invalid error) error {
+// InvalidNameOrDenial returns the error about an invalid name, if any, in place of a denial: no grant would help.
+func InvalidNameOrDenial(denial, invalid error) error {
 	if invalid != nil && errdefs.ClassOf(denial) == errdefs.PermissionDenied {
 		return invalid
 	}

@@ -12,69 +12,73 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
-// address returns the host:port at which the client of a connection reaches a broker group.
-func (c *conn) address(b *broker) string {
-	if b.advertised == "" || c.internal() {
+// brokerAddress returns the host:port at which the client of a connection reaches a broker group.
+func (c *conn) brokerAddress(b *Broker) string {
+	if b.advertisedAddr == "" || c.isOnInternalPort() {
 		return c.storeHost(b).String()
 	}
-	return b.advertised
+	return b.advertisedAddr
 }
 
-// internal reports whether the client has connected to one of Options.InternalPorts.
-func (c *conn) internal() bool { return slices.Contains(c.s.o.InternalPorts, int(c.local.Port())) }
+// isOnInternalPort reports whether the client has connected to one of Options.PortsWithoutAdvertise.
+func (c *conn) isOnInternalPort() bool {
+	return slices.Contains(c.server.opts.PortsWithoutAdvertise, int(c.localAddr.Port()))
+}
 
-// Addresses returns the host:port at which clients reach each broker group, as far as that follows from the options and
-// from the address that the proxy listens on.
-func (s *Server) Addresses(listen net.Addr) map[string]string {
+// BrokerAddresses returns the host:port at which clients reach each broker group, as far as that follows from the
+// options and from the address that the proxy listens on.
+func (s *Server) BrokerAddresses(listen net.Addr) map[string]string {
 	all, local := map[string]string{}, addrOf(listen)
 	for _, b := range s.brokers {
-		all[b.Name] = b.advertised
-		if b.advertised == "" && local.IsValid() && !local.Addr().IsUnspecified() {
-			all[b.Name] = netip.AddrPortFrom(local.Addr(), cmp.Or(b.port, local.Port())).String()
+		all[b.Name] = b.advertisedAddr
+		if b.advertisedAddr == "" && local.IsValid() && !local.Addr().IsUnspecified() {
+			all[b.Name] = netip.AddrPortFrom(local.Addr(), cmp.Or(b.advertisedPort, local.Port())).String()
 		}
 	}
 	return all
 }
 
-// Advertises reports whether Options.Advertise has an address for a broker group.
-func (s *Server) Advertises(broker string) bool { return s.broker(broker).advertised != "" }
-
-// storeHost is address as records and message ids hold it. Tools connect there to read a message by its id.
-func (c *conn) storeHost(b *broker) netip.AddrPort {
-	ip := c.local.Addr()
-	if c.internal() {
-		return netip.AddrPortFrom(ip, cmp.Or(c.s.o.Ports[b.Name], c.local.Port()))
-	}
-	if found, ok := c.s.resolved.Load(b.host); ok {
-		ip, _ = found.(netip.Addr)
-	}
-	return netip.AddrPortFrom(ip, cmp.Or(b.port, c.local.Port()))
+// HasAdvertisedAddress reports whether Options.Advertise has an address for a broker group.
+func (s *Server) HasAdvertisedAddress(broker string) bool {
+	return s.broker(broker).advertisedAddr != ""
 }
 
-// locate sets where clients reach the broker group. Its own port comes before the port of the common address.
-func (b *broker) locate(o Options) {
+// storeHost returns a broker group's address for records and message ids. Tools connect there to read by an id.
+func (c *conn) storeHost(b *Broker) netip.AddrPort {
+	ip := c.localAddr.Addr()
+	if c.isOnInternalPort() {
+		return netip.AddrPortFrom(ip, cmp.Or(c.server.opts.PortByBroker[b.Name], c.localAddr.Port()))
+	}
+	if found, ok := c.server.resolvedHosts.Load(b.advertisedHost); ok {
+		ip, _ = found.(netip.Addr)
+	}
+	return netip.AddrPortFrom(ip, cmp.Or(b.advertisedPort, c.localAddr.Port()))
+}
+
+// setAddress sets where clients reach the broker group. A port of its own overrides the common address's port.
+func (b *Broker) setAddress(o Options) {
 	addr, own := o.Advertise[b.Name]
-	host, port, _ := net.SplitHostPort(cmp.Or(addr, o.Advertise[""])) // checked, or empty
+	host, port, _ := net.SplitHostPort(cmp.Or(addr, o.Advertise[""])) // The address is valid or empty.
 	number, _ := strconv.ParseUint(port, 10, 16)
-	b.host, b.port = host, uint16(number)
+	b.advertisedHost, b.advertisedPort = host, uint16(number)
 	if !own {
-		b.port = cmp.Or(o.Ports[b.Name], b.port)
+		b.advertisedPort = cmp.Or(o.PortByBroker[b.Name], b.advertisedPort)
 	}
 	if host != "" {
-		b.advertised = net.JoinHostPort(host, itoa(int(b.port)))
+		b.advertisedAddr = net.JoinHostPort(host, itoa(int(b.advertisedPort)))
 	}
 	if ip, err := netip.ParseAddr(host); err == nil {
-		b.s.resolved.Store(host, ip)
+		b.server.resolvedHosts.Store(host, ip)
 	}
 }
 
 // resolveHosts keeps the IP addresses of the advertised hosts up to date until ctx ends. A host that is unknown here
 // may still be known to clients; only their message ids then have the proxy's local address.
 func (s *Server) resolveHosts(ctx context.Context) {
-	for ctx.Err() == nil && len(s.o.Advertise) > 0 {
+	for ctx.Err() == nil && len(s.opts.Advertise) > 0 {
 		for _, b := range s.brokers {
-			if ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", b.host); err == nil && len(ips) > 0 {
-				s.resolved.Store(b.host, ips[0].Unmap())
+			if ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", b.advertisedHost); err == nil && len(ips) > 0 {
+				s.resolvedHosts.Store(b.advertisedHost, ips[0].Unmap())
 			}
 		}
 		backoff.Sleep(ctx, time.Minute)
@@ -82,7 +86,7 @@ func (s *Server) resolveHosts(ctx context.Context) {
 }
 
 // broker returns the broker group of a name, or nil.
-func (s *Server) broker(name string) *broker {
+func (s *Server) broker(name string) *Broker {
 	for _, b := range s.brokers {
 		if b.Name == name {
 			return b
@@ -91,28 +95,45 @@ func (s *Server) broker(name string) *broker {
 	return nil
 }
 
-// brokers returns the broker groups that a request can mean: the group that it names, its port's group, or all.
-func (r *request) brokers() []*broker {
-	s := r.conn.s
+// TargetBrokers returns the broker groups that a request can mean: the group that it names, its port's group, or all.
+func (r *Request) TargetBrokers() []*Broker {
+	s := r.conn.server
 	if len(s.brokers) == 1 {
 		return s.brokers
 	}
 	name := cmp.Or(r.Field("bname"), r.Field("n"), r.Field("brokerName"))
-	if b := cmp.Or(s.broker(name), r.conn.only); b != nil && (name == "" || name == b.Name) {
-		return []*broker{b}
+	if b := cmp.Or(s.broker(name), r.conn.portBroker); b != nil && (name == "" || name == b.Name) {
+		return []*Broker{b}
 	}
 	if name != "" {
-		r.fail(refuse(systemError, "this proxy has no broker group %.64q; give all proxies the same", name))
+		r.RecordErr(Refuse(SystemError, "this proxy has no broker group %.64q; give all proxies the same", name))
 	}
 	return s.brokers
 }
 
-// broker returns the broker group that a request means.
-func (r *request) broker() *broker {
-	brokers := r.brokers()
+// Broker returns the broker group that a request means.
+func (r *Request) Broker() *Broker {
+	brokers := r.TargetBrokers()
 	if len(brokers) > 1 {
-		r.fail(refuse(noPermission, "the request does not name its broker group, and this port serves several; "+
+		r.RecordErr(Refuse(NoPermission, "the request does not name its broker group, and this port serves several; "+
 			"give each a port of its own in classic.listen of the proxy, as NAME/host:port"))
 	}
 	return brokers[0]
 }
+
+// ReachableBrokers returns the broker groups whose config sync has a leader, or all if none has one.
+func (s *Server) ReachableBrokers() []*Broker {
+	if led := slices.DeleteFunc(slices.Clone(s.brokers), (*Broker).LacksConfigLeader); len(led) > 0 {
+		return led
+	}
+	return s.brokers
+}
+
+// Brokers returns all broker groups.
+func (s *Server) Brokers() []*Broker { return s.brokers }
+
+// BrokerAddress returns the host:port at which the request's client reaches a broker group.
+func (r *Request) BrokerAddress(b *Broker) string { return r.conn.brokerAddress(b) }
+
+// LocalPort returns the port to which the request's client has connected.
+func (r *Request) LocalPort() uint16 { return r.conn.localAddr.Port() }

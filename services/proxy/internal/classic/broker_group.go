@@ -15,75 +15,59 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// broker is a broker group, with what this proxy follows of it.
-type broker struct {
+// Broker is a broker group, with this proxy's streams to it and the commits and sends that are under way.
+type Broker struct {
 	*route.Broker
-	s          *Server
-	advertised string // host:port; empty: the address that the client has connected to
-	host       string
-	port       uint16 // 0: the port that the client has connected to
-	added      []byte // the properties that records get on their way to a client
+	server                *Server
+	advertisedAddr        string // host:port; empty: the address that the client has connected to
+	advertisedHost        string
+	advertisedPort        uint16 // 0: the port that the client has connected to
+	addedRecordProperties []byte // the properties that records get on their way to a client
 
-	serving atomic.Pointer[coordinator.Serving] // its last coordinator
-	// shortIDs is set for the stream after one that the coordinator has ended at a long client id, as release 4 does.
-	shortIDs atomic.Bool
-	// changingSince is when the last coordinator said that it stops; nil: it has not.
-	changingSince atomic.Pointer[time.Time]
-	commits       *commits
-	ends          ends
-	finalReports  finalReports
+	lastCoordinator atomic.Pointer[coordinator.Serving] // the coordinator that has last served the broker group
+	// needsShortClientIDs says that the coordinator ended the last stream because of a long id, as release 4 does.
+	needsShortClientIDs atomic.Bool
+	// coordinatorStopAt is when the last coordinator said that it stops; nil: it has not.
+	coordinatorStopAt atomic.Pointer[time.Time]
+	committer         *offsetCommitter
+	queueEnds         queueEnds
+	closedConnReports closedConnReports
 
-	used    once
-	reports chan struct{} // capacity 1: groups or finalReports has some
-	notes   chan *configsyncv1.ClientNote
+	firstUse            *syncx.Event
+	reportsDue          syncx.Wakeup // wakes reportToCoordinator when there is something to report
+	notesToOtherProxies chan *configsyncv1.ClientNote
 
-	sends sendQueue
+	inFlightSends inFlightSends
 }
 
-// once is an event that goroutines can wait for: the first call of fire closes done.
-type once struct {
-	done chan struct{}
-	fire func()
-}
-
-func newOnce() once {
-	done := make(chan struct{})
-	return once{done, sync.OnceFunc(func() { close(done) })}
-}
-
-func newBroker(s *Server, routed *route.Broker) *broker {
-	b := &broker{
-		Broker: routed, s: s, used: newOnce(),
-		reports: make(chan struct{}, 1), notes: make(chan *configsyncv1.ClientNote),
+func newBroker(s *Server, routed *route.Broker) *Broker {
+	b := &Broker{
+		Broker: routed, server: s, firstUse: syncx.NewEvent(),
+		reportsDue: syncx.NewWakeup(), notesToOtherProxies: make(chan *configsyncv1.ClientNote),
 	}
-	b.commits, b.ends.used, b.ends.queues = newCommits(b), newOnce(), map[queue]*end{}
-	b.added = addedProperties(s.o.ClusterName)
-	b.serving.Store(&coordinator.Serving{})
-	b.locate(s.o)
+	b.committer, b.queueEnds.firstUseEvent, b.queueEnds.queues =
+		newCommitter(b), syncx.NewEvent(), map[queue]*queueEnd{}
+	b.addedRecordProperties = addedProperties(s.opts.ClusterName)
+	b.lastCoordinator.Store(&coordinator.Serving{})
+	b.setAddress(s.opts)
 	return b
 }
 
-func (s *Server) useCoordinators() {
+func (s *Server) connectCoordinators() {
 	for _, b := range s.brokers {
-		b.used.fire()
+		b.firstUse.Fire()
 	}
 }
 
-func nudge(ch chan struct{}) {
+// keepStreamOpen calls follow to run a stream, and again after each failure, from the first use until ctx ends.
+func (b *Broker) keepStreamOpen(ctx context.Context, used *syncx.Event, what string, follow func() error) {
 	select {
-	case ch <- struct{}{}:
-	default:
-	}
-}
-
-// keep calls follow again and again, from the first use until ctx ends.
-func (b *broker) keep(ctx context.Context, used once, what string, follow func() error) {
-	select {
-	case <-used.done:
+	case <-used.Done():
 	case <-ctx.Done():
 	}
 	for pause := (backoff.Backoff{Min: 20 * time.Millisecond, Max: time.Second}); ctx.Err() == nil; pause.Wait(ctx) {
@@ -93,7 +77,7 @@ func (b *broker) keep(ctx context.Context, used once, what string, follow func()
 			err = e.WithRemedy("upgrade the nodes of %s: classic consumers need those of this release", b.Name)
 		}
 		if ctx.Err() == nil {
-			b.s.logFailure(what, nil, err)
+			b.LogFailure(what, err)
 		}
 		if time.Since(began) > time.Minute {
 			pause.Reset()
@@ -101,54 +85,54 @@ func (b *broker) keep(ctx context.Context, used once, what string, follow func()
 	}
 }
 
-// relay keeps the coordinator up to date with the members at this proxy, and takes its views of their groups.
-func (b *broker) relay(ctx context.Context) {
+// relayMembers reports this proxy's consumers to the coordinator, and receives its views of their groups.
+func (b *Broker) relayMembers(ctx context.Context) {
 	var work sync.WaitGroup
 	defer work.Wait()
-	b.awaitUse(ctx)
-	b.keep(ctx, b.used, "RelayPullers", func() error {
+	b.awaitFirstUse(ctx)
+	b.keepStreamOpen(ctx, b.firstUse, "RelayPullers", func() error {
 		return b.Coordinator.ServePullers(ctx, func(stream coordinator.PullerStream, by *coordinator.Serving) error {
-			if !proto.Equal(b.serving.Swap(by), by) {
-				b.ends.restart()
+			if !proto.Equal(b.lastCoordinator.Swap(by), by) {
+				b.queueEnds.restartStream()
 			}
-			for _, c := range b.s.connections() { // this coordinator may have another log, or a reset was missed
-				c.doubtAll(b, "")
+			for _, c := range b.server.connections() { // this coordinator may have another log, or a reset was missed
+				c.invalidatePositions(b, "")
 			}
-			b.changingSince.Store(nil)
-			rosters := b.s.groups.keptRosters(b)
-			b.s.groups.connected(b)
-			defer b.s.groups.disconnected(b)
+			b.coordinatorStopAt.Store(nil)
+			rosters := b.server.groups.rostersOfEndedStreams(b)
+			b.server.groups.coordinatorStreamOpened(b)
+			defer b.server.groups.coordinatorStreamClosed(b)
 			var sender sync.WaitGroup
 			defer sender.Wait()
 			ended := make(chan struct{})
 			defer close(ended)
-			sender.Go(func() { b.report(stream, rosters, ended) })
+			sender.Go(func() { b.reportToCoordinator(stream, rosters, ended) })
 			for {
 				news, err := stream.Recv()
 				switch {
 				case err != nil:
-					b.shortIDs.Store(refusesID(err))
+					b.needsShortClientIDs.Store(isClientIDRefusal(err))
 					if errdefs.ReasonOf(grpcx.FromStatus(err)) == "COORDINATOR_CHANGING" {
-						b.changingSince.Store(new(time.Now()))
+						b.coordinatorStopAt.Store(new(time.Now()))
 					}
 					return err
 				case news.GetRoster() != nil:
-					b.s.groups.takeRoster(b, news.GetRoster())
+					b.server.groups.applyRoster(b, news.GetRoster())
 				case news.GetView() != nil:
-					for _, c := range b.s.groups.viewed(b, news.GetView()) {
-						c.doubtAll(b, news.GetView().GetGroup())
+					for _, c := range b.server.groups.applyView(b, news.GetView()) {
+						c.invalidatePositions(b, news.GetView().GetGroup())
 					}
 				case news.GetNote() != nil:
-					b.noted(news.GetNote(), &work)
+					b.handleRelayedFrame(news.GetNote(), &work)
 				}
 			}
 		})
 	})
 }
 
-// awaitUse returns when this proxy has a classic client, or a roster shows that another proxy has a consumer. Until
-// then no consumer needs the coordinator, so failures are not reported, and no slave is made to stand in.
-func (b *broker) awaitUse(ctx context.Context) {
+// awaitFirstUse returns when this proxy has a classic client, or a roster shows that another proxy has a consumer.
+// Until then no consumer needs the coordinator, so failures are not reported, and no slave becomes the acting master.
+func (b *Broker) awaitFirstUse(ctx context.Context) {
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(ctx, node.IdleHeader, "1"))
@@ -159,41 +143,45 @@ func (b *broker) awaitUse(ctx context.Context) {
 		}
 	})
 	select {
-	case <-b.used.done:
+	case <-b.firstUse.Done():
 	case <-ctx.Done():
 	}
 }
 
-func (b *broker) awaitRoster(stream coordinator.PullerStream, _ *coordinator.Serving) error {
-	_ = b.introduce(stream) // Recv says why the stream has ended
+func (b *Broker) awaitRoster(stream coordinator.PullerStream, _ *coordinator.Serving) error {
+	_ = b.sendProxyID(stream) // Recv says why the stream has ended
 	for {
 		news, err := stream.Recv()
 		if err != nil {
 			return err
 		}
 		if news.GetRoster() != nil {
-			b.used.fire()
+			b.firstUse.Fire()
 			return nil
 		}
 	}
 }
 
-// refusesID reports whether a coordinator has refused the id of a client.
-func refusesID(err error) bool {
+// isClientIDRefusal reports whether a coordinator has refused the id of a client.
+func isClientIDRefusal(err error) bool {
 	e := errdefs.As(grpcx.FromStatus(err))
 	return e != nil && e.Class == errdefs.InvalidArgument && e.Field == "client_id"
 }
 
-// mayName reports whether a report may name a client. One that is left out waits, and the others are served.
-func (b *broker) mayName(id string) bool { return len(id) <= maxID || !b.shortIDs.Load() }
+// mayReportClient reports whether the coordinator accepts a client's id. Other clients are left out, and wait.
+func (b *Broker) mayReportClient(id string) bool {
+	return len(id) <= maxIDLength || !b.needsShortClientIDs.Load()
+}
 
 type relayRequest = configsyncv1.RelayPullersRequest
 
-// report sends until the stream has ended; its receiver learns why. It begins with all that the proxy knows.
-func (b *broker) report(stream coordinator.PullerStream, rosters []*configsyncv1.PullerRoster, ended <-chan struct{}) {
+// reportToCoordinator sends all that the proxy knows, and then each change. The stream's receiver handles failures.
+func (b *Broker) reportToCoordinator(
+	stream coordinator.PullerStream, rosters []*configsyncv1.PullerRoster, ended <-chan struct{},
+) {
 	err := b.sendReports(stream)
 	if err == nil {
-		err = b.introduce(stream)
+		err = b.sendProxyID(stream)
 	}
 	for _, roster := range rosters {
 		if err == nil {
@@ -205,28 +193,28 @@ func (b *broker) report(stream coordinator.PullerStream, rosters []*configsyncv1
 	for err == nil {
 		select {
 		case <-tick.C:
-			err = sendProgress(stream, b.takeProgress())
-		case <-b.reports:
+			err = sendProgress(stream, b.takeProgressReports())
+		case <-b.reportsDue:
 			err = b.sendReports(stream)
-		case note := <-b.notes:
-			err = stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Note{Note: note}})
+		case relayed := <-b.notesToOtherProxies:
+			err = stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Note{Note: relayed}})
 		case <-ended:
 			return
 		}
 	}
 }
 
-func (b *broker) introduce(stream coordinator.PullerStream) error {
-	return stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Proxy{Proxy: b.s.groups.proxy}})
+func (b *Broker) sendProxyID(stream coordinator.PullerStream) error {
+	return stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Proxy{Proxy: b.server.groups.proxyID}})
 }
 
-func (b *broker) sendReports(stream coordinator.PullerStream) error {
-	reports := b.s.groups.take(b)
+func (b *Broker) sendReports(stream coordinator.PullerStream) error {
+	reports := b.server.groups.takeMemberReports(b)
 	// The last progress of a member comes before the report that lets another member take its queues.
-	final := b.finalReports.take()
+	final := b.closedConnReports.take()
 	if err := sendProgress(stream, final); err != nil {
 		for _, report := range final { // The next stream gets them.
-			b.finalReports.add(report)
+			b.closedConnReports.add(report)
 		}
 		return err
 	}
@@ -238,16 +226,19 @@ func (b *broker) sendReports(stream coordinator.PullerStream) error {
 	return nil
 }
 
-// read makes a call at the master storage, or at the slave that stands in for it.
-func read[R any](ctx context.Context, b *broker, call func(storagev1.MessageServiceClient) (R, error)) (R, error) {
+// AskMaster makes a call at the master storage, or at the acting master.
+func AskMaster[R any](ctx context.Context, b *Broker, call func(storagev1.MessageServiceClient) (R, error)) (R, error) {
 	var resp R
-	err := b.Coordinator.AtStorageOf(ctx, b.serving.Load(), func(m storagev1.MessageServiceClient) (err error) {
+	err := b.Coordinator.AtStorageOf(ctx, b.lastCoordinator.Load(), func(m storagev1.MessageServiceClient) (err error) {
 		resp, err = call(m)
 		return err
 	})
 	return resp, err
 }
 
-func (b *broker) get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
-	return read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetResponse, error) { return m.Get(ctx, req) })
+// GetMessages reads a queue.
+func (b *Broker) GetMessages(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
+	return AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetResponse, error) {
+		return m.Get(ctx, req)
+	})
 }

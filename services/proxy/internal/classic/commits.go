@@ -15,69 +15,71 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/internal/position"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
 const (
-	// commitPause gathers the commits that come with pulls.
-	commitPause = 200 * time.Millisecond
-	// maxPending bounds the commits that wait for a config sync node. Clients repeat theirs every 5 s.
-	maxPending = 1 << 18
-	// parallelChecks bounds the positions that one flush has checked at a time.
+	// commitInterval is the pause between flushes, in which the commits that come with pulls are collected.
+	commitInterval = 200 * time.Millisecond
+	// maxPendingCommits bounds the commits that wait for a config sync node. Clients repeat theirs every 5 s.
+	maxPendingCommits = 1 << 18
+	// parallelChecks bounds the positions that one flush checks at a time.
 	parallelChecks = 16
 )
 
 // errUnchecked says that the positions of some commits have to be checked again first.
 var errUnchecked = errors.New("the positions have changed")
 
-// commits takes offsets to the coordinator of a broker group.
-type commits struct {
-	broker   *broker
-	due      chan struct{} // capacity 1
-	flushing ctxlock.Lock  // held during a flush
+// offsetCommitter sends consumer offsets to the coordinator of a broker group, in batches.
+type offsetCommitter struct {
+	broker    *Broker
+	flushDue  syncx.Wakeup
+	flushLock syncx.Lock // held during a flush
 
 	mu      sync.Mutex
 	pending map[*cursor]bool
 }
 
-func newCommits(b *broker) *commits {
-	return &commits{broker: b, due: make(chan struct{}, 1), flushing: ctxlock.New(), pending: map[*cursor]bool{}}
+func newCommitter(b *Broker) *offsetCommitter {
+	return &offsetCommitter{
+		broker: b, flushDue: syncx.NewWakeup(), flushLock: syncx.NewLock(), pending: map[*cursor]bool{},
+	}
 }
 
-// add has cursors checked soon, and their last commits made. An unchanged one is made too: a crash may have lost it.
-func (cs *commits) add(cursors ...*cursor) {
+// add schedules the check and the commit of cursors. An unchanged offset is sent too, as a crash may have lost it.
+func (cs *offsetCommitter) add(cursors ...*cursor) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	for _, c := range cursors[:min(len(cursors), maxPending-len(cs.pending))] {
+	for _, c := range cursors[:min(len(cursors), maxPendingCommits-len(cs.pending))] {
 		cs.pending[c] = true
 	}
-	nudge(cs.due)
+	cs.flushDue.Send()
 }
 
-func (cs *commits) run(ctx context.Context) {
+func (cs *offsetCommitter) run(ctx context.Context) {
 	for {
 		select {
-		case <-cs.due:
+		case <-cs.flushDue:
 		case <-ctx.Done():
 			return
 		}
-		call, cancel := context.WithTimeout(ctx, requestTime)
+		call, cancel := context.WithTimeout(ctx, requestTimeout)
 		if err := cs.flush(call); ctx.Err() == nil {
-			cs.broker.s.logFailure("Commit", nil, err)
+			cs.broker.LogFailure("Commit", err)
 		}
 		cancel()
-		backoff.Sleep(ctx, commitPause)
+		backoff.Sleep(ctx, commitInterval)
 	}
 }
 
-// flush returns nil when no commit that was added before is left to be made.
-func (cs *commits) flush(ctx context.Context) error {
-	if err := cs.flushing.Acquire(ctx); err != nil {
+// flush sends the pending commits. It returns nil only if all that were added before the call are done.
+func (cs *offsetCommitter) flush(ctx context.Context) error {
+	if err := cs.flushLock.Acquire(ctx); err != nil {
 		return err
 	}
-	defer cs.flushing.Release()
+	defer cs.flushLock.Release()
 	cs.mu.Lock()
 	all := slices.Collect(maps.Keys(cs.pending))
 	clear(cs.pending)
@@ -90,11 +92,11 @@ func (cs *commits) flush(ctx context.Context) error {
 }
 
 // commit checks cursors and makes their commits. It returns an error only where another try may help.
-func (cs *commits) commit(ctx context.Context, cursors []*cursor, durable bool) error {
+func (cs *offsetCommitter) commit(ctx context.Context, cursors []*cursor, durable bool) error {
 	for part := range slices.Chunk(cursors, config.MaxCommits) {
 		err := errUnchecked
-		for pause := (backoff.Backoff{Min: time.Millisecond, Max: commitPause}); errors.Is(err, errUnchecked); {
-			if err = cs.check(ctx, part); err == nil {
+		for pause := (backoff.Backoff{Min: time.Millisecond, Max: commitInterval}); errors.Is(err, errUnchecked); {
+			if err = cs.checkPositions(ctx, part); err == nil {
 				err = cs.commitChecked(ctx, part, durable)
 			}
 			if errors.Is(err, errUnchecked) && !pause.Wait(ctx) {
@@ -108,20 +110,20 @@ func (cs *commits) commit(ctx context.Context, cursors []*cursor, durable bool) 
 	return nil
 }
 
-func (cs *commits) check(ctx context.Context, cursors []*cursor) error {
+func (cs *offsetCommitter) checkPositions(ctx context.Context, cursors []*cursor) error {
 	var checks errgroup.Group
 	checks.SetLimit(parallelChecks)
 	for _, c := range cursors {
 		due := false
-		c.with(func(p *position.Position) { due = p.NeedsCheck() })
+		c.withPosition(func(p *position.Position) { due = p.NeedsCheck() })
 		if !due {
 			continue
 		}
 		checks.Go(func() error {
-			err := c.check(ctx)
-			if err != nil && !passing(ctx, err) { // it must not hold up the others
-				cs.broker.s.logFailure("Commit", c.conn, err)
-				c.with((*position.Position).DropCommit)
+			err := c.checkPosition(ctx)
+			if err != nil && !isTransient(ctx, err) { // One cursor must not hold up the others.
+				cs.broker.server.logFailure("Commit", c.conn, err)
+				c.withPosition((*position.Position).DropPendingCommit)
 				return nil
 			}
 			return err
@@ -130,106 +132,110 @@ func (cs *commits) check(ctx context.Context, cursors []*cursor) error {
 	return checks.Wait()
 }
 
-// passing reports whether another try may help.
-func passing(ctx context.Context, err error) bool {
-	return ctx.Err() != nil || outage(err)
+// isTransient reports whether another try may help.
+func isTransient(ctx context.Context, err error) bool {
+	return ctx.Err() != nil || isOutage(err)
 }
 
-// outage reports whether a broker group has no node that can answer just now.
-func outage(err error) bool {
+// isOutage reports whether a broker group has no node that can answer just now.
+func isOutage(err error) bool {
 	return err != nil && (core.Outage(err) || errdefs.ReasonOf(err) == config.ErrNoMaster.Reason)
 }
 
-// pendingCommit is a commit that is to be made.
+// pendingCommit is a consumer offset that waits to be sent to the coordinator.
 type pendingCommit struct {
 	*cursor
-	offset *config.Offset
-	by     *coordinator.Serving
-	lower  bool
+	offset       *config.Offset
+	checkedBy    *coordinator.Serving
+	lowersOffset bool
 }
 
-// pending returns the commit of a cursor, or nil if none is to be made now. needsCheck says that there is a commit
-// whose position has to be checked first.
-func (c *cursor) pending() (_ *pendingCommit, needsCheck bool) {
+// pendingCommit returns the commit of a cursor, or nil if none is to be made now. needsCheck says that there is a
+// commit whose position has to be checked first.
+func (c *cursor) pendingCommit() (_ *pendingCommit, needsCheck bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	commit, ok := c.position.Commit()
+	commit, ok := c.position.PendingCommit()
 	if !ok {
-		return nil, c.position.HasCommit() && c.position.NeedsCheck()
+		return nil, c.position.HasPendingCommit() && c.position.NeedsCheck()
 	}
 	offset := &config.Offset{
-		Group: c.group, Topic: c.topic, QueueId: c.id, Offset: commit.Offset, ResetEpoch: new(commit.Resets),
+		Group: c.group, Topic: c.topic, QueueId: c.id, Offset: commit.Offset, ResetEpoch: new(commit.ResetEpoch),
 	}
-	lower := commit.Lowers && c.checkedBy.StandIn == nil // a seek waits for a master
+	lower := commit.MayLowerOffset && c.checkedBy.StandIn == nil // a seek waits for a master
 	return &pendingCommit{c, offset, c.checkedBy, lower}, false
 }
 
-func (cs *commits) commitChecked(ctx context.Context, cursors []*cursor, durable bool) (failure error) {
+func (cs *offsetCommitter) commitChecked(ctx context.Context, cursors []*cursor, durable bool) (failure error) {
 	bySession := map[uint64][]*pendingCommit{}
 	for _, c := range cursors {
-		switch p, needsCheck := c.pending(); {
+		switch p, needsCheck := c.pendingCommit(); {
 		case needsCheck:
 			failure = errUnchecked
 		case p == nil:
-		case p.lower: // a check meanwhile would take the new reset epoch for another client's reset
-			err := c.checking.Do(ctx, func() error { return cs.send(ctx, []*pendingCommit{p}, true) })
-			failure = worse(failure, err)
+		case p.lowersOffset: // a check meanwhile would take the new reset epoch for another client's reset
+			err := c.checkLock.Do(ctx, func() error { return cs.send(ctx, []*pendingCommit{p}, true) })
+			failure = worseError(failure, err)
 		default:
-			bySession[p.by.GetSession()] = append(bySession[p.by.GetSession()], p)
+			bySession[p.checkedBy.GetSession()] = append(bySession[p.checkedBy.GetSession()], p)
 		}
 	}
 	for _, all := range bySession {
-		failure = worse(failure, cs.send(ctx, all, durable))
+		failure = worseError(failure, cs.send(ctx, all, durable))
 	}
 	return failure
 }
 
-// worse prefers an outage to positions that only have to be checked again.
-func worse(a, b error) error {
+// worseError returns the more serious of two errors: any other error outranks errUnchecked.
+func worseError(a, b error) error {
 	if b == nil || a != nil && !errors.Is(a, errUnchecked) {
 		return a
 	}
 	return b
 }
 
-// send makes commits that one coordinator has checked. One refused offset fails a call, so halves are tried.
-func (cs *commits) send(ctx context.Context, all []*pendingCommit, durable bool) error {
+// send commits offsets that one coordinator has checked. One refused offset fails the call, so each half is retried.
+func (cs *offsetCommitter) send(ctx context.Context, all []*pendingCommit, durable bool) error {
 	first := all[0]
-	req := &configsyncv1.CommitBatchRequest{Durable: durable, Session: first.by.GetSession(), Lower: first.lower}
+	req := &configsyncv1.CommitBatchRequest{
+		Durable: durable, Session: first.checkedBy.GetSession(), Lower: first.lowersOffset,
+	}
 	for _, p := range all {
 		req.Offsets = append(req.Offsets, p.offset)
 	}
 	resp, err := cs.broker.Coordinator.Commit(ctx, req)
 	switch n, reason := len(all), errdefs.ReasonOf(err); {
-	case err == nil && first.lower:
-		first.with(func(p *position.Position) { p.NoteLowered(first.offset.GetOffset(), resp.GetResetEpoch()) })
-	case err == nil, passing(ctx, err):
+	case err == nil && first.lowersOffset:
+		first.withPosition(func(p *position.Position) {
+			p.ObserveLoweredOffset(first.offset.GetOffset(), resp.GetResetEpoch())
+		})
+	case err == nil, isTransient(ctx, err):
 		return err
 	case reason == "COORDINATOR_CHANGED", reason == "OFFSET_WAS_RESET" && n == 1:
 		for _, p := range all {
-			p.with((*position.Position).Doubt)
+			p.withPosition((*position.Position).Invalidate)
 		}
 		return errUnchecked
 	case n > 1:
-		return worse(cs.send(ctx, all[:n/2], durable), cs.send(ctx, all[n/2:], durable))
+		return worseError(cs.send(ctx, all[:n/2], durable), cs.send(ctx, all[n/2:], durable))
 	default:
-		cs.broker.s.logFailure("Commit", first.conn, err)
+		cs.broker.server.logFailure("Commit", first.conn, err)
 	}
 	return nil
 }
 
-// saveOffsets makes the commits of a member that leaves a group, or all for "". They are on the disk afterwards, where
-// sharing members look for them.
+// saveOffsets commits the offsets of a client that leaves a consumer group, or all its groups for "". The offsets are
+// on the disk afterwards, where gRPC consumers look for them.
 func (s *Server) saveOffsets(ctx context.Context, c *conn, group string) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	for _, b := range s.brokers {
 		cursors := slices.DeleteFunc(c.cursorsOf(b, group), func(c *cursor) (idle bool) {
-			c.with(func(p *position.Position) { idle = !p.HasCommit() })
+			c.withPosition(func(p *position.Position) { idle = !p.HasPendingCommit() })
 			return idle
 		})
 		if len(cursors) > 0 {
-			all.Go(func() { s.logFailure("Commit", c, b.commits.commit(ctx, cursors, true)) })
+			all.Go(func() { s.logFailure("Commit", c, b.committer.commit(ctx, cursors, true)) })
 		}
 	}
 }

@@ -16,131 +16,115 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/pkg/turn"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
 const (
-	// idleTime is RocketMQ's; clients call every 30 s.
-	idleTime = 2 * time.Minute
-	// stallTime is how long a frame may take to arrive, and a piece of the answers to leave.
-	stallTime = 30 * time.Second
+	// IdleTimeout is how long a silent connection stays open, as in RocketMQ. Clients call every 30 s.
+	IdleTimeout = 2 * time.Minute
+	// stallTimeout is how long a frame may take to arrive, and how long one write may take.
+	stallTimeout = 30 * time.Second
 )
 
-// Sizes, bytes.
+// These are sizes in bytes. A cost is the estimate with which something counts against the memory budget.
 const (
 	readBuffer  = 8 << 10
-	connCost    = readBuffer + 8<<10 // with the stack of its reader
-	requestCost = 8 << 10            // the stack of its goroutine
-	fieldCost   = 64                 // besides its text
-	piece       = 256 << 10
-	// smallHeader bounds the headers that are parsed with memory of the connection, and for a send without a map.
+	connCost    = readBuffer + 8<<10 // includes the stack of the reader goroutine
+	requestCost = 8 << 10            // is the stack of the request's goroutine
+	fieldCost   = 64                 // is added to the length of each header field
+	ioChunkSize = 256 << 10
+	// smallHeader bounds the headers that the connection's own parser reads, which needs no map for a send.
 	smallHeader = 2 << 10
-	// A connection with pullBacklog of unwritten answers reads no messages, and with maxBacklog no requests.
-	pullBacklog = 1 << 20
-	maxBacklog  = 16 << 20
+	// These bound a connection's unwritten answers. At the first limit its pulls wait, and at the second its reader.
+	maxUnsentForPulls = 1 << 20
+	maxUnsent         = 16 << 20
 )
 
 // parallelReads bounds the pulls of a connection that read at the storage at a time.
 const parallelReads = 8
 
-// conn is the connection of a client.
+// conn is the connection of a client. Its reader is the goroutine that calls run.
 type conn struct {
-	s       *Server
-	nc      net.Conn
-	socket  *socket // nil unless nc is plain TCP
-	only    *broker // the broker group of its port; nil: any
-	vip     bool    // see Port
-	local   netip.AddrPort
-	from    netip.AddrPort
-	remote  string       // from as text, or empty
-	parser  frame.Parser // of the reader
-	source  source       // of the reader
-	group   sendGroup    // of the reader
-	lane    uint32       // see node.Put
-	unlocks []*unlocking // of the reader; their requests share the list, so no entry is ever changed
-	backlog backlog
-	peer    *access.Peer
-	reads   chan struct{}
-	closed  chan struct{}
-	close   func()
-	stalled *time.Timer // closes the connection; it runs during a write
+	server           *Server
+	netConn          net.Conn
+	socket           *socket // nil unless netConn is plain TCP
+	portBroker       *Broker // the broker group of its port; nil: any
+	onVIPPort        bool    // says that the client has connected to a VIP port
+	localAddr        netip.AddrPort
+	remoteAddr       netip.AddrPort
+	remoteAddrText   string           // the client's address as text, or empty
+	parser           frame.Parser     // used only by the reader
+	socketReader     socketReader     // used only by the reader
+	stagedSends      stagedSends      // used only by the reader
+	id               uint32           // numbers the connection, and chooses the link for its sends
+	pendingUnlocks   []*pendingUnlock // appended to by the reader; requests share the list, so no entry is changed
+	sendBacklog      sendBacklog
+	authenticator    *access.Authenticator
+	storageReadSlots chan struct{}
+	closed           chan struct{}
+	close            func()
+	writeStallTimer  *time.Timer // closes the connection if a write stalls
 
-	routeDenied, routeUnknown atomic.Int64 // when a route was last denied, and last not known; Unix ns
-	goRoutes                  goRoutes
+	routeDeniedAt, routeUnknownAt atomic.Int64 // when a route request last failed in that way, in Unix ns
+	goRouteHistory                goRouteHistory
 
-	lines turn.Lines // of its sends
-	// abandonSends ends the sends that the client waits for. The others outlive the connection.
-	awaitedSends, otherSends sharedContexts
-	abandonSends             context.CancelFunc
+	sendOrder turn.Lines // keeps the sends to each queue in their order of arrival
+	// abandonSends cancels the sends whose answers the client awaits. One-way sends outlive the connection.
+	awaitedSendContexts, oneWaySendContexts sharedContexts
+	abandonSends                            context.CancelFunc
 
-	presences   map[string]*presence // by consumer group; groups.mu guards it and heartbeatAt
-	heartbeatAt time.Time            // of the last heartbeat
+	memberships map[string]*membership // by consumer group; groups.mu guards it and heartbeatAt
+	heartbeatAt time.Time              // when the last heartbeat came
 
-	mu       sync.Mutex // guards the following
-	held     int64      // bytes of the budget
-	waiting  int64      // bytes of the budget of what waits
-	running  int        // requests
-	leaving  leaving
-	routing  routing
-	taken    chunk   // frames that the writer has taken and not written yet
-	before   []chunk // frames that leave before out
-	out      *[]byte // frames that the writer has not taken yet
-	unsent   int     // bytes of those, and of the ones that it has
-	writing  bool
-	progress signal             // a request has ended, or bytes have left
-	pulls    map[*pull]struct{} // that may wait
-	encoding frame.Encoding
-	opaque   int32                 // of the last request to the client
-	awaited  map[int32]chan parcel // by opaque
-	places
-	producer producer
-	who      access.Caller // of the last request that has said something of the client
-}
-
-// signal wakes those that wait for the next change. The lock of its owner guards it.
-type signal struct{ ch chan struct{} }
-
-func (s *signal) next() <-chan struct{} {
-	if s.ch == nil {
-		s.ch = make(chan struct{})
-	}
-	return s.ch
-}
-
-func (s *signal) fire() {
-	if s.ch != nil {
-		close(s.ch)
-		s.ch = nil
-	}
+	mu                sync.Mutex // guards the following
+	requestBytes      int64      // taken from the memory budget of requests
+	parkedBytes       int64      // taken from the memory budget of parked pulls
+	runningRequests   int        // counts the requests in progress
+	drainState        drainState
+	routeState        clientRoutes
+	chunkBeingWritten writeChunk   // frames that the writer has taken and not written yet
+	queuedChunks      []writeChunk // frames that are written before the frames in chunkBeingFilled
+	chunkBeingFilled  *[]byte      // frames that the writer has not taken yet
+	unsentBytes       int          // counts the bytes of all unwritten frames
+	writing           bool
+	stateChanged      syncx.Broadcast    // fires when a request ends, or bytes are written
+	waitingPulls      map[*pull]struct{} // the pulls that may be parked
+	encoding          frame.Encoding
+	lastOpaque        int32                       // the number of the last request to the client
+	pendingAnswers    map[int32]chan relayedFrame // for the client's answers, by the request's number
+	consumeState
+	producer   connProducerState
+	lastCaller access.Caller // the account of the client, as rememberCaller has recorded it
 }
 
 func newConn(s *Server, nc net.Conn, port Port) *conn {
 	c := &conn{
-		s: s, nc: nc, socket: socketOf(nc), only: s.broker(port.Broker), vip: port.VIP, lane: s.accepted.Add(1),
-		local: addrOf(nc.LocalAddr()), from: addrOf(nc.RemoteAddr()),
-		reads: make(chan struct{}, parallelReads), closed: make(chan struct{}), backlog: newBacklog(),
+		server: s, netConn: nc, socket: socketOf(nc), portBroker: s.broker(port.Broker), onVIPPort: port.VIP,
+		id: s.acceptedConnCount.Add(1), localAddr: addrOf(nc.LocalAddr()), remoteAddr: addrOf(nc.RemoteAddr()),
+		storageReadSlots: make(chan struct{}, parallelReads), closed: make(chan struct{}), sendBacklog: newBacklog(),
 	}
 	untraced := tracing.Untraced(context.Background())
 	awaited, abandon := context.WithCancel(untraced)
-	c.awaitedSends, c.otherSends = sharedContexts{parent: awaited}, sharedContexts{parent: untraced}
+	c.awaitedSendContexts, c.oneWaySendContexts = sharedContexts{parent: awaited}, sharedContexts{parent: untraced}
 	c.abandonSends = abandon
-	if c.from.IsValid() {
-		c.remote = c.from.String()
+	if c.remoteAddr.IsValid() {
+		c.remoteAddrText = c.remoteAddr.String()
 	}
 	var state *tls.ConnectionState
 	if secured, ok := nc.(*tls.Conn); ok {
 		state = new(secured.ConnectionState())
 	}
-	c.peer = s.core.Gate.Peer(nc.RemoteAddr(), state)
-	resetAtClose(nc, true)
+	c.authenticator = s.core.Gate.NewAuthenticator(nc.RemoteAddr(), state)
+	setTCPResetOnClose(nc, true)
 	c.close = sync.OnceFunc(func() {
-		resetAtClose(nc, false) // a reset would drop the answers that the kernel has not delivered yet
+		setTCPResetOnClose(nc, false) // a reset would drop the answers that the kernel has not delivered yet
 		close(c.closed)
-		_ = nc.Close() // nothing more is owed to the client
+		_ = nc.Close() // The client gets no further answer.
 	})
-	c.stalled = time.AfterFunc(stallTime, c.close)
-	c.stalled.Stop()
+	c.writeStallTimer = time.AfterFunc(stallTimeout, c.close)
+	c.writeStallTimer.Stop()
 	return c
 }
 
@@ -148,14 +132,14 @@ func newConn(s *Server, nc net.Conn, port Port) *conn {
 func (c *conn) caller() access.Caller {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.who
+	return c.lastCaller
 }
 
-// speaksForClient records the request's account as the account of the connection's client.
-func (r *request) speaksForClient() {
+// rememberCaller records the request's account as the account of the connection's client.
+func (r *Request) rememberCaller() {
 	r.conn.mu.Lock()
 	defer r.conn.mu.Unlock()
-	r.conn.who = r.who
+	r.conn.lastCaller = r.Caller
 }
 
 func addrOf(a net.Addr) netip.AddrPort {
@@ -163,186 +147,186 @@ func addrOf(a net.Addr) netip.AddrPort {
 	return netip.AddrPortFrom(p.Addr().Unmap().WithZone(""), p.Port())
 }
 
-// take reports whether the connection may hold n more bytes. One connection gets a quarter of the budget, or room for
-// one frame where that is more.
-func (c *conn) take(n int) bool {
+// tryChargeMemory takes n bytes from the memory budget if it can, or gives them back if n is negative. One connection
+// gets a quarter of the budget, or room for one frame where that is more.
+func (c *conn) tryChargeMemory(n int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	most := c.s.o.MaxMemory
-	if n > 0 && c.held+int64(n) > max(most/4, 2*int64(c.s.o.MaxBody)) {
+	most := c.server.opts.MaxMemory
+	if n > 0 && c.requestBytes+int64(n) > max(most/4, 2*int64(c.server.opts.MaxBody)) {
 		return false
 	}
-	if n > 0 && c.s.memory.Load()+int64(n) > most {
-		c.s.core.Limits.Reach(core.LimitRequests)
+	if n > 0 && c.server.usedMemory.Load()+int64(n) > most {
+		c.server.core.Limits.Reach(core.LimitRequests)
 		return false
 	}
-	c.count(n)
+	c.countMemory(n)
 	return true
 }
 
-// count needs the lock.
-func (c *conn) count(n int) {
-	c.held += int64(n)
-	c.s.memory.Add(int64(n))
+// countMemory adds n bytes to the connection's memory without checking a limit. It needs the lock.
+func (c *conn) countMemory(n int) {
+	c.requestBytes += int64(n)
+	c.server.usedMemory.Add(int64(n))
 }
 
 // run reads requests until the connection ends, and then forgets the client.
 func (c *conn) run() {
-	c.s.memory.Add(connCost)
-	c.source = source{conn: c, watchdog: time.AfterFunc(idleTime, c.close)}
-	in := bufio.NewReaderSize(&c.source, readBuffer)
+	c.server.usedMemory.Add(connCost)
+	c.socketReader = socketReader{conn: c, readTimeoutTimer: time.AfterFunc(IdleTimeout, c.close)}
+	in := bufio.NewReaderSize(&c.socketReader, readBuffer)
 	var err error
 	for err == nil {
-		c.source.inFrame, c.source.hurried = false, false
+		c.socketReader.inFrame, c.socketReader.frameTimerSet = false, false
 		if err = c.awaitFrame(in); err == nil {
-			c.source.inFrame = true
-			err = c.next(in)
+			c.socketReader.inFrame = true
+			err = c.serveFrame(in)
 		}
 	}
-	c.startSends()
-	c.source.watchdog.Stop()
+	c.startStagedSends()
+	c.socketReader.readTimeoutTimer.Stop()
 	if errdefs.As(err) != nil {
-		c.s.logFailure("Frame", c, err)
+		c.server.logFailure("Frame", c, err)
 	}
 	c.close()
-	c.wake()
-	c.reportEnd()
-	c.s.forget(c)
+	c.wakePulls()
+	c.reportFinalProgress()
+	c.server.forgetClient(c)
 	// The Java client closes its connection when its time for a send is over. That send must not wait for a master.
-	if slices.ContainsFunc(c.s.brokers, func(b *broker) bool { return !b.Up() }) {
+	if slices.ContainsFunc(c.server.brokers, func(b *Broker) bool { return !b.Up() }) {
 		c.abandonSends()
 	}
 	defer c.abandonSends()
-	c.await(nil, func() bool { return c.running == 0 && !c.writing })
-	c.s.forgetProducer(c) // again, as a send may have added it since
-	c.s.clients.remove(c)
+	c.awaitCondition(nil, func() bool { return c.runningRequests == 0 && !c.writing })
+	c.server.forgetProducer(c) // A send may have registered the producer again meanwhile.
+	c.server.clients.remove(c)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.s.memory.Add(-connCost - c.held)
-	c.s.core.Waiting.Give(c.waiting)
+	c.server.usedMemory.Add(-connCost - c.requestBytes)
+	c.server.core.Waiting.Give(c.parkedBytes)
 }
 
-// next reads a frame and starts the work on it.
-func (c *conn) next(in *bufio.Reader) error {
-	r := &request{conn: c}
-	cost, err := c.read(in, r)
+// serveFrame reads a frame and starts the work on it.
+func (c *conn) serveFrame(in *bufio.Reader) error {
+	r := &Request{conn: c}
+	cost, err := c.readFrame(in, r)
 	if err != nil {
-		r.lane.leave()
+		r.bodyReservation.release()
 		return err
 	}
 	header := r.Command
 	if header.Response() {
-		c.answered(parcel{header, r.body})
-		c.take(-cost)
+		c.deliverAnswer(relayedFrame{header, r.Body})
+		c.tryChargeMemory(-cost)
 		return nil
 	}
-	k := c.s.kindOf(header.Code)
+	k := c.server.requestType(header.Code)
 	c.mu.Lock()
-	if c.unsent >= maxBacklog {
+	if c.unsentBytes >= maxUnsent {
 		c.mu.Unlock()
-		c.source.beforeWait()
-		if !c.await(c.closed, func() bool { return c.unsent < maxBacklog }) {
-			r.lane.leave()
+		c.socketReader.beforeWait()
+		if !c.awaitCondition(c.closed, func() bool { return c.unsentBytes < maxUnsent }) {
+			r.bodyReservation.release()
 			return net.ErrClosed
 		}
 		c.mu.Lock()
 	}
 	c.encoding = header.Encoding
-	c.running++
-	c.routing.noteRequest(r)
-	admitted := c.admit(k, r)
+	c.runningRequests++
+	c.routeState.observeRequest(r)
+	admitted := c.admitRequest(k, r)
 	c.mu.Unlock()
 	if !admitted {
-		r.lane.leave()
-		c.finish(cost, nil)
+		r.bodyReservation.release()
+		c.finishRequest(cost, nil)
 		return nil
 	}
-	if r.sends() {
-		c.takeSend(k, r, cost)
+	if r.isSend() {
+		c.beginSend(k, r, cost)
 		return nil
 	}
-	if isPull(r.Code) && r.refused == nil {
+	if isPull(r.Code) && r.refusal == nil {
 		c.startPull(k, r, cost)
 		return nil
 	}
 	if r.Code == lockQueues || r.Code == unlockQueues {
-		c.orderLocks(r)
+		c.assignLockOrder(r)
 	}
-	r.byTool = r.commitsForTool()
-	if k.inOrder && !r.byTool || k.handle == nil || r.refused != nil {
-		if c.work(k, r, cost) {
-			go c.writeSoon(r.refused != nil)
+	r.commitsForTool = r.isToolCommit()
+	if k.runsOnReader && !r.commitsForTool || k.Handler == nil || r.refusal != nil {
+		if c.serveRequest(k, r, cost) {
+			go c.writeSoon(r.refusal != nil)
 		}
 		return nil
 	}
-	c.s.workers.run(func() {
-		if c.work(k, r, cost) {
-			c.gather()
+	c.server.workers.run(func() {
+		if c.serveRequest(k, r, cost) {
+			c.yieldForAnswers()
 			c.write()
 		}
 	})
 	return nil
 }
 
-// work carries a request out, and reports whether the caller must see that write runs.
-func (c *conn) work(k *kind, r *request, cost int) (mustWrite bool) {
-	a := c.s.handle(k, r)
+// serveRequest carries a request out, and reports whether the caller must start write.
+func (c *conn) serveRequest(k *RequestType, r *Request, cost int) (mustWrite bool) {
+	a := c.server.handle(k, r)
 	if a.parked {
-		c.park(r.pull, cost)
+		c.parkOrHandOff(r.pull, cost)
 		return false
 	}
-	defer c.finish(cost, r)
+	defer c.finishRequest(cost, r)
 	defer r.release()
-	r.turn.End()
-	return c.answer(r, a)
+	r.orderTicket.End()
+	return c.queueAnswer(r, a)
 }
 
 // release gives back what a request has held beside its frame.
-func (r *request) release() {
-	r.locks.end()
-	release(r.buffer)
-	if r.decoded > 0 {
-		r.conn.take(-r.decoded)
+func (r *Request) release() {
+	r.lockOrder.finishUnlock()
+	releaseBuffer(r.answerBuffer)
+	if r.reservedBytes > 0 {
+		r.conn.tryChargeMemory(-r.reservedBytes)
 	}
 	if r.pull != nil {
-		r.pull.release()
+		r.pull.stopWaiting()
 	}
-	r.lane.leave()
+	r.bodyReservation.release()
 }
 
-// spawn runs work of the connection that has taken memory, as it does a request. Only a request calls it.
-func (c *conn) spawn(cost int, work func()) {
+// runInBackground runs background work for a request, and then frees cost bytes. The work counts as a running request.
+func (c *conn) runInBackground(cost int, work func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.running++
+	c.runningRequests++
 	go func() {
 		work()
-		c.finish(cost, nil)
+		c.finishRequest(cost, nil)
 	}()
 }
 
-// finish ends the work on r, or for nil work that no client waits for.
-func (c *conn) finish(cost int, r *request) {
+// finishRequest frees the memory of a request that has ended. r is nil for work that no client waits for.
+func (c *conn) finishRequest(cost int, r *Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if r != nil && !r.OneWay() {
-		c.leaving.owed--
-		c.mayEnd(r)
+		c.drainState.unansweredRequests--
+		c.endIfBetweenSends(r)
 	}
-	c.count(-cost)
-	c.running--
-	c.progress.fire()
+	c.countMemory(-cost)
+	c.runningRequests--
+	c.stateChanged.Fire()
 }
 
-// await waits until done, which is called with the lock, is true. It returns false if end is closed before.
-func (c *conn) await(end <-chan struct{}, done func() bool) bool {
+// awaitCondition waits until done returns true, and calls it under the lock. It returns false if end is closed first.
+func (c *conn) awaitCondition(end <-chan struct{}, done func() bool) bool {
 	for {
 		c.mu.Lock()
 		if done() {
 			c.mu.Unlock()
 			return true
 		}
-		progress := c.progress.next()
+		progress := c.stateChanged.Next()
 		c.mu.Unlock()
 		select {
 		case <-progress:
@@ -352,4 +336,4 @@ func (c *conn) await(end <-chan struct{}, done func() bool) bool {
 	}
 }
 
-var errGone = errors.Join(errQuiet, net.ErrClosed)
+var errConnClosed = errors.Join(errNotLogged, net.ErrClosed)

@@ -11,8 +11,8 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/internal/position"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -21,15 +21,15 @@ import (
 // the calls that it asks for.
 
 const (
-	cursorCost = 768 // bytes
+	cursorCost = 768 // bytes of memory
 	lookupCost = 256
-	// noticeDelay lets a pull bring an order to move to its client first: after request 220, clients stop all their
-	// queues for 10 s.
-	noticeDelay = time.Second
+	// resetNoticeDelay gives a pull time to deliver an offset correction first. After a reset notice (request 220),
+	// clients stop all their queues for 10 s.
+	resetNoticeDelay = time.Second
 )
 
 type groupQueue struct {
-	broker *broker
+	broker *Broker
 	group  string
 	queue
 }
@@ -37,40 +37,40 @@ type groupQueue struct {
 // cursor is the position of a connection in a queue.
 type cursor struct {
 	groupQueue
-	conn      *conn
-	end       *end // of its queue; nil until findEnd
-	endFound  sync.Once
-	notifying atomic.Bool
-	unpacks   atomic.Bool  // its last read had bodies to unpack
-	pulls     atomic.Int32 // that have not been answered yet
-	checking  ctxlock.Lock // held during a check, and while a commit lowers the offset
+	conn            *conn
+	queueEnd        *queueEnd // is nil until attachQueueEnd is called
+	queueEndOnce    sync.Once
+	rebalanceDue    atomic.Bool
+	lastReadHadGzip atomic.Bool  // its last read had bodies to unpack
+	pendingPulls    atomic.Int32 // counts the unanswered pulls
+	checkLock       syncx.Lock   // held during a check, and while a commit lowers the offset
 
-	mu        sync.Mutex // guards the following fields; no other lock is taken under it
-	position  position.Position
-	checkedBy *coordinator.Serving // the coordinator of the last check; nil: there was none
-	permit    route.ReadPermit
-	kept      keptStanding
-	pulledAt  time.Time // of the last pull
-	fromCPP   bool      // the client is the C++ library, which reads notices in a format of its own
+	mu          sync.Mutex // guards the following fields; no other lock is taken under it
+	position    position.Position
+	checkedBy   *coordinator.Serving // the coordinator of the last check; nil: there was none
+	readPermit  route.ReadPermit
+	memberCache cachedMemberState
+	pulledAt    time.Time // when the last pull came
+	fromCPP     bool      // the client is the C++ library, which reads notices in a format of its own
 }
 
-// places is what a connection knows of its client's queues. The connection's lock guards it.
-type places struct {
-	cursors map[groupQueue]*cursor
-	lookups map[groupQueue]position.Lookup // the keys have no group
-	// copyEnds has the end in the log of the last retry that no slave had. The keys have no queue.
-	copyEnds  map[groupQueue]int64
-	noticeDue bool
+// consumeState is what a connection knows of its client's queues. The connection's lock guards it.
+type consumeState struct {
+	cursors       map[groupQueue]*cursor
+	offsetLookups map[groupQueue]position.OffsetLookup // the keys have no group
+	// retryLogEnds has the log offset after each group's last retry message that no slave had. Its keys have no queue.
+	retryLogEnds   map[groupQueue]int64
+	resetNoticeDue bool
 }
 
-func (c *conn) cursor(q groupQueue) (*cursor, error) {
+func (c *conn) getOrCreateCursor(q groupQueue) (*cursor, error) {
 	if found := c.findCursor(q); found != nil {
 		return found, nil
 	}
-	// A pull that has messages is not refused for those that wait, as long as sends keep half of their memory.
-	waiting := c.takeWaiting(cursorCost)
-	if !waiting && (c.s.memory.Load() > c.s.o.MaxMemory/2 || !c.take(cursorCost)) {
-		c.s.core.Limits.Reach(core.LimitWaiting)
+	// If parked pulls have used up their budget, the cursor uses the budget of requests while half of that is free.
+	waiting := c.chargeParkedMemory(cursorCost)
+	if !waiting && (c.server.usedMemory.Load() > c.server.opts.MaxMemory/2 || !c.tryChargeMemory(cursorCost)) {
+		c.server.core.Limits.Reach(core.LimitWaiting)
 		return nil, errBusy
 	}
 	c.mu.Lock()
@@ -80,12 +80,12 @@ func (c *conn) cursor(q groupQueue) (*cursor, error) {
 	}
 	switch {
 	case c.cursors[q] == nil:
-		c.cursors[q] = &cursor{groupQueue: q, conn: c, checking: ctxlock.New(), position: position.New()}
+		c.cursors[q] = &cursor{groupQueue: q, conn: c, checkLock: syncx.NewLock(), position: position.New()}
 	case waiting:
-		c.waiting -= cursorCost
-		c.s.core.Waiting.Give(cursorCost)
+		c.parkedBytes -= cursorCost
+		c.server.core.Waiting.Give(cursorCost)
 	default:
-		c.count(-cursorCost)
+		c.countMemory(-cursorCost)
 	}
 	return c.cursors[q], nil
 }
@@ -98,7 +98,7 @@ func (c *conn) findCursor(q groupQueue) *cursor {
 
 // cursorsOf returns the cursors of a consumer group at a broker group. An empty name stands for all consumer groups,
 // and nil for all broker groups.
-func (c *conn) cursorsOf(b *broker, group string) (all []*cursor) {
+func (c *conn) cursorsOf(b *Broker, group string) (all []*cursor) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for q, cursor := range c.cursors {
@@ -109,63 +109,63 @@ func (c *conn) cursorsOf(b *broker, group string) (all []*cursor) {
 	return all
 }
 
-// findEnd is called only for a pull that the tables have allowed. A commit may name any queue, and an end is kept for
-// as long as the proxy runs.
-func (c *cursor) findEnd() {
-	c.endFound.Do(func() { c.end = c.broker.ends.find(c.queue) })
+// attachQueueEnd links the cursor to its queueEnd. Only a permitted pull calls it, because a commit may name any queue,
+// and a queueEnd is kept for as long as the proxy runs.
+func (c *cursor) attachQueueEnd() {
+	c.queueEndOnce.Do(func() { c.queueEnd = c.broker.queueEnds.getOrCreate(c.queue) })
 }
 
-// with calls f under the cursor's lock.
-func (c *cursor) with(f func(*position.Position)) {
+// withPosition calls f under the cursor's lock.
+func (c *cursor) withPosition(f func(*position.Position)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f(&c.position)
 }
 
-// noteLookup changes what a connection has looked up in a queue. Without memory for that, the client is checked as if
-// it had looked nothing up.
-func (c *conn) noteLookup(b *broker, q queue, change func(*position.Lookup)) {
-	if !c.take(lookupCost) {
+// recordLookup records an offset that the client has looked up in a queue. Without memory for that, the client is
+// checked as if it had looked nothing up.
+func (c *conn) recordLookup(b *Broker, q queue, change func(*position.OffsetLookup)) {
+	if !c.tryChargeMemory(lookupCost) {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	key := groupQueue{broker: b, queue: q}
-	lookup, known := c.lookups[key]
+	lookup, known := c.offsetLookups[key]
 	if known {
-		c.count(-lookupCost)
+		c.countMemory(-lookupCost)
 	}
-	if c.lookups == nil {
-		c.lookups = map[groupQueue]position.Lookup{}
+	if c.offsetLookups == nil {
+		c.offsetLookups = map[groupQueue]position.OffsetLookup{}
 	}
 	change(&lookup)
-	c.lookups[key] = lookup
+	c.offsetLookups[key] = lookup
 }
 
 // takeLookup returns what a connection has looked up in a queue. Each lookup counts for one pull at its offset.
-func (c *conn) takeLookup(b *broker, q queue, offset int64) position.Lookup {
+func (c *conn) takeLookup(b *Broker, q queue, offset int64) position.OffsetLookup {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	key := groupQueue{broker: b, queue: q}
-	lookup, known := c.lookups[key]
-	if rest := lookup.After(offset); rest != (position.Lookup{}) {
-		c.lookups[key] = rest
+	lookup, known := c.offsetLookups[key]
+	if rest := lookup.AfterJump(offset); rest != (position.OffsetLookup{}) {
+		c.offsetLookups[key] = rest
 	} else if known {
-		delete(c.lookups, key)
-		c.count(-lookupCost)
+		delete(c.offsetLookups, key)
+		c.countMemory(-lookupCost)
 	}
 	return lookup
 }
 
-// sender is what a request and the heartbeat show of a client.
-type sender struct {
+// consumerInfo is what a request and the heartbeat show of a client.
+type consumerInfo struct {
 	position.Client
-	cpp bool
+	isCPP bool
 }
 
-// sender describes the client of a request. guess is its kind as far as the request alone shows it.
-func (r *request) sender(st standing, guess position.Kind) sender {
-	from := sender{Client: position.Client{Kind: guess, Newcomer: st.newcomer}, cpp: r.Language == frame.CPP}
+// consumerInfo describes the client of a request. guess is its kind as far as the request alone shows it.
+func (r *Request) consumerInfo(st memberState, guess position.ConsumerKind) consumerInfo {
+	from := consumerInfo{Client: position.Client{Kind: guess, Newcomer: st.isNewcomer}, isCPP: r.Language == frame.CPP}
 	switch m := st.member; {
 	case m == nil:
 		return from
@@ -175,180 +175,180 @@ func (r *request) sender(st standing, guess position.Kind) sender {
 		from.Kind = position.Plain
 	}
 	if st.member.GetBroadcasting() {
-		from.Broadcaster = st.member.GetClientId()
+		from.BroadcasterID = st.member.GetClientId()
 	}
-	from.Alone = st.alone
+	from.IsOnlyMember = st.isSoleMember
 	return from
 }
 
-// notePull notes a pull, and the commit in it unless that is negative.
-func (c *cursor) notePull(from sender, offset, commit int64) {
-	var lookup position.Lookup
+// observePull gives a pull to the position, with the offset that the pull commits unless that is negative.
+func (c *cursor) observePull(from consumerInfo, offset, commit int64) {
+	var lookup position.OffsetLookup
 	now := time.Now()
 	c.mu.Lock()
-	if c.position.Jumps(offset) {
+	if c.position.IsOffsetJump(offset) {
 		c.mu.Unlock()
 		lookup = c.conn.takeLookup(c.broker, c.queue, offset)
-		if from.Broadcaster != "" && lookup == (position.Lookup{}) {
-			lookup = c.conn.takeVIPLookup(c.broker, c.queue, offset)
+		if from.BroadcasterID != "" && lookup == (position.OffsetLookup{}) {
+			lookup = c.conn.takeVIPOffsetLookup(c.broker, c.queue, offset)
 		}
 		c.mu.Lock()
 	}
-	c.fromCPP, c.pulledAt = from.cpp, now
-	c.position.NotePull(from.Client, offset, lookup, now)
-	counts := commit >= 0 && c.position.NoteCommitInPull(commit)
+	c.fromCPP, c.pulledAt = from.isCPP, now
+	c.position.ObservePull(from.Client, offset, lookup, now)
+	counts := commit >= 0 && c.position.ObserveCommitInPull(commit)
 	c.mu.Unlock()
 	if counts {
-		c.broker.commits.add(c)
+		c.broker.committer.add(c)
 	}
 }
 
-// noteCommit notes a request 15 of a consumer.
-func (c *cursor) noteCommit(from sender, offset int64) {
+// observeCommit gives a consumer's UPDATE_CONSUMER_OFFSET request to the position.
+func (c *cursor) observeCommit(from consumerInfo, offset int64) {
 	now := time.Now()
 	c.mu.Lock()
-	c.fromCPP = from.cpp
-	counts := c.position.NoteCommit(from.Client, offset, now)
-	needsNotice := c.position.NeedsNotice(now)
+	c.fromCPP = from.isCPP
+	counts := c.position.ObserveCommit(from.Client, offset, now)
+	needsNotice := c.position.NeedsResetNotice(now)
 	c.mu.Unlock()
 	if counts {
-		c.broker.commits.add(c)
+		c.broker.committer.add(c)
 	}
 	if needsNotice {
-		c.conn.noticeMoves()
+		c.conn.scheduleResetNotices()
 	}
 }
 
-// check returns nil when the coordinator has judged the position as it is.
-func (c *cursor) check(ctx context.Context) error {
-	return c.checking.Do(ctx, func() error {
+// checkPosition has the coordinator validate the position, and repeats that if the position changes meanwhile.
+func (c *cursor) checkPosition(ctx context.Context) error {
+	return c.checkLock.Do(ctx, func() error {
 		for {
 			c.mu.Lock()
 			due := c.position.NeedsCheck()
-			claim, ticket := c.position.Claim()
+			report, checkID := c.position.Report()
 			c.mu.Unlock()
 			if !due {
 				return nil
 			}
-			if err := c.ask(ctx, claim, ticket); err != nil {
+			if err := c.submitPositionReport(ctx, report, checkID); err != nil {
 				return err
 			}
 		}
 	})
 }
 
-// ask has the coordinator judge a claim, and gives its answer to the position.
-func (c *cursor) ask(ctx context.Context, claim position.Claim, ticket position.Ticket) error {
-	if s := c.conn.s; len(s.brokers) > 1 && !isRetry(c.topic) && claim.Broadcaster == "" {
-		s.logFailure("MarkHistory", c.conn, s.core.MarkHistory(ctx, c.broker.Broker, c.topic, c.group))
+// submitPositionReport has the coordinator judge a position report, and gives its answer to the position.
+func (c *cursor) submitPositionReport(ctx context.Context, report position.Report, checkID position.CheckID) error {
+	if s := c.conn.server; len(s.brokers) > 1 && !isRetryTopic(c.topic) && report.BroadcasterID == "" {
+		s.logFailure("MarkHistory", c.conn, s.core.RecordBacklogForNewGroup(ctx, c.broker.Broker, c.topic, c.group))
 	}
-	claim.CopyEnd, claim.Visit = c.conn.copyEnd(c.broker, c.group), c.visit(claim)
-	at, err := c.broker.Coordinator.CheckPosition(ctx, c.group, c.topic, c.id, claim.Proto())
+	report.RetryLogEnd, report.Conn = c.conn.retryLogEnd(c.broker, c.group), c.connectionForReport(report)
+	at, err := c.broker.Coordinator.CheckPosition(ctx, c.group, c.topic, c.id, report.Proto())
 	if err != nil {
 		return err
 	}
-	answer := position.AnswerOf(at)
-	if c.followTrail(ctx, answer, ticket) {
+	answer := position.AnswerFromProto(at)
+	if c.adoptFromOldConn(ctx, answer, checkID) {
 		return nil
 	}
-	c.with(func(p *position.Position) {
-		if p.TakeAnswer(answer, ticket) {
-			c.checkedBy = c.broker.servingOf(at)
+	c.withPosition(func(p *position.Position) {
+		if p.ApplyAnswer(answer, checkID) {
+			c.checkedBy = c.broker.answeringCoordinator(at)
 		}
 	})
-	if answer.Verdict == position.Move || answer.FromRelease3 { // for release 3, the position may have found a move
-		c.conn.noticeMoves()
-		c.conn.wake()
+	if answer.Verdict == position.Move || answer.FromRelease3 { // A coordinator of release 3 gives no verdict.
+		c.conn.scheduleResetNotices()
+		c.conn.wakePulls()
 	}
 	return nil
 }
 
-// servingOf returns the coordinator that has answered; one of release 3 says that only in its stream.
-func (b *broker) servingOf(at *configsyncv1.QueryPositionResponse) *coordinator.Serving {
-	return cmp.Or(at.GetServing(), &coordinator.Serving{Epoch: b.serving.Load().GetEpoch()})
+// answeringCoordinator returns the coordinator that has answered. In release 3 it names itself only in its stream.
+func (b *Broker) answeringCoordinator(at *configsyncv1.QueryPositionResponse) *coordinator.Serving {
+	return cmp.Or(at.GetServing(), &coordinator.Serving{Epoch: b.lastCoordinator.Load().GetEpoch()})
 }
 
-// doubtAll has the positions of a connection checked again: at once where the client is working on the queue, else when
-// it comes back to it. The arguments are as for cursorsOf.
-func (c *conn) doubtAll(b *broker, group string) {
+// invalidatePositions has the positions of a connection checked again: at once where the client is working on the
+// queue, else when it comes back to it. The arguments are as for cursorsOf.
+func (c *conn) invalidatePositions(b *Broker, group string) {
 	now := time.Now()
 	for _, cursor := range c.cursorsOf(b, group) {
 		urgent := false
-		cursor.with(func(p *position.Position) {
-			p.Doubt()
+		cursor.withPosition(func(p *position.Position) {
+			p.Invalidate()
 			urgent = p.MayHoldQueue(now)
 		})
 		if urgent {
-			b.commits.add(cursor)
+			b.committer.add(cursor)
 		}
 	}
-	c.wake()
+	c.wakePulls()
 }
 
-func (c *conn) copyEnd(b *broker, group string) int64 {
+func (c *conn) retryLogEnd(b *Broker, group string) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.copyEnds[groupQueue{broker: b, group: group}]
+	return c.retryLogEnds[groupQueue{broker: b, group: group}]
 }
 
-// noteCopy notes the end of a retry that no slave is known to have.
-func (c *conn) noteCopy(b *broker, group string, end int64) {
+// recordRetryLogEnd records the log offset after a retry message that no slave is known to have.
+func (c *conn) recordRetryLogEnd(b *Broker, group string, end int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.copyEnds == nil {
-		c.copyEnds = map[groupQueue]int64{}
+	if c.retryLogEnds == nil {
+		c.retryLogEnds = map[groupQueue]int64{}
 	}
 	key := groupQueue{broker: b, group: group}
-	if c.copyEnds[key] == 0 {
-		c.count(lookupCost)
+	if c.retryLogEnds[key] == 0 {
+		c.countMemory(lookupCost)
 	}
-	c.copyEnds[key] = max(c.copyEnds[key], end)
+	c.retryLogEnds[key] = max(c.retryLogEnds[key], end)
 }
 
-// noticeMoves soon tells the client of the moves that no pull has brought it.
-func (c *conn) noticeMoves() {
+// scheduleResetNotices soon sends the client the offset corrections that no pull has delivered.
+func (c *conn) scheduleResetNotices() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.noticeDue {
-		c.noticeDue = true
-		time.AfterFunc(noticeDelay, c.sendNotices)
+	if !c.resetNoticeDue {
+		c.resetNoticeDue = true
+		time.AfterFunc(resetNoticeDelay, c.sendResetNotices)
 	}
 }
 
-// movedQueue is a queue with its new offset, as the C++ client reads it.
-type movedQueue struct {
-	messageQueue
+// queueResetOffset is a queue with its new offset, as the C++ client reads it.
+type queueResetOffset struct {
+	MessageQueue
 	Offset int64 `json:"offset"`
 }
 
-func (c *conn) sendNotices() {
+func (c *conn) sendResetNotices() {
 	c.mu.Lock()
-	c.noticeDue = false
+	c.resetNoticeDue = false
 	c.mu.Unlock()
 	type subject struct {
 		group, topic string
 		cpp          bool
 	}
-	due := c.cursorsToNotice()
-	now, all := time.Now(), map[subject][]movedQueue{}
+	due := c.cursorsNeedingNotice()
+	now, all := time.Now(), map[subject][]queueResetOffset{}
 	for _, cursor := range due {
-		cursor.with(func(p *position.Position) {
-			if p.NeedsNotice(now) {
+		cursor.withPosition(func(p *position.Position) {
+			if p.NeedsResetNotice(now) {
 				of := subject{cursor.group, cursor.topic, cursor.fromCPP}
-				all[of] = append(all[of], movedQueue{cursor.messageQueue(), p.DeliverOrder(now)})
+				all[of] = append(all[of], queueResetOffset{cursor.messageQueue(), p.DeliverCorrection(now)})
 			}
 		})
 	}
 	for of, queues := range all {
-		var table byQueue
+		var table OffsetTable
 		for _, q := range queues {
-			table.add(q.messageQueue, q.Offset)
+			table.Add(q.MessageQueue, q.Offset)
 		}
-		body := table.answer("").body
+		body := table.Answer("").Body
 		if of.cpp {
-			body, _ = json.Marshal(object{"offsetTable": queues}) // strings and numbers
+			body, _ = json.Marshal(object{"offsetTable": queues}) // Strings and numbers cannot fail.
 		}
 		fields := map[string]string{"group": of.group, "topic": of.topic, "timestamp": "0", "isForce": "true"}
-		c.push(resetClient, fields, body, nil)
+		c.pushRequest(resetClient, fields, body, nil)
 	}
 }

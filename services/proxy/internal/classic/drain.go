@@ -7,27 +7,28 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // This file moves the clients of a stopping proxy to another one without failing a send.
 //
 // A client that knows GO_AWAY gets that, and repeats its request on a new connection. Other producers, and one-way
-// sends, are served on. Their connection is ended right after a send, when the next is furthest away, and is read until
+// sends, are still served. Their connection ends right after a send, when the next is furthest away, and is read until
 // the client closes it: a one-way send that was under way is still stored.
 
 const (
-	// moveTime is how long a producer's connection is kept for GO_AWAY, and for a good moment to end it.
-	moveTime = 500 * time.Millisecond
-	// lastWriteTime is what the last answers get to leave, and the client to close the connection.
-	lastWriteTime = 500 * time.Millisecond
+	// goAwayGrace is how long a producer's connection is kept for GO_AWAY, and for a good moment to end it.
+	goAwayGrace = 500 * time.Millisecond
+	// lastWriteTimeout is the time for writing the last answers, and for the client to close the connection.
+	lastWriteTimeout = 500 * time.Millisecond
 )
 
 // Versions of the Java client (RocketMQ: MQVersion).
 const (
-	firstWithVIP    = 137 // 3.5.8
-	firstJava4      = 233 // 4.1.0; lower numbers are of other clients that call themselves Java
-	firstWithoutVIP = 315 // 4.5.1
-	firstGoAway     = 477 // 5.3.2
+	firstVIPVersion    = 137 // 3.5.8
+	firstJava4Version  = 233 // 4.1.0; lower numbers are of other clients that call themselves Java
+	firstNonVIPVersion = 315 // 4.5.1
+	firstGoAwayVersion = 477 // 5.3.2
 )
 
 // The Java client 4 does not notice that the server has closed its connection: requests that it was just writing would
@@ -37,49 +38,48 @@ const brokenFrame = "\x7f\xff\xff\xff"
 
 var errGoAway = errors.New("the proxy is stopping; connect again")
 
-// leaving is what drain must know of a connection. The connection's lock guards it.
-type leaving struct {
-	version  int32 // of a Java client, else 0
-	produces bool  // it has sent messages
-	waits    bool  // it has sent some for whose answer it waited
-	owed     int   // requests that are running and will be answered
-	sentAway bool  // it has got GO_AWAY
-	seeking  bool  // the next send that leaves nothing owed sets ending
-	ending   bool  // requests that want an answer are dropped: the client repeats them on its next connection
-	mute     bool  // nothing more is written
+// drainState is what drain must know of a connection. The connection's lock guards it.
+type drainState struct {
+	javaVersion        int32 // is 0 for other clients
+	hasSentMessages    bool  // the client has sent messages
+	hasTwoWaySends     bool  // some of its sends were not one-way
+	unansweredRequests int   // requests that are running and will be answered
+	gotGoAway          bool  // the client has been answered with GO_AWAY
+	endAfterSend       bool  // dropsRequests is set after a send that leaves no request unanswered
+	dropsRequests      bool  // requests that want an answer are dropped: the client repeats them on its next connection
+	writesClosed       bool  // nothing more is written
 }
 
-// admit reports whether a request is worked on, and refuses it where a stopping proxy does. It needs the lock.
-func (c *conn) admit(k *kind, r *request) bool {
-	l := &c.leaving
-	l.produces = l.produces || r.sends()
+// admitRequest reports whether a request is served at all. A stopping proxy may mark it as refused. It needs the lock.
+func (c *conn) admitRequest(k *RequestType, r *Request) bool {
+	l := &c.drainState
+	l.hasSentMessages = l.hasSentMessages || r.isSend()
 	if r.Language == frame.Java {
-		l.version = r.Version
+		l.javaVersion = r.Version
 	}
 	switch {
-	case !isClosed(c.s.stopping) || k.inOrder:
-	case l.ending && !r.mayBeOneWay():
+	case !syncx.IsClosed(c.server.stopping) || k.runsOnReader:
+	case l.dropsRequests && !r.mayBeOneWay():
 		return false
-	case l.version >= firstGoAway && !r.OneWay():
-		r.refused, l.sentAway = errGoAway, true
-	case !slices.ContainsFunc(producerRequests(), func(p kind) bool { return p.code == k.code }):
-		r.refused = errStopping
+	case l.javaVersion >= firstGoAwayVersion && !r.OneWay():
+		r.refusal, l.gotGoAway = errGoAway, true
+	case !slices.ContainsFunc(c.server.ProducerRequests(), func(p RequestType) bool { return p.Code == k.Code }):
+		r.refusal = errStopping
 	}
 	if r.OneWay() {
-		c.mayEnd(r)
+		c.endIfBetweenSends(r)
 	} else {
-		l.owed++
-		l.waits = l.waits || r.sends()
+		l.unansweredRequests++
+		l.hasTwoWaySends = l.hasTwoWaySends || r.isSend()
 	}
 	return true
 }
 
-// mayEnd is called when a client is done with a request: it has written a one-way request, or gets an answer. It needs
-// the lock.
-func (c *conn) mayEnd(r *request) {
-	if l := &c.leaving; l.seeking && l.owed == 0 && r.sends() {
-		l.ending = true
-		c.progress.fire()
+// endIfBetweenSends lets drain end the connection if r is a send and no answer is outstanding. It needs the lock.
+func (c *conn) endIfBetweenSends(r *Request) {
+	if l := &c.drainState; l.endAfterSend && l.unansweredRequests == 0 && r.isSend() {
+		l.dropsRequests = true
+		c.stateChanged.Fire()
 	}
 }
 
@@ -87,48 +87,48 @@ func (c *conn) mayEnd(r *request) {
 func (c *conn) drain() {
 	defer c.close()
 	defer c.abandonSends()
-	c.wake()
+	c.wakePulls()
 	c.mu.Lock()
-	was := c.leaving
+	was := c.drainState
 	c.mu.Unlock()
-	if was.produces && was.version >= firstGoAway {
-		c.awaitFor(moveTime, func() bool { return false })
+	if was.hasSentMessages && was.javaVersion >= firstGoAwayVersion {
+		c.awaitConditionFor(goAwayGrace, func() bool { return false })
 	}
-	c.awaitFor(moveTime, func() bool {
-		c.leaving.seeking, was = true, c.leaving
-		return c.leaving.ending || c.leaving.sentAway || !c.leaving.produces
+	c.awaitConditionFor(goAwayGrace, func() bool {
+		c.drainState.endAfterSend, was = true, c.drainState
+		return c.drainState.dropsRequests || c.drainState.gotGoAway || !c.drainState.hasSentMessages
 	})
-	if was.produces && was.sentAway { // the client fails its request if it sees the end before it has acted on GO_AWAY
-		c.awaitFor(moveTime, func() bool { return false })
+	if was.hasSentMessages && was.gotGoAway { // a client fails its request if it sees the end before acting on GO_AWAY
+		c.awaitConditionFor(goAwayGrace, func() bool { return false })
 	}
-	c.awaitFor(requestTime, func() bool {
-		c.leaving.ending = true
-		return c.leaving.owed == 0
+	c.awaitConditionFor(requestTimeout, func() bool {
+		c.drainState.dropsRequests = true
+		return c.drainState.unansweredRequests == 0
 	})
-	defer time.AfterFunc(lastWriteTime, c.close).Stop()
-	written := c.await(c.closed, func() bool {
-		c.leaving.mute, was = !c.writing, c.leaving
-		return c.leaving.mute
+	defer time.AfterFunc(lastWriteTimeout, c.close).Stop()
+	written := c.awaitCondition(c.closed, func() bool {
+		c.drainState.writesClosed, was = !c.writing, c.drainState
+		return c.drainState.writesClosed
 	})
-	if !written || !was.produces {
+	if !written || !was.hasSentMessages {
 		return
 	}
-	if was.waits && firstJava4 <= was.version && was.version < firstGoAway {
-		_, _ = c.nc.Write([]byte(brokenFrame)) // a failure ends the reader too
+	if was.hasTwoWaySends && firstJava4Version <= was.javaVersion && was.javaVersion < firstGoAwayVersion {
+		_, _ = c.netConn.Write([]byte(brokenFrame)) // a failure ends the reader too
 	}
-	if grpcx.CloseWrite(c.nc) == nil {
+	if grpcx.CloseWrite(c.netConn) == nil {
 		<-c.closed
 	}
 }
 
-// awaitFor is await until the connection is closed, for that long at most.
-func (c *conn) awaitFor(limit time.Duration, done func() bool) {
+// awaitConditionFor is like awaitCondition, but gives up after limit, or when the connection is closed.
+func (c *conn) awaitConditionFor(limit time.Duration, done func() bool) {
 	over := false
 	defer time.AfterFunc(limit, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		over = true
-		c.progress.fire()
+		c.stateChanged.Fire()
 	}).Stop()
-	c.await(c.closed, func() bool { return done() || over })
+	c.awaitCondition(c.closed, func() bool { return done() || over })
 }

@@ -9,20 +9,20 @@ import (
 
 func TestAConnectionOutlastsALateGoAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &conn{s: new(Server), closed: make(chan struct{}), abandonSends: func() {}}
+		c := &conn{server: new(Server), closed: make(chan struct{}), abandonSends: func() {}}
 		c.close = sync.OnceFunc(func() { close(c.closed) })
-		c.leaving = leaving{version: firstGoAway, produces: true}
-		const late = moveTime * 3 / 2
+		c.drainState = drainState{javaVersion: firstGoAwayVersion, hasSentMessages: true}
+		const late = goAwayGrace * 3 / 2
 		time.AfterFunc(late, func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			c.leaving.sentAway = true
-			c.progress.fire()
+			c.drainState.gotGoAway = true
+			c.stateChanged.Fire()
 		})
 		began := time.Now()
 		c.drain()
-		if left := time.Since(began) - late; left != moveTime {
-			t.Errorf("the connection has ended %v after GO_AWAY, want %v", left, moveTime)
+		if left := time.Since(began) - late; left != goAwayGrace {
+			t.Errorf("the connection has ended %v after GO_AWAY, want %v", left, goAwayGrace)
 		}
 	})
 }

@@ -10,132 +10,135 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 const (
-	// heartbeatTime is how long a client can take to send its next heartbeat. The Java client 4 and the Go client do
+	// heartbeatTimeout is how long a client can take to send its next heartbeat. The Java client 4 and the Go client do
 	// not send one when they connect anew.
-	heartbeatTime = 35 * time.Second
-	// presenceCost is the memory of a connection's place in a group, bytes.
-	presenceCost = 2 << 10
+	heartbeatTimeout = 35 * time.Second
+	// membershipCost is the estimated memory of a membership, in bytes.
+	membershipCost = 2 << 10
 )
 
-// groups are the consumer groups that have a client at this proxy. Its lock is taken before a connection's lock.
-type groups struct {
-	brokers []*broker
-	proxy   uint64 // the number by which the coordinators know this proxy
+// groupRegistry has the consumer groups that have a client at this proxy. Its lock is taken before a connection's lock.
+type groupRegistry struct {
+	brokers []*Broker
+	proxyID uint64 // the number by which the coordinators know this proxy
 
-	mu      sync.Mutex // guards the following, with all groups and presences
-	all     map[string]*group
-	dirty   map[*broker]map[string]bool    // the groups to report; nil while the broker group has no stream
-	rosters map[*broker]map[string]*roster // by group, also for the groups without a client here
+	mu         sync.Mutex // guards the following, with all groups and memberships
+	byName     map[string]*group
+	unreported map[*Broker]map[string]bool         // the groups to report; nil while the broker group has no stream
+	rosters    map[*Broker]map[string]*groupRoster // by group, also for the groups without a client here
 }
 
 type group struct {
-	name      string
-	presences map[*conn]*presence
-	views     map[*broker]*view
-	locks     map[lockedQueue]heldLock
-	changed   signal // a view has come
+	name             string
+	memberships      map[*conn]*membership
+	coordinatorViews map[*Broker]*groupView
+	locks            map[lockedQueue]heldLock
+	viewChanged      syncx.Broadcast // fires when a coordinator has sent a view
 }
 
-// view is the last that a coordinator has sent.
-type view struct {
+// groupView is a coordinator's latest list of the members of a consumer group.
+type groupView struct {
 	*configsyncv1.PullerView
-	current bool // its stream is still open
-	served  bool // of the last view that was certain
+	isStreamOpen  bool // the stream that brought the view is still open
+	servesClassic bool // in the last certain view, no gRPC consumers blocked the group
 }
 
-// presence is what a connection has to do with a group.
-type presence struct {
+// membership is the state of one connection in one consumer group.
+type membership struct {
 	*group
-	member       *member                        // nil: no heartbeat has named the group
-	heartbeats   *configsyncv1.PullerHeartbeats // of the member; replaced, never changed
-	usedAt       time.Time                      // when the client last acted as a member on this connection
-	suspended    bool                           // the member is not reported until it does so again
-	unnamed      unnamed
-	awaitsFilter bool      // a pull waits for a roster
-	keptBy       []*cursor // these keep its standing
+	member           *member                        // nil: no heartbeat has named the group
+	heartbeatSummary *configsyncv1.PullerHeartbeats // sums up the member's heartbeats; never changed in place
+	activeAt         time.Time                      // when the client last acted as a member on this connection
+	suspended        bool                           // the member is not reported until it is active again
+	unidentified     unidentifiedClient
+	awaitsFilter     bool      // a pull waits for a roster
+	cachingCursors   []*cursor // the cursors that cache the memberState
 }
 
-// unnamed describes a client that pulls or commits before a heartbeat on its connection has named the group.
-type unnamed struct {
-	until    time.Time // by when the heartbeat is due
-	request  int32     // the number of the first such request
-	hasMoved bool      // it can be a member that has come from another connection
+// unidentifiedClient describes a client that pulls or commits before a heartbeat on its connection has named the group.
+type unidentifiedClient struct {
+	heartbeatDeadline time.Time // by when the heartbeat is due
+	firstOpaque       int32     // the number of the first such request
+	mayBeMovedMember  bool      // the client may be a member that has come from another connection
 }
 
-func newGroups(brokers []*broker) *groups {
-	gs := &groups{
-		brokers: brokers, proxy: rand.Uint64() | 1, all: map[string]*group{},
-		dirty: map[*broker]map[string]bool{}, rosters: map[*broker]map[string]*roster{},
+func newGroupRegistry(brokers []*Broker) *groupRegistry {
+	gs := &groupRegistry{
+		brokers: brokers, proxyID: rand.Uint64() | 1, byName: map[string]*group{},
+		unreported: map[*Broker]map[string]bool{}, rosters: map[*Broker]map[string]*groupRoster{},
 	}
 	for _, b := range brokers {
-		gs.rosters[b] = map[string]*roster{}
+		gs.rosters[b] = map[string]*groupRoster{}
 	}
 	return gs
 }
 
-// enter returns the presence of a connection in a group, a new one if need be. It needs the lock.
-func (gs *groups) enter(c *conn, name string) (*presence, error) {
-	if p := c.presences[name]; p != nil {
+// ensureMembership returns a connection's membership in a group, and creates it if need be. It needs the lock.
+func (gs *groupRegistry) ensureMembership(c *conn, name string) (*membership, error) {
+	if p := c.memberships[name]; p != nil {
 		return p, nil
 	}
-	if isClosed(c.closed) {
-		return nil, errGone
+	if syncx.IsClosed(c.closed) {
+		return nil, errConnClosed
 	}
-	if !c.take(presenceCost) {
+	if !c.tryChargeMemory(membershipCost) {
 		return nil, errBusy
 	}
-	g := gs.all[name]
+	g := gs.byName[name]
 	if g == nil {
-		g = &group{name: name, presences: map[*conn]*presence{}, views: map[*broker]*view{}}
-		gs.all[name] = g
-		gs.touch(name)
-		c.s.useCoordinators()
+		g = &group{name: name, memberships: map[*conn]*membership{}, coordinatorViews: map[*Broker]*groupView{}}
+		gs.byName[name] = g
+		gs.markUnreported(name)
+		c.server.connectCoordinators()
 	}
-	if c.presences == nil {
-		c.presences = map[string]*presence{}
+	if c.memberships == nil {
+		c.memberships = map[string]*membership{}
 	}
-	p := &presence{group: g}
-	c.presences[name], g.presences[c] = p, p
+	p := &membership{group: g}
+	c.memberships[name], g.memberships[c] = p, p
 	return p, nil
 }
 
-// touch has a group reported to all coordinators. It needs the lock.
-func (gs *groups) touch(name string) {
-	for b, names := range gs.dirty {
+// markUnreported schedules a report of a consumer group to all coordinators. It needs the lock.
+func (gs *groupRegistry) markUnreported(name string) {
+	for b, names := range gs.unreported {
 		names[name] = true
-		nudge(b.reports)
+		b.reportsDue.Send()
 	}
 }
 
-// heartbeat replaces the members of a connection. It returns the groups that the client has joined and that commit
+// applyHeartbeat replaces the members of a connection. It returns the groups that the client has joined and that commit
 // offsets, and the groups that it has left. request is the number of the heartbeat.
-func (gs *groups) heartbeat(c *conn, request int32, members map[string]*member) (joined, left []string, _ error) {
+func (gs *groupRegistry) applyHeartbeat(
+	c *conn, request int32, members map[string]*member,
+) (joined, left []string, _ error) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	growth := 0
 	for name, m := range members {
-		if _, err := gs.enter(c, name); err != nil {
+		if _, err := gs.ensureMembership(c, name); err != nil {
 			return nil, nil, err
 		}
-		growth += m.size()
+		growth += m.memorySize()
 	}
-	for _, p := range c.presences {
-		growth -= p.member.size()
+	for _, p := range c.memberships {
+		growth -= p.member.memorySize()
 	}
-	if !c.take(growth) {
+	if !c.tryChargeMemory(growth) {
 		return nil, nil, errBusy
 	}
 	now := time.Now()
-	for name, p := range c.presences {
+	for name, p := range c.memberships {
 		before, m := p.member, members[name]
-		if m == nil && (before != nil || now.Before(p.unnamed.until)) {
+		if m == nil && (before != nil || now.Before(p.unidentified.heartbeatDeadline)) {
 			left = append(left, name)
 		}
-		if gs.setMember(p, m, request, now) || !c.isIntroduced(now) {
-			gs.touch(name)
+		if gs.setMember(p, m, request, now) || !c.hasRecentHeartbeat(now) {
+			gs.markUnreported(name)
 		}
 		if before != nil || m == nil {
 			continue
@@ -144,42 +147,46 @@ func (gs *groups) heartbeat(c *conn, request int32, members map[string]*member) 
 			joined = append(joined, name)
 		}
 		// The Java client 5 now and then misses the first notice while it starts, and would wait for 20 s.
-		time.AfterFunc(time.Second, func() { c.notify(name) })
+		time.AfterFunc(time.Second, func() { c.notifyRebalance(name) })
 	}
 	c.heartbeatAt = now
-	c.wake()
+	c.wakePulls()
 	return joined, left, nil
 }
 
-// setMember takes the member of a heartbeat, or nil, and reports whether that is news. It needs the lock.
-func (gs *groups) setMember(p *presence, m *member, request int32, now time.Time) bool {
-	p.dropKept()
-	before, earlier := p.member, p.heartbeats
-	p.member, p.unnamed = m, unnamed{}
+// setMember stores a heartbeat's member, or nil, and reports whether anything has changed. It needs the lock.
+func (gs *groupRegistry) setMember(p *membership, m *member, request int32, now time.Time) bool {
+	p.dropCachedState()
+	before, earlier := p.member, p.heartbeatSummary
+	p.member, p.unidentified = m, unidentifiedClient{}
 	if m == nil {
-		p.heartbeats = nil
+		p.heartbeatSummary = nil
 		return before != nil
 	}
-	gs.noteUse(p, now)
-	p.heartbeats = gs.nextHeartbeats(p, m, request)
-	return before == nil || !proto.Equal(before.Puller, m.Puller) || len(before.topics) != len(m.topics) ||
-		earlier.GetVersion() != p.heartbeats.GetVersion() || earlier.GetOutdated() != p.heartbeats.GetOutdated()
+	gs.recordActivity(p, now)
+	p.heartbeatSummary = gs.summarizeHeartbeats(p, m, request)
+	return before == nil || !proto.Equal(before.Puller, m.Puller) ||
+		len(before.subscriptions) != len(m.subscriptions) ||
+		earlier.GetVersion() != p.heartbeatSummary.GetVersion() ||
+		earlier.GetOutdated() != p.heartbeatSummary.GetOutdated()
 }
 
-// isIntroduced reports whether the client sends its heartbeats on this connection. It needs the lock of groups.
-func (c *conn) isIntroduced(now time.Time) bool { return now.Sub(c.heartbeatAt) < heartbeatTime }
-
-// notify has the client divide the queues of a group anew.
-func (c *conn) notify(group string) {
-	c.push(membersChanged, map[string]string{"consumerGroup": group}, nil, nil)
+// hasRecentHeartbeat reports whether the client's heartbeats come on this connection. It needs groupRegistry.mu.
+func (c *conn) hasRecentHeartbeat(now time.Time) bool {
+	return now.Sub(c.heartbeatAt) < heartbeatTimeout
 }
 
-// membersAt returns the members that use a connection, by group.
-func (gs *groups) membersAt(c *conn) map[string]*member {
+// notifyRebalance asks the client to rebalance the queues of a consumer group.
+func (c *conn) notifyRebalance(group string) {
+	c.pushRequest(membersChanged, map[string]string{"consumerGroup": group}, nil, nil)
+}
+
+// membersOnConn returns the members that use a connection, by group.
+func (gs *groupRegistry) membersOnConn(c *conn) map[string]*member {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	found := map[string]*member{}
-	for name, p := range c.presences {
+	for name, p := range c.memberships {
 		if p.member != nil {
 			found[name] = p.member
 		}
@@ -187,119 +194,119 @@ func (gs *groups) membersAt(c *conn) map[string]*member {
 	return found
 }
 
-// connectionsOf returns the connections that have to do with a group, each with its member or nil.
-func (gs *groups) connectionsOf(name string) map[*conn]*member {
+// connectionsOf returns the connections that use a consumer group, each with its member or nil.
+func (gs *groupRegistry) connectionsOf(name string) map[*conn]*member {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	found := map[*conn]*member{}
-	if g := gs.all[name]; g != nil {
-		for c, p := range g.presences {
+	if g := gs.byName[name]; g != nil {
+		for c, p := range g.memberships {
 			found[c] = p.member
 		}
 	}
 	return found
 }
 
-func (gs *groups) leave(c *conn, name string) {
+func (gs *groupRegistry) leave(c *conn, name string) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	if p := c.presences[name]; p != nil {
-		c.take(-presenceCost - p.member.size())
-		gs.remove(c, p)
+	if p := c.memberships[name]; p != nil {
+		c.tryChargeMemory(-membershipCost - p.member.memorySize())
+		gs.removeMembership(c, p)
 	}
 }
 
-func (gs *groups) closed(c *conn) {
+func (gs *groupRegistry) removeConn(c *conn) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	for _, p := range c.presences {
-		gs.remove(c, p)
+	for _, p := range c.memberships {
+		gs.removeMembership(c, p)
 	}
 }
 
-func (gs *groups) remove(c *conn, p *presence) {
-	p.dropKept()
-	delete(c.presences, p.name)
-	delete(p.presences, c)
-	if len(p.presences) == 0 {
-		delete(gs.all, p.name)
+func (gs *groupRegistry) removeMembership(c *conn, p *membership) {
+	p.dropCachedState()
+	delete(c.memberships, p.name)
+	delete(p.memberships, c)
+	if len(p.memberships) == 0 {
+		delete(gs.byName, p.name)
 	}
-	gs.touch(p.name)
+	gs.markUnreported(p.name)
 }
 
-// standing is what a request needs to know of its sender.
-type standing struct {
+// memberState is what a request needs to know about its client's place in a consumer group.
+type memberState struct {
 	*group
-	member     *member                        // may be nil
-	heartbeats *configsyncv1.PullerHeartbeats // of the member
-	introduced bool
-	excluded   bool          // sharing members have the group
-	newcomer   bool          // see position.Client
-	alone      bool          // it is the only member
-	subscribed *subscription // the member's, for the topic of the cursor that keeps this standing
+	member           *member // is nil before the first heartbeat
+	heartbeatSummary *configsyncv1.PullerHeartbeats
+	hasHeartbeat     bool
+	blockedByGRPC    bool // gRPC consumers are using the group
+	isNewcomer       bool // the client has sent no heartbeat yet, and matches no known member
+	isSoleMember     bool
+	subscription     *subscription // is set only in a cursor's cache, for the cursor's topic
 }
 
-// standing returns the standing of a request's connection in a group. consumes says that the client acts as a member.
-func (gs *groups) standing(r *request, name string, consumes bool) (standing, error) {
+// memberState returns the state of a request's client in a group. consumes says that the client acts as a member.
+func (gs *groupRegistry) memberState(r *Request, name string, consumes bool) (memberState, error) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	p, err := gs.enter(r.conn, name)
+	p, err := gs.ensureMembership(r.conn, name)
 	if err != nil {
-		return standing{}, err
+		return memberState{}, err
 	}
-	introduced := r.conn.isIntroduced(r.began)
+	hasHeartbeat := r.conn.hasRecentHeartbeat(r.startedAt)
 	if consumes {
-		gs.noteUse(p, r.began)
+		gs.recordActivity(p, r.startedAt)
 	}
-	if consumes && p.member == nil && !introduced && p.unnamed.until.IsZero() {
-		gs.awaitHeartbeat(p, r.Opaque)
+	if consumes && p.member == nil && !hasHeartbeat && p.unidentified.heartbeatDeadline.IsZero() {
+		gs.expectHeartbeat(p, r.Opaque)
 	}
-	excluded := p.excluded() && (p.member == nil || !p.member.GetBroadcasting())
-	alone := p.member != nil && p.hasOnly(p.member.GetClientId())
-	newcomer := r.began.Before(p.unnamed.until) && !p.unnamed.hasMoved
-	st := standing{p.group, p.member, p.heartbeats, introduced, excluded, newcomer, alone, nil}
-	if consumes && introduced && p.member != nil && r.pull != nil && r.pull.cursor != nil {
-		p.keepIn(r.pull.cursor, st, r.began)
+	excluded := p.isBlockedByGRPC() && (p.member == nil || !p.member.GetBroadcasting())
+	alone := p.member != nil && p.isOnlyMember(p.member.GetClientId())
+	newcomer := r.startedAt.Before(p.unidentified.heartbeatDeadline) && !p.unidentified.mayBeMovedMember
+	st := memberState{p.group, p.member, p.heartbeatSummary, hasHeartbeat, excluded, newcomer, alone, nil}
+	if consumes && hasHeartbeat && p.member != nil && r.pull != nil && r.pull.cursor != nil {
+		p.cacheState(r.pull.cursor, st, r.startedAt)
 	}
 	return st, nil
 }
 
-// awaitHeartbeat has a presence reported as unnamed until its heartbeat is overdue. It needs the lock.
-func (gs *groups) awaitHeartbeat(p *presence, request int32) {
+// expectHeartbeat has a client reported as unidentified until its heartbeat is overdue. It needs the lock.
+func (gs *groupRegistry) expectHeartbeat(p *membership, request int32) {
 	name := p.name
-	p.unnamed = unnamed{until: time.Now().Add(heartbeatTime), request: request}
-	gs.explain(p)
-	gs.touch(name)
-	time.AfterFunc(heartbeatTime, func() {
+	p.unidentified = unidentifiedClient{heartbeatDeadline: time.Now().Add(heartbeatTimeout), firstOpaque: request}
+	gs.matchMovedMember(p)
+	gs.markUnreported(name)
+	time.AfterFunc(heartbeatTimeout, func() {
 		gs.mu.Lock()
 		defer gs.mu.Unlock()
-		if gs.all[name] != nil {
-			gs.touch(name)
+		if gs.byName[name] != nil {
+			gs.markUnreported(name)
 		}
 	})
 }
 
-// hasOnly reports whether the coordinators know of no other member than this one.
-func (g *group) hasOnly(id string) bool {
-	for _, v := range g.views {
+// isOnlyMember reports whether the coordinators know of no other member than this one.
+func (g *group) isOnlyMember(id string) bool {
+	for _, v := range g.coordinatorViews {
 		if ids := v.GetClientIds(); len(ids) > 1 || len(ids) == 1 && ids[0] != id {
 			return false
 		}
 	}
-	return len(g.views) > 0
+	return len(g.coordinatorViews) > 0
 }
 
-// isFor reports whether routes name the connection's port for a broker group. A client has a connection for each port.
-func (c *conn) isFor(b *broker) bool {
-	if c.only != nil {
-		return c.only == b
+// servesBroker reports whether routes name the connection's port for a broker group. Clients connect to each port.
+func (c *conn) servesBroker(b *Broker) bool {
+	if c.portBroker != nil {
+		return c.portBroker == b
 	}
-	_, hasPort := c.s.o.Ports[b.Name]
+	_, hasPort := c.server.opts.PortByBroker[b.Name]
 	return !hasPort
 }
 
-func (g *group) excluded() bool {
-	for _, v := range g.views {
+func (g *group) isBlockedByGRPC() bool {
+	for _, v := range g.coordinatorViews {
 		if v.GetExcluded() {
 			return true
 		}
@@ -307,54 +314,54 @@ func (g *group) excluded() bool {
 	return false
 }
 
-// members returns the ids of a group's members, and what is closed when they may have changed. It returns none while
-// the list may be incomplete, lacks the member that asks, or must not be used. All proxies ask the first broker group
-// that has a coordinator.
-func (gs *groups) members(c *conn, name string) (ids []string, changed <-chan struct{}, _ error) {
+// memberIDs returns the ids of a group's members, and a channel that is closed when they may have changed. It returns
+// none while the list may be incomplete, lacks the member that asks, or must not be used. All proxies ask the first
+// broker group that has a coordinator.
+func (gs *groupRegistry) memberIDs(c *conn, name string) (ids []string, changed <-chan struct{}, _ error) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	p, err := gs.enter(c, name)
+	p, err := gs.ensureMembership(c, name)
 	if err != nil {
 		return nil, nil, err
 	}
-	gs.noteUse(p, time.Now())
-	if p.excluded() {
-		return nil, nil, refuse(noPermission,
+	gs.recordActivity(p, time.Now())
+	if p.isBlockedByGRPC() {
+		return nil, nil, Refuse(NoPermission,
 			"the group %s is consumed by gRPC clients; classic ones get messages when the last of these has left", name)
 	}
 	for _, b := range gs.brokers {
-		if v := p.views[b]; v != nil && v.current && v.GetCertain() {
+		if v := p.coordinatorViews[b]; v != nil && v.isStreamOpen && v.GetCertain() {
 			if p.member == nil || slices.Contains(v.GetClientIds(), p.member.GetClientId()) {
 				ids = v.GetClientIds()
 			}
 			break
 		}
 	}
-	return ids, p.changed.next(), nil
+	return ids, p.viewChanged.Next(), nil
 }
 
-// viewed takes a coordinator's view of a group, and returns the connections that a reset may have moved.
-func (gs *groups) viewed(b *broker, news *configsyncv1.PullerView) (moved []*conn) {
+// applyView takes a coordinator's view of a group, and returns the connections that an offset reset may affect.
+func (gs *groupRegistry) applyView(b *Broker, news *configsyncv1.PullerView) (moved []*conn) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	g := gs.all[news.GetGroup()]
+	g := gs.byName[news.GetGroup()]
 	if g == nil {
 		return nil
 	}
-	before := cmp.Or(g.views[b], &view{})
-	v := &view{PullerView: news, current: true, served: before.served}
+	before := cmp.Or(g.coordinatorViews[b], &groupView{})
+	v := &groupView{PullerView: news, isStreamOpen: true, servesClassic: before.servesClassic}
 	if news.GetCertain() {
-		v.served = !news.GetExcluded()
+		v.servesClassic = !news.GetExcluded()
 	}
-	g.views[b] = v
-	g.changed.fire()
-	for c, p := range g.presences {
-		p.dropKept()
+	g.coordinatorViews[b] = v
+	g.viewChanged.Fire()
+	for c, p := range g.memberships {
+		p.dropCachedState()
 		if before.GetExcluded() != news.GetExcluded() {
-			c.wake()
+			c.wakePulls()
 		}
-		if (p.member != nil || !p.unnamed.until.IsZero()) && news.GetCertain() {
-			c.notify(g.name)
+		if (p.member != nil || !p.unidentified.heartbeatDeadline.IsZero()) && news.GetCertain() {
+			c.notifyRebalance(g.name)
 		}
 		if before.GetResetEpoch() != news.GetResetEpoch() {
 			moved = append(moved, c)

@@ -24,8 +24,8 @@ const (
 // activeConsumer is the consumeType of a client whose application pulls.
 const activeConsumer = "CONSUME_ACTIVELY"
 
-// maxShown bounds the subscriptions of a member that the coordinator gets.
-const maxShown = 32
+// maxReportedSubscriptions bounds the subscriptions of a member that the coordinator gets.
+const maxReportedSubscriptions = 32
 
 // heartbeatData is the body of a heartbeat.
 type heartbeatData struct {
@@ -36,7 +36,7 @@ type heartbeatData struct {
 
 type consumerData struct {
 	GroupName                                   string
-	ConsumeType, MessageModel, ConsumeFromWhere enum
+	ConsumeType, MessageModel, ConsumeFromWhere javaEnum
 	Subscriptions                               []subscriptionData `json:"subscriptionDataSet"`
 }
 
@@ -45,41 +45,41 @@ type subscriptionData struct {
 	SubVersion                       json.Number
 }
 
-// enum is a name of Java's, or its number as some clients write it.
-type enum string
+// javaEnum is the name of a Java enum value, or its ordinal as some clients write it.
+type javaEnum string
 
 // UnmarshalJSON implements json.Unmarshaler.
-func (e *enum) UnmarshalJSON(text []byte) error {
-	*e = enum(strings.ToUpper(strings.Trim(string(text), `"`)))
+func (e *javaEnum) UnmarshalJSON(text []byte) error {
+	*e = javaEnum(strings.ToUpper(strings.Trim(string(text), `"`)))
 	return nil
 }
 
 // member is a consumer as its last heartbeat describes it. It is never changed.
 type member struct {
 	*configsyncv1.Puller
-	topics map[string]*subscription
-	who    access.Caller
+	subscriptions map[string]*subscription
+	caller        access.Caller
 }
 
 // parseHeartbeat returns a heartbeat, and its consumers by group.
-func (r *request) parseHeartbeat() (data heartbeatData, members map[string]*member) {
-	r.decode(&data)
-	r.fail(checkClientID(data.ClientID))
+func (r *Request) parseHeartbeat() (data heartbeatData, members map[string]*member) {
+	r.DecodeBody(&data)
+	r.RecordErr(CheckClientID(data.ClientID))
 	members = map[string]*member{}
 	for _, c := range data.Consumers {
-		if r.err != nil || core.CheckGroup(c.GroupName) != nil { // its pulls report a wrong name, and others go on
+		if r.Err != nil || core.CheckGroup(c.GroupName) != nil { // Only that group's pulls fail for its illegal name.
 			continue
 		}
-		if c, ok := r.permitted(c); ok {
-			members[c.GroupName] = r.member(data.ClientID, c)
+		if c, ok := r.permittedSubscriptions(c); ok {
+			members[c.GroupName] = r.newMember(data.ClientID, c)
 		}
 	}
 	return data, members
 }
 
-func (r *request) member(id string, c consumerData) *member {
-	m := &member{who: r.who, topics: map[string]*subscription{}, Puller: &configsyncv1.Puller{
-		ClientId: id, Address: r.conn.remote, Language: r.Language.String(), Version: r.Version,
+func (r *Request) newMember(id string, c consumerData) *member {
+	m := &member{caller: r.Caller, subscriptions: map[string]*subscription{}, Puller: &configsyncv1.Puller{
+		ClientId: id, Address: r.conn.remoteAddrText, Language: r.Language.String(), Version: r.Version,
 		Broadcasting: c.MessageModel == "BROADCASTING" || c.MessageModel == "0",
 		ConsumeType:  "CONSUME_PASSIVELY", ConsumeFrom: fromLast,
 	}}
@@ -99,112 +99,114 @@ func (r *request) member(id string, c consumerData) *member {
 		}
 		sub := newSubscription(data.SubString, data.ExpressionType)
 		sub.version, _ = data.SubVersion.Int64() // 0 where there is none
-		m.topics[data.Topic] = sub
-		if len(m.GetSubscriptions()) < maxShown {
+		m.subscriptions[data.Topic] = sub
+		if len(m.GetSubscriptions()) < maxReportedSubscriptions {
 			m.Subscriptions = append(m.Subscriptions, &configsyncv1.PullerSubscription{
-				Topic: data.Topic, Expression: fmt.Sprintf("%.256s", data.SubString), Sql: sub.sql,
+				Topic: data.Topic, Expression: fmt.Sprintf("%.256s", data.SubString), Sql: sub.isSQL,
 			})
 		}
 	}
 	return m
 }
 
-// size estimates what a member holds, with its parsed filters, bytes.
-func (m *member) size() (n int) {
+// memorySize estimates what a member holds, with its parsed filters, in bytes.
+func (m *member) memorySize() (n int) {
 	if m == nil {
 		return 0
 	}
-	for topic, sub := range m.topics {
-		n += 256 + len(topic) + sub.size()
+	for topic, sub := range m.subscriptions {
+		n += 256 + len(topic) + sub.memorySize()
 	}
 	return n + 512 + len(m.GetClientId())
 }
 
 // heartbeat replaces the groups of a connection. It is answered from memory: a late answer makes clients connect anew.
-func (s *Server) heartbeat(_ context.Context, r *request) (answer, error) {
+func (s *Server) heartbeat(_ context.Context, r *Request) (Answer, error) {
 	data, members := r.parseHeartbeat()
-	if r.err != nil {
-		return answer{}, r.err
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	c := r.conn
-	joined, left, err := s.groups.heartbeat(c, r.Opaque, members)
+	joined, left, err := s.groups.applyHeartbeat(c, r.Opaque, members)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
-	s.introduce(r, data.ClientID)
-	defer s.review(c) // a change may have come since the check
+	s.registerClient(r, data.ClientID)
+	defer s.dropDeniedMembers(c) // The rights may have changed since they were checked.
 	c.mu.Lock()
 	c.producer.language, c.producer.version = r.Language.String(), r.Version
 	c.mu.Unlock()
-	// It adds to the groups: a heartbeat that was made before a producer started can come after its first send.
-	s.changeProducers(c, func(groups []string) []string {
+	// Groups are only added: a heartbeat that was made before a producer started can come after its first send.
+	s.changeProducerGroups(c, func(groups []string) []string {
 		for _, p := range data.Producers {
-			if validProducers(p.GroupName) {
+			if IsProducerGroup(p.GroupName) {
 				groups = append(groups, p.GroupName)
 			}
 		}
 		return groups
 	})
 	for _, group := range left {
-		r.leaveEverywhere(data.ClientID, group)
+		r.leaveAtOtherProxies(data.ClientID, group)
 	}
-	if len(joined) > 0 && c.take(requestCost) {
-		c.spawn(requestCost, func() { s.prepare(c, joined) })
+	if len(joined) > 0 && c.tryChargeMemory(requestCost) {
+		c.runInBackground(requestCost, func() { s.createGroups(c, joined) })
 	}
-	return answer{}, nil
+	return Answer{}, nil
 }
 
-// prepare creates groups and their retry topics, as tools list groups by these.
-func (s *Server) prepare(c *conn, groups []string) {
-	ctx, cancel := bounded()
+// createGroups creates consumer groups and their retry topics, because tools find groups by those topics.
+func (s *Server) createGroups(c *conn, groups []string) {
+	ctx, cancel := requestContext()
 	defer cancel()
-	route.DoAll(s.brokers, func(b *broker) error {
+	route.DoAll(s.brokers, func(b *Broker) error {
 		for _, name := range groups {
-			if !b.Leaderless() && name != toolsGroup && ctx.Err() == nil {
-				_, _, err := s.retryTopic(ctx, b, name)
-				s.logFailure("CreateGroup", c, err) // a pull creates the group too, and a retry the topic
+			if !b.LacksConfigLeader() && name != toolsGroup && ctx.Err() == nil {
+				_, _, err := s.ensureRetryTopic(ctx, b, name)
+				s.logFailure("CreateGroup", c, err) // A later pull or retry creates what is missing.
 			}
 		}
 		return nil
 	})
 }
 
-// unregister takes a client out of a group.
-func (s *Server) unregister(ctx context.Context, r *request) (answer, error) {
-	id := r.text("clientID")
-	if r.err != nil {
-		return answer{}, r.err
+// unregisterClient takes a client out of a group.
+func (s *Server) unregisterClient(ctx context.Context, r *Request) (Answer, error) {
+	id := r.RequiredField("clientID")
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	if group := r.Fields["producerGroup"]; group != "" {
-		s.leaveProducers(r.conn, group)
-		if validProducers(group) {
-			r.conn.depart(&configsyncv1.ClientNote{ClientId: r.who.Own(id), LeftProducerGroup: group})
+		s.leaveProducerGroup(r.conn, group)
+		if IsProducerGroup(group) {
+			r.conn.announceDepartureAsync(&configsyncv1.ClientNote{
+				ClientId: r.Caller.ScopedClientID(id), LeftProducerGroup: group,
+			})
 		}
 	}
 	if group := r.Fields["consumerGroup"]; group != "" {
 		s.saveOffsets(ctx, r.conn, group)
 		s.groups.leave(r.conn, group)
-		r.leaveEverywhere(id, group)
+		r.leaveAtOtherProxies(id, group)
 	}
-	return answer{}, nil
+	return Answer{}, nil
 }
 
-// forget takes the client of a closed connection out of its groups.
-func (s *Server) forget(c *conn) {
+// forgetClient takes the client of a closed connection out of its groups.
+func (s *Server) forgetClient(c *conn) {
 	s.forgetProducer(c)
-	ctx, cancel := bounded()
+	ctx, cancel := requestContext()
 	defer cancel()
 	s.saveOffsets(ctx, c, "")
-	s.groups.closed(c)
+	s.groups.removeConn(c)
 }
 
 // checkSubscription refuses a filter that cannot be used, which keeps its consumer from starting.
-func (s *Server) checkSubscription(_ context.Context, r *request) (answer, error) {
+func (s *Server) checkSubscription(_ context.Context, r *Request) (Answer, error) {
 	var body struct{ SubscriptionData subscriptionData }
-	r.decode(&body)
-	if r.err != nil {
-		return answer{}, r.err
+	r.DecodeBody(&body)
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	_, err := newSubscription(body.SubscriptionData.SubString, body.SubscriptionData.ExpressionType).selector()
-	return answer{}, err
+	return Answer{}, err
 }

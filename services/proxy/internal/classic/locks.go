@@ -9,60 +9,62 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/position"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
 const (
-	// lockTime is the coordinator's.
-	lockTime = time.Minute
-	// lockRequestTime bounds the work on a lock or an unlock. The Java client waits 1 s, and then closes its connection.
-	lockRequestTime = 800 * time.Millisecond
-	// For bridgeTime after a coordinator has said that it stops, the proxy itself renews a lock that is younger than
-	// bridgedAge. The client trusts that for 30 s. The next coordinator keeps the lock for lockTime, or if it has not
-	// learned of it, gives the queue to no other member for 35 s.
-	bridgeTime, bridgedAge = 3 * time.Second, 25 * time.Second
+	// lockLifetime is how long the coordinator keeps a queue lock that is not renewed.
+	lockLifetime = time.Minute
+	// lockRequestTimeout bounds the work on a lock or an unlock. The Java client waits 1 s, and then closes its
+	// connection.
+	lockRequestTimeout = 800 * time.Millisecond
+	// For localRenewalWindow after a coordinator has said that it stops, the proxy itself renews a lock that is younger
+	// than maxLocalRenewalAge. The client trusts that for 30 s. The next coordinator keeps the lock for lockLifetime,
+	// or if it has not learned of it, gives the queue to no other member for 35 s.
+	localRenewalWindow, maxLocalRenewalAge = 3 * time.Second, 25 * time.Second
 )
 
 type lockedQueue struct {
-	broker *broker
+	broker *Broker
 	queue
 }
 
-// heldLock is remembered for the next coordinator.
+// heldLock is a queue lock that the proxy remembers, to report it to the next coordinator.
 type heldLock struct {
 	owner, address string
-	at             time.Time
+	renewedAt      time.Time
 }
 
-func (s *Server) lock(ctx context.Context, r *request) (answer, error) {
+func (s *Server) lockBatch(ctx context.Context, r *Request) (Answer, error) {
 	held, err := s.changeLocks(ctx, r, false)
 	if err != nil { // after an empty list, clients would stop the queues that they hold
-		return answer{}, err
+		return Answer{}, err
 	}
-	return jsonAnswer(object{"lockOKMQSet": held})
+	return JSONAnswer(object{"lockOKMQSet": held})
 }
 
-func (s *Server) unlock(ctx context.Context, r *request) (answer, error) {
+func (s *Server) unlockBatch(ctx context.Context, r *Request) (Answer, error) {
 	_, err := s.changeLocks(ctx, r, true)
-	return answer{}, err
+	return Answer{}, err
 }
 
 type lockRequest struct {
 	ConsumerGroup, ClientID string
-	MQSet                   []messageQueue
+	MQSet                   []MessageQueue
 }
 
 // changeLocks returns the queues that the client holds afterwards. A request's queues are in one broker group.
-func (s *Server) changeLocks(ctx context.Context, r *request, unlock bool) ([]messageQueue, error) {
+func (s *Server) changeLocks(ctx context.Context, r *Request, unlock bool) ([]MessageQueue, error) {
 	var body lockRequest
-	r.decode(&body)
-	r.fail(cmp.Or(core.CheckGroup(body.ConsumerGroup), checkClientID(body.ClientID)))
-	if r.err != nil || len(body.MQSet) == 0 {
-		return []messageQueue{}, r.err
+	r.DecodeBody(&body)
+	r.RecordErr(cmp.Or(core.CheckGroup(body.ConsumerGroup), CheckClientID(body.ClientID)))
+	if r.Err != nil || len(body.MQSet) == 0 {
+		return []MessageQueue{}, r.Err
 	}
 	name := body.MQSet[0].BrokerName
 	req := &configsyncv1.LockQueuesRequest{
-		Group: body.ConsumerGroup, ClientId: body.ClientID, Unlock: unlock, Address: r.conn.remote,
+		Group: body.ConsumerGroup, ClientId: body.ClientID, Unlock: unlock, Address: r.conn.remoteAddrText,
 	}
 	for _, q := range body.MQSet {
 		if q.BrokerName != name || s.broker(name) == nil {
@@ -72,50 +74,50 @@ func (s *Server) changeLocks(ctx context.Context, r *request, unlock bool) ([]me
 	}
 	if !r.OneWay() {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, lockRequestTime)
+		ctx, cancel = context.WithTimeout(ctx, lockRequestTimeout)
 		defer cancel()
 	}
-	if err := r.locks.await(ctx, body.ConsumerGroup, name); err != nil {
+	if err := r.lockOrder.awaitEarlierUnlocks(ctx, body.ConsumerGroup, name); err != nil {
 		return nil, err
 	}
 	b := s.broker(name)
-	req.Renewal = r.conn.worksOn(b, req)
-	if st, err := s.groups.standing(r, body.ConsumerGroup, false); err == nil { // an unlock outlives its connection
-		req.Heartbeats, req.Moved = st.heartbeats, st.member == nil
+	req.Renewal = r.conn.isLockRenewal(b, req)
+	if st, err := s.groups.memberState(r, body.ConsumerGroup, false); err == nil { // an unlock outlives its connection
+		req.Heartbeats, req.Moved = st.heartbeatSummary, st.member == nil
 	}
 	if unlock { // the next owner begins at the offsets of this one
-		if err := b.commits.flush(ctx); err != nil {
+		if err := b.committer.flush(ctx); err != nil {
 			return nil, err
 		}
 	}
 	queues, err := b.Coordinator.LockQueues(ctx, req)
-	if err != nil && passing(ctx, err) && r.fromGo() && s.groups.mayBridge(b, req, time.Now()) {
+	if err != nil && isTransient(ctx, err) && r.fromGoClient() && s.groups.mayRenewLocally(b, req, time.Now()) {
 		return body.MQSet, nil
 	}
 	if errdefs.ReasonOf(err) == "LOCKS_UNKNOWN" {
-		err = errors.Join(err, errQuiet)
+		err = errors.Join(err, errNotLogged)
 	}
 	if err != nil {
 		return nil, err
 	}
-	s.groups.locked(b, req, queues)
-	held := []messageQueue{}
+	s.groups.recordLocks(b, req, queues)
+	held := []MessageQueue{}
 	for _, q := range queues {
-		held = append(held, messageQueue{name, q.GetQueueId(), q.GetTopic()})
+		held = append(held, MessageQueue{name, q.GetQueueId(), q.GetTopic()})
 	}
 	return held, nil
 }
 
-// worksOn reports whether the client has had the locks of a request before, and notes an unlock. Clients take queues
-// one by one, and before they pull; they renew all at once.
-func (c *conn) worksOn(b *broker, req *configsyncv1.LockQueuesRequest) bool {
+// isLockRenewal reports whether the client has had the locks of a request before, and records an unlock. Clients take
+// queues one by one, and before they pull; they renew all at once.
+func (c *conn) isLockRenewal(b *Broker, req *configsyncv1.LockQueuesRequest) bool {
 	works, now := len(req.GetQueues()) > 1, time.Now()
 	for _, q := range req.GetQueues() {
 		if cursor := c.findCursor(groupQueue{b, req.GetGroup(), queue{q.GetTopic(), q.GetQueueId()}}); cursor != nil {
-			cursor.with(func(p *position.Position) {
-				works = works || p.IsWorking(now)
+			cursor.withPosition(func(p *position.Position) {
+				works = works || p.IsActive(now)
 				if req.GetUnlock() {
-					p.NoteUnlock()
+					p.ObserveUnlock()
 				}
 			})
 		}
@@ -123,11 +125,11 @@ func (c *conn) worksOn(b *broker, req *configsyncv1.LockQueuesRequest) bool {
 	return works
 }
 
-// locked notes which of the queues that a member has asked about it holds now.
-func (gs *groups) locked(b *broker, req *configsyncv1.LockQueuesRequest, held []*configsyncv1.TopicQueue) {
+// recordLocks records which of the queues that a member has asked about it holds now.
+func (gs *groupRegistry) recordLocks(b *Broker, req *configsyncv1.LockQueuesRequest, held []*configsyncv1.TopicQueue) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	g, now := gs.all[req.GetGroup()], time.Now()
+	g, now := gs.byName[req.GetGroup()], time.Now()
 	if g == nil {
 		return
 	}
@@ -145,13 +147,13 @@ func (gs *groups) locked(b *broker, req *configsyncv1.LockQueuesRequest, held []
 	}
 }
 
-// orderly reports whether members of a group hold locks through this proxy.
-func (gs *groups) orderly(name string) bool {
+// isOrderly reports whether members of a group hold locks through this proxy.
+func (gs *groupRegistry) isOrderly(name string) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	if g := gs.all[name]; g != nil {
+	if g := gs.byName[name]; g != nil {
 		for _, held := range g.locks {
-			if time.Since(held.at) < lockTime {
+			if time.Since(held.renewedAt) < lockLifetime {
 				return true
 			}
 		}
@@ -159,20 +161,78 @@ func (gs *groups) orderly(name string) bool {
 	return false
 }
 
-// mayBridge reports whether the proxy may renew locks while one coordinator hands over to the next. After a failed
-// renewal the Go client would stop its queue for 3 s.
-func (gs *groups) mayBridge(b *broker, req *configsyncv1.LockQueuesRequest, now time.Time) bool {
+// mayRenewLocally reports whether the proxy may renew locks while one coordinator hands over to the next. After a
+// failed renewal the Go client would stop its queue for 3 s.
+func (gs *groupRegistry) mayRenewLocally(b *Broker, req *configsyncv1.LockQueuesRequest, now time.Time) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	g, since := gs.all[req.GetGroup()], b.changingSince.Load()
-	if g == nil || since == nil || now.Sub(*since) >= bridgeTime || !req.GetRenewal() || req.GetUnlock() {
+	g, since := gs.byName[req.GetGroup()], b.coordinatorStopAt.Load()
+	if g == nil || since == nil || now.Sub(*since) >= localRenewalWindow || !req.GetRenewal() || req.GetUnlock() {
 		return false
 	}
 	for _, q := range req.GetQueues() {
 		held := g.locks[lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}]
-		if held.owner != req.GetClientId() || held.address != req.GetAddress() || now.Sub(held.at) >= bridgedAge {
+		if held.owner != req.GetClientId() || held.address != req.GetAddress() ||
+			now.Sub(held.renewedAt) >= maxLocalRenewalAge {
 			return false
 		}
 	}
 	return true
+}
+
+// A client does not wait for the answer to an unlock, and may lock the same queue again at once. The unlock first waits
+// for the client's commits. If the lock overtook it, the client would work on a queue that another member can take.
+
+// pendingUnlock is an unlock that is under way.
+type pendingUnlock struct {
+	group, broker string // may be read when decoded has fired.
+	decoded       *syncx.Event
+	ended         chan struct{}
+}
+
+// lockOrder ties a lock or an unlock to the earlier unlocks of its connection.
+type lockOrder struct {
+	earlierUnlocks []*pendingUnlock
+	ownUnlock      *pendingUnlock // is nil for a lock.
+}
+
+// assignLockOrder gives a lock or unlock request its lockOrder. The connection's reader calls it.
+func (c *conn) assignLockOrder(r *Request) {
+	for len(c.pendingUnlocks) > 0 && syncx.IsClosed(c.pendingUnlocks[0].ended) {
+		c.pendingUnlocks = c.pendingUnlocks[1:]
+	}
+	r.lockOrder = &lockOrder{earlierUnlocks: c.pendingUnlocks}
+	if r.Code == unlockQueues {
+		u := &pendingUnlock{decoded: syncx.NewEvent(), ended: make(chan struct{})}
+		r.lockOrder.ownUnlock, c.pendingUnlocks = u, append(c.pendingUnlocks, u)
+	}
+}
+
+// awaitEarlierUnlocks lets a lock wait for the unlocks of its consumer group and broker group. An unlock never waits.
+func (o *lockOrder) awaitEarlierUnlocks(ctx context.Context, group, broker string) error {
+	if o.ownUnlock != nil {
+		o.ownUnlock.group, o.ownUnlock.broker = group, broker
+		o.ownUnlock.decoded.Fire()
+		return nil
+	}
+	for _, u := range o.earlierUnlocks {
+		<-u.decoded.Done() // An unlock waits for nothing before that.
+		if u.group != group || u.broker != broker {
+			continue
+		}
+		select {
+		case <-u.ended:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// finishUnlock lets the locks behind an answered unlock go on. It does nothing for other requests.
+func (o *lockOrder) finishUnlock() {
+	if o != nil && o.ownUnlock != nil {
+		o.ownUnlock.decoded.Fire()
+		close(o.ownUnlock.ended)
+	}
 }

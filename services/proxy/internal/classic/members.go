@@ -14,17 +14,17 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// viewTime is how long a request waits for the coordinator's list. A client asks for each topic in turn, and is
-// notified when the list is known.
-const viewTime = time.Second
+// memberListTimeout is how long a request waits for the coordinator's list. A client asks for each topic in turn, and
+// is notified when the list is known.
+const memberListTimeout = time.Second
 
-var errMembersUnknown = fmt.Errorf("the members of the group are not all known yet: %w", errQuiet)
+var errMembersUnknown = fmt.Errorf("the members of the group are not all known yet: %w", errNotLogged)
 
-func (s *Server) memberIDs(c *conn, group string) ([]string, error) {
-	late := time.NewTimer(viewTime)
+func (s *Server) awaitMemberIDs(c *conn, group string) ([]string, error) {
+	late := time.NewTimer(memberListTimeout)
 	defer late.Stop()
 	for {
-		ids, changed, err := s.groups.members(c, group)
+		ids, changed, err := s.groups.memberIDs(c, group)
 		if err != nil || len(ids) > 0 {
 			return ids, err
 		}
@@ -36,66 +36,66 @@ func (s *Server) memberIDs(c *conn, group string) ([]string, error) {
 	}
 }
 
-// members answers with the list by which clients divide the queues. After an error they keep those that they have.
-func (s *Server) members(_ context.Context, r *request) (answer, error) {
-	group := r.group("consumerGroup")
-	if r.err != nil {
-		return answer{}, r.err
+// listMembers answers with the client ids that consumers need to rebalance. After an error they keep their queues.
+func (s *Server) listMembers(_ context.Context, r *Request) (Answer, error) {
+	group := r.Group("consumerGroup")
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
-	ids, err := s.memberIDs(r.conn, group)
+	ids, err := s.awaitMemberIDs(r.conn, group)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
-	return jsonAnswer(object{"consumerIdList": ids})
+	return JSONAnswer(object{"consumerIdList": ids})
 }
 
 type assignmentRequest struct{ Topic, ConsumerGroup, ClientID, StrategyName, MessageModel string }
 
-// assignment divides the queues for a client that does not do it itself, and has it pull them.
-func (s *Server) assignment(ctx context.Context, r *request) (answer, error) {
+// queryAssignment assigns queues, in pull mode, to a client that leaves the rebalance to the broker.
+func (s *Server) queryAssignment(ctx context.Context, r *Request) (Answer, error) {
 	var body assignmentRequest
-	r.decode(&body)
-	r.fail(cmp.Or(core.CheckGroup(body.ConsumerGroup), checkClientID(body.ClientID)))
-	if r.err != nil {
-		return answer{}, r.err
+	r.DecodeBody(&body)
+	r.RecordErr(cmp.Or(core.CheckGroup(body.ConsumerGroup), CheckClientID(body.ClientID)))
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
-	t, fallback, err := s.routed(ctx, body.Topic)
-	if isRetry(body.Topic) && body.Topic != rocketmq.RetryPrefix+body.ConsumerGroup { // no pull would create it
+	t, fallback, err := s.topicForRoute(ctx, body.Topic)
+	if isRetryTopic(body.Topic) && body.Topic != rocketmq.RetryPrefix+body.ConsumerGroup { // no pull would create it
 		fallback = nil
 	}
-	if errors.Is(err, route.ErrNoTopic) || err == nil && fallback == nil && len(t.Shares) == 0 {
-		return jsonAnswer(object{}) // without a list the client keeps what it has
+	if errors.Is(err, route.ErrNoTopic) || err == nil && fallback == nil && len(t.QueueDatas) == 0 {
+		return JSONAnswer(object{}) // without a list the client keeps what it has
 	}
 	ids := []string{body.ClientID}
 	if err == nil && body.MessageModel != "BROADCASTING" {
-		ids, err = s.memberIDs(r.conn, body.ConsumerGroup)
+		ids, err = s.awaitMemberIDs(r.conn, body.ConsumerGroup)
 	}
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
-	var all []messageQueue
+	var all []MessageQueue
 	for _, b := range s.brokers {
-		share, there := t.At(b.Broker)
+		data, there := t.QueuesAt(b.Broker)
 		if !there {
-			share = route.Share{Readable: fallback.GetReadQueues()}
+			data = route.QueueData{ReadQueues: fallback.GetReadQueues()}
 		}
-		for id := range share.Readable {
-			all = append(all, messageQueue{b.Name, id, body.Topic})
+		for id := range data.ReadQueues {
+			all = append(all, MessageQueue{b.Name, id, body.Topic})
 		}
 	}
-	mine, err := divide(all, slices.Index(ids, body.ClientID), len(ids), body.StrategyName)
+	mine, err := allocateQueues(all, slices.Index(ids, body.ClientID), len(ids), body.StrategyName)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	assignments := []object{}
 	for _, q := range mine {
 		assignments = append(assignments, object{"messageQueue": q, "mode": "PULL"})
 	}
-	return jsonAnswer(object{"messageQueueAssignments": assignments})
+	return JSONAnswer(object{"messageQueueAssignments": assignments})
 }
 
-// divide returns the queues of the i-th of n members, as the clients' strategy of that name does.
-func divide(all []messageQueue, i, n int, strategy string) (mine []messageQueue, _ error) {
+// allocateQueues returns the queues of the i-th of n members, as the clients' strategy of that name does.
+func allocateQueues(all []MessageQueue, i, n int, strategy string) (mine []MessageQueue, _ error) {
 	switch {
 	case i < 0:
 		return nil, errMembersUnknown

@@ -16,50 +16,50 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-func (r *request) groupQueue() groupQueue {
-	return groupQueue{r.broker(), r.group("consumerGroup"), r.queue()}
+func (r *Request) groupQueue() groupQueue {
+	return groupQueue{r.Broker(), r.Group("consumerGroup"), r.queue()}
 }
 
-// unknownToCPP is the offset by which the C++ client learns that it must ask again later. It takes -1 and every error
-// code for "the group is new", and crashes on a success without an offset.
-const unknownToCPP = -2
+// cppUnknownOffset is the offset by which the C++ client learns that it must ask again later. It takes -1 and every
+// error code for "the group is new", and crashes on a success without an offset.
+const cppUnknownOffset = -2
 
 var (
-	errDropping = errors.New("the client has yet to drop this queue")
+	errDroppingQueue = errors.New("the client has yet to drop this queue")
 	// RocketMQ's clients ask only a master for the end of a queue, so such a group waits there too.
 	errStartNeedsMaster = errdefs.New(errdefs.Unavailable, "GROUP_WAITS_FOR_MASTER",
 		"the broker group has no master, and the slave does not know where the consumer group is to start").
 		WithRemedy("start the master, or promote a slave")
-	errFirstUnknown = client.ErrArchiveUnavailable.
-			WithMsg("the group starts at the first message, and the storage has not read where its archive begins").
-			WithRemedy("the client asks again; `tandemctl status` says whether the archive fails")
+	errFirstOffsetUnknown = client.ErrArchiveUnavailable.
+				WithMsg("the group starts at the first message, and the storage has not read where its archive begins").
+				WithRemedy("the client asks again; `tandemctl status` says whether the archive fails")
 )
 
-// queryOffset says where a client takes a queue up. After QUERY_NOT_FOUND it goes by its consumeFromWhere.
-func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
+// queryOffset answers where a client resumes a queue. After QUERY_NOT_FOUND the client uses its consumeFromWhere.
+func (s *Server) queryOffset(ctx context.Context, r *Request) (Answer, error) {
 	q := r.groupQueue()
-	if r.err != nil {
-		return answer{}, r.err
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
-	st, err := s.groups.standing(r, q.group, false)
+	st, err := s.groups.memberState(r, q.group, false)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
-	cursor, err := r.conn.cursor(q)
+	cursor, err := r.conn.getOrCreateCursor(q)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	dropping := false
-	cursor.with(func(p *position.Position) { dropping = p.IsDropping(time.Now()) })
-	if dropping && r.fromGo() {
-		return answer{}, errors.Join(errDropping, errQuiet)
+	cursor.withPosition(func(p *position.Position) { dropping = p.IsDroppingQueue(time.Now()) })
+	if dropping && r.fromGoClient() {
+		return Answer{}, errors.Join(errDroppingQueue, errNotLogged)
 	}
-	at, err := s.groupOffset(ctx, q, st.member != nil)
+	at, err := s.fetchGroupPosition(ctx, q, st.member != nil)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	from := fromLast
-	if st.member != nil && !isRetry(q.topic) {
+	if st.member != nil && !isRetryTopic(q.topic) {
 		from = st.member.GetConsumeFrom()
 	}
 	offset, atFirst := at.GetOffset(), at.GetStarted() || from == fromFirst || from == fromLast && at.GetBeginsAtFirst()
@@ -68,9 +68,9 @@ func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
 	case r.Fields["setZeroIfNotFound"] == "false":
 		offset = position.NoOffset
 	case at.GetStartNeedsMaster() && from == fromLast && st.member != nil:
-		return answer{}, errStartNeedsMaster.With("group", q.group)
+		return Answer{}, errStartNeedsMaster.With("group", q.group)
 	case atFirst && at.GetFirstOffsetUnknown():
-		return answer{}, errFirstUnknown.With("topic", q.topic)
+		return Answer{}, errFirstOffsetUnknown.With("topic", q.topic)
 	case atFirst:
 		offset = at.GetFirstOffset()
 	case from == fromLast && at.InsteadOfEnd != nil:
@@ -78,29 +78,29 @@ func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
 	default:
 		offset = position.NoOffset
 	}
-	cursor.with(func(p *position.Position) { p.NoteQuery(position.AnswerOf(at), offset, time.Now()) })
+	cursor.withPosition(func(p *position.Position) { p.ObserveQuery(position.AnswerFromProto(at), offset, time.Now()) })
 	if offset < 0 {
-		return answer{code: queryNotFound, remark: "the group has no offset in this queue"}, nil
+		return Answer{Code: QueryNotFound, Remark: "the group has no offset in this queue"}, nil
 	}
 	return offsetAnswer(offset), nil
 }
 
-// groupOffset returns where a group is in a queue. For a member it first starts a group that is new only in this broker
-// group.
-func (s *Server) groupOffset(
+// fetchGroupPosition returns a consumer group's position in a queue. If a member asks, and the consumer group is new
+// only in this broker group, its start is first aligned with the other broker groups.
+func (s *Server) fetchGroupPosition(
 	ctx context.Context, q groupQueue, forMember bool,
 ) (*configsyncv1.QueryPositionResponse, error) {
 	b := q.broker
-	if err := b.commits.flush(ctx); err != nil { // the queue's last owner may be at this proxy
+	if err := b.committer.flush(ctx); err != nil { // the queue's last owner may be at this proxy
 		return nil, err
 	}
 	at, err := b.Coordinator.Position(ctx, q.group, q.topic, q.id)
-	if err != nil || at.Offset != nil || at.GetStarted() || !forMember || len(s.brokers) == 1 || isRetry(q.topic) {
+	if err != nil || at.Offset != nil || at.GetStarted() || !forMember || len(s.brokers) == 1 || isRetryTopic(q.topic) {
 		return at, err
 	}
 	t, err := s.core.Topic(ctx, q.topic)
 	if err == nil {
-		err = s.core.AlignStart(ctx, b.Broker, t, q.group)
+		err = s.core.AlignConsumeStart(ctx, b.Broker, t, q.group)
 	}
 	if err != nil && !errors.Is(err, route.ErrNoTopic) {
 		return nil, err
@@ -108,43 +108,45 @@ func (s *Server) groupOffset(
 	return b.Coordinator.Position(ctx, q.group, q.topic, q.id)
 }
 
-// awaitsCommit reports whether a request is a commit whose sender waits for the result, as tools do.
-func (r *request) awaitsCommit() bool { return r.Code == updateOffset && !r.OneWay() && !r.unmarked() }
+// isSyncCommit reports whether a request is a commit whose sender waits for the result, as tools do.
+func (r *Request) isSyncCommit() bool {
+	return r.Code == updateOffset && !r.OneWay() && !r.omitsOneWayFlag()
+}
 
-// commitsForTool reports whether a request is a commit whose sender awaits the answer and is no push consumer.
-func (r *request) commitsForTool() bool {
-	if !r.awaitsCommit() {
+// isToolCommit reports whether a request is a commit whose sender awaits the answer and is no push consumer.
+func (r *Request) isToolCommit() bool {
+	if !r.isSyncCommit() {
 		return false
 	}
-	m := r.conn.s.groups.membersAt(r.conn)[r.Fields["consumerGroup"]]
+	m := r.conn.server.groups.membersOnConn(r.conn)[r.Fields["consumerGroup"]]
 	return m == nil || m.GetConsumeType() == activeConsumer
 }
 
-// commit takes an offset. A consumer's commit is carried out in order, so the client's next request comes after it.
-func (s *Server) commit(ctx context.Context, r *request) (answer, error) {
-	q, offset := r.groupQueue(), r.number("commitOffset", unknownToCPP, math.MaxInt64)
-	if r.err != nil || offset < 0 { // clients commit -1 for a queue that they have not read
-		return answer{}, r.err
+// commitOffset handles the commit of an offset. A consumer's commit is handled before the client's next request.
+func (s *Server) commitOffset(ctx context.Context, r *Request) (Answer, error) {
+	q, offset := r.groupQueue(), r.IntField("commitOffset", cppUnknownOffset, math.MaxInt64)
+	if r.Err != nil || offset < 0 { // clients commit -1 for a queue that they have not read
+		return Answer{}, r.Err
 	}
-	// For 30 s after the loss of a connection, this is all that the Java client 4 and the Go client send. At a VIP
+	// For 30 s after the loss of a connection, commits are all that the Java client 4 and the Go client send. At a VIP
 	// port no heartbeat will ever say whose commits they are.
-	st, err := s.groups.standing(r, q.group, !r.awaitsCommit() && !r.conn.vip)
+	st, err := s.groups.memberState(r, q.group, !r.isSyncCommit() && !r.conn.onVIPPort)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
-	if r.byTool {
-		return answer{}, s.commitForTool(ctx, r.conn, q, offset)
+	if r.commitsForTool {
+		return Answer{}, s.commitForTool(ctx, r.conn, q, offset)
 	}
-	cursor, err := r.conn.cursor(q)
+	cursor, err := r.conn.getOrCreateCursor(q)
 	if err == nil {
-		cursor.noteCommit(r.sender(st, position.MaySeek), offset)
+		cursor.observeCommit(r.consumerInfo(st, position.MaySeek), offset)
 	}
-	return answer{}, err
+	return Answer{}, err
 }
 
-// commitForTool sets an offset whatever it was, and returns when that is saved.
+// commitForTool sets an offset, even to a lower value, and returns when the offset is saved.
 func (s *Server) commitForTool(ctx context.Context, c *conn, q groupQueue, offset int64) error {
-	if err := q.broker.commits.flush(ctx); err != nil { // an older commit must not come after it
+	if err := q.broker.committer.flush(ctx); err != nil { // an older commit must not come after it
 		return err
 	}
 	send := func() (resp *configsyncv1.CommitBatchResponse, err error) {
@@ -152,9 +154,10 @@ func (s *Server) commitForTool(ctx context.Context, c *conn, q groupQueue, offse
 			Offsets: []*config.Offset{{Group: q.group, Topic: q.topic, QueueId: q.id, Offset: offset}},
 			Durable: true, Lower: true,
 		})
-		// Release 3 names no session, and lowers nothing.
-		if held := resp.GetOffsets(); len(held) == 1 && held[0] > offset && q.broker.serving.Load().GetSession() == 0 {
-			err = refuse(systemError, "the group stays at offset %d: upgrade %s, or use `tandemctl offset reset`",
+		// A coordinator of release 3 names no session, and never lowers an offset.
+		if held := resp.GetOffsets(); len(held) == 1 && held[0] > offset &&
+			q.broker.lastCoordinator.Load().GetSession() == 0 {
+			err = Refuse(SystemError, "the group stays at offset %d: upgrade %s, or use `tandemctl offset reset`",
 				held[0], q.broker.Name)
 		}
 		return resp, err
@@ -164,73 +167,77 @@ func (s *Server) commitForTool(ctx context.Context, c *conn, q groupQueue, offse
 		_, err := send()
 		return err
 	}
-	return cursor.checking.Do(ctx, func() error { // a connector reads the queue too, and knows where it is
+	return cursor.checkLock.Do(ctx, func() error { // a connector reads the queue too, and knows where it is
 		resp, err := send()
 		if err == nil {
-			cursor.with(func(p *position.Position) { p.NoteOffsetSet(offset, resp.GetResetEpoch()) })
+			cursor.withPosition(func(p *position.Position) { p.ObserveOffsetSet(offset, resp.GetResetEpoch()) })
 		}
 		return err
 	})
 }
 
-// search searches the queue that a request names.
-func (r *request) search(ctx context.Context, from int64) (*storagev1.SearchOffsetResponse, error) {
-	b, q := r.broker(), r.queue()
-	if r.err != nil {
-		return nil, r.err
+// searchOffset searches the queue that a request names.
+func (r *Request) searchOffset(ctx context.Context, from int64) (*storagev1.SearchOffsetResponse, error) {
+	b, q := r.Broker(), r.queue()
+	if r.Err != nil {
+		return nil, r.Err
 	}
-	return b.search(ctx, q, from)
+	return b.SearchOffset(ctx, q.topic, q.id, from)
 }
 
-func (s *Server) searchOffset(ctx context.Context, r *request) (answer, error) {
-	at := r.number("timestamp", math.MinInt64, math.MaxInt64)
+func (s *Server) searchOffset(ctx context.Context, r *Request) (Answer, error) {
+	at := r.IntField("timestamp", math.MinInt64, math.MaxInt64)
 	if !strings.EqualFold(r.Fields["boundaryType"], "upper") {
-		resp, err := r.search(ctx, at)
+		resp, err := r.searchOffset(ctx, at)
 		if err == nil {
-			r.conn.noteLookup(r.broker(), r.queue(), func(l *position.Lookup) { l.NoteTime(at, resp.GetQueueOffset()) })
+			r.conn.recordLookup(r.Broker(), r.queue(), func(l *position.OffsetLookup) {
+				l.ObserveTimeSearch(at, resp.GetQueueOffset())
+			})
 		}
 		return offsetAnswer(resp.GetQueueOffset()), err
 	}
-	resp, err := r.search(ctx, min(at, math.MaxInt64-1)+1) // the last message up to that time
+	resp, err := r.searchOffset(ctx, min(at, math.MaxInt64-1)+1) // the last message up to that time
 	return offsetAnswer(max(resp.GetQueueOffset()-1, resp.GetMinQueueOffset())), err
 }
 
-func (s *Server) maxOffset(ctx context.Context, r *request) (answer, error) {
-	resp, err := r.search(ctx, math.MaxInt64)
+func (s *Server) maxOffset(ctx context.Context, r *Request) (Answer, error) {
+	resp, err := r.searchOffset(ctx, math.MaxInt64)
 	if err == nil {
-		r.conn.noteLookup(r.broker(), r.queue(), func(l *position.Lookup) { l.NoteEnd(resp.GetMaxQueueOffset()) })
+		r.conn.recordLookup(r.Broker(), r.queue(), func(l *position.OffsetLookup) {
+			l.ObserveMaxOffset(resp.GetMaxQueueOffset())
+		})
 	}
 	return offsetAnswer(resp.GetMaxQueueOffset()), err
 }
 
-func (s *Server) minOffset(ctx context.Context, r *request) (answer, error) {
-	resp, err := r.search(ctx, math.MaxInt64)
+func (s *Server) minOffset(ctx context.Context, r *Request) (Answer, error) {
+	resp, err := r.searchOffset(ctx, math.MaxInt64)
 	if err == nil {
-		r.conn.noteLookup(r.broker(), r.queue(), (*position.Lookup).NoteFirst)
+		r.conn.recordLookup(r.Broker(), r.queue(), (*position.OffsetLookup).ObserveMinOffset)
 	}
 	return offsetAnswer(resp.GetMinQueueOffset()), err
 }
 
-func (s *Server) earliestTime(ctx context.Context, r *request) (answer, error) {
-	resp, err := r.search(ctx, math.MaxInt64)
+func (s *Server) earliestStoreTime(ctx context.Context, r *Request) (Answer, error) {
+	resp, err := r.searchOffset(ctx, math.MaxInt64)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
-	at, err := r.broker().storeTime(ctx, r.queue(), resp.GetMinQueueOffset())
+	q := r.queue()
+	at, err := r.Broker().StoreTime(ctx, q.topic, q.id, resp.GetMinQueueOffset())
 	if at == 0 {
 		at = -1
 	}
-	return answer{fields: map[string]string{"timestamp": itoa(at)}}, err
+	return Answer{Fields: map[string]string{"timestamp": itoa(at)}}, err
 }
 
-// storeTime returns when a message was stored, or 0 if the queue lacks it, may not be read, or waits for the
-// archive.
-func (b *broker) storeTime(ctx context.Context, q queue, offset int64) (int64, error) {
+// StoreTime returns when a message was stored, or 0 if it is missing, unreadable, or not yet fetched from the archive.
+func (b *Broker) StoreTime(ctx context.Context, topic string, id int32, offset int64) (int64, error) {
 	if offset < 0 {
 		return 0, nil
 	}
-	resp, err := b.get(ctx, &storagev1.GetRequest{
-		Topic: q.topic, QueueId: q.id, QueueOffset: offset, MaxMessages: 1, ArchiveWaitMs: &archiveWaitMs,
+	resp, err := b.GetMessages(ctx, &storagev1.GetRequest{
+		Topic: topic, QueueId: id, QueueOffset: offset, MaxMessages: 1, ArchiveWaitMs: &archiveWaitMs,
 	})
 	if class := errdefs.ClassOf(err); class == errdefs.PermissionDenied || class == errdefs.InvalidArgument {
 		return 0, nil
@@ -239,4 +246,18 @@ func (b *broker) storeTime(ctx context.Context, q queue, offset int64) (int64, e
 		return 0, err
 	}
 	return resp.GetMessages()[0].GetStoreTimestamp(), nil
+}
+
+// SearchOffset returns the first offset from a time on, with the queue's bounds. An empty queue has zeros.
+func (b *Broker) SearchOffset(
+	ctx context.Context, topic string, id int32, from int64,
+) (*storagev1.SearchOffsetResponse, error) {
+	req := &storagev1.SearchOffsetRequest{Topic: topic, QueueId: id, StoreTimestamp: max(from, 0)}
+	resp, err := AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.SearchOffsetResponse, error) {
+		return m.SearchOffset(ctx, req)
+	})
+	if errdefs.ReasonOf(err) == "NO_QUEUE" {
+		return &storagev1.SearchOffsetResponse{}, nil
+	}
+	return resp, err
 }

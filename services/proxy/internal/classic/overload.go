@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
@@ -25,113 +26,113 @@ import (
 const (
 	// framesPerPass is how many frames a connection reads in a row. Their answers can then share a write.
 	framesPerPass = 16
-	// laneBytes bounds the large bodies that are read and stored at a time for a broker group. More would only wait in
-	// memory.
-	laneBytes = 32 << 20
-	// A body keeps others waiting for arrivalTime while it is read, and then for storeTime. One that takes longer has a
-	// slow link, or waits for a master.
-	arrivalTime, storeTime = 250 * time.Millisecond, time.Second
-	// leastUnderWay is how many sends a broker group may have under way however slow it is.
-	leastUnderWay = 1024
-	// idleRead is a wait for the next frame which shows that the client has no backlog.
-	idleRead = 50 * time.Millisecond
+	// maxBodyBudget bounds the bytes of large bodies in flight to a broker group. More would only wait in memory.
+	maxBodyBudget = 32 << 20
+	// A large body holds its reservation for at most bodyReadTimeout while it is read, and then bodyStoreTimeout. A
+	// body that takes longer has a slow link, or waits for a master.
+	bodyReadTimeout, bodyStoreTimeout = 250 * time.Millisecond, time.Second
+	// minInFlightLimit is how many sends a broker group may have under way however slow it is.
+	minInFlightLimit = 1024
+	// idleThreshold is a wait for the next frame which shows that the client has no backlog.
+	idleThreshold = 50 * time.Millisecond
 )
 
-// backlog estimates how long the sends of a connection have waited to be read. Its reader alone uses it.
-type backlog struct {
-	// heldBack is how long the proxy has kept the reader waiting since the client last had no backlog, less the time
+// sendBacklog estimates how long the sends of a connection have waited to be read. Its reader alone uses it.
+type sendBacklog struct {
+	// readDelay is how long the proxy has kept the reader waiting since the client last had no backlog, less the time
 	// for which the reader has waited for the client.
-	heldBack time.Duration
-	// leastTransit is the lowest difference between the time of a send and its arrival, ms. It holds the difference
-	// between the two clocks.
-	leastTransit int64
-	frames       int // since the last pass of the pacer
-	turn         lineTurn
-	line         *sendLine // is the line in which the reader has last waited, or nil.
+	readDelay time.Duration
+	// minTransitMs is the lowest difference between a send's born time and its arrival, in ms. It includes the offset
+	// between the client's and the proxy's clock.
+	minTransitMs      int64
+	framesSincePacing int // counts the frames since the reader last passed the pacer
+	lastAdmission     admissionDecision
+	waitQueue         *readerWaitQueue // is where the reader has last waited, or nil.
 }
 
-func newBacklog() backlog { return backlog{leastTransit: math.MaxInt64} }
+func newBacklog() sendBacklog { return sendBacklog{minTransitMs: math.MaxInt64} }
 
-// age takes a send that its client has stamped with born, ms, and returns how long it has waited because of the proxy.
-// Neither measure is enough alone: heldBack also grows while a client keeps up, and a client's clock may jump.
-func (b *backlog) age(born int64, now time.Time) time.Duration {
+// sendDelay returns how long a send with this born time (in ms) has waited because of the proxy. Neither measure is
+// enough alone: readDelay also grows while a client keeps up, and a client's clock may jump.
+func (b *sendBacklog) sendDelay(born int64, now time.Time) time.Duration {
 	if born > 0 {
 		transit := now.UnixMilli() - born
-		if transit < b.leastTransit || b.heldBack == 0 { // clocks drift apart while a connection lasts
-			b.leastTransit = transit
+		if transit < b.minTransitMs || b.readDelay == 0 { // clocks drift apart while a connection lasts
+			b.minTransitMs = transit
 		}
-		if late := transit - b.leastTransit; 0 <= late && late < b.heldBack.Milliseconds() {
-			b.heldBack = time.Duration(late) * time.Millisecond
+		if late := transit - b.minTransitMs; 0 <= late && late < b.readDelay.Milliseconds() {
+			b.readDelay = time.Duration(late) * time.Millisecond
 		}
 	}
-	return b.heldBack
+	return b.readDelay
 }
 
-// waited takes a time for which the reader has waited for the client. Short ones count too: a client that repeats its
-// refused sends at once would otherwise be refused for ever.
-func (b *backlog) waited(d time.Duration) {
-	if b.heldBack -= d; b.heldBack < 0 || d > idleRead {
-		b.heldBack, b.turn = 0, lineTurn{}
+// subtractIdleTime subtracts a time for which the reader has waited for the client. Short ones count too: a client that
+// repeats its refused sends at once would otherwise be refused for ever.
+func (b *sendBacklog) subtractIdleTime(d time.Duration) {
+	if b.readDelay -= d; b.readDelay < 0 || d > idleThreshold {
+		b.readDelay, b.lastAdmission = 0, admissionDecision{}
 	}
 }
 
-// awaitFrame waits for the first byte of a frame, and then for the connection's turn.
+// awaitFrame waits for the first byte of a frame, and then until the CPU pacer lets the connection go on.
 func (c *conn) awaitFrame(in *bufio.Reader) error {
-	b, waits := &c.backlog, in.Buffered()+len(c.source.ahead) == 0
+	b, waits := &c.sendBacklog, in.Buffered()+len(c.socketReader.readAhead) == 0
 	var began time.Time
-	if waits && (b.heldBack > 0 || b.turn.frames > 0) {
+	if waits && (b.readDelay > 0 || b.lastAdmission.framesLeft > 0) {
 		began = time.Now()
 	}
 	if _, err := in.Peek(1); err != nil {
 		return err
 	}
 	if !began.IsZero() {
-		b.waited(time.Since(began))
+		b.subtractIdleTime(time.Since(began))
 	}
-	// A line takes the place of the pacer. Both waits together would leave a send too little time.
-	if b.turn.frames = max(b.turn.frames-1, 0); b.turn.frames > 0 || b.line != nil && b.line.length.Load() > 0 {
+	// The wait queue replaces the pacer. Both waits together would leave a send too little time.
+	b.lastAdmission.framesLeft = max(b.lastAdmission.framesLeft-1, 0)
+	if b.lastAdmission.framesLeft > 0 || b.waitQueue != nil && b.waitQueue.length.Load() > 0 {
 		return nil
 	}
-	b.line = nil
-	b.frames++
-	due := waits || b.frames >= framesPerPass
-	if b.heldBack >= c.s.patience() { // refusals cost less
-		due = b.frames >= 4*framesPerPass
+	b.waitQueue = nil
+	b.framesSincePacing++
+	due := waits || b.framesSincePacing >= framesPerPass
+	if b.readDelay >= c.server.maxSendDelay() { // Refusals are cheap, so more frames fit into a pass.
+		due = b.framesSincePacing >= 4*framesPerPass
 	}
 	if due {
-		b.frames = 0
-		if b.heldBack > 0 || c.group.mustWrite { // The pacer is likely to hold the reader again.
-			c.startSends()
+		b.framesSincePacing = 0
+		if b.readDelay > 0 || c.stagedSends.hasQueuedRefusals { // The pacer is likely to hold the reader again.
+			c.startStagedSends()
 		}
-		b.heldBack += c.s.pacer.Pass()
+		b.readDelay += c.server.cpuPacer.Pass()
 	}
 	return nil
 }
 
-// patience is how long a send may be held back. The rest of its time is for storing it.
-func (s *Server) patience() time.Duration { return s.o.SendTimeout * 3 / 5 }
+// maxSendDelay is how long a send may be held back. The rest of its time is for storing it.
+func (s *Server) maxSendDelay() time.Duration { return s.opts.SendTimeout * 3 / 5 }
 
-// admitSend decides on a send whose body, of that size, is still unread. It may wait for the lane of large bodies.
-// A send whose client would not learn of a refusal is only slowed.
-func (c *conn) admitSend(r *request, size int) error {
-	s := c.s
-	born, _ := strconv.ParseInt(r.Field(r.sendNames().born), 10, 64) // the send reports a fault
+// admitSend admits or refuses a send whose body, of that size, is still unread. It may wait for the byte budget of
+// large bodies. A send whose client would not learn of a refusal is only slowed.
+func (c *conn) admitSend(r *Request, size int) error {
+	s := c.server
+	born, _ := strconv.ParseInt(r.Field(r.sendFields().bornTime), 10, 64) // parseSend reports a malformed field.
 	now := time.Now()
-	left := s.patience() - c.backlog.age(born, now)
+	left := s.maxSendDelay() - c.sendBacklog.sendDelay(born, now)
 	if r.mayBeOneWay() {
-		left, c.backlog.line = stallTime/2, nil
-	} else if b := s.crowdedBroker(r); left > 0 && b != nil {
-		admitted := c.passLine(b, left)
-		now, left = time.Now(), s.patience()-c.backlog.heldBack
+		left, c.sendBacklog.waitQueue = stallTimeout/2, nil
+	} else if b := s.overloadedBroker(r); left > 0 && b != nil {
+		admitted := c.awaitAdmission(b, left)
+		now, left = time.Now(), s.maxSendDelay()-c.sendBacklog.readDelay
 		if !admitted {
 			left = 0
 		}
 	}
-	if left > 0 && size > piece {
-		c.startSends()
-		r.lane = r.sendBroker().enterLane(min(int64(size), s.laneSize()), left)
-		c.backlog.heldBack += time.Since(now)
-		if r.lane == nil && !r.mayBeOneWay() {
+	if left > 0 && size > ioChunkSize {
+		c.startStagedSends()
+		r.bodyReservation = r.brokerOfSend().reserveBody(min(int64(size), s.bodyBudgetSize()), left)
+		c.sendBacklog.readDelay += time.Since(now)
+		if r.bodyReservation == nil && !r.mayBeOneWay() {
 			left = 0
 		}
 	}
@@ -142,144 +143,144 @@ func (c *conn) admitSend(r *request, size int) error {
 	return grpcx.ErrOverloaded
 }
 
-var overloaded = answer{code: sendCode(nil, grpcx.ErrOverloaded), remark: remarkOf(grpcx.ErrOverloaded)}
+var overloadedAnswer = Answer{Code: sendErrorCode(nil, grpcx.ErrOverloaded), Remark: remarkOf(grpcx.ErrOverloaded)}
 
 var overloadedHeader = frame.NewTemplate(frame.Command{
-	Code: int32(overloaded.code), Remark: overloaded.remark, Flag: frame.FlagResponse,
+	Code: int32(overloadedAnswer.Code), Remark: overloadedAnswer.Remark, Flag: frame.FlagResponse,
 	Language: frame.Java, Version: remoting.Version,
 })
 
-// answerOverloaded queues the refusal of a send, and reports whether the caller must see that write runs.
-func (c *conn) answerOverloaded(r *request) (mustWrite bool) {
+// answerOverloaded queues the refusal of a send, and reports whether the caller must start write.
+func (c *conn) answerOverloaded(r *Request) (mustWrite bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if isClosed(c.closed) || c.leaving.mute {
+	if syncx.IsClosed(c.closed) || c.drainState.writesClosed {
 		return false
 	}
-	c.out = grown(c.out, headerRoom)
-	before := len(*c.out)
-	*c.out = overloadedHeader.Append(*c.out, r.Encoding, r.Opaque, 0)
-	return c.queued(len(*c.out) - before)
+	c.chunkBeingFilled = growBuffer(c.chunkBeingFilled, headerRoom)
+	before := len(*c.chunkBeingFilled)
+	*c.chunkBeingFilled = overloadedHeader.Append(*c.chunkBeingFilled, r.Encoding, r.Opaque, 0)
+	return c.accountQueuedBytes(len(*c.chunkBeingFilled) - before)
 }
 
-// shed answers a send that admitSend has refused, and reports whether the caller must see that write runs. It has to
-// cost far less than a stored send, or the refusals of an overload would take the CPU from those.
-func (x *sending) shed() (mustWrite bool) {
-	c, outcome := x.conn, core.Outcome{Method: x.kind.name, Code: overloaded.code.String()}
+// refuseOverloaded answers a send that admitSend has refused, and reports whether the caller must start write. It has
+// to cost far less than a stored send, or the refusals of an overload would starve the admitted sends of CPU.
+func (x *pendingSend) refuseOverloaded() (mustWrite bool) {
+	c, outcome := x.conn, core.Outcome{Method: x.requestType.Name, Code: overloadedAnswer.Code.String()}
 	x.startSpan(context.Background())
-	x.endSpan(overloaded, x.refused)
-	c.s.core.Measure(context.Background(), outcome, 0)
-	c.s.log(outcome, c, x.refused, levelOf(x.refused))
-	mustWrite = c.answerOverloaded(x.request)
-	c.finish(x.cost, x.request)
+	x.endSpan(overloadedAnswer, x.refusal)
+	c.server.core.Measure(context.Background(), outcome, 0)
+	c.server.logThrottled(outcome, c, x.refusal, logLevelOf(x.refusal))
+	mustWrite = c.answerOverloaded(x.Request)
+	c.finishRequest(x.chargedBytes, x.Request)
 	x.recycle()
 	return mustWrite
 }
 
-// sendQueue is the sends that are under way to a broker group. They pile up there if its storage is slower than the
-// proxy.
-type sendQueue struct {
-	length atomic.Int64
-	took   atomic.Int64 // the time of the last one that was stored, ns
-	// storedAt is when that was, and movingSince is the end of the last long time in which none was stored, Unix ns.
-	storedAt, movingSince atomic.Int64
-	lane                  *semaphore.Weighted // bytes of large bodies
-	line                  sendLine
+// inFlightSends tracks the unfinished sends to a broker group. They pile up if its storage is slower than the proxy.
+type inFlightSends struct {
+	count       atomic.Int64
+	lastLatency atomic.Int64 // how long the last stored send took, in ns
+	// lastStoredAt is when a send was last stored, and stallEndedAt ends the last long time without one, in Unix ns.
+	lastStoredAt, stallEndedAt atomic.Int64
+	largeBodyBudget            *semaphore.Weighted // bytes of large bodies
+	waitQueue                  readerWaitQueue
 }
 
-// longWait is only a third of the patience, as a send that joins a growing queue waits longer than the last one.
-func (s *Server) longWait() int64 { return int64(s.patience() / 3) }
+// slowSendThresholdNs is only a third of maxSendDelay, as in a growing backlog each send waits longer than the last.
+func (s *Server) slowSendThresholdNs() int64 { return int64(s.maxSendDelay() / 3) }
 
-// leaveQueue takes a send out that has begun at that time. The time of a failure says nothing about the load, and
+// recordSendEnd records the end of a send that was in flight. The latency of a failure says nothing about the load, and
 // neither does a time in which nothing was stored, as during a failover.
-func (b *broker) leaveQueue(began time.Time, stored bool) {
-	q := &b.sends
-	q.length.Add(-1)
-	defer b.offerRoom()
+func (b *Broker) recordSendEnd(began time.Time, stored bool) {
+	q := &b.inFlightSends
+	q.count.Add(-1)
+	defer b.wakeFirstSendWaiter()
 	if !stored {
 		return
 	}
 	now := time.Now().UnixNano()
-	if now-q.storedAt.Load() > b.s.longWait() {
-		q.movingSince.Store(now)
+	if now-q.lastStoredAt.Load() > b.server.slowSendThresholdNs() {
+		q.stallEndedAt.Store(now)
 	}
-	q.took.Store(now - max(began.UnixNano(), q.movingSince.Load()))
-	q.storedAt.Store(now)
-	q.line.stored.add(now, b.s.longWait()/2)
+	q.lastLatency.Store(now - max(began.UnixNano(), q.stallEndedAt.Load()))
+	q.lastStoredAt.Store(now)
+	q.waitQueue.recentlyStoredSends.add(now, b.server.slowSendThresholdNs()/2)
 }
 
-// queueIsFull reports whether many sends wait although some were stored a moment ago, and either one of those has
+// hasTooManySends reports whether many sends wait although some were stored a moment ago, and either one of those has
 // waited long, or they hold the memory that pulls and heartbeats need.
-func (b *broker) queueIsFull() bool {
-	q, long := &b.sends, b.s.longWait()
-	return q.length.Load() > leastUnderWay && time.Now().UnixNano()-q.storedAt.Load() <= long &&
-		(q.took.Load() > long || q.length.Load() > b.s.mostUnderWay())
+func (b *Broker) hasTooManySends() bool {
+	q, long := &b.inFlightSends, b.server.slowSendThresholdNs()
+	return q.count.Load() > minInFlightLimit && time.Now().UnixNano()-q.lastStoredAt.Load() <= long &&
+		(q.lastLatency.Load() > long || q.count.Load() > b.server.maxInFlightSends())
 }
 
-// mostUnderWay is how many sends take half of the memory of requests.
-func (s *Server) mostUnderWay() int64 { return s.o.MaxMemory / 2 / requestCost }
+// maxInFlightSends is how many sends take half of the memory of requests.
+func (s *Server) maxInFlightSends() int64 { return s.opts.MaxMemory / 2 / requestCost }
 
-// crowdedBroker returns the broker group of a send if that group has a line, else nil.
-func (s *Server) crowdedBroker(r *request) *broker {
-	if !slices.ContainsFunc(s.brokers, (*broker).hasLine) {
+// overloadedBroker returns the broker group of a send if that group is overloaded, else nil.
+func (s *Server) overloadedBroker(r *Request) *Broker {
+	if !slices.ContainsFunc(s.brokers, (*Broker).isOverloaded) {
 		return nil
 	}
-	b := r.broker()
-	known := r.err == nil
-	r.err = nil // the send finds the fault again
-	if !known || !b.hasLine() {
+	b := r.Broker()
+	known := r.Err == nil
+	r.Err = nil // parseSend finds the error again.
+	if !known || !b.isOverloaded() {
 		return nil
 	}
 	return b
 }
 
-// sendBroker returns the broker group of a send, or the first one if the send is going to fail for naming none.
-func (r *request) sendBroker() *broker {
-	b := r.broker()
-	r.err = nil // the send finds the fault again
+// brokerOfSend returns the broker group of a send, or the first one if the send is going to fail for naming none.
+func (r *Request) brokerOfSend() *Broker {
+	b := r.Broker()
+	r.Err = nil // parseSend finds the error again.
 	return b
 }
 
-// makeLanes gives each broker group a lane and a line of its own, so that a slow group delays no other.
-func (s *Server) makeLanes() {
+// initSendLimits gives each broker group its own byte budget and wait queue, so that a slow group delays no other.
+func (s *Server) initSendLimits() {
 	for _, b := range s.brokers {
-		b.sends.lane = semaphore.NewWeighted(s.laneSize())
-		b.sends.line.front, b.sends.line.room = make(chan struct{}, 1), make(chan struct{}, 1)
+		b.inFlightSends.largeBodyBudget = semaphore.NewWeighted(s.bodyBudgetSize())
+		b.inFlightSends.waitQueue.headLock, b.inFlightSends.waitQueue.roomFreed = make(chan struct{}, 1),
+			syncx.NewWakeup()
 	}
 }
 
-// laneSize divides half of the memory of requests among the lanes. A lane takes a larger body too, but only one.
-func (s *Server) laneSize() int64 {
-	return min(laneBytes, s.o.MaxMemory/int64(max(4, 2*len(s.brokers))))
+// bodyBudgetSize divides half of the memory of requests among the broker groups. A larger body takes a whole budget.
+func (s *Server) bodyBudgetSize() int64 {
+	return min(maxBodyBudget, s.opts.MaxMemory/int64(max(4, 2*len(s.brokers))))
 }
 
-// lanePlace is the room of a large body. Its methods may be called on nil.
-type lanePlace struct {
-	release func()
-	slow    *time.Timer // calls release
+// bodyReservation is a large body's part of the byte budget. Its methods may be called on nil.
+type bodyReservation struct {
+	releaseOnce  func()
+	releaseTimer *time.Timer // calls releaseOnce if the body takes too long
 }
 
-// enterLane waits for room for a body, and returns nil if there is none in time.
-func (b *broker) enterLane(size int64, patience time.Duration) *lanePlace {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+// reserveBody waits until the byte budget has room for a body, and returns nil after the timeout.
+func (b *Broker) reserveBody(size int64, timeout time.Duration) *bodyReservation {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	lane := b.sends.lane
-	if lane.Acquire(ctx, size) != nil {
+	budget := b.inFlightSends.largeBodyBudget
+	if budget.Acquire(ctx, size) != nil {
 		return nil
 	}
-	release := sync.OnceFunc(func() { lane.Release(size) })
-	return &lanePlace{release, time.AfterFunc(arrivalTime, release)}
+	release := sync.OnceFunc(func() { budget.Release(size) })
+	return &bodyReservation{release, time.AfterFunc(bodyReadTimeout, release)}
 }
 
-func (p *lanePlace) arrived() {
+func (p *bodyReservation) bodyArrived() {
 	if p != nil {
-		p.slow.Reset(storeTime)
+		p.releaseTimer.Reset(bodyStoreTimeout)
 	}
 }
 
-func (p *lanePlace) leave() {
+func (p *bodyReservation) release() {
 	if p != nil {
-		p.slow.Stop()
-		p.release()
+		p.releaseTimer.Stop()
+		p.releaseOnce()
 	}
 }

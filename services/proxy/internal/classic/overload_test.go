@@ -1,6 +1,7 @@
 package classic
 
 import (
+	"bufio"
 	"errors"
 	"testing"
 	"time"
@@ -14,23 +15,23 @@ import (
 
 func overloadServer() *Server {
 	o := Options{MaxMemory: 192 << 20, SendTimeout: 3 * time.Second}
-	s := &Server{o: o, core: &core.Core{}}
+	s := &Server{opts: o, core: &core.Core{}}
 	for _, name := range []string{"a", "b"} {
-		s.brokers = append(s.brokers, &broker{s: s, Broker: &route.Broker{Name: name}})
+		s.brokers = append(s.brokers, &Broker{server: s, Broker: &route.Broker{Name: name}})
 	}
-	s.makeLanes()
+	s.initSendLimits()
 	return s
 }
 
-// largeSend returns a send for a broker group on a new connection, after its wait for the lane.
-func largeSend(s *Server, group string, size int) (*request, error) {
+// largeSend returns a send for a broker group on a new connection, after its wait for the byte budget.
+func largeSend(s *Server, group string, size int) (*Request, error) {
 	r := sendBornAt(time.Now(), 0)
-	r.conn, r.Fields["n"] = &conn{s: s, backlog: newBacklog()}, group
+	r.conn, r.Fields["n"] = &conn{server: s, sendBacklog: newBacklog()}, group
 	return r, r.conn.admitSend(r, size)
 }
 
-func sendBornAt(born time.Time, flag int32) *request {
-	return &request{Command: &frame.Command{
+func sendBornAt(born time.Time, flag int32) *Request {
+	return &Request{Command: &frame.Command{
 		Code: sendWithShortNames, Flag: flag, Fields: map[string]string{"g": itoa(born.UnixMilli())},
 	}}
 }
@@ -49,11 +50,11 @@ func TestOnlyASendThatTheProxyHasHeldBackForLongIsRefused(t *testing.T) {
 		"its client would not know that": {long, long, frame.FlagOneWay, nil},
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
-			conn, clientTime := &conn{s: overloadServer(), backlog: newBacklog()}, time.Now().Add(-time.Minute)
+			conn, clientTime := &conn{server: overloadServer(), sendBacklog: newBacklog()}, time.Now().Add(-time.Minute)
 			first := conn.admitSend(sendBornAt(clientTime, 0), 1)
-			conn.backlog.heldBack = c.heldBack
+			conn.sendBacklog.readDelay = c.heldBack
 			err := conn.admitSend(sendBornAt(clientTime.Add(-c.age), c.flag), 1)
-			if reported := conn.s.core.Limits.Report() != nil; first != nil || !errors.Is(err, c.want) ||
+			if reported := conn.server.core.Limits.Report() != nil; first != nil || !errors.Is(err, c.want) ||
 				reported != (c.want != nil) {
 				t.Errorf("%s: %v, then %v; reported: %v", name, first, err, reported)
 			}
@@ -61,9 +62,9 @@ func TestOnlyASendThatTheProxyHasHeldBackForLongIsRefused(t *testing.T) {
 	}
 }
 
-func TestLargeBodiesWaitForTheirTurn(t *testing.T) {
+func TestLargeBodiesWaitForTheByteBudget(t *testing.T) {
 	const senders, size = 64, 4 << 20
-	const atOnce = laneBytes / size
+	const atOnce = maxBodyBudget / size
 	for storing, want := range map[time.Duration]int{
 		100 * time.Millisecond: senders, 700 * time.Millisecond: 3 * atOnce,
 	} {
@@ -73,9 +74,9 @@ func TestLargeBodiesWaitForTheirTurn(t *testing.T) {
 				go func() {
 					if r, err := largeSend(s, "a", size); err == nil {
 						admitted <- time.Now()
-						r.lane.arrived()
+						r.bodyReservation.bodyArrived()
 						<-time.After(storing)
-						r.lane.leave()
+						r.bodyReservation.release()
 					}
 				}()
 			}
@@ -98,11 +99,11 @@ func TestLargeBodiesForASlowBrokerGroupDelayNoOther(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		s, began := overloadServer(), time.Now()
 		for _, group := range []string{"a", "b"} {
-			r, err := largeSend(s, group, laneBytes)
+			r, err := largeSend(s, group, maxBodyBudget)
 			if err != nil || time.Since(began) > 0 {
 				t.Errorf("the send for %s: %v after %v", group, err, time.Since(began))
 			}
-			defer r.lane.leave()
+			defer r.bodyReservation.release()
 		}
 	})
 }
@@ -116,27 +117,27 @@ func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {
 		since      time.Duration
 		want       error
 	}{
-		"many and slow":           {2 * leastUnderWay, time.Second, true, true, 0, grpcx.ErrOverloaded},
-		"many and fast":           {2 * leastUnderWay, time.Millisecond, true, true, 0, nil},
-		"few and slow":            {leastUnderWay, time.Second, true, true, 0, nil},
-		"without a master":        {2 * leastUnderWay, time.Second, true, false, 0, nil},
-		"after a failover":        {2 * leastUnderWay, time.Second, false, true, 0, nil},
-		"a burst after idle time": {2 * leastUnderWay, time.Second, true, true, time.Minute, nil},
+		"many and slow":           {2 * minInFlightLimit, time.Second, true, true, 0, grpcx.ErrOverloaded},
+		"many and fast":           {2 * minInFlightLimit, time.Millisecond, true, true, 0, nil},
+		"few and slow":            {minInFlightLimit, time.Second, true, true, 0, nil},
+		"without a master":        {2 * minInFlightLimit, time.Second, true, false, 0, nil},
+		"after a failover":        {2 * minInFlightLimit, time.Second, false, true, 0, nil},
+		"a burst after idle time": {2 * minInFlightLimit, time.Second, true, true, time.Minute, nil},
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
 			s, r := overloadServer(), sendBornAt(time.Now(), 0)
 			b := s.brokers[0]
-			r.conn, r.Fields["n"] = &conn{s: s, backlog: newBacklog()}, "a" // This connection waits in no line.
+			r.conn, r.Fields["n"] = &conn{server: s, sendBacklog: newBacklog()}, "a" // This connection joins no wait queue.
 			began := time.Now()
 			for range 10 {
 				if c.othersPass {
-					b.leaveQueue(time.Now(), true)
+					b.recordSendEnd(time.Now(), true)
 				}
 				<-time.After(c.took / 10)
 			}
-			b.sends.length.Store(c.length)
-			b.leaveQueue(began, c.stored)
-			b.leaveQueue(began, c.stored)
+			b.inFlightSends.count.Store(c.length)
+			b.recordSendEnd(began, c.stored)
+			b.recordSendEnd(began, c.stored)
 			<-time.After(c.since)
 			if err := r.conn.admitSend(r, 1); !errors.Is(err, c.want) {
 				t.Errorf("%s: %v", name, err)
@@ -146,12 +147,48 @@ func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {
 }
 
 func TestSendsThatPileUpLeaveMemoryToPulls(t *testing.T) {
-	const fitting = 4 * leastUnderWay
-	b := &broker{s: &Server{o: Options{SendTimeout: time.Hour, MaxMemory: fitting * requestCost}}}
-	b.sends.storedAt.Store(time.Now().UnixNano())
+	const fitting = 4 * minInFlightLimit
+	b := &Broker{server: &Server{opts: Options{SendTimeout: time.Hour, MaxMemory: fitting * requestCost}}}
+	b.inFlightSends.lastStoredAt.Store(time.Now().UnixNano())
 	for length, want := range map[int64]bool{fitting / 2: false, fitting/2 + 1: true} {
-		if b.sends.length.Store(length); b.queueIsFull() != want {
+		if b.inFlightSends.count.Store(length); b.hasTooManySends() != want {
 			t.Errorf("with %d sends the queue is full: %v", length, !want)
 		}
+	}
+}
+
+// steadyClient writes one byte at each interval.
+type steadyClient struct{ interval time.Duration }
+
+func (c steadyClient) Read([]byte) (int, error) {
+	<-time.After(c.interval)
+	return 1, nil
+}
+
+func TestRefusalsEndWhenTheProxyWaitsForItsClient(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c := &conn{server: overloadServer(), sendBacklog: newBacklog()}
+		c.sendBacklog.readDelay = c.server.maxSendDelay() + 2*idleThreshold
+		in := bufio.NewReader(steadyClient{idleThreshold / 2})
+		var err error
+		for range 10 {
+			testkit.Must(t, c.awaitFrame(in))
+			in.Discard(1)
+			err = c.admitSend(sendBornAt(time.UnixMilli(0), 0), 1) // it has no time of birth
+		}
+		if err != nil {
+			t.Errorf("a client without a backlog is still refused: %v", err)
+		}
+	})
+}
+
+func TestAClockThatHasFallenBehindIsNoBacklog(t *testing.T) {
+	b, now := newBacklog(), time.Unix(1e9, 0)
+	b.sendDelay(now.UnixMilli(), now)
+	behind := now.Add(-time.Minute).UnixMilli()
+	b.sendDelay(behind, now)
+	b.readDelay = time.Hour
+	if age := b.sendDelay(behind, now); age != 0 {
+		t.Errorf("a send that has come at once has waited for %v", age)
 	}
 }

@@ -11,15 +11,15 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/suspend"
 )
 
-// A pull that waits is parked: it has no goroutine, and its memory comes from the budget of what waits, which sends do
-// not use. Whatever may end its wait pokes it, and it then looks again.
+// A pull that waits for messages is parked: it has no goroutine, and its memory comes from a budget that sends do not
+// use (core.Core.Waiting). Whatever may end its wait wakes the pull, which then tries to read again.
 
 const (
-	// parkedCost is what a parked pull holds beside its filter, bytes. With rights it also holds signedCost.
-	parkedCost, signedCost = 1 << 10, 768
+	// parkedCost is the bytes that a parked pull holds beside its filter. With ACLs it also holds callerCost.
+	parkedCost, callerCost = 1 << 10, 768
 	// resumedAtOnce is how many pulls are resumed in each round of the scheduler's queue.
 	resumedAtOnce = 32
-	// memoryPause is the pause between such rounds while the resumed pulls hold much memory.
+	// memoryPause is the pause between two rounds of resumed pulls while the resumed pulls hold much memory.
 	memoryPause = 10 * time.Millisecond
 )
 
@@ -27,171 +27,171 @@ var (
 	// errParked says that a request is not answered yet, and leaves its goroutine.
 	errParked = errors.New("the pull is parked")
 	// Clients pause for a second or more after this error.
-	errNoWaiting = errBusy.WithMsg("too many pulls wait at this proxy")
+	errTooManyParked = errBusy.WithMsg("too many pulls wait at this proxy")
 )
 
-// continuationError is errParked for a pull that does not wait to be poked, and says who goes on with it.
-type continuationError uint8
+// pullHandoffError is errParked for a pull that does not wait to be woken. It says who continues the pull.
+type pullHandoffError uint8
 
 const (
-	errMustWait   continuationError = iota + 1 // a worker, as the next step may take long
-	errMustUnpack                              // a worker, with the records that the pull has read
-	errJoins                                   // the joint read that the pull has joined
+	errMustWait   pullHandoffError = iota + 1 // A worker continues, as the next step may block.
+	errMustUnpack                             // A worker unpacks the records that the pull has read.
+	errSharesRead                             // The sharedRead that the pull has joined continues it.
 )
 
-func (continuationError) Error() string { return "the pull goes on elsewhere" }
-func (continuationError) Unwrap() error { return errParked }
+func (pullHandoffError) Error() string { return "the pull goes on elsewhere" }
+func (pullHandoffError) Unwrap() error { return errParked }
 
 // The states of a pull that may wait.
 const (
-	looking int32 = iota
-	parked
-	poked // since it last began to look
+	stateRunning int32 = iota
+	stateParked
+	stateWoken // The pull was woken since it last began to run.
 )
 
-// parking is what a pull needs to wait.
-type parking struct {
-	state   atomic.Int32
-	goesOn  continuationError // of its last step; 0: none
-	cursor  *cursor
-	until   time.Time // when the client's time is over
-	timer   *time.Timer
-	charged int // bytes of the budget of what waits
+// parkState is what a pull needs to wait.
+type parkState struct {
+	wakeState    atomic.Int32
+	handoff      pullHandoffError // says how the last step ended, or is 0
+	cursor       *cursor
+	deadline     time.Time // when the long poll ends
+	timer        *time.Timer
+	chargedBytes int // taken from the memory budget of parked pulls
 }
 
-// poke has the pull look again. Any lock may be held but the lock of wakeups.
-func (p *pull) poke() {
-	if p.claim() {
-		p.conn.s.wakeups.Add([]*pull{p})
+// wake makes the pull try to read again. The caller may hold any lock but the lock of wokenPulls.
+func (p *pull) wake() {
+	if p.markWoken() {
+		p.conn.server.wokenPulls.Add([]*pull{p})
 	}
 }
 
-// claim is poke for a caller that resumes the pull itself if the result is true.
-func (p *pull) claim() bool { return p.state.Swap(poked) == parked }
+// markWoken marks the pull as woken, and reports whether it was parked. If so, the caller must resume it.
+func (p *pull) markWoken() bool { return p.wakeState.Swap(stateWoken) == stateParked }
 
-// listen has the pull poked by all changes that it depends on, until release.
-func (p *pull) listen() {
+// watchChanges has the pull woken by all changes that it depends on, until stopWaiting.
+func (p *pull) watchChanges() {
 	c := p.conn
-	p.broker.ends.watch(p)
+	p.broker.queueEnds.addWaitingPull(p)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.pulls == nil {
-		c.pulls = map[*pull]struct{}{}
+	if c.waitingPulls == nil {
+		c.waitingPulls = map[*pull]struct{}{}
 	}
-	c.pulls[p] = struct{}{}
+	c.waitingPulls[p] = struct{}{}
 }
 
-// release undoes listen and pause.
-func (p *pull) release() {
-	if !p.admitted || p.hold == 0 && p.timer == nil {
+// stopWaiting undoes watchChanges and prepareParking.
+func (p *pull) stopWaiting() {
+	if !p.passedChecks || p.holdTime == 0 && p.timer == nil {
 		return
 	}
 	if p.timer != nil {
 		p.timer.Stop()
 	}
-	p.broker.ends.forget(p)
+	p.broker.queueEnds.removeWaitingPull(p)
 	c := p.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.pulls, p)
-	c.waiting -= int64(p.charged)
-	c.s.core.Waiting.Give(int64(p.charged))
+	delete(c.waitingPulls, p)
+	c.parkedBytes -= int64(p.chargedBytes)
+	c.server.core.Waiting.Give(int64(p.chargedBytes))
 }
 
-// pause prepares the pull to be parked for so long at most, and returns errParked unless there is no memory for that.
-func (p *pull) pause(d time.Duration) error {
+// prepareParking prepares the pull to wait for at most d, and returns errParked unless there is no memory for that.
+func (p *pull) prepareParking(d time.Duration) error {
 	if p.timer != nil {
 		p.timer.Reset(d)
 		return errParked
 	}
-	r, cost := p.r, parkedCost+len(p.group)+len(p.topic)
+	r, cost := p.request, parkedCost+len(p.group)+len(p.topic)
 	if p.subscription != nil {
-		cost += p.subscription.size()
+		cost += p.subscription.memorySize()
 	}
-	if r.who.Caller != nil {
-		cost += signedCost
+	if r.Caller.Caller != nil {
+		cost += callerCost
 	}
-	if !p.conn.takeWaiting(cost) {
-		p.conn.s.core.Limits.Reach(core.LimitWaiting)
-		return errNoWaiting
+	if !p.conn.chargeParkedMemory(cost) {
+		p.conn.server.core.Limits.Reach(core.LimitWaiting)
+		return errTooManyParked
 	}
-	p.charged, p.timer = cost, time.AfterFunc(d, p.poke)
+	p.chargedBytes, p.timer = cost, time.AfterFunc(d, p.wake)
 	return errParked
 }
 
-// takeWaiting reports whether the connection may hold n more bytes of the budget of what waits. It gets half at most.
-func (c *conn) takeWaiting(n int) bool {
+// chargeParkedMemory takes n bytes from the budget of parked pulls if it can. One connection gets half at most.
+func (c *conn) chargeParkedMemory(n int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	budget := &c.s.core.Waiting
-	if c.waiting+int64(n) > budget.Most()/2 || !budget.Take(int64(n)) {
+	budget := &c.server.core.Waiting
+	if c.parkedBytes+int64(n) > budget.Most()/2 || !budget.Take(int64(n)) {
 		return false
 	}
-	c.waiting += int64(n)
+	c.parkedBytes += int64(n)
 	return true
 }
 
-// park passes on a pull that has no answer yet. One that waits for messages gives back the memory that it has held as a
-// running request. Nothing of the pull may be used afterwards.
-func (c *conn) park(p *pull, cost int) {
-	if p.goesOn == errMustWait || p.goesOn == errMustUnpack {
-		p.borrowed, p.round = false, nil
-		c.s.runResumed(func() {
-			if c.work(p.r.kind, p.r, cost) {
-				c.flush()
+// parkOrHandOff passes on a pull that has no answer yet. One that waits for messages gives back the memory that it has
+// held as a running request. Nothing of the pull may be used afterwards.
+func (c *conn) parkOrHandOff(p *pull, cost int) {
+	if p.handoff == errMustWait || p.handoff == errMustUnpack {
+		p.mustNotBlock, p.wakeRound = false, nil
+		c.server.runPullOnWorker(func() {
+			if c.serveRequest(p.request.requestType, p.request, cost) {
+				c.flushNonBlocking()
 			}
 		})
 		return
 	}
-	if held := cost + p.r.decoded; held > 0 {
-		c.take(-held)
-		p.r.decoded = 0
+	if held := cost + p.request.reservedBytes; held > 0 {
+		c.tryChargeMemory(-held)
+		p.request.reservedBytes = 0
 	}
-	if p.goesOn != errJoins && !p.state.CompareAndSwap(looking, parked) {
-		c.s.wakeups.Add([]*pull{p})
+	if p.handoff != errSharesRead && !p.wakeState.CompareAndSwap(stateRunning, stateParked) {
+		c.server.wokenPulls.Add([]*pull{p})
 	}
 }
 
-// runResumed gives the work on a pull to a worker, and counts the worker's stack.
-func (s *Server) runResumed(work func()) {
-	s.resumed.Add(requestCost)
+// runPullOnWorker gives the work on a pull to a worker, and counts the worker's stack.
+func (s *Server) runPullOnWorker(work func()) {
+	s.resumedPullBytes.Add(requestCost)
 	s.workers.run(func() {
 		work()
-		s.resumed.Add(-requestCost)
+		s.resumedPullBytes.Add(-requestCost)
 	})
 }
 
-// isCrowded reports whether the workers of pulls hold so much memory that further pulls are resumed only slowly.
-func (s *Server) isCrowded() bool { return s.resumed.Load() > s.o.MaxMemory/4 }
+// isResumeThrottled reports whether resumed pulls hold so much memory that further pulls must be resumed slowly.
+func (s *Server) isResumeThrottled() bool { return s.resumedPullBytes.Load() > s.opts.MaxMemory/4 }
 
-// wake has the held pulls of the connection look again.
-func (c *conn) wake() {
+// wakePulls makes the parked pulls of the connection try to read again.
+func (c *conn) wakePulls() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for p := range c.pulls {
-		p.poke()
+	for p := range c.waitingPulls {
+		p.wake()
 	}
 }
 
-// wakeups holds the pulls that were poked while parked. One message may wake thousands, and they must take neither all
-// CPU nor the memory of sends at once.
-type wakeups struct {
+// wokenPullQueue holds the pulls that were woken while parked. One message may wake thousands, and they must take
+// neither all CPU nor the memory of sends at once.
+type wokenPullQueue struct {
 	suspend.Queue[[]*pull]
 
-	helpers atomic.Int32 // the workers that carry out a round
+	busyWorkers atomic.Int32 // the workers that carry out a round
 }
 
 // setUp tells the queue how to resume the pulls of a server.
-func (w *wakeups) setUp(s *Server) {
+func (w *wokenPullQueue) setUp(s *Server) {
 	w.Round = resumedAtOnce
 	w.Resume = func(pulls []*pull, last bool) int {
-		if last || !w.delegate(s, pulls) {
+		if last || !w.resumeOnWorker(s, pulls) {
 			resumeAll(pulls)
 		}
 		return len(pulls)
 	}
 	w.Pause = func() {
-		if s.isCrowded() {
+		if s.isResumeThrottled() {
 			<-time.After(memoryPause)
 		} else {
 			runtime.Gosched()
@@ -199,27 +199,27 @@ func (w *wakeups) setUp(s *Server) {
 	}
 }
 
-// delegate gives a large round to a worker, as long as rounds take less than half of the processors.
-func (w *wakeups) delegate(s *Server, pulls []*pull) bool {
-	if len(pulls) < resumedAtOnce || int(w.helpers.Load())+1 >= runtime.GOMAXPROCS(0)/2 {
+// resumeOnWorker gives a large round to a worker, as long as rounds take less than half of the processors.
+func (w *wokenPullQueue) resumeOnWorker(s *Server, pulls []*pull) bool {
+	if len(pulls) < resumedAtOnce || int(w.busyWorkers.Load())+1 >= runtime.GOMAXPROCS(0)/2 {
 		return false
 	}
-	w.helpers.Add(1)
+	w.busyWorkers.Add(1)
 	s.workers.run(func() {
 		resumeAll(pulls)
-		w.helpers.Add(-1)
+		w.busyWorkers.Add(-1)
 	})
 	return true
 }
 
-// resumeWoken carries out the first round of claimed pulls on the caller's goroutine, and queues the others.
+// resumeWoken carries out the first round of woken pulls on the caller's goroutine, and queues the others.
 func (s *Server) resumeWoken(pulls []*pull) {
 	own := min(len(pulls), roundSize)
-	if s.isCrowded() {
+	if s.isResumeThrottled() {
 		own = 0
 	}
 	for later := range slices.Chunk(pulls[own:], roundSize) {
-		s.wakeups.Add(later)
+		s.wokenPulls.Add(later)
 	}
 	resumeAll(pulls[:own])
 }

@@ -89,7 +89,7 @@ func TestGzipBecomesZlib(t *testing.T) {
 	w := gzip.NewWriter(&packed)
 	w.Write([]byte("text"))
 	w.Close()
-	body, flag := readable(packed.Bytes(), 1)
+	body, flag := gzipToZlib(packed.Bytes(), 1)
 	r, err := zlib.NewReader(bytes.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
@@ -97,13 +97,13 @@ func TestGzipBecomesZlib(t *testing.T) {
 	if text, err := io.ReadAll(r); err != nil || string(text) != "text" || flag != 1 {
 		t.Errorf("%q, flag %d, %v", text, flag, err)
 	}
-	if body, flag := readable(packed.Bytes()[:12], 1); len(body) != 12 || flag != 0 {
+	if body, flag := gzipToZlib(packed.Bytes()[:12], 1); len(body) != 12 || flag != 0 {
 		t.Errorf("a broken body is %q, flag %d", body, flag)
 	}
 }
 
-func heartbeatOf(body string) (*request, map[string]*member) {
-	r := &request{Command: &frame.Command{}, body: []byte(body), conn: &conn{s: &Server{o: Options{MaxMemory: 1 << 30}}}}
+func heartbeatOf(body string) (*Request, map[string]*member) {
+	r := &Request{Command: &frame.Command{}, Body: []byte(body), conn: &conn{server: &Server{opts: Options{MaxMemory: 1 << 30}}}}
 	_, members := r.parseHeartbeat()
 	return r, members
 }
@@ -114,9 +114,9 @@ const cppHeartbeat = `{"clientID":"c","consumerDataSet":[{"groupName":"g","consu
 func TestAHeartbeatMayHaveNumbersForNames(t *testing.T) {
 	r, members := heartbeatOf(cppHeartbeat)
 	m := members["g"]
-	if r.err != nil || !m.GetBroadcasting() || m.GetConsumeFrom() != fromFirst || len(m.topics) != 1 ||
-		m.topics["T"].version != 17 || m.topics["T"].tags != "a || b" {
-		t.Errorf("%v, %v", m, r.err)
+	if r.Err != nil || !m.GetBroadcasting() || m.GetConsumeFrom() != fromFirst || len(m.subscriptions) != 1 ||
+		m.subscriptions["T"].version != 17 || m.subscriptions["T"].storageTagFilter != "a || b" {
+		t.Errorf("%v, %v", m, r.Err)
 	}
 }
 
@@ -129,10 +129,10 @@ func FuzzHeartbeat(f *testing.F) {
 		_, members := heartbeatOf(body)
 		for name, m := range members {
 			if _, err := proto.Marshal(m.Puller); err != nil || !utf8.ValidString(name) ||
-				checkClientID(m.GetClientId()) != nil || len(m.GetSubscriptions()) > maxShown {
+				CheckClientID(m.GetClientId()) != nil || len(m.GetSubscriptions()) > maxReportedSubscriptions {
 				t.Fatalf("%q: %v, %v", name, m, err)
 			}
-			for _, sub := range m.topics {
+			for _, sub := range m.subscriptions {
 				_, _ = sub.selector()
 			}
 		}
@@ -140,9 +140,9 @@ func FuzzHeartbeat(f *testing.F) {
 }
 
 func TestQueuesAreDividedAsClientsDo(t *testing.T) {
-	var all []messageQueue
+	var all []MessageQueue
 	for id := range int32(5) {
-		all = append(all, messageQueue{QueueID: id})
+		all = append(all, MessageQueue{QueueID: id})
 	}
 	for _, tc := range []struct {
 		strategy string
@@ -151,7 +151,7 @@ func TestQueuesAreDividedAsClientsDo(t *testing.T) {
 	}{{"AVG", 3, "01|23|4|"}, {"AVG", 7, "0|1|2|3|4|||"}, {"AVG_BY_CIRCLE", 2, "024|13|"}} {
 		got := ""
 		for i := range tc.members {
-			mine, _ := divide(all, i, tc.members, tc.strategy)
+			mine, _ := allocateQueues(all, i, tc.members, tc.strategy)
 			for _, q := range mine {
 				got += itoa(q.QueueID)
 			}

@@ -1,144 +1,135 @@
 package classic
 
 import (
-	"cmp"
-	"context"
-	"fmt"
 	"slices"
 	"sync"
+	"time"
 
-	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/pkg/client/config"
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/services/internal/position"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// This file turns a group's lag into the offsets that RocketMQ's tools read.
+// This file reports how far the connections have read. By that, a coordinator recognises offsets of a divergent log.
 
-// maxHeads is how many messages a storage describes in one call.
-const maxHeads = 1024
+const (
+	progressInterval = 2 * time.Second
+	// progressBatch is the number of queues in one message. That many fit even with the longest client ids.
+	progressBatch = 100
+	// maxFinalReports bounds the reports of closed connections that wait for a coordinator. A consumer whose report is
+	// dropped has its offset trusted when it returns.
+	maxFinalReports = 1 << 16
+)
 
-// queueProgress is RocketMQ's OffsetWrapper. Tools take the lag and the messages in flight as differences between its
-// offsets, so the group's offset is shown as the end less its lag: that is also right for gRPC consumers, and after
-// retention. Waiting retries are shown as if they were in their queue.
-type queueProgress struct {
-	queue messageQueue
-
-	End        int64 `json:"brokerOffset"`
-	Consumed   int64 `json:"consumerOffset"`
-	LastStored int64 `json:"lastTimestamp"` // of the last consumed message, in ms since 1970; 0: there is none
-	Pulled     int64 `json:"pullOffset"`
+// closedConnReports has the progress of closed connections until it is sent. The zero value is empty.
+type closedConnReports struct {
+	mu  sync.Mutex
+	all []*configsyncv1.QueueProgress
 }
 
-// statsBody returns RocketMQ's ConsumeStats.
-func statsBody(rows []queueProgress, tps float64) []byte {
-	var table byQueue
-	for _, row := range rows {
-		table.add(row.queue, row)
+func (f *closedConnReports) add(report *configsyncv1.QueueProgress) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.all) < maxFinalReports {
+		f.all = append(f.all, report)
 	}
-	return table.answer(fmt.Sprintf(`"consumeTps":%.2f,`, tps)).body
 }
 
-// groupTrails returns the trails of a group. The other proxies are asked only if they are needed, and only once.
-type groupTrails func() map[messageQueue][]trail
-
-func (s *Server) trailsOnce(ctx context.Context, group string) groupTrails {
-	return sync.OnceValue(func() map[messageQueue][]trail { return s.trailsByQueue(ctx, group) })
+func (f *closedConnReports) take() (all []*configsyncv1.QueueProgress) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	all, f.all = f.all, nil
+	return all
 }
 
-// progressAt returns how far a group has got in all read queues of some topics.
-func (r *request) progressAt(
-	ctx context.Context, b *broker, group string, byTopic topicLags, trails groupTrails,
-) (rows []queueProgress, _ error) {
-	lags, err := r.lagsAt(ctx, b, group, byTopic)
-	if err != nil {
-		return nil, err
-	}
-	leased := sync.OnceValue(func() map[queue]int64 { return b.leased(ctx, group) })
-	for _, lag := range lags {
-		row := queueProgress{queue: messageQueue{b.Name, lag.GetQueueId(), lag.GetTopic()}}
-		row.End = lag.GetMaxOffset() + lag.GetRetries().GetMessages()
-		row.Consumed = row.End - lag.GetLag()
-		row.Pulled = row.Consumed
-		if lag.GetLag() > 0 {
-			row.Pulled += inFlight(lag, leased(), pulledTo(trails()[row.queue])-row.Consumed)
-		}
-		rows = append(rows, row)
-	}
-	return rows, b.addStoreTimes(ctx, rows)
+func (c *conn) connectionID() position.ConnectionID {
+	return position.ConnectionID{Proxy: c.server.groups.proxyID, Connection: uint64(c.id)}
 }
 
-// inFlight returns the part of a lag that consumers have been given, or -1 if the coordinator has not answered.
-func inFlight(lag *config.Lag, leased map[queue]int64, pulled int64) int64 {
-	if leased == nil && pulled <= 0 {
-		return -1
+// connectionForReport returns the Conn of a position report. It is zero for a commit after a lookup, as an application
+// may commit an offset that it has looked up without ever pulling there. A plain pull consumer may do that with any
+// offset.
+func (c *cursor) connectionForReport(report position.Report) (v position.Connection) {
+	if c.pendingPulls.Load() == 0 && c.conn.server.groups.membersOnConn(c.conn)[c.group].isPlainPullConsumer(c.topic) {
+		return v
 	}
-	at := queue{lag.GetTopic(), lag.GetQueueId()}
-	if lag.GetLite() != nil {
-		at = allLiteTopics
+	c.conn.mu.Lock()
+	lookedUp := c.conn.offsetLookups[groupQueue{broker: c.broker, queue: c.queue}].ExplainsJump(report.NextOffset)
+	c.conn.mu.Unlock()
+	isKnownPlace := report.Validated.Known && report.Absence == position.NotAbsent
+	if !lookedUp || isKnownPlace || c.pendingPulls.Load() > 0 {
+		c.withPosition(func(p *position.Position) {
+			v = p.Connection(c.conn.connectionID(), !syncx.IsClosed(c.conn.closed), time.Now())
+		})
 	}
-	return min(max(leased[at], pulled), lag.GetLag())
+	return v
 }
 
-// allLiteTopics is the key in the result of leased for all that the members of a lite group hold.
-var allLiteTopics = queue{id: -1}
+// isPlainPullConsumer reports whether the member is Java's plain pull consumer, whose subscriptions have no version.
+func (m *member) isPlainPullConsumer(topic string) bool {
+	return m != nil && m.GetConsumeType() == activeConsumer &&
+		m.subscriptions[topic] != nil && m.subscriptions[topic].version == 0
+}
 
-// leased returns how many unfinished messages of each queue a group's gRPC members have been given, or nil if the
-// coordinator does not say so in time.
-func (b *broker) leased(ctx context.Context, group string) map[queue]int64 {
-	ctx, cancel := context.WithTimeout(ctx, trailTime)
-	defer cancel()
-	described, err := b.Coordinator.Describe(ctx, group)
-	if err != nil {
-		b.s.logFailure("DescribeGroup", nil, err)
+// takeProgressReport returns the cursor's report, or nil if nothing has changed.
+func (c *cursor) takeProgressReport(now time.Time) *configsyncv1.QueueProgress {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	progress, changed := c.position.TakeProgress(c.conn.connectionID(), !syncx.IsClosed(c.conn.closed), now)
+	if !changed {
 		return nil
 	}
-	counts := map[queue]int64{}
-	for _, q := range described.GetQueues() {
-		counts[queue{q.GetTopic(), q.GetQueueId()}] = int64(q.GetInFlight() + q.GetDue())
-	}
-	for _, m := range described.GetMembers() {
-		counts[allLiteTopics] += int64(m.GetInFlight())
-	}
-	return counts
+	return progress.Proto(c.group, c.topic, c.id)
 }
 
-// pulledTo returns the offset after the messages that a queue's last classic reader has been given, or 0.
-func pulledTo(trails []trail) int64 {
-	trails = slices.DeleteFunc(slices.Clone(trails), func(t trail) bool { return t.IdleMs < 0 || t.Broadcasting })
-	if len(trails) == 0 {
-		return 0
+// reportFinalProgress has the last progress of a closed connection sent at once.
+func (c *conn) reportFinalProgress() {
+	now := time.Now()
+	for _, cursor := range c.cursorsOf(nil, "") {
+		if report := cursor.takeProgressReport(now); report != nil {
+			cursor.broker.closedConnReports.add(report)
+			cursor.broker.reportsDue.Send()
+		}
 	}
-	last := slices.MinFunc(trails, func(a, b trail) int {
-		return cmp.Or(cmp.Compare(a.IdleMs, b.IdleMs), cmp.Compare(b.Next, a.Next))
-	})
-	if !last.Basis.Known { // the consumer is being moved, and drops what it holds
-		return 0
-	}
-	return last.Next
 }
 
-// addStoreTimes sets LastStored. `brokerConsumeStats` prints only the rows that have it.
-func (b *broker) addStoreTimes(ctx context.Context, rows []queueProgress) error {
-	var timed []*queueProgress
-	for i := range rows {
-		if row := &rows[i]; row.Consumed > 0 && row.queue.QueueID >= 0 {
-			timed = append(timed, row)
+// takeProgressReports returns the reports of all connections that have changed at this broker group.
+func (b *Broker) takeProgressReports() (all []*configsyncv1.QueueProgress) {
+	now := time.Now()
+	for _, c := range b.server.connections() {
+		for _, cursor := range c.cursorsOf(b, "") {
+			if report := cursor.takeProgressReport(now); report != nil {
+				all = append(all, report)
+			}
 		}
 	}
-	for part := range slices.Chunk(timed, maxHeads) {
-		req := &storagev1.GetHeadsRequest{}
-		for _, row := range part {
-			req.Positions = append(req.Positions,
-				&storagev1.QueuePosition{Topic: row.queue.Topic, QueueId: row.queue.QueueID, QueueOffset: row.Consumed - 1})
-		}
-		resp, err := read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetHeadsResponse, error) {
-			return m.GetHeads(ctx, req)
-		})
-		if err != nil {
-			return unlessUncounted(err)
-		}
-		for i, head := range resp.GetHeads()[:min(len(part), len(resp.GetHeads()))] {
-			part[i].LastStored = head.GetStoreTimestamp()
+	return all
+}
+
+func sendProgress(stream coordinator.PullerStream, all []*configsyncv1.QueueProgress) error {
+	for part := range slices.Chunk(all, progressBatch) {
+		news := &configsyncv1.RelayPullersRequest_Progress{Progress: &configsyncv1.PullerProgress{Queues: part}}
+		if err := stream.Send(&relayRequest{News: news}); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// takeVIPOffsetLookup is takeLookup for a Java client up to 4.5.0, which looks offsets up on a second connection.
+// Without it, a broadcasting consumer that starts at the end of a queue would seem to come from another log.
+func (c *conn) takeVIPOffsetLookup(b *Broker, q queue, offset int64) (lookup position.OffsetLookup) {
+	c.mu.Lock()
+	usesVIP := firstVIPVersion <= c.drainState.javaVersion && c.drainState.javaVersion < firstNonVIPVersion
+	c.mu.Unlock()
+	if !usesVIP {
+		return lookup
+	}
+	for _, other := range c.server.connections() {
+		if other.onVIPPort && other.remoteAddr.Addr() == c.remoteAddr.Addr() && !lookup.ExplainsStart(offset) {
+			lookup = other.takeLookup(b, q, offset)
+		}
+	}
+	return lookup
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/services/internal/position"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -26,18 +27,17 @@ const (
 )
 
 const (
-	// maxHold is below the 30 s for which clients wait.
-	maxHold   = 25 * time.Second
-	maxPulled = 1024 // messages
-	// briefHold replaces maxHold after ShortenPulls.
+	// maxHold bounds a long poll. It is below the 30 s for which clients wait.
+	maxHold = 25 * time.Second
+	// briefHold replaces maxHold after ShortenLongPolls.
 	briefHold = time.Second
-	// leastPullRoom is what a pull that may have more bytes is cut down to while memory is short.
-	leastPullRoom = 256 << 10
-	// toolsGroup is the group of mqadmin's reads. It is in no table.
+	// minPullBytes is the size to which a pull's answer is reduced while memory is short.
+	minPullBytes = 256 << 10
+	// toolsGroup is the consumer group with which mqadmin reads. The table of groups does not have it.
 	toolsGroup = "TOOLS_CONSUMER"
-	// movedTime is after what the Java client 4 has dropped a queue whose offset has moved, and can take it up again.
-	movedTime = 11 * time.Second
-	// outagePause is how long a held pull waits before it asks a broker group again that has not answered.
+	// queueDropDelay is how long the Java client 4 takes to drop a queue after PULL_OFFSET_MOVED.
+	queueDropDelay = 11 * time.Second
+	// outagePause is how long a held pull waits before it retries a broker group that has not answered.
 	outagePause = 250 * time.Millisecond
 	// A held pull whose messages wait for the archive asks again after pauses that grow between these two.
 	shortestArchivePause, longestArchivePause = 10 * time.Millisecond, 500 * time.Millisecond
@@ -45,90 +45,92 @@ const (
 	archiveWait = 500 * time.Millisecond
 )
 
-var errNotYet = fmt.Errorf(
+var errPullNotReady = fmt.Errorf(
 	"the group is consumed by gRPC clients, its filter is not known yet, or its position cannot be judged yet: %w",
-	errQuiet)
+	errNotLogged)
 
-// pull is one request for messages. Whoever reads or wakes it carries it out. A step that would hold that goroutine up
+// pull is one request for messages. It runs on the goroutine that reads or wakes it. A step that would block there
 // returns errMustWait, and a worker then repeats the step.
 type pull struct {
 	groupQueue
-	r            *request
-	conn         *conn
-	asked, next  int64 // the client's offset, and the first that has not been looked at
-	most, bytes  int32
-	hold         time.Duration
-	subscription *subscription // nil: the heartbeat's subscription counts
-	version      int64
-	bounds       bounds
-	kind         position.Kind // as far as the request shows it
-	commit       int64         // the offset that it commits, or -1
-	wantsSQL     bool          // its type of expression is not TAG
-	admitted     bool          // the tables have allowed it, and its cursor counts it
-	unnamed      bool          // its cursor has not seen a heartbeat of the client yet
-	borrowed     bool          // it runs on a goroutine that must not wait
-	now          time.Time     // when it last began to run
-	archivePause time.Duration // until the next look; 0 unless the last read has waited for the archive
-	parking
-	reading
+	request                 *Request
+	conn                    *conn
+	askedOffset, nextOffset int64 // the client's offset, and the first that has not been looked at
+	maxMessages, maxBytes   int32
+	holdTime                time.Duration
+	subscription            *subscription // nil: the heartbeat's subscription counts
+	subVersion              int64
+	queueBounds             bounds
+	consumerKind            position.ConsumerKind // the kind of consumer, as far as the request shows it
+	commitOffset            int64                 // the offset that it commits, or -1
+	wantsSQL                bool                  // its type of expression is not TAG
+	passedChecks            bool                  // admitPull has accepted it, and its cursor counts it
+	lacksHeartbeat          bool                  // its cursor has not seen a heartbeat of the client yet
+	mustNotBlock            bool                  // it runs on a goroutine that must not wait
+	stepStartedAt           time.Time             // when it last began to run
+	archiveRetryPause       time.Duration         // the wait before the next read, if the last one needed the archive
+	parkState
+	readState
 }
 
 func isPull(code int32) bool { return code == pullMessage || code == litePull }
 
 // startPull carries a pull out on the connection's reader, as far as that needs no wait.
-func (c *conn) startPull(k *kind, r *request, cost int) {
-	c.startSends() // the sends before it do not wait for its copies
+func (c *conn) startPull(k *RequestType, r *Request, cost int) {
+	c.startStagedSends() // Earlier sends must not wait while the pull copies records.
 	for i, f := range r.List {
-		if f.Name == "AccessKey" { // the caller of a parked pull keeps it, and must not keep the whole header
+		if f.Name == "AccessKey" { // A parked pull keeps this field, which must not keep the whole header alive.
 			r.List[i].Value = strings.Clone(f.Value)
 		}
 	}
-	if c.work(k, r, cost) {
-		c.flush()
+	if c.serveRequest(k, r, cost) {
+		c.flushNonBlocking()
 	}
 }
 
-func (r *request) parsePull() *pull {
-	p := &pull{r: r, conn: r.conn, groupQueue: groupQueue{r.broker(), r.group("consumerGroup"), r.queue()}}
-	flags := r.int32("sysFlag")
-	p.asked, p.version = r.number("queueOffset", -1, math.MaxInt64), r.optional("subVersion", 0)
-	p.next, p.most = max(p.asked, 0), min(int32(r.number("maxMsgNums", 1, math.MaxInt32)), r.conn.s.o.MaxPulled)
-	p.bytes = r.conn.s.o.MaxPulledBytes
-	if asked := r.optional("maxMsgBytes", 0); asked > 0 {
-		p.bytes = int32(min(asked, int64(p.bytes)))
+func (r *Request) parsePull() *pull {
+	p := &pull{request: r, conn: r.conn, groupQueue: r.groupQueue()}
+	flags := r.Int32Field("sysFlag")
+	p.askedOffset, p.subVersion = r.IntField("queueOffset", -1, math.MaxInt64), r.IntFieldOr("subVersion", 0)
+	p.nextOffset = max(p.askedOffset, 0)
+	p.maxMessages = min(int32(r.IntField("maxMsgNums", 1, math.MaxInt32)), r.conn.server.opts.MaxPullMessages)
+	p.maxBytes = r.conn.server.opts.MaxPullBytes
+	if asked := r.IntFieldOr("maxMsgBytes", 0); asked > 0 {
+		p.maxBytes = int32(min(asked, int64(p.maxBytes)))
 	}
 	if flags&pullMayWait != 0 {
-		p.hold = time.Duration(min(max(r.optional("suspendTimeoutMillis", 0), 0), maxHold.Milliseconds())) * time.Millisecond
+		askedMs := max(r.IntFieldOr("suspendTimeoutMillis", 0), 0)
+		p.holdTime = time.Duration(min(askedMs, maxHold.Milliseconds())) * time.Millisecond
 	}
 	expressionType := r.Field("expressionType")
 	p.wantsSQL = expressionType != "" && expressionType != "TAG"
 	if flags&pullHasSubscription != 0 {
 		p.subscription = subscriptionOfPull(r.Field("subscription"), expressionType)
-		if p.subscription.sql {
-			r.fail(r.reserve(p.subscription.size()))
+		if p.subscription.isSQL {
+			r.RecordErr(r.ReserveMemory(p.subscription.memorySize()))
 		}
 	}
-	p.commit = -1
+	p.commitOffset = -1
 	if flags&pullCommits != 0 {
-		p.commit = r.optional("commitOffset", -1)
+		p.commitOffset = r.IntFieldOr("commitOffset", -1)
 	}
 	switch {
 	case r.Code == litePull || flags&pullIsLite != 0:
-		p.kind = position.MaySeek
+		p.consumerKind = position.MaySeek
 	case flags&(pullHasSubscription|pullCommits) == pullHasSubscription:
-		p.kind = position.Plain
+		p.consumerKind = position.Plain
 	default:
-		p.kind = position.Push
+		p.consumerKind = position.Push
 	}
 	return p
 }
 
-// pull answers with messages, and waits for them if the client lets it. Clients ask again at once after any answer
-// but an error.
-func (s *Server) pull(_ context.Context, r *request) (answer, error) {
+// handlePull answers with messages, and waits for them if the client lets it. Clients ask again at once after any
+// answer but an error.
+func (s *Server) handlePull(_ context.Context, r *Request) (Answer, error) {
 	p := r.parsePull()
-	if r.err != nil {
-		return answer{}, r.err
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	// The names outlive the header, whose strings share their memory.
 	if p.cursor = r.conn.findCursor(p.groupQueue); p.cursor != nil {
@@ -136,156 +138,156 @@ func (s *Server) pull(_ context.Context, r *request) (answer, error) {
 	} else {
 		p.group, p.topic = strings.Clone(p.group), strings.Clone(p.topic)
 	}
-	r.pull, r.Fields, r.List, r.Remark, r.body = p, nil, nil, "", nil
-	p.borrowed, p.now = true, r.began
-	return p.ended(s.admitPull(p))
+	r.pull, r.Fields, r.List, r.Remark, r.Body = p, nil, nil, "", nil
+	p.mustNotBlock, p.stepStartedAt = true, r.startedAt
+	return p.endStep(s.admitPull(p))
 }
 
-// admitPull checks a new pull against the tables, notes it in its cursor, and takes the first look.
-func (s *Server) admitPull(p *pull) (answer, error) {
-	if !p.isPermitted() {
-		if p.borrowed {
-			return answer{}, errMustWait
+// admitPull checks a new pull against the topic and group tables, records it in its cursor, and tries to read.
+func (s *Server) admitPull(p *pull) (Answer, error) {
+	if !p.isPermittedByCache() {
+		if p.mustNotBlock {
+			return Answer{}, errMustWait
 		}
-		if err := s.mayPull(s.boundedPull(), p); err != nil {
-			return answer{}, err
+		if err := s.checkPull(s.pullContext(), p); err != nil {
+			return Answer{}, err
 		}
-		p.now = time.Now()
+		p.stepStartedAt = time.Now()
 	}
-	st, err := p.standing(p.hold > 0)
+	st, err := p.memberState(p.holdTime > 0)
 	if err == nil && p.cursor == nil {
-		p.cursor, err = p.conn.cursor(p.groupQueue)
+		p.cursor, err = p.conn.getOrCreateCursor(p.groupQueue)
 	}
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
-	p.cursor.findEnd()
-	p.cursor.pulls.Add(1)
-	p.cursor.notePull(p.r.sender(st, p.kind), p.next, p.commit)
-	p.admitted, p.unnamed, p.until = true, st.member == nil, p.now.Add(p.hold)
-	if p.hold > 0 {
-		p.listen()
+	p.cursor.attachQueueEnd()
+	p.cursor.pendingPulls.Add(1)
+	p.cursor.observePull(p.request.consumerInfo(st, p.consumerKind), p.nextOffset, p.commitOffset)
+	p.passedChecks, p.lacksHeartbeat, p.deadline = true, st.member == nil, p.stepStartedAt.Add(p.holdTime)
+	if p.holdTime > 0 {
+		p.watchChanges()
 	}
-	return s.hold(p)
+	return s.readOrPark(p)
 }
 
-// ended passes the result of a look on, and notes the end of the pull before its client can send the next one.
-func (p *pull) ended(a answer, err error) (answer, error) {
-	p.goesOn, _ = errors.AsType[continuationError](err)
-	if p.goesOn != errJoins && p.goesOn != errMustUnpack {
-		p.endRead()
+// endStep cleans up after a step of the pull. It records the pull's end before the client can send the next one.
+func (p *pull) endStep(a Answer, err error) (Answer, error) {
+	p.handoff, _ = errors.AsType[pullHandoffError](err)
+	if p.handoff != errSharesRead && p.handoff != errMustUnpack {
+		p.releaseReadResources()
 	}
-	if p.admitted && !errors.Is(err, errParked) {
-		p.cursor.pulls.Add(-1)
+	if p.passedChecks && !errors.Is(err, errParked) {
+		p.cursor.pendingPulls.Add(-1)
 	}
 	return a, err
 }
 
-// ShortenPulls makes a proxy that has left the routes hold pulls only briefly. A client sends its next pull by its
+// ShortenLongPolls makes a proxy that has left the routes hold pulls only briefly. A client sends its next pull by its
 // newest route, so no pull waits here any more when the client has moved.
-func (s *Server) ShortenPulls() {
-	s.holdsBriefly.Store(true)
+func (s *Server) ShortenLongPolls() {
+	s.shortensLongPolls.Store(true)
 	for _, c := range s.connections() {
-		c.wake()
+		c.wakePulls()
 	}
 }
 
-// hold looks for messages. It returns errParked if there are none and the client has time left.
-func (s *Server) hold(p *pull) (answer, error) {
-	if s.holdsBriefly.Load() && p.hold > briefHold {
-		p.until = p.r.began.Add(briefHold)
+// readOrPark looks for messages. It returns errParked if there are none and the client has time left.
+func (s *Server) readOrPark(p *pull) (Answer, error) {
+	if s.shortensLongPolls.Load() && p.holdTime > briefHold {
+		p.deadline = p.request.startedAt.Add(briefHold)
 	}
-	known, live := p.broker.ends.bounds(p.cursor.end)
+	known, live := p.broker.queueEnds.bounds(p.cursor.queueEnd)
 	if live {
-		p.bounds = known
+		p.queueBounds = known
 	}
-	if err := p.r.stillAuthorized(); err != nil { // a change of rights wakes it
-		return answer{}, err
+	if err := p.request.stillAuthorized(); err != nil { // A change of rights wakes the pull.
+		return Answer{}, err
 	}
-	idle := live && p.hold > 0 && known.max == p.next
-	if !idle && !p.withinQuota(p.until) {
-		if p.borrowed {
-			return answer{}, errMustWait
+	idle := live && p.holdTime > 0 && known.max == p.nextOffset
+	if !idle && !p.awaitQuota(p.deadline) {
+		if p.mustNotBlock {
+			return Answer{}, errMustWait
 		}
-		if time.Now().Before(p.until) && !isClosed(s.stopping) && !isClosed(p.conn.closed) {
-			return answer{}, p.pause(0)
+		if time.Now().Before(p.deadline) && !syncx.IsClosed(s.stopping) && !syncx.IsClosed(p.conn.closed) {
+			return Answer{}, p.prepareParking(0)
 		}
-		return p.answer(p.cursor, pullNotFound, nil), nil
+		return p.buildAnswer(p.cursor, pullNotFound, nil), nil
 	}
-	c, body, err := s.look(p, p.cursor, idle)
+	c, body, err := s.readOnce(p, p.cursor, idle)
 	if c == success || errors.Is(err, errParked) {
-		return p.answer(p.cursor, c, body), err
+		return p.buildAnswer(p.cursor, c, body), err
 	}
-	wait := time.Until(p.until)
+	wait := time.Until(p.deadline)
 	// After an error clients pause for up to 3 s, although a slave may serve in a moment.
-	if p.hold > requestTime && outage(err) {
-		s.logFailure(p.r.kind.name, p.conn, err)
+	if p.holdTime > requestTimeout && isOutage(err) {
+		s.logFailure(p.request.requestType.Name, p.conn, err)
 		wait = min(wait, outagePause)
-	} else if waits := p.hold > 0 && (c == pullNotFound || errors.Is(err, errNotYet)); !waits {
-		return p.answer(p.cursor, c, body), err
+	} else if waits := p.holdTime > 0 && (c == pullNotFound || errors.Is(err, errPullNotReady)); !waits {
+		return p.buildAnswer(p.cursor, c, body), err
 	}
-	if err := p.interruption(); err != nil {
-		return answer{}, err
+	if err := p.interruptionError(); err != nil {
+		return Answer{}, err
 	}
-	if p.archivePause > 0 { // nothing pokes the pull when the archive has answered
-		wait = min(wait, p.archivePause)
+	if p.archiveRetryPause > 0 { // nothing wakes the pull when the archive has answered
+		wait = min(wait, p.archiveRetryPause)
 	}
-	return answer{}, p.pause(wait)
+	return Answer{}, p.prepareParking(wait)
 }
 
-// holdOn goes on with a pull that was parked, or has changed its goroutine.
-func (s *Server) holdOn(p *pull) (answer, error) {
-	p.now = time.Now()
-	if !p.admitted {
+// resumePull goes on with a pull that was parked, or has changed its goroutine.
+func (s *Server) resumePull(p *pull) (Answer, error) {
+	p.stepStartedAt = time.Now()
+	if !p.passedChecks {
 		return s.admitPull(p)
 	}
 	if p.timer == nil { // it has not waited for messages yet
-		return s.hold(p)
+		return s.readOrPark(p)
 	}
-	if err := p.interruption(); err != nil {
-		return answer{}, err
+	if err := p.interruptionError(); err != nil {
+		return Answer{}, err
 	}
-	if !p.now.Before(p.until) && p.fetched == nil {
-		return p.answer(p.cursor, pullNotFound, nil), nil
+	if !p.stepStartedAt.Before(p.deadline) && p.prefetched == nil {
+		return p.buildAnswer(p.cursor, pullNotFound, nil), nil
 	}
-	if err := s.forbiddenSince(p); err != nil {
-		return answer{}, err
+	if err := s.recheckReadPermission(p); err != nil {
+		return Answer{}, err
 	}
-	return s.hold(p)
+	return s.readOrPark(p)
 }
 
-// interruption returns why a pull must not wait any longer, or nil.
-func (p *pull) interruption() error {
+// interruptionError returns why a pull must not wait any longer, or nil.
+func (p *pull) interruptionError() error {
 	switch {
-	case isClosed(p.conn.closed):
-		return errGone
-	case isClosed(p.conn.s.stopping):
+	case syncx.IsClosed(p.conn.closed):
+		return errConnClosed
+	case syncx.IsClosed(p.conn.server.stopping):
 		return errStopping // an error makes the client pause, so that its next pull is not lost with the connection
 	}
 	return nil
 }
 
-// quotaStep is how long a pull waits for its quota before it looks at its right and its connection again.
-const quotaStep = 250 * time.Millisecond
+// quotaPollInterval is how long a pull waits for its quota before it looks at its right and its connection again.
+const quotaPollInterval = 250 * time.Millisecond
 
-// withinQuota waits a moment for the account's quota, and bounds the next read by what is left of it.
-func (p *pull) withinQuota(until time.Time) bool {
-	var patience time.Duration
-	if !p.borrowed {
-		patience = min(time.Until(until), quotaStep)
+// awaitQuota waits a moment for the account's quota, and bounds the next read by what is left of it.
+func (p *pull) awaitQuota(until time.Time) bool {
+	var timeout time.Duration
+	if !p.mustNotBlock {
+		timeout = min(time.Until(until), quotaPollInterval)
 	}
-	room, _ := p.r.who.AwaitReceive(context.Background(), patience) // only a context fails it
+	room, _ := p.request.Caller.AwaitReceive(context.Background(), timeout) // Only the end of a context fails it.
 	if room > 0 {
-		p.bytes = int32(min(int(p.bytes), room))
+		p.maxBytes = int32(min(int(p.maxBytes), room))
 	}
 	return room > 0
 }
 
-// mayPull checks a pull against the tables.
-func (s *Server) mayPull(ctx context.Context, p *pull) error {
+// checkPull checks a pull against the settings of its consumer group and its topic.
+func (s *Server) checkPull(ctx context.Context, p *pull) error {
 	b, name := p.broker, p.group
 	if name != toolsGroup {
-		group, err := s.core.GroupAt(ctx, b.Broker, name)
+		group, err := s.core.EnsureGroupAt(ctx, b.Broker, name)
 		if err != nil {
 			return err
 		}
@@ -294,17 +296,17 @@ func (s *Server) mayPull(ctx context.Context, p *pull) error {
 		}
 	}
 	topic, id := p.topic, p.id
-	_, share, err := s.share(ctx, b, topic, func(_ route.Topic, share route.Share) bool { return id < share.Readable })
+	_, data, err := b.QueueData(ctx, topic, func(_ route.Topic, q route.QueueData) bool { return id < q.ReadQueues })
 	switch {
-	case errors.Is(err, route.ErrNoTopic) && topic == rocketmq.RetryPrefix+name && id == 0: // see routed
-		if b.Leaderless() {
+	case errors.Is(err, route.ErrNoTopic) && topic == rocketmq.RetryPrefix+name && id == 0: // see topicForRoute
+		if b.LacksConfigLeader() {
 			return nil // the pull waits at an empty queue
 		}
-		_, _, err = s.retryTopic(ctx, b, name)
-	case err == nil && id >= share.Readable && b.RefusesReads(ctx):
-		err = route.ErrClosed.With("broker", b.Name)
-	case err == nil && id >= share.Readable:
-		err = refuse(noPermission, "the topic %s may not be read, or has no read queue %d", topic, id)
+		_, _, err = s.ensureRetryTopic(ctx, b, name)
+	case err == nil && id >= data.ReadQueues && b.RefusesReads(ctx):
+		err = route.ErrBrokerPermission.With("broker", b.Name)
+	case err == nil && id >= data.ReadQueues:
+		err = Refuse(NoPermission, "the topic %s may not be read, or has no read queue %d", topic, id)
 	}
 	return err
 }
@@ -312,79 +314,81 @@ func (s *Server) mayPull(ctx context.Context, p *pull) error {
 // checkGroup checks a pull against the settings of its group, which may be nil.
 func (p *pull) checkGroup(group *config.Group) error {
 	if group != nil && group.ConsumeEnable != nil && !group.GetConsumeEnable() {
-		return refuse(noPermission,
+		return Refuse(NoPermission,
 			"the group may not consume; `tandemctl group update %s --consume-enable=true`", p.group)
 	}
-	return checkForbidden(group, p)
+	return checkForbiddenTopic(group, p)
 }
 
-// look reads once, unless the queue is known to have nothing new.
-func (s *Server) look(p *pull, cursor *cursor, idle bool) (code, []byte, error) {
-	st, err := p.standing(false)
+// readOnce reads once, unless the queue is known to have nothing new.
+func (s *Server) readOnce(p *pull, cursor *cursor, idle bool) (Code, []byte, error) {
+	st, err := p.memberState(false)
 	if err != nil {
-		return systemError, nil, err
+		return SystemError, nil, err
 	}
-	if p.unnamed { // A heartbeat or a roster may have woken the pull.
-		p.unnamed = st.member == nil
-		cursor.with(func(at *position.Position) { at.NoteClient(p.r.sender(st, p.kind).Client) })
+	if p.lacksHeartbeat { // A heartbeat or a roster may have woken the pull.
+		p.lacksHeartbeat = st.member == nil
+		cursor.withPosition(func(at *position.Position) {
+			at.ObserveClient(p.request.consumerInfo(st, p.consumerKind).Client)
+		})
 	}
-	by, state, err := p.place(cursor)
-	sub := p.filter(st)
+	by, state, err := p.checkPosition(cursor)
+	sub := p.effectiveFilter(st)
 	switch {
 	case err != nil:
-		return systemError, nil, err
+		return SystemError, nil, err
 	case state == position.Moving:
 		return pullOffsetMoved, nil, nil
 	case state == position.Rewinding: // clients go on at the offset in any answer, and keep what they hold
 		return pullRetry, nil, nil
-	case sub == nil || st.excluded || state == position.Waiting:
-		return systemError, nil, errNotYet
+	case sub == nil || st.blockedByGRPC || state == position.Waiting:
+		return SystemError, nil, errPullNotReady
 	case idle:
 		return pullNotFound, nil, nil
 	}
-	c, body, count, err := p.read(sub, by)
+	c, body, count, err := p.readAndEncode(sub, by)
 	if errors.Is(err, errParked) {
 		return c, nil, err
 	}
-	cursor.with(func(at *position.Position) {
+	cursor.withPosition(func(at *position.Position) {
 		// A lite pull consumer abandons its held pull at a seek, so the answer to that pull does not move it.
-		if p.kind != position.MaySeek || !at.Jumps(max(p.asked, 0)) {
-			at.NoteRead(p.next)
+		if p.consumerKind != position.MaySeek || !at.IsOffsetJump(max(p.askedOffset, 0)) {
+			at.ObserveRead(p.nextOffset)
 		}
 		if errors.Is(err, coordinator.ErrOtherLog) {
-			at.Doubt()
+			at.Invalidate()
 		}
 	})
 	if count == 0 {
 		return c, nil, err
 	}
 	s.core.Delivered.Add(int64(count))
-	p.r.who.Received(len(body))
+	p.request.Caller.Received(len(body))
 	return c, body, err
 }
 
-// place has the position of a pull checked if that is due. It returns the coordinator that has checked it, and its
-// state. For a client that has an order, it sets p.next to the order's offset.
-func (p *pull) place(cursor *cursor) (by *coordinator.Serving, state position.State, _ error) {
+// checkPosition has the coordinator check the pull's position if that is due. It returns that coordinator, and the
+// position's state. If the client is to get an offset correction, it sets p.nextOffset to the corrected offset.
+func (p *pull) checkPosition(cursor *cursor) (by *coordinator.Serving, state position.State, _ error) {
 	if p.group == toolsGroup {
-		return p.broker.serving.Load(), position.Accepted, nil
+		return p.broker.lastCoordinator.Load(), position.Accepted, nil
 	}
 	for {
 		cursor.mu.Lock()
 		by, state = cursor.checkedBy, cursor.position.State()
 		due := cursor.position.NeedsCheck()
 		if state == position.Moving || state == position.Rewinding {
-			p.next = cursor.position.DeliverOrder(time.Now())
+			p.nextOffset = cursor.position.DeliverCorrection(time.Now())
 		}
 		cursor.mu.Unlock()
 		if !due {
 			return by, state, nil
 		}
-		if p.borrowed {
+		if p.mustNotBlock {
 			return nil, state, errMustWait
 		}
-		ctx, cancel := bounded()
-		err := cursor.check(ctx)
+		ctx, cancel := requestContext()
+		err := cursor.checkPosition(ctx)
 		cancel()
 		if err != nil {
 			return nil, state, err
@@ -392,52 +396,52 @@ func (p *pull) place(cursor *cursor) (by *coordinator.Serving, state position.St
 	}
 }
 
-// filter returns the subscription of a pull, or nil while it must wait for the client's heartbeat.
-func (p *pull) filter(st standing) *subscription {
+// effectiveFilter returns the subscription of a pull, or nil while it must wait for the client's heartbeat.
+func (p *pull) effectiveFilter(st memberState) *subscription {
 	if p.subscription != nil {
 		return p.subscription
 	}
 	// The pulls of the Go client always say TAG, and have no version.
-	isSQL, mayHaveChanged := p.wantsSQL, p.r.fromGo() && !st.introduced
-	own := st.subscribed
+	isSQL, mayHaveChanged := p.wantsSQL, p.request.fromGoClient() && !st.hasHeartbeat
+	own := st.subscription
 	if own == nil && st.member != nil {
-		own = st.member.topics[p.topic]
+		own = st.member.subscriptions[p.topic]
 	}
-	if own != nil && own.sql && mayHaveChanged && p.conn.s.groups.isOutdated(st) {
+	if own != nil && own.isSQL && mayHaveChanged && p.conn.server.groups.mayHaveStaleFilters(st) {
 		own = nil
 	}
 	switch {
-	case own != nil && own.version >= p.version && (own.sql || !mayHaveChanged):
+	case own != nil && own.version >= p.subVersion && (own.isSQL || !mayHaveChanged):
 		return own
-	case !isSQL && (own != nil || !p.r.fromGo()):
-		return everything
-	case own != nil && st.introduced: // the heartbeat with a new expression is on its way
+	case !isSQL && (own != nil || !p.request.fromGoClient()):
+		return matchAll
+	case own != nil && st.hasHeartbeat: // the heartbeat with a new expression is on its way
 		return nil
 	}
-	shared := p.conn.s.groups.sharedFilter(p, isSQL)
-	if shared == nil && !isSQL && st.introduced {
-		return everything
+	shared := p.conn.server.groups.commonFilter(p, isSQL)
+	if shared == nil && !isSQL && st.hasHeartbeat {
+		return matchAll
 	}
 	return shared
 }
 
-func (p *pull) answer(cursor *cursor, c code, body []byte) answer {
-	if c == pullOffsetMoved && cursor.notifying.CompareAndSwap(false, true) {
-		time.AfterFunc(movedTime, func() {
-			cursor.notifying.Store(false)
-			cursor.conn.notify(cursor.group)
+func (p *pull) buildAnswer(cursor *cursor, c Code, body []byte) Answer {
+	if c == pullOffsetMoved && cursor.rebalanceDue.CompareAndSwap(false, true) {
+		time.AfterFunc(queueDropDelay, func() {
+			cursor.rebalanceDue.Store(false)
+			cursor.conn.notifyRebalance(cursor.group)
 		})
 	}
-	return answer{code: c, body: body, pulled: true}
+	return Answer{Code: c, Body: body, isPull: true}
 }
 
-// pullAnswers has the header for each code of an answer that is no failure.
-var pullAnswers = map[code]*frame.Template{
-	success: pullAnswer(success), pullNotFound: pullAnswer(pullNotFound),
-	pullRetry: pullAnswer(pullRetry), pullOffsetMoved: pullAnswer(pullOffsetMoved),
+// pullAnswers has the header for each result code of a pull that has not failed.
+var pullAnswers = map[Code]*frame.Template{
+	success: pullAnswerTemplate(success), pullNotFound: pullAnswerTemplate(pullNotFound),
+	pullRetry: pullAnswerTemplate(pullRetry), pullOffsetMoved: pullAnswerTemplate(pullOffsetMoved),
 }
 
-func pullAnswer(c code) *frame.Template {
+func pullAnswerTemplate(c Code) *frame.Template {
 	return frame.NewTemplate(frame.Command{
 		Code: int32(c), Flag: frame.FlagResponse, Language: frame.Java, Version: remoting.Version,
 		List: []frame.Field{{Name: "suggestWhichBrokerId", Value: "0"}},
@@ -445,7 +449,7 @@ func pullAnswer(c code) *frame.Template {
 }
 
 // appendHeader appends all of the pull's answer but the body.
-func (p *pull) appendHeader(to []byte, a answer) []byte {
-	return pullAnswers[a.code].Append(to, p.r.Encoding, p.r.Opaque, len(a.body),
-		frame.Number(max(p.bounds.max, p.next)), frame.Number(p.bounds.min), frame.Number(p.next))
+func (p *pull) appendHeader(to []byte, a Answer) []byte {
+	return pullAnswers[a.Code].Append(to, p.request.Encoding, p.request.Opaque, len(a.Body),
+		frame.Number(max(p.queueBounds.max, p.nextOffset)), frame.Number(p.queueBounds.min), frame.Number(p.nextOffset))
 }

@@ -7,176 +7,179 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
-	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
-// reading is what a pull holds during a read. That is one step, unless the pull joins others or has bodies to unpack.
-type reading struct {
-	room    int      // bytes of the connection's budget
-	hasSlot bool     // it counts among the parallelReads of its connection
-	round   *round   // in which it may read together with others; nil: it reads alone
-	fetched *fetched // the result of a read that was made for it
+// readState is what a pull holds during a read. It outlasts a step only for a shared read, or to unpack bodies.
+type readState struct {
+	reservedBytes int         // bytes of the connection's budget
+	hasReadSlot   bool        // it counts among the parallelReads of its connection
+	wakeRound     *wakeRound  // lets the pull share a read with others; nil: it reads alone
+	prefetched    *readResult // the result of a read that was made for it
 }
 
-// fetched is the result of a read.
-type fetched struct {
+// readResult is what the storage has returned for a readKey.
+type readResult struct {
 	key     readKey
 	records node.Records
 	err     error
 }
 
-// read gets messages from the storage, when the connection has room for them.
-func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ code, body []byte, count int, _ error) {
+// readAndEncode gets messages from the storage, when the connection has room for them.
+func (p *pull) readAndEncode(sub *subscription, by *coordinator.Serving) (_ Code, body []byte, count int, _ error) {
 	e := p.conn.encoder(p.broker)
-	e.onlyIPv4 = p.r.Language == frame.CPP
-	got, err := p.fetch(sub, by, e.room())
+	e.onlyIPv4 = p.request.Language == frame.CPP
+	got, err := p.fetchRecords(sub, by, e.bufferPadding())
 	if err != nil {
-		return systemError, nil, 0, err
+		return SystemError, nil, 0, err
 	}
-	unpacks := mayNeedUnpacking(got.GetResponse)
-	if p.cursor.unpacks.Store(unpacks); unpacks && p.borrowed {
-		if !p.trySlot() {
-			return systemError, nil, 0, errMustWait
+	unpacks := mayNeedGunzip(got.GetResponse)
+	if p.cursor.lastReadHadGzip.Store(unpacks); unpacks && p.mustNotBlock {
+		if !p.tryTakeReadSlot() {
+			return SystemError, nil, 0, errMustWait
 		}
-		p.fetched = &fetched{key: p.readKey(sub, by), records: got}
-		return systemError, nil, 0, errMustUnpack
+		p.prefetched = &readResult{key: p.readKey(sub, by), records: got}
+		return SystemError, nil, 0, errMustUnpack
 	}
-	if by.StandIn != nil && lacks(got.GetResponse, p.next) { // the master may have more messages than its slave
+	if by.StandIn != nil && queueLacksOffset(got.GetResponse, p.nextOffset) { // the master may be ahead of its slave
 		return pullNotFound, nil, 0, nil
 	}
-	body, buffer, count, err := e.body(got)
+	body, buffer, count, err := e.encodePullBody(got)
 	switch {
 	case err != nil:
-		return systemError, nil, 0, err
+		return SystemError, nil, 0, err
 	case count == 0: // a pull that goes on waiting holds no buffer
-		release(buffer)
-		return p.advance(got.GetResponse, 0), nil, 0, nil
+		releaseBuffer(buffer)
+		return p.advanceOffset(got.GetResponse, 0), nil, 0, nil
 	}
-	p.r.buffer = buffer
-	return p.advance(got.GetResponse, count), body, count, nil
+	p.request.answerBuffer = buffer
+	return p.advanceOffset(got.GetResponse, count), body, count, nil
 }
 
-// fetch returns the next records that pass a subscription, if the caller may see them.
-func (p *pull) fetch(sub *subscription, by *coordinator.Serving, room node.Room) (node.Records, error) {
-	if p.borrowed && sub.sql { // it may have to look at many messages
+// fetchRecords returns the next records that pass a subscription, if the caller may see them.
+func (p *pull) fetchRecords(sub *subscription, by *coordinator.Serving, room node.Padding) (node.Records, error) {
+	if p.mustNotBlock && sub.isSQL { // it may have to look at many messages
 		return node.Records{}, errMustWait
 	}
 	selector, err := sub.selector()
 	if err != nil {
 		return node.Records{}, err
 	}
-	ctx, from := p.conn.s.boundedPull(), p.broker.Node.Consumer
-	if err := p.takeRoom(ctx); err != nil {
+	ctx, from := p.conn.server.pullContext(), p.broker.DataPath.Consumer
+	if err := p.reserveMemory(ctx); err != nil {
 		return node.Records{}, err
 	}
 	switch key := p.readKey(sub, by); {
 	case selector != nil:
-		return readFiltered(ctx, p.request(key), selector, func(req *storagev1.GetRequest) (node.Records, error) {
-			return p.checked(from.Scan(ctx, by, req, room))
+		return readFiltered(ctx, p.storageRequest(key), selector, func(req *storagev1.GetRequest) (node.Records, error) {
+			return p.checkReadRights(from.Scan(ctx, by, req, room))
 		})
-	case p.fetched != nil && p.fetched.key == key:
-		return p.checked(p.fetched.records, p.fetched.err)
-	case !p.borrowed:
-		return p.checked(from.Read(ctx, by, p.request(key), room))
-	case p.round != nil && by.StandIn == nil && p.round.join(p, key, by):
-		return node.Records{}, errJoins
-	case p.cursor.unpacks.Load(): // without a free slot, the records would be read twice
+	case p.prefetched != nil && p.prefetched.key == key:
+		return p.checkReadRights(p.prefetched.records, p.prefetched.err)
+	case !p.mustNotBlock:
+		return p.checkReadRights(from.Read(ctx, by, p.storageRequest(key), room))
+	case p.wakeRound != nil && by.StandIn == nil && p.wakeRound.joinSharedRead(p, key, by):
+		return node.Records{}, errSharesRead
+	case p.cursor.lastReadHadGzip.Load(): // without a free slot, the records would be read twice
 		return node.Records{}, errMustWait
 	default:
-		if got, ok := from.ReadAtOnce(ctx, by, p.request(key), room); ok {
-			return p.checked(got, nil)
+		if got, ok := from.ReadAtOnce(ctx, by, p.storageRequest(key), room); ok {
+			return p.checkReadRights(got, nil)
 		}
 		return node.Records{}, errMustWait
 	}
 }
 
-// checked passes the result of a read on, unless the caller must not see one of its messages.
-func (p *pull) checked(got node.Records, err error) (node.Records, error) {
+// checkReadRights passes the result of a read on, unless the caller must not see one of its messages.
+func (p *pull) checkReadRights(got node.Records, err error) (node.Records, error) {
 	if err == nil {
-		err = p.r.checkPulled(p.topic, got.GetResponse)
+		err = p.request.authorizePulledMessages(p.topic, got.GetResponse)
 	}
 	return got, err
 }
 
-// readKey has all on which the answer to a read depends.
+// readKey has everything on which the result of a read depends. Pulls with equal keys can share a read.
 type readKey struct {
-	end           *end // names the broker group and the queue
-	epochID       uint64
-	epoch, offset int64
-	tags          string
-	count, bytes  int32
+	queueEnd              *queueEnd // names the broker group and the queue
+	epochID               uint64
+	epoch, offset         int64
+	tags                  string
+	maxMessages, maxBytes int32
 }
 
 func (p *pull) readKey(sub *subscription, by *coordinator.Serving) readKey {
-	return readKey{p.cursor.end, by.GetEpochId(), by.GetEpoch(), p.next, sub.tags, p.most, min(p.bytes, int32(p.room))}
-}
-
-func (p *pull) request(key readKey) *storagev1.GetRequest {
-	return &storagev1.GetRequest{
-		Topic: p.topic, QueueId: p.id, QueueOffset: key.offset, MaxMessages: key.count, MaxBytes: key.bytes,
-		TagFilter: key.tags, Group: countedGroup(p.group), ArchiveWaitMs: p.archiveWait(),
+	maxBytes := min(p.maxBytes, int32(p.reservedBytes))
+	return readKey{
+		p.cursor.queueEnd, by.GetEpochId(), by.GetEpoch(), p.nextOffset, sub.storageTagFilter, p.maxMessages, maxBytes,
 	}
 }
 
-// lacks reports whether a read has found that the queue does not have an offset.
-func lacks(resp *storagev1.GetResponse, offset int64) bool {
+func (p *pull) storageRequest(key readKey) *storagev1.GetRequest {
+	return &storagev1.GetRequest{
+		Topic: p.topic, QueueId: p.id, QueueOffset: key.offset, MaxMessages: key.maxMessages, MaxBytes: key.maxBytes,
+		TagFilter: key.tags, Group: groupForStats(p.group), ArchiveWaitMs: p.archiveWait(),
+	}
+}
+
+// queueLacksOffset reports whether a read has found that the queue does not have an offset.
+func queueLacksOffset(resp *storagev1.GetResponse, offset int64) bool {
 	return offset < resp.GetMinQueueOffset() || offset > resp.GetMaxQueueOffset() || resp.GetGap()
 }
 
 var noWaitMs, archiveWaitMs = int32(0), int32(archiveWait / time.Millisecond)
 
 // archiveWait says how long the storage is to wait for the archive. A held pull is parked instead, so that it keeps no
-// other pull of its connection from reading. Another pull would be repeated at once after an early answer.
+// other pull of its connection from reading. A pull that is not held would be repeated at once if answered early.
 func (p *pull) archiveWait() *int32 {
-	if p.hold > 0 {
+	if p.holdTime > 0 {
 		return &noWaitMs
 	}
 	return &archiveWaitMs
 }
 
-// advance takes the offsets of a read, and returns the code for it.
-func (p *pull) advance(resp *storagev1.GetResponse, count int) code {
-	from := p.next
-	p.next, p.bounds = resp.GetNextQueueOffset(), bounds{resp.GetMinQueueOffset(), resp.GetMaxQueueOffset()}
-	pause := p.archivePause
-	p.archivePause = 0
+// advanceOffset moves the pull past the messages of a read, and returns the code for its answer.
+func (p *pull) advanceOffset(resp *storagev1.GetResponse, count int) Code {
+	from := p.nextOffset
+	p.nextOffset, p.queueBounds = resp.GetNextQueueOffset(), bounds{resp.GetMinQueueOffset(), resp.GetMaxQueueOffset()}
+	pause := p.archiveRetryPause
+	p.archiveRetryPause = 0
 	switch status := resp.GetStatus(); {
 	case count > 0:
 		return success
 	case status == storagev1.GetStatus_GET_STATUS_ARCHIVE_PENDING:
-		p.archivePause = min(max(2*pause, shortestArchivePause), longestArchivePause)
+		p.archiveRetryPause = min(max(2*pause, shortestArchivePause), longestArchivePause)
 	case status != storagev1.GetStatus_GET_STATUS_FOUND && status != storagev1.GetStatus_GET_STATUS_NO_MATCHED_MESSAGE:
-		if p.next != from {
+		if p.nextOffset != from {
 			return pullOffsetMoved
 		}
-	case p.next < p.bounds.max || p.hold == 0:
+	case p.nextOffset < p.queueBounds.max || p.holdTime == 0:
 		return pullRetry
 	}
 	return pullNotFound
 }
 
-// takeRoom takes memory for the messages of a read, when the client has read most of its answers. A read that cannot
-// wait needs no slot, so cold reads do not hold it up.
-func (p *pull) takeRoom(ctx context.Context) error {
-	if p.room > 0 {
+// reserveMemory takes memory for the messages of a read, when the client has read most of its answers. A read that
+// cannot wait needs no slot, so cold reads do not hold it up.
+func (p *pull) reserveMemory(ctx context.Context) error {
+	if p.reservedBytes > 0 {
 		return nil
 	}
 	c, giveUp, failure := p.conn, alreadyClosed, error(errMustWait)
-	if !p.borrowed {
+	if !p.mustNotBlock {
 		select {
-		case c.reads <- struct{}{}:
-			p.hasSlot, giveUp, failure = true, ctx.Done(), errBusy
+		case c.storageReadSlots <- struct{}{}:
+			p.hasReadSlot, giveUp, failure = true, ctx.Done(), errBusy
 		case <-ctx.Done():
 			return errBusy.WithMsg("the pulls of this connection are not answered in time")
 		}
 	}
 	switch {
-	case !c.await(giveUp, func() bool { return c.unsent < pullBacklog }):
+	case !c.awaitCondition(giveUp, func() bool { return c.unsentBytes < maxUnsentForPulls }):
 		return failure
-	case p.bytes > leastPullRoom && c.take(int(p.bytes)):
-		p.room = int(p.bytes)
-	case c.take(leastPullRoom):
-		p.room = leastPullRoom
+	case p.maxBytes > minPullBytes && c.tryChargeMemory(int(p.maxBytes)):
+		p.reservedBytes = int(p.maxBytes)
+	case c.tryChargeMemory(minPullBytes):
+		p.reservedBytes = minPullBytes
 	default:
 		return failure
 	}
@@ -190,25 +193,33 @@ var alreadyClosed = func() <-chan struct{} {
 	return ch
 }()
 
-// trySlot reports whether the pull may keep its room beyond this step.
-func (p *pull) trySlot() bool {
-	if !p.hasSlot {
+// tryTakeReadSlot takes a connection's read slot if one is free. With it, the pull may keep memory beyond this step.
+func (p *pull) tryTakeReadSlot() bool {
+	if !p.hasReadSlot {
 		select {
-		case p.conn.reads <- struct{}{}:
-			p.hasSlot = true
+		case p.conn.storageReadSlots <- struct{}{}:
+			p.hasReadSlot = true
 		default:
 		}
 	}
-	return p.hasSlot
+	return p.hasReadSlot
 }
 
-// endRead gives back what the pull has held for a read.
-func (p *pull) endRead() {
-	if p.room > 0 {
-		p.conn.take(-p.room)
+// releaseReadResources gives back what the pull has held for a read.
+func (p *pull) releaseReadResources() {
+	if p.reservedBytes > 0 {
+		p.conn.tryChargeMemory(-p.reservedBytes)
 	}
-	if p.hasSlot {
-		<-p.conn.reads
+	if p.hasReadSlot {
+		<-p.conn.storageReadSlots
 	}
-	p.reading = reading{}
+	p.readState = readState{}
+}
+
+// groupForStats returns the consumer group in whose statistics a pull counts. The pulls of tools count in none.
+func groupForStats(name string) string {
+	if name == toolsGroup {
+		return ""
+	}
+	return name
 }

@@ -11,64 +11,64 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
 
-// This file reads frames. A request that is too large, or for which there is no memory, is passed over and refused:
-// the client's producers and consumers share the connection, and must not lose it.
+// This file reads frames. A request that is too large, or for which there is no memory, is skipped and refused: the
+// client's producers and consumers share the connection, and must not lose it.
 
-// longestFrame is the most that is passed over, bytes. Greater lengths are the first bytes of TLS or of a text.
-const longestFrame = 256 << 20
+// maxSkippedFrame is the size of the largest frame that is skipped. A greater length is the start of TLS or of a text.
+const maxSkippedFrame = 256 << 20
 
-// read reads a frame into r, and returns how much memory it has taken.
-func (c *conn) read(in *bufio.Reader, r *request) (cost int, _ error) {
-	maxFrame := max(frame.DefaultMaxFrame, 2*c.s.o.MaxBody)
+// readFrame reads a frame into r, and returns how much memory it has taken.
+func (c *conn) readFrame(in *bufio.Reader, r *Request) (cost int, _ error) {
+	maxFrame := max(frame.DefaultMaxFrame, 2*c.server.opts.MaxBody)
 	first, err := in.Peek(frame.PrefixSize)
 	if err != nil {
 		return 0, err
 	}
-	p, err := frame.ParsePrefix(first, max(maxFrame, longestFrame))
+	p, err := frame.ParsePrefix(first, max(maxFrame, maxSkippedFrame))
 	if err != nil {
 		return 0, err
 	}
 	switch size := frame.PrefixSize + p.Header; {
 	case p.Header > frame.MaxHeader:
-		r.refused = errdefs.Invalid("header", "has %d bytes, more than the %d allowed", p.Header, frame.MaxHeader).
+		r.refusal = errdefs.Invalid("header", "has %d bytes, more than the %d allowed", p.Header, frame.MaxHeader).
 			WithRemedy("shorten the filter, or the message's properties, which may have %d bytes", record.MaxProperties)
 	case p.Header+p.Body > maxFrame:
-		r.refused = c.s.errBodySize(p.Body)
+		r.refusal = c.server.errBodySize(p.Body)
 	case size <= readBuffer:
 		var start []byte
 		if start, err = in.Peek(size); err == nil {
 			r.Command, err = c.parseHeader(r, p.Encoding, start[frame.PrefixSize:])
 			_, _ = in.Discard(size) // they are in the buffer
 		}
-	case c.take(2 * p.Header):
-		r.Command, _, err = remoting.ReadHeader(in, max(maxFrame, longestFrame))
-		c.take(-2 * p.Header)
+	case c.tryChargeMemory(2 * p.Header):
+		r.Command, _, err = remoting.ReadHeader(in, max(maxFrame, maxSkippedFrame))
+		c.tryChargeMemory(-2 * p.Header)
 	default:
-		r.refused = errBusy
+		r.refusal = errBusy
 	}
-	if r.refused != nil {
+	if r.refusal != nil {
 		r.Command, err = frame.Skim(in, p)
 		return 0, err
 	}
 	if err != nil {
 		return 0, err
 	}
-	if r.sends() && !r.Response() {
-		if r.refused = c.admitSend(r, p.Body); r.refused != nil {
-			return 0, c.skip(in, p.Body)
+	if r.isSend() && !r.Response() {
+		if r.refusal = c.admitSend(r, p.Body); r.refusal != nil {
+			return 0, c.skipBody(in, p.Body)
 		}
 	}
-	defer r.lane.arrived()
+	defer r.bodyReservation.bodyArrived()
 	return c.readBody(in, r, p.Body)
 }
 
 func (s *Server) errBodySize(size int) error {
-	return errdefs.Invalid("body", "has %d bytes, more than the %d allowed", size, s.o.MaxBody).
+	return errdefs.Invalid("body", "has %d bytes, more than the %d allowed", size, s.opts.MaxBody).
 		WithRemedy("split or compress it, or raise maxMessageSize")
 }
 
 // parseHeader gives a usual send or pull its fields as a list. Others get a map, whose strings may be kept one by one.
-func (c *conn) parseHeader(r *request, e frame.Encoding, text []byte) (*frame.Command, error) {
+func (c *conn) parseHeader(r *Request, e frame.Encoding, text []byte) (*frame.Command, error) {
 	if len(text) > smallHeader {
 		return frame.Parse(e, text)
 	}
@@ -78,9 +78,9 @@ func (c *conn) parseHeader(r *request, e frame.Encoding, text []byte) (*frame.Co
 	}
 	switch {
 	case isSend(header.Code) && !header.Response():
-		r.send = newSending()
+		r.send = newPendingSend()
 		r.send.header = header
-		r.send.header.List = c.parser.ListIn(r.send.fields[:0])
+		r.send.header.List = c.parser.ListIn(r.send.headerFieldsBuf[:0])
 		return &r.send.header, nil
 	case isPull(header.Code) && !header.Response():
 		header.List = c.parser.List()
@@ -91,7 +91,7 @@ func (c *conn) parseHeader(r *request, e frame.Encoding, text []byte) (*frame.Co
 }
 
 // readBody takes memory as the bytes arrive, and returns how much. Where there is none, the request is refused.
-func (c *conn) readBody(in *bufio.Reader, r *request, size int) (cost int, err error) {
+func (c *conn) readBody(in *bufio.Reader, r *Request, size int) (cost int, err error) {
 	need := requestCost + len(r.Remark)
 	for name, value := range r.Fields {
 		need += fieldCost + len(name) + len(value)
@@ -100,44 +100,44 @@ func (c *conn) readBody(in *bufio.Reader, r *request, size int) (cost int, err e
 		need += fieldCost + len(f.Name) + len(f.Value)
 	}
 	for {
-		n := min(size-len(r.body), max(piece, len(r.body)))
-		if r.lane != nil && len(r.body) > 0 { // growing step by step would copy the body twice
-			n = size - len(r.body)
+		n := min(size-len(r.Body), max(ioChunkSize, len(r.Body)))
+		if r.bodyReservation != nil && len(r.Body) > 0 { // growing step by step would copy the body twice
+			n = size - len(r.Body)
 		}
 		need += n
-		if !c.take(need) {
-			err = c.skip(in, size-len(r.body))
-			r.body, r.refused = nil, errBusy
+		if !c.tryChargeMemory(need) {
+			err = c.skipBody(in, size-len(r.Body))
+			r.Body, r.refusal = nil, errBusy
 			return cost, err
 		}
-		if r.sends() && !r.Response() && 0 < size && size <= readerBody {
-			r.pooledBody = takeBody(size)
-			r.body = (*r.pooledBody)[:0:size]
+		if r.isSend() && !r.Response() && 0 < size && size <= maxInlineBody {
+			r.pooledBody = takeBodyBuffer(size)
+			r.Body = (*r.pooledBody)[:0:size]
 		}
-		at := len(r.body)
-		cost, need, r.body = cost+need, 0, slices.Grow(r.body, n)[:at+n]
-		if _, err = io.ReadFull(in, r.body[at:]); err != nil || len(r.body) == size {
+		at := len(r.Body)
+		cost, need, r.Body = cost+need, 0, slices.Grow(r.Body, n)[:at+n]
+		if _, err = io.ReadFull(in, r.Body[at:]); err != nil || len(r.Body) == size {
 			return cost, err
 		}
 	}
 }
 
-// skip passes over the body of a request that is refused.
-func (c *conn) skip(in *bufio.Reader, size int) error {
+// skipBody passes over the body of a request that is refused.
+func (c *conn) skipBody(in *bufio.Reader, size int) error {
 	if size <= 2*readBuffer {
 		_, err := in.Discard(size)
 		return err
 	}
-	buffer := grown(nil, piece) // the reader's own buffer would take a system call for each 8 KiB
-	defer release(buffer)
-	// The first read that reaches the connection is an ordinary one, as the parser of the PROXY protocol has a buffer too.
+	buffer := growBuffer(nil, ioChunkSize) // the reader's own buffer would take a system call for each 8 KiB
+	defer releaseBuffer(buffer)
+	// The first read of the connection is an ordinary one, as the PROXY protocol's parser has a buffer too.
 	for emptied := false; size > 0; {
-		read, reaches := in.Read, in.Buffered()+len(c.source.ahead) == 0
+		read, reaches := in.Read, in.Buffered()+len(c.socketReader.readAhead) == 0
 		if emptied && reaches && c.socket != nil {
-			read = c.socket.discard
+			read = c.socket.discardInput
 		}
 		emptied = reaches
-		n, err := read((*buffer)[:min(size, piece)])
+		n, err := read((*buffer)[:min(size, ioChunkSize)])
 		if size -= n; size > 0 && err != nil {
 			return err
 		}

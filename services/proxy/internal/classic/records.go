@@ -2,8 +2,10 @@ package classic
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"compress/zlib"
+	"context"
 	"io"
 	"maps"
 	"net/netip"
@@ -11,17 +13,21 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// encoder writes records for clients. They name the proxy as their store host, and have the properties that a broker
-// adds: consumers need the cluster to reply, and the region to write traces.
-type encoder struct {
-	host  netip.AddrPort
-	added []byte
-	props []byte
-	out   []byte
+// recordEncoder writes records for clients. They name the proxy as their store host, and have the properties that a
+// broker adds: consumers need the cluster to reply, and the region to write traces.
+type recordEncoder struct {
+	storeHost       netip.AddrPort
+	addedProperties []byte
+	propsBuf        []byte
+	out             []byte
 	// onlyIPv4 is for the C++ library, whose release 1 reads every host as four bytes and crashes at a longer one.
 	onlyIPv4 bool
 }
@@ -30,37 +36,50 @@ func addedProperties(cluster string) []byte {
 	return record.AppendProperty(record.AppendProperty(nil, propCluster, cluster), propRegion, region)
 }
 
-func (c *conn) encoder(b *broker) *encoder { return &encoder{host: c.storeHost(b), added: b.added} }
+func (c *conn) encoder(b *Broker) *recordEncoder {
+	return &recordEncoder{storeHost: c.storeHost(b), addedProperties: b.addedRecordProperties}
+}
 
-// room is what body needs in the buffer of a read.
-func (e *encoder) room() node.Room { return node.Room{Front: headerRoom, Added: len(e.added)} }
+// EncodeRecords returns stored messages as records for the request's client.
+func (r *Request) EncodeRecords(b *Broker, messages ...*client.StoredMessage) []byte {
+	e := r.conn.encoder(b)
+	for _, m := range messages {
+		e.appendRecord(recordViewOf(m))
+	}
+	return e.out
+}
 
-// body returns the records of a read, and their number. Records are patched where they lie, or copied once if they have
-// come over gRPC. buffer has the body behind headerRoom, and is nil if the body has left it.
-func (e *encoder) body(got node.Records) (body []byte, buffer *[]byte, count int, _ error) {
+// bufferPadding returns the spare bytes that encodePullBody needs in the buffer of a read.
+func (e *recordEncoder) bufferPadding() node.Padding {
+	return node.Padding{Front: headerRoom, PerRecord: len(e.addedProperties)}
+}
+
+// encodePullBody returns the records of a read, and their number. Records are patched where they lie, or copied once if
+// they have come over gRPC. buffer has the body behind headerRoom, and is nil if the body has left it.
+func (e *recordEncoder) encodePullBody(got node.Records) (body []byte, buffer *[]byte, count int, _ error) {
 	size := 0
 	for _, raw := range got.GetRecords() {
-		size += len(raw) + len(e.added) + 1
+		size += len(raw) + len(e.addedProperties) + 1
 	}
 	buffer, inPlace := got.Buffer, got.Buffer != nil
 	if !inPlace {
-		buffer = grown(nil, headerRoom+size)
+		buffer = growBuffer(nil, headerRoom+size)
 	}
 	e.out = (*buffer)[:headerRoom]
 	first := &e.out[0]
 	err := eachRecord(got.GetResponse, func(raw []byte, v *record.View) {
 		count++
-		if raw != nil && e.patches(v) {
-			e.out = record.AppendPatched(e.out, raw, v, e.host, e.added)
+		if raw != nil && e.canPatchInPlace(v) {
+			e.out = record.AppendPatched(e.out, raw, v, e.storeHost, e.addedProperties)
 			return
 		}
 		if inPlace { // an encoded record may be longer, and would overwrite the next one
 			e.out, inPlace = slices.Grow(slices.Clip(e.out), size), false
 		}
-		e.add(v)
+		e.appendRecord(v)
 	})
 	if first != &e.out[0] {
-		release(buffer)
+		releaseBuffer(buffer)
 		buffer = nil
 	}
 	return e.out[headerRoom:], buffer, count, err
@@ -76,13 +95,13 @@ func eachRecord(resp *storagev1.GetResponse, f func(raw []byte, v *record.View))
 		f(raw, &v)
 	}
 	for _, m := range resp.GetMessages() {
-		f(nil, viewOf(m))
+		f(nil, recordViewOf(m))
 	}
 	return nil
 }
 
-// mayNeedUnpacking reports whether body may have to unpack a message of a read, which can take long.
-func mayNeedUnpacking(resp *storagev1.GetResponse) bool {
+// mayNeedGunzip reports whether a message of a read may have to be decompressed, which can take long.
+func mayNeedGunzip(resp *storagev1.GetResponse) bool {
 	var v record.View
 	for _, raw := range resp.GetRecords() {
 		if record.Decode(raw, &v) == nil && isGzip(v.Body, v.SysFlag) {
@@ -92,43 +111,43 @@ func mayNeedUnpacking(resp *storagev1.GetResponse) bool {
 	return len(resp.GetMessages()) > 0
 }
 
-// patches reports whether record.AppendPatched gives a client the same message as add, which encodes it anew.
-func (e *encoder) patches(v *record.View) bool {
-	return record.Patchable(v, e.host, len(e.added)) && !isGzip(v.Body, v.SysFlag) &&
-		(!e.onlyIPv4 || v.BornHost.Addr().Is4()) && !hasKept(v)
+// canPatchInPlace reports whether record.AppendPatched gives a client the same message as appendRecord.
+func (e *recordEncoder) canPatchInPlace(v *record.View) bool {
+	return record.Patchable(v, e.storeHost, len(e.addedProperties)) && !isGzip(v.Body, v.SysFlag) &&
+		(!e.onlyIPv4 || v.BornHost.Addr().Is4()) && !mayHavePrefixedProperties(v)
 }
 
-// hasKept reports whether a record is a retry or a dead letter that may have properties with record.KeptPrefix.
-func hasKept(v *record.View) bool {
+// mayHavePrefixedProperties reports whether a record is a retry or dead letter that may contain record.KeptPrefix.
+func mayHavePrefixedProperties(v *record.View) bool {
 	return bytes.HasPrefix(v.Topic, []byte("%")) && bytes.Contains(v.Properties, []byte(record.KeptPrefix))
 }
 
-// add encodes a record anew.
-func (e *encoder) add(v *record.View) {
-	e.props = e.props[:0]
-	kept := hasKept(v)
+// appendRecord encodes a record anew.
+func (e *recordEncoder) appendRecord(v *record.View) {
+	e.propsBuf = e.propsBuf[:0]
+	kept := mayHavePrefixedProperties(v)
 	record.EachProperty(v.Properties, func(name, value []byte) bool {
 		if kept && len(name) > len(record.KeptPrefix) {
 			name = bytes.TrimPrefix(name, []byte(record.KeptPrefix))
 		}
 		if string(name) != record.PropertyCRC32 {
-			e.props = append(append(append(append(e.props, name...), 1), value...), 2)
+			e.propsBuf = append(append(append(append(e.propsBuf, name...), 1), value...), 2)
 		}
 		return true
 	})
-	if len(e.props)+len(e.added) <= record.MaxProperties {
-		e.props = append(e.props, e.added...)
+	if len(e.propsBuf)+len(e.addedProperties) <= record.MaxProperties {
+		e.propsBuf = append(e.propsBuf, e.addedProperties...)
 	} else if !kept {
-		e.props = append(e.props[:0], v.Properties...)
+		e.propsBuf = append(e.propsBuf[:0], v.Properties...)
 	}
 	at, born := len(e.out), v.BornHost
 	if e.onlyIPv4 && !born.Addr().Unmap().Is4() {
 		born = netip.AddrPortFrom(netip.IPv4Unspecified(), born.Port())
 	}
-	body, sysFlag := readable(v.Body, v.SysFlag)
+	body, sysFlag := gzipToZlib(v.Body, v.SysFlag)
 	e.out = record.Append(e.out, &record.Draft{
-		Topic: string(v.Topic), QueueID: v.QueueID, Flag: v.Flag, SysFlag: sysFlag, Body: body, Properties: e.props,
-		BornTimestamp: v.BornTimestamp, BornHost: born, StoreHost: e.host, ReconsumeTimes: v.ReconsumeTimes,
+		Topic: string(v.Topic), QueueID: v.QueueID, Flag: v.Flag, SysFlag: sysFlag, Body: body, Properties: e.propsBuf,
+		BornTimestamp: v.BornTimestamp, BornHost: born, StoreHost: e.storeHost, ReconsumeTimes: v.ReconsumeTimes,
 		PreparedTransactionOffset: v.PreparedOffset(),
 	}, false)
 	record.Stamp(e.out[at:], v.QueueOffset, v.PhysicalOffset, v.StoreTimestamp)
@@ -138,9 +157,9 @@ func isGzip(body []byte, sysFlag int32) bool {
 	return sysFlag&record.SysFlagCompressed != 0 && bytes.HasPrefix(body, []byte{0x1f, 0x8b})
 }
 
-// readable turns the gzip of a gRPC producer into zlib: classic clients pass over a message that they cannot unpack.
+// gzipToZlib turns the gzip of a gRPC producer into zlib: classic clients pass over a message that they cannot unpack.
 // A body that is broken, or above maxUnpacked, is delivered as it is stored.
-func readable(body []byte, sysFlag int32) ([]byte, int32) {
+func gzipToZlib(body []byte, sysFlag int32) ([]byte, int32) {
 	const codecFlags, maxUnpacked = 0x700, 16 << 20
 	if !isGzip(body, sysFlag) {
 		return body, sysFlag
@@ -156,10 +175,10 @@ func readable(body []byte, sysFlag int32) ([]byte, int32) {
 	return body, sysFlag &^ record.SysFlagCompressed
 }
 
-// viewOf returns a message that the storage has decoded as a record.
-func viewOf(stored *client.StoredMessage) *record.View {
+// recordViewOf converts a decoded message to a record view.
+func recordViewOf(stored *client.StoredMessage) *record.View {
 	m := stored.GetMessage()
-	born, _ := netip.ParseAddrPort(stored.GetBornHost()) // a record need not have one
+	born, _ := netip.ParseAddrPort(stored.GetBornHost()) // A record may lack the born host.
 	v := &record.View{
 		Topic: []byte(m.GetTopic()), QueueID: m.GetQueueId(), Flag: m.GetFlag(), SysFlag: m.GetSysFlag(),
 		Body: m.GetBody(), BornTimestamp: m.GetBornTimestamp(), BornHost: born,
@@ -171,4 +190,48 @@ func viewOf(stored *client.StoredMessage) *record.View {
 		v.Properties = record.AppendProperty(v.Properties, name, m.GetProperties()[name])
 	}
 	return v
+}
+
+// MessageAtOffset returns the message at an offset of the log. It checks no right.
+func (b *Broker) MessageAtOffset(ctx context.Context, offset int64) (*client.StoredMessage, error) {
+	resp, err := AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByOffsetResponse, error) {
+		return m.GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: offset})
+	})
+	return resp.GetMessage(), err
+}
+
+// AuthorizedMessageAt returns the message at an offset of the log, if its topic is readable and the caller has one of
+// the rights on it. For a delayed or a half message, the topic to which it was sent is checked.
+func (r *Request) AuthorizedMessageAt(
+	ctx context.Context, b *Broker, offset int64, anyOf rights.Action,
+) (*client.StoredMessage, error) {
+	stored, err := b.MessageAtOffset(ctx, offset)
+	if err != nil {
+		return nil, err
+	}
+	topic := RealTopic(stored)
+	if err := cmp.Or(r.authorizeStoredTopic(anyOf, topic, offset), checkTopic(topic)); err != nil {
+		return nil, err
+	}
+	if anyOf&rights.Sub != 0 {
+		if err := r.AuthorizeMessage(anyOf, core.Described(topic, stored.GetMessage()), offset); err != nil {
+			return nil, err
+		}
+	}
+	_, data, err := b.QueueData(ctx, topic, func(_ route.Topic, q route.QueueData) bool {
+		return q.AdminReadQueues > 0
+	})
+	if err == nil && data.AdminReadQueues == 0 {
+		err = Refuse(NoPermission, "the topic %s may not be read", topic)
+	}
+	return stored, err
+}
+
+// RealTopic returns the topic to which a message was sent, also while the message waits in an internal topic.
+func RealTopic(stored *client.StoredMessage) string {
+	m := stored.GetMessage()
+	if rocketmq.IsInternalTopic(m.GetTopic()) {
+		return m.GetProperties()["REAL_TOPIC"]
+	}
+	return m.GetTopic()
 }

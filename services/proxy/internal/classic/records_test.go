@@ -11,7 +11,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
-	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
 // rarely returns usual, or one time in eight one of the others.
@@ -44,11 +44,11 @@ func randomRecord(r *rand.Rand, gzipped []byte) []byte {
 }
 
 // inOneBuffer lays records out as the storage of the same process does.
-func inOneBuffer(records [][]byte, views []record.View, room node.Room) node.Records {
+func inOneBuffer(records [][]byte, views []record.View, room node.Padding) node.Records {
 	buffer, starts := bytes.Repeat([]byte{0xff}, room.Front), []int{}
 	for i, rec := range records {
 		starts = append(starts, len(buffer))
-		gap := max(0, record.PatchedSize(&views[i], room.Added)-len(rec))
+		gap := max(0, record.PatchedSize(&views[i], room.PerRecord)-len(rec))
 		buffer = append(append(buffer, rec...), bytes.Repeat([]byte{0xff}, gap)...)
 	}
 	got := node.Records{GetResponse: &storagev1.GetResponse{}, Buffer: &buffer}
@@ -69,7 +69,8 @@ func TestPatchingAndEncodingGiveTheSameBytes(t *testing.T) {
 	stayed := 0
 	for seed := range uint64(rounds) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		settings := encoder{host: randomHost(r), added: addedProperties("c"), onlyIPv4: r.IntN(2) == 0}
+		settings := recordEncoder{storeHost: randomHost(r), addedProperties: addedProperties("c")}
+		settings.onlyIPv4 = r.IntN(2) == 0
 		want := settings
 		records := make([][]byte, 1+r.IntN(4))
 		views := make([]record.View, len(records))
@@ -78,12 +79,12 @@ func TestPatchingAndEncodingGiveTheSameBytes(t *testing.T) {
 			if err := record.Decode(records[i], &views[i]); err != nil {
 				t.Fatal(err)
 			}
-			want.add(&views[i])
+			want.appendRecord(&views[i])
 		}
 		overGRPC := node.Records{GetResponse: &storagev1.GetResponse{Records: records}}
-		for _, got := range []node.Records{overGRPC, inOneBuffer(records, views, settings.room())} {
+		for _, got := range []node.Records{overGRPC, inOneBuffer(records, views, settings.bufferPadding())} {
 			e := settings
-			body, buffer, count, err := e.body(got)
+			body, buffer, count, err := e.encodePullBody(got)
 			if err != nil || count != len(records) || !bytes.Equal(body, want.out) {
 				t.Fatalf("seed %d: %d records, want %d, %v:\n%.600x\n%.600x",
 					seed, count, len(records), err, body, want.out)

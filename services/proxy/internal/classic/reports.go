@@ -10,50 +10,50 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 )
 
-// This file makes what the proxy reports of its groups to the coordinators.
+// This file builds the reports about consumer groups that the proxy sends to the coordinators.
 
 const (
-	// maxDetailed bounds the members of a report that have their subscriptions in it.
-	maxDetailed = 100
+	// maxDetailedMembers bounds the members of a report that have their subscriptions in it.
+	maxDetailedMembers = 100
 	// maxTopicBytes bounds the topics of a report with their expressions.
 	maxTopicBytes = 256 << 10
 )
 
-func (gs *groups) connected(b *broker) {
+func (gs *groupRegistry) coordinatorStreamOpened(b *Broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	gs.dirty[b] = map[string]bool{}
-	for name := range gs.all {
-		gs.dirty[b][name] = true
+	gs.unreported[b] = map[string]bool{}
+	for name := range gs.byName {
+		gs.unreported[b][name] = true
 	}
-	nudge(b.reports)
+	b.reportsDue.Send()
 }
 
-func (gs *groups) disconnected(b *broker) {
+func (gs *groupRegistry) coordinatorStreamClosed(b *Broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	delete(gs.dirty, b)
+	delete(gs.unreported, b)
 	for _, r := range gs.rosters[b] {
-		if r.lost.IsZero() {
-			r.lost = time.Now()
+		if r.streamEndedAt.IsZero() {
+			r.streamEndedAt = time.Now()
 		}
 	}
-	for _, g := range gs.all {
-		if v := g.views[b]; v != nil {
-			v.current = false
+	for _, g := range gs.byName {
+		if v := g.coordinatorViews[b]; v != nil {
+			v.isStreamOpen = false
 		}
 	}
 }
 
-// take returns the reports that are due at a coordinator.
-func (gs *groups) take(b *broker) (reports []*configsyncv1.PullerReport) {
+// takeMemberReports returns the reports that are due at a coordinator.
+func (gs *groupRegistry) takeMemberReports(b *Broker) (reports []*configsyncv1.PullerReport) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	defer clear(gs.dirty[b])
-	for name := range gs.dirty[b] {
-		if g := gs.all[name]; g != nil {
-			report := g.report(b, time.Now())
-			report.Locks = withoutPassedLocks(report.GetLocks(), gs.rosters[b][name])
+	defer clear(gs.unreported[b])
+	for name := range gs.unreported[b] {
+		if g := gs.byName[name]; g != nil {
+			report := g.buildMemberReport(b, time.Now())
+			report.Locks = withoutReassignedLocks(report.GetLocks(), gs.rosters[b][name])
 			reports = append(reports, report)
 		} else {
 			reports = append(reports, &configsyncv1.PullerReport{Group: name, Closed: true})
@@ -62,9 +62,9 @@ func (gs *groups) take(b *broker) (reports []*configsyncv1.PullerReport) {
 	return reports
 }
 
-// withoutPassedLocks leaves out the locks for which a roster, if there is one, has another owner. A member that has
+// withoutReassignedLocks leaves out the locks for which a roster, if there is one, has another owner. A member that has
 // moved gives its queues up through its new proxy, and the next coordinator must not give them back to it.
-func withoutPassedLocks(locks []*configsyncv1.QueueLock, r *roster) []*configsyncv1.QueueLock {
+func withoutReassignedLocks(locks []*configsyncv1.QueueLock, r *groupRoster) []*configsyncv1.QueueLock {
 	if r == nil || len(locks) == 0 {
 		return locks
 	}
@@ -78,29 +78,29 @@ func withoutPassedLocks(locks []*configsyncv1.QueueLock, r *roster) []*configsyn
 	})
 }
 
-func (g *group) report(b *broker, now time.Time) *configsyncv1.PullerReport {
-	v := g.views[b]
-	report := &configsyncv1.PullerReport{Group: g.name, NeedsView: v == nil, Topics: g.topics(), Moved: true}
-	for c, p := range g.presences {
-		if now.Before(p.unnamed.until) {
-			report.Incomplete, report.Moved = true, report.GetMoved() && p.unnamed.hasMoved
+func (g *group) buildMemberReport(b *Broker, now time.Time) *configsyncv1.PullerReport {
+	v := g.coordinatorViews[b]
+	report := &configsyncv1.PullerReport{Group: g.name, NeedsView: v == nil, Topics: g.subscribedTopics(), Moved: true}
+	for c, p := range g.memberships {
+		if now.Before(p.unidentified.heartbeatDeadline) {
+			report.Incomplete, report.Moved = true, report.GetMoved() && p.unidentified.mayBeMovedMember
 		}
-		if p.member == nil || p.suspended || !b.mayName(p.member.GetClientId()) {
+		if p.member == nil || p.suspended || !b.mayReportClient(p.member.GetClientId()) {
 			continue
 		}
-		puller := proto.CloneOf(p.member.Puller)
-		puller.Elsewhere, puller.Heartbeats = !c.isFor(b), p.heartbeats
-		if len(report.GetPullers()) >= maxDetailed {
-			puller.Subscriptions = nil
+		consumer := proto.CloneOf(p.member.Puller)
+		consumer.Elsewhere, consumer.Heartbeats = !c.servesBroker(b), p.heartbeatSummary
+		if len(report.GetPullers()) >= maxDetailedMembers {
+			consumer.Subscriptions = nil
 		}
-		report.Pullers = append(report.Pullers, puller)
+		report.Pullers = append(report.Pullers, consumer)
 	}
-	if v == nil || v.current {
+	if v == nil || v.isStreamOpen {
 		return report
 	}
-	report.Served = v.served
+	report.Served = v.servesClassic
 	for q, held := range g.locks {
-		if age := now.Sub(held.at); q.broker == b && age < lockTime && b.mayName(held.owner) {
+		if age := now.Sub(held.renewedAt); q.broker == b && age < lockLifetime && b.mayReportClient(held.owner) {
 			report.Locks = append(report.Locks, &configsyncv1.QueueLock{
 				ClientId: held.owner, Queue: &configsyncv1.TopicQueue{Topic: q.topic, QueueId: q.id}, Age: durationpb.New(age),
 				Address: held.address,
@@ -110,16 +110,16 @@ func (g *group) report(b *broker, now time.Time) *configsyncv1.PullerReport {
 	return report
 }
 
-// topics returns the different subscriptions of the members that are reported.
-func (g *group) topics() (topics []*configsyncv1.PulledTopic) {
+// subscribedTopics returns the different subscriptions of the members that are reported.
+func (g *group) subscribedTopics() (topics []*configsyncv1.PulledTopic) {
 	seen, size := map[[2]string]bool{}, 0
-	for _, p := range g.presences {
+	for _, p := range g.memberships {
 		if p.member == nil || p.suspended {
 			continue
 		}
-		for topic, sub := range p.member.topics {
+		for topic, sub := range p.member.subscriptions {
 			expression := ""
-			if sub.sql {
+			if sub.isSQL {
 				expression = sub.expression
 			}
 			if seen[[2]string{topic, expression}] {
@@ -129,7 +129,7 @@ func (g *group) topics() (topics []*configsyncv1.PulledTopic) {
 			if size += len(topic) + len(expression); size > maxTopicBytes {
 				return append(topics, &configsyncv1.PulledTopic{})
 			}
-			topics = append(topics, &configsyncv1.PulledTopic{Topic: topic, Sql: sub.sql, Expression: expression})
+			topics = append(topics, &configsyncv1.PulledTopic{Topic: topic, Sql: sub.isSQL, Expression: expression})
 		}
 	}
 	return topics

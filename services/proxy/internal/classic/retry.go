@@ -21,8 +21,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/internal/node"
-	"github.com/tandemlog/tandem/services/internal/sendgroup"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -31,52 +31,52 @@ const (
 	// firstRetryLevel is the delay level of a first retry, 10 s; each further one has the next.
 	firstRetryLevel = 3
 	defaultRetries  = 16
-	// copyTime bounds the put of a copy, and leaves a request time to confirm one that no slave has answered for.
-	copyTime = 1500 * time.Millisecond
-	// homeTime bounds the search for the original of a copy.
-	homeTime = time.Second
+	// retryPutTimeout bounds the put of a retry message. It leaves time to tell the coordinator if no slave has it.
+	retryPutTimeout = 1500 * time.Millisecond
+	// originSearchTimeout bounds the search for the original of a retry message.
+	originSearchTimeout = time.Second
 )
 
-// retryTopic creates a group and its retry topic where they are missing.
-func (s *Server) retryTopic(ctx context.Context, b *broker, name string) (*config.Group, string, error) {
+// ensureRetryTopic creates a group and its retry topic where they are missing.
+func (s *Server) ensureRetryTopic(ctx context.Context, b *Broker, name string) (*config.Group, string, error) {
 	if err := core.CheckGroup(name); err != nil {
 		return nil, "", err
 	}
-	group, err := s.core.GroupAt(ctx, b.Broker, name)
+	group, err := s.core.EnsureGroupAt(ctx, b.Broker, name)
 	if err != nil {
 		return nil, "", err
 	}
 	topic := rocketmq.RetryPrefix + name
-	return group, topic, b.EnsureTopic(ctx, topic, max(retryQueues(group), 1))
+	return group, topic, b.EnsureTopic(ctx, topic, max(retryQueueCount(group), 1))
 }
 
-// retryQueues returns the retryQueueNums of a group, which may be nil. With 0 the group wants no retries.
-func retryQueues(group *config.Group) int32 {
+// retryQueueCount returns the retryQueueNums of a group, which may be nil. With 0 the group wants no retries.
+func retryQueueCount(group *config.Group) int32 {
 	if group == nil || group.RetryQueues == nil {
 		return 1
 	}
 	return min(group.GetRetryQueues(), maxQueueID+1)
 }
 
-// retryQueue chooses one of the queues that the group asks for and that its retry topic has.
-func (s *Server) retryQueue(ctx context.Context, b *broker, topic string, asked int32) int32 {
+// chooseRetryQueue chooses one of the queues that the group asks for and that its retry topic has.
+func (s *Server) chooseRetryQueue(ctx context.Context, b *Broker, topic string, asked int32) int32 {
 	if asked <= 1 {
 		return 0
 	}
-	_, share, err := s.share(ctx, b, topic, anyShare)
+	_, data, err := b.QueueData(ctx, topic, AcceptCachedQueues)
 	if err != nil { // the put reports an outage
 		return 0
 	}
-	return rand.Int32N(max(min(asked, share.Readable, share.Writable), 1))
+	return rand.Int32N(max(min(asked, data.ReadQueues, data.WriteQueues), 1))
 }
 
-// retry stores a message that a group has failed on: with its delay in the retry topic, or as a dead letter if it is
-// exhausted. The limit of retries is the client's, and without one the group's.
-func (s *Server) retry(
-	ctx context.Context, c *conn, b *broker, name string, m *client.Message,
+// storeRetry stores a message that a group has failed on: with its delay in the retry topic, or as a dead letter if it
+// is exhausted. The limit of retries is the client's, and without one the group's.
+func (s *Server) storeRetry(
+	ctx context.Context, c *conn, b *Broker, name string, m *client.Message,
 	exhausted func(limit int64) bool, limit int64,
 ) (*client.Result, error) {
-	group, topic, err := s.retryTopic(ctx, b, name)
+	group, topic, err := s.ensureRetryTopic(ctx, b, name)
 	if err != nil {
 		return nil, err
 	}
@@ -88,69 +88,69 @@ func (s *Server) retry(
 	if limit < 0 {
 		limit = math.MaxInt64
 	}
-	disarm(m.GetProperties())
+	dropControlProperties(m.GetProperties())
 	rocketmq.DropFalseOrigins(m.GetProperties())
 	record.Fit(m.GetProperties())
 	m.Topic = topic
-	if queues := retryQueues(group); queues > 0 && !exhausted(limit) {
-		return b.putCopy(ctx, c, name, s.retryQueue(ctx, b, topic, queues), m)
+	if queues := retryQueueCount(group); queues > 0 && !exhausted(limit) {
+		return b.putRetry(ctx, c, name, s.chooseRetryQueue(ctx, b, topic, queues), m)
 	}
 	m.Topic = rocketmq.DeadLetterPrefix + name
 	delete(m.GetProperties(), record.PropertyDelay)
 	if err := b.EnsureTopic(ctx, m.GetTopic(), 1); err != nil {
 		return nil, err
 	}
-	return b.putCopy(ctx, c, name, 0, m)
+	return b.putRetry(ctx, c, name, 0, m)
 }
 
-// disarm takes from the properties of a copy all that steers a put, except its delay level.
-func disarm(props map[string]string) {
+// dropControlProperties removes from a retry message the properties that control a put, except its delay level.
+func dropControlProperties(props map[string]string) {
 	record.Keep(props, props)
 	maps.DeleteFunc(props, func(name, _ string) bool { return name != record.PropertyDelay && record.SteersPut(name) })
 }
 
-// retrySent is retry for a copy that the client has made, whose attempts include the retry that it asks for. The Java
-// client names them only in its first try to send it, so later tries are judged by the delay level. An orderly
-// consumer sends only what it has given up.
-func (s *Server) retrySent(
-	ctx context.Context, c *conn, b *broker, group string, m *client.Message, limit int64,
+// storeClientRetry is storeRetry for a copy that the client has made, whose attempts include the retry that it asks
+// for. The Java client names them only in its first try to send it, so later tries are judged by the delay level. An
+// orderly consumer sends only what it has given up.
+func (s *Server) storeClientRetry(
+	ctx context.Context, c *conn, b *Broker, group string, m *client.Message, limit int64,
 ) (*client.Result, error) {
 	level, _ := strconv.ParseInt(m.GetProperties()[record.PropertyDelay], 10, 16) // 0 without one
 	failed := m.GetProperties()[rocketmq.PropertyRetryTopic] != ""
 	if failed && m.GetReconsumeTimes() == 0 && level >= firstRetryLevel {
 		m.ReconsumeTimes = int32(level - firstRetryLevel + 1)
 	}
-	b, err := s.homeOf(ctx, m, b)
+	b, err := s.brokerOfOriginal(ctx, m, b)
 	if err != nil {
 		return nil, err
 	}
-	return s.retry(ctx, c, b, group, m, func(limit int64) bool {
-		return int64(m.GetReconsumeTimes()) > limit || failed && s.groups.orderly(group)
+	return s.storeRetry(ctx, c, b, group, m, func(limit int64) bool {
+		return int64(m.GetReconsumeTimes()) > limit || failed && s.groups.isOrderly(group)
 	}, limit)
 }
 
-// homeOf returns the broker group that has the original of a copy and a master, else the one that the client has chosen
-// at random. Only there does a new master that lacks the copy go back to the original. After an error the client
-// tries again, and nothing is stored yet.
-func (s *Server) homeOf(ctx context.Context, m *client.Message, chosen *broker) (*broker, error) {
+// brokerOfOriginal returns the broker group that stores the original of a retry message, if it has a master. Only there
+// is the original redelivered if a failover loses the retry. Otherwise it returns the client's random choice. After
+// an error the client tries again, and nothing is stored yet.
+func (s *Server) brokerOfOriginal(ctx context.Context, m *client.Message, chosen *Broker) (*Broker, error) {
 	props := m.GetProperties()
 	req := &storagev1.GetByKeyRequest{
 		Topic: props[rocketmq.PropertyRetryTopic], Key: props[record.PropertyUniqueKey], Unique: true, MaxMessages: 1,
 	}
-	ctx, cancel := context.WithTimeout(ctx, homeTime)
+	ctx, cancel := context.WithTimeout(ctx, originSearchTimeout)
 	defer cancel()
-	var home atomic.Pointer[broker]
-	errs := route.DoAll(s.brokers, func(b *broker) error {
+	var home atomic.Pointer[Broker]
+	errs := route.DoAll(s.brokers, func(b *Broker) error {
 		if b == chosen || !b.Up() || req.GetTopic() == "" || req.GetKey() == "" {
 			return nil
 		}
-		found, err := read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
+		found, err := AskMaster(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
 			return m.GetByKey(ctx, req)
 		})
 		if len(found.GetMessages()) > 0 && home.CompareAndSwap(nil, b) {
 			cancel()
 		}
-		if ctx.Err() != nil || outage(err) { // other errors last, as where there is no index
+		if ctx.Err() != nil || isOutage(err) { // Other errors, such as a missing index, would come again.
 			return err
 		}
 		return nil
@@ -164,19 +164,20 @@ func (s *Server) homeOf(ctx context.Context, m *client.Message, chosen *broker) 
 	return chosen, nil
 }
 
-// putCopy stores a retry or a dead letter of a group. After an error the client stores another copy, so one that is
+// putRetry stores a retry or a dead letter of a group. After an error the client stores another copy, so one that is
 // stored and readable is a success, also without a slave.
-func (b *broker) putCopy(
+func (b *Broker) putRetry(
 	ctx context.Context, c *conn, group string, queueID int32, m *client.Message,
 ) (*client.Result, error) {
 	origin := m.GetProperties()[rocketmq.PropertyRetryTopic]
 	if checkTopic(origin) != nil {
 		origin = m.GetTopic()
 	}
-	put, cancel := context.WithTimeout(tracing.Untraced(ctx), copyTime) // The copy keeps its message's trace context.
+	// The copy keeps its message's trace context.
+	put, cancel := context.WithTimeout(tracing.Untraced(ctx), retryPutTimeout)
 	defer cancel()
-	results, err := b.put(put, queueID, route.Batch{Messages: []node.Message{sendgroup.MessageOf(m)}},
-		b.serving.Load().StandIn != nil)
+	results, err := b.StoreBatch(put, queueID, route.Batch{Messages: []node.Message{sendgroup.MessageFromProto(m)}},
+		b.lastCoordinator.Load().StandIn != nil)
 	if err != nil {
 		return nil, err
 	}
@@ -190,52 +191,53 @@ func (b *broker) putCopy(
 		return nil, err
 	}
 	if held || err != nil {
-		c.noteCopy(b, group, result.GetOffset()+int64(result.GetSize()))
+		c.recordRetryLogEnd(b, group, result.GetOffset()+int64(result.GetSize()))
 	}
 	if err != nil { // the coordinator learns of the copy before it takes the client's next commit
-		c.doubtAll(b, group)
+		c.invalidatePositions(b, group)
 	}
 	result.Status, result.Reason = client.StatusOK, ""
 	return result, nil
 }
 
-// sendBack copies a message that a consumer has failed on.
-func (s *Server) sendBack(ctx context.Context, r *request) (answer, error) {
-	b, group, offset := r.broker(), r.group("group"), r.offset("offset")
-	level, limit := int64(r.int32("delayLevel")), r.optional("maxReconsumeTimes", -1)
-	if r.err != nil {
-		return answer{}, r.err
+// sendBack stores a retry or a dead letter for a message that a consumer has failed to process.
+func (s *Server) sendBack(ctx context.Context, r *Request) (Answer, error) {
+	b, group, offset := r.Broker(), r.Group("group"), r.OffsetField("offset")
+	level, limit := int64(r.Int32Field("delayLevel")), r.IntFieldOr("maxReconsumeTimes", -1)
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
-	stored, err := r.messageAt(ctx, b, offset, rights.Sub)
+	stored, err := r.AuthorizedMessageAt(ctx, b, offset, rights.Sub)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	m, attempts := stored.GetMessage(), int64(min(max(stored.GetReconsumeTimes(), 0), 1<<30))
 	props := map[string]string{}
 	maps.Copy(props, m.GetProperties())
 	id := record.OffsetMessageID(r.conn.storeHost(b), offset)
-	if !names(r.Fields["originMsgId"], stored) { // a later master has put another message there
-		return answer{}, errdefs.Invalid("offset", "the message at %d is %s, not %.64q",
+	if !idMatchesMessage(r.Fields["originMsgId"], stored) { // a later master has put another message there
+		return Answer{}, errdefs.Invalid("offset", "the message at %d is %s, not %.64q",
 			offset, cmp.Or(props[record.PropertyUniqueKey], id), r.Fields["originMsgId"])
 	}
-	if props[rocketmq.PropertyRetryTopic] == "" || !rights.IsCopy(sentTo(stored)) { // a producer can set the property too
-		props[rocketmq.PropertyRetryTopic] = sentTo(stored)
+	// A producer can set the property too.
+	if props[rocketmq.PropertyRetryTopic] == "" || !rights.IsCopy(RealTopic(stored)) {
+		props[rocketmq.PropertyRetryTopic] = RealTopic(stored)
 	}
 	props[propOriginID] = cmp.Or(props[propOriginID], id)
 	props[record.PropertyDelay] = itoa(cmp.Or(level, firstRetryLevel+attempts))
 	// The caller may read the message, so what is left to check is who else would get the copy.
-	if err := s.core.CheckRetry(ctx, r.who, group); err != nil {
-		return answer{}, err
+	if err := s.core.CheckRetry(ctx, r.Caller, group); err != nil {
+		return Answer{}, err
 	}
-	_, err = s.retry(ctx, r.conn, b, group, &client.Message{
-		Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & bodyFlags,
+	_, err = s.storeRetry(ctx, r.conn, b, group, &client.Message{
+		Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & BodyFlags,
 		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(), ReconsumeTimes: int32(attempts + 1),
 	}, func(limit int64) bool { return level < 0 || attempts >= limit }, limit)
-	return answer{}, err
+	return Answer{}, err
 }
 
-// names reports whether an id can belong to a message: it is empty, the message's own, or made of its offset.
-func names(id string, m *client.StoredMessage) bool {
+// idMatchesMessage reports whether an id can name a message: it is empty, the message's own, or made of its offset.
+func idMatchesMessage(id string, m *client.StoredMessage) bool {
 	const offsetDigits = 16
 	byOffset := m.GetOffsetMessageId()
 	return id == "" || id == m.GetMessage().GetProperties()[record.PropertyUniqueKey] ||

@@ -14,20 +14,20 @@ import (
 // A client uses a new route at once, and sends its next heartbeat up to 30 s later. Until then the proxy knows it only
 // from the roster of its group, which the coordinators send to all proxies.
 
-// rosterTime is how long a roster is kept after its stream has ended. No coordinator keeps an absent member for longer.
-const rosterTime = 70 * time.Second
+// rosterLifetime is how long a roster outlives its stream. No coordinator keeps an absent member for longer.
+const rosterLifetime = 70 * time.Second
 
-// roster is the last roster that a coordinator has sent of a group. The lock of groups guards it.
-type roster struct {
+// groupRoster is a coordinator's latest list of a group's members, filters and proxies. groupRegistry.mu guards it.
+type groupRoster struct {
 	*configsyncv1.PullerRoster
-	received time.Time
-	lost     time.Time                // when its stream ended; zero while that is open
-	filters  map[string]*subscription // the results of filter, by topic
+	receivedAt        time.Time
+	streamEndedAt     time.Time                // when its stream ended; zero while that is open
+	commonFilterCache map[string]*subscription // the results of commonFilter, by topic
 }
 
-// filter returns the filter that all members have for a topic, or nil if there is no such filter.
-func (r *roster) filter(topic string) *subscription {
-	if sub, known := r.filters[topic]; known {
+// commonFilter returns the filter that all members have for a topic, or nil if there is no such filter.
+func (r *groupRoster) commonFilter(topic string) *subscription {
+	if sub, known := r.commonFilterCache[topic]; known {
 		return sub
 	}
 	var found *configsyncv1.PulledTopic
@@ -43,24 +43,24 @@ func (r *roster) filter(topic string) *subscription {
 	if found == nil {
 		return nil
 	}
-	sub := everything
+	sub := matchAll
 	if found.GetSql() {
 		sub = newSubscription(found.GetExpression(), "SQL92")
 	}
-	r.filters[found.GetTopic()] = sub
+	r.commonFilterCache[found.GetTopic()] = sub
 	return sub
 }
 
-// hasFilterOf reports whether the filter of a pull with this subVersion must be among the roster's topics.
-func (r *roster) hasFilterOf(version int64) bool {
+// hasFilterVersion reports whether the filter of a pull with this subVersion is certainly among the roster's topics.
+func (r *groupRoster) hasFilterVersion(version int64) bool {
 	isUnlisted := func(t *configsyncv1.PulledTopic) bool { return t.GetTopic() == "" }
 	isAsNew := func(m *configsyncv1.RosterMember) bool { return m.GetPuller().GetHeartbeats().GetVersion() >= version }
-	return r.lost.IsZero() && r.GetComplete() && !slices.ContainsFunc(r.GetTopics(), isUnlisted) &&
+	return r.streamEndedAt.IsZero() && r.GetComplete() && !slices.ContainsFunc(r.GetTopics(), isUnlisted) &&
 		slices.ContainsFunc(r.GetMembers(), isAsNew)
 }
 
-// hasLaterVersion reports whether another connection with a member's client id has shown a higher subVersion.
-func (r *roster) hasLaterVersion(m *member, version int64) bool {
+// hasLaterSubVersion reports whether another connection with a member's client id has shown a higher subVersion.
+func (r *groupRoster) hasLaterSubVersion(m *member, version int64) bool {
 	return slices.ContainsFunc(r.GetMembers(), func(listed *configsyncv1.RosterMember) bool {
 		other := listed.GetPuller()
 		return other.GetClientId() == m.GetClientId() && other.GetAddress() != m.GetAddress() &&
@@ -68,21 +68,21 @@ func (r *roster) hasLaterVersion(m *member, version int64) bool {
 	})
 }
 
-// aged returns a roster whose stream has ended, with the time for which each member has not been reported.
-func (r *roster) aged(now time.Time) *configsyncv1.PullerRoster {
+// withAbsenceTimes returns a roster whose stream has ended, with the time for which each member has not been reported.
+func (r *groupRoster) withAbsenceTimes(now time.Time) *configsyncv1.PullerRoster {
 	aged := proto.CloneOf(r.PullerRoster)
 	for _, m := range aged.GetMembers() {
-		since := r.lost
+		since := r.streamEndedAt
 		if m.GetAbsence() != nil {
-			since = r.received.Add(-m.GetAbsence().AsDuration())
+			since = r.receivedAt.Add(-m.GetAbsence().AsDuration())
 		}
 		m.Absence = durationpb.New(now.Sub(since))
 	}
 	return aged
 }
 
-// takeRoster keeps a coordinator's roster of a group.
-func (gs *groups) takeRoster(b *broker, news *configsyncv1.PullerRoster) {
+// applyRoster keeps a coordinator's roster of a group.
+func (gs *groupRegistry) applyRoster(b *Broker, news *configsyncv1.PullerRoster) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	name := news.GetGroup()
@@ -90,109 +90,112 @@ func (gs *groups) takeRoster(b *broker, news *configsyncv1.PullerRoster) {
 		delete(gs.rosters[b], name)
 		return
 	}
-	gs.rosters[b][name] = &roster{PullerRoster: news, received: time.Now(), filters: map[string]*subscription{}}
-	if g := gs.all[name]; g != nil {
-		for c, p := range g.presences {
-			if gs.explain(p) || p.awaitsFilter {
+	gs.rosters[b][name] = &groupRoster{
+		PullerRoster: news, receivedAt: time.Now(), commonFilterCache: map[string]*subscription{},
+	}
+	if g := gs.byName[name]; g != nil {
+		for c, p := range g.memberships {
+			if gs.matchMovedMember(p) || p.awaitsFilter {
 				p.awaitsFilter = false
-				c.wake()
+				c.wakePulls()
 			}
 		}
 	}
 }
 
-// keptRosters returns the rosters from earlier streams, for a coordinator to which the proxy has just connected.
-func (gs *groups) keptRosters(b *broker) (kept []*configsyncv1.PullerRoster) {
+// rostersOfEndedStreams returns the rosters from earlier streams, for a newly connected coordinator.
+func (gs *groupRegistry) rostersOfEndedStreams(b *Broker) (kept []*configsyncv1.PullerRoster) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(gs.rosters[b], func(_ string, r *roster) bool { return now.Sub(r.lost) >= rosterTime })
+	maps.DeleteFunc(gs.rosters[b],
+		func(_ string, r *groupRoster) bool { return now.Sub(r.streamEndedAt) >= rosterLifetime })
 	for _, r := range gs.rosters[b] {
-		kept = append(kept, r.aged(now))
+		kept = append(kept, r.withAbsenceTimes(now))
 	}
 	return kept
 }
 
 // rosterOf returns a group's roster, from an open stream if there is one, with its broker group. Without any it returns
 // an empty roster and nil. It needs the lock.
-func (gs *groups) rosterOf(name string) (found *roster, from *broker) {
+func (gs *groupRegistry) rosterOf(name string) (found *groupRoster, from *Broker) {
 	found = noRoster
 	for _, b := range gs.brokers {
 		switch r := gs.rosters[b][name]; {
 		case r == nil:
-		case r.lost.IsZero():
+		case r.streamEndedAt.IsZero():
 			return r, b
-		case from == nil && time.Since(r.lost) < rosterTime: // a coordinator of release 5 never replaces it
+		case from == nil && time.Since(r.streamEndedAt) < rosterLifetime: // a coordinator of release 5 never replaces it
 			found, from = r, b
 		}
 	}
 	return found, from
 }
 
-var noRoster = &roster{}
+var noRoster = &groupRoster{}
 
-// sharedFilter returns the filter that all members of a pull's group have for its topic. Without one it returns nil,
+// commonFilter returns the filter that all members of a pull's group have for its topic. Without one it returns nil,
 // and the next roster wakes the pulls of the connection. An SQL92 filter must certainly be the client's own, as
 // another one would skip its messages.
-func (gs *groups) sharedFilter(p *pull, mustBeSQL bool) *subscription {
+func (gs *groupRegistry) commonFilter(p *pull, mustBeSQL bool) *subscription {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	r, _ := gs.rosterOf(p.group)
-	if sub := r.filter(p.topic); sub != nil && (sub.sql && r.hasFilterOf(p.version) || !sub.sql && !mustBeSQL) {
+	sub := r.commonFilter(p.topic)
+	if sub != nil && (sub.isSQL && r.hasFilterVersion(p.subVersion) || !sub.isSQL && !mustBeSQL) {
 		return sub
 	}
-	if at := p.conn.presences[p.group]; at != nil {
+	if at := p.conn.memberships[p.group]; at != nil {
 		at.awaitsFilter = true
 	}
 	return nil
 }
 
-// explain looks for a member that the client of an unnamed presence can be. A process numbers the requests on all its
+// matchMovedMember looks for a member that an unidentified client can be. A process numbers the requests on all its
 // connections with one counter, so that member's last heartbeat has a lower number. It needs the lock.
-func (gs *groups) explain(p *presence) (newlyFound bool) {
-	if p.unnamed.hasMoved || !time.Now().Before(p.unnamed.until) {
+func (gs *groupRegistry) matchMovedMember(p *membership) (newlyFound bool) {
+	if p.unidentified.mayBeMovedMember || !time.Now().Before(p.unidentified.heartbeatDeadline) {
 		return false
 	}
 	r, _ := gs.rosterOf(p.name)
 	if slices.ContainsFunc(r.GetMembers(), func(m *configsyncv1.RosterMember) bool {
-		return p.unnamed.request-m.GetPuller().GetHeartbeats().GetLastRequest() > 0
+		return p.unidentified.firstOpaque-m.GetPuller().GetHeartbeats().GetLastRequest() > 0
 	}) {
-		p.unnamed.hasMoved = true
-		gs.touch(p.name)
+		p.unidentified.mayBeMovedMember = true
+		gs.markUnreported(p.name)
 	}
-	return p.unnamed.hasMoved
+	return p.unidentified.mayBeMovedMember
 }
 
-// nextHeartbeats returns what the heartbeats of a presence show after a further one. It needs the lock.
-func (gs *groups) nextHeartbeats(p *presence, m *member, request int32) *configsyncv1.PullerHeartbeats {
-	next := &configsyncv1.PullerHeartbeats{Proxy: gs.proxy, FirstRequest: request, LastRequest: request}
-	for _, sub := range m.topics {
+// summarizeHeartbeats returns the summary of a member's heartbeats after a further heartbeat. It needs the lock.
+func (gs *groupRegistry) summarizeHeartbeats(p *membership, m *member, request int32) *configsyncv1.PullerHeartbeats {
+	next := &configsyncv1.PullerHeartbeats{Proxy: gs.proxyID, FirstRequest: request, LastRequest: request}
+	for _, sub := range m.subscriptions {
 		next.Version = max(next.GetVersion(), sub.version)
 	}
-	if p.heartbeats != nil && p.heartbeats.GetVersion() == next.GetVersion() {
-		next.FirstRequest = p.heartbeats.GetFirstRequest()
+	if p.heartbeatSummary != nil && p.heartbeatSummary.GetVersion() == next.GetVersion() {
+		next.FirstRequest = p.heartbeatSummary.GetFirstRequest()
 	}
 	r, _ := gs.rosterOf(p.name)
-	next.Outdated = r.hasLaterVersion(m, next.GetVersion())
+	next.Outdated = r.hasLaterSubVersion(m, next.GetVersion())
 	return next
 }
 
-// isOutdated reports whether a member may have changed its subscriptions since its last heartbeat on this connection.
-func (gs *groups) isOutdated(st standing) bool {
+// mayHaveStaleFilters reports whether a member may have changed its filters since this connection's last heartbeat.
+func (gs *groupRegistry) mayHaveStaleFilters(st memberState) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	r, _ := gs.rosterOf(st.name)
-	return r.hasLaterVersion(st.member, st.heartbeats.GetVersion())
+	return r.hasLaterSubVersion(st.member, st.heartbeatSummary.GetVersion())
 }
 
-// otherProxies returns how many other proxies have a client of a group, and the broker group through which they can be
-// asked.
-func (gs *groups) otherProxies(name string) (n int, through *broker) {
+// countOtherProxies returns how many other proxies have a client of a group, and the broker group that relays to them.
+func (gs *groupRegistry) countOtherProxies(name string) (n int, through *Broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	r, through := gs.rosterOf(name)
 	for _, proxy := range r.GetProxies() {
-		if proxy != gs.proxy {
+		if proxy != gs.proxyID {
 			n++
 		}
 	}

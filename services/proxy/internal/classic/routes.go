@@ -20,142 +20,146 @@ const (
 	permReadWrite = 6
 )
 
-// replySuffix follows the cluster's name in the topic that replies are sent to.
-const replySuffix = "_REPLY_TOPIC"
+// ReplyTopicSuffix follows the cluster's name in the topic that replies are sent to.
+const ReplyTopicSuffix = "_REPLY_TOPIC"
 
-// route lists the queues of a topic, also in a broker group that is down: clients divide queues and choose
+// queryRoute lists the queues of a topic, also in a broker group that is down: clients divide queues and choose
 // them for ordered messages by this list.
-func (s *Server) route(ctx context.Context, r *request) (answer, error) {
-	name := r.text("topic")
-	if r.err != nil {
-		return answer{}, r.err
+func (s *Server) queryRoute(ctx context.Context, r *Request) (Answer, error) {
+	name := r.RequiredField("topic")
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
-	if r.usesVIPChannel() && s.o.OldClient != nil {
-		s.o.OldClient()
+	if r.usesVIPChannel() && s.opts.OpenVIPPorts != nil {
+		s.opts.OpenVIPPorts()
 	}
-	if r.fromGo() && r.conn.goRoutes.withholds(name, r.Opaque, s.isolationNow()) {
-		return answer{}, r.conn.outwaitGoClient()
+	if r.fromGoClient() && r.conn.goRouteHistory.withholdsRoute(name, r.Opaque, s.isolationNow()) {
+		return Answer{}, r.conn.awaitGoClientTimeout()
 	}
-	if r.staysWithNameServer() && r.conn.withholdFromJava(name, s.isolationNow()) {
-		r.conn.routeUnknown.Store(time.Now().UnixNano())
-		return answer{}, errRouteWithheld
+	if r.fromJava5Client() && r.conn.withholdJavaRoute(name, s.isolationNow()) {
+		r.conn.routeUnknownAt.Store(time.Now().UnixNano())
+		return Answer{}, errRouteWithheld
 	}
-	t, fallback, err := s.routed(ctx, name)
+	t, fallback, err := s.topicForRoute(ctx, name)
 	if err == nil {
-		t, err = s.core.ForRoute(ctx, t)
+		t, err = s.core.CompleteOrderedTopic(ctx, t)
 	}
 	switch template := name == rocketmq.TopicAutoCreate; {
-	case template && recently(&r.conn.routeUnknown):
-		return answer{}, errTemplateWithheld
-	case template && err != nil && recently(&r.conn.routeDenied):
-		fallback = queuesOf(1, permReadWrite|permInherit)
+	case template && routeFailedRecently(&r.conn.routeUnknownAt):
+		return Answer{}, errTemplateWithheld
+	case template && err != nil && routeFailedRecently(&r.conn.routeDeniedAt):
+		fallback = topicWithQueues(1, permReadWrite|permInherit)
 	case errors.Is(err, route.ErrNoTopic): // producers ask before each first send to a topic
-		return answer{code: topicNotExist, remark: remarkOf(err)}, nil
+		return Answer{Code: TopicNotExist, Remark: remarkOf(err)}, nil
 	case err != nil:
-		r.conn.routeUnknown.Store(time.Now().UnixNano())
-		return answer{}, err
+		r.conn.routeUnknownAt.Store(time.Now().UnixNano())
+		return Answer{}, err
 	}
 	var brokers, queues []object
 	for _, b := range s.brokers {
 		entry, perm := fallback, fallback.GetPerm()
-		if share, there := t.At(b.Broker); there {
-			entry, perm = share.Config, permOf(t, share)
-		} else if named := s.broker(name); named != nil && named != b && name != s.o.ClusterName {
+		if data, there := t.QueuesAt(b.Broker); there {
+			entry, perm = data.Config, permOf(t, data)
+		} else if named := s.broker(name); named != nil && named != b && name != s.opts.ClusterName {
 			continue
 		}
 		if entry != nil {
-			brokers = append(brokers, s.brokerData(ctx, r, b))
+			brokers = append(brokers, r.BrokerData(ctx, b))
 			queues = append(queues, object{
 				"brokerName": b.Name, "perm": perm, "topicSysFlag": entry.GetSysFlag(),
 				"readQueueNums": entry.GetReadQueues(), "writeQueueNums": entry.GetWriteQueues(),
 			})
 		}
 	}
-	return jsonAnswer(object{"brokerDatas": brokers, "filterServerTable": object{}, "queueDatas": queues})
+	return JSONAnswer(object{"brokerDatas": brokers, "filterServerTable": object{}, "queueDatas": queues})
 }
 
 // usesVIPChannel reports whether the client, with its defaults, connects to the port two below a route's.
-func (r *request) usesVIPChannel() bool {
-	return r.Language == frame.Java && firstWithVIP <= r.Version && r.Version < firstWithoutVIP
+func (r *Request) usesVIPChannel() bool {
+	return r.Language == frame.Java && firstVIPVersion <= r.Version && r.Version < firstNonVIPVersion
 }
 
-// permOf returns the permission of a share in a route. A consumer sends to its retry topic where its message lies.
-func permOf(t route.Topic, share route.Share) int32 {
-	if t.Offers(share) || isRetry(t.Name) {
-		return share.Perm()
+// permOf returns a broker group's permission in a route. Retry topics stay writable, as consumers send to them.
+func permOf(t route.Topic, data route.QueueData) int32 {
+	if t.ShowsWritable(data) || isRetryTopic(t.Name) {
+		return data.Perm()
 	}
-	return share.Perm() &^ permWrite
+	return data.Perm() &^ permWrite
 }
 
 // A producer hides why it has got no route, and asks for TBW102's route in its place. After a denial it gets one, so
 // that it sends and its application sees the denial. After an outage it gets none: the topic may exist and be ordered,
-// and keys would go to other queues. fallbackTime is how long after the failure that holds for a connection.
-const fallbackTime = 5 * time.Second
+// and keys would go to other queues. routeFailureWindow is how long after the failure that holds for a connection.
+const routeFailureWindow = 5 * time.Second
 
-var errTemplateWithheld = errors.Join(errQuiet, errors.New("the route that was asked for before is not known"))
+var errTemplateWithheld = errors.Join(errNotLogged, errors.New("the route that was asked for before is not known"))
 
-func (c *conn) noteDeniedRoute() { c.routeDenied.Store(time.Now().UnixNano()) }
+func (c *conn) recordDeniedRoute() { c.routeDeniedAt.Store(time.Now().UnixNano()) }
 
-func recently(at *atomic.Int64) bool { return time.Since(time.Unix(0, at.Load())) < fallbackTime }
+func routeFailedRecently(at *atomic.Int64) bool {
+	return time.Since(time.Unix(0, at.Load())) < routeFailureWindow
+}
 
-// routed returns a topic, and the entry for the broker groups that lack it; nil: they have no queue of it.
-func (s *Server) routed(ctx context.Context, name string) (t route.Topic, fallback *config.Topic, err error) {
+// topicForRoute returns a topic, and the settings that a route shows for the broker groups that lack it, if any.
+func (s *Server) topicForRoute(ctx context.Context, name string) (t route.Topic, fallback *config.Topic, err error) {
 	switch {
-	case name == rocketmq.TopicAutoCreate && s.o.CreateTopics:
-		return s.core.Template(ctx, queuesOf(s.o.Queues, permReadWrite|permInherit)), nil, nil
-	case name == s.o.ClusterName+replySuffix:
-		return t, queuesOf(1, permReadWrite), nil
+	case name == rocketmq.TopicAutoCreate && s.opts.AutoCreateTopics:
+		template := topicWithQueues(s.opts.DefaultQueues, permReadWrite|permInherit)
+		return s.core.AutoCreateTemplate(ctx, template), nil, nil
+	case name == s.opts.ClusterName+ReplyTopicSuffix:
+		return t, topicWithQueues(1, permReadWrite), nil
 	}
 	if err = checkReadTopic(name); err != nil {
 		err = route.ErrNoTopic.WithMsg("%v", err)
 	} else {
-		t, err = s.core.Current(ctx, name)
+		t, err = s.core.CurrentTopic(ctx, name)
 	}
 	missing := errors.Is(err, route.ErrNoTopic)
 	switch {
 	// A consumer asks for its retry topic before its first heartbeat creates that, and again only after 30 s.
-	case isRetry(name) && (err == nil || missing && checkTopic(name) == nil):
-		return t, queuesOf(1, permReadWrite), nil
+	case isRetryTopic(name) && (err == nil || missing && checkTopic(name) == nil):
+		return t, topicWithQueues(1, permReadWrite), nil
 	// RocketMQ has topics of these names, by which createTopic of the Java client finds the brokers.
-	case missing && (name == s.o.ClusterName || s.broker(name) != nil):
-		return t, queuesOf(1, permReadWrite), nil
+	case missing && (name == s.opts.ClusterName || s.broker(name) != nil):
+		return t, topicWithQueues(1, permReadWrite), nil
 	}
 	return t, nil, err
 }
 
-func isRetry(topic string) bool { return strings.HasPrefix(topic, rocketmq.RetryPrefix) }
+func isRetryTopic(topic string) bool { return strings.HasPrefix(topic, rocketmq.RetryPrefix) }
 
-func queuesOf(n, perm int32) *config.Topic {
+func topicWithQueues(n, perm int32) *config.Topic {
 	return &config.Topic{ReadQueues: n, WriteQueues: n, Perm: &perm}
 }
 
-// brokerData names one proxy as the master. It lists no others as slaves: the Go client gives up its round of
+// BrokerData returns a broker group's route entry, with one proxy as master and no slaves: the Go client gives up its
 // heartbeats at the first address that fails, and the Java client waits there on the thread that also reads its routes.
-func (s *Server) brokerData(ctx context.Context, r *request, b *broker) object {
+func (r *Request) BrokerData(ctx context.Context, b *Broker) map[string]any {
 	return object{
-		"brokerAddrs": object{"0": r.routeAddress(ctx, b)}, "brokerName": b.Name, "cluster": s.o.ClusterName,
+		"brokerAddrs": object{"0": r.routeAddress(ctx, b)}, "brokerName": b.Name, "cluster": b.server.opts.ClusterName,
 		"enableActingMaster": false, // the Rust client demands the field
 	}
 }
 
-func anyShare(route.Topic, route.Share) bool { return true }
+// AcceptCachedQueues lets QueueData accept whatever queues the cache has.
+func AcceptCachedQueues(route.Topic, route.QueueData) bool { return true }
 
-// share returns what a broker group has of a topic. It refuses only by the current table, not by the cache.
-func (s *Server) share(
-	ctx context.Context, b *broker, topic string, fits func(route.Topic, route.Share) bool,
-) (route.Topic, route.Share, error) {
-	t, err := s.core.TopicAt(ctx, b.Broker, topic)
-	share, there := t.At(b.Broker)
-	if err == nil && (!there || !fits(t, share)) {
-		t, err = s.core.Current(ctx, topic)
-		share, there = t.At(b.Broker)
+// QueueData returns a topic and its queues in the broker group. If the cached queues do not fit, it fetches them.
+func (b *Broker) QueueData(
+	ctx context.Context, topic string, fits func(route.Topic, route.QueueData) bool,
+) (route.Topic, route.QueueData, error) {
+	t, err := b.server.core.TopicAt(ctx, b.Broker, topic)
+	data, there := t.QueuesAt(b.Broker)
+	if err == nil && (!there || !fits(t, data)) {
+		t, err = b.server.core.CurrentTopic(ctx, topic)
+		data, there = t.QueuesAt(b.Broker)
 	}
 	if err == nil && !there {
-		err = t.Incomplete()
+		err = t.IncompleteErr()
 	}
 	if err == nil && !there {
 		err = route.ErrNoTopic.With("topic", topic).With("broker", b.Name).
 			WithRemedy("create it there: `tandemctl topic create %s`", topic)
 	}
-	return t, share, err
+	return t, data, err
 }

@@ -19,8 +19,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/turn"
-	"github.com/tandemlog/tandem/services/internal/node"
-	"github.com/tandemlog/tandem/services/internal/sendgroup"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -28,78 +29,79 @@ import (
 // propGoShardingKey is what the Go client's hash selector chooses a queue by.
 const propGoShardingKey = "SHARDING_KEY"
 
-// sendNames are the names of a send's fields.
-type sendNames struct {
-	group, topic, queues, queueID, sysFlag, born, flag, properties, attempts, maxAttempts, batch string
+// sendFieldNames are the names of a send's header fields, which have a long and a short form.
+type sendFieldNames struct {
+	producerGroup, topic, defaultQueues, queueID, sysFlag, bornTime, flag, properties,
+	attempts, maxAttempts, batch string
 }
 
 var (
-	shortNames = &sendNames{"a", "b", "d", "e", "f", "g", "h", "i", "j", "l", "m"}
-	longNames  = &sendNames{
+	shortNames = &sendFieldNames{"a", "b", "d", "e", "f", "g", "h", "i", "j", "l", "m"}
+	longNames  = &sendFieldNames{
 		"producerGroup", "topic", "defaultTopicQueueNums", "queueId", "sysFlag", "bornTimestamp", "flag", "properties",
 		"reconsumeTimes", "maxReconsumeTimes", "batch",
 	}
 )
 
-func (r *request) sendNames() *sendNames {
+func (r *Request) sendFields() *sendFieldNames {
 	if r.Code == sendWithLongNames || r.Code == replyWithLongNames {
 		return longNames
 	}
 	return shortNames
 }
 
-// sends reports whether a request stores messages of a producer.
-func (r *request) sends() bool { return isSend(r.Code) }
+// isSend reports whether a request stores messages of a producer.
+func (r *Request) isSend() bool { return isSend(r.Code) }
 
 func isSend(code int32) bool {
 	return code == sendWithLongNames || code == sendWithShortNames || code == sendBatch
 }
 
-// takeTurn is called by the connection's reader, so the sends to a queue are stored in their order of arrival.
-func (r *request) takeTurn() {
-	n := r.sendNames()
+// takeOrderingTicket keeps the sends to a queue in their order of arrival. The connection's reader calls it.
+func (r *Request) takeOrderingTicket() {
+	n := r.sendFields()
 	q := turn.Queue{Broker: cmp.Or(r.Field("n"), r.Field("bname")), Topic: r.Field(n.topic), ID: r.Field(n.queueID)}
-	r.conn.lines.Take(q, &r.turn)
+	r.conn.sendOrder.Take(q, &r.orderTicket)
 }
 
 // isBatch reports whether the body of a send is a list of messages.
-func (r *request) isBatch() bool {
-	batch := r.Field(r.sendNames().batch)
+func (r *Request) isBatch() bool {
+	batch := r.Field(r.sendFields().batch)
 	return r.Code == sendBatch || batch == "true" || batch == "1" // the C++ library writes 1
 }
 
-// messages reads the messages of a send. A single one is appended to the empty list.
-func (r *request) messages(messages []node.Message) []node.Message {
-	n, err := r.sendNames(), error(nil)
-	if len(r.body) > r.conn.s.o.MaxBody {
-		r.fail(r.conn.s.errBodySize(len(r.body)))
+// parseMessages reads the messages of a send. A single one is appended to the empty list.
+func (r *Request) parseMessages(messages []node.Message) []node.Message {
+	n, err := r.sendFields(), error(nil)
+	if len(r.Body) > r.conn.server.opts.MaxBody {
+		r.RecordErr(r.conn.server.errBodySize(len(r.Body)))
 		return nil
 	}
 	if r.isBatch() {
-		messages, err = parseBatch(r.body, r.reserve)
+		messages, err = parseBatch(r.Body, r.ReserveMemory)
 	} else {
-		messages = append(messages, node.Message{Body: r.body, Flag: r.int32(n.flag)})
+		messages = append(messages, node.Message{Body: r.Body, Flag: r.Int32Field(n.flag)})
 		messages[0].Properties, err = parseProperties(r.sentProperties())
-		if len(r.body) == 0 && !isRetry(r.Field(n.topic)) { // RocketMQ takes an empty body only in a batch
+		if len(r.Body) == 0 && !isRetryTopic(r.Field(n.topic)) { // RocketMQ takes an empty body only in a batch
 			err = errdefs.Invalid("body", "is empty")
 		}
 	}
-	r.fail(err)
-	topic := strings.Clone(r.topic(n.topic)) // tables keep the name, and must not keep the whole header
-	sysFlag, born := r.int32(n.sysFlag)&bodyFlags, max(0, r.optional(n.born, 0))
-	attempts := int32(min(max(r.optional(n.attempts, 0), 0), 1<<30))
+	r.RecordErr(err)
+	topic := strings.Clone(r.Topic(n.topic)) // tables keep the name, and must not keep the whole header
+	sysFlag, born := r.Int32Field(n.sysFlag)&BodyFlags, max(0, r.IntFieldOr(n.bornTime, 0))
+	attempts := int32(min(max(r.IntFieldOr(n.attempts, 0), 0), 1<<30))
 	for i := range messages {
 		m := &messages[i]
-		m.Topic, m.SysFlag, m.BornTimestamp, m.BornHost, m.ReconsumeTimes = topic, sysFlag, born, r.conn.from, attempts
+		m.Topic, m.SysFlag, m.BornTimestamp, m.BornHost, m.ReconsumeTimes = topic, sysFlag, born, r.conn.remoteAddr, attempts
 	}
 	return messages
 }
 
 // sentProperties returns the properties of a send. A consumer's copy of a message may have grown beyond the limit.
-func (r *request) sentProperties() string {
-	n := r.sendNames()
+func (r *Request) sentProperties() string {
+	n := r.sendFields()
 	text := r.Field(n.properties)
-	if len(text) <= record.MaxProperties || len(text) > 2*record.MaxProperties || !isRetry(r.Field(n.topic)) {
+	if len(text) <= record.MaxProperties || len(text) > 2*record.MaxProperties || !isRetryTopic(r.Field(n.topic)) {
 		return text
 	}
 	props := sendgroup.DecodeProperties([]byte(text))
@@ -107,9 +109,9 @@ func (r *request) sentProperties() string {
 	return string(sendgroup.EncodeProperties(props))
 }
 
-// uniqueKey returns the id that the client has given a send, which for a batch is no message's; "": none.
-func (r *request) uniqueKey() (id string) {
-	for pair := range strings.SplitSeq(r.Field(r.sendNames().properties), "\x02") {
+// uniqueKey returns the id that the client has given a send, or "". A batch has an id of its own.
+func (r *Request) uniqueKey() (id string) {
+	for pair := range strings.SplitSeq(r.Field(r.sendFields().properties), "\x02") {
 		if value, ok := strings.CutPrefix(pair, record.PropertyUniqueKey+"\x01"); ok {
 			id = value
 		}
@@ -117,204 +119,213 @@ func (r *request) uniqueKey() (id string) {
 	return id
 }
 
-// sending is a send on its way through the steps check, locate, prepare and store. It is stored in the queue that the
-// client has chosen, unless its lite topic has another home. The type of the topic is not checked, as a broker of
-// RocketMQ does not check it for these clients.
-type sending struct {
-	*request
-	cost int             // is what its frame has taken of the budget.
-	ctx  context.Context //nolint:containedctx // No goroutine waits for a usual send.
-	span trace.Span      // is nil unless its trace is recorded.
+// pendingSend is a send on its way through the steps authorizeAndParse, findDestination, prepareBatch and store. It is
+// stored in the queue that the client has chosen, unless its lite topic has another home. The type of the topic is not
+// checked, as a broker of RocketMQ does not check it for these clients.
+type pendingSend struct {
+	*Request
+	chargedBytes int             // is what its frame has taken of the budget.
+	ctx          context.Context //nolint:containedctx // No goroutine waits for a usual send.
+	span         trace.Span      // is nil unless its trace is recorded.
 
-	to                  *broker
-	messages            []node.Message
-	queueID             int32
-	queues, maxAttempts int64
+	broker                      *Broker
+	messages                    []node.Message
+	queueID                     int32
+	newTopicQueues, maxAttempts int64
 
-	topic   route.Topic
-	refusal error // says that only another broker group can take the send.
-	batch   route.Batch
-	try     node.Try
-	results []*client.Result
-	homing
+	topic           route.Topic
+	chosenBrokerErr error // says that only another broker group can take the send.
+	batch           route.Batch
+	firstAttempt    node.Try
+	results         []*client.Result
+	liteRouting
 
 	// This is the memory for the header and the message of a usual send.
-	header frame.Command
-	fields [16]frame.Field
-	single [1]node.Message
+	header           frame.Command
+	headerFieldsBuf  [16]frame.Field
+	singleMessageBuf [1]node.Message
 }
 
-var sendings = sync.Pool{New: func() any { return new(sending) }}
+var sendPool = sync.Pool{New: func() any { return new(pendingSend) }}
 
-func newSending() *sending { return sendings.Get().(*sending) } //nolint:errcheck // The pool holds nothing else.
+func newPendingSend() *pendingSend {
+	return sendPool.Get().(*pendingSend) //nolint:errcheck // The pool holds nothing else.
+}
 
-// recycle frees an answered send that no storage has, or that one has confirmed. After any other outcome, a storage
+// recycle frees an answered send that was confirmed, or never reached a storage. After any other outcome, a storage
 // that hangs may still read its messages.
-func (x *sending) recycle() {
-	releaseBody(x.pooledBody)
-	*x = sending{}
-	sendings.Put(x)
+func (x *pendingSend) recycle() {
+	releaseBodyBuffer(x.pooledBody)
+	*x = pendingSend{}
+	sendPool.Put(x)
 }
 
-// readSend reads the fields and the messages of a send. It does not wait, and the answer comes later.
-func (*Server) readSend(_ context.Context, r *request) (answer, error) {
-	x, n := r.send, r.sendNames()
-	x.to, x.messages, x.queueID = r.broker(), r.messages(x.single[:0]), r.int32(n.queueID)
-	x.queues, x.maxAttempts = r.optional(n.queues, 0), r.optional(n.maxAttempts, -1)
-	if r.err != nil {
-		return answer{}, r.err
+// parseSend reads the fields and the messages of a send. It does not wait, and the answer comes later.
+func (*Server) parseSend(_ context.Context, r *Request) (Answer, error) {
+	x, n := r.send, r.sendFields()
+	x.broker, x.messages, x.queueID = r.Broker(), r.parseMessages(x.singleMessageBuf[:0]), r.Int32Field(n.queueID)
+	x.newTopicQueues, x.maxAttempts = r.IntFieldOr(n.defaultQueues, 0), r.IntFieldOr(n.maxAttempts, -1)
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
-	dropLiteQueues(x.messages)
-	return answer{}, r.needLightQueues(x.messages)
+	dropClientSetLiteQueues(x.messages)
+	return Answer{}, r.authorizeLightQueues(x.messages)
 }
 
-// isSentBack reports whether the send is the retry of a consumer whose send back has failed.
-func (x *sending) isSentBack() bool { return len(x.messages) == 1 && isRetry(x.messages[0].Topic) }
+// isConsumerRetry reports whether the send is the retry of a consumer whose send back has failed.
+func (x *pendingSend) isConsumerRetry() bool {
+	return len(x.messages) == 1 && isRetryTopic(x.messages[0].Topic)
+}
 
-// locate waits for the sender's quota, and finds the topic and the queue.
-func (x *sending) locate() error {
-	s := x.conn.s
-	if err := s.core.CheckCopies(x.ctx, x.who, x.messages...); err != nil {
+// findDestination waits for the sender's quota, and finds the topic and the queue.
+func (x *pendingSend) findDestination() error {
+	s := x.conn.server
+	if err := s.core.CheckCopies(x.ctx, x.Caller, x.messages...); err != nil {
 		return err
 	}
-	err := x.who.Send(x.ctx, len(x.messages), len(x.body)+len(x.Field(x.sendNames().properties)))
-	if err != nil || x.isSentBack() {
+	err := x.Caller.Send(x.ctx, len(x.messages), len(x.Body)+len(x.Field(x.sendFields().properties)))
+	if err != nil || x.isConsumerRetry() {
 		return err
 	}
-	x.topic, x.queueID, x.refusal = s.destination(x.ctx, x.who, x.to, x.messages[0].Topic, x.queueID, x.queues)
-	if x.refusal == nil || x.OneWay() || x.mayBeOneWay() && outage(x.refusal) {
-		return x.goHome()
+	name := x.messages[0].Topic
+	x.topic, x.queueID, x.chosenBrokerErr = s.sendDestination(x.ctx, x.Caller, x.broker, name,
+		x.queueID, x.newTopicQueues)
+	if x.chosenBrokerErr == nil || x.OneWay() || x.mayBeOneWay() && isOutage(x.chosenBrokerErr) {
+		return x.routeToHome()
 	}
-	return x.refusal
+	return x.chosenBrokerErr
 }
 
-// prepare gives the messages the form in which they are stored in their topic.
-func (x *sending) prepare() error {
-	if x.isSentBack() {
+// prepareBatch gives the messages the form in which they are stored in their topic.
+func (x *pendingSend) prepareBatch() error {
+	if x.isConsumerRetry() {
 		return nil
 	}
-	s, first, batch := x.conn.s, &x.messages[0], &x.batch
-	x.markSentOn(x.topic, x.to, x.messages)
-	*batch = route.Batch{Messages: x.messages, Listed: x.isBatch(), Turn: &x.turn, Lane: x.conn.lane}
-	if x.isHomed {
-		batch.Turn = &x.homeTurn
+	s, first, batch := x.conn.server, &x.messages[0], &x.batch
+	x.markForwardedForDedup(x.topic, x.broker, x.messages)
+	*batch = route.Batch{
+		Messages: x.messages, SentAsBatch: x.isBatch(), OrderTicket: &x.orderTicket, ShardKey: x.conn.id,
 	}
-	asked := wishesOf(first)
-	batch.Timed, batch.Half = asked.timed && !batch.Listed, asked.half && !batch.Listed
-	if asked.priority {
-		takePriority(x.topic, batch)
+	if x.hasHomeBroker {
+		batch.OrderTicket = &x.homeOrderTicket
 	}
-	if err := s.enterLiteTopics(x.ctx, x.topic, x.messages); err != nil {
+	asked := sendOptionsOf(first)
+	batch.Timed, batch.Half = asked.isTimed && !batch.SentAsBatch, asked.isHalf && !batch.SentAsBatch
+	if asked.hasPriority {
+		applyPriority(x.topic, batch)
+	}
+	if err := s.setLiteQueueProperty(x.ctx, x.topic, x.messages); err != nil {
 		return err
 	}
 	if batch.HasPriority {
-		share, _ := x.topic.At(x.to.Broker)
-		x.queueID = share.PriorityQueue(batch.Priority)
+		data, _ := x.topic.QueuesAt(x.broker.Broker)
+		x.queueID = data.PriorityQueue(batch.Priority)
 	}
 	if batch.Half {
-		x.speaksForClient()
-		s.beginTransaction(x.conn, first, x.Field(x.sendNames().group))
+		x.rememberCaller()
+		s.markHalfMessageSender(x.conn, first, x.Field(x.sendFields().producerGroup))
 	}
 	// The client may not have sent a heartbeat yet.
 	if id := asked.replyTo; id != "" && len(id) <= rocketmq.MaxClassicClientID {
-		first.SetProperty(propReplyTo, s.introduce(x.request, id)) // The reply repeats it.
+		first.SetProperty(propReplyTo, s.registerClient(x.Request, id)) // The reply repeats it.
 	}
 	return nil
 }
 
 // store puts the batch, and keeps the results unless the send is one-way. It does not wait after a confirmed first try.
-func (x *sending) store() error {
-	b := x.to
-	if x.isSentBack() {
+func (x *pendingSend) store() error {
+	b := x.broker
+	if x.isConsumerRetry() {
 		group := strings.TrimPrefix(x.messages[0].Topic, rocketmq.RetryPrefix)
-		result, err := b.s.retrySent(x.ctx, x.conn, b, group, x.messages[0].Proto(), x.maxAttempts)
+		result, err := b.server.storeClientRetry(x.ctx, x.conn, b, group, x.messages[0].Proto(), x.maxAttempts)
 		x.results = []*client.Result{result}
 		return err
 	}
-	if x.homes != nil {
+	if x.homeByMessage != nil {
 		return x.storeAtHomes()
 	}
 	if x.OneWay() {
-		return b.putOneWay(x.ctx, x.topic, x.queueID, x.batch, x.refusal)
+		return b.putOneWay(x.ctx, x.topic, x.queueID, x.batch, x.chosenBrokerErr)
 	}
-	err := x.refusal
+	err := x.chosenBrokerErr
 	if err == nil {
-		x.results, err = b.put(x.ctx, x.queueID, x.batch, b.Down() && x.topic.Spares(b.Broker))
+		x.results, err = b.StoreBatch(x.ctx, x.queueID, x.batch, b.Down() && x.topic.CanSendElsewhere(b.Broker))
 	}
-	if !route.Final(x.results, err) && x.mayBeOneWay() && !needsItsQueue(x.batch) && x.topic.Spares(b.Broker) {
-		x.results, err = b.divert(x.ctx, x.topic, x.queueID, x.batch)
+	if !route.IsFinalOutcome(x.results, err) && x.mayBeOneWay() && !isPinnedToQueue(x.batch) &&
+		x.topic.CanSendElsewhere(b.Broker) {
+		x.results, err = b.storeAtOtherBroker(x.ctx, x.topic, x.queueID, x.batch)
 	}
 	return err
 }
 
-// needsItsQueue reports whether a batch had better fail than go to another broker group.
-func needsItsQueue(batch route.Batch) bool {
+// isPinnedToQueue reports whether a batch should fail rather than go to another broker group.
+func isPinnedToQueue(batch route.Batch) bool {
 	return batch.Half || batch.Messages[0].Property(propGoShardingKey) != ""
 }
 
-// divert stores a batch in another broker group, even if the time of its request is over.
-func (b *broker) divert(
+// storeAtOtherBroker stores a batch in another broker group, even if the time of its request is over.
+func (b *Broker) storeAtOtherBroker(
 	ctx context.Context, t route.Topic, queueID int32, batch route.Batch,
 ) ([]*client.Result, error) {
-	batch.Turn.End()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTime)
+	batch.OrderTicket.End()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
 	defer cancel()
-	results, err := b.s.core.Divert(ctx, t, b.Broker, queueID, batch)
+	results, err := b.server.core.DivertBatch(ctx, t, b.Broker, queueID, batch)
 	if err == nil {
-		b.s.countSent(results)
+		b.server.countSent(results)
 	}
 	return results, err
 }
 
-// oneWayTries of requestTime each outlast an election.
+// oneWayTries is how often a one-way send is tried. With requestTimeout for each, the tries outlast an election.
 const oneWayTries = 3
 
 // putOneWay stores a batch whose client learns of no failure, and so repeats nothing. What b cannot take, or refuses,
 // goes to another broker group where the topic allows that; else it waits for b's next master.
-func (b *broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, batch route.Batch, refusal error) error {
+func (b *Broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, batch route.Batch, refusal error) error {
 	results, err := []*client.Result(nil), refusal
-	batch.Begin()
+	batch.EnsurePutID()
 	for try := 1; ; try++ {
-		spared := !batch.Half && t.Spares(b.Broker)
-		if batch.Started.Unclaimed() || refusal == nil && (!spared || !b.Down()) {
-			if results, err = b.put(ctx, queueID, batch, false); route.Final(results, err) {
+		spared := !batch.Half && t.CanSendElsewhere(b.Broker)
+		if batch.FirstTry.AwaitsAppend() || refusal == nil && (!spared || !b.Down()) {
+			if results, err = b.StoreBatch(ctx, queueID, batch, false); route.IsFinalOutcome(results, err) {
 				break
 			}
-			batch.End(results, err)
-			batch.Turn.Repeat()
+			batch.RecordOutcome(results, err)
+			batch.OrderTicket.Repeat()
 		}
 		if spared {
-			results, err = b.divert(ctx, t, queueID, batch)
+			results, err = b.storeAtOtherBroker(ctx, t, queueID, batch)
 			break
 		}
-		if refusal != nil || try == oneWayTries || b.Gone() || isClosed(b.s.stopping) {
+		if refusal != nil || try == oneWayTries || b.InLongOutage() || syncx.IsClosed(b.server.stopping) {
 			break
 		}
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), requestTime) //nolint:fatcontext // twice at most
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), requestTimeout) //nolint:fatcontext // twice at most
 		defer cancel()
 	}
 	if err == nil && !client.Stored(results[0].GetStatus()) {
-		return putError(results[0])
+		return PutError(results[0])
 	}
 	return err
 }
 
-// wishes is what the properties of a message ask of the proxy.
-type wishes struct {
-	timed, half, priority bool
-	replyTo               string
+// sendOptions is what the properties of a message ask of the proxy.
+type sendOptions struct {
+	isTimed, isHalf, hasPriority bool
+	replyTo                      string
 }
 
-func wishesOf(m *node.Message) (w wishes) {
+func sendOptionsOf(m *node.Message) (w sendOptions) {
 	record.EachProperty(m.Properties, func(name, value []byte) bool {
 		switch string(name) {
 		case record.PropertyTimerDeliverMs, record.PropertyTimerDelayMs, record.PropertyTimerDelaySec:
-			w.timed = true
+			w.isTimed = true
 		case record.PropertyTransactionMessage:
-			w.half = strings.EqualFold(string(value), "true")
+			w.isHalf = strings.EqualFold(string(value), "true")
 		case rocketmq.PropertyPriority:
-			w.priority = true
+			w.hasPriority = true
 		case propReplyTo:
 			w.replyTo = string(value)
 		}
@@ -323,64 +334,67 @@ func wishesOf(m *node.Message) (w wishes) {
 	return w
 }
 
-// destination returns the topic and the queue of a send. The topic is also returned with a refusal.
-func (s *Server) destination(
-	ctx context.Context, who access.Caller, b *broker, topic string, queueID int32, queues int64,
+// sendDestination returns the topic and the queue of a send. The topic is also returned with a refusal.
+func (s *Server) sendDestination(
+	ctx context.Context, who access.Caller, b *Broker, topic string, queueID int32, queues int64,
 ) (route.Topic, int32, error) {
-	fits := func(t route.Topic, share route.Share) bool { return max(queueID, 0) < t.Accepting(share) }
-	t, share, err := s.share(ctx, b, topic, fits)
-	if errors.Is(err, route.ErrNoTopic) && (s.o.CreateTopics || topic == b.Name) {
-		if err = who.Creating(topic, func() error { return s.createTopic(ctx, b, t, topic, queues) }); err == nil {
-			t, share, err = s.share(ctx, b, topic, fits)
+	fits := func(t route.Topic, data route.QueueData) bool { return max(queueID, 0) < t.AcceptingQueueCount(data) }
+	t, data, err := b.QueueData(ctx, topic, fits)
+	if errors.Is(err, route.ErrNoTopic) && (s.opts.AutoCreateTopics || topic == b.Name) {
+		if err = who.AutoCreateTopic(topic, func() error { return s.createTopic(ctx, b, t, topic, queues) }); err == nil {
+			t, data, err = b.QueueData(ctx, topic, fits)
 		}
 	}
 	switch {
 	case err != nil:
-	case share.RefusesSends():
-		err = route.ErrClosed.With("broker", b.Name)
-	case t.Accepting(share) == 0:
-		err = refuse(noPermission, "the topic may not be written; `tandemctl topic update %s --perm rw`", topic)
-	case !fits(t, share):
-		err = refuse(notAvailable, "the topic %s has no write queue %d", topic, queueID)
+	case data.RefusesSends():
+		err = route.ErrBrokerPermission.With("broker", b.Name)
+	case t.AcceptingQueueCount(data) == 0:
+		err = Refuse(NoPermission, "the topic may not be written; `tandemctl topic update %s --perm rw`", topic)
+	case !fits(t, data):
+		err = Refuse(notAvailable, "the topic %s has no write queue %d", topic, queueID)
 	case queueID < 0:
-		queueID = rand.Int32N(min(cmp.Or(share.Writable, t.Accepting(share)), max(share.Config.GetReadQueues(), 1)))
+		queueID = rand.Int32N(min(cmp.Or(data.WriteQueues, t.AcceptingQueueCount(data)),
+			max(data.Config.GetReadQueues(), 1)))
 	}
 	return t, queueID, err
 }
 
-// createTopic creates a topic at b. One that is new to all broker groups is created in the others too, or the client's
+// createTopic creates a topic at b. A topic that no broker group has is created in the others too, or the client's
 // next route would have only the first.
-func (s *Server) createTopic(ctx context.Context, b *broker, t route.Topic, topic string, asked int64) error {
+func (s *Server) createTopic(ctx context.Context, b *Broker, t route.Topic, topic string, asked int64) error {
 	if topic == b.Name { // `clusterRT` and `sendMsgStatus` send there
 		return b.EnsureTopic(ctx, topic, 1)
 	}
-	if s.core.Retiring(ctx, b.Broker) {
-		return refuse(notAvailable, "the broker group %s is being retired, and gets no new topic", b.Name)
+	if s.core.IsRetiring(ctx, b.Broker) {
+		return Refuse(notAvailable, "the broker group %s is being retired, and gets no new topic", b.Name)
 	}
-	queues := s.o.Queues
+	queues := s.opts.DefaultQueues
 	if asked > 0 {
 		queues = int32(min(asked, int64(queues)))
 	}
-	return cmp.Or(route.DoAll(s.brokers, func(other *broker) error {
+	return cmp.Or(route.DoAll(s.brokers, func(other *Broker) error {
 		if other == b {
 			return b.EnsureTopic(ctx, topic, queues)
 		}
-		if len(t.Shares) == 0 && !other.Down() && !s.core.Retiring(ctx, other.Broker) {
+		if len(t.QueueDatas) == 0 && !other.Down() && !s.core.IsRetiring(ctx, other.Broker) {
 			s.logFailure("CreateTopic", nil, other.EnsureTopic(ctx, topic, queues)) // its first send tries again
 		}
 		return nil
 	})...)
 }
 
-// put stores a batch. Storages before release 5 refuse a delay level that they lack, and then get the nearest one.
-func (b *broker) put(ctx context.Context, queueID int32, batch route.Batch, elsewhere bool) ([]*client.Result, error) {
-	began := batch.Began()
-	if !batch.Started.Unclaimed() { // A send that the reader has started is in the queue already.
+// StoreBatch stores a batch. Storages before release 5 refuse an unknown delay level, and then get the nearest one.
+func (b *Broker) StoreBatch(
+	ctx context.Context, queueID int32, batch route.Batch, elsewhere bool,
+) ([]*client.Result, error) {
+	began := batch.FirstTryAt()
+	if !batch.FirstTry.AwaitsAppend() { // A send that the reader has started is counted already.
 		began = time.Now()
-		b.sends.length.Add(1)
+		b.inFlightSends.count.Add(1)
 	}
 	results, err := b.Put(ctx, queueID, batch, elsewhere)
-	b.leaveQueue(began, err == nil && results[0].GetStatus() == client.StatusOK)
+	b.recordSendEnd(began, err == nil && results[0].GetStatus() == client.StatusOK)
 	if e := errdefs.As(err); e != nil && strings.HasSuffix(e.Field, "[DELAY]") && e.Meta["max"] != "" {
 		m := batch.Messages[0]
 		if level, invalid := strconv.ParseInt(m.Property(record.PropertyDelay), 10, 32); invalid == nil {
@@ -394,7 +408,7 @@ func (b *broker) put(ctx context.Context, queueID int32, batch route.Batch, else
 		}
 	}
 	if err == nil {
-		b.s.countSent(results)
+		b.server.countSent(results)
 	}
 	return results, err
 }
@@ -405,17 +419,18 @@ func (s *Server) countSent(results []*client.Result) {
 	}
 }
 
-// recall removes a timed message that still waits.
-func (s *Server) recall(ctx context.Context, r *request) (answer, error) {
-	topic := r.topic("topic")
-	text, err := base64.URLEncoding.DecodeString(r.text("recallHandle"))
+// recallMessage removes a timed message that still waits.
+func (s *Server) recallMessage(ctx context.Context, r *Request) (Answer, error) {
+	topic := r.Topic("topic")
+	text, err := base64.URLEncoding.DecodeString(r.RequiredField("recallHandle"))
 	words := strings.Split(string(text), " ")
 	if err != nil || len(words) != 5 || s.broker(words[2]) == nil {
-		r.fail(errdefs.Invalid("recallHandle", "is of no broker group of this proxy").WithRemedy("pass it on unchanged"))
+		r.RecordErr(errdefs.Invalid("recallHandle", "is of no broker group of this proxy").
+			WithRemedy("pass it on unchanged"))
 	}
-	if r.err != nil {
-		return answer{}, r.err
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	id, err := s.broker(words[2]).Producer.Recall(ctx, topic, words[4])
-	return answer{fields: map[string]string{"msgId": id}}, err
+	return Answer{Fields: map[string]string{"msgId": id}}, err
 }

@@ -11,58 +11,60 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // maxAnsweredIDs keeps the answer to a batch within a frame. No batch of the default maxMessageSize has more messages.
 const maxAnsweredIDs = 1 << 18
 
-var sendOK = storedTemplate(answer{})
+var sendOK = sendAnswerTemplate(Answer{})
 
-// storedTemplate returns the form of the answer to a send that is in the log.
-func storedTemplate(a answer) *frame.Template {
+// sendAnswerTemplate returns the header template of the answer to a send that is in the log.
+func sendAnswerTemplate(a Answer) *frame.Template {
 	return frame.NewTemplate(frame.Command{
-		Code: int32(a.code), Remark: a.remark, Flag: frame.FlagResponse, Language: frame.Java, Version: remoting.Version,
+		Code: int32(a.Code), Remark: a.Remark, Flag: frame.FlagResponse, Language: frame.Java, Version: remoting.Version,
 		List: []frame.Field{{Name: propRegion, Value: region}, {Name: "TRACE_ON", Value: "true"}},
 	}, "msgId", "queueId", "queueOffset", "transactionId", "recallHandle")
 }
 
-// statusOf returns the code and the remark for a send that is in the log, and else an error.
-func statusOf(result *client.Result) (answer, error) {
-	a := answer{remark: result.GetReason()}
+// answerForPut returns the code and the remark for a send that is in the log, and else an error.
+func answerForPut(result *client.Result) (Answer, error) {
+	a := Answer{Remark: result.GetReason()}
 	switch result.GetStatus() {
 	case client.StatusOK:
 	case client.StatusFlushDiskTimeout:
-		a.code = flushDiskTimeout
+		a.Code = flushDiskTimeout
 	case client.StatusFlushSlaveTimeout:
-		a.code = flushSlaveTimeout
+		a.Code = flushSlaveTimeout
 	case client.StatusSlaveNotAvailable:
-		a.code = slaveNotAvailable
+		a.Code = slaveNotAvailable
 	case client.StatusMessageIllegal:
-		return a, refuse(messageIllegal, "%s", result.GetReason())
+		return a, Refuse(messageIllegal, "%s", result.GetReason())
 	default:
-		return a, putError(result)
+		return a, PutError(result)
 	}
 	return a, nil
 }
 
-func putError(r *client.Result) error {
+// PutError returns the error for a put whose status is a failure.
+func PutError(r *client.Result) error {
 	return errdefs.New(errdefs.Unavailable, client.StatusName(r.GetStatus()), cmp.Or(r.GetReason(), "the send failed")).
 		WithRemedy("see `tandemctl status`")
 }
 
-// answerStored queues the answer to a send that is in the log, and reports whether the caller must see that write runs.
-func (x *sending) answerStored(a answer) (mustWrite bool) {
+// answerStored queues the answer to a send that is in the log, and reports whether the caller must start write.
+func (x *pendingSend) answerStored(a Answer) (mustWrite bool) {
 	c, first, template := x.conn, x.results[0], sendOK
-	if a.code != success {
-		template = storedTemplate(a)
+	if a.Code != success {
+		template = sendAnswerTemplate(a)
 	}
-	host, ids := c.storeHost(x.to), make([]byte, 0, 64) // One id fits on the stack.
+	host, ids := c.storeHost(x.broker), make([]byte, 0, 64) // One id fits on the stack.
 	for i, result := range x.results[:min(len(x.results), maxAnsweredIDs)] {
 		if i == 1 {
 			ids = slices.Grow(ids, len(x.results)*(len(ids)+1))
 		}
-		if x.homes != nil {
-			host = c.storeHost(c.s.broker(x.homes[i].Name))
+		if x.homeByMessage != nil {
+			host = c.storeHost(c.server.broker(x.homeByMessage[i].Name))
 		}
 		ids = append(record.AppendOffsetMessageID(ids, host, result.GetOffset()), ',')
 	}
@@ -73,15 +75,15 @@ func (x *sending) answerStored(a answer) (mustWrite bool) {
 	handle := x.recallHandle()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if isClosed(c.closed) || c.leaving.mute {
+	if syncx.IsClosed(c.closed) || c.drainState.writesClosed {
 		return false
 	}
-	c.out = grown(c.out, headerRoom+len(ids))
-	before := len(*c.out)
-	*c.out = template.Append(*c.out, x.Encoding, x.Opaque, 0, frame.Bytes(ids[:len(ids)-1]),
+	c.chunkBeingFilled = growBuffer(c.chunkBeingFilled, headerRoom+len(ids))
+	before := len(*c.chunkBeingFilled)
+	*c.chunkBeingFilled = template.Append(*c.chunkBeingFilled, x.Encoding, x.Opaque, 0, frame.Bytes(ids[:len(ids)-1]),
 		frame.Number(int64(first.GetQueueId())), frame.Number(max(0, first.GetQueueOffset())),
 		textUnlessEmpty(id), textUnlessEmpty(handle))
-	return c.queued(len(*c.out) - before)
+	return c.accountQueuedBytes(len(*c.chunkBeingFilled) - before)
 }
 
 func textUnlessEmpty(text string) frame.Value {
@@ -93,11 +95,11 @@ func textUnlessEmpty(text string) frame.Value {
 
 // recallHandle returns the handle of a timed message, or "". Clients read the broker group from RocketMQ's form, where
 // the last word is a message id.
-func (x *sending) recallHandle() string {
+func (x *pendingSend) recallHandle() string {
 	handle := x.results[0].GetRecallHandle()
 	if handle == "" {
 		return ""
 	}
-	text := strings.Join([]string{"v1", x.messages[0].Topic, x.to.Name, "0", handle}, " ")
+	text := strings.Join([]string{"v1", x.messages[0].Topic, x.broker.Name, "0", handle}, " ")
 	return base64.URLEncoding.EncodeToString([]byte(text))
 }

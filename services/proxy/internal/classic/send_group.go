@@ -7,165 +7,166 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rights"
-	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // This file decides who carries out the steps of a send. The connection's reader checks all sends of one read, and
 // starts them together. Whoever learns that they are confirmed answers them together. Only a send that has to wait for
-// something else, or that has failed, gets a goroutine. It then reaches the log in a group all the same.
+// something else, or that has failed, gets a goroutine. Even such a send is appended together with others.
 
-// readerBody bounds the body of a send that the reader checks, bytes. A larger one would hold up other requests.
-const readerBody = 128 << 10
+// maxInlineBody bounds the body of a send that the reader itself checks. A larger one would hold up other requests.
+const maxInlineBody = 128 << 10
 
-// sendGroup is the sends that a reader has checked and not started yet. Only that reader uses it.
-type sendGroup struct {
-	to    *broker
-	tries []*node.Try
-	topic route.Topic // is the topic of the last send, so that a group looks it up once.
-	// mustWrite says that the reader has queued refusals, and must see that write runs.
-	mustWrite bool
+// stagedSends holds the sends that a reader has checked and not started yet. Only that reader uses it.
+type stagedSends struct {
+	broker      *Broker
+	putAttempts []*node.Try
+	lastTopic   route.Topic // is the topic of the last send, so that a group looks it up once.
+	// hasQueuedRefusals says that the reader has queued refusals, and must start write.
+	hasQueuedRefusals bool
 }
 
-// takeSend begins the work on a send, and does not wait.
-func (c *conn) takeSend(k *kind, r *request, cost int) {
+// beginSend begins the work on a send, and does not wait.
+func (c *conn) beginSend(k *RequestType, r *Request, cost int) {
 	if r.send == nil { // Its header is unusually large.
-		r.send = newSending()
+		r.send = newPendingSend()
 	}
 	x := r.send
-	x.request, x.cost, r.kind, r.began = r, cost, k, time.Now()
-	if errors.Is(r.refused, grpcx.ErrOverloaded) {
-		c.group.mustWrite = x.shed() || c.group.mustWrite
+	x.Request, x.chargedBytes, r.requestType, r.startedAt = r, cost, k, time.Now()
+	if errors.Is(r.refusal, grpcx.ErrOverloaded) {
+		c.stagedSends.hasQueuedRefusals = x.refuseOverloaded() || c.stagedSends.hasQueuedRefusals
 		return
 	}
-	r.takeTurn()
-	if len(r.body) > readerBody {
-		c.s.workers.run(func() { x.carryOn(x.check, x.locate, x.prepare, x.store) })
+	r.takeOrderingTicket()
+	if len(r.Body) > maxInlineBody {
+		c.server.workers.run(func() { x.runSteps(x.authorizeAndParse, x.findDestination, x.prepareBatch, x.store) })
 		return
 	}
-	err := x.check()
-	if err == nil && !c.locateAtOnce(x) {
-		c.s.workers.run(func() { x.carryOn(x.locate, x.prepare, x.store) })
+	err := x.authorizeAndParse()
+	if err == nil && !c.tryFindDestination(x) {
+		c.server.workers.run(func() { x.runSteps(x.findDestination, x.prepareBatch, x.store) })
 		return
 	}
 	if err == nil {
-		err = x.prepare()
+		err = x.prepareBatch()
 	}
 	switch {
 	case err != nil:
-		if x.end(err) {
+		if x.finish(err) {
 			go c.writeSoon(true)
 		}
-	case x.to.Prepare(x.ctx, x.queueID, &x.batch, &x.try):
-		x.try.Owner = x
-		x.to.sends.length.Add(1)
-		c.group.tries = append(c.group.tries, &x.try)
+	case x.broker.PreparePut(x.ctx, x.queueID, &x.batch, &x.firstAttempt):
+		x.firstAttempt.CallerData = x
+		x.broker.inFlightSends.count.Add(1)
+		c.stagedSends.putAttempts = append(c.stagedSends.putAttempts, &x.firstAttempt)
 	default:
-		c.s.workers.run(func() { x.carryOn(x.store) })
+		c.server.workers.run(func() { x.runSteps(x.store) })
 	}
 }
 
-// locateAtOnce takes the place of locate if neither that nor prepare would wait or refuse, and reports that.
-func (c *conn) locateAtOnce(x *sending) bool {
-	g, name := &c.group, x.messages[0].Topic
-	if rights.IsCopy(name) || isRetry(name) || x.who.HasQuota() || x.to.Down() {
+// tryFindDestination is the non-blocking findDestination. It fails if that or prepareBatch would wait or refuse.
+func (c *conn) tryFindDestination(x *pendingSend) bool {
+	g, name := &c.stagedSends, x.messages[0].Topic
+	if rights.IsCopy(name) || isRetryTopic(name) || x.Caller.HasQuota() || x.broker.Down() {
 		return false
 	}
-	c.sendTo(x.to)
-	if g.topic.Name != name {
+	c.switchStagingBroker(x.broker)
+	if g.lastTopic.Name != name {
 		var cached bool
-		if g.topic, cached = c.s.core.CachedTopicAt(x.to.Broker, name); !cached {
+		if g.lastTopic, cached = c.server.core.CachedTopicAt(x.broker.Broker, name); !cached {
 			return false
 		}
 	}
-	share, there := g.topic.At(x.to.Broker)
-	if !there || x.queueID < 0 || x.queueID >= g.topic.Accepting(share) || doubtsType(g.topic, x.messages) {
+	data, there := g.lastTopic.QueuesAt(x.broker.Broker)
+	if !there || x.queueID < 0 || x.queueID >= g.lastTopic.AcceptingQueueCount(data) ||
+		needsTopicTypeLookup(g.lastTopic, x.messages) {
 		return false
 	}
-	x.topic = g.topic
-	if c.s.core.NeedsHomes(x.topic) && !x.goHomeAtOnce() {
+	x.topic = g.lastTopic
+	if c.server.core.NeedsLiteLookup(x.topic) && !x.tryRouteToHome() {
 		return false
 	}
-	c.sendTo(x.to)
+	c.switchStagingBroker(x.broker)
 	return true
 }
 
-// sendTo starts the sends that the reader has checked, unless they are for this broker group too.
-func (c *conn) sendTo(b *broker) {
-	if c.group.to != b {
-		c.startSends()
-		c.group.to = b
+// switchStagingBroker starts the sends that the reader has checked, unless they are for this broker group too.
+func (c *conn) switchStagingBroker(b *Broker) {
+	if c.stagedSends.broker != b {
+		c.startStagedSends()
+		c.stagedSends.broker = b
 	}
 }
 
-// startSends starts the sends that the reader has checked. The reader calls it before it waits for anything.
-func (c *conn) startSends() {
-	g := &c.group
-	if len(g.tries) > 0 {
-		g.to.Node.Start(c.lane, c, g.tries)
-		g.tries = slices.Delete(g.tries, 0, len(g.tries))
+// startStagedSends starts the sends that the reader has checked. The reader calls it before it waits for anything.
+func (c *conn) startStagedSends() {
+	g := &c.stagedSends
+	if len(g.putAttempts) > 0 {
+		g.broker.DataPath.StartFirstTries(c.id, c, g.putAttempts)
+		g.putAttempts = slices.Delete(g.putAttempts, 0, len(g.putAttempts))
 	}
-	if g.mustWrite {
-		c.flush()
+	if g.hasQueuedRefusals {
+		c.flushNonBlocking()
 	}
-	g.topic, g.mustWrite = route.Topic{}, false
+	g.lastTopic, g.hasQueuedRefusals = route.Topic{}, false
 }
 
-// Tried implements node.Sender.
+// Tried implements node.TryListener.
 func (c *conn) Tried(tries []*node.Try) {
 	mustWrite := false
 	for _, try := range tries {
-		x := try.Owner.(*sending) //nolint:errcheck // takeSend has set it.
+		x := try.CallerData.(*pendingSend) //nolint:errcheck // beginSend has set it.
 		if !try.Confirmed() {
-			c.s.workers.run(func() { x.carryOn(x.store) })
+			c.server.workers.run(func() { x.runSteps(x.store) })
 			continue
 		}
-		mustWrite = x.end(x.store()) || mustWrite
+		mustWrite = x.finish(x.store()) || mustWrite
 		x.recycle()
 	}
 	if mustWrite {
-		c.flush()
+		c.flushNonBlocking()
 	}
 }
 
-// carryOn takes the remaining steps of a send in a goroutine that may wait, and answers it.
-func (x *sending) carryOn(steps ...func() error) {
+// runSteps takes the remaining steps of a send in a goroutine that may wait, and answers it.
+func (x *pendingSend) runSteps(steps ...func() error) {
 	var err error
 	for i := 0; i < len(steps) && err == nil; i++ {
 		err = steps[i]()
 	}
-	if c := x.conn; x.end(err) {
-		c.gather()
+	if c := x.conn; x.finish(err) {
+		c.yieldForAnswers()
 		c.write()
 	}
 }
 
-// check is the first step of a send. It checks the right, and reads the request by readSend.
-func (x *sending) check() error {
-	s := x.conn.s
-	x.ctx = x.startSpan(s.boundedSend(x.request))
-	_, err := s.carryOut(x.ctx, x.kind, x.request)
+// authorizeAndParse is the first step of a send. It checks the right, and reads the request by parseSend.
+func (x *pendingSend) authorizeAndParse() error {
+	s := x.conn.server
+	x.ctx = x.startSpan(s.sendContext(x.Request))
+	_, err := s.dispatch(x.ctx, x.requestType, x.Request)
 	return err
 }
 
-// end measures and answers a send, and reports whether the caller must see that write runs.
-func (x *sending) end(err error) (mustWrite bool) {
-	c, r := x.conn, x.request
-	var a answer
+// finish measures and answers a send, and reports whether the caller must start write.
+func (x *pendingSend) finish(err error) (mustWrite bool) {
+	c, r := x.conn, x.Request
+	var a Answer
 	if err == nil && !r.OneWay() {
-		a, err = statusOf(x.worstResult())
+		a, err = answerForPut(x.worstResult())
 	}
-	if (err != nil || a.code != success) && !r.OneWay() {
-		c.s.sendTimes.fail(r, r.firstTry)
+	if (err != nil || a.Code != success) && !r.OneWay() {
+		c.server.sendDeadlines.recordFailure(r, r.firstTryAt)
 	}
 	x.endSpan(a, err)
-	a = c.s.report(r.kind, r, a, err)
-	defer c.finish(x.cost, r)
+	a = c.server.recordAndBuildAnswer(r.requestType, r, a, err)
+	defer c.finishRequest(x.chargedBytes, r)
 	defer r.release()
-	r.turn.End()
-	x.homeTurn.End()
+	r.orderTicket.End()
+	x.homeOrderTicket.End()
 	if err != nil || r.OneWay() {
-		return c.answer(r, a)
+		return c.queueAnswer(r, a)
 	}
 	return x.answerStored(a)
 }

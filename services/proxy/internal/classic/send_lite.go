@@ -13,10 +13,10 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// This file leads the messages of lite topics to their homes, whichever broker group the client has chosen.
+// This file routes a message of a lite topic to its home: the one broker group that stores that lite topic.
 //
-// Such a send stands in two lines. It stays in the line of the client's queue until its home is known and the sends
-// before it have left. It then joins the line of its home, so that a home that is down holds up no other.
+// Such a send takes two ordering tickets. It holds the ticket of the client's queue until its home is known and the
+// earlier sends have moved on. It then takes a ticket of its home, so that a home that is down holds up no other.
 
 const (
 	// searchesAtOnce bounds the searches for the homes of one batch.
@@ -26,75 +26,75 @@ const (
 	homeSeparator = "@home:"
 )
 
-// homing is the state of a send to a parent topic in a cluster of several broker groups.
-type homing struct {
-	isHomed, isRedirected bool
-	homeTurn              turn.Turn
-	// homes has the share for each message of a batch whose messages have different homes, and is otherwise nil.
-	homes []route.Share
+// liteRouting is the state of a send to a parent topic in a cluster of several broker groups.
+type liteRouting struct {
+	hasHomeBroker, isRedirected bool
+	homeOrderTicket             turn.Turn
+	// homeByMessage has the home of each message of a batch whose messages have different homes, and is otherwise nil.
+	homeByMessage []route.QueueData
 }
 
-// goHomeAtOnce takes the place of goHome if that would not wait and all messages have one home, and reports that.
-func (x *sending) goHomeAtOnce() bool {
-	var home route.Share
+// tryRouteToHome is the non-blocking routeToHome. It succeeds only if all messages have the same, cached home.
+func (x *pendingSend) tryRouteToHome() bool {
+	var home route.QueueData
 	for i := range x.messages {
-		share, cached := x.conn.s.core.CachedLiteHome(x.topic, liteTopicOf(&x.messages[i]))
-		if !cached || i > 0 && share.Broker != home.Broker {
+		data, cached := x.conn.server.core.CachedLiteHome(x.topic, liteTopicOf(&x.messages[i]))
+		if !cached || i > 0 && data.Broker != home.Broker {
 			return false
 		}
-		home = share
+		home = data
 	}
-	if home.Down() || x.turn.Behind() {
+	if home.Down() || x.orderTicket.Behind() {
 		return false
 	}
-	x.redirect(home)
+	x.redirectToHome(home)
 	return true
 }
 
-// goHome makes the home of the messages the destination of a send to a parent topic.
-func (x *sending) goHome() error {
-	s := x.conn.s
-	if len(s.brokers) > 1 && doubtsType(x.topic, x.messages) {
-		if t, err := s.core.Current(x.ctx, x.messages[0].Topic); err == nil { // prepare reports a failure.
+// routeToHome makes the home of the messages the destination of a send to a parent topic.
+func (x *pendingSend) routeToHome() error {
+	s := x.conn.server
+	if len(s.brokers) > 1 && needsTopicTypeLookup(x.topic, x.messages) {
+		if t, err := s.core.CurrentTopic(x.ctx, x.messages[0].Topic); err == nil { // prepare reports a failure.
 			x.topic = t
 		}
 	}
-	if !s.core.NeedsHomes(x.topic) {
+	if !s.core.NeedsLiteLookup(x.topic) {
 		return nil
 	}
 	homes, err := x.findHomes()
 	if err == nil {
-		err = x.turn.Await(x.ctx, nil)
+		err = x.orderTicket.Await(x.ctx, nil)
 	}
 	if err != nil {
 		return err
 	}
-	x.refusal = nil
-	if slices.ContainsFunc(homes, func(home route.Share) bool { return home.Broker != homes[0].Broker }) {
-		x.homes = homes
+	x.chosenBrokerErr = nil
+	if slices.ContainsFunc(homes, func(home route.QueueData) bool { return home.Broker != homes[0].Broker }) {
+		x.homeByMessage = homes
 	} else {
-		x.redirect(homes[0])
+		x.redirectToHome(homes[0])
 	}
 	return nil
 }
 
-// findHomes returns the share for each message. A message without a legal lite topic stays where it was sent.
-func (x *sending) findHomes() ([]route.Share, error) {
-	places := map[string][]int{}
+// findHomes returns the home of each message. A message without a legal lite topic stays where it was sent.
+func (x *pendingSend) findHomes() ([]route.QueueData, error) {
+	indexesByName := map[string][]int{}
 	for i := range x.messages {
 		name := liteTopicOf(&x.messages[i])
-		places[name] = append(places[name], i)
+		indexesByName[name] = append(indexesByName[name], i)
 	}
-	homes := make([]route.Share, len(x.messages))
+	homes := make([]route.QueueData, len(x.messages))
 	searches, ctx := errgroup.WithContext(x.ctx)
 	searches.SetLimit(searchesAtOnce)
-	for name, indexes := range places {
+	for name, indexes := range indexesByName {
 		searches.Go(func() error {
-			home, there := x.topic.At(x.to.Broker)
-			err := x.refusal
+			home, there := x.topic.QueuesAt(x.broker.Broker)
+			err := x.chosenBrokerErr
 			if rocketmq.CheckLiteTopic(name) == nil {
-				home, err = x.conn.s.core.LiteHome(ctx, x.topic, name)
-			} else if !there && err == nil { // The lookup in goHome has found the topic deleted there.
+				home, err = x.conn.server.core.LiteHome(ctx, x.topic, name)
+			} else if !there && err == nil { // The lookup in routeToHome has found the topic deleted there.
 				err = route.ErrNoTopic.With("topic", x.topic.Name)
 			}
 			for _, i := range indexes {
@@ -106,79 +106,79 @@ func (x *sending) findHomes() ([]route.Share, error) {
 	return homes, searches.Wait()
 }
 
-// redirect moves a send that is the first of its line to the line of its home.
-func (x *sending) redirect(home route.Share) {
-	x.isHomed, x.isRedirected = true, home.Broker != x.to.Broker
-	x.to, x.queueID = x.conn.s.broker(home.Name), x.queueAt(home)
-	x.joinLine(home, &x.homeTurn)
-	x.turn.End()
+// redirectToHome points a send at its home, and exchanges its ordering ticket. No earlier ticket may be outstanding.
+func (x *pendingSend) redirectToHome(home route.QueueData) {
+	x.hasHomeBroker, x.isRedirected = true, home.Broker != x.broker.Broker
+	x.broker, x.queueID = x.conn.server.broker(home.Name), x.queueAtHome(home)
+	x.takeHomeOrderTicket(home, &x.homeOrderTicket)
+	x.orderTicket.End()
 }
 
-func (x *sending) joinLine(home route.Share, t *turn.Turn) {
-	x.conn.lines.Take(turn.Queue{Broker: home.Name, Topic: x.topic.Name, ID: rocketmq.TypeLite}, t)
+func (x *pendingSend) takeHomeOrderTicket(home route.QueueData, t *turn.Turn) {
+	x.conn.sendOrder.Take(turn.Queue{Broker: home.Name, Topic: x.topic.Name, ID: rocketmq.TypeLite}, t)
 }
 
-// queueAt returns the parent's queue at a home. The sends to one queue of the client stay together there.
-func (x *sending) queueAt(home route.Share) int32 {
+// queueAtHome returns the parent's queue at a home. The sends to one queue of the client stay together there.
+func (x *pendingSend) queueAtHome(home route.QueueData) int32 {
 	queueID := max(x.queueID, 0)
-	if home.Broker == x.to.Broker && queueID < x.topic.Accepting(home) {
+	if home.Broker == x.broker.Broker && queueID < x.topic.AcceptingQueueCount(home) {
 		return queueID
 	}
-	return queueID % max(home.QueuesInUse(), 1)
+	return queueID % max(home.UsableWriteQueues(), 1)
 }
 
-// batchPart is the messages of a batch that have the same home.
+// batchPart holds the messages of a batch that have the same home.
 type batchPart struct {
-	home   route.Share
-	batch  route.Batch
-	places []int // are the indexes of its messages in the send.
+	homeBroker route.QueueData
+	batch      route.Batch
+	indexes    []int // are the indexes of its messages in the send.
 }
 
-// splitByHome makes a part for each home, and moves the parts to the lines of their homes.
-func (x *sending) splitByHome() (parts []*batchPart) {
-	for i, home := range x.homes {
-		at := slices.IndexFunc(parts, func(p *batchPart) bool { return p.home.Broker == home.Broker })
+// splitByHome makes a part for each home, and gives each part an ordering ticket there.
+func (x *pendingSend) splitByHome() (parts []*batchPart) {
+	for i, home := range x.homeByMessage {
+		at := slices.IndexFunc(parts, func(p *batchPart) bool { return p.homeBroker.Broker == home.Broker })
 		if at < 0 {
-			batch := route.Batch{Listed: true, Lane: x.batch.Lane, Turn: new(turn.Turn)}
-			x.joinLine(home, batch.Turn)
-			at, parts = len(parts), append(parts, &batchPart{home: home, batch: batch})
+			batch := route.Batch{SentAsBatch: true, ShardKey: x.batch.ShardKey, OrderTicket: new(turn.Turn)}
+			x.takeHomeOrderTicket(home, batch.OrderTicket)
+			at, parts = len(parts), append(parts, &batchPart{homeBroker: home, batch: batch})
 		}
 		p := parts[at]
-		p.batch.Messages, p.places = append(p.batch.Messages, x.messages[i]), append(p.places, i)
+		p.batch.Messages, p.indexes = append(p.batch.Messages, x.messages[i]), append(p.indexes, i)
 	}
-	x.turn.End()
+	x.orderTicket.End()
 	return parts
 }
 
 // storeAtHomes stores a batch whose messages have different homes. The send succeeds only if all parts do.
-func (x *sending) storeAtHomes() error {
+func (x *pendingSend) storeAtHomes() error {
 	// The client repeats the whole batch after a failure, and each repeat would store the other parts again.
-	if i := slices.IndexFunc(x.homes, route.Share.Gone); i >= 0 && !x.OneWay() {
-		return client.ErrNoMaster.WithMsg("the broker group %s has no master", x.homes[i].Name).
+	if i := slices.IndexFunc(x.homeByMessage, route.QueueData.InLongOutage); i >= 0 && !x.OneWay() {
+		return client.ErrNoMaster.WithMsg("the broker group %s has no master", x.homeByMessage[i].Name).
 			WithRemedy("see `tandemctl status`")
 	}
 	x.results = make([]*client.Result, len(x.messages))
 	return cmp.Or(route.DoAll(x.splitByHome(), func(p *batchPart) error {
-		defer p.batch.Turn.End()
-		b, queueID := x.conn.s.broker(p.home.Name), x.queueAt(p.home)
+		defer p.batch.OrderTicket.End()
+		b, queueID := x.conn.server.broker(p.homeBroker.Name), x.queueAtHome(p.homeBroker)
 		if x.OneWay() {
 			return b.putOneWay(x.ctx, x.topic, queueID, p.batch, nil)
 		}
-		results, err := b.put(x.ctx, queueID, p.batch, false)
+		results, err := b.StoreBatch(x.ctx, queueID, p.batch, false)
 		if err != nil {
 			return err
 		}
 		for i, result := range results {
-			x.results[p.places[i]] = result
+			x.results[p.indexes[i]] = result
 		}
-		_, err = statusOf(results[0])
+		_, err = answerForPut(results[0])
 		return err
 	})...)
 }
 
 // worstResult returns the result whose status is the status of the send.
-func (x *sending) worstResult() *client.Result {
-	for i := range x.homes {
+func (x *pendingSend) worstResult() *client.Result {
+	for i := range x.homeByMessage {
 		if x.results[i].GetStatus() != client.StatusOK {
 			return x.results[i]
 		}
@@ -187,18 +187,18 @@ func (x *sending) worstResult() *client.Result {
 }
 
 // transactionID returns the id by which the client ends the transaction of a half message.
-func (x *sending) transactionID() string {
+func (x *pendingSend) transactionID() string {
 	if x.isRedirected {
-		return x.results[0].GetMessageId() + homeSeparator + x.to.Name
+		return x.results[0].GetMessageId() + homeSeparator + x.broker.Name
 	}
 	return x.results[0].GetMessageId()
 }
 
-// transactionHome is the inverse of transactionID. It returns the broker group that has the half message, and its id.
-func (r *request) transactionHome() (*broker, string) {
+// transactionBroker is the inverse of transactionID. It returns the broker group that has the half message, and its id.
+func (r *Request) transactionBroker() (*Broker, string) {
 	id, name, isRedirected := strings.Cut(r.Field("transactionId"), homeSeparator)
-	if home := r.conn.s.broker(name); isRedirected && home != nil {
+	if home := r.conn.server.broker(name); isRedirected && home != nil {
 		return home, id
 	}
-	return r.broker(), r.Field("transactionId")
+	return r.Broker(), r.Field("transactionId")
 }

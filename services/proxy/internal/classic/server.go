@@ -20,46 +20,49 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
-	"github.com/tandemlog/tandem/services/proxy/internal/placement"
+	"github.com/tandemlog/tandem/services/proxy/internal/peers"
 )
 
-// requestTime bounds the work on a request. Clients wait 3 s, and the Java client then closes its connection.
-const requestTime = 2500 * time.Millisecond
+// requestTimeout bounds the work on a request. Clients wait 3 s, and the Java client then closes its connection.
+const requestTimeout = 2500 * time.Millisecond
 
 // Options are the settings of a Server.
 type Options struct {
 	ClusterName string
 	// Advertise has the host:port at which clients reach a broker group, by its name; "" stands for all other groups.
 	Advertise map[string]string
-	// InternalPorts are the ports whose clients reach the proxy directly, so that Advertise does not apply to them.
-	InternalPorts []int
-	// Ports has the port that serves only one broker group, by its name.
-	Ports map[string]uint16
-	// CreateTopics lets a send create its topic, with at most Queues queues in each broker group.
-	CreateTopics bool
-	Queues       int32
+	// PortsWithoutAdvertise are the ports whose clients reach the proxy directly, so Advertise does not apply to them.
+	PortsWithoutAdvertise []int
+	// PortByBroker has the port that serves only one broker group, by its name.
+	PortByBroker map[string]uint16
+	// AutoCreateTopics lets a send create its topic, with at most DefaultQueues queues in each broker group.
+	AutoCreateTopics bool
+	DefaultQueues    int32
 	// AllowAdmin serves the requests that change topics, groups and offsets, also where rights are not enforced.
-	AllowAdmin bool
-	MaxPulled  int32 // messages in the answer to a pull
-	// MaxPulledBytes bounds the records in that answer; the first may have more.
-	MaxPulledBytes int32
-	MaxBody        int   // bytes
-	MaxMemory      int64 // bytes that all connections may hold
+	AllowAdmin      bool
+	MaxPullMessages int32 // messages in the answer to a pull
+	// MaxPullBytes bounds the records in that answer; the first may have more.
+	MaxPullBytes int32
+	MaxBody      int   // the most bytes in the body of a send
+	MaxMemory    int64 // bytes that all connections may hold
 	// SendTimeout is the time that producers give a send.
 	SendTimeout time.Duration
 	// Tracer makes the spans of sends and changes; nil: no spans are exported.
 	Tracer trace.Tracer
-	// OldClient is called before a route goes to a client that uses the VIP channel by default; may be nil.
-	OldClient func()
-	// View returns what is known of the proxies that routes may name.
-	View func(context.Context) *placement.View
+	// OpenVIPPorts is called before a route goes to a client that uses the VIP channel by default; may be nil.
+	OpenVIPPorts func()
+	// ProxyView returns what is known of the proxies that routes may name.
+	ProxyView func(context.Context) *peers.View
+	// IsIsolatedFromPeers reports whether the proxy is isolated and hears from no other proxy.
+	IsIsolatedFromPeers func() bool
 
 	Log   *slog.Logger
 	Meter metric.Meter
 }
 
-// Port says what a further port is for.
+// Port describes an additional port on which the server listens.
 type Port struct {
 	// Broker names the broker group that its requests mean; empty: any.
 	Broker string
@@ -70,57 +73,53 @@ type Port struct {
 
 // Server serves connections. Its methods may be called concurrently, Run once.
 type Server struct {
-	o        Options
-	core     *core.Core
-	requests map[int32]*kind
-	brokers  []*broker
-	groups   *groups
-	clients  *clients
-	memory   atomic.Int64 // bytes
-	resumed  atomic.Int64 // bytes of the pulls that run after a wait
-	wakeups  wakeups
-	workers  workers
-	pacer    grpcx.Pacer
-	resolved sync.Map // the host of an advertised address -> netip.Addr
+	opts             Options
+	core             *core.Core
+	requestTypes     map[int32]*RequestType
+	brokers          []*Broker
+	groups           *groupRegistry
+	clients          *clientRegistry
+	usedMemory       atomic.Int64 // the bytes that all connections hold
+	resumedPullBytes atomic.Int64 // bytes of the pulls that run after a wait
+	wokenPulls       wokenPullQueue
+	workers          workerPool
+	cpuPacer         grpcx.Pacer
+	resolvedHosts    sync.Map // the host of an advertised address -> netip.Addr
 
-	accepted  atomic.Uint32 // counts connections
-	sendTimes sendTimes
-	pullTimes sharedContexts                    // see boundedPull
-	successor atomic.Pointer[map[string]string] // see HandOver
+	acceptedConnCount atomic.Uint32 // counts connections
+	sendDeadlines     sendDeadlines
+	pullContexts      sharedContexts
+	redirectAddresses atomic.Pointer[map[string]string] // the addresses that RedirectRoutes has set
 
-	holdsBriefly atomic.Bool // see ShortenPulls
+	shortensLongPolls atomic.Bool // says that long polls last briefHold at most
 
-	stopping  chan struct{} // closed when Run begins to stop
-	mu        sync.Mutex    // guards conns, and the closing of stopping
-	conns     map[*conn]bool
-	turnsAway bool // see TurnAway
-	readers   sync.WaitGroup
+	stopping     chan struct{} // closed when Run begins to stop
+	mu           sync.Mutex    // guards conns, and the closing of stopping
+	conns        map[*conn]bool
+	refusesConns bool // is set by SetRefusingConns
+	connReaders  sync.WaitGroup
 }
 
-// New makes a server. It fails if a request declares no right.
+// New makes a server for the requests of producers and consumers. It fails if a request declares no right.
 func New(o Options, c *core.Core) (*Server, error) {
-	requests, err := byCode(table())
-	if err != nil {
-		return nil, err
-	}
-	s := &Server{o: o, core: c, requests: requests, stopping: make(chan struct{}), conns: map[*conn]bool{}}
-	s.sendTimes.timeout = o.SendTimeout
-	s.wakeups.setUp(s)
+	s := &Server{opts: o, core: c, stopping: make(chan struct{}), conns: map[*conn]bool{}}
+	s.sendDeadlines.clientTimeout = o.SendTimeout
+	s.wokenPulls.setUp(s)
 	for _, b := range c.Brokers() {
 		s.brokers = append(s.brokers, newBroker(s, b))
 	}
-	s.makeLanes()
-	s.pullTimes = sharedContexts{parent: tracing.Untraced(context.Background())}
-	s.groups, s.clients = newGroups(s.brokers), newClients()
+	s.initSendLimits()
+	s.pullContexts = sharedContexts{parent: tracing.Untraced(context.Background())}
+	s.groups, s.clients = newGroupRegistry(s.brokers), newClientRegistry()
 	set := instrument.New(o.Meter)
 	set.Gauge("proxy.classic.connections", "{connection}", "Connections of classic clients", func() int64 {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return int64(len(s.conns))
 	})
-	set.Gauge("proxy.classic.memory", "By", "What their requests, answers and subscriptions hold", s.memory.Load)
+	set.Gauge("proxy.classic.memory", "By", "What their requests, answers and subscriptions hold", s.usedMemory.Load)
 	set.LogErr(o.Log)
-	return s, nil
+	return s, s.AddRequestTypes(slices.Concat(s.ProducerRequests(), s.ConsumerRequests()))
 }
 
 func (s *Server) connections() []*conn {
@@ -129,24 +128,25 @@ func (s *Server) connections() []*conn {
 	return slices.Collect(maps.Keys(s.conns))
 }
 
-// Serve takes over a connection, and returns at once.
-func (s *Server) Serve(nc net.Conn) { s.serve(nc, Port{}) }
+// ServeConn takes over a connection, and returns at once.
+func (s *Server) ServeConn(nc net.Conn) { s.serveConnOnPort(nc, Port{}) }
 
-func (s *Server) serve(nc net.Conn, port Port) {
+func (s *Server) serveConnOnPort(nc net.Conn, port Port) {
 	c := newConn(s, nc, port)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// Half of the memory is left to the requests of those that are connected.
-	if full := int64(len(s.conns)+1)*connCost > s.o.MaxMemory/2; full || s.turnsAway || isClosed(s.stopping) {
+	full := int64(len(s.conns)+1)*connCost > s.opts.MaxMemory/2
+	if full || s.refusesConns || syncx.IsClosed(s.stopping) {
 		if full {
 			s.core.Limits.Reach(core.LimitRequests)
 			s.logFailure("Connect", c, errBusy)
 		}
-		go c.close() // TLS may block
+		go c.close() // Closing a TLS connection may block.
 		return
 	}
 	s.conns[c] = true
-	s.readers.Go(func() {
+	s.connReaders.Go(func() {
 		c.run()
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -154,8 +154,10 @@ func (s *Server) serve(nc net.Conn, port Port) {
 	})
 }
 
-// Accept serves a further port until ctx ends. secure makes the handshake of a connection.
-func (s *Server) Accept(ctx context.Context, ln net.Listener, port Port, secure func(net.Conn) (net.Conn, error)) {
+// ServeListener serves a further port until ctx ends. secure makes the handshake of a connection.
+func (s *Server) ServeListener(
+	ctx context.Context, ln net.Listener, port Port, secure func(net.Conn) (net.Conn, error),
+) {
 	var handshakes sync.WaitGroup
 	defer handshakes.Wait()
 	defer context.AfterFunc(ctx, func() { _ = ln.Close() })()
@@ -173,7 +175,7 @@ func (s *Server) Accept(ctx context.Context, ln net.Listener, port Port, secure 
 		handshakes.Go(func() {
 			stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
 			if nc, err := secure(raw); stop() && err == nil {
-				s.serve(nc, port)
+				s.serveConnOnPort(nc, port)
 			} else {
 				_ = raw.Close() // secure has reported it
 			}
@@ -187,12 +189,12 @@ func (s *Server) Run(ctx context.Context) error {
 	ctx = tracing.Untraced(ctx)
 	var all sync.WaitGroup
 	all.Go(func() { s.resolveHosts(ctx) })
-	all.Go(func() { s.followRights(ctx) })
-	all.Go(func() { s.groups.watchSilence(ctx) })
+	all.Go(func() { s.watchRights(ctx) })
+	all.Go(func() { s.groups.watchSilentMembers(ctx) })
 	for _, b := range s.brokers {
-		all.Go(func() { b.relay(ctx) })
-		all.Go(func() { b.watchEnds(ctx) })
-		all.Go(func() { b.commits.run(ctx) })
+		all.Go(func() { b.relayMembers(ctx) })
+		all.Go(func() { b.watchQueueEnds(ctx) })
+		all.Go(func() { b.committer.run(ctx) })
 	}
 	<-ctx.Done()
 	all.Wait() // without the streams, the coordinators keep the members while they move to another proxy
@@ -203,102 +205,99 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	s.mu.Unlock()
 	all.Wait()
-	s.readers.Wait()
+	s.connReaders.Wait()
 	s.workers.stop()
 	return nil
 }
 
-func isClosed(ch <-chan struct{}) bool {
-	select {
-	case <-ch:
-		return true
-	default:
-		return false
-	}
+// requestContext returns the context of a request. It does not end with the connection: a one-way send outlives that.
+func requestContext() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(tracing.Untraced(context.Background()), requestTimeout)
 }
 
-// bounded returns the context of a request. It does not end with the connection: a one-way send outlives that.
-func bounded() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(tracing.Untraced(context.Background()), requestTime)
-}
-
-// handle carries out a request that is no send.
-func (s *Server) handle(k *kind, r *request) (a answer) {
+// handle carries out a request that is not a send.
+func (s *Server) handle(k *RequestType, r *Request) (a Answer) {
 	var err error
 	if r.pull != nil {
-		a, err = r.pull.ended(s.holdOn(r.pull))
+		a, err = r.pull.endStep(s.resumePull(r.pull))
 	} else {
-		a, err = s.begin(k, r)
+		a, err = s.dispatchNewRequest(k, r)
 	}
-	return s.report(k, r, a, err)
+	return s.recordAndBuildAnswer(k, r, a, err)
 }
 
-// report measures and logs the outcome of a request, and returns its answer.
-func (s *Server) report(k *kind, r *request, a answer, err error) answer {
+// recordAndBuildAnswer measures and logs the outcome of a request, and returns its answer.
+func (s *Server) recordAndBuildAnswer(k *RequestType, r *Request, a Answer, err error) Answer {
 	switch {
 	case err == nil:
 	case errors.Is(err, errParked):
-		return answer{parked: true}
-	case errors.Is(r.refused, errGoAway):
-		a = answer{code: goAway, remark: remarkOf(err)}
+		return Answer{parked: true}
+	case errors.Is(r.refusal, errGoAway):
+		a = Answer{Code: goAway, Remark: remarkOf(err)}
 	default:
-		a = k.failed(r, err)
+		a = k.errorAnswer(r, err)
 	}
-	outcome := core.Outcome{Method: k.name, Code: a.code.String()}
-	s.core.Measure(context.Background(), outcome, time.Since(r.began))
-	if err != nil && !isClosed(s.stopping) && !errors.Is(err, errQuiet) {
-		s.log(outcome, r.conn, err, levelOf(err))
+	outcome := core.Outcome{Method: k.Name, Code: a.Code.String()}
+	s.core.Measure(context.Background(), outcome, time.Since(r.startedAt))
+	if err != nil && !syncx.IsClosed(s.stopping) && !errors.Is(err, errNotLogged) {
+		s.logThrottled(outcome, r.conn, err, logLevelOf(err))
 	}
 	return a
 }
 
-// begin gives a request its context, and carries it out.
-func (s *Server) begin(k *kind, r *request) (answer, error) {
-	r.began = time.Now()
-	ctx, cancel := s.boundedFor(r)
+// dispatchNewRequest gives a request its context, and carries it out.
+func (s *Server) dispatchNewRequest(k *RequestType, r *Request) (Answer, error) {
+	r.startedAt = time.Now()
+	ctx, cancel := s.contextFor(r)
 	defer cancel()
-	return s.carryOut(ctx, k, r)
+	return s.dispatch(ctx, k, r)
 }
 
-// carryOut checks the right of a request, and calls its handler.
-func (s *Server) carryOut(ctx context.Context, k *kind, r *request) (a answer, _ error) {
-	err := r.refused
+// dispatch checks the right of a request, and calls its handler.
+func (s *Server) dispatch(ctx context.Context, k *RequestType, r *Request) (a Answer, _ error) {
+	err := r.refusal
 	if err == nil {
-		r.kind, r.who = k, r.conn.peer.ByFields(k.name, r.Command, r.body)
+		r.requestType, r.Caller = k, r.conn.authenticator.ClassicCaller(k.Name, r.Command, r.Body)
 		err = r.authorize()
 	}
 	switch {
 	case err != nil:
-	case k.handle == nil:
-		err = k.notSupported(r.Code)
-	case k.changes && !s.mayChange():
-		err = errNoAdmin(k.instead)
-	case k.changes:
-		ctx, span := s.startChange(ctx, k)
-		a, err = k.handle(s, ctx, r)
-		endRequestSpan(span, a, err)
+	case k.Handler == nil:
+		err = k.UnsupportedError(r.Code)
+	case k.IsAdminChange && !s.AllowsAdminChanges():
+		err = errAdminDisabled(k.CtlCommand)
+	case k.IsAdminChange:
+		ctx, span := r.StartAdminChangeSpan(ctx)
+		a, err = k.Handler(ctx, r)
+		EndSpan(span, a, err)
 		r.audit(err)
 	default:
-		a, err = k.handle(s, ctx, r)
+		a, err = k.Handler(ctx, r)
 	}
 	return a, err
 }
 
-// logFailure logs an error that no answer has, unless it is nil. An outage is no warning here, as each change of the
+// logFailure logs an error that no client gets, unless it is nil. An outage is logged as Info, as each change of the
 // master brings one, and the polls of the broker group warn if it lasts.
 func (s *Server) logFailure(what string, c *conn, err error) {
-	if err == nil || isClosed(s.stopping) {
+	if err == nil || syncx.IsClosed(s.stopping) {
 		return
 	}
-	level := levelOf(err)
+	level := logLevelOf(err)
 	if core.Outage(err) {
 		level = slog.LevelInfo
 	}
-	s.log(core.Outcome{Method: what, Code: codeOf(err).String()}, c, err, level)
+	s.logThrottled(core.Outcome{Method: what, Code: codeOf(err).String()}, c, err, level)
 }
 
-// levelOf is Warn for the failures that are not the client's fault.
-func levelOf(err error) slog.Level {
+// LogFailure logs an error that the request's answer does not show, unless it is nil.
+func (r *Request) LogFailure(what string, err error) { r.conn.server.logFailure(what, r.conn, err) }
+
+// LogFailure logs an error that concerns no particular client, unless it is nil.
+func (b *Broker) LogFailure(what string, err error) { b.server.logFailure(what, nil, err) }
+
+// logLevelOf is Warn for the failures that are not the client's fault.
+func logLevelOf(err error) slog.Level {
 	class := errdefs.ClassOf(err)
 	if core.Outage(err) || class == errdefs.ResourceExhausted || class == errdefs.DataLoss {
 		return slog.LevelWarn
@@ -306,16 +305,16 @@ func levelOf(err error) slog.Level {
 	return slog.LevelInfo
 }
 
-// log reports a failure, unless one like it was just reported.
-func (s *Server) log(o core.Outcome, c *conn, err error, level slog.Level) {
+// logThrottled reports a failure, unless one like it was just reported.
+func (s *Server) logThrottled(o core.Outcome, c *conn, err error, level slog.Level) {
 	if !s.core.MayLog(o) {
 		return
 	}
 	client := ""
 	if c != nil {
-		client = c.remote
+		client = c.remoteAddrText
 	}
-	s.o.Log.LogAttrs(context.Background(), level, "request of a classic client failed",
+	s.opts.Log.LogAttrs(context.Background(), level, "request of a classic client failed",
 		slog.String("method", o.Method), slog.String("code", o.Code), slog.String("client", client),
 		slog.String("error", fmt.Sprintf("%.2048s", err)))
 }

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"io"
 	"net"
+	"sync"
 	"syscall"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
@@ -14,10 +16,10 @@ import (
 // socket writes to a plain TCP connection without waiting. Only the connection's writer calls tryWrite.
 type socket struct {
 	raw syscall.RawConn
-	// attempt writes out and sets written. It is made once, because a closure for each write would be allocated.
-	attempt func(fd uintptr) bool
-	out     []byte
-	written int
+	// rawWriteFunc writes toWrite and sets written. It is made once, as a closure for each write would be allocated.
+	rawWriteFunc func(fd uintptr) bool
+	toWrite      []byte
+	written      int
 }
 
 // socketOf returns nil for a connection whose writes may always block, as with TLS.
@@ -27,16 +29,16 @@ func socketOf(nc net.Conn) *socket {
 		return nil
 	}
 	s := &socket{raw: raw}
-	s.attempt = func(fd uintptr) bool {
-		s.written, _ = syscall.Write(int(fd), s.out) // see tryWrite
+	s.rawWriteFunc = func(fd uintptr) bool {
+		s.written, _ = syscall.Write(int(fd), s.toWrite) // see tryWrite
 		return true
 	}
 	return s
 }
 
-// resetAtClose chooses whether the kernel resets the connection when its socket is closed, which the death of the
+// setTCPResetOnClose chooses whether the kernel resets the connection when its socket is closed, which the death of the
 // process does too. The Java client 4 fails its pulls after a reset, but waits 30 s for them after an orderly end.
-func resetAtClose(nc net.Conn, on bool) {
+func setTCPResetOnClose(nc net.Conn, on bool) {
 	if secured, ok := nc.(*tls.Conn); ok {
 		nc = secured.NetConn()
 	}
@@ -53,14 +55,14 @@ func resetAtClose(nc net.Conn, on bool) {
 
 // tryWrite returns how many bytes the socket has taken at once.
 func (s *socket) tryWrite(out []byte) int {
-	s.out, s.written = out, 0
-	_ = s.raw.Write(s.attempt) // the ordinary write of the remaining bytes meets a lasting error again
-	s.out = nil
+	s.toWrite, s.written = out, 0
+	_ = s.raw.Write(s.rawWriteFunc) // the ordinary write of the remaining bytes meets a lasting error again
+	s.toWrite = nil
 	return max(s.written, 0)
 }
 
-// discard is a read whose bytes the kernel drops without copying them into room.
-func (s *socket) discard(room []byte) (n int, err error) {
+// discardInput is a read whose bytes the kernel drops without copying them into room.
+func (s *socket) discardInput(room []byte) (n int, err error) {
 	closed := s.raw.Read(func(fd uintptr) bool {
 		for err = syscall.EINTR; errors.Is(err, syscall.EINTR); {
 			n, _, err = syscall.Recvfrom(int(fd), room, syscall.MSG_TRUNC)
@@ -71,4 +73,85 @@ func (s *socket) discard(room []byte) (n int, err error) {
 		return 0, cmp.Or(closed, err, io.ErrUnexpectedEOF)
 	}
 	return n, nil
+}
+
+// These are sizes in bytes.
+const (
+	// readAheadSize is how much a connection reads at once while its client sends more than readBuffer holds.
+	readAheadSize = 64 << 10
+	// bodySizeStep is the distance between the sizes of pooled bodies. requestCost covers what a body leaves unused.
+	bodySizeStep = 2 << 10
+)
+
+// socketReader is the socket as the connection's reader sees it. Timers bound its reads, because gRPC lifts the
+// deadlines of a connection after it has handed it over.
+type socketReader struct {
+	conn             *conn
+	readTimeoutTimer *time.Timer // closes the connection.
+	inFrame          bool        // A part of the current frame has arrived.
+	frameTimerSet    bool        // The timer has been set for that frame.
+	lastReadFull     bool        // The last read has got all that it asked for.
+	readAheadBuffer  *[]byte     // holds readAhead; it is nil if that is empty.
+	readAhead        []byte
+}
+
+// Read implements io.Reader.
+func (s *socketReader) Read(p []byte) (n int, err error) {
+	if len(s.readAhead) == 0 {
+		s.beforeWait()
+		// An idle connection must not hold a read-ahead buffer, so only the rest of a frame is awaited with one.
+		if !s.inFrame || !s.lastReadFull || len(p) > readBuffer || !s.conn.chargeSpareMemory(readAheadSize) {
+			n, err = s.conn.netConn.Read(p)
+			s.lastReadFull = n == len(p)
+			return n, err
+		}
+		s.readAheadBuffer = takeBodyBuffer(readAheadSize)
+		n, err = s.conn.netConn.Read(*s.readAheadBuffer)
+		s.readAhead, s.lastReadFull = (*s.readAheadBuffer)[:n], n == readAheadSize
+	}
+	n = copy(p, s.readAhead)
+	if s.readAhead = s.readAhead[n:]; len(s.readAhead) > 0 {
+		return n, nil // The next read of the socket repeats an error.
+	}
+	releaseBodyBuffer(s.readAheadBuffer)
+	s.readAheadBuffer, s.readAhead = nil, nil
+	s.conn.tryChargeMemory(-readAheadSize)
+	return n, err
+}
+
+// beforeWait starts the sends that the reader has checked, and sets the timer. Each frame gets its own time, however
+// long the frames of the same read have waited.
+func (s *socketReader) beforeWait() {
+	s.conn.startStagedSends()
+	switch {
+	case !s.inFrame:
+		s.readTimeoutTimer.Reset(IdleTimeout)
+	case !s.frameTimerSet:
+		s.frameTimerSet = true
+		s.readTimeoutTimer.Reset(stallTimeout)
+	}
+}
+
+// chargeSpareMemory is tryChargeMemory for an optional buffer. It leaves most of the budget to requests.
+func (c *conn) chargeSpareMemory(n int) bool {
+	return c.server.usedMemory.Load()+int64(n) <= c.server.opts.MaxMemory/4 && c.tryChargeMemory(n)
+}
+
+// bodyPools has the unused buffers of each size. They are not cleared, as a read overwrites all that is used of them.
+var bodyPools [maxInlineBody / bodySizeStep]sync.Pool
+
+// takeBodyBuffer returns a buffer for a size from 1 to maxInlineBody.
+func takeBodyBuffer(size int) *[]byte {
+	class := (size - 1) / bodySizeStep
+	if b, ok := bodyPools[class].Get().(*[]byte); ok {
+		return b
+	}
+	return new(make([]byte, (class+1)*bodySizeStep))
+}
+
+// releaseBodyBuffer takes a buffer of takeBodyBuffer back, unless it is nil.
+func releaseBodyBuffer(b *[]byte) {
+	if b != nil {
+		bodyPools[len(*b)/bodySizeStep-1].Put(b)
+	}
 }

@@ -1,4 +1,4 @@
-package classic
+package classic_test
 
 import (
 	"errors"
@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/mqadmin"
 )
 
 var update = flag.Bool("update", false, "write the support page")
@@ -30,39 +32,59 @@ names the ACL permissions that the caller needs when [ACLs](../guides/acl.md) ar
 - TOOLS_CONSUMER is the consumer group that mqadmin uses to read messages.
 `
 
+func allRequests() []classic.RequestType {
+	s := new(classic.Server)
+	return slices.Concat(s.ProducerRequests(), s.ConsumerRequests(), new(mqadmin.Handlers).RequestTypes())
+}
+
 func supportPage() string {
+	var reading, changing, accounts, unsupported []classic.RequestType
+	for _, k := range new(mqadmin.Handlers).RequestTypes() {
+		switch {
+		case k.Handler == nil:
+			unsupported = append(unsupported, k)
+		case k.IsAdminChange:
+			changing = append(changing, k)
+		case strings.HasPrefix(k.Name, "AUTH_"):
+			accounts = append(accounts, k)
+		default:
+			reading = append(reading, k)
+		}
+	}
 	var page strings.Builder
 	page.WriteString(pageHead)
 	for _, part := range []struct {
 		title string
-		kinds []kind
+		kinds []classic.RequestType
 	}{
-		{"Name server and producers", producerRequests()},
-		{"Consumers", consumerRequests()},
-		{"Tools", slices.Concat(messageRequests(), brokerRequests(), toolRequests(), liteRequests())},
+		{"Name server and producers", new(classic.Server).ProducerRequests()},
+		{"Consumers", new(classic.Server).ConsumerRequests()},
+		{"Tools", reading},
 		{
-			"Tools that change something\n\nIf ACLs are not enforced, the proxy refuses the requests in this table " +
+			"Tools that change something\n\nIf ACLs are not enforced, the proxy refuses these requests " +
 				"unless you set\n`proxy.classic.allowAdmin: true`.",
-			slices.Concat(changeRequests(), routeRequests()),
+			changing,
 		},
 		{
-			"Users and ACLs\n\nIf ACLs are off, the proxy answers the requests in this table with the error code 3 " +
+			"Users and ACLs\n\nIf ACLs are off, the proxy answers these requests with the error code 3 " +
 				"(not supported).\nIf ACLs are on, these requests need a Super account.\n" +
 				"Tandem enforces this even with `rights.mode: audit`, which otherwise only logs missing permissions.",
-			accountRequests(),
+			accounts,
 		},
 	} {
 		fmt.Fprintf(&page, "\n## %s\n\n| Requests | Needs |\n|---|---|\n", part.title)
-		writeGroups(&page, "| %s | %s |\n", part.kinds, func(k kind) string { return k.right.text })
+		writeGroups(&page, "| %s | %s |\n", part.kinds, func(k classic.RequestType) string { return k.Right.Doc })
 	}
 	page.WriteString("\n## Not supported\n\nFor a caller with an account, the proxy answers these requests with the " +
 		"error code 3 (not supported).\nIt gives the same answer to every request that this page does not list.\n\n")
-	writeGroups(&page, "- %s: %s.\n", unsupportedRequests(), func(k kind) string { return k.replacement })
+	writeGroups(&page, "- %s: %s.\n", unsupported, func(k classic.RequestType) string { return k.UnsupportedAdvice })
 	return page.String()
 }
 
-// writeGroups writes one line for all requests that have the same text.
-func writeGroups(page *strings.Builder, format string, kinds []kind, textOf func(kind) string) {
+// writeGroups writes the requests that have the same text together, at most five in a line.
+func writeGroups(
+	page *strings.Builder, format string, kinds []classic.RequestType, textOf func(classic.RequestType) string,
+) {
 	var texts []string
 	requests := map[string][]string{}
 	for _, k := range kinds {
@@ -70,10 +92,12 @@ func writeGroups(page *strings.Builder, format string, kinds []kind, textOf func
 		if requests[text] == nil {
 			texts = append(texts, text)
 		}
-		requests[text] = append(requests[text], fmt.Sprintf("%d %s (%s)", k.code, k.name, k.about))
+		requests[text] = append(requests[text], fmt.Sprintf("%d %s (%s)", k.Code, k.Name, k.About))
 	}
 	for _, text := range texts {
-		fmt.Fprintf(page, format, strings.Join(requests[text], ",<br> "), text)
+		for line := range slices.Chunk(requests[text], 5) {
+			fmt.Fprintf(page, format, strings.Join(line, ",<br> "), text)
+		}
 	}
 }
 
@@ -89,22 +113,23 @@ func TestTheSupportPage(t *testing.T) {
 		t.Errorf("%s is out of date (%v): run this test with -update", name, err)
 	}
 	seen := map[int32]bool{}
-	for _, k := range table() {
-		if seen[k.code] {
-			t.Errorf("%d is listed twice", k.code)
+	for _, k := range allRequests() {
+		if seen[k.Code] {
+			t.Errorf("%d is listed twice", k.Code)
 		}
-		seen[k.code] = true
-		if k.handle == nil && !strings.Contains(k.notSupported(k.code).Error(), "`tandemctl ") {
-			t.Errorf("the refusal of %s names no replacement", k.name)
+		seen[k.Code] = true
+		if k.Handler == nil && !strings.Contains(k.UnsupportedError(k.Code).Error(), "`tandemctl ") {
+			t.Errorf("the refusal of %s names no replacement", k.Name)
 		}
 	}
 }
 
 func TestNoRequestIsServedWithoutARight(t *testing.T) {
-	if _, err := byCode(table()); err != nil {
+	if err := new(classic.Server).AddRequestTypes(allRequests()); err != nil {
 		t.Error(err)
 	}
-	if _, err := byCode(append(table(), kind{code: 1, name: "NEW"})); !errors.Is(err, authz.ErrNoRight) {
+	withNew := append(allRequests(), classic.RequestType{Code: 1, Name: "NEW"})
+	if err := new(classic.Server).AddRequestTypes(withNew); !errors.Is(err, authz.ErrNoRight) {
 		t.Errorf("a request without a right: %v", err)
 	}
 }

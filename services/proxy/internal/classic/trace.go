@@ -12,20 +12,20 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/internal/sendgroup"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 )
 
 var serverSpan = []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindServer)}
 
 // startSpan begins a trace for a send, or goes on with the application's trace. For a send that is not recorded it
 // returns ctx, which is untraced.
-func (x *sending) startSpan(ctx context.Context) context.Context {
-	tracer := x.conn.s.o.Tracer
+func (x *pendingSend) startSpan(ctx context.Context) context.Context {
+	tracer := x.conn.server.opts.Tracer
 	if tracer == nil {
 		return ctx
 	}
 	parent := context.Background()
-	if properties := x.firstProperties(); strings.Contains(properties, record.PropertyTraceParent) {
+	if properties := x.firstMessageProperties(); strings.Contains(properties, record.PropertyTraceParent) {
 		carrier := propagation.MapCarrier(sendgroup.DecodeProperties([]byte(properties)))
 		parent = propagation.TraceContext{}.Extract(parent, carrier)
 	}
@@ -37,48 +37,49 @@ func (x *sending) startSpan(ctx context.Context) context.Context {
 }
 
 // endSpan ends the span of a recorded send with its outcome.
-func (x *sending) endSpan(a answer, err error) {
-	r, span := x.request, x.span
+func (x *pendingSend) endSpan(a Answer, err error) {
+	r, span := x.Request, x.span
 	if span == nil {
 		return
 	}
 	span.SetAttributes(attribute.String("messaging.system", "rocketmq"),
 		attribute.String("messaging.operation.name", "send"), attribute.String("messaging.operation.type", "send"),
-		attribute.String("messaging.destination.name", fmt.Sprintf("%.127s", r.Field(r.sendNames().topic))),
+		attribute.String("messaging.destination.name", fmt.Sprintf("%.127s", r.Field(r.sendFields().topic))),
 		attribute.String("messaging.message.id", fmt.Sprintf("%.128s", r.uniqueKey())))
-	endRequestSpan(span, a, err)
+	EndSpan(span, a, err)
 }
 
-// startChange begins the trace of an operator's change, such as mqadmin's updateTopic.
-func (s *Server) startChange(ctx context.Context, k *kind) (context.Context, trace.Span) {
-	return tracing.StartEvent(ctx, s.o.Tracer, k.name, serverSpan...)
+// StartAdminChangeSpan begins the trace of an operator's change, such as mqadmin's updateTopic.
+func (r *Request) StartAdminChangeSpan(ctx context.Context) (context.Context, trace.Span) {
+	return tracing.StartEvent(ctx, r.conn.server.opts.Tracer, r.requestType.Name, serverSpan...)
 }
 
-func endRequestSpan(span trace.Span, a answer, err error) {
+// EndSpan ends the span of a request with its outcome.
+func EndSpan(span trace.Span, a Answer, err error) {
 	defer span.End()
 	span.SetAttributes(attribute.String("rpc.system.name", "remoting"),
 		attribute.String("network.protocol.name", "remoting"))
 	switch {
 	case err != nil:
 		tracing.Fail(span, codeOf(err).String(), remarkOf(err))
-	case a.code != success:
-		tracing.Fail(span, a.code.String(), a.remark)
+	case a.Code != success:
+		tracing.Fail(span, a.Code.String(), a.Remark)
 	}
 }
 
-// firstProperties returns the properties of a send's first message, or "" if they are malformed or too long.
-func (r *request) firstProperties() string {
+// firstMessageProperties returns the properties of a send's first message, or "" if they are malformed or too long.
+func (r *Request) firstMessageProperties() string {
 	if !r.isBatch() {
-		if text := r.Field(r.sendNames().properties); len(text) <= record.MaxProperties {
+		if text := r.Field(r.sendFields().properties); len(text) <= record.MaxProperties {
 			return text
 		}
 		return ""
 	}
-	if len(r.body) < batchedHead {
+	if len(r.Body) < batchItemHead {
 		return ""
 	}
-	size := min(int(binary.BigEndian.Uint32(r.body)), len(r.body))
-	first, err := parseBatch(r.body[:size], func(int) error { return nil })
+	size := min(int(binary.BigEndian.Uint32(r.Body)), len(r.Body))
+	first, err := parseBatch(r.Body[:size], func(int) error { return nil })
 	if err != nil || len(first) == 0 {
 		return ""
 	}

@@ -5,9 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/client"
@@ -16,73 +14,74 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
-	"github.com/tandemlog/tandem/services/internal/node"
-	"github.com/tandemlog/tandem/services/internal/sendgroup"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// innerProducers is the group that every Java client has for its own sends.
-const innerProducers = "CLIENT_INNER_PRODUCER"
+// innerProducerGroup is the group that every Java client has for its own sends.
+const innerProducerGroup = "CLIENT_INNER_PRODUCER"
 
-// producer is what a connection has said of its producers. The connection's lock guards it.
-type producer struct {
-	id       string // in its half messages; the client's own is not known before its first heartbeat
-	groups   []string
-	known    *core.Producer
-	language string
-	version  int32
+// connProducerState is what a connection has said of its producers. The connection's lock guards it.
+type connProducerState struct {
+	senderID          string // marks its half messages, as the client's id is not known before its first heartbeat
+	groups            []string
+	checkRegistration *core.Producer
+	language          string
+	version           int32
 }
 
-// changeProducers replaces the producer groups about whose transactions a connection is asked, and returns its id.
-func (s *Server) changeProducers(c *conn, change func(groups []string) []string) string {
+// changeProducerGroups sets the producer groups whose transaction checks a connection gets, and returns its id.
+func (s *Server) changeProducerGroups(c *conn, change func(groups []string) []string) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := &c.producer
 	groups := slices.Compact(slices.Sorted(slices.Values(change(slices.Clone(p.groups)))))
 	if groups = groups[:min(len(groups), core.MaxTopics)]; slices.Equal(groups, p.groups) {
-		return p.id
+		return p.senderID
 	}
-	before := p.known
-	p.id, p.groups, p.known = cmp.Or(p.id, "classic-"+rand.Text()), groups, nil
+	before := p.checkRegistration
+	p.senderID, p.groups, p.checkRegistration = cmp.Or(p.senderID, "classic-"+rand.Text()), groups, nil
 	if len(groups) > 0 {
-		p.known = &core.Producer{ID: p.id, Ask: c.check}
-		s.core.Producers.Add(p.known, groups)
+		p.checkRegistration = &core.Producer{ID: p.senderID, Ask: c.checkTransaction}
+		s.core.Producers.Add(p.checkRegistration, groups)
 	}
 	if before != nil {
 		s.core.Producers.Remove(before)
 	}
-	return p.id
+	return p.senderID
 }
 
 func (s *Server) forgetProducer(c *conn) {
-	s.changeProducers(c, func([]string) []string { return nil })
+	s.changeProducerGroups(c, func([]string) []string { return nil })
 }
 
-func validProducers(group string) bool {
+// IsProducerGroup reports whether a name is a legal producer group of an application.
+func IsProducerGroup(group string) bool {
 	at, _ := rocketmq.Illegal(group)
-	return at < 0 && group != "" && len(group) <= rocketmq.MaxGroup && group != innerProducers
+	return at < 0 && group != "" && len(group) <= rocketmq.MaxGroup && group != innerProducerGroup
 }
 
-// beginTransaction makes a half message one that this connection is asked about first. A message that was consumed and
-// is sent on still names the group of its first producer, and only that group can answer for it.
-func (s *Server) beginTransaction(c *conn, m *node.Message, own string) {
-	own = strings.Clone(own) // it is kept, and not the whole header
-	if group := cmp.Or(m.Property(propProducers), own); group == own && validProducers(own) {
-		m.SetProperty(propProducers, own)
-		// The Go client keeps the level of a consumed message when it begins a transaction with it.
+// markHalfMessageSender marks a half message, so that its checks go to this connection first. A message that was
+// consumed and is forwarded still names the group of its first producer, and only that group can answer for it.
+func (s *Server) markHalfMessageSender(c *conn, m *node.Message, own string) {
+	own = strings.Clone(own) // The stored name must not keep the whole header alive.
+	if group := cmp.Or(m.Property(propProducerGroup), own); group == own && IsProducerGroup(own) {
+		m.SetProperty(propProducerGroup, own)
+		// The Go client keeps the delay level of a consumed message when it begins a transaction with it.
 		if m.Property(record.PropertyConsumed) != "" && m.Property(record.PropertyDelay) != "" && m.ReconsumeTimes == 0 {
 			m.SetProperty(record.PropertyDelay, "0")
 		}
-		m.SetProperty(rocketmq.PropertySender, s.changeProducers(c, func(gs []string) []string { return append(gs, own) }))
+		id := s.changeProducerGroups(c, func(gs []string) []string { return append(gs, own) })
+		m.SetProperty(rocketmq.PropertySender, id)
 	}
 }
 
-// check asks the client about a transaction.
-func (c *conn) check(from *route.Broker, check *client.Check) bool {
-	half, b := check.GetMessage(), c.s.broker(from.Name)
+// checkTransaction asks the client about a transaction.
+func (c *conn) checkTransaction(from *route.Broker, check *client.Check) bool {
+	half, b := check.GetMessage(), c.server.broker(from.Name)
 	c.mu.Lock()
-	has := slices.Contains(c.producer.groups, half.GetMessage().GetProperties()[propProducers])
+	has := slices.Contains(c.producer.groups, half.GetMessage().GetProperties()[propProducerGroup])
 	language := c.producer.language
 	c.mu.Unlock()
 	if !has { // the client would ignore it, and the check would count
@@ -93,39 +92,39 @@ func (c *conn) check(from *route.Broker, check *client.Check) bool {
 	}
 	e, id := c.encoder(b), half.GetMessage().GetProperties()[record.PropertyUniqueKey]
 	e.onlyIPv4 = language == frame.CPP.String()
-	e.add(viewOf(half))
-	_, sent := c.push(checkTransaction, map[string]string{
+	e.appendRecord(recordViewOf(half))
+	_, sent := c.pushRequest(checkTransaction, map[string]string{
 		"tranStateTableOffset": itoa(half.GetQueueOffset()), "commitLogOffset": itoa(half.GetOffset()),
-		"msgId": id, "transactionId": id, "offsetMsgId": record.OffsetMessageID(e.host, half.GetOffset()),
+		"msgId": id, "transactionId": id, "offsetMsgId": record.OffsetMessageID(e.storeHost, half.GetOffset()),
 		"topic": half.GetMessage().GetTopic(), "bname": b.Name,
 	}, e.out, nil)
 	return sent
 }
 
-// endTransaction commits a transaction or rolls it back. Clients do not wait for it; after a failure they are asked.
-func (s *Server) endTransaction(ctx context.Context, r *request) (answer, error) {
-	b, first := r.transactionHome()
-	group, offset, id := r.text("producerGroup"), r.offset("commitLogOffset"), r.text("msgId")
+// endTransaction commits a transaction or rolls it back. Clients do not wait, so a check repairs a failure.
+func (s *Server) endTransaction(ctx context.Context, r *Request) (Answer, error) {
+	b, first := r.transactionBroker()
+	group, offset, id := r.RequiredField("producerGroup"), r.OffsetField("commitLogOffset"), r.RequiredField("msgId")
 	decision := client.Undecided
-	switch outcome := r.int32("commitOrRollback"); outcome {
+	switch outcome := r.Int32Field("commitOrRollback"); outcome {
 	case record.TransactionNone:
 	case record.TransactionCommit:
 		decision = client.Commit
 	case record.TransactionRollback:
 		decision = client.RollBack
 	default:
-		r.fail(errdefs.Invalid("commitOrRollback", "%d is none of 0, 8 and 12", outcome))
+		r.RecordErr(errdefs.Invalid("commitOrRollback", "%d is none of 0, 8 and 12", outcome))
 	}
-	if r.err != nil || decision == client.Undecided {
-		return answer{}, r.err
+	if r.Err != nil || decision == client.Undecided {
+		return Answer{}, r.Err
 	}
-	if !r.who.Unrestricted() { // older clients name no topic, and newer ones leave out its namespace
-		half, err := b.storedAt(ctx, offset)
+	if !r.Caller.Unrestricted() { // older clients name no topic, and newer ones leave out its namespace
+		half, err := b.MessageAtOffset(ctx, offset)
 		if err == nil {
-			err = r.needFound(rights.Pub, sentTo(half), offset)
+			err = r.authorizeStoredTopic(rights.Pub, RealTopic(half), offset)
 		}
 		if err != nil {
-			return answer{}, err
+			return Answer{}, err
 		}
 	}
 	checked := r.Field("fromTransactionCheck")
@@ -134,7 +133,7 @@ func (s *Server) endTransaction(ctx context.Context, r *request) (answer, error)
 		FromCheck: checked == "true" || checked == "1", // the C++ library writes 1
 	}
 	err := b.Producer.End(ctx, ending)
-	// A master of release 4 joins a repeat with a key to its first copy, and gives it that copy's id as transaction id.
+	// A master of release 4 answers a duplicate half message with the first copy's id as the transaction id.
 	if errdefs.ClassOf(err) == errdefs.NotFound && first != "" && first != id {
 		ending.MessageId = first
 		err = b.Producer.End(ctx, ending)
@@ -142,40 +141,5 @@ func (s *Server) endTransaction(ctx context.Context, r *request) (answer, error)
 	if errors.Is(err, client.ErrTransactionShared) { // such a master will ask the producer again
 		err = nil
 	}
-	return answer{}, err
-}
-
-// resumeCheck puts a transaction that was given up as a new half message, about which its producer group is asked.
-func (s *Server) resumeCheck(ctx context.Context, r *request) (answer, error) {
-	b, offset := r.broker(), r.offsetOfID("msgId")
-	if r.err != nil {
-		return answer{}, r.err
-	}
-	stored, err := r.messageAt(ctx, b, offset, rights.Update)
-	if err != nil {
-		return answer{}, err
-	}
-	m, topic := stored.GetMessage(), sentTo(stored)
-	if m.GetTopic() != rocketmq.TopicTransactionCheckMax {
-		return answer{}, errdefs.Invalid("msgId", "names no transaction that was given up").
-			WithRemedy("use the offset message id of a message of %s", rocketmq.TopicTransactionCheckMax)
-	}
-	r.changed = append(r.changed, rights.Topic(topic).String())
-	props := maps.Clone(m.GetProperties())
-	queueID, _ := strconv.ParseInt(props["REAL_QID"], 10, 32) // else queue 0
-	maps.DeleteFunc(props, func(name, _ string) bool { return record.SteersPut(name) || name == rocketmq.PropertySender })
-	props[record.PropertyTransactionMessage] = "true"
-	_, share, err := s.share(ctx, b, topic, anyShare)
-	if err != nil {
-		return answer{}, err
-	}
-	half := sendgroup.MessageOf(&client.Message{
-		Topic: topic, Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & bodyFlags,
-		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(),
-	})
-	results, err := b.put(ctx, int32(queueID)%max(share.Writable, 1), route.Batch{Messages: []node.Message{half}}, false)
-	if err == nil && results[0].GetStatus() != client.StatusOK {
-		err = putError(results[0])
-	}
-	return answer{}, err
+	return Answer{}, err
 }

@@ -10,21 +10,21 @@ import (
 const (
 	// maxIdleWorkers bounds the goroutines that wait for work. No budget counts their stacks.
 	maxIdleWorkers = 256
-	// workerTime is how long a goroutine waits for work at most.
-	workerTime = time.Second
+	// workerIdleTimeout is how long a goroutine waits for work at most.
+	workerIdleTimeout = time.Second
 )
 
-// workers reuses goroutines, as a new one needs a larger stack before it can carry out a request. The zero value is
+// workerPool reuses goroutines, as a new one needs a larger stack before it can carry out a request. The zero value is
 // ready, and its methods may be called concurrently.
-type workers struct {
-	mu      sync.Mutex
-	idle    []chan func() // the last one is used first, as its stack is most likely in the CPU's cache
-	timer   *time.Timer   // runs dismiss; nil: it is not due
-	stopped bool
+type workerPool struct {
+	mu        sync.Mutex
+	idle      []chan func() // the last one is used first, as its stack is most likely in the CPU's cache
+	idleTimer *time.Timer   // runs stopIdle; nil while that is not scheduled
+	stopped   bool
 }
 
-// run runs f beside the caller, at once.
-func (w *workers) run(f func()) {
+// run runs f at once, on an idle or a new goroutine.
+func (w *workerPool) run(f func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	last := len(w.idle) - 1
@@ -36,44 +36,44 @@ func (w *workers) run(f func()) {
 	w.idle = w.idle[:last]
 }
 
-func (w *workers) work(f func()) {
+func (w *workerPool) work(f func()) {
 	for next := make(chan func(), 1); f != nil; f = <-next {
 		grpcx.GrowStack() // the collector shrinks the stacks of idle goroutines
 		f()
-		if !w.rest(next) {
+		if !w.becomeIdle(next) {
 			return
 		}
 	}
 }
 
-// rest reports whether a goroutine may wait for more work on that channel.
-func (w *workers) rest(next chan func()) bool {
+// becomeIdle reports whether a goroutine may wait for more work on that channel.
+func (w *workerPool) becomeIdle(next chan func()) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.stopped || len(w.idle) >= maxIdleWorkers {
 		return false
 	}
-	if w.timer == nil {
-		w.timer = time.AfterFunc(workerTime, w.dismiss)
+	if w.idleTimer == nil {
+		w.idleTimer = time.AfterFunc(workerIdleTimeout, w.stopIdle)
 	}
 	w.idle = append(w.idle, next)
 	return true
 }
 
-// dismiss ends the goroutines that wait for work.
-func (w *workers) dismiss() {
+// stopIdle ends the goroutines that wait for work.
+func (w *workerPool) stopIdle() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, next := range w.idle {
 		close(next)
 	}
-	w.idle, w.timer = nil, nil
+	w.idle, w.idleTimer = nil, nil
 }
 
 // stop has each goroutine end when it has no work.
-func (w *workers) stop() {
+func (w *workerPool) stop() {
 	w.mu.Lock()
 	w.stopped = true
 	w.mu.Unlock()
-	w.dismiss()
+	w.stopIdle()
 }

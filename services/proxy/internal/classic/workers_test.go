@@ -9,7 +9,7 @@ import (
 
 func TestWorkersRunAllAtOnceAndFewStay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var w workers
+		var w workerPool
 		idle := func() int {
 			synctest.Wait()
 			w.mu.Lock()
@@ -33,7 +33,7 @@ func TestWorkersRunAllAtOnceAndFewStay(t *testing.T) {
 				t.Errorf("%d goroutines stay", n)
 			}
 		}
-		<-time.After(2 * workerTime)
+		<-time.After(2 * workerIdleTimeout)
 		if n := idle(); n != 0 {
 			t.Errorf("%d goroutines stay without work", n)
 		}

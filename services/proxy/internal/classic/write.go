@@ -8,9 +8,10 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// Sizes, bytes.
+// These are sizes in bytes.
 const (
 	// headerRoom is enough for the header of a usual answer, and of any answer with records.
 	headerRoom = 384
@@ -21,15 +22,15 @@ const (
 // flushRounds bounds the writes of one flush, so that the answers of others cannot keep its caller for long.
 const flushRounds = 4
 
-// chunk is frames, and the pooled buffer in which they lie.
-type chunk struct {
+// writeChunk holds encoded frames, and the pooled buffer in which they lie.
+type writeChunk struct {
 	frames []byte
 	buffer *[]byte
 }
 
-// grown returns a buffer with the bytes of b, which may be nil, and room for n more. Buffers come from gRPC's pool:
-// allocating them would be most of what a pull costs.
-func grown(b *[]byte, n int) *[]byte {
+// growBuffer returns a buffer with the bytes of b, which may be nil, and room for n more. Buffers come from gRPC's
+// pool: allocating them would be most of what a pull costs.
+func growBuffer(b *[]byte, n int) *[]byte {
 	var have []byte
 	if b != nil {
 		have = *b
@@ -39,137 +40,142 @@ func grown(b *[]byte, n int) *[]byte {
 	}
 	larger := mem.DefaultBufferPool().Get(max(len(have)+n, 2*len(have)))
 	*larger = append((*larger)[:0], have...)
-	release(b)
+	releaseBuffer(b)
 	return larger
 }
 
-// release returns a buffer, which may be nil, to the pool.
-func release(b *[]byte) {
+// releaseBuffer returns a buffer, which may be nil, to the pool.
+func releaseBuffer(b *[]byte) {
 	if b != nil {
 		mem.DefaultBufferPool().Put(b)
 	}
 }
 
-// answer queues the answer to a request, and reports whether the caller must see that write runs.
-func (c *conn) answer(r *request, a answer) (mustWrite bool) {
-	if r.OneWay() || a.code == silence {
+// queueAnswer queues the answer to a request, and reports whether the caller must start write.
+func (c *conn) queueAnswer(r *Request, a Answer) (mustWrite bool) {
+	if r.OneWay() || a.Code == noAnswer {
 		return false
 	}
-	if r.buffer != nil && len(a.body) >= max(largeBody, cap(*r.buffer)/4) { // the budget counts only the body
-		return c.answerInPlace(r, a)
+	if r.answerBuffer != nil && len(a.Body) >= max(largeBody, cap(*r.answerBuffer)/4) { // only the body is budgeted
+		return c.queueAnswerWithoutCopy(r, a)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if a.pulled {
-		return c.queuePulled(r, a)
+	if a.isPull {
+		return c.queuePullAnswer(r, a)
 	}
-	return c.queue(&frame.Command{
-		Encoding: r.Encoding, Code: int32(a.code), Opaque: r.Opaque, Flag: frame.FlagResponse,
-		Remark: a.remark, Fields: a.fields, List: a.list,
-	}, a.body)
+	return c.queueFrame(&frame.Command{
+		Encoding: r.Encoding, Code: int32(a.Code), Opaque: r.Opaque, Flag: frame.FlagResponse,
+		Remark: a.Remark, Fields: a.Fields,
+	}, a.Body)
 }
 
-// answerInPlace is answer for a body that lies behind headerRoom in the request's buffer. The writer takes the buffer
-// over.
-func (c *conn) answerInPlace(r *request, a answer) (mustWrite bool) {
-	all := (*r.buffer)[:headerRoom+len(a.body)]
+// queueAnswerWithoutCopy queues an answer whose body lies behind headerRoom in the request's buffer, without copying
+// it. The writer takes the buffer over.
+func (c *conn) queueAnswerWithoutCopy(r *Request, a Answer) (mustWrite bool) {
+	all := (*r.answerBuffer)[:headerRoom+len(a.Body)]
 	header := r.pull.appendHeader(all[:0:headerRoom], a)
 	frames := all[headerRoom-len(header):]
 	copy(frames, header)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if isClosed(c.closed) || c.leaving.mute {
+	if syncx.IsClosed(c.closed) || c.drainState.writesClosed {
 		return false
 	}
-	c.closeChunk()
-	c.before, r.buffer = append(c.before, chunk{frames, r.buffer}), nil
-	return c.queued(len(frames))
+	c.sealOpenChunk()
+	c.queuedChunks, r.answerBuffer = append(c.queuedChunks, writeChunk{frames, r.answerBuffer}), nil
+	return c.accountQueuedBytes(len(frames))
 }
 
-// push sends a request to the client, unless that is not reading. The answer goes to the channel; nil: none is wanted.
-func (c *conn) push(code int32, fields map[string]string, body []byte, to chan parcel) (opaque int32, sent bool) {
+// pushRequest sends a request to the client, unless the client has stopped reading. If to is nil, it is one-way.
+func (c *conn) pushRequest(
+	code int32, fields map[string]string, body []byte, to chan relayedFrame,
+) (opaque int32, sent bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.unsent >= maxBacklog || isClosed(c.closed) {
+	if c.unsentBytes >= maxUnsent || syncx.IsClosed(c.closed) {
 		return 0, false
 	}
-	c.opaque++
-	header := &frame.Command{Encoding: c.encoding, Code: code, Opaque: c.opaque, Fields: fields, Flag: frame.FlagOneWay}
+	c.lastOpaque++
+	header := &frame.Command{
+		Encoding: c.encoding, Code: code, Opaque: c.lastOpaque, Fields: fields, Flag: frame.FlagOneWay,
+	}
 	if to != nil {
 		header.Flag = 0
-		if c.awaited == nil {
-			c.awaited = map[int32]chan parcel{}
+		if c.pendingAnswers == nil {
+			c.pendingAnswers = map[int32]chan relayedFrame{}
 		}
-		c.awaited[c.opaque] = to
+		c.pendingAnswers[c.lastOpaque] = to
 	}
-	if c.queue(header, body) {
+	if c.queueFrame(header, body) {
 		go c.write()
 	}
-	return c.opaque, true
+	return c.lastOpaque, true
 }
 
-// queue needs the lock, and reports whether the caller must see that write runs.
-func (c *conn) queue(header *frame.Command, body []byte) (mustWrite bool) {
-	if isClosed(c.closed) || c.leaving.mute {
+// queueFrame queues a frame for writing. It needs the lock, and reports whether the caller must start write.
+func (c *conn) queueFrame(header *frame.Command, body []byte) (mustWrite bool) {
+	if syncx.IsClosed(c.closed) || c.drainState.writesClosed {
 		return false
 	}
 	header.Language, header.Version = frame.Java, remoting.Version // clients judge a broker's abilities by it
-	c.out = grown(c.out, headerRoom+len(body))
-	before := len(*c.out)
-	*c.out = append(frame.Append(*c.out, header, len(body)), body...)
-	return c.queued(len(*c.out) - before)
+	c.chunkBeingFilled = growBuffer(c.chunkBeingFilled, headerRoom+len(body))
+	before := len(*c.chunkBeingFilled)
+	*c.chunkBeingFilled = append(frame.Append(*c.chunkBeingFilled, header, len(body)), body...)
+	return c.accountQueuedBytes(len(*c.chunkBeingFilled) - before)
 }
 
-// queuePulled is queue for the answer to a pull.
-func (c *conn) queuePulled(r *request, a answer) (mustWrite bool) {
-	if isClosed(c.closed) || c.leaving.mute {
+// queuePullAnswer is queueFrame for the answer to a pull.
+func (c *conn) queuePullAnswer(r *Request, a Answer) (mustWrite bool) {
+	if syncx.IsClosed(c.closed) || c.drainState.writesClosed {
 		return false
 	}
-	c.out = grown(c.out, headerRoom+len(a.body))
-	before := len(*c.out)
-	*c.out = append(r.pull.appendHeader(*c.out, a), a.body...)
-	return c.queued(len(*c.out) - before)
+	c.chunkBeingFilled = growBuffer(c.chunkBeingFilled, headerRoom+len(a.Body))
+	before := len(*c.chunkBeingFilled)
+	*c.chunkBeingFilled = append(r.pull.appendHeader(*c.chunkBeingFilled, a), a.Body...)
+	return c.accountQueuedBytes(len(*c.chunkBeingFilled) - before)
 }
 
-// queued counts the bytes of a frame. It needs the lock, and reports whether the caller must see that write runs.
-func (c *conn) queued(n int) (mustWrite bool) {
-	c.unsent += n
-	c.count(n)
+// accountQueuedBytes counts the bytes of a frame. It needs the lock, and reports whether the caller must start write.
+func (c *conn) accountQueuedBytes(n int) (mustWrite bool) {
+	c.unsentBytes += n
+	c.countMemory(n)
 	mustWrite, c.writing = !c.writing, true
 	return mustWrite
 }
 
-// closeChunk lets no further frame join the ones in out. It needs the lock.
-func (c *conn) closeChunk() {
-	if c.out != nil {
-		c.before, c.out = append(c.before, chunk{*c.out, c.out}), nil
+// sealOpenChunk lets no further frame join the ones in chunkBeingFilled. It needs the lock.
+func (c *conn) sealOpenChunk() {
+	if c.chunkBeingFilled != nil {
+		c.queuedChunks, c.chunkBeingFilled = append(c.queuedChunks,
+			writeChunk{*c.chunkBeingFilled, c.chunkBeingFilled}), nil
 	}
 }
 
 // nextChunk takes the oldest frames that are queued, if any. It needs the lock.
-func (c *conn) nextChunk() (next chunk) {
-	if len(c.before) == 0 {
-		c.closeChunk()
+func (c *conn) nextChunk() (next writeChunk) {
+	if len(c.queuedChunks) == 0 {
+		c.sealOpenChunk()
 	}
-	if len(c.before) > 0 {
-		next = c.before[0]
-		c.before = slices.Delete(c.before, 0, 1)
+	if len(c.queuedChunks) > 0 {
+		next = c.queuedChunks[0]
+		c.queuedChunks = slices.Delete(c.queuedChunks, 0, 1)
 	}
 	return next
 }
 
-// gather lets requests that are ready to run queue their answers first. One report of a slave confirms many sends, and
-// a write for each would cost more than the send.
-func (c *conn) gather() {
+// yieldForAnswers lets requests that are ready to run queue their answers first. One report of a slave confirms many
+// sends, and a write for each would cost more than the send.
+func (c *conn) yieldForAnswers() {
 	c.mu.Lock()
-	others := c.running > 0 && c.unsent < headerRoom
+	others := c.runningRequests > 0 && c.unsentBytes < headerRoom
 	c.mu.Unlock()
 	if others {
 		runtime.Gosched()
 	}
 }
 
-// writeSoon is write for an answer that the reader has queued. Refusals come in rows, and so wait for each other.
+// writeSoon writes an answer that the reader has queued. A refusal yields first, to share a write with further ones.
 func (c *conn) writeSoon(refusal bool) {
 	if refusal {
 		runtime.Gosched()
@@ -177,18 +183,18 @@ func (c *conn) writeSoon(refusal bool) {
 	c.write()
 }
 
-// flush is write for a caller that must never block. It writes what the socket takes at once, and leaves the rest to a
-// goroutine. The caller does not hold the lock.
-func (c *conn) flush() {
+// flushNonBlocking is write for a caller that must never block. It writes what the socket takes at once, and leaves the
+// rest to a goroutine. The caller does not hold the lock.
+func (c *conn) flushNonBlocking() {
 	if c.socket == nil {
 		go c.write()
 		return
 	}
-	out := c.advance(0)
+	out := c.advanceWrite(0)
 	for round := 1; len(out) > 0; round++ {
 		n := c.socket.tryWrite(out)
 		full := n < len(out)
-		if out = c.advance(n); len(out) > 0 && (full || round == flushRounds) {
+		if out = c.advanceWrite(n); len(out) > 0 && (full || round == flushRounds) {
 			go c.write()
 			return
 		}
@@ -197,27 +203,27 @@ func (c *conn) flush() {
 
 // write sends what is queued, until there is no more.
 func (c *conn) write() {
-	for out := c.advance(0); len(out) > 0; out = c.advance(len(out)) {
-		c.stalled.Reset(stallTime)
-		if _, err := c.nc.Write(out); err != nil {
+	for out := c.advanceWrite(0); len(out) > 0; out = c.advanceWrite(len(out)) {
+		c.writeStallTimer.Reset(stallTimeout)
+		if _, err := c.netConn.Write(out); err != nil {
 			c.close()
 		}
-		c.stalled.Stop()
+		c.writeStallTimer.Stop()
 	}
 }
 
-// advance notes that n bytes have left, and returns the next piece to write. If that is empty, the caller is no longer
-// the connection's writer.
-func (c *conn) advance(n int) []byte {
+// advanceWrite records that n bytes were written, and returns the next piece to write. If that is empty, the caller is
+// no longer the connection's writer.
+func (c *conn) advanceWrite(n int) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.count(-n)
-	c.unsent -= n
-	if c.taken.frames = c.taken.frames[n:]; len(c.taken.frames) == 0 {
-		release(c.taken.buffer)
-		c.taken = c.nextChunk()
+	c.countMemory(-n)
+	c.unsentBytes -= n
+	if c.chunkBeingWritten.frames = c.chunkBeingWritten.frames[n:]; len(c.chunkBeingWritten.frames) == 0 {
+		releaseBuffer(c.chunkBeingWritten.buffer)
+		c.chunkBeingWritten = c.nextChunk()
 	}
-	c.writing = len(c.taken.frames) > 0
-	c.progress.fire()
-	return c.taken.frames[:min(len(c.taken.frames), piece)]
+	c.writing = len(c.chunkBeingWritten.frames) > 0
+	c.stateChanged.Fire()
+	return c.chunkBeingWritten.frames[:min(len(c.chunkBeingWritten.frames), ioChunkSize)]
 }

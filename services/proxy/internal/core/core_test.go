@@ -38,7 +38,7 @@ type rig struct {
 func newRig(t *testing.T, checkTypes bool) *rig {
 	t.Helper()
 	r := &rig{t: t}
-	o := route.Options{Log: slog.New(slog.NewTextHandler(&r.log, nil)), Meter: noop.Meter{}, CreateGroups: true}
+	o := route.Options{Log: slog.New(slog.NewTextHandler(&r.log, nil)), Meter: noop.Meter{}, AutoCreateGroups: true}
 	for _, name := range []string{"a", "b"} {
 		master, tables := clienttest.Start(t, clienttest.Options{}), configtest.Start(t, 1)
 		master.OnStatus(func(s *storagev1.StatusResponse) { s.BrokerName = name })
@@ -66,7 +66,7 @@ func (r *rig) addTopic(broker, name, kind string, perm int32) {
 	topic := &config.Topic{
 		Name: name, ReadQueues: 1, WriteQueues: 1, Perm: &perm, Attributes: map[string]string{"message.type": kind},
 	}
-	if _, err := r.Broker(broker).Tables().Topics().Create(r.t.Context(), topic, nil); err != nil {
+	if _, err := r.Broker(broker).ConfigClient().Topics().Create(r.t.Context(), topic, nil); err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -136,8 +136,9 @@ func TestReadableLeavesOutWhatMayNotBeRead(t *testing.T) {
 	r.addTopic("a", "half", "NORMAL", writeOnly)
 	r.addTopic("b", "half", "NORMAL", readWrite)
 	r.know("half", 2)
-	if topic, err := r.Readable(t.Context(), "half"); err != nil || len(topic.Shares) != 1 || topic.Shares[0].Name != "b" {
-		t.Errorf("%+v, %v", topic.Shares, err)
+	if topic, err := r.Readable(t.Context(), "half"); err != nil ||
+		len(topic.QueueDatas) != 1 || topic.QueueDatas[0].Name != "b" {
+		t.Errorf("%+v, %v", topic.QueueDatas, err)
 	}
 	for name, want := range map[string]error{"closed": errNotReadable, "missing": route.ErrNoTopic} {
 		if _, err := r.Readable(t.Context(), name); !errors.Is(err, want) {
@@ -151,7 +152,7 @@ func (r *rig) know(name string, shares int) {
 	r.t.Helper()
 	for tick, late := time.Tick(time.Millisecond), time.After(testkit.Patience); ; {
 		topic, err := r.Topic(r.t.Context(), name)
-		if len(topic.Shares) == shares {
+		if len(topic.QueueDatas) == shares {
 			return
 		}
 		select {

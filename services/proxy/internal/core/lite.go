@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -59,7 +59,7 @@ type LiteMember struct {
 	clientID string
 	copyID   uint64
 	notify   func(lost []string)
-	calls    ctxlock.Lock // keeps the calls of SyncLite in order
+	calls    syncx.Lock // keeps the calls of SyncLite in order
 
 	mu sync.Mutex
 	// names is true for the member's lite topics. Until the member has listed them all, the copy is not complete, and
@@ -78,7 +78,7 @@ type LiteMember struct {
 // NewLiteMember returns an empty copy. notify tells the consumer of lite topics that other members have taken from it.
 func NewLiteMember(sub Subscription, clientID string, notify func(lost []string)) *LiteMember {
 	return &LiteMember{
-		Subscription: sub, clientID: clientID, copyID: rand.Uint64(), notify: notify, calls: ctxlock.New(),
+		Subscription: sub, clientID: clientID, copyID: rand.Uint64(), notify: notify, calls: syncx.NewLock(),
 		names: map[string]bool{}, links: map[*route.Broker]*liteLink{},
 	}
 }
@@ -105,18 +105,18 @@ func (c *Core) SyncLite(ctx context.Context, m *LiteMember, change *coordinator.
 			change.Add = m.withoutGivenUp(change.GetAdd())
 		}
 		hasAll := change.GetReplace() || m.isBlank()
-		needsAll := len(t.Shares) == 1 || change.GetStart() != nil
+		needsAll := len(t.QueueDatas) == 1 || change.GetStart() != nil
 		removes := change.GetAsked() && len(change.GetRemove()) > 0
 		var missesNeeded atomic.Bool
-		results, errs := route.AskAll(t.Shares, func(s route.Share) (*coordinator.LiteResult, error) {
-			needed := needsAll || removes && !s.GoneForAll()
+		results, errs := route.AskAll(t.QueueDatas, func(s route.QueueData) (*coordinator.LiteResult, error) {
+			needed := needsAll || removes && !s.DownForAllProxies()
 			result, err := c.syncAt(ctx, m, s.Broker, starts.changeAt(s.Broker, change), needed)
 			if err != nil && needed {
 				missesNeeded.Store(true)
 			}
 			return result, err
 		})
-		err := syncFailure(errs, missesNeeded.Load() || change.GetAsked() && c.missesRewind(ctx, m.Group, t.Shares, errs))
+		err := syncFailure(errs, missesNeeded.Load() || change.GetAsked() && c.missesRewind(ctx, m.Group, t.QueueDatas, errs))
 		m.finish(t, change, results, err == nil, hasAll)
 		return err
 	})
@@ -126,14 +126,14 @@ func (c *Core) syncAt(
 	ctx context.Context, m *LiteMember, b *route.Broker, change *coordinator.LiteChange, needed bool,
 ) (*coordinator.LiteResult, error) {
 	if !needed {
-		if b.Gone() {
+		if b.InLongOutage() {
 			return nil, errBrokerGone.With("broker", b.Name)
 		}
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, memberTimeout)
 		defer cancel()
 	}
-	if _, err := c.ExistingGroupAt(ctx, b, change.GetGroup()); err != nil {
+	if _, err := c.GetOrCopyGroupAt(ctx, b, change.GetGroup()); err != nil {
 		return nil, err
 	}
 	if change.GetReplace() {
@@ -143,12 +143,12 @@ func (c *Core) syncAt(
 }
 
 // missesRewind reports whether a broker group has failed a change of a group that rewinds at such changes.
-func (c *Core) missesRewind(ctx context.Context, name string, shares []route.Share, errs []error) bool {
+func (c *Core) missesRewind(ctx context.Context, name string, shares []route.QueueData, errs []error) bool {
 	answered := slices.Index(errs, nil)
 	if answered < 0 || errors.Join(errs...) == nil {
 		return false
 	}
-	group, err := c.ExistingGroupAt(ctx, shares[answered].Broker, name)
+	group, err := c.GetOrCopyGroupAt(ctx, shares[answered].Broker, name)
 	terms := rocketmq.LiteGroupOf(group.GetAttributes())
 	return err != nil || terms.ResetOnTakeover || terms.ResetOnUnsubscribe
 }
@@ -261,7 +261,7 @@ func (m *LiteMember) finish(
 	if hasSucceeded {
 		m.apply(change, time.Now())
 	}
-	for i, s := range t.Shares {
+	for i, s := range t.QueueDatas {
 		if hasSucceeded {
 			m.noteDelivery(s.Broker, change, results[i])
 		}
@@ -342,7 +342,7 @@ func (m *LiteMember) receive(
 		}
 		asked := time.Now()
 		request.Wait = max(end.Sub(asked), 0)
-		batch, err = b.Node.Receive(ctx, request)
+		batch, err = b.DataPath.Receive(ctx, request)
 		if errors.Is(err, coordinator.ErrRepeatLite) {
 			continue
 		}
@@ -351,7 +351,8 @@ func (m *LiteMember) receive(
 		}
 		m.lose(b, m.withoutRegained(b, batch.LostLiteTopics))
 		// A call that has begun during an outage ends at the returning coordinator, whatever others have done there.
-		isInformed := request.LiteToken != 0 && m.token(b) != 0 && (len(t.Shares) == 1 || asked.After(b.BackAt()))
+		isInformed := request.LiteToken != 0 && m.token(b) != 0 &&
+			(len(t.QueueDatas) == 1 || asked.After(b.LongOutageEndedAt()))
 		if len(batch.Messages) == 0 || isInformed {
 			return batch, nil
 		}

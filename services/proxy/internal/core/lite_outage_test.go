@@ -25,7 +25,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -85,7 +85,7 @@ func inLiteWorld(t *testing.T, shares int, f func(*liteWorld)) {
 			t.Fatal(err)
 		}
 		w.core, w.broker = New(Options{Log: log, Meter: noop.Meter{}}, cluster), cluster.Broker("b")
-		w.broker.Node.Consumer, w.topic.Shares = w, slices.Repeat([]route.Share{{Broker: w.broker}}, shares)
+		w.broker.DataPath.Consumer, w.topic.QueueDatas = w, slices.Repeat([]route.QueueData{{Broker: w.broker}}, shares)
 		w.member = NewLiteMember(Subscription{"g", "t"}, "c", nil)
 		w.member.apply(&coordinator.LiteChange{Add: []string{"x", "y"}, Replace: true}, time.Now())
 		var all sync.WaitGroup
@@ -154,7 +154,7 @@ func (w *liteWorld) Receive(context.Context, coordinator.Request) (*coordinator.
 // setAway lets the master leave or return, and waits until the proxy takes the group for gone, or for back.
 func (w *liteWorld) setAway(away bool) {
 	w.isAway.Store(away)
-	for w.broker.Gone() != away {
+	for w.broker.InLongOutage() != away {
 		<-time.After(time.Second)
 	}
 	<-time.After(time.Millisecond)
@@ -234,9 +234,7 @@ func TestAReceiveAtABrokerGroupThatIsGoneLeavesTheCopyToTheOthers(t *testing.T) 
 
 // sync passes a change of the client on.
 func (w *liteWorld) sync(change *coordinator.LiteChange) {
-	if err := w.core.SyncLite(w.t.Context(), w.member, change); err != nil {
-		w.t.Fatal(err)
-	}
+	testkit.Must(w.t, w.core.SyncLite(w.t.Context(), w.member, change))
 }
 
 func TestAListUndoesNoUnsubscriptionThatHasOvertakenItAtANewCopy(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/internal/litehome"
+	"github.com/tandemlog/tandem/services/internal/lite/litehome"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -20,26 +20,28 @@ type splitStarts map[*route.Broker]int64
 // option with one lite topic at a time.
 func findSplitStarts(ctx context.Context, t route.Topic, change *coordinator.LiteChange) (splitStarts, error) {
 	tail, offset := change.GetStart().GetTail(), change.GetStart().GetOffset()
-	if len(t.Shares) == 1 || len(change.GetAdd()) != 1 || tail == 0 && offset == 0 {
+	if len(t.QueueDatas) == 1 || len(change.GetAdd()) != 1 || tail == 0 && offset == 0 {
 		return nil, nil
 	}
 	queue := rocketmq.LiteQueue(t.Name, change.GetAdd()[0])
 	// The change itself fails at a broker group that is down.
-	found, _ := route.AskAll(t.Shares, func(s route.Share) (*litehome.Part, error) { return s.LitePart(ctx, queue) })
-	parts := slices.DeleteFunc(slices.Clone(found), func(p *litehome.Part) bool { return p == nil })
+	found, _ := route.AskAll(t.QueueDatas, func(s route.QueueData) (*litehome.LiteQueue, error) {
+		return s.FetchLiteQueue(ctx, queue)
+	})
+	parts := slices.DeleteFunc(slices.Clone(found), func(p *litehome.LiteQueue) bool { return p == nil })
 	if len(parts) < 2 {
 		return nil, nil
 	}
 	var offsets []int64
 	var err error
 	if tail > 0 {
-		offsets, err = litehome.StartsOfTail(ctx, parts, tail)
+		offsets, err = litehome.OffsetsOfLastMessages(ctx, parts, tail)
 	} else {
-		offsets, err = litehome.StartsOfOffset(ctx, parts, offset)
+		offsets, err = litehome.StartOffsetsForOffset(ctx, parts, offset)
 	}
 	starts := splitStarts{}
 	for i, start := range offsets {
-		starts[t.Shares[slices.Index(found, parts[i])].Broker] = start
+		starts[t.QueueDatas[slices.Index(found, parts[i])].Broker] = start
 	}
 	return starts, err
 }

@@ -45,15 +45,15 @@ func (c *Core) Join(ctx context.Context, m *coordinator.Member, group *config.Gr
 		if CheckTopic(sub.GetTopic()) == nil {
 			t, _ := c.Readable(ctx, sub.GetTopic()) // the receives report a failure
 			topics[sub.GetTopic()] = t
-			for _, share := range t.Shares {
+			for _, share := range t.QueueDatas {
 				at[share.Broker] = append(at[share.Broker], sub)
 			}
 			c.warnOfLostOrder(ctx, Subscription{m.GetGroup(), t.Name}, t, group)
 		}
 	}
-	groupAt := c.GroupAt
+	groupAt := c.EnsureGroupAt
 	if group != nil { // A group that has just been deleted must not return with the default settings.
-		groupAt = c.ExistingGroupAt
+		groupAt = c.GetOrCopyGroupAt
 	}
 	return c.Everywhere(ctx, func(ctx context.Context, b *route.Broker) error {
 		if at[b] == nil {
@@ -66,7 +66,7 @@ func (c *Core) Join(ctx context.Context, m *coordinator.Member, group *config.Gr
 			if (Subscription{m.GetGroup(), sub.GetTopic()}).IsLite(group) { // it has no offsets in its parent topic
 				continue
 			}
-			if err := c.AlignStart(ctx, b, topics[sub.GetTopic()], m.GetGroup()); err != nil {
+			if err := c.AlignConsumeStart(ctx, b, topics[sub.GetTopic()], m.GetGroup()); err != nil {
 				return err
 			}
 		}

@@ -24,7 +24,7 @@ func heldCluster(t *testing.T, n int) (c *Cluster, asked *atomic.Int32, answer c
 	spawn := func(f func(context.Context)) { go f(t.Context()) }
 	for i := range n {
 		b := &Broker{Name: strconv.Itoa(i)}
-		b.found.up.Store(true)
+		b.health.up.Store(true)
 		b.topics.spawn, b.groups.spawn = spawn, spawn
 		b.topics.fetch = func(context.Context, string) (*config.Topic, error) { hold(); return &config.Topic{}, nil }
 		b.groups.fetch = func(context.Context, string) (*config.Group, error) { hold(); return &config.Group{}, nil }
@@ -39,11 +39,11 @@ func TestBrokerGroupsAreAskedSideBySide(t *testing.T) {
 		call    func(context.Context, *Cluster)
 		lookups int32
 	}{
-		"route":    {func(ctx context.Context, c *Cluster) { c.Current(ctx, "t") }, 2 * groups},
+		"route":    {func(ctx context.Context, c *Cluster) { c.CurrentTopic(ctx, "t") }, 2 * groups},
 		"send":     {func(ctx context.Context, c *Cluster) { c.Topic(ctx, "t") }, 2 * groups},
-		"template": {func(ctx context.Context, c *Cluster) { c.Template(ctx, &config.Topic{}) }, groups},
+		"template": {func(ctx context.Context, c *Cluster) { c.AutoCreateTemplate(ctx, &config.Topic{}) }, groups},
 		"group":    {func(ctx context.Context, c *Cluster) { c.Group(ctx, "g") }, groups},
-		"copy":     {func(ctx context.Context, c *Cluster) { c.HasGroup(ctx, "g", "t") }, groups},
+		"copy":     {func(ctx context.Context, c *Cluster) { c.MayKnowGroup(ctx, "g", "t") }, groups},
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
 			c, asked, answer := heldCluster(t, groups)
@@ -70,8 +70,8 @@ func TestASlowBrokerGroupDelaysNoRequestToAnother(t *testing.T) {
 		}
 		began := time.Now()
 		topic, err := c.TopicAt(t.Context(), c.brokers[0], "t")
-		if err != nil || len(topic.Shares) != 2 || time.Since(began) > 0 {
-			t.Errorf("%d shares after %v, %v", len(topic.Shares), time.Since(began), err)
+		if err != nil || len(topic.QueueDatas) != 2 || time.Since(began) > 0 {
+			t.Errorf("%d shares after %v, %v", len(topic.QueueDatas), time.Since(began), err)
 		}
 	})
 }

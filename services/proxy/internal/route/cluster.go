@@ -22,31 +22,31 @@ import (
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
-// avoidFor is how long a broker group that has failed a send gets none that another group can take.
-const avoidFor = 3 * time.Second
+// avoidAfterFailure is how long a broker group that has failed a send is avoided, if another one can serve.
+const avoidAfterFailure = 3 * time.Second
 
 // Addresses are the nodes of one broker group.
 type Addresses struct {
 	Name                  string
 	Storages, ConfigSyncs []string
-	// Unnamed: Name is the default of addresses without one.
-	Unnamed bool
+	// HasDefaultName says that the configuration gives the broker group no name, so Name is the default.
+	HasDefaultName bool
 }
 
 // Options describe the cluster.
 type Options struct {
 	// Brokers are sorted by name: their order decides the queue of an ordering key.
-	Brokers     []Addresses
-	TLS         grpcx.TLS
-	Credentials grpcx.Credentials // of this node; nil: none
-	MaxMessage  int               // bytes of a gRPC message
-	// CreateTopics and CreateGroups add unknown names to the tables; a topic gets Queues queues in each broker group.
-	CreateTopics, CreateGroups bool
-	Queues                     int32
-	// Network is that of this process.
+	Brokers         []Addresses
+	TLS             grpcx.TLS
+	Credentials     grpcx.Credentials // They identify this proxy at the nodes, and may be nil.
+	MaxMessageBytes int               // It is the largest size of a gRPC message in bytes.
+	// AutoCreateTopics and AutoCreateGroups create unknown names; a topic gets NewTopicQueues per broker group.
+	AutoCreateTopics, AutoCreateGroups bool
+	NewTopicQueues                     int32
+	// Network makes the connections of this process.
 	Network *network.Network
 
 	Log    *slog.Logger
@@ -59,77 +59,79 @@ type Broker struct {
 	Name string
 	// Producer ends transactions and recalls messages.
 	Producer *client.Producer
-	// Node appends, reads, leases and settles messages.
-	Node node.Node
+	// DataPath appends, reads, leases and settles messages.
+	DataPath node.Node
 	// Coordinator knows the members and the positions of consumer groups.
 	Coordinator *coordinator.Client
 
-	storage *client.Client
-	tables  *config.Client
-	topics  cache[config.Topic]
-	newest  atomic.Pointer[config.Version] // of the topics, as a master has last answered
-	groups  cache[config.Group]
-	started sync.Map // a keptStart for each subscription that has started here
+	storage           *client.Client
+	configSync        *config.Client
+	topics            cache[config.Topic]
+	topicsVersion     atomic.Pointer[config.Version] // It is the topic table's version in the master's last answer.
+	groups            cache[config.Group]
+	consumeStartTimes sync.Map // It has a cachedStartTime for each groupTopic that has started here.
 
-	nodes    Addresses
-	roster   *roster.Roster // of all its clients
-	found    health
-	failedAt atomic.Pointer[time.Time] // the last send that failed
-	silentAt atomic.Pointer[time.Time] // the last receive that met an outage
-	hungAt   sync.Map                  // by address, when a storage last left litePartAt without an answer
+	Addresses            Addresses
+	nodes                *roster.Roster // It knows which listed nodes really belong to the broker group.
+	health               health
+	sendFailedAt         atomic.Pointer[time.Time] // It is when a send last failed.
+	receiveFailedAt      atomic.Pointer[time.Time] // It is when a receive last met an outage.
+	liteLookupTimedOutAt sync.Map                  // It has, by address, when a lookup of a lite topic last timed out.
 }
 
 // Up reports whether the group had a writable master when it was last polled.
-func (b *Broker) Up() bool { return b.found.up.Load() }
+func (b *Broker) Up() bool { return b.health.up.Load() }
 
-// Down reports whether a poll has found that the group has no writable master. Before the first, it is not Up either.
-func (b *Broker) Down() bool { return b.found.down.Load() }
+// Down reports whether a poll has found that the group has no writable master. Before the first poll, both Down and Up
+// are false.
+func (b *Broker) Down() bool { return b.health.down.Load() }
 
-// Gone reports whether the group has been Down for longer than an election takes.
-func (b *Broker) Gone() bool {
-	at := b.found.upAt.Load()
-	return b.Down() && at != nil && time.Since(*at) > electionTime
+// InLongOutage reports whether the group has been Down for longer than an election takes.
+func (b *Broker) InLongOutage() bool {
+	at := b.health.lastUpAt.Load()
+	return b.Down() && at != nil && time.Since(*at) > ElectionTime
 }
 
-// GoneForAll reports whether the group is Gone, and no other proxy is known to reach its master.
-func (b *Broker) GoneForAll() bool { return b.Gone() && !b.found.servesOthers.Load() }
+// DownForAllProxies reports whether the broker group is in a long outage, and no other proxy is known to reach its
+// master.
+func (b *Broker) DownForAllProxies() bool {
+	return b.InLongOutage() && !b.health.reachedByOtherProxies.Load()
+}
 
-// BackAt returns when the group was last Gone. That is the present while it is, and the zero time if it never was.
-func (b *Broker) BackAt() time.Time {
-	if b.Gone() {
+// LongOutageEndedAt returns when the broker group's last long outage ended. It returns the present time during such an
+// outage, and the zero time if there was none.
+func (b *Broker) LongOutageEndedAt() time.Time {
+	if b.InLongOutage() {
 		return time.Now()
 	}
-	return *cmp.Or(b.found.backAt.Load(), &time.Time{})
+	return *cmp.Or(b.health.recoveredAt.Load(), &time.Time{})
 }
 
-// Receivable reports whether the group is up or a slave stands in, and no receive has lately met an outage there.
-func (b *Broker) Receivable() bool {
-	at := b.silentAt.Load()
-	return (b.Up() || b.found.standsIn.Load()) && (at == nil || time.Since(*at) >= avoidFor)
+// CanServeReceives reports whether the group is up or has an acting master, and no receive has lately met an outage.
+func (b *Broker) CanServeReceives() bool {
+	at := b.receiveFailedAt.Load()
+	return (b.Up() || b.health.hasActingMaster.Load()) && (at == nil || time.Since(*at) >= avoidAfterFailure)
 }
 
-// ReceiveFailed notes an outage for Receivable.
-func (b *Broker) ReceiveFailed() { b.silentAt.Store(new(time.Now())) }
+// RecordReceiveFailure records that a receive has met an outage, so that receives avoid the broker group for a while.
+func (b *Broker) RecordReceiveFailure() { b.receiveFailedAt.Store(new(time.Now())) }
 
 // Cluster is all broker groups. Its methods may be called concurrently.
 type Cluster struct {
-	o        Options
-	brokers  []*Broker
-	dialer   *grpcx.Dialer // to other proxies
-	conns    *grpcx.Conns  // to the config sync nodes
-	reached  atomic.Bool
-	left     atomic.Bool        // see WatchMasters
-	isolated atomic.Bool        // see isolation.go
-	alone    atomic.Bool        // see Alone
-	turns    [256]atomic.Uint32 // by the hash of a topic
-	clock    atomic.Pointer[clockReading]
-	homes    homeCache
-	parents  liteParents
-	rerouted metric.Int64Counter
-	diverted metric.Int64Counter
+	opts                Options
+	brokers             []*Broker
+	ProxyDialer         *grpcx.Dialer // It connects to other proxies.
+	configSyncConns     *grpcx.Conns  // These lead to the config sync nodes.
+	everReachedMaster   atomic.Bool
+	roundRobin          [256]atomic.Uint32 // These counters choose a topic's next queue, by the hash of its name.
+	masterClock         atomic.Pointer[clockReading]
+	liteHomes           homeCache
+	liteParents         liteParents
+	reroutedSends       metric.Int64Counter
+	divertedOneWaySends metric.Int64Counter
 
-	spawn func(func(context.Context))
-	stop  func()
+	spawn       func(func(context.Context))
+	stopLookups func()
 }
 
 // New makes the clients of all broker groups; they connect when they are first used.
@@ -145,11 +147,11 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 	var lookups sync.WaitGroup
 	background, cancel := context.WithCancel(tracing.Untraced(context.WithoutCancel(ctx)))
 	c := &Cluster{
-		o:      o,
-		dialer: dialer,
-		conns:  conns,
-		spawn:  func(f func(context.Context)) { lookups.Go(func() { f(background) }) },
-		stop:   func() { cancel(); lookups.Wait() },
+		opts:            o,
+		ProxyDialer:     dialer,
+		configSyncConns: conns,
+		spawn:           func(f func(context.Context)) { lookups.Go(func() { f(background) }) },
+		stopLookups:     func() { cancel(); lookups.Wait() },
 	}
 	for _, a := range o.Brokers {
 		b, err := c.dial(ctx, a)
@@ -159,18 +161,19 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 		c.brokers = append(c.brokers, b)
 	}
 	set := instrument.New(o.Meter)
-	c.rerouted = set.Counter("proxy.sends.rerouted", "{call}", "Sends that a broker group failed and another one got")
-	c.diverted = set.Counter("proxy.sends.diverted", "{call}",
+	c.reroutedSends = set.Counter("proxy.sends.rerouted", "{call}",
+		"Sends that a broker group failed and another one got")
+	c.divertedOneWaySends = set.Counter("proxy.sends.diverted", "{call}",
 		"Sends that may be one-way and were stored in another broker group than their client chose")
-	c.measureHealth(set)
+	c.registerHealthGauges(set)
 	set.LogErr(o.Log)
 	return c, nil
 }
 
 func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
-	var logged atomic.Int64 // the second of the last line
-	expected := roster.Options{Name: a.Name, NameIsDefault: a.Unnamed}
-	for _, other := range c.o.Brokers {
+	var logged atomic.Int64 // It is the Unix time of the last warning.
+	expected := roster.Options{Name: a.Name, NameIsDefault: a.HasDefaultName}
+	for _, other := range c.opts.Brokers {
 		if other.Name != a.Name {
 			expected.OtherNames = append(expected.OtherNames, other.Name)
 		}
@@ -178,18 +181,19 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 	r := roster.New(expected)
 	o := coordinator.Options{
 		Storage: client.Options{
-			Addresses: a.Storages, TLS: c.o.TLS, MaxMessage: c.o.MaxMessage, TracerProvider: c.o.Tracer, Roster: r,
-			Credentials: c.o.Credentials, Network: c.o.Network,
-			InProcess: node.Transactions(c.o.Network),
+			Addresses: a.Storages, TLS: c.opts.TLS, MaxMessage: c.opts.MaxMessageBytes, TracerProvider: c.opts.Tracer,
+			Roster: r, Credentials: c.opts.Credentials, Network: c.opts.Network,
+			InProcess: node.TransactionStorageFinder(c.opts.Network),
 		},
 		Config: config.Options{
-			Addresses: a.ConfigSyncs, TLS: c.o.TLS, TryTimeout: time.Second, TracerProvider: c.o.Tracer, Roster: r,
-			Credentials: c.o.Credentials, Network: c.o.Network, Conns: c.conns,
+			Addresses: a.ConfigSyncs, TLS: c.opts.TLS, TryTimeout: time.Second, TracerProvider: c.opts.Tracer,
+			Roster: r, Credentials: c.opts.Credentials, Network: c.opts.Network, Conns: c.configSyncConns,
 		},
-		InProcess: node.Coordinators(c.o.Network), InProcessStorage: node.Storages(c.o.Network),
+		InProcess: node.CoordinatorFinder(c.opts.Network), InProcessStorage: node.StorageFinder(c.opts.Network),
 		OnError: func(err error) {
 			if now := time.Now().Unix(); logged.Swap(now) != now {
-				c.o.Log.Warn("messages will be handed out again", slog.String("broker", a.Name), slog.Any("error", err))
+				c.opts.Log.Warn("messages will be handed out again", slog.String("broker", a.Name),
+					slog.Any("error", err))
 			}
 		},
 	}
@@ -206,26 +210,26 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 		return nil, errors.Join(err, storage.Close(), tables.Close())
 	}
 	b := &Broker{
-		Name: a.Name, Coordinator: groups, storage: storage, tables: tables, nodes: a, roster: r,
+		Name: a.Name, Coordinator: groups, storage: storage, configSync: tables, Addresses: a, nodes: r,
 		Producer: storage.Producer(client.ProducerOptions{}),
-		Node: node.Node{
-			Appender: node.NewAppender(c.o.Network, storage), Consumer: node.NewConsumer(c.o.Network, groups),
+		DataPath: node.Node{
+			Appender: node.NewAppender(c.opts.Network, storage), Consumer: node.NewConsumer(c.opts.Network, groups),
 		},
 		groups: cache[config.Group]{fetch: tables.Groups().Get, spawn: c.spawn},
 	}
-	b.found.storages, b.found.configSyncs = newClaims(a.Storages), newClaims(a.ConfigSyncs)
+	b.health.storageBeats, b.health.configSyncBeats = newHeartbeats(a.Storages), newHeartbeats(a.ConfigSyncs)
 	b.topics.fetch, b.topics.spawn = b.fetchTopic, c.spawn
 	return b, nil
 }
 
 // Close ends the lookups and closes all connections.
 func (c *Cluster) Close() (err error) {
-	c.stop()
+	c.stopLookups()
 	for _, b := range c.brokers {
-		b.Node.Close()
-		err = errors.Join(err, b.Coordinator.Close(), b.storage.Close(), b.tables.Close())
+		b.DataPath.Close()
+		err = errors.Join(err, b.Coordinator.Close(), b.storage.Close(), b.configSync.Close())
 	}
-	return errors.Join(err, c.conns.Close())
+	return errors.Join(err, c.configSyncConns.Close())
 }
 
 // Brokers returns all broker groups. The caller must not change the list.
@@ -244,7 +248,7 @@ func (c *Cluster) Broker(name string) *Broker {
 // ClusterNames returns the brokerClusterName of the broker groups that have answered, each name once.
 func (c *Cluster) ClusterNames() (names []string) {
 	for _, b := range c.brokers {
-		if name := b.roster.Chosen().Cluster; name != "" && !slices.Contains(names, name) {
+		if name := b.nodes.Chosen().Cluster; name != "" && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
@@ -254,14 +258,10 @@ func (c *Cluster) ClusterNames() (names []string) {
 var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "no writable master was reached yet").
 	WithRemedy("check `storages` of the proxy and `tandemctl status`")
 
-// Ready fails until a master was reached, or a slave that stands in, and while the proxy is cut off from a master that
-// serves. The loss of a master does not count: it would take all proxies out of their balancer at once, and clients
-// would lose their connections for a failover.
+// Ready fails until a master was reached, or an acting master. The loss of a master does not count: it would take all
+// proxies out of their balancer at once, and clients would lose their connections for a failover.
 func (c *Cluster) Ready(context.Context) error {
-	if c.left.Load() {
-		return ErrCutOff
-	}
-	if !c.reached.Load() {
+	if !c.everReachedMaster.Load() {
 		return errNotReady
 	}
 	return nil

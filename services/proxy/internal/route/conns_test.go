@@ -16,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/clienttest/configtest"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
-	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
 // coldStorage is a master whose reads wait until their callers give up.
@@ -65,7 +65,9 @@ func TestReadsThatWaitHoldUpNoProducer(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	b := c.brokers[0]
-	reader.Go(func() { _, _ = b.Node.Scan(ctx, new(coordinator.Serving), new(storagev1.GetRequest), node.Room{}) })
+	reader.Go(func() {
+		_, _ = b.DataPath.Scan(ctx, new(coordinator.Serving), new(storagev1.GetRequest), node.Padding{})
+	})
 	select {
 	case <-storage.reading:
 	case <-ctx.Done():

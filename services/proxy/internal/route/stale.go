@@ -16,20 +16,20 @@ var errStale = errdefs.New(errdefs.Unavailable, "TABLES_STALE",
 // fetchTopic looks a topic up for the cache. It remembers the master's version of the table, as a slave that was cut
 // off does not know what it has missed.
 func (b *Broker) fetchTopic(ctx context.Context, name string) (*config.Topic, error) {
-	found, err := b.tables.Topics().Lookup(ctx, name)
+	found, err := b.configSync.Topics().Lookup(ctx, name)
 	switch {
 	case err != nil:
 		return nil, err
 	case !found.Copy && found.Version != nil:
-		b.newest.Store(found.Version)
-	case found.Copy && isStale(found, b.newest.Load(), b.topics.has(name)):
+		b.topicsVersion.Store(found.Version)
+	case found.Copy && isStale(found, b.topicsVersion.Load(), b.topics.has(name)):
 		return found.Topic, errStale
 	}
 	return found.Topic, nil
 }
 
-// isStale judges the answer of a slave. newest is the master's last known version, and had says that the topic existed
-// at the last lookup.
+// isStale reports whether a slave's answer may be out of date. newest is the master's last known version, and had says
+// that the topic existed at the last lookup.
 func isStale(found config.Found, newest *config.Version, had bool) bool {
 	if found.Topic == nil {
 		return found.Stale || had

@@ -10,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/checkpoint"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/overwrite"
 )
@@ -36,9 +37,9 @@ type Log struct {
 	refusal atomic.Pointer[refusal]   // why the last append got no file, a full disk aside; nil: it got one
 
 	ahead   atomic.Bool
-	lost    atomic.Int64  // end of what the disk could not read last
-	kick    chan struct{} // capacity 1: a file is in use whose successor may be made
-	tailEnd atomic.Int64  // end of that file
+	lost    atomic.Int64 // end of what the disk could not read last
+	kick    syncx.Wakeup // a file is in use whose successor may be made
+	tailEnd atomic.Int64 // end of that file
 
 	fetches fetches
 	turns   *turns
@@ -46,16 +47,16 @@ type Log struct {
 	flushMu sync.Mutex // one flush or truncation at a time
 	kept    *Kept      // by Rollback, for the truncation that follows; guarded by flushMu
 
-	mu        sync.Mutex       // the append lock
-	end       int64            // log offset after the last byte
-	tail      *mappedfile.File // the file that holds end; nil until it is needed
-	asked     bool             // the successor of tail was asked for
-	pages     mappedfile.Pages // of tail
-	lastStamp int64            // store timestamp of the last record, ms; 0: not known
-	pieces    [][]byte         // of the write under way, reused
-	abort     bool             // the abort file is there
-	unqueued  int64            // from this log offset on queues lack messages; -1: they hold all
-	reach     int64            // nothing is written at or behind it, as the checkpoint file says
+	mu         sync.Mutex       // the append lock
+	end        int64            // log offset after the last byte
+	tail       *mappedfile.File // the file that holds end; nil until it is needed
+	asked      bool             // the successor of tail was asked for
+	pages      mappedfile.Pages // of tail
+	lastStamp  int64            // store timestamp of the last record, ms; 0: not known
+	pieces     [][]byte         // of the write under way, reused
+	abort      bool             // the abort file is there
+	unqueued   int64            // from this log offset on queues lack messages; -1: they hold all
+	writeLimit int64            // nothing is written at or behind it, as the checkpoint file says
 
 	makeMu sync.Mutex // one file is made at a time
 	made   int64      // start of a file that was made ahead and not used yet, or -1
@@ -166,8 +167,8 @@ func (l *Log) usable() error {
 	return nil
 }
 
-// Checkpoint returns what reads the checkpoint and sets what others know. Run and Close save it.
-func (l *Log) Checkpoint() checkpoint.View { return checkpoint.NewView(l.cp) }
+// Checkpoint returns the checkpoint, in which the queues and the key index set their times. Run and Close save it.
+func (l *Log) Checkpoint() *checkpoint.File { return l.cp }
 
 // SetAhead says whether Append has the file after the one in use made before it is needed, and with SyncFlush filled
 // with zeros. Run does it. AppendRaw always has it made, without the zeros.

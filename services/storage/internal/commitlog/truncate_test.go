@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
@@ -68,9 +69,7 @@ func newTruncationBase(t *testing.T) truncationBase {
 	load(t, l, false, full)
 	flushNow(t, l)
 	<-made
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, stop())
 	if n := int64(len(logFiles(t, fsys, root))); n != l.End()/fileSize+2 {
 		t.Fatalf("%d files, none ahead", n)
 	}
@@ -131,12 +130,10 @@ func TestTruncationSurvivesACrash(t *testing.T) {
 				return memfs.Proceed
 			})
 			marks := []*watermark.Mark{l.Written(), l.Flushed(), l.Readable()}
-			if err := c.do(l, to); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, c.do(l, to))
 			fsys.SetHook(nil)
 			for i, old := range marks {
-				mustIs(t, old.Err(), watermark.ErrTruncated)
+				testkit.WantError(t, old.Err(), watermark.ErrTruncated)
 				if now := []*watermark.Mark{l.Written(), l.Flushed(), l.Readable()}[i]; now.Load() != to || now.Err() != nil {
 					t.Errorf("mark %d is at %d, want %d", i, now.Load(), to)
 				}
@@ -228,7 +225,7 @@ func (c truncationCase) verifyKept(t *testing.T, fsys vfs.FS, full []byte, to in
 	}
 	at := from
 	for _, info := range infos {
-		b := readFile(t, fsys, filepath.Join(dir, info.Name))
+		b := testkit.ReadFile(t, fsys, filepath.Join(dir, info.Name))
 		if start, ok := mappedfile.ParseName(info.Name); !ok || start != at {
 			t.Fatalf("%s does not follow %d", info.Name, at)
 		}
@@ -298,10 +295,10 @@ func (c truncationCase) fail(t *testing.T, base truncationBase, k int, action me
 		}
 		_ = l2.Close(false)
 	default:
-		mustIs(t, err, commitlog.ErrFaulted)
-		mustIs(t, l.Written().Err(), commitlog.ErrFaulted)
+		testkit.WantError(t, err, commitlog.ErrFaulted)
+		testkit.WantError(t, l.Written().Err(), commitlog.ErrFaulted)
 		_, aerr := appendOne(l, sized(5, 300))
-		mustIs(t, aerr, commitlog.ErrFaulted)
+		testkit.WantError(t, aerr, commitlog.ErrFaulted)
 		for _, left := range []crash{{killed(fsys), "all", failed, 0, 0}, {powerLoss(fsys), "synced", failed, 0, 0}} {
 			c.verify(t, left, full, ends, to, false)
 		}

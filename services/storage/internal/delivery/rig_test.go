@@ -16,12 +16,12 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
-	"github.com/tandemlog/tandem/services/storage/internal/topics"
+	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
 )
 
 const (
@@ -63,9 +63,9 @@ type guard struct {
 }
 
 func (*guard) CheckWritable() error { return nil }
-func (*guard) Leave()               {}
+func (*guard) EndAppend()           {}
 
-func (g *guard) Enter() error {
+func (g *guard) BeginAppend() error {
 	if g.refuses.Load() {
 		return errors.New("too few slaves")
 	}
@@ -124,19 +124,19 @@ func (r *rig) openServices(queues *queue.Set) {
 	windows := &dedup.Windows{ByTopic: map[string]time.Duration{windowTopic: rigWindow}}
 	var err error
 	r.repeats, err = dedup.Open(r.fs, rigRoot, r.log, dedup.Options{
-		Windows: func() *dedup.Windows { return windows }, Memory: dedup.MinMemory, Waiting: rules,
-		Dispatched: func() int64 { return r.dispatch.Dispatched().Load() },
-		Queued:     func(*record.View) bool { return true },
+		Windows: func() *dedup.Windows { return windows }, MaxMemory: dedup.MinMemory, TicketRules: rules,
+		DispatchedOffset: func() int64 { return r.dispatch.Dispatched().Load() },
+		IsInConsumeQueue: func(*record.View) bool { return true },
 	})
 	r.must(err)
 	r.store, err = store.New(store.Options{
-		StoreHost: netip.MustParseAddrPort("127.0.0.1:10911"), Waiting: rules, Repeats: r.repeats,
+		StoreHost: netip.MustParseAddrPort("127.0.0.1:10911"), Waiting: rules, Dedup: r.repeats,
 		Withdrawn: func(ctx context.Context, e waiting.Entry) (bool, error) { return r.service.Withdrawn(ctx, e) },
 	}, r.log, noSlaves{}, queues, topics.NewStatic(1, nil), &r.guard)
 	r.must(err)
 	index := waiting.New(r.fs, rigRoot, waiting.Options{Rules: rules, Start: r.log.FirstOffset, Log: quiet})
 	r.service, err = New(Options{
-		CheckInterval: rigCheckInterval, MaxChecks: 2, Window: r.repeats.Span, Rules: rules,
+		CheckInterval: rigCheckInterval, MaxChecks: 2, Window: r.repeats.TopicWindow, Rules: rules,
 		Log:   slog.New(slog.NewTextHandler(&r.logged, nil)),
 		Queue: func(_ context.Context, _ string, id int32) (int32, error) { return id, nil },
 	}, r.log, r.store, index, r.dispatch.Add("waiting", index, derived.AtOnce))

@@ -20,7 +20,7 @@ const (
 	givenUp
 	setAside
 	moved
-	dropped  // committed, and not delivered because a repeat of it was
+	dropped  // committed, and not delivered because a duplicate of it was
 	reopened // written again for an outcome that overrides a provisional rollback
 )
 
@@ -32,7 +32,7 @@ var outcomeNames = [...]string{
 type Status struct {
 	Delivering             bool
 	Levels, Timers, Halves int64
-	Behind                 time.Duration // of the oldest message that is due, on the node that delivers
+	Behind                 time.Duration // how late the oldest due message is, on the node that delivers
 	SetAside               int64         // since the start
 }
 

@@ -10,15 +10,16 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 const (
 	// gatherTime is how long records gather before an index gets them, so that a put wakes no further goroutine. A
 	// reader ends it.
-	gatherTime = 20 * time.Millisecond
-	flushEvery = 30 * time.Second
-	maxPause   = time.Minute     // between two attempts of an index that fails
-	patience   = 2 * time.Second // of a reader, and of a stop, with an index that is behind
+	gatherTime     = 20 * time.Millisecond
+	flushEvery     = 30 * time.Second
+	maxPause       = time.Minute     // between two attempts of an index that fails
+	catchUpTimeout = 2 * time.Second // how long a reader, or a stop, waits for an index that is behind
 )
 
 // Feed hands the records below Dispatched to one Index, in a goroutine of its own. Only readers of the index and a
@@ -28,9 +29,9 @@ type Feed struct {
 	name  string
 	index Index
 	log   *slog.Logger
-	wake  chan struct{}
+	wake  syncx.Wakeup
 
-	// Of the goroutine that feeds.
+	// These fields belong to the feed's goroutine.
 	pos         int64 // log offset of the next record
 	uncommitted bool
 	flushAt     time.Time // zero: all is flushed, or is being flushed
@@ -44,8 +45,8 @@ type Feed struct {
 	version    int64 // grows whenever what the index holds may have become wrong
 	indexed    int64 // all records below are visible; none: the index must not be read
 	err        error
-	changed    chan struct{} // closed and replaced after each step
-	interrupt  func()        // ends the wait for the log
+	changed    syncx.Broadcast // fires after each step
+	interrupt  func()          // ends the wait for the log
 }
 
 // IndexState says how far an index is.
@@ -53,7 +54,7 @@ type IndexState struct {
 	Name    string
 	Started bool
 	Lag     int64 // bytes of the log that the queues have and the index lacks
-	Err     error // of the last attempt
+	Err     error // the error of the last attempt
 }
 
 // State returns the state of the index.
@@ -70,10 +71,7 @@ func (f *Feed) request(change func()) {
 	defer f.mu.Unlock()
 	change()
 	f.interrupt()
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
+	f.wake.Send()
 }
 
 // invalidate keeps readers away until the next step. f.mu is held.
@@ -86,7 +84,7 @@ func (f *Feed) invalidate() {
 // seconds. It calls read again when the index was truncated meanwhile, and after ErrIndexDamaged, for which the index
 // is resumed. While the log is empty it does not call read.
 func (f *Feed) Read(ctx context.Context, read func() error) error {
-	wait, cancel := context.WithTimeout(ctx, patience)
+	wait, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	for wait.Err() == nil {
 		if f.d.examined.Load().Wait(wait, f.d.log.Readable().Load()) != nil {
@@ -127,7 +125,7 @@ func (f *Feed) Read(ctx context.Context, read func() error) error {
 func (f *Feed) await(ctx context.Context, target int64) (version int64, ok bool) {
 	for asked := false; ; asked = true {
 		f.mu.Lock()
-		version, indexed, changed := f.version, f.indexed, f.changed
+		version, indexed, changed := f.version, f.indexed, f.changed.Next()
 		f.mu.Unlock()
 		if indexed >= min(target, f.d.Dispatched().Load()) {
 			return version, true
@@ -226,8 +224,7 @@ func (f *Feed) step(ctx context.Context) (more bool, err error) {
 	if ctx.Err() == nil && !errors.Is(err, errTruncated) {
 		f.report(err)
 	}
-	close(f.changed)
-	f.changed = make(chan struct{})
+	f.changed.Fire()
 	return more, err
 }
 
@@ -300,7 +297,7 @@ func (f *Feed) advance() (more bool, err error) {
 
 // finish lets the index catch up for a moment, and flushes it. run has returned.
 func (f *Feed) finish(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	var err error
 	for more := true; more && ctx.Err() == nil; {

@@ -1,8 +1,12 @@
 package derived
 
-import "time"
+import (
+	"time"
 
-// flush is one of a FlushStarter that runs beside its Feed. All methods here belong to the goroutine that feeds.
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
+)
+
+// flush is a background flush of a FlushStarter. All methods in this file belong to the feed's goroutine.
 type flush struct {
 	done chan struct{} // closed when err is set
 	err  error
@@ -49,12 +53,7 @@ func (f *Feed) awaitFlush() {
 // endFlush hands the index the result of a flush that is over. One that has failed is due again.
 func (f *Feed) endFlush() error {
 	over := f.flushing
-	if over == nil {
-		return nil
-	}
-	select {
-	case <-over.done:
-	default:
+	if over == nil || !syncx.IsClosed(over.done) {
 		return nil
 	}
 	f.flushing = nil

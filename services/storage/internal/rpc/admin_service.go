@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/identity"
-	"github.com/tandemlog/tandem/services/storage/internal/rangehash"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
 )
 
 // RawLog is the log as bytes. View's bytes belong to the log until release is called.
@@ -34,12 +34,13 @@ type Admin struct {
 	Log      RawLog
 	Flusher  Flusher
 	Operator Operator
+	Sites    *mastership.SiteController
 	// GiveUpTables follows a promotion by force to an epoch; it may be nil.
 	GiveUpTables func(epoch int64, wasMaster bool)
 	Rollbacks    Rollbacks
 	Repairer     Repairer
-	// GiveUpPast gives up the archived messages that the master cannot find.
-	GiveUpPast func(ctx context.Context, validateOnly bool) (*storagev1.GiveUpArchivedPastResponse, error)
+	// GiveUpArchive gives up the archived messages that the master cannot find.
+	GiveUpArchive func(ctx context.Context, validateOnly bool) (*storagev1.GiveUpArchivedPastResponse, error)
 	// Compose composes one Status answer.
 	Compose func() *storagev1.StatusResponse
 	// Watched is called when a config sync node begins or ends to watch the status; it may be nil.
@@ -147,7 +148,7 @@ func (s *Admin) Checksum(ctx context.Context, req *storagev1.ChecksumRequest) (*
 		return nil, err
 	}
 	stretch := cmp.Or(req.GetStretchSize(), defaultStretch)
-	all, to, err := rangehash.New(s.Log).Range(ctx, from, to, stretch)
+	all, to, err := mastership.NewChecksummer(s.Log).SumBlocks(ctx, from, to, stretch)
 	if err != nil {
 		return nil, err
 	}

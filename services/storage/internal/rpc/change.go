@@ -8,27 +8,24 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/mastership"
-	"github.com/tandemlog/tandem/services/storage/internal/rollback"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog/truncation"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
 // Operator changes the master. What it returns is durable.
 type Operator interface {
-	Promote(ctx context.Context, force bool) (mastership.Promoted, error)
-	Demote(ctx context.Context) (mastership.Demoted, error)
-	Depose(ctx context.Context) (mastership.Promoted, error)
-	Switch(ctx context.Context) (mastership.SiteChanged, error)
-	Rejoin(ctx context.Context) (mastership.SiteChanged, error)
-	Unfence(ctx context.Context, depose bool) (mastership.SiteChanged, error)
+	Promote(ctx context.Context, force bool) (mastership.PromoteResult, error)
+	Demote(ctx context.Context) (mastership.DemoteResult, error)
+	Depose(ctx context.Context) (mastership.PromoteResult, error)
 }
 
 // Rollbacks reads what was truncated from the log and kept.
 type Rollbacks interface {
 	List() ([]commitlog.Kept, error)
-	Records(ctx context.Context, name string, to rollback.Visitor) error
-	Bytes(ctx context.Context, name string, piece int, to func(offset int64, b []byte) error) error
+	WalkRecords(ctx context.Context, name string, to truncation.Visitor) error
+	WalkBytes(ctx context.Context, name string, piece int, to func(offset int64, b []byte) error) error
 }
 
 var wireRoles = map[epoch.Role]storagev1.Role{
@@ -41,7 +38,7 @@ func Role(r epoch.Role) storagev1.Role { return wireRoles[r] }
 
 // Promote implements StorageAdminService.
 func (s *Admin) Promote(ctx context.Context, req *storagev1.PromoteRequest) (*storagev1.PromoteResponse, error) {
-	var p mastership.Promoted
+	var p mastership.PromoteResult
 	var err error
 	if req.GetForce() && req.GetDepose() {
 		p, err = s.Operator.Depose(ctx)
@@ -89,13 +86,13 @@ func RollbacksOf(all []commitlog.Kept) []*storagev1.Rollback {
 // ReadRollback implements StorageAdminService.
 func (s *Admin) ReadRollback(req *storagev1.ReadRollbackRequest, stream grpc.ServerStreamingServer[storagev1.ReadRollbackResponse]) error {
 	if req.GetRaw() {
-		return s.Rollbacks.Bytes(stream.Context(), req.GetName(), rangeChunk, func(offset int64, b []byte) error {
+		return s.Rollbacks.WalkBytes(stream.Context(), req.GetName(), rangeChunk, func(offset int64, b []byte) error {
 			// The bytes are copied: gRPC may still send them when they are gone.
 			return stream.Send(&storagev1.ReadRollbackResponse{Offset: offset, Data: append([]byte(nil), b...)})
 		})
 	}
-	g := &gatherer{stream: stream}
-	if err := s.Rollbacks.Records(stream.Context(), req.GetName(), g); err != nil {
+	g := &rollbackBatcher{stream: stream}
+	if err := s.Rollbacks.WalkRecords(stream.Context(), req.GetName(), g); err != nil {
 		return err
 	}
 	return g.send()
@@ -104,15 +101,15 @@ func (s *Admin) ReadRollback(req *storagev1.ReadRollbackRequest, stream grpc.Ser
 // gatherBytes is how much of records goes into one answer, unless a single one is larger.
 const gatherBytes = 256 << 10
 
-// gatherer sends records and gaps in answers of some size.
-type gatherer struct {
+// rollbackBatcher collects the records and gaps of a saved range into answers of about gatherBytes.
+type rollbackBatcher struct {
 	stream grpc.ServerStreamingServer[storagev1.ReadRollbackResponse]
 	next   *storagev1.ReadRollbackResponse // nil: nothing gathered
 	bytes  int
 }
 
-// Record implements rollback.Visitor.
-func (g *gatherer) Record(offset int64, v *record.View) error {
+// Record implements truncation.Visitor.
+func (g *rollbackBatcher) Record(offset int64, v *record.View) error {
 	if g.bytes > 0 && g.bytes+int(v.Size) > gatherBytes {
 		if err := g.send(); err != nil {
 			return err
@@ -125,21 +122,21 @@ func (g *gatherer) Record(offset int64, v *record.View) error {
 	return nil
 }
 
-// Gap implements rollback.Visitor.
-func (g *gatherer) Gap(from, to int64, reason string) error {
+// Gap implements truncation.Visitor.
+func (g *rollbackBatcher) Gap(from, to int64, reason string) error {
 	next := g.gather()
 	next.Gaps = append(next.Gaps, &storagev1.RollbackGap{FromOffset: from, ToOffset: to, Reason: reason})
 	return nil
 }
 
-func (g *gatherer) gather() *storagev1.ReadRollbackResponse {
+func (g *rollbackBatcher) gather() *storagev1.ReadRollbackResponse {
 	if g.next == nil {
 		g.next = &storagev1.ReadRollbackResponse{}
 	}
 	return g.next
 }
 
-func (g *gatherer) send() error {
+func (g *rollbackBatcher) send() error {
 	if g.next == nil {
 		return nil
 	}

@@ -7,18 +7,18 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rights"
-	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
-// inProcessReads is the part of InProcess that implements node.Reader.
+// inProcessReads is the part of InProcess that implements node.InProcessReader.
 type inProcessReads struct {
-	reader *Message
+	reader *MessageServer
 	// Its calls count as calls of these methods.
 	get, getMany, watch, follow *grpcx.Entry
 }
 
-func newInProcessReads(service *Message, server *grpcx.Server) inProcessReads {
+func newInProcessReads(service *MessageServer, server *grpcx.Server) inProcessReads {
 	return inProcessReads{
 		reader:  service,
 		get:     server.Entry(storagev1.MessageService_Get_FullMethodName),
@@ -28,14 +28,14 @@ func newInProcessReads(service *Message, server *grpcx.Server) inProcessReads {
 	}
 }
 
-// Get implements node.Reader.
+// Get implements node.InProcessReader.
 func (s *inProcessReads) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
 	return grpcx.Enter(ctx, s.get, func(ctx context.Context) (*storagev1.GetResponse, error) {
 		return s.reader.getOne(ctx, nil, rights.Sub, req, math.MaxInt, store.Layout{})
 	})
 }
 
-// GetMany implements node.Reader.
+// GetMany implements node.InProcessReader.
 func (s *inProcessReads) GetMany(
 	ctx context.Context, req *storagev1.GetManyRequest,
 ) (*storagev1.GetManyResponse, error) {
@@ -44,12 +44,12 @@ func (s *inProcessReads) GetMany(
 	})
 }
 
-// Read implements node.Reader.
-func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, room node.Room) (node.Records, error) {
+// Read implements node.InProcessReader.
+func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, room node.Padding) (node.Records, error) {
 	return grpcx.Enter(ctx, s.get, func(ctx context.Context) (got node.Records, err error) {
 		list := takeList()
 		defer releaseList(list)
-		into := store.Layout{Added: room.Added, Records: list, Buffer: func(size int) []byte {
+		into := store.Layout{Added: room.PerRecord, Records: list, Buffer: func(size int) []byte {
 			return got.Allocate(room, size)
 		}}
 		got.GetResponse, err = s.reader.getOne(ctx, nil, rights.Sub, req, math.MaxInt, into)
@@ -57,14 +57,14 @@ func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, ro
 	})
 }
 
-// ReadAtOnce implements node.Reader. It is measured from when its records are known to be in memory, so that a read
-// that is repeated by Read counts as one call.
-func (s *inProcessReads) ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room node.Room) node.Records {
+// ReadAtOnce implements node.InProcessReader. It is measured from when its records are known to be in memory, so that a
+// read that is repeated by Read counts as one call.
+func (s *inProcessReads) ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room node.Padding) node.Records {
 	list := takeList()
 	defer releaseList(list)
 	var got node.Records
 	var call grpcx.Measurement
-	into := store.Layout{Added: room.Added, Records: list, Buffer: func(size int) []byte {
+	into := store.Layout{Added: room.PerRecord, Records: list, Buffer: func(size int) []byte {
 		call = s.get.Measure(ctx)
 		return got.Allocate(room, size)
 	}}
@@ -77,8 +77,8 @@ func (s *inProcessReads) ReadAtOnce(ctx context.Context, req *storagev1.GetReque
 	return got
 }
 
-// Follow implements node.Reader.
-func (s *inProcessReads) Follow(ctx context.Context, f node.Follower) error {
+// Follow implements node.InProcessReader.
+func (s *inProcessReads) Follow(ctx context.Context, f node.QueueWatcher) error {
 	_, err := grpcx.Enter(ctx, s.follow, func(ctx context.Context) (struct{}, error) {
 		receive := func() (*storagev1.FollowQueuesRequest, error) { return f.NextMuting(ctx) }
 		return struct{}{}, s.reader.follow(ctx, nil, receive, func(queues []*storagev1.Queue, more bool) error {
@@ -89,7 +89,7 @@ func (s *inProcessReads) Follow(ctx context.Context, f node.Follower) error {
 	return err
 }
 
-// WatchQueues implements node.Reader.
+// WatchQueues implements node.InProcessReader.
 func (s *inProcessReads) WatchQueues(
 	ctx context.Context, req *storagev1.WatchQueuesRequest, answer func(*storagev1.WatchQueuesResponse) error,
 ) error {

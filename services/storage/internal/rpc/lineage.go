@@ -5,12 +5,12 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
-	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
 // Epochs is the wire form of an epoch list.
-func Epochs(l lineage.List) []*storagev1.Epoch {
+func Epochs(l epochs.History) []*storagev1.Epoch {
 	out := make([]*storagev1.Epoch, len(l))
 	for i, e := range l {
 		out[i] = &storagev1.Epoch{Epoch: e.Epoch, StartOffset: e.Start, Id: e.ID}
@@ -19,106 +19,109 @@ func Epochs(l lineage.List) []*storagev1.Epoch {
 }
 
 // epochsFromWire returns ErrBadList for a list that no storage can have.
-func epochsFromWire(es []*storagev1.Epoch) (lineage.List, error) {
-	l := lineage.FromProto(es)
-	return l, epoch.CheckList(l)
+func epochsFromWire(es []*storagev1.Epoch) (epochs.History, error) {
+	l := epochs.FromProto(es)
+	return l, epoch.CheckHistory(l)
 }
 
 func stateToWire(h epoch.PeerState) *storagev1.PromiseResponse {
 	return &storagev1.PromiseResponse{
 		NodeId: h.NodeID, Epochs: Epochs(h.Epochs), PromisedEpoch: h.Promised.Number, PromisedId: h.Promised.ID,
-		EndOffset: h.End, FirstOffset: h.First, Whole: h.Complete, Promised: h.Accepted, OpenMaster: h.WritableMaster,
-		HaAddress: h.HAAddress, FileSize: h.FileSize, Empty: h.Empty, Required: int32(h.Required),
-		RequiredInForce: RequiredInForce(h.InForce), Ballot: ballotToWire(h.Ballot),
-		ProcessId: h.Process, WitnessProcessId: h.WitnessProcess, Clock: h.Clock,
-		SiteNote: siteNoteToWire(h.Site), WithoutPeers: h.WithoutPeers,
-		CallerUnlisted: h.Unlisted, RivalAddress: h.Rival, HeldOffset: h.Held, Survivors: h.Survivors,
+		EndOffset: h.End, FirstOffset: h.First, Whole: h.Complete, Promised: h.HasPromised,
+		OpenMaster: h.WritableMaster,
+		HaAddress:  h.HAAddress, FileSize: h.FileSize, Empty: h.Empty, Required: int32(h.RequiredSlaves),
+		RequiredInForce: RequiredInForce(h.GroupAcks), Ballot: ballotToWire(h.Ballot),
+		ProcessId: h.ProcessID, WitnessProcessId: h.WitnessProcessID, Clock: h.ClockMillis,
+		SiteNote: siteNoteToWire(h.Site), WithoutPeers: h.WithoutPeers, CallerUnlisted: h.CallerUnlisted,
+		RivalAddress: h.DivergentMaster, HeldOffset: h.DurableEnd, Survivors: h.PromotionSurvivors,
 	}
 }
 
 // RequiredInForce is the wire form of r, nil where nothing is known.
-func RequiredInForce(r epoch.Required) *storagev1.RequiredInForce {
-	if r == (epoch.Required{}) {
+func RequiredInForce(r epoch.RequiredAcks) *storagev1.RequiredInForce {
+	if r == (epoch.RequiredAcks{}) {
 		return nil
 	}
-	return &storagev1.RequiredInForce{Least: int32(r.Least), Most: int32(r.Most), Witness: r.Witness}
+	return &storagev1.RequiredInForce{Least: int32(r.Min), Most: int32(r.Max), Witness: r.WitnessRecordID}
 }
 
-func requiredFromWire(r *storagev1.RequiredInForce) epoch.Required {
-	return epoch.Required{Least: int(r.GetLeast()), Most: int(r.GetMost()), Witness: r.GetWitness()}
+func requiredFromWire(r *storagev1.RequiredInForce) epoch.RequiredAcks {
+	return epoch.RequiredAcks{Min: int(r.GetLeast()), Max: int(r.GetMost()), WitnessRecordID: r.GetWitness()}
 }
 
 func stateFromWire(r *storagev1.PromiseResponse) (epoch.PeerState, error) {
 	l, err := epochsFromWire(r.GetEpochs())
 	return epoch.PeerState{
-		NodeID: r.GetNodeId(), Epochs: l, Promised: lineage.Key{Number: r.GetPromisedEpoch(), ID: r.GetPromisedId()},
-		End: r.GetEndOffset(), First: r.GetFirstOffset(), Complete: r.GetWhole(), Accepted: r.GetPromised(),
+		NodeID: r.GetNodeId(), Epochs: l, Promised: epochs.Key{Number: r.GetPromisedEpoch(), ID: r.GetPromisedId()},
+		End: r.GetEndOffset(), First: r.GetFirstOffset(), Complete: r.GetWhole(), HasPromised: r.GetPromised(),
 		WritableMaster: r.GetOpenMaster(), HAAddress: r.GetHaAddress(), FileSize: r.GetFileSize(), Empty: r.GetEmpty(),
-		Required: int(r.GetRequired()), InForce: requiredFromWire(r.GetRequiredInForce()),
-		Process: r.GetProcessId(), WitnessProcess: r.GetWitnessProcessId(), Clock: r.GetClock(),
+		RequiredSlaves: int(r.GetRequired()), GroupAcks: requiredFromWire(r.GetRequiredInForce()),
+		ProcessID: r.GetProcessId(), WitnessProcessID: r.GetWitnessProcessId(), ClockMillis: r.GetClock(),
 		Ballot: ballotFromWire(r.GetBallot()),
 		Site:   siteNoteFromWire(r.GetSiteNote()), WithoutPeers: r.GetWithoutPeers(),
-		Unlisted: r.GetCallerUnlisted(), Rival: r.GetRivalAddress(), Held: r.GetHeldOffset(),
-		Survivors: r.GetSurvivors(),
+		CallerUnlisted: r.GetCallerUnlisted(), DivergentMaster: r.GetRivalAddress(), DurableEnd: r.GetHeldOffset(),
+		PromotionSurvivors: r.GetSurvivors(),
 	}, err
 }
 
 func ballotToWire(b epoch.Ballot) *storagev1.Ballot {
-	if !b.On {
+	if !b.HasFailover {
 		return nil
 	}
 	return &storagev1.Ballot{
-		Members: b.Members, Agreed: b.Agreed, Votes: b.Votes, CannotServe: b.CannotServe, FollowsCaller: b.Follows,
-		Priority: int32(b.Priority), CandidateEpoch: b.Candidate, Obstacle: b.Obstacle,
-		ConfigSync: storagev1.ConfigSyncState(b.ConfigSync), TablesSum: b.Tables.Sum, TablesChanges: b.Tables.Changes,
-		TablesBehind: b.TablesBehind, Alone: b.Alone, SaveTime: durationpb.New(b.SaveTime),
+		Members: b.Members, Agreed: b.MembersAgreed, Votes: b.GrantsVote, CannotServe: b.CannotServeReason,
+		FollowsCaller: b.FollowsCaller, Priority: int32(b.Priority), CandidateEpoch: b.CandidateEpoch,
+		Obstacle: b.TakeoverObstacle, ConfigSync: storagev1.ConfigSyncState(b.ConfigSync), TablesSum: b.Tables.Sum,
+		TablesChanges: b.Tables.ChangeCount,
+		TablesBehind:  b.TablesBehind, Alone: b.ConfirmsAlone, SaveTime: durationpb.New(b.SlowestSave),
 	}
 }
 
 func ballotFromWire(b *storagev1.Ballot) epoch.Ballot {
 	return epoch.Ballot{
-		On: b != nil, Members: b.GetMembers(), Agreed: b.GetAgreed(), Votes: b.GetVotes(),
-		CannotServe: b.GetCannotServe(), Follows: b.GetFollowsCaller(), Priority: int(b.GetPriority()),
-		Candidate: b.GetCandidateEpoch(), Obstacle: b.GetObstacle(), ConfigSync: epoch.SyncState(b.GetConfigSync()),
-		Tables: epoch.Tables{Sum: b.GetTablesSum(), Changes: b.GetTablesChanges()}, Alone: b.GetAlone(),
-		SaveTime:     b.GetSaveTime().AsDuration(),
+		HasFailover: b != nil, Members: b.GetMembers(), MembersAgreed: b.GetAgreed(), GrantsVote: b.GetVotes(),
+		CannotServeReason: b.GetCannotServe(), FollowsCaller: b.GetFollowsCaller(), Priority: int(b.GetPriority()),
+		CandidateEpoch: b.GetCandidateEpoch(), TakeoverObstacle: b.GetObstacle(), ConfirmsAlone: b.GetAlone(),
+		ConfigSync: epoch.ConfigSyncState(b.GetConfigSync()), SlowestSave: b.GetSaveTime().AsDuration(),
+		Tables:       epoch.TablesDigest{Sum: b.GetTablesSum(), ChangeCount: b.GetTablesChanges()},
 		TablesBehind: b.GetTablesBehind(),
 	}
 }
 
-func keyToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
+func promiseToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
 	return &storagev1.PromiseRequest{
 		Cluster: p.Cluster, BrokerName: p.BrokerName, NodeId: p.NodeID, Epoch: p.Epoch.Number, Id: p.Epoch.ID,
-		Required: int32(p.Required), ProcessId: p.Process, Address: p.Address, Identify: p.Identify,
-		Automatic: p.Automatic, KnownEpoch: p.Known, WasMaster: p.WasMaster, WritableMaster: p.WritableMaster,
+		Required: int32(p.RequiredSlaves), ProcessId: p.ProcessID, Address: p.Address, Identify: p.IdentifyOnly,
+		Automatic: p.IsElection, KnownEpoch: p.KnownEpoch, WasMaster: p.WasMaster, WritableMaster: p.WritableMaster,
 		SiteNote: siteNoteToWire(p.Site),
-		Members:  p.Members, FirstEpoch: Epochs(lineage.List{p.First})[0], Stopping: p.Stopping,
+		Members:  p.Members, FirstEpoch: Epochs(epochs.History{p.FirstEpoch})[0], Stopping: p.Stopping,
 		Claim: claimToWire(p.Claim),
 	}
 }
 
-func keyFromWire(r *storagev1.PromiseRequest) epoch.PromiseRequest {
+func promiseFromWire(r *storagev1.PromiseRequest) epoch.PromiseRequest {
 	return epoch.PromiseRequest{
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(),
-		Epoch: lineage.Key{Number: r.GetEpoch(), ID: r.GetId()}, Required: int(r.GetRequired()),
-		Process: r.GetProcessId(), Address: r.GetAddress(), Identify: r.GetIdentify(),
-		Site:      siteNoteFromWire(r.GetSiteNote()),
-		Automatic: r.GetAutomatic(), Known: r.GetKnownEpoch(), WasMaster: r.GetWasMaster(),
-		WritableMaster: r.GetWritableMaster(), Members: r.GetMembers(), First: lineage.EntryFromProto(r.GetFirstEpoch()),
-		Stopping: r.GetStopping(), Claim: claimFromWire(r.GetClaim()),
+		Epoch: epochs.Key{Number: r.GetEpoch(), ID: r.GetId()}, RequiredSlaves: int(r.GetRequired()),
+		ProcessID: r.GetProcessId(), Address: r.GetAddress(), IdentifyOnly: r.GetIdentify(),
+		Site:       siteNoteFromWire(r.GetSiteNote()),
+		IsElection: r.GetAutomatic(), KnownEpoch: r.GetKnownEpoch(), WasMaster: r.GetWasMaster(),
+		WritableMaster: r.GetWritableMaster(), Members: r.GetMembers(),
+		FirstEpoch: epochs.EntryFromProto(r.GetFirstEpoch()),
+		Stopping:   r.GetStopping(), Claim: claimFromWire(r.GetClaim()),
 	}
 }
 
-func claimToWire(c epoch.Claim) *storagev1.Claim {
+func claimToWire(c epoch.MasterClaim) *storagev1.Claim {
 	if c.Address == "" {
 		return nil
 	}
-	return &storagev1.Claim{Address: c.Address, Epoch: c.Epoch.Number, Id: c.Epoch.ID, Confirms: c.Confirms}
+	return &storagev1.Claim{Address: c.Address, Epoch: c.Epoch.Number, Id: c.Epoch.ID, Confirms: c.ConfirmsPuts}
 }
 
-func claimFromWire(c *storagev1.Claim) epoch.Claim {
-	key := lineage.Key{Number: c.GetEpoch(), ID: c.GetId()}
-	return epoch.Claim{Address: c.GetAddress(), Epoch: key, Confirms: c.GetConfirms()}
+func claimFromWire(c *storagev1.Claim) epoch.MasterClaim {
+	key := epochs.Key{Number: c.GetEpoch(), ID: c.GetId()}
+	return epoch.MasterClaim{Address: c.GetAddress(), Epoch: key, ConfirmsPuts: c.GetConfirms()}
 }
 
 func followToWire(r epoch.FollowRequest) *storagev1.FollowRequest {
@@ -126,8 +129,8 @@ func followToWire(r epoch.FollowRequest) *storagev1.FollowRequest {
 		Cluster: r.Cluster, BrokerName: r.BrokerName, NodeId: r.NodeID, Address: r.Address, Epochs: Epochs(r.Epochs),
 		PromisedEpoch: r.Promised.Number, PromisedId: r.Promised.ID, EndOffset: r.End, FirstOffset: r.First,
 		FileSize: r.FileSize, TailChecksum: r.TailChecksum, TailSize: r.TailSize, MaxFrameSize: r.MaxFrame,
-		Identifies: r.Identifies,
-		Flushes:    r.Flushes, Downstream: r.Downstream, ComparedTo: r.ComparedTo, ProcessId: r.Process, Tls: r.TLS,
+		Identifies: r.AnswersWithProcessID, Flushes: r.AcksAfterFlush,
+		Downstream: r.DownstreamIDs, ComparedTo: r.EqualUpTo, ProcessId: r.ProcessID, Tls: r.SupportsTLS,
 	}
 }
 
@@ -135,19 +138,20 @@ func followFromWire(r *storagev1.FollowRequest) (epoch.FollowRequest, error) {
 	l, err := epochsFromWire(r.GetEpochs())
 	return epoch.FollowRequest{
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(), Address: r.GetAddress(), Epochs: l,
-		Promised: lineage.Key{Number: r.GetPromisedEpoch(), ID: r.GetPromisedId()},
+		Promised: epochs.Key{Number: r.GetPromisedEpoch(), ID: r.GetPromisedId()},
 		End:      r.GetEndOffset(), First: r.GetFirstOffset(), FileSize: r.GetFileSize(), TailChecksum: r.GetTailChecksum(),
-		TailSize: r.GetTailSize(), MaxFrame: r.GetMaxFrameSize(), Flushes: r.GetFlushes(), Identifies: r.GetIdentifies(),
-		Downstream: r.GetDownstream(), ComparedTo: r.GetComparedTo(), Process: r.GetProcessId(), TLS: r.GetTls(),
+		TailSize: r.GetTailSize(), MaxFrame: r.GetMaxFrameSize(), AcksAfterFlush: r.GetFlushes(), AnswersWithProcessID: r.GetIdentifies(),
+		DownstreamIDs: r.GetDownstream(), EqualUpTo: r.GetComparedTo(), ProcessID: r.GetProcessId(),
+		SupportsTLS: r.GetTls(),
 	}, err
 }
 
 func answerToWire(a epoch.FollowAnswer) *storagev1.FollowResponse {
 	return &storagev1.FollowResponse{
 		Action: storagev1.FollowAction(a.Action), Offset: a.Offset, Reason: a.Reason, Remedy: a.Remedy,
-		Epochs: Epochs(a.Epochs), FileSize: a.FileSize, FrameSize: a.FrameSize, Token: a.Token[:], HaAddress: a.HAAddress,
-		ReadableOffset: a.Readable, EndOffset: a.End, OpenMaster: a.WritableMaster, Upstream: a.Path, FirstOffset: a.First,
-		Elected: a.Elected, RequiredInForce: RequiredInForce(a.Required), Tls: a.TLS,
+		Epochs: Epochs(a.Epochs), FileSize: a.FileSize, FrameSize: a.FrameSize, Token: a.LinkToken[:], HaAddress: a.HAAddress,
+		ReadableOffset: a.ReadableEnd, EndOffset: a.End, OpenMaster: a.WritableMaster, Upstream: a.PathToMaster, FirstOffset: a.FirstOffset,
+		Elected: a.EpochHasMajority, RequiredInForce: RequiredInForce(a.GroupAcks), Tls: a.RequiresTLS,
 	}
 }
 
@@ -159,12 +163,12 @@ func answerFromWire(r *storagev1.FollowResponse) (epoch.FollowAnswer, error) {
 	a := epoch.FollowAnswer{
 		Action: epoch.Action(r.GetAction()), Offset: r.GetOffset(), Reason: r.GetReason(), Remedy: r.GetRemedy(),
 		Epochs: l, FileSize: r.GetFileSize(), FrameSize: r.GetFrameSize(), HAAddress: r.GetHaAddress(),
-		Readable: r.GetReadableOffset(), End: r.GetEndOffset(), WritableMaster: r.GetOpenMaster(), Path: r.GetUpstream(), First: r.GetFirstOffset(),
-		Elected: r.GetElected(), Required: requiredFromWire(r.GetRequiredInForce()), TLS: r.GetTls(),
+		ReadableEnd: r.GetReadableOffset(), End: r.GetEndOffset(), WritableMaster: r.GetOpenMaster(), PathToMaster: r.GetUpstream(), FirstOffset: r.GetFirstOffset(),
+		EpochHasMajority: r.GetElected(), GroupAcks: requiredFromWire(r.GetRequiredInForce()), RequiresTLS: r.GetTls(),
 	}
-	if t := r.GetToken(); len(t) != 0 && len(t) != len(a.Token) {
-		return a, errdefs.Invalid("token", "has %d bytes, want %d", len(t), len(a.Token))
+	if t := r.GetToken(); len(t) != 0 && len(t) != len(a.LinkToken) {
+		return a, errdefs.Invalid("token", "has %d bytes, want %d", len(t), len(a.LinkToken))
 	}
-	copy(a.Token[:], r.GetToken())
+	copy(a.LinkToken[:], r.GetToken())
 	return a, nil
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/internal/liteexpiry"
+	"github.com/tandemlog/tandem/services/internal/lite/liteexpiry"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
@@ -22,7 +22,7 @@ type Lite interface {
 }
 
 // listPage returns up to limit queues that a request asks for and its caller may see.
-func (s *Message) listPage(
+func (s *MessageServer) listPage(
 	who *authz.Caller, req *storagev1.ListQueuesRequest, after store.QueueInfo, limit int,
 ) (queues []store.QueueInfo, err error) {
 	topic, parent := req.GetTopic(), req.GetLiteParent()
@@ -35,7 +35,7 @@ func (s *Message) listPage(
 		err = who.Check(authz.See, rights.Topic(parent))
 	case topic != "" || !req.GetWithLite():
 		return s.listVisible(who, topic, after, req.GetBelowOffset(), limit)
-	case !lite.Is(after.Topic):
+	case !lite.IsQueueName(after.Topic):
 		queues, err = s.listVisible(who, "", after, req.GetBelowOffset(), limit)
 		after = store.QueueInfo{}
 	}
@@ -63,7 +63,7 @@ func queueOf(q store.QueueInfo) *storagev1.Queue {
 }
 
 // ExpireLiteQueues implements MessageService. It answers when this node has removed the queues.
-func (s *Message) ExpireLiteQueues(
+func (s *MessageServer) ExpireLiteQueues(
 	ctx context.Context, req *storagev1.ExpireLiteQueuesRequest,
 ) (*storagev1.ExpireLiteQueuesResponse, error) {
 	if n := len(req.GetQueues()); n > liteexpiry.MaxQueues {
@@ -71,7 +71,7 @@ func (s *Message) ExpireLiteQueues(
 	}
 	queues := make([]store.LiteEnd, len(req.GetQueues()))
 	for i, q := range req.GetQueues() {
-		if !lite.Is(q.GetTopic()) || !record.ValidLight(q.GetTopic()) {
+		if !lite.IsQueueName(q.GetTopic()) || !record.ValidLight(q.GetTopic()) {
 			return nil, errdefs.Invalid("queues", "%.80q is not the queue of a lite topic", q.GetTopic())
 		}
 		queues[i] = store.LiteEnd{Topic: q.GetTopic(), Max: q.GetMaxQueueOffset(), Last: q.GetLastStoreTimestamp()}

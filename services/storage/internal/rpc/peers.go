@@ -10,16 +10,16 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/network"
-	"github.com/tandemlog/tandem/services/storage/internal/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
 )
 
 // Peers asks other storages. All methods may be called concurrently.
 type Peers struct {
 	grpcx.Conns
 
-	Notes TablesNotes // nil: none
-	Past  *PastCarrier
+	Versions      CommittedVersions // may be nil
+	ArchivedRange *ArchivedRangeCarrier
 
 	network     *network.Network
 	lastReached sync.Map // has the *net.TCPAddr at which each address has last answered.
@@ -41,32 +41,32 @@ func (p *Peers) client(addr string) (storagev1.ReplicationServiceClient, error) 
 
 // Promise asks the peer at addr.
 func (p *Peers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest) (epoch.PeerState, error) {
-	if r.Identify {
+	if r.IdentifyOnly {
 		return p.identify(ctx, addr, r)
 	}
 	conn, err := p.Get(addr)
 	if err != nil {
 		return epoch.PeerState{}, err
 	}
-	req := keyToWire(r)
-	if !r.Apart {
-		req.TablesNote, req.SaveNote = exchange(p.Notes, nil), r.SaveNote
+	req := promiseToWire(r)
+	if !r.ToOtherSite {
+		req.TablesNote, req.SaveNote = exchangeVersions(p.Versions, nil), r.SaveTableVersion
 	}
 	resp, err := p.callPromise(ctx, addr, conn, req)
 	if err != nil {
 		return epoch.PeerState{}, err
 	}
-	if !r.Apart || !resp.GetSiteNote().GetElsewhere() { // The tables of a deposed site are given up.
-		exchange(p.Notes, resp.GetTablesNote())
+	if !r.ToOtherSite || !resp.GetSiteNote().GetElsewhere() { // The tables of a deposed site are given up.
+		exchangeVersions(p.Versions, resp.GetTablesNote())
 	}
-	if r.SaveNote && !hasTaken(resp.GetTablesNote(), req.GetTablesNote()) {
-		return epoch.PeerState{}, mastership.ErrNoteNotSafe
+	if r.SaveTableVersion && !hasAdopted(resp.GetTablesNote(), req.GetTablesNote()) {
+		return epoch.PeerState{}, mastership.ErrVersionNotReplicated
 	}
 	return stateFromWire(resp)
 }
 
-// answers is the receiving side of a Follow. Recv is for one goroutine.
-type answers struct {
+// followStream is the receiving side of a Follow. Recv is for one goroutine.
+type followStream struct {
 	stream grpc.ServerStreamingClient[storagev1.FollowResponse]
 	cancel context.CancelFunc
 }
@@ -78,16 +78,16 @@ func (p *Peers) Follow(ctx context.Context, addr string, r epoch.FollowRequest) 
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	s, err := p.Past.follow(ctx, c, followToWire(r))
+	s, err := p.ArchivedRange.follow(ctx, c, followToWire(r))
 	if err != nil {
 		cancel()
 		return nil, err
 	}
-	return &answers{stream: s, cancel: cancel}, nil
+	return &followStream{stream: s, cancel: cancel}, nil
 }
 
 // Recv returns the next answer; io.EOF when the upstream has ended the link.
-func (a *answers) Recv() (epoch.FollowAnswer, error) {
+func (a *followStream) Recv() (epoch.FollowAnswer, error) {
 	resp, err := a.stream.Recv()
 	if err != nil {
 		return epoch.FollowAnswer{}, err
@@ -96,7 +96,7 @@ func (a *answers) Recv() (epoch.FollowAnswer, error) {
 }
 
 // Close ends the control stream.
-func (a *answers) Close() { a.cancel() }
+func (a *followStream) Close() { a.cancel() }
 
 // RangeChecksum returns the checksums of stretches of the log of addr, and the offset up to which they go.
 func (p *Peers) RangeChecksum(ctx context.Context, addr string, from, to, stretch int64) ([]uint32, int64, error) {

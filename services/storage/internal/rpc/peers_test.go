@@ -12,50 +12,53 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/services/internal/lineage"
-	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
 )
 
 // TestPeersLoseNothing sends every message of the conversation between storages over a wire, with every field set.
 func TestPeersLoseNothing(t *testing.T) {
-	list := lineage.List{{Epoch: 1, Start: 0, ID: 11}, {Epoch: 3, Start: 500, ID: 1 << 63}}
-	site := epoch.SiteNote{
-		Site: epoch.Site{Generation: 1, Elsewhere: true, Joined: true}, Address: "s:1", LogID: 2, Crosses: true,
-		Obstacle: "O", Archives: true, SwitchEpoch: 3, SwitchEnd: 4,
+	list := epochs.History{{Epoch: 1, Start: 0, ID: 11}, {Epoch: 3, Start: 500, ID: 1 << 63}}
+	site := epoch.SiteReport{
+		Site: epoch.Site{Generation: 1, Elsewhere: true, Joined: true}, Address: "s:1", LogID: 2, CrossSite: true,
+		CopyObstacle: "O", HasArchive: true, SwitchEpochID: 3, SwitchEnd: 4,
 	}
 	l := &fakeLineage{
 		state: epoch.PeerState{
-			NodeID: 2, Epochs: list, Promised: lineage.Key{Number: 4, ID: 9}, End: 1000, First: 100, Complete: true,
-			Accepted: true, WritableMaster: true, HAAddress: "h:1", FileSize: 4096, Empty: true, Held: 1100,
-			Required: 2, InForce: epoch.Required{Least: 1, Most: 2, Witness: 8},
-			Unlisted: true, Rival: "r:1", Survivors: []int64{1, 2},
-			Process: 5, WitnessProcess: 6, Clock: 7, Site: site, WithoutPeers: true,
+			NodeID: 2, Epochs: list, Promised: epochs.Key{Number: 4, ID: 9}, End: 1000, First: 100, Complete: true,
+			HasPromised: true, WritableMaster: true, HAAddress: "h:1", FileSize: 4096, Empty: true, DurableEnd: 1100,
+			RequiredSlaves: 2, GroupAcks: epoch.RequiredAcks{Min: 1, Max: 2, WitnessRecordID: 8},
+			CallerUnlisted: true, DivergentMaster: "r:1", PromotionSurvivors: []int64{1, 2},
+			ProcessID: 5, WitnessProcessID: 6, ClockMillis: 7, Site: site, WithoutPeers: true,
 			Ballot: epoch.Ballot{
-				On: true, Members: []int64{1, 2}, Agreed: true, Votes: true, Follows: true, CannotServe: "C", Priority: 3,
-				Candidate: 5, Obstacle: "O", ConfigSync: epoch.SyncSteady, Tables: epoch.Tables{Sum: 6, Changes: 7},
-				TablesBehind: true, Alone: true, SaveTime: 8,
+				HasFailover: true, Members: []int64{1, 2}, MembersAgreed: true, GrantsVote: true, FollowsCaller: true, CannotServeReason: "C", Priority: 3,
+				CandidateEpoch: 5, TakeoverObstacle: "O", ConfigSync: epoch.SyncSteady,
+				Tables:       epoch.TablesDigest{Sum: 6, ChangeCount: 7},
+				TablesBehind: true, ConfirmsAlone: true, SlowestSave: 8,
 			},
 		},
 		answer: epoch.FollowAnswer{
 			Action: epoch.ActionTruncate, Offset: 7, Reason: "R", Remedy: "do", Epochs: list, FileSize: 4096, FrameSize: 32768,
-			Token: [16]byte{1, 2}, HAAddress: "h:1", Readable: 5, End: 9, First: 1, WritableMaster: true, Path: []int64{0, 3},
-			Required: epoch.Required{Least: 1, Most: 2, Witness: 8}, Elected: true, TLS: true,
+			LinkToken: [16]byte{1, 2}, HAAddress: "h:1", ReadableEnd: 5, End: 9, FirstOffset: 1, WritableMaster: true, PathToMaster: []int64{0, 3},
+			GroupAcks: epoch.RequiredAcks{Min: 1, Max: 2, WitnessRecordID: 8}, EpochHasMajority: true,
+			RequiresTLS: true,
 		},
 	}
 	promise := epoch.PromiseRequest{
-		Cluster: "c", BrokerName: "b", NodeID: 1, Epoch: lineage.Key{Number: 4, ID: 9}, Required: 2,
-		Automatic: true, Known: 3, WasMaster: true, WritableMaster: true, Members: []int64{1, 2}, First: list[0],
-		Stopping: true, Claim: epoch.Claim{Address: "a:1", Epoch: lineage.Key{Number: 3, ID: 8}, Confirms: true},
-		Process: 5, Address: "a:1", From: "127.0.0.1", Site: site,
+		Cluster: "c", BrokerName: "b", NodeID: 1, Epoch: epochs.Key{Number: 4, ID: 9}, RequiredSlaves: 2,
+		IsElection: true, KnownEpoch: 3, WasMaster: true, WritableMaster: true, Members: []int64{1, 2},
+		FirstEpoch: list[0], Stopping: true,
+		Claim:     epoch.MasterClaim{Address: "a:1", Epoch: epochs.Key{Number: 3, ID: 8}, ConfirmsPuts: true},
+		ProcessID: 5, Address: "a:1", SourceIP: "127.0.0.1", Site: site,
 	}
 	follow := epoch.FollowRequest{
-		Cluster: "c", BrokerName: "b", NodeID: 1, Address: "a:1", Epochs: list, Promised: lineage.Key{Number: 4, ID: 9}, End: 10,
-		First: 2, FileSize: 4096, TailChecksum: 77, TailSize: 8, MaxFrame: 9, Flushes: true, Downstream: []int64{1, 5}, ComparedTo: -1,
-		Process: 5, From: "127.0.0.1", TLS: true, Identifies: true,
+		Cluster: "c", BrokerName: "b", NodeID: 1, Address: "a:1", Epochs: list, Promised: epochs.Key{Number: 4, ID: 9}, End: 10,
+		First: 2, FileSize: 4096, TailChecksum: 77, TailSize: 8, MaxFrame: 9, AcksAfterFlush: true, DownstreamIDs: []int64{1, 5}, EqualUpTo: -1,
+		ProcessID: 5, SourceIP: "127.0.0.1", SupportsTLS: true, AnswersWithProcessID: true,
 	}
 	full := promise
-	full.Apart, full.Identify, full.SaveNote = true, true, true // These choose how the call is made.
+	full.ToOtherSite, full.IdentifyOnly, full.SaveTableVersion = true, true, true // These choose how the call is made.
 	for _, v := range []any{l.state, l.state.Ballot, l.answer, full, follow, site} {
 		for rv, i := reflect.ValueOf(v), 0; i < rv.NumField(); i++ {
 			if rv.Field(i).IsZero() {
@@ -89,14 +92,14 @@ func TestPeersLoseNothing(t *testing.T) {
 	}
 }
 
-func dialPeers(t *testing.T, l rpc.Lineage) *rpc.Peers {
+func dialPeers(t *testing.T, l rpc.PeerHandler) *rpc.Peers {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	srv := grpc.NewServer()
-	storagev1.RegisterReplicationServiceServer(srv, &rpc.Replication{Lineage: l})
+	storagev1.RegisterReplicationServiceServer(srv, &rpc.Replication{Handler: l})
 	ended := make(chan error, 1)
 	go func() { ended <- srv.Serve(ln) }()
 	p := rpc.NewPeers(nil, func(string) (*grpc.ClientConn, error) {
@@ -120,20 +123,21 @@ func (*fakeLineage) OnTakeOver(_ context.Context, r epoch.DrainRequest) (int64, 
 
 // countedNotes count the notes that they are given.
 type countedNotes struct {
-	rpc.TablesNotes
+	rpc.CommittedVersions
 
 	learned int
 }
 
-func (n *countedNotes) Learn(*storagev1.TablesNote) { n.learned++ }
-func (*countedNotes) Note() *storagev1.TablesNote   { return nil }
+func (n *countedNotes) AdoptVersions(*storagev1.TablesNote)          { n.learned++ }
+func (*countedNotes) LatestCommittedVersions() *storagev1.TablesNote { return nil }
 
 func TestTheTablesOfAPassiveSiteAreNotNoted(t *testing.T) {
 	for passive, want := range map[bool]int{false: 1, true: 0} {
-		site := epoch.SiteNote{Site: epoch.Site{Elsewhere: passive}, Address: "x", Crosses: true}
+		site := epoch.SiteReport{Site: epoch.Site{Elsewhere: passive}, Address: "x", CrossSite: true}
 		p, notes := dialPeers(t, &fakeLineage{state: epoch.PeerState{Site: site}}), &countedNotes{}
-		p.Notes = notes
-		if _, err := p.Promise(t.Context(), "x", epoch.PromiseRequest{Apart: true}); err != nil || notes.learned != want {
+		p.Versions = notes
+		if _, err := p.Promise(t.Context(), "x", epoch.PromiseRequest{ToOtherSite: true}); err != nil ||
+			notes.learned != want {
 			t.Errorf("passive: %t, and %d notes were taken: %v", passive, notes.learned, err)
 		}
 	}

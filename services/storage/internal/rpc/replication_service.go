@@ -7,13 +7,14 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
-	"github.com/tandemlog/tandem/services/storage/internal/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/mastership"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
 )
 
-// Lineage answers peers; it is the owner of role, promise and epochs. A promise is on the disk when OnPromise returns.
-type Lineage interface {
+// PeerHandler answers peers; it is the owner of role, promise and epochs. A promise is on the disk when OnPromise
+// returns.
+type PeerHandler interface {
 	OnPromise(ctx context.Context, r epoch.PromiseRequest) (epoch.PeerState, error)
 	// OnFollow calls send with the first answer and every later one, from one goroutine, until the link ends.
 	OnFollow(ctx context.Context, r epoch.FollowRequest, send func(epoch.FollowAnswer) error) error
@@ -24,37 +25,37 @@ type Lineage interface {
 	OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, error)
 }
 
-// TablesNotes keeps the note of the leading config sync node's tables. It travels with each Promise, in both
-// directions, so a new master has the latest note of all nodes that have elected it.
-type TablesNotes interface {
-	Learn(*storagev1.TablesNote)
-	Note() *storagev1.TablesNote
-	// Behind reports whether the local config sync node lacks changes that are in the note.
-	Behind() bool
-	// Raise adds versions to the note of the master of an epoch. It reports false if a later master has made the note.
-	Raise(epoch int64, versions *storagev1.TableVersions) bool
-	// Save returns nil when the present note is on the disk.
+// CommittedVersions keeps the committed versions of config sync's tables. They travel with each Promise, in both
+// directions, so a new master has the latest versions of all nodes that have elected it.
+type CommittedVersions interface {
+	AdoptVersions(*storagev1.TablesNote)
+	LatestCommittedVersions() *storagev1.TablesNote
+	// TablesBehind reports whether the local config sync node lacks committed changes.
+	TablesBehind() bool
+	// CommitVersions commits versions as the master of an epoch. It reports false if a later master has committed some.
+	CommitVersions(epoch int64, versions *storagev1.TableVersions) bool
+	// Save returns nil when the committed versions are on the disk.
 	Save(ctx context.Context) error
 }
 
-// exchange gives n, which may be nil, the note of a peer, and returns the later one.
-func exchange(n TablesNotes, note *storagev1.TablesNote) *storagev1.TablesNote {
+// exchangeVersions gives n, which may be nil, the versions of a peer, and returns the later ones.
+func exchangeVersions(n CommittedVersions, note *storagev1.TablesNote) *storagev1.TablesNote {
 	if n == nil {
 		return nil
 	}
-	n.Learn(note)
-	return n.Note()
+	n.AdoptVersions(note)
+	return n.LatestCommittedVersions()
 }
 
 // Replication implements ReplicationService.
 type Replication struct {
 	storagev1.UnimplementedReplicationServiceServer
 
-	Lineage Lineage
-	Starts  Starts      // nil: QueueStarts is not implemented
-	Notes   TablesNotes // nil: none
-	Master  NoteMaster
-	Past    *PastCarrier
+	Handler       PeerHandler
+	Starts        Starts            // nil: QueueStarts is not implemented
+	Versions      CommittedVersions // may be nil
+	Master        VersionReplicator
+	ArchivedRange *ArchivedRangeCarrier
 }
 
 // Promise implements ReplicationService.
@@ -65,21 +66,21 @@ func (s *Replication) Promise(ctx context.Context, req *storagev1.PromiseRequest
 	if (req.GetEpoch() == 0) != (req.GetId() == 0) {
 		return nil, errdefs.Invalid("id", "epoch and id are both 0 (ask only) or both set")
 	}
-	r := keyFromWire(req)
-	r.From = sourceOf(ctx)
-	h, err := s.Lineage.OnPromise(ctx, r)
+	r := promiseFromWire(req)
+	r.SourceIP = sourceOf(ctx)
+	h, err := s.Handler.OnPromise(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	// OnPromise has checked the caller's names. The ballot must already go by the caller's note.
+	// OnPromise has checked the caller's names. The ballot must already go by the caller's table versions.
 	resp := stateToWire(h)
-	resp.TablesNote = exchange(s.Notes, req.GetTablesNote())
-	if b := resp.GetBallot(); b != nil && s.Notes != nil {
-		b.TablesBehind = s.Notes.Behind()
+	resp.TablesNote = exchangeVersions(s.Versions, req.GetTablesNote())
+	if b := resp.GetBallot(); b != nil && s.Versions != nil {
+		b.TablesBehind = s.Versions.TablesBehind()
 	}
-	if req.GetSaveNote() && s.Notes != nil {
-		if err := s.Notes.Save(ctx); err != nil {
-			return nil, mastership.ErrNoteNotSafe.Wrap(err)
+	if req.GetSaveNote() && s.Versions != nil {
+		if err := s.Versions.Save(ctx); err != nil {
+			return nil, mastership.ErrVersionNotReplicated.Wrap(err)
 		}
 	}
 	return resp, nil
@@ -91,17 +92,17 @@ func (s *Replication) Follow(req *storagev1.FollowRequest, stream grpc.ServerStr
 	if err != nil {
 		return err
 	}
-	r.From = sourceOf(stream.Context())
-	stream, stop := s.Past.sending(req, stream)
+	r.SourceIP = sourceOf(stream.Context())
+	stream, stop := s.ArchivedRange.wrapServer(req, stream)
 	defer stop()
-	return s.Lineage.OnFollow(stream.Context(), r, func(a epoch.FollowAnswer) error {
+	return s.Handler.OnFollow(stream.Context(), r, func(a epoch.FollowAnswer) error {
 		return stream.Send(answerToWire(a))
 	})
 }
 
 // RangeChecksum implements ReplicationService.
 func (s *Replication) RangeChecksum(ctx context.Context, req *storagev1.RangeChecksumRequest) (*storagev1.RangeChecksumResponse, error) {
-	sums, to, err := s.Lineage.OnRangeChecksum(ctx, req.GetFromOffset(), req.GetToOffset(), req.GetStretchSize())
+	sums, to, err := s.Handler.OnRangeChecksum(ctx, req.GetFromOffset(), req.GetToOffset(), req.GetStretchSize())
 	if err != nil {
 		return nil, err
 	}
@@ -110,17 +111,17 @@ func (s *Replication) RangeChecksum(ctx context.Context, req *storagev1.RangeChe
 
 // Drain implements ReplicationService.
 func (s *Replication) Drain(req *storagev1.DrainRequest, stream grpc.ServerStreamingServer[storagev1.DrainResponse]) error {
-	return s.Lineage.OnDrain(stream.Context(), epoch.DrainRequest{
+	return s.Handler.OnDrain(stream.Context(), epoch.DrainRequest{
 		Cluster: req.GetCluster(), BrokerName: req.GetBrokerName(), NodeID: req.GetNodeId(),
-		Epoch: lineage.Key{Number: req.GetEpoch(), ID: req.GetId()},
+		Epoch: epochs.Key{Number: req.GetEpoch(), ID: req.GetId()},
 	}, func(end int64) error { return stream.Send(&storagev1.DrainResponse{EndOffset: end}) })
 }
 
 // TakeOver implements ReplicationService.
 func (s *Replication) TakeOver(ctx context.Context, r *storagev1.TakeOverRequest) (*storagev1.TakeOverResponse, error) {
-	number, err := s.Lineage.OnTakeOver(ctx, epoch.DrainRequest{
+	number, err := s.Handler.OnTakeOver(ctx, epoch.DrainRequest{
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(),
-		Epoch: lineage.Key{Number: r.GetEpoch(), ID: r.GetId()},
+		Epoch: epochs.Key{Number: r.GetEpoch(), ID: r.GetId()},
 	})
 	if err != nil {
 		return nil, err

@@ -11,13 +11,13 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
-	"github.com/tandemlog/tandem/services/storage/internal/check"
-	"github.com/tandemlog/tandem/services/storage/internal/repair"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/repair"
 )
 
 // Repairer finds damage and repairs it, one call at a time.
 type Repairer interface {
-	Scrub(ctx context.Context, s check.Scrub) (check.Scrubbed, error)
+	Scrub(ctx context.Context, s check.ScrubOptions) (check.ScrubResult, error)
 	Repair(ctx context.Context, r repair.Request) (repair.Summary, error)
 }
 
@@ -28,8 +28,8 @@ const (
 
 func checkRate(rate int64) error { return errdefs.Within("bytes_per_second", rate, 0, maxRate) }
 
-// seldom returns a function that calls send at once and then about once a second.
-func seldom(send func(*storagev1.ScrubProgress) error) func(offset, to int64) {
+// throttleProgress returns a function that calls send at once and then about once a second.
+func throttleProgress(send func(*storagev1.ScrubProgress) error) func(offset, to int64) {
 	var last time.Time
 	return func(offset, to int64) {
 		if now := time.Now(); now.Sub(last) >= progressEvery {
@@ -44,12 +44,12 @@ func (s *Admin) Scrub(req *storagev1.ScrubRequest, stream grpc.ServerStreamingSe
 	if err := checkRate(req.GetBytesPerSecond()); err != nil {
 		return err
 	}
-	out, err := s.Repairer.Scrub(stream.Context(), check.Scrub{
-		From: req.GetFromOffset(), To: req.GetToOffset(), Rate: req.GetBytesPerSecond(),
-		Emit: func(f check.Finding) error {
+	out, err := s.Repairer.Scrub(stream.Context(), check.ScrubOptions{
+		From: req.GetFromOffset(), To: req.GetToOffset(), BytesPerSecond: req.GetBytesPerSecond(),
+		OnFinding: func(f check.Finding) error {
 			return stream.Send(&storagev1.ScrubResponse{News: &storagev1.ScrubResponse_Damage{Damage: damageToWire(f)}})
 		},
-		Progress: seldom(func(p *storagev1.ScrubProgress) error {
+		Progress: throttleProgress(func(p *storagev1.ScrubProgress) error {
 			return stream.Send(&storagev1.ScrubResponse{News: &storagev1.ScrubResponse_Progress{Progress: p}})
 		}),
 	})
@@ -57,7 +57,7 @@ func (s *Admin) Scrub(req *storagev1.ScrubRequest, stream grpc.ServerStreamingSe
 		return err
 	}
 	return stream.Send(&storagev1.ScrubResponse{News: &storagev1.ScrubResponse_Summary{Summary: &storagev1.ScrubSummary{
-		FromOffset: out.From, ToOffset: out.To, Records: out.Records, Units: out.Units, Damages: out.Damages, Took: durationpb.New(out.Took),
+		FromOffset: out.From, ToOffset: out.To, Records: out.Records, Units: out.UnitsCompared, Damages: out.DamageCount, Took: durationpb.New(out.Took),
 	}}})
 }
 
@@ -71,14 +71,14 @@ func (s *Admin) Repair(req *storagev1.RepairRequest, stream grpc.ServerStreaming
 		return err
 	}
 	sum, err := s.Repairer.Repair(stream.Context(), repair.Request{
-		Source: req.GetSource(), From: req.GetFromOffset(), To: req.GetToOffset(), DryRun: req.GetDryRun(), Rate: req.GetBytesPerSecond(),
-		Found: func(f check.Finding) error {
+		SourceAddress: req.GetSource(), From: req.GetFromOffset(), To: req.GetToOffset(), DryRun: req.GetDryRun(), ScrubRate: req.GetBytesPerSecond(),
+		OnFinding: func(f check.Finding) error {
 			return stream.Send(&storagev1.RepairResponse{News: &storagev1.RepairResponse_Damage{Damage: damageToWire(f)}})
 		},
-		Progress: seldom(func(p *storagev1.ScrubProgress) error {
+		Progress: throttleProgress(func(p *storagev1.ScrubProgress) error {
 			return stream.Send(&storagev1.RepairResponse{News: &storagev1.RepairResponse_Progress{Progress: p}})
 		}),
-		Done: func(r repair.Range) error {
+		OnRange: func(r repair.RangeResult) error {
 			return stream.Send(&storagev1.RepairResponse{News: &storagev1.RepairResponse_Range{Range: rangeToWire(r)}})
 		},
 	})
@@ -86,7 +86,8 @@ func (s *Admin) Repair(req *storagev1.RepairRequest, stream grpc.ServerStreaming
 		return err
 	}
 	return stream.Send(&storagev1.RepairResponse{News: &storagev1.RepairResponse_Summary{Summary: &storagev1.RepairSummary{
-		Repaired: sum.Repaired, Left: sum.Left, ChangedBytes: sum.Changed, Units: sum.Units,
+		Repaired: sum.RepairedRanges, Left: sum.UnrepairedRanges, ChangedBytes: sum.ChangedBytes,
+		Units: sum.RewrittenUnits,
 	}}})
 }
 
@@ -103,14 +104,15 @@ func checkRepair(req *storagev1.RepairRequest) error {
 
 func damageToWire(f check.Finding) *storagev1.Damage {
 	return &storagev1.Damage{
-		Kind: storagev1.DamageKind(f.Kind), Offset: f.Offset, EndOffset: f.End, Field: f.Field, Detail: f.Detail,
+		Kind: storagev1.DamageKind(f.Kind), Offset: f.Offset, EndOffset: f.End, Field: f.FaultyField, Detail: f.Detail,
 		Topic: validUTF8([]byte(f.Topic)), QueueId: f.QueueID, QueueOffset: f.QueueOffset,
 	}
 }
 
-func rangeToWire(r repair.Range) *storagev1.RepairedRange {
+func rangeToWire(r repair.RangeResult) *storagev1.RepairedRange {
 	out := &storagev1.RepairedRange{
-		FromOffset: r.From, ToOffset: r.To, ChangedBytes: r.Changed, Units: int64(r.Units), Kept: r.Kept,
+		FromOffset: r.From, ToOffset: r.To, ChangedBytes: r.ChangedBytes, Units: int64(r.RewrittenUnits),
+		Kept: r.BackupFiles,
 	}
 	if r.Err == nil {
 		return out

@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/internal/sendgroup"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -28,11 +28,11 @@ type activeSend struct {
 func (s *Sends) activate(
 	ctx context.Context, a *activeSend, send *sendgroup.Send, list []store.Message,
 ) []store.Message {
-	a.number, a.after, a.count = send.Number, send.After, len(send.Messages)
-	a.Context, a.Listed = ctx, send.Batch
-	a.Wait = store.Wait{Acks: -1, Deadline: send.Deadline, Hurried: true}
+	a.number, a.after, a.count = send.Number, send.Predecessor, len(send.Messages)
+	a.Context, a.IsBatch = ctx, send.IsBatch
+	a.Wait = store.Wait{Acks: -1, Deadline: send.Deadline, NonBlocking: true}
 	method := s.put
-	if send.Batch {
+	if send.IsBatch {
 		method = s.putBatch
 	}
 	a.call = method.Measure(ctx)
@@ -53,7 +53,7 @@ func (s *Sends) activate(
 		list = append(list, store.Message{
 			Topic: m.Topic, QueueID: send.Queue, Routed: true, Flag: m.Flag, SysFlag: m.SysFlag,
 			BornTimestamp: m.BornTimestamp, BornHost: m.BornHost, ReconsumeTimes: m.ReconsumeTimes, Body: m.Body,
-			Properties: m.Properties, PutID: id, FirstTry: send.FirstTry, Age: send.Age,
+			Properties: m.Properties, PutID: id, FirstTry: send.FirstTryMillis, Age: send.AgeMillis,
 		})
 	}
 	a.Messages = list[len(list)-a.count:]
@@ -69,9 +69,9 @@ func (s *Sends) conclude(a *activeSend) {
 
 // outcome ends a concluded send. It fills in the empty results, unless the send has an error.
 func (a *activeSend) outcome(results []*storagev1.PutResult) sendgroup.Outcome {
-	o := sendgroup.Outcome{Number: a.number}
+	o := sendgroup.Outcome{SendNumber: a.number}
 	switch {
-	case a.Err == nil && a.Listed:
+	case a.Err == nil && a.IsBatch:
 		for i, result := range results {
 			setProxyResult(result, &a.Pending.Batch[i])
 		}
@@ -81,7 +81,7 @@ func (a *activeSend) outcome(results []*storagev1.PutResult) sendgroup.Outcome {
 		o.Results = results
 	case errors.Is(a.Err, store.ErrNotNext):
 		o.Err = sendgroup.ErrNotNext
-	case a.Listed:
+	case a.IsBatch:
 		o.Err = asOverGRPC(a.Err)
 	default:
 		o.Err = asOverGRPC(underField("message", a.Err))

@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/packedbatch"
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/internal/sendgroup"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 )
 
 // closingTime is how long the sends of a stream may go on waiting after its proxy has left or the server has begun to
@@ -34,27 +34,27 @@ type SendOptions struct {
 	Log *slog.Logger
 }
 
-// Sends takes the sends of proxies: it implements SendService, and sendgroup.Storage for the proxy of this process. A
-// proxy is a node, with all rights and no quota, as it checks its clients itself.
+// Sends takes the sends of proxies: it implements SendService, and sendgroup.SessionOpener for the proxy of this
+// process. A proxy is a node, with all rights and no quota, as it checks its clients itself.
 type Sends struct {
 	storagev1.UnimplementedSendServiceServer
 
 	o       SendOptions
-	service *Message
+	service *MessageServer
 	// Each send counts as a call of one of these methods.
 	put, putBatch *grpcx.Entry
 	appending     *semaphore.Weighted // Each append holds 1, and Run takes all at its end.
-	aside         *semaphore.Weighted // See asideRoom.
+	parked        *semaphore.Weighted // See parkedMemory.
 }
 
 // NewSends makes the service.
-func NewSends(service *Message, server *grpcx.Server, o SendOptions) *Sends {
+func NewSends(service *MessageServer, server *grpcx.Server, o SendOptions) *Sends {
 	o.Log = cmp.Or(o.Log, slog.Default())
 	return &Sends{
 		o: o, service: service,
 		put:       server.Entry(storagev1.MessageService_Put_FullMethodName),
 		putBatch:  server.Entry(storagev1.MessageService_PutBatch_FullMethodName),
-		appending: semaphore.NewWeighted(math.MaxInt64), aside: semaphore.NewWeighted(asideRoom),
+		appending: semaphore.NewWeighted(math.MaxInt64), parked: semaphore.NewWeighted(parkedMemory),
 	}
 }
 
@@ -64,8 +64,8 @@ func (s *Sends) Run(ctx context.Context) error {
 	return s.appending.Acquire(context.WithoutCancel(ctx), math.MaxInt64)
 }
 
-// OpenSession implements sendgroup.Storage.
-func (s *Sends) OpenSession(ctx context.Context, answer func([]sendgroup.Outcome)) sendgroup.Session {
+// OpenSession implements sendgroup.SessionOpener.
+func (s *Sends) OpenSession(ctx context.Context, answer func([]sendgroup.Outcome)) sendgroup.AppendSession {
 	return s.newSession(ctx, answer)
 }
 
@@ -113,14 +113,14 @@ func (s *Sends) SendGroups(stream storagev1.SendService_SendGroupsServer) error 
 func (s *sendSession) appendFrame(frame *sendgroup.Frame, decoder *sendgroup.Decoder) error {
 	defer frame.Release()
 	defer decoder.Release()
-	encoded, err := frame.Group()
+	encoded, err := frame.EncodedGroup()
 	if err != nil {
 		return err
 	}
-	if count, number := sendgroup.Peek(encoded); count > sendgroup.MaxMessages {
+	if count, number := sendgroup.PeekHeader(encoded); count > sendgroup.MaxMessages {
 		if count > s.service.MaxBatch { // It is not decoded, as that would take the memory that the limit saves.
 			err = errdefs.Invalid("messages", "%d messages, a batch has 1 to %d", count, s.service.MaxBatch)
-			s.answer([]sendgroup.Outcome{{Number: number, Err: err}})
+			s.answer([]sendgroup.Outcome{{SendNumber: number, Err: err}})
 			return nil
 		}
 		if err := s.service.unpacking.Acquire(s.ctx, packedbatch.Weight(count)); err != nil {

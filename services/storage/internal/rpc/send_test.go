@@ -16,7 +16,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/services/internal/sendgroup"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
@@ -35,7 +35,7 @@ func (s *groupStore) BeginGroup(puts []*store.Put) {
 		switch {
 		case m.Topic == "refused":
 			p.Err = store.ErrStopping
-		case m.Topic == "new" && p.Wait.Hurried:
+		case m.Topic == "new" && p.Wait.NonBlocking:
 			p.Err = store.ErrWouldWait
 		case p.After != nil && !p.After.InLog():
 			p.Err = store.ErrNotNext
@@ -74,7 +74,7 @@ func withGroupCall(t *testing.T, test func(*testing.T, *groupCall)) {
 			responses: make(chan *storagev1.SendGroupsResponse, 16), ended: make(chan error, 1),
 		}
 		c.ctx, c.stop = context.WithCancel(t.Context())
-		sends := rpc.NewSends(rpc.NewMessage(c.store, nil, 1<<20), new(grpcx.Server), rpc.SendOptions{})
+		sends := rpc.NewSends(rpc.NewMessageServer(c.store, nil, 1<<20), new(grpcx.Server), rpc.SendOptions{})
 		go func() { c.ended <- sends.SendGroups(c) }()
 		defer synctest.Wait()
 		defer close(c.requests)
@@ -110,7 +110,7 @@ func (c *groupCall) outcomes() map[uint64]sendgroup.Outcome {
 			c.t.Fatal(err)
 		}
 		for _, o := range list {
-			all[o.Number] = o
+			all[o.SendNumber] = o
 		}
 	}
 	return all
@@ -132,7 +132,7 @@ func (c *groupCall) wantStored(numbers ...uint64) {
 
 func sendTo(topic string, number, after uint64) *sendgroup.Send {
 	return &sendgroup.Send{
-		Number: number, After: after, Deadline: time.Now().Add(time.Minute),
+		Number: number, Predecessor: after, Deadline: time.Now().Add(time.Minute),
 		Messages: []sendgroup.Message{{Topic: topic, Body: []byte{byte(number)}}},
 	}
 }

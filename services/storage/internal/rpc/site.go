@@ -5,23 +5,23 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/storage/internal/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
 )
 
 // ChangeSite implements StorageAdminService.
 func (s *Admin) ChangeSite(
 	ctx context.Context, req *storagev1.ChangeSiteRequest,
 ) (_ *storagev1.ChangeSiteResponse, err error) {
-	var done mastership.SiteChanged
+	var done mastership.SiteChangeResult
 	switch req.GetAction() {
 	case storagev1.SiteAction_SITE_ACTION_SWITCH:
-		done, err = s.Operator.Switch(ctx)
+		done, err = s.Sites.Switch(ctx)
 	case storagev1.SiteAction_SITE_ACTION_REJOIN:
-		done, err = s.Operator.Rejoin(ctx)
+		done, err = s.Sites.Rejoin(ctx)
 	case storagev1.SiteAction_SITE_ACTION_UNFENCE:
-		done, err = s.Operator.Unfence(ctx, req.GetDepose())
-		if err == nil && !done.Unchanged && s.GiveUpTables != nil { // The note may be of tables that only the standby has.
+		done, err = s.Sites.Unfence(ctx, req.GetDepose())
+		if err == nil && !done.Unchanged && s.GiveUpTables != nil { // Only the standby may have the committed tables.
 			s.GiveUpTables(done.Epoch, false)
 		}
 	default:
@@ -33,22 +33,22 @@ func (s *Admin) ChangeSite(
 	return &storagev1.ChangeSiteResponse{Master: done.Master, Generation: done.Generation, Unchanged: done.Unchanged}, nil
 }
 
-func siteNoteToWire(n epoch.SiteNote) *storagev1.SiteNote {
+func siteNoteToWire(n epoch.SiteReport) *storagev1.SiteNote {
 	if n.Address == "" {
 		return nil
 	}
 	return &storagev1.SiteNote{
-		Address: n.Address, LogId: n.LogID, Crosses: n.Crosses, Obstacle: n.Obstacle, Archives: n.Archives,
+		Address: n.Address, LogId: n.LogID, Crosses: n.CrossSite, Obstacle: n.CopyObstacle, Archives: n.HasArchive,
 		Generation: n.Generation, Elsewhere: n.Elsewhere, Joined: n.Joined,
-		SwitchEpochId: n.SwitchEpoch, SwitchOffset: n.SwitchEnd,
+		SwitchEpochId: n.SwitchEpochID, SwitchOffset: n.SwitchEnd,
 	}
 }
 
-func siteNoteFromWire(n *storagev1.SiteNote) epoch.SiteNote {
-	return epoch.SiteNote{
+func siteNoteFromWire(n *storagev1.SiteNote) epoch.SiteReport {
+	return epoch.SiteReport{
 		Site:    epoch.Site{Generation: n.GetGeneration(), Elsewhere: n.GetElsewhere(), Joined: n.GetJoined()},
-		Address: n.GetAddress(), LogID: n.GetLogId(), Crosses: n.GetCrosses(),
-		Obstacle: n.GetObstacle(), Archives: n.GetArchives(),
-		SwitchEpoch: n.GetSwitchEpochId(), SwitchEnd: n.GetSwitchOffset(),
+		Address: n.GetAddress(), LogID: n.GetLogId(), CrossSite: n.GetCrosses(),
+		CopyObstacle: n.GetObstacle(), HasArchive: n.GetArchives(),
+		SwitchEpochID: n.GetSwitchEpochId(), SwitchEnd: n.GetSwitchOffset(),
 	}
 }

@@ -8,19 +8,19 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/storage/internal/traffic"
+	"github.com/tandemlog/tandem/services/storage/internal/store/traffic"
 )
 
 // GetTraffic implements MessageService.
-func (s *Message) GetTraffic(
+func (s *MessageServer) GetTraffic(
 	_ context.Context, req *storagev1.GetTrafficRequest,
 ) (*storagev1.GetTrafficResponse, error) {
 	table, err := s.trafficOf(req.GetKind(), req.GetTopic() != "", req.GetGroup() != "")
 	if err != nil {
 		return nil, err
 	}
-	now, name := time.Now(), traffic.Name{Topic: req.GetTopic(), Group: req.GetGroup()}
-	f, err := table.Figures(now, name)
+	now, name := time.Now(), traffic.TopicGroup{Topic: req.GetTopic(), Group: req.GetGroup()}
+	f, err := table.RecentWindows(now, name)
 	if err != nil {
 		return nil, err
 	}
@@ -28,7 +28,7 @@ func (s *Message) GetTraffic(
 		TenSeconds: windowOf(f.TenSeconds), Minute: windowOf(f.Minute), TenMinutes: windowOf(f.TenMinutes),
 		Hour: windowOf(f.Hour), Day: windowOf(f.Day),
 	}
-	if name == (traffic.Name{}) {
+	if name == (traffic.TopicGroup{}) {
 		t := table.Totals(now)
 		resp.Total, resp.TotalBeforeToday = countOf(t.Now), countOf(t.TodayMorning)
 		resp.TotalBeforeYesterday = countOf(t.YesterdayMorning)
@@ -37,7 +37,7 @@ func (s *Message) GetTraffic(
 }
 
 // trafficOf returns the table of a kind, if that is counted by these names.
-func (s *Message) trafficOf(kind storagev1.TrafficKind, topic, group bool) (*traffic.Table, error) {
+func (s *MessageServer) trafficOf(kind storagev1.TrafficKind, topic, group bool) (*traffic.Table, error) {
 	switch {
 	case kind == storagev1.TrafficKind_TRAFFIC_KIND_STORED && !group:
 		return s.Traffic.Stored, nil

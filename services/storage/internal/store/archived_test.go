@@ -14,8 +14,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
-	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
 
 // The queue of an archivedRig has 12 messages with alternating tags. The first 8 have left the log.
@@ -119,7 +119,7 @@ func (a fakeArchive) Record(_ context.Context, offset int64) ([]byte, error) {
 	return nil, nil
 }
 
-func (a fakeArchive) Search(_ context.Context, _ string, _ int32, storeTime int64) (int64, error) {
+func (a fakeArchive) SearchByTime(_ context.Context, _ string, _ int32, storeTime int64) (int64, error) {
 	if a.down {
 		return 0, store.ErrArchiveUnavailable
 	}
@@ -131,7 +131,7 @@ func (a fakeArchive) Search(_ context.Context, _ string, _ int32, storeTime int6
 	return store.NotArchived, nil
 }
 
-func (a fakeArchive) Beyond(_ context.Context, _ string, _ int32, offset int64) (int64, error) {
+func (a fakeArchive) FirstAfterLogOffset(_ context.Context, _ string, _ int32, offset int64) (int64, error) {
 	if a.damaged || a.loading {
 		return 0, store.ErrArchiveUnavailable
 	}
@@ -182,7 +182,7 @@ func TestReadsGoFromTheArchiveIntoTheLog(t *testing.T) {
 		g.Filter, _ = record.ParseTagFilter("other")
 		a.expect(g, store.NoMatchedMessage, 1, 8)
 		g = get(4)
-		g.MaxBytes, g.HardBytes = 1, 1
+		g.MaxBytes, g.MaxFirstBytes = 1, 1
 		if _, err := a.Get(t.Context(), g); !errors.Is(err, store.ErrTooLargeForReply) {
 			t.Errorf("a record that is too large gives %v", err)
 		}
@@ -225,7 +225,7 @@ func TestDamageInTheArchiveFailsTheReadThatMeetsIt(t *testing.T) {
 		a.damaged = true
 		_, inBlock := a.Get(t.Context(), get(4))
 		for _, err := range []error{inRecord, byOffset, inBlock} {
-			if !errors.Is(err, store.ErrRotten) {
+			if !errors.Is(err, store.ErrDamaged) {
 				t.Errorf("got %v", err)
 			}
 		}

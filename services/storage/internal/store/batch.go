@@ -7,24 +7,23 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
+	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
 )
 
-// BeginBatch is Begin for messages of one topic and queue: it appends all that are no repeats or none, side by side in
-// one file. Finish waits for them as one, and completes Pending.Batch. An error names the number of the message at
-// fault.
+// BeginBatch is Begin for messages of one topic and queue. It appends all that are no duplicates, contiguously in one
+// file, or none. Finish waits for them as one, and completes Pending.Batch. An error names the message at fault.
 func (s *Store) BeginBatch(ctx context.Context, ms []Message, w Wait) (Pending, error) {
-	return s.newGroup().beginOne(Put{Context: ctx, Messages: ms, Listed: true, Wait: w})
+	return s.newGroup().beginOne(Put{Context: ctx, Messages: ms, IsBatch: true, Wait: w})
 }
 
-// placeBatch gives each message of a batch its place, and returns how many were repeats. stored are the others.
-func (p *Pending) placeBatch(c *dedup.Check, stored [][]byte) (repeats int) {
+// fillBatchResults gives each message of a batch its offsets, and counts the duplicates. stored has the other records.
+func (p *Pending) fillBatchResults(c *dedup.PutCheck, stored [][]byte) (repeats int) {
 	next := p.Result
 	for i := range p.Batch {
 		r := &p.Batch[i]
 		switch {
-		case p.Status != PutOK || c.Stores(i):
+		case p.Status != PutOK || c.MustStore(i):
 			next.MessageID = r.MessageID
 			*r = next
 			if p.Status == PutOK { // the size is known only now: the append adds the offsets of light queues
@@ -32,11 +31,11 @@ func (p *Pending) placeBatch(c *dedup.Check, stored [][]byte) (repeats int) {
 				next.Offset, next.QueueOffset = next.Offset+int64(r.Size), next.QueueOffset+1
 			}
 			continue
-		case c.Repeats[i].First != nil:
-			*r = resultOf(c.Repeats[i].First)
+		case c.Duplicates[i].First != nil:
+			*r = resultOf(c.Duplicates[i].First)
 		default:
-			*r = p.Batch[c.Repeats[i].Twin-1]
-			r.Repeat = true
+			*r = p.Batch[c.Duplicates[i].FirstNumberInBatch-1]
+			r.Duplicate = true
 		}
 		repeats++
 	}
@@ -61,8 +60,8 @@ func (s *Store) checkBatch(ms []Message) error {
 		if ms[i].Topic != ms[0].Topic || ms[i].QueueID != ms[0].QueueID {
 			return errdefs.Invalid("messages", "message %d is of another topic or queue than the first", i)
 		}
-		// RocketMQ's clients get what a broker does with a batch: no message of it waits.
-		if !ms[0].Routed && waiting.Asks(ms[i].Properties) {
+		// As on a RocketMQ broker, no message in a batch of RocketMQ's clients is delayed.
+		if !ms[0].Routed && waiting.RequestsWait(ms[i].Properties) {
 			return ErrNotBuilt.WithField("properties").With("message", i).
 				WithRemedy("send delayed, timed and half messages with Put or PutStream")
 		}

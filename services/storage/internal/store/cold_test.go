@@ -17,8 +17,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
-	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
 
 const coldFileSize = 8 << 20
@@ -160,7 +160,7 @@ func TestColdReadersAreBoundedAndHoldUpNoOtherRead(t *testing.T) {
 // Replication, backups, scrubs and the indexes read by View.
 func TestViewsTakeNoPageFault(t *testing.T) {
 	r, disk := coldRig(t, 28, 256<<10)
-	if _, ok := r.log.Begun(0); !ok {
+	if _, ok := r.log.FileStartTime(0); !ok {
 		t.Error("the first record has no store time")
 	}
 	found := 0
@@ -182,9 +182,7 @@ func TestAColdReadLetsASendFinishFirst(t *testing.T) {
 		if n, err := r.read(t.Context(), 0, 0, 1); n != 1 || err != nil {
 			t.Fatal(n, err)
 		}
-		if err := r.BeginEpoch(r.log.End(), r.log.End()); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, r.BeginEpoch(r.log.End(), r.log.End()))
 		if _, err := r.Put(t.Context(), msg("live"), byStore); err != nil {
 			t.Fatal(err)
 		}

@@ -9,7 +9,7 @@ import (
 type QueueInfo struct {
 	Topic    string
 	ID       int32
-	Min, Max int64 // in the local log
+	Min, Max int64 // the queue offsets that the local log has
 	// Archived offsets before Min are read from the archive. With ArchiveUnknown it equals Min, and may be too high.
 	Archived       int64
 	ArchiveUnknown bool
@@ -21,15 +21,15 @@ type QueueInfo struct {
 
 // infoOf describes a queue with these local bounds.
 func (s *Store) infoOf(q *queue.Queue, lo, hi int64) QueueInfo {
-	oldest, known := s.oldest(q, lo)
+	oldest, known := s.oldestOffset(q, lo)
 	return QueueInfo{Topic: q.Topic(), ID: q.ID(), Min: lo, Max: hi, Archived: lo - oldest, ArchiveUnknown: !known}
 }
 
-// ListQueues returns up to limit queues in the order of topic and id, behind the given one; topic restricts the list. below
-// bounds the messages that count to those that lie completely below that offset of the log; 0: all that are readable.
-// The queue of a lite topic is listed only by its name.
+// ListQueues returns up to limit queues in the order of topic and id, after the given one; topic restricts the list.
+// below bounds the messages that count to those that lie completely below that offset of the log; 0: all that are
+// readable. The queue of a lite topic is listed only by its name.
 func (s *Store) ListQueues(topic string, after QueueInfo, below int64, limit int) ([]QueueInfo, error) {
-	if lite.Is(topic) && after.Topic < topic {
+	if lite.IsQueueName(topic) && after.Topic < topic {
 		return s.listOneLite(topic, below)
 	}
 	readable := s.readableBelow(below)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/internal/liteexpiry"
+	"github.com/tandemlog/tandem/services/internal/lite/liteexpiry"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 )
@@ -86,12 +86,12 @@ func (c *liteCursors) hasRoom(added, limit int) bool {
 func (c *liteCursors) follow(v *record.View, units []record.LightUnit) {
 	end := v.PhysicalOffset + int64(v.Size)
 	if string(v.Topic) == liteexpiry.Topic {
-		for name := range liteexpiry.Names(v.Body) {
+		for name := range liteexpiry.QueueNames(v.Body) {
 			c.set(string(name), 0, end)
 		}
 	}
 	for _, u := range units {
-		if name := string(u.Queue); lite.Is(name) {
+		if name := string(u.Queue); lite.IsQueueName(name) {
 			next := u.Offset + 1
 			if u.Offset > 0 {
 				next = max(next, c.next(name))
@@ -127,10 +127,10 @@ func (s *Store) ExpireLite(ctx context.Context, queues []LiteEnd, expiries int64
 // expireSome writes at most one record, and returns the queues that are left and where the record ends. It holds the
 // lock of the sends to light queues, so each message comes either before its check or after the record.
 func (s *Store) expireSome(r *epoch, queues []LiteEnd, expiries int64) (left []LiteEnd, end int64, _ error) {
-	if err := s.guard.Enter(); err != nil {
+	if err := s.gate.BeginAppend(); err != nil {
 		return nil, 0, err
 	}
-	defer s.guard.Leave()
+	defer s.gate.EndAppend()
 	if s.epoch.Load() != r || s.stopped.Load() {
 		return nil, 0, errEpochEnded
 	}
@@ -146,7 +146,7 @@ func (s *Store) expireSome(r *epoch, queues []LiteEnd, expiries int64) (left []L
 		q := queues[0]
 		_, info := r.lite.table.Lookup(q.Topic)
 		if r.lite.ahead[q.Topic].end <= dispatched && info.Max == q.Max && info.Last == q.Last {
-			body, names = liteexpiry.Append(body, q.Topic), append(names, strings.Clone(q.Topic))
+			body, names = liteexpiry.AppendQueueName(body, q.Topic), append(names, strings.Clone(q.Topic))
 		}
 	}
 	if len(names) == 0 {

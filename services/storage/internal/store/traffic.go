@@ -9,10 +9,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/storage/internal/traffic"
+	"github.com/tandemlog/tandem/services/storage/internal/store/traffic"
 )
 
-// Traffic has a table for each TrafficKind of the proto, and one for the repeats that were not stored.
+// Traffic has a table for each TrafficKind of the proto, and one for the duplicates that were not stored.
 type Traffic struct{ Stored, Read, SentBack, dropped *traffic.Table }
 
 // Traffic returns what the store has counted.
@@ -27,9 +27,9 @@ func (t Traffic) measure(set *instrument.Set, now func() time.Time, deleted func
 	each := func(table *traffic.Table, value func(traffic.Count) int64) func(instrument.Observe) {
 		return func(observe instrument.Observe) {
 			if deleted != nil {
-				table.Drop(deleted)
+				table.DropDeletedTopics(deleted)
 			}
-			for topic, c := range table.ByTopic(now()) {
+			for topic, c := range table.TotalsByTopic(now()) {
 				observe(value(c), attribute.String("topic", topic))
 			}
 		}
@@ -50,7 +50,8 @@ func (t Traffic) read(now time.Time, topic, group string, records []Record) {
 		bytes += int64(len(records[i].Bytes))
 	}
 	topic = rocketmq.ParentOrSelf(topic) // no lite topic has a series of its own
-	t.Read.Add(now, len(records), bytes, traffic.Name{Group: group}, traffic.Name{Topic: topic, Group: group})
+	t.Read.Add(now, len(records), bytes,
+		traffic.TopicGroup{Group: group}, traffic.TopicGroup{Topic: topic, Group: group})
 }
 
 // put counts a message if it is one that a consumer has failed on.
@@ -64,6 +65,6 @@ func (t Traffic) put(now time.Time, m *Message) {
 	}
 	topic, named := record.FindProperty(m.Properties, rocketmq.PropertyRetryTopic)
 	if named && len(topic) <= rocketmq.MaxTopic {
-		t.SentBack.Add(now, 1, 0, traffic.Name{Topic: rocketmq.ParentOrSelf(string(topic)), Group: group})
+		t.SentBack.Add(now, 1, 0, traffic.TopicGroup{Topic: rocketmq.ParentOrSelf(string(topic)), Group: group})
 	}
 }

@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/faults"
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -18,7 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/services/internal/adminapi"
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
 
 // clusterService is the service of the proxy at the stage's address.
@@ -106,7 +106,7 @@ func aWatchOutlastsItsProxy(s *stage) {
 
 func TestAStatusNamesOnlyWhatItsCallerMaySee(t *testing.T) {
 	t.Parallel()
-	s := securedStage(t, programtest.Folder(t, "broker"))
+	s := securedStage(t, programtest.BinDir(t, "broker"))
 	g := s.groups[0]
 	root := " --key-file " + g.KeyFile()
 	for group, topic := range map[string]string{"billing": "orders", "payroll": "salaries"} {

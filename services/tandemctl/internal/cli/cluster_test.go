@@ -9,20 +9,20 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/faults"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
 
 // twoGroups starts broker-a as two brokers, and broker-b as separate services with one proxy. All proxies list both
 // groups. The stage has one address: the clients' port of a broker.
 func twoGroups(t *testing.T) *stage {
 	t.Helper()
-	bin, s := programtest.Folder(t, "broker", "storage", "configsync", "proxy"), &stage{t: t}
+	bin, s := programtest.BinDir(t, "broker", "storage", "configsync", "proxy"), &stage{t: t}
 	var storages, tables []string
 	for i, form := range []cluster.Form{cluster.Broker, cluster.Services} {
 		l, name := cluster.NewLauncher(bin, t.TempDir()), fmt.Sprintf("broker-%c", 'a'+i)

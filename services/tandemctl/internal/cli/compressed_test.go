@@ -5,11 +5,11 @@ import (
 	"compress/zlib"
 	"testing"
 
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
 
 func TestABodyIsShownAsSentOrMarkedAsCompressed(t *testing.T) {
-	s := newStage(t, programtest.Folder(t, "broker"), []int{1})
+	s := newStage(t, programtest.BinDir(t, "broker"), []int{1})
 	s.topic("packed")
 	var packed bytes.Buffer
 	w := zlib.NewWriter(&packed)

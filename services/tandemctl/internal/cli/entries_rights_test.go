@@ -3,15 +3,15 @@ package cli
 import (
 	"testing"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	"github.com/tandemlog/tandem/pkg/client/config"
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
 
 // TestATeamChangesItsTopicAtAProxy has an account without rights on the other team's topic and consumer group.
 func TestATeamChangesItsTopicAtAProxy(t *testing.T) {
 	t.Parallel()
-	s := securedStage(t, programtest.Folder(t, "broker"))
+	s := securedStage(t, programtest.BinDir(t, "broker"))
 	g := s.groups[0]
 	s.must(g.AddProxy(t.Context(), g.Nodes[0]))
 	shop := &config.Account{Name: "shop", Rules: cluster.Grants("Update Topic:orders*", "All Group:billing")}

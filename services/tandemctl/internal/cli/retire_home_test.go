@@ -7,16 +7,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/faults"
 	"github.com/tandemlog/tandem/pkg/rights"
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
 
 // TestTwoGroupsWithRights has two groups of one broker each, and no proxy that lists both.
 func TestTwoGroupsWithRights(t *testing.T) {
 	t.Parallel()
-	bin, key, s := programtest.Folder(t, "broker"), rights.NewKey(), &stage{t: t}
+	bin, key, s := programtest.BinDir(t, "broker"), rights.NewKey(), &stage{t: t}
 	var addrs []string
 	for _, name := range []string{"broker-a", "broker-b"} {
 		l := cluster.NewLauncher(bin, t.TempDir())

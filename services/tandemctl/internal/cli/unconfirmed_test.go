@@ -4,14 +4,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
 
 func TestARepeatOfAnUnconfirmedChangeWaitsAgain(t *testing.T) {
 	t.Parallel()
 	s := &stage{t: t}
-	l := cluster.NewLauncher(programtest.Folder(t, "storage", "configsync"), t.TempDir())
+	l := cluster.NewLauncher(programtest.BinDir(t, "storage", "configsync"), t.TempDir())
 	t.Cleanup(func() { l.Close() })
 	l.Form = cluster.Services
 	g, err := l.Start(t.Context(), 3, "mappedFileSizeCommitLog=16MiB", "mappedFileSizeConsumeQueue=200000")

@@ -13,32 +13,32 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
-	"github.com/tandemlog/tandem/services/configsync/internal/progress"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/jsonfile"
-	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/jsonfile"
 )
 
-// Tables are the node's own.
+// Tables are the local tables.
 type Tables interface {
 	// FollowJava merges, saves and publishes; an error has changed nothing.
-	FollowJava(ctx context.Context, java *table.Table, o table.JavaOptions) (table.Report, error)
+	FollowJava(ctx context.Context, java *table.Table, o table.FollowJavaOptions) (table.MergeReport, error)
 }
 
 // Options of a Follower. Zero times get the defaults that are named.
 type Options struct {
 	Address   string        // remoting port of the Java master, host:port
-	Interval  time.Duration // of rounds (60 s)
-	Timeout   time.Duration // of one answer (10 s)
+	Interval  time.Duration // the pause between two rounds (60 s)
+	Timeout   time.Duration // the longest wait for one answer (10 s)
 	MaxFrame  int           // largest answer, bytes
-	TakeLower bool          // offsets of the master that are lower are resets
+	TakeLower bool          // Lower offsets of the master are applied as resets.
 	// MinBackoff is the first pause after a failure (1 s); it grows up to Interval.
 	MinBackoff time.Duration
 	// Permit returns nil when the master may be followed now, ErrHasEpochs when never again.
 	Permit func() error
 	Dial   remoting.Dial
-	// Credentials are a user of the master's.
+	// Credentials name a user of the RocketMQ master.
 	Credentials remoting.Credentials
 
 	Log    *slog.Logger
@@ -54,20 +54,20 @@ var (
 	// ErrLower counts rounds with offsets of the master that are lower and were not taken.
 	ErrLower = errdefs.New(errdefs.FailedPrecondition, "LOWER_OFFSET", "offsets of the master are lower than the local ones and were not taken").
 			WithRemedy("see them with `tandemctl config diff`; master.takeLowerOffsets takes them")
-	errIdle = errdefs.New(errdefs.FailedPrecondition, "NO_MASTER", "this node follows no master now")
+	errNotFollowing = errdefs.New(errdefs.FailedPrecondition, "NO_MASTER", "this node follows no master now")
 )
 
 // Follower keeps the tables of a slave. Follow is for one goroutine at a time; the rest may be called concurrently.
 type Follower struct {
 	o      Options
 	tables Tables
-	kinds  map[entry.Kind]*kindState
+	kinds  map[entry.Kind]*tableState
 
 	mu        sync.Mutex // guards the following
 	following chan struct{}
-	answered  bool // in the last round
+	answered  bool // The master has answered in the last round.
 
-	asked chan chan error
+	roundRequests chan chan error
 }
 
 // New makes a follower.
@@ -76,11 +76,11 @@ func New(o Options, t Tables) *Follower {
 	o.Timeout = cmp.Or(o.Timeout, 10*time.Second)
 	o.MinBackoff = cmp.Or(o.MinBackoff, time.Second)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	f := &Follower{o: o, tables: t, kinds: map[entry.Kind]*kindState{}, asked: make(chan chan error)}
+	f := &Follower{o: o, tables: t, kinds: map[entry.Kind]*tableState{}, roundRequests: make(chan chan error)}
 	for _, k := range entry.Kinds() {
-		f.kinds[k] = &kindState{}
+		f.kinds[k] = &tableState{}
 	}
-	f.instrument(o.Meter)
+	f.registerMetrics(o.Meter)
 	return f
 }
 
@@ -89,45 +89,45 @@ func (f *Follower) Follow(ctx context.Context) error {
 	f.mu.Lock()
 	f.following = make(chan struct{})
 	f.mu.Unlock()
-	defer f.ended()
+	defer f.stopFollowing()
 	pause := backoff.Backoff{Min: f.o.MinBackoff, Max: f.o.Interval}
 	for {
 		err, next := f.round(ctx), f.o.Interval
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case errors.Is(err, ErrHasEpochs) || fatal(err):
+		case errors.Is(err, ErrHasEpochs) || isFatal(err):
 			return err
 		case err != nil:
 			next = pause.Next()
 		default:
 			pause.Reset()
 		}
-		if !f.rest(ctx, next) {
+		if !f.awaitNextRound(ctx, next) {
 			return nil
 		}
 	}
 }
 
-// fatal reports whether the registry can save nothing any more.
-func fatal(err error) bool { return errdefs.ReasonOf(err) == "REGISTRY_FAULTED" }
+// isFatal reports whether the registry can save nothing any more.
+func isFatal(err error) bool { return errdefs.ReasonOf(err) == "REGISTRY_FAULTED" }
 
-func (f *Follower) ended() {
+func (f *Follower) stopFollowing() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	close(f.following)
 	f.following, f.answered = nil, false
 }
 
-// rest waits for d and answers who wants a round meanwhile; false when ctx has ended.
-func (f *Follower) rest(ctx context.Context, d time.Duration) bool {
+// awaitNextRound waits for d, and runs the rounds that callers request meanwhile. It returns false when ctx has ended.
+func (f *Follower) awaitNextRound(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	for {
 		select {
 		case <-timer.C:
 			return true
-		case reply := <-f.asked:
+		case reply := <-f.roundRequests:
 			reply <- f.round(ctx)
 		case <-ctx.Done():
 			return false
@@ -135,20 +135,20 @@ func (f *Follower) rest(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// Round runs a round now and returns when it is over.
-func (f *Follower) Round(ctx context.Context) error {
+// SyncNow runs a round now and returns when it is over.
+func (f *Follower) SyncNow(ctx context.Context) error {
 	f.mu.Lock()
 	over := f.following
 	f.mu.Unlock()
 	if over == nil {
-		return errIdle
+		return errNotFollowing
 	}
 	reply := make(chan error, 1)
 	select {
-	case f.asked <- reply:
+	case f.roundRequests <- reply:
 		return <-reply
 	case <-over:
-		return errIdle
+		return errNotFollowing
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -167,11 +167,11 @@ func (f *Follower) Master() string {
 // Address returns the master's address, whether the master answers or not.
 func (f *Follower) Address() string { return f.o.Address }
 
-// round asks for each kind by itself and returns what failed.
+// round asks for each table by itself and returns what failed.
 func (f *Follower) round(ctx context.Context) error {
 	if f.o.Permit != nil {
 		if err := f.o.Permit(); err != nil {
-			f.end(ctx, false, map[entry.Kind]error{}, err)
+			f.recordRound(ctx, false, map[entry.Kind]error{}, err)
 			return err
 		}
 	}
@@ -182,19 +182,21 @@ func (f *Follower) round(ctx context.Context) error {
 	var errs []error
 	var events []tabletrace.Copy
 	for _, k := range entry.Kinds() {
-		c := tabletrace.Copy{Kind: k, Master: f.o.Address, Reason: tabletrace.RocketMQMaster, Began: time.Now()}
+		c := tabletrace.Copy{
+			Kind: k, MasterAddr: f.o.Address, FullCopyReason: tabletrace.RocketMQMaster, Began: time.Now(),
+		}
 		before, changed := f.State(k), false
-		t, size, err := f.ask(ctx, &conn, k)
+		t, size, err := f.fetchTable(ctx, &conn, k)
 		answered = answered || err == nil
 		if err == nil {
-			c.Fetched, c.To = time.Now(), t.Version()
-			changed, err = f.take(ctx, k, t)
+			c.FetchedAt, c.ToVersion = time.Now(), t.Version()
+			changed, err = f.mergeTable(ctx, k, t)
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		c.Ended, c.Bytes, c.Err = time.Now(), size, err
-		if isEvent(c, before, changed) {
+		if isWorthTracing(c, before, changed) {
 			events = append(events, c)
 		}
 		if err != nil {
@@ -203,18 +205,18 @@ func (f *Follower) round(ctx context.Context) error {
 		}
 	}
 	f.o.Tracer.RecordFullSync(ctx, events)
-	f.end(ctx, answered, failed, nil)
+	f.recordRound(ctx, answered, failed, nil)
 	return errors.Join(errs...)
 }
 
-// end notes how a round went: all is what failed for all kinds.
-func (f *Follower) end(ctx context.Context, answered bool, failed map[entry.Kind]error, all error) {
+// recordRound records how a round went. all is an error that applies to all tables.
+func (f *Follower) recordRound(ctx context.Context, answered bool, failed map[entry.Kind]error, all error) {
 	f.mu.Lock()
 	f.answered = answered
 	f.mu.Unlock()
 	for k, state := range f.kinds {
 		err := cmp.Or(all, failed[k])
-		if err != nil && state.Failed(err) {
+		if err != nil && state.RecordFailure(err) {
 			f.o.Log.WarnContext(ctx, "the RocketMQ master's table was not taken", slog.String("kind", k.String()), slog.Any("error", err))
 		}
 	}
@@ -222,19 +224,19 @@ func (f *Follower) end(ctx context.Context, answered bool, failed map[entry.Kind
 
 func hangUp(conn *remoting.Conn) {
 	if conn != nil {
-		_ = conn.Close() // nothing is on its way
+		_ = conn.Close() // No request is under way.
 	}
 }
 
-// codes are the requests for the tables.
-var codes = map[entry.Kind]int32{
+// requestCodes are the requests for the tables.
+var requestCodes = map[entry.Kind]int32{
 	entry.Topics: remoting.GetAllTopicConfig, entry.ConsumerOffsets: remoting.GetAllConsumerOffset,
 	entry.DelayOffsets: remoting.GetAllDelayOffset, entry.Groups: remoting.GetAllSubscriptionGroupConfig,
 }
 
-// ask asks for one table over *conn, which is opened where it is nil and nil where it broke. It also returns the size
-// of the answer.
-func (f *Follower) ask(ctx context.Context, conn **remoting.Conn, k entry.Kind) (*table.Table, int, error) {
+// fetchTable asks for one table over *conn, which it opens if that is nil, and sets to nil if it breaks. It also
+// returns the size of the answer.
+func (f *Follower) fetchTable(ctx context.Context, conn **remoting.Conn, k entry.Kind) (*table.Table, int, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.o.Timeout)
 	defer cancel()
 	if *conn == nil {
@@ -245,7 +247,7 @@ func (f *Follower) ask(ctx context.Context, conn **remoting.Conn, k entry.Kind) 
 		c.Credentials = f.o.Credentials
 		*conn = c
 	}
-	_, body, err := (*conn).Call(ctx, codes[k], nil, nil)
+	_, body, err := (*conn).Call(ctx, requestCodes[k], nil, nil)
 	if err != nil {
 		if !errors.Is(err, remoting.ErrRefused) {
 			hangUp(*conn)
@@ -253,32 +255,32 @@ func (f *Follower) ask(ctx context.Context, conn **remoting.Conn, k entry.Kind) 
 		}
 		return nil, 0, err
 	}
-	t, err := jsonfile.DecodeForeign(k, body)
+	t, err := jsonfile.DecodeWithLMQOffsets(k, body)
 	return t, len(body), err
 }
 
-// take takes the master's table by the rules of its kind.
-func (f *Follower) take(ctx context.Context, k entry.Kind, t *table.Table) (changed bool, _ error) {
-	report, err := f.tables.FollowJava(ctx, t, table.JavaOptions{TakeLower: f.o.TakeLower})
+// mergeTable takes the master's table by the rules of its kind.
+func (f *Follower) mergeTable(ctx context.Context, k entry.Kind, t *table.Table) (changed bool, _ error) {
+	report, err := f.tables.FollowJava(ctx, t, table.FollowJavaOptions{TakeLowerOffsets: f.o.TakeLower})
 	if err != nil {
 		return false, err
 	}
-	lower := report.LowerCount
+	lower := report.LowerOffsetCount
 	if f.o.TakeLower {
 		lower = 0
 	}
-	result := progress.Unchanged
+	result := syncer.ResultUnchanged
 	if report.Changed {
-		result = progress.Full
+		result = syncer.ResultFull
 	}
 	state := f.kinds[k]
-	if state.Succeeded(result) {
+	if state.RecordSuccess(result) {
 		f.o.Log.InfoContext(ctx, "the table is the RocketMQ master's again", slog.String("kind", k.String()))
 	}
 	if lower > 0 {
-		state.Refused(ErrLower.Reason)
+		state.RecordRefusal(ErrLower.Reason)
 	}
-	if int(state.lower.Swap(int64(lower))) < lower {
+	if int(state.lowerOffsets.Swap(int64(lower))) < lower {
 		f.o.Log.WarnContext(ctx, "offsets of the RocketMQ master are lower and were not taken", slog.String("kind", k.String()),
 			slog.Int("offsets", lower), slog.String("remedy", ErrLower.Remedy))
 	}
@@ -289,6 +291,6 @@ func (f *Follower) take(ctx context.Context, k entry.Kind, t *table.Table) (chan
 func (f *Follower) Pull(ctx context.Context, k entry.Kind) (*table.Table, error) {
 	var conn *remoting.Conn
 	defer func() { hangUp(conn) }()
-	t, _, err := f.ask(ctx, &conn, k)
+	t, _, err := f.fetchTable(ctx, &conn, k)
 	return t, err
 }

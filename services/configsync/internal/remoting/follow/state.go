@@ -7,33 +7,45 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/tandemlog/tandem/pkg/instrument"
-	"github.com/tandemlog/tandem/services/configsync/internal/progress"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-type kindState struct {
-	progress.Table
-	lower atomic.Int64 // offsets of the master that were lower and not taken, in the last round
+type tableState struct {
+	syncer.ProgressTracker
+	lowerOffsets atomic.Int64 // offsets of the master that were lower and not taken, in the last round
 }
 
-// State returns how the sync of one kind goes.
-func (f *Follower) State(k entry.Kind) progress.State { return f.kinds[k].State() }
+// State returns how the replication of one table goes.
+func (f *Follower) State(k entry.Kind) syncer.Progress { return f.kinds[k].State() }
 
-// Lower returns how many offsets of a kind were lower on the master in the last round, and not taken.
-func (f *Follower) Lower(k entry.Kind) int { return int(f.kinds[k].lower.Load()) }
+// LowerOffsets returns how many offsets of a kind were lower on the master in the last round, and not taken.
+func (f *Follower) LowerOffsets(k entry.Kind) int { return int(f.kinds[k].lowerOffsets.Load()) }
 
-// instrument registers what State and Lower tell, read when somebody collects.
-func (f *Follower) instrument(meter metric.Meter) {
-	progress.Count(meter, f.o.Log, "tandem.configsync.legacy.rounds", "Answers of the RocketMQ master by result.", "result",
-		func(k entry.Kind) map[string]int64 { return f.State(k).Rounds })
-	progress.Count(meter, f.o.Log, "tandem.configsync.legacy.refused", "What was not taken of the RocketMQ master, by reason.", "reason",
-		func(k entry.Kind) map[string]int64 { return f.State(k).Refused })
+// registerMetrics registers the metrics of the tables' progress and of the lower offsets.
+func (f *Follower) registerMetrics(meter metric.Meter) {
+	syncer.RegisterCounter(meter, f.o.Log, "tandem.configsync.legacy.rounds", "Answers of the RocketMQ master by result.", "result",
+		func(k entry.Kind) map[string]int64 { return f.State(k).RoundsByResult })
+	syncer.RegisterCounter(meter, f.o.Log, "tandem.configsync.legacy.refused",
+		"What was not taken of the RocketMQ master, by reason.", "reason",
+		func(k entry.Kind) map[string]int64 { return f.State(k).RefusedByReason })
 	set := instrument.New(meter)
 	set.Gauges("tandem.configsync.legacy.lower", "{offset}",
 		"Offsets of the RocketMQ master that are lower and were not taken.", func(observe instrument.Observe) {
 			for _, k := range entry.Kinds() {
-				observe(int64(f.Lower(k)), attribute.String("kind", k.String()))
+				observe(int64(f.LowerOffsets(k)), attribute.String("kind", k.String()))
 			}
 		})
 	set.LogErr(f.o.Log)
+}
+
+// isWorthTracing reports whether the copy of a table is rare enough for a trace, given the table's state before it.
+// RocketMQ sends complete tables in every round, so only these count: the first copy, the first failure, the first copy
+// after a failure, and a change of topics or groups.
+func isWorthTracing(c tabletrace.Copy, before syncer.Progress, changed bool) bool {
+	if c.Err != nil {
+		return before.LastError == nil
+	}
+	return !before.InSync || changed && !c.Kind.IsOffsetTable()
 }

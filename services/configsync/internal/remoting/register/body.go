@@ -7,19 +7,19 @@ import (
 	"github.com/tandemlog/tandem/pkg/ieeecrc"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// memberTopic is the topic, of a broker's name, by which its slaves know whether they are alone.
+// memberTopic is followed by a broker's name. By that topic its slaves know whether they are alone.
 const memberTopic = "rmq_sys_SYNC_BROKER_MEMBER_"
 
-// Registration returns the fields and the body of a 103. v is the topic table's version: of two masters, a name server
-// keeps the one whose state is newer. Clients get a route to the topics.
+// Registration returns the fields and the body of a REGISTER_BROKER request. v is the topic table's version: of two
+// masters, a name server keeps the one whose state is newer. Clients get a route to the topics.
 func Registration(
 	cluster, name, addr, haAddr string, v entry.Version, topics ...*entry.TopicConfig,
 ) (fields map[string]string, body []byte) {
 	body = appendTopics(nil, name, v, topics)
-	fields = identity(cluster, name, addr)
+	fields = brokerFields(cluster, name, addr)
 	fields["haServerAddr"], fields["compressed"] = haAddr, "false"
 	fields["bodyCrc32"] = strconv.Itoa(int(ieeecrc.Sum(body) & 0x7fffffff))
 	return fields, body
@@ -35,13 +35,13 @@ func appendTopics(b []byte, broker string, v entry.Version, topics []*entry.Topi
 		t := entry.NewTopic(name)
 		t.ReadQueues, t.WriteQueues, t.Perm = 1, 1, entry.PermInherit
 		w.Key(name)
-		t.Write(w)
+		t.WriteJSON(w)
 	}
 	for _, t := range topics {
 		// With the template of new topics in its route, clients would send those here, where they may not be created.
 		if t.Name != broker && t.Name != memberTopic+broker && t.Name != rocketmq.TopicAutoCreate {
 			w.Key(t.Name)
-			t.Write(w)
+			t.WriteJSON(w)
 		}
 	}
 	w.End()

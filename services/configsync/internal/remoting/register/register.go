@@ -13,15 +13,15 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/watermark"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Tables are the node's own.
+// Tables are the local tables.
 type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
-	// Changes grows with each change of a table.
-	Changes(k entry.Kind) *watermark.Mark
+	// ChangeCount grows with each change of a table.
+	ChangeCount(k entry.Kind) *watermark.Mark
 }
 
 // Role says whether the node leads.
@@ -35,11 +35,11 @@ type Role interface {
 // Options of a Registrar. Zero times get the defaults that are named.
 type Options struct {
 	NameServers              []string      // host:port
-	Cluster, BrokerName      string        // as the slaves have them
-	BrokerAddr, HAServerAddr string        // as slaves reach this service and the storage's raw port
+	Cluster, BrokerName      string        // the names in the slaves' configuration
+	BrokerAddr, HAServerAddr string        // where slaves reach this service and the storage's raw port
 	Proxy                    bool          // BrokerAddr is a proxy's address, as classic clients reach it
-	Interval                 time.Duration // between two registrations (30 s)
-	Timeout                  time.Duration // of one answer (6 s)
+	Interval                 time.Duration // the pause between two registrations (30 s)
+	Timeout                  time.Duration // the longest wait for one answer (6 s)
 	Dial                     remoting.Dial
 	Log                      *slog.Logger
 	Meter                    metric.Meter
@@ -48,7 +48,7 @@ type Options struct {
 const (
 	// handoverTime is how long a proxy stays registered by a node that leads no more.
 	handoverTime = 30 * time.Second
-	// changePause gathers changes of the topic table.
+	// changePause is how often the topic table is checked for changes, which then share one registration.
 	changePause = 200 * time.Millisecond
 )
 
@@ -56,7 +56,7 @@ const (
 type State struct {
 	NameServer              string
 	Registered              bool
-	LastError               error // nil: none since the last success
+	LastError               error // nil if nothing has failed since the last success
 	Registrations, Failures int64
 }
 
@@ -82,7 +82,7 @@ func New(o Options, t Tables, r Role) *Registrar {
 	for _, ns := range o.NameServers {
 		out.states[ns] = &State{NameServer: ns}
 	}
-	out.instrument(o.Meter)
+	out.registerMetrics(o.Meter)
 	return out
 }
 
@@ -93,7 +93,7 @@ func (r *Registrar) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		seen := r.role.LeadCount().Load()
 		if _, over, err := r.role.LeadingEpoch(); err == nil {
-			r.lead(ctx, over)
+			r.registerWhileLeading(ctx, over)
 			continue
 		}
 		if err := r.role.LeadCount().Wait(ctx, seen+1); err != nil {
@@ -103,13 +103,13 @@ func (r *Registrar) Run(ctx context.Context) error {
 	return nil
 }
 
-// lead is registered with all name servers until over is closed or ctx ends.
-func (r *Registrar) lead(ctx context.Context, over <-chan struct{}) {
+// registerWhileLeading keeps the node registered with all name servers until over is closed or ctx ends.
+func (r *Registrar) registerWhileLeading(ctx context.Context, over <-chan struct{}) {
 	rctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var all sync.WaitGroup
 	for _, ns := range r.o.NameServers {
-		all.Go(func() { r.keep(rctx, ns) })
+		all.Go(func() { r.keepRegistered(rctx, ns) })
 	}
 	select {
 	case <-over:
@@ -119,15 +119,15 @@ func (r *Registrar) lead(ctx context.Context, over <-chan struct{}) {
 	all.Wait()
 }
 
-// keep is registered with one name server until ctx ends.
-func (r *Registrar) keep(ctx context.Context, ns string) {
+// keepRegistered keeps the node registered with one name server until ctx ends.
+func (r *Registrar) keepRegistered(ctx context.Context, ns string) {
 	pause := backoff.Backoff{Min: time.Second, Max: 30 * time.Second}
 	for ctx.Err() == nil {
 		registered, err := r.session(ctx, ns)
 		if ctx.Err() != nil {
 			return
 		}
-		r.failed(ctx, ns, err)
+		r.recordFailure(ctx, ns, err)
 		if registered {
 			pause.Reset()
 		}
@@ -145,13 +145,13 @@ func (r *Registrar) session(ctx context.Context, ns string) (registered bool, er
 	}
 	defer func() { r.close(ctx, conn) }()
 	for {
-		seen := r.tables.Changes(entry.Topics).Load()
+		seen := r.tables.ChangeCount(entry.Topics).Load()
 		if err := r.register(ctx, conn); err != nil {
 			return registered, err
 		}
 		registered = true
-		r.succeeded(ctx, ns)
-		err := r.idle(ctx, conn, seen)
+		r.recordSuccess(ctx, ns)
+		err := r.awaitRenewal(ctx, conn, seen)
 		if ctx.Err() != nil {
 			r.unregister(ctx, conn, ns)
 		}
@@ -161,14 +161,14 @@ func (r *Registrar) session(ctx context.Context, ns string) (registered bool, er
 	}
 }
 
-// idle returns nil when the next registration is due.
-func (r *Registrar) idle(ctx context.Context, conn *remoting.Conn, seen int64) error {
+// awaitRenewal returns nil when the next registration is due.
+func (r *Registrar) awaitRenewal(ctx context.Context, conn *remoting.Conn, seen int64) error {
 	if !r.o.Proxy {
 		return conn.Idle(ctx, r.o.Interval)
 	}
 	for end := time.Now().Add(r.o.Interval); ; {
 		err := conn.Idle(ctx, changePause)
-		if err != nil || r.tables.Changes(entry.Topics).Load() != seen || !time.Now().Before(end) {
+		if err != nil || r.tables.ChangeCount(entry.Topics).Load() != seen || !time.Now().Before(end) {
 			return err
 		}
 	}
@@ -177,7 +177,7 @@ func (r *Registrar) idle(ctx context.Context, conn *remoting.Conn, seen int64) e
 // close ends a connection, and with it the registration unless another node has renewed that.
 func (r *Registrar) close(ctx context.Context, conn *remoting.Conn) {
 	if !r.o.Proxy || ctx.Err() == nil {
-		_ = conn.Close() // nothing is on its way
+		_ = conn.Close() // No request is under way.
 		return
 	}
 	r.closing.Go(func() {
@@ -185,14 +185,14 @@ func (r *Registrar) close(ctx context.Context, conn *remoting.Conn) {
 		case <-time.After(handoverTime):
 		case <-r.stopped:
 		}
-		_ = conn.Close() // likewise
+		_ = conn.Close() // No request is under way.
 	})
 }
 
 // maxAnswer bounds the answers of a name server, which have next to no body.
 const maxAnswer = 1 << 20
 
-// register sends one 103.
+// register sends one REGISTER_BROKER request.
 func (r *Registrar) register(ctx context.Context, conn *remoting.Conn) error {
 	var topics []*entry.TopicConfig
 	all := r.tables.Snapshot(entry.Topics)
@@ -210,21 +210,21 @@ func (r *Registrar) register(ctx context.Context, conn *remoting.Conn) error {
 	return err
 }
 
-// unregister sends a 104 after the end of ctx. Where it fails, the end of the connection says the same.
+// unregister sends UNREGISTER_BROKER after the end of ctx. If that fails, closing the connection has the same effect.
 func (r *Registrar) unregister(ctx context.Context, conn *remoting.Conn, ns string) {
-	r.left(ns)
+	r.recordUnregistered(ns)
 	if r.o.Proxy {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(r.o.Timeout, time.Second))
 	defer cancel()
-	fields := identity(r.o.Cluster, r.o.BrokerName, r.o.BrokerAddr)
+	fields := brokerFields(r.o.Cluster, r.o.BrokerName, r.o.BrokerAddr)
 	if _, _, err := conn.Call(ctx, remoting.UnregisterBroker, fields, nil); err != nil {
 		r.o.Log.DebugContext(ctx, "a name server did not take the registration back", slog.String("name_server", ns), slog.Any("error", err))
 	}
 }
 
-func (r *Registrar) succeeded(ctx context.Context, ns string) {
+func (r *Registrar) recordSuccess(ctx context.Context, ns string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	st := r.states[ns]
@@ -235,7 +235,7 @@ func (r *Registrar) succeeded(ctx context.Context, ns string) {
 	st.Registrations++
 }
 
-func (r *Registrar) failed(ctx context.Context, ns string, err error) {
+func (r *Registrar) recordFailure(ctx context.Context, ns string, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	st := r.states[ns]
@@ -246,7 +246,7 @@ func (r *Registrar) failed(ctx context.Context, ns string, err error) {
 	st.Failures++
 }
 
-func (r *Registrar) left(ns string) {
+func (r *Registrar) recordUnregistered(ns string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.states[ns].Registered = false
@@ -263,7 +263,7 @@ func (r *Registrar) States() []State {
 	return out
 }
 
-// identity are the fields that name this broker.
-func identity(cluster, name, addr string) map[string]string {
+// brokerFields are the fields that name this broker.
+func brokerFields(cluster, name, addr string) map[string]string {
 	return map[string]string{"brokerName": name, "brokerAddr": addr, "clusterName": cluster, "brokerId": "0"}
 }

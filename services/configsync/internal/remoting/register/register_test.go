@@ -18,8 +18,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/watermark"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // node is a node's role and topics.
@@ -60,7 +60,7 @@ func (n *node) LeadingEpoch() (int64, <-chan struct{}, error) {
 
 func (n *node) LeadCount() *watermark.Mark { return n.leadCount }
 
-func (n *node) Changes(entry.Kind) *watermark.Mark { return n.changes }
+func (n *node) ChangeCount(entry.Kind) *watermark.Mark { return n.changes }
 
 func (n *node) Snapshot(entry.Kind) *table.Table {
 	n.mu.Lock()
@@ -231,10 +231,8 @@ func TestRegistersOnlyWhileLeading(t *testing.T) {
 func TestNoTopicOfClientsIsRegistered(t *testing.T) {
 	run(t, func(t *testing.T, n *node, s *nameServer, _ *Registrar, _ func()) {
 		e := n.topics.Edit(1, 1)
-		if err := e.Put(entry.NewTopic("TopicA")); err != nil {
-			t.Fatal(err)
-		}
-		n.topics, _ = e.Done()
+		testkit.Must(t, e.Put(entry.NewTopic("TopicA")))
+		n.topics, _ = e.Finish()
 		n.lead()
 		synctest.Wait()
 		if got := s.take(); len(got) != 1 || got[0].Code != 103 || strings.Contains(got[0].body, "TopicA") {
@@ -317,12 +315,10 @@ func TestRegistersAProxy(t *testing.T) {
 		<-time.After(time.Second)
 		edit := n.Snapshot(entry.Topics).Edit(1, 1)
 		for _, name := range []string{"orders", "TBW102", "broker-a"} {
-			if err := edit.Put(entry.NewTopic(name)); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, edit.Put(entry.NewTopic(name)))
 		}
 		n.mu.Lock()
-		n.topics, _ = edit.Done()
+		n.topics, _ = edit.Finish()
 		n.mu.Unlock()
 		n.changes.Advance(1)
 		<-time.After(time.Second)

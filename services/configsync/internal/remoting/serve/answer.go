@@ -9,9 +9,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/jsonfile"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/jsonfile"
 )
 
 // kindOf returns the table that a request code asks for.
@@ -44,9 +44,9 @@ func (s *Server) answer(ctx context.Context, req *frame.Command) (*frame.Command
 	case isTable:
 		body, err = s.table(kind)
 	case req.Code == remoting.GetAllMessageRequestMode:
-		body, err = []byte(`{"messageRequestModeMap":{}}`), s.leads()
+		body, err = []byte(`{"messageRequestModeMap":{}}`), s.checkLeading()
 	case req.Code == remoting.GetBrokerRuntimeInfo:
-		body, err = []byte(`{"table":{"brokerActive":"true","brokerVersionDesc":"Tandem"}}`), s.leads()
+		body, err = []byte(`{"table":{"brokerActive":"true","brokerVersionDesc":"Tandem"}}`), s.checkLeading()
 	case req.Code == remoting.ExchangeBrokerHAInfo:
 		resp.Fields, err = s.haInfo(ctx)
 	default:
@@ -59,7 +59,7 @@ func (s *Server) answer(ctx context.Context, req *frame.Command) (*frame.Command
 	return resp, body
 }
 
-// remark is an error in a bounded number of words.
+// remark returns an error as the remark of a response, with a bounded length.
 func remark(err error) string {
 	text := err.Error()
 	if e := errdefs.As(err); e != nil {
@@ -77,7 +77,7 @@ var (
 			WithRemedy("raise remoting.maxFrame, and com.rocketmq.remoting.frameMaxLength on the slaves")
 )
 
-func (s *Server) leads() error {
+func (s *Server) checkLeading() error {
 	if _, _, err := s.role.LeadingEpoch(); err != nil {
 		return errNotLeading.Wrap(err)
 	}
@@ -86,14 +86,14 @@ func (s *Server) leads() error {
 
 // table returns a complete table, or why the slave must not have one.
 func (s *Server) table(k entry.Kind) ([]byte, error) {
-	if err := s.leads(); err != nil {
+	if err := s.checkLeading(); err != nil {
 		return nil, err
 	}
 	if err := s.tables.CheckComplete(k); err != nil {
 		return nil, err
 	}
 	t := s.tables.Snapshot(k)
-	if t.Len() == 0 && k != entry.ConsumerOffsets { // of those a slave deletes none
+	if t.Len() == 0 && k != entry.ConsumerOffsets { // A slave deletes no consumer offsets.
 		return nil, errNoEntries.With("kind", k)
 	}
 	body := s.bodies.of(t)
@@ -105,13 +105,13 @@ func (s *Server) table(k entry.Kind) ([]byte, error) {
 
 // haInfo is what a slave that may act as master asks: who is master, and how much of its log is safe.
 func (s *Server) haInfo(ctx context.Context) (map[string]string, error) {
-	if err := s.leads(); err != nil {
+	if err := s.checkLeading(); err != nil {
 		return nil, err
 	}
 	var flushed int64
-	if s.o.Flushed != nil {
+	if s.o.FlushedOffset != nil {
 		var err error
-		if flushed, err = s.o.Flushed(ctx); err != nil {
+		if flushed, err = s.o.FlushedOffset(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -120,20 +120,20 @@ func (s *Server) haInfo(ctx context.Context) (map[string]string, error) {
 	}, nil
 }
 
-// bodies are the tables as they were answered last.
-type bodies [5]struct {
+// bodyCache has the JSON that was last sent for each table.
+type bodyCache [5]struct {
 	mu   sync.Mutex // held while the JSON is made: concurrent callers share the result
 	from *table.Table
 	json []byte
 }
 
 // of returns the JSON of a table, which must not be changed.
-func (b *bodies) of(t *table.Table) []byte {
+func (b *bodyCache) of(t *table.Table) []byte {
 	one := &b[t.Kind()]
 	one.mu.Lock()
 	defer one.mu.Unlock()
 	if one.from != t {
-		one.from, one.json = t, jsonfile.AppendWire(nil, t)
+		one.from, one.json = t, jsonfile.AppendRemotingBody(nil, t)
 	}
 	return one.json
 }

@@ -33,7 +33,7 @@ func newMetrics(m metric.Meter, s *Server) (*metrics, error) {
 	}, set.Err()
 }
 
-// codeOf is a request code as an attribute, of which there are few.
+// codeOf returns the request code as a metric's attribute. Unknown codes share one value.
 func codeOf(c *frame.Command) attribute.KeyValue {
 	name := "other"
 	if _, ok := kindOf(c.Code); ok || c.Code == remoting.GetAllMessageRequestMode || c.Code == remoting.ExchangeBrokerHAInfo {
@@ -45,14 +45,14 @@ func codeOf(c *frame.Command) attribute.KeyValue {
 	return attribute.String("code", name)
 }
 
-func (m *metrics) asked(req *frame.Command) {
+func (m *metrics) countRequest(req *frame.Command) {
 	m.requests.Add(context.Background(), 1, metric.WithAttributes(codeOf(req)))
 }
 
-func (m *metrics) answered(req, resp *frame.Command) {
+func (m *metrics) countAnswer(req, resp *frame.Command) {
 	m.answers.Add(context.Background(), 1, metric.WithAttributes(codeOf(req), attribute.Int("result", int(resp.Code))))
 }
 
-func (m *metrics) closed(reason string) {
+func (m *metrics) countClose(reason string) {
 	m.closes.Add(context.Background(), 1, metric.WithAttributes(attribute.String("reason", reason)))
 }

@@ -20,9 +20,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/jsonfile"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/jsonfile"
 )
 
 // tables are the node's, and its role.
@@ -116,9 +116,7 @@ func start(t testing.TB, f *tables, o Options) (*Server, string, *metric.ManualR
 func counted(t testing.TB, r *metric.ManualReader, name, value string) (n int64) {
 	t.Helper()
 	var all metricdata.ResourceMetrics
-	if err := r.Collect(t.Context(), &all); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, r.Collect(t.Context(), &all))
 	for _, scope := range all.ScopeMetrics {
 		for _, m := range scope.Metrics {
 			sum, ok := m.Data.(metricdata.Sum[int64])
@@ -144,9 +142,7 @@ func dial(t testing.TB, addr string) net.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	if err := conn.SetDeadline(time.Now().Add(testkit.Patience)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, conn.SetDeadline(time.Now().Add(testkit.Patience)))
 	return conn
 }
 
@@ -176,7 +172,7 @@ func next(t testing.TB, conn io.Reader) (*frame.Command, string) {
 func TestACycle(t *testing.T) {
 	f := newTables(t)
 	_, addr, _ := start(t, f, Options{
-		BrokerAddr: "here:10931", HAServerAddr: "here:10912", Flushed: func(context.Context) (int64, error) { return 777, nil },
+		BrokerAddr: "here:10931", HAServerAddr: "here:10912", FlushedOffset: func(context.Context) (int64, error) { return 777, nil },
 	})
 	conn := dial(t, addr)
 	opaque := int32(-3)
@@ -215,7 +211,7 @@ func TestACycle(t *testing.T) {
 // table of a node that does not lead, is answered with an error.
 func TestIncompleteTablesAreRefused(t *testing.T) {
 	f := newTables(t)
-	_, addr, reader := start(t, f, Options{Flushed: func(context.Context) (int64, error) { return 0, errors.New("no storage") }})
+	_, addr, reader := start(t, f, Options{FlushedOffset: func(context.Context) (int64, error) { return 0, errors.New("no storage") }})
 	conn := dial(t, addr)
 	refused := func(why string, codes ...int32) {
 		t.Helper()
@@ -292,9 +288,7 @@ func TestBadFrames(t *testing.T) {
 			t.Fatal(err)
 		}
 		if x.reason == "CUT" {
-			if err := conn.CloseWrite(); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, conn.CloseWrite())
 		}
 		if b, err := io.ReadAll(conn); len(b) > 0 || err != nil && !strings.Contains(err.Error(), "reset") {
 			t.Errorf("%s: answered with %q, %v", name, b, err)

@@ -2,35 +2,37 @@ package offset
 
 import (
 	"context"
+	"fmt"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 )
 
-// session checks the coordinator that a batch names, if any.
-func (s *Service) session(id uint64) (standsIn bool, _ error) {
+// checkCoordinatorSession checks the coordinator that a batch names, if any.
+func (s *Service) checkCoordinatorSession(id uint64) (isActingMaster bool, _ error) {
 	if id == 0 {
 		return false, nil
 	}
-	return s.Coordinator.Session(id)
+	return s.Coordinator.CheckSession(id)
 }
 
 // commitBatch takes the commits of a request, and lowers offsets where it says so.
 func (s *Service) commitBatch(
 	ctx context.Context, req *configsyncv1.CommitBatchRequest,
 ) (*configsyncv1.CommitBatchResponse, error) {
-	cs, err := s.commits(ctx, req.GetOffsets(), "offsets")
+	cs, err := s.checkCommits(ctx, req.GetOffsets(), "offsets")
 	if err != nil {
 		return nil, err
 	}
-	if err := s.role.Enter(); err != nil {
+	if err := s.role.BeginWrite(); err != nil {
 		return nil, err
 	}
-	defer s.role.Leave()
-	if _, err := s.session(req.GetSession()); err != nil { // the epoch may have changed during the checks
+	defer s.role.EndWrite()
+	if _, err := s.checkCoordinatorSession(req.GetSession()); err != nil { // the epoch may have changed meanwhile
 		return nil, err
 	}
-	held, err := s.commitEntered(ctx, cs, req.GetDurable(), "offsets")
+	held, err := s.applyCommits(ctx, cs, req.GetDurable(), "offsets")
 	resp := &configsyncv1.CommitBatchResponse{Offsets: held}
 	if err != nil || !req.GetLower() {
 		return resp, err
@@ -45,33 +47,33 @@ func (s *Service) commitBatch(
 	if len(lower) == 0 {
 		return resp, nil
 	}
-	if resp.ResetEpoch, err = s.tables.ResetOffsets(ctx, lower); err != nil {
+	if resp.ResetEpoch, err = s.offsets.ResetOffsets(ctx, lower); err != nil {
 		return nil, err
 	}
 	for _, r := range lower {
-		s.Coordinator.Moved(r.Group, resp.GetResetEpoch())
+		s.Coordinator.ApplyReset(r.Group, resp.GetResetEpoch())
 	}
 	return resp, nil
 }
 
-// commitAhead takes commits at a slave that stands in. What lies beyond its log is committed at the next master.
-func (s *Service) commitAhead(
+// commitAsActingMaster takes commits at an acting master. What lies beyond its log is committed at the next master.
+func (s *Service) commitAsActingMaster(
 	ctx context.Context, req *configsyncv1.CommitBatchRequest,
 ) (*configsyncv1.CommitBatchResponse, error) {
 	cs := make([]table.Commit, len(req.GetOffsets()))
 	for i, o := range req.GetOffsets() {
 		cs[i] = commitOf(o)
 		if err := cs[i].Validate(); err != nil {
-			return nil, at("offsets", i, err)
+			return nil, withFieldPath("offsets", i, err)
 		}
 		cs[i].Offset = min(cs[i].Offset, s.queues.Bounds(ctx, cs[i].Topic, cs[i].Queue).Max)
 	}
-	if err := s.Coordinator.CommitAhead(ctx, req.GetSession(), cs); err != nil {
+	if err := s.Coordinator.CommitAsActingMaster(ctx, req.GetSession(), cs); err != nil {
 		return nil, err
 	}
 	resp := &configsyncv1.CommitBatchResponse{}
 	for _, c := range cs {
-		q, _ := s.tables.Offset(c.Topic, c.Group, c.Queue)
+		q, _ := s.offsets.Offset(c.Topic, c.Group, c.Queue)
 		resp.Offsets = append(resp.Offsets, q.Offset)
 	}
 	return resp, nil
@@ -80,6 +82,30 @@ func (s *Service) commitAhead(
 func commitOf(o *configsyncv1.ConsumerOffset) table.Commit {
 	return table.Commit{
 		Topic: o.GetTopic(), Group: o.GetGroup(), Queue: o.GetQueueId(), Offset: o.GetOffset(),
-		Guard: o != nil && o.ResetEpoch != nil, Resets: o.GetResetEpoch(),
+		RefuseIfReset: o != nil && o.ResetEpoch != nil, ResetEpoch: o.GetResetEpoch(),
 	}
+}
+
+// maxQueries keeps an answer below 4 MiB for topics of 1,024 queues.
+const maxQueries = 128
+
+// QueryBatch implements OffsetService.
+func (s *Service) QueryBatch(
+	ctx context.Context, req *configsyncv1.QueryBatchRequest,
+) (*configsyncv1.QueryBatchResponse, error) {
+	if n := len(req.GetQueries()); n == 0 || n > maxQueries {
+		return nil, errdefs.Invalid("queries", "has %d queries, but must have 1 to %d", n, maxQueries)
+	}
+	resp := &configsyncv1.QueryBatchResponse{}
+	for i, query := range req.GetQueries() {
+		result, err := s.Query(ctx, query)
+		if errdefs.ClassOf(err) == errdefs.InvalidArgument {
+			err = withFieldPath(fmt.Sprintf("queries[%d]", i), i, err)
+		}
+		if err != nil {
+			return nil, err
+		}
+		resp.Results = append(resp.Results, result)
+	}
+	return resp, nil
 }

@@ -15,17 +15,17 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/configsync/internal/rpc/paging"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/rpc"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // ListLag implements OffsetService.
 func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest) (*configsyncv1.ListLagResponse, error) {
-	if err := s.role.Serves(ctx); err != nil {
+	if err := s.role.CheckReadable(ctx); err != nil {
 		return nil, err
 	}
-	limit, err := paging.Size(req.GetPageSize())
+	limit, err := rpc.EffectivePageSize(req.GetPageSize())
 	if err != nil {
 		return nil, err
 	}
@@ -40,13 +40,13 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 	}
 	resp := &configsyncv1.ListLagResponse{}
 	bytes := 0
-	rows := &lagRows{
-		s: s, ends: storage.NewTopicEnds(s.queues), retries: &retryCounts{queues: s.queues, group: req.GetGroup()},
-		lite: s.newLiteRows(req.GetLiteTopic(), req.GetFresh()), toRead: req.GetIncludeUncommitted(),
-		pulled: s.pulledKeys(req),
+	rows := &lagRowBuilder{
+		service: s, queueEnds: storageclient.NewBoundsCache(s.queues), retries: &waitingRetryCache{storage: s.queues, group: req.GetGroup()},
+		lite: s.newLiteRowBuilder(req.GetLiteTopic(), req.GetFresh()), unreadOnly: req.GetIncludeUncommitted(),
+		classicSubscriptions: s.classicSubscriptions(req),
 	}
-	added := slices.AppendSeq(rows.lite.keys(req.GetGroup()), maps.Keys(rows.pulled))
-	for at, queues := range s.withRetryTopics(max(key, firstLagKey(req)), req.GetGroup(), added) {
+	added := slices.AppendSeq(rows.lite.offsetKeys(req.GetGroup()), maps.Keys(rows.classicSubscriptions))
+	for at, queues := range s.offsetsWithRetryTopics(max(key, firstLagKey(req)), req.GetGroup(), added) {
 		topic, group, _ := entry.SplitOffsetKey(at)
 		if !strings.HasPrefix(topic, req.GetTopicPrefix()) {
 			break
@@ -56,7 +56,7 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 			!who.May(authz.See, rights.Group(group)) || !who.SeesIn(group, topic) {
 			continue
 		}
-		lags, err := rows.of(ctx, topic, group, queues)
+		lags, err := rows.build(ctx, topic, group, queues)
 		if err != nil {
 			return nil, err
 		}
@@ -64,9 +64,9 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 			if at == key && l.GetQueueId() <= queue {
 				continue
 			}
-			if n := len(resp.GetLags()); n == limit || bytes >= paging.MaxBytes {
+			if n := len(resp.GetLags()); n == limit || bytes >= rpc.MaxPageBytes {
 				last := resp.GetLags()[n-1]
-				resp.NextPageToken = paging.Token(strconv.Itoa(int(last.GetQueueId())) + " " + entry.OffsetKey(last.GetTopic(), last.GetGroup()))
+				resp.NextPageToken = rpc.PageToken(strconv.Itoa(int(last.GetQueueId())) + " " + entry.OffsetKey(last.GetTopic(), last.GetGroup()))
 				return resp, nil
 			}
 			bytes += len(at) + len(l.GetRetries().GetOldestMessageId()) + proto.Size(l.GetLite()) + lagSize
@@ -76,17 +76,17 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 	return resp, nil
 }
 
-// pulledKeys returns the keys of the topics that running classic consumers subscribe to, if a guard asks. Their groups
-// are owed messages before their first commit. Other lists leave them out, as a group that is about to start at the end
-// would show a lag for a moment.
-func (s *Service) pulledKeys(req *configsyncv1.ListLagRequest) map[string]bool {
+// classicSubscriptions returns the keys of the topics that running classic consumers subscribe to, if the request asks
+// for fresh and uncommitted lag. Their groups are owed messages before their first commit. Other lists leave them out,
+// as a group that is about to start at the end would show a lag for a moment.
+func (s *Service) classicSubscriptions(req *configsyncv1.ListLagRequest) map[string]bool {
 	if !req.GetFresh() || !req.GetIncludeUncommitted() {
 		return nil
 	}
 	keys := map[string]bool{}
-	for group, topics := range s.Coordinator.PulledTopics() {
+	for group, topics := range s.Coordinator.ClassicTopicsByGroup() {
 		for _, topic := range topics {
-			if s.delays.Snapshot(entry.Topics).Topic(topic) != nil {
+			if s.tables.Snapshot(entry.Topics).Topic(topic) != nil {
 				keys[entry.OffsetKey(topic, group)] = true
 			}
 		}
@@ -118,37 +118,39 @@ func checkLagRequest(who *authz.Caller, req *configsyncv1.ListLagRequest) error 
 	return rocketmq.CheckLiteTopic(req.GetLiteTopic())
 }
 
-// lagRows makes the rows of the lag. It serves one call or one scrape.
-type lagRows struct {
-	s       *Service
-	ends    *storage.TopicEnds
-	retries *retryCounts
-	lite    *liteRows
-	toRead  bool            // as in lags
-	pulled  map[string]bool // see pulledKeys
+// lagRowBuilder makes the rows of the lag. It serves one call or one scrape.
+type lagRowBuilder struct {
+	service              *Service
+	queueEnds            *storageclient.BoundsCache
+	retries              *waitingRetryCache
+	lite                 *liteRowBuilder
+	unreadOnly           bool            // Only what consumers still have to read is listed.
+	classicSubscriptions map[string]bool // see classicSubscriptions
 }
 
-// of returns the rows of a group that has these offsets in a topic.
-func (r *lagRows) of(ctx context.Context, topic, group string, offsets *entry.Offsets) ([]*configsyncv1.Lag, error) {
-	switch row, err := r.lite.of(ctx, topic, group); {
+// build returns the rows of a group that has these offsets in a topic.
+func (r *lagRowBuilder) build(
+	ctx context.Context, topic, group string, offsets *entry.Offsets,
+) ([]*configsyncv1.Lag, error) {
+	switch row, err := r.lite.rowFor(ctx, topic, group); {
 	case row != nil:
 		return []*configsyncv1.Lag{proto.CloneOf(row)}, nil // later calls may get the same row
-	case err != nil || r.lite.name != "":
+	case err != nil || r.lite.onlyLiteTopic != "":
 		return nil, err
 	}
-	waiting := r.retries.of(ctx, topic, group)
-	bounds, err := r.ends.Of(ctx, topic)
+	waiting := r.retries.retriesOf(ctx, topic, group)
+	bounds, err := r.queueEnds.ForTopic(ctx, topic)
 	if err != nil {
 		return nil, err
 	}
-	return r.lags(group, topic, offsets, bounds, waiting), nil
+	return r.queueLags(group, topic, offsets, bounds, waiting), nil
 }
 
 // lagSize is what a Lag takes beside its names, at most.
 const lagSize = 150
 
 func parseLagToken(token string) (key string, queue int32, err error) {
-	raw, err := paging.Parse(token)
+	raw, err := rpc.ParsePageToken(token)
 	if err != nil || raw == "" {
 		return "", -1, err
 	}
@@ -160,29 +162,30 @@ func parseLagToken(token string) (key string, queue int32, err error) {
 	return key, int32(n), nil
 }
 
-// isDeleted reports whether the offsets are of a deleted group, or in a deleted topic.
-func (s *Service) isDeleted(group, topic string, offsets *entry.Offsets) bool {
-	return s.deletions.Deleted(group) || s.deletions.Obsolete(topic, offsets)
+// isGroupOrTopicDeleted reports whether the offsets are of a deleted group, or in a deleted topic.
+func (s *Service) isGroupOrTopicDeleted(group, topic string, offsets *entry.Offsets) bool {
+	return s.deletions.IsGroupDeleted(group) || s.deletions.AreOffsetsOfDeletedTopic(topic, offsets)
 }
 
-// lags compares the offsets of a group in a topic with the bounds of the topic's queues, nil where no storage knows
-// them. A queue that the storage does not have yet is an empty one. With toRead the list is what consumers have before
-// them: it also has the queues without an offset, and lacks what is deleted and hidden queues that are of no concern.
-// The retries that wait for the topic, which may be nil, count for its queue 0.
-func (r *lagRows) lags(
-	group, topic string, offsets *entry.Offsets, bounds map[int32]storage.Bounds, waiting *configsyncv1.WaitingRetries,
+// queueLags compares the offsets of a group in a topic with the bounds of the topic's queues, nil where no storage
+// knows them. A queue that the storage does not have yet is an empty one. With unreadOnly the list is what consumers
+// have before them: it also has the queues without an offset, and lacks what is deleted and hidden queues that are of
+// no concern. The retries that wait for the topic, which may be nil, count for its queue 0.
+func (r *lagRowBuilder) queueLags(
+	group, topic string, offsets *entry.Offsets, bounds map[int32]storageclient.Bounds,
+	waiting *configsyncv1.WaitingRetries,
 ) (all []*configsyncv1.Lag) {
-	s, toRead := r.s, r.toRead
-	deleted, config := s.isDeleted(group, topic, offsets), s.delays.Snapshot(entry.Topics).Topic(topic)
+	s, unreadOnly := r.service, r.unreadOnly
+	deleted, config := s.isGroupOrTopicDeleted(group, topic, offsets), s.tables.Snapshot(entry.Topics).Topic(topic)
 	hasRetries := isRetryTopic(topic, group) && (waiting != nil || len(bounds) > 0)
-	needsNoOffset := hasRetries || !offsets.Any() && len(bounds) > 0 && r.pulled[entry.OffsetKey(topic, group)]
-	if toRead && (deleted || !offsets.Any() && !needsNoOffset) {
+	needsNoOffset := hasRetries || !offsets.HasAnyOffset() && len(bounds) > 0 && r.classicSubscriptions[entry.OffsetKey(topic, group)]
+	if unreadOnly && (deleted || !offsets.HasAnyOffset() && !needsNoOffset) {
 		return nil
 	}
 	if needsNoOffset {
-		bounds = s.boundsToRead(topic, offsets, bounds)
+		bounds = s.consumableBounds(topic, offsets, bounds)
 	}
-	unsubscribed := s.Coordinator.Unsubscribed(group, topic)
+	unsubscribed := s.Coordinator.IsTopicUnsubscribed(group, topic)
 	add := func(at entry.QueueOffset) {
 		b := bounds[at.Queue]
 		l := &configsyncv1.Lag{
@@ -193,25 +196,25 @@ func (r *lagRows) lags(
 		if bounds == nil {
 			l.MinOffset, l.MaxOffset, l.Lag = -1, -1, -1
 		} else if !deleted {
-			l.Lag, l.Removed = s.Coordinator.Account(group, topic, at, b)
+			l.Lag, l.Removed = s.Coordinator.LagAndLoss(group, topic, at, b)
 		}
 		if at.Queue == 0 && waiting != nil && !deleted {
 			l.Lag, l.Retries = l.GetLag()+waiting.GetMessages(), waiting
 		}
-		if l.GetLag() == 0 && l.GetRetries() == nil && !offsets.Any() {
+		if l.GetLag() == 0 && l.GetRetries() == nil && !offsets.HasAnyOffset() {
 			return
 		}
-		if !toRead || config == nil || at.Queue < config.ReadQueues || l.GetLag() != 0 || l.GetRemoved() > 0 {
+		if !unreadOnly || config == nil || at.Queue < config.ReadQueues || l.GetLag() != 0 || l.GetRemoved() > 0 {
 			all = append(all, l)
 		}
 	}
 	for at := range offsets.All() {
-		if _, stored := bounds[at.Queue]; at.Offset != entry.NoOffset || toRead && stored {
+		if _, stored := bounds[at.Queue]; at.Offset != entry.NoOffset || unreadOnly && stored {
 			add(at)
 		}
 	}
 	for id := range bounds {
-		if _, known := offsets.Get(id); toRead && !known {
+		if _, known := offsets.Get(id); unreadOnly && !known {
 			add(entry.QueueOffset{Queue: id, Offset: entry.NoOffset})
 		}
 	}

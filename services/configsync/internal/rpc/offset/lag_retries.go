@@ -13,8 +13,8 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // This file adds the retries of classic consumers to the lag. They wait among the storage's delayed messages, and
@@ -28,12 +28,12 @@ func isRetryTopic(topic, group string) bool {
 	return ok && name == group
 }
 
-// withRetryTopics is AllOffsets, with empty offsets for the retry topic of a group, or of each for "", that has none.
-// It leaves out the offsets in lite topics, and adds the given keys in the same way. It may change that slice.
-func (s *Service) withRetryTopics(from, group string, keys []string) iter.Seq2[string, *entry.Offsets] {
+// offsetsWithRetryTopics is AllOffsets, with empty offsets for the retry topic of a group, or of each for "", that has
+// none. It leaves out the offsets in lite topics, and adds the given keys in the same way. It may change that slice.
+func (s *Service) offsetsWithRetryTopics(from, group string, keys []string) iter.Seq2[string, *entry.Offsets] {
 	keys = slices.DeleteFunc(keys, func(key string) bool { return key < from })
-	groups := s.delays.Snapshot(entry.Groups)
-	for e := range s.delays.Snapshot(entry.Topics).Prefix(rocketmq.RetryPrefix+group, "") {
+	groups := s.tables.Snapshot(entry.Groups)
+	for e := range s.tables.Snapshot(entry.Topics).ScanPrefix(rocketmq.RetryPrefix+group, "") {
 		name := strings.TrimPrefix(e.Key, rocketmq.RetryPrefix)
 		if group != "" && name != group {
 			break
@@ -47,7 +47,7 @@ func (s *Service) withRetryTopics(from, group string, keys []string) iter.Seq2[s
 	keys = slices.Compact(keys)
 	return func(yield func(string, *entry.Offsets) bool) {
 		keys, none := keys, entry.NewOffsets()
-		for key, offsets := range s.withoutLiteTopics(from) {
+		for key, offsets := range s.nonLiteOffsets(from) {
 			for ; len(keys) > 0 && keys[0] <= key; keys = keys[1:] {
 				if keys[0] < key && !yield(keys[0], none) {
 					return
@@ -65,44 +65,44 @@ func (s *Service) withRetryTopics(from, group string, keys []string) iter.Seq2[s
 	}
 }
 
-// boundsToRead returns the queues of a topic as its group has them before it. Queue 0 is always among them, and a
-// group without offsets begins after the messages that the topic had when it was deleted.
-func (s *Service) boundsToRead(
-	topic string, offsets *entry.Offsets, stored map[int32]storage.Bounds,
-) map[int32]storage.Bounds {
-	bounds := map[int32]storage.Bounds{0: {}}
+// consumableBounds returns the queues of a topic that its group has to read. Queue 0 is always among them, and a group
+// without offsets begins after the messages that the topic had when it was deleted.
+func (s *Service) consumableBounds(
+	topic string, offsets *entry.Offsets, stored map[int32]storageclient.Bounds,
+) map[int32]storageclient.Bounds {
+	bounds := map[int32]storageclient.Bounds{0: {}}
 	maps.Copy(bounds, stored)
-	if offsets.Any() {
+	if offsets.HasAnyOffset() {
 		return bounds
 	}
-	for _, start := range s.deletions.Starts(topic) {
+	for _, start := range s.deletions.EndsAtDeletion(topic) {
 		if b, ok := bounds[start.Queue]; ok {
-			bounds[start.Queue] = storage.Bounds{Min: min(max(b.Min, start.Offset), b.Max), Max: b.Max}
+			bounds[start.Queue] = storageclient.Bounds{Min: min(max(b.Min, start.Offset), b.Max), Max: b.Max}
 		}
 	}
 	return bounds
 }
 
-// retryCounts asks the storage for the waiting retries, once at most. It serves one call or one scrape.
-type retryCounts struct {
-	queues  Queues // nil: no storage
-	group   string // "": all
-	asked   bool
-	byGroup map[string]*storagev1.GroupRetries
-	err     error
+// waitingRetryCache asks the storage for the waiting retries, once at most. It serves one call or one scrape.
+type waitingRetryCache struct {
+	storage  StorageQueues // nil without a storage
+	group    string        // "" for all groups
+	isLoaded bool
+	byGroup  map[string]*storagev1.GroupRetries
+	err      error
 }
 
-// of returns the retries that wait for a topic of a group; nil if there are none. It is called before the ends of the
-// topic are read: a retry that becomes due meanwhile is then counted twice, and not left out.
-func (c *retryCounts) of(ctx context.Context, topic, group string) *configsyncv1.WaitingRetries {
-	if c.queues == nil || !isRetryTopic(topic, group) {
+// retriesOf returns the retries that wait for a topic of a group; nil if there are none. It is called before the ends
+// of the topic are read: a retry that becomes due meanwhile is then counted twice, and not left out.
+func (c *waitingRetryCache) retriesOf(ctx context.Context, topic, group string) *configsyncv1.WaitingRetries {
+	if c.storage == nil || !isRetryTopic(topic, group) {
 		return nil
 	}
-	if !c.asked {
+	if !c.isLoaded {
 		ctx, cancel := context.WithTimeout(ctx, countTimeout)
 		defer cancel()
-		c.byGroup, c.err = c.queues.Retries(ctx, c.group)
-		c.asked = true
+		c.byGroup, c.err = c.storage.WaitingRetries(ctx, c.group)
+		c.isLoaded = true
 	}
 	if c.err != nil {
 		return &configsyncv1.WaitingRetries{Unknown: true}
@@ -112,14 +112,14 @@ func (c *retryCounts) of(ctx context.Context, topic, group string) *configsyncv1
 		return nil
 	}
 	return &configsyncv1.WaitingRetries{
-		Messages: r.GetMessages(), NextDue: stamp(r.GetNextDueTimestamp()),
+		Messages: r.GetMessages(), NextDue: timestampOf(r.GetNextDueTimestamp()),
 		OldestMessageId: r.GetOldest().GetMessageId(), OldestFailures: r.GetOldest().GetReconsumeTimes(),
-		OldestStored: stamp(r.GetOldest().GetStoreTimestamp()), OldestDue: stamp(r.GetOldestDueTimestamp()),
+		OldestStored: timestampOf(r.GetOldest().GetStoreTimestamp()), OldestDue: timestampOf(r.GetOldestDueTimestamp()),
 	}
 }
 
-// stamp converts ms since 1970; 0 is no time.
-func stamp(ms int64) *timestamppb.Timestamp {
+// timestampOf converts ms since 1970; 0 is no time.
+func timestampOf(ms int64) *timestamppb.Timestamp {
 	if ms == 0 {
 		return nil
 	}

@@ -6,40 +6,40 @@ import (
 	"slices"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 )
 
 const (
-	// shownLite is the length of each list of lite topics in a row.
-	shownLite = 20
-	// soughtLite is how many lite topics are kept by their lag, and how many by their age, as candidates for the lists.
-	// The exact age of a lite topic can cost a read from the disk.
-	soughtLite = 128
+	// maxListedLite is the length of each list of lite topics in a row.
+	maxListedLite = 20
+	// maxLiteCandidates is how many lite topics are kept by their lag, and how many by their age, as candidates for the
+	// lists. The exact age of a lite topic can cost a read from the disk.
+	maxLiteCandidates = 128
 )
 
-// liteSum adds up where a group stands in lite topics, and keeps the most delayed ones. It only computes.
-type liteSum struct {
-	lag     *configsyncv1.Lag
-	newest  int64
-	delayed []delayedTopic
+// liteLagSum adds up where a group stands in lite topics, and keeps the most delayed ones. It only computes.
+type liteLagSum struct {
+	lag             *configsyncv1.Lag
+	newestStoreTime int64
+	lagging         []laggingTopic
 }
 
-// delayedTopic is a lite topic with lag.
-type delayedTopic struct {
-	name             string
-	offset, end, lag int64
-	// oldest and last are when its first unfinished message and its last one were stored, ms since 1970; 0: unknown.
-	oldest, last int64
+// laggingTopic is a lite topic with lag.
+type laggingTopic struct {
+	name                   string
+	offset, maxOffset, lag int64
+	// These say when its first unfinished message and its last one were stored, ms since 1970; 0: unknown.
+	oldestStoredAt, lastStoredAt int64
 }
 
-func newLiteSum(group, parent string) *liteSum {
-	return &liteSum{lag: &configsyncv1.Lag{
+func newLiteLagSum(group, parent string) *liteLagSum {
+	return &liteLagSum{lag: &configsyncv1.Lag{
 		Group: group, Topic: parent, QueueId: allLiteTopics, Lite: &configsyncv1.LiteLag{},
 	}}
 }
 
 // add counts a lite topic. Without an offset, the group begins at its first message.
-func (s *liteSum) add(name string, t storage.LiteTopic, offset, lag, removed int64) {
+func (s *liteLagSum) add(name string, t storageclient.LiteTopic, offset, lag, removed int64) {
 	offset = min(max(offset, t.Min), t.Max)
 	l := s.lag
 	l.Offset, l.MinOffset, l.MaxOffset = l.GetOffset()+offset, l.GetMinOffset()+t.Min, l.GetMaxOffset()+t.Max
@@ -49,20 +49,20 @@ func (s *liteSum) add(name string, t storage.LiteTopic, offset, lag, removed int
 		return
 	}
 	l.Lite.Behind++
-	d := delayedTopic{name: name, offset: offset, end: t.Max, lag: lag, last: t.Last}
+	d := laggingTopic{name: name, offset: offset, maxOffset: t.Max, lag: lag, lastStoredAt: t.LastStoredAt}
 	switch offset {
 	case t.Max - 1:
-		d.oldest = t.Last
+		d.oldestStoredAt = t.LastStoredAt
 	case 0:
-		d.oldest = t.Created
+		d.oldestStoredAt = t.CreatedAt
 	}
-	s.newest, s.delayed = max(s.newest, t.Last), append(s.delayed, d)
-	if len(s.delayed) == 16*soughtLite {
-		s.narrow()
+	s.newestStoreTime, s.lagging = max(s.newestStoreTime, t.LastStoredAt), append(s.lagging, d)
+	if len(s.lagging) == 16*maxLiteCandidates {
+		s.trimCandidates()
 	}
 }
 
-func byLag(a, b delayedTopic) int {
+func byLag(a, b laggingTopic) int {
 	if a.lag != b.lag {
 		return cmp.Compare(b.lag, a.lag)
 	}
@@ -70,34 +70,36 @@ func byLag(a, b delayedTopic) int {
 }
 
 // byAge goes by the last message where the store time of the first unfinished one is unknown.
-func byAge(a, b delayedTopic) int {
-	if x, y := cmp.Or(a.oldest, a.last, math.MaxInt64), cmp.Or(b.oldest, b.last, math.MaxInt64); x != y {
+func byAge(a, b laggingTopic) int {
+	x := cmp.Or(a.oldestStoredAt, a.lastStoredAt, math.MaxInt64)
+	if y := cmp.Or(b.oldestStoredAt, b.lastStoredAt, math.MaxInt64); x != y {
 		return cmp.Compare(x, y)
 	}
 	return cmp.Compare(a.name, b.name)
 }
 
-// narrow keeps only the candidates for the lists.
-func (s *liteSum) narrow() {
-	if len(s.delayed) > 2*soughtLite {
-		slices.SortFunc(s.delayed, byLag)
-		slices.SortFunc(s.delayed[soughtLite:], byAge)
-		s.delayed = s.delayed[:2*soughtLite]
+// trimCandidates keeps only the candidates for the lists.
+func (s *liteLagSum) trimCandidates() {
+	if len(s.lagging) > 2*maxLiteCandidates {
+		slices.SortFunc(s.lagging, byLag)
+		slices.SortFunc(s.lagging[maxLiteCandidates:], byAge)
+		s.lagging = s.lagging[:2*maxLiteCandidates]
 	}
 }
 
 // row returns the sum with its lists.
-func (s *liteSum) row() *configsyncv1.Lag {
-	s.lag.Lite.MostDelayed, s.lag.Lite.Largest = s.first(byAge), s.first(byLag)
-	s.lag.Lite.NewestStored = stamp(s.newest)
+func (s *liteLagSum) row() *configsyncv1.Lag {
+	s.lag.Lite.MostDelayed, s.lag.Lite.Largest = s.topBy(byAge), s.topBy(byLag)
+	s.lag.Lite.NewestStored = timestampOf(s.newestStoreTime)
 	return s.lag
 }
 
-func (s *liteSum) first(order func(a, b delayedTopic) int) (all []*configsyncv1.LiteTopicLag) {
-	slices.SortFunc(s.delayed, order)
-	for _, d := range s.delayed[:min(len(s.delayed), shownLite)] {
+func (s *liteLagSum) topBy(order func(a, b laggingTopic) int) (all []*configsyncv1.LiteTopicLag) {
+	slices.SortFunc(s.lagging, order)
+	for _, d := range s.lagging[:min(len(s.lagging), maxListedLite)] {
 		all = append(all, &configsyncv1.LiteTopicLag{
-			Name: d.name, Offset: d.offset, MaxOffset: d.end, Lag: d.lag, OldestStored: stamp(d.oldest),
+			Name: d.name, Offset: d.offset, MaxOffset: d.maxOffset, Lag: d.lag,
+			OldestStored: timestampOf(d.oldestStoredAt),
 		})
 	}
 	return all

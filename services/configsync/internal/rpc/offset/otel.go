@@ -12,21 +12,21 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 const (
-	// maxMeasured bounds the series of a scrape: the groups and topics with the most messages left.
-	maxMeasured = 1000
+	// maxMetricSeries bounds the series of a scrape: the groups and topics with the most messages left.
+	maxMetricSeries = 1000
 	// measureTimeout bounds what a scrape waits for the storage.
-	measureTimeout = 2 * time.Second
-	lookEvery      = 2 * time.Second
+	measureTimeout    = 2 * time.Second
+	lossCheckInterval = 2 * time.Second
 )
 
-// Measure makes the gauges of what ListLag says, by consumer group and topic. Only the node that leads has them, so that
+// RegisterMetrics makes the gauges of what ListLag says, by consumer group and topic. Only the node that leads has them, so that
 // a sum over all nodes counts each message once.
-func (s *Service) Measure(m metric.Meter) error {
+func (s *Service) RegisterMetrics(m metric.Meter) error {
 	if s.queues == nil {
 		return nil // the ends of the queues are unknown
 	}
@@ -39,23 +39,23 @@ func (s *Service) Measure(m metric.Meter) error {
 		if err != nil {
 			return nil // another node measures
 		}
-		lite := s.newLiteRows("", false)
-		uncounted := lite.countAll(ctx)
+		lite := s.newLiteRowBuilder("", false)
+		uncounted := lite.computeAllLags(ctx)
 		ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 		defer cancel()
-		ends := storage.NewTopicEnds(s.queues)
+		ends := storageclient.NewBoundsCache(s.queues)
 		lags, err := s.topicLags(ctx, ends, lite)
 		if err != nil {
 			return fmt.Errorf("measure consumer lag: %w", err)
 		}
 		s.observeGroups(ctx, o, groups, lags, ends)
-		s.stored.find(ctx, s.queues, epoch, lags)
+		s.storeTimes.fillOldestTimes(ctx, s.queues, epoch, lags)
 		groups.observeAges(o, lags)
-		for i, g := range groups.messages {
-			slices.SortFunc(lags, func(a, b topicLag) int { return cmp.Compare(b.messages[i], a.messages[i]) })
-			for _, l := range lags[:min(len(lags), maxMeasured)] {
-				if i == left || l.messages[i] > 0 {
-					o.ObserveInt64(g, l.messages[i], l.attributes())
+		for i, g := range groups.lagGauges {
+			slices.SortFunc(lags, func(a, b topicLag) int { return cmp.Compare(b.countsByKind[i], a.countsByKind[i]) })
+			for _, l := range lags[:min(len(lags), maxMetricSeries)] {
+				if i == lagCount || l.countsByKind[i] > 0 {
+					o.ObserveInt64(g, l.countsByKind[i], l.attributes())
 				}
 			}
 		}
@@ -64,21 +64,21 @@ func (s *Service) Measure(m metric.Meter) error {
 	return err
 }
 
-// The figures of a group in a topic.
+// These index the message counts of a group in a topic.
 const (
-	left = iota
-	hidden
-	removed
-	figures
+	lagCount = iota
+	hiddenCount
+	removedCount
+	countKinds
 )
 
 // topicLag is where a consumer group stands in a topic.
 type topicLag struct {
-	group, topic string
-	messages     [figures]int64
-	ends         int64              // the sum of the queues' end offsets
-	floors       []storage.Position // the oldest unfinished message of each queue with lag
-	oldest       int64              // when the oldest of these or of the waiting retries was stored, ms; 0: unknown
+	group, topic    string
+	countsByKind    [countKinds]int64
+	maxOffsetSum    int64                         // the sum of the queues' end offsets
+	oldestPositions []storageclient.QueuePosition // the oldest unfinished message of each queue with lag
+	oldestStoredAt  int64                         // the store time of the oldest message or waiting retry in ms, or 0
 }
 
 func (l topicLag) attributes() metric.MeasurementOption {
@@ -86,22 +86,24 @@ func (l topicLag) attributes() metric.MeasurementOption {
 }
 
 // topicLags returns the lags of all groups.
-func (s *Service) topicLags(ctx context.Context, ends *storage.TopicEnds, lite *liteRows) ([]topicLag, error) {
+func (s *Service) topicLags(ctx context.Context, ends *storageclient.BoundsCache, lite *liteRowBuilder) ([]topicLag, error) {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	var all []topicLag
-	rows := &lagRows{s: s, ends: ends, retries: &retryCounts{queues: s.queues}, lite: lite, toRead: true}
-	for at, offsets := range s.withRetryTopics("", "", lite.keys("")) {
+	rows := &lagRowBuilder{
+		service: s, queueEnds: ends, retries: &waitingRetryCache{storage: s.queues}, lite: lite, unreadOnly: true,
+	}
+	for at, offsets := range s.offsetsWithRetryTopics("", "", lite.offsetKeys("")) {
 		topic, group, _ := entry.SplitOffsetKey(at)
-		if !lite.has(topic, group) && (!offsets.Any() && !isRetryTopic(topic, group) ||
-			s.isDeleted(group, topic, offsets)) {
+		if !lite.isGroupBound(topic, group) && (!offsets.HasAnyOffset() && !isRetryTopic(topic, group) ||
+			s.isGroupOrTopicDeleted(group, topic, offsets)) {
 			continue
 		}
-		lags, err := rows.of(ctx, topic, group, offsets)
+		lags, err := rows.build(ctx, topic, group, offsets)
 		if err != nil {
 			return nil, err
 		}
-		if len(lags) > 0 || offsets.Any() {
+		if len(lags) > 0 || offsets.HasAnyOffset() {
 			all = append(all, sumLags(group, topic, lags))
 		}
 	}
@@ -111,49 +113,49 @@ func (s *Service) topicLags(ctx context.Context, ends *storage.TopicEnds, lite *
 func sumLags(group, topic string, lags []*configsyncv1.Lag) topicLag {
 	sum := topicLag{group: group, topic: topic}
 	for _, l := range lags {
-		sum.ends += l.GetMaxOffset()
+		sum.maxOffsetSum += l.GetMaxOffset()
 		if l.GetUnsubscribed() { // no alert is to fire for a topic that the group has dropped
 			continue
 		}
-		sum.messages[left] += l.GetLag()
+		sum.countsByKind[lagCount] += l.GetLag()
 		if delayed := l.GetLite().GetMostDelayed(); len(delayed) > 0 {
 			if stored := delayed[0].GetOldestStored(); stored != nil {
-				sum.oldest = stored.AsTime().UnixMilli()
+				sum.oldestStoredAt = stored.AsTime().UnixMilli()
 			}
 		} else if l.GetLag() > l.GetRetries().GetMessages() {
-			sum.floors = append(sum.floors,
-				storage.Position{Topic: topic, Queue: l.GetQueueId(), Offset: max(l.GetOffset(), l.GetMinOffset())})
+			sum.oldestPositions = append(sum.oldestPositions,
+				storageclient.QueuePosition{Topic: topic, Queue: l.GetQueueId(), Offset: max(l.GetOffset(), l.GetMinOffset())})
 		}
 		if stored := l.GetRetries().GetOldestStored(); stored != nil {
-			sum.oldest = stored.AsTime().UnixMilli()
+			sum.oldestStoredAt = stored.AsTime().UnixMilli()
 		}
-		sum.messages[removed] += l.GetRemoved()
+		sum.countsByKind[removedCount] += l.GetRemoved()
 		if l.GetHidden() {
-			sum.messages[hidden] += l.GetLag()
+			sum.countsByKind[hiddenCount] += l.GetLag()
 		}
 	}
 	return sum
 }
 
-// Run looks at all groups after retention has removed messages, so that their losses are logged without a call or a
-// scrape. It returns nil when ctx ends.
-func (s *Service) Run(ctx context.Context) error {
-	for seen := int64(0); backoff.Sleep(ctx, lookEvery); {
+// WatchRetentionLosses looks at all groups after retention has removed messages, so that their losses are logged
+// without a call or a scrape. It returns nil when ctx ends.
+func (s *Service) WatchRetentionLosses(ctx context.Context) error {
+	for seen := int64(0); backoff.Sleep(ctx, lossCheckInterval); {
 		if _, _, err := s.role.LeadingEpoch(); err != nil || s.queues == nil {
 			continue
 		}
-		if log, err := s.queues.Log(ctx); err == nil && log.First != seen {
-			if s.lookAtAll(ctx) == nil { // else the next look tries again
-				seen = log.First
+		if log, err := s.queues.LogState(ctx); err == nil && log.FirstOffset != seen {
+			if s.logRetentionLosses(ctx) == nil { // else the next look tries again
+				seen = log.FirstOffset
 			}
 		}
 	}
 	return nil
 }
 
-func (s *Service) lookAtAll(ctx context.Context) error {
-	lite := s.newLiteRows("", true)
-	uncounted := lite.countAll(ctx)
-	_, err := s.topicLags(ctx, storage.NewTopicEnds(s.queues), lite)
+func (s *Service) logRetentionLosses(ctx context.Context) error {
+	lite := s.newLiteRowBuilder("", true)
+	uncounted := lite.computeAllLags(ctx)
+	_, err := s.topicLags(ctx, storageclient.NewBoundsCache(s.queues), lite)
 	return cmp.Or(err, uncounted)
 }

@@ -8,17 +8,18 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // Errors of resets.
 var (
 	errNoStorage = errdefs.New(errdefs.FailedPrecondition, "NO_STORAGE", "only a storage can find this position").WithField("to").
 			WithRemedy("set storage.address, or reset to an offset")
-	errNothing = errdefs.New(errdefs.NotFound, "NO_OFFSETS", "the group has no offset in the topic, and the storage no queue of it").
-			WithField("topic").WithRemedy("check the topic's name; if it is right, name the queue with queue_id")
+	errNothingToReset = errdefs.New(errdefs.NotFound, "NO_OFFSETS", "the group has no offset in the topic, and the storage no queue of it").
+				WithField("topic").WithRemedy("check the topic's name; if it is right, name the queue with queue_id")
 )
 
 // Reset implements OffsetService.
@@ -29,31 +30,31 @@ func (s *Service) Reset(ctx context.Context, req *configsyncv1.ResetRequest) (*c
 	if _, _, err := s.role.LeadingEpoch(); err != nil {
 		return nil, err
 	}
-	parent := s.liteGroupOf(req.GetGroup()).Parent
+	parent := s.liteSettingsOf(req.GetGroup()).Parent
 	if parent != "" && !req.GetDryRun() {
-		defer s.lite.resets.Add(1)
+		defer s.liteLags.resetCount.Add(1)
 	}
 	write := (*Service).resetTopic
 	if parent == req.GetTopic() {
 		write = (*Service).resetLite
 	}
 	isLite := parent == req.GetTopic() || table.IsLiteTopic(req.GetTopic())
-	saved, err := inOneLife(ctx, s, isLite && !req.GetDryRun(), write, req)
+	saved, err := withExpiryPaused(ctx, s, isLite && !req.GetDryRun(), write, req)
 	if err != nil {
 		return nil, err
 	}
 	resp := &configsyncv1.ResetResponse{Offsets: saved.offsets}
 	if len(saved.resets) > 0 && s.queues != nil { // all were saved in one change
-		resp.UnconfirmedPeers = s.Coordinator.WasReset(ctx, saved.resets[0], saved.epoch)
+		resp.UnconfirmedPeers = s.Coordinator.ReplicateReset(ctx, saved.resets[0], saved.resetEpoch)
 	}
 	return resp, nil
 }
 
 // savedReset is what a reset has done.
 type savedReset struct {
-	offsets []*configsyncv1.ResetOffset
-	resets  []table.Reset // none after a dry run
-	epoch   uint32
+	offsets    []*configsyncv1.ResetOffset
+	resets     []table.Reset // none after a dry run
+	resetEpoch uint32
 }
 
 // resetTopic resets a group in the queues of a topic, or in one lite topic.
@@ -61,20 +62,20 @@ func (s *Service) resetTopic(ctx context.Context, req *configsyncv1.ResetRequest
 	if err := s.checkLiteReset(req); err != nil {
 		return nil, err
 	}
-	ends := storage.NewTopicEnds(s.queues)
-	bounds, err := ends.Of(ctx, req.GetTopic())
+	ends := storageclient.NewBoundsCache(s.queues)
+	bounds, err := ends.ForTopic(ctx, req.GetTopic())
 	if err != nil {
 		return nil, err
 	}
 	out := &savedReset{}
 	var rs []table.Reset
-	for _, q := range s.resetQueues(req, bounds) {
-		to, err := s.target(ctx, req, q, bounds)
+	for _, q := range s.queuesToReset(req, bounds) {
+		to, err := s.resetTarget(ctx, req, q, bounds)
 		if err != nil {
 			return nil, err
 		}
 		old := int64(entry.NoOffset)
-		if have, ok := s.tables.Offset(req.GetTopic(), req.GetGroup(), q); ok {
+		if have, ok := s.offsets.Offset(req.GetTopic(), req.GetGroup(), q); ok {
 			old = have.Offset
 		}
 		out.offsets = append(out.offsets, &configsyncv1.ResetOffset{QueueId: q, OldOffset: old, NewOffset: to})
@@ -82,28 +83,28 @@ func (s *Service) resetTopic(ctx context.Context, req *configsyncv1.ResetRequest
 	}
 	switch {
 	case len(rs) == 0:
-		return nil, nothingToReset(req)
+		return nil, nothingToResetError(req)
 	case req.GetDryRun():
 		return out, nil
 	}
-	if err := s.deletions.Use(ctx, req.GetGroup()); err != nil {
+	if err := s.deletions.ClearGroupMarker(ctx, req.GetGroup()); err != nil {
 		return nil, err
 	}
 	out.resets = rs
-	out.epoch, err = s.reset(ctx, rs)
+	out.resetEpoch, err = s.saveResets(ctx, rs)
 	return out, err
 }
 
-func (s *Service) reset(ctx context.Context, rs []table.Reset) (uint32, error) {
-	if err := s.role.Enter(); err != nil {
+func (s *Service) saveResets(ctx context.Context, rs []table.Reset) (uint32, error) {
+	if err := s.role.BeginWrite(); err != nil {
 		return 0, err
 	}
-	defer s.role.Leave()
-	return s.tables.ResetOffsets(ctx, rs)
+	defer s.role.EndWrite()
+	return s.offsets.ResetOffsets(ctx, rs)
 }
 
-// resetQueues are the queues that a request means.
-func (s *Service) resetQueues(req *configsyncv1.ResetRequest, bounds map[int32]storage.Bounds) []int32 {
+// queuesToReset are the queues that a request means.
+func (s *Service) queuesToReset(req *configsyncv1.ResetRequest, bounds map[int32]storageclient.Bounds) []int32 {
 	if req.QueueId != nil {
 		return []int32{req.GetQueueId()}
 	}
@@ -111,18 +112,20 @@ func (s *Service) resetQueues(req *configsyncv1.ResetRequest, bounds map[int32]s
 	for q := range bounds {
 		queues[q] = true
 	}
-	for _, q := range s.tables.Offsets(req.GetTopic(), req.GetGroup()) {
+	for _, q := range s.offsets.Offsets(req.GetTopic(), req.GetGroup()) {
 		queues[q.Queue] = true
 	}
 	return slices.Sorted(maps.Keys(queues))
 }
 
-// target is the offset that a queue is to get.
-func (s *Service) target(ctx context.Context, req *configsyncv1.ResetRequest, queue int32, bounds map[int32]storage.Bounds) (int64, error) {
+// resetTarget is the offset that a queue is to get.
+func (s *Service) resetTarget(
+	ctx context.Context, req *configsyncv1.ResetRequest, queue int32, bounds map[int32]storageclient.Bounds,
+) (int64, error) {
 	b := bounds[queue]
 	switch to := req.GetTo().(type) {
 	case *configsyncv1.ResetRequest_Offset:
-		return to.Offset, inside(to.Offset, queue, b, bounds != nil)
+		return to.Offset, checkInBounds(to.Offset, queue, b, bounds != nil)
 	case *configsyncv1.ResetRequest_Time:
 		if err := to.Time.CheckValid(); err != nil {
 			return 0, errdefs.Invalid("time", "%v", err)
@@ -130,44 +133,78 @@ func (s *Service) target(ctx context.Context, req *configsyncv1.ResetRequest, qu
 		if bounds == nil {
 			return 0, errNoStorage
 		}
-		if b == (storage.Bounds{}) {
+		if b == (storageclient.Bounds{}) {
 			return 0, nil // no such queue: it will begin at 0
 		}
-		return s.queues.Search(ctx, req.GetTopic(), queue, max(to.Time.AsTime().UnixMilli(), 0))
+		return s.queues.OffsetAtTime(ctx, req.GetTopic(), queue, max(to.Time.AsTime().UnixMilli(), 0))
 	case *configsyncv1.ResetRequest_Earliest:
 		if bounds == nil {
 			return 0, errNoStorage
 		}
 		if b.MinUnknown {
-			return 0, storage.ErrArchiveUnavailable.With("queue_id", queue)
+			return 0, storageclient.ErrArchiveUnavailable.With("queue_id", queue)
 		}
-		return b.Min, onlyTrue("earliest", to.Earliest)
+		return b.Min, requireTrue("earliest", to.Earliest)
 	case *configsyncv1.ResetRequest_Latest:
 		if bounds == nil {
 			return 0, errNoStorage
 		}
-		return b.Max, onlyTrue("latest", to.Latest)
+		return b.Max, requireTrue("latest", to.Latest)
 	}
 	return 0, errdefs.Invalid("to", "is missing").WithRemedy("name an offset, a time, earliest or latest")
 }
 
-func inside(offset int64, queue int32, b storage.Bounds, known bool) error {
+func checkInBounds(offset int64, queue int32, b storageclient.Bounds, known bool) error {
 	switch {
 	case offset < 0:
 		return errdefs.Invalid("offset", "%d is negative", offset)
 	case known && offset > b.Max:
-		return storage.ErrBeyondEnd.With("queue_id", queue).With("offset", offset).With("end", b.Max)
+		return storageclient.ErrBeyondEnd.With("queue_id", queue).With("offset", offset).With("end", b.Max)
 	}
 	return nil
 }
 
-func onlyTrue(field string, value bool) error {
+func requireTrue(field string, value bool) error {
 	if !value {
 		return errdefs.Invalid(field, "false has no meaning here").WithRemedy("set it to true, or name something else")
 	}
 	return nil
 }
 
-func sortDelays(ds []*configsyncv1.DelayOffset) {
+func sortByDelayLevel(ds []*configsyncv1.DelayOffset) {
 	slices.SortFunc(ds, func(a, b *configsyncv1.DelayOffset) int { return cmp.Compare(a.GetLevel(), b.GetLevel()) })
+}
+
+// RemoveOffsets implements OffsetService.
+func (s *Service) RemoveOffsets(
+	ctx context.Context, req *configsyncv1.RemoveOffsetsRequest,
+) (*configsyncv1.RemoveOffsetsResponse, error) {
+	if err := entry.ValidateGroupName(req.GetGroup()); err != nil {
+		return nil, err
+	}
+	if _, _, err := s.role.LeadingEpoch(); err != nil {
+		return nil, err
+	}
+	remove := func() error { return s.removeOffsets(ctx, req.GetGroup()) }
+	if err := s.Confirmer.SaveAndAwait(ctx, replica.OffsetRemoval, remove); err != nil {
+		return nil, err
+	}
+	return &configsyncv1.RemoveOffsetsResponse{}, nil
+}
+
+func (s *Service) removeOffsets(ctx context.Context, group string) error {
+	if s.queues != nil {
+		s.Coordinator.DropIdleSubscriptions(group) // The coordinator would commit where the group stands.
+	}
+	if err := s.deletions.DeleteRetryTopics(ctx, group); err != nil {
+		return err
+	}
+	rs, err := s.deletions.OffsetRemovals(ctx, group)
+	if err == nil && len(rs) > 0 {
+		_, err = s.saveResets(ctx, rs)
+	}
+	if err == nil && s.queues != nil {
+		s.Coordinator.OnOffsetsRemoved(rs)
+	}
+	return err
 }

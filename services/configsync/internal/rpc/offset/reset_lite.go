@@ -8,9 +8,9 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // maxLiteSearches bounds the lite topics in which one reset searches for a time. Each search can read from the disk.
@@ -27,20 +27,21 @@ var (
 // checkLiteReset refuses the reset of one lite topic for a group that would not read it.
 func (s *Service) checkLiteReset(req *configsyncv1.ResetRequest) error {
 	parent, _, isLite := rocketmq.SplitLiteQueue(req.GetTopic())
-	if !isLite || s.liteGroupOf(req.GetGroup()).Parent == parent {
+	if !isLite || s.liteSettingsOf(req.GetGroup()).Parent == parent {
 		return nil
 	}
 	return errLiteReset.WithMsg("the group %s is not bound to the lite topics of %s", req.GetGroup(), parent).
 		WithRemedy("check both names: `tandemctl group get %s` shows its %s", req.GetGroup(), rocketmq.AttributeLiteParent)
 }
 
-// nothingToReset is the error for a reset in a topic, or a lite topic, that has neither queues nor offsets.
-func nothingToReset(req *configsyncv1.ResetRequest) error {
+// nothingToResetError is the error for a reset in a topic, or a lite topic, that has neither queues nor offsets.
+func nothingToResetError(req *configsyncv1.ResetRequest) error {
 	if parent, name, isLite := rocketmq.SplitLiteQueue(req.GetTopic()); isLite {
-		return errNothing.WithMsg("there is no lite topic %s of %s: it has had no message, or has expired", name, parent).
+		return errNothingToReset.WithMsg("there is no lite topic %s of %s: it has had no message, or has expired",
+			name, parent).
 			WithRemedy("check both names")
 	}
-	return errNothing.With("group", req.GetGroup()).With("topic", req.GetTopic()).
+	return errNothingToReset.With("group", req.GetGroup()).With("topic", req.GetTopic()).
 		WithMsg("the topic %q has no queue yet, and the consumer group %q has no offset in it",
 			req.GetTopic(), req.GetGroup())
 }
@@ -54,7 +55,7 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 	if s.queues == nil {
 		return nil, errNoStorage
 	}
-	if _, err := s.target(ctx, req, 0, map[int32]storage.Bounds{}); err != nil { // it checks the request
+	if _, err := s.resetTarget(ctx, req, 0, map[int32]storageclient.Bounds{}); err != nil { // it checks the request
 		return nil, err
 	}
 	parent, group := req.GetTopic(), req.GetGroup()
@@ -64,11 +65,11 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 	if err != nil {
 		return nil, err
 	}
-	if !req.GetLatest() && !s.liteGroupOf(group).Wildcard {
+	if !req.GetLatest() && !s.liteSettingsOf(group).Wildcard {
 		subscribed := s.Coordinator.LiteSubscriptions(group, parent)
-		topics = onlyRead(topics, offsets, slices.AppendSeq(subscribed, maps.Keys(inUse)))
+		topics = consumedLiteTopics(topics, offsets, slices.AppendSeq(subscribed, maps.Keys(inUse)))
 	}
-	targets, err := s.liteTargets(ctx, req, topics)
+	targets, err := s.liteResetTargets(ctx, req, topics)
 	if err != nil {
 		return nil, err
 	}
@@ -87,15 +88,15 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 		return out, nil
 	}
 	out.resets = rs
-	out.epoch, err = s.reset(ctx, rs)
+	out.resetEpoch, err = s.saveResets(ctx, rs)
 	return out, err
 }
 
-// onlyRead returns the lite topics in which a group has an offset or a subscriber.
-func onlyRead(
-	topics map[string]storage.LiteTopic, offsets map[string]entry.QueueOffset, subscribed []string,
-) map[string]storage.LiteTopic {
-	read := map[string]storage.LiteTopic{}
+// consumedLiteTopics returns the lite topics in which a group has an offset or a subscriber.
+func consumedLiteTopics(
+	topics map[string]storageclient.LiteTopic, offsets map[string]entry.QueueOffset, subscribed []string,
+) map[string]storageclient.LiteTopic {
+	read := map[string]storageclient.LiteTopic{}
 	for _, name := range slices.AppendSeq(subscribed, maps.Keys(offsets)) {
 		if t, exists := topics[name]; exists {
 			read[name] = t
@@ -104,17 +105,17 @@ func onlyRead(
 	return read
 }
 
-// liteTargets returns the offset that each lite topic is to get.
-func (s *Service) liteTargets(
-	ctx context.Context, req *configsyncv1.ResetRequest, topics map[string]storage.LiteTopic,
+// liteResetTargets returns the offset that each lite topic is to get.
+func (s *Service) liteResetTargets(
+	ctx context.Context, req *configsyncv1.ResetRequest, topics map[string]storageclient.LiteTopic,
 ) (map[string]int64, error) {
 	targets, at := make(map[string]int64, len(topics)), max(req.GetTime().AsTime().UnixMilli(), 0)
 	var around []string // the lite topics that may have messages from before and after the time
 	for name, t := range topics {
 		switch {
-		case req.GetEarliest(), req.GetTime() != nil && t.Created >= at:
+		case req.GetEarliest(), req.GetTime() != nil && t.CreatedAt >= at:
 			targets[name] = t.Min
-		case req.GetLatest(), 0 < t.Last && t.Last < at:
+		case req.GetLatest(), 0 < t.LastStoredAt && t.LastStoredAt < at:
 			targets[name] = t.Max
 		default:
 			around = append(around, name)
@@ -126,7 +127,7 @@ func (s *Service) liteTargets(
 			WithRemedy("reset to the first message or to the end, or reset single lite topics")
 	}
 	for _, name := range around {
-		to, err := s.queues.Search(ctx, rocketmq.LiteQueue(req.GetTopic(), name), 0, at)
+		to, err := s.queues.OffsetAtTime(ctx, rocketmq.LiteQueue(req.GetTopic(), name), 0, at)
 		if err != nil {
 			return nil, err
 		}

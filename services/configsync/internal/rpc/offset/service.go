@@ -12,101 +12,103 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/configsync/internal/registry"
-	"github.com/tandemlog/tandem/services/configsync/internal/replica"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // Role says what this node may do.
 type Role interface {
-	// Enter returns nil when the node takes changes; until Leave its epoch does not end.
-	Enter() error
-	Leave()
-	// LeadingEpoch returns the same error as Enter unless the node leads.
+	// BeginWrite returns nil when the node takes changes; until EndWrite its epoch does not end.
+	BeginWrite() error
+	EndWrite()
+	// LeadingEpoch returns the same error as BeginWrite unless the node leads.
 	LeadingEpoch() (int64, <-chan struct{}, error)
-	// Serves returns nil when what the node has may be shown.
-	Serves(ctx context.Context) error
+	// CheckReadable returns nil when what the node has may be shown.
+	CheckReadable(ctx context.Context) error
 }
 
-// Consumers are the offsets of consumer groups.
-type Consumers interface {
-	// CommitOffsets takes commits, or none if one is older than a reset; with wait they are saved when it returns, else within seconds.
-	CommitOffsets(ctx context.Context, cs []table.Commit, wait bool) (registry.CommitResult, error)
-	// Offset, Offsets and AllOffsets include gathered commits. AllOffsets is sorted by topic@group and begins at a key.
+// ConsumerOffsets are the offsets of consumer groups.
+type ConsumerOffsets interface {
+	// CommitOffsets takes commits, or none if one is older than a reset; with wait they are saved when it returns, and
+	// otherwise within seconds.
+	CommitOffsets(ctx context.Context, cs []table.Commit, wait bool) (registry.CommitCounts, error)
+	// Offset, Offsets and AllOffsets include buffered commits. AllOffsets is sorted by topic@group and begins at a key.
 	Offset(topic, group string, queue int32) (entry.QueueOffset, bool)
 	Offsets(topic, group string) []entry.QueueOffset
 	AllOffsets(from string) iter.Seq2[string, *entry.Offsets]
-	// ResetOffsets has saved all or none.
+	// ResetOffsets saves all resets or none.
 	ResetOffsets(ctx context.Context, rs []table.Reset) (uint32, error)
 }
 
-// Delays are the offsets of delay levels.
-type Delays interface {
+// Tables are the offsets of delay levels.
+type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
-	// CommitDelays and ResetDelays have saved all or none.
-	CommitDelays(ctx context.Context, offsets map[int32]int64) (lower int, err error)
-	ResetDelays(ctx context.Context, offsets map[int32]int64) (uint32, error)
+	// CommitDelayOffsets and ResetDelayOffsets save all offsets or none.
+	CommitDelayOffsets(ctx context.Context, offsets map[int32]int64) (lower int, err error)
+	ResetDelayOffsets(ctx context.Context, offsets map[int32]int64) (uint32, error)
 }
 
-// Queues gives access to the queues of the node's storage.
-type Queues interface {
-	// Allow refuses an offset after the queue's end.
-	Allow(ctx context.Context, topic string, queue int32, offset int64) error
-	Bounds(ctx context.Context, topic string, queue int32) storage.Bounds
-	Log(ctx context.Context) (storage.Log, error)
-	List(ctx context.Context, topic string, below int64) (storage.Ends, error)
-	LiteTopics(ctx context.Context, parent, name string) (map[string]storage.LiteTopic, error)
-	Search(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
-	StoreTimes(ctx context.Context, positions []storage.Position) ([]int64, error)
-	Retries(ctx context.Context, group string) (map[string]*storagev1.GroupRetries, error)
+// StorageQueues gives access to the queues of the node's storage.
+type StorageQueues interface {
+	// CheckNotBeyondEnd refuses an offset after the queue's end.
+	CheckNotBeyondEnd(ctx context.Context, topic string, queue int32, offset int64) error
+	Bounds(ctx context.Context, topic string, queue int32) storageclient.Bounds
+	LogState(ctx context.Context) (storageclient.LogState, error)
+	ListBounds(ctx context.Context, topic string, below int64) (storageclient.BoundsByTopic, error)
+	LiteTopics(ctx context.Context, parent, name string) (map[string]storageclient.LiteTopic, error)
+	OffsetAtTime(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
+	StoreTimes(ctx context.Context, positions []storageclient.QueuePosition) ([]int64, error)
+	WaitingRetries(ctx context.Context, group string) (map[string]*storagev1.GroupRetries, error)
 }
 
 // Coordinator is the coordinator of groups that share queues.
 type Coordinator interface {
-	// Committed notes a consumer that commits offsets by itself.
-	Committed(group string)
-	// WasReset returns the peers that have not saved a reset in time.
-	WasReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string
-	// Moved lets the consumers of a group follow a reset.
-	Moved(group string, resetEpoch uint32)
-	// Session returns an error unless the coordinator with this number serves. CommitAhead commits at one that stands
-	// in.
-	Session(id uint64) (standsIn bool, _ error)
-	CommitAhead(ctx context.Context, id uint64, cs []table.Commit) error
-	// BetweenExpiries calls f while the offsets of no lite topic expire. The caller has not entered the role.
-	BetweenExpiries(ctx context.Context, f func() error) error
-	// Account returns the messages that a group has left in a queue, and those that retention has taken from it.
-	Account(group, topic string, at entry.QueueOffset, b storage.Bounds) (lag, removed int64)
-	// Unsubscribed reports whether a group has members, and none of them subscribes to a topic.
-	Unsubscribed(group, topic string) bool
-	// PulledTopics returns the topics that classic members subscribe to, for each group that does not broadcast.
-	PulledTopics() map[string][]string
+	// ObserveSelfCommit records a consumer that commits offsets by itself.
+	ObserveSelfCommit(group string)
+	// ReplicateReset returns the peers that have not saved a reset in time.
+	ReplicateReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string
+	// ApplyReset lets the consumers of a group follow a reset.
+	ApplyReset(group string, resetEpoch uint32)
+	// CheckSession returns an error unless the coordinator with this number serves. CommitAsActingMaster commits at an
+	// acting master.
+	CheckSession(id uint64) (isActingMaster bool, _ error)
+	CommitAsActingMaster(ctx context.Context, id uint64, cs []table.Commit) error
+	// WithExpiriesPaused calls f while the offsets of no lite topic expire. The caller has not called BeginWrite.
+	WithExpiriesPaused(ctx context.Context, f func() error) error
+	// LagAndLoss returns the messages that a group has left in a queue, and those that retention has taken from it.
+	LagAndLoss(group, topic string, at entry.QueueOffset, b storageclient.Bounds) (lag, removed int64)
+	// IsTopicUnsubscribed reports whether a group has members, and none of them subscribes to a topic.
+	IsTopicUnsubscribed(group, topic string) bool
+	// ClassicTopicsByGroup returns the topics that classic members subscribe to, for each group that does not
+	// broadcast.
+	ClassicTopicsByGroup() map[string][]string
 	// LiteSubscriptions returns the lite topics of a parent that the members of a group have subscribed to.
 	LiteSubscriptions(group, parent string) []string
 	// LiteTopicsInUse returns the lite topics of a parent in which a group may have progress that no offset shows yet.
 	LiteTopicsInUse(group, parent string) map[string]bool
 	// DescribeLite adds to each of these lite topics its subscribers in a group, and what is in flight there.
 	DescribeLite(group, parent string, topics []*configsyncv1.LiteTopicLag)
-	// Forget drops what it knows of where a group stands.
-	Forget(group string)
-	// Removed drops what it knows of the places whose offsets these resets have removed.
-	Removed(resets []table.Reset)
-	// Activity returns a group's members, and the retries and filtered messages of those that share queues.
-	Activity(group string) (members, retries, filtered int64)
-	DeadLetterQueues(ctx context.Context, ends *storage.TopicEnds) ([]*configsyncv1.DeadLetterQueue, error)
+	// DropIdleSubscriptions drops what the coordinator knows of a group's progress.
+	DropIdleSubscriptions(group string)
+	// OnOffsetsRemoved makes the coordinator forget the queues whose offsets these resets have removed.
+	OnOffsetsRemoved(resets []table.Reset)
+	// GroupCounters returns a group's members, and the retries and filtered messages of those that share queues.
+	GroupCounters(group string) (members, retries, filtered int64)
+	DeadLetterQueues(ctx context.Context, ends *storageclient.BoundsCache) ([]*configsyncv1.DeadLetterQueue, error)
 }
 
 // Deletions say what calls have deleted, see package deletion.
 type Deletions interface {
-	Starts(topic string) []entry.QueueOffset
-	Deleted(group string) bool
-	Obsolete(topic string, offsets *entry.Offsets) bool
-	DropRetries(ctx context.Context, group string) error
-	Removals(ctx context.Context, group string) ([]table.Reset, error)
-	Use(ctx context.Context, group string) error
+	EndsAtDeletion(topic string) []entry.QueueOffset
+	IsGroupDeleted(group string) bool
+	AreOffsetsOfDeletedTopic(topic string, offsets *entry.Offsets) bool
+	DeleteRetryTopics(ctx context.Context, group string) error
+	OffsetRemovals(ctx context.Context, group string) ([]table.Reset, error)
+	ClearGroupMarker(ctx context.Context, group string) error
 }
 
 // Service implements OffsetService.
@@ -115,23 +117,23 @@ type Service struct {
 
 	// Coordinator is set before a service with queues is used.
 	Coordinator Coordinator
-	// Replica confirms an operator's changes. It may be nil.
-	Replica *replica.Replica
+	// Confirmer confirms an operator's changes. It may be nil.
+	Confirmer *replica.Confirmer
 
-	tables    Consumers
-	delays    Delays
-	deletions Deletions
-	role      Role
-	queues    Queues // nil: none
-	stored    storeTimes
-	lite      liteCounts
+	offsets    ConsumerOffsets
+	tables     Tables
+	deletions  Deletions
+	role       Role
+	queues     StorageQueues // nil without a storage
+	storeTimes storeTimeCache
+	liteLags   liteLagCache
 }
 
 // New makes the service; queues may be nil: then no offset is beyond an end, and Reset takes only offsets.
-func New(t Consumers, d Delays, deletions Deletions, r Role, q Queues) *Service {
+func New(t ConsumerOffsets, d Tables, deletions Deletions, r Role, q StorageQueues) *Service {
 	return &Service{
-		tables: t, delays: d, deletions: deletions, role: r, queues: q,
-		lite: liteCounts{lock: ctxlock.New(), byParent: map[string]*liteCount{}},
+		offsets: t, tables: d, deletions: deletions, role: r, queues: q,
+		liteLags: liteLagCache{lock: syncx.NewLock(), byParent: map[string]*parentTopicLag{}},
 	}
 }
 
@@ -144,22 +146,22 @@ var errWasReset = errdefs.New(errdefs.FailedPrecondition, "OFFSET_WAS_RESET", "t
 
 // Commit implements OffsetService.
 func (s *Service) Commit(ctx context.Context, req *configsyncv1.CommitRequest) (*configsyncv1.CommitResponse, error) {
-	return inOneLife(ctx, s, inLiteTopic(req.GetOffset()), (*Service).commitOne, req)
+	return withExpiryPaused(ctx, s, inLiteTopic(req.GetOffset()), (*Service).commitOne, req)
 }
 
 func (s *Service) commitOne(
 	ctx context.Context, req *configsyncv1.CommitRequest,
 ) (*configsyncv1.CommitResponse, error) {
 	offsets := [...]*configsyncv1.ConsumerOffset{req.GetOffset()}
-	cs, err := s.commits(ctx, offsets[:], "offset")
+	cs, err := s.checkCommits(ctx, offsets[:], "offset")
 	if err != nil {
 		return nil, err
 	}
-	if err := s.role.Enter(); err != nil {
+	if err := s.role.BeginWrite(); err != nil {
 		return nil, err
 	}
-	defer s.role.Leave()
-	held, err := s.commitEntered(ctx, cs, req.GetDurable(), "offset")
+	defer s.role.EndWrite()
+	held, err := s.applyCommits(ctx, cs, req.GetDurable(), "offset")
 	if err != nil {
 		return nil, err
 	}
@@ -171,32 +173,32 @@ func (s *Service) CommitBatch(ctx context.Context, req *configsyncv1.CommitBatch
 	if n := len(req.GetOffsets()); n == 0 || n > maxBatch {
 		return nil, errdefs.Invalid("offsets", "%d offsets, not 1 to %d", n, maxBatch)
 	}
-	switch standsIn, err := s.session(req.GetSession()); {
+	switch isActingMaster, err := s.checkCoordinatorSession(req.GetSession()); {
 	case err != nil:
 		return nil, err
-	case standsIn && !req.GetLower():
-		return s.commitAhead(ctx, req)
+	case isActingMaster && !req.GetLower():
+		return s.commitAsActingMaster(ctx, req)
 	}
-	return inOneLife(ctx, s, slices.ContainsFunc(req.GetOffsets(), inLiteTopic), (*Service).commitBatch, req)
+	return withExpiryPaused(ctx, s, slices.ContainsFunc(req.GetOffsets(), inLiteTopic), (*Service).commitBatch, req)
 }
 
-// commits checks offsets of a request; field names them.
-func (s *Service) commits(ctx context.Context, offsets []*configsyncv1.ConsumerOffset, field string) ([]table.Commit, error) {
+// checkCommits checks the offsets of a request, and returns them as commits. field names them in an error.
+func (s *Service) checkCommits(ctx context.Context, offsets []*configsyncv1.ConsumerOffset, field string) ([]table.Commit, error) {
 	if _, _, err := s.role.LeadingEpoch(); err != nil {
-		return nil, err // before anybody asks the storage
+		return nil, err // A slave refuses before it asks the storage.
 	}
 	cs := make([]table.Commit, len(offsets))
 	for i, o := range offsets {
 		var err error
-		if cs[i], err = s.check(ctx, o); err != nil {
-			return nil, at(field, i, err)
+		if cs[i], err = s.checkCommit(ctx, o); err != nil {
+			return nil, withFieldPath(field, i, err)
 		}
 	}
 	return cs, nil
 }
 
-// at says in which field, and at which place of a list, an error is.
-func at(field string, i int, err error) error {
+// withFieldPath says in which field, and at which place of a list, an error is.
+func withFieldPath(field string, i int, err error) error {
 	if field == "offsets" {
 		field = fmt.Sprintf("offsets[%d]", i)
 	}
@@ -207,68 +209,68 @@ func at(field string, i int, err error) error {
 	return e.WithField(field + "." + e.Field)
 }
 
-// check checks one offset.
-func (s *Service) check(ctx context.Context, o *configsyncv1.ConsumerOffset) (table.Commit, error) {
+// checkCommit checks one offset.
+func (s *Service) checkCommit(ctx context.Context, o *configsyncv1.ConsumerOffset) (table.Commit, error) {
 	c := commitOf(o)
 	if err := c.Validate(); err != nil {
 		return c, err
 	}
 	if s.queues != nil {
-		s.Coordinator.Committed(c.Group)
-		if err := s.queues.Allow(ctx, c.Topic, c.Queue, c.Offset); err != nil {
+		s.Coordinator.ObserveSelfCommit(c.Group)
+		if err := s.queues.CheckNotBeyondEnd(ctx, c.Topic, c.Queue, c.Offset); err != nil {
 			return c, err
 		}
 		// This commit may pass over messages that retention has removed, and then nothing else would show them.
-		at, ok := s.tables.Offset(c.Topic, c.Group, c.Queue)
+		at, ok := s.offsets.Offset(c.Topic, c.Group, c.Queue)
 		if !ok {
 			at = entry.QueueOffset{Queue: c.Queue, Offset: entry.NoOffset}
 		}
 		if max(at.Offset, 0) < c.Offset {
 			if b := s.queues.Bounds(ctx, c.Topic, c.Queue); at.Offset < b.Min {
-				s.Coordinator.Account(c.Group, c.Topic, at, b)
+				s.Coordinator.LagAndLoss(c.Group, c.Topic, at, b)
 			}
 		}
 	}
-	return c, s.deletions.Use(ctx, c.Group)
+	return c, s.deletions.ClearGroupMarker(ctx, c.Group)
 }
 
-// commitEntered takes checked commits and returns the offsets that hold then. The caller has entered the role.
-func (s *Service) commitEntered(ctx context.Context, cs []table.Commit, wait bool, field string) ([]int64, error) {
-	if err := s.noneStale(cs, field); err != nil {
+// applyCommits takes checked commits and returns the offsets that hold then. The caller has called BeginWrite.
+func (s *Service) applyCommits(ctx context.Context, cs []table.Commit, wait bool, field string) ([]int64, error) {
+	if err := s.checkNoneBeforeReset(cs, field); err != nil {
 		return nil, err
 	}
-	result, err := s.tables.CommitOffsets(ctx, cs, wait)
-	if err == nil && result.Staled > 0 { // a reset came in between
-		err = s.noneStale(cs, field)
+	result, err := s.offsets.CommitOffsets(ctx, cs, wait)
+	if err == nil && result.OlderThanReset > 0 { // a reset came in between
+		err = s.checkNoneBeforeReset(cs, field)
 	}
 	if err != nil {
 		return nil, err
 	}
 	held := make([]int64, len(cs))
 	for i, c := range cs {
-		q, _ := s.tables.Offset(c.Topic, c.Group, c.Queue)
+		q, _ := s.offsets.Offset(c.Topic, c.Group, c.Queue)
 		held[i] = q.Offset
 	}
 	return held, nil
 }
 
-// noneStale refuses commits if one of them is older than a reset.
-func (s *Service) noneStale(cs []table.Commit, field string) error {
+// checkNoneBeforeReset refuses commits if one of them is older than a reset.
+func (s *Service) checkNoneBeforeReset(cs []table.Commit, field string) error {
 	for i, c := range cs {
-		if err := s.stale(c); err != nil {
-			return at(field, i, err)
+		if err := s.checkNotBeforeReset(c); err != nil {
+			return withFieldPath(field, i, err)
 		}
 	}
 	return nil
 }
 
-// stale refuses a commit that is older than a reset.
-func (s *Service) stale(c table.Commit) error {
-	if !c.Guard {
+// checkNotBeforeReset refuses a commit that is older than a reset.
+func (s *Service) checkNotBeforeReset(c table.Commit) error {
+	if !c.RefuseIfReset {
 		return nil
 	}
-	if q, _ := s.tables.Offset(c.Topic, c.Group, c.Queue); q.Resets > c.Resets {
-		return errWasReset.WithField("reset_epoch").With("reset_epoch", q.Resets).With("offset", q.Offset)
+	if q, _ := s.offsets.Offset(c.Topic, c.Group, c.Queue); q.ResetEpoch > c.ResetEpoch {
+		return errWasReset.WithField("reset_epoch").With("reset_epoch", q.ResetEpoch).With("offset", q.Offset)
 	}
 	return nil
 }
@@ -278,18 +280,18 @@ func (s *Service) Query(ctx context.Context, req *configsyncv1.QueryRequest) (*c
 	if err := checkNames(req.GetGroup(), req.GetTopic(), req.QueueId); err != nil {
 		return nil, err
 	}
-	if err := s.role.Serves(ctx); err != nil {
+	if err := s.role.CheckReadable(ctx); err != nil {
 		return nil, err
 	}
 	resp := &configsyncv1.QueryResponse{}
-	offsets := s.tables.Offsets(req.GetTopic(), req.GetGroup())
+	offsets := s.offsets.Offsets(req.GetTopic(), req.GetGroup())
 	for _, q := range offsets {
 		if q.Offset != entry.NoOffset && (req.QueueId == nil || q.Queue == req.GetQueueId()) {
-			resp.Offsets = append(resp.Offsets, &configsyncv1.QueryOffset{QueueId: q.Queue, Offset: q.Offset, ResetEpoch: q.Resets})
+			resp.Offsets = append(resp.Offsets, &configsyncv1.QueryOffset{QueueId: q.Queue, Offset: q.Offset, ResetEpoch: q.ResetEpoch})
 		}
 	}
-	if !entry.NewOffsets(offsets...).Any() {
-		for _, q := range s.deletions.Starts(req.GetTopic()) {
+	if !entry.NewOffsets(offsets...).HasAnyOffset() {
+		for _, q := range s.deletions.EndsAtDeletion(req.GetTopic()) {
 			resp.Starts = append(resp.Starts, &configsyncv1.QueryOffset{QueueId: q.Queue, Offset: q.Offset})
 		}
 	}
@@ -316,31 +318,31 @@ func (s *Service) CommitDelay(ctx context.Context, req *configsyncv1.CommitDelay
 	}
 	offsets := map[int32]int64{}
 	for i, o := range req.GetOffsets() {
-		if err := s.checkDelay(ctx, o.GetLevel(), o.GetOffset()); err != nil {
-			return nil, at("offsets", i, err)
+		if err := s.checkDelayOffset(ctx, o.GetLevel(), o.GetOffset()); err != nil {
+			return nil, withFieldPath("offsets", i, err)
 		}
 		if _, twice := offsets[o.GetLevel()]; twice {
-			return nil, at("offsets", i, errdefs.Invalid("level", "%d is listed twice", o.GetLevel()))
+			return nil, withFieldPath("offsets", i, errdefs.Invalid("level", "%d is listed twice", o.GetLevel()))
 		}
 		offsets[o.GetLevel()] = o.GetOffset()
 	}
-	if err := s.role.Enter(); err != nil {
+	if err := s.role.BeginWrite(); err != nil {
 		return nil, err
 	}
-	defer s.role.Leave()
-	if _, err := s.delays.CommitDelays(ctx, offsets); err != nil {
+	defer s.role.EndWrite()
+	if _, err := s.tables.CommitDelayOffsets(ctx, offsets); err != nil {
 		return nil, err
 	}
 	resp := &configsyncv1.CommitDelayResponse{}
-	t := s.delays.Snapshot(entry.DelayOffsets)
+	t := s.tables.Snapshot(entry.DelayOffsets)
 	for _, o := range req.GetOffsets() {
-		d, _ := t.Delay(o.GetLevel())
+		d, _ := t.DelayOffset(o.GetLevel())
 		resp.Offsets = append(resp.Offsets, d.Offset)
 	}
 	return resp, nil
 }
 
-func (s *Service) checkDelay(ctx context.Context, level int32, offset int64) error {
+func (s *Service) checkDelayOffset(ctx context.Context, level int32, offset int64) error {
 	switch {
 	case level < 1 || level > entry.MaxDelayLevel:
 		return errdefs.Invalid("level", "%d is not within 1 and %d", level, entry.MaxDelayLevel)
@@ -349,24 +351,24 @@ func (s *Service) checkDelay(ctx context.Context, level int32, offset int64) err
 	case s.queues == nil:
 		return nil
 	}
-	return s.queues.Allow(ctx, rocketmq.TopicSchedule, level-1, offset)
+	return s.queues.CheckNotBeyondEnd(ctx, rocketmq.TopicSchedule, level-1, offset)
 }
 
 // QueryDelay implements OffsetService.
 func (s *Service) QueryDelay(
 	ctx context.Context, _ *configsyncv1.QueryDelayRequest,
 ) (*configsyncv1.QueryDelayResponse, error) {
-	if err := s.role.Serves(ctx); err != nil {
+	if err := s.role.CheckReadable(ctx); err != nil {
 		return nil, err
 	}
 	resp := &configsyncv1.QueryDelayResponse{}
-	for e := range s.delays.Snapshot(entry.DelayOffsets).Ascend("") {
+	for e := range s.tables.Snapshot(entry.DelayOffsets).Ascend("") {
 		level, _ := entry.ParseDelayKey(e.Key)
-		if d, ok := e.Value.(*entry.Delay); ok && d.Offset != entry.NoOffset {
-			resp.Offsets = append(resp.Offsets, &configsyncv1.DelayOffset{Level: level, Offset: d.Offset, ResetEpoch: d.Resets})
+		if d, ok := e.Value.(*entry.DelayOffset); ok && d.Offset != entry.NoOffset {
+			resp.Offsets = append(resp.Offsets, &configsyncv1.DelayOffset{Level: level, Offset: d.Offset, ResetEpoch: d.ResetEpoch})
 		}
 	}
-	sortDelays(resp.GetOffsets())
+	sortByDelayLevel(resp.GetOffsets())
 	return resp, nil
 }
 
@@ -375,23 +377,23 @@ func (s *Service) ResetDelay(ctx context.Context, req *configsyncv1.ResetDelayRe
 	if _, _, err := s.role.LeadingEpoch(); err != nil {
 		return nil, err
 	}
-	if err := s.checkDelay(ctx, req.GetLevel(), req.GetOffset()); err != nil {
+	if err := s.checkDelayOffset(ctx, req.GetLevel(), req.GetOffset()); err != nil {
 		return nil, err
 	}
 	resp := &configsyncv1.ResetDelayResponse{OldOffset: entry.NoOffset}
-	err := s.Replica.Apply(ctx, replica.DelayReset, func() error {
-		if err := s.role.Enter(); err != nil {
+	err := s.Confirmer.SaveAndAwait(ctx, replica.DelayReset, func() error {
+		if err := s.role.BeginWrite(); err != nil {
 			return err
 		}
-		defer s.role.Leave()
-		if d, ok := s.delays.Snapshot(entry.DelayOffsets).Delay(req.GetLevel()); ok {
+		defer s.role.EndWrite()
+		if d, ok := s.tables.Snapshot(entry.DelayOffsets).DelayOffset(req.GetLevel()); ok {
 			resp.OldOffset = d.Offset
 		}
-		_, err := s.delays.ResetDelays(ctx, map[int32]int64{req.GetLevel(): req.GetOffset()})
+		_, err := s.tables.ResetDelayOffsets(ctx, map[int32]int64{req.GetLevel(): req.GetOffset()})
 		return err
 	})
 	if errors.Is(err, replica.ErrNotConfirmed) {
-		resp.UnconfirmedPeers, err = replica.Lacking(err), nil
+		resp.UnconfirmedPeers, err = replica.UnconfirmedPeers(err), nil
 	}
 	return resp, err
 }

@@ -76,17 +76,17 @@ func refIn(v *record.View) (Ref, bool) {
 // Entry is what the index knows of a waiting record.
 type Entry struct {
 	Ref
-	Offset int64 // in the log
+	Offset int64 // the record's log offset
 	Size   int32
-	Due    int64  // of the delivery, or of the first check; ms since 1970
+	Due    int64  // the time of the delivery, or of the first check, in Unix ms
 	Key    uint64 // the same for all records of one message
 }
 
 // Rules say when records are due, and which puts are refused.
 type Rules struct {
 	Levels     record.DelayLevels
-	MaxDelay   int64 // of a timed message, ms
-	FirstCheck int64 // after the put of a half message, ms
+	MaxDelay   int64 // is the longest delay of a timed message, in ms
+	FirstCheck int64 // is the time from the put of a half message to its first check, in ms
 }
 
 // EntryOf returns the entry of a waiting record; false for any other.

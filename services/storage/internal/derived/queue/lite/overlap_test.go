@@ -5,8 +5,9 @@ import (
 	"testing/synctest"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/overlaptest"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
 
 func TestTruncatedUnitsAreNotWrittenWhileTheyAreRead(t *testing.T) {
@@ -15,10 +16,10 @@ func TestTruncatedUnitsAreNotWrittenWhileTheyAreRead(t *testing.T) {
 		name := rocketmq.LiteQueue("p", "a")
 		log := []entry{{name, 0}, {name, 1}, {name, 2}, {name, 3}}
 		readLog(table, log, 0)
-		check(t, table.Save())
+		testkit.Must(t, table.Save())
 		q, _ := table.Lookup(name)
 		overlaptest.WriterWaits(t, fsys, func() error {
-			_, err := table.Read(q, 0, make([]unit.Unit, len(log)))
+			_, err := table.Read(q, 0, make([]queuefile.Unit, len(log)))
 			return err
 		}, func() error {
 			if err := table.Truncate(unitOf(2).Offset); err != nil {

@@ -12,7 +12,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/rangelock"
 )
 
@@ -163,7 +162,7 @@ func (t *Table) saveQueues(queues []*Queue, rows []byte) ([]byte, error) {
 	for i, q := range queues {
 		if s := &states[i]; !q.ended.Load() && s.Min < s.Max {
 			t.unsaved, t.needed = t.unsaved-len(s.tail), t.needed+s.size()-q.size()
-			q.extent, q.tail = s.extent, append([]unit.Unit(nil), q.tail[len(s.tail):]...)
+			q.extent, q.tail = s.extent, append([]queuefile.Unit(nil), q.tail[len(s.tail):]...)
 		}
 	}
 	t.mu.Unlock()
@@ -206,11 +205,11 @@ func (w *writer) save(s *state) error {
 	if s.Min == s.Max {
 		return nil
 	}
-	if s.file != nil && s.file == t.file && s.Max <= s.base+s.room {
+	if s.file != nil && s.file == t.file && s.Max <= s.base+s.capacity {
 		if len(s.tail) == 0 {
 			return nil
 		}
-		return s.bytes(s.stored(), s.Max, func(at int64, b []byte) error { return w.write(b, s.posOf(at)) })
+		return s.bytes(s.savedEnd(), s.Max, func(at int64, b []byte) error { return w.write(b, s.posOf(at)) })
 	}
 	if t.file == nil {
 		t.number++
@@ -218,7 +217,7 @@ func (w *writer) save(s *state) error {
 			return err
 		}
 	}
-	x := extent{file: t.file, pos: t.file.size, base: s.Min, room: max(2*(s.Max-s.Min), minRoom)}
+	x := extent{file: t.file, pos: t.file.size, base: s.Min, capacity: max(2*(s.Max-s.Min), minRoom)}
 	t.file.size += x.size()
 	err := s.bytes(s.Min, s.Max, func(at int64, b []byte) error { return w.add(b, x.posOf(at)) })
 	s.extent = x

@@ -4,10 +4,11 @@ import (
 	"slices"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// maxNoted bounds the names that wait in a Watcher.
-const maxNoted = 1 << 21
+// maxPendingNames bounds the names that wait in a Watcher.
+const maxPendingNames = 1 << 21
 
 // ErrBehind ends a watch whose owner does not take the changes.
 var ErrBehind = errdefs.New(errdefs.Aborted, "WATCH_BEHIND", "too many lite topics have changed since the last answer").
@@ -16,14 +17,14 @@ var ErrBehind = errdefs.New(errdefs.Aborted, "WATCH_BEHIND", "too many lite topi
 // Watcher collects the names of the queues that begin, change or end. Its fields are guarded by Table.mu.
 type Watcher struct {
 	t       *Table
-	news    chan struct{}
+	news    syncx.Wakeup
 	changed []string
 	listed  map[string]struct{}
 }
 
 // Watch returns a watcher of all changes from now on. The caller closes it.
 func (t *Table) Watch() *Watcher {
-	w := &Watcher{t: t, news: make(chan struct{}, 1), listed: map[string]struct{}{}}
+	w := &Watcher{t: t, news: syncx.NewWakeup(), listed: map[string]struct{}{}}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.watchers = append(t.watchers, w)
@@ -46,7 +47,7 @@ func (w *Watcher) Take() ([]string, error) {
 	w.t.mu.Lock()
 	defer w.t.mu.Unlock()
 	names := w.changed
-	if len(names) >= maxNoted {
+	if len(names) >= maxPendingNames {
 		return nil, ErrBehind
 	}
 	if w.changed = nil; len(names) > keptRoom {
@@ -56,13 +57,10 @@ func (w *Watcher) Take() ([]string, error) {
 	return names, nil
 }
 
-func (w *Watcher) note(name string) {
-	if _, listed := w.listed[name]; listed || len(w.changed) >= maxNoted {
+func (w *Watcher) add(name string) {
+	if _, listed := w.listed[name]; listed || len(w.changed) >= maxPendingNames {
 		return
 	}
 	w.listed[name], w.changed = struct{}{}, append(w.changed, name)
-	select {
-	case w.news <- struct{}{}:
-	default:
-	}
+	w.news.Send()
 }

@@ -10,14 +10,13 @@ import (
 
 const zeroStep = 4096 // bytes
 
-// dataFrom returns where from on, up to size, the first block that is not all zeros begins, or from where that lies in it; size where
-// there is none. Holes are not read.
-func dataFrom(f vfs.File, from, size int64) (int64, error) {
+// firstNonZeroBlock returns the first position in [from, size) in a block with data, or size. It reads no holes.
+func firstNonZeroBlock(f vfs.File, from, size int64) (int64, error) {
 	var b, zeros [zeroStep]byte
 	fd, holes := f.Fd()
 	for from < size {
 		if holes {
-			at, more := nextData(fd, from)
+			at, more := nextDataOffset(fd, from)
 			if !more || at >= size {
 				return size, nil
 			}
@@ -37,12 +36,12 @@ func dataFrom(f vfs.File, from, size int64) (int64, error) {
 	return size, nil
 }
 
-// zeroBehind makes [from, size) of f zeros. It writes only where something else is, so that holes stay holes, and reports
+// zeroFrom makes [from, size) of f zeros. It writes only where something else is, so that holes stay holes, and reports
 // whether it wrote.
-func zeroBehind(f vfs.File, from, size int64) (changed bool, err error) {
+func zeroFrom(f vfs.File, from, size int64) (changed bool, err error) {
 	var zeros [zeroStep]byte
 	for {
-		if from, err = dataFrom(f, from, size); err != nil || from >= size {
+		if from, err = firstNonZeroBlock(f, from, size); err != nil || from >= size {
 			return changed, err
 		}
 		n := min(zeroStep-from%zeroStep, size-from)

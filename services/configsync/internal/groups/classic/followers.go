@@ -1,0 +1,85 @@
+package classic
+
+import (
+	"sync"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
+)
+
+// ResetFollowers lists the broadcasting consumers that have followed the last reset of a queue, so that the reset can
+// end, and so that they can return under new client ids. The zero value is empty.
+type ResetFollowers struct {
+	mu        sync.Mutex
+	queues    map[groupmeta.Queue]*followedReset
+	quotaUsed int // the weight of all client ids
+}
+
+// followedReset is a reset that broadcasting consumers have followed.
+type followedReset struct {
+	resetEpoch      uint32 // the number of the reset
+	firstFollowedAt int64  // when the first consumer followed it
+	clients         map[string]bool
+}
+
+// Add records that a client has followed a reset, unless too many clients are recorded already.
+func (fs *ResetFollowers) Add(q groupmeta.Queue, resets uint32, client string, now int64) {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	if fs.queues == nil {
+		fs.queues = map[groupmeta.Queue]*followedReset{}
+	}
+	reset := fs.queues[q]
+	if reset == nil || reset.resetEpoch != resets {
+		fs.drop(q)
+		reset = &followedReset{resetEpoch: resets, firstFollowedAt: now, clients: map[string]bool{}}
+	}
+	if !reset.clients[client] && fs.quotaUsed < maxLocks {
+		fs.queues[q], reset.clients[client] = reset, true
+		fs.quotaUsed += clientQuotaWeight(client)
+	}
+}
+
+// drop forgets the followers in a queue. The caller holds the lock.
+func (fs *ResetFollowers) drop(q groupmeta.Queue) {
+	if reset := fs.queues[q]; reset != nil {
+		for client := range reset.clients {
+			fs.quotaUsed -= clientQuotaWeight(client)
+		}
+		delete(fs.queues, q)
+	}
+}
+
+// HasFollowedOrReplacesFollower reports whether a client has followed a reset. A client with a new id replaces the
+// entry of the client that it succeeds, so each entry is inherited by only one new id.
+func (fs *ResetFollowers) HasFollowedOrReplacesFollower(
+	q groupmeta.Queue, resets uint32, client string, succeeds func(string) bool,
+) bool {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	reset := fs.queues[q]
+	if reset == nil || reset.resetEpoch != resets {
+		return false
+	}
+	for earlier := range reset.clients {
+		if !reset.clients[client] && succeeds(earlier) {
+			delete(reset.clients, earlier)
+			reset.clients[client] = true
+			fs.quotaUsed += clientQuotaWeight(client) - clientQuotaWeight(earlier)
+		}
+	}
+	return reset.clients[client]
+}
+
+// Expire forgets the resets whose first follower came at or before a time, and returns their numbers.
+func (fs *ResetFollowers) Expire(before int64) map[groupmeta.Queue]uint32 {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	old := map[groupmeta.Queue]uint32{}
+	for q, reset := range fs.queues {
+		if reset.firstFollowedAt <= before {
+			old[q] = reset.resetEpoch
+			fs.drop(q)
+		}
+	}
+	return old
+}

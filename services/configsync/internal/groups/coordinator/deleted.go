@@ -1,0 +1,64 @@
+package coordinator
+
+import (
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+)
+
+// This file drops the state of deleted topics and groups, see package deletion.
+
+// These times are in milliseconds.
+const (
+	// readerTimeout is for how long after a request for messages a group counts as reading.
+	readerTimeout = 5000
+	// deletedTimeout is how long the subscription of a deleted group stays unused before it is dropped. A request for
+	// messages ends the deletion.
+	deletedTimeout = 30_000
+)
+
+// MayBeReading reports whether a group may have a running consumer of a stored topic. Without a session it is true.
+func (c *Coordinator) MayBeReading(name, stored string) (reads bool) {
+	s := c.session.Load()
+	if s == nil || s.classic.MayBeReading(name, stored) {
+		return true
+	}
+	s.withGroup(name, func(g *group) {
+		for source := range receipt.Sources {
+			topic, fits := strings.CutPrefix(stored, source.Topic(name, ""))
+			if sub := g.topics[topic]; fits && sub != nil && (sub.waiters.Len() > 0 || s.now()-sub.usedAt < readerTimeout) {
+				reads = true
+			}
+		}
+	})
+	return reads
+}
+
+// OnOffsetsRemoved drops what the coordinator knows of the queues whose offsets these resets remove: the group
+// metadata, and the subscriptions in which no member waits.
+func (c *Coordinator) OnOffsetsRemoved(resets []table.Reset) {
+	s := c.session.Load()
+	if s == nil || len(resets) == 0 {
+		return
+	}
+	for _, r := range resets {
+		s.withGroup(r.Group, func(g *group) {
+			if sub := g.topics[r.Topic]; sub != nil && sub.waiters.Len() == 0 {
+				sub.drop()
+			}
+		})
+		s.meta.Forget(groupmeta.Queue{Group: r.Group, Topic: r.Topic, ID: r.Queue})
+	}
+	s.saver.markDirty()
+}
+
+// isExpired reports whether a subscription whose offsets are all committed is to be dropped.
+func (in *waitQueue) isExpired(now int64, open int) bool {
+	idle, g := now-in.usedAt, in.group
+	if idle > idleTimeout && open == 0 || idle > abandonTimeout {
+		return true
+	}
+	return idle > deletedTimeout && in.waiters.Len() == 0 && g.session.opts.Deletions.IsGroupDeleted(g.name)
+}

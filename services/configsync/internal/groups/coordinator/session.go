@@ -1,0 +1,272 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/classic"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/resend"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
+)
+
+const saveInterval = time.Second
+
+// session is the state of all groups while the node leads in one epoch, or acts as master. It has what a leader and an
+// acting master do alike.
+type session struct {
+	opts        *Options
+	eventCounts *[eventKinds]atomic.Int64
+	owner       sessionOwner // the leader or the acting master that runs this session
+
+	// These fields do not change once the session serves.
+	epoch        int64
+	epochEnded   <-chan struct{} // closed when the node no longer leads
+	done         <-chan struct{} // closed after that, and at a stop
+	startedAt    time.Time
+	identity     *configsyncv1.Serving
+	epochHistory epochs.History
+
+	// Each of these parts guards its own state.
+	takeover       takeoverState
+	truncations    truncations
+	receipts       receiptVerifier
+	saver          *snapshotSaver
+	endsWatch      queueEndsWatch
+	usage          resourceUsage
+	meta           groupmeta.Metadata
+	classic        *classic.Registry
+	selfCommitters selfCommitters
+	resendLog      *resend.Journal
+	lite           liteIndex
+
+	mu          sync.RWMutex // guards the following
+	groups      map[string]*group
+	queueEnds   storageclient.BoundsByTopic
+	subsByTopic map[string][]*subscription // by stored topic; the slices are not changed in place
+}
+
+func newSession(c *Coordinator, by sessionOwner, epoch int64, over, done <-chan struct{}) *session {
+	s := &session{
+		opts: &c.opts, eventCounts: &c.eventCounts, owner: by, epoch: epoch, epochEnded: over, done: done,
+		startedAt: time.Now(), receipts: receiptVerifier{issuers: map[int64]snapshot.ReceiptIssuer{}},
+		saver:     newSaver(c.snapshotFile),
+		endsWatch: queueEndsWatch{startRequested: syncx.NewEvent(), firstResult: syncx.NewEvent()},
+		resendLog: resend.NewJournal(c.opts.Storage),
+
+		groups: map[string]*group{}, queueEnds: storageclient.BoundsByTopic{},
+		subsByTopic: map[string][]*subscription{},
+	}
+	s.receipts.lastDeliveryID.Store(rand.Uint64()>>2 + 1)
+	s.identity = &configsyncv1.Serving{Session: rand.Uint64() | 1, Epoch: epoch}
+	s.classic = classic.New(s.hasSharingMembers, c.opts.Log)
+	return s
+}
+
+// now returns the milliseconds since the start of the session by the monotonic clock, beginning at 1.
+func (s *session) now() int64 { return time.Since(s.startedAt).Milliseconds() + 1 }
+
+// run serves until ctx ends, and leaves a last snapshot for the next coordinator. The caller sweeps once before it
+// serves consumers, so that after a crash the inherited snapshot does not pass for the final state.
+func (s *session) run(ctx context.Context) error {
+	tick := time.NewTicker(saveInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-s.saver.sweepWanted:
+		case <-s.saver.saveWanted:
+			if err := s.saveAwaitedSnapshot(ctx); err != nil {
+				return err
+			}
+			continue
+		case <-ctx.Done():
+			return s.close(context.WithoutCancel(ctx))
+		}
+		if err := s.sweep(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *session) close(ctx context.Context) error {
+	s.saver.closed.Store(true)
+	s.saver.markDirty()
+	defer s.saver.finalSaved.Fire()
+	return s.sweep(ctx)
+}
+
+// sweep forgets what has expired, saves what has changed, and commits each queue's lowest unfinished offset.
+func (s *session) sweep(ctx context.Context) error {
+	if err := s.saver.commitLock.Acquire(context.WithoutCancel(ctx)); err != nil {
+		return err
+	}
+	defer s.saver.commitLock.Release()
+	s.sweepDeliveredRanges()
+	out, err := s.takeSnapshot((*group).sweep)
+	s.usage.unfinished.Store(out.unfinished)
+	s.meta.Losses.LogNew(s.opts.Log)
+	s.selfCommitters.sweep(s.now(), out.mixedGroups)
+	if err == nil && len(out.commits) > 0 {
+		if err := s.owner.commit(ctx, out.commits, false); err != nil { // The next sweep tries again.
+			s.opts.Log.Debug("the floors of groups are not committed", slog.Any("error", err))
+		}
+	}
+	s.classic.Sweep(s.now()) // It comes after the commits, as classic consumers go on from those offsets.
+	return err
+}
+
+// takeSnapshot visits each group while it is locked, and writes a snapshot if anything has changed.
+func (s *session) takeSnapshot(visit func(g *group, now int64, out *sweepResult)) (*sweepResult, error) {
+	out := &sweepResult{}
+	next := &snapshot.Snapshot{
+		Epochs: s.epochHistory.Tail(), EmptyEpochIssuers: s.receipts.issuersNotInHistory,
+		LastDelivery:   s.receipts.lastDeliveryID.Load(),
+		LastTruncation: s.truncations.last, TruncationChain: s.truncations.chain,
+	}
+	s.owner.stampSnapshot(next, s.saver.file.Latest())
+	if next.IsFinal {
+		next.Locks = s.classic.LocksForSnapshot(s.now())
+	}
+	if s.saver.dirty.Swap(false) {
+		s.saver.latestStamp.Store(next.SettlementStamp())
+		out.takesSnapshot, out.isFullSnapshot = true, s.lite.hasShrunk() || s.saver.lastSnapshot.NeedsBase()
+	}
+	for _, g := range s.allGroups() {
+		g.mu.Lock()
+		visit(g, s.now(), out)
+		g.mu.Unlock()
+	}
+	if !out.takesSnapshot {
+		return out, s.saver.file.RetrySave()
+	}
+	next.UptimeMs = s.now()
+	return out, s.saver.save(next, snapshot.Record{
+		IsBase: out.isFullSnapshot, Subscriptions: out.subscriptionBytes, LiteRows: out.liteRows, Meta: &s.meta,
+	})
+}
+
+// saveAwaitedSnapshot takes a snapshot for which calls wait. Then it rests for as long as that has taken, so that a
+// steady stream of changes shares snapshots, and leaves the groups' locks and the disk to others.
+func (s *session) saveAwaitedSnapshot(ctx context.Context) error {
+	// Each snapshot raises the version by a millisecond at least, and the version must not run ahead of the clock.
+	const shortestRest, longestRest = time.Millisecond, 100 * time.Millisecond
+	began := time.Now()
+	_, err := s.takeSnapshot(func(g *group, now int64, out *sweepResult) {
+		if out.takesSnapshot {
+			g.addToSnapshot(now, out)
+		}
+	})
+	backoff.Sleep(ctx, min(max(time.Since(began), shortestRest), longestRest))
+	return err
+}
+
+func (s *session) allGroups() []*group {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.AppendSeq(make([]*group, 0, len(s.groups)), maps.Values(s.groups))
+}
+
+// sweepResult is what a sweep collects.
+type sweepResult struct {
+	takesSnapshot     bool   // a snapshot is taken
+	isFullSnapshot    bool   // the snapshot is a new base, with the complete state
+	subscriptionBytes []byte // the encoded subscriptions
+	liteRows          []byte // the encoded lite topics of the members
+	commits           []table.Commit
+	mixedGroups       []string
+	unfinished        int64
+}
+
+// queueEndsWatch is the state of the stream by which a session follows the ends of the storage's queues.
+type queueEndsWatch struct {
+	startRequested *syncx.Event // a caller needs the ends
+	firstResult    *syncx.Event // the ends have come, or failure says why they have not
+	failure        atomic.Pointer[errdefs.Error]
+}
+
+// watchQueues follows the ends of the storage's queues, from the first call that needs them.
+func (s *session) watchQueues(ctx context.Context) {
+	select {
+	case <-s.endsWatch.startRequested.Done():
+	case <-ctx.Done():
+		return
+	}
+	for pause := newBackoff(); ; {
+		err := s.opts.Storage.WatchBounds(ctx, s.epoch, func(ends storageclient.BoundsByTopic, more bool) {
+			s.owner.deferLiteUpdates(ends)
+			s.updateBounds(ends)
+			if !more {
+				pause.Reset()
+				s.endsWatch.failure.Store(nil)
+				s.endsWatch.firstResult.Fire()
+			}
+		})
+		s.endsWatch.failure.Store(storageError(err))
+		s.endsWatch.firstResult.Fire()
+		if !pause.Wait(ctx) {
+			return
+		}
+	}
+}
+
+// storageError wraps a failure of the storage, so that it does not look like a failure of this node.
+func storageError(err error) *errdefs.Error {
+	if errors.Is(err, storageclient.ErrArchiveUnavailable) { // The storage itself is reachable.
+		return errdefs.As(err)
+	}
+	e := storageclient.ErrUnreachable.WithMsg("%s: %v", storageclient.ErrUnreachable.Msg, err)
+	if errdefs.ClassOf(err) == errdefs.Unimplemented {
+		return e.WithRemedy("upgrade the storage")
+	}
+	return e
+}
+
+// awaitQueueEnds returns nil when the ends of the queues are being followed.
+func (s *session) awaitQueueEnds(ctx context.Context) error {
+	s.endsWatch.startRequested.Fire()
+	select {
+	case <-s.endsWatch.firstResult.Done():
+	case <-s.done:
+		return errStartingOrStopping
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if e := s.endsWatch.failure.Load(); e != nil {
+		return e
+	}
+	return nil
+}
+
+func (s *session) updateBounds(ends storageclient.BoundsByTopic) {
+	s.updateLiteBounds(ends)
+	for topic, queues := range ends {
+		s.mu.Lock()
+		if s.queueEnds[topic] == nil {
+			s.queueEnds[topic] = map[int32]storageclient.Bounds{}
+		}
+		maps.Copy(s.queueEnds[topic], queues)
+		readers := s.subsByTopic[topic]
+		s.mu.Unlock()
+		for _, sub := range readers {
+			sub.group.mu.Lock()
+			sub.setBounds(topic, queues)
+			sub.serveWaiters(s.now())
+			sub.group.mu.Unlock()
+		}
+	}
+}

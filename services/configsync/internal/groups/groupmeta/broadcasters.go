@@ -1,0 +1,102 @@
+package groupmeta
+
+import (
+	"encoding/binary"
+	"math"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/services/internal/position"
+)
+
+// maxConsumers bounds the entries of Broadcasters and of DeliveredRanges. Beyond it, the oldest tenth is forgotten.
+const maxConsumers = 200_000
+
+// Broadcasters remembers which truncations each broadcasting consumer has followed in each queue. Such a consumer
+// commits no offsets, so nothing else shows this when it connects again. The zero value is empty.
+type Broadcasters struct {
+	changeTrackingMap[hashedKey, broadcasterEntry]
+}
+
+type broadcasterEntry struct {
+	position.BroadcasterState
+	checkedDay int64 // the day of its last check, counted from 1970
+}
+
+func today() int64 { return time.Now().Unix() / (24 * 60 * 60) }
+
+func (x broadcasterEntry) append(b []byte) []byte {
+	b = binary.AppendUvarint(append(binary.AppendVarint(b, x.checkedDay), byte(instrument.OneIf(x.PositionAccepted))),
+		x.TruncationID)
+	return binary.AppendVarint(binary.AppendVarint(b, x.RewoundFrom), x.RewoundTo)
+}
+
+func (broadcasterEntry) read(r *packed.Reader) broadcasterEntry {
+	return broadcasterEntry{checkedDay: r.Varint(), BroadcasterState: position.BroadcasterState{
+		PositionAccepted: r.Uvarint(1) == 1, TruncationID: r.Uvarint(math.MaxUint64),
+		RewoundFrom: r.Varint(), RewoundTo: r.Varint(),
+	}}
+}
+
+// Get returns what is known of a consumer in a queue.
+func (rs *Broadcasters) Get(q Queue, client string) position.BroadcasterState {
+	return rs.load(consumerKey(q, client)).BroadcasterState
+}
+
+// Set records the result of checking a consumer's position.
+func (rs *Broadcasters) Set(q Queue, client string, r position.BroadcasterState) (changed bool) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return rs.set(consumerKey(q, client), r)
+}
+
+// AddRewind records a rewind under a name that several consumers share.
+func (rs *Broadcasters) AddRewind(q Queue, name string, from, to int64) (changed bool) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	key := consumerKey(q, name)
+	return rs.set(key, rs.entries[key].AfterRewind(from, to))
+}
+
+// set replaces an entry. The caller holds the lock.
+func (rs *Broadcasters) set(key hashedKey, r position.BroadcasterState) (changed bool) {
+	next := broadcasterEntry{r, today()}
+	if r == (position.BroadcasterState{}) || rs.entries[key] == next {
+		return false
+	}
+	rs.evictOldest(maxConsumers, func(x broadcasterEntry) int64 { return x.checkedDay })
+	rs.put(key, next)
+	return true
+}
+
+// MergeMissing takes over the consumers that only another coordinator knows.
+func (rs *Broadcasters) MergeMissing(others *Broadcasters) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for key, other := range others.entries {
+		if _, known := rs.entries[key]; !known {
+			rs.evictOldest(maxConsumers, func(x broadcasterEntry) int64 { return x.checkedDay })
+			rs.put(key, other)
+		}
+	}
+}
+
+// MergeRewinds takes over another coordinator's rewinds if they began at a higher offset than the known ones. A client
+// keeps the offset from before a rewind in its file, whichever log prevails.
+func (rs *Broadcasters) MergeRewinds(others *Broadcasters) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for key, other := range others.entries {
+		x := rs.entries[key]
+		if other.RewoundFrom <= x.RewoundFrom {
+			continue
+		}
+		if x.RewoundFrom == 0 || other.RewoundTo < x.RewoundTo {
+			x.RewoundTo = other.RewoundTo
+		}
+		x.RewoundFrom, x.checkedDay = other.RewoundFrom, max(x.checkedDay, other.checkedDay)
+		rs.evictOldest(maxConsumers, func(x broadcasterEntry) int64 { return x.checkedDay })
+		rs.put(key, x)
+	}
+}

@@ -1,0 +1,111 @@
+package inflight
+
+// After a crash the snapshot lacks the last second. In an ordered queue that matters: a member may hold a batch that
+// the snapshot does not know, or have finished one that it shows as held. This file applies the reports about such
+// batches, until the queue hands out messages again.
+
+// maxGap bounds the offsets that a report about an unknown delivery opens.
+const maxGap = 10_000
+
+// BlockUntil keeps an ordered queue from leasing any message before a time.
+func (q *Queue) BlockUntil(until int64) { q.blockedUntil = max(q.blockedUntil, until) }
+
+// EndRecoveryWait ends the wait after a crash. It is called when all reports that the crash has lost were made again.
+func (q *Queue) EndRecoveryWait(hold int64) {
+	if q.heldCountAtReset == 0 { // Otherwise the queue also waits for a batch from before a reset.
+		q.blockedUntil = min(q.blockedUntil, hold)
+	}
+	for i := range q.openEntries {
+		if l := q.openEntries[i].lease; l != nil && !l.spansEarlierCrash && l.acksUncertainSince > 0 {
+			l.markChanged()
+			l.acksUncertainSince = 0
+		}
+	}
+}
+
+// ShortenRecoveryWait shortens the wait for the restored leases that were active since a time shortly before the crash.
+// Their acknowledgements are the likeliest to be lost. An older lease belongs to a slow listener, and keeps its wait.
+func (q *Queue) ShortenRecoveryWait(since int64) {
+	for i := range q.openEntries {
+		if l := q.openEntries[i].lease; l != nil && l.acksUncertainSince > 0 && l.activeAt >= since {
+			l.hasShortRecoveryWait, q.nextDeadline = true, 0
+		}
+	}
+}
+
+// ShortenSingleMessageWait is ShortenRecoveryWait for an ordered queue whose lease holds a single message. A larger
+// batch keeps its wait: its member may hang in an acknowledgement to a silent proxy, and go on with the rest
+// afterwards.
+func (q *Queue) ShortenSingleMessageWait(since int64) {
+	if !q.ordered || len(q.openEntries) != 1 || !q.openEntries[0].isHeld() {
+		return
+	}
+	if l := q.openEntries[0].lease; l.heldCount == 1 && l.acksUncertainSince > 0 && l.activeAt >= since {
+		l.hasSingleMessageWait, q.nextDeadline = true, 0
+	}
+}
+
+// openLostOffset makes all offsets unfinished up to one that a lost delivery had. The earlier ones are probably
+// finished, but only their own acknowledgements may say so.
+func (q *Queue) openLostOffset(offset int64) *entry {
+	if q.hasLeased || offset-q.next > maxGap {
+		return nil
+	}
+	q.markNewDueThrough(offset)
+	if i, open := q.search(offset); open {
+		return &q.openEntries[i]
+	}
+	return nil
+}
+
+// AdoptLostDelivery leases an offset on the terms of an ordered delivery that the snapshot may lack. MarkSent follows.
+// trusted says that EndRecoveryWait was called.
+func (q *Queue) AdoptLostDelivery(now int64, l *Lease, offset int64, trusted bool) {
+	if l.DeliveryID < q.lastDeliveryID {
+		return
+	}
+	e := q.openLostOffset(offset)
+	if e == nil || e.hasDelivery(l.DeliveryID) {
+		return
+	}
+	for i := range q.openEntries {
+		switch other := &q.openEntries[i]; {
+		case other.hasDelivery(l.DeliveryID):
+			if other.isHeld() {
+				l = other.lease
+			}
+		case other.lease != nil: // the queue was free when this delivery began
+			q.setPhase(other, due)
+			other.lease = nil
+		}
+	}
+	if !trusted {
+		l.acksUncertainSince = now
+	}
+	q.ordered = true
+	q.leaseEntry(now, l, nil, e, Deliver)
+	q.hasLeased = false
+}
+
+// AcknowledgeLostDelivery finishes a message of an ordered queue by a delivery that the snapshot lacks. It reports
+// whether it has: then the member may hold more of that delivery.
+func (q *Queue) AcknowledgeLostDelivery(offset int64, delivery uint64) bool {
+	if !q.ordered {
+		return false
+	}
+	e := q.openLostOffset(offset)
+	if e == nil || e.isHeld() && e.lease.DeliveryID >= delivery {
+		return false
+	}
+	i, _ := q.search(offset)
+	q.remove(i, i+1)
+	return true
+}
+
+// BlockIfLostBeforeReset applies any report about a delivery from before a reset. If the snapshot may lack that
+// delivery, the size of its batch is unknown, so the queue waits until such reports stop.
+func (q *Queue) BlockIfLostBeforeReset(now int64, delivery uint64) {
+	if !q.hasLeased && delivery != q.lastDeliveryID {
+		q.BlockForLostBatch(now)
+	}
+}

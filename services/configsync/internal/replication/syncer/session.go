@@ -1,0 +1,214 @@
+package syncer
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
+)
+
+// session is the period in which a slave follows one master.
+type session struct {
+	syncer      *Syncer
+	masterAddr  string // the master's address
+	client      configsyncv1.ConfigSyncServiceClient
+	roundWanted syncx.Wakeup // a round is wanted soon
+	cancel      context.CancelCauseFunc
+	// epochHistory is the epoch history of the master's log. It is nil if the master has no storage.
+	epochHistory epochs.History
+	// isListedByMaster says that the master has this node among its peers, and takes the offsets that are ahead here.
+	isListedByMaster bool
+	// waitsForStorage says that a transfer of consumer offsets is waiting for the storage.
+	waitsForStorage atomic.Bool
+	// offsetsMayWaitForLog says that such transfers may wait. Only the watch brings their changes then, in order.
+	offsetsMayWaitForLog atomic.Bool
+}
+
+func newSession(s *Syncer, master string, c configsyncv1.ConfigSyncServiceClient) *session {
+	return &session{syncer: s, masterAddr: master, client: c, roundWanted: syncx.NewWakeup()}
+}
+
+// run follows the master until that stops leading or answering, or ctx ends. It always returns an error.
+func (se *session) run(ctx context.Context) error {
+	ctx, se.cancel = context.WithCancelCause(ctx)
+	var all sync.WaitGroup
+	for _, k := range entry.Kinds() {
+		all.Go(func() { se.keepWatching(ctx, k) })
+	}
+	all.Go(func() { se.runRounds(ctx) })
+	all.Wait()
+	return context.Cause(ctx)
+}
+
+// endsSession reports whether err is about the master and not about one table.
+func endsSession(err error) bool {
+	switch errdefs.ReasonOf(err) {
+	case errdefs.ReasonNotMaster, "WRONG_GROUP", ErrStaleEpoch.Reason, errMasterGone.Reason:
+		return true
+	}
+	return errdefs.ClassOf(err) == errdefs.Unavailable // A failed local disk has this class too.
+}
+
+// keepWatching watches one table, and starts again with backoff after each failure.
+func (se *session) keepWatching(ctx context.Context, k entry.Kind) {
+	st, pause := se.syncer.tableStates[k], backoff.Backoff{Min: firstPause, Max: se.syncer.opts.RoundInterval}
+	full := false
+	for ctx.Err() == nil {
+		took, err := se.watch(ctx, k, full)
+		if ctx.Err() != nil {
+			return
+		}
+		if endsSession(err) {
+			se.cancel(err)
+			return
+		}
+		if took {
+			pause.Reset()
+		}
+		gap := errors.Is(err, table.ErrGap)
+		full = gap || errors.Is(err, table.ErrOtherContent)
+		if gap && took {
+			full = false
+			continue // a round was faster; the next stream begins at what is here now
+		}
+		st.RecordFailure(err)
+		if !pause.Wait(ctx) {
+			return
+		}
+	}
+}
+
+// watch applies one transfer after the other until the stream ends, and reports whether it has applied any.
+func (se *session) watch(ctx context.Context, k entry.Kind, full bool) (took bool, err error) {
+	ctx, dog := newWatchdog(ctx, se.syncer.opts.SilenceTimeout)
+	defer dog.end()
+	req := &configsyncv1.WatchRequest{Caller: se.syncer.identity(false), Kind: KindToProto(k)}
+	if !full {
+		req.Have = se.syncer.localVersion(k)
+	}
+	dog.start()
+	m := se.newTransferStats(k, full)
+	stream, err := se.client.Watch(ctx, req)
+	if err != nil {
+		return false, dog.stallErrorOr(err)
+	}
+	recv := func() (transferPart, error) { return stream.Recv() }
+	for {
+		if err := se.applyTransfer(ctx, m, recv, dog); err != nil {
+			return took, dog.stallErrorOr(err)
+		}
+		took = true
+		dog.pause() // until the next change there is nothing to receive
+		m = se.newTransferStats(k, false)
+		m.pushedByMaster = true
+	}
+}
+
+// runRounds runs a round at every interval, and when one is wanted.
+func (se *session) runRounds(ctx context.Context) {
+	for {
+		d := se.syncer.opts.RoundInterval
+		t := time.NewTimer(d - d/10 + rand.N(d/5+1))
+		select {
+		case <-t.C:
+		case <-se.roundWanted:
+		case <-ctx.Done():
+			t.Stop()
+			return
+		}
+		t.Stop()
+		if err := se.runRound(ctx); endsSession(err) {
+			se.cancel(err)
+			return
+		}
+	}
+}
+
+// runRound fetches the tables that differ. It returns an error about the master, and records a table's error in its
+// progress.
+func (se *session) runRound(ctx context.Context) error {
+	cctx, cancel := context.WithTimeout(ctx, se.syncer.opts.SilenceTimeout)
+	defer cancel()
+	asked := time.Now()
+	resp, err := se.client.Check(cctx, &configsyncv1.CheckRequest{
+		Caller: se.syncer.identity(false), Versions: se.syncer.localVersions(entry.Kinds()), Deltas: true,
+	})
+	if err == nil {
+		err = se.syncer.checkEpoch(resp.GetEpoch())
+	}
+	if err != nil {
+		if ctx.Err() == nil {
+			for _, st := range se.syncer.tableStates {
+				st.RecordFailure(err)
+			}
+		}
+		return err
+	}
+	var all sync.WaitGroup
+	for _, k := range entry.Kinds() {
+		i := slices.IndexFunc(resp.GetKinds(),
+			func(c *configsyncv1.KindCheck) bool { return c.GetKind() == KindToProto(k) })
+		switch {
+		case i < 0:
+			se.syncer.tableStates[k].RecordFailure(errBadAnswer.With("kind", k).
+				WithMsg("the master did not answer for this kind"))
+		case resp.GetKinds()[i].GetResult() == configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED:
+			se.syncer.tableStates[k].RecordSuccess(ResultUnchanged)
+		case k == entry.ConsumerOffsets && se.mustSkipOffsets(resp.GetKinds()[i]):
+		default:
+			all.Go(func() {
+				err := se.syncTable(ctx, k, resp.GetKinds()[i], resp.GetEpoch(), asked)
+				if endsSession(err) && ctx.Err() == nil {
+					se.cancel(err)
+				}
+			})
+		}
+	}
+	all.Wait()
+	return nil
+}
+
+// syncTable brings one table up to date, after a Check that was sent at the time asked.
+func (se *session) syncTable(
+	ctx context.Context, k entry.Kind, c *configsyncv1.KindCheck, epoch int64, asked time.Time,
+) error {
+	st := se.syncer.tableStates[k]
+	var err error
+	switch r := c.GetResult(); r {
+	case configsyncv1.CheckResult_CHECK_RESULT_CHANGED:
+		if err = se.applyInlineDelta(ctx, k, c, epoch, asked); errors.Is(err, table.ErrGap) {
+			err = se.fetchAndMerge(ctx, k, se.syncer.localVersion(k))
+		}
+		if errors.Is(err, table.ErrGap) || errors.Is(err, table.ErrOtherContent) {
+			err = se.fetchAndMerge(ctx, k, nil)
+		}
+	case configsyncv1.CheckResult_CHECK_RESULT_DIFFERENT:
+		switch own := se.syncer.tables.Snapshot(k); {
+		case !k.IsOffsetTable():
+			err = table.ErrOtherContent.With("kind", k)
+		case st.recordMismatch(own.Version(), own.ContentHash()):
+			st.RecordSuccess(ResultUnchanged) // Local offsets are ahead, and the master fetches them.
+		default:
+			err = se.fetchAndMerge(ctx, k, nil)
+		}
+	case configsyncv1.CheckResult_CHECK_RESULT_BROKEN:
+		err = errPeerTableBroken.With("kind", k)
+	default:
+		err = errBadAnswer.With("kind", k).With("result", r)
+	}
+	if err != nil && ctx.Err() == nil {
+		st.RecordFailure(err)
+	}
+	return err
+}

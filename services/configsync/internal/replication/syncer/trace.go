@@ -1,0 +1,153 @@
+package syncer
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+)
+
+// transferStats is what this node has seen of one transfer.
+type transferStats struct {
+	tabletrace.Copy
+	pushedByMaster bool // The master sends it unasked, so Began is at first only the start of the wait for it.
+	askedFull      bool
+	localWasBroken bool // The local table was not complete.
+	header         *configsyncv1.TransferHeader
+}
+
+// newTransferStats begins the measurement of a transfer.
+func (se *session) newTransferStats(k entry.Kind, askedFull bool) *transferStats {
+	tables := se.syncer.tables
+	return &transferStats{
+		Copy: tabletrace.Copy{
+			Kind: k, MasterAddr: se.masterAddr, FromVersion: tables.Snapshot(k).Version(), Began: time.Now(),
+		},
+		askedFull: askedFull, localWasBroken: tables.CheckComplete(k) != nil,
+	}
+}
+
+// measuringRecv returns a function that receives like recv, and measures what arrives.
+func (m *transferStats) measuringRecv(recv func() (transferPart, error)) func() (transferPart, error) {
+	return func() (transferPart, error) {
+		p, err := recv()
+		if err != nil {
+			return nil, err
+		}
+		m.Bytes += len(p.GetChunk())
+		if m.header == nil {
+			m.header, m.ToVersion = p.GetHeader(), VersionFromProto(p.GetHeader().GetVersion().GetDataVersion())
+			if m.pushedByMaster {
+				m.Began = pushStartTime(m.header.GetTrace(), m.Began, time.Now())
+			}
+		}
+		return p, nil
+	}
+}
+
+// pushStartTime returns when the fetch of a pushed transfer began. The master's time of sending makes a slow link
+// visible. It counts only within this node's wait, as clocks differ, and as a slow save before is no slow link.
+// That wait says nothing if this node's clock was set back meanwhile.
+func pushStartTime(t *configsyncv1.TransferTrace, waitedSince, arrived time.Time) time.Time {
+	switch sent := t.GetSendTime().AsTime(); {
+	case t.GetSendTime() == nil || sent.After(arrived) || waitedSince.UnixNano() > arrived.UnixNano():
+		return arrived
+	case sent.Before(waitedSince):
+		return waitedSince
+	default:
+		return sent
+	}
+}
+
+// fullCopyReason returns why the transfer was a complete table, or "" if it was none.
+func (m *transferStats) fullCopyReason() tabletrace.FullCopyReason {
+	switch {
+	case !m.header.GetFull():
+		return ""
+	case m.localWasBroken:
+		return tabletrace.BrokenTable
+	case m.FromVersion.IsZero():
+		return tabletrace.NoTable
+	case m.FromVersion == m.ToVersion:
+		return tabletrace.OtherContent
+	case m.askedFull:
+		return tabletrace.DeltaRefused
+	}
+	return tabletrace.NoDelta
+}
+
+// transferSpans decides which transfers get spans. All methods may be called concurrently.
+type transferSpans struct {
+	tracer tabletrace.Tracer
+
+	mu                   sync.Mutex
+	byTable              [entry.Groups + 1]tableTraceState
+	unrecordedFullCopies []tabletrace.Copy // the copies of complete tables that are not recorded yet
+}
+
+// tableTraceState keeps the retries of a failed transfer from getting spans until one succeeds.
+type tableTraceState struct {
+	lastFailedVersion entry.Version // The changes up to this version show a failure already.
+	fullCopyFailed    bool
+	hadTransfer       bool // A transfer of this session has ended.
+}
+
+// record makes the spans of a transfer that has just ended.
+func (t *transferSpans) record(ctx context.Context, m *transferStats, err error) {
+	if errors.Is(err, table.ErrGap) {
+		return // Another transfer was faster, or the complete table comes next.
+	}
+	m.Ended, m.Err, m.FullCopyReason = time.Now(), err, m.fullCopyReason()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	kind := &t.byTable[m.Kind]
+	for _, c := range changesFromProto(m.header.GetTrace()) {
+		if c.Version.Compare(m.FromVersion) > 0 && (err == nil || c.Version.Compare(kind.lastFailedVersion) > 0) {
+			t.tracer.RecordChange(ctx, m.Copy, c)
+		}
+	}
+	if m.FullCopyReason != "" && (err == nil || !kind.fullCopyFailed) {
+		t.unrecordedFullCopies = append(t.unrecordedFullCopies, m.Copy)
+	}
+	if err == nil {
+		*kind = tableTraceState{}
+	} else if m.header != nil {
+		kind.lastFailedVersion, kind.fullCopyFailed = m.ToVersion, kind.fullCopyFailed || m.FullCopyReason != ""
+	}
+	kind.hadTransfer = true
+	if !t.expectsMoreFullCopies() {
+		t.recordFullSync(ctx)
+	}
+}
+
+// expectsMoreFullCopies reports whether more tables may join a full synchronization: the complete tables with which a
+// session begins share one trace. t.mu is held.
+func (t *transferSpans) expectsMoreFullCopies() bool {
+	for _, k := range entry.Kinds() {
+		if !t.byTable[k].hadTransfer {
+			return len(t.unrecordedFullCopies) < len(entry.Kinds())
+		}
+	}
+	return false
+}
+
+// recordFullSync records the copies of complete tables. t.mu is held.
+func (t *transferSpans) recordFullSync(ctx context.Context) {
+	t.tracer.RecordFullSync(ctx, t.unrecordedFullCopies)
+	t.unrecordedFullCopies = nil
+}
+
+// endSession records the spans of the full copies that were waiting for other tables.
+func (t *transferSpans) endSession(ctx context.Context) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.recordFullSync(ctx)
+	for k := range t.byTable {
+		t.byTable[k].hadTransfer = false
+	}
+}

@@ -1,0 +1,91 @@
+package storageclient
+
+import (
+	"context"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/lite/liteexpiry"
+)
+
+// WatchBounds calls changed with the bounds of all queues, also of lite topics, and then with those that change, until
+// the stream ends. With more, the next call continues the list. It leaves out what the storage shows after an epoch:
+// this node learns of the next one a moment late, and the next coordinator would hand out those messages again.
+func (q *Client) WatchBounds(ctx context.Context, epoch int64, changed func(ends BoundsByTopic, more bool)) error {
+	err := q.watchQueues(ctx, func(resp *storagev1.WatchQueuesResponse) {
+		if resp.GetEpoch() <= epoch {
+			ends := BoundsByTopic{}
+			ends.add(resp.GetQueues())
+			delete(ends, liteexpiry.Topic)
+			if n := resp.GetLiteExpiries(); n > 0 { // each answer says which expiries come before it
+				ends[liteexpiry.Topic] = map[int32]Bounds{0: {Max: n}}
+			}
+			changed(ends, resp.GetMore())
+		}
+	})
+	return grpcx.FromStatus(err)
+}
+
+func (e BoundsByTopic) add(queues []*storagev1.Queue) {
+	for _, x := range queues {
+		if e[x.GetTopic()] == nil {
+			e[x.GetTopic()] = map[int32]Bounds{}
+		}
+		beyond := x.GetArchivedBeyond()
+		e[x.GetTopic()][x.GetQueueId()] = Bounds{
+			Min: x.GetMinQueueOffset() - x.GetArchived(), Max: x.GetMaxQueueOffset() - beyond,
+			ArchivedCount: x.GetArchived() - beyond, MinUnknown: x.GetArchiveUnknown(), ArchivedAfterMax: beyond,
+		}
+	}
+}
+
+// LogState is the state of a master's log.
+type LogState struct {
+	FirstOffset, ReadableOffset int64 // offsets of the log, in bytes
+	RequiredAcks, InSyncSlaves  int32 // numbers of slaves
+	IsAsyncMaster               bool  // Puts do not wait for the required slaves.
+	// HasWitness says that the broker group is a pair with a witness. With ConfirmsAlone, puts wait for no slave.
+	HasWitness, ConfirmsAlone bool
+	// WrittenOffset is the log's end, and ConfirmedOffset is the highest offset at a slave that may become master. A witness lets no
+	// node become master that lacks a readable message, so there it is at least ReadableOffset.
+	WrittenOffset, ConfirmedOffset int64
+	// DispatchedOffset is how far the log is in the consume queues. A later backup or restore point reaches that far.
+	DispatchedOffset int64
+}
+
+// LogState asks for the state of the log.
+func (q *Client) LogState(ctx context.Context) (LogState, error) {
+	st, err := q.adminClient.Status(ctx, &storagev1.StatusRequest{})
+	marks, witness := st.GetWatermarks(), st.GetFailover().GetWitness()
+	log := LogState{
+		FirstOffset: marks.GetFirstOffset(), ReadableOffset: marks.GetReadableOffset(),
+		WrittenOffset: marks.GetWrittenOffset(), RequiredAcks: st.GetRequiredAcks(), InSyncSlaves: st.GetInSyncSlaves(),
+		DispatchedOffset: marks.GetDispatchedOffset(), IsAsyncMaster: st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER,
+		HasWitness: witness != nil, ConfirmsAlone: witness.GetAlone(),
+	}
+	if log.HasWitness {
+		log.ConfirmedOffset = log.ReadableOffset
+	}
+	for _, slave := range st.GetSlaves() {
+		if slave.GetInSync() && !slave.GetLegacy() {
+			log.ConfirmedOffset = max(log.ConfirmedOffset, slave.GetAckedOffset())
+		}
+	}
+	return log, err
+}
+
+// LogEnd returns the end of the log, in bytes.
+func (q *Client) LogEnd(ctx context.Context) (int64, error) {
+	log, err := q.LogState(tracing.Untraced(ctx))
+	return log.WrittenOffset, err
+}
+
+// HasMasterLogUpTo reports whether the storage responds, and has the log of a master with this epoch history up to an
+// end.
+func (q *Client) HasMasterLogUpTo(ctx context.Context, master epochs.History, end int64) bool {
+	st, err := q.adminClient.Status(tracing.Untraced(ctx), &storagev1.StatusRequest{})
+	shared := epochs.FromProto(st.GetEpochs()).SharedPrefixEnd(master.Last().Epoch, []epochs.History{master})
+	return err == nil && min(shared, st.GetWatermarks().GetWrittenOffset()) >= end
+}

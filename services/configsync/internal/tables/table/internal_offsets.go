@@ -1,0 +1,171 @@
+package table
+
+import (
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/internal/metadata/internaloffset"
+)
+
+// InternalOffsetKey names a position that config sync keeps for itself in the table of consumer offsets. It has an
+// offset for each queue, as a consumer group has. So it is saved, replicated and lowered by a truncation together with
+// the offsets that it is about. FORMAT.md lists the internal offsets.
+type InternalOffsetKey struct{ topic, group string }
+
+// HeldOffset is where a group goes on at another master, because a retry of a later message is on no slave yet.
+func HeldOffset(topic, group string) InternalOffsetKey {
+	return InternalOffsetKey{topic, internaloffset.Held + group}
+}
+
+// LastResetTarget is where the last reset has put a group. It is current if its reset epoch is above the offset's.
+func LastResetTarget(topic, group string) InternalOffsetKey {
+	return InternalOffsetKey{topic, internaloffset.ResetTo + group}
+}
+
+// EndAtLastReset is the end that a queue had at the reset of [LastResetTarget].
+func EndAtLastReset(topic, group string) InternalOffsetKey {
+	return InternalOffsetKey{topic, internaloffset.ResetEnd + group}
+}
+
+// SkippedBacklogEnd is the end of the messages that a queue had before the group's first commit in the topic, if a new
+// group would have passed over them.
+func SkippedBacklogEnd(topic, group string) InternalOffsetKey {
+	return InternalOffsetKey{topic, internaloffset.SkippedEnd + group}
+}
+
+// EndsAtDeletion is where the queues of a topic ended at its last deletion.
+func EndsAtDeletion(topic string) InternalOffsetKey {
+	return InternalOffsetKey{topic, internaloffset.EndsAtDeletion}
+}
+
+// TopicDeletionMarker has the offset 0 in queue 0 from the deletion of a topic until the topic is created again.
+func TopicDeletionMarker(topic string) InternalOffsetKey {
+	return InternalOffsetKey{topic, internaloffset.TopicGone}
+}
+
+// GroupDeletionMarker has the offset 0 in queue 0 from the deletion of a group until the group is used again.
+func GroupDeletionMarker(group string) InternalOffsetKey {
+	return InternalOffsetKey{internaloffset.GroupDeleted, group}
+}
+
+// NewCommit returns the change that raises the internal offset in a queue.
+func (m InternalOffsetKey) NewCommit(queue int32, offset int64) Commit {
+	return Commit{Topic: m.topic, Group: m.group, Queue: queue, Offset: offset}
+}
+
+// NewReset returns the change that sets the internal offset in a queue, or removes it with [entry.NoOffset].
+func (m InternalOffsetKey) NewReset(queue int32, offset int64) Reset {
+	return Reset{Topic: m.topic, Group: m.group, Queue: queue, Offset: offset}
+}
+
+// TopicAndGroup returns the names under which the internal offset is committed, for a reader of commits that are not in
+// a table yet.
+func (m InternalOffsetKey) TopicAndGroup() (topic, group string) { return m.topic, m.group }
+
+// InternalOffsets returns the values of an internal offset by queue, or nil.
+func (t *Table) InternalOffsets(m InternalOffsetKey) *entry.Offsets {
+	return t.Offsets(m.topic, m.group)
+}
+
+// InternalOffsetRemovals returns the resets that remove an internal offset from all queues.
+func (t *Table) InternalOffsetRemovals(m InternalOffsetKey) []Reset {
+	e, _ := t.Get(entry.OffsetKey(m.topic, m.group))
+	return e.OffsetRemovals()
+}
+
+func isInternalKey(key string) bool {
+	topic, group, _ := entry.SplitOffsetKey(key)
+	return topic == internaloffset.GroupDeleted || strings.HasPrefix(group, internaloffset.Prefix)
+}
+
+// GroupOffsets returns the offsets of consumer groups whose keys begin with a prefix, in the order of the keys.
+func (t *Table) GroupOffsets(prefix string) iter.Seq2[string, *entry.Offsets] {
+	return GroupOffsetsIn(t.ScanPrefix(prefix, ""))
+}
+
+// GroupOffsetsIn returns the offsets of consumer groups among some entries, by their keys. It leaves out the internal
+// offsets.
+func GroupOffsetsIn(entries iter.Seq[Entry]) iter.Seq2[string, *entry.Offsets] {
+	return func(yield func(string, *entry.Offsets) bool) {
+		for e := range entries {
+			if !isInternalKey(e.Key) && !yield(e.Key, asOffsets(e.Value)) {
+				return
+			}
+		}
+	}
+}
+
+// ConsumerGroup returns the consumer group whose offsets an entry has, or about which it is an internal offset. It
+// returns false for an internal offset about a topic.
+func (e Entry) ConsumerGroup() (group string, ok bool) {
+	_, name, _ := entry.SplitOffsetKey(e.Key)
+	if !strings.HasPrefix(name, internaloffset.Prefix) {
+		return name, true
+	}
+	for _, prefix := range [...]string{internaloffset.Held, internaloffset.ResetTo, internaloffset.ResetEnd, internaloffset.SkippedEnd} {
+		if group, ok := strings.CutPrefix(name, prefix); ok {
+			return group, true
+		}
+	}
+	return "", false
+}
+
+// WithInternalOffsetsOf returns an imported table of consumer offsets in which each internal offset is the local one,
+// or is left out. One from another broker group, or from an earlier log, would hide the messages of a topic that was
+// never deleted here.
+func (t *Table) WithInternalOffsetsOf(local *Table) (*Table, error) {
+	b := NewBuilder(entry.ConsumerOffsets)
+	for e := range t.Ascend("") {
+		if isInternalKey(e.Key) {
+			var known bool
+			if e, known = local.Get(e.Key); !known {
+				continue
+			}
+		}
+		if err := b.Add(e); err != nil {
+			return nil, err
+		}
+	}
+	return b.Table(t.Version(), t.VersionForm(), t.UnknownFields()), nil
+}
+
+// IsHeldOffset reports whether an entry is a held offset that has not been released.
+func (e Entry) IsHeldOffset() bool {
+	_, name, _ := entry.SplitOffsetKey(e.Key)
+	return strings.HasPrefix(name, internaloffset.Held) && asOffsets(e.Value).HasAnyOffset()
+}
+
+// HeldOffsetRemovals returns the resets that release all held offsets.
+func (t *Table) HeldOffsetRemovals() (all []Reset) {
+	for e := range t.Ascend("") {
+		if e.IsHeldOffset() {
+			all = append(all, e.OffsetRemovals()...)
+		}
+	}
+	return all
+}
+
+// heldOffset returns the held offset of a queue of the entry with this key.
+func (t *Table) heldOffset(key string, queue int32) (int64, bool) {
+	topic, group, _ := entry.SplitOffsetKey(key)
+	hold, ok := t.InternalOffsets(HeldOffset(topic, group)).Get(queue)
+	return hold.Offset, ok && hold.Offset != entry.NoOffset
+}
+
+// WithoutHeldOffsets returns a table of consumer offsets whose held offsets are released. It counts no reset, so the
+// result is only for an export.
+func (t *Table) WithoutHeldOffsets() *Table {
+	e := t.Edit(t.version.State, t.version.Timestamp)
+	for in := range t.Ascend("") {
+		if in.IsHeldOffset() {
+			queues := slices.Collect(asOffsets(in.Value).All())
+			for i := range queues {
+				queues[i].Offset = entry.NoOffset
+			}
+			e.set(in.Key, entry.NewOffsets(queues...))
+		}
+	}
+	return e.buildTable()
+}

@@ -1,0 +1,190 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/network"
+	"github.com/tandemlog/tandem/pkg/packedbatch"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
+)
+
+// ErrReplaced says that another master was found while the storage of this process had a put.
+var ErrReplaced = errdefs.New(errdefs.Unavailable, grpcx.ReasonUnreachable,
+	grpcx.UnreachableText+"the node has not confirmed the put, and another node is master")
+
+const (
+	// coresPerShard sets the number of links to a storage. A link encodes on one core, and more links make smaller
+	// groups.
+	coresPerShard = 4
+	// largePutShard is the link for large puts, which would hold up the others.
+	largePutShard = -1
+	// unsupportedRetryDelay is how long a storage that refuses SendGroups is not asked again. It may be upgraded
+	// meanwhile.
+	unsupportedRetryDelay = 10 * time.Second
+)
+
+// Appender stores messages at the master of a broker group. Its methods may be called concurrently.
+type Appender struct {
+	storages        client.Carrier
+	network         *network.Network
+	linksPerStorage uint32
+	largeBatchSlots *semaphore.Weighted // It bounds the memory of large batches.
+
+	mu         sync.Mutex
+	masterAddr string // It is the address that SetMaster was last given.
+	links      map[linkKey]*link
+	closed     bool
+}
+
+type linkKey struct {
+	addr             string
+	inProcessStorage sendgroup.SessionOpener // It is nil if the node is reached over gRPC.
+	shard            int
+}
+
+// NewAppender returns the Appender for the storages of a client, in the process that has the network.
+func NewAppender(n *network.Network, c *client.Client) *Appender {
+	return &Appender{
+		storages: c.Carrier(), network: n, linksPerStorage: uint32(max(runtime.GOMAXPROCS(0)/coresPerShard, 1)),
+		largeBatchSlots: semaphore.NewWeighted(packedbatch.Room), links: map[linkKey]*link{},
+	}
+}
+
+// SetMaster records the address at which the master has been found. The storage of this process is called without gRPC
+// only while it is that master. After a change of the master, its pending tries fail, as its disk may hang.
+func (a *Appender) SetMaster(addr string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.masterAddr = addr
+	a.storages.SetMaster(addr)
+	for key, l := range a.links {
+		switch {
+		case key.addr == addr:
+			continue
+		case key.inProcessStorage != nil:
+			l.cancel(ErrReplaced)
+		default: // The stream ends after its last answer. While it is open, the client keeps asking for its node's status.
+			l.close(errNotQueued)
+		}
+		delete(a.links, key)
+	}
+}
+
+// Close fails the puts that are under way, and all later ones.
+func (a *Appender) Close() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.closed = true
+	for _, l := range a.links {
+		l.cancel(client.ErrClosed)
+	}
+}
+
+// linkToMaster returns a shard's link to the node that is taken for the master. It does not wait for a connection.
+func (a *Appender) linkToMaster(shard int) (*link, error) {
+	addr, err := a.storages.Master()
+	if err != nil {
+		return nil, err
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.closed {
+		return nil, client.ErrClosed
+	}
+	key := linkKey{addr: addr, shard: shard}
+	if addr == a.masterAddr {
+		key.inProcessStorage = storageAt(a.network, addr)
+	}
+	if l := a.links[key]; l != nil {
+		at, err := l.closeReason()
+		if err == nil || errors.Is(err, errNoSendGroups) && time.Since(at) < unsupportedRetryDelay {
+			return l, nil
+		}
+	}
+	l := openLink(addr, func(ctx context.Context, l *link) error {
+		if key.inProcessStorage != nil {
+			return l.runInProcess(ctx, key.inProcessStorage)
+		}
+		return l.runOverGRPC(ctx, a.storages)
+	})
+	a.links[key] = l
+	return l, nil
+}
+
+// StartFirstTries begins the first tries of one sender's puts together, and never waits. The TryListener learns of the
+// end of each try, perhaps before this call returns. It then passes the try to Append, as Put.FirstTry. The call does
+// not keep the slice.
+func (a *Appender) StartFirstTries(shard uint32, from TryListener, tries []*Try) {
+	for _, t := range tries {
+		t.listener = from
+	}
+	if l, err := a.linkToMaster(int(shard % a.linksPerStorage)); err == nil {
+		tries = l.enqueue(tries)
+	}
+	for _, t := range tries {
+		t.err = errNotQueued
+	}
+	notifyListeners(tries)
+}
+
+// PrepareFirstTry makes t the first try of a put, for StartFirstTries. It reports false for a large put, which only
+// Append takes. The context must have a deadline.
+func (a *Appender) PrepareFirstTry(ctx context.Context, p *Put, t *Try) bool {
+	if p.isLarge() {
+		return false
+	}
+	ctx, t.putSpan = a.assignIDsAndSpan(ctx, p)
+	t.prepare(ctx, p)
+	return true
+}
+
+// assignIDsAndSpan gives a put the ids and the span that all its tries share. The span is nil without a recorded trace.
+func (a *Appender) assignIDsAndSpan(ctx context.Context, p *Put) (_ context.Context, span trace.Span) {
+	if p.RetryPolicy == RetryEvenIfUnknown {
+		p.EnsurePutID()
+		p.addMissingIDs()
+	}
+	if trace.SpanFromContext(ctx).IsRecording() {
+		ctx, span = a.storages.StartSpan(ctx, p.Messages[0].Topic, len(p.Messages))
+		span.SetAttributes(attribute.String("messaging.system", "rocketmq")) // as in the other spans of a proxy
+		p.injectTraceContext(ctx)
+	}
+	return ctx, span
+}
+
+// Append returns a result for each message when it is as safe as the master is set up to make it. After an error
+// nothing is stored, unless the error is client.ErrOutcomeUnknown. It returns when ctx ends, whatever the disk does. It
+// does not wait if the put was started, and that try is Confirmed.
+func (a *Appender) Append(ctx context.Context, p Put) (results []*client.Result, err error) {
+	var span trace.Span
+	first := p.FirstTry
+	if first.AwaitsAppend() {
+		first.claimedByAppend, span, p.Messages = true, first.putSpan, first.send.Messages
+		if span != nil {
+			ctx = trace.ContextWithSpan(ctx, span)
+		}
+	} else {
+		first = nil
+		ctx, span = a.assignIDsAndSpan(ctx, &p)
+	}
+	if first != nil && first.Confirmed() {
+		results = first.results
+	} else {
+		results, err = (&putRetrier{Appender: a, put: p}).run(ctx, first)
+	}
+	if span != nil {
+		a.storages.EndSpan(span, p.Messages[0].Proto(), results, err)
+	}
+	return results, err
+}

@@ -1,0 +1,239 @@
+package node
+
+import (
+	"context"
+	"maps"
+	"runtime"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
+)
+
+const (
+	// groupBytes bounds a group of several sends, so that its bytes stay in the CPU's cache.
+	groupBytes = 256 << 10
+	// enoughSends is the number of queued sends from which a link does not yield to gather more. A link that always
+	// yielded would get one group done for each round of thousands of readers, and fall behind them.
+	enoughSends = 64
+	// One timer of a link looks for tries whose context has ended. It runs sweepDelay after a deadline, so that tries
+	// share a sweep, and at least every sweepEvery, for those that were cancelled.
+	sweepDelay, sweepEvery = 5 * time.Millisecond, 250 * time.Millisecond
+)
+
+var errWrongAnswer = errdefs.New(errdefs.Internal, "SEND_ANSWER_MALFORMED", "the storage's answer is malformed").
+	WithRemedy("check that `storages` of the proxy names only Tandem's storages")
+
+// link is one session at one storage. Tries gather in its queue while its goroutine is busy with the last group. A disk
+// that hangs holds only that goroutine. The queue is bounded by the memory that the proxy grants its requests.
+type link struct {
+	addr   string
+	cancel context.CancelCauseFunc // It fails all tries of the link with the cause.
+	wake   syncx.Wakeup
+
+	mu            sync.Mutex
+	lastTryNumber uint64 // It is the number of the last try.
+	queuedTries   []*Try
+	sentTries     map[uint64]*Try
+	expiryTimer   *time.Timer
+	nextExpiry    time.Time // It is the deadline for which the sweeper is set, or zero.
+	closeErr      error     // It says why the link takes no more tries.
+	closedAt      time.Time
+}
+
+// openLink returns a link, and calls run in a new goroutine. The link ends with the error of run.
+func openLink(addr string, run func(context.Context, *link) error) *link {
+	ctx, cancel := context.WithCancelCause(tracing.Untraced(context.Background()))
+	l := &link{addr: addr, cancel: cancel, wake: syncx.NewWakeup(), sentTries: map[uint64]*Try{}}
+	context.AfterFunc(ctx, func() { l.fail(context.Cause(ctx)) })
+	go func() { cancel(run(ctx, l)) }()
+	return l
+}
+
+// enqueue queues the tries that need not wait for an earlier put of their sender, and returns the others.
+func (l *link) enqueue(tries []*Try) (others []*Try) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closeErr != nil {
+		return tries
+	}
+	for _, t := range tries {
+		after, joined := t.orderTicket.Join(l.addr, l, l.lastTryNumber+1)
+		if !joined {
+			others = append(others, t)
+			continue
+		}
+		l.lastTryNumber++
+		t.setQueued(l.addr, l.lastTryNumber, after)
+		l.queuedTries = append(l.queuedTries, t)
+		l.scheduleExpiry(t.send.Deadline)
+	}
+	l.wake.Send()
+	return others
+}
+
+// forEachSendGroup passes on the queued tries, with their estimated bytes, until the link is closed or carry fails.
+func (l *link) forEachSendGroup(carry func(group []*sendgroup.Send, size int) error) error {
+	var group []*sendgroup.Send
+	for {
+		<-l.wake
+		l.mu.Lock()
+		closed, busy, few := l.closeErr, len(l.sentTries) > 0 || len(group) > 1, len(l.queuedTries) < enoughSends
+		l.mu.Unlock()
+		if closed != nil {
+			return closed
+		}
+		if busy && few { // The readers of other connections that are ready to run add their sends first.
+			runtime.Gosched()
+		}
+		var size int
+		if group, size = l.takeSendGroup(group[:0]); len(group) == 0 {
+			continue
+		}
+		if err := carry(group, size); err != nil {
+			return err
+		}
+		clear(group)
+	}
+}
+
+// takeSendGroup moves the first tries of the queue into an empty group.
+func (l *link) takeSendGroup(group []*sendgroup.Send) (_ []*sendgroup.Send, size int) {
+	var expired []*Try
+	messages := 0
+	l.mu.Lock()
+	for _, t := range l.queuedTries {
+		if t.failIfContextEnded() {
+			expired = append(expired, t)
+			continue
+		}
+		messages += len(t.send.Messages)
+		if len(group) > 0 && (size+t.estimatedBytes > groupBytes || messages > sendgroup.MaxMessages) {
+			l.wake.Send()
+			break
+		}
+		t.wasSent, l.sentTries[t.send.Number] = true, t
+		group, size = append(group, &t.send), size+t.estimatedBytes
+	}
+	l.queuedTries = slices.Delete(l.queuedTries, 0, len(group)+len(expired))
+	l.mu.Unlock()
+	notifyListeners(expired)
+	return group, size
+}
+
+// deliverOutcomes ends the tries that the storage has answered, unless they have expired.
+func (l *link) deliverOutcomes(outcomes []sendgroup.Outcome) {
+	ended := make([]*Try, 0, len(outcomes))
+	l.mu.Lock()
+	for _, o := range outcomes {
+		t := l.sentTries[o.SendNumber]
+		if t == nil {
+			continue
+		}
+		delete(l.sentTries, o.SendNumber)
+		if t.results, t.err = o.Results, o.Err; o.Err == nil && len(o.Results) != len(t.send.Messages) {
+			t.err = errWrongAnswer
+		}
+		ended = append(ended, t)
+	}
+	l.mu.Unlock()
+	notifyListeners(ended)
+}
+
+// scheduleExpiry schedules a search for expired tries just after a deadline. The caller holds the lock.
+func (l *link) scheduleExpiry(deadline time.Time) {
+	if !l.nextExpiry.IsZero() && !deadline.Before(l.nextExpiry) {
+		return
+	}
+	now := time.Now()
+	if !l.nextExpiry.IsZero() && !l.nextExpiry.After(now) { // The sweep is about to run, and must not be put off.
+		return
+	}
+	wait := min(max(deadline.Sub(now), 0), sweepEvery)
+	if l.nextExpiry = now.Add(wait); l.expiryTimer == nil {
+		l.expiryTimer = time.AfterFunc(wait+sweepDelay, l.expireTries)
+	} else {
+		l.expiryTimer.Reset(wait + sweepDelay)
+	}
+}
+
+// awaitTry waits for the end of a try. When ctx ends, it has the sweeper expire that try.
+func (l *link) awaitTry(ctx context.Context, done tryWaiter) {
+	select {
+	case <-done:
+	case <-ctx.Done():
+		l.mu.Lock()
+		l.scheduleExpiry(time.Now())
+		l.mu.Unlock()
+		<-done
+	}
+}
+
+// expireTries ends the tries that have expired.
+func (l *link) expireTries() {
+	var ended []*Try
+	expires := func(t *Try) bool {
+		if !t.failIfContextEnded() {
+			l.scheduleExpiry(t.send.Deadline)
+			return false
+		}
+		ended = append(ended, t)
+		return true
+	}
+	l.mu.Lock()
+	l.nextExpiry = time.Time{}
+	maps.DeleteFunc(l.sentTries, func(_ uint64, t *Try) bool { return expires(t) })
+	l.queuedTries = slices.DeleteFunc(l.queuedTries, expires)
+	l.mu.Unlock()
+	notifyListeners(ended)
+}
+
+// closeReason returns since when and why the link takes no tries, or nil.
+func (l *link) closeReason() (time.Time, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.closedAt, l.closeErr
+}
+
+// close takes no more tries, and fails those that were not sent yet. The others still get their answers.
+func (l *link) close(cause error) {
+	l.mu.Lock()
+	ended := l.queuedTries
+	l.queuedTries, l.closeErr, l.closedAt = nil, cause, time.Now()
+	l.mu.Unlock()
+	l.wake.Send()
+	for _, t := range ended {
+		t.err = cause
+	}
+	notifyListeners(ended)
+}
+
+// fail closes the link and fails all its tries. The outcome of the sent ones is unknown, whatever the cause says.
+func (l *link) fail(cause error) {
+	l.close(cause)
+	l.mu.Lock()
+	ended := slices.Collect(maps.Values(l.sentTries))
+	clear(l.sentTries)
+	l.mu.Unlock()
+	for _, t := range ended {
+		t.err, t.answerLost = cause, true
+	}
+	notifyListeners(ended)
+}
+
+// runInProcess hands the groups to the storage of this process.
+func (l *link) runInProcess(ctx context.Context, storage sendgroup.SessionOpener) error {
+	session := storage.OpenSession(ctx, func(outcomes []sendgroup.Outcome) {
+		if ctx.Err() == nil { // Otherwise the cause says more than the waits that it has ended.
+			l.deliverOutcomes(outcomes)
+		}
+	})
+	return l.forEachSendGroup(func(group []*sendgroup.Send, _ int) error {
+		session.Append(group)
+		return nil
+	})
+}

@@ -1,0 +1,124 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"go.opentelemetry.io/otel/propagation"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/turn"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
+)
+
+// Put is messages of one topic that are stored side by side, all or none. A storage that hangs may read them after
+// Append has returned, so they must not be changed.
+type Put struct {
+	Messages []Message
+	// SentAsBatch says that the client has sent a batch, which may have a single message.
+	SentAsBatch bool
+	// Queue is the id of the queue. It comes from a client's route, which may be out of date.
+	Queue       int32
+	RetryPolicy RetryPolicy
+	// OrderTicket is the ordering ticket that keeps the put behind earlier ones of its sender. It may be nil.
+	OrderTicket *turn.Turn
+	// ShardKey is any number that is the same for the puts of one sender. It spreads senders over the cores.
+	ShardKey uint32
+	// FirstTry is the put's first try if StartFirstTries has made it, and else nil. Only one Append takes it over.
+	FirstTry *Try
+	RetryState
+}
+
+// IsBatch reports whether the put is stored as a batch, which has no delayed or transactional messages.
+func (p *Put) IsBatch() bool { return p.SentAsBatch || len(p.Messages) > 1 }
+
+// estimatedBytes estimates the bytes of the put in a group.
+func (p *Put) estimatedBytes() int {
+	const eachPut, eachMessage = 128, 24
+	size := eachPut + len(p.Messages[0].Topic)
+	for i := range p.Messages {
+		size += eachMessage + len(p.Messages[i].Body) + len(p.Messages[i].Properties)
+	}
+	return size
+}
+
+// isLarge reports whether the put exceeds the size of a group of sends.
+func (p *Put) isLarge() bool {
+	return len(p.Messages) > sendgroup.MaxMessages || p.estimatedBytes() > groupBytes
+}
+
+// addMissingIDs sees that all copies of a message have the same UNIQ_KEY. The messages of a very large batch get theirs
+// from the storage, as a request has no room for them.
+func (p *Put) addMissingIDs() {
+	if len(p.Messages) > sendgroup.MaxMessages {
+		return
+	}
+	for i, copied := 0, false; i < len(p.Messages); i++ {
+		if _, has := record.FindProperty(p.Messages[i].Properties, record.PropertyUniqueKey); has {
+			continue
+		}
+		if !copied {
+			p.Messages, copied = slices.Clone(p.Messages), true
+		}
+		id := record.AppendProperty(nil, record.PropertyUniqueKey, fmt.Sprintf("%016X%016X", rand.Uint64(), rand.Uint64()))
+		p.Messages[i].Properties = record.AppendProperties(slices.Clip(p.Messages[i].Properties), id)
+	}
+}
+
+// injectTraceContext names the span of ctx in the messages, where slaves and consumers find it.
+func (p *Put) injectTraceContext(ctx context.Context) {
+	p.Messages = slices.Clone(p.Messages)
+	for i := range min(len(p.Messages), sendgroup.MaxMessages) {
+		if m := &p.Messages[i]; len(m.Properties) <= record.MaxTracedProperties {
+			props := sendgroup.DecodeProperties(m.Properties)
+			propagation.TraceContext{}.Inject(ctx, propagation.MapCarrier(props))
+			m.Properties = sendgroup.EncodeProperties(props)
+		}
+	}
+}
+
+// RetryState is what all tries of a put have in common, so that a broker group stores it once. The zero value is for a
+// put that is not repeated.
+type RetryState struct {
+	putID       uint64 // It is the put id of the first message; the other messages count on from it.
+	firstTryAt  time.Time
+	mayBeStored bool // An earlier try may be stored.
+}
+
+// EnsurePutID is called before each try. The first call gives the put its id.
+func (t *RetryState) EnsurePutID() {
+	if t.putID == 0 {
+		t.putID, t.firstTryAt = record.NewPutID(), time.Now()
+	}
+}
+
+// FirstTryAt returns when EnsurePutID was first called.
+func (t *RetryState) FirstTryAt() time.Time { return t.firstTryAt }
+
+// RecordOutcome is called with the outcome of a try that another one follows.
+func (t *RetryState) RecordOutcome(results []*client.Result, err error) {
+	if errors.Is(err, client.ErrOutcomeUnknown) || err == nil && client.Stored(results[0].GetStatus()) {
+		t.mayBeStored = t.putID != 0
+	}
+}
+
+// RetryPolicy says when a put is tried again.
+type RetryPolicy uint8
+
+// Values of RetryPolicy.
+const (
+	// RetryWhileNotStored waits for a master, and stores the messages at most once.
+	RetryWhileNotStored RetryPolicy = iota
+	// RetryEvenIfUnknown also sends again what may be stored. Only a master of release 3 or older then stores it twice.
+	RetryEvenIfUnknown
+	// NoRetry fails at once without a master.
+	NoRetry
+)
+
+// Message is what a producer has sent.
+type Message = sendgroup.Message

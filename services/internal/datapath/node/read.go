@@ -1,0 +1,147 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/mem"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/network"
+)
+
+// Consumer reads, leases and settles the messages of one broker group. Each call goes to the node that serves just
+// then: as a Go call if that node runs in this process, else over gRPC. All methods may be called concurrently.
+type Consumer interface {
+	// Read returns records from a position that a coordinator has checked. It fails with coordinator.ErrOtherLog where
+	// the position may mean other messages. The request states MaxMessages and MaxBytes. Records of a backlog may have
+	// been read ahead, but only by a call with the same pointer by; so pass a new one after each check.
+	Read(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (Records, error)
+	// ReadAtOnce is Read for a caller that must not wait. It returns false unless the records are in the memory of this
+	// process, as they were read ahead or the storage is here.
+	ReadAtOnce(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (Records, bool)
+	// Follow reports the bounds of the queues until ctx ends, or an error that is no outage. It calls begin for each
+	// storage that it tries.
+	Follow(ctx context.Context, by *coordinator.Serving, begin func() QueueWatcher) error
+	// Scan is Read for a caller that may go on at another offset than the answer names. Nothing is read ahead for it.
+	Scan(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (Records, error)
+	// Receive leases the next messages to a member of a group. The batch is empty when the wait is over.
+	Receive(ctx context.Context, req coordinator.Request) (*coordinator.Batch, error)
+	// Ack finishes leased messages, and returns an error or nil for each handle.
+	Ack(ctx context.Context, group, topic string, handles ...string) []error
+	// ChangeInvisible makes a leased message visible again after a time.
+	ChangeInvisible(ctx context.Context, group, topic, handle string, d time.Duration) error
+	// DeadLetter moves a leased message to the dead letters of its group.
+	DeadLetter(ctx context.Context, group, topic, handle string) error
+}
+
+// InProcessReader has the reads that a storage offers to the proxy of its process.
+type InProcessReader interface {
+	coordinator.InProcessStorage
+	// Read is one try of Consumer.Read.
+	Read(ctx context.Context, req *storagev1.GetRequest, room Padding) (Records, error)
+	// ReadAtOnce is Read on the caller's goroutine. Its result has no response where Read would wait or fail.
+	ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room Padding) Records
+	// Follow is one try of Consumer.Follow.
+	Follow(ctx context.Context, f QueueWatcher) error
+}
+
+// StorageFinder returns the function that finds the storages of a process, for coordinator.Options.InProcessStorage.
+func StorageFinder(n *network.Network) func(addr string) coordinator.InProcessStorage {
+	return func(addr string) coordinator.InProcessStorage { return storageAt(n, addr) }
+}
+
+// NewConsumer returns the Consumer of a client, whose options should have CoordinatorFinder and StorageFinder.
+func NewConsumer(n *network.Network, c *coordinator.Client) Consumer {
+	return consumer{c, n, new(readAhead)}
+}
+
+// consumer leaves the search for nodes, the choice among them and the retries to its client.
+type consumer struct {
+	*coordinator.Client
+	network   *network.Network
+	readAhead *readAhead
+}
+
+// Padding is the number of bytes that a reader wants left free in the buffer of its records.
+type Padding struct {
+	// Front is the free space before the first record.
+	Front int
+	// PerRecord lets record.AppendPatched add so many bytes of properties to each record where it lies.
+	PerRecord int
+}
+
+// Records is the result of a read. Its records are checked copies. A storage of release 2 sends messages instead.
+type Records struct {
+	*storagev1.GetResponse
+	// Buffer has all records, with their padding. The caller may return it to gRPC's pool. It is nil if the records lie
+	// elsewhere, as after a single read over gRPC.
+	Buffer *[]byte
+}
+
+// Allocate gives r a pooled buffer, and returns the part of it that takes size bytes of records.
+func (r *Records) Allocate(room Padding, size int) []byte {
+	r.Buffer = mem.DefaultBufferPool().Get(room.Front + size)
+	return (*r.Buffer)[room.Front:]
+}
+
+// ReadAtOnce implements Consumer.
+func (c consumer) ReadAtOnce(
+	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
+) (Records, bool) {
+	req.Raw = true
+	got, ok := c.readAhead.readBuffered(by, req, room)
+	if ok {
+		return got, true
+	}
+	resp := c.PullAtOnce(by, req, func(addr string) *storagev1.GetResponse {
+		if storage := storageAt(c.network, addr); storage != nil {
+			got = storage.ReadAtOnce(ctx, req, room)
+		}
+		return got.GetResponse
+	})
+	return got, resp != nil
+}
+
+// Read implements Consumer.
+func (c consumer) Read(
+	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
+) (Records, error) {
+	req.Raw = true
+	return c.readAhead.read(ctx, by, req, room,
+		func(req *storagev1.GetRequest, opts ...grpc.CallOption) (Records, error) {
+			return c.fetch(ctx, by, req, room, opts...)
+		})
+}
+
+// Scan implements Consumer.
+func (c consumer) Scan(
+	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
+) (Records, error) {
+	req.Raw = true
+	return c.fetch(ctx, by, req, room)
+}
+
+// fetch reads at the storage that serves just now.
+func (c consumer) fetch(
+	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding, opts ...grpc.CallOption,
+) (Records, error) {
+	var buffer *[]byte
+	resp, err := c.PullWith(ctx, by, req, func(addr string) coordinator.InProcessRead {
+		storage := storageAt(c.network, addr)
+		if storage == nil {
+			return nil
+		}
+		return func(ctx context.Context) (*storagev1.GetResponse, error) {
+			got, err := storage.Read(ctx, req, room)
+			buffer = got.Buffer
+			return got.GetResponse, err
+		}
+	}, opts...)
+	if err != nil {
+		return Records{}, err
+	}
+	return Records{resp, buffer}, nil
+}

@@ -1,0 +1,294 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+)
+
+// A call to another process costs more than the 32 messages of a usual pull. So for a consumer that works through a
+// backlog, one call fetches the messages of many pulls.
+
+const (
+	// defaultPullSize is the number of messages for which classic clients ask by default.
+	defaultPullSize = 32
+	// shortReadMessages and shortReadBytes bound a short read ahead. Its reply takes one slot: a pooled buffer of 256 KiB.
+	shortReadMessages = 512
+	shortReadBytes    = 248 << 10
+	// longReadMessages and longReadBytes bound a long read ahead, which takes longReadSlots. A storage allows no more
+	// messages.
+	longReadMessages = 1024
+	longReadBytes    = 1016 << 10
+	longReadSlots    = 4
+	// maxSlots is the number of buffer slots for a broker group. Queues that find none are read pull by pull.
+	maxSlots = 64
+	// maxSlotsWithLongRead is how many slots may be in use with a new long read, so that further queues find one.
+	maxSlotsWithLongRead = maxSlots * 3 / 4
+	// longReadTimePerSlot is the time for each slot within which a read must be fetched and pulled for the next to be
+	// long. So a slow disk, network or consumer gets short reads.
+	longReadTimePerSlot = 50 * time.Millisecond
+	// maxPullGap is how soon a pull must follow the last one to start a read ahead. A slower consumer gains nothing.
+	maxPullGap = 100 * time.Millisecond
+	// readAheadTTL is how long messages that were read ahead are kept for their pulls.
+	readAheadTTL = 2 * time.Second
+)
+
+// nextPullKey names the pull that would continue a read. The proxy has a position checked again after a reset, and when
+// the master changes. Each check yields another Serving, so nothing that was read before a check is used after it.
+type nextPullKey struct {
+	servedBy           *coordinator.Serving
+	group, topic, tags string
+	queue              int32
+	offset             int64
+}
+
+func nextPullKeyOf(by *coordinator.Serving, req *storagev1.GetRequest, offset int64) nextPullKey {
+	return nextPullKey{by, req.GetGroup(), req.GetTopic(), req.GetTagFilter(), req.GetQueueId(), offset}
+}
+
+// pullSeries is a series of pulls, each of which continues the last.
+type pullSeries struct {
+	key         nextPullKey
+	buffered    *storagev1.GetResponse // It has the records that no pull has taken yet, or is nil.
+	codec       *zeroCopyCodec         // It owns the memory of the buffered records.
+	expires     time.Time
+	pulledAt    time.Time // It is when the last pull was answered.
+	bufferSlots int       // It counts the slots that the buffered records take.
+	// The next read may be long until longReadsUntil. needsLongRead says that a short read could not serve two pulls.
+	longReadsUntil time.Time
+	needsLongRead  bool
+}
+
+// readAhead holds the series of pulls of one broker group. The zero value is empty.
+type readAhead struct {
+	mu         sync.Mutex
+	series     map[nextPullKey]*pullSeries // A pull removes its series while it uses it.
+	usedSlots  int                         // It counts the buffer slots of all series.
+	outOfSlots bool                        // A series has found no slot since the last sweep.
+	sweeper    *time.Timer                 // It is nil while there are no series.
+}
+
+// fetchFunc reads at the storage, with options for its gRPC call.
+type fetchFunc func(*storagev1.GetRequest, ...grpc.CallOption) (Records, error)
+
+// read answers a request as the storage would have answered it at most readAheadTTL ago.
+func (a *readAhead) read(
+	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding, from fetchFunc,
+) (got Records, err error) {
+	r, began := a.takeSeries(nextPullKeyOf(by, req, req.GetQueueOffset())), time.Now()
+	if r.bufferSlots > 0 {
+		got, err = r.nextRecords(req, room, from)
+	}
+	// A read ahead may have failed at a damaged record that lies beyond this request.
+	if r.bufferSlots == 0 || err != nil && ctx.Err() == nil && !errors.Is(err, coordinator.ErrOtherLog) {
+		var inProcess bool
+		if got, inProcess, err = readWithoutReadAhead(req, room, from); inProcess { // Reading ahead would save no call.
+			a.returnSeries(nil, r.bufferSlots)
+			return got, err
+		}
+		if recordBytes(got) > shortReadBytes/2 {
+			r.longReadsUntil = began.Add(longReadTimePerSlot)
+		}
+	}
+	if err != nil {
+		a.returnSeries(nil, r.bufferSlots)
+		return got, err
+	}
+	a.keepForNextPull(r, by, req, got)
+	return got, nil
+}
+
+// readWithoutReadAhead reads only what a request asks for. Many records pass only pooled buffers, as in a read ahead.
+func readWithoutReadAhead(
+	req *storagev1.GetRequest, room Padding, from fetchFunc,
+) (got Records, inProcess bool, err error) {
+	if req.GetMaxMessages() <= defaultPullSize {
+		got, err = from(req)
+		return got, got.Buffer != nil, err
+	}
+	wire := newZeroCopyCodec()
+	defer wire.free()
+	got, err = from(req, grpc.ForceCodecV2(wire))
+	if err != nil || got.Buffer != nil || len(got.GetRecords()) == 0 {
+		return got, got.Buffer != nil, err
+	}
+	return copyToOneBuffer(got.GetResponse, room), false, nil
+}
+
+// readBuffered answers a request only from records that were read ahead. The storage has counted those for one consumer
+// group only.
+func (a *readAhead) readBuffered(by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (Records, bool) {
+	a.mu.Lock()
+	r := a.series[nextPullKeyOf(by, req, req.GetQueueOffset())]
+	if r == nil || r.buffered == nil || len(req.GetFurtherGroups()) > 0 || time.Now().After(r.expires) {
+		a.mu.Unlock()
+		return Records{}, false
+	}
+	delete(a.series, r.key) // The series keeps its slots.
+	a.mu.Unlock()
+	got, err := r.nextRecords(req, room, nil)
+	if err != nil {
+		a.returnSeries(nil, r.bufferSlots)
+		return Records{}, false
+	}
+	a.keepForNextPull(*r, by, req, got)
+	return got, true
+}
+
+// keepForNextPull saves a series for the pull that follows an answer, if that pull can gain by it.
+func (a *readAhead) keepForNextPull(r pullSeries, by *coordinator.Serving, req *storagev1.GetRequest, got Records) {
+	held := r.bufferSlots
+	if r.buffered == nil && !isWorthReadingAhead(req, got) {
+		a.returnSeries(nil, held)
+		return
+	}
+	r.key, r.pulledAt = nextPullKeyOf(by, req, got.GetNextQueueOffset()), time.Now()
+	if r.buffered == nil {
+		r.expires, r.bufferSlots, r.needsLongRead = r.pulledAt.Add(maxPullGap), 0, recordBytes(got) > shortReadBytes/2
+	}
+	a.returnSeries(new(r), held)
+}
+
+// nextRecords returns the buffered records for one pull. It reads ahead first if there are none.
+func (r *pullSeries) nextRecords(req *storagev1.GetRequest, room Padding, from fetchFunc) (Records, error) {
+	if r.buffered == nil {
+		wide := proto.CloneOf(req)
+		wide.MaxMessages, wide.MaxBytes = shortReadMessages, shortReadBytes
+		if r.bufferSlots == longReadSlots {
+			wide.MaxMessages, wide.MaxBytes = longReadMessages, longReadBytes
+		}
+		r.codec, r.longReadsUntil = newZeroCopyCodec(), time.Now().Add(time.Duration(r.bufferSlots)*longReadTimePerSlot)
+		got, err := from(wide, grpc.ForceCodecV2(r.codec))
+		if err != nil {
+			return Records{}, err
+		}
+		r.buffered, r.expires = got.GetResponse, time.Now().Add(readAheadTTL)
+	}
+	first, rest, err := splitRecords(r.buffered, req)
+	if r.buffered = rest; rest == nil {
+		defer r.codec.free()
+	}
+	if err != nil || len(first.GetRecords()) == 0 {
+		return Records{GetResponse: first}, err
+	}
+	return copyToOneBuffer(first, room), nil
+}
+
+// takeSeries removes the series that a pull continues. It has slots if it has buffered records, or may read ahead.
+func (a *readAhead) takeSeries(key nextPullKey) pullSeries {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	r := a.series[key]
+	if r == nil {
+		return pullSeries{}
+	}
+	a.remove(r)
+	switch now := time.Now(); {
+	case now.After(r.expires):
+		return pullSeries{}
+	case r.buffered != nil: // The series keeps its slots.
+	case now.Before(r.longReadsUntil) && a.usedSlots+longReadSlots <= maxSlotsWithLongRead:
+		r.bufferSlots = longReadSlots
+	case r.needsLongRead:
+		return pullSeries{}
+	case a.usedSlots < maxSlots:
+		r.bufferSlots = 1
+	default:
+		a.outOfSlots = true
+		return pullSeries{}
+	}
+	a.usedSlots += r.bufferSlots
+	return *r
+}
+
+// returnSeries gives back the slots that a pull has held, and keeps a series for its next pull unless it is nil.
+func (a *readAhead) returnSeries(r *pullSeries, held int) {
+	if r == nil && held == 0 {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.usedSlots -= held
+	if r == nil || a.series[r.key] != nil {
+		return
+	}
+	if a.sweeper == nil {
+		a.series, a.sweeper = map[nextPullKey]*pullSeries{}, time.AfterFunc(maxPullGap, a.sweep)
+	}
+	a.series[r.key] = r
+	a.usedSlots += r.bufferSlots
+}
+
+// remove forgets a series. The caller holds the lock.
+func (a *readAhead) remove(r *pullSeries) {
+	delete(a.series, r.key)
+	a.usedSlots -= r.bufferSlots
+}
+
+// sweep frees the series whose consumers have not gone on. While slots are short, a pause is enough for that.
+func (a *readAhead) sweep() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	now := time.Now()
+	for _, r := range a.series {
+		if now.After(r.expires) || a.outOfSlots && now.Sub(r.pulledAt) >= maxPullGap {
+			a.remove(r)
+		}
+	}
+	a.outOfSlots = false
+	if len(a.series) == 0 {
+		a.series, a.sweeper = nil, nil
+	} else {
+		a.sweeper.Reset(maxPullGap)
+	}
+}
+
+// isWorthReadingAhead reports whether one call could serve several pulls like this one. The records of a light queue
+// state the offsets of another queue, so split could not divide them.
+func isWorthReadingAhead(req *storagev1.GetRequest, got Records) bool {
+	if record.IsLight(req.GetTopic()) || req.GetMaxMessages() > shortReadMessages/2 {
+		return false
+	}
+	count, left := len(got.GetRecords()), got.GetMaxQueueOffset()-got.GetNextQueueOffset()
+	return count > 0 && left > int64(count) && recordBytes(got) <= min(longReadBytes/2, int(req.GetMaxBytes()))
+}
+
+// recordBytes returns the bytes of all records.
+func recordBytes(got Records) (size int) {
+	for _, raw := range got.GetRecords() {
+		size += len(raw)
+	}
+	return size
+}
+
+// splitRecords divides an answer into the part that a request has room for, and the remaining records or nil.
+func splitRecords(all *storagev1.GetResponse, req *storagev1.GetRequest) (first, rest *storagev1.GetResponse, _ error) {
+	records, count, size := all.GetRecords(), 0, 0
+	for _, raw := range records {
+		size += len(raw)
+		if count > 0 && (count == int(req.GetMaxMessages()) || size > int(req.GetMaxBytes())) {
+			break
+		}
+		count++
+	}
+	if count == len(records) {
+		return all, nil, nil
+	}
+	var following record.View
+	if err := record.Decode(records[count], &following); err != nil {
+		return nil, nil, err
+	}
+	all.Records = records[count:]
+	return &storagev1.GetResponse{
+		Status: all.GetStatus(), Records: records[:count], NextQueueOffset: following.QueueOffset,
+		MinQueueOffset: all.GetMinQueueOffset(), MaxQueueOffset: all.GetMaxQueueOffset(), EpochId: all.GetEpochId(),
+	}, all, nil
+}

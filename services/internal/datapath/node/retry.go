@@ -1,0 +1,192 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/packedbatch"
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/pkg/turn"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
+)
+
+const (
+	// defaultTimeout bounds a put whose context has no deadline.
+	defaultTimeout = 10 * time.Second
+	// maxRequeues is how often a node may reject a put because an earlier put of its sender has failed. The put then
+	// waits until the earlier ones have ended. Otherwise a node that refuses everything, as with a full disk, would get
+	// all waiting puts again for each of them.
+	maxRequeues = 3
+)
+
+// putRetrier tries one put until it has an outcome, in the goroutine of its caller.
+type putRetrier struct {
+	*Appender
+	put          Put
+	masterSearch client.Search
+	lastErr      error // It is the error of the last try that has failed.
+	mayBeStored  bool  // One of the failed tries may be stored.
+
+	requeuedBy string // It is the last node that has made the put queue again.
+	requeues   int    // It counts how often that node has done so.
+}
+
+// run tries the put until it has an outcome. first is a try that has already ended, or nil.
+func (r *putRetrier) run(ctx context.Context, first *Try) ([]*client.Result, error) {
+	if _, bounded := ctx.Deadline(); !bounded {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, defaultTimeout)
+		defer cancel()
+	}
+	if count := len(r.put.Messages); count > packedbatch.MaxUnpacked {
+		// The put waits for the earlier ones first, or it could hold the memory for which one of them waits.
+		if r.put.OrderTicket.Await(ctx, nil) != nil ||
+			r.largeBatchSlots.Acquire(ctx, packedbatch.Weight(count)) != nil {
+			return nil, asCallError(ctx.Err())
+		}
+		defer r.largeBatchSlots.Release(packedbatch.Weight(count))
+	}
+	r.masterSearch = r.storages.Search(ctx, r.put.RetryPolicy != NoRetry)
+	defer r.masterSearch.End(ctx)
+	results, err := r.tryUntilDone(ctx, first)
+	if err != nil && r.mayBeStored {
+		err = client.ErrOutcomeUnknown.Wrap(err)
+	}
+	return results, err
+}
+
+func (r *putRetrier) tryUntilDone(ctx context.Context, t *Try) (_ []*client.Result, err error) {
+	for ; ; t = nil {
+		if t == nil {
+			if t, err = r.try(ctx); err != nil {
+				return nil, cmp.Or(r.lastErr, err)
+			}
+		}
+		switch {
+		case t.err == nil && r.mayBeStored && !client.Stored(t.results[0].GetStatus()):
+			reason := client.StatusName(t.results[0].GetStatus())
+			return nil, errdefs.New(errdefs.FailedPrecondition, reason, "a later try was refused")
+		case t.err == nil:
+			return t.results, nil
+		case errors.Is(t.err, errNotQueued):
+		case errors.Is(t.err, sendgroup.ErrNotNext), errors.Is(t.err, errNoSendGroups):
+			r.countRequeue(t.addr)
+		default:
+			if err = r.prepareRetry(ctx, t); err != nil {
+				return nil, err
+			}
+		}
+	}
+}
+
+// countRequeue records that a node has not stored the put, for no fault of the put's own.
+func (r *putRetrier) countRequeue(addr string) {
+	r.put.OrderTicket.TurnBack()
+	if r.requeuedBy != addr {
+		r.requeuedBy, r.requeues = addr, 0
+	}
+	if r.requeues++; r.requeues >= maxRequeues {
+		r.put.OrderTicket.Repeat()
+	}
+}
+
+// prepareRetry returns nil when the next try may begin, and else the error of the put.
+func (r *putRetrier) prepareRetry(ctx context.Context, t *Try) error {
+	r.put.OrderTicket.Repeat()
+	failure := r.storages.Judge(t.addr, t.err, t.wasSent)
+	r.lastErr = failure.Err
+	if t.answerLost || failure.MayBeStored {
+		r.mayBeStored, r.put.mayBeStored = true, r.put.putID != 0
+		failure.Passes = r.put.RetryPolicy == RetryEvenIfUnknown
+	}
+	switch {
+	case !failure.Passes:
+		return r.lastErr
+	case r.put.OrderTicket.Behind(): // A sender's first put searches for the master, and the others follow it.
+		return nil
+	}
+	return r.masterSearch.Next(ctx, t.addr, r.lastErr)
+}
+
+// try makes one try at the node that is taken for the master. An error says that none could begin.
+func (r *putRetrier) try(ctx context.Context) (*Try, error) {
+	l, err := r.awaitEarlierPuts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := l.closeReason(); errors.Is(err, errNoSendGroups) {
+		return r.tryUnary(ctx, l.addr)
+	}
+	done := make(tryWaiter)
+	t := &Try{listener: done, addr: l.addr}
+	t.prepare(ctx, &r.put)
+	if len(l.enqueue([]*Try{t})) == 0 {
+		l.awaitTry(ctx, done)
+	} else if _, t.err = l.closeReason(); t.err == nil {
+		t.err = errNotQueued
+	}
+	return t, nil
+}
+
+// awaitEarlierPuts returns the link on which the put can follow the earlier puts of its sender.
+func (r *putRetrier) awaitEarlierPuts(ctx context.Context) (*link, error) {
+	shard := int(r.put.ShardKey % r.linksPerStorage)
+	if r.put.isLarge() {
+		shard = largePutShard
+	}
+	began := time.Now()
+	for awaited := (*link)(nil); ctx.Err() == nil; {
+		l, err := r.linkToMaster(shard)
+		if err != nil {
+			return nil, err
+		}
+		if r.lastErr != nil || awaited != nil && awaited.addr != l.addr {
+			r.masterSearch.Waited(began, r.lastErr, nil)
+		}
+		if l == awaited || !r.put.OrderTicket.Behind() {
+			return l, nil
+		}
+		r.put.OrderTicket.To(l.addr)
+		if awaited = l; errors.Is(r.put.OrderTicket.AwaitOrMove(ctx, l), turn.ErrMoved) {
+			awaited = nil
+			r.masterSearch.Waited(began, r.lastErr, nil)
+		}
+	}
+	err := asCallError(ctx.Err())
+	r.masterSearch.Waited(began, r.lastErr, err)
+	return nil, err
+}
+
+// tryUnary makes one try by a call of Put or PutBatch, for a storage that refuses SendGroups.
+func (r *putRetrier) tryUnary(ctx context.Context, addr string) (*Try, error) {
+	r.put.OrderTicket.To(addr)
+	if err := r.put.OrderTicket.Await(ctx, nil); err != nil {
+		return nil, asCallError(err)
+	}
+	t := &Try{addr: addr}
+	t.prepare(ctx, &r.put)
+	messages := make([]*client.Message, len(t.send.Messages))
+	for i := range messages {
+		m := t.send.Messages[i].Proto()
+		m.QueueId, m.Routed = &t.send.Queue, new(true)
+		if t.send.PutID != 0 {
+			m.PutId = new(t.send.PutID + uint64(i))
+		}
+		if t.send.FirstTryMillis != 0 {
+			m.Repeat = &storagev1.Repeat{FirstTryTimestamp: t.send.FirstTryMillis, AgeMs: t.send.AgeMillis}
+		}
+		messages[i] = m
+	}
+	if !trace.SpanFromContext(ctx).IsRecording() {
+		ctx = tracing.Untraced(ctx)
+	}
+	t.results, t.wasSent, t.err = r.storages.PutAt(turn.With(ctx, r.put.OrderTicket), addr, messages, t.send.IsBatch)
+	return t, nil
+}

@@ -1,0 +1,105 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc/status"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/pkg/turn"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
+)
+
+// Outcomes of a try that never leave this package.
+var (
+	errNotQueued    = errors.New("the put has to wait for its turn, or for another link")
+	errNoSendGroups = errors.New("the storage takes no groups from this proxy")
+)
+
+// Try is one try of a put at one node. It belongs to its link until the TryListener gets it back.
+type Try struct {
+	// CallerData is any value by which the caller of StartFirstTries finds its request again.
+	CallerData any
+
+	ctx            context.Context //nolint:containedctx // No goroutine waits for a try.
+	send           sendgroup.Send
+	estimatedBytes int // It estimates the bytes of the try in a group.
+	orderTicket    *turn.Turn
+	listener       TryListener
+	// The spans are nil unless the trace is recorded.
+	span, putSpan   trace.Span
+	claimedByAppend bool // Append has taken it over.
+
+	addr       string
+	wasSent    bool // It may have reached the storage.
+	answerLost bool // Its link has ended without an answer to it.
+	results    []*client.Result
+	err        error
+}
+
+// TryListener gets the outcomes of the tries that it has started. It must be comparable.
+type TryListener interface {
+	// Tried takes tries that have ended. It must not wait, or keep the list.
+	Tried(tries []*Try)
+}
+
+// tryWaiter is the TryListener of a single try.
+type tryWaiter chan struct{}
+
+func (w tryWaiter) Tried([]*Try) { close(w) }
+
+// Confirmed reports whether a try has ended with PUT_OK. The storage then no longer reads its messages.
+func (t *Try) Confirmed() bool { return t.err == nil && t.results[0].GetStatus() == client.StatusOK }
+
+// AwaitsAppend reports whether t is a started try that has not been passed to Append yet. It may be nil.
+func (t *Try) AwaitsAppend() bool { return t != nil && !t.claimedByAppend }
+
+func (t *Try) prepare(ctx context.Context, p *Put) {
+	t.ctx, t.orderTicket, t.estimatedBytes = ctx, p.OrderTicket, p.estimatedBytes()
+	t.send = sendgroup.Send{Messages: p.Messages, IsBatch: p.IsBatch(), Queue: p.Queue, PutID: p.putID}
+	t.send.Deadline, _ = ctx.Deadline()
+	if p.mayBeStored {
+		t.send.FirstTryMillis, t.send.AgeMillis = p.firstTryAt.UnixMilli(), time.Since(p.firstTryAt).Milliseconds()
+	}
+}
+
+// setQueued records that a link has taken the try.
+func (t *Try) setQueued(addr string, number, after uint64) {
+	t.addr, t.send.Number, t.send.Predecessor = addr, number, after
+	if parent := trace.SpanFromContext(t.ctx); parent.IsRecording() {
+		ctx, span := t.send.StartSpan(t.ctx, parent.TracerProvider(), trace.SpanKindClient)
+		span.SetAttributes(tracing.Server(addr)...)
+		t.span, t.send.TraceParent = span, tracing.Parent(ctx)
+	}
+}
+
+// failIfContextEnded fails the try if its context has ended, and reports that.
+func (t *Try) failIfContextEnded() bool {
+	err := t.ctx.Err()
+	if err != nil {
+		t.err = asCallError(err)
+	}
+	return err != nil
+}
+
+// asCallError returns the error of a context as a gRPC call would.
+func asCallError(err error) error { return grpcx.FromStatus(status.FromContextError(err).Err()) }
+
+// notifyListeners gives ended tries back to their senders, with one call for adjacent tries of a sender.
+func notifyListeners(tries []*Try) {
+	from := 0
+	for i, t := range tries {
+		if t.span != nil {
+			tracing.End(t.span, t.err)
+		}
+		if i+1 == len(tries) || tries[i+1].listener != t.listener {
+			t.listener.Tried(tries[from : i+1])
+			from = i + 1
+		}
+	}
+}

@@ -1,0 +1,210 @@
+package classic
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+)
+
+// SetRefusingConns ends all connections and refuses new ones, until it is called with false. Clients turn to their next
+// name server only when they have no connection to this one.
+func (s *Server) SetRefusingConns(on bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.refusesConns = on; !on {
+		return
+	}
+	for c := range s.conns {
+		go c.close() // Closing a TLS connection may block.
+	}
+}
+
+// ReconnectClients ends the connections, so that clients try their other addresses. It refuses no new connection, as
+// that could fail the start of a consumer which has no other proxy left.
+func (s *Server) ReconnectClients() {
+	now := s.isolationNow()
+	for _, c := range s.connections() {
+		if !c.goRouteHistory.shouldKeepConn(now) && !c.isNeededForJavaRoute(now) {
+			go c.close() // Closing a TLS connection may block.
+		}
+	}
+}
+
+// ReconnectProducers ends the idle connections that have sent and never pulled, if they may have come through a load
+// balancer. An isolated proxy stays in its balancer, but their next connection may arrive at another proxy.
+func (s *Server) ReconnectProducers() {
+	if !slices.ContainsFunc(s.brokers, func(b *Broker) bool { return b.advertisedAddr != "" }) {
+		return
+	}
+	for _, c := range s.connections() {
+		c.mu.Lock()
+		if c.routeState.hasSentMessages && !c.routeState.hasPulled && c.runningRequests == 0 && !c.writing &&
+			!c.isOnInternalPort() {
+			go c.close() // Closing a TLS connection may block.
+		}
+		c.mu.Unlock()
+	}
+}
+
+const (
+	// goRouteTimeout is a little more than the time after which the Go client asks its next name server.
+	goRouteTimeout = 7 * time.Second
+	// skippedRoundGap is a pause between route requests which shows that another name server has answered meanwhile.
+	skippedRoundGap = 55 * time.Second
+	// nameServerCycle is the time within which a client with other name servers shows a skippedRoundGap again.
+	nameServerCycle = 2 * time.Minute
+	// maxStartupRequests bounds the requests that a starting process makes until it has tried each name server once. A
+	// process numbers all its requests with one counter.
+	maxStartupRequests = 8
+)
+
+var errRouteWithheld = errors.Join(errNotLogged, errors.New("this proxy reaches too few nodes to know the route"))
+
+// awaitGoClientTimeout returns an error once the client has turned to its next name server. After a timely error, a
+// producer without a route would take TBW102's route there, and so send its keys to other queues.
+func (c *conn) awaitGoClientTimeout() error {
+	select {
+	case <-time.After(goRouteTimeout):
+	case <-c.closed:
+	case <-c.server.stopping:
+	}
+	return errRouteWithheld
+}
+
+// isolationState says whether the proxy was recently cut off from the nodes, and is alone (reaches no other proxy).
+type isolationState struct {
+	checkedAt                        time.Time
+	recentlyIsolated, reachesNoProxy bool
+}
+
+func (s *Server) isolationNow() isolationState {
+	return isolationState{time.Now(), s.core.RecentlyIsolated(), s.opts.IsIsolatedFromPeers()}
+}
+
+// goRouteHistory is what a Go client's requests for routes show about it. That client asks all its name servers in
+// turn, so it does not stay away from an isolated proxy.
+type goRouteHistory struct {
+	mu                            sync.Mutex
+	predatesIsolation, isConsumer bool
+	// clientWasRunning says that the first request came early in this isolation, and not from a starting client.
+	clientWasRunning bool
+	// These are the times of the first and the last request since the proxy is alone, and of the last skipped round.
+	firstAskedAt, lastAskedAt, skippedRoundAt time.Time
+}
+
+// withholdsRoute records a request, and reports whether the client is better off without this proxy's route.
+func (g *goRouteHistory) withholdsRoute(topic string, number int32, now isolationState) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.isConsumer = g.isConsumer || isRetryTopic(topic)
+	g.predatesIsolation = g.predatesIsolation || !now.recentlyIsolated
+	isStarting := 0 <= number && number < maxStartupRequests
+	g.clientWasRunning = now.recentlyIsolated && (g.clientWasRunning || g.lastAskedAt.IsZero() && !isStarting)
+	switch {
+	case !now.reachesNoProxy:
+		g.firstAskedAt, g.skippedRoundAt = time.Time{}, time.Time{}
+	case g.firstAskedAt.IsZero():
+		g.firstAskedAt = now.checkedAt
+	case now.checkedAt.Sub(g.lastAskedAt) >= skippedRoundGap:
+		g.skippedRoundAt = now.checkedAt
+	}
+	g.lastAskedAt = now.checkedAt
+	return g.hasBetterRoute(now)
+}
+
+// hasBetterRoute is true for a producer with a route from before the isolation, and for any client that reaches a name
+// server which this proxy does not. It needs the lock.
+func (g *goRouteHistory) hasBetterRoute(now isolationState) bool {
+	return now.recentlyIsolated && g.predatesIsolation && !g.isConsumer ||
+		now.checkedAt.Sub(g.skippedRoundAt) < nameServerCycle
+}
+
+// wantsSilentMaster reports whether the route is to name a silent master, as RocketMQ's name server would. The client
+// is probably a producer that asks here in its turn. It is not refused, because its process may be starting a consumer.
+func (g *goRouteHistory) wantsSilentMaster() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.clientWasRunning && !g.isConsumer
+}
+
+// shouldKeepConn reports whether the connection shows, or may soon show, that its client has a better route.
+func (g *goRouteHistory) shouldKeepConn(now isolationState) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.hasBetterRoute(now) || now.checkedAt.Sub(g.firstAskedAt) < nameServerCycle
+}
+
+// The Java client 5 connects to its name server again within 3 s, and turns to the next one only if it has no
+// connection when it needs a route. So ReconnectClients does not take it away from an isolated proxy.
+
+// firstJava5Version is the version 5.0.0 of the Java client.
+const firstJava5Version = 413
+
+// routeRoundGap is the time after which a repeated route request is a periodic refresh, and not part of a start.
+const routeRoundGap = 20 * time.Second
+
+func (r *Request) fromJava5Client() bool {
+	return r.Language == frame.Java && r.Version >= firstJava5Version
+}
+
+// javaRouteHistory is what the route requests of a Java client 5 show about that client.
+type javaRouteHistory struct {
+	predatesIsolation, isConsumer bool
+	// proxyWasAlone says that the proxy was alone at the last request.
+	proxyWasAlone bool
+	// A client that knows its name server by a host name works on a second connection. On this one, only its repeated
+	// request for firstTopic shows that it has a route.
+	firstTopic   string
+	firstAskedAt time.Time
+	// hasSecondTopic says that the client has a second topic, for which it could ask another name server.
+	hasSecondTopic bool
+}
+
+// withholdJavaRoute records a request for a route, and reports whether it is refused. The client then keeps the route
+// that it has. If it works at this proxy, its connection ends, so that it asks its next name server for its next topic.
+func (c *conn) withholdJavaRoute(topic string, now isolationState) bool {
+	c.mu.Lock()
+	r := &c.routeState
+	r.javaHistory.predatesIsolation = r.javaHistory.predatesIsolation || !now.recentlyIsolated
+	r.javaHistory.isConsumer = r.javaHistory.isConsumer || isRetryTopic(topic)
+	r.javaHistory.proxyWasAlone = now.reachesNoProxy
+	if r.javaHistory.firstTopic == "" {
+		r.javaHistory.firstTopic, r.javaHistory.firstAskedAt = topic, now.checkedAt
+	}
+	r.javaHistory.hasSecondTopic = r.javaHistory.hasSecondTopic || topic != r.javaHistory.firstTopic
+	repeats := topic == r.javaHistory.firstTopic && now.checkedAt.Sub(r.javaHistory.firstAskedAt) >= routeRoundGap
+	hasBetter, mustMove := r.javaHasBetterRoute(now), r.javaNeedsOtherProxy() || repeats && r.javaOnlyFetchedRoutes(now)
+	c.mu.Unlock()
+	if mustMove && !hasBetter {
+		c.close()
+	}
+	return hasBetter || mustMove
+}
+
+// isNeededForJavaRoute reports whether withholdJavaRoute needs the connection for the client's next request.
+func (c *conn) isNeededForJavaRoute(now isolationState) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.routeState.javaHasBetterRoute(now) || c.routeState.javaNeedsOtherProxy() ||
+		c.routeState.javaOnlyFetchedRoutes(now)
+}
+
+// javaHasBetterRoute is true for a producer whose route from before the isolation names another proxy.
+func (r *clientRoutes) javaHasBetterRoute(now isolationState) bool {
+	routedHere := r.routeUsed || now.checkedAt.Sub(r.lastRoutedByProxy[""]) < routeLifetime
+	return now.recentlyIsolated && r.javaHistory.predatesIsolation && !r.javaHistory.isConsumer && !routedHere
+}
+
+// javaNeedsOtherProxy reports whether the client works at a proxy that is alone, and so should try another name server.
+func (r *clientRoutes) javaNeedsOtherProxy() bool {
+	return r.javaHistory.proxyWasAlone && (r.hasSentMessages || r.hasPulled)
+}
+
+// javaOnlyFetchedRoutes is true at a proxy that is alone, for a connection that has only fetched routes to this proxy.
+func (r *clientRoutes) javaOnlyFetchedRoutes(now isolationState) bool {
+	return now.reachesNoProxy && r.javaHistory.hasSecondTopic && !r.hasSentMessages && !r.hasPulled &&
+		now.checkedAt.Sub(r.lastRoutedByProxy[""]) < routeLifetime
+}

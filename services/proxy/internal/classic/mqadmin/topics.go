@@ -1,0 +1,222 @@
+package mqadmin
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// This file has the requests that describe the cluster and its topics. Tools add up the answers of a route's addresses.
+
+// maxTimestampedQueues bounds the queues for which topicStats reads the store time of the last message.
+const maxTimestampedQueues = 256
+
+func (h *Handlers) clusterInfo(ctx context.Context, r *request) (answer, error) {
+	brokers := object{}
+	for _, b := range h.brokers {
+		brokers[b.Name] = r.BrokerData(ctx, b)
+	}
+	return classic.JSONAnswer(object{
+		"brokerAddrTable": brokers, "clusterAddrTable": object{h.options.ClusterName: slices.Sorted(maps.Keys(brokers))},
+	})
+}
+
+// topicList leaves out the broker groups that do not answer, as a name server does, unless none does.
+func (h *Handlers) topicList(ctx context.Context, r *request) (answer, error) {
+	lists, errs := route.AskAll(h.server.ReachableBrokers(), func(b *broker) (names []string, _ error) {
+		err := b.ConfigClient().Topics().List(ctx, "", func(t *config.Topic) error {
+			if maySee(r, rights.Topic(t.GetName())) {
+				names = append(names, t.GetName())
+			}
+			return nil
+		})
+		return names, err
+	})
+	if err := cmp.Or(errs...); err != nil {
+		return answer{}, err
+	}
+	names := append([]string{}, slices.Concat(lists...)...)
+	slices.Sort(names)
+	return classic.JSONAnswer(object{"topicList": slices.Compact(names)})
+}
+
+// topicTable shows the type MIXED, which auto-created topics have, as NORMAL. The Dashboard lists no MIXED topic.
+func (h *Handlers) topicTable(ctx context.Context, r *request) (answer, error) {
+	a, err := h.exportTable(ctx, r, configsyncv1.Kind_KIND_TOPICS, rights.Topic)
+	a.Body = bytes.ReplaceAll(a.Body, []byte(`"message.type":"MIXED"`), []byte(`"message.type":"NORMAL"`))
+	return a, err
+}
+
+func (h *Handlers) groupTable(ctx context.Context, r *request) (answer, error) {
+	return h.exportTable(ctx, r, configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS, rights.Group)
+}
+
+// exportTable answers with the topic or group table in the format of RocketMQ's config file.
+func (h *Handlers) exportTable(
+	ctx context.Context, r *request, kind config.Kind, resource func(string) rights.Resource,
+) (answer, error) {
+	tables := r.Broker().ConfigClient()
+	if r.Err != nil {
+		return answer{}, r.Err
+	}
+	master, err := tables.FindMaster(ctx)
+	if err != nil {
+		return answer{}, err
+	}
+	admin, err := tables.Admin(master)
+	if err != nil {
+		return answer{}, err
+	}
+	files, err := admin.Export(ctx, kind)
+	if err != nil || len(files) == 0 {
+		return answer{}, cmp.Or(err, classic.Refuse(classic.SystemError, "config sync has sent no table"))
+	}
+	if r.Caller.May(rights.Get, h.core.Gate.ClusterResource) {
+		return answer{Body: files[0].Data}, nil
+	}
+	body, err := keepVisibleEntries(files[0].Data, func(name string) bool { return maySee(r, resource(name)) })
+	return answer{Body: body}, err
+}
+
+// keepVisibleEntries keeps a table's version and the shown entries. The file's other parts would reveal hidden names.
+func keepVisibleEntries(file []byte, shown func(name string) bool) ([]byte, error) {
+	in, out := fastjson.NewReader(file), fastjson.NewWriter(nil, false)
+	pass := func(key string) error {
+		raw, err := in.Raw()
+		out.Key(key)
+		out.Raw(raw)
+		return err
+	}
+	out.Begin()
+	err := in.Object(func(key []byte) error {
+		switch part := string(key); part {
+		case "dataVersion":
+			return pass(part)
+		case "topicConfigTable", "subscriptionGroupTable":
+			out.Key(part)
+			out.Begin()
+			defer out.End()
+			return in.Object(func(name []byte) error {
+				if shown(string(name)) {
+					return pass(string(name))
+				}
+				return in.Skip()
+			})
+		}
+		return in.Skip()
+	})
+	out.End()
+	return out.Bytes(), err
+}
+
+// queueDataByBroker returns a topic's queue data in the request's broker groups. It fails if none has the topic.
+func (h *Handlers) queueDataByBroker(
+	ctx context.Context, r *request, topic string,
+) (map[*broker]route.QueueData, error) {
+	brokers := r.TargetBrokers()
+	if r.Err != nil {
+		return nil, r.Err
+	}
+	t, err := h.core.CurrentTopic(ctx, topic)
+	byBroker := map[*broker]route.QueueData{}
+	for _, b := range brokers {
+		if data, there := t.QueuesAt(b.Broker); there {
+			byBroker[b] = data
+		}
+	}
+	if err == nil && len(byBroker) == 0 {
+		err = route.ErrNoTopic.With("topic", topic)
+	}
+	return byBroker, err
+}
+
+func (h *Handlers) topicConfig(ctx context.Context, r *request) (answer, error) {
+	byBroker, err := h.queueDataByBroker(ctx, r, r.RequiredField("topic"))
+	if err != nil {
+		return answer{}, err
+	}
+	t := byBroker[h.brokers[slices.IndexFunc(h.brokers, func(b *broker) bool { return byBroker[b].Config != nil })]].Config
+	attributes := map[string]string{}
+	maps.Copy(attributes, t.GetAttributes())
+	return classic.JSONAnswer(object{
+		"topicName": t.GetName(), "readQueueNums": t.GetReadQueues(), "writeQueueNums": t.GetWriteQueues(),
+		"perm": t.GetPerm(), "topicSysFlag": t.GetSysFlag(), "order": t.GetOrder(), "attributes": attributes,
+		"topicFilterType": strings.TrimPrefix(t.GetFilterType().String(), filterTypePrefix),
+	})
+}
+
+func (h *Handlers) topicStats(ctx context.Context, r *request) (answer, error) {
+	topic := r.RequiredField("topic")
+	byBroker, err := h.queueDataByBroker(ctx, r, topic)
+	if err != nil {
+		return answer{}, err
+	}
+	var table classic.OffsetTable
+	for b, data := range byBroker {
+		ends, err := queueBounds(ctx, b, topic)
+		for id := range max(data.Config.GetReadQueues(), data.Config.GetWriteQueues()) {
+			var last int64
+			if err == nil && id < maxTimestampedQueues {
+				last, err = b.StoreTime(ctx, topic, id, ends[id].max-1)
+			}
+			table.Add(b.Queue(topic, id),
+				object{"minOffset": ends[id].min, "maxOffset": ends[id].max, "lastUpdateTimestamp": last})
+		}
+		if err != nil {
+			return answer{}, err
+		}
+	}
+	tps, err := meanMessageRate(ctx, slices.Collect(maps.Keys(byBroker)), storedMessages, topic, "")
+	return table.Answer(fmt.Sprintf(`"topicPutTps":%.2f,`, tps)), err
+}
+
+// bounds are the first and the next offset of a queue.
+type bounds struct{ min, max int64 }
+
+// queueBounds returns the bounds of a topic's queues, by id.
+func queueBounds(ctx context.Context, b *broker, topic string) (map[int32]bounds, error) {
+	all := map[int32]bounds{}
+	for req := (&storagev1.ListQueuesRequest{Topic: topic}); ; {
+		resp, err := fetchQueuePage(ctx, b, req)
+		for _, q := range resp.GetQueues() {
+			all[q.GetQueueId()] = bounds{client.Oldest(q), q.GetMaxQueueOffset()}
+		}
+		req.PageToken = resp.GetNextPageToken()
+		if req.GetPageToken() == "" {
+			return all, err
+		}
+	}
+}
+
+func (h *Handlers) groupsOfTopic(ctx context.Context, r *request) (answer, error) {
+	topic, names := r.RequiredField("topic"), []string{}
+	if r.Err != nil {
+		return answer{}, r.Err
+	}
+	for _, b := range h.server.ReachableBrokers() { // tools ask only one address
+		err := b.ConfigClient().Offsets().Lag(ctx, "", topic, func(lag *config.Lag) error {
+			if lag.GetTopic() == topic && maySee(r, rights.Group(lag.GetGroup())) {
+				names = append(names, lag.GetGroup())
+			}
+			return nil
+		})
+		if err != nil {
+			return answer{}, err
+		}
+	}
+	slices.Sort(names)
+	return classic.JSONAnswer(object{"groupList": slices.Compact(names)})
+}

@@ -1,0 +1,41 @@
+package classic
+
+import (
+	"testing"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+)
+
+func TestAQueueIsMutedOnlyWhileNoPullWaitsThere(t *testing.T) {
+	e, q, woken := &queueEnds{queues: map[queue]*queueEnd{}}, queue{"T", 0}, 0
+	f := e.newWatcher(func(pulls []*pull) { woken += len(pulls) })
+	grow := func() {
+		for n := range int64(2 * muteAfterChanges) {
+			f.Changed([]*storagev1.Queue{{Topic: "T", MaxQueueOffset: n}}, false)
+		}
+	}
+	if grow(); !f.takeMuteRequest().GetMuted() {
+		t.Error("a queue without pulls is not muted")
+	}
+	p := &pull{groupQueue: groupQueue{queue: q}, parkState: parkState{cursor: &cursor{queueEnd: e.getOrCreate(q)}}}
+	e.addWaitingPull(p)
+	p.wakeState.Store(stateParked)
+	grow()
+	if req := f.takeMuteRequest(); req == nil || req.GetMuted() || woken != 1 {
+		t.Errorf("with a pull the request is %v, and %d pulls are woken", req, woken)
+	}
+	f.End()
+	if grow(); e.areCurrent || p.cursor.queueEnd.max != 0 {
+		t.Error("a stream that has ended still sets bounds")
+	}
+}
+
+// A query or a commit of an offset makes a cursor for any name, and an end would outlive its connection.
+func TestACursorWithoutAPullLeavesNoEnd(t *testing.T) {
+	b := &Broker{queueEnds: queueEnds{queues: map[queue]*queueEnd{}}}
+	c := &conn{server: &Server{core: new(core.Core), opts: Options{MaxMemory: 1 << 20}}}
+	if _, err := c.getOrCreateCursor(groupQueue{b, "G", queue{"unknown", 0}}); err != nil || len(b.queueEnds.queues) > 0 {
+		t.Errorf("the broker group keeps %d ends, and the error is %v", len(b.queueEnds.queues), err)
+	}
+}

@@ -1,0 +1,120 @@
+package classic
+
+import (
+	"encoding/binary"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
+)
+
+// Properties (RocketMQ: MessageConst).
+const (
+	propProducerGroup = "PGROUP"
+	propOriginID      = "ORIGIN_MESSAGE_ID"
+	propReplyTo       = "REPLY_TO_CLIENT"
+	propRegion        = "MSG_REGION"
+	propCluster       = "CLUSTER"
+	// propReceipt names one delivery in POP mode. If a forwarded message kept it, the wrong one would be acknowledged.
+	propReceipt = "POP_CK"
+
+	region = "DefaultRegion"
+)
+
+const (
+	// BodyFlags are the bits of a system flag that describe the body and the tag.
+	BodyFlags = 0x703
+	// batchMessageCost is the memory in bytes that each message of a batch needs for its result, its id and its struct.
+	batchMessageCost = 512
+)
+
+// fewProperties is how many properties are checked for a repeated name without a map.
+const fewProperties = 16
+
+func checkPropertiesSize(text string) error {
+	if len(text) > record.MaxProperties {
+		return errdefs.Invalid("properties", "have %d bytes, more than the %d allowed", len(text), record.MaxProperties).
+			WithRemedy("put long values into the body")
+	}
+	return nil
+}
+
+// parseProperties leaves out what only the storage may set, and what would make a put slower without changing it. Of a
+// repeated name the last value counts. Invalid UTF-8 is replaced, as in RocketMQ.
+func parseProperties(text string) ([]byte, error) {
+	if !utf8.ValidString(text) {
+		text = strings.ToValidUTF8(text, string(utf8.RuneError))
+	}
+	if err := checkPropertiesSize(text); err != nil {
+		return nil, err
+	}
+	props, names, mayRepeat := make([]byte, 0, len(text)+1), make([]string, 0, fewProperties), false
+	for pair := range strings.SplitSeq(text, "\x02") {
+		switch name, value, _ := strings.Cut(pair, "\x01"); {
+		case name == "", value == "", name == rocketmq.PropertySender, name == "TANDEM_DUE_MS", name == propReceipt,
+			name == rocketmq.PropertySerial:
+		case name == record.PropertyWait && value != "false":
+		case name == record.PropertyDelay && value == "0":
+		case name != record.PropertyCRC32:
+			props = record.AppendProperty(props, name, value)
+			mayRepeat = mayRepeat || len(names) == fewProperties || slices.Contains(names, name)
+			if !mayRepeat {
+				names = append(names, name)
+			}
+		}
+	}
+	if mayRepeat {
+		props = sendgroup.EncodeProperties(sendgroup.DecodeProperties(props))
+	}
+	return props, nil
+}
+
+// A message of a batch is: its size, two unused numbers, its flag, its body and its properties, the last two after
+// their lengths. These are the sizes of what comes before the body, and before the properties.
+const batchItemHead, propsLengthSize = 20, 2
+
+// countBatch checks the sizes in a batch, and returns the number of its messages.
+func countBatch(body []byte) (count int, _ error) {
+	for at := 0; at < len(body) || at == 0; count++ {
+		item := body[at:]
+		if len(item) < batchItemHead+propsLengthSize {
+			return 0, errdefs.Invalid("body", "the batch has no complete message at byte %d", at)
+		}
+		size, bodyEnd := int64(binary.BigEndian.Uint32(item)), batchItemHead+int64(binary.BigEndian.Uint32(item[16:]))
+		propsAt := bodyEnd + propsLengthSize
+		if size > int64(len(item)) || propsAt > size || propsAt+int64(binary.BigEndian.Uint16(item[bodyEnd:])) != size {
+			return 0, errdefs.Invalid("body", "the sizes of the batch's message at byte %d do not add up", at)
+		}
+		at += int(size)
+	}
+	return count, nil
+}
+
+// parseBatch reads the messages of a batch, if reserve has the memory for them.
+func parseBatch(body []byte, reserve func(bytes int) error) ([]node.Message, error) {
+	count, err := countBatch(body)
+	if err == nil {
+		err = reserve(count * batchMessageCost)
+	}
+	if err != nil {
+		return nil, err
+	}
+	messages := make([]node.Message, count)
+	for i := range messages {
+		size, bodyEnd := binary.BigEndian.Uint32(body), batchItemHead+binary.BigEndian.Uint32(body[16:])
+		props, err := parseProperties(string(body[bodyEnd+propsLengthSize : size]))
+		if err != nil {
+			return nil, err
+		}
+		messages[i] = node.Message{
+			Flag: int32(binary.BigEndian.Uint32(body[12:])), Body: body[batchItemHead:bodyEnd], Properties: props,
+		}
+		body = body[size:]
+	}
+	return messages, nil
+}

@@ -1,0 +1,199 @@
+package peers
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/network"
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// stopReportTimeout is how long a config sync node that does not answer holds up the proxy's stop.
+const stopReportTimeout = 300 * time.Millisecond
+
+// Announcer represents this proxy among the others. It implements DiscoveryService, reports to the config sync nodes,
+// and keeps the other proxies' reports.
+type Announcer struct {
+	clusterv1.UnimplementedDiscoveryServiceServer
+
+	// Host and Listen identify the proxy.
+	Host, Listen, Version string
+	StartedAt             time.Time
+	Cluster               *route.Cluster
+	// ClassicAddresses has the host:port at which classic clients reach each broker group here, where that is known.
+	ClassicAddresses map[string]string
+	// RecentlyHitLimits returns the limits that the proxy has lately reached. It may be nil.
+	RecentlyHitLimits func() []*clusterv1.Limit
+	// HasAdvertisedAddress reports whether a broker group's classic address is from classic.advertise.
+	HasAdvertisedAddress func(broker string) bool
+	// RouteMode is the key classic.routes.
+	RouteMode clusterv1.ClassicRoutes
+	// LocalStorage is the storage in this process. It is nil if the proxy is a separate service.
+	LocalStorage *clusterv1.Node
+	// Ready is the proxy's health check.
+	Ready func(context.Context) error
+	// DescribeClassicPorts describes the classic ports and their clients. It is called once a second.
+	DescribeClassicPorts func() *clusterv1.ClassicAccess
+	// ExpiringCertificates returns the expiring certificates of the proxy. It may be nil.
+	ExpiringCertificates func() []*clusterv1.ExpiringCertificate
+
+	log                  *slog.Logger
+	network              *network.Network
+	draining             atomic.Bool
+	stopBegun            chan struct{}
+	cachedClassicPorts   atomic.Pointer[clusterv1.ClassicAccess] // It is the last result of DescribeClassicPorts.
+	peerReports          reportCache
+	askedConfigSyncCount atomic.Int32 // It counts the config sync nodes that were asked once.
+	cachedView           atomic.Pointer[datedView]
+	// WatchMasters sets these three.
+	cutOffFromMaster, isolated, hearsNoPeer atomic.Bool
+}
+
+// NewAnnouncer makes an announcer. The caller sets the other exported fields before it is used.
+func NewAnnouncer(c *route.Cluster, n *network.Network, log *slog.Logger) *Announcer {
+	return &Announcer{Cluster: c, network: n, log: log, stopBegun: make(chan struct{})}
+}
+
+// BeginStop takes the proxy out of the shared routes, and tells the other proxies at once. It waits a moment for their
+// latest reports, as its successor may have only just started. It is called once.
+func (a *Announcer) BeginStop(ctx context.Context) {
+	a.draining.Store(true)
+	close(a.stopBegun)
+	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), stopReportTimeout)
+	defer cancel()
+	var calls sync.WaitGroup
+	for _, b := range a.Cluster.Brokers() {
+		for _, addr := range b.Addresses.ConfigSyncs {
+			if b.IsGroupMember(addr) {
+				calls.Go(func() { a.fetchReports(ctx, b, addr) })
+			}
+		}
+	}
+	calls.Wait()
+}
+
+// CheckServing is like Ready, but also fails once BeginStop was called.
+func (a *Announcer) CheckServing(ctx context.Context) error {
+	if a.draining.Load() {
+		return grpcx.ErrDraining
+	}
+	return a.Ready(ctx)
+}
+
+// SharesRoutes reports whether the proxy gives shared routes.
+func (a *Announcer) SharesRoutes() bool { return a.effectiveRouteMode() == RoutesShared }
+
+// OwnReport describes the proxy and its broker groups. The caller may change the result.
+func (a *Announcer) OwnReport() *clusterv1.Proxy {
+	p := &clusterv1.Proxy{
+		Host: a.Host, Listen: a.Listen, Version: a.Version, StartedAt: timestamppb.New(a.StartedAt),
+		Draining: a.draining.Load(), KnowsLiteTopics: true,
+		Classic: proto.CloneOf(a.cachedClassicPorts.Load()), Node: proto.CloneOf(a.LocalStorage),
+	}
+	if p.Classic != nil {
+		p.Classic.Routes, p.Classic.Ready = a.effectiveRouteMode(), a.Ready(context.Background()) == nil
+	}
+	if a.ExpiringCertificates != nil {
+		p.ExpiringCertificates = a.ExpiringCertificates()
+	}
+	if a.RecentlyHitLimits != nil {
+		p.Limits = a.RecentlyHitLimits()
+	}
+	for _, b := range a.Cluster.Brokers() {
+		_, isMaster := roleInGroup(b, a.LocalStorage)
+		if isMaster {
+			p.Node.Master = true
+		}
+		r := b.Report()
+		r.BesideMaster, r.Advertised, r.ClassicAddress = isMaster, a.HasAdvertisedAddress(b.Name),
+			a.ClassicAddresses[b.Name]
+		p.Routes = append(p.Routes, r)
+	}
+	return p
+}
+
+// Describe implements DiscoveryService.
+func (a *Announcer) Describe(context.Context, *clusterv1.DescribeRequest) (*clusterv1.DescribeResponse, error) {
+	return &clusterv1.DescribeResponse{
+		Kind: clusterv1.NodeKind_NODE_KIND_PROXY, Proxies: []*clusterv1.Proxy{a.OwnReport()},
+	}, nil
+}
+
+// Run reports to each config sync node until ctx ends, and then reports that the proxy stops. Failures are not logged:
+// the polls report a node that is away, and one of release 2 lacks the call.
+func (a *Announcer) Run(ctx context.Context) error {
+	ctx = tracing.Untraced(ctx)
+	a.cachedClassicPorts.Store(a.DescribeClassicPorts())
+	var all sync.WaitGroup
+	all.Go(func() {
+		for backoff.Sleep(ctx, route.PollInterval) {
+			a.cachedClassicPorts.Store(a.DescribeClassicPorts())
+		}
+	})
+	all.Go(func() {
+		for backoff.Sleep(ctx, route.PollInterval/2) {
+			a.askOverdueProxies(ctx)
+		}
+	})
+	for _, b := range a.Cluster.Brokers() {
+		for _, addr := range b.Addresses.ConfigSyncs {
+			all.Go(func() { a.keepReportingTo(ctx, b, addr) })
+		}
+	}
+	all.Wait()
+	return nil
+}
+
+func (a *Announcer) keepReportingTo(ctx context.Context, b *route.Broker, addr string) {
+	node, err := b.ConfigClient().Admin(addr)
+	if err != nil {
+		return
+	}
+	send := func(ctx context.Context, limit time.Duration, stopped bool) {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		p := a.OwnReport()
+		p.Stopped = stopped
+		_ = node.AnnounceProxy(ctx, p)
+	}
+	countAsked, stopBegun := sync.OnceFunc(func() { a.askedConfigSyncCount.Add(1) }), a.stopBegun
+	// The first reports come sooner, as the polls are just finding the masters.
+	for pause := route.PollInterval / 16; ; pause = min(2*pause, route.HeartbeatInterval) {
+		select {
+		case <-time.After(pause):
+		case <-stopBegun: // The next reports come sooner again, as the other proxies may be stopping too.
+			stopBegun, pause = nil, route.PollInterval/16
+		case <-ctx.Done():
+			send(context.WithoutCancel(ctx), stopReportTimeout, true)
+			return
+		}
+		if b.IsGroupMember(addr) { // A node of another cluster would lead its operators to this proxy.
+			send(ctx, route.PollTimeout, false)
+			a.fetchReports(ctx, b, addr)
+		}
+		countAsked()
+	}
+}
+
+// fetchReports takes the reports of the other proxies from a config sync node.
+func (a *Announcer) fetchReports(ctx context.Context, b *route.Broker, addr string) {
+	if !a.mayShareRoutes() {
+		return
+	}
+	asked := time.Now()
+	for _, p := range a.Cluster.FetchProxyReports(ctx, b, addr) {
+		if p.GetHost() != a.Host || p.GetListen() != a.Listen {
+			a.peerReports.record(p, asked)
+		}
+	}
+}

@@ -1,0 +1,87 @@
+package route
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+)
+
+// This file has what the package peers needs to know of a broker group.
+
+// MasterInfo identifies the last known master of a broker group.
+type MasterInfo struct {
+	Address, BrokerName string
+	NodeID              int64
+	SharesRoutes        bool
+}
+
+// LastMaster returns the last known master, or nil if none has answered yet.
+func (b *Broker) LastMaster() *MasterInfo { return b.health.master.Load() }
+
+// refreshMasterInfo asks the master that a poll has found for its MasterInfo, unless that is known. After a failure the
+// next poll asks again.
+func (b *Broker) refreshMasterInfo(ctx context.Context, addr string) {
+	if known := b.health.master.Load(); known != nil && known.Address == addr && b.Up() {
+		return
+	}
+	admin, err := b.storage.Admin(addr)
+	if err != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, ShortTimeout)
+	defer cancel()
+	if st, err := admin.Status(ctx); err == nil {
+		b.health.master.Store(&MasterInfo{
+			Address: addr, BrokerName: st.GetBrokerName(), NodeID: st.GetNodeId(),
+			SharesRoutes: len(st.GetEpochs()) > 0 && epochs.HasSharedRoutesTag(st.GetEpochs()[0].GetId()),
+		})
+	}
+}
+
+// IsGroupMember is false for a listed node that belongs, or may belong, to another broker group.
+func (b *Broker) IsGroupMember(addr string) bool { return b.nodes.Refusal(addr) == nil }
+
+// Report describes the broker group as this proxy sees it. The caller may change the result.
+func (b *Broker) Report() *clusterv1.Route {
+	return &clusterv1.Route{
+		Name: b.Name, Unnamed: b.Addresses.HasDefaultName, HasMaster: b.Up(),
+		HasLeader: b.health.hasConfigLeader.Load(),
+		Storages:  slices.Clone(b.Addresses.Storages), ConfigSyncs: slices.Clone(b.Addresses.ConfigSyncs),
+		Refused: slices.DeleteFunc(slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs), b.IsGroupMember),
+	}
+}
+
+// FetchProxyReports returns the proxies' reports from a config sync node of b, whose answer also counts as its
+// heartbeat. It returns nil after a failure, since the polls log a node that is away.
+func (c *Cluster) FetchProxyReports(ctx context.Context, b *Broker, addr string) []*clusterv1.Proxy {
+	conn, err := c.configSyncConns.Get(addr)
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, PollTimeout)
+	defer cancel()
+	resp, err := clusterv1.NewDiscoveryServiceClient(conn).Describe(ctx, &clusterv1.DescribeRequest{})
+	if err != nil {
+		return nil
+	}
+	node := resp.GetNode()
+	b.health.configSyncBeats.record(addr, heartbeat{node.GetMaster(), node.GetLogId(), node.GetStartedAt().AsTime()})
+	return resp.GetProxies()
+}
+
+// SetReachedByOtherProxies records whether another proxy reaches the master that this proxy lacks.
+func (b *Broker) SetReachedByOtherProxies(reached bool) {
+	b.health.reachedByOtherProxies.Store(reached)
+}
+
+// StorageReportsMaster returns whether a storage has just reported that a master serves, and for how long that storage
+// would go on reporting so after the master's loss.
+func (b *Broker) StorageReportsMaster() (timeout time.Duration, reported bool) {
+	if last := b.health.masterSighting.Load(); last != nil && time.Since(last.at) < 3*PollInterval {
+		return last.failoverTimeout, true
+	}
+	return 0, false
+}

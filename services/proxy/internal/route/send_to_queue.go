@@ -1,0 +1,124 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
+)
+
+// This file is for clients that choose the broker group and the queue themselves.
+
+// ConfigClient returns the client of the group's config sync nodes.
+func (b *Broker) ConfigClient() *config.Client { return b.configSync }
+
+// Storage returns the client of the group's storages.
+func (b *Broker) Storage() *client.Client { return b.storage }
+
+// LacksConfigLeader reports whether no config sync node led when the group was last polled.
+func (b *Broker) LacksConfigLeader() bool { return b.health.leaderless.Load() }
+
+// QueuesAt returns the topic's queues in a broker group, and whether that group has the topic.
+func (t Topic) QueuesAt(b *Broker) (QueueData, bool) {
+	if i := slices.IndexFunc(t.QueueDatas, func(s QueueData) bool { return s.Broker == b }); i >= 0 {
+		return t.QueueDatas[i], true
+	}
+	return QueueData{Broker: b}, false
+}
+
+// IncompleteErr returns why it is not known whether a further broker group has the topic, or nil.
+func (t Topic) IncompleteErr() error { return t.incompleteErr }
+
+// CurrentTopic returns a topic as it is now, and never creates it.
+func (c *Cluster) CurrentTopic(ctx context.Context, name string) (Topic, error) {
+	return c.findTopic(ctx, name, freshIfQuick)
+}
+
+// EnsureTopic creates a topic for all types of messages in a broker group, unless it is there.
+func (b *Broker) EnsureTopic(ctx context.Context, name string, queues int32) error {
+	if t, _ := b.topics.get(ctx, name, recentlyCached); t != nil { // An outage shows at the creation.
+		return nil
+	}
+	topic := &config.Topic{Name: name, ReadQueues: queues, WriteQueues: queues}
+	if !isRetryOrDLQ(name) {
+		topic.Attributes = map[string]string{typeAttribute: Mixed}
+	}
+	if _, err := b.configSync.Topics().CreateForClient(ctx, topic); !createdOrExists(err) {
+		return err
+	}
+	_, err := b.topics.get(ctx, name, alwaysFresh)
+	return err
+}
+
+// lastTryTimeout is the timeout of a put at a broker group that is known to have no master, in case one has just come.
+const lastTryTimeout = 250 * time.Millisecond
+
+// PreparePut fills in the first try of a put, and returns false if the batch is too large for that. The caller then
+// starts the try by DataPath.Start, and calls Put when it has ended.
+func (b *Broker) PreparePut(ctx context.Context, queue int32, batch *Batch, first *node.Try) bool {
+	batch.EnsurePutID()
+	if put := batch.toPut(batch.retryPolicy(), queue); b.DataPath.PrepareFirstTry(ctx, &put, first) {
+		batch.FirstTry = first
+	}
+	return batch.FirstTry != nil
+}
+
+// Put stores a batch in a queue of the broker group. It waits for a master, unless there has been none for longer than
+// an election takes, or the sender can go to another broker group.
+func (b *Broker) Put(ctx context.Context, queue int32, batch Batch, elsewhere bool) ([]*client.Result, error) {
+	retries := batch.retryPolicy()
+	if b.Down() && (elsewhere || b.InLongOutage()) {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, lastTryTimeout)
+		defer cancel()
+		retries = node.NoRetry
+	}
+	results, err := b.put(ctx, retries, queue, batch)
+	switch {
+	case err == nil || !b.Down() || IsFinalOutcome(nil, err) || isTopicRefusal(err):
+		return results, err
+	case errors.Is(err, client.ErrOutcomeUnknown):
+		return nil, client.ErrOutcomeUnknown.
+			WithMsg("the broker group %s has no master; the message may be stored", b.Name).Wrap(errors.Unwrap(err))
+	}
+	return nil, client.ErrNoMaster.WithMsg("the broker group %s has no master", b.Name).
+		WithRemedy("see `tandemctl status`").Wrap(err)
+}
+
+// IsFinalOutcome reports whether a put is stored, or was refused for a reason that holds in every broker group.
+func IsFinalOutcome(results []*client.Result, err error) bool {
+	if err != nil {
+		return errdefs.ClassOf(err) == errdefs.InvalidArgument && !IsQueueRefusal(err) ||
+			errdefs.ReasonOf(err) == grpcx.ReasonMessageTooLarge
+	}
+	return client.Stored(results[0].GetStatus()) || results[0].GetStatus() == client.StatusMessageIllegal
+}
+
+// IsQueueRefusal reports whether a storage has refused the queue of a put, which its topic has just lost.
+func IsQueueRefusal(err error) bool {
+	e := errdefs.As(err)
+	return e != nil && e.Class == errdefs.InvalidArgument && strings.HasSuffix(e.Field, "queue_id")
+}
+
+// DivertBatch stores a batch in another broker group than the one that the client has chosen. It is for a client that
+// would not learn of a failure. The batches for one queue stay together, as the client may have chosen it by a key.
+func (c *Cluster) DivertBatch(
+	ctx context.Context, t Topic, from *Broker, queue int32, batch Batch,
+) ([]*client.Result, error) {
+	t.QueueDatas = slices.DeleteFunc(slices.Clone(t.QueueDatas), func(s QueueData) bool { return s.Broker == from })
+	_, results, err := c.sendToAnyGroup(ctx, t, uint32(max(queue, 0)), batch)
+	if err == nil && client.Stored(results[0].GetStatus()) {
+		c.divertedOneWaySends.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", from.Name)))
+	}
+	return results, err
+}

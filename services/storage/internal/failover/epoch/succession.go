@@ -1,0 +1,43 @@
+package epoch
+
+import "github.com/tandemlog/tandem/services/internal/epochs"
+
+// Succession says how the log of a new epoch relates to the log before it. Consumers that have read messages which the
+// new log lacks must be moved back, but only if the new log may really lack some.
+type Succession struct {
+	PreviousEpoch int64 // the number of the previous epoch, or 0
+	// Lossless says that the log has every message that was readable in PreviousEpoch. SameNode says that this node was
+	// its master.
+	Lossless, SameNode bool
+}
+
+// Takeover describes the circumstances in which a node begins an epoch.
+type Takeover struct {
+	Lineage      Lineage    // the node's state before the epoch begins
+	LastLedEpoch epochs.Key // the last epoch of which the node is known to have been master
+	// Forced says that no rule has checked the node's log, and HandedOver that it has all of the old master's log. With
+	// Failover, only confirmed messages are readable. AllComplete is the result of the function of that name.
+	Forced, HandedOver, Failover, AllComplete bool
+	// HasAllConfirmed is LeadDecision.HasAllConfirmed.
+	HasAllConfirmed bool
+}
+
+// AllComplete reports whether all nodes have responded, and each has all that it ever confirmed.
+func AllComplete(s LeadState) bool {
+	all := len(s.Peers) == s.NumNodes-1 && s.Lineage.Complete()
+	for _, h := range s.Peers {
+		all = all && h.Complete
+	}
+	return all
+}
+
+// SuccessionOf returns what is known of the log of a new epoch.
+func SuccessionOf(t Takeover) Succession {
+	last := t.Lineage.Epochs.Last().Key()
+	if last.Number == 0 {
+		return Succession{}
+	}
+	same := t.LastLedEpoch == last && !t.Lineage.Empty
+	ranksBest := !t.Forced && (t.Failover && t.HasAllConfirmed || t.AllComplete)
+	return Succession{last.Number, same && t.Lineage.Complete() || t.HandedOver || ranksBest, same}
+}

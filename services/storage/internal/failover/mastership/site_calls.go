@@ -1,0 +1,319 @@
+package mastership
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/clonecheck"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+const (
+	// remoteInterval is the pause between two calls to a node of the other site. It is remoteFastInterval for
+	// remoteAnswerTTL after a change of the generation, while sends wait for the new master to be found.
+	remoteInterval, remoteFastInterval = 500 * time.Millisecond, 50 * time.Millisecond
+	// remoteTimeout bounds such a call, and with it the time by which a silent standby delays the first election.
+	remoteTimeout = 2 * time.Second
+	// remoteAnswerTTL is how long an answer counts.
+	remoteAnswerTTL = 5 * time.Second
+)
+
+// remoteNode is a node of the other site.
+type remoteNode struct {
+	address string
+	callDue syncx.Wakeup
+
+	// SiteController.mu guards the following.
+	state      epoch.PeerState // the node's last answer
+	answeredAt time.Time       // when that answer was asked for
+	err        error           // the error of the last call
+	progress   copyProgress    // how far the copying site is behind
+}
+
+func (r *remoteNode) responds() bool { return time.Since(r.answeredAt) < remoteAnswerTTL }
+
+// copyProgress measures replication lag as a time, from the local clock and samples of the ends of both logs.
+type copyProgress struct {
+	sampledSourceEnd      int64
+	sampledAt, caughtUpAt time.Time
+}
+
+// observe returns the last time at which the source had no more than the copy has now.
+func (p *copyProgress) observe(at time.Time, source, copied int64) time.Time {
+	switch {
+	case copied >= source:
+		*p = copyProgress{source, at, at}
+	case copied >= p.sampledSourceEnd:
+		*p = copyProgress{source, at, p.sampledAt}
+	case source < p.sampledSourceEnd: // The source was truncated.
+		p.sampledSourceEnd, p.sampledAt = source, at
+	}
+	return p.caughtUpAt
+}
+
+// initRemotes lists the other site, and the replaced nodes that no other part of this package calls.
+func (c *SiteController) initRemotes(replaced []string) {
+	known := slices.Concat(c.opts.Sites.Remotes, c.opts.Peers, []string{c.opts.OwnAddress, c.opts.MasterAddress})
+	for _, address := range slices.Concat(c.opts.Sites.Remotes, without(replaced, known...)) {
+		if !c.opts.Sites.Drill {
+			c.remotes = append(c.remotes, &remoteNode{address: address, callDue: syncx.NewWakeup()})
+		}
+	}
+	if len(c.opts.Sites.Remotes) == 0 {
+		close(c.otherSiteAsked)
+	}
+}
+
+// isConfiguredRemote reports whether a slave is of the other site, and therefore confirms nothing.
+func (c *SiteController) isConfiguredRemote(address string) bool {
+	return slices.Contains(c.opts.Sites.Remotes, address)
+}
+
+func (c *SiteController) isCrossSite(address string) bool {
+	return slices.ContainsFunc(c.remotes, func(r *remoteNode) bool { return r.address == address })
+}
+
+// hasAskedOtherSite reports whether the first calls to the other site have ended.
+func (c *SiteController) hasAskedOtherSite() bool { return syncx.IsClosed(c.otherSiteAsked) }
+
+// siteReportingPeers exchanges a SiteReport in each Promise, so that a request for a vote also passes on a fence.
+type siteReportingPeers struct {
+	Peers
+	sites *SiteController
+}
+
+// Promise implements Peers.
+func (p siteReportingPeers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest) (epoch.PeerState, error) {
+	c, asked := p.sites, r.Site
+	c.mu.Lock()
+	r.Site = c.reportFor(addr)
+	hasLeft := c.state.site.Unlisted && slices.Contains(c.state.site.Replaced, addr)
+	c.mu.Unlock()
+	r.Site.SwitchEpochID, r.Site.SwitchEnd, r.ToOtherSite = asked.SwitchEpochID, asked.SwitchEnd, hasLeft || r.Site.CrossSite
+	if hasLeft && r.Epoch.Number > 0 { // Nodes that promised this epoch would hold their elections in its generation.
+		if h, err := p.Promise(ctx, addr, c.listedCheckRequest()); err != nil || h.DoesNotList(c.opts.NodeID) {
+			return epoch.PeerState{}, cmp.Or(err, errNotListed)
+		}
+	}
+	h, err := p.Peers.Promise(ctx, addr, r)
+	if err == nil && h.Site.Address != "" {
+		c.applyReport(h.Site, c.isPeerOrRemote(addr))
+	}
+	return h, err
+}
+
+func (c *SiteController) isPeerOrRemote(address string) bool {
+	return c.isConfiguredRemote(address) || slices.Contains(c.opts.Peers, address)
+}
+
+// reportFor returns what this node tells the one at an address, which may be nothing. c.mu is held.
+func (c *SiteController) reportFor(to string) epoch.SiteReport {
+	s, o, crosses := c.state, c.opts.Sites, c.isCrossSite(to)
+	if !crosses && s.site.Generation == 0 {
+		return epoch.SiteReport{}
+	}
+	n := epoch.SiteReport{
+		Site: s.site.Site, Address: c.opts.OwnAddress, LogID: s.Lineage.Epochs.First().ID, CrossSite: crosses,
+		CopyObstacle: s.Upstream.Reason, HasArchive: o.HasArchive,
+	}
+	if crosses && !c.isConfiguredRemote(to) { // The generation of a later standby does not belong to the replaced nodes.
+		n.Elsewhere, n.Joined = false, false
+	}
+	if s.diskProbeFailed && n.CopyObstacle != epoch.ReasonFenced {
+		n.CopyObstacle = epoch.ReasonCannotSave
+	}
+	if n.CopyObstacle == "" && o.ConfigSyncProblem != nil {
+		n.CopyObstacle = o.ConfigSyncProblem()
+	}
+	return n
+}
+
+// agreesOnSites is false if this node's configuration contradicts the sender's view of which site it is in. That
+// happens while an operator adds ha.standby, names another standby, or makes a standby one of the nodes.
+func (c *SiteController) agreesOnSites(n epoch.SiteReport) bool {
+	if n.CrossSite {
+		return c.isCrossSite(n.Address)
+	}
+	return !c.opts.Sites.IsStandby && !c.isCrossSite(n.Address)
+}
+
+func (c *SiteController) applyReport(n epoch.SiteReport, listed bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.adoptGeneration(c.state.site.AfterReport(c.state.Lineage, c.log.End(), n, listed))
+}
+
+// receiveReport takes the SiteReport of a caller. A standby that takes over relies on the fence in the answer, and a
+// candidate on the end of a fence, so these callers wait until the actor has saved the generation.
+func (c *SiteController) receiveReport(ctx context.Context, r epoch.PromiseRequest) error {
+	n := r.Site
+	if n.Address == "" || !c.agreesOnSites(n) {
+		return nil
+	}
+	if err := c.checkRemoteNotClone(ctx, r); err != nil {
+		return err
+	}
+	c.applyReport(n, c.isPeerOrRemote(n.Address))
+	if n.SwitchEpochID == 0 && r.Epoch.Number == 0 && (!n.CrossSite || n.Elsewhere || c.opts.Sites.IsStandby) {
+		return nil
+	}
+	if err := c.node.callActor(ctx, siteCall{report: n}); n.CrossSite {
+		return err
+	}
+	return nil // A node with a full disk still votes.
+}
+
+// observeRemoteClaim lets the MasterClaim of the other site stop this master if no generation can fence it.
+func (c *SiteController) observeRemoteClaim(ctx context.Context, r epoch.PromiseRequest) {
+	if r.Site.Generation == 0 || !c.agreesOnSites(r.Site) {
+		c.observeClaim(ctx, r)
+	}
+}
+
+// watchOtherSite keeps in touch with the other site until ctx ends.
+func (c *SiteController) watchOtherSite(ctx context.Context) {
+	ctx = tracing.Untraced(ctx)
+	var first, all sync.WaitGroup
+	defer all.Wait()
+	for _, r := range c.remotes {
+		first.Add(1)
+		all.Go(func() {
+			c.askRemote(ctx, r)
+			first.Done()
+			c.watchRemote(ctx, r)
+		})
+	}
+	if len(c.opts.Sites.Remotes) > 0 {
+		first.Wait()
+		close(c.otherSiteAsked)
+	}
+	var listing listedCheckState
+	for backoff.Sleep(ctx, remoteInterval) {
+		c.checkListedByUpstream(ctx, &listing)
+		c.reconcileDue.Send() // The actor tries again what it could not save.
+	}
+}
+
+func (c *SiteController) watchRemote(ctx context.Context, r *remoteNode) {
+	for {
+		pause := remoteInterval
+		if time.Since(c.node.State().siteChangedAt) < remoteAnswerTTL {
+			pause = remoteFastInterval
+		}
+		select {
+		case <-time.After(pause):
+		case <-r.callDue:
+		case <-ctx.Done():
+			return
+		}
+		c.askRemote(ctx, r)
+	}
+}
+
+// askRemote calls a node of the other site, records the outcome, and reports whether the node has answered.
+func (c *SiteController) askRemote(ctx context.Context, r *remoteNode) (epoch.PeerState, bool) {
+	st, req, sent := c.node.State(), c.peers.BaseRequest, time.Now()
+	last := st.Lineage.Epochs.Last().Key()
+	if req.FirstEpoch = st.Lineage.Epochs.First(); st.isLeader && slices.Contains(st.site.Replaced, r.address) {
+		promotion := epochs.GenerationFloor(epochs.GenerationOf(last.Number))
+		req.Claim = epoch.NewMasterClaim(st.Lineage, c.claimedEnd(st), promotion, c.opts.OwnAddress, true)
+	}
+	call, cancel := context.WithTimeout(ctx, remoteTimeout)
+	defer cancel()
+	h, err := c.peers.Promise(call, r.address, req)
+	err = cmp.Or(err, h.ValidateEpochs())
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if ctx.Err() != nil || sent.Before(r.answeredAt) {
+		return h, err == nil
+	}
+	if r.err = err; err != nil {
+		return h, false
+	}
+	r.state, r.answeredAt = h, sent
+	switch {
+	case h.Epochs.Last().Key() != last:
+	case st.isLeader:
+		r.progress.observe(sent, c.log.End(), h.End)
+	case h.WritableMaster:
+		c.state.recordCaughtUp(r.progress.observe(sent, h.End, c.log.End()))
+	}
+	c.reconcileDue.Send()
+	return h, true
+}
+
+func (s *State) recordCaughtUp(at time.Time) {
+	if at.After(s.site.CurrentAt) {
+		s.site.CurrentAt = at
+	}
+}
+
+// askOtherSite calls all nodes of the other site, and returns once wanted of them have given an answer that counts.
+func (c *SiteController) askOtherSite(
+	ctx context.Context, wanted int, counts func(epoch.PeerState) bool,
+) (found pollResult) {
+	ctx, cancel := context.WithCancel(tracing.Untraced(ctx))
+	defer cancel()
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	for _, r := range c.remotes {
+		all.Go(func() {
+			if h, ok := c.askRemote(ctx, r); ok && counts(h) {
+				mu.Lock()
+				defer mu.Unlock()
+				if slices.ContainsFunc(found.Peers, func(p epoch.PeerState) bool { return p.NodeID == h.NodeID }) {
+					return // An outdated name has led to the same node.
+				}
+				if found.Peers, found.Addresses = append(found.Peers, h), append(found.Addresses, r.address); len(found.Addresses) >= wanted {
+					cancel()
+				}
+			}
+		})
+	}
+	all.Wait()
+	return found
+}
+
+// remoteMaster returns the other site's master in the current generation, or the zero value.
+func (c *SiteController) remoteMaster() (found knownMaster) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, r := range c.remotes {
+		h := r.state
+		// A master with another log refuses the link, and says why.
+		isStale := c.state.site.Outdates(h.Epochs) && !c.state.Lineage.Epochs.IsForeignTo(c.log.End(), h.Epochs.First())
+		if r.responds() && h.WritableMaster && !isStale && h.Epochs.Last().Epoch > found.epochKey.Number {
+			found = knownMaster{r.address, h.Epochs.Last().Key()}
+		}
+	}
+	return found
+}
+
+// checkRemoteNotClone refuses a copy of a machine of the other site, which must neither serve nor fence a node.
+func (c *SiteController) checkRemoteNotClone(ctx context.Context, r epoch.PromiseRequest) error {
+	if !c.isConfiguredRemote(r.Site.Address) {
+		return nil
+	}
+	caller := clonecheck.Caller{
+		NodeID: r.NodeID, Address: r.Site.Address, ProcessID: r.ProcessID, SourceIP: r.SourceIP, Unlisted: true,
+	}
+	verdict := c.cloneChecker.Check(ctx, caller, c.peers.identifyTimeout())
+	if verdict == clonecheck.Listed {
+		c.cloneChecker.RecordAdmission(caller)
+	}
+	return c.cloneChecker.Admit(caller, verdict, false)
+}
+
+// isRefusedByOtherSite reports whether this process has no peers, and all nodes that answer it take it for a copy.
+func (c *SiteController) isRefusedByOtherSite() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.peers.GroupSize() == 1 && c.cloneStatus.refusal() != nil && !slices.ContainsFunc(c.remotes, (*remoteNode).responds)
+}

@@ -1,0 +1,255 @@
+package mastership
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+// errCandidacy says that the node's state has changed since it decided to become master.
+var errCandidacy = errdefs.New(errdefs.Aborted, "CANDIDACY_ENDED", "another candidate or a put came in between")
+
+// runStartingMaster is the task of a master that does not accept writes yet, after a start or a promotion. It returns
+// when the node accepts writes or has stepped down.
+func (m *Manager) runStartingMaster(ctx context.Context) {
+	begun := time.Now()
+	select {
+	case <-m.sites.otherSiteAsked:
+	case <-ctx.Done():
+		return
+	}
+	pause := m.opts.backoff()
+	diverged := false
+	timeout := callTimeout
+	if !m.opts.AutoFailover { // Otherwise the heartbeats say which peers are worth waiting for.
+		timeout = m.sites.peerTimeout()
+	}
+	var once repeatLogLimiter
+	defer m.startFailureLog.Worked()
+	for {
+		done, again, err := m.tryToLead(ctx, time.Since(begun) >= m.opts.StartPeerWait, diverged, &timeout)
+		diverged = errdefs.ReasonOf(err) == epoch.ReasonLogDiverges
+		switch {
+		case ctx.Err() != nil || done:
+			return
+		case err != nil:
+			_ = m.callActor(ctx, writesBlocked{reasonOf(err), remedyOf(err)}) // fails only when the task ends
+			if time.Since(begun) >= loglevel.WarnAfter && once.ShouldLog(err.Error(), time.Now()) {
+				m.slog.Warn("this master cannot accept writes yet", "error", err)
+			}
+		case again:
+			pause.Reset()
+			continue
+		}
+		if !pause.Wait(ctx) {
+			return
+		}
+	}
+}
+
+// tryToLead takes the step that epoch.DecideLead names. again asks for the next decision at once. timeout is how long
+// it waits for promises; each request doubles it, as the next one has to be saved on the same slow disks.
+func (m *Manager) tryToLead(
+	ctx context.Context, waited, diverged bool, timeout *time.Duration,
+) (done, again bool, err error) {
+	q := &leadStateQuery{}
+	if err := m.callActor(ctx, q); err != nil {
+		return false, false, err
+	}
+	s := q.state
+	var r pollResult
+	if epoch.DecideLead(s).Action != epoch.LeadStepDown { // else a silent peer would only hold up the election
+		r = m.sites.peerSetSendingClaim().withTimeout(m.sites.peerTimeout()).Poll(ctx)
+		if refusal := m.cloneStatus.refusal(); refusal != nil {
+			return false, false, refusal
+		}
+	}
+	s.Peers, s.StartWaitOver, s.Diverged = r.Peers, waited || s.IsPromotion, diverged
+	d := epoch.DecideLead(s)
+	if d.Action == epoch.LeadAsk {
+		s.AskedEpoch = m.withEpochID(d.Epoch)
+		if err := m.callActor(ctx, candidacy{expectedPromise: s.Lineage.Promised, epochKey: s.AskedEpoch}); err != nil {
+			return false, false, err
+		}
+		s.Lineage.CandidateEpoch = s.AskedEpoch
+		decide := func(r pollResult) epoch.LeadDecision {
+			s.Peers = r.Peers
+			return epoch.DecideLead(m.leadStateWithWitness(s))
+		}
+		r = m.collectPromises(ctx, m.promiseRequest(s.AskedEpoch), *timeout, decide)
+		*timeout = min(2**timeout, maxPromiseWait)
+		d = decide(r)
+	}
+	if ctx.Err() != nil {
+		return false, false, context.Cause(ctx)
+	}
+	switch d.Action {
+	case epoch.LeadContinue:
+		if err = m.links.Prepare(ctx); err == nil {
+			err = m.callActor(ctx,
+				leadershipWon{decision: d, end: s.End, unreached: without(m.opts.Peers, r.Addresses...)})
+		}
+		return err == nil, false, err
+	case epoch.LeadNow:
+		err := m.beginEpoch(ctx, leadershipWon{
+			decision: d, end: s.End, forced: s.Force, allComplete: epoch.AllComplete(s), forcedPromotion: epoch.NewForcedPromotion(s),
+		})
+		if errors.Is(err, errCandidacy) {
+			return false, true, nil
+		}
+		return err == nil, false, err
+	case epoch.LeadCopy:
+		m.reportNotWritable("COPYING", "wait: the best-ranked log is being copied from "+r.Addresses[d.CopyFromPeer])
+		err := m.copyRestOfBetterLog(ctx, r.Addresses[d.CopyFromPeer], r.Peers[d.CopyFromPeer].NodeID)
+		return false, err == nil, err
+	case epoch.LeadStepDown:
+		err := m.callActor(ctx, stepDownDecided{})
+		return err == nil, false, err
+	default:
+		return false, false, m.callActor(ctx, writesBlocked{d.Reason, d.Remedy + r.SilentPeersText()})
+	}
+}
+
+// beginEpoch begins the epoch of w at the end of the log. It first truncates a record that a slave's stream left
+// incomplete: no other node has more of it, as this log ranks best.
+func (m *Manager) beginEpoch(ctx context.Context, w leadershipWon) (err error) {
+	_, span := m.opts.startStepSpan(ctx, "begin epoch", trace.WithAttributes(epochKey.Int64(w.decision.Epoch.Number)))
+	defer func() { tracing.End(span, err) }()
+	complete, err := m.log.CompleteEnd()
+	if err == nil && complete < w.end {
+		m.slog.Info("incomplete record truncated", "end", w.end, "to", complete)
+		err = m.log.Truncate(complete)
+		w.end = complete
+	}
+	if err == nil {
+		_, err = m.log.FlushNow(ctx)
+	}
+	if err == nil {
+		err = m.log.MarkComplete()
+	}
+	if err == nil {
+		err = m.links.Prepare(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return m.callActor(ctx, w)
+}
+
+// withEpochID gives a new candidacy its id.
+func (m *Manager) withEpochID(key epochs.Key) epochs.Key {
+	if key.ID == 0 {
+		key.ID = m.opts.NewID()
+	}
+	return key
+}
+
+// leadDecisionInput returns what a start or a promotion is decided on, except for the peers' answers.
+func (m *Manager) leadDecisionInput() epoch.LeadState {
+	s := epoch.LeadState{
+		Lineage: m.lineage, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(),
+		SyncMaster: m.opts.MasterRole == epoch.RoleSyncMaster, NumNodes: m.peers.GroupSize(), RequiredSlaves: m.opts.RequiredSlaves,
+		CleanStop: m.cleanStop, Force: m.opts.AllowDataLoss && !m.opts.AutoFailover, NodeID: m.opts.NodeID,
+		AlwaysNewEpoch: m.opts.AlwaysNewEpoch,
+	}
+	site := m.State().site
+	s.EpochFloor, s.CleanStop = max(site.EpochFloor(), m.State().unlistedSlaveEpoch),
+		s.CleanStop && !site.Outdates(m.lineage.Epochs)
+	m.withElector(func(e *epoch.Elector, self epoch.LocalState) {
+		s.HasFailover, s.MembersAgreed = true, e.MembersAgreed(self)
+	})
+	if m.promotion != nil {
+		s.IsPromotion, s.Force = true, m.promotion.force
+	}
+	return m.leadStateWithWitness(s)
+}
+
+// reportWritesBlocked says why a master does not accept writes.
+func (m *Manager) reportWritesBlocked(reason, remedy string) {
+	if m.promotion != nil {
+		reason, remedy = ReasonHalfWay, reason+": "+remedy+". It is tried again by itself; demote the node to give it up"
+	}
+	m.reportNotWritable(reason, remedy)
+}
+
+// becomeWritable begins an epoch, or goes on with the last one after a clean stop.
+func (m *Manager) becomeWritable(w leadershipWon) error {
+	d, end, next := w.decision, w.end, m.lineage
+	site := m.State().site
+	if site.Elsewhere || d.Epoch.Number < site.EpochFloor() {
+		return errCandidacy
+	}
+	w.forced = w.forced || site.Outdates(m.lineage.Epochs) && !site.Joined // The other site may have had more.
+	var succession *epoch.Succession
+	if d.Action == epoch.LeadNow {
+		if m.lineage.CandidateEpoch != d.Epoch || m.log.End() != end {
+			return errCandidacy
+		}
+		restarts := m.promotion == nil && m.lastLedEpoch == m.lineage.Epochs.Last().Key()
+		if err := errors.Join(m.sites.savePromotionEpoch(d.Epoch, restarts), m.saveForcedPromotion(w.forcedPromotion)); err != nil {
+			return err
+		}
+		m.dropFollowers(ErrNewEpoch)
+		next = epoch.AfterEpochStart(m.lineage, end, d, m.opts.MasterRole)
+		succession = new(epoch.SuccessionOf(epoch.Takeover{
+			Lineage: m.lineage, LastLedEpoch: m.lastLedEpoch, Forced: w.forced,
+			HandedOver: m.promotion != nil && m.promotion.isHandover,
+			Failover:   m.opts.AutoFailover, AllComplete: w.allComplete, HasAllConfirmed: d.HasAllConfirmed,
+		}))
+	}
+	next.SyncFlush = m.opts.SyncFlush || d.ElectedByWitness
+	if err := m.saveLineage(next); err != nil {
+		return err
+	}
+	if m.opts.Pair != nil {
+		m.initPairAckLimit(d.ElectedByWitness, end)
+	}
+	if d.Action == epoch.LeadNow {
+		m.slog.Info("accepts writes as master", "epoch", d.Epoch.Number, "start", end, "role", next.Role.String())
+	} else {
+		m.slog.Info("accepts writes again as master", "epoch", d.Epoch.Number, "end", end, "role", next.Role.String(),
+			"unreached_peers", w.unreached)
+	}
+	m.traceNewEpoch(d.Epoch, end)
+	m.updateState(func(s *State) { s.UnreachedPeers, s.Succession, s.writableSince = w.unreached, succession, time.Now() })
+	m.cleanStop, m.writableFromOffset, m.lastLedEpoch = false, end, next.Epochs.Last().Key()
+	m.setUpstreamPath(nil)
+	m.links.Open(next.Epochs[len(next.Epochs)-1].Start)
+	m.log.SetAhead(true)
+	m.metrics.roleChanges.add(next.Role.String())
+	m.withElector((*epoch.Elector).OnWritable)
+	if m.promotion != nil && m.promotion.isHandover {
+		m.plannedTakeoverAt.Store(new(time.Now()))
+	}
+	m.setWritable(true, "", "")
+	m.heartbeatNow()
+	if m.opts.Pair != nil {
+		m.refreshServing() // a master that the witness has elected takes puts at once
+	}
+	m.finishMasterChange()
+	return nil
+}
+
+// finishMasterChange counts how the node has become the master, and ends the promotion or the election.
+func (m *Manager) finishMasterChange() {
+	m.sites.callRemotesNow()
+	switch {
+	case m.promotion != nil:
+		m.metrics.masterChanges.add("operator")
+		m.endPromotion(nil)
+	case m.election != nil && m.election.isHandover:
+		m.metrics.masterChanges.add("planned")
+		m.endElection(nil)
+	case m.election != nil:
+		m.metrics.masterChanges.add("failover")
+		m.endElection(nil)
+	}
+}

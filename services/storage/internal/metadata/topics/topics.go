@@ -1,0 +1,291 @@
+package topics
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+	"google.golang.org/grpc"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
+	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
+)
+
+// Options of a View. A zero duration gets the default in parentheses.
+type Options struct {
+	Cluster, BrokerName string
+	NodeID              int64
+	ConfigSyncAddress   string // is config sync's address; without one, the view is static
+	DefaultQueues       int    // is the queue count of a new topic, and of every topic while there is no table
+	AutoCreate          bool   // a put to an unknown topic creates it
+	SavedTopics         map[string]SavedTopic
+	// CheckWritable returns nil on the writable master; else why this node creates nothing.
+	CheckWritable func() error
+	// Dial connects to a configsync; the View closes it.
+	Dial func(addr string) (*grpc.ClientConn, error)
+
+	StreamIdleTimeout time.Duration // longest silence in the middle of an answer (10 s)
+	CreateTimeout     time.Duration // bounds a put's wait for its new topic (5 s)
+	Log               *slog.Logger
+	Meter             metric.Meter
+}
+
+// SavedTopic is what config/topics.json in the storage's folder says of a topic. It counts while there is no table, so
+// that puts go to queues that RocketMQ reads.
+type SavedTopic struct {
+	ReadQueues, WriteQueues, Perm int32
+	GraceQueues                   int32
+	GraceEnd                      int64 // ms
+	DedupWindow                   time.Duration
+	DedupSince                    int64 // ms
+
+	IsBatchCQ bool // the topic is of type BatchCQ; RocketMQ would not start with a plain queue of it
+}
+
+const (
+	minBackoff = 50 * time.Millisecond
+	maxBackoff = time.Second
+)
+
+// View answers what the topic table says. It is safe for concurrent use; Run is called once.
+type View struct {
+	opts              Options
+	metrics           *metrics
+	table             atomic.Pointer[snapshot] // is nil until the first table has arrived
+	savedDedupWindows *dedup.Windows           // the windows in Options.SavedTopics
+	// snapshotCount grows with each snapshot.
+	snapshotCount *watermark.Mark
+	warnNoTable   sync.Once // logs that there is no table yet
+
+	failureLog         loglevel.FailureTracker
+	creations          creations
+	earlyCreationSlots chan struct{} // has an element for each creation that Prepare began
+
+	conns grpcx.Conns
+	mu    sync.Mutex // guards st
+	state State
+}
+
+// State is what Status shows.
+type State struct {
+	ConfigSyncAddress string
+	UpToDate          bool // the view follows the table; else Reason and Remedy say why not
+	HasTable          bool // a table has arrived; the last one stays in use
+	TopicCount        int
+	Version           chunk.Version
+	LastAnswerAt      time.Time // when the last valid answer arrived
+	Reason            string
+	Remedy            string
+}
+
+// NewStatic returns the view in which every topic has that many queues, save for those that were saved.
+func NewStatic(queues int, saved map[string]SavedTopic) *View {
+	return &View{opts: Options{DefaultQueues: queues, SavedTopics: saved}, savedDedupWindows: dedupWindowsOf(saved, false)}
+}
+
+func dedupWindowsOf(saved map[string]SavedTopic, provisional bool) *dedup.Windows {
+	w := &dedup.Windows{
+		ByTopic: map[string]time.Duration{}, EnabledAt: map[string]int64{}, TopicTableUnknown: provisional,
+	}
+	for topic, t := range saved {
+		if t.DedupWindow > 0 {
+			w.ByTopic[topic], w.EnabledAt[topic] = t.DedupWindow, t.DedupSince
+		}
+	}
+	return w
+}
+
+// DedupWindows returns the topics that have the attribute dedup.window.
+func (v *View) DedupWindows() *dedup.Windows {
+	if s := v.table.Load(); s != nil {
+		return s.dedupWindows
+	}
+	return v.savedDedupWindows
+}
+
+// New makes a view of the table at o.ConfigSyncAddress. Run follows it.
+func New(o Options) (*View, error) {
+	o.StreamIdleTimeout = cmp.Or(o.StreamIdleTimeout, 10*time.Second)
+	o.CreateTimeout = cmp.Or(o.CreateTimeout, 5*time.Second)
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
+	o.Log = o.Log.With("component", "topics")
+	v := &View{
+		opts: o, snapshotCount: watermark.New(0), conns: grpcx.Conns{Dial: o.Dial},
+		savedDedupWindows: dedupWindowsOf(o.SavedTopics, o.ConfigSyncAddress != ""),
+		creations:         creations{running: map[string]*creation{}}, earlyCreationSlots: make(chan struct{}, maxAhead),
+		state: State{ConfigSyncAddress: o.ConfigSyncAddress, Reason: errConnecting.Reason, Remedy: errConnecting.Remedy},
+	}
+	var err error
+	v.metrics, err = newMetrics(o.Meter, v)
+	return v, err
+}
+
+// WriteQueues returns how many queues of the topic take puts, at least 1; they are numbered from 0. A topic that is not in the
+// table is created where that is allowed, which waits, CreateTimeout at most. Errors: ErrNoPermission, ErrNoQueues, ErrNotFound,
+// ErrNotCreated, ErrTooManyCreations, CheckWritable's error, ctx's, or an errdefs.Invalid of field topic.
+func (v *View) WriteQueues(ctx context.Context, topic string) (int, error) {
+	if v.opts.SavedTopics[topic].IsBatchCQ {
+		return 0, v.countRefusal(ErrBatch.With("topic", topic))
+	}
+	s := v.table.Load()
+	if s == nil {
+		return v.writeQueuesWithoutTable(topic)
+	}
+	c, ok := s.get(topic)
+	if !ok {
+		if err := v.create(ctx, topic, true); err != nil {
+			return 0, v.countRefusal(err)
+		}
+		if c, ok = v.table.Load().get(topic); !ok { // it was deleted again
+			return 0, v.countRefusal(ErrNotFound.With("topic", topic))
+		}
+	}
+	return v.writeQueues(topic, c)
+}
+
+func (v *View) writeQueues(topic string, c topicConfig) (int, error) {
+	switch {
+	case c.perm&chunk.PermWrite == 0:
+		return 0, v.countRefusal(ErrNoPermission.WithMsg("the topic takes no sends").
+			With("topic", topic).With("perm", c.perm).
+			WithRemedy("permit it: `tandemctl topic update %s --perm rw`%s", topic, v.remedySuffix()))
+	case c.writeQueues < 1:
+		return 0, v.countRefusal(ErrNoQueues.With("topic", topic).With("queues", c.writeQueues).
+			WithRemedy("give it some: `tandemctl topic update %s --write-queues 8`%s", topic, v.remedySuffix()))
+	}
+	return int(c.writeQueues), nil
+}
+
+// GraceQueue reports whether a write queue was removed so recently that clients may still have it in their routes. It
+// returns the queue that takes the put, which is another one if the old queue is no longer read.
+func (v *View) GraceQueue(topic string, queueID int32) (int32, bool) {
+	var c topicConfig
+	if s := v.table.Load(); s != nil {
+		c, _ = s.get(topic)
+	} else {
+		t := v.opts.SavedTopics[topic]
+		c = topicConfig{t.ReadQueues, t.WriteQueues, t.Perm, t.GraceQueues, t.GraceEnd}
+	}
+	if queueID < 0 || queueID >= c.graceQueues || time.Now().UnixMilli() >= c.graceEnd ||
+		v.opts.SavedTopics[topic].IsBatchCQ {
+		return 0, false
+	}
+	if queueID >= c.readQueues {
+		queueID %= c.usableQueues()
+	}
+	return queueID, true
+}
+
+// ReadQueues returns how many queues of a topic are read; 0 for one that is not in the table.
+func (v *View) ReadQueues(topic string) int32 {
+	if s := v.table.Load(); s != nil {
+		c, _ := s.get(topic)
+		return c.readQueues
+	}
+	return v.opts.SavedTopics[topic].ReadQueues
+}
+
+// IsDeleted reports whether a topic that has had messages is deleted: the table lacks it, and it is none of the topics
+// that need no entry. known is false while there is no table. The table of a slave may be behind its log.
+func (v *View) IsDeleted(topic string) (deleted, known bool) {
+	s := v.table.Load()
+	if s == nil {
+		return false, false
+	}
+	_, listed := s.get(topic)
+	return !listed && !rocketmq.IsInternalTopic(topic) && !record.IsLight(topic), true
+}
+
+// ReadableQueue returns queueID if that queue is both written and read, else another one that is. Permissions do not
+// count: a message that was held back is confirmed already. A topic that is not in the table may be created again with
+// any number of queues, and gets queue 0.
+func (v *View) ReadableQueue(topic string, queueID int32) int32 {
+	if s := v.table.Load(); s != nil {
+		c, _ := s.get(topic)
+		return queueID % c.usableQueues()
+	}
+	if t, ok := v.opts.SavedTopics[topic]; ok {
+		return queueID % topicConfig{readQueues: t.ReadQueues, writeQueues: t.WriteQueues}.usableQueues()
+	}
+	return queueID
+}
+
+// remedySuffix adds to a remedy that it needs a config sync service, if the storage has none.
+func (v *View) remedySuffix() string {
+	if v.opts.ConfigSyncAddress != "" {
+		return ""
+	}
+	return ", which needs a config sync service on this folder; its table counts after a restart of this storage"
+}
+
+// CheckRead returns nil when the queue may be read; a topic that is not in the table always may. Else it is
+// ErrNoPermission, or an errdefs.Invalid of field queue_id.
+func (v *View) CheckRead(topic string, queueID int32) error {
+	var c topicConfig
+	var ok bool
+	if s := v.table.Load(); s != nil {
+		c, ok = s.get(topic)
+	} else {
+		var t SavedTopic
+		t, ok = v.opts.SavedTopics[topic]
+		c = topicConfig{readQueues: math.MaxInt32, perm: t.Perm} // earlier puts went to any queue: all may be read
+	}
+	switch {
+	case !ok:
+		return nil
+	case c.perm&chunk.PermRead == 0:
+		return v.countRefusal(ErrNoPermission.WithMsg("the topic may not be read").With("topic", topic).With("perm", c.perm).
+			WithRemedy("permit it: `tandemctl topic update %s --perm rw`%s", topic, v.remedySuffix()))
+	case queueID >= c.readQueues:
+		return v.countRefusal(errdefs.Invalid("queue_id", "%d is not a read queue of topic %s, which has %d",
+			queueID, topic, c.readQueues).
+			WithRemedy("read another queue, or give it more: `tandemctl topic update %s --read-queues %d`", topic, queueID+1))
+	}
+	return nil
+}
+
+// writeQueuesWithoutTable is WriteQueues while no table has arrived.
+func (v *View) writeQueuesWithoutTable(topic string) (int, error) {
+	if topic == "" {
+		return 0, errdefs.Invalid("topic", "is empty")
+	}
+	if t, ok := v.opts.SavedTopics[topic]; ok {
+		return v.writeQueues(topic, topicConfig{writeQueues: t.WriteQueues, perm: t.Perm})
+	}
+	if v.opts.DefaultQueues < 1 {
+		return 0, ErrNoQueues.With("topic", topic).With("queues", v.opts.DefaultQueues).
+			WithRemedy("set defaultTopicQueueNums to 1 or more")
+	}
+	if v.opts.ConfigSyncAddress != "" {
+		v.warnNoTable.Do(func() {
+			v.opts.Log.Warn("the topic table is not known yet: every topic has the default number of queues until the configsync answers",
+				slog.String("configsync", v.opts.ConfigSyncAddress), slog.Int("queues", v.opts.DefaultQueues))
+		})
+	}
+	return v.opts.DefaultQueues, nil
+}
+
+// State returns what Status shows.
+func (v *View) State() State {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	st := v.state
+	if s := v.table.Load(); s != nil {
+		st.HasTable, st.TopicCount, st.Version = true, s.topicCount, s.version
+	}
+	return st
+}
+
+// Close closes the connections, when Run has ended and there are no more puts.
+func (v *View) Close() error { return v.conns.Close() }

@@ -1,0 +1,161 @@
+package slavetrace
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/tracing"
+)
+
+// maxAge is how long after its put a message's arrival belongs to the put's trace. A slave may catch up with millions
+// of older messages, and the trace of its connection accounts for them.
+const maxAge = time.Minute
+
+// Tracer makes the spans of the messages that a slave receives. All methods may be called concurrently.
+type Tracer struct {
+	tracer         trace.Tracer
+	nodeID         int64
+	syncFlush      bool
+	connectedSince func() time.Time
+
+	mu                         sync.Mutex
+	received, written, flushed timeline
+	lastTraced                 tracedRecord
+}
+
+// tracedRecord is a record that has got spans.
+type tracedRecord struct {
+	endOffset       int64 // where the record ends
+	appendEndOffset int64 // where the append ends that completed the record
+	parentSpan      trace.SpanID
+}
+
+// New returns the tracer of a node. With syncFlush, the node confirms bytes only after it has flushed them.
+// connected returns when the node's last link began.
+func New(tracer trace.Tracer, node int64, syncFlush bool, connected func() time.Time) *Tracer {
+	return &Tracer{tracer: tracer, nodeID: node, syncFlush: syncFlush, connectedSince: connected}
+}
+
+// Received records that the bytes between two offsets have come from the upstream, and are about to be written.
+func (t *Tracer) Received(from, to int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if from != t.received.endOffset() { // The log was truncated, or this node has been master in between.
+		t.received.restart(from)
+		t.written.restart(from)
+		t.flushed.restart(from)
+		t.lastTraced = tracedRecord{}
+	}
+	t.received.add(to, time.Now())
+}
+
+// Written records that the log has been written up to an offset.
+func (t *Tracer) Written(to int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.written.add(to, time.Now())
+}
+
+// Flushed records that the log is durable up to an offset.
+func (t *Tracer) Flushed(to int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.syncFlush {
+		t.flushed.add(min(to, t.received.endOffset()), time.Now())
+	}
+}
+
+// TraceRecord makes the spans of a received record if its trace is sampled. The record must be readable.
+func (t *Tracer) TraceRecord(offset int64, v *record.View) {
+	stored := time.UnixMilli(v.StoreTimestamp + 1) // It is rounded up, so that no span begins before its put.
+	parent, ok := v.Property(record.PropertyTraceParent)
+	if !ok || len(parent) == 0 || parent[len(parent)-1] == '0' || time.Since(stored) > maxAge {
+		return // The flags 00 need no parser.
+	}
+	ctx := tracing.WithParent(context.Background(), string(parent))
+	if !tracing.Recorded(ctx) {
+		return
+	}
+	at, ok := t.claimStageTimes(offset+int64(v.Size), trace.SpanContextFromContext(ctx).SpanID())
+	if !ok {
+		return
+	}
+	began, topic := earlier(stored, at.received), string(v.Topic)
+	ctx, span := t.tracer.Start(ctx, "slave append", trace.WithTimestamp(began), trace.WithAttributes(
+		attribute.Int64("tandem.offset", offset), attribute.String("messaging.destination.name", topic),
+		attribute.Int64("tandem.node.id", t.nodeID), attribute.Int("tandem.bytes", int(v.Size)),
+		// Queries may still use these released names.
+		attribute.Int64("offset", offset), attribute.String("topic", topic), attribute.Int64("node_id", t.nodeID)))
+	receiving := t.addSpan(ctx, "receive", began, at.received)
+	if connected := t.connectedSince(); connected.After(began) && !connected.After(at.received) {
+		t.addSpan(receiving, "wait for connection", began, connected)
+	}
+	if from, to := later(began, at.prevAppendBegan), earlier(at.prevAppendEnded, at.received); from.Before(to) {
+		t.addSpan(receiving, "wait for disk", from, to)
+	}
+	t.addSpan(ctx, "write", at.received, at.written)
+	if t.syncFlush {
+		t.addSpan(ctx, "flush", at.written, at.confirmed)
+	}
+	span.End(tracing.EndTime(span, at.confirmed))
+}
+
+func (t *Tracer) addSpan(ctx context.Context, name string, from, to time.Time) context.Context {
+	ctx, span := t.tracer.Start(ctx, name, trace.WithTimestamp(from))
+	span.End(tracing.EndTime(span, to))
+	return ctx
+}
+
+// stageTimes say when a record passed each stage.
+type stageTimes struct {
+	received, written, confirmed time.Time
+	// The slave stored the preceding append in this period. A master holds a small frame back until then.
+	prevAppendBegan, prevAppendEnded time.Time
+}
+
+// claimStageTimes returns the times of the record that ends at an offset, unless they are unknown or its spans exist.
+// The messages of a batch that arrive together share their spans.
+func (t *Tracer) claimStageTimes(end int64, parent trace.SpanID) (stageTimes, bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	received, preceding := t.received.samplesAround(end)
+	if received.at.IsZero() || end <= t.lastTraced.endOffset ||
+		received.offset == t.lastTraced.appendEndOffset && parent == t.lastTraced.parentSpan {
+		return stageTimes{}, false
+	}
+	t.lastTraced = tracedRecord{endOffset: end, appendEndOffset: received.offset, parentSpan: parent}
+	confirming := &t.written
+	if t.syncFlush {
+		confirming = &t.flushed
+	}
+	written, _ := t.written.samplesAround(end)
+	confirmed, _ := confirming.samplesAround(end)
+	busy, _ := confirming.samplesAround(preceding.offset)
+	// The flusher and the dispatcher may overtake the goroutine that has written the record.
+	at := stageTimes{
+		received: received.at, confirmed: cmp.Or(confirmed.at, time.Now()),
+		prevAppendBegan: preceding.at, prevAppendEnded: busy.at,
+	}
+	at.written = earlier(cmp.Or(written.at, at.confirmed), at.confirmed)
+	return at, true
+}
+
+func earlier(a, b time.Time) time.Time {
+	if a.Before(b) {
+		return a
+	}
+	return b
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

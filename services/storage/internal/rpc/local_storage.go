@@ -1,0 +1,42 @@
+package rpc
+
+import (
+	"context"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+)
+
+// LocalStorage implements node.Storage. It adds the other frequent calls to the puts and reads of InProcess.
+type LocalStorage struct {
+	*InProcess
+	delivery    *Delivery
+	lists, ends *grpcx.Entry
+}
+
+// NewLocalStorage returns the storage as its process calls it. The calls count as calls of the server.
+func NewLocalStorage(messages *InProcess, delivery *Delivery, server *grpcx.Server) *LocalStorage {
+	return &LocalStorage{
+		InProcess: messages, delivery: delivery,
+		lists: server.Entry(storagev1.MessageService_ListQueues_FullMethodName),
+		ends:  server.Entry(storagev1.DeliveryService_EndTransaction_FullMethodName),
+	}
+}
+
+// ListQueues is Message.ListQueues.
+func (o *LocalStorage) ListQueues(
+	ctx context.Context, req *storagev1.ListQueuesRequest,
+) (*storagev1.ListQueuesResponse, error) {
+	return grpcx.Enter(ctx, o.lists, func(ctx context.Context) (*storagev1.ListQueuesResponse, error) {
+		return o.service.ListQueues(ctx, req)
+	})
+}
+
+// EndTransaction is Delivery.EndTransaction.
+func (o *LocalStorage) EndTransaction(
+	ctx context.Context, req *storagev1.EndTransactionRequest,
+) (*storagev1.EndTransactionResponse, error) {
+	return grpcx.Enter(ctx, o.ends, func(ctx context.Context) (*storagev1.EndTransactionResponse, error) {
+		return o.delivery.EndTransaction(ctx, req)
+	})
+}

@@ -1,8 +1,0 @@
-// Package chunk reads the topic table as the config sync service sends it: what has changed between two versions of it,
-// or all of it, as a row of chunks. Package services/internal/tablechunk reads the frame of a chunk, and this package
-// the topics in it.
-//
-// Of a topic's config only what a storage obeys is taken: permission and queue counts.
-//
-// What this package does not do: it writes no chunks, and judges neither versions nor contents.
-package chunk
