@@ -28,7 +28,7 @@ type torture struct {
 	errors              tally // of appends, by reason
 	checked             int   // operations in linearizations
 	appends, reads      int   // acknowledged
-	open, openStood     int   // appends of unknown fate, and those of them that stand
+	open, openStood     int   // appends of unknown fate, and how many of these appends are stored
 	entries, elections  int   // in the logs at the end of each cluster's life; terms that passed
 	fullDiskUnavailable bool
 

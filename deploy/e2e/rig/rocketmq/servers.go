@@ -30,7 +30,7 @@ type Server struct {
 }
 
 // Servers runs RocketMQ on free ports of this machine. A start waits until the previous server is up, but not for the
-// new one: Await does that. The flags of a start are those of the JVM.
+// new one: Await does that. The flags of a start are JVM flags.
 type Servers struct {
 	All        []*Server
 	NameServer string // its address, once it is started; later brokers and proxies use it

@@ -213,7 +213,7 @@ func (r *rig) snapshot() []byte {
 
 var errSlave = errors.New("this node is a slave")
 
-// ctx is that of a caller which knows of acting masters.
+// ctx belongs to a caller which knows of acting masters.
 func (r *rig) ctx() context.Context {
 	return metadata.NewIncomingContext(r.t.Context(), metadata.Pairs(grpcx.StandInHeader, "1"))
 }

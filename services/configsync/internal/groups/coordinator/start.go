@@ -239,7 +239,7 @@ func (s *session) isFirstOffsetUnknown(ctx context.Context, topic string, firsts
 	return false, nil
 }
 
-// rewindStarts lowers starts to the first messages that were stored since a time, except those of a deleted topic.
+// rewindStarts lowers starts to the first messages that were stored since a time, except in a deleted topic.
 func (s *session) rewindStarts(
 	ctx context.Context, topic string, starts map[int32]int64, since int64, local bool,
 ) error {

@@ -24,7 +24,7 @@ type expiredFiles struct {
 	expiredAt time.Time // when the last of these files has expired
 }
 
-// expiredEndAt returns the end of the files that have expired at a time. A file's age is that of the first record of
+// expiredEndAt returns the end of the files that have expired at a time. A file is as old as the first record of
 // the next readable file, which is the same on all nodes and in a copy.
 func (c *Cleaner) expiredEndAt(now time.Time, known *expiredFiles, f Facts) int64 {
 	if now.Before(known.expiredAt) { // The clock has been set back.

@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// criteria rank the members, the most important criterion first. The first two are those of DLedger's election.
+// criteria rank the members, the most important criterion first. DLedger's election uses the first two.
 var criteria = []struct {
 	why   string
 	value func(*Member) int64
