@@ -58,7 +58,7 @@ func buildBeside(ctx context.Context, c *Config, env *service.Env, node *Node) (
 	warnIfOpen(c, env, listeners, front.ports)
 	accounts := followAccounts(c, env, gate.Guard, ln)
 	ready := func(ctx context.Context) error {
-		return cmp.Or(announcer.CheckCutOff(), cluster.Ready(ctx), accounts.Ready(ctx))
+		return cmp.Or(announcer.CheckCutOff(), cluster.CheckReady(ctx), accounts.Ready(ctx))
 	}
 	front.reportTo(announcer, c, env, listeners, ready)
 	server, err := newServer(c, env, node, shared, front.ServeConn, announcer.CheckServing)
@@ -82,7 +82,7 @@ func buildBeside(ctx context.Context, c *Config, env *service.Env, node *Node) (
 	}
 	behind = append(behind, service.Actor{Name: "guard", Run: gate.Run}, service.Actor{Name: "accounts", Run: accounts.Run},
 		service.Actor{Name: "reach", Run: func(ctx context.Context) error {
-			return announcer.WatchMasters(ctx, shared.Delivered.Load, func(l peers.RedirectDecision) {
+			return announcer.WatchForCutOff(ctx, shared.Delivered.Load, func(l peers.RedirectDecision) {
 				redirectClients(l, server, front)
 				node.recordIfLast(cluster)
 			})
@@ -122,8 +122,8 @@ func newCore(ctx context.Context, c *Config, env *service.Env, gate *access.Gate
 		Brokers: c.brokers, TLS: c.BrokerTLS.tls(), Credentials: gate.Credentials(),
 		MaxMessageBytes:  c.maxBrokerMessage(),
 		AutoCreateTopics: c.AutoCreateTopicEnable, AutoCreateGroups: c.AutoCreateSubscriptionGroup,
-		NewTopicQueues: c.DefaultTopicQueueNums,
-		Log:            env.Logger, Tracer: env.TracerProvider, Meter: env.MeterProvider.Meter(scope + "route"),
+		NewTopicQueueCount: c.DefaultTopicQueueNums,
+		Log:                env.Logger, Tracer: env.TracerProvider, Meter: env.MeterProvider.Meter(scope + "route"),
 		Network: env.Machine.Network,
 	})
 	if err != nil {

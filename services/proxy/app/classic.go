@@ -142,10 +142,10 @@ func newClassicFront(
 	c *Config, env *service.Env, shared *core.Core, main []net.Listener, announcer *peers.Announcer,
 ) (*classicFront, error) {
 	o := classic.Options{
-		ClusterName: c.Classic.ClusterName, AllowAdmin: c.Classic.AllowAdmin, MaxBody: int(c.MaxMessageSize),
+		ClusterName: c.Classic.ClusterName, AllowAdminChanges: c.Classic.AllowAdmin, MaxBody: int(c.MaxMessageSize),
 		ProxyView: announcer.View, IsIsolatedFromPeers: announcer.IsIsolatedFromPeers,
 		Advertise: map[string]string{}, PortByBroker: map[string]uint16{}, MaxPullMessages: c.Classic.MaxPullMessages,
-		AutoCreateTopics: c.AutoCreateTopicEnable, DefaultQueues: c.DefaultTopicQueueNums,
+		AutoCreateTopics: c.AutoCreateTopicEnable, DefaultQueueCount: c.DefaultTopicQueueNums,
 		MaxMemory: max(min(512<<20, env.MemoryLimit()/4), 4*int64(c.MaxMessageSize)),
 		Log:       env.Logger, Meter: env.MeterProvider.Meter(scope + "classic"), Tracer: tracer(c, env, "classic"),
 		SendTimeout: c.Classic.SendMsgTimeout, MaxPullBytes: int32(c.Classic.MaxPullBytes),
@@ -167,7 +167,7 @@ func newClassicFront(
 		if a, ok := ln.Addr().(*net.TCPAddr); ok && broker != "" {
 			o.PortByBroker[broker] = cmp.Or(o.PortByBroker[broker], a.AddrPort().Port())
 		}
-		front.ports = append(front.ports, classicPort{ln, classic.Port{Broker: broker}})
+		front.ports = append(front.ports, classicPort{ln, classic.Port{BrokerName: broker}})
 	}
 	front.vip = newVIPPorts(c, env, main, front.ports)
 	o.OpenVIPPorts = front.vip.open

@@ -56,7 +56,7 @@ func newVIPPorts(c *Config, env *service.Env, main []net.Listener, further []cla
 		}
 		below := netip.AddrPortFrom(at.Addr(), at.Port()-vipDistance).String()
 		if identity.Is(below, c.nodeAddresses()) == "" { // that node may only be down
-			v.missing = append(v.missing, vipPort{below, port.Broker})
+			v.missing = append(v.missing, vipPort{below, port.BrokerName})
 		}
 	}
 	v.opened = make(chan classicPort, len(v.missing))
@@ -65,7 +65,7 @@ func newVIPPorts(c *Config, env *service.Env, main []net.Listener, further []cla
 
 // isBelow reports whether p can serve as the VIP port of another.
 func (p classicPort) isBelow(other classicPort) bool {
-	return portOf(p) == portOf(other)-vipDistance && (p.Broker == "" || p.Broker == other.Broker)
+	return portOf(p) == portOf(other)-vipDistance && (p.BrokerName == "" || p.BrokerName == other.BrokerName)
 }
 
 func portOf(ln net.Listener) int {
@@ -94,7 +94,7 @@ func (v *vipPorts) open() {
 						"free it and restart, or turn off vipChannelEnabled of those clients and classic.vipChannel"))
 				continue
 			}
-			opened := classicPort{ln, classic.Port{Broker: port.broker, VIP: true}}
+			opened := classicPort{ln, classic.Port{BrokerName: port.broker, VIP: true}}
 			v.all.Store(new(append(slices.Clip(v.listening()), opened)))
 			v.opened <- opened
 			if !v.atStart {

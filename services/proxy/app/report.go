@@ -33,7 +33,7 @@ func newAnnouncer(c *Config, env *service.Env, node *Node, shared *core.Core, ma
 	a.Host, a.Listen, a.Version, a.StartedAt = host, main.Addr().String(), env.Version, time.Now()
 	a.RecentlyHitLimits, a.RouteMode = shared.Limits.Report, routeKinds[c.Classic.Routes]
 	if node != nil {
-		a.LocalStorage = &clusterv1.Node{
+		a.InProcessStorage = &clusterv1.Node{
 			BrokerName: node.BrokerName, NodeId: node.ID, Address: node.Address, Peers: node.Peers,
 		}
 	}
@@ -49,7 +49,7 @@ func (f *classicFront) reportTo(
 		c.Classic.VIPChannel, strings.EqualFold(c.Rights.Mode, authz.Enforce), c.AutoCreateTopicEnable,
 		c.AutoCreateSubscriptionGroup, int64(c.MaxMessageSize))
 	a.ClassicAddresses, a.HasAdvertisedAddress = f.BrokerAddresses(main[0].Addr()), f.HasAdvertisedAddress
-	a.Ready = ready
+	a.CheckReady = ready
 	a.DescribeClassicPorts = func() *clusterv1.ClassicAccess {
 		access := &clusterv1.ClassicAccess{
 			Settings: settings, RequiresTls: !c.AllowPlainText, HasCertificate: c.TLS.CertFile != "",
@@ -57,7 +57,7 @@ func (f *classicFront) reportTo(
 			Networks: networksOf(env.Machine),
 		}
 		for _, port := range slices.Concat(allPorts(main, f.ports), f.vip.listening()) {
-			access.Ports = append(access.Ports, &clusterv1.ClassicPort{Listen: port.Addr().String(), BrokerName: port.Broker})
+			access.Ports = append(access.Ports, &clusterv1.ClassicPort{Listen: port.Addr().String(), BrokerName: port.BrokerName})
 		}
 		return access
 	}

@@ -121,7 +121,7 @@ func (a *app) archived(due int64) int64 {
 	return a.catalogue.AwaitIndexed(a.archiver.RemovableUpTo(due))
 }
 
-func (a *app) followsRocketMQ() bool { return a.cfg.Master.Legacy && !a.role.State().Role.Master() }
+func (a *app) followsRocketMQ() bool { return a.cfg.Master.Legacy && !a.role.State().Role.IsMaster() }
 
 // archiveStatus is nil without an archive.
 func (a *app) archiveStatus() *storagev1.ArchiveStatus {
@@ -143,7 +143,7 @@ func (n archivedNode) State() archiver.NodeState {
 	out.Log.Readable = max(n.dispatch.Dispatched().Load(), out.Log.First)
 	st := n.role.State()
 	if !n.cfg.HA.Drill { // A drill only reads the archive, as a slave does.
-		out.IsMaster, out.Writable = st.Role.Master(), st.Writable
+		out.IsMaster, out.Writable = st.Role.IsMaster(), st.Writable
 	}
 	out.Log.History = st.Lineage.Epochs
 	return out

@@ -29,7 +29,7 @@ type Hours = service.Hours
 func (r *Retention) policy() (retention.Policy, error) {
 	p := retention.Policy{
 		MaxAge: time.Duration(r.FileReservedTime), MaxSize: int64(r.MaxLogSize),
-		AnyHourPercent: r.DiskMaxUsedSpaceRatio, ForcePercent: r.DiskSpaceCleanForciblyRatio,
+		AnyHourDiskPercent: r.DiskMaxUsedSpaceRatio, ForceDiskPercent: r.DiskSpaceCleanForciblyRatio,
 	}
 	if r.DeleteWhen == "" {
 		return p, nil
@@ -79,19 +79,19 @@ func (c *Config) checkRetention() error {
 			WithRemedy("write a unit, such as 500GiB")
 	case c.CleanResourceInterval < time.Millisecond || c.CleanResourceInterval > 30*time.Minute:
 		return errdefs.Invalid("cleanResourceInterval", "%v is not within 1ms and 30m", c.CleanResourceInterval)
-	case p.AnyHourPercent != 0 && (p.AnyHourPercent < 10 || p.AnyHourPercent > 95):
-		return errdefs.Invalid("diskMaxUsedSpaceRatio", "%d is not within 10 and 95 percent", p.AnyHourPercent)
-	case p.ForcePercent != 0 && (p.ForcePercent < 30 || p.ForcePercent > 95):
-		return errdefs.Invalid("diskSpaceCleanForciblyRatio", "%d is not within 30 and 95 percent", p.ForcePercent)
+	case p.AnyHourDiskPercent != 0 && (p.AnyHourDiskPercent < 10 || p.AnyHourDiskPercent > 95):
+		return errdefs.Invalid("diskMaxUsedSpaceRatio", "%d is not within 10 and 95 percent", p.AnyHourDiskPercent)
+	case p.ForceDiskPercent != 0 && (p.ForceDiskPercent < 30 || p.ForceDiskPercent > 95):
+		return errdefs.Invalid("diskSpaceCleanForciblyRatio", "%d is not within 30 and 95 percent", p.ForceDiskPercent)
 	case p.MaxAge == 0 && len(p.DeleteHours) > 0:
 		return errdefs.Invalid("deleteWhen", "removes expired files, and none expires without fileReservedTime").
 			WithRemedy("set fileReservedTime; RocketMQ's default is 72h")
-	case p.MaxAge == 0 && p.AnyHourPercent > 0:
+	case p.MaxAge == 0 && p.AnyHourDiskPercent > 0:
 		return errdefs.Invalid("diskMaxUsedSpaceRatio", "removes expired files, and none expires without fileReservedTime").
 			WithRemedy("set fileReservedTime, such as 72h; diskSpaceCleanForciblyRatio removes files of any age")
-	case p.ForcePercent > 0 && p.AnyHourPercent > p.ForcePercent:
+	case p.ForceDiskPercent > 0 && p.AnyHourDiskPercent > p.ForceDiskPercent:
 		return errdefs.Invalid("diskMaxUsedSpaceRatio", "%d is above diskSpaceCleanForciblyRatio %d",
-			p.AnyHourPercent, p.ForcePercent).WithRemedy("lower it: expired files go before others")
+			p.AnyHourDiskPercent, p.ForceDiskPercent).WithRemedy("lower it: expired files go before others")
 	}
 	return c.checkLogSize(c.MappedFileSizeCommitLog)
 }

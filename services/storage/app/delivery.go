@@ -94,7 +94,7 @@ func (a *app) firstWaiting() int64 {
 		if n, err := q.Read(q.Min(), u[:]); err != nil || n > 0 && u[0].Blank() {
 			return a.log.FirstOffset()
 		} else if n > 0 {
-			first = min(first, u[0].Offset-u[0].Offset%a.log.FileSize())
+			first = min(first, u[0].LogOffset-u[0].LogOffset%a.log.FileSize())
 		}
 	}
 	return first

@@ -27,7 +27,7 @@ func (a *app) forecastDisk(ctx context.Context) {
 		if a.cleaner != nil {
 			trend.RecordHold(a.cleaner.State().HoldReason)
 		}
-		in, rate := trend.Forecast(a.workingPolicy(), retention.DiskUsage{
+		in, rate := trend.ForecastDiskFull(a.workingPolicy(), retention.DiskUsage{
 			Free: free, Preallocated: max(own-(end-first), 0), LogLength: end - first, FileSize: a.log.FileSize(),
 			BytesOlderThan: func(age time.Duration) int64 { return a.bytesBefore(time.Now().Add(-age), first, end) },
 		})
@@ -42,7 +42,7 @@ func (a *app) forecastDisk(ctx context.Context) {
 // catchesUp reports whether this node copies a backlog. That rate ends with the backlog, and predicts nothing.
 func (a *app) catchesUp() bool {
 	st := a.role.State()
-	return !st.Role.Master() && st.Upstream.End-a.log.End() >= int64(a.cfg.HASlaveFallbehindMax)
+	return !st.Role.IsMaster() && st.Upstream.End-a.log.End() >= int64(a.cfg.HASlaveFallbehindMax)
 }
 
 // workingPolicy is the policy of retention, or none while that cannot remove what is due.
@@ -52,7 +52,7 @@ func (a *app) workingPolicy() retention.Policy {
 	}
 	p, _ := a.cfg.policy() // the start has checked it
 	reason := a.cleaner.State().HoldReason
-	if reason == retention.ReasonFailed || reason == retention.ReasonMessagesWait && p.ForcePercent == 0 {
+	if reason == retention.ReasonFailed || reason == retention.ReasonMessagesWait && p.ForceDiskPercent == 0 {
 		return retention.Policy{}
 	}
 	return p

@@ -30,7 +30,7 @@ func (a *app) openRetention() error {
 	if err != nil || !p.Enabled() {
 		return err
 	}
-	if a.log.End() > 0 || a.role.State().Role.Master() { // an empty slave takes the file size of its master
+	if a.log.End() > 0 || a.role.State().Role.IsMaster() { // an empty slave takes the file size of its master
 		if err := a.cfg.checkLogSize(service.Size(a.log.FileSize())); err != nil {
 			return err
 		}
@@ -51,12 +51,12 @@ func (a *app) retentionGroup() retention.AgeEvidence {
 
 // retentionGroupOf is retentionGroup for a state of the node, and the time by another node's clock or the zero time.
 func (c *Config) retentionGroupOf(st mastership.State, now time.Time) retention.AgeEvidence {
-	if st.Role.Master() {
+	if st.Role.IsMaster() {
 		hasOthers := len(c.HA.Peers) > 1 || len(c.HA.Standby) > 0
 		return retention.AgeEvidence{PeerTime: now, RoleUnknown: now.IsZero() && !st.Writable && hasOthers}
 	}
 	follows := st.Upstream.ConnectCount > 0
-	return retention.AgeEvidence{PeerTime: now, RoleUnknown: !follows, HasUpstream: follows, UpstreamFirst: st.Upstream.FirstOffset}
+	return retention.AgeEvidence{PeerTime: now, RoleUnknown: !follows, HasUpstream: follows, UpstreamFirstOffset: st.Upstream.FirstOffset}
 }
 
 // retained is a node whose log may begin above 0: retention.Indexes, retention.Holds, mastership.Seeder and
@@ -97,7 +97,7 @@ func (r retained) PeerNeeds() (offset, nodeID int64) {
 // removed, and nothing at all for a RocketMQ master, which removes files whatever waits in them.
 func (r retained) FirstUndelivered(ctx context.Context, due, expired int64) (int64, error) {
 	c, st := r.cfg, r.role.State()
-	if c.Master.Legacy && !st.Role.Master() {
+	if c.Master.Legacy && !st.Role.IsMaster() {
 		return retention.None, nil
 	}
 	if st.Writable {
@@ -109,7 +109,7 @@ func (r retained) FirstUndelivered(ctx context.Context, due, expired int64) (int
 	if err == nil && len(c.ownSite()) > 1 {
 		at = r.confirmedFloor(ctx, st, at, due)
 	}
-	if err != nil || at >= due || st.Role.Master() || st.Upstream.Address == "" {
+	if err != nil || at >= due || st.Role.IsMaster() || st.Upstream.Address == "" {
 		return at, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, upstreamTimeout)

@@ -85,13 +85,13 @@ func (a *app) siteStatus(st mastership.State) *storagev1.SiteStatus {
 	out := &storagev1.SiteStatus{
 		Standby: site.Standby || site.Unlisted, Undeclared: site.Unlisted, Drill: site.Drill, Replaced: replaced,
 		Generation: max(site.Generation, epochs.GenerationOf(history.Last().Epoch)),
-		Passive:    site.Elsewhere, Fenced: site.Fences(history), Copies: site.FollowsOtherSite(history, site.Standby),
+		Passive:    site.Elsewhere, Fenced: site.FencesLog(history), Copies: site.FollowsOtherSite(history, site.Standby),
 	}
 	if s := st.Succession; st.Writable && s != nil {
 		out.Switched = site.Joined && s.Lossless && !s.SameNode &&
 			epochs.GenerationOf(s.PreviousEpoch) == site.Generation-1
 	}
-	if (site.Elsewhere || out.GetStandby()) && !st.Role.Master() && !site.CurrentAt.IsZero() {
+	if (site.Elsewhere || out.GetStandby()) && !st.Role.IsMaster() && !site.CurrentAt.IsZero() {
 		out.CopyAge = durationpb.New(max(0, time.Since(site.CurrentAt)))
 	}
 	for _, r := range a.role.Sites().RemoteStatuses() {
@@ -106,7 +106,7 @@ func (a *app) siteStatus(st mastership.State) *storagev1.SiteStatus {
 // formerSlaveStatus names an unlisted slave that has followed this node, unless Status has it among the slaves.
 func (a *app) formerSlaveStatus(address string) *storagev1.SiteStatus {
 	isShown := func(s replication.SlaveStatus) bool {
-		return s.Address == address && (s.State != replication.LinkDisconnected || a.role.State().Role.Master())
+		return s.Address == address && (s.State != replication.LinkDisconnected || a.role.State().Role.IsMaster())
 	}
 	if address == "" || slices.ContainsFunc(a.master.Slaves(), isShown) {
 		return nil

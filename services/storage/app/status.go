@@ -43,7 +43,7 @@ func (a *app) ready(context.Context) error {
 	if st.Writable {
 		return nil
 	}
-	if up := st.Upstream; replicates(up) && !st.Role.Master() { // a master has a link while it copies a better log
+	if up := st.Upstream; replicates(up) && !st.Role.IsMaster() { // a master has a link while it copies a better log
 		if a.cfg.ReadyOnlyInSync && up.CannotReachSlave {
 			return errNotReady.WithMsg("the master has not reached this slave at %s", a.cfg.Advertise).
 				With("reason", epoch.ReasonNotAtAddress).WithRemedy("wait for DNS, or let the master call that address")
@@ -56,7 +56,7 @@ func (a *app) ready(context.Context) error {
 		return nil
 	}
 	reason, remedy := st.Reason, st.Remedy
-	if !st.Role.Master() {
+	if !st.Role.IsMaster() {
 		reason = cmp.Or(st.Upstream.Reason, "CONNECTING")
 		remedy = cmp.Or(st.Upstream.Remedy, "wait: a master is looked for")
 	}
@@ -84,14 +84,14 @@ func (a *app) status() *storagev1.StatusResponse {
 		out.Reason, out.Remedy = reason, remedy
 	}
 	mayDiffer := a.cfg.HA.Failover || st.Site().Standby || st.Site().Elsewhere
-	if saved := st.Role.Master(); !mayDiffer && saved != roles[a.cfg.BrokerRole].Master() && (out.GetReason() == "" || out.GetReason() == mastership.ReasonSlave) {
+	if saved := st.Role.IsMaster(); !mayDiffer && saved != roles[a.cfg.BrokerRole].IsMaster() && (out.GetReason() == "" || out.GetReason() == mastership.ReasonSlave) {
 		is, other := slave, "promote"
 		if saved {
 			is, other = a.cfg.HA.MasterRole, "demote"
 		}
 		out.Reason, out.Remedy = reasonSavedRole, fmt.Sprintf("nothing, if this node is to be a %s, as the last promote or demote made it: `brokerRole: %s` counts for an empty folder only. Else `tandemctl %s NODE`", is, a.cfg.BrokerRole, other)
 	}
-	if st.Role.Master() {
+	if st.Role.IsMaster() {
 		out.RequiredAcks = int32(a.cfg.HA.Required)
 		out.OtherRequired = make(map[int64]int32, len(st.DifferingRequiredByPeer))
 		for id, n := range st.DifferingRequiredByPeer {
@@ -107,7 +107,7 @@ func (a *app) status() *storagev1.StatusResponse {
 	out.Damage = knownDamage(a.damage.Known())
 	out.Retention, out.StartedAnew = a.retentionStatus(), startedAnew(st.Upstream.MissedRange)
 	out.Indexes, out.Delivery, out.Dedup = a.indexes(), a.deliveryStatus(), a.dedupStatus()
-	out.TopicTable, out.ConfigSync = topicTable(a.topics.State()), a.configSyncStatus(st.Role.Master())
+	out.TopicTable, out.ConfigSync = topicTable(a.topics.State()), a.configSyncStatus(st.Role.IsMaster())
 	out.TablesNote, out.Archive = a.configLink.LatestCommittedVersions(), a.archiveStatus()
 	out.GroupSize, out.Peers = int32(len(a.cfg.ownSite())), a.cfg.ownSite()
 	out.ArchivedPast, out.PastFailure = a.archivedRange.Current(), a.missingArchiveFailure()
@@ -137,7 +137,7 @@ func (a *app) progress(out *storagev1.StatusResponse, st *mastership.State) {
 	w := &storagev1.Watermarks{FirstOffset: a.log.FirstOffset()}
 	w.DispatchedOffset = a.dispatch.Dispatched().Load()
 	w.ReadableOffset = a.log.Readable().Load()
-	if st.Role.Master() {
+	if st.Role.IsMaster() {
 		w.AckedOffset = a.master.Acked(a.cfg.HA.Required).Load()
 		out.InSyncSlaves = int32(a.master.InSync())
 	}
@@ -146,7 +146,7 @@ func (a *app) progress(out *storagev1.StatusResponse, st *mastership.State) {
 			&storagev1.DuplicateNode{NodeId: d.NodeID, Address: d.Address, Source: d.SourceIP, Remedy: d.Remedy})
 	}
 	for _, s := range a.master.Slaves() {
-		if !st.Role.Master() && s.State == replication.LinkDisconnected {
+		if !st.Role.IsMaster() && s.State == replication.LinkDisconnected {
 			continue // it was this node's slave when that was a master; a slave of a slave reports itself that it has no upstream
 		}
 		if s.State == replication.LinkDisconnected && slices.Contains(a.cfg.siteKeys().OtherSiteAddrs(), s.Address) {
@@ -168,7 +168,7 @@ func (a *app) progress(out *storagev1.StatusResponse, st *mastership.State) {
 	w.FlushedOffset = a.log.Flushed().Load()
 	w.WrittenOffset = a.log.End()
 	out.Watermarks = w
-	if !st.Role.Master() {
+	if !st.Role.IsMaster() {
 		out.Upstream = a.upstream(st.Upstream)
 	}
 }

@@ -199,7 +199,7 @@ func (a *app) witnessStatus() *storagev1.WitnessStatus {
 		return nil
 	}
 	return &storagev1.WitnessStatus{
-		Address: a.cfg.HA.Witness, Reason: p.WitnessFault, Remedy: p.Remedy, Nodes: p.InSync, Alone: p.ConfirmsAlone,
+		Address: a.cfg.HA.Witness, Reason: p.WitnessFault, Remedy: p.Remedy, Nodes: p.InSyncNodeIDs, Alone: p.ConfirmsAlone,
 		SameMachine:          p.WitnessMachine != "" && p.WitnessMachine == a.machine(),
 		ExpiringCertificates: a.peers.WitnessCertificates(),
 	}

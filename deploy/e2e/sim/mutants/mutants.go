@@ -54,7 +54,7 @@ func mutantsOfDisasters() []mutant {
 		checks: []judge.Check{judge.GroupStalls},
 		file:   storage + "failover/epoch/site.go", after: "EpochFloor() int64 {", code: "return 0",
 		// Otherwise a promoted standby would take its own epoch for outdated, and would never serve.
-		alsoAfter: "Outdates(l epochs.History) bool {", alsoCode: "return false",
+		alsoAfter: "IsNewerThanLog(l epochs.History) bool {", alsoCode: "return false",
 	}, {
 		name: "disaster: the fence is not saved", run: playing("site-split"), checks: []judge.Check{judge.FenceFails},
 		file: storage + "failover/statefile/site.go", after: "WriteSite(r SiteRecord) error {",

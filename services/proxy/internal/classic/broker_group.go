@@ -33,10 +33,10 @@ type Broker struct {
 	// needsShortClientIDs says that the coordinator ended the last stream because of a long id, as release 4 does.
 	needsShortClientIDs atomic.Bool
 	// coordinatorStopAt is when the last coordinator said that it stops; nil: it has not.
-	coordinatorStopAt atomic.Pointer[time.Time]
-	committer         *offsetCommitter
-	queueEnds         queueEnds
-	closedConnReports closedConnReports
+	coordinatorStopAt  atomic.Pointer[time.Time]
+	committer          *offsetCommitter
+	queueEnds          queueEnds
+	closedConnProgress closedConnProgress
 
 	firstUse            *syncx.Event
 	reportsDue          syncx.Wakeup // wakes reportToCoordinator when there is something to report
@@ -211,10 +211,10 @@ func (b *Broker) sendProxyID(stream coordinator.PullerStream) error {
 func (b *Broker) sendReports(stream coordinator.PullerStream) error {
 	reports := b.server.groups.takeMemberReports(b)
 	// The last progress of a member comes before the report that lets another member take its queues.
-	final := b.closedConnReports.take()
+	final := b.closedConnProgress.take()
 	if err := sendProgress(stream, final); err != nil {
 		for _, report := range final { // The next stream gets them.
-			b.closedConnReports.add(report)
+			b.closedConnProgress.add(report)
 		}
 		return err
 	}

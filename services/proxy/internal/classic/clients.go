@@ -247,7 +247,7 @@ func (b *Broker) handleRelayedFrame(relayed *configsyncv1.ClientNote, work *sync
 
 // forwardReply passes the reply to a request on to the client that waits for it.
 func (s *Server) forwardReply(ctx context.Context, r *Request) (Answer, error) {
-	n, now := r.sendFields(), itoa(time.Now().UnixMilli())
+	n, now := r.sendFieldNames(), itoa(time.Now().UnixMilli())
 	r.RecordErr(checkPropertiesSize(r.Fields[n.properties]))
 	replyTo := sendgroup.DecodeProperties([]byte(r.Fields[n.properties]))[propReplyTo]
 	if CheckClientID(replyTo) != nil {

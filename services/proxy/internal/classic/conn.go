@@ -101,9 +101,9 @@ type conn struct {
 
 func newConn(s *Server, nc net.Conn, port Port) *conn {
 	c := &conn{
-		server: s, netConn: nc, socket: socketOf(nc), portBroker: s.broker(port.Broker), onVIPPort: port.VIP,
+		server: s, netConn: nc, socket: socketOf(nc), portBroker: s.broker(port.BrokerName), onVIPPort: port.VIP,
 		id: s.acceptedConnCount.Add(1), localAddr: addrOf(nc.LocalAddr()), remoteAddr: addrOf(nc.RemoteAddr()),
-		storageReadSlots: make(chan struct{}, parallelReads), closed: make(chan struct{}), sendBacklog: newBacklog(),
+		storageReadSlots: make(chan struct{}, parallelReads), closed: make(chan struct{}), sendBacklog: newSendBacklog(),
 	}
 	untraced := tracing.Untraced(context.Background())
 	awaited, abandon := context.WithCancel(untraced)
@@ -224,7 +224,7 @@ func (c *conn) serveFrame(in *bufio.Reader) error {
 	c.mu.Lock()
 	if c.unsentBytes >= maxUnsent {
 		c.mu.Unlock()
-		c.socketReader.beforeWait()
+		c.socketReader.prepareToBlock()
 		if !c.awaitCondition(c.closed, func() bool { return c.unsentBytes < maxUnsent }) {
 			r.bodyReservation.release()
 			return net.ErrClosed
@@ -245,7 +245,7 @@ func (c *conn) serveFrame(in *bufio.Reader) error {
 		c.beginSend(k, r, cost)
 		return nil
 	}
-	if isPull(r.Code) && r.refusal == nil {
+	if isPull(r.Code) && r.earlyRefusal == nil {
 		c.startPull(k, r, cost)
 		return nil
 	}
@@ -253,9 +253,9 @@ func (c *conn) serveFrame(in *bufio.Reader) error {
 		c.assignLockOrder(r)
 	}
 	r.commitsForTool = r.isToolCommit()
-	if k.runsOnReader && !r.commitsForTool || k.Handler == nil || r.refusal != nil {
+	if k.runsOnReader && !r.commitsForTool || k.Handler == nil || r.earlyRefusal != nil {
 		if c.serveRequest(k, r, cost) {
-			go c.writeSoon(r.refusal != nil)
+			go c.writeSoon(r.earlyRefusal != nil)
 		}
 		return nil
 	}

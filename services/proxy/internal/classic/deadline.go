@@ -99,7 +99,7 @@ func (s *Server) sendContext(r *Request) context.Context {
 
 // pullContext returns a shared context for a step of a pull, which is too short to pay for a timer of its own.
 func (s *Server) pullContext() context.Context {
-	return s.pullContexts.withTimeout(time.Now(), requestTimeout)
+	return s.sharedPullContexts.withTimeout(time.Now(), requestTimeout)
 }
 
 // sharedContexts lets the requests that come at about the same time share a context, and so a timer.

@@ -62,9 +62,9 @@ func (c *conn) admitRequest(k *RequestType, r *Request) bool {
 	case l.dropsRequests && !r.mayBeOneWay():
 		return false
 	case l.javaVersion >= firstGoAwayVersion && !r.OneWay():
-		r.refusal, l.gotGoAway = errGoAway, true
-	case !slices.ContainsFunc(c.server.ProducerRequests(), func(p RequestType) bool { return p.Code == k.Code }):
-		r.refusal = errStopping
+		r.earlyRefusal, l.gotGoAway = errGoAway, true
+	case !slices.ContainsFunc(c.server.ProducerRequestTypes(), func(p RequestType) bool { return p.Code == k.Code }):
+		r.earlyRefusal = errStopping
 	}
 	if r.OneWay() {
 		c.endIfBetweenSends(r)

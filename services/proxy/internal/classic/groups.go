@@ -275,7 +275,7 @@ func (gs *groupRegistry) memberState(r *Request, name string, consumes bool) (me
 func (gs *groupRegistry) expectHeartbeat(p *membership, request int32) {
 	name := p.name
 	p.unidentified = unidentifiedClient{heartbeatDeadline: time.Now().Add(heartbeatTimeout), firstOpaque: request}
-	gs.matchMovedMember(p)
+	gs.markIfMovedMember(p)
 	gs.markUnreported(name)
 	time.AfterFunc(heartbeatTimeout, func() {
 		gs.mu.Lock()

@@ -168,14 +168,14 @@ type javaRouteHistory struct {
 func (c *conn) withholdJavaRoute(topic string, now isolationState) bool {
 	c.mu.Lock()
 	r := &c.routeState
-	r.javaHistory.predatesIsolation = r.javaHistory.predatesIsolation || !now.recentlyIsolated
-	r.javaHistory.isConsumer = r.javaHistory.isConsumer || isRetryTopic(topic)
-	r.javaHistory.proxyWasAlone = now.reachesNoProxy
-	if r.javaHistory.firstTopic == "" {
-		r.javaHistory.firstTopic, r.javaHistory.firstAskedAt = topic, now.checkedAt
+	r.javaRouteHistory.predatesIsolation = r.javaRouteHistory.predatesIsolation || !now.recentlyIsolated
+	r.javaRouteHistory.isConsumer = r.javaRouteHistory.isConsumer || isRetryTopic(topic)
+	r.javaRouteHistory.proxyWasAlone = now.reachesNoProxy
+	if r.javaRouteHistory.firstTopic == "" {
+		r.javaRouteHistory.firstTopic, r.javaRouteHistory.firstAskedAt = topic, now.checkedAt
 	}
-	r.javaHistory.hasSecondTopic = r.javaHistory.hasSecondTopic || topic != r.javaHistory.firstTopic
-	repeats := topic == r.javaHistory.firstTopic && now.checkedAt.Sub(r.javaHistory.firstAskedAt) >= routeRoundGap
+	r.javaRouteHistory.hasSecondTopic = r.javaRouteHistory.hasSecondTopic || topic != r.javaRouteHistory.firstTopic
+	repeats := topic == r.javaRouteHistory.firstTopic && now.checkedAt.Sub(r.javaRouteHistory.firstAskedAt) >= routeRoundGap
 	hasBetter, mustMove := r.javaHasBetterRoute(now), r.javaNeedsOtherProxy() || repeats && r.javaOnlyFetchedRoutes(now)
 	c.mu.Unlock()
 	if mustMove && !hasBetter {
@@ -194,17 +194,17 @@ func (c *conn) isNeededForJavaRoute(now isolationState) bool {
 
 // javaHasBetterRoute is true for a producer whose route from before the isolation names another proxy.
 func (r *clientRoutes) javaHasBetterRoute(now isolationState) bool {
-	routedHere := r.routeUsed || now.checkedAt.Sub(r.lastRoutedByProxy[""]) < routeLifetime
-	return now.recentlyIsolated && r.javaHistory.predatesIsolation && !r.javaHistory.isConsumer && !routedHere
+	routedHere := r.usedRouteToThisProxy || now.checkedAt.Sub(r.lastRouteTimeByProxy[""]) < routeLifetime
+	return now.recentlyIsolated && r.javaRouteHistory.predatesIsolation && !r.javaRouteHistory.isConsumer && !routedHere
 }
 
 // javaNeedsOtherProxy reports whether the client works at a proxy that is alone, and so should try another name server.
 func (r *clientRoutes) javaNeedsOtherProxy() bool {
-	return r.javaHistory.proxyWasAlone && (r.hasSentMessages || r.hasPulled)
+	return r.javaRouteHistory.proxyWasAlone && (r.hasSentMessages || r.hasPulled)
 }
 
 // javaOnlyFetchedRoutes is true at a proxy that is alone, for a connection that has only fetched routes to this proxy.
 func (r *clientRoutes) javaOnlyFetchedRoutes(now isolationState) bool {
-	return now.reachesNoProxy && r.javaHistory.hasSecondTopic && !r.hasSentMessages && !r.hasPulled &&
-		now.checkedAt.Sub(r.lastRoutedByProxy[""]) < routeLifetime
+	return now.reachesNoProxy && r.javaRouteHistory.hasSecondTopic && !r.hasSentMessages && !r.hasPulled &&
+		now.checkedAt.Sub(r.lastRouteTimeByProxy[""]) < routeLifetime
 }

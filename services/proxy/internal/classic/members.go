@@ -38,7 +38,7 @@ func (s *Server) awaitMemberIDs(c *conn, group string) ([]string, error) {
 
 // listMembers answers with the client ids that consumers need to rebalance. After an error they keep their queues.
 func (s *Server) listMembers(_ context.Context, r *Request) (Answer, error) {
-	group := r.Group("consumerGroup")
+	group := r.GroupField("consumerGroup")
 	if r.Err != nil {
 		return Answer{}, r.Err
 	}

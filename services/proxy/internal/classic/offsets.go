@@ -16,8 +16,8 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-func (r *Request) groupQueue() groupQueue {
-	return groupQueue{r.Broker(), r.Group("consumerGroup"), r.queue()}
+func (r *Request) parseGroupQueue() groupQueue {
+	return groupQueue{r.Broker(), r.GroupField("consumerGroup"), r.parseQueue()}
 }
 
 // cppUnknownOffset is the offset by which the C++ client learns that it must ask again later. It takes -1 and every
@@ -37,7 +37,7 @@ var (
 
 // queryOffset answers where a client resumes a queue. After QUERY_NOT_FOUND the client uses its consumeFromWhere.
 func (s *Server) queryOffset(ctx context.Context, r *Request) (Answer, error) {
-	q := r.groupQueue()
+	q := r.parseGroupQueue()
 	if r.Err != nil {
 		return Answer{}, r.Err
 	}
@@ -124,7 +124,7 @@ func (r *Request) isToolCommit() bool {
 
 // commitOffset handles the commit of an offset. A consumer's commit is handled before the client's next request.
 func (s *Server) commitOffset(ctx context.Context, r *Request) (Answer, error) {
-	q, offset := r.groupQueue(), r.IntField("commitOffset", cppUnknownOffset, math.MaxInt64)
+	q, offset := r.parseGroupQueue(), r.IntField("commitOffset", cppUnknownOffset, math.MaxInt64)
 	if r.Err != nil || offset < 0 { // clients commit -1 for a queue that they have not read
 		return Answer{}, r.Err
 	}
@@ -178,7 +178,7 @@ func (s *Server) commitForTool(ctx context.Context, c *conn, q groupQueue, offse
 
 // searchOffset searches the queue that a request names.
 func (r *Request) searchOffset(ctx context.Context, from int64) (*storagev1.SearchOffsetResponse, error) {
-	b, q := r.Broker(), r.queue()
+	b, q := r.Broker(), r.parseQueue()
 	if r.Err != nil {
 		return nil, r.Err
 	}
@@ -190,7 +190,7 @@ func (s *Server) searchOffset(ctx context.Context, r *Request) (Answer, error) {
 	if !strings.EqualFold(r.Fields["boundaryType"], "upper") {
 		resp, err := r.searchOffset(ctx, at)
 		if err == nil {
-			r.conn.recordLookup(r.Broker(), r.queue(), func(l *position.OffsetLookup) {
+			r.conn.recordLookup(r.Broker(), r.parseQueue(), func(l *position.OffsetLookup) {
 				l.ObserveTimeSearch(at, resp.GetQueueOffset())
 			})
 		}
@@ -203,7 +203,7 @@ func (s *Server) searchOffset(ctx context.Context, r *Request) (Answer, error) {
 func (s *Server) maxOffset(ctx context.Context, r *Request) (Answer, error) {
 	resp, err := r.searchOffset(ctx, math.MaxInt64)
 	if err == nil {
-		r.conn.recordLookup(r.Broker(), r.queue(), func(l *position.OffsetLookup) {
+		r.conn.recordLookup(r.Broker(), r.parseQueue(), func(l *position.OffsetLookup) {
 			l.ObserveMaxOffset(resp.GetMaxQueueOffset())
 		})
 	}
@@ -213,7 +213,7 @@ func (s *Server) maxOffset(ctx context.Context, r *Request) (Answer, error) {
 func (s *Server) minOffset(ctx context.Context, r *Request) (Answer, error) {
 	resp, err := r.searchOffset(ctx, math.MaxInt64)
 	if err == nil {
-		r.conn.recordLookup(r.Broker(), r.queue(), (*position.OffsetLookup).ObserveMinOffset)
+		r.conn.recordLookup(r.Broker(), r.parseQueue(), (*position.OffsetLookup).ObserveMinOffset)
 	}
 	return offsetAnswer(resp.GetMinQueueOffset()), err
 }
@@ -223,7 +223,7 @@ func (s *Server) earliestStoreTime(ctx context.Context, r *Request) (Answer, err
 	if err != nil {
 		return Answer{}, err
 	}
-	q := r.queue()
+	q := r.parseQueue()
 	at, err := r.Broker().StoreTime(ctx, q.topic, q.id, resp.GetMinQueueOffset())
 	if at == 0 {
 		at = -1

@@ -50,11 +50,11 @@ type sendBacklog struct {
 	waitQueue         *readerWaitQueue // is where the reader has last waited, or nil.
 }
 
-func newBacklog() sendBacklog { return sendBacklog{minTransitMs: math.MaxInt64} }
+func newSendBacklog() sendBacklog { return sendBacklog{minTransitMs: math.MaxInt64} }
 
-// sendDelay returns how long a send with this born time (in ms) has waited because of the proxy. Neither measure is
+// estimateSendDelay returns how long a send with this born time (in ms) has waited because of the proxy. Neither measure is
 // enough alone: readDelay also grows while a client keeps up, and a client's clock may jump.
-func (b *sendBacklog) sendDelay(born int64, now time.Time) time.Duration {
+func (b *sendBacklog) estimateSendDelay(born int64, now time.Time) time.Duration {
 	if born > 0 {
 		transit := now.UnixMilli() - born
 		if transit < b.minTransitMs || b.readDelay == 0 { // clocks drift apart while a connection lasts
@@ -116,9 +116,9 @@ func (s *Server) maxSendDelay() time.Duration { return s.opts.SendTimeout * 3 / 
 // large bodies. A send whose client would not learn of a refusal is only slowed.
 func (c *conn) admitSend(r *Request, size int) error {
 	s := c.server
-	born, _ := strconv.ParseInt(r.Field(r.sendFields().bornTime), 10, 64) // parseSend reports a malformed field.
+	born, _ := strconv.ParseInt(r.Field(r.sendFieldNames().bornTime), 10, 64) // parseSend reports a malformed field.
 	now := time.Now()
-	left := s.maxSendDelay() - c.sendBacklog.sendDelay(born, now)
+	left := s.maxSendDelay() - c.sendBacklog.estimateSendDelay(born, now)
 	if r.mayBeOneWay() {
 		left, c.sendBacklog.waitQueue = stallTimeout/2, nil
 	} else if b := s.overloadedBroker(r); left > 0 && b != nil {
@@ -150,8 +150,8 @@ var overloadedHeader = frame.NewTemplate(frame.Command{
 	Language: frame.Java, Version: remoting.Version,
 })
 
-// answerOverloaded queues the refusal of a send, and reports whether the caller must start write.
-func (c *conn) answerOverloaded(r *Request) (mustWrite bool) {
+// queueOverloadAnswer queues the refusal of a send, and reports whether the caller must start write.
+func (c *conn) queueOverloadAnswer(r *Request) (mustWrite bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if syncx.IsClosed(c.closed) || c.drainState.writesClosed {
@@ -160,7 +160,7 @@ func (c *conn) answerOverloaded(r *Request) (mustWrite bool) {
 	c.chunkBeingFilled = growBuffer(c.chunkBeingFilled, headerRoom)
 	before := len(*c.chunkBeingFilled)
 	*c.chunkBeingFilled = overloadedHeader.Append(*c.chunkBeingFilled, r.Encoding, r.Opaque, 0)
-	return c.accountQueuedBytes(len(*c.chunkBeingFilled) - before)
+	return c.addUnsentBytes(len(*c.chunkBeingFilled) - before)
 }
 
 // refuseOverloaded answers a send that admitSend has refused, and reports whether the caller must start write. It has
@@ -168,10 +168,10 @@ func (c *conn) answerOverloaded(r *Request) (mustWrite bool) {
 func (x *pendingSend) refuseOverloaded() (mustWrite bool) {
 	c, outcome := x.conn, core.Outcome{Method: x.requestType.Name, Code: overloadedAnswer.Code.String()}
 	x.startSpan(context.Background())
-	x.endSpan(overloadedAnswer, x.refusal)
+	x.endSpan(overloadedAnswer, x.earlyRefusal)
 	c.server.core.Measure(context.Background(), outcome, 0)
-	c.server.logThrottled(outcome, c, x.refusal, logLevelOf(x.refusal))
-	mustWrite = c.answerOverloaded(x.Request)
+	c.server.logThrottled(outcome, c, x.earlyRefusal, logLevelOf(x.earlyRefusal))
+	mustWrite = c.queueOverloadAnswer(x.Request)
 	c.finishRequest(x.chargedBytes, x.Request)
 	x.recycle()
 	return mustWrite
@@ -184,7 +184,7 @@ type inFlightSends struct {
 	// lastStoredAt is when a send was last stored, and stallEndedAt ends the last long time without one, in Unix ns.
 	lastStoredAt, stallEndedAt atomic.Int64
 	largeBodyBudget            *semaphore.Weighted // bytes of large bodies
-	waitQueue                  readerWaitQueue
+	waitingReaders             readerWaitQueue
 }
 
 // slowSendThresholdNs is only a third of maxSendDelay, as in a growing backlog each send waits longer than the last.
@@ -205,7 +205,7 @@ func (b *Broker) recordSendEnd(began time.Time, stored bool) {
 	}
 	q.lastLatency.Store(now - max(began.UnixNano(), q.stallEndedAt.Load()))
 	q.lastStoredAt.Store(now)
-	q.waitQueue.recentlyStoredSends.add(now, b.server.slowSendThresholdNs()/2)
+	q.waitingReaders.recentlyStoredSends.add(now, b.server.slowSendThresholdNs()/2)
 }
 
 // hasTooManySends reports whether many sends wait although some were stored a moment ago, and either one of those has
@@ -244,7 +244,7 @@ func (r *Request) brokerOfSend() *Broker {
 func (s *Server) initSendLimits() {
 	for _, b := range s.brokers {
 		b.inFlightSends.largeBodyBudget = semaphore.NewWeighted(s.bodyBudgetSize())
-		b.inFlightSends.waitQueue.headLock, b.inFlightSends.waitQueue.roomFreed = make(chan struct{}, 1),
+		b.inFlightSends.waitingReaders.firstWaiterLock, b.inFlightSends.waitingReaders.roomFreed = make(chan struct{}, 1),
 			syncx.NewWakeup()
 	}
 }

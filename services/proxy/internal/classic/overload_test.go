@@ -26,7 +26,7 @@ func overloadServer() *Server {
 // largeSend returns a send for a broker group on a new connection, after its wait for the byte budget.
 func largeSend(s *Server, group string, size int) (*Request, error) {
 	r := sendBornAt(time.Now(), 0)
-	r.conn, r.Fields["n"] = &conn{server: s, sendBacklog: newBacklog()}, group
+	r.conn, r.Fields["n"] = &conn{server: s, sendBacklog: newSendBacklog()}, group
 	return r, r.conn.admitSend(r, size)
 }
 
@@ -50,7 +50,7 @@ func TestOnlyASendThatTheProxyHasHeldBackForLongIsRefused(t *testing.T) {
 		"its client would not know that": {long, long, frame.FlagOneWay, nil},
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
-			conn, clientTime := &conn{server: overloadServer(), sendBacklog: newBacklog()}, time.Now().Add(-time.Minute)
+			conn, clientTime := &conn{server: overloadServer(), sendBacklog: newSendBacklog()}, time.Now().Add(-time.Minute)
 			first := conn.admitSend(sendBornAt(clientTime, 0), 1)
 			conn.sendBacklog.readDelay = c.heldBack
 			err := conn.admitSend(sendBornAt(clientTime.Add(-c.age), c.flag), 1)
@@ -127,7 +127,7 @@ func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {
 		testkit.Bubble(t, func(t *testing.T) {
 			s, r := overloadServer(), sendBornAt(time.Now(), 0)
 			b := s.brokers[0]
-			r.conn, r.Fields["n"] = &conn{server: s, sendBacklog: newBacklog()}, "a" // This connection joins no wait queue.
+			r.conn, r.Fields["n"] = &conn{server: s, sendBacklog: newSendBacklog()}, "a" // This connection joins no wait queue.
 			began := time.Now()
 			for range 10 {
 				if c.othersPass {
@@ -167,7 +167,7 @@ func (c steadyClient) Read([]byte) (int, error) {
 
 func TestRefusalsEndWhenTheProxyWaitsForItsClient(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
-		c := &conn{server: overloadServer(), sendBacklog: newBacklog()}
+		c := &conn{server: overloadServer(), sendBacklog: newSendBacklog()}
 		c.sendBacklog.readDelay = c.server.maxSendDelay() + 2*idleThreshold
 		in := bufio.NewReader(steadyClient{idleThreshold / 2})
 		var err error
@@ -183,12 +183,12 @@ func TestRefusalsEndWhenTheProxyWaitsForItsClient(t *testing.T) {
 }
 
 func TestAClockThatHasFallenBehindIsNoBacklog(t *testing.T) {
-	b, now := newBacklog(), time.Unix(1e9, 0)
-	b.sendDelay(now.UnixMilli(), now)
+	b, now := newSendBacklog(), time.Unix(1e9, 0)
+	b.estimateSendDelay(now.UnixMilli(), now)
 	behind := now.Add(-time.Minute).UnixMilli()
-	b.sendDelay(behind, now)
+	b.estimateSendDelay(behind, now)
 	b.readDelay = time.Hour
-	if age := b.sendDelay(behind, now); age != 0 {
+	if age := b.estimateSendDelay(behind, now); age != 0 {
 		t.Errorf("a send that has come at once has waited for %v", age)
 	}
 }

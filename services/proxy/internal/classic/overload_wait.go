@@ -18,7 +18,7 @@ const framesPerAdmission = 32
 // readerWaitQueue holds the connections' readers that wait until fewer sends to a broker group are in flight.
 type readerWaitQueue struct {
 	length              atomic.Int64
-	headLock            chan struct{} // is held by the first reader.
+	firstWaiterLock     chan struct{} // is held by the first reader.
 	roomFreed           syncx.Wakeup  // wakes the first reader.
 	recentlyStoredSends recentCount
 }
@@ -45,7 +45,7 @@ type admissionDecision struct {
 // awaitAdmission waits if need be, and reports whether a send may go to an overloaded broker group.
 func (c *conn) awaitAdmission(b *Broker, left time.Duration) bool {
 	if c.portBroker == nil && len(c.server.brokers) > 1 { // A wait would hold up the sends to other broker groups.
-		return !b.hasTooManySends() && (b.inFlightSends.waitQueue.length.Load() == 0 || b.hasRoomForSends())
+		return !b.hasTooManySends() && (b.inFlightSends.waitingReaders.length.Load() == 0 || b.hasRoomForSends())
 	}
 	outcome := &c.sendBacklog.lastAdmission
 	if outcome.framesLeft == 0 {
@@ -54,7 +54,7 @@ func (c *conn) awaitAdmission(b *Broker, left time.Duration) bool {
 		admitted := b.awaitRoomForSends(min(left, c.server.admissionTimeout())) || b.isStalled()
 		*outcome = admissionDecision{framesLeft: framesPerAdmission, refused: !admitted}
 		c.sendBacklog.readDelay += time.Since(began)
-		c.sendBacklog.waitQueue = &b.inFlightSends.waitQueue
+		c.sendBacklog.waitQueue = &b.inFlightSends.waitingReaders
 	}
 	return !outcome.refused
 }
@@ -65,7 +65,7 @@ func (s *Server) admissionTimeout() time.Duration { return s.maxSendDelay() * 2 
 // isOverloaded reports whether new sends must go through the wait queue.
 func (b *Broker) isOverloaded() bool {
 	return b.hasTooManySends() ||
-		(b.inFlightSends.waitQueue.length.Load() > 0 || !b.hasRoomForSends()) && !b.isStalled()
+		(b.inFlightSends.waitingReaders.length.Load() > 0 || !b.hasRoomForSends()) && !b.isStalled()
 }
 
 // isStalled reports whether sends wait for a master or for a disk that hangs, which is no overload.
@@ -78,18 +78,18 @@ func (b *Broker) isStalled() bool {
 func (b *Broker) hasRoomForSends() bool {
 	length := b.inFlightSends.count.Load()
 	return length <= minInFlightLimit ||
-		length <= min(b.inFlightSends.waitQueue.recentlyStoredSends.sum(), b.server.maxInFlightSends())
+		length <= min(b.inFlightSends.waitingReaders.recentlyStoredSends.sum(), b.server.maxInFlightSends())
 }
 
 // awaitRoomForSends joins the wait queue, and reports whether there was room for more sends in time.
 func (b *Broker) awaitRoomForSends(timeout time.Duration) bool {
-	waiters, timer := &b.inFlightSends.waitQueue, time.NewTimer(timeout)
+	waiters, timer := &b.inFlightSends.waitingReaders, time.NewTimer(timeout)
 	defer timer.Stop()
 	waiters.length.Add(1)
 	defer waiters.length.Add(-1)
 	select {
-	case waiters.headLock <- struct{}{}:
-		defer func() { <-waiters.headLock }()
+	case waiters.firstWaiterLock <- struct{}{}:
+		defer func() { <-waiters.firstWaiterLock }()
 	case <-timer.C:
 		return false
 	}
@@ -109,7 +109,7 @@ func (b *Broker) awaitRoomForSends(timeout time.Duration) bool {
 
 // wakeFirstSendWaiter wakes the first reader of the wait queue, if there is room for more sends.
 func (b *Broker) wakeFirstSendWaiter() {
-	if waiters := &b.inFlightSends.waitQueue; waiters.length.Load() > 0 && b.hasRoomForSends() {
+	if waiters := &b.inFlightSends.waitingReaders; waiters.length.Load() > 0 && b.hasRoomForSends() {
 		waiters.roomFreed.Send()
 	}
 }

@@ -51,12 +51,12 @@ const (
 
 // parkState is what a pull needs to wait.
 type parkState struct {
-	wakeState    atomic.Int32
-	handoff      pullHandoffError // says how the last step ended, or is 0
-	cursor       *cursor
-	deadline     time.Time // when the long poll ends
-	timer        *time.Timer
-	chargedBytes int // taken from the memory budget of parked pulls
+	wakeState     atomic.Int32
+	handoffReason pullHandoffError // says how the last step ended, or is 0
+	cursor        *cursor
+	pollDeadline  time.Time // when the long poll ends
+	wakeTimer     *time.Timer
+	chargedBytes  int // taken from the memory budget of parked pulls
 }
 
 // wake makes the pull try to read again. The caller may hold any lock but the lock of wokenPulls.
@@ -69,8 +69,8 @@ func (p *pull) wake() {
 // markWoken marks the pull as woken, and reports whether it was parked. If so, the caller must resume it.
 func (p *pull) markWoken() bool { return p.wakeState.Swap(stateWoken) == stateParked }
 
-// watchChanges has the pull woken by all changes that it depends on, until stopWaiting.
-func (p *pull) watchChanges() {
+// registerForWakeups has the pull woken by all changes that it depends on, until stopWaiting.
+func (p *pull) registerForWakeups() {
 	c := p.conn
 	p.broker.queueEnds.addWaitingPull(p)
 	c.mu.Lock()
@@ -81,13 +81,13 @@ func (p *pull) watchChanges() {
 	c.waitingPulls[p] = struct{}{}
 }
 
-// stopWaiting undoes watchChanges and prepareParking.
+// stopWaiting undoes registerForWakeups and prepareParking.
 func (p *pull) stopWaiting() {
-	if !p.passedChecks || p.holdTime == 0 && p.timer == nil {
+	if !p.passedChecks || p.longPollTime == 0 && p.wakeTimer == nil {
 		return
 	}
-	if p.timer != nil {
-		p.timer.Stop()
+	if p.wakeTimer != nil {
+		p.wakeTimer.Stop()
 	}
 	p.broker.queueEnds.removeWaitingPull(p)
 	c := p.conn
@@ -100,8 +100,8 @@ func (p *pull) stopWaiting() {
 
 // prepareParking prepares the pull to wait for at most d, and returns errParked unless there is no memory for that.
 func (p *pull) prepareParking(d time.Duration) error {
-	if p.timer != nil {
-		p.timer.Reset(d)
+	if p.wakeTimer != nil {
+		p.wakeTimer.Reset(d)
 		return errParked
 	}
 	r, cost := p.request, parkedCost+len(p.group)+len(p.topic)
@@ -115,7 +115,7 @@ func (p *pull) prepareParking(d time.Duration) error {
 		p.conn.server.core.Limits.Reach(core.LimitWaiting)
 		return errTooManyParked
 	}
-	p.chargedBytes, p.timer = cost, time.AfterFunc(d, p.wake)
+	p.chargedBytes, p.wakeTimer = cost, time.AfterFunc(d, p.wake)
 	return errParked
 }
 
@@ -134,7 +134,7 @@ func (c *conn) chargeParkedMemory(n int) bool {
 // parkOrHandOff passes on a pull that has no answer yet. One that waits for messages gives back the memory that it has
 // held as a running request. Nothing of the pull may be used afterwards.
 func (c *conn) parkOrHandOff(p *pull, cost int) {
-	if p.handoff == errMustWait || p.handoff == errMustUnpack {
+	if p.handoffReason == errMustWait || p.handoffReason == errMustUnpack {
 		p.mustNotBlock, p.wakeRound = false, nil
 		c.server.runPullOnWorker(func() {
 			if c.serveRequest(p.request.requestType, p.request, cost) {
@@ -147,7 +147,7 @@ func (c *conn) parkOrHandOff(p *pull, cost int) {
 		c.tryChargeMemory(-held)
 		p.request.reservedBytes = 0
 	}
-	if p.handoff != errSharesRead && !p.wakeState.CompareAndSwap(stateRunning, stateParked) {
+	if p.handoffReason != errSharesRead && !p.wakeState.CompareAndSwap(stateRunning, stateParked) {
 		c.server.wokenPulls.Add([]*pull{p})
 	}
 }
@@ -186,7 +186,7 @@ func (w *wokenPullQueue) setUp(s *Server) {
 	w.Round = resumedAtOnce
 	w.Resume = func(pulls []*pull, last bool) int {
 		if last || !w.resumeOnWorker(s, pulls) {
-			resumeAll(pulls)
+			resumeWokenPulls(pulls)
 		}
 		return len(pulls)
 	}
@@ -206,7 +206,7 @@ func (w *wokenPullQueue) resumeOnWorker(s *Server, pulls []*pull) bool {
 	}
 	w.busyWorkers.Add(1)
 	s.workers.run(func() {
-		resumeAll(pulls)
+		resumeWokenPulls(pulls)
 		w.busyWorkers.Add(-1)
 	})
 	return true
@@ -221,5 +221,5 @@ func (s *Server) resumeWoken(pulls []*pull) {
 	for later := range slices.Chunk(pulls[own:], roundSize) {
 		s.wokenPulls.Add(later)
 	}
-	resumeAll(pulls[:own])
+	resumeWokenPulls(pulls[:own])
 }

@@ -22,24 +22,24 @@ const (
 	maxFinalReports = 1 << 16
 )
 
-// closedConnReports has the progress of closed connections until it is sent. The zero value is empty.
-type closedConnReports struct {
-	mu  sync.Mutex
-	all []*configsyncv1.QueueProgress
+// closedConnProgress has the progress of closed connections until it is sent. The zero value is empty.
+type closedConnProgress struct {
+	mu      sync.Mutex
+	reports []*configsyncv1.QueueProgress
 }
 
-func (f *closedConnReports) add(report *configsyncv1.QueueProgress) {
+func (f *closedConnProgress) add(report *configsyncv1.QueueProgress) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if len(f.all) < maxFinalReports {
-		f.all = append(f.all, report)
+	if len(f.reports) < maxFinalReports {
+		f.reports = append(f.reports, report)
 	}
 }
 
-func (f *closedConnReports) take() (all []*configsyncv1.QueueProgress) {
+func (f *closedConnProgress) take() (all []*configsyncv1.QueueProgress) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	all, f.all = f.all, nil
+	all, f.reports = f.reports, nil
 	return all
 }
 
@@ -88,7 +88,7 @@ func (c *conn) reportFinalProgress() {
 	now := time.Now()
 	for _, cursor := range c.cursorsOf(nil, "") {
 		if report := cursor.takeProgressReport(now); report != nil {
-			cursor.broker.closedConnReports.add(report)
+			cursor.broker.closedConnProgress.add(report)
 			cursor.broker.reportsDue.Send()
 		}
 	}

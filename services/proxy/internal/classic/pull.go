@@ -57,10 +57,10 @@ type pull struct {
 	conn                    *conn
 	askedOffset, nextOffset int64 // the client's offset, and the first that has not been looked at
 	maxMessages, maxBytes   int32
-	holdTime                time.Duration
+	longPollTime            time.Duration
 	subscription            *subscription // nil: the heartbeat's subscription counts
 	subVersion              int64
-	queueBounds             bounds
+	queueBounds             offsetRange
 	consumerKind            position.ConsumerKind // the kind of consumer, as far as the request shows it
 	commitOffset            int64                 // the offset that it commits, or -1
 	wantsSQL                bool                  // its type of expression is not TAG
@@ -89,7 +89,7 @@ func (c *conn) startPull(k *RequestType, r *Request, cost int) {
 }
 
 func (r *Request) parsePull() *pull {
-	p := &pull{request: r, conn: r.conn, groupQueue: r.groupQueue()}
+	p := &pull{request: r, conn: r.conn, groupQueue: r.parseGroupQueue()}
 	flags := r.Int32Field("sysFlag")
 	p.askedOffset, p.subVersion = r.IntField("queueOffset", -1, math.MaxInt64), r.IntFieldOr("subVersion", 0)
 	p.nextOffset = max(p.askedOffset, 0)
@@ -100,7 +100,7 @@ func (r *Request) parsePull() *pull {
 	}
 	if flags&pullMayWait != 0 {
 		askedMs := max(r.IntFieldOr("suspendTimeoutMillis", 0), 0)
-		p.holdTime = time.Duration(min(askedMs, maxHold.Milliseconds())) * time.Millisecond
+		p.longPollTime = time.Duration(min(askedMs, maxHold.Milliseconds())) * time.Millisecond
 	}
 	expressionType := r.Field("expressionType")
 	p.wantsSQL = expressionType != "" && expressionType != "TAG"
@@ -140,7 +140,7 @@ func (s *Server) handlePull(_ context.Context, r *Request) (Answer, error) {
 	}
 	r.pull, r.Fields, r.List, r.Remark, r.Body = p, nil, nil, "", nil
 	p.mustNotBlock, p.stepStartedAt = true, r.startedAt
-	return p.endStep(s.admitPull(p))
+	return p.cleanUpAfterStep(s.admitPull(p))
 }
 
 // admitPull checks a new pull against the topic and group tables, records it in its cursor, and tries to read.
@@ -149,12 +149,12 @@ func (s *Server) admitPull(p *pull) (Answer, error) {
 		if p.mustNotBlock {
 			return Answer{}, errMustWait
 		}
-		if err := s.checkPull(s.pullContext(), p); err != nil {
+		if err := s.checkPullAllowed(s.pullContext(), p); err != nil {
 			return Answer{}, err
 		}
 		p.stepStartedAt = time.Now()
 	}
-	st, err := p.memberState(p.holdTime > 0)
+	st, err := p.memberState(p.longPollTime > 0)
 	if err == nil && p.cursor == nil {
 		p.cursor, err = p.conn.getOrCreateCursor(p.groupQueue)
 	}
@@ -164,17 +164,17 @@ func (s *Server) admitPull(p *pull) (Answer, error) {
 	p.cursor.attachQueueEnd()
 	p.cursor.pendingPulls.Add(1)
 	p.cursor.observePull(p.request.consumerInfo(st, p.consumerKind), p.nextOffset, p.commitOffset)
-	p.passedChecks, p.lacksHeartbeat, p.deadline = true, st.member == nil, p.stepStartedAt.Add(p.holdTime)
-	if p.holdTime > 0 {
-		p.watchChanges()
+	p.passedChecks, p.lacksHeartbeat, p.pollDeadline = true, st.member == nil, p.stepStartedAt.Add(p.longPollTime)
+	if p.longPollTime > 0 {
+		p.registerForWakeups()
 	}
 	return s.readOrPark(p)
 }
 
-// endStep cleans up after a step of the pull. It records the pull's end before the client can send the next one.
-func (p *pull) endStep(a Answer, err error) (Answer, error) {
-	p.handoff, _ = errors.AsType[pullHandoffError](err)
-	if p.handoff != errSharesRead && p.handoff != errMustUnpack {
+// cleanUpAfterStep cleans up after a step of the pull. It records the pull's end before the client can send the next one.
+func (p *pull) cleanUpAfterStep(a Answer, err error) (Answer, error) {
+	p.handoffReason, _ = errors.AsType[pullHandoffError](err)
+	if p.handoffReason != errSharesRead && p.handoffReason != errMustUnpack {
 		p.releaseReadResources()
 	}
 	if p.passedChecks && !errors.Is(err, errParked) {
@@ -194,8 +194,8 @@ func (s *Server) ShortenLongPolls() {
 
 // readOrPark looks for messages. It returns errParked if there are none and the client has time left.
 func (s *Server) readOrPark(p *pull) (Answer, error) {
-	if s.shortensLongPolls.Load() && p.holdTime > briefHold {
-		p.deadline = p.request.startedAt.Add(briefHold)
+	if s.shortensLongPolls.Load() && p.longPollTime > briefHold {
+		p.pollDeadline = p.request.startedAt.Add(briefHold)
 	}
 	known, live := p.broker.queueEnds.bounds(p.cursor.queueEnd)
 	if live {
@@ -204,12 +204,12 @@ func (s *Server) readOrPark(p *pull) (Answer, error) {
 	if err := p.request.stillAuthorized(); err != nil { // A change of rights wakes the pull.
 		return Answer{}, err
 	}
-	idle := live && p.holdTime > 0 && known.max == p.nextOffset
-	if !idle && !p.awaitQuota(p.deadline) {
+	idle := live && p.longPollTime > 0 && known.max == p.nextOffset
+	if !idle && !p.awaitQuota(p.pollDeadline) {
 		if p.mustNotBlock {
 			return Answer{}, errMustWait
 		}
-		if time.Now().Before(p.deadline) && !syncx.IsClosed(s.stopping) && !syncx.IsClosed(p.conn.closed) {
+		if time.Now().Before(p.pollDeadline) && !syncx.IsClosed(s.stopping) && !syncx.IsClosed(p.conn.closed) {
 			return Answer{}, p.prepareParking(0)
 		}
 		return p.buildAnswer(p.cursor, pullNotFound, nil), nil
@@ -218,12 +218,12 @@ func (s *Server) readOrPark(p *pull) (Answer, error) {
 	if c == success || errors.Is(err, errParked) {
 		return p.buildAnswer(p.cursor, c, body), err
 	}
-	wait := time.Until(p.deadline)
+	wait := time.Until(p.pollDeadline)
 	// After an error clients pause for up to 3 s, although a slave may serve in a moment.
-	if p.holdTime > requestTimeout && isOutage(err) {
+	if p.longPollTime > requestTimeout && isOutage(err) {
 		s.logFailure(p.request.requestType.Name, p.conn, err)
 		wait = min(wait, outagePause)
-	} else if waits := p.holdTime > 0 && (c == pullNotFound || errors.Is(err, errPullNotReady)); !waits {
+	} else if waits := p.longPollTime > 0 && (c == pullNotFound || errors.Is(err, errPullNotReady)); !waits {
 		return p.buildAnswer(p.cursor, c, body), err
 	}
 	if err := p.interruptionError(); err != nil {
@@ -241,13 +241,13 @@ func (s *Server) resumePull(p *pull) (Answer, error) {
 	if !p.passedChecks {
 		return s.admitPull(p)
 	}
-	if p.timer == nil { // it has not waited for messages yet
+	if p.wakeTimer == nil { // it has not waited for messages yet
 		return s.readOrPark(p)
 	}
 	if err := p.interruptionError(); err != nil {
 		return Answer{}, err
 	}
-	if !p.stepStartedAt.Before(p.deadline) && p.prefetched == nil {
+	if !p.stepStartedAt.Before(p.pollDeadline) && p.prefetched == nil {
 		return p.buildAnswer(p.cursor, pullNotFound, nil), nil
 	}
 	if err := s.recheckReadPermission(p); err != nil {
@@ -283,15 +283,15 @@ func (p *pull) awaitQuota(until time.Time) bool {
 	return room > 0
 }
 
-// checkPull checks a pull against the settings of its consumer group and its topic.
-func (s *Server) checkPull(ctx context.Context, p *pull) error {
+// checkPullAllowed checks a pull against the settings of its consumer group and its topic.
+func (s *Server) checkPullAllowed(ctx context.Context, p *pull) error {
 	b, name := p.broker, p.group
 	if name != toolsGroup {
 		group, err := s.core.EnsureGroupAt(ctx, b.Broker, name)
 		if err != nil {
 			return err
 		}
-		if err := p.checkGroup(group); err != nil {
+		if err := p.checkGroupSettings(group); err != nil {
 			return err
 		}
 	}
@@ -311,8 +311,8 @@ func (s *Server) checkPull(ctx context.Context, p *pull) error {
 	return err
 }
 
-// checkGroup checks a pull against the settings of its group, which may be nil.
-func (p *pull) checkGroup(group *config.Group) error {
+// checkGroupSettings checks a pull against the settings of its group, which may be nil.
+func (p *pull) checkGroupSettings(group *config.Group) error {
 	if group != nil && group.ConsumeEnable != nil && !group.GetConsumeEnable() {
 		return Refuse(NoPermission,
 			"the group may not consume; `tandemctl group update %s --consume-enable=true`", p.group)
@@ -448,8 +448,8 @@ func pullAnswerTemplate(c Code) *frame.Template {
 	}, "maxOffset", "minOffset", "nextBeginOffset")
 }
 
-// appendHeader appends all of the pull's answer but the body.
-func (p *pull) appendHeader(to []byte, a Answer) []byte {
+// appendAnswerHeader appends all of the pull's answer but the body.
+func (p *pull) appendAnswerHeader(to []byte, a Answer) []byte {
 	return pullAnswers[a.Code].Append(to, p.request.Encoding, p.request.Opaque, len(a.Body),
 		frame.Number(max(p.queueBounds.max, p.nextOffset)), frame.Number(p.queueBounds.min), frame.Number(p.nextOffset))
 }

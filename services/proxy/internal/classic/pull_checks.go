@@ -24,7 +24,7 @@ func (p *pull) isPermittedByCache() bool {
 		return true
 	}
 	permit, group := p.broker.ReadPermitFromCache(p.group, p.topic, p.id)
-	if group == nil || p.checkGroup(group) != nil {
+	if group == nil || p.checkGroupSettings(group) != nil {
 		return false
 	}
 	if !slices.Contains(group.GetForbiddenTopics(), p.topic) { // else it depends on the kind of pull

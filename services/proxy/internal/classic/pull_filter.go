@@ -41,7 +41,7 @@ func readFiltered(
 			break // the next pull meets the same failure
 		}
 		if err == nil {
-			err = s.add(got.GetResponse)
+			err = s.addMatches(got.GetResponse)
 			releaseBuffer(got.Buffer)
 		}
 		if err != nil {
@@ -63,8 +63,8 @@ func (s *filterScan) nextReadSize() int32 {
 	return int32(max(1, min((s.maxMessages-s.matchCount)*s.scanned/max(s.matchCount, 1), maxFilteredScan-s.scanned)))
 }
 
-// add filters the result of a read. The next offset of matched becomes the first one that the answer does not cover.
-func (s *filterScan) add(resp *storagev1.GetResponse) error {
+// addMatches filters the result of a read. The next offset of matched becomes the first one that the answer does not cover.
+func (s *filterScan) addMatches(resp *storagev1.GetResponse) error {
 	if s.matched == nil {
 		s.matched = &storagev1.GetResponse{Status: resp.GetStatus(), Gap: resp.GetGap()}
 	}

@@ -18,16 +18,16 @@ type readState struct {
 	prefetched    *readResult // the result of a read that was made for it
 }
 
-// readResult is what the storage has returned for a readKey.
+// readResult is what the storage has returned for a sharedReadKey.
 type readResult struct {
-	key     readKey
+	key     sharedReadKey
 	records node.Records
 	err     error
 }
 
 // readAndEncode gets messages from the storage, when the connection has room for them.
 func (p *pull) readAndEncode(sub *subscription, by *coordinator.Serving) (_ Code, body []byte, count int, _ error) {
-	e := p.conn.encoder(p.broker)
+	e := p.conn.newRecordEncoder(p.broker)
 	e.onlyIPv4 = p.request.Language == frame.CPP
 	got, err := p.fetchRecords(sub, by, e.bufferPadding())
 	if err != nil {
@@ -72,34 +72,34 @@ func (p *pull) fetchRecords(sub *subscription, by *coordinator.Serving, room nod
 	switch key := p.readKey(sub, by); {
 	case selector != nil:
 		return readFiltered(ctx, p.storageRequest(key), selector, func(req *storagev1.GetRequest) (node.Records, error) {
-			return p.checkReadRights(from.Scan(ctx, by, req, room))
+			return p.authorizeRecords(from.Scan(ctx, by, req, room))
 		})
 	case p.prefetched != nil && p.prefetched.key == key:
-		return p.checkReadRights(p.prefetched.records, p.prefetched.err)
+		return p.authorizeRecords(p.prefetched.records, p.prefetched.err)
 	case !p.mustNotBlock:
-		return p.checkReadRights(from.Read(ctx, by, p.storageRequest(key), room))
+		return p.authorizeRecords(from.Read(ctx, by, p.storageRequest(key), room))
 	case p.wakeRound != nil && by.StandIn == nil && p.wakeRound.joinSharedRead(p, key, by):
 		return node.Records{}, errSharesRead
 	case p.cursor.lastReadHadGzip.Load(): // without a free slot, the records would be read twice
 		return node.Records{}, errMustWait
 	default:
 		if got, ok := from.ReadAtOnce(ctx, by, p.storageRequest(key), room); ok {
-			return p.checkReadRights(got, nil)
+			return p.authorizeRecords(got, nil)
 		}
 		return node.Records{}, errMustWait
 	}
 }
 
-// checkReadRights passes the result of a read on, unless the caller must not see one of its messages.
-func (p *pull) checkReadRights(got node.Records, err error) (node.Records, error) {
+// authorizeRecords passes the result of a read on, unless the caller must not see one of its messages.
+func (p *pull) authorizeRecords(got node.Records, err error) (node.Records, error) {
 	if err == nil {
 		err = p.request.authorizePulledMessages(p.topic, got.GetResponse)
 	}
 	return got, err
 }
 
-// readKey has everything on which the result of a read depends. Pulls with equal keys can share a read.
-type readKey struct {
+// sharedReadKey has everything on which the result of a read depends. Pulls with equal keys can share a read.
+type sharedReadKey struct {
 	queueEnd              *queueEnd // names the broker group and the queue
 	epochID               uint64
 	epoch, offset         int64
@@ -107,14 +107,14 @@ type readKey struct {
 	maxMessages, maxBytes int32
 }
 
-func (p *pull) readKey(sub *subscription, by *coordinator.Serving) readKey {
+func (p *pull) readKey(sub *subscription, by *coordinator.Serving) sharedReadKey {
 	maxBytes := min(p.maxBytes, int32(p.reservedBytes))
-	return readKey{
+	return sharedReadKey{
 		p.cursor.queueEnd, by.GetEpochId(), by.GetEpoch(), p.nextOffset, sub.storageTagFilter, p.maxMessages, maxBytes,
 	}
 }
 
-func (p *pull) storageRequest(key readKey) *storagev1.GetRequest {
+func (p *pull) storageRequest(key sharedReadKey) *storagev1.GetRequest {
 	return &storagev1.GetRequest{
 		Topic: p.topic, QueueId: p.id, QueueOffset: key.offset, MaxMessages: key.maxMessages, MaxBytes: key.maxBytes,
 		TagFilter: key.tags, Group: groupForStats(p.group), ArchiveWaitMs: p.archiveWait(),
@@ -131,7 +131,7 @@ var noWaitMs, archiveWaitMs = int32(0), int32(archiveWait / time.Millisecond)
 // archiveWait says how long the storage is to wait for the archive. A held pull is parked instead, so that it keeps no
 // other pull of its connection from reading. A pull that is not held would be repeated at once if answered early.
 func (p *pull) archiveWait() *int32 {
-	if p.holdTime > 0 {
+	if p.longPollTime > 0 {
 		return &noWaitMs
 	}
 	return &archiveWaitMs
@@ -140,7 +140,7 @@ func (p *pull) archiveWait() *int32 {
 // advanceOffset moves the pull past the messages of a read, and returns the code for its answer.
 func (p *pull) advanceOffset(resp *storagev1.GetResponse, count int) Code {
 	from := p.nextOffset
-	p.nextOffset, p.queueBounds = resp.GetNextQueueOffset(), bounds{resp.GetMinQueueOffset(), resp.GetMaxQueueOffset()}
+	p.nextOffset, p.queueBounds = resp.GetNextQueueOffset(), offsetRange{resp.GetMinQueueOffset(), resp.GetMaxQueueOffset()}
 	pause := p.archiveRetryPause
 	p.archiveRetryPause = 0
 	switch status := resp.GetStatus(); {
@@ -152,7 +152,7 @@ func (p *pull) advanceOffset(resp *storagev1.GetResponse, count int) Code {
 		if p.nextOffset != from {
 			return pullOffsetMoved
 		}
-	case p.nextOffset < p.queueBounds.max || p.holdTime == 0:
+	case p.nextOffset < p.queueBounds.max || p.longPollTime == 0:
 		return pullRetry
 	}
 	return pullNotFound

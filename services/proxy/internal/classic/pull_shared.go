@@ -23,8 +23,8 @@ type sharedRead struct {
 	pulls              []*pull
 }
 
-// resumeAll continues pulls that were woken, without blocking. The pulls of one queue must be adjacent in the list.
-func resumeAll(pulls []*pull) {
+// resumeWokenPulls continues pulls that were woken, without blocking. The pulls of one queue must be adjacent in the list.
+func resumeWokenPulls(pulls []*pull) {
 	var r wakeRound
 	var answers answerFlusher
 	defer answers.flush()
@@ -44,7 +44,7 @@ func resumeAll(pulls []*pull) {
 }
 
 // joinSharedRead adds a pull to the read for its key. It returns false if that is one read too many for its connection.
-func (r *wakeRound) joinSharedRead(p *pull, key readKey, by *coordinator.Serving) bool {
+func (r *wakeRound) joinSharedRead(p *pull, key sharedReadKey, by *coordinator.Serving) bool {
 	for _, j := range r.reads {
 		if j.key != key {
 			continue

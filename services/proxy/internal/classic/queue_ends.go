@@ -19,16 +19,16 @@ const muteAfterChanges = 16
 type queueEnds struct {
 	firstUseEvent *syncx.Event
 
-	mu           sync.Mutex // guards the following, with each queueEnd and queueWatcher
-	queues       map[queue]*queueEnd
-	areCurrent   bool               // the bounds come from the present master
-	watcher      *queueWatcher      // is nil while no stream is open
-	cancelStream context.CancelFunc // ends the stream
+	mu               sync.Mutex // guards the following, with each queueEnd and queueWatcher
+	queues           map[queue]*queueEnd
+	boundsAreCurrent bool               // the bounds come from the present master
+	watcher          *queueWatcher      // is nil while no stream is open
+	cancelStream     context.CancelFunc // ends the stream
 }
 
 // queueEnd has the bounds of one queue and the pulls that wait there. It is never replaced, so cursors keep it.
 type queueEnd struct {
-	bounds
+	offsetRange
 	waitingPulls         map[*pull]struct{} // are woken at each change
 	changesWithoutWaiter int                // counts the changes since a pull last waited here
 }
@@ -45,15 +45,15 @@ func (x *queueEnd) markPullsWoken(woken []*pull) []*pull {
 	return woken
 }
 
-// bounds are the first and the next offset of a queue.
-type bounds struct{ min, max int64 }
+// offsetRange are the first and the next offset of a queue.
+type offsetRange struct{ min, max int64 }
 
 // bounds returns the bounds of a queue, and whether a later change wakes its pulls.
-func (e *queueEnds) bounds(x *queueEnd) (_ bounds, live bool) {
+func (e *queueEnds) bounds(x *queueEnd) (_ offsetRange, live bool) {
 	e.firstUseEvent.Fire()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return x.bounds, e.areCurrent
+	return x.offsetRange, e.boundsAreCurrent
 }
 
 // addWaitingPull has a pull woken at each change of its queue, until removeWaitingPull.
@@ -135,15 +135,15 @@ func (f *queueWatcher) applyBounds(queues []*storagev1.Queue, more bool) (woken 
 	for _, q := range queues {
 		name := queue{q.GetTopic(), q.GetQueueId()}
 		x := e.getOrCreateLocked(name)
-		x.bounds, woken = bounds{client.Oldest(q), q.GetMaxQueueOffset()}, x.markPullsWoken(woken)
+		x.offsetRange, woken = offsetRange{client.Oldest(q), q.GetMaxQueueOffset()}, x.markPullsWoken(woken)
 		if len(x.waitingPulls) == 0 && !x.updatesMuted() {
 			if x.changesWithoutWaiter++; x.updatesMuted() {
 				f.setMuted(name, true)
 			}
 		}
 	}
-	if !e.areCurrent && !more {
-		e.areCurrent = true
+	if !e.boundsAreCurrent && !more {
+		e.boundsAreCurrent = true
 		for _, x := range e.queues {
 			woken = x.markPullsWoken(woken)
 		}
@@ -186,9 +186,9 @@ func (f *queueWatcher) End() {
 	e := f.ends
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.areCurrent, e.watcher = false, nil
+	e.boundsAreCurrent, e.watcher = false, nil
 	for _, x := range e.queues {
-		x.bounds, x.changesWithoutWaiter = bounds{}, 0
+		x.offsetRange, x.changesWithoutWaiter = offsetRange{}, 0
 	}
 }
 

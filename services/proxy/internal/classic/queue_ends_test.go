@@ -26,7 +26,7 @@ func TestAQueueIsMutedOnlyWhileNoPullWaitsThere(t *testing.T) {
 		t.Errorf("with a pull the request is %v, and %d pulls are woken", req, woken)
 	}
 	f.End()
-	if grow(); e.areCurrent || p.cursor.queueEnd.max != 0 {
+	if grow(); e.boundsAreCurrent || p.cursor.queueEnd.max != 0 {
 		t.Error("a stream that has ended still sets bounds")
 	}
 }

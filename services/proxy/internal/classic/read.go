@@ -30,10 +30,10 @@ func (c *conn) readFrame(in *bufio.Reader, r *Request) (cost int, _ error) {
 	}
 	switch size := frame.PrefixSize + p.Header; {
 	case p.Header > frame.MaxHeader:
-		r.refusal = errdefs.Invalid("header", "has %d bytes, more than the %d allowed", p.Header, frame.MaxHeader).
+		r.earlyRefusal = errdefs.Invalid("header", "has %d bytes, more than the %d allowed", p.Header, frame.MaxHeader).
 			WithRemedy("shorten the filter, or the message's properties, which may have %d bytes", record.MaxProperties)
 	case p.Header+p.Body > maxFrame:
-		r.refusal = c.server.errBodySize(p.Body)
+		r.earlyRefusal = c.server.errBodySize(p.Body)
 	case size <= readBuffer:
 		var start []byte
 		if start, err = in.Peek(size); err == nil {
@@ -44,9 +44,9 @@ func (c *conn) readFrame(in *bufio.Reader, r *Request) (cost int, _ error) {
 		r.Command, _, err = remoting.ReadHeader(in, max(maxFrame, maxSkippedFrame))
 		c.tryChargeMemory(-2 * p.Header)
 	default:
-		r.refusal = errBusy
+		r.earlyRefusal = errBusy
 	}
-	if r.refusal != nil {
+	if r.earlyRefusal != nil {
 		r.Command, err = frame.Skim(in, p)
 		return 0, err
 	}
@@ -54,7 +54,7 @@ func (c *conn) readFrame(in *bufio.Reader, r *Request) (cost int, _ error) {
 		return 0, err
 	}
 	if r.isSend() && !r.Response() {
-		if r.refusal = c.admitSend(r, p.Body); r.refusal != nil {
+		if r.earlyRefusal = c.admitSend(r, p.Body); r.earlyRefusal != nil {
 			return 0, c.skipBody(in, p.Body)
 		}
 	}
@@ -107,7 +107,7 @@ func (c *conn) readBody(in *bufio.Reader, r *Request, size int) (cost int, err e
 		need += n
 		if !c.tryChargeMemory(need) {
 			err = c.skipBody(in, size-len(r.Body))
-			r.Body, r.refusal = nil, errBusy
+			r.Body, r.earlyRefusal = nil, errBusy
 			return cost, err
 		}
 		if r.isSend() && !r.Response() && 0 < size && size <= maxInlineBody {

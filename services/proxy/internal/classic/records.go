@@ -36,13 +36,13 @@ func addedProperties(cluster string) []byte {
 	return record.AppendProperty(record.AppendProperty(nil, propCluster, cluster), propRegion, region)
 }
 
-func (c *conn) encoder(b *Broker) *recordEncoder {
+func (c *conn) newRecordEncoder(b *Broker) *recordEncoder {
 	return &recordEncoder{storeHost: c.storeHost(b), addedProperties: b.addedRecordProperties}
 }
 
 // EncodeRecords returns stored messages as records for the request's client.
 func (r *Request) EncodeRecords(b *Broker, messages ...*client.StoredMessage) []byte {
-	e := r.conn.encoder(b)
+	e := r.conn.newRecordEncoder(b)
 	for _, m := range messages {
 		e.appendRecord(recordViewOf(m))
 	}

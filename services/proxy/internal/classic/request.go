@@ -33,7 +33,7 @@ type Request struct {
 	conn           *conn
 	answerBuffer   *[]byte // the pooled memory for the body of its answer
 	reservedBytes  int     // what ReserveMemory has taken from the memory budget
-	refusal        error   // why it is not carried out
+	earlyRefusal   error   // why it is not carried out
 	Err            error
 	commitsForTool bool // a commit that waits for the coordinator, and so is not carried out in order
 
@@ -102,26 +102,26 @@ func (r *Request) Int32Field(name string) int32 {
 // OffsetField reads a required field with an offset.
 func (r *Request) OffsetField(name string) int64 { return r.IntField(name, 0, math.MaxInt64) }
 
-// Topic reads a required field with the name of a topic.
-func (r *Request) Topic(name string) string {
+// TopicField reads a required field with the name of a topic.
+func (r *Request) TopicField(name string) string {
 	r.RecordErr(checkTopic(r.Field(name)))
 	return r.Field(name)
 }
 
-// Group reads a required field with the name of a consumer group.
-func (r *Request) Group(name string) string {
+// GroupField reads a required field with the name of a consumer group.
+func (r *Request) GroupField(name string) string {
 	r.RecordErr(core.CheckGroup(r.Field(name)))
 	return r.Field(name)
 }
 
-// TopicToRead is like Topic, but also accepts the system topic that can only be read.
-func (r *Request) TopicToRead(name string) string {
+// ReadTopicField is like Topic, but also accepts the system topic that can only be read.
+func (r *Request) ReadTopicField(name string) string {
 	r.RecordErr(checkReadTopic(r.Field(name)))
 	return r.Field(name)
 }
 
-func (r *Request) queue() queue {
-	return queue{r.TopicToRead("topic"), int32(r.IntField("queueId", 0, maxQueueID))}
+func (r *Request) parseQueue() queue {
+	return queue{r.ReadTopicField("topic"), int32(r.IntField("queueId", 0, maxQueueID))}
 }
 
 // ReserveMemory takes bytes from the memory budget until the request is answered.
@@ -198,8 +198,10 @@ type MessageQueue struct {
 	Topic      string `json:"topic"`
 }
 
-// Queue returns a queue of the broker group as clients write it.
-func (b *Broker) Queue(topic string, id int32) MessageQueue { return MessageQueue{b.Name, id, topic} }
+// MessageQueue returns a queue of the broker group as clients write it.
+func (b *Broker) MessageQueue(topic string, id int32) MessageQueue {
+	return MessageQueue{b.Name, id, topic}
+}
 
 // object is a JSON object of an answer. Its keys are written in order, without white space, as the Go client needs.
 type object = map[string]any

@@ -202,7 +202,7 @@ func (b *Broker) putRetry(
 
 // sendBack stores a retry or a dead letter for a message that a consumer has failed to process.
 func (s *Server) sendBack(ctx context.Context, r *Request) (Answer, error) {
-	b, group, offset := r.Broker(), r.Group("group"), r.OffsetField("offset")
+	b, group, offset := r.Broker(), r.GroupField("group"), r.OffsetField("offset")
 	level, limit := int64(r.Int32Field("delayLevel")), r.IntFieldOr("maxReconsumeTimes", -1)
 	if r.Err != nil {
 		return Answer{}, r.Err

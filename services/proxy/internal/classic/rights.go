@@ -50,7 +50,7 @@ var (
 var (
 	routeRight = Right{"any right on the topic", (*Request).authorizeRoute}
 	sendRight  = Right{"Pub on the topic; also Create if the send creates the topic", func(r *Request) error {
-		return r.AuthorizeTopic(rights.Pub, r.Field(r.sendFields().topic))
+		return r.AuthorizeTopic(rights.Pub, r.Field(r.sendFieldNames().topic))
 	}}
 	pullRight = Right{
 		"Sub on the group and on the topic; for TOOLS_CONSUMER, Sub or Get on the topic",
@@ -255,7 +255,7 @@ func (r *Request) authorizeRoute() error {
 func (r *Request) audit(err error) { r.Caller.AuditCall(strings.Join(r.AuditedResources, " "), err) }
 
 // AllowsAdminChanges reports whether tools may change something. Where rights are enforced, they alone decide.
-func (s *Server) AllowsAdminChanges() bool { return s.opts.AllowAdmin || s.core.Gate.Enforces() }
+func (s *Server) AllowsAdminChanges() bool { return s.opts.AllowAdminChanges || s.core.Gate.Enforces() }
 
 // permittedSubscriptions drops a consumer's denied topics. ok is false for a denied group, which fails no other group.
 func (r *Request) permittedSubscriptions(c consumerData) (_ consumerData, ok bool) {

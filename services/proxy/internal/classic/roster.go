@@ -51,8 +51,8 @@ func (r *groupRoster) commonFilter(topic string) *subscription {
 	return sub
 }
 
-// hasFilterVersion reports whether the filter of a pull with this subVersion is certainly among the roster's topics.
-func (r *groupRoster) hasFilterVersion(version int64) bool {
+// coversSubVersion reports whether the filter of a pull with this subVersion is certainly among the roster's topics.
+func (r *groupRoster) coversSubVersion(version int64) bool {
 	isUnlisted := func(t *configsyncv1.PulledTopic) bool { return t.GetTopic() == "" }
 	isAsNew := func(m *configsyncv1.RosterMember) bool { return m.GetPuller().GetHeartbeats().GetVersion() >= version }
 	return r.streamEndedAt.IsZero() && r.GetComplete() && !slices.ContainsFunc(r.GetTopics(), isUnlisted) &&
@@ -95,7 +95,7 @@ func (gs *groupRegistry) applyRoster(b *Broker, news *configsyncv1.PullerRoster)
 	}
 	if g := gs.byName[name]; g != nil {
 		for c, p := range g.memberships {
-			if gs.matchMovedMember(p) || p.awaitsFilter {
+			if gs.markIfMovedMember(p) || p.awaitsFilter {
 				p.awaitsFilter = false
 				c.wakePulls()
 			}
@@ -142,7 +142,7 @@ func (gs *groupRegistry) commonFilter(p *pull, mustBeSQL bool) *subscription {
 	defer gs.mu.Unlock()
 	r, _ := gs.rosterOf(p.group)
 	sub := r.commonFilter(p.topic)
-	if sub != nil && (sub.isSQL && r.hasFilterVersion(p.subVersion) || !sub.isSQL && !mustBeSQL) {
+	if sub != nil && (sub.isSQL && r.coversSubVersion(p.subVersion) || !sub.isSQL && !mustBeSQL) {
 		return sub
 	}
 	if at := p.conn.memberships[p.group]; at != nil {
@@ -151,9 +151,9 @@ func (gs *groupRegistry) commonFilter(p *pull, mustBeSQL bool) *subscription {
 	return nil
 }
 
-// matchMovedMember looks for a member that an unidentified client can be. A process numbers the requests on all its
+// markIfMovedMember looks for a member that an unidentified client can be. A process numbers the requests on all its
 // connections with one counter, so that member's last heartbeat has a lower number. It needs the lock.
-func (gs *groupRegistry) matchMovedMember(p *membership) (newlyFound bool) {
+func (gs *groupRegistry) markIfMovedMember(p *membership) (newlyFound bool) {
 	if p.unidentified.mayBeMovedMember || !time.Now().Before(p.unidentified.heartbeatDeadline) {
 		return false
 	}

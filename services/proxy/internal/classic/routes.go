@@ -42,7 +42,7 @@ func (s *Server) queryRoute(ctx context.Context, r *Request) (Answer, error) {
 	}
 	t, fallback, err := s.topicForRoute(ctx, name)
 	if err == nil {
-		t, err = s.core.CompleteOrderedTopic(ctx, t)
+		t, err = s.core.CompleteOrderedRoute(ctx, t)
 	}
 	switch template := name == rocketmq.TopicAutoCreate; {
 	case template && routeFailedRecently(&r.conn.routeUnknownAt):
@@ -59,7 +59,7 @@ func (s *Server) queryRoute(ctx context.Context, r *Request) (Answer, error) {
 	for _, b := range s.brokers {
 		entry, perm := fallback, fallback.GetPerm()
 		if data, there := t.QueuesAt(b.Broker); there {
-			entry, perm = data.Config, permOf(t, data)
+			entry, perm = data.Config, routePermOf(t, data)
 		} else if named := s.broker(name); named != nil && named != b && name != s.opts.ClusterName {
 			continue
 		}
@@ -79,8 +79,8 @@ func (r *Request) usesVIPChannel() bool {
 	return r.Language == frame.Java && firstVIPVersion <= r.Version && r.Version < firstNonVIPVersion
 }
 
-// permOf returns a broker group's permission in a route. Retry topics stay writable, as consumers send to them.
-func permOf(t route.Topic, data route.QueueData) int32 {
+// routePermOf returns a broker group's permission in a route. Retry topics stay writable, as consumers send to them.
+func routePermOf(t route.Topic, data route.QueueData) int32 {
 	if t.ShowsWritable(data) || isRetryTopic(t.Name) {
 		return data.Perm()
 	}
@@ -104,7 +104,7 @@ func routeFailedRecently(at *atomic.Int64) bool {
 func (s *Server) topicForRoute(ctx context.Context, name string) (t route.Topic, fallback *config.Topic, err error) {
 	switch {
 	case name == rocketmq.TopicAutoCreate && s.opts.AutoCreateTopics:
-		template := topicWithQueues(s.opts.DefaultQueues, permReadWrite|permInherit)
+		template := topicWithQueues(s.opts.DefaultQueueCount, permReadWrite|permInherit)
 		return s.core.AutoCreateTemplate(ctx, template), nil, nil
 	case name == s.opts.ClusterName+ReplyTopicSuffix:
 		return t, topicWithQueues(1, permReadWrite), nil

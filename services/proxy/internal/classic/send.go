@@ -32,7 +32,7 @@ const propGoShardingKey = "SHARDING_KEY"
 // sendFieldNames are the names of a send's header fields, which have a long and a short form.
 type sendFieldNames struct {
 	producerGroup, topic, defaultQueues, queueID, sysFlag, bornTime, flag, properties,
-	attempts, maxAttempts, batch string
+	reconsumeTimes, maxReconsumeTimes, batch string
 }
 
 var (
@@ -43,7 +43,7 @@ var (
 	}
 )
 
-func (r *Request) sendFields() *sendFieldNames {
+func (r *Request) sendFieldNames() *sendFieldNames {
 	if r.Code == sendWithLongNames || r.Code == replyWithLongNames {
 		return longNames
 	}
@@ -59,20 +59,20 @@ func isSend(code int32) bool {
 
 // takeOrderingTicket keeps the sends to a queue in their order of arrival. The connection's reader calls it.
 func (r *Request) takeOrderingTicket() {
-	n := r.sendFields()
+	n := r.sendFieldNames()
 	q := turn.Queue{Broker: cmp.Or(r.Field("n"), r.Field("bname")), Topic: r.Field(n.topic), ID: r.Field(n.queueID)}
 	r.conn.sendOrder.Take(q, &r.orderTicket)
 }
 
 // isBatch reports whether the body of a send is a list of messages.
 func (r *Request) isBatch() bool {
-	batch := r.Field(r.sendFields().batch)
+	batch := r.Field(r.sendFieldNames().batch)
 	return r.Code == sendBatch || batch == "true" || batch == "1" // the C++ library writes 1
 }
 
 // parseMessages reads the messages of a send. A single one is appended to the empty list.
 func (r *Request) parseMessages(messages []node.Message) []node.Message {
-	n, err := r.sendFields(), error(nil)
+	n, err := r.sendFieldNames(), error(nil)
 	if len(r.Body) > r.conn.server.opts.MaxBody {
 		r.RecordErr(r.conn.server.errBodySize(len(r.Body)))
 		return nil
@@ -87,9 +87,9 @@ func (r *Request) parseMessages(messages []node.Message) []node.Message {
 		}
 	}
 	r.RecordErr(err)
-	topic := strings.Clone(r.Topic(n.topic)) // tables keep the name, and must not keep the whole header
+	topic := strings.Clone(r.TopicField(n.topic)) // tables keep the name, and must not keep the whole header
 	sysFlag, born := r.Int32Field(n.sysFlag)&BodyFlags, max(0, r.IntFieldOr(n.bornTime, 0))
-	attempts := int32(min(max(r.IntFieldOr(n.attempts, 0), 0), 1<<30))
+	attempts := int32(min(max(r.IntFieldOr(n.reconsumeTimes, 0), 0), 1<<30))
 	for i := range messages {
 		m := &messages[i]
 		m.Topic, m.SysFlag, m.BornTimestamp, m.BornHost, m.ReconsumeTimes = topic, sysFlag, born, r.conn.remoteAddr, attempts
@@ -99,7 +99,7 @@ func (r *Request) parseMessages(messages []node.Message) []node.Message {
 
 // sentProperties returns the properties of a send. A consumer's copy of a message may have grown beyond the limit.
 func (r *Request) sentProperties() string {
-	n := r.sendFields()
+	n := r.sendFieldNames()
 	text := r.Field(n.properties)
 	if len(text) <= record.MaxProperties || len(text) > 2*record.MaxProperties || !isRetryTopic(r.Field(n.topic)) {
 		return text
@@ -111,7 +111,7 @@ func (r *Request) sentProperties() string {
 
 // uniqueKey returns the id that the client has given a send, or "". A batch has an id of its own.
 func (r *Request) uniqueKey() (id string) {
-	for pair := range strings.SplitSeq(r.Field(r.sendFields().properties), "\x02") {
+	for pair := range strings.SplitSeq(r.Field(r.sendFieldNames().properties), "\x02") {
 		if value, ok := strings.CutPrefix(pair, record.PropertyUniqueKey+"\x01"); ok {
 			id = value
 		}
@@ -128,16 +128,16 @@ type pendingSend struct {
 	ctx          context.Context //nolint:containedctx // No goroutine waits for a usual send.
 	span         trace.Span      // is nil unless its trace is recorded.
 
-	broker                      *Broker
-	messages                    []node.Message
-	queueID                     int32
-	newTopicQueues, maxAttempts int64
+	broker                            *Broker
+	messages                          []node.Message
+	queueID                           int32
+	autoCreateQueueCount, maxAttempts int64
 
 	topic           route.Topic
 	chosenBrokerErr error // says that only another broker group can take the send.
 	batch           route.Batch
-	firstAttempt    node.Try
-	results         []*client.Result
+	firstPutTry     node.Try
+	putResults      []*client.Result
 	liteRouting
 
 	// This is the memory for the header and the message of a usual send.
@@ -162,9 +162,9 @@ func (x *pendingSend) recycle() {
 
 // parseSend reads the fields and the messages of a send. It does not wait, and the answer comes later.
 func (*Server) parseSend(_ context.Context, r *Request) (Answer, error) {
-	x, n := r.send, r.sendFields()
+	x, n := r.send, r.sendFieldNames()
 	x.broker, x.messages, x.queueID = r.Broker(), r.parseMessages(x.singleMessageBuf[:0]), r.Int32Field(n.queueID)
-	x.newTopicQueues, x.maxAttempts = r.IntFieldOr(n.defaultQueues, 0), r.IntFieldOr(n.maxAttempts, -1)
+	x.autoCreateQueueCount, x.maxAttempts = r.IntFieldOr(n.defaultQueues, 0), r.IntFieldOr(n.maxReconsumeTimes, -1)
 	if r.Err != nil {
 		return Answer{}, r.Err
 	}
@@ -183,13 +183,13 @@ func (x *pendingSend) findDestination() error {
 	if err := s.core.CheckCopies(x.ctx, x.Caller, x.messages...); err != nil {
 		return err
 	}
-	err := x.Caller.Send(x.ctx, len(x.messages), len(x.Body)+len(x.Field(x.sendFields().properties)))
+	err := x.Caller.Send(x.ctx, len(x.messages), len(x.Body)+len(x.Field(x.sendFieldNames().properties)))
 	if err != nil || x.isConsumerRetry() {
 		return err
 	}
 	name := x.messages[0].Topic
-	x.topic, x.queueID, x.chosenBrokerErr = s.sendDestination(x.ctx, x.Caller, x.broker, name,
-		x.queueID, x.newTopicQueues)
+	x.topic, x.queueID, x.chosenBrokerErr = s.resolveSendQueue(x.ctx, x.Caller, x.broker, name,
+		x.queueID, x.autoCreateQueueCount)
 	if x.chosenBrokerErr == nil || x.OneWay() || x.mayBeOneWay() && isOutage(x.chosenBrokerErr) {
 		return x.routeToHome()
 	}
@@ -204,7 +204,7 @@ func (x *pendingSend) prepareBatch() error {
 	s, first, batch := x.conn.server, &x.messages[0], &x.batch
 	x.markForwardedForDedup(x.topic, x.broker, x.messages)
 	*batch = route.Batch{
-		Messages: x.messages, SentAsBatch: x.isBatch(), OrderTicket: &x.orderTicket, ShardKey: x.conn.id,
+		Messages: x.messages, SentAsBatch: x.isBatch(), OrderTicket: &x.orderTicket, CPUShardKey: x.conn.id,
 	}
 	if x.hasHomeBroker {
 		batch.OrderTicket = &x.homeOrderTicket
@@ -219,14 +219,14 @@ func (x *pendingSend) prepareBatch() error {
 	}
 	if batch.HasPriority {
 		data, _ := x.topic.QueuesAt(x.broker.Broker)
-		x.queueID = data.PriorityQueue(batch.Priority)
+		x.queueID = data.QueueForPriority(batch.Priority)
 	}
 	if batch.Half {
 		x.rememberCaller()
-		s.markHalfMessageSender(x.conn, first, x.Field(x.sendFields().producerGroup))
+		s.markHalfMessageSender(x.conn, first, x.Field(x.sendFieldNames().producerGroup))
 	}
 	// The client may not have sent a heartbeat yet.
-	if id := asked.replyTo; id != "" && len(id) <= rocketmq.MaxClassicClientID {
+	if id := asked.replyToClientID; id != "" && len(id) <= rocketmq.MaxClassicClientID {
 		first.SetProperty(propReplyTo, s.registerClient(x.Request, id)) // The reply repeats it.
 	}
 	return nil
@@ -238,7 +238,7 @@ func (x *pendingSend) store() error {
 	if x.isConsumerRetry() {
 		group := strings.TrimPrefix(x.messages[0].Topic, rocketmq.RetryPrefix)
 		result, err := b.server.storeClientRetry(x.ctx, x.conn, b, group, x.messages[0].Proto(), x.maxAttempts)
-		x.results = []*client.Result{result}
+		x.putResults = []*client.Result{result}
 		return err
 	}
 	if x.homeByMessage != nil {
@@ -249,11 +249,11 @@ func (x *pendingSend) store() error {
 	}
 	err := x.chosenBrokerErr
 	if err == nil {
-		x.results, err = b.StoreBatch(x.ctx, x.queueID, x.batch, b.Down() && x.topic.CanSendElsewhere(b.Broker))
+		x.putResults, err = b.StoreBatch(x.ctx, x.queueID, x.batch, b.Down() && x.topic.CanSendElsewhere(b.Broker))
 	}
-	if !route.IsFinalOutcome(x.results, err) && x.mayBeOneWay() && !isPinnedToQueue(x.batch) &&
+	if !route.IsFinalOutcome(x.putResults, err) && x.mayBeOneWay() && !isPinnedToQueue(x.batch) &&
 		x.topic.CanSendElsewhere(b.Broker) {
-		x.results, err = b.storeAtOtherBroker(x.ctx, x.topic, x.queueID, x.batch)
+		x.putResults, err = b.storeAtOtherBroker(x.ctx, x.topic, x.queueID, x.batch)
 	}
 	return err
 }
@@ -314,7 +314,7 @@ func (b *Broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, ba
 // sendOptions is what the properties of a message ask of the proxy.
 type sendOptions struct {
 	isTimed, isHalf, hasPriority bool
-	replyTo                      string
+	replyToClientID              string
 }
 
 func sendOptionsOf(m *node.Message) (w sendOptions) {
@@ -327,15 +327,15 @@ func sendOptionsOf(m *node.Message) (w sendOptions) {
 		case rocketmq.PropertyPriority:
 			w.hasPriority = true
 		case propReplyTo:
-			w.replyTo = string(value)
+			w.replyToClientID = string(value)
 		}
 		return true
 	})
 	return w
 }
 
-// sendDestination returns the topic and the queue of a send. The topic is also returned with a refusal.
-func (s *Server) sendDestination(
+// resolveSendQueue returns the topic and the queue of a send. The topic is also returned with a refusal.
+func (s *Server) resolveSendQueue(
 	ctx context.Context, who access.Caller, b *Broker, topic string, queueID int32, queues int64,
 ) (route.Topic, int32, error) {
 	fits := func(t route.Topic, data route.QueueData) bool { return max(queueID, 0) < t.AcceptingQueueCount(data) }
@@ -366,10 +366,10 @@ func (s *Server) createTopic(ctx context.Context, b *Broker, t route.Topic, topi
 	if topic == b.Name { // `clusterRT` and `sendMsgStatus` send there
 		return b.EnsureTopic(ctx, topic, 1)
 	}
-	if s.core.IsRetiring(ctx, b.Broker) {
+	if s.core.IsBrokerRetiring(ctx, b.Broker) {
 		return Refuse(notAvailable, "the broker group %s is being retired, and gets no new topic", b.Name)
 	}
-	queues := s.opts.DefaultQueues
+	queues := s.opts.DefaultQueueCount
 	if asked > 0 {
 		queues = int32(min(asked, int64(queues)))
 	}
@@ -377,7 +377,7 @@ func (s *Server) createTopic(ctx context.Context, b *Broker, t route.Topic, topi
 		if other == b {
 			return b.EnsureTopic(ctx, topic, queues)
 		}
-		if len(t.QueueDatas) == 0 && !other.Down() && !s.core.IsRetiring(ctx, other.Broker) {
+		if len(t.QueueDatas) == 0 && !other.Down() && !s.core.IsBrokerRetiring(ctx, other.Broker) {
 			s.logFailure("CreateTopic", nil, other.EnsureTopic(ctx, topic, queues)) // its first send tries again
 		}
 		return nil
@@ -421,7 +421,7 @@ func (s *Server) countSent(results []*client.Result) {
 
 // recallMessage removes a timed message that still waits.
 func (s *Server) recallMessage(ctx context.Context, r *Request) (Answer, error) {
-	topic := r.Topic("topic")
+	topic := r.TopicField("topic")
 	text, err := base64.URLEncoding.DecodeString(r.RequiredField("recallHandle"))
 	words := strings.Split(string(text), " ")
 	if err != nil || len(words) != 5 || s.broker(words[2]) == nil {

@@ -54,14 +54,14 @@ func PutError(r *client.Result) error {
 
 // answerStored queues the answer to a send that is in the log, and reports whether the caller must start write.
 func (x *pendingSend) answerStored(a Answer) (mustWrite bool) {
-	c, first, template := x.conn, x.results[0], sendOK
+	c, first, template := x.conn, x.putResults[0], sendOK
 	if a.Code != success {
 		template = sendAnswerTemplate(a)
 	}
 	host, ids := c.storeHost(x.broker), make([]byte, 0, 64) // One id fits on the stack.
-	for i, result := range x.results[:min(len(x.results), maxAnsweredIDs)] {
+	for i, result := range x.putResults[:min(len(x.putResults), maxAnsweredIDs)] {
 		if i == 1 {
-			ids = slices.Grow(ids, len(x.results)*(len(ids)+1))
+			ids = slices.Grow(ids, len(x.putResults)*(len(ids)+1))
 		}
 		if x.homeByMessage != nil {
 			host = c.storeHost(c.server.broker(x.homeByMessage[i].Name))
@@ -83,7 +83,7 @@ func (x *pendingSend) answerStored(a Answer) (mustWrite bool) {
 	*c.chunkBeingFilled = template.Append(*c.chunkBeingFilled, x.Encoding, x.Opaque, 0, frame.Bytes(ids[:len(ids)-1]),
 		frame.Number(int64(first.GetQueueId())), frame.Number(max(0, first.GetQueueOffset())),
 		textUnlessEmpty(id), textUnlessEmpty(handle))
-	return c.accountQueuedBytes(len(*c.chunkBeingFilled) - before)
+	return c.addUnsentBytes(len(*c.chunkBeingFilled) - before)
 }
 
 func textUnlessEmpty(text string) frame.Value {
@@ -96,7 +96,7 @@ func textUnlessEmpty(text string) frame.Value {
 // recallHandle returns the handle of a timed message, or "". Clients read the broker group from RocketMQ's form, where
 // the last word is a message id.
 func (x *pendingSend) recallHandle() string {
-	handle := x.results[0].GetRecallHandle()
+	handle := x.putResults[0].GetRecallHandle()
 	if handle == "" {
 		return ""
 	}

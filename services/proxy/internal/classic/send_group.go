@@ -20,9 +20,9 @@ const maxInlineBody = 128 << 10
 
 // stagedSends holds the sends that a reader has checked and not started yet. Only that reader uses it.
 type stagedSends struct {
-	broker      *Broker
-	putAttempts []*node.Try
-	lastTopic   route.Topic // is the topic of the last send, so that a group looks it up once.
+	broker        *Broker
+	firstPutTries []*node.Try
+	lastTopic     route.Topic // is the topic of the last send, so that a group looks it up once.
 	// hasQueuedRefusals says that the reader has queued refusals, and must start write.
 	hasQueuedRefusals bool
 }
@@ -34,7 +34,7 @@ func (c *conn) beginSend(k *RequestType, r *Request, cost int) {
 	}
 	x := r.send
 	x.Request, x.chargedBytes, r.requestType, r.startedAt = r, cost, k, time.Now()
-	if errors.Is(r.refusal, grpcx.ErrOverloaded) {
+	if errors.Is(r.earlyRefusal, grpcx.ErrOverloaded) {
 		c.stagedSends.hasQueuedRefusals = x.refuseOverloaded() || c.stagedSends.hasQueuedRefusals
 		return
 	}
@@ -56,10 +56,10 @@ func (c *conn) beginSend(k *RequestType, r *Request, cost int) {
 		if x.finish(err) {
 			go c.writeSoon(true)
 		}
-	case x.broker.PreparePut(x.ctx, x.queueID, &x.batch, &x.firstAttempt):
-		x.firstAttempt.CallerData = x
+	case x.broker.PrepareFirstTry(x.ctx, x.queueID, &x.batch, &x.firstPutTry):
+		x.firstPutTry.CallerData = x
 		x.broker.inFlightSends.count.Add(1)
-		c.stagedSends.putAttempts = append(c.stagedSends.putAttempts, &x.firstAttempt)
+		c.stagedSends.firstPutTries = append(c.stagedSends.firstPutTries, &x.firstPutTry)
 	default:
 		c.server.workers.run(func() { x.runSteps(x.store) })
 	}
@@ -102,9 +102,9 @@ func (c *conn) switchStagingBroker(b *Broker) {
 // startStagedSends starts the sends that the reader has checked. The reader calls it before it waits for anything.
 func (c *conn) startStagedSends() {
 	g := &c.stagedSends
-	if len(g.putAttempts) > 0 {
-		g.broker.DataPath.StartFirstTries(c.id, c, g.putAttempts)
-		g.putAttempts = slices.Delete(g.putAttempts, 0, len(g.putAttempts))
+	if len(g.firstPutTries) > 0 {
+		g.broker.DataPath.StartFirstTries(c.id, c, g.firstPutTries)
+		g.firstPutTries = slices.Delete(g.firstPutTries, 0, len(g.firstPutTries))
 	}
 	if g.hasQueuedRefusals {
 		c.flushNonBlocking()

@@ -129,9 +129,9 @@ func (x *pendingSend) queueAtHome(home route.QueueData) int32 {
 
 // batchPart holds the messages of a batch that have the same home.
 type batchPart struct {
-	homeBroker route.QueueData
-	batch      route.Batch
-	indexes    []int // are the indexes of its messages in the send.
+	homeBroker     route.QueueData
+	batch          route.Batch
+	messageIndexes []int // are the indexes of its messages in the send.
 }
 
 // splitByHome makes a part for each home, and gives each part an ordering ticket there.
@@ -139,12 +139,12 @@ func (x *pendingSend) splitByHome() (parts []*batchPart) {
 	for i, home := range x.homeByMessage {
 		at := slices.IndexFunc(parts, func(p *batchPart) bool { return p.homeBroker.Broker == home.Broker })
 		if at < 0 {
-			batch := route.Batch{SentAsBatch: true, ShardKey: x.batch.ShardKey, OrderTicket: new(turn.Turn)}
+			batch := route.Batch{SentAsBatch: true, CPUShardKey: x.batch.CPUShardKey, OrderTicket: new(turn.Turn)}
 			x.takeHomeOrderTicket(home, batch.OrderTicket)
 			at, parts = len(parts), append(parts, &batchPart{homeBroker: home, batch: batch})
 		}
 		p := parts[at]
-		p.batch.Messages, p.indexes = append(p.batch.Messages, x.messages[i]), append(p.indexes, i)
+		p.batch.Messages, p.messageIndexes = append(p.batch.Messages, x.messages[i]), append(p.messageIndexes, i)
 	}
 	x.orderTicket.End()
 	return parts
@@ -157,7 +157,7 @@ func (x *pendingSend) storeAtHomes() error {
 		return client.ErrNoMaster.WithMsg("the broker group %s has no master", x.homeByMessage[i].Name).
 			WithRemedy("see `tandemctl status`")
 	}
-	x.results = make([]*client.Result, len(x.messages))
+	x.putResults = make([]*client.Result, len(x.messages))
 	return cmp.Or(route.DoAll(x.splitByHome(), func(p *batchPart) error {
 		defer p.batch.OrderTicket.End()
 		b, queueID := x.conn.server.broker(p.homeBroker.Name), x.queueAtHome(p.homeBroker)
@@ -169,7 +169,7 @@ func (x *pendingSend) storeAtHomes() error {
 			return err
 		}
 		for i, result := range results {
-			x.results[p.indexes[i]] = result
+			x.putResults[p.messageIndexes[i]] = result
 		}
 		_, err = answerForPut(results[0])
 		return err
@@ -179,19 +179,19 @@ func (x *pendingSend) storeAtHomes() error {
 // worstResult returns the result whose status is the status of the send.
 func (x *pendingSend) worstResult() *client.Result {
 	for i := range x.homeByMessage {
-		if x.results[i].GetStatus() != client.StatusOK {
-			return x.results[i]
+		if x.putResults[i].GetStatus() != client.StatusOK {
+			return x.putResults[i]
 		}
 	}
-	return x.results[0]
+	return x.putResults[0]
 }
 
 // transactionID returns the id by which the client ends the transaction of a half message.
 func (x *pendingSend) transactionID() string {
 	if x.isRedirected {
-		return x.results[0].GetMessageId() + homeSeparator + x.broker.Name
+		return x.putResults[0].GetMessageId() + homeSeparator + x.broker.Name
 	}
-	return x.results[0].GetMessageId()
+	return x.putResults[0].GetMessageId()
 }
 
 // transactionBroker is the inverse of transactionID. It returns the broker group that has the half message, and its id.

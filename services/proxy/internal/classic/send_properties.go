@@ -107,7 +107,7 @@ func (r *Request) markForwardedForDedup(t route.Topic, b *Broker, messages []nod
 	if data, _ := t.QueuesAt(b.Broker); data.Config.GetAttributes()[rocketmq.AttributeDedupWindow] == "" {
 		return
 	}
-	group := r.Field(r.sendFields().producerGroup)
+	group := r.Field(r.sendFieldNames().producerGroup)
 	for i := range messages {
 		m := &messages[i]
 		received := m.Property(record.PropertyConsumed) != "" || m.Property(propRegion) != ""

@@ -37,12 +37,12 @@ type Options struct {
 	PortsWithoutAdvertise []int
 	// PortByBroker has the port that serves only one broker group, by its name.
 	PortByBroker map[string]uint16
-	// AutoCreateTopics lets a send create its topic, with at most DefaultQueues queues in each broker group.
-	AutoCreateTopics bool
-	DefaultQueues    int32
-	// AllowAdmin serves the requests that change topics, groups and offsets, also where rights are not enforced.
-	AllowAdmin      bool
-	MaxPullMessages int32 // messages in the answer to a pull
+	// AutoCreateTopics lets a send create its topic, with at most DefaultQueueCount queues in each broker group.
+	AutoCreateTopics  bool
+	DefaultQueueCount int32
+	// AllowAdminChanges serves the requests that change topics, groups and offsets, also where rights are not enforced.
+	AllowAdminChanges bool
+	MaxPullMessages   int32 // messages in the answer to a pull
 	// MaxPullBytes bounds the records in that answer; the first may have more.
 	MaxPullBytes int32
 	MaxBody      int   // the most bytes in the body of a send
@@ -64,8 +64,8 @@ type Options struct {
 
 // Port describes an additional port on which the server listens.
 type Port struct {
-	// Broker names the broker group that its requests mean; empty: any.
-	Broker string
+	// BrokerName names the broker group that its requests mean; empty: any.
+	BrokerName string
 	// VIP says that it lies two below a port that routes name. Java clients with the VIP channel send everything but
 	// their heartbeats and pulls there.
 	VIP bool
@@ -86,10 +86,10 @@ type Server struct {
 	cpuPacer         grpcx.Pacer
 	resolvedHosts    sync.Map // the host of an advertised address -> netip.Addr
 
-	acceptedConnCount atomic.Uint32 // counts connections
-	sendDeadlines     sendDeadlines
-	pullContexts      sharedContexts
-	redirectAddresses atomic.Pointer[map[string]string] // the addresses that RedirectRoutes has set
+	acceptedConnCount  atomic.Uint32 // counts connections
+	sendDeadlines      sendDeadlines
+	sharedPullContexts sharedContexts
+	redirectAddresses  atomic.Pointer[map[string]string] // the addresses that RedirectRoutes has set
 
 	shortensLongPolls atomic.Bool // says that long polls last briefHold at most
 
@@ -109,7 +109,7 @@ func New(o Options, c *core.Core) (*Server, error) {
 		s.brokers = append(s.brokers, newBroker(s, b))
 	}
 	s.initSendLimits()
-	s.pullContexts = sharedContexts{parent: tracing.Untraced(context.Background())}
+	s.sharedPullContexts = sharedContexts{parent: tracing.Untraced(context.Background())}
 	s.groups, s.clients = newGroupRegistry(s.brokers), newClientRegistry()
 	set := instrument.New(o.Meter)
 	set.Gauge("proxy.classic.connections", "{connection}", "Connections of classic clients", func() int64 {
@@ -119,7 +119,7 @@ func New(o Options, c *core.Core) (*Server, error) {
 	})
 	set.Gauge("proxy.classic.memory", "By", "What their requests, answers and subscriptions hold", s.usedMemory.Load)
 	set.LogErr(o.Log)
-	return s, s.AddRequestTypes(slices.Concat(s.ProducerRequests(), s.ConsumerRequests()))
+	return s, s.AddRequestTypes(slices.Concat(s.ProducerRequestTypes(), s.ConsumerRequestTypes()))
 }
 
 func (s *Server) connections() []*conn {
@@ -219,7 +219,7 @@ func requestContext() (context.Context, context.CancelFunc) {
 func (s *Server) handle(k *RequestType, r *Request) (a Answer) {
 	var err error
 	if r.pull != nil {
-		a, err = r.pull.endStep(s.resumePull(r.pull))
+		a, err = r.pull.cleanUpAfterStep(s.resumePull(r.pull))
 	} else {
 		a, err = s.dispatchNewRequest(k, r)
 	}
@@ -232,7 +232,7 @@ func (s *Server) recordAndBuildAnswer(k *RequestType, r *Request, a Answer, err 
 	case err == nil:
 	case errors.Is(err, errParked):
 		return Answer{parked: true}
-	case errors.Is(r.refusal, errGoAway):
+	case errors.Is(r.earlyRefusal, errGoAway):
 		a = Answer{Code: goAway, Remark: remarkOf(err)}
 	default:
 		a = k.errorAnswer(r, err)
@@ -255,7 +255,7 @@ func (s *Server) dispatchNewRequest(k *RequestType, r *Request) (Answer, error) 
 
 // dispatch checks the right of a request, and calls its handler.
 func (s *Server) dispatch(ctx context.Context, k *RequestType, r *Request) (a Answer, _ error) {
-	err := r.refusal
+	err := r.earlyRefusal
 	if err == nil {
 		r.requestType, r.Caller = k, r.conn.authenticator.ClassicCaller(k.Name, r.Command, r.Body)
 		err = r.authorize()
@@ -265,7 +265,7 @@ func (s *Server) dispatch(ctx context.Context, k *RequestType, r *Request) (a An
 	case k.Handler == nil:
 		err = k.UnsupportedError(r.Code)
 	case k.IsAdminChange && !s.AllowsAdminChanges():
-		err = errAdminDisabled(k.CtlCommand)
+		err = errAdminDisabled(k.TandemctlCommand)
 	case k.IsAdminChange:
 		ctx, span := r.StartAdminChangeSpan(ctx)
 		a, err = k.Handler(ctx, r)

@@ -86,28 +86,28 @@ const (
 // socketReader is the socket as the connection's reader sees it. Timers bound its reads, because gRPC lifts the
 // deadlines of a connection after it has handed it over.
 type socketReader struct {
-	conn             *conn
-	readTimeoutTimer *time.Timer // closes the connection.
-	inFrame          bool        // A part of the current frame has arrived.
-	frameTimerSet    bool        // The timer has been set for that frame.
-	lastReadFull     bool        // The last read has got all that it asked for.
-	readAheadBuffer  *[]byte     // holds readAhead; it is nil if that is empty.
-	readAhead        []byte
+	conn                 *conn
+	readTimeoutTimer     *time.Timer // closes the connection.
+	inFrame              bool        // A part of the current frame has arrived.
+	frameTimerSet        bool        // The timer has been set for that frame.
+	lastReadFilledBuffer bool        // The last read has got all that it asked for.
+	readAheadBuffer      *[]byte     // holds readAhead; it is nil if that is empty.
+	readAhead            []byte
 }
 
 // Read implements io.Reader.
 func (s *socketReader) Read(p []byte) (n int, err error) {
 	if len(s.readAhead) == 0 {
-		s.beforeWait()
+		s.prepareToBlock()
 		// An idle connection must not hold a read-ahead buffer, so only the rest of a frame is awaited with one.
-		if !s.inFrame || !s.lastReadFull || len(p) > readBuffer || !s.conn.chargeSpareMemory(readAheadSize) {
+		if !s.inFrame || !s.lastReadFilledBuffer || len(p) > readBuffer || !s.conn.chargeSpareMemory(readAheadSize) {
 			n, err = s.conn.netConn.Read(p)
-			s.lastReadFull = n == len(p)
+			s.lastReadFilledBuffer = n == len(p)
 			return n, err
 		}
 		s.readAheadBuffer = takeBodyBuffer(readAheadSize)
 		n, err = s.conn.netConn.Read(*s.readAheadBuffer)
-		s.readAhead, s.lastReadFull = (*s.readAheadBuffer)[:n], n == readAheadSize
+		s.readAhead, s.lastReadFilledBuffer = (*s.readAheadBuffer)[:n], n == readAheadSize
 	}
 	n = copy(p, s.readAhead)
 	if s.readAhead = s.readAhead[n:]; len(s.readAhead) > 0 {
@@ -119,9 +119,9 @@ func (s *socketReader) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// beforeWait starts the sends that the reader has checked, and sets the timer. Each frame gets its own time, however
+// prepareToBlock starts the sends that the reader has checked, and sets the timer. Each frame gets its own time, however
 // long the frames of the same read have waited.
-func (s *socketReader) beforeWait() {
+func (s *socketReader) prepareToBlock() {
 	s.conn.startStagedSends()
 	switch {
 	case !s.inFrame:

@@ -19,10 +19,10 @@ type RequestType struct {
 	codeForError func(*Request, error) Code
 	// runsOnReader says that the connection's reader runs the handler, which must not wait, even while the proxy stops.
 	runsOnReader bool
-	// IsAdminChange says that the request is audited, and needs Options.AllowAdmin unless rights are enforced.
-	IsAdminChange bool
-	About         string // describes the request in the manual
-	CtlCommand    string // the command of tandemctl that does the same
+	// IsAdminChange says that the request is audited, and needs Options.AllowAdminChanges unless rights are enforced.
+	IsAdminChange    bool
+	About            string // describes the request in the manual
+	TandemctlCommand string // the command of tandemctl that does the same
 	// UnsupportedAdvice says what to do in place of a request that is not supported.
 	UnsupportedAdvice string
 }
@@ -46,8 +46,8 @@ const (
 	pushReply        = 326
 )
 
-// ProducerRequests lists the requests of producers, with those that all clients send.
-func (s *Server) ProducerRequests() []RequestType {
+// ProducerRequestTypes lists the requests of producers, with those that all clients send.
+func (s *Server) ProducerRequestTypes() []RequestType {
 	return []RequestType{
 		{
 			Code: 105, Name: "GET_ROUTEINFO_BY_TOPIC", Handler: s.queryRoute,
@@ -93,8 +93,8 @@ func (s *Server) ProducerRequests() []RequestType {
 	}
 }
 
-// ConsumerRequests lists the requests of consumers.
-func (s *Server) ConsumerRequests() []RequestType {
+// ConsumerRequestTypes lists the requests of consumers.
+func (s *Server) ConsumerRequestTypes() []RequestType {
 	return []RequestType{
 		{
 			Code: pullMessage, Name: "PULL_MESSAGE", Handler: s.handlePull,

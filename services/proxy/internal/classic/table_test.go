@@ -34,7 +34,7 @@ names the ACL permissions that the caller needs when [ACLs](../guides/acl.md) ar
 
 func allRequests() []classic.RequestType {
 	s := new(classic.Server)
-	return slices.Concat(s.ProducerRequests(), s.ConsumerRequests(), new(mqadmin.Handlers).RequestTypes())
+	return slices.Concat(s.ProducerRequestTypes(), s.ConsumerRequestTypes(), new(mqadmin.Handlers).RequestTypes())
 }
 
 func supportPage() string {
@@ -57,8 +57,8 @@ func supportPage() string {
 		title string
 		kinds []classic.RequestType
 	}{
-		{"Name server and producers", new(classic.Server).ProducerRequests()},
-		{"Consumers", new(classic.Server).ConsumerRequests()},
+		{"Name server and producers", new(classic.Server).ProducerRequestTypes()},
+		{"Consumers", new(classic.Server).ConsumerRequestTypes()},
 		{"Tools", reading},
 		{
 			"Tools that change something\n\nIf ACLs are not enforced, the proxy refuses these requests " +

@@ -44,7 +44,7 @@ func (x *pendingSend) endSpan(a Answer, err error) {
 	}
 	span.SetAttributes(attribute.String("messaging.system", "rocketmq"),
 		attribute.String("messaging.operation.name", "send"), attribute.String("messaging.operation.type", "send"),
-		attribute.String("messaging.destination.name", fmt.Sprintf("%.127s", r.Field(r.sendFields().topic))),
+		attribute.String("messaging.destination.name", fmt.Sprintf("%.127s", r.Field(r.sendFieldNames().topic))),
 		attribute.String("messaging.message.id", fmt.Sprintf("%.128s", r.uniqueKey())))
 	EndSpan(span, a, err)
 }
@@ -70,7 +70,7 @@ func EndSpan(span trace.Span, a Answer, err error) {
 // firstMessageProperties returns the properties of a send's first message, or "" if they are malformed or too long.
 func (r *Request) firstMessageProperties() string {
 	if !r.isBatch() {
-		if text := r.Field(r.sendFields().properties); len(text) <= record.MaxProperties {
+		if text := r.Field(r.sendFieldNames().properties); len(text) <= record.MaxProperties {
 			return text
 		}
 		return ""

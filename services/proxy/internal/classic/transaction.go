@@ -24,11 +24,11 @@ const innerProducerGroup = "CLIENT_INNER_PRODUCER"
 
 // connProducerState is what a connection has said of its producers. The connection's lock guards it.
 type connProducerState struct {
-	senderID          string // marks its half messages, as the client's id is not known before its first heartbeat
-	groups            []string
-	checkRegistration *core.Producer
-	language          string
-	version           int32
+	senderID            string // marks its half messages, as the client's id is not known before its first heartbeat
+	groups              []string
+	txCheckRegistration *core.Producer
+	language            string
+	version             int32
 }
 
 // changeProducerGroups sets the producer groups whose transaction checks a connection gets, and returns its id.
@@ -40,11 +40,11 @@ func (s *Server) changeProducerGroups(c *conn, change func(groups []string) []st
 	if groups = groups[:min(len(groups), core.MaxTopics)]; slices.Equal(groups, p.groups) {
 		return p.senderID
 	}
-	before := p.checkRegistration
-	p.senderID, p.groups, p.checkRegistration = cmp.Or(p.senderID, "classic-"+rand.Text()), groups, nil
+	before := p.txCheckRegistration
+	p.senderID, p.groups, p.txCheckRegistration = cmp.Or(p.senderID, "classic-"+rand.Text()), groups, nil
 	if len(groups) > 0 {
-		p.checkRegistration = &core.Producer{ID: p.senderID, Ask: c.checkTransaction}
-		s.core.Producers.Add(p.checkRegistration, groups)
+		p.txCheckRegistration = &core.Producer{ID: p.senderID, Ask: c.sendTransactionCheck}
+		s.core.Producers.Add(p.txCheckRegistration, groups)
 	}
 	if before != nil {
 		s.core.Producers.Remove(before)
@@ -77,8 +77,8 @@ func (s *Server) markHalfMessageSender(c *conn, m *node.Message, own string) {
 	}
 }
 
-// checkTransaction asks the client about a transaction.
-func (c *conn) checkTransaction(from *route.Broker, check *client.Check) bool {
+// sendTransactionCheck asks the client about a transaction.
+func (c *conn) sendTransactionCheck(from *route.Broker, check *client.Check) bool {
 	half, b := check.GetMessage(), c.server.broker(from.Name)
 	c.mu.Lock()
 	has := slices.Contains(c.producer.groups, half.GetMessage().GetProperties()[propProducerGroup])
@@ -90,7 +90,7 @@ func (c *conn) checkTransaction(from *route.Broker, check *client.Check) bool {
 	if !c.caller().May(rights.Pub, rights.Topic(half.GetMessage().GetTopic())) { // a producer group is only a name
 		return false
 	}
-	e, id := c.encoder(b), half.GetMessage().GetProperties()[record.PropertyUniqueKey]
+	e, id := c.newRecordEncoder(b), half.GetMessage().GetProperties()[record.PropertyUniqueKey]
 	e.onlyIPv4 = language == frame.CPP.String()
 	e.appendRecord(recordViewOf(half))
 	_, sent := c.pushRequest(checkTransaction, map[string]string{

@@ -74,7 +74,7 @@ func (c *conn) queueAnswer(r *Request, a Answer) (mustWrite bool) {
 // it. The writer takes the buffer over.
 func (c *conn) queueAnswerWithoutCopy(r *Request, a Answer) (mustWrite bool) {
 	all := (*r.answerBuffer)[:headerRoom+len(a.Body)]
-	header := r.pull.appendHeader(all[:0:headerRoom], a)
+	header := r.pull.appendAnswerHeader(all[:0:headerRoom], a)
 	frames := all[headerRoom-len(header):]
 	copy(frames, header)
 	c.mu.Lock()
@@ -84,7 +84,7 @@ func (c *conn) queueAnswerWithoutCopy(r *Request, a Answer) (mustWrite bool) {
 	}
 	c.sealOpenChunk()
 	c.queuedChunks, r.answerBuffer = append(c.queuedChunks, writeChunk{frames, r.answerBuffer}), nil
-	return c.accountQueuedBytes(len(frames))
+	return c.addUnsentBytes(len(frames))
 }
 
 // pushRequest sends a request to the client, unless the client has stopped reading. If to is nil, it is one-way.
@@ -122,7 +122,7 @@ func (c *conn) queueFrame(header *frame.Command, body []byte) (mustWrite bool) {
 	c.chunkBeingFilled = growBuffer(c.chunkBeingFilled, headerRoom+len(body))
 	before := len(*c.chunkBeingFilled)
 	*c.chunkBeingFilled = append(frame.Append(*c.chunkBeingFilled, header, len(body)), body...)
-	return c.accountQueuedBytes(len(*c.chunkBeingFilled) - before)
+	return c.addUnsentBytes(len(*c.chunkBeingFilled) - before)
 }
 
 // queuePullAnswer is queueFrame for the answer to a pull.
@@ -132,12 +132,12 @@ func (c *conn) queuePullAnswer(r *Request, a Answer) (mustWrite bool) {
 	}
 	c.chunkBeingFilled = growBuffer(c.chunkBeingFilled, headerRoom+len(a.Body))
 	before := len(*c.chunkBeingFilled)
-	*c.chunkBeingFilled = append(r.pull.appendHeader(*c.chunkBeingFilled, a), a.Body...)
-	return c.accountQueuedBytes(len(*c.chunkBeingFilled) - before)
+	*c.chunkBeingFilled = append(r.pull.appendAnswerHeader(*c.chunkBeingFilled, a), a.Body...)
+	return c.addUnsentBytes(len(*c.chunkBeingFilled) - before)
 }
 
-// accountQueuedBytes counts the bytes of a frame. It needs the lock, and reports whether the caller must start write.
-func (c *conn) accountQueuedBytes(n int) (mustWrite bool) {
+// addUnsentBytes counts the bytes of a frame. It needs the lock, and reports whether the caller must start write.
+func (c *conn) addUnsentBytes(n int) (mustWrite bool) {
 	c.unsentBytes += n
 	c.countMemory(n)
 	mustWrite, c.writing = !c.writing, true

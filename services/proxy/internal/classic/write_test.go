@@ -28,7 +28,7 @@ func TestFlushDoesNotWaitForAClientThatDoesNotRead(t *testing.T) {
 	c := &conn{server: new(Server), netConn: nc, socket: socketOf(nc), close: func() {}}
 	c.writeStallTimer = time.NewTimer(stallTimeout)
 	c.queuedChunks = []writeChunk{{frames: want[:5]}, {frames: want[5:]}}
-	c.accountQueuedBytes(len(want))
+	c.addUnsentBytes(len(want))
 	c.flushNonBlocking()
 	got := make([]byte, len(want))
 	if _, err := io.ReadFull(client, got); err != nil || !bytes.Equal(got, want) {

@@ -23,7 +23,7 @@ func (c *Core) WatchLiteLosses(ctx context.Context, sub Subscription, copies Lit
 	isWatched := map[*route.Broker]bool{}
 	for pause := time.Duration(0); backoff.Sleep(ctx, pause); {
 		var t route.Topic
-		group, err := c.Group(ctx, sub.Group)
+		group, err := c.ConsumerGroup(ctx, sub.Group)
 		if rocketmq.LiteGroupOf(group.GetAttributes()).Exclusive {
 			t, err = c.Topic(ctx, sub.Topic)
 		}

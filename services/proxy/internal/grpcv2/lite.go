@@ -189,7 +189,7 @@ func (s *Server) checkLiteGroup(ctx context.Context, sub core.Subscription) erro
 	if s.lite.known.Get(liteKey{ownID(ctx), sub.Group}) {
 		return nil
 	}
-	group, err := s.core.Group(ctx, sub.Group)
+	group, err := s.core.ConsumerGroup(ctx, sub.Group)
 	return cmp.Or(err, sub.CheckLite(group))
 }
 

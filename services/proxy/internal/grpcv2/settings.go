@@ -82,7 +82,7 @@ func (s *Server) join(ctx context.Context, p *session, sub *v2.Subscription, isL
 		return &config.Group{ConsumeMessageOrderly: true}, nil
 	}
 	// Defaults for a group that may exist could break its order. One that does not exist is refused at its receives.
-	group, err := s.core.Group(ctx, name)
+	group, err := s.core.ConsumerGroup(ctx, name)
 	for pause := (backoff.Backoff{Min: 100 * time.Millisecond, Max: time.Second}); err != nil; {
 		if errors.Is(err, route.ErrNoGroup) {
 			return nil, nil
@@ -90,7 +90,7 @@ func (s *Server) join(ctx context.Context, p *session, sub *v2.Subscription, isL
 		if !pause.Wait(ctx) {
 			return nil, err
 		}
-		group, err = s.core.Group(ctx, name)
+		group, err = s.core.ConsumerGroup(ctx, name)
 	}
 	m := &coordinator.Member{Group: name, ClientId: clientID(ctx), Address: peerAddress(ctx)}
 	for _, e := range sub.GetSubscriptions() {

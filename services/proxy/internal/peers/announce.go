@@ -38,10 +38,10 @@ type Announcer struct {
 	HasAdvertisedAddress func(broker string) bool
 	// RouteMode is the key classic.routes.
 	RouteMode clusterv1.ClassicRoutes
-	// LocalStorage is the storage in this process. It is nil if the proxy is a separate service.
-	LocalStorage *clusterv1.Node
-	// Ready is the proxy's health check.
-	Ready func(context.Context) error
+	// InProcessStorage is the storage in this process. It is nil if the proxy is a separate service.
+	InProcessStorage *clusterv1.Node
+	// CheckReady is the proxy's health check.
+	CheckReady func(context.Context) error
 	// DescribeClassicPorts describes the classic ports and their clients. It is called once a second.
 	DescribeClassicPorts func() *clusterv1.ClassicAccess
 	// ExpiringCertificates returns the expiring certificates of the proxy. It may be nil.
@@ -55,7 +55,7 @@ type Announcer struct {
 	peerReports          reportCache
 	askedConfigSyncCount atomic.Int32 // It counts the config sync nodes that were asked once.
 	cachedView           atomic.Pointer[datedView]
-	// WatchMasters sets these three.
+	// WatchForCutOff sets these three.
 	cutOffFromMaster, isolated, hearsNoPeer atomic.Bool
 }
 
@@ -75,7 +75,7 @@ func (a *Announcer) BeginStop(ctx context.Context) {
 	for _, b := range a.Cluster.Brokers() {
 		for _, addr := range b.Addresses.ConfigSyncs {
 			if b.IsGroupMember(addr) {
-				calls.Go(func() { a.fetchReports(ctx, b, addr) })
+				calls.Go(func() { a.refreshPeerReports(ctx, b, addr) })
 			}
 		}
 	}
@@ -87,7 +87,7 @@ func (a *Announcer) CheckServing(ctx context.Context) error {
 	if a.draining.Load() {
 		return grpcx.ErrDraining
 	}
-	return a.Ready(ctx)
+	return a.CheckReady(ctx)
 }
 
 // SharesRoutes reports whether the proxy gives shared routes.
@@ -98,10 +98,10 @@ func (a *Announcer) OwnReport() *clusterv1.Proxy {
 	p := &clusterv1.Proxy{
 		Host: a.Host, Listen: a.Listen, Version: a.Version, StartedAt: timestamppb.New(a.StartedAt),
 		Draining: a.draining.Load(), KnowsLiteTopics: true,
-		Classic: proto.CloneOf(a.cachedClassicPorts.Load()), Node: proto.CloneOf(a.LocalStorage),
+		Classic: proto.CloneOf(a.cachedClassicPorts.Load()), Node: proto.CloneOf(a.InProcessStorage),
 	}
 	if p.Classic != nil {
-		p.Classic.Routes, p.Classic.Ready = a.effectiveRouteMode(), a.Ready(context.Background()) == nil
+		p.Classic.Routes, p.Classic.Ready = a.effectiveRouteMode(), a.CheckReady(context.Background()) == nil
 	}
 	if a.ExpiringCertificates != nil {
 		p.ExpiringCertificates = a.ExpiringCertificates()
@@ -110,11 +110,11 @@ func (a *Announcer) OwnReport() *clusterv1.Proxy {
 		p.Limits = a.RecentlyHitLimits()
 	}
 	for _, b := range a.Cluster.Brokers() {
-		_, isMaster := roleInGroup(b, a.LocalStorage)
+		_, isMaster := roleInGroup(b, a.InProcessStorage)
 		if isMaster {
 			p.Node.Master = true
 		}
-		r := b.Report()
+		r := b.RouteReport()
 		r.BesideMaster, r.Advertised, r.ClassicAddress = isMaster, a.HasAdvertisedAddress(b.Name),
 			a.ClassicAddresses[b.Name]
 		p.Routes = append(p.Routes, r)
@@ -179,14 +179,14 @@ func (a *Announcer) keepReportingTo(ctx context.Context, b *route.Broker, addr s
 		}
 		if b.IsGroupMember(addr) { // A node of another cluster would lead its operators to this proxy.
 			send(ctx, route.PollTimeout, false)
-			a.fetchReports(ctx, b, addr)
+			a.refreshPeerReports(ctx, b, addr)
 		}
 		countAsked()
 	}
 }
 
-// fetchReports takes the reports of the other proxies from a config sync node.
-func (a *Announcer) fetchReports(ctx context.Context, b *route.Broker, addr string) {
+// refreshPeerReports takes the reports of the other proxies from a config sync node.
+func (a *Announcer) refreshPeerReports(ctx context.Context, b *route.Broker, addr string) {
 	if !a.mayShareRoutes() {
 		return
 	}

@@ -48,9 +48,9 @@ type RedirectDecision struct {
 	Isolated bool
 }
 
-// WatchMasters calls redirect about once a second until ctx ends or the proxy drains. delivered counts the messages
+// WatchForCutOff calls redirect about once a second until ctx ends or the proxy drains. delivered counts the messages
 // that consumers have got from this proxy.
-func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, redirect func(RedirectDecision)) error {
+func (a *Announcer) WatchForCutOff(ctx context.Context, delivered func() int64, redirect func(RedirectDecision)) error {
 	ctx = tracing.Untraced(ctx)
 	var others []*clusterv1.Proxy
 	var alone isolationTracker
@@ -192,10 +192,10 @@ func (a *Announcer) askOtherProxies(ctx context.Context, remembered []*clusterv1
 	defer calls.Wait()
 	asked := 0
 	for i, p := range reports {
-		if addr := a.addressOf(p); addr != "" && !isRunning(p) && !p.GetStopped() && asked < maxDirectQueries {
+		if addr := a.proxyAddress(p); addr != "" && !isRunning(p) && !p.GetStopped() && asked < maxDirectQueries {
 			asked++
 			calls.Go(func() {
-				if now := a.describeProxy(ctx, addr); now != nil && sameProxy(now, p) {
+				if now := a.fetchReportFromProxy(ctx, addr); now != nil && sameProxy(now, p) {
 					reports[i] = now
 				}
 			})
@@ -204,8 +204,8 @@ func (a *Announcer) askOtherProxies(ctx context.Context, remembered []*clusterv1
 	return reports
 }
 
-// addressOf returns where another proxy may be reached from here, or "".
-func (a *Announcer) addressOf(p *clusterv1.Proxy) string {
+// proxyAddress returns where another proxy may be reached from here, or "".
+func (a *Announcer) proxyAddress(p *clusterv1.Proxy) string {
 	listen, err := netip.ParseAddrPort(p.GetListen())
 	switch {
 	case err != nil, listen.Addr().IsLoopback() && p.GetHost() != a.Host:
@@ -217,8 +217,8 @@ func (a *Announcer) addressOf(p *clusterv1.Proxy) string {
 	return p.GetListen()
 }
 
-// describeProxy returns the report of the proxy at addr, or nil.
-func (a *Announcer) describeProxy(ctx context.Context, addr string) *clusterv1.Proxy {
+// fetchReportFromProxy returns the report of the proxy at addr, or nil.
+func (a *Announcer) fetchReportFromProxy(ctx context.Context, addr string) *clusterv1.Proxy {
 	conn, err := a.Cluster.ProxyDialer.Dial(addr)
 	if err != nil {
 		return nil

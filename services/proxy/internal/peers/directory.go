@@ -89,7 +89,7 @@ func (a *Announcer) askOverdueProxies(ctx context.Context) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	for _, p := range a.peerReports.reports() {
-		age, addr := p.GetAge().AsDuration(), a.addressOf(p)
+		age, addr := p.GetAge().AsDuration(), a.proxyAddress(p)
 		isDoubtful := age > overdueAge || slices.ContainsFunc(p.GetRoutes(), hadLostMaster)
 		if isDoubtful && age < 2*SilenceLimit && addr != "" && sharesRoutes(p) && !p.GetStopped() {
 			calls.Go(func() { a.refreshReportDirectly(ctx, p, addr) })
@@ -100,7 +100,7 @@ func (a *Announcer) askOverdueProxies(ctx context.Context) {
 // refreshReportDirectly renews p. A proxy whose machine refuses the connection counts as stopped until it reports.
 func (a *Announcer) refreshReportDirectly(ctx context.Context, p *clusterv1.Proxy, addr string) {
 	asked := time.Now()
-	if now := a.describeProxy(ctx, addr); now != nil && proxyID(now) == proxyID(p) {
+	if now := a.fetchReportFromProxy(ctx, addr); now != nil && proxyID(now) == proxyID(p) {
 		a.peerReports.record(now, asked)
 		return
 	}

@@ -22,8 +22,8 @@ const (
 
 // isolationTracker decides when an isolated proxy makes its clients reconnect. The zero value is not isolated.
 type isolationTracker struct {
-	since, lastReconnectRound, lastDelivery time.Time
-	lastDeliveredCount, reconnectRounds     int64
+	isolatedSince, lastReconnectRound, lastDelivery time.Time
+	lastDeliveredCount, reconnectRounds             int64
 }
 
 // observe records whether the proxy is isolated now, and the count of the messages that it has delivered.
@@ -31,8 +31,8 @@ func (i *isolationTracker) observe(isolated bool, delivered int64, now time.Time
 	switch {
 	case !isolated:
 		*i = isolationTracker{}
-	case i.since.IsZero():
-		*i = isolationTracker{since: now, lastDeliveredCount: delivered}
+	case i.isolatedSince.IsZero():
+		*i = isolationTracker{isolatedSince: now, lastDeliveredCount: delivered}
 	case delivered != i.lastDeliveredCount:
 		i.lastDeliveredCount, i.lastDelivery = delivered, now
 	}
@@ -40,7 +40,7 @@ func (i *isolationTracker) observe(isolated bool, delivered int64, now time.Time
 
 // outlastsElection reports whether the other members have had the time to elect a master.
 func (i *isolationTracker) outlastsElection(now time.Time) bool {
-	return !i.since.IsZero() && now.Sub(i.since) > route.ElectionTime
+	return !i.isolatedSince.IsZero() && now.Sub(i.isolatedSince) > route.ElectionTime
 }
 
 // beginReconnectRound reports whether the clients must reconnect now.

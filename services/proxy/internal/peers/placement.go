@@ -37,15 +37,15 @@ type ChosenProxy struct {
 // ChooseProxy returns the proxy that serves a broker group to a client. The client reaches this proxy at address own.
 func (v *View) ChooseProxy(c Client, broker, own string) ChosenProxy {
 	best, bestRank := ChosenProxy{Address: own}, []uint64(nil)
-	if takesClients(v.self.Proxy) && !v.self.standby {
-		bestRank = v.rank(v.self, c, broker, own)
+	if takesClients(v.self.Proxy) && !v.self.isAtStandbySite {
+		bestRank = v.rankForClient(v.self, c, broker, own)
 	}
 	for _, p := range v.eligibleProxies {
 		addr := v.addressForClient(p, c, broker)
 		if addr == "" || addr == own {
 			continue
 		}
-		if rank := v.rank(p, c, broker, addr); slices.Compare(rank, bestRank) > 0 {
+		if rank := v.rankForClient(p, c, broker, addr); slices.Compare(rank, bestRank) > 0 {
 			best, bestRank = ChosenProxy{Address: addr, ProxyID: proxyID(p.Proxy)}, rank
 		}
 	}
@@ -68,9 +68,9 @@ func (v *View) ProxyOfSilentMaster(c Client, broker string) (_ ChosenProxy, foun
 	return ChosenProxy{Address: addr, ProxyID: proxyID(last.Proxy)}, addr != ""
 }
 
-// rank orders the proxies for a client. A proxy with other settings might refuse what this one serves, so it gets the
+// rankForClient orders the proxies for a client. A proxy with other settings might refuse what this one serves, so it gets the
 // client only if this one takes no clients.
-func (v *View) rank(p *proxy, c Client, broker, addr string) []uint64 {
+func (v *View) rankForClient(p *proxy, c Client, broker, addr string) []uint64 {
 	draw := sha256.Sum256(append(c.RemoteIP.AsSlice(), addr...))
 	return []uint64{
 		oneIf(p.GetClassic().GetSettings() == v.self.GetClassic().GetSettings()),
@@ -105,7 +105,7 @@ func (v *View) addressForClient(p *proxy, c Client, broker string) string {
 	case c.UsesProxyProtocol:
 		return ""
 	}
-	for _, at := range v.matchingPorts(p, c, broker) {
+	for _, at := range v.equivalentPorts(p, c, broker) {
 		if ip := v.reachableIP(p, at.Addr(), c.LocalAddr.Addr()); ip.IsValid() &&
 			(!c.NeedsVIPChannel || p.hasVIPPort(at)) {
 			return netip.AddrPortFrom(ip, at.Port()).String()
@@ -120,7 +120,7 @@ func (v *View) advertisedAddress(p *proxy, c Client, broker string) string {
 	ip, _ := netip.ParseAddr(host)        // A name gives the zero address.
 	isLocal := ip.IsLoopback() || strings.EqualFold(host, "localhost")
 	if v.self.behindBalancer || p.behindBalancer || isLocal && (!p.sameMachine || !c.RemoteIP.IsLoopback()) ||
-		c.NeedsVIPChannel && !slices.ContainsFunc(v.matchingPorts(p, c, broker), p.hasVIPPort) {
+		c.NeedsVIPChannel && !slices.ContainsFunc(v.equivalentPorts(p, c, broker), p.hasVIPPort) {
 		return ""
 	}
 	return addr
@@ -136,10 +136,10 @@ func (v *View) acceptsHandshake(p *proxy, c Client) bool {
 		(here.GetRequiresClientCertificate() || !there.GetRequiresClientCertificate())
 }
 
-// matchingPorts returns the ports of p that correspond to the port which this proxy would name: the broker group's own,
+// equivalentPorts returns the ports of p that correspond to the port which this proxy would name: the broker group's own,
 // the main port, or a further port with the same number.
-func (v *View) matchingPorts(p *proxy, c Client, broker string) (ports []port) {
-	isOfGroup := func(at port) bool { return at.broker == broker }
+func (v *View) equivalentPorts(p *proxy, c Client, broker string) (ports []port) {
+	isOfGroup := func(at port) bool { return at.brokerName == broker }
 	switch {
 	case slices.ContainsFunc(v.self.ports, isOfGroup):
 		if i := slices.IndexFunc(p.ports, isOfGroup); i >= 0 {
@@ -152,7 +152,7 @@ func (v *View) matchingPorts(p *proxy, c Client, broker string) (ports []port) {
 		return p.ports[:min(1, len(p.ports))]
 	}
 	for _, at := range p.ports {
-		if at.broker == "" && at.Port() == c.LocalAddr.Port() {
+		if at.brokerName == "" && at.Port() == c.LocalAddr.Port() {
 			ports = append(ports, at)
 		}
 	}
@@ -161,7 +161,7 @@ func (v *View) matchingPorts(p *proxy, c Client, broker string) (ports []port) {
 
 func (p *proxy) hasVIPPort(main port) bool {
 	return slices.ContainsFunc(p.ports, func(at port) bool {
-		return at.Port() == main.Port()-VIPDistance && (at.broker == "" || at.broker == main.broker)
+		return at.Port() == main.Port()-VIPDistance && (at.brokerName == "" || at.brokerName == main.brokerName)
 	})
 }
 

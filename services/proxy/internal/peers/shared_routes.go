@@ -35,8 +35,8 @@ func (a *Announcer) LocalNodeIsMaster(ctx context.Context) bool {
 	defer cancel()
 	for _, b := range a.Cluster.Brokers() {
 		known := b.LastMaster()
-		if _, was := roleInGroup(b, a.LocalStorage); was && known != nil {
-			addr, err := b.Storage().FindMaster(ctx)
+		if _, was := roleInGroup(b, a.InProcessStorage); was && known != nil {
+			addr, err := b.StorageClient().FindMaster(ctx)
 			return err == nil && addr == known.Address
 		}
 	}
@@ -46,7 +46,7 @@ func (a *Announcer) LocalNodeIsMaster(ctx context.Context) bool {
 // OwnGroupIsDown reports whether the proxy is part of a broker whose group has no master.
 func (a *Announcer) OwnGroupIsDown() bool {
 	for _, b := range a.Cluster.Brokers() {
-		if belongs, _ := roleInGroup(b, a.LocalStorage); belongs {
+		if belongs, _ := roleInGroup(b, a.InProcessStorage); belongs {
 			return b.Down()
 		}
 	}
@@ -88,8 +88,8 @@ func (a *Announcer) mayShareRoutes() bool {
 
 type datedView struct {
 	*View
-	at       time.Time
-	draining bool
+	at                 time.Time
+	builtWhileDraining bool
 }
 
 // View returns what the proxy knows of all proxies. Right after the start it waits a moment for their reports.
@@ -99,7 +99,7 @@ func (a *Announcer) View(ctx context.Context) *View {
 		backoff.Sleep(ctx, viewCacheTime/10)
 	}
 	v, draining := a.cachedView.Load(), a.draining.Load()
-	if v == nil || time.Since(v.at) >= viewCacheTime || v.draining != draining {
+	if v == nil || time.Since(v.at) >= viewCacheTime || v.builtWhileDraining != draining {
 		v = &datedView{NewView(a.OwnReport(), a.peerReports.reports()), time.Now(), draining}
 		a.cachedView.Store(v)
 	}

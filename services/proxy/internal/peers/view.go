@@ -30,16 +30,16 @@ type View struct {
 // proxy is a report with its addresses parsed, and with what follows from the other reports.
 type proxy struct {
 	*clusterv1.Proxy
-	networks       []netip.Prefix
-	ports          []port
-	sameMachine    bool // It runs on the machine of the proxy that has the view.
-	standby        bool
-	behindBalancer bool // Another proxy advertises one of its addresses too.
+	networks        []netip.Prefix
+	ports           []port
+	sameMachine     bool // It runs on the machine of the proxy that has the view.
+	isAtStandbySite bool
+	behindBalancer  bool // Another proxy advertises one of its addresses too.
 }
 
 type port struct {
 	netip.AddrPort
-	broker string
+	brokerName string
 }
 
 // proxyID identifies a proxy across its restarts.
@@ -64,7 +64,7 @@ func NewView(own *clusterv1.Proxy, others []*clusterv1.Proxy) *View {
 			continue
 		}
 		other := parseReport(p, own, all)
-		if !other.standby && p.GetAge().AsDuration() < limit {
+		if !other.isAtStandbySite && p.GetAge().AsDuration() < limit {
 			v.eligibleProxies = append(v.eligibleProxies, other)
 		}
 		if hearsNone {
@@ -119,7 +119,7 @@ func parseReport(report, own *clusterv1.Proxy, all []*clusterv1.Proxy) *proxy {
 	}
 	for _, other := range all {
 		if other != report {
-			p.standby = p.standby || omitsSlaveFromPeers(other.GetNode(), report.GetNode())
+			p.isAtStandbySite = p.isAtStandbySite || omitsSlaveFromPeers(other.GetNode(), report.GetNode())
 			p.behindBalancer = p.behindBalancer || isReporting(other) && p.sharesAddressWith(other)
 		}
 	}
@@ -173,7 +173,7 @@ func (v *View) MayBeChosenByOthers() bool {
 	if v.awaitsStartingProxy {
 		return true
 	}
-	if len(v.eligibleProxies) == 0 || v.self.standby || v.self.behindBalancer {
+	if len(v.eligibleProxies) == 0 || v.self.isAtStandbySite || v.self.behindBalancer {
 		return false
 	}
 	return slices.ContainsFunc(v.self.GetRoutes(), func(r *clusterv1.Route) bool {

@@ -34,24 +34,24 @@ func DoAll[B any](brokers []B, do func(B) error) []error {
 // brokerTopic is one broker group's entry of a topic, with the permissions that an operator has taken from that group.
 type brokerTopic struct {
 	cached[config.Topic]
-	restriction restriction
+	restriction permRestriction
 }
 
 // findCachedTopic returns the cached entry of a topic. It returns false if the caller has to wait for a lookup.
 func (b *Broker) findCachedTopic(name string, f requiredFreshness) (brokerTopic, bool) {
-	e, ok := b.topics.loadCached(name, f)
+	e, ok := b.topicCache.getWithoutWaiting(name, f)
 	if !ok || e.value == nil {
 		return brokerTopic{cached: e}, ok
 	}
-	marker, ok := b.topics.loadCached(rocketmq.TopicWiped, f)
+	marker, ok := b.topicCache.getWithoutWaiting(rocketmq.TopicWiped, f)
 	return brokerTopic{e, restrictionOf(marker.value)}, ok
 }
 
 // findTopic looks up a topic and the broker group's restriction in parallel.
 func (b *Broker) findTopic(ctx context.Context, name string, f requiredFreshness) (found brokerTopic) {
 	var marker sync.WaitGroup
-	marker.Go(func() { found.restriction = b.restriction(ctx, f) })
-	found.cached = b.topics.load(ctx, name, f)
+	marker.Go(func() { found.restriction = b.loadRestriction(ctx, f) })
+	found.cached = b.topicCache.getWithState(ctx, name, f)
 	marker.Wait()
 	return found
 }
@@ -59,14 +59,14 @@ func (b *Broker) findTopic(ctx context.Context, name string, f requiredFreshness
 // findTopicEntries returns the entries of a topic in all broker groups. The arguments are as for Cluster.findTopicFor.
 func (c *Cluster) findTopicEntries(ctx context.Context, name string, f requiredFreshness, only *Broker) []brokerTopic {
 	all, _ := AskAll(c.brokers, func(b *Broker) (brokerTopic, error) {
-		return b.findTopic(ctx, name, c.freshnessFor(b, f, only)), nil
+		return b.findTopic(ctx, name, c.freshnessForTarget(b, f, only)), nil
 	})
 	return all
 }
 
-// freshnessFor is like freshnessAt, for a request that only one broker group will serve. Such a request does not wait
+// freshnessForTarget is like freshnessAt, for a request that only one broker group will serve. Such a request does not wait
 // for another broker group that has answered before.
-func (c *Cluster) freshnessFor(b *Broker, f requiredFreshness, only *Broker) requiredFreshness {
+func (c *Cluster) freshnessForTarget(b *Broker, f requiredFreshness, only *Broker) requiredFreshness {
 	if f = c.freshnessAt(b, f); f == recentlyCached && only != nil && only != b && only.Up() {
 		return cachedOrFirstLookup
 	}

@@ -25,9 +25,9 @@ func heldCluster(t *testing.T, n int) (c *Cluster, asked *atomic.Int32, answer c
 	for i := range n {
 		b := &Broker{Name: strconv.Itoa(i)}
 		b.health.up.Store(true)
-		b.topics.spawn, b.groups.spawn = spawn, spawn
-		b.topics.fetch = func(context.Context, string) (*config.Topic, error) { hold(); return &config.Topic{}, nil }
-		b.groups.fetch = func(context.Context, string) (*config.Group, error) { hold(); return &config.Group{}, nil }
+		b.topicCache.runInBackground, b.groupCache.runInBackground = spawn, spawn
+		b.topicCache.fetch = func(context.Context, string) (*config.Topic, error) { hold(); return &config.Topic{}, nil }
+		b.groupCache.fetch = func(context.Context, string) (*config.Group, error) { hold(); return &config.Group{}, nil }
 		c.brokers = append(c.brokers, b)
 	}
 	return c, asked, answer
@@ -42,7 +42,7 @@ func TestBrokerGroupsAreAskedSideBySide(t *testing.T) {
 		"route":    {func(ctx context.Context, c *Cluster) { c.CurrentTopic(ctx, "t") }, 2 * groups},
 		"send":     {func(ctx context.Context, c *Cluster) { c.Topic(ctx, "t") }, 2 * groups},
 		"template": {func(ctx context.Context, c *Cluster) { c.AutoCreateTemplate(ctx, &config.Topic{}) }, groups},
-		"group":    {func(ctx context.Context, c *Cluster) { c.Group(ctx, "g") }, groups},
+		"group":    {func(ctx context.Context, c *Cluster) { c.ConsumerGroup(ctx, "g") }, groups},
 		"copy":     {func(ctx context.Context, c *Cluster) { c.MayKnowGroup(ctx, "g", "t") }, groups},
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
@@ -64,7 +64,7 @@ func TestASlowBrokerGroupDelaysNoRequestToAnother(t *testing.T) {
 		close(answer)
 		c.Topic(t.Context(), "t")
 		<-time.After(time.Minute)
-		c.brokers[1].topics.fetch = func(context.Context, string) (*config.Topic, error) {
+		c.brokers[1].topicCache.fetch = func(context.Context, string) (*config.Topic, error) {
 			<-t.Context().Done()
 			return nil, t.Context().Err()
 		}

@@ -31,8 +31,8 @@ var errNoAnswer = errdefs.New(errdefs.Unavailable, "TABLES_UNKNOWN", "config syn
 // cache holds the topics, or the consumer groups, that were looked up in one broker group.
 type cache[E any] struct {
 	// fetch may return an entry together with errStale. The cache takes it only for lack of a better one.
-	fetch func(ctx context.Context, name string) (*E, error)
-	spawn func(func(context.Context))
+	fetch           func(ctx context.Context, name string) (*E, error)
+	runInBackground func(func(context.Context))
 
 	changeCount atomic.Uint64 // It counts the lookups that have changed a cached value.
 
@@ -75,7 +75,7 @@ func (c *cache[E]) peekAndStartRefresh(name string, now time.Time, maxAge time.D
 	}
 	e.runningLookup = &lookup{began: now, done: make(chan struct{})}
 	c.entries[name] = e
-	c.spawn(func(ctx context.Context) { c.refresh(ctx, name) })
+	c.runInBackground(func(ctx context.Context) { c.refresh(ctx, name) })
 	return e
 }
 
@@ -138,12 +138,12 @@ const (
 
 // get returns the entry, nil if the table has none, and an error if that is not known.
 func (c *cache[E]) get(ctx context.Context, name string, f requiredFreshness) (*E, error) {
-	e := c.load(ctx, name, f)
+	e := c.getWithState(ctx, name, f)
 	return e.value, e.errIfNeverFetched()
 }
 
-// load is like get, but also returns the age and the state of the entry.
-func (c *cache[E]) load(ctx context.Context, name string, f requiredFreshness) cached[E] {
+// getWithState is like get, but also returns the age and the state of the entry.
+func (c *cache[E]) getWithState(ctx context.Context, name string, f requiredFreshness) cached[E] {
 	now, maxAge, timeout := time.Now(), time.Duration(0), ShortTimeout
 	switch f {
 	case recentlyCached, cachedOnly, cachedOrFirstLookup:
@@ -162,8 +162,8 @@ func (c *cache[E]) load(ctx context.Context, name string, f requiredFreshness) c
 	return e
 }
 
-// loadCached is like load, but returns false instead of waiting for a lookup.
-func (c *cache[E]) loadCached(name string, f requiredFreshness) (cached[E], bool) {
+// getWithoutWaiting is like load, but returns false instead of waiting for a lookup.
+func (c *cache[E]) getWithoutWaiting(name string, f requiredFreshness) (cached[E], bool) {
 	if f == freshIfQuick || f == alwaysFresh {
 		return cached[E]{}, false
 	}

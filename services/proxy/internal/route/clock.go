@@ -17,7 +17,7 @@ func (c *Cluster) MasterTime(ctx context.Context) time.Time {
 	last := c.masterClock.Load()
 	if last == nil || time.Since(last.receivedAt) >= clockCacheTime {
 		for _, b := range c.brokers {
-			if answer := b.masterTime(ctx); !answer.IsZero() {
+			if answer := b.fetchMasterTime(ctx); !answer.IsZero() {
 				c.masterClock.Store(&clockReading{answer, time.Now()})
 				return answer
 			}
@@ -36,9 +36,9 @@ func (r *clockReading) now() time.Time {
 	return r.masterTime.Add(time.Since(r.receivedAt))
 }
 
-// masterTime reads the master's clock. It returns the zero time unless the master answers promptly.
-func (b *Broker) masterTime(ctx context.Context) time.Time {
-	master := b.health.master.Load()
+// fetchMasterTime reads the master's clock. It returns the zero time unless the master answers promptly.
+func (b *Broker) fetchMasterTime(ctx context.Context) time.Time {
+	master := b.health.lastMaster.Load()
 	if master == nil || !b.Up() {
 		return time.Time{}
 	}

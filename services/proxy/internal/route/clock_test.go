@@ -32,7 +32,7 @@ func TestACallerThatHasLeftDoesNotSpoilTheMastersTime(t *testing.T) {
 	go server.Serve(ln)
 	defer server.Stop()
 	c := twoBrokers(t, configtest.Start(t, 1).Addrs(), configtest.Start(t, 1).Addrs())
-	c.brokers[0].health.master.Store(&MasterInfo{Address: ln.Addr().String()})
+	c.brokers[0].health.lastMaster.Store(&MasterInfo{Address: ln.Addr().String()})
 	c.brokers[0].health.up.Store(true)
 	left, cancel := context.WithCancel(t.Context())
 	cancel()

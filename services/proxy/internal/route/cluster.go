@@ -43,9 +43,9 @@ type Options struct {
 	TLS             grpcx.TLS
 	Credentials     grpcx.Credentials // They identify this proxy at the nodes, and may be nil.
 	MaxMessageBytes int               // It is the largest size of a gRPC message in bytes.
-	// AutoCreateTopics and AutoCreateGroups create unknown names; a topic gets NewTopicQueues per broker group.
+	// AutoCreateTopics and AutoCreateGroups create unknown names; a topic gets NewTopicQueueCount per broker group.
 	AutoCreateTopics, AutoCreateGroups bool
-	NewTopicQueues                     int32
+	NewTopicQueueCount                 int32
 	// Network makes the connections of this process.
 	Network *network.Network
 
@@ -66,13 +66,13 @@ type Broker struct {
 
 	storage           *client.Client
 	configSync        *config.Client
-	topics            cache[config.Topic]
+	topicCache        cache[config.Topic]
 	topicsVersion     atomic.Pointer[config.Version] // It is the topic table's version in the master's last answer.
-	groups            cache[config.Group]
+	groupCache        cache[config.Group]
 	consumeStartTimes sync.Map // It has a cachedStartTime for each groupTopic that has started here.
 
 	Addresses            Addresses
-	nodes                *roster.Roster // It knows which listed nodes really belong to the broker group.
+	nodeRoster           *roster.Roster // It knows which listed nodes really belong to the broker group.
 	health               health
 	sendFailedAt         atomic.Pointer[time.Time] // It is when a send last failed.
 	receiveFailedAt      atomic.Pointer[time.Time] // It is when a receive last met an outage.
@@ -104,7 +104,7 @@ func (b *Broker) LongOutageEndedAt() time.Time {
 	if b.InLongOutage() {
 		return time.Now()
 	}
-	return *cmp.Or(b.health.recoveredAt.Load(), &time.Time{})
+	return *cmp.Or(b.health.longOutageEndedAt.Load(), &time.Time{})
 }
 
 // CanServeReceives reports whether the group is up or has an acting master, and no receive has lately met an outage.
@@ -123,15 +123,15 @@ type Cluster struct {
 	ProxyDialer         *grpcx.Dialer // It connects to other proxies.
 	configSyncConns     *grpcx.Conns  // These lead to the config sync nodes.
 	everReachedMaster   atomic.Bool
-	roundRobin          [256]atomic.Uint32 // These counters choose a topic's next queue, by the hash of its name.
+	roundRobinCounters  [256]atomic.Uint32 // These counters choose a topic's next queue, by the hash of its name.
 	masterClock         atomic.Pointer[clockReading]
 	liteHomes           homeCache
 	liteParents         liteParents
 	reroutedSends       metric.Int64Counter
 	divertedOneWaySends metric.Int64Counter
 
-	spawn       func(func(context.Context))
-	stopLookups func()
+	runInBackground func(func(context.Context))
+	stopLookups     func()
 }
 
 // New makes the clients of all broker groups; they connect when they are first used.
@@ -150,11 +150,11 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 		opts:            o,
 		ProxyDialer:     dialer,
 		configSyncConns: conns,
-		spawn:           func(f func(context.Context)) { lookups.Go(func() { f(background) }) },
+		runInBackground: func(f func(context.Context)) { lookups.Go(func() { f(background) }) },
 		stopLookups:     func() { cancel(); lookups.Wait() },
 	}
 	for _, a := range o.Brokers {
-		b, err := c.dial(ctx, a)
+		b, err := c.dialBroker(ctx, a)
 		if err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
@@ -170,7 +170,7 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 	return c, nil
 }
 
-func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
+func (c *Cluster) dialBroker(ctx context.Context, a Addresses) (*Broker, error) {
 	var logged atomic.Int64 // It is the Unix time of the last warning.
 	expected := roster.Options{Name: a.Name, NameIsDefault: a.HasDefaultName}
 	for _, other := range c.opts.Brokers {
@@ -210,15 +210,15 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 		return nil, errors.Join(err, storage.Close(), tables.Close())
 	}
 	b := &Broker{
-		Name: a.Name, Coordinator: groups, storage: storage, configSync: tables, Addresses: a, nodes: r,
+		Name: a.Name, Coordinator: groups, storage: storage, configSync: tables, Addresses: a, nodeRoster: r,
 		Producer: storage.Producer(client.ProducerOptions{}),
 		DataPath: node.Node{
 			Appender: node.NewAppender(c.opts.Network, storage), Consumer: node.NewConsumer(c.opts.Network, groups),
 		},
-		groups: cache[config.Group]{fetch: tables.Groups().Get, spawn: c.spawn},
+		groupCache: cache[config.Group]{fetch: tables.Groups().Get, runInBackground: c.runInBackground},
 	}
 	b.health.storageBeats, b.health.configSyncBeats = newHeartbeats(a.Storages), newHeartbeats(a.ConfigSyncs)
-	b.topics.fetch, b.topics.spawn = b.fetchTopic, c.spawn
+	b.topicCache.fetch, b.topicCache.runInBackground = b.fetchTopic, c.runInBackground
 	return b, nil
 }
 
@@ -248,7 +248,7 @@ func (c *Cluster) Broker(name string) *Broker {
 // ClusterNames returns the brokerClusterName of the broker groups that have answered, each name once.
 func (c *Cluster) ClusterNames() (names []string) {
 	for _, b := range c.brokers {
-		if name := b.nodes.Chosen().Cluster; name != "" && !slices.Contains(names, name) {
+		if name := b.nodeRoster.Chosen().Cluster; name != "" && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
@@ -258,9 +258,9 @@ func (c *Cluster) ClusterNames() (names []string) {
 var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "no writable master was reached yet").
 	WithRemedy("check `storages` of the proxy and `tandemctl status`")
 
-// Ready fails until a master was reached, or an acting master. The loss of a master does not count: it would take all
+// CheckReady fails until a master was reached, or an acting master. The loss of a master does not count: it would take all
 // proxies out of their balancer at once, and clients would lose their connections for a failover.
-func (c *Cluster) Ready(context.Context) error {
+func (c *Cluster) CheckReady(context.Context) error {
 	if !c.everReachedMaster.Load() {
 		return errNotReady
 	}

@@ -37,13 +37,13 @@ type health struct {
 	// These are the opposites of up and hasConfigLeader, but false until the first poll has ended.
 	down, leaderless              atomic.Bool
 	lastUpAt                      atomic.Pointer[time.Time] // It is when a poll last found a master, or the polls began.
-	recoveredAt                   atomic.Pointer[time.Time] // It is when the last long outage ended.
+	longOutageEndedAt             atomic.Pointer[time.Time] // It is when the last long outage ended.
 	reachedByOtherProxies         atomic.Bool               // Another proxy reaches the master that this one lacks.
 	masterSighting                atomic.Pointer[masterSighting]
 	reachability                  reachability
 	storageBeats, configSyncBeats *heartbeats
-	// master is nil until a master has answered.
-	master atomic.Pointer[MasterInfo]
+	// lastMaster is nil until a master has answered.
+	lastMaster atomic.Pointer[MasterInfo]
 	// storagesLackingTopicTable counts the storages that check puts without the topic table.
 	storagesLackingTopicTable atomic.Int64
 }
@@ -78,14 +78,14 @@ func (c *Cluster) Run(ctx context.Context) error {
 	return nil
 }
 
-// poll looks for a master until ctx ends, sooner while that fails. It calls find unless the nodes' heartbeats confirm
+// pollForLeader looks for a master until ctx ends, sooner while that fails. It calls find unless the nodes' heartbeats confirm
 // the last master. It passes every result to onResult, and calls onChange with each failure and each new address.
-func (b *Broker) poll(
+func (b *Broker) pollForLeader(
 	ctx context.Context, nodes *heartbeats, find func(context.Context) (string, error),
 	onResult func(context.Context, string, error), onChange func(string, error),
 ) {
 	pause := backoff.Backoff{Min: 20 * time.Millisecond, Max: PollInterval}
-	for last, confirmed := "?", false; b.nodes.Survey(ctx) == nil; {
+	for last, confirmed := "?", false; b.nodeRoster.Survey(ctx) == nil; {
 		probe, cancel := context.WithTimeout(ctx, PollTimeout)
 		addr, err := last, error(nil)
 		if !confirmed {
@@ -115,7 +115,7 @@ func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 	each := func(ctx context.Context, master string, err error) {
 		if err == nil {
 			if b.InLongOutage() || isNew && b.Down() {
-				b.health.recoveredAt.Store(new(time.Now()))
+				b.health.longOutageEndedAt.Store(new(time.Now()))
 			}
 			b.health.lastUpAt.Store(new(time.Now()))
 			isNew = false
@@ -123,7 +123,7 @@ func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 		}
 	}
 	var failure loglevel.FailureTracker
-	b.poll(ctx, b.health.storageBeats, b.storage.FindMaster, each, func(master string, err error) {
+	b.pollForLeader(ctx, b.health.storageBeats, b.storage.FindMaster, each, func(master string, err error) {
 		b.health.down.Store(err != nil)
 		b.health.up.Store(err == nil)
 		if err != nil {
@@ -149,7 +149,7 @@ func (c *Cluster) pollConfigLeader(ctx context.Context, b *Broker, log *slog.Log
 		}
 	}
 	var failure loglevel.FailureTracker
-	b.poll(ctx, b.health.configSyncBeats, b.configSync.FindMaster, each, func(leader string, err error) {
+	b.pollForLeader(ctx, b.health.configSyncBeats, b.configSync.FindMaster, each, func(leader string, err error) {
 		b.health.leaderless.Store(err != nil)
 		b.health.hasConfigLeader.Store(err == nil)
 		if err != nil {
@@ -225,9 +225,9 @@ func (b *Broker) watchStorage(ctx context.Context, addr string, log *slog.Logger
 
 // logForeignNodes logs each listed node that is not used, as it belongs to another broker group or may.
 func (b *Broker) logForeignNodes(ctx context.Context, log *slog.Logger) {
-	for seen := map[string]string{}; b.nodes.Survey(ctx) == nil && ctx.Err() == nil; backoff.Sleep(ctx, PollInterval) {
+	for seen := map[string]string{}; b.nodeRoster.Survey(ctx) == nil && ctx.Err() == nil; backoff.Sleep(ctx, PollInterval) {
 		for _, addr := range slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs) {
-			err := b.nodes.Refusal(addr)
+			err := b.nodeRoster.Refusal(addr)
 			if reason := errdefs.ReasonOf(err); reason != seen[addr] {
 				seen[addr] = reason
 				if err != nil {

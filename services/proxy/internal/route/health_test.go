@@ -105,8 +105,8 @@ func TestAnIdleProxyMakesFewCalls(t *testing.T) {
 	besideIdleMaster(t, func(t *testing.T, m *idleMaster, b *route.Broker) {
 		go b.Coordinator.ServePullers(metadata.AppendToOutgoingContext(t.Context(), node.IdleHeader, "1"), nil)
 		idle := m.callsWithin(time.Minute)
-		if idle > 160 || !b.Up() || !b.Report().GetHasLeader() {
-			t.Errorf("%d calls in a minute; master: %v, leader: %v", idle, b.Up(), b.Report().GetHasLeader())
+		if idle > 160 || !b.Up() || !b.RouteReport().GetHasLeader() {
+			t.Errorf("%d calls in a minute; master: %v, leader: %v", idle, b.Up(), b.RouteReport().GetHasLeader())
 		}
 		go b.Coordinator.ServePullers(t.Context(), nil)
 		if more := m.callsWithin(time.Minute) - idle; more < 85 {

@@ -21,7 +21,7 @@ type heartbeat struct {
 // heartbeats has the latest heartbeats of a broker group's storages, or of its config sync nodes. They spare a poll
 // that would find nothing new. They never choose a master: after any change or silence, a poll decides.
 type heartbeats struct {
-	nodes            []string
+	nodeAddresses    []string
 	masterBeatWakeup syncx.Wakeup // A node has said that it leads.
 
 	mu                  sync.Mutex // It guards the following fields.
@@ -35,7 +35,7 @@ type timedHeartbeat struct {
 }
 
 func newHeartbeats(nodes []string) *heartbeats {
-	return &heartbeats{nodes: nodes, masterBeatWakeup: syncx.NewWakeup(), latest: map[string]timedHeartbeat{}}
+	return &heartbeats{nodeAddresses: nodes, masterBeatWakeup: syncx.NewWakeup(), latest: map[string]timedHeartbeat{}}
 }
 
 func (hs *heartbeats) record(addr string, beat heartbeat) {
@@ -62,7 +62,7 @@ func (hs *heartbeats) confirmMaster(ctx context.Context, master string) bool {
 	defer hs.mu.Unlock()
 	holds := !hs.changedSinceConfirm && hs.latest[master].isLeader
 	hs.changedSinceConfirm = false
-	for _, addr := range hs.nodes {
+	for _, addr := range hs.nodeAddresses {
 		beat := hs.latest[addr]
 		holds = holds && time.Since(beat.at) < PollInterval && beat.isLeader == (addr == master)
 	}

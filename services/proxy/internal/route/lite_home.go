@@ -39,11 +39,11 @@ func (s QueueData) UsableWriteQueues() int32 {
 // keepsLiteTopics reports whether the lite topics stay in this broker group. After wipeWritePerm it gets no new lite
 // topics, but it stores the sends to its own for as long as it runs.
 func (s QueueData) keepsLiteTopics() bool {
-	return s.sendQueues > 0 || s.Perm()&permWrite != 0 && s.UsableWriteQueues() > 0 && !s.InLongOutage()
+	return s.sendQueueCount > 0 || s.Perm()&permWrite != 0 && s.UsableWriteQueues() > 0 && !s.InLongOutage()
 }
 
-// hashedHome returns the broker group in which a new lite topic of this name begins. Some group must take sends.
-func (t Topic) hashedHome(name string) QueueData {
+// liteHomeByHash returns the broker group in which a new lite topic of this name begins. Some group must take sends.
+func (t Topic) liteHomeByHash(name string) QueueData {
 	target, _ := nthSendQueue(t.QueueDatas, rocketmq.KeyQueue(name, countSendQueues(t.QueueDatas)))
 	return target
 }
@@ -86,19 +86,19 @@ func (c *Cluster) LiteHome(ctx context.Context, t Topic, name string) (QueueData
 	}
 }
 
-// searchOutcome says why searchHome has returned a broker group.
-type searchOutcome uint8
+// homeSearchOutcome says why searchHome has returned a broker group.
+type homeSearchOutcome uint8
 
 const (
-	homeFound     searchOutcome = iota // The broker group has the lite topic.
-	homeChosen                         // No broker group is known to have the lite topic, and this one gets the send.
-	homeUndecided                      // The decision has to wait for this broker group.
+	homeFound     homeSearchOutcome = iota // The broker group has the lite topic.
+	homeChosen                             // No broker group is known to have the lite topic, and this one gets the send.
+	homeUndecided                          // The decision has to wait for this broker group.
 )
 
 // searchHome asks the broker groups of a parent for a lite topic, and caches the home if it finds one.
-func (c *Cluster) searchHome(ctx context.Context, t Topic, name string) (QueueData, searchOutcome) {
+func (c *Cluster) searchHome(ctx context.Context, t Topic, name string) (QueueData, homeSearchOutcome) {
 	began, queue := time.Now(), rocketmq.LiteQueue(t.Name, name)
-	hashed := t.hashedHome(name)
+	hashed := t.liteHomeByHash(name)
 	isSettled := c.liteParents.observeLayoutAge(t, began) >= minLayoutAge
 	parts, errs := AskAll(t.QueueDatas,
 		func(s QueueData) (*litehome.LiteQueue, error) { return s.FetchLiteQueue(ctx, queue) })
@@ -117,7 +117,7 @@ func (c *Cluster) searchHome(ctx context.Context, t Topic, name string) (QueueDa
 				return s, homeUndecided
 			case hasInventory:
 				seemsNew := cmp.Or(parts...) == nil
-				candidate.MayHaveQueue = known.Has(queue) || seemsNew && known.mayLackLiteTopic(s.Broker, t, name)
+				candidate.MayHaveQueue = known.Has(queue) || seemsNew && known.mayOmitLiteTopic(s.Broker, t, name)
 			case s.Down():
 				candidate.MayHaveQueue = s.Broker == hashed.Broker || t.hasDisplacedLiteTopics(s.Broker)
 			default: // The next poll shows whether it is only slow.

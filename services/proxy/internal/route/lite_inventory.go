@@ -34,7 +34,7 @@ const (
 func queueLayoutOf(t Topic) string {
 	var text []byte
 	for _, s := range t.QueueDatas {
-		text = strconv.AppendInt(append(append(text, s.Name...), ':'), int64(s.sendQueues), 10)
+		text = strconv.AppendInt(append(append(text, s.Name...), ':'), int64(s.sendQueueCount), 10)
 		text = append(text, ' ')
 	}
 	return string(text)
@@ -54,8 +54,8 @@ type liteParent struct {
 
 type liteInventory struct {
 	litehome.Inventory
-	began  time.Time
-	parent Topic // It has the queue counts at the time of the inventory.
+	began          time.Time
+	parentSnapshot Topic // It has the queue counts at the time of the inventory.
 	// displacedFlagSaved says that the other broker groups have once saved SomeHashElsewhere. Another proxy may change
 	// it.
 	displacedFlagSaved bool
@@ -67,10 +67,10 @@ func (c liteInventory) needsRefresh(layoutAge time.Duration, now time.Time) bool
 	return age > min(layoutAge, inventoryInterval) || layoutAge >= lateSendTime && age > layoutAge-lateSendTime
 }
 
-// mayLackLiteTopic reports whether a lite topic can have begun in b after the inventory, although its hash leads to
+// mayOmitLiteTopic reports whether a lite topic can have begun in b after the inventory, although its hash leads to
 // another broker group now. That is possible if the layout has changed since b last answered.
-func (c liteInventory) mayLackLiteTopic(b *Broker, t Topic, name string) bool {
-	return c.parent.hashedHome(name).Broker == b && t.hashedHome(name).Broker != b
+func (c liteInventory) mayOmitLiteTopic(b *Broker, t Topic, name string) bool {
+	return c.parentSnapshot.liteHomeByHash(name).Broker == b && t.liteHomeByHash(name).Broker != b
 }
 
 // getOrCreateLocked returns a parent, and adds it if it is new. The caller holds the lock.
@@ -154,11 +154,11 @@ func (c *Cluster) refreshInventory(ctx context.Context, b *Broker, name string) 
 	case !b.Up() && !taken:
 		return nil
 	case !b.Up():
-		if !last.SomeHashElsewhere && queueLayoutOf(last.parent) != queueLayoutOf(t) { // The hashes may lead elsewhere.
+		if !last.SomeHashElsewhere && queueLayoutOf(last.parentSnapshot) != queueLayoutOf(t) { // The hashes may lead elsewhere.
 			last.SomeHashElsewhere, last.displacedFlagSaved = true, false
 		}
 	case last.needsRefresh(layoutAge, now):
-		last = liteInventory{began: now, parent: t}
+		last = liteInventory{began: now, parentSnapshot: t}
 		if last.Inventory, err = b.fetchLiteInventory(ctx, t); err != nil {
 			return err
 		}
@@ -180,7 +180,7 @@ func (b *Broker) fetchLiteInventory(ctx context.Context, t Topic) (litehome.Inve
 	}
 	return litehome.FetchInventory(ctx, b.storage, master, t.Name, func(queue string) bool {
 		_, name, _ := rocketmq.SplitLiteQueue(queue)
-		return t.hashedHome(name).Broker != b
+		return t.liteHomeByHash(name).Broker != b
 	})
 }
 

@@ -63,14 +63,14 @@ func (t *Topic) useCopiedCountsOf(b *Broker, unknown bool) bool {
 	e := proto.CloneOf(t.QueueDatas[at].Config)
 	e.ReadQueues, e.WriteQueues, e.Perm = copied.GetReadQueues(), copied.GetWriteQueues(), new(copied.GetPerm())
 	e.Order = e.GetOrder() || copied.GetOrdered() && !config.Ordered(e)
-	t.QueueDatas[at] = queueDataOf(b, e, restriction{})
+	t.QueueDatas[at] = queueDataOf(b, e, permRestriction{})
 	return true
 }
 
-// CompleteOrderedTopic prepares a result of CurrentTopic for a client's route. For an ordered topic it returns all
+// CompleteOrderedRoute prepares a result of CurrentTopic for a client's route. For an ordered topic it returns all
 // queues or an error, after which clients keep the route that they have. The queue counts are first copied to all
 // broker groups, so any proxy can repeat that route. If some counts may be out of date, only consumers get the route.
-func (c *Cluster) CompleteOrderedTopic(ctx context.Context, t Topic) (Topic, error) {
+func (c *Cluster) CompleteOrderedRoute(ctx context.Context, t Topic) (Topic, error) {
 	if !t.Ordered() {
 		return t, nil
 	}

@@ -25,41 +25,41 @@ var ErrBrokerPermission = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION",
 	"brokerPermission forbids the request").
 	WithRemedy("permit it: `mqadmin updateBrokerConfig -b ADDRESS -k brokerPermission -v 6`")
 
-// restriction is the permissions that an operator has taken from a broker group. The zero value restricts nothing.
-type restriction struct {
+// permRestriction is the permissions that an operator has taken from a broker group. The zero value restricts nothing.
+type permRestriction struct {
 	writeWiped bool  // Routes show no permission to write.
 	deniedPerm int32 // It has the bits permWrite and permRead that brokerPermission lacks.
 }
 
-func restrictionOf(marker *config.Topic) restriction {
+func restrictionOf(marker *config.Topic) permRestriction {
 	if marker == nil || marker.GetPerm()&permReadWrite != 0 { // An application's topic of that name is no marker.
-		return restriction{}
+		return permRestriction{}
 	}
-	return restriction{writeWiped: config.Wipes(marker), deniedPerm: marker.GetSysFlag() << 1}
+	return permRestriction{writeWiped: config.Wipes(marker), deniedPerm: marker.GetSysFlag() << 1}
 }
 
 // forTopic returns the part of a restriction that holds for a topic. Retries and dead letters are always stored.
-func (r restriction) forTopic(name string) restriction {
+func (r permRestriction) forTopic(name string) permRestriction {
 	if isRetryOrDLQ(name) {
-		return restriction{deniedPerm: r.deniedPerm & permRead}
+		return permRestriction{deniedPerm: r.deniedPerm & permRead}
 	}
 	return r
 }
 
-// restriction returns which permissions the broker group has lost, as far as that is known.
-func (b *Broker) restriction(ctx context.Context, f requiredFreshness) restriction {
-	marker, _ := b.topics.get(ctx, rocketmq.TopicWiped, f)
+// loadRestriction returns which permissions the broker group has lost, as far as that is known.
+func (b *Broker) loadRestriction(ctx context.Context, f requiredFreshness) permRestriction {
+	marker, _ := b.topicCache.get(ctx, rocketmq.TopicWiped, f)
 	return restrictionOf(marker)
 }
 
-func (b *Broker) saveRestriction(ctx context.Context, r restriction) (err error) {
+func (b *Broker) saveRestriction(ctx context.Context, r permRestriction) (err error) {
 	marker := &config.Topic{
 		Name: rocketmq.TopicWiped, ReadQueues: 1, WriteQueues: 1, Perm: new(int32(permInherit)), SysFlag: r.deniedPerm >> 1,
 	}
 	if r.writeWiped {
 		marker.Perm = new(int32(0))
 	}
-	if r == (restriction{}) {
+	if r == (permRestriction{}) {
 		err = b.configSync.Topics().Delete(ctx, rocketmq.TopicWiped, config.Condition{})
 	} else {
 		fields := []string{"read_queues", "write_queues", "perm", "sys_flag"}
@@ -68,34 +68,34 @@ func (b *Broker) saveRestriction(ctx context.Context, r restriction) (err error)
 	if err != nil && errdefs.ClassOf(err) != errdefs.NotFound {
 		return err
 	}
-	b.restriction(ctx, alwaysFresh) // This refreshes the cache for the next request.
+	b.loadRestriction(ctx, alwaysFresh) // This refreshes the cache for the next request.
 	return nil
 }
 
 // WipeWritePerm takes the permission to write from the group's queues in the routes of all proxies. As in RocketMQ its
 // topics stay as they are, so it still stores what is sent to it.
 func (b *Broker) WipeWritePerm(ctx context.Context) error {
-	return b.saveRestriction(ctx, restriction{writeWiped: true, deniedPerm: b.restriction(ctx, alwaysFresh).deniedPerm})
+	return b.saveRestriction(ctx, permRestriction{writeWiped: true, deniedPerm: b.loadRestriction(ctx, alwaysFresh).deniedPerm})
 }
 
 // AddWritePerm undoes WipeWritePerm, and also lets brokerPermission permit writing again.
 func (b *Broker) AddWritePerm(ctx context.Context) error {
-	return b.saveRestriction(ctx, restriction{deniedPerm: b.restriction(ctx, alwaysFresh).deniedPerm & permRead})
+	return b.saveRestriction(ctx, permRestriction{deniedPerm: b.loadRestriction(ctx, alwaysFresh).deniedPerm & permRead})
 }
 
 // SetPermission sets brokerPermission. As in RocketMQ, that also ends an earlier WipeWritePerm.
 func (b *Broker) SetPermission(ctx context.Context, perm int32) error {
-	return b.saveRestriction(ctx, restriction{writeWiped: perm&permWrite == 0, deniedPerm: permReadWrite &^ perm})
+	return b.saveRestriction(ctx, permRestriction{writeWiped: perm&permWrite == 0, deniedPerm: permReadWrite &^ perm})
 }
 
 // Permission returns the current brokerPermission.
 func (b *Broker) Permission(ctx context.Context) int32 {
-	return permReadWrite &^ b.restriction(ctx, alwaysFresh).deniedPerm
+	return permReadWrite &^ b.loadRestriction(ctx, alwaysFresh).deniedPerm
 }
 
 // RefusesReads reports whether brokerPermission has forbidden reading a moment ago.
 func (b *Broker) RefusesReads(ctx context.Context) bool {
-	return b.restriction(ctx, recentlyCached).deniedPerm&permRead != 0
+	return b.loadRestriction(ctx, recentlyCached).deniedPerm&permRead != 0
 }
 
 // Perm returns the topic's perm without what brokerPermission forbids.

@@ -19,9 +19,9 @@ type ReadPermit struct {
 // the read. These are nil if the answer needs a lookup, or may be a refusal.
 func (b *Broker) ReadPermitFromCache(group, topic string, queueID int32) (ReadPermit, *config.Group) {
 	changes := b.tableChangeCount()
-	g, hasGroup := b.groups.loadCached(group, recentlyCached)
-	t, hasTopic := b.topics.loadCached(topic, recentlyCached)
-	marker, hasMarker := b.topics.loadCached(rocketmq.TopicWiped, recentlyCached)
+	g, hasGroup := b.groupCache.getWithoutWaiting(group, recentlyCached)
+	t, hasTopic := b.topicCache.getWithoutWaiting(topic, recentlyCached)
+	marker, hasMarker := b.topicCache.getWithoutWaiting(rocketmq.TopicWiped, recentlyCached)
 	if !hasGroup || !hasTopic || !hasMarker || g.value == nil || t.value == nil ||
 		queueID >= queueDataOf(b, t.value, restrictionOf(marker.value)).ReadQueues {
 		return ReadPermit{}, nil
@@ -36,5 +36,5 @@ func (b *Broker) IsPermitValid(p ReadPermit, now time.Time) bool {
 }
 
 func (b *Broker) tableChangeCount() uint64 {
-	return b.groups.changeCount.Load() + b.topics.changeCount.Load()
+	return b.groupCache.changeCount.Load() + b.topicCache.changeCount.Load()
 }

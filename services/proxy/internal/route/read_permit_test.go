@@ -16,9 +16,9 @@ func TestAReadPermitEndsWithAChangeOrWhenALookupIsDue(t *testing.T) {
 		var queues atomic.Int32
 		queues.Store(2)
 		b, spawn := new(Broker), func(f func(context.Context)) { go f(t.Context()) }
-		b.groups.spawn, b.topics.spawn = spawn, spawn
-		b.groups.fetch = func(context.Context, string) (*config.Group, error) { return new(config.Group), nil }
-		b.topics.fetch = func(context.Context, string) (*config.Topic, error) {
+		b.groupCache.runInBackground, b.topicCache.runInBackground = spawn, spawn
+		b.groupCache.fetch = func(context.Context, string) (*config.Group, error) { return new(config.Group), nil }
+		b.topicCache.fetch = func(context.Context, string) (*config.Topic, error) {
 			return &config.Topic{ReadQueues: queues.Load(), Perm: new(int32(permRead))}, nil
 		}
 		if _, group := b.ReadPermitFromCache("G", "T", 1); group != nil {
@@ -26,12 +26,12 @@ func TestAReadPermitEndsWithAChangeOrWhenALookupIsDue(t *testing.T) {
 		}
 		synctest.Wait()
 		permit, _ := b.ReadPermitFromCache("G", "T", 1)
-		b.topics.load(t.Context(), "T", alwaysFresh)
+		b.topicCache.getWithState(t.Context(), "T", alwaysFresh)
 		if !b.IsPermitValid(permit, time.Now()) || b.IsPermitValid(permit, time.Now().Add(refreshAge)) {
 			t.Error("without a change, the permit does not hold just until the next lookup is due")
 		}
 		queues.Store(1)
-		b.topics.load(t.Context(), "T", alwaysFresh)
+		b.topicCache.getWithState(t.Context(), "T", alwaysFresh)
 		if _, group := b.ReadPermitFromCache("G", "T", 1); group != nil || b.IsPermitValid(permit, time.Now()) {
 			t.Error("a queue that was removed may be read")
 		}

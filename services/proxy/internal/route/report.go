@@ -19,12 +19,12 @@ type MasterInfo struct {
 }
 
 // LastMaster returns the last known master, or nil if none has answered yet.
-func (b *Broker) LastMaster() *MasterInfo { return b.health.master.Load() }
+func (b *Broker) LastMaster() *MasterInfo { return b.health.lastMaster.Load() }
 
 // refreshMasterInfo asks the master that a poll has found for its MasterInfo, unless that is known. After a failure the
 // next poll asks again.
 func (b *Broker) refreshMasterInfo(ctx context.Context, addr string) {
-	if known := b.health.master.Load(); known != nil && known.Address == addr && b.Up() {
+	if known := b.health.lastMaster.Load(); known != nil && known.Address == addr && b.Up() {
 		return
 	}
 	admin, err := b.storage.Admin(addr)
@@ -34,7 +34,7 @@ func (b *Broker) refreshMasterInfo(ctx context.Context, addr string) {
 	ctx, cancel := context.WithTimeout(ctx, ShortTimeout)
 	defer cancel()
 	if st, err := admin.Status(ctx); err == nil {
-		b.health.master.Store(&MasterInfo{
+		b.health.lastMaster.Store(&MasterInfo{
 			Address: addr, BrokerName: st.GetBrokerName(), NodeID: st.GetNodeId(),
 			SharesRoutes: len(st.GetEpochs()) > 0 && epochs.HasSharedRoutesTag(st.GetEpochs()[0].GetId()),
 		})
@@ -42,10 +42,10 @@ func (b *Broker) refreshMasterInfo(ctx context.Context, addr string) {
 }
 
 // IsGroupMember is false for a listed node that belongs, or may belong, to another broker group.
-func (b *Broker) IsGroupMember(addr string) bool { return b.nodes.Refusal(addr) == nil }
+func (b *Broker) IsGroupMember(addr string) bool { return b.nodeRoster.Refusal(addr) == nil }
 
-// Report describes the broker group as this proxy sees it. The caller may change the result.
-func (b *Broker) Report() *clusterv1.Route {
+// RouteReport describes the broker group as this proxy sees it. The caller may change the result.
+func (b *Broker) RouteReport() *clusterv1.Route {
 	return &clusterv1.Route{
 		Name: b.Name, Unnamed: b.Addresses.HasDefaultName, HasMaster: b.Up(),
 		HasLeader: b.health.hasConfigLeader.Load(),

@@ -20,7 +20,7 @@ func TestCache(t *testing.T) {
 		const trip = 10 * time.Millisecond
 		var table, latency atomic.Int64
 		c := cache[int64]{
-			spawn: func(f func(context.Context)) { go f(t.Context()) },
+			runInBackground: func(f func(context.Context)) { go f(t.Context()) },
 			fetch: func(ctx context.Context, _ string) (*int64, error) {
 				switch v := table.Load(); {
 				case !backoff.Sleep(ctx, trip+time.Duration(latency.Load())):
@@ -76,10 +76,10 @@ func TestFailedBrokerGroupIsAvoidedForAWhile(t *testing.T) {
 		expect := func(want string) {
 			t.Helper()
 			got := ""
-			for _, s := range healthiest([]QueueData{
-				{Broker: a, ReadQueues: 1, WriteQueues: 1, sendQueues: 1},
-				{Broker: b, ReadQueues: 1, WriteQueues: 1, sendQueues: 1},
-				{Broker: readOnly, ReadQueues: 1, WriteQueues: 0, sendQueues: 0},
+			for _, s := range healthiestQueueDatas([]QueueData{
+				{Broker: a, ReadQueues: 1, WriteQueues: 1, sendQueueCount: 1},
+				{Broker: b, ReadQueues: 1, WriteQueues: 1, sendQueueCount: 1},
+				{Broker: readOnly, ReadQueues: 1, WriteQueues: 0, sendQueueCount: 0},
 			}) {
 				got += s.Name
 			}
@@ -104,8 +104,8 @@ func TestAGroupThatIsNotPolledYetIsAskedForItsTopics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &Cluster{brokers: []*Broker{{Name: "found"}, {Name: "not polled"}, {Name: "down"}}}
 		for _, b := range c.brokers {
-			b.topics.spawn = func(f func(context.Context)) { go f(t.Context()) }
-			b.topics.fetch = func(context.Context, string) (*config.Topic, error) {
+			b.topicCache.runInBackground = func(f func(context.Context)) { go f(t.Context()) }
+			b.topicCache.fetch = func(context.Context, string) (*config.Topic, error) {
 				<-time.After(time.Millisecond)
 				return &config.Topic{}, nil
 			}

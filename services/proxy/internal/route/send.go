@@ -29,9 +29,9 @@ type Batch struct {
 	SentAsBatch bool // The client has sent a batch, which may have a single message.
 	// OrderTicket is the ordering ticket that keeps the batch behind earlier ones of its sender. It may be nil.
 	OrderTicket *turn.Turn
-	// ShardKey spreads senders over the cores. FirstTry is the first try, if PreparePut has made one.
-	ShardKey uint32
-	FirstTry *node.Try
+	// CPUShardKey spreads senders over the cores. FirstTry is the first try, if PrepareFirstTry has made one.
+	CPUShardKey uint32
+	FirstTry    *node.Try
 	// OrderingKey orders the messages with all others of that key. It is empty if any order will do.
 	OrderingKey string
 	// KeyIsLiteTopic says that OrderingKey is the name of a lite topic.
@@ -49,7 +49,7 @@ type Batch struct {
 func (batch *Batch) toPut(retries node.RetryPolicy, queue int32) node.Put {
 	return node.Put{
 		Messages: batch.Messages, SentAsBatch: batch.SentAsBatch, Queue: queue, RetryPolicy: retries,
-		OrderTicket: batch.OrderTicket, ShardKey: batch.ShardKey, FirstTry: batch.FirstTry, RetryState: batch.RetryState,
+		OrderTicket: batch.OrderTicket, ShardKey: batch.CPUShardKey, FirstTry: batch.FirstTry, RetryState: batch.RetryState,
 	}
 }
 
@@ -67,9 +67,9 @@ func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*c
 	if err != nil {
 		return nil, nil, err
 	}
-	batch.ShardKey = rand.Uint32()
+	batch.CPUShardKey = rand.Uint32()
 	if batch.OrderingKey != "" {
-		batch.ShardKey = uint32(xxhash.Sum64String(batch.OrderingKey))
+		batch.CPUShardKey = uint32(xxhash.Sum64String(batch.OrderingKey))
 		target, queue := nthSendQueue(t.QueueDatas, rocketmq.KeyQueue(batch.OrderingKey, countSendQueues(t.QueueDatas)))
 		if batch.KeyIsLiteTopic && c.NeedsLiteLookup(t) {
 			home, err := c.LiteHome(ctx, t, batch.OrderingKey)
@@ -83,7 +83,7 @@ func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*c
 		results, err := target.Put(ctx, queue, batch, false)
 		return target.Broker, results, err
 	}
-	round := c.roundRobin[xxhash.Sum64String(t.Name)%uint64(len(c.roundRobin))].Add(1)
+	round := c.roundRobinCounters[xxhash.Sum64String(t.Name)%uint64(len(c.roundRobinCounters))].Add(1)
 	if len(t.QueueDatas) == 1 {
 		b, queue := batch.chooseQueue(t.QueueDatas, round)
 		results, err := b.Put(ctx, queue, batch, false)
@@ -111,7 +111,7 @@ func (c *Cluster) writableRoute(ctx context.Context, t Topic, hasKey bool) (Topi
 			if s.RefusesSends() {
 				return t, ErrBrokerPermission.With("broker", s.Name)
 			}
-			t.QueueDatas[i] = queueDataOf(s.Broker, s.Config, restriction{})
+			t.QueueDatas[i] = queueDataOf(s.Broker, s.Config, permRestriction{})
 		}
 	}
 	if countSendQueues(t.QueueDatas) == 0 {
@@ -127,12 +127,12 @@ func (c *Cluster) sendToAnyGroup(
 	ctx context.Context, t Topic, round uint32, batch Batch,
 ) (*Broker, []*client.Result, error) {
 	pause := backoff.Backoff{Min: 20 * time.Millisecond, Max: 200 * time.Millisecond}
-	hopeless := !slices.ContainsFunc(t.QueueDatas, func(s QueueData) bool { return s.sendQueues > 0 && !s.InLongOutage() })
+	hopeless := !slices.ContainsFunc(t.QueueDatas, func(s QueueData) bool { return s.sendQueueCount > 0 && !s.InLongOutage() })
 	batch.EnsurePutID()
 	for left := t.QueueDatas; ; {
-		groups := healthiest(left)
+		groups := healthiestQueueDatas(left)
 		b, queue := batch.chooseQueue(groups, round)
-		results, again, err := b.tryPut(ctx, queue, batch, len(groups) > 1)
+		results, again, err := b.putWithoutWaiting(ctx, queue, batch, len(groups) > 1)
 		if !again {
 			return b, results, err
 		}
@@ -155,12 +155,12 @@ func isTopicRefusal(err error) bool {
 	return class == errdefs.NotFound || class == errdefs.PermissionDenied
 }
 
-// healthiest returns the writable queues of the broker groups that are in the best state.
-func healthiest(all []QueueData) []QueueData {
+// healthiestQueueDatas returns the writable queues of the broker groups that are in the best state.
+func healthiestQueueDatas(all []QueueData) []QueueData {
 	best, highest := make([]QueueData, 0, len(all)), 0
 	for _, s := range all {
 		switch h := s.healthRank(); {
-		case s.sendQueues == 0:
+		case s.sendQueueCount == 0:
 		case h > highest:
 			best, highest = append(best[:0], s), h
 		case h == highest:
@@ -181,9 +181,9 @@ func (b *Broker) healthRank() int {
 	return 2
 }
 
-// tryPut puts without waiting for a master, and reports whether another broker group should get the batch. With spare,
+// putWithoutWaiting puts without waiting for a master, and reports whether another broker group should get the batch. With spare,
 // it leaves half of the time for another broker group.
-func (b *Broker) tryPut(
+func (b *Broker) putWithoutWaiting(
 	ctx context.Context, queue int32, batch Batch, spare bool,
 ) (results []*client.Result, again bool, err error) {
 	part := ctx
@@ -239,15 +239,15 @@ func (b *Broker) put(
 // countSendQueues counts the queues that sends go to.
 func countSendQueues(groups []QueueData) (n int32) {
 	for _, s := range groups {
-		n += s.sendQueues
+		n += s.sendQueueCount
 	}
 	return n
 }
 
 // nthSendQueue returns the broker group and the id of the nth queue that takes sends, counted across the groups.
 func nthSendQueue(groups []QueueData, n int32) (QueueData, int32) {
-	for ; n >= groups[0].sendQueues; groups = groups[1:] {
-		n -= groups[0].sendQueues
+	for ; n >= groups[0].sendQueueCount; groups = groups[1:] {
+		n -= groups[0].sendQueueCount
 	}
 	return groups[0], n
 }
@@ -256,13 +256,13 @@ func nthSendQueue(groups []QueueData, n int32) (QueueData, int32) {
 func (batch *Batch) chooseQueue(groups []QueueData, round uint32) (*Broker, int32) {
 	target, queue := nthSendQueue(groups, int32(round%uint32(countSendQueues(groups))))
 	if batch.HasPriority {
-		queue = target.PriorityQueue(batch.Priority)
+		queue = target.QueueForPriority(batch.Priority)
 	}
 	return target.Broker, queue
 }
 
-// PriorityQueue returns the queue for a priority. It goes by the topic's entry, as a broker group stores sends even
+// QueueForPriority returns the queue for a priority. It goes by the topic's entry, as a broker group stores sends even
 // after wipeWritePerm.
-func (s QueueData) PriorityQueue(priority int32) int32 {
+func (s QueueData) QueueForPriority(priority int32) int32 {
 	return rocketmq.PriorityQueue(priority, min(s.Config.GetWriteQueues(), s.Config.GetReadQueues()))
 }

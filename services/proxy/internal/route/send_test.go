@@ -14,8 +14,8 @@ func TestASendIsNotForbiddenWhileABrokerGroupIsUnknown(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		c := &Cluster{brokers: []*Broker{{Name: "retiring"}, {Name: "silent"}}}
 		for _, b := range c.brokers {
-			b.topics.spawn = func(f func(context.Context)) { go f(t.Context()) }
-			b.topics.fetch = func(context.Context, string) (*config.Topic, error) {
+			b.topicCache.runInBackground = func(f func(context.Context)) { go f(t.Context()) }
+			b.topicCache.fetch = func(context.Context, string) (*config.Topic, error) {
 				if b.Name == "silent" {
 					return nil, context.DeadlineExceeded
 				}

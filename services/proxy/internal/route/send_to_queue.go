@@ -22,8 +22,8 @@ import (
 // ConfigClient returns the client of the group's config sync nodes.
 func (b *Broker) ConfigClient() *config.Client { return b.configSync }
 
-// Storage returns the client of the group's storages.
-func (b *Broker) Storage() *client.Client { return b.storage }
+// StorageClient returns the client of the group's storages.
+func (b *Broker) StorageClient() *client.Client { return b.storage }
 
 // LacksConfigLeader reports whether no config sync node led when the group was last polled.
 func (b *Broker) LacksConfigLeader() bool { return b.health.leaderless.Load() }
@@ -46,7 +46,7 @@ func (c *Cluster) CurrentTopic(ctx context.Context, name string) (Topic, error) 
 
 // EnsureTopic creates a topic for all types of messages in a broker group, unless it is there.
 func (b *Broker) EnsureTopic(ctx context.Context, name string, queues int32) error {
-	if t, _ := b.topics.get(ctx, name, recentlyCached); t != nil { // An outage shows at the creation.
+	if t, _ := b.topicCache.get(ctx, name, recentlyCached); t != nil { // An outage shows at the creation.
 		return nil
 	}
 	topic := &config.Topic{Name: name, ReadQueues: queues, WriteQueues: queues}
@@ -56,16 +56,16 @@ func (b *Broker) EnsureTopic(ctx context.Context, name string, queues int32) err
 	if _, err := b.configSync.Topics().CreateForClient(ctx, topic); !createdOrExists(err) {
 		return err
 	}
-	_, err := b.topics.get(ctx, name, alwaysFresh)
+	_, err := b.topicCache.get(ctx, name, alwaysFresh)
 	return err
 }
 
 // lastTryTimeout is the timeout of a put at a broker group that is known to have no master, in case one has just come.
 const lastTryTimeout = 250 * time.Millisecond
 
-// PreparePut fills in the first try of a put, and returns false if the batch is too large for that. The caller then
+// PrepareFirstTry fills in the first try of a put, and returns false if the batch is too large for that. The caller then
 // starts the try by DataPath.Start, and calls Put when it has ended.
-func (b *Broker) PreparePut(ctx context.Context, queue int32, batch *Batch, first *node.Try) bool {
+func (b *Broker) PrepareFirstTry(ctx context.Context, queue int32, batch *Batch, first *node.Try) bool {
 	batch.EnsurePutID()
 	if put := batch.toPut(batch.retryPolicy(), queue); b.DataPath.PrepareFirstTry(ctx, &put, first) {
 		batch.FirstTry = first

@@ -22,15 +22,15 @@ func (b *Broker) fetchTopic(ctx context.Context, name string) (*config.Topic, er
 		return nil, err
 	case !found.Copy && found.Version != nil:
 		b.topicsVersion.Store(found.Version)
-	case found.Copy && isStale(found, b.topicsVersion.Load(), b.topics.has(name)):
+	case found.Copy && isSlaveAnswerStale(found, b.topicsVersion.Load(), b.topicCache.has(name)):
 		return found.Topic, errStale
 	}
 	return found.Topic, nil
 }
 
-// isStale reports whether a slave's answer may be out of date. newest is the master's last known version, and had says
+// isSlaveAnswerStale reports whether a slave's answer may be out of date. newest is the master's last known version, and had says
 // that the topic existed at the last lookup.
-func isStale(found config.Found, newest *config.Version, had bool) bool {
+func isSlaveAnswerStale(found config.Found, newest *config.Version, had bool) bool {
 	if found.Topic == nil {
 		return found.Stale || had
 	}

@@ -42,12 +42,12 @@ type QueueData struct {
 	// Config is the topic's entry in the table. It must not be changed.
 	Config *config.Topic
 
-	// sendQueues counts the writable queues that sends go to. A queue beyond the read queues would hide its messages.
-	sendQueues int32
-	deniedPerm int32 // It has the permission bits that brokerPermission lacks.
+	// sendQueueCount counts the writable queues that sends go to. A queue beyond the read queues would hide its messages.
+	sendQueueCount int32
+	deniedPerm     int32 // It has the permission bits that brokerPermission lacks.
 }
 
-func queueDataOf(b *Broker, e *config.Topic, closed restriction) QueueData {
+func queueDataOf(b *Broker, e *config.Topic, closed permRestriction) QueueData {
 	s := QueueData{Broker: b, Config: e, deniedPerm: closed.deniedPerm}
 	if e.GetPerm()&permRead != 0 {
 		s.AdminReadQueues = e.GetReadQueues()
@@ -56,7 +56,7 @@ func queueDataOf(b *Broker, e *config.Topic, closed restriction) QueueData {
 		s.ReadQueues = s.AdminReadQueues
 	}
 	if e.GetPerm()&permWrite != 0 && !closed.writeWiped {
-		s.WriteQueues, s.sendQueues = e.GetWriteQueues(), s.UsableWriteQueues()
+		s.WriteQueues, s.sendQueueCount = e.GetWriteQueues(), s.UsableWriteQueues()
 	}
 	return s
 }
@@ -100,13 +100,13 @@ func (c *Cluster) TopicAt(ctx context.Context, b *Broker, name string) (Topic, e
 	return c.findTopicFor(ctx, name, recentlyCached, b)
 }
 
-// TopicForRoute returns a topic as CompleteOrderedTopic does, and creates it if the options say so and the caller in ctx may.
+// TopicForRoute returns a topic as CompleteOrderedRoute does, and creates it if the options say so and the caller in ctx may.
 func (c *Cluster) TopicForRoute(ctx context.Context, name string) (Topic, error) {
 	t, err := c.findOrCreateTopic(ctx, name, freshIfQuick)
 	if err != nil {
 		return t, err
 	}
-	t, err = c.CompleteOrderedTopic(ctx, t)
+	t, err = c.CompleteOrderedRoute(ctx, t)
 	t.showsReadOnly = false // Here the proxy chooses the queue of a key, so Send refuses instead.
 	return t, err
 }
@@ -122,12 +122,12 @@ func (c *Cluster) findOrCreateTopic(ctx context.Context, name string, f required
 		return t, err
 	}
 	topic := &config.Topic{
-		Name: name, ReadQueues: c.opts.NewTopicQueues, WriteQueues: c.opts.NewTopicQueues,
+		Name: name, ReadQueues: c.opts.NewTopicQueueCount, WriteQueues: c.opts.NewTopicQueueCount,
 		Attributes: map[string]string{typeAttribute: Mixed},
 	}
 	err = access.From(ctx).AutoCreateTopic(name, func() error {
 		return cmp.Or(DoAll(c.brokers, func(b *Broker) error {
-			if c.IsRetiring(ctx, b) {
+			if c.IsBrokerRetiring(ctx, b) {
 				return nil
 			}
 			// It goes on if the client gives up, as no later call would complete it.
@@ -164,7 +164,7 @@ func (c *Cluster) findTopicFor(ctx context.Context, name string, f requiredFresh
 	var unknown []error       // It has an entry for each of t.unanswered.
 	var awaited []brokerTopic // It stays nil as long as the cache has all that is needed.
 	for i, b := range c.brokers {
-		e, ok := b.findCachedTopic(name, c.freshnessFor(b, f, only))
+		e, ok := b.findCachedTopic(name, c.freshnessForTarget(b, f, only))
 		if !ok && awaited == nil {
 			awaited = c.findTopicEntries(ctx, name, f, only)
 		}
@@ -200,7 +200,7 @@ func (c *Cluster) CachedTopicAt(only *Broker, name string) (Topic, bool) {
 	t := Topic{Name: name, QueueDatas: make([]QueueData, 0, len(c.brokers))}
 	var unknown []error
 	for _, b := range c.brokers {
-		e, ok := b.findCachedTopic(name, c.freshnessFor(b, recentlyCached, only))
+		e, ok := b.findCachedTopic(name, c.freshnessForTarget(b, recentlyCached, only))
 		if !ok {
 			return Topic{}, false
 		}
@@ -244,14 +244,14 @@ func messageTypeOf(t *config.Topic) string {
 	return rocketmq.TopicType(t.GetAttributes())
 }
 
-// Group returns the current settings of a consumer group in the first broker group that has it. Where none has, and
+// ConsumerGroup returns the current settings of a consumer group in the first broker group that has it. Where none has, and
 // the options let the first receive create it, the settings are nil, which means the defaults.
-func (c *Cluster) Group(ctx context.Context, name string) (*config.Group, error) {
+func (c *Cluster) ConsumerGroup(ctx context.Context, name string) (*config.Group, error) {
 	var unknown error
 	for _, f := range []requiredFreshness{freshIfQuick, alwaysFresh} {
 		unknown = nil
 		groups, errs := AskAll(c.brokers, func(b *Broker) (*config.Group, error) {
-			return b.groups.get(ctx, name, c.freshnessAt(b, f))
+			return b.groupCache.get(ctx, name, c.freshnessAt(b, f))
 		})
 		for i, b := range c.brokers {
 			if groups[i] != nil {
@@ -282,7 +282,7 @@ func (b *Broker) mayKnowGroup(ctx context.Context, group, topic string) bool {
 	if !b.Up() { // Nothing is sent to this broker group now.
 		return false
 	}
-	if g, err := b.groups.get(ctx, group, freshIfQuick); g != nil || err != nil {
+	if g, err := b.groupCache.get(ctx, group, freshIfQuick); g != nil || err != nil {
 		return true
 	}
 	offsets, err := b.configSync.Offsets().Query(ctx, group, topic)
@@ -303,14 +303,14 @@ func (c *Cluster) GetOrCopyGroupAt(ctx context.Context, b *Broker, name string) 
 }
 
 func (c *Cluster) ensureGroupAt(ctx context.Context, b *Broker, name string, mayBeNew bool) (*config.Group, error) {
-	g, err := b.groups.get(ctx, name, recentlyCached)
+	g, err := b.groupCache.get(ctx, name, recentlyCached)
 	if g == nil {
-		g, err = b.groups.get(ctx, name, alwaysFresh)
+		g, err = b.groupCache.get(ctx, name, alwaysFresh)
 	}
 	if g != nil || err != nil {
 		return g, err
 	}
-	g, err = c.Group(ctx, name)
+	g, err = c.ConsumerGroup(ctx, name)
 	if err != nil || g == nil && !mayBeNew || b.health.hasActingMaster.Load() { // An acting master creates nothing.
 		return g, err
 	}
@@ -321,7 +321,7 @@ func (c *Cluster) ensureGroupAt(ctx context.Context, b *Broker, name string, may
 	if !createdOrExists(err) {
 		return nil, err
 	}
-	return b.groups.get(ctx, name, alwaysFresh)
+	return b.groupCache.get(ctx, name, alwaysFresh)
 }
 
 // withoutInvalidSettings returns a group without the stored settings that have no effect, and that a new entry may not

@@ -33,23 +33,23 @@ func (t Topic) CanSendElsewhere(b *Broker) bool {
 // AutoCreateTemplate returns the topic whose route classic producers take for one that does not exist yet.
 func (c *Cluster) AutoCreateTemplate(ctx context.Context, e *config.Topic) Topic {
 	datas, _ := AskAll(c.brokers, func(b *Broker) (QueueData, error) {
-		closed := b.restriction(ctx, c.freshnessAt(b, freshIfQuick))
-		closed.writeWiped = closed.writeWiped || c.isRetiring(ctx, b, c.freshnessAt(b, freshIfQuick))
+		closed := b.loadRestriction(ctx, c.freshnessAt(b, freshIfQuick))
+		closed.writeWiped = closed.writeWiped || c.isBrokerRetiring(ctx, b, c.freshnessAt(b, freshIfQuick))
 		return queueDataOf(b, e, closed), nil
 	})
 	return Topic{Name: rocketmq.TopicAutoCreate, QueueDatas: datas}
 }
 
-// IsRetiring reports whether a broker group is being retired, and so gets no new topic.
-func (c *Cluster) IsRetiring(ctx context.Context, b *Broker) bool {
-	return c.isRetiring(ctx, b, alwaysFresh)
+// IsBrokerRetiring reports whether a broker group is being retired, and so gets no new topic.
+func (c *Cluster) IsBrokerRetiring(ctx context.Context, b *Broker) bool {
+	return c.isBrokerRetiring(ctx, b, alwaysFresh)
 }
 
-func (c *Cluster) isRetiring(ctx context.Context, b *Broker, f requiredFreshness) bool {
+func (c *Cluster) isBrokerRetiring(ctx context.Context, b *Broker, f requiredFreshness) bool {
 	if len(c.brokers) == 1 {
 		return false
 	}
-	marker, _ := b.topics.get(ctx, rocketmq.TopicRetiring, f) // An outage shows at the creation.
+	marker, _ := b.topicCache.get(ctx, rocketmq.TopicRetiring, f) // An outage shows at the creation.
 	return marker != nil
 }
 

@@ -34,7 +34,7 @@ func (l *Log) Truncate(to int64) error {
 		l.kept = nil
 		return nil
 	}
-	return l.truncate(truncation.Op{To: to, Reset: to == first, OldEnd: l.end})
+	return l.truncate(truncation.Op{NewEnd: to, EmptiesLog: to == first, OldEnd: l.end})
 }
 
 // Reset empties the log; the next append begins at start, a multiple of the file size. Otherwise as Truncate.
@@ -49,7 +49,7 @@ func (l *Log) Reset(start int64) error {
 	if size := l.FileSize(); start < 0 || start%size != 0 {
 		return ErrOutOfRange.With("offset", start).With("file_size", size).WithMsg("a log must begin at a multiple of the file size")
 	}
-	return l.truncate(truncation.Op{To: start, Reset: true, OldEnd: l.end})
+	return l.truncate(truncation.Op{NewEnd: start, EmptiesLog: true, OldEnd: l.end})
 }
 
 // Adopt gives an empty log the file size, in bytes, of the master that it will follow.
@@ -74,15 +74,15 @@ func (l *Log) Adopt(fileSize int64) error {
 // truncate carries out c. flushMu and mu are held.
 func (l *Log) truncate(c truncation.Op) error {
 	if k := l.kept; k != nil {
-		if k.To != l.end || !c.Reset && k.From != c.To {
-			return ErrNotKept.With("kept_from", k.From).With("kept_to", k.To).With("to", c.To).With("end", l.end)
+		if k.To != l.end || !c.EmptiesLog && k.From != c.NewEnd {
+			return ErrNotKept.With("kept_from", k.From).With("kept_to", k.To).With("to", c.NewEnd).With("end", l.end)
 		}
 		c.RollbackDir, c.SaveFrom, l.kept = k.Name, k.From, nil // should this truncation not come about, the next one keeps anew
 	}
 	l.makeMu.Lock()
 	defer l.makeMu.Unlock()
-	if !c.Reset { // what stays counts as flushed
-		if err := l.queue.SyncRange(l.Flushed().Load(), c.To); err != nil {
+	if !c.EmptiesLog { // what stays counts as flushed
+		if err := l.queue.SyncRange(l.Flushed().Load(), c.NewEnd); err != nil {
 			return l.fail(err)
 		}
 	}
@@ -93,17 +93,17 @@ func (l *Log) truncate(c truncation.Op) error {
 	if err := l.announce(c); err != nil {
 		return err
 	}
-	readable := c.To
-	if !c.Reset {
-		readable = min(c.To, l.Readable().Load())
+	readable := c.NewEnd
+	if !c.EmptiesLog {
+		readable = min(c.NewEnd, l.Readable().Load())
 	}
-	l.swapMarks(newMarks(c.To, c.To, readable), watermark.ErrTruncated)
+	l.swapMarks(newMarks(c.NewEnd, c.NewEnd, readable), watermark.ErrTruncated)
 	if err := l.carryOut(c); err != nil {
 		return l.fail(err)
 	}
-	l.writeLimit = c.To + writeLimitStep
-	l.own.Store(min(l.own.Load(), c.To))
-	l.end, l.tail, l.lastStamp, l.made = c.To, nil, 0, -1
+	l.writeLimit = c.NewEnd + writeLimitStep
+	l.own.Store(min(l.own.Load(), c.NewEnd))
+	l.end, l.tail, l.lastStamp, l.made = c.NewEnd, nil, 0, -1
 	return nil
 }
 
@@ -111,7 +111,7 @@ func (l *Log) truncate(c truncation.Op) error {
 func (l *Log) drain(c truncation.Op) error {
 	deadline := time.Now().Add(l.o.Grace)
 	for _, f := range l.queue.Files() {
-		if !c.Reset && f.End() <= c.To {
+		if !c.EmptiesLog && f.End() <= c.NewEnd {
 			continue
 		}
 		if err := f.Drain(time.Until(deadline)); err != nil {
@@ -146,7 +146,7 @@ func (l *Log) finishTruncation() error {
 	if err := l.carryOut(*c); err != nil {
 		return err
 	}
-	l.o.Log.Warn("interrupted truncation finished", "reset", c.Reset, "to", c.To, "kept_in", c.RollbackDir)
+	l.o.Log.Warn("interrupted truncation finished", "reset", c.EmptiesLog, "to", c.NewEnd, "kept_in", c.RollbackDir)
 	return nil
 }
 
@@ -164,18 +164,18 @@ func (l *Log) carryOut(c truncation.Op) error {
 
 // lowerCheckpoint takes back what the checkpoint says about bytes that go.
 func (l *Log) lowerCheckpoint(c truncation.Op) {
-	readable := min(l.cp.Get(checkpoint.Confirm), c.To)
-	if f := l.queue.Find(c.To - 1); f != nil && !c.Reset { // what comes next may be older than what goes
+	readable := min(l.cp.Get(checkpoint.Confirm), c.NewEnd)
+	if f := l.queue.Find(c.NewEnd - 1); f != nil && !c.EmptiesLog { // what comes next may be older than what goes
 		first, _ := recovery.FirstStamp(f)
 		l.cp.Set(checkpoint.Logics, min(first, l.cp.Get(checkpoint.Logics)))
 	}
-	if c.Reset {
-		readable = c.To
+	if c.EmptiesLog {
+		readable = c.NewEnd
 		for _, field := range []checkpoint.Field{checkpoint.Physic, checkpoint.Logics, checkpoint.Index} {
 			l.cp.Set(field, 0)
 		}
 	}
 	l.cp.Set(checkpoint.Confirm, readable)
-	l.cp.SetFlushed(c.To, 0)
-	l.cp.SetWriteLimit(c.To + writeLimitStep)
+	l.cp.SetFlushed(c.NewEnd, 0)
+	l.cp.SetWriteLimit(c.NewEnd + writeLimitStep)
 }

@@ -324,7 +324,7 @@ func TestARangeIsKeptTwice(t *testing.T) {
 				}
 			}
 			all, err := commitlog.ListRollbacks(fsys, root)
-			if err != nil || len(all) != 6 || all[1].Name != all[0].Name+"-2" || !all[1].Complete || all[1].From != to || all[1].Epoch != 7 {
+			if err != nil || len(all) != 6 || all[1].Name != all[0].Name+"-2" || !all[1].Complete || all[1].From != to || all[1].TruncatingEpoch != 7 {
 				t.Errorf("%+v, %v", all, err)
 			}
 		})

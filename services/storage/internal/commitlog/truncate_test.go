@@ -215,7 +215,7 @@ func (c truncationCase) verifyKept(t *testing.T, fsys vfs.FS, full []byte, to in
 		t.Fatalf("kept %+v, %v", all, err)
 	}
 	k := all[0]
-	if k.From != from || k.To != int64(len(full)) || k.Epoch != 7 || !k.Complete {
+	if k.From != from || k.To != int64(len(full)) || k.TruncatingEpoch != 7 || !k.Complete {
 		t.Fatalf("kept %+v, want [%d, %d)", k, from, len(full))
 	}
 	dir := filepath.Join(root, "rollback", k.Name)

@@ -85,8 +85,8 @@ func TestNextQueueOffsetAfterATruncation(t *testing.T) {
 		t.Fatalf("%d units of %d messages", len(got), len(offsets))
 	}
 	for i, u := range got {
-		if u.Offset != offsets[i] {
-			t.Errorf("unit %d is at %d, want %d", i, u.Offset, offsets[i])
+		if u.LogOffset != offsets[i] {
+			t.Errorf("unit %d is at %d, want %d", i, u.LogOffset, offsets[i])
 		}
 	}
 	check(t, q.Close())

@@ -228,7 +228,7 @@ func (c *crash) prefix(t *testing.T, q *queue.Set, want map[string][]byte) {
 				t.Fatalf("%s: queue %s/%d has a unit %d in a file that must not be", c.what, one.Topic(), one.ID(), one.Min()+int64(i))
 			}
 			at %= queueFileSize
-			if got := fmt.Sprintf("%016x%08x%016x", uint64(u.Offset), uint32(u.Size), uint64(u.TagsCode)); got != fmt.Sprintf("%x", b[at:at+queue.UnitSize]) {
+			if got := fmt.Sprintf("%016x%08x%016x", uint64(u.LogOffset), uint32(u.Size), uint64(u.TagsCode)); got != fmt.Sprintf("%x", b[at:at+queue.UnitSize]) {
 				t.Fatalf("%s: unit %d of %s/%d is %s, want %x", c.what, one.Min()+int64(i), one.Topic(), one.ID(), got, b[at:at+queue.UnitSize])
 			}
 		}

@@ -78,7 +78,7 @@ func TestUnitsFollowRocketMQsRules(t *testing.T) {
 				}
 				return
 			}
-			if want := (queue.Unit{Offset: at, Size: int32(l.end() - at), TagsCode: c.want}); len(got) != 1 || got[0] != want {
+			if want := (queue.Unit{LogOffset: at, Size: int32(l.end() - at), TagsCode: c.want}); len(got) != 1 || got[0] != want {
 				t.Errorf("got %v, want %v", got, want)
 			}
 		})
@@ -131,7 +131,7 @@ func TestRunFollowsReadableAndTruncations(t *testing.T) {
 		at := l.put(msg{topic: "T", at: 1, tags: "new"})
 		l.show()
 		synctest.Wait()
-		if u := units(t, q, "T", 0); len(u) != 2 || u[1].Offset != at || u[1].TagsCode != record.TagsCode([]byte("new")) {
+		if u := units(t, q, "T", 0); len(u) != 2 || u[1].LogOffset != at || u[1].TagsCode != record.TagsCode([]byte("new")) {
 			t.Errorf("after the truncation: %v", u)
 		}
 		l.reset(8192)
@@ -171,7 +171,7 @@ func TestATruncationInsideARecord(t *testing.T) {
 		l.write(rest)
 		l.show()
 		catchUp(t, d, l)
-		if n, first := len(units(t, q, "T", 0)), units(t, q, "First", 0); n != 2 || len(first) != 1 || first[0].Offset != at {
+		if n, first := len(units(t, q, "T", 0)), units(t, q, "First", 0); n != 2 || len(first) != 1 || first[0].LogOffset != at {
 			t.Errorf("%d into a record: %d units, first %v", into, n, first)
 		}
 	}
@@ -264,7 +264,7 @@ func TestRunWaitsForAFullDisk(t *testing.T) {
 		fsys.SetHook(nil)
 		check(t, d.Dispatched().Wait(t.Context(), l.end()))
 		for i, u := range units(t, q, "T", 0) {
-			if u.Size == 0 || (i > 0 && u.Offset <= 0) {
+			if u.Size == 0 || (i > 0 && u.LogOffset <= 0) {
 				t.Fatalf("unit %d is %v", i, u)
 			}
 		}
@@ -290,8 +290,8 @@ func TestLargeRecordsAndWindows(t *testing.T) {
 		t.Fatalf("%d units of %d", len(got), len(want))
 	}
 	for i, u := range got {
-		if u.Offset != want[i] {
-			t.Errorf("unit %d at %d, want %d", i, u.Offset, want[i])
+		if u.LogOffset != want[i] {
+			t.Errorf("unit %d at %d, want %d", i, u.LogOffset, want[i])
 		}
 	}
 }
@@ -363,7 +363,7 @@ func TestRotInTheMiddleIsPassedOver(t *testing.T) {
 						_, err := one.Read(int64(i/2), u[:])
 						check(t, err)
 					}
-					if i != at && u[0].Offset != o {
+					if i != at && u[0].LogOffset != o {
 						t.Errorf("message %d: unit %v, want offset %d", i, u[0], o)
 					}
 					if i == at && u[0] != (queue.Unit{}) && !u[0].Blank() {
@@ -389,7 +389,7 @@ func TestOwnRecordsAreNotSummedAgain(t *testing.T) {
 	l.show()
 	catchUp(t, newDispatcher(t, l, q), l)
 	got := units(t, q, "T", 0)
-	if len(got) != len(at) || !got[1].Blank() || got[0].Offset != at[0] || got[2].Offset != at[2] || got[3].Offset != at[3] || got[4].Offset != at[4] {
+	if len(got) != len(at) || !got[1].Blank() || got[0].LogOffset != at[0] || got[2].LogOffset != at[2] || got[3].LogOffset != at[3] || got[4].LogOffset != at[4] {
 		t.Errorf("units %v of records at %v", got, at)
 	}
 }
@@ -411,7 +411,7 @@ func TestABadTailStopsTheDispatcherUntilASoundRecordFollows(t *testing.T) {
 	at := l.put(msg{topic: "T", at: 2})
 	l.show()
 	catchUp(t, d, l)
-	if u := units(t, q, "T", 0); len(u) != 3 || !u[1].Blank() || u[2].Offset != at {
+	if u := units(t, q, "T", 0); len(u) != 3 || !u[1].Blank() || u[2].LogOffset != at {
 		t.Errorf("queue %v", u)
 	}
 }

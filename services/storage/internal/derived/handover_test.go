@@ -57,7 +57,7 @@ func lacking(t *testing.T, fsys vfs.FS) (all []string) {
 			}
 			pos := v.QueueOffset * queue.UnitSize
 			file := queues[fmt.Sprintf("consumequeue/%s/%d/%020d", v.Topic, v.QueueID, pos-pos%queueFileSize)]
-			if file == nil || queue.DecodeUnit(file[pos%queueFileSize:]).Offset != start+int64(at) {
+			if file == nil || queue.DecodeUnit(file[pos%queueFileSize:]).LogOffset != start+int64(at) {
 				all = append(all, fmt.Sprintf("%s/%d %d at %d", v.Topic, v.QueueID, v.QueueOffset, start+int64(at)))
 			}
 			at += size

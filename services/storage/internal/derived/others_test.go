@@ -123,7 +123,7 @@ func TestLightQueuesAreTruncatedWithTheLog(t *testing.T) {
 			}
 			to := l.End()
 			if keep < len(all) {
-				to = all[keep].Offset
+				to = all[keep].LogOffset
 			}
 			check(t, l.Truncate(to))
 			check(t, d.Truncated(to))
@@ -169,7 +169,7 @@ func TestLightQueuesAfterAPowerLoss(t *testing.T) {
 	check(t, os.WriteFile(filepath.Join(root, light), b, 0o600))
 	l, _, err := commitlog.Open(vfs.OS(), root, commitlog.Options{BootID: "boot"})
 	check(t, err)
-	check(t, l.Truncate(all[60].Offset))
+	check(t, l.Truncate(all[60].LogOffset))
 	check(t, l.Close(false))
 	openStore(t, root).close(t)
 	if got := unitsOf(t, root, light); !slices.Equal(got, all[:60]) {
@@ -182,10 +182,10 @@ func TestLightQueuesAreMendedAfterARepair(t *testing.T) {
 	all, l, q := unitsOf(t, root, light), loadLog(t, root), memQueues(t)
 	l.show()
 	d := newDispatcher(t, l, q)
-	l.data[all[5].Offset+4] ^= 0xff
+	l.data[all[5].LogOffset+4] ^= 0xff
 	catchUp(t, d, l)
-	l.data[all[5].Offset+4] ^= 0xff
-	_, err := d.Repair(q, all[5].Offset, all[5].End())
+	l.data[all[5].LogOffset+4] ^= 0xff
+	_, err := d.Repair(q, all[5].LogOffset, all[5].End())
 	if got := units(t, q, "%LMQ%a", 0); err != nil || !slices.Equal(got, all) {
 		t.Errorf("units %v, %v", got, err)
 	}
@@ -196,7 +196,7 @@ func TestLightQueuesAfterAnInterruptedTruncation(t *testing.T) {
 	root := testkit.Folder(t, "light-queues")
 	all := unitsOf(t, root, light)
 	s := openStore(t, root)
-	check(t, s.log.Truncate(all[30].Offset))
+	check(t, s.log.Truncate(all[30].LogOffset))
 	check(t, s.q.Close())
 	check(t, s.log.Close(false))
 	s = openStore(t, root)
@@ -254,7 +254,7 @@ func TestPlainQueuesOfBatchesAreRemoved(t *testing.T) {
 	hidden := filepath.Join(root, "hidden")
 	check(t, os.Rename(filepath.Join(root, "batchconsumequeue"), hidden))
 	q := openQueues(t, vfs.OS(), root, queue.Options{})
-	check(t, q.Append([]byte("TopicQ"), 0, 0, queue.Unit{Offset: 0, Size: 100}))
+	check(t, q.Append([]byte("TopicQ"), 0, 0, queue.Unit{LogOffset: 0, Size: 100}))
 	check(t, q.Commit(100, 0))
 	check(t, q.Close())
 	check(t, os.Rename(hidden, filepath.Join(root, "batchconsumequeue")))

@@ -42,7 +42,7 @@ func agree(t *testing.T, what string, s *queue.Set, l *fakeLog, to int64) {
 	for _, q := range s.List() {
 		var got []int64
 		for _, u := range units(t, s, q.Topic(), q.ID()) {
-			got = append(got, u.Offset)
+			got = append(got, u.LogOffset)
 		}
 		k := fmt.Sprint(q.Topic(), "/", q.ID())
 		ahead := to < l.end() && len(got) > 0 && got[len(got)-1] >= to
@@ -111,7 +111,7 @@ func (n *node) brokersQueues(from int64) map[string][]byte {
 	q := openQueues(n.t, fsys, "/s", queue.Options{FileSize: queueFileSize})
 	eachRecord(n.log, func(v *record.View) {
 		if v.PhysicalOffset >= from {
-			check(n.t, q.Append(v.Topic, 0, v.QueueOffset, queue.Unit{Offset: v.PhysicalOffset, Size: v.Size}))
+			check(n.t, q.Append(v.Topic, 0, v.QueueOffset, queue.Unit{LogOffset: v.PhysicalOffset, Size: v.Size}))
 		}
 	})
 	check(n.t, q.Close())

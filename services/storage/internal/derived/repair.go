@@ -83,7 +83,7 @@ func (d *Dispatcher) repairUnit(m UnitRepairer, at int64) (bool, error) {
 	if !record.Queued(v.SysFlag) || v.SysFlag&record.SysFlagInnerBatch != 0 {
 		return false, nil
 	}
-	u := queue.Unit{Offset: at, Size: v.Size, TagsCode: v.TagsCode(d.o.DelayLevels)}
+	u := queue.Unit{LogOffset: at, Size: v.Size, TagsCode: v.TagsCode(d.o.DelayLevels)}
 	did, err := m.Repair(v.Topic, v.QueueID, v.QueueOffset, u, d.keepFilter(at, v.Topic, v.QueueID, v.QueueOffset))
 	if errdefs.ClassOf(err) == errdefs.InvalidArgument {
 		return false, nil // no queue can hold it
@@ -115,21 +115,21 @@ func (d *Dispatcher) repairUnit(m UnitRepairer, at int64) (bool, error) {
 // which has the same place in the queue.
 func (d *Dispatcher) keepFilter(offset int64, topic []byte, queueID int32, queueOffset int64) func(queue.Unit) bool {
 	return func(u queue.Unit) bool {
-		return u.Offset != offset && d.isUnitOf(u, string(topic), queueID, queueOffset)
+		return u.LogOffset != offset && d.isUnitOf(u, string(topic), queueID, queueOffset)
 	}
 }
 
 // isUnitOf reports whether u points to a record that has this place in a queue.
 func (d *Dispatcher) isUnitOf(u queue.Unit, topic string, queueID int32, queueOffset int64) bool {
-	if u.Offset < d.log.FirstOffset() || u.Offset >= d.committed {
+	if u.LogOffset < d.log.FirstOffset() || u.LogOffset >= d.committed {
 		return false
 	}
-	b, release, err := d.viewTo(u.Offset, d.committed, int64(u.Size))
+	b, release, err := d.viewTo(u.LogOffset, d.committed, int64(u.Size))
 	if err != nil {
 		return false
 	}
 	defer release()
 	var o record.View
-	_, kind, err := record.CheckView(b, u.Offset, strict, &o)
+	_, kind, err := record.CheckView(b, u.LogOffset, strict, &o)
 	return err == nil && kind == record.Record && queue.Belongs(&o, topic, queueID, queueOffset)
 }

@@ -210,7 +210,7 @@ func (d *Dispatcher) gather() (back int64, err error) {
 	}
 	for _, u := range light {
 		if lite.IsQueueName(u.Queue) {
-			unit := queue.Unit{Offset: d.pos, Size: v.Size, TagsCode: code}
+			unit := queue.Unit{LogOffset: d.pos, Size: v.Size, TagsCode: code}
 			d.queues.GatherLite(u.Queue, u.Offset, unit, v.StoreTimestamp)
 			continue
 		}

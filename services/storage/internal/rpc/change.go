@@ -78,7 +78,7 @@ func (s *Admin) ListRollbacks(context.Context, *storagev1.ListRollbacksRequest) 
 func RollbacksOf(all []commitlog.Kept) []*storagev1.Rollback {
 	out := make([]*storagev1.Rollback, len(all))
 	for i, k := range all {
-		out[i] = &storagev1.Rollback{FromOffset: k.From, ToOffset: k.To, Epoch: k.Epoch, Size: k.Bytes, Name: k.Name, Whole: k.Complete}
+		out[i] = &storagev1.Rollback{FromOffset: k.From, ToOffset: k.To, Epoch: k.TruncatingEpoch, Size: k.Bytes, Name: k.Name, Whole: k.Complete}
 	}
 	return out
 }

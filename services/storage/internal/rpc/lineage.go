@@ -27,13 +27,13 @@ func epochsFromWire(es []*storagev1.Epoch) (epochs.History, error) {
 func stateToWire(h epoch.PeerState) *storagev1.PromiseResponse {
 	return &storagev1.PromiseResponse{
 		NodeId: h.NodeID, Epochs: Epochs(h.Epochs), PromisedEpoch: h.Promised.Number, PromisedId: h.Promised.ID,
-		EndOffset: h.End, FirstOffset: h.First, Whole: h.Complete, Promised: h.HasPromised,
+		EndOffset: h.End, FirstOffset: h.First, Whole: h.Complete, Promised: h.GrantedPromise,
 		OpenMaster: h.WritableMaster,
-		HaAddress:  h.HAAddress, FileSize: h.FileSize, Empty: h.Empty, Required: int32(h.RequiredSlaves),
+		HaAddress:  h.HAAddress, FileSize: h.FileSize, Empty: h.LacksHistory, Required: int32(h.RequiredSlaves),
 		RequiredInForce: RequiredInForce(h.GroupAcks), Ballot: ballotToWire(h.Ballot),
 		ProcessId: h.ProcessID, WitnessProcessId: h.WitnessProcessID, Clock: h.ClockMillis,
-		SiteNote: siteNoteToWire(h.Site), WithoutPeers: h.WithoutPeers, CallerUnlisted: h.CallerUnlisted,
-		RivalAddress: h.DivergentMaster, HeldOffset: h.DurableEnd, Survivors: h.PromotionSurvivors,
+		SiteNote: siteNoteToWire(h.Site), WithoutPeers: h.ListsNoPeers, CallerUnlisted: h.CallerUnlisted,
+		RivalAddress: h.UnlistedMasterAddr, HeldOffset: h.DurableEnd, Survivors: h.PromotionSurvivors,
 	}
 }
 
@@ -53,13 +53,13 @@ func stateFromWire(r *storagev1.PromiseResponse) (epoch.PeerState, error) {
 	l, err := epochsFromWire(r.GetEpochs())
 	return epoch.PeerState{
 		NodeID: r.GetNodeId(), Epochs: l, Promised: epochs.Key{Number: r.GetPromisedEpoch(), ID: r.GetPromisedId()},
-		End: r.GetEndOffset(), First: r.GetFirstOffset(), Complete: r.GetWhole(), HasPromised: r.GetPromised(),
-		WritableMaster: r.GetOpenMaster(), HAAddress: r.GetHaAddress(), FileSize: r.GetFileSize(), Empty: r.GetEmpty(),
+		End: r.GetEndOffset(), First: r.GetFirstOffset(), Complete: r.GetWhole(), GrantedPromise: r.GetPromised(),
+		WritableMaster: r.GetOpenMaster(), HAAddress: r.GetHaAddress(), FileSize: r.GetFileSize(), LacksHistory: r.GetEmpty(),
 		RequiredSlaves: int(r.GetRequired()), GroupAcks: requiredFromWire(r.GetRequiredInForce()),
 		ProcessID: r.GetProcessId(), WitnessProcessID: r.GetWitnessProcessId(), ClockMillis: r.GetClock(),
 		Ballot: ballotFromWire(r.GetBallot()),
-		Site:   siteNoteFromWire(r.GetSiteNote()), WithoutPeers: r.GetWithoutPeers(),
-		CallerUnlisted: r.GetCallerUnlisted(), DivergentMaster: r.GetRivalAddress(), DurableEnd: r.GetHeldOffset(),
+		Site:   siteNoteFromWire(r.GetSiteNote()), ListsNoPeers: r.GetWithoutPeers(),
+		CallerUnlisted: r.GetCallerUnlisted(), UnlistedMasterAddr: r.GetRivalAddress(), DurableEnd: r.GetHeldOffset(),
 		PromotionSurvivors: r.GetSurvivors(),
 	}, err
 }
@@ -71,7 +71,7 @@ func ballotToWire(b epoch.Ballot) *storagev1.Ballot {
 	return &storagev1.Ballot{
 		Members: b.Members, Agreed: b.MembersAgreed, Votes: b.GrantsVote, CannotServe: b.CannotServeReason,
 		FollowsCaller: b.FollowsCaller, Priority: int32(b.Priority), CandidateEpoch: b.CandidateEpoch,
-		Obstacle: b.TakeoverObstacle, ConfigSync: storagev1.ConfigSyncState(b.ConfigSync), TablesSum: b.Tables.Sum,
+		Obstacle: b.TakeoverObstacle, ConfigSync: storagev1.ConfigSyncState(b.ConfigSync), TablesSum: b.Tables.Checksum,
 		TablesChanges: b.Tables.ChangeCount,
 		TablesBehind:  b.TablesBehind, Alone: b.ConfirmsAlone, SaveTime: durationpb.New(b.SlowestSave),
 	}
@@ -83,7 +83,7 @@ func ballotFromWire(b *storagev1.Ballot) epoch.Ballot {
 		CannotServeReason: b.GetCannotServe(), FollowsCaller: b.GetFollowsCaller(), Priority: int(b.GetPriority()),
 		CandidateEpoch: b.GetCandidateEpoch(), TakeoverObstacle: b.GetObstacle(), ConfirmsAlone: b.GetAlone(),
 		ConfigSync: epoch.ConfigSyncState(b.GetConfigSync()), SlowestSave: b.GetSaveTime().AsDuration(),
-		Tables:       epoch.TablesDigest{Sum: b.GetTablesSum(), ChangeCount: b.GetTablesChanges()},
+		Tables:       epoch.TablesDigest{Checksum: b.GetTablesSum(), ChangeCount: b.GetTablesChanges()},
 		TablesBehind: b.GetTablesBehind(),
 	}
 }
@@ -92,10 +92,10 @@ func promiseToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
 	return &storagev1.PromiseRequest{
 		Cluster: p.Cluster, BrokerName: p.BrokerName, NodeId: p.NodeID, Epoch: p.Epoch.Number, Id: p.Epoch.ID,
 		Required: int32(p.RequiredSlaves), ProcessId: p.ProcessID, Address: p.Address, Identify: p.IdentifyOnly,
-		Automatic: p.IsElection, KnownEpoch: p.KnownEpoch, WasMaster: p.WasMaster, WritableMaster: p.WritableMaster,
+		Automatic: p.IsElection, KnownEpoch: p.HighestKnownEpoch, WasMaster: p.WasMaster, WritableMaster: p.WritableMaster,
 		SiteNote: siteNoteToWire(p.Site),
 		Members:  p.Members, FirstEpoch: Epochs(epochs.History{p.FirstEpoch})[0], Stopping: p.Stopping,
-		Claim: claimToWire(p.Claim),
+		Claim: claimToWire(p.MasterClaim),
 	}
 }
 
@@ -105,10 +105,10 @@ func promiseFromWire(r *storagev1.PromiseRequest) epoch.PromiseRequest {
 		Epoch: epochs.Key{Number: r.GetEpoch(), ID: r.GetId()}, RequiredSlaves: int(r.GetRequired()),
 		ProcessID: r.GetProcessId(), Address: r.GetAddress(), IdentifyOnly: r.GetIdentify(),
 		Site:       siteNoteFromWire(r.GetSiteNote()),
-		IsElection: r.GetAutomatic(), KnownEpoch: r.GetKnownEpoch(), WasMaster: r.GetWasMaster(),
+		IsElection: r.GetAutomatic(), HighestKnownEpoch: r.GetKnownEpoch(), WasMaster: r.GetWasMaster(),
 		WritableMaster: r.GetWritableMaster(), Members: r.GetMembers(),
 		FirstEpoch: epochs.EntryFromProto(r.GetFirstEpoch()),
-		Stopping:   r.GetStopping(), Claim: claimFromWire(r.GetClaim()),
+		Stopping:   r.GetStopping(), MasterClaim: claimFromWire(r.GetClaim()),
 	}
 }
 
@@ -161,7 +161,7 @@ func answerFromWire(r *storagev1.FollowResponse) (epoch.FollowAnswer, error) {
 		return epoch.FollowAnswer{}, err
 	}
 	a := epoch.FollowAnswer{
-		Action: epoch.Action(r.GetAction()), Offset: r.GetOffset(), Reason: r.GetReason(), Remedy: r.GetRemedy(),
+		Action: epoch.FollowAction(r.GetAction()), Offset: r.GetOffset(), Reason: r.GetReason(), Remedy: r.GetRemedy(),
 		Epochs: l, FileSize: r.GetFileSize(), FrameSize: r.GetFrameSize(), HAAddress: r.GetHaAddress(),
 		ReadableEnd: r.GetReadableOffset(), End: r.GetEndOffset(), WritableMaster: r.GetOpenMaster(), PathToMaster: r.GetUpstream(), FirstOffset: r.GetFirstOffset(),
 		EpochHasMajority: r.GetElected(), GroupAcks: requiredFromWire(r.GetRequiredInForce()), RequiresTLS: r.GetTls(),

@@ -21,20 +21,20 @@ import (
 func TestPeersLoseNothing(t *testing.T) {
 	list := epochs.History{{Epoch: 1, Start: 0, ID: 11}, {Epoch: 3, Start: 500, ID: 1 << 63}}
 	site := epoch.SiteReport{
-		Site: epoch.Site{Generation: 1, Elsewhere: true, Joined: true}, Address: "s:1", LogID: 2, CrossSite: true,
+		Site: epoch.Site{Generation: 1, Elsewhere: true, Joined: true}, Address: "s:1", LogID: 2, ToOtherSite: true,
 		CopyObstacle: "O", HasArchive: true, SwitchEpochID: 3, SwitchEnd: 4,
 	}
 	l := &fakeLineage{
 		state: epoch.PeerState{
 			NodeID: 2, Epochs: list, Promised: epochs.Key{Number: 4, ID: 9}, End: 1000, First: 100, Complete: true,
-			HasPromised: true, WritableMaster: true, HAAddress: "h:1", FileSize: 4096, Empty: true, DurableEnd: 1100,
+			GrantedPromise: true, WritableMaster: true, HAAddress: "h:1", FileSize: 4096, LacksHistory: true, DurableEnd: 1100,
 			RequiredSlaves: 2, GroupAcks: epoch.RequiredAcks{Min: 1, Max: 2, WitnessRecordID: 8},
-			CallerUnlisted: true, DivergentMaster: "r:1", PromotionSurvivors: []int64{1, 2},
-			ProcessID: 5, WitnessProcessID: 6, ClockMillis: 7, Site: site, WithoutPeers: true,
+			CallerUnlisted: true, UnlistedMasterAddr: "r:1", PromotionSurvivors: []int64{1, 2},
+			ProcessID: 5, WitnessProcessID: 6, ClockMillis: 7, Site: site, ListsNoPeers: true,
 			Ballot: epoch.Ballot{
 				HasFailover: true, Members: []int64{1, 2}, MembersAgreed: true, GrantsVote: true, FollowsCaller: true, CannotServeReason: "C", Priority: 3,
 				CandidateEpoch: 5, TakeoverObstacle: "O", ConfigSync: epoch.SyncSteady,
-				Tables:       epoch.TablesDigest{Sum: 6, ChangeCount: 7},
+				Tables:       epoch.TablesDigest{Checksum: 6, ChangeCount: 7},
 				TablesBehind: true, ConfirmsAlone: true, SlowestSave: 8,
 			},
 		},
@@ -47,10 +47,10 @@ func TestPeersLoseNothing(t *testing.T) {
 	}
 	promise := epoch.PromiseRequest{
 		Cluster: "c", BrokerName: "b", NodeID: 1, Epoch: epochs.Key{Number: 4, ID: 9}, RequiredSlaves: 2,
-		IsElection: true, KnownEpoch: 3, WasMaster: true, WritableMaster: true, Members: []int64{1, 2},
+		IsElection: true, HighestKnownEpoch: 3, WasMaster: true, WritableMaster: true, Members: []int64{1, 2},
 		FirstEpoch: list[0], Stopping: true,
-		Claim:     epoch.MasterClaim{Address: "a:1", Epoch: epochs.Key{Number: 3, ID: 8}, ConfirmsPuts: true},
-		ProcessID: 5, Address: "a:1", SourceIP: "127.0.0.1", Site: site,
+		MasterClaim: epoch.MasterClaim{Address: "a:1", Epoch: epochs.Key{Number: 3, ID: 8}, ConfirmsPuts: true},
+		ProcessID:   5, Address: "a:1", SourceIP: "127.0.0.1", Site: site,
 	}
 	follow := epoch.FollowRequest{
 		Cluster: "c", BrokerName: "b", NodeID: 1, Address: "a:1", Epochs: list, Promised: epochs.Key{Number: 4, ID: 9}, End: 10,
@@ -133,7 +133,7 @@ func (*countedNotes) LatestCommittedVersions() *storagev1.TablesNote { return ni
 
 func TestTheTablesOfAPassiveSiteAreNotNoted(t *testing.T) {
 	for passive, want := range map[bool]int{false: 1, true: 0} {
-		site := epoch.SiteReport{Site: epoch.Site{Elsewhere: passive}, Address: "x", CrossSite: true}
+		site := epoch.SiteReport{Site: epoch.Site{Elsewhere: passive}, Address: "x", ToOtherSite: true}
 		p, notes := dialPeers(t, &fakeLineage{state: epoch.PeerState{Site: site}}), &countedNotes{}
 		p.Versions = notes
 		if _, err := p.Promise(t.Context(), "x", epoch.PromiseRequest{ToOtherSite: true}); err != nil ||

@@ -38,7 +38,7 @@ func siteNoteToWire(n epoch.SiteReport) *storagev1.SiteNote {
 		return nil
 	}
 	return &storagev1.SiteNote{
-		Address: n.Address, LogId: n.LogID, Crosses: n.CrossSite, Obstacle: n.CopyObstacle, Archives: n.HasArchive,
+		Address: n.Address, LogId: n.LogID, Crosses: n.ToOtherSite, Obstacle: n.CopyObstacle, Archives: n.HasArchive,
 		Generation: n.Generation, Elsewhere: n.Elsewhere, Joined: n.Joined,
 		SwitchEpochId: n.SwitchEpochID, SwitchOffset: n.SwitchEnd,
 	}
@@ -47,7 +47,7 @@ func siteNoteToWire(n epoch.SiteReport) *storagev1.SiteNote {
 func siteNoteFromWire(n *storagev1.SiteNote) epoch.SiteReport {
 	return epoch.SiteReport{
 		Site:    epoch.Site{Generation: n.GetGeneration(), Elsewhere: n.GetElsewhere(), Joined: n.GetJoined()},
-		Address: n.GetAddress(), LogID: n.GetLogId(), CrossSite: n.GetCrosses(),
+		Address: n.GetAddress(), LogID: n.GetLogId(), ToOtherSite: n.GetCrosses(),
 		CopyObstacle: n.GetObstacle(), HasArchive: n.GetArchives(),
 		SwitchEpochID: n.GetSwitchEpochId(), SwitchEnd: n.GetSwitchOffset(),
 	}

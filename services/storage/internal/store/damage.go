@@ -41,7 +41,7 @@ func outsideOfLog(u queue.Unit) error {
 	if !u.Valid() {
 		return errWrongUnit
 	}
-	return commitlog.ErrOutOfRange.With("offset", u.Offset)
+	return commitlog.ErrOutOfRange.With("offset", u.LogOffset)
 }
 
 // explainFailure has the message examined at which a read of a queue has failed. If the queue is damaged, the error
@@ -65,7 +65,7 @@ func isRecordOf(v *record.View, q *queue.Queue, p selectedUnit) bool {
 
 // viewMessage calls use with the record of a unit, unless that is removed or damaged. It verifies no checksum.
 func (s *Store) viewMessage(q *queue.Queue, p selectedUnit, use func(*record.View)) error {
-	b, release, err := s.log.View(p.Offset, int(p.Size))
+	b, release, err := s.log.View(p.LogOffset, int(p.Size))
 	if err != nil && !errors.Is(err, commitlog.ErrOutOfRange) {
 		return err
 	}

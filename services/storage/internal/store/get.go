@@ -192,7 +192,7 @@ func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResul
 	if err := s.fetch(ctx, picks); err != nil {
 		return err
 	}
-	turn, err := s.log.AwaitTurn(ctx, picks[0].Offset)
+	turn, err := s.log.AwaitTurn(ctx, picks[0].LogOffset)
 	if err != nil {
 		return err
 	}
@@ -212,7 +212,7 @@ func (s *Store) copyRecords(q *queue.Queue, g *Get, r *GetResult, picks []select
 	free := g.buffer(size, len(picks))
 	r.Records = g.list(len(picks))
 	for _, p := range picks {
-		r.Records = append(r.Records, Record{Offset: p.Offset, Bytes: free[:p.Size:p.Size]})
+		r.Records = append(r.Records, Record{Offset: p.LogOffset, Bytes: free[:p.Size:p.Size]})
 		rec := &r.Records[len(r.Records)-1]
 		err := fill(rec)
 		if err == nil && !isRecordOf(&rec.View, q, p) {
@@ -236,13 +236,13 @@ func (s *Store) copyRecords(q *queue.Queue, g *Get, r *GetResult, picks []select
 
 // fetch has the disk read the records that are not in memory, all at once.
 func (s *Store) fetch(ctx context.Context, picks []selectedUnit) error {
-	first := slices.IndexFunc(picks, func(p selectedUnit) bool { return !s.log.Cached(p.Offset, int(p.Size)) })
+	first := slices.IndexFunc(picks, func(p selectedUnit) bool { return !s.log.Cached(p.LogOffset, int(p.Size)) })
 	if first < 0 {
 		return nil
 	}
 	spans := make([]commitlog.Span, 0, len(picks)-first)
 	for _, p := range picks[first:] {
-		spans = append(spans, commitlog.Span{From: p.Offset, To: p.End()})
+		spans = append(spans, commitlog.Span{From: p.LogOffset, To: p.End()})
 	}
 	return s.log.Fetch(ctx, spans)
 }
@@ -264,7 +264,7 @@ func (s *Store) selectUnits(
 		scanned += n
 		for _, u := range units[:n] {
 			// A filter must not pass over a unit whose tags code means nothing.
-			wrong := !u.Valid() || u.Offset < first || u.Offset > end-int64(u.Size)
+			wrong := !u.Valid() || u.LogOffset < first || u.LogOffset > end-int64(u.Size)
 			switch size := int(u.Size); {
 			case u.Blank():
 			case wrong && len(picks) > 0:

@@ -45,11 +45,11 @@ func (s *Store) getNonBlocking(ctx context.Context, q *queue.Queue, g *Get, read
 
 // areCached reports whether records are in memory, so that their reader is neither throttled nor sent to a slave.
 func (s *Store) areCached(picks []selectedUnit, readable int64) bool {
-	first := picks[0].Offset
+	first := picks[0].LogOffset
 	if o := s.o.SlaveReads; o.Slaves != nil && readable-first > o.Cached || s.log.Cold(first) {
 		return false
 	}
-	return !slices.ContainsFunc(picks, func(p selectedUnit) bool { return !s.log.Cached(p.Offset, int(p.Size)) })
+	return !slices.ContainsFunc(picks, func(p selectedUnit) bool { return !s.log.Cached(p.LogOffset, int(p.Size)) })
 }
 
 // fillFromCache is fill for a record that is in memory.

@@ -91,7 +91,7 @@ func (s *Store) CheckQueued(r *Record) error {
 	}
 	if q := s.queues.Lookup(string(r.View.Topic), r.View.QueueID); q != nil {
 		var unit [1]queue.Unit
-		if n, err := q.Read(r.View.QueueOffset, unit[:]); err == nil && n == 1 && unit[0].Offset == r.Offset {
+		if n, err := q.Read(r.View.QueueOffset, unit[:]); err == nil && n == 1 && unit[0].LogOffset == r.Offset {
 			return nil
 		}
 	}

@@ -29,11 +29,11 @@ var unmeasuredFigures = []string{
 }
 
 func masterStatus(ctx context.Context, b *broker) (*client.NodeStatus, error) {
-	master, err := b.Storage().FindMaster(ctx)
+	master, err := b.StorageClient().FindMaster(ctx)
 	if err != nil {
 		return nil, err
 	}
-	admin, err := b.Storage().Admin(master)
+	admin, err := b.StorageClient().Admin(master)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func addTrafficStats(ctx context.Context, b *broker, table map[string]string) er
 	if err != nil {
 		return err
 	}
-	rates := func(t *storagev1.GetTrafficResponse, of counterSelector) string {
+	rates := func(t *storagev1.GetTrafficResponse, of trafficCountGetter) string {
 		return fmt.Sprintf("%.2f %.2f %.2f",
 			perSecond(t.GetTenSeconds(), of), perSecond(t.GetMinute(), of), perSecond(t.GetTenMinutes(), of))
 	}

@@ -88,7 +88,7 @@ func checkAttribute(before map[string]string, name, value string, known rocketmq
 func (h *Handlers) updateTopic(ctx context.Context, r *request) (answer, error) {
 	filterType := configsyncv1.TopicFilterType_value[filterTypePrefix+r.RequiredField("topicFilterType")]
 	t := &config.Topic{
-		Name: r.Topic("topic"), ReadQueues: r.Int32Field("readQueueNums"), WriteQueues: r.Int32Field("writeQueueNums"),
+		Name: r.TopicField("topic"), ReadQueues: r.Int32Field("readQueueNums"), WriteQueues: r.Int32Field("writeQueueNums"),
 		Perm: new(r.Int32Field("perm")), SysFlag: int32(r.IntFieldOr("topicSysFlag", 0)),
 		Order:      r.Fields["order"] == "true",
 		FilterType: configsyncv1.TopicFilterType(filterType),
@@ -113,7 +113,7 @@ func (h *Handlers) updateTopic(ctx context.Context, r *request) (answer, error) 
 }
 
 func (h *Handlers) deleteTopic(ctx context.Context, r *request) (answer, error) {
-	name := r.Topic("topic")
+	name := r.TopicField("topic")
 	return changeEachBroker(r, func(b *broker) error {
 		return ignoreNotFound(b.ConfigClient().DeleteTopicWithBacklog(ctx, name, config.Condition{}))
 	})
@@ -121,7 +121,7 @@ func (h *Handlers) deleteTopic(ctx context.Context, r *request) (answer, error) 
 
 // confirmRouteDeleted succeeds once no broker group has the topic: routes follow the tables.
 func (h *Handlers) confirmRouteDeleted(ctx context.Context, r *request) (answer, error) {
-	name := r.Topic("topic")
+	name := r.TopicField("topic")
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
@@ -210,7 +210,7 @@ func (h *Handlers) updateGroup(ctx context.Context, r *request) (answer, error) 
 }
 
 func (h *Handlers) deleteGroup(ctx context.Context, r *request) (answer, error) {
-	name, withOffsets := r.Group("groupName"), r.Fields["cleanOffset"] == "true" || r.Fields["removeOffset"] == "true"
+	name, withOffsets := r.GroupField("groupName"), r.Fields["cleanOffset"] == "true" || r.Fields["removeOffset"] == "true"
 	return changeEachBroker(r, func(b *broker) error {
 		if err := ignoreNotFound(b.ConfigClient().Groups().Delete(ctx, name, config.Condition{})); err != nil || !withOffsets {
 			return err
@@ -226,7 +226,7 @@ func (h *Handlers) deleteGroup(ctx context.Context, r *request) (answer, error) 
 
 // resetOffsets resets a consumer group's offsets in a topic. Package position makes running consumers follow.
 func (h *Handlers) resetOffsets(ctx context.Context, r *request) (answer, error) {
-	req := &config.ResetRequest{Group: r.Group("group"), Topic: r.TopicToRead("topic")}
+	req := &config.ResetRequest{Group: r.GroupField("group"), Topic: r.ReadTopicField("topic")}
 	id, offset := r.IntFieldOr("queueId", -1), r.IntFieldOr("offset", -1)
 	switch at := r.IntField("timestamp", -1, math.MaxInt64); {
 	case id >= 0 && offset >= 0:
@@ -254,7 +254,7 @@ func (h *Handlers) resetOffsets(ctx context.Context, r *request) (answer, error)
 			return answer{}, err
 		}
 		for _, o := range offsets {
-			table.Add(b.Queue(req.GetTopic(), o.GetQueueId()), o.GetNewOffset())
+			table.Add(b.MessageQueue(req.GetTopic(), o.GetQueueId()), o.GetNewOffset())
 		}
 	}
 	return table.Answer(""), nil
@@ -293,7 +293,7 @@ type groupForbidden struct {
 
 // updateGroupForbidden answers whether a group may read a topic. If the field readable is set, it changes that first.
 func (h *Handlers) updateGroupForbidden(ctx context.Context, r *request) (answer, error) {
-	state, wish := groupForbidden{r.Group("group"), r.TopicToRead("topic"), true}, r.Fields["readable"]
+	state, wish := groupForbidden{r.GroupField("group"), r.ReadTopicField("topic"), true}, r.Fields["readable"]
 	if wish != "" && wish != "true" && wish != "false" {
 		r.RecordErr(errdefs.Invalid("readable", "%.64q is neither true nor false", wish))
 	}

@@ -51,7 +51,7 @@ func (h *Handlers) describeGroup(ctx context.Context, group string) (d *configsy
 
 // consumerConnections lists the classic members of a consumer group, or its gRPC members if it has no classic ones.
 func (h *Handlers) consumerConnections(ctx context.Context, r *request) (answer, error) {
-	group := r.Group("consumerGroup")
+	group := r.GroupField("consumerGroup")
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
@@ -107,7 +107,7 @@ func grpcConsumersJSON(members []*configsyncv1.GroupMember, sees func(topic stri
 func (h *Handlers) forwardToConsumer(
 	ctx context.Context, r *request, fields map[string]string, body []byte,
 ) (answer, error) {
-	id, group := r.RequiredField("clientId"), r.Group("consumerGroup")
+	id, group := r.RequiredField("clientId"), r.GroupField("consumerGroup")
 	r.RecordErr(classic.CheckClientID(id))
 	if r.Err != nil {
 		return answer{}, r.Err
@@ -131,7 +131,7 @@ func (h *Handlers) isGRPCMember(ctx context.Context, group, id string) bool {
 
 // authorizeGroupTopics refuses a caller that may not see all topics of a group's classic members.
 func (h *Handlers) authorizeGroupTopics(ctx context.Context, r *request) error {
-	group := r.Group("consumerGroup")
+	group := r.GroupField("consumerGroup")
 	if r.Err != nil || r.Caller.MayWatch() {
 		return r.Err
 	}
@@ -158,7 +158,7 @@ func (h *Handlers) consumerRunningInfo(ctx context.Context, r *request) (answer,
 
 // consumeDirectly has one member consume a stored message now. No offset changes.
 func (h *Handlers) consumeDirectly(ctx context.Context, r *request) (answer, error) {
-	b, body, err := h.recordAt(ctx, r, logOffsetOfMessageID(r, "msgId"))
+	b, body, err := h.recordAtLogOffset(ctx, r, logOffsetOfMessageID(r, "msgId"))
 	if err != nil {
 		return answer{}, err
 	}

@@ -26,7 +26,7 @@ import (
 // consumeStats answers with a consumer group's offsets in the requested topics, or else in all its topics.
 // As in RocketMQ, a topic that the running members have dropped is left out, unless topicList names it.
 func (h *Handlers) consumeStats(ctx context.Context, r *request) (answer, error) {
-	brokers, group, topic := r.TargetBrokers(), r.Group("consumerGroup"), r.Fields["topic"]
+	brokers, group, topic := r.TargetBrokers(), r.GroupField("consumerGroup"), r.Fields["topic"]
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
@@ -37,7 +37,7 @@ func (h *Handlers) consumeStats(ctx context.Context, r *request) (answer, error)
 	}
 	pulled := h.lazyPulledOffsets(ctx, group)
 	rows, errs := route.AskAll(brokers, func(b *broker) ([]queueProgress, error) {
-		byTopic, err := lagsByTopic(ctx, b, group, named)
+		byTopic, err := fetchLagsByTopic(ctx, b, group, named)
 		if err != nil {
 			return nil, err
 		}
@@ -60,8 +60,8 @@ func isUnsubscribed(_ string, lags []*config.Lag) bool {
 	return slices.ContainsFunc(lags, (*config.Lag).GetUnsubscribed)
 }
 
-// lagsByTopic returns a group's lag in these topics. An empty list means all topics in which the group has offsets.
-func lagsByTopic(ctx context.Context, b *broker, group string, topics []string) (topicLags, error) {
+// fetchLagsByTopic returns a group's lag in these topics. An empty list means all topics in which the group has offsets.
+func fetchLagsByTopic(ctx context.Context, b *broker, group string, topics []string) (topicLags, error) {
 	byTopic, prefix := topicLags{}, ""
 	for _, topic := range topics {
 		byTopic[topic] = nil
@@ -109,10 +109,10 @@ func withMissingQueueLags(
 	if len(lags) == 1 && lags[0].GetLite() != nil { // a lite group reads no queue of its parent topic
 		return lags, nil
 	}
-	var ends map[int32]bounds
+	var ends map[int32]offsetRange
 	offsets, listed := map[int32]int64{}, map[int32]bool{}
 	if len(lags) == 0 { // else only queues without any message are missing
-		if ends, err = queueBounds(ctx, b, t.GetName()); err == nil {
+		if ends, err = fetchQueueBounds(ctx, b, t.GetName()); err == nil {
 			offsets, err = groupStartOffsets(ctx, b, group, t.GetName())
 		}
 	}
@@ -154,10 +154,10 @@ const describeTimeout = time.Second
 type queueProgress struct {
 	queue classic.MessageQueue
 
-	BrokerOffset   int64 `json:"brokerOffset"`
-	ConsumerOffset int64 `json:"consumerOffset"`
-	LastStoreTime  int64 `json:"lastTimestamp"` // of the last consumed message, in ms since 1970; 0: there is none
-	PullOffset     int64 `json:"pullOffset"`
+	BrokerOffset          int64 `json:"brokerOffset"`
+	ConsumerOffset        int64 `json:"consumerOffset"`
+	LastConsumedStoreTime int64 `json:"lastTimestamp"` // of the last consumed message, in ms since 1970; 0: there is none
+	PullOffset            int64 `json:"pullOffset"`
 }
 
 // consumeStatsBody returns RocketMQ's ConsumeStats.
@@ -186,7 +186,7 @@ func (h *Handlers) groupProgress(
 	}
 	leased := sync.OnceValue(func() map[queue]int64 { return leasedCountsByQueue(ctx, b, group) })
 	for _, lag := range lags {
-		row := queueProgress{queue: b.Queue(lag.GetTopic(), lag.GetQueueId())}
+		row := queueProgress{queue: b.MessageQueue(lag.GetTopic(), lag.GetQueueId())}
 		row.BrokerOffset = lag.GetMaxOffset() + lag.GetRetries().GetMessages()
 		row.ConsumerOffset = row.BrokerOffset - lag.GetLag()
 		row.PullOffset = row.ConsumerOffset
@@ -233,7 +233,7 @@ func leasedCountsByQueue(ctx context.Context, b *broker, group string) map[queue
 	return counts
 }
 
-// fillLastStoreTimes sets LastStoreTime. `brokerConsumeStats` prints only the rows that have it.
+// fillLastStoreTimes sets LastConsumedStoreTime. `brokerConsumeStats` prints only the rows that have it.
 func fillLastStoreTimes(ctx context.Context, b *broker, rows []queueProgress) error {
 	var timed []*queueProgress
 	for i := range rows {
@@ -254,7 +254,7 @@ func fillLastStoreTimes(ctx context.Context, b *broker, rows []queueProgress) er
 			return ignoreNoTrafficStats(err)
 		}
 		for i, head := range resp.GetHeads()[:min(len(part), len(resp.GetHeads()))] {
-			part[i].LastStoreTime = head.GetStoreTimestamp()
+			part[i].LastConsumedStoreTime = head.GetStoreTimestamp()
 		}
 	}
 	return nil
@@ -288,7 +288,7 @@ func (h *Handlers) brokerConsumeStats(ctx context.Context, r *request) (answer, 
 		case <-ctx.Done():
 		}
 	}()
-	byGroup, err := lagsByGroup(ctx, b, r.Fields["isOrder"] == "true")
+	byGroup, err := fetchLagsByGroup(ctx, b, r.Fields["isOrder"] == "true")
 	if err != nil {
 		return answer{}, err
 	}
@@ -315,8 +315,8 @@ func (h *Handlers) brokerConsumeStats(ctx context.Context, r *request) (answer, 
 		address, bytes.Join(texts, []byte(",")), total.lag, total.inFlight)}, nil
 }
 
-// lagsByGroup returns the lag of all consumer groups in the topics that they have not dropped.
-func lagsByGroup(ctx context.Context, b *broker, onlyOrdered bool) (map[string]topicLags, error) {
+// fetchLagsByGroup returns the lag of all consumer groups in the topics that they have not dropped.
+func fetchLagsByGroup(ctx context.Context, b *broker, onlyOrdered bool) (map[string]topicLags, error) {
 	byGroup, ordered := map[string]topicLags{}, map[string]bool{}
 	if onlyOrdered {
 		if err := b.ConfigClient().Topics().List(ctx, "", func(t *config.Topic) error {

@@ -17,7 +17,7 @@ import (
 
 // This file answers mqadmin's commands about lite topics. A figure that Tandem does not measure is -1.
 
-func (h *Handlers) liteRequests() []classic.RequestType {
+func (h *Handlers) liteRequestTypes() []classic.RequestType {
 	const parentField = "parentTopic"
 	onGroupAndParent := classic.Right{Doc: "any right on the group and on the topic", Check: func(r *request) error {
 		return r.AuthorizeGroupAndTopic(authz.See, r.Fields["group"], r.Fields[parentField])
@@ -47,8 +47,8 @@ func (h *Handlers) liteRequests() []classic.RequestType {
 	}
 }
 
-// parentTopic returns the entry of a topic of the type LITE.
-func parentTopic(ctx context.Context, b *broker, name string) (*config.Topic, error) {
+// fetchParentTopic returns the entry of a topic of the type LITE.
+func fetchParentTopic(ctx context.Context, b *broker, name string) (*config.Topic, error) {
 	t, err := b.ConfigClient().Topics().Get(ctx, name)
 	switch kind := rocketmq.TopicType(t.GetAttributes()); {
 	case errdefs.ClassOf(err) == errdefs.NotFound:
@@ -137,11 +137,11 @@ func (h *Handlers) brokerLiteInfo(ctx context.Context, r *request) (answer, erro
 }
 
 func (h *Handlers) parentTopicInfo(ctx context.Context, r *request) (answer, error) {
-	b, parent := r.Broker(), r.Topic("topic")
+	b, parent := r.Broker(), r.TopicField("topic")
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
-	t, err := parentTopic(ctx, b, parent)
+	t, err := fetchParentTopic(ctx, b, parent)
 	if err != nil {
 		return answer{}, err
 	}
@@ -161,11 +161,11 @@ func (h *Handlers) parentTopicInfo(ctx context.Context, r *request) (answer, err
 
 // liteTopicInfo says that a lite topic is sharded to the broker group if it has messages there.
 func (h *Handlers) liteTopicInfo(ctx context.Context, r *request) (answer, error) {
-	b, parent, name := r.Broker(), r.Topic("parentTopic"), r.Fields["liteTopic"]
+	b, parent, name := r.Broker(), r.TopicField("parentTopic"), r.Fields["liteTopic"]
 	if r.RecordErr(rocketmq.CheckLiteTopic(name)); r.Err != nil {
 		return answer{}, r.Err
 	}
-	if _, err := parentTopic(ctx, b, parent); err != nil {
+	if _, err := fetchParentTopic(ctx, b, parent); err != nil {
 		return answer{}, err
 	}
 	resp, err := fetchQueuePage(ctx, b, &storagev1.ListQueuesRequest{Topic: rocketmq.LiteQueue(parent, name)})
@@ -201,7 +201,7 @@ func (h *Handlers) liteTopicInfo(ctx context.Context, r *request) (answer, error
 
 func (h *Handlers) liteClientInfo(ctx context.Context, r *request) (answer, error) {
 	const defaultCount = 1000
-	b, parent, group, id := r.Broker(), r.Topic("parentTopic"), r.Group("group"), r.RequiredField("clientId")
+	b, parent, group, id := r.Broker(), r.TopicField("parentTopic"), r.GroupField("group"), r.RequiredField("clientId")
 	most := max(r.IntFieldOr("maxCount", defaultCount), 0)
 	if r.Err != nil {
 		return answer{}, r.Err
@@ -232,7 +232,7 @@ func (h *Handlers) liteClientInfo(ctx context.Context, r *request) (answer, erro
 }
 
 func (h *Handlers) liteGroupInfo(ctx context.Context, r *request) (answer, error) {
-	b, group, name, most := r.Broker(), r.Group("group"), r.Fields["liteTopic"], max(r.IntFieldOr("topK", 0), 0)
+	b, group, name, most := r.Broker(), r.GroupField("group"), r.Fields["liteTopic"], max(r.IntFieldOr("topK", 0), 0)
 	if r.Err != nil {
 		return answer{}, r.Err
 	}

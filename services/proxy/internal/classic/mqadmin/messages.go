@@ -53,7 +53,7 @@ type messageQuery struct {
 
 func parseQuery(r *request, room int) *messageQuery {
 	q := &messageQuery{
-		topic: r.Topic("topic"), key: r.RequiredField("key"), indexType: r.Fields["indexType"],
+		topic: r.TopicField("topic"), key: r.RequiredField("key"), indexType: r.Fields["indexType"],
 		beginTime:    max(0, r.IntFieldOr("beginTimestamp", 0)),
 		endTime:      cmp.Or(max(0, r.IntFieldOr("endTimestamp", 0)), math.MaxInt64),
 		maxPerBroker: int(min(r.IntField("maxNum", 1, math.MaxInt32), maxMessages)),
@@ -218,8 +218,8 @@ func logOffsetOfMessageID(r *request, name string) int64 {
 	return int64(offset)
 }
 
-// recordAt returns the record at the offset of a message id. At a shared port, each broker group is asked for it.
-func (h *Handlers) recordAt(ctx context.Context, r *request, offset int64) (at *broker, record []byte, _ error) {
+// recordAtLogOffset returns the record at the offset of a message id. At a shared port, each broker group is asked for it.
+func (h *Handlers) recordAtLogOffset(ctx context.Context, r *request, offset int64) (at *broker, record []byte, _ error) {
 	brokers, topic := r.TargetBrokers(), r.Fields["topic"]
 	if r.Err != nil {
 		return nil, nil, r.Err
@@ -261,7 +261,7 @@ func (h *Handlers) viewMessage(ctx context.Context, r *request) (answer, error) 
 	if _, err := awaitReceiveQuota(ctx, r); err != nil {
 		return answer{}, err
 	}
-	_, record, err := h.recordAt(ctx, r, r.OffsetField("offset"))
+	_, record, err := h.recordAtLogOffset(ctx, r, r.OffsetField("offset"))
 	r.Caller.Received(len(record))
 	return answer{Body: record}, err
 }

@@ -15,7 +15,7 @@ import (
 
 // This file has the requests by which tools change the producers' routes. RocketMQ's name servers carry them out.
 
-func (h *Handlers) routeRequests() []classic.RequestType {
+func (h *Handlers) routeRequestTypes() []classic.RequestType {
 	const ifChanged = "Update if it changes the topic"
 	return []classic.RequestType{
 		{
@@ -28,24 +28,24 @@ func (h *Handlers) routeRequests() []classic.RequestType {
 		},
 		{
 			Code: 25, Name: "UPDATE_BROKER_CONFIG", Handler: h.updateBrokerConfig, IsAdminChange: true,
-			Right: updateCluster, CtlCommand: "topic update --perm",
+			Right: updateCluster, TandemctlCommand: "topic update --perm",
 			About: "`updateBrokerConfig`: set `brokerPermission`; other keys are refused",
 		},
 		{
 			Code: 100, Name: "PUT_KV_CONFIG", Handler: h.putOrderConfig, IsAdminChange: true,
-			Right: rightOnTopicField("key").WithNote(ifChanged), CtlCommand: "topic update --order",
+			Right: rightOnTopicField("key").WithNote(ifChanged), TandemctlCommand: "topic update --order",
 			About: "`updateTopic -o`, `updateOrderConf`: mark a topic as ordered; the value must list its write queues",
 		},
 		{
 			Code: 102, Name: "DELETE_KV_CONFIG", Handler: h.deleteOrderConfig, IsAdminChange: true,
-			Right: rightOnTopicField("key").WithNote(ifChanged), CtlCommand: "topic update --order=false",
+			Right: rightOnTopicField("key").WithNote(ifChanged), TandemctlCommand: "topic update --order=false",
 			About: "`deleteTopic`, `updateOrderConf -m delete`: mark a topic as not ordered",
 		},
 	}
 }
 
 func (h *Handlers) wipeWritePerm(ctx context.Context, r *request) (answer, error) {
-	b := h.namedBroker(r)
+	b := h.brokerNamedInRequest(r)
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
@@ -58,11 +58,11 @@ func (h *Handlers) wipeWritePerm(ctx context.Context, r *request) (answer, error
 
 // addWritePerm undoes wipeWritePerm. It gives no topic a permission that the topic's settings lack.
 func (h *Handlers) addWritePerm(ctx context.Context, r *request) (answer, error) {
-	b := h.namedBroker(r)
+	b := h.brokerNamedInRequest(r)
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
-	if h.core.IsRetiring(ctx, b) {
+	if h.core.IsBrokerRetiring(ctx, b) {
 		return answer{}, classic.Refuse(classic.SystemError,
 			"%s is being retired; first use `tandemctl retire %[1]s --undo`", b.Name)
 	}
@@ -73,8 +73,8 @@ func (h *Handlers) addWritePerm(ctx context.Context, r *request) (answer, error)
 	return answer{Fields: map[string]string{"addTopicCount": itoa(n)}}, err
 }
 
-// namedBroker returns the broker group of the field brokerName, whatever the port.
-func (h *Handlers) namedBroker(r *request) *route.Broker {
+// brokerNamedInRequest returns the broker group of the field brokerName, whatever the port.
+func (h *Handlers) brokerNamedInRequest(r *request) *route.Broker {
 	name := r.RequiredField("brokerName")
 	b := h.core.Broker(name)
 	if b == nil {
@@ -98,13 +98,13 @@ func (h *Handlers) topicOfOrderConfig(ctx context.Context, r *request) (route.To
 				"application's configuration, and mark ordered topics with `tandemctl topic update --order`",
 			namespace))
 	}
-	name := r.Topic("key")
+	name := r.TopicField("key")
 	if r.Err != nil {
 		return route.Topic{}, r.Err
 	}
 	t, err := h.core.CurrentTopic(ctx, name)
 	if err == nil {
-		t, err = h.core.CompleteOrderedTopic(ctx, t)
+		t, err = h.core.CompleteOrderedRoute(ctx, t)
 	}
 	if err == nil {
 		err = t.IncompleteErr()

@@ -23,7 +23,7 @@ func (h *Handlers) brokerConfig(ctx context.Context, r *request) (answer, error)
 	return settingsAnswer(object{
 		"brokerClusterName": h.options.ClusterName, "brokerName": b.Name, "brokerId": 0,
 		"brokerRole": strings.TrimPrefix(st.GetRole().String(), "ROLE_"), "mappedFileSizeCommitLog": st.GetFileSize(),
-		"autoCreateTopicEnable": h.options.AutoCreateTopics, "defaultTopicQueueNums": h.options.DefaultQueues,
+		"autoCreateTopicEnable": h.options.AutoCreateTopics, "defaultTopicQueueNums": h.options.DefaultQueueCount,
 		"maxMessageSize": h.options.MaxBody, "enablePropertyFilter": true, "traceOn": true,
 		"brokerPermission": b.Permission(ctx),
 	}), nil

@@ -10,8 +10,8 @@ import (
 
 // RequestTypes lists the requests of tools. TestTheSupportPage of package classic makes a page of the manual from them.
 func (h *Handlers) RequestTypes() []classic.RequestType {
-	return slices.Concat(h.messageRequests(), h.clusterRequests(), h.queryRequests(), h.changeRequests(),
-		h.routeRequests(), h.accountRequests(), h.liteRequests(), unsupportedRequests())
+	return slices.Concat(h.messageRequestTypes(), h.clusterRequestTypes(), h.queryRequestTypes(), h.changeRequestTypes(),
+		h.routeRequestTypes(), h.accountRequestTypes(), h.liteRequestTypes(), unsupportedRequestTypes())
 }
 
 // answerIsFiltered describes an answer that leaves out the names which the caller may not see.
@@ -43,7 +43,7 @@ func rightOnTopicField(field string) classic.Right {
 // maySee reports whether a list shows a name to the caller.
 func maySee(r *request, on rights.Resource) bool { return r.Caller.May(authz.See, on) }
 
-func (h *Handlers) messageRequests() []classic.RequestType {
+func (h *Handlers) messageRequestTypes() []classic.RequestType {
 	return []classic.RequestType{
 		{
 			Code: 12, Name: "QUERY_MESSAGE", Handler: h.queryMessages,
@@ -56,7 +56,7 @@ func (h *Handlers) messageRequests() []classic.RequestType {
 	}
 }
 
-func (h *Handlers) clusterRequests() []classic.RequestType {
+func (h *Handlers) clusterRequestTypes() []classic.RequestType {
 	return []classic.RequestType{
 		{
 			Code: 106, Name: "GET_BROKER_CLUSTER_INFO", Handler: h.clusterInfo,
@@ -90,7 +90,7 @@ func (h *Handlers) clusterRequests() []classic.RequestType {
 	}
 }
 
-func (h *Handlers) queryRequests() []classic.RequestType {
+func (h *Handlers) queryRequestTypes() []classic.RequestType {
 	return []classic.RequestType{
 		{
 			Code: 304, Name: "GET_SYSTEM_TOPIC_LIST_FROM_NS", Handler: h.systemTopics,
@@ -151,42 +151,42 @@ func (h *Handlers) queryRequests() []classic.RequestType {
 	}
 }
 
-func (h *Handlers) changeRequests() []classic.RequestType {
+func (h *Handlers) changeRequestTypes() []classic.RequestType {
 	return []classic.RequestType{
 		{
 			Code: 17, Name: "UPDATE_AND_CREATE_TOPIC", Handler: h.updateTopic, IsAdminChange: true,
 			Right: classic.OnTopic(createOrUpdate).WithNote("Create for a new topic, Update for an existing topic"),
-			About: "`updateTopic`", CtlCommand: "topic create",
+			About: "`updateTopic`", TandemctlCommand: "topic create",
 		},
 		{
 			Code: 215, Name: "DELETE_TOPIC_IN_BROKER", Handler: h.deleteTopic, IsAdminChange: true,
 			Right: classic.OnTopic(rights.Delete),
-			About: "`deleteTopic`", CtlCommand: "topic delete",
+			About: "`deleteTopic`", TandemctlCommand: "topic delete",
 		},
 		{
 			Code: 216, Name: "DELETE_TOPIC_IN_NAMESRV", Handler: h.confirmRouteDeleted, IsAdminChange: true,
 			Right: classic.OnTopic(rights.Delete),
-			About: "`deleteTopic`; refused while a broker group still has the topic", CtlCommand: "topic delete",
+			About: "`deleteTopic`; refused while a broker group still has the topic", TandemctlCommand: "topic delete",
 		},
 		{
 			Code: 200, Name: "UPDATE_AND_CREATE_SUBSCRIPTIONGROUP", Handler: h.updateGroup, IsAdminChange: true,
 			Right: updateGroupRight,
-			About: "`updateSubGroup`", CtlCommand: "group create",
+			About: "`updateSubGroup`", TandemctlCommand: "group create",
 		},
 		{
 			Code: 207, Name: "DELETE_SUBSCRIPTIONGROUP", Handler: h.deleteGroup, IsAdminChange: true,
 			Right: classic.OnGroup(rights.Delete, "groupName"),
-			About: "`deleteSubGroup`; the offsets stay unless you add `-r true`", CtlCommand: "group delete",
+			About: "`deleteSubGroup`; the offsets stay unless you add `-r true`", TandemctlCommand: "group delete",
 		},
 		{
 			Code: 353, Name: "UPDATE_AND_GET_GROUP_FORBIDDEN", Handler: h.updateGroupForbidden, IsAdminChange: true,
 			Right: classic.OnGroup(rights.Update, "group"),
-			About: "set, lift or show a ban on a group's push consumers reading a topic", CtlCommand: "group update",
+			About: "set, lift or show a ban on a group's push consumers reading a topic", TandemctlCommand: "group update",
 		},
 		{
 			Code: 222, Name: "INVOKE_BROKER_TO_RESET_OFFSET", Handler: h.resetOffsets, IsAdminChange: true,
 			Right: classic.OnGroupAndTopic(rights.Update, "group"),
-			About: "`resetOffsetByTime`, even while consumers are running", CtlCommand: "offset reset",
+			About: "`resetOffsetByTime`, even while consumers are running", TandemctlCommand: "offset reset",
 		},
 		{
 			Code: 309, Name: "CONSUME_MESSAGE_DIRECTLY", Handler: h.consumeDirectly, IsAdminChange: true,
@@ -201,7 +201,7 @@ func (h *Handlers) changeRequests() []classic.RequestType {
 	}
 }
 
-func (h *Handlers) accountRequests() []classic.RequestType {
+func (h *Handlers) accountRequestTypes() []classic.RequestType {
 	return []classic.RequestType{
 		{Code: 3001, Name: "AUTH_CREATE_USER", Handler: h.createUser, Right: superRight, About: "`createUser`"},
 		{Code: 3002, Name: "AUTH_UPDATE_USER", Handler: h.updateUser, Right: superRight, About: "`updateUser`"},

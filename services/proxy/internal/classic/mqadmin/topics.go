@@ -166,13 +166,13 @@ func (h *Handlers) topicStats(ctx context.Context, r *request) (answer, error) {
 	}
 	var table classic.OffsetTable
 	for b, data := range byBroker {
-		ends, err := queueBounds(ctx, b, topic)
+		ends, err := fetchQueueBounds(ctx, b, topic)
 		for id := range max(data.Config.GetReadQueues(), data.Config.GetWriteQueues()) {
 			var last int64
 			if err == nil && id < maxTimestampedQueues {
 				last, err = b.StoreTime(ctx, topic, id, ends[id].max-1)
 			}
-			table.Add(b.Queue(topic, id),
+			table.Add(b.MessageQueue(topic, id),
 				object{"minOffset": ends[id].min, "maxOffset": ends[id].max, "lastUpdateTimestamp": last})
 		}
 		if err != nil {
@@ -183,16 +183,16 @@ func (h *Handlers) topicStats(ctx context.Context, r *request) (answer, error) {
 	return table.Answer(fmt.Sprintf(`"topicPutTps":%.2f,`, tps)), err
 }
 
-// bounds are the first and the next offset of a queue.
-type bounds struct{ min, max int64 }
+// offsetRange are the first and the next offset of a queue.
+type offsetRange struct{ min, max int64 }
 
-// queueBounds returns the bounds of a topic's queues, by id.
-func queueBounds(ctx context.Context, b *broker, topic string) (map[int32]bounds, error) {
-	all := map[int32]bounds{}
+// fetchQueueBounds returns the bounds of a topic's queues, by id.
+func fetchQueueBounds(ctx context.Context, b *broker, topic string) (map[int32]offsetRange, error) {
+	all := map[int32]offsetRange{}
 	for req := (&storagev1.ListQueuesRequest{Topic: topic}); ; {
 		resp, err := fetchQueuePage(ctx, b, req)
 		for _, q := range resp.GetQueues() {
-			all[q.GetQueueId()] = bounds{client.Oldest(q), q.GetMaxQueueOffset()}
+			all[q.GetQueueId()] = offsetRange{client.Oldest(q), q.GetMaxQueueOffset()}
 		}
 		req.PageToken = resp.GetNextPageToken()
 		if req.GetPageToken() == "" {

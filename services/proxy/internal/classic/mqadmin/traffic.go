@@ -19,8 +19,8 @@ const (
 	sentBackMessages = storagev1.TrafficKind_TRAFFIC_KIND_SENT_BACK
 )
 
-// counterSelector picks the messages, the bytes or the calls from a traffic count.
-type counterSelector = func(*storagev1.TrafficCount) int64
+// trafficCountGetter picks the messages, the bytes or the calls from a traffic count.
+type trafficCountGetter = func(*storagev1.TrafficCount) int64
 
 func getTraffic(
 	ctx context.Context, b *broker, kind storagev1.TrafficKind, topic, group string,
@@ -38,12 +38,12 @@ func ignoreNoTrafficStats(err error) error {
 	return err
 }
 
-func perSecond(w *storagev1.TrafficWindow, of counterSelector) float64 {
+func perSecond(w *storagev1.TrafficWindow, of trafficCountGetter) float64 {
 	return float64(of(w.GetCount())) / max(w.GetLength().AsDuration().Seconds(), 1)
 }
 
 // parseStatsRequest returns what RocketMQ's name of a statistic and its key ask for.
-func parseStatsRequest(r *request) (kind storagev1.TrafficKind, topic, group string, of counterSelector) {
+func parseStatsRequest(r *request) (kind storagev1.TrafficKind, topic, group string, of trafficCountGetter) {
 	name, key := r.RequiredField("statsName"), r.RequiredField("statsKey")
 	what, bySize := strings.CutSuffix(name, "_SIZE")
 	of = (*storagev1.TrafficCount).GetBytes

@@ -21,7 +21,7 @@ func unsupported(code int32, name, about, replacement string) classic.RequestTyp
 	}
 }
 
-func unsupportedRequests() []classic.RequestType {
+func unsupportedRequestTypes() []classic.RequestType {
 	return []classic.RequestType{
 		unsupported(18, "UPDATE_AND_CREATE_TOPIC_LIST", "`updateTopicList`",
 			"use `updateTopic` for each topic, or `tandemctl config import`"),

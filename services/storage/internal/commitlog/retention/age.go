@@ -13,9 +13,9 @@ type AgeEvidence struct {
 	PeerTime time.Time
 	// RoleUnknown says that the node has neither led nor followed yet, so it knows no other clock.
 	RoleUnknown bool
-	// HasUpstream says that the node has an upstream, whose log begins at UpstreamFirst.
-	HasUpstream   bool
-	UpstreamFirst int64
+	// HasUpstream says that the node has an upstream, whose log begins at UpstreamFirstOffset.
+	HasUpstream         bool
+	UpstreamFirstOffset int64
 }
 
 // expiredFiles is the end of the files that have expired by one clock. It saves reading their times in each round.
@@ -30,7 +30,7 @@ func (c *Cleaner) expiredEndAt(now time.Time, known *expiredFiles, f Facts) int6
 	if now.Before(known.expiredAt) { // The clock has been set back.
 		*known = expiredFiles{}
 	}
-	for at := max(known.end, f.First) + f.FileSize; at < f.Dispatched; at += f.FileSize {
+	for at := max(known.end, f.FirstOffset) + f.FileSize; at < f.DispatchedEnd; at += f.FileSize {
 		begun, ok := c.log.FileStartTime(at)
 		if !ok {
 			continue
@@ -45,22 +45,22 @@ func (c *Cleaner) expiredEndAt(now time.Time, known *expiredFiles, f Facts) int6
 
 // findExpired fills in the facts about the age of files.
 func (c *Cleaner) findExpired(f *Facts, now time.Time) {
-	f.ExpiredEnd = c.expiredEndAt(now, &c.expired, *f)
-	if c.opts.AgeEvidence == nil || f.ExpiredEnd <= f.First {
+	f.ExpiredEnd = c.expiredEndAt(now, &c.expiredByOwnClock, *f)
+	if c.opts.AgeEvidence == nil || f.ExpiredEnd <= f.FirstOffset {
 		return
 	}
 	g, agreed := c.opts.AgeEvidence(), f.ExpiredEnd
 	switch {
 	case g.RoleUnknown:
-		agreed = f.First
+		agreed = f.FirstOffset
 	case !g.PeerTime.IsZero():
-		agreed, f.ClockAhead = c.expiredEndAt(g.PeerTime.Add(clockTolerance), &c.expiredByPeerClock, *f),
+		agreed, f.ClockAheadOfPeer = c.expiredEndAt(g.PeerTime.Add(clockTolerance), &c.expiredByPeerClock, *f),
 			now.Sub(g.PeerTime)
 	case g.HasUpstream: // The store times in the log are readings of the master's clock.
-		agreed = f.First
-		if stored, ok := c.log.FileStartTime(f.fileStart(f.Dispatched - 1)); ok {
+		agreed = f.FirstOffset
+		if stored, ok := c.log.FileStartTime(f.fileStart(f.DispatchedEnd - 1)); ok {
 			agreed = c.expiredEndAt(stored.Add(clockTolerance), &c.expiredByPeerClock, *f)
 		}
 	}
-	f.UnconfirmedAgeBytes = max(0, f.ExpiredEnd-max(agreed, g.UpstreamFirst, f.First))
+	f.UnconfirmedAgeBytes = max(0, f.ExpiredEnd-max(agreed, g.UpstreamFirstOffset, f.FirstOffset))
 }

@@ -28,7 +28,7 @@ func TestASlaveWithoutItsMastersClockGoesByTheLog(t *testing.T) {
 		group := AgeEvidence{HasUpstream: true}
 		w.opts.AgeEvidence = func() AgeEvidence { return group }
 		w.after(t, 100*time.Hour, 200, "") // The last file was begun in the hour 9.
-		group.UpstreamFirst = 500
+		group.UpstreamFirstOffset = 500
 		w.after(t, 0, 500, "")
 	})
 }
@@ -36,7 +36,7 @@ func TestASlaveWithoutItsMastersClockGoesByTheLog(t *testing.T) {
 func TestAnUpstreamWhoseClockIsAheadRemovesNothingHere(t *testing.T) {
 	inWorld(t, Policy{MaxAge: 72 * time.Hour}, func(t *testing.T, w *world) {
 		w.opts.AgeEvidence = func() AgeEvidence {
-			return AgeEvidence{PeerTime: time.Now().Add(100 * time.Hour), HasUpstream: true, UpstreamFirst: 900}
+			return AgeEvidence{PeerTime: time.Now().Add(100 * time.Hour), HasUpstream: true, UpstreamFirstOffset: 900}
 		}
 		w.after(t, 73*time.Hour, 100, "")
 	})

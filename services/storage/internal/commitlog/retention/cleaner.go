@@ -42,8 +42,8 @@ type Indexes interface {
 	DropRemoved() error
 }
 
-// Holds tell which parts of the log must not be removed yet.
-type Holds interface {
+// RemovalHolds tell which parts of the log must not be removed yet.
+type RemovalHolds interface {
 	// PeerNeeds returns the first offset that a peer in sync lacks, or None, and the id of that peer.
 	PeerNeeds() (offset, nodeID int64)
 	// FirstUndelivered copies the undelivered messages before the offset due to the log's end if it can, and returns
@@ -79,18 +79,18 @@ type State struct {
 
 // Cleaner carries out a Policy. Only State and Pause may be called concurrently.
 type Cleaner struct {
-	opts           Options
-	log            Log
-	indexes        Indexes
-	holds          Holds
-	removedCounter metric.Int64Counter
+	opts                Options
+	log                 Log
+	indexes             Indexes
+	holds               RemovalHolds
+	removedBytesCounter metric.Int64Counter
 
-	writtenMark        *watermark.Mark // the Written watermark for which the next three fields are valid
-	expired            expiredFiles    // by this node's clock
-	expiredByPeerClock expiredFiles    // by the second clock
-	indexesFirst       int64           // first offset of the indexes
-	otherFilesSize     cachedValue     // bytes of other files on the disk, before a removal
-	heldSince          time.Time       // since when files wait for the archive; zero: they do not
+	writtenMark         *watermark.Mark // the Written watermark for which the next three fields are valid
+	expiredByOwnClock   expiredFiles    // by this node's clock
+	expiredByPeerClock  expiredFiles    // by the second clock
+	indexesFirstOffset  int64           // first offset of the indexes
+	otherFilesSize      cachedValue     // bytes of other files on the disk, before a removal
+	heldForArchiveSince time.Time       // since when files wait for the archive; zero: they do not
 
 	removalMu sync.Mutex // held during a removal, and during a pause
 
@@ -107,7 +107,7 @@ type cachedValue struct {
 func (s cachedValue) valid() bool { return time.Now().Before(s.until) }
 
 // New makes a Cleaner.
-func New(o Options, log Log, indexes Indexes, holds Holds) (*Cleaner, error) {
+func New(o Options, log Log, indexes Indexes, holds RemovalHolds) (*Cleaner, error) {
 	o.Log = o.Log.With("component", "retention")
 	c := &Cleaner{opts: o, log: log, indexes: indexes, holds: holds}
 	return c, c.instrument(o.Meter)
@@ -137,7 +137,7 @@ func (c *Cleaner) Run(ctx context.Context) error {
 // RunRound removes what is due now.
 func (c *Cleaner) RunRound(ctx context.Context) {
 	if written := c.log.Written(); written != c.writtenMark {
-		c.writtenMark, c.expired, c.expiredByPeerClock, c.indexesFirst = written, expiredFiles{}, expiredFiles{}, 0
+		c.writtenMark, c.expiredByOwnClock, c.expiredByPeerClock, c.indexesFirstOffset = written, expiredFiles{}, expiredFiles{}, 0
 	}
 	s := c.State()
 	was := s.HoldReason
@@ -146,8 +146,8 @@ func (c *Cleaner) RunRound(ctx context.Context) {
 		s.HoldReason, s.Remedy = ReasonFailed, fmt.Sprintf("it is tried again; remove the cause: %v", err)
 	}
 	if s.HoldReason != ReasonArchiveLacks {
-		c.heldSince = time.Time{}
-	} else if c.heldSince = cmp.Or(c.heldSince, time.Now()); time.Since(c.heldSince) < c.opts.ArchiveGrace {
+		c.heldForArchiveSince = time.Time{}
+	} else if c.heldForArchiveSince = cmp.Or(c.heldForArchiveSince, time.Now()); time.Since(c.heldForArchiveSince) < c.opts.ArchiveGrace {
 		s.HeldBytes, s.HoldReason, s.Remedy = 0, "", ""
 	}
 	if s.HoldReason != "" && s.HoldReason != was {
@@ -165,7 +165,7 @@ func (c *Cleaner) RunRound(ctx context.Context) {
 
 func (c *Cleaner) clean(ctx context.Context, s *State) error {
 	f, peer := c.collectFacts()
-	if f.End <= f.First {
+	if f.End <= f.FirstOffset {
 		return nil
 	}
 	others, err := c.measureSpace(&f)
@@ -173,18 +173,18 @@ func (c *Cleaner) clean(ctx context.Context, s *State) error {
 		return err
 	}
 	d, err := c.decide(ctx, &f)
-	s.HeldBytes = d.NewFirst + d.HeldBytes - f.First
+	s.HeldBytes = d.NewFirstOffset + d.HeldBytes - f.FirstOffset
 	c.removalMu.Lock()
 	defer c.removalMu.Unlock()
 	if err != nil || c.writtenMark.Err() != nil {
 		return err
 	}
-	first, err := c.log.DropBefore(d.NewFirst)
-	if first > d.NewFirst { // the log has started anew
+	first, err := c.log.DropBefore(d.NewFirstOffset)
+	if first > d.NewFirstOffset { // the log has started anew
 		s.HeldBytes = 0
 		return err
 	}
-	if n := first - f.First; n > 0 {
+	if n := first - f.FirstOffset; n > 0 {
 		s.HeldBytes -= n
 		c.reportRemoval(ctx, s, d, f, n)
 		if !c.otherFilesSize.valid() {
@@ -192,11 +192,11 @@ func (c *Cleaner) clean(ctx context.Context, s *State) error {
 		}
 	}
 	s.HoldReason, s.Remedy = d.HoldReason, remedy(d.HoldReason, f, peer)
-	if first > c.indexesFirst {
+	if first > c.indexesFirstOffset {
 		if err := c.indexes.DropRemoved(); err != nil {
 			return err
 		}
-		c.indexesFirst = first
+		c.indexesFirstOffset = first
 	}
 	return err
 }
@@ -205,8 +205,8 @@ func (c *Cleaner) clean(ctx context.Context, s *State) error {
 func (c *Cleaner) collectFacts() (f Facts, peer int64) {
 	now := time.Now()
 	f = Facts{
-		First: c.log.FirstOffset(), End: c.writtenMark.Load(), FileSize: c.log.FileSize(), Hour: now.Hour(),
-		Dispatched: min(c.indexes.Dispatched(), c.log.Flushed().Load()), FirstWaiting: None, ArchiveNeedsFrom: None,
+		FirstOffset: c.log.FirstOffset(), End: c.writtenMark.Load(), FileSize: c.log.FileSize(), Hour: now.Hour(),
+		DispatchedEnd: min(c.indexes.Dispatched(), c.log.Flushed().Load()), FirstUndelivered: None, ArchiveNeedsFrom: None,
 	}
 	f.PeerNeedsFrom, peer = c.holds.PeerNeeds()
 	if c.opts.Policy.MaxAge > 0 {
@@ -230,20 +230,20 @@ func (c *Cleaner) measureSpace(f *Facts) (others int64, err error) {
 
 // decide applies the rule. Only when files are to go does it flush the indexes and look for waiting messages.
 func (c *Cleaner) decide(ctx context.Context, f *Facts) (d Decision, err error) {
-	if d = Decide(c.opts.Policy, *f); d.NewFirst == f.First {
+	if d = Decide(c.opts.Policy, *f); d.NewFirstOffset == f.FirstOffset {
 		return d, nil
 	}
 	// Messages are also moved out of files that wait for the archive. A slave with a full disk has to remove those, and
 	// only the master can move what waits in them.
-	due := d.NewFirst
+	due := d.NewFirstOffset
 	if c.opts.ArchivedUpTo != nil {
 		f.ArchiveNeedsFrom = c.opts.ArchivedUpTo(due)
 		d = Decide(c.opts.Policy, *f)
 	}
-	if err = c.indexes.FlushUpTo(d.NewFirst + d.HeldBytes); err != nil {
+	if err = c.indexes.FlushUpTo(d.NewFirstOffset + d.HeldBytes); err != nil {
 		return d, err
 	}
-	if f.FirstWaiting, err = c.holds.FirstUndelivered(ctx, due, f.ExpiredEnd-f.UnconfirmedAgeBytes); err != nil {
+	if f.FirstUndelivered, err = c.holds.FirstUndelivered(ctx, due, f.ExpiredEnd-f.UnconfirmedAgeBytes); err != nil {
 		return d, fmt.Errorf("look for waiting messages: %w", err)
 	}
 	return Decide(c.opts.Policy, *f), nil
@@ -251,9 +251,9 @@ func (c *Cleaner) decide(ctx context.Context, f *Facts) (d Decision, err error) 
 
 // reportRemoval counts and logs the removal of n bytes.
 func (c *Cleaner) reportRemoval(ctx context.Context, s *State, d Decision, f Facts, n int64) {
-	c.removedCounter.Add(ctx, n, byCause(d.Cause))
+	c.removedBytesCounter.Add(ctx, n, causeAttribute(d.Cause))
 	s.RemovedBytes += n
-	log := c.opts.Log.With("cause", d.Cause, "files", n/f.FileSize, "first", f.First+n, "disk_free", f.DiskFree)
+	log := c.opts.Log.With("cause", d.Cause, "files", n/f.FileSize, "first", f.FirstOffset+n, "disk_free", f.DiskFree)
 	switch {
 	case d.OverriddenHold != "":
 		s.ForcedBytes, s.OverriddenHold = s.ForcedBytes+n, d.OverriddenHold
@@ -273,19 +273,19 @@ func remedy(reason string, f Facts, peer int64) string {
 		return fmt.Sprintf("wait: node %d is in sync and lacks the log from %d on", peer, f.PeerNeedsFrom)
 	case ReasonMessagesWait:
 		return fmt.Sprintf("a message may wait from offset %d on: give the master its slaves, the same retention keys, "+
-			"and room for twice what waits", f.FirstWaiting)
+			"and room for twice what waits", f.FirstUndelivered)
 	case ReasonArchiveLacks:
 		return fmt.Sprintf("wait: this node has not seen the log from %d on in the archive. If that lasts, give all nodes "+
 			"the same archive.url, and see what `tandemctl status` says about the archive", f.ArchiveNeedsFrom)
 	case ReasonClocksDiffer:
 		return fmt.Sprintf("this node's clock is %s ahead of the clock that it was last compared with: correct the "+
 			"clocks of the broker group. If the node with the wrong clock is gone, restart this node",
-			f.ClockAhead.Round(time.Second))
+			f.ClockAheadOfPeer.Round(time.Second))
 	case ReasonSizeTooSmall:
 		return fmt.Sprintf("raise maxLogSize to two files of the log, %d bytes, or more; the next start refuses less",
 			MinFiles*f.FileSize)
 	case ReasonNotDispatched:
-		return fmt.Sprintf("wait: the log is flushed, readable and in its queues only up to %d", f.Dispatched)
+		return fmt.Sprintf("wait: the log is flushed, readable and in its queues only up to %d", f.DispatchedEnd)
 	}
 	return ""
 }

@@ -69,10 +69,10 @@ type DiskUsage struct {
 	BytesOlderThan func(age time.Duration) int64
 }
 
-// Forecast returns when the disk will be full in spite of a policy, and at which rate in bytes a second it fills. The
+// ForecastDiskFull returns when the disk will be full in spite of a policy, and at which rate in bytes a second it fills. The
 // rate is 0 if that is not within the hour. The policy does not count while files wait for the archive: only a nearly
 // full disk removes them, and their messages are then lost to a restore.
-func (t *UsageTrend) Forecast(p Policy, d DiskUsage) (in time.Duration, rate int64) {
+func (t *UsageTrend) ForecastDiskFull(p Policy, d DiskUsage) (in time.Duration, rate int64) {
 	if t.archiveWaitSamples > 1 { // a single sample may have met a node that was just looking into the archive
 		p = Policy{}
 	}
@@ -94,7 +94,7 @@ func (t *UsageTrend) Forecast(p Policy, d DiskUsage) (in time.Duration, rate int
 func (p Policy) removableBytes(d DiskUsage, after time.Duration, written int64) (n int64) {
 	removable := max(d.LogLength+written-d.FileSize, 0) // the last file stays
 	switch {
-	case p.ForcePercent > 0:
+	case p.ForceDiskPercent > 0:
 		return removable
 	case p.MaxAge > after:
 		n = d.BytesOlderThan(p.MaxAge - after)

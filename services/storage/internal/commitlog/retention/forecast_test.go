@@ -27,14 +27,14 @@ func TestForecast(t *testing.T) {
 		"files expire soon":      {0, time.Hour, mib, 0, gib, Policy{MaxAge: time.Minute}, 0},
 		"the size is bounded":    {0, time.Hour, mib, 0, gib, Policy{MaxSize: 36_500 * mib}, 0},
 		"the bound is too large": {0, time.Hour, mib, 0, gib, Policy{MaxSize: 100 * gib}, 18},
-		"removal is forced":      {0, time.Hour, mib, 0, gib, Policy{ForcePercent: 85}, 0},
+		"removal is forced":      {0, time.Hour, mib, 0, gib, Policy{ForceDiskPercent: 85}, 0},
 	} {
 		var trend UsageTrend
 		for at := -tc.idle; at <= tc.busy; at += SampleInterval {
 			seconds := int64(max(at, 0).Seconds())
 			trend.Add(tc.log*seconds, tc.others*seconds)
 		}
-		in, rate := trend.Forecast(tc.policy, DiskUsage{Free: tc.room, LogLength: 36_000 * mib, FileSize: 64 * mib, BytesOlderThan: older})
+		in, rate := trend.ForecastDiskFull(tc.policy, DiskUsage{Free: tc.room, LogLength: 36_000 * mib, FileSize: 64 * mib, BytesOlderThan: older})
 		if int(in.Minutes()) != tc.minutes || (rate > 0) != (tc.minutes > 0) || len(trend.samples) > maxSamples {
 			t.Errorf("%s: full in %v at %d bytes a second, want %d minutes", name, in, rate, tc.minutes)
 		}
@@ -47,7 +47,7 @@ func TestSpaceForLessThanAFileIsNoRoom(t *testing.T) {
 	for at := time.Duration(0); at <= 3*time.Minute; at += SampleInterval {
 		trend.Add(100*kib*int64(at.Seconds()), 0)
 	}
-	in, _ := trend.Forecast(Policy{},
+	in, _ := trend.ForecastDiskFull(Policy{},
 		DiskUsage{Free: 900 * mib, Preallocated: 100 * mib, LogLength: 924 * mib, FileSize: 1024 * mib})
 	if in != 18*time.Minute {
 		t.Errorf("the disk is full in %v, want 18 minutes", in)
@@ -65,7 +65,7 @@ func TestForecastDoesNotCountOnFilesThatWaitForTheArchive(t *testing.T) {
 		fills  bool
 	}{{"", false}, {ReasonArchiveLacks, false}, {ReasonArchiveLacks, true}, {ReasonArchiveLacks, true}, {"", false}} {
 		trend.RecordHold(step.reason)
-		_, rate := trend.Forecast(Policy{MaxSize: 512 * mib},
+		_, rate := trend.ForecastDiskFull(Policy{MaxSize: 512 * mib},
 			DiskUsage{Free: 512 * mib, LogLength: 512 * mib, FileSize: 64 * mib})
 		if rate > 0 != step.fills {
 			t.Errorf("step %d: the disk fills at %d", i, rate)

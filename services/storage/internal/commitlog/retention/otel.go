@@ -11,17 +11,17 @@ import (
 	"github.com/tandemlog/tandem/pkg/instrument"
 )
 
-func byCause(cause string) metric.AddOption {
+func causeAttribute(cause string) metric.AddOption {
 	return metric.WithAttributes(attribute.String("cause", cause))
 }
 
 // instrument makes the instruments of this package.
 func (c *Cleaner) instrument(m metric.Meter) error {
 	set := instrument.New(m)
-	c.removedCounter = set.Counter("storage.retention.removed", "By",
+	c.removedBytesCounter = set.Counter("storage.retention.removed", "By",
 		"Bytes of the log that retention has removed, by cause: age, size, disk.")
 	for _, cause := range []string{ByAge, BySize, ByDisk} { // an alert on the increase sees the first removal too
-		c.removedCounter.Add(context.Background(), 0, byCause(cause))
+		c.removedBytesCounter.Add(context.Background(), 0, causeAttribute(cause))
 	}
 	set.Gauge("storage.retention.held", "By", "Bytes of the log that are due for removal and stay; Status says why.",
 		func() int64 { return c.State().HeldBytes })

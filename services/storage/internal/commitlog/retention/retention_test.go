@@ -16,8 +16,8 @@ import (
 )
 
 func TestDecide(t *testing.T) {
-	age, size, force := Policy{MaxAge: time.Hour}, Policy{MaxSize: 450}, Policy{ForcePercent: 85}
-	night := Policy{MaxAge: time.Hour, DeleteHours: []int{4}, AnyHourPercent: 75}
+	age, size, force := Policy{MaxAge: time.Hour}, Policy{MaxSize: 450}, Policy{ForceDiskPercent: 85}
+	night := Policy{MaxAge: time.Hour, DeleteHours: []int{4}, AnyHourDiskPercent: 75}
 	type f = *Facts
 	same := func(f) {}
 	for name, tc := range map[string]struct {
@@ -25,31 +25,31 @@ func TestDecide(t *testing.T) {
 		change func(f)
 		want   Decision
 	}{
-		"off, disk full":  {Policy{}, func(f f) { f.DiskFree = 0 }, Decision{NewFirst: 100}},
-		"age":             {age, same, Decision{NewFirst: 400, Cause: ByAge}},
-		"age, disk full":  {age, func(f f) { f.DiskFree, f.ExpiredEnd = 0, 0 }, Decision{NewFirst: 100}},
-		"last file":       {age, func(f f) { f.ExpiredEnd, f.End = 1000, 1000 }, Decision{NewFirst: 900, Cause: ByAge}},
-		"other hour":      {night, same, Decision{NewFirst: 100}},
-		"the hour":        {night, func(f f) { f.Hour = 4 }, Decision{NewFirst: 400, Cause: ByAge}},
-		"any hour":        {night, func(f f) { f.DiskUsed, f.DiskFree = 7600, 2400 }, Decision{NewFirst: 400, Cause: ByAge}},
-		"size":            {size, same, Decision{NewFirst: 600, Cause: BySize}},
-		"a byte more":     {size, func(f f) { f.End++ }, Decision{NewFirst: 700, Cause: BySize}},
-		"at the ratio":    {force, func(f f) { f.DiskUsed, f.DiskFree = 8500, 1500 }, Decision{NewFirst: 100}},
-		"above it":        {force, func(f f) { f.DiskUsed, f.DiskFree = 8800, 1200 }, Decision{NewFirst: 400, Cause: ByDisk}},
-		"unknown disk":    {force, func(f f) { f.DiskUsed, f.DiskFree = 0, 0 }, Decision{NewFirst: 100}},
-		"not dispatched":  {size, func(f f) { f.Dispatched, f.DiskFree = 200, 0 }, Decision{100, "", 500, ReasonNotDispatched, ""}},
+		"off, disk full":  {Policy{}, func(f f) { f.DiskFree = 0 }, Decision{NewFirstOffset: 100}},
+		"age":             {age, same, Decision{NewFirstOffset: 400, Cause: ByAge}},
+		"age, disk full":  {age, func(f f) { f.DiskFree, f.ExpiredEnd = 0, 0 }, Decision{NewFirstOffset: 100}},
+		"last file":       {age, func(f f) { f.ExpiredEnd, f.End = 1000, 1000 }, Decision{NewFirstOffset: 900, Cause: ByAge}},
+		"other hour":      {night, same, Decision{NewFirstOffset: 100}},
+		"the hour":        {night, func(f f) { f.Hour = 4 }, Decision{NewFirstOffset: 400, Cause: ByAge}},
+		"any hour":        {night, func(f f) { f.DiskUsed, f.DiskFree = 7600, 2400 }, Decision{NewFirstOffset: 400, Cause: ByAge}},
+		"size":            {size, same, Decision{NewFirstOffset: 600, Cause: BySize}},
+		"a byte more":     {size, func(f f) { f.End++ }, Decision{NewFirstOffset: 700, Cause: BySize}},
+		"at the ratio":    {force, func(f f) { f.DiskUsed, f.DiskFree = 8500, 1500 }, Decision{NewFirstOffset: 100}},
+		"above it":        {force, func(f f) { f.DiskUsed, f.DiskFree = 8800, 1200 }, Decision{NewFirstOffset: 400, Cause: ByDisk}},
+		"unknown disk":    {force, func(f f) { f.DiskUsed, f.DiskFree = 0, 0 }, Decision{NewFirstOffset: 100}},
+		"not dispatched":  {size, func(f f) { f.DispatchedEnd, f.DiskFree = 200, 0 }, Decision{100, "", 500, ReasonNotDispatched, ""}},
 		"peer":            {size, func(f f) { f.PeerNeedsFrom = 250 }, Decision{200, BySize, 400, ReasonPeerLacks, ""}},
 		"peer, ratio":     {force, func(f f) { f.PeerNeedsFrom, f.DiskUsed, f.DiskFree = 150, 8800, 1200 }, Decision{100, "", 300, ReasonPeerLacks, ""}},
 		"peer, disk full": {size, func(f f) { f.PeerNeedsFrom, f.DiskFree = 150, 50 }, Decision{300, ByDisk, 300, ReasonPeerLacks, ReasonPeerLacks}},
 		"archive":         {size, func(f f) { f.ArchiveNeedsFrom = 250 }, Decision{200, BySize, 400, ReasonArchiveLacks, ""}},
 		"archive, ratio":  {force, func(f f) { f.ArchiveNeedsFrom, f.DiskUsed, f.DiskFree = 150, 8800, 1200 }, Decision{100, "", 300, ReasonArchiveLacks, ""}},
 		"archive, full":   {size, func(f f) { f.ArchiveNeedsFrom, f.DiskFree = 150, 50 }, Decision{300, ByDisk, 300, ReasonArchiveLacks, ReasonArchiveLacks}},
-		"waiting":         {age, func(f f) { f.FirstWaiting, f.DiskFree = 150, 0 }, Decision{100, "", 300, ReasonMessagesWait, ""}},
-		"waiting, forced": {force, func(f f) { f.FirstWaiting, f.DiskFree = 150, 0 }, Decision{300, ByDisk, 0, "", ReasonMessagesWait}},
+		"waiting":         {age, func(f f) { f.FirstUndelivered, f.DiskFree = 150, 0 }, Decision{100, "", 300, ReasonMessagesWait, ""}},
+		"waiting, forced": {force, func(f f) { f.FirstUndelivered, f.DiskFree = 150, 0 }, Decision{300, ByDisk, 0, "", ReasonMessagesWait}},
 	} {
 		facts := Facts{
-			First: 100, End: 1050, FileSize: 100, ExpiredEnd: 400, Hour: 12, DiskUsed: 1000, DiskFree: 9000,
-			Dispatched: 1050, PeerNeedsFrom: None, FirstWaiting: None, ArchiveNeedsFrom: None,
+			FirstOffset: 100, End: 1050, FileSize: 100, ExpiredEnd: 400, Hour: 12, DiskUsed: 1000, DiskFree: 9000,
+			DispatchedEnd: 1050, PeerNeedsFrom: None, FirstUndelivered: None, ArchiveNeedsFrom: None,
 		}
 		tc.change(&facts)
 		if got := Decide(tc.policy, facts); got != tc.want {
@@ -129,7 +129,7 @@ func TestAFileIsAsOldAsItsLastMessage(t *testing.T) {
 }
 
 func TestSpaceThatIsReleasedLateCostsNoMoreFiles(t *testing.T) {
-	inWorld(t, Policy{ForcePercent: 85}, func(t *testing.T, w *world) {
+	inWorld(t, Policy{ForceDiskPercent: 85}, func(t *testing.T, w *world) {
 		w.used = 8600
 		w.after(t, 0, 100, "")
 		w.after(t, releaseTime-1, 100, "")

@@ -39,43 +39,43 @@ type Policy struct {
 	MaxAge time.Duration
 	// DeleteHours are the local hours of the day in which expired files are removed. Empty means all hours.
 	DeleteHours []int
-	// AnyHourPercent is the disk usage in percent above which expired files are removed in any hour.
-	AnyHourPercent int
-	// ForcePercent is the disk usage in percent above which even unexpired files are removed.
-	ForcePercent int
+	// AnyHourDiskPercent is the disk usage in percent above which expired files are removed in any hour.
+	AnyHourDiskPercent int
+	// ForceDiskPercent is the disk usage in percent above which even unexpired files are removed.
+	ForceDiskPercent int
 	// MaxSize bounds the log, bytes. Below MinFiles it removes nothing.
 	MaxSize int64
 }
 
 // Enabled reports whether a file can ever be due.
-func (p Policy) Enabled() bool { return p.MaxAge > 0 || p.MaxSize > 0 || p.ForcePercent > 0 }
+func (p Policy) Enabled() bool { return p.MaxAge > 0 || p.MaxSize > 0 || p.ForceDiskPercent > 0 }
 
 // Facts are the inputs of Decide. Offsets and sizes are in bytes.
 type Facts struct {
-	First, End, FileSize int64
+	FirstOffset, End, FileSize int64
 	// ExpiredEnd is the end of the files that are older than Policy.MaxAge.
 	ExpiredEnd int64
-	// UnconfirmedAgeBytes is the size of the last of these files, whose age no second clock confirms. ClockAhead is by
+	// UnconfirmedAgeBytes is the size of the last of these files, whose age no second clock confirms. ClockAheadOfPeer is by
 	// how much this node's clock is ahead of that clock; 0: not known.
 	UnconfirmedAgeBytes int64
-	ClockAhead          time.Duration
+	ClockAheadOfPeer    time.Duration
 	Hour                int
 	// DiskUsed and DiskFree are the space of the disk; both 0: not known.
 	DiskUsed, DiskFree int64
-	// Dispatched is the offset up to which the log is durable and in the indexes.
-	Dispatched int64
-	// PeerNeedsFrom is the first offset that an in-sync peer lacks. FirstWaiting is the offset of the first undelivered
+	// DispatchedEnd is the offset up to which the log is durable and in the indexes.
+	DispatchedEnd int64
+	// PeerNeedsFrom is the first offset that an in-sync peer lacks. FirstUndelivered is the offset of the first undelivered
 	// message. Both may be None.
-	PeerNeedsFrom, FirstWaiting int64
+	PeerNeedsFrom, FirstUndelivered int64
 	// ArchiveNeedsFrom is the first offset that the archive lacks, or None.
 	ArchiveNeedsFrom int64
 }
 
 // Decision says what to remove.
 type Decision struct {
-	// NewFirst is the log's new first offset. Cause is the first of ByAge, BySize and ByDisk that asks for as much.
-	NewFirst int64
-	Cause    string
+	// NewFirstOffset is the log's new first offset. Cause is the first of ByAge, BySize and ByDisk that asks for as much.
+	NewFirstOffset int64
+	Cause          string
 	// HeldBytes is the size of the files that are also due, but stay for HoldReason.
 	HeldBytes  int64
 	HoldReason string
@@ -85,44 +85,44 @@ type Decision struct {
 
 // Decide applies the policy. The file with the last message always stays.
 func Decide(p Policy, f Facts) Decision {
-	room := f.First // the files below this offset must be removed, or the disk is full
+	room := f.FirstOffset // the files below this offset must be removed, or the disk is full
 	if f.DiskUsed+f.DiskFree > 0 {
 		room = f.firstAfterFreeing(spareFiles*f.FileSize - f.DiskFree)
 	}
 	age, size, disk := p.dueOffsets(f, room)
 	due := min(max(age, size, disk), f.fileStart(f.End-1))
-	d := Decision{NewFirst: due}
-	if agreed := max(f.fileStart(f.ExpiredEnd-f.UnconfirmedAgeBytes), size, disk, room); f.ClockAhead > 0 {
-		d.hold(agreed, ReasonClocksDiffer)
+	d := Decision{NewFirstOffset: due}
+	if agreed := max(f.fileStart(f.ExpiredEnd-f.UnconfirmedAgeBytes), size, disk, room); f.ClockAheadOfPeer > 0 {
+		d.keepFrom(agreed, ReasonClocksDiffer)
 	} else { // Nothing is wrong: the files are due when the upstream has removed them.
 		due = min(due, agreed)
-		d.NewFirst = due
+		d.NewFirstOffset = due
 	}
-	peer, waiting, archive := f.fileStart(f.PeerNeedsFrom), f.fileStart(f.FirstWaiting), f.fileStart(f.ArchiveNeedsFrom)
-	if p.ForcePercent > 0 {
-		d.hold(max(waiting, room), ReasonMessagesWait)
+	peer, waiting, archive := f.fileStart(f.PeerNeedsFrom), f.fileStart(f.FirstUndelivered), f.fileStart(f.ArchiveNeedsFrom)
+	if p.ForceDiskPercent > 0 {
+		d.keepFrom(max(waiting, room), ReasonMessagesWait)
 	} else {
-		d.hold(waiting, ReasonMessagesWait)
+		d.keepFrom(waiting, ReasonMessagesWait)
 	}
-	d.hold(max(archive, room), ReasonArchiveLacks)
-	d.hold(max(peer, room), ReasonPeerLacks)
-	d.hold(f.fileStart(f.Dispatched-1), ReasonNotDispatched)
+	d.keepFrom(max(archive, room), ReasonArchiveLacks)
+	d.keepFrom(max(peer, room), ReasonPeerLacks)
+	d.keepFrom(f.fileStart(f.DispatchedEnd-1), ReasonNotDispatched)
 	if d.HoldReason == "" && p.MaxSize > 0 && p.MaxSize < MinFiles*f.FileSize {
 		d.HoldReason = ReasonSizeTooSmall
-		due = max(due, min(f.firstAfterFreeing(f.End-f.First-p.MaxSize), f.fileStart(f.End-1)))
+		due = max(due, min(f.firstAfterFreeing(f.End-f.FirstOffset-p.MaxSize), f.fileStart(f.End-1)))
 	}
-	d.HeldBytes = due - d.NewFirst
+	d.HeldBytes = due - d.NewFirstOffset
 	switch {
-	case d.NewFirst == f.First:
-	case d.NewFirst > waiting:
+	case d.NewFirstOffset == f.FirstOffset:
+	case d.NewFirstOffset > waiting:
 		d.Cause, d.OverriddenHold = ByDisk, ReasonMessagesWait
-	case d.NewFirst > archive:
+	case d.NewFirstOffset > archive:
 		d.Cause, d.OverriddenHold = ByDisk, ReasonArchiveLacks
-	case d.NewFirst > peer:
+	case d.NewFirstOffset > peer:
 		d.Cause, d.OverriddenHold = ByDisk, ReasonPeerLacks
-	case d.NewFirst <= age:
+	case d.NewFirstOffset <= age:
 		d.Cause = ByAge
-	case d.NewFirst <= size:
+	case d.NewFirstOffset <= size:
 		d.Cause = BySize
 	default:
 		d.Cause = ByDisk
@@ -132,33 +132,35 @@ func Decide(p Policy, f Facts) Decision {
 
 // dueOffsets returns the first offset that each rule asks for.
 func (p Policy) dueOffsets(f Facts, room int64) (age, size, disk int64) {
-	age, size, disk = f.First, f.First, f.First
+	age, size, disk = f.FirstOffset, f.FirstOffset, f.FirstOffset
 	if p.MaxSize >= MinFiles*f.FileSize {
-		size = f.firstAfterFreeing(f.End - f.First - p.MaxSize)
+		size = f.firstAfterFreeing(f.End - f.FirstOffset - p.MaxSize)
 	}
-	if p.ForcePercent > 0 {
-		disk = max(f.firstAfterFreeing(f.bytesAbove(p.ForcePercent)), room)
+	if p.ForceDiskPercent > 0 {
+		disk = max(f.firstAfterFreeing(f.usedBytesAbovePercent(p.ForceDiskPercent)), room)
 	}
-	short := max(room, disk) > f.First || p.AnyHourPercent > 0 && f.bytesAbove(p.AnyHourPercent) > 0
+	short := max(room, disk) > f.FirstOffset || p.AnyHourDiskPercent > 0 && f.usedBytesAbovePercent(p.AnyHourDiskPercent) > 0
 	if p.MaxAge > 0 && (short || len(p.DeleteHours) == 0 || slices.Contains(p.DeleteHours, f.Hour)) {
 		age = f.fileStart(f.ExpiredEnd)
 	}
 	return age, size, disk
 }
 
-func (d *Decision) hold(from int64, reason string) {
-	if from < d.NewFirst {
-		d.NewFirst, d.HoldReason = from, reason
+func (d *Decision) keepFrom(from int64, reason string) {
+	if from < d.NewFirstOffset {
+		d.NewFirstOffset, d.HoldReason = from, reason
 	}
 }
 
 // fileStart returns the start of the file that holds offset, at least First.
-func (f Facts) fileStart(offset int64) int64 { return max(offset-offset%f.FileSize, f.First) }
+func (f Facts) fileStart(offset int64) int64 { return max(offset-offset%f.FileSize, f.FirstOffset) }
 
 // firstAfterFreeing returns the first offset after the removal of at least n bytes.
-func (f Facts) firstAfterFreeing(n int64) int64 { return f.fileStart(f.First + n + f.FileSize - 1) }
+func (f Facts) firstAfterFreeing(n int64) int64 {
+	return f.fileStart(f.FirstOffset + n + f.FileSize - 1)
+}
 
-// bytesAbove returns by how many bytes the use of the disk exceeds percent.
-func (f Facts) bytesAbove(percent int) int64 {
+// usedBytesAbovePercent returns by how many bytes the use of the disk exceeds percent.
+func (f Facts) usedBytesAbovePercent(percent int) int64 {
 	return f.DiskUsed - (f.DiskUsed/100+f.DiskFree/100)*int64(percent)
 }

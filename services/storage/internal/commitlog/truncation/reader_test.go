@@ -103,7 +103,7 @@ func TestRecords(t *testing.T) {
 				t.Errorf("got  %q\nwant %q", v.said, tc.want)
 			}
 			all, err := r.List()
-			if err != nil || len(all) != 1 || all[0].From != tc.from || all[0].To != tc.to || all[0].Epoch != 3 {
+			if err != nil || len(all) != 1 || all[0].From != tc.from || all[0].To != tc.to || all[0].TruncatingEpoch != 3 {
 				t.Errorf("list %+v, %v", all, err)
 			}
 		})
@@ -159,7 +159,7 @@ func TestTheSameRangeAgain(t *testing.T) {
 	}
 	r := truncation.NewReader(fs, "root")
 	all, err := r.List()
-	if err != nil || len(all) != 2 || all[0].Name != id || all[1].Name != id+"-2" || all[1].To != at[2] || all[1].Epoch != 7 {
+	if err != nil || len(all) != 2 || all[0].Name != id || all[1].Name != id+"-2" || all[1].To != at[2] || all[1].TruncatingEpoch != 7 {
 		t.Errorf("%+v, %v", all, err)
 	}
 	for name, want := range map[string]int{id: 2, id + "-2": 1} {

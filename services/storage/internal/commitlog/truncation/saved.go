@@ -26,11 +26,11 @@ const (
 // SavedRange is a truncated range of a log, saved in rollback/<Name> in files that are named by their first offset. If
 // the same epoch truncates the same range again, the name gets the suffix -2, then -3.
 type SavedRange struct {
-	Name  string
-	From  int64
-	To    int64
-	Epoch int64 // the epoch of the master that caused the truncation
-	Bytes int64 // the size on disk
+	Name            string
+	From            int64
+	To              int64
+	TruncatingEpoch int64 // the epoch of the master that caused the truncation
+	Bytes           int64 // the size on disk
 	// Complete says that all bytes are saved. A crash before the truncation leaves only a part, and the log intact.
 	Complete bool
 
@@ -41,7 +41,7 @@ type SavedRange struct {
 // NewSavedRange chooses an unused name for the range [from, to), because an old copy of a disk can bring back a range
 // that was truncated before. It reuses the folder that an interrupted truncation of this range has left.
 func NewSavedRange(fsys vfs.FS, root string, q *mappedfile.Queue, from, to, epoch int64) (SavedRange, error) {
-	k := SavedRange{From: from, To: to, Epoch: epoch, Bytes: to - from, Complete: true}
+	k := SavedRange{From: from, To: to, TruncatingEpoch: epoch, Bytes: to - from, Complete: true}
 	base := fmt.Sprintf("%d-%d-%d", from, to, epoch)
 	for try := 1; from < to; try++ {
 		k.Name = base
@@ -53,7 +53,7 @@ func NewSavedRange(fsys vfs.FS, root string, q *mappedfile.Queue, from, to, epoc
 			return k, nil
 		}
 		if err == nil && info.Dir {
-			k.hasPartialCopy, err = k.canResume(fsys, root, q)
+			k.hasPartialCopy, err = k.canResumeCopy(fsys, root, q)
 		}
 		if err != nil {
 			return SavedRange{}, fmt.Errorf("name kept range: %w", err)
@@ -75,8 +75,8 @@ func (k *SavedRange) partToCopy(q *mappedfile.Queue) (f *mappedfile.File, from, 
 	return f, k.From - f.Start(), min(k.To, f.End()) - f.Start()
 }
 
-// canResume reports whether the folder of k has only the beginning of what Save copies, and sets k.copiedBytes.
-func (k *SavedRange) canResume(fsys vfs.FS, root string, q *mappedfile.Queue) (bool, error) {
+// canResumeCopy reports whether the folder of k has only the beginning of what Save copies, and sets k.copiedBytes.
+func (k *SavedRange) canResumeCopy(fsys vfs.FS, root string, q *mappedfile.Queue) (bool, error) {
 	infos, err := fsys.ReadDir(k.dir(root))
 	if err != nil || len(infos) == 0 {
 		return err == nil, err
@@ -271,7 +271,7 @@ func parseRangeName(name string) (SavedRange, bool) {
 		}
 		n[i] = v
 	}
-	return SavedRange{Name: name, From: n[0], To: n[1], Epoch: n[2]}, n[0] < n[1] && n[3] > 1
+	return SavedRange{Name: name, From: n[0], To: n[1], TruncatingEpoch: n[2]}, n[0] < n[1] && n[3] > 1
 }
 
 // measure counts the bytes on disk, and finds out whether the files cover the whole range.

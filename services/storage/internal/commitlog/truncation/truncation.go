@@ -14,9 +14,9 @@ import (
 
 // Op is one truncation or reset of a log; offsets in bytes. FORMAT.md has its file.
 type Op struct {
-	To     int64 `json:"to"`    // the new end
-	Reset  bool  `json:"reset"` // nothing before To stays either: To is a multiple of the file size
-	OldEnd int64 `json:"end"`   // the old end
+	NewEnd     int64 `json:"to"`    // the new end
+	EmptiesLog bool  `json:"reset"` // nothing before To stays either: To is a multiple of the file size
+	OldEnd     int64 `json:"end"`   // the old end
 	// RollbackDir is the rollback folder that takes the files from SaveFrom on; empty: they are removed.
 	RollbackDir string `json:"keep,omitempty"`
 	SaveFrom    int64  `json:"keep_from,omitempty"`
@@ -63,23 +63,23 @@ func Apply(fsys vfs.FS, root string, q *mappedfile.Queue, c Op) error {
 			return err
 		}
 	}
-	from := c.To
-	if c.Reset {
+	from := c.NewEnd
+	if c.EmptiesLog {
 		from = 0
 	}
 	err := q.RemoveFrom(from, nil)
 	switch {
 	case err != nil:
-	case !c.Reset:
-		err = q.Truncate(c.To)
-	case c.To > 0:
+	case !c.EmptiesLog:
+		err = q.Truncate(c.NewEnd)
+	case c.NewEnd > 0:
 		// An empty file says where the log begins.
-		if _, err = q.Create(c.To, nil); errors.Is(err, vfs.ErrNoSpace) {
-			_, err = q.CreateSparse(c.To)
+		if _, err = q.Create(c.NewEnd, nil); errors.Is(err, vfs.ErrNoSpace) {
+			_, err = q.CreateSparse(c.NewEnd)
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("truncate log at %d: %w", c.To, err)
+		return fmt.Errorf("truncate log at %d: %w", c.NewEnd, err)
 	}
 	return nil
 }

@@ -239,7 +239,7 @@ func (s *Set) applyStarts() error {
 		if err != nil || q.mayBeForeign() || q.min != q.next || q.next >= e.Min {
 			continue // an error means that there can be no such queue here
 		}
-		if err := errors.Join(q.spill(), q.files.Clear()); err != nil {
+		if err := errors.Join(q.spill(), q.files.RemoveFiles()); err != nil {
 			return fmt.Errorf("start queue %s/%d: %w", q.topic, q.id, err)
 		}
 		q.initBounds(e.Min, e.Min)

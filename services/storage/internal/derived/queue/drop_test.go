@@ -15,7 +15,7 @@ func TestAnEmptiedLightQueueHasAStart(t *testing.T) {
 	for _, first := range []int64{1000, 0} {
 		fsys := newFS(t)
 		s := open(t, fsys, Options{FileSize: 100})
-		testkit.Must(t, s.Append([]byte("%LMQ%a"), 0, 0, Unit{Offset: 100, Size: 100}))
+		testkit.Must(t, s.Append([]byte("%LMQ%a"), 0, 0, Unit{LogOffset: 100, Size: 100}))
 		testkit.Must(t, s.Close())
 		s = open(t, fsys, Options{Clean: true})
 		_, err := s.Resume(first, 2000)
@@ -63,7 +63,7 @@ func TestLaterStartsAreThoseAfterADrop(t *testing.T) {
 	testkit.Must(t, err)
 	next := map[string]int64{}
 	for i, topic := range []string{"emptied", "both", "middle", "both", "both", "new"} {
-		testkit.Must(t, s.Append([]byte(topic), 0, next[topic], Unit{Offset: int64(100 * i), Size: 100}))
+		testkit.Must(t, s.Append([]byte(topic), 0, next[topic], Unit{LogOffset: int64(100 * i), Size: 100}))
 		next[topic]++
 	}
 	testkit.Must(t, s.Commit(600, 0))

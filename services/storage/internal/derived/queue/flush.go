@@ -153,13 +153,13 @@ func (s *Set) summarize() *summary.Summary {
 func (s *Set) takeDirty() pendingSyncs {
 	var w pendingSyncs
 	for _, q := range s.dirty {
-		w.files = append(w.files, fileSync{q, q.files.Range, q.unsynced * UnitSize, max(q.written-1, q.unsynced) * UnitSize})
+		w.files = append(w.files, fileSync{q, q.files.ActiveRange, q.unsynced * UnitSize, max(q.written-1, q.unsynced) * UnitSize})
 		q.dirty = false
 	}
 	s.dirty = s.dirty[:0]
 	seen := map[string]bool{}
 	for _, q := range s.all() {
-		if files := q.files.Range; q.files.WasUnpacked {
+		if files := q.files.ActiveRange; q.files.WasUnpacked {
 			w.files, q.files.WasUnpacked = append(w.files, fileSync{q, files, files.Lo, files.Hi}), false
 		}
 		if !q.files.DirChanged {

@@ -20,8 +20,8 @@ func (q *Queue) mayBeForeign() bool { return q.foreign || !q.known && q.files.Ha
 // them.
 func (q *Queue) rangeOnDisk() (lo, hi int64, err error) {
 	q.files.SelectLastRange()
-	lo = q.files.Range.Lo / UnitSize
-	for at := q.files.Range.Hi / UnitSize; at > lo; {
+	lo = q.files.ActiveRange.Lo / UnitSize
+	for at := q.files.ActiveRange.Hi / UnitSize; at > lo; {
 		from := at - q.set.fileSize/UnitSize
 		good, err := q.firstInvalid(from, at)
 		if err != nil || good > from {
@@ -72,7 +72,7 @@ func (q *Queue) classify() error {
 			return err
 		}
 		if zeros && hi == 0 {
-			return q.files.Clear()
+			return q.files.RemoveFiles()
 		}
 		q.foreign = !zeros // Unknown bytes count as another program's.
 	}
@@ -122,7 +122,7 @@ func (q *Queue) mergeWithDisk(at int64, b []byte) ([]byte, error) {
 		}
 		for ; len(there) > 0; i += UnitSize {
 			old, u := queuefile.DecodeUnit(there), queuefile.DecodeUnit(b[i:])
-			if old != u && (old.Matches(u) || u.Blank() && old.Valid() && IsLight(q.topic)) {
+			if old != u && (old.EqualIgnoringExt(u) || u.Blank() && old.Valid() && IsLight(q.topic)) {
 				if &out[0] == &b[0] {
 					out = append([]byte(nil), b...)
 				}
@@ -184,10 +184,10 @@ func (q *Queue) truncateForeign(offset int64) error {
 	switch {
 	case err != nil || at == hi:
 	case at == 0:
-		err = q.files.Clear()
+		err = q.files.RemoveFiles()
 	default:
 		if _, err = q.files.Truncate(at * UnitSize); err == nil {
-			err = q.files.Sync(q.files.Range, at*UnitSize, at*UnitSize)
+			err = q.files.Sync(q.files.ActiveRange, at*UnitSize, at*UnitSize)
 		}
 	}
 	if err != nil || !q.foreign {

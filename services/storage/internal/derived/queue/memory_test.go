@@ -28,7 +28,7 @@ func checkUnits(t *testing.T, q *Queue, n int64) {
 		t.Errorf("%d units, want %d", len(units), n)
 	}
 	for i, u := range units {
-		if u != (Unit{Offset: 100 * int64(i), Size: 100, TagsCode: 0}) {
+		if u != (Unit{LogOffset: 100 * int64(i), Size: 100, TagsCode: 0}) {
 			t.Errorf("unit %d is %v", i, u)
 		}
 	}

@@ -96,7 +96,7 @@ func (s *Set) load(u *summary.Summary) error {
 				s.o.Log.Warn("queue file was short", slog.String("topic", q.topic), slog.Int("queue", int(q.id)),
 					slog.Int64("start", f.Start), slog.Int64("size", f.Size))
 			}
-			q.files.AddFound(f.Start, f.Size)
+			q.files.AddFoundFile(f.Start, f.Size)
 		}
 	}
 	if err := s.openPackedFile(u); err != nil {
@@ -184,7 +184,7 @@ func (q *Queue) cacheEnds() (err error) {
 	}
 	u, err := q.unit(q.min)
 	if err == nil && !u.Blank() {
-		q.front = u.Offset
+		q.front = u.LogOffset
 	}
 	return err
 }
@@ -211,12 +211,12 @@ func (q *Queue) restore(e summary.Extent) (bool, error) {
 		if err := q.files.Prefetch((e.Max-1)*UnitSize, e.Max*UnitSize); err != nil {
 			return false, err
 		}
-		end, err := q.endBefore(min(e.Max, q.files.Range.Hi/UnitSize))
+		end, err := q.endBefore(min(e.Max, q.files.ActiveRange.Hi/UnitSize))
 		q.endAt(end)
 		return true, err
 	}
 	held := false
-	for _, r := range q.files.FoundRanges {
+	for _, r := range q.files.RangesFoundAtOpen {
 		held = held || (e.Min*UnitSize >= r.Lo && e.Min*UnitSize < r.Hi)
 	}
 	if !held { // Its first files are gone, so it counts as empty.
@@ -225,7 +225,7 @@ func (q *Queue) restore(e summary.Extent) (bool, error) {
 	if err := q.files.KeepOnlyRangeAt(q.files.FileStart(e.Min * UnitSize)); err != nil {
 		return false, err
 	}
-	at := min(e.Max, q.files.Range.Hi/UnitSize)
+	at := min(e.Max, q.files.ActiveRange.Hi/UnitSize)
 	from := at - 1
 	if !q.set.o.Clean || at < e.Max {
 		from = max(e.Min, q.files.FileStart((at-1)*UnitSize)/UnitSize)

@@ -27,7 +27,7 @@ func TestTheFileOfAnIdleQueueIsOpenedOnce(t *testing.T) {
 	name := filepath.Join(s.dir, "T", "300", "00000000000000000000")
 	f, err := fsys.OpenFile(name, os.O_RDWR, 0)
 	testkit.Must(t, err)
-	_, err = f.WriteAt(queuefile.AppendUnit(nil, Unit{Offset: end, Size: 100}), UnitSize)
+	_, err = f.WriteAt(queuefile.AppendUnit(nil, Unit{LogOffset: end, Size: 100}), UnitSize)
 	testkit.Must(t, err)
 	testkit.Must(t, f.Close())
 

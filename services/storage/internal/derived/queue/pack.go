@@ -93,7 +93,7 @@ func (s *Set) packAndUnpack() error {
 	for i, q := range gone {
 		s.writing.Lock()
 		if q.isPackable() && q.max == entries[i].To {
-			err = errors.Join(err, q.files.Pack(entries[i]))
+			err = errors.Join(err, q.files.SwitchToPacked(entries[i]))
 		}
 		s.writing.Unlock()
 	}
@@ -119,10 +119,10 @@ func (s *Set) planTidy(verdicts map[string]topicStatus) (gone []*Queue, items []
 		switch {
 		case work >= tidyBytes || !known:
 		case shelved != nil && !deleted:
-			back, work = append(back, q), work+shelved.Size()+queueCost
+			back, work = append(back, q), work+shelved.PackedSize()+queueCost
 		case shelved == nil && deleted && idle && q.isPackable():
-			item := queuefile.QueueToPack{UnitRange: q.extent(q.files.Range.Lo / UnitSize), Read: q.readBytes}
-			gone, items, work = append(gone, q), append(items, item), work+item.Size()+queueCost
+			item := queuefile.QueueToPack{UnitRange: q.extent(q.files.ActiveRange.Lo / UnitSize), Read: q.readBytes}
+			gone, items, work = append(gone, q), append(items, item), work+item.PackedSize()+queueCost
 		}
 	}
 	return gone, items, back
@@ -131,7 +131,7 @@ func (s *Set) planTidy(verdicts map[string]topicStatus) (gone []*Queue, items []
 // isPackable reports whether the queue is the dispatcher's, is not too long for the packed file, and is on disk as the
 // summary has it. s.flushing and s.writing are held.
 func (q *Queue) isPackable() bool {
-	own := q.known && !q.foreign && !q.existedAtOpen && !IsLight(q.topic) && len(q.files.FoundRanges) == 0
+	own := q.known && !q.foreign && !q.existedAtOpen && !IsLight(q.topic) && len(q.files.RangesFoundAtOpen) == 0
 	saved := !q.dirty && len(q.chunk) == 0 && q.next == q.max && q.visibleEnd <= q.set.saved
 	return own && saved && q.rebuildable() && q.files.HasFileAt((q.max-1)*UnitSize) && q.max-q.min <= maxPackedUnits
 }
@@ -187,7 +187,7 @@ func (s *Set) packedQueues() (
 		if e := q.files.Packed(); e != nil {
 			item := queuefile.QueueToPack{UnitRange: e.UnitRange, Read: e.ReadAt}
 			item.From = min(q.extent(e.From).From, e.To-1)
-			queues, entries, items, size = append(queues, q), append(entries, e), append(items, item), size+item.Size()
+			queues, entries, items, size = append(queues, q), append(entries, e), append(items, item), size+item.PackedSize()
 		}
 	}
 	return queues, entries, items, size

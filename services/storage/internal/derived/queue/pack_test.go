@@ -106,7 +106,7 @@ func TestAShelvedQueueFollowsRetention(t *testing.T) {
 		}
 		gather(t, r.Set, 12, 13)
 		r.tick(1)
-		if units := all(t, r.Lookup("T", 0)); int64(len(units)) != 13-first || units[0].Offset != 100*first {
+		if units := all(t, r.Lookup("T", 0)); int64(len(units)) != 13-first || units[0].LogOffset != 100*first {
 			t.Errorf("log from %d on: %v", first, units)
 		}
 	}
@@ -122,7 +122,7 @@ func TestTheShelfShrinksWithTheLog(t *testing.T) {
 	r.tick(2)
 	testkit.Must(t, s.DropBefore(func() int64 { return 100 * (n - 2) }))
 	r.tick(1)
-	want := []Unit{{Offset: 100 * (n - 2), Size: 100}, {Offset: 100 * (n - 1), Size: 100}}
+	want := []Unit{{LogOffset: 100 * (n - 2), Size: 100}, {LogOffset: 100 * (n - 1), Size: 100}}
 	size, got := len(testkit.ReadFile(t, fsys, "/s/"+queuefile.PackedFileName)), all(t, s.Lookup("T", 0))
 	if size > 100 ||
 		!slices.Equal(got, want) {

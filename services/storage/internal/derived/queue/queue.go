@@ -202,7 +202,7 @@ func (q *Queue) search(lo, hi, offset int64) (int64, error) {
 		if err != nil {
 			return 0, err
 		}
-		if !u.Valid() || u.Blank() || u.Offset >= offset {
+		if !u.Valid() || u.Blank() || u.LogOffset >= offset {
 			hi = mid
 		} else {
 			lo = at + 1
@@ -213,7 +213,7 @@ func (q *Queue) search(lo, hi, offset int64) (int64, error) {
 
 // endBefore returns the log offset after the last message below the queue offset at; 0 when the files hold none.
 func (q *Queue) endBefore(at int64) (int64, error) {
-	for at--; at >= q.files.Range.Lo/UnitSize && at*UnitSize < q.files.Range.Hi; at-- {
+	for at--; at >= q.files.ActiveRange.Lo/UnitSize && at*UnitSize < q.files.ActiveRange.Hi; at-- {
 		u, err := q.unit(at)
 		if err != nil {
 			return 0, err
@@ -239,11 +239,11 @@ func (q *Queue) firstInvalid(lo, hi int64) (int64, error) {
 			return 0, err
 		}
 		for i, u := range units[:n] {
-			if !u.Valid() || (!u.Blank() && u.Offset <= last) {
+			if !u.Valid() || (!u.Blank() && u.LogOffset <= last) {
 				return lo + int64(i), nil
 			}
 			if !u.Blank() {
-				last = u.Offset
+				last = u.LogOffset
 			}
 		}
 		lo += n

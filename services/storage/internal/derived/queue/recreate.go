@@ -28,7 +28,7 @@ func (q *Queue) setRecreated(offset int64) {
 // the queue in between. In a light queue that proves nothing, as RocketMQ counts the messages that are sent to it apart
 // from those that other topics dispatch to it.
 func (q *Queue) beginsAgain(u Unit) bool {
-	return q.next > 0 && u.Offset >= q.lastEnd && !IsLight(q.topic)
+	return q.next > 0 && u.LogOffset >= q.lastEnd && !IsLight(q.topic)
 }
 
 // recreate removes all units of a queue that begins again at a log offset. The list is saved first: after a crash it

@@ -19,9 +19,9 @@ func (s *Set) Repair(topic []byte, queueID int32, queueOffset int64, u Unit, kee
 	if err := q.spill(); err != nil { // A repair works on the files.
 		return false, fmt.Errorf("mend queue %s/%d: %w", q.topic, q.id, err)
 	}
-	lo := q.files.Range.Lo / UnitSize
+	lo := q.files.ActiveRange.Lo / UnitSize
 	switch {
-	case u.Offset < q.recreated:
+	case u.LogOffset < q.recreated:
 		return false, nil // a message of the deleted topic
 	case q.known && queueOffset > q.next && q.lastEnd > s.first:
 		return false, ErrQueueGap.With("topic", q.topic).With("queue", q.id).With("want", q.next).With("got", queueOffset)
@@ -34,7 +34,7 @@ func (s *Set) Repair(topic []byte, queueID int32, queueOffset int64, u Unit, kee
 		return false, nil // its file has gone
 	}
 	there, err := q.unit(queueOffset)
-	if err != nil || there.Matches(u) {
+	if err != nil || there.EqualIgnoringExt(u) {
 		return false, err
 	}
 	if there.Valid() && !there.Blank() && keep(there) {

@@ -194,7 +194,7 @@ func (s *Set) Gather(topic []byte, queueID int32, queueOffset, offset int64, siz
 	if err != nil {
 		return None, err
 	}
-	return s.gather(q, queueOffset, Unit{Offset: offset, Size: size, TagsCode: tagsCode})
+	return s.gather(q, queueOffset, Unit{LogOffset: offset, Size: size, TagsCode: tagsCode})
 }
 
 func (s *Set) gather(q *Queue, at int64, u Unit) (int64, error) {
@@ -212,11 +212,11 @@ func (s *Set) take(q *Queue, at int64, u Unit) (int64, error) {
 			return None, err
 		}
 	}
-	if u.Offset < q.recreated { // the log is read again, and this is a message of the deleted topic
+	if u.LogOffset < q.recreated { // the log is read again, and this is a message of the deleted topic
 		return None, nil
 	}
 	if at == 0 && q.beginsAgain(u) {
-		if err := s.recreate(q, u.Offset); err != nil {
+		if err := s.recreate(q, u.LogOffset); err != nil {
 			return None, err
 		}
 	}
@@ -242,13 +242,13 @@ func (s *Set) closeGap(q *Queue, at int64, u Unit) (int64, error) {
 		return max(q.lastEnd, s.first), nil
 	}
 	missing := at - q.next
-	if room := (u.Offset - q.lastEnd) / minRecord; missing > max(room, maxFill) {
+	if room := (u.LogOffset - q.lastEnd) / minRecord; missing > max(room, maxFill) {
 		return None, ErrNotQueued.WithField("queueOffset").With("topic", q.topic).With("queue", q.id).
 			With("want", q.next).With("got", at).WithMsg("the queue offset is too far beyond the queue's end")
 	}
 	s.o.Log.Warn("messages missing in the log, blank units fill their places",
 		slog.String("topic", q.topic), slog.Int("queue", int(q.id)), slog.Int64("queue_offset", q.next),
-		slog.Int64("count", missing), slog.Int64("log_from", q.lastEnd), slog.Int64("log_to", u.Offset))
+		slog.Int64("count", missing), slog.Int64("log_from", q.lastEnd), slog.Int64("log_to", u.LogOffset))
 	s.metrics.blanks(missing)
 	for q.next < at {
 		if err := q.put(queuefile.BlankUnit()); err != nil {

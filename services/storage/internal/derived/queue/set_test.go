@@ -98,10 +98,10 @@ func TestFormatExample(t *testing.T) {
 
 func TestUnitsOfTheSpec(t *testing.T) {
 	for want, u := range map[string]Unit{
-		"000000000000040000000090000000000027a807": {Offset: 1024, Size: 144, TagsCode: 2598919},
-		"000000000000040000000090ffffffff80000000": {Offset: 1024, Size: 144, TagsCode: -2147483648},
+		"000000000000040000000090000000000027a807": {LogOffset: 1024, Size: 144, TagsCode: 2598919},
+		"000000000000040000000090ffffffff80000000": {LogOffset: 1024, Size: 144, TagsCode: -2147483648},
 		"00000000000000007fffffff0000000000000000": queuefile.BlankUnit(),
-		"00000000000008000000012c0000018bcfe58f8b": {Offset: 2048, Size: 300, TagsCode: 1700000010123},
+		"00000000000008000000012c0000018bcfe58f8b": {LogOffset: 2048, Size: 300, TagsCode: 1700000010123},
 	} {
 		b := queuefile.AppendUnit(nil, u)
 		if got := hex.EncodeToString(b); got != want || queuefile.DecodeUnit(b) != u {
@@ -113,11 +113,11 @@ func TestUnitsOfTheSpec(t *testing.T) {
 func TestFirstUnitInTheMiddleOfAFile(t *testing.T) {
 	fsys := newFS(t)
 	s := open(t, fsys, Options{})
-	testkit.Must(t, s.Append([]byte("T"), 0, 300_003, Unit{Offset: 1024, Size: 144, TagsCode: 7}))
+	testkit.Must(t, s.Append([]byte("T"), 0, 300_003, Unit{LogOffset: 1024, Size: 144, TagsCode: 7}))
 	testkit.Must(t, s.Flush())
 	name := "/s/consumequeue/T/0/00000000000006000000"
 	b := testkit.ReadFile(t, fsys, name)
-	want := append(slices.Repeat(queuefile.AppendUnit(nil, queuefile.BlankUnit()), 3), queuefile.AppendUnit(nil, Unit{Offset: 1024, Size: 144, TagsCode: 7})...)
+	want := append(slices.Repeat(queuefile.AppendUnit(nil, queuefile.BlankUnit()), 3), queuefile.AppendUnit(nil, Unit{LogOffset: 1024, Size: 144, TagsCode: 7})...)
 	if len(b) != DefaultFileSize || !slices.Equal(b[:80], want) || b[80+11] != 0 {
 		t.Errorf("%d bytes: %x, want %x", len(b), b[:100], want)
 	}
@@ -138,15 +138,15 @@ func TestH8H9_RepeatsAndGaps(t *testing.T) {
 	s := open(t, newFS(t), Options{FileSize: 100})
 	topic := []byte("T")
 	for i := range int64(10) {
-		testkit.Must(t, s.Append(topic, 1, i, Unit{Offset: 100 * i, Size: 100, TagsCode: i}))
+		testkit.Must(t, s.Append(topic, 1, i, Unit{LogOffset: 100 * i, Size: 100, TagsCode: i}))
 	}
-	testkit.Must(t, s.Append(topic, 1, 8, Unit{Offset: 5000, Size: 100, TagsCode: 99}))
-	err := s.Append(topic, 1, 12, Unit{Offset: 5000, Size: 100, TagsCode: 12})
+	testkit.Must(t, s.Append(topic, 1, 8, Unit{LogOffset: 5000, Size: 100, TagsCode: 99}))
+	err := s.Append(topic, 1, 12, Unit{LogOffset: 5000, Size: 100, TagsCode: 12})
 	if !errors.Is(err, ErrQueueGap) || !strings.Contains(err.Error(), "want=10") || !strings.Contains(err.Error(), "got=12") {
 		t.Errorf("gap: %v", err)
 	}
 	for i, u := range all(t, s.Lookup("T", 1)) {
-		if want := (Unit{Offset: 100 * int64(i), Size: 100, TagsCode: int64(i)}); u != want {
+		if want := (Unit{LogOffset: 100 * int64(i), Size: 100, TagsCode: int64(i)}); u != want {
 			t.Errorf("unit %d is %v, want %v", i, u, want)
 		}
 	}
@@ -179,7 +179,7 @@ func TestAGapIsLookedForAndThenFilled(t *testing.T) {
 	}
 	testkit.Must(t, s.Commit(1100, 0))
 	got := all(t, s.Lookup("T", 0))
-	if len(got) != 4 || !got[2].Blank() || got[3].Offset != 1000 {
+	if len(got) != 4 || !got[2].Blank() || got[3].LogOffset != 1000 {
 		t.Errorf("queue %v", got)
 	}
 	if back := gather(1<<40, 2000); back != 1100 {
@@ -224,7 +224,7 @@ func TestWhatNoQueueCanHold(t *testing.T) {
 func TestReadOutside(t *testing.T) {
 	s := open(t, newFS(t), Options{FileSize: 100})
 	for i := int64(7); i < 20; i++ {
-		testkit.Must(t, s.Append([]byte("T"), 0, i, Unit{Offset: 100 * i, Size: 100, TagsCode: 0}))
+		testkit.Must(t, s.Append([]byte("T"), 0, i, Unit{LogOffset: 100 * i, Size: 100, TagsCode: 0}))
 	}
 	q := s.Lookup("T", 0)
 	var dst [50]Unit
@@ -238,7 +238,7 @@ func TestReadOutside(t *testing.T) {
 	if _, err := q.Read(7, dst[:]); !errors.Is(err, ErrClosed) {
 		t.Errorf("read after close: %v", err)
 	}
-	if err := s.Append([]byte("T"), 0, 20, Unit{Offset: 1, Size: 1, TagsCode: 1}); !errors.Is(err, ErrClosed) {
+	if err := s.Append([]byte("T"), 0, 20, Unit{LogOffset: 1, Size: 1, TagsCode: 1}); !errors.Is(err, ErrClosed) {
 		t.Errorf("append after close: %v", err)
 	}
 	if err := q.Grown().Err(); !errors.Is(err, ErrClosed) {
@@ -263,7 +263,7 @@ func TestManyQueuesCostNeitherDiskNorDescriptors(t *testing.T) {
 		}
 	}
 	for _, q := range s.List() {
-		if u := all(t, q); len(u) != 2 || u[1].Offset != 1000 {
+		if u := all(t, q); len(u) != 2 || u[1].LogOffset != 1000 {
 			t.Fatalf("queue %v", u)
 		}
 	}
@@ -300,7 +300,7 @@ func TestReadersWhileQueuesAreWrittenAndTruncated(t *testing.T) {
 						return
 					}
 					for i, u := range dst[:n] {
-						if u.Offset != (at+int64(i))*100 || u.Size != 100 {
+						if u.LogOffset != (at+int64(i))*100 || u.Size != 100 {
 							t.Errorf("unit %d is %v", at+int64(i), u)
 						}
 					}
@@ -418,7 +418,7 @@ func TestAFullDiskTakesBackWhatWasGathered(t *testing.T) {
 	const n = chunkSize/UnitSize + 7
 	fsys := newFS(t)
 	s := open(t, fsys, Options{FileSize: 100})
-	testkit.Must(t, s.Append([]byte("T"), 0, 0, Unit{Offset: 0, Size: 100, TagsCode: 0}))
+	testkit.Must(t, s.Append([]byte("T"), 0, 0, Unit{LogOffset: 0, Size: 100, TagsCode: 0}))
 	for _, kind := range []memfs.Kind{memfs.KindWrite, memfs.KindTruncate, memfs.KindCreate, memfs.KindMkdir} {
 		fsys.SetHook(failing(kind))
 		at := s.Lookup("T", 0).Max()
@@ -439,7 +439,7 @@ func TestAFullDiskTakesBackWhatWasGathered(t *testing.T) {
 		testkit.Must(t, s.Commit(100*(at+n), 0))
 	}
 	for i, u := range all(t, s.Lookup("T", 0)) {
-		if u != (Unit{Offset: 100 * int64(i), Size: 100, TagsCode: 0}) {
+		if u != (Unit{LogOffset: 100 * int64(i), Size: 100, TagsCode: 0}) {
 			t.Errorf("unit %d is %v", i, u)
 		}
 	}

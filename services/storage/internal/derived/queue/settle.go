@@ -151,8 +151,8 @@ func (m *minSearch) run(q *Queue, first int64) error {
 		return nil
 	}
 	u, err := q.unit(m.min)
-	m.front = u.Offset
-	if err == nil && (u.Blank() || u.Offset < first) {
+	m.front = u.LogOffset
+	if err == nil && (u.Blank() || u.LogOffset < first) {
 		m.front = None
 		m.min, err = q.search(m.min, m.max, first)
 	}
@@ -326,7 +326,7 @@ func (q *Queue) forget() {
 func (q *Queue) truncate(at int64) error {
 	if at == 0 {
 		q.forget()
-		return q.files.Clear()
+		return q.files.RemoveFiles()
 	}
 	q.next, q.gapSearchedAt = at, None
 	q.publishBounds(min(q.min, at), at, true)

@@ -37,10 +37,10 @@ type Options struct {
 type Registry struct {
 	opts Options
 
-	mu               sync.Mutex // guards the following fields and each history; never held during a call
-	logicalClock     LogicalTime
-	answersByAddress map[string]probeAnswer
-	calls            map[Caller]*callHistory
+	mu                   sync.Mutex // guards the following fields and each history; never held during a call
+	logicalClock         LogicalTime
+	probeAnswerByAddress map[string]probeAnswer
+	historyByCaller      map[Caller]*callHistory
 }
 
 // callHistory is what is known of the calls of one process.
@@ -48,7 +48,7 @@ type callHistory struct {
 	firstCallSeq  LogicalTime
 	lastCall      time.Time
 	addressProbed bool // The address was probed because of this caller.
-	refusals      int  // how often the caller was refused since it was last admitted
+	refusalCount  int  // how often the caller was refused since it was last admitted
 	remedy        string
 }
 
@@ -60,7 +60,7 @@ type DuplicateReport struct {
 
 // New makes an empty Registry.
 func New(o Options) *Registry {
-	return &Registry{opts: o, answersByAddress: map[string]probeAnswer{}, calls: map[Caller]*callHistory{}}
+	return &Registry{opts: o, probeAnswerByAddress: map[string]probeAnswer{}, historyByCaller: map[Caller]*callHistory{}}
 }
 
 // NextProbeSeq numbers a probe of an address before it is sent. ObserveProbe needs that number.
@@ -75,16 +75,16 @@ func (r *Registry) NextProbeSeq() LogicalTime {
 func (r *Registry) ObserveProbe(address string, asked LogicalTime, h epoch.PeerState, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	last, known := r.answersByAddress[address]
+	last, known := r.probeAnswerByAddress[address]
 	switch class := errdefs.ClassOf(err); {
 	case asked < last.probeSeq:
 	case err == nil:
 		if !known {
-			evictOldest(r.answersByAddress, func(a, b probeAnswer) int { return cmp.Compare(a.probeSeq, b.probeSeq) })
+			evictOldest(r.probeAnswerByAddress, func(a, b probeAnswer) int { return cmp.Compare(a.probeSeq, b.probeSeq) })
 		}
-		r.answersByAddress[address] = probeAnswer{asked, h.NodeID, h.ProcessID}
+		r.probeAnswerByAddress[address] = probeAnswer{asked, h.NodeID, h.ProcessID}
 	case !r.opts.RequireProbeAnswer && (class == errdefs.Unauthenticated || class == errdefs.PermissionDenied):
-		delete(r.answersByAddress, address) // While ACLs are being turned on, calls may pass in one direction only.
+		delete(r.probeAnswerByAddress, address) // While ACLs are being turned on, calls may pass in one direction only.
 	}
 }
 
@@ -100,7 +100,7 @@ func (r *Registry) AddressOf(nodeID int64, among []string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, address := range among {
-		if last, known := r.answersByAddress[address]; known && last.nodeID == nodeID {
+		if last, known := r.probeAnswerByAddress[address]; known && last.nodeID == nodeID {
 			return address
 		}
 	}
@@ -109,12 +109,12 @@ func (r *Registry) AddressOf(nodeID int64, among []string) string {
 
 // recordCall returns the history of a caller. r.mu is held.
 func (r *Registry) recordCall(c Caller) *callHistory {
-	h := r.calls[c]
+	h := r.historyByCaller[c]
 	if h == nil {
-		evictOldest(r.calls, func(a, b *callHistory) int { return a.lastCall.Compare(b.lastCall) })
+		evictOldest(r.historyByCaller, func(a, b *callHistory) int { return a.lastCall.Compare(b.lastCall) })
 		r.logicalClock++
 		h = &callHistory{firstCallSeq: r.logicalClock}
-		r.calls[c] = h
+		r.historyByCaller[c] = h
 	}
 	h.lastCall = time.Now()
 	return h
@@ -124,7 +124,7 @@ func (r *Registry) recordCall(c Caller) *callHistory {
 func (r *Registry) CheckWithoutProbe(c Caller) Verdict {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return judge(c, r.recordCall(c).firstCallSeq, r.answersByAddress[c.Address], r.opts.RequireProbeAnswer)
+	return judge(c, r.recordCall(c).firstCallSeq, r.probeAnswerByAddress[c.Address], r.opts.RequireProbeAnswer)
 }
 
 // Check returns the verdict on a caller. It first probes the address if the caller is new, absent or a duplicate.
@@ -132,9 +132,9 @@ func (r *Registry) Check(ctx context.Context, c Caller, timeout time.Duration) V
 	return r.checkAndProbeIf(ctx, c, timeout, Absent, Duplicate)
 }
 
-// CheckDuplicate is Check for a call that is served even if the caller is Absent. A silent address delays only its
+// CheckAllowingAbsent is Check for a call that is served even if the caller is Absent. A silent address delays only its
 // first call.
-func (r *Registry) CheckDuplicate(ctx context.Context, c Caller, timeout time.Duration) Verdict {
+func (r *Registry) CheckAllowingAbsent(ctx context.Context, c Caller, timeout time.Duration) Verdict {
 	return r.checkAndProbeIf(ctx, c, timeout, Duplicate)
 }
 
@@ -162,13 +162,13 @@ func (r *Registry) needsFirstProbe(c Caller) bool {
 	if r.recordCall(c).addressProbed {
 		return false
 	}
-	for other, h := range r.calls {
+	for other, h := range r.historyByCaller {
 		if other.NodeID == c.NodeID && other.Address == c.Address && other.ProcessID != c.ProcessID &&
 			r.hasCalledRecently(h) {
 			return true
 		}
 	}
-	return !c.Unlisted
+	return !c.AddressUnlisted
 }
 
 func (r *Registry) hasCalledRecently(h *callHistory) bool {
@@ -181,7 +181,7 @@ func (r *Registry) RecordRefusal(c Caller, remedy string) {
 	defer r.mu.Unlock()
 	h := r.recordCall(c)
 	h.remedy = remedy
-	if h.refusals++; h.refusals == reportAfter {
+	if h.refusalCount++; h.refusalCount == reportAfter {
 		r.opts.Log.Warn("two processes call as one node", "reason", epoch.ReasonSameNode, "node", c.NodeID, "remedy", remedy)
 	}
 }
@@ -190,7 +190,7 @@ func (r *Registry) RecordRefusal(c Caller, remedy string) {
 func (r *Registry) RecordAdmission(c Caller) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.recordCall(c).refusals = 0
+	r.recordCall(c).refusalCount = 0
 }
 
 // Admit returns why a call is refused, or nil. A decisive call, such as a candidacy, needs a trusted caller.
@@ -202,7 +202,7 @@ func (r *Registry) Admit(c Caller, verdict Verdict, decisive bool) error {
 		return refusal
 	case verdict == Absent && decisive:
 		return verdict.Refusal(c)
-	case verdict == Listed && !c.Unlisted:
+	case verdict == Listed && !c.AddressUnlisted:
 		r.RecordAdmission(c)
 	}
 	return nil
@@ -212,8 +212,8 @@ func (r *Registry) Admit(c Caller, verdict Verdict, decisive bool) error {
 func (r *Registry) Duplicates() (all []DuplicateReport) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for c, h := range r.calls {
-		if h.refusals >= reportAfter && r.hasCalledRecently(h) {
+	for c, h := range r.historyByCaller {
+		if h.refusalCount >= reportAfter && r.hasCalledRecently(h) {
 			all = append(all, DuplicateReport{c, h.remedy})
 		}
 	}

@@ -14,7 +14,7 @@ import (
 
 func TestJudge(t *testing.T) {
 	const firstCall, before, after = 5, 4, 6
-	member, outsider := Caller{NodeID: 1, ProcessID: 7}, Caller{NodeID: 1, ProcessID: 7, Unlisted: true}
+	member, outsider := Caller{NodeID: 1, ProcessID: 7}, Caller{NodeID: 1, ProcessID: 7, AddressUnlisted: true}
 	for name, c := range map[string]struct {
 		caller     Caller
 		last       probeAnswer
@@ -75,7 +75,7 @@ func TestARegisterIsBounded(t *testing.T) {
 		r.CheckWithoutProbe(Caller{NodeID: int64(i)})
 		r.ObserveProbe(strconv.Itoa(i), r.NextProbeSeq(), epoch.PeerState{}, nil)
 	}
-	if len(r.calls) != maxEntries || len(r.answersByAddress) != maxEntries {
-		t.Errorf("%d callers and %d addresses", len(r.calls), len(r.answersByAddress))
+	if len(r.historyByCaller) != maxEntries || len(r.probeAnswerByAddress) != maxEntries {
+		t.Errorf("%d callers and %d addresses", len(r.historyByCaller), len(r.probeAnswerByAddress))
 	}
 }

@@ -14,8 +14,8 @@ type Caller struct {
 	Address   string // where the node is to answer
 	ProcessID uint64 // It is 0 if the caller's release sends no process id in its answers.
 	SourceIP  string // the IP address that the call came from
-	// Unlisted says that only the caller itself names the address, which may therefore lead anywhere.
-	Unlisted bool
+	// AddressUnlisted says that only the caller itself names the address, which may therefore lead anywhere.
+	AddressUnlisted bool
 }
 
 // Verdict says whether a caller is the node that it claims to be.
@@ -55,7 +55,7 @@ func judge(c Caller, firstCall LogicalTime, last probeAnswer, mustAnswer bool) V
 		return Listed
 	case last.probeSeq > firstCall && last.nodeID == c.NodeID:
 		return Duplicate
-	case !c.Unlisted && (mustAnswer || last.probeSeq != 0):
+	case !c.AddressUnlisted && (mustAnswer || last.probeSeq != 0):
 		return Absent
 	}
 	return Unchecked

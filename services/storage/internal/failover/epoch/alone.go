@@ -12,29 +12,29 @@ import (
 //	  ▲                                                                                  │
 //	  └──────────── the slave has all that was confirmed alone: ask for {both} ──────────┘
 type soloState struct {
-	// lastWitnessRequest is the last request. Each heartbeat repeats it until the witness has saved it.
-	lastWitnessRequest WitnessRecord
-	alone              bool
+	// requestedRecord is the last request. Each heartbeat repeats it until the witness has saved it.
+	requestedRecord WitnessRecord
+	confirmsAlone   bool
 	// confirmedAloneEnd is the highest log offset that the master may have confirmed without its slave.
 	confirmedAloneEnd int64
 	// tablesConfirmedAloneAt is when the master last confirmed a change of the tables without this slave.
 	tablesConfirmedAloneAt time.Time
 	// replicatedEnd is the last end of this log that the slave has confirmed, in bytes. It is the end of a record.
 	replicatedEnd int64
-	// The log ended at sampledEnd at the time sampledAt. slaveCaughtUpAt is the last such time whose end the slave has confirmed.
-	sampledEnd                 int64
-	sampledAt, slaveCaughtUpAt time.Time
+	// The log ended at lagSampleEnd at the time lagSampleAt. slaveCaughtUpAt is the last such time whose end the slave has confirmed.
+	lagSampleEnd                 int64
+	lagSampleAt, slaveCaughtUpAt time.Time
 }
 
 // initSoloState begins the epoch of a master. One that the witness has elected is alone from the start, and one whose
 // slave is far behind asks for that at once.
 func (e *Elector) initSoloState(s LocalState) {
 	e.solo = soloState{
-		confirmedAloneEnd: s.End, replicatedEnd: e.initialSharedEnd(s), sampledEnd: s.End, sampledAt: s.Now,
+		confirmedAloneEnd: s.End, replicatedEnd: e.initialSharedEnd(s), lagSampleEnd: s.End, lagSampleAt: s.Now,
 	}
 	if r := e.witnessRecord(s); r.Epoch == s.Lineage.Epochs.Last().Key() {
-		e.solo.lastWitnessRequest = WitnessRecord{ID: r.ID, Epoch: r.Epoch, InSync: []int64{e.NodeID}}
-	} else if slave := &e.peers[0]; e.PeerResponds(s, 0) && slave.End >= slave.localEnd-maxLagForPriority {
+		e.solo.requestedRecord = WitnessRecord{ID: r.ID, Epoch: r.Epoch, InSync: []int64{e.NodeID}}
+	} else if slave := &e.peers[0]; e.PeerResponds(s, 0) && slave.End >= slave.ownEndAtAnswer-maxLagForPriority {
 		e.solo.slaveCaughtUpAt = s.Now
 	}
 }
@@ -42,14 +42,14 @@ func (e *Elector) initSoloState(s LocalState) {
 // sampleSlaveLag records whether the slave keeps up. Progress is not enough, as a slave that lags confirms no put.
 func (e *Elector) sampleSlaveLag(s LocalState) {
 	c := &e.solo
-	if !s.Writable || s.TooFewInSync || s.AckedEnd < c.sampledEnd {
+	if !s.Writable || s.TooFewInSync || s.AckedEnd < c.lagSampleEnd {
 		return
 	}
-	c.recordSharedEnd(s, c.sampledEnd)
-	if c.slaveCaughtUpAt = c.sampledAt; s.AckedEnd >= s.End {
+	c.recordSharedEnd(s, c.lagSampleEnd)
+	if c.slaveCaughtUpAt = c.lagSampleAt; s.AckedEnd >= s.End {
 		c.slaveCaughtUpAt = s.Now
 	}
-	c.sampledEnd, c.sampledAt = s.End, s.Now
+	c.lagSampleEnd, c.lagSampleAt = s.End, s.Now
 }
 
 // slaveAway is true one heartbeat before the master would count as silent, which leaves the witness time to answer.
@@ -57,11 +57,11 @@ func (e *Elector) slaveAway(s LocalState) bool {
 	timeout := e.Timeout - e.HeartbeatInterval()
 	return !e.peers[0].stopAnnouncedAt.IsZero() && e.rules.enabled(ruleSlaveStops) ||
 		e.isDead(s, 0) && s.TooFewInSync ||
-		!s.within(timeout, e.solo.slaveCaughtUpAt) || !s.within(timeout, e.peers[0].askedAt)
+		!s.isRecent(timeout, e.solo.slaveCaughtUpAt) || !s.isRecent(timeout, e.peers[0].askedAt)
 }
 
 func (e *Elector) slaveKeepsUp(s LocalState) bool {
-	return !s.TooFewInSync && !e.slaveAway(s) && s.within(2*e.HeartbeatInterval(), e.solo.slaveCaughtUpAt)
+	return !s.TooFewInSync && !e.slaveAway(s) && s.isRecent(2*e.HeartbeatInterval(), e.solo.slaveCaughtUpAt)
 }
 
 // couldServeAlone reports whether the node may ask to be the only one in the record, which the pair would then wait
@@ -80,18 +80,18 @@ func (e *Elector) UpdateSoloMode(s LocalState) (asks bool) {
 	case e.slaveAway(s):
 		// A master that cannot append, or would not hear the answer, leaves its slave in the record to replace it. Agreed
 		// members are not required here, because a new slave must first copy the whole log for that.
-		if !e.NeverAlone && e.witnessRecord(s).ID != 0 && e.witnessResponds(s) && e.couldServeAlone(s) {
-			asks = e.requestInSyncNodes(s, []int64{e.NodeID})
+		if !e.NeverConfirmAlone && e.witnessRecord(s).ID != 0 && e.witnessResponds(s) && e.couldServeAlone(s) {
+			asks = e.proposeInSyncNodes(s, []int64{e.NodeID})
 		}
-		sole := len(c.lastWitnessRequest.InSync) == 1 && !e.NeverAlone
-		c.alone = c.alone || sole && (e.witnessHasSaved(s) || !e.rules.enabled(ruleSaved))
+		sole := len(c.requestedRecord.InSync) == 1 && !e.NeverConfirmAlone
+		c.confirmsAlone = c.confirmsAlone || sole && (e.witnessHasSaved(s) || !e.rules.enabled(ruleSaved))
 	case e.slaveKeepsUp(s):
-		c.alone = c.alone && !e.rules.enabled(ruleWaitFirst)
+		c.confirmsAlone = c.confirmsAlone && !e.rules.enabled(ruleWaitFirst)
 		// Once the witness's record lists nodes, both nodes must use that record and no other.
 		knows := e.peers[0].GroupAcks.WitnessRecordID == e.witnessRecord(s).ID || !e.rules.enabled(ruleBothKnow)
 		caughtUp := s.AckedEnd >= c.confirmedAloneEnd && !e.awaitsSlaveTables(s) || !e.rules.enabled(ruleCaughtUp)
 		if e.usesWitness(s) && knows && caughtUp {
-			asks = e.requestInSyncNodes(s, e.members(s))
+			asks = e.proposeInSyncNodes(s, e.members(s))
 		}
 	}
 	return asks
@@ -107,13 +107,13 @@ func (e *Elector) awaitsSlaveTables(s LocalState) bool {
 			lacksTables(b, s.ConfigSync))
 }
 
-// requestInSyncNodes makes a new request, unless the last one was for the same nodes.
-func (e *Elector) requestInSyncNodes(s LocalState, nodes []int64) bool {
-	last, id := e.solo.lastWitnessRequest, e.witnessRecord(s).ID
+// proposeInSyncNodes makes a new request, unless the last one was for the same nodes.
+func (e *Elector) proposeInSyncNodes(s LocalState, nodes []int64) bool {
+	last, id := e.solo.requestedRecord, e.witnessRecord(s).ID
 	if last.ID == id && slices.Equal(last.InSync, nodes) {
 		return false
 	}
-	e.solo.lastWitnessRequest = WitnessRecord{
+	e.solo.requestedRecord = WitnessRecord{
 		ID: id, Epoch: s.Lineage.Epochs.Last().Key(), Seq: last.Seq + 1, InSync: nodes, SharedEnd: e.solo.replicatedEnd,
 	}
 	return true
@@ -121,16 +121,16 @@ func (e *Elector) requestInSyncNodes(s LocalState, nodes []int64) bool {
 
 // witnessHasSaved reports whether the witness has saved the last request.
 func (e *Elector) witnessHasSaved(s LocalState) bool {
-	r, asked := e.witnessRecord(s), e.solo.lastWitnessRequest
+	r, asked := e.witnessRecord(s), e.solo.requestedRecord
 	return r.ID == asked.ID && r.Epoch == asked.Epoch && r.Seq == asked.Seq
 }
 
 // IsSolo reports whether this node is a master that confirms puts without its slave.
-func (e *Elector) IsSolo(s LocalState) bool { return s.Writable && e.solo.alone }
+func (e *Elector) IsSolo(s LocalState) bool { return s.Writable && e.solo.confirmsAlone }
 
-// ConfirmAlone reports whether the master may confirm its log up to flushed without its slave. If so, the slave has
+// TryConfirmAlone reports whether the master may confirm its log up to flushed without its slave. If so, the slave has
 // to have that much before it is in the record again.
-func (e *Elector) ConfirmAlone(s LocalState, flushed int64) bool {
+func (e *Elector) TryConfirmAlone(s LocalState, flushed int64) bool {
 	if !e.IsSolo(s) {
 		return false
 	}
@@ -138,9 +138,9 @@ func (e *Elector) ConfirmAlone(s LocalState, flushed int64) bool {
 	return true
 }
 
-// ConfirmTablesAlone reports whether the master may confirm the committed table version without its slave. If so, the
+// TryConfirmTablesAlone reports whether the master may confirm the committed table version without its slave. If so, the
 // slave has to compare its tables with that version before it is in the record again.
-func (e *Elector) ConfirmTablesAlone(s LocalState) bool {
+func (e *Elector) TryConfirmTablesAlone(s LocalState) bool {
 	if !e.IsSolo(s) {
 		return false
 	}
@@ -150,7 +150,7 @@ func (e *Elector) ConfirmTablesAlone(s LocalState) bool {
 
 // WitnessRequest returns the next heartbeat to the witness.
 func (e *Elector) WitnessRequest(s LocalState) WitnessRequest {
-	r, asked := e.witnessReadRequest(s), e.solo.lastWitnessRequest
+	r, asked := e.witnessReadRequest(s), e.solo.requestedRecord
 	switch _, renewed := e.DecideWitnessRecordID(s); {
 	case !s.Writable || renewed:
 	case r.Record.ID == 0:
@@ -158,7 +158,7 @@ func (e *Elector) WitnessRequest(s LocalState) WitnessRequest {
 		if e.MembersAgreed(s) && e.slaveKeepsUp(s) && e.witnessResponds(s) {
 			r.Action, r.Record.ID = WitnessRenew, e.witness.Record.ID
 		}
-	case len(asked.InSync) == 1 && !e.solo.alone && !e.couldServeAlone(s): // The master has failed since it asked.
+	case len(asked.InSync) == 1 && !e.solo.confirmsAlone && !e.couldServeAlone(s): // The master has failed since it asked.
 	case asked.ID == r.Record.ID && !e.witnessHasSaved(s):
 		r.Action, r.Record.Seq = WitnessSave, asked.Seq
 		r.Record.InSync, r.Record.SharedEnd = asked.InSync, asked.SharedEnd

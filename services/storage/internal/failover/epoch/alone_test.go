@@ -56,14 +56,14 @@ func TestANodeThatCannotGoOnDoesNotAskToBeTheOnlyCopy(t *testing.T) {
 
 func TestABallotFromBeforeALoneChangeDoesNotBringTheSlaveBack(t *testing.T) {
 	v := pairView(true)
-	if v.e.ConfirmTablesAlone(v.LocalState) {
+	if v.e.TryConfirmTablesAlone(v.LocalState) {
 		t.Error("a master that is not alone confirms tables alone")
 	}
 	v.passWithWitness()
 	v.e.UpdateSoloMode(v.LocalState)
-	v.e.ObserveWitness(v.LocalState, v.Now, WitnessAnswer{Record: v.e.solo.lastWitnessRequest})
+	v.e.ObserveWitness(v.LocalState, v.Now, WitnessAnswer{Record: v.e.solo.requestedRecord})
 	v.e.UpdateSoloMode(v.LocalState)
-	if !v.e.ConfirmTablesAlone(v.LocalState) {
+	if !v.e.TryConfirmTablesAlone(v.LocalState) {
 		t.Fatal("a master that is alone does not confirm tables")
 	}
 	slave := agreedPeer(0)

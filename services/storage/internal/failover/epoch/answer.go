@@ -23,9 +23,9 @@ type SlaveState struct {
 	FullResync bool
 }
 
-// OfferedFirst returns the first offset that the slave names to its upstream. A slave that starts anew offers an empty
+// ReportedFirstOffset returns the first offset that the slave names to its upstream. A slave that starts anew offers an empty
 // log, which an upstream of any release answers with ActionReset.
-func (o SlaveState) OfferedFirst() int64 {
+func (o SlaveState) ReportedFirstOffset() int64 {
 	if o.FullResync {
 		return o.End
 	}
@@ -48,8 +48,8 @@ type FollowPlan struct {
 	// Truncate truncates the log to NewEnd. Reset empties the log, which then begins at NewEnd.
 	Truncate, Reset bool
 	NewEnd          int64
-	// FileSize is the new size of the log's files, or 0 if the size stays.
-	FileSize int64
+	// NewFileSize is the new size of the log's files, or 0 if the size stays.
+	NewFileSize int64
 	// NextLineage is saved before the first byte is appended.
 	NextLineage Lineage
 	// CatchUpEnd is the offset at which the slave has caught up, or -1 if the upstream is no writable master.
@@ -102,7 +102,7 @@ func (w disabledRules) decideFollowPlan(o SlaveState, a FollowAnswer) FollowPlan
 		p.CatchUpEnd = a.End
 	}
 	if o.FileSize != a.FileSize {
-		p.FileSize = a.FileSize
+		p.NewFileSize = a.FileSize
 	}
 	p.NextLineage = o.Lineage
 	if a.Epochs.IsForeignTo(a.End, o.Lineage.Epochs.First()) {
@@ -111,11 +111,11 @@ func (w disabledRules) decideFollowPlan(o SlaveState, a FollowAnswer) FollowPlan
 	p.DropSlaveLinks = p.Truncate || p.Reset || !slices.Equal(o.Lineage.Epochs, a.Epochs) ||
 		!slices.Equal(o.PathToMaster, a.PathToMaster)
 	// Another node is master of the last epoch.
-	p.NextLineage.Epochs, p.NextLineage.Writable = slices.Clone(a.Epochs), false
+	p.NextLineage.Epochs, p.NextLineage.WasWritable = slices.Clone(a.Epochs), false
 	p.NextLineage.DurableEnd = o.durableEndAfter(a, p)
 	p.NextLineage.Promised = higherEpoch(a.Epochs.Last().Key(), p.NextLineage.Promised)
 	p.NextLineage.GroupAcks = o.Lineage.GroupAcks.WithUpstream(a.GroupAcks, a.WritableMaster && !o.CopiesToLead)
-	p.NextLineage.HasMajority = a.EpochHasMajority
+	p.NextLineage.EpochHasMajority = a.EpochHasMajority
 	return p
 }
 
@@ -182,11 +182,11 @@ func (w disabledRules) checkDivergence(l Lineage, o SlaveState, a FollowAnswer) 
 		}
 		return 0, FollowPlan{CompareLogs: true, CompareFrom: from, CompareTo: a.Offset}
 	}
-	act, off := m.slaveAction(a.FirstOffset, o.OfferedFirst(), o.End)
+	act, off := m.slaveAction(a.FirstOffset, o.ReportedFirstOffset(), o.End)
 	if m.needsChecksums || act != a.Action || off != a.Offset {
 		return 0, refusedPlan(ReasonBadAnswer, "the upstream asks for a truncation that the epochs do not: run the same version on both nodes")
 	}
-	ahead := w.merelyAhead(m, a.Epochs, a.End, l.Epochs, o.End)
+	ahead := w.isSlaveMerelyAhead(m, a.Epochs, a.End, l.Epochs, o.End)
 	if ahead && !a.WritableMaster && w.enabled(ruleChainAhead) && w.enabled(ruleNotWritable) {
 		return 0, refusedPlan(ReasonAhead, "this node is ahead of the slave that it is to follow: wait, or follow the master")
 	}

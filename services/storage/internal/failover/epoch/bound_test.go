@@ -62,7 +62,7 @@ func TestNoNumberIsTheLast(t *testing.T) {
 	if err := h.ValidateEpochs(); err != nil {
 		t.Fatal(err)
 	}
-	d := DecideLead(LeadState{Lineage: Lineage{Role: RoleSlave}, IsPromotion: true, Force: true, SyncMaster: true, NumNodes: 2, Peers: []PeerState{h}})
+	d := DecideLead(LeadFacts{Lineage: Lineage{Role: RoleSlave}, IsPromotion: true, Force: true, SyncMaster: true, NumNodes: 2, Peers: []PeerState{h}})
 	if d.Action != LeadAsk || d.Epoch.Number <= maxEpoch {
 		t.Errorf("%+v", d)
 	}
@@ -94,7 +94,7 @@ func TestThePromotionAfterAJump(t *testing.T) {
 			nodes[i] = d.NextLineage
 		}
 		c := rng.IntN(len(nodes))
-		d := DecideLead(LeadState{Lineage: nodes[c], IsPromotion: true, SyncMaster: true, NumNodes: len(nodes), RequiredSlaves: 1, Peers: peers(c)})
+		d := DecideLead(LeadFacts{Lineage: nodes[c], IsPromotion: true, SyncMaster: true, NumNodes: len(nodes), RequiredSlaves: 1, Peers: peers(c)})
 		if d.Action != LeadAsk {
 			t.Fatalf("seed %d: %+v", seed, d)
 		}

@@ -30,10 +30,10 @@ func (l Lineage) MarshalText() ([]byte, error) {
 	b = fmt.Appendf(b, "role %s\n", l.Role)
 	b = fmt.Appendf(b, "promise %d %016x\n", l.Promised.Number, l.Promised.ID)
 	b = fmt.Appendf(b, "candidate %d %016x\n", l.CandidateEpoch.Number, l.CandidateEpoch.ID)
-	b = fmt.Appendf(b, "empty %t\nunclean %t\nopen %t\nsync-flush %t\n", l.Empty, l.Unclean, l.Writable, l.SyncFlush)
+	b = fmt.Appendf(b, "empty %t\nunclean %t\nopen %t\nsync-flush %t\n", l.LacksHistory, l.Unclean, l.WasWritable, l.SyncFlush)
 	b = fmt.Appendf(b, "boot %q\nheld %d\n", l.BootID, l.DurableEnd)
 	b = fmt.Appendf(b, "cluster %q\nbroker %q\nfile-size %d\n", l.Cluster, l.BrokerName, l.FileSize)
-	b = fmt.Appendf(b, "required %d %d\nelected %t\n", l.GroupAcks.Min, l.GroupAcks.Max, l.HasMajority)
+	b = fmt.Appendf(b, "required %d %d\nelected %t\n", l.GroupAcks.Min, l.GroupAcks.Max, l.EpochHasMajority)
 	b = fmt.Appendf(b, "group %016x", l.Membership.PeersHash)
 	for _, id := range l.Membership.Members {
 		b = fmt.Appendf(b, " %d", id)
@@ -121,11 +121,11 @@ func (p *lineageParser) parseField(key, rest string) (err error) {
 	case "candidate":
 		return scanWords(rest, &l.CandidateEpoch.Number, &l.CandidateEpoch.ID)
 	case "empty":
-		return scanWords(rest, &l.Empty)
+		return scanWords(rest, &l.LacksHistory)
 	case "unclean":
 		return scanWords(rest, &l.Unclean)
 	case "open":
-		return scanWords(rest, &l.Writable)
+		return scanWords(rest, &l.WasWritable)
 	case "sync-flush":
 		return scanWords(rest, &l.SyncFlush)
 	case "boot":
@@ -139,7 +139,7 @@ func (p *lineageParser) parseField(key, rest string) (err error) {
 	case "required":
 		return scanWords(rest, &l.GroupAcks.Min, &l.GroupAcks.Max)
 	case "elected":
-		return scanWords(rest, &l.HasMajority)
+		return scanWords(rest, &l.EpochHasMajority)
 	case "witness":
 		return scanWords(rest, &l.GroupAcks.WitnessRecordID)
 	case "group":

@@ -15,8 +15,8 @@ import (
 func golden() Lineage {
 	return Lineage{
 		Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 0xa1), entryOf(4, 900, 0xc4)}, Promised: keyOf(4, 0xc4), CandidateEpoch: keyOf(5, 0xd5),
-		Unclean: true, Writable: true, SyncFlush: true, BootID: `9f2c-"1"`, DurableEnd: 4096,
-		Cluster: "c", BrokerName: "broker-a", FileSize: 1024, GroupAcks: RequiredAcks{1, 2, 0}, HasMajority: true,
+		Unclean: true, WasWritable: true, SyncFlush: true, BootID: `9f2c-"1"`, DurableEnd: 4096,
+		Cluster: "c", BrokerName: "broker-a", FileSize: 1024, GroupAcks: RequiredAcks{1, 2, 0}, EpochHasMajority: true,
 		Membership: Membership{0xe6, []int64{0, 1, 2}},
 	}
 }
@@ -140,7 +140,7 @@ func TestOlderVersionsAreRead(t *testing.T) {
 		if err := l.UnmarshalText([]byte(text)); err != nil || !reflect.DeepEqual(l, want) {
 			t.Errorf("read %+v, %v", l, err)
 		}
-		want.GroupAcks, want.HasMajority = (RequiredAcks{}), false
+		want.GroupAcks, want.EpochHasMajority = (RequiredAcks{}), false
 		if text == second {
 			want.Cluster, want.BrokerName, want.FileSize = "", "", 0
 		}

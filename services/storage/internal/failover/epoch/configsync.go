@@ -20,14 +20,14 @@ const (
 
 // TablesDigest identifies the topics and groups of a config sync node.
 type TablesDigest struct {
-	// Sum is equal for equal content. ChangeCount grows with each change, and with each epoch.
-	Sum         uint64
+	// Checksum is equal for equal content. ChangeCount grows with each change, and with each epoch.
+	Checksum    uint64
 	ChangeCount int64
 }
 
 // covers reports whether t has all changes of o.
 func (t TablesDigest) covers(o TablesDigest) bool {
-	return t.Sum == o.Sum || t.ChangeCount >= o.ChangeCount
+	return t.Checksum == o.Checksum || t.ChangeCount >= o.ChangeCount
 }
 
 // ConfigSyncStatus is what elections need to know of the config sync node beside a storage.
@@ -35,8 +35,8 @@ type ConfigSyncStatus struct {
 	State ConfigSyncState
 	// Tables come from the node's last answer. SettledTables are from a moment before, so slaves could copy them.
 	Tables, SettledTables TablesDigest
-	// OverdueEpoch is this master's epoch if its config sync node has been silent or has not led for too long, or 0.
-	OverdueEpoch int64
+	// LeaderlessEpoch is this master's epoch if its config sync node has been silent or has not led for too long, or 0.
+	LeaderlessEpoch int64
 	// TablesBehind says that the node lacks changes of topics, groups, offsets or accounts that a leader has had.
 	TablesBehind bool
 	// TablesUnknown says that the node has led without a follower and has not answered since the storage's start, so it may have
@@ -81,11 +81,11 @@ type ConfigSyncWatch struct {
 	writableEpoch                              int64
 	canLeadSince, silentSince, notLeadingSince time.Time // Each is zero while its condition does not hold.
 	processID                                  int64
-	overdueEpochCount                          int  // epochs in which it was overdue, since the group last had a leader
+	leaderlessEpochCount                       int  // epochs in which it was overdue, since the group last had a leader
 	failedToLead                               bool // this process has answered for the timeout and has not led
 
-	settlingTables TablesDigest
-	settlingSince  time.Time
+	nextSettledTables TablesDigest
+	tablesSampledAt   time.Time
 }
 
 // NewConfigSyncWatch makes a watch; timeout is ha.configSyncTimeout.
@@ -99,24 +99,24 @@ func (w *ConfigSyncWatch) State() ConfigSyncStatus { return w.state }
 // Observe records a probe. epoch is the epoch in which the storage takes puts, or 0.
 func (w *ConfigSyncWatch) Observe(now time.Time, epoch int64, p ConfigSyncProbe) {
 	if epoch != w.writableEpoch {
-		w.writableEpoch, w.silentSince, w.notLeadingSince, w.state.OverdueEpoch = epoch, time.Time{}, time.Time{}, 0
+		w.writableEpoch, w.silentSince, w.notLeadingSince, w.state.LeaderlessEpoch = epoch, time.Time{}, time.Time{}, 0
 	}
 	if p.Answered {
 		w.recordAnswer(now, p)
 	}
-	steadyAfter := w.timeout << min(max(w.overdueEpochCount-1, 0), maxDoublings)
+	steadyAfter := w.timeout << min(max(w.leaderlessEpochCount-1, 0), maxDoublings)
 	steady := hasHeldFor(&w.canLeadSince, p.CanLead, now, steadyAfter) || !w.rules.enabled(ruleSyncSteady)
 	// A node that has restarted needs some more seconds to lead: it polls its peers first.
 	silent := hasHeldFor(&w.silentSince, epoch > 0 && !p.Answered, now, w.timeout)
 	idle := hasHeldFor(&w.notLeadingSince, epoch > 0 && !p.ServesConsumers, now, 2*w.timeout)
 	switch {
 	case p.ServesConsumers:
-		w.state.OverdueEpoch = 0
-	case w.state.OverdueEpoch != 0 && p.Answered && !idle: // The node is back in time after all.
-		w.state.OverdueEpoch = 0
-	case w.state.OverdueEpoch == 0 && (silent || idle):
-		w.state.OverdueEpoch = epoch
-		w.overdueEpochCount++
+		w.state.LeaderlessEpoch = 0
+	case w.state.LeaderlessEpoch != 0 && p.Answered && !idle: // The node is back in time after all.
+		w.state.LeaderlessEpoch = 0
+	case w.state.LeaderlessEpoch == 0 && (silent || idle):
+		w.state.LeaderlessEpoch = epoch
+		w.leaderlessEpochCount++
 	}
 	w.failedToLead = w.failedToLead || idle && p.Answered && (!p.CanLead || now.Sub(w.canLeadSince) >= w.timeout)
 	switch {
@@ -135,11 +135,11 @@ func (w *ConfigSyncWatch) recordAnswer(now time.Time, p ConfigSyncProbe) {
 		w.processID, w.canLeadSince, w.failedToLead = p.ProcessID, time.Time{}, false
 	}
 	if p.ServesConsumers || p.FollowsLeader {
-		w.overdueEpochCount, w.failedToLead = 0, false
+		w.leaderlessEpochCount, w.failedToLead = 0, false
 	}
 	w.state.Tables = p.Tables
-	if now.Sub(w.settlingSince) >= SettleTime {
-		w.state.SettledTables, w.settlingTables, w.settlingSince = w.settlingTables, p.Tables, now
+	if now.Sub(w.tablesSampledAt) >= SettleTime {
+		w.state.SettledTables, w.nextSettledTables, w.tablesSampledAt = w.nextSettledTables, p.Tables, now
 	}
 }
 
@@ -158,7 +158,7 @@ func hasHeldFor(since *time.Time, holds bool, now time.Time, d time.Duration) bo
 // the preferred one first. Each has a steady config sync node that lacks no change of the tables.
 func (e *Elector) DecideConfigSyncHandover(s LocalState) (peers []int) {
 	own := s.ConfigSync
-	if own.OverdueEpoch == 0 || own.OverdueEpoch != s.Lineage.Epochs.Last().Epoch || !e.serves(s) || s.Stopping ||
+	if own.LeaderlessEpoch == 0 || own.LeaderlessEpoch != s.Lineage.Epochs.Last().Epoch || !e.isServingMaster(s) || s.Stopping ||
 		s.Now.Before(e.nextHandoverAt) {
 		return nil
 	}
@@ -166,7 +166,7 @@ func (e *Elector) DecideConfigSyncHandover(s LocalState) (peers []int) {
 		c := &e.peers[i]
 		current := !lacksTables(c.Ballot, own) || !e.rules.enabled(ruleSyncTables)
 		if c.Ballot.ConfigSync == SyncSteady && current && c.Ballot.FollowsCaller &&
-			c.End >= c.localEnd-maxLagForConfigSync {
+			c.End >= c.ownEndAtAnswer-maxLagForConfigSync {
 			peers = append(peers, i)
 		}
 	}

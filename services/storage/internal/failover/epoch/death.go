@@ -29,10 +29,10 @@ func (e *Elector) ObservePeerHeartbeat(s LocalState, r PromiseRequest) {
 		}
 		if r.Stopping {
 			c.stopAnnouncedAt = s.Now
-		} else if !s.within(e.HeartbeatInterval(), c.stopAnnouncedAt) {
+		} else if !s.isRecent(e.HeartbeatInterval(), c.stopAnnouncedAt) {
 			c.stopAnnouncedAt = time.Time{}
 		}
-		if !s.within(e.HeartbeatInterval(), c.diedAt) {
+		if !s.isRecent(e.HeartbeatInterval(), c.diedAt) {
 			c.diedAt = time.Time{}
 		}
 	}
@@ -52,7 +52,7 @@ func (e *Elector) isDead(s LocalState, peer int) bool {
 // masterDiedAt returns when a master that has served within Timeout was found dead, or the zero time.
 func (e *Elector) masterDiedAt(s LocalState) (at time.Time) {
 	for i := range e.peers {
-		if c := &e.peers[i]; e.isDead(s, i) && s.within(e.Timeout, c.servedAt) {
+		if c := &e.peers[i]; e.isDead(s, i) && s.isRecent(e.Timeout, c.servedAsMasterAt) {
 			at = latest(at, c.diedAt)
 		}
 	}
@@ -67,7 +67,7 @@ func (e *Elector) campaignsAtOnce(s LocalState, place int) bool {
 		return false
 	}
 	withholds := func(h PeerState) bool { return !h.Ballot.GrantsVote }
-	return !s.within(2*e.HeartbeatInterval(), died) || !slices.ContainsFunc(e.RespondingPeers(s), withholds)
+	return !s.isRecent(2*e.HeartbeatInterval(), died) || !slices.ContainsFunc(e.RespondingPeers(s), withholds)
 }
 
 // AddressToProbe returns the address that the witness has to probe before it decides on r, or "".

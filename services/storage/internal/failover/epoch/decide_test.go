@@ -72,7 +72,7 @@ func TestAppendEpoch(t *testing.T) {
 
 func TestDecidePromise(t *testing.T) {
 	slave := Lineage{Role: RoleSlave, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: keyOf(4, 4)}
-	master := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), Writable: true}
+	master := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), WasWritable: true}
 	starting := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), CandidateEpoch: keyOf(5, 50)}
 	for _, tc := range []struct {
 		name           string
@@ -97,7 +97,7 @@ func TestDecidePromise(t *testing.T) {
 			t.Errorf("%s: %+v", tc.name, d)
 		}
 		switch {
-		case d.NeedsSave && (d.NextLineage.Promised != tc.p || d.NextLineage.Role != RoleSlave || d.NextLineage.Writable || d.NextLineage.CandidateEpoch != epochs.Key{}):
+		case d.NeedsSave && (d.NextLineage.Promised != tc.p || d.NextLineage.Role != RoleSlave || d.NextLineage.WasWritable || d.NextLineage.CandidateEpoch != epochs.Key{}):
 			t.Errorf("%s: saves %+v", tc.name, d.NextLineage)
 		case !d.NeedsSave && !reflect.DeepEqual(d.NextLineage, tc.l):
 			t.Errorf("%s: changed to %+v", tc.name, d.NextLineage)
@@ -114,111 +114,111 @@ func TestDecideLead(t *testing.T) {
 		}
 		return h
 	}
-	promised := func(h *PeerState) { h.HasPromised, h.Promised = true, keyOf(2, 20) }
-	base := LeadState{
+	promised := func(h *PeerState) { h.GrantedPromise, h.Promised = true, keyOf(2, 20) }
+	base := LeadFacts{
 		Lineage: Lineage{Role: RoleSyncMaster, Epochs: list, Promised: list.Last().Key()}, End: 100, SyncMaster: true, NumNodes: 3, RequiredSlaves: 1,
 	}
 	for _, tc := range []struct {
 		name   string
-		change func(s *LeadState)
+		change func(s *LeadFacts)
 		want   LeadAction
 		reason string
 		key    epochs.Key
 	}{
-		{"no response", func(*LeadState) {}, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
-		{"one complete peer", func(s *LeadState) { s.Peers = []PeerState{peer(1, 100, nil)} }, LeadAsk, "", keyOf(2, 0)},
-		{"one peer, incomplete", func(s *LeadState) {
+		{"no response", func(*LeadFacts) {}, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
+		{"one complete peer", func(s *LeadFacts) { s.Peers = []PeerState{peer(1, 100, nil)} }, LeadAsk, "", keyOf(2, 0)},
+		{"one peer, incomplete", func(s *LeadFacts) {
 			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Complete = false })}
 		}, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
-		{"all, none complete", func(s *LeadState) {
+		{"all, none complete", func(s *LeadFacts) {
 			s.Lineage.Unclean = true
 			f := func(h *PeerState) { h.Complete = false }
 			s.Peers = []PeerState{peer(1, 100, f), peer(2, 100, f)}
 		}, LeadAsk, "", keyOf(2, 0)},
-		{"async, and a peer is silent", func(s *LeadState) {
-			s.SyncMaster, s.StartWaitOver, s.AskedEpoch = false, true, keyOf(2, 20)
-			s.Lineage.CandidateEpoch = s.AskedEpoch
+		{"async, and a peer is silent", func(s *LeadFacts) {
+			s.SyncMaster, s.StartWaitOver, s.ProposedEpoch = false, true, keyOf(2, 20)
+			s.Lineage.CandidateEpoch = s.ProposedEpoch
 			s.Peers = []PeerState{peer(1, 100, promised)}
 		}, LeadNow, "", keyOf(2, 20)},
-		{"async, and a peer is a candidate too", func(s *LeadState) {
-			s.SyncMaster, s.StartWaitOver, s.AskedEpoch = false, true, keyOf(2, 20)
-			s.Lineage.CandidateEpoch = s.AskedEpoch
+		{"async, and a peer is a candidate too", func(s *LeadFacts) {
+			s.SyncMaster, s.StartWaitOver, s.ProposedEpoch = false, true, keyOf(2, 20)
+			s.Lineage.CandidateEpoch = s.ProposedEpoch
 			s.Peers = []PeerState{peer(1, 100, promised), peer(2, 100, nil)}
 		}, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
-		{"incomplete itself", func(s *LeadState) { s.Lineage.Unclean = true; s.Peers = []PeerState{peer(1, 100, nil)} }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
-		{"alone", func(s *LeadState) { s.NumNodes = 1 }, LeadAsk, "", keyOf(2, 0)},
-		{"alone, bytes are gone", func(s *LeadState) { s.NumNodes, s.Lineage.DurableEnd = 1, 101 }, LeadWait, ReasonLogLost, epochs.Key{}},
-		{"alone, bytes are gone, forced", func(s *LeadState) { s.NumNodes, s.Lineage.DurableEnd, s.Force = 1, 101, true }, LeadAsk, "", keyOf(2, 0)},
-		{"async, bytes are gone, one response", func(s *LeadState) {
+		{"incomplete itself", func(s *LeadFacts) { s.Lineage.Unclean = true; s.Peers = []PeerState{peer(1, 100, nil)} }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
+		{"alone", func(s *LeadFacts) { s.NumNodes = 1 }, LeadAsk, "", keyOf(2, 0)},
+		{"alone, bytes are gone", func(s *LeadFacts) { s.NumNodes, s.Lineage.DurableEnd = 1, 101 }, LeadWait, ReasonLogLost, epochs.Key{}},
+		{"alone, bytes are gone, forced", func(s *LeadFacts) { s.NumNodes, s.Lineage.DurableEnd, s.Force = 1, 101, true }, LeadAsk, "", keyOf(2, 0)},
+		{"async, bytes are gone, one response", func(s *LeadFacts) {
 			s.SyncMaster, s.StartWaitOver, s.Lineage.DurableEnd = false, true, 101
 			s.Peers = []PeerState{peer(1, 100, nil)}
 		}, LeadWait, ReasonLogLost, epochs.Key{}},
-		{"async, bytes are gone, all responses", func(s *LeadState) {
+		{"async, bytes are gone, all responses", func(s *LeadFacts) {
 			s.SyncMaster, s.StartWaitOver, s.Lineage.DurableEnd, s.Peers = false, true, 101, []PeerState{peer(1, 100, nil), peer(2, 100, nil)}
 		}, LeadAsk, "", keyOf(2, 0)},
-		{"required 2: itself", func(s *LeadState) { s.RequiredSlaves = 2 }, LeadAsk, "", keyOf(2, 0)},
-		{"required above n", func(s *LeadState) { s.RequiredSlaves = 9; s.Lineage.Empty = true }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
-		{"clean stop", func(s *LeadState) { s.CleanStop, s.Lineage.Writable = true, true }, LeadContinue, "", keyOf(1, 1)},
-		{"clean stop, was not writable", func(s *LeadState) { s.CleanStop = true }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
-		{"clean stop, incomplete", func(s *LeadState) { s.CleanStop, s.Lineage.Writable, s.Lineage.Unclean = true, true, true }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
-		{"clean stop, newer promise", func(s *LeadState) {
-			s.CleanStop, s.Lineage.Writable, s.Lineage.Promised = true, true, keyOf(7, 7)
+		{"required 2: itself", func(s *LeadFacts) { s.RequiredSlaves = 2 }, LeadAsk, "", keyOf(2, 0)},
+		{"required above n", func(s *LeadFacts) { s.RequiredSlaves = 9; s.Lineage.LacksHistory = true }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
+		{"clean stop", func(s *LeadFacts) { s.CleanStop, s.Lineage.WasWritable = true, true }, LeadContinue, "", keyOf(1, 1)},
+		{"clean stop, was not writable", func(s *LeadFacts) { s.CleanStop = true }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
+		{"clean stop, incomplete", func(s *LeadFacts) { s.CleanStop, s.Lineage.WasWritable, s.Lineage.Unclean = true, true, true }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
+		{"clean stop, newer promise", func(s *LeadFacts) {
+			s.CleanStop, s.Lineage.WasWritable, s.Lineage.Promised = true, true, keyOf(7, 7)
 		}, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
-		{"a newer epoch", func(s *LeadState) {
+		{"a newer epoch", func(s *LeadFacts) {
 			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Promised = keyOf(5, 5) })}
 		}, LeadStepDown, "", keyOf(5, 5)},
-		{"its own candidacy", func(s *LeadState) {
+		{"its own candidacy", func(s *LeadFacts) {
 			s.Lineage.CandidateEpoch = keyOf(5, 5)
 			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Promised = keyOf(4, 5) })}
 		}, LeadAsk, "", keyOf(6, 5)},
-		{"another epoch of the number", func(s *LeadState) {
+		{"another epoch of the number", func(s *LeadFacts) {
 			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Promised.ID, h.Epochs = 9, epochs.History{entryOf(1, 0, 9)} })}
 		}, LeadWait, ReasonEpochConflict, epochs.Key{}},
-		{"a longer log", func(s *LeadState) { s.Peers = []PeerState{peer(1, 101, nil)} }, LeadCopy, "", epochs.Key{}},
-		{"a longer log, tried", func(s *LeadState) { s.Peers, s.Diverged = []PeerState{peer(1, 101, nil)}, true }, LeadWait, ReasonLogDiverges, epochs.Key{}},
-		{"a longer log, tried, forced", func(s *LeadState) {
+		{"a longer log", func(s *LeadFacts) { s.Peers = []PeerState{peer(1, 101, nil)} }, LeadCopy, "", epochs.Key{}},
+		{"a longer log, tried", func(s *LeadFacts) { s.Peers, s.Diverged = []PeerState{peer(1, 101, nil)}, true }, LeadWait, ReasonLogDiverges, epochs.Key{}},
+		{"a longer log, tried, forced", func(s *LeadFacts) {
 			s.Peers, s.Diverged, s.Force = []PeerState{peer(1, 101, nil)}, true, true
 		}, LeadAsk, "", keyOf(2, 0)},
-		{"a better log that parts", func(s *LeadState) {
+		{"a better log that parts", func(s *LeadFacts) {
 			s.Lineage.Promised = keyOf(2, 2)
 			s.Peers = []PeerState{peer(1, 50, func(h *PeerState) {
 				h.Epochs = epochs.History{entryOf(1, 0, 1), entryOf(2, 40, 2)}
 				h.Promised = keyOf(2, 2)
 			})}
 		}, LeadWait, ReasonLogDiverges, epochs.Key{}},
-		{"promotion of a worse log", func(s *LeadState) {
+		{"promotion of a worse log", func(s *LeadFacts) {
 			s.IsPromotion, s.Lineage.Role, s.Peers = true, RoleSlave, []PeerState{peer(1, 101, nil)}
 		}, LeadWait, ReasonNotBest, epochs.Key{}},
-		{"promotion that has begun, a longer log", func(s *LeadState) { s.IsPromotion, s.Peers = true, []PeerState{peer(1, 101, nil)} }, LeadCopy, "", epochs.Key{}},
-		{"promotion that has asked, a longer log", func(s *LeadState) {
-			s.IsPromotion, s.AskedEpoch, s.Peers = true, keyOf(2, 20), []PeerState{peer(1, 101, promised)}
+		{"promotion that has begun, a longer log", func(s *LeadFacts) { s.IsPromotion, s.Peers = true, []PeerState{peer(1, 101, nil)} }, LeadCopy, "", epochs.Key{}},
+		{"promotion that has asked, a longer log", func(s *LeadFacts) {
+			s.IsPromotion, s.ProposedEpoch, s.Peers = true, keyOf(2, 20), []PeerState{peer(1, 101, promised)}
 		}, LeadCopy, "", epochs.Key{}},
-		{"promotion that has begun, a better log that parts", func(s *LeadState) {
+		{"promotion that has begun, a better log that parts", func(s *LeadFacts) {
 			s.IsPromotion, s.Peers = true, []PeerState{peer(1, 50, func(h *PeerState) { h.Epochs = epochs.History{entryOf(1, 0, 1), entryOf(2, 40, 2)} })}
 		}, LeadWait, ReasonLogDiverges, epochs.Key{}},
-		{"promotion after a clean stop", func(s *LeadState) {
-			s.IsPromotion, s.CleanStop, s.Lineage.Writable, s.Peers = true, true, true, []PeerState{peer(1, 100, nil)}
+		{"promotion after a clean stop", func(s *LeadFacts) {
+			s.IsPromotion, s.CleanStop, s.Lineage.WasWritable, s.Peers = true, true, true, []PeerState{peer(1, 100, nil)}
 		}, LeadAsk, "", keyOf(2, 0)},
-		{"promotion with too few", func(s *LeadState) { s.IsPromotion, s.Lineage.Role = true, RoleSlave }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
-		{"forced promotion with too few", func(s *LeadState) { s.IsPromotion, s.Force, s.Lineage.Role = true, true, RoleSlave }, LeadAsk, "", keyOf(2, 0)},
-		{"forced promotion that no node promises", func(s *LeadState) {
-			s.IsPromotion, s.Force, s.AskedEpoch, s.Peers = true, true, keyOf(2, 20), []PeerState{peer(1, 100, nil)}
+		{"promotion with too few", func(s *LeadFacts) { s.IsPromotion, s.Lineage.Role = true, RoleSlave }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
+		{"forced promotion with too few", func(s *LeadFacts) { s.IsPromotion, s.Force, s.Lineage.Role = true, true, RoleSlave }, LeadAsk, "", keyOf(2, 0)},
+		{"forced promotion that no node promises", func(s *LeadFacts) {
+			s.IsPromotion, s.Force, s.ProposedEpoch, s.Peers = true, true, keyOf(2, 20), []PeerState{peer(1, 100, nil)}
 		}, LeadNow, "", keyOf(2, 20)},
-		{"promotion above a newer promise", func(s *LeadState) {
+		{"promotion above a newer promise", func(s *LeadFacts) {
 			s.IsPromotion, s.Peers = true, []PeerState{peer(1, 100, func(h *PeerState) { h.Promised = keyOf(5, 5) })}
 		}, LeadAsk, "", keyOf(6, 0)},
-		{"forced promotion", func(s *LeadState) { s.IsPromotion, s.Force, s.Peers = true, true, []PeerState{peer(1, 101, nil)} }, LeadAsk, "", keyOf(2, 0)},
-		{"promised", func(s *LeadState) {
-			s.AskedEpoch, s.Peers = keyOf(2, 20), []PeerState{peer(1, 100, promised)}
-			s.Lineage.CandidateEpoch = s.AskedEpoch
+		{"forced promotion", func(s *LeadFacts) { s.IsPromotion, s.Force, s.Peers = true, true, []PeerState{peer(1, 101, nil)} }, LeadAsk, "", keyOf(2, 0)},
+		{"promised", func(s *LeadFacts) {
+			s.ProposedEpoch, s.Peers = keyOf(2, 20), []PeerState{peer(1, 100, promised)}
+			s.Lineage.CandidateEpoch = s.ProposedEpoch
 		}, LeadNow, "", keyOf(2, 20)},
-		{"not promised", func(s *LeadState) {
-			s.AskedEpoch, s.Peers = keyOf(2, 20), []PeerState{peer(1, 100, nil)}
-			s.Lineage.CandidateEpoch = s.AskedEpoch
+		{"not promised", func(s *LeadFacts) {
+			s.ProposedEpoch, s.Peers = keyOf(2, 20), []PeerState{peer(1, 100, nil)}
+			s.Lineage.CandidateEpoch = s.ProposedEpoch
 		}, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
-		{"async, early", func(s *LeadState) { s.SyncMaster = false; s.Peers = []PeerState{peer(1, 100, nil)} }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
-		{"async, waited", func(s *LeadState) { s.SyncMaster, s.StartWaitOver = false, true }, LeadAsk, "", keyOf(2, 0)},
-		{"async, a longer log", func(s *LeadState) {
+		{"async, early", func(s *LeadFacts) { s.SyncMaster = false; s.Peers = []PeerState{peer(1, 100, nil)} }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
+		{"async, waited", func(s *LeadFacts) { s.SyncMaster, s.StartWaitOver = false, true }, LeadAsk, "", keyOf(2, 0)},
+		{"async, a longer log", func(s *LeadFacts) {
 			s.SyncMaster, s.StartWaitOver, s.Peers = false, true, []PeerState{peer(1, 101, nil)}
 		}, LeadCopy, "", epochs.Key{}},
 	} {
@@ -256,21 +256,21 @@ func TestDecideEmptyFollow(t *testing.T) {
 }
 
 func TestReadable(t *testing.T) {
-	base := MasterProgress{Written: 100, Flushed: 80, Acked: 60, InSync: 1, RequiredSlaves: 1, EpochStart: 50, SyncMaster: true}
+	base := MasterProgress{Written: 100, Flushed: 80, Acked: 60, InSyncSlaves: 1, RequiredSlaves: 1, EpochStart: 50, SyncMaster: true}
 	for _, tc := range []struct {
 		name   string
 		change func(p *MasterProgress)
 		want   int64
-		by     ReadableLimit
+		by     LimitingWatermark
 	}{
 		{"acked", func(*MasterProgress) {}, 60, LimitAcked},
 		{"async", func(p *MasterProgress) { p.SyncMaster = false }, 100, LimitWritten},
 		{"async, sync flush", func(p *MasterProgress) { p.SyncMaster, p.SyncFlush = false, true }, 80, LimitFlushed},
 		{"sync flush behind the acks", func(p *MasterProgress) { p.SyncFlush, p.Acked = true, 90 }, 80, LimitFlushed},
 		{"acks of an older epoch", func(p *MasterProgress) { p.Acked = 49 }, 0, LimitAcked},
-		{"too few in sync", func(p *MasterProgress) { p.InSync = 0 }, 100, LimitWritten},
-		{"too few in sync, sync flush", func(p *MasterProgress) { p.InSync, p.SyncFlush = 0, true }, 80, LimitFlushed},
-		{"too few in sync, refused", func(p *MasterProgress) { p.InSync, p.NeedsReplicas = 0, true }, 0, LimitInSync},
+		{"too few in sync", func(p *MasterProgress) { p.InSyncSlaves = 0 }, 100, LimitWritten},
+		{"too few in sync, sync flush", func(p *MasterProgress) { p.InSyncSlaves, p.SyncFlush = 0, true }, 80, LimitFlushed},
+		{"too few in sync, refused", func(p *MasterProgress) { p.InSyncSlaves, p.NeedsReplicas = 0, true }, 0, LimitInSync},
 	} {
 		p := base
 		tc.change(&p)
@@ -281,7 +281,7 @@ func TestReadable(t *testing.T) {
 }
 
 func TestBooted(t *testing.T) {
-	l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Writable: true, BootID: "x", DurableEnd: 50}
+	l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), WasWritable: true, BootID: "x", DurableEnd: 50}
 	for _, tc := range []struct {
 		name              string
 		b                 StartupFacts
@@ -302,7 +302,7 @@ func TestBooted(t *testing.T) {
 	} {
 		l.SyncFlush = tc.sync
 		got := AfterBoot(l, tc.b)
-		if got.Unclean != tc.unclean || got.Writable != tc.writable || got.Role != tc.wantRole || got.BootID != tc.b.BootID || got.Empty != tc.wantForgetting ||
+		if got.Unclean != tc.unclean || got.WasWritable != tc.writable || got.Role != tc.wantRole || got.BootID != tc.b.BootID || got.LacksHistory != tc.wantForgetting ||
 			(got.Promised == epochs.Key{}) != tc.wantForgetting {
 			t.Errorf("%s: %+v", tc.name, got)
 		}

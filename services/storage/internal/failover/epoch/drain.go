@@ -21,7 +21,7 @@ type DrainRequest struct {
 // ranks best, and its successor copies it.
 func DecideDrain(l Lineage, writable bool, r DrainRequest) (reason, remedy string) {
 	switch {
-	case !l.Role.Master() || !writable:
+	case !l.Role.IsMaster() || !writable:
 		return ReasonNotWritableMaster, "promote again: this node is not the writable master any more"
 	case l.Epochs.Last().Key() != r.Epoch:
 		return ReasonOtherEpoch, "wait until the node to be promoted follows this master, or force it"

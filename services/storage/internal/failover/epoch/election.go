@@ -41,13 +41,13 @@ func (e *Elector) PromiseRefusal(s LocalState, r PromiseRequest) string {
 
 // voteRefusal returns why the node does not vote for the caller, "" when it does.
 func (e *Elector) voteRefusal(s LocalState, r PromiseRequest) string {
-	returns := r.WasMaster && r.KnownEpoch >= s.Lineage.HighestEpoch().Number
-	unsure := e.wasProcessPaused(s) || !returns && (e.isolated(s) || s.within(e.Timeout, e.connectedSince))
+	returns := r.WasMaster && r.HighestKnownEpoch >= s.Lineage.HighestEpoch().Number
+	unsure := e.wasProcessPaused(s) || !returns && (e.isolated(s) || s.isRecent(e.Timeout, e.connectedSince))
 	favourite := int64(None)
 	switch {
 	case s.Site.Elsewhere:
 		return voteOtherSite
-	case s.within(e.Timeout, e.lastServedAt(s, r.NodeID)):
+	case s.isRecent(e.Timeout, e.masterServedAt(s, r.NodeID)):
 		return voteMasterServes
 	case e.diskFault() == ReasonDiskStalled: // a candidate would wait for its promise in vain
 		return voteDiskStalled
@@ -59,7 +59,7 @@ func (e *Elector) voteRefusal(s LocalState, r PromiseRequest) string {
 		return voteNotAwake
 	case e.isCandidate:
 		favourite = e.NodeID
-	case s.within(e.Timeout, e.candidateWaitStart(s)):
+	case s.isRecent(e.Timeout, e.candidateWaitStart(s)):
 		favourite = e.promisedTo
 	}
 	if favourite == None || favourite == r.NodeID || !e.rules.enabled(ruleOneVote) {
@@ -72,9 +72,9 @@ func (e *Elector) voteRefusal(s LocalState, r PromiseRequest) string {
 	return voteOtherCandidate
 }
 
-// priority is ha.priority, or 0 where the node would not be a candidate now.
-func (e *Elector) priority(s LocalState) int {
-	if s.Stopping || s.Site.Elsewhere || s.Lineage.Role.Master() || e.diskFault() != "" || e.onlyCopyLost(s) {
+// effectivePriority is ha.priority, or 0 where the node would not be a candidate now.
+func (e *Elector) effectivePriority(s LocalState) int {
+	if s.Stopping || s.Site.Elsewhere || s.Lineage.Role.IsMaster() || e.diskFault() != "" || e.onlyCopyLost(s) {
 		return 0
 	}
 	if e.rules.complete(s.Lineage) {
@@ -98,7 +98,7 @@ type candidateRank struct {
 
 // candidates returns the nodes that would be candidates, this one included.
 func (e *Elector) candidates(s LocalState) []candidateRank {
-	all := []candidateRank{{e.rules.rankLog(s.Lineage.Epochs, s.End), e.NodeID, e.priority(s), s.ConfigSync.State}}
+	all := []candidateRank{{e.rules.rankLog(s.Lineage.Epochs, s.End), e.NodeID, e.effectivePriority(s), s.ConfigSync.State}}
 	for i := range e.peers {
 		if c := &e.peers[i]; e.PeerResponds(s, i) {
 			all = append(all, candidateRank{e.rules.rankLog(c.Epochs, c.End), c.NodeID, c.Ballot.Priority, c.Ballot.ConfigSync})
@@ -172,9 +172,9 @@ func (e *Elector) Successors(s LocalState) (peers []int) {
 	return peers
 }
 
-// LeadState returns what DecideElected needs, except for AskedEpoch and Peers.
-func (e *Elector) LeadState(s LocalState) LeadState {
-	return LeadState{
+// LeadFacts returns what DecideElected needs, except for ProposedEpoch and Peers.
+func (e *Elector) LeadFacts(s LocalState) LeadFacts {
+	return LeadFacts{
 		Lineage: s.Lineage, End: s.End, SyncMaster: true, NumNodes: len(e.peers) + 1, RequiredSlaves: e.RequiredSlaves,
 		HasFailover: true, MembersAgreed: e.MembersAgreed(s),
 	}
@@ -182,7 +182,7 @@ func (e *Elector) LeadState(s LocalState) LeadState {
 
 // hasQuorum reports whether this node could be elected by these peers.
 func (e *Elector) hasQuorum(s LocalState, voters []PeerState) bool {
-	state := e.LeadState(s)
+	state := e.LeadFacts(s)
 	state.Peers = voters
 	_, waits := e.rules.waitForQuorum(state)
 	return !waits
@@ -197,8 +197,8 @@ type Candidacy struct {
 
 // DecideCandidacy decides whether a slave becomes a candidate now.
 func (e *Elector) DecideCandidacy(s LocalState) (Candidacy, bool) {
-	since := e.lastServedAt(s, None)
-	if e.isCandidate || s.within(e.Timeout, since) || s.Now.Before(e.backoffEnd) || e.priority(s) == 0 {
+	since := e.masterServedAt(s, None)
+	if e.isCandidate || s.isRecent(e.Timeout, since) || s.Now.Before(e.noCandidacyBefore) || e.effectivePriority(s) == 0 {
 		return Candidacy{}, false
 	}
 	since = latest(since, e.startedAt, e.groupLackedSlavesAt)
@@ -216,10 +216,10 @@ func (e *Elector) DecideCandidacy(s LocalState) (Candidacy, bool) {
 		return Candidacy{}, false
 	}
 	if !e.campaignsAtOnce(s, place) {
-		since = latest(since, e.lastServedAtAmong(s, func(int) bool { return true }))
+		since = latest(since, e.masterServedAtAmong(s, func(int) bool { return true }))
 	}
 	first := e.wasMaster && e.rules.enabled(ruleFirst)
-	if !first && s.within(e.Timeout+time.Duration(3*place)*e.HeartbeatInterval()+e.jitter, since) {
+	if !first && s.isRecent(e.Timeout+time.Duration(3*place)*e.HeartbeatInterval()+e.jitter, since) {
 		return Candidacy{}, false
 	}
 	voters := slices.DeleteFunc(e.RespondingPeers(s), func(h PeerState) bool { return !h.Ballot.GrantsVote })
@@ -245,27 +245,27 @@ func (e *Elector) DecideTakeOver(s LocalState, epoch epochs.Key) (Candidacy, boo
 	peers := e.RespondingPeers(s)
 	follows := s.Lineage.Epochs.Last().Key() == epoch && s.Lineage.Promised == epoch
 	return Candidacy{Epoch: epochs.Key{Number: e.highestEpoch(s) + 1}},
-		follows && !e.isCandidate && e.priority(s) > 0 && e.hasQuorum(s, peers)
+		follows && !e.isCandidate && e.effectivePriority(s) > 0 && e.hasQuorum(s, peers)
 }
 
 // DecideElected decides what a candidate does with the answers to its request for promises: after LeadCopy, which uses
 // SlaveState.CopySource, it decides again on the same answers. LeadWait ends the candidacy after RoundTimeout.
-func DecideElected(s LeadState) LeadDecision { return disabledRules(0).decideElected(s) }
+func DecideElected(s LeadFacts) LeadDecision { return disabledRules(0).decideElected(s) }
 
-func (w disabledRules) decideElected(s LeadState) LeadDecision {
+func (w disabledRules) decideElected(s LeadFacts) LeadDecision {
 	if d, done := w.waitForQuorum(s); done {
 		return d
 	}
 	best, from := w.rankLog(s.Lineage.Epochs, s.End), None
 	for i, h := range s.Peers {
-		if r := w.rankLog(h.Epochs, h.End); h.HasPromised && RanksBelow(best, r) {
+		if r := w.rankLog(h.Epochs, h.End); h.GrantedPromise && RanksBelow(best, r) {
 			best, from = r, i
 		}
 	}
 	if from != None && w.enabled(ruleCopy) {
 		return LeadDecision{Action: LeadCopy, CopyFromPeer: from}
 	}
-	return s.leadNow(true)
+	return s.leadNowDecision(true)
 }
 
 // PromiseTimeout is how long a candidate waits for promises: RoundTimeout, and more after a loss, as disks may be slow.
@@ -275,7 +275,7 @@ func (e *Elector) PromiseTimeout(s LocalState) time.Duration {
 
 // OnCandidacy records that the node has saved its candidacy.
 func (e *Elector) OnCandidacy(s LocalState) {
-	e.isCandidate, e.triedEpoch = true, s.Lineage.CandidateEpoch
+	e.isCandidate, e.lastCandidacyEpoch = true, s.Lineage.CandidateEpoch
 }
 
 // OnElectionLost records the end of a candidacy without an epoch, and returns the pause before the next one.
@@ -285,7 +285,7 @@ func (e *Elector) OnElectionLost(s LocalState) time.Duration {
 		most = 3 * e.HeartbeatInterval() // The preferred candidate retries soon, unless it keeps failing.
 	}
 	pause := e.HeartbeatInterval() + e.Jitter(most)
-	e.isCandidate, e.backoffEnd, e.jitter = false, s.Now.Add(pause), e.Jitter(e.HeartbeatInterval())
+	e.isCandidate, e.noCandidacyBefore, e.jitter = false, s.Now.Add(pause), e.Jitter(e.HeartbeatInterval())
 	e.lostElections++
 	return pause
 }
@@ -297,7 +297,7 @@ func (e *Elector) OnPromised(s LocalState, id int64) {
 
 // OnWritable records that the node is about to accept writes.
 func (e *Elector) OnWritable(s LocalState) {
-	e.writableAt, e.servedAt, e.wasMaster, e.isCandidate, e.lostElections = s.Now, s.Now, false, false, 0
+	e.becameWritableAt, e.servedAsMasterAt, e.wasMaster, e.isCandidate, e.lostElections = s.Now, s.Now, false, false, 0
 	if e.WitnessAddress != "" {
 		e.initSoloState(s)
 	}
@@ -306,8 +306,10 @@ func (e *Elector) OnWritable(s LocalState) {
 // OnOutranked records that a writable master is about to step down, as a peer knows of a newer epoch. That epoch's
 // candidate may be gone, so a master that could serve is the first to try again.
 func (e *Elector) OnOutranked(s LocalState) {
-	e.promisedTo, e.promisedAt, e.wasMaster, e.backoffEnd = None, s.Now, e.serves(s), s.Now.Add(e.RoundTimeout())
+	e.promisedTo, e.promisedAt, e.wasMaster, e.noCandidacyBefore = None, s.Now, e.isServingMaster(s), s.Now.Add(e.RoundTimeout())
 }
 
 // OnDemoted records that an operator has made the node a slave: the others get the time to be elected first.
-func (e *Elector) OnDemoted(s LocalState) { e.wasMaster, e.backoffEnd = false, s.Now.Add(3*e.Timeout) }
+func (e *Elector) OnDemoted(s LocalState) {
+	e.wasMaster, e.noCandidacyBefore = false, s.Now.Add(3*e.Timeout)
+}

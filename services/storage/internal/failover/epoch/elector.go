@@ -23,9 +23,9 @@ type ElectorConfig struct {
 	// Peers are the addresses of the other nodes. The methods of Elector name a peer by its index here.
 	Peers                    []string
 	RequiredSlaves, Priority int
-	// WitnessAddress is the address of a pair's witness, or "". NeverAlone is ha.refuseWithoutReplicas.
-	WitnessAddress string
-	NeverAlone     bool
+	// WitnessAddress is the address of a pair's witness, or "". NeverConfirmAlone is ha.refuseWithoutReplicas.
+	WitnessAddress    string
+	NeverConfirmAlone bool
 	// Timeout is ha.failoverTimeout. StallTimeout is how long a put may wait for the disk.
 	Timeout, StallTimeout time.Duration
 	// Jitter returns a random duration below its argument.
@@ -108,16 +108,16 @@ type Ballot struct {
 // peerContact is the last answer of a peer. Its times are those at which a heartbeat was sent; zero is never.
 type peerContact struct {
 	PeerState
-	askedAt         time.Time
-	localEnd        int64     // the end of this node's log when the answer came
-	localUpstreamID int64     // this node's upstream when the answer came
-	missedHeartbeat bool      // a later heartbeat got no answer
-	unrelatedLog    bool      // A later answer came from a node with another group's log.
-	followedAt      time.Time // when the peer last followed this node and kept up
-	servedAt        time.Time // when the peer last served as master
-	servedEpoch     int64     // the peer's epoch at servedAt
-	stopAnnouncedAt time.Time // when the peer announced its stop
-	diedAt          time.Time // when the peer's address took no connection
+	askedAt             time.Time
+	ownEndAtAnswer      int64     // the end of this node's log when the answer came
+	ownUpstreamAtAnswer int64     // this node's upstream when the answer came
+	missedHeartbeat     bool      // a later heartbeat got no answer
+	unrelatedLog        bool      // A later answer came from a node with another group's log.
+	keptUpAsSlaveAt     time.Time // when the peer last followed this node and kept up
+	servedAsMasterAt    time.Time // when the peer last served as master
+	servedEpoch         int64     // the peer's epoch at servedAsMasterAt
+	stopAnnouncedAt     time.Time // when the peer announced its stop
+	diedAt              time.Time // when the peer's address took no connection
 }
 
 // Elector decides when a node is a candidate, whom it votes for, and when it cannot serve as master. It only starts
@@ -131,25 +131,25 @@ type Elector struct {
 	startedAt, lastTick time.Time
 	lastResponseAt      time.Time // the last answer of any peer
 	connectedSince      time.Time // since when the node has run and reached peers without a break
-	writableAt          time.Time // when this node last became a writable master
-	servedAt            time.Time // the last tick at which this node served as master
+	becameWritableAt    time.Time // when this node last became a writable master
+	servedAsMasterAt    time.Time // the last tick at which this node served as master
 	groupLackedSlavesAt time.Time // the last tick at which a new master could not have served either
 
-	streamProgress               streamProgress
-	disk                         DiskHealth
-	saveFailure                  string    // why the node could not save a vote now, or ""
-	hadSpaceAt, diskProgressedAt time.Time // the last ticks at which the disk was not full, and not stalled
+	streamProgress                   streamProgress
+	disk                             DiskHealth
+	voteSaveFailure                  string    // why the node could not save a vote now, or ""
+	diskHadSpaceAt, diskProgressedAt time.Time // the last ticks at which the disk was not full, and not stalled
 
-	promisedTo     int64
-	promisedAt     time.Time // when the node last promised or stepped down; the election timeout counts from then
-	wasMaster      bool
-	isCandidate    bool       // The node is a candidate in an election.
-	lostElections  int        // how many elections the node has lost in a row
-	triedEpoch     epochs.Key // the epoch of its last candidacy
-	slowestSave    slowSave
-	backoffEnd     time.Time
-	jitter         time.Duration
-	nextHandoverAt time.Time
+	promisedTo         int64
+	promisedAt         time.Time // when the node last promised or stepped down; the election timeout counts from then
+	wasMaster          bool
+	isCandidate        bool       // The node is a candidate in an election.
+	lostElections      int        // how many elections the node has lost in a row
+	lastCandidacyEpoch epochs.Key // the epoch of its last candidacy
+	slowestSave        slowSave
+	noCandidacyBefore  time.Time
+	jitter             time.Duration
+	nextHandoverAt     time.Time
 
 	// Only a pair with a witness uses the following.
 	witness witnessContact
@@ -163,14 +163,14 @@ func (w disabledRules) newElector(f ElectorConfig, s LocalState) *Elector {
 	return &Elector{
 		ElectorConfig: f, rules: w, peers: make([]peerContact, len(f.Peers)), promisedTo: None,
 		jitter:    f.Jitter(f.HeartbeatInterval()),
-		startedAt: s.Now, lastTick: s.Now, connectedSince: s.Now, hadSpaceAt: s.Now, diskProgressedAt: s.Now,
+		startedAt: s.Now, lastTick: s.Now, connectedSince: s.Now, diskHadSpaceAt: s.Now, diskProgressedAt: s.Now,
 		// A master that has lost its log does not try first: puts would wait while it copies.
-		wasMaster: s.Lineage.Role.Master() && !s.Lineage.asPeerState(s.End).lacksLog(),
+		wasMaster: s.Lineage.Role.IsMaster() && !s.Lineage.asPeerState(s.End).lacksLog(),
 	}
 }
 
-// within reports whether at most d has passed since t.
-func (s LocalState) within(d time.Duration, t time.Time) bool {
+// isRecent reports whether at most d has passed since t.
+func (s LocalState) isRecent(d time.Duration, t time.Time) bool {
 	return !t.IsZero() && s.Now.Sub(t) <= d
 }
 
@@ -183,16 +183,16 @@ func (e *Elector) Tick(s LocalState, d DiskHealth) {
 		e.connectedSince = s.Now
 	}
 	if !d.Full {
-		e.hadSpaceAt = s.Now
+		e.diskHadSpaceAt = s.Now
 	}
 	if !d.Busy || !e.disk.Busy || d.CompletedOffset != e.disk.CompletedOffset || paused {
 		e.diskProgressedAt = s.Now
 	}
-	e.observeStream(s)
+	e.observeReplication(s)
 	e.lastTick, e.disk = s.Now, d
 	e.sampleSlaveLag(s)
-	if e.serves(s) {
-		e.servedAt = s.Now
+	if e.isServingMaster(s) {
+		e.servedAsMasterAt = s.Now
 	}
 	if (e.groupLacksSlaves(s) || e.isDiskAsFullAsMaster(s)) && e.rules.enabled(ruleFutile) {
 		e.groupLackedSlavesAt = s.Now
@@ -202,7 +202,7 @@ func (e *Elector) Tick(s LocalState, d DiskHealth) {
 // isDiskAsFullAsMaster reports whether this node would refuse the puts that the master refuses. Its own appends do not
 // show that, as it gets only what the master has stored.
 func (e *Elector) isDiskAsFullAsMaster(s LocalState) bool {
-	_, master := e.Master(s)
+	_, master := e.MasterToFollow(s)
 	return e.disk.NearlyFull && master.Ballot.CannotServeReason == ReasonDiskFull
 }
 
@@ -225,11 +225,13 @@ func (e *Elector) groupLacksSlaves(s LocalState) bool {
 	return master && slaves < e.RequiredSlaves
 }
 
-func (e *Elector) wasProcessPaused(s LocalState) bool { return !s.within(e.RoundTimeout(), e.lastTick) }
+func (e *Elector) wasProcessPaused(s LocalState) bool {
+	return !s.isRecent(e.RoundTimeout(), e.lastTick)
+}
 
 // isolated reports whether no peer has responded for so long that the silence of the master says nothing about it. That
 // is less than Timeout, as links that were down together do not come back at the same moment.
-func (e *Elector) isolated(s LocalState) bool { return !s.within(e.Timeout*3/4, e.lastResponseAt) }
+func (e *Elector) isolated(s LocalState) bool { return !s.isRecent(e.Timeout*3/4, e.lastResponseAt) }
 
 // recordResponse records an answer of a peer or of the witness.
 func (e *Elector) recordResponse(s LocalState) {
@@ -244,31 +246,31 @@ func (e *Elector) ObservePeerAnswer(s LocalState, peer int, sent time.Time, h Pe
 	c := &e.peers[peer]
 	e.recordResponse(s)
 	if h.WritableMaster && h.Ballot.CannotServeReason == "" {
-		c.servedAt, c.servedEpoch = sent, h.HighestEpoch().Number
+		c.servedAsMasterAt, c.servedEpoch = sent, h.HighestEpoch().Number
 		if c.servedEpoch >= s.Lineage.HighestEpoch().Number {
 			e.wasMaster, e.lostElections = false, 0
 		}
 	}
 	// A node that was promoted by force during a partition has no slaves yet, so they get time to connect.
 	if h.Ballot.CannotServeReason == ReasonTooFewSlaves && !c.askedAt.IsZero() && h.HighestEpoch().Number > c.HighestEpoch().Number {
-		e.backoffEnd = latest(e.backoffEnd, s.Now.Add(e.Timeout))
+		e.noCandidacyBefore = latest(e.noCandidacyBefore, s.Now.Add(e.Timeout))
 	}
 	// A connected slave may still make no progress: bytes may be lost on the way, or its disk may be full.
 	linked := h.Ballot.FollowsCaller || !h.Ballot.HasFailover && h.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key()
-	if linked && (h.End > c.End || h.End >= c.localEnd && !s.TooFewInSync) {
-		c.followedAt = sent
+	if linked && (h.End > c.End || h.End >= c.ownEndAtAnswer && !s.TooFewInSync) {
+		c.keptUpAsSlaveAt = sent
 	}
 	copying := h.Ballot.CandidateEpoch == s.Lineage.Promised.Number && h.End != c.End
 	if h.NodeID == e.promisedTo && copying && e.rules.enabled(ruleCopying) {
 		e.promisedAt = latest(e.promisedAt, sent)
 	}
-	c.PeerState, c.askedAt, c.localEnd, c.localUpstreamID = h, sent, s.End, s.UpstreamID
+	c.PeerState, c.askedAt, c.ownEndAtAnswer, c.ownUpstreamAtAnswer = h, sent, s.End, s.UpstreamID
 	c.missedHeartbeat, c.unrelatedLog = false, false
 }
 
 // PeerResponds reports whether the last answer of the peer is current.
 func (e *Elector) PeerResponds(s LocalState, peer int) bool {
-	return s.within(e.RoundTimeout(), e.peers[peer].askedAt) && !e.isDead(s, peer)
+	return s.isRecent(e.RoundTimeout(), e.peers[peer].askedAt) && !e.isDead(s, peer)
 }
 
 // RespondingPeers returns the last answers of the peers that have responded recently.
@@ -282,13 +284,13 @@ func (e *Elector) RespondingPeers(s LocalState) []PeerState {
 	return states
 }
 
-// Master returns the peer to follow and its last answer: the writable master of the newest epoch, also one that cannot
+// MasterToFollow returns the peer to follow and its last answer: the writable master of the newest epoch, also one that cannot
 // serve, as it may lack only slaves. It is None when no such peer was seen within Timeout, or it is dead.
-func (e *Elector) Master(s LocalState) (peer int, h PeerState) {
+func (e *Elector) MasterToFollow(s LocalState) (peer int, h PeerState) {
 	peer = None
 	for i := range e.peers {
 		c := &e.peers[i]
-		lives := s.within(e.Timeout, latest(c.askedAt, c.servedAt)) && !e.isDead(s, i)
+		lives := s.isRecent(e.Timeout, latest(c.askedAt, c.servedAsMasterAt)) && !e.isDead(s, i)
 		if c.WritableMaster && lives && c.HighestEpoch().Number > h.HighestEpoch().Number {
 			peer, h = i, c.PeerState
 		}
@@ -301,7 +303,7 @@ func (e *Elector) diskFault() string {
 	switch {
 	case e.lastTick.Sub(e.diskProgressedAt) > e.StallTimeout:
 		return ReasonDiskStalled
-	case e.lastTick.Sub(e.hadSpaceAt) > e.Timeout:
+	case e.lastTick.Sub(e.diskHadSpaceAt) > e.Timeout:
 		return ReasonDiskFull
 	}
 	return ""
@@ -314,32 +316,34 @@ func (e *Elector) CannotServeReason(s LocalState) string {
 	}
 	slaves := 0
 	for i := range e.peers {
-		if s.within(e.Timeout, e.peers[i].followedAt) ||
-			s.within(e.Timeout+e.slowDiskDelay(s, e.peers[i].NodeID), e.writableAt) {
+		if s.isRecent(e.Timeout, e.peers[i].keptUpAsSlaveAt) ||
+			s.isRecent(e.Timeout+e.slowDiskDelay(s, e.peers[i].NodeID), e.becameWritableAt) {
 			slaves++
 		}
 	}
-	if slaves < e.RequiredSlaves && !e.solo.alone && !s.within(e.Timeout, e.streamProgress.confirmedAt) {
+	if slaves < e.RequiredSlaves && !e.solo.confirmsAlone && !s.isRecent(e.Timeout, e.streamProgress.confirmedAt) {
 		return ReasonTooFewSlaves
 	}
 	return e.diskFault()
 }
 
-func (e *Elector) serves(s LocalState) bool { return s.Writable && e.CannotServeReason(s) == "" }
-
-// lastServedAt returns when a master other than node except was last known to serve an epoch that this node may follow.
-// A dead master does not count.
-func (e *Elector) lastServedAt(s LocalState, except int64) time.Time {
-	return e.lastServedAtAmong(s, func(peer int) bool { return e.peers[peer].NodeID != except && !e.isDead(s, peer) })
+func (e *Elector) isServingMaster(s LocalState) bool {
+	return s.Writable && e.CannotServeReason(s) == ""
 }
 
-func (e *Elector) lastServedAtAmong(s LocalState, counts func(peer int) bool) (at time.Time) {
-	if e.serves(s) {
+// masterServedAt returns when a master other than node except was last known to serve an epoch that this node may follow.
+// A dead master does not count.
+func (e *Elector) masterServedAt(s LocalState, except int64) time.Time {
+	return e.masterServedAtAmong(s, func(peer int) bool { return e.peers[peer].NodeID != except && !e.isDead(s, peer) })
+}
+
+func (e *Elector) masterServedAtAmong(s LocalState, counts func(peer int) bool) (at time.Time) {
+	if e.isServingMaster(s) {
 		return s.Now
 	}
 	for i := range e.peers {
 		if c := &e.peers[i]; counts(i) && c.servedEpoch >= s.Lineage.HighestEpoch().Number {
-			at = latest(at, c.servedAt)
+			at = latest(at, c.servedAsMasterAt)
 		}
 	}
 	return at
@@ -347,7 +351,7 @@ func (e *Elector) lastServedAtAmong(s LocalState, counts func(peer int) bool) (a
 
 // WithElectionFields adds to r what peers need for their votes.
 func (e *Elector) WithElectionFields(s LocalState, r PromiseRequest) PromiseRequest {
-	r.KnownEpoch, r.Members = s.Lineage.HighestEpoch().Number, e.members(s)
+	r.HighestKnownEpoch, r.Members = s.Lineage.HighestEpoch().Number, e.members(s)
 	r.WasMaster, r.WritableMaster, r.Stopping = e.wasMaster, s.Writable, s.Stopping
 	return r
 }
@@ -364,7 +368,7 @@ func (e *Elector) baseBallot(s LocalState, r PromiseRequest) Ballot {
 	return Ballot{
 		HasFailover: true, Members: e.members(s), MembersAgreed: e.MembersAgreed(s),
 		GrantsVote:    e.voteRefusal(s, r) == "",
-		FollowsCaller: s.UpstreamID == r.NodeID, CannotServeReason: e.CannotServeReason(s), Priority: e.priority(s),
+		FollowsCaller: s.UpstreamID == r.NodeID, CannotServeReason: e.CannotServeReason(s), Priority: e.effectivePriority(s),
 		CandidateEpoch: e.candidateEpoch(s), TakeoverObstacle: e.diskFault(), ConfigSync: s.ConfigSync.State, Tables: s.ConfigSync.Tables,
 		TablesBehind: s.ConfigSync.TablesBehind, ConfirmsAlone: e.IsSolo(s), SlowestSave: e.slowestSaveDuration(s),
 	}
@@ -372,7 +376,7 @@ func (e *Elector) baseBallot(s LocalState, r PromiseRequest) Ballot {
 
 // candidateEpoch returns the number of the epoch that the node tries to begin, by an election or a promotion, or 0.
 func (e *Elector) candidateEpoch(s LocalState) int64 {
-	if e.isCandidate || s.Lineage.Role.Master() {
+	if e.isCandidate || s.Lineage.Role.IsMaster() {
 		return s.Lineage.CandidateEpoch.Number
 	}
 	return 0

@@ -7,25 +7,25 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// Action says what a FollowAnswer asks for. The numbers match the numbers on the wire.
-type Action uint8
+// FollowAction says what a FollowAnswer asks for. The numbers match the numbers on the wire.
+type FollowAction uint8
 
 // The actions that an upstream asks of its slave.
 const (
-	ActionUnset    Action = iota
-	ActionStream          // Stream from the end of the slave's log.
-	ActionTruncate        // Truncate the log to Offset, and then stream.
-	ActionReset           // Empty the log, and stream from Offset.
-	ActionRefuse          // Reason and Remedy say why
-	ActionRevoke          // the link ends
-	ActionProgress        // Readable and End are new
-	ActionCompare         // find by checksums how far both logs are equal below Offset, then follow again
+	ActionUnset    FollowAction = iota
+	ActionStream                // Stream from the end of the slave's log.
+	ActionTruncate              // Truncate the log to Offset, and then stream.
+	ActionReset                 // Empty the log, and stream from Offset.
+	ActionRefuse                // Reason and Remedy say why
+	ActionRevoke                // the link ends
+	ActionProgress              // Readable and End are new
+	ActionCompare               // find by checksums how far both logs are equal below Offset, then follow again
 )
 
 var actionNames = [...]string{"unset", "stream", "truncate", "reset", "refuse", "revoke", "progress", "compare"}
 
 // String returns the action in lower case.
-func (a Action) String() string {
+func (a FollowAction) String() string {
 	if int(a) < len(actionNames) {
 		return actionNames[a]
 	}
@@ -79,7 +79,7 @@ func (r FollowRequest) HighestEpoch() epochs.Key {
 // FollowAnswer is sent by the upstream. The first one decides what the slave does; later ones report progress or the
 // end of the link.
 type FollowAnswer struct {
-	Action           Action
+	Action           FollowAction
 	Offset           int64
 	Reason, Remedy   string
 	Epochs           epochs.History
@@ -127,12 +127,12 @@ func DecideFollow(u UpstreamState, r FollowRequest) (a FollowAnswer, stepDown bo
 }
 
 func (w disabledRules) decideFollow(u UpstreamState, r FollowRequest) (FollowAnswer, bool) {
-	if a, bad := checkRequest(u, r); bad {
+	if a, bad := checkFollowRequest(u, r); bad {
 		return a, false
 	}
 	a, down, no := w.checkEpochs(u, r)
 	if !no {
-		a = w.decideResume(u, r)
+		a = w.decideResumeOffset(u, r)
 	}
 	return a, down
 }
@@ -141,8 +141,8 @@ func refuse(reason, format string, args ...any) FollowAnswer {
 	return FollowAnswer{Action: ActionRefuse, Reason: reason, Remedy: fmt.Sprintf(format, args...)}
 }
 
-// checkRequest refuses a slave that cannot follow this node.
-func checkRequest(u UpstreamState, r FollowRequest) (FollowAnswer, bool) {
+// checkFollowRequest refuses a slave that cannot follow this node.
+func checkFollowRequest(u UpstreamState, r FollowRequest) (FollowAnswer, bool) {
 	switch {
 	case r.Cluster != u.Cluster || r.BrokerName != u.BrokerName:
 		return refuse(ReasonWrongCluster, "the upstream, node %d, has brokerClusterName %s and brokerName %s, the slave %s and %s: give the slave the upstream's, or the address of its own group's node",
@@ -172,7 +172,7 @@ func (w disabledRules) checkEpochs(u UpstreamState, r FollowRequest) (a FollowAn
 	if !w.enabled(rulePromise) {
 		theirs = r.Epochs.Last().Key()
 	}
-	master := u.Lineage.Role.Master()
+	master := u.Lineage.Role.IsMaster()
 	if theirs.Number > mine.Number {
 		down = master && theirs.Number > higherEpoch(u.Lineage.HighestEpoch(), u.Lineage.CandidateEpoch).Number
 		if w.enabled(ruleStaleEpoch) || down && w.enabled(ruleNotWritable) {
@@ -180,7 +180,7 @@ func (w disabledRules) checkEpochs(u UpstreamState, r FollowRequest) (a FollowAn
 				theirs.Number, mine.Number), down, true
 		}
 	}
-	if theirs.Number == mine.Number && theirs.ID != mine.ID && w.enabled(ruleStaleEpoch) && !w.isConflictOutvoted(u.Lineage.HasMajority, u.Lineage.Epochs, r.Epochs) {
+	if theirs.Number == mine.Number && theirs.ID != mine.ID && w.enabled(ruleStaleEpoch) && !w.isConflictOutvoted(u.Lineage.EpochHasMajority, u.Lineage.Epochs, r.Epochs) {
 		return refuse(ReasonEpochConflict, "the slave knows another epoch %d: %s", mine.Number, RemedyEpochConflict), down, true
 	}
 	if master && !down && !u.Writable && w.enabled(ruleNotWritable) {
@@ -195,27 +195,27 @@ func (w disabledRules) isConflictOutvoted(elected bool, list, theirs epochs.Hist
 	return elected && theirs.Last().Epoch < list.Last().Epoch && w.enabled(ruleElected)
 }
 
-// decideResume finds the offset from which the slave can go on.
-func (w disabledRules) decideResume(u UpstreamState, r FollowRequest) FollowAnswer {
+// decideResumeOffset finds the offset from which the slave can go on.
+func (w disabledRules) decideResumeOffset(u UpstreamState, r FollowRequest) FollowAnswer {
 	a := FollowAnswer{
 		Epochs: u.Lineage.Epochs, FileSize: u.FileSize, FrameSize: min(u.MaxFrame, r.MaxFrame), End: u.End, FirstOffset: u.First,
-		WritableMaster: u.Lineage.Role.Master() && u.Writable, PathToMaster: u.PathToMaster,
-		GroupAcks: u.Lineage.GroupAcks, EpochHasMajority: u.Lineage.HasMajority,
+		WritableMaster: u.Lineage.Role.IsMaster() && u.Writable, PathToMaster: u.PathToMaster,
+		GroupAcks: u.Lineage.GroupAcks, EpochHasMajority: u.Lineage.EpochHasMajority,
 	}
 	m := findDivergence(u.Lineage.Epochs, u.First, u.End, r.Epochs, r.First, r.End, u.TailComparison, r.EqualUpTo)
 	if m.needsChecksums {
 		a.Action, a.Offset = ActionCompare, m.at
 		return a
 	}
-	if w.merelyAhead(m, u.Lineage.Epochs, u.End, r.Epochs, r.End) && !u.Lineage.Role.Master() && w.enabled(ruleChainAhead) {
+	if w.isSlaveMerelyAhead(m, u.Lineage.Epochs, u.End, r.Epochs, r.End) && !u.Lineage.Role.IsMaster() && w.enabled(ruleChainAhead) {
 		return refuse(ReasonAhead, "the slave ends at %d, this node, a slave itself, at %d: wait, or let it follow the master", r.End, u.End)
 	}
 	a.Action, a.Offset = m.slaveAction(u.First, r.First, r.End)
 	return a
 }
 
-// merelyAhead reports whether a slave's log extends the log of its upstream, which has not reached a newer epoch.
-func (w disabledRules) merelyAhead(m divergence, up epochs.History, upEnd int64, own epochs.History, end int64) bool {
+// isSlaveMerelyAhead reports whether a slave's log extends the log of its upstream, which has not reached a newer epoch.
+func (w disabledRules) isSlaveMerelyAhead(m divergence, up epochs.History, upEnd int64, own epochs.History, end int64) bool {
 	return m.at < end && m.at == upEnd && !RanksBelow(w.rankLog(own, end), w.rankLog(up, upEnd))
 }
 
@@ -247,7 +247,7 @@ func findDivergence(
 }
 
 // slaveAction returns whether the slave streams, truncates or resets its log, and at which offset.
-func (m divergence) slaveAction(upFirst, first, end int64) (Action, int64) {
+func (m divergence) slaveAction(upFirst, first, end int64) (FollowAction, int64) {
 	switch {
 	case end <= first && end == upFirst:
 		return ActionStream, end

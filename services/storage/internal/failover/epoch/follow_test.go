@@ -14,7 +14,7 @@ const testSize = 100
 func testUpstream() UpstreamState {
 	l := epochs.History{entryOf(1, 0, 1), entryOf(2, 500, 2)}
 	return UpstreamState{
-		NodeID: 1, Lineage: Lineage{Role: RoleSyncMaster, Epochs: l, Promised: l.Last().Key(), Writable: true}, Writable: true,
+		NodeID: 1, Lineage: Lineage{Role: RoleSyncMaster, Epochs: l, Promised: l.Last().Key(), WasWritable: true}, Writable: true,
 		First: 200, End: 1000, FileSize: testSize, MaxFrame: 64, PathToMaster: []int64{1},
 	}
 }
@@ -25,14 +25,14 @@ func testRequest() FollowRequest {
 }
 
 func slaveOf(u *UpstreamState) {
-	u.Lineage.Role, u.Lineage.Writable, u.Writable = RoleSlave, false, false
+	u.Lineage.Role, u.Lineage.WasWritable, u.Writable = RoleSlave, false, false
 }
 
 func TestDecideFollow(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		change func(u *UpstreamState, r *FollowRequest)
-		action Action
+		action FollowAction
 		offset int64
 		reason string
 		down   bool
@@ -197,8 +197,8 @@ func TestPlanOfANewHistory(t *testing.T) {
 		t.Error("another path keeps the links below")
 	}
 	o.PathToMaster, o.FileSize = []int64{1}, 0
-	if p := DecideFollowPlan(o, a); p.FileSize != testSize {
-		t.Errorf("adopts the file size %d", p.FileSize)
+	if p := DecideFollowPlan(o, a); p.NewFileSize != testSize {
+		t.Errorf("adopts the file size %d", p.NewFileSize)
 	}
 }
 

@@ -16,11 +16,11 @@ type ForcedPromotion struct {
 }
 
 // NewForcedPromotion returns the record of a promotion that is about to begin its epoch.
-func NewForcedPromotion(s LeadState) ForcedPromotion {
+func NewForcedPromotion(s LeadFacts) ForcedPromotion {
 	if !s.IsPromotion || !s.Force {
 		return ForcedPromotion{}
 	}
-	f := ForcedPromotion{Epoch: s.AskedEpoch}.WithSurvivor(s.NodeID, s.NumNodes)
+	f := ForcedPromotion{Epoch: s.ProposedEpoch}.WithSurvivor(s.NodeID, s.NumNodes)
 	for _, h := range s.Peers {
 		f = f.WithSurvivor(h.NodeID, s.NumNodes)
 	}

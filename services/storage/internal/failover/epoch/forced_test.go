@@ -18,15 +18,15 @@ func TestWhoMayReplaceANodeThatWasGivenUp(t *testing.T) {
 	}{
 		"the only survivor responds":     {[]PeerState{master(0)}, forced},
 		"both survivors respond":         {[]PeerState{master(0, 1), {NodeID: 1, Promised: forced}}, forced},
-		"another replacement responds":   {[]PeerState{master(0), {NodeID: 3, Empty: true}}, forced},
+		"another replacement responds":   {[]PeerState{master(0), {NodeID: 3, LacksHistory: true}}, forced},
 		"a survivor knows a later epoch": {[]PeerState{master(0, 1), {NodeID: 1, Promised: later}}, later},
 		"the master was not forced":      {[]PeerState{master()}, epochs.Key{}},
 		"the node has joined before":     {[]PeerState{master(0, 4)}, epochs.Key{}},
 		"a survivor is silent":           {[]PeerState{master(0, 1)}, epochs.Key{}},
-		"a survivor is empty":            {[]PeerState{master(0, 1), {NodeID: 1, Empty: true}}, epochs.Key{}},
+		"a survivor is empty":            {[]PeerState{master(0, 1), {NodeID: 1, LacksHistory: true}}, epochs.Key{}},
 		"a survivor is a candidate":      {[]PeerState{master(0, 1), candidate}, epochs.Key{}},
 	} {
-		d := DecideReplacementFollow(Lineage{Role: RoleSlave, Empty: true}, 4, tc.peers)
+		d := DecideReplacementFollow(Lineage{Role: RoleSlave, LacksHistory: true}, 4, tc.peers)
 		if d.Granted != (tc.want != epochs.Key{}) || d.NextLineage.Promised != tc.want {
 			t.Errorf("%s: %+v", name, d)
 		}

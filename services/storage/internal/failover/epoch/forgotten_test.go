@@ -11,8 +11,8 @@ import (
 func TestEmptiedNodesDoNotVouchForEachOther(t *testing.T) {
 	stale := PeerState{Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Complete: true}
 	current := PeerState{Epochs: epochs.History{entryOf(1, 0, 1), entryOf(2, 50, 2)}, Promised: keyOf(2, 2), Complete: true}
-	emptied, restored := PeerState{Empty: true}, PeerState{Empty: true, Epochs: stale.Epochs}
-	informed := PeerState{Empty: true, Promised: current.Promised}
+	emptied, restored := PeerState{LacksHistory: true}, PeerState{LacksHistory: true, Epochs: stale.Epochs}
+	informed := PeerState{LacksHistory: true, Promised: current.Promised}
 	for name, tc := range map[string]struct {
 		peers []PeerState
 		want  epochs.Key // zero: it waits for one more peer
@@ -26,7 +26,7 @@ func TestEmptiedNodesDoNotVouchForEachOther(t *testing.T) {
 		"all respond, and all but one are new":  {[]PeerState{emptied, emptied, emptied, current}, current.Promised},
 		"all but one respond, and most are new": {[]PeerState{emptied, emptied, current}, epochs.Key{}},
 	} {
-		d := DecideFollowWithoutPromise(Lineage{Role: RoleSlave, Empty: true}, tc.peers, 5, 2)
+		d := DecideFollowWithoutPromise(Lineage{Role: RoleSlave, LacksHistory: true}, tc.peers, 5, 2)
 		waits := tc.want == epochs.Key{}
 		if d.Granted == waits || d.NextLineage.Promised != tc.want || waits && d.MissingPeerCount != 1 {
 			t.Errorf("%s: %+v", name, d)

@@ -67,7 +67,7 @@ func (e *Elector) members(s LocalState) []int64 {
 // copy it. everywhere says that all slaves have confirmed the start of this master's epoch.
 func (e *Elector) DecideMembership(s LocalState, everywhere bool) (g Membership, changed bool) {
 	members := s.Lineage.Membership.Members
-	peer, master := e.Master(s)
+	peer, master := e.MasterToFollow(s)
 	switch {
 	case s.Writable:
 		if !e.MembersAgreed(s) && everywhere && e.allPeersFollow(s) {
@@ -102,17 +102,17 @@ func (e *Elector) allPeersFollow(s LocalState) bool {
 
 // hasAgreedQuorum reports whether the nodes that have this node's agreed members are a quorum by themselves. A peer
 // that has ended the agreement may have promised a master with other members, whose slaves this node does not count.
-func (w disabledRules) hasAgreedQuorum(s LeadState) bool {
+func (w disabledRules) hasAgreedQuorum(s LeadFacts) bool {
 	s.Lineage.GroupAcks = s.groupAcks()
 	s.Peers = slices.DeleteFunc(slices.Clone(s.Peers), func(h PeerState) bool {
 		return !h.Ballot.MembersAgreed || !sameMembers(h.Ballot.Members, s.Lineage.Membership.Members)
 	})
-	_, waits := w.waitForNodes(s)
+	_, waits := w.waitForCompleteNodes(s)
 	return s.MembersAgreed && (!waits || !w.enabled(ruleAgreedPeers))
 }
 
 // waitForMembers lets a node without an agreed quorum wait for all others, unless an operator promotes it.
-func (w disabledRules) waitForMembers(s LeadState) (LeadDecision, bool) {
+func (w disabledRules) waitForMembers(s LeadFacts) (LeadDecision, bool) {
 	nodes := s.countParticipants()
 	if !s.HasFailover || s.IsPromotion || nodes >= s.NumNodes || w.hasAgreedQuorum(s) || !w.enabled(ruleAgree) {
 		return LeadDecision{}, false

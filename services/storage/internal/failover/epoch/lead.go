@@ -18,10 +18,10 @@ const (
 // RemedyEpochConflict says how to end a conflict. Promoting a node that accepts writes begins no new epoch.
 const RemedyEpochConflict = "promote the node whose log is to be kept, with --force; if it accepts writes, demote it first"
 
-// LeadState is all that decides whether a node may be master.
-type LeadState struct {
+// LeadFacts is all that decides whether a node may be master.
+type LeadFacts struct {
 	Lineage Lineage
-	// End and First are the bounds of the log, and FileSize is the length of its files, in bytes.
+	// End and First are the bounds of the log, and NewFileSize is the length of its files, in bytes.
 	End, First, FileSize int64
 	// SyncMaster is true for a sync master. NumNodes counts all nodes, RequiredSlaves those that confirm a put.
 	SyncMaster               bool
@@ -34,16 +34,16 @@ type LeadState struct {
 	IsPromotion, Force bool
 	// EpochFloor is the number that a new epoch must exceed to be of the right generation, and for a standby to follow it.
 	EpochFloor int64
-	// AskedEpoch is the epoch that Peers have been asked to promise; the zero value before that.
-	AskedEpoch epochs.Key
-	Peers      []PeerState
+	// ProposedEpoch is the epoch that Peers have been asked to promise; the zero value before that.
+	ProposedEpoch epochs.Key
+	Peers         []PeerState
 	// Diverged says that a copy was tried, and the best-ranked log does not extend this one.
 	Diverged bool
 	// StartWaitOver says that ha.startWait is over. Only an async master begins an epoch with fewer nodes after it.
 	StartWaitOver bool
 	// HasFailover is ha.failover. MembersAgreed is the result of Elector.MembersAgreed.
 	HasFailover, MembersAgreed bool
-	// WitnessElects says that the witness of a pair has elected the node for AskedEpoch, or would before that. WitnessEpoch is
+	// WitnessElects says that the witness of a pair has elected the node for ProposedEpoch, or would before that. WitnessEpoch is
 	// the number of the epoch in its record.
 	WitnessElects bool
 	WitnessEpoch  int64
@@ -86,9 +86,9 @@ type LeadDecision struct {
 
 // DecideLead decides whether a node may accept writes as master, by one rule for a start and for a promotion. A
 // promotion, however, needs the best-ranked log from the outset, and answers a newer epoch with a still higher one.
-func DecideLead(s LeadState) LeadDecision { return disabledRules(0).decideLead(s) }
+func DecideLead(s LeadFacts) LeadDecision { return disabledRules(0).decideLead(s) }
 
-func (w disabledRules) decideLead(s LeadState) LeadDecision {
+func (w disabledRules) decideLead(s LeadFacts) LeadDecision {
 	if s.HasFailover && s.MembersAgreed && !s.IsPromotion {
 		return LeadDecision{Action: LeadStepDown} // A restarted master needs votes, like any other candidate.
 	}
@@ -115,24 +115,24 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 	if d, done := w.waitForQuorum(s); done {
 		return d
 	}
-	if s.AskedEpoch.Number > 0 {
-		return s.leadNow(2*s.countParticipants() > s.NumNodes)
+	if s.ProposedEpoch.Number > 0 {
+		return s.leadNowDecision(2*s.countParticipants() > s.NumNodes)
 	}
 	return LeadDecision{Action: LeadAsk, Epoch: w.nextEpoch(s)}
 }
 
-// leadNow is the decision to begin the epoch that the peers were asked for.
-func (s LeadState) leadNow(elected bool) LeadDecision {
+// leadNowDecision is the decision to begin the epoch that the peers were asked for.
+func (s LeadFacts) leadNowDecision(elected bool) LeadDecision {
 	return LeadDecision{
-		Action: LeadNow, Epoch: s.AskedEpoch, GroupAcks: s.newRequiredAcks(), HasMajority: elected,
+		Action: LeadNow, Epoch: s.ProposedEpoch, GroupAcks: s.newRequiredAcks(), HasMajority: elected,
 		HasAllConfirmed: s.hasAllConfirmed(), ElectedByWitness: s.WitnessElects,
 	}
 }
 
 // promotionOvertaken ends a promotion if the group has elected another master since it began, or a master has taken
 // more puts. The node would copy that master's growing log forever, or depose it long after the operator's command.
-func (w disabledRules) promotionOvertaken(s LeadState) (LeadDecision, bool) {
-	begun := s.HasFailover && s.IsPromotion && !s.Force && s.Lineage.Role.Master()
+func (w disabledRules) promotionOvertaken(s LeadFacts) (LeadDecision, bool) {
+	begun := s.HasFailover && s.IsPromotion && !s.Force && s.Lineage.Role.IsMaster()
 	for _, h := range s.Peers {
 		behind := RanksBelow(w.rankLog(s.Lineage.Epochs, s.End), w.rankLog(h.Epochs, h.End))
 		if k := h.HighestEpoch(); begun && h.WritableMaster && (behind || k.Number >= s.Lineage.CandidateEpoch.Number) {
@@ -143,10 +143,10 @@ func (w disabledRules) promotionOvertaken(s LeadState) (LeadDecision, bool) {
 }
 
 // countParticipants counts this node and the peers that have responded, or have promised once they were asked to.
-func (s LeadState) countParticipants() int {
+func (s LeadFacts) countParticipants() int {
 	nodes := 1
 	for _, h := range s.Peers {
-		if s.AskedEpoch.Number == 0 || h.HasPromised {
+		if s.ProposedEpoch.Number == 0 || h.GrantedPromise {
 			nodes++
 		}
 	}
@@ -155,15 +155,15 @@ func (s LeadState) countParticipants() int {
 
 // canResumeEpoch reports whether a master could go on in its epoch: it was stopped cleanly, and no peer that responds
 // knows of a master that was promoted meanwhile.
-func (w disabledRules) canResumeEpoch(s LeadState) bool {
+func (w disabledRules) canResumeEpoch(s LeadFacts) bool {
 	l := s.Lineage
-	unchanged := s.CleanStop && l.Writable && l.Complete() && len(l.Epochs) > 0 && l.Promised == l.Epochs.Last().Key()
+	unchanged := s.CleanStop && l.WasWritable && l.Complete() && len(l.Epochs) > 0 && l.Promised == l.Epochs.Last().Key()
 	replaced := Outranked(l, s.Peers) || HasEpochConflict(l, s.Peers)
 	return unchanged && !replaced && !s.IsPromotion && !s.HasFailover && w.acksAllowResume(s)
 }
 
 // waitForQuorum lets the node wait until enough peers have responded, or have promised once they were asked to.
-func (w disabledRules) waitForQuorum(s LeadState) (LeadDecision, bool) {
+func (w disabledRules) waitForQuorum(s LeadFacts) (LeadDecision, bool) {
 	if s.WitnessElects {
 		return LeadDecision{}, false
 	}
@@ -173,7 +173,7 @@ func (w disabledRules) waitForQuorum(s LeadState) (LeadDecision, bool) {
 	if d, done := w.waitForPair(s); done {
 		return d, true
 	}
-	if d, done := w.waitForNodes(s); done {
+	if d, done := w.waitForCompleteNodes(s); done {
 		return d, true
 	}
 	if d, done := w.waitForLoweredAcksQuorum(s); done {
@@ -183,7 +183,7 @@ func (w disabledRules) waitForQuorum(s LeadState) (LeadDecision, bool) {
 }
 
 // waitForPair lets a node wait for all others where a master confirms alone, or may have done so.
-func (w disabledRules) waitForPair(s LeadState) (LeadDecision, bool) {
+func (w disabledRules) waitForPair(s LeadFacts) (LeadDecision, bool) {
 	witnessed := s.HasFailover && s.NumNodes == 2 || s.groupAcks().WitnessRecordID != 0 && w.enabled(ruleBothNodes)
 	if !witnessed || s.Force || s.countParticipants() >= s.NumNodes {
 		return LeadDecision{}, false
@@ -195,7 +195,7 @@ func (w disabledRules) waitForPair(s LeadState) (LeadDecision, bool) {
 }
 
 // decideByPeerEpochs looks for a newer epoch, or for another one with the same number, among the peers.
-func (w disabledRules) decideByPeerEpochs(s LeadState) (LeadDecision, bool) {
+func (w disabledRules) decideByPeerEpochs(s LeadFacts) (LeadDecision, bool) {
 	own := s.Lineage.HighestEpoch()
 	for _, h := range s.Peers {
 		if k := h.HighestEpoch(); k.Number > own.Number && k.ID != s.Lineage.CandidateEpoch.ID {
@@ -205,7 +205,7 @@ func (w disabledRules) decideByPeerEpochs(s LeadState) (LeadDecision, bool) {
 	if s.Force {
 		return LeadDecision{}, false
 	}
-	elected := s.Lineage.HasMajority && own == s.Lineage.Epochs.Last().Key()
+	elected := s.Lineage.EpochHasMajority && own == s.Lineage.Epochs.Last().Key()
 	for _, h := range s.Peers {
 		if k := h.HighestEpoch(); k.Number > 0 && k.Number == own.Number && k.ID != own.ID && !w.isConflictOutvoted(elected, s.Lineage.Epochs, h.Epochs) {
 			return LeadDecision{
@@ -219,7 +219,7 @@ func (w disabledRules) decideByPeerEpochs(s LeadState) (LeadDecision, bool) {
 
 // decideByPeerLogs looks for a log that ranks above the local one. If there is one, a slave is not promoted, and a
 // master that does not accept writes yet copies that log.
-func (w disabledRules) decideByPeerLogs(s LeadState) (LeadDecision, bool) {
+func (w disabledRules) decideByPeerLogs(s LeadFacts) (LeadDecision, bool) {
 	own := w.rankLog(s.Lineage.Epochs, s.End)
 	best, from := own, -1
 	for i, h := range s.Peers {
@@ -232,7 +232,7 @@ func (w disabledRules) decideByPeerLogs(s LeadState) (LeadDecision, bool) {
 		return LeadDecision{}, false
 	}
 	h := s.Peers[from]
-	if s.IsPromotion && !s.Lineage.Role.Master() {
+	if s.IsPromotion && !s.Lineage.Role.IsMaster() {
 		return LeadDecision{
 			Action: LeadWait, Reason: ReasonNotBest,
 			Remedy: fmt.Sprintf("promote node %d, whose log has reached epoch %d and offset %d, or force it", h.NodeID, best.Epoch, best.End),
@@ -260,14 +260,14 @@ func WaitOnDivergence(nodeID int64) LeadDecision {
 	}
 }
 
-func (w disabledRules) sameLastEpoch(s LeadState, h PeerState) bool {
+func (w disabledRules) sameLastEpoch(s LeadFacts, h PeerState) bool {
 	return h.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key()
 }
 
 // waitForLostLog refuses a node whose log lacks a file or more that was once durable, as when its disk is not mounted,
 // while its peers cannot rule out that another node has more: its slaves would be truncated to what it has left. Less
 // than a file is the torn tail of a crash.
-func waitForLostLog(s LeadState) (LeadDecision, bool) {
+func waitForLostLog(s LeadFacts) (LeadDecision, bool) {
 	gone := s.Lineage.DurableEnd - s.End
 	if gone <= 0 || s.End > s.First && gone < s.FileSize {
 		return LeadDecision{}, false
@@ -282,11 +282,11 @@ func waitForLostLog(s LeadState) (LeadDecision, bool) {
 	}, true
 }
 
-// waitForNodes lets the node wait until enough peers have responded that no acknowledged record can be missing.
-func (w disabledRules) waitForNodes(s LeadState) (LeadDecision, bool) {
+// waitForCompleteNodes lets the node wait until enough peers have responded that no acknowledged record can be missing.
+func (w disabledRules) waitForCompleteNodes(s LeadFacts) (LeadDecision, bool) {
 	peers, complete, remember := 0, 0, 0
 	for _, h := range s.Peers {
-		if s.AskedEpoch.Number > 0 && !h.HasPromised {
+		if s.ProposedEpoch.Number > 0 && !h.GrantedPromise {
 			continue
 		}
 		peers++
@@ -337,7 +337,7 @@ func (w disabledRules) waitForNodes(s LeadState) (LeadDecision, bool) {
 
 // nextEpoch returns a number above all that the peers know of and that the node has tried. The id of a candidacy stays,
 // so that the node recognises the promises made to it; 0 means that it needs one.
-func (w disabledRules) nextEpoch(s LeadState) epochs.Key {
+func (w disabledRules) nextEpoch(s LeadFacts) epochs.Key {
 	c := s.Lineage.CandidateEpoch
 	top := max(s.Lineage.HighestEpoch().Number, c.Number, s.WitnessEpoch, s.EpochFloor)
 	for _, h := range s.Peers {

@@ -7,15 +7,15 @@ import (
 )
 
 // startingMaster is node 0 of three, which was master of epoch 1.
-func startingMaster(peers ...PeerState) LeadState {
+func startingMaster(peers ...PeerState) LeadFacts {
 	l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), GroupAcks: RequiredAcks{1, 1, 0}}
-	return LeadState{Lineage: l, End: 100, SyncMaster: true, NumNodes: 3, RequiredSlaves: 1, Peers: peers}
+	return LeadFacts{Lineage: l, End: 100, SyncMaster: true, NumNodes: 3, RequiredSlaves: 1, Peers: peers}
 }
 
 func TestAPromotionByMostNodesIsElected(t *testing.T) {
 	for n, want := range map[int]bool{2: true, 3: true, 4: false, 5: false} {
-		s := startingMaster(PeerState{HasPromised: true}, PeerState{})
-		s.NumNodes, s.IsPromotion, s.Force, s.AskedEpoch = n, true, true, keyOf(2, 2)
+		s := startingMaster(PeerState{GrantedPromise: true}, PeerState{})
+		s.NumNodes, s.IsPromotion, s.Force, s.ProposedEpoch = n, true, true, keyOf(2, 2)
 		if d := DecideLead(s); d.Action != LeadNow || d.HasMajority != want {
 			t.Errorf("two of %d nodes: %+v", n, d)
 		}
@@ -43,8 +43,8 @@ func TestOnlyAgreedPeersMakeAQuorum(t *testing.T) {
 		"other members":    {Ballot{HasFailover: true, MembersAgreed: true, Members: []int64{0, 1, 3}}, ReasonNotAgreed},
 		"no failover":      {Ballot{}, ReasonNotAgreed},
 	} {
-		s := startingMaster(PeerState{HasPromised: true, Complete: true, Ballot: tc.ballot})
-		s.HasFailover, s.MembersAgreed, s.Lineage.Membership.Members, s.AskedEpoch = true, true, members, keyOf(2, 2)
+		s := startingMaster(PeerState{GrantedPromise: true, Complete: true, Ballot: tc.ballot})
+		s.HasFailover, s.MembersAgreed, s.Lineage.Membership.Members, s.ProposedEpoch = true, true, members, keyOf(2, 2)
 		if d := DecideElected(s); d.Reason != tc.reason {
 			t.Errorf("%s: %+v", name, d)
 		}
@@ -67,26 +67,26 @@ func TestAnElectionOvertakesAPromotion(t *testing.T) {
 
 func TestResumes(t *testing.T) {
 	same := PeerState{Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), End: 100, Complete: true}
-	peer := func(h PeerState) func(*LeadState) { return func(s *LeadState) { s.Peers = []PeerState{same, h} } }
+	peer := func(h PeerState) func(*LeadFacts) { return func(s *LeadFacts) { s.Peers = []PeerState{same, h} } }
 	for name, tc := range map[string]struct {
-		change func(*LeadState)
+		change func(*LeadFacts)
 		want   LeadAction
 	}{
-		"no peer responds":       {func(s *LeadState) { s.Peers = nil }, LeadContinue},
+		"no peer responds":       {func(s *LeadFacts) { s.Peers = nil }, LeadContinue},
 		"peers of its epoch":     {peer(same), LeadContinue},
-		"an empty peer":          {peer(PeerState{Empty: true}), LeadContinue},
+		"an empty peer":          {peer(PeerState{LacksHistory: true}), LeadContinue},
 		"a promise to a loser":   {peer(PeerState{Promised: keyOf(1, 9)}), LeadContinue},
 		"a newer promise":        {peer(PeerState{Promised: keyOf(2, 2)}), LeadStepDown},
 		"a master of its number": {peer(PeerState{Epochs: epochs.History{entryOf(1, 0, 9)}, WritableMaster: true}), LeadWait},
-		"a crash":                {func(s *LeadState) { s.CleanStop = false }, LeadAsk},
-		"a lower ha.required":    {func(s *LeadState) { s.Lineage.GroupAcks = RequiredAcks{2, 2, 0} }, LeadWait},
-		"failover is new":        {func(s *LeadState) { s.HasFailover = true }, LeadWait},
-		"and all respond":        {func(s *LeadState) { s.HasFailover, s.Peers = true, []PeerState{same, same} }, LeadAsk},
-		"and it is promoted":     {func(s *LeadState) { s.HasFailover, s.IsPromotion = true, true }, LeadAsk},
-		"failover is agreed":     {func(s *LeadState) { s.HasFailover, s.MembersAgreed = true, true }, LeadStepDown},
+		"a crash":                {func(s *LeadFacts) { s.CleanStop = false }, LeadAsk},
+		"a lower ha.required":    {func(s *LeadFacts) { s.Lineage.GroupAcks = RequiredAcks{2, 2, 0} }, LeadWait},
+		"failover is new":        {func(s *LeadFacts) { s.HasFailover = true }, LeadWait},
+		"and all respond":        {func(s *LeadFacts) { s.HasFailover, s.Peers = true, []PeerState{same, same} }, LeadAsk},
+		"and it is promoted":     {func(s *LeadFacts) { s.HasFailover, s.IsPromotion = true, true }, LeadAsk},
+		"failover is agreed":     {func(s *LeadFacts) { s.HasFailover, s.MembersAgreed = true, true }, LeadStepDown},
 	} {
 		s := startingMaster(same)
-		s.CleanStop, s.Lineage.Writable = true, true
+		s.CleanStop, s.Lineage.WasWritable = true, true
 		tc.change(&s)
 		if d := DecideLead(s); d.Action != tc.want {
 			t.Errorf("%s: %+v, want action %d", name, d, tc.want)
@@ -95,24 +95,24 @@ func TestResumes(t *testing.T) {
 }
 
 func TestAMasterThatNeverResumesNeedsOnlyTheSlavesThatConfirm(t *testing.T) {
-	unclean := PeerState{Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), End: 100, HasPromised: true}
+	unclean := PeerState{Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), End: 100, GrantedPromise: true}
 	for name, tc := range map[string]struct {
-		change func(*LeadState)
+		change func(*LeadFacts)
 		leads  bool
 	}{
-		"one is down, one has lost power": {func(*LeadState) {}, true},
-		"three of five are down":          {func(s *LeadState) { s.NumNodes, s.Peers[0].Complete = 5, true }, true},
-		"both slaves are down":            {func(s *LeadState) { s.Peers = nil }, false},
-		"the slave has lost its folder":   {func(s *LeadState) { s.Peers[0] = PeerState{HasPromised: true} }, false},
-		"the slave does not promise":      {func(s *LeadState) { s.Peers[0].HasPromised = false }, false},
-		"a crash":                         {func(s *LeadState) { s.CleanStop = false }, false},
+		"one is down, one has lost power": {func(*LeadFacts) {}, true},
+		"three of five are down":          {func(s *LeadFacts) { s.NumNodes, s.Peers[0].Complete = 5, true }, true},
+		"both slaves are down":            {func(s *LeadFacts) { s.Peers = nil }, false},
+		"the slave has lost its folder":   {func(s *LeadFacts) { s.Peers[0] = PeerState{GrantedPromise: true} }, false},
+		"the slave does not promise":      {func(s *LeadFacts) { s.Peers[0].GrantedPromise = false }, false},
+		"a crash":                         {func(s *LeadFacts) { s.CleanStop = false }, false},
 	} {
 		s := startingMaster(unclean)
-		s.CleanStop, s.Lineage.Writable, s.AlwaysNewEpoch = true, true, true
+		s.CleanStop, s.Lineage.WasWritable, s.AlwaysNewEpoch = true, true, true
 		tc.change(&s)
 		d := DecideLead(s)
 		if d.Action == LeadAsk {
-			s.AskedEpoch = keyOf(d.Epoch.Number, 2)
+			s.ProposedEpoch = keyOf(d.Epoch.Number, 2)
 			d = DecideLead(s)
 		}
 		if tc.leads && (d.Action != LeadNow || d.Epoch.Number != 2) || !tc.leads && d.Action != LeadWait {

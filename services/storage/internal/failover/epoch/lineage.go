@@ -30,8 +30,8 @@ func (r Role) String() string {
 	return fmt.Sprintf("role %d", uint8(r))
 }
 
-// Master reports whether r is one of the master roles.
-func (r Role) Master() bool { return r == RoleAsyncMaster || r == RoleSyncMaster }
+// IsMaster reports whether r is one of the master roles.
+func (r Role) IsMaster() bool { return r == RoleAsyncMaster || r == RoleSyncMaster }
 
 // Lineage is a storage's durable election state, the file tandem/lineage: role, epoch history and promise. It is saved
 // before the node acts on it. Values are shared, so the history of a Lineage in use is never changed.
@@ -43,12 +43,12 @@ type Lineage struct {
 	Promised epochs.Key
 	// CandidateEpoch is the epoch that the node has asked others to promise and has not begun yet.
 	CandidateEpoch epochs.Key
-	// Empty and Unclean say why the node may lack something that it once confirmed. Empty says that it has no history yet
+	// LacksHistory and Unclean say why the node may lack something that it once confirmed. Empty says that it has no history yet
 	// or has lost its lineage. Unclean says that its machine went down under an async flush, or it has emptied its log.
 	// Both end when it has caught up with a master that accepts writes.
-	Empty, Unclean bool
-	// Writable says that the node accepted writes as master of the last epoch when this was saved.
-	Writable bool
+	LacksHistory, Unclean bool
+	// WasWritable says that the node accepted writes as master of the last epoch when this was saved.
+	WasWritable bool
 	// SyncFlush says that the node confirms only what it has flushed: by its flush mode, or as a master that is alone.
 	SyncFlush bool
 	// BootID is the machine's boot id when this was saved.
@@ -58,11 +58,11 @@ type Lineage struct {
 	DurableEnd int64
 	// GroupAcks is what the node knows of the values of ha.required that the group uses.
 	GroupAcks RequiredAcks
-	// HasMajority says that a majority has promised the last epoch, so no other epoch of its number can confirm a put.
-	HasMajority bool
+	// EpochHasMajority says that a majority has promised the last epoch, so no other epoch of its number can confirm a put.
+	EpochHasMajority bool
 	// Membership is zero unless the members of a group with ha.failover are agreed.
 	Membership Membership
-	// Cluster, BrokerName and FileSize describe the store when this was saved, and are zero if unknown. Package statefile
+	// Cluster, BrokerName and NewFileSize describe the store when this was saved, and are zero if unknown. Package statefile
 	// uses the names to refuse the start of another broker.
 	Cluster, BrokerName string
 	FileSize            int64
@@ -75,7 +75,7 @@ func (l Lineage) HighestEpoch() epochs.Key { return higherEpoch(l.Epochs.Last().
 func (l Lineage) Complete() bool { return disabledRules(0).complete(l) }
 
 func (w disabledRules) complete(l Lineage) bool {
-	return (!l.Empty || !w.enabled(ruleEmpty)) && (!l.Unclean || !w.enabled(ruleComplete))
+	return (!l.LacksHistory || !w.enabled(ruleEmpty)) && (!l.Unclean || !w.enabled(ruleComplete))
 }
 
 // Clone returns a copy that shares nothing.
@@ -113,15 +113,15 @@ type StartupFacts struct {
 // NewLineage returns the lineage of a node that has none on disk: new, or a folder that RocketMQ wrote.
 func NewLineage(b StartupFacts) Lineage {
 	l := Lineage{Role: b.Role, BootID: b.BootID, SyncFlush: b.SyncFlush, DurableEnd: b.End}
-	l.Empty = b.End <= b.FirstOffset
-	l.Unclean = !l.Empty && !b.CleanStop || b.LostData
+	l.LacksHistory = b.End <= b.FirstOffset
+	l.Unclean = !l.LacksHistory && !b.CleanStop || b.LostData
 	return l.withDefaultAcks(b.RequiredSlaves)
 }
 
 // withDefaultAcks assumes that the group uses this node's ha.required if nothing else is known. That happens if the
 // lineage or the upstream is of release 1 or of RocketMQ.
 func (l Lineage) withDefaultAcks(required int) Lineage {
-	if !l.GroupAcks.known() && !l.Empty {
+	if !l.GroupAcks.known() && !l.LacksHistory {
 		l.GroupAcks = RequiredAcks{Min: required, Max: required}
 	}
 	return l
@@ -132,19 +132,19 @@ func (l Lineage) withDefaultAcks(required int) Lineage {
 // configuration only whether it is sync or async.
 func AfterBoot(l Lineage, b StartupFacts) Lineage {
 	if !b.CleanStop {
-		l.Writable = false
+		l.WasWritable = false
 		if !identity.SameRun(l.BootID, b.BootID) && !l.SyncFlush {
 			l.Unclean = true
 		}
 	}
 	if b.End < l.DurableEnd || b.LostData {
-		l.Unclean, l.Writable = true, false
+		l.Unclean, l.WasWritable = true, false
 	}
 	if l.DurableEnd < b.PartialRecordEnd && !b.LostData { // The group need not wait for a partial record.
 		l.DurableEnd = min(l.DurableEnd, b.End)
 	}
 	if b.LineageFromBackup {
-		l.Empty, l.Writable = true, false
+		l.LacksHistory, l.WasWritable = true, false
 		l.Promised, l.CandidateEpoch, l.GroupAcks = epochs.Key{}, epochs.Key{}, RequiredAcks{}
 	}
 	if b.HasWitness && l.GroupAcks.WitnessRecordID != 0 && len(l.Membership.Members) == 2 {
@@ -153,7 +153,7 @@ func AfterBoot(l Lineage, b StartupFacts) Lineage {
 	if b.LineageFromBackup || l.Membership.PeersHash != b.PeersHash {
 		l.Membership = Membership{}
 	}
-	if l.Role.Master() && b.Role.Master() {
+	if l.Role.IsMaster() && b.Role.IsMaster() {
 		l.Role = b.Role
 	}
 	if b.CleanStop {
@@ -188,11 +188,11 @@ func AfterEpochStart(l Lineage, end int64, d LeadDecision, r Role) Lineage {
 
 func (w disabledRules) afterEpochStart(l Lineage, end int64, d LeadDecision, r Role) Lineage {
 	p := d.Epoch
-	l.GroupAcks, l.HasMajority = d.GroupAcks, d.HasMajority
-	l.Role, l.Writable = r, true
+	l.GroupAcks, l.EpochHasMajority = d.GroupAcks, d.HasMajority
+	l.Role, l.WasWritable = r, true
 	l.Epochs = w.appendEpoch(l.Epochs, end, p)
 	l.Promised, l.CandidateEpoch = p, epochs.Key{}
-	l.Empty, l.Unclean = false, false
+	l.LacksHistory, l.Unclean = false, false
 	l.DurableEnd = end
 	return l
 }
@@ -200,18 +200,18 @@ func (w disabledRules) afterEpochStart(l Lineage, end int64, d LeadDecision, r R
 // AfterStepDown returns the lineage of a node that is a slave from now on. It ends a candidacy: no other node could
 // have begun that epoch.
 func AfterStepDown(l Lineage) Lineage {
-	l.Role, l.Writable, l.CandidateEpoch = RoleSlave, false, epochs.Key{}
+	l.Role, l.WasWritable, l.CandidateEpoch = RoleSlave, false, epochs.Key{}
 	return l
 }
 
 // AfterLogReset returns the lineage of a node that is about to empty its log: it no longer has what it has confirmed.
 func AfterLogReset(l Lineage) Lineage {
-	l.Unclean = l.Unclean || !l.Empty
+	l.Unclean = l.Unclean || !l.LacksHistory
 	return l
 }
 
 // AfterCatchUp returns the lineage of a slave that holds, on its disk, all that a writable master had when it followed.
 func AfterCatchUp(l Lineage, end int64, required int) Lineage {
-	l.Empty, l.Unclean, l.DurableEnd = false, false, end
+	l.LacksHistory, l.Unclean, l.DurableEnd = false, false, end
 	return l.withDefaultAcks(required)
 }

@@ -20,26 +20,26 @@ func (h PeerState) rank() Rank { return disabledRules(0).rankLog(h.Epochs, h.End
 
 // asPeerState describes this node, whose log ends at end, with the fields that show a missing log.
 func (l Lineage) asPeerState(end int64) PeerState {
-	return PeerState{Epochs: l.Epochs, End: end, DurableEnd: l.DurableEnd, Complete: l.Complete(), Empty: l.Empty}
+	return PeerState{Epochs: l.Epochs, End: end, DurableEnd: l.DurableEnd, Complete: l.Complete(), LacksHistory: l.LacksHistory}
 }
 
 // nodeStates returns the states of this node and of its peers, this node's first.
-func (s LeadState) nodeStates() []PeerState {
+func (s LeadFacts) nodeStates() []PeerState {
 	own := s.Lineage.asPeerState(s.End)
-	own.NodeID, own.HasPromised = s.NodeID, true
+	own.NodeID, own.GrantedPromise = s.NodeID, true
 	return append([]PeerState{own}, s.Peers...)
 }
 
-// isUpToDate reports whether, by this record, the node h has received every confirmed message.
-func (r WitnessRecord) isUpToDate(h PeerState) bool {
+// showsNodeUpToDate reports whether, by this record, the node h has received every confirmed message.
+func (r WitnessRecord) showsNodeUpToDate(h PeerState) bool {
 	return r.ID != 0 && (len(r.InSync) == 0 || slices.Contains(r.InSync, h.NodeID) || h.rank().Epoch > r.Epoch.Number)
 }
 
 // hasAllConfirmed reports whether the best log of the nodes that take part surely has every confirmed message. All
 // nodes together also elect a master where that is not sure, as after a loss of power everywhere.
-func (s LeadState) hasAllConfirmed() bool {
+func (s LeadFacts) hasAllConfirmed() bool {
 	logs := slices.DeleteFunc(s.nodeStates(), func(h PeerState) bool {
-		return s.AskedEpoch.Number > 0 && !h.HasPromised
+		return s.ProposedEpoch.Number > 0 && !h.GrantedPromise
 	})
 	complete := slices.DeleteFunc(slices.Clone(logs), func(h PeerState) bool { return !h.Complete })
 	switch r := s.groupAcks(); {
@@ -55,12 +55,12 @@ func (s LeadState) hasAllConfirmed() bool {
 	}
 	// What a master has confirmed alone was on its disk. An empty candidate has copied its peer's epochs by now.
 	intact := len(logs) == s.NumNodes &&
-		!slices.ContainsFunc(logs, func(h PeerState) bool { return h.lacksLog() || h.Empty })
-	return intact || !s.WitnessSilent && slices.ContainsFunc(complete, s.WitnessRecord.isUpToDate)
+		!slices.ContainsFunc(logs, func(h PeerState) bool { return h.lacksLog() || h.LacksHistory })
+	return intact || !s.WitnessSilent && slices.ContainsFunc(complete, s.WitnessRecord.showsNodeUpToDate)
 }
 
 // waitForMissingLog lets a node wait where a log is missing that may be the only one with some messages.
-func waitForMissingLog(s LeadState) (LeadDecision, bool) {
+func waitForMissingLog(s LeadFacts) (LeadDecision, bool) {
 	writable := slices.ContainsFunc(s.Peers, func(h PeerState) bool { return h.WritableMaster })
 	if s.Force || s.WitnessElects || s.NumNodes == 1 || writable {
 		return LeadDecision{}, false
@@ -91,7 +91,7 @@ const remedyMissingLog = ". If its log is lost for good, `tandemctl promote NODE
 	"most gives up what only that log had"
 
 // pairMissingLogReason says why a pair with a witness waits for the log of h, or returns "".
-func (s LeadState) pairMissingLogReason(h PeerState, others []PeerState) string {
+func (s LeadFacts) pairMissingLogReason(h PeerState, others []PeerState) string {
 	if s.NumNodes != 2 || s.groupAcks().WitnessRecordID == 0 {
 		return ""
 	}
@@ -99,7 +99,7 @@ func (s LeadState) pairMissingLogReason(h PeerState, others []PeerState) string 
 	if h.hasLostBytes() {
 		state = fmt.Sprintf("now lacks its log from offset %d on", h.End)
 	}
-	alone := len(s.WitnessRecord.InSync) == 1 && !slices.ContainsFunc(others, s.WitnessRecord.isUpToDate)
+	alone := len(s.WitnessRecord.InSync) == 1 && !slices.ContainsFunc(others, s.WitnessRecord.showsNodeUpToDate)
 	switch {
 	case len(others) > 0 && s.WitnessRecord.isPairRestored(others[0], h):
 	case alone && s.WitnessRecord.InSync[0] == h.NodeID:
@@ -118,7 +118,7 @@ func (s LeadState) pairMissingLogReason(h PeerState, others []PeerState) string 
 }
 
 // missingBytesReason says why a group waits for bytes that h has lost and that no log has, or returns "".
-func (s LeadState) missingBytesReason(h PeerState, logs []PeerState) string {
+func (s LeadFacts) missingBytesReason(h PeerState, logs []PeerState) string {
 	if !h.hasLostBytes() {
 		return ""
 	}
@@ -144,9 +144,9 @@ func (e *Elector) missingLogRemedy(s LocalState) string {
 	if s.Writable || !s.Lineage.asPeerState(s.End).lacksLog() && !slices.ContainsFunc(e.peers, peerContact.lacksLog) {
 		return ""
 	}
-	state := e.LeadState(s)
+	state := e.LeadFacts(s)
 	state.Peers = e.RespondingPeers(s)
-	d, _ := waitForMissingLog(e.LeadStateWithWitness(s, state))
+	d, _ := waitForMissingLog(e.LeadFactsWithWitness(s, state))
 	return d.Remedy
 }
 

@@ -9,22 +9,22 @@ import (
 // Node 0 of a pair without ha.failover returns with an empty log, which was durable up to 100.
 func TestAMasterWaitsForTheLogThatOnlyItHad(t *testing.T) {
 	for name, tc := range map[string]struct {
-		change func(s *LeadState)
+		change func(s *LeadFacts)
 		want   LeadAction
 	}{
-		"its slave has all":        {func(*LeadState) {}, LeadCopy},
-		"its slave is behind":      {func(s *LeadState) { s.Peers[0].End = 99 }, LeadWait},
-		"and has lost its log too": {func(s *LeadState) { s.Peers[0] = PeerState{NodeID: 1, Empty: true} }, LeadWait},
-		"it is forced":             {func(s *LeadState) { s.Peers[0].End, s.IsPromotion, s.Force = 99, true, true }, LeadAsk},
+		"its slave has all":        {func(*LeadFacts) {}, LeadCopy},
+		"its slave is behind":      {func(s *LeadFacts) { s.Peers[0].End = 99 }, LeadWait},
+		"and has lost its log too": {func(s *LeadFacts) { s.Peers[0] = PeerState{NodeID: 1, LacksHistory: true} }, LeadWait},
+		"it is forced":             {func(s *LeadFacts) { s.Peers[0].End, s.IsPromotion, s.Force = 99, true, true }, LeadAsk},
 		"its last epoch is empty": {
-			func(s *LeadState) { s.Lineage.Epochs = epochs.History{entryOf(1, 0, 1), entryOf(2, 100, 2)} }, LeadCopy,
+			func(s *LeadFacts) { s.Lineage.Epochs = epochs.History{entryOf(1, 0, 1), entryOf(2, 100, 2)} }, LeadCopy,
 		},
 		"its slave has another tail": {
-			func(s *LeadState) { s.Lineage.Epochs = epochs.History{entryOf(1, 0, 1), entryOf(2, 50, 2)} }, LeadWait,
+			func(s *LeadFacts) { s.Lineage.Epochs = epochs.History{entryOf(1, 0, 1), entryOf(2, 50, 2)} }, LeadWait,
 		},
-		"async, its slave has all":   {func(s *LeadState) { s.SyncMaster, s.CleanStop = false, true }, LeadCopy},
-		"async, its slave is behind": {func(s *LeadState) { s.SyncMaster, s.CleanStop, s.Peers[0].End = false, true, 99 }, LeadWait},
-		"async, killed":              {func(s *LeadState) { s.SyncMaster = false }, LeadWait},
+		"async, its slave has all":   {func(s *LeadFacts) { s.SyncMaster, s.CleanStop = false, true }, LeadCopy},
+		"async, its slave is behind": {func(s *LeadFacts) { s.SyncMaster, s.CleanStop, s.Peers[0].End = false, true, 99 }, LeadWait},
+		"async, killed":              {func(s *LeadFacts) { s.SyncMaster = false }, LeadWait},
 	} {
 		s := startingMaster(PeerState{NodeID: 1, Epochs: epochs.History{entryOf(1, 0, 1)}, End: 100, Complete: true})
 		s.NumNodes, s.End, s.StartWaitOver, s.Lineage.DurableEnd, s.Lineage.Unclean = 2, 0, true, 100, true

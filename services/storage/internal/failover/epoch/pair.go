@@ -46,7 +46,7 @@ func (e *Elector) OnWitnessFailure(reason, remedy string) {
 }
 
 func (e *Elector) witnessResponds(s LocalState) bool {
-	return s.within(e.RoundTimeout(), e.witness.askedAt)
+	return s.isRecent(e.RoundTimeout(), e.witness.askedAt)
 }
 
 // witnessRecord returns the witness's last known record if this node has saved its id, or else the zero value.
@@ -92,9 +92,9 @@ func (e *Elector) witnessElects(s LocalState, asked epochs.Key) bool {
 	return member && e.witness.GrantsVote && e.witnessFault(s) == ""
 }
 
-// LeadStateWithWitness adds the witness's vote and record to state.
-func (e *Elector) LeadStateWithWitness(s LocalState, state LeadState) LeadState {
-	state.WitnessElects, state.WitnessEpoch = e.witnessElects(s, state.AskedEpoch), e.witnessRecord(s).Epoch.Number
+// LeadFactsWithWitness adds the witness's vote and record to state.
+func (e *Elector) LeadFactsWithWitness(s LocalState, state LeadFacts) LeadFacts {
+	state.WitnessElects, state.WitnessEpoch = e.witnessElects(s, state.ProposedEpoch), e.witnessRecord(s).Epoch.Number
 	state.NodeID, state.WitnessSilent = e.NodeID, e.WitnessAddress != "" && !e.witnessResponds(s)
 	if r := e.witness.Record; r.ID == state.groupAcks().WitnessRecordID { // An empty node learns this id from its peer.
 		state.WitnessRecord = r
@@ -115,15 +115,15 @@ func (e *Elector) WitnessElectRequest(s LocalState, candidate epochs.Key) (Witne
 func (e *Elector) witnessReadRequest(s LocalState) WitnessRequest {
 	history := s.Lineage.Epochs
 	return WitnessRequest{
-		NodeID: e.NodeID, IsServingMaster: e.serves(s) && e.witnessResponds(s), Timeout: e.Timeout,
+		NodeID: e.NodeID, IsServingMaster: e.isServingMaster(s) && e.witnessResponds(s), Timeout: e.Timeout,
 		MasterDead: !s.Writable && !e.masterDiedAt(s).IsZero(),
 		Record:     WitnessRecord{ID: e.witnessRecord(s).ID, FirstEpoch: history.First(), Epoch: history.Last().Key()},
 	}
 }
 
-// WitnessOutranks reports whether the witness has saved another epoch in place of this master's epoch. The master
+// WitnessHasNewerEpoch reports whether the witness has saved another epoch in place of this master's epoch. The master
 // could never go on alone, and steps down.
-func (e *Elector) WitnessOutranks(s LocalState) bool {
+func (e *Elector) WitnessHasNewerEpoch(s LocalState) bool {
 	saved, own := e.witnessRecord(s).Epoch, s.Lineage.Epochs.Last().Key()
 	return s.Writable && saved.Number >= own.Number && saved != own
 }
@@ -132,8 +132,8 @@ func (e *Elector) WitnessOutranks(s LocalState) bool {
 type PairStatus struct {
 	// WitnessFault is "" while the witness responds and has the pair's record.
 	WitnessFault, Remedy string
-	// The nodes in InSync have every confirmed message. With ConfirmsAlone, this master does not wait for its slave.
-	InSync        []int64
+	// The nodes in InSyncSlaves have every confirmed message. With ConfirmsAlone, this master does not wait for its slave.
+	InSyncNodeIDs []int64
 	ConfirmsAlone bool
 	// WitnessMachine identifies the machine of the witness.
 	WitnessMachine string

@@ -24,8 +24,8 @@ type PromiseRequest struct {
 	SaveTableVersion bool
 	// FirstEpoch is the first epoch of the caller's log. It is zero if there is none, and in release 3.
 	FirstEpoch epochs.Entry
-	// Claim is zero unless the caller is a master, or about to be promoted.
-	Claim MasterClaim
+	// MasterClaim is zero unless the caller is a master, or about to be promoted.
+	MasterClaim MasterClaim
 	// Site is zero unless the caller knows of a standby.
 	Site SiteReport
 	// ToOtherSite is not sent. It says that the peer is of another site, and must not get this site's table version.
@@ -35,8 +35,8 @@ type PromiseRequest struct {
 
 	// IsElection says that the caller is a candidate in an automatic election, and needs the peer's vote.
 	IsElection bool
-	// KnownEpoch is the newest epoch that the caller has in its log or has promised.
-	KnownEpoch int64
+	// HighestKnownEpoch is the newest epoch that the caller has in its log or has promised.
+	HighestKnownEpoch int64
 	// WasMaster says that the caller was the last master and knows of no newer one, WritableMaster that it still is.
 	WasMaster, WritableMaster bool
 	// Members are the node ids of the caller's ha.peers, or nil if it does not know all.
@@ -55,12 +55,12 @@ type PeerState struct {
 	Complete   bool
 	// DurableEnd is the peer's Lineage.DurableEnd, or 0 in release 4.
 	DurableEnd int64
-	// HasPromised says that the peer has saved the promise for which this call has asked.
-	HasPromised    bool
+	// GrantedPromise says that the peer has saved the promise for which this call has asked.
+	GrantedPromise bool
 	WritableMaster bool
 	HAAddress      string
 	FileSize       int64
-	Empty          bool
+	LacksHistory   bool
 	// RequiredSlaves is the peer's ha.required, and GroupAcks what it knows of the group's values. Release 1 sends
 	// zeros.
 	RequiredSlaves int
@@ -73,11 +73,11 @@ type PeerState struct {
 	Ballot Ballot
 	// CallerUnlisted says that the caller's Claim concerns the peer, whose ha.peers lack the caller.
 	CallerUnlisted bool
-	// DivergentMaster is the address of an unlisted master that confirms puts and has called the peer lately, or "".
-	DivergentMaster string
-	// Site is zero unless the peer knows of a standby. WithoutPeers says that its ha.peers name no other node.
+	// UnlistedMasterAddr is the address of an unlisted master that confirms puts and has called the peer lately, or "".
+	UnlistedMasterAddr string
+	// Site is zero unless the peer knows of a standby. ListsNoPeers says that its ha.peers name no other node.
 	Site         SiteReport
-	WithoutPeers bool
+	ListsNoPeers bool
 	// PromotionSurvivors is ForcedPromotion.Survivors of a master whose epoch was forced, and otherwise empty.
 	PromotionSurvivors []int64
 }
@@ -132,11 +132,11 @@ func (w disabledRules) decidePromise(l Lineage, r PromiseRequest, peers []PeerSt
 			return d
 		}
 		// A slave's candidacy is an automatic one, and ends with the promise.
-		if p.Number <= l.HighestEpoch().Number || l.Role.Master() && p.Number <= l.CandidateEpoch.Number {
+		if p.Number <= l.HighestEpoch().Number || l.Role.IsMaster() && p.Number <= l.CandidateEpoch.Number {
 			return d
 		}
 	}
-	d.Accepted, d.NeedsSave, d.StepDown = true, true, l.Role.Master()
+	d.Accepted, d.NeedsSave, d.StepDown = true, true, l.Role.IsMaster()
 	if d.StepDown {
 		d.NextLineage = AfterStepDown(d.NextLineage)
 	}
@@ -178,7 +178,7 @@ func (w disabledRules) decideFollowWithoutPromise(l Lineage, peers []PeerState, 
 		required = max(required, h.GroupAcks.Max)
 		if h.Ballot.CandidateEpoch == 0 || !w.enabled(ruleUndecided) { // a candidate may count on the forgotten promise
 			counted++
-			if h.Empty && h.Promised.Number == 0 {
+			if h.LacksHistory && h.Promised.Number == 0 {
 				forgetful++
 			}
 		}

@@ -4,8 +4,8 @@ package epoch
 type MasterProgress struct {
 	// Written and Flushed are ends of the log. Acked is the offset that RequiredSlaves have confirmed.
 	Written, Flushed, Acked int64
-	// InSync counts the slaves in sync, RequiredSlaves those that a put needs.
-	InSync, RequiredSlaves int
+	// InSyncSlaves counts the slaves in sync, RequiredSlaves those that a put needs.
+	InSyncSlaves, RequiredSlaves int
 	// EpochStart is where the master's own epoch begins.
 	EpochStart int64
 	// SyncMaster is true on a sync master, and SyncFlush if every put is flushed. NeedsReplicas is
@@ -13,12 +13,12 @@ type MasterProgress struct {
 	SyncMaster, SyncFlush, NeedsReplicas bool
 }
 
-// ReadableLimit says which of a node's watermarks holds Readable back.
-type ReadableLimit uint8
+// LimitingWatermark says which of a node's watermarks holds Readable back.
+type LimitingWatermark uint8
 
 // The watermarks that can hold Readable back.
 const (
-	LimitWritten ReadableLimit = iota
+	LimitWritten LimitingWatermark = iota
 	LimitFlushed
 	LimitAcked
 	// LimitInSync says that Readable moves only when more slaves are in sync.
@@ -27,13 +27,13 @@ const (
 
 // ReadableEnd returns how far readers may see on a writable master, and which watermark limits that. The caller only
 // raises its own watermark: when the result is lower, as after slaves have returned, it does not move.
-func ReadableEnd(p MasterProgress) (int64, ReadableLimit) { return disabledRules(0).readableEnd(p) }
+func ReadableEnd(p MasterProgress) (int64, LimitingWatermark) { return disabledRules(0).readableEnd(p) }
 
-func (w disabledRules) readableEnd(p MasterProgress) (int64, ReadableLimit) {
+func (w disabledRules) readableEnd(p MasterProgress) (int64, LimitingWatermark) {
 	n, by := p.Written, LimitWritten
 	switch {
 	case !p.SyncMaster:
-	case p.InSync >= p.RequiredSlaves:
+	case p.InSyncSlaves >= p.RequiredSlaves:
 		n, by = p.Acked, LimitAcked
 		if n < p.EpochStart && w.enabled(ruleOwnStart) {
 			n = 0

@@ -76,14 +76,14 @@ func diskFails(h PeerState) bool {
 // lacksMasterLink reports whether a master responds that this slave does not follow. What keeps it from that, such as a
 // full rollback folder, would keep it from following the next one too.
 func (e *Elector) lacksMasterLink(s LocalState) bool {
-	peer, _ := e.Master(s)
-	return peer != None && e.PeerResponds(s, peer) && e.peers[peer].localUpstreamID == None && s.UpstreamID == None
+	peer, _ := e.MasterToFollow(s)
+	return peer != None && e.PeerResponds(s, peer) && e.peers[peer].ownUpstreamAtAnswer == None && s.UpstreamID == None
 }
 
 // takeoverObstacle returns why this slave could not take over if the master were lost now.
 func (e *Elector) takeoverObstacle(s LocalState) string {
 	switch {
-	case e.saveFailure != "" && (s.Writable || e.diskFault() == ""):
+	case e.voteSaveFailure != "" && (s.Writable || e.diskFault() == ""):
 		return ReasonCannotSave
 	case s.Writable:
 		return ""
@@ -128,7 +128,7 @@ func (e *Elector) OnMissedHeartbeat(peer int, unrelated bool) {
 }
 
 // OnSaveProbe records why this node could not save a vote now, or "" if it could. Only Readiness depends on it.
-func (e *Elector) OnSaveProbe(failure string) { e.saveFailure = failure }
+func (e *Elector) OnSaveProbe(failure string) { e.voteSaveFailure = failure }
 
 // voteSaveFault returns why a node could not save its vote, or "" if all that respond could.
 func (e *Elector) voteSaveFault(s LocalState) string {
@@ -153,16 +153,16 @@ func (e *Elector) peerAbsent(s LocalState, peer int) bool {
 // Readiness says whether the group would survive the loss of its master, and if not, why.
 func (e *Elector) Readiness(s LocalState) Readiness {
 	r := Readiness{TakeoverObstacle: e.takeoverObstacle(s), CandidateEpoch: e.candidateEpoch(s)}
-	served := latest(e.startedAt, e.servedAt, e.lastServedAt(s, None))
+	served := latest(e.startedAt, e.servedAsMasterAt, e.masterServedAt(s, None))
 	for i := range e.peers {
-		served = latest(served, e.peers[i].servedAt)
+		served = latest(served, e.peers[i].servedAsMasterAt)
 		if !e.peerAbsent(s, i) && e.peers[i].Ballot.ConfigSync == SyncDown {
 			r.PeersWithoutConfigSync = append(r.PeersWithoutConfigSync, e.Peers[i])
 		}
 	}
 	r.MasterSilence = s.Now.Sub(served)
-	r.MasterServes = s.within(e.Timeout, e.lastServedAt(s, None)) || e.witnessResponds(s) && !e.witness.GrantsVote
-	master, _ := e.Master(s)
+	r.MasterServes = s.isRecent(e.Timeout, e.masterServedAt(s, None)) || e.witnessResponds(s) && !e.witness.GrantsVote
+	master, _ := e.MasterToFollow(s)
 	var obstacles []string // why each slave that responds could not take over
 	if !s.Writable {
 		obstacles = append(obstacles, r.TakeoverObstacle)
@@ -179,7 +179,7 @@ func (e *Elector) Readiness(s LocalState) Readiness {
 			obstacles = append(obstacles, c.Ballot.TakeoverObstacle)
 		}
 	}
-	r.NotReadyReason = cmp.Or(e.voteSaveFault(s), rootCause(obstacles))
+	r.NotReadyReason = cmp.Or(e.voteSaveFault(s), rootObstacle(obstacles))
 	if s.Writable && e.WitnessAddress != "" {
 		r.NotReadyReason = e.pairNotReadyReason(s, r.NotReadyReason)
 	}
@@ -191,7 +191,7 @@ func (e *Elector) Readiness(s LocalState) Readiness {
 	case len(obstacles) < len(e.peers)+1-e.RequiredSlaves: // the others may not have noticed yet
 		r.NotReadyReason = ReasonNoQuorum
 	case r.NotReadyReason != "":
-	case !s.within(e.RoundTimeout(), e.lastServedAt(s, None)),
+	case !s.isRecent(e.RoundTimeout(), e.masterServedAt(s, None)),
 		!s.Writable && (master == None || e.peerAbsent(s, master)):
 		r.NotReadyReason = ReasonNoMaster
 	case e.slavesLackTables(s):
@@ -207,7 +207,7 @@ func (e *Elector) pairNotReadyReason(s LocalState, obstacle string) string {
 		return ReasonNoTables
 	}
 	reason := cmp.Or(obstacle, e.witnessFault(s))
-	if reason != "" || len(e.solo.lastWitnessRequest.InSync) == 2 && e.witnessHasSaved(s) {
+	if reason != "" || len(e.solo.requestedRecord.InSync) == 2 && e.witnessHasSaved(s) {
 		return reason
 	}
 	return ReasonOneCopy
@@ -228,8 +228,8 @@ func (e *Elector) slavesLackTables(s LocalState) bool {
 	return up && !copied
 }
 
-// rootCause returns the obstacle that explains the others, "" when one slave has none.
-func rootCause(obstacles []string) string {
+// rootObstacle returns the obstacle that explains the others, "" when one slave has none.
+func rootObstacle(obstacles []string) string {
 	for _, reason := range []string{
 		"", ReasonConfigDiffers, ReasonDiskFull, ReasonDiskStalled, ReasonNotFollowing, ReasonNotAgreed,
 		ReasonNotComplete, ReasonNoQuorum, ReasonStopping, ReasonPriorityZero, ReasonOneCopy, ReasonNoWitness,
@@ -257,8 +257,8 @@ func (e *Elector) remedy(s LocalState, reason string) string {
 	if fault := e.diskFault(); fault != "" {
 		parts = append(parts, "this node reports "+fault)
 	}
-	if e.saveFailure != "" {
-		parts = append(parts, e.saveFailure)
+	if e.voteSaveFailure != "" {
+		parts = append(parts, e.voteSaveFailure)
 	}
 	for i, addr := range e.Peers {
 		switch c := &e.peers[i]; {

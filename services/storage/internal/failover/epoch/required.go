@@ -57,7 +57,7 @@ func (r RequiredAcks) WithUpstream(o RequiredAcks, master bool) RequiredAcks {
 }
 
 // groupAcks merges the RequiredAcks of the node and of the peers that have responded.
-func (s LeadState) groupAcks() RequiredAcks {
+func (s LeadFacts) groupAcks() RequiredAcks {
 	r := s.Lineage.GroupAcks
 	for _, h := range s.Peers {
 		r = r.merge(h.GroupAcks)
@@ -67,12 +67,12 @@ func (s LeadState) groupAcks() RequiredAcks {
 
 // acksAllowResume reports whether a master may confirm puts in its old epoch by its ha.required. Where another node
 // assumes a higher value, that node could become master without what this one confirms.
-func (w disabledRules) acksAllowResume(s LeadState) bool {
+func (w disabledRules) acksAllowResume(s LeadFacts) bool {
 	return !s.SyncMaster || s.NumNodes == 1 || s.RequiredSlaves >= s.Lineage.GroupAcks.Max || !w.enabled(ruleLowered)
 }
 
 // newRequiredAcks returns the RequiredAcks of a new master. After a forced promotion no other node counts.
-func (s LeadState) newRequiredAcks() RequiredAcks {
+func (s LeadFacts) newRequiredAcks() RequiredAcks {
 	r := s.groupAcks()
 	if s.Force || s.NumNodes == 1 {
 		r.Max = max(r.Min, s.RequiredSlaves)
@@ -86,7 +86,7 @@ func (s LeadState) newRequiredAcks() RequiredAcks {
 // waitForLoweredAcksQuorum makes a master whose ha.required is lower than the group's value wait until so many nodes
 // know the lower value that the others are too few to become master by the higher one. A node that is not complete has
 // to follow a master first, and learns the value then.
-func (w disabledRules) waitForLoweredAcksQuorum(s LeadState) (LeadDecision, bool) {
+func (w disabledRules) waitForLoweredAcksQuorum(s LeadFacts) (LeadDecision, bool) {
 	most := min(s.groupAcks().Max, s.NumNodes-1)
 	if !s.SyncMaster || s.Force || s.NumNodes == 1 || s.RequiredSlaves >= most || !w.enabled(ruleInformed) {
 		return LeadDecision{}, false
@@ -94,7 +94,7 @@ func (w disabledRules) waitForLoweredAcksQuorum(s LeadState) (LeadDecision, bool
 	informed, old := 1, ""
 	for _, h := range s.Peers {
 		switch {
-		case s.AskedEpoch.Number > 0 && !h.HasPromised:
+		case s.ProposedEpoch.Number > 0 && !h.GrantedPromise:
 		case h.GroupAcks.known() || !h.Complete:
 			informed++
 		default:
@@ -131,7 +131,7 @@ func (w disabledRules) afterPeerPoll(l Lineage, required, n int, peers []PeerSta
 			least, most = max(least, h.GroupAcks.Min), min(most, h.GroupAcks.Max)
 		}
 	}
-	l.HasMajority = l.HasMajority || 2*promised > n
+	l.EpochHasMajority = l.EpochHasMajority || 2*promised > n
 	switch {
 	case l.Role != RoleSyncMaster || informed < n:
 	case r.Max < required:

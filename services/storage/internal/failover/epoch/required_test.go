@@ -14,7 +14,7 @@ func TestLeadingWithAnotherRequired(t *testing.T) {
 		name     string
 		required int // of the node
 		peers    int
-		change   func(s *LeadState)
+		change   func(s *LeadFacts)
 		want     LeadAction
 		reason   string
 		says     string
@@ -23,29 +23,29 @@ func TestLeadingWithAnotherRequired(t *testing.T) {
 		{"the same, one too few", 2, 1, nil, LeadWait, ReasonNotEnoughNodes, ""},
 		{"raised", 3, 2, nil, LeadAsk, "", ""},
 		{"raised, one too few by what was confirmed", 3, 1, nil, LeadWait, ReasonRequiredChanged, "ha.required was 2"},
-		{"a peer knows of a lower one", 2, 2, func(s *LeadState) { s.Peers[1].GroupAcks.Min = 1 }, LeadWait, ReasonRequiredChanged, "ha.required was 1"},
+		{"a peer knows of a lower one", 2, 2, func(s *LeadFacts) { s.Peers[1].GroupAcks.Min = 1 }, LeadWait, ReasonRequiredChanged, "ha.required was 1"},
 		{"lowered", 1, 3, nil, LeadAsk, "", ""},
 		{"lowered, one too few", 1, 2, nil, LeadWait, ReasonNotEnoughNodes, ""},
-		{"lowered from 4, four know", 1, 3, func(s *LeadState) { s.Lineage.GroupAcks = RequiredAcks{4, 4, 0} }, LeadWait, ReasonRequiredChanged, "5 have to know"},
-		{"lowered from 4, all know", 1, 4, func(s *LeadState) { s.Lineage.GroupAcks = RequiredAcks{4, 4, 0} }, LeadAsk, "", ""},
-		{"lowered from more than there are", 1, 4, func(s *LeadState) { s.Peers[0].GroupAcks.Max = 1 << 30 }, LeadAsk, "", ""},
-		{"lowered, and one of all is of release 1", 1, 4, func(s *LeadState) {
+		{"lowered from 4, four know", 1, 3, func(s *LeadFacts) { s.Lineage.GroupAcks = RequiredAcks{4, 4, 0} }, LeadWait, ReasonRequiredChanged, "5 have to know"},
+		{"lowered from 4, all know", 1, 4, func(s *LeadFacts) { s.Lineage.GroupAcks = RequiredAcks{4, 4, 0} }, LeadAsk, "", ""},
+		{"lowered from more than there are", 1, 4, func(s *LeadFacts) { s.Peers[0].GroupAcks.Max = 1 << 30 }, LeadAsk, "", ""},
+		{"lowered, and one of all is of release 1", 1, 4, func(s *LeadFacts) {
 			s.Lineage.GroupAcks, s.Peers[0].GroupAcks = RequiredAcks{4, 4, 0}, RequiredAcks{}
 		}, LeadWait, ReasonRequiredChanged, "node 1 runs an older version"},
-		{"lowered, and a new disk has nothing yet", 1, 4, func(s *LeadState) {
+		{"lowered, and a new disk has nothing yet", 1, 4, func(s *LeadFacts) {
 			s.Lineage.GroupAcks, s.Peers[0].GroupAcks, s.Peers[0].Complete = RequiredAcks{4, 4, 0}, RequiredAcks{}, false
 		}, LeadAsk, "", ""},
-		{"lowered by force", 1, 0, func(s *LeadState) { s.Force = true }, LeadAsk, "", ""},
-		{"an async master", 1, 0, func(s *LeadState) { s.SyncMaster, s.StartWaitOver = false, true }, LeadAsk, "", ""},
-		{"others of release 1", 2, 2, func(s *LeadState) { s.Peers[0].GroupAcks, s.Peers[1].GroupAcks = RequiredAcks{}, RequiredAcks{} }, LeadAsk, "", ""},
-		{"clean stop, the same", 2, 0, func(s *LeadState) { s.CleanStop = true }, LeadContinue, "", ""},
-		{"clean stop, raised", 3, 0, func(s *LeadState) { s.CleanStop = true }, LeadContinue, "", ""},
-		{"clean stop, lowered", 1, 3, func(s *LeadState) { s.CleanStop = true }, LeadAsk, "", ""},
-		{"clean stop, lowered, async", 1, 0, func(s *LeadState) { s.CleanStop, s.SyncMaster = true, false }, LeadContinue, "", ""},
-		{"clean stop, lowered, solo", 1, 0, func(s *LeadState) { s.CleanStop, s.NumNodes = true, 1 }, LeadContinue, "", ""},
+		{"lowered by force", 1, 0, func(s *LeadFacts) { s.Force = true }, LeadAsk, "", ""},
+		{"an async master", 1, 0, func(s *LeadFacts) { s.SyncMaster, s.StartWaitOver = false, true }, LeadAsk, "", ""},
+		{"others of release 1", 2, 2, func(s *LeadFacts) { s.Peers[0].GroupAcks, s.Peers[1].GroupAcks = RequiredAcks{}, RequiredAcks{} }, LeadAsk, "", ""},
+		{"clean stop, the same", 2, 0, func(s *LeadFacts) { s.CleanStop = true }, LeadContinue, "", ""},
+		{"clean stop, raised", 3, 0, func(s *LeadFacts) { s.CleanStop = true }, LeadContinue, "", ""},
+		{"clean stop, lowered", 1, 3, func(s *LeadFacts) { s.CleanStop = true }, LeadAsk, "", ""},
+		{"clean stop, lowered, async", 1, 0, func(s *LeadFacts) { s.CleanStop, s.SyncMaster = true, false }, LeadContinue, "", ""},
+		{"clean stop, lowered, solo", 1, 0, func(s *LeadFacts) { s.CleanStop, s.NumNodes = true, 1 }, LeadContinue, "", ""},
 	} {
-		s := LeadState{
-			Lineage: Lineage{Role: RoleSyncMaster, Epochs: list, Promised: list.Last().Key(), Writable: true, GroupAcks: RequiredAcks{2, 2, 0}},
+		s := LeadFacts{
+			Lineage: Lineage{Role: RoleSyncMaster, Epochs: list, Promised: list.Last().Key(), WasWritable: true, GroupAcks: RequiredAcks{2, 2, 0}},
 			End:     100, SyncMaster: true, NumNodes: 5, RequiredSlaves: tc.required,
 		}
 		for i := range tc.peers {
@@ -64,17 +64,17 @@ func TestLeadingWithAnotherRequired(t *testing.T) {
 
 // TestWhatANewMasterGoesBy: the lowest of all that its peers report; by force, no other node counts.
 func TestWhatANewMasterGoesBy(t *testing.T) {
-	peer := PeerState{NodeID: 1, Complete: true, HasPromised: true, GroupAcks: RequiredAcks{2, 4, 0}}
+	peer := PeerState{NodeID: 1, Complete: true, GrantedPromise: true, GroupAcks: RequiredAcks{2, 4, 0}}
 	for _, tc := range []struct {
-		s    LeadState
+		s    LeadFacts
 		want RequiredAcks
 	}{
-		{LeadState{NumNodes: 3, RequiredSlaves: 3, Lineage: Lineage{GroupAcks: RequiredAcks{3, 3, 0}}}, RequiredAcks{2, 4, 0}},
-		{LeadState{NumNodes: 3, RequiredSlaves: 1, Lineage: Lineage{GroupAcks: RequiredAcks{3, 3, 0}}, Force: true}, RequiredAcks{1, 1, 0}},
-		{LeadState{NumNodes: 3, RequiredSlaves: 3, Force: true}, RequiredAcks{2, 3, 0}},
+		{LeadFacts{NumNodes: 3, RequiredSlaves: 3, Lineage: Lineage{GroupAcks: RequiredAcks{3, 3, 0}}}, RequiredAcks{2, 4, 0}},
+		{LeadFacts{NumNodes: 3, RequiredSlaves: 1, Lineage: Lineage{GroupAcks: RequiredAcks{3, 3, 0}}, Force: true}, RequiredAcks{1, 1, 0}},
+		{LeadFacts{NumNodes: 3, RequiredSlaves: 3, Force: true}, RequiredAcks{2, 3, 0}},
 	} {
-		tc.s.AskedEpoch, tc.s.SyncMaster = keyOf(2, 2), true
-		tc.s.Peers = []PeerState{peer, {NodeID: 2, Complete: true, HasPromised: true}}
+		tc.s.ProposedEpoch, tc.s.SyncMaster = keyOf(2, 2), true
+		tc.s.Peers = []PeerState{peer, {NodeID: 2, Complete: true, GrantedPromise: true}}
 		tc.s.Peers[1].GroupAcks = RequiredAcks{4, 4, 0}
 		d := DecideLead(tc.s)
 		if l := AfterEpochStart(tc.s.Lineage, 0, d, RoleSyncMaster); d.Action != LeadNow || l.GroupAcks != tc.want {
@@ -107,7 +107,7 @@ func TestWatched(t *testing.T) {
 		peers := []PeerState{
 			{NodeID: 1, Epochs: l.Epochs, Promised: last, GroupAcks: tc.a}, {NodeID: 2, Epochs: l.Epochs, Promised: last, GroupAcks: tc.b},
 		}
-		if got := AfterPeerPoll(l, tc.required, 3, peers, tc.everywhere); got.GroupAcks != tc.want || !got.HasMajority {
+		if got := AfterPeerPoll(l, tc.required, 3, peers, tc.everywhere); got.GroupAcks != tc.want || !got.EpochHasMajority {
 			t.Errorf("%s: %+v", tc.name, got)
 		}
 		peers[1].Promised = keyOf(4, 4)
@@ -115,7 +115,7 @@ func TestWatched(t *testing.T) {
 			t.Errorf("%s, one has promised another: %+v", tc.name, got)
 		}
 		peers[0].Promised = keyOf(3, 9)
-		if got := AfterPeerPoll(l, tc.required, 3, peers, true); got.HasMajority {
+		if got := AfterPeerPoll(l, tc.required, 3, peers, true); got.EpochHasMajority {
 			t.Errorf("%s: elected by itself", tc.name)
 		}
 	}

@@ -51,7 +51,7 @@ func (s *simState) event(a simAct) bool {
 	case "force":
 		return s.promote(a.a, a.b, a.c-1, true)
 	case "demote":
-		if !n.up || !n.lin.Role.Master() {
+		if !n.up || !n.lin.Role.IsMaster() {
 			return false
 		}
 		s.stepDown(a.a)
@@ -99,7 +99,7 @@ func (s *simState) small(a simAct) bool {
 		n.ck = n.r
 	case "degraded":
 		p := s.progress(a.a)
-		if !n.up || !n.writable || p.InSync >= p.RequiredSlaves {
+		if !n.up || !n.writable || p.InSyncSlaves >= p.RequiredSlaves {
 			return false
 		}
 		r, _ := s.w.readableEnd(p)
@@ -241,7 +241,7 @@ func (s *simState) watch(m int) bool {
 		return false
 	}
 	next := s.w.afterPeerPoll(n.lin, n.required, s.c.nodes, s.poll(m), s.confirmed(m, s.c.nodes-1) >= n.begun)
-	changed := next.GroupAcks != n.lin.GroupAcks || next.HasMajority != n.lin.HasMajority
+	changed := next.GroupAcks != n.lin.GroupAcks || next.EpochHasMajority != n.lin.EpochHasMajority
 	n.lin = next
 	return changed
 }
@@ -274,7 +274,7 @@ func (s *simState) configure(a simAct) bool {
 func (s *simState) restart(i int) {
 	n := &s.n[i]
 	b := StartupFacts{Role: RoleSlave, CleanStop: n.clean, BootID: strconv.Itoa(n.boot), SyncFlush: n.sync, RequiredSlaves: n.required, FirstOffset: n.first, End: n.end}
-	if n.lin.Role.Master() {
+	if n.lin.Role.IsMaster() {
 		b.Role = RoleSyncMaster
 	}
 	if n.lin.Role == RoleUnset {

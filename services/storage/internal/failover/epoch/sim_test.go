@@ -133,14 +133,14 @@ func newSim(w disabledRules, c simConfig) *simState {
 		n.sync, n.required = c.syncMask&(1<<i) != 0, c.required
 		n.up, n.link, n.acked, n.want = true, -1, -1, -1
 		n.acks = n.newTracker()
-		n.lin = Lineage{Role: RoleSlave, Epochs: list, Promised: list.Last().Key(), SyncFlush: n.sync, BootID: "0", HasMajority: true}
+		n.lin = Lineage{Role: RoleSlave, Epochs: list, Promised: list.Last().Key(), SyncFlush: n.sync, BootID: "0", EpochHasMajority: true}
 		n.lin.GroupAcks = RequiredAcks{c.required, c.required, 0}
 		if i > 0 {
 			n.link = 0
 			s.report(i, 0)
 		}
 	}
-	s.n[0].lin.Role, s.n[0].lin.Writable, s.n[0].writable = RoleSyncMaster, true, true
+	s.n[0].lin.Role, s.n[0].lin.WasWritable, s.n[0].writable = RoleSyncMaster, true, true
 	s.openTracker(0)
 	return s
 }
@@ -204,7 +204,7 @@ func (s *simState) ownState(j int) PeerState {
 	n := &s.n[j]
 	return PeerState{
 		NodeID: int64(j), Epochs: n.lin.Epochs, Promised: n.lin.Promised, First: n.first, End: n.end, Complete: s.w.complete(n.lin),
-		WritableMaster: n.writable, FileSize: 1 << 20, Empty: n.lin.Empty, RequiredSlaves: n.required, GroupAcks: n.lin.GroupAcks,
+		WritableMaster: n.writable, FileSize: 1 << 20, LacksHistory: n.lin.LacksHistory, RequiredSlaves: n.required, GroupAcks: n.lin.GroupAcks,
 	}
 }
 
@@ -224,9 +224,9 @@ func (s *simState) poll(m int) []PeerState {
 	return s.polled
 }
 
-func (s *simState) leadState(m int) LeadState {
+func (s *simState) leadState(m int) LeadFacts {
 	n := &s.n[m]
-	return LeadState{
+	return LeadFacts{
 		Lineage: n.lin, First: n.first, End: n.end, SyncMaster: true, NumNodes: s.c.nodes, RequiredSlaves: n.required,
 		CleanStop: n.clean, AlwaysNewEpoch: s.c.archive,
 	}
@@ -235,7 +235,7 @@ func (s *simState) leadState(m int) LeadState {
 // tryLead is mastership's starting loop; half stops it after so many promises (-1: never).
 func (s *simState) tryLead(m, half int) bool {
 	n := &s.n[m]
-	if !n.up || n.writable || !n.lin.Role.Master() || s.ids > 100 {
+	if !n.up || n.writable || !n.lin.Role.IsMaster() || s.ids > 100 {
 		return false
 	}
 	st := s.leadState(m)
@@ -276,7 +276,7 @@ func (s *simState) tryLead(m, half int) bool {
 }
 
 // round saves the candidacy, has the peers in mask promise and decides again; done: the round was stopped half-way.
-func (s *simState) round(m int, st LeadState, p epochs.Key, mask, half int) (LeadDecision, bool) {
+func (s *simState) round(m int, st LeadFacts, p epochs.Key, mask, half int) (LeadDecision, bool) {
 	if p.ID == 0 {
 		s.ids++
 		p.ID = s.ids
@@ -313,12 +313,12 @@ func (s *simState) round(m int, st LeadState, p epochs.Key, mask, half int) (Lea
 			s.dropSlaves(j)
 		}
 		h := s.ownState(j)
-		h.HasPromised = d.Accepted
+		h.GrantedPromise = d.Accepted
 		if s.related(m, j) {
 			s.polled = append(s.polled, h)
 		}
 	}
-	st.Peers, st.AskedEpoch = s.polled, p
+	st.Peers, st.ProposedEpoch = s.polled, p
 	return s.w.decideLead(st), false
 }
 
@@ -427,7 +427,7 @@ const (
 // follow is mastership's slave path.
 func (s *simState) follow(i, u, stop int) bool {
 	n := &s.n[i]
-	if !s.reach(i, u) || n.lin.Role.Master() || n.link >= 0 {
+	if !s.reach(i, u) || n.lin.Role.IsMaster() || n.link >= 0 {
 		return false
 	}
 	e := s.w.decideFollowWithoutPromise(n.lin, s.poll(i), s.c.nodes, n.required)
@@ -536,7 +536,7 @@ func (s *simState) inSync(m int) int {
 func (s *simState) progress(m int) MasterProgress {
 	n := &s.n[m]
 	p := MasterProgress{
-		Written: n.end, Flushed: n.synced, InSync: s.inSync(m), RequiredSlaves: n.required, EpochStart: s.ownStart(m),
+		Written: n.end, Flushed: n.synced, InSyncSlaves: s.inSync(m), RequiredSlaves: n.required, EpochStart: s.ownStart(m),
 		Acked:      s.confirmed(m, n.required),
 		SyncMaster: true, SyncFlush: n.sync, NeedsReplicas: s.c.refuse,
 	}
@@ -547,7 +547,7 @@ func (s *simState) progress(m int) MasterProgress {
 func (s *simState) eager() {
 	for m := range s.n {
 		if n := &s.n[m]; n.up && n.writable {
-			if p := s.progress(m); p.InSync >= p.RequiredSlaves {
+			if p := s.progress(m); p.InSyncSlaves >= p.RequiredSlaves {
 				r, _ := s.w.readableEnd(p)
 				for k := max(n.r, n.first); k < r; k++ {
 					x := &s.rec[n.log[k]]
@@ -560,7 +560,7 @@ func (s *simState) eager() {
 	for r := range s.recs {
 		if x := &s.rec[r]; x.stat == simPending {
 			n := &s.n[x.at]
-			if n.up && n.lin.Role.Master() && s.confirmed(x.at, x.acks) > x.off && (!n.sync || n.synced > x.off) {
+			if n.up && n.lin.Role.IsMaster() && s.confirmed(x.at, x.acks) > x.off && (!n.sync || n.synced > x.off) {
 				x.stat = simOK
 			}
 		}
@@ -671,13 +671,13 @@ func (s *simState) suits(a simAct) bool {
 	case "deliver", "ack", "readable", "catchup", "lag":
 		return n.link >= 0
 	case "lead", "half", "halfcopy":
-		return n.up && n.lin.Role.Master() && !n.writable
+		return n.up && n.lin.Role.IsMaster() && !n.writable
 	case "join":
-		return n.up && !n.lin.Role.Master()
+		return n.up && !n.lin.Role.IsMaster()
 	case "boot", "restart":
 		return !n.up
 	case "follow":
-		return n.up && n.link < 0 && !n.lin.Role.Master() && s.reach(a.a, a.b)
+		return n.up && n.link < 0 && !n.lin.Role.IsMaster() && s.reach(a.a, a.b)
 	}
 	return true
 }

@@ -27,8 +27,8 @@ type SiteReport struct {
 	// Address is the sender's address, and is empty if there is no report. LogID is the id of its first epoch.
 	Address string
 	LogID   uint64
-	// CrossSite says that the sender takes the receiver for a node of the other site.
-	CrossSite bool
+	// ToOtherSite says that the sender takes the receiver for a node of the other site.
+	ToOtherSite bool
 	// CopyObstacle is why the sender does not copy the other site, and HasArchive says that it has an archive.
 	CopyObstacle string
 	HasArchive   bool
@@ -40,23 +40,23 @@ type SiteReport struct {
 // EpochFloor returns the number that each new epoch must exceed.
 func (s Site) EpochFloor() int64 { return epochs.GenerationFloor(s.Generation) }
 
-// Outdates reports whether a log has no epoch of this generation.
-func (s Site) Outdates(l epochs.History) bool {
+// IsNewerThanLog reports whether a log has no epoch of this generation.
+func (s Site) IsNewerThanLog(l epochs.History) bool {
 	return epochs.GenerationOf(l.Last().Epoch) < s.Generation
 }
 
-// Fences reports whether a node with this log must not serve consumers.
-func (s Site) Fences(l epochs.History) bool { return s.Elsewhere && s.Outdates(l) }
+// FencesLog reports whether a node with this log must not serve consumers.
+func (s Site) FencesLog(l epochs.History) bool { return s.Elsewhere && s.IsNewerThanLog(l) }
 
 // FollowsOtherSite reports whether a node copies the other site. An empty node among fenced ones does not: if their
 // fence were lifted, its copy would outrank their logs.
 func (s Site) FollowsOtherSite(l epochs.History, standby bool) bool {
-	return s.Elsewhere && (s.Joined || !s.Outdates(l) || standby && len(l) == 0)
+	return s.Elsewhere && (s.Joined || !s.IsNewerThanLog(l) || standby && len(l) == 0)
 }
 
 // IsSwitchPending reports whether a planned switch has given this site the generation, which the node has not used.
 func (s Site) IsSwitchPending(l Lineage) bool {
-	return !s.Elsewhere && s.Joined && !l.Role.Master() && s.Outdates(l.Epochs)
+	return !s.Elsewhere && s.Joined && !l.Role.IsMaster() && s.IsNewerThanLog(l.Epochs)
 }
 
 // NextGeneration returns the next generation, which belongs to the site that lacks this one.
@@ -69,12 +69,12 @@ func (s Site) NextGeneration(l Lineage, joined bool) Site {
 // the log whether the sender is of its group, so it believes only a sender that its configuration lists.
 func (s Site) AfterReport(l Lineage, end int64, n SiteReport, listed bool) Site {
 	said, blank := n.Site, len(l.Epochs) == 0
-	said.Elsewhere = n.Elsewhere != n.CrossSite
+	said.Elsewhere = n.Elsewhere != n.ToOtherSite
 	sameLog := !blank && n.LogID == l.Epochs.First().ID
 	switch {
 	case said.Generation >= epochs.GenerationOf(maxEpoch), said.Generation < epochs.GenerationOf(l.HighestEpoch().Number):
 	case !sameLog && (!listed || !blank && end > 0):
-	case !sameLog && n.CrossSite && !said.Elsewhere: // The generation belongs to a log that this node does not have.
+	case !sameLog && n.ToOtherSite && !said.Elsewhere: // The generation belongs to a log that this node does not have.
 	case said.Generation > s.Generation:
 		return said
 	case said.Generation == s.Generation && said.Elsewhere == s.Elsewhere:
@@ -103,5 +103,5 @@ func CopiesNeededForSwitch(n, confirmedBy int) int {
 // OnGenerationChanged makes the node count a master's silence anew, so that the node which an operator has chosen can
 // become the master before an election begins.
 func (e *Elector) OnGenerationChanged(s LocalState) {
-	e.connectedSince, e.wasMaster, e.triedEpoch = s.Now, false, epochs.Key{}
+	e.connectedSince, e.wasMaster, e.lastCandidacyEpoch = s.Now, false, epochs.Key{}
 }

@@ -16,13 +16,13 @@ func TestWhoseNoteOfTheSitesCounts(t *testing.T) {
 		listed     bool
 		know, want Site
 	}{
-		"the standby":             {own, 9, SiteReport{Site: taken, LogID: 7, CrossSite: true}, false, Site{}, fenced},
+		"the standby":             {own, 9, SiteReport{Site: taken, LogID: 7, ToOtherSite: true}, false, Site{}, fenced},
 		"a fenced peer":           {own, 9, SiteReport{Site: fenced, LogID: 7}, true, Site{}, fenced},
 		"a peer that is behind":   {own, 9, SiteReport{LogID: 7}, true, fenced, fenced},
-		"another log":             {own, 9, SiteReport{Site: taken, LogID: 8, CrossSite: true}, true, Site{}, Site{}},
-		"a new log without bytes": {own, 0, SiteReport{Site: taken, LogID: 8, CrossSite: true}, true, Site{}, fenced},
-		"an unlisted caller":      {Lineage{}, 0, SiteReport{Site: taken, LogID: 8, CrossSite: true}, false, Site{}, Site{}},
-		"an emptied owner":        {Lineage{}, 0, SiteReport{Site: fenced, LogID: 8, CrossSite: true}, true, Site{}, Site{}},
+		"another log":             {own, 9, SiteReport{Site: taken, LogID: 8, ToOtherSite: true}, true, Site{}, Site{}},
+		"a new log without bytes": {own, 0, SiteReport{Site: taken, LogID: 8, ToOtherSite: true}, true, Site{}, fenced},
+		"an unlisted caller":      {Lineage{}, 0, SiteReport{Site: taken, LogID: 8, ToOtherSite: true}, false, Site{}, Site{}},
+		"an emptied owner":        {Lineage{}, 0, SiteReport{Site: fenced, LogID: 8, ToOtherSite: true}, true, Site{}, Site{}},
 		"beyond all bounds":       {own, 9, SiteReport{Site: Site{Generation: 1 << 50}, LogID: 7}, true, Site{}, Site{}},
 	} {
 		if got := c.know.AfterReport(c.lineage, c.end, c.note, c.listed); got != c.want {

@@ -31,7 +31,7 @@ func (e *Elector) ObserveSaveTime(s LocalState, took time.Duration) {
 }
 
 func (e *Elector) slowestSaveDuration(s LocalState) time.Duration {
-	if !s.within(slowSaveTimeouts*e.Timeout, e.slowestSave.at) {
+	if !s.isRecent(slowSaveTimeouts*e.Timeout, e.slowestSave.at) {
 		return 0
 	}
 	return e.slowestSave.took
@@ -60,13 +60,13 @@ func (e *Elector) candidateWaitStart(s LocalState) time.Time {
 // asks for the same epoch again unless another one stands in its way. A peer or the witness may have saved it too late
 // for the last attempt, and then answers at once. To them this is no more than a candidate that has paused.
 func (e *Elector) nextCandidacyEpoch(s LocalState) epochs.Key {
-	other := func(k epochs.Key) bool { return k.Number >= e.triedEpoch.Number && k != e.triedEpoch }
+	other := func(k epochs.Key) bool { return k.Number >= e.lastCandidacyEpoch.Number && k != e.lastCandidacyEpoch }
 	contested := slices.ContainsFunc(e.RespondingPeers(s), func(h PeerState) bool {
-		return other(h.HighestEpoch()) || h.Ballot.CandidateEpoch >= e.triedEpoch.Number
+		return other(h.HighestEpoch()) || h.Ballot.CandidateEpoch >= e.lastCandidacyEpoch.Number
 	})
-	if e.triedEpoch.Number > max(s.Lineage.HighestEpoch().Number, s.UnlistedSlaveEpoch) && !contested &&
+	if e.lastCandidacyEpoch.Number > max(s.Lineage.HighestEpoch().Number, s.UnlistedSlaveEpoch) && !contested &&
 		!other(e.witnessRecord(s).Epoch) {
-		return e.triedEpoch
+		return e.lastCandidacyEpoch
 	}
 	return epochs.Key{Number: e.highestEpoch(s) + 1}
 }

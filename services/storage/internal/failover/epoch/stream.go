@@ -17,9 +17,9 @@ type streamProgress struct {
 	confirmedAt time.Time
 }
 
-// observeStream records the progress since the last tick. It dates the progress at that tick, so that a silence is not
+// observeReplication records the progress since the last tick. It dates the progress at that tick, so that a silence is not
 // noticed later than by heartbeats.
-func (e *Elector) observeStream(s LocalState) {
+func (e *Elector) observeReplication(s LocalState) {
 	hasGrown := s.ReadableEnd > e.streamProgress.readableEnd
 	if e.streamProgress.readableEnd = s.ReadableEnd; !hasGrown {
 		return
@@ -30,9 +30,9 @@ func (e *Elector) observeStream(s LocalState) {
 	for i := range e.peers {
 		c := &e.peers[i]
 		hasServed := c.WritableMaster && c.Ballot.CannotServeReason == "" &&
-			s.within(streamTimeouts*e.Timeout, c.askedAt)
+			s.isRecent(streamTimeouts*e.Timeout, c.askedAt)
 		if hasServed && s.UpstreamID == c.NodeID {
-			c.servedAt = latest(c.servedAt, e.lastTick)
+			c.servedAsMasterAt = latest(c.servedAsMasterAt, e.lastTick)
 		}
 	}
 }

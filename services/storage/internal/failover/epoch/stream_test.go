@@ -11,7 +11,7 @@ func TestASlaveWaitsLongerForASilentMasterThatConfirms(t *testing.T) {
 		v, ticks := newView(), 0
 		v.master = nil
 		for stands := false; !stands && ticks < 100; ticks++ {
-			if master, _ := v.e.Master(v.LocalState); master == None {
+			if master, _ := v.e.MasterToFollow(v.LocalState); master == None {
 				t.Fatalf("%s: the slave gives its link up after %d ticks", name, ticks)
 			}
 			if v.End++; ticks < tc.growsFor {

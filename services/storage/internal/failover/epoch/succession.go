@@ -23,7 +23,7 @@ type Takeover struct {
 }
 
 // AllComplete reports whether all nodes have responded, and each has all that it ever confirmed.
-func AllComplete(s LeadState) bool {
+func AllComplete(s LeadFacts) bool {
 	all := len(s.Peers) == s.NumNodes-1 && s.Lineage.Complete()
 	for _, h := range s.Peers {
 		all = all && h.Complete
@@ -37,7 +37,7 @@ func SuccessionOf(t Takeover) Succession {
 	if last.Number == 0 {
 		return Succession{}
 	}
-	same := t.LastLedEpoch == last && !t.Lineage.Empty
+	same := t.LastLedEpoch == last && !t.Lineage.LacksHistory
 	ranksBest := !t.Forced && (t.Failover && t.HasAllConfirmed || t.AllComplete)
 	return Succession{last.Number, same && t.Lineage.Complete() || t.HandedOver || ranksBest, same}
 }

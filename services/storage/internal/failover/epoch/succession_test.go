@@ -10,7 +10,7 @@ func TestSucceeds(t *testing.T) {
 	last := epochs.Key{Number: 3, ID: 33}
 	intact := Lineage{Epochs: epochs.History{{Epoch: 3, ID: 33}}}
 	unclean, wiped := intact, intact
-	unclean.Unclean, wiped.Empty = true, true
+	unclean.Unclean, wiped.LacksHistory = true, true
 	for name, c := range map[string]struct {
 		Takeover
 		complete, sameNode bool
@@ -41,7 +41,7 @@ func TestAllComplete(t *testing.T) {
 		false: {{{Complete: true}}, {{Complete: true}, {}}},
 	} {
 		for _, p := range peers {
-			if got := AllComplete(LeadState{NumNodes: 3, Peers: p}); got != want {
+			if got := AllComplete(LeadFacts{NumNodes: 3, Peers: p}); got != want {
 				t.Errorf("%+v: %v", p, got)
 			}
 		}

@@ -41,7 +41,7 @@ func (c timedConfig) withConfigSync(oldNodes nodeSet) timedConfig {
 func (s *timedSync) tables() TablesDigest {
 	t := TablesDigest{ChangeCount: 1 + int64(len(s.changes))} // all nodes begin with the tables of a first leader
 	for _, step := range s.changes {
-		t.Sum += uint64(step) * 0x9E3779B97F4A7C15
+		t.Checksum += uint64(step) * 0x9E3779B97F4A7C15
 	}
 	return t
 }
@@ -218,7 +218,7 @@ func (w *world) keepConfigSync() {
 	m, changes := w.nodes[w.master], w.count["change"]
 	can := func(n *timedNode) bool {
 		s := n.sync
-		return n.watch != nil && n.watch.overdueEpochCount < 2 && !n.watch.failedToLead && !s.down && !s.stuck &&
+		return n.watch != nil && n.watch.leaderlessEpochCount < 2 && !n.watch.failedToLead && !s.down && !s.stuck &&
 			w.priority[n.id] > 0 && len(s.changes) >= len(m.sync.changes) &&
 			s.tables().covers(m.watch.State().SettledTables)
 	}
@@ -229,7 +229,7 @@ func (w *world) keepConfigSync() {
 		if w.count["change"] != changes {
 			w.fail("P12: the master changes while its config sync node leads")
 		}
-	case m.watch != nil && m.watch.State().OverdueEpoch > 0 && slices.ContainsFunc(m.peers, can):
+	case m.watch != nil && m.watch.State().LeaderlessEpoch > 0 && slices.ContainsFunc(m.peers, can):
 		w.run(4)
 		if w.count["change"] == changes {
 			w.fail("P12: no config sync node leads, and that of a slave could")
@@ -272,7 +272,7 @@ func TestSyncWatchWaitsLongerAfterEachFailure(t *testing.T) {
 	steady := func(s ConfigSyncStatus) bool { return s.State == SyncSteady }
 	for i, want := range []time.Duration{10, 20, 40, 80} {
 		epoch := int64(i + 1)
-		until(epoch, ConfigSyncProbe{}, func(s ConfigSyncStatus) bool { return s.OverdueEpoch == epoch })
+		until(epoch, ConfigSyncProbe{}, func(s ConfigSyncStatus) bool { return s.LeaderlessEpoch == epoch })
 		restarted := ConfigSyncProbe{Answered: true, CanLead: true, ProcessID: epoch}
 		if got := until(0, restarted, steady); got != want*time.Second {
 			t.Errorf("steady %v after failure %d, want %v", got, epoch, want*time.Second)

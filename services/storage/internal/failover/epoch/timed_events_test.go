@@ -222,7 +222,7 @@ func (w *world) settle() {
 	w.apply(simAct{what: "configure", a: everyNode})
 	for from := w.step; w.violation == "" && (w.lastPut <= from || !w.settled()); w.run(1) {
 		for _, n := range w.nodes { // a pair without failover needs its operator
-			if !n.failover && !n.lin.Role.Master() && !n.peers[0].lin.Role.Master() {
+			if !n.failover && !n.lin.Role.IsMaster() && !n.peers[0].lin.Role.IsMaster() {
 				n.promote()
 			}
 			if n.runs() && n.failover && n.e.witnessResponds(n.self()) && n.e.onlyCopyLost(n.self()) {

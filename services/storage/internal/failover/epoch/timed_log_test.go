@@ -19,7 +19,7 @@ func (n *timedNode) dropLinks() {
 }
 
 func (n *timedNode) follow(s LocalState) {
-	peer, _ := n.e.Master(s)
+	peer, _ := n.e.MasterToFollow(s)
 	if peer != None && n.peers[peer].id == n.link || n.link != None && !n.w.rules.enabled(ruleNewest) {
 		return
 	}
@@ -147,7 +147,7 @@ func (n *timedNode) receive(u *timedNode) {
 	}
 	n.readable = max(n.readable, min(u.readable, len(n.log)))
 	n.lin.GroupAcks = n.lin.GroupAcks.WithUpstream(u.lin.GroupAcks, u.writable)
-	if (n.lin.Empty || n.lin.Unclean) && n.want >= 0 && n.end() >= n.want {
+	if (n.lin.LacksHistory || n.lin.Unclean) && n.want >= 0 && n.end() >= n.want {
 		n.lin, n.synced = AfterCatchUp(n.lin, n.end(), n.required), len(n.log)
 		n.note("complete")
 	}
@@ -183,7 +183,7 @@ func (n *timedNode) serve() {
 		p.Acked, p.Flushed = int64(acked)*recordBytes, int64(n.synced)*recordBytes
 	}
 	if acked != None {
-		p.InSync = n.required
+		p.InSyncSlaves = n.required
 	}
 	for to, _ := w.rules.readableEnd(p); n.readable < int(to/recordBytes); n.readable++ {
 		n.show(n.log[n.readable], n.readable >= n.begun && n.readable < acked)

@@ -214,8 +214,8 @@ func (n *timedNode) request() PromiseRequest {
 func (n *timedNode) answer(r PromiseRequest) PeerState {
 	accepted := r.Epoch.Number > 0 && n.promise(r)
 	h := PeerState{
-		NodeID: int64(n.id), Epochs: n.lin.Epochs, Promised: n.lin.Promised, End: n.end(), HasPromised: accepted,
-		Complete: n.w.rules.complete(n.lin), WritableMaster: n.writable, Empty: n.lin.Empty, RequiredSlaves: n.required,
+		NodeID: int64(n.id), Epochs: n.lin.Epochs, Promised: n.lin.Promised, End: n.end(), GrantedPromise: accepted,
+		Complete: n.w.rules.complete(n.lin), WritableMaster: n.writable, LacksHistory: n.lin.LacksHistory, RequiredSlaves: n.required,
 		GroupAcks: n.lin.GroupAcks, DurableEnd: n.lin.DurableEnd,
 	}
 	if n.failover {
@@ -273,7 +273,7 @@ func (n *timedNode) decide(tick bool) {
 		n.note("new record")
 	}
 	switch peers := n.e.RespondingPeers(s); {
-	case n.writable && (Outranked(n.lin, peers) || n.e.WitnessOutranks(s)):
+	case n.writable && (Outranked(n.lin, peers) || n.e.WitnessHasNewerEpoch(s)):
 		n.outranked()
 	case n.writable:
 		n.lin = n.w.rules.afterPeerPoll(n.lin, n.required, len(n.peers)+1, peers, everywhere)
@@ -281,7 +281,7 @@ func (n *timedNode) decide(tick bool) {
 			n.lin = AfterWitnessRemoval(n.lin, len(n.peers)+1, peers, everywhere)
 		}
 	case n.phase != idle:
-	case n.lin.Role.Master():
+	case n.lin.Role.IsMaster():
 		if tick {
 			n.lead(epochs.Key{}, n.poll())
 		}
@@ -303,11 +303,11 @@ func (n *timedNode) poll() (peers []PeerState) {
 	return peers
 }
 
-func (n *timedNode) leadState(asked epochs.Key, peers []PeerState) LeadState {
-	s := n.e.LeadState(n.self())
-	s.AskedEpoch, s.Peers, s.FileSize = asked, peers, timedFile
+func (n *timedNode) leadState(asked epochs.Key, peers []PeerState) LeadFacts {
+	s := n.e.LeadFacts(n.self())
+	s.ProposedEpoch, s.Peers, s.FileSize = asked, peers, timedFile
 	s.HasFailover, s.CleanStop, s.IsPromotion = n.failover, n.clean, n.promoted
-	return n.e.LeadStateWithWitness(n.self(), s)
+	return n.e.LeadFactsWithWitness(n.self(), s)
 }
 
 // lead is one attempt of a master that starts, or that an operator promotes.
@@ -369,7 +369,7 @@ func (n *timedNode) campaign() {
 		}
 	case n.phase == consulting && !late:
 	case n.phase == asking && (late || n.pending == 0) && n.askWitness():
-	case !n.lin.Role.Master():
+	case !n.lin.Role.IsMaster():
 		n.elect(late || n.phase == copying || n.pending == 0)
 	case n.phase == copying:
 		n.unlink()
@@ -398,7 +398,7 @@ func (n *timedNode) elect(final bool) {
 func (n *timedNode) lose() {
 	n.unlink()
 	switch n.phase = idle; {
-	case n.lin.Role.Master():
+	case n.lin.Role.IsMaster():
 	case n.w.rules.enabled(ruleRelease):
 		n.lin.CandidateEpoch = epochs.Key{}
 		n.e.OnElectionLost(n.self())
@@ -470,7 +470,7 @@ func (n *timedNode) promote() {
 		if n.e.isCandidate {
 			n.e.OnElectionLost(n.self())
 		}
-		n.lin.Role, n.lin.Writable, n.promoted, n.clean = RoleSyncMaster, false, true, false
+		n.lin.Role, n.lin.WasWritable, n.promoted, n.clean = RoleSyncMaster, false, true, false
 		n.note("promoted")
 		n.lead(epochs.Key{}, s.Peers)
 	}

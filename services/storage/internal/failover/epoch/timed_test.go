@@ -137,7 +137,7 @@ func newWorld(rules disabledRules, c timedConfig) *world {
 // establish makes the node one of a group that has run for long.
 func (n *timedNode) establish() {
 	list := epochs.History{entryOf(1, 0, 1)}
-	n.lin.Epochs, n.lin.Promised, n.lin.HasMajority, n.lin.Empty = list, list.Last().Key(), true, false
+	n.lin.Epochs, n.lin.Promised, n.lin.EpochHasMajority, n.lin.LacksHistory = list, list.Last().Key(), true, false
 	n.lin.GroupAcks = RequiredAcks{n.required, n.required, 0}
 	if n.failover {
 		n.lin.Membership.PeersHash = PeersHash(n.e.Peers)
@@ -152,7 +152,7 @@ func (n *timedNode) establish() {
 	}
 	n.e.connectedSince, n.e.lastResponseAt = n.now().Add(-2*timedTimeout), n.now()
 	if n.id == 0 {
-		n.lin.Writable, n.w.newest = true, 1
+		n.lin.WasWritable, n.w.newest = true, 1
 		n.acceptWrites()
 		return
 	}
@@ -213,7 +213,7 @@ func (w *world) watch() {
 		} else if w.step-n.linked > timeoutSteps*3/2 && w.nodes[n.link].members.has(n.id) {
 			slaves[n.link]++
 		}
-		if w.loss > 0 || n.up && !n.writable && n.lin.Role.Master() || n.phase != idle && !n.automatic {
+		if w.loss > 0 || n.up && !n.writable && n.lin.Role.IsMaster() || n.phase != idle && !n.automatic {
 			w.exempt = w.step
 		}
 	}

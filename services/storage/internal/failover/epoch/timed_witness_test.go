@@ -157,7 +157,7 @@ func (w *world) carryConsult(c *consult) bool {
 // askWitness has a candidate ask the witness where the peer has not promised.
 func (n *timedNode) askWitness() bool {
 	r, would := n.e.WitnessElectRequest(n.self(), n.lin.CandidateEpoch)
-	if !would || slices.ContainsFunc(n.promises, func(h PeerState) bool { return h.HasPromised }) {
+	if !would || slices.ContainsFunc(n.promises, func(h PeerState) bool { return h.GrantedPromise }) {
 		return false
 	}
 	n.send(r)
@@ -195,7 +195,7 @@ func (n *timedNode) confirmedInPair() int {
 		}
 		upTo = n.synced
 	}
-	if n.e.ConfirmAlone(n.self(), int64(upTo)*recordBytes) {
+	if n.e.TryConfirmAlone(n.self(), int64(upTo)*recordBytes) {
 		n.aloneUpTo = upTo
 	}
 	return n.limited(max(n.ackedUpTo, n.aloneUpTo))

@@ -44,7 +44,7 @@ func NewMasterClaim(l Lineage, end, promotion int64, address string, confirms bo
 // ClaimApplies reports whether a node has to say if it lists the caller of r: the caller is about to be promoted, or is
 // a master of this group's log whose epoch the node has not followed.
 func ClaimApplies(l Lineage, r PromiseRequest) bool {
-	c := r.Claim
+	c := r.MasterClaim
 	return c.Address != "" && (c.Epoch.Number == 0 || l.Epochs.First() == r.FirstEpoch && !l.Epochs.Has(c.Epoch))
 }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// envelope is an input on its way to the actor.
-type envelope struct {
+// actorEnvelope is an input on its way to the actor.
+type actorEnvelope struct {
 	input actorMessage
 	done  chan error
 }
@@ -44,7 +44,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		}
 		select {
 		case e := <-m.inbox:
-			e.done <- m.handle(e.input)
+			e.done <- m.handleActorMessage(e.input)
 		case <-m.tickDue:
 			m.tick()
 		case <-m.sites.reconcileDue:
@@ -60,7 +60,7 @@ func (m *Manager) Run(ctx context.Context) error {
 
 // callActor passes an input to the actor, and waits for the result. After an error of ctx, the input was not handled.
 func (m *Manager) callActor(ctx context.Context, in actorMessage) error {
-	e := envelope{input: in, done: make(chan error, 1)}
+	e := actorEnvelope{input: in, done: make(chan error, 1)}
 	select {
 	case m.inbox <- e:
 		return <-e.done
@@ -76,8 +76,8 @@ func (m *Manager) notifyActor(ctx context.Context, in actorMessage) {
 	_ = m.callActor(context.WithoutCancel(ctx), in) // an actor that has ended has undone everything
 }
 
-// handle carries out the calls of peers and operators, which may stop the task, and passes on the rest.
-func (m *Manager) handle(in actorMessage) (err error) {
+// handleActorMessage carries out the calls of peers and operators, which may stop the task, and passes on the rest.
+func (m *Manager) handleActorMessage(in actorMessage) (err error) {
 	switch in := in.(type) {
 	case *promiseCall:
 		in.state, err = m.promise(in.request, in.peers)
@@ -112,10 +112,10 @@ func (m *Manager) handle(in actorMessage) (err error) {
 func (m *Manager) handleTaskReport(in actorMessage) error {
 	next := m.lineage
 	switch in := in.(type) {
-	case *leadStateQuery:
+	case *leadFactsQuery:
 		in.state = m.leadDecisionInput()
 	case candidacy:
-		if m.lineage.Promised != in.expectedPromise || !m.lineage.Role.Master() {
+		if m.lineage.Promised != in.expectedPromise || !m.lineage.Role.IsMaster() {
 			return errCandidacy
 		}
 		next.CandidateEpoch = in.epochKey // a restart recognises the promises made to it
@@ -171,7 +171,7 @@ func (m *Manager) startTask(ctx context.Context) {
 	case m.writable:
 		run = func(ctx context.Context) { m.runMaster(ctx, begun) }
 	case m.State().site.Elsewhere && el == nil:
-	case m.lineage.Role.Master():
+	case m.lineage.Role.IsMaster():
 		run = m.runStartingMaster
 	case el != nil:
 		run = func(ctx context.Context) { el.failure = m.runElection(ctx, el) }

@@ -28,8 +28,8 @@ func (c *peerClocks) observe(peer string, clock int64) {
 	c.byPeer[peer] = clockReading{time.UnixMilli(clock), time.Now()}
 }
 
-// latest returns the latest time among the clocks of these peers, or the zero time.
-func (c *peerClocks) latest(peers ...string) (latest time.Time) {
+// furthestAhead returns the latest time among the clocks of these peers, or the zero time.
+func (c *peerClocks) furthestAhead(peers ...string) (latest time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, peer := range peers {
@@ -44,8 +44,8 @@ func (c *peerClocks) latest(peers ...string) (latest time.Time) {
 // PeerTime returns the present time by another node's clock, or the zero time if none is known. For a master that is
 // the latest clock of its peers and of the other site, and for a slave the clock of its upstream.
 func (m *Manager) PeerTime() time.Time {
-	if st := m.State(); !st.Role.Master() {
-		return m.peerClocks.latest(st.Upstream.Address)
+	if st := m.State(); !st.Role.IsMaster() {
+		return m.peerClocks.furthestAhead(st.Upstream.Address)
 	}
-	return m.peerClocks.latest(slices.Concat(m.opts.Peers, m.opts.Sites.Remotes)...)
+	return m.peerClocks.furthestAhead(slices.Concat(m.opts.Peers, m.opts.Sites.Remotes)...)
 }

@@ -18,7 +18,7 @@ func TestAMasterWithoutConfigSyncHandsOver(t *testing.T) {
 				n.o.ConfigSyncState = func() epoch.ConfigSyncStatus { return *syncs[i].Load() }
 			}
 		})
-		syncs[0].Store(&epoch.ConfigSyncStatus{State: epoch.SyncDown, OverdueEpoch: c.nodes[0].m.State().Lineage.Epochs.Last().Epoch})
+		syncs[0].Store(&epoch.ConfigSyncStatus{State: epoch.SyncDown, LeaderlessEpoch: c.nodes[0].m.State().Lineage.Epochs.Last().Epoch})
 		if gap := c.load(time.Minute); gap > 0 || len(c.masters) > 1 {
 			t.Errorf("all are down: the masters were %v, puts paused for %v", c.masters, gap)
 		}

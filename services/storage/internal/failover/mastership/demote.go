@@ -19,7 +19,7 @@ func (m *Manager) Demote(ctx context.Context) (DemoteResult, error) {
 	if successor := m.handOver(ctx); successor != "" && !m.State().isLeader {
 		return DemoteResult{End: m.log.End(), Successor: successor}, nil
 	}
-	m.awaitCoordinator(ctx)
+	m.awaitGroupCoordinator(ctx)
 	held := &holdPutsCall{}
 	if err := m.callActor(ctx, held); err != nil {
 		return DemoteResult{}, err
@@ -34,7 +34,7 @@ func (m *Manager) Demote(ctx context.Context) (DemoteResult, error) {
 }
 
 func (m *Manager) demote() (DemoteResult, error) {
-	out := DemoteResult{End: m.log.End(), AlreadySlave: !m.lineage.Role.Master()}
+	out := DemoteResult{End: m.log.End(), AlreadySlave: !m.lineage.Role.IsMaster()}
 	if out.AlreadySlave {
 		return out, nil
 	}

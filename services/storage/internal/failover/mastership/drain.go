@@ -75,7 +75,7 @@ func (m *Manager) OnDrain(ctx context.Context, r epoch.DrainRequest, send func(e
 		return err
 	}
 	if !m.State().stopping { // PrepareStop has waited for as long as its deadline allows.
-		m.awaitCoordinator(ctx)
+		m.awaitGroupCoordinator(ctx)
 	}
 	call := &holdPutsCall{request: &r}
 	if err := m.callActor(ctx, call); err != nil {

@@ -59,7 +59,7 @@ func (m *Manager) tick() {
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
 		peers = e.RespondingPeers(s)
 		stand, stands = e.DecideCandidacy(s)
-		if peer, h := e.Master(s); peer != epoch.None {
+		if peer, h := e.MasterToFollow(s); peer != epoch.None {
 			found = knownMaster{m.opts.Peers[peer], h.Epochs.Last().Key()}
 		} else if s.UpstreamID != epoch.None && s.Now.Sub(m.state.Upstream.LastAnswerAt) < e.RoundTimeout() {
 			found = m.knownMaster // The master still replicates, and only its heartbeats are late.
@@ -78,7 +78,7 @@ func (m *Manager) tick() {
 		}
 	case m.election != nil && found.epochKey.Number >= m.election.epochKey.Number:
 		m.stopTask(errMasterChanged)
-	case m.lineage.Role.Master(), m.election != nil, m.State().site.Elsewhere:
+	case m.lineage.Role.IsMaster(), m.election != nil, m.State().site.Elsewhere:
 	case stands && m.sites.hasAskedOtherSite():
 		m.becomeCandidate(stand, false, trace.SpanContext{})
 	case found != was:
@@ -176,10 +176,10 @@ func (m *Manager) runElection(ctx context.Context, el *election) error {
 }
 
 func (m *Manager) decideElected(el *election, r pollResult) epoch.LeadDecision {
-	var state epoch.LeadState
-	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { state = e.LeadState(s) })
-	state.AskedEpoch, state.Peers = el.epochKey, r.Peers
-	return epoch.DecideElected(m.leadStateWithWitness(state))
+	var state epoch.LeadFacts
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { state = e.LeadFacts(s) })
+	state.ProposedEpoch, state.Peers = el.epochKey, r.Peers
+	return epoch.DecideElected(m.leadFactsWithWitness(state))
 }
 
 // collectPromises asks all peers. With ha.failover, voters soon give up on a candidate, so it does not wait for peers

@@ -515,7 +515,7 @@ func TestAppendsEndBeforeAStepDown(t *testing.T) {
 			answered <- h
 		}()
 		// A lock is nothing that the bubble's clock waits for: let the others run until the role is saved, and on.
-		for lineageOf(t, m.fs.CrashClone(0)).Role.Master() {
+		for lineageOf(t, m.fs.CrashClone(0)).Role.IsMaster() {
 			runtime.Gosched()
 		}
 		for range 10_000 {
@@ -546,7 +546,7 @@ func TestTwoCandidates(t *testing.T) {
 		}
 		c.until("one is open, the other has become its slave", func() bool {
 			a, b := c.nodes[0], c.nodes[1]
-			return a.isWritable() && !b.m.State().Role.Master() || b.isWritable() && !a.m.State().Role.Master()
+			return a.isWritable() && !b.m.State().Role.IsMaster() || b.isWritable() && !a.m.State().Role.IsMaster()
 		})
 	})
 }

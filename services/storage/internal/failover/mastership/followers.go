@@ -21,8 +21,8 @@ type follower struct {
 	downstreamIDs     []int64
 	unlisted          bool               // The slave is not in ha.peers.
 	disconnected      <-chan struct{}    // closed with the raw connection
-	revoke            func(reason error) // ends the control stream
-	identity          clonecheck.Caller
+	revokeLink        func(reason error) // ends the control stream
+	cloneIdentity     clonecheck.Caller
 	cloneVerdict      clonecheck.Verdict // the result of the clone check when the link began
 	processID         uint64
 	replacedProcesses []uint64 // the earlier processes of this slave whose links were taken over
@@ -36,24 +36,24 @@ func (f *follower) confirmsPuts() bool { return !f.unlisted && f.cloneVerdict !=
 // shows that both are running.
 func (m *Manager) duplicateRemedy(old, next *follower) string {
 	switch {
-	case next.cloneVerdict == clonecheck.Listed && next.identity.Address == old.identity.Address:
-	case next.cloneVerdict == clonecheck.Listed && !next.identity.Unlisted:
+	case next.cloneVerdict == clonecheck.Listed && next.cloneIdentity.Address == old.cloneIdentity.Address:
+	case next.cloneVerdict == clonecheck.Listed && !next.cloneIdentity.AddressUnlisted:
 	case old.address != next.address:
 		return "another node with this brokerId follows already from " + old.address +
 			": give each node its own, or wait until that link has ended"
-	case next.cloneVerdict == clonecheck.Absent && m.cloneChecker.CheckWithoutProbe(old.identity) == clonecheck.Listed:
-		return next.cloneVerdict.Refusal(next.identity).Remedy
+	case next.cloneVerdict == clonecheck.Absent && m.cloneChecker.CheckWithoutProbe(old.cloneIdentity) == clonecheck.Listed:
+		return next.cloneVerdict.Refusal(next.cloneIdentity).Remedy
 	case next.processID != 0 && slices.Contains(old.replacedProcesses, next.processID):
 		return fmt.Sprintf("two processes follow as brokerId %d at %s, from %s and from %s: one is a copy of the other. "+
 			"Stop it, or give it an empty folder, a brokerId and addresses of its own",
-			next.id, next.address, old.identity.SourceIP, next.identity.SourceIP)
+			next.id, next.address, old.cloneIdentity.SourceIP, next.cloneIdentity.SourceIP)
 	}
 	return ""
 }
 
 // refuseDuplicate refuses a link, and shows that in Status for as long as the process asks again.
 func (m *Manager) refuseDuplicate(f *follower, remedy string) epoch.FollowAnswer {
-	m.cloneChecker.RecordRefusal(f.identity, remedy)
+	m.cloneChecker.RecordRefusal(f.cloneIdentity, remedy)
 	return epoch.FollowAnswer{Action: epoch.ActionRefuse, Reason: epoch.ReasonSameNode, Remedy: remedy}
 }
 
@@ -81,10 +81,10 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	f := &follower{
-		id: r.NodeID, address: r.Address, downstreamIDs: r.DownstreamIDs, revoke: cancel, processID: r.ProcessID,
+		id: r.NodeID, address: r.Address, downstreamIDs: r.DownstreamIDs, revokeLink: cancel, processID: r.ProcessID,
 		unlisted: m.sites.isConfiguredRemote(r.Address) || !m.peers.IsMember(ctx, r.Address, r.NodeID),
 	}
-	f.identity, f.cloneVerdict = m.identifyFollower(ctx, r)
+	f.cloneIdentity, f.cloneVerdict = m.identifyFollower(ctx, r)
 	call := &followCall{request: r, tail: tail, follower: f}
 	if err := m.callActor(ctx, call); err != nil {
 		return err
@@ -111,7 +111,7 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 		}
 	})
 	wg.Go(func() { m.watchFollowerIdentity(ctx, f) })
-	err = streamProgress(ctx, m.log, m.groupAcks, a, send)
+	err = sendProgressToSlave(ctx, m.log, m.groupAcks, a, send)
 	cancel(nil)
 	wg.Wait()
 	return err
@@ -129,18 +129,18 @@ func (m *Manager) admitFollower(
 	r epoch.FollowRequest, tail epoch.TailComparison, f *follower,
 ) (epoch.FollowAnswer, error) {
 	if f.cloneVerdict == clonecheck.Duplicate {
-		return m.refuseDuplicate(f, f.cloneVerdict.Refusal(f.identity).Remedy), nil
+		return m.refuseDuplicate(f, f.cloneVerdict.Refusal(f.cloneIdentity).Remedy), nil
 	}
 	a, down := epoch.DecideFollow(epoch.UpstreamState{
 		Cluster: m.opts.Cluster, BrokerName: m.opts.BrokerName, NodeID: m.opts.NodeID, Lineage: m.lineage,
 		Writable: m.writable, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(),
 		MaxFrame: m.opts.MaxFrame, PathToMaster: m.pathToMaster, TailComparison: tail,
 	}, r)
-	if m.needsHigherEpoch(f, r, a) {
+	if m.slaveNeedsHigherEpoch(f, r, a) {
 		m.updateState(func(s *State) { s.unlistedSlaveEpoch = max(s.unlistedSlaveEpoch, r.HighestEpoch().Number) })
 		// Most nodes have promised this epoch, so the standby's epoch of the same number can confirm nothing.
 		down = down ||
-			m.writable && m.opts.AutoFailover && m.lineage.HasMajority && m.opts.Pair == nil && m.sites.isConfiguredRemote(r.Address)
+			m.writable && m.opts.AutoFailover && m.lineage.EpochHasMajority && m.opts.Pair == nil && m.sites.isConfiguredRemote(r.Address)
 	}
 	if down && f.cloneVerdict != clonecheck.Absent && !m.isDemotedStandby(f, r) {
 		if err := m.stepDownToSlave(); err != nil {
@@ -160,9 +160,9 @@ func (m *Manager) admitFollower(
 	return m.grantLink(r, a, f), nil
 }
 
-// needsHigherEpoch reports whether a slave that is no peer, such as a standby, can follow only an epoch above its own.
+// slaveNeedsHigherEpoch reports whether a slave that is no peer, such as a standby, can follow only an epoch above its own.
 // It may be the last node that knows of that epoch, and no candidate asks it, so the group would reuse the number.
-func (m *Manager) needsHigherEpoch(f *follower, r epoch.FollowRequest, a epoch.FollowAnswer) bool {
+func (m *Manager) slaveNeedsHigherEpoch(f *follower, r epoch.FollowRequest, a epoch.FollowAnswer) bool {
 	refusedForEpoch := a.Reason == epoch.ReasonStaleEpoch || a.Reason == epoch.ReasonEpochConflict
 	sameLog := r.Epochs.First() == m.lineage.Epochs.First() // An emptied or restored group must not overrule its standby.
 	return refusedForEpoch && sameLog && f.unlisted && f.cloneVerdict != clonecheck.Absent && !m.isDemotedStandby(f, r)
@@ -178,7 +178,7 @@ func (m *Manager) grantLink(r epoch.FollowRequest, a epoch.FollowAnswer, f *foll
 		if old.processID != r.ProcessID {
 			f.replacedProcesses = append(f.replacedProcesses, old.processID)
 		}
-		old.revoke(ErrReplaced)
+		old.revokeLink(ErrReplaced)
 		delete(m.followers, r.NodeID)
 		m.links.Revoke(r.NodeID, ErrReplaced)
 	}
@@ -199,8 +199,8 @@ func (m *Manager) grantLink(r epoch.FollowRequest, a epoch.FollowAnswer, f *foll
 	a.LinkToken, f.disconnected = token, gone
 	m.followers[r.NodeID] = f
 	m.markPeersReached(r.Address)
-	m.cloneChecker.RecordAdmission(f.identity)
-	m.reportUnreachableSlave(f.id, f.cloneVerdict.Refusal(f.identity))
+	m.cloneChecker.RecordAdmission(f.cloneIdentity)
+	m.reportUnreachableSlave(f.id, f.cloneVerdict.Refusal(f.cloneIdentity))
 	return a
 }
 
@@ -221,7 +221,7 @@ func (m *Manager) OnRangeChecksum(ctx context.Context, from, to, blockSize int64
 // dropFollowers ends all links to slaves and all puts that wait for them.
 func (m *Manager) dropFollowers(reason error) {
 	for id, f := range m.followers {
-		f.revoke(reason)
+		f.revokeLink(reason)
 		delete(m.followers, id)
 		m.reportUnreachableSlave(id, nil)
 	}

@@ -57,7 +57,7 @@ func (m *Manager) runConfigSyncHandovers(ctx context.Context) {
 func (m *Manager) handOver(ctx context.Context) string {
 	successors := m.findSuccessors(ctx)
 	if len(successors) > 0 {
-		m.awaitCoordinator(ctx)
+		m.awaitGroupCoordinator(ctx)
 	}
 	return m.askSuccessors(ctx, successors)
 }
@@ -89,10 +89,10 @@ func (m *Manager) heartbeatUntil(ctx context.Context, settled func(*epoch.Electo
 	}
 }
 
-// awaitCoordinator delays the planned end of a young epoch, while puts go on. After an epoch without a coordinator,
+// awaitGroupCoordinator delays the planned end of a young epoch, while puts go on. After an epoch without a coordinator,
 // the next one has to assume a crash and lost messages, so consumers would go back and wait for their locks. Half of
 // the caller's time is left for the handover.
-func (m *Manager) awaitCoordinator(ctx context.Context) {
+func (m *Manager) awaitGroupCoordinator(ctx context.Context) {
 	st := m.State()
 	wait := coordinatorWait - time.Since(st.writableSince)
 	if deadline, ok := ctx.Deadline(); ok {

@@ -22,7 +22,7 @@ func (m *Manager) electorInput() epoch.LocalState {
 	self := epoch.LocalState{
 		Now: time.Now(), Lineage: s.Lineage, End: m.log.End(), UpstreamID: s.upstreamID,
 		Stopping:     s.stopping || m.opts.Stopping(),
-		Writable:     s.isLeader && s.Lineage.Writable, // a step-down is saved before puts end
+		Writable:     s.isLeader && s.Lineage.WasWritable, // a step-down is saved before puts end
 		TooFewInSync: s.isLeader && m.links.InSync() < m.opts.RequiredSlaves,
 		ConfigSync:   m.opts.ConfigSyncState(), UpstreamReadable: s.Upstream.ReadableEnd, Site: s.site.Site,
 		UnlistedSlaveEpoch: s.unlistedSlaveEpoch, ReadableEnd: m.log.Readable().Load(),
@@ -77,7 +77,7 @@ func (m *Manager) runHeartbeats(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for peer := range m.heartbeatDue {
-		wg.Go(func() { m.heartbeatPeer(ctx, peer) })
+		wg.Go(func() { m.runPeerHeartbeats(ctx, peer) })
 		if m.opts.DeathDetector != nil {
 			wg.Go(func() { m.watchForDeath(ctx, peer) })
 		}
@@ -91,7 +91,7 @@ func (m *Manager) runHeartbeats(ctx context.Context) {
 		d := m.diskHealth()
 		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { e.Tick(s, d) })
 		m.heartbeatNow()
-		m.refreshServing()
+		m.publishServingState()
 		select {
 		case <-t.C:
 		case <-ctx.Done():
@@ -126,8 +126,8 @@ func (m *Manager) heartbeatNow() {
 	}
 }
 
-// heartbeatPeer sends the heartbeats to one peer.
-func (m *Manager) heartbeatPeer(ctx context.Context, peer int) {
+// runPeerHeartbeats sends the heartbeats to one peer.
+func (m *Manager) runPeerHeartbeats(ctx context.Context, peer int) {
 	addr := m.opts.Peers[peer]
 	var failure loglevel.FailureTracker
 	for {
@@ -143,7 +143,7 @@ func (m *Manager) heartbeatPeer(ctx context.Context, peer int) {
 		if err = cmp.Or(err, m.peers.validateAnswer(h)); err == nil {
 			m.peers.SeenNodeIDs.Store(h.NodeID, true)
 			m.withElector(func(e *epoch.Elector, s epoch.LocalState) { e.ObservePeerAnswer(s, peer, sent, h) })
-			m.refreshServing()
+			m.publishServingState()
 		} else {
 			m.withElector(func(e *epoch.Elector, _ epoch.LocalState) { e.OnMissedHeartbeat(peer, errors.Is(err, ErrUnrelated)) })
 		}
@@ -173,19 +173,19 @@ func (m *Manager) peerAbsenceGrace(peer int) time.Duration {
 // finds and follows that master without delay.
 func (m *Manager) onHeartbeat(r epoch.PromiseRequest) epoch.PeerState {
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
-		if _, h := e.Master(s); r.WritableMaster && !s.Writable && r.KnownEpoch > h.HighestEpoch().Number {
+		if _, h := e.MasterToFollow(s); r.WritableMaster && !s.Writable && r.HighestKnownEpoch > h.HighestEpoch().Number {
 			m.heartbeatNow()
 		}
 		e.ObservePeerHeartbeat(s, r)
 	})
 	if r.Stopping {
-		m.refreshServing()
+		m.publishServingState()
 	}
 	return m.ownPeerState(r)
 }
 
-// refreshServing publishes whether a master can serve, and has the actor look at the Elector.
-func (m *Manager) refreshServing() {
+// publishServingState publishes whether a master can serve, and has the actor look at the Elector.
+func (m *Manager) publishServingState() {
 	var was, is string
 	leads := false
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {

@@ -103,7 +103,7 @@ func (m *Manager) withListedAddress(c clonecheck.Caller) clonecheck.Caller {
 	if listed := m.cloneChecker.AddressOf(c.NodeID, m.opts.Peers); listed != "" {
 		c.Address = listed
 	} else {
-		c.Unlisted = true
+		c.AddressUnlisted = true
 	}
 	return c
 }
@@ -112,7 +112,7 @@ func (m *Manager) withListedAddress(c clonecheck.Caller) clonecheck.Caller {
 func (m *Manager) checkNotClone(ctx context.Context, r epoch.PromiseRequest) error {
 	c := clonecheck.Caller{NodeID: r.NodeID, Address: r.Address, ProcessID: r.ProcessID, SourceIP: r.SourceIP}
 	c = m.withListedAddress(c)
-	if c.Unlisted || c.ProcessID == 0 {
+	if c.AddressUnlisted || c.ProcessID == 0 {
 		return nil
 	}
 	var verdict clonecheck.Verdict
@@ -122,7 +122,7 @@ func (m *Manager) checkNotClone(ctx context.Context, r epoch.PromiseRequest) err
 	case m.opts.AutoFailover: // This node's own heartbeats ask the address.
 		verdict = m.cloneChecker.CheckWithoutProbe(c)
 	default:
-		verdict = m.cloneChecker.CheckDuplicate(ctx, c, m.peers.identifyTimeout())
+		verdict = m.cloneChecker.CheckAllowingAbsent(ctx, c, m.peers.identifyTimeout())
 	}
 	if verdict == clonecheck.Listed {
 		m.cloneStatus.calledByPeer.Store(true)
@@ -143,9 +143,9 @@ func (m *Manager) identifyFollower(ctx context.Context, r epoch.FollowRequest) (
 // watchFollowerIdentity ends a slave's link when the result of its clone check changes. The slave then reconnects.
 func (m *Manager) watchFollowerIdentity(ctx context.Context, f *follower) {
 	for pause := (backoff.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); pause.Wait(ctx); {
-		verdict := m.cloneChecker.Check(ctx, f.identity, m.peers.identifyTimeout())
+		verdict := m.cloneChecker.Check(ctx, f.cloneIdentity, m.peers.identifyTimeout())
 		if verdict == clonecheck.Duplicate || (verdict == clonecheck.Absent) != (f.cloneVerdict == clonecheck.Absent) {
-			f.revoke(ErrReplaced)
+			f.revokeLink(ErrReplaced)
 			return
 		}
 	}

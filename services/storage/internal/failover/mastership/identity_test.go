@@ -74,7 +74,7 @@ func TestACloneOfALostMasterIsNotElected(t *testing.T) {
 		c.nodes[0].kill()
 		copied := c.nodes[0].clone()
 		copied.start()
-		if gap := c.load(3 * timeout); gap > timeout+time.Second || copied.m.State().Role.Master() {
+		if gap := c.load(3 * timeout); gap > timeout+time.Second || copied.m.State().Role.IsMaster() {
 			t.Errorf("puts paused for %v, and the copy is %+v", gap, copied.m.State())
 		}
 	})

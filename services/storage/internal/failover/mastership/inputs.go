@@ -63,8 +63,8 @@ type (
 
 // Reports of the task of a master.
 type (
-	// leadStateQuery asks what a start or a promotion is decided on.
-	leadStateQuery struct{ state epoch.LeadState }
+	// leadFactsQuery asks what a start or a promotion is decided on.
+	leadFactsQuery struct{ state epoch.LeadFacts }
 	// candidacy says that the task will ask the peers to promise epochKey. The node had promised expectedPromise.
 	candidacy struct{ expectedPromise, epochKey epochs.Key }
 	// leadershipWon asks the actor to begin or resume the epoch of decision. The log is durable up to end.

@@ -41,7 +41,7 @@ type Manager struct {
 	peerClocks        peerClocks
 	promoting         atomic.Bool
 
-	inbox        chan envelope
+	inbox        chan actorEnvelope
 	tickDue      syncx.Wakeup   // It wakes the actor when the Elector has learned something.
 	heartbeatDue []syncx.Wakeup // Each one wakes the sender of one peer's heartbeats.
 	runDone      chan struct{}  // closed when Run has returned
@@ -94,7 +94,7 @@ func Open(o Options, log Log, links SlaveLinks, replicator Replicator, calls Pee
 	m := &Manager{
 		opts: o, log: log, links: links, peers: o.newPeerSet(calls), checksums: NewChecksummer(log),
 		stateFiles: statefile.New(o.FS, o.Root), slog: o.Log.With("component", "role"),
-		inbox: make(chan envelope), runDone: make(chan struct{}), followers: map[int64]*follower{}, cleanStop: o.Recovery.CleanStop,
+		inbox: make(chan actorEnvelope), runDone: make(chan struct{}), followers: map[int64]*follower{}, cleanStop: o.Recovery.CleanStop,
 		replicator: replicator, processID: randomID(), tickDue: syncx.NewWakeup(), state: State{upstreamID: epoch.None},
 		acks: links, witnessHeartbeatDue: syncx.NewWakeup(), soloStarted: syncx.NewWakeup(),
 		tracedLinkFailures: map[string]bool{},
@@ -125,7 +125,7 @@ func Open(o Options, log Log, links SlaveLinks, replicator Replicator, calls Pee
 	if o.mayBeStandby() {
 		m.sites.loadPromotionEpoch()
 	}
-	if next.Role.Master() && next.CandidateEpoch.Number == 0 { // else a promotion was under way
+	if next.Role.IsMaster() && next.CandidateEpoch.Number == 0 { // else a promotion was under way
 		m.lastLedEpoch = next.Epochs.Last().Key()
 	}
 	m.updateState(func(s *State) { s.Reason, s.Remedy = reasonStarting, "wait, or look at Status again" })
@@ -174,11 +174,11 @@ func (m *Manager) loadLineage() (epoch.Lineage, error) {
 		l.DurableEnd = max(l.DurableEnd, boot.End+lost)
 	}
 	l = epoch.AfterBoot(l, boot)
-	if l.Role.Master() != m.opts.ConfiguredRole.Master() && !m.opts.AutoFailover {
+	if l.Role.IsMaster() != m.opts.ConfiguredRole.IsMaster() && !m.opts.AutoFailover {
 		m.slog.Info("the saved role holds, not the configured one; promote or demote to change it",
 			"role", l.Role.String(), "configured", m.opts.ConfiguredRole.String())
 	}
-	if l.Role.Master() {
+	if l.Role.IsMaster() {
 		l.Role = m.opts.MasterRole
 	}
 	return l, nil
@@ -220,7 +220,7 @@ func (m *Manager) setLineage(next epoch.Lineage) {
 	m.lineage = next
 	m.updateState(func(s *State) {
 		s.Role, s.Lineage = next.Role, next
-		if s.Writable && !s.Role.Master() {
+		if s.Writable && !s.Role.IsMaster() {
 			s.Writable, s.Reason, s.Remedy, s.MasterAddress = false, ErrSteppedDown.Reason, "send to the master", ""
 		}
 	})

@@ -55,7 +55,7 @@ func (m *Manager) watchPeers(ctx context.Context) {
 func (m *Manager) applyPeerStates(states []epoch.PeerState) error {
 	m.sites.learnDivergentMasters(states)
 	replaced := false
-	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { replaced = e.WitnessOutranks(s) })
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { replaced = e.WitnessHasNewerEpoch(s) })
 	switch {
 	case replaced, epoch.Outranked(m.lineage, states):
 		return m.stepDownToSlave()
@@ -76,7 +76,7 @@ func (m *Manager) applyPeerStates(states []epoch.PeerState) error {
 		}
 	}
 	m.updateState(func(s *State) { s.DifferingRequiredByPeer = other })
-	if next.GroupAcks == m.lineage.GroupAcks && next.HasMajority == m.lineage.HasMajority {
+	if next.GroupAcks == m.lineage.GroupAcks && next.EpochHasMajority == m.lineage.EpochHasMajority {
 		return nil
 	}
 	was := m.lineage.GroupAcks
@@ -97,7 +97,7 @@ func (m *Manager) allPeersCaughtUp() bool {
 // stopWrites ends the epoch of a node that keeps the role of a master.
 func (m *Manager) stopWrites(reason, remedy string) error {
 	next := m.lineage
-	next.Writable = false
+	next.WasWritable = false
 	if err := m.saveLineage(next); err != nil {
 		return err
 	}

@@ -135,7 +135,7 @@ func (o Options) withDefaults() Options {
 
 func (o Options) defaultMasterRole() epoch.Role {
 	switch {
-	case o.ConfiguredRole.Master():
+	case o.ConfiguredRole.IsMaster():
 		return o.ConfiguredRole
 	case len(o.Peers) > 0:
 		return epoch.RoleSyncMaster
@@ -145,7 +145,7 @@ func (o Options) defaultMasterRole() epoch.Role {
 
 func (o Options) validate() error {
 	switch {
-	case !o.MasterRole.Master(), o.ConfiguredRole.Master() && o.MasterRole != o.ConfiguredRole:
+	case !o.MasterRole.IsMaster(), o.ConfiguredRole.IsMaster() && o.MasterRole != o.ConfiguredRole:
 		return errdefs.Invalid("ha.masterRole", "is %s, brokerRole is %s", o.MasterRole, o.ConfiguredRole)
 	case o.ConfiguredRole == epoch.RoleUnset:
 		return errdefs.Invalid("brokerRole", "is not set")
@@ -153,7 +153,7 @@ func (o Options) validate() error {
 		return errdefs.Invalid("ha.required", "%d slaves are required, ha.peers has %d", o.RequiredSlaves, len(o.Peers))
 	case slices.Contains(o.Peers, o.OwnAddress):
 		return errdefs.Invalid("ha.peers", "%q is this node itself", o.OwnAddress)
-	case o.MasterIsRocketMQ && (o.MasterAddress == "" || o.ConfiguredRole.Master()):
+	case o.MasterIsRocketMQ && (o.MasterAddress == "" || o.ConfiguredRole.IsMaster()):
 		return errdefs.Invalid("master.legacy", "needs brokerRole SLAVE and master.address")
 	}
 	return nil
@@ -194,7 +194,7 @@ func (o Options) electorConfig() epoch.ElectorConfig {
 		Timeout: o.FailoverTimeout, StallTimeout: o.FlushTimeout, Jitter: rand.N[time.Duration],
 	}
 	if o.Pair != nil {
-		f.WitnessAddress, f.NeverAlone = o.Pair.WitnessAddress, o.neverConfirmsAlone
+		f.WitnessAddress, f.NeverConfirmAlone = o.Pair.WitnessAddress, o.neverConfirmsAlone
 	}
 	return f
 }

@@ -64,7 +64,7 @@ func (m *Manager) heartbeatWitness(ctx context.Context) {
 			m.slog.Log(ctx, failure.Failed(reason), "witness does not respond",
 				"witness", m.opts.Pair.WitnessAddress, "reason", reason, "remedy", remedy)
 		}
-		m.refreshServing()
+		m.publishServingState()
 	}
 }
 
@@ -130,7 +130,7 @@ func (m *Manager) logSoloChanges() {
 	case was.ConfirmsAlone:
 		m.slog.Info("waits for its slave again")
 	}
-	if m.writable && len(m.lastPairStatus.InSync) == 2 && len(was.InSync) == 1 {
+	if m.writable && len(m.lastPairStatus.InSyncNodeIDs) == 2 && len(was.InSyncNodeIDs) == 1 {
 		m.slog.Info("has two copies again")
 	}
 }
@@ -182,7 +182,7 @@ func (m *Manager) confirmFlushedWhileSolo(ctx context.Context, confirmed *waterm
 		}
 		acks.Limit(flushed)
 		alone := false
-		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { alone = e.ConfirmAlone(s, flushed) })
+		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { alone = e.TryConfirmAlone(s, flushed) })
 		switch {
 		case alone:
 			confirmed.Advance(flushed)
@@ -208,9 +208,9 @@ func (m *Manager) askWitnessToElect(ctx context.Context, key epochs.Key, most ti
 	}
 }
 
-// leadStateWithWitness adds the witness's vote and record to what a node decides on.
-func (m *Manager) leadStateWithWitness(state epoch.LeadState) epoch.LeadState {
-	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { state = e.LeadStateWithWitness(s, state) })
+// leadFactsWithWitness adds the witness's vote and record to what a node decides on.
+func (m *Manager) leadFactsWithWitness(state epoch.LeadFacts) epoch.LeadFacts {
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { state = e.LeadFactsWithWitness(s, state) })
 	return state
 }
 

@@ -82,7 +82,7 @@ func (s peerSet) classifyAnswers(req epoch.PromiseRequest, states []epoch.PeerSt
 		if err == nil {
 			err = s.validateAnswer(h)
 		}
-		if err == nil && h.CallerUnlisted && req.Claim.Epoch.Number > 0 {
+		if err == nil && h.CallerUnlisted && req.MasterClaim.Epoch.Number > 0 {
 			r.unlistedBy, err = append(r.unlistedBy, s.Addresses[i]), errNotListed
 		}
 		if err == nil && slices.Contains(ids, h.NodeID) {
@@ -177,7 +177,7 @@ func (r pollResult) masterIndex() int {
 
 // AllEmpty reports whether no peer that responded has any history.
 func (r pollResult) AllEmpty() bool {
-	return !slices.ContainsFunc(r.Peers, func(h epoch.PeerState) bool { return !h.Empty })
+	return !slices.ContainsFunc(r.Peers, func(h epoch.PeerState) bool { return !h.LacksHistory })
 }
 
 // SilentPeersText names the peers that did not respond, for the end of a remedy.

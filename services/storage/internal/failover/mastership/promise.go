@@ -29,7 +29,7 @@ func unrelatedLogsError(a, b epochs.Entry) error {
 // checkSameLog refuses the answer of a peer with the log of another group. A slave with allowDataLoss may follow it.
 func (m *Manager) checkSameLog(h epoch.PeerState) error {
 	own := m.State().Lineage
-	yields := m.opts.AllowDataLoss && !own.Role.Master() && h.WritableMaster
+	yields := m.opts.AllowDataLoss && !own.Role.IsMaster() && h.WritableMaster
 	if !yields && epoch.AreLogsUnrelated(own.Epochs, m.log.End(), h.Epochs, h.End) {
 		return unrelatedLogsError(own.Epochs.First(), h.Epochs.First())
 	}
@@ -59,13 +59,13 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 	if err := m.checkSameGroup(r.Cluster, r.BrokerName); err != nil {
 		return h, err
 	}
-	if r.Site.CrossSite && r.ProcessID == m.processID {
+	if r.Site.ToOtherSite && r.ProcessID == m.processID {
 		return h, errdefs.Invalid("address", "leads to the caller itself").WithRemedy("correct DNS, or the address")
 	}
 	if err := m.sites.receiveReport(ctx, r); err != nil {
 		return h, err
 	}
-	if r.Site.CrossSite {
+	if r.Site.ToOtherSite {
 		m.sites.observeRemoteClaim(ctx, r)
 		return m.ownPeerState(r), nil // The other site gets no promise.
 	}
@@ -128,7 +128,7 @@ func (m *Manager) promise(r epoch.PromiseRequest, peers []epoch.PeerState) (h ep
 		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { e.OnPromised(s, r.NodeID) })
 	}
 	h = m.ownPeerState(r)
-	h.HasPromised = d.Accepted
+	h.GrantedPromise = d.Accepted
 	return h, nil
 }
 
@@ -162,14 +162,14 @@ func (m *Manager) ownPeerState(r epoch.PromiseRequest) epoch.PeerState {
 	h := epoch.PeerState{
 		NodeID: m.opts.NodeID, Epochs: l.Epochs, Promised: l.Promised, End: s.End, First: m.log.FirstOffset(),
 		Complete: l.Complete(), WritableMaster: s.Writable, HAAddress: m.opts.HAAddress, FileSize: m.log.FileSize(),
-		Empty: l.Empty, RequiredSlaves: m.opts.RequiredSlaves, GroupAcks: l.GroupAcks, DurableEnd: l.DurableEnd,
+		LacksHistory: l.LacksHistory, RequiredSlaves: m.opts.RequiredSlaves, GroupAcks: l.GroupAcks, DurableEnd: l.DurableEnd,
 		ProcessID: m.processID, WitnessProcessID: m.witnessCloneCheck.answeringProcessID(), ClockMillis: s.Now.UnixMilli(),
 	}
-	if h.WithoutPeers = m.peers.GroupSize() == 1; m.sites.agreesOnSites(r.Site) {
+	if h.ListsNoPeers = m.peers.GroupSize() == 1; m.sites.agreesOnSites(r.Site) {
 		h.Site = m.sites.reportFor(r.Site.Address)
 	}
 	if r := m.state.divergentMaster; s.Now.Sub(r.calledAt) <= divergentMasterTTL {
-		h.DivergentMaster = r.address
+		h.UnlistedMasterAddr = r.address
 	}
 	if m.state.forcedPromotion.Epoch == l.HighestEpoch() {
 		h.PromotionSurvivors = m.state.forcedPromotion.Survivors

@@ -93,7 +93,7 @@ func (m *Manager) promote(ctx context.Context, force, depose bool) (_ PromoteRes
 		return m.sites.promoteUnlistedStandby(ctx, s, r, depose)
 	}
 	planned := false
-	if addr := r.MasterAddress(); addr != "" && !s.Lineage.Role.Master() {
+	if addr := r.MasterAddress(); addr != "" && !s.Lineage.Role.IsMaster() {
 		release, err := m.drainAndCatchUp(ctx, addr, r.MasterEnd())
 		switch {
 		case err == nil:
@@ -117,17 +117,17 @@ func (m *Manager) promote(ctx context.Context, force, depose bool) (_ PromoteRes
 }
 
 // pollForPromotion polls the peers and returns what a promotion is decided on.
-func (m *Manager) pollForPromotion(ctx context.Context, force bool) (epoch.LeadState, pollResult, error) {
+func (m *Manager) pollForPromotion(ctx context.Context, force bool) (epoch.LeadFacts, pollResult, error) {
 	set := m.peers
-	set.BaseRequest.Claim.Address = m.opts.OwnAddress
+	set.BaseRequest.MasterClaim.Address = m.opts.OwnAddress
 	if force {
 		m.cloneStatus.forgetRefusals()
 	}
 	r := set.Poll(ctx)
 	if refusal := m.cloneStatus.refusal(); refusal != nil {
-		return epoch.LeadState{}, r, ErrNotPromoted.With("reason", refusal.Reason).WithRemedy("%s", refusal.Remedy)
+		return epoch.LeadFacts{}, r, ErrNotPromoted.With("reason", refusal.Reason).WithRemedy("%s", refusal.Remedy)
 	}
-	q := &leadStateQuery{}
+	q := &leadFactsQuery{}
 	err := m.callActor(ctx, q)
 	s := q.state
 	s.IsPromotion, s.Force, s.StartWaitOver, s.Peers = true, force, true, r.Peers
@@ -200,7 +200,7 @@ func (m *Manager) waitCaughtUp(ctx context.Context, end int64, most time.Duratio
 }
 
 // runPromotion begins the promotion if the rules allow it, and waits until the node accepts writes.
-func (m *Manager) runPromotion(ctx context.Context, s epoch.LeadState, r pollResult, planned bool) error {
+func (m *Manager) runPromotion(ctx context.Context, s epoch.LeadFacts, r pollResult, planned bool) error {
 	d := epoch.DecideLead(s)
 	if d.Action == epoch.LeadWait {
 		return ErrNotPromoted.With("reason", d.Reason).WithRemedy("%s%s", d.Remedy, r.SilentPeersText())
@@ -238,7 +238,7 @@ func (m *Manager) beginPromotion(c promoteCall) error {
 		return ErrNotPromoted.With("reason", errCandidacy.Reason).WithRemedy("look at Status, then promote again")
 	}
 	next := m.lineage
-	next.Role, next.Writable = m.opts.MasterRole, false
+	next.Role, next.WasWritable = m.opts.MasterRole, false
 	if c.decision.Action == epoch.LeadAsk {
 		next.CandidateEpoch = m.withEpochID(c.decision.Epoch)
 	}

@@ -42,7 +42,7 @@ func advanceByWatermarks(ctx context.Context, log Log, acks Acks, p epoch.Master
 	acked := written
 	if p.SyncMaster {
 		acked = acks.Acked(p.RequiredSlaves)
-		p.InSync = acks.InSync()
+		p.InSyncSlaves = acks.InSync()
 	}
 	for {
 		p.Written, p.Flushed, p.Acked = written.Load(), flushed.Load(), acked.Load()

@@ -137,7 +137,7 @@ func (m *Manager) sendFollow(ctx context.Context, addr string, own epoch.SlaveSt
 	self := m.peers.BaseRequest
 	req := epoch.FollowRequest{
 		Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, Address: m.opts.OwnAddress, DownstreamIDs: below,
-		Epochs: l.Epochs, Promised: l.Promised, End: own.End, First: own.OfferedFirst(), FileSize: own.FileSize,
+		Epochs: l.Epochs, Promised: l.Promised, End: own.End, First: own.ReportedFirstOffset(), FileSize: own.FileSize,
 		AnswersWithProcessID: true,
 		MaxFrame:             m.opts.MaxFrame, AcksAfterFlush: m.opts.SyncFlush, EqualUpTo: own.EqualUpTo, ProcessID: m.processID, SupportsTLS: m.opts.EncryptLinksIfPossible,
 	}
@@ -268,8 +268,8 @@ func (m *Manager) compareLogs(ctx context.Context, addr string, p epoch.FollowPl
 }
 
 func (m *Manager) truncateOrResetLog(p epoch.FollowPlan) error {
-	if p.FileSize > 0 {
-		if err := m.log.Adopt(p.FileSize); err != nil {
+	if p.NewFileSize > 0 {
+		if err := m.log.Adopt(p.NewFileSize); err != nil {
 			return err
 		}
 	}
@@ -310,7 +310,7 @@ func (m *Manager) receiveStream(
 		})
 	}
 	return m.pullStreamWith(ctx, args,
-		func(ctx context.Context) { followReadable(ctx, m.log, learned) },
+		func(ctx context.Context) { trackUpstreamReadable(ctx, m.log, learned) },
 		func(ctx context.Context) { m.awaitCatchUpAndSave(ctx, p.NextLineage, p.CatchUpEnd) },
 		m.watchLinkStall, traceCatchUp)
 }

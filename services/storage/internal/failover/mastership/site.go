@@ -53,7 +53,7 @@ type localNode interface {
 	updateState(func(*State))
 	callActor(context.Context, actorMessage) error
 	drainAndCatchUp(ctx context.Context, addr string, end int64) (release func(), err error)
-	runPromotion(ctx context.Context, s epoch.LeadState, r pollResult, planned bool) error
+	runPromotion(ctx context.Context, s epoch.LeadFacts, r pollResult, planned bool) error
 
 	// The caller holds the lock.
 	publishPutRefusal()
@@ -122,9 +122,9 @@ func (c *SiteController) loadRecord() error {
 	switch becomesStandby := o.IsStandby && !r.Standby && !r.Elsewhere; {
 	case r.Drill && !o.Drill:
 		return errDrill.WithMsg("a drill has used this folder, so it is no copy of the broker group any more")
-	case o.Drill && !r.Drill && (st.Lineage.Role.Master() || r.Standby && !r.Elsewhere):
+	case o.Drill && !r.Drill && (st.Lineage.Role.IsMaster() || r.Standby && !r.Elsewhere):
 		return errFolderOfMaster.WithRemedy("run a drill only while the standby copies its broker group")
-	case becomesStandby && st.Lineage.Role.Master():
+	case becomesStandby && st.Lineage.Role.IsMaster():
 		return errFolderOfMaster
 	case becomesStandby:
 		r.Site, r.Replaced = epoch.Site{Elsewhere: true}, nil
@@ -254,12 +254,12 @@ func (c *SiteController) reconcile() error {
 // keeps its role during a planned switch, because no node would elect it again if the standby gave the generation back.
 func (c *SiteController) endOutdatedRole(site epoch.Site, source knownMaster) (err error) {
 	st := c.node.State()
-	outdated := site.Elsewhere || st.isLeader && site.Outdates(st.Lineage.Epochs)
+	outdated := site.Elsewhere || st.isLeader && site.IsNewerThanLog(st.Lineage.Epochs)
 	replaced := site.Elsewhere && (c.opts.Sites.IsStandby || !site.Joined || source.addr != "")
 	switch {
 	case st.isLeader && !outdated && c.isRefusedByOtherSite():
 		err = c.node.stopWrites(epoch.ReasonSameNode, "stop this process if it runs on a copy of a machine")
-	case !st.Lineage.Role.Master() || !outdated:
+	case !st.Lineage.Role.IsMaster() || !outdated:
 		return nil
 	case c.opts.AutoFailover || replaced:
 		err = c.node.stepDown(epoch.AfterStepDown(st.Lineage), errSiteChanged)
@@ -288,7 +288,7 @@ func (c *SiteController) findUpstream(ctx context.Context) (address string, err 
 		return "", refuseLink(epoch.ReasonFenced, remedyUnknownStandby)
 	case !st.site.FollowsOtherSite(st.Lineage.Epochs, st.site.Standby):
 		return "", refuseLink(epoch.ReasonFenced, fencedRemedy(c.opts.OwnAddress, st.site.Standby))
-	case source.addr == "" || st.Role.Master():
+	case source.addr == "" || st.Role.IsMaster():
 		return "", ErrNoUpstream.WithRemedy("%s", c.silentSiteRemedy())
 	}
 	return source.addr, nil

@@ -96,7 +96,7 @@ func (p siteReportingPeers) Promise(ctx context.Context, addr string, r epoch.Pr
 	r.Site = c.reportFor(addr)
 	hasLeft := c.state.site.Unlisted && slices.Contains(c.state.site.Replaced, addr)
 	c.mu.Unlock()
-	r.Site.SwitchEpochID, r.Site.SwitchEnd, r.ToOtherSite = asked.SwitchEpochID, asked.SwitchEnd, hasLeft || r.Site.CrossSite
+	r.Site.SwitchEpochID, r.Site.SwitchEnd, r.ToOtherSite = asked.SwitchEpochID, asked.SwitchEnd, hasLeft || r.Site.ToOtherSite
 	if hasLeft && r.Epoch.Number > 0 { // Nodes that promised this epoch would hold their elections in its generation.
 		if h, err := p.Promise(ctx, addr, c.listedCheckRequest()); err != nil || h.DoesNotList(c.opts.NodeID) {
 			return epoch.PeerState{}, cmp.Or(err, errNotListed)
@@ -120,7 +120,7 @@ func (c *SiteController) reportFor(to string) epoch.SiteReport {
 		return epoch.SiteReport{}
 	}
 	n := epoch.SiteReport{
-		Site: s.site.Site, Address: c.opts.OwnAddress, LogID: s.Lineage.Epochs.First().ID, CrossSite: crosses,
+		Site: s.site.Site, Address: c.opts.OwnAddress, LogID: s.Lineage.Epochs.First().ID, ToOtherSite: crosses,
 		CopyObstacle: s.Upstream.Reason, HasArchive: o.HasArchive,
 	}
 	if crosses && !c.isConfiguredRemote(to) { // The generation of a later standby does not belong to the replaced nodes.
@@ -138,7 +138,7 @@ func (c *SiteController) reportFor(to string) epoch.SiteReport {
 // agreesOnSites is false if this node's configuration contradicts the sender's view of which site it is in. That
 // happens while an operator adds ha.standby, names another standby, or makes a standby one of the nodes.
 func (c *SiteController) agreesOnSites(n epoch.SiteReport) bool {
-	if n.CrossSite {
+	if n.ToOtherSite {
 		return c.isCrossSite(n.Address)
 	}
 	return !c.opts.Sites.IsStandby && !c.isCrossSite(n.Address)
@@ -161,10 +161,10 @@ func (c *SiteController) receiveReport(ctx context.Context, r epoch.PromiseReque
 		return err
 	}
 	c.applyReport(n, c.isPeerOrRemote(n.Address))
-	if n.SwitchEpochID == 0 && r.Epoch.Number == 0 && (!n.CrossSite || n.Elsewhere || c.opts.Sites.IsStandby) {
+	if n.SwitchEpochID == 0 && r.Epoch.Number == 0 && (!n.ToOtherSite || n.Elsewhere || c.opts.Sites.IsStandby) {
 		return nil
 	}
-	if err := c.node.callActor(ctx, siteCall{report: n}); n.CrossSite {
+	if err := c.node.callActor(ctx, siteCall{report: n}); n.ToOtherSite {
 		return err
 	}
 	return nil // A node with a full disk still votes.
@@ -223,7 +223,7 @@ func (c *SiteController) askRemote(ctx context.Context, r *remoteNode) (epoch.Pe
 	last := st.Lineage.Epochs.Last().Key()
 	if req.FirstEpoch = st.Lineage.Epochs.First(); st.isLeader && slices.Contains(st.site.Replaced, r.address) {
 		promotion := epochs.GenerationFloor(epochs.GenerationOf(last.Number))
-		req.Claim = epoch.NewMasterClaim(st.Lineage, c.claimedEnd(st), promotion, c.opts.OwnAddress, true)
+		req.MasterClaim = epoch.NewMasterClaim(st.Lineage, c.claimedEnd(st), promotion, c.opts.OwnAddress, true)
 	}
 	call, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
@@ -288,7 +288,7 @@ func (c *SiteController) remoteMaster() (found knownMaster) {
 	for _, r := range c.remotes {
 		h := r.state
 		// A master with another log refuses the link, and says why.
-		isStale := c.state.site.Outdates(h.Epochs) && !c.state.Lineage.Epochs.IsForeignTo(c.log.End(), h.Epochs.First())
+		isStale := c.state.site.IsNewerThanLog(h.Epochs) && !c.state.Lineage.Epochs.IsForeignTo(c.log.End(), h.Epochs.First())
 		if r.responds() && h.WritableMaster && !isStale && h.Epochs.Last().Epoch > found.epochKey.Number {
 			found = knownMaster{r.address, h.Epochs.Last().Key()}
 		}
@@ -302,7 +302,7 @@ func (c *SiteController) checkRemoteNotClone(ctx context.Context, r epoch.Promis
 		return nil
 	}
 	caller := clonecheck.Caller{
-		NodeID: r.NodeID, Address: r.Site.Address, ProcessID: r.ProcessID, SourceIP: r.SourceIP, Unlisted: true,
+		NodeID: r.NodeID, Address: r.Site.Address, ProcessID: r.ProcessID, SourceIP: r.SourceIP, AddressUnlisted: true,
 	}
 	verdict := c.cloneChecker.Check(ctx, caller, c.peers.identifyTimeout())
 	if verdict == clonecheck.Listed {

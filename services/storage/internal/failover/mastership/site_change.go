@@ -165,7 +165,7 @@ func (c *SiteController) Rejoin(ctx context.Context) (SiteChangeResult, error) {
 			source, err = c.joinOtherSite(ctx)
 			return err
 		})
-		return SiteChangeResult{Master: source.MasterAddress(), Unchanged: !st.site.Fences(st.Lineage.Epochs)}, err
+		return SiteChangeResult{Master: source.MasterAddress(), Unchanged: !st.site.FencesLog(st.Lineage.Epochs)}, err
 	})
 }
 
@@ -217,7 +217,7 @@ func needsOperator(err error) bool {
 // joinOtherSite lets this site copy the other site's master, and returns that master once this node follows it.
 func (c *SiteController) joinOtherSite(ctx context.Context) (pollResult, error) {
 	r := c.askOtherSite(ctx, 1, func(h epoch.PeerState) bool {
-		return h.WritableMaster && !c.node.State().site.Outdates(h.Epochs)
+		return h.WritableMaster && !c.node.State().site.IsNewerThanLog(h.Epochs)
 	})
 	if len(r.Addresses) == 0 {
 		reason := ErrNoUpstream.Reason
@@ -358,9 +358,9 @@ func (c *SiteController) ensureMaster(ctx context.Context) (SiteChangeResult, er
 	switch st, i := c.node.State(), r.masterIndex(); {
 	case st.isLeader:
 		return SiteChangeResult{Master: c.opts.OwnAddress, Unchanged: true}, nil
-	case i >= 0 && !st.site.Outdates(r.Peers[i].Epochs):
+	case i >= 0 && !st.site.IsNewerThanLog(r.Peers[i].Epochs):
 		return SiteChangeResult{Master: r.Addresses[i], Unchanged: true}, nil
-	case c.opts.requiredAcks() == 0 && c.peers.GroupSize() > 1 && !st.Role.Master() && !st.site.Outdates(st.Lineage.Epochs):
+	case c.opts.requiredAcks() == 0 && c.peers.GroupSize() > 1 && !st.Role.IsMaster() && !st.site.IsNewerThanLog(st.Lineage.Epochs):
 		// An asynchronous master that is only cut off would go on beside this node.
 		return SiteChangeResult{}, siteRefusal(ErrNoUpstream.Reason, "this site serves already, but its master does not "+
 			"respond to this node: see `tandemctl status`%s", r.SilentPeersText())
@@ -370,7 +370,7 @@ func (c *SiteController) ensureMaster(ctx context.Context) (SiteChangeResult, er
 
 // promoteWithinSite promotes this node among its peers, whose states r has.
 func (c *SiteController) promoteWithinSite(ctx context.Context, r pollResult, planned bool) error {
-	q := &leadStateQuery{}
+	q := &leadFactsQuery{}
 	err := cmp.Or(c.node.callActor(ctx, siteCall{}), c.node.callActor(ctx, q))
 	if err == nil {
 		s := q.state

@@ -48,7 +48,7 @@ func notListedRemedy(nodes []string) string {
 
 // mayBeStandby is false with ha.failover, where a master confirms nothing without its peers. It is also false for a
 // node that is configured as a master: if a group does not list that node, the group has dropped it.
-func (o Options) mayBeStandby() bool { return !o.AutoFailover && !o.ConfiguredRole.Master() }
+func (o Options) mayBeStandby() bool { return !o.AutoFailover && !o.ConfiguredRole.IsMaster() }
 
 // loadPromotionEpoch reads what savePromotionEpoch has saved. Without it the node claims its last epoch.
 func (c *SiteController) loadPromotionEpoch() {
@@ -80,9 +80,9 @@ func (c *SiteController) savePromotionEpoch(next epochs.Key, restarts bool) erro
 // peerSetSendingClaim returns the set, with this node's MasterClaim in its requests if it may be a promoted standby.
 func (c *SiteController) peerSetSendingClaim() peerSet {
 	set := c.peers
-	if st := c.node.State(); c.opts.mayBeStandby() && st.Role.Master() {
+	if st := c.node.State(); c.opts.mayBeStandby() && st.Role.IsMaster() {
 		confirms := st.isLeader && c.links.InSync() >= c.opts.requiredAcks()
-		set.BaseRequest.Claim = epoch.NewMasterClaim(st.Lineage, c.claimedEnd(st), st.promotionEpoch,
+		set.BaseRequest.MasterClaim = epoch.NewMasterClaim(st.Lineage, c.claimedEnd(st), st.promotionEpoch,
 			c.opts.OwnAddress, confirms)
 		set.BaseRequest.FirstEpoch = st.Lineage.Epochs.First()
 	}
@@ -100,12 +100,12 @@ func (c *SiteController) claimedEnd(st State) int64 {
 
 // observeClaim reports whether r has the claim of an unlisted node, and records it if that node confirms puts.
 func (c *SiteController) observeClaim(ctx context.Context, r epoch.PromiseRequest) (unlisted bool) {
-	own, claim := c.node.State().Lineage, r.Claim
+	own, claim := c.node.State().Lineage, r.MasterClaim
 	switch {
 	case claim.Address == "" || !epoch.ClaimApplies(own, r):
 	case c.peers.GroupSize() == 1: // a lone slave is in no group; a promotion replaces a master by a promise
-		unlisted = own.Role.Master() && claim.Epoch.Number > 0
-	case own.Role.Master() || claim.Address != c.opts.MasterAddress:
+		unlisted = own.Role.IsMaster() && claim.Epoch.Number > 0
+	case own.Role.IsMaster() || claim.Address != c.opts.MasterAddress:
 		unlisted = !c.peers.IsMember(ctx, claim.Address, r.NodeID)
 	}
 	if unlisted && claim.ConfirmsPuts {
@@ -128,8 +128,8 @@ func (c *SiteController) recordDivergentMaster(address string, called bool) {
 // learnDivergentMasters records the divergent masters that the peers report, as one may call only a single peer.
 func (c *SiteController) learnDivergentMasters(states []epoch.PeerState) {
 	for _, h := range states {
-		if h.DivergentMaster != "" && h.DivergentMaster != c.opts.OwnAddress {
-			c.recordDivergentMaster(h.DivergentMaster, false)
+		if h.UnlistedMasterAddr != "" && h.UnlistedMasterAddr != c.opts.OwnAddress {
+			c.recordDivergentMaster(h.UnlistedMasterAddr, false)
 		}
 	}
 }
@@ -153,7 +153,7 @@ func (c *SiteController) runMasterClaims(ctx context.Context) {
 // sendClaimToOldUpstream makes the claim of a promoted slave to the node that it has followed.
 func (c *SiteController) sendClaimToOldUpstream(ctx context.Context) {
 	var omits []string
-	if st := c.node.State(); st.isLeader && !c.opts.ConfiguredRole.Master() {
+	if st := c.node.State(); st.isLeader && !c.opts.ConfiguredRole.IsMaster() {
 		switch h, ok := c.askUpstream(ctx, c.peerSetSendingClaim()); {
 		case !ok:
 		case h.WritableMaster && h.Epochs.Has(st.Lineage.Epochs.Last().Key()): // That node has replaced this one by force.

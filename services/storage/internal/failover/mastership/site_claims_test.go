@@ -64,7 +64,7 @@ func TestASlaveThatTheGroupDoesNotListIsNotPromoted(t *testing.T) {
 // groupMaster returns the node of the group that is a master, with the reason of its state.
 func (c *cluster) groupMaster() (*node, string) {
 	for _, n := range c.nodes[:3] {
-		if s := n.m.State(); s.Role.Master() {
+		if s := n.m.State(); s.Role.IsMaster() {
 			return n, s.Reason
 		}
 	}
@@ -113,7 +113,7 @@ func TestAMasterThatWasTakenOffTheListGivesWay(t *testing.T) {
 		c.nodes[1].promote(false)
 		old.isolated.Store(false)
 		wait(5 * timeout)
-		if old.m.State().Role.Master() || !c.nodes[1].isWritable() {
+		if old.m.State().Role.IsMaster() || !c.nodes[1].isWritable() {
 			t.Errorf("the old master: %+v\nthe new one: %+v", old.m.State(), c.nodes[1].m.State())
 		}
 	})

@@ -77,7 +77,7 @@ func (c *SiteController) diagnoseRemote(r *remoteNode, lag time.Duration) (reaso
 		return epoch.ReasonUnrelated, "it has another log than this master, as after a restore. Check that DNS " +
 			"leads to the right machine. If you no longer need that log, stop the node, empty its data directory, " +
 			"and start it"
-	case h.WritableMaster && h.DivergentMaster == "":
+	case h.WritableMaster && h.UnlistedMasterAddr == "":
 		return reasonTwoMasters, "both sites take sends: stop the site whose messages you can do without"
 	case h.Site.CopyObstacle == epoch.ReasonFenced:
 		return epoch.ReasonFenced, fencedRemedy(r.address, !c.opts.Sites.IsStandby)
@@ -114,7 +114,7 @@ func (c *SiteController) standbyHasLostData() bool {
 	defer c.mu.Unlock()
 	site := c.state.site
 	return site.Elsewhere && !site.Standby && slices.ContainsFunc(c.remotes, func(r *remoteNode) bool {
-		isOlder := site.Outdates(r.state.Epochs) && !site.Outdates(c.state.Lineage.Epochs)
+		isOlder := site.IsNewerThanLog(r.state.Epochs) && !site.IsNewerThanLog(c.state.Lineage.Epochs)
 		return c.isConfiguredRemote(r.address) && r.err == nil && r.responds() && (len(r.state.Epochs) == 0 || isOlder)
 	})
 }

@@ -20,13 +20,13 @@ func (o Options) mayBeUnlisted() bool {
 // listedCheckRequest asks a node whether its ha.peers have this one.
 func (c *SiteController) listedCheckRequest() epoch.PromiseRequest {
 	r := c.peers.BaseRequest
-	r.Claim.Address = c.opts.OwnAddress
+	r.MasterClaim.Address = c.opts.OwnAddress
 	return r
 }
 
 // isUnlistedBy interprets the answer of the node at addr to a listedCheckRequest.
 func (c *SiteController) isUnlistedBy(addr string, h epoch.PeerState) bool {
-	return h.DoesNotList(c.opts.NodeID) || h.WithoutPeers && slices.Contains(c.opts.Peers, addr)
+	return h.DoesNotList(c.opts.NodeID) || h.ListsNoPeers && slices.Contains(c.opts.Peers, addr)
 }
 
 // listedCheckState is what checkListedByUpstream keeps between its calls.
@@ -40,7 +40,7 @@ func (c *SiteController) checkListedByUpstream(ctx context.Context, w *listedChe
 	st, req, sent := c.node.State(), c.peers.BaseRequest, time.Now()
 	up := st.Upstream
 	isNew := up.ConnectCount != w.askedAtConnectCount
-	if !c.opts.mayBeUnlisted() || st.Role.Master() || st.upstreamID == epoch.None || !isNew && !st.site.Unlisted {
+	if !c.opts.mayBeUnlisted() || st.Role.IsMaster() || st.upstreamID == epoch.None || !isNew && !st.site.Unlisted {
 		return
 	}
 	if isNew {
@@ -76,7 +76,7 @@ func (c *SiteController) isUnlisted(r pollResult) bool {
 
 // promoteUnlistedStandby promotes this node in a new generation, and saves the addresses of the nodes it replaces.
 func (c *SiteController) promoteUnlistedStandby(
-	ctx context.Context, s epoch.LeadState, r pollResult, depose bool,
+	ctx context.Context, s epoch.LeadFacts, r pollResult, depose bool,
 ) (PromoteResult, error) {
 	if i := slices.IndexFunc(r.Peers, isServingMaster); i >= 0 && !depose {
 		return PromoteResult{}, masterServesError(ErrNotPromoted, r.Addresses[i])

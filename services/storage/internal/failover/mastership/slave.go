@@ -188,7 +188,7 @@ func (m *Manager) followRocketMQ(ctx context.Context) error {
 	learned := watermark.New(watermark.Max)
 	ctx, steps := m.traceLink(ctx, args.Addr)
 	traceConnect := steps.catchUpWatcher(&args, 0) // RocketMQ does not say where its log ends.
-	err := m.pullStreamWith(ctx, args, traceConnect, func(ctx context.Context) { followReadable(ctx, m.log, learned) })
+	err := m.pullStreamWith(ctx, args, traceConnect, func(ctx context.Context) { trackUpstreamReadable(ctx, m.log, learned) })
 	steps.end(ctx, err)
 	if e := errdefs.As(err); e != nil && e.Class == errdefs.FailedPrecondition { // Trying again would not help.
 		return &refusalError{e}

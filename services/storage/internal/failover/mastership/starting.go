@@ -60,7 +60,7 @@ func (m *Manager) runStartingMaster(ctx context.Context) {
 func (m *Manager) tryToLead(
 	ctx context.Context, waited, diverged bool, timeout *time.Duration,
 ) (done, again bool, err error) {
-	q := &leadStateQuery{}
+	q := &leadFactsQuery{}
 	if err := m.callActor(ctx, q); err != nil {
 		return false, false, err
 	}
@@ -75,16 +75,16 @@ func (m *Manager) tryToLead(
 	s.Peers, s.StartWaitOver, s.Diverged = r.Peers, waited || s.IsPromotion, diverged
 	d := epoch.DecideLead(s)
 	if d.Action == epoch.LeadAsk {
-		s.AskedEpoch = m.withEpochID(d.Epoch)
-		if err := m.callActor(ctx, candidacy{expectedPromise: s.Lineage.Promised, epochKey: s.AskedEpoch}); err != nil {
+		s.ProposedEpoch = m.withEpochID(d.Epoch)
+		if err := m.callActor(ctx, candidacy{expectedPromise: s.Lineage.Promised, epochKey: s.ProposedEpoch}); err != nil {
 			return false, false, err
 		}
-		s.Lineage.CandidateEpoch = s.AskedEpoch
+		s.Lineage.CandidateEpoch = s.ProposedEpoch
 		decide := func(r pollResult) epoch.LeadDecision {
 			s.Peers = r.Peers
-			return epoch.DecideLead(m.leadStateWithWitness(s))
+			return epoch.DecideLead(m.leadFactsWithWitness(s))
 		}
-		r = m.collectPromises(ctx, m.promiseRequest(s.AskedEpoch), *timeout, decide)
+		r = m.collectPromises(ctx, m.promiseRequest(s.ProposedEpoch), *timeout, decide)
 		*timeout = min(2**timeout, maxPromiseWait)
 		d = decide(r)
 	}
@@ -153,8 +153,8 @@ func (m *Manager) withEpochID(key epochs.Key) epochs.Key {
 }
 
 // leadDecisionInput returns what a start or a promotion is decided on, except for the peers' answers.
-func (m *Manager) leadDecisionInput() epoch.LeadState {
-	s := epoch.LeadState{
+func (m *Manager) leadDecisionInput() epoch.LeadFacts {
+	s := epoch.LeadFacts{
 		Lineage: m.lineage, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(),
 		SyncMaster: m.opts.MasterRole == epoch.RoleSyncMaster, NumNodes: m.peers.GroupSize(), RequiredSlaves: m.opts.RequiredSlaves,
 		CleanStop: m.cleanStop, Force: m.opts.AllowDataLoss && !m.opts.AutoFailover, NodeID: m.opts.NodeID,
@@ -162,14 +162,14 @@ func (m *Manager) leadDecisionInput() epoch.LeadState {
 	}
 	site := m.State().site
 	s.EpochFloor, s.CleanStop = max(site.EpochFloor(), m.State().unlistedSlaveEpoch),
-		s.CleanStop && !site.Outdates(m.lineage.Epochs)
+		s.CleanStop && !site.IsNewerThanLog(m.lineage.Epochs)
 	m.withElector(func(e *epoch.Elector, self epoch.LocalState) {
 		s.HasFailover, s.MembersAgreed = true, e.MembersAgreed(self)
 	})
 	if m.promotion != nil {
 		s.IsPromotion, s.Force = true, m.promotion.force
 	}
-	return m.leadStateWithWitness(s)
+	return m.leadFactsWithWitness(s)
 }
 
 // reportWritesBlocked says why a master does not accept writes.
@@ -187,7 +187,7 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 	if site.Elsewhere || d.Epoch.Number < site.EpochFloor() {
 		return errCandidacy
 	}
-	w.forced = w.forced || site.Outdates(m.lineage.Epochs) && !site.Joined // The other site may have had more.
+	w.forced = w.forced || site.IsNewerThanLog(m.lineage.Epochs) && !site.Joined // The other site may have had more.
 	var succession *epoch.Succession
 	if d.Action == epoch.LeadNow {
 		if m.lineage.CandidateEpoch != d.Epoch || m.log.End() != end {
@@ -232,7 +232,7 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 	m.setWritable(true, "", "")
 	m.heartbeatNow()
 	if m.opts.Pair != nil {
-		m.refreshServing() // a master that the witness has elected takes puts at once
+		m.publishServingState() // a master that the witness has elected takes puts at once
 	}
 	m.finishMasterChange()
 	return nil

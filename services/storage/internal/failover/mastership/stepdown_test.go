@@ -21,7 +21,7 @@ func TestASlaveIsNeverShownAsWritable(t *testing.T) {
 				t.Error(err)
 			}
 		}()
-		for m.State().Role.Master() { // a goroutine that waits for a mutex does not let the bubble settle
+		for m.State().Role.IsMaster() { // a goroutine that waits for a mutex does not let the bubble settle
 			runtime.Gosched()
 		}
 		if s, err := m.State(), m.CheckWritable(); s.Writable || s.MasterAddress != "" || !errors.Is(err, mastership.ErrNotMaster) {

@@ -26,7 +26,7 @@ const (
 // IsMasterOf reports whether this node accepts writes in an epoch, and has promised no later one.
 func (m *Manager) IsMasterOf(number int64) bool {
 	st := m.State()
-	return st.isLeader && st.Lineage.Writable && st.Lineage.HighestEpoch().Number == number
+	return st.isLeader && st.Lineage.WasWritable && st.Lineage.HighestEpoch().Number == number
 }
 
 // ReplicateTableVersion returns nil when as many slaves as a put needs have saved the committed table version, before
@@ -50,7 +50,7 @@ func (m *Manager) ReplicateTableVersion(ctx context.Context, number int64, onlyA
 	}
 	for savedBy := map[int64]bool{}; ctx.Err() == nil && m.IsMasterOf(number); {
 		alone := false
-		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { alone = e.ConfirmTablesAlone(s) })
+		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { alone = e.TryConfirmTablesAlone(s) })
 		if alone || len(savedBy) >= m.opts.RequiredSlaves {
 			return nil
 		}

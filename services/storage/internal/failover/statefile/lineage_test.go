@@ -15,7 +15,7 @@ import (
 
 func sampleLineage() epoch.Lineage {
 	return epoch.Lineage{
-		Role: epoch.RoleSyncMaster, Epochs: epochs.History{{Epoch: 1, Start: 0, ID: 1}}, Promised: epochs.Key{Number: 1, ID: 1}, Writable: true, BootID: "a", DurableEnd: 100,
+		Role: epoch.RoleSyncMaster, Epochs: epochs.History{{Epoch: 1, Start: 0, ID: 1}}, Promised: epochs.Key{Number: 1, ID: 1}, WasWritable: true, BootID: "a", DurableEnd: 100,
 	}
 }
 
@@ -95,7 +95,7 @@ func TestAFullDiskTakesNothingAway(t *testing.T) {
 		"a candidacy":            {func(l *epoch.Lineage) { l.CandidateEpoch = epochs.Key{Number: 2, ID: 2} }, false},
 		"an epoch":               {func(l *epoch.Lineage) { l.Epochs = append(l.Epochs, epochs.Entry{Epoch: 2, Start: 50, ID: 2}) }, false},
 		"incomplete":             {func(l *epoch.Lineage) { l.Unclean = true }, false},
-		"not open":               {func(l *epoch.Lineage) { l.Writable = false }, false},
+		"not open":               {func(l *epoch.Lineage) { l.WasWritable = false }, false},
 		"another name":           {func(l *epoch.Lineage) { l.BrokerName = "b" }, true},
 		"a slave":                {func(l *epoch.Lineage) { *l = epoch.AfterStepDown(*l) }, false},
 	} {

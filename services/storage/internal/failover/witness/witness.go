@@ -218,7 +218,7 @@ func (p *servedPair) checkNotClone(ctx context.Context, r epoch.WitnessRequest) 
 	if r.Action == epoch.WitnessElect && !r.ReachedByPeer {
 		return p.cloneChecker.Admit(c, p.cloneChecker.Check(ctx, c, r.Timeout/4), true)
 	}
-	return p.cloneChecker.Admit(c, p.cloneChecker.CheckDuplicate(ctx, c, r.Timeout/8), false)
+	return p.cloneChecker.Admit(c, p.cloneChecker.CheckAllowingAbsent(ctx, c, r.Timeout/8), false)
 }
 
 // validateRequest validates a request without looking at the pair's record.

@@ -63,7 +63,7 @@ func logOffsetOf(q *queue.Queue, queueOffset int64) int64 {
 	if n, err := q.Read(queueOffset, units[:]); err != nil || n == 0 || !units[0].Valid() {
 		return -1
 	}
-	return units[0].Offset
+	return units[0].LogOffset
 }
 
 func (i *Inspector) inspect(examine func(context.Context) (Finding, bool)) bool {

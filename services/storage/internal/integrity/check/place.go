@@ -94,7 +94,7 @@ func (s *Scrubber) DamageOfMessage(ctx context.Context, q *queue.Queue, queueOff
 		if right, err := s.unitPointsToOwnRecord(ctx, q, queueOffset, u); right || err != nil {
 			return Finding{}, false
 		}
-		if f, damaged := s.DamageAt(ctx, u.Offset); damaged {
+		if f, damaged := s.DamageAt(ctx, u.LogOffset); damaged {
 			return f, true
 		}
 	}
@@ -108,10 +108,10 @@ func (s *Scrubber) DamageOfMessage(ctx context.Context, q *queue.Queue, queueOff
 
 // unitPointsToOwnRecord reports whether a unit points to a valid record with the unit's queue and queue offset.
 func (s *Scrubber) unitPointsToOwnRecord(ctx context.Context, q Queue, queueOffset int64, u queue.Unit) (bool, error) {
-	if !u.Valid() || u.Offset < s.log.FirstOffset() || u.Offset >= s.log.Written().Load() {
+	if !u.Valid() || u.LogOffset < s.log.FirstOffset() || u.LogOffset >= s.log.Written().Load() {
 		return false, nil
 	}
 	var v record.View
-	valid, err := s.newWalkFrom(u.Offset, probeSize).decodeRecordAt(ctx, u.Offset, &v)
+	valid, err := s.newWalkFrom(u.LogOffset, probeSize).decodeRecordAt(ctx, u.LogOffset, &v)
 	return valid && v.Size == u.Size && queue.Belongs(&v, q.Topic(), q.ID(), queueOffset), err
 }

@@ -104,7 +104,7 @@ func (m *unitMatcher) checkRecord(ctx context.Context, offset int64, v *record.V
 	}
 	t.nextQueueOffset = k + 1
 	m.walk.result.UnitsCompared++
-	want := queue.Unit{Offset: offset, Size: v.Size, TagsCode: v.TagsCode(m.walk.opts.DelayLevels)}
+	want := queue.Unit{LogOffset: offset, Size: v.Size, TagsCode: v.TagsCode(m.walk.opts.DelayLevels)}
 	if u == want || k < t.queue.Min() || offset < t.queue.Recreated() { // It may have been removed meanwhile.
 		return nil
 	}
@@ -127,7 +127,7 @@ func (m *unitMatcher) checkLightUnits(ctx context.Context, offset int64, v *reco
 		if err != nil {
 			return err
 		}
-		if !ok || u.Offset == offset && u.Size == v.Size {
+		if !ok || u.LogOffset == offset && u.Size == v.Size {
 			continue
 		}
 		right, err := m.walk.opts.unitPointsToOwnRecord(ctx, q, l.Offset, u)
@@ -154,8 +154,8 @@ func (m *unitMatcher) isOfDeletedTopic(ctx context.Context, t *queueCursor, offs
 	}
 	if first && t.queue.Min() == 0 && !queue.IsLight(t.queue.Topic()) {
 		u, err := t.unit(0)
-		if err == nil && u.Offset > offset {
-			t.firstRecordLogOffset, err = m.walk.verifyQueueStart(ctx, t.queue, u.Offset)
+		if err == nil && u.LogOffset > offset {
+			t.firstRecordLogOffset, err = m.walk.verifyQueueStart(ctx, t.queue, u.LogOffset)
 		}
 		if err != nil {
 			return false, err
@@ -171,15 +171,15 @@ func (m *unitMatcher) isOfDeletedTopic(ctx context.Context, t *queueCursor, offs
 // reportMismatch reports that the queue has the unit u in place of want. f describes the record of want.
 func (m *unitMatcher) reportMismatch(f Finding, u, want queue.Unit, due bool) error {
 	switch {
-	case u.Matches(want):
+	case u.EqualIgnoringExt(want):
 		return m.reportExtAddress(f)
-	case u.Size <= 0 || u.Offset < 0:
+	case u.Size <= 0 || u.LogOffset < 0:
 		return m.reportMissing(f, due)
 	case u.Blank():
 		f.Detail = "a blank unit is in the record's place"
 		return m.reportMissing(f, due)
-	case u.Offset != want.Offset:
-		f.Kind, f.FaultyField, f.Detail = UnitWrong, "offset", fmt.Sprintf("offset is %d, want %d", u.Offset, want.Offset)
+	case u.LogOffset != want.LogOffset:
+		f.Kind, f.FaultyField, f.Detail = UnitWrong, "offset", fmt.Sprintf("offset is %d, want %d", u.LogOffset, want.LogOffset)
 	case u.Size != want.Size:
 		f.Kind, f.FaultyField, f.Detail = UnitWrong, "size", fmt.Sprintf("size is %d, want %d", u.Size, want.Size)
 	default:
@@ -258,7 +258,7 @@ func (m *unitMatcher) checkUnmatched(ctx context.Context, t *queueCursor, to int
 		if err != nil {
 			return err
 		}
-		if u.Size <= 0 || u.Offset < 0 || u.Blank() {
+		if u.Size <= 0 || u.LogOffset < 0 || u.Blank() {
 			continue
 		}
 		if _, err := m.checkUnmatchedUnit(ctx, t, u, false); err != nil {
@@ -275,24 +275,24 @@ func (m *unitMatcher) checkUnmatchedUnit(
 ) (more bool, err error) {
 	w := m.walk
 	switch {
-	case u.Offset < w.opts.From:
+	case u.LogOffset < w.opts.From:
 		return true, nil // Its record was removed, or is outside of this walk.
-	case !w.opts.MayEndEarly && u.Offset >= w.opts.DispatchedEnd:
+	case !w.opts.MayEndEarly && u.LogOffset >= w.opts.DispatchedEnd:
 		return false, nil // The unit was written after the walk began.
 	}
-	if w.isDamaged(u.Offset) {
+	if w.isDamaged(u.LogOffset) {
 		return true, nil // The damage is in the record, and was reported.
 	}
 	if !t.sawRecord || queue.IsLight(t.queue.Topic()) {
-		if ok, err := w.isValidAt(ctx, u.Offset); ok || err != nil {
+		if ok, err := w.isValidAt(ctx, u.LogOffset); ok || err != nil {
 			return true, errors.Join(err, m.reportForeignQueue(t))
 		}
 	}
 	f := Finding{
-		Kind: UnitStray, Offset: u.Offset, End: u.End(), FaultyField: "offset", Topic: t.queue.Topic(), QueueID: t.queue.ID(), QueueOffset: t.nextQueueOffset,
+		Kind: UnitStray, Offset: u.LogOffset, End: u.End(), FaultyField: "offset", Topic: t.queue.Topic(), QueueID: t.queue.ID(), QueueOffset: t.nextQueueOffset,
 		Detail: "it points to no record of the queue",
 	}
-	if last && u.Offset >= w.result.End {
+	if last && u.LogOffset >= w.result.End {
 		f.BeyondLog, f.Detail = true, "it points behind the end of the log"
 	}
 	return true, w.opts.OnFinding(f)
@@ -329,7 +329,7 @@ func (m *unitMatcher) finish(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if u.Size <= 0 || u.Offset < 0 {
+			if u.Size <= 0 || u.LogOffset < 0 {
 				break
 			}
 			if u.Blank() {

@@ -270,7 +270,7 @@ func TestUnits(t *testing.T) {
 		for i := range 250 {
 			q := qs[i%2]
 			from, to := l.add("Topic", q.id, int64(len(q.units)), 50)
-			q.units = append(q.units, queue.Unit{Offset: from, Size: int32(to - from), TagsCode: record.TagsCode([]byte("TagA"))})
+			q.units = append(q.units, queue.Unit{LogOffset: from, Size: int32(to - from), TagsCode: record.TagsCode([]byte("TagA"))})
 		}
 		return l, qs
 	}
@@ -280,7 +280,7 @@ func TestUnits(t *testing.T) {
 		want   []string
 	}{
 		"nothing":         {func(*memLog, *memQueues) {}, nil},
-		"an offset":       {func(_ *memLog, q *memQueues) { (*q)[0].units[50].Offset++ }, []string{"2 Topic/0 unit 50: offset"}},
+		"an offset":       {func(_ *memLog, q *memQueues) { (*q)[0].units[50].LogOffset++ }, []string{"2 Topic/0 unit 50: offset"}},
 		"a size":          {func(_ *memLog, q *memQueues) { (*q)[0].units[50].Size++ }, []string{"2 Topic/0 unit 50: size"}},
 		"tags":            {func(_ *memLog, q *memQueues) { (*q)[0].units[50].TagsCode++ }, []string{"2 Topic/0 unit 50: tagsCode"}},
 		"a blank":         {func(_ *memLog, q *memQueues) { (*q)[0].units[50] = blank }, []string{"3 Topic/0 unit 50:"}},
@@ -294,9 +294,9 @@ func TestUnits(t *testing.T) {
 			*q = append(*q, &memQueue{topic: "%LMQ%New", units: (*q)[0].units[5:9]})
 		}, nil},
 		"outlived": {func(_ *memLog, q *memQueues) {
-			*q = append(*q, &memQueue{topic: "Old", units: []queue.Unit{{Offset: -1, Size: 5}}})
+			*q = append(*q, &memQueue{topic: "Old", units: []queue.Unit{{LogOffset: -1, Size: 5}}})
 		}, nil},
-		"a rotten record": {func(l *memLog, q *memQueues) { l.data[(*q)[0].units[50].Offset+90] ^= 1 }, []string{"bodyCRC"}},
+		"a rotten record": {func(l *memLog, q *memQueues) { l.data[(*q)[0].units[50].LogOffset+90] ^= 1 }, []string{"bodyCRC"}},
 		"a twin": {func(l *memLog, q *memQueues) {
 			l.add("Topic", 0, 60, 50)
 		}, []string{"3 Topic/0 unit 60:"}},
@@ -319,7 +319,7 @@ func TestUnits(t *testing.T) {
 	}
 	t.Run("not dispatched yet", func(t *testing.T) {
 		l, qs := build()
-		half := qs[0].units[60].Offset
+		half := qs[0].units[60].LogOffset
 		for _, q := range qs {
 			q.units = q.units[:60]
 		}
@@ -329,8 +329,8 @@ func TestUnits(t *testing.T) {
 	})
 	t.Run("from the middle", func(t *testing.T) {
 		l, qs := build()
-		qs[0].units[2].Offset++ // in front
-		qs[0].units[100].Offset++
+		qs[0].units[2].LogOffset++ // in front
+		qs[0].units[100].LogOffset++
 		want := []string{"2 Topic/0 unit 100: offset"}
 		if _, found := walk(t, l, check.Options{From: 16 << 10, To: int64(len(l.data)), Queues: qs, DispatchedEnd: int64(len(l.data))}); !slices.Equal(found, want) {
 			t.Errorf("found %v", found)

@@ -173,7 +173,7 @@ func (f *folderChecker) readInterruptedChanges() error {
 	if c != nil {
 		f.state.hasInterruptedChange = true
 		if err := f.reportHarmless(truncationFile, "a truncation to %d was interrupted: the next start finishes it",
-			c.To); err != nil {
+			c.NewEnd); err != nil {
 			return err
 		}
 	}
@@ -252,7 +252,7 @@ func (f *folderChecker) checkSavedState() error {
 		return err
 	}
 	for _, e := range l.Epochs {
-		if l.Writable && e.Start > max(end, f.state.flushedEnd) {
+		if l.WasWritable && e.Start > max(end, f.state.flushedEnd) {
 			if err := f.reportDamage(lineageFile, "this node began epoch %d at %d, behind the end of the log at %d",
 				e.Epoch, e.Start, end); err != nil {
 				return err
@@ -306,13 +306,13 @@ func (f *folderChecker) checkQueueSummary(queues *queueFiles) error {
 			if _, err := q.Read(e.Max-1, last[:]); err != nil {
 				return err
 			}
-			if last[0].Size > 0 && last[0].Offset >= 0 {
+			if last[0].Size > 0 && last[0].LogOffset >= 0 {
 				continue
 			}
 			if _, err := q.Read(0, first[:]); err != nil {
 				return err
 			}
-			if first[0].Valid() && first[0].Offset >= s.Dispatched && !first[0].Blank() {
+			if first[0].Valid() && first[0].LogOffset >= s.Dispatched && !first[0].Blank() {
 				continue // RocketMQ has made the topic again since
 			}
 		}
@@ -336,7 +336,7 @@ func (f *folderChecker) reportSavedRanges() error {
 	for _, k := range all {
 		x := check.Finding{
 			Kind: check.SavedRange, Harmless: true, Offset: k.From, End: k.To, File: filepath.Join("rollback", k.Name),
-			Detail: fmt.Sprintf("%d bytes that the master of epoch %d had truncated", k.Bytes, k.Epoch),
+			Detail: fmt.Sprintf("%d bytes that the master of epoch %d had truncated", k.Bytes, k.TruncatingEpoch),
 		}
 		if !k.Complete {
 			x.Detail = "a part of a range whose truncation a crash has prevented: the log has it"

@@ -360,7 +360,7 @@ func TestRepairOfUnits(t *testing.T) {
 		id int32
 		at int64
 		u  queue.Unit
-	}{{0, 0, queue.Unit{Offset: 1 << 40, Size: 5}}, {0, 99, one(0, 7)}, {1, 40, queue.Unit{Size: 1<<31 - 1}}} {
+	}{{0, 0, queue.Unit{LogOffset: 1 << 40, Size: 5}}, {0, 99, one(0, 7)}, {1, 40, queue.Unit{Size: 1<<31 - 1}}} {
 		want := one(w.id, w.at)
 		if did, err := sick.queues.Repair([]byte("Topic"), w.id, w.at, w.u, never); !did || err != nil {
 			t.Fatalf("%+v: %v, %v", w, did, err)

@@ -143,7 +143,7 @@ func TestWhatProbesShow(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r, overdue := start(t, "c:1", tc.change), never
 			for at := time.Duration(0); at < 30*time.Second; at += 100 * time.Millisecond {
-				if r.StateForElection().OverdueEpoch == 2 {
+				if r.StateForElection().LeaderlessEpoch == 2 {
 					overdue = min(overdue, at)
 				}
 				if got := r.Health().Reason; at == 3*time.Second && (got != "") != (tc.reason == configlink.ReasonDown) {

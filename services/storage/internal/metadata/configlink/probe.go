@@ -110,7 +110,7 @@ func summarizeTables(st *configsyncv1.StatusResponse) (t epoch.TablesDigest, fol
 		if k.GetKind() != configsyncv1.Kind_KIND_TOPICS && k.GetKind() != configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS {
 			continue
 		}
-		t.Sum += k.GetVersion().GetSum()
+		t.Checksum += k.GetVersion().GetSum()
 		t.ChangeCount += k.GetVersion().GetDataVersion().GetCounter()
 		if k.GetState() == configsyncv1.SyncState_SYNC_STATE_IN_SYNC {
 			inSync++

@@ -90,7 +90,7 @@ func (b *broker) put(topic string, size int) {
 	at := b.reserve(len(rec))
 	record.Stamp(rec, int64(len(b.queues[topic])/queuefile.UnitSize), int64(at), 1)
 	b.log, b.records = append(b.log, rec...), append(b.records, at)
-	b.queues[topic] = queuefile.AppendUnit(b.queues[topic], queuefile.Unit{Offset: int64(at), Size: int32(len(rec))})
+	b.queues[topic] = queuefile.AppendUnit(b.queues[topic], queuefile.Unit{LogOffset: int64(at), Size: int32(len(rec))})
 }
 
 // fill stores so many small messages, and now and then an entry without a body.

@@ -102,14 +102,14 @@ func (m *Member) readUnits(in *bufio.Reader, qs *queues, q *queue, f queuefile.F
 		switch u := queuefile.DecodeUnit(b); {
 		case !u.Valid():
 			return nil
-		case u.Blank(), u.Offset < m.FirstOffset:
+		case u.Blank(), u.LogOffset < m.FirstOffset:
 		case u.End() > m.EndOffset:
-			return m.endsEarlyError(fmt.Sprintf("%s has a message at log offset %d", q.dir(), u.Offset))
+			return m.endsEarlyError(fmt.Sprintf("%s has a message at log offset %d", q.dir(), u.LogOffset))
 		default:
 			if q.unitDigest.count == 0 {
-				q.minOffset, q.firstLogOffset = n, u.Offset
+				q.minOffset, q.firstLogOffset = n, u.LogOffset
 			}
-			q.unitDigest.add(qs.hashSeed, n, u.Offset, u.Size)
+			q.unitDigest.add(qs.hashSeed, n, u.LogOffset, u.Size)
 			qs.maxLogOffset = max(qs.maxLogOffset, u.End())
 		}
 		q.lastFile, q.maxOffset = f, n+1

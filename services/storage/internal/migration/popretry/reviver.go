@@ -165,10 +165,10 @@ func (r *Reviver) readMessage(q *queue.Queue, at int64) (*record.View, error) {
 		return nil, errGone
 	}
 	var u [1]queue.Unit
-	if n, err := q.Read(at, u[:]); err != nil || n == 0 || u[0].Blank() || u[0].Offset < r.FirstLogOffset() {
+	if n, err := q.Read(at, u[:]); err != nil || n == 0 || u[0].Blank() || u[0].LogOffset < r.FirstLogOffset() {
 		return nil, cmp.Or(err, errGone)
 	}
-	rec, err := r.Store.Read(u[0].Offset, u[0].Size)
+	rec, err := r.Store.Read(u[0].LogOffset, u[0].Size)
 	return &rec.View, err
 }
 

@@ -201,14 +201,14 @@ func (t *Table) Export(ctx context.Context, fileSize int64) (err error) {
 func (t *Table) export(s *state, fileSize int64) error {
 	emptied := s.Min == s.Max
 	if emptied { // RocketMQ takes the next offset from the last unit, which points before the log
-		s.Min, s.tail = s.Max-1, []queuefile.Unit{{Offset: max(s.End-1, 0), Size: 1}}
+		s.Min, s.tail = s.Max-1, []queuefile.Unit{{LogOffset: max(s.End-1, 0), Size: 1}}
 	}
 	want, err := s.unit(s.Max - 1)
 	if err != nil {
 		return err
 	}
 	next, last, err := t.folderEnd(s.Name)
-	if err != nil || next == s.Max && (emptied || last.Matches(want)) && !t.hasGap(s, fileSize) {
+	if err != nil || next == s.Max && (emptied || last.EqualIgnoringExt(want)) && !t.hasGap(s, fileSize) {
 		return err
 	}
 	dir := t.folder(s.Name)

@@ -22,7 +22,7 @@ func TestTruncatedUnitsAreNotWrittenWhileTheyAreRead(t *testing.T) {
 			_, err := table.Read(q, 0, make([]queuefile.Unit, len(log)))
 			return err
 		}, func() error {
-			if err := table.Truncate(unitOf(2).Offset); err != nil {
+			if err := table.Truncate(unitOf(2).LogOffset); err != nil {
 				return err
 			}
 			readLog(table, log, 2)

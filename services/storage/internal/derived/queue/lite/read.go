@@ -59,7 +59,7 @@ func (t *Table) MinFrom(q *Queue, first int64) (int64, error) {
 			var u [1]queuefile.Unit
 			_, err := t.Read(q, at, u[:])
 			return u[0], err
-		}, func(u queuefile.Unit) bool { return u.Offset >= first })
+		}, func(u queuefile.Unit) bool { return u.LogOffset >= first })
 		if !errors.Is(err, ErrOutside) {
 			return at, err
 		}
@@ -117,11 +117,11 @@ func (s *state) firstFrom(first int64) (at, front int64, err error) {
 	if s.End <= first {
 		return s.Max, 0, nil
 	}
-	at, err = s.search(func(u queuefile.Unit) bool { return u.Offset >= first })
+	at, err = s.search(func(u queuefile.Unit) bool { return u.LogOffset >= first })
 	for ; err == nil && at < s.Max; at++ {
 		var u queuefile.Unit
 		if u, err = s.unit(at); err == nil && !u.Blank() {
-			return at, u.Offset, nil
+			return at, u.LogOffset, nil
 		}
 	}
 	return at, 0, err

@@ -39,19 +39,19 @@ type entry struct {
 }
 
 func unitOf(i int) queuefile.Unit {
-	return queuefile.Unit{Offset: int64(i) * recordSize, Size: recordSize}
+	return queuefile.Unit{LogOffset: int64(i) * recordSize, Size: recordSize}
 }
 
 // readLog has the table read the log from a record on.
 func readLog(table *Table, log []entry, from int) {
 	for i := from; i < len(log); i++ {
 		if e := log[i]; e.at == expires {
-			table.GatherExpiry(unitOf(i).Offset, []byte(e.name+"\n"))
+			table.GatherExpiry(unitOf(i).LogOffset, []byte(e.name+"\n"))
 		} else {
 			table.Gather([]byte(e.name), e.at, unitOf(i), 1)
 		}
 	}
-	table.Commit(unitOf(len(log)).Offset)
+	table.Commit(unitOf(len(log)).LogOffset)
 }
 
 // queuesOf returns the units that each queue should have.
@@ -120,13 +120,13 @@ func TestTheTableFollowsTheLog(t *testing.T) {
 				testkit.Must(t, table.Save())
 			case dice < 35:
 				log = log[:len(log)-r.IntN(min(len(log), 6)+1)]
-				testkit.Must(t, table.Truncate(unitOf(len(log)).Offset))
+				testkit.Must(t, table.Truncate(unitOf(len(log)).LogOffset))
 			case dice < 37:
 				readLog(table, log, r.IntN(len(log)+1))
 			default:
 				table = crashDuringSave(t, r, table, table.fsys.(*memfs.FS))
 				log = log[:len(log)-r.IntN(min(len(log), 2)+1)] // the log may lose its end too
-				if end := unitOf(len(log)).Offset; table.Beyond(end) {
+				if end := unitOf(len(log)).LogOffset; table.Beyond(end) {
 					testkit.Must(t, table.Truncate(end))
 				}
 			}
@@ -144,10 +144,10 @@ func TestRetentionKeepsTheNextOffset(t *testing.T) {
 	readLog(table, []entry{{a, 0}, {b, 0}, {a, 1}, {b, 1}, {b, 2}}, 0)
 	testkit.Must(t, table.Save())
 	life, _ := table.Lookup(b)
-	if at, err := table.MinFrom(life, unitOf(3).Offset); at != 1 || err != nil {
+	if at, err := table.MinFrom(life, unitOf(3).LogOffset); at != 1 || err != nil {
 		t.Errorf("before the table follows, b begins at %d, %v", at, err)
 	}
-	testkit.Must(t, table.DropBefore(unitOf(3).Offset))
+	testkit.Must(t, table.DropBefore(unitOf(3).LogOffset))
 	want := map[string][]queuefile.Unit{a: {}, b: {unitOf(3), unitOf(4)}}
 	if _, info := table.Lookup(a); info.Max != 2 || !reflect.DeepEqual(contents(t, table), want) {
 		t.Errorf("a ends at %d, and the table has %v", info.Max, contents(t, table))
@@ -157,7 +157,7 @@ func TestRetentionKeepsTheNextOffset(t *testing.T) {
 	again := New(table.fsys, "/s", []string{a, b})
 	testkit.Must(t, again.Rebuild(0))
 	readLog(again, []entry{3: {b, 1}, 4: {b, 2}}, 3)
-	testkit.Must(t, again.Reconcile(StartInfo{First: unitOf(3).Offset, End: unitOf(5).Offset}))
+	testkit.Must(t, again.Reconcile(StartInfo{First: unitOf(3).LogOffset, End: unitOf(5).LogOffset}))
 	if _, info := again.Lookup(a); info.Max != 2 || !reflect.DeepEqual(contents(t, again), want) {
 		t.Errorf("after a rebuild a ends at %d, and the table has %v", info.Max, contents(t, again))
 	}
@@ -173,7 +173,7 @@ func TestMendFillsWhatDamageHasLeftOut(t *testing.T) {
 				table.Gather([]byte(name), e.at, unitOf(i), 1)
 			}
 		}
-		table.Commit(unitOf(len(log)).Offset)
+		table.Commit(unitOf(len(log)).LogOffset)
 		testkit.Must(t, table.Save())
 		for i, e := range log {
 			keep := func(queuefile.Unit) bool { return true }
@@ -223,7 +223,7 @@ func TestAWaveLeavesNothingBehind(t *testing.T) {
 
 func TestFormatExample(t *testing.T) {
 	table, fsys := newTable(t)
-	table.Gather([]byte("%LMQ%$p$a"), 0, queuefile.Unit{Offset: 16, Size: 100}, 7)
+	table.Gather([]byte("%LMQ%$p$a"), 0, queuefile.Unit{LogOffset: 16, Size: 100}, 7)
 	table.Commit(116)
 	testkit.Must(t, table.Save())
 	got, err := durable.ReadFile(fsys, "/s/tandem/lite/table")

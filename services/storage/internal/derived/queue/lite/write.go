@@ -38,7 +38,7 @@ func (t *Table) Gather(name []byte, at int64, u queuefile.Unit, storeTime int64)
 // GatherExpiry takes the body of a record of package liteexpiry, which is at a log offset.
 func (t *Table) GatherExpiry(offset int64, body []byte) {
 	for name := range liteexpiry.QueueNames(body) {
-		t.Gather(name, expires, queuefile.Unit{Offset: offset}, 0)
+		t.Gather(name, expires, queuefile.Unit{LogOffset: offset}, 0)
 	}
 }
 
@@ -68,8 +68,8 @@ func (t *Table) Commit(dispatched int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, e := range t.events {
-		if e.unit.Offset >= t.dispatched { // else another queue has the log read again
-			t.dispatched = e.unit.Offset
+		if e.unit.LogOffset >= t.dispatched { // else another queue has the log read again
+			t.dispatched = e.unit.LogOffset
 			t.apply(t.names[e.from:e.to], e)
 		}
 	}
@@ -80,12 +80,12 @@ func (t *Table) Commit(dispatched int64) {
 // apply is the rule by which a record changes a queue. t.mu is held.
 func (t *Table) apply(name []byte, e event) {
 	q := t.queues[string(name)]
-	if q != nil && e.unit.Offset < q.End || e.at > maxOffset {
+	if q != nil && e.unit.LogOffset < q.End || e.at > maxOffset {
 		return // the queue has this record already, or it belongs to an earlier incarnation
 	}
 	if q != nil && q.endsWith(e.at) {
 		t.remove(q)
-		t.lastEnded, q = max(t.lastEnded, e.unit.Offset), nil
+		t.lastEnded, q = max(t.lastEnded, e.unit.LogOffset), nil
 	}
 	switch {
 	case e.at == expires:
@@ -96,7 +96,7 @@ func (t *Table) apply(name []byte, e event) {
 		return
 	}
 	if q.Min == q.Max {
-		q.Front = e.unit.Offset
+		q.Front = e.unit.LogOffset
 	}
 	t.unsaved += int(e.at + 1 - q.Max)
 	for ; q.Max < e.at; q.Max++ {
@@ -128,7 +128,7 @@ func (t *Table) Repair(
 	defer t.lockFiles()()
 	t.mu.Lock()
 	q := t.queues[string(name)]
-	if q == nil || u.Offset >= q.End {
+	if q == nil || u.LogOffset >= q.End {
 		t.apply(name, event{at: at, unit: u, storeTime: storeTime})
 		t.mu.Unlock()
 		return true, nil
@@ -136,12 +136,12 @@ func (t *Table) Repair(
 	s := q.state
 	t.mu.Unlock()
 	// Of the records before a queue's first one, only those that lead up to it can be of its incarnation.
-	if at >= s.Max || s.Min-at > maxGap || u.Offset < first || (u.Offset < s.Front) != (at < s.Min) {
+	if at >= s.Max || s.Min-at > maxGap || u.LogOffset < first || (u.LogOffset < s.Front) != (at < s.Min) {
 		return false, nil
 	}
 	lo := min(at, s.Min)
 	if at >= s.Min {
-		if there, err := s.unit(at); err != nil || there.Matches(u) || there.Valid() && !there.Blank() && keep(there) {
+		if there, err := s.unit(at); err != nil || there.EqualIgnoringExt(u) || there.Valid() && !there.Blank() && keep(there) {
 			return false, err
 		}
 	}
@@ -153,7 +153,7 @@ func (t *Table) Repair(
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.empty(q)
-	q.Min, q.Front, q.tail, t.unsaved = lo, units[0].Offset, units, t.unsaved+len(units)
+	q.Min, q.Front, q.tail, t.unsaved = lo, units[0].LogOffset, units, t.unsaved+len(units)
 	t.markFolderStale(q)
 	t.markChanged(q)
 	return true, nil
@@ -164,7 +164,7 @@ func (t *Table) RepairExpiry(offset int64, body []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for name := range liteexpiry.QueueNames(body) {
-		t.apply(name, event{at: expires, unit: queuefile.Unit{Offset: offset}})
+		t.apply(name, event{at: expires, unit: queuefile.Unit{LogOffset: offset}})
 	}
 }
 
@@ -245,7 +245,7 @@ func (t *Table) DropBefore(first int64) error {
 func (t *Table) raiseMin(q *Queue, end, at, front int64) {
 	for at >= end && at < q.Max { // messages have come since, and they are in the tail
 		if u := q.tail[at-q.savedEnd()]; !u.Blank() {
-			front = u.Offset
+			front = u.LogOffset
 			break
 		}
 		at++

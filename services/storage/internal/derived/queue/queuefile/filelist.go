@@ -24,9 +24,9 @@ type FileList struct {
 	dir      string
 	fileSize int64
 
-	Range FileRange
-	// FoundRanges has the ranges of files that existed at the start. KeepOnlyRangeAt makes one of them Range.
-	FoundRanges []FileRange
+	ActiveRange FileRange
+	// RangesFoundAtOpen has the ranges of files that existed at the start. KeepOnlyRangeAt makes one of them Range.
+	RangesFoundAtOpen []FileRange
 	// DirChanged says that files were made or removed since the caller cleared it.
 	DirChanged bool
 	// WasUnpacked says that the files were restored from the packed file since the caller cleared it.
@@ -35,7 +35,7 @@ type FileList struct {
 	packed      atomic.Pointer[PackedQueue]
 	timesPacked atomic.Int64 // counts the calls of Pack
 
-	shortFiles []int64 // starts of found files that a crash has left without their length
+	shortFileStarts []int64 // starts of found files that a crash has left without their length
 }
 
 // NewFileList makes a file list without files in a folder that need not exist. size is the length of its files, bytes.
@@ -54,24 +54,24 @@ func (r *FileList) queueName() string {
 // FileStart returns the start of the file that holds byte pos.
 func (r *FileList) FileStart(pos int64) int64 { return pos - pos%r.fileSize }
 
-// AddFound registers a file that was found on disk; the calls come in ascending order. A file that a crash has left
+// AddFoundFile registers a file that was found on disk; the calls come in ascending order. A file that a crash has left
 // short reads as if zeros followed, until KeepOnlyRangeAt extends it.
-func (r *FileList) AddFound(start, length int64) {
+func (r *FileList) AddFoundFile(start, length int64) {
 	if length < r.fileSize {
-		r.shortFiles = append(r.shortFiles, start)
+		r.shortFileStarts = append(r.shortFileStarts, start)
 	}
-	if n := len(r.FoundRanges); n > 0 && r.FoundRanges[n-1].Hi == start {
-		r.FoundRanges[n-1].Hi += r.fileSize
+	if n := len(r.RangesFoundAtOpen); n > 0 && r.RangesFoundAtOpen[n-1].Hi == start {
+		r.RangesFoundAtOpen[n-1].Hi += r.fileSize
 	} else {
-		r.FoundRanges = append(r.FoundRanges, FileRange{start, start + r.fileSize})
+		r.RangesFoundAtOpen = append(r.RangesFoundAtOpen, FileRange{start, start + r.fileSize})
 	}
 }
 
 // extendShortFiles extends the short files to their full size.
 func (r *FileList) extendShortFiles() error {
-	for i := len(r.shortFiles) - 1; i >= 0; i-- {
-		start := r.shortFiles[i]
-		if start < r.Range.Lo || start >= r.Range.Hi {
+	for i := len(r.shortFileStarts) - 1; i >= 0; i-- {
+		start := r.shortFileStarts[i]
+		if start < r.ActiveRange.Lo || start >= r.ActiveRange.Hi {
 			continue
 		}
 		f, err := r.pool.fsys.OpenFile(fileKey{r, start}.path(), os.O_RDWR, 0)
@@ -82,7 +82,7 @@ func (r *FileList) extendShortFiles() error {
 			return fmt.Errorf("lengthen queue file: %w", err)
 		}
 		r.DirChanged = true
-		r.shortFiles = slices.Delete(r.shortFiles, i, i+1)
+		r.shortFileStarts = slices.Delete(r.shortFileStarts, i, i+1)
 	}
 	return nil
 }
@@ -162,42 +162,44 @@ func (r *FileList) EnsureFile(start int64) error {
 	if err := r.pool.release(h); err != nil {
 		return err
 	}
-	if r.Range.Empty() {
-		r.Range.Lo = start
+	if r.ActiveRange.Empty() {
+		r.ActiveRange.Lo = start
 	}
-	r.Range.Hi = start + r.fileSize
+	r.ActiveRange.Hi = start + r.fileSize
 	return nil
 }
 
 // KeepOnlyRangeAt keeps the found range that has the file at start, or ends there, and removes all other files.
 func (r *FileList) KeepOnlyRangeAt(start int64) error {
 	runs := r.allRanges()
-	r.FoundRanges, r.Range = nil, FileRange{start, start}
+	r.RangesFoundAtOpen, r.ActiveRange = nil, FileRange{start, start}
 	for _, run := range runs {
 		if start >= run.Lo && start <= run.Hi {
-			r.Range = run
+			r.ActiveRange = run
 			continue
 		}
 		if err := r.remove(run); err != nil {
 			return err
 		}
 	}
-	if r.Range.Empty() {
+	if r.ActiveRange.Empty() {
 		r.packed.Store(nil)
 	}
 	return r.extendShortFiles()
 }
 
 // HasFileAt reports whether there is a file for byte pos.
-func (r *FileList) HasFileAt(pos int64) bool { return pos >= r.Range.Lo && pos < r.Range.Hi }
+func (r *FileList) HasFileAt(pos int64) bool {
+	return pos >= r.ActiveRange.Lo && pos < r.ActiveRange.Hi
+}
 
 // HasFiles reports whether there are files.
-func (r *FileList) HasFiles() bool { return len(r.FoundRanges) > 0 || !r.Range.Empty() }
+func (r *FileList) HasFiles() bool { return len(r.RangesFoundAtOpen) > 0 || !r.ActiveRange.Empty() }
 
 // SelectLastRange makes the last found range the list's files, and changes nothing on the disk. There must be files.
 func (r *FileList) SelectLastRange() {
 	runs := r.allRanges()
-	r.FoundRanges, r.Range = runs[:len(runs)-1], runs[len(runs)-1]
+	r.RangesFoundAtOpen, r.ActiveRange = runs[:len(runs)-1], runs[len(runs)-1]
 }
 
 // IsAllZeros reports whether the files contain only zeros.
@@ -205,7 +207,7 @@ func (r *FileList) IsAllZeros() (bool, error) {
 	if r.Packed() != nil {
 		return false, nil
 	}
-	for start := r.Range.Lo; start < r.Range.Hi; start += r.fileSize {
+	for start := r.ActiveRange.Lo; start < r.ActiveRange.Hi; start += r.fileSize {
 		h, err := r.pool.acquire(fileKey{r, start})
 		if err != nil {
 			return false, err
@@ -224,7 +226,7 @@ func (r *FileList) EndsAt(pos int64) (bool, error) {
 		return pos == e.To*UnitSize, nil
 	}
 	start := r.FileStart(pos)
-	if !r.HasFileAt(pos) || start+r.fileSize != r.Range.Hi || pos == start {
+	if !r.HasFileAt(pos) || start+r.fileSize != r.ActiveRange.Hi || pos == start {
 		return false, nil
 	}
 	h, err := r.pool.acquire(fileKey{r, start})
@@ -252,19 +254,19 @@ func (r *FileList) Prefetch(from, to int64) error {
 	return r.pool.release(h)
 }
 
-// DeselectRange moves Range back to FoundRanges.
-func (r *FileList) DeselectRange() { r.FoundRanges, r.Range = r.allRanges(), FileRange{} }
+// DeselectRange moves Range back to RangesFoundAtOpen.
+func (r *FileList) DeselectRange() { r.RangesFoundAtOpen, r.ActiveRange = r.allRanges(), FileRange{} }
 
-// Clear removes all files, and the folder and the one above it where they are empty then.
-func (r *FileList) Clear() error {
-	err := r.removeAll()
-	r.FoundRanges, r.Range = nil, FileRange{}
+// RemoveFiles removes all files, and the folder and the one above it where they are empty then.
+func (r *FileList) RemoveFiles() error {
+	err := r.removeFromDisk()
+	r.RangesFoundAtOpen, r.ActiveRange = nil, FileRange{}
 	r.packed.Store(nil)
 	return err
 }
 
-// removeAll is Clear on the disk alone.
-func (r *FileList) removeAll() error {
+// removeFromDisk is Clear on the disk alone.
+func (r *FileList) removeFromDisk() error {
 	for _, run := range r.allRanges() {
 		if err := r.remove(run); err != nil {
 			return err
@@ -282,10 +284,10 @@ func (r *FileList) removeFolders() {
 }
 
 func (r *FileList) allRanges() []FileRange {
-	if r.Range.Empty() {
-		return r.FoundRanges
+	if r.ActiveRange.Empty() {
+		return r.RangesFoundAtOpen
 	}
-	return append(r.FoundRanges, r.Range)
+	return append(r.RangesFoundAtOpen, r.ActiveRange)
 }
 
 // remove removes a range of files, the last one first. A reader that has one open can go on reading it.
@@ -307,11 +309,11 @@ func (r *FileList) remove(run FileRange) error {
 
 // DropBefore removes the files that end at or before pos, the first one first, and never the last one.
 func (r *FileList) DropBefore(pos int64) error {
-	for next := r.Range.Lo + r.fileSize; next <= pos && next < r.Range.Hi; next += r.fileSize {
-		if err := r.remove(FileRange{r.Range.Lo, next}); err != nil {
+	for next := r.ActiveRange.Lo + r.fileSize; next <= pos && next < r.ActiveRange.Hi; next += r.fileSize {
+		if err := r.remove(FileRange{r.ActiveRange.Lo, next}); err != nil {
 			return err
 		}
-		r.Range.Lo = next
+		r.ActiveRange.Lo = next
 	}
 	return nil
 }
@@ -319,23 +321,23 @@ func (r *FileList) DropBefore(pos int64) error {
 // Truncate removes the files after pos, which is above 0, and zeroes the rest of its file. If the first file begins at
 // pos, it stays, as only its name still shows the queue's offset. changed says that bytes were zeroed.
 func (r *FileList) Truncate(pos int64) (changed bool, err error) {
-	if r.Range.Empty() {
+	if r.ActiveRange.Empty() {
 		return false, nil
 	}
 	if err := r.Unpack(); err != nil {
 		return false, err
 	}
-	end := r.Range.Hi
-	keep := r.Range.Lo
-	if pos == r.Range.Lo {
+	end := r.ActiveRange.Hi
+	keep := r.ActiveRange.Lo
+	if pos == r.ActiveRange.Lo {
 		keep += r.fileSize
-	} else if pos > r.Range.Lo {
+	} else if pos > r.ActiveRange.Lo {
 		keep = min(r.FileStart(pos-1)+r.fileSize, end)
 	}
 	if err := r.remove(FileRange{keep, end}); err != nil {
 		return false, err
 	}
-	r.Range.Hi = keep
+	r.ActiveRange.Hi = keep
 	if pos >= keep {
 		return false, nil
 	}

@@ -13,16 +13,16 @@ func (r *FileList) Packed() *PackedQueue { return r.packed.Load() }
 
 // AddPacked counts the files that an entry replaces as found. The queue has no other files.
 func (r *FileList) AddPacked(e *PackedQueue) {
-	r.FoundRanges = []FileRange{{r.FileStart(e.From * UnitSize), r.FileStart(e.To*UnitSize-1) + r.fileSize}}
+	r.RangesFoundAtOpen = []FileRange{{r.FileStart(e.From * UnitSize), r.FileStart(e.To*UnitSize-1) + r.fileSize}}
 	r.packed.Store(e)
 	r.removeFolders() // a crash may have left them
 }
 
-// Pack removes the queue's files and folders. The entry e has their units, and is read in their place.
-func (r *FileList) Pack(e *PackedQueue) error {
+// SwitchToPacked removes the queue's files and folders. The entry e has their units, and is read in their place.
+func (r *FileList) SwitchToPacked(e *PackedQueue) error {
 	r.packed.Store(e)
 	r.timesPacked.Add(1)
-	return r.removeAll()
+	return r.removeFromDisk()
 }
 
 // ReplacePacked replaces the entry old, if the queue still has it. Any goroutine may call it.
@@ -41,7 +41,7 @@ func (r *FileList) Unpack() error {
 	for _, run := range r.allRanges() {
 		for start := run.Lo; start < run.Hi; start += r.fileSize {
 			if err := r.unpackFile(start, buf); err != nil {
-				return errors.Join(err, r.removeAll())
+				return errors.Join(err, r.removeFromDisk())
 			}
 		}
 	}

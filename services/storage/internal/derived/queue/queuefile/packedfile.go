@@ -41,12 +41,12 @@ type UnitRange struct {
 	From, To int64
 }
 
-// Size returns the bytes that the extent takes in the file.
-func (e UnitRange) Size() int64 {
+// PackedSize returns the bytes that the extent takes in the file.
+func (e UnitRange) PackedSize() int64 {
 	return packedHeaderSize + int64(len(e.Topic)) + (e.To-e.From)*UnitSize
 }
 
-func (e UnitRange) header() []byte {
+func (e UnitRange) encodePackedHeader() []byte {
 	b := binary.BigEndian.AppendUint32(nil, packedMagic)
 	b = binary.BigEndian.AppendUint32(b, 0)
 	b = binary.BigEndian.AppendUint64(b, uint64(e.From))
@@ -147,15 +147,15 @@ func (s *PackedFile) scan() (map[Key]*PackedQueue, error) {
 			return nil, err
 		}
 		e, ok := parseHeader(b[:n])
-		if !ok || e.Size() > size-s.end {
+		if !ok || e.PackedSize() > size-s.end {
 			return entries, nil
 		}
-		entries[e.Key] = entryAt(s.file, s.end, e)
-		s.end += e.Size()
+		entries[e.Key] = packedQueueAt(s.file, s.end, e)
+		s.end += e.PackedSize()
 	}
 }
 
-func entryAt(f vfs.File, at int64, e UnitRange) *PackedQueue {
+func packedQueueAt(f vfs.File, at int64, e UnitRange) *PackedQueue {
 	return &PackedQueue{UnitRange: e, file: f, filePos: at + packedHeaderSize + int64(len(e.Topic))}
 }
 
@@ -189,7 +189,7 @@ func writePacked(f vfs.File, at int64, items []QueueToPack) (entries []*PackedQu
 	}
 	w, buf := bufio.NewWriterSize(io.NewOffsetWriter(f, at), packChunkSize), make([]byte, packChunkSize)
 	for _, item := range items {
-		_, err = w.Write(item.header())
+		_, err = w.Write(item.encodePackedHeader())
 		for pos := item.From * UnitSize; pos < item.To*UnitSize && err == nil; pos += packChunkSize {
 			b := buf[:min(packChunkSize, item.To*UnitSize-pos)]
 			if err = item.Read(b, pos); err == nil {
@@ -199,7 +199,7 @@ func writePacked(f vfs.File, at int64, items []QueueToPack) (entries []*PackedQu
 		if err != nil {
 			break
 		}
-		entries, at = append(entries, entryAt(f, at, item.UnitRange)), at+item.Size()
+		entries, at = append(entries, packedQueueAt(f, at, item.UnitRange)), at+item.PackedSize()
 	}
 	if err == nil {
 		err = w.Flush()

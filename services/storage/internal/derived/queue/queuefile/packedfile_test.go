@@ -26,7 +26,7 @@ func TestShelfExample(t *testing.T) {
 	s, _, err := OpenPackedFile(fsys, "/s", os.O_RDWR)
 	check(err)
 	_, err = s.Add([]QueueToPack{{example, func(b []byte, _ int64) error {
-		AppendUnit(b[:0], Unit{Offset: 1024, Size: 144})
+		AppendUnit(b[:0], Unit{LogOffset: 1024, Size: 144})
 		return nil
 	}}})
 	check(err)
@@ -42,11 +42,11 @@ func TestShelfExample(t *testing.T) {
 }
 
 func FuzzHeader(f *testing.F) {
-	f.Add(example.header())
-	f.Add(example.header()[:packedHeaderSize])
-	f.Add(UnitRange{Key{"T", 1}, 5, 4}.header())
+	f.Add(example.encodePackedHeader())
+	f.Add(example.encodePackedHeader()[:packedHeaderSize])
+	f.Add(UnitRange{Key{"T", 1}, 5, 4}.encodePackedHeader())
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if e, ok := parseHeader(b); ok && (!bytes.HasPrefix(b, e.header()) || e.Size() <= packedHeaderSize) {
+		if e, ok := parseHeader(b); ok && (!bytes.HasPrefix(b, e.encodePackedHeader()) || e.PackedSize() <= packedHeaderSize) {
 			t.Errorf("%x was read as %+v", b, e)
 		}
 	})

@@ -59,10 +59,10 @@ func TestShorten(t *testing.T) {
 		if changed != (pos%100 != 0 && pos < 250) {
 			t.Errorf("at %d: changed %v", pos, changed)
 		}
-		if want := (pos + 99) / 100 * 100; r.Range != (FileRange{0, want}) {
-			t.Errorf("at %d: files %v", pos, r.Range)
+		if want := (pos + 99) / 100 * 100; r.ActiveRange != (FileRange{0, want}) {
+			t.Errorf("at %d: files %v", pos, r.ActiveRange)
 		}
-		for at := int64(0); at < r.Range.Hi; at += 10 {
+		for at := int64(0); at < r.ActiveRange.Hi; at += 10 {
 			b := make([]byte, 10)
 			testkit.Must(t, r.ReadAt(b, at))
 			if (b[0] == 7) != (at < pos) {
@@ -71,7 +71,7 @@ func TestShorten(t *testing.T) {
 		}
 		infos, err := fsys.ReadDir("/q/T/0")
 		testkit.Must(t, err)
-		if int64(len(infos)) != r.Range.Hi/100 {
+		if int64(len(infos)) != r.ActiveRange.Hi/100 {
 			t.Errorf("at %d: %d files", pos, len(infos))
 		}
 		testkit.Must(t, p.Close())
@@ -84,8 +84,8 @@ func TestTheFirstFileStaysWhenItIsTruncatedAtItsStart(t *testing.T) {
 	testkit.Must(t, r.WriteAt(bytes.Repeat([]byte{7}, 250), 300))
 	changed, err := r.Truncate(300)
 	testkit.Must(t, err)
-	if !changed || r.Range != (FileRange{300, 400}) {
-		t.Errorf("changed %v, files %v", changed, r.Range)
+	if !changed || r.ActiveRange != (FileRange{300, 400}) {
+		t.Errorf("changed %v, files %v", changed, r.ActiveRange)
 	}
 	testkit.Must(t, p.Close())
 }
@@ -100,13 +100,13 @@ func TestAdoptKeepsTheRunThatLeadsThere(t *testing.T) {
 			f, err := fsys.OpenFile(filepath.Join("/q/T/0", mappedfile.Name(at)), os.O_RDWR|os.O_CREATE, 0o644)
 			testkit.Must(t, err)
 			testkit.Must(t, f.Close())
-			r.AddFound(at, 0)
+			r.AddFoundFile(at, 0)
 		}
 		testkit.Must(t, r.KeepOnlyRangeAt(start))
 		infos, err := fsys.ReadDir("/q/T/0")
 		testkit.Must(t, err)
-		if r.Range != want || int64(len(infos)) != (want.Hi-want.Lo)/100 {
-			t.Errorf("from %d: files %v, want %v; %d on disk", start, r.Range, want, len(infos))
+		if r.ActiveRange != want || int64(len(infos)) != (want.Hi-want.Lo)/100 {
+			t.Errorf("from %d: files %v, want %v; %d on disk", start, r.ActiveRange, want, len(infos))
 		}
 		for _, i := range infos {
 			if i.Size != 100 {

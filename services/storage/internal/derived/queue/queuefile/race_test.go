@@ -48,7 +48,7 @@ func TestAReaderDoesNotBringBackARemovedFile(t *testing.T) {
 	go func() { read <- row.ReadAt(make([]byte, 3), 0) }()
 	<-opened
 	must(row.remove(FileRange{0, 100}))
-	row.Range = FileRange{}
+	row.ActiveRange = FileRange{}
 	close(p.goOn)
 	<-read // it saw the old file, or none
 	must(row.WriteAt([]byte("newer"), 0))

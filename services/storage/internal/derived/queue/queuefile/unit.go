@@ -10,34 +10,34 @@ const UnitSize = 20
 
 // Unit is one entry of a queue.
 type Unit struct {
-	Offset   int64 // the record's log offset
-	Size     int32 // the record's size in bytes
-	TagsCode int64 // hash of the tags, or when a delayed message is due, ms
+	LogOffset int64 // the record's log offset
+	Size      int32 // the record's size in bytes
+	TagsCode  int64 // hash of the tags, or when a delayed message is due, ms
 }
 
 // BlankUnit returns the unit that fills the place of a message that is not in the log (RocketMQ: fillPreBlank).
 func BlankUnit() Unit { return Unit{Size: math.MaxInt32} }
 
 // Blank reports whether there is no message in the unit's place: readers pass it over.
-func (u Unit) Blank() bool { return u.Offset == 0 && u.Size == math.MaxInt32 }
+func (u Unit) Blank() bool { return u.LogOffset == 0 && u.Size == math.MaxInt32 }
 
 // End returns the log offset after the record.
-func (u Unit) End() int64 { return u.Offset + int64(u.Size) }
+func (u Unit) End() int64 { return u.LogOffset + int64(u.Size) }
 
 // Valid is RocketMQ's test of a unit; what was never written fails it.
-func (u Unit) Valid() bool { return u.Offset >= 0 && u.Size > 0 }
+func (u Unit) Valid() bool { return u.LogOffset >= 0 && u.Size > 0 }
 
 // HasExtAddress reports whether the tags code is an address in RocketMQ's ConsumeQueueExt (isExtAddr), and no hash.
 func (u Unit) HasExtAddress() bool { return u.TagsCode < math.MinInt32 }
 
-// Matches reports whether u equals w, or differs only by having a ConsumeQueueExt address in place of the tags' hash.
-func (u Unit) Matches(w Unit) bool {
-	return u.Offset == w.Offset && u.Size == w.Size && (u.TagsCode == w.TagsCode || u.HasExtAddress())
+// EqualIgnoringExt reports whether u equals w, or differs only by having a ConsumeQueueExt address in place of the tags' hash.
+func (u Unit) EqualIgnoringExt(w Unit) bool {
+	return u.LogOffset == w.LogOffset && u.Size == w.Size && (u.TagsCode == w.TagsCode || u.HasExtAddress())
 }
 
 // AppendUnit appends the unit's bytes.
 func AppendUnit(dst []byte, u Unit) []byte {
-	dst = binary.BigEndian.AppendUint64(dst, uint64(u.Offset))
+	dst = binary.BigEndian.AppendUint64(dst, uint64(u.LogOffset))
 	dst = binary.BigEndian.AppendUint32(dst, uint32(u.Size))
 	return binary.BigEndian.AppendUint64(dst, uint64(u.TagsCode))
 }
@@ -45,8 +45,8 @@ func AppendUnit(dst []byte, u Unit) []byte {
 // DecodeUnit decodes the first UnitSize bytes of b.
 func DecodeUnit(b []byte) Unit {
 	return Unit{
-		Offset:   int64(binary.BigEndian.Uint64(b)),
-		Size:     int32(binary.BigEndian.Uint32(b[8:])),
-		TagsCode: int64(binary.BigEndian.Uint64(b[12:])),
+		LogOffset: int64(binary.BigEndian.Uint64(b)),
+		Size:      int32(binary.BigEndian.Uint32(b[8:])),
+		TagsCode:  int64(binary.BigEndian.Uint64(b[12:])),
 	}
 }
