@@ -212,7 +212,7 @@ func (a *app) openRole() error {
 		OwnAddress: c.Advertise, Peers: c.otherPeers(), TakeoverWait: c.StartWait,
 		Histories: histories, Log: a.env.Logger,
 		ProbesPeers:    a.queues != nil, // without a storage a node becomes master only at its start
-		MissingChanges: a.missingChanges, Tracer: a.tracer(), OtherSiteNodes: c.siteKeys().OtherSiteAddrs(),
+		OutdatedTables: a.missingChanges, Tracer: a.tracer(), OtherSiteNodes: c.siteKeys().OtherSiteAddrs(),
 	}, a.source, a.registry, a.syncer, a.upstream, epochs, a.roleQueues())
 	set := instrument.New(a.env.MeterProvider.Meter(scope + "role"))
 	set.Gauge("configsync.leading", "{node}", "1 on the node that leads its broker group, else 0", func() int64 {
@@ -227,11 +227,11 @@ func (a *app) openCoordinator() (err error) {
 	a.deleter = &deletion.Deleter{Tables: a.registry, Role: a.role}
 	o := coordinator.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, Role: a.role, Tables: a.registry,
-		StorageRole: a.source.Role, Peers: c.otherPeers(), MasterAddr: a.syncer.MasterIfInSync, Dial: a.conns.Get,
+		StorageRole: a.source.Role, Peers: c.otherPeers(), SyncedMasterAddr: a.syncer.MasterIfInSync, Dial: a.conns.Get,
 		SilentPeers: a.role.SilentPeers, Deletions: a.deleter, Confirmer: a.replica,
 		NodeID: c.BrokerID, MasterLastSeen: a.syncer.LastMasterContact, LogID: a.logID, EpochHistories: a.role.Histories,
-		ReadableTimeout: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
-		Tracer: a.tracer(), TakeoverTraceParent: a.role.ClaimTakeoverSpan, OtherSitePeers: c.siteKeys().OtherSiteAddrs(),
+		LogReadableWait: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
+		Tracer: a.tracer(), TakeoverTraceParent: a.role.ClaimTakeoverTraceParent, OtherSitePeers: c.siteKeys().OtherSiteAddrs(),
 		StartedEmpty: a.registry.Snapshot(entry.Topics).Version().IsZero() && !c.Master.Legacy,
 	}
 	if a.queues != nil {
@@ -297,7 +297,7 @@ func (a *app) openServer() error {
 		Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID, Address: a.cfg.Advertise,
 		LogID: a.logID,
 	}, a.registry, a.role, a.role)
-	a.sync.ConfirmationWaitsBegun = a.replica.AwaitsBegun()
+	a.sync.ConfirmationWaitsBegun = a.replica.AwaitCountMark()
 	if a.queues != nil {
 		a.sync.FetchLogEnd = a.queues.LogEnd
 	}
@@ -320,7 +320,7 @@ func (a *app) openServer() error {
 	configsyncv1.RegisterCoordinatorServiceServer(a.server, a.groups)
 	configsyncv1.RegisterOffsetServiceServer(a.server, a.offsets)
 	admin := rpc.NewAdmin(a.registry, a.role, a.upstream, a.status)
-	admin.CheckLiteAllowed, admin.GroupProgress, admin.Confirmer = a.upgradeGate.Check, a.groups, a.replica
+	admin.CheckLiteAllowed, admin.ProgressExporter, admin.Confirmer = a.upgradeGate.Check, a.groups, a.replica
 	admin.DropExpiredLiteOffsets, admin.WithExpiriesPaused = a.groups.WithoutExpiredLiteOffsets,
 		a.groups.WithExpiriesPaused
 	configsyncv1.RegisterConfigAdminServiceServer(a.server, admin)

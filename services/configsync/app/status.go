@@ -45,8 +45,8 @@ func (a *app) status() *configsyncv1.StatusResponse {
 	}
 	mixed := a.groups.MixedGroups()
 	out.MixedGroups = mixed[:min(len(mixed), maxMixedGroups)]
-	if st.StorageErr != nil {
-		out.StorageError = st.StorageErr.Error()
+	if st.NotMasterErr != nil {
+		out.StorageError = st.NotMasterErr.Error()
 	}
 	for _, k := range entry.Kinds() {
 		out.Kinds = append(out.Kinds, a.kindStatus(k, st.Writable))

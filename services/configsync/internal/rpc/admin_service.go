@@ -30,21 +30,21 @@ type AdminTables interface {
 	FlushCommits(ctx context.Context) error
 }
 
-// Peers has other nodes' tables.
-type Peers interface {
+// PeerTables has other nodes' tables.
+type PeerTables interface {
 	Pull(ctx context.Context, addr string, k entry.Kind) (*table.Table, error)
 	// SyncNow runs a round of the sync now.
 	SyncNow(ctx context.Context) error
 }
 
-// GroupProgress is what consumer groups have done beyond their offsets, see package coordinator.
-type GroupProgress interface {
+// ProgressExporter is what consumer groups have done beyond their offsets, see package coordinator.
+type ProgressExporter interface {
 	ProgressVersions() (starts uint64, progress int64)
 	ExportProgress() []byte
 	OffsetsForRestore(ctx context.Context) *table.Table
 }
 
-// progressFile is the name under which an export has the GroupProgress.
+// progressFile is the name under which an export has the ProgressExporter.
 const progressFile = "progress"
 
 // Admin implements ConfigAdminService.
@@ -53,13 +53,13 @@ type Admin struct {
 
 	// CheckLiteAllowed refuses to import lite entries while that is not safe. It may be nil.
 	CheckLiteAllowed func(context.Context) error
-	// GroupProgress and Confirmer may be nil.
-	GroupProgress GroupProgress
-	Confirmer     *replica.Confirmer
+	// ProgressExporter and Confirmer may be nil.
+	ProgressExporter ProgressExporter
+	Confirmer        *replica.Confirmer
 
 	tables      AdminTables
 	role        NodeRole
-	peers       Peers
+	peerTables  PeerTables
 	buildStatus func() *configsyncv1.StatusResponse
 	// DropExpiredLiteOffsets takes the offsets of expired lite topics out of an imported table; may be nil.
 	DropExpiredLiteOffsets func(ctx context.Context, imported *table.Table) (*table.Table, error)
@@ -68,8 +68,8 @@ type Admin struct {
 }
 
 // NewAdmin makes the service; status composes one Status answer.
-func NewAdmin(t AdminTables, r NodeRole, p Peers, status func() *configsyncv1.StatusResponse) *Admin {
-	return &Admin{tables: t, role: r, peers: p, buildStatus: status}
+func NewAdmin(t AdminTables, r NodeRole, p PeerTables, status func() *configsyncv1.StatusResponse) *Admin {
+	return &Admin{tables: t, role: r, peerTables: p, buildStatus: status}
 }
 
 // exportChunkBytes is the size of one piece of a file, and maxImportBytes is the largest size of a file.
@@ -84,8 +84,8 @@ func (s *Admin) Status(ctx context.Context, req *configsyncv1.StatusRequest) (*c
 	status.MixedGroups = slices.DeleteFunc(slices.Clone(status.GetMixedGroups()), func(group string) bool {
 		return !who.May(authz.See, rights.Group(group))
 	})
-	if req.GetWithProgress() && s.GroupProgress != nil {
-		status.StartsSum, status.ProgressVersion = s.GroupProgress.ProgressVersions()
+	if req.GetWithProgress() && s.ProgressExporter != nil {
+		status.StartsSum, status.ProgressVersion = s.ProgressExporter.ProgressVersions()
 	}
 	return status, nil
 }
@@ -97,7 +97,7 @@ func (s *Admin) Sync(ctx context.Context, _ *configsyncv1.SyncRequest) (*configs
 	if _, _, err := s.role.LeadingEpoch(); err == nil {
 		return nil, errLeads
 	}
-	if err := s.peers.SyncNow(ctx); err != nil {
+	if err := s.peerTables.SyncNow(ctx); err != nil {
 		return nil, err
 	}
 	return &configsyncv1.SyncResponse{Kinds: s.buildStatus().GetKinds()}, nil
@@ -117,8 +117,8 @@ func (s *Admin) Export(req *configsyncv1.ExportRequest, stream grpc.ServerStream
 			return err
 		}
 		exported := s.tables.Snapshot(k)
-		if k == entry.ConsumerOffsets && req.GetWithProgress() && s.GroupProgress != nil {
-			exported = s.GroupProgress.OffsetsForRestore(stream.Context())
+		if k == entry.ConsumerOffsets && req.GetWithProgress() && s.ProgressExporter != nil {
+			exported = s.ProgressExporter.OffsetsForRestore(stream.Context())
 		}
 		for data := range slices.Chunk(jsonfile.AppendFile(nil, exported), exportChunkBytes) {
 			if err := stream.Send(&configsyncv1.ExportResponse{Kind: syncer.KindToProto(k), FileName: k.FileName(), Data: data}); err != nil {
@@ -126,11 +126,11 @@ func (s *Admin) Export(req *configsyncv1.ExportRequest, stream grpc.ServerStream
 			}
 		}
 	}
-	if !req.GetWithProgress() || s.GroupProgress == nil {
+	if !req.GetWithProgress() || s.ProgressExporter == nil {
 		return nil
 	}
 	// The progress is read after the offsets, so that it is not from before a reset that they have.
-	for data := range slices.Chunk(s.GroupProgress.ExportProgress(), exportChunkBytes) {
+	for data := range slices.Chunk(s.ProgressExporter.ExportProgress(), exportChunkBytes) {
 		if err := stream.Send(&configsyncv1.ExportResponse{FileName: progressFile, Data: data}); err != nil {
 			return err
 		}

@@ -84,7 +84,7 @@ func unknownFieldsJSON(fields []entry.RawJSONField) string {
 	var b strings.Builder
 	for i, f := range fields {
 		b.WriteByte("{,"[min(i, 1)])
-		b.WriteString(quoted(f.Name))
+		b.WriteString(jsonQuote(f.Name))
 		b.WriteByte(':')
 		b.WriteString(fastjson.Plain(f.Raw))
 	}
@@ -145,8 +145,8 @@ func groupToProto(t *table.Table, e table.Entry) *configsyncv1.SubscriptionGroup
 	}
 }
 
-// quoted is s as a JSON string.
-func quoted(s string) string {
+// jsonQuote is s as a JSON string.
+func jsonQuote(s string) string {
 	b, err := json.Marshal(s)
 	if err != nil {
 		return `""`

@@ -35,9 +35,9 @@ func (s *Admin) Diff(req *configsyncv1.DiffRequest, stream grpc.ServerStreamingS
 	case req.GetLimit() < 0:
 		return errdefs.Invalid("limit", "%d is negative", req.GetLimit())
 	}
-	d := &differ{stream: stream, remainingLimit: defaultDiffs}
+	d := &differ{stream: stream, diffsLeftToList: defaultDiffs}
 	if req.GetLimit() > 0 {
-		d.remainingLimit = int(req.GetLimit())
+		d.diffsLeftToList = int(req.GetLimit())
 	}
 	if err := s.tables.FlushCommits(stream.Context()); err != nil {
 		return err
@@ -47,7 +47,7 @@ func (s *Admin) Diff(req *configsyncv1.DiffRequest, stream grpc.ServerStreamingS
 		if err := s.tables.CheckComplete(k); err != nil {
 			return err
 		}
-		there, err := s.peers.Pull(stream.Context(), req.GetAddress(), k)
+		there, err := s.peerTables.Pull(stream.Context(), req.GetAddress(), k)
 		if err != nil {
 			return err
 		}
@@ -57,15 +57,15 @@ func (s *Admin) Diff(req *configsyncv1.DiffRequest, stream grpc.ServerStreamingS
 		}
 		summaries = append(summaries, sum)
 	}
-	return stream.Send(&configsyncv1.DiffResponse{Differences: d.pending, Summaries: summaries})
+	return stream.Send(&configsyncv1.DiffResponse{Differences: d.unsentDiffs, Summaries: summaries})
 }
 
 // differ lists differences in answers of some size and counts the rest.
 type differ struct {
-	stream         grpc.ServerStreamingServer[configsyncv1.DiffResponse]
-	remainingLimit int // how many differences may still be listed
-	pending        []*configsyncv1.Difference
-	pendingBytes   int // the size of the next answer
+	stream          grpc.ServerStreamingServer[configsyncv1.DiffResponse]
+	diffsLeftToList int // how many differences may still be listed
+	unsentDiffs     []*configsyncv1.Difference
+	unsentBytes     int // the size of the next answer
 }
 
 func (d *differ) diffTable(here, there *table.Table) (*configsyncv1.DiffSummary, error) {
@@ -88,17 +88,17 @@ func (d *differ) diffTable(here, there *table.Table) (*configsyncv1.DiffSummary,
 				sum.Different++
 			}
 		}
-		if d.remainingLimit == 0 {
+		if d.diffsLeftToList == 0 {
 			continue
 		}
-		d.remainingLimit--
-		d.pending = append(d.pending, differenceOf(x))
-		d.pendingBytes += len(x.Key) + len(x.Left) + len(x.Right)
-		if len(d.pending) == maxDiffsPerAnswer || d.pendingBytes >= maxDiffAnswerBytes {
-			if err := d.stream.Send(&configsyncv1.DiffResponse{Differences: d.pending}); err != nil {
+		d.diffsLeftToList--
+		d.unsentDiffs = append(d.unsentDiffs, differenceOf(x))
+		d.unsentBytes += len(x.Key) + len(x.Left) + len(x.Right)
+		if len(d.unsentDiffs) == maxDiffsPerAnswer || d.unsentBytes >= maxDiffAnswerBytes {
+			if err := d.stream.Send(&configsyncv1.DiffResponse{Differences: d.unsentDiffs}); err != nil {
 				return nil, err
 			}
-			d.pending, d.pendingBytes = nil, 0
+			d.unsentDiffs, d.unsentBytes = nil, 0
 		}
 	}
 	sum.Same = int64(here.Len()) - sum.GetOnlyHere() - sum.GetDifferent()

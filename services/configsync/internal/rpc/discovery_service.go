@@ -30,9 +30,9 @@ type Discovery struct {
 
 	describeSelf func() *clusterv1.Node
 
-	mu           sync.Mutex // guards the following
-	proxyReports map[proxyID]proxyReport
-	reportBytes  int
+	mu               sync.Mutex // guards the following
+	proxyReports     map[proxyID]proxyReport
+	totalReportBytes int
 }
 
 type proxyID struct{ host, listen string }
@@ -92,14 +92,14 @@ func (d *Discovery) Announce(_ context.Context, req *clusterv1.AnnounceRequest) 
 	if old := d.proxyReports[id].proxy; old.GetStopped() && proto.Equal(old.GetStartedAt(), p.GetStartedAt()) {
 		return &clusterv1.AnnounceResponse{}, nil // The proxy's report of its stop has come first.
 	}
-	fits := func() bool { return d.reportBytes-d.proxyReports[id].bytes+r.bytes <= maxReportBytes }
+	fits := func() bool { return d.totalReportBytes-d.proxyReports[id].bytes+r.bytes <= maxReportBytes }
 	if !fits() {
 		d.dropExpiredReports()
 		if !fits() {
 			return nil, errTooManyProxies
 		}
 	}
-	d.reportBytes += r.bytes - d.proxyReports[id].bytes
+	d.totalReportBytes += r.bytes - d.proxyReports[id].bytes
 	d.proxyReports[id] = r
 	return &clusterv1.AnnounceResponse{}, nil
 }
@@ -107,7 +107,7 @@ func (d *Discovery) Announce(_ context.Context, req *clusterv1.AnnounceRequest) 
 func (d *Discovery) dropExpiredReports() {
 	for id, r := range d.proxyReports {
 		if time.Since(r.receivedAt) > reportTTL {
-			d.reportBytes -= r.bytes
+			d.totalReportBytes -= r.bytes
 			delete(d.proxyReports, id)
 		}
 	}

@@ -73,13 +73,13 @@ func applyMask[C any, M entryMessage](fields []maskField[C, M], c C, m M, paths 
 
 // entryService is what the services of topics and of groups have alike: a table of configs C, which are M on the wire.
 type entryService[C interface{ Clone() C }, M entryMessage] struct {
-	requestField string // the entry's field in requests
-	kind         entry.Kind
-	aclResource  func(name string) rights.Resource
-	maskFields   []maskField[C, M]
-	newConfig    func(name string) C
-	role         NodeRole
-	snapshot     func(entry.Kind) *table.Table
+	requestFieldName string // the entry's field in requests
+	tableKind        entry.Kind
+	aclResource      func(name string) rights.Resource
+	maskFields       []maskField[C, M]
+	newConfig        func(name string) C
+	role             NodeRole
+	tableSnapshot    func(entry.Kind) *table.Table
 	// save stores the config that the request m and its update mask have made.
 	save   func(_ context.Context, _ C, m M, paths []string, _ registry.Precondition) (table.Entry, error)
 	remove DeleteEntryFunc
@@ -95,7 +95,7 @@ type entryService[C interface{ Clone() C }, M entryMessage] struct {
 }
 
 func (s *entryService[C, M]) tableVersion() *configsyncv1.DataVersion {
-	return syncer.VersionToProto(s.snapshot(s.kind).Version())
+	return syncer.VersionToProto(s.tableSnapshot(s.tableKind).Version())
 }
 
 func (s *entryService[C, M]) create(
@@ -126,14 +126,14 @@ func (s *entryService[C, M]) isAutoCreation(creator configsyncv1.Creator) bool {
 func (s *entryService[C, M]) put(ctx context.Context, m M, old table.Entry, paths []string, c registry.Precondition,
 ) (table.Entry, error) {
 	if !m.ProtoReflect().IsValid() {
-		return table.Entry{}, errdefs.Invalid(s.requestField, "is missing")
+		return table.Entry{}, errdefs.Invalid(s.requestFieldName, "is missing")
 	}
 	next := s.newConfig(m.GetName())
 	if have, ok := old.Value.(C); ok {
 		next = have.Clone()
 	}
 	if err := applyMask(s.maskFields, next, m, paths); err != nil {
-		return table.Entry{}, withParentField(s.requestField, err)
+		return table.Entry{}, withParentField(s.requestFieldName, err)
 	}
 	if err := s.checkLiteGate(ctx, old, next); err != nil {
 		return table.Entry{}, err
@@ -146,7 +146,7 @@ func (s *entryService[C, M]) put(ctx context.Context, m M, old table.Entry, path
 	}
 	defer s.role.EndWrite()
 	e, err := s.save(ctx, next, m, paths, c)
-	return e, withParentField(s.requestField, err)
+	return e, withParentField(s.requestFieldName, err)
 }
 
 func (s *entryService[C, M]) delete(ctx context.Context, name string, c registry.Precondition) error {
@@ -164,15 +164,15 @@ func (s *entryService[C, M]) get(ctx context.Context, name string) (table.Entry,
 	if name == "" {
 		return table.Entry{}, nil, errdefs.Invalid("name", "is empty")
 	}
-	t := s.snapshot(s.kind)
+	t := s.tableSnapshot(s.tableKind)
 	e, ok := t.Get(name)
 	if !ok && t.Version().IsZero() {
 		if _, _, follows := s.role.LeadingEpoch(); follows != nil {
-			return e, nil, errNotCopied.With(s.requestField, name)
+			return e, nil, errNotCopied.With(s.requestFieldName, name)
 		}
 	}
 	if !ok {
-		return e, nil, registry.NotFound(s.kind, name).With(s.requestField, name).WithField("name")
+		return e, nil, registry.NotFound(s.tableKind, name).With(s.requestFieldName, name).WithField("name")
 	}
 	return e, syncer.VersionToProto(t.Version()), nil
 }
@@ -203,22 +203,22 @@ func (s *entryService[C, M]) readModifyWrite(
 	ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Precondition,
 ) (table.Entry, error) {
 	for try := 1; ; try++ {
-		t := s.snapshot(s.kind)
+		t := s.tableSnapshot(s.tableKind)
 		old, exists := t.Get(m.GetName())
 		if !exists && !allowMissing {
-			return table.Entry{}, registry.NotFound(s.kind, m.GetName()).With(s.requestField, m.GetName()).
-				WithField(s.requestField + ".name")
+			return table.Entry{}, registry.NotFound(s.tableKind, m.GetName()).With(s.requestFieldName, m.GetName()).
+				WithField(s.requestFieldName + ".name")
 		}
 		c := asked
 		if exists {
 			etag := t.Etag(old)
 			if asked.Etag != nil && *asked.Etag != etag {
-				return table.Entry{}, registry.EtagMismatch(s.kind, m.GetName()).With("have", etag).With("want", *asked.Etag)
+				return table.Entry{}, registry.EtagMismatch(s.tableKind, m.GetName()).With("have", etag).With("want", *asked.Etag)
 			}
 			c.MustExist, c.Etag = true, &etag
 		} else {
 			if asked.Etag != nil {
-				return table.Entry{}, registry.NotFound(s.kind, m.GetName())
+				return table.Entry{}, registry.NotFound(s.tableKind, m.GetName())
 			}
 			if err := authz.From(ctx).Check(rights.Create, s.aclResource(m.GetName())); err != nil {
 				return table.Entry{}, err

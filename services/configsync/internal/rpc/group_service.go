@@ -32,8 +32,8 @@ type GroupService struct {
 // NewGroupService makes the service.
 func NewGroupService(t GroupTable, remove DeleteEntryFunc, r NodeRole) *GroupService {
 	return &GroupService{entryService: entryService[*groupConfig, *wireGroup]{
-		requestField: "group", kind: entry.Groups, aclResource: rights.Group, maskFields: groupFields,
-		newConfig: entry.NewGroup, role: r, snapshot: t.Snapshot, remove: remove, changeKind: replica.GroupChange,
+		requestFieldName: "group", tableKind: entry.Groups, aclResource: rights.Group, maskFields: groupFields,
+		newConfig: entry.NewGroup, role: r, tableSnapshot: t.Snapshot, remove: remove, changeKind: replica.GroupChange,
 		save: func(ctx context.Context, c *groupConfig, g *wireGroup, paths []string, asked registry.Precondition) (table.Entry, error) {
 			// The mask "*" removes no forbidden topic: a client of an earlier release does not know the field.
 			if topics := g.GetForbiddenTopics(); slices.Contains(paths, forbiddenTopics) ||
@@ -99,7 +99,7 @@ func isLiteFromLatest(attributes map[string]string) bool {
 
 // toProto returns a group with the topics that are forbidden to it now.
 func (s *GroupService) toProto(e table.Entry) *wireGroup {
-	return groupToProto(s.snapshot(entry.Groups), e)
+	return groupToProto(s.tableSnapshot(entry.Groups), e)
 }
 
 // CreateSubscriptionGroup implements SubscriptionGroupService.
@@ -156,7 +156,7 @@ func (s *GroupService) ListSubscriptionGroups(
 	if err := s.role.CheckReadable(ctx); err != nil {
 		return nil, err
 	}
-	t := s.snapshot(entry.Groups)
+	t := s.tableSnapshot(entry.Groups)
 	groups, next, err := listPage(t, s.visibilityFilter(ctx), req,
 		func(e table.Entry) *wireGroup { return groupToProto(t, e) })
 	if err != nil {

@@ -49,8 +49,8 @@ type TopicService struct {
 // NewTopicService makes the service.
 func NewTopicService(t TopicTable, remove DeleteEntryFunc, r NodeRole) *TopicService {
 	return &TopicService{topics: t, entryService: entryService[*topicConfig, *wireTopic]{
-		requestField: "topic", kind: entry.Topics, aclResource: rights.Topic, maskFields: topicFields,
-		newConfig: entry.NewTopic, role: r, snapshot: t.Snapshot, remove: remove, changeKind: replica.TopicChange,
+		requestFieldName: "topic", tableKind: entry.Topics, aclResource: rights.Topic, maskFields: topicFields,
+		newConfig: entry.NewTopic, role: r, tableSnapshot: t.Snapshot, remove: remove, changeKind: replica.TopicChange,
 		save: func(ctx context.Context, c *topicConfig, _ *wireTopic, _ []string, asked registry.Precondition) (table.Entry, error) {
 			return t.PutTopic(ctx, c, asked)
 		},
@@ -161,7 +161,7 @@ func (s *TopicService) ListTopics(ctx context.Context, req *configsyncv1.ListTop
 	if err := s.role.CheckReadable(ctx); err != nil {
 		return nil, err
 	}
-	t := s.snapshot(entry.Topics)
+	t := s.tableSnapshot(entry.Topics)
 	topics, next, err := listPage(t, s.visibilityFilter(ctx), req, topicToProto)
 	if err != nil {
 		return nil, err

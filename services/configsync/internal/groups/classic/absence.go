@@ -21,13 +21,13 @@ const (
 // lostProxyMember is a consumer of a lost proxy. It still counts as a member.
 type lostProxyMember struct {
 	*configsyncv1.Puller
-	proxyTopics []*pulledTopic // the topics of all consumers at that proxy
-	expiresAt   int64
-	fromRoster  bool // the consumer comes from the member list of an earlier coordinator
+	topicsAtProxy []*pulledTopic // the topics of all consumers at that proxy
+	expiresAt     int64
+	fromRoster    bool // the consumer comes from the member list of an earlier coordinator
 }
 
-// departure is the end of a membership. It is remembered for reconnectTimeout.
-type departure struct {
+// memberDeparture is the end of a membership. It is remembered for reconnectTimeout.
+type memberDeparture struct {
 	expiresAt       int64
 	hasUnregistered bool // the client has said that it leaves; otherwise it may only have lost its connection
 }
@@ -42,7 +42,7 @@ func (g *group) keepLostProxyMember(l lostProxyMember) {
 // recordDeparture records that a client is no longer in the list of members.
 func (g *group) recordDeparture(id string, now int64) {
 	if _, known := g.departed[id]; !known && len(g.departed) < maxCount {
-		g.departed[id] = departure{expiresAt: now + reconnectTimeout}
+		g.departed[id] = memberDeparture{expiresAt: now + reconnectTimeout}
 	}
 }
 
@@ -55,7 +55,7 @@ func (g *group) recordDepartures(members map[string]*configsyncv1.Puller, now in
 		}
 	}
 	// An unregistered client stays listed until all its proxies have reported.
-	maps.DeleteFunc(g.departed, func(id string, d departure) bool {
+	maps.DeleteFunc(g.departed, func(id string, d memberDeparture) bool {
 		return members[id] != nil && (!d.hasUnregistered || !listed[id])
 	})
 }
@@ -69,7 +69,7 @@ func (ps *Registry) unregister(name, id string, now int64) {
 		return
 	}
 	if _, isGone := g.departed[id]; isGone || g.consumersByID()[id] != nil {
-		g.departed[id] = departure{expiresAt: now + reconnectTimeout, hasUnregistered: true}
+		g.departed[id] = memberDeparture{expiresAt: now + reconnectTimeout, hasUnregistered: true}
 		delete(g.lostProxyMembers, id)
 		ps.publishViewAndRoster(g, now)
 	}
@@ -91,10 +91,10 @@ func (g *group) expectsReconnect() bool {
 	return false
 }
 
-// expireAbsent forgets the consumers that have not returned, and reports whether the list of members may have changed.
-func (g *group) expireAbsent(now int64) bool {
+// expireAbsentMembers forgets the consumers that have not returned, and reports whether the list of members may have changed.
+func (g *group) expireAbsentMembers(now int64) bool {
 	lingered := len(g.lostProxyMembers)
 	maps.DeleteFunc(g.lostProxyMembers, func(_ string, l lostProxyMember) bool { return now >= l.expiresAt })
-	maps.DeleteFunc(g.departed, func(_ string, d departure) bool { return now >= d.expiresAt })
+	maps.DeleteFunc(g.departed, func(_ string, d memberDeparture) bool { return now >= d.expiresAt })
 	return len(g.lostProxyMembers) < lingered
 }

@@ -10,7 +10,7 @@ import (
 // end, and so that they can return under new client ids. The zero value is empty.
 type ResetFollowers struct {
 	mu        sync.Mutex
-	queues    map[groupmeta.Queue]*followedReset
+	byQueue   map[groupmeta.Queue]*followedReset
 	quotaUsed int // the weight of all client ids
 }
 
@@ -18,34 +18,34 @@ type ResetFollowers struct {
 type followedReset struct {
 	resetEpoch      uint32 // the number of the reset
 	firstFollowedAt int64  // when the first consumer followed it
-	clients         map[string]bool
+	followerIDs     map[string]bool
 }
 
 // Add records that a client has followed a reset, unless too many clients are recorded already.
 func (fs *ResetFollowers) Add(q groupmeta.Queue, resets uint32, client string, now int64) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	if fs.queues == nil {
-		fs.queues = map[groupmeta.Queue]*followedReset{}
+	if fs.byQueue == nil {
+		fs.byQueue = map[groupmeta.Queue]*followedReset{}
 	}
-	reset := fs.queues[q]
+	reset := fs.byQueue[q]
 	if reset == nil || reset.resetEpoch != resets {
 		fs.drop(q)
-		reset = &followedReset{resetEpoch: resets, firstFollowedAt: now, clients: map[string]bool{}}
+		reset = &followedReset{resetEpoch: resets, firstFollowedAt: now, followerIDs: map[string]bool{}}
 	}
-	if !reset.clients[client] && fs.quotaUsed < maxLocks {
-		fs.queues[q], reset.clients[client] = reset, true
+	if !reset.followerIDs[client] && fs.quotaUsed < maxLocks {
+		fs.byQueue[q], reset.followerIDs[client] = reset, true
 		fs.quotaUsed += clientQuotaWeight(client)
 	}
 }
 
 // drop forgets the followers in a queue. The caller holds the lock.
 func (fs *ResetFollowers) drop(q groupmeta.Queue) {
-	if reset := fs.queues[q]; reset != nil {
-		for client := range reset.clients {
+	if reset := fs.byQueue[q]; reset != nil {
+		for client := range reset.followerIDs {
 			fs.quotaUsed -= clientQuotaWeight(client)
 		}
-		delete(fs.queues, q)
+		delete(fs.byQueue, q)
 	}
 }
 
@@ -56,18 +56,18 @@ func (fs *ResetFollowers) HasFollowedOrReplacesFollower(
 ) bool {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	reset := fs.queues[q]
+	reset := fs.byQueue[q]
 	if reset == nil || reset.resetEpoch != resets {
 		return false
 	}
-	for earlier := range reset.clients {
-		if !reset.clients[client] && succeeds(earlier) {
-			delete(reset.clients, earlier)
-			reset.clients[client] = true
+	for earlier := range reset.followerIDs {
+		if !reset.followerIDs[client] && succeeds(earlier) {
+			delete(reset.followerIDs, earlier)
+			reset.followerIDs[client] = true
 			fs.quotaUsed += clientQuotaWeight(client) - clientQuotaWeight(earlier)
 		}
 	}
-	return reset.clients[client]
+	return reset.followerIDs[client]
 }
 
 // Expire forgets the resets whose first follower came at or before a time, and returns their numbers.
@@ -75,7 +75,7 @@ func (fs *ResetFollowers) Expire(before int64) map[groupmeta.Queue]uint32 {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	old := map[groupmeta.Queue]uint32{}
-	for q, reset := range fs.queues {
+	for q, reset := range fs.byQueue {
 		if reset.firstFollowedAt <= before {
 			old[q] = reset.resetEpoch
 			fs.drop(q)

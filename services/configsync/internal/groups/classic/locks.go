@@ -108,7 +108,7 @@ func (ps *Registry) LockQueues(
 
 // inheritLock takes over a lock that an earlier coordinator has given.
 func (ps *Registry) inheritLock(g *group, l *configsyncv1.QueueLock, now int64) {
-	key, until := lockKeyOf(l.GetQueue()), now+lockTimeout-max(0, limits.Millis(l.GetAge()))
+	key, until := lockKeyOf(l.GetQueue()), now+lockTimeout-max(0, limits.CeilMillis(l.GetAge()))
 	if held := g.locks[key]; until > now && (held == nil || held.expiresAt < until) {
 		ps.setLock(g, key, l.GetClientId(), l.GetAddress(), until)
 	}
@@ -207,7 +207,7 @@ func (g *group) lockOwners() (list []*configsyncv1.QueueLock) {
 func (ps *Registry) LocksForSnapshot(now int64) *snapshot.Locks {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	saved := &snapshot.Locks{UnknownLocksLeftMs: min(max(0, ps.locksUnknownUntil-now), snapshot.MaxLockRecovery)}
+	saved := &snapshot.Locks{RecoveryLeftMs: min(max(0, ps.locksUnknownUntil-now), snapshot.MaxLockRecovery)}
 	for name, g := range ps.groups {
 		for key, l := range g.locks {
 			if now < l.expiresAt { // A queue known to be free is saved too, or it would wait for the lock recovery.
@@ -221,8 +221,8 @@ func (ps *Registry) LocksForSnapshot(now int64) *snapshot.Locks {
 	return saved
 }
 
-// ExtendLockRecovery adds milliseconds to the time after a crash in which clients may hold unknown locks.
-func (ps *Registry) ExtendLockRecovery(by int64) {
+// ExtendUnknownLockWait adds milliseconds to the time after a crash in which clients may hold unknown locks.
+func (ps *Registry) ExtendUnknownLockWait(by int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	ps.locksUnknownUntil += by
@@ -237,7 +237,7 @@ func (ps *Registry) RestoreLocks(saved *snapshot.Locks, exact bool, age int64) {
 	case !exact:
 		ps.locksUnknownUntil = lockRecoveryTime
 	case saved != nil && age < lockTimeout:
-		ps.locksUnknownUntil = saved.UnknownLocksLeftMs
+		ps.locksUnknownUntil = saved.RecoveryLeftMs
 		for _, l := range saved.Held {
 			if g, err := ps.ensureGroup(l.Group); err == nil {
 				ps.inheritLock(g, &configsyncv1.QueueLock{

@@ -18,8 +18,8 @@ import (
 // maxLockedQueues bounds the locks in the description of a group.
 const maxLockedQueues = 10_000
 
-// Describe adds the consumers of a group to the group's description.
-func (ps *Registry) Describe(name string, resp *configsyncv1.DescribeGroupResponse) {
+// DescribeConsumers adds the consumers of a group to the group's description.
+func (ps *Registry) DescribeConsumers(name string, resp *configsyncv1.DescribeGroupResponse) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	g := ps.groups[name]
@@ -221,7 +221,7 @@ func (ps *Registry) ConnectedProxies() map[uint64]bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	all := map[uint64]bool{}
-	for r := range ps.streams {
+	for r := range ps.proxyStreams {
 		all[r.proxyID] = r.proxyID != 0
 	}
 	return all

@@ -22,12 +22,12 @@ type Registry struct {
 
 	hasSharingMembers func(group string) bool
 	log               *slog.Logger
-	classicGroups     sync.Map // the names of the groups for which IsClassicGroup is true
+	servedGroups      sync.Map // the names of the groups for which IsClassicGroup is true
 	broadcastGroups   sync.Map // the names of the groups whose consumers all broadcast
 
 	mu              sync.Mutex // guards the following fields, with all groups and streams
 	groups          map[string]*group
-	streams         map[*proxyStream]bool
+	proxyStreams    map[*proxyStream]bool
 	memberQuotaUsed int // the clientQuotaWeight of all reported consumers
 	lockQuotaUsed   int // the clientQuotaWeight of all locks
 	// locksUnknownUntil ends the time in which a client may hold a lock that this coordinator does not know.
@@ -42,7 +42,7 @@ type group struct {
 	name               string
 	proxyReports       map[*proxyStream]*configsyncv1.PullerReport
 	lostProxyMembers   map[string]lostProxyMember // by client id
-	departed           map[string]departure       // by client id
+	departed           map[string]memberDeparture // by client id
 	locks              map[lockKey]*queueLock
 	reservedQueues     map[lockKey]string       // the queues that wait for a lingering owner, with its client id
 	memberView         *configsyncv1.PullerView // replaced, never changed
@@ -50,7 +50,7 @@ type group struct {
 	awaitsLockRecovery bool                     // a consumer was refused a queue during the lock recovery
 	isMixedWithSharing bool                     // the group has both consumers and sharing members
 
-	roster             *configsyncv1.PullerRoster // replaced, never changed; nil: it has to be made anew
+	cachedRoster       *configsyncv1.PullerRoster // replaced, never changed; nil: it has to be made anew
 	hasInheritedRoster bool                       // a complete roster of the coordinator before has been inherited
 	knowsAllMembers    bool                       // the result of knowsAllMembers at the last update
 	lockOwnersChanged  bool                       // a lock has changed its owner since the roster was published
@@ -60,14 +60,14 @@ type group struct {
 // Registry calls it while it holds its own lock, so that lock comes before the locks of the coordinator's groups.
 func New(hasMembers func(string) bool, log *slog.Logger) *Registry {
 	return &Registry{
-		hasSharingMembers: hasMembers, log: log, groups: map[string]*group{}, streams: map[*proxyStream]bool{},
+		hasSharingMembers: hasMembers, log: log, groups: map[string]*group{}, proxyStreams: map[*proxyStream]bool{},
 	}
 }
 
 // IsClassicGroup reports whether a group belongs to its classic consumers, and not to sharing members.
 // It takes no lock.
 func (ps *Registry) IsClassicGroup(group string) bool {
-	_, served := ps.classicGroups.Load(group)
+	_, served := ps.servedGroups.Load(group)
 	return served
 }
 
@@ -95,7 +95,7 @@ func (ps *Registry) ensureGroup(name string) (*group, error) {
 		ps.groups[name] = &group{
 			name: name, proxyReports: map[*proxyStream]*configsyncv1.PullerReport{},
 			lostProxyMembers: map[string]lostProxyMember{},
-			departed:         map[string]departure{}, locks: map[lockKey]*queueLock{},
+			departed:         map[string]memberDeparture{}, locks: map[lockKey]*queueLock{},
 			reservedQueues: map[lockKey]string{},
 		}
 	}
@@ -107,7 +107,7 @@ func (ps *Registry) applyReport(r *proxyStream, report *configsyncv1.PullerRepor
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	g, err := ps.ensureGroup(report.GetGroup())
-	if err != nil || !ps.streams[r] {
+	if err != nil || !ps.proxyStreams[r] {
 		return err
 	}
 	before := g.proxyReports[r]
@@ -123,7 +123,7 @@ func (ps *Registry) applyReport(r *proxyStream, report *configsyncv1.PullerRepor
 	}
 	ps.memberQuotaUsed, g.proxyReports[r] = count, report
 	if now < StartupWait {
-		ps.inheritFromReport(g, report, now)
+		ps.inheritLocksAndServing(g, report, now)
 	}
 	ps.publishViewAndRoster(g, now)
 	if before == nil || report.GetNeedsView() {
@@ -132,10 +132,10 @@ func (ps *Registry) applyReport(r *proxyStream, report *configsyncv1.PullerRepor
 	return nil
 }
 
-// inheritFromReport takes over the decisions and locks of the previous coordinator from a proxy's report.
-func (ps *Registry) inheritFromReport(g *group, report *configsyncv1.PullerReport, now int64) {
+// inheritLocksAndServing takes over the decisions and locks of the previous coordinator from a proxy's report.
+func (ps *Registry) inheritLocksAndServing(g *group, report *configsyncv1.PullerReport, now int64) {
 	if report.GetServed() {
-		ps.classicGroups.Store(g.name, true)
+		ps.servedGroups.Store(g.name, true)
 	}
 	for _, l := range report.GetLocks() {
 		ps.inheritLock(g, l, now)
@@ -196,9 +196,9 @@ func (ps *Registry) refreshView(g *group, now int64) {
 	}
 	switch {
 	case !commits && certain:
-		ps.classicGroups.Delete(g.name)
+		ps.servedGroups.Delete(g.name)
 	case commits && !contested && now >= StartupWait: // By then the sharing members have called too.
-		ps.classicGroups.Store(g.name, true)
+		ps.servedGroups.Store(g.name, true)
 	}
 	view := &configsyncv1.PullerView{
 		Group: g.name, ClientIds: slices.Sorted(maps.Keys(all)), Certain: certain,
@@ -227,7 +227,7 @@ func (ps *Registry) Sweep(now int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for name, g := range ps.groups {
-		changed := g.expireAbsent(now)
+		changed := g.expireAbsentMembers(now)
 		ps.expireLocks(g, now)
 		if changed || g.lockOwnersChanged || g.knowsAllMembers != ps.knowsAllMembers(g, now) {
 			ps.publishViewAndRoster(g, now)
@@ -236,7 +236,7 @@ func (ps *Registry) Sweep(now int64) {
 		}
 		if len(g.proxyReports)+len(g.lostProxyMembers)+len(g.locks) == 0 && !g.expectsReconnect() {
 			delete(ps.groups, name)
-			ps.classicGroups.Delete(name)
+			ps.servedGroups.Delete(name)
 		}
 	}
 }

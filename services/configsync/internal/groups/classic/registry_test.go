@@ -117,8 +117,8 @@ func TestTheDoubtOutlastsAMasterThatWasTakenForDead(t *testing.T) {
 	const timeout, trusted = 20_000, 30_000
 	r := newPullRig(t)
 	r.RestoreLocks(nil, false, 0)
-	r.ExtendLockRecovery(timeout)
-	if saved := r.LocksForSnapshot(0).UnknownLocksLeftMs; saved != lockRecoveryTime {
+	r.ExtendUnknownLockWait(timeout)
+	if saved := r.LocksForSnapshot(0).RecoveryLeftMs; saved != lockRecoveryTime {
 		t.Errorf("the saved doubt is %d, want the most that all releases read", saved)
 	}
 	if _, err := r.LockQueues(lockRequest("b", false), timeout+trusted); !errors.Is(err, ErrLocksUnknown) {

@@ -24,9 +24,9 @@ type CoordinatorSession struct {
 	Now      func() int64
 	// OnReadProgress takes a proxy's report of how far its consumers have read.
 	OnReadProgress func(*configsyncv1.PullerProgress)
-	// Done is closed when the coordinator stops serving. The stream then ends with ErrDone.
-	Done    <-chan struct{}
-	ErrDone error
+	// Done is closed when the coordinator stops serving. The stream then ends with ErrWhenDone.
+	Done        <-chan struct{}
+	ErrWhenDone error
 }
 
 // proxyStream is the stream of one proxy.
@@ -67,7 +67,7 @@ func (ps *Registry) ServeProxyStream(stream relayStream, s *CoordinatorSession) 
 			err = stream.Send(&relayResponse{News: &configsyncv1.RelayPullersResponse_Note{Note: note}})
 		case err = <-ended:
 		case <-s.Done:
-			err = s.ErrDone
+			err = s.ErrWhenDone
 		case <-stream.Context().Done():
 			err = context.Cause(stream.Context())
 		}
@@ -127,18 +127,18 @@ func (ps *Registry) addStream() *proxyStream {
 	}
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	ps.streams[r] = true
+	ps.proxyStreams[r] = true
 	return r
 }
 
 func (ps *Registry) removeStream(r *proxyStream, now int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	delete(ps.streams, r)
+	delete(ps.proxyStreams, r)
 	for _, g := range ps.groups {
 		if report := g.proxyReports[r]; report != nil {
 			for _, p := range report.GetPullers() {
-				g.keepLostProxyMember(lostProxyMember{Puller: p, proxyTopics: report.GetTopics(), expiresAt: now + lingerTime})
+				g.keepLostProxyMember(lostProxyMember{Puller: p, topicsAtProxy: report.GetTopics(), expiresAt: now + lingerTime})
 			}
 			ps.memberQuotaUsed -= quotaWeightOfReport(report)
 			delete(g.proxyReports, r)
@@ -165,7 +165,7 @@ func (ps *Registry) forwardClientNote(from *proxyStream, note *configsyncv1.Clie
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	size := int64(len(note.GetContent()))
-	for r := range ps.streams {
+	for r := range ps.proxyStreams {
 		if r != from && r.queuedNoteBytes.Load()+size <= maxNoteBytes {
 			select {
 			case r.clientNotes <- note:

@@ -39,7 +39,7 @@ func (ps *Registry) registerProxy(r *proxyStream, proxy uint64, now int64) {
 
 // isProxyConnected reports whether a proxy has introduced itself, and still has its stream.
 func (ps *Registry) isProxyConnected(proxy uint64) bool {
-	for r := range ps.streams {
+	for r := range ps.proxyStreams {
 		if r.proxyID == proxy {
 			return true
 		}
@@ -71,21 +71,21 @@ func (ps *Registry) inheritRoster(from *proxyStream, roster *configsyncv1.Puller
 		return err
 	}
 	for _, m := range roster.GetMembers() {
-		p, until := m.GetPuller(), now+lingerTime-max(0, limits.Millis(m.GetAbsence()))
+		p, until := m.GetPuller(), now+lingerTime-max(0, limits.CeilMillis(m.GetAbsence()))
 		if until <= now || g.departed[p.GetClientId()].hasUnregistered {
 			continue
 		}
 		if ps.isProxyConnected(p.GetHeartbeats().GetProxy()) {
 			g.recordDeparture(p.GetClientId(), now) // publishViewAndRoster undoes that if the proxy reports the member
 		} else {
-			g.keepLostProxyMember(lostProxyMember{Puller: p, proxyTopics: roster.GetTopics(), expiresAt: until, fromRoster: true})
+			g.keepLostProxyMember(lostProxyMember{Puller: p, topicsAtProxy: roster.GetTopics(), expiresAt: until, fromRoster: true})
 		}
 	}
 	for _, l := range roster.GetLocks() {
 		g.reserveForAbsentOwner(lockKeyOf(l.GetQueue()), l.GetClientId())
 	}
 	if roster.GetServed() {
-		ps.classicGroups.Store(g.name, true)
+		ps.servedGroups.Store(g.name, true)
 	}
 	g.hasInheritedRoster = g.hasInheritedRoster || roster.GetComplete()
 	ps.publishViewAndRoster(g, now)
@@ -94,8 +94,8 @@ func (ps *Registry) inheritRoster(from *proxyStream, roster *configsyncv1.Puller
 
 // publishRoster queues the roster of a group for all proxies.
 func (ps *Registry) publishRoster(g *group) {
-	g.roster, g.lockOwnersChanged = nil, false
-	for r := range ps.streams {
+	g.cachedRoster, g.lockOwnersChanged = nil, false
+	for r := range ps.proxyStreams {
 		r.enqueueRoster(g.name)
 	}
 }
@@ -118,10 +118,10 @@ func (ps *Registry) takePendingRosters(r *proxyStream, now int64) (due []*config
 			due = append(due, &configsyncv1.PullerRoster{Group: name})
 			continue
 		}
-		if g.roster == nil || len(g.lostProxyMembers) > 0 { // The absences have grown since.
-			g.roster = ps.rosterOf(g, now)
+		if g.cachedRoster == nil || len(g.lostProxyMembers) > 0 { // The absences have grown since.
+			g.cachedRoster = ps.rosterOf(g, now)
 		}
-		due = append(due, g.roster)
+		due = append(due, g.cachedRoster)
 	}
 	return due
 }
@@ -147,7 +147,7 @@ func (ps *Registry) rosterOf(g *group, now int64) *configsyncv1.PullerRoster {
 		return m.GetPuller().GetHeartbeats() == nil
 	}))
 	roster.Complete = g.knowsAllMembers && len(roster.GetMembers()) == count
-	topics := g.topics()
+	topics := g.distinctSubscriptions()
 	if roster.Topics = trimToSize(topics); len(roster.GetTopics()) < len(topics) {
 		roster.Topics = append(roster.Topics, &pulledTopic{})
 	}
@@ -166,8 +166,8 @@ func trimToSize[M proto.Message](all []M) []M {
 	return all
 }
 
-// topics returns the different subscriptions of a group's consumers.
-func (g *group) topics() []*pulledTopic {
+// distinctSubscriptions returns the different subscriptions of a group's consumers.
+func (g *group) distinctSubscriptions() []*pulledTopic {
 	type key struct {
 		topic, expression string
 		sql               bool
@@ -192,7 +192,7 @@ func (g *group) pulledTopicsByProxy() (lists [][]*pulledTopic) {
 		add(report.GetTopics())
 	}
 	for _, l := range g.lostProxyMembers {
-		add(l.proxyTopics)
+		add(l.topicsAtProxy)
 	}
 	return lists
 }

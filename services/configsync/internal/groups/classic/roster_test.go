@@ -205,7 +205,7 @@ func TestTwoProcessesWithOneClientID(t *testing.T) {
 		t.Error("both have the queue, or none")
 	}
 	var described configsyncv1.DescribeGroupResponse
-	r.Describe("G", &described)
+	r.DescribeConsumers("G", &described)
 	if described.GetMemberCount() != 2 {
 		t.Errorf("members: %v", described.GetMembers())
 	}

@@ -52,9 +52,9 @@ var errNoUnsubscription = errdefs.New(errdefs.Unavailable, "GROUP_WAITS_FOR_MAST
 type actingMaster struct {
 	*session
 	stop func() // ends the session
-	// liteExpiriesAtStart is how many expiries both the table and the log had at the start. An offset in a lite topic
+	// initialExpiryCount is how many expiries both the table and the log had at the start. An offset in a lite topic
 	// may be of an earlier incarnation once the table has more.
-	liteExpiriesAtStart int64
+	initialExpiryCount int64
 	// hasLed and slaveSince are the Coordinator's values at the start.
 	hasLed     bool
 	slaveSince time.Time
@@ -102,8 +102,8 @@ func (c *Coordinator) savedOffsetsFitLog(role storageclient.Role) bool {
 	return epochs.HistoryEndingWith(c.opts.EpochHistories(), saved) != nil
 }
 
-// epochMismatch says since when a slave has a log of an epoch, and offsets of another one.
-type epochMismatch struct {
+// offsetEpochMismatch says since when a slave has a log of an epoch, and offsets of another one.
+type offsetEpochMismatch struct {
 	epoch int64
 	since time.Time
 }
@@ -113,7 +113,7 @@ func (c *Coordinator) epochMismatchAge(epoch int64) time.Duration {
 	if known := c.epochMismatch.Load(); known != nil && known.epoch == epoch {
 		return time.Since(known.since)
 	}
-	c.epochMismatch.Store(&epochMismatch{epoch, time.Now()})
+	c.epochMismatch.Store(&offsetEpochMismatch{epoch, time.Now()})
 	return 0
 }
 
@@ -141,7 +141,7 @@ func (c *Coordinator) actAsMaster(ctx context.Context) error {
 	}
 	c.opts.Log.Warn("serves consumers in place of a master; ordered queues, retries and delayed messages wait for one")
 	defer c.opts.Log.Info("no longer serves consumers in place of a master")
-	children.Go(func() { am.watchQueues(ctx) })
+	children.Go(func() { am.watchQueueBounds(ctx) })
 	if err := am.sweep(ctx); err != nil {
 		return err
 	}
@@ -157,12 +157,12 @@ func (am *actingMaster) takeOver(ctx context.Context) error {
 	if am.epochHistory.Last().Epoch != am.epoch {
 		return errStartingOrStopping
 	}
-	if applied := am.appliedLiteExpiries(); applied > 0 {
+	if applied := am.appliedExpiryCount(); applied > 0 {
 		records, err := am.opts.Storage.ListBounds(ctx, liteexpiry.Topic, 0)
 		if err != nil {
 			return err
 		}
-		am.liteExpiriesAtStart = min(applied, records.Max(liteexpiry.Topic, 0))
+		am.initialExpiryCount = min(applied, records.Max(liteexpiry.Topic, 0))
 	}
 	found := foundSnapshots{newest: am.saver.file.Latest()}
 	if saved := am.opts.Tables.Snapshot(entry.ConsumerOffsets); saved.Version().State != am.epoch {
@@ -171,7 +171,7 @@ func (am *actingMaster) takeOver(ctx context.Context) error {
 			return err
 		}
 	}
-	return am.restore(ctx, role, found)
+	return am.startFromSnapshots(ctx, role, found)
 }
 
 // capOffsetsToSharedLog makes the session use cappedOffsetTables.
@@ -211,25 +211,25 @@ func (am *actingMaster) lacksLogUpTo(end int64) bool {
 
 // commit always saves the offsets, and leaves the version of their table as it is.
 func (am *actingMaster) commit(ctx context.Context, cs []table.Commit, _ bool) error {
-	return am.opts.Tables.CommitAsActingMaster(ctx, am.epoch, am.liteExpiriesAtStart, cs)
+	return am.opts.Tables.CommitAsActingMaster(ctx, am.epoch, am.initialExpiryCount, cs)
 }
 
 // stampSnapshot keeps the version, so that a later snapshot of the master counts for more than any of this slave.
 func (am *actingMaster) stampSnapshot(next, previous *snapshot.Snapshot) {
 	next.Version, next.TakenAt = previous.Version, max(previous.SettlementStamp()+1, time.Now().UnixMilli())
 	// After a crash, the master may have answered more than this slave learns.
-	next.IsFinal = am.saver.closed.Load() && !am.takeover.afterCrash
+	next.IsFinal = am.saver.finalBegun.Load() && !am.takeover.afterCrash
 }
 
 // adjustGroupStart allows for what the slave has missed. The master may have started the group after the last snapshot
 // that this slave has got, so the group gets all that was stored since then.
 func (am *actingMaster) adjustGroupStart(ctx context.Context, group, topic string, from groupStart) (groupStart, error) {
-	if from.position == 0 && from.offsets == nil && !am.knowsGroup(group) {
+	if from.position == 0 && from.classicOffsets == nil && !am.knowsGroup(group) {
 		if err := am.admitUnknownGroup(ctx, group, topic); err != nil {
 			return from, err
 		}
 	}
-	return from.notAfter(am.earliestUnseenStartTime(group, topic)), nil
+	return from.noLaterThan(am.earliestUnseenStartTime(group, topic)), nil
 }
 
 // earliestUnseenStartTime returns the time since which a group may have started without this node's knowledge.
@@ -297,13 +297,13 @@ func (am *actingMaster) lastResetRecord(_ context.Context, q groupQueue, resets 
 	return am.resetRecord(q, resets)
 }
 
-// actingMasterEnds says how much this slave has of a queue and of the log.
-func (am *actingMaster) actingMasterEnds(ctx context.Context, q groupQueue) (*position.ActingMaster, error) {
+// endsIfActingMaster says how much this slave has of a queue and of the log.
+func (am *actingMaster) endsIfActingMaster(ctx context.Context, q groupQueue) (*position.ActingMaster, error) {
 	if err := am.awaitQueueEnds(ctx); err != nil {
 		return nil, err
 	}
 	am.mu.RLock()
-	end := am.queueEnds.Max(q.topic, q.id)
+	end := am.queueBounds.Max(q.topic, q.id)
 	am.mu.RUnlock()
 	role := am.opts.StorageRole()
 	return &position.ActingMaster{

@@ -20,14 +20,14 @@ import (
 type cappedOffsetTables struct {
 	Tables
 	savedEpoch     int64
-	commonQueueEnd table.OffsetLimit
+	endInSharedLog table.OffsetLimit
 
 	commitMu sync.Mutex
 	offsets  atomic.Pointer[table.Table]
 }
 
 func newCappedTables(all Tables, saved *table.Table, sharedEnd table.OffsetLimit) *cappedOffsetTables {
-	t := &cappedOffsetTables{Tables: all, savedEpoch: saved.Version().State, commonQueueEnd: sharedEnd}
+	t := &cappedOffsetTables{Tables: all, savedEpoch: saved.Version().State, endInSharedLog: sharedEnd}
 	t.offsets.Store(saved.WithOffsetsCapped(sharedEnd))
 	return t
 }
@@ -78,7 +78,7 @@ func (t *cappedOffsetTables) firstCommitsToSave(cs []table.Commit) (starts []tab
 	for _, c := range cs {
 		at, exists := saved.Offset(c.Topic, c.Group, c.Queue)
 		if (!exists || at.Offset == entry.NoOffset) && !table.IsLiteTopic(c.Topic) {
-			c.Offset = min(c.Offset, t.commonQueueEnd(c.Topic, c.Queue))
+			c.Offset = min(c.Offset, t.endInSharedLog(c.Topic, c.Queue))
 			starts = append(starts, c)
 		}
 	}

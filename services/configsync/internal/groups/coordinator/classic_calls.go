@@ -21,7 +21,7 @@ func (c *Coordinator) RelayPullers(stream configsyncv1.CoordinatorService_RelayP
 	}
 	return s.classic.ServeProxyStream(stream, &classic.CoordinatorSession{
 		Identity: s.identity, Now: s.now, OnReadProgress: s.applyReadProgress, Done: s.done,
-		ErrDone: errStartingOrStopping,
+		ErrWhenDone: errStartingOrStopping,
 	})
 }
 
@@ -44,5 +44,5 @@ func (c *Coordinator) LockQueues(
 	}
 	held, err := s.classic.LockQueues(req, s.now())
 	s.classic.UpdateStallTimers(req.GetGroup(), held, s.opts.Tables.Snapshot(entry.ConsumerOffsets), s.now())
-	return &configsyncv1.LockQueuesResponse{Held: held}, cmp.Or(err, s.saver.checkOpen())
+	return &configsyncv1.LockQueuesResponse{Held: held}, cmp.Or(err, s.saver.checkNotFinal())
 }

@@ -90,11 +90,11 @@ type Options struct {
 	EpochHistories      func() []epochs.History // the histories of the offsets' epochs
 	Peers               []string                // the addresses of the other nodes
 	OtherSitePeers      []string                // the nodes of the other site
-	MasterAddr          func() string           // the master whose offsets this node has, or ""
+	SyncedMasterAddr    func() string           // the master whose offsets this node has, or ""
 	MasterLastSeen      func() time.Time        // when a master last responded to it; zero: none has
 	SilentPeers         func() []string         // the peers that did not respond when this node began to lead
 	Dial                func(addr string) (*grpc.ClientConn, error)
-	ReadableTimeout     time.Duration // longest wait for the last messages of the log to become readable
+	LogReadableWait     time.Duration // longest wait for the last messages of the log to become readable
 	Log                 *slog.Logger
 	Meter               metric.Meter
 	Tracer              tabletrace.Tracer
@@ -121,16 +121,16 @@ type Coordinator struct {
 	eventCounts  [eventKinds]atomic.Int64
 	// savedSnapshotVersion is the last snapshot that this node has saved as a follower, or nil.
 	savedSnapshotVersion atomic.Pointer[snapshotVersion]
-	// oldReleaseFetchedAt is when a peer that knows no internal offsets last fetched a snapshot, in milliseconds since
+	// oldPeerFetchedAt is when a peer that knows no internal offsets last fetched a snapshot, in milliseconds since
 	// 1970.
-	oldReleaseFetchedAt atomic.Int64
+	oldPeerFetchedAt atomic.Int64
 
 	// liteExpiryLock is held exclusively while expiries are applied, and shared by each caller of WithExpiriesPaused.
 	// It is taken before the role is entered, and before a group is locked.
 	liteExpiryLock *semaphore.Weighted
 
 	slaveSince        atomic.Pointer[time.Time] // nil while the node leads
-	epochMismatch     atomic.Pointer[epochMismatch]
+	epochMismatch     atomic.Pointer[offsetEpochMismatch]
 	hasLed            atomic.Bool  // the node has led since the start of the process
 	actAsMasterWakeup syncx.Wakeup // a consumer wants the node to act as master
 }

@@ -73,7 +73,7 @@ func (s *session) deadLetterQueues(
 	if len(all) == 0 {
 		return nil, nil
 	}
-	return all, s.resendLog.FillResendStatus(ctx, only, all)
+	return all, s.resendJournal.FillResendStatus(ctx, only, all)
 }
 
 func (s *session) groupsWithDeadLetters(only string) (groups []string) {

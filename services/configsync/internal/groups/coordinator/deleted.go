@@ -28,7 +28,7 @@ func (c *Coordinator) MayBeReading(name, stored string) (reads bool) {
 	s.withGroup(name, func(g *group) {
 		for source := range receipt.Sources {
 			topic, fits := strings.CutPrefix(stored, source.Topic(name, ""))
-			if sub := g.topics[topic]; fits && sub != nil && (sub.waiters.Len() > 0 || s.now()-sub.usedAt < readerTimeout) {
+			if sub := g.subs[topic]; fits && sub != nil && (sub.waiters.Len() > 0 || s.now()-sub.usedAt < readerTimeout) {
 				reads = true
 			}
 		}
@@ -45,17 +45,17 @@ func (c *Coordinator) OnOffsetsRemoved(resets []table.Reset) {
 	}
 	for _, r := range resets {
 		s.withGroup(r.Group, func(g *group) {
-			if sub := g.topics[r.Topic]; sub != nil && sub.waiters.Len() == 0 {
+			if sub := g.subs[r.Topic]; sub != nil && sub.waiters.Len() == 0 {
 				sub.drop()
 			}
 		})
-		s.meta.Forget(groupmeta.Queue{Group: r.Group, Topic: r.Topic, ID: r.Queue})
+		s.groupMeta.ForgetQueue(groupmeta.Queue{Group: r.Group, Topic: r.Topic, ID: r.Queue})
 	}
 	s.saver.markDirty()
 }
 
-// isExpired reports whether a subscription whose offsets are all committed is to be dropped.
-func (in *waitQueue) isExpired(now int64, open int) bool {
+// isIdleTooLong reports whether a subscription whose offsets are all committed is to be dropped.
+func (in *waitQueue) isIdleTooLong(now int64, open int) bool {
 	idle, g := now-in.usedAt, in.group
 	if idle > idleTimeout && open == 0 || idle > abandonTimeout {
 		return true

@@ -18,11 +18,11 @@ const readableWait = time.Second
 // connected is checked again before it reads in a new epoch, and that renews its delivered range.
 func (s *session) markInheritedRangesLost(ctx context.Context, from *snapshot.Snapshot) error {
 	// An acting master cannot know who still reads at the real master.
-	if s.meta.Delivered.Len() == 0 || !s.owner.isSoleCoordinator() {
+	if s.groupMeta.Delivered.Len() == 0 || !s.owner.isSoleCoordinator() {
 		return nil
 	}
 	if s.hasMissedGeneration(from) { // The other site's log may have parted from this one before its end.
-		s.meta.Delivered.FinalizeAll()
+		s.groupMeta.Delivered.FinalizeAll()
 		return nil
 	}
 	logEnd := s.epochHistory.Last().Start
@@ -33,13 +33,13 @@ func (s *session) markInheritedRangesLost(ctx context.Context, from *snapshot.Sn
 		}
 		logEnd = max(log.WrittenOffset, log.ReadableOffset)
 	}
-	s.meta.Delivered.MarkInheritedLost(logEnd)
+	s.groupMeta.Delivered.MarkInheritedLost(logEnd)
 	return nil
 }
 
-// queueEndAt returns the end that a queue had at an offset of the log. A new master shows the last messages before its
+// queueEndAtLogOffset returns the end that a queue had at an offset of the log. A new master shows the last messages before its
 // epoch only after a moment, so an end below the offset that a classic consumer wants is asked for again.
-func (s *session) queueEndAt(ctx context.Context, q groupQueue, logEnd, wanted int64) (int64, error) {
+func (s *session) queueEndAtLogOffset(ctx context.Context, q groupQueue, logEnd, wanted int64) (int64, error) {
 	if logEnd <= 0 { // To List, 0 means the complete log.
 		return 0, nil
 	}
@@ -57,7 +57,7 @@ func (s *session) queueEndAt(ctx context.Context, q groupQueue, logEnd, wanted i
 func (s *session) sweepDeliveredRanges() {
 	role := s.opts.StorageRole()
 	if s.owner.isSoleCoordinator() &&
-		s.meta.Delivered.MarkDisconnectedLost(s.classic.ConnectedProxies(), role.ReadableOffset) {
+		s.groupMeta.Delivered.MarkDisconnectedLost(s.classic.ConnectedProxies(), role.ReadableOffset) {
 		s.saver.markDirty()
 	}
 }
@@ -65,7 +65,7 @@ func (s *session) sweepDeliveredRanges() {
 func (s *session) updateDeliveredRange(
 	q groupQueue, broadcaster string, next func(position.DeliveredRange) position.DeliveredRange,
 ) {
-	if s.meta.Delivered.Update(q.key(), broadcaster, next) {
+	if s.groupMeta.Delivered.Update(q.key(), broadcaster, next) {
 		s.saver.markDirty()
 	}
 }
@@ -89,7 +89,7 @@ func (s *session) applyReadProgress(report *configsyncv1.PullerProgress) {
 func (s *session) recordDeliveredRange(
 	q groupQueue, now position.Situation, report position.Report, verdict position.Verdict,
 ) {
-	if now.RevealsOtherLog(report) && s.meta.Delivered.RecordUnknownLog(q.group) {
+	if now.RevealsOtherLog(report) && s.groupMeta.Delivered.RecordUnknownLogReader(q.group) {
 		s.opts.Log.Info(
 			"a consumer brings an offset that this log has not given it, and goes back to its group's offset",
 			slog.String("group", q.group), slog.String("topic", q.topic), slog.Int64("offset", report.NextOffset))

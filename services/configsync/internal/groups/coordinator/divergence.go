@@ -60,7 +60,7 @@ func (s *session) recordDivergences(all []*snapshot.Snapshot) {
 func (s *session) mergeBroadcasterRewinds(all []*snapshot.Snapshot, log epochs.History) {
 	for _, other := range all {
 		if other.Data != nil && other.Epochs.Last() != log.Last() {
-			s.meta.Broadcasters.MergeRewinds(&s.decodeSnapshot(other).Meta.Broadcasters)
+			s.groupMeta.Broadcasters.MergeRewinds(&s.decodeSnapshot(other).Meta.Broadcasters)
 			s.saver.markDirty()
 		}
 	}
@@ -75,7 +75,7 @@ func (s *session) otherLogSuspicion(group string) position.OtherLogEvidence {
 	switch t := &s.truncations; {
 	case isRecent(t.last.Time), byHand && t.beganWithTruncation && (silent || isRecent(t.peerReturnedAt.Load())):
 		return position.DeposedLog
-	case s.meta.Delivered.HasReadUnknownLog(group), byHand && silent && isRecent(s.startedAt.UnixMilli()):
+	case s.groupMeta.Delivered.HasUnknownLogReader(group), byHand && silent && isRecent(s.startedAt.UnixMilli()):
 		return position.SuspectedLog
 	}
 	return position.NoOtherLog
@@ -103,9 +103,9 @@ func (ld *leader) findDivergentMaster(ctx context.Context, end context.CancelFun
 	})
 }
 
-// admitFollower keeps a divergent master from replacing its snapshot before the leader has seen it. The wait is
+// awaitDivergenceCheck keeps a divergent master from replacing its snapshot before the leader has seen it. The wait is
 // bounded, as the caller may be a node that the leader does not reach, or another peer may stay silent.
-func (c *Coordinator) admitFollower(ctx context.Context, req *configsyncv1.FetchSnapshotRequest) error {
+func (c *Coordinator) awaitDivergenceCheck(ctx context.Context, req *configsyncv1.FetchSnapshotRequest) error {
 	ld, leads := c.currentSessionOwner().(*leader)
 	if !leads {
 		if _, _, err := c.opts.Role.LeadingEpoch(); err == nil {

@@ -32,10 +32,10 @@ const (
 	exclusiveWeight = math.MaxInt64
 )
 
-// expireLite runs the rounds of the expiry while the node leads.
-func (ld *leader) expireLite(ctx context.Context) {
+// runLiteExpiry runs the rounds of the expiry while the node leads.
+func (ld *leader) runLiteExpiry(ctx context.Context) {
 	e, failing := ld.opts.LiteExpirer, false
-	for round := 0; e != nil && backoff.Sleep(ctx, e.Interval()); round++ {
+	for round := 0; e != nil && backoff.Sleep(ctx, e.RoundInterval()); round++ {
 		err := ld.expiryRoundLock.Do(ctx, func() error { return e.RunRound(ctx, ld, round%orphanScanEvery == 0) })
 		if err != nil && !failing && ctx.Err() == nil {
 			ld.opts.Log.Warn("lite topics have not expired, the next round tries again", slog.Any("error", err))
@@ -112,8 +112,8 @@ func (ld *leader) LiteParents() []string {
 	return slices.Sorted(maps.Keys(ld.lite.parents))
 }
 
-// DescribeLite implements expiry.Coordinator.
-func (ld *leader) DescribeLite(parent, name string) (end int64, subscribers []string) {
+// LiteEndAndGroups implements expiry.Coordinator.
+func (ld *leader) LiteEndAndGroups(parent, name string) (end int64, subscribers []string) {
 	return ld.lite.bounds(parent, name).Max, ld.liteSubscriberGroups(parent, name)
 }
 
@@ -138,7 +138,7 @@ type deferredLiteBounds struct {
 // deferredBoundsUpdate has the bounds that lite topics had after a number of expiries.
 type deferredBoundsUpdate struct {
 	expiryCount int64
-	ends        storageclient.BoundsByTopic
+	bounds      storageclient.BoundsByTopic
 }
 
 // deferLiteUpdates takes the lite topics out of a storage's update if an expiry must be applied first.
@@ -147,7 +147,7 @@ func (ld *leader) deferLiteUpdates(ends storageclient.BoundsByTopic) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.isApplying && len(h.updates) == 0 &&
-		(count == 0 || ld.opts.LiteExpirer == nil || count <= ld.appliedLiteExpiries()) {
+		(count == 0 || ld.opts.LiteExpirer == nil || count <= ld.appliedExpiryCount()) {
 		ld.liteExpiryCount.Advance(count)
 		return
 	}
@@ -156,7 +156,7 @@ func (ld *leader) deferLiteUpdates(ends storageclient.BoundsByTopic) {
 	}
 	for topic, queues := range ends {
 		if _, _, isLite := lite.SplitQueueName(topic); isLite {
-			h.updates[len(h.updates)-1].ends[topic] = queues
+			h.updates[len(h.updates)-1].bounds[topic] = queues
 			delete(ends, topic)
 		}
 	}
@@ -176,8 +176,8 @@ func (h *deferredLiteBounds) next() (update deferredBoundsUpdate, ok bool) {
 	return update, h.isApplying
 }
 
-// followExpiries applies the expiries that the watch reports, and passes on what has waited for them.
-func (ld *leader) followExpiries(ctx context.Context) {
+// runExpiryApplier applies the expiries that the watch reports, and passes on what has waited for them.
+func (ld *leader) runExpiryApplier(ctx context.Context) {
 	for {
 		select {
 		case <-ld.deferredLite.wakeup:
@@ -188,7 +188,7 @@ func (ld *leader) followExpiries(ctx context.Context) {
 			if !ld.applyExpiries(ctx, update.expiryCount) {
 				return
 			}
-			ld.updateLiteBounds(update.ends)
+			ld.updateLiteBounds(update.bounds)
 			ld.liteExpiryCount.Advance(update.expiryCount)
 		}
 	}
@@ -198,7 +198,7 @@ func (ld *leader) followExpiries(ctx context.Context) {
 func (ld *leader) applyExpiries(ctx context.Context, count int64) bool {
 	applyExpiry := func(queues []string, remove func() error) error {
 		return ld.saver.commitLock.Do(ctx, func() error {
-			ld.forgetLite(queues...)
+			ld.forgetLiteTopics(queues...)
 			return ld.whileLeading(remove)
 		})
 	}
@@ -222,12 +222,12 @@ func isOfLiteTopic(x snapshot.Subscription) bool {
 }
 
 // dropExpiredLite takes out what a snapshot has of lite topics that have expired since a leader took it, at a time in
-// ms since 1970. An expiry that the table has not applied yet is left to followExpiries.
+// ms since 1970. An expiry that the table has not applied yet is left to runExpiryApplier.
 func (s *session) dropExpiredLite(ctx context.Context, st *snapshot.State, taken int64) error {
 	if s.opts.LiteExpirer == nil || !slices.ContainsFunc(st.Subscriptions, isOfLiteTopic) {
 		return nil
 	}
-	if s.appliedLiteExpiries() == 0 { // followExpiries cannot name the lite topics of records that retention has removed
+	if s.appliedExpiryCount() == 0 { // runExpiryApplier cannot name the lite topics of records that retention has removed
 		records, err := s.opts.Storage.ListBounds(ctx, liteexpiry.Topic, 0)
 		if err != nil || records[liteexpiry.Topic][0].Min == 0 {
 			return err
@@ -236,14 +236,14 @@ func (s *session) dropExpiredLite(ctx context.Context, st *snapshot.State, taken
 	lives, err := s.opts.LiteExpirer.Storage.LiteQueues(ctx)
 	st.Subscriptions = slices.DeleteFunc(st.Subscriptions, func(x snapshot.Subscription) bool {
 		life := lives[x.Topic]
-		beyond := func(q snapshot.Queue) bool { return q.Next() > life.GetMaxQueueOffset() }
+		beyond := func(q snapshot.Queue) bool { return q.NextNew() > life.GetMaxQueueOffset() }
 		return isOfLiteTopic(x) &&
 			(life == nil || life.GetCreatedTimestamp() > taken || slices.ContainsFunc(x.Queues, beyond))
 	})
 	return err
 }
 
-func (s *session) appliedLiteExpiries() int64 {
+func (s *session) appliedExpiryCount() int64 {
 	return s.opts.Tables.Snapshot(entry.ConsumerOffsets).LiteExpiryCount()
 }
 

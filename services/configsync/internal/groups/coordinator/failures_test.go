@@ -136,7 +136,7 @@ func TestACrashingMessageAloneBecomesADeadLetter(t *testing.T) {
 		r.setGroup(func(g *entry.GroupConfig) { g.RetryMax = 1 })
 		r.put("T", 0, 8)
 		crashes := 0
-		for r.describe().GetQueues() == nil || r.c.session.Load().usage.unfinished.Load() > 0 {
+		for r.describe().GetQueues() == nil || r.c.session.Load().usage.openMessages.Load() > 0 {
 			// The member takes what it gets, and works on all of it side by side. Offset 3 is the quickest.
 			var held []message
 			req := push(strings.Repeat("m", crashes+1))
@@ -307,7 +307,7 @@ func TestNoReportIsTakenAfterTheLastSnapshot(t *testing.T) {
 		s := r.c.session.Load()
 		r.stop()
 		w, err := s.leaseOrWait(r.t.Context(), &request{Group: "G", Topic: "T"})
-		r.check(err == nil && w.leasedRuns == nil && errors.Is(s.saver.checkOpen(), errStartingOrStopping),
+		r.check(err == nil && w.leasedRuns == nil && errors.Is(s.saver.checkNotFinal(), errStartingOrStopping),
 			"%v, %v", w, err)
 	})
 }

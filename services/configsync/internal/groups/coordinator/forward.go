@@ -35,8 +35,8 @@ type retryCopy struct {
 // message is lag in one of the two topics at any time; after a crash it can be in both.
 func (ld *leader) forwardStranded(ctx context.Context, l strandedRetries) (err error) {
 	// A backlog in a retry topic goes on in the next round, so that other groups need not wait for it.
-	for began := time.Now(); err == nil && len(l.spans) > 0 && (l.inOriginTopic || time.Since(began) < saveInterval); {
-		if ld.saver.closed.Load() {
+	for began := time.Now(); err == nil && len(l.ranges) > 0 && (l.inOriginTopic || time.Since(began) < saveInterval); {
+		if ld.saver.finalBegun.Load() {
 			return errStartingOrStopping
 		}
 		err = ld.forwardBatch(ctx, &l)
@@ -52,8 +52,8 @@ func (ld *leader) forwardBatch(ctx context.Context, l *strandedRetries) error {
 		return err
 	}
 	at := l.finalCommit
-	if len(l.spans) > 0 {
-		at.Offset = l.spans[0].From
+	if len(l.ranges) > 0 {
+		at.Offset = l.ranges[0].From
 	}
 	stored, err := ld.putRetryCopies(ctx, at.Group, copies)
 	if stored < len(copies) {
@@ -64,8 +64,8 @@ func (ld *leader) forwardBatch(ctx context.Context, l *strandedRetries) error {
 
 // readRetryCopies takes the next messages out of the stranded retries, and returns their copies.
 func (ld *leader) readRetryCopies(ctx context.Context, l *strandedRetries) (copies []retryCopy, _ error) {
-	for count, bytes := 0, 0; len(l.spans) > 0 && count < maxCopies && bytes < maxCopyBytes; {
-		span := &l.spans[0]
+	for count, bytes := 0, 0; len(l.ranges) > 0 && count < maxCopies && bytes < maxCopyBytes; {
+		span := &l.ranges[0]
 		resp, err := ld.opts.Storage.Get(ctx, &storagev1.GetRequest{
 			Topic: l.finalCommit.Topic, QueueId: l.finalCommit.Queue, QueueOffset: span.From, MaxBytes: maxCopyBytes,
 			MaxMessages: int32(min(span.To-span.From, int64(maxCopies-count))),
@@ -91,7 +91,7 @@ func (ld *leader) readRetryCopies(ctx context.Context, l *strandedRetries) (copi
 			}
 		}
 		if span.From = resp.GetNextQueueOffset(); span.From >= span.To {
-			l.spans = l.spans[1:]
+			l.ranges = l.ranges[1:]
 		}
 	}
 	return copies, nil
@@ -122,7 +122,7 @@ func (ld *leader) putRetryCopies(ctx context.Context, group string, copies []ret
 		}
 	}
 	if err == nil {
-		err = ld.put(ctx, copies[0].Message, acks)
+		err = ld.putMessage(ctx, copies[0].Message, acks)
 	}
 	if err != nil {
 		return 0, err
@@ -130,7 +130,7 @@ func (ld *leader) putRetryCopies(ctx context.Context, group string, copies []ret
 	errs := make([]error, len(copies))
 	var puts sync.WaitGroup
 	for i := 1; i < len(copies); i++ {
-		puts.Go(func() { errs[i] = ld.put(ctx, copies[i].Message, acks) })
+		puts.Go(func() { errs[i] = ld.putMessage(ctx, copies[i].Message, acks) })
 	}
 	puts.Wait()
 	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
@@ -153,8 +153,8 @@ func (ld *leader) prepareTargetTopic(ctx context.Context, group, topic string) e
 	return ld.commit(ctx, []table.Commit{{Topic: topic, Group: group, Offset: first}}, true)
 }
 
-// put stores a message. It retries until the storage knows a topic or a queue that was just created.
-func (ld *leader) put(ctx context.Context, m *storagev1.Message, acks int32) error {
+// putMessage stores a message. It retries until the storage knows a topic or a queue that was just created.
+func (ld *leader) putMessage(ctx context.Context, m *storagev1.Message, acks int32) error {
 	for pause := newBackoff(); ; {
 		err := ld.opts.Storage.Put(ctx, m, acks)
 		e := errdefs.As(err)

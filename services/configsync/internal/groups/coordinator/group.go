@@ -29,15 +29,15 @@ type group struct {
 	startOffsetLock      syncx.Lock // serializes the choice of start offsets, and the forwarding of retries
 	awaitedMissingTopics []string   // the last topics that it asked for before they existed; startOffsetLock guards it
 
-	mu               sync.Mutex // guards the following, with all members and subscriptions
-	members          map[string]*member
-	topics           map[string]*subscription
-	peakTopicCount   int        // the highest len(topics), for lite.ShrinkMap
-	lite             *liteGroup // nil: no member reads lite topics
-	droppedTopics    []string   // the topics whose subscriptions were dropped since the last snapshot
-	usedAt           int64
-	selfCommitsUntil int64 // until then, the group has a consumer that commits offsets itself
-	isDropped        bool
+	mu                    sync.Mutex // guards the following, with all members and subscriptions
+	members               map[string]*member
+	subs                  map[string]*subscription
+	peakSubCount          int        // the highest len(topics), for lite.ShrinkMap
+	lite                  *liteGroup // nil: no member reads lite topics
+	droppedTopics         []string   // the topics whose subscriptions were dropped since the last snapshot
+	usedAt                int64
+	hasSelfCommitterUntil int64 // until then, the group has a consumer that commits offsets itself
+	isDropped             bool
 	// Deliveries after the first, and messages that filters have dropped, since the session knows the group.
 	redeliveryCount, filteredCount int64
 }
@@ -54,7 +54,7 @@ type member struct {
 func (s *session) ensureGroup(name string) *group {
 	if s.groups[name] == nil {
 		s.groups[name] = &group{
-			session: s, name: name, startOffsetLock: syncx.NewLock(), topics: map[string]*subscription{}, usedAt: s.now(),
+			session: s, name: name, startOffsetLock: syncx.NewLock(), subs: map[string]*subscription{}, usedAt: s.now(),
 		}
 	}
 	return s.groups[name]
@@ -86,7 +86,7 @@ func (g *group) removeMember(m *member) {
 }
 
 func (g *group) hasMembersAndSelfCommitters(now int64) bool {
-	return now < g.selfCommitsUntil && len(g.members) > 0
+	return now < g.hasSelfCommitterUntil && len(g.members) > 0
 }
 
 // hasSharingMembers reports whether a group has members that share messages.
@@ -104,15 +104,15 @@ func (g *group) sweep(now int64, out *sweepResult) {
 	if g.lite != nil {
 		g.lite.sweep(now)
 	}
-	g.topics = lite.ShrinkMap(g.topics, &g.peakTopicCount)
-	now = g.sweepTopics(now, out)
+	g.subs = lite.ShrinkMap(g.subs, &g.peakSubCount)
+	now = g.sweepSubscriptions(now, out)
 	if out.takesSnapshot {
 		g.addToSnapshot(now, out)
 	}
 	if g.hasMembersAndSelfCommitters(now) {
 		out.mixedGroups = append(out.mixedGroups, g.name)
 	}
-	unused := len(g.members)+len(g.topics)+len(g.droppedTopics) == 0 && g.lite == nil && !g.startOffsetLock.IsHeld()
+	unused := len(g.members)+len(g.subs)+len(g.droppedTopics) == 0 && g.lite == nil && !g.startOffsetLock.IsHeld()
 	if g.isDropped = unused && now-g.usedAt > memberTimeout; g.isDropped {
 		g.session.mu.Lock()
 		defer g.session.mu.Unlock()
@@ -123,11 +123,11 @@ func (g *group) sweep(now int64, out *sweepResult) {
 // sweptAtOnce is how many subscriptions a sweep visits before it lets the calls of the group in.
 const sweptAtOnce = 128
 
-// sweepTopics sweeps the subscriptions, and returns the time after that. It releases the group's lock in between, as
+// sweepSubscriptions sweeps the subscriptions, and returns the time after that. It releases the group's lock in between, as
 // a lite group may have thousands of them.
-func (g *group) sweepTopics(now int64, out *sweepResult) int64 {
+func (g *group) sweepSubscriptions(now int64, out *sweepResult) int64 {
 	count := 0
-	for _, sub := range g.topics {
+	for _, sub := range g.subs {
 		sub.sweep(now, out)
 		if count++; count%sweptAtOnce == 0 {
 			g.mu.Unlock()
@@ -143,11 +143,11 @@ func (g *group) sweepTopics(now int64, out *sweepResult) int64 {
 func (g *group) addToSnapshot(now int64, out *sweepResult) {
 	if !out.isFullSnapshot {
 		for _, topic := range g.droppedTopics {
-			out.subscriptionBytes = snapshot.AppendSubscriptionEnd(out.subscriptionBytes, g.name, topic)
+			out.subscriptionBytes = snapshot.AppendSubscriptionDrop(out.subscriptionBytes, g.name, topic)
 		}
 	}
 	g.droppedTopics = nil
-	for _, sub := range g.topics {
+	for _, sub := range g.subs {
 		sub.addToSnapshot(now, out)
 	}
 	if g.lite != nil {
@@ -165,7 +165,7 @@ func (c *Coordinator) ObserveSelfCommit(name string) {
 	s.selfCommitters.record(name, now)
 	s.withGroup(name, func(g *group) {
 		was := g.hasMembersAndSelfCommitters(now)
-		g.selfCommitsUntil = now + memberTimeout
+		g.hasSelfCommitterUntil = now + memberTimeout
 		if !was && g.hasMembersAndSelfCommitters(now) {
 			c.opts.Log.Warn("a group has sharing members and consumers that commit offsets; messages repeat, retries are lost",
 				slog.String("group", name))
@@ -184,7 +184,7 @@ func (c *Coordinator) DropIdleSubscriptions(name string) {
 		if g.lite != nil && g.lite.waiters.Len() == 0 {
 			g.lite.close()
 		}
-		for _, sub := range g.topics {
+		for _, sub := range g.subs {
 			if sub.waiters.Len() == 0 {
 				sub.drop()
 			}

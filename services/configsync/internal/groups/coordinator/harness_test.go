@@ -148,7 +148,7 @@ func (r *rig) start() {
 		BrokerName: "b", Role: r, Tables: r.tables, Storage: cmp.Or[Storage](r.storage, r),
 		Log:         slog.New(slog.NewTextHandler(&r.logged, nil)),
 		Deletions:   &deletion.Deleter{Tables: r.tables, Role: r},
-		StorageRole: r.role, MasterAddr: func() string { return r.master },
+		StorageRole: r.role, SyncedMasterAddr: func() string { return r.master },
 		MasterLastSeen: func() time.Time { return r.masterLost },
 		EpochHistories: func() []epochs.History { return []epochs.History{r.followed} },
 		LiteExpirer:    r.expiry, Peers: r.silent, OtherSitePeers: r.standby, SilentPeers: func() []string { return r.silent },
@@ -246,7 +246,7 @@ func (r *rig) LeadingEpoch() (int64, <-chan struct{}, error) {
 }
 func (*rig) LeadCount() *watermark.Mark { return watermark.New(1) }
 func (r *rig) BeginWrite() error {
-	if s := r.c.session.Load(); s == nil || s.saver.closed.Load() { // a stop commits nothing, like a crash
+	if s := r.c.session.Load(); s == nil || s.saver.finalBegun.Load() { // a stop commits nothing, like a crash
 		return errStartingOrStopping
 	}
 	return nil

@@ -44,7 +44,7 @@ func (c *Coordinator) ConfirmCopy(
 // as it has every message that was readable. A master of release 3 does not know holds.
 func (ld *leader) nextMasterHonorsHolds() bool {
 	return !ld.opts.StorageRole().HasFailover &&
-		time.Since(time.UnixMilli(ld.coordinator.oldReleaseFetchedAt.Load())) > 2*fetchTimeout
+		time.Since(time.UnixMilli(ld.coordinator.oldPeerFetchedAt.Load())) > 2*fetchTimeout
 }
 
 // holdOffsetsUnlessReplicated saves holds for a group's offsets in a topic and its retry topics, unless a slave has the

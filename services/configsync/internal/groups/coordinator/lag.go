@@ -34,21 +34,21 @@ func (s *session) resetEpochOf(q groupmeta.Queue) uint32 {
 // lost before its first commit, nothing else shows which of the removed messages the group was meant to get.
 func (s *session) recordFirstRead(ctx context.Context, q groupQueue, at entry.QueueOffset, report position.Report) {
 	if at.Offset != entry.NoOffset || report.Kind != position.Push || report.BroadcasterID != "" ||
-		!s.owner.countsRetentionLosses() || s.meta.Losses.KnowsStartOffset(q.key(), at.Offset != entry.NoOffset) {
+		!s.owner.countsRetentionLosses() || s.groupMeta.Losses.KnowsStartOffset(q.key(), at.Offset != entry.NoOffset) {
 		return
 	}
 	firsts, err := s.startOffsets(ctx, q.topic, earliest)
 	if err != nil { // The consumer reads all the same, and its first commit shows where it began.
 		return
 	}
-	if s.meta.Losses.StartCounting(q.key(), at.ResetEpoch, max(report.FirstUnfinished, firsts[q.id])) {
+	if s.groupMeta.Losses.StartCounting(q.key(), at.ResetEpoch, max(report.FirstUnfinished, firsts[q.id])) {
 		s.saver.markDirty()
 	}
 }
 
 // clearRetentionLosses drops the counts of a group in the queues that a reset has moved.
 func (s *session) clearRetentionLosses(group string, resetEpoch uint32) {
-	if s.meta.Losses.ClearAfterReset(group, resetEpoch, s.resetEpochOf) {
+	if s.groupMeta.Losses.ClearAfterReset(group, resetEpoch, s.resetEpochOf) {
 		s.saver.sweepSoon()
 	}
 }
@@ -56,7 +56,7 @@ func (s *session) clearRetentionLosses(group string, resetEpoch uint32) {
 func (s *session) countRetentionLoss(
 	at groupQueue, resetEpoch uint32, begin int64, unfinished func(from, to int64) int64,
 ) int64 {
-	total, changed := s.meta.Losses.AddRemoved(at.key(), resetEpoch, begin, unfinished)
+	total, changed := s.groupMeta.Losses.AddRemoved(at.key(), resetEpoch, begin, unfinished)
 	if changed { // a slave should have the count before the group's next commit, which hides the loss
 		s.saver.sweepSoon()
 	}
@@ -66,7 +66,7 @@ func (s *session) countRetentionLoss(
 // countRetentionLoss counts the unfinished messages that retention has removed below begin, and returns the total.
 func (sub *subscription) countRetentionLoss(q *queue, begin int64) int64 {
 	sub.applyTables()
-	if q.committed == entry.NoOffset && (q.source != receipt.Original || sub.isLite()) && q.Next() == 0 &&
+	if q.committed == entry.NoOffset && (q.source != receipt.Original || sub.isLite()) && q.NextNew() == 0 &&
 		!sub.group.session.countsAllRemovedAsLost(sub.group.name, sub.topic()) {
 		begin = 0 // a retry topic or a lite topic from before the group's time
 	}
@@ -90,7 +90,7 @@ func (s *session) countsAllRemovedAsLost(name, topic string) bool {
 	for key, offsets := range s.opts.Tables.Snapshot(entry.ConsumerOffsets).GroupOffsets(entry.OffsetKey(topic, "")) {
 		_, other, _ := entry.SplitOffsetKey(key)
 		at, _ := offsets.Get(0)
-		if at.Offset >= first && !s.meta.Losses.KnowsStartOffset(groupmeta.Queue{Group: other, Topic: topic}, false) {
+		if at.Offset >= first && !s.groupMeta.Losses.KnowsStartOffset(groupmeta.Queue{Group: other, Topic: topic}, false) {
 			return false
 		}
 	}
@@ -126,14 +126,14 @@ func (c *Coordinator) LagAndLoss(
 		return lag, removed
 	}
 	q := groupQueue{name, topic, at.Queue}
-	if s.meta.Losses.KnowsStartOffset(q.key(), at.Offset != entry.NoOffset) || s.countsAllRemovedAsLost(name, topic) {
+	if s.groupMeta.Losses.KnowsStartOffset(q.key(), at.Offset != entry.NoOffset) || s.countsAllRemovedAsLost(name, topic) {
 		begin = b.Min
 	}
 	return lag, s.countRetentionLoss(q, at.ResetEpoch, begin, unfinished)
 }
 
-// skipArchiveGap counts as removed the offsets in a gap of the archive that a group has not committed.
-func (s *session) skipArchiveGap(q groupQueue, gap *configsyncv1.PassedGap) error {
+// countGapAsLoss counts as removed the offsets in a gap of the archive that a group has not committed.
+func (s *session) countGapAsLoss(q groupQueue, gap *configsyncv1.PassedGap) error {
 	first, begin, end := gap.GetMinQueueOffset(), gap.GetBegin(), gap.GetEnd()
 	if first < 0 || begin < first || end < begin || end > groupmeta.MaxCounted {
 		return errdefs.Invalid("gap", "%d to %d is no range of a queue that begins at %d", begin, end, first)
@@ -154,7 +154,7 @@ func (s *session) skipArchiveGap(q groupQueue, gap *configsyncv1.PassedGap) erro
 func (g *group) findQueue(stored string, id int32) (*subscription, *queue) {
 	for source := range receipt.Sources {
 		topic, fits := strings.CutPrefix(stored, source.Topic(g.name, ""))
-		if sub := g.topics[topic]; fits && sub != nil {
+		if sub := g.subs[topic]; fits && sub != nil {
 			if i, known := sub.queueIndex(source, id); known {
 				return sub, sub.queues[i]
 			}

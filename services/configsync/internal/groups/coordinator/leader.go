@@ -46,7 +46,7 @@ type leader struct {
 func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{}) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
-	starting := c.traceStart(ctx)
+	starting := c.traceStartup(ctx)
 	var failure loglevel.FailureTracker
 	for pause := newBackoff(); ; {
 		ld := &leader{
@@ -90,14 +90,14 @@ func (ld *leader) takeOver(ctx context.Context) error {
 	for _, s := range found.all {
 		ld.inheritedSnapshotVersions = append(ld.inheritedSnapshotVersions, s.Version)
 	}
-	if err := ld.restore(ctx, role, found); err != nil {
+	if err := ld.startFromSnapshots(ctx, role, found); err != nil {
 		return err
 	}
 	return ld.adoptRestore(ctx, found.newest)
 }
 
-// mergeActingMasters adds what slaves have done in this leader's place while it hung, or while they could not reach it.
-func (ld *leader) mergeActingMasters(ctx context.Context) {
+// mergeActingSnapshots adds what slaves have done in this leader's place while it hung, or while they could not reach it.
+func (ld *leader) mergeActingSnapshots(ctx context.Context) {
 	found := ld.coordinator.gatherSnapshots(ctx)
 	for _, other := range append(found.sameEpoch, found.newest) {
 		if !other.IsFromActingMaster() || other.Epochs.Last() != ld.epochHistory.Last() {
@@ -107,7 +107,7 @@ func (ld *leader) mergeActingMasters(ctx context.Context) {
 		if err != nil {
 			ld.saver.file.WarnUnreadable(err)
 		}
-		ld.meta.StartTimes.Merge(&st.Meta.StartTimes)
+		ld.groupMeta.StartTimes.Merge(&st.Meta.StartTimes)
 		ld.mergeClassicState(st)
 		for _, x := range slices.DeleteFunc(st.Subscriptions, isOfLiteTopic) {
 			ld.mergeSubscription(x)
@@ -118,7 +118,7 @@ func (ld *leader) mergeActingMasters(ctx context.Context) {
 
 func (ld *leader) mergeSubscription(x snapshot.Subscription) {
 	ld.withSubscription(x.Group, x.Topic, ld.hasOffsets(x.Group, x.Topic), func(sub *subscription) {
-		sub.retryLogEnd = max(sub.retryLogEnd, x.LastRetryLogEnd)
+		sub.lastRetryLogEnd = max(sub.lastRetryLogEnd, x.LastRetryLogEnd)
 		for _, other := range x.Queues {
 			sub.ensureQueue(other.Source, other.ID).Merge(ld.now(), other.Queue)
 		}
@@ -134,12 +134,12 @@ func (ld *leader) serve(ctx context.Context, end context.CancelFunc, starting tr
 	defer children.Wait()
 	defer end()
 	children.Go(func() { ld.findDivergentMaster(ctx, end) })
-	children.Go(func() { ld.watchQueues(ctx) })
+	children.Go(func() { ld.watchQueueBounds(ctx) })
 	children.Go(func() { ld.runRetryForwarding(ctx) })
-	children.Go(func() { ld.indexResent(ctx) })
+	children.Go(func() { ld.runResentIndexer(ctx) })
 	children.Go(func() { ld.maintainResetsAndHolds(ctx) })
-	children.Go(func() { ld.expireLite(ctx) })
-	children.Go(func() { ld.followExpiries(ctx) })
+	children.Go(func() { ld.runLiteExpiry(ctx) })
+	children.Go(func() { ld.runExpiryApplier(ctx) })
 	err := ld.sweep(ctx)
 	tracing.End(starting, err)
 	if err != nil {
@@ -184,8 +184,8 @@ func (ld *leader) commit(ctx context.Context, cs []table.Commit, wait bool) erro
 // stampSnapshot takes the time as the version, which keeps versions growing where a restart has lost the file.
 func (ld *leader) stampSnapshot(next, previous *snapshot.Snapshot) {
 	next.TakenAt = time.Now().UnixMilli()
-	next.Version = max(previous.Version+1, ld.takeover.snapshotStamp+1, next.TakenAt)
-	next.IsFinal = ld.saver.closed.Load()
+	next.Version = max(previous.Version+1, ld.takeover.inheritedStamp+1, next.TakenAt)
+	next.IsFinal = ld.saver.finalBegun.Load()
 	// The version tells an acting master which messages are older than every group that it does not know.
 	if readable := ld.opts.StorageRole().ReadableOffset; readable != ld.lastReadableOffset && len(ld.opts.Peers) > 0 {
 		ld.lastReadableOffset = readable
@@ -197,7 +197,7 @@ func (ld *leader) stampSnapshot(next, previous *snapshot.Snapshot) {
 // one.
 func (ld *leader) adjustGroupStart(_ context.Context, group, topic string, asked groupStart) (groupStart, error) {
 	if since, ok := ld.earliestLostStartTime(group, topic); ok {
-		return asked.notAfter(since), nil
+		return asked.noLaterThan(since), nil
 	}
 	return asked, nil
 }
@@ -244,7 +244,7 @@ func (ld *leader) lastResetRecord(ctx context.Context, q groupQueue, resets uint
 	return ld.resetRecord(q, resets)
 }
 
-func (*leader) actingMasterEnds(context.Context, groupQueue) (*position.ActingMaster, error) {
+func (*leader) endsIfActingMaster(context.Context, groupQueue) (*position.ActingMaster, error) {
 	return nil, nil
 }
 

@@ -34,7 +34,7 @@ type leaseCall struct {
 	lease           *inflight.Lease
 	lite            liteLeaseCall // set in a request for lite topics, for which lease is only a template
 	leasedRuns      []*configsyncv1.LeasedRun
-	isRepeat        bool          // the runs repeat the answer to an earlier request
+	repeatsAnswer   bool          // the runs repeat the answer to an earlier request
 	leasedAt        time.Time     // when the call got its messages
 	waitListElement *list.Element // its place in the wait queue; nil: the call does not wait
 	woken           chan struct{}
@@ -77,7 +77,7 @@ func (c *Coordinator) lease(
 			Runs: w.leasedRuns, BrokerName: c.opts.BrokerName, Epoch: s.epoch,
 			Key:         s.receipts.issuers[s.epoch].SigningKey,
 			MaxAttempts: w.lease.MaxAttempts, Ordered: w.lease.Ordered, Waited: durationpb.New(max(0, w.leasedAt.Sub(began))),
-			Repeated: w.isRepeat, KnowsTransit: true, StandIn: s.identity.StandIn, EpochId: s.identity.GetEpochId(),
+			Repeated: w.repeatsAnswer, KnowsTransit: true, StandIn: s.identity.StandIn, EpochId: s.identity.GetEpochId(),
 			Lite: req.GetLite(), LostLiteTopics: w.lite.lostTopics,
 		})
 	}
@@ -93,7 +93,7 @@ func (s *session) leaseOrWait(ctx context.Context, req *configsyncv1.LeaseReques
 		return s.leaseLiteOrWait(req)
 	}
 	start := startPositionOf(req.GetStart(), req.GetStartLocal())
-	err = s.useSubscription(ctx, req.GetGroup(), req.GetTopic(), start, func(sub *subscription) (err error) {
+	err = s.withStartedSub(ctx, req.GetGroup(), req.GetTopic(), start, func(sub *subscription) (err error) {
 		w, err = sub.leaseOrWait(s.now(), req)
 		return err
 	})
@@ -118,11 +118,11 @@ func (sub *subscription) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) 
 	if w.lease.MayRepeatReceive() {
 		for _, q := range sub.queues {
 			if w.readsQueue(q) {
-				w.addRuns(q, q.RepeatReceive(now, w.lease))
+				w.addLeasedRuns(q, q.RepeatReceive(now, w.lease))
 			}
 		}
 	}
-	if w.isRepeat = len(w.leasedRuns) > 0; w.isRepeat || w.tryLease(now) || req.GetWait().AsDuration() == 0 {
+	if w.repeatsAnswer = len(w.leasedRuns) > 0; w.repeatsAnswer || w.tryLease(now) || req.GetWait().AsDuration() == 0 {
 		return w, nil
 	}
 	return w, w.enqueue()
@@ -145,7 +145,7 @@ func (w *leaseCall) enqueue() error {
 		in.byAttemptID[w.lease.AttemptID] = w
 	}
 	if lg := w.lite.group; lg != nil {
-		lg.waitersOf[w.lite.member] = append(lg.waitersOf[w.lite.member], w)
+		lg.memberWaiters[w.lite.member] = append(lg.memberWaiters[w.lite.member], w)
 	}
 	return nil
 }
@@ -154,8 +154,8 @@ func (in *waitQueue) newLeaseCall(now int64, req *configsyncv1.LeaseRequest) (*l
 	if in.consumeDeniedErr != nil {
 		return nil, in.consumeDeniedErr
 	}
-	if req.GetQueueId() >= in.readQueues {
-		return nil, errdefs.Invalid("queue_id", "%d is not among the %d read queues", req.GetQueueId(), in.readQueues)
+	if req.GetQueueId() >= in.readQueueCount {
+		return nil, errdefs.Invalid("queue_id", "%d is not among the %d read queues", req.GetQueueId(), in.readQueueCount)
 	}
 	l, m, err := in.newLease(now, req.GetTopic(), req)
 	return &leaseCall{waitQueue: in, req: req, lease: l, member: m}, err
@@ -166,7 +166,7 @@ func (in *waitQueue) newLease(
 	now int64, topic string, req *configsyncv1.LeaseRequest,
 ) (*inflight.Lease, *member, error) {
 	l := &inflight.Lease{
-		InvisibleMs: cmp.Or(limits.Millis(req.GetInvisible()), minute),
+		InvisibleMs: cmp.Or(limits.CeilMillis(req.GetInvisible()), minute),
 		MaxAttempts: max(0, cmp.Or(req.GetMaxAttempts(), in.groupConfig.RetryMax+1)),
 		Ordered:     req.GetOrdered() || in.groupConfig.ConsumeMessageOrderly,
 	}
@@ -186,8 +186,8 @@ func (in *waitQueue) newLease(
 	}
 	l.Member = m.Member
 	if req.GetRenew() {
-		l.RenewTimeout = max(int64(max(in.groupConfig.ConsumeTimeoutMinutes, 1))*minute,
-			limits.Millis(req.GetMinConsumeTimeout()))
+		l.MaxRenewMs = max(int64(max(in.groupConfig.ConsumeTimeoutMinutes, 1))*minute,
+			limits.CeilMillis(req.GetMinConsumeTimeout()))
 	}
 	return l, m, nil
 }
@@ -216,17 +216,17 @@ func (w *leaseCall) readsQueue(q *queue) bool {
 // tryLease leases a suspect message or a batch of others, and reports whether it got anything.
 func (w *leaseCall) tryLease(now int64) bool {
 	sub, s := w.sub, w.sub.group.session
-	if s.saver.closed.Load() || w.lease.IsBlockedBySuspect(now) || s.classic.IsClassicGroup(sub.group.name) {
+	if s.saver.finalBegun.Load() || w.lease.IsBlockedBySuspect(now) || s.classic.IsClassicGroup(sub.group.name) {
 		return false
 	}
 	if w.lease.Ordered && !s.owner.isSoleCoordinator() {
 		return false
 	}
 	w.lease.DeliveryID, w.lease.MaxOpenPerQueue = s.receipts.nextDeliveryID(), s.usage.maxOpenPerQueue()
-	for _, alone := range [...]bool{sub.suspectsFirst, !sub.suspectsFirst} {
+	for _, alone := range [...]bool{sub.isSuspectsTurn, !sub.isSuspectsTurn} {
 		w.takeRoundRobin(now, alone)
 		if len(w.leasedRuns) > 0 {
-			sub.suspectsFirst = !alone
+			sub.isSuspectsTurn = !alone
 			return true
 		}
 	}
@@ -238,7 +238,7 @@ func (w *leaseCall) takeRoundRobin(now int64, alone bool) {
 	if alone {
 		room = 1
 	}
-	queues, turn := sub.queues, &sub.nextQueue
+	queues, turn := sub.queues, &sub.nextQueueIndex
 	if urgentFirst := w.queuesByPriority(); urgentFirst != nil {
 		queues, turn = urgentFirst, new(int)
 	}
@@ -252,13 +252,13 @@ func (w *leaseCall) takeRoundRobin(now int64, alone bool) {
 		default:
 			runs = q.Take(now, w.lease, room, sub.maySpillToRetry && q.source == receipt.Original)
 		}
-		if n := w.addRuns(queues[at], runs); n > 0 {
+		if n := w.addLeasedRuns(queues[at], runs); n > 0 {
 			room, *turn = room-n, at+1
 		}
 	}
 }
 
-func (w *leaseCall) addRuns(q *queue, runs []inflight.LeasedRange) (count int) {
+func (w *leaseCall) addLeasedRuns(q *queue, runs []inflight.LeasedRange) (count int) {
 	for _, r := range runs {
 		count, w.leasedAt = count+int(r.Count), time.Now()
 		w.waitQueue.group.session.saver.markDirty()
@@ -266,7 +266,7 @@ func (w *leaseCall) addRuns(q *queue, runs []inflight.LeasedRange) (count int) {
 		w.leasedRuns = append(w.leasedRuns, &configsyncv1.LeasedRun{
 			Source: uint32(q.source), QueueId: q.id, QueueOffset: r.Offset, Count: r.Count, Attempts: r.PriorAttempts,
 			Action: configsyncv1.LeaseAction(r.Action), ResetEpoch: q.ResetEpoch(),
-			Delivery: r.Delivery, ScanEnd: r.FilterScanEnd, Excused: r.ExcusedAttempts,
+			Delivery: r.DeliveryID, ScanEnd: r.FilterScanEnd, Excused: r.ExcusedAttempts,
 		})
 	}
 	return count
@@ -297,8 +297,8 @@ func (w *leaseCall) wake() {
 	}
 	in := w.waitQueue
 	in.waiters.Remove(w.waitListElement)
-	if in.waiters.Len() == 0 && in.timer != nil {
-		in.timer.Stop()
+	if in.waiters.Len() == 0 && in.dueTimer != nil {
+		in.dueTimer.Stop()
 	}
 	w.waitListElement = nil
 	if w.member != nil {
@@ -343,7 +343,7 @@ func (sub *subscription) serveWaiters(now int64) {
 	}
 	sub.applyTables()
 	if sub.consumeDeniedErr != nil {
-		sub.wakeAll(func(*leaseCall) bool { return true })
+		sub.wakeMatching(func(*leaseCall) bool { return true })
 	}
 	ready, later := sub.dueQueues(now, make([]*queue, 0, defaultBatch))
 	for e := sub.waiters.Front(); e != nil && len(ready) > 0; {
@@ -363,11 +363,11 @@ func (sub *subscription) serveWaiters(now int64) {
 }
 
 func (sub *subscription) serveAfter(d time.Duration) {
-	if sub.timer != nil {
-		sub.timer.Reset(d)
+	if sub.dueTimer != nil {
+		sub.dueTimer.Reset(d)
 		return
 	}
-	sub.timer = time.AfterFunc(d, func() {
+	sub.dueTimer = time.AfterFunc(d, func() {
 		sub.group.mu.Lock()
 		defer sub.group.mu.Unlock()
 		sub.serveWaiters(sub.group.session.now())
@@ -379,7 +379,7 @@ func (sub *subscription) dueQueues(now int64, ready []*queue) (_ []*queue, later
 	later = inflight.Never
 	limit := sub.group.session.usage.maxOpenPerQueue()
 	for _, q := range sub.queues {
-		if at := q.NextDue(limit); at > now {
+		if at := q.NextDueTime(limit); at > now {
 			later = min(later, at)
 		} else if q.isReadable {
 			ready = append(ready, q)

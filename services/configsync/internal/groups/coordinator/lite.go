@@ -27,13 +27,13 @@ var (
 type liteGroup struct {
 	waitQueue
 
-	parent           string
-	state            *lite.Group
-	resentIndex      *resend.LiteRetryIndex        // nil: the group has no resent dead letters
-	waitersOf        map[*lite.Member][]*leaseCall // the waiters by member, the oldest first
-	lostTopicWatches map[*lite.Member]lostTopicWatch
-	appliedTables    [2]*table.Table // the tables from which the settings were taken
-	nextWarningAt    int64           // the earliest time of the next warning about a limit
+	parent             string
+	membership         *lite.Group
+	resentIndex        *resend.LiteRetryIndex        // nil: the group has no resent dead letters
+	memberWaiters      map[*lite.Member][]*leaseCall // the waiters by member, the oldest first
+	lostTopicWatches   map[*lite.Member]lostTopicWatch
+	appliedTables      [2]*table.Table // the tables from which the settings were taken
+	nextLimitWarningAt int64           // the earliest time of the next warning about a limit
 
 	seenChangeCount uint64 // the last value of state.ChangeCount
 	// lastChangeStamp is the stamp of the last snapshot that may lack a change for which calls wait; 0: there was none.
@@ -82,7 +82,7 @@ func (s *session) withLiteGroup(name, parent string, f func(*liteGroup) error) e
 	if err := s.checkLiteBinding(name, parent); err != nil {
 		return err
 	}
-	return s.useGroup(name, func(g *group) error {
+	return s.withEnsuredGroup(name, func(g *group) error {
 		if g.liteGroupOf(parent) == nil {
 			if err := s.usage.subscriptions.take("subscriptions"); err != nil {
 				return err
@@ -104,9 +104,9 @@ func (g *group) bindLite(parent string, callers []uint64) {
 	}
 	g.lite = &liteGroup{
 		waitQueue: waitQueue{group: g, usedAt: s.now()}, parent: parent,
-		waitersOf: map[*lite.Member][]*leaseCall{}, lostTopicWatches: map[*lite.Member]lostTopicWatch{},
+		memberWaiters: map[*lite.Member][]*leaseCall{}, lostTopicWatches: map[*lite.Member]lostTopicWatch{},
 	}
-	g.lite.state = lite.NewGroup(lite.Options{
+	g.lite.membership = lite.NewGroup(lite.Options{
 		GroupName: g.name, SnapshotOrigin: s.lite.snapshotOrigin, TotalSubscriptions: &s.lite.subscriptionCount,
 		NewIncarnationID: rand.Uint32,
 		HasMessages:      func(name string) bool { return s.lite.bounds(parent, name).Max > 0 },
@@ -115,7 +115,7 @@ func (g *group) bindLite(parent string, callers []uint64) {
 		g.lite.addCaller(s.now(), id)
 	}
 	if s.takeover.afterCrash {
-		g.lite.callers.awaited = callers
+		g.lite.replayCallers.awaited = callers
 	}
 	s.saver.markDirty()
 	s.lite.updateParent(parent, func(p *liteParent) { p.groups = append(slices.Clip(p.groups), g) })
@@ -125,10 +125,10 @@ func (g *group) bindLite(parent string, callers []uint64) {
 func (lg *liteGroup) close() {
 	g := lg.group
 	lg.applyTables()
-	lg.wakeAll(func(*leaseCall) bool { return true })
+	lg.wakeMatching(func(*leaseCall) bool { return true })
 	lg.endWatches(func(*lite.Member, lostTopicWatch) bool { return true })
-	lg.state.Close()
-	lg.recordDropped(lg.bindingSnapshotKey())
+	lg.membership.Close()
+	lg.recordSubDropped(lg.bindingSnapshotKey())
 	g.lite = nil
 	g.session.lite.updateParent(lg.parent, func(p *liteParent) {
 		p.groups = slices.DeleteFunc(slices.Clone(p.groups), func(other *group) bool { return other == g })
@@ -148,26 +148,26 @@ func (lg *liteGroup) applyTables() {
 	if err := s.checkLiteBinding(lg.group.name, lg.parent); err != nil {
 		lg.consumeDeniedErr = err
 	}
-	if lg.state.Configure(rocketmq.LiteGroupOf(lg.groupConfig.Attributes)) {
+	if lg.membership.Configure(rocketmq.LiteGroupOf(lg.groupConfig.Attributes)) {
 		lg.offerAllTopics()
 	}
 }
 
 // sweep forgets silent members, and serves the calls that a limit has kept waiting.
 func (lg *liteGroup) sweep(now int64) {
-	if lg.group.session.checkLiteBinding(lg.group.name, lg.parent) != nil || lg.isExpired(now, 0) {
+	if lg.group.session.checkLiteBinding(lg.group.name, lg.parent) != nil || lg.isIdleTooLong(now, 0) {
 		lg.close()
 		return
 	}
 	lg.applyTables()
-	for m := range lg.waitersOf {
+	for m := range lg.memberWaiters {
 		m.Touch(now)
 	}
-	lg.state.ExpireMembersAndLosses(now)
-	lg.endWatches(func(m *lite.Member, w lostTopicWatch) bool { return lg.state.FindMember(w.clientID) != m })
+	lg.membership.ExpireMembersAndLosses(now)
+	lg.endWatches(func(m *lite.Member, w lostTopicWatch) bool { return lg.membership.FindMember(w.clientID) != m })
 	lg.saveIfChanged()
 	lg.serveWaiters(now)
-	for m := range lg.waitersOf {
+	for m := range lg.memberWaiters {
 		lg.serveMember(now, m)
 	}
 	lg.sweepCallers(now)
@@ -175,11 +175,11 @@ func (lg *liteGroup) sweep(now int64) {
 
 // leave forgets a member that has left its group, and ends its calls.
 func (lg *liteGroup) leave(id string, now int64) {
-	if m := lg.state.FindMember(id); m != nil {
-		for len(lg.waitersOf[m]) > 0 {
-			lg.waitersOf[m][0].wake()
+	if m := lg.membership.FindMember(id); m != nil {
+		for len(lg.memberWaiters[m]) > 0 {
+			lg.memberWaiters[m][0].wake()
 		}
-		lg.state.Leave(m)
+		lg.membership.Leave(m)
 		lg.saveIfChanged()
 		lg.serveWaiters(now)
 	}
@@ -190,7 +190,7 @@ func (lg *liteGroup) offerAllTopics() {
 	x := &lg.group.session.lite
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	for name := range x.parents[lg.parent].bounds.All {
-		lg.state.Offer(name)
+	for name := range x.parents[lg.parent].topicBounds.All {
+		lg.membership.OfferTopic(name)
 	}
 }

@@ -10,12 +10,12 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// liteIndex is what the lite groups of a session have in common.
-type liteIndex struct {
+// liteShared is what the lite groups of a session have in common.
+type liteShared struct {
 	snapshotOrigin     lite.SnapshotOrigin // set before the session serves
-	inFlightTopicQuota quota               // counts the lite topics that have messages in flight
+	inFlightTopicQuota cappedCounter       // counts the lite topics that have messages in flight
 	subscriptionCount  atomic.Int64        // counts the pairs of member and lite topic
-	peakCounts         [2]int64            // the highest values of these two counts, for hasShrunk
+	peakUsage          [2]int64            // the highest values of these two counts, for hasShrunk
 	replicatedStamp    atomic.Int64        // enough nodes have saved a snapshot after this stamp
 
 	mu      sync.RWMutex // guards parents, and is taken after a group's lock
@@ -27,10 +27,10 @@ const minShrinkPeak = 256
 
 // hasShrunk reports whether the number of lite topics in flight, or of subscriptions, has fallen sharply. Without a new
 // base, an idle coordinator would keep their records for ever. Only the session's own goroutine calls it.
-func (x *liteIndex) hasShrunk() (ended bool) {
+func (x *liteShared) hasShrunk() (ended bool) {
 	for i, count := range [...]int64{x.inFlightTopicQuota.Load(), x.subscriptionCount.Load()} {
-		if x.peakCounts[i] = max(x.peakCounts[i], count); x.peakCounts[i] >= max(minShrinkPeak, 4*count) {
-			x.peakCounts[i], ended = count, true
+		if x.peakUsage[i] = max(x.peakUsage[i], count); x.peakUsage[i] >= max(minShrinkPeak, 4*count) {
+			x.peakUsage[i], ended = count, true
 		}
 	}
 	return ended
@@ -38,12 +38,12 @@ func (x *liteIndex) hasShrunk() (ended bool) {
 
 // liteParent is what the session knows of the lite topics in a parent topic.
 type liteParent struct {
-	bounds lite.ShrinkingMap[storageclient.Bounds] // by lite topic
-	groups []*group                                // the bound groups; the slice is never changed in place
+	topicBounds lite.ShrinkingMap[storageclient.Bounds] // by lite topic
+	groups      []*group                                // the bound groups; the slice is never changed in place
 }
 
 // updateParent calls change with the index locked. A parent topic is known while it has a lite topic or a group.
-func (x *liteIndex) updateParent(parent string, change func(*liteParent)) {
+func (x *liteShared) updateParent(parent string, change func(*liteParent)) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.parents == nil {
@@ -54,23 +54,23 @@ func (x *liteIndex) updateParent(parent string, change func(*liteParent)) {
 		p = &liteParent{}
 		x.parents[parent] = p
 	}
-	if change(p); len(p.bounds.All)+len(p.groups) == 0 {
+	if change(p); len(p.topicBounds.All)+len(p.groups) == 0 {
 		delete(x.parents, parent)
 	}
 }
 
 // bounds returns the bounds of a lite topic, which are zero if it has never had a message.
-func (x *liteIndex) bounds(parent, name string) storageclient.Bounds {
+func (x *liteShared) bounds(parent, name string) storageclient.Bounds {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	if p := x.parents[parent]; p != nil {
-		return p.bounds.All[name]
+		return p.topicBounds.All[name]
 	}
 	return storageclient.Bounds{}
 }
 
 // eachGroup calls f for each lite group of a parent topic, with the group locked.
-func (x *liteIndex) eachGroup(parent string, f func(*liteGroup)) {
+func (x *liteShared) eachGroup(parent string, f func(*liteGroup)) {
 	var groups []*group
 	x.mu.RLock()
 	if p := x.parents[parent]; p != nil {
@@ -89,7 +89,7 @@ func (x *liteIndex) eachGroup(parent string, f func(*liteGroup)) {
 // liteSubscriberGroups returns the groups in which a member has subscribed to a lite topic.
 func (s *session) liteSubscriberGroups(parent, name string) (groups []string) {
 	s.lite.eachGroup(parent, func(lg *liteGroup) {
-		if lg.state.IsSubscribed(name) {
+		if lg.membership.IsSubscribed(name) {
 			groups = append(groups, lg.group.name)
 		}
 	})
@@ -124,14 +124,14 @@ func (s *session) updateLiteBounds(ends storageclient.BoundsByTopic) {
 			byParent[parent] = append(byParent[parent], liteBoundsUpdate{topic, name, b, b.Min})
 		}
 	}
-	s.forgetLite(gone...)
+	s.forgetLiteTopics(gone...)
 	for parent, all := range byParent {
 		s.lite.updateParent(parent, func(p *liteParent) {
 			for i, update := range all {
-				if before, known := p.bounds.All[update.name]; known {
+				if before, known := p.topicBounds.All[update.name]; known {
 					all[i].previousMin = before.Min
 				}
-				p.bounds.Put(update.name, update.Bounds)
+				p.topicBounds.Put(update.name, update.Bounds)
 			}
 		})
 		s.lite.eachGroup(parent, func(lg *liteGroup) { lg.updateBounds(s.now(), all) })
@@ -143,12 +143,12 @@ func (lg *liteGroup) updateBounds(now int64, all []liteBoundsUpdate) {
 		if update.Min > update.previousMin {
 			lg.countRemovedUnread(update)
 		}
-		if sub := lg.group.topics[update.queueName]; sub != nil {
+		if sub := lg.group.subs[update.queueName]; sub != nil {
 			if sub.setLiteBounds(update.Bounds); !sub.isDueOrSetTimer(now) {
 				continue
 			}
 		}
-		lg.state.Offer(update.name)
+		lg.membership.OfferTopic(update.name)
 	}
 	lg.serveWaiters(now)
 }
@@ -158,9 +158,9 @@ func (lg *liteGroup) updateBounds(now int64, all []liteBoundsUpdate) {
 func (lg *liteGroup) countRemovedUnread(update liteBoundsUpdate) {
 	s, q := lg.group.session, groupQueue{lg.group.name, update.queueName, 0}
 	at, _ := s.groupOffset(q)
-	sub := lg.group.topics[update.queueName]
-	hasBegun := at.Offset != entry.NoOffset || sub != nil && sub.queues[0].Next() > 0
-	if hasBegun || !lg.state.IsSubscribedOrWildcard(update.name) {
+	sub := lg.group.subs[update.queueName]
+	hasBegun := at.Offset != entry.NoOffset || sub != nil && sub.queues[0].NextNew() > 0
+	if hasBegun || !lg.membership.IsSubscribedOrWildcard(update.name) {
 		return
 	}
 	if s.countsAllRemovedAsLost(q.group, q.topic) {
@@ -172,13 +172,13 @@ func (lg *liteGroup) countRemovedUnread(update liteBoundsUpdate) {
 	}
 }
 
-// forgetLite drops all that the session knows of the light queues of lite topics that are deleted. It comes before the
+// forgetLiteTopics drops all that the session knows of the light queues of lite topics that are deleted. It comes before the
 // removal of their offsets, which a subscription would commit again. Members keep the names that they subscribe to.
-func (s *session) forgetLite(topics ...string) {
+func (s *session) forgetLiteTopics(topics ...string) {
 	gone := make(map[string]bool, len(topics))
 	for _, topic := range topics {
 		if parent, name, isLite := rocketmq.SplitLiteQueue(topic); isLite && s.lite.bounds(parent, name).Max > 0 {
-			s.lite.updateParent(parent, func(p *liteParent) { p.bounds.Remove(name) })
+			s.lite.updateParent(parent, func(p *liteParent) { p.topicBounds.Remove(name) })
 		}
 		gone[topic] = true
 	}
@@ -187,14 +187,14 @@ func (s *session) forgetLite(topics ...string) {
 	}
 	for _, g := range s.allGroups() {
 		g.mu.Lock()
-		for topic, sub := range g.topics {
+		for topic, sub := range g.subs {
 			if sub.isLite() && gone[topic] {
 				sub.drop()
 			}
 		}
 		g.mu.Unlock()
 	}
-	s.meta.Losses.ForgetTopics(gone)
+	s.groupMeta.Losses.ForgetTopics(gone)
 }
 
 // offerResetLiteTopic offers a lite topic in which a group's offset was reset or removed.
@@ -205,7 +205,7 @@ func (s *session) offerResetLiteTopic(name, topic string) {
 	}
 	s.withGroup(name, func(g *group) {
 		if lg := g.liteGroupOf(parent); lg != nil {
-			lg.state.Offer(liteTopic)
+			lg.membership.OfferTopic(liteTopic)
 			lg.serveWaiters(s.now())
 		}
 	})

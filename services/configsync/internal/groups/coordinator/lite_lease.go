@@ -42,7 +42,7 @@ func (lg *liteGroup) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*le
 	if err != nil {
 		return nil, err
 	}
-	w.lite, w.lease.Ordered = liteLeaseCall{group: lg, member: lg.state.Join(req.GetClientId(), now)}, true
+	w.lite, w.lease.Ordered = liteLeaseCall{group: lg, member: lg.membership.Join(req.GetClientId(), now)}, true
 	if !w.lite.member.AcceptsSyncToken(req.GetLiteToken(), now) {
 		return nil, errRepeatLite
 	}
@@ -50,24 +50,24 @@ func (lg *liteGroup) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*le
 	if other := lg.byAttemptID[w.lease.AttemptID]; other != nil { // An earlier try of the request must get nothing.
 		other.wake()
 	}
-	lg.repeatAttempt(now, w)
-	if w.isRepeat = len(w.leasedRuns) > 0; w.isRepeat || lg.tryLease(now, w) || req.GetWait().AsDuration() == 0 {
+	lg.repeatReceive(now, w)
+	if w.repeatsAnswer = len(w.leasedRuns) > 0; w.repeatsAnswer || lg.tryLease(now, w) || req.GetWait().AsDuration() == 0 {
 		return w, nil
 	}
 	return w, w.enqueue()
 }
 
-// repeatAttempt gives a call what an earlier request with its attempt id still holds. That needs a search, which most
+// repeatReceive gives a call what an earlier request with its attempt id still holds. That needs a search, which most
 // calls are spared. The attempt ids of the members are not in a snapshot, so a new session searches once for each.
-func (lg *liteGroup) repeatAttempt(now int64, w *leaseCall) {
+func (lg *liteGroup) repeatReceive(now int64, w *leaseCall) {
 	m := w.lite.member
 	if !w.lease.MayRepeatReceive() || !w.req.GetRenew() && !m.MayHaveUsedAttemptID(w.lease.AttemptID, now) {
 		return
 	}
 	m.MarkOldLeasesSearched()
-	lg.repeatResent(now, w)
-	for _, sub := range lg.group.topics {
-		if of, name := sub.liteTopic(); of == lg && lg.state.DeliversTo(m, name) {
+	lg.repeatResentReceive(now, w)
+	for _, sub := range lg.group.subs {
+		if of, name := sub.liteTopic(); of == lg && lg.membership.DeliversTo(m, name) {
 			sub.applyTables()
 			w.addLiteRuns(sub, sub.queues[0].RepeatReceive(now, w.lease))
 		}
@@ -78,9 +78,9 @@ func (lg *liteGroup) repeatAttempt(now int64, w *leaseCall) {
 func (lg *liteGroup) removeWaiter(w *leaseCall) {
 	m := w.lite.member
 	m.Touch(lg.group.session.now())
-	lg.waitersOf[m] = slices.DeleteFunc(lg.waitersOf[m], func(other *leaseCall) bool { return other == w })
-	if len(lg.waitersOf[m]) == 0 {
-		delete(lg.waitersOf, m)
+	lg.memberWaiters[m] = slices.DeleteFunc(lg.memberWaiters[m], func(other *leaseCall) bool { return other == w })
+	if len(lg.memberWaiters[m]) == 0 {
+		delete(lg.memberWaiters, m)
 	}
 }
 
@@ -88,14 +88,14 @@ func (lg *liteGroup) removeWaiter(w *leaseCall) {
 func (lg *liteGroup) tryLease(now int64, w *leaseCall) bool {
 	s, m := lg.group.session, w.lite.member
 	w.lite.lostTopics = m.TakeLostTopics()
-	if s.saver.closed.Load() || !s.owner.isSoleCoordinator() || w.lease.IsBlockedBySuspect(now) ||
+	if s.saver.finalBegun.Load() || !s.owner.isSoleCoordinator() || w.lease.IsBlockedBySuspect(now) ||
 		s.classic.IsClassicGroup(lg.group.name) {
 		return len(w.lite.lostTopics) > 0
 	}
 	var refused []string // These lite topics go to the end of the ready list, as too many are in flight.
 	room := int(cmp.Or(w.req.GetMaxMessages(), defaultBatch))
-	for ; room > 0 && len(refused) < maxBatch; lg.state.DropFirstReady(m) {
-		name, found := lg.state.FirstReady(m)
+	for ; room > 0 && len(refused) < maxBatch; lg.membership.DropFirstReady(m) {
+		name, found := lg.membership.FirstReadyTopic(m)
 		if !found {
 			break
 		}
@@ -114,22 +114,22 @@ func (lg *liteGroup) tryLease(now int64, w *leaseCall) bool {
 			break
 		}
 	}
-	lg.requeue(now, m, refused)
+	lg.requeueOverQuota(now, m, refused)
 	if len(w.leasedRuns) > 0 && w.lease.AttemptID != 0 {
 		m.RecordAttemptID(w.lease.AttemptID)
 	}
 	return len(w.leasedRuns)+len(w.lite.lostTopics) > 0
 }
 
-// requeue returns lite topics to a ready list, as too many are in flight. The sweeps try them again.
-func (lg *liteGroup) requeue(now int64, m *lite.Member, names []string) {
+// requeueOverQuota returns lite topics to a ready list, as too many are in flight. The sweeps try them again.
+func (lg *liteGroup) requeueOverQuota(now int64, m *lite.Member, names []string) {
 	for _, name := range names {
-		lg.state.RequeueTopic(m, name)
+		lg.membership.RequeueTopic(m, name)
 	}
-	if len(names) > 0 && now >= lg.nextWarningAt {
-		lg.nextWarningAt = now + 10*minute
+	if len(names) > 0 && now >= lg.nextLimitWarningAt {
+		lg.nextLimitWarningAt = now + 10*minute
 		lg.group.session.opts.Log.Warn("too many lite topics are in flight, and further ones wait",
-			slog.String("group", lg.group.name), slog.Int("lite_topics", len(lg.group.topics)))
+			slog.String("group", lg.group.name), slog.Int("lite_topics", len(lg.group.subs)))
 	}
 }
 
@@ -153,7 +153,7 @@ func (w *leaseCall) takeLite(now int64, sub *subscription, room int) (_ int, isL
 
 func (w *leaseCall) addLiteRuns(sub *subscription, runs []inflight.LeasedRange) (count int) {
 	first := len(w.leasedRuns)
-	count = w.addRuns(sub.queues[0], runs)
+	count = w.addLeasedRuns(sub.queues[0], runs)
 	for _, r := range w.leasedRuns[first:] {
 		_, r.LiteTopic = sub.liteTopic()
 	}
@@ -163,12 +163,12 @@ func (w *leaseCall) addLiteRuns(sub *subscription, runs []inflight.LeasedRange) 
 // openSubscription returns the subscription of a lite topic, refreshed. It is nil if nothing is unread or in flight.
 func (lg *liteGroup) openSubscription(name string) (_ *subscription, err error) {
 	g, topic := lg.group, rocketmq.LiteQueue(lg.parent, name)
-	sub, b := g.topics[topic], g.session.lite.bounds(lg.parent, name)
+	sub, b := g.subs[topic], g.session.lite.bounds(lg.parent, name)
 	if sub != nil {
 		sub.setLiteBounds(b)
 	} else if max(g.session.savedLiteOffset(g.name, topic), b.Min) >= b.Max {
 		return nil, nil
-	} else if len(g.topics) >= liteShare && g.session.lite.inFlightTopicQuota.Load() >= maxCount-liteReserve {
+	} else if len(g.subs) >= liteShare && g.session.lite.inFlightTopicQuota.Load() >= maxCount-liteReserve {
 		return nil, limits.ErrFull
 	} else if sub, err = g.subscribe(snapshot.Subscription{Topic: topic}); err != nil {
 		return nil, err
@@ -187,13 +187,13 @@ func (s *session) savedLiteOffset(group, topic string) int64 {
 func (lg *liteGroup) serveWaiters(now int64) {
 	lg.applyTables()
 	if lg.consumeDeniedErr != nil {
-		lg.wakeAll(func(*leaseCall) bool { return true })
+		lg.wakeMatching(func(*leaseCall) bool { return true })
 	}
-	for m := lg.state.NextMemberToServe(); m != nil; m = lg.state.NextMemberToServe() {
+	for m := lg.membership.NextMemberToServe(); m != nil; m = lg.membership.NextMemberToServe() {
 		lg.wakeLostTopicWatch(m)
 		lg.serveMember(now, m)
 	}
-	for e := lg.waiters.Front(); e != nil && lg.state.HasWildcardReady(); {
+	for e := lg.waiters.Front(); e != nil && lg.membership.HasWildcardReady(); {
 		w, _ := e.Value.(*leaseCall)
 		if e = e.Next(); lg.tryLease(now, w) {
 			w.wake()
@@ -202,8 +202,8 @@ func (lg *liteGroup) serveWaiters(now int64) {
 }
 
 func (lg *liteGroup) serveMember(now int64, m *lite.Member) {
-	for len(lg.waitersOf[m]) > 0 && m.HasReadyOrLostTopics() && lg.tryLease(now, lg.waitersOf[m][0]) {
-		lg.waitersOf[m][0].wake()
+	for len(lg.memberWaiters[m]) > 0 && m.HasReadyOrLostTopics() && lg.tryLease(now, lg.memberWaiters[m][0]) {
+		lg.memberWaiters[m][0].wake()
 	}
 }
 
@@ -214,7 +214,7 @@ func (w *leaseCall) releaseLiteLeases() {
 	for _, r := range w.leasedRuns {
 		if r.GetLiteTopic() == "" {
 			w.lite.group.releaseResent(r)
-		} else if sub := g.topics[rocketmq.LiteQueue(w.lite.group.parent, r.GetLiteTopic())]; sub != nil {
+		} else if sub := g.subs[rocketmq.LiteQueue(w.lite.group.parent, r.GetLiteTopic())]; sub != nil {
 			for i := range int64(r.GetCount()) {
 				sub.queues[0].ReturnUnsent(r.GetQueueOffset()+i, r.GetDelivery(), false)
 			}

@@ -85,7 +85,7 @@ func (ld *leader) nextLiteOffset(group, topic string) int64 {
 	reached := int64(math.MaxInt64)
 	isOpen := ld.withSubscription(group, topic, false, func(sub *subscription) {
 		if sub.applyTables(); sub.queues[0].OpenCount() == 0 {
-			reached = sub.queues[0].Next()
+			reached = sub.queues[0].NextNew()
 		}
 	})
 	if !isOpen {

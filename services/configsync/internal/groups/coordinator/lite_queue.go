@@ -34,8 +34,8 @@ func (sub *subscription) startLite(callers []uint64) {
 	sub.ensureQueue(receipt.Original, 0).SetOrdered()
 	sub.queues = sub.queues[:1]
 	sub.queues[0].ShortenRecoveryWait(s.lite.snapshotOrigin.TakenAt - briefWork)
-	if lg := sub.group.liteGroupOf(parent); lg != nil && s.isRecovering() {
-		callers = slices.Compact(slices.Sorted(slices.Values(slices.Concat(callers, lg.callers.awaited))))
+	if lg := sub.group.liteGroupOf(parent); lg != nil && s.inCrashRecovery() {
+		callers = slices.Compact(slices.Sorted(slices.Values(slices.Concat(callers, lg.replayCallers.awaited))))
 	}
 	sub.awaitCallers(callers)
 	sub.setLiteBounds(s.lite.bounds(parent, name))
@@ -43,11 +43,11 @@ func (sub *subscription) startLite(callers []uint64) {
 
 // endLite stops the timer of a dropped subscription, and offers its lite topic again if messages are unread.
 func (sub *subscription) endLite() {
-	if lg, name := sub.liteTopic(); lg != nil && sub.queues[0].FirstUnfinished() < sub.queues[0].End() {
-		lg.state.Offer(name)
+	if lg, name := sub.liteTopic(); lg != nil && sub.queues[0].FirstUnfinished() < sub.queues[0].ReadableEnd() {
+		lg.membership.OfferTopic(name)
 	}
-	if sub.timer != nil {
-		sub.timer.Stop()
+	if sub.dueTimer != nil {
+		sub.dueTimer.Stop()
 	}
 }
 
@@ -58,22 +58,22 @@ func (sub *subscription) setLiteBounds(b storageclient.Bounds) {
 // serveLite is serveWaiters for a lite topic.
 func (sub *subscription) serveLite(now int64) {
 	lg, name := sub.liteTopic()
-	if lg == nil || sub.group.topics[sub.topic()] != sub {
+	if lg == nil || sub.group.subs[sub.topic()] != sub {
 		return
 	}
 	if sub.applyTables(); sub.isDueOrSetTimer(now) {
-		lg.state.Offer(name)
+		lg.membership.OfferTopic(name)
 		lg.serveWaiters(now)
 	}
 }
 
 // isDueOrSetTimer reports whether a lite topic may have a message to lease now. If not, it sets the timer.
 func (sub *subscription) isDueOrSetTimer(now int64) (isDue bool) {
-	at := sub.queues[0].NextDue(sub.group.session.usage.maxOpenPerQueue())
+	at := sub.queues[0].NextDueTime(sub.group.session.usage.maxOpenPerQueue())
 	if at > now && at != inflight.Never {
 		sub.serveAfter(time.Duration(at-now) * time.Millisecond)
-	} else if sub.timer != nil {
-		sub.timer.Stop()
+	} else if sub.dueTimer != nil {
+		sub.dueTimer.Stop()
 	}
 	return at <= now
 }
@@ -95,10 +95,10 @@ func (sub *subscription) isLiteExpired(now int64) bool {
 	}
 	idle, q := now-sub.usedAt, sub.queues[0]
 	if sub.isIdleLite() {
-		due := q.NextDue(sub.group.session.usage.maxOpenPerQueue())
+		due := q.NextDueTime(sub.group.session.usage.maxOpenPerQueue())
 		return idle > liteLinger && (due <= now || due == inflight.Never)
 	}
 	lg, name := sub.liteTopic()
-	return idle > idleTimeout && (lg == nil || lg.state.ReaderCount(name) == 0) && q.FirstUnfinished() <= q.committed &&
+	return idle > idleTimeout && (lg == nil || lg.membership.ReaderCount(name) == 0) && q.FirstUnfinished() <= q.committed &&
 		q.Summarize(now, map[string]int32{}).InvisibleCount == 0
 }

@@ -20,8 +20,8 @@ import (
 // group's subscription to the parent topic holds them, so they are settled and saved like any retries. A member that
 // gets a lite topic gets its resent messages in order, one at a time.
 
-// indexResent reads the newly resent dead letters of all lite groups once a second, until ctx ends.
-func (ld *leader) indexResent(ctx context.Context) {
+// runResentIndexer reads the newly resent dead letters of all lite groups once a second, until ctx ends.
+func (ld *leader) runResentIndexer(ctx context.Context) {
 	var warned time.Time
 	for backoff.Sleep(ctx, saveInterval) {
 		for _, g := range ld.allGroups() {
@@ -66,7 +66,7 @@ func (ld *leader) indexResentOf(ctx context.Context, g *group) error {
 func (lg *liteGroup) subscribeToResent() bool {
 	g, topic := lg.group, receipt.Retry.Topic(lg.group.name, lg.parent)
 	g.session.mu.RLock()
-	end := g.session.queueEnds.Max(topic, 0)
+	end := g.session.queueBounds.Max(topic, 0)
 	g.session.mu.RUnlock()
 	// A resend gives the group an offset before it stores the first copy.
 	at, found := g.session.opts.Tables.Snapshot(entry.ConsumerOffsets).Offset(topic, g.name, 0)
@@ -74,12 +74,12 @@ func (lg *liteGroup) subscribeToResent() bool {
 		lg.resentIndex = nil
 		return false
 	}
-	if g.topics[lg.parent] == nil {
+	if g.subs[lg.parent] == nil {
 		if _, err := g.subscribe(snapshot.Subscription{Topic: lg.parent}); err != nil {
 			return false // At a limit, the copies wait.
 		}
 	}
-	sub := g.topics[lg.parent]
+	sub := g.subs[lg.parent]
 	sub.usedAt = max(sub.usedAt, lg.usedAt)
 	q := sub.ensureQueue(receipt.Retry, 0)
 	if sub.applyTables(); !lg.resentIndex.IsValidFor(&q.Queue) {
@@ -90,10 +90,10 @@ func (lg *liteGroup) subscribeToResent() bool {
 
 // resentQueue returns the queue of the resent messages. It is nil unless the queue can be read and has a valid index.
 func (lg *liteGroup) resentQueue() *queue {
-	if lg == nil || lg.resentIndex == nil || lg.group.topics[lg.parent] == nil {
+	if lg == nil || lg.resentIndex == nil || lg.group.subs[lg.parent] == nil {
 		return nil
 	}
-	sub := lg.group.topics[lg.parent]
+	sub := lg.group.subs[lg.parent]
 	q := sub.ensureQueue(receipt.Retry, 0)
 	if sub.applyTables(); !q.isReadable || !lg.resentIndex.IsValidFor(&q.Queue) {
 		return nil
@@ -104,7 +104,7 @@ func (lg *liteGroup) resentQueue() *queue {
 // offerResent serves the resent messages that are new, are due again, or have got a subscriber.
 func (g *group) offerResent() {
 	if lg := g.lite; lg.resentQueue() != nil {
-		lg.resentIndex.OfferDue(g.session.now(), lg.state.Offer)
+		lg.resentIndex.OfferDue(g.session.now(), lg.membership.OfferTopic)
 		lg.serveWaiters(g.session.now())
 	}
 }
@@ -112,7 +112,7 @@ func (g *group) offerResent() {
 // offerNextResent offers the lite topic of a resent message that was settled, as the next one may be due.
 func (lg *liteGroup) offerNextResent(offset int64) {
 	if lg.resentIndex != nil && lg.resentIndex.LiteTopicAt(offset) != "" {
-		lg.state.Offer(lg.resentIndex.LiteTopicAt(offset))
+		lg.membership.OfferTopic(lg.resentIndex.LiteTopicAt(offset))
 	}
 }
 
@@ -124,7 +124,7 @@ func (lg *liteGroup) takeResent(now int64, w *leaseCall, name string, room int) 
 		return room
 	}
 	offset, found := lg.resentIndex.FirstUnfinished(name)
-	isDue, goesAlone := q.IsDueAt(now, offset)
+	isDue, goesAlone := q.IsOffsetDue(now, offset)
 	if !found || !isDue {
 		return room
 	}
@@ -133,21 +133,21 @@ func (lg *liteGroup) takeResent(now int64, w *leaseCall, name string, room int) 
 	}
 	l := *w.lease
 	l.DeliveryID, l.Ordered = lg.group.session.receipts.nextDeliveryID(), false
-	taken := w.addRuns(q, q.TakeOffset(now, &l, offset))
+	taken := w.addLeasedRuns(q, q.TakeOffset(now, &l, offset))
 	if taken > 0 && (goesAlone || taken == room) {
 		// The lite topic may have more to give, but a backlog of copies must not keep the other lite topics waiting.
-		lg.state.DropFirstReady(w.lite.member)
-		lg.state.RequeueTopic(w.lite.member, name)
+		lg.membership.DropFirstReady(w.lite.member)
+		lg.membership.RequeueTopic(w.lite.member, name)
 		return 0
 	}
 	return room - taken
 }
 
-// repeatResent gives a call the resent messages that an earlier request with its attempt id still holds.
-func (lg *liteGroup) repeatResent(now int64, w *leaseCall) {
+// repeatResentReceive gives a call the resent messages that an earlier request with its attempt id still holds.
+func (lg *liteGroup) repeatResentReceive(now int64, w *leaseCall) {
 	if q := lg.resentQueue(); q != nil {
-		w.addRuns(q, slices.DeleteFunc(q.RepeatReceive(now, w.lease), func(r inflight.LeasedRange) bool {
-			return !lg.state.DeliversTo(w.lite.member, lg.resentIndex.LiteTopicAt(r.Offset))
+		w.addLeasedRuns(q, slices.DeleteFunc(q.RepeatReceive(now, w.lease), func(r inflight.LeasedRange) bool {
+			return !lg.membership.DeliversTo(w.lite.member, lg.resentIndex.LiteTopicAt(r.Offset))
 		}))
 	}
 }
@@ -173,5 +173,5 @@ func (sub *subscription) addOriginalQueues() {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	sub.onlyRetries = false
-	sub.setBounds(sub.topic(), s.queueEnds[sub.topic()])
+	sub.setBounds(sub.topic(), s.queueBounds[sub.topic()])
 }

@@ -17,14 +17,14 @@ func (lg *liteGroup) bindingSnapshotKey() string { return rocketmq.LiteQueue(lg.
 
 // addToSnapshot adds to a snapshot what has changed in the lite group, or all of it.
 func (lg *liteGroup) addToSnapshot(now int64, out *sweepResult) {
-	lg.saveQueues(now, lg.bindingSnapshotKey(), nil, 0, out)
-	out.liteRows = lg.state.AppendRows(out.liteRows, out.isFullSnapshot)
+	lg.addQueuesToSnapshot(now, lg.bindingSnapshotKey(), nil, 0, out)
+	out.liteRows = lg.membership.AppendRows(out.liteRows, out.isFullSnapshot)
 }
 
 // saveIfChanged asks for a snapshot if subscriptions have changed. It returns the stamp for awaitReplicated.
 func (lg *liteGroup) saveIfChanged() (changedAt int64) {
-	if s := lg.group.session; lg.seenChangeCount != lg.state.ChangeCount() {
-		lg.seenChangeCount, lg.lastChangeStamp = lg.state.ChangeCount(), s.saver.latestStamp.Load()
+	if s := lg.group.session; lg.seenChangeCount != lg.membership.ChangeCount() {
+		lg.seenChangeCount, lg.lastChangeStamp = lg.membership.ChangeCount(), s.saver.latestStamp.Load()
 		s.saver.saveSoon()
 	}
 	return lg.lastChangeStamp
@@ -57,24 +57,24 @@ func (s *session) awaitReplicated(ctx context.Context, after int64) bool {
 // hasMissedOtherSite reports whether the other site may have served members since a snapshot. Their changes
 // do not reach a site that is cut off, so only a planned switch to the next generation hands all of them over.
 func (s *session) hasMissedOtherSite(from *snapshot.Snapshot) bool {
-	return s.generationsSince(from) > 0 && s.takeover.afterCrash
+	return s.siteChangesSince(from) > 0 && s.takeover.afterCrash
 }
 
-// generationsSince returns how often the serving site may have changed since a snapshot.
-func (s *session) generationsSince(from *snapshot.Snapshot) int64 {
+// siteChangesSince returns how often the serving site may have changed since a snapshot.
+func (s *session) siteChangesSince(from *snapshot.Snapshot) int64 {
 	if s.takeover.standbyNeverLed {
 		return 0
 	}
 	return epochs.GenerationOf(s.epochHistory.Last().Epoch) - epochs.GenerationOf(from.Epoch())
 }
 
-// resumeLite gives the members of the resumed lite groups their subscriptions back.
-func (s *session) resumeLite(from *lite.SavedGroups) {
+// resumeLiteGroups gives the members of the resumed lite groups their subscriptions back.
+func (s *session) resumeLiteGroups(from *lite.SavedGroups) {
 	for _, g := range s.allGroups() {
 		g.mu.Lock()
 		if lg := g.lite; lg != nil {
 			lg.applyTables()
-			lg.state.Resume(from, s.now())
+			lg.membership.Resume(from, s.now())
 		}
 		g.mu.Unlock()
 	}
@@ -85,9 +85,9 @@ func (s *session) liteSnapshotOrigin(found foundSnapshots) lite.SnapshotOrigin {
 	// The coordinator of an epoch that the log lacks may have led beside another one, which has taken changes too.
 	wasAlone := slices.ContainsFunc(s.epochHistory, func(e epochs.Entry) bool { return e.Epoch == from.Epoch() })
 	return lite.SnapshotOrigin{
-		HasCrashed: s.takeover.afterCrash, WasSoleCoordinator: wasAlone, MayLackChanges: s.hasMissedOtherSite(from),
+		WriterCrashed: s.takeover.afterCrash, WasSoleCoordinator: wasAlone, MayLackChanges: s.hasMissedOtherSite(from),
 		MostPeersSilent: len(found.silentPeers) > max(1, len(s.opts.Peers)/2),
-		IsActingMaster:  !s.owner.isSoleCoordinator(),
+		ForActingMaster: !s.owner.isSoleCoordinator(),
 		TakenAt:         min(0, min(from.TakenAt, from.Version)-s.startedAt.UnixMilli()),
 	}
 }

@@ -51,7 +51,7 @@ func (c *Coordinator) SyncLite(
 		if isUnsubscription(req) && !s.owner.isSoleCoordinator() {
 			return errNoUnsubscription
 		}
-		rewound, err := lg.state.BeginChange(m, liteChangeOf(req), s.now())
+		rewound, err := lg.membership.BeginChange(m, liteChangeOf(req), s.now())
 		moves = liteOffsetMovesOf(req, rewound)
 		return err
 	})
@@ -70,25 +70,25 @@ func (s *session) finishLiteChange(
 ) (*configsyncv1.SyncLiteResponse, error) {
 	resp, changedAt := &configsyncv1.SyncLiteResponse{}, int64(0)
 	err := s.withLiteMember(req, func(lg *liteGroup, m *lite.Member) error {
-		lg.state.FinishChange(m, liteChangeOf(req), s.now())
+		lg.membership.FinishChange(m, liteChangeOf(req), s.now())
 		for name := range moves {
-			lg.state.Offer(name)
+			lg.membership.OfferTopic(name)
 		}
 		if s.owner.isSoleCoordinator() { // The master does not learn of a change at an acting master.
 			resp.Token, resp.Intact = m.SyncToken(), m.InheritedSafeChanges()
 		}
 		if req.GetListHeld() {
-			resp.Held, resp.Ages = lg.state.HeldTopics(m, s.now())
+			resp.Held, resp.Ages = lg.membership.HeldTopics(m, s.now())
 		}
 		resp.Lost, changedAt = m.TakeLostTopics(), lg.saveIfChanged()
 		return nil
 	})
-	if err = cmp.Or(err, s.saver.checkOpen()); err != nil {
+	if err = cmp.Or(err, s.saver.checkNotFinal()); err != nil {
 		return nil, err
 	}
 	resp.Safe = new(s.awaitReplicated(ctx, changedAt))
 	if !resp.GetSafe() && isUnsubscription(req) && s.opts.StorageRole().HasFailover {
-		return nil, cmp.Or[error](s.saver.checkOpen(), errUnsafeUnsubscription)
+		return nil, cmp.Or[error](s.saver.checkNotFinal(), errUnsafeUnsubscription)
 	}
 	return resp, nil
 }
@@ -102,7 +102,7 @@ func (s *session) withLiteMember(req *configsyncv1.SyncLiteRequest, f func(*lite
 		}
 		defer lg.serveWaiters(now)
 		defer lg.saveIfChanged()
-		return f(lg, lg.state.Join(req.GetClientId(), now))
+		return f(lg, lg.membership.Join(req.GetClientId(), now))
 	})
 }
 
@@ -118,7 +118,7 @@ func liteChangeOf(req *configsyncv1.SyncLiteRequest) lite.SubscriptionChange {
 	if req.GetAsked() {
 		c.Source = lite.Application
 	} else if req.GetFromCopy() {
-		c.Source, c.LateChangeAges = lite.ProxyCopy, req.GetAges()
+		c.Source, c.BacklogAgeByTopic = lite.ProxyCopy, req.GetAges()
 	}
 	return c
 }

@@ -475,13 +475,13 @@ func TestAnIdleLiteTopicIsOnlyANameAndAnExpiredOneIsNothing(t *testing.T) {
 		pass(10 * time.Second)
 		s := r.c.session.Load()
 		var left, peak int
-		s.withGroup("G", func(g *group) { left, peak = len(g.topics), g.peakTopicCount })
+		s.withGroup("G", func(g *group) { left, peak = len(g.subs), g.peakSubCount })
 		r.check(left == 0 && peak <= 8, "%d subscriptions, with room for %d", left, peak)
 		size := len(r.snapshot())
 		r.check(size < 20*count, "the snapshot has %d bytes", size)
 		r.check(len(r.snapshot()) == size, "the snapshot grows while all is idle")
 
-		s.forgetLite(topics...)
+		s.forgetLiteTopics(topics...)
 		r.check(s.lite.bounds("T", names[0]).Max == 0, "ends are left")
 		pass(2 * idleTimeout * time.Millisecond)
 		s.mu.RLock()

@@ -28,7 +28,7 @@ func (c *Coordinator) viewLiteGroup(name, parent string, f func(*liteGroup)) {
 // LiteSubscriptions returns the lite topics of a parent that the members of a group have subscribed to, in any order.
 func (c *Coordinator) LiteSubscriptions(group, parent string) (names []string) {
 	c.viewLiteGroup(group, parent, func(lg *liteGroup) {
-		names = slices.Collect(lg.state.SubscribedTopics())
+		names = slices.Collect(lg.membership.SubscribedTopics())
 	})
 	return names
 }
@@ -37,7 +37,7 @@ func (c *Coordinator) LiteSubscriptions(group, parent string) (names []string) {
 func (c *Coordinator) LiteTopicsInUse(group, parent string) map[string]bool {
 	names := map[string]bool{}
 	c.viewLiteGroup(group, parent, func(lg *liteGroup) {
-		for topic := range lg.group.topics {
+		for topic := range lg.group.subs {
 			if of, name, isLite := rocketmq.SplitLiteQueue(topic); isLite && of == parent {
 				names[name] = true
 			}
@@ -46,18 +46,18 @@ func (c *Coordinator) LiteTopicsInUse(group, parent string) map[string]bool {
 	return names
 }
 
-// DescribeLite adds to each of these lite topics its subscribers in a group, and what is in flight there.
+// LiteEndAndGroups adds to each of these lite topics its subscribers in a group, and what is in flight there.
 func (c *Coordinator) DescribeLite(group, parent string, topics []*configsyncv1.LiteTopicLag) {
 	c.viewLiteGroup(group, parent, func(lg *liteGroup) {
 		now := lg.group.session.now()
 		for _, t := range topics {
-			t.Subscribers = int32(lg.state.ReaderCount(t.GetName()))
+			t.Subscribers = int32(lg.membership.ReaderCount(t.GetName()))
 			sub, q := lg.group.findQueue(rocketmq.LiteQueue(parent, t.GetName()), 0)
 			if q == nil {
 				continue
 			}
 			sub.applyTables()
-			d, sum := q.withProgress(now, &configsyncv1.GroupQueue{}), q.Summarize(now, map[string]int32{})
+			d, sum := q.fillProgress(now, &configsyncv1.GroupQueue{}), q.Summarize(now, map[string]int32{})
 			t.Offset = max(t.GetOffset(), q.FirstUnfinished())
 			t.Oldest, t.Stalled, t.InFlight = d.GetOldest(), d.GetStalled(), sum.InvisibleCount+sum.DueCount
 		}
@@ -78,13 +78,13 @@ func (g *group) requestedMemberIDs(req *configsyncv1.DescribeGroupRequest, withL
 		case req.GetLiteTopic() == "":
 			return false
 		}
-		return !withLite || !g.lite.state.DeliversTo(g.lite.state.FindMember(id), req.GetLiteTopic())
+		return !withLite || !g.lite.membership.DeliversTo(g.lite.membership.FindMember(id), req.GetLiteTopic())
 	})
 }
 
 // describeMember adds the number of a member's lite topics to its description, and their names if they are asked for.
 func (lg *liteGroup) describeMember(d *configsyncv1.GroupMember, withNames bool) {
-	m := lg.state.FindMember(d.GetClientId())
+	m := lg.membership.FindMember(d.GetClientId())
 	if m == nil {
 		return
 	}

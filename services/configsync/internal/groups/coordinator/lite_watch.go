@@ -48,7 +48,7 @@ func (c *Coordinator) pollLostLiteTopics(
 	}
 	resp, changedAt := &configsyncv1.WatchLiteResponse{}, int64(0)
 	err = s.withWatchedMember(req, func(lg *liteGroup, m *lite.Member) {
-		resp.Lost, resp.Cursor, changedAt = m.LostSince(req.GetCursor()), m.LossCursor(), lg.lastChangeStamp
+		resp.Lost, resp.Cursor, changedAt = m.TopicsLostSince(req.GetCursor()), m.LostTopicCursor(), lg.lastChangeStamp
 	})
 	if req.GetWait() && len(resp.GetLost()) > 0 {
 		s.awaitReplicated(ctx, changedAt) // A crash should not give back a lite topic that the client has dropped.
@@ -59,12 +59,12 @@ func (c *Coordinator) pollLostLiteTopics(
 // withWatchedMember calls f with the group locked. A watch is the proxy's call, so it keeps no silent member alive.
 func (s *session) withWatchedMember(req *configsyncv1.WatchLiteRequest, f func(*liteGroup, *lite.Member)) error {
 	return s.withLiteGroup(req.GetGroup(), req.GetTopic(), func(lg *liteGroup) error {
-		m := lg.state.FindMember(req.GetClientId())
+		m := lg.membership.FindMember(req.GetClientId())
 		if m == nil {
-			if lg.state.MemberCount() >= maxCount {
+			if lg.membership.MemberCount() >= maxCount {
 				return limits.ErrFull.With("members", maxCount)
 			}
-			m = lg.state.Join(req.GetClientId(), s.now())
+			m = lg.membership.Join(req.GetClientId(), s.now())
 		}
 		f(lg, m)
 		return nil
@@ -75,12 +75,12 @@ func (s *session) withWatchedMember(req *configsyncv1.WatchLiteRequest, f func(*
 func (s *session) awaitLostLiteTopic(ctx context.Context, req *configsyncv1.WatchLiteRequest) error {
 	var ended chan struct{}
 	err := s.withWatchedMember(req, func(lg *liteGroup, m *lite.Member) {
-		if m.LossCursor() != req.GetCursor() {
+		if m.LostTopicCursor() != req.GetCursor() {
 			return
 		}
 		if ended = lg.lostTopicWatches[m].ended; ended == nil {
 			ended = make(chan struct{})
-			lg.lostTopicWatches[m] = lostTopicWatch{req.GetClientId(), m.LossCursor(), ended}
+			lg.lostTopicWatches[m] = lostTopicWatch{req.GetClientId(), m.LostTopicCursor(), ended}
 		}
 	})
 	if ended == nil {
@@ -102,7 +102,7 @@ func (s *session) awaitLostLiteTopic(ctx context.Context, req *configsyncv1.Watc
 
 // wakeLostTopicWatch ends the wait of a member's watch if there is a new notice.
 func (lg *liteGroup) wakeLostTopicWatch(m *lite.Member) {
-	if w, isWatched := lg.lostTopicWatches[m]; isWatched && w.cursor != m.LossCursor() {
+	if w, isWatched := lg.lostTopicWatches[m]; isWatched && w.cursor != m.LostTopicCursor() {
 		close(w.ended)
 		delete(lg.lostTopicWatches, m)
 	}

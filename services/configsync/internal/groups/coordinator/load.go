@@ -16,15 +16,15 @@ const (
 
 // resourceUsage counts what all groups of a session use, so that the limits hold.
 type resourceUsage struct {
-	members       quota
-	subscriptions quota
-	waiters       quota
-	unfinished    atomic.Int64 // the unfinished messages at the last sweep
+	members       cappedCounter
+	subscriptions cappedCounter
+	waiters       cappedCounter
+	openMessages  atomic.Int64 // the unfinished messages at the last sweep
 }
 
 // maxOpenPerQueue returns how many unfinished messages a group may now have in a queue.
 func (l *resourceUsage) maxOpenPerQueue() int32 {
-	switch open := l.unfinished.Load(); {
+	switch open := l.openMessages.Load(); {
 	case open > maxOpenInAll:
 		return scarceOpen
 	case open > maxOpenInAll/2:
@@ -33,10 +33,10 @@ func (l *resourceUsage) maxOpenPerQueue() int32 {
 	return maxOpen
 }
 
-// quota counts up to maxCount.
-type quota struct{ atomic.Int64 }
+// cappedCounter counts up to maxCount.
+type cappedCounter struct{ atomic.Int64 }
 
-func (q *quota) take(what string) error {
+func (q *cappedCounter) take(what string) error {
 	if q.Add(1) > maxCount {
 		q.Add(-1)
 		return limits.ErrFull.With(what, maxCount)

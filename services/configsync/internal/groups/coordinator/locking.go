@@ -33,8 +33,8 @@ func (g *group) withLockIfLive(f func(*group)) (called bool) {
 	return true
 }
 
-// useGroup calls f with a group locked. It creates the group if necessary, and records that it is in use.
-func (s *session) useGroup(name string, f func(*group) error) (err error) {
+// withEnsuredGroup calls f with a group locked. It creates the group if necessary, and records that it is in use.
+func (s *session) withEnsuredGroup(name string, f func(*group) error) (err error) {
 	use := func(g *group) {
 		g.usedAt = s.now()
 		err = f(g)
@@ -61,7 +61,7 @@ func (s *session) addGroup(name string) error {
 // unless a limit is reached. The messages of such a subscription are delivered again.
 func (s *session) withSubscription(name, topic string, create bool, f func(*subscription)) (found bool) {
 	visit := func(g *group) {
-		sub := g.topics[topic]
+		sub := g.subs[topic]
 		if sub == nil && create {
 			sub, _ = g.subscribe(snapshot.Subscription{Topic: topic}) // At a limit, sub stays nil.
 		}
@@ -78,7 +78,7 @@ func (s *session) withSubscription(name, topic string, create bool, f func(*subs
 // withStartOffsetLock calls f while it holds only the lock group.startOffsetLock, so this callback may do I/O.
 func (s *session) withStartOffsetLock(ctx context.Context, name string, f func(*group) error) error {
 	var used *group
-	err := s.useGroup(name, func(g *group) error {
+	err := s.withEnsuredGroup(name, func(g *group) error {
 		used = g
 		return nil
 	})

@@ -35,7 +35,7 @@ func (c *Coordinator) Heartbeat(
 		err = s.checkCallerReplayed(req.GetCaller())
 	}
 	if err == nil {
-		err = s.useGroup(req.GetGroup(), func(g *group) error { return g.join(req, kept) })
+		err = s.withEnsuredGroup(req.GetGroup(), func(g *group) error { return g.join(req, kept) })
 	}
 	if err != nil {
 		return nil, err
@@ -45,7 +45,7 @@ func (c *Coordinator) Heartbeat(
 			continue
 		}
 		start := startPositionOf(x.GetStart(), x.GetStartLocal())
-		err := s.useSubscription(ctx, req.GetGroup(), x.GetTopic(), start, func(*subscription) error { return nil })
+		err := s.withStartedSub(ctx, req.GetGroup(), x.GetTopic(), start, func(*subscription) error { return nil })
 		if err != nil && !errors.Is(err, errNoTopic) { // another broker may have the topic
 			return nil, err
 		}
@@ -80,15 +80,15 @@ func (c *Coordinator) Leave(ctx context.Context, req *configsyncv1.LeaveRequest)
 			g.leave(m, s.now())
 		}
 	})
-	return &configsyncv1.LeaveResponse{}, s.saver.checkOpen()
+	return &configsyncv1.LeaveResponse{}, s.saver.checkNotFinal()
 }
 
 func (g *group) leave(m *member, now int64) {
 	m.SeenAt, m.HasLeft = now, true
 	g.removeMember(m)
 	g.session.saver.markDirty()
-	for _, sub := range g.topics {
-		sub.wakeAll(func(w *leaseCall) bool { return w.member == m })
+	for _, sub := range g.subs {
+		sub.wakeMatching(func(w *leaseCall) bool { return w.member == m })
 		for _, q := range sub.queues {
 			q.RecheckDeadlines()
 		}
@@ -111,12 +111,12 @@ func (c *Coordinator) DescribeGroup(
 	s.withGroup(req.GetGroup(), func(g *group) {
 		resp = g.describe(s.now(), req, g.mayShowLiteTo(authz.From(ctx)))
 	})
-	s.classic.Describe(req.GetGroup(), resp)
+	s.classic.DescribeConsumers(req.GetGroup(), resp)
 	resp.LockedQueues = s.classic.LockedQueues(req.GetGroup(), s.opts.Tables.Snapshot(entry.ConsumerOffsets), s.now())
 	if _, isActing := s.owner.(*actingMaster); isActing {
 		resp.StandIn = c.ActingMasterStatus()
 	}
-	resp.Tallies, resp.PullersServed = s.meta.FilterCounts.Describe(req.GetGroup()),
+	resp.Tallies, resp.PullersServed = s.groupMeta.FilterCounts.Describe(req.GetGroup()),
 		s.classic.IsClassicGroup(req.GetGroup())
 	if at := s.selfCommitters.lastCommitOf(req.GetGroup()); at > 0 {
 		resp.SinceCommit = limits.Duration(s.now() - at)
@@ -154,18 +154,18 @@ func (g *group) describe(
 ) *configsyncv1.DescribeGroupResponse {
 	resp := &configsyncv1.DescribeGroupResponse{Mixed: g.hasMembersAndSelfCommitters(now)}
 	held := map[string]int32{}
-	for _, topic := range slices.Sorted(maps.Keys(g.topics)) {
-		sub := g.topics[topic]
+	for _, topic := range slices.Sorted(maps.Keys(g.subs)) {
+		sub := g.subs[topic]
 		sub.applyTables()
 		for _, q := range sub.queues {
 			sum := q.Summarize(now, held)
 			if sub.isLite() { // There may be too many lite topics to list.
 				continue
 			}
-			resp.Queues = append(resp.Queues, q.withProgress(now, &configsyncv1.GroupQueue{
-				Topic: sub.topicsBySource[q.source], QueueId: q.id, Floor: q.FirstUnfinished(), Next: q.Next(),
-				End:      q.End(),
-				InFlight: sum.InvisibleCount, Due: sum.DueCount, MaxAttempts: sum.MaxAttempts, LockedBy: sum.LockedBy,
+			resp.Queues = append(resp.Queues, q.fillProgress(now, &configsyncv1.GroupQueue{
+				Topic: sub.topicsBySource[q.source], QueueId: q.id, Floor: q.FirstUnfinished(), Next: q.NextNew(),
+				End:      q.ReadableEnd(),
+				InFlight: sum.InvisibleCount, Due: sum.DueCount, MaxAttempts: sum.MaxAttempts, LockedBy: sum.OrderedHolder,
 			}))
 		}
 	}
@@ -203,7 +203,7 @@ func (c *Coordinator) IsTopicUnsubscribed(name, topic string) bool {
 // membersMayBeSubscribed is classic.Registry.MayBeSubscribed for sharing members.
 func (s *session) membersMayBeSubscribed(name, topic string) (some, may bool) {
 	s.withGroup(name, func(g *group) {
-		sub := g.topics[topic] // a member may ask for messages before its heartbeat names the topic
+		sub := g.subs[topic] // a member may ask for messages before its heartbeat names the topic
 		may = sub != nil && (sub.waiters.Len() > 0 || s.now()-sub.usedAt < readerTimeout)
 		isOfTopic := func(x *configsyncv1.Subscription) bool { return x.GetTopic() == topic }
 		for _, m := range g.members {

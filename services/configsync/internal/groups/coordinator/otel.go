@@ -64,7 +64,7 @@ func (c *Coordinator) registerMetrics() error {
 	gauge("configsync.coordinator.waiting", "{call}", "Calls that wait for messages",
 		func(s *session) int64 { return s.usage.waiters.Load() })
 	gauge("configsync.coordinator.unfinished", "{message}", "Messages that were handed out and are not acknowledged",
-		func(s *session) int64 { return s.usage.unfinished.Load() })
+		func(s *session) int64 { return s.usage.openMessages.Load() })
 	set.Gauge("configsync.coordinator.mixed", "{group}", "Groups with sharing members and committing consumers",
 		func() int64 { return int64(len(c.MixedGroups())) })
 	set.Gauge("configsync.coordinator.snapshot.size", "By", "Size of this node's newest snapshot",
@@ -74,8 +74,8 @@ func (c *Coordinator) registerMetrics() error {
 	return set.Err()
 }
 
-// traceStart starts the span for the time after a takeover in which consumers still wait for the coordinator.
-func (c *Coordinator) traceStart(ctx context.Context) trace.Span {
+// traceStartup starts the span for the time after a takeover in which consumers still wait for the coordinator.
+func (c *Coordinator) traceStartup(ctx context.Context) trace.Span {
 	if c.opts.TakeoverTraceParent != nil {
 		ctx = tracing.WithParent(ctx, c.opts.TakeoverTraceParent())
 	}

@@ -18,7 +18,7 @@ import (
 
 // hasMissedGeneration reports whether the other site may have served since a snapshot, as it has before a lifted fence.
 func (s *session) hasMissedGeneration(from *snapshot.Snapshot) bool {
-	return s.generationsSince(from) > 1
+	return s.siteChangesSince(from) > 1
 }
 
 // mayAwaitHandover reports whether the other site may have a last snapshot for this node. A master that has restarted
@@ -35,7 +35,7 @@ func followsOtherSite(role storageclient.Role) bool {
 
 // isOfLostSite reports whether a snapshot comes from the other site, and that site has not handed over.
 func (s *session) isOfLostSite(from *snapshot.Snapshot, role storageclient.Role) bool {
-	return followsOtherSite(role) || s.generationsSince(from) > 0 && !role.Site.GetSwitched()
+	return followsOtherSite(role) || s.siteChangesSince(from) > 0 && !role.Site.GetSwitched()
 }
 
 // standbyNeverLed reports whether the standby has not led in the generation that lies between a snapshot and this
@@ -84,7 +84,7 @@ func (s *session) rewindToSavedOffsets(st *snapshot.State, taken int64) {
 // are too many to be recorded.
 func (s *session) recordUntimedStart(group, topic string) {
 	if _, _, isLite := lite.SplitQueueName(topic); !isLite {
-		s.meta.SetUntimedStart(group, topic, time.Now().UnixMilli())
+		s.groupMeta.SetUntimedStart(group, topic, time.Now().UnixMilli())
 		s.saver.sweepSoon()
 	}
 }
@@ -92,10 +92,10 @@ func (s *session) recordUntimedStart(group, topic string) {
 // startTimeAtLostSite returns when a group has started in a topic, if that was at a site which has been lost since.
 // It returns the time 0 if the group may have begun at any message.
 func (s *session) startTimeAtLostSite(group, topic string) (_ int64, found bool) {
-	lostAt, wasLost := s.meta.OtherSiteLostAt()
-	if wasLost && s.meta.HasUntimedStart(group, topic) && !s.hasOffsets(group, topic) {
+	lostAt, wasLost := s.groupMeta.OtherSiteLostAt()
+	if wasLost && s.groupMeta.HasUntimedStart(group, topic) && !s.hasOffsets(group, topic) {
 		return 0, true
 	}
-	started := s.meta.StartTimes.Get(group, topic)
+	started := s.groupMeta.StartTimes.Get(group, topic)
 	return started, wasLost && started > 0 && started <= lostAt
 }

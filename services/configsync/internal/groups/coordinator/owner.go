@@ -55,8 +55,8 @@ type sessionOwner interface {
 	lastResetRecord(ctx context.Context, q groupQueue, resets uint32) *position.ResetRecord
 	// hasSilentPeers reports whether a leader has yet to see the snapshot of a peer.
 	hasSilentPeers() bool
-	// actingMasterEnds returns where a queue and the log end at an acting master. A leader returns nil.
-	actingMasterEnds(ctx context.Context, q groupQueue) (*position.ActingMaster, error)
+	// endsIfActingMaster returns where a queue and the log end at an acting master. A leader returns nil.
+	endsIfActingMaster(ctx context.Context, q groupQueue) (*position.ActingMaster, error)
 }
 
 // ErrOtherSession refuses the commits of classic consumers whose positions another coordinator has checked.
@@ -71,7 +71,7 @@ func (c *Coordinator) requireLeader() (*leader, error) {
 		return nil, errNoStorage
 	case err != nil:
 		return nil, err
-	case !leads || ld.epochEnded != over || ld.saver.closed.Load():
+	case !leads || ld.epochEnded != over || ld.saver.finalBegun.Load():
 		return nil, errStartingOrStopping
 	default:
 		return ld, nil
@@ -88,7 +88,7 @@ func (c *Coordinator) servingSession(ctx context.Context) (*session, error) {
 	if len(metadata.ValueFromIncomingContext(ctx, grpcx.StandInHeader)) == 0 {
 		return nil, err
 	}
-	if am, isActing := c.currentSessionOwner().(*actingMaster); isActing && !am.saver.closed.Load() {
+	if am, isActing := c.currentSessionOwner().(*actingMaster); isActing && !am.saver.finalBegun.Load() {
 		return am.session, nil
 	}
 	if c.ActingMasterStatus() == nil || isBackgroundCall(ctx) {

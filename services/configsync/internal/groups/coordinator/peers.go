@@ -47,7 +47,7 @@ func (c *Coordinator) FetchSnapshot(
 		return err
 	}
 	if req.GetWait() {
-		if err := c.admitFollower(stream.Context(), req); err != nil {
+		if err := c.awaitDivergenceCheck(stream.Context(), req); err != nil {
 			return err
 		}
 	}
@@ -60,12 +60,12 @@ func (c *Coordinator) FetchSnapshot(
 	}
 	if req.GetStoodIn() {
 		if ld, err := c.requireLeader(); err == nil && ld.epoch == req.GetEpoch() {
-			ld.mergeActingMasters(stream.Context())
+			ld.mergeActingSnapshots(stream.Context())
 		}
 	}
 	c.opts.Confirmer.RecordSnapshotFetch(0)
 	if req.GetFormat() < snapshot.InternalOffsetsFormat {
-		c.oldReleaseFetchedAt.Store(time.Now().UnixMilli())
+		c.oldPeerFetchedAt.Store(time.Now().UnixMilli())
 	}
 	if own := c.snapshotFile.Latest(); !own.IsNewerThan(req.GetEpoch(), req.GetVersion()) {
 		c.opts.Confirmer.RecordSnapshotFetch(own.Version)
@@ -100,7 +100,7 @@ func (s *session) awaitFinalSnapshot(ctx context.Context) {
 // of that session. Until then the next coordinator could not tell a planned change of the master from a crash.
 func (c *Coordinator) IsReadyForHandover() bool {
 	ld, err := c.requireLeader()
-	return err == nil && (len(c.opts.Peers) == 0 || c.opts.Confirmer.PeerSnapshotVersion() > ld.takeover.snapshotStamp)
+	return err == nil && (len(c.opts.Peers) == 0 || c.opts.Confirmer.PeerSnapshotVersion() > ld.takeover.inheritedStamp)
 }
 
 // fetchSnapshot returns a peer's snapshot if that is later than an epoch and a version, else nil. It gives up if the
@@ -185,7 +185,7 @@ func (c *Coordinator) replicateSnapshots(ctx context.Context) error {
 	// After a new snapshot the next fetch follows at once, because a lite subscription may wait for this node.
 	for pause, gotNew := newBackoff(), false; gotNew || pause.Wait(ctx); {
 		gotNew = false
-		addr := c.opts.MasterAddr()
+		addr := c.opts.SyncedMasterAddr()
 		if addr == "" {
 			continue
 		}
@@ -248,7 +248,7 @@ func (c *Coordinator) ApplyReset(name string, resetEpoch uint32) {
 	s.clearRetentionLosses(name, resetEpoch)
 	s.classic.AnnounceReset(name, resetEpoch, s.now())
 	s.withGroup(name, func(g *group) {
-		for _, sub := range g.topics {
+		for _, sub := range g.subs {
 			sub.serveWaiters(s.now())
 		}
 		if g.lite != nil {

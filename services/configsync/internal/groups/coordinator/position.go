@@ -25,14 +25,14 @@ import (
 
 type positionResponse = configsyncv1.QueryPositionResponse
 
-// truncations is what a session knows of other logs in which its classic consumers may have read.
-type truncations struct {
+// truncationState is what a session knows of other logs in which its classic consumers may have read.
+type truncationState struct {
 	// These fields do not change once the session serves.
 	last                position.LastTruncation  // the last truncation
 	chain               position.TruncationChain // the truncations that have led to it
 	beganWithTruncation bool                     // the session has begun with a truncation
 
-	queueEndsAtLast atomic.Pointer[storageclient.BoundsByTopic] // the queues at the last truncation; nil: not known yet
+	cachedQueueEnds atomic.Pointer[storageclient.BoundsByTopic] // the queues at the last truncation; nil: not known yet
 
 	peerReturnedAt atomic.Int64 // when the last silent peer responded, in ms since 1970; 0: none has
 }
@@ -48,13 +48,13 @@ func (c *Coordinator) QueryPosition(
 	}
 	q, report := groupQueue{req.GetGroup(), req.GetQueue().GetTopic(), req.GetQueue().GetQueueId()}, req.GetClaim()
 	if gap := req.GetGap(); gap != nil {
-		return &positionResponse{}, s.skipArchiveGap(q, gap)
+		return &positionResponse{}, s.countGapAsLoss(q, gap)
 	}
 	if err := s.owner.prepareClassicRead(ctx, q, report); err != nil {
 		return nil, err
 	}
 	if report != nil {
-		if err := s.startClassicGroup(ctx, q, report); err != nil {
+		if err := s.initClassicOffsets(ctx, q, report); err != nil {
 			return nil, err
 		}
 	}
@@ -66,7 +66,7 @@ func (c *Coordinator) QueryPosition(
 	group := s.groupPosition(ctx, q, at) // also for a query, so that a reset is recorded before a commit follows it
 	switch {
 	case report != nil:
-		err = s.checkPosition(ctx, q, group, position.ReportFromProto(report), resp)
+		err = s.judgePosition(ctx, q, group, position.ReportFromProto(report), resp)
 		if err == nil && resp.GetVerdict() == position.Stay.Proto() {
 			s.recordFirstRead(ctx, q, at, position.ReportFromProto(report))
 		}
@@ -76,8 +76,8 @@ func (c *Coordinator) QueryPosition(
 	return resp, err
 }
 
-// startClassicGroup fixes the start of a group that is new to a topic, as its first classic consumer has chosen it.
-func (s *session) startClassicGroup(ctx context.Context, q groupQueue, report *configsyncv1.PositionClaim) error {
+// initClassicOffsets fixes the start of a group that is new to a topic, as its first classic consumer has chosen it.
+func (s *session) initClassicOffsets(ctx context.Context, q groupQueue, report *configsyncv1.PositionClaim) error {
 	if _, started := s.groupOffset(q); started || isRetryTopic(q.topic) || report.GetBroadcaster() != "" {
 		return nil
 	}
@@ -86,8 +86,8 @@ func (s *session) startClassicGroup(ctx context.Context, q groupQueue, report *c
 		return nil
 	}
 	first := max(report.GetCommitted(), 0)
-	from := groupStart{since: report.GetStart().Timestamp, offsets: map[int32]int64{q.id: first}}
-	if from.since != nil {
+	from := groupStart{sinceTime: report.GetStart().Timestamp, classicOffsets: map[int32]int64{q.id: first}}
+	if from.sinceTime != nil {
 		from.position = latest
 	}
 	return s.withStartOffsetLock(ctx, q.group, func(g *group) error { return g.initOffsets(ctx, q.topic, from) })
@@ -184,8 +184,8 @@ func (s *session) newGroupStartOffset(ctx context.Context, q groupQueue) (int64,
 	}
 }
 
-// checkPosition completes a response with the verdict on a position report.
-func (s *session) checkPosition(
+// judgePosition completes a response with the verdict on a position report.
+func (s *session) judgePosition(
 	ctx context.Context, q groupQueue, group position.GroupPosition, report position.Report, resp *positionResponse,
 ) (err error) {
 	now := position.Situation{
@@ -194,7 +194,7 @@ func (s *session) checkPosition(
 	role := s.opts.StorageRole()
 	now.AllReplicasFollow = !role.HasOfflineSlave && !role.OtherSiteOffline
 	_, now.StartMayBeLost = s.earliestLostStartTime(q.group, q.topic)
-	if now.ActingMaster, err = s.owner.actingMasterEnds(ctx, q); err != nil {
+	if now.ActingMaster, err = s.owner.endsIfActingMaster(ctx, q); err != nil {
 		return err
 	}
 	if now.Truncation, err = s.describeTruncation(ctx, q, group, report); err != nil {
@@ -230,7 +230,7 @@ func (s *session) checkPosition(
 func (s *session) recordVerdict(
 	q groupQueue, now position.Situation, report position.Report, verdict position.Verdict,
 ) {
-	broadcasters, reset := &s.meta.Broadcasters, now.Group.ResetID()
+	broadcasters, reset := &s.groupMeta.Broadcasters, now.Group.ResetID()
 	changed := broadcasters.Set(q.key(), report.BroadcasterID, now.BroadcasterStateAfter(report, verdict))
 	if verdict == position.Rewind && report.BroadcasterID != "" {
 		changed = broadcasters.AddRewind(q.key(), report.SharedStateKey(),
@@ -254,10 +254,10 @@ func (s *session) loadFollowedReset(q groupQueue, report position.Report, now *p
 		return
 	}
 	followed := func(client string) bool {
-		return s.meta.Broadcasters.HasFollowedReset(q.key(), client, now.Group.ResetID())
+		return s.groupMeta.Broadcasters.HasFollowedReset(q.key(), client, now.Group.ResetID())
 	}
 	succeeds := func(client string) bool {
-		return now.ReplacesBroadcaster(report, s.meta.Delivered.Get(q.key(), client))
+		return now.ReplacesBroadcaster(report, s.groupMeta.Delivered.Get(q.key(), client))
 	}
 	now.HasFollowedReset = followed(report.BroadcasterID) || !report.Validated.Known &&
 		s.classic.ResetFollowers.HasFollowedOrReplacesFollower(q.key(), now.Group.ResetEpoch,
@@ -272,22 +272,22 @@ func (s *session) loadConsumerState(
 ) error {
 	now.Saved = position.SavedState{
 		Truncations: s.truncations.chain, QueueEndAt: map[int64]int64{},
-		Broadcaster:        s.meta.Broadcasters.Get(q.key(), report.BroadcasterID),
-		UnnamedBroadcaster: s.meta.Broadcasters.Get(q.key(), ""),
-		Delivered:          s.meta.Delivered.Get(q.key(), report.BroadcasterID),
-		UnnamedDelivered:   s.meta.Delivered.Get(q.key(), ""),
-		SharedRewinds:      s.meta.Broadcasters.Get(q.key(), report.SharedStateKey()),
-		SharedDelivered:    s.meta.Delivered.Get(q.key(), report.SharedStateKey()),
+		Broadcaster:        s.groupMeta.Broadcasters.Get(q.key(), report.BroadcasterID),
+		UnnamedBroadcaster: s.groupMeta.Broadcasters.Get(q.key(), ""),
+		Delivered:          s.groupMeta.Delivered.Get(q.key(), report.BroadcasterID),
+		UnnamedDelivered:   s.groupMeta.Delivered.Get(q.key(), ""),
+		SharedRewinds:      s.groupMeta.Broadcasters.Get(q.key(), report.SharedStateKey()),
+		SharedDelivered:    s.groupMeta.Delivered.Get(q.key(), report.SharedStateKey()),
 	}
 	for _, logOffset := range now.LogEndsOfLostRanges(report) {
-		end, err := s.queueEndAt(ctx, q, logOffset, report.NextOffset)
+		end, err := s.queueEndAtLogOffset(ctx, q, logOffset, report.NextOffset)
 		if err != nil {
 			return storageError(err)
 		}
 		now.Saved.QueueEndAt[logOffset] = end
 	}
 	for _, logOffset := range now.NeededLogOffsets(report) {
-		ends, err := s.queueEndsAt(ctx, q.topic, logOffset)
+		ends, err := s.queueEndsAtLogOffset(ctx, q.topic, logOffset)
 		if err != nil {
 			return err
 		}
@@ -298,8 +298,8 @@ func (s *session) loadConsumerState(
 	return nil
 }
 
-// queueEndsAt returns the queues of a topic as they were at an offset of the log.
-func (s *session) queueEndsAt(ctx context.Context, topic string, logOffset int64) (storageclient.BoundsByTopic, error) {
+// queueEndsAtLogOffset returns the queues of a topic as they were at an offset of the log.
+func (s *session) queueEndsAtLogOffset(ctx context.Context, topic string, logOffset int64) (storageclient.BoundsByTopic, error) {
 	switch logOffset {
 	case 0: // To List, 0 means the complete log.
 		return storageclient.BoundsByTopic{}, nil
@@ -369,7 +369,7 @@ func (s *session) truncationAtTakeover(
 
 // queueEndsAtTruncation returns the queues as of the last truncation. Ends that are too low only repeat messages.
 func (s *session) queueEndsAtTruncation(ctx context.Context) (storageclient.BoundsByTopic, error) {
-	if ends := s.truncations.queueEndsAtLast.Load(); ends != nil {
+	if ends := s.truncations.cachedQueueEnds.Load(); ends != nil {
 		return *ends, nil
 	}
 	ends, final, err := s.opts.Storage.EndsAtLogOffset(ctx, s.truncations.last.LogOffset)
@@ -378,7 +378,7 @@ func (s *session) queueEndsAtTruncation(ctx context.Context) (storageclient.Boun
 	}
 	if final {
 		ends = withoutLite(ends)
-		s.truncations.queueEndsAtLast.Store(&ends)
+		s.truncations.cachedQueueEnds.Store(&ends)
 	}
 	return ends, nil
 }

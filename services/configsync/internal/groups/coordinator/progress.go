@@ -28,7 +28,7 @@ func (q *queue) observeStall(now int64) {
 	q.stallTimer.Observe(q.FirstUnfinished(), now)
 }
 
-func (q *queue) progress(now, offset int64) *configsyncv1.MessageProgress {
+func (q *queue) messageProgress(now, offset int64) *configsyncv1.MessageProgress {
 	p := q.Progress(now, offset)
 	return &configsyncv1.MessageProgress{
 		QueueOffset: offset, State: configsyncv1.MessageState(p.State), Attempts: p.Attempts, Failures: p.Failures,
@@ -36,14 +36,14 @@ func (q *queue) progress(now, offset int64) *configsyncv1.MessageProgress {
 	}
 }
 
-// withProgress completes the description of a queue.
-func (q *queue) withProgress(now int64, d *configsyncv1.GroupQueue) *configsyncv1.GroupQueue {
+// fillProgress completes the description of a queue.
+func (q *queue) fillProgress(now int64, d *configsyncv1.GroupQueue) *configsyncv1.GroupQueue {
 	d.Ordered = q.Ordered()
 	if q.OpenCount() > 0 {
-		d.Oldest, d.Stalled = q.progress(now, q.FirstUnfinished()), q.stallTimer.Elapsed(q.FirstUnfinished(), now)
+		d.Oldest, d.Stalled = q.messageProgress(now, q.FirstUnfinished()), q.stallTimer.Elapsed(q.FirstUnfinished(), now)
 	}
 	if offset, ok := q.MostFailedOffset(now); ok && offset != q.FirstUnfinished() {
-		d.MostFailed = q.progress(now, offset)
+		d.MostFailed = q.messageProgress(now, offset)
 	}
 	return d
 }
@@ -88,12 +88,12 @@ func (s *session) messageProgress(
 	p := &configsyncv1.GroupProgress{
 		Group: name, Progress: &configsyncv1.MessageProgress{QueueOffset: offset, State: configsyncv1.MessageState(state)},
 		Filter: cmp.Or(s.classic.FilterExpression(name, req.GetTopic()),
-			s.meta.FilterCounts.LastFilter(name, req.GetTopic())),
+			s.groupMeta.FilterCounts.LastFilter(name, req.GetTopic())),
 	}
 	s.withGroup(name, func(g *group) {
 		if sub, q := g.findQueue(req.GetTopic(), req.GetQueueId()); q != nil && state == inflight.Waiting {
 			sub.applyTables()
-			p.Progress = q.progress(s.now(), offset)
+			p.Progress = q.messageProgress(s.now(), offset)
 		}
 	})
 	return p

@@ -53,7 +53,7 @@ type replayCallers struct {
 	blockedUntil int64            // before this time its ordered queues lease nothing
 }
 
-func (c *replayCallers) list() []uint64 { return slices.Sorted(maps.Keys(c.lastCallAt)) }
+func (c *replayCallers) sortedIDs() []uint64 { return slices.Sorted(maps.Keys(c.lastCallAt)) }
 
 // replayTimeout is how long the members of the awaited callers get for their next settlement.
 func (c *replayCallers) replayTimeout() int64 {
@@ -72,11 +72,11 @@ func (c *replayCallers) stopAwaiting(caller uint64) (wasLast bool) {
 	return i >= 0 && len(c.awaited) == 0
 }
 
-func (s *session) isRecovering() bool { return s.takeover.afterCrash && s.now() < recoveryTime }
+func (s *session) inCrashRecovery() bool { return s.takeover.afterCrash && s.now() < recoveryTime }
 
 // checkCallerReplayed refuses a caller that has yet to repeat its settlements.
 func (s *session) checkCallerReplayed(caller uint64) error {
-	if caller == unknownCaller || !s.isRecovering() {
+	if caller == unknownCaller || !s.inCrashRecovery() {
 		return nil
 	}
 	if _, done := s.takeover.replayedCallers.Load(caller); !done {
@@ -95,7 +95,7 @@ func (sub *subscription) recordCaller(now int64, id uint64) {
 }
 
 func (in *waitQueue) addCaller(now int64, id uint64) {
-	c := &in.callers
+	c := &in.replayCallers
 	if _, known := c.lastCallAt[id]; !known {
 		in.group.session.saver.markDirty()
 		if c.lastCallAt == nil {
@@ -110,8 +110,8 @@ func (in *waitQueue) addCaller(now int64, id uint64) {
 // sweepCallers forgets the silent callers. An acting master lets no ordered lease run out, so it keeps those that are
 // awaited: the next master must not trust leases whose settlements were lost with those callers.
 func (in *waitQueue) sweepCallers(now int64) {
-	maps.DeleteFunc(in.callers.lastCallAt, func(id uint64, at int64) bool {
-		kept := !in.group.session.owner.isSoleCoordinator() && slices.Contains(in.callers.awaited, id)
+	maps.DeleteFunc(in.replayCallers.lastCallAt, func(id uint64, at int64) bool {
+		kept := !in.group.session.owner.isSoleCoordinator() && slices.Contains(in.replayCallers.awaited, id)
 		gone := now-at > callerTimeout && !kept
 		if gone {
 			in.group.session.saver.markDirty()
@@ -122,7 +122,7 @@ func (in *waitQueue) sweepCallers(now int64) {
 
 // awaitCallers begins a subscription with the callers that its snapshot names.
 func (sub *subscription) awaitCallers(ids []uint64) {
-	s, c := sub.group.session, &sub.callers
+	s, c := sub.group.session, &sub.replayCallers
 	for _, id := range ids {
 		sub.recordCaller(s.now(), id)
 	}
@@ -134,7 +134,7 @@ func (sub *subscription) awaitCallers(ids []uint64) {
 	for _, q := range sub.queues {
 		q.BlockUntil(c.blockedUntil)
 		// While nothing changes no snapshot is taken, so an old one can show a slow listener as just begun.
-		q.ShortenSingleMessageWait(max(s.lite.snapshotOrigin.TakenAt, -briefWork) - saveInterval.Milliseconds())
+		q.ShortenOrderedWait(max(s.lite.snapshotOrigin.TakenAt, -briefWork) - saveInterval.Milliseconds())
 		if len(ids) == 0 && q.Ordered() {
 			q.EndRecoveryWait(c.blockedUntil)
 		}
@@ -143,7 +143,7 @@ func (sub *subscription) awaitCallers(ids []uint64) {
 
 // endReplay records that a caller has repeated the settlements that it has.
 func (s *session) endReplay(caller uint64, complete bool) {
-	if caller == unknownCaller || !s.isRecovering() {
+	if caller == unknownCaller || !s.inCrashRecovery() {
 		return
 	}
 	if _, again := s.takeover.replayedCallers.Swap(caller, true); again || !complete {
@@ -152,9 +152,9 @@ func (s *session) endReplay(caller uint64, complete bool) {
 	for _, g := range s.allGroups() {
 		g.mu.Lock()
 		if g.lite != nil {
-			g.lite.callers.stopAwaiting(caller)
+			g.lite.replayCallers.stopAwaiting(caller)
 		}
-		for _, sub := range g.topics {
+		for _, sub := range g.subs {
 			sub.endReplay(caller)
 		}
 		g.mu.Unlock()
@@ -162,7 +162,7 @@ func (s *session) endReplay(caller uint64, complete bool) {
 }
 
 func (sub *subscription) endReplay(caller uint64) {
-	c := &sub.callers
+	c := &sub.replayCallers
 	if !c.stopAwaiting(caller) {
 		return
 	}
@@ -180,7 +180,7 @@ func (sub *subscription) endReplay(caller uint64) {
 func (sub *subscription) recoverDelivery(
 	q *inflight.Queue, r receipt.Receipt, x *configsyncv1.Settlement, replay bool,
 ) {
-	now, c := sub.group.session.now(), &sub.callers
+	now, c := sub.group.session.now(), &sub.replayCallers
 	switch x.GetOutcome() {
 	case configsyncv1.Outcome_OUTCOME_SENT:
 		if x.GetTerms() == nil {
@@ -198,7 +198,7 @@ func (sub *subscription) recoverDelivery(
 	}
 }
 
-func isAboutLiteTopic(x *configsyncv1.Settlement) bool {
+func isLiteSettlement(x *configsyncv1.Settlement) bool {
 	r, _ := receipt.Parse(x.GetHandle()) // a malformed handle has no topic
 	return table.IsLiteTopic(r.Topic)
 }
@@ -206,14 +206,14 @@ func isAboutLiteTopic(x *configsyncv1.Settlement) bool {
 // acknowledgesLite reports whether a settlement finishes a message of a lite topic. After a crash the snapshot often
 // lacks the whole subscription of such a message.
 func acknowledgesLite(x *configsyncv1.Settlement) bool {
-	return x.GetOutcome() == configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED && isAboutLiteTopic(x)
+	return x.GetOutcome() == configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED && isLiteSettlement(x)
 }
 
 // settlementsBeforeExpiry returns the indexes of the settlements that may belong to an earlier incarnation of a lite
 // topic. If they counted as lost deliveries, they would finish newer messages. In the log, their messages lie before
 // both the last applied expiry and the first message of the present incarnation.
 func (s *session) settlementsBeforeExpiry(ctx context.Context, all []*configsyncv1.Settlement) map[int]bool {
-	applied := s.appliedLiteExpiries()
+	applied := s.appliedExpiryCount()
 	if applied == 0 {
 		return nil
 	}

@@ -20,7 +20,7 @@ func (c *Coordinator) ResendDeadLetters(
 	if err != nil {
 		return nil, err
 	}
-	return ld.resendLog.Resend(ctx, resender{ld}, req)
+	return ld.resendJournal.Resend(ctx, resender{ld}, req)
 }
 
 // resender implements resend.Coordinator.
@@ -34,10 +34,12 @@ func (ld resender) EnsureTopic(ctx context.Context, topic string) error {
 	return ld.ensureTopic(ctx, topic)
 }
 
-func (ld resender) Acks(ctx context.Context) (int32, error) { return ld.acksForRetryOrDLQ(ctx, true) }
+func (ld resender) RequiredAcks(ctx context.Context) (int32, error) {
+	return ld.acksForRetryOrDLQ(ctx, true)
+}
 
 func (ld resender) Put(ctx context.Context, m *storagev1.Message, acks int32) error {
-	return ld.put(ctx, m, acks)
+	return ld.putMessage(ctx, m, acks)
 }
 
 func (ld resender) CheckLeading() error {
@@ -79,7 +81,7 @@ func (ld resender) Consumers(name string) *resend.Consumers {
 	var shared int64 // when a sharing member has last called
 	ld.withGroup(name, func(g *group) {
 		members = len(g.members) > 0
-		for _, sub := range g.topics {
+		for _, sub := range g.subs {
 			shared = max(shared, sub.usedAt)
 		}
 	})

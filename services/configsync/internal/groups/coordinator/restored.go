@@ -34,7 +34,7 @@ func (c *Coordinator) ProgressVersions() (starts uint64, progress int64) {
 			starts += (xxhash.Sum64String(key) | 1) * (uint64(offsets.MaxResetEpoch()) + 1)
 		}
 	}
-	if s := c.session.Load(); s != nil && s.usage.unfinished.Load() > 0 {
+	if s := c.session.Load(); s != nil && s.usage.openMessages.Load() > 0 {
 		progress = s.saver.latestStamp.Load()
 	}
 	return starts, progress
@@ -51,31 +51,31 @@ func (c *Coordinator) ExportProgress() []byte {
 	now := ld.now()
 	for _, g := range ld.allGroups() {
 		g.mu.Lock()
-		for _, sub := range g.topics {
+		for _, sub := range g.subs {
 			if !sub.isLite() { // A lite topic is read in order, so its offset says all.
 				b = sub.appendProgress(b, now)
 			}
 		}
 		g.mu.Unlock()
 	}
-	return snapshot.EncodeProgress(ld.truncations.chain, ld.truncations.last.ID, &ld.meta, b)
+	return snapshot.EncodeProgress(ld.truncations.chain, ld.truncations.last.ID, &ld.groupMeta, b)
 }
 
 func (sub *subscription) appendProgress(b []byte, now int64) []byte {
 	sub.applyTables() // A reset may have ended the progress.
-	x := snapshot.Subscription{Group: sub.group.name, Topic: sub.topic(), LastRetryLogEnd: sub.retryLogEnd}
+	x := snapshot.Subscription{Group: sub.group.name, Topic: sub.topic(), LastRetryLogEnd: sub.lastRetryLogEnd}
 	for _, q := range sub.queues {
-		if q.Next() > max(q.committed, 0) {
+		if q.NextNew() > max(q.committed, 0) {
 			x.Queues = append(x.Queues, q.forSnapshot())
 		}
 	}
-	return x.AppendProgress(b, now)
+	return x.AppendForBackup(b, now)
 }
 
 // adoptRestore adds what a restore has left for the first leader, unless the snapshot with which the session begins
 // already has that.
 func (ld *leader) adoptRestore(ctx context.Context, from *snapshot.Snapshot) error {
-	if restore, found := ld.meta.Restore(); found && restore.OffsetsReadAt != unknownTime {
+	if restore, found := ld.groupMeta.RestoreInfo(); found && restore.OffsetsReadAt != unknownTime {
 		return nil
 	}
 	data, found, err := ld.saver.file.ReadRestoreFile()
@@ -103,7 +103,7 @@ func (ld *leader) adoptRestore(ctx context.Context, from *snapshot.Snapshot) err
 	if from.DerivesFromLeader() { // That leader lacked the file, and may have reset groups since.
 		return nil
 	}
-	ld.meta.Losses.AdoptRestored(&before.RetentionLosses, ld.resetEpochOf)
+	ld.groupMeta.Losses.AdoptRestored(&before.RetentionLosses, ld.resetEpochOf)
 	if err := ld.truncateQueues(ctx, before.Subscriptions, end); err != nil {
 		return err
 	}
@@ -131,15 +131,15 @@ func (ld *leader) adoptTruncations(before *snapshot.BackupProgress, logEnd int64
 		chain = chain.Extend(link)
 	}
 	ld.truncations.chain = chain
-	ld.meta.Broadcasters.MergeMissing(&before.Broadcasters)
+	ld.groupMeta.Broadcasters.MergeMissing(&before.Broadcasters)
 }
 
 // recordRestore saves the time and the log end of a restore, and which groups had consume.from=latest then.
 func (ld *leader) recordRestore(readAt, logEnd int64) {
-	ld.meta.SetRestore(groupmeta.RestoreInfo{OffsetsReadAt: readAt, LogEnd: logEnd})
+	ld.groupMeta.SetRestoreInfo(groupmeta.RestoreInfo{OffsetsReadAt: readAt, LogEnd: logEnd})
 	for group := range ld.opts.Tables.Snapshot(entry.Groups).Ascend("") {
 		if ld.startPosition(group.Key, 0) == latest {
-			ld.meta.SetRestoredAsLatest(group.Key)
+			ld.groupMeta.SetFromLatestAtRestore(group.Key)
 		}
 	}
 }
@@ -152,18 +152,18 @@ func (s *session) earliestLostStartTime(group, topic string) (_ int64, mayBeLost
 	if started, found := s.startTimeAtLostSite(group, topic); found {
 		return started, true
 	}
-	restore, wasRestored := s.meta.Restore()
+	restore, wasRestored := s.groupMeta.RestoreInfo()
 	if !wasRestored {
 		return 0, false
 	}
-	isChosen := !s.meta.WasRestoredAsLatest(group) && s.startPosition(group, 0) == latest
+	isChosen := !s.groupMeta.WasFromLatestAtRestore(group) && s.startPosition(group, 0) == latest
 	return restore.OffsetsReadAt, !isChosen && s.opts.StorageRole().FirstOffset <= restore.LogEnd
 }
 
-// notAfter returns a start that also includes the local messages since a time.
-func (b groupStart) notAfter(since int64) groupStart {
-	if b.since == nil || since < *b.since {
-		b.since, b.skipsArchive = &since, true
+// noLaterThan returns a start that also includes the local messages since a time.
+func (b groupStart) noLaterThan(since int64) groupStart {
+	if b.sinceTime == nil || since < *b.sinceTime {
+		b.sinceTime, b.skipsArchive = &since, true
 	}
 	return b
 }

@@ -95,7 +95,7 @@ func TestARestoredNodeThatLeadsSecondDoesNotUndoAReset(t *testing.T) {
 		r.newEpoch(r.log.ReadableOffset)
 		r.withPeer(r.c.snapshotFile.Latest().Data, r.start)
 		pass(time.Minute)
-		restore, _ := r.c.session.Load().meta.Restore()
+		restore, _ := r.c.session.Load().groupMeta.RestoreInfo()
 		readAt := restore.OffsetsReadAt
 		r.check(readAt > 0, "the file has not replaced what the empty node assumed")
 		r.expect(&request{}, 0, 1, 2, 3, 4)

@@ -89,7 +89,7 @@ func TestProgressThatARestoreMustNotBelieve(t *testing.T) {
 		},
 		"the log lacks a dead letter": func(r *rig) []byte {
 			r.c.session.Load().withSubscription("G", "T", false, func(sub *subscription) {
-				sub.retryLogEnd = r.log.ReadableOffset + 1
+				sub.lastRetryLogEnd = r.log.ReadableOffset + 1
 			})
 			return r.c.ExportProgress()
 		},
@@ -118,7 +118,7 @@ func TestAGroupWhoseStartARestoreHasLostSkipsNothing(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.restoreAt3()
 		for i := range groupmeta.MaxStartTimes {
-			r.c.session.Load().meta.StartTimes.Set(strconv.Itoa(i), "T", time.Now().UnixMilli())
+			r.c.session.Load().groupMeta.StartTimes.Set(strconv.Itoa(i), "T", time.Now().UnixMilli())
 		}
 		r.handOver(48 * time.Hour)
 		r.check(r.position(0, nil).GetInsteadOfEnd() == 3, "a puller begins at %v", r.position(0, nil))

@@ -18,7 +18,7 @@ type snapshotSaver struct {
 	dirty       atomic.Bool  // something has changed since the latest snapshot was begun
 	latestStamp atomic.Int64 // Snapshot.SettlementStamp of the latest snapshot
 	sweepWanted syncx.Wakeup // asks for a snapshot before the next tick
-	closed      atomic.Bool  // the session's last snapshot was begun, so a change may be lost
+	finalBegun  atomic.Bool  // the session's last snapshot was begun, so a change may be lost
 	finalSaved  *syncx.Event // the session's last snapshot is complete
 
 	saveWanted   syncx.Wakeup    // asks for a snapshot without a sweep, as calls wait for it
@@ -47,10 +47,10 @@ func (s *snapshotSaver) saveSoon() {
 	s.saveWanted.Send()
 }
 
-// checkOpen returns an error once the final snapshot has begun, as that may lack a call's changes. The caller then
+// checkNotFinal returns an error once the final snapshot has begun, as that may lack a call's changes. The caller then
 // repeats them at the next coordinator.
-func (s *snapshotSaver) checkOpen() error {
-	if s.closed.Load() {
+func (s *snapshotSaver) checkNotFinal() error {
+	if s.finalBegun.Load() {
 		return errStartingOrStopping
 	}
 	return nil

@@ -37,7 +37,7 @@ func TestAnHourOfFailures(t *testing.T) {
 			r.settle(sent, 0, r.lease(req)...)
 		}
 		size, s := len(r.snapshot()), r.c.session.Load()
-		r.check(s.usage.unfinished.Load() == 100_000, "%d in flight", s.usage.unfinished.Load())
+		r.check(s.usage.openMessages.Load() == 100_000, "%d in flight", s.usage.openMessages.Load())
 		t.Logf("100,000 in flight: %.1f MiB, snapshot %d KiB", heap()-before, size>>10)
 		for step := 1; step <= 180; step++ {
 			r.put("T", 0, 400)
@@ -45,11 +45,11 @@ func TestAnHourOfFailures(t *testing.T) {
 			r.check(len(healthy) == 400 && r.ack(healthy...), "the healthy group got %d of 400", len(healthy))
 			r.check(r.failAll() == 400, "the failing group has stopped at step %d", step)
 			pass(20 * time.Second)
-			r.check(s.usage.unfinished.Load() <= 100_000+2*maxOpen, "%d in flight", s.usage.unfinished.Load())
+			r.check(s.usage.openMessages.Load() <= 100_000+2*maxOpen, "%d in flight", s.usage.openMessages.Load())
 			if step%60 == 0 {
 				used := heap() - before
 				t.Logf("minute %d: %.1f MiB, %d in flight, %d in the retry topic",
-					step/3, used, s.usage.unfinished.Load(), r.c.eventCounts[eventSpilled].Load())
+					step/3, used, s.usage.openMessages.Load(), r.c.eventCounts[eventSpilled].Load())
 				r.check(used < 24, "%.1f MiB", used)
 			}
 		}

@@ -43,20 +43,20 @@ type session struct {
 
 	// Each of these parts guards its own state.
 	takeover       takeoverState
-	truncations    truncations
+	truncations    truncationState
 	receipts       receiptVerifier
 	saver          *snapshotSaver
 	endsWatch      queueEndsWatch
 	usage          resourceUsage
-	meta           groupmeta.Metadata
+	groupMeta      groupmeta.Metadata
 	classic        *classic.Registry
 	selfCommitters selfCommitters
-	resendLog      *resend.Journal
-	lite           liteIndex
+	resendJournal  *resend.Journal
+	lite           liteShared
 
 	mu          sync.RWMutex // guards the following
 	groups      map[string]*group
-	queueEnds   storageclient.BoundsByTopic
+	queueBounds storageclient.BoundsByTopic
 	subsByTopic map[string][]*subscription // by stored topic; the slices are not changed in place
 }
 
@@ -64,11 +64,11 @@ func newSession(c *Coordinator, by sessionOwner, epoch int64, over, done <-chan 
 	s := &session{
 		opts: &c.opts, eventCounts: &c.eventCounts, owner: by, epoch: epoch, epochEnded: over, done: done,
 		startedAt: time.Now(), receipts: receiptVerifier{issuers: map[int64]snapshot.ReceiptIssuer{}},
-		saver:     newSaver(c.snapshotFile),
-		endsWatch: queueEndsWatch{startRequested: syncx.NewEvent(), firstResult: syncx.NewEvent()},
-		resendLog: resend.NewJournal(c.opts.Storage),
+		saver:         newSaver(c.snapshotFile),
+		endsWatch:     queueEndsWatch{startRequested: syncx.NewEvent(), gotFirstResult: syncx.NewEvent()},
+		resendJournal: resend.NewJournal(c.opts.Storage),
 
-		groups: map[string]*group{}, queueEnds: storageclient.BoundsByTopic{},
+		groups: map[string]*group{}, queueBounds: storageclient.BoundsByTopic{},
 		subsByTopic: map[string][]*subscription{},
 	}
 	s.receipts.lastDeliveryID.Store(rand.Uint64()>>2 + 1)
@@ -104,7 +104,7 @@ func (s *session) run(ctx context.Context) error {
 }
 
 func (s *session) close(ctx context.Context) error {
-	s.saver.closed.Store(true)
+	s.saver.finalBegun.Store(true)
 	s.saver.markDirty()
 	defer s.saver.finalSaved.Fire()
 	return s.sweep(ctx)
@@ -118,8 +118,8 @@ func (s *session) sweep(ctx context.Context) error {
 	defer s.saver.commitLock.Release()
 	s.sweepDeliveredRanges()
 	out, err := s.takeSnapshot((*group).sweep)
-	s.usage.unfinished.Store(out.unfinished)
-	s.meta.Losses.LogNew(s.opts.Log)
+	s.usage.openMessages.Store(out.openMessages)
+	s.groupMeta.Losses.WarnOfNewLosses(s.opts.Log)
 	s.selfCommitters.sweep(s.now(), out.mixedGroups)
 	if err == nil && len(out.commits) > 0 {
 		if err := s.owner.commit(ctx, out.commits, false); err != nil { // The next sweep tries again.
@@ -135,7 +135,7 @@ func (s *session) takeSnapshot(visit func(g *group, now int64, out *sweepResult)
 	out := &sweepResult{}
 	next := &snapshot.Snapshot{
 		Epochs: s.epochHistory.Tail(), EmptyEpochIssuers: s.receipts.issuersNotInHistory,
-		LastDelivery:   s.receipts.lastDeliveryID.Load(),
+		LastDeliveryID: s.receipts.lastDeliveryID.Load(),
 		LastTruncation: s.truncations.last, TruncationChain: s.truncations.chain,
 	}
 	s.owner.stampSnapshot(next, s.saver.file.Latest())
@@ -144,7 +144,7 @@ func (s *session) takeSnapshot(visit func(g *group, now int64, out *sweepResult)
 	}
 	if s.saver.dirty.Swap(false) {
 		s.saver.latestStamp.Store(next.SettlementStamp())
-		out.takesSnapshot, out.isFullSnapshot = true, s.lite.hasShrunk() || s.saver.lastSnapshot.NeedsBase()
+		out.takesSnapshot, out.isFullSnapshot = true, s.lite.hasShrunk() || s.saver.lastSnapshot.NeedsNewBase()
 	}
 	for _, g := range s.allGroups() {
 		g.mu.Lock()
@@ -156,7 +156,7 @@ func (s *session) takeSnapshot(visit func(g *group, now int64, out *sweepResult)
 	}
 	next.UptimeMs = s.now()
 	return out, s.saver.save(next, snapshot.Record{
-		IsBase: out.isFullSnapshot, Subscriptions: out.subscriptionBytes, LiteRows: out.liteRows, Meta: &s.meta,
+		IsBase: out.isFullSnapshot, Subscriptions: out.subscriptionBytes, LiteRows: out.liteRows, Meta: &s.groupMeta,
 	})
 }
 
@@ -189,18 +189,18 @@ type sweepResult struct {
 	liteRows          []byte // the encoded lite topics of the members
 	commits           []table.Commit
 	mixedGroups       []string
-	unfinished        int64
+	openMessages      int64
 }
 
 // queueEndsWatch is the state of the stream by which a session follows the ends of the storage's queues.
 type queueEndsWatch struct {
 	startRequested *syncx.Event // a caller needs the ends
-	firstResult    *syncx.Event // the ends have come, or failure says why they have not
+	gotFirstResult *syncx.Event // the ends have come, or failure says why they have not
 	failure        atomic.Pointer[errdefs.Error]
 }
 
-// watchQueues follows the ends of the storage's queues, from the first call that needs them.
-func (s *session) watchQueues(ctx context.Context) {
+// watchQueueBounds follows the ends of the storage's queues, from the first call that needs them.
+func (s *session) watchQueueBounds(ctx context.Context) {
 	select {
 	case <-s.endsWatch.startRequested.Done():
 	case <-ctx.Done():
@@ -213,11 +213,11 @@ func (s *session) watchQueues(ctx context.Context) {
 			if !more {
 				pause.Reset()
 				s.endsWatch.failure.Store(nil)
-				s.endsWatch.firstResult.Fire()
+				s.endsWatch.gotFirstResult.Fire()
 			}
 		})
 		s.endsWatch.failure.Store(storageError(err))
-		s.endsWatch.firstResult.Fire()
+		s.endsWatch.gotFirstResult.Fire()
 		if !pause.Wait(ctx) {
 			return
 		}
@@ -240,7 +240,7 @@ func storageError(err error) *errdefs.Error {
 func (s *session) awaitQueueEnds(ctx context.Context) error {
 	s.endsWatch.startRequested.Fire()
 	select {
-	case <-s.endsWatch.firstResult.Done():
+	case <-s.endsWatch.gotFirstResult.Done():
 	case <-s.done:
 		return errStartingOrStopping
 	case <-ctx.Done():
@@ -256,10 +256,10 @@ func (s *session) updateBounds(ends storageclient.BoundsByTopic) {
 	s.updateLiteBounds(ends)
 	for topic, queues := range ends {
 		s.mu.Lock()
-		if s.queueEnds[topic] == nil {
-			s.queueEnds[topic] = map[int32]storageclient.Bounds{}
+		if s.queueBounds[topic] == nil {
+			s.queueBounds[topic] = map[int32]storageclient.Bounds{}
 		}
-		maps.Copy(s.queueEnds[topic], queues)
+		maps.Copy(s.queueBounds[topic], queues)
 		readers := s.subsByTopic[topic]
 		s.mu.Unlock()
 		for _, sub := range readers {

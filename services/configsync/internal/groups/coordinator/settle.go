@@ -89,8 +89,8 @@ func (c *receiptSettler) findQueue(r receipt.Receipt, create bool) (*inflight.Qu
 	return &q.Queue, nil
 }
 
-// withQueue calls f with the queue of a handle, unless a reset or a truncation has ended the delivery.
-func (s *session) withQueue(handle string, f func(receiptSettler, *inflight.Queue)) {
+// withReceiptQueue calls f with the queue of a handle, unless a reset or a truncation has ended the delivery.
+func (s *session) withReceiptQueue(handle string, f func(receiptSettler, *inflight.Queue)) {
 	if r, err := s.receipts.verifyInLog(handle); err == nil {
 		s.withReceiptSettler(r, false, func(at receiptSettler) {
 			if q, err := at.findQueue(r, false); err == nil {
@@ -115,7 +115,7 @@ func (c *Coordinator) Settle(
 	if err != nil {
 		return nil, err
 	}
-	if s.isRecovering() && slices.ContainsFunc(req.GetSettlements(), isAboutLiteTopic) {
+	if s.inCrashRecovery() && slices.ContainsFunc(req.GetSettlements(), isLiteSettlement) {
 		err = c.WithExpiriesPaused(ctx, func() error {
 			s.settleAll(req, resp, s.settlementsBeforeExpiry(ctx, req.GetSettlements()))
 			return nil
@@ -130,7 +130,7 @@ func (c *Coordinator) Settle(
 		s.endReplay(req.GetCaller(), req.GetReplay() == configsyncv1.Replay_REPLAY_COMPLETE)
 	}
 	resp.Version = s.saver.latestStamp.Load()
-	return resp, s.saver.checkOpen()
+	return resp, s.saver.checkNotFinal()
 }
 
 // settleAll applies the settlements that resp does not refuse yet. Those from before an expiry restore no lost
@@ -138,16 +138,16 @@ func (c *Coordinator) Settle(
 func (s *session) settleAll(req *configsyncv1.SettleRequest, resp *configsyncv1.SettleResponse, stale map[int]bool) {
 	all := settleIterator{session: s, req: req, resp: resp, predatesLiteExpiry: stale, index: -1}
 	for more := all.next(); more; {
-		if all.handleErr != nil {
+		if all.receiptErr != nil {
 			s.blockForTruncatedMessage(all.receipt)
-			all.refuse(all.handleErr)
+			all.refuse(all.receiptErr)
 			more = all.next()
 			continue
 		}
 		// Neighbouring settlements of one subscription are applied together, before any waiting call is served.
-		s.withReceiptSettler(all.receipt, all.isRecovering && provesDelivery(all.settlement), func(at receiptSettler) {
+		s.withReceiptSettler(all.receipt, all.mayBeLostInCrash && provesDelivery(all.settlement), func(at receiptSettler) {
 			all.settle(at)
-			for more = all.next(); more && all.handleErr == nil && at.coversReceipt(all.receipt); more = all.next() {
+			for more = all.next(); more && all.receiptErr == nil && at.coversReceipt(all.receipt); more = all.next() {
 				all.settle(at)
 			}
 		})
@@ -162,11 +162,11 @@ type settleIterator struct {
 	predatesLiteExpiry map[int]bool
 
 	// The following fields describe the current settlement.
-	index        int32
-	settlement   *configsyncv1.Settlement
-	receipt      receipt.Receipt
-	handleErr    error // why its handle does not count
-	isRecovering bool  // it may be about a delivery that a crash has lost
+	index            int32
+	settlement       *configsyncv1.Settlement
+	receipt          receipt.Receipt
+	receiptErr       error // why its handle does not count
+	mayBeLostInCrash bool  // it may be about a delivery that a crash has lost
 }
 
 // next moves to the next settlement that is not refused yet, if there is one.
@@ -174,8 +174,8 @@ func (rs *settleIterator) next() bool {
 	for rs.index++; int(rs.index) < len(rs.req.GetSettlements()); rs.index++ {
 		if _, denied := rs.resp.GetRefused()[rs.index]; !denied {
 			rs.settlement = rs.req.GetSettlements()[rs.index]
-			rs.receipt, rs.handleErr = rs.session.receipts.verifyInLog(rs.settlement.GetHandle())
-			rs.isRecovering = rs.session.isRecovering() && !rs.predatesLiteExpiry[int(rs.index)]
+			rs.receipt, rs.receiptErr = rs.session.receipts.verifyInLog(rs.settlement.GetHandle())
+			rs.mayBeLostInCrash = rs.session.inCrashRecovery() && !rs.predatesLiteExpiry[int(rs.index)]
 			return true
 		}
 	}
@@ -183,7 +183,7 @@ func (rs *settleIterator) next() bool {
 }
 
 func (rs *settleIterator) settle(at receiptSettler) {
-	switch ordered, err := at.settle(rs.receipt, rs.settlement, rs.req.GetReplay() != 0, rs.isRecovering); {
+	switch ordered, err := at.settle(rs.receipt, rs.settlement, rs.req.GetReplay() != 0, rs.mayBeLostInCrash); {
 	case err != nil:
 		rs.refuse(err)
 	case ordered:
@@ -221,7 +221,7 @@ func (c *receiptSettler) settle(
 		x = &configsyncv1.Settlement{Outcome: configsyncv1.Outcome_OUTCOME_POSTPONED}
 	}
 	if c.sub != nil {
-		c.sub.retryLogEnd = max(c.sub.retryLogEnd, x.GetCopyEnd())
+		c.sub.lastRetryLogEnd = max(c.sub.lastRetryLogEnd, x.GetCopyEnd())
 	}
 	resentTo := c.liteGroupOfResent(r)
 	if resentTo != nil {
@@ -251,7 +251,7 @@ func (c *receiptSettler) settleBeforeReset(
 	}
 	if recovering {
 		q.BlockIfLostBeforeReset(c.session.now(), r.Delivery)
-		q.BlockUntil(c.sub.callers.blockedUntil) // The crash may have lost a later batch too.
+		q.BlockUntil(c.sub.replayCallers.blockedUntil) // The crash may have lost a later batch too.
 	}
 }
 
@@ -290,9 +290,9 @@ func applyOutcome(
 		return q.Acknowledge(now, r.QueueOffset, r.Delivery), eventAcknowledged
 	case outcome == configsyncv1.Outcome_OUTCOME_POSTPONED && x.GetSuspend() && maySuspend:
 		return q.PostponeWithoutFailure(now, r.QueueOffset, r.Delivery,
-			now+limits.Millis(x.GetInvisible())), eventPostponed
+			now+limits.CeilMillis(x.GetInvisible())), eventPostponed
 	case outcome == configsyncv1.Outcome_OUTCOME_POSTPONED:
-		return q.Postpone(now, r.QueueOffset, r.Delivery, now+limits.Millis(x.GetInvisible())), eventPostponed
+		return q.Postpone(now, r.QueueOffset, r.Delivery, now+limits.CeilMillis(x.GetInvisible())), eventPostponed
 	case outcome == configsyncv1.Outcome_OUTCOME_RETURNED:
 		if x.GetArchivePending() {
 			q.PauseForArchive(now)
@@ -328,8 +328,8 @@ func (c *Coordinator) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (
 		return nil, err
 	}
 	resp := &configsyncv1.SkipResponse{}
-	s.withQueue(req.GetHandle(), func(at receiptSettler, q *inflight.Queue) { at.skipFiltered(q, r, req, resp) })
-	return resp, s.saver.checkOpen()
+	s.withReceiptQueue(req.GetHandle(), func(at receiptSettler, q *inflight.Queue) { at.skipFiltered(q, r, req, resp) })
+	return resp, s.saver.checkNotFinal()
 }
 
 func (c *receiptSettler) skipFiltered(
@@ -342,16 +342,16 @@ func (c *receiptSettler) skipFiltered(
 			q.ReturnUnsent(offset, r.Delivery, false)
 		}
 	default:
-		if first := min(req.GetMinQueueOffset(), q.End()); first > q.FirstUnfinished() { // The known bounds are stale.
+		if first := min(req.GetMinQueueOffset(), q.ReadableEnd()); first > q.FirstUnfinished() { // The known bounds are stale.
 			c.sub.setBounds(c.sub.topicsBySource[r.Source],
-				map[int32]storageclient.Bounds{r.QueueID: {Min: first, Max: q.End()}})
+				map[int32]storageclient.Bounds{r.QueueID: {Min: first, Max: q.ReadableEnd()}})
 		}
-		finished := q.Next() - int64(q.OpenCount())
-		begin, end := max(req.GetGapBegin(), r.QueueOffset), min(req.GetGapEnd(), req.GetEnd(), q.End())
+		finished := q.NextNew() - int64(q.OpenCount())
+		begin, end := max(req.GetGapBegin(), r.QueueOffset), min(req.GetGapEnd(), req.GetEnd(), q.ReadableEnd())
 		inGap := q.CountUnfinished(begin, end)
 		resp.Held = q.SkipFiltered(s.now(), r.Delivery, r.QueueOffset, req.GetEnd(), req.GetMatches())
 		finished += c.countArchiveGap(r, inGap-q.CountUnfinished(begin, end), end)
-		if n := q.Next() - int64(q.OpenCount()) - finished; n > 0 {
+		if n := q.NextNew() - int64(q.OpenCount()) - finished; n > 0 {
 			c.sub.countFiltered(n, r.Source)
 		}
 	}
@@ -386,9 +386,9 @@ func (c *Coordinator) PrepareCopy(
 		return nil, err
 	}
 	held := false
-	s.withQueue(req.GetHandle(), func(_ receiptSettler, q *inflight.Queue) {
+	s.withReceiptQueue(req.GetHandle(), func(_ receiptSettler, q *inflight.Queue) {
 		held = q.PredictAcknowledge(r.QueueOffset, r.Delivery) == inflight.Applied
-		if held && q.IsRemoved(r.QueueOffset) { // It cannot be copied, and is counted as removed.
+		if held && q.IsBelowMin(r.QueueOffset) { // It cannot be copied, and is counted as removed.
 			q.Acknowledge(s.now(), r.QueueOffset, r.Delivery)
 			held = false
 		}

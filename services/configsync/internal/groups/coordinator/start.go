@@ -36,14 +36,14 @@ func startPositionOf(start configsyncv1.StartPosition, local bool) configsyncv1.
 	return start
 }
 
-// useSubscription calls f with a group's state in a topic, refreshed and while the group is locked. Before it adds a
+// withStartedSub calls f with a group's state in a topic, refreshed and while the group is locked. Before it adds a
 // subscription, it saves where the group starts.
-func (s *session) useSubscription(
+func (s *session) withStartedSub(
 	ctx context.Context, name, topic string, start configsyncv1.StartPosition, f func(*subscription) error,
 ) error {
 	var hasStart, found bool
 	use := func(g *group) (err error) {
-		sub := g.topics[topic]
+		sub := g.subs[topic]
 		if sub == nil && hasStart {
 			sub, err = g.subscribe(snapshot.Subscription{Topic: topic})
 		}
@@ -57,7 +57,7 @@ func (s *session) useSubscription(
 		sub.applyTables()
 		return f(sub)
 	}
-	if err := s.useGroup(name, use); err != nil || found {
+	if err := s.withEnsuredGroup(name, use); err != nil || found {
 		return err
 	}
 	err := s.withStartOffsetLock(ctx, name, func(g *group) error {
@@ -67,7 +67,7 @@ func (s *session) useSubscription(
 		return err
 	}
 	hasStart = true
-	return s.useGroup(name, use)
+	return s.withEnsuredGroup(name, use)
 }
 
 // AlignStart implements CoordinatorService.
@@ -81,11 +81,11 @@ func (c *Coordinator) AlignStart(
 	}
 	return resp, s.withStartOffsetLock(ctx, req.GetGroup(), func(g *group) (err error) {
 		if req.StartTimestamp != nil {
-			err = g.initOffsets(ctx, topic, groupStart{since: req.StartTimestamp, omitsBacklogQueues: req.GetStartTimestamp() == 0})
+			err = g.initOffsets(ctx, topic, groupStart{sinceTime: req.StartTimestamp, omitsBacklogQueues: req.GetStartTimestamp() == 0})
 		}
 		for _, q := range s.opts.Tables.Offsets(topic, g.name) {
 			if q.Offset != entry.NoOffset {
-				resp.StartTimestamp = new(s.meta.StartTimes.Get(g.name, topic))
+				resp.StartTimestamp = new(s.groupMeta.StartTimes.Get(g.name, topic))
 				break
 			}
 		}
@@ -96,12 +96,12 @@ func (c *Coordinator) AlignStart(
 // groupStart is where a new group starts.
 type groupStart struct {
 	position configsyncv1.StartPosition
-	// since is a time from which it gets all messages, as when it has started in another broker group; may be nil.
-	since *int64
+	// sinceTime is a time from which it gets all messages, as when it has started in another broker group; may be nil.
+	sinceTime *int64
 	// skipsArchive says that since is a precaution and no wish of the group, so it does not reach into the archive.
 	skipsArchive bool
-	// offsets has the offsets at which a classic consumer has begun already, by queue.
-	offsets map[int32]int64
+	// classicOffsets has the offsets at which a classic consumer has begun already, by queue.
+	classicOffsets map[int32]int64
 	// omitsBacklogQueues leaves the group new to the queues that recordSkippedBacklog has recorded, as their classic consumers
 	// choose a place.
 	omitsBacklogQueues bool
@@ -126,8 +126,8 @@ func (g *group) initOffsets(ctx context.Context, topic string, from groupStart) 
 		return err
 	}
 	starts, err := s.exactStartOffsets(ctx, topic, start)
-	if err == nil && from.since != nil {
-		since = min(since, max(*from.since, 0))
+	if err == nil && from.sinceTime != nil {
+		since = min(since, max(*from.sinceTime, 0))
 		err = s.rewindStarts(ctx, topic, starts, since, from.skipsArchive || since == 0) // 0 stands for a time that is not known
 	}
 	if errors.Is(err, errNoTopic) && !awaited {
@@ -137,7 +137,7 @@ func (g *group) initOffsets(ctx context.Context, topic string, from groupStart) 
 	if err != nil {
 		return err
 	}
-	for id, offset := range from.offsets {
+	for id, offset := range from.classicOffsets {
 		starts[id] = min(starts[id], offset)
 	}
 	var all []table.Commit
@@ -150,7 +150,7 @@ func (g *group) initOffsets(ctx context.Context, topic string, from groupStart) 
 	if len(all) == 0 {
 		return nil
 	}
-	s.meta.StartTimes.Set(g.name, topic, since)
+	s.groupMeta.StartTimes.Set(g.name, topic, since)
 	if since == 0 {
 		s.recordUntimedStart(g.name, topic)
 	}

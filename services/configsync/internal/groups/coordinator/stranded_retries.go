@@ -27,7 +27,7 @@ import (
 // strandedRetries are the retries in one queue that the group's present kind of consumers would not read.
 type strandedRetries struct {
 	finalCommit table.Commit // commits the offset after the retries
-	spans       []inflight.UnfinishedRange
+	ranges      []inflight.UnfinishedRange
 	// targetTopic returns the topic for the copy of a retry of origin; "": it belongs to another group.
 	targetTopic   func(origin string) string
 	originTopic   string // the original topic, for a message that names none
@@ -100,7 +100,7 @@ func (g *group) failedMessages(topic string, id int32) []strandedRetries {
 		finalCommit: table.Commit{
 			Topic: topic, Group: g.name, Queue: id, Offset: next, RefuseIfReset: true, ResetEpoch: q.ResetEpoch(),
 		},
-		spans: spans, originTopic: topic, inOriginTopic: true,
+		ranges: spans, originTopic: topic, inOriginTopic: true,
 		targetTopic: func(string) string { return rocketmq.RetryPrefix + g.name },
 	}}
 }
@@ -153,7 +153,7 @@ func (ld *leader) retriesOfClassic(name string) []strandedRetries {
 // unreadRetries returns what a group has not finished in the queues of a retry topic.
 func (ld *leader) unreadRetries(name, stored, origin string, target func(string) string) (all []strandedRetries) {
 	ld.mu.RLock()
-	queues := maps.Clone(ld.queueEnds[stored])
+	queues := maps.Clone(ld.queueBounds[stored])
 	ld.mu.RUnlock()
 	for id, b := range queues {
 		at, offsets := entry.QueueOffset{Queue: id, Offset: entry.NoOffset}, ld.opts.Tables.Offsets(stored, name)
@@ -167,19 +167,19 @@ func (ld *leader) unreadRetries(name, stored, origin string, target func(string)
 			continue
 		}
 		ld.coordinator.LagAndLoss(name, stored, at, b) // the commit would hide what retention has taken
-		if spans := ld.unfinishedSpans(name, stored, at, b); len(spans) > 0 {
+		if spans := ld.unfinishedRanges(name, stored, at, b); len(spans) > 0 {
 			all = append(all, strandedRetries{
 				finalCommit: table.Commit{
 					Topic: stored, Group: name, Queue: id, Offset: b.Max, RefuseIfReset: true, ResetEpoch: at.ResetEpoch,
 				},
-				spans: spans, originTopic: origin, targetTopic: target,
+				ranges: spans, originTopic: origin, targetTopic: target,
 			})
 		}
 	}
 	return all
 }
 
-func (ld *leader) unfinishedSpans(
+func (ld *leader) unfinishedRanges(
 	name, stored string, at entry.QueueOffset, b storageclient.Bounds,
 ) []inflight.UnfinishedRange {
 	spans := []inflight.UnfinishedRange{{From: max(at.Offset, b.Min), To: b.Max}}

@@ -28,9 +28,9 @@ type subscription struct {
 
 	topicsBySource [receipt.Sources]string // names of the topics
 	queues         []*queue                // by source and id
-	nextQueue      int                     // index of the queue that the next lease begins with
-	// suspectsFirst alternates, so that suspect messages and all others do not keep each other out.
-	suspectsFirst bool
+	nextQueueIndex int                     // index of the queue that the next lease begins with
+	// isSuspectsTurn alternates, so that suspect messages and all others do not keep each other out.
+	isSuspectsTurn bool
 	// onlyRetries leaves out the queues of the topic itself, in which the group has not started.
 	onlyRetries bool
 
@@ -39,10 +39,10 @@ type subscription struct {
 	filterMatched       bool  // the filter has passed a message
 	nextFilterWarningAt int64 // the earliest time of the next warning about a changed filter
 
-	nextWarningAt int64 // the earliest time of the next warning about the queues
+	nextStuckWarningAt int64 // the earliest time of the next warning about the queues
 
-	// retryLogEnd is where the last retry or dead letter that has finished a message ends in the log, in bytes.
-	retryLogEnd int64
+	// lastRetryLogEnd is where the last retry or dead letter that has finished a message ends in the log, in bytes.
+	lastRetryLogEnd int64
 
 	appliedTables   [3]*table.Table // the tables from which the settings were taken
 	maySpillToRetry bool
@@ -85,9 +85,9 @@ func (g *group) subscribe(x snapshot.Subscription) (*subscription, error) {
 func (g *group) addSubscription(x snapshot.Subscription) *subscription {
 	s, topic := g.session, x.Topic
 	sub := &subscription{
-		waitQueue: waitQueue{group: g, usedAt: s.now()}, queues: queuesOf(x), retryLogEnd: x.LastRetryLogEnd,
+		waitQueue: waitQueue{group: g, usedAt: s.now()}, queues: queuesOf(x), lastRetryLogEnd: x.LastRetryLogEnd,
 	}
-	g.topics[topic], sub.topicsBySource[receipt.Original] = sub, topic
+	g.subs[topic], sub.topicsBySource[receipt.Original] = sub, topic
 	if sub.isLite() {
 		sub.startLite(x.ProxyAndClientIDs)
 		return sub
@@ -99,13 +99,13 @@ func (g *group) addSubscription(x snapshot.Subscription) *subscription {
 	for source := range receipt.Sources {
 		name := source.Topic(g.name, topic)
 		sub.topicsBySource[source], s.subsByTopic[name] = name, append(s.subsByTopic[name], sub)
-		sub.setBounds(name, s.queueEnds[name])
+		sub.setBounds(name, s.queueBounds[name])
 	}
 	return sub
 }
 
 // quotaOf returns the quota that a topic counts against. Lite topics have their own, so they cannot crowd others out.
-func (s *session) quotaOf(topic string) *quota {
+func (s *session) quotaOf(topic string) *cappedCounter {
 	if _, liteTopic, _ := lite.SplitQueueName(topic); liteTopic != "" {
 		return &s.lite.inFlightTopicQuota
 	}
@@ -114,8 +114,8 @@ func (s *session) quotaOf(topic string) *quota {
 
 func (sub *subscription) drop() {
 	s := sub.group.session
-	delete(sub.group.topics, sub.topic())
-	sub.recordDropped(sub.topic())
+	delete(sub.group.subs, sub.topic())
+	sub.recordSubDropped(sub.topic())
 	if sub.isLite() {
 		sub.endLite()
 		return
@@ -144,7 +144,7 @@ func (sub *subscription) ensureQueue(source receipt.Source, id int32) *queue {
 	i, known := sub.queueIndex(source, id)
 	if !known {
 		q := &queue{source: source, id: id}
-		q.BlockUntil(sub.callers.blockedUntil)
+		q.BlockUntil(sub.replayCallers.blockedUntil)
 		sub.queues = slices.Insert(sub.queues, i, q)
 		clear(sub.appliedTables[:])
 	}
@@ -225,27 +225,27 @@ func readableQueueCount(t *entry.TopicConfig) int32 {
 
 // warnIfStuck logs why messages stay away from members that are asking for them.
 func (sub *subscription) warnIfStuck(now int64) {
-	if now < sub.nextWarningAt || now-sub.usedAt > minute || sub.consumeDeniedErr != nil {
+	if now < sub.nextStuckWarningAt || now-sub.usedAt > minute || sub.consumeDeniedErr != nil {
 		return
 	}
 	for _, q := range sub.queues {
 		attrs := func() []any {
 			return []any{
 				slog.String("group", sub.group.name), slog.String("topic", sub.topicsBySource[q.source]),
-				slog.Int("queue_id", int(q.id)), slog.Int64("lag", q.CountUnfinished(0, q.End())),
+				slog.Int("queue_id", int(q.id)), slog.Int64("lag", q.CountUnfinished(0, q.ReadableEnd())),
 			}
 		}
 		switch log := sub.group.session.opts.Log; {
 		case q.FirstUnfinished() < q.localMinOffset:
 			log.Warn("unread messages are older than the log of this slave, and wait for a master", attrs()...)
-		case !q.isReadable && q.FirstUnfinished() < q.End():
+		case !q.isReadable && q.FirstUnfinished() < q.ReadableEnd():
 			log.Warn("unread messages lie in a queue that the topic hides; raise its read queues", attrs()...)
-		case q.OpenCount() >= int(sub.group.session.usage.maxOpenPerQueue()) && q.Next() < q.End():
+		case q.OpenCount() >= int(sub.group.session.usage.maxOpenPerQueue()) && q.NextNew() < q.ReadableEnd():
 			log.Warn("a queue has too many unfinished messages, and hands out no new ones", attrs()...)
 		default:
 			continue
 		}
-		sub.nextWarningAt = now + 10*minute
+		sub.nextStuckWarningAt = now + 10*minute
 		return
 	}
 }
@@ -273,11 +273,11 @@ func (sub *subscription) sweep(now int64, out *sweepResult) {
 			})
 		}
 	}
-	if len(out.commits) == floors && sub.isExpired(now, open) {
+	if len(out.commits) == floors && sub.isIdleTooLong(now, open) {
 		sub.drop()
 		return
 	}
-	out.unfinished += int64(open)
+	out.openMessages += int64(open)
 }
 
 // addToSnapshot adds to a snapshot what has changed in the subscription, or all of it.
@@ -285,7 +285,7 @@ func (sub *subscription) addToSnapshot(now int64, out *sweepResult) {
 	if sub.isIdleLite() && sub.snapshotWriter != nil && !out.isFullSnapshot && !sub.queues[0].HasChanges() {
 		return
 	}
-	sub.saveQueues(now, sub.topic(), sub.queues, sub.retryLogEnd, out)
+	sub.addQueuesToSnapshot(now, sub.topic(), sub.queues, sub.lastRetryLogEnd, out)
 }
 
 // countFiltered counts messages that the group's filter has finished.
@@ -294,13 +294,13 @@ func (sub *subscription) countFiltered(n int64, source receipt.Source) {
 	g.session.eventCounts[eventFiltered].Add(n)
 	if source == receipt.Original { // a retry topic can hold another group's messages
 		g.filteredCount += n
-		g.session.meta.FilterCounts.Add(g.name, sub.topic(), sub.filter, n, sub.filterMatched)
+		g.session.groupMeta.FilterCounts.Add(g.name, sub.topic(), sub.filter, n, sub.filterMatched)
 	}
 }
 
 // recordFilterMatch is called for the first message that passes a filter.
 func (sub *subscription) recordFilterMatch() {
 	if sub.filterMatched = sub.hasFilter; sub.filterMatched {
-		sub.group.session.meta.FilterCounts.Add(sub.group.name, sub.topic(), sub.filter, 0, true)
+		sub.group.session.groupMeta.FilterCounts.Add(sub.group.name, sub.topic(), sub.filter, 0, true)
 	}
 }

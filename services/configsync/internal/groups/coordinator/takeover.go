@@ -37,7 +37,7 @@ type foundSnapshots struct {
 
 // takeoverState says how a session has begun.
 type takeoverState struct {
-	snapshotStamp     int64    // the stamp of the snapshot that the session began with
+	inheritedStamp    int64    // the stamp of the snapshot that the session began with
 	replayFromVersion int64    // the version from which on that snapshot may lack settlements
 	afterCrash        bool     // that snapshot was not the last state of its coordinator
 	leaderOverlapMs   int64    // milliseconds by which the waits after a crash begin later; see oldLeaderOverlap
@@ -45,17 +45,17 @@ type takeoverState struct {
 	replayedCallers   sync.Map // the callers that have repeated their settlements since then
 }
 
-// beginWith records the snapshot of a session. If the last master may have gone on without this node, an acting
+// setStampsFrom records the snapshot of a session. If the last master may have gone on without this node, an acting
 // master's snapshot lacks the settlements that this master has applied meanwhile, however new its stamp is.
-func (t *takeoverState) beginWith(from *snapshot.Snapshot, role storageclient.Role) {
-	t.snapshotStamp, t.replayFromVersion = from.SettlementStamp(), from.SettlementStamp()
+func (t *takeoverState) setStampsFrom(from *snapshot.Snapshot, role storageclient.Role) {
+	t.inheritedStamp, t.replayFromVersion = from.SettlementStamp(), from.SettlementStamp()
 	if !role.HasAllOfEpoch(from.Epoch()) {
 		t.replayFromVersion = from.Version
 	}
 }
 
-// restore starts the session from snapshots, as far as they count in the present log. s.epochHistory must be set.
-func (s *session) restore(ctx context.Context, role storageclient.Role, found foundSnapshots) error {
+// startFromSnapshots starts the session from snapshots, as far as they count in the present log. s.epochHistory must be set.
+func (s *session) startFromSnapshots(ctx context.Context, role storageclient.Role, found foundSnapshots) error {
 	from := found.newest
 	hasOffsets := s.opts.Tables.Snapshot(entry.ConsumerOffsets).Len() > 0
 	s.identity.EpochId = s.epochHistory.Last().ID
@@ -64,7 +64,7 @@ func (s *session) restore(ctx context.Context, role storageclient.Role, found fo
 	shared := s.sharedLogEnd(from)
 	for _, e := range s.epochHistory {
 		s.receipts.issuers[e.Epoch] = snapshot.ReceiptIssuer{
-			SigningKey: s.receiptKey(e), SharedLogEnd: s.epochHistory.SharedPrefixEnd(e.Epoch, nil),
+			SigningKey: s.receiptSigningKey(e), SharedLogEnd: s.epochHistory.SharedPrefixEnd(e.Epoch, nil),
 		}
 	}
 	if from.Data == nil {
@@ -85,7 +85,7 @@ func (s *session) restore(ctx context.Context, role storageclient.Role, found fo
 	s.takeover.afterCrash = !from.IsFinal || found.mayBeOutdated || missedGeneration ||
 		s.epoch > from.Epoch()+1 && len(found.silentPeers) > 0
 	state := s.decodeForLocalLog(from, shared, role)
-	s.meta.Inherit(&state.Meta)
+	s.groupMeta.Inherit(&state.Meta)
 	s.mergeBroadcasterRewinds(found.all, from.Epochs)
 	s.mergeSnapshots(state, found.sameEpoch, shared, role)
 	if err := s.markInheritedRangesLost(ctx, from); err != nil {
@@ -99,7 +99,7 @@ func (s *session) restore(ctx context.Context, role storageclient.Role, found fo
 		return err
 	}
 	s.startedAt = time.Now() // the grace of restored leases counts from when acknowledgements are taken
-	s.takeover.beginWith(from, role)
+	s.takeover.setStampsFrom(from, role)
 	s.saver.latestStamp.Store(from.SettlementStamp())
 	s.restoreLocks(from.Locks, !s.takeover.afterCrash && from.Locks != nil, time.Now().UnixMilli()-from.TakenAt)
 	if s.hasMissedOtherSite(from) {
@@ -107,9 +107,9 @@ func (s *session) restore(ctx context.Context, role storageclient.Role, found fo
 	}
 	s.lite.snapshotOrigin = s.liteSnapshotOrigin(found)
 	s.resumeSubscriptions(state, missedGeneration)
-	s.resumeLite(&state.Lite)
-	if from.LastDelivery > 0 { // Skip the numbers that a crash has lost, or that other sessions may use.
-		s.receipts.lastDeliveryID.Store(from.LastDelivery + 1<<32 + rand.Uint64N(1<<40))
+	s.resumeLiteGroups(&state.Lite)
+	if from.LastDeliveryID > 0 { // Skip the numbers that a crash has lost, or that other sessions may use.
+		s.receipts.lastDeliveryID.Store(from.LastDeliveryID + 1<<32 + rand.Uint64N(1<<40))
 	}
 	return nil
 }
@@ -117,7 +117,7 @@ func (s *session) restore(ctx context.Context, role storageclient.Role, found fo
 func (s *session) restoreLocks(saved *snapshot.Locks, exact bool, age int64) {
 	s.classic.RestoreLocks(saved, exact, age)
 	if !exact {
-		s.classic.ExtendLockRecovery(s.takeover.leaderOverlapMs)
+		s.classic.ExtendUnknownLockWait(s.takeover.leaderOverlapMs)
 	}
 }
 
@@ -136,7 +136,7 @@ func (s *session) mergeSnapshots(
 ) {
 	for _, from := range others {
 		other := s.decodeForLocalLog(from, shared, role)
-		s.meta.StartTimes.Merge(&other.Meta.StartTimes)
+		s.groupMeta.StartTimes.Merge(&other.Meta.StartTimes)
 		if from.IsFromActingMaster() {
 			s.mergeClassicState(other)
 		}
@@ -149,8 +149,8 @@ func (s *session) mergeSnapshots(
 // mergeClassicState adds what an acting master knows of classic consumers, which would otherwise seem to come from an
 // unknown log.
 func (s *session) mergeClassicState(acting *snapshot.State) {
-	s.meta.Delivered.Merge(&acting.Meta.Delivered)
-	s.meta.Broadcasters.MergeMissing(&acting.Meta.Broadcasters)
+	s.groupMeta.Delivered.Merge(&acting.Meta.Delivered)
+	s.groupMeta.Broadcasters.MergeMissing(&acting.Meta.Broadcasters)
 }
 
 // sharedLogEnd returns the offset below which the log of a snapshot is the present one.
@@ -226,7 +226,7 @@ func (s *session) inheritReceiptIssuers(from *snapshot.Snapshot, shared int64) {
 	s.receipts.issuersNotInHistory = map[int64]snapshot.ReceiptIssuer{}
 	if _, listed := s.receipts.issuers[from.Epoch()]; !listed {
 		s.receipts.issuersNotInHistory[from.Epoch()] = snapshot.ReceiptIssuer{
-			SigningKey: s.receiptKey(from.Epochs.Last()), SharedLogEnd: shared,
+			SigningKey: s.receiptSigningKey(from.Epochs.Last()), SharedLogEnd: shared,
 		}
 	}
 	for epoch, by := range from.EmptyEpochIssuers {
@@ -264,13 +264,13 @@ func (s *session) resumeSubscription(x snapshot.Subscription, members map[string
 	}
 }
 
-// receiptKey derives the key of receipts from an epoch's random id, which later masters know and a proxy's clients do
+// receiptSigningKey derives the key of receipts from an epoch's random id, which later masters know and a proxy's clients do
 // not.
-func (s *session) receiptKey(e epochs.Entry) uint64 {
+func (s *session) receiptSigningKey(e epochs.Entry) uint64 {
 	return xxhash.Sum64(fmt.Appendln(nil, s.opts.Cluster, s.opts.BrokerName, e.Epoch, e.ID))
 }
 
-// truncateQueues forgets the messages from an offset of the log on. It waits up to ReadableTimeout for those before it
+// truncateQueues forgets the messages from an offset of the log on. It waits up to LogReadableWait for those before it
 // to become readable; what it forgets needlessly is delivered again.
 func (s *session) truncateQueues(ctx context.Context, all []snapshot.Subscription, offset int64) error {
 	if offset == math.MaxInt64 || len(all) == 0 {
@@ -281,9 +281,9 @@ func (s *session) truncateQueues(ctx context.Context, all []snapshot.Subscriptio
 		return ends.Max(q.Source.Topic(x.Group, x.Topic), q.ID)
 	}
 	exceeds := func(x snapshot.Subscription) bool {
-		return slices.ContainsFunc(x.Queues, func(q snapshot.Queue) bool { return q.Next() > end(x, q) })
+		return slices.ContainsFunc(x.Queues, func(q snapshot.Queue) bool { return q.NextNew() > end(x, q) })
 	}
-	for deadline := time.Now().Add(s.opts.ReadableTimeout); ; {
+	for deadline := time.Now().Add(s.opts.LogReadableWait); ; {
 		below, final, err := s.opts.Storage.EndsAtLogOffset(ctx, offset)
 		if err != nil {
 			return err

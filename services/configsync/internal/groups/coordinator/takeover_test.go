@@ -19,7 +19,7 @@ func TestARestoreKeepsSubscriptionsBeyondTheLimits(t *testing.T) {
 		}
 		for _, topic := range []string{"T", inT("a")} {
 			s.resumeSubscription(snapshot.Subscription{Group: "G", Topic: topic}, nil)
-			r.check(s.groups["G"] != nil && s.groups["G"].topics[topic] != nil, "%s is dropped", topic)
+			r.check(s.groups["G"] != nil && s.groups["G"].subs[topic] != nil, "%s is dropped", topic)
 		}
 		r.check(s.usage.subscriptions.Load() == maxCount+1 && s.lite.inFlightTopicQuota.Load() == maxCount+1, "not counted")
 	})

@@ -14,20 +14,20 @@ import (
 // waitQueue is where calls of Lease arrive and wait. A subscription has one for its topic, and a lite group has one for
 // all its lite topics. The group's lock guards it.
 type waitQueue struct {
-	group   *group
-	usedAt  int64 // the time of the last call
-	callers replayCallers
+	group         *group
+	usedAt        int64 // the time of the last call
+	replayCallers replayCallers
 
 	waiters     list.List             // the waiting calls, the oldest first
 	byAttemptID map[uint64]*leaseCall // the waiters with an attempt id
-	timer       *time.Timer           // serves the waiters when a message becomes due
+	dueTimer    *time.Timer           // serves the waiters when a message becomes due
 
 	groupConfig      *entry.GroupConfig
-	readQueues       int32
+	readQueueCount   int32
 	consumeDeniedErr error // why the group may not read
 
 	snapshotWriter *inflight.Writer // nil: no snapshot has this subscription yet
-	savedCallers   []uint64
+	savedCallerIDs []uint64
 }
 
 // setConfig takes the group's settings from the table of groups.
@@ -40,17 +40,17 @@ func (in *waitQueue) setConfig(groups *table.Table) {
 // setReadAccess stores the number of read queues, and the reason why the group may not read the topic, if there is one.
 func (in *waitQueue) setReadAccess(topic string, queues int32) {
 	name := in.group.name
-	in.readQueues, in.consumeDeniedErr = queues, nil
+	in.readQueueCount, in.consumeDeniedErr = queues, nil
 	if !in.groupConfig.ConsumeEnable {
 		in.consumeDeniedErr = errDisabled.With("group", name).
 			WithRemedy("enable it: `tandemctl group update %s --consume-enable=true`", name)
-	} else if in.readQueues == 0 {
+	} else if in.readQueueCount == 0 {
 		in.consumeDeniedErr = errNoPermission.With("topic", topic).
 			WithRemedy("permit it: `tandemctl topic update %s --perm rw`", topic)
 	}
 }
 
-func (in *waitQueue) wakeAll(which func(*leaseCall) bool) {
+func (in *waitQueue) wakeMatching(which func(*leaseCall) bool) {
 	for e := in.waiters.Front(); e != nil; {
 		w, _ := e.Value.(*leaseCall)
 		e = e.Next()
@@ -60,10 +60,10 @@ func (in *waitQueue) wakeAll(which func(*leaseCall) bool) {
 	}
 }
 
-// saveQueues adds to a snapshot what has changed in the callers and in the queues of a topic, or all of that.
-func (in *waitQueue) saveQueues(now int64, topic string, queues []*queue, retryLogEnd int64, out *sweepResult) {
+// addQueuesToSnapshot adds to a snapshot what has changed in the callers and in the queues of a topic, or all of that.
+func (in *waitQueue) addQueuesToSnapshot(now int64, topic string, queues []*queue, retryLogEnd int64, out *sweepResult) {
 	x := snapshot.Subscription{
-		Group: in.group.name, Topic: topic, ProxyAndClientIDs: in.callers.list(), LastRetryLogEnd: retryLogEnd,
+		Group: in.group.name, Topic: topic, ProxyAndClientIDs: in.replayCallers.sortedIDs(), LastRetryLogEnd: retryLogEnd,
 	}
 	isBase := out.isFullSnapshot || in.snapshotWriter == nil
 	if isBase {
@@ -78,14 +78,14 @@ func (in *waitQueue) saveQueues(now int64, topic string, queues []*queue, retryL
 		}
 	}
 	if isBase || len(x.Queues) > 0 || in.snapshotWriter.HasChanges() ||
-		!slices.Equal(x.ProxyAndClientIDs, in.savedCallers) {
-		in.snapshotWriter.Now, in.savedCallers = now, x.ProxyAndClientIDs
+		!slices.Equal(x.ProxyAndClientIDs, in.savedCallerIDs) {
+		in.snapshotWriter.Now, in.savedCallerIDs = now, x.ProxyAndClientIDs
 		out.subscriptionBytes = x.Append(out.subscriptionBytes, in.snapshotWriter)
 	}
 }
 
-// recordDropped makes the next snapshot drop a subscription, and frees its quota.
-func (in *waitQueue) recordDropped(topic string) {
+// recordSubDropped makes the next snapshot drop a subscription, and frees its quota.
+func (in *waitQueue) recordSubDropped(topic string) {
 	if in.snapshotWriter != nil {
 		in.group.droppedTopics = append(in.group.droppedTopics, topic)
 	}

@@ -21,19 +21,19 @@ type Broadcasters struct {
 
 type broadcasterEntry struct {
 	position.BroadcasterState
-	checkedDay int64 // the day of its last check, counted from 1970
+	lastCheckDay int64 // the day of its last check, counted from 1970
 }
 
-func today() int64 { return time.Now().Unix() / (24 * 60 * 60) }
+func daysSince1970() int64 { return time.Now().Unix() / (24 * 60 * 60) }
 
 func (x broadcasterEntry) append(b []byte) []byte {
-	b = binary.AppendUvarint(append(binary.AppendVarint(b, x.checkedDay), byte(instrument.OneIf(x.PositionAccepted))),
+	b = binary.AppendUvarint(append(binary.AppendVarint(b, x.lastCheckDay), byte(instrument.OneIf(x.PositionAccepted))),
 		x.TruncationID)
 	return binary.AppendVarint(binary.AppendVarint(b, x.RewoundFrom), x.RewoundTo)
 }
 
 func (broadcasterEntry) read(r *packed.Reader) broadcasterEntry {
-	return broadcasterEntry{checkedDay: r.Varint(), BroadcasterState: position.BroadcasterState{
+	return broadcasterEntry{lastCheckDay: r.Varint(), BroadcasterState: position.BroadcasterState{
 		PositionAccepted: r.Uvarint(1) == 1, TruncationID: r.Uvarint(math.MaxUint64),
 		RewoundFrom: r.Varint(), RewoundTo: r.Varint(),
 	}}
@@ -61,11 +61,11 @@ func (rs *Broadcasters) AddRewind(q Queue, name string, from, to int64) (changed
 
 // set replaces an entry. The caller holds the lock.
 func (rs *Broadcasters) set(key hashedKey, r position.BroadcasterState) (changed bool) {
-	next := broadcasterEntry{r, today()}
+	next := broadcasterEntry{r, daysSince1970()}
 	if r == (position.BroadcasterState{}) || rs.entries[key] == next {
 		return false
 	}
-	rs.evictOldest(maxConsumers, func(x broadcasterEntry) int64 { return x.checkedDay })
+	rs.evictOldest(maxConsumers, func(x broadcasterEntry) int64 { return x.lastCheckDay })
 	rs.put(key, next)
 	return true
 }
@@ -76,7 +76,7 @@ func (rs *Broadcasters) MergeMissing(others *Broadcasters) {
 	defer rs.mu.Unlock()
 	for key, other := range others.entries {
 		if _, known := rs.entries[key]; !known {
-			rs.evictOldest(maxConsumers, func(x broadcasterEntry) int64 { return x.checkedDay })
+			rs.evictOldest(maxConsumers, func(x broadcasterEntry) int64 { return x.lastCheckDay })
 			rs.put(key, other)
 		}
 	}
@@ -95,8 +95,8 @@ func (rs *Broadcasters) MergeRewinds(others *Broadcasters) {
 		if x.RewoundFrom == 0 || other.RewoundTo < x.RewoundTo {
 			x.RewoundTo = other.RewoundTo
 		}
-		x.RewoundFrom, x.checkedDay = other.RewoundFrom, max(x.checkedDay, other.checkedDay)
-		rs.evictOldest(maxConsumers, func(x broadcasterEntry) int64 { return x.checkedDay })
+		x.RewoundFrom, x.lastCheckDay = other.RewoundFrom, max(x.lastCheckDay, other.lastCheckDay)
+		rs.evictOldest(maxConsumers, func(x broadcasterEntry) int64 { return x.lastCheckDay })
 		rs.put(key, x)
 	}
 }

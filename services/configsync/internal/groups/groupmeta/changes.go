@@ -31,8 +31,8 @@ func (n *changeTrackingMap[K, V]) load(key K) V {
 	return n.entries[key]
 }
 
-// forget is remove for a caller without the lock.
-func (n *changeTrackingMap[K, V]) forget(key K) {
+// lockAndRemove is remove for a caller without the lock.
+func (n *changeTrackingMap[K, V]) lockAndRemove(key K) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.remove(key)
@@ -122,8 +122,8 @@ func appendRows(b []byte, rows [][]byte) []byte {
 	return b
 }
 
-// read applies what appendChanges wrote.
-func (n *changeTrackingMap[K, V]) read(r *packed.Reader) {
+// readChanges applies what appendChanges wrote.
+func (n *changeTrackingMap[K, V]) readChanges(r *packed.Reader) {
 	n.ReadAll(r)
 	var key K
 	for count := r.Count(); count > 0 && r.Err() == nil; count-- {

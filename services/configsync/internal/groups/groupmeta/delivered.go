@@ -70,7 +70,7 @@ func (rs *DeliveredRanges) update(key hashedKey, next func(position.DeliveredRan
 	case !known:
 		rs.evictOldest(maxConsumers, func(x rangeEntry) int64 { return x.changedDay })
 	}
-	rs.put(key, rangeEntry{r, today()})
+	rs.put(key, rangeEntry{r, daysSince1970()})
 	if rs.proxySeenAt == nil {
 		rs.proxySeenAt = map[uint64]time.Time{}
 	}
@@ -78,8 +78,8 @@ func (rs *DeliveredRanges) update(key hashedKey, next func(position.DeliveredRan
 	return true
 }
 
-// RecordUnknownLog records that a member of a group has come from an unknown log, and returns true for the first.
-func (rs *DeliveredRanges) RecordUnknownLog(group string) (isFirst bool) {
+// RecordUnknownLogReader records that a member of a group has come from an unknown log, and returns true for the first.
+func (rs *DeliveredRanges) RecordUnknownLogReader(group string) (isFirst bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	if rs.unknownLogSeenAt == nil {
@@ -93,8 +93,8 @@ func (rs *DeliveredRanges) RecordUnknownLog(group string) (isFirst bool) {
 	return isFirst
 }
 
-// HasReadUnknownLog reports whether a member of a group has lately come from an unknown log.
-func (rs *DeliveredRanges) HasReadUnknownLog(group string) bool {
+// HasUnknownLogReader reports whether a member of a group has lately come from an unknown log.
+func (rs *DeliveredRanges) HasUnknownLogReader(group string) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	return time.Since(rs.unknownLogSeenAt[group]) < position.MaxAbsence

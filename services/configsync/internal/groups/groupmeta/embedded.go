@@ -21,13 +21,13 @@ const (
 	rangesPrefix = "#"
 )
 
-// setEmbeddedNumber stores a number that is not negative as its complement, so it is forgotten only after all start
+// stashInStartTimes stores a number that is not negative as its complement, so it is forgotten only after all start
 // times.
-func (n *Metadata) setEmbeddedNumber(group, key string, number int64) {
+func (n *Metadata) stashInStartTimes(group, key string, number int64) {
 	n.StartTimes.Set(group, key, ^number)
 }
 
-func (n *Metadata) embeddedNumber(group, key string) (_ int64, found bool) {
+func (n *Metadata) stashedInStartTimes(group, key string) (_ int64, found bool) {
 	stored := n.StartTimes.Get(group, key)
 	return ^stored, stored < 0
 }
@@ -38,36 +38,36 @@ type RestoreInfo struct {
 	LogEnd        int64 // the end of the restored log
 }
 
-// SetRestore records a restore.
-func (n *Metadata) SetRestore(r RestoreInfo) {
-	n.setEmbeddedNumber("", offsetsReadAtKey, r.OffsetsReadAt)
-	n.setEmbeddedNumber("", restoredEndKey, r.LogEnd)
+// SetRestoreInfo records a restore.
+func (n *Metadata) SetRestoreInfo(r RestoreInfo) {
+	n.stashInStartTimes("", offsetsReadAtKey, r.OffsetsReadAt)
+	n.stashInStartTimes("", restoredEndKey, r.LogEnd)
 }
 
-// Restore returns what SetRestore has recorded.
-func (n *Metadata) Restore() (r RestoreInfo, found bool) {
-	r.OffsetsReadAt, found = n.embeddedNumber("", offsetsReadAtKey)
-	r.LogEnd, _ = n.embeddedNumber("", restoredEndKey)
+// RestoreInfo returns what SetRestoreInfo has recorded.
+func (n *Metadata) RestoreInfo() (r RestoreInfo, found bool) {
+	r.OffsetsReadAt, found = n.stashedInStartTimes("", offsetsReadAtKey)
+	r.LogEnd, _ = n.stashedInStartTimes("", restoredEndKey)
 	return r, found
 }
 
-// SetRestoredAsLatest records that a group was restored with the attribute consume.from=latest.
-func (n *Metadata) SetRestoredAsLatest(group string) {
-	n.setEmbeddedNumber(group, restoredAsLatestKey, 0)
+// SetFromLatestAtRestore records that a group was restored with the attribute consume.from=latest.
+func (n *Metadata) SetFromLatestAtRestore(group string) {
+	n.stashInStartTimes(group, restoredAsLatestKey, 0)
 }
 
-// WasRestoredAsLatest reports whether SetRestoredAsLatest has recorded a group.
-func (n *Metadata) WasRestoredAsLatest(group string) bool {
-	_, found := n.embeddedNumber(group, restoredAsLatestKey)
+// WasFromLatestAtRestore reports whether SetFromLatestAtRestore has recorded a group.
+func (n *Metadata) WasFromLatestAtRestore(group string) bool {
+	_, found := n.stashedInStartTimes(group, restoredAsLatestKey)
 	return found
 }
 
 // SetOtherSiteLostAt records the time of the last snapshot from a site that was lost, in ms since 1970.
-func (n *Metadata) SetOtherSiteLostAt(at int64) { n.setEmbeddedNumber("", otherSiteLostAtKey, at) }
+func (n *Metadata) SetOtherSiteLostAt(at int64) { n.stashInStartTimes("", otherSiteLostAtKey, at) }
 
 // OtherSiteLostAt returns what SetOtherSiteLostAt has recorded.
 func (n *Metadata) OtherSiteLostAt() (_ int64, found bool) {
-	return n.embeddedNumber("", otherSiteLostAtKey)
+	return n.stashedInStartTimes("", otherSiteLostAtKey)
 }
 
 // SetUntimedStart records that a group has got offsets in a topic which no start time describes, as by a reset. The
@@ -111,6 +111,6 @@ func (rs *DeliveredRanges) ReadText(text string) error {
 		return err
 	}
 	r := packed.NewReader(changes, false)
-	rs.read(r)
+	rs.readChanges(r)
 	return r.Err()
 }

@@ -34,7 +34,7 @@ func (retentionLoss) read(r *packed.Reader) retentionLoss {
 type RetentionLosses struct {
 	changeTrackingMap[Queue, retentionLoss]
 
-	unloggedCounts map[[2]string]int64 // the messages that LogNew has not logged yet, by group and topic
+	unloggedCounts map[[2]string]int64 // the messages that WarnOfNewLosses has not logged yet, by group and topic
 }
 
 // AddRemoved adds the unfinished messages below the offset begin that were not counted yet. It returns the queue's
@@ -72,8 +72,8 @@ func (l *RetentionLosses) KnowsStartOffset(q Queue, hasOffset bool) bool {
 	return known || hasOffset
 }
 
-// LogNew logs the messages that were counted since its last call.
-func (l *RetentionLosses) LogNew(log *slog.Logger) {
+// WarnOfNewLosses logs the messages that were counted since its last call.
+func (l *RetentionLosses) WarnOfNewLosses(log *slog.Logger) {
 	l.mu.Lock()
 	unlogged := l.unloggedCounts
 	l.unloggedCounts = nil

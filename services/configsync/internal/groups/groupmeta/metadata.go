@@ -18,12 +18,12 @@ func (n *Metadata) AppendChanges(b []byte, isBase bool) []byte {
 	return n.StartTimes.appendChanges(n.Broadcasters.appendChanges(b, isBase), isBase)
 }
 
-// Read applies the changes that AppendChanges has written.
-func (n *Metadata) Read(r *packed.Reader) {
-	n.Losses.read(r)
-	n.FilterCounts.read(r)
-	n.Broadcasters.read(r)
-	n.StartTimes.read(r)
+// ReadChanges applies the changes that AppendChanges has written.
+func (n *Metadata) ReadChanges(r *packed.Reader) {
+	n.Losses.readChanges(r)
+	n.FilterCounts.readChanges(r)
+	n.Broadcasters.readChanges(r)
+	n.StartTimes.readChanges(r)
 }
 
 // AppendOldFormat appends the entries that the formats 2 and 3 of a snapshot have.
@@ -46,10 +46,10 @@ func (n *Metadata) Inherit(from *Metadata) {
 	n.StartTimes.Merge(&from.StartTimes)
 }
 
-// Forget drops the counts and the start time that belong to a removed offset.
-func (n *Metadata) Forget(q Queue) {
-	n.Losses.forget(q)
-	n.FilterCounts.forget(groupTopic{q.Group, q.Topic})
-	n.StartTimes.forget(startTimeKey(q.Group, q.Topic))
-	n.StartTimes.forget(startTimeKey(q.Group, untimedPrefix+q.Topic))
+// ForgetQueue drops the counts and the start time that belong to a removed offset.
+func (n *Metadata) ForgetQueue(q Queue) {
+	n.Losses.lockAndRemove(q)
+	n.FilterCounts.lockAndRemove(groupTopic{q.Group, q.Topic})
+	n.StartTimes.lockAndRemove(startTimeKey(q.Group, q.Topic))
+	n.StartTimes.lockAndRemove(startTimeKey(q.Group, untimedPrefix+q.Topic))
 }

@@ -55,13 +55,13 @@ func TestARecordHasOnlyTheChangedNotes(t *testing.T) {
 	var written, read Metadata
 	written.StartTimes.put(3, 50)
 	written.FilterCounts.Add("G", "T", "tag", 2, false)
-	read.Read(packed.NewReader(written.AppendChanges(nil, true), false))
-	written.StartTimes.forget(3)
+	read.ReadChanges(packed.NewReader(written.AppendChanges(nil, true), false))
+	written.StartTimes.lockAndRemove(3)
 	change := written.AppendChanges(nil, false)
 	if want := []byte{0, 0, 0, 0, 0, 0, 0, 1, 3}; !bytes.Equal(change, want) {
 		t.Fatalf("the change is %x, want %x", change, want)
 	}
-	read.Read(packed.NewReader(change, false))
+	read.ReadChanges(packed.NewReader(change, false))
 	if read.StartTimes.Len() != 0 || read.FilterCounts.LastFilter("G", "T") != "tag" {
 		t.Errorf("the reader has the times %v and the tallies %v", read.StartTimes.entries, read.FilterCounts.entries)
 	}

@@ -58,7 +58,7 @@ func (q *Queue) HasChanges() bool {
 
 // takeChanges returns the changed offsets, ascending, and the new entries. The queue then counts as saved.
 func (q *Queue) takeChanges() (changed []int64, added []entry) {
-	first, _ := q.search(q.saveState.writtenBelow)
+	first, _ := q.findEntry(q.saveState.writtenBelow)
 	changed = q.saveState.changedOffsets
 	slices.Sort(changed)
 	q.saveState = queueSaveState{header: q.header(), writtenBelow: q.next}

@@ -26,7 +26,7 @@ func (w *changeWalk) newLease() *Lease {
 		MaxAttempts: 4, MaxOpenPerQueue: 20, Ordered: w.ordered,
 	}
 	if l.Member == &w.members[0] {
-		l.RenewTimeout = 3 * invisible
+		l.MaxRenewMs = 3 * invisible
 	}
 	return l
 }

@@ -62,7 +62,7 @@ func (w *Writer) Append(b []byte, q *Queue) []byte {
 	b = appendNumbers(b, int64(len(changed)+len(added)))
 	var at entryCursor
 	for _, offset := range changed {
-		if i, open := q.search(offset); open {
+		if i, open := q.findEntry(offset); open {
 			b = w.appendEntry(b, &q.openEntries[i], &at)
 		} else {
 			b = w.appendEntry(b, &entry{offset: offset, phase: finished}, &at)
@@ -102,7 +102,7 @@ func (w *Writer) appendEntry(b []byte, e *entry, at *entryCursor) []byte {
 
 func (w *Writer) appendLease(b []byte, l *Lease) []byte {
 	holds := l.heldCount > 0
-	flags := packBits(holds, l.Ordered, l.hasSettlement, l.isStarted, l.couldNotSettle,
+	flags := packBits(holds, l.Ordered, l.hasSettlement, l.workStarted, l.endedInOutage,
 		holds && l.acksUncertainSince > 0, holds && l.arriveBy > 0)
 	b = appendNumbers(binary.AppendUvarint(b, l.DeliveryID), flags)
 	if !w.OldFormat {
@@ -111,7 +111,7 @@ func (w *Writer) appendLease(b []byte, l *Lease) []byte {
 	if !holds {
 		return b
 	}
-	b = appendNumbers(binary.AppendUvarint(b, l.AttemptID), l.InvisibleMs, l.RenewTimeout, int64(l.MaxAttempts),
+	b = appendNumbers(binary.AppendUvarint(b, l.AttemptID), l.InvisibleMs, l.MaxRenewMs, int64(l.MaxAttempts),
 		int64(l.poisonSuspicion), int64(l.sentCount), int64(l.ackCount), w.Now-l.idleSince(), l.arriveBy-w.Now)
 	if !w.OldFormat && l.acksUncertainSince > 0 {
 		b = appendNumbers(b, w.Now-l.acksUncertainSince)
@@ -186,13 +186,13 @@ func (r *Reader) Read(q *Queue) {
 	if !r.OldFormat {
 		below = r.readInt(uint64(q.next))
 	}
-	kept, _ := q.search(below)
+	kept, _ := q.findEntry(below)
 	q.openEntries = q.openEntries[:kept]
 	var at entryCursor
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
 		if e := r.readEntry(&at); e.offset >= below {
 			r.addOpenEntry(q, e)
-		} else if i, open := q.search(e.offset); open {
+		} else if i, open := q.findEntry(e.offset); open {
 			q.openEntries[i] = e
 		} else {
 			r.Failf("offset %d has changed, but was not open", e.offset)
@@ -233,14 +233,14 @@ func (r *Reader) readLease() *Lease {
 	}
 	flags := r.readInt(1<<7 - 1)
 	set := func(bit int) bool { return flags>>bit&1 == 1 }
-	l.Ordered, l.hasSettlement, l.isStarted, l.couldNotSettle = set(1), set(2), set(3), set(4)
+	l.Ordered, l.hasSettlement, l.workStarted, l.endedInOutage = set(1), set(2), set(3), set(4)
 	if !set(0) {
 		return l
 	}
-	l.AttemptID, l.InvisibleMs, l.RenewTimeout = r.Uvarint(math.MaxUint64), r.readInt(maxLeft), r.readInt(maxSaved)
+	l.AttemptID, l.InvisibleMs, l.MaxRenewMs = r.Uvarint(math.MaxUint64), r.readInt(maxLeft), r.readInt(maxSaved)
 	l.MaxAttempts, l.poisonSuspicion, l.sentCount, l.ackCount = r.readInt32(), r.readSuspicion(), r.readInt32(),
 		r.readInt32()
-	l.activeAt, l.arriveBy, l.acksUncertainSince = r.WrittenAt-r.readInt(maxLeft), 0, 0
+	l.lastWorkAt, l.arriveBy, l.acksUncertainSince = r.WrittenAt-r.readInt(maxLeft), 0, 0
 	if left := r.readInt(maxLeft); set(6) {
 		l.arriveBy = r.WrittenAt + left
 	}
@@ -251,7 +251,7 @@ func (r *Reader) readLease() *Lease {
 		l.acksUncertainSince = max(1, r.WrittenAt-r.readInt(maxLeft))
 	}
 	if l.Member = r.readMemberRef(); l.Member == nil {
-		l.RenewTimeout = 0
+		l.MaxRenewMs = 0
 	}
 	return l
 }
@@ -284,15 +284,15 @@ func (r *Reader) Finish() {
 			if e := &q.openEntries[i]; e.isHeld() {
 				e.lease.heldCount++
 			} else {
-				q.countEntry(e)
+				q.addToCounts(e)
 			}
 		}
 	}
 	for delivery, l := range r.leases {
 		if l.heldCount == 0 { // The settings of an empty lease may be outdated.
 			*l = Lease{
-				DeliveryID: delivery, Ordered: l.Ordered, hasSettlement: l.hasSettlement, isStarted: l.isStarted,
-				couldNotSettle: l.couldNotSettle,
+				DeliveryID: delivery, Ordered: l.Ordered, hasSettlement: l.hasSettlement, workStarted: l.workStarted,
+				endedInOutage: l.endedInOutage,
 			}
 			delete(r.leases, delivery)
 		}

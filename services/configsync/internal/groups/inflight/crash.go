@@ -27,32 +27,32 @@ func (q *Queue) EndRecoveryWait(hold int64) {
 // Their acknowledgements are the likeliest to be lost. An older lease belongs to a slow listener, and keeps its wait.
 func (q *Queue) ShortenRecoveryWait(since int64) {
 	for i := range q.openEntries {
-		if l := q.openEntries[i].lease; l != nil && l.acksUncertainSince > 0 && l.activeAt >= since {
+		if l := q.openEntries[i].lease; l != nil && l.acksUncertainSince > 0 && l.lastWorkAt >= since {
 			l.hasShortRecoveryWait, q.nextDeadline = true, 0
 		}
 	}
 }
 
-// ShortenSingleMessageWait is ShortenRecoveryWait for an ordered queue whose lease holds a single message. A larger
+// ShortenOrderedWait is ShortenRecoveryWait for an ordered queue whose lease holds a single message. A larger
 // batch keeps its wait: its member may hang in an acknowledgement to a silent proxy, and go on with the rest
 // afterwards.
-func (q *Queue) ShortenSingleMessageWait(since int64) {
+func (q *Queue) ShortenOrderedWait(since int64) {
 	if !q.ordered || len(q.openEntries) != 1 || !q.openEntries[0].isHeld() {
 		return
 	}
-	if l := q.openEntries[0].lease; l.heldCount == 1 && l.acksUncertainSince > 0 && l.activeAt >= since {
-		l.hasSingleMessageWait, q.nextDeadline = true, 0
+	if l := q.openEntries[0].lease; l.heldCount == 1 && l.acksUncertainSince > 0 && l.lastWorkAt >= since {
+		l.hasShortOrderedWait, q.nextDeadline = true, 0
 	}
 }
 
-// openLostOffset makes all offsets unfinished up to one that a lost delivery had. The earlier ones are probably
+// openThroughLostOffset makes all offsets unfinished up to one that a lost delivery had. The earlier ones are probably
 // finished, but only their own acknowledgements may say so.
-func (q *Queue) openLostOffset(offset int64) *entry {
+func (q *Queue) openThroughLostOffset(offset int64) *entry {
 	if q.hasLeased || offset-q.next > maxGap {
 		return nil
 	}
 	q.markNewDueThrough(offset)
-	if i, open := q.search(offset); open {
+	if i, open := q.findEntry(offset); open {
 		return &q.openEntries[i]
 	}
 	return nil
@@ -64,7 +64,7 @@ func (q *Queue) AdoptLostDelivery(now int64, l *Lease, offset int64, trusted boo
 	if l.DeliveryID < q.lastDeliveryID {
 		return
 	}
-	e := q.openLostOffset(offset)
+	e := q.openThroughLostOffset(offset)
 	if e == nil || e.hasDelivery(l.DeliveryID) {
 		return
 	}
@@ -93,12 +93,12 @@ func (q *Queue) AcknowledgeLostDelivery(offset int64, delivery uint64) bool {
 	if !q.ordered {
 		return false
 	}
-	e := q.openLostOffset(offset)
+	e := q.openThroughLostOffset(offset)
 	if e == nil || e.isHeld() && e.lease.DeliveryID >= delivery {
 		return false
 	}
-	i, _ := q.search(offset)
-	q.remove(i, i+1)
+	i, _ := q.findEntry(offset)
+	q.finishEntries(i, i+1)
 	return true
 }
 

@@ -43,7 +43,7 @@ func (e *entry) deadline() int64 {
 	case l.autoRenews() && l.Member.HasLeft:
 		return l.Member.SeenAt + GracePeriod
 	case l.autoRenews():
-		end = max(end, min(l.Member.SeenAt+l.InvisibleMs, l.idleSince()+l.RenewTimeout))
+		end = max(end, min(l.Member.SeenAt+l.InvisibleMs, l.idleSince()+l.MaxRenewMs))
 	}
 	if l.arriveBy > 0 {
 		end = min(end, l.arriveBy)
@@ -52,7 +52,7 @@ func (e *entry) deadline() int64 {
 	case l.acksUncertainSince == 0:
 	case l.hasShortRecoveryWait:
 		end = min(end, l.acksUncertainSince+uncertainIdleBrief)
-	case l.hasSingleMessageWait: // It may still wait behind older batches of its member, whose reports renew it.
+	case l.hasShortOrderedWait: // It may still wait behind older batches of its member, whose reports renew it.
 		end = min(end, idle+uncertainIdleBrief)
 	case l.Ordered:
 		end = min(end, idle+uncertainIdleInOrder)
@@ -83,7 +83,7 @@ func (q *Queue) expire(now int64) {
 		} else if e.phase == postponed && e.postponedWithBatch() {
 			e.excusedTries, e.poisonSuspicion = e.excusedTries+1, alone
 		}
-		e.moveFailed = e.phase == moving
+		e.retryOrDLQFailed = e.phase == moving
 		q.setPhase(e, due)
 	}
 	q.nextDeadline = max(q.nextDeadline, now+int64(len(q.openEntries)/scannedPerMilli))
@@ -96,7 +96,7 @@ const scannedPerMilli = 2000
 // message comes again. The first one of an ordered queue is suspect at once, as its member stops where it fails.
 func (e *entry) handleTimeout(now int64, firstInOrder bool) {
 	l := e.lease
-	if l.couldNotSettle || l.acksUncertainSince > 0 || l.autoRenews() && l.Member.HasLeft {
+	if l.endedInOutage || l.acksUncertainSince > 0 || l.autoRenews() && l.Member.HasLeft {
 		e.excusedTries++
 		return
 	}
@@ -106,7 +106,7 @@ func (e *entry) handleTimeout(now int64, firstInOrder bool) {
 	switch suspect := e.addUnexplainedFailure() || e.poisonSuspicion > 0; {
 	case l.exhaustsAttempts(e):
 		e.poisonSuspicion = 0
-	case suspect && (!l.autoRenews() || l.deliveredBefore < l.Member.startedCount+workWindow):
+	case suspect && (!l.autoRenews() || l.memberMessagesBefore < l.Member.startedMessages+workWindow):
 		e.poisonSuspicion = isolated
 	case firstInOrder:
 		e.poisonSuspicion = max(e.poisonSuspicion, alone)
@@ -128,17 +128,17 @@ func (e *entry) addUnexplainedFailure() bool {
 // endIsolation is called when an isolated message succeeds, as after an outage. The due messages that have failed no
 // more often than it may share a response again. Each may do so only once, as one of them can be bad.
 func (q *Queue) endIsolation(failures int32) {
-	i, _ := q.search(q.dueIndex[alone].minOffset)
-	for left := q.dueIndex[alone].count; left > 0; i++ {
+	i, _ := q.findEntry(q.dueTallies[alone].minOffset)
+	for left := q.dueTallies[alone].count; left > 0; i++ {
 		e := &q.openEntries[i]
 		if e.phase != due || e.poisonSuspicion == 0 {
 			continue
 		}
 		left--
-		if e.poisonSuspicion == isolated && !e.leftIsolation && e.attempts-e.excusedTries <= failures {
-			q.uncountEntry(e)
-			e.poisonSuspicion, e.leftIsolation = 0, true
-			q.countEntry(e)
+		if e.poisonSuspicion == isolated && !e.hasLeftIsolation && e.attempts-e.excusedTries <= failures {
+			q.removeFromCounts(e)
+			e.poisonSuspicion, e.hasLeftIsolation = 0, true
+			q.addToCounts(e)
 		}
 	}
 }
@@ -162,5 +162,5 @@ func (l *Lease) isMessageAtFault(now int64) bool {
 	case !l.autoRenews():
 		return last
 	}
-	return m.holdsOnlyOne || last && l.isStarted && m.SeenAt+l.InvisibleMs > now // The last message may hang.
+	return m.heldOneMessage || last && l.workStarted && m.SeenAt+l.InvisibleMs > now // The last message may hang.
 }

@@ -104,8 +104,8 @@ func TestTakeIsBoundedByRoomEndAndOpenOffsets(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, tc.end, Lease{MaxOpenPerQueue: tc.maxOpen})
 			want(t, r.take(tc.room),
-				[]LeasedRange{{Count: tc.want, Action: Deliver, Delivery: 1, FilterScanEnd: tc.end}})
-			want(t, r.Next(), int64(tc.want))
+				[]LeasedRange{{Count: tc.want, Action: Deliver, DeliveryID: 1, FilterScanEnd: tc.end}})
+			want(t, r.NextNew(), int64(tc.want))
 			want(t, r.CountUnfinished(0, tc.end), tc.end)
 		})
 	}
@@ -121,7 +121,7 @@ func TestTheFloorWaitsForTheLowestOffset(t *testing.T) {
 		want(t, r.Acknowledge(r.now, step.offset, d), step.result)
 		want(t, r.FirstUnfinished(), step.floor)
 	}
-	want(t, r.NextDue(100), Never)
+	want(t, r.NextDueTime(100), Never)
 }
 
 func TestWhenAMessageIsDueAgain(t *testing.T) {
@@ -170,7 +170,7 @@ func TestAReturnedMessageIsDueAtOnceWithoutAnAttempt(t *testing.T) {
 	r.MarkSent(r.now, 1, 1, true)
 	want(t, r.ReturnUnsent(1, 1, false), Unchanged)
 	want(t, r.ReturnUnsent(1, 1, true), Applied)
-	want(t, r.take(2), []LeasedRange{{Count: 2, Action: Deliver, Delivery: 2}})
+	want(t, r.take(2), []LeasedRange{{Count: 2, Action: Deliver, DeliveryID: 2}})
 }
 
 func TestAnOldDeliveryFinishesAMessageOnlyWithoutOrder(t *testing.T) {
@@ -195,7 +195,7 @@ func TestOnlyItsOwnFailuresMakeADeadLetter(t *testing.T) {
 	want(t, r.Acknowledge(r.now, 1, r.deliver(2, 1)), Applied)
 	r.now += invisible
 	want(t, r.take(2),
-		[]LeasedRange{{Count: 1, PriorAttempts: 3, ExcusedAttempts: 2, Action: DeadLetter, Delivery: r.lastDelivery}})
+		[]LeasedRange{{Count: 1, PriorAttempts: 3, ExcusedAttempts: 2, Action: DeadLetter, DeliveryID: r.lastDelivery}})
 	want(t, r.Progress(r.now, 0).State, Moving)
 	want(t, r.Acknowledge(r.now, 0, r.lastDelivery), Applied)
 	want(t, r.FirstUnfinished(), 2)
@@ -216,7 +216,7 @@ func TestACrowdedQueueSpillsFailedMessagesOnce(t *testing.T) {
 	for _, action := range []LeaseAction{Retry, Deliver} { // the first copy fails
 		l := r.newLease()
 		want(t, r.Take(r.now, l, 1, true),
-			[]LeasedRange{{Count: 1, PriorAttempts: 1, Action: action, Delivery: l.DeliveryID}})
+			[]LeasedRange{{Count: 1, PriorAttempts: 1, Action: action, DeliveryID: l.DeliveryID}})
 		want(t, r.ReturnUnsent(0, l.DeliveryID, false), Applied)
 	}
 }
@@ -241,7 +241,7 @@ func TestARepeatedRequestGetsWhatItHolds(t *testing.T) {
 	r := newRig(t, 3, Lease{AttemptID: 7})
 	d := r.deliver(2, 0, 1)
 	r.Acknowledge(r.now, 0, d)
-	want(t, r.RepeatReceive(r.now, r.newLease()), []LeasedRange{{Offset: 1, Count: 1, Action: Deliver, Delivery: d}})
+	want(t, r.RepeatReceive(r.now, r.newLease()), []LeasedRange{{Offset: 1, Count: 1, Action: Deliver, DeliveryID: d}})
 	want(t, r.RepeatReceive(r.now, &Lease{AttemptID: 8}), nil)
 	want(t, r.RepeatReceive(r.now+invisible, r.newLease()), nil)
 }
@@ -260,7 +260,7 @@ func TestARenewedLeaseFollowsItsMember(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := &Member{ID: "m", SeenAt: start}
-			r := newRig(t, 1, Lease{Member: m, RenewTimeout: timeout})
+			r := newRig(t, 1, Lease{Member: m, MaxRenewMs: timeout})
 			r.deliver(1, 0)
 			m.SeenAt, m.HasLeft = start+tc.seen, tc.left
 			r.RecheckDeadlines()
@@ -297,7 +297,7 @@ func TestChangesFromOutside(t *testing.T) {
 			r.SyncCommitted(r.now, 0, 2)
 			r.deliver(3, 2, 3, 4)
 			tc.change(&r.Queue)
-			want(t, [2]int64{r.FirstUnfinished(), r.Next()}, [2]int64{tc.floor, tc.next})
+			want(t, [2]int64{r.FirstUnfinished(), r.NextNew()}, [2]int64{tc.floor, tc.next})
 		})
 	}
 }
@@ -319,7 +319,7 @@ func TestAnOrderedQueueWaitsForABatchThatRetentionHasRemoved(t *testing.T) {
 }
 
 func TestAReplayWaitsForTheOrderedBatchFromBeforeTheReset(t *testing.T) {
-	push, simple := Lease{Ordered: true, Member: &Member{SeenAt: start}, RenewTimeout: invisible}, Lease{Ordered: true}
+	push, simple := Lease{Ordered: true, Member: &Member{SeenAt: start}, MaxRenewMs: invisible}, Lease{Ordered: true}
 	for _, lease := range []Lease{push, simple} {
 		r := newRig(t, 2, lease)
 		d := r.deliver(2, 0, 1)

@@ -9,14 +9,14 @@ type Member struct {
 	HasLeft bool
 
 	// A member that renews its leases fetches ahead and processes them in order. These fields say how far it is.
-	leases         list.List     // of *Lease: those that hold messages, the oldest first
-	firstUnstarted *list.Element // the first lease on which the member has shown no work yet
-	lastSettledAt  int64         // the time of its last report
-	deliveredCount int64         // how many messages it has ever got
-	startedCount   int64         // deliveredCount at the end of the latest lease that it has reported about
-	heldCount      int
-	holdsOnlyOne   bool   // it held exactly one message when it last got or reported one
-	suspectLease   *Lease // its latest lease of a suspect message
+	leases              list.List     // of *Lease: those that hold messages, the oldest first
+	firstUnstartedLease *list.Element // the first lease on which the member has shown no work yet
+	lastSettledAt       int64         // the time of its last report
+	deliveredCount      int64         // how many messages it has ever got
+	startedMessages     int64         // deliveredCount at the end of the latest lease that it has reported about
+	heldCount           int
+	heldOneMessage      bool   // it held exactly one message when it last got or reported one
+	suspectLease        *Lease // its latest lease of a suspect message
 }
 
 // Lease is one delivery: the terms on which a request gets messages, and what has become of them. The exported fields
@@ -26,24 +26,24 @@ type Lease struct {
 	AttemptID       uint64 // a retried request has the same id; 0: none
 	Member          *Member
 	InvisibleMs     int64
-	RenewTimeout    int64 // the member's calls renew the lease until it has been idle so long; 0: no renewal
+	MaxRenewMs      int64 // the member's calls renew the lease until it has been idle so long; 0: no renewal
 	MaxAttempts     int32 // 0: no limit
 	MaxOpenPerQueue int32 // with so many open offsets a queue gives no new ones
 	Ordered         bool
 
 	poisonSuspicion      uint8 // the level of suspicion against its message, if that was handed out alone
 	hasSettlement        bool  // the member has acknowledged or postponed one of its messages
-	isStarted            bool  // the member has reported about this lease or a later one
-	couldNotSettle       bool  // the member could not report when the lease's time ended
+	workStarted          bool  // the member has reported about this lease or a later one
+	endedInOutage        bool  // the member could not report when the lease's time ended
 	spansEarlierCrash    bool  // its uncertainty is from an earlier crash, whose callers this coordinator may not know
 	hasShortRecoveryWait bool  // Queue.ShortenRecoveryWait has shortened its wait after a crash
-	hasSingleMessageWait bool  // Queue.ShortenSingleMessageWait has shortened its wait after a crash
+	hasShortOrderedWait  bool  // Queue.ShortenOrderedWait has shortened its wait after a crash
 
 	heldCount, sentCount, ackCount int32 // numbers of messages
-	activeAt                       int64 // when it was sent, or last known to be worked on
+	lastWorkAt                     int64 // when it was sent, or last known to be worked on
 	arriveBy                       int64 // it ends then, unless it is known to have arrived; 0: it has
 	acksUncertainSince             int64 // a crash may have lost reports about it; 0: none was lost
-	deliveredBefore                int64 // Member.deliveredCount at the start of the lease
+	memberMessagesBefore           int64 // Member.deliveredCount at the start of the lease
 	leasedAt                       int64 // 0: an earlier coordinator has given the lease
 	listElement                    *list.Element
 
@@ -51,7 +51,7 @@ type Lease struct {
 	isDirty        bool    // the lease has changed since it was saved
 }
 
-func (l *Lease) autoRenews() bool { return l.RenewTimeout > 0 }
+func (l *Lease) autoRenews() bool { return l.MaxRenewMs > 0 }
 
 // addMessage records that the lease has got a message.
 func (l *Lease) addMessage() {
@@ -61,13 +61,13 @@ func (l *Lease) addMessage() {
 	}
 	m := l.Member
 	if l.heldCount == 1 {
-		l.deliveredBefore, l.listElement = m.deliveredCount, m.leases.PushBack(l)
-		if m.firstUnstarted == nil && !l.isStarted {
-			m.firstUnstarted = l.listElement
+		l.memberMessagesBefore, l.listElement = m.deliveredCount, m.leases.PushBack(l)
+		if m.firstUnstartedLease == nil && !l.workStarted {
+			m.firstUnstartedLease = l.listElement
 		}
 	}
 	m.deliveredCount, m.heldCount = m.deliveredCount+1, m.heldCount+1
-	m.holdsOnlyOne = m.heldCount == 1
+	m.heldOneMessage = m.heldCount == 1
 }
 
 // releaseMessage records that the lease holds one message less.
@@ -79,8 +79,8 @@ func (l *Lease) releaseMessage() {
 	m := l.Member
 	m.heldCount--
 	if l.heldCount == 0 {
-		if m.firstUnstarted == l.listElement {
-			m.firstUnstarted = l.listElement.Next()
+		if m.firstUnstartedLease == l.listElement {
+			m.firstUnstartedLease = l.listElement.Next()
 		}
 		m.leases.Remove(l.listElement)
 	}
@@ -90,7 +90,7 @@ func (l *Lease) releaseMessage() {
 // member has the whole lease then, and has begun the older ones. Answers that were on their way together may have
 // overtaken each other, so they say nothing about each other.
 func (l *Lease) recordSettlement(now int64) {
-	l.hasSettlement, l.isStarted, l.arriveBy, l.activeAt = true, true, 0, now
+	l.hasSettlement, l.workStarted, l.arriveBy, l.lastWorkAt = true, true, 0, now
 	if l.hasShortRecoveryWait && l.acksUncertainSince > 0 {
 		l.acksUncertainSince = now
 	}
@@ -102,26 +102,26 @@ func (l *Lease) recordSettlement(now int64) {
 	if !l.autoRenews() {
 		return
 	}
-	m.lastSettledAt, m.startedCount = now, max(m.startedCount, l.deliveredBefore+int64(l.sentCount))
-	m.holdsOnlyOne = m.heldCount == 1
-	for ; m.firstUnstarted != nil; m.firstUnstarted = m.firstUnstarted.Next() {
-		older, _ := m.firstUnstarted.Value.(*Lease)
-		if older != l && !older.isStarted && older.leasedAt+reorderWindow > l.leasedAt ||
-			older.deliveredBefore > l.deliveredBefore {
+	m.lastSettledAt, m.startedMessages = now, max(m.startedMessages, l.memberMessagesBefore+int64(l.sentCount))
+	m.heldOneMessage = m.heldCount == 1
+	for ; m.firstUnstartedLease != nil; m.firstUnstartedLease = m.firstUnstartedLease.Next() {
+		older, _ := m.firstUnstartedLease.Value.(*Lease)
+		if older != l && !older.workStarted && older.leasedAt+reorderWindow > l.leasedAt ||
+			older.memberMessagesBefore > l.memberMessagesBefore {
 			break
 		}
 		older.markChanged()
-		older.isStarted, older.activeAt = true, now
+		older.workStarted, older.lastWorkAt = true, now
 	}
 }
 
 // idleSince returns the time from which the member has shown no work on the lease. The wait in its cache does not count
 // while it processes older leases.
 func (l *Lease) idleSince() int64 {
-	if l.isStarted || !l.autoRenews() {
-		return l.activeAt
+	if l.workStarted || !l.autoRenews() {
+		return l.lastWorkAt
 	}
-	return max(l.activeAt, l.Member.lastSettledAt)
+	return max(l.lastWorkAt, l.Member.lastSettledAt)
 }
 
 // MayRepeatReceive reports whether RepeatReceive can find anything for the lease. It spares most requests of a renewing

@@ -11,18 +11,18 @@ func (q *Queue) Merge(now int64, other *Queue) {
 	q.MarkUnsaved()
 	var kept []entry
 	for _, e := range q.openEntries {
-		i, open := other.search(e.offset)
+		i, open := other.findEntry(e.offset)
 		switch {
 		case open && other.openEntries[i].postponedAfter(&e, now):
-			q.uncountEntry(&e)
+			q.removeFromCounts(&e)
 			kept = append(kept, other.openEntries[i].withoutLease())
 		case open || e.offset >= other.next:
 			kept = append(kept, e)
 		default:
-			q.uncountEntry(&e)
+			q.removeFromCounts(&e)
 		}
 	}
-	unknown, _ := other.search(q.next)
+	unknown, _ := other.findEntry(q.next)
 	for i := range other.openEntries[unknown:] {
 		kept = append(kept, other.openEntries[unknown+i].withoutLease())
 	}

@@ -26,7 +26,7 @@ type MessageProgress struct {
 
 // Progress describes the message at an offset. It changes nothing.
 func (q *Queue) Progress(now, offset int64) MessageProgress {
-	i, open := q.search(offset)
+	i, open := q.findEntry(offset)
 	switch {
 	case offset >= q.next:
 		return MessageProgress{State: Waiting}

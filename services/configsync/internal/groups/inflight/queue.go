@@ -28,8 +28,8 @@ type entry struct {
 	poisonSuspicion  uint8
 	unexplainedFails uint8 // its latest deliveries that have failed for an unknown cause; a snapshot does not keep them
 	attemptCounted   bool  // the latest delivery is among the attempts
-	leftIsolation    bool  // it has had its one return from isolation to a batch; a snapshot does not keep that
-	moveFailed       bool  // it could not be copied to another topic
+	hasLeftIsolation bool  // it has had its one return from isolation to a batch; a snapshot does not keep that
+	retryOrDLQFailed bool  // it could not be copied to another topic
 }
 
 func (e *entry) hasDelivery(delivery uint64) bool {
@@ -47,46 +47,46 @@ type Queue struct {
 	ordered        bool
 	lastDeliveryID uint64 // the number of the last delivery
 
-	minOffset, end       int64         // the range of readable offsets
-	nextDeadline         int64         // before this time no further entry becomes due
-	dueIndex             [2]dueEntries // the due entries: those for a batch, and those that go alone
-	blockedUntil         int64         // before this time an ordered queue leases nothing
-	awaitsLostBatchUntil int64         // an ordered queue waits until then for a batch from a lost log
-	pausedUntil          int64         // before this time the queue leases nothing, as its messages wait for the archive
-	pauseLength          int64         // the length of the last such pause
-	heldCountAtReset     int           // messages that a member held at a reset and has not reported about
-	heldOffsetsAtReset   []int64       // their offsets, which a snapshot does not keep
-	hasLeased            bool          // this coordinator has handed out messages
-	holdsRemovedMessage  bool          // a member still works on a message that retention has removed
-	favorsNewMessages    bool          // new messages get the larger half of the next batch
+	minOffset, end       int64       // the range of readable offsets
+	nextDeadline         int64       // before this time no further entry becomes due
+	dueTallies           [2]dueTally // the due entries: those for a batch, and those that go alone
+	blockedUntil         int64       // before this time an ordered queue leases nothing
+	awaitsLostBatchUntil int64       // an ordered queue waits until then for a batch from a lost log
+	pausedUntil          int64       // before this time the queue leases nothing, as its messages wait for the archive
+	archivePauseMs       int64       // the length of the last such pause
+	heldCountAtReset     int         // messages that a member held at a reset and has not reported about
+	heldOffsetsAtReset   []int64     // their offsets, which a snapshot does not keep
+	hasLeased            bool        // this coordinator has handed out messages
+	holdsRemovedMessage  bool        // a member still works on a message that retention has removed
+	favorsNewMessages    bool        // new messages get the larger half of the next batch
 
 	saveState queueSaveState
 }
 
-// dueEntries finds due entries of one kind without a scan from the start.
-type dueEntries struct {
+// dueTally finds due entries of one kind without a scan from the start.
+type dueTally struct {
 	count     int
 	minOffset int64 // no such entry has a lower offset
 }
 
-func (q *Queue) dueEntriesOf(e *entry) *dueEntries { return &q.dueIndex[min(e.poisonSuspicion, alone)] }
+func (q *Queue) dueTallyOf(e *entry) *dueTally { return &q.dueTallies[min(e.poisonSuspicion, alone)] }
 
-// countEntry counts an entry among the messages of its lease, or among the due entries. uncountEntry undoes that.
-func (q *Queue) countEntry(e *entry) {
-	switch b := q.dueEntriesOf(e); {
+// addToCounts counts an entry among the messages of its lease, or among the due entries. removeFromCounts undoes that.
+func (q *Queue) addToCounts(e *entry) {
+	switch b := q.dueTallyOf(e); {
 	case e.phase == due && b.count == 0:
-		*b = dueEntries{1, e.offset}
+		*b = dueTally{1, e.offset}
 	case e.phase == due:
-		*b = dueEntries{b.count + 1, min(b.minOffset, e.offset)}
+		*b = dueTally{b.count + 1, min(b.minOffset, e.offset)}
 	case e.isHeld():
 		e.lease.addMessage()
 	}
 }
 
-func (q *Queue) uncountEntry(e *entry) {
+func (q *Queue) removeFromCounts(e *entry) {
 	q.markChanged(e)
 	if e.phase == due {
-		q.dueEntriesOf(e).count--
+		q.dueTallyOf(e).count--
 	} else if e.isHeld() {
 		e.lease.releaseMessage()
 	}
@@ -98,9 +98,9 @@ func (q *Queue) setPhase(e *entry, to deliveryPhase) {
 		e.phase = to
 		return
 	}
-	q.uncountEntry(e)
+	q.removeFromCounts(e)
 	e.phase = to
-	q.countEntry(e)
+	q.addToCounts(e)
 }
 
 // FirstUnfinished is the lowest unfinished offset.
@@ -111,11 +111,11 @@ func (q *Queue) FirstUnfinished() int64 {
 	return q.next
 }
 
-// Next is the first offset that was never handed out.
-func (q *Queue) Next() int64 { return q.next }
+// NextNew is the first offset that was never handed out.
+func (q *Queue) NextNew() int64 { return q.next }
 
-// End is the offset after the last readable message.
-func (q *Queue) End() int64 { return q.end }
+// ReadableEnd is the offset after the last readable message.
+func (q *Queue) ReadableEnd() int64 { return q.end }
 
 // OpenCount is the number of unfinished offsets below Next.
 func (q *Queue) OpenCount() int { return len(q.openEntries) }
@@ -125,8 +125,8 @@ func (q *Queue) Ordered() bool { return q.ordered }
 
 // CountUnfinished counts the offsets in [from, to) that are open or were never handed out.
 func (q *Queue) CountUnfinished(from, to int64) int64 {
-	first, _ := q.search(from)
-	last, _ := q.search(to)
+	first, _ := q.findEntry(from)
+	last, _ := q.findEntry(to)
 	return int64(max(0, last-first)) + max(0, to-max(from, q.next))
 }
 
@@ -147,7 +147,7 @@ func (q *Queue) SyncCommitted(now int64, resetEpoch uint32, offset int64) {
 			}
 		}
 		q.MarkUnsaved()
-		q.remove(0, len(q.openEntries))
+		q.finishEntries(0, len(q.openEntries))
 		q.resetEpoch, q.next, q.pausedUntil = resetEpoch, q.minOffset, 0
 	}
 	q.finishBelow(offset)
@@ -172,13 +172,13 @@ func (q *Queue) AcknowledgeBeforeReset(now, offset int64, delivery uint64) {
 // SetBounds sets the first and the next offset that the storage shows.
 func (q *Queue) SetBounds(begin, end int64) {
 	q.minOffset, q.end = begin, end
-	q.dropRemoved()
+	q.finishBelowMin()
 }
 
-// dropRemoved finishes what retention has removed. An ordered queue puts that off while a member works on such a
+// finishBelowMin finishes what retention has removed. An ordered queue puts that off while a member works on such a
 // message, because the next batch must not run beside it.
-func (q *Queue) dropRemoved() {
-	removed, _ := q.search(q.minOffset)
+func (q *Queue) finishBelowMin() {
+	removed, _ := q.findEntry(q.minOffset)
 	q.holdsRemovedMessage = q.ordered && slices.ContainsFunc(q.openEntries[:removed], func(e entry) bool {
 		return e.phase == sent
 	})
@@ -187,13 +187,13 @@ func (q *Queue) dropRemoved() {
 	}
 }
 
-// IsRemoved reports whether retention has removed the message at an offset, so that it cannot be read again.
-func (q *Queue) IsRemoved(offset int64) bool { return offset < q.minOffset }
+// IsBelowMin reports whether retention has removed the message at an offset, so that it cannot be read again.
+func (q *Queue) IsBelowMin(offset int64) bool { return offset < q.minOffset }
 
 func (q *Queue) finishBelow(offset int64) {
 	if offset > q.FirstUnfinished() {
-		i, _ := q.search(offset)
-		q.remove(0, i)
+		i, _ := q.findEntry(offset)
+		q.finishEntries(0, i)
 		q.next = max(q.next, offset)
 	}
 }
@@ -211,43 +211,43 @@ func (q *Queue) PauseForArchive(now int64) {
 	switch {
 	case now < q.pausedUntil:
 		return
-	case now < q.pausedUntil+max(q.pauseLength, 5*shortestPause):
-		q.pauseLength = min(max(2*q.pauseLength, shortestPause), longestPause)
+	case now < q.pausedUntil+max(q.archivePauseMs, 5*shortestPause):
+		q.archivePauseMs = min(max(2*q.archivePauseMs, shortestPause), longestPause)
 	default:
-		q.pauseLength = shortestPause
+		q.archivePauseMs = shortestPause
 	}
-	q.pausedUntil = now + q.pauseLength
+	q.pausedUntil = now + q.archivePauseMs
 }
 
 // Truncate forgets the offsets from end on, which name other messages now. It is called before the queue serves.
 func (q *Queue) Truncate(end int64) {
-	i, _ := q.search(end)
+	i, _ := q.findEntry(end)
 	for _, e := range q.openEntries[i:] {
 		if e.isHeld() && e.lease.autoRenews() {
 			q.BlockForLostBatch(0)
 		}
 	}
 	q.MarkUnsaved()
-	q.remove(i, len(q.openEntries))
+	q.finishEntries(i, len(q.openEntries))
 	q.next = min(q.next, end)
 }
 
 // RewindTo undoes all progress from the first finished offset at or above from. It is called before the queue serves.
 func (q *Queue) RewindTo(from int64) {
-	i, _ := q.search(from)
+	i, _ := q.findEntry(from)
 	for ; i < len(q.openEntries) && q.openEntries[i].offset == from; i++ {
 		from++
 	}
 	q.Truncate(from)
 }
 
-func (q *Queue) search(offset int64) (int, bool) {
+func (q *Queue) findEntry(offset int64) (int, bool) {
 	return slices.BinarySearchFunc(q.openEntries, offset, func(e entry, o int64) int { return cmp.Compare(e.offset, o) })
 }
 
-func (q *Queue) remove(from, to int) {
+func (q *Queue) finishEntries(from, to int) {
 	for i := from; i < to; i++ {
-		q.uncountEntry(&q.openEntries[i])
+		q.removeFromCounts(&q.openEntries[i])
 	}
 	q.deleteEntries(from, to)
 }
@@ -271,7 +271,7 @@ func (q *Queue) RecheckDeadlines() { q.nextDeadline = 0 }
 // Summary describes the open offsets.
 type Summary struct {
 	InvisibleCount, DueCount, MaxAttempts int32
-	LockedBy                              string
+	OrderedHolder                         string
 }
 
 // Summarize counts the invisible and the due messages. It also adds to held how many messages each member holds.
@@ -287,7 +287,7 @@ func (q *Queue) Summarize(now int64, held map[string]int32) (s Summary) {
 		if e.lease != nil && e.lease.Member != nil {
 			held[e.lease.Member.ID]++
 			if q.ordered {
-				s.LockedBy = e.lease.Member.ID
+				s.OrderedHolder = e.lease.Member.ID
 			}
 		}
 	}

@@ -2,9 +2,9 @@ package inflight
 
 import "github.com/tandemlog/tandem/pkg/packed"
 
-// AppendProgress appends what a restored broker group needs of the queue, as ../snapshot/FORMAT.md says. It leaves
+// AppendForBackup appends what a restored broker group needs of the queue, as ../snapshot/FORMAT.md says. It leaves
 // out the leases, because their receipts do not count in a new log.
-func (q *Queue) AppendProgress(b []byte, now int64) []byte {
+func (q *Queue) AppendForBackup(b []byte, now int64) []byte {
 	b = appendNumbers(b, q.next, packBits(q.ordered), int64(len(q.openEntries)))
 	var from int64
 	for i := range q.openEntries {
@@ -20,9 +20,9 @@ func (q *Queue) AppendProgress(b []byte, now int64) []byte {
 	return b
 }
 
-// ReadProgress reads what AppendProgress has written at a time of the reader's clock, which may be negative. The result
+// ReadFromBackup reads what AppendForBackup has written at a time of the reader's clock, which may be negative. The result
 // continues a reset epoch, and is meant for [Queue.Merge]. Errors are in the reader.
-func ReadProgress(from *packed.Reader, written int64, resetEpoch uint32) Queue {
+func ReadFromBackup(from *packed.Reader, written int64, resetEpoch uint32) Queue {
 	r := Reader{Reader: from}
 	q := Queue{resetEpoch: resetEpoch, next: r.readInt(maxSaved), ordered: r.readInt(1) == 1}
 	var next int64

@@ -20,7 +20,7 @@ func (r *Reader) Resume() {
 	resumed := map[*Member]*Member{}
 	for _, delivery := range slices.Sorted(maps.Keys(r.leases)) {
 		l := r.leases[delivery]
-		l.activeAt = r.Now - max(0, r.WrittenAt-l.idleSince()) - max(r.SnapshotAge, 0)
+		l.lastWorkAt = r.Now - max(0, r.WrittenAt-l.idleSince()) - max(r.SnapshotAge, 0)
 		if l.arriveBy > 0 {
 			l.arriveBy = max(r.rebasedDeadline(l.arriveBy-r.WrittenAt), r.Now+UnsentTimeout)
 		}
@@ -46,7 +46,7 @@ func (r *Reader) resumeEntry(e *entry) {
 	}
 	e.dueAt = r.rebasedDeadline(e.dueAt - r.WrittenAt)
 	if l := e.lease; e.isHeld() {
-		l.couldNotSettle = l.couldNotSettle || e.phase == sent && !l.autoRenews() && e.dueAt == r.Now
+		l.endedInOutage = l.endedInOutage || e.phase == sent && !l.autoRenews() && e.dueAt == r.Now
 		e.dueAt = max(e.dueAt, r.Now+GracePeriod)
 	}
 }

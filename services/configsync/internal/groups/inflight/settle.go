@@ -14,7 +14,7 @@ const (
 
 // entryOfDelivery returns the entry of an offset if this delivery has it. The caller may change it and its lease.
 func (q *Queue) entryOfDelivery(offset int64, delivery uint64) (*entry, SettleResult) {
-	switch i, open := q.search(offset); {
+	switch i, open := q.findEntry(offset); {
 	case !open:
 		return nil, Unchanged
 	case !q.openEntries[i].hasDelivery(delivery):
@@ -60,7 +60,7 @@ func (q *Queue) MarkSent(now, offset int64, delivery uint64, arrived bool) Settl
 	}
 	result = Unchanged
 	if e.countAttempt() {
-		result, e.dueAt, l.activeAt = Applied, now+l.InvisibleMs, now
+		result, e.dueAt, l.lastWorkAt = Applied, now+l.InvisibleMs, now
 		q.setPhase(e, sent)
 	}
 	q.nextDeadline = min(q.nextDeadline, e.deadline())
@@ -84,7 +84,7 @@ func (q *Queue) ReturnUnsent(offset int64, delivery uint64, leftOut bool) Settle
 			e.attempts--
 			e.lease.sentCount--
 		}
-		e.moveFailed = e.phase == moving
+		e.retryOrDLQFailed = e.phase == moving
 		q.setPhase(e, due)
 		e.lease = nil
 		return Applied
@@ -136,9 +136,9 @@ func (q *Queue) Acknowledge(now, offset int64, delivery uint64) SettleResult {
 	if result != Applied {
 		return result
 	}
-	i, _ := q.search(offset)
+	i, _ := q.findEntry(offset)
 	e := q.openEntries[i]
-	q.remove(i, i+1)
+	q.finishEntries(i, i+1)
 	if e.hasDelivery(delivery) && e.phase != moving {
 		e.countAttempt()
 		e.lease.ackCount++

@@ -21,7 +21,7 @@ func (q *Queue) FailedRanges() (spans []UnfinishedRange, next int64) {
 
 // UnfinishedRanges returns all unfinished offsets below end.
 func (q *Queue) UnfinishedRanges(end int64) (spans []UnfinishedRange) {
-	last, _ := q.search(end)
+	last, _ := q.findEntry(end)
 	for i := range last {
 		spans = append(spans, q.openEntries[i].toRange())
 	}

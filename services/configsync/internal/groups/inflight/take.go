@@ -19,7 +19,7 @@ type LeasedRange struct {
 	PriorAttempts   int32 // earlier deliveries
 	ExcusedAttempts int32 // the earlier deliveries that do not count toward the limit
 	Action          LeaseAction
-	Delivery        uint64
+	DeliveryID      uint64
 	FilterScanEnd   int64 // up to where SkipFiltered may extend it; 0: not at all
 }
 
@@ -29,7 +29,7 @@ const spillThreshold = 5000
 // appendToRanges adds an offset to the last range where it fits.
 func appendToRanges(runs []LeasedRange, e *entry, action LeaseAction) []LeasedRange {
 	r := LeasedRange{Offset: e.offset, PriorAttempts: e.attempts, ExcusedAttempts: e.excusedTries, Action: action}
-	r.Delivery = e.lease.DeliveryID
+	r.DeliveryID = e.lease.DeliveryID
 	if e.phase == sent {
 		r.PriorAttempts--
 	}
@@ -73,13 +73,13 @@ func (q *Queue) RepeatReceive(now int64, l *Lease) (runs []LeasedRange) {
 	return runs
 }
 
-// NextDue returns a time before which Take and TakeSuspect lease nothing, unless the queue is changed.
-func (q *Queue) NextDue(maxOpen int32) int64 {
+// NextDueTime returns a time before which Take and TakeSuspect lease nothing, unless the queue is changed.
+func (q *Queue) NextDueTime(maxOpen int32) int64 {
 	return max(q.nextDueIgnoringPause(maxOpen), q.pausedUntil)
 }
 
 func (q *Queue) nextDueIgnoringPause(maxOpen int32) int64 {
-	waiting := q.dueIndex[0].count + q.dueIndex[alone].count
+	waiting := q.dueTallies[0].count + q.dueTallies[alone].count
 	switch {
 	case len(q.openEntries) == 0 && q.leasableNewCount(maxOpen) == 0:
 		return Never
@@ -105,9 +105,9 @@ func (q *Queue) prepareToLease(now int64, l *Lease) bool {
 	q.ordered = l.Ordered || q.ordered && len(q.openEntries) > 0
 	q.expire(now)
 	if q.holdsRemovedMessage {
-		q.dropRemoved()
+		q.finishBelowMin()
 	}
-	return q.NextDue(l.MaxOpenPerQueue) <= now
+	return q.NextDueTime(l.MaxOpenPerQueue) <= now
 }
 
 // Take leases up to room offsets that may share a response: those that are due again, and new ones. With spill, failed
@@ -122,7 +122,7 @@ func (q *Queue) Take(now int64, l *Lease, room int, spill bool) (runs []LeasedRa
 	runs, room = q.redeliver(now, l, room, spill && len(q.openEntries) > min(spillThreshold, int(l.MaxOpenPerQueue/2)))
 	if n := min(room, q.leasableNewCount(l.MaxOpenPerQueue)); n > 0 {
 		runs = append(runs, LeasedRange{
-			Offset: q.next, Count: int32(n), Action: Deliver, Delivery: l.DeliveryID, FilterScanEnd: q.end,
+			Offset: q.next, Count: int32(n), Action: Deliver, DeliveryID: l.DeliveryID, FilterScanEnd: q.end,
 		})
 		q.openEntries = slices.Grow(q.openEntries, n)
 		for range n {
@@ -134,11 +134,11 @@ func (q *Queue) Take(now int64, l *Lease, room int, spill bool) (runs []LeasedRa
 
 // TakeSuspect leases a suspect message, if one is due. The lease is empty, and must get nothing else after it.
 func (q *Queue) TakeSuspect(now int64, l *Lease) []LeasedRange {
-	b := &q.dueIndex[alone]
+	b := &q.dueTallies[alone]
 	if !q.prepareToLease(now, l) || b.count == 0 {
 		return nil
 	}
-	i, _ := q.search(b.minOffset)
+	i, _ := q.findEntry(b.minOffset)
 	for left := b.count; left > 0 && q.openEntries[i].offset < q.end && (i == 0 || !q.ordered); i++ {
 		e := &q.openEntries[i]
 		if e.phase != due || e.poisonSuspicion == 0 {
@@ -163,7 +163,7 @@ func (q *Queue) leaseAlone(now int64, l *Lease, e *entry) []LeasedRange {
 	case e.poisonSuspicion >= isolated && l.suspectInProgress(now) != nil:
 		return nil
 	case e.poisonSuspicion > 0:
-		l.poisonSuspicion, l.activeAt = e.poisonSuspicion, now
+		l.poisonSuspicion, l.lastWorkAt = e.poisonSuspicion, now
 		if l.autoRenews() {
 			l.Member.suspectLease = l
 		}
@@ -171,13 +171,13 @@ func (q *Queue) leaseAlone(now int64, l *Lease, e *entry) []LeasedRange {
 	return q.leaseEntry(now, l, nil, e, Deliver)
 }
 
-// IsDueAt reports whether TakeOffset can lease an offset, and whether its message needs a response of its own.
-func (q *Queue) IsDueAt(now, offset int64) (isDue, goesAlone bool) {
+// IsOffsetDue reports whether TakeOffset can lease an offset, and whether its message needs a response of its own.
+func (q *Queue) IsOffsetDue(now, offset int64) (isDue, goesAlone bool) {
 	if offset >= q.end || now < q.pausedUntil {
 		return false, false
 	}
 	q.expire(now)
-	if i, open := q.search(offset); open {
+	if i, open := q.findEntry(offset); open {
 		return q.openEntries[i].phase == due, q.openEntries[i].poisonSuspicion > 0
 	}
 	return offset >= q.next, false
@@ -186,12 +186,12 @@ func (q *Queue) IsDueAt(now, offset int64) (isDue, goesAlone bool) {
 // TakeOffset gives one offset to an empty lease, in a queue whose messages are meant for different members. The offsets
 // that it passes over become open, so the caller must bound their number. The caller also keeps the order.
 func (q *Queue) TakeOffset(now int64, l *Lease, offset int64) []LeasedRange {
-	if isDue, _ := q.IsDueAt(now, offset); !isDue {
+	if isDue, _ := q.IsOffsetDue(now, offset); !isDue {
 		return nil
 	}
 	q.ordered = false
 	q.markNewDueThrough(offset)
-	i, _ := q.search(offset)
+	i, _ := q.findEntry(offset)
 	return q.leaseAlone(now, l, &q.openEntries[i])
 }
 
@@ -199,7 +199,7 @@ func (q *Queue) TakeOffset(now int64, l *Lease, offset int64) []LeasedRange {
 func (q *Queue) markNewDueThrough(offset int64) {
 	for ; q.next <= offset; q.next++ {
 		q.openEntries = append(q.openEntries, entry{offset: q.next, phase: due})
-		q.countEntry(&q.openEntries[len(q.openEntries)-1])
+		q.addToCounts(&q.openEntries[len(q.openEntries)-1])
 	}
 }
 
@@ -245,7 +245,7 @@ func (q *Queue) leaseEntry(now int64, l *Lease, runs []LeasedRange, e *entry, ac
 
 // redeliver leases what is due. It leaves half of the room to new messages, which failing ones must not keep out.
 func (q *Queue) redeliver(now int64, l *Lease, room int, spill bool) (runs []LeasedRange, left int) {
-	b := &q.dueIndex[0]
+	b := &q.dueTallies[0]
 	if b.count == 0 {
 		return nil, room
 	}
@@ -254,7 +254,7 @@ func (q *Queue) redeliver(now int64, l *Lease, room int, spill bool) (runs []Lea
 		reserved = room - reserved
 	}
 	reserved = min(reserved, q.leasableNewCount(l.MaxOpenPerQueue))
-	for i, _ := q.search(b.minOffset); b.count > 0 && room > reserved && q.openEntries[i].offset < q.end; i++ {
+	for i, _ := q.findEntry(b.minOffset); b.count > 0 && room > reserved && q.openEntries[i].offset < q.end; i++ {
 		e := &q.openEntries[i]
 		b.minOffset = e.offset
 		if e.phase != due || e.poisonSuspicion > 0 {
@@ -263,7 +263,7 @@ func (q *Queue) redeliver(now int64, l *Lease, room int, spill bool) (runs []Lea
 		action := Deliver
 		if l.exhaustsAttempts(e) {
 			action = DeadLetter
-		} else if spill && e.attempts > e.excusedTries && !e.moveFailed {
+		} else if spill && e.attempts > e.excusedTries && !e.retryOrDLQFailed {
 			action = Retry
 		}
 		runs, room = q.leaseEntry(now, l, runs, e, action), room-1
@@ -292,14 +292,14 @@ func (q *Queue) redeliverInOrder(now int64, l *Lease, room int) (runs []LeasedRa
 // and the rest is finished too. It returns the matches that the delivery holds.
 func (q *Queue) SkipFiltered(now int64, delivery uint64, from, to int64, matches []int64) (held []int64) {
 	var l *Lease
-	first, _ := q.search(from)
-	last, _ := q.search(to)
+	first, _ := q.findEntry(from)
+	last, _ := q.findEntry(to)
 	kept := first
 	for _, e := range q.openEntries[first:last] {
 		if e.hasDelivery(delivery) {
 			l = e.lease
 			if _, match := slices.BinarySearch(matches, e.offset); !match {
-				q.uncountEntry(&e)
+				q.removeFromCounts(&e)
 				continue
 			}
 			held = append(held, e.offset)

@@ -35,7 +35,7 @@ func TestWalk(t *testing.T) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			terms := Lease{Ordered: seed%2 == 0, MaxAttempts: 3, MaxOpenPerQueue: 12}
 			if seed%4 < 2 {
-				terms.Member, terms.RenewTimeout = &Member{ID: "m", SeenAt: start}, 2*invisible
+				terms.Member, terms.MaxRenewMs = &Member{ID: "m", SeenAt: start}, 2*invisible
 			}
 			w := &walk{rig: newRig(t, messages, terms), Rand: rand.New(rand.NewPCG(seed, 1)), finished: map[int64]bool{}}
 			for range 200 {
@@ -117,8 +117,8 @@ func (w *walk) reload() {
 	if r.Err() != nil || r.Left() > 0 {
 		w.t.Fatalf("%v, %d bytes left", r.Err(), r.Left())
 	}
-	q.SetBounds(0, w.End())
-	for offset := range w.End() {
+	q.SetBounds(0, w.ReadableEnd())
+	for offset := range w.ReadableEnd() {
 		want(w.t, q.Progress(w.now, offset).Attempts, w.Progress(w.now, offset).Attempts)
 	}
 	w.Queue = q
@@ -129,7 +129,7 @@ func (w *walk) reload() {
 
 // check compares the queue with the account, and its counters with its entries.
 func (w *walk) check() {
-	for offset := range w.End() {
+	for offset := range w.ReadableEnd() {
 		if state := w.Progress(w.now, offset).State; (state == Finished) != w.finished[offset] {
 			w.t.Fatalf("offset %d has state %d; acknowledged: %v", offset, state, w.finished[offset])
 		}
@@ -143,7 +143,7 @@ func (w *walk) check() {
 			held[e.lease]++
 		}
 	}
-	want(w.t, [2]int{w.dueIndex[0].count, w.dueIndex[alone].count}, waiting)
+	want(w.t, [2]int{w.dueTallies[0].count, w.dueTallies[alone].count}, waiting)
 	for l, n := range held {
 		want(w.t, l.heldCount, n)
 	}
@@ -153,7 +153,7 @@ func (w *walk) check() {
 }
 
 func TestASnapshotThatEndsEarlyIsRefused(t *testing.T) {
-	r := newRig(t, 3, Lease{Member: &Member{ID: "m", SeenAt: start}, RenewTimeout: invisible})
+	r := newRig(t, 3, Lease{Member: &Member{ID: "m", SeenAt: start}, MaxRenewMs: invisible})
 	r.Postpone(r.now, 1, r.deliver(3, 0, 1, 2), r.now+5)
 	saved := (&Writer{Now: r.now}).Append(nil, &r.Queue)
 	for n := range saved {

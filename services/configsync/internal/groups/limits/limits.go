@@ -41,8 +41,8 @@ func ShortenText(s string) string {
 	return strings.Clone(strings.ToValidUTF8(s[:MaxTextBytes], ""))
 }
 
-// Millis converts a duration to milliseconds, and rounds up.
-func Millis(d *durationpb.Duration) int64 {
+// CeilMillis converts a duration to milliseconds, and rounds up.
+func CeilMillis(d *durationpb.Duration) int64 {
 	return (d.AsDuration() + time.Millisecond - 1).Milliseconds()
 }
 

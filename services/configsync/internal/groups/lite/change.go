@@ -45,8 +45,8 @@ type SubscriptionChange struct {
 	ReplacesAll bool
 	// ProxyCopyID names the proxy's copy through which the change comes; 0: there is none.
 	ProxyCopyID uint64
-	// LateChangeAges has the names of a ProxyCopy that are from the proxy's backlog, with the time since their change.
-	LateChangeAges map[string]int64
+	// BacklogAgeByTopic has the names of a ProxyCopy that are from the proxy's backlog, with the time since their change.
+	BacklogAgeByTopic map[string]int64
 }
 
 // BeginChange ends the subscriptions that a change ends, also for other members. It returns the lite topics that the
@@ -61,11 +61,11 @@ func (g *Group) BeginChange(m *Member, c SubscriptionChange, now int64) (rewound
 	}
 	for _, name := range c.Remove {
 		// A member that has lost a lite topic must not rewind it for the new holder. A repeated call finds no holder.
-		mayRewind := m.subscribes(name) || !m.hasLost(name) && !g.IsSubscribed(name)
+		mayRewind := m.subscribes(name) || !m.hasLostTopic(name) && !g.IsSubscribed(name)
 		if c.Source == Application && g.settings.ResetOnUnsubscribe && mayRewind {
 			rewound = append(rewound, name)
 		}
-		if age, isLate := c.LateChangeAges[name]; !isLate || m.topics.All[name].since <= now-age {
+		if age, isLate := c.BacklogAgeByTopic[name]; !isLate || m.topics.All[name].since <= now-age {
 			g.removeSubscription(m, name, now)
 		}
 	}
@@ -94,7 +94,7 @@ func (g *Group) FinishChange(m *Member, c SubscriptionChange, now int64) {
 		return
 	}
 	for _, name := range c.Add {
-		switch age, isLate := c.LateChangeAges[name]; {
+		switch age, isLate := c.BacklogAgeByTopic[name]; {
 		case c.Source == Application:
 			g.subscribe(m, name, now, now)
 		case c.Source == ClientList:
@@ -111,7 +111,7 @@ func (g *Group) FinishChange(m *Member, c SubscriptionChange, now int64) {
 // subscribe brings a member into the state Holding.
 func (g *Group) subscribe(m *Member, name string, since, now int64) {
 	g.evictOthers(m, name, since, now)
-	m.forgetLoss(name)
+	m.forgetLostTopic(name)
 	g.addSubscription(m, name)
 	sub := m.topics.All[name]
 	sub.since = max(sub.since, since)
@@ -124,8 +124,8 @@ func (g *Group) applyLateSubscription(m *Member, name string, since, now int64) 
 	if holders := g.holders(name); g.settings.Exclusive && len(holders) > 0 && holders[0] != m {
 		takenAt = holders[0].topics.All[name].since
 	}
-	if m.hasLost(name) {
-		takenAt = max(takenAt, m.lostTopics.All[name].takenAt)
+	if m.hasLostTopic(name) {
+		takenAt = max(takenAt, m.lostTopics.All[name].takenOverAt)
 	}
 	if takenAt > since {
 		g.evict(m, name, takenAt, now)
@@ -137,8 +137,8 @@ func (g *Group) applyLateSubscription(m *Member, name string, since, now int64) 
 // reassertSubscription applies a subscription that a client or proxy repeats. It may be from before a takeover, so it
 // takes nothing from the holder.
 func (g *Group) reassertSubscription(m *Member, name string, now int64) {
-	if m.hasLost(name) {
-		g.announceLoss(m, name, m.lostTopics.All[name], now)
+	if m.hasLostTopic(name) {
+		g.announceLostTopic(m, name, m.lostTopics.All[name], now)
 	} else {
 		g.addSubscription(m, name)
 	}
@@ -148,7 +148,7 @@ func (g *Group) reassertSubscription(m *Member, name string, now int64) {
 // it is the holder, and gets it if the holder's client has stopped.
 func (g *Group) resolveRivalClaims(m *Member, name string, now int64) {
 	all := g.subscribers.All[name]
-	if len(all) > 1 && m.subscribes(name) && !g.opts.SnapshotOrigin.IsActingMaster &&
+	if len(all) > 1 && m.subscribes(name) && !g.opts.SnapshotOrigin.ForActingMaster &&
 		(all[0] == m || now-all[0].lastSeen > listInterval) {
 		g.evictOthers(m, name, m.topics.All[name].since, now)
 	}

@@ -39,7 +39,7 @@
 //     their ages. A broker group that was down for longer than an election gets [Group.HeldTopics] from another one.
 //   - The copy has the member's lite topics, as far as the proxy has seen them. The proxy repeats it at a coordinator
 //     whose record of the member is not intact ([Member.InheritedSafeChanges]). trust.go says which copy counts.
-//   - The watch runs at the proxy that has the member's stream. It turns [Member.LostSince] into notices, even if
+//   - The watch runs at the proxy that has the member's stream. It turns [Member.TopicsLostSince] into notices, even if
 //     the member is busy. With a new stream or a new coordinator, it gets all remembered losses again.
 //
 // Four terms say how far the coordinator relies on its record of a member, and on the proxies' copies:

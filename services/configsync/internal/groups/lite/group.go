@@ -118,7 +118,7 @@ func (g *Group) ExpireMembersAndLosses(now int64) {
 		}
 		for name, l := range m.lostTopics.All {
 			if now-l.announcedAt > MemberTimeout {
-				m.forgetLoss(name)
+				m.forgetLostTopic(name)
 				g.changeLog.record(m, rowRemoved, name)
 			} else if l.needsReminder && now-l.announcedAt >= reminderDelay {
 				l.needsReminder = false
@@ -126,14 +126,14 @@ func (g *Group) ExpireMembersAndLosses(now int64) {
 			}
 		}
 		if m.lastRemovalAt > 0 && now-m.lastRemovalAt > QuietTime {
-			m.lastRemovalAt, m.trustedProxyCopy = 0, anyCopy
+			m.lastRemovalAt, m.trustedCopyID = 0, anyCopy
 			g.changeLog.record(m, rowQuiet, "")
 		}
 	}
 }
 
-// State returns the relation between a member, which may be nil, and a lite topic.
-func (g *Group) State(m *Member, name string) SubscriptionState {
+// SubscriptionState returns the relation between a member, which may be nil, and a lite topic.
+func (g *Group) SubscriptionState(m *Member, name string) SubscriptionState {
 	switch {
 	case m == nil:
 		return Absent
@@ -141,7 +141,7 @@ func (g *Group) State(m *Member, name string) SubscriptionState {
 		return Holding
 	case m.subscribes(name):
 		return Waiting
-	case m.hasLost(name):
+	case m.hasLostTopic(name):
 		return Lost
 	}
 	return Absent
@@ -149,7 +149,7 @@ func (g *Group) State(m *Member, name string) SubscriptionState {
 
 // DeliversTo reports whether a member, which may be nil, gets the messages of a lite topic.
 func (g *Group) DeliversTo(m *Member, name string) bool {
-	return m != nil && (g.settings.Wildcard || g.State(m, name) == Holding)
+	return m != nil && (g.settings.Wildcard || g.SubscriptionState(m, name) == Holding)
 }
 
 // ReaderCount returns the number of members that get the messages of a lite topic.
@@ -170,7 +170,7 @@ func (g *Group) SubscribedTopics() iter.Seq[string] { return maps.Keys(g.subscri
 func (g *Group) HeldTopics(m *Member, now int64) (names []string, ages map[string]int64) {
 	ages = map[string]int64{}
 	for name, sub := range m.topics.All {
-		if g.State(m, name) != Holding {
+		if g.SubscriptionState(m, name) != Holding {
 			continue
 		}
 		if names = append(names, name); sub.since != unknownTime {
@@ -210,7 +210,7 @@ func (g *Group) removeSubscription(m *Member, name string, now int64) {
 	m.topics.Remove(name)
 	g.removeSubscriber(m, name)
 	g.opts.TotalSubscriptions.Add(-1)
-	g.markRecentRemoval(m, m.trustedProxyCopy, now)
+	g.markRecentRemoval(m, m.trustedCopyID, now)
 	g.changeLog.record(m, rowRemoved, name)
 	m.trimReady()
 }
@@ -224,7 +224,7 @@ func (g *Group) removeSubscriber(m *Member, name string) {
 	}
 	g.subscribers.Put(name, rest)
 	if g.settings.Exclusive {
-		g.Offer(name)
+		g.OfferTopic(name)
 	}
 }
 

@@ -8,9 +8,9 @@ import (
 // comes before. So the notice about a subscription that is younger than answerTime is repeated after reminderDelay.
 const answerTime, reminderDelay = 3000, 1000
 
-// eviction is the record of a lite topic that another member has taken.
-type eviction struct {
-	takenAt       int64  // when the other member subscribed, or unknownTime
+// lostTopic is the record of a lite topic that another member has taken.
+type lostTopic struct {
+	takenOverAt   int64  // when the other member subscribed, or unknownTime
 	announcedAt   int64  // when it was last announced
 	noticeSeq     uint32 // the number of its last notice; 0: there is none
 	needsReminder bool
@@ -34,13 +34,13 @@ func (g *Group) evictOthers(m *Member, name string, takenAt, now int64) (evicted
 func (g *Group) evict(m *Member, name string, takenAt, now int64) {
 	isYoung := m.subscribes(name) && now-m.topics.All[name].since < answerTime
 	g.removeSubscription(m, name, now)
-	g.announceLoss(m, name, eviction{takenAt: takenAt, needsReminder: isYoung}, now)
+	g.announceLostTopic(m, name, lostTopic{takenOverAt: takenAt, needsReminder: isYoung}, now)
 	g.changeLog.record(m, rowLost, name)
 }
 
-// announceLoss gives a loss to the member's watches, and to the answer to its next call.
-func (g *Group) announceLoss(m *Member, name string, l eviction, now int64) {
-	if !m.hasLost(name) || !slices.Contains(m.unreportedLosses, name) {
+// announceLostTopic gives a loss to the member's watches, and to the answer to its next call.
+func (g *Group) announceLostTopic(m *Member, name string, l lostTopic, now int64) {
+	if !m.hasLostTopic(name) || !slices.Contains(m.unreportedLosses, name) {
 		m.unreportedLosses = append(m.unreportedLosses, name)
 	}
 	l.announcedAt = now
@@ -48,21 +48,21 @@ func (g *Group) announceLoss(m *Member, name string, l eviction, now int64) {
 }
 
 // notifyWatchesOfLoss gives a loss to the member's watches.
-func (g *Group) notifyWatchesOfLoss(m *Member, name string, l eviction) {
+func (g *Group) notifyWatchesOfLoss(m *Member, name string, l lostTopic) {
 	m.lastLossNoticeSeq++
 	l.noticeSeq = m.lastLossNoticeSeq
 	m.lostTopics.Put(name, l)
 	g.queueToServe(m)
 }
 
-// LossCursor stands for all notices so far. It differs from every cursor of another coordinator.
-func (m *Member) LossCursor() uint64 {
+// LostTopicCursor stands for all notices so far. It differs from every cursor of another coordinator.
+func (m *Member) LostTopicCursor() uint64 {
 	return uint64(m.incarnationID)<<32 | uint64(m.lastLossNoticeSeq)
 }
 
-// LostSince returns the lite topics in which the member is Lost, and about which there is a notice after a cursor. A
+// TopicsLostSince returns the lite topics in which the member is Lost, and about which there is a notice after a cursor. A
 // cursor that is not from this record is before all notices.
-func (m *Member) LostSince(cursor uint64) (names []string) {
+func (m *Member) TopicsLostSince(cursor uint64) (names []string) {
 	if uint32(cursor>>32) != m.incarnationID {
 		cursor = 0
 	}
@@ -74,13 +74,13 @@ func (m *Member) LostSince(cursor uint64) (names []string) {
 	return names
 }
 
-func (m *Member) hasLost(name string) bool {
+func (m *Member) hasLostTopic(name string) bool {
 	_, isLost := m.lostTopics.All[name]
 	return isLost
 }
 
-func (m *Member) forgetLoss(name string) {
-	if m.hasLost(name) {
+func (m *Member) forgetLostTopic(name string) {
+	if m.hasLostTopic(name) {
 		m.lostTopics.Remove(name)
 		m.unreportedLosses = slices.DeleteFunc(m.unreportedLosses, func(other string) bool { return other == name })
 	}

@@ -20,13 +20,13 @@ type Member struct {
 	readyTopics     []string                   // the oldest first; it may have names that the member has given up
 	isQueuedToServe bool                       // it is among readyState.membersToServe
 
-	lostTopics        ShrinkingMap[eviction] // the lite topics in which it is Lost
-	unreportedLosses  []string               // the losses that no answer to its own calls has named yet
-	lastLossNoticeSeq uint32                 // the number of its last notice
+	lostTopics        ShrinkingMap[lostTopic] // the lite topics in which it is Lost
+	unreportedLosses  []string                // the losses that no answer to its own calls has named yet
+	lastLossNoticeSeq uint32                  // the number of its last notice
 
-	lastRemovalAt    int64  // when it last gave a lite topic up; 0: not within QuietTime
-	trustedProxyCopy uint64 // the id of the only proxy's copy that knows all removals, or anyCopy or noCopy
-	unsubscribedAt   int64  // the latest time at which its client may have given a lite topic up
+	lastRemovalAt  int64  // when it last gave a lite topic up; 0: not within QuietTime
+	trustedCopyID  uint64 // the id of the only proxy's copy that knows all removals, or anyCopy or noCopy
+	unsubscribedAt int64  // the latest time at which its client may have given a lite topic up
 
 	recentAttemptIDs  [8]uint64 // the attempt ids of its last answers
 	oldLeasesSearched bool      // the leases from before this coordinator were searched for an attempt id

@@ -89,7 +89,7 @@ func (m *model) advance(c *javaClient) {
 func (m *model) watch(c *javaClient) {
 	if member := m.FindMember(c.id); member != nil && (c.call == nil || c.stage != applied) {
 		m.makeSafe()
-		c.notices, c.cursor = append(c.notices, member.LostSince(c.cursor)...), member.LossCursor()
+		c.notices, c.cursor = append(c.notices, member.TopicsLostSince(c.cursor)...), member.LostTopicCursor()
 	}
 }
 
@@ -128,7 +128,7 @@ func (m *model) checkAgreement() error {
 		m.watch(c)
 		c.takeNotices()
 		for _, name := range liteTopics {
-			state, owns := m.State(m.FindMember(c.id), name), m.owner[name] == c.id
+			state, owns := m.SubscriptionState(m.FindMember(c.id), name), m.owner[name] == c.id
 			if c.set[name] != owns || (state == Holding) != owns || state == Waiting {
 				return fmt.Errorf("%s belongs to %q, but %s is %v and has the set %v", name, m.owner[name], c.id, state, c.set)
 			}

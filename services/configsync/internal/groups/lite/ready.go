@@ -9,20 +9,20 @@ type readyState struct {
 	wildcardMember  Member
 	membersToServe  []*Member // the members that have got a ready lite topic or a loss
 	nextMemberIndex int       // how many of them NextMemberToServe has returned
-	holderRotation  int       // rotates the holder that an offer begins with
+	nextHolderIndex int       // rotates the holder that an offer begins with
 }
 
-// Offer puts a lite topic on the ready lists of the members that get it.
-func (g *Group) Offer(name string) {
+// OfferTopic puts a lite topic on the ready lists of the members that get it.
+func (g *Group) OfferTopic(name string) {
 	if g.settings.Wildcard {
 		g.ready.wildcardMember.pushReady(name)
 		return
 	}
 	holders := g.holders(name)
 	for i := range holders {
-		g.offerTo(holders[(g.ready.holderRotation+i)%len(holders)], name)
+		g.offerTo(holders[(g.ready.nextHolderIndex+i)%len(holders)], name)
 	}
-	g.ready.holderRotation++
+	g.ready.nextHolderIndex++
 }
 
 func (g *Group) offerTo(m *Member, name string) {
@@ -57,8 +57,8 @@ func (m *Member) HasReadyOrLostTopics() bool { return len(m.readyTopics)+len(m.u
 // HasWildcardReady reports whether the common ready list of a wildcard group has a lite topic.
 func (g *Group) HasWildcardReady() bool { return g.ready.wildcardMember.HasReadyOrLostTopics() }
 
-// FirstReady returns the first ready lite topic that a member gets. It stays the first one until DropFirstReady.
-func (g *Group) FirstReady(m *Member) (name string, found bool) {
+// FirstReadyTopic returns the first ready lite topic that a member gets. It stays the first one until DropFirstReady.
+func (g *Group) FirstReadyTopic(m *Member) (name string, found bool) {
 	for from := g.readyListOwner(m); len(from.readyTopics) > 0; g.DropFirstReady(m) {
 		if g.DeliversTo(m, from.readyTopics[0]) {
 			return from.readyTopics[0], true
@@ -67,7 +67,7 @@ func (g *Group) FirstReady(m *Member) (name string, found bool) {
 	return "", false
 }
 
-// DropFirstReady removes the lite topic that FirstReady has returned.
+// DropFirstReady removes the lite topic that FirstReadyTopic has returned.
 func (g *Group) DropFirstReady(m *Member) {
 	from := g.readyListOwner(m)
 	name := from.readyTopics[0]

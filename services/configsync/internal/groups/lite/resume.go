@@ -7,8 +7,8 @@ import (
 
 // SnapshotOrigin says how far a coordinator can rely on the snapshot that it starts from.
 type SnapshotOrigin struct {
-	// HasCrashed says that the snapshot was not the last state of its coordinator.
-	HasCrashed bool
+	// WriterCrashed says that the snapshot was not the last state of its coordinator.
+	WriterCrashed bool
 	// WasSoleCoordinator says that no other coordinator can have taken changes beside that one. It is unrelated to the
 	// master of a pair that confirms sends alone.
 	WasSoleCoordinator bool
@@ -17,15 +17,15 @@ type SnapshotOrigin struct {
 	MayLackChanges bool
 	// MostPeersSilent says that so many nodes were silent that they may have a newer snapshot with safe changes.
 	MostPeersSilent bool
-	// IsActingMaster says that the coordinator runs at a slave, whose snapshot may be behind the master's.
-	IsActingMaster bool
+	// ForActingMaster says that the coordinator runs at a slave, whose snapshot may be behind the master's.
+	ForActingMaster bool
 	// TakenAt is when a master took the snapshot. It is before the start of the coordinator, and so negative.
 	TakenAt int64
 }
 
 // HasAllChanges reports whether the snapshot has every change, as after a planned change of the master.
 func (o SnapshotOrigin) HasAllChanges() bool {
-	return o.WasSoleCoordinator && !o.HasCrashed && !o.MayLackChanges
+	return o.WasSoleCoordinator && !o.WriterCrashed && !o.MayLackChanges
 }
 
 // Resume gives a new, configured group the members that a snapshot has of it.
@@ -49,17 +49,17 @@ func (g *Group) Resume(from *SavedGroups, now int64) {
 
 func (g *Group) resumeMember(m *Member, saved *savedMember, now int64) {
 	origin := g.opts.SnapshotOrigin
-	mayLackRemovals := origin.HasCrashed && saved.hasRecentRemoval &&
+	mayLackRemovals := origin.WriterCrashed && saved.hasRecentRemoval &&
 		(origin.MostPeersSilent || !saved.removalsWereSaved)
 	m.inheritedAllChanges = origin.HasAllChanges()
 	m.inheritedSafeChanges = origin.WasSoleCoordinator && !origin.MostPeersSilent && !mayLackRemovals
-	m.trustedProxyCopy, m.unsubscribedAt = saved.trustedProxyCopy, origin.TakenAt
-	if m.trustedProxyCopy != anyCopy {
+	m.trustedCopyID, m.unsubscribedAt = saved.trustedCopyID, origin.TakenAt
+	if m.trustedCopyID != anyCopy {
 		m.lastRemovalAt = now
 	}
 	for name, row := range saved.subscribeSeqByTopic {
-		switch inherited := (eviction{takenAt: unknownTime, announcedAt: now}); {
-		case row == 0 && (origin.IsActingMaster || origin.MostPeersSilent): // The member may have resubscribed.
+		switch inherited := (lostTopic{takenOverAt: unknownTime, announcedAt: now}); {
+		case row == 0 && (origin.ForActingMaster || origin.MostPeersSilent): // The member may have resubscribed.
 			m.lostTopics.Put(name, inherited)
 		case row == 0:
 			g.notifyWatchesOfLoss(m, name, inherited)

@@ -30,7 +30,7 @@ func newServer(t *testing.T, seed uint64) *server {
 	return s
 }
 
-var afterCrash = SnapshotOrigin{HasCrashed: true, WasSoleCoordinator: true}
+var afterCrash = SnapshotOrigin{WriterCrashed: true, WasSoleCoordinator: true}
 
 func (s *server) save() { s.snapshot = s.AppendRows(s.snapshot, false) }
 
@@ -68,7 +68,7 @@ func (s *server) pass(ms int64) {
 // states returns the states of all clients in the lite topic x.
 func (s *server) states() (all []SubscriptionState) {
 	for _, id := range clientIDs {
-		all = append(all, s.State(s.FindMember(id), "x"))
+		all = append(all, s.SubscriptionState(s.FindMember(id), "x"))
 	}
 	return all
 }
@@ -97,8 +97,8 @@ func (s *server) play(event, id string) (isCall bool) {
 		s.apply(id,
 			SubscriptionChange{Source: ProxyCopy, Add: pick(s.random, x, x, nil), ReplacesAll: true, ProxyCopyID: 1})
 	case "backlog":
-		s.apply(id, pick(s.random, SubscriptionChange{Source: ProxyCopy, Add: x, LateChangeAges: ages},
-			SubscriptionChange{Source: ProxyCopy, Remove: x, LateChangeAges: ages}))
+		s.apply(id, pick(s.random, SubscriptionChange{Source: ProxyCopy, Add: x, BacklogAgeByTopic: ages},
+			SubscriptionChange{Source: ProxyCopy, Remove: x, BacklogAgeByTopic: ages}))
 	case "leave":
 		s.Leave(s.Join(id, s.now))
 	case "time":
@@ -106,7 +106,7 @@ func (s *server) play(event, id string) (isCall bool) {
 		return false
 	default:
 		s.save()
-		s.restart(SnapshotOrigin{HasCrashed: true, WasSoleCoordinator: true, MayLackChanges: event == "restore"})
+		s.restart(SnapshotOrigin{WriterCrashed: true, WasSoleCoordinator: true, MayLackChanges: event == "restore"})
 		return false
 	}
 	return true
@@ -167,7 +167,7 @@ func TestMissedTakeoversCountInTheOrderInWhichTheyWereMade(t *testing.T) {
 		s.play("failover", "")
 		for _, id := range order {
 			s.apply(id,
-				SubscriptionChange{Source: ProxyCopy, Add: []string{"x"}, LateChangeAges: map[string]int64{"x": ages[id]}})
+				SubscriptionChange{Source: ProxyCopy, Add: []string{"x"}, BacklogAgeByTopic: map[string]int64{"x": ages[id]}})
 		}
 		s.expect(Holding, Lost)
 	}
@@ -176,10 +176,10 @@ func TestMissedTakeoversCountInTheOrderInWhichTheyWereMade(t *testing.T) {
 func TestABacklogUndoesNoLaterChangeAtAnotherProxy(t *testing.T) {
 	s, x, ages := newServer(t, 1), []string{"x"}, map[string]int64{"x": 1000}
 	s.play("subscribe", "a")
-	s.apply("a", SubscriptionChange{Source: ProxyCopy, Remove: x, LateChangeAges: ages, ProxyCopyID: 2})
+	s.apply("a", SubscriptionChange{Source: ProxyCopy, Remove: x, BacklogAgeByTopic: ages, ProxyCopyID: 2})
 	s.expect(Holding)
 	s.play("unsubscribe", "a")
-	s.apply("a", SubscriptionChange{Source: ProxyCopy, Add: x, LateChangeAges: ages, ProxyCopyID: 2})
+	s.apply("a", SubscriptionChange{Source: ProxyCopy, Add: x, BacklogAgeByTopic: ages, ProxyCopyID: 2})
 	s.expect(Absent)
 }
 

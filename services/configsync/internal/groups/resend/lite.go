@@ -43,7 +43,7 @@ func (x *LiteRetryIndex) IsValidFor(queue *inflight.Queue) bool {
 // NextReadRequest returns the read whose response Add needs next, or nil if the index is complete or full.
 func (x *LiteRetryIndex) NextReadRequest() *storagev1.GetRequest {
 	x.nextOffset = max(x.nextOffset, x.queue.FirstUnfinished())
-	count := min(x.queue.End()-x.nextOffset, maxIndexed-x.queue.CountUnfinished(0, x.nextOffset), readMessages)
+	count := min(x.queue.ReadableEnd()-x.nextOffset, maxIndexed-x.queue.CountUnfinished(0, x.nextOffset), readMessages)
 	if count <= 0 {
 		return nil
 	}
@@ -89,7 +89,7 @@ func (x *LiteRetryIndex) LiteTopicAt(offset int64) string { return x.topicByOffs
 func (x *LiteRetryIndex) OfferDue(now int64, offer func(name string)) {
 	for name := range x.offsetsByTopic {
 		if offset, found := x.FirstUnfinished(name); found {
-			if isDue, _ := x.queue.IsDueAt(now, offset); isDue {
+			if isDue, _ := x.queue.IsOffsetDue(now, offset); isDue {
 				offer(name)
 			}
 		}

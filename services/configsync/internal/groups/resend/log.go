@@ -68,7 +68,7 @@ type Journal struct {
 
 	lock            syncx.Lock // guards the following fields, also during I/O
 	nextOffset      int64      // the queue offset of the first unread journal entry
-	resent          map[dlqKey]offsetSet
+	resentOffsets   map[dlqKey]offsetSet
 	unfinishedCalls map[string]*journalEntry // the begins without an end, by id; the search goes on at CopySearchStarts
 }
 
@@ -80,7 +80,7 @@ type Storage interface {
 // NewJournal returns a Journal that has read nothing yet.
 func NewJournal(storage Storage) *Journal {
 	return &Journal{
-		storage: storage, lock: syncx.NewLock(), resent: map[dlqKey]offsetSet{}, unfinishedCalls: map[string]*journalEntry{},
+		storage: storage, lock: syncx.NewLock(), resentOffsets: map[dlqKey]offsetSet{}, unfinishedCalls: map[string]*journalEntry{},
 	}
 }
 
@@ -91,7 +91,7 @@ func (l *Journal) FillResendStatus(ctx context.Context, group string, queues []*
 		err := l.catchUp(ctx, group)
 		for _, q := range queues {
 			q.Waiting = q.GetEnd() - q.GetBegin()
-			for _, r := range l.resent[dlqKey{q.GetGroup(), q.GetQueueId()}].within(q.GetBegin(), q.GetEnd()) {
+			for _, r := range l.resentOffsets[dlqKey{q.GetGroup(), q.GetQueueId()}].within(q.GetBegin(), q.GetEnd()) {
 				q.Waiting -= r[1] - r[0]
 				if group != "" {
 					q.Resent = append(q.Resent, &configsyncv1.OffsetRange{Begin: r[0], End: r[1]})
@@ -122,7 +122,7 @@ func (l *Journal) apply(n *journalEntry) {
 }
 
 func (l *Journal) markResent(at dlqKey, begin, end int64) {
-	l.resent[at] = l.resent[at].add(begin, end)
+	l.resentOffsets[at] = l.resentOffsets[at].add(begin, end)
 }
 
 // resentFormat is the value of rocketmq.PropertyResent.

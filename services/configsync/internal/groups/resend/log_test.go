@@ -33,7 +33,7 @@ func FuzzResendNote(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		l := NewJournal(nil)
 		l.applyMessage(body, 1)
-		for _, s := range l.resent {
+		for _, s := range l.resentOffsets {
 			for i, r := range s {
 				if r[0] >= r[1] || i > 0 && s[i-1][1] >= r[0] {
 					t.Fatal(s)

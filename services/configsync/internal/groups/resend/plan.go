@@ -36,8 +36,8 @@ type Consumers struct {
 	TopicTable, OffsetTable *table.Table
 }
 
-// planCopy makes the copy of a dead letter, or refuses it. An error concerns all dead letters of the group.
-func (c Consumers) planCopy(who *authz.Caller, r *deadLetter, m *storagev1.StoredMessage, queue int32) error {
+// planRetryCopy makes the copy of a dead letter, or refuses it. An error concerns all dead letters of the group.
+func (c Consumers) planRetryCopy(who *authz.Caller, r *deadLetter, m *storagev1.StoredMessage, queue int32) error {
 	props := m.GetMessage().GetProperties()
 	origin := cmp.Or(props[rocketmq.PropertyDeadTopic], props[rocketmq.PropertyRetryTopic])
 	if origin == "" && len(c.Topics) == 1 {

@@ -55,16 +55,16 @@ type Coordinator interface {
 	// PrepareQueue makes a group's retry topic ready for a copy, with at least the given number of queues. It returns the
 	// present end of the copy's queue.
 	PrepareQueue(ctx context.Context, group string, m *storagev1.Message, queues int32) (end int64, _ error)
-	// Acks returns how many slaves must confirm a copy.
-	Acks(ctx context.Context) (int32, error)
+	// RequiredAcks returns how many slaves must confirm a copy.
+	RequiredAcks(ctx context.Context) (int32, error)
 	// Put stores a message.
 	Put(ctx context.Context, m *storagev1.Message, acks int32) error
 	// CheckLeading returns an error once the coordinator's epoch has ended.
 	CheckLeading() error
 }
 
-// sender carries out one call while it holds the lock of the journal.
-type sender struct {
+// resendCall carries out one call while it holds the lock of the journal.
+type resendCall struct {
 	journal     *Journal
 	coordinator Coordinator
 }
@@ -74,7 +74,7 @@ type sender struct {
 func (l *Journal) Resend(
 	ctx context.Context, master Coordinator, req *configsyncv1.ResendDeadLettersRequest,
 ) (*configsyncv1.ResendDeadLettersResponse, error) {
-	s := &sender{l, master}
+	s := &resendCall{l, master}
 	err := cmp.Or(entry.ValidateGroupName(req.GetGroup()),
 		limits.CheckRange("queue_id", req.GetQueueId(), 0, entry.MaxQueues-1),
 		limits.CheckRange("queue_offsets", len(req.GetQueueOffsets()), 1, maxResends))
@@ -103,7 +103,7 @@ func (l *Journal) Resend(
 }
 
 // planCopies reads the first dead letters of a request, and makes their copies.
-func (s *sender) planCopies(
+func (s *resendCall) planCopies(
 	ctx context.Context, req *configsyncv1.ResendDeadLettersRequest,
 ) (all []*deadLetter, _ error) {
 	if err := s.journal.catchUp(ctx, req.GetGroup()); err != nil {
@@ -132,7 +132,7 @@ func (s *sender) planCopies(
 			r.refuse("the topic %s no longer has it", topic)
 		default:
 			bytes += int(found[0].GetSize())
-			if err := readers.planCopy(authz.From(ctx), r, found[0], req.GetQueueId()); err != nil {
+			if err := readers.planRetryCopy(authz.From(ctx), r, found[0], req.GetQueueId()); err != nil {
 				return nil, err
 			}
 		}
@@ -141,8 +141,8 @@ func (s *sender) planCopies(
 }
 
 // skipIfResent reports whether a dead letter is left out because it was resent before.
-func (s *sender) skipIfResent(req *configsyncv1.ResendDeadLettersRequest, r *deadLetter) bool {
-	if req.GetAgain() || !s.journal.resent[dlqKey{req.GetGroup(), req.GetQueueId()}].has(r.offset) {
+func (s *resendCall) skipIfResent(req *configsyncv1.ResendDeadLettersRequest, r *deadLetter) bool {
+	if req.GetAgain() || !s.journal.resentOffsets[dlqKey{req.GetGroup(), req.GetQueueId()}].has(r.offset) {
 		return false
 	}
 	r.Outcome, r.Topic, r.retryCopy = resentBefore, "", nil
@@ -150,14 +150,14 @@ func (s *sender) skipIfResent(req *configsyncv1.ResendDeadLettersRequest, r *dea
 }
 
 // putCopies stores the copies in order. Slaves confirm only the journal entries, which covers all earlier messages.
-func (s *sender) putCopies(ctx context.Context, req *configsyncv1.ResendDeadLettersRequest, all []*deadLetter) error {
+func (s *resendCall) putCopies(ctx context.Context, req *configsyncv1.ResendDeadLettersRequest, all []*deadLetter) error {
 	n := &journalEntry{
 		CallID: rand.Text(), Group: req.GetGroup(), DLQQueueID: req.GetQueueId(), CopySearchStarts: map[string]int64{},
 	}
 	if !slices.ContainsFunc(all, func(r *deadLetter) bool { return r.retryCopy != nil }) {
 		return nil
 	}
-	acks, err := s.coordinator.Acks(ctx)
+	acks, err := s.coordinator.RequiredAcks(ctx)
 	if err != nil {
 		return err
 	}
@@ -191,7 +191,7 @@ func (s *sender) putCopies(ctx context.Context, req *configsyncv1.ResendDeadLett
 }
 
 // prepareRetryQueue makes the queue of a copy ready, and enters the end of that queue in the begin entry.
-func (s *sender) prepareRetryQueue(ctx context.Context, n *journalEntry, r *deadLetter) (err error) {
+func (s *resendCall) prepareRetryQueue(ctx context.Context, n *journalEntry, r *deadLetter) (err error) {
 	key := retryQueueKey(r.GetTopic(), r.retryCopy.GetQueueId())
 	if _, prepared := n.CopySearchStarts[key]; !prepared && r.retryCopy != nil {
 		n.CopySearchStarts[key], err = s.coordinator.PrepareQueue(ctx, n.Group, r.retryCopy, r.priorityLevels)
@@ -199,7 +199,7 @@ func (s *sender) prepareRetryQueue(ctx context.Context, n *journalEntry, r *dead
 	return err
 }
 
-func (s *sender) putJournalEntry(ctx context.Context, n *journalEntry, acks int32) error {
+func (s *resendCall) putJournalEntry(ctx context.Context, n *journalEntry, acks int32) error {
 	body, err := json.Marshal(n)
 	if err != nil {
 		return err
@@ -212,7 +212,7 @@ func (s *sender) putJournalEntry(ctx context.Context, n *journalEntry, acks int3
 
 // putBeginEntry stores the begin entry of a call, and reads the journal up to it. After that, all earlier copies are
 // known, including the copies that slaves had not confirmed or that were not in their queue yet.
-func (s *sender) putBeginEntry(ctx context.Context, n *journalEntry, acks int32) error {
+func (s *resendCall) putBeginEntry(ctx context.Context, n *journalEntry, acks int32) error {
 	err := s.coordinator.EnsureTopic(ctx, Topic)
 	if err == nil {
 		err = s.putJournalEntry(ctx, n, acks)

@@ -24,10 +24,10 @@ type File struct {
 	newest      atomic.Pointer[Snapshot]
 	changeCount *watermark.Mark
 	isUnsaved   atomic.Bool
-	// size and checksum describe what the file is known to have. After a start or a failure the size is 0, and
+	// savedSize and checksum describe what the file is known to have. After a start or a failure the size is 0, and
 	// the file is written anew, because its end may be torn or may never reach the disk.
-	size     int64
-	checksum uint32
+	savedSize     int64
+	savedChecksum uint32
 	// hasRestoreFile says that a restore has left its file beside this one.
 	hasRestoreFile atomic.Bool
 	// peerRestoreFile is a peer's copy of that file, until it is saved.
@@ -96,9 +96,9 @@ func (f *File) Save(s *Snapshot) error {
 
 // write appends what the file lacks of a snapshot, or replaces the file.
 func (f *File) write(s *Snapshot) (err error) {
-	size := f.size
-	f.size = 0
-	continues := s.HasPrefix(size, f.checksum)
+	size := f.savedSize
+	f.savedSize = 0
+	continues := s.HasPrefix(size, f.savedChecksum)
 	if continues {
 		err = f.writeAt(s.Data[size:], size)
 	}
@@ -106,7 +106,7 @@ func (f *File) write(s *Snapshot) (err error) {
 		err = durable.WriteFile(f.fsys, f.path, s.Data)
 	}
 	if err == nil {
-		f.size, f.checksum = int64(len(s.Data)), s.Checksum()
+		f.savedSize, f.savedChecksum = int64(len(s.Data)), s.Checksum()
 		f.removeRestoreFile(s)
 	}
 	return err

@@ -21,7 +21,7 @@ func (s *Snapshot) appendHead(b []byte, format byte) []byte {
 	if format == 1 {
 		return b
 	}
-	b = binary.AppendUvarint(binary.AppendUvarint(b, s.LastDelivery), uint64(len(s.EmptyEpochIssuers)))
+	b = binary.AppendUvarint(binary.AppendUvarint(b, s.LastDeliveryID), uint64(len(s.EmptyEpochIssuers)))
 	for _, epoch := range slices.Sorted(maps.Keys(s.EmptyEpochIssuers)) {
 		by := s.EmptyEpochIssuers[epoch]
 		b = binary.AppendUvarint(binary.AppendVarint(binary.AppendVarint(b, epoch), by.SharedLogEnd), by.SigningKey)
@@ -67,7 +67,7 @@ func readHead(r *packed.Reader, format byte) *Snapshot {
 			epochs.Entry{Epoch: r.Varint(), Start: r.Varint(), ID: r.Uvarint(math.MaxUint64)})
 	}
 	if format > 1 {
-		s.LastDelivery, s.EmptyEpochIssuers = r.Uvarint(math.MaxUint64), map[int64]ReceiptIssuer{}
+		s.LastDeliveryID, s.EmptyEpochIssuers = r.Uvarint(math.MaxUint64), map[int64]ReceiptIssuer{}
 		for range r.Count() {
 			epoch := r.Varint()
 			s.EmptyEpochIssuers[epoch] = ReceiptIssuer{SharedLogEnd: r.Varint(), SigningKey: r.Uvarint(math.MaxUint64)}
@@ -90,7 +90,7 @@ func readHead(r *packed.Reader, format byte) *Snapshot {
 }
 
 func (s *Locks) append(b []byte) []byte {
-	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(s.UnknownLocksLeftMs)), uint64(len(s.Held)))
+	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(s.RecoveryLeftMs)), uint64(len(s.Held)))
 	for _, l := range s.Held {
 		b = binary.AppendUvarint(appendNames(b, l.Group, l.Topic), uint64(l.QueueID))
 		b = packed.AppendText(packed.AppendText(b, l.ClientID), l.Address)
@@ -100,7 +100,7 @@ func (s *Locks) append(b []byte) []byte {
 }
 
 func readLocks(r *packed.Reader) *Locks {
-	s := &Locks{UnknownLocksLeftMs: int64(r.Uvarint(MaxLockRecovery))}
+	s := &Locks{RecoveryLeftMs: int64(r.Uvarint(MaxLockRecovery))}
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
 		s.Held = append(s.Held, Lock{
 			Group: r.Text(), Topic: r.Text(), QueueID: int32(r.Uvarint(math.MaxInt32)),

@@ -25,7 +25,7 @@ type BackupProgress struct {
 	Subscriptions []Subscription
 }
 
-// EncodeProgress returns the bytes of a BackupProgress, or nil if it is empty. The queues come from AppendProgress.
+// EncodeProgress returns the bytes of a BackupProgress, or nil if it is empty. The queues come from AppendForBackup.
 func EncodeProgress(chain position.TruncationChain, truncationID uint64, n *groupmeta.Metadata, queues []byte) []byte {
 	if len(queues) == 0 && len(chain) == 0 && n.Losses.Len() == 0 {
 		return nil
@@ -37,11 +37,11 @@ func EncodeProgress(chain position.TruncationChain, truncationID uint64, n *grou
 	return append(n.Losses.AppendAll(b), queues...)
 }
 
-// AppendProgress appends the listed queues without their leases. The coordinator's clock shows now.
-func (s Subscription) AppendProgress(b []byte, now int64) []byte {
+// AppendForBackup appends the listed queues without their leases. The coordinator's clock shows now.
+func (s Subscription) AppendForBackup(b []byte, now int64) []byte {
 	for _, q := range s.Queues {
 		b = binary.AppendUvarint(appendNames(b, s.Group, s.Topic), uint64(max(s.LastRetryLogEnd, 0)))
-		b = q.AppendProgress(binary.AppendUvarint(binary.AppendUvarint(b, uint64(q.Source)), uint64(q.ID)), now)
+		b = q.AppendForBackup(binary.AppendUvarint(binary.AppendUvarint(b, uint64(q.Source)), uint64(q.ID)), now)
 	}
 	return b
 }
@@ -67,7 +67,7 @@ func ParseProgress(data []byte, now int64, resets func(groupmeta.Queue) uint32) 
 		x := Subscription{Group: r.Text(), Topic: r.Text(), LastRetryLogEnd: int64(r.Uvarint(math.MaxInt64))}
 		q := x.getOrAddQueue(receipt.Source(r.Uvarint(uint64(receipt.Sources-1))), int32(r.Uvarint(entry.MaxQueues-1)))
 		at := groupmeta.Queue{Group: x.Group, Topic: q.Source.Topic(x.Group, x.Topic), ID: q.ID}
-		*q.Queue = inflight.ReadProgress(r, written, resets(at))
+		*q.Queue = inflight.ReadFromBackup(r, written, resets(at))
 		e.Subscriptions = append(e.Subscriptions, x)
 	}
 	if r.Err() != nil {

@@ -41,8 +41,8 @@ const (
 	changesPerBase, spareBytes = 2, 64 << 10
 )
 
-// NeedsBase reports whether the next snapshot should be a new base.
-func (s *Snapshot) NeedsBase() bool {
+// NeedsNewBase reports whether the next snapshot should be a new base.
+func (s *Snapshot) NeedsNewBase() bool {
 	return s.Data == nil || len(s.Data)-s.baseSize > changesPerBase*s.baseSize+spareBytes
 }
 
@@ -66,7 +66,7 @@ func (s *Snapshot) HasPrefix(size int64, sum uint32) bool {
 // Record is what has changed since the previous snapshot, or the complete state if it is a base.
 type Record struct {
 	IsBase        bool
-	Subscriptions []byte // from Subscription.Append and AppendSubscriptionEnd
+	Subscriptions []byte // from Subscription.Append and AppendSubscriptionDrop
 	LiteRows      []byte // from lite.Group.AppendRows
 	Meta          *groupmeta.Metadata
 }

@@ -20,8 +20,8 @@ type Snapshot struct {
 	Epochs epochs.History
 	// IsFinal says that the coordinator changed nothing after this snapshot.
 	IsFinal bool
-	// LastDelivery is the last delivery number that the coordinator had used.
-	LastDelivery uint64
+	// LastDeliveryID is the last delivery number that the coordinator had used.
+	LastDeliveryID uint64
 	// EmptyEpochIssuers has the epochs whose receipts count although the epoch history lacks them, because they wrote
 	// no message.
 	EmptyEpochIssuers map[int64]ReceiptIssuer
@@ -47,9 +47,9 @@ type ReceiptIssuer struct {
 
 // Locks are the queues that classic consumers have locked.
 type Locks struct {
-	// UnknownLocksLeftMs is for how many ms a client may still hold a lock that is not listed, after a crash.
-	UnknownLocksLeftMs int64
-	Held               []Lock
+	// RecoveryLeftMs is for how many ms a client may still hold a lock that is not listed, after a crash.
+	RecoveryLeftMs int64
+	Held           []Lock
 }
 
 // Lock is a client's lock on a queue. Without a client id, it says that the queue is known to be free.
@@ -60,7 +60,7 @@ type Lock struct {
 	SinceRenewalMs    int64 // ms since the last renewal
 }
 
-// The highest values of Locks.UnknownLocksLeftMs and Lock.SinceRenewalMs that the nodes of all releases read.
+// The highest values of Locks.RecoveryLeftMs and Lock.SinceRenewalMs that the nodes of all releases read.
 const (
 	MaxLockRecovery = 35_000
 	MaxLockAge      = 60_000

@@ -29,7 +29,7 @@ func example(version int64) (base, changed *Snapshot) {
 	q.MarkSent(1, 10, 9, true)
 	q.Acknowledge(1, 11, 9)
 	base = &Snapshot{
-		Version: version, TakenAt: 1000, LastDelivery: 9, Epochs: epochs.History{{Epoch: 2, Start: 0, ID: 7}},
+		Version: version, TakenAt: 1000, LastDeliveryID: 9, Epochs: epochs.History{{Epoch: 2, Start: 0, ID: 7}},
 		UptimeMs: 1, LastTruncation: position.LastTruncation{ID: 7, LogOffset: 0, Time: 900},
 		TruncationChain: position.TruncationChain{{PreviousID: 0, LogOffset: 0}},
 	}
@@ -106,7 +106,7 @@ func FuzzSnapshot(f *testing.F) {
 		record, _ := nextRecord(changed.BytesInFormat(int32(older+1)), 0)
 		f.Add(older+1, record, changed.Data)
 	}
-	base.IsFinal, base.Locks = true, &Locks{UnknownLocksLeftMs: 5, Held: []Lock{{Group: "G", Topic: "T", ClientID: "a", SinceRenewalMs: 7}}}
+	base.IsFinal, base.Locks = true, &Locks{RecoveryLeftMs: 5, Held: []Lock{{Group: "G", Topic: "T", ClientID: "a", SinceRenewalMs: 7}}}
 	f.Add(byte(Format), first, base.appendHead(nil, Format))
 	f.Fuzz(func(t *testing.T, format byte, first, second []byte) {
 		if s, err := Parse(second); err == nil && !bytes.HasPrefix(second, s.Data) {
@@ -125,10 +125,10 @@ func FuzzSnapshot(f *testing.F) {
 		for _, s := range st.Subscriptions {
 			s.append(nil, &inflight.Writer{Now: 1}, 4)
 			for _, q := range s.Queues {
-				if q.FirstUnfinished() < 0 || q.FirstUnfinished()+int64(q.OpenCount()) > q.Next() {
+				if q.FirstUnfinished() < 0 || q.FirstUnfinished()+int64(q.OpenCount()) > q.NextNew() {
 					t.Fatalf("%+v", q)
 				}
-				q.SetBounds(0, q.Next())
+				q.SetBounds(0, q.NextNew())
 				for _, now := range []int64{1, 1 << 50} {
 					q.TakeSuspect(now, &inflight.Lease{MaxOpenPerQueue: 1000})
 					q.Take(now, &inflight.Lease{MaxOpenPerQueue: 1000}, 3, true)
@@ -212,8 +212,8 @@ func FuzzProgress(f *testing.F) {
 		for _, x := range all {
 			var q inflight.Queue
 			if q.Merge(1, x.Queues[0].Queue); q.FirstUnfinished() < 0 ||
-				q.FirstUnfinished()+int64(q.OpenCount()) > q.Next() {
-				t.Errorf("%d messages are open between %d and %d", q.OpenCount(), q.FirstUnfinished(), q.Next())
+				q.FirstUnfinished()+int64(q.OpenCount()) > q.NextNew() {
+				t.Errorf("%d messages are open between %d and %d", q.OpenCount(), q.FirstUnfinished(), q.NextNew())
 			}
 		}
 	})

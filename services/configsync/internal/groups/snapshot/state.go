@@ -57,7 +57,7 @@ func (st *State) apply(all map[groupTopic]*Subscription, r inflight.Reader, form
 		at := groupTopic{group: r.Text()}
 		if at.group == "" && format > 1 {
 			if format > 3 {
-				st.Meta.Read(r.Reader)
+				st.Meta.ReadChanges(r.Reader)
 			} else {
 				st.Meta.ReadOldFormat(r.Reader)
 			}

@@ -50,8 +50,8 @@ func appendNames(b []byte, group, topic string) []byte {
 	return packed.AppendText(packed.AppendText(b, group), topic)
 }
 
-// AppendSubscriptionEnd appends to a record that a subscription has ended.
-func AppendSubscriptionEnd(b []byte, group, topic string) []byte {
+// AppendSubscriptionDrop appends to a record that a subscription has ended.
+func AppendSubscriptionDrop(b []byte, group, topic string) []byte {
 	return append(appendNames(b, group, topic), 0)
 }
 

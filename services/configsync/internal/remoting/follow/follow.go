@@ -180,9 +180,9 @@ func (f *Follower) round(ctx context.Context) error {
 	answered := false
 	failed := map[entry.Kind]error{}
 	var errs []error
-	var events []tabletrace.Copy
+	var events []tabletrace.Transfer
 	for _, k := range entry.Kinds() {
-		c := tabletrace.Copy{
+		c := tabletrace.Transfer{
 			Kind: k, MasterAddr: f.o.Address, FullCopyReason: tabletrace.RocketMQMaster, Began: time.Now(),
 		}
 		before, changed := f.State(k), false

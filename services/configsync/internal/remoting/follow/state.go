@@ -13,12 +13,12 @@ import (
 )
 
 type tableState struct {
-	syncer.ProgressTracker
+	syncer.StatusTracker
 	lowerOffsets atomic.Int64 // offsets of the master that were lower and not taken, in the last round
 }
 
 // State returns how the replication of one table goes.
-func (f *Follower) State(k entry.Kind) syncer.Progress { return f.kinds[k].State() }
+func (f *Follower) State(k entry.Kind) syncer.TableStatus { return f.kinds[k].State() }
 
 // LowerOffsets returns how many offsets of a kind were lower on the master in the last round, and not taken.
 func (f *Follower) LowerOffsets(k entry.Kind) int { return int(f.kinds[k].lowerOffsets.Load()) }
@@ -43,7 +43,7 @@ func (f *Follower) registerMetrics(meter metric.Meter) {
 // isWorthTracing reports whether the copy of a table is rare enough for a trace, given the table's state before it.
 // RocketMQ sends complete tables in every round, so only these count: the first copy, the first failure, the first copy
 // after a failure, and a change of topics or groups.
-func isWorthTracing(c tabletrace.Copy, before syncer.Progress, changed bool) bool {
+func isWorthTracing(c tabletrace.Transfer, before syncer.TableStatus, changed bool) bool {
 	if c.Err != nil {
 		return before.LastError == nil
 	}

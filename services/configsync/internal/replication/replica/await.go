@@ -18,7 +18,7 @@ const firstPause, longestPause = 500 * time.Microsecond, 50 * time.Millisecond
 
 // awaitTarget is what one call of Await waits for.
 type awaitTarget struct {
-	quorum   quorum
+	quorum   quorumKind
 	versions map[Dataset]Version
 	// epoch is the epoch in which the node leads, and epochEnded is closed at its end.
 	epoch      int64
@@ -41,7 +41,7 @@ func (r *Confirmer) Await(ctx context.Context, change ChangeKind) error {
 	for _, dataset := range rules[change].datasets {
 		t.versions[dataset] = r.versionSources[dataset].LocalVersion()
 	}
-	r.awaitsBegun.Advance(r.awaitCallCount.Add(1))
+	r.awaitCountMark.Advance(r.awaitCallCount.Add(1))
 	_, span := r.opts.Tracer.StartStep(ctx, "wait for peers")
 	defer span.End()
 	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), w.timeoutWithin(ctx))
@@ -129,7 +129,7 @@ func (r *Confirmer) askUntilSaved(ctx context.Context, peer string, t awaitTarge
 // awaitSnapshotFetch waits until a node that follows this one has fetched the snapshot. A node without peers gives its
 // standby the time for that, but does not depend on it.
 func (r *Confirmer) awaitSnapshotFetch(ctx context.Context, t awaitTarget) error {
-	if r.hasFollower() && r.peerSnapshotVersion.Wait(ctx, t.versions[Snapshots].Counter) == nil ||
+	if r.hasSnapshotFetcher() && r.peerSnapshotVersion.Wait(ctx, t.versions[Snapshots].Counter) == nil ||
 		len(r.opts.Peers) == 0 {
 		return nil
 	}
@@ -139,7 +139,7 @@ func (r *Confirmer) awaitSnapshotFetch(ctx context.Context, t awaitTarget) error
 // lacksFollowers reports whether a send needs a slave while no node fetches snapshots. A consumer would wait in vain.
 func (r *Confirmer) lacksFollowers() bool {
 	required, _ := r.RequiredPeerCount()
-	return required > 0 && !r.hasFollower()
+	return required > 0 && !r.hasSnapshotFetcher()
 }
 
 // ErrNotConfirmed says that a change is in effect at this leader, but may not survive a failover. Its metadata
@@ -171,7 +171,7 @@ func (r *Confirmer) SaveAndAwait(ctx context.Context, change ChangeKind, save fu
 	}
 	_, epochEnded, _ := r.opts.LeadingEpoch() // If the node does not lead, save says so.
 	err := save()
-	if err != nil && !change.isAlreadyDone(err) || r.waitRuleOf(change).quorum == noPeer {
+	if err != nil && !change.isAlreadyDoneError(err) || r.waitRuleOf(change).quorum == noPeer {
 		return err
 	}
 	unconfirmed := errdefs.As(r.Await(ctx, change))

@@ -44,9 +44,9 @@ type Liveness struct {
 
 // peerState is what the probes have shown of one peer.
 type peerState struct {
-	lastResponse ProbeResult // the last probe to which the peer responded
-	respondedAt  time.Time
-	unreachable  bool // The latest probe found no connection.
+	lastGoodProbe ProbeResult // the last probe to which the peer responded
+	respondedAt   time.Time
+	unreachable   bool // The latest probe found no connection.
 }
 
 // NewLiveness returns a Liveness that waits for a peer until the timeout. If probe is nil, no peer counts as dead.
@@ -97,7 +97,7 @@ func (l *Liveness) RetryWhileAlive(
 func (l *Liveness) minWaitForPeer(peer string) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if st := l.peers[peer]; st.lastResponse.Leading && time.Since(st.respondedAt) < 2*probeInterval {
+	if st := l.peers[peer]; st.lastGoodProbe.Leading && time.Since(st.respondedAt) < 2*probeInterval {
 		return takeOverProbeInterval
 	}
 	return deadPeerWait
@@ -113,7 +113,7 @@ func (l *Liveness) keepProbing(ctx context.Context, peer string, interval time.D
 		st := l.peers[peer]
 		st.unreachable = p.Unreachable
 		if p.Responded {
-			st.lastResponse, st.respondedAt = p, time.Now()
+			st.lastGoodProbe, st.respondedAt = p, time.Now()
 		}
 		l.peers[peer], l.sawLeader = st, l.sawLeader || p.Leading
 		l.mu.Unlock()
@@ -132,5 +132,5 @@ func (l *Liveness) isDead(peer string) bool {
 		return true
 	}
 	// A peer that is ahead may be restarting, and its changes would be lost.
-	return st.unreachable && st.lastResponse.Responded && !st.lastResponse.IsAhead()
+	return st.unreachable && st.lastGoodProbe.Responded && !st.lastGoodProbe.IsAhead()
 }

@@ -29,12 +29,12 @@ func NewPoll(peers []string) *Poll {
 	for _, peer := range peers {
 		p.askAgainCounts[peer] = watermark.New(0)
 	}
-	p.Restart(peers)
+	p.SetSilentPeers(peers)
 	return p
 }
 
-// Restart makes exactly these peers of the poll the silent ones.
-func (p *Poll) Restart(peers []string) {
+// SetSilentPeers makes exactly these peers of the poll the silent ones.
+func (p *Poll) SetSilentPeers(peers []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.silentPeers = map[string]bool{}

@@ -69,7 +69,7 @@ type Confirmer struct {
 	versionSources [datasetCount]VersionSource
 
 	awaitCallCount atomic.Int64
-	awaitsBegun    *watermark.Mark // It follows awaitCallCount.
+	awaitCountMark *watermark.Mark // It follows awaitCallCount.
 
 	// A fetch of snapshots does not name its caller. peerSnapshotVersion is the highest version that any caller has,
 	// and lastSnapshotFetchMS is the time of the last fetch in milliseconds since 1970.
@@ -89,7 +89,7 @@ type peerDataset struct {
 // New returns a Confirmer that has no sources yet.
 func New(o Options) *Confirmer {
 	return &Confirmer{
-		opts: o, awaitsBegun: watermark.New(0), peerSnapshotVersion: watermark.New(0),
+		opts: o, awaitCountMark: watermark.New(0), peerSnapshotVersion: watermark.New(0),
 		peerVersions: map[peerDataset]Version{},
 	}
 }
@@ -99,8 +99,8 @@ func (r *Confirmer) SetVersionSource(dataset Dataset, source VersionSource) {
 	r.versionSources[dataset] = source
 }
 
-// AwaitsBegun grows whenever a change begins to wait. The leader then sends its tables at once.
-func (r *Confirmer) AwaitsBegun() *watermark.Mark { return r.awaitsBegun }
+// AwaitCountMark grows whenever a change begins to wait. The leader then sends its tables at once.
+func (r *Confirmer) AwaitCountMark() *watermark.Mark { return r.awaitCountMark }
 
 // RequiredPeerCount returns how many peers must save a change now, so that it has as many copies as a confirmed send.
 // Only a master's storage knows that number, so all peers are required when the storage has just lost its role.
@@ -141,6 +141,6 @@ func (r *Confirmer) RecordSnapshotFetch(version int64) {
 // PeerSnapshotVersion returns the highest version of this node's snapshots that another node has fetched.
 func (r *Confirmer) PeerSnapshotVersion() int64 { return r.peerSnapshotVersion.Load() }
 
-func (r *Confirmer) hasFollower() bool {
+func (r *Confirmer) hasSnapshotFetcher() bool {
 	return time.Since(time.UnixMilli(r.lastSnapshotFetchMS.Load())) < FollowerSilence
 }

@@ -38,12 +38,12 @@ const (
 	Handover
 )
 
-// quorum says which nodes must have saved a change.
-type quorum int
+// quorumKind says which nodes must have saved a change.
+type quorumKind int
 
 const (
 	// noPeer means that the leader's own disk is enough.
-	noPeer quorum = iota
+	noPeer quorumKind = iota
 	// sendQuorum means as many peers as a send needs slaves at that moment, which is none for a master that is alone.
 	sendQuorum
 	// committedQuorum means sendQuorum, after which as many storages commit the version. These are steps 2 and 3 of the
@@ -59,14 +59,14 @@ const (
 
 // waitRule is whom a change waits for, and for how long at most.
 type waitRule struct {
-	quorum  quorum
+	quorum  quorumKind
 	timeout time.Duration
 }
 
 // changeRule is what a kind of change touches, and what it waits for with and without automatic failover.
 type changeRule struct {
-	datasets                      []Dataset
-	withFailover, withoutFailover waitRule
+	datasets                     []Dataset
+	failoverWait, noFailoverWait waitRule
 }
 
 const (
@@ -104,14 +104,14 @@ var rules = [...]changeRule{
 // waitRuleOf returns what a change waits for in this broker group.
 func (r *Confirmer) waitRuleOf(change ChangeKind) waitRule {
 	if r.opts.StorageRole().CommitsTableVersions && len(r.opts.Peers) > 0 {
-		return rules[change].withFailover
+		return rules[change].failoverWait
 	}
-	return rules[change].withoutFailover
+	return rules[change].noFailoverWait
 }
 
-// isAlreadyDone reports whether an error says that the table already is as the change wants it. Callers rely on that
+// isAlreadyDoneError reports whether an error says that the table already is as the change wants it. Callers rely on that
 // answer, and it may stem from their own unconfirmed attempt, so it needs a confirmation too.
-func (c ChangeKind) isAlreadyDone(err error) bool {
+func (c ChangeKind) isAlreadyDoneError(err error) bool {
 	if c == TopicDeletion || c == GroupDeletion {
 		return errdefs.ClassOf(err) == errdefs.NotFound
 	}

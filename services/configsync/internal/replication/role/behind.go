@@ -16,11 +16,11 @@ var ErrBehind = errdefs.New(errdefs.Unavailable, "TABLES_BEHIND", "this node lac
 // a peer that responds later still brings them. pulled are the peers' offsets, which the node is about to adopt.
 func (m *Manager) checkNotBehind(pulled []peerOffsets) error {
 	silent := m.SilentPeers()
-	if m.opts.MissingChanges == nil || len(silent) == 0 {
+	if m.opts.OutdatedTables == nil || len(silent) == 0 {
 		return nil
 	}
 	var tables []string
-	lacks := m.opts.MissingChanges()
+	lacks := m.opts.OutdatedTables()
 	if lacks.Topics {
 		tables = append(tables, "topics")
 	}

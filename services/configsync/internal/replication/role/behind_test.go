@@ -28,7 +28,7 @@ func TestWhatKeepsANodeFromLeading(t *testing.T) {
 		"topics that no peer has either": {tableversion.OutdatedTables{Topics: true}, nil, false},
 	} {
 		m := &Manager{peerPoll: replica.NewPoll(tc.silent)}
-		m.opts.Peers, m.opts.MissingChanges = []string{"a", "b"}, func() tableversion.OutdatedTables { return tc.lacks }
+		m.opts.Peers, m.opts.OutdatedTables = []string{"a", "b"}, func() tableversion.OutdatedTables { return tc.lacks }
 		m.opts.OtherSiteNodes = []string{"dr"}
 		if err := m.checkNotBehind(nil); errors.Is(err, ErrBehind) != tc.waits {
 			t.Errorf("%s: %v", name, err)
@@ -38,7 +38,7 @@ func TestWhatKeepsANodeFromLeading(t *testing.T) {
 
 func TestAConfirmedResetMustComeFromAPeer(t *testing.T) {
 	m := &Manager{peerPoll: replica.NewPoll([]string{"a"})}
-	m.opts.MissingChanges = func() tableversion.OutdatedTables { return tableversion.OutdatedTables{ConfirmedOffsets: true} }
+	m.opts.OutdatedTables = func() tableversion.OutdatedTables { return tableversion.OutdatedTables{ConfirmedOffsets: true} }
 	r := storageclient.Role{
 		CommittedVersions: &storagev1.TableVersions{ConfirmedOffsets: &storagev1.NotedVersion{Epoch: 2, Counter: 7}},
 	}

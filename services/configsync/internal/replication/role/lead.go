@@ -23,7 +23,7 @@ func (m *Manager) lead(ctx context.Context, r storageclient.Role) error {
 	if r.Site.GetSwitched() {
 		asked = slices.Concat(asked, m.opts.OtherSiteNodes)
 	}
-	m.peerPoll.Restart(asked)
+	m.peerPoll.SetSilentPeers(asked)
 	m.refuseChanges(reasonPolling, "wait until the peers have responded, for startWait at most")
 	defer m.endTakeOver()
 	var pulled []peerOffsets
@@ -126,7 +126,7 @@ func (m *Manager) lowerForeignEpochs(
 func (m *Manager) yieldToEpoch(epoch int64) {
 	m.mu.Lock()
 	m.promisedEpoch = max(m.promisedEpoch, epoch)
-	end := m.period.cancel
+	end := m.rolePeriod.cancel
 	m.mu.Unlock()
 	end()
 }
@@ -135,7 +135,7 @@ func (m *Manager) yieldToEpoch(epoch int64) {
 // kinds of offsets that were not complete when the node began to take over.
 func (m *Manager) takeOver(ctx context.Context, r storageclient.Role, pulled []peerOffsets, broken []entry.Kind) error {
 	// Without a storage, only the peers can show that the configured epoch is the group's highest.
-	unsure := m.queues == nil && len(m.SilentPeers()) > 0
+	unsure := m.storageQueues == nil && len(m.SilentPeers()) > 0
 	err := cmp.Or(m.tables.CheckComplete(entry.Topics), m.tables.CheckComplete(entry.Groups),
 		m.checkSuperseded(r, unsure))
 	if err = cmp.Or(err, m.checkHasTables(r), m.checkNotBehind(pulled)); err != nil {

@@ -51,8 +51,8 @@ type Tables interface {
 	Fault() error
 }
 
-// Peers calls the other nodes, whatever their role.
-type Peers interface {
+// PeerClient calls the other nodes, whatever their role.
+type PeerClient interface {
 	AskStatus(ctx context.Context, addr string, takingOver bool) (syncer.PeerStatus, error)
 	Probe(ctx context.Context, addr string) syncer.ProbeResult
 	Pull(ctx context.Context, addr string, k entry.Kind) (*table.Table, error)
@@ -98,8 +98,8 @@ type Options struct {
 	Histories      HistoryStore
 	// ProbesPeers has the peers probed all the time, so that a new master does not wait TakeoverWait for a dead one.
 	ProbesPeers bool
-	// MissingChanges returns which committed changes of the tables this node lacks. It may be nil.
-	MissingChanges func() tableversion.OutdatedTables
+	// OutdatedTables returns which committed changes of the tables this node lacks. It may be nil.
+	OutdatedTables func() tableversion.OutdatedTables
 	// MinBackoff and MaxBackoff bound the pause before a peer is asked again (200 ms, 30 s).
 	MinBackoff, MaxBackoff time.Duration
 	Log                    *slog.Logger
@@ -143,18 +143,18 @@ type State struct {
 	RefusalReason, Remedy string
 	MasterAddress         string // the master that it follows, or its own address
 	SilentPeers           []string
-	StorageErr            error
+	NotMasterErr          error
 }
 
 // Manager holds the role. Run is called once.
 type Manager struct {
-	opts         Options
-	roleSource   Source
-	tables       Tables
-	peers        Peers
-	follower     Follower
-	promiseStore PromiseStore
-	queues       StorageQueues // nil without a storage
+	opts          Options
+	roleSource    Source
+	tables        Tables
+	peerClient    PeerClient
+	follower      Follower
+	promiseStore  PromiseStore
+	storageQueues StorageQueues // nil without a storage
 
 	writeRefusal atomic.Pointer[errdefs.Error] // nil while writable
 	writeGate    sync.RWMutex                  // Each change under way holds it for reading.
@@ -164,13 +164,13 @@ type Manager struct {
 	epochEnded    chan struct{} // closed at the end of the epoch; nil while not writable
 	takingOver    bool          // The node is about to lead.
 	promisedEpoch int64         // lowest epoch in which this node may lead
-	period        *rolePeriod
+	rolePeriod    *rolePeriod
 
 	leadCount *watermark.Mark
 	peerPoll  *replica.Poll // It has no silent peers unless the node leads or is about to.
 	liveness  *replica.Liveness
 
-	takeoverTraceParent atomic.Pointer[string] // See ClaimTakeoverSpan.
+	takeoverTraceParent atomic.Pointer[string] // See ClaimTakeoverTraceParent.
 }
 
 // rolePeriod is one period in which the node is the master of an epoch, or a slave.
@@ -182,23 +182,23 @@ type rolePeriod struct {
 }
 
 // New makes a manager; queues may be nil.
-func New(o Options, s Source, t Tables, p Peers, f Follower, epochs PromiseStore, q StorageQueues) *Manager {
+func New(o Options, s Source, t Tables, p PeerClient, f Follower, epochs PromiseStore, q StorageQueues) *Manager {
 	o.MinBackoff = cmp.Or(o.MinBackoff, 200*time.Millisecond)
 	o.MaxBackoff = cmp.Or(o.MaxBackoff, 30*time.Second)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	m := &Manager{
-		opts: o, roleSource: s, tables: t, peers: p, follower: f, promiseStore: epochs, queues: q,
+		opts: o, roleSource: s, tables: t, peerClient: p, follower: f, promiseStore: epochs, storageQueues: q,
 		promisedEpoch: epochs.Epoch(), status: State{RefusalReason: reasonStarting},
 		peerPoll:  replica.NewPoll(slices.Concat(o.Peers, o.OtherSiteNodes)),
-		leadCount: watermark.New(0), period: &rolePeriod{ended: make(chan struct{})},
+		leadCount: watermark.New(0), rolePeriod: &rolePeriod{ended: make(chan struct{})},
 	}
-	m.peerPoll.Restart(nil)
+	m.peerPoll.SetSilentPeers(nil)
 	probe := m.probe
 	if !o.ProbesPeers {
 		probe = nil
 	}
 	m.liveness = replica.NewLiveness(o.TakeoverWait, probe)
-	close(m.period.ended) // No period has begun yet.
+	close(m.rolePeriod.ended) // No period has begun yet.
 	m.refuseChanges(reasonStarting, "try again in a moment")
 	return m
 }
@@ -236,10 +236,10 @@ func (m *Manager) Run(ctx context.Context) error {
 func (m *Manager) beginPeriod(end context.CancelFunc) *rolePeriod {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.period = &rolePeriod{
+	m.rolePeriod = &rolePeriod{
 		role: m.roleLocked(), minEpochToFollow: m.promisedEpoch, cancel: end, ended: make(chan struct{}),
 	}
-	return m.period
+	return m.rolePeriod
 }
 
 // role returns the role that the source reports, or slave if a higher epoch was promised.
@@ -269,7 +269,7 @@ func (m *Manager) awaitRoleChange(ctx context.Context, seen int64, r storageclie
 			return
 		}
 		if !now.IsWritableMaster {
-			if followed := m.peers.FollowedEpoch(); followed > 0 && followed < now.Epoch {
+			if followed := m.peerClient.FollowedEpoch(); followed > 0 && followed < now.Epoch {
 				return // a master that is silent or cut off does not end the session itself
 			}
 			m.refuseAsSlave(now)
@@ -279,8 +279,8 @@ func (m *Manager) awaitRoleChange(ctx context.Context, seen int64, r storageclie
 
 // runRole works in role r until that ends. An error stops the process.
 func (m *Manager) runRole(ctx context.Context, r storageclient.Role) error {
-	if m.queues != nil {
-		m.queues.ClearCache()
+	if m.storageQueues != nil {
+		m.storageQueues.ClearCache()
 	}
 	if r.IsWritableMaster {
 		if err := m.lead(ctx, r); err != nil {
@@ -312,7 +312,7 @@ func (m *Manager) Promise(ctx context.Context, peer string, epoch int64) error {
 		return nil
 	}
 	m.mu.Lock()
-	period := m.period
+	period := m.rolePeriod
 	if known := max(m.promisedEpoch, period.minEpochToFollow, period.role.Epoch); epoch-known > maxEpochJump {
 		m.mu.Unlock()
 		return ErrEpochTooFar.With("epoch", epoch).With("known", known).With("peer", peer)
@@ -344,7 +344,7 @@ func (m *Manager) State() State {
 	st, r := m.status, m.roleLocked()
 	// The node stops a moment after its storage, and refuses changes before those under way have ended.
 	st.Writable = m.writeRefusal.Load() == nil
-	st.IsMaster, st.StorageErr = r.IsWritableMaster || st.Writable, r.NotMasterErr
+	st.IsMaster, st.NotMasterErr = r.IsWritableMaster || st.Writable, r.NotMasterErr
 	if !st.Writable {
 		st.Epoch, st.MasterAddress = epoch, master
 	}
@@ -468,7 +468,7 @@ func (m *Manager) stopWrites() {
 	m.status.Writable = false
 	close(m.epochEnded)
 	m.epochEnded = nil
-	m.peerPoll.Restart(nil)
+	m.peerPoll.SetSilentPeers(nil)
 	m.mu.Unlock()
 }
 

@@ -113,11 +113,11 @@ func divergenceOffset(r storageclient.Role, t *table.Table, known []epochs.Histo
 // an offset of t, it waits for them, for TakeoverWait at most.
 func (m *Manager) queueEndsAsLimit(ctx context.Context, t *table.Table, below int64) (table.OffsetLimit, error) {
 	var none table.OffsetLimit
-	if m.queues == nil || below == unlimited {
+	if m.storageQueues == nil || below == unlimited {
 		return none, nil
 	}
 	for deadline := time.Now().Add(m.opts.TakeoverWait); ; {
-		ends, final, err := m.queues.EndsAtLogOffset(tracing.Untraced(ctx), below)
+		ends, final, err := m.storageQueues.EndsAtLogOffset(tracing.Untraced(ctx), below)
 		switch {
 		case err != nil:
 			return nil, err

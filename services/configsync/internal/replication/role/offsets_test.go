@@ -57,7 +57,7 @@ func TestALiteOffsetOfControllerModeBeyondTheEndIsOfAnEarlierLife(t *testing.T) 
 		tables.offsets, _ = e.Finish()
 		m := &Manager{
 			opts:   Options{Histories: noHistories{}, Log: slog.New(slog.DiscardHandler)},
-			tables: tables, queues: fixedQueues{ends: storageclient.BoundsByTopic{topic: {0: {Max: 5}}}},
+			tables: tables, storageQueues: fixedQueues{ends: storageclient.BoundsByTopic{topic: {0: {Max: 5}}}},
 		}
 		role := storageclient.Role{Epoch: 4, MasterHistory: epochs.History{{Epoch: 4, Start: 100, ID: 1}}}
 		err := m.adoptOffsets(t.Context(), role, entry.ConsumerOffsets, nil, false)
@@ -81,7 +81,7 @@ func TestTheFirstMasterOfARestoredFolderGoesBackToHeldMarks(t *testing.T) {
 	tables := new(adopting)
 	tables.offsets, _ = e.Finish()
 	o := Options{Histories: noHistories{}, Log: slog.New(slog.DiscardHandler)}
-	m := &Manager{opts: o, tables: tables, queues: oneQueue{}}
+	m := &Manager{opts: o, tables: tables, storageQueues: oneQueue{}}
 	role := storageclient.Role{Epoch: 1, MasterHistory: epochs.History{{Epoch: 1, Start: 100, ID: 1}}}
 	err := m.adoptOffsets(t.Context(), role, entry.ConsumerOffsets, nil, false)
 	if at, _ := tables.offsets.Offset("t", "g", 0); at.Offset != 7 || err != nil {
@@ -99,7 +99,7 @@ func TestOffsetsOfAnotherEpochWithTheSameNumberAreLowered(t *testing.T) {
 	if err := lineages.Save(epochs.History{first, {Epoch: 3, Start: 20, ID: 2}}); err != nil {
 		t.Fatal(err)
 	}
-	m := &Manager{opts: Options{Histories: lineages, Log: log}, tables: tables, queues: oneQueue{}, peerPoll: replica.NewPoll(nil)}
+	m := &Manager{opts: Options{Histories: lineages, Log: log}, tables: tables, storageQueues: oneQueue{}, peerPoll: replica.NewPoll(nil)}
 	role := storageclient.Role{Epoch: 3, MasterHistory: epochs.History{first, {Epoch: 3, Start: 70, ID: 3}}}
 	err := m.takeOver(t.Context(), role, nil, nil)
 	if at, _ := tables.offsets.Offset("t", "g", 0); at.Offset != 20 || err != nil {

@@ -25,15 +25,15 @@ func (m *Manager) pullPeerTables(ctx context.Context, r storageclient.Role) (pul
 	take := func(ctx context.Context, peer string) ([]peerOffsets, error) { return m.fenceAndPullPeer(ctx, peer, r) }
 	for _, answer := range replica.AskSilentPeers(ctx, m.peerPoll, take) {
 		pulled = append(pulled, answer.Value...)
-		if m.forbidsLeading(answer.Err) {
+		if m.isFatalPollError(answer.Err) {
 			err = cmp.Or(err, answer.Err)
 		}
 	}
 	return pulled, err
 }
 
-// forbidsLeading reports whether the failure of a poll means more than a silent peer.
-func (m *Manager) forbidsLeading(err error) bool {
+// isFatalPollError reports whether the failure of a poll means more than a silent peer.
+func (m *Manager) isFatalPollError(err error) bool {
 	return err != nil && (m.tables.Fault() != nil || errors.Is(err, ErrAnotherMaster) || errors.Is(err, ErrSuperseded))
 }
 
@@ -53,7 +53,7 @@ func (m *Manager) fenceAndPullPeer(
 			hasAnswered = true
 			pulled, err = m.mergePeerTables(ctx, peer, a, r, false)
 		}
-		if err == nil || m.forbidsLeading(err) {
+		if err == nil || m.isFatalPollError(err) {
 			return true
 		}
 		m.opts.Log.Debug("a peer did not respond", slog.String("peer", peer), slog.Any("error", err))
@@ -66,7 +66,7 @@ func (m *Manager) fenceAndPullPeer(
 
 // probe asks a peer whether it is alive, and whether it has newer topics or groups.
 func (m *Manager) probe(ctx context.Context, peer string) replica.ProbeResult {
-	p := m.peers.Probe(ctx, peer)
+	p := m.peerClient.Probe(ctx, peer)
 	isAhead := func() bool {
 		for k, v := range p.Versions {
 			if v.Compare(m.tables.Snapshot(k).Version()) > 0 {
@@ -95,7 +95,7 @@ func (m *Manager) mergePeerTables(
 		if !differs || writable && !k.IsOffsetTable() {
 			continue
 		}
-		t, err := m.peers.Pull(ctx, peer, k)
+		t, err := m.peerClient.Pull(ctx, peer, k)
 		switch {
 		case err != nil:
 		case t.Version().Compare(said) < 0, t.Version().State != said.State: // the answer holds for that epoch only
@@ -143,7 +143,7 @@ func (m *Manager) checkPeerNotAhead(peer string, a syncer.PeerStatus, r storagec
 // adoptLatePeerOffsets adopts a peer's offsets while this node accepts writes, and reports whether that has worked.
 func (m *Manager) adoptLatePeerOffsets(ctx context.Context, peer string, r storageclient.Role) bool {
 	var pulled []peerOffsets
-	a, err := m.peers.AskStatus(ctx, peer, false)
+	a, err := m.peerClient.AskStatus(ctx, peer, false)
 	if err == nil {
 		pulled, err = m.mergePeerTables(ctx, peer, a, r, true)
 	}

@@ -34,8 +34,8 @@ func (m *Manager) traceTakeover(ctx context.Context, r storageclient.Role) *take
 	return t
 }
 
-// ClaimTakeoverSpan returns the span of the last takeover as a W3C traceparent. Further calls return "".
-func (m *Manager) ClaimTakeoverSpan() string {
+// ClaimTakeoverTraceParent returns the span of the last takeover as a W3C traceparent. Further calls return "".
+func (m *Manager) ClaimTakeoverTraceParent() string {
 	if parent := m.takeoverTraceParent.Swap(nil); parent != nil {
 		return *parent
 	}
@@ -73,7 +73,7 @@ func (t *takeoverTrace) end(err error) {
 // askForPromise tells a peer that this node is about to lead. Only a call that the peer answers gets a span.
 func (m *Manager) askForPromise(ctx context.Context, peer string) (syncer.PeerStatus, error) {
 	began := time.Now()
-	a, err := m.peers.AskStatus(tracing.Untraced(ctx), peer, true)
+	a, err := m.peerClient.AskStatus(tracing.Untraced(ctx), peer, true)
 	if err == nil {
 		_, span := m.opts.Tracer.StartStepAt(ctx, began, "ask for promise")
 		span.End()

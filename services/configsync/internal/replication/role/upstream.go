@@ -76,7 +76,7 @@ func (m *Upstream) Pull(ctx context.Context, addr string, k entry.Kind) (*table.
 }
 
 // State returns the replication status of one table.
-func (m *Upstream) State(k entry.Kind) syncer.Progress {
+func (m *Upstream) State(k entry.Kind) syncer.TableStatus {
 	if m.followsJava.Load() {
 		return m.javaFollower.State(k)
 	}

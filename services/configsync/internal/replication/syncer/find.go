@@ -29,7 +29,7 @@ const (
 // peerReply is the result of asking one peer.
 type peerReply struct {
 	addr   string
-	answer PeerStatus
+	status PeerStatus
 	err    error
 }
 
@@ -58,7 +58,7 @@ func (s *Syncer) findMaster(ctx context.Context) (string, PeerStatus, error) {
 		}
 		best, err := s.chooseMaster(s.collectReplies(replies, asking))
 		if err == nil || ctx.Err() != nil || s.tables.Fault() != nil {
-			return best.addr, best.answer, err
+			return best.addr, best.status, err
 		}
 		for _, k := range s.tableStates {
 			k.RecordFailure(err)
@@ -101,9 +101,9 @@ func (s *Syncer) chooseMaster(replies []peerReply) (peerReply, error) {
 		switch {
 		case r.err != nil:
 			errs = append(errs, r.err)
-		case r.answer.Leading && s.checkEpoch(r.answer.Epoch) != nil:
-			errs = append(errs, s.checkEpoch(r.answer.Epoch))
-		case r.answer.Leading && (best.addr == "" || r.answer.Epoch > best.answer.Epoch):
+		case r.status.Leading && s.checkEpoch(r.status.Epoch) != nil:
+			errs = append(errs, s.checkEpoch(r.status.Epoch))
+		case r.status.Leading && (best.addr == "" || r.status.Epoch > best.status.Epoch):
 			best = r
 		}
 	}

@@ -49,9 +49,9 @@ func (se *session) mustSkipOffsets(c *configsyncv1.KindCheck) bool {
 	return se.waitsForStorage.Load() || se.offsetsMayWaitForLog.Load() && c.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_CHANGED
 }
 
-// merge applies a transfer. A table of offsets enters the master's epoch only when none of its offsets is ahead of the
+// applyDelta applies a transfer. A table of offsets enters the master's epoch only when none of its offsets is ahead of the
 // master's: those may count truncated messages, and the table's version is what says in which log they count.
-func (se *session) merge(ctx context.Context, d *table.Delta) (table.MergeReport, error) {
+func (se *session) applyDelta(ctx context.Context, d *table.Delta) (table.MergeReport, error) {
 	tables := se.syncer.tables
 	own := tables.Snapshot(d.Kind).Version().State
 	if !d.Kind.IsOffsetTable() {

@@ -23,8 +23,8 @@ const (
 	ResultFull      = "full"
 )
 
-// Progress is the replication status of one table at a slave.
-type Progress struct {
+// TableStatus is the replication status of one table at a slave.
+type TableStatus struct {
 	// InSync says that the master's last answer was applied, or had no change.
 	InSync                   bool
 	LastSuccess, LastFailure time.Time
@@ -33,59 +33,59 @@ type Progress struct {
 	RefusedByReason, RoundsByResult map[string]int64
 }
 
-// ProgressTracker is the progress of one table. The zero value is ready; it is safe for concurrent use.
-type ProgressTracker struct {
-	mu       sync.Mutex // guards progress
-	progress Progress
+// StatusTracker is the progress of one table. The zero value is ready; it is safe for concurrent use.
+type StatusTracker struct {
+	mu     sync.Mutex // guards progress
+	status TableStatus
 }
 
 // RecordSuccess records an answer that was applied, and reports whether it ends a failure.
-func (t *ProgressTracker) RecordSuccess(result string) bool {
+func (t *StatusTracker) RecordSuccess(result string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	failed := t.progress.LastError != nil
-	t.progress.InSync, t.progress.LastError, t.progress.LastSuccess = true, nil, time.Now()
-	increment(&t.progress.RoundsByResult, result)
+	failed := t.status.LastError != nil
+	t.status.InSync, t.status.LastError, t.status.LastSuccess = true, nil, time.Now()
+	increment(&t.status.RoundsByResult, result)
 	return failed
 }
 
 // RecordFailure records a refused or missing answer, and reports whether the failure or its reason is new.
-func (t *ProgressTracker) RecordFailure(err error) bool {
+func (t *StatusTracker) RecordFailure(err error) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	news := t.progress.LastError == nil || reasonLabel(t.progress.LastError) != reasonLabel(err)
-	t.progress.InSync, t.progress.LastError, t.progress.LastFailure = false, err, time.Now()
-	increment(&t.progress.RoundsByResult, "failed")
-	increment(&t.progress.RefusedByReason, reasonLabel(err))
+	news := t.status.LastError == nil || reasonLabel(t.status.LastError) != reasonLabel(err)
+	t.status.InSync, t.status.LastError, t.status.LastFailure = false, err, time.Now()
+	increment(&t.status.RoundsByResult, "failed")
+	increment(&t.status.RefusedByReason, reasonLabel(err))
 	return news
 }
 
 // RecordMasterLost records that the master is not followed any more: its answers say nothing of the next one's table.
-func (t *ProgressTracker) RecordMasterLost() {
+func (t *StatusTracker) RecordMasterLost() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.progress.InSync = false
+	t.status.InSync = false
 }
 
 // RecordWaitForStorage records an answer that has come, and cannot be taken yet. An earlier failure is over.
-func (t *ProgressTracker) RecordWaitForStorage() {
+func (t *StatusTracker) RecordWaitForStorage() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.progress.InSync, t.progress.LastError = false, nil
+	t.status.InSync, t.status.LastError = false, nil
 }
 
 // RecordRefusal records a part of an answer that was not taken.
-func (t *ProgressTracker) RecordRefusal(reason string) {
+func (t *StatusTracker) RecordRefusal(reason string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	increment(&t.progress.RefusedByReason, reason)
+	increment(&t.status.RefusedByReason, reason)
 }
 
 // State returns a copy of the progress.
-func (t *ProgressTracker) State() Progress {
+func (t *StatusTracker) State() TableStatus {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	st := t.progress
+	st := t.status
 	st.RefusedByReason, st.RoundsByResult = maps.Clone(st.RefusedByReason), maps.Clone(st.RoundsByResult)
 	return st
 }
@@ -116,7 +116,7 @@ func RegisterCounter(
 
 // tableState is the state of the replication of one table.
 type tableState struct {
-	ProgressTracker
+	StatusTracker
 	mergeMu sync.Mutex // held while an answer is merged
 
 	mu sync.Mutex // guards the following
@@ -137,7 +137,7 @@ func (k *tableState) recordMismatch(v entry.Version, sum uint64) bool {
 }
 
 // State returns the replication status of one table.
-func (s *Syncer) State(k entry.Kind) Progress { return s.tableStates[k].State() }
+func (s *Syncer) State(k entry.Kind) TableStatus { return s.tableStates[k].State() }
 
 // registerMetrics registers the metrics of the tables' progress.
 func (s *Syncer) registerMetrics(meter metric.Meter) {

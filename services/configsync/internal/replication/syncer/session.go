@@ -65,7 +65,7 @@ func (se *session) keepWatching(ctx context.Context, k entry.Kind) {
 	st, pause := se.syncer.tableStates[k], backoff.Backoff{Min: firstPause, Max: se.syncer.opts.RoundInterval}
 	full := false
 	for ctx.Err() == nil {
-		took, err := se.watch(ctx, k, full)
+		took, err := se.watchTable(ctx, k, full)
 		if ctx.Err() != nil {
 			return
 		}
@@ -89,8 +89,8 @@ func (se *session) keepWatching(ctx context.Context, k entry.Kind) {
 	}
 }
 
-// watch applies one transfer after the other until the stream ends, and reports whether it has applied any.
-func (se *session) watch(ctx context.Context, k entry.Kind, full bool) (took bool, err error) {
+// watchTable applies one transfer after the other until the stream ends, and reports whether it has applied any.
+func (se *session) watchTable(ctx context.Context, k entry.Kind, full bool) (took bool, err error) {
 	ctx, dog := newWatchdog(ctx, se.syncer.opts.SilenceTimeout)
 	defer dog.end()
 	req := &configsyncv1.WatchRequest{Caller: se.syncer.identity(false), Kind: KindToProto(k)}

@@ -63,11 +63,11 @@ type Options struct {
 
 // Syncer keeps the tables of a slave. Follow is for one goroutine at a time; the rest may be called concurrently.
 type Syncer struct {
-	opts        Options
-	tables      Tables
-	dial        Dial
-	tableStates map[entry.Kind]*tableState
-	spans       transferSpans
+	opts           Options
+	tables         Tables
+	dial           Dial
+	tableStates    map[entry.Kind]*tableState
+	transferTracer transferTracer
 
 	followedEpoch atomic.Int64 // highest epoch of a master that was followed
 
@@ -92,7 +92,7 @@ func New(o Options, t Tables, dial Dial) *Syncer {
 	}
 	s := &Syncer{
 		opts: o, tables: t, dial: dial, tableStates: map[entry.Kind]*tableState{}, silentSince: map[string]time.Time{},
-		spans: transferSpans{tracer: o.Tracer},
+		transferTracer: transferTracer{tracer: o.Tracer},
 	}
 	for _, k := range entry.Kinds() {
 		s.tableStates[k] = &tableState{}
@@ -151,7 +151,7 @@ func (s *Syncer) followMaster(ctx context.Context, addr string, a PeerStatus) er
 	s.setSession(addr, se)
 	defer s.setSession("", nil)
 	err = se.run(ctx)
-	s.spans.endSession(ctx)
+	s.transferTracer.endSession(ctx)
 	for _, k := range s.tableStates {
 		k.RecordMasterLost()
 	}

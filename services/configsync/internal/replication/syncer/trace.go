@@ -14,7 +14,7 @@ import (
 
 // transferStats is what this node has seen of one transfer.
 type transferStats struct {
-	tabletrace.Copy
+	tabletrace.Transfer
 	pushedByMaster bool // The master sends it unasked, so Began is at first only the start of the wait for it.
 	askedFull      bool
 	localWasBroken bool // The local table was not complete.
@@ -25,7 +25,7 @@ type transferStats struct {
 func (se *session) newTransferStats(k entry.Kind, askedFull bool) *transferStats {
 	tables := se.syncer.tables
 	return &transferStats{
-		Copy: tabletrace.Copy{
+		Transfer: tabletrace.Transfer{
 			Kind: k, MasterAddr: se.masterAddr, FromVersion: tables.Snapshot(k).Version(), Began: time.Now(),
 		},
 		askedFull: askedFull, localWasBroken: tables.CheckComplete(k) != nil,
@@ -81,13 +81,13 @@ func (m *transferStats) fullCopyReason() tabletrace.FullCopyReason {
 	return tabletrace.NoDelta
 }
 
-// transferSpans decides which transfers get spans. All methods may be called concurrently.
-type transferSpans struct {
+// transferTracer decides which transfers get spans. All methods may be called concurrently.
+type transferTracer struct {
 	tracer tabletrace.Tracer
 
 	mu                   sync.Mutex
 	byTable              [entry.Groups + 1]tableTraceState
-	unrecordedFullCopies []tabletrace.Copy // the copies of complete tables that are not recorded yet
+	unrecordedFullCopies []tabletrace.Transfer // the copies of complete tables that are not recorded yet
 }
 
 // tableTraceState keeps the retries of a failed transfer from getting spans until one succeeds.
@@ -98,7 +98,7 @@ type tableTraceState struct {
 }
 
 // record makes the spans of a transfer that has just ended.
-func (t *transferSpans) record(ctx context.Context, m *transferStats, err error) {
+func (t *transferTracer) record(ctx context.Context, m *transferStats, err error) {
 	if errors.Is(err, table.ErrGap) {
 		return // Another transfer was faster, or the complete table comes next.
 	}
@@ -106,13 +106,13 @@ func (t *transferSpans) record(ctx context.Context, m *transferStats, err error)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	kind := &t.byTable[m.Kind]
-	for _, c := range changesFromProto(m.header.GetTrace()) {
+	for _, c := range tracedChangesFromProto(m.header.GetTrace()) {
 		if c.Version.Compare(m.FromVersion) > 0 && (err == nil || c.Version.Compare(kind.lastFailedVersion) > 0) {
-			t.tracer.RecordChange(ctx, m.Copy, c)
+			t.tracer.RecordChange(ctx, m.Transfer, c)
 		}
 	}
 	if m.FullCopyReason != "" && (err == nil || !kind.fullCopyFailed) {
-		t.unrecordedFullCopies = append(t.unrecordedFullCopies, m.Copy)
+		t.unrecordedFullCopies = append(t.unrecordedFullCopies, m.Transfer)
 	}
 	if err == nil {
 		*kind = tableTraceState{}
@@ -127,7 +127,7 @@ func (t *transferSpans) record(ctx context.Context, m *transferStats, err error)
 
 // expectsMoreFullCopies reports whether more tables may join a full synchronization: the complete tables with which a
 // session begins share one trace. t.mu is held.
-func (t *transferSpans) expectsMoreFullCopies() bool {
+func (t *transferTracer) expectsMoreFullCopies() bool {
 	for _, k := range entry.Kinds() {
 		if !t.byTable[k].hadTransfer {
 			return len(t.unrecordedFullCopies) < len(entry.Kinds())
@@ -137,13 +137,13 @@ func (t *transferSpans) expectsMoreFullCopies() bool {
 }
 
 // recordFullSync records the copies of complete tables. t.mu is held.
-func (t *transferSpans) recordFullSync(ctx context.Context) {
+func (t *transferTracer) recordFullSync(ctx context.Context) {
 	t.tracer.RecordFullSync(ctx, t.unrecordedFullCopies)
 	t.unrecordedFullCopies = nil
 }
 
 // endSession records the spans of the full copies that were waiting for other tables.
-func (t *transferSpans) endSession(ctx context.Context) {
+func (t *transferTracer) endSession(ctx context.Context) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.recordFullSync(ctx)

@@ -35,12 +35,12 @@ func TestFetchThatKeepsFailingIsTracedOnce(t *testing.T) {
 	s := New(Options{Tracer: tabletrace.NewTracer(spans.Provider("slave").Tracer("test"), 1)}, nil, nil)
 	header := &configsyncv1.TransferHeader{
 		Full: true, Version: &configsyncv1.TableVersion{Kind: KindToProto(entry.Topics)},
-		Trace: ChangesToProto([]tabletrace.SampledChange{{TraceParent: "malformed", Version: entry.Version{Counter: 1}}}, time.Now()),
+		Trace: TracedChangesToProto([]tabletrace.SampledChange{{TraceParent: "malformed", Version: entry.Version{Counter: 1}}}, time.Now()),
 	}
 	ctx, dog := newWatchdog(t.Context(), time.Hour)
 	defer dog.end()
 	for range 3 {
-		m := &transferStats{Copy: tabletrace.Copy{Kind: entry.Topics, Began: time.Now()}, localWasBroken: true}
+		m := &transferStats{Transfer: tabletrace.Transfer{Kind: entry.Topics, Began: time.Now()}, localWasBroken: true}
 		onlyHeader := func() (transferPart, error) {
 			if m.header != nil {
 				return nil, io.EOF
@@ -50,7 +50,7 @@ func TestFetchThatKeepsFailingIsTracedOnce(t *testing.T) {
 		if err := newSession(s, "master:1", nil).applyTransfer(ctx, m, onlyHeader, dog); !errors.Is(err, errStopped) {
 			t.Fatal(err)
 		}
-		s.spans.endSession(ctx)
+		s.transferTracer.endSession(ctx)
 	}
 	spans.AwaitTree(t, `
 		full config sync | ERROR

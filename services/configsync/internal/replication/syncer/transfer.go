@@ -35,7 +35,7 @@ func (se *session) applyTransfer(
 	ctx context.Context, m *transferStats, recv func() (transferPart, error), dog *watchdog,
 ) (err error) {
 	s, k, st := se.syncer, m.Kind, se.syncer.tableStates[m.Kind]
-	defer func() { s.spans.record(ctx, m, dog.stallErrorOr(err)) }()
+	defer func() { s.transferTracer.record(ctx, m, dog.stallErrorOr(err)) }()
 	h, d, err := receiveTransfer(k, m.measuringRecv(recv), dog)
 	if err == nil {
 		err = s.checkEpoch(h.GetEpoch())
@@ -56,7 +56,7 @@ func (se *session) applyTransfer(
 	if err := se.awaitStorageCatchUp(ctx, own.Version().State, h); err != nil {
 		return err
 	}
-	report, err := se.merge(tracing.Untraced(ctx), d) // The measurement has the time of the save.
+	report, err := se.applyDelta(tracing.Untraced(ctx), d) // The measurement has the time of the save.
 	if err != nil {
 		return err
 	}

@@ -25,8 +25,8 @@ const (
 	RocketMQMaster FullCopyReason = "rocketmq_master" // RocketMQ sends only complete tables.
 )
 
-// Copy describes one transfer of a table to a slave.
-type Copy struct {
+// Transfer describes one transfer of a table to a slave.
+type Transfer struct {
 	Kind                   entry.Kind
 	MasterAddr             string // the master's address
 	FromVersion, ToVersion entry.Version
@@ -39,33 +39,33 @@ type Copy struct {
 }
 
 // RecordChange adds the spans of a copy to the trace of a change that it has brought.
-func (t Tracer) RecordChange(ctx context.Context, c Copy, change SampledChange) {
+func (t Tracer) RecordChange(ctx context.Context, c Transfer, change SampledChange) {
 	var about []attribute.KeyValue
 	if change.EntryKey != "" {
 		about = append(about, EntryKey.String(change.EntryKey))
 	}
-	t.recordCopy(tracing.WithParent(tracing.Untraced(ctx), change.TraceParent), c, about...)
+	t.recordTransfer(tracing.WithParent(tracing.Untraced(ctx), change.TraceParent), c, about...)
 }
 
 // RecordFullSync records copies of complete tables as one rare event. It records nothing if there are none.
-func (t Tracer) RecordFullSync(ctx context.Context, copies []Copy) {
+func (t Tracer) RecordFullSync(ctx context.Context, copies []Transfer) {
 	if len(copies) == 0 {
 		return
 	}
-	first := slices.MinFunc(copies, func(a, b Copy) int { return a.Began.Compare(b.Began) })
-	last := slices.MaxFunc(copies, func(a, b Copy) int { return a.Ended.Compare(b.Ended) })
+	first := slices.MinFunc(copies, func(a, b Transfer) int { return a.Began.Compare(b.Began) })
+	last := slices.MaxFunc(copies, func(a, b Transfer) int { return a.Ended.Compare(b.Ended) })
 	ctx, span := t.StartEventAt(ctx, first.Began, "full config sync", tracing.Server(first.MasterAddr)...)
 	var bytes int
 	var err error
 	for _, c := range copies {
-		t.recordCopy(ctx, c)
+		t.recordTransfer(ctx, c)
 		bytes, err = bytes+c.Bytes, cmp.Or(err, c.Err)
 	}
 	span.SetAttributes(BytesKey.Int(bytes))
 	tracing.End(span, err, tracing.EndTime(span, last.Ended))
 }
 
-func (t Tracer) recordCopy(ctx context.Context, c Copy, about ...attribute.KeyValue) {
+func (t Tracer) recordTransfer(ctx context.Context, c Transfer, about ...attribute.KeyValue) {
 	about = append(about, TableAttr(c.Kind), VersionAttr(c.ToVersion))
 	ctx, span := t.StartStepAt(ctx, c.Began, "copy table", about...)
 	if !c.FromVersion.IsZero() {

@@ -51,8 +51,8 @@ func (r *RecentChanges) ForgetAfter(v entry.Version) {
 	r.changes = slices.DeleteFunc(r.changes, func(c datedChange) bool { return c.Version.Compare(v) > 0 })
 }
 
-// Between returns the changes that a transfer from one version to another contains.
-func (r *RecentChanges) Between(from, to entry.Version) []SampledChange {
+// BetweenVersions returns the changes that a transfer from one version to another contains.
+func (r *RecentChanges) BetweenVersions(from, to entry.Version) []SampledChange {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var found []SampledChange

@@ -15,14 +15,14 @@ func TestRecentIsBoundedInSizeAndAge(t *testing.T) {
 		for counter := range int64(1000) {
 			r.Add(SampledChange{Version: version(counter + 1)})
 		}
-		if got := r.Between(version(0), version(1000)); len(got) != MaxChanges {
+		if got := r.BetweenVersions(version(0), version(1000)); len(got) != MaxChanges {
 			t.Errorf("%d changes are remembered", len(got))
 		}
-		if got := r.Between(version(998), version(999)); len(got) != 1 || got[0].Version != version(999) {
+		if got := r.BetweenVersions(version(998), version(999)); len(got) != 1 || got[0].Version != version(999) {
 			t.Errorf("the transfer of version 999 has %v", got)
 		}
 		<-time.After(maxAge)
-		if got := r.Between(version(0), version(1000)); len(got) > 0 {
+		if got := r.BetweenVersions(version(0), version(1000)); len(got) > 0 {
 			t.Errorf("%d old changes are still sent", len(got))
 		}
 	})

@@ -35,7 +35,7 @@ type finishedRequest struct {
 func (s *Service) CommitStream(stream grpc.BidiStreamingServer[configsyncv1.CommitStreamRequest, configsyncv1.CommitStreamResponse]) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
-	authz.From(ctx).Checks() // checkRightsAndCommit checks each commit.
+	authz.From(ctx).Checks() // checkCommitWithRights checks each commit.
 	finished := make(chan finishedRequest, streamWindow)
 	var readErr error
 	go func() {
@@ -109,8 +109,8 @@ func withTruncatedNames(o *configsyncv1.ConsumerOffset) *configsyncv1.ConsumerOf
 	return short
 }
 
-// checkRightsAndCommit checks the caller's rights, then the commit. A denial names a field, so the stream goes on.
-func (s *Service) checkRightsAndCommit(ctx context.Context, o *configsyncv1.ConsumerOffset) (table.Commit, error) {
+// checkCommitWithRights checks the caller's rights, then the commit. A denial names a field, so the stream goes on.
+func (s *Service) checkCommitWithRights(ctx context.Context, o *configsyncv1.ConsumerOffset) (table.Commit, error) {
 	who := authz.From(ctx)
 	err := cmp.Or(who.Check(rights.Sub, rights.Group(o.GetGroup())), who.Check(rights.Sub, rights.Topic(o.GetTopic())))
 	if err == nil {
@@ -141,7 +141,7 @@ func (s *Service) commitValidOffsets(ctx context.Context, req *configsyncv1.Comm
 	}
 	cs := make([]table.Commit, 0, len(req.GetOffsets()))
 	for _, o := range req.GetOffsets() {
-		c, err := s.checkRightsAndCommit(ctx, o)
+		c, err := s.checkCommitWithRights(ctx, o)
 		if err == nil {
 			err = s.checkNotBeforeReset(c)
 		}

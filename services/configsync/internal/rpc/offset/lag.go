@@ -41,11 +41,11 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 	resp := &configsyncv1.ListLagResponse{}
 	bytes := 0
 	rows := &lagRowBuilder{
-		service: s, queueEnds: storageclient.NewBoundsCache(s.queues), retries: &waitingRetryCache{storage: s.queues, group: req.GetGroup()},
-		lite: s.newLiteRowBuilder(req.GetLiteTopic(), req.GetFresh()), unreadOnly: req.GetIncludeUncommitted(),
-		classicSubscriptions: s.classicSubscriptions(req),
+		service: s, boundsCache: storageclient.NewBoundsCache(s.queues), waitingRetries: &waitingRetryCache{storage: s.queues, onlyGroup: req.GetGroup()},
+		liteRows: s.newLiteRowBuilder(req.GetLiteTopic(), req.GetFresh()), unreadOnly: req.GetIncludeUncommitted(),
+		classicOffsetKeys: s.classicOffsetKeys(req),
 	}
-	added := slices.AppendSeq(rows.lite.offsetKeys(req.GetGroup()), maps.Keys(rows.classicSubscriptions))
+	added := slices.AppendSeq(rows.liteRows.offsetKeys(req.GetGroup()), maps.Keys(rows.classicOffsetKeys))
 	for at, queues := range s.offsetsWithRetryTopics(max(key, firstLagKey(req)), req.GetGroup(), added) {
 		topic, group, _ := entry.SplitOffsetKey(at)
 		if !strings.HasPrefix(topic, req.GetTopicPrefix()) {
@@ -76,10 +76,10 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 	return resp, nil
 }
 
-// classicSubscriptions returns the keys of the topics that running classic consumers subscribe to, if the request asks
+// classicOffsetKeys returns the keys of the topics that running classic consumers subscribe to, if the request asks
 // for fresh and uncommitted lag. Their groups are owed messages before their first commit. Other lists leave them out,
 // as a group that is about to start at the end would show a lag for a moment.
-func (s *Service) classicSubscriptions(req *configsyncv1.ListLagRequest) map[string]bool {
+func (s *Service) classicOffsetKeys(req *configsyncv1.ListLagRequest) map[string]bool {
 	if !req.GetFresh() || !req.GetIncludeUncommitted() {
 		return nil
 	}
@@ -120,26 +120,26 @@ func checkLagRequest(who *authz.Caller, req *configsyncv1.ListLagRequest) error 
 
 // lagRowBuilder makes the rows of the lag. It serves one call or one scrape.
 type lagRowBuilder struct {
-	service              *Service
-	queueEnds            *storageclient.BoundsCache
-	retries              *waitingRetryCache
-	lite                 *liteRowBuilder
-	unreadOnly           bool            // Only what consumers still have to read is listed.
-	classicSubscriptions map[string]bool // see classicSubscriptions
+	service           *Service
+	boundsCache       *storageclient.BoundsCache
+	waitingRetries    *waitingRetryCache
+	liteRows          *liteRowBuilder
+	unreadOnly        bool            // Only what consumers still have to read is listed.
+	classicOffsetKeys map[string]bool // see classicOffsetKeys
 }
 
 // build returns the rows of a group that has these offsets in a topic.
 func (r *lagRowBuilder) build(
 	ctx context.Context, topic, group string, offsets *entry.Offsets,
 ) ([]*configsyncv1.Lag, error) {
-	switch row, err := r.lite.rowFor(ctx, topic, group); {
+	switch row, err := r.liteRows.rowFor(ctx, topic, group); {
 	case row != nil:
 		return []*configsyncv1.Lag{proto.CloneOf(row)}, nil // later calls may get the same row
-	case err != nil || r.lite.onlyLiteTopic != "":
+	case err != nil || r.liteRows.onlyLiteTopic != "":
 		return nil, err
 	}
-	waiting := r.retries.retriesOf(ctx, topic, group)
-	bounds, err := r.queueEnds.ForTopic(ctx, topic)
+	waiting := r.waitingRetries.retriesOf(ctx, topic, group)
+	bounds, err := r.boundsCache.ForTopic(ctx, topic)
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +178,7 @@ func (r *lagRowBuilder) queueLags(
 	s, unreadOnly := r.service, r.unreadOnly
 	deleted, config := s.isGroupOrTopicDeleted(group, topic, offsets), s.tables.Snapshot(entry.Topics).Topic(topic)
 	hasRetries := isRetryTopic(topic, group) && (waiting != nil || len(bounds) > 0)
-	needsNoOffset := hasRetries || !offsets.HasAnyOffset() && len(bounds) > 0 && r.classicSubscriptions[entry.OffsetKey(topic, group)]
+	needsNoOffset := hasRetries || !offsets.HasAnyOffset() && len(bounds) > 0 && r.classicOffsetKeys[entry.OffsetKey(topic, group)]
 	if unreadOnly && (deleted || !offsets.HasAnyOffset() && !needsNoOffset) {
 		return nil
 	}

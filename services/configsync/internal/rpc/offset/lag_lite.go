@@ -159,23 +159,23 @@ func (r *liteRowBuilder) lagOfParent(ctx context.Context, parent string) (_ *par
 
 // cachedLiteLag returns the last count of a parent while that may be used, and otherwise a new one.
 func (s *Service) cachedLiteLag(ctx context.Context, parent string, fresh bool) (*parentTopicLag, error) {
-	if err := s.liteLags.lock.Acquire(ctx); err != nil {
+	if err := s.liteLagCache.lock.Acquire(ctx); err != nil {
 		return nil, err
 	}
-	defer s.liteLags.lock.Release()
-	resets, groups := s.liteLags.resetCount.Load(), s.tables.Snapshot(entry.Groups).Version()
-	maps.DeleteFunc(s.liteLags.byParent, func(_ string, c *parentTopicLag) bool {
+	defer s.liteLagCache.lock.Release()
+	resets, groups := s.liteLagCache.resetCount.Load(), s.tables.Snapshot(entry.Groups).Version()
+	maps.DeleteFunc(s.liteLagCache.byParent, func(_ string, c *parentTopicLag) bool {
 		return time.Now().After(c.validUntil) || c.resetCount != resets || c.groupsVersion != groups
 	})
-	if kept := s.liteLags.byParent[parent]; kept != nil && !fresh {
+	if kept := s.liteLagCache.byParent[parent]; kept != nil && !fresh {
 		return kept, nil
 	}
-	delete(s.liteLags.byParent, parent)
+	delete(s.liteLagCache.byParent, parent)
 	count, err := s.computeLiteLag(ctx, parent, "")
 	if err == nil && count.itemsScanned >= minVisitsToCache {
 		count.resetCount, count.groupsVersion = resets, groups
 		count.validUntil = time.Now().Add(min(time.Duration(count.itemsScanned)*cacheTimePerVisit, maxCacheTime))
-		s.liteLags.byParent[parent] = count
+		s.liteLagCache.byParent[parent] = count
 	}
 	return count, err
 }
@@ -295,7 +295,7 @@ func (s *Service) liteGroupLag(
 		sum.add(name, t, at.Offset, lag, removed)
 	}
 	sum.trimCandidates()
-	s.fillLiteStoreTimes(ctx, parent, sum.lagging)
+	s.fillLiteStoreTimes(ctx, parent, sum.laggingTopics)
 	row := sum.row()
 	s.Coordinator.DescribeLite(group, parent, row.GetLite().GetMostDelayed())
 	s.Coordinator.DescribeLite(group, parent, row.GetLite().GetLargest())

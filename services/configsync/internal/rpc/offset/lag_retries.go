@@ -85,11 +85,11 @@ func (s *Service) consumableBounds(
 
 // waitingRetryCache asks the storage for the waiting retries, once at most. It serves one call or one scrape.
 type waitingRetryCache struct {
-	storage  StorageQueues // nil without a storage
-	group    string        // "" for all groups
-	isLoaded bool
-	byGroup  map[string]*storagev1.GroupRetries
-	err      error
+	storage   StorageQueues // nil without a storage
+	onlyGroup string        // "" for all groups
+	isLoaded  bool
+	byGroup   map[string]*storagev1.GroupRetries
+	err       error
 }
 
 // retriesOf returns the retries that wait for a topic of a group; nil if there are none. It is called before the ends
@@ -101,7 +101,7 @@ func (c *waitingRetryCache) retriesOf(ctx context.Context, topic, group string) 
 	if !c.isLoaded {
 		ctx, cancel := context.WithTimeout(ctx, countTimeout)
 		defer cancel()
-		c.byGroup, c.err = c.storage.WaitingRetries(ctx, c.group)
+		c.byGroup, c.err = c.storage.WaitingRetries(ctx, c.onlyGroup)
 		c.isLoaded = true
 	}
 	if c.err != nil {

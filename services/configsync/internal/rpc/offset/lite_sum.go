@@ -19,9 +19,9 @@ const (
 
 // liteLagSum adds up where a group stands in lite topics, and keeps the most delayed ones. It only computes.
 type liteLagSum struct {
-	lag             *configsyncv1.Lag
+	total           *configsyncv1.Lag
 	newestStoreTime int64
-	lagging         []laggingTopic
+	laggingTopics   []laggingTopic
 }
 
 // laggingTopic is a lite topic with lag.
@@ -33,7 +33,7 @@ type laggingTopic struct {
 }
 
 func newLiteLagSum(group, parent string) *liteLagSum {
-	return &liteLagSum{lag: &configsyncv1.Lag{
+	return &liteLagSum{total: &configsyncv1.Lag{
 		Group: group, Topic: parent, QueueId: allLiteTopics, Lite: &configsyncv1.LiteLag{},
 	}}
 }
@@ -41,7 +41,7 @@ func newLiteLagSum(group, parent string) *liteLagSum {
 // add counts a lite topic. Without an offset, the group begins at its first message.
 func (s *liteLagSum) add(name string, t storageclient.LiteTopic, offset, lag, removed int64) {
 	offset = min(max(offset, t.Min), t.Max)
-	l := s.lag
+	l := s.total
 	l.Offset, l.MinOffset, l.MaxOffset = l.GetOffset()+offset, l.GetMinOffset()+t.Min, l.GetMaxOffset()+t.Max
 	l.Lag, l.Removed = l.GetLag()+lag, l.GetRemoved()+removed
 	l.Lite.Topics++
@@ -56,8 +56,8 @@ func (s *liteLagSum) add(name string, t storageclient.LiteTopic, offset, lag, re
 	case 0:
 		d.oldestStoredAt = t.CreatedAt
 	}
-	s.newestStoreTime, s.lagging = max(s.newestStoreTime, t.LastStoredAt), append(s.lagging, d)
-	if len(s.lagging) == 16*maxLiteCandidates {
+	s.newestStoreTime, s.laggingTopics = max(s.newestStoreTime, t.LastStoredAt), append(s.laggingTopics, d)
+	if len(s.laggingTopics) == 16*maxLiteCandidates {
 		s.trimCandidates()
 	}
 }
@@ -80,23 +80,23 @@ func byAge(a, b laggingTopic) int {
 
 // trimCandidates keeps only the candidates for the lists.
 func (s *liteLagSum) trimCandidates() {
-	if len(s.lagging) > 2*maxLiteCandidates {
-		slices.SortFunc(s.lagging, byLag)
-		slices.SortFunc(s.lagging[maxLiteCandidates:], byAge)
-		s.lagging = s.lagging[:2*maxLiteCandidates]
+	if len(s.laggingTopics) > 2*maxLiteCandidates {
+		slices.SortFunc(s.laggingTopics, byLag)
+		slices.SortFunc(s.laggingTopics[maxLiteCandidates:], byAge)
+		s.laggingTopics = s.laggingTopics[:2*maxLiteCandidates]
 	}
 }
 
 // row returns the sum with its lists.
 func (s *liteLagSum) row() *configsyncv1.Lag {
-	s.lag.Lite.MostDelayed, s.lag.Lite.Largest = s.topBy(byAge), s.topBy(byLag)
-	s.lag.Lite.NewestStored = timestampOf(s.newestStoreTime)
-	return s.lag
+	s.total.Lite.MostDelayed, s.total.Lite.Largest = s.topBy(byAge), s.topBy(byLag)
+	s.total.Lite.NewestStored = timestampOf(s.newestStoreTime)
+	return s.total
 }
 
 func (s *liteLagSum) topBy(order func(a, b laggingTopic) int) (all []*configsyncv1.LiteTopicLag) {
-	slices.SortFunc(s.lagging, order)
-	for _, d := range s.lagging[:min(len(s.lagging), maxListedLite)] {
+	slices.SortFunc(s.laggingTopics, order)
+	for _, d := range s.laggingTopics[:min(len(s.laggingTopics), maxListedLite)] {
 		all = append(all, &configsyncv1.LiteTopicLag{
 			Name: d.name, Offset: d.offset, MaxOffset: d.maxOffset, Lag: d.lag,
 			OldestStored: timestampOf(d.oldestStoredAt),

@@ -49,13 +49,13 @@ func (s *Service) RegisterMetrics(m metric.Meter) error {
 			return fmt.Errorf("measure consumer lag: %w", err)
 		}
 		s.observeGroups(ctx, o, groups, lags, ends)
-		s.storeTimes.fillOldestTimes(ctx, s.queues, epoch, lags)
+		s.storeTimeCache.fillOldestTimes(ctx, s.queues, epoch, lags)
 		groups.observeAges(o, lags)
 		for i, g := range groups.lagGauges {
-			slices.SortFunc(lags, func(a, b topicLag) int { return cmp.Compare(b.countsByKind[i], a.countsByKind[i]) })
+			slices.SortFunc(lags, func(a, b topicLag) int { return cmp.Compare(b.messageCounts[i], a.messageCounts[i]) })
 			for _, l := range lags[:min(len(lags), maxMetricSeries)] {
-				if i == lagCount || l.countsByKind[i] > 0 {
-					o.ObserveInt64(g, l.countsByKind[i], l.attributes())
+				if i == lagCount || l.messageCounts[i] > 0 {
+					o.ObserveInt64(g, l.messageCounts[i], l.attributes())
 				}
 			}
 		}
@@ -75,7 +75,7 @@ const (
 // topicLag is where a consumer group stands in a topic.
 type topicLag struct {
 	group, topic    string
-	countsByKind    [countKinds]int64
+	messageCounts   [countKinds]int64
 	maxOffsetSum    int64                         // the sum of the queues' end offsets
 	oldestPositions []storageclient.QueuePosition // the oldest unfinished message of each queue with lag
 	oldestStoredAt  int64                         // the store time of the oldest message or waiting retry in ms, or 0
@@ -91,7 +91,7 @@ func (s *Service) topicLags(ctx context.Context, ends *storageclient.BoundsCache
 	defer cancel()
 	var all []topicLag
 	rows := &lagRowBuilder{
-		service: s, queueEnds: ends, retries: &waitingRetryCache{storage: s.queues}, lite: lite, unreadOnly: true,
+		service: s, boundsCache: ends, waitingRetries: &waitingRetryCache{storage: s.queues}, liteRows: lite, unreadOnly: true,
 	}
 	for at, offsets := range s.offsetsWithRetryTopics("", "", lite.offsetKeys("")) {
 		topic, group, _ := entry.SplitOffsetKey(at)
@@ -117,7 +117,7 @@ func sumLags(group, topic string, lags []*configsyncv1.Lag) topicLag {
 		if l.GetUnsubscribed() { // no alert is to fire for a topic that the group has dropped
 			continue
 		}
-		sum.countsByKind[lagCount] += l.GetLag()
+		sum.messageCounts[lagCount] += l.GetLag()
 		if delayed := l.GetLite().GetMostDelayed(); len(delayed) > 0 {
 			if stored := delayed[0].GetOldestStored(); stored != nil {
 				sum.oldestStoredAt = stored.AsTime().UnixMilli()
@@ -129,9 +129,9 @@ func sumLags(group, topic string, lags []*configsyncv1.Lag) topicLag {
 		if stored := l.GetRetries().GetOldestStored(); stored != nil {
 			sum.oldestStoredAt = stored.AsTime().UnixMilli()
 		}
-		sum.countsByKind[removedCount] += l.GetRemoved()
+		sum.messageCounts[removedCount] += l.GetRemoved()
 		if l.GetHidden() {
-			sum.countsByKind[hiddenCount] += l.GetLag()
+			sum.messageCounts[hiddenCount] += l.GetLag()
 		}
 	}
 	return sum

@@ -87,7 +87,7 @@ func (s *Service) observeGroups(
 	}
 	for _, l := range lags {
 		f := of(l.group)
-		f.lag += l.countsByKind[lagCount]
+		f.lag += l.messageCounts[lagCount]
 		if l.topic == rocketmq.RetryPrefix+l.group {
 			f.hasRetryTopic, f.classicRetries = true, l.maxOffsetSum
 		}

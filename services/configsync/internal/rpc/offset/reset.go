@@ -32,7 +32,7 @@ func (s *Service) Reset(ctx context.Context, req *configsyncv1.ResetRequest) (*c
 	}
 	parent := s.liteSettingsOf(req.GetGroup()).Parent
 	if parent != "" && !req.GetDryRun() {
-		defer s.liteLags.resetCount.Add(1)
+		defer s.liteLagCache.resetCount.Add(1)
 	}
 	write := (*Service).resetTopic
 	if parent == req.GetTopic() {
@@ -43,22 +43,22 @@ func (s *Service) Reset(ctx context.Context, req *configsyncv1.ResetRequest) (*c
 	if err != nil {
 		return nil, err
 	}
-	resp := &configsyncv1.ResetResponse{Offsets: saved.offsets}
+	resp := &configsyncv1.ResetResponse{Offsets: saved.oldAndNewOffsets}
 	if len(saved.resets) > 0 && s.queues != nil { // all were saved in one change
 		resp.UnconfirmedPeers = s.Coordinator.ReplicateReset(ctx, saved.resets[0], saved.resetEpoch)
 	}
 	return resp, nil
 }
 
-// savedReset is what a reset has done.
-type savedReset struct {
-	offsets    []*configsyncv1.ResetOffset
-	resets     []table.Reset // none after a dry run
-	resetEpoch uint32
+// resetResult is what a reset has done.
+type resetResult struct {
+	oldAndNewOffsets []*configsyncv1.ResetOffset
+	resets           []table.Reset // none after a dry run
+	resetEpoch       uint32
 }
 
 // resetTopic resets a group in the queues of a topic, or in one lite topic.
-func (s *Service) resetTopic(ctx context.Context, req *configsyncv1.ResetRequest) (*savedReset, error) {
+func (s *Service) resetTopic(ctx context.Context, req *configsyncv1.ResetRequest) (*resetResult, error) {
 	if err := s.checkLiteReset(req); err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func (s *Service) resetTopic(ctx context.Context, req *configsyncv1.ResetRequest
 	if err != nil {
 		return nil, err
 	}
-	out := &savedReset{}
+	out := &resetResult{}
 	var rs []table.Reset
 	for _, q := range s.queuesToReset(req, bounds) {
 		to, err := s.resetTarget(ctx, req, q, bounds)
@@ -78,7 +78,7 @@ func (s *Service) resetTopic(ctx context.Context, req *configsyncv1.ResetRequest
 		if have, ok := s.offsets.Offset(req.GetTopic(), req.GetGroup(), q); ok {
 			old = have.Offset
 		}
-		out.offsets = append(out.offsets, &configsyncv1.ResetOffset{QueueId: q, OldOffset: old, NewOffset: to})
+		out.oldAndNewOffsets = append(out.oldAndNewOffsets, &configsyncv1.ResetOffset{QueueId: q, OldOffset: old, NewOffset: to})
 		rs = append(rs, table.Reset{Topic: req.GetTopic(), Group: req.GetGroup(), Queue: q, Offset: to})
 	}
 	switch {

@@ -48,7 +48,7 @@ func nothingToResetError(req *configsyncv1.ResetRequest) error {
 
 // resetLite resets a lite group in all lite topics of its parent. Only a reset to the end includes the lite topics
 // in which the group has neither an offset nor a subscriber: unread messages after an offset keep them from expiring.
-func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest) (*savedReset, error) {
+func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest) (*resetResult, error) {
 	if _, byNumber := req.GetTo().(*configsyncv1.ResetRequest_Offset); byNumber || req.QueueId != nil {
 		return nil, errLiteQueue.With("group", req.GetGroup())
 	}
@@ -74,7 +74,7 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 		return nil, err
 	}
 	sum := &configsyncv1.ResetOffset{QueueId: allLiteTopics}
-	out := &savedReset{offsets: []*configsyncv1.ResetOffset{sum}}
+	out := &resetResult{oldAndNewOffsets: []*configsyncv1.ResetOffset{sum}}
 	var rs []table.Reset
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		at, known := offsets[name]

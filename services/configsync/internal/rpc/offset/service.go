@@ -120,20 +120,20 @@ type Service struct {
 	// Confirmer confirms an operator's changes. It may be nil.
 	Confirmer *replica.Confirmer
 
-	offsets    ConsumerOffsets
-	tables     Tables
-	deletions  Deletions
-	role       Role
-	queues     StorageQueues // nil without a storage
-	storeTimes storeTimeCache
-	liteLags   liteLagCache
+	offsets        ConsumerOffsets
+	tables         Tables
+	deletions      Deletions
+	role           Role
+	queues         StorageQueues // nil without a storage
+	storeTimeCache storeTimeCache
+	liteLagCache   liteLagCache
 }
 
 // New makes the service; queues may be nil: then no offset is beyond an end, and Reset takes only offsets.
 func New(t ConsumerOffsets, d Tables, deletions Deletions, r Role, q StorageQueues) *Service {
 	return &Service{
 		offsets: t, tables: d, deletions: deletions, role: r, queues: q,
-		liteLags: liteLagCache{lock: syncx.NewLock(), byParent: map[string]*parentTopicLag{}},
+		liteLagCache: liteLagCache{lock: syncx.NewLock(), byParent: map[string]*parentTopicLag{}},
 	}
 }
 

@@ -101,5 +101,5 @@ func (s *tableStore) endSpans(batch []*queuedChange, err error) {
 
 // SampledChanges returns the recent changes between two versions of a table whose traces are recorded.
 func (r *Registry) SampledChanges(kind entry.Kind, from, to entry.Version) []tabletrace.SampledChange {
-	return r.stores[kind].sampledChanges.Between(from, to)
+	return r.stores[kind].sampledChanges.BetweenVersions(from, to)
 }

@@ -51,8 +51,8 @@ type Deletions interface {
 type Coordinator interface {
 	// LiteParents returns the topics of which it knows a lite topic or a lite group.
 	LiteParents() []string
-	// DescribeLite returns the end of a lite topic, and the groups in which a member has subscribed to it.
-	DescribeLite(parent, name string) (end int64, subscribers []string)
+	// LiteEndAndGroups returns the end of a lite topic, and the groups in which a member has subscribed to it.
+	LiteEndAndGroups(parent, name string) (end int64, subscribers []string)
 	// AwaitExpiries waits until the coordinator watches the queues, and has applied count expiries.
 	AwaitExpiries(ctx context.Context, count int64) error
 }
@@ -68,20 +68,20 @@ type Expirer struct {
 	Log          *slog.Logger
 }
 
-// Interval returns the pause between two rounds.
-func (e *Expirer) Interval() time.Duration { return roundMinutes * e.MinuteLength }
+// RoundInterval returns the pause between two rounds.
+func (e *Expirer) RoundInterval() time.Duration { return roundMinutes * e.MinuteLength }
 
 func (e *Expirer) offsets() *table.Table { return e.Tables.Snapshot(entry.ConsumerOffsets) }
 
-// AppliedCount returns the number of expiries whose offsets are removed.
-func (e *Expirer) AppliedCount() int64 { return e.offsets().LiteExpiryCount() }
+// AppliedExpiries returns the number of expiries whose offsets are removed.
+func (e *Expirer) AppliedExpiries() int64 { return e.offsets().LiteExpiryCount() }
 
 // ApplyUpTo applies the expiries up to count. The function apply has to drop what the coordinator knows of the queues,
 // and to call remove when no commit for them is under way.
 func (e *Expirer) ApplyUpTo(
 	ctx context.Context, count int64, apply func(queues []string, remove func() error) error,
 ) error {
-	for from := e.AppliedCount(); from < count; from = e.AppliedCount() {
+	for from := e.AppliedExpiries(); from < count; from = e.AppliedExpiries() {
 		queues, next, removed, err := e.readExpiryRecords(ctx, from, count)
 		if err != nil {
 			return err
@@ -137,7 +137,7 @@ func liteQueuesOf(t *table.Table) (queues []string) {
 
 // RunRound expires what is due. With thorough it also looks for offsets without a queue.
 func (e *Expirer) RunRound(ctx context.Context, c Coordinator, thorough bool) (err error) {
-	var wildcards wildcardGroups
+	var wildcards wildcardGroupCache
 	for row := range e.Tables.Snapshot(entry.Topics).Ascend("") {
 		topic, _ := row.Value.(*entry.TopicConfig)
 		if life := TimeToLive(rocketmq.LiteExpiration(topic.Attributes), e.MinuteLength); life > 0 {
@@ -205,7 +205,7 @@ func (e *Expirer) expireBatch(
 	if err := e.Tables.FlushCommits(ctx); err != nil {
 		return err
 	}
-	applied := e.AppliedCount()
+	applied := e.AppliedExpiries()
 	if queues = slices.DeleteFunc(queues, func(q *storagev1.Queue) bool { return !isExpired(q) }); len(queues) == 0 {
 		return nil
 	}
@@ -229,7 +229,7 @@ func (e *Expirer) topicsWithoutQueue(
 		}
 		queue, _, _ := entry.SplitOffsetKey(row.Key)
 		if _, name, ok := rocketmq.SplitLiteQueue(queue); ok && queue != last && rocketmq.CheckLiteTopic(name) == nil {
-			if end, _ := c.DescribeLite(parent, name); end == 0 {
+			if end, _ := c.LiteEndAndGroups(parent, name); end == 0 {
 				all = append(all, &storagev1.Queue{Topic: queue})
 			}
 		}
@@ -238,15 +238,15 @@ func (e *Expirer) topicsWithoutQueue(
 	return all, nil
 }
 
-// wildcardGroups finds the wildcard groups of parent topics, and searches each version of the table once.
-type wildcardGroups struct {
-	table    *table.Table
-	byParent map[string][]string
+// wildcardGroupCache finds the wildcard groups of parent topics, and searches each version of the table once.
+type wildcardGroupCache struct {
+	groupTable *table.Table
+	byParent   map[string][]string
 }
 
-func (w *wildcardGroups) of(groups *table.Table, parent string) []string {
-	if w.table != groups {
-		w.table, w.byParent = groups, map[string][]string{}
+func (w *wildcardGroupCache) of(groups *table.Table, parent string) []string {
+	if w.groupTable != groups {
+		w.groupTable, w.byParent = groups, map[string][]string{}
 		for row := range groups.Ascend("") {
 			config, _ := row.Value.(*entry.GroupConfig)
 			if terms := rocketmq.LiteGroupOf(config.Attributes); terms.Wildcard {
@@ -265,7 +265,7 @@ func (e *Expirer) topicState(c Coordinator, q *storagev1.Queue, wildcards []stri
 		IdleTime: time.Since(time.UnixMilli(q.GetLastStoreTimestamp())),
 	}
 	parent, name, _ := rocketmq.SplitLiteQueue(q.GetTopic())
-	_, l.SubscribedGroups = c.DescribeLite(parent, name)
+	_, l.SubscribedGroups = c.LiteEndAndGroups(parent, name)
 	if l.MaxOffset > 0 {
 		l.SubscribedGroups = append(l.SubscribedGroups, wildcards...)
 	}

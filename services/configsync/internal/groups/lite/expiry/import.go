@@ -24,13 +24,13 @@ func (e *Expirer) WithoutExpiredOffsets(ctx context.Context, imported *table.Tab
 	for _, queue := range queues {
 		ends[queue] = lives[queue].GetMaxQueueOffset()
 	}
-	for from := imported.LiteExpiryCount(); from < e.AppliedCount(); {
-		expired, next, removed, err := e.readExpiryRecords(ctx, from, e.AppliedCount())
+	for from := imported.LiteExpiryCount(); from < e.AppliedExpiries(); {
+		expired, next, removed, err := e.readExpiryRecords(ctx, from, e.AppliedExpiries())
 		if err != nil {
 			return nil, err
 		}
 		if from = next; removed {
-			expired, from = queues, e.AppliedCount()
+			expired, from = queues, e.AppliedExpiries()
 		}
 		for _, queue := range expired {
 			if _, known := ends[queue]; known {
