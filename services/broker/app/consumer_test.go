@@ -54,7 +54,7 @@ func withBothConsumers(t *testing.T, test func(*testing.T, consuming)) {
 	}
 }
 
-func (c consuming) read(req *storagev1.GetRequest) (groupnode.Records, error) {
+func (c consuming) read(req *storagev1.GetRequest) (groupnode.ReadResult, error) {
 	req.Topic = cmp.Or(req.GetTopic(), "orders")
 	return c.Read(c.bounded(), &coordinator.Serving{}, req, groupnode.Padding{Front: 100, PerRecord: 50})
 }
@@ -214,7 +214,7 @@ func TestConsumerLeasesAndSettles(t *testing.T) {
 		if _, what = c.lease("g", "orders", 1); !slices.Equal(what, []string{"2/2"}) {
 			t.Errorf("leased again: %v", what)
 		}
-		var dead groupnode.Records
+		var dead groupnode.ReadResult
 		eventually(t, "the dead letter", func() bool {
 			var err error
 			dead, err = c.read(&storagev1.GetRequest{Topic: "%DLQ%g"})

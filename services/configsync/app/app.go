@@ -224,7 +224,7 @@ func (a *app) openRole() error {
 
 func (a *app) openCoordinator() (err error) {
 	c := a.cfg
-	a.deleter = &deletion.Deleter{Tables: a.registry, Role: a.role}
+	a.deleter = &deletion.Deleter{Tables: a.registry, Leader: a.role}
 	o := coordinator.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, Role: a.role, Tables: a.registry,
 		StorageRole: a.source.Role, Peers: c.otherPeers(), SyncedMasterAddr: a.syncer.MasterIfInSync, Dial: a.conns.Get,

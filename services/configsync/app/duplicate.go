@@ -53,9 +53,9 @@ func (a *app) ownsItsAddress(ctx context.Context, watcher *storageclient.RoleWat
 		return false
 	}
 	if !st.GetStartedAt().AsTime().Equal(a.env.Machine.Started) {
-		watcher.BlockRoles(errDuplicate.With("address", c.Advertise))
+		watcher.SetRoleRefusal(errDuplicate.With("address", c.Advertise))
 		return false
 	}
-	watcher.BlockRoles(nil)
+	watcher.SetRoleRefusal(nil)
 	return true
 }

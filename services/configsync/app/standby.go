@@ -20,7 +20,7 @@ var errFolderOfDrill = errdefs.New(errdefs.FailedPrecondition, "STANDBY_IN_DRILL
 
 func (c *Config) siteKeys() standby.Settings {
 	return standby.Settings{
-		OwnAddress: cmp.Or(c.Advertise, c.Listen), Peers: c.Peers, Standby: c.Standby, Drill: c.Drill,
+		OwnAddress: cmp.Or(c.Advertise, c.Listen), Peers: c.Peers, Standby: c.Standby, RunsDrill: c.Drill,
 	}
 }
 
@@ -63,7 +63,7 @@ func (a *app) markDrill() error {
 
 // upstreamSite returns the nodes of the other site while the storage copies that site.
 func (a *app) upstreamSite() []string {
-	if a.source.Role().Site.GetCopies() {
+	if a.source.Role().SiteStatus.GetCopies() {
 		return a.cfg.siteKeys().OtherSiteAddrs()
 	}
 	return nil
@@ -71,7 +71,7 @@ func (a *app) upstreamSite() []string {
 
 // previousSite returns the nodes of the other site if that has handed over to this master. They have the last changes.
 func (a *app) previousSite() []string {
-	if a.source.Role().Site.GetSwitched() {
+	if a.source.Role().SiteStatus.GetSwitched() {
 		return a.cfg.siteKeys().OtherSiteAddrs()
 	}
 	return nil
@@ -79,7 +79,7 @@ func (a *app) previousSite() []string {
 
 // shownPeers returns the nodes to which discovery leads, by the same rule as the storage.
 func (a *app) shownPeers() []string {
-	if a.source.Role().Site.GetPassive() && !a.cfg.Drill {
+	if a.source.Role().SiteStatus.GetPassive() && !a.cfg.Drill {
 		return slices.Concat(a.cfg.Peers, a.cfg.Standby)
 	}
 	return a.cfg.ownSite()

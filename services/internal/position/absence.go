@@ -31,11 +31,11 @@ type absenceTracker struct {
 	highestOffset int64
 	// commitsByTimer says that the client's library commits every 5 s, however slow its application is.
 	commitsByTimer bool
-	// rewoundInLogVersion is the log version in which the consumer has last got a correction after a mere pause.
-	rewoundInLogVersion uint64
+	// rewoundAtTruncationID is the log version in which the consumer has last got a correction after a mere pause.
+	rewoundAtTruncationID uint64
 
-	// absence and leftAtOffset are for position reports, until the position is accepted or the consumer begins anew.
-	absence      AbsenceCertainty
+	// certainty and leftAtOffset are for position reports, until the position is accepted or the consumer begins anew.
+	certainty    AbsenceCertainty
 	leftAtOffset int64
 }
 
@@ -54,7 +54,7 @@ func (p *Position) absenceBeforePull(offset int64) AbsenceCertainty {
 		return p.absenceByPause()
 	case p.client.Kind != Plain:
 		return SurelyAbsent
-	case p.presence.wasSilent:
+	case p.absence.wasSilent:
 		return MaybeAbsent
 	}
 	return NotAbsent
@@ -62,12 +62,12 @@ func (p *Position) absenceBeforePull(offset int64) AbsenceCertainty {
 
 // absenceBeforeCommit says what a commit shows that comes as a request of its own.
 func (p *Position) absenceBeforeCommit(offset int64) AbsenceCertainty {
-	switch kind, paused := p.client.Kind, p.presence.wasSilent; {
+	switch kind, paused := p.client.Kind, p.absence.wasSilent; {
 	case !p.location.hasPulled || offset <= p.location.nextOffset:
 		return p.absenceByPause()
 	case kind == Push, kind == MaySeek && paused:
 		return SurelyAbsent
-	case paused, kind == MaySeek && offset > p.presence.highestOffset:
+	case paused, kind == MaySeek && offset > p.absence.highestOffset:
 		return MaybeAbsent
 	}
 	return NotAbsent
@@ -77,8 +77,8 @@ func (p *Position) absenceBeforeCommit(offset int64) AbsenceCertainty {
 // answer, and have got other messages with those offsets. A consumer that may only be slow goes back for that once in
 // each log version, because it would otherwise never advance.
 func (p *Position) absenceByPause() AbsenceCertainty {
-	if p.presence.wasSilent &&
-		(p.presence.commitsByTimer || p.presence.rewoundInLogVersion != p.origin.epoch.TruncationID) {
+	if p.absence.wasSilent &&
+		(p.absence.commitsByTimer || p.absence.rewoundAtTruncationID != p.origin.epoch.TruncationID) {
 		return MaybeAbsent
 	}
 	return NotAbsent
@@ -90,30 +90,30 @@ func (p *Position) recordAbsence(absence AbsenceCertainty, offset int64) {
 	if absence == NotAbsent {
 		return
 	}
-	if p.presence.absence == NotAbsent {
-		p.presence.leftAtOffset = p.location.lastPullOffset // the answer to that pull may not have arrived
+	if p.absence.certainty == NotAbsent {
+		p.absence.leftAtOffset = p.location.lastPullOffset // the answer to that pull may not have arrived
 		if p.commitState.hasCommitted || !p.location.hasPulled {
 			// The consumer may have dropped the messages that it held.
-			p.presence.leftAtOffset = min(p.location.firstUnfinished, p.location.nextOffset)
+			p.absence.leftAtOffset = min(p.location.firstUnfinished, p.location.nextOffset)
 		}
 	}
-	if offset > p.presence.leftAtOffset {
-		p.presence.absence = max(p.presence.absence, absence)
+	if offset > p.absence.leftAtOffset {
+		p.absence.certainty = max(p.absence.certainty, absence)
 		p.Invalidate()
 	}
 }
 
-// settleAbsence records what a verdict means for an absence. After a correction, only restartAt ends it.
-func (p *Position) settleAbsence(verdict Verdict, truncationID uint64) {
+// applyVerdictToAbsence records what a verdict means for an absence. After a correction, only restartAt ends it.
+func (p *Position) applyVerdictToAbsence(verdict Verdict, truncationID uint64) {
 	switch {
 	case verdict == Stay:
-		if p.presence.absence != NotAbsent && !p.location.hasPulled { // no pull may ever come to end the pause
-			p.presence.wasSilent = false
+		if p.absence.certainty != NotAbsent && !p.location.hasPulled { // no pull may ever come to end the pause
+			p.absence.wasSilent = false
 		}
-		p.presence.absence = NotAbsent
-		p.presence.highestOffset = max(p.presence.highestOffset, p.location.firstUnfinished, p.location.nextOffset)
-	case verdict.isCorrection() && p.presence.absence == MaybeAbsent:
-		p.presence.rewoundInLogVersion = truncationID
+		p.absence.certainty = NotAbsent
+		p.absence.highestOffset = max(p.absence.highestOffset, p.location.firstUnfinished, p.location.nextOffset)
+	case verdict.isCorrection() && p.absence.certainty == MaybeAbsent:
+		p.absence.rewoundAtTruncationID = truncationID
 	}
 }
 
@@ -121,19 +121,19 @@ func (p *Position) settleAbsence(verdict Verdict, truncationID uint64) {
 // so that alone counts only where a new connection of the consumer would be moved too.
 func (s Situation) returnsFromOtherLog(c Report) bool {
 	return s.OtherLog == DeposedLog && c.Absence != NotAbsent ||
-		s.OtherLog == SuspectedLog && c.Absence == SurelyAbsent && s.commitsProgress(c)
+		s.OtherLog == SuspectedLog && c.Absence == SurelyAbsent && s.commitsGroupOffset(c)
 }
 
-// commitsProgress reports whether the group's offset follows the consumer. An application that commits nothing may read
+// commitsGroupOffset reports whether the group's offset follows the consumer. An application that commits nothing may read
 // far from that offset.
-func (s Situation) commitsProgress(c Report) bool {
+func (s Situation) commitsGroupOffset(c Report) bool {
 	return s.movesToGroupOffset(c) && (c.HasCommitted || c.Kind == Push)
 }
 
 // rewindForAbsence returns the offset to which an absence rewinds a consumer, or c.NextOffset if it does not.
 func (s Situation) rewindForAbsence(c Report) int64 {
 	switch {
-	case !s.returnsFromOtherLog(c) || s.commitsProgress(c):
+	case !s.returnsFromOtherLog(c) || s.commitsGroupOffset(c):
 		return c.NextOffset
 	case c.keepsOwnOffsets(): // Its last commit may be of any age.
 		return min(max(c.LeftAtOffset, s.Saved.QueueEndAt[s.Saved.Truncations.last().LogOffset]), c.NextOffset)

@@ -21,7 +21,7 @@ func answeredUpTo75(t *testing.T, client position.Client, s position.Situation) 
 	p := position.New()
 	p.ObservePull(client, 70, position.OffsetLookup{}, start)
 	expect(t, position.Accepted, s, &p)
-	p.ObserveRead(75)
+	p.ObservePullAnswer(75)
 	return &p
 }
 
@@ -77,7 +77,7 @@ func TestASlowConsumerGoesBackOnlyOnce(t *testing.T) {
 			now = now.Add(routeTime)
 			p.ObservePull(client, offset, position.OffsetLookup{}, now)
 			expect(t, position.Accepted, s, p)
-			p.ObserveRead(offset + 5)
+			p.ObservePullAnswer(offset + 5)
 		}
 	}
 }
@@ -86,7 +86,7 @@ func TestATrailExplainsAnAbsence(t *testing.T) {
 	for _, client := range []position.Client{push, lite, plain, broadcaster} {
 		s, now := besideDeposedMaster(), start.Add(routeTime)
 		here, there := answeredUpTo75(t, client, s), answeredUpTo75(t, client, s)
-		there.ObserveRead(80)
+		there.ObservePullAnswer(80)
 		here.ObservePull(client, 80, position.OffsetLookup{}, now)
 		report, checkID := here.Report()
 		if !here.AdoptHandoff(there.Handoff(now), answerTo(s, report), checkID) {

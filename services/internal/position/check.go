@@ -46,17 +46,17 @@ type Report struct {
 	Kind          ConsumerKind
 	BroadcasterID string // the client id of a consumer that broadcasts; otherwise empty
 	HasCommitted  bool   // it has sent a commit, which shows even before its heartbeat that it does not broadcast
-	// RetryLogEnd is where the client's last retry that no slave has confirmed ends in the log, in bytes; 0: there is
+	// UnackedRetryLogEnd is where the client's last retry that no slave has confirmed ends in the log, in bytes; 0: there is
 	// none. It belongs to the connection, so the caller of Position.Report fills it in.
-	RetryLogEnd int64
+	UnackedRetryLogEnd int64
 	// Absence says whether the consumer has read elsewhere since this connection last served it. If so, it may lack the
 	// messages of the present log from LeftAtOffset on.
 	Absence      AbsenceCertainty
 	LeftAtOffset int64
 	// Conn belongs to the connection too; see Position.Connection.
 	Conn Connection
-	// Newcomer is Client.Newcomer.
-	Newcomer bool
+	// IsNewcomer is Client.Newcomer.
+	IsNewcomer bool
 }
 
 func (c Report) broadcasts() bool { return c.BroadcasterID != "" }
@@ -64,7 +64,7 @@ func (c Report) broadcasts() bool { return c.BroadcasterID != "" }
 // keepsOwnOffsets reports whether the group's offset may say nothing about the consumer, because its application can
 // keep offsets elsewhere. One that has stored a retry relies on its group, and so may one that does not pull.
 func (c Report) keepsOwnOffsets() bool {
-	return !c.broadcasts() && c.RetryLogEnd == 0 && c.Kind != Push && c.Conn.IsReading
+	return !c.broadcasts() && c.UnackedRetryLogEnd == 0 && c.Kind != Push && c.Conn.IsReading
 }
 
 // Verdict is what a consumer must do. The numbers are the same as on the wire.
@@ -84,8 +84,8 @@ const (
 
 func (v Verdict) isCorrection() bool { return v == Move || v == Rewind }
 
-// Answer is what a coordinator says to a Report, or to a query for the group's offset.
-type Answer struct {
+// CheckAnswer is what a coordinator says to a Report, or to a query for the group's offset.
+type CheckAnswer struct {
 	Verdict      Verdict // Stay for a query
 	GroupOffset  int64   // GroupPosition.Offset, at which a consumer continues after Move
 	RewindTo     int64   // the offset at which a consumer goes on after Rewind
@@ -97,7 +97,7 @@ type Answer struct {
 }
 
 // validatedEpoch returns the validated epoch of a position that this answer accepts or offers.
-func (a Answer) validatedEpoch() ValidatedEpoch {
+func (a CheckAnswer) validatedEpoch() ValidatedEpoch {
 	if a.FromRelease3 {
 		return ValidatedEpoch{}
 	}

@@ -8,12 +8,12 @@ type commitState struct {
 	pendingOffset int64
 	// mayLowerOffset says that pendingOffset follows a seek backwards, and so may lower the group's offset.
 	mayLowerOffset bool
-	// lastExplicitOffset is the offset below which a commit shows a seek backwards, or NoOffset if none is known. It is
+	// lastExplicitCommit is the offset below which a commit shows a seek backwards, or NoOffset if none is known. It is
 	// the last commit that came as a request of its own, or before that the group's offset when the consumer began.
-	lastExplicitOffset int64
-	// mayBeStale says that the consumer has been sent elsewhere on this connection, so commits from its old location may
+	lastExplicitCommit int64
+	// expectsStaleCommits says that the consumer has been sent elsewhere on this connection, so commits from its old location may
 	// still come. Nothing shows when the last of them has come, so it stays set.
-	mayBeStale bool
+	expectsStaleCommits bool
 	// A rewind has taken the consumer from rewoundFrom back to rewoundTo. A push consumer never lowers its offset, so
 	// its commits in between may stem from the lost log, even when it has been given those offsets again.
 	rewoundTo, rewoundFrom int64
@@ -22,7 +22,7 @@ type commitState struct {
 
 // restart drops the pending commit, because the consumer is given an offset to go on from.
 func (c *commitState) restart(offset int64) {
-	c.pendingOffset, c.mayLowerOffset, c.lastExplicitOffset = NoOffset, false, offset
+	c.pendingOffset, c.mayLowerOffset, c.lastExplicitCommit = NoOffset, false, offset
 }
 
 // recordRewind widens the range of the offsets that may stem from a lost log.
@@ -39,9 +39,9 @@ func (p *Position) ObserveCommit(from Client, offset int64, now time.Time) bool 
 		from.Kind = p.client.Kind // a pull shows the kind better than a commit does
 	}
 	p.setClient(from)
-	p.activeAt = now
-	p.presence.observeRequest(now)
-	p.presence.commitsByTimer = from.Kind != Plain
+	p.lastActiveAt = now
+	p.absence.observeRequest(now)
+	p.absence.commitsByTimer = from.Kind != Plain
 	if p.isStaleCommit(offset) {
 		return false
 	}
@@ -49,7 +49,7 @@ func (p *Position) ObserveCommit(from Client, offset int64, now time.Time) bool 
 	if p.showsSeekBackwards(offset) {
 		p.commitState.mayLowerOffset = true
 	}
-	p.commitState.lastExplicitOffset = offset
+	p.commitState.lastExplicitCommit = offset
 	p.acceptCommit(offset)
 	return true
 }
@@ -68,7 +68,7 @@ func (p *Position) ObserveCommitInPull(offset int64) bool {
 // the correction, such a commit lies beyond the messages that the consumer has been given since.
 func (p *Position) isStaleCommit(offset int64) bool {
 	rewound := p.client.Kind == Push && p.commitState.rewoundTo < offset && offset <= p.commitState.rewoundFrom
-	return p.hasCorrection() || rewound || p.commitState.mayBeStale && offset > p.location.nextOffset
+	return p.hasCorrection() || rewound || p.commitState.expectsStaleCommits && offset > p.location.nextOffset
 }
 
 // showsSeekBackwards reports whether a commit for ObserveCommit may lower the group's offset. Clients only raise their
@@ -77,12 +77,12 @@ func (p *Position) showsSeekBackwards(offset int64) bool {
 	switch {
 	case p.client.Kind == Push:
 		return false
-	case p.commitState.lastExplicitOffset != NoOffset:
-		return offset < p.commitState.lastExplicitOffset
+	case p.commitState.lastExplicitCommit != NoOffset:
+		return offset < p.commitState.lastExplicitCommit
 	}
 	// This is the first commit, so a seek may have come before it. The consumer is believed, unless a low commit may also
 	// be a late one: from before a correction, or from a queue that another member has taken over.
-	return !p.commitState.mayBeStale && p.client.IsOnlyMember
+	return !p.commitState.expectsStaleCommits && p.client.IsOnlyMember
 }
 
 func (p *Position) acceptCommit(offset int64) {
@@ -144,9 +144,9 @@ func (p *Position) ObserveLoweredOffset(offset int64, resets uint32) {
 	}
 }
 
-// ObserveOffsetSet records that the client has set the group's offset and awaited the result, as tools and connectors
+// ObserveGroupOffsetSet records that the client has set the group's offset and awaited the result, as tools and connectors
 // do. resets is as for ObserveLoweredOffset.
-func (p *Position) ObserveOffsetSet(offset int64, resets uint32) {
-	p.commitState.pendingOffset, p.commitState.lastExplicitOffset = NoOffset, offset
+func (p *Position) ObserveGroupOffsetSet(offset int64, resets uint32) {
+	p.commitState.pendingOffset, p.commitState.lastExplicitCommit = NoOffset, offset
 	p.ObserveLoweredOffset(offset, resets)
 }

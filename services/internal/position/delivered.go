@@ -25,19 +25,19 @@ type Progress struct {
 	NextOffset    int64 // the offset after the messages that the consumer has been given
 }
 
-// progressState is the state from which TakeProgress makes a Progress.
+// progressState is the state from which TakeUnreportedProgress makes a Progress.
 type progressState struct {
 	broadcasterID string
 	truncationID  uint64
 	nextOffset    int64
 	pullAccepted  bool // a check has accepted a pull
-	reported      bool // nothing of this has changed since the last call of TakeProgress
+	reported      bool // nothing of this has changed since the last call of TakeUnreportedProgress
 	wasReading    bool // Connection.IsReading at that call
 }
 
 // Connection returns the Connection of a position report. isOpen says that the connection is open.
 func (p *Position) Connection(by ConnectionID, isOpen bool, now time.Time) Connection {
-	reading := isOpen && p.location.hasPulled && now.Sub(p.activeAt) < pauseTime
+	reading := isOpen && p.location.hasPulled && now.Sub(p.lastActiveAt) < pauseTime
 	return Connection{ID: by, IsReading: reading, ArrivalOffset: p.location.arrivalOffset}
 }
 
@@ -52,8 +52,8 @@ func (p *Position) recordAccepted(id uint64) {
 	}
 }
 
-// TakeProgress returns what has to be reported to the coordinator, if that has changed since the last call.
-func (p *Position) TakeProgress(by ConnectionID, isOpen bool, now time.Time) (_ Progress, changed bool) {
+// TakeUnreportedProgress returns what has to be reported to the coordinator, if that has changed since the last call.
+func (p *Position) TakeUnreportedProgress(by ConnectionID, isOpen bool, now time.Time) (_ Progress, changed bool) {
 	known, conn := p.progress, p.Connection(by, isOpen, now)
 	uncertain := conn.IsReading && p.State() != Accepted // The progress would vouch for an unchecked offset.
 	if !known.pullAccepted || uncertain || known.reported && known.wasReading == conn.IsReading {
@@ -151,7 +151,7 @@ func (s Situation) DeliveredRangeAfter(c Report, verdict Verdict) DeliveredRange
 		return old
 	}
 	next := DeliveredRange{
-		State: Reading, TruncationID: s.Truncation.ID, From: s.rangeStart(old, c), Next: c.NextOffset,
+		State: Reading, TruncationID: s.Truncation.ID, From: s.deliveredRangeStart(old, c), Next: c.NextOffset,
 		ReaderConn: c.Conn.ID,
 	}
 	next.Contested = old.Contested || old.State == Lost || old.State == Reading && old.ReaderConn != next.ReaderConn
@@ -161,8 +161,8 @@ func (s Situation) DeliveredRangeAfter(c Report, verdict Verdict) DeliveredRange
 	return next
 }
 
-// rangeStart returns where a consumer has begun to read without a gap, perhaps on the earlier connection of r.
-func (s Situation) rangeStart(r DeliveredRange, c Report) int64 {
+// deliveredRangeStart returns where a consumer has begun to read without a gap, perhaps on the earlier connection of r.
+func (s Situation) deliveredRangeStart(r DeliveredRange, c Report) int64 {
 	at := c.Conn.ArrivalOffset
 	mayBeUnreported := r.State == Reading || r.State == Lost && at <= s.Saved.QueueEndAt[r.LogEndWhenLost]
 	continues := r.ReaderConn == c.Conn.ID || at <= r.Next || mayBeUnreported && s.OtherLog != DeposedLog
@@ -175,15 +175,15 @@ func (s Situation) rangeStart(r DeliveredRange, c Report) int64 {
 // LogEndsOfLostRanges returns the offsets of the log that SavedState.QueueEndAt must have for the Lost ranges.
 func (s Situation) LogEndsOfLostRanges(c Report) (offsets []int64) {
 	for _, r := range [...]DeliveredRange{s.Saved.Delivered, s.Saved.UnnamedDelivered, s.Saved.SharedDelivered} {
-		if r.State == Lost && c.NextOffset > r.Next && s.hasForeignOffset(c) {
+		if r.State == Lost && c.NextOffset > r.Next && s.bringsOffsetFromElsewhere(c) {
 			offsets = append(offsets, r.LogEndWhenLost)
 		}
 	}
 	return offsets
 }
 
-// hasForeignOffset reports whether a consumer has its offset neither from this connection nor from its application.
-func (s Situation) hasForeignOffset(c Report) bool {
+// bringsOffsetFromElsewhere reports whether a consumer has its offset neither from this connection nor from its application.
+func (s Situation) bringsOffsetFromElsewhere(c Report) bool {
 	return c.Conn != Connection{} && !c.FromLookup && c.Kind != Plain &&
 		(!c.Validated.Known || c.Absence == SurelyAbsent || s.hasUnknownEpoch(c))
 }
@@ -203,7 +203,7 @@ func (s Situation) arrivalOffset(c Report) int64 {
 	case unnamed.ReaderConn != c.Conn.ID && unnamed.Next < s.deliveredRange(c).Next: // The unnamed range is older.
 		return c.Conn.ArrivalOffset
 	}
-	return s.rangeStart(unnamed, c) // It may have read on here before its heartbeat.
+	return s.deliveredRangeStart(unnamed, c) // It may have read on here before its heartbeat.
 }
 
 // exceedsDelivered reports whether a consumer has brought an offset that lies beyond its delivered range.
@@ -211,7 +211,7 @@ func (s Situation) exceedsDelivered(c Report) bool {
 	r := s.deliveredRange(c)
 	isJudgedByNameLater := !c.broadcasts() && !c.HasCommitted &&
 		(c.Kind == Push || s.AllBroadcast || !s.usesGroupOffset(c))
-	return r.State != Untracked && s.hasForeignOffset(c) && !isJudgedByNameLater && s.arrivalOffset(c) > r.Next
+	return r.State != Untracked && s.bringsOffsetFromElsewhere(c) && !isJudgedByNameLater && s.arrivalOffset(c) > r.Next
 }
 
 // comesFromUnknownLog reports whether the present log cannot have delivered the messages up to a consumer's offset.
@@ -229,7 +229,7 @@ func (s Situation) comesFromUnknownLog(c Report) bool {
 // RevealsOtherLog reports whether a position report shows that its group has read in an unknown log. The group's other
 // members may follow when this one reads again, and the delivered range then says nothing about them.
 func (s Situation) RevealsOtherLog(c Report) bool {
-	return s.commitsProgress(c) && c.NextOffset > s.Group.Offset && s.comesFromUnknownLog(c)
+	return s.commitsGroupOffset(c) && c.NextOffset > s.Group.Offset && s.comesFromUnknownLog(c)
 }
 
 // needsMasterToVerify reports whether an acting master lacks the part of the log needed to judge a foreign offset.

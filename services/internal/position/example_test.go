@@ -14,8 +14,8 @@ func checkIn(s position.Situation, p *position.Position) position.State {
 	return p.State()
 }
 
-func answerTo(s position.Situation, report position.Report) position.Answer {
-	return position.Answer{
+func answerTo(s position.Situation, report position.Report) position.CheckAnswer {
+	return position.CheckAnswer{
 		Verdict: s.Judge(report), GroupOffset: s.Group.Offset, ResetEpoch: s.Group.ResetEpoch,
 		RewindTo: s.RewindTo(report), TruncationID: s.Truncation.ID,
 	}
@@ -34,7 +34,7 @@ func Example_reset() {
 
 	p.ObservePull(client, 10, position.OffsetLookup{}, now)
 	fmt.Println("at 10:", checkIn(s, &p))
-	p.ObserveRead(42)
+	p.ObservePullAnswer(42)
 	fmt.Println("a late commit of 100 counts:", p.ObserveCommit(client, 100, now))
 	fmt.Println("its commit of 42 counts:", p.ObserveCommit(client, 42, now))
 	// Output:

@@ -20,24 +20,24 @@ type Handoff struct {
 func (p *Position) Handoff(now time.Time) Handoff {
 	t := Handoff{FirstUnfinished: p.location.firstUnfinished, NextOffset: p.location.nextOffset}
 	switch {
-	case p.offer.isCorrection() && now.Sub(p.offer.deliveredAt) < correctionTimeout:
-		t.CorrectionEpoch = p.offer.deliveredEpoch
-	case p.location.hasPulled && p.checkState.verdict == Stay && p.presence.absence == NotAbsent:
+	case p.offered.isCorrection() && now.Sub(p.offered.deliveredAt) < correctionTimeout:
+		t.CorrectionEpoch = p.offered.epochWhenDelivered
+	case p.location.hasPulled && p.checkState.verdict == Stay && p.absence.certainty == NotAbsent:
 		t.Validated = p.origin.epoch
 	}
 	return t
 }
 
 // MayAdoptHandoff reports whether a handoff could spare the consumer what an answer demands of it.
-func (p *Position) MayAdoptHandoff(a Answer) bool {
-	isUnproven := p.origin.epoch != a.validatedEpoch() || p.presence.absence != NotAbsent
+func (p *Position) MayAdoptHandoff(a CheckAnswer) bool {
+	isUnproven := p.origin.epoch != a.validatedEpoch() || p.absence.certainty != NotAbsent
 	return a.Verdict != Stay && p.location.hasPulled && a.validatedEpoch().Known && isUnproven
 }
 
 // AdoptHandoff takes the place of ApplyAnswer if the consumer's pull continues exactly where a handoff ends, and that
 // handoff has missed no reset and no truncation. The position then gets the handoff's validated epoch, and a check is
 // due again. The caller passes only handoffs at which no pull waits, as a consumer has one pull for each queue.
-func (p *Position) AdoptHandoff(t Handoff, a Answer, checkID CheckID) bool {
+func (p *Position) AdoptHandoff(t Handoff, a CheckAnswer, checkID CheckID) bool {
 	if checkID != p.checkState.invalidations || !p.MayAdoptHandoff(a) || t.Validated != a.validatedEpoch() ||
 		t.NextOffset != p.location.nextOffset {
 		return false
@@ -46,14 +46,14 @@ func (p *Position) AdoptHandoff(t Handoff, a Answer, checkID CheckID) bool {
 	p.origin.fromOtherConn = true
 	// The commits on this connection may be older than the correction that the consumer has followed elsewhere.
 	p.commitState.restart(NoOffset)
-	p.commitState.mayBeStale = true
+	p.commitState.expectsStaleCommits = true
 	return true
 }
 
 // WasCorrectedElsewhere reports whether a handoff shows that the consumer has got its present correction on another
 // connection. A notice would stop it a second time.
 func (p *Position) WasCorrectedElsewhere(t Handoff) bool {
-	return p.offer.epoch.Known && (t.Validated == p.offer.epoch || t.CorrectionEpoch == p.offer.epoch)
+	return p.offered.epoch.Known && (t.Validated == p.offered.epoch || t.CorrectionEpoch == p.offered.epoch)
 }
 
 // observeReadElsewhere records that the consumer is beyond the messages that this connection has given it. The checks

@@ -25,8 +25,8 @@ type ResetRecord struct {
 // WasReset reports whether the group has an offset that has ever been reset.
 func (g GroupPosition) WasReset() bool { return g.ResetEpoch != 0 && g.Offset != NoOffset }
 
-// IsAtReset reports whether the group is still where its last reset put it.
-func (g GroupPosition) IsAtReset() bool {
+// IsAtResetTarget reports whether the group is still where its last reset put it.
+func (g GroupPosition) IsAtResetTarget() bool {
 	return g.WasReset() && (g.LastReset == nil || g.Offset == g.LastReset.To)
 }
 
@@ -72,8 +72,8 @@ type ActingMaster struct {
 	ReadableLogEnd int64 // the offset of the log up to which this slave has messages, in bytes
 	// AfterCrash says that the last coordinator has not handed over its final state.
 	AfterCrash bool
-	// AtOtherSite says that the master was at another site, so this slave may lack even a confirmed retry.
-	AtOtherSite bool
+	// MasterWasAtOtherSite says that the master was at another site, so this slave may lack even a confirmed retry.
+	MasterWasAtOtherSite bool
 }
 
 // OtherLogEvidence says what is known of a second log in which consumers may lately have read.
@@ -102,8 +102,8 @@ type Situation struct {
 	AllBroadcast bool
 	// AllReplicasFollow says that no replica of the log is away, so that none can be serving another log.
 	AllReplicasFollow bool
-	// StartMayBeLost says that the group may have had an earlier start, which a restore has lost.
-	StartMayBeLost bool
+	// GroupStartMayBeLost says that the group may have had an earlier start, which a restore has lost.
+	GroupStartMayBeLost bool
 	// NewGroupOffset is where a new group would begin. It counts only if RestartsAsNewGroup is true.
 	NewGroupOffset int64
 	// HasFollowedReset says that FollowsReset has been true since the last reset: for the report's broadcaster, or else
@@ -114,7 +114,7 @@ type Situation struct {
 // Judge says what a consumer must do. Most of its conditions only spare consumers that have merely connected anew.
 func (s Situation) Judge(c Report) Verdict {
 	switch {
-	case s.startsTooLate(c):
+	case s.startsAfterGroupStart(c):
 		return Move
 	case c.FromLookup:
 		return Stay
@@ -136,14 +136,14 @@ func (s Situation) Judge(c Report) Verdict {
 // FollowsReset reports whether a verdict shows that a consumer which may never commit has followed the group's last
 // reset. The coordinator remembers that, so that the reset does not move the consumer again on a new connection.
 func (s Situation) FollowsReset(c Report, verdict Verdict) bool {
-	return verdict == Stay && (c.broadcasts() && s.Group.IsAtReset() || c.keepsOwnOffsets() && s.Group.WasReset())
+	return verdict == Stay && (c.broadcasts() && s.Group.IsAtResetTarget() || c.keepsOwnOffsets() && s.Group.WasReset())
 }
 
-// startsTooLate reports whether a consumer has taken its group for new, and has chosen a later start than the one that
+// startsAfterGroupStart reports whether a consumer has taken its group for new, and has chosen a later start than the one that
 // the coordinator has fixed. A lost master may have started the group before the messages in between.
-func (s Situation) startsTooLate(c Report) bool {
+func (s Situation) startsAfterGroupStart(c Report) bool {
 	refusedBefore := !c.FromLookup // by an acting master, so the correction holds at the next master too
-	uncertain := s.ActingMaster != nil || s.StartMayBeLost || refusedBefore
+	uncertain := s.ActingMaster != nil || s.GroupStartMayBeLost || refusedBefore
 	return c.NewGroupStart != nil && uncertain && s.usesGroupOffset(c) && c.NextOffset > s.Group.Offset
 }
 
@@ -151,7 +151,7 @@ func (s Situation) startsTooLate(c Report) bool {
 func (s Situation) missedReset(c Report) bool {
 	g := s.Group
 	isAtOffset := c.FirstUnfinished == g.Offset && c.NextOffset == g.Offset // a move would change nothing
-	isOthersOffset := c.broadcasts() && !g.IsAtReset()                      // committing consumers have advanced it
+	isOthersOffset := c.broadcasts() && !g.IsAtResetTarget()                // committing consumers have advanced it
 	if !g.WasReset() || isAtOffset || isOthersOffset {
 		return false
 	}
@@ -169,7 +169,7 @@ func (s Situation) seemsToHaveMissedReset(c Report) bool {
 		return !s.HasFollowedReset
 	}
 	// Once lite pull consumers commit, a second member from before the reset could undo it.
-	if s.HasFollowedReset && c.keepsOwnOffsets() && (c.Kind == Plain || g.IsAtReset()) {
+	if s.HasFollowedReset && c.keepsOwnOffsets() && (c.Kind == Plain || g.IsAtResetTarget()) {
 		return false
 	}
 	if c.FirstUnfinished >= g.Offset { // the consumer is ahead; it may have been there since before a reset backwards
@@ -180,7 +180,7 @@ func (s Situation) seemsToHaveMissedReset(c Report) bool {
 	case Push:
 		return true
 	case MaySeek:
-		return g.IsAtReset()
+		return g.IsAtResetTarget()
 	default:
 		return false
 	}
@@ -201,9 +201,9 @@ func (s Situation) movesToGroupOffset(c Report) bool {
 // message and gone on, and the retry of that message may be lost too.
 func (s Situation) mustMoveToGroupOffset(c Report) bool {
 	fromOtherLog := s.OtherLog != NoOtherLog && !c.Validated.Known ||
-		(s.returnsFromOtherLog(c) || s.comesFromUnknownLog(c)) && s.commitsProgress(c)
+		(s.returnsFromOtherLog(c) || s.comesFromUnknownLog(c)) && s.commitsGroupOffset(c)
 	return s.movesToGroupOffset(c) && c.NextOffset > s.Group.Offset &&
-		(s.missedTruncation(c) || fromOtherLog || s.mayLackRetry(c))
+		(s.missedTruncation(c) || fromOtherLog || s.actingMasterMayLackRetry(c))
 }
 
 // mustRewind reports whether a consumer that does not return to its group's offset may have read in another log.
@@ -218,18 +218,18 @@ func (s Situation) missedTruncation(c Report) bool {
 	return t.ID != 0 && (t.Recent || s.Group.Offset <= t.QueueEnd)
 }
 
-// mayLackRetry reports whether an acting master's log may lack a retry that the consumer has stored at the master.
+// actingMasterMayLackRetry reports whether an acting master's log may lack a retry that the consumer has stored at the master.
 // Without a validated epoch the consumer comes from another connection, and what it has stored there is not known.
-func (s Situation) mayLackRetry(c Report) bool {
+func (s Situation) actingMasterMayLackRetry(c Report) bool {
 	return s.ActingMaster != nil &&
-		(s.ActingMaster.AtOtherSite || c.RetryLogEnd > s.ActingMaster.ReadableLogEnd ||
+		(s.ActingMaster.MasterWasAtOtherSite || c.UnackedRetryLogEnd > s.ActingMaster.ReadableLogEnd ||
 			!c.Validated.Known && s.ActingMaster.AfterCrash)
 }
 
 // awaitsHeartbeat reports whether the position report may come from a broadcasting consumer that has followed the
 // reset, and has then connected anew. Only its next heartbeat says who it is.
 func (s Situation) awaitsHeartbeat(c Report) bool {
-	return s.AllBroadcast && s.Group.IsAtReset() && c.Kind == Push && !c.broadcasts() && !c.Validated.Known
+	return s.AllBroadcast && s.Group.IsAtResetTarget() && c.Kind == Push && !c.broadcasts() && !c.Validated.Known
 }
 
 // isAheadOfActingMaster reports whether the consumer has read messages that the acting master lacks. If the master

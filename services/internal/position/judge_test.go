@@ -62,13 +62,13 @@ func TestATakeoverWithoutProofIsATruncation(t *testing.T) {
 		t    Takeover
 		want LastTruncation
 	}{
-		"continues its snapshot":   {Takeover{EpochStart: 500, SavedTruncation: &saved, ContinuesSnapshot: true}, saved},
+		"continues its snapshot":   {Takeover{EpochStart: 500, SavedTruncation: &saved, LogCoversSnapshot: true}, saved},
 		"may lack what it covered": {Takeover{EpochStart: 500, SavedTruncation: &saved, LogIsComplete: true}, truncated},
 		"no snapshot":              {Takeover{EpochStart: 500}, truncated},
 		"no snapshot, complete":    {Takeover{EpochStart: 500, LogIsComplete: true}, LastTruncation{}},
-		"no snapshot, old epoch":   {Takeover{EpochStart: 500, EpochIsOld: true}, LastTruncation{ID: 7, LogOffset: 500}},
+		"no snapshot, old epoch":   {Takeover{EpochStart: 500, EpochPredatesProcess: true}, LastTruncation{ID: 7, LogOffset: 500}},
 		"a new log":                {Takeover{}, LastTruncation{}},
-		"an emptied log":           {Takeover{HasOffsets: true}, LastTruncation{ID: 7, Time: 900}},
+		"an emptied log":           {Takeover{HasGroupOffsets: true}, LastTruncation{ID: 7, Time: 900}},
 	} {
 		tc.t.EpochID = 7
 		if got := tc.t.LastTruncation(time.UnixMilli(900)); got != tc.want {

@@ -16,7 +16,7 @@ func TestEachLookupExplainsTheStartOfOneBroadcaster(t *testing.T) {
 		if report, _ := p.Report(); report.FromLookup != (i < 3) {
 			t.Errorf("pull %d at %d: %+v", i, offset, report)
 		}
-		lookup = lookup.AfterJump(offset)
+		lookup = lookup.RemainderAfterJump(offset)
 	}
 	if lookup != (OffsetLookup{}) {
 		t.Errorf("%+v is left", lookup)

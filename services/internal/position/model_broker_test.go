@@ -133,15 +133,15 @@ func (w *world) truncate() {
 }
 
 // describe answers a query.
-func (w *world) describe() position.Answer {
+func (w *world) describe() position.CheckAnswer {
 	if w.group.WasReset() && w.group.LastReset == nil && w.standIn == nil {
 		w.group.LastReset = &position.ResetRecord{To: w.group.Offset, QueueEnd: w.end()}
 	}
-	return position.Answer{GroupOffset: w.group.Offset, ResetEpoch: w.group.ResetEpoch, TruncationID: w.history.ID}
+	return position.CheckAnswer{GroupOffset: w.group.Offset, ResetEpoch: w.group.ResetEpoch, TruncationID: w.history.ID}
 }
 
 // judge answers a position report.
-func (w *world) judge(c position.Report) position.Answer {
+func (w *world) judge(c position.Report) position.CheckAnswer {
 	a := w.describe()
 	s := position.Situation{
 		Group: w.group, Truncation: position.QueueTruncation{ID: w.history.ID}, ActingMaster: w.standIn,

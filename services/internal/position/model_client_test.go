@@ -38,7 +38,7 @@ type delivery struct {
 // client returns what a request shows of the consumer. guess is its kind as far as the request alone shows it.
 func (w *world) client(guess position.ConsumerKind) position.Client {
 	if !w.conn.named {
-		return position.Client{Kind: guess, Newcomer: w.session%2 == 0}
+		return position.Client{Kind: guess, IsNewcomer: w.session%2 == 0}
 	}
 	c := position.Client{Kind: guess, IsOnlyMember: true}
 	if w.kind == position.Push {
@@ -120,7 +120,7 @@ func (w *world) query() int64 {
 	a := w.describe()
 	w.conn.queried = true
 	w.note("queries: %d", a.GroupOffset)
-	w.event(w.conn, "query", func(p *position.Position) { p.ObserveQuery(a, a.GroupOffset, w.now) })
+	w.event(w.conn, "query", func(p *position.Position) { p.ObserveOffsetQuery(a, a.GroupOffset, w.now) })
 	return a.GroupOffset
 }
 

@@ -28,7 +28,7 @@ func (w *world) abandonPull() {
 	if w.conn.position.State() == position.Accepted && w.conn.checkedBy == w.session && w.next < w.end() {
 		next := min(w.next+1+w.rand.Int64N(3), w.end())
 		w.note("misses the messages up to %d", next-1)
-		w.conn.position.ObserveRead(next)
+		w.conn.position.ObservePullAnswer(next)
 		for _, m := range w.log[w.next:next] {
 			m.fetched = true
 		}

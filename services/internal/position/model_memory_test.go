@@ -23,13 +23,13 @@ func (w *world) hangUp(c *connection) {
 }
 
 func (w *world) report(c *connection) {
-	p, changed := c.position.TakeProgress(c.visitor, !c.isClosed, w.now)
+	p, changed := c.position.TakeUnreportedProgress(c.visitor, !c.isClosed, w.now)
 	if !changed || p.TruncationID != w.history.ID {
 		return
 	}
 	w.note("reports %+v", p)
 	w.reaches[p.BroadcasterID] = w.reaches[p.BroadcasterID].Advance(p, w.end())
-	if p.Broadcasts() {
+	if p.IsOfBroadcaster() {
 		w.reaches[position.AllBroadcasters] = w.reaches[position.AllBroadcasters].Advance(p, w.end())
 	}
 }
@@ -61,7 +61,7 @@ func (w *world) recall(s *position.Situation, c position.Report) {
 	s.HasFollowedReset = s.HasFollowedReset || w.hasFollowed(w.follower) && s.ReplacesBroadcaster(c, w.reaches[w.follower])
 }
 
-func (w *world) remember(s position.Situation, c position.Report, a position.Answer) {
+func (w *world) remember(s position.Situation, c position.Report, a position.CheckAnswer) {
 	w.readers[c.BroadcasterID] = s.BroadcasterStateAfter(c, a.Verdict)
 	if a.Verdict == position.Rewind && c.BroadcasterID != "" {
 		w.readers[c.SharedStateKey()] = s.Saved.SharedRewinds.AfterRewind(c.NextOffset, a.RewindTo)

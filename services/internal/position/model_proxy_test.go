@@ -27,7 +27,7 @@ type connection struct {
 type check struct {
 	report  position.Report
 	checkID position.CheckID
-	answer  *position.Answer // nil: the coordinator has not got the position report yet
+	answer  *position.CheckAnswer // nil: the coordinator has not got the position report yet
 	session int
 }
 
@@ -126,7 +126,7 @@ func (w *world) servePull() {
 	case w.next < w.end():
 		c.holdsPull = false
 		w.receive(min(w.next+1+w.rand.Int64N(3), w.end()))
-		c.position.ObserveRead(w.next)
+		c.position.ObservePullAnswer(w.next)
 	}
 }
 

@@ -24,25 +24,25 @@ const (
 // offer's validated epoch. So the next check finds a reset or a truncation that has happened after the offer, and no
 // earlier one.
 type offeredOffset struct {
-	kind           offerKind
-	offset         int64 // NoOffset if a query has found none
-	epoch          ValidatedEpoch
-	deliveredAt    time.Time      // when the consumer last got the correction; zero: not yet
-	deliveredEpoch ValidatedEpoch // the validated epoch that the correction had then
+	kind               offerKind
+	offset             int64 // NoOffset if a query has found none
+	epoch              ValidatedEpoch
+	deliveredAt        time.Time      // when the consumer last got the correction; zero: not yet
+	epochWhenDelivered ValidatedEpoch // the validated epoch that the correction had then
 
 	// seenByApplication says that the application of a plain consumer has got the correction in the answer to a pull.
-	// seenEpoch is the validated epoch that the correction had then; it may have been renewed since, for a later reset
+	// epochWhenSeen is the validated epoch that the correction had then; it may have been renewed since, for a later reset
 	// or truncation.
 	seenByApplication bool
-	seenEpoch         ValidatedEpoch
+	epochWhenSeen     ValidatedEpoch
 }
 
 func (o offeredOffset) isCorrection() bool {
 	return o.kind == moveCorrection || o.kind == rewindCorrection
 }
 
-// isTakenBy reports whether a pull at an offset goes to the offered offset.
-func (o offeredOffset) isTakenBy(offset int64) bool {
+// isTakenByPullAt reports whether a pull at an offset goes to the offered offset.
+func (o offeredOffset) isTakenByPullAt(offset int64) bool {
 	// Before a correction is delivered, a pull at its offset is a coincidence, and the consumer still holds its old
 	// messages.
 	known := o.kind == queriedOffset || o.isCorrection() && !o.deliveredAt.IsZero()
@@ -51,10 +51,10 @@ func (o offeredOffset) isTakenBy(offset int64) bool {
 
 // setCorrection applies the verdict Move or Rewind. What the consumer has committed from its old location is dropped.
 func (p *Position) setCorrection(kind offerKind, offset int64, validated ValidatedEpoch) {
-	if p.offer.kind != kind { // otherwise the correction is only renewed, and keeps what is known of its delivery
-		p.offer = offeredOffset{kind: kind}
+	if p.offered.kind != kind { // otherwise the correction is only renewed, and keeps what is known of its delivery
+		p.offered = offeredOffset{kind: kind}
 	}
-	p.offer.offset, p.offer.epoch = offset, validated
+	p.offered.offset, p.offered.epoch = offset, validated
 	p.origin.fromLookup = false // the choice has been refused, and must not hide later events from the next checks
 	p.commitState.restart(NoOffset)
 }
@@ -62,15 +62,15 @@ func (p *Position) setCorrection(kind offerKind, offset int64, validated Validat
 // DeliverCorrection returns the offset at which the consumer must go on, and records that the caller passes it on: in
 // the answer to a pull if the state is Moving or Rewinding, or in a notice if NeedsResetNotice says so.
 func (p *Position) DeliverCorrection(now time.Time) int64 {
-	p.offer.deliveredAt, p.offer.deliveredEpoch = now, p.offer.epoch
-	if p.offer.isCorrection() && p.location.hasPulled && p.client.Kind == Plain { // such a consumer gets no notice
-		p.offer.seenByApplication, p.offer.seenEpoch = true, p.offer.epoch
+	p.offered.deliveredAt, p.offered.epochWhenDelivered = now, p.offered.epoch
+	if p.offered.isCorrection() && p.location.hasPulled && p.client.Kind == Plain { // such a consumer gets no notice
+		p.offered.seenByApplication, p.offered.epochWhenSeen = true, p.offered.epoch
 	}
-	if p.offer.kind == moveCorrection {
+	if p.offered.kind == moveCorrection {
 		p.movedAt = now
-		p.recordMove(p.offer.offset)
+		p.recordMove(p.offered.offset)
 	}
-	return p.offer.offset
+	return p.offered.offset
 }
 
 // recordMove records that the consumer is sent to an offset. Until it shows up there, it may be at either place. Its
@@ -78,7 +78,7 @@ func (p *Position) DeliverCorrection(now time.Time) int64 {
 func (p *Position) recordMove(to int64) {
 	p.location.movedTo = max(p.location.movedTo, to)
 	if p.location.hasPulled { // otherwise it asks for the group's offset before it reads anything
-		p.commitState.mayBeStale = true
+		p.commitState.expectsStaleCommits = true
 		// Without a validated epoch, a pull consumer that is behind its group passes for one that has sought backwards.
 		if p.origin.epoch.Known || p.client.Kind == Push {
 			p.location.firstUnfinished = min(p.location.firstUnfinished, to)
@@ -93,15 +93,17 @@ func (p *Position) recordMove(to int64) {
 // fetched it. A push consumer does not pull while its cache is full. Only push consumers obey a notice.
 func (p *Position) NeedsResetNotice(now time.Time) bool {
 	mayBePush := !p.location.hasPulled || p.client.Kind == Push
-	if p.offer.kind != moveCorrection || !mayBePush {
+	if p.offered.kind != moveCorrection || !mayBePush {
 		return false
 	}
-	if p.offer.deliveredAt.IsZero() {
-		return p.MayHoldQueue(now)
+	if p.offered.deliveredAt.IsZero() {
+		return p.MayBeUsingQueue(now)
 	}
-	return p.activeAt.Sub(p.offer.deliveredAt) > correctionTimeout // The consumer ignores the correction.
+	return p.lastActiveAt.Sub(p.offered.deliveredAt) > correctionTimeout // The consumer ignores the correction.
 }
 
-// IsDroppingQueue reports whether a Go client has yet to forget the queue after a correction to move. It must not be
+// IsGoClientDroppingQueue reports whether a Go client has yet to forget the queue after a correction to move. It must not be
 // given the group's offset until then: it would take the queue up a second time, and consume it twice, side by side.
-func (p *Position) IsDroppingQueue(now time.Time) bool { return now.Sub(p.movedAt) < queueDropDelay }
+func (p *Position) IsGoClientDroppingQueue(now time.Time) bool {
+	return now.Sub(p.movedAt) < queueDropDelay
+}

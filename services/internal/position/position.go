@@ -34,29 +34,29 @@ type Client struct {
 	BroadcasterID string // its client id if it broadcasts; otherwise empty
 	// IsOnlyMember says that the group has no other member, so no commit can come from an earlier owner of the queue.
 	IsOnlyMember bool
-	// Newcomer says that its first heartbeat on this connection is still due, and that it is not a member that has just
+	// IsNewcomer says that its first heartbeat on this connection is still due, and that it is not a member that has just
 	// come from another connection. So it may have been away for any time.
-	Newcomer bool
+	IsNewcomer bool
 }
 
 // Position is what the proxy knows of one connection's consumer in one queue. It is not safe for concurrent use.
 type Position struct {
 	client      Client
-	location    location      // where the consumer is
-	origin      origin        // how it got there
-	checkState  checkState    // what the coordinator has said about that
-	offer       offeredOffset // where it has been sent, or is to be sent (offer.go)
-	commitState commitState   // what it wants the group's offset to be (commit.go)
+	location    queueLocation  // where the consumer is
+	origin      locationOrigin // how it got there
+	checkState  checkState     // what the coordinator has said about that
+	offered     offeredOffset  // where it has been sent, or is to be sent (offer.go)
+	commitState commitState    // what it wants the group's offset to be (commit.go)
 
-	presence absenceTracker // whether it has been elsewhere in between (absence.go)
+	absence  absenceTracker // whether it has been elsewhere in between (absence.go)
 	progress progressState  // what this log has delivered to it (delivered.go)
 
-	activeAt time.Time // the time of the last pull or commit; zero after an unlock
-	movedAt  time.Time // when it last got a correction to move
+	lastActiveAt time.Time // the time of the last pull or commit; zero after an unlock
+	movedAt      time.Time // when it last got a correction to move
 }
 
-// location is where a consumer is in its queue.
-type location struct {
+// queueLocation is where a consumer is in its queue.
+type queueLocation struct {
 	hasPulled       bool  // the consumer has pulled on this connection
 	firstUnfinished int64 // the lowest offset that it has not finished
 	arrivalOffset   int64 // Connection.ArrivalOffset
@@ -65,8 +65,8 @@ type location struct {
 	movedTo         int64 // the highest target of a correction, until the consumer shows up at a new place; or 0
 }
 
-// origin is what the next Report says about how a consumer got to its place.
-type origin struct {
+// locationOrigin is what the next Report says about how a consumer got to its place.
+type locationOrigin struct {
 	epoch ValidatedEpoch
 	// lastUsedEpoch is the validated epoch that the position had when the consumer last showed that it was there.
 	lastUsedEpoch ValidatedEpoch
@@ -96,7 +96,7 @@ type CheckID int
 func New() Position {
 	return Position{
 		checkState:  checkState{invalidations: 1},
-		commitState: commitState{pendingOffset: NoOffset, lastExplicitOffset: NoOffset},
+		commitState: commitState{pendingOffset: NoOffset, lastExplicitCommit: NoOffset},
 	}
 }
 
@@ -139,12 +139,12 @@ func (p *Position) Report() (Report, CheckID) {
 		FirstUnfinished: unfinished, NextOffset: next,
 		Validated: p.origin.epoch, FromLookup: p.origin.fromLookup, NewGroupStart: p.origin.newGroupStart,
 		Kind: p.client.Kind, BroadcasterID: p.client.BroadcasterID, HasCommitted: p.commitState.hasCommitted,
-		Absence: p.presence.absence, LeftAtOffset: p.presence.leftAtOffset, Newcomer: p.client.Newcomer,
+		Absence: p.absence.certainty, LeftAtOffset: p.absence.leftAtOffset, IsNewcomer: p.client.IsNewcomer,
 	}, p.checkState.invalidations
 }
 
 // ApplyAnswer ends a check. It changes nothing and returns false if the position was invalidated meanwhile.
-func (p *Position) ApplyAnswer(a Answer, checkID CheckID) bool {
+func (p *Position) ApplyAnswer(a CheckAnswer, checkID CheckID) bool {
 	if checkID != p.checkState.invalidations {
 		return false
 	}
@@ -156,7 +156,7 @@ func (p *Position) ApplyAnswer(a Answer, checkID CheckID) bool {
 		invalidations: checkID, lastAnswered: checkID, verdict: verdict,
 		resetEpoch: a.ResetEpoch, knowsResetEpoch: true,
 	}
-	p.settleAbsence(verdict, a.TruncationID)
+	p.applyVerdictToAbsence(verdict, a.TruncationID)
 	switch verdict {
 	case Stay:
 		p.applyStayVerdict(a)
@@ -171,19 +171,19 @@ func (p *Position) ApplyAnswer(a Answer, checkID CheckID) bool {
 
 // missedResetAtRelease3 is the proxy's own judgement where the coordinator gives none: the group has been reset since
 // the last answer, or the consumer has not followed the correction for an earlier reset.
-func (p *Position) missedResetAtRelease3(a Answer) bool {
+func (p *Position) missedResetAtRelease3(a CheckAnswer) bool {
 	wasReset := p.checkState.knowsResetEpoch && p.checkState.resetEpoch != a.ResetEpoch
 	return a.GroupOffset != NoOffset && (wasReset || p.hasCorrection())
 }
 
 // applyStayVerdict applies the verdict Stay.
-func (p *Position) applyStayVerdict(a Answer) {
+func (p *Position) applyStayVerdict(a CheckAnswer) {
 	wasValidated := p.origin.epoch.Known
 	choseItsPlace := p.origin.fromLookup || p.client.Kind == Plain
 	if !wasValidated && p.location.hasPulled && choseItsPlace {
 		// An application that begins below the group's offset, such as a job that is restored, has in effect sought
 		// backwards. So its commits may lower that offset.
-		p.commitState.lastExplicitOffset = max(p.commitState.lastExplicitOffset, a.GroupOffset)
+		p.commitState.lastExplicitCommit = max(p.commitState.lastExplicitCommit, a.GroupOffset)
 	}
 	// A consumer that has only committed may hold any messages beyond its commit, and no check has covered those. So it
 	// gets its first validated epoch only when it has pulled.
@@ -197,19 +197,19 @@ func (p *Position) applyStayVerdict(a Answer) {
 		p.origin.lastUsedEpoch = p.origin.epoch
 	}
 	p.origin.fromLookup, p.origin.newGroupStart, p.location.movedTo = false, nil, 0
-	if p.offer.isCorrection() {
-		p.offer = offeredOffset{}
+	if p.offered.isCorrection() {
+		p.offered = offeredOffset{}
 	}
 }
 
 // IsActive reports whether the consumer has lately pulled or committed, and has not unlocked the queue since.
-func (p *Position) IsActive(now time.Time) bool { return now.Sub(p.activeAt) < activityTimeout }
+func (p *Position) IsActive(now time.Time) bool { return now.Sub(p.lastActiveAt) < activityTimeout }
 
-// MayHoldQueue reports whether the consumer may be using the queue, so that a check or a correction must not wait for
+// MayBeUsingQueue reports whether the consumer may be using the queue, so that a check or a correction must not wait for
 // its next request. A broadcasting consumer with a full cache neither pulls nor commits, so it always counts.
-func (p *Position) MayHoldQueue(now time.Time) bool {
+func (p *Position) MayBeUsingQueue(now time.Time) bool {
 	return p.IsActive(now) || p.client.BroadcasterID != ""
 }
 
 // ObserveUnlock records that an orderly consumer has given the queue up.
-func (p *Position) ObserveUnlock() { p.activeAt = time.Time{} }
+func (p *Position) ObserveUnlock() { p.lastActiveAt = time.Time{} }

@@ -69,7 +69,7 @@ func anyEvent(r *rand.Rand, p *position.Position) string {
 		p.Invalidate()
 		return "invalidate"
 	case 1:
-		p.ObserveQuery(position.Answer{GroupOffset: offset}, offset, start)
+		p.ObserveOffsetQuery(position.CheckAnswer{GroupOffset: offset}, offset, start)
 		return "query"
 	case 2:
 		var lookup position.OffsetLookup
@@ -89,7 +89,7 @@ func anyEvent(r *rand.Rand, p *position.Position) string {
 		return "delivery of an order"
 	}
 	if _, checkID := p.Report(); p.NeedsCheck() {
-		p.ApplyAnswer(position.Answer{Verdict: position.Verdict(r.IntN(4)), GroupOffset: offset, RewindTo: offset}, checkID)
+		p.ApplyAnswer(position.CheckAnswer{Verdict: position.Verdict(r.IntN(4)), GroupOffset: offset, RewindTo: offset}, checkID)
 	}
 	return "answer"
 }
@@ -121,7 +121,7 @@ func TestAnAnswerIsIgnoredAfterANewDoubt(t *testing.T) {
 	p := position.New()
 	_, checkID := p.Report()
 	p.Invalidate()
-	if p.ApplyAnswer(position.Answer{}, checkID) || p.State() != position.Unchecked {
+	if p.ApplyAnswer(position.CheckAnswer{}, checkID) || p.State() != position.Unchecked {
 		t.Fatalf("the state is %v", p.State())
 	}
 }
@@ -139,7 +139,7 @@ func TestOnlyACommitAfterASeekLowersTheOffset(t *testing.T) {
 
 func TestAConsumerIsNotMovedByTheResetThatItHasMade(t *testing.T) {
 	p := acceptedAt(t, lite, 4)
-	p.ObserveRead(8)
+	p.ObservePullAnswer(8)
 	p.ObserveLoweredOffset(4, 1)
 	p.Invalidate()
 	expect(t, position.Accepted, groupAt(4, 1), p)
@@ -169,7 +169,7 @@ func TestTheProxyFindsAResetAtACoordinatorOfRelease3(t *testing.T) {
 	for i, want := range []position.State{position.Accepted, position.Moving} {
 		p.Invalidate()
 		_, checkID := p.Report()
-		p.ApplyAnswer(position.Answer{GroupOffset: 10, ResetEpoch: uint32(1 + i), FromRelease3: true}, checkID)
+		p.ApplyAnswer(position.CheckAnswer{GroupOffset: 10, ResetEpoch: uint32(1 + i), FromRelease3: true}, checkID)
 		if p.State() != want {
 			t.Fatalf("answer %d: %v, want %v", i, p.State(), want)
 		}
@@ -182,7 +182,7 @@ func TestAPullAllocatesNothing(t *testing.T) {
 		p.ObservePull(push, offset, position.OffsetLookup{}, start)
 		p.ObserveCommitInPull(offset)
 		offset++
-		p.ObserveRead(offset)
+		p.ObservePullAnswer(offset)
 	})
 	if _, ok := p.PendingCommit(); !ok || allocations > 0 {
 		t.Fatalf("%v, with %v allocations", p.State(), allocations)
@@ -196,7 +196,7 @@ func TestAClaimShowsACommitThatAnOrderHasDropped(t *testing.T) {
 	}
 	p.ObserveCommit(position.Client{}, 20, time.Time{})
 	_, checkID := p.Report()
-	p.ApplyAnswer(position.Answer{Verdict: position.Rewind}, checkID)
+	p.ApplyAnswer(position.CheckAnswer{Verdict: position.Rewind}, checkID)
 	if report, _ := p.Report(); !report.HasCommitted || p.HasPendingCommit() {
 		t.Errorf("after the order: %+v", report)
 	}

@@ -67,7 +67,7 @@ func TestEachWayToBecomeKnownEndsTheWaitOfANewcomer(t *testing.T) {
 		for _, duringCheck := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
 				p := position.New()
-				p.ObservePull(position.Client{Kind: position.Push, Newcomer: true}, 100, position.OffsetLookup{}, start)
+				p.ObservePull(position.Client{Kind: position.Push, IsNewcomer: true}, 100, position.OffsetLookup{}, start)
 				report, checkID := p.Report()
 				if !duringCheck {
 					expect(t, position.Waiting, s, &p)
@@ -115,7 +115,7 @@ func TestAResetBackToTheOldPlaceMovesAConsumerThatHasLeftIt(t *testing.T) {
 func TestAStartThatAStandInHasRefusedStaysRefusedAtTheMaster(t *testing.T) {
 	p, standIn := position.New(), groupAt(10, 0)
 	standIn.ActingMaster = &position.ActingMaster{QueueEnd: 100}
-	p.ObserveQuery(position.Answer{GroupOffset: position.NoOffset}, position.NoOffset, start)
+	p.ObserveOffsetQuery(position.CheckAnswer{GroupOffset: position.NoOffset}, position.NoOffset, start)
 	var end position.OffsetLookup
 	end.ObserveMaxOffset(100)
 	p.ObservePull(push, 100, end, start)
@@ -124,7 +124,7 @@ func TestAStartThatAStandInHasRefusedStaysRefusedAtTheMaster(t *testing.T) {
 	expect(t, position.Moving, groupAt(10, 0), &p)
 
 	p.ObservePull(push, p.DeliverCorrection(start), position.OffsetLookup{}, start)
-	p.ObserveRead(20)
+	p.ObservePullAnswer(20)
 	expect(t, position.Accepted, groupAt(10, 0), &p)
 }
 
@@ -149,7 +149,7 @@ func TestAConsumerThatReturnsFromADeposedMasterIsMovedBack(t *testing.T) {
 			p := acceptedAt(t, push, 74)
 			p.Invalidate()
 			expect(t, position.Accepted, truncatedAt(74), p)
-			p.ObserveRead(75)
+			p.ObservePullAnswer(75)
 			comeBack(p)
 			if commit, ok := p.PendingCommit(); ok {
 				t.Fatalf("%+v is saved without a check", commit)
@@ -166,7 +166,7 @@ func TestAConsumerThatReturnsFromAnotherProxyOfTheSameMasterStays(t *testing.T) 
 		p.ObservePull(push, 74, position.OffsetLookup{}, start)
 		expect(t, position.Accepted, s, p)
 	}
-	there.ObserveRead(77)
+	there.ObservePullAnswer(77)
 	here.ObservePull(push, 77, position.OffsetLookup{}, start)
 	report, checkID := here.Report()
 	if !here.AdoptHandoff(there.Handoff(start), answerTo(s, report), checkID) {
@@ -180,10 +180,10 @@ func TestARewoundPushConsumerDoesNotCommitItsOldOffset(t *testing.T) {
 	p := acceptedAt(t, push, 6)
 	p.Invalidate()
 	_, checkID := p.Report()
-	p.ApplyAnswer(position.Answer{Verdict: position.Rewind, RewindTo: 1, GroupOffset: position.NoOffset}, checkID)
+	p.ApplyAnswer(position.CheckAnswer{Verdict: position.Rewind, RewindTo: 1, GroupOffset: position.NoOffset}, checkID)
 	p.ObservePull(push, p.DeliverCorrection(start), position.OffsetLookup{}, start)
 	expect(t, position.Accepted, groupAt(position.NoOffset, 0), p)
-	p.ObserveRead(8)
+	p.ObservePullAnswer(8)
 	if p.ObserveCommit(push, 6, start) || p.ObserveCommitInPull(6) {
 		t.Error("the old offset passes messages of the new log that may be unfinished")
 	}

@@ -94,7 +94,7 @@ func (s Situation) NeededLogOffsets(c Report) []int64 {
 // newcomerLogOffsets returns the log offsets that may count for a newcomer once its heartbeat has shown that it
 // broadcasts. Only a push consumer waits for that, as RocketMQ serves all other consumers without a heartbeat.
 func (s Situation) newcomerLogOffsets(c Report) []int64 {
-	if !c.Newcomer || c.Kind != Push || c.HasCommitted || c.Validated.Known || c.FromLookup ||
+	if !c.IsNewcomer || c.Kind != Push || c.HasCommitted || c.Validated.Known || c.FromLookup ||
 		len(s.Saved.Truncations) == 0 {
 		return nil
 	}
@@ -112,10 +112,10 @@ func (s Situation) awaitsClientID(c Report) bool {
 // rewindLogOffsets returns the log offsets of the truncations that the consumer may have missed.
 func (s Situation) rewindLogOffsets(c Report) []int64 {
 	link, found := s.firstMissedTruncation(c)
-	_, isKnown := s.acceptedLogVersion(c)
+	_, isKnown := s.acceptedTruncationID(c)
 	switch {
 	case c.FromLookup || s.movesToGroupOffset(c) || len(s.Saved.Truncations) == 0:
-	case s.knowsPresentLog(c):
+	case s.acceptedSinceTruncation(c):
 		if s.hasNewClientID(c) && !s.wasDelivered(c) { // Only other members of its group know the present log.
 			return []int64{s.Saved.Truncations.last().LogOffset}
 		}
@@ -133,13 +133,13 @@ func (s Situation) RestartsAsNewGroup(c Report) bool {
 	_, isCertain := s.firstMissedTruncation(c)
 	isFirstCommit := c.HasCommitted && s.Group.Offset == NoOffset && c.Kind != Plain && !c.broadcasts()
 	uncertain := s.OtherLog != NoOtherLog || s.beganInLostLog(c)
-	return uncertain && isFirstCommit && !c.FromLookup && !isCertain && !s.knowsPresentLog(c)
+	return uncertain && isFirstCommit && !c.FromLookup && !isCertain && !s.acceptedSinceTruncation(c)
 }
 
 // beganInLostLog reports whether a consumer commits for a group that has read nothing since the last truncation,
 // however long ago that was. If the group has no offset, it may have lost that along with messages.
 func (s Situation) beganInLostLog(c Report) bool {
-	return c.HasCommitted && s.hasForeignOffset(c) && s.Truncation.ID != 0 &&
+	return c.HasCommitted && s.bringsOffsetFromElsewhere(c) && s.Truncation.ID != 0 &&
 		s.Saved.Delivered.TruncationID != s.Truncation.ID
 }
 
@@ -192,8 +192,8 @@ func (s Situation) BroadcasterStateAfter(c Report, verdict Verdict) BroadcasterS
 	return r
 }
 
-// acceptedLogVersion returns the log version in which the consumer's position was last accepted, if that is known.
-func (s Situation) acceptedLogVersion(c Report) (_ uint64, known bool) {
+// acceptedTruncationID returns the log version in which the consumer's position was last accepted, if that is known.
+func (s Situation) acceptedTruncationID(c Report) (_ uint64, known bool) {
 	if c.Validated.Known {
 		return c.Validated.TruncationID, true
 	}
@@ -203,15 +203,15 @@ func (s Situation) acceptedLogVersion(c Report) (_ uint64, known bool) {
 	return s.Saved.Broadcaster.TruncationID, s.Saved.Broadcaster.PositionAccepted
 }
 
-// knowsPresentLog reports whether the consumer's position has been accepted since the last truncation.
-func (s Situation) knowsPresentLog(c Report) bool {
-	id, known := s.acceptedLogVersion(c)
+// acceptedSinceTruncation reports whether the consumer's position has been accepted since the last truncation.
+func (s Situation) acceptedSinceTruncation(c Report) bool {
+	id, known := s.acceptedTruncationID(c)
 	return known && id == s.Truncation.ID
 }
 
 // firstMissedTruncation returns the first truncation after the consumer's position was last accepted, if that is known.
 func (s Situation) firstMissedTruncation(c Report) (_ TruncationLink, found bool) {
-	id, known := s.acceptedLogVersion(c)
+	id, known := s.acceptedTruncationID(c)
 	i := slices.IndexFunc(s.Saved.Truncations, func(link TruncationLink) bool { return link.PreviousID == id })
 	if !known || i < 0 {
 		return TruncationLink{}, false

@@ -17,8 +17,8 @@ func (c Report) SharedStateKey() string {
 	return AllBroadcasters
 }
 
-// Broadcasts reports whether the progress also counts for AllBroadcasters.
-func (p Progress) Broadcasts() bool { return p.BroadcasterID != "" && p.BroadcasterID != AllPlain }
+// IsOfBroadcaster reports whether the progress also counts for AllBroadcasters.
+func (p Progress) IsOfBroadcaster() bool { return p.BroadcasterID != "" && p.BroadcasterID != AllPlain }
 
 // SharedDeliveredAfter returns SavedState.SharedDelivered after a verdict.
 func (s Situation) SharedDeliveredAfter(c Report, verdict Verdict) DeliveredRange {

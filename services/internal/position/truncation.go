@@ -17,14 +17,14 @@ type Takeover struct {
 
 	// SavedTruncation is the last truncation in the snapshot that the coordinator starts from, or nil without one.
 	SavedTruncation *LastTruncation
-	// ContinuesSnapshot says that the log has every message that was readable in the snapshot's epoch.
-	ContinuesSnapshot bool
+	// LogCoversSnapshot says that the log has every message that was readable in the snapshot's epoch.
+	LogCoversSnapshot bool
 
 	// The following fields count only if there is no snapshot.
 
-	LogIsComplete bool // the storage vouches that the log has every message that was readable in the epoch before
-	EpochIsOld    bool // the epoch began before the storage's process did, at a time that is not known
-	HasOffsets    bool // some consumer group has an offset
+	LogIsComplete        bool // the storage vouches that the log has every message that was readable in the epoch before
+	EpochPredatesProcess bool // the epoch began before the storage's process did, at a time that is not known
+	HasGroupOffsets      bool // some consumer group has an offset
 }
 
 // LastTruncation returns the last truncation with which the coordinator serves. Where nothing proves that the log is
@@ -32,15 +32,15 @@ type Takeover struct {
 func (t Takeover) LastTruncation(now time.Time) LastTruncation {
 	truncated := LastTruncation{ID: t.EpochID, LogOffset: t.EpochStart, Time: now.UnixMilli()}
 	if t.SavedTruncation != nil {
-		if t.ContinuesSnapshot {
+		if t.LogCoversSnapshot {
 			return *t.SavedTruncation
 		}
 		return truncated
 	}
-	if neverUsed := t.EpochStart == 0 && !t.HasOffsets; neverUsed || t.LogIsComplete {
+	if neverUsed := t.EpochStart == 0 && !t.HasGroupOffsets; neverUsed || t.LogIsComplete {
 		return LastTruncation{}
 	}
-	if t.EpochIsOld {
+	if t.EpochPredatesProcess {
 		truncated.Time = 0
 	}
 	return truncated

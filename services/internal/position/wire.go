@@ -8,7 +8,7 @@ import configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 func (c Report) Proto() *configsyncv1.PositionClaim {
 	m := &configsyncv1.PositionClaim{
 		Committed: c.FirstUnfinished, Next: c.NextOffset, Chosen: c.FromLookup, Kind: configsyncv1.PullerKind(c.Kind),
-		Broadcaster: c.BroadcasterID, CopyEnd: c.RetryLogEnd, Commits: c.HasCommitted, Newcomer: c.Newcomer,
+		Broadcaster: c.BroadcasterID, CopyEnd: c.UnackedRetryLogEnd, Commits: c.HasCommitted, Newcomer: c.IsNewcomer,
 		Absence: configsyncv1.PullerAbsence(c.Absence), LeftAt: c.LeftAtOffset, Visit: c.Conn.proto(),
 	}
 	if c.Validated.Known {
@@ -25,9 +25,9 @@ func ReportFromProto(m *configsyncv1.PositionClaim) Report {
 	c := Report{
 		FirstUnfinished: m.GetCommitted(), NextOffset: m.GetNext(), FromLookup: m.GetChosen(),
 		Kind:          ConsumerKind(m.GetKind()),
-		BroadcasterID: m.GetBroadcaster(), RetryLogEnd: m.GetCopyEnd(), HasCommitted: m.GetCommits(),
-		Newcomer: m.GetNewcomer(),
-		Absence:  AbsenceCertainty(m.GetAbsence()), LeftAtOffset: m.GetLeftAt(),
+		BroadcasterID: m.GetBroadcaster(), UnackedRetryLogEnd: m.GetCopyEnd(), HasCommitted: m.GetCommits(),
+		IsNewcomer: m.GetNewcomer(),
+		Absence:    AbsenceCertainty(m.GetAbsence()), LeftAtOffset: m.GetLeftAt(),
 		Conn: connectionFromProto(m.GetVisit()),
 	}
 	if validated := m.GetBasis(); validated != nil {
@@ -43,8 +43,8 @@ func ReportFromProto(m *configsyncv1.PositionClaim) Report {
 func (v Verdict) Proto() configsyncv1.Verdict { return configsyncv1.Verdict(v) }
 
 // AnswerFromProto returns the answer that the proxy has received.
-func AnswerFromProto(m *configsyncv1.QueryPositionResponse) Answer {
-	a := Answer{
+func AnswerFromProto(m *configsyncv1.QueryPositionResponse) CheckAnswer {
+	a := CheckAnswer{
 		Verdict: Verdict(m.GetVerdict()), GroupOffset: NoOffset, RewindTo: m.GetRewindTo(),
 		ResetEpoch:   m.GetResetEpoch(),
 		TruncationID: m.GetHistory(), FromRelease3: m.GetServing() == nil,

@@ -116,7 +116,7 @@ func TestAnAppenderNamesWhatItRefuses(t *testing.T) {
 	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
 		n := alone(t)
 		r, beyond := start(n), putOf("x")
-		beyond.Queue = 1000
+		beyond.QueueID = 1000
 		for field, p := range map[string]groupnode.Put{
 			"message.queue_id": beyond, "message.body": putOf(strings.Repeat("x", int(n.cfg.MaxMessageSize)+1)),
 		} {
@@ -144,7 +144,7 @@ func TestAnAppenderKeepsTheTurns(t *testing.T) {
 			p.OrderTicket = new(turn.Turn)
 			lines.Take(turn.Queue{}, p.OrderTicket)
 			if refused {
-				p.Queue = 1000
+				p.QueueID = 1000
 			} else {
 				want = append(want, fmt.Sprint(i))
 			}

@@ -56,7 +56,7 @@ func TestTheSendsOfAGroupKeepTheirResultsAndDeadlines(t *testing.T) {
 			return op.Kind == memfs.KindSync && strings.Contains(op.Name, "commitlog")
 		})
 		beyond, noWait := putOf("refused"), putOf("unflushed")
-		beyond.Queue, noWait.Messages[0].Properties = 1000, []byte("WAIT\x01false\x02")
+		beyond.QueueID, noWait.Messages[0].Properties = 1000, []byte("WAIT\x01false\x02")
 		var patient *startedPut
 		// On a busy machine, the storage's answer may miss the short deadline.
 		testkit.Eventually(t, "the storage's answer to the send with little time", func() bool {

@@ -18,7 +18,7 @@ import (
 func (c *Config) siteKeys() standby.Settings {
 	return standby.Settings{
 		ConfigKeyPrefix: "ha.", OwnAddress: cmp.Or(c.Advertise, c.Listen), Peers: c.HA.Peers, Standby: c.HA.Standby,
-		Drill: c.HA.Drill,
+		RunsDrill: c.HA.Drill,
 	}
 }
 
@@ -47,7 +47,7 @@ func (c *Config) ownSite() []string {
 func (a *app) sites() mastership.SiteOptions {
 	keys := a.cfg.siteKeys()
 	return mastership.SiteOptions{
-		Remotes: keys.OtherSiteAddrs(), IsStandby: keys.IsStandby(), Drill: keys.Drill,
+		Remotes: keys.OtherSiteAddrs(), IsStandby: keys.IsStandby(), Drill: keys.RunsDrill,
 		HasArchive: a.cfg.Archive.URL != "", ConfigSyncProblem: func() string { return a.configLink.Health().Reason },
 	}
 }

@@ -37,9 +37,9 @@ func (q *Client) Put(ctx context.Context, m *storagev1.Message, acks int32) erro
 
 // QueuePosition names a message by its place in a queue.
 type QueuePosition struct {
-	Topic  string
-	Queue  int32
-	Offset int64
+	Topic   string
+	QueueID int32
+	Offset  int64
 }
 
 // MaxPositions bounds the positions in one call of StoreTimes.
@@ -50,7 +50,7 @@ func (q *Client) StoreTimes(ctx context.Context, positions []QueuePosition) ([]i
 	req := &storagev1.GetHeadsRequest{}
 	for _, p := range positions {
 		req.Positions = append(req.Positions,
-			&storagev1.QueuePosition{Topic: p.Topic, QueueId: p.Queue, QueueOffset: p.Offset})
+			&storagev1.QueuePosition{Topic: p.Topic, QueueId: p.QueueID, QueueOffset: p.Offset})
 	}
 	resp, err := q.messageClient.GetHeads(ctx, req)
 	times := make([]int64, len(positions))

@@ -80,9 +80,9 @@ type Client struct {
 
 	mu                    sync.Mutex
 	cacheGeneration       int64 // It grows with ClearCache, so that earlier answers are not cached.
-	cachedEnds            BoundsByTopic
-	endsFetchedAt         map[string]time.Time // when the ends of each topic came
-	pendingLookups        map[string]*endsLookup
+	cachedBounds          BoundsByTopic
+	boundsFetchedAt       map[string]time.Time // when the ends of each topic came
+	pendingLookups        map[string]*boundsLookup
 	cachedEndsAtLogOffset map[endsAtLogOffsetKey]BoundsByTopic // the last answer of EndsAtLogOffset, if it is long
 }
 
@@ -90,11 +90,11 @@ type Client struct {
 // is complete.
 type endsAtLogOffsetKey struct{ logOffset, completeUpTo int64 }
 
-// endsLookup is one call for the ends of a topic's queues, which concurrent callers share.
-type endsLookup struct {
-	done chan struct{}
-	ends map[int32]Bounds
-	err  error
+// boundsLookup is one call for the ends of a topic's queues, which concurrent callers share.
+type boundsLookup struct {
+	done          chan struct{}
+	boundsByQueue map[int32]Bounds
+	err           error
 }
 
 // New returns a Client that calls the storage over conn.
@@ -103,8 +103,8 @@ func New(conn grpc.ClientConnInterface) *Client {
 		messageClient:  storagev1.NewMessageServiceClient(conn),
 		adminClient:    storagev1.NewStorageAdminServiceClient(conn),
 		deliveryClient: storagev1.NewDeliveryServiceClient(conn),
-		cachedEnds:     BoundsByTopic{}, endsFetchedAt: map[string]time.Time{},
-		pendingLookups: map[string]*endsLookup{},
+		cachedBounds:   BoundsByTopic{}, boundsFetchedAt: map[string]time.Time{},
+		pendingLookups: map[string]*boundsLookup{},
 	}
 }
 
@@ -113,8 +113,8 @@ func (q *Client) ClearCache() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.cacheGeneration++
-	clear(q.cachedEnds)
-	clear(q.endsFetchedAt)
+	clear(q.cachedBounds)
+	clear(q.boundsFetchedAt)
 	clear(q.pendingLookups)
 	q.cachedEndsAtLogOffset = nil
 }
@@ -137,7 +137,7 @@ func (q *Client) CheckNotBeyondEnd(ctx context.Context, topic string, queue int3
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		end := l.ends[queue].Max
+		end := l.boundsByQueue[queue].Max
 		switch {
 		case l.err == nil && offset <= end:
 			return nil
@@ -156,7 +156,7 @@ const boundsCacheTTL = 100 * time.Millisecond
 // answer.
 func (q *Client) Bounds(ctx context.Context, topic string, queue int32) Bounds {
 	q.mu.Lock()
-	b, fresh := q.cachedEnds[topic][queue], time.Since(q.endsFetchedAt[topic]) < boundsCacheTTL
+	b, fresh := q.cachedBounds[topic][queue], time.Since(q.boundsFetchedAt[topic]) < boundsCacheTTL
 	q.mu.Unlock()
 	if fresh {
 		return b
@@ -170,7 +170,7 @@ func (q *Client) Bounds(ctx context.Context, topic string, queue int32) Bounds {
 	select {
 	case <-l.done:
 		if l.err == nil {
-			b = l.ends[queue]
+			b = l.boundsByQueue[queue]
 		}
 	case <-ctx.Done():
 	}
@@ -181,42 +181,42 @@ func (q *Client) Bounds(ctx context.Context, topic string, queue int32) Bounds {
 // cached end already covers offset.
 func (q *Client) getOrCreateLookup(
 	topic string, queue int32, offset int64,
-) (l *endsLookup, mine bool, generation int64) {
+) (l *boundsLookup, mine bool, generation int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if offset <= q.cachedEnds.Max(topic, queue) {
+	if offset <= q.cachedBounds.Max(topic, queue) {
 		return nil, false, 0
 	}
 	if l = q.pendingLookups[topic]; l == nil {
-		l, mine = &endsLookup{done: make(chan struct{})}, true
+		l, mine = &boundsLookup{done: make(chan struct{})}, true
 		q.pendingLookups[topic] = l
 	}
 	return l, mine, q.cacheGeneration
 }
 
-func (q *Client) runLookup(ctx context.Context, topic string, l *endsLookup, generation int64) {
+func (q *Client) runLookup(ctx context.Context, topic string, l *boundsLookup, generation int64) {
 	defer close(l.done)
 	ends, err := q.ListBounds(ctx, topic, 0)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	l.ends, l.err = ends[topic], err
+	l.boundsByQueue, l.err = ends[topic], err
 	if q.cacheGeneration != generation {
 		return
 	}
 	delete(q.pendingLookups, topic)
 	// The end of a lite topic is not kept, as it falls when the lite topic expires.
 	if err == nil && !strings.HasPrefix(topic, rocketmq.LiteQueuePrefix) {
-		q.cachedEnds[topic], q.endsFetchedAt[topic] = l.ends, time.Now()
+		q.cachedBounds[topic], q.boundsFetchedAt[topic] = l.boundsByQueue, time.Now()
 	}
 }
 
 // ListBounds asks for the queues of a topic, or of all for "". below restricts it to messages below that offset of the
 // log, unless it is 0. The queue of a lite topic is listed only by its name.
 func (q *Client) ListBounds(ctx context.Context, topic string, below int64) (BoundsByTopic, error) {
-	return q.listAllPages(ctx, &storagev1.ListQueuesRequest{Topic: topic, BelowOffset: below})
+	return q.listBoundsOfAllPages(ctx, &storagev1.ListQueuesRequest{Topic: topic, BelowOffset: below})
 }
 
-func (q *Client) listAllPages(ctx context.Context, req *storagev1.ListQueuesRequest) (BoundsByTopic, error) {
+func (q *Client) listBoundsOfAllPages(ctx context.Context, req *storagev1.ListQueuesRequest) (BoundsByTopic, error) {
 	ends := BoundsByTopic{}
 	req.PageSize = 10000
 	for {
@@ -254,7 +254,7 @@ func (q *Client) EndsAtLogOffset(ctx context.Context, offset int64) (ends Bounds
 	if ends != nil {
 		return ends, complete == offset, nil
 	}
-	ends, err = q.listAllPages(ctx, &storagev1.ListQueuesRequest{BelowOffset: offset, WithLite: true})
+	ends, err = q.listBoundsOfAllPages(ctx, &storagev1.ListQueuesRequest{BelowOffset: offset, WithLite: true})
 	if ends.hasUnknownMax() {
 		return ends, false, nil
 	}

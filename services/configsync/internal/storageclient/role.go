@@ -69,8 +69,8 @@ type Role struct {
 	HasOfflineSlave bool
 	// CommittedVersions are the versions of the tables that the last leader is known to have had, or nil.
 	CommittedVersions *storagev1.TableVersions
-	// Site is nil unless the storage knows of a standby.
-	Site *storagev1.SiteStatus
+	// SiteStatus is nil unless the storage knows of a standby.
+	SiteStatus *storagev1.SiteStatus
 }
 
 // HasAllOfEpoch reports whether the log of a master has every message that was readable in an epoch.
@@ -92,12 +92,12 @@ type WatcherOptions struct {
 
 // RoleWatcher watches the role of one storage.
 type RoleWatcher struct {
-	opts            WatcherOptions
-	client          storagev1.StorageAdminServiceClient
-	failureLogLevel loglevel.FailureTracker
+	opts           WatcherOptions
+	client         storagev1.StorageAdminServiceClient
+	failureTracker loglevel.FailureTracker
 
 	mu          sync.Mutex // guards refusal, role and streamErr
-	roleRefusal error      // see BlockRoles
+	roleRefusal error      // see SetRoleRefusal
 	role        Role
 	streamErr   error // why the last stream ended; nil while one answers
 	changeCount *watermark.Mark
@@ -121,8 +121,8 @@ func (w *RoleWatcher) Role() Role {
 	return w.role
 }
 
-// BlockRoles keeps this process from taking any role from the storage, until it is called with nil.
-func (w *RoleWatcher) BlockRoles(reason error) {
+// SetRoleRefusal keeps this process from taking any role from the storage, until it is called with nil.
+func (w *RoleWatcher) SetRoleRefusal(reason error) {
 	w.mu.Lock()
 	w.roleRefusal = reason
 	w.mu.Unlock()
@@ -215,7 +215,7 @@ func (w *RoleWatcher) roleOf(st *storagev1.StatusResponse) Role {
 	r := Role{
 		Epoch: st.GetPromisedEpoch(), ReadableOffset: st.GetWatermarks().GetReadableOffset(),
 		Succession: st.GetSuccession(), HasFailover: st.GetFailover() != nil, LogID: st.GetLogId(),
-		CommittedVersions: st.GetTablesNote().GetVersions(), Site: st.GetSite(),
+		CommittedVersions: st.GetTablesNote().GetVersions(), SiteStatus: st.GetSite(),
 		CommitsTableVersions: st.GetConfirmsTables(), FailoverTimeout: st.GetFailover().GetTimeout().AsDuration(),
 	}
 	if up := st.GetUpstream(); up.GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC ||
@@ -260,7 +260,7 @@ func isOtherSiteOffline(master *storagev1.StatusResponse) bool {
 // dropRole makes the node a slave, and keeps what is known of epochs.
 func (w *RoleWatcher) dropRole(err error) {
 	r := w.Role()
-	w.setRole(Role{Epoch: r.Epoch, NotMasterErr: err, CommittedVersions: r.CommittedVersions, Site: r.Site})
+	w.setRole(Role{Epoch: r.Epoch, NotMasterErr: err, CommittedVersions: r.CommittedVersions, SiteStatus: r.SiteStatus})
 }
 
 func (w *RoleWatcher) setRole(r Role) {
@@ -284,10 +284,10 @@ func (w *RoleWatcher) setRole(r Role) {
 // logRoleError logs why the storage gives this node no role; nil says that it does.
 func (w *RoleWatcher) logRoleError(err error) {
 	if err == nil {
-		w.failureLogLevel.Worked()
+		w.failureTracker.Worked()
 		return
 	}
-	level := w.failureLogLevel.Failed(errdefs.ReasonOf(err))
+	level := w.failureTracker.Failed(errdefs.ReasonOf(err))
 	w.opts.Log.Log(context.Background(), level, "the storage is not a master", slog.Any("error", err))
 }
 

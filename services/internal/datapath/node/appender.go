@@ -36,14 +36,14 @@ const (
 
 // Appender stores messages at the master of a broker group. Its methods may be called concurrently.
 type Appender struct {
-	storages        client.Carrier
+	storageClient   client.Carrier
 	network         *network.Network
 	linksPerStorage uint32
 	largeBatchSlots *semaphore.Weighted // It bounds the memory of large batches.
 
 	mu         sync.Mutex
 	masterAddr string // It is the address that SetMaster was last given.
-	links      map[linkKey]*link
+	links      map[linkKey]*storageLink
 	closed     bool
 }
 
@@ -56,8 +56,8 @@ type linkKey struct {
 // NewAppender returns the Appender for the storages of a client, in the process that has the network.
 func NewAppender(n *network.Network, c *client.Client) *Appender {
 	return &Appender{
-		storages: c.Carrier(), network: n, linksPerStorage: uint32(max(runtime.GOMAXPROCS(0)/coresPerShard, 1)),
-		largeBatchSlots: semaphore.NewWeighted(packedbatch.Room), links: map[linkKey]*link{},
+		storageClient: c.Carrier(), network: n, linksPerStorage: uint32(max(runtime.GOMAXPROCS(0)/coresPerShard, 1)),
+		largeBatchSlots: semaphore.NewWeighted(packedbatch.Room), links: map[linkKey]*storageLink{},
 	}
 }
 
@@ -67,7 +67,7 @@ func (a *Appender) SetMaster(addr string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.masterAddr = addr
-	a.storages.SetMaster(addr)
+	a.storageClient.SetMaster(addr)
 	for key, l := range a.links {
 		switch {
 		case key.addr == addr:
@@ -92,8 +92,8 @@ func (a *Appender) Close() {
 }
 
 // linkToMaster returns a shard's link to the node that is taken for the master. It does not wait for a connection.
-func (a *Appender) linkToMaster(shard int) (*link, error) {
-	addr, err := a.storages.Master()
+func (a *Appender) linkToMaster(shard int) (*storageLink, error) {
+	addr, err := a.storageClient.Master()
 	if err != nil {
 		return nil, err
 	}
@@ -112,11 +112,11 @@ func (a *Appender) linkToMaster(shard int) (*link, error) {
 			return l, nil
 		}
 	}
-	l := openLink(addr, func(ctx context.Context, l *link) error {
+	l := openLink(addr, func(ctx context.Context, l *storageLink) error {
 		if key.inProcessStorage != nil {
 			return l.runInProcess(ctx, key.inProcessStorage)
 		}
-		return l.runOverGRPC(ctx, a.storages)
+		return l.runOverGRPC(ctx, a.storageClient)
 	})
 	a.links[key] = l
 	return l, nil
@@ -153,10 +153,10 @@ func (a *Appender) PrepareFirstTry(ctx context.Context, p *Put, t *Try) bool {
 func (a *Appender) assignIDsAndSpan(ctx context.Context, p *Put) (_ context.Context, span trace.Span) {
 	if p.RetryPolicy == RetryEvenIfUnknown {
 		p.EnsurePutID()
-		p.addMissingIDs()
+		p.addMissingUniqueKeys()
 	}
 	if trace.SpanFromContext(ctx).IsRecording() {
-		ctx, span = a.storages.StartSpan(ctx, p.Messages[0].Topic, len(p.Messages))
+		ctx, span = a.storageClient.StartSpan(ctx, p.Messages[0].Topic, len(p.Messages))
 		span.SetAttributes(attribute.String("messaging.system", "rocketmq")) // as in the other spans of a proxy
 		p.injectTraceContext(ctx)
 	}
@@ -169,7 +169,7 @@ func (a *Appender) assignIDsAndSpan(ctx context.Context, p *Put) (_ context.Cont
 func (a *Appender) Append(ctx context.Context, p Put) (results []*client.Result, err error) {
 	var span trace.Span
 	first := p.FirstTry
-	if first.AwaitsAppend() {
+	if first.IsUnclaimed() {
 		first.claimedByAppend, span, p.Messages = true, first.putSpan, first.send.Messages
 		if span != nil {
 			ctx = trace.ContextWithSpan(ctx, span)
@@ -184,7 +184,7 @@ func (a *Appender) Append(ctx context.Context, p Put) (results []*client.Result,
 		results, err = (&putRetrier{Appender: a, put: p}).run(ctx, first)
 	}
 	if span != nil {
-		a.storages.EndSpan(span, p.Messages[0].Proto(), results, err)
+		a.storageClient.EndSpan(span, p.Messages[0].Proto(), results, err)
 	}
 	return results, err
 }

@@ -77,7 +77,7 @@ func TestAnOlderStorageGetsPutsAndBatchesInOrder(t *testing.T) {
 
 // sessionStorage is a storage of the process that has one session, and a full disk.
 type sessionStorage struct {
-	Storage
+	InProcessStorage
 	answer func([]sendgroup.Outcome)
 	sends  []sendgroup.Send
 }
@@ -92,7 +92,7 @@ func (s *sessionStorage) Append(group []*sendgroup.Send) {
 	for _, send := range group {
 		s.sends = append(s.sends, *send)
 		o := sendgroup.Outcome{SendNumber: send.Number, Err: sendgroup.ErrNotNext}
-		if send.Predecessor == 0 {
+		if send.PredecessorNumber == 0 {
 			o.Results, o.Err = []*client.Result{{Status: client.StatusDiskFull}}, nil
 		}
 		s.answer([]sendgroup.Outcome{o})
@@ -135,7 +135,7 @@ func TestATracedSendTakesTheSameWay(t *testing.T) {
 
 func TestTheLinkToAFormerMasterClosesAndStillTakesAnswers(t *testing.T) {
 	a, master := startAppender(t)
-	l := openLink("former", func(ctx context.Context, _ *link) error {
+	l := openLink("former", func(ctx context.Context, _ *storageLink) error {
 		<-ctx.Done()
 		return nil
 	})

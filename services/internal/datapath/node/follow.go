@@ -72,13 +72,13 @@ func watchOverGRPC(ctx context.Context, m storagev1.MessageServiceClient, f Queu
 	return receiveQueueBounds(stream.Recv, f)
 }
 
-// queuePage is an answer of either stream.
-type queuePage interface {
+// queueBoundsPage is an answer of either stream.
+type queueBoundsPage interface {
 	GetQueues() []*storagev1.Queue
 	GetMore() bool
 }
 
-func receiveQueueBounds[P queuePage](receive func() (P, error), f QueueWatcher) error {
+func receiveQueueBounds[P queueBoundsPage](receive func() (P, error), f QueueWatcher) error {
 	for {
 		page, err := receive()
 		if err != nil {

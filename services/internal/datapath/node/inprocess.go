@@ -7,8 +7,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 )
 
-// Storage is what a storage offers to the other services of its process.
-type Storage interface {
+// InProcessStorage is what a storage offers to the other services of its process.
+type InProcessStorage interface {
 	sendgroup.SessionOpener
 	client.InProcess
 	InProcessReader
@@ -17,7 +17,7 @@ type Storage interface {
 
 // RegisterStorage lets the proxy of a process call a storage without gRPC, until withdraw is called. An empty address
 // registers nothing.
-func RegisterStorage(n *network.Network, addr string, s Storage) (withdraw func()) {
+func RegisterStorage(n *network.Network, addr string, s InProcessStorage) (withdraw func()) {
 	return register(n, addr, s)
 }
 
@@ -32,8 +32,8 @@ func register(n *network.Network, addr string, service any) (withdraw func()) {
 }
 
 // storageAt returns the storage of a process that has the address, or nil.
-func storageAt(n *network.Network, addr string) Storage {
-	s, _ := n.Nodes().At(addr).(Storage)
+func storageAt(n *network.Network, addr string) InProcessStorage {
+	s, _ := n.Nodes().At(addr).(InProcessStorage)
 	return s
 }
 

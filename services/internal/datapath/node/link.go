@@ -28,9 +28,9 @@ const (
 var errWrongAnswer = errdefs.New(errdefs.Internal, "SEND_ANSWER_MALFORMED", "the storage's answer is malformed").
 	WithRemedy("check that `storages` of the proxy names only Tandem's storages")
 
-// link is one session at one storage. Tries gather in its queue while its goroutine is busy with the last group. A disk
+// storageLink is one session at one storage. Tries gather in its queue while its goroutine is busy with the last group. A disk
 // that hangs holds only that goroutine. The queue is bounded by the memory that the proxy grants its requests.
-type link struct {
+type storageLink struct {
 	addr   string
 	cancel context.CancelCauseFunc // It fails all tries of the link with the cause.
 	wake   syncx.Wakeup
@@ -46,16 +46,16 @@ type link struct {
 }
 
 // openLink returns a link, and calls run in a new goroutine. The link ends with the error of run.
-func openLink(addr string, run func(context.Context, *link) error) *link {
+func openLink(addr string, run func(context.Context, *storageLink) error) *storageLink {
 	ctx, cancel := context.WithCancelCause(tracing.Untraced(context.Background()))
-	l := &link{addr: addr, cancel: cancel, wake: syncx.NewWakeup(), sentTries: map[uint64]*Try{}}
+	l := &storageLink{addr: addr, cancel: cancel, wake: syncx.NewWakeup(), sentTries: map[uint64]*Try{}}
 	context.AfterFunc(ctx, func() { l.fail(context.Cause(ctx)) })
 	go func() { cancel(run(ctx, l)) }()
 	return l
 }
 
 // enqueue queues the tries that need not wait for an earlier put of their sender, and returns the others.
-func (l *link) enqueue(tries []*Try) (others []*Try) {
+func (l *storageLink) enqueue(tries []*Try) (others []*Try) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closeErr != nil {
@@ -77,7 +77,7 @@ func (l *link) enqueue(tries []*Try) (others []*Try) {
 }
 
 // forEachSendGroup passes on the queued tries, with their estimated bytes, until the link is closed or carry fails.
-func (l *link) forEachSendGroup(carry func(group []*sendgroup.Send, size int) error) error {
+func (l *storageLink) forEachSendGroup(carry func(group []*sendgroup.Send, size int) error) error {
 	var group []*sendgroup.Send
 	for {
 		<-l.wake
@@ -102,7 +102,7 @@ func (l *link) forEachSendGroup(carry func(group []*sendgroup.Send, size int) er
 }
 
 // takeSendGroup moves the first tries of the queue into an empty group.
-func (l *link) takeSendGroup(group []*sendgroup.Send) (_ []*sendgroup.Send, size int) {
+func (l *storageLink) takeSendGroup(group []*sendgroup.Send) (_ []*sendgroup.Send, size int) {
 	var expired []*Try
 	messages := 0
 	l.mu.Lock()
@@ -126,7 +126,7 @@ func (l *link) takeSendGroup(group []*sendgroup.Send) (_ []*sendgroup.Send, size
 }
 
 // deliverOutcomes ends the tries that the storage has answered, unless they have expired.
-func (l *link) deliverOutcomes(outcomes []sendgroup.Outcome) {
+func (l *storageLink) deliverOutcomes(outcomes []sendgroup.Outcome) {
 	ended := make([]*Try, 0, len(outcomes))
 	l.mu.Lock()
 	for _, o := range outcomes {
@@ -145,7 +145,7 @@ func (l *link) deliverOutcomes(outcomes []sendgroup.Outcome) {
 }
 
 // scheduleExpiry schedules a search for expired tries just after a deadline. The caller holds the lock.
-func (l *link) scheduleExpiry(deadline time.Time) {
+func (l *storageLink) scheduleExpiry(deadline time.Time) {
 	if !l.nextExpiry.IsZero() && !deadline.Before(l.nextExpiry) {
 		return
 	}
@@ -162,7 +162,7 @@ func (l *link) scheduleExpiry(deadline time.Time) {
 }
 
 // awaitTry waits for the end of a try. When ctx ends, it has the sweeper expire that try.
-func (l *link) awaitTry(ctx context.Context, done tryWaiter) {
+func (l *storageLink) awaitTry(ctx context.Context, done tryWaiter) {
 	select {
 	case <-done:
 	case <-ctx.Done():
@@ -174,7 +174,7 @@ func (l *link) awaitTry(ctx context.Context, done tryWaiter) {
 }
 
 // expireTries ends the tries that have expired.
-func (l *link) expireTries() {
+func (l *storageLink) expireTries() {
 	var ended []*Try
 	expires := func(t *Try) bool {
 		if !t.failIfContextEnded() {
@@ -193,14 +193,14 @@ func (l *link) expireTries() {
 }
 
 // closeReason returns since when and why the link takes no tries, or nil.
-func (l *link) closeReason() (time.Time, error) {
+func (l *storageLink) closeReason() (time.Time, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.closedAt, l.closeErr
 }
 
 // close takes no more tries, and fails those that were not sent yet. The others still get their answers.
-func (l *link) close(cause error) {
+func (l *storageLink) close(cause error) {
 	l.mu.Lock()
 	ended := l.queuedTries
 	l.queuedTries, l.closeErr, l.closedAt = nil, cause, time.Now()
@@ -213,7 +213,7 @@ func (l *link) close(cause error) {
 }
 
 // fail closes the link and fails all its tries. The outcome of the sent ones is unknown, whatever the cause says.
-func (l *link) fail(cause error) {
+func (l *storageLink) fail(cause error) {
 	l.close(cause)
 	l.mu.Lock()
 	ended := slices.Collect(maps.Values(l.sentTries))
@@ -226,7 +226,7 @@ func (l *link) fail(cause error) {
 }
 
 // runInProcess hands the groups to the storage of this process.
-func (l *link) runInProcess(ctx context.Context, storage sendgroup.SessionOpener) error {
+func (l *storageLink) runInProcess(ctx context.Context, storage sendgroup.SessionOpener) error {
 	session := storage.OpenSession(ctx, func(outcomes []sendgroup.Outcome) {
 		if ctx.Err() == nil { // Otherwise the cause says more than the waits that it has ended.
 			l.deliverOutcomes(outcomes)

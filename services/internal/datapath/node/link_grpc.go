@@ -25,7 +25,7 @@ var (
 )
 
 // runOverGRPC carries the groups on a stream, and returns why that has ended.
-func (l *link) runOverGRPC(ctx context.Context, storages client.Carrier) error {
+func (l *storageLink) runOverGRPC(ctx context.Context, storages client.Carrier) error {
 	stream, maxSize, err := openSendGroupsStream(ctx, storages, l.addr)
 	switch class := errdefs.ClassOf(err); {
 	case err == nil:
@@ -58,7 +58,7 @@ func openSendGroupsStream(ctx context.Context, storages client.Carrier, addr str
 }
 
 // sendGroups writes to the stream until the link is closed. The reader of the stream learns of any failure.
-func (l *link) sendGroups(stream sendGroupsStream, maxSize int) {
+func (l *storageLink) sendGroups(stream sendGroupsStream, maxSize int) {
 	_ = l.forEachSendGroup(func(group []*sendgroup.Send, size int) error {
 		frame := sendgroup.NewFrame(group, size)
 		if frame.Size() <= maxSize {
@@ -73,7 +73,7 @@ func (l *link) sendGroups(stream sendGroupsStream, maxSize int) {
 	_ = stream.CloseSend()
 }
 
-func (l *link) receiveOutcomes(stream sendGroupsStream) error {
+func (l *storageLink) receiveOutcomes(stream sendGroupsStream) error {
 	for outcomes := []sendgroup.Outcome(nil); ; clear(outcomes) {
 		resp, err := stream.Recv()
 		if err != nil {

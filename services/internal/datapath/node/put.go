@@ -22,8 +22,8 @@ type Put struct {
 	Messages []Message
 	// SentAsBatch says that the client has sent a batch, which may have a single message.
 	SentAsBatch bool
-	// Queue is the id of the queue. It comes from a client's route, which may be out of date.
-	Queue       int32
+	// QueueID is the id of the queue. It comes from a client's route, which may be out of date.
+	QueueID     int32
 	RetryPolicy RetryPolicy
 	// OrderTicket is the ordering ticket that keeps the put behind earlier ones of its sender. It may be nil.
 	OrderTicket *turn.Turn
@@ -52,9 +52,9 @@ func (p *Put) isLarge() bool {
 	return len(p.Messages) > sendgroup.MaxMessages || p.estimatedBytes() > groupBytes
 }
 
-// addMissingIDs sees that all copies of a message have the same UNIQ_KEY. The messages of a very large batch get theirs
+// addMissingUniqueKeys sees that all copies of a message have the same UNIQ_KEY. The messages of a very large batch get theirs
 // from the storage, as a request has no room for them.
-func (p *Put) addMissingIDs() {
+func (p *Put) addMissingUniqueKeys() {
 	if len(p.Messages) > sendgroup.MaxMessages {
 		return
 	}

@@ -18,15 +18,15 @@ type Consumer interface {
 	// Read returns records from a position that a coordinator has checked. It fails with coordinator.ErrOtherLog where
 	// the position may mean other messages. The request states MaxMessages and MaxBytes. Records of a backlog may have
 	// been read ahead, but only by a call with the same pointer by; so pass a new one after each check.
-	Read(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (Records, error)
+	Read(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (ReadResult, error)
 	// ReadAtOnce is Read for a caller that must not wait. It returns false unless the records are in the memory of this
 	// process, as they were read ahead or the storage is here.
-	ReadAtOnce(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (Records, bool)
+	ReadAtOnce(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (ReadResult, bool)
 	// Follow reports the bounds of the queues until ctx ends, or an error that is no outage. It calls begin for each
 	// storage that it tries.
 	Follow(ctx context.Context, by *coordinator.Serving, begin func() QueueWatcher) error
 	// Scan is Read for a caller that may go on at another offset than the answer names. Nothing is read ahead for it.
-	Scan(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (Records, error)
+	Scan(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (ReadResult, error)
 	// Receive leases the next messages to a member of a group. The batch is empty when the wait is over.
 	Receive(ctx context.Context, req coordinator.Request) (*coordinator.Batch, error)
 	// Ack finishes leased messages, and returns an error or nil for each handle.
@@ -41,9 +41,9 @@ type Consumer interface {
 type InProcessReader interface {
 	coordinator.InProcessStorage
 	// Read is one try of Consumer.Read.
-	Read(ctx context.Context, req *storagev1.GetRequest, room Padding) (Records, error)
+	Read(ctx context.Context, req *storagev1.GetRequest, room Padding) (ReadResult, error)
 	// ReadAtOnce is Read on the caller's goroutine. Its result has no response where Read would wait or fail.
-	ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room Padding) Records
+	ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room Padding) ReadResult
 	// Follow is one try of Consumer.Follow.
 	Follow(ctx context.Context, f QueueWatcher) error
 }
@@ -73,8 +73,8 @@ type Padding struct {
 	PerRecord int
 }
 
-// Records is the result of a read. Its records are checked copies. A storage of release 2 sends messages instead.
-type Records struct {
+// ReadResult is the result of a read. Its records are checked copies. A storage of release 2 sends messages instead.
+type ReadResult struct {
 	*storagev1.GetResponse
 	// Buffer has all records, with their padding. The caller may return it to gRPC's pool. It is nil if the records lie
 	// elsewhere, as after a single read over gRPC.
@@ -82,7 +82,7 @@ type Records struct {
 }
 
 // Allocate gives r a pooled buffer, and returns the part of it that takes size bytes of records.
-func (r *Records) Allocate(room Padding, size int) []byte {
+func (r *ReadResult) Allocate(room Padding, size int) []byte {
 	r.Buffer = mem.DefaultBufferPool().Get(room.Front + size)
 	return (*r.Buffer)[room.Front:]
 }
@@ -90,7 +90,7 @@ func (r *Records) Allocate(room Padding, size int) []byte {
 // ReadAtOnce implements Consumer.
 func (c consumer) ReadAtOnce(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
-) (Records, bool) {
+) (ReadResult, bool) {
 	req.Raw = true
 	got, ok := c.readAhead.readBuffered(by, req, room)
 	if ok {
@@ -108,10 +108,10 @@ func (c consumer) ReadAtOnce(
 // Read implements Consumer.
 func (c consumer) Read(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
-) (Records, error) {
+) (ReadResult, error) {
 	req.Raw = true
 	return c.readAhead.read(ctx, by, req, room,
-		func(req *storagev1.GetRequest, opts ...grpc.CallOption) (Records, error) {
+		func(req *storagev1.GetRequest, opts ...grpc.CallOption) (ReadResult, error) {
 			return c.fetch(ctx, by, req, room, opts...)
 		})
 }
@@ -119,7 +119,7 @@ func (c consumer) Read(
 // Scan implements Consumer.
 func (c consumer) Scan(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
-) (Records, error) {
+) (ReadResult, error) {
 	req.Raw = true
 	return c.fetch(ctx, by, req, room)
 }
@@ -127,7 +127,7 @@ func (c consumer) Scan(
 // fetch reads at the storage that serves just now.
 func (c consumer) fetch(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding, opts ...grpc.CallOption,
-) (Records, error) {
+) (ReadResult, error) {
 	var buffer *[]byte
 	resp, err := c.PullWith(ctx, by, req, func(addr string) coordinator.InProcessRead {
 		storage := storageAt(c.network, addr)
@@ -141,7 +141,7 @@ func (c consumer) fetch(
 		}
 	}, opts...)
 	if err != nil {
-		return Records{}, err
+		return ReadResult{}, err
 	}
-	return Records{resp, buffer}, nil
+	return ReadResult{resp, buffer}, nil
 }

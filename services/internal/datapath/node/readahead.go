@@ -20,21 +20,21 @@ import (
 const (
 	// defaultPullSize is the number of messages for which classic clients ask by default.
 	defaultPullSize = 32
-	// shortReadMessages and shortReadBytes bound a short read ahead. Its reply takes one slot: a pooled buffer of 256 KiB.
-	shortReadMessages = 512
-	shortReadBytes    = 248 << 10
-	// longReadMessages and longReadBytes bound a long read ahead, which takes longReadSlots. A storage allows no more
+	// smallReadMessages and smallReadBytes bound a short read ahead. Its reply takes one slot: a pooled buffer of 256 KiB.
+	smallReadMessages = 512
+	smallReadBytes    = 248 << 10
+	// largeReadMessages and largeReadBytes bound a long read ahead, which takes largeReadSlots. A storage allows no more
 	// messages.
-	longReadMessages = 1024
-	longReadBytes    = 1016 << 10
-	longReadSlots    = 4
+	largeReadMessages = 1024
+	largeReadBytes    = 1016 << 10
+	largeReadSlots    = 4
 	// maxSlots is the number of buffer slots for a broker group. Queues that find none are read pull by pull.
 	maxSlots = 64
-	// maxSlotsWithLongRead is how many slots may be in use with a new long read, so that further queues find one.
-	maxSlotsWithLongRead = maxSlots * 3 / 4
-	// longReadTimePerSlot is the time for each slot within which a read must be fetched and pulled for the next to be
+	// maxSlotsWithLargeRead is how many slots may be in use with a new long read, so that further queues find one.
+	maxSlotsWithLargeRead = maxSlots * 3 / 4
+	// largeReadTimePerSlot is the time for each slot within which a read must be fetched and pulled for the next to be
 	// long. So a slow disk, network or consumer gets short reads.
-	longReadTimePerSlot = 50 * time.Millisecond
+	largeReadTimePerSlot = 50 * time.Millisecond
 	// maxPullGap is how soon a pull must follow the last one to start a read ahead. A slower consumer gains nothing.
 	maxPullGap = 100 * time.Millisecond
 	// readAheadTTL is how long messages that were read ahead are kept for their pulls.
@@ -56,33 +56,33 @@ func nextPullKeyOf(by *coordinator.Serving, req *storagev1.GetRequest, offset in
 
 // pullSeries is a series of pulls, each of which continues the last.
 type pullSeries struct {
-	key         nextPullKey
-	buffered    *storagev1.GetResponse // It has the records that no pull has taken yet, or is nil.
-	codec       *zeroCopyCodec         // It owns the memory of the buffered records.
-	expires     time.Time
-	pulledAt    time.Time // It is when the last pull was answered.
-	bufferSlots int       // It counts the slots that the buffered records take.
-	// The next read may be long until longReadsUntil. needsLongRead says that a short read could not serve two pulls.
-	longReadsUntil time.Time
-	needsLongRead  bool
+	key             nextPullKey
+	bufferedRecords *storagev1.GetResponse // It has the records that no pull has taken yet, or is nil.
+	codec           *zeroCopyCodec         // It owns the memory of the buffered records.
+	expires         time.Time
+	pulledAt        time.Time // It is when the last pull was answered.
+	bufferSlots     int       // It counts the slots that the buffered records take.
+	// The next read may be long until largeReadsUntil. needsLargeRead says that a short read could not serve two pulls.
+	largeReadsUntil time.Time
+	needsLargeRead  bool
 }
 
 // readAhead holds the series of pulls of one broker group. The zero value is empty.
 type readAhead struct {
-	mu         sync.Mutex
-	series     map[nextPullKey]*pullSeries // A pull removes its series while it uses it.
-	usedSlots  int                         // It counts the buffer slots of all series.
-	outOfSlots bool                        // A series has found no slot since the last sweep.
-	sweeper    *time.Timer                 // It is nil while there are no series.
+	mu              sync.Mutex
+	series          map[nextPullKey]*pullSeries // A pull removes its series while it uses it.
+	usedBufferSlots int                         // It counts the buffer slots of all series.
+	outOfSlots      bool                        // A series has found no slot since the last sweep.
+	sweepTimer      *time.Timer                 // It is nil while there are no series.
 }
 
 // fetchFunc reads at the storage, with options for its gRPC call.
-type fetchFunc func(*storagev1.GetRequest, ...grpc.CallOption) (Records, error)
+type fetchFunc func(*storagev1.GetRequest, ...grpc.CallOption) (ReadResult, error)
 
 // read answers a request as the storage would have answered it at most readAheadTTL ago.
 func (a *readAhead) read(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding, from fetchFunc,
-) (got Records, err error) {
+) (got ReadResult, err error) {
 	r, began := a.takeSeries(nextPullKeyOf(by, req, req.GetQueueOffset())), time.Now()
 	if r.bufferSlots > 0 {
 		got, err = r.nextRecords(req, room, from)
@@ -94,8 +94,8 @@ func (a *readAhead) read(
 			a.returnSeries(nil, r.bufferSlots)
 			return got, err
 		}
-		if recordBytes(got) > shortReadBytes/2 {
-			r.longReadsUntil = began.Add(longReadTimePerSlot)
+		if recordBytes(got) > smallReadBytes/2 {
+			r.largeReadsUntil = began.Add(largeReadTimePerSlot)
 		}
 	}
 	if err != nil {
@@ -109,7 +109,7 @@ func (a *readAhead) read(
 // readWithoutReadAhead reads only what a request asks for. Many records pass only pooled buffers, as in a read ahead.
 func readWithoutReadAhead(
 	req *storagev1.GetRequest, room Padding, from fetchFunc,
-) (got Records, inProcess bool, err error) {
+) (got ReadResult, inProcess bool, err error) {
 	if req.GetMaxMessages() <= defaultPullSize {
 		got, err = from(req)
 		return got, got.Buffer != nil, err
@@ -125,59 +125,59 @@ func readWithoutReadAhead(
 
 // readBuffered answers a request only from records that were read ahead. The storage has counted those for one consumer
 // group only.
-func (a *readAhead) readBuffered(by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (Records, bool) {
+func (a *readAhead) readBuffered(by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (ReadResult, bool) {
 	a.mu.Lock()
 	r := a.series[nextPullKeyOf(by, req, req.GetQueueOffset())]
-	if r == nil || r.buffered == nil || len(req.GetFurtherGroups()) > 0 || time.Now().After(r.expires) {
+	if r == nil || r.bufferedRecords == nil || len(req.GetFurtherGroups()) > 0 || time.Now().After(r.expires) {
 		a.mu.Unlock()
-		return Records{}, false
+		return ReadResult{}, false
 	}
 	delete(a.series, r.key) // The series keeps its slots.
 	a.mu.Unlock()
 	got, err := r.nextRecords(req, room, nil)
 	if err != nil {
 		a.returnSeries(nil, r.bufferSlots)
-		return Records{}, false
+		return ReadResult{}, false
 	}
 	a.keepForNextPull(*r, by, req, got)
 	return got, true
 }
 
 // keepForNextPull saves a series for the pull that follows an answer, if that pull can gain by it.
-func (a *readAhead) keepForNextPull(r pullSeries, by *coordinator.Serving, req *storagev1.GetRequest, got Records) {
+func (a *readAhead) keepForNextPull(r pullSeries, by *coordinator.Serving, req *storagev1.GetRequest, got ReadResult) {
 	held := r.bufferSlots
-	if r.buffered == nil && !isWorthReadingAhead(req, got) {
+	if r.bufferedRecords == nil && !isWorthReadingAhead(req, got) {
 		a.returnSeries(nil, held)
 		return
 	}
 	r.key, r.pulledAt = nextPullKeyOf(by, req, got.GetNextQueueOffset()), time.Now()
-	if r.buffered == nil {
-		r.expires, r.bufferSlots, r.needsLongRead = r.pulledAt.Add(maxPullGap), 0, recordBytes(got) > shortReadBytes/2
+	if r.bufferedRecords == nil {
+		r.expires, r.bufferSlots, r.needsLargeRead = r.pulledAt.Add(maxPullGap), 0, recordBytes(got) > smallReadBytes/2
 	}
 	a.returnSeries(new(r), held)
 }
 
 // nextRecords returns the buffered records for one pull. It reads ahead first if there are none.
-func (r *pullSeries) nextRecords(req *storagev1.GetRequest, room Padding, from fetchFunc) (Records, error) {
-	if r.buffered == nil {
+func (r *pullSeries) nextRecords(req *storagev1.GetRequest, room Padding, from fetchFunc) (ReadResult, error) {
+	if r.bufferedRecords == nil {
 		wide := proto.CloneOf(req)
-		wide.MaxMessages, wide.MaxBytes = shortReadMessages, shortReadBytes
-		if r.bufferSlots == longReadSlots {
-			wide.MaxMessages, wide.MaxBytes = longReadMessages, longReadBytes
+		wide.MaxMessages, wide.MaxBytes = smallReadMessages, smallReadBytes
+		if r.bufferSlots == largeReadSlots {
+			wide.MaxMessages, wide.MaxBytes = largeReadMessages, largeReadBytes
 		}
-		r.codec, r.longReadsUntil = newZeroCopyCodec(), time.Now().Add(time.Duration(r.bufferSlots)*longReadTimePerSlot)
+		r.codec, r.largeReadsUntil = newZeroCopyCodec(), time.Now().Add(time.Duration(r.bufferSlots)*largeReadTimePerSlot)
 		got, err := from(wide, grpc.ForceCodecV2(r.codec))
 		if err != nil {
-			return Records{}, err
+			return ReadResult{}, err
 		}
-		r.buffered, r.expires = got.GetResponse, time.Now().Add(readAheadTTL)
+		r.bufferedRecords, r.expires = got.GetResponse, time.Now().Add(readAheadTTL)
 	}
-	first, rest, err := splitRecords(r.buffered, req)
-	if r.buffered = rest; rest == nil {
+	first, rest, err := splitRecords(r.bufferedRecords, req)
+	if r.bufferedRecords = rest; rest == nil {
 		defer r.codec.free()
 	}
 	if err != nil || len(first.GetRecords()) == 0 {
-		return Records{GetResponse: first}, err
+		return ReadResult{GetResponse: first}, err
 	}
 	return copyToOneBuffer(first, room), nil
 }
@@ -194,18 +194,18 @@ func (a *readAhead) takeSeries(key nextPullKey) pullSeries {
 	switch now := time.Now(); {
 	case now.After(r.expires):
 		return pullSeries{}
-	case r.buffered != nil: // The series keeps its slots.
-	case now.Before(r.longReadsUntil) && a.usedSlots+longReadSlots <= maxSlotsWithLongRead:
-		r.bufferSlots = longReadSlots
-	case r.needsLongRead:
+	case r.bufferedRecords != nil: // The series keeps its slots.
+	case now.Before(r.largeReadsUntil) && a.usedBufferSlots+largeReadSlots <= maxSlotsWithLargeRead:
+		r.bufferSlots = largeReadSlots
+	case r.needsLargeRead:
 		return pullSeries{}
-	case a.usedSlots < maxSlots:
+	case a.usedBufferSlots < maxSlots:
 		r.bufferSlots = 1
 	default:
 		a.outOfSlots = true
 		return pullSeries{}
 	}
-	a.usedSlots += r.bufferSlots
+	a.usedBufferSlots += r.bufferSlots
 	return *r
 }
 
@@ -216,21 +216,21 @@ func (a *readAhead) returnSeries(r *pullSeries, held int) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.usedSlots -= held
+	a.usedBufferSlots -= held
 	if r == nil || a.series[r.key] != nil {
 		return
 	}
-	if a.sweeper == nil {
-		a.series, a.sweeper = map[nextPullKey]*pullSeries{}, time.AfterFunc(maxPullGap, a.sweep)
+	if a.sweepTimer == nil {
+		a.series, a.sweepTimer = map[nextPullKey]*pullSeries{}, time.AfterFunc(maxPullGap, a.sweep)
 	}
 	a.series[r.key] = r
-	a.usedSlots += r.bufferSlots
+	a.usedBufferSlots += r.bufferSlots
 }
 
 // remove forgets a series. The caller holds the lock.
 func (a *readAhead) remove(r *pullSeries) {
 	delete(a.series, r.key)
-	a.usedSlots -= r.bufferSlots
+	a.usedBufferSlots -= r.bufferSlots
 }
 
 // sweep frees the series whose consumers have not gone on. While slots are short, a pause is enough for that.
@@ -245,24 +245,24 @@ func (a *readAhead) sweep() {
 	}
 	a.outOfSlots = false
 	if len(a.series) == 0 {
-		a.series, a.sweeper = nil, nil
+		a.series, a.sweepTimer = nil, nil
 	} else {
-		a.sweeper.Reset(maxPullGap)
+		a.sweepTimer.Reset(maxPullGap)
 	}
 }
 
 // isWorthReadingAhead reports whether one call could serve several pulls like this one. The records of a light queue
 // state the offsets of another queue, so split could not divide them.
-func isWorthReadingAhead(req *storagev1.GetRequest, got Records) bool {
-	if record.IsLight(req.GetTopic()) || req.GetMaxMessages() > shortReadMessages/2 {
+func isWorthReadingAhead(req *storagev1.GetRequest, got ReadResult) bool {
+	if record.IsLight(req.GetTopic()) || req.GetMaxMessages() > smallReadMessages/2 {
 		return false
 	}
 	count, left := len(got.GetRecords()), got.GetMaxQueueOffset()-got.GetNextQueueOffset()
-	return count > 0 && left > int64(count) && recordBytes(got) <= min(longReadBytes/2, int(req.GetMaxBytes()))
+	return count > 0 && left > int64(count) && recordBytes(got) <= min(largeReadBytes/2, int(req.GetMaxBytes()))
 }
 
 // recordBytes returns the bytes of all records.
-func recordBytes(got Records) (size int) {
+func recordBytes(got ReadResult) (size int) {
 	for _, raw := range got.GetRecords() {
 		size += len(raw)
 	}

@@ -43,7 +43,7 @@ func newBacklog(count int, bodySize func() int) *backlog {
 func small() int { return 10 }
 
 // get answers by the storage's rules.
-func (b *backlog) get(req *storagev1.GetRequest, _ ...grpc.CallOption) (Records, error) {
+func (b *backlog) get(req *storagev1.GetRequest, _ ...grpc.CallOption) (ReadResult, error) {
 	b.calls++
 	resp := &storagev1.GetResponse{NextQueueOffset: req.GetQueueOffset(), MaxQueueOffset: int64(len(b.records))}
 	for size := 0; resp.GetNextQueueOffset() < resp.GetMaxQueueOffset(); resp.NextQueueOffset++ {
@@ -56,11 +56,11 @@ func (b *backlog) get(req *storagev1.GetRequest, _ ...grpc.CallOption) (Records,
 			break
 		}
 		if b.damaged > 0 && resp.GetNextQueueOffset() == b.damaged {
-			return Records{}, errDamaged
+			return ReadResult{}, errDamaged
 		}
 		resp.Records = append(resp.Records, raw)
 	}
-	return Records{GetResponse: resp}, nil
+	return ReadResult{GetResponse: resp}, nil
 }
 
 func pullAt(offset int64) *storagev1.GetRequest {
@@ -82,23 +82,23 @@ func (b *backlog) pull(by *coordinator.Serving, offset int64, pulls int) int64 {
 func kibibyte() int { return 1 << 10 }
 
 func TestOnlyAQuickRunGetsLongReads(t *testing.T) {
-	const short, long = shortReadMessages, longReadMessages
+	const short, long = smallReadMessages, largeReadMessages
 	for name, tc := range map[string]struct {
 		pull        int32
 		call, pause time.Duration
 		want        []int32 // the messages for which the first calls ask
 	}{
 		"usual pulls":                  {32, 0, 0, []int32{32, short, long, long}},
-		"usual pulls, a slow storage":  {32, longReadTimePerSlot, 0, []int32{32, short, short, short}},
-		"usual pulls, a slow consumer": {32, 0, longReadTimePerSlot / 4, []int32{32, short, short, short}},
+		"usual pulls, a slow storage":  {32, largeReadTimePerSlot, 0, []int32{32, short, short, short}},
+		"usual pulls, a slow consumer": {32, 0, largeReadTimePerSlot / 4, []int32{32, short, short, short}},
 		"wide pulls":                   {256, 0, 0, []int32{256, long, long}},
-		"wide pulls, a slow storage":   {256, longReadTimePerSlot, 0, []int32{256, 256, 256}},
-		"wide pulls, a slow consumer":  {256, 0, longReadTimePerSlot, []int32{256, 256, 256}},
+		"wide pulls, a slow storage":   {256, largeReadTimePerSlot, 0, []int32{256, 256, 256}},
+		"wide pulls, a slow consumer":  {256, 0, largeReadTimePerSlot, []int32{256, 256, 256}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			b, by, req := newBacklog(3000, kibibyte), new(coordinator.Serving), pullAt(0)
 			var asked []int32
-			get := func(req *storagev1.GetRequest, _ ...grpc.CallOption) (Records, error) {
+			get := func(req *storagev1.GetRequest, _ ...grpc.CallOption) (ReadResult, error) {
 				asked = append(asked, req.GetMaxMessages())
 				<-time.After(tc.call)
 				return b.get(req)
@@ -126,11 +126,11 @@ func TestLongReadsKeepTheBoundAndLeavePlaces(t *testing.T) {
 		held, byPlaces := 0, map[int]int{}
 		b.mu.Lock()
 		for _, r := range b.series {
-			held += recordBytes(Records{GetResponse: r.buffered})
+			held += recordBytes(ReadResult{GetResponse: r.bufferedRecords})
 			byPlaces[r.bufferSlots]++
 		}
 		b.mu.Unlock()
-		if held > 16<<20 || byPlaces[longReadSlots] != 12 || byPlaces[1] != 16 {
+		if held > 16<<20 || byPlaces[largeReadSlots] != 12 || byPlaces[1] != 16 {
 			t.Errorf("%d bytes are held, and the runs by their places are %v", held, byPlaces)
 		}
 		<-time.After(readAheadTTL + 2*maxPullGap)
@@ -168,12 +168,12 @@ func TestEachAnswerIsTheStoragesOwn(t *testing.T) {
 }
 
 // endsARead reports whether got is a shorter form of want, as the last part of a read ahead may be.
-func endsARead(got, want Records) bool {
+func endsARead(got, want ReadResult) bool {
 	n := len(got.GetRecords())
 	if n == 0 || n >= len(want.GetRecords()) {
 		return false
 	}
-	short, _, err := splitRecords(want.GetResponse, &storagev1.GetRequest{MaxMessages: int32(n), MaxBytes: longReadBytes})
+	short, _, err := splitRecords(want.GetResponse, &storagev1.GetRequest{MaxMessages: int32(n), MaxBytes: largeReadBytes})
 	return err == nil && proto.Equal(got.GetResponse, short)
 }
 
@@ -249,12 +249,12 @@ func TestConsumersThatHaveLeftGiveWayToABusyOne(t *testing.T) {
 func (b *backlog) size() (holding, runs int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.usedSlots, len(b.series)
+	return b.usedBufferSlots, len(b.series)
 }
 
 func TestOnlyWhatWasReadAheadIsHandedOutAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, by := newBacklog(4*shortReadMessages, small), new(coordinator.Serving)
+		b, by := newBacklog(4*smallReadMessages, small), new(coordinator.Serving)
 		offset := b.pull(by, 0, 2)
 		if _, ok := b.readBuffered(new(coordinator.Serving), pullAt(offset), Padding{}); ok {
 			t.Error("records from before a check are handed out")
@@ -266,7 +266,7 @@ func TestOnlyWhatWasReadAheadIsHandedOutAtOnce(t *testing.T) {
 			}
 			offset += int64(len(got.GetRecords()))
 		}
-		if holding, runs := b.size(); offset != 32+shortReadMessages || holding != 0 || runs != 1 {
+		if holding, runs := b.size(); offset != 32+smallReadMessages || holding != 0 || runs != 1 {
 			t.Errorf("at the offset %d, %d of %d runs hold records", offset, holding, runs)
 		}
 	})

@@ -34,8 +34,8 @@ type putRetrier struct {
 	lastErr      error // It is the error of the last try that has failed.
 	mayBeStored  bool  // One of the failed tries may be stored.
 
-	requeuedBy string // It is the last node that has made the put queue again.
-	requeues   int    // It counts how often that node has done so.
+	requeuedByAddr string // It is the last node that has made the put queue again.
+	requeueCount   int    // It counts how often that node has done so.
 }
 
 // run tries the put until it has an outcome. first is a try that has already ended, or nil.
@@ -53,7 +53,7 @@ func (r *putRetrier) run(ctx context.Context, first *Try) ([]*client.Result, err
 		}
 		defer r.largeBatchSlots.Release(packedbatch.Weight(count))
 	}
-	r.masterSearch = r.storages.Search(ctx, r.put.RetryPolicy != NoRetry)
+	r.masterSearch = r.storageClient.Search(ctx, r.put.RetryPolicy != NoRetry)
 	defer r.masterSearch.End(ctx)
 	results, err := r.tryUntilDone(ctx, first)
 	if err != nil && r.mayBeStored {
@@ -77,7 +77,7 @@ func (r *putRetrier) tryUntilDone(ctx context.Context, t *Try) (_ []*client.Resu
 			return t.results, nil
 		case errors.Is(t.err, errNotQueued):
 		case errors.Is(t.err, sendgroup.ErrNotNext), errors.Is(t.err, errNoSendGroups):
-			r.countRequeue(t.addr)
+			r.countRequeue(t.storageAddr)
 		default:
 			if err = r.prepareRetry(ctx, t); err != nil {
 				return nil, err
@@ -89,10 +89,10 @@ func (r *putRetrier) tryUntilDone(ctx context.Context, t *Try) (_ []*client.Resu
 // countRequeue records that a node has not stored the put, for no fault of the put's own.
 func (r *putRetrier) countRequeue(addr string) {
 	r.put.OrderTicket.TurnBack()
-	if r.requeuedBy != addr {
-		r.requeuedBy, r.requeues = addr, 0
+	if r.requeuedByAddr != addr {
+		r.requeuedByAddr, r.requeueCount = addr, 0
 	}
-	if r.requeues++; r.requeues >= maxRequeues {
+	if r.requeueCount++; r.requeueCount >= maxRequeues {
 		r.put.OrderTicket.Repeat()
 	}
 }
@@ -100,7 +100,7 @@ func (r *putRetrier) countRequeue(addr string) {
 // prepareRetry returns nil when the next try may begin, and else the error of the put.
 func (r *putRetrier) prepareRetry(ctx context.Context, t *Try) error {
 	r.put.OrderTicket.Repeat()
-	failure := r.storages.Judge(t.addr, t.err, t.wasSent)
+	failure := r.storageClient.Judge(t.storageAddr, t.err, t.wasSent)
 	r.lastErr = failure.Err
 	if t.answerLost || failure.MayBeStored {
 		r.mayBeStored, r.put.mayBeStored = true, r.put.putID != 0
@@ -112,7 +112,7 @@ func (r *putRetrier) prepareRetry(ctx context.Context, t *Try) error {
 	case r.put.OrderTicket.Behind(): // A sender's first put searches for the master, and the others follow it.
 		return nil
 	}
-	return r.masterSearch.Next(ctx, t.addr, r.lastErr)
+	return r.masterSearch.Next(ctx, t.storageAddr, r.lastErr)
 }
 
 // try makes one try at the node that is taken for the master. An error says that none could begin.
@@ -125,7 +125,7 @@ func (r *putRetrier) try(ctx context.Context) (*Try, error) {
 		return r.tryUnary(ctx, l.addr)
 	}
 	done := make(tryWaiter)
-	t := &Try{listener: done, addr: l.addr}
+	t := &Try{listener: done, storageAddr: l.addr}
 	t.prepare(ctx, &r.put)
 	if len(l.enqueue([]*Try{t})) == 0 {
 		l.awaitTry(ctx, done)
@@ -136,13 +136,13 @@ func (r *putRetrier) try(ctx context.Context) (*Try, error) {
 }
 
 // awaitEarlierPuts returns the link on which the put can follow the earlier puts of its sender.
-func (r *putRetrier) awaitEarlierPuts(ctx context.Context) (*link, error) {
+func (r *putRetrier) awaitEarlierPuts(ctx context.Context) (*storageLink, error) {
 	shard := int(r.put.ShardKey % r.linksPerStorage)
 	if r.put.isLarge() {
 		shard = largePutShard
 	}
 	began := time.Now()
-	for awaited := (*link)(nil); ctx.Err() == nil; {
+	for awaited := (*storageLink)(nil); ctx.Err() == nil; {
 		l, err := r.linkToMaster(shard)
 		if err != nil {
 			return nil, err
@@ -170,23 +170,23 @@ func (r *putRetrier) tryUnary(ctx context.Context, addr string) (*Try, error) {
 	if err := r.put.OrderTicket.Await(ctx, nil); err != nil {
 		return nil, asCallError(err)
 	}
-	t := &Try{addr: addr}
+	t := &Try{storageAddr: addr}
 	t.prepare(ctx, &r.put)
 	messages := make([]*client.Message, len(t.send.Messages))
 	for i := range messages {
 		m := t.send.Messages[i].Proto()
-		m.QueueId, m.Routed = &t.send.Queue, new(true)
+		m.QueueId, m.Routed = &t.send.QueueID, new(true)
 		if t.send.PutID != 0 {
 			m.PutId = new(t.send.PutID + uint64(i))
 		}
-		if t.send.FirstTryMillis != 0 {
-			m.Repeat = &storagev1.Repeat{FirstTryTimestamp: t.send.FirstTryMillis, AgeMs: t.send.AgeMillis}
+		if t.send.FirstTryAtMillis != 0 {
+			m.Repeat = &storagev1.Repeat{FirstTryTimestamp: t.send.FirstTryAtMillis, AgeMs: t.send.AgeMillis}
 		}
 		messages[i] = m
 	}
 	if !trace.SpanFromContext(ctx).IsRecording() {
 		ctx = tracing.Untraced(ctx)
 	}
-	t.results, t.wasSent, t.err = r.storages.PutAt(turn.With(ctx, r.put.OrderTicket), addr, messages, t.send.IsBatch)
+	t.results, t.wasSent, t.err = r.storageClient.PutAt(turn.With(ctx, r.put.OrderTicket), addr, messages, t.send.IsBatch)
 	return t, nil
 }

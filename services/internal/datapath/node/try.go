@@ -35,11 +35,11 @@ type Try struct {
 	span, putSpan   trace.Span
 	claimedByAppend bool // Append has taken it over.
 
-	addr       string
-	wasSent    bool // It may have reached the storage.
-	answerLost bool // Its link has ended without an answer to it.
-	results    []*client.Result
-	err        error
+	storageAddr string
+	wasSent     bool // It may have reached the storage.
+	answerLost  bool // Its link has ended without an answer to it.
+	results     []*client.Result
+	err         error
 }
 
 // TryListener gets the outcomes of the tries that it has started. It must be comparable.
@@ -56,21 +56,21 @@ func (w tryWaiter) Tried([]*Try) { close(w) }
 // Confirmed reports whether a try has ended with PUT_OK. The storage then no longer reads its messages.
 func (t *Try) Confirmed() bool { return t.err == nil && t.results[0].GetStatus() == client.StatusOK }
 
-// AwaitsAppend reports whether t is a started try that has not been passed to Append yet. It may be nil.
-func (t *Try) AwaitsAppend() bool { return t != nil && !t.claimedByAppend }
+// IsUnclaimed reports whether t is a started try that has not been passed to Append yet. It may be nil.
+func (t *Try) IsUnclaimed() bool { return t != nil && !t.claimedByAppend }
 
 func (t *Try) prepare(ctx context.Context, p *Put) {
 	t.ctx, t.orderTicket, t.estimatedBytes = ctx, p.OrderTicket, p.estimatedBytes()
-	t.send = sendgroup.Send{Messages: p.Messages, IsBatch: p.IsBatch(), Queue: p.Queue, PutID: p.putID}
+	t.send = sendgroup.Send{Messages: p.Messages, IsBatch: p.IsBatch(), QueueID: p.QueueID, PutID: p.putID}
 	t.send.Deadline, _ = ctx.Deadline()
 	if p.mayBeStored {
-		t.send.FirstTryMillis, t.send.AgeMillis = p.firstTryAt.UnixMilli(), time.Since(p.firstTryAt).Milliseconds()
+		t.send.FirstTryAtMillis, t.send.AgeMillis = p.firstTryAt.UnixMilli(), time.Since(p.firstTryAt).Milliseconds()
 	}
 }
 
 // setQueued records that a link has taken the try.
 func (t *Try) setQueued(addr string, number, after uint64) {
-	t.addr, t.send.Number, t.send.Predecessor = addr, number, after
+	t.storageAddr, t.send.Number, t.send.PredecessorNumber = addr, number, after
 	if parent := trace.SpanFromContext(t.ctx); parent.IsRecording() {
 		ctx, span := t.send.StartSpan(t.ctx, parent.TracerProvider(), trace.SpanKindClient)
 		span.SetAttributes(tracing.Server(addr)...)

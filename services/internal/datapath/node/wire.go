@@ -51,7 +51,7 @@ func (w *zeroCopyCodec) free() {
 // decodeInPlace is proto.Unmarshal, but each record that lies within one frame points into it.
 func decodeInPlace(frames mem.BufferSlice, resp *storagev1.GetResponse) error {
 	var others []byte
-	records := make([][]byte, 0, min(longReadMessages, frames.Len()/smallestRecord))
+	records := make([][]byte, 0, min(largeReadMessages, frames.Len()/smallestRecord))
 	for in := (fieldReader{laterFrames: frames, unreadBytes: frames.Len()}); in.unreadBytes > 0; {
 		field := in.take(in.nextFieldSize())
 		number, kind, tag := protowire.ConsumeTag(field)
@@ -113,8 +113,8 @@ func (r *fieldReader) copyTo(to []byte) {
 }
 
 // copyToOneBuffer moves the records of a response into a pooled buffer, each to the place at which it is patched.
-func copyToOneBuffer(resp *storagev1.GetResponse, room Padding) Records {
-	got, size := Records{GetResponse: resp}, 0
+func copyToOneBuffer(resp *storagev1.GetResponse, room Padding) ReadResult {
+	got, size := ReadResult{GetResponse: resp}, 0
 	for _, raw := range resp.GetRecords() {
 		size += len(raw) + room.PerRecord + 1 // the last property may lack its separator
 	}

@@ -37,7 +37,7 @@ func FuzzDecodeInPlaceAgreesWithProtobuf(f *testing.F) {
 }
 
 func TestAReadAheadAllocatesNothingForEachRecord(t *testing.T) {
-	data, _ := proto.Marshal(&storagev1.GetResponse{Records: newBacklog(shortReadMessages, small).records})
+	data, _ := proto.Marshal(&storagev1.GetResponse{Records: newBacklog(smallReadMessages, small).records})
 	var resp storagev1.GetResponse
 	frames := mem.BufferSlice{mem.SliceBuffer(data)}
 	if n := testing.AllocsPerRun(5, func() { _ = decodeInPlace(frames, &resp) }); n > 4 {
@@ -61,8 +61,8 @@ func TestAnswersOutliveTheBufferOfTheirWideRead(t *testing.T) { testAnswersOutli
 
 func testAnswersOutlive(t *testing.T, pullSize int32) {
 	synctest.Test(t, func(t *testing.T) {
-		b, by, pool := newBacklog(32+2*shortReadMessages, small), new(coordinator.Serving), new(spoiling)
-		overGRPC := func(req *storagev1.GetRequest, opts ...grpc.CallOption) (Records, error) {
+		b, by, pool := newBacklog(32+2*smallReadMessages, small), new(coordinator.Serving), new(spoiling)
+		overGRPC := func(req *storagev1.GetRequest, opts ...grpc.CallOption) (ReadResult, error) {
 			got, err := b.get(req)
 			if len(opts) == 0 {
 				return got, err
@@ -70,7 +70,7 @@ func testAnswersOutlive(t *testing.T, pullSize int32) {
 			data, _ := proto.Marshal(got.GetResponse)
 			frames, resp := mem.BufferSlice{mem.NewBuffer(&data, pool)}, new(storagev1.GetResponse)
 			defer frames.Free()
-			return Records{GetResponse: resp}, opts[0].(grpc.ForceCodecV2CallOption).CodecV2.Unmarshal(frames, resp)
+			return ReadResult{GetResponse: resp}, opts[0].(grpc.ForceCodecV2CallOption).CodecV2.Unmarshal(frames, resp)
 		}
 		var all [][]byte
 		for len(all) < len(b.records) {

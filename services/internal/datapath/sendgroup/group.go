@@ -25,18 +25,18 @@ var ErrNotNext = errdefs.New(errdefs.Aborted, "SEND_NOT_NEXT", "the send before 
 type Send struct {
 	// Number grows with each send of a session, from 1 on.
 	Number uint64
-	// Predecessor is the number of the send that must be in the log before this one, or 0. If that send is invalid, its
+	// PredecessorNumber is the number of the send that must be in the log before this one, or 0. If that send is invalid, its
 	// own Predecessor counts.
-	Predecessor uint64
+	PredecessorNumber uint64
 	// Messages is not empty. All have the topic and the born host of the first.
 	Messages []Message
 	IsBatch  bool
-	Queue    int32
+	QueueID  int32
 	// PutID is the same in all tries. It belongs to the first message, and the others count on from it. It is 0 if the
 	// put has no id.
 	PutID uint64
-	// If an earlier try may be stored, FirstTryMillis is when the first one began, and AgeMillis is how long ago.
-	FirstTryMillis, AgeMillis int64
+	// If an earlier try may be stored, FirstTryAtMillis is when the first one began, and AgeMillis is how long ago.
+	FirstTryAtMillis, AgeMillis int64
 	// Deadline is when the proxy stops waiting for the outcome.
 	Deadline time.Time
 	// TraceParent names the span of this try if its trace is recorded, and else is empty.

@@ -25,9 +25,9 @@ func AppendGroup(b []byte, group []*Send, now time.Time) []byte {
 	b = appendVarints(b, int64(count))
 	for _, s := range group {
 		left := min(max(s.Deadline.Sub(now), 0), maxTimeLeft)
-		b = appendVarints(b, int64(s.Number), int64(s.Predecessor), boolToInt(s.IsBatch), int64(s.Queue),
+		b = appendVarints(b, int64(s.Number), int64(s.PredecessorNumber), boolToInt(s.IsBatch), int64(s.QueueID),
 			int64(s.PutID),
-			s.FirstTryMillis, s.AgeMillis, left.Milliseconds())
+			s.FirstTryAtMillis, s.AgeMillis, left.Milliseconds())
 		var room [18]byte
 		host, _ := s.Messages[0].BornHost.AppendBinary(room[:0]) // It never fails.
 		b = appendBytes(appendBytes(appendBytes(b, s.TraceParent), s.Messages[0].Topic), host)
@@ -98,11 +98,11 @@ func (d *Decoder) Release() {
 // readSend reads a send, whose messages become the first ones of free.
 func (d *Decoder) readSend(r *fieldReader, free []Message, now time.Time) (s Send) {
 	s.Number = uint64(r.varintInRange("number", int64(d.lastSendNumber)+1, math.MaxInt64-1))
-	s.Predecessor, d.lastSendNumber = uint64(r.varintInRange("after", 0, int64(s.Number)-1)), s.Number
-	s.IsBatch, s.Queue = r.varintInRange("batch", 0, 1) == 1, r.int32("queue_id")
+	s.PredecessorNumber, d.lastSendNumber = uint64(r.varintInRange("after", 0, int64(s.Number)-1)), s.Number
+	s.IsBatch, s.QueueID = r.varintInRange("batch", 0, 1) == 1, r.int32("queue_id")
 	s.PutID = uint64(r.varintInRange("put_id", 0, record.MaxPutID-int64(len(free))))
-	s.FirstTryMillis, s.AgeMillis = r.varintInRange("first_try", 0, math.MaxInt64), r.int64("age")
-	if s.FirstTryMillis != 0 && s.PutID == 0 {
+	s.FirstTryAtMillis, s.AgeMillis = r.varintInRange("first_try", 0, math.MaxInt64), r.int64("age")
+	if s.FirstTryAtMillis != 0 && s.PutID == 0 {
 		r.fail("put_id")
 	}
 	s.Deadline = now.Add(time.Duration(r.varintInRange("time_left", 0, maxTimeLeft.Milliseconds())) * time.Millisecond)

@@ -20,7 +20,7 @@ type Settings struct {
 	// OwnAddress is the address that the process advertises.
 	OwnAddress     string
 	Peers, Standby []string
-	Drill          bool
+	RunsDrill      bool
 }
 
 // IsStandby reports whether the process is the standby.
@@ -29,7 +29,7 @@ func (k Settings) IsStandby() bool { return slices.Contains(k.Standby, k.OwnAddr
 // OtherSiteAddrs returns the addresses at the other site that the process may call.
 func (k Settings) OtherSiteAddrs() []string {
 	switch {
-	case k.Drill:
+	case k.RunsDrill:
 		return nil
 	case k.IsStandby():
 		return k.Peers
@@ -41,7 +41,7 @@ func (k Settings) OtherSiteAddrs() []string {
 func (k Settings) Check() error {
 	key := k.ConfigKeyPrefix + "standby"
 	switch {
-	case k.Drill && !k.IsStandby():
+	case k.RunsDrill && !k.IsStandby():
 		return errdefs.Invalid(k.ConfigKeyPrefix+"drill", "is only for the standby, and %s does not name %s",
 			key, k.OwnAddress)
 	case len(k.Standby) == 0:

@@ -29,7 +29,7 @@ func TestChoose(t *testing.T) {
 	} {
 		c.other.Broker, c.hashed.Broker = "other", "hashed"
 		for _, candidates := range [][]Candidate{{c.other, c.hashed}, {c.hashed, c.other}} {
-			if home, decided := Choose(candidates, "hashed"); home != c.home || decided != c.decided {
+			if home, decided := ChooseHome(candidates, "hashed"); home != c.home || decided != c.decided {
 				t.Errorf("%s: got %s and %v, want %s and %v", name, home, decided, c.home, c.decided)
 			}
 		}

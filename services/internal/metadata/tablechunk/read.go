@@ -106,7 +106,7 @@ func readHead(r *packed.Reader) (h Head, number int, last bool, _ error) {
 	if !known && r.Err() == nil {
 		return h, 0, false, ErrNewer.WithMsg("a chunk of kind %d, with the flags %#x", kind, flags)
 	}
-	h.Kind, h.Full, h.SameUnknownFields = kind, flags&flagFull != 0, flags&flagSameUnknown != 0
+	h.Kind, h.Full, h.UnknownFieldsUnchanged = kind, flags&flagFull != 0, flags&flagSameUnknown != 0
 	number = int(r.Uvarint(math.MaxInt32))
 	h.From, h.To = readVersion(r), readVersion(r)
 	if sum := r.Take(8); sum != nil {
@@ -125,7 +125,7 @@ func (s *SequenceReader) checkOrder(h Head, number int) error {
 	if s.done || number != s.chunksRead {
 		return ErrIncomplete.With("chunk", number).With("want", s.chunksRead)
 	}
-	h.SameUnknownFields = s.head.SameUnknownFields // it counts only in the first chunk
+	h.UnknownFieldsUnchanged = s.head.UnknownFieldsUnchanged // it counts only in the first chunk
 	if number > 0 && h != s.head {
 		return ErrIncomplete.With("chunk", number).WithMsg("a chunk of another table in between")
 	}

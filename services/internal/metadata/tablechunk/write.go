@@ -57,15 +57,15 @@ type Head struct {
 	Kind TableKind
 	// Full says that the sequence has the complete table. From means nothing then.
 	Full bool
-	// SameUnknownFields says that the table's top-level JSON fields, which Tandem does not know, have not changed.
-	SameUnknownFields            bool
+	// UnknownFieldsUnchanged says that the table's top-level JSON fields, which Tandem does not know, have not changed.
+	UnknownFieldsUnchanged       bool
 	From, To                     Version
 	TableHash                    uint64 // the hash of the table at To
 	TotalEntries, TotalDeletions int    // of all chunks together
 }
 
 // HasUnknownFields reports whether the chunk with a number has the table's unknown top-level fields.
-func (h Head) HasUnknownFields(number int) bool { return number == 0 && !h.SameUnknownFields }
+func (h Head) HasUnknownFields(number int) bool { return number == 0 && !h.UnknownFieldsUnchanged }
 
 // AppendHead begins the chunk with a number in b, which must be empty. The caller then appends, in this order:
 //
@@ -78,7 +78,7 @@ func AppendHead(b []byte, h Head, number int) []byte {
 	if h.Full {
 		flags |= flagFull
 	}
-	if h.SameUnknownFields {
+	if h.UnknownFieldsUnchanged {
 		flags |= flagSameUnknown
 	}
 	b = append(b, format, byte(h.Kind), flags)

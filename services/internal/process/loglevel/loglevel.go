@@ -11,11 +11,11 @@ const WarnAfter = 5 * time.Second
 
 // FailureTracker follows the attempts at one task. The zero value is ready, and is safe for concurrent use.
 type FailureTracker struct {
-	mu           sync.Mutex
-	hasWorked    bool
-	warnAt       time.Time // when to warn; zero while the task works
-	warned       bool
-	warnedReason string // the reason in the last warning
+	mu               sync.Mutex
+	hasEverSucceeded bool
+	warnAt           time.Time // when to warn; zero while the task works
+	warned           bool
+	warnedReason     string // the reason in the last warning
 }
 
 // Failed records a failed attempt, and returns the level of its log line. That is Info if the attempt before it has
@@ -37,7 +37,7 @@ func (f *FailureTracker) FailedWithWarnDelay(delay time.Duration, reason string)
 	case (delay == 0 || !time.Now().Before(f.warnAt)) && (!f.warned || reason != f.warnedReason):
 		f.warned, f.warnedReason = true, reason
 		return slog.LevelWarn
-	case begins && f.hasWorked:
+	case begins && f.hasEverSucceeded:
 		return slog.LevelInfo
 	}
 	return slog.LevelDebug
@@ -47,7 +47,7 @@ func (f *FailureTracker) FailedWithWarnDelay(delay time.Duration, reason string)
 func (f *FailureTracker) Worked() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	logged := f.warned || f.hasWorked && !f.warnAt.IsZero()
-	f.hasWorked, f.warnAt, f.warned = true, time.Time{}, false
+	logged := f.warned || f.hasEverSucceeded && !f.warnAt.IsZero()
+	f.hasEverSucceeded, f.warnAt, f.warned = true, time.Time{}, false
 	return logged
 }

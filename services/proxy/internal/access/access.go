@@ -32,8 +32,8 @@ type Gate struct {
 	NodeClusterNames func() []string
 }
 
-// Enforces reports whether denied requests fail.
-func (g *Gate) Enforces() bool { return g.Mode() == authz.Enforce }
+// EnforcesACLs reports whether denied requests fail.
+func (g *Gate) EnforcesACLs() bool { return g.Mode() == authz.Enforce }
 
 // Authenticator authenticates the requests of one client connection. It is nil where rights are off. Its methods may be
 // called concurrently.
@@ -104,7 +104,7 @@ func (p *Authenticator) GRPCCaller(method, authorization, dateTime string) Calle
 		if !found { // The whole token may be a secret.
 			name = ""
 		}
-		return p.caller(method, name, authz.ByToken(token))
+		return p.newCaller(method, name, authz.ByToken(token))
 	}
 	signed, err := parseGRPCSignature(authorization, dateTime)
 	return p.callerBySignature(method, &signed, err)
@@ -125,16 +125,16 @@ func (p *Authenticator) callerBySignature(method string, signed *signedRequest, 
 	name := signed.AccessKey
 	switch {
 	case malformed != nil:
-		return p.caller(method, name, func(*rights.Snapshot) (*rights.Identity, error) { return nil, malformed })
+		return p.newCaller(method, name, func(*rights.Snapshot) (*rights.Identity, error) { return nil, malformed })
 	case name == "":
-		return p.caller(method, "", p.proofIfUnsigned)
+		return p.newCaller(method, "", p.proofIfUnsigned)
 	}
 	var secrets [][]byte
 	if id, err := p.gate.Snapshot().ByName(name); err == nil {
 		secrets = id.Secrets()
 	}
 	secret := p.verifier.Verify(signed, secrets)
-	return p.caller(method, name, func(s *rights.Snapshot) (*rights.Identity, error) {
+	return p.newCaller(method, name, func(s *rights.Snapshot) (*rights.Identity, error) {
 		id, err := s.ByName(name)
 		if err != nil {
 			return nil, err
@@ -148,7 +148,7 @@ func (p *Authenticator) callerBySignature(method string, signed *signedRequest, 
 	})
 }
 
-func (p *Authenticator) caller(method, claimed string, proof authz.Proof) Caller {
+func (p *Authenticator) newCaller(method, claimed string, proof authz.Proof) Caller {
 	return Caller{p.gate.NewCaller(method, p.clientAddr, claimed, proof), p.gate, claimed}
 }
 
@@ -159,28 +159,28 @@ type Caller struct {
 	accessKey string
 }
 
-type callerKey struct{}
+type callerContextKey struct{}
 
 // NewContext returns a context from which From returns c.
 func NewContext(ctx context.Context, c Caller) context.Context {
 	if c.Caller == nil {
 		return ctx
 	}
-	return context.WithValue(ctx, callerKey{}, c)
+	return context.WithValue(ctx, callerContextKey{}, c)
 }
 
-// From returns the caller of a request.
-func From(ctx context.Context) Caller {
-	c, _ := ctx.Value(callerKey{}).(Caller)
+// CallerFrom returns the caller of a request.
+func CallerFrom(ctx context.Context) Caller {
+	c, _ := ctx.Value(callerContextKey{}).(Caller)
 	return c
 }
 
 // maxClientIDLength is the longest id of a client, in bytes.
 const maxClientIDLength = 255
 
-// ScopedClientID returns a name for a client id that no other account can have. Clients choose their ids, and others
+// AccountScopedID returns a name for a client id that no other account can have. Clients choose their ids, and others
 // see them. In mode audit it does not change when the account is created.
-func (c Caller) ScopedClientID(clientID string) string {
+func (c Caller) AccountScopedID(clientID string) string {
 	if c.Caller == nil {
 		return clientID
 	}

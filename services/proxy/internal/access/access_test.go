@@ -84,12 +84,12 @@ func TestOnlyACallerWithoutCredentialsIsAnonymous(t *testing.T) {
 func TestNoAccountCanNameAnothersClient(t *testing.T) {
 	g, p := open(t, authz.Audit)
 	g.install(rights.Anonymous)
-	early := p.signedBy("app", "secret").ScopedClientID("c")
+	early := p.signedBy("app", "secret").AccountScopedID("c")
 	long, seen := strings.Repeat("c", maxClientIDLength), map[string]bool{}
 	for _, id := range []string{
-		early, p.signedBy("", "").ScopedClientID("app/c"), p.signedBy("", "").ScopedClientID("c"),
-		p.signedBy("ap", "").ScopedClientID("p/c"),
-		p.signedBy("app", "").ScopedClientID(long), p.signedBy("other", "").ScopedClientID(long),
+		early, p.signedBy("", "").AccountScopedID("app/c"), p.signedBy("", "").AccountScopedID("c"),
+		p.signedBy("ap", "").AccountScopedID("p/c"),
+		p.signedBy("app", "").AccountScopedID(long), p.signedBy("other", "").AccountScopedID(long),
 	} {
 		if seen[id] || len(id) > maxClientIDLength {
 			t.Errorf("%s is taken, or too long", id)
@@ -97,7 +97,7 @@ func TestNoAccountCanNameAnothersClient(t *testing.T) {
 		seen[id] = true
 	}
 	g.install("app", "secret")
-	if late := p.signedBy("app", "secret").ScopedClientID("c"); late != early || (Caller{}).ScopedClientID("c") != "c" {
+	if late := p.signedBy("app", "secret").AccountScopedID("c"); late != early || (Caller{}).AccountScopedID("c") != "c" {
 		t.Errorf("%s before the account was created, and %s afterwards", early, late)
 	}
 }
@@ -106,7 +106,7 @@ func TestNoAccountCanNameAnothersClient(t *testing.T) {
 func TestASecretInPlaceOfTheKeyStaysOutOfTheClientsID(t *testing.T) {
 	g, p := open(t, authz.Audit)
 	g.install("app", "s3cret")
-	if id := p.signedBy("s3cret", "app").ScopedClientID("c"); strings.Contains(id, "s3cret") {
+	if id := p.signedBy("s3cret", "app").AccountScopedID("c"); strings.Contains(id, "s3cret") {
 		t.Errorf("the id is %s", id)
 	}
 }

@@ -34,14 +34,14 @@ const callersPerLimit = 4
 // AdminLimiter admits calls. Its methods may be called concurrently.
 type AdminLimiter struct {
 	unaryPool, streamPool *callPool
-	stopped               context.Context //nolint:containedctx // Its end is a state of the limiter.
+	stopCtx               context.Context //nolint:containedctx // Its end is a state of the limiter.
 	stop                  context.CancelFunc
 }
 
 // NewAdminLimiter returns a limiter without calls.
 func NewAdminLimiter() *AdminLimiter {
 	l := &AdminLimiter{unaryPool: newPool(unaryLimits), streamPool: newPool(streamLimits)}
-	l.stopped, l.stop = context.WithCancel(context.Background())
+	l.stopCtx, l.stop = context.WithCancel(context.Background())
 	return l
 }
 
@@ -58,15 +58,15 @@ func (l *AdminLimiter) Admit(ctx context.Context, caller string, stream bool) (c
 	if stream {
 		p = l.streamPool
 	}
-	own := p.enter(caller)
+	own := p.tryOpenCall(caller)
 	if own == nil {
 		return nil, nil, ErrTooManyAdminCalls
 	}
 	ctx, cancel := l.callContext(ctx, p.maxDuration)
-	leave := func() { cancel(); p.leave(caller) }
+	leave := func() { cancel(); p.closeCall(caller) }
 	if own.runSlots.Acquire(ctx, 1) == nil {
-		if p.total.runSlots.Acquire(ctx, 1) == nil {
-			return ctx, func() { p.total.runSlots.Release(1); own.runSlots.Release(1); leave() }, nil
+		if p.totalUsage.runSlots.Acquire(ctx, 1) == nil {
+			return ctx, func() { p.totalUsage.runSlots.Release(1); own.runSlots.Release(1); leave() }, nil
 		}
 		own.runSlots.Release(1)
 	}
@@ -78,7 +78,7 @@ func (l *AdminLimiter) Admit(ctx context.Context, caller string, stream bool) (c
 func (l *AdminLimiter) callContext(ctx context.Context, limit time.Duration) (context.Context, func()) {
 	ctx, end := context.WithCancelCause(ctx)
 	ctx, cancel := context.WithTimeout(ctx, limit)
-	forget := context.AfterFunc(l.stopped, func() { end(grpcx.ErrDraining) })
+	forget := context.AfterFunc(l.stopCtx, func() { end(grpcx.ErrDraining) })
 	return ctx, func() { forget(); cancel(); end(nil) }
 }
 
@@ -86,9 +86,9 @@ func (l *AdminLimiter) callContext(ctx context.Context, limit time.Duration) (co
 type callPool struct {
 	callLimits
 
-	mu       sync.Mutex // guards the map and all counts
-	total    callUsage
-	byCaller map[string]*callUsage // It has only the callers with open calls.
+	mu         sync.Mutex // guards the map and all counts
+	totalUsage callUsage
+	byCaller   map[string]*callUsage // It has only the callers with open calls.
 }
 
 type callUsage struct {
@@ -98,32 +98,32 @@ type callUsage struct {
 
 func newPool(b callLimits) *callPool {
 	return &callPool{
-		callLimits: b, total: callUsage{runSlots: semaphore.NewWeighted(b.maxRunning)},
+		callLimits: b, totalUsage: callUsage{runSlots: semaphore.NewWeighted(b.maxRunning)},
 		byCaller: map[string]*callUsage{},
 	}
 }
 
-// enter counts an open call, and returns its caller's usage. It returns nil if there is no room.
-func (p *callPool) enter(caller string) *callUsage {
+// tryOpenCall counts an open call, and returns its caller's usage. It returns nil if there is no room.
+func (p *callPool) tryOpenCall(caller string) *callUsage {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	own := p.byCaller[caller]
 	if own == nil {
 		own = &callUsage{runSlots: semaphore.NewWeighted(p.maxRunning / callersPerLimit)}
 	}
-	if p.total.openCalls == p.maxOpen || own.openCalls == p.maxOpen/callersPerLimit {
+	if p.totalUsage.openCalls == p.maxOpen || own.openCalls == p.maxOpen/callersPerLimit {
 		return nil
 	}
 	p.byCaller[caller] = own
-	p.total.openCalls++
+	p.totalUsage.openCalls++
 	own.openCalls++
 	return own
 }
 
-func (p *callPool) leave(caller string) {
+func (p *callPool) closeCall(caller string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.total.openCalls--
+	p.totalUsage.openCalls--
 	if p.byCaller[caller].openCalls--; p.byCaller[caller].openCalls == 0 {
 		delete(p.byCaller, caller)
 	}

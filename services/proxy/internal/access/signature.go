@@ -120,10 +120,10 @@ func (v *signatureVerifier) Verify(s *signedRequest, secrets [][]byte) (secret [
 		w = new(verifyBuffers)
 	}
 	if len(secrets) == 0 {
-		w.matches(s, w.hmacForSecret(0, nil))
+		w.signatureMatches(s, w.hmacForSecret(0, nil))
 	}
 	for i := 0; i < len(secrets) && secret == nil; i++ {
-		if w.matches(s, w.hmacForSecret(i, secrets[i])) {
+		if w.signatureMatches(s, w.hmacForSecret(i, secrets[i])) {
 			secret = secrets[i]
 		}
 	}
@@ -142,8 +142,8 @@ func (w *verifyBuffers) hmacForSecret(i int, secret []byte) hash.Hash {
 	return k.Hash
 }
 
-// matches tries the texts that clients sign, the usual one first.
-func (w *verifyBuffers) matches(s *signedRequest, mac hash.Hash) bool {
+// signatureMatches tries the texts that clients sign, the usual one first.
+func (w *verifyBuffers) signatureMatches(s *signedRequest, mac hash.Hash) bool {
 	if w.matchesWithoutField(s, mac, "") {
 		return true
 	}

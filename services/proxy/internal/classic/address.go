@@ -40,7 +40,7 @@ func (s *Server) BrokerAddresses(listen net.Addr) map[string]string {
 
 // HasAdvertisedAddress reports whether Options.Advertise has an address for a broker group.
 func (s *Server) HasAdvertisedAddress(broker string) bool {
-	return s.broker(broker).advertisedAddr != ""
+	return s.brokerByName(broker).advertisedAddr != ""
 }
 
 // storeHost returns a broker group's address for records and message ids. Tools connect there to read by an id.
@@ -55,8 +55,8 @@ func (c *conn) storeHost(b *Broker) netip.AddrPort {
 	return netip.AddrPortFrom(ip, cmp.Or(b.advertisedPort, c.localAddr.Port()))
 }
 
-// setAddress sets where clients reach the broker group. A port of its own overrides the common address's port.
-func (b *Broker) setAddress(o Options) {
+// setAdvertisedAddr sets where clients reach the broker group. A port of its own overrides the common address's port.
+func (b *Broker) setAdvertisedAddr(o Options) {
 	addr, own := o.Advertise[b.Name]
 	host, port, _ := net.SplitHostPort(cmp.Or(addr, o.Advertise[""])) // The address is valid or empty.
 	number, _ := strconv.ParseUint(port, 10, 16)
@@ -85,8 +85,8 @@ func (s *Server) resolveHosts(ctx context.Context) {
 	}
 }
 
-// broker returns the broker group of a name, or nil.
-func (s *Server) broker(name string) *Broker {
+// brokerByName returns the broker group of a name, or nil.
+func (s *Server) brokerByName(name string) *Broker {
 	for _, b := range s.brokers {
 		if b.Name == name {
 			return b
@@ -102,7 +102,7 @@ func (r *Request) TargetBrokers() []*Broker {
 		return s.brokers
 	}
 	name := cmp.Or(r.Field("bname"), r.Field("n"), r.Field("brokerName"))
-	if b := cmp.Or(s.broker(name), r.conn.portBroker); b != nil && (name == "" || name == b.Name) {
+	if b := cmp.Or(s.brokerByName(name), r.conn.brokerOfPort); b != nil && (name == "" || name == b.Name) {
 		return []*Broker{b}
 	}
 	if name != "" {

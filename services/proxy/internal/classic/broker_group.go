@@ -38,8 +38,8 @@ type Broker struct {
 	queueEnds          queueEnds
 	closedConnProgress closedConnProgress
 
-	firstUse            *syncx.Event
-	reportsDue          syncx.Wakeup // wakes reportToCoordinator when there is something to report
+	firstClassicUse     *syncx.Event
+	reportWakeup        syncx.Wakeup // wakes reportToCoordinator when there is something to report
 	notesToOtherProxies chan *configsyncv1.ClientNote
 
 	inFlightSends inFlightSends
@@ -47,20 +47,20 @@ type Broker struct {
 
 func newBroker(s *Server, routed *route.Broker) *Broker {
 	b := &Broker{
-		Broker: routed, server: s, firstUse: syncx.NewEvent(),
-		reportsDue: syncx.NewWakeup(), notesToOtherProxies: make(chan *configsyncv1.ClientNote),
+		Broker: routed, server: s, firstClassicUse: syncx.NewEvent(),
+		reportWakeup: syncx.NewWakeup(), notesToOtherProxies: make(chan *configsyncv1.ClientNote),
 	}
 	b.committer, b.queueEnds.firstUseEvent, b.queueEnds.queues =
 		newCommitter(b), syncx.NewEvent(), map[queue]*queueEnd{}
 	b.addedRecordProperties = addedProperties(s.opts.ClusterName)
 	b.lastCoordinator.Store(&coordinator.Serving{})
-	b.setAddress(s.opts)
+	b.setAdvertisedAddr(s.opts)
 	return b
 }
 
 func (s *Server) connectCoordinators() {
 	for _, b := range s.brokers {
-		b.firstUse.Fire()
+		b.firstClassicUse.Fire()
 	}
 }
 
@@ -85,12 +85,12 @@ func (b *Broker) keepStreamOpen(ctx context.Context, used *syncx.Event, what str
 	}
 }
 
-// relayMembers reports this proxy's consumers to the coordinator, and receives its views of their groups.
-func (b *Broker) relayMembers(ctx context.Context) {
+// runCoordinatorStream reports this proxy's consumers to the coordinator, and receives its views of their groups.
+func (b *Broker) runCoordinatorStream(ctx context.Context) {
 	var work sync.WaitGroup
 	defer work.Wait()
 	b.awaitFirstUse(ctx)
-	b.keepStreamOpen(ctx, b.firstUse, "RelayPullers", func() error {
+	b.keepStreamOpen(ctx, b.firstClassicUse, "RelayPullers", func() error {
 		return b.Coordinator.ServePullers(ctx, func(stream coordinator.PullerStream, by *coordinator.Serving) error {
 			if !proto.Equal(b.lastCoordinator.Swap(by), by) {
 				b.queueEnds.restartStream()
@@ -143,7 +143,7 @@ func (b *Broker) awaitFirstUse(ctx context.Context) {
 		}
 	})
 	select {
-	case <-b.firstUse.Done():
+	case <-b.firstClassicUse.Done():
 	case <-ctx.Done():
 	}
 }
@@ -156,7 +156,7 @@ func (b *Broker) awaitRoster(stream coordinator.PullerStream, _ *coordinator.Ser
 			return err
 		}
 		if news.GetRoster() != nil {
-			b.firstUse.Fire()
+			b.firstClassicUse.Fire()
 			return nil
 		}
 	}
@@ -168,8 +168,8 @@ func isClientIDRefusal(err error) bool {
 	return e != nil && e.Class == errdefs.InvalidArgument && e.Field == "client_id"
 }
 
-// mayReportClient reports whether the coordinator accepts a client's id. Other clients are left out, and wait.
-func (b *Broker) mayReportClient(id string) bool {
+// coordinatorAcceptsID reports whether the coordinator accepts a client's id. Other clients are left out, and wait.
+func (b *Broker) coordinatorAcceptsID(id string) bool {
 	return len(id) <= maxIDLength || !b.needsShortClientIDs.Load()
 }
 
@@ -194,7 +194,7 @@ func (b *Broker) reportToCoordinator(
 		select {
 		case <-tick.C:
 			err = sendProgress(stream, b.takeProgressReports())
-		case <-b.reportsDue:
+		case <-b.reportWakeup:
 			err = b.sendReports(stream)
 		case relayed := <-b.notesToOtherProxies:
 			err = stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Note{Note: relayed}})

@@ -36,8 +36,8 @@ type relayedFrame struct {
 // clientRegistry finds a client by its id, also at another proxy.
 type clientRegistry struct {
 	mu             sync.Mutex
-	byID           connsByName
-	byReplyID      connsByName // by the id under which a client gets replies (Caller.ScopedClientID)
+	byClientID     connsByName
+	byReplyID      connsByName // by the id under which a client gets replies (Caller.AccountScopedID)
 	idsByConn      map[*conn]clientIDs
 	pendingAnswers map[string]chan relayedFrame // for answers from other proxies, by the request's random token
 }
@@ -55,7 +55,7 @@ func (n connsByName) remove(name string, c *conn) {
 
 func newClientRegistry() *clientRegistry {
 	return &clientRegistry{
-		byID: connsByName{}, byReplyID: connsByName{}, idsByConn: map[*conn]clientIDs{},
+		byClientID: connsByName{}, byReplyID: connsByName{}, idsByConn: map[*conn]clientIDs{},
 		pendingAnswers: map[string]chan relayedFrame{},
 	}
 }
@@ -63,12 +63,12 @@ func newClientRegistry() *clientRegistry {
 // registerClient records the first client id that a connection names, and returns the id for the client's replies.
 func (s *Server) registerClient(r *Request, id string) (own string) {
 	r.rememberCaller()
-	cs, c, own := s.clients, r.conn, r.Caller.ScopedClientID(id)
+	cs, c, own := s.clients, r.conn, r.Caller.AccountScopedID(id)
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if _, known := cs.idsByConn[c]; !known {
-		cs.idsByConn[c], cs.byID[id], cs.byReplyID[own] = clientIDs{id, own},
-			append(cs.byID[id], c), append(cs.byReplyID[own], c)
+		cs.idsByConn[c], cs.byClientID[id], cs.byReplyID[own] = clientIDs{id, own},
+			append(cs.byClientID[id], c), append(cs.byReplyID[own], c)
 		s.connectCoordinators()
 	}
 	if cs.idsByConn[c].clientID != id { // The client forwards the request of another client.
@@ -80,7 +80,7 @@ func (s *Server) registerClient(r *Request, id string) (own string) {
 func (cs *clientRegistry) remove(c *conn) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	cs.byID.remove(cs.idsByConn[c].clientID, c)
+	cs.byClientID.remove(cs.idsByConn[c].clientID, c)
 	cs.byReplyID.remove(cs.idsByConn[c].replyID, c)
 	delete(cs.idsByConn, c)
 }
@@ -90,7 +90,7 @@ func (cs *clientRegistry) remove(c *conn) {
 func (s *Server) recipientConn(id string, question *frame.Command) *conn {
 	cs, reply := s.clients, question.Code == pushReply
 	cs.mu.Lock()
-	found := cs.byID[id]
+	found := cs.byClientID[id]
 	if reply {
 		found = cs.byReplyID[id]
 	}
@@ -292,7 +292,7 @@ type ProducerInfo struct {
 func (s *Server) localProducers(group string) (found []ProducerInfo) {
 	for c, id := range s.clients.all() {
 		c.mu.Lock()
-		p := c.producer
+		p := c.producerState
 		for _, name := range p.groups {
 			if group == "" || name == group {
 				found = append(found,
@@ -307,12 +307,12 @@ func (s *Server) localProducers(group string) (found []ProducerInfo) {
 // answerProducerQuery sends this proxy's producers to another proxy that has asked for them.
 func (b *Broker) answerProducerQuery(question *frame.Command) {
 	if found := b.server.localProducers(question.Fields["producerGroup"]); len(found) > 0 {
-		b.answerProxy(question, found)
+		b.answerOtherProxy(question, found)
 	}
 }
 
-// answerProxy sends the answer to a question of another proxy, as JSON.
-func (b *Broker) answerProxy(question *frame.Command, found any) {
+// answerOtherProxy sends the answer to a question of another proxy, as JSON.
+func (b *Broker) answerOtherProxy(question *frame.Command, found any) {
 	ctx, cancel := requestContext()
 	defer cancel()
 	body, err := json.Marshal(found)

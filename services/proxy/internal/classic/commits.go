@@ -34,17 +34,17 @@ var errUnchecked = errors.New("the positions have changed")
 
 // offsetCommitter sends consumer offsets to the coordinator of a broker group, in batches.
 type offsetCommitter struct {
-	broker    *Broker
-	flushDue  syncx.Wakeup
-	flushLock syncx.Lock // held during a flush
+	broker      *Broker
+	flushWakeup syncx.Wakeup
+	flushLock   syncx.Lock // held during a flush
 
-	mu      sync.Mutex
-	pending map[*cursor]bool
+	mu             sync.Mutex
+	pendingCursors map[*cursor]bool
 }
 
 func newCommitter(b *Broker) *offsetCommitter {
 	return &offsetCommitter{
-		broker: b, flushDue: syncx.NewWakeup(), flushLock: syncx.NewLock(), pending: map[*cursor]bool{},
+		broker: b, flushWakeup: syncx.NewWakeup(), flushLock: syncx.NewLock(), pendingCursors: map[*cursor]bool{},
 	}
 }
 
@@ -52,16 +52,16 @@ func newCommitter(b *Broker) *offsetCommitter {
 func (cs *offsetCommitter) add(cursors ...*cursor) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	for _, c := range cursors[:min(len(cursors), maxPendingCommits-len(cs.pending))] {
-		cs.pending[c] = true
+	for _, c := range cursors[:min(len(cursors), maxPendingCommits-len(cs.pendingCursors))] {
+		cs.pendingCursors[c] = true
 	}
-	cs.flushDue.Send()
+	cs.flushWakeup.Send()
 }
 
 func (cs *offsetCommitter) run(ctx context.Context) {
 	for {
 		select {
-		case <-cs.flushDue:
+		case <-cs.flushWakeup:
 		case <-ctx.Done():
 			return
 		}
@@ -81,8 +81,8 @@ func (cs *offsetCommitter) flush(ctx context.Context) error {
 	}
 	defer cs.flushLock.Release()
 	cs.mu.Lock()
-	all := slices.Collect(maps.Keys(cs.pending))
-	clear(cs.pending)
+	all := slices.Collect(maps.Keys(cs.pendingCursors))
+	clear(cs.pendingCursors)
 	cs.mu.Unlock()
 	err := cs.commit(ctx, all, false)
 	if err != nil {
@@ -224,9 +224,9 @@ func (cs *offsetCommitter) send(ctx context.Context, all []*pendingCommit, durab
 	return nil
 }
 
-// saveOffsets commits the offsets of a client that leaves a consumer group, or all its groups for "". The offsets are
+// commitConnOffsets commits the offsets of a client that leaves a consumer group, or all its groups for "". The offsets are
 // on the disk afterwards, where gRPC consumers look for them.
-func (s *Server) saveOffsets(ctx context.Context, c *conn, group string) {
+func (s *Server) commitConnOffsets(ctx context.Context, c *conn, group string) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	for _, b := range s.brokers {

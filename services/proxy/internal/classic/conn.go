@@ -50,7 +50,7 @@ type conn struct {
 	server           *Server
 	netConn          net.Conn
 	socket           *socket // nil unless netConn is plain TCP
-	portBroker       *Broker // the broker group of its port; nil: any
+	brokerOfPort     *Broker // the broker group of its port; nil: any
 	onVIPPort        bool    // says that the client has connected to a VIP port
 	localAddr        netip.AddrPort
 	remoteAddr       netip.AddrPort
@@ -67,20 +67,20 @@ type conn struct {
 	close            func()
 	writeStallTimer  *time.Timer // closes the connection if a write stalls
 
-	routeDeniedAt, routeUnknownAt atomic.Int64 // when a route request last failed in that way, in Unix ns
-	goRouteHistory                goRouteHistory
+	routeRequestDeniedAt, routeUnknownAt atomic.Int64 // when a route request last failed in that way, in Unix ns
+	goRouteHistory                       goRouteHistory
 
 	sendOrder turn.Lines // keeps the sends to each queue in their order of arrival
-	// abandonSends cancels the sends whose answers the client awaits. One-way sends outlive the connection.
-	awaitedSendContexts, oneWaySendContexts sharedContexts
-	abandonSends                            context.CancelFunc
+	// cancelTwoWaySends cancels the sends whose answers the client awaits. One-way sends outlive the connection.
+	twoWaySendContexts, oneWaySendContexts sharedContexts
+	cancelTwoWaySends                      context.CancelFunc
 
 	memberships map[string]*membership // by consumer group; groups.mu guards it and heartbeatAt
 	heartbeatAt time.Time              // when the last heartbeat came
 
 	mu                sync.Mutex // guards the following
 	requestBytes      int64      // taken from the memory budget of requests
-	parkedBytes       int64      // taken from the memory budget of parked pulls
+	parkedPullBytes   int64      // taken from the memory budget of parked pulls
 	runningRequests   int        // counts the requests in progress
 	drainState        drainState
 	routeState        clientRoutes
@@ -91,24 +91,24 @@ type conn struct {
 	writing           bool
 	stateChanged      syncx.Broadcast    // fires when a request ends, or bytes are written
 	waitingPulls      map[*pull]struct{} // the pulls that may be parked
-	encoding          frame.Encoding
+	headerEncoding    frame.Encoding
 	lastOpaque        int32                       // the number of the last request to the client
 	pendingAnswers    map[int32]chan relayedFrame // for the client's answers, by the request's number
 	consumeState
-	producer   connProducerState
-	lastCaller access.Caller // the account of the client, as rememberCaller has recorded it
+	producerState connProducerState
+	lastCaller    access.Caller // the account of the client, as rememberCaller has recorded it
 }
 
 func newConn(s *Server, nc net.Conn, port Port) *conn {
 	c := &conn{
-		server: s, netConn: nc, socket: socketOf(nc), portBroker: s.broker(port.BrokerName), onVIPPort: port.VIP,
+		server: s, netConn: nc, socket: socketOf(nc), brokerOfPort: s.brokerByName(port.BrokerName), onVIPPort: port.VIP,
 		id: s.acceptedConnCount.Add(1), localAddr: addrOf(nc.LocalAddr()), remoteAddr: addrOf(nc.RemoteAddr()),
 		storageReadSlots: make(chan struct{}, parallelReads), closed: make(chan struct{}), sendBacklog: newSendBacklog(),
 	}
 	untraced := tracing.Untraced(context.Background())
 	awaited, abandon := context.WithCancel(untraced)
-	c.awaitedSendContexts, c.oneWaySendContexts = sharedContexts{parent: awaited}, sharedContexts{parent: untraced}
-	c.abandonSends = abandon
+	c.twoWaySendContexts, c.oneWaySendContexts = sharedContexts{parent: awaited}, sharedContexts{parent: untraced}
+	c.cancelTwoWaySends = abandon
 	if c.remoteAddr.IsValid() {
 		c.remoteAddrText = c.remoteAddr.String()
 	}
@@ -160,12 +160,12 @@ func (c *conn) tryChargeMemory(n int) bool {
 		c.server.core.Limits.Reach(core.LimitRequests)
 		return false
 	}
-	c.countMemory(n)
+	c.forceChargeMemory(n)
 	return true
 }
 
-// countMemory adds n bytes to the connection's memory without checking a limit. It needs the lock.
-func (c *conn) countMemory(n int) {
+// forceChargeMemory adds n bytes to the connection's memory without checking a limit. It needs the lock.
+func (c *conn) forceChargeMemory(n int) {
 	c.requestBytes += int64(n)
 	c.server.usedMemory.Add(int64(n))
 }
@@ -194,16 +194,16 @@ func (c *conn) run() {
 	c.server.forgetClient(c)
 	// The Java client closes its connection when its time for a send is over. That send must not wait for a master.
 	if slices.ContainsFunc(c.server.brokers, func(b *Broker) bool { return !b.Up() }) {
-		c.abandonSends()
+		c.cancelTwoWaySends()
 	}
-	defer c.abandonSends()
+	defer c.cancelTwoWaySends()
 	c.awaitCondition(nil, func() bool { return c.runningRequests == 0 && !c.writing })
 	c.server.forgetProducer(c) // A send may have registered the producer again meanwhile.
 	c.server.clients.remove(c)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.server.usedMemory.Add(-connCost - c.requestBytes)
-	c.server.core.Waiting.Give(c.parkedBytes)
+	c.server.core.Waiting.Give(c.parkedPullBytes)
 }
 
 // serveFrame reads a frame and starts the work on it.
@@ -231,7 +231,7 @@ func (c *conn) serveFrame(in *bufio.Reader) error {
 		}
 		c.mu.Lock()
 	}
-	c.encoding = header.Encoding
+	c.headerEncoding = header.Encoding
 	c.runningRequests++
 	c.routeState.observeRequest(r)
 	admitted := c.admitRequest(k, r)
@@ -313,7 +313,7 @@ func (c *conn) finishRequest(cost int, r *Request) {
 		c.drainState.unansweredRequests--
 		c.endIfBetweenSends(r)
 	}
-	c.countMemory(-cost)
+	c.forceChargeMemory(-cost)
 	c.runningRequests--
 	c.stateChanged.Fire()
 }

@@ -51,16 +51,16 @@ type cursor struct {
 	readPermit  route.ReadPermit
 	memberCache cachedMemberState
 	pulledAt    time.Time // when the last pull came
-	fromCPP     bool      // the client is the C++ library, which reads notices in a format of its own
+	isCPPClient bool      // the client is the C++ library, which reads notices in a format of its own
 }
 
 // consumeState is what a connection knows of its client's queues. The connection's lock guards it.
 type consumeState struct {
 	cursors       map[groupQueue]*cursor
 	offsetLookups map[groupQueue]position.OffsetLookup // the keys have no group
-	// retryLogEnds has the log offset after each group's last retry message that no slave had. Its keys have no queue.
-	retryLogEnds   map[groupQueue]int64
-	resetNoticeDue bool
+	// unackedRetryLogEnds has the log offset after each group's last retry message that no slave had. Its keys have no queue.
+	unackedRetryLogEnds  map[groupQueue]int64
+	resetNoticeScheduled bool
 }
 
 func (c *conn) getOrCreateCursor(q groupQueue) (*cursor, error) {
@@ -82,10 +82,10 @@ func (c *conn) getOrCreateCursor(q groupQueue) (*cursor, error) {
 	case c.cursors[q] == nil:
 		c.cursors[q] = &cursor{groupQueue: q, conn: c, checkLock: syncx.NewLock(), position: position.New()}
 	case waiting:
-		c.parkedBytes -= cursorCost
+		c.parkedPullBytes -= cursorCost
 		c.server.core.Waiting.Give(cursorCost)
 	default:
-		c.countMemory(-cursorCost)
+		c.forceChargeMemory(-cursorCost)
 	}
 	return c.cursors[q], nil
 }
@@ -122,9 +122,9 @@ func (c *cursor) withPosition(f func(*position.Position)) {
 	f(&c.position)
 }
 
-// recordLookup records an offset that the client has looked up in a queue. Without memory for that, the client is
+// recordOffsetLookup records an offset that the client has looked up in a queue. Without memory for that, the client is
 // checked as if it had looked nothing up.
-func (c *conn) recordLookup(b *Broker, q queue, change func(*position.OffsetLookup)) {
+func (c *conn) recordOffsetLookup(b *Broker, q queue, change func(*position.OffsetLookup)) {
 	if !c.tryChargeMemory(lookupCost) {
 		return
 	}
@@ -133,7 +133,7 @@ func (c *conn) recordLookup(b *Broker, q queue, change func(*position.OffsetLook
 	key := groupQueue{broker: b, queue: q}
 	lookup, known := c.offsetLookups[key]
 	if known {
-		c.countMemory(-lookupCost)
+		c.forceChargeMemory(-lookupCost)
 	}
 	if c.offsetLookups == nil {
 		c.offsetLookups = map[groupQueue]position.OffsetLookup{}
@@ -142,17 +142,17 @@ func (c *conn) recordLookup(b *Broker, q queue, change func(*position.OffsetLook
 	c.offsetLookups[key] = lookup
 }
 
-// takeLookup returns what a connection has looked up in a queue. Each lookup counts for one pull at its offset.
-func (c *conn) takeLookup(b *Broker, q queue, offset int64) position.OffsetLookup {
+// takeOffsetLookup returns what a connection has looked up in a queue. Each lookup counts for one pull at its offset.
+func (c *conn) takeOffsetLookup(b *Broker, q queue, offset int64) position.OffsetLookup {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	key := groupQueue{broker: b, queue: q}
 	lookup, known := c.offsetLookups[key]
-	if rest := lookup.AfterJump(offset); rest != (position.OffsetLookup{}) {
+	if rest := lookup.RemainderAfterJump(offset); rest != (position.OffsetLookup{}) {
 		c.offsetLookups[key] = rest
 	} else if known {
 		delete(c.offsetLookups, key)
-		c.countMemory(-lookupCost)
+		c.forceChargeMemory(-lookupCost)
 	}
 	return lookup
 }
@@ -165,7 +165,7 @@ type consumerInfo struct {
 
 // consumerInfo describes the client of a request. guess is its kind as far as the request alone shows it.
 func (r *Request) consumerInfo(st memberState, guess position.ConsumerKind) consumerInfo {
-	from := consumerInfo{Client: position.Client{Kind: guess, Newcomer: st.isNewcomer}, isCPP: r.Language == frame.CPP}
+	from := consumerInfo{Client: position.Client{Kind: guess, IsNewcomer: st.isNewcomer}, isCPP: r.Language == frame.CPP}
 	switch m := st.member; {
 	case m == nil:
 		return from
@@ -188,13 +188,13 @@ func (c *cursor) observePull(from consumerInfo, offset, commit int64) {
 	c.mu.Lock()
 	if c.position.IsOffsetJump(offset) {
 		c.mu.Unlock()
-		lookup = c.conn.takeLookup(c.broker, c.queue, offset)
+		lookup = c.conn.takeOffsetLookup(c.broker, c.queue, offset)
 		if from.BroadcasterID != "" && lookup == (position.OffsetLookup{}) {
 			lookup = c.conn.takeVIPOffsetLookup(c.broker, c.queue, offset)
 		}
 		c.mu.Lock()
 	}
-	c.fromCPP, c.pulledAt = from.isCPP, now
+	c.isCPPClient, c.pulledAt = from.isCPP, now
 	c.position.ObservePull(from.Client, offset, lookup, now)
 	counts := commit >= 0 && c.position.ObserveCommitInPull(commit)
 	c.mu.Unlock()
@@ -207,7 +207,7 @@ func (c *cursor) observePull(from consumerInfo, offset, commit int64) {
 func (c *cursor) observeCommit(from consumerInfo, offset int64) {
 	now := time.Now()
 	c.mu.Lock()
-	c.fromCPP = from.isCPP
+	c.isCPPClient = from.isCPP
 	counts := c.position.ObserveCommit(from.Client, offset, now)
 	needsNotice := c.position.NeedsResetNotice(now)
 	c.mu.Unlock()
@@ -242,7 +242,7 @@ func (c *cursor) submitPositionReport(ctx context.Context, report position.Repor
 	if s := c.conn.server; len(s.brokers) > 1 && !isRetryTopic(c.topic) && report.BroadcasterID == "" {
 		s.logFailure("MarkHistory", c.conn, s.core.RecordBacklogForNewGroup(ctx, c.broker.Broker, c.topic, c.group))
 	}
-	report.RetryLogEnd, report.Conn = c.conn.retryLogEnd(c.broker, c.group), c.connectionForReport(report)
+	report.UnackedRetryLogEnd, report.Conn = c.conn.unackedRetryLogEnd(c.broker, c.group), c.connectionForReport(report)
 	at, err := c.broker.Coordinator.CheckPosition(ctx, c.group, c.topic, c.id, report.Proto())
 	if err != nil {
 		return err
@@ -276,7 +276,7 @@ func (c *conn) invalidatePositions(b *Broker, group string) {
 		urgent := false
 		cursor.withPosition(func(p *position.Position) {
 			p.Invalidate()
-			urgent = p.MayHoldQueue(now)
+			urgent = p.MayBeUsingQueue(now)
 		})
 		if urgent {
 			b.committer.add(cursor)
@@ -285,32 +285,32 @@ func (c *conn) invalidatePositions(b *Broker, group string) {
 	c.wakePulls()
 }
 
-func (c *conn) retryLogEnd(b *Broker, group string) int64 {
+func (c *conn) unackedRetryLogEnd(b *Broker, group string) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.retryLogEnds[groupQueue{broker: b, group: group}]
+	return c.unackedRetryLogEnds[groupQueue{broker: b, group: group}]
 }
 
-// recordRetryLogEnd records the log offset after a retry message that no slave is known to have.
-func (c *conn) recordRetryLogEnd(b *Broker, group string, end int64) {
+// recordUnackedRetry records the log offset after a retry message that no slave is known to have.
+func (c *conn) recordUnackedRetry(b *Broker, group string, end int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.retryLogEnds == nil {
-		c.retryLogEnds = map[groupQueue]int64{}
+	if c.unackedRetryLogEnds == nil {
+		c.unackedRetryLogEnds = map[groupQueue]int64{}
 	}
 	key := groupQueue{broker: b, group: group}
-	if c.retryLogEnds[key] == 0 {
-		c.countMemory(lookupCost)
+	if c.unackedRetryLogEnds[key] == 0 {
+		c.forceChargeMemory(lookupCost)
 	}
-	c.retryLogEnds[key] = max(c.retryLogEnds[key], end)
+	c.unackedRetryLogEnds[key] = max(c.unackedRetryLogEnds[key], end)
 }
 
 // scheduleResetNotices soon sends the client the offset corrections that no pull has delivered.
 func (c *conn) scheduleResetNotices() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.resetNoticeDue {
-		c.resetNoticeDue = true
+	if !c.resetNoticeScheduled {
+		c.resetNoticeScheduled = true
 		time.AfterFunc(resetNoticeDelay, c.sendResetNotices)
 	}
 }
@@ -323,7 +323,7 @@ type queueResetOffset struct {
 
 func (c *conn) sendResetNotices() {
 	c.mu.Lock()
-	c.resetNoticeDue = false
+	c.resetNoticeScheduled = false
 	c.mu.Unlock()
 	type subject struct {
 		group, topic string
@@ -334,7 +334,7 @@ func (c *conn) sendResetNotices() {
 	for _, cursor := range due {
 		cursor.withPosition(func(p *position.Position) {
 			if p.NeedsResetNotice(now) {
-				of := subject{cursor.group, cursor.topic, cursor.fromCPP}
+				of := subject{cursor.group, cursor.topic, cursor.isCPPClient}
 				all[of] = append(all[of], queueResetOffset{cursor.messageQueue(), p.DeliverCorrection(now)})
 			}
 		})

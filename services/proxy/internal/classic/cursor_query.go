@@ -24,13 +24,13 @@ const (
 // cursorSnapshot is a cursor as other connections and proxies see it.
 type cursorSnapshot struct {
 	position.Handoff
-	Queue        MessageQueue `json:"queue"`
-	Address      string       `json:"address"` // the client's side of the connection
-	Host         string       `json:"host"`
-	ClientID     string       `json:"clientId"` // empty before a heartbeat
-	Broadcasting bool         `json:"broadcasting"`
-	Pulling      bool         `json:"pulling"` // a pull is waiting on the connection
-	RetryLogEnd  int64        `json:"copyEnd"`
+	Queue              MessageQueue `json:"queue"`
+	ClientAddr         string       `json:"address"` // the client's side of the connection
+	ClientHost         string       `json:"host"`
+	ClientID           string       `json:"clientId"` // empty before a heartbeat
+	Broadcasting       bool         `json:"broadcasting"`
+	HasPendingPull     bool         `json:"pulling"` // a pull is waiting on the connection
+	UnackedRetryLogEnd int64        `json:"copyEnd"`
 	// IdleMs is the time since the last pull, and -1 without any.
 	IdleMs int64 `json:"idleMs"`
 }
@@ -44,8 +44,8 @@ type cursorQuery struct {
 // snapshot describes the cursor. m is its client as the last heartbeat showed it, or nil.
 func (c *cursor) snapshot(m *member, now time.Time) cursorSnapshot {
 	t := cursorSnapshot{
-		Queue: c.messageQueue(), Address: c.conn.remoteAddrText, Host: c.conn.remoteAddr.Addr().String(), IdleMs: -1,
-		Pulling: c.pendingPulls.Load() > 0, RetryLogEnd: c.conn.retryLogEnd(c.broker, c.group),
+		Queue: c.messageQueue(), ClientAddr: c.conn.remoteAddrText, ClientHost: c.conn.remoteAddr.Addr().String(), IdleMs: -1,
+		HasPendingPull: c.pendingPulls.Load() > 0, UnackedRetryLogEnd: c.conn.unackedRetryLogEnd(c.broker, c.group),
 	}
 	if m != nil {
 		t.ClientID, t.Broadcasting = m.GetClientId(), m.GetBroadcasting()
@@ -64,12 +64,12 @@ func (q groupQueue) messageQueue() MessageQueue { return MessageQueue{q.broker.N
 // All members of a broadcasting group read the queue, so only their ids tell them apart.
 func (t cursorSnapshot) mayBeSameClient(other cursorSnapshot) bool {
 	switch {
-	case other.Queue != t.Queue || other.Address == t.Address:
+	case other.Queue != t.Queue || other.ClientAddr == t.ClientAddr:
 		return false
 	case t.Broadcasting || t.ClientID != "" && other.ClientID != "":
 		return other.ClientID == t.ClientID
 	}
-	return other.Host == t.Host
+	return other.ClientHost == t.ClientHost
 }
 
 // localCursors answers a query from this proxy's connections. present says whether the group has any here.
@@ -77,7 +77,7 @@ func (s *Server) localCursors(question cursorQuery) (found []cursorSnapshot, pre
 	members, now := s.groups.connectionsOf(question.Group), time.Now()
 	for c, m := range members {
 		if q := question.Queue; q != nil {
-			at := groupQueue{s.broker(q.BrokerName), question.Group, queue{q.Topic, q.QueueID}}
+			at := groupQueue{s.brokerByName(q.BrokerName), question.Group, queue{q.Topic, q.QueueID}}
 			if cursor := c.findCursor(at); cursor != nil {
 				found = append(found, cursor.snapshot(m, now))
 			}
@@ -125,7 +125,7 @@ func (b *Broker) answerCursorQuery(p relayedFrame) {
 		return
 	}
 	if found, present := b.server.localCursors(question); present {
-		b.answerProxy(p.Command, found)
+		b.answerOtherProxy(p.Command, found)
 	}
 }
 
@@ -142,7 +142,7 @@ func (c *cursor) sameClientCursors(all []cursorSnapshot) (found []cursorSnapshot
 
 // adoptFromOldConn reports whether the client has come from another connection, at which it has already done what a
 // coordinator's answer demands. The position then has to be checked again.
-func (c *cursor) adoptFromOldConn(ctx context.Context, a position.Answer, checkID position.CheckID) (followed bool) {
+func (c *cursor) adoptFromOldConn(ctx context.Context, a position.CheckAnswer, checkID position.CheckID) (followed bool) {
 	worthAsking := false
 	c.withPosition(func(p *position.Position) { worthAsking = p.MayAdoptHandoff(a) })
 	if !worthAsking || c.pendingPulls.Load() == 0 {
@@ -150,10 +150,10 @@ func (c *cursor) adoptFromOldConn(ctx context.Context, a position.Answer, checkI
 	}
 	inQueue := c.conn.server.queryCursors(ctx, cursorQuery{c.group, new(c.messageQueue())})
 	for _, t := range c.sameClientCursors(inQueue) {
-		c.withPosition(func(p *position.Position) { followed = !t.Pulling && p.AdoptHandoff(t.Handoff, a, checkID) })
+		c.withPosition(func(p *position.Position) { followed = !t.HasPendingPull && p.AdoptHandoff(t.Handoff, a, checkID) })
 		if followed {
-			if t.RetryLogEnd > 0 {
-				c.conn.recordRetryLogEnd(c.broker, c.group, t.RetryLogEnd)
+			if t.UnackedRetryLogEnd > 0 {
+				c.conn.recordUnackedRetry(c.broker, c.group, t.UnackedRetryLogEnd)
 			}
 			return true
 		}

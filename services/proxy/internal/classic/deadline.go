@@ -15,15 +15,15 @@ import (
 type sendDeadlines struct {
 	clientTimeout time.Duration // the clients' sendMsgTimeout
 
-	mu              sync.Mutex
-	firstTryTimes   map[string]time.Time // by message id; kept until the client's timeout has passed
-	trackedMessages atomic.Int64         // is len(firstTryTimes), and can be read without the lock
+	mu            sync.Mutex
+	firstTryTimes map[string]time.Time // by message id; kept until the client's timeout has passed
+	trackedCount  atomic.Int64         // is len(firstTryTimes), and can be read without the lock
 }
 
 // deadline returns when a try that has come now must be answered, and when the first try of its message came.
 func (s *sendDeadlines) deadline(r *Request, now time.Time) (deadline, first time.Time) {
 	first = now
-	if s.trackedMessages.Load() > 0 {
+	if s.trackedCount.Load() > 0 {
 		s.mu.Lock()
 		if at, ok := s.firstTryTimes[r.javaMessageID()]; ok && now.Sub(at) < s.clientTimeout {
 			first = at
@@ -54,13 +54,13 @@ func (s *sendDeadlines) recordFailure(r *Request, first time.Time) {
 		s.firstTryTimes = map[string]time.Time{}
 	}
 	s.firstTryTimes[id] = first
-	s.trackedMessages.Store(int64(len(s.firstTryTimes)))
+	s.trackedCount.Store(int64(len(s.firstTryTimes)))
 	time.AfterFunc(s.clientTimeout-took, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.firstTryTimes[id].Equal(first) {
 			delete(s.firstTryTimes, id)
-			s.trackedMessages.Store(int64(len(s.firstTryTimes)))
+			s.trackedCount.Store(int64(len(s.firstTryTimes)))
 		}
 	})
 }
@@ -88,7 +88,7 @@ func (s *Server) sendContext(r *Request) context.Context {
 		return r.conn.oneWaySendContexts.withTimeout(now,
 			max(requestTimeout, s.sendDeadlines.clientTimeout-s.sendDeadlines.margin()))
 	}
-	contexts := &r.conn.awaitedSendContexts
+	contexts := &r.conn.twoWaySendContexts
 	if r.mayBeOneWay() { // its client may close the connection at once
 		contexts = &r.conn.oneWaySendContexts
 	}

@@ -44,8 +44,8 @@ type drainState struct {
 	hasSentMessages    bool  // the client has sent messages
 	hasTwoWaySends     bool  // some of its sends were not one-way
 	unansweredRequests int   // requests that are running and will be answered
-	gotGoAway          bool  // the client has been answered with GO_AWAY
-	endAfterSend       bool  // dropsRequests is set after a send that leaves no request unanswered
+	sentGoAway         bool  // the client has been answered with GO_AWAY
+	closeAfterNextSend bool  // dropsRequests is set after a send that leaves no request unanswered
 	dropsRequests      bool  // requests that want an answer are dropped: the client repeats them on its next connection
 	writesClosed       bool  // nothing more is written
 }
@@ -62,7 +62,7 @@ func (c *conn) admitRequest(k *RequestType, r *Request) bool {
 	case l.dropsRequests && !r.mayBeOneWay():
 		return false
 	case l.javaVersion >= firstGoAwayVersion && !r.OneWay():
-		r.earlyRefusal, l.gotGoAway = errGoAway, true
+		r.earlyRefusal, l.sentGoAway = errGoAway, true
 	case !slices.ContainsFunc(c.server.ProducerRequestTypes(), func(p RequestType) bool { return p.Code == k.Code }):
 		r.earlyRefusal = errStopping
 	}
@@ -77,7 +77,7 @@ func (c *conn) admitRequest(k *RequestType, r *Request) bool {
 
 // endIfBetweenSends lets drain end the connection if r is a send and no answer is outstanding. It needs the lock.
 func (c *conn) endIfBetweenSends(r *Request) {
-	if l := &c.drainState; l.endAfterSend && l.unansweredRequests == 0 && r.isSend() {
+	if l := &c.drainState; l.closeAfterNextSend && l.unansweredRequests == 0 && r.isSend() {
 		l.dropsRequests = true
 		c.stateChanged.Fire()
 	}
@@ -86,7 +86,7 @@ func (c *conn) endIfBetweenSends(r *Request) {
 // drain ends the connection of a stopping proxy.
 func (c *conn) drain() {
 	defer c.close()
-	defer c.abandonSends()
+	defer c.cancelTwoWaySends()
 	c.wakePulls()
 	c.mu.Lock()
 	was := c.drainState
@@ -95,10 +95,10 @@ func (c *conn) drain() {
 		c.awaitConditionFor(goAwayGrace, func() bool { return false })
 	}
 	c.awaitConditionFor(goAwayGrace, func() bool {
-		c.drainState.endAfterSend, was = true, c.drainState
-		return c.drainState.dropsRequests || c.drainState.gotGoAway || !c.drainState.hasSentMessages
+		c.drainState.closeAfterNextSend, was = true, c.drainState
+		return c.drainState.dropsRequests || c.drainState.sentGoAway || !c.drainState.hasSentMessages
 	})
-	if was.hasSentMessages && was.gotGoAway { // a client fails its request if it sees the end before acting on GO_AWAY
+	if was.hasSentMessages && was.sentGoAway { // a client fails its request if it sees the end before acting on GO_AWAY
 		c.awaitConditionFor(goAwayGrace, func() bool { return false })
 	}
 	c.awaitConditionFor(requestTimeout, func() bool {

@@ -9,14 +9,14 @@ import (
 
 func TestAConnectionOutlastsALateGoAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &conn{server: new(Server), closed: make(chan struct{}), abandonSends: func() {}}
+		c := &conn{server: new(Server), closed: make(chan struct{}), cancelTwoWaySends: func() {}}
 		c.close = sync.OnceFunc(func() { close(c.closed) })
 		c.drainState = drainState{javaVersion: firstGoAwayVersion, hasSentMessages: true}
 		const late = goAwayGrace * 3 / 2
 		time.AfterFunc(late, func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			c.drainState.gotGoAway = true
+			c.drainState.sentGoAway = true
 			c.stateChanged.Fire()
 		})
 		began := time.Now()

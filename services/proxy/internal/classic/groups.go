@@ -26,37 +26,37 @@ type groupRegistry struct {
 	brokers []*Broker
 	proxyID uint64 // the number by which the coordinators know this proxy
 
-	mu         sync.Mutex // guards the following, with all groups and memberships
-	byName     map[string]*group
-	unreported map[*Broker]map[string]bool         // the groups to report; nil while the broker group has no stream
-	rosters    map[*Broker]map[string]*groupRoster // by group, also for the groups without a client here
+	mu               sync.Mutex // guards the following, with all groups and memberships
+	byName           map[string]*group
+	unreportedGroups map[*Broker]map[string]bool         // the groups to report; nil while the broker group has no stream
+	rosters          map[*Broker]map[string]*groupRoster // by group, also for the groups without a client here
 }
 
 type group struct {
 	name             string
 	memberships      map[*conn]*membership
 	coordinatorViews map[*Broker]*groupView
-	locks            map[lockedQueue]heldLock
+	queueLocks       map[lockedQueue]heldLock
 	viewChanged      syncx.Broadcast // fires when a coordinator has sent a view
 }
 
 // groupView is a coordinator's latest list of the members of a consumer group.
 type groupView struct {
 	*configsyncv1.PullerView
-	isStreamOpen  bool // the stream that brought the view is still open
-	servesClassic bool // in the last certain view, no gRPC consumers blocked the group
+	isStreamOpen           bool // the stream that brought the view is still open
+	admitsClassicConsumers bool // in the last certain view, no gRPC consumers blocked the group
 }
 
 // membership is the state of one connection in one consumer group.
 type membership struct {
 	*group
-	member           *member                        // nil: no heartbeat has named the group
-	heartbeatSummary *configsyncv1.PullerHeartbeats // sums up the member's heartbeats; never changed in place
-	activeAt         time.Time                      // when the client last acted as a member on this connection
-	suspended        bool                           // the member is not reported until it is active again
-	unidentified     unidentifiedClient
-	awaitsFilter     bool      // a pull waits for a roster
-	cachingCursors   []*cursor // the cursors that cache the memberState
+	member              *member                        // nil: no heartbeat has named the group
+	heartbeatSummary    *configsyncv1.PullerHeartbeats // sums up the member's heartbeats; never changed in place
+	activeAt            time.Time                      // when the client last acted as a member on this connection
+	suspended           bool                           // the member is not reported until it is active again
+	unidentified        unidentifiedClient
+	pullAwaitsFilter    bool      // a pull waits for a roster
+	cursorsCachingState []*cursor // the cursors that cache the memberState
 }
 
 // unidentifiedClient describes a client that pulls or commits before a heartbeat on its connection has named the group.
@@ -69,7 +69,7 @@ type unidentifiedClient struct {
 func newGroupRegistry(brokers []*Broker) *groupRegistry {
 	gs := &groupRegistry{
 		brokers: brokers, proxyID: rand.Uint64() | 1, byName: map[string]*group{},
-		unreported: map[*Broker]map[string]bool{}, rosters: map[*Broker]map[string]*groupRoster{},
+		unreportedGroups: map[*Broker]map[string]bool{}, rosters: map[*Broker]map[string]*groupRoster{},
 	}
 	for _, b := range brokers {
 		gs.rosters[b] = map[string]*groupRoster{}
@@ -105,9 +105,9 @@ func (gs *groupRegistry) ensureMembership(c *conn, name string) (*membership, er
 
 // markUnreported schedules a report of a consumer group to all coordinators. It needs the lock.
 func (gs *groupRegistry) markUnreported(name string) {
-	for b, names := range gs.unreported {
+	for b, names := range gs.unreportedGroups {
 		names[name] = true
-		b.reportsDue.Send()
+		b.reportWakeup.Send()
 	}
 }
 
@@ -237,13 +237,13 @@ func (gs *groupRegistry) removeMembership(c *conn, p *membership) {
 // memberState is what a request needs to know about its client's place in a consumer group.
 type memberState struct {
 	*group
-	member           *member // is nil before the first heartbeat
-	heartbeatSummary *configsyncv1.PullerHeartbeats
-	hasHeartbeat     bool
-	blockedByGRPC    bool // gRPC consumers are using the group
-	isNewcomer       bool // the client has sent no heartbeat yet, and matches no known member
-	isSoleMember     bool
-	subscription     *subscription // is set only in a cursor's cache, for the cursor's topic
+	member             *member // is nil before the first heartbeat
+	heartbeatSummary   *configsyncv1.PullerHeartbeats
+	hasRecentHeartbeat bool
+	blockedByGRPC      bool // gRPC consumers are using the group
+	isNewcomer         bool // the client has sent no heartbeat yet, and matches no known member
+	isSoleMember       bool
+	subscription       *subscription // is set only in a cursor's cache, for the cursor's topic
 }
 
 // memberState returns the state of a request's client in a group. consumes says that the client acts as a member.
@@ -296,10 +296,10 @@ func (g *group) isOnlyMember(id string) bool {
 	return len(g.coordinatorViews) > 0
 }
 
-// servesBroker reports whether routes name the connection's port for a broker group. Clients connect to each port.
-func (c *conn) servesBroker(b *Broker) bool {
-	if c.portBroker != nil {
-		return c.portBroker == b
+// isOnPortOf reports whether routes name the connection's port for a broker group. Clients connect to each port.
+func (c *conn) isOnPortOf(b *Broker) bool {
+	if c.brokerOfPort != nil {
+		return c.brokerOfPort == b
 	}
 	_, hasPort := c.server.opts.PortByBroker[b.Name]
 	return !hasPort
@@ -349,9 +349,9 @@ func (gs *groupRegistry) applyView(b *Broker, news *configsyncv1.PullerView) (mo
 		return nil
 	}
 	before := cmp.Or(g.coordinatorViews[b], &groupView{})
-	v := &groupView{PullerView: news, isStreamOpen: true, servesClassic: before.servesClassic}
+	v := &groupView{PullerView: news, isStreamOpen: true, admitsClassicConsumers: before.admitsClassicConsumers}
 	if news.GetCertain() {
-		v.servesClassic = !news.GetExcluded()
+		v.admitsClassicConsumers = !news.GetExcluded()
 	}
 	g.coordinatorViews[b] = v
 	g.viewChanged.Fire()

@@ -15,11 +15,11 @@ func TestALongIDIsLeftOutAfterACoordinatorHasRefusedIt(t *testing.T) {
 	b, now := new(Broker), time.Now()
 	g := &group{
 		memberships: map[*conn]*membership{}, coordinatorViews: map[*Broker]*groupView{b: {}},
-		locks: map[lockedQueue]heldLock{},
+		queueLocks: map[lockedQueue]heldLock{},
 	}
 	for i, id := range []string{"short", strings.Repeat("i", 256)} {
-		g.memberships[&conn{portBroker: b}] = &membership{member: &member{Puller: &configsyncv1.Puller{ClientId: id}}}
-		g.locks[lockedQueue{b, queue{"T", int32(i)}}] = heldLock{owner: id, renewedAt: now}
+		g.memberships[&conn{brokerOfPort: b}] = &membership{member: &member{Puller: &configsyncv1.Puller{ClientId: id}}}
+		g.queueLocks[lockedQueue{b, queue{"T", int32(i)}}] = heldLock{owner: id, renewedAt: now}
 	}
 	for field, want := range map[string]int{"client_id": 1, "group": 2} {
 		b.needsShortClientIDs.Store(isClientIDRefusal(grpcx.ToStatus(errdefs.Invalid(field, "is too long"))))
@@ -33,7 +33,7 @@ func TestAConnectionThatAMemberHasLeftDoesNotKeepItForEver(t *testing.T) {
 	b, now := new(Broker), time.Now()
 	gs, g := newGroupRegistry(nil), &group{name: "G"}
 	p := &membership{group: g, member: &member{Puller: &configsyncv1.Puller{ClientId: "a"}}, activeAt: now}
-	gs.byName["G"], g.memberships = g, map[*conn]*membership{{portBroker: b}: p}
+	gs.byName["G"], g.memberships = g, map[*conn]*membership{{brokerOfPort: b}: p}
 	isReportedAfter := func(silence time.Duration) bool {
 		gs.suspendSilent(now.Add(silence))
 		return len(g.buildMemberReport(b, now).GetPullers()) == 1
@@ -62,7 +62,7 @@ func TestOnlyAFreshLockIsRenewedDuringAHandover(t *testing.T) {
 	} {
 		b, gs := new(Broker), newGroupRegistry(nil)
 		b.coordinatorStopAt.Store(c.changing)
-		gs.byName["G"] = &group{locks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: c.held}}
+		gs.byName["G"] = &group{queueLocks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: c.held}}
 		req := &configsyncv1.LockQueuesRequest{
 			Group: "G", ClientId: "a", Address: "here", Renewal: true, Queues: []*configsyncv1.TopicQueue{{Topic: "T"}},
 		}
@@ -78,7 +78,7 @@ func TestALockThatHasPassedOnElsewhereIsNotReported(t *testing.T) {
 		gs := newGroupRegistry([]*Broker{b})
 		gs.byName["G"] = &group{
 			name: "G", coordinatorViews: map[*Broker]*groupView{b: {}},
-			locks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: {"a", "here", time.Now()}},
+			queueLocks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: {"a", "here", time.Now()}},
 		}
 		lock := &configsyncv1.QueueLock{ClientId: owner, Queue: &configsyncv1.TopicQueue{Topic: "T"}}
 		gs.applyRoster(b, &configsyncv1.PullerRoster{

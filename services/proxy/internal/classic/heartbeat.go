@@ -134,7 +134,7 @@ func (s *Server) heartbeat(_ context.Context, r *Request) (Answer, error) {
 	s.registerClient(r, data.ClientID)
 	defer s.dropDeniedMembers(c) // The rights may have changed since they were checked.
 	c.mu.Lock()
-	c.producer.language, c.producer.version = r.Language.String(), r.Version
+	c.producerState.language, c.producerState.version = r.Language.String(), r.Version
 	c.mu.Unlock()
 	// Groups are only added: a heartbeat that was made before a producer started can come after its first send.
 	s.changeProducerGroups(c, func(groups []string) []string {
@@ -179,12 +179,12 @@ func (s *Server) unregisterClient(ctx context.Context, r *Request) (Answer, erro
 		s.leaveProducerGroup(r.conn, group)
 		if IsProducerGroup(group) {
 			r.conn.announceDepartureAsync(&configsyncv1.ClientNote{
-				ClientId: r.Caller.ScopedClientID(id), LeftProducerGroup: group,
+				ClientId: r.Caller.AccountScopedID(id), LeftProducerGroup: group,
 			})
 		}
 	}
 	if group := r.Fields["consumerGroup"]; group != "" {
-		s.saveOffsets(ctx, r.conn, group)
+		s.commitConnOffsets(ctx, r.conn, group)
 		s.groups.leave(r.conn, group)
 		r.leaveAtOtherProxies(id, group)
 	}
@@ -196,7 +196,7 @@ func (s *Server) forgetClient(c *conn) {
 	s.forgetProducer(c)
 	ctx, cancel := requestContext()
 	defer cancel()
-	s.saveOffsets(ctx, c, "")
+	s.commitConnOffsets(ctx, c, "")
 	s.groups.removeConn(c)
 }
 

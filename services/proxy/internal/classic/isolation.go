@@ -95,8 +95,8 @@ type goRouteHistory struct {
 	firstAskedAt, lastAskedAt, skippedRoundAt time.Time
 }
 
-// withholdsRoute records a request, and reports whether the client is better off without this proxy's route.
-func (g *goRouteHistory) withholdsRoute(topic string, number int32, now isolationState) bool {
+// withholdRoute records a request, and reports whether the client is better off without this proxy's route.
+func (g *goRouteHistory) withholdRoute(topic string, number int32, now isolationState) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.isConsumer = g.isConsumer || isRetryTopic(topic)
@@ -112,19 +112,19 @@ func (g *goRouteHistory) withholdsRoute(topic string, number int32, now isolatio
 		g.skippedRoundAt = now.checkedAt
 	}
 	g.lastAskedAt = now.checkedAt
-	return g.hasBetterRoute(now)
+	return g.clientHasBetterRoute(now)
 }
 
-// hasBetterRoute is true for a producer with a route from before the isolation, and for any client that reaches a name
+// clientHasBetterRoute is true for a producer with a route from before the isolation, and for any client that reaches a name
 // server which this proxy does not. It needs the lock.
-func (g *goRouteHistory) hasBetterRoute(now isolationState) bool {
+func (g *goRouteHistory) clientHasBetterRoute(now isolationState) bool {
 	return now.recentlyIsolated && g.predatesIsolation && !g.isConsumer ||
 		now.checkedAt.Sub(g.skippedRoundAt) < nameServerCycle
 }
 
-// wantsSilentMaster reports whether the route is to name a silent master, as RocketMQ's name server would. The client
+// shouldRouteToSilentMaster reports whether the route is to name a silent master, as RocketMQ's name server would. The client
 // is probably a producer that asks here in its turn. It is not refused, because its process may be starting a consumer.
-func (g *goRouteHistory) wantsSilentMaster() bool {
+func (g *goRouteHistory) shouldRouteToSilentMaster() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.clientWasRunning && !g.isConsumer
@@ -134,7 +134,7 @@ func (g *goRouteHistory) wantsSilentMaster() bool {
 func (g *goRouteHistory) shouldKeepConn(now isolationState) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.hasBetterRoute(now) || now.checkedAt.Sub(g.firstAskedAt) < nameServerCycle
+	return g.clientHasBetterRoute(now) || now.checkedAt.Sub(g.firstAskedAt) < nameServerCycle
 }
 
 // The Java client 5 connects to its name server again within 3 s, and turns to the next one only if it has no
@@ -153,8 +153,8 @@ func (r *Request) fromJava5Client() bool {
 // javaRouteHistory is what the route requests of a Java client 5 show about that client.
 type javaRouteHistory struct {
 	predatesIsolation, isConsumer bool
-	// proxyWasAlone says that the proxy was alone at the last request.
-	proxyWasAlone bool
+	// proxyReachedNoPeer says that the proxy was alone at the last request.
+	proxyReachedNoPeer bool
 	// A client that knows its name server by a host name works on a second connection. On this one, only its repeated
 	// request for firstTopic shows that it has a route.
 	firstTopic   string
@@ -170,7 +170,7 @@ func (c *conn) withholdJavaRoute(topic string, now isolationState) bool {
 	r := &c.routeState
 	r.javaRouteHistory.predatesIsolation = r.javaRouteHistory.predatesIsolation || !now.recentlyIsolated
 	r.javaRouteHistory.isConsumer = r.javaRouteHistory.isConsumer || isRetryTopic(topic)
-	r.javaRouteHistory.proxyWasAlone = now.reachesNoProxy
+	r.javaRouteHistory.proxyReachedNoPeer = now.reachesNoProxy
 	if r.javaRouteHistory.firstTopic == "" {
 		r.javaRouteHistory.firstTopic, r.javaRouteHistory.firstAskedAt = topic, now.checkedAt
 	}
@@ -200,7 +200,7 @@ func (r *clientRoutes) javaHasBetterRoute(now isolationState) bool {
 
 // javaNeedsOtherProxy reports whether the client works at a proxy that is alone, and so should try another name server.
 func (r *clientRoutes) javaNeedsOtherProxy() bool {
-	return r.javaRouteHistory.proxyWasAlone && (r.hasSentMessages || r.hasPulled)
+	return r.javaRouteHistory.proxyReachedNoPeer && (r.hasSentMessages || r.hasPulled)
 }
 
 // javaOnlyFetchedRoutes is true at a proxy that is alone, for a connection that has only fetched routes to this proxy.

@@ -31,7 +31,7 @@ func TestWhichGoClientsGetTheRouteOfAnIsolatedProxy(t *testing.T) {
 			if second > 0 && second%30 == 15 && !g.shouldKeepConn(now) {
 				g = &goRouteHistory{}
 			}
-			if slices.Contains(tc.asks, second) && !g.withholdsRoute(tc.topic, 1, now) {
+			if slices.Contains(tc.asks, second) && !g.withholdRoute(tc.topic, 1, now) {
 				served = append(served, second)
 			}
 		}
@@ -55,9 +55,9 @@ func TestWhichGoClientsAreSentToASilentMaster(t *testing.T) {
 		"a process that starts":        {3, "refunds", early, false},
 	} {
 		var g goRouteHistory
-		withheld := g.withholdsRoute("orders", tc.firstNumber, early) || g.withholdsRoute(tc.secondTopic, 600, tc.then)
-		if withheld || g.wantsSilentMaster() != tc.want {
-			t.Errorf("%s: withheld %t, sent to the master %t", name, withheld, g.wantsSilentMaster())
+		withheld := g.withholdRoute("orders", tc.firstNumber, early) || g.withholdRoute(tc.secondTopic, 600, tc.then)
+		if withheld || g.shouldRouteToSilentMaster() != tc.want {
+			t.Errorf("%s: withheld %t, sent to the master %t", name, withheld, g.shouldRouteToSilentMaster())
 		}
 	}
 }

@@ -37,7 +37,7 @@ type heldLock struct {
 }
 
 func (s *Server) lockBatch(ctx context.Context, r *Request) (Answer, error) {
-	held, err := s.changeLocks(ctx, r, false)
+	held, err := s.lockOrUnlockQueues(ctx, r, false)
 	if err != nil { // after an empty list, clients would stop the queues that they hold
 		return Answer{}, err
 	}
@@ -45,7 +45,7 @@ func (s *Server) lockBatch(ctx context.Context, r *Request) (Answer, error) {
 }
 
 func (s *Server) unlockBatch(ctx context.Context, r *Request) (Answer, error) {
-	_, err := s.changeLocks(ctx, r, true)
+	_, err := s.lockOrUnlockQueues(ctx, r, true)
 	return Answer{}, err
 }
 
@@ -54,8 +54,8 @@ type lockRequest struct {
 	MQSet                   []MessageQueue
 }
 
-// changeLocks returns the queues that the client holds afterwards. A request's queues are in one broker group.
-func (s *Server) changeLocks(ctx context.Context, r *Request, unlock bool) ([]MessageQueue, error) {
+// lockOrUnlockQueues returns the queues that the client holds afterwards. A request's queues are in one broker group.
+func (s *Server) lockOrUnlockQueues(ctx context.Context, r *Request, unlock bool) ([]MessageQueue, error) {
 	var body lockRequest
 	r.DecodeBody(&body)
 	r.RecordErr(cmp.Or(core.CheckGroup(body.ConsumerGroup), CheckClientID(body.ClientID)))
@@ -67,7 +67,7 @@ func (s *Server) changeLocks(ctx context.Context, r *Request, unlock bool) ([]Me
 		Group: body.ConsumerGroup, ClientId: body.ClientID, Unlock: unlock, Address: r.conn.remoteAddrText,
 	}
 	for _, q := range body.MQSet {
-		if q.BrokerName != name || s.broker(name) == nil {
+		if q.BrokerName != name || s.brokerByName(name) == nil {
 			return nil, errdefs.Invalid("mqSet", "its queues are not all in one broker group of this proxy")
 		}
 		req.Queues = append(req.Queues, &configsyncv1.TopicQueue{Topic: q.Topic, QueueId: q.QueueID})
@@ -80,7 +80,7 @@ func (s *Server) changeLocks(ctx context.Context, r *Request, unlock bool) ([]Me
 	if err := r.lockOrder.awaitEarlierUnlocks(ctx, body.ConsumerGroup, name); err != nil {
 		return nil, err
 	}
-	b := s.broker(name)
+	b := s.brokerByName(name)
 	req.Renewal = r.conn.isLockRenewal(b, req)
 	if st, err := s.groups.memberState(r, body.ConsumerGroup, false); err == nil { // an unlock outlives its connection
 		req.Heartbeats, req.Moved = st.heartbeatSummary, st.member == nil
@@ -134,25 +134,25 @@ func (gs *groupRegistry) recordLocks(b *Broker, req *configsyncv1.LockQueuesRequ
 		return
 	}
 	for _, q := range req.GetQueues() {
-		if key := (lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}); g.locks[key].owner == req.GetClientId() {
-			delete(g.locks, key)
+		if key := (lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}); g.queueLocks[key].owner == req.GetClientId() {
+			delete(g.queueLocks, key)
 		}
 	}
-	if g.locks == nil {
-		g.locks = map[lockedQueue]heldLock{}
+	if g.queueLocks == nil {
+		g.queueLocks = map[lockedQueue]heldLock{}
 	}
 	for _, q := range held {
 		key := lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}
-		g.locks[key] = heldLock{req.GetClientId(), req.GetAddress(), now}
+		g.queueLocks[key] = heldLock{req.GetClientId(), req.GetAddress(), now}
 	}
 }
 
-// isOrderly reports whether members of a group hold locks through this proxy.
-func (gs *groupRegistry) isOrderly(name string) bool {
+// hasQueueLocks reports whether members of a group hold locks through this proxy.
+func (gs *groupRegistry) hasQueueLocks(name string) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	if g := gs.byName[name]; g != nil {
-		for _, held := range g.locks {
+		for _, held := range g.queueLocks {
 			if time.Since(held.renewedAt) < lockLifetime {
 				return true
 			}
@@ -171,7 +171,7 @@ func (gs *groupRegistry) mayRenewLocally(b *Broker, req *configsyncv1.LockQueues
 		return false
 	}
 	for _, q := range req.GetQueues() {
-		held := g.locks[lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}]
+		held := g.queueLocks[lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}]
 		if held.owner != req.GetClientId() || held.address != req.GetAddress() ||
 			now.Sub(held.renewedAt) >= maxLocalRenewalAge {
 			return false
@@ -186,7 +186,7 @@ func (gs *groupRegistry) mayRenewLocally(b *Broker, req *configsyncv1.LockQueues
 // pendingUnlock is an unlock that is under way.
 type pendingUnlock struct {
 	group, broker string // may be read when decoded has fired.
-	decoded       *syncx.Event
+	bodyDecoded   *syncx.Event
 	ended         chan struct{}
 }
 
@@ -203,7 +203,7 @@ func (c *conn) assignLockOrder(r *Request) {
 	}
 	r.lockOrder = &lockOrder{earlierUnlocks: c.pendingUnlocks}
 	if r.Code == unlockQueues {
-		u := &pendingUnlock{decoded: syncx.NewEvent(), ended: make(chan struct{})}
+		u := &pendingUnlock{bodyDecoded: syncx.NewEvent(), ended: make(chan struct{})}
 		r.lockOrder.ownUnlock, c.pendingUnlocks = u, append(c.pendingUnlocks, u)
 	}
 }
@@ -212,11 +212,11 @@ func (c *conn) assignLockOrder(r *Request) {
 func (o *lockOrder) awaitEarlierUnlocks(ctx context.Context, group, broker string) error {
 	if o.ownUnlock != nil {
 		o.ownUnlock.group, o.ownUnlock.broker = group, broker
-		o.ownUnlock.decoded.Fire()
+		o.ownUnlock.bodyDecoded.Fire()
 		return nil
 	}
 	for _, u := range o.earlierUnlocks {
-		<-u.decoded.Done() // An unlock waits for nothing before that.
+		<-u.bodyDecoded.Done() // An unlock waits for nothing before that.
 		if u.group != group || u.broker != broker {
 			continue
 		}
@@ -232,7 +232,7 @@ func (o *lockOrder) awaitEarlierUnlocks(ctx context.Context, group, broker strin
 // finishUnlock lets the locks behind an answered unlock go on. It does nothing for other requests.
 func (o *lockOrder) finishUnlock() {
 	if o != nil && o.ownUnlock != nil {
-		o.ownUnlock.decoded.Fire()
+		o.ownUnlock.bodyDecoded.Fire()
 		close(o.ownUnlock.ended)
 	}
 }

@@ -50,7 +50,7 @@ func (s *Server) queryOffset(ctx context.Context, r *Request) (Answer, error) {
 		return Answer{}, err
 	}
 	dropping := false
-	cursor.withPosition(func(p *position.Position) { dropping = p.IsDroppingQueue(time.Now()) })
+	cursor.withPosition(func(p *position.Position) { dropping = p.IsGoClientDroppingQueue(time.Now()) })
 	if dropping && r.fromGoClient() {
 		return Answer{}, errors.Join(errDroppingQueue, errNotLogged)
 	}
@@ -78,7 +78,7 @@ func (s *Server) queryOffset(ctx context.Context, r *Request) (Answer, error) {
 	default:
 		offset = position.NoOffset
 	}
-	cursor.withPosition(func(p *position.Position) { p.ObserveQuery(position.AnswerFromProto(at), offset, time.Now()) })
+	cursor.withPosition(func(p *position.Position) { p.ObserveOffsetQuery(position.AnswerFromProto(at), offset, time.Now()) })
 	if offset < 0 {
 		return Answer{Code: QueryNotFound, Remark: "the group has no offset in this queue"}, nil
 	}
@@ -170,7 +170,7 @@ func (s *Server) commitForTool(ctx context.Context, c *conn, q groupQueue, offse
 	return cursor.checkLock.Do(ctx, func() error { // a connector reads the queue too, and knows where it is
 		resp, err := send()
 		if err == nil {
-			cursor.withPosition(func(p *position.Position) { p.ObserveOffsetSet(offset, resp.GetResetEpoch()) })
+			cursor.withPosition(func(p *position.Position) { p.ObserveGroupOffsetSet(offset, resp.GetResetEpoch()) })
 		}
 		return err
 	})
@@ -190,7 +190,7 @@ func (s *Server) searchOffset(ctx context.Context, r *Request) (Answer, error) {
 	if !strings.EqualFold(r.Fields["boundaryType"], "upper") {
 		resp, err := r.searchOffset(ctx, at)
 		if err == nil {
-			r.conn.recordLookup(r.Broker(), r.parseQueue(), func(l *position.OffsetLookup) {
+			r.conn.recordOffsetLookup(r.Broker(), r.parseQueue(), func(l *position.OffsetLookup) {
 				l.ObserveTimeSearch(at, resp.GetQueueOffset())
 			})
 		}
@@ -203,7 +203,7 @@ func (s *Server) searchOffset(ctx context.Context, r *Request) (Answer, error) {
 func (s *Server) maxOffset(ctx context.Context, r *Request) (Answer, error) {
 	resp, err := r.searchOffset(ctx, math.MaxInt64)
 	if err == nil {
-		r.conn.recordLookup(r.Broker(), r.parseQueue(), func(l *position.OffsetLookup) {
+		r.conn.recordOffsetLookup(r.Broker(), r.parseQueue(), func(l *position.OffsetLookup) {
 			l.ObserveMaxOffset(resp.GetMaxQueueOffset())
 		})
 	}
@@ -213,7 +213,7 @@ func (s *Server) maxOffset(ctx context.Context, r *Request) (Answer, error) {
 func (s *Server) minOffset(ctx context.Context, r *Request) (Answer, error) {
 	resp, err := r.searchOffset(ctx, math.MaxInt64)
 	if err == nil {
-		r.conn.recordLookup(r.Broker(), r.parseQueue(), (*position.OffsetLookup).ObserveMinOffset)
+		r.conn.recordOffsetLookup(r.Broker(), r.parseQueue(), (*position.OffsetLookup).ObserveMinOffset)
 	}
 	return offsetAnswer(resp.GetMinQueueOffset()), err
 }

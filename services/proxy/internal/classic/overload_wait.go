@@ -44,7 +44,7 @@ type admissionDecision struct {
 
 // awaitAdmission waits if need be, and reports whether a send may go to an overloaded broker group.
 func (c *conn) awaitAdmission(b *Broker, left time.Duration) bool {
-	if c.portBroker == nil && len(c.server.brokers) > 1 { // A wait would hold up the sends to other broker groups.
+	if c.brokerOfPort == nil && len(c.server.brokers) > 1 { // A wait would hold up the sends to other broker groups.
 		return !b.hasTooManySends() && (b.inFlightSends.waitingReaders.length.Load() == 0 || b.hasRoomForSends())
 	}
 	outcome := &c.sendBacklog.lastAdmission

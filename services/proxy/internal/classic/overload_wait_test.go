@@ -35,7 +35,7 @@ func TestOneWaitForAFullQueueAdmitsTheSendsBehindIt(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		const wait = 100 * time.Millisecond
 		b := fullBroker()
-		c := &conn{server: b.server, portBroker: b, sendBacklog: newSendBacklog()}
+		c := &conn{server: b.server, brokerOfPort: b, sendBacklog: newSendBacklog()}
 		time.AfterFunc(wait, func() { b.recordSendEnd(time.Now().Add(-time.Second), true) })
 		for _, want := range []time.Duration{wait, 0, 0} {
 			if took, err := offer(c); took != want || err != nil {
@@ -119,7 +119,7 @@ func TestNoSendIsRefusedWhileTheStorageStandsStill(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		b := fullBroker()
 		for _, want := range []time.Duration{b.server.admissionTimeout(), 0} {
-			if took, err := offer(&conn{server: b.server, portBroker: b, sendBacklog: newSendBacklog()}); took != want || err != nil {
+			if took, err := offer(&conn{server: b.server, brokerOfPort: b, sendBacklog: newSendBacklog()}); took != want || err != nil {
 				t.Errorf("%v after %v, want an admission after %v", err, took, want)
 			}
 		}

@@ -94,7 +94,7 @@ func (p *pull) stopWaiting() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.waitingPulls, p)
-	c.parkedBytes -= int64(p.chargedBytes)
+	c.parkedPullBytes -= int64(p.chargedBytes)
 	c.server.core.Waiting.Give(int64(p.chargedBytes))
 }
 
@@ -124,10 +124,10 @@ func (c *conn) chargeParkedMemory(n int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	budget := &c.server.core.Waiting
-	if c.parkedBytes+int64(n) > budget.Most()/2 || !budget.Take(int64(n)) {
+	if c.parkedPullBytes+int64(n) > budget.Most()/2 || !budget.Take(int64(n)) {
 		return false
 	}
-	c.parkedBytes += int64(n)
+	c.parkedPullBytes += int64(n)
 	return true
 }
 

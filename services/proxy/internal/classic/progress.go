@@ -76,7 +76,7 @@ func (m *member) isPlainPullConsumer(topic string) bool {
 func (c *cursor) takeProgressReport(now time.Time) *configsyncv1.QueueProgress {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	progress, changed := c.position.TakeProgress(c.conn.connectionID(), !syncx.IsClosed(c.conn.closed), now)
+	progress, changed := c.position.TakeUnreportedProgress(c.conn.connectionID(), !syncx.IsClosed(c.conn.closed), now)
 	if !changed {
 		return nil
 	}
@@ -89,7 +89,7 @@ func (c *conn) reportFinalProgress() {
 	for _, cursor := range c.cursorsOf(nil, "") {
 		if report := cursor.takeProgressReport(now); report != nil {
 			cursor.broker.closedConnProgress.add(report)
-			cursor.broker.reportsDue.Send()
+			cursor.broker.reportWakeup.Send()
 		}
 	}
 }
@@ -117,7 +117,7 @@ func sendProgress(stream coordinator.PullerStream, all []*configsyncv1.QueueProg
 	return nil
 }
 
-// takeVIPOffsetLookup is takeLookup for a Java client up to 4.5.0, which looks offsets up on a second connection.
+// takeVIPOffsetLookup is takeOffsetLookup for a Java client up to 4.5.0, which looks offsets up on a second connection.
 // Without it, a broadcasting consumer that starts at the end of a queue would seem to come from another log.
 func (c *conn) takeVIPOffsetLookup(b *Broker, q queue, offset int64) (lookup position.OffsetLookup) {
 	c.mu.Lock()
@@ -128,7 +128,7 @@ func (c *conn) takeVIPOffsetLookup(b *Broker, q queue, offset int64) (lookup pos
 	}
 	for _, other := range c.server.connections() {
 		if other.onVIPPort && other.remoteAddr.Addr() == c.remoteAddr.Addr() && !lookup.ExplainsStart(offset) {
-			lookup = other.takeLookup(b, q, offset)
+			lookup = other.takeOffsetLookup(b, q, offset)
 		}
 	}
 	return lookup

@@ -353,7 +353,7 @@ func (s *Server) readOnce(p *pull, cursor *cursor, idle bool) (Code, []byte, err
 	cursor.withPosition(func(at *position.Position) {
 		// A lite pull consumer abandons its held pull at a seek, so the answer to that pull does not move it.
 		if p.consumerKind != position.MaySeek || !at.IsOffsetJump(max(p.askedOffset, 0)) {
-			at.ObserveRead(p.nextOffset)
+			at.ObservePullAnswer(p.nextOffset)
 		}
 		if errors.Is(err, coordinator.ErrOtherLog) {
 			at.Invalidate()
@@ -402,7 +402,7 @@ func (p *pull) effectiveFilter(st memberState) *subscription {
 		return p.subscription
 	}
 	// The pulls of the Go client always say TAG, and have no version.
-	isSQL, mayHaveChanged := p.wantsSQL, p.request.fromGoClient() && !st.hasHeartbeat
+	isSQL, mayHaveChanged := p.wantsSQL, p.request.fromGoClient() && !st.hasRecentHeartbeat
 	own := st.subscription
 	if own == nil && st.member != nil {
 		own = st.member.subscriptions[p.topic]
@@ -415,11 +415,11 @@ func (p *pull) effectiveFilter(st memberState) *subscription {
 		return own
 	case !isSQL && (own != nil || !p.request.fromGoClient()):
 		return matchAll
-	case own != nil && st.hasHeartbeat: // the heartbeat with a new expression is on its way
+	case own != nil && st.hasRecentHeartbeat: // the heartbeat with a new expression is on its way
 		return nil
 	}
 	shared := p.conn.server.groups.commonFilter(p, isSQL)
-	if shared == nil && !isSQL && st.hasHeartbeat {
+	if shared == nil && !isSQL && st.hasRecentHeartbeat {
 		return matchAll
 	}
 	return shared

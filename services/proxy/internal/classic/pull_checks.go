@@ -62,19 +62,19 @@ func (p *membership) cacheState(c *cursor, st memberState, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.memberCache.member == nil {
-		p.cachingCursors = append(p.cachingCursors, c)
+		p.cursorsCachingState = append(p.cursorsCachingState, c)
 	}
 	c.memberCache = cachedMemberState{st, now.Add(left)}
 }
 
 // dropCachedState clears the cursors' caches. It must precede the waking of pulls, and needs the lock of groupRegistry.
 func (p *membership) dropCachedState() {
-	for _, c := range p.cachingCursors {
+	for _, c := range p.cursorsCachingState {
 		c.mu.Lock()
 		c.memberCache = cachedMemberState{}
 		c.mu.Unlock()
 	}
-	p.cachingCursors = p.cachingCursors[:0]
+	p.cursorsCachingState = p.cursorsCachingState[:0]
 }
 
 // checkForbiddenTopic refuses a pull of a topic that the group may not read. As in RocketMQ, that holds only for a pull

@@ -31,8 +31,8 @@ type filterScan struct {
 // of the messages that pass.
 func readFiltered(
 	ctx context.Context, req *storagev1.GetRequest, selector *filter.Selector,
-	read func(*storagev1.GetRequest) (node.Records, error),
-) (node.Records, error) {
+	read func(*storagev1.GetRequest) (node.ReadResult, error),
+) (node.ReadResult, error) {
 	s := filterScan{selector: selector, maxMessages: int(req.GetMaxMessages()), bytesLeft: int(req.GetMaxBytes())}
 	for {
 		got, err := read(req)
@@ -45,7 +45,7 @@ func readFiltered(
 			releaseBuffer(got.Buffer)
 		}
 		if err != nil {
-			return node.Records{}, err
+			return node.ReadResult{}, err
 		}
 		next := s.matched.GetNextQueueOffset()
 		hasMore := found && next > req.GetQueueOffset() && next < s.matched.GetMaxQueueOffset()
@@ -55,7 +55,7 @@ func readFiltered(
 		req = proto.CloneOf(req)
 		req.QueueOffset, req.MaxMessages = next, s.nextReadSize()
 	}
-	return node.Records{GetResponse: s.matched}, nil //nolint:nilerr // after a failure, what was read before is the answer
+	return node.ReadResult{GetResponse: s.matched}, nil //nolint:nilerr // after a failure, what was read before is the answer
 }
 
 // nextReadSize returns how many messages would fill the answer if they passed as often as the earlier ones.

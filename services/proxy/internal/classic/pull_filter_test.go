@@ -38,9 +38,9 @@ func TestAFilteredPullAdvancesAsFarAsRocketMQs(t *testing.T) {
 			records = append(records, record.Append(nil, d, false))
 			record.Stamp(records[at], at, 0, 0)
 		}
-		read := func(req *storagev1.GetRequest) (node.Records, error) {
+		read := func(req *storagev1.GetRequest) (node.ReadResult, error) {
 			end := min(stored, req.GetQueueOffset()+int64(min(req.GetMaxMessages(), perRead)))
-			return node.Records{GetResponse: &storagev1.GetResponse{
+			return node.ReadResult{GetResponse: &storagev1.GetResponse{
 				Status: storagev1.GetStatus_GET_STATUS_FOUND, Records: records[req.GetQueueOffset():end],
 				NextQueueOffset: end, MaxQueueOffset: stored,
 			}}, nil

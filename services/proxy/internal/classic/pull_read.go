@@ -21,7 +21,7 @@ type readState struct {
 // readResult is what the storage has returned for a sharedReadKey.
 type readResult struct {
 	key     sharedReadKey
-	records node.Records
+	records node.ReadResult
 	err     error
 }
 
@@ -57,21 +57,21 @@ func (p *pull) readAndEncode(sub *subscription, by *coordinator.Serving) (_ Code
 }
 
 // fetchRecords returns the next records that pass a subscription, if the caller may see them.
-func (p *pull) fetchRecords(sub *subscription, by *coordinator.Serving, room node.Padding) (node.Records, error) {
+func (p *pull) fetchRecords(sub *subscription, by *coordinator.Serving, room node.Padding) (node.ReadResult, error) {
 	if p.mustNotBlock && sub.isSQL { // it may have to look at many messages
-		return node.Records{}, errMustWait
+		return node.ReadResult{}, errMustWait
 	}
 	selector, err := sub.selector()
 	if err != nil {
-		return node.Records{}, err
+		return node.ReadResult{}, err
 	}
 	ctx, from := p.conn.server.pullContext(), p.broker.DataPath.Consumer
 	if err := p.reserveMemory(ctx); err != nil {
-		return node.Records{}, err
+		return node.ReadResult{}, err
 	}
 	switch key := p.readKey(sub, by); {
 	case selector != nil:
-		return readFiltered(ctx, p.storageRequest(key), selector, func(req *storagev1.GetRequest) (node.Records, error) {
+		return readFiltered(ctx, p.storageRequest(key), selector, func(req *storagev1.GetRequest) (node.ReadResult, error) {
 			return p.authorizeRecords(from.Scan(ctx, by, req, room))
 		})
 	case p.prefetched != nil && p.prefetched.key == key:
@@ -79,19 +79,19 @@ func (p *pull) fetchRecords(sub *subscription, by *coordinator.Serving, room nod
 	case !p.mustNotBlock:
 		return p.authorizeRecords(from.Read(ctx, by, p.storageRequest(key), room))
 	case p.wakeRound != nil && by.StandIn == nil && p.wakeRound.joinSharedRead(p, key, by):
-		return node.Records{}, errSharesRead
+		return node.ReadResult{}, errSharesRead
 	case p.cursor.lastReadHadGzip.Load(): // without a free slot, the records would be read twice
-		return node.Records{}, errMustWait
+		return node.ReadResult{}, errMustWait
 	default:
 		if got, ok := from.ReadAtOnce(ctx, by, p.storageRequest(key), room); ok {
 			return p.authorizeRecords(got, nil)
 		}
-		return node.Records{}, errMustWait
+		return node.ReadResult{}, errMustWait
 	}
 }
 
 // authorizeRecords passes the result of a read on, unless the caller must not see one of its messages.
-func (p *pull) authorizeRecords(got node.Records, err error) (node.Records, error) {
+func (p *pull) authorizeRecords(got node.ReadResult, err error) (node.ReadResult, error) {
 	if err == nil {
 		err = p.request.authorizePulledMessages(p.topic, got.GetResponse)
 	}

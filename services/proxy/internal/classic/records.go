@@ -56,7 +56,7 @@ func (e *recordEncoder) bufferPadding() node.Padding {
 
 // encodePullBody returns the records of a read, and their number. Records are patched where they lie, or copied once if
 // they have come over gRPC. buffer has the body behind headerRoom, and is nil if the body has left it.
-func (e *recordEncoder) encodePullBody(got node.Records) (body []byte, buffer *[]byte, count int, _ error) {
+func (e *recordEncoder) encodePullBody(got node.ReadResult) (body []byte, buffer *[]byte, count int, _ error) {
 	size := 0
 	for _, raw := range got.GetRecords() {
 		size += len(raw) + len(e.addedProperties) + 1

@@ -44,14 +44,14 @@ func randomRecord(r *rand.Rand, gzipped []byte) []byte {
 }
 
 // inOneBuffer lays records out as the storage of the same process does.
-func inOneBuffer(records [][]byte, views []record.View, room node.Padding) node.Records {
+func inOneBuffer(records [][]byte, views []record.View, room node.Padding) node.ReadResult {
 	buffer, starts := bytes.Repeat([]byte{0xff}, room.Front), []int{}
 	for i, rec := range records {
 		starts = append(starts, len(buffer))
 		gap := max(0, record.PatchedSize(&views[i], room.PerRecord)-len(rec))
 		buffer = append(append(buffer, rec...), bytes.Repeat([]byte{0xff}, gap)...)
 	}
-	got := node.Records{GetResponse: &storagev1.GetResponse{}, Buffer: &buffer}
+	got := node.ReadResult{GetResponse: &storagev1.GetResponse{}, Buffer: &buffer}
 	for i, at := range starts {
 		got.Records = append(got.Records, buffer[at:at+len(records[i])])
 	}
@@ -81,8 +81,8 @@ func TestPatchingAndEncodingGiveTheSameBytes(t *testing.T) {
 			}
 			want.appendRecord(&views[i])
 		}
-		overGRPC := node.Records{GetResponse: &storagev1.GetResponse{Records: records}}
-		for _, got := range []node.Records{overGRPC, inOneBuffer(records, views, settings.bufferPadding())} {
+		overGRPC := node.ReadResult{GetResponse: &storagev1.GetResponse{Records: records}}
+		for _, got := range []node.ReadResult{overGRPC, inOneBuffer(records, views, settings.bufferPadding())} {
 			e := settings
 			body, buffer, count, err := e.encodePullBody(got)
 			if err != nil || count != len(records) || !bytes.Equal(body, want.out) {

@@ -22,17 +22,17 @@ const (
 func (gs *groupRegistry) coordinatorStreamOpened(b *Broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	gs.unreported[b] = map[string]bool{}
+	gs.unreportedGroups[b] = map[string]bool{}
 	for name := range gs.byName {
-		gs.unreported[b][name] = true
+		gs.unreportedGroups[b][name] = true
 	}
-	b.reportsDue.Send()
+	b.reportWakeup.Send()
 }
 
 func (gs *groupRegistry) coordinatorStreamClosed(b *Broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	delete(gs.unreported, b)
+	delete(gs.unreportedGroups, b)
 	for _, r := range gs.rosters[b] {
 		if r.streamEndedAt.IsZero() {
 			r.streamEndedAt = time.Now()
@@ -49,8 +49,8 @@ func (gs *groupRegistry) coordinatorStreamClosed(b *Broker) {
 func (gs *groupRegistry) takeMemberReports(b *Broker) (reports []*configsyncv1.PullerReport) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	defer clear(gs.unreported[b])
-	for name := range gs.unreported[b] {
+	defer clear(gs.unreportedGroups[b])
+	for name := range gs.unreportedGroups[b] {
 		if g := gs.byName[name]; g != nil {
 			report := g.buildMemberReport(b, time.Now())
 			report.Locks = withoutReassignedLocks(report.GetLocks(), gs.rosters[b][name])
@@ -85,11 +85,11 @@ func (g *group) buildMemberReport(b *Broker, now time.Time) *configsyncv1.Puller
 		if now.Before(p.unidentified.heartbeatDeadline) {
 			report.Incomplete, report.Moved = true, report.GetMoved() && p.unidentified.mayBeMovedMember
 		}
-		if p.member == nil || p.suspended || !b.mayReportClient(p.member.GetClientId()) {
+		if p.member == nil || p.suspended || !b.coordinatorAcceptsID(p.member.GetClientId()) {
 			continue
 		}
 		consumer := proto.CloneOf(p.member.Puller)
-		consumer.Elsewhere, consumer.Heartbeats = !c.servesBroker(b), p.heartbeatSummary
+		consumer.Elsewhere, consumer.Heartbeats = !c.isOnPortOf(b), p.heartbeatSummary
 		if len(report.GetPullers()) >= maxDetailedMembers {
 			consumer.Subscriptions = nil
 		}
@@ -98,9 +98,9 @@ func (g *group) buildMemberReport(b *Broker, now time.Time) *configsyncv1.Puller
 	if v == nil || v.isStreamOpen {
 		return report
 	}
-	report.Served = v.servesClassic
-	for q, held := range g.locks {
-		if age := now.Sub(held.renewedAt); q.broker == b && age < lockLifetime && b.mayReportClient(held.owner) {
+	report.Served = v.admitsClassicConsumers
+	for q, held := range g.queueLocks {
+		if age := now.Sub(held.renewedAt); q.broker == b && age < lockLifetime && b.coordinatorAcceptsID(held.owner) {
 			report.Locks = append(report.Locks, &configsyncv1.QueueLock{
 				ClientId: held.owner, Queue: &configsyncv1.TopicQueue{Topic: q.topic, QueueId: q.id}, Age: durationpb.New(age),
 				Address: held.address,

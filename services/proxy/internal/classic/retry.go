@@ -125,7 +125,7 @@ func (s *Server) storeClientRetry(
 		return nil, err
 	}
 	return s.storeRetry(ctx, c, b, group, m, func(limit int64) bool {
-		return int64(m.GetReconsumeTimes()) > limit || failed && s.groups.isOrderly(group)
+		return int64(m.GetReconsumeTimes()) > limit || failed && s.groups.hasQueueLocks(group)
 	}, limit)
 }
 
@@ -191,7 +191,7 @@ func (b *Broker) putRetry(
 		return nil, err
 	}
 	if held || err != nil {
-		c.recordRetryLogEnd(b, group, result.GetOffset()+int64(result.GetSize()))
+		c.recordUnackedRetry(b, group, result.GetOffset()+int64(result.GetSize()))
 	}
 	if err != nil { // the coordinator learns of the copy before it takes the client's next commit
 		c.invalidatePositions(b, group)

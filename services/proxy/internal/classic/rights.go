@@ -133,7 +133,7 @@ func (r *Request) authorize() error {
 
 // stillAuthorized checks the right of a request again after a wait. It skips the mode audit, which would count twice.
 func (r *Request) stillAuthorized() error {
-	if !r.conn.server.core.Gate.Enforces() {
+	if !r.conn.server.core.Gate.EnforcesACLs() {
 		return nil
 	}
 	return r.authorize()
@@ -241,7 +241,7 @@ func (r *Request) authorizeStoredTopic(anyOf rights.Action, topic string, offset
 func (r *Request) authorizeRoute() error {
 	s, name := r.conn.server, r.Fields["topic"]
 	if name == rocketmq.TopicAutoCreate || name == rocketmq.RetryPrefix+toolsGroup || name == s.opts.ClusterName ||
-		s.broker(name) != nil {
+		s.brokerByName(name) != nil {
 		return r.Caller.Authenticate()
 	}
 	err := r.Caller.CheckMaySeeRoute(name)
@@ -255,7 +255,9 @@ func (r *Request) authorizeRoute() error {
 func (r *Request) audit(err error) { r.Caller.AuditCall(strings.Join(r.AuditedResources, " "), err) }
 
 // AllowsAdminChanges reports whether tools may change something. Where rights are enforced, they alone decide.
-func (s *Server) AllowsAdminChanges() bool { return s.opts.AllowAdminChanges || s.core.Gate.Enforces() }
+func (s *Server) AllowsAdminChanges() bool {
+	return s.opts.AllowAdminChanges || s.core.Gate.EnforcesACLs()
+}
 
 // permittedSubscriptions drops a consumer's denied topics. ok is false for a denied group, which fails no other group.
 func (r *Request) permittedSubscriptions(c consumerData) (_ consumerData, ok bool) {
@@ -293,7 +295,7 @@ func (s *Server) watchRights(ctx context.Context) {
 
 // dropDeniedMembers ends the memberships that a connection may no longer have, so that others get their queues.
 func (s *Server) dropDeniedMembers(c *conn) {
-	if !s.core.Gate.Enforces() {
+	if !s.core.Gate.EnforcesACLs() {
 		return
 	}
 	for name, m := range s.groups.membersOnConn(c) {

@@ -95,8 +95,8 @@ func (gs *groupRegistry) applyRoster(b *Broker, news *configsyncv1.PullerRoster)
 	}
 	if g := gs.byName[name]; g != nil {
 		for c, p := range g.memberships {
-			if gs.markIfMovedMember(p) || p.awaitsFilter {
-				p.awaitsFilter = false
+			if gs.markIfMovedMember(p) || p.pullAwaitsFilter {
+				p.pullAwaitsFilter = false
 				c.wakePulls()
 			}
 		}
@@ -146,7 +146,7 @@ func (gs *groupRegistry) commonFilter(p *pull, mustBeSQL bool) *subscription {
 		return sub
 	}
 	if at := p.conn.memberships[p.group]; at != nil {
-		at.awaitsFilter = true
+		at.pullAwaitsFilter = true
 	}
 	return nil
 }

@@ -78,7 +78,7 @@ func (r *Request) routeAddress(ctx context.Context, b *Broker) string {
 	view := c.server.opts.ProxyView(ctx)
 	chosen := c.chooseProxy(view, b)
 	if master, found := view.ProxyOfSilentMaster(c.clientForProxyChoice(b), b.Name); found &&
-		c.goRouteHistory.wantsSilentMaster() {
+		c.goRouteHistory.shouldRouteToSilentMaster() {
 		chosen = master
 	}
 	if other := c.server.redirectAddresses.Load(); chosen.ProxyID == "" && other != nil && (*other)[b.Name] != "" {
@@ -132,7 +132,7 @@ func (s *Server) CountClientsToReroute(v *peers.View) (count int) {
 		clear(proxies)
 		c.collectProxiesInRoutes(proxies)
 		if proxies[""] && slices.ContainsFunc(s.brokers, func(b *Broker) bool {
-			return (c.portBroker == nil || c.portBroker == b) && c.chooseProxy(v, b).ProxyID != ""
+			return (c.brokerOfPort == nil || c.brokerOfPort == b) && c.chooseProxy(v, b).ProxyID != ""
 		}) {
 			count++
 		}

@@ -33,7 +33,7 @@ func (s *Server) queryRoute(ctx context.Context, r *Request) (Answer, error) {
 	if r.usesVIPChannel() && s.opts.OpenVIPPorts != nil {
 		s.opts.OpenVIPPorts()
 	}
-	if r.fromGoClient() && r.conn.goRouteHistory.withholdsRoute(name, r.Opaque, s.isolationNow()) {
+	if r.fromGoClient() && r.conn.goRouteHistory.withholdRoute(name, r.Opaque, s.isolationNow()) {
 		return Answer{}, r.conn.awaitGoClientTimeout()
 	}
 	if r.fromJava5Client() && r.conn.withholdJavaRoute(name, s.isolationNow()) {
@@ -47,7 +47,7 @@ func (s *Server) queryRoute(ctx context.Context, r *Request) (Answer, error) {
 	switch template := name == rocketmq.TopicAutoCreate; {
 	case template && routeFailedRecently(&r.conn.routeUnknownAt):
 		return Answer{}, errTemplateWithheld
-	case template && err != nil && routeFailedRecently(&r.conn.routeDeniedAt):
+	case template && err != nil && routeFailedRecently(&r.conn.routeRequestDeniedAt):
 		fallback = topicWithQueues(1, permReadWrite|permInherit)
 	case errors.Is(err, route.ErrNoTopic): // producers ask before each first send to a topic
 		return Answer{Code: TopicNotExist, Remark: remarkOf(err)}, nil
@@ -60,7 +60,7 @@ func (s *Server) queryRoute(ctx context.Context, r *Request) (Answer, error) {
 		entry, perm := fallback, fallback.GetPerm()
 		if data, there := t.QueuesAt(b.Broker); there {
 			entry, perm = data.Config, routePermOf(t, data)
-		} else if named := s.broker(name); named != nil && named != b && name != s.opts.ClusterName {
+		} else if named := s.brokerByName(name); named != nil && named != b && name != s.opts.ClusterName {
 			continue
 		}
 		if entry != nil {
@@ -94,7 +94,7 @@ const routeFailureWindow = 5 * time.Second
 
 var errTemplateWithheld = errors.Join(errNotLogged, errors.New("the route that was asked for before is not known"))
 
-func (c *conn) recordDeniedRoute() { c.routeDeniedAt.Store(time.Now().UnixNano()) }
+func (c *conn) recordDeniedRoute() { c.routeRequestDeniedAt.Store(time.Now().UnixNano()) }
 
 func routeFailedRecently(at *atomic.Int64) bool {
 	return time.Since(time.Unix(0, at.Load())) < routeFailureWindow
@@ -120,7 +120,7 @@ func (s *Server) topicForRoute(ctx context.Context, name string) (t route.Topic,
 	case isRetryTopic(name) && (err == nil || missing && checkTopic(name) == nil):
 		return t, topicWithQueues(1, permReadWrite), nil
 	// RocketMQ has topics of these names, by which createTopic of the Java client finds the brokers.
-	case missing && (name == s.opts.ClusterName || s.broker(name) != nil):
+	case missing && (name == s.opts.ClusterName || s.brokerByName(name) != nil):
 		return t, topicWithQueues(1, permReadWrite), nil
 	}
 	return t, nil, err

@@ -287,7 +287,7 @@ func (b *Broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, ba
 	batch.EnsurePutID()
 	for try := 1; ; try++ {
 		spared := !batch.Half && t.CanSendElsewhere(b.Broker)
-		if batch.FirstTry.AwaitsAppend() || refusal == nil && (!spared || !b.Down()) {
+		if batch.FirstTry.IsUnclaimed() || refusal == nil && (!spared || !b.Down()) {
 			if results, err = b.StoreBatch(ctx, queueID, batch, false); route.IsFinalOutcome(results, err) {
 				break
 			}
@@ -389,7 +389,7 @@ func (b *Broker) StoreBatch(
 	ctx context.Context, queueID int32, batch route.Batch, elsewhere bool,
 ) ([]*client.Result, error) {
 	began := batch.FirstTryAt()
-	if !batch.FirstTry.AwaitsAppend() { // A send that the reader has started is counted already.
+	if !batch.FirstTry.IsUnclaimed() { // A send that the reader has started is counted already.
 		began = time.Now()
 		b.inFlightSends.count.Add(1)
 	}
@@ -424,13 +424,13 @@ func (s *Server) recallMessage(ctx context.Context, r *Request) (Answer, error) 
 	topic := r.TopicField("topic")
 	text, err := base64.URLEncoding.DecodeString(r.RequiredField("recallHandle"))
 	words := strings.Split(string(text), " ")
-	if err != nil || len(words) != 5 || s.broker(words[2]) == nil {
+	if err != nil || len(words) != 5 || s.brokerByName(words[2]) == nil {
 		r.RecordErr(errdefs.Invalid("recallHandle", "is of no broker group of this proxy").
 			WithRemedy("pass it on unchanged"))
 	}
 	if r.Err != nil {
 		return Answer{}, r.Err
 	}
-	id, err := s.broker(words[2]).Producer.Recall(ctx, topic, words[4])
+	id, err := s.brokerByName(words[2]).Producer.Recall(ctx, topic, words[4])
 	return Answer{Fields: map[string]string{"msgId": id}}, err
 }

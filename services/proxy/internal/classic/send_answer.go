@@ -64,7 +64,7 @@ func (x *pendingSend) answerStored(a Answer) (mustWrite bool) {
 			ids = slices.Grow(ids, len(x.putResults)*(len(ids)+1))
 		}
 		if x.homeByMessage != nil {
-			host = c.storeHost(c.server.broker(x.homeByMessage[i].Name))
+			host = c.storeHost(c.server.brokerByName(x.homeByMessage[i].Name))
 		}
 		ids = append(record.AppendOffsetMessageID(ids, host, result.GetOffset()), ',')
 	}

@@ -109,7 +109,7 @@ func (x *pendingSend) findHomes() ([]route.QueueData, error) {
 // redirectToHome points a send at its home, and exchanges its ordering ticket. No earlier ticket may be outstanding.
 func (x *pendingSend) redirectToHome(home route.QueueData) {
 	x.hasHomeBroker, x.isRedirected = true, home.Broker != x.broker.Broker
-	x.broker, x.queueID = x.conn.server.broker(home.Name), x.queueAtHome(home)
+	x.broker, x.queueID = x.conn.server.brokerByName(home.Name), x.queueAtHome(home)
 	x.takeHomeOrderTicket(home, &x.homeOrderTicket)
 	x.orderTicket.End()
 }
@@ -160,7 +160,7 @@ func (x *pendingSend) storeAtHomes() error {
 	x.putResults = make([]*client.Result, len(x.messages))
 	return cmp.Or(route.DoAll(x.splitByHome(), func(p *batchPart) error {
 		defer p.batch.OrderTicket.End()
-		b, queueID := x.conn.server.broker(p.homeBroker.Name), x.queueAtHome(p.homeBroker)
+		b, queueID := x.conn.server.brokerByName(p.homeBroker.Name), x.queueAtHome(p.homeBroker)
 		if x.OneWay() {
 			return b.putOneWay(x.ctx, x.topic, queueID, p.batch, nil)
 		}
@@ -197,7 +197,7 @@ func (x *pendingSend) transactionID() string {
 // transactionBroker is the inverse of transactionID. It returns the broker group that has the half message, and its id.
 func (r *Request) transactionBroker() (*Broker, string) {
 	id, name, isRedirected := strings.Cut(r.Field("transactionId"), homeSeparator)
-	if home := r.conn.server.broker(name); isRedirected && home != nil {
+	if home := r.conn.server.brokerByName(name); isRedirected && home != nil {
 		return home, id
 	}
 	return r.Broker(), r.Field("transactionId")

@@ -192,7 +192,7 @@ func (s *Server) Run(ctx context.Context) error {
 	all.Go(func() { s.watchRights(ctx) })
 	all.Go(func() { s.groups.watchSilentMembers(ctx) })
 	for _, b := range s.brokers {
-		all.Go(func() { b.relayMembers(ctx) })
+		all.Go(func() { b.runCoordinatorStream(ctx) })
 		all.Go(func() { b.watchQueueEnds(ctx) })
 		all.Go(func() { b.committer.run(ctx) })
 	}

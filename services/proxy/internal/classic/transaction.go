@@ -35,7 +35,7 @@ type connProducerState struct {
 func (s *Server) changeProducerGroups(c *conn, change func(groups []string) []string) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p := &c.producer
+	p := &c.producerState
 	groups := slices.Compact(slices.Sorted(slices.Values(change(slices.Clone(p.groups)))))
 	if groups = groups[:min(len(groups), core.MaxTopics)]; slices.Equal(groups, p.groups) {
 		return p.senderID
@@ -79,10 +79,10 @@ func (s *Server) markHalfMessageSender(c *conn, m *node.Message, own string) {
 
 // sendTransactionCheck asks the client about a transaction.
 func (c *conn) sendTransactionCheck(from *route.Broker, check *client.Check) bool {
-	half, b := check.GetMessage(), c.server.broker(from.Name)
+	half, b := check.GetMessage(), c.server.brokerByName(from.Name)
 	c.mu.Lock()
-	has := slices.Contains(c.producer.groups, half.GetMessage().GetProperties()[propProducerGroup])
-	language := c.producer.language
+	has := slices.Contains(c.producerState.groups, half.GetMessage().GetProperties()[propProducerGroup])
+	language := c.producerState.language
 	c.mu.Unlock()
 	if !has { // the client would ignore it, and the check would count
 		return false

@@ -98,7 +98,7 @@ func (c *conn) pushRequest(
 	}
 	c.lastOpaque++
 	header := &frame.Command{
-		Encoding: c.encoding, Code: code, Opaque: c.lastOpaque, Fields: fields, Flag: frame.FlagOneWay,
+		Encoding: c.headerEncoding, Code: code, Opaque: c.lastOpaque, Fields: fields, Flag: frame.FlagOneWay,
 	}
 	if to != nil {
 		header.Flag = 0
@@ -139,7 +139,7 @@ func (c *conn) queuePullAnswer(r *Request, a Answer) (mustWrite bool) {
 // addUnsentBytes counts the bytes of a frame. It needs the lock, and reports whether the caller must start write.
 func (c *conn) addUnsentBytes(n int) (mustWrite bool) {
 	c.unsentBytes += n
-	c.countMemory(n)
+	c.forceChargeMemory(n)
 	mustWrite, c.writing = !c.writing, true
 	return mustWrite
 }
@@ -217,7 +217,7 @@ func (c *conn) write() {
 func (c *conn) advanceWrite(n int) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.countMemory(-n)
+	c.forceChargeMemory(-n)
 	c.unsentBytes -= n
 	if c.chunkBeingWritten.frames = c.chunkBeingWritten.frames[n:]; len(c.chunkBeingWritten.frames) == 0 {
 		releaseBuffer(c.chunkBeingWritten.buffer)

@@ -65,7 +65,7 @@ func (a answer) batch(ctx context.Context, b core.Batch) error {
 	}
 	b.Forwarded(n, to.missed)
 	a.s.core.Delivered.Add(int64(n))
-	access.From(ctx).Received(int(bytes))
+	access.CallerFrom(ctx).Received(int(bytes))
 	return nil
 }
 

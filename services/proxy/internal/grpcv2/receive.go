@@ -55,7 +55,7 @@ func (s *Server) answerReceive(
 			connectionOf(ctx).noteReceive(assignment{ownID(ctx), terms.Topic, q.GetBroker().GetName(), q.GetId()})
 		}
 		if batch, err = s.receive(ctx, r, req, terms); err == nil {
-			batch, err = permitted(access.From(ctx), terms.Topic, batch)
+			batch, err = permitted(access.CallerFrom(ctx), terms.Topic, batch)
 		}
 		switch parked = errors.Is(err, core.ErrParked); {
 		case parked:
@@ -112,8 +112,8 @@ func (s *Server) mayBeLite(ctx context.Context, id string) bool {
 func (s *Server) receive(
 	ctx context.Context, r *core.Receiver, req *v2.ReceiveMessageRequest, terms core.Terms,
 ) (core.Batch, error) {
-	who, named, wait := access.From(ctx), req.GetMessageQueue().GetBroker().GetName(), s.pollingTime(ctx, req)
-	if !s.core.Gate.Enforces() {
+	who, named, wait := access.CallerFrom(ctx), req.GetMessageQueue().GetBroker().GetName(), s.pollingTime(ctx, req)
+	if !s.core.Gate.EnforcesACLs() {
 		return r.Receive(ctx, terms, named, wait)
 	}
 	ctx, stop := who.Watch(ctx)

@@ -140,7 +140,7 @@ func (s *Server) identify(ctx context.Context, method string) (context.Context, 
 	if !s.core.Gate.On() {
 		return ctx, access.Caller{}
 	}
-	if who := access.From(ctx); who.Caller != nil {
+	if who := access.CallerFrom(ctx); who.Caller != nil {
 		return ctx, who
 	}
 	conn := connectionOf(ctx)
@@ -173,4 +173,4 @@ func ofClient(err error) error {
 }
 
 // ownID is the client id under which the proxy keeps what is a client's own.
-func ownID(ctx context.Context) string { return access.From(ctx).ScopedClientID(clientID(ctx)) }
+func ownID(ctx context.Context) string { return access.CallerFrom(ctx).AccountScopedID(clientID(ctx)) }

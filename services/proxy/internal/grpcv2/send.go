@@ -51,11 +51,11 @@ type part struct {
 
 func (s *Server) send(ctx context.Context, messages []*v2.Message) ([]*v2.SendResultEntry, error) {
 	parts, err := s.split(ctx, messages)
-	if who := access.From(ctx); err == nil && who.HasQuota() {
+	if who := access.CallerFrom(ctx); err == nil && who.HasQuota() {
 		err = who.Send(ctx, len(messages), proto.Size(&v2.SendMessageRequest{Messages: messages}))
 	}
 	if err == nil && rights.IsCopy(messages[0].GetTopic().GetName()) { // its clients cannot name an origin
-		err = s.core.CheckCopies(ctx, access.From(ctx), node.Message{Topic: messages[0].GetTopic().GetName()})
+		err = s.core.CheckCopies(ctx, access.CallerFrom(ctx), node.Message{Topic: messages[0].GetTopic().GetName()})
 	}
 	var t route.Topic
 	for i := 0; i < len(parts) && err == nil; i++ {

@@ -127,7 +127,7 @@ func (c *Cluster) searchHome(ctx context.Context, t Topic, name string) (QueueDa
 		candidates = append(candidates, candidate)
 	}
 	litehome.FetchLastSendTimes(ctx, candidates)
-	broker, decided := litehome.Choose(candidates, hashed.Name)
+	broker, decided := litehome.ChooseHome(candidates, hashed.Name)
 	at := slices.IndexFunc(t.QueueDatas, func(s QueueData) bool { return s.Name == broker })
 	home := t.QueueDatas[at]
 	switch {

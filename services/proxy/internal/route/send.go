@@ -48,7 +48,7 @@ type Batch struct {
 
 func (batch *Batch) toPut(retries node.RetryPolicy, queue int32) node.Put {
 	return node.Put{
-		Messages: batch.Messages, SentAsBatch: batch.SentAsBatch, Queue: queue, RetryPolicy: retries,
+		Messages: batch.Messages, SentAsBatch: batch.SentAsBatch, QueueID: queue, RetryPolicy: retries,
 		OrderTicket: batch.OrderTicket, ShardKey: batch.CPUShardKey, FirstTry: batch.FirstTry, RetryState: batch.RetryState,
 	}
 }

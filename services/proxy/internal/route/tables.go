@@ -125,7 +125,7 @@ func (c *Cluster) findOrCreateTopic(ctx context.Context, name string, f required
 		Name: name, ReadQueues: c.opts.NewTopicQueueCount, WriteQueues: c.opts.NewTopicQueueCount,
 		Attributes: map[string]string{typeAttribute: Mixed},
 	}
-	err = access.From(ctx).AutoCreateTopic(name, func() error {
+	err = access.CallerFrom(ctx).AutoCreateTopic(name, func() error {
 		return cmp.Or(DoAll(c.brokers, func(b *Broker) error {
 			if c.IsBrokerRetiring(ctx, b) {
 				return nil

@@ -45,8 +45,8 @@ func (s *inProcessReads) GetMany(
 }
 
 // Read implements node.InProcessReader.
-func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, room node.Padding) (node.Records, error) {
-	return grpcx.Enter(ctx, s.get, func(ctx context.Context) (got node.Records, err error) {
+func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, room node.Padding) (node.ReadResult, error) {
+	return grpcx.Enter(ctx, s.get, func(ctx context.Context) (got node.ReadResult, err error) {
 		list := takeList()
 		defer releaseList(list)
 		into := store.Layout{Added: room.PerRecord, Records: list, Buffer: func(size int) []byte {
@@ -59,10 +59,10 @@ func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, ro
 
 // ReadAtOnce implements node.InProcessReader. It is measured from when its records are known to be in memory, so that a
 // read that is repeated by Read counts as one call.
-func (s *inProcessReads) ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room node.Padding) node.Records {
+func (s *inProcessReads) ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room node.Padding) node.ReadResult {
 	list := takeList()
 	defer releaseList(list)
-	var got node.Records
+	var got node.ReadResult
 	var call grpcx.Measurement
 	into := store.Layout{Added: room.PerRecord, Records: list, Buffer: func(size int) []byte {
 		call = s.get.Measure(ctx)

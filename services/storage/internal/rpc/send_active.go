@@ -28,7 +28,7 @@ type activeSend struct {
 func (s *Sends) activate(
 	ctx context.Context, a *activeSend, send *sendgroup.Send, list []store.Message,
 ) []store.Message {
-	a.number, a.after, a.count = send.Number, send.Predecessor, len(send.Messages)
+	a.number, a.after, a.count = send.Number, send.PredecessorNumber, len(send.Messages)
 	a.Context, a.IsBatch = ctx, send.IsBatch
 	a.Wait = store.Wait{Acks: -1, Deadline: send.Deadline, NonBlocking: true}
 	method := s.put
@@ -39,8 +39,8 @@ func (s *Sends) activate(
 	if send.TraceParent != "" && s.o.Tracer != nil {
 		a.Context, a.span = send.StartSpan(tracing.WithParent(ctx, send.TraceParent), s.o.Tracer, trace.SpanKindServer)
 	}
-	if send.Queue < 0 {
-		a.Err = errdefs.Invalid("queue_id", "%d is negative", send.Queue)
+	if send.QueueID < 0 {
+		a.Err = errdefs.Invalid("queue_id", "%d is negative", send.QueueID)
 	}
 	for i := range send.Messages {
 		m, id := &send.Messages[i], send.PutID
@@ -51,9 +51,9 @@ func (s *Sends) activate(
 			a.Err = errdefs.Invalid("properties", "are not UTF-8").With("message", i)
 		}
 		list = append(list, store.Message{
-			Topic: m.Topic, QueueID: send.Queue, Routed: true, Flag: m.Flag, SysFlag: m.SysFlag,
+			Topic: m.Topic, QueueID: send.QueueID, Routed: true, Flag: m.Flag, SysFlag: m.SysFlag,
 			BornTimestamp: m.BornTimestamp, BornHost: m.BornHost, ReconsumeTimes: m.ReconsumeTimes, Body: m.Body,
-			Properties: m.Properties, PutID: id, FirstTry: send.FirstTryMillis, Age: send.AgeMillis,
+			Properties: m.Properties, PutID: id, FirstTry: send.FirstTryAtMillis, Age: send.AgeMillis,
 		})
 	}
 	a.Messages = list[len(list)-a.count:]

@@ -132,7 +132,7 @@ func (c *groupCall) wantStored(numbers ...uint64) {
 
 func sendTo(topic string, number, after uint64) *sendgroup.Send {
 	return &sendgroup.Send{
-		Number: number, Predecessor: after, Deadline: time.Now().Add(time.Minute),
+		Number: number, PredecessorNumber: after, Deadline: time.Now().Add(time.Minute),
 		Messages: []sendgroup.Message{{Topic: topic, Body: []byte{byte(number)}}},
 	}
 }
@@ -169,7 +169,7 @@ func TestASendFollowsThePredecessorOfAnInvalidOne(t *testing.T) {
 	for first, want := range map[string]error{"old": nil, "new": nil, "invalid": nil, "refused": sendgroup.ErrNotNext} {
 		withGroupCall(t, func(t *testing.T, c *groupCall) {
 			noQueue := sendTo("old", 3, 2)
-			noQueue.Queue = -1
+			noQueue.QueueID = -1
 			c.requests <- encodedGroup(sendTo(first, 1, 0))
 			c.requests <- encodedGroup(sendTo("invalid", 2, 1))
 			c.requests <- encodedGroup(noQueue, sendTo("old", 4, 3))
@@ -240,7 +240,7 @@ func TestAMalformedGroupEndsItsStreamAndStoresNothing(t *testing.T) {
 
 func TestAWrongValueFailsOnlyItsSend(t *testing.T) {
 	for field, spoil := range map[string]func(*sendgroup.Send){
-		"message.queue_id":   func(s *sendgroup.Send) { s.Queue = -1 },
+		"message.queue_id":   func(s *sendgroup.Send) { s.QueueID = -1 },
 		"message.properties": func(s *sendgroup.Send) { s.Messages[0].Properties = []byte("a\x01\xff\x02") },
 	} {
 		withGroupCall(t, func(t *testing.T, c *groupCall) {

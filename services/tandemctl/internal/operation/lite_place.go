@@ -65,7 +65,7 @@ func FindLitePlace(ctx context.Context, c *admin.Cluster, parent, name string) (
 		candidates = append(candidates, litehome.Candidate{Broker: broker, Queue: part, MayHaveQueue: suspected})
 	}
 	litehome.FetchLastSendTimes(ctx, candidates)
-	switch home, decided := litehome.Choose(candidates, hashed.Broker); {
+	switch home, decided := litehome.ChooseHome(candidates, hashed.Broker); {
 	case !decided:
 		return nil, client.ErrNoMaster.WithMsg("%s may have the lite topic %s, and was not reached", home, name).
 			WithRemedy("name a proxy that lists all broker groups, and see `tandemctl status`")

@@ -71,7 +71,7 @@ func (c *Coordinator) ActingMasterStatus() *configsyncv1.StandIn {
 		wait = actAfterWithElections
 	}
 	epoch := role.LogHistory.Last().Epoch
-	if role.IsWritableMaster || role.Site.GetFenced() || epoch == 0 || !c.savedOffsetsFitLog(role) ||
+	if role.IsWritableMaster || role.SiteStatus.GetFenced() || epoch == 0 || !c.savedOffsetsFitLog(role) ||
 		min(time.Since(*since), time.Since(c.opts.MasterLastSeen())) < wait {
 		return nil
 	}
@@ -307,6 +307,6 @@ func (am *actingMaster) endsIfActingMaster(ctx context.Context, q groupQueue) (*
 	am.mu.RUnlock()
 	role := am.opts.StorageRole()
 	return &position.ActingMaster{
-		QueueEnd: end, ReadableLogEnd: role.ReadableOffset, AfterCrash: am.takeover.afterCrash, AtOtherSite: followsOtherSite(role),
+		QueueEnd: end, ReadableLogEnd: role.ReadableOffset, AfterCrash: am.takeover.afterCrash, MasterWasAtOtherSite: followsOtherSite(role),
 	}, nil
 }

@@ -76,9 +76,9 @@ func (t *cappedOffsetTables) CommitAsActingMaster(ctx context.Context, _, expiri
 func (t *cappedOffsetTables) firstCommitsToSave(cs []table.Commit) (starts []table.Commit) {
 	saved := t.Tables.Snapshot(entry.ConsumerOffsets)
 	for _, c := range cs {
-		at, exists := saved.Offset(c.Topic, c.Group, c.Queue)
+		at, exists := saved.Offset(c.Topic, c.Group, c.QueueID)
 		if (!exists || at.Offset == entry.NoOffset) && !table.IsLiteTopic(c.Topic) {
-			c.Offset = min(c.Offset, t.endInSharedLog(c.Topic, c.Queue))
+			c.Offset = min(c.Offset, t.endInSharedLog(c.Topic, c.QueueID))
 			starts = append(starts, c)
 		}
 	}

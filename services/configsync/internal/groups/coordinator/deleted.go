@@ -49,7 +49,7 @@ func (c *Coordinator) OnOffsetsRemoved(resets []table.Reset) {
 				sub.drop()
 			}
 		})
-		s.groupMeta.ForgetQueue(groupmeta.Queue{Group: r.Group, Topic: r.Topic, ID: r.Queue})
+		s.groupMeta.ForgetQueue(groupmeta.Queue{Group: r.Group, Topic: r.Topic, ID: r.QueueID})
 	}
 	s.saver.markDirty()
 }

@@ -16,7 +16,7 @@ import (
 
 func (r *rig) marks() *deletion.Deleter {
 	waits := func(_ context.Context, group string) (bool, error) { return group == "waiting", nil }
-	return &deletion.Deleter{Tables: r.tables, Role: r, ListQueues: r.ListBounds, HasWaitingRetries: waits, NotifyGroupOfReset: r.c.ApplyReset}
+	return &deletion.Deleter{Tables: r.tables, Leader: r, ListQueues: r.ListBounds, HasWaitingRetries: waits, NotifyGroupOfReset: r.c.ApplyReset}
 }
 
 // clean runs a new cleaner for a while.
@@ -67,7 +67,7 @@ func TestADeletedTopicLeavesNoOffsetAndNoState(t *testing.T) {
 		r.settle(later, time.Hour, r.lease(&request{})...)
 		r.retain(1)
 		r.commitOffset("T", "plain", 3)
-		r.commitOffset("T", storedName(table.LastResetTarget("T", "plain")), 2)
+		r.commitOffset("T", storedName(table.LastResetTargetKey("T", "plain")), 2)
 		r.commitOffset("T2", "plain", 3)
 		r.deleteTopic("T")
 		r.restart(r.snapshot())
@@ -157,7 +157,7 @@ func TestADeletedGroupKeepsOnlyItsOffsets(t *testing.T) {
 		r.check(r.c.session.Load().usage.subscriptions.Load() == 0, "the subscription stays")
 		r.expectOffsets("T@G", "rmq_sys_TANDEM_DELETED@G")
 
-		r.commitOffset("T", storedName(table.SkippedBacklogEnd("T", "G")), 1)
+		r.commitOffset("T", storedName(table.SkippedBacklogEndKey("T", "G")), 1)
 		resets, err := marks.OffsetRemovals(r.t.Context(), "G")
 		r.must(err)
 		_, err = r.tables.ResetOffsets(r.t.Context(), resets)

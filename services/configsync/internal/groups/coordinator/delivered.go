@@ -78,7 +78,7 @@ func (s *session) applyReadProgress(report *configsyncv1.PullerProgress) {
 			q := groupQueue{m.GetGroup(), m.GetQueue().GetTopic(), m.GetQueue().GetQueueId()}
 			advance := func(r position.DeliveredRange) position.DeliveredRange { return r.Advance(p, logEnd) }
 			s.updateDeliveredRange(q, p.BroadcasterID, advance)
-			if p.Broadcasts() {
+			if p.IsOfBroadcaster() {
 				s.updateDeliveredRange(q, position.AllBroadcasters, advance)
 			}
 		}

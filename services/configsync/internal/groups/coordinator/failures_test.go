@@ -484,7 +484,7 @@ func TestANewGroupGetsAllOfATopicThatWasCreatedAgain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(r *rig) {
 				r.put("T", 0, 3)
-				marks := deletion.Deleter{Tables: r.tables, Role: r, ListQueues: r.ListBounds}
+				marks := deletion.Deleter{Tables: r.tables, Leader: r, ListQueues: r.ListBounds}
 				r.must(marks.DeleteTopic(r.t.Context(), "T", registry.Precondition{}))
 				r.setTopic(func(*entry.TopicConfig) {})
 				r.put("T", 0, 2)

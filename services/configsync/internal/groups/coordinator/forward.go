@@ -67,7 +67,7 @@ func (ld *leader) readRetryCopies(ctx context.Context, l *strandedRetries) (copi
 	for count, bytes := 0, 0; len(l.ranges) > 0 && count < maxCopies && bytes < maxCopyBytes; {
 		span := &l.ranges[0]
 		resp, err := ld.opts.Storage.Get(ctx, &storagev1.GetRequest{
-			Topic: l.finalCommit.Topic, QueueId: l.finalCommit.Queue, QueueOffset: span.From, MaxBytes: maxCopyBytes,
+			Topic: l.finalCommit.Topic, QueueId: l.finalCommit.QueueID, QueueOffset: span.From, MaxBytes: maxCopyBytes,
 			MaxMessages: int32(min(span.To-span.From, int64(maxCopies-count))),
 		})
 		if err == nil && resp.GetNextQueueOffset() <= span.From {
@@ -80,7 +80,7 @@ func (ld *leader) readRetryCopies(ctx context.Context, l *strandedRetries) (copi
 			if len(copies) > 0 { // These copies must be stored before the loss is counted.
 				return copies, nil
 			}
-			at := entry.QueueOffset{Queue: l.finalCommit.Queue, Offset: span.From, ResetEpoch: l.finalCommit.ResetEpoch}
+			at := entry.QueueOffset{Queue: l.finalCommit.QueueID, Offset: span.From, ResetEpoch: l.finalCommit.ResetEpoch}
 			ld.coordinator.LagAndLoss(l.finalCommit.Group, l.finalCommit.Topic, at,
 				storageclient.Bounds{Min: first, Max: resp.GetMaxQueueOffset()})
 		}

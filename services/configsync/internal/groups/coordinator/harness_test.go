@@ -147,7 +147,7 @@ func (r *rig) start() {
 		Confirmer: copies, StartedEmpty: r.wasEmpty,
 		BrokerName: "b", Role: r, Tables: r.tables, Storage: cmp.Or[Storage](r.storage, r),
 		Log:         slog.New(slog.NewTextHandler(&r.logged, nil)),
-		Deletions:   &deletion.Deleter{Tables: r.tables, Role: r},
+		Deletions:   &deletion.Deleter{Tables: r.tables, Leader: r},
 		StorageRole: r.role, SyncedMasterAddr: func() string { return r.master },
 		MasterLastSeen: func() time.Time { return r.masterLost },
 		EpochHistories: func() []epochs.History { return []epochs.History{r.followed} },
@@ -223,7 +223,7 @@ func (r *rig) role() storageclient.Role {
 	role := storageclient.Role{
 		IsWritableMaster: !r.slave, Epoch: r.lineage.Last().Epoch, MasterHistory: r.lineage, LogHistory: r.lineage, ReadableOffset: log.ReadableOffset,
 		Succession: r.succession, OtherSiteOffline: r.standbyAway, FirstOffset: log.FirstOffset,
-		UpstreamAddr: r.upstream, Site: r.site,
+		UpstreamAddr: r.upstream, SiteStatus: r.site,
 	}
 	if r.failover {
 		role.HasFailover, role.CommitsTableVersions, role.RequiredAcks = true, true, 1

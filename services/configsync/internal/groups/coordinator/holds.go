@@ -14,7 +14,7 @@ import (
 )
 
 // A group goes on past a failed message once its retry or dead letter is stored. If no slave has that copy, a slave
-// that becomes master would have the offset and lack the copy. So the offsets are first recorded as table.HeldOffset:
+// that becomes master would have the offset and lack the copy. So the offsets are first recorded as table.HeldOffsetKey:
 // such a master goes back to them. These holds are removed when a slave has caught up.
 
 // confirmWait is how long a retry waits for a slave that is in sync, or for the disk of a master that is alone.
@@ -94,8 +94,8 @@ func (ld *leader) missingOffsetHolds(group, topic string) (all []table.Reset) {
 			offsets[at.Queue] = max(at.Offset, 0)
 		}
 		for id, offset := range offsets {
-			hold := table.HeldOffset(topic, group).NewReset(id, offset)
-			existing, ok := saved.InternalOffsets(table.HeldOffset(topic, group)).Get(id)
+			hold := table.HeldOffsetKey(topic, group).NewReset(id, offset)
+			existing, ok := saved.InternalOffsets(table.HeldOffsetKey(topic, group)).Get(id)
 			if (!ok || existing.Offset == entry.NoOffset) && hold.Validate() == nil {
 				all = append(all, hold)
 			}

@@ -155,7 +155,7 @@ func TestAnOffsetThatIsCheckedBeforeAnExpiryHidesNothingOfTheNextLife(t *testing
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(r *rig) {
 				m := r.withMortal()
-				s := offset.New(r.tables, r.tables, &deletion.Deleter{Tables: r.tables, Role: r}, servingRole{r}, m)
+				s := offset.New(r.tables, r.tables, &deletion.Deleter{Tables: r.tables, Leader: r}, servingRole{r}, m)
 				s.Coordinator = r.c
 				r.putLite("a", 3)
 				pass(saveInterval)

@@ -99,7 +99,7 @@ func (s *session) recordSkippedBacklog(ctx context.Context, group, topic string)
 	firsts, starts, err := s.firstAndStartOffsets(ctx, group, topic)
 	var commits []table.Commit
 	for id, start := range starts {
-		skipped := table.SkippedBacklogEnd(topic, group).NewCommit(id, start)
+		skipped := table.SkippedBacklogEndKey(topic, group).NewCommit(id, start)
 		if start > firsts[id] && !s.hasSkippedBacklog(groupQueue{group, topic, id}, firsts[id]) && skipped.Validate() == nil {
 			commits = append(commits, skipped)
 		}
@@ -115,7 +115,7 @@ func (s *session) recordSkippedBacklog(ctx context.Context, group, topic string)
 
 // hasSkippedBacklog reports whether a queue that begins at first still has messages from before the group has started.
 func (s *session) hasSkippedBacklog(q groupQueue, first int64) bool {
-	q.topic, q.group = table.SkippedBacklogEnd(q.topic, q.group).TopicAndGroup()
+	q.topic, q.group = table.SkippedBacklogEndKey(q.topic, q.group).TopicAndGroup()
 	skipped, _ := s.groupOffset(q)
 	return skipped.Offset > first
 }
@@ -193,7 +193,7 @@ func (s *session) judgePosition(
 	}
 	role := s.opts.StorageRole()
 	now.AllReplicasFollow = !role.HasOfflineSlave && !role.OtherSiteOffline
-	_, now.StartMayBeLost = s.earliestLostStartTime(q.group, q.topic)
+	_, now.GroupStartMayBeLost = s.earliestLostStartTime(q.group, q.topic)
 	if now.ActingMaster, err = s.owner.endsIfActingMaster(ctx, q); err != nil {
 		return err
 	}
@@ -211,7 +211,7 @@ func (s *session) judgePosition(
 	}
 	if offset, needed := now.InitialGroupOffset(report); needed {
 		first := table.Commit{
-			Topic: q.topic, Group: q.group, Queue: q.id, Offset: offset,
+			Topic: q.topic, Group: q.group, QueueID: q.id, Offset: offset,
 			RefuseIfReset: true, ResetEpoch: group.ResetEpoch,
 		}
 		if err := s.owner.commit(ctx, []table.Commit{first}, true); err != nil {
@@ -263,7 +263,7 @@ func (s *session) loadFollowedReset(q groupQueue, report position.Report, now *p
 		s.classic.ResetFollowers.HasFollowedOrReplacesFollower(q.key(), now.Group.ResetEpoch,
 			report.BroadcasterID, succeeds)
 	// After a restart of the servers, no heartbeat has shown yet that the group broadcasts.
-	now.AllBroadcast = now.AllBroadcast || report.Newcomer && followed(position.AllBroadcasters)
+	now.AllBroadcast = now.AllBroadcast || report.IsNewcomer && followed(position.AllBroadcasters)
 }
 
 // loadConsumerState completes a situation with what the session remembers of truncations and of the consumer.
@@ -357,11 +357,11 @@ func (s *session) truncationAtTakeover(
 	last := s.epochHistory.Last()
 	t := position.Takeover{
 		EpochID: last.ID, EpochStart: last.Start,
-		LogIsComplete: role.Succession.GetComplete(), EpochIsOld: role.Succession == nil, HasOffsets: hasOffsets,
+		LogIsComplete: role.Succession.GetComplete(), EpochPredatesProcess: role.Succession == nil, HasGroupOffsets: hasOffsets,
 	}
 	if from.Data != nil {
 		t.SavedTruncation = &from.LastTruncation
-		t.ContinuesSnapshot = from.Epochs.Last() == last ||
+		t.LogCoversSnapshot = from.Epochs.Last() == last ||
 			role.HasAllOfEpoch(from.Epoch()) && from.IsOfEarlierEpochIn(s.epochHistory) && !s.hasMissedGeneration(from)
 	}
 	return t.LastTruncation(time.Now())

@@ -41,11 +41,11 @@ func (ld *leader) writeResets(ctx context.Context, all []table.Reset) error {
 // written as a reset, so its number is higher than the number of the reset that it describes.
 func (s *session) resetRecord(q groupQueue, resets uint32) *position.ResetRecord {
 	offsets := s.opts.Tables.Snapshot(entry.ConsumerOffsets)
-	to, _ := offsets.InternalOffsets(table.LastResetTarget(q.topic, q.group)).Get(q.id)
+	to, _ := offsets.InternalOffsets(table.LastResetTargetKey(q.topic, q.group)).Get(q.id)
 	if to.ResetEpoch <= resets || to.Offset == entry.NoOffset {
 		return nil
 	}
-	end, _ := offsets.InternalOffsets(table.EndAtLastReset(q.topic, q.group)).Get(q.id)
+	end, _ := offsets.InternalOffsets(table.EndAtLastResetKey(q.topic, q.group)).Get(q.id)
 	return &position.ResetRecord{To: to.Offset, QueueEnd: end.Offset}
 }
 
@@ -68,8 +68,8 @@ func (ld *leader) recordResets(ctx context.Context, group, topic string) {
 		for _, at := range unrecorded {
 			end := ends.Max(topic, at.Queue)
 			all = append(all,
-				table.LastResetTarget(topic, group).NewReset(at.Queue, at.Offset),
-				table.EndAtLastReset(topic, group).NewReset(at.Queue, end))
+				table.LastResetTargetKey(topic, group).NewReset(at.Queue, at.Offset),
+				table.EndAtLastResetKey(topic, group).NewReset(at.Queue, end))
 		}
 		return ld.writeResets(ctx, all)
 	})
@@ -137,9 +137,9 @@ func (ld *leader) endBroadcastResets(ctx context.Context) error {
 		q := groupQueue{key.Group, key.Topic, key.ID}
 		at, _ := ld.groupOffset(q)
 		group := ld.groupPosition(ctx, q, at)
-		if group.ResetEpoch == resets && group.IsAtReset() && !ld.classic.IsClassicGroup(q.group) &&
+		if group.ResetEpoch == resets && group.IsAtResetTarget() && !ld.classic.IsClassicGroup(q.group) &&
 			!ld.hasSharingMembers(q.group) {
-			all = append(all, table.Reset{Topic: q.topic, Group: q.group, Queue: q.id, Offset: entry.NoOffset})
+			all = append(all, table.Reset{Topic: q.topic, Group: q.group, QueueID: q.id, Offset: entry.NoOffset})
 		}
 	}
 	return ld.writeResets(ctx, all)

@@ -144,7 +144,7 @@ func (g *group) initOffsets(ctx context.Context, topic string, from groupStart) 
 	for id, offset := range starts {
 		if !from.omitsBacklogQueues || !s.hasSkippedBacklog(groupQueue{g.name, topic, id}, offset) {
 			all = append(all,
-				table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: offset, RefuseIfReset: true, ResetEpoch: epochs[id]})
+				table.Commit{Topic: topic, Group: g.name, QueueID: id, Offset: offset, RefuseIfReset: true, ResetEpoch: epochs[id]})
 		}
 	}
 	if len(all) == 0 {

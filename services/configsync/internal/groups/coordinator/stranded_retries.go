@@ -65,7 +65,7 @@ func (ld *leader) forwardGroupRetries(ctx context.Context, name string, find fun
 				failure = err
 				ld.opts.Log.Warn("retries cannot follow their group to the other protocol yet",
 					slog.String("group", name),
-					slog.String("topic", l.finalCommit.Topic), slog.Int("queue_id", int(l.finalCommit.Queue)),
+					slog.String("topic", l.finalCommit.Topic), slog.Int("queue_id", int(l.finalCommit.QueueID)),
 					slog.Any("error", err))
 			}
 		}
@@ -98,7 +98,7 @@ func (g *group) failedMessages(topic string, id int32) []strandedRetries {
 	}
 	return []strandedRetries{{
 		finalCommit: table.Commit{
-			Topic: topic, Group: g.name, Queue: id, Offset: next, RefuseIfReset: true, ResetEpoch: q.ResetEpoch(),
+			Topic: topic, Group: g.name, QueueID: id, Offset: next, RefuseIfReset: true, ResetEpoch: q.ResetEpoch(),
 		},
 		ranges: spans, originTopic: topic, inOriginTopic: true,
 		targetTopic: func(string) string { return rocketmq.RetryPrefix + g.name },
@@ -170,7 +170,7 @@ func (ld *leader) unreadRetries(name, stored, origin string, target func(string)
 		if spans := ld.unfinishedRanges(name, stored, at, b); len(spans) > 0 {
 			all = append(all, strandedRetries{
 				finalCommit: table.Commit{
-					Topic: stored, Group: name, Queue: id, Offset: b.Max, RefuseIfReset: true, ResetEpoch: at.ResetEpoch,
+					Topic: stored, Group: name, QueueID: id, Offset: b.Max, RefuseIfReset: true, ResetEpoch: at.ResetEpoch,
 				},
 				ranges: spans, originTopic: origin, targetTopic: target,
 			})

@@ -268,7 +268,7 @@ func (sub *subscription) sweep(now int64, out *sweepResult) {
 		open += q.OpenCount()
 		if q.FirstUnfinished() > q.committed {
 			out.commits = append(out.commits, table.Commit{
-				Topic: sub.topicsBySource[q.source], Group: sub.group.name, Queue: q.id, Offset: q.FirstUnfinished(),
+				Topic: sub.topicsBySource[q.source], Group: sub.group.name, QueueID: q.id, Offset: q.FirstUnfinished(),
 				RefuseIfReset: true, ResetEpoch: q.ResetEpoch(),
 			})
 		}

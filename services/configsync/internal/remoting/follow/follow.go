@@ -265,7 +265,7 @@ func (f *Follower) mergeTable(ctx context.Context, k entry.Kind, t *table.Table)
 	if err != nil {
 		return false, err
 	}
-	lower := report.LowerOffsetCount
+	lower := report.LowerJavaOffsetCount
 	if f.o.TakeLower {
 		lower = 0
 	}

@@ -20,7 +20,7 @@ func (m *Manager) lead(ctx context.Context, r storageclient.Role) error {
 	m.takingOver = true
 	m.mu.Unlock()
 	asked := m.opts.Peers
-	if r.Site.GetSwitched() {
+	if r.SiteStatus.GetSwitched() {
 		asked = slices.Concat(asked, m.opts.OtherSiteNodes)
 	}
 	m.peerPoll.SetSilentPeers(asked)

@@ -77,7 +77,7 @@ func (oneQueue) EndsAtLogOffset(_ context.Context, offset int64) (storageclient.
 func TestTheFirstMasterOfARestoredFolderGoesBackToHeldMarks(t *testing.T) {
 	e := table.New(entry.ConsumerOffsets).Edit(0, 0)
 	e.CommitOffset(table.Commit{Topic: "t", Group: "g", Offset: 8})
-	e.CommitOffset(table.HeldOffset("t", "g").NewCommit(0, 7))
+	e.CommitOffset(table.HeldOffsetKey("t", "g").NewCommit(0, 7))
 	tables := new(adopting)
 	tables.offsets, _ = e.Finish()
 	o := Options{Histories: noHistories{}, Log: slog.New(slog.DiscardHandler)}

@@ -58,10 +58,10 @@ func (se *session) applyDelta(ctx context.Context, d *table.Delta) (table.MergeR
 		// The table of a new generation replaces the local one even if it is empty. Only a storage's epochs have
 		// generations: a master without a storage may take its epoch from the clock.
 		isNewGeneration := se.epochHistory != nil && epochs.GenerationOf(d.To.State) > epochs.GenerationOf(own)
-		return tables.ApplyMasterDelta(ctx, d, table.FollowOptions{Force: d.Full && isNewGeneration})
+		return tables.ApplyMasterDelta(ctx, d, table.ApplyOptions{Force: d.Full && isNewGeneration})
 	}
 	if se.epochHistory == nil || d.To.State <= own {
-		return tables.ApplyMasterDelta(ctx, d, table.FollowOptions{})
+		return tables.ApplyMasterDelta(ctx, d, table.ApplyOptions{})
 	}
 	if d.To.State != se.epochHistory.Last().Epoch { // the same node leads in another epoch
 		return table.MergeReport{}, errMasterGone
@@ -73,7 +73,7 @@ func (se *session) applyDelta(ctx context.Context, d *table.Delta) (table.MergeR
 		return se.replaceOffsets(ctx, d)
 	}
 	broken := tables.CheckComplete(d.Kind) != nil // The master cannot pull a broken table.
-	report, err := tables.ApplyMasterDelta(ctx, d, table.FollowOptions{RefuseIfAhead: true, Force: broken})
+	report, err := tables.ApplyMasterDelta(ctx, d, table.ApplyOptions{RefuseIfAhead: true, Force: broken})
 	if errors.Is(err, table.ErrAhead) {
 		ctx, cancel := context.WithTimeout(ctx, se.syncer.opts.SilenceTimeout)
 		defer cancel()
@@ -88,7 +88,7 @@ func (se *session) applyDelta(ctx context.Context, d *table.Delta) (table.MergeR
 // replaceOffsets lets a node of another site enter the master's epoch. No master takes or lowers the offsets that are
 // ahead here, so they are given up: after a promotion of this node they would skip messages.
 func (se *session) replaceOffsets(ctx context.Context, d *table.Delta) (table.MergeReport, error) {
-	report, err := se.syncer.tables.ApplyMasterDelta(ctx, d, table.FollowOptions{RefuseIfAhead: !d.Full, Force: d.Full})
+	report, err := se.syncer.tables.ApplyMasterDelta(ctx, d, table.ApplyOptions{RefuseIfAhead: !d.Full, Force: d.Full})
 	if errors.Is(err, table.ErrAhead) {
 		err = table.ErrOtherContent.With("kind", d.Kind) // The caller then asks for the full table.
 	}

@@ -27,7 +27,7 @@ type Tables interface {
 	// CheckComplete returns nil unless both copies of the table are broken.
 	CheckComplete(k entry.Kind) error
 	// ApplyMasterDelta merges, saves and publishes; an error of package table has changed nothing.
-	ApplyMasterDelta(ctx context.Context, d *table.Delta, o table.FollowOptions) (table.MergeReport, error)
+	ApplyMasterDelta(ctx context.Context, d *table.Delta, o table.ApplyOptions) (table.MergeReport, error)
 	// Fault returns why nothing can be saved any more, or nil. Errors of calls do not say it: a peer's disk may have
 	// failed.
 	Fault() error

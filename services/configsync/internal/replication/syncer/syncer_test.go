@@ -36,7 +36,7 @@ func (t *ownTables) Fault() error {
 	return nil
 }
 
-func (*ownTables) ApplyMasterDelta(context.Context, *table.Delta, table.FollowOptions) (table.MergeReport, error) {
+func (*ownTables) ApplyMasterDelta(context.Context, *table.Delta, table.ApplyOptions) (table.MergeReport, error) {
 	return table.MergeReport{}, errors.New("no node sends anything")
 }
 
@@ -167,7 +167,7 @@ type forcedTables struct {
 	forced bool
 }
 
-func (t *forcedTables) ApplyMasterDelta(_ context.Context, _ *table.Delta, o table.FollowOptions) (table.MergeReport, error) {
+func (t *forcedTables) ApplyMasterDelta(_ context.Context, _ *table.Delta, o table.ApplyOptions) (table.MergeReport, error) {
 	t.forced = o.Force
 	return table.MergeReport{}, nil
 }

@@ -40,7 +40,7 @@ func (s *Service) commitBatch(
 	var lower []table.Reset
 	for i, c := range cs {
 		if c.Offset < held[i] {
-			lower = append(lower, table.Reset{Topic: c.Topic, Group: c.Group, Queue: c.Queue, Offset: c.Offset})
+			lower = append(lower, table.Reset{Topic: c.Topic, Group: c.Group, QueueID: c.QueueID, Offset: c.Offset})
 			held[i] = c.Offset
 		}
 	}
@@ -66,14 +66,14 @@ func (s *Service) commitAsActingMaster(
 		if err := cs[i].Validate(); err != nil {
 			return nil, withFieldPath("offsets", i, err)
 		}
-		cs[i].Offset = min(cs[i].Offset, s.queues.Bounds(ctx, cs[i].Topic, cs[i].Queue).Max)
+		cs[i].Offset = min(cs[i].Offset, s.queues.Bounds(ctx, cs[i].Topic, cs[i].QueueID).Max)
 	}
 	if err := s.Coordinator.CommitAsActingMaster(ctx, req.GetSession(), cs); err != nil {
 		return nil, err
 	}
 	resp := &configsyncv1.CommitBatchResponse{}
 	for _, c := range cs {
-		q, _ := s.offsets.Offset(c.Topic, c.Group, c.Queue)
+		q, _ := s.offsets.Offset(c.Topic, c.Group, c.QueueID)
 		resp.Offsets = append(resp.Offsets, q.Offset)
 	}
 	return resp, nil
@@ -81,7 +81,7 @@ func (s *Service) commitAsActingMaster(
 
 func commitOf(o *configsyncv1.ConsumerOffset) table.Commit {
 	return table.Commit{
-		Topic: o.GetTopic(), Group: o.GetGroup(), Queue: o.GetQueueId(), Offset: o.GetOffset(),
+		Topic: o.GetTopic(), Group: o.GetGroup(), QueueID: o.GetQueueId(), Offset: o.GetOffset(),
 		RefuseIfReset: o != nil && o.ResetEpoch != nil, ResetEpoch: o.GetResetEpoch(),
 	}
 }

@@ -163,7 +163,7 @@ func (s *Service) commitValidOffsets(ctx context.Context, req *configsyncv1.Comm
 	for err == nil && result.OlderThanReset > 0 { // A reset came in between, so the stale commits are dropped.
 		cs = slices.DeleteFunc(cs, func(c table.Commit) bool {
 			err := s.checkNotBeforeReset(c)
-			o := &configsyncv1.ConsumerOffset{Topic: c.Topic, Group: c.Group, QueueId: c.Queue, Offset: c.Offset, ResetEpoch: &c.ResetEpoch}
+			o := &configsyncv1.ConsumerOffset{Topic: c.Topic, Group: c.Group, QueueId: c.QueueID, Offset: c.Offset, ResetEpoch: &c.ResetEpoch}
 			return err != nil && failed(o, err)
 		})
 		result, err = s.offsets.CommitOffsets(ctx, cs, false)

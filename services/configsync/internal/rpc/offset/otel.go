@@ -124,7 +124,7 @@ func sumLags(group, topic string, lags []*configsyncv1.Lag) topicLag {
 			}
 		} else if l.GetLag() > l.GetRetries().GetMessages() {
 			sum.oldestPositions = append(sum.oldestPositions,
-				storageclient.QueuePosition{Topic: topic, Queue: l.GetQueueId(), Offset: max(l.GetOffset(), l.GetMinOffset())})
+				storageclient.QueuePosition{Topic: topic, QueueID: l.GetQueueId(), Offset: max(l.GetOffset(), l.GetMinOffset())})
 		}
 		if stored := l.GetRetries().GetOldestStored(); stored != nil {
 			sum.oldestStoredAt = stored.AsTime().UnixMilli()

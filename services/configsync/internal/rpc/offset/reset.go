@@ -79,7 +79,7 @@ func (s *Service) resetTopic(ctx context.Context, req *configsyncv1.ResetRequest
 			old = have.Offset
 		}
 		out.oldAndNewOffsets = append(out.oldAndNewOffsets, &configsyncv1.ResetOffset{QueueId: q, OldOffset: old, NewOffset: to})
-		rs = append(rs, table.Reset{Topic: req.GetTopic(), Group: req.GetGroup(), Queue: q, Offset: to})
+		rs = append(rs, table.Reset{Topic: req.GetTopic(), Group: req.GetGroup(), QueueID: q, Offset: to})
 	}
 	switch {
 	case len(rs) == 0:

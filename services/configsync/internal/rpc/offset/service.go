@@ -217,16 +217,16 @@ func (s *Service) checkCommit(ctx context.Context, o *configsyncv1.ConsumerOffse
 	}
 	if s.queues != nil {
 		s.Coordinator.ObserveSelfCommit(c.Group)
-		if err := s.queues.CheckNotBeyondEnd(ctx, c.Topic, c.Queue, c.Offset); err != nil {
+		if err := s.queues.CheckNotBeyondEnd(ctx, c.Topic, c.QueueID, c.Offset); err != nil {
 			return c, err
 		}
 		// This commit may pass over messages that retention has removed, and then nothing else would show them.
-		at, ok := s.offsets.Offset(c.Topic, c.Group, c.Queue)
+		at, ok := s.offsets.Offset(c.Topic, c.Group, c.QueueID)
 		if !ok {
-			at = entry.QueueOffset{Queue: c.Queue, Offset: entry.NoOffset}
+			at = entry.QueueOffset{Queue: c.QueueID, Offset: entry.NoOffset}
 		}
 		if max(at.Offset, 0) < c.Offset {
-			if b := s.queues.Bounds(ctx, c.Topic, c.Queue); at.Offset < b.Min {
+			if b := s.queues.Bounds(ctx, c.Topic, c.QueueID); at.Offset < b.Min {
 				s.Coordinator.LagAndLoss(c.Group, c.Topic, at, b)
 			}
 		}
@@ -248,7 +248,7 @@ func (s *Service) applyCommits(ctx context.Context, cs []table.Commit, wait bool
 	}
 	held := make([]int64, len(cs))
 	for i, c := range cs {
-		q, _ := s.offsets.Offset(c.Topic, c.Group, c.Queue)
+		q, _ := s.offsets.Offset(c.Topic, c.Group, c.QueueID)
 		held[i] = q.Offset
 	}
 	return held, nil
@@ -269,7 +269,7 @@ func (s *Service) checkNotBeforeReset(c table.Commit) error {
 	if !c.RefuseIfReset {
 		return nil
 	}
-	if q, _ := s.offsets.Offset(c.Topic, c.Group, c.Queue); q.ResetEpoch > c.ResetEpoch {
+	if q, _ := s.offsets.Offset(c.Topic, c.Group, c.QueueID); q.ResetEpoch > c.ResetEpoch {
 		return errWasReset.WithField("reset_epoch").With("reset_epoch", q.ResetEpoch).With("offset", q.Offset)
 	}
 	return nil

@@ -25,7 +25,7 @@ func (r *resetBetween) Offset(_, _ string, queue int32) (entry.QueueOffset, bool
 func (r *resetBetween) CommitOffsets(_ context.Context, cs []table.Commit, _ bool) (registry.CommitCounts, error) {
 	r.reset = true
 	for _, c := range cs {
-		if c.Queue == 0 {
+		if c.QueueID == 0 {
 			return registry.CommitCounts{OlderThanReset: 1}, nil // and none is taken
 		}
 	}

@@ -20,11 +20,11 @@ func (m *Deleter) DropBacklog(ctx context.Context, topic string) error {
 	if err != nil || len(resets) == 0 {
 		return err
 	}
-	if err := m.Role.BeginWrite(); err != nil {
+	if err := m.Leader.BeginWrite(); err != nil {
 		return err
 	}
 	epoch, err := m.Tables.ResetOffsets(ctx, resets)
-	m.Role.EndWrite()
+	m.Leader.EndWrite()
 	if err != nil {
 		return err
 	}
@@ -42,14 +42,14 @@ func (m *Deleter) backlogResets(ctx context.Context, topic string) (all []table.
 	}
 	offsets, starts := m.Tables.Snapshot(entry.ConsumerOffsets), m.EndsAtDeletion(topic)
 	forward := func(r table.Reset) {
-		if at, _ := offsets.Offset(r.Topic, r.Group, r.Queue); max(at.Offset, 0) < r.Offset && r.Validate() == nil {
+		if at, _ := offsets.Offset(r.Topic, r.Group, r.QueueID); max(at.Offset, 0) < r.Offset && r.Validate() == nil {
 			all = append(all, r)
 		}
 	}
 	for key, own := range offsets.GroupOffsets(entry.OffsetKey(topic, "")) {
 		if _, group, _ := entry.SplitOffsetKey(key); own.HasAnyOffset() {
 			for _, start := range starts {
-				forward(table.Reset{Topic: topic, Group: group, Queue: start.Queue, Offset: start.Offset})
+				forward(table.Reset{Topic: topic, Group: group, QueueID: start.Queue, Offset: start.Offset})
 			}
 		}
 	}
@@ -64,7 +64,7 @@ func (m *Deleter) backlogResets(ctx context.Context, topic string) (all []table.
 			return nil, storageclient.ErrUnreachable.Wrap(err)
 		}
 		for id, b := range ends[e.Key] {
-			forward(table.Reset{Topic: e.Key, Group: group, Queue: id, Offset: b.Max})
+			forward(table.Reset{Topic: e.Key, Group: group, QueueID: id, Offset: b.Max})
 		}
 	}
 	return all, nil

@@ -37,7 +37,7 @@ type Cleaner struct {
 	Coordinator Coordinator
 	Log         *slog.Logger
 
-	offsetChanges, topicChanges changeTracker
+	offsetTracker, topicTracker changeTracker
 	// unusedSinceByTopic has the deleted topics that may have offsets, and for each group there since when it is idle.
 	unusedSinceByTopic map[string]map[string]time.Time
 }
@@ -52,12 +52,12 @@ func (c *Cleaner) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if c.Deleter.ListQueues == nil || c.Deleter.Role.BeginWrite() != nil {
-			c.offsetChanges, c.topicChanges, c.unusedSinceByTopic = changeTracker{}, changeTracker{}, nil
+		if c.Deleter.ListQueues == nil || c.Deleter.Leader.BeginWrite() != nil {
+			c.offsetTracker, c.topicTracker, c.unusedSinceByTopic = changeTracker{}, changeTracker{}, nil
 			lookedAtGroups = time.Now()
 			continue
 		}
-		c.Deleter.Role.EndWrite()
+		c.Deleter.Leader.EndWrite()
 		if err := c.removeUnusedOffsets(ctx, time.Now()); err != nil { // the next round tries again
 			c.Log.Debug("the offsets of deleted topics are not removed", slog.Any("error", err))
 		}
@@ -86,9 +86,9 @@ func (c *Cleaner) trackDeletedTopics() {
 		}
 		delete(c.unusedSinceByTopic[topic], group)
 	}
-	topics, deleted, anew := c.topicChanges.changesSinceLastCall(c.Deleter.Tables.Snapshot(entry.Topics))
+	topics, deleted, anew := c.topicTracker.changesSinceLastCall(c.Deleter.Tables.Snapshot(entry.Topics))
 	if anew {
-		c.offsetChanges = changeTracker{}
+		c.offsetTracker = changeTracker{}
 	}
 	for _, topic := range deleted { // a second deletion may leave the marker as it is
 		record(topic.Key, "")
@@ -96,7 +96,7 @@ func (c *Cleaner) trackDeletedTopics() {
 	for topic := range topics {
 		record(topic.Key, "")
 	}
-	changed, _, _ := c.offsetChanges.changesSinceLastCall(offsets)
+	changed, _, _ := c.offsetTracker.changesSinceLastCall(offsets)
 	for e := range changed {
 		topic, group, _ := entry.SplitOffsetKey(e.Key)
 		record(topic, group)
@@ -116,10 +116,10 @@ func (c *Cleaner) removeUnusedOffsets(ctx context.Context, now time.Time) (err e
 	if len(all) == 0 {
 		return err
 	}
-	if err := c.Deleter.Role.BeginWrite(); err != nil {
+	if err := c.Deleter.Leader.BeginWrite(); err != nil {
 		return err
 	}
-	defer c.Deleter.Role.EndWrite()
+	defer c.Deleter.Leader.EndWrite()
 	c.Coordinator.OnOffsetsRemoved(all) // Otherwise the coordinator would commit the offsets again.
 	_, failure := c.Deleter.Tables.ResetOffsets(ctx, all)
 	return errors.Join(err, failure)
@@ -170,11 +170,11 @@ func (c *Cleaner) deletePopRetryTopics(ctx context.Context, group, topic string)
 		if c.Deleter.Tables.Snapshot(entry.Topics).Topic(name) == nil || c.Deleter.mayBelongToOtherGroup(name, group) {
 			continue
 		}
-		if err := c.Deleter.Role.BeginWrite(); err != nil {
+		if err := c.Deleter.Leader.BeginWrite(); err != nil {
 			return err
 		}
 		err := c.Deleter.DeleteTopic(ctx, name, registry.Precondition{})
-		c.Deleter.Role.EndWrite()
+		c.Deleter.Leader.EndWrite()
 		if err != nil {
 			return err
 		}

@@ -33,7 +33,7 @@ type LeaderGuard interface {
 // Deleter deletes topics and groups, and reads their deletion markers. Its methods may be called concurrently.
 type Deleter struct {
 	Tables Tables
-	Role   LeaderGuard
+	Leader LeaderGuard
 	// ListQueues returns the queues of a topic; nil where the node has no storage.
 	ListQueues func(ctx context.Context, topic string, below int64) (storageclient.BoundsByTopic, error)
 	// HasWaitingRetries reports whether retries of a group still wait for their delay. It is set with ListQueues.
@@ -134,10 +134,10 @@ func (m *Deleter) IsTopicDeleted(topic string) bool {
 
 // clearTopicMarker applies the resets that remove the deletion marker of a topic which has been created again.
 func (m *Deleter) clearTopicMarker(ctx context.Context, topic string, resets []table.Reset) error {
-	if err := m.Role.BeginWrite(); err != nil {
+	if err := m.Leader.BeginWrite(); err != nil {
 		return err
 	}
-	defer m.Role.EndWrite()
+	defer m.Leader.EndWrite()
 	if _, err := m.Tables.ResetOffsets(ctx, resets); err != nil || m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
 		return err
 	}
@@ -180,10 +180,10 @@ func (m *Deleter) ClearGroupMarker(ctx context.Context, group string) error {
 	if !m.hasGroupMarker(group) {
 		return nil
 	}
-	if err := m.Role.BeginWrite(); err != nil {
+	if err := m.Leader.BeginWrite(); err != nil {
 		return err
 	}
-	defer m.Role.EndWrite()
+	defer m.Leader.EndWrite()
 	_, err := m.Tables.ResetOffsets(ctx, []table.Reset{table.GroupDeletionMarker(group).NewReset(0, entry.NoOffset)})
 	return err
 }

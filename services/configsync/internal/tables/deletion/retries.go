@@ -53,10 +53,10 @@ func (m *Deleter) DeleteRetryTopics(ctx context.Context, group string) error {
 	if !m.IsGroupDeleted(group) {
 		return nil
 	}
-	if err := m.Role.BeginWrite(); err != nil {
+	if err := m.Leader.BeginWrite(); err != nil {
 		return err
 	}
-	defer m.Role.EndWrite()
+	defer m.Leader.EndWrite()
 	for _, topic := range m.exclusiveRetryTopics(group) {
 		if err := m.DeleteTopic(ctx, topic, registry.Precondition{}); err != nil &&
 			!errors.Is(err, registry.ErrNotFound) {
@@ -103,9 +103,9 @@ func (m *Deleter) deleteIfDrained(ctx context.Context, group, topic string) erro
 			return nil
 		}
 	}
-	if err := m.Role.BeginWrite(); err != nil {
+	if err := m.Leader.BeginWrite(); err != nil {
 		return err
 	}
-	defer m.Role.EndWrite()
+	defer m.Leader.EndWrite()
 	return m.deleteAndMarkTopic(ctx, topic, registry.Precondition{}, ends) // A new retry lies after these ends.
 }

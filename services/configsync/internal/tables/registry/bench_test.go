@@ -145,7 +145,7 @@ func BenchmarkCommitOffsets(b *testing.B) {
 		batch := make([]table.Commit, 1)
 		for pb.Next() {
 			i := n.Add(1)
-			batch[0] = table.Commit{Topic: "some-topic-name-0000123", Group: "some-group-name", Queue: int32(i % 4), Offset: 1e9 + i}
+			batch[0] = table.Commit{Topic: "some-topic-name-0000123", Group: "some-group-name", QueueID: int32(i % 4), Offset: 1e9 + i}
 			if _, err := r.CommitOffsets(b.Context(), batch, false); err != nil {
 				b.Error(err)
 			}

@@ -40,7 +40,7 @@ func (r *Registry) PutTopic(ctx context.Context, t *entry.TopicConfig, c Precond
 	if err := t.Validate(r.opts.MaxQueuesPerTopic); err != nil {
 		return table.Entry{}, err
 	}
-	return r.put(ctx, t.Name, t, nil, c)
+	return r.putEntry(ctx, t.Name, t, nil, c)
 }
 
 // withInternalFields returns v with the internal fields that it gets when it replaces a topic of t.
@@ -74,7 +74,7 @@ func (r *Registry) SaveRemoteQueueData(
 
 // DeleteTopic removes a topic. Offsets in it stay, see package deletion.
 func (r *Registry) DeleteTopic(ctx context.Context, name string, c Precondition) error {
-	return r.remove(ctx, entry.Topics, name, c)
+	return r.removeEntry(ctx, entry.Topics, name, c)
 }
 
 // PutGroup creates or replaces a group. The config must not be changed any more.
@@ -82,7 +82,7 @@ func (r *Registry) PutGroup(ctx context.Context, g *entry.GroupConfig, c Precond
 	if err := g.Validate(); err != nil {
 		return table.Entry{}, err
 	}
-	return r.put(ctx, g.Name, g, nil, c)
+	return r.putEntry(ctx, g.Name, g, nil, c)
 }
 
 // PutGroupAndForbiddenTopics is PutGroup, and in the same change sets all topics that the group may not read.
@@ -93,20 +93,20 @@ func (r *Registry) PutGroupAndForbiddenTopics(ctx context.Context, g *entry.Grou
 	}
 	have := r.Snapshot(entry.Groups)
 	for _, topic := range topics {
-		if err := table.ValidateOffsetTopic(topic, g.Name); err != nil && !have.Forbids(g.Name, topic) {
+		if err := table.ValidateOffsetTopic(topic, g.Name); err != nil && !have.ForbidsRead(g.Name, topic) {
 			return table.Entry{}, errdefs.As(err).WithField("forbidden_topics")
 		}
 	}
-	return r.put(ctx, g.Name, g, map[string][]string{g.Name: topics}, c)
+	return r.putEntry(ctx, g.Name, g, map[string][]string{g.Name: topics}, c)
 }
 
 // DeleteGroup removes a group with its forbidden topics. Its offsets stay, see ResetOffsets.
 func (r *Registry) DeleteGroup(ctx context.Context, name string, c Precondition) error {
-	return r.remove(ctx, entry.Groups, name, c)
+	return r.removeEntry(ctx, entry.Groups, name, c)
 }
 
-// put saves a topic or a group, and returns its new entry.
-func (r *Registry) put(ctx context.Context, key string, v entry.Value, forbid map[string][]string, c Precondition,
+// putEntry saves a topic or a group, and returns its new entry.
+func (r *Registry) putEntry(ctx context.Context, key string, v entry.Value, forbid map[string][]string, c Precondition,
 ) (table.Entry, error) {
 	var made table.Entry
 	err := r.stores[v.Kind()].applyAndSave(ctx, queuedChange{entryKey: key, apply: func(t *table.Table) (*table.Table, error) {
@@ -128,7 +128,7 @@ func (r *Registry) put(ctx context.Context, key string, v entry.Value, forbid ma
 	return made, err
 }
 
-func (r *Registry) remove(ctx context.Context, kind entry.Kind, key string, c Precondition) error {
+func (r *Registry) removeEntry(ctx context.Context, kind entry.Kind, key string, c Precondition) error {
 	c.MustExist = true
 	return r.stores[kind].applyAndSave(ctx, queuedChange{entryKey: key, apply: func(t *table.Table) (*table.Table, error) {
 		if err := c.check(t, key); err != nil {
@@ -167,9 +167,9 @@ func (r *Registry) CommitDelayOffsets(ctx context.Context, offsets map[int32]int
 // taken any more if they are guarded or not saved yet.
 func (r *Registry) ResetOffsets(ctx context.Context, resets []table.Reset) (uint32, error) {
 	for _, reset := range resets {
-		if reset.Queue >= entry.MaxQueues {
-			if _, there := r.Snapshot(entry.ConsumerOffsets).Offset(reset.Topic, reset.Group, reset.Queue); there {
-				reset.Queue = 0 // a RocketMQ master may have reported it
+		if reset.QueueID >= entry.MaxQueues {
+			if _, there := r.Snapshot(entry.ConsumerOffsets).Offset(reset.Topic, reset.Group, reset.QueueID); there {
+				reset.QueueID = 0 // a RocketMQ master may have reported it
 			}
 		}
 		if err := reset.Validate(); err != nil {

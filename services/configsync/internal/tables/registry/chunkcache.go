@@ -27,7 +27,7 @@ type lazyChunks struct {
 // Chunks returns the chunks of t, which must not be changed.
 func (c *chunkCache) Chunks(t *table.Table) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		r := c.get(t)
+		r := c.getOrCreate(t)
 		for i := 0; ; i++ {
 			if b := r.at(i); b == nil || !yield(b) {
 				return
@@ -36,7 +36,7 @@ func (c *chunkCache) Chunks(t *table.Table) iter.Seq[[]byte] {
 	}
 }
 
-func (c *chunkCache) get(t *table.Table) *lazyChunks {
+func (c *chunkCache) getOrCreate(t *table.Table) *lazyChunks {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.current == nil || c.current.table != t {

@@ -18,12 +18,12 @@ type groupQueueKey struct {
 
 // commitBuffer holds the committed offsets that are not saved yet.
 type commitBuffer struct {
-	mu            sync.Mutex
-	pending       map[groupQueueKey]entry.QueueOffset
-	saving        map[groupQueueKey]entry.QueueOffset // the offsets that are being saved; read only
-	startedRound  int64                               // grows when pending becomes saving
-	savedRound    atomic.Int64                        // the last round that is saved
-	tracedCallers []tracedCaller                      // the callers of pending commits whose traces are recorded
+	mu               sync.Mutex
+	pending          map[groupQueueKey]entry.QueueOffset
+	saving           map[groupQueueKey]entry.QueueOffset // the offsets that are being saved; read only
+	lastStartedRound int64                               // grows when pending becomes saving
+	lastSavedRound   atomic.Int64                        // the last round that is saved
+	tracedCallers    []tracedCaller                      // the callers of pending commits whose traces are recorded
 
 	saveLock syncx.Lock // serializes saves
 }
@@ -115,10 +115,10 @@ func (r *Registry) bufferCommits(ctx context.Context, batch []table.Commit) (res
 	if firstNew >= 0 {
 		c.recordCaller(ctx, batch[firstNew])
 	}
-	return result, c.startedRound + 1
+	return result, c.lastStartedRound + 1
 }
 
-func keyOf(c table.Commit) groupQueueKey { return groupQueueKey{c.Topic, c.Group, c.Queue} }
+func keyOf(c table.Commit) groupQueueKey { return groupQueueKey{c.Topic, c.Group, c.QueueID} }
 
 // latestOffset returns the newest known offset of a queue. A commit that was buffered before a reset does not hide the
 // reset. c.mu is held.
@@ -145,7 +145,7 @@ func (r *Registry) Offset(topic, group string, queue int32) (entry.QueueOffset, 
 // FlushCommits saves all buffered commits.
 func (r *Registry) FlushCommits(ctx context.Context) error {
 	r.commitBuffer.mu.Lock()
-	round := r.commitBuffer.startedRound
+	round := r.commitBuffer.lastStartedRound
 	if len(r.commitBuffer.pending) > 0 {
 		round++
 	}
@@ -156,20 +156,20 @@ func (r *Registry) FlushCommits(ctx context.Context) error {
 // saveUpToRound returns when a round is saved: by this caller or an earlier one.
 func (r *Registry) saveUpToRound(ctx context.Context, round int64) error {
 	c := &r.commitBuffer
-	if c.savedRound.Load() >= round {
+	if c.lastSavedRound.Load() >= round {
 		return nil
 	}
 	if err := c.saveLock.Acquire(ctx); err != nil {
 		return err
 	}
 	defer c.saveLock.Release()
-	if c.savedRound.Load() >= round {
+	if c.lastSavedRound.Load() >= round {
 		return nil
 	}
 	c.mu.Lock()
 	c.saving, c.pending = c.pending, make(map[groupQueueKey]entry.QueueOffset, len(c.pending))
-	c.startedRound++
-	begun, sampled := c.startedRound, c.tracedCallers
+	c.lastStartedRound++
+	begun, sampled := c.lastStartedRound, c.tracedCallers
 	c.tracedCallers = nil
 	c.mu.Unlock()
 	var err error
@@ -184,7 +184,7 @@ func (r *Registry) saveUpToRound(ctx context.Context, round int64) error {
 		return err
 	}
 	c.saving = nil
-	c.savedRound.Store(begun)
+	c.lastSavedRound.Store(begun)
 	return nil
 }
 
@@ -203,7 +203,7 @@ func (r *Registry) applyBufferedCommits(own *table.Table) (*table.Table, error) 
 		cs := make([]table.Commit, 0, len(queues))
 		for _, q := range queues { // guarded, as a reset may have come since it was buffered
 			cs = append(cs, table.Commit{
-				Topic: key.topic, Group: key.group, Queue: q.Queue, Offset: q.Offset, RefuseIfReset: true, ResetEpoch: q.ResetEpoch,
+				Topic: key.topic, Group: key.group, QueueID: q.Queue, Offset: q.Offset, RefuseIfReset: true, ResetEpoch: q.ResetEpoch,
 			})
 		}
 		e.CommitOffsets(key.topic, key.group, cs)
@@ -222,7 +222,7 @@ func joinKeepingVersion(own *table.Table, byGroup map[groupQueueKey][]entry.Queu
 		}
 	}
 	next, _, err := table.ApplyMasterDelta(own, b.Table(own.Version(), own.VersionForm(), own.UnknownFields()).FullDelta(),
-		table.FollowOptions{})
+		table.ApplyOptions{})
 	return next, err
 }
 
@@ -239,7 +239,7 @@ func (r *Registry) CommitAsActingMaster(ctx context.Context, epoch, expiries int
 			if table.IsLiteTopic(c.Topic) && own.LiteExpiryCount() != expiries {
 				continue
 			}
-			have, exists := own.Offset(c.Topic, c.Group, c.Queue)
+			have, exists := own.Offset(c.Topic, c.Group, c.QueueID)
 			if q, outcome := c.Evaluate(have, exists); outcome == table.Taken && (!exists || q != have) {
 				group := groupQueueKey{topic: c.Topic, group: c.Group}
 				byGroup[group] = append(byGroup[group], q)

@@ -50,7 +50,7 @@ func TestAGroupOfManyQueues(t *testing.T) {
 	r := open(t, newDisk(t))
 	var all []table.Commit
 	for q := range int32(queues) {
-		all = append(all, table.Commit{Topic: "T", Group: "G", Queue: q, Offset: int64(q) + 1})
+		all = append(all, table.Commit{Topic: "T", Group: "G", QueueID: q, Offset: int64(q) + 1})
 	}
 	commit(t, r, all...)
 	for _, r := range []*Registry{r, reopen(t, r, memfs.OnlySynced)} {
@@ -62,8 +62,8 @@ func TestAGroupOfManyQueues(t *testing.T) {
 			t.Errorf("a slave: %v", err)
 		}
 	}
-	_, commitErr := r.CommitOffsets(t.Context(), []table.Commit{{Topic: "T", Group: "G", Queue: queues, Offset: 1}}, true)
-	_, resetErr := r.ResetOffsets(t.Context(), []table.Reset{{Topic: "T", Group: "G", Queue: queues, Offset: 1}})
+	_, commitErr := r.CommitOffsets(t.Context(), []table.Commit{{Topic: "T", Group: "G", QueueID: queues, Offset: 1}}, true)
+	_, resetErr := r.ResetOffsets(t.Context(), []table.Reset{{Topic: "T", Group: "G", QueueID: queues, Offset: 1}})
 	for _, err := range []error{commitErr, resetErr} {
 		if e := errdefs.As(err); !errors.Is(err, entry.ErrOffset) || e.Field != "queue_id" {
 			t.Errorf("a queue beyond: %v", err)
@@ -117,7 +117,7 @@ func TestCommitsSavedAfterTheirEpoch(t *testing.T) {
 // TestABatchWithACommitOfBeforeAReset is not taken, as one that is illegal is not.
 func TestABatchWithACommitOfBeforeAReset(t *testing.T) {
 	r := open(t, newDisk(t))
-	other := table.Commit{Topic: "T", Group: "G", Queue: 1, Offset: 7}
+	other := table.Commit{Topic: "T", Group: "G", QueueID: 1, Offset: 7}
 	commit(t, r, at(100))
 	_, err := r.ResetOffsets(t.Context(), []table.Reset{{Topic: "T", Group: "G", Offset: 20}})
 	must(t, err)
@@ -139,7 +139,7 @@ func TestABatchWithACommitOfBeforeAReset(t *testing.T) {
 func TestAllOffsetsIncludesGatheredCommits(t *testing.T) {
 	r := open(t, newDisk(t))
 	of := func(topic, group string, queue int32, offset int64) table.Commit {
-		return table.Commit{Topic: topic, Group: group, Queue: queue, Offset: offset}
+		return table.Commit{Topic: topic, Group: group, QueueID: queue, Offset: offset}
 	}
 	commit(t, r, of("B", "G", 0, 10), of("D", "G", 0, 20))
 	_, err := r.ResetOffsets(t.Context(), []table.Reset{{Topic: "D", Group: "G", Offset: 5}})
@@ -251,7 +251,7 @@ func TestCommitsHaveABound(t *testing.T) {
 	must(t, err)
 	defer r.Close()
 	for i := range int32(100) {
-		_, err := r.CommitOffsets(t.Context(), []table.Commit{{Topic: "T", Group: "G", Queue: i, Offset: 1}}, false)
+		_, err := r.CommitOffsets(t.Context(), []table.Commit{{Topic: "T", Group: "G", QueueID: i, Offset: 1}}, false)
 		must(t, err)
 		if n := r.pendingCommitCount(); n > 10 {
 			t.Fatalf("%d are pending", n)

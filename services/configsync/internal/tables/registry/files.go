@@ -86,7 +86,7 @@ func (s *tableStore) saveFileIfChanged(ctx context.Context) error {
 		err = fmt.Errorf("save %s: %w", s.kind.FileName(), err)
 	}
 	if errors.Is(err, journal.ErrFault) {
-		err = s.registry.fail(err)
+		err = s.registry.recordDiskFault(err)
 	}
 	s.updateState(func(k *TableState) {
 		k.SaveError = err
@@ -113,8 +113,8 @@ func (s *tableStore) replaceFile(t *table.Table) error {
 	if err := s.disk.WriteLMQCopy(t); err != nil { // It comes first, so that a failure is retried.
 		return err
 	}
-	data := jsonfile.AppendFile(make([]byte, 0, s.fileSize+s.fileSize/8), t)
-	s.fileSize = len(data)
+	data := jsonfile.AppendFile(make([]byte, 0, s.jsonFileSize+s.jsonFileSize/8), t)
+	s.jsonFileSize = len(data)
 	if err := s.disk.WriteTemp(data); err != nil {
 		return err
 	}

@@ -19,7 +19,7 @@ func fill(t testing.TB, r *Registry, n int) {
 		putTopics(t, r, fmt.Sprintf("topic-%05d", i))
 		_, err := r.PutGroup(t.Context(), entry.NewGroup(fmt.Sprintf("group-%05d", i)), Precondition{})
 		must(t, err)
-		commits = append(commits, table.Commit{Topic: fmt.Sprintf("topic-%05d", i), Group: "G", Queue: int32(i % 4), Offset: int64(i)})
+		commits = append(commits, table.Commit{Topic: fmt.Sprintf("topic-%05d", i), Group: "G", QueueID: int32(i % 4), Offset: int64(i)})
 	}
 	commit(t, r, commits...)
 	_, err := r.CommitDelayOffsets(t.Context(), map[int32]int64{1: 5, 2: 6})
@@ -59,7 +59,7 @@ func TestRoundsCarryWhatChanged(t *testing.T) {
 	}
 	putTopics(t, master, "one-more")
 	must(t, master.DeleteTopic(t.Context(), "topic-00007", Precondition{}))
-	commit(t, master, table.Commit{Topic: "topic-00001", Group: "G", Queue: 1, Offset: 1000})
+	commit(t, master, table.Commit{Topic: "topic-00001", Group: "G", QueueID: 1, Offset: 1000})
 	for _, kind := range []entry.Kind{entry.Topics, entry.ConsumerOffsets} {
 		if n, full := size(kind); n == 0 || n > 1000 || full {
 			t.Errorf("%v: %d bytes, full %v", kind, n, full)
@@ -110,12 +110,12 @@ func TestRoundRemovesNoEntries(t *testing.T) {
 	}{
 		"empty": {empty, table.ErrEmpty}, "half": {&half, table.ErrIncomplete}, "other content": {&other, table.ErrIncomplete},
 	} {
-		if _, err := slave.ApplyMasterDelta(t.Context(), c.d, table.FollowOptions{}); !errors.Is(err, c.want) {
+		if _, err := slave.ApplyMasterDelta(t.Context(), c.d, table.ApplyOptions{}); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	pullAll(t, slave, master)
-	if _, err := slave.ApplyMasterDelta(t.Context(), old, table.FollowOptions{}); !errors.Is(err, table.ErrOlder) {
+	if _, err := slave.ApplyMasterDelta(t.Context(), old, table.ApplyOptions{}); !errors.Is(err, table.ErrOlder) {
 		t.Errorf("older: %v", err)
 	}
 	if content(slave) == before || slave.Snapshot(entry.Topics).Len() != 51 {
@@ -185,7 +185,7 @@ func TestFollowJavaAndImport(t *testing.T) {
 		must(t, b.Add(table.Entry{Key: "T@G", Value: entry.NewOffsets(entry.QueueOffset{Offset: offset})}))
 		return b.Table(entry.Version{}, table.FormNoVersion, nil)
 	}
-	if report, err := r.FollowJava(t.Context(), java(40), table.FollowJavaOptions{}); err != nil || report.LowerOffsetCount != 1 || offsetOf(r) != 100 {
+	if report, err := r.FollowJava(t.Context(), java(40), table.FollowJavaOptions{}); err != nil || report.LowerJavaOffsetCount != 1 || offsetOf(r) != 100 {
 		t.Errorf("%+v, %v", report, err)
 	}
 	if report, err := r.FollowJava(t.Context(), java(120), table.FollowJavaOptions{}); err != nil || !report.Changed || offsetOf(r) != 120 {
@@ -245,8 +245,8 @@ func TestImport(t *testing.T) {
 
 func TestOffsetsOfAGroup(t *testing.T) {
 	r := open(t, newDisk(t))
-	commit(t, r, at(100), table.Commit{Topic: "T", Group: "G", Queue: 2, Offset: 3})
-	_, err := r.CommitOffsets(t.Context(), []table.Commit{at(110), {Topic: "T", Group: "G", Queue: 1, Offset: 7}, {Topic: "T", Group: "H", Offset: 1}}, false)
+	commit(t, r, at(100), table.Commit{Topic: "T", Group: "G", QueueID: 2, Offset: 3})
+	_, err := r.CommitOffsets(t.Context(), []table.Commit{at(110), {Topic: "T", Group: "G", QueueID: 1, Offset: 7}, {Topic: "T", Group: "H", Offset: 1}}, false)
 	must(t, err)
 	want := []entry.QueueOffset{{Offset: 110}, {Queue: 1, Offset: 7}, {Queue: 2, Offset: 3}}
 	if got := r.Offsets("T", "G"); !slices.Equal(got, want) || r.UnsavedCommitCount() != 3 {
@@ -283,7 +283,7 @@ func TestASlaveThatIsAhead(t *testing.T) {
 	must(t, other.BeginEpoch(t.Context(), 2))
 	d := other.Snapshot(entry.ConsumerOffsets).FullDelta()
 	d.To = own.Version()
-	if _, err := slave.ApplyMasterDelta(t.Context(), d, table.FollowOptions{}); err != nil || offsetOf(slave) != 160 || offsetOf(reopen(t, slave, memfs.OnlySynced)) != 160 {
+	if _, err := slave.ApplyMasterDelta(t.Context(), d, table.ApplyOptions{}); err != nil || offsetOf(slave) != 160 || offsetOf(reopen(t, slave, memfs.OnlySynced)) != 160 {
 		t.Errorf("%v, at %d", err, offsetOf(slave))
 	}
 	own = slave.Snapshot(entry.ConsumerOffsets)
@@ -313,7 +313,7 @@ func TestRandomHistories(t *testing.T) {
 			before := nodes[i].Snapshot(entry.ConsumerOffsets)
 			switch m := nodes[master]; rnd.IntN(9) {
 			case 0, 1:
-				commit(t, m, table.Commit{Topic: "T", Group: "G", Queue: rnd.Int32N(2), Offset: rnd.Int64N(100)})
+				commit(t, m, table.Commit{Topic: "T", Group: "G", QueueID: rnd.Int32N(2), Offset: rnd.Int64N(100)})
 			case 2:
 				putTopics(t, m, fmt.Sprint("t", rnd.IntN(9)))
 			case 3:
@@ -321,7 +321,7 @@ func TestRandomHistories(t *testing.T) {
 					t.Fatal(err)
 				}
 			case 4:
-				if _, err := m.ResetOffsets(t.Context(), []table.Reset{{Topic: "T", Group: "G", Queue: rnd.Int32N(2), Offset: rnd.Int64N(50)}}); err != nil {
+				if _, err := m.ResetOffsets(t.Context(), []table.Reset{{Topic: "T", Group: "G", QueueID: rnd.Int32N(2), Offset: rnd.Int64N(50)}}); err != nil {
 					t.Fatal(err)
 				}
 			case 5:

@@ -99,7 +99,7 @@ func pull(t testing.TB, slave, master *Registry, kind entry.Kind) (table.MergeRe
 	if d.Full != reply.Full || d.To != reply.Version || d.TableHash != reply.TableHash {
 		t.Errorf("the reply says %+v, the delta %v %v", reply, d.Full, d.To)
 	}
-	return slave.ApplyMasterDelta(t.Context(), d, table.FollowOptions{})
+	return slave.ApplyMasterDelta(t.Context(), d, table.ApplyOptions{})
 }
 
 func assemble(kind entry.Kind, chunks [][]byte) (*table.Delta, error) {

@@ -63,7 +63,7 @@ func (r *Registry) Import(ctx context.Context, in *table.Table, o ImportOptions)
 	}
 	out := ImportResult{Added: report.Added, Updated: report.Updated, Removed: report.Removed, Unchanged: in.Len() - report.Added - report.Updated}
 	if !o.Replace {
-		out.KeptHigherOffsets = report.LowerOffsetCount
+		out.KeptHigherOffsets = report.LowerJavaOffsetCount
 	}
 	return out, nil
 }
@@ -75,7 +75,7 @@ func (r *Registry) importEntries(own, in *table.Table) (*table.Table, table.Merg
 	e := own.Edit(r.epoch.Load(), r.nowMS())
 	forbid := map[string][]string{}
 	for _, group := range in.GroupsWithForbiddenTopics() {
-		topics := slices.DeleteFunc(in.ForbiddenTopics(group), func(t string) bool { return own.Forbids(group, t) })
+		topics := slices.DeleteFunc(in.ForbiddenTopics(group), func(t string) bool { return own.ForbidsRead(group, t) })
 		if len(topics) > 0 {
 			forbid[group] = append(topics, own.ForbiddenTopics(group)...)
 		}

@@ -31,7 +31,7 @@ func (r *Registry) mergeAndSave(
 // ApplyMasterDelta takes a Tandem master's delta, see table.ApplyMasterDelta; it is saved on return. A full one repairs
 // a broken table.
 func (r *Registry) ApplyMasterDelta(
-	ctx context.Context, d *table.Delta, o table.FollowOptions,
+	ctx context.Context, d *table.Delta, o table.ApplyOptions,
 ) (table.MergeReport, error) {
 	if o.RefuseIfAhead && d.Kind == entry.ConsumerOffsets { // buffered commits may be ahead too
 		if err := r.FlushCommits(ctx); err != nil {
@@ -46,14 +46,14 @@ func (r *Registry) ApplyMasterDelta(
 // MergePeerTable takes the table of a peer before this node leads, see table.MergePeerTable. It repairs a table that
 // was broken, unless the peer has nothing, or less than what is left here.
 func (r *Registry) MergePeerTable(ctx context.Context, peer *table.Table) (table.MergeReport, error) {
-	repairs := func(own *table.Table) bool { return canRepair(peer, own) }
+	repairs := func(own *table.Table) bool { return peerTableCanRepair(peer, own) }
 	return r.mergeAndSave(ctx, peer.Kind(), repairs, func(own *table.Table) (*table.Table, table.MergeReport, error) {
 		return table.MergePeerTable(own, peer, r.epoch.Load(), r.nowMS())
 	})
 }
 
-// canRepair reports whether a peer's table can replace the local one that is broken.
-func canRepair(peer, own *table.Table) bool {
+// peerTableCanRepair reports whether a peer's table can replace the local one that is broken.
+func peerTableCanRepair(peer, own *table.Table) bool {
 	return (peer.Len() > 0 || !peer.Version().IsZero()) && peer.Version().Compare(own.Version()) >= 0
 }
 
@@ -68,7 +68,7 @@ func (r *Registry) AdoptOffsets(
 		return 0, err
 	}
 	repairs := func(own *table.Table) bool {
-		return slices.ContainsFunc(peers, func(p table.OffsetSource) bool { return canRepair(p.Table, own) })
+		return slices.ContainsFunc(peers, func(p table.OffsetSource) bool { return peerTableCanRepair(p.Table, own) })
 	}
 	report, err := r.mergeAndSave(ctx, kind, repairs, func(t *table.Table) (*table.Table, table.MergeReport, error) {
 		own.Table = t

@@ -51,7 +51,7 @@ func newMetrics(m metric.Meter, r *Registry) (*metrics, error) {
 	return out, set.Err()
 }
 
-func (m *metrics) saveFailed(kind entry.Kind) {
+func (m *metrics) countSaveFailure(kind entry.Kind) {
 	m.saveFailures.Add(context.Background(), 1, metric.WithAttributes(attribute.String("kind", kind.String())))
 }
 

@@ -215,8 +215,8 @@ func (r *Registry) editAndSave(ctx context.Context, kind entry.Kind, f func(*tab
 	}})
 }
 
-// fail records the first fault and ends Run.
-func (r *Registry) fail(cause error) error {
+// recordDiskFault records the first fault and ends Run.
+func (r *Registry) recordDiskFault(cause error) error {
 	err := error(ErrFaulted.Wrap(cause))
 	r.diskFault.CompareAndSwap(nil, &err)
 	r.faulted.Fire()

@@ -215,11 +215,11 @@ func TestEveryCrashPoint(t *testing.T) {
 	steps := []func(r *Registry){
 		func(r *Registry) { putTopics(t, r, "a") },
 		func(r *Registry) { putTopics(t, r, "b") },
-		func(r *Registry) { commit(t, r, at(10), table.Commit{Topic: "b", Group: "H", Queue: 2, Offset: 3}) },
+		func(r *Registry) { commit(t, r, at(10), table.Commit{Topic: "b", Group: "H", QueueID: 2, Offset: 3}) },
 		func(r *Registry) { must(t, r.saveFiles(t.Context())) },
 		func(r *Registry) { must(t, r.DeleteTopic(t.Context(), "a", Precondition{})) },
 		func(r *Registry) {
-			_, err := r.ResetOffsets(t.Context(), []table.Reset{{Topic: "T", Group: "G", Offset: 2}, {Topic: "b", Group: "H", Queue: 2, Offset: -1}})
+			_, err := r.ResetOffsets(t.Context(), []table.Reset{{Topic: "T", Group: "G", Offset: 2}, {Topic: "b", Group: "H", QueueID: 2, Offset: -1}})
 			must(t, err)
 		},
 		func(r *Registry) { must(t, r.saveFiles(t.Context())) },

@@ -59,7 +59,7 @@ func (r *Registry) saveFiles(ctx context.Context) error {
 	var errs []error
 	for _, kind := range entry.Kinds() {
 		if err := r.stores[kind].saveFileIfChanged(ctx); err != nil {
-			r.metrics.saveFailed(kind)
+			r.metrics.countSaveFailure(kind)
 			errs = append(errs, err)
 		}
 	}

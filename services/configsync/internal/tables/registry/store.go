@@ -38,7 +38,7 @@ type tableStore struct {
 	diskLock chan struct{} // capacity 1: a lock on the following fields
 	disk     *disk.TableFiles
 
-	fileSize        int        // the last size of the JSON file; only saveFileIfChanged uses it
+	jsonFileSize    int        // the last size of the JSON file; only saveFileIfChanged uses it
 	fullTableChunks chunkCache // the complete table as slaves fetch it
 
 	sampledChanges tabletrace.RecentChanges
@@ -193,7 +193,7 @@ func (s *tableStore) journalAndPublish(start, next *table.Table, repaired bool) 
 		s.updateState(func(k *TableState) { k.JournalWriteBegan = time.Time{} })
 		if err != nil {
 			if errors.Is(err, journal.ErrFault) {
-				return s.registry.fail(err)
+				return s.registry.recordDiskFault(err)
 			}
 			return err
 		}

@@ -48,7 +48,7 @@ func (r *Registry) Offsets(topic, group string) []entry.QueueOffset {
 // groups that have no saved offset yet. Removed offsets appear as NoOffset, and internal offsets do not appear.
 func (r *Registry) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
 	return table.GroupOffsetsIn(func(yield func(table.Entry) bool) {
-		saved, buffered := r.savedAndBuffered(from)
+		saved, buffered := r.savedAndBufferedOffsets(from)
 		keys := slices.Sorted(maps.Keys(buffered))
 		for e := range saved.Ascend(from) {
 			for ; len(keys) > 0 && keys[0] < e.Key; keys = keys[1:] {
@@ -72,8 +72,8 @@ func (r *Registry) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
 	})
 }
 
-// savedAndBuffered returns the saved offsets and the buffered commits, from a key on.
-func (r *Registry) savedAndBuffered(from string) (*table.Table, map[string][]entry.QueueOffset) {
+// savedAndBufferedOffsets returns the saved offsets and the buffered commits, from a key on.
+func (r *Registry) savedAndBufferedOffsets(from string) (*table.Table, map[string][]entry.QueueOffset) {
 	c := &r.commitBuffer
 	c.mu.Lock()
 	defer c.mu.Unlock()

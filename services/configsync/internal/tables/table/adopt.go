@@ -65,7 +65,7 @@ func (t *Table) WithOffsetsCapped(limit OffsetLimit) *Table {
 			for i, q := range queues {
 				queues[i].Offset = min(q.Offset, limit.forQueue(t.kind, in.Key, q.Queue))
 			}
-			e.set(in.Key, entry.NewOffsets(queues...))
+			e.setIfChanged(in.Key, entry.NewOffsets(queues...))
 		}
 	}
 	return e.buildTable()
@@ -122,7 +122,7 @@ func (e *Edit) clampOffsets(sources []OffsetSource) (int, error) {
 		case err != nil:
 			return 0, err
 		case e.base.kind == entry.DelayOffsets:
-			e.set(i.Key, &entry.DelayOffset{Offset: low[0].Offset, ResetEpoch: epoch})
+			e.setIfChanged(i.Key, &entry.DelayOffset{Offset: low[0].Offset, ResetEpoch: epoch})
 		default:
 			e.mergeOffsets(i.Key, low...)
 		}

@@ -92,12 +92,12 @@ func (b *Builder) Table(v entry.Version, form VersionForm, unknown []entry.RawJS
 	t.version, t.versionForm = v, form
 	for _, f := range unknown {
 		if f.Name == GroupTopicMapField {
-			t.groupTopicMap = f.Raw
+			t.groupTopicMapJSON = f.Raw
 		} else {
 			t.unknownFields = append(t.unknownFields, f)
 		}
 	}
-	t.forbidden = readForbidden(t.unknownFields)
+	t.forbiddenTopics = readForbidden(t.unknownFields)
 	t.oldestDeltaBase, t.unknownFieldsRevision = v.Counter, v.Counter
 	return &t
 }

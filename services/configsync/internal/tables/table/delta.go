@@ -16,7 +16,7 @@ type Delta struct {
 	UnknownFields          []entry.RawJSONField
 	UnknownFieldsUnchanged bool
 
-	fullBuilder *Builder // the entries that were added to a full delta
+	tableBuilder *Builder // the entries that were added to a full delta
 }
 
 // Add adds an entry. A full delta builds its table directly and leaves Entries empty, so that a large table is not in
@@ -26,20 +26,20 @@ func (d *Delta) Add(e Entry) error {
 		d.Entries = append(d.Entries, e)
 		return nil
 	}
-	if d.fullBuilder == nil {
-		d.fullBuilder = NewBuilder(d.Kind)
+	if d.tableBuilder == nil {
+		d.tableBuilder = NewBuilder(d.Kind)
 	}
 	e.Revision = min(e.Revision, d.To.Counter)
-	return d.fullBuilder.Add(e)
+	return d.tableBuilder.Add(e)
 }
 
 // AllEntries returns Entries, or what was added to a full delta.
 func (d *Delta) AllEntries() []Entry {
-	if d.fullBuilder == nil {
+	if d.tableBuilder == nil {
 		return d.Entries
 	}
 	var out []Entry
-	for i := range d.fullBuilder.tree().Ascend("") {
+	for i := range d.tableBuilder.tree().Ascend("") {
 		out = append(out, asEntry(i))
 	}
 	return out
@@ -104,18 +104,18 @@ func (t *Table) FullDeltaWithoutEntries() *Delta {
 	return d
 }
 
-// build makes a table of a full delta.
-func (d *Delta) build() (*Table, error) {
-	full := Delta{Kind: d.Kind, Full: true, To: d.To, fullBuilder: d.fullBuilder}
-	if full.fullBuilder == nil {
-		full.fullBuilder = NewBuilder(d.Kind)
+// buildTable makes a table of a full delta.
+func (d *Delta) buildTable() (*Table, error) {
+	full := Delta{Kind: d.Kind, Full: true, To: d.To, tableBuilder: d.tableBuilder}
+	if full.tableBuilder == nil {
+		full.tableBuilder = NewBuilder(d.Kind)
 	}
 	for _, e := range d.Entries {
 		if err := full.Add(e); err != nil {
 			return nil, err
 		}
 	}
-	t := full.fullBuilder.Table(d.To, FormFull, d.UnknownFields)
+	t := full.tableBuilder.Table(d.To, FormFull, d.UnknownFields)
 	if t.ContentHash() != d.TableHash {
 		return nil, ErrIncomplete.With("kind", d.Kind).With("entries", t.Len()).WithMsg("the content is not the one announced")
 	}
@@ -130,5 +130,5 @@ func (d *Delta) Table() (*Table, error) {
 	if !d.Full {
 		return nil, ErrIncomplete.With("kind", d.Kind).WithMsg("a delta holds only what changed")
 	}
-	return d.build()
+	return d.buildTable()
 }

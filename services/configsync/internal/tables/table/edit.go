@@ -13,7 +13,7 @@ const GroupTopicMapField = "groupTopicMap"
 
 // Edit makes the next version of a table: all its changes get one counter. It is for one goroutine.
 type Edit struct {
-	next        Table
+	draft       Table
 	base        *Table
 	treeEditor  *ptree.Editor[entry.Value]
 	revision    int64
@@ -25,7 +25,7 @@ type Edit struct {
 // Edit begins the next version. state is the master's epoch, and nowMS is the time.
 func (t *Table) Edit(state, nowMS int64) *Edit {
 	v := t.version.Next(state, nowMS)
-	return &Edit{next: *t, base: t, treeEditor: t.tree.Edit(), nextVersion: v, revision: v.Counter}
+	return &Edit{draft: *t, base: t, treeEditor: t.tree.Edit(), nextVersion: v, revision: v.Counter}
 }
 
 // Finish returns the next version and what it changes; the old table and nil when nothing changed. It ends the Edit.
@@ -42,7 +42,7 @@ func (e *Edit) buildTable() *Table {
 	if !e.changed {
 		return e.base
 	}
-	t := e.next
+	t := e.draft
 	t.tree = e.treeEditor.Tree()
 	t.advanceVersion(e.nextVersion)
 	return &t
@@ -64,10 +64,10 @@ func (e *Edit) Put(v entry.Value) error {
 	}
 	switch v := v.(type) {
 	case *entry.TopicConfig:
-		e.set(v.Name, v)
+		e.setIfChanged(v.Name, v)
 		return e.checkEntrySize(v.Name)
 	case *entry.GroupConfig:
-		e.set(v.Name, v)
+		e.setIfChanged(v.Name, v)
 		return e.checkEntrySize(v.Name)
 	default:
 		return ErrKind.With("kind", e.base.kind).WithMsg("offsets are committed or reset, not put")
@@ -82,8 +82,8 @@ func (e *Edit) checkEntrySize(key string) error {
 	return nil
 }
 
-// set puts a value under a key, unless it is there already.
-func (e *Edit) set(key string, v entry.Value) {
+// setIfChanged puts a value under a key, unless it is there already.
+func (e *Edit) setIfChanged(key string, v entry.Value) {
 	old, had := e.treeEditor.Get(key)
 	if !had || !old.Value.Equal(v) {
 		e.replace(key, old.Value, v)
@@ -93,25 +93,25 @@ func (e *Edit) set(key string, v entry.Value) {
 // replace puts v in place of old, which may be nil.
 func (e *Edit) replace(key string, old, v entry.Value) {
 	if old != nil {
-		e.next.entryHashSum -= e.hash(key, old)
+		e.draft.entryHashSum -= e.hashEntry(key, old)
 	} else {
-		e.next.groupTopicMap = ""
+		e.draft.groupTopicMapJSON = ""
 	}
-	e.next.entryHashSum += e.hash(key, v)
-	e.next.maxResetEpoch = max(e.next.maxResetEpoch, resetEpochOf(v))
+	e.draft.entryHashSum += e.hashEntry(key, v)
+	e.draft.maxResetEpoch = max(e.draft.maxResetEpoch, resetEpochOf(v))
 	e.treeEditor.Put(ptree.Item[entry.Value]{Key: key, Revision: e.revision, Value: v})
 	e.changed = true
 }
 
-func (e *Edit) hash(key string, v entry.Value) (h uint64) {
+func (e *Edit) hashEntry(key string, v entry.Value) (h uint64) {
 	h, e.scratch = entry.Hash(key, v, e.scratch)
 	return h
 }
 
 func (e *Edit) setUnknownFields(fields []entry.RawJSONField) {
-	if !slices.Equal(fields, e.next.unknownFields) {
-		e.next.unknownFields, e.next.forbidden = fields, readForbidden(fields)
-		e.next.unknownFieldsRevision = e.revision
+	if !slices.Equal(fields, e.draft.unknownFields) {
+		e.draft.unknownFields, e.draft.forbiddenTopics = fields, readForbidden(fields)
+		e.draft.unknownFieldsRevision = e.revision
 		e.changed = true
 	}
 }
@@ -122,10 +122,10 @@ func (e *Edit) Delete(key string) bool {
 	if !ok || e.base.kind.IsOffsetTable() && !isLightQueueKey(key) {
 		return false
 	}
-	e.next.groupTopicMap = ""
-	e.next.entryHashSum -= e.hash(key, old.Value)
+	e.draft.groupTopicMapJSON = ""
+	e.draft.entryHashSum -= e.hashEntry(key, old.Value)
 	e.treeEditor.Delete(key)
-	e.next.addTombstone(key, e.revision)
+	e.draft.addTombstone(key, e.revision)
 	e.changed = true
 	return true
 }

@@ -61,15 +61,15 @@ func (b forbiddenTopics) toJSONField() entry.RawJSONField {
 	return entry.RawJSONField{Name: forbiddenField, Raw: string(w.Bytes())}
 }
 
-// Forbids reports whether a table of groups forbids a group to read a topic.
-func (t *Table) Forbids(group, topic string) bool {
-	return t.forbidden[group][topic]&int64(entry.PermRead) != 0
+// ForbidsRead reports whether a table of groups forbids a group to read a topic.
+func (t *Table) ForbidsRead(group, topic string) bool {
+	return t.forbiddenTopics[group][topic]&int64(entry.PermRead) != 0
 }
 
 // ForbiddenTopics returns the topics that a group may not read, in the order of their names.
 func (t *Table) ForbiddenTopics(group string) (topics []string) {
-	for topic := range t.forbidden[group] {
-		if t.Forbids(group, topic) {
+	for topic := range t.forbiddenTopics[group] {
+		if t.ForbidsRead(group, topic) {
 			topics = append(topics, topic)
 		}
 	}
@@ -80,7 +80,7 @@ func (t *Table) ForbiddenTopics(group string) (topics []string) {
 // GroupsWithForbiddenTopics returns the groups that may not read some topic, in the order of their names. They need not
 // have an entry.
 func (t *Table) GroupsWithForbiddenTopics() []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.forbidden)), func(group string) bool {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.forbiddenTopics)), func(group string) bool {
 		return len(t.ForbiddenTopics(group)) == 0
 	})
 }
@@ -95,18 +95,18 @@ func (t *Table) Etag(e Entry) uint64 {
 	for i, topic := range topics {
 		fields[i].Name = topic
 	}
-	return e.Etag() + entry.HashFields(fields)
+	return e.Etag() + entry.HashRawFields(fields)
 }
 
 // SetForbiddenTopics sets all topics that each of the groups may not read.
 func (e *Edit) SetForbiddenTopics(groups map[string][]string) error {
 	all := forbiddenTopics{}
 	for group, topics := range groups {
-		if slices.Equal(slices.Compact(slices.Sorted(slices.Values(topics))), e.next.ForbiddenTopics(group)) {
+		if slices.Equal(slices.Compact(slices.Sorted(slices.Values(topics))), e.draft.ForbiddenTopics(group)) {
 			continue
 		}
 		if len(all) == 0 {
-			maps.Copy(all, e.next.forbidden)
+			maps.Copy(all, e.draft.forbiddenTopics)
 		}
 		all[group] = map[string]int64{}
 		for _, topic := range topics {
@@ -117,7 +117,7 @@ func (e *Edit) SetForbiddenTopics(groups map[string][]string) error {
 		return nil
 	}
 	maps.DeleteFunc(all, func(_ string, topics map[string]int64) bool { return len(topics) == 0 })
-	fields, size := entry.SetField(slices.Clone(e.next.unknownFields), all.toJSONField()), 0
+	fields, size := entry.SetField(slices.Clone(e.draft.unknownFields), all.toJSONField()), 0
 	for _, f := range fields {
 		size += len(f.Name) + len(f.Raw)
 	}

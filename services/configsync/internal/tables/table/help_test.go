@@ -76,7 +76,7 @@ func follow(t testing.TB, own, master *Table) (*Table, MergeReport) {
 	if !ok {
 		d = master.FullDelta()
 	}
-	next, r, err := ApplyMasterDelta(own, d, FollowOptions{})
+	next, r, err := ApplyMasterDelta(own, d, ApplyOptions{})
 	testkit.Must(t, err)
 	verify(t, next)
 	return next, r
@@ -109,9 +109,9 @@ func mutate(t testing.TB, rnd *rand.Rand, own *Table, state int64, resets bool) 
 				epoch, err := e.NewResetEpoch()
 				testkit.Must(t, err)
 				if resets && rnd.IntN(4) == 0 {
-					e.ResetOffsets([]Reset{{Topic: name, Group: "G", Queue: rnd.Int32N(3), Offset: rnd.Int64N(10) - 1}}, epoch)
+					e.ResetOffsets([]Reset{{Topic: name, Group: "G", QueueID: rnd.Int32N(3), Offset: rnd.Int64N(10) - 1}}, epoch)
 				} else {
-					e.CommitOffset(Commit{Topic: name, Group: "G", Queue: rnd.Int32N(3), Offset: rnd.Int64N(50)})
+					e.CommitOffset(Commit{Topic: name, Group: "G", QueueID: rnd.Int32N(3), Offset: rnd.Int64N(50)})
 				}
 			case entry.DelayOffsets:
 				epoch, err := e.NewResetEpoch()

@@ -14,24 +14,24 @@ import (
 // the offsets that it is about. FORMAT.md lists the internal offsets.
 type InternalOffsetKey struct{ topic, group string }
 
-// HeldOffset is where a group goes on at another master, because a retry of a later message is on no slave yet.
-func HeldOffset(topic, group string) InternalOffsetKey {
+// HeldOffsetKey is where a group goes on at another master, because a retry of a later message is on no slave yet.
+func HeldOffsetKey(topic, group string) InternalOffsetKey {
 	return InternalOffsetKey{topic, internaloffset.Held + group}
 }
 
-// LastResetTarget is where the last reset has put a group. It is current if its reset epoch is above the offset's.
-func LastResetTarget(topic, group string) InternalOffsetKey {
+// LastResetTargetKey is where the last reset has put a group. It is current if its reset epoch is above the offset's.
+func LastResetTargetKey(topic, group string) InternalOffsetKey {
 	return InternalOffsetKey{topic, internaloffset.ResetTo + group}
 }
 
-// EndAtLastReset is the end that a queue had at the reset of [LastResetTarget].
-func EndAtLastReset(topic, group string) InternalOffsetKey {
+// EndAtLastResetKey is the end that a queue had at the reset of [LastResetTargetKey].
+func EndAtLastResetKey(topic, group string) InternalOffsetKey {
 	return InternalOffsetKey{topic, internaloffset.ResetEnd + group}
 }
 
-// SkippedBacklogEnd is the end of the messages that a queue had before the group's first commit in the topic, if a new
+// SkippedBacklogEndKey is the end of the messages that a queue had before the group's first commit in the topic, if a new
 // group would have passed over them.
-func SkippedBacklogEnd(topic, group string) InternalOffsetKey {
+func SkippedBacklogEndKey(topic, group string) InternalOffsetKey {
 	return InternalOffsetKey{topic, internaloffset.SkippedEnd + group}
 }
 
@@ -52,12 +52,12 @@ func GroupDeletionMarker(group string) InternalOffsetKey {
 
 // NewCommit returns the change that raises the internal offset in a queue.
 func (m InternalOffsetKey) NewCommit(queue int32, offset int64) Commit {
-	return Commit{Topic: m.topic, Group: m.group, Queue: queue, Offset: offset}
+	return Commit{Topic: m.topic, Group: m.group, QueueID: queue, Offset: offset}
 }
 
 // NewReset returns the change that sets the internal offset in a queue, or removes it with [entry.NoOffset].
 func (m InternalOffsetKey) NewReset(queue int32, offset int64) Reset {
-	return Reset{Topic: m.topic, Group: m.group, Queue: queue, Offset: offset}
+	return Reset{Topic: m.topic, Group: m.group, QueueID: queue, Offset: offset}
 }
 
 // TopicAndGroup returns the names under which the internal offset is committed, for a reader of commits that are not in
@@ -150,7 +150,7 @@ func (t *Table) HeldOffsetRemovals() (all []Reset) {
 // heldOffset returns the held offset of a queue of the entry with this key.
 func (t *Table) heldOffset(key string, queue int32) (int64, bool) {
 	topic, group, _ := entry.SplitOffsetKey(key)
-	hold, ok := t.InternalOffsets(HeldOffset(topic, group)).Get(queue)
+	hold, ok := t.InternalOffsets(HeldOffsetKey(topic, group)).Get(queue)
 	return hold.Offset, ok && hold.Offset != entry.NoOffset
 }
 
@@ -164,7 +164,7 @@ func (t *Table) WithoutHeldOffsets() *Table {
 			for i := range queues {
 				queues[i].Offset = entry.NoOffset
 			}
-			e.set(in.Key, entry.NewOffsets(queues...))
+			e.setIfChanged(in.Key, entry.NewOffsets(queues...))
 		}
 	}
 	return e.buildTable()

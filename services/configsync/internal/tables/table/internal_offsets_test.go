@@ -13,10 +13,10 @@ func TestMarksKeepTheirStoredKeysAndAreNoOffsetsOfGroups(t *testing.T) {
 		hold       InternalOffsetKey
 		key, owner string
 	}{
-		{HeldOffset("T", "G"), "T@CID_RMQ_SYS_TANDEM_HELD_G", "G"},
-		{LastResetTarget("T", "G"), "T@CID_RMQ_SYS_TANDEM_RESET_TO_G", "G"},
-		{EndAtLastReset("T", "G"), "T@CID_RMQ_SYS_TANDEM_RESET_END_G", "G"},
-		{SkippedBacklogEnd("T", "G"), "T@CID_RMQ_SYS_TANDEM_HISTORY_G", "G"},
+		{HeldOffsetKey("T", "G"), "T@CID_RMQ_SYS_TANDEM_HELD_G", "G"},
+		{LastResetTargetKey("T", "G"), "T@CID_RMQ_SYS_TANDEM_RESET_TO_G", "G"},
+		{EndAtLastResetKey("T", "G"), "T@CID_RMQ_SYS_TANDEM_RESET_END_G", "G"},
+		{SkippedBacklogEndKey("T", "G"), "T@CID_RMQ_SYS_TANDEM_HISTORY_G", "G"},
 		{EndsAtDeletion("T"), "T@CID_RMQ_SYS_TANDEM_DELETED", ""},
 		{TopicDeletionMarker("T"), "T@CID_RMQ_SYS_TANDEM_GONE", ""},
 		{GroupDeletionMarker("G"), "rmq_sys_TANDEM_DELETED@G", "G"},
@@ -39,7 +39,7 @@ func TestMarksKeepTheirStoredKeysAndAreNoOffsetsOfGroups(t *testing.T) {
 		if got := offsets.InternalOffsetRemovals(c.hold); !slices.Equal(got, removals) {
 			t.Errorf("%s: the removals are %v", c.key, got)
 		}
-		if got := offsets.HeldOffsetRemovals(); slices.Equal(got, removals) != (c.hold == HeldOffset("T", "G")) {
+		if got := offsets.HeldOffsetRemovals(); slices.Equal(got, removals) != (c.hold == HeldOffsetKey("T", "G")) {
 			t.Errorf("%s: the removals of holds are %v", c.key, got)
 		}
 	}

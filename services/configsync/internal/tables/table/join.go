@@ -148,7 +148,7 @@ func (e *Edit) mergeJavaOffsets(java *Table, o FollowJavaOptions, r *MergeReport
 			}
 			q := entry.QueueOffset{Offset: v.Offset}
 			if next, ok := r.mergeJavaOffset(e.base.kind, in.Key, have, q, had, o, epoch); ok {
-				e.set(in.Key, &entry.DelayOffset{Offset: next.Offset, ResetEpoch: next.ResetEpoch})
+				e.setIfChanged(in.Key, &entry.DelayOffset{Offset: next.Offset, ResetEpoch: next.ResetEpoch})
 				r.countAddOrUpdate(had)
 			}
 		}
@@ -177,9 +177,9 @@ func (r *MergeReport) mergeJavaOffset(
 		in.ResetEpoch = have.ResetEpoch
 		return in, true
 	}
-	r.LowerOffsetCount++
-	if len(r.LowerOffsets) < maxListedLower {
-		r.LowerOffsets = append(r.LowerOffsets, offsetDifference(kind, key, have, in))
+	r.LowerJavaOffsetCount++
+	if len(r.LowerJavaOffsets) < maxListedLower {
+		r.LowerJavaOffsets = append(r.LowerJavaOffsets, offsetDifference(kind, key, have, in))
 	}
 	if !o.TakeLowerOffsets {
 		r.LocalOffsetsAhead++

@@ -14,13 +14,13 @@ type MergeReport struct {
 	// ContentDiffers says that the other node has another content under this version. After a delta of offsets the full
 	// table is needed. After a full table it means that local offsets are ahead.
 	ContentDiffers bool
-	// LowerOffsets are offsets of a Java master below the local ones, at most 1,000 of LowerOffsetCount.
-	LowerOffsets     []Difference
-	LowerOffsetCount int
+	// LowerJavaOffsets are offsets of a Java master below the local ones, at most 1,000 of LowerJavaOffsetCount.
+	LowerJavaOffsets     []Difference
+	LowerJavaOffsetCount int
 }
 
-// FollowOptions change what ApplyMasterDelta accepts.
-type FollowOptions struct {
+// ApplyOptions change what ApplyMasterDelta accepts.
+type ApplyOptions struct {
 	// Force takes the full table of the master as it is: be it older, empty, or with lower offsets.
 	Force bool
 	// RefuseIfAhead refuses a transfer of offsets after which local ones would be ahead of the master's: ErrAhead, or
@@ -30,8 +30,8 @@ type FollowOptions struct {
 
 // ApplyMasterDelta applies the delta of a Tandem master to a slave's table, and returns the result. After an error the
 // table is unchanged.
-func ApplyMasterDelta(own *Table, d *Delta, o FollowOptions) (*Table, MergeReport, error) {
-	next, r, err := applyTransfer(own, d, o.Force)
+func ApplyMasterDelta(own *Table, d *Delta, o ApplyOptions) (*Table, MergeReport, error) {
+	next, r, err := applyDelta(own, d, o.Force)
 	switch {
 	case o.RefuseIfAhead && r.LocalOffsetsAhead > 0:
 		return own, MergeReport{}, ErrAhead.With("kind", own.kind).With("offsets", r.LocalOffsetsAhead)
@@ -41,7 +41,7 @@ func ApplyMasterDelta(own *Table, d *Delta, o FollowOptions) (*Table, MergeRepor
 	return next, r, err
 }
 
-func applyTransfer(own *Table, d *Delta, force bool) (*Table, MergeReport, error) {
+func applyDelta(own *Table, d *Delta, force bool) (*Table, MergeReport, error) {
 	if d.Kind != own.kind {
 		return own, MergeReport{}, ErrKind.With("kind", own.kind).With("got", d.Kind)
 	}
@@ -51,7 +51,7 @@ func applyTransfer(own *Table, d *Delta, force bool) (*Table, MergeReport, error
 	if !d.Full {
 		return applyIncrementalDelta(own, d)
 	}
-	master, err := d.build()
+	master, err := d.buildTable()
 	if err != nil {
 		return own, MergeReport{}, err
 	}

@@ -42,7 +42,7 @@ func TestMergeRejectsBadMasterTables(t *testing.T) {
 		"another kind":       {New(entry.Groups).FullDelta(), ErrKind},
 		"another entry":      {stray, ErrKind},
 	} {
-		got, r, err := ApplyMasterDelta(slave, c.d, FollowOptions{})
+		got, r, err := ApplyMasterDelta(slave, c.d, ApplyOptions{})
 		if !errors.Is(err, c.want) || got != slave || r.Changed {
 			t.Errorf("%s: %v, %+v", name, err, r)
 		}
@@ -65,13 +65,13 @@ func TestAnEmptyTableMayFollowFromDeletions(t *testing.T) {
 		}
 	})
 	for _, d := range []*Delta{gone.FullDelta(), gone.deltaSince(master.Version())} {
-		if next, r, err := ApplyMasterDelta(slave, d, FollowOptions{}); err != nil || next.Len() != 0 || r.Removed != 3 {
+		if next, r, err := ApplyMasterDelta(slave, d, ApplyOptions{}); err != nil || next.Len() != 0 || r.Removed != 3 {
 			t.Errorf("full %v: %v, %+v", d.Full, err, r)
 		}
 	}
 	richer := edit(t, slave, 0, 0, func(e *Edit) { testkit.Must(t, e.Put(entry.NewTopic("own"))) })
 	gone = edit(t, gone, 2, 3, (*Edit).ForceNewVersion)
-	if _, _, err := ApplyMasterDelta(richer, gone.FullDelta(), FollowOptions{}); !errors.Is(err, ErrEmpty) {
+	if _, _, err := ApplyMasterDelta(richer, gone.FullDelta(), ApplyOptions{}); !errors.Is(err, ErrEmpty) {
 		t.Errorf("one entry is not among the deletions: %v", err)
 	}
 }
@@ -80,16 +80,16 @@ func TestForceTakesWhatIsThere(t *testing.T) {
 	slave := offsets(t, at(100))
 	slave = edit(t, slave, 5, 5, (*Edit).ForceNewVersion)
 	master := offsets(t, at(40))
-	next, r, err := ApplyMasterDelta(slave, master.FullDelta(), FollowOptions{Force: true})
+	next, r, err := ApplyMasterDelta(slave, master.FullDelta(), ApplyOptions{Force: true})
 	if err != nil || !same(next, master) || next.Version() != master.Version() || r.Updated != 1 {
 		t.Errorf("%v, %+v", err, r)
 	}
-	if _, _, err := ApplyMasterDelta(slave, master.FullDelta(), FollowOptions{}); !errors.Is(err, ErrOlder) {
+	if _, _, err := ApplyMasterDelta(slave, master.FullDelta(), ApplyOptions{}); !errors.Is(err, ErrOlder) {
 		t.Errorf("unforced: %v", err)
 	}
 	half := topics(t, 9).FullDelta()
 	half.Entries = half.Entries[1:]
-	if _, _, err := ApplyMasterDelta(topics(t, 9), half, FollowOptions{Force: true}); !errors.Is(err, ErrIncomplete) {
+	if _, _, err := ApplyMasterDelta(topics(t, 9), half, ApplyOptions{Force: true}); !errors.Is(err, ErrIncomplete) {
 		t.Errorf("half a table, forced: %v", err)
 	}
 }
@@ -182,11 +182,11 @@ func TestOffsetsStayAhead(t *testing.T) {
 	if q, _ := got.Offset("T", "G", 0); q.Offset != 150 || r.LocalOffsetsAhead != 2 || !r.ContentDiffers || got.Version() != next.Version() {
 		t.Errorf("by delta: %+v, %+v", q, r)
 	}
-	got, r, err := ApplyMasterDelta(ahead, next.FullDelta(), FollowOptions{})
+	got, r, err := ApplyMasterDelta(ahead, next.FullDelta(), ApplyOptions{})
 	if q, _ := got.Offset("T", "G", 1); err != nil || q.Offset != 7 || r.LocalOffsetsAhead != 2 || !r.ContentDiffers || got.Version() != next.Version() {
 		t.Errorf("by full table: %+v, %+v, %v", q, r, err)
 	}
-	same, r, err := ApplyMasterDelta(got, next.FullDelta(), FollowOptions{})
+	same, r, err := ApplyMasterDelta(got, next.FullDelta(), ApplyOptions{})
 	if same != got || r.LocalOffsetsAhead != 2 || r.Changed || err != nil {
 		t.Errorf("again: %+v, %v", r, err)
 	}
@@ -211,7 +211,7 @@ func TestMergesNeverLose(t *testing.T) {
 						t.Fatal(lost)
 					}
 				}
-				followed, _, err := ApplyMasterDelta(nodes[j], nodes[i].FullDelta(), FollowOptions{})
+				followed, _, err := ApplyMasterDelta(nodes[j], nodes[i].FullDelta(), ApplyOptions{})
 				if err == nil && kind.IsOffsetTable() {
 					if lost := lost(nodes[j], followed); lost != "" {
 						t.Fatal(lost)
@@ -284,25 +284,25 @@ func TestFollowJavaOffsets(t *testing.T) {
 	offset := func(key string, queues ...entry.QueueOffset) Entry {
 		return Entry{Key: key, Value: entry.NewOffsets(queues...)}
 	}
-	own := offsets(t, at(100), Commit{Topic: "T", Group: "G", Queue: 1, Offset: 10}, Commit{Topic: "T", Group: "H", Offset: 3})
+	own := offsets(t, at(100), Commit{Topic: "T", Group: "G", QueueID: 1, Offset: 10}, Commit{Topic: "T", Group: "H", Offset: 3})
 	own = edit(t, own, 1, 1, func(e *Edit) { e.ResetOffsets([]Reset{{"T", "G", 1, 5}}, 1) })
 	in := java(t, entry.ConsumerOffsets, 0, offset("T@G", entry.QueueOffset{Offset: 80}, entry.QueueOffset{Queue: 1, Offset: 30}), offset("U@G"))
 	got, r, err := FollowJava(own, in, FollowJavaOptions{}, 2)
 	q0, _ := got.Offset("T", "G", 0)
 	q1, _ := got.Offset("T", "G", 1)
 	if err != nil || q0.Offset != 100 || q1 != (entry.QueueOffset{Queue: 1, ResetEpoch: 1, Offset: 30}) ||
-		r.LowerOffsetCount != 1 || r.LocalOffsetsAhead != 1 || got.Len() != 3 {
+		r.LowerJavaOffsetCount != 1 || r.LocalOffsetsAhead != 1 || got.Len() != 3 {
 		t.Errorf("%+v %+v, %+v, %v", q0, q1, r, err)
 	}
-	if d := r.LowerOffsets[0]; d.Key != "T@G" || d.Field != "queue 0" || d.Left != "100" || d.Right != "80" {
+	if d := r.LowerJavaOffsets[0]; d.Key != "T@G" || d.Field != "queue 0" || d.Left != "100" || d.Right != "80" {
 		t.Errorf("%+v", d)
 	}
-	if again, r, err := FollowJava(got, in, FollowJavaOptions{}, 3); again != got || r.Changed || r.LowerOffsetCount != 1 || err != nil {
+	if again, r, err := FollowJava(got, in, FollowJavaOptions{}, 3); again != got || r.Changed || r.LowerJavaOffsetCount != 1 || err != nil {
 		t.Errorf("again: %+v, %v", r, err)
 	}
 	got, r, err = FollowJava(got, in, FollowJavaOptions{TakeLowerOffsets: true}, 4)
 	if q0, _ = got.Offset("T", "G", 0); err != nil || q0 != (entry.QueueOffset{ResetEpoch: 2, Offset: 80}) ||
-		r.LowerOffsetCount != 1 || r.LocalOffsetsAhead != 0 {
+		r.LowerJavaOffsetCount != 1 || r.LocalOffsetsAhead != 0 {
 		t.Errorf("asked to: %+v, %+v, %v", q0, r, err)
 	}
 	if again, r, err := FollowJava(got, in, FollowJavaOptions{TakeLowerOffsets: true}, 5); again != got || r.Changed ||
@@ -315,7 +315,7 @@ func TestFollowJavaOffsets(t *testing.T) {
 	})
 	in = java(t, entry.DelayOffsets, 1, Entry{Key: "1", Value: &entry.DelayOffset{Offset: 40}}, Entry{Key: "2", Value: &entry.DelayOffset{Offset: 9}})
 	got, r, err = FollowJava(delays, in, FollowJavaOptions{}, 2)
-	if d, _ := got.DelayOffset(1); err != nil || d.Offset != 50 || r.Added != 1 || r.LowerOffsetCount != 1 || r.LowerOffsets[0].Left != "50" {
+	if d, _ := got.DelayOffset(1); err != nil || d.Offset != 50 || r.Added != 1 || r.LowerJavaOffsetCount != 1 || r.LowerJavaOffsets[0].Left != "50" {
 		t.Errorf("%+v, %+v, %v", d, r, err)
 	}
 	got, _, err = FollowJava(got, in, FollowJavaOptions{TakeLowerOffsets: true}, 2)
@@ -342,8 +342,8 @@ func TestDiff(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("%q", got)
 	}
-	a := offsets(t, at(1), Commit{Topic: "T", Group: "G", Queue: 3, Offset: 2})
-	b := edit(t, offsets(t, Commit{Topic: "T", Group: "G", Queue: 4, Offset: 2}), 1, 1, func(e *Edit) { e.ResetOffsets([]Reset{{"T", "G", 0, 1}}, 1) })
+	a := offsets(t, at(1), Commit{Topic: "T", Group: "G", QueueID: 3, Offset: 2})
+	b := edit(t, offsets(t, Commit{Topic: "T", Group: "G", QueueID: 4, Offset: 2}), 1, 1, func(e *Edit) { e.ResetOffsets([]Reset{{"T", "G", 0, 1}}, 1) })
 	got = nil
 	for d := range Diff(a, b) {
 		got = append(got, fmt.Sprintf("%s %s %s|%s", d.Key, d.Field, d.Left, d.Right))

@@ -11,7 +11,7 @@ import (
 // Commit is a group's progress in a queue.
 type Commit struct {
 	Topic, Group string
-	Queue        int32
+	QueueID      int32
 	Offset       int64 // next offset to consume
 	// RefuseIfReset refuses the commit when the queue was reset since ResetEpoch: the consumer does not know of it yet.
 	RefuseIfReset bool
@@ -21,7 +21,7 @@ type Commit struct {
 // Reset sets a group's offset in a queue whatever it was; NoOffset removes it.
 type Reset struct {
 	Topic, Group string
-	Queue        int32
+	QueueID      int32
 	Offset       int64
 }
 
@@ -35,7 +35,7 @@ func (e Entry) OffsetRemovals() (all []Reset) {
 	topic, group, _ := entry.SplitOffsetKey(e.Key)
 	for at := range offsets.All() {
 		if at.Offset != entry.NoOffset {
-			all = append(all, Reset{Topic: topic, Group: group, Queue: at.Queue, Offset: entry.NoOffset})
+			all = append(all, Reset{Topic: topic, Group: group, QueueID: at.Queue, Offset: entry.NoOffset})
 		}
 	}
 	return all
@@ -84,29 +84,29 @@ func validateQueueAndOffset(queue int32, offset, lowest int64) error {
 }
 
 // Validate checks names and numbers.
-func (c Commit) Validate() error { return validateOffset(c.Topic, c.Group, c.Queue, c.Offset, 0) }
+func (c Commit) Validate() error { return validateOffset(c.Topic, c.Group, c.QueueID, c.Offset, 0) }
 
 // Validate checks names and numbers.
 func (r Reset) Validate() error {
-	return validateOffset(r.Topic, r.Group, r.Queue, r.Offset, entry.NoOffset)
+	return validateOffset(r.Topic, r.Group, r.QueueID, r.Offset, entry.NoOffset)
 }
 
 // Evaluate returns the offset that a queue has after the commit, and the commit's outcome.
 func (c Commit) Evaluate(have entry.QueueOffset, exists bool) (entry.QueueOffset, CommitOutcome) {
 	switch {
 	case !exists:
-		return entry.QueueOffset{Queue: c.Queue, Offset: c.Offset}, Taken
+		return entry.QueueOffset{Queue: c.QueueID, Offset: c.Offset}, Taken
 	case c.RefuseIfReset && have.ResetEpoch > c.ResetEpoch:
 		return have, Stale
 	case c.Offset < have.Offset:
 		return have, Lower
 	}
-	return entry.QueueOffset{Queue: c.Queue, ResetEpoch: have.ResetEpoch, Offset: c.Offset}, Taken
+	return entry.QueueOffset{Queue: c.QueueID, ResetEpoch: have.ResetEpoch, Offset: c.Offset}, Taken
 }
 
 // CommitOffset takes a commit, which must be valid.
 func (e *Edit) CommitOffset(c Commit) CommitOutcome {
-	have, exists := e.lookupOffsets(entry.OffsetKey(c.Topic, c.Group)).Get(c.Queue)
+	have, exists := e.lookupOffsets(entry.OffsetKey(c.Topic, c.Group)).Get(c.QueueID)
 	q, outcome := c.Evaluate(have, exists)
 	if outcome == Taken {
 		e.mergeOffsets(entry.OffsetKey(c.Topic, c.Group), q)
@@ -120,7 +120,7 @@ func (e *Edit) CommitOffsets(topic, group string, cs []Commit) {
 	have := e.lookupOffsets(key)
 	taken := make([]entry.QueueOffset, 0, len(cs))
 	for _, c := range cs {
-		own, exists := have.Get(c.Queue)
+		own, exists := have.Get(c.QueueID)
 		if q, outcome := c.Evaluate(own, exists); outcome == Taken {
 			taken = append(taken, q)
 		}
@@ -139,7 +139,7 @@ func (e *Edit) CommitDelayOffset(level int32, offset int64) (CommitOutcome, erro
 	if exists && offset < have.Offset {
 		return Lower, nil
 	}
-	e.set(entry.DelayKey(level), &entry.DelayOffset{Offset: offset, ResetEpoch: have.ResetEpoch})
+	e.setIfChanged(entry.DelayKey(level), &entry.DelayOffset{Offset: offset, ResetEpoch: have.ResetEpoch})
 	return Taken, nil
 }
 
@@ -167,10 +167,10 @@ func (e *Edit) lookupDelayOffset(level int32) (entry.DelayOffset, bool) {
 // mergeOffsets joins queues into the offsets under key.
 func (e *Edit) mergeOffsets(key string, queues ...entry.QueueOffset) {
 	if have := e.lookupOffsets(key); have != nil {
-		e.set(key, have.JoinAll(queues))
+		e.setIfChanged(key, have.JoinAll(queues))
 		return
 	}
-	e.set(key, entry.NewOffsets(queues...))
+	e.setIfChanged(key, entry.NewOffsets(queues...))
 }
 
 // NewResetEpoch returns the reset epoch for this edit, higher than all that are known.
@@ -191,7 +191,7 @@ func (e *Edit) ResetOffsets(resets []Reset, epoch uint32) {
 		if last[at] == nil {
 			last[at] = map[int32]int64{}
 		}
-		last[at][r.Queue] = r.Offset
+		last[at][r.QueueID] = r.Offset
 	}
 	for at, offsets := range last {
 		key := entry.OffsetKey(at.topic, at.group)
@@ -206,7 +206,7 @@ func (e *Edit) ResetOffsets(resets []Reset, epoch uint32) {
 		for queue, offset := range offsets {
 			queues = append(queues, entry.QueueOffset{Queue: queue, ResetEpoch: epoch, Offset: offset})
 		}
-		e.set(key, entry.NewOffsets(queues...))
+		e.setIfChanged(key, entry.NewOffsets(queues...))
 	}
 }
 
@@ -215,6 +215,6 @@ func (e *Edit) ResetDelayOffset(level int32, offset int64, epoch uint32) error {
 	if err := validateDelayOffset(level, offset, entry.NoOffset); err != nil {
 		return err
 	}
-	e.set(entry.DelayKey(level), &entry.DelayOffset{Offset: offset, ResetEpoch: epoch})
+	e.setIfChanged(entry.DelayKey(level), &entry.DelayOffset{Offset: offset, ResetEpoch: epoch})
 	return nil
 }

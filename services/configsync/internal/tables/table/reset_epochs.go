@@ -35,15 +35,15 @@ func (t *Table) WithResetEpochs(entries []Entry) *Table {
 			} else if d.Offset != entry.NoOffset {
 				continue
 			}
-			e.set(in.Key, &d)
+			e.setIfChanged(in.Key, &d)
 		}
 	}
 	if !e.changed {
 		return t
 	}
-	next := e.next
+	next := e.draft
 	next.tree = e.treeEditor.Tree()
-	next.groupTopicMap = t.groupTopicMap
+	next.groupTopicMapJSON = t.groupTopicMapJSON
 	return &next
 }
 
@@ -59,7 +59,7 @@ func (t *Table) WithOffsetsJoined(other *Table) *Table {
 	if !e.changed {
 		return t
 	}
-	next := e.next
+	next := e.draft
 	next.tree = e.treeEditor.Tree()
 	return &next
 }

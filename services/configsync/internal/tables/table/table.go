@@ -27,8 +27,8 @@ type Table struct {
 
 	unknownFields         []entry.RawJSONField
 	unknownFieldsRevision int64
-	groupTopicMap         string
-	forbidden             forbiddenTopics // the parsed forbiddenField
+	groupTopicMapJSON     string
+	forbiddenTopics       forbiddenTopics // the parsed forbiddenField
 
 	tombstones      *tombstoneList
 	oldestDeltaBase int64       // deltas reach back to this counter
@@ -101,7 +101,7 @@ func (t *Table) Version() entry.Version { return t.version }
 func (t *Table) VersionForm() VersionForm { return t.versionForm }
 
 // ContentHash returns the hash of the content.
-func (t *Table) ContentHash() uint64 { return t.entryHashSum + entry.HashFields(t.unknownFields) }
+func (t *Table) ContentHash() uint64 { return t.entryHashSum + entry.HashRawFields(t.unknownFields) }
 
 // Len returns the number of entries.
 func (t *Table) Len() int { return t.tree.Len() }
@@ -114,7 +114,7 @@ func (t *Table) UnknownFields() []entry.RawJSONField { return t.unknownFields }
 
 // GroupTopicMap returns the value of GroupTopicMapField as it came from a file; empty once the keys have changed. It is
 // no content: it is in no delta and no sum.
-func (t *Table) GroupTopicMap() string { return t.groupTopicMap }
+func (t *Table) GroupTopicMap() string { return t.groupTopicMapJSON }
 
 func asEntry(i ptree.Item[entry.Value]) Entry {
 	return Entry{Key: i.Key, Revision: i.Revision, Value: i.Value}

@@ -98,7 +98,7 @@ func TestDeltas(t *testing.T) {
 				deltas++
 			}
 			seen[old.Version()] = true
-			next, r, err := ApplyMasterDelta(old, d, FollowOptions{})
+			next, r, err := ApplyMasterDelta(old, d, ApplyOptions{})
 			if err != nil || !same(next, last) || next.Version() != last.Version() || r.ContentDiffers {
 				t.Fatalf("%v from %v to %v: %v, %+v", kind, old.Version(), last.Version(), err, r)
 			}
@@ -177,7 +177,7 @@ func TestCommits(t *testing.T) {
 	stale.ResetEpoch = 1
 	check(stale, Taken, 170)
 	for field, c := range map[string]Commit{
-		"topic": {Topic: "a b", Group: "G"}, "group": {Topic: "T", Group: ""}, "queue_id": {Topic: "T", Group: "G", Queue: -1},
+		"topic": {Topic: "a b", Group: "G"}, "group": {Topic: "T", Group: ""}, "queue_id": {Topic: "T", Group: "G", QueueID: -1},
 		"offset": {Topic: "T", Group: "G", Offset: -1},
 	} {
 		if err := c.Validate(); err == nil || errdefs.As(err).Field != field {
@@ -196,7 +196,7 @@ func TestManyResets(t *testing.T) {
 	var resets []Reset
 	var have []Commit
 	for q := range int32(queues) {
-		have = append(have, Commit{Topic: "T", Group: "G", Queue: 2 * q, Offset: 9})
+		have = append(have, Commit{Topic: "T", Group: "G", QueueID: 2 * q, Offset: 9})
 		resets = append(resets, Reset{"T", "G", queues + (q*7)%queues, int64(q)})
 	}
 	own := offsets(t, have...)
@@ -209,8 +209,8 @@ func TestManyResets(t *testing.T) {
 		t.Errorf("%.0f allocations for %d queues", made, queues)
 	}
 	for _, r := range resets {
-		q, _ := own.Offset("T", "G", r.Queue)
-		if q != (entry.QueueOffset{Queue: r.Queue, ResetEpoch: 1, Offset: r.Offset}) {
+		q, _ := own.Offset("T", "G", r.QueueID)
+		if q != (entry.QueueOffset{Queue: r.QueueID, ResetEpoch: 1, Offset: r.Offset}) {
 			t.Fatalf("%+v: %+v", r, q)
 		}
 	}
@@ -248,7 +248,7 @@ func TestDelays(t *testing.T) {
 
 // TestClampAfterTruncation: what lies beyond the end of a queue after a truncation is lowered, and stays down.
 func TestClampAfterTruncation(t *testing.T) {
-	slave := offsets(t, at(100), Commit{Topic: "T", Group: "H", Queue: 1, Offset: 40}, Commit{Topic: "U", Group: "G", Offset: 100})
+	slave := offsets(t, at(100), Commit{Topic: "T", Group: "H", QueueID: 1, Offset: 40}, Commit{Topic: "U", Group: "G", Offset: 100})
 	limit := func(topic string, queue int32) int64 {
 		if topic == "T" || topic == rocketmq.TopicSchedule && queue == 0 {
 			return 70

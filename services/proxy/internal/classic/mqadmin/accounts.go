@@ -44,17 +44,17 @@ type policyEntry struct {
 	Decision  string   `json:"decision"`
 }
 
-// boolNames are RocketMQ's words for the values of a flag.
-type boolNames struct{ field, whenFalse, whenTrue string }
+// flagWords are RocketMQ's words for the values of a flag.
+type flagWords struct{ field, whenFalse, whenTrue string }
 
 var (
-	userType   = boolNames{"userType", "Normal", "Super"}
-	userStatus = boolNames{"userStatus", "enable", "disable"}
-	policyType = boolNames{"policyType", "Custom", "Default"}
-	decision   = boolNames{"decision", "Allow", "Deny"}
+	userType   = flagWords{"userType", "Normal", "Super"}
+	userStatus = flagWords{"userStatus", "enable", "disable"}
+	policyType = flagWords{"policyType", "Custom", "Default"}
+	decision   = flagWords{"decision", "Allow", "Deny"}
 )
 
-func (w boolNames) format(flag bool) string {
+func (w flagWords) format(flag bool) string {
 	if flag {
 		return w.whenTrue
 	}
@@ -62,7 +62,7 @@ func (w boolNames) format(flag bool) string {
 }
 
 // parseFlag reads one of the two words of a flag. It returns nil for an empty text.
-func parseFlag(r *request, w boolNames, text string) *bool {
+func parseFlag(r *request, w flagWords, text string) *bool {
 	switch text = strings.TrimSpace(text); {
 	case text == "":
 		return nil

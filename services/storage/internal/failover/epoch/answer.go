@@ -105,7 +105,7 @@ func (w disabledRules) decideFollowPlan(o SlaveState, a FollowAnswer) FollowPlan
 		p.NewFileSize = a.FileSize
 	}
 	p.NextLineage = o.Lineage
-	if a.Epochs.IsForeignTo(a.End, o.Lineage.Epochs.First()) {
+	if a.Epochs.IsOfOtherGroup(a.End, o.Lineage.Epochs.First()) {
 		p.NextLineage = AfterLogReset(p.NextLineage) // The node's log belonged to another group.
 	}
 	p.DropSlaveLinks = p.Truncate || p.Reset || !slices.Equal(o.Lineage.Epochs, a.Epochs) ||
@@ -155,7 +155,7 @@ func (w disabledRules) checkFollowAnswer(l Lineage, o SlaveState, a FollowAnswer
 	if CheckHistory(a.Epochs) != nil || a.FirstOffset < 0 || a.End < a.FirstOffset {
 		return refusedPlan(ReasonBadAnswer, "the upstream's offsets or epochs contradict themselves: check its tandem/lineage file"), true
 	}
-	if l.Epochs.IsForeignTo(o.End, a.Epochs.First()) && o.EqualUpTo != NothingEqual {
+	if l.Epochs.IsOfOtherGroup(o.End, a.Epochs.First()) && o.EqualUpTo != NothingEqual {
 		return refusedPlan(ReasonUnrelated, refuseUnrelated(a.Epochs, l.Epochs).Remedy), true
 	}
 	if a.FileSize <= 0 || o.FileSize != 0 && o.FileSize != a.FileSize {

@@ -298,7 +298,7 @@ func (s *simState) round(m int, st LeadFacts, p epochs.Key, mask, half int) (Lea
 			return LeadDecision{}, true
 		}
 		half--
-		if s.n[j].lin.Epochs.IsForeignTo(s.n[j].end, s.n[m].lin.Epochs.First()) {
+		if s.n[j].lin.Epochs.IsOfOtherGroup(s.n[j].end, s.n[m].lin.Epochs.First()) {
 			continue
 		}
 		d := s.w.decidePromise(s.n[j].lin, PromiseRequest{Epoch: p, RequiredSlaves: s.n[m].required}, nil)

@@ -13,9 +13,9 @@ const RemedyUnrelated = "if it is a node of another cluster, correct DNS, ha.pee
 // one that would give way is not empty.
 func AreLogsUnrelated(a epochs.History, aEnd int64, b epochs.History, bEnd int64) bool {
 	if RanksBelow(Rank{a.Last().Epoch, aEnd}, Rank{b.Last().Epoch, bEnd}) {
-		return a.IsForeignTo(aEnd, b.First())
+		return a.IsOfOtherGroup(aEnd, b.First())
 	}
-	return b.IsForeignTo(bEnd, a.First())
+	return b.IsOfOtherGroup(bEnd, a.First())
 }
 
 // hasUnrelatedLog reports whether the slave has the log of another group, and has not given it up by allowDataLoss.

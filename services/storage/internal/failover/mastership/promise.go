@@ -100,7 +100,7 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 
 // promise promises the epoch of r if the lineage and the peers' states allow it.
 func (m *Manager) promise(r epoch.PromiseRequest, peers []epoch.PeerState) (h epoch.PeerState, err error) {
-	if r.Epoch.Number > 0 && m.lineage.Epochs.IsForeignTo(m.log.End(), r.FirstEpoch) {
+	if r.Epoch.Number > 0 && m.lineage.Epochs.IsOfOtherGroup(m.log.End(), r.FirstEpoch) {
 		return h, unrelatedLogsError(r.FirstEpoch, m.lineage.Epochs.First())
 	}
 	refused := ""

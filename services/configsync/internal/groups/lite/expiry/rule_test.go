@@ -153,13 +153,13 @@ func TestASlaveDropsTheOffsetsOfAnExpiredLiteTopic(t *testing.T) {
 		for _, topic := range []string{walkQueue, walkQueue + "b", "orders"} {
 			e.CommitOffset(table.Commit{Topic: topic, Group: "g", Offset: 5})
 		}
-		e.CommitOffset(table.LastResetTarget(walkQueue, "g").NewCommit(0, 5))
+		e.CommitOffset(table.LastResetTargetKey(walkQueue, "g").NewCommit(0, 5))
 	})
 	slave := w.offsets
 	w.follow()
 	change, _ := w.offsets.DeltaSince(slave.Version())
 	for _, d := range []*table.Delta{change, w.offsets.FullDelta()} {
-		got, _, err := table.ApplyMasterDelta(slave, d, table.FollowOptions{RefuseIfAhead: true})
+		got, _, err := table.ApplyMasterDelta(slave, d, table.ApplyOptions{RefuseIfAhead: true})
 		if err != nil || got.ContentHash() != w.offsets.ContentHash() || got.Len() != 3 {
 			t.Errorf("full: %v: the slave has %d entries, %v", d.Full, got.Len(), err)
 		}
@@ -174,15 +174,15 @@ func TestASlaveKeepsNoOffsetThatItHadAheadOverAnExpiry(t *testing.T) {
 	ahead, _ := e.Finish()
 	full := ahead.FullDelta()
 	full.To = w.offsets.Version() // as an acting master saves it
-	slave, _, err := table.ApplyMasterDelta(w.offsets, full, table.FollowOptions{})
+	slave, _, err := table.ApplyMasterDelta(w.offsets, full, table.ApplyOptions{})
 	if err != nil || slave.Len() != 2 {
 		t.Fatalf("the slave has %d entries, %v", slave.Len(), err)
 	}
 	w.follow()
 	change, _ := w.offsets.DeltaSince(slave.Version())
-	got, _, err := table.ApplyMasterDelta(slave, change, table.FollowOptions{})
+	got, _, err := table.ApplyMasterDelta(slave, change, table.ApplyOptions{})
 	if errors.Is(err, table.ErrOtherContent) {
-		got, _, err = table.ApplyMasterDelta(got, w.offsets.FullDelta(), table.FollowOptions{})
+		got, _, err = table.ApplyMasterDelta(got, w.offsets.FullDelta(), table.ApplyOptions{})
 	}
 	if _, kept := got.Offset(walkQueue, "g", 0); err != nil || kept || got.LiteExpiryCount() != 1 {
 		t.Errorf("after %d expiries, the offset of the earlier life is kept: %v (%v)", got.LiteExpiryCount(), kept, err)

@@ -40,13 +40,13 @@ type TableFiles struct {
 	lmqCopySize      atomic.Int64 // the size of the last such file
 	wasRocketMQSlave bool         // a RocketMQ broker that had the folder was a slave
 
-	journal            *journal.Journal
-	tableInFile        *table.Table // the table in the JSON file, or nil if that is unknown
-	fileReadable       bool         // the JSON file is there and can be read: it may become the backup
-	segmentAfterFile   int64        // the first segment after the JSON file; 0: none yet
-	segmentAfterBackup int64        // the first segment after the backup, or 0 without a backup
-	segmentBaseTable   *table.Table // the table with which the current segment begins
-	currentSegment     int64        // the number of the current segment
+	journal                 *journal.Journal
+	tableInFile             *table.Table // the table in the JSON file, or nil if that is unknown
+	jsonFileReadable        bool         // the JSON file is there and can be read: it may become the backup
+	firstSegmentAfterFile   int64        // the first segment after the JSON file; 0: none yet
+	firstSegmentAfterBackup int64        // the first segment after the backup, or 0 without a backup
+	segmentBaseTable        *table.Table // the table with which the current segment begins
+	currentSegmentNumber    int64        // the number of the current segment
 }
 
 // CurrentSegmentSize returns the bytes of the journal that lie after the file.
@@ -85,8 +85,8 @@ func (d *TableFiles) BeginSave(t *table.Table) error {
 	if err != nil {
 		return err
 	}
-	d.segmentBaseTable, d.currentSegment = t, number
-	d.segmentAfterFile = cmp.Or(d.segmentAfterFile, number)
+	d.segmentBaseTable, d.currentSegmentNumber = t, number
+	d.firstSegmentAfterFile = cmp.Or(d.firstSegmentAfterFile, number)
 	return nil
 }
 
@@ -117,13 +117,13 @@ func (d *TableFiles) path(suffix string) string {
 // two renames only the backup exists, and the journal continues from it.
 func (d *TableFiles) FinishSave(t *table.Table) error {
 	file := d.path("")
-	if d.fileReadable {
+	if d.jsonFileReadable {
 		// A file that is gone was renamed by a try that was reported as failed.
 		if err := d.fsys.Rename(file, file+backupSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("replace table: %w", err)
 		}
-		d.fileReadable = false
-		d.segmentAfterBackup = d.segmentAfterFile
+		d.jsonFileReadable = false
+		d.firstSegmentAfterBackup = d.firstSegmentAfterFile
 	} else if err := d.fsys.Rename(file, file+".broken"); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("replace table: %w", err)
 	}
@@ -134,10 +134,10 @@ func (d *TableFiles) FinishSave(t *table.Table) error {
 	if err := d.fsys.SyncDir(d.dir); err != nil {
 		return journal.ErrFault.With("file", d.kind.FileName()).Wrap(err)
 	}
-	d.fileReadable, d.tableInFile, d.segmentAfterFile = true, t, d.currentSegment
-	keep := d.segmentAfterFile
-	if d.segmentAfterBackup > 0 {
-		keep = d.segmentAfterBackup
+	d.jsonFileReadable, d.tableInFile, d.firstSegmentAfterFile = true, t, d.currentSegmentNumber
+	keep := d.firstSegmentAfterFile
+	if d.firstSegmentAfterBackup > 0 {
+		keep = d.firstSegmentAfterBackup
 	}
 	return d.journal.RemoveSegmentsBelow(keep)
 }

@@ -54,7 +54,7 @@ func (n *node) next(t testing.TB) *table.Table {
 	case entry.ConsumerOffsets:
 		epoch, err := e.NewResetEpoch()
 		testkit.Must(t, err)
-		e.CommitOffset(table.Commit{Topic: "T", Group: "G", Queue: int32(n.n % 3), Offset: n.n})
+		e.CommitOffset(table.Commit{Topic: "T", Group: "G", QueueID: int32(n.n % 3), Offset: n.n})
 		if n.n%3 == 0 {
 			e.ResetOffsets([]table.Reset{{Topic: "T", Group: "H", Offset: n.n%2 - 1}}, epoch)
 		}
@@ -104,7 +104,7 @@ func TestFormatExample(t *testing.T) {
 		t.Errorf("the base is\n%s", hex.Dump(got))
 	}
 	parsed, err := parseSegmentBase(entry.ConsumerOffsets, want)
-	if err != nil || parsed.version != own.Version() || parsed.tableHash != own.ContentHash() || len(parsed.resetEpochs.Entries) != 1 {
+	if err != nil || parsed.version != own.Version() || parsed.tableHash != own.ContentHash() || len(parsed.resetEpochDelta.Entries) != 1 {
 		t.Errorf("%+v, %v", parsed, err)
 	}
 }

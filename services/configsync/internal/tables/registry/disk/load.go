@@ -34,8 +34,8 @@ type LoadResult struct {
 	// group: RocketMQ in controller mode writes its controller's epoch there.
 	HasForeignEpoch bool
 
-	fileReadable bool // the file itself can be read
-	fileUpToDate bool // the file has all of the table
+	jsonFileReadable bool // the file itself can be read
+	fileUpToDate     bool // the file has all of the table
 }
 
 // LoadSource says where a table came from.
@@ -87,9 +87,9 @@ func (d *TableFiles) open() (*TableFiles, LoadResult, error) {
 	if err != nil {
 		return nil, LoadResult{}, errors.Join(err, j.Close())
 	}
-	d.fileReadable = l.fileReadable
+	d.jsonFileReadable = l.jsonFileReadable
 	if numbers := j.SegmentNumbers(); len(numbers) > 0 {
-		d.segmentAfterFile, d.segmentAfterBackup = numbers[0], numbers[0]
+		d.firstSegmentAfterFile, d.firstSegmentAfterBackup = numbers[0], numbers[0]
 	}
 	if l.fileUpToDate && !d.writesLMQCopy.Load() { // after a crash the copy may be behind
 		d.tableInFile = l.Table
@@ -143,7 +143,7 @@ func (d *TableFiles) readAndReplay(segments []journal.Segment) (LoadResult, erro
 		return LoadResult{}, mainErr
 	}
 	if mainErr == nil {
-		l := LoadResult{Table: main, Source: FromFile, fileReadable: true}
+		l := LoadResult{Table: main, Source: FromFile, jsonFileReadable: true}
 		l.replayJournal(segments)
 		if l.WrittenExternally {
 			l.Table = withKnownResetEpochs(main, segments)
@@ -186,10 +186,10 @@ func (l *LoadResult) replayJournal(segments []journal.Segment) {
 		if err != nil {
 			continue
 		}
-		t := l.Table.WithResetEpochs(b.resetEpochs.Entries)
+		t := l.Table.WithResetEpochs(b.resetEpochDelta.Entries)
 		if t.Version() == b.version && t.ContentHash() == b.tableHash {
 			l.Table = t
-			l.replay(segments[i:])
+			l.replaySegments(segments[i:])
 			return
 		}
 	}
@@ -211,8 +211,8 @@ func (l *LoadResult) parseSegmentBase(s journal.Segment) (segmentBase, error) {
 	return parseSegmentBase(l.Table.Kind(), s.BaseRecord)
 }
 
-// replay applies the records of segments, of which the first continues the table. A gap in them makes the table broken.
-func (l *LoadResult) replay(segments []journal.Segment) {
+// replaySegments applies the records of segments, of which the first continues the table. A gap in them makes the table broken.
+func (l *LoadResult) replaySegments(segments []journal.Segment) {
 	for _, s := range segments {
 		b, err := l.parseSegmentBase(s)
 		if err == nil && (l.Table.Version() != b.version || l.Table.ContentHash() != b.tableHash) {
@@ -238,7 +238,7 @@ func (l *LoadResult) applyRecord(payload []byte) error {
 	if err != nil {
 		return err
 	}
-	t, report, err := table.ApplyMasterDelta(l.Table, d, table.FollowOptions{Force: d.Full})
+	t, report, err := table.ApplyMasterDelta(l.Table, d, table.ApplyOptions{Force: d.Full})
 	if err != nil {
 		return err
 	}
@@ -267,7 +267,7 @@ func withKnownResetEpochs(t *table.Table, segments []journal.Segment) *table.Tab
 	}
 	for _, s := range segments {
 		if b, err := parseSegmentBase(t.Kind(), s.BaseRecord); err == nil {
-			t = t.WithResetEpochs(b.resetEpochs.Entries)
+			t = t.WithResetEpochs(b.resetEpochDelta.Entries)
 		}
 		for _, payload := range s.Records {
 			if d, err := parseDelta(t.Kind(), payload); err == nil {

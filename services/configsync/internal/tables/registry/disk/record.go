@@ -34,9 +34,9 @@ func parseDelta(kind entry.Kind, payload []byte) (*table.Delta, error) {
 
 // segmentBase identifies the table that a segment begins with, and has the reset epochs, which a JSON file cannot hold.
 type segmentBase struct {
-	version     entry.Version
-	tableHash   uint64
-	resetEpochs *table.Delta // the entries that have a reset epoch
+	version         entry.Version
+	tableHash       uint64
+	resetEpochDelta *table.Delta // the entries that have a reset epoch
 }
 
 func appendSegmentBase(b []byte, t *table.Table) []byte {
@@ -56,7 +56,7 @@ func parseSegmentBase(kind entry.Kind, payload []byte) (segmentBase, error) {
 	if err != nil {
 		return segmentBase{}, err
 	}
-	return segmentBase{version: d.To, tableHash: d.TableHash, resetEpochs: d}, nil
+	return segmentBase{version: d.To, tableHash: d.TableHash, resetEpochDelta: d}, nil
 }
 
 func hasResetEpoch(v entry.Value) bool {

@@ -50,15 +50,15 @@ type Journal struct {
 	filePrefix string
 
 	segmentNumbers     []int64 // the numbers of the segments on the disk, ascending
-	nextSegment        int64
-	file               vfs.File // the current segment, or nil
+	nextSegmentNumber  int64
+	openFile           vfs.File // the current segment, or nil
 	currentSegmentSize int64
 	fault              error
 }
 
 // Open reads the segments of the journal called name in dir, which exists. The next Rotate begins a new one.
 func Open(fsys vfs.FS, dir, name string) (*Journal, []Segment, error) {
-	j := &Journal{fsys: fsys, dir: dir, filePrefix: name, nextSegment: 1}
+	j := &Journal{fsys: fsys, dir: dir, filePrefix: name, nextSegmentNumber: 1}
 	infos, err := fsys.ReadDir(dir)
 	if err != nil {
 		return nil, nil, fmt.Errorf("open journal: %w", err)
@@ -79,7 +79,7 @@ func Open(fsys vfs.FS, dir, name string) (*Journal, []Segment, error) {
 			return nil, nil, ErrFormat.With("file", j.path(n))
 		}
 		segments = append(segments, parseSegment(n, data))
-		j.nextSegment = n + 1
+		j.nextSegmentNumber = n + 1
 	}
 	return j, segments, nil
 }
@@ -215,8 +215,8 @@ func (j *Journal) Rotate(base []byte) (int64, error) {
 		return 0, j.fault
 	}
 	data := appendRecord([]byte(magic), base)
-	number := j.nextSegment
-	j.nextSegment++ // A failed attempt may leave a file with this number.
+	number := j.nextSegmentNumber
+	j.nextSegmentNumber++ // A failed attempt may leave a file with this number.
 	f, err := j.fsys.OpenFile(j.path(number), os.O_RDWR|os.O_CREATE|os.O_EXCL|vfs.Brief, 0o644)
 	if err != nil {
 		return 0, fmt.Errorf("begin segment: %w", err)
@@ -231,18 +231,18 @@ func (j *Journal) Rotate(base []byte) (int64, error) {
 	if err := j.fsys.SyncDir(j.dir); err != nil {
 		return 0, j.fail(errors.Join(err, f.Close()))
 	}
-	if j.file != nil {
-		if err := j.file.Close(); err != nil {
+	if j.openFile != nil {
+		if err := j.openFile.Close(); err != nil {
 			return 0, j.fail(errors.Join(err, f.Close()))
 		}
 	}
-	j.file, j.currentSegmentSize = f, int64(len(data))
+	j.openFile, j.currentSegmentSize = f, int64(len(data))
 	j.segmentNumbers = append(j.segmentNumbers, number)
 	return number, nil
 }
 
 // HasOpenSegment reports whether a segment is open for Append; else a Rotate has to begin one.
-func (j *Journal) HasOpenSegment() bool { return j.file != nil }
+func (j *Journal) HasOpenSegment() bool { return j.openFile != nil }
 
 // Append makes a record durable.
 func (j *Journal) Append(payload []byte) error {
@@ -250,10 +250,10 @@ func (j *Journal) Append(payload []byte) error {
 		return j.fault
 	}
 	data := appendRecord(make([]byte, 0, len(payload)+headSize), payload)
-	if _, err := j.file.WriteAt(data, j.currentSegmentSize); err != nil {
-		return j.failUnlessUndone(fmt.Errorf("append to journal: %w", err), j.file.Truncate(j.currentSegmentSize))
+	if _, err := j.openFile.WriteAt(data, j.currentSegmentSize); err != nil {
+		return j.failUnlessUndone(fmt.Errorf("append to journal: %w", err), j.openFile.Truncate(j.currentSegmentSize))
 	}
-	if err := j.file.Sync(); err != nil {
+	if err := j.openFile.Sync(); err != nil {
 		return j.fail(err)
 	}
 	j.currentSegmentSize += int64(len(data))
@@ -311,11 +311,11 @@ func (j *Journal) SetSegmentsAside() error {
 
 // Close ends the journal.
 func (j *Journal) Close() error {
-	if j.file == nil {
+	if j.openFile == nil {
 		return nil
 	}
-	f := j.file
-	j.file = nil
+	f := j.openFile
+	j.openFile = nil
 	if err := f.Close(); err != nil {
 		return fmt.Errorf("close journal: %w", err)
 	}

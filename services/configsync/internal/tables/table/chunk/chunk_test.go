@@ -250,7 +250,7 @@ func FuzzAdd(f *testing.F) {
 			if err != nil {
 				continue
 			}
-			sum := entry.HashFields(d.UnknownFields)
+			sum := entry.HashRawFields(d.UnknownFields)
 			for _, e := range d.AllEntries() {
 				h, _ := entry.Hash(e.Key, e.Value, nil)
 				sum += h

@@ -63,14 +63,16 @@ func (c *deltaBuilder) Begin(h tablechunk.Head) error {
 	}
 	if c.delta == nil {
 		c.delta = &table.Delta{
-			Kind: c.kind, Full: h.Full, UnknownFieldsUnchanged: h.SameUnknownFields,
+			Kind: c.kind, Full: h.Full, UnknownFieldsUnchanged: h.UnknownFieldsUnchanged,
 			From: entry.Version(h.From), To: entry.Version(h.To), TableHash: h.TableHash,
 		}
 	}
 	return nil
 }
 
-func (c *deltaBuilder) ReadUnknown(r *packed.Reader) { c.delta.UnknownFields = entry.ReadFields(r) }
+func (c *deltaBuilder) ReadUnknown(r *packed.Reader) {
+	c.delta.UnknownFields = entry.ReadUnknownFields(r)
+}
 
 func (c *deltaBuilder) Delete(key string, change int64) {
 	c.delta.Deleted = append(c.delta.Deleted, table.Tombstone{Key: key, Revision: change})

@@ -77,13 +77,13 @@ func IsLast(chunk []byte) bool { return tablechunk.IsLast(chunk) }
 func (s *Splitter) appendHead(b []byte) []byte {
 	d := s.delta
 	h := tablechunk.Head{
-		Kind: tablechunk.TableKind(d.Kind), Full: d.Full, SameUnknownFields: d.UnknownFieldsUnchanged,
+		Kind: tablechunk.TableKind(d.Kind), Full: d.Full, UnknownFieldsUnchanged: d.UnknownFieldsUnchanged,
 		From: tablechunk.Version(d.From), To: tablechunk.Version(d.To), TableHash: d.TableHash,
 		TotalEntries: s.totalEntries, TotalDeletions: len(d.Deleted),
 	}
 	b = tablechunk.AppendHead(b, h, s.nextChunkNumber)
 	if h.HasUnknownFields(s.nextChunkNumber) {
-		b = entry.AppendFields(b, d.UnknownFields)
+		b = entry.AppendUnknownFields(b, d.UnknownFields)
 	}
 	return b
 }

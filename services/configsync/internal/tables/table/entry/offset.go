@@ -47,18 +47,18 @@ func (o *Offsets) Len() int { return len(o.queues) }
 // All returns the queues in their order, removed ones included.
 func (o *Offsets) All() iter.Seq[QueueOffset] { return slices.Values(o.queues) }
 
-func (o *Offsets) find(queue int32) (int, bool) {
-	return slices.BinarySearchFunc(o.queues, QueueOffset{Queue: queue}, byQueue)
+func (o *Offsets) indexOfQueue(queue int32) (int, bool) {
+	return slices.BinarySearchFunc(o.queues, QueueOffset{Queue: queue}, compareByQueue)
 }
 
-func byQueue(a, b QueueOffset) int { return cmp.Compare(a.Queue, b.Queue) }
+func compareByQueue(a, b QueueOffset) int { return cmp.Compare(a.Queue, b.Queue) }
 
 // Get returns the offset of a queue. One that was removed is there too, with NoOffset.
 func (o *Offsets) Get(queue int32) (QueueOffset, bool) {
 	if o == nil {
 		return QueueOffset{}, false
 	}
-	if i, ok := o.find(queue); ok {
+	if i, ok := o.indexOfQueue(queue); ok {
 		return o.queues[i], true
 	}
 	return QueueOffset{}, false
@@ -77,8 +77,8 @@ func (o *Offsets) JoinAll(queues []QueueOffset) *Offsets {
 	if !brings {
 		return o
 	}
-	if !slices.IsSortedFunc(queues, byQueue) {
-		queues = slices.SortedFunc(slices.Values(queues), byQueue)
+	if !slices.IsSortedFunc(queues, compareByQueue) {
+		queues = slices.SortedFunc(slices.Values(queues), compareByQueue)
 	}
 	out, own := make([]QueueOffset, 0, len(o.queues)+fresh), o.queues
 	for _, q := range queues {
@@ -127,7 +127,7 @@ func ReadOffsetsJSON(r *fastjson.Reader) (*Offsets, error) {
 		if err != nil {
 			return err
 		}
-		i, found := o.find(int32(queue))
+		i, found := o.indexOfQueue(int32(queue))
 		if found {
 			return r.Syntax("queue %d is listed twice", queue)
 		}

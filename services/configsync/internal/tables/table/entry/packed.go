@@ -94,7 +94,7 @@ func (t *TopicConfig) appendPacked(b []byte) []byte {
 	b = binary.AppendVarint(b, int64(t.Perm))
 	b = binary.AppendVarint(b, int64(t.SysFlag))
 	b = appendAttributes(b, t.Attributes)
-	return AppendFields(b, t.UnknownFields)
+	return AppendUnknownFields(b, t.UnknownFields)
 }
 
 func (u *Unpacker) readTopic(r *packed.Reader, key string, absent uint32, shared bool) *TopicConfig {
@@ -118,7 +118,7 @@ func (u *Unpacker) readTopic(r *packed.Reader, key string, absent uint32, shared
 	}
 	t.ReadQueues, t.WriteQueues, t.Perm, t.SysFlag = r.Int32(), r.Int32(), Perm(r.Int32()), r.Int32()
 	t.Attributes = readAttributes(r)
-	t.UnknownFields = ReadFields(r)
+	t.UnknownFields = ReadUnknownFields(r)
 	refuseKnownFields(r, topicProperties, t.UnknownFields)
 	return t
 }
@@ -136,7 +136,7 @@ func (g *GroupConfig) appendPacked(b []byte) []byte {
 		b = packed.AppendText(b, g.RetryPolicy)
 	}
 	b = appendAttributes(b, g.Attributes)
-	return AppendFields(b, g.UnknownFields)
+	return AppendUnknownFields(b, g.UnknownFields)
 }
 
 func readGroup(r *packed.Reader, key string, absent uint32) *GroupConfig {
@@ -157,7 +157,7 @@ func readGroup(r *packed.Reader, key string, absent uint32) *GroupConfig {
 		}
 	}
 	g.Attributes = readAttributes(r)
-	g.UnknownFields = ReadFields(r)
+	g.UnknownFields = ReadUnknownFields(r)
 	refuseKnownFields(r, groupProperties, g.UnknownFields)
 	return g
 }
@@ -200,8 +200,8 @@ func readAttributes(r *packed.Reader) map[string]string {
 	return m
 }
 
-// AppendFields appends unknown fields, which are in the order of their names.
-func AppendFields(b []byte, fields []RawJSONField) []byte {
+// AppendUnknownFields appends unknown fields, which are in the order of their names.
+func AppendUnknownFields(b []byte, fields []RawJSONField) []byte {
 	b = binary.AppendUvarint(b, uint64(len(fields)))
 	for _, f := range fields {
 		b = packed.AppendText(packed.AppendText(b, f.Name), f.Raw)
@@ -209,8 +209,8 @@ func AppendFields(b []byte, fields []RawJSONField) []byte {
 	return b
 }
 
-// ReadFields reads what AppendFields has written.
-func ReadFields(r *packed.Reader) []RawJSONField {
+// ReadUnknownFields reads what AppendUnknownFields has written.
+func ReadUnknownFields(r *packed.Reader) []RawJSONField {
 	var out []RawJSONField
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
 		f := RawJSONField{Name: r.Text(), Raw: r.Text()}

@@ -31,12 +31,12 @@ func Hash(key string, v Value, scratch []byte) (uint64, []byte) {
 	return HashPacked(scratch), scratch
 }
 
-// HashFields is Hash for the fields of a table.
-func HashFields(fields []RawJSONField) uint64 {
+// HashRawFields is Hash for the fields of a table.
+func HashRawFields(fields []RawJSONField) uint64 {
 	if len(fields) == 0 {
 		return 0
 	}
-	return HashPacked(AppendFields(nil, fields))
+	return HashPacked(AppendUnknownFields(nil, fields))
 }
 
 // jsonProperty describes one JSON field of a config T.

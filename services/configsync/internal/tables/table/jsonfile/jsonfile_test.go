@@ -97,7 +97,7 @@ func TestFormatExample(t *testing.T) {
 	e.CommitOffset(table.Commit{Topic: "TopicB", Group: "group-one", Offset: 0})
 	own, _ := e.Finish()
 	e = own.Edit(1, 1000)
-	e.CommitOffset(table.Commit{Topic: "TopicA", Group: "group-one", Queue: 1, Offset: 46})
+	e.CommitOffset(table.Commit{Topic: "TopicA", Group: "group-one", QueueID: 1, Offset: 46})
 	e.CommitOffset(table.Commit{Topic: "TopicA", Group: "group-one", Offset: 45})
 	own, _ = e.Finish()
 	if got := string(AppendFile(nil, own)); got != want {
@@ -204,7 +204,7 @@ func TestAHugePullTableIsLeftOut(t *testing.T) {
 func TestRemovedOffsetsAreNotWritten(t *testing.T) {
 	e := table.New(entry.ConsumerOffsets).Edit(1, 1)
 	e.CommitOffset(table.Commit{Topic: "T", Group: "G", Offset: 6})
-	e.ResetOffsets([]table.Reset{{Topic: "T", Group: "G", Queue: 1, Offset: entry.NoOffset}}, 1)
+	e.ResetOffsets([]table.Reset{{Topic: "T", Group: "G", QueueID: 1, Offset: entry.NoOffset}}, 1)
 	e.ResetOffsets([]table.Reset{{Topic: "T", Group: "H", Offset: entry.NoOffset}}, 1)
 	next, _ := e.Finish()
 	if got := string(AppendRemotingBody(nil, next)); !strings.HasSuffix(got, `"offsetTable":{"T@G":{0:6}}}`) {

@@ -26,23 +26,23 @@ func (e *Editor[V]) Len() int { return e.tree.len }
 // Put adds an item, or replaces the one with the same key.
 func (e *Editor[V]) Put(item Item[V]) {
 	if e.tree.root == nil {
-		e.tree = Tree[V]{root: &node[V]{owner: e.token, items: []Item[V]{item}}, len: 1}
+		e.tree = Tree[V]{root: &node[V]{ownerToken: e.token, items: []Item[V]{item}}, len: 1}
 		return
 	}
 	root, right := e.put(e.tree.root, item)
 	if right != nil {
-		root = &node[V]{owner: e.token, children: []child[V]{root.asChild(), right.asChild()}}
+		root = &node[V]{ownerToken: e.token, children: []child[V]{root.asChild(), right.asChild()}}
 	}
 	e.tree.root = root
 }
 
 // copyOnWrite returns n, or a copy of it that the edit may change.
 func (e *Editor[V]) copyOnWrite(n *node[V]) *node[V] {
-	if n.owner == e.token {
+	if n.ownerToken == e.token {
 		return n
 	}
 	c := *n
-	c.owner = e.token
+	c.ownerToken = e.token
 	c.items = slices.Clone(n.items)
 	c.children = slices.Clone(n.children)
 	return &c
@@ -63,7 +63,7 @@ func (e *Editor[V]) put(n *node[V], item Item[V]) (*node[V], *node[V]) {
 			return n, nil
 		}
 		at := splitIndex(len(n.items), i)
-		right := &node[V]{owner: e.token, items: slices.Clone(n.items[at:])}
+		right := &node[V]{ownerToken: e.token, items: slices.Clone(n.items[at:])}
 		n.items = slices.Clone(n.items[:at])
 		return n, right
 	}
@@ -78,7 +78,7 @@ func (e *Editor[V]) put(n *node[V], item Item[V]) (*node[V], *node[V]) {
 		return n, nil
 	}
 	at := splitIndex(len(n.children), i+1)
-	right := &node[V]{owner: e.token, children: slices.Clone(n.children[at:])}
+	right := &node[V]{ownerToken: e.token, children: slices.Clone(n.children[at:])}
 	n.children = slices.Clone(n.children[:at])
 	return n, right
 }

@@ -25,9 +25,9 @@ type Tree[V any] struct {
 
 // node is a leaf with items or an inner node with children.
 type node[V any] struct {
-	owner    *editorToken // the Editor that may change it; nil once that is done
-	items    []Item[V]
-	children []child[V]
+	ownerToken *editorToken // the Editor that may change it; nil once that is done
+	items      []Item[V]
+	children   []child[V]
 }
 
 // child is a node with a summary, which lets a search skip it.

@@ -28,7 +28,7 @@ func EncodeChunks(d *chunk.Delta, size int) [][]byte {
 
 func encodeChunk(d *chunk.Delta, seq int, last bool, deleted []string, topics []chunk.Topic) []byte {
 	b := tablechunk.AppendHead(nil, tablechunk.Head{
-		Kind: tablechunk.Topics, Full: d.IsFullTable, SameUnknownFields: true,
+		Kind: tablechunk.Topics, Full: d.IsFullTable, UnknownFieldsUnchanged: true,
 		From: tablechunk.Version(d.From), To: tablechunk.Version(d.To), TableHash: d.TableHash,
 		TotalEntries: len(d.ChangedTopics), TotalDeletions: len(d.DeletedTopics),
 	}, seq)
